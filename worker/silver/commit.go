@@ -133,7 +133,7 @@ type savedState struct {
 // saveState starts writing the state if it has changed. The number in the result is valid after d.Wait.
 func (w *merge) saveState(d *draft.Draft) *savedState {
 	m := w.m
-	s := &savedState{written: w.StateChanged || m.Pending || len(w.NewTombs) > 0, number: m.StateNumber}
+	s := &savedState{written: w.StateChanged || m.Unsaved || len(w.NewTombs) > 0, number: m.StateNumber}
 	if !s.written {
 		return s
 	}
@@ -271,7 +271,7 @@ func (m *Merger) accept(w *merge, saved *savedState) {
 	m.done.Settle()
 	m.Lazy = 0
 	if saved.written {
-		m.StateNumber, m.Pending = saved.number, false
+		m.StateNumber, m.Unsaved = saved.number, false
 	}
 	m.pruneRecalls(w)
 	m.stats.Upserted += int64(len(w.Winners))
@@ -347,14 +347,14 @@ func (m *Merger) Flush(ctx context.Context) error { return m.flush(ctx, &Result{
 
 // flush implements Flush and records the commit, if any, in res.
 func (m *Merger) flush(ctx context.Context, res *Result) error {
-	for attempt := 1; m.Delta != nil && m.ready && (m.done.Waits() || m.Pending); attempt++ {
+	for attempt := 1; m.Delta != nil && m.ready && (m.done.Waits() || m.Unsaved); attempt++ {
 		out, stateNumber, err := m.putProgress(ctx)
 		switch {
 		case err != nil:
 			return m.failed(err)
 		case out.Kind == delta.Committed:
 			m.done.Settle()
-			m.Lazy, m.StateNumber, m.Pending = 0, stateNumber, false
+			m.Lazy, m.StateNumber, m.Unsaved = 0, stateNumber, false
 			res.Committed, res.Version = true, out.Version
 			if !m.isNextVersion(out.Snapshot) {
 				m.ready = false // another writer committed first: catch up
@@ -383,7 +383,7 @@ func (m *Merger) flush(ctx context.Context, res *Result) error {
 func (m *Merger) putProgress(ctx context.Context) (out delta.Outcome, stateNumber int64, err error) {
 	c := m.Delta.NewCommit(m.Snap)
 	stateNumber = m.StateNumber
-	if m.Pending {
+	if m.Unsaved {
 		if stateNumber, err = m.Store.Save(ctx, m.StateNumber+1, m.State, m.keepTomb(nil), m.Expiry()); err != nil {
 			return out, stateNumber, err
 		}

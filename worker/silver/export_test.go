@@ -27,5 +27,5 @@ func (m *Merger) Mix() {
 	for i := range m.State.Topics {
 		m.State.Topics[i].Mixed = true
 	}
-	m.Pending = true
+	m.Unsaved = true
 }

@@ -189,7 +189,7 @@ func (w *merge) run(ctx context.Context) (Result, bool, error) {
 		}
 		// There is nothing to write. Progress and state can wait for a commit with rows; after a crash, these batches are merged again.
 		m.advance(w)
-		m.Pending = m.Pending || w.StateChanged
+		m.Unsaved = m.Unsaved || w.StateChanged
 		if m.Delta == nil {
 			return w.res, false, nil
 		}

@@ -116,7 +116,6 @@ func (m *Merger) loadNone(ctx context.Context) error {
 	if err := m.loadTombs(ctx, m.Index); err != nil {
 		return err
 	}
-	m.IndexState()
 	m.ready = true
 	return nil
 }
@@ -166,7 +165,7 @@ func (m *Merger) loadAt(ctx context.Context, snap *delta.Snapshot) error {
 		if err != nil {
 			return err
 		}
-		m.State, m.StateNumber, m.Pending = st, stateNumber, false
+		m.State, m.StateNumber, m.Unsaved = st, stateNumber, false
 		m.done, m.Lazy = done, 0
 		maps.Copy(m.Watermarks, st.Watermarks)
 		if err := m.buildIndex(ctx); err != nil {
@@ -174,7 +173,6 @@ func (m *Merger) loadAt(ctx context.Context, snap *delta.Snapshot) error {
 		}
 	}
 	m.Snap, m.Loading = snap, nil
-	m.IndexState()
 	m.Loaded, m.ready = true, true
 	return nil
 }

@@ -151,12 +151,9 @@ func (c *chronicle) rules(m *Merger) replay.Rules {
 // pastEvent converts an event for package replay.
 func pastEvent(w *gather.Gatherer, e *gather.Event) *replay.Event {
 	out := &replay.Event{Key: e.Hash, Event: w.FoldEvent(e)}
-	out.TsUs = gather.Micros(e.Change)
 	if e.Change.Op == connectors.Read || e.Stamp.Pos == "" || w.Table.Sequenced() {
 		out.Tx = ""
 	}
-	out.From, _ = w.OldKey(e)
-	out.To, _ = w.NewKey(e)
 	return out
 }
 
@@ -185,11 +182,10 @@ func openReadOnly(ctx context.Context, o Options) (*Merger, error) {
 	if !ok {
 		at = -1
 	}
-	if m.State, err = m.Store.Load(ctx, at); err != nil {
+	if m.State, err = m.Store.Peek(ctx, at); err != nil {
 		return nil, fmt.Errorf("open silver table %s: %w", m.opt.Path, err)
 	}
 	m.StateNumber = at
-	m.IndexState()
 	return m, nil
 }
 

@@ -36,7 +36,7 @@ func (m *Merger) Follow(ctx context.Context, feed, table string, topics []int64,
 		for name := range m.State.Lineages.Sources {
 			m.State.Lineages.Raise(name)
 		}
-		m.Pending = true
+		m.Unsaved = true
 	}
 	if err := m.Flush(ctx); err != nil {
 		return fmt.Errorf("start %s over: %w", m.opt.Path, err)

@@ -26,7 +26,6 @@ func (m *Merger) watermarksAfter(w *decide.Work) map[fold.PartKey]int64 {
 func (m *Merger) advance(w *merge) {
 	m.State, m.Watermarks = w.State, m.watermarksAfter(&w.Work)
 	maps.Copy(m.done.Merged, w.Feeds)
-	m.IndexState()
 	m.stats.Merges++
 }
 
@@ -73,16 +72,10 @@ func (m *Merger) expire() int {
 		return 0
 	}
 	n := m.Index.Expire(limit)
-	st := m.State
-	size := func() int { return len(st.Moves) + len(st.Opens) + len(st.Truncates) + len(st.Ends) }
-	before := size()
-	st.Ends = slices.DeleteFunc(slices.Clone(st.Ends), func(x state.End) bool { return x.AtMs < limit })
-	st.Moves = slices.DeleteFunc(slices.Clone(st.Moves), func(x state.Move) bool { return x.AtMs < limit })
-	st.Opens = slices.DeleteFunc(slices.Clone(st.Opens), func(x state.Open) bool { return x.AtMs < limit })
+	st, truncates := m.State, len(m.State.Truncates)
 	st.Truncates = slices.DeleteFunc(slices.Clone(st.Truncates), func(x state.Truncate) bool { return x.AtMs < limit })
-	if size() != before {
-		m.Pending = true
-		m.IndexState()
+	if st.Pending.Expire(limit) || len(st.Truncates) < truncates {
+		m.Unsaved = true
 	}
 	return n
 }
@@ -118,5 +111,5 @@ func (w *merge) settleDeletes() {
 		w.Bury(&w.Dels[i])
 	}
 	w.m.advance(w)
-	w.m.Pending = true
+	w.m.Unsaved = true
 }

@@ -115,7 +115,7 @@ func (m *Merger) Maintain(ctx context.Context) (bool, error) {
 	}
 	if m.stats.Merges-m.cleaned >= cleanEvery && m.StateNumber >= 0 {
 		m.cleaned = m.stats.Merges
-		if err := m.Store.Clean(ctx, m.StateNumber, m.State); err != nil {
+		if err := m.Store.Clean(ctx, m.StateNumber); err != nil {
 			return true, fmt.Errorf("clean up the merge states of %s: %w", m.opt.Path, err)
 		}
 		return true, nil

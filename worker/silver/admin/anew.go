@@ -211,6 +211,7 @@ func moveState(ctx context.Context, b store.Bucket, path, folder string, c *delt
 		return err
 	}
 	st.Segments, st.Tombs = nil, tombs
+	st.Pending.Detach()
 	if st.Lineages == nil {
 		st.Lineages = fold.NewLineages()
 	}

@@ -114,13 +114,12 @@ func indexedRemoval(x *index.Index, e index.Entry, us map[fold.Seq]int64) remova
 
 // waitingUs returns the source commit times of the waiting removals of a history.
 func (c *content) waitingUs(m *merge) map[fold.Seq]int64 {
-	if !m.Table.History() || len(m.Table.Ends[c.hash]) == 0 {
+	if !m.Table.History() || !m.State.Pending.Has(c.hash) {
 		return nil
 	}
 	us := map[fold.Seq]int64{}
-	for _, k := range m.Table.Ends[c.hash] {
-		x := &m.Table.State.Ends[k]
-		us[x.Stamp.Seq()] = x.Us
+	for _, e := range m.State.Pending.Of(c.hash) {
+		us[e.Stamp.Seq()] = e.TsUs
 	}
 	return us
 }

@@ -68,8 +68,10 @@ const maxWaiting = 1 << 16
 // NewLoader returns a Loader for the removals in st.
 func NewLoader(x *index.Index, st *state.State) *Loader {
 	l := &Loader{index: x, waiting: map[removalKey]int64{}, most: maxWaiting, released: map[removalKey]bool{}}
-	for i := range st.Ends {
-		l.released[removalKey{st.Ends[i].Hash, st.Ends[i].Stamp.Seq()}] = true
+	for h, events := range st.Pending.All() {
+		for i := range events {
+			l.released[removalKey{h, events[i].Stamp.Seq()}] = true
+		}
 	}
 	return l
 }

@@ -37,8 +37,8 @@ func (m *merge) settle(ctx context.Context) (*Outcome, error) {
 				out.Rows = append(out.Rows, r.written(c.hash))
 			}
 		}
+		m.remember(c, out)
 	}
-	m.remember(out)
 	return out, nil
 }
 
@@ -58,33 +58,32 @@ func (r *row) written(h fold.Hash) Row {
 	return out
 }
 
-// remember adds the changed removals to out. Unmatched ones also go to State.Ends: in a history to keep their times, and in a table of
-// current rows if they wait again, to override the stored records of their match.
-func (m *merge) remember(out *Outcome) {
-	changed := map[removalKey]bool{}
-	var ends []state.End
-	for _, c := range m.order {
-		for i := range c.removals {
-			g := &c.removals[i]
-			if !g.changed {
-				continue
-			}
-			changed[removalKey{c.hash, g.at.Seq()}] = true
-			grave := index.Grave{Stamp: g.at, Add: g.add, AtMs: g.atMs}
-			out.Removals = append(out.Removals, Removal{Hash: c.hash, Grave: grave, Replaces: g.old, Old: g.entry})
-			if g.old && g.matched {
-				m.Counts.Stale++ // its insert came late
-			}
-			if !g.matched && (m.Table.History() || g.old) {
-				ends = append(ends, state.End{Hash: c.hash, Stamp: g.at, Us: g.us, AtMs: g.atMs})
-			}
+// remember adds the changed removals of a content to out. Unmatched ones also become pending events: in a history to keep their times,
+// and in a table of current rows if they wait again, to override the stored records of their match.
+func (m *merge) remember(c *content, out *Outcome) {
+	first := len(out.Removals)
+	var waiting []state.Event
+	for i := range c.removals {
+		g := &c.removals[i]
+		if !g.changed {
+			continue
+		}
+		grave := index.Grave{Stamp: g.at, Add: g.add, AtMs: g.atMs}
+		out.Removals = append(out.Removals, Removal{Hash: c.hash, Grave: grave, Replaces: g.old, Old: g.entry})
+		if g.old && g.matched {
+			m.Counts.Stale++ // its insert came late
+		}
+		if !g.matched && (m.Table.History() || g.old) {
+			waiting = append(waiting, state.Event{Kind: state.Unmatched, Stamp: g.at, TsUs: g.us, AtMs: g.atMs})
 		}
 	}
-	if len(changed) == 0 || len(ends) == 0 && len(m.State.Ends) == 0 {
+	if len(out.Removals) == first || len(waiting) == 0 && !m.State.Pending.Has(c.hash) {
 		return
 	}
-	m.State.Ends = append(slices.DeleteFunc(m.State.Ends, func(x state.End) bool {
-		return changed[removalKey{x.Hash, x.Stamp.Seq()}]
-	}), ends...)
-	m.StateChanged = true
+	changed := map[fold.Seq]bool{}
+	for _, r := range out.Removals[first:] {
+		changed[r.Grave.Stamp.Seq()] = true
+	}
+	rest := slices.DeleteFunc(m.State.Pending.Of(c.hash), func(e state.Event) bool { return changed[e.Stamp.Seq()] })
+	m.SetPending(c.hash, append(rest, waiting...))
 }

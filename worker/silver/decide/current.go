@@ -10,7 +10,6 @@ import (
 	"sluice.io/sluice/worker/silver/gather"
 	"sluice.io/sluice/worker/silver/index"
 	"sluice.io/sluice/worker/silver/replay"
-	"sluice.io/sluice/worker/silver/state"
 )
 
 // replayedKey is a key whose events go through package replay.
@@ -29,85 +28,7 @@ type currentKey struct {
 	More  []index.Entry   // further entries, if the table has the key more than once
 	extra []*replay.Event // truncates, and deletes implied by complete snapshots
 	base  *fold.Base      // the stored row or tombstone
-	keep  bool            // save the events in State.Opens even if no rows have shared the key yet
-}
-
-// followed records the stamp after which the moves out of a key have been followed.
-type followed struct {
-	after fold.Stamp
-	valid bool
-}
-
-// extend lowers the stamp to after, and reports whether that covers more than before.
-func (a *followed) extend(after fold.Stamp) bool {
-	if a.valid && (a.after.Pos == "" || after.Pos != "" && fold.Compare(a.after, after) <= 0) {
-		return false
-	}
-	a.after, a.valid = after, true
-	return true
-}
-
-// markRelated marks for replay the other keys involved in key changes: the old keys of rows that arrive with omitted values, and the new
-// keys of rows that have left an event's key.
-func (w *Work) markRelated() {
-	for gi := range len(w.Groups) {
-		h := w.Groups[gi].h
-		if w.Groups[gi].flags&hasHint == 0 && len(w.Table.Moved[h]) == 0 {
-			continue
-		}
-		for i := w.Groups[gi].head; i >= 0; i = w.Events[i].Next {
-			e := &w.Events[i]
-			if from, ok := w.OldKey(e); ok && !w.Whole(e) {
-				w.markReplayed(from)
-			}
-			if to, ok := w.NewKey(e); ok && w.markIfCarrying(to) {
-				w.follow(to, e.Stamp)
-			}
-			w.follow(h, e.Stamp)
-		}
-	}
-}
-
-// walkMoves visits the keys to which rows moved from h after the given stamp, and from those keys onward. open returns the moves
-// out of a key as indexes into State.Moves, or nil if they were followed already. reach reports whether to go on from a move's new key.
-//
-// It does not recurse, because shifting all keys of a table makes a chain as long as the table. The oldest visits come first, since
-// they cover the later ones.
-func (w *Work) walkMoves(h fold.Hash, after fold.Stamp, open func(fold.Hash, fold.Stamp) []int32, reach func(*state.Move) bool) {
-	type visit struct {
-		key   fold.Hash
-		after fold.Stamp
-	}
-	todo := []visit{{h, after}}
-	for n := 0; n < len(todo); n++ {
-		x := todo[n]
-		for _, k := range open(x.key, x.after) {
-			if mv := &w.State.Moves[k]; (x.after.Pos == "" || fold.Compare(x.after, mv.Stamp) < 0) && reach(mv) {
-				todo = append(todo, visit{mv.To, mv.Stamp})
-			}
-		}
-	}
-}
-
-// follow marks for replay the keys to which rows moved from h after the given stamp.
-func (w *Work) follow(h fold.Hash, after fold.Stamp) {
-	open := func(key fold.Hash, after fold.Stamp) []int32 {
-		moved := w.Table.Moved[key]
-		if len(moved) == 0 || !w.markReplayed(key).followed.extend(after) {
-			return nil
-		}
-		return moved
-	}
-	w.walkMoves(h, after, open, func(mv *state.Move) bool { return w.markIfCarrying(mv.To) })
-}
-
-// markIfCarrying marks a key for replay if its row, or one that has left it, may carry values from an old key. It reports whether it did.
-func (w *Work) markIfCarrying(to fold.Hash) bool {
-	if e, ok, _ := w.entry(to); (!ok || !e.Carried()) && len(w.Table.Moved[to]) == 0 {
-		return false
-	}
-	w.markReplayed(to)
-	return true
+	keep  bool            // keep the events pending even if no rows have shared the key yet
 }
 
 // markReplayed marks a key for replay and returns it. The pointer is valid until another key is marked.
@@ -146,9 +67,6 @@ func (w *Work) replayCurrent(ctx context.Context) error {
 	for i := range w.Replayed {
 		w.settle(&w.Replayed[i], came)
 	}
-	w.joinHalves(came)
-	w.State.Moves = slices.DeleteFunc(w.State.Moves, func(mv state.Move) bool { return mv.AtMs == discarded })
-	w.State.Opens = slices.DeleteFunc(w.State.Opens, func(o state.Open) bool { return o.AtMs == discarded })
 	w.NoteLacks()
 	return nil
 }
@@ -213,18 +131,14 @@ func (w *Work) loadBases(ctx context.Context) error {
 func (w *Work) line(c *currentKey) *replay.Line {
 	l := &replay.Line{Key: c.h}
 	l.Events = make([]*replay.Event, 0, int(w.Groups[c.group].n)+1)
-	add := func(kind replay.Kind, e fold.Event) *replay.Event {
-		x := &replay.Event{Event: e, Key: c.h, Kind: kind}
-		l.Events = append(l.Events, x)
-		return x
+	add := func(kind replay.Kind, e fold.Event) {
+		l.Events = append(l.Events, &replay.Event{Event: e, Key: c.h, Kind: kind})
 	}
-	for _, k := range w.Table.Moved[c.h] {
-		mv := &w.State.Moves[k]
-		x := add(replay.Left, fold.Event{Stamp: mv.Stamp, Op: connectors.Delete, To: mv.To, Image: w.FromRow(mv.Row)})
-		x.Change, x.Born, x.Ref = mv.Origin, mv.Born, int(k)
+	pending := w.pending(c.h)
+	for i := range pending {
+		l.Events = append(l.Events, w.restore(c.h, i))
 	}
-	if o := w.open(c.h); o != nil {
-		w.reopen(o, add)
+	if slices.ContainsFunc(pending, isShared) { // they stand for the stored row
 		for k := range w.State.Truncates {
 			cut := w.truncateEvent(&w.State.Truncates[k])
 			cut.Kind = replay.Stored // it does not count as an event of this merge
@@ -234,11 +148,7 @@ func (w *Work) line(c *currentKey) *replay.Line {
 		add(replay.Base, baseEvent(c.base))
 	}
 	for k := w.Groups[c.group].head; k >= 0; k = w.Events[k].Next {
-		e := &w.Events[k]
-		fe := w.FoldEvent(e)
-		fe.From, _ = w.OldKey(e)
-		fe.To, _ = w.NewKey(e)
-		add(replay.New, fe)
+		add(replay.New, w.FoldEvent(&w.Events[k]))
 	}
 	l.Events = append(l.Events, c.extra...)
 	return l
@@ -265,8 +175,8 @@ func (w *Work) settle(c *currentKey, came halves) {
 	if atMs == math.MinInt64 {
 		atMs = w.NowMs
 	}
-	w.settleOpen(c, w.RetentionStart(atMs))
-	w.settleMoves(c, came, w.RetentionStart(atMs))
+	since := w.RetentionStart(atMs)
+	w.SetPending(c.h, append(w.leftEvents(c, came, since), w.sharedEvents(c, since)...))
 	for _, e := range c.More {
 		// Another writer duplicated the key. Only the newest row stays.
 		if e.File != index.Dead {

@@ -49,10 +49,9 @@ type historyKey struct {
 	events    []fold.Event
 	txLen     int
 	atMs      int64
-	// moves indexes the key changes in State.Moves by which rows left the key, and hasMove is the same as a set.
-	// If they are nil, Table.Moved applies.
-	moves   []int32
-	hasMove map[keyChange]bool
+	// left holds the key changes by which rows left the key, including those of this merge. hasLeft is the same as a set, or nil.
+	left    []state.Event
+	hasLeft map[keyChange]bool
 }
 
 // window is the part of a key's history that is read from the table.
@@ -75,7 +74,7 @@ func (w *Work) markHistory(h fold.Hash) *historyKey {
 	g := &w.Groups[gi]
 	if g.replayed < 0 {
 		g.replayed = int32(len(w.hist))
-		w.hist = append(w.hist, historyKey{replayedKey: replayedKey{h: h, group: gi}})
+		w.hist = append(w.hist, historyKey{replayedKey: replayedKey{h: h, group: gi}, left: w.left(h)})
 	}
 	return &w.hist[g.replayed]
 }
@@ -125,7 +124,6 @@ func (w *Work) replayHistory(ctx context.Context) error {
 	for i := range w.hist {
 		w.settleHistory(&w.hist[i])
 	}
-	w.State.Ends = slices.DeleteFunc(w.State.Ends, func(x state.End) bool { return x.AtMs == discarded })
 	for gi := range w.Groups {
 		if g := &w.Groups[gi]; g.head >= 0 && g.replayed < 0 { // a first version
 			w.Winners = append(w.Winners, Winner{Hash: g.h, Event: g.head, Stamp: w.Events[g.head].Stamp})
@@ -139,7 +137,7 @@ func (w *Work) isFirstVersion(g *Group) bool {
 	m := w.Table
 	e := &w.Events[g.head]
 	ends := func(t state.Truncate) bool { return e.Stamp.Pos == "" || fold.Compare(e.Stamp, t.Stamp) < 0 }
-	if g.n != 1 || slices.ContainsFunc(w.State.Truncates, ends) || len(m.Ends[g.h]) > 0 || len(m.Moved[g.h]) > 0 {
+	if g.n != 1 || slices.ContainsFunc(w.State.Truncates, ends) || w.isPending(g.h) {
 		return false
 	}
 	if ended, _ := m.Ended.Has(g.h); ended {
@@ -157,15 +155,12 @@ func (w *Work) addHistoryEvents(i int32) {
 	for k := head; k >= 0; k = w.Events[k].Next {
 		e := &w.Events[k]
 		fe := w.FoldEvent(e)
-		fe.TsUs = gather.Micros(e.Change)
-		if from, ok := w.OldKey(e); ok && fe.Image.HasGaps() {
-			fe.From = from
-			of := w.markHistory(from)
-			of.include(e.Stamp)
-			w.recordMove(of, h, &fe, e.Change.Record.TimestampMs)
-		}
-		if to, ok := w.NewKey(e); ok {
-			fe.To = to
+		if !fe.From.IsZero() && fe.Image.HasGaps() {
+			old := w.markHistory(fe.From)
+			old.include(e.Stamp)
+			w.noteLeft(old, h, &fe, e.Change.Record.TimestampMs)
+		} else {
+			fe.From = fold.Hash{}
 		}
 		g := &w.hist[i] // markHistory may have reallocated w.hist
 		g.txLen = max(g.txLen, fold.TxLen(e.Change.Source))
@@ -176,23 +171,6 @@ func (w *Work) addHistoryEvents(i int32) {
 	if g := &w.hist[i]; g.atMs == 0 {
 		g.atMs = w.NowMs
 	}
-}
-
-// followHistory marks the keys to which rows moved from h after the given stamp, because their carried values may change.
-func (w *Work) followHistory(h fold.Hash, after fold.Stamp) {
-	open := func(key fold.Hash, after fold.Stamp) []int32 {
-		switch g := w.markHistory(key); {
-		case !g.followed.extend(after):
-			return nil
-		case g.moves != nil:
-			return g.moves
-		}
-		return w.Table.Moved[key]
-	}
-	w.walkMoves(h, after, open, func(mv *state.Move) bool {
-		w.markHistory(mv.To).changesFrom(mv.Stamp)
-		return true
-	})
 }
 
 // chooseWindow selects the versions of a key that must be read.
@@ -376,10 +354,10 @@ func (w *Work) historyLine(g *historyKey) *replay.Line {
 		}
 		return x
 	}
-	for _, k := range w.Table.Ends[g.h] {
-		if x := &w.Table.State.Ends[k]; !w.beforeWindow(g, x) {
-			e := remove(x.Stamp, x.Us, w.FromRow(x.Before))
-			e.Sure = e.Before != nil
+	for i, p := range w.pending(g.h) {
+		if p.Kind == state.Unmatched && !w.beforeWindow(g, p.Stamp) {
+			e := w.restore(g.h, i)
+			remove(e.Stamp, e.TsUs, e.Before).Sure = e.Sure
 		}
 	}
 	rows := g.storedVersions()
@@ -477,24 +455,6 @@ func (w *Work) truncateApplies(t *state.Truncate, g *historyKey) bool {
 }
 
 // beforeWindow reports whether a stored delete is older than everything that may change, so that it still ends nothing.
-func (w *Work) beforeWindow(g *historyKey, x *state.End) bool {
-	return g.base != nil && fold.Compare(x.Stamp, w.txFloor(g)) < 0
-}
-
-// recordMove records in the state, once, that a row carries values from another key.
-func (w *Work) recordMove(from *historyKey, to fold.Hash, e *fold.Event, atMs int64) {
-	if from.hasMove == nil {
-		from.moves, from.hasMove = slices.Clone(w.Table.Moved[from.h]), map[keyChange]bool{}
-		for _, k := range from.moves {
-			mv := &w.State.Moves[k]
-			from.hasMove[keyChange{from.h, mv.To, mv.Origin}] = true
-		}
-	}
-	x := keyChange{from.h, to, e.Origin(from.h)}
-	if from.hasMove[x] {
-		return
-	}
-	from.hasMove[x], from.moves = true, append(from.moves, int32(len(w.State.Moves)))
-	w.State.Moves = append(w.State.Moves, state.Move{From: from.h, To: to, Stamp: e.Stamp, Origin: x.change, AtMs: w.RetentionStart(atMs)})
-	w.StateChanged = true
+func (w *Work) beforeWindow(g *historyKey, at fold.Stamp) bool {
+	return g.base != nil && fold.Compare(at, w.txFloor(g)) < 0
 }

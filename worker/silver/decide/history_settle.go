@@ -9,7 +9,6 @@ import (
 	"sluice.io/sluice/worker/silver/fold"
 	"sluice.io/sluice/worker/silver/record"
 	"sluice.io/sluice/worker/silver/replay"
-	"sluice.io/sluice/worker/silver/state"
 )
 
 // cutKeys is the default for known.Table.CutKeys.
@@ -80,7 +79,8 @@ func (w *Work) deferEvents() {
 func (w *Work) settleHistory(g *historyKey) {
 	l := g.line
 	w.Counts.Duplicates += l.Duplicates
-	if !g.mayChange {
+	if !g.mayChange { // it only supplied values
+		w.SetPending(g.h, append(g.left, w.pending(g.h)[len(w.left(g.h)):]...))
 		return
 	}
 	w.Counts.Unfilled += l.Unfilled
@@ -116,7 +116,7 @@ func (w *Work) settleHistory(g *historyKey) {
 			w.removeVersion(g.refs[row])
 		}
 	}
-	w.settleEnds(g)
+	w.SetPending(g.h, append(g.left, w.unmatchedEvents(g)...))
 }
 
 // versions returns the replayed versions of a key, each linked to its stored row. back maps the sequences of restored
@@ -149,31 +149,6 @@ func sameVersion(a, b *fold.Version) bool {
 func (w *Work) removeVersion(r rowRef) {
 	w.goneRefs = append(w.goneRefs, r)
 	w.Gone.add(r.location())
-}
-
-// settleEnds stores the deletes that no version reflects. They are kept as long as tombstones.
-func (w *Work) settleEnds(g *historyKey) {
-	old := slices.DeleteFunc(slices.Clone(w.Table.Ends[g.h]), func(k int32) bool { return w.beforeWindow(g, &w.Table.State.Ends[k]) })
-	same := len(old) == len(g.line.Lost)
-	for k := 0; same && k < len(old); k++ {
-		same = w.Table.State.Ends[old[k]].Stamp.Seq() == g.line.Lost[k].Stamp.Seq()
-	}
-	if same {
-		return
-	}
-	w.StateChanged = true
-	at := map[fold.Seq]int64{}
-	for _, k := range old {
-		x := &w.State.Ends[k]
-		at[x.Stamp.Seq()], x.AtMs = x.AtMs, discarded
-	}
-	for _, e := range g.line.Lost {
-		ms, ok := at[e.Stamp.Seq()]
-		if !ok {
-			ms = g.atMs
-		}
-		w.State.Ends = append(w.State.Ends, state.End{Hash: g.h, Stamp: e.Stamp, Us: e.TsUs, AtMs: ms, Before: w.ToRow(e.Before, false)})
-	}
 }
 
 // DropRefs takes the removed versions out of the index (D8).

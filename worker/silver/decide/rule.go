@@ -61,7 +61,7 @@ func (w *Work) applyRule(gi int32) bool {
 	m, g := w.Table, &w.Groups[gi]
 	entry, has, more := w.entry(g.h)
 	live := has && entry.File != index.Dead
-	if more || g.flags&hasUnpositioned != 0 && g.n > 1 && !oneStream(w.Events, g) || w.open(g.h) != nil || len(m.Moved[g.h]) > 0 {
+	if more || g.flags&hasUnpositioned != 0 && g.n > 1 && !oneStream(w.Events, g) || w.isPending(g.h) {
 		return false
 	}
 	if live && entry.Carried() && !w.replaces(g, entry) {
@@ -82,7 +82,7 @@ func (w *Work) applyRule(gi int32) bool {
 		return false
 	}
 	e := &w.Events[best]
-	if g.flags&hasHint != 0 && !w.plainHints(g) {
+	if g.flags&hasHint != 0 && w.hasFirstHalf(g) {
 		return false
 	}
 	if e.Op == connectors.Delete && m.Soft() && (live || !w.WholeBefore(e)) {
@@ -180,21 +180,6 @@ func (w *Work) plainOrder(g *Group, live bool) bool {
 			return false
 		}
 		live = op != connectors.Delete
-	}
-	return true
-}
-
-// plainHints reports whether the key changes in a group can skip the replay: there is no first half, whose row may be needed, and no
-// second half that may match a stored move.
-func (w *Work) plainHints(g *Group) bool {
-	for i := g.head; i >= 0; i = w.Events[i].Next {
-		e := &w.Events[i]
-		if e.Change.NewKey().Shape != nil && e.Op == connectors.Delete {
-			return false
-		}
-		if e.Change.OldKey().Shape != nil && len(w.State.Moves) > 0 {
-			return false
-		}
 	}
 	return true
 }

@@ -92,7 +92,7 @@ func (w *Work) sharedLate(gi int32, entry index.Entry, has bool, base *fold.Base
 
 // beforeDelete starts the replay of a key for which sharedLate holds before the delete, with a placeholder for the removed row. It
 // returns false for other keys.
-func (w *Work) beforeDelete(c *currentKey, add func(replay.Kind, fold.Event) *replay.Event) bool {
+func (w *Work) beforeDelete(c *currentKey, add func(replay.Kind, fold.Event)) bool {
 	if c.base == nil {
 		return false
 	}

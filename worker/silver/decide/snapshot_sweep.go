@@ -61,8 +61,8 @@ func (w *Work) sweepGhosts(ctx context.Context) error {
 			n += k
 		}
 		// A row that an insert shadowed, and that was gone by the time of the snapshot, no longer shares the key.
-		for k := range w.State.Opens {
-			c := w.markReplayed(w.State.Opens[k].Hash)
+		for _, h := range w.sharedKeys() {
+			c := w.markReplayed(h)
 			c.extra = append(c.extra, w.truncateEvent(of))
 		}
 		if n > 0 {

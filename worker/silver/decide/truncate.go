@@ -119,10 +119,7 @@ func (w *Work) findTruncated(ctx context.Context) error {
 
 // replayTruncates adds the truncates to the replay of keys whose rows depend on something older: carried values, or a shadowed row.
 func (w *Work) replayTruncates(ctx context.Context) error {
-	var hashes []fold.Hash
-	for i := range w.State.Opens {
-		hashes = append(hashes, w.State.Opens[i].Hash)
-	}
+	hashes := w.sharedKeys()
 	cutOff := rowSet{} // rows for which the index has only part of the hash
 	w.Table.Index.All(func(e *index.Entry) bool {
 		switch {

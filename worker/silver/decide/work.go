@@ -198,7 +198,8 @@ type ghosts struct {
 type keyWork struct {
 	Replayed    []currentKey
 	partialRows []partialRow
-	Healed      int // number of keys replayed because the table had them twice
+	decoded     map[fold.Hash][]state.Event // cache of pending
+	Healed      int                         // number of keys replayed because the table had them twice
 }
 
 // historyWork holds the replayed keys of a history and the versions to remove.

@@ -73,6 +73,11 @@ func New(t *known.Table, now time.Time) Gatherer {
 	return Gatherer{Table: t, State: t.State.Clone(), Partitions: map[fold.PartKey]*Partition{}, NowMs: now.UnixMilli()}
 }
 
+// SetPending replaces the pending events of a key.
+func (w *Gatherer) SetPending(h fold.Hash, events []state.Event) {
+	w.StateChanged = w.State.Pending.Set(h, events) || w.StateChanged
+}
+
 // findings records what the changes revealed about their sources.
 type findings struct {
 	Mixed        bool

@@ -12,9 +12,10 @@ import (
 
 // FoldEvent converts e to a fold.Event with its images.
 func (w *Gatherer) FoldEvent(e *Event) fold.Event {
-	fe := fold.Event{Stamp: e.Stamp, Sub: e.Change.Sub, Op: e.Op, Tx: fold.TxKey(e.Change)}
+	fe := fold.Event{Stamp: e.Stamp, Sub: e.Change.Sub, Op: e.Op, TsUs: Micros(e.Change), Tx: fold.TxKey(e.Change),
+		From: w.OldKey(e), To: w.NewKey(e)}
 	if e.Stamp.Pos == "" {
-		fe.Stamp.Ts = Micros(e.Change)
+		fe.Stamp.Ts = fe.TsUs
 		w.warnUnordered(e)
 	}
 	if e.Op != connectors.Delete {

@@ -173,7 +173,7 @@ func (w *Gatherer) placeByOffset(t *Truncate) {
 	}
 }
 
-// timeTruncates restores Stamp.Ts, which is not stored, for truncates without a position.
+// timeTruncates restores Stamp.Ts, which older releases do not store, for truncates without a position.
 func (w *Gatherer) timeTruncates() {
 	for i := range w.State.Truncates {
 		if t := &w.State.Truncates[i]; t.Stamp.Pos == "" {

@@ -59,20 +59,28 @@ func (w *Gatherer) Mentions(source string) bool {
 	return slices.ContainsFunc(w.Events, func(e Event) bool { return e.Change.After.Shape != nil && e.Change.After.Shape.Index(source) >= 0 })
 }
 
-// OldKey returns the old key of the second half of a key change, and whether e is one.
-func (w *Gatherer) OldKey(e *Event) (fold.Hash, bool) {
-	if e.Op == connectors.Delete || e.Change.OldKey().Shape == nil {
-		return fold.Hash{}, false
+// OldKey returns the old key if e is the second half of a key change, and otherwise the zero Hash.
+func (w *Gatherer) OldKey(e *Event) fold.Hash {
+	if e.Op == connectors.Delete {
+		return fold.Hash{}
 	}
-	h, why := w.KeyHash(e.Change, e.Change.OldKey())
-	return h, why == "" && h != e.Hash
+	return w.otherKey(e, e.Change.OldKey())
 }
 
-// NewKey returns the new key of the first half of a key change, and whether e is one.
-func (w *Gatherer) NewKey(e *Event) (fold.Hash, bool) {
-	if e.Op != connectors.Delete || e.Change.NewKey().Shape == nil {
-		return fold.Hash{}, false
+// NewKey returns the new key if e is the first half of a key change, and otherwise the zero Hash.
+func (w *Gatherer) NewKey(e *Event) fold.Hash {
+	if e.Op != connectors.Delete {
+		return fold.Hash{}
 	}
-	h, why := w.KeyHash(e.Change, e.Change.NewKey())
-	return h, why == "" && h != e.Hash
+	return w.otherKey(e, e.Change.NewKey())
+}
+
+// otherKey returns the hash of key if that is a valid key other than e's own.
+func (w *Gatherer) otherKey(e *Event, key connectors.Row) fold.Hash {
+	if key.Shape != nil {
+		if h, why := w.KeyHash(e.Change, key); why == "" && h != e.Hash {
+			return h
+		}
+	}
+	return fold.Hash{}
 }

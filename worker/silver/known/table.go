@@ -84,13 +84,9 @@ type Memory struct {
 	Store       *state.Store
 	State       *state.State
 	StateNumber int64 // number of the current state object, or -1
-	// Pending reports whether the state has unwritten changes. Lazy counts the merges since progress was last written.
-	Pending bool
+	// Unsaved reports whether the state has unwritten changes. Lazy counts the merges since progress was last written.
+	Unsaved bool
 	Lazy    int
-	// Opens, Moved and Ends index State.Opens, State.Moves (by old key) and State.Ends by key.
-	Opens map[fold.Hash]int32
-	Moved map[fold.Hash][]int32
-	Ends  map[fold.Hash][]int32
 	// Watermarks are the highest Kafka times merged, in ms.
 	Watermarks map[fold.PartKey]int64
 }
@@ -108,22 +104,6 @@ func (v *Version) Files() *table.Files {
 	f := v.Owner
 	f.Snap = v.Current()
 	return &f
-}
-
-// IndexState rebuilds Opens, Moved and Ends from the state.
-func (x *Memory) IndexState() {
-	x.Opens, x.Moved, x.Ends = map[fold.Hash]int32{}, map[fold.Hash][]int32{}, map[fold.Hash][]int32{}
-	for i := range x.State.Opens {
-		x.Opens[x.State.Opens[i].Hash] = int32(i)
-	}
-	for i := range x.State.Moves {
-		h := x.State.Moves[i].From
-		x.Moved[h] = append(x.Moved[h], int32(i))
-	}
-	for i := range x.State.Ends {
-		h := x.State.Ends[i].Hash
-		x.Ends[h] = append(x.Ends[h], int32(i))
-	}
 }
 
 // History reports whether the table has all versions of its rows (silver.scd.type=2).

@@ -18,6 +18,7 @@ var ErrFormat = errors.New("not a readable merge state")
 const (
 	magicState   = "SLUSTATE"
 	magicSegment = "SLUTOMBS"
+	magicPending = "SLUPENDS"
 	// Version is the format version of states and segments. A reader rejects higher versions.
 	Version = 1
 )
@@ -29,12 +30,12 @@ const (
 	sectionTopics            = 2  // State.Topics
 	sectionTruncates         = 3  // State.Truncates, except complete snapshots
 	sectionDeletes           = 4  // State.Deletes
-	sectionOpens             = 5  // State.Opens
-	sectionMoves             = 6  // State.Moves
+	sectionShared            = 5  // recent pending events of the kinds Base and Shared
+	sectionLeft              = 6  // recent pending events of the kind Left
 	sectionSegments          = 7  // State.Segments
 	sectionTombs             = 8  // State.Tombs
 	sectionWatermarks        = 9  // State.Watermarks
-	sectionEnds              = 10 // State.Ends
+	sectionUnmatched         = 10 // recent pending events of the kind Unmatched
 	sectionTruncateTimes     = 11 // Truncate.Us, by index in sectionTruncates
 	sectionReached           = 12 // highest position and time of each partition
 	sectionEpochs            = 13 // highest position and epoch start times of each source
@@ -46,6 +47,8 @@ const (
 	sectionSnapshotPositions = 19 // positions of the snapshots seen in each partition
 	sectionWaits             = 20 // State.Waits
 	sectionLacks             = 21 // State.Lacks
+	sectionPendingSegments   = 22 // the segments of pending events
+	sectionSettled           = 23 // keys whose pending events in those segments are gone
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -59,15 +62,11 @@ const (
 // Encode returns the bytes of a state object: magic, version, the non-empty sections, each with its number and length, and a
 // CRC-32C of all of these.
 func (s *State) Encode() []byte {
-	e := enc{b: append(make([]byte, 0, 1024), magicState...), sources: &rowSources{}}
-	e.u(Version)
-	section := func(id uint64, f func(*enc)) {
-		in := enc{sources: e.sources}
-		f(&in)
-		if len(in.b) > 0 {
-			e.u(id)
-			e.str(string(in.b))
-		}
+	e := begin(magicState, 1024)
+	section := e.section
+	var pending []keyEvents
+	for _, h := range s.Pending.recent.keys() {
+		pending = append(pending, keyEvents{h, s.Pending.Of(h)})
 	}
 	// Snapshots have their own section, which older readers skip. In sectionTruncates they would mistake them for truncates.
 	var truncates, snapshots []Truncate
@@ -99,36 +98,11 @@ func (s *State) Encode() []byte {
 			e.hash(x.Hash)
 		}
 	})
-	section(sectionOpens, func(e *enc) {
-		for _, o := range s.Opens {
-			e.hash(o.Hash)
-			e.i(o.AtMs)
-			e.row(o.Base)
-			e.flag(o.Dead)
-			e.stamp(o.Stamp)
-			e.u(uint64(len(o.Events)))
-			for i := range o.Events {
-				e.event(&o.Events[i])
-			}
-		}
-	})
-	section(sectionMoves, func(e *enc) {
-		for _, m := range s.Moves {
-			e.hash(m.From)
-			e.hash(m.To)
-			e.stamp(m.Stamp)
-			e.str(m.Origin)
-			e.str(m.Born)
-			e.i(m.AtMs)
-			e.row(m.Row)
-		}
-	})
+	section(sectionShared, func(e *enc) { encodeShared(e, pending) })
+	section(sectionLeft, func(e *enc) { encodeLeft(e, pending) })
 	section(sectionSegments, func(e *enc) {
 		for _, g := range s.Segments {
-			e.str(g.Name)
-			e.i(g.Count)
-			e.i(g.Size)
-			e.i(g.NewestMs)
+			e.segment(g)
 		}
 	})
 	section(sectionTombs, func(e *enc) {
@@ -143,15 +117,7 @@ func (s *State) Encode() []byte {
 			e.i(s.Watermarks[k])
 		}
 	})
-	section(sectionEnds, func(e *enc) {
-		for _, x := range s.Ends {
-			e.hash(x.Hash)
-			e.stamp(x.Stamp)
-			e.i(x.Us)
-			e.i(x.AtMs)
-			e.row(x.Before)
-		}
-	})
+	section(sectionUnmatched, func(e *enc) { encodeUnmatched(e, pending) })
 	section(sectionTruncateTimes, func(e *enc) {
 		for i, t := range truncates {
 			if t.Us != 0 {
@@ -177,12 +143,7 @@ func (s *State) Encode() []byte {
 			}
 		}
 	})
-	section(sectionRowTables, func(in *enc) {
-		for i, row := range e.sources.at {
-			in.u(row)
-			in.str(e.sources.tables[i])
-		}
-	})
+	section(sectionRowTables, encodeRowTables)
 	section(sectionOtherSources, func(e *enc) { encodeOthers(e, s.Lineages) })
 	section(sectionSnapshots, func(e *enc) {
 		for _, t := range snapshots {
@@ -198,30 +159,40 @@ func (s *State) Encode() []byte {
 			e.hash(h)
 		}
 	})
-	return binary.BigEndian.AppendUint32(e.b, crc32.Checksum(e.b, castagnoli))
+	section(sectionPendingSegments, func(e *enc) {
+		for _, g := range s.Pending.segments {
+			e.segment(g.Segment)
+		}
+	})
+	section(sectionSettled, func(e *enc) {
+		for _, k := range pending {
+			if len(k.events) == 0 {
+				e.hash(k.key)
+			}
+		}
+	})
+	return e.end()
 }
 
-// Decode reads what Encode wrote.
+// Decode reads what Encode wrote. The segments of pending events are only listed; Store.Load reads them.
 func Decode(data []byte) (*State, error) {
 	d, err := open(data, magicState)
 	if err != nil {
 		return nil, err
 	}
-	s := New()
-	var rows []*Row
-	for d.err == nil && d.b != "" {
-		id, body := d.u(), d.str()
-		in := &dec{b: body, err: d.err, rows: &rows}
-		for in.err == nil && in.b != "" {
-			s.item(in, id)
-		}
-		d.err = in.err
+	s, pending := New(), map[fold.Hash][]Event{}
+	d.sections(func(in *dec, id uint64) { s.item(in, id, pending) })
+	if len(pending) > 0 {
+		s.Pending.recent = records{}
+	}
+	for h, events := range pending {
+		s.Pending.recent[h] = encodeRecord(h, events)
 	}
 	return s, d.err
 }
 
-// item decodes the next item of section id into s.
-func (s *State) item(in *dec, id uint64) {
+// item decodes the next item of section id into s, or into pending.
+func (s *State) item(in *dec, id uint64, pending map[fold.Hash][]Event) {
 	switch id {
 	case sectionLineages:
 		decodeLineages(in, s.Lineages)
@@ -231,17 +202,8 @@ func (s *State) item(in *dec, id uint64) {
 		s.Truncates = append(s.Truncates, in.truncate())
 	case sectionDeletes:
 		s.Deletes = append(s.Deletes, Delete{in.str(), int32(in.i()), in.i(), in.hash()})
-	case sectionOpens:
-		o := Open{Hash: in.hash(), AtMs: in.i(), Base: in.row(), Dead: in.u() == 1, Stamp: in.stamp()}
-		for n := in.n(); n > 0 && in.err == nil; n-- {
-			o.Events = append(o.Events, in.event())
-		}
-		s.Opens = append(s.Opens, o)
-	case sectionMoves:
-		s.Moves = append(s.Moves, Move{From: in.hash(), To: in.hash(), Stamp: in.stamp(), Origin: in.str(), Born: in.str(), AtMs: in.i(),
-			Row: in.row()})
 	case sectionSegments:
-		s.Segments = append(s.Segments, Segment{in.str(), in.i(), in.i(), in.i()})
+		s.Segments = append(s.Segments, in.segment())
 	case sectionTombs:
 		s.Tombs = append(s.Tombs, in.tomb())
 	case sectionWatermarks:
@@ -250,8 +212,6 @@ func (s *State) item(in *dec, id uint64) {
 		}
 		k := fold.PartKey{Topic: in.str(), Partition: int32(in.i())}
 		s.Watermarks[k] = in.i()
-	case sectionEnds:
-		s.Ends = append(s.Ends, End{Hash: in.hash(), Stamp: in.stamp(), Us: in.i(), AtMs: in.i(), Before: in.row()})
 	case sectionTruncateTimes:
 		i, us := in.u(), in.i()
 		if i < uint64(len(s.Truncates)) {
@@ -270,11 +230,6 @@ func (s *State) item(in *dec, id uint64) {
 		if i < uint64(len(s.Topics)) {
 			s.Topics[i].Table, s.Topics[i].Mixed, s.Topics[i].Apart = table, is == topicMixed, is == topicApart
 		}
-	case sectionRowTables:
-		i, table := in.u(), in.str()
-		if i < uint64(len(*in.rows)) {
-			(*in.rows)[i].Table = table
-		}
 	case sectionOtherSources:
 		decodeOthers(in, s.Lineages)
 	case sectionSnapshots:
@@ -287,9 +242,49 @@ func (s *State) item(in *dec, id uint64) {
 		s.Waits = append(s.Waits, decodeWait(in))
 	case sectionLacks:
 		s.Lacks = append(s.Lacks, in.hash())
+	case sectionPendingSegments:
+		s.Pending.segments = append(s.Pending.segments, pendingSegment{Segment: in.segment()})
+	case sectionSettled:
+		pending[in.hash()] = nil
 	default:
-		in.b = "" // skip a section written by a newer release
+		if h, events := in.pending(id); len(events) > 0 {
+			pending[h] = append(pending[h], events...)
+		}
 	}
+}
+
+// section appends the section that f writes, unless it is empty.
+func (e *enc) section(id uint64, f func(*enc)) {
+	in := enc{sources: e.sources}
+	if f(&in); len(in.b) > 0 {
+		e.u(id)
+		e.str(string(in.b))
+	}
+}
+
+// sections calls item until it has read all items of all remaining sections.
+func (d *dec) sections(item func(in *dec, id uint64)) {
+	var rows []*Row
+	for d.err == nil && d.b != "" {
+		id, body := d.u(), d.str()
+		in := &dec{b: body, err: d.err, rows: &rows}
+		for in.err == nil && in.b != "" {
+			item(in, id)
+		}
+		d.err = in.err
+	}
+}
+
+// begin starts an object of about size bytes with its magic and version.
+func begin(magic string, size int) *enc {
+	e := &enc{b: append(make([]byte, 0, size), magic...), sources: &rowSources{}}
+	e.u(Version)
+	return e
+}
+
+// end returns the object with its checksum.
+func (e *enc) end() []byte {
+	return binary.BigEndian.AppendUint32(e.b, crc32.Checksum(e.b, castagnoli))
 }
 
 // open verifies an object's magic, checksum and version, and returns a decoder for its body.
@@ -324,12 +319,11 @@ func sortedParts[V any](m map[fold.PartKey]V) []fold.PartKey {
 
 // EncodeTombs returns the bytes of a segment.
 func EncodeTombs(tombs []Tomb) []byte {
-	e := enc{b: append(make([]byte, 0, 32+72*len(tombs)), magicSegment...)}
-	e.u(Version)
+	e := begin(magicSegment, 32+72*len(tombs))
 	for i := range tombs {
 		e.tomb(&tombs[i])
 	}
-	return binary.BigEndian.AppendUint32(e.b, crc32.Checksum(e.b, castagnoli))
+	return e.end()
 }
 
 // DecodeTombs reads what EncodeTombs wrote.

@@ -18,11 +18,7 @@ type State struct {
 	Waits []Wait
 	// Deletes are the newest few deletes of each partition whose tombstone record has not been seen.
 	Deletes []Delete
-	Opens   []Open
-	Moves   []Move
-	// Ends are, in a history, the deletes that no version shows. In a keyless table of current rows they are the removals that
-	// are waiting for a row again, although their stored tombstones still name an insert.
-	Ends []End
+	Pending Pending
 	// Lacks are the keys whose rows lack a value that bronze may have.
 	Lacks []fold.Hash
 	// Watermarks are the highest merged Kafka timestamps by partition, in ms. A change to them alone does not cause a write.
@@ -43,9 +39,7 @@ func (s *State) Clone() *State {
 	c.Truncates = slices.Clone(s.Truncates)
 	c.Waits = slices.Clone(s.Waits)
 	c.Deletes = slices.Clone(s.Deletes)
-	c.Opens = slices.Clone(s.Opens)
-	c.Moves = slices.Clone(s.Moves)
-	c.Ends = slices.Clone(s.Ends)
+	c.Pending = s.Pending.clone()
 	c.Lacks = slices.Clone(s.Lacks)
 	c.Segments = slices.Clone(s.Segments)
 	c.Tombs = slices.Clip(s.Tombs) // appended to, never changed
@@ -100,55 +94,12 @@ func (t *Truncate) Has(at fold.Stamp) bool {
 	return t.Snapshot && t.Stamp.EndsBelow(at)
 }
 
-// End is a delete that no version in a history shows.
-type End struct {
-	Hash   fold.Hash
-	Stamp  fold.Stamp
-	Us     int64 // the source's commit time in µs
-	AtMs   int64
-	Before *Row
-}
-
 // Delete is a delete that a tombstone record may follow.
 type Delete struct {
 	Topic     string
 	Partition int32
 	Offset    int64
 	Hash      fold.Hash
-}
-
-// Open is a key that was inserted while it already had a row. It holds the key's state before that and all events since, which
-// are replayed together with new events.
-type Open struct {
-	Hash fold.Hash
-	AtMs int64
-	// Base is the earlier row. If Dead is set, the key had a tombstone instead; with neither, the key was unknown.
-	Base   *Row
-	Dead   bool
-	Stamp  fold.Stamp
-	Events []Event
-}
-
-// Event is the stored form of fold.Event.
-type Event struct {
-	Stamp    fold.Stamp
-	Sub      int32
-	Op       connectors.Op
-	Tx       string
-	From, To fold.Hash
-	Image    *Row
-	Before   *Row
-}
-
-// Move is the first half of a key change whose second half has not arrived, or may still receive a late value.
-type Move struct {
-	From, To fold.Hash
-	Stamp    fold.Stamp
-	// Origin identifies this key change. Born identifies the one that moved the row to From, or is "" if it was inserted there.
-	Origin, Born string
-	AtMs         int64
-	// Row holds the columns of the old row that may be unavailable in the second half. It is nil once that half is merged.
-	Row *Row
 }
 
 // Row is a row image whose columns are identified by their source names.
@@ -178,7 +129,7 @@ type Tomb struct {
 	AtMs int64
 }
 
-// Segment describes an object that holds tombstones.
+// Segment describes an object that holds tombstones or pending events.
 type Segment struct {
 	Name  string // relative to the table's _sluice folder
 	Count int64

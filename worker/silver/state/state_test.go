@@ -16,6 +16,14 @@ import (
 	"sluice.io/sluice/worker/silver/fold"
 )
 
+func fullRow() (fold.Stamp, *Row) {
+	at := fold.Stamp{Pos: "pos", Off: 7, Epoch: 2, Part: 3, Exact: true}
+	tags := []connectors.Value{connectors.Text("a"), connectors.NullValue(), connectors.UnavailableValue()}
+	return at, &Row{Names: []string{"id", "tags"}, Rescue: []string{"", `"x"`}, From: []*fold.Stamp{nil, &at},
+		Values: []connectors.Value{connectors.Int(schema.Long, -5), connectors.Nested(schema.Array, tags)},
+		Stamp:  at, Meta: fold.Meta{Op: 'c', TsUs: 9, EventID: "t-3-7"}, Origin: "o", Guess: true}
+}
+
 func full() *State {
 	s := New()
 	src := s.Lineages.Source("shop")
@@ -23,22 +31,26 @@ func full() *State {
 	src.Names = []fold.LineageName{{Name: "mysql/1/binlog", Epoch: 1}, {Name: "mysql/2/binlog", Epoch: 2}}
 	p := s.Lineages.Part("t", 3, "shop")
 	p.Epoch, p.OldTs, p.Lineage = 2, 5, "mysql/2/binlog"
-	at := fold.Stamp{Pos: "pos", Off: 7, Epoch: 2, Part: 3, Exact: true}
-	row := &Row{Names: []string{"id", "tags"}, Values: []connectors.Value{connectors.Int(schema.Long, -5),
-		connectors.Nested(schema.Array, []connectors.Value{connectors.Text("a"), connectors.NullValue(), connectors.UnavailableValue()})},
-		Rescue: []string{"", `"x"`}, From: []*fold.Stamp{nil, &at}, Stamp: at, Meta: fold.Meta{Op: 'c', TsUs: 9, EventID: "t-3-7"}, Origin: "o", Guess: true}
+	at, row := fullRow()
 	s.Topics = []Topic{{Name: "t", Generation: 2, MaxPartition: 3}}
 	s.Truncates = []Truncate{{Topic: "t", Table: "shop.t", Stamp: at, AtMs: 11}}
 	s.Deletes = []Delete{{"t", 3, 8, fold.Hash{Lo: 1, Hi: 2}}}
-	s.Opens = []Open{{Hash: fold.Hash{Lo: 3}, AtMs: 4, Base: row, Stamp: at, Events: []Event{{Stamp: at, Sub: 1, Op: connectors.Insert,
-		Tx:   "9",
-		From: fold.Hash{Lo: 4}, Image: row}}}}
-	s.Moves = []Move{{From: fold.Hash{Lo: 5}, To: fold.Hash{Lo: 6}, Stamp: at, Origin: "o", Born: "?", AtMs: 12, Row: row}}
+	s.Pending.Set(fold.Hash{Lo: 3}, sharedKey(at, row))
+	s.Pending.Set(fold.Hash{Lo: 5}, leftKey(at, row))
 	s.Segments = []Segment{{"tombstones/1-0", 100, 2000, 13}}
 	s.Tombs = []Tomb{{Hash: fold.Hash{Lo: 7, Hi: 8}, Seq: at.Seq(), AtMs: 14}, {Hash: fold.Hash{Lo: 9}, Seq: at.Seq(), Add: at.Seq(),
 		AtMs: 15}}
 	s.Watermarks = map[fold.PartKey]int64{{Topic: "t", Partition: 3}: 16}
 	return s
+}
+
+func sharedKey(at fold.Stamp, row *Row) []Event {
+	return []Event{{Kind: Base, Stamp: at, Image: row, AtMs: 4},
+		{Kind: Shared, Stamp: at, Sub: 1, Op: connectors.Insert, Tx: "9", From: fold.Hash{Lo: 4}, Image: row, AtMs: 4}}
+}
+
+func leftKey(at fold.Stamp, row *Row) []Event {
+	return []Event{{Kind: Left, Stamp: at, Op: connectors.Delete, To: fold.Hash{Lo: 6}, Change: "o", Born: "?", Image: row, AtMs: 12}}
 }
 
 // stamps compares stamps with ==.
@@ -54,10 +66,10 @@ func TestStateComesBack(t *testing.T) {
 	if !bytes.Equal(got.Encode(), b) {
 		t.Fatalf("encoded again it differs:\n%x\n%x", got.Encode(), b)
 	}
-	if d := cmp.Diff(s.Moves, got.Moves, stamps); d != "" {
+	if d := cmp.Diff(leftKey(fullRow()), got.Pending.Of(fold.Hash{Lo: 5}), stamps); d != "" {
 		t.Fatal(d)
 	}
-	if d := cmp.Diff(s.Opens, got.Opens, stamps); d != "" {
+	if d := cmp.Diff(sharedKey(fullRow()), got.Pending.Of(fold.Hash{Lo: 3}), stamps); d != "" {
 		t.Fatal(d)
 	}
 	if d := cmp.Diff(s.Tombs, got.Tombs, stamps); d != "" {
@@ -147,7 +159,7 @@ func TestStoreMergesSegmentsAndCleansUp(t *testing.T) {
 	if len(seen) != 39000 && len(seen) != 40000 {
 		t.Fatalf("%d tombstones", len(seen))
 	}
-	if err := s.Clean(ctx, m, st); err != nil {
+	if err := s.Clean(ctx, m); err != nil {
 		t.Fatal(err)
 	}
 	left := 0
@@ -235,10 +247,11 @@ func TestHistoryStateGolden(t *testing.T) {
 	s := New()
 	at := fold.Stamp{Pos: "pos", Off: 7, Epoch: 2, Part: 3, Exact: true}
 	s.Truncates = []Truncate{{Topic: "t", Table: "a", Stamp: at, AtMs: 11}, {Topic: "t", Table: "b", Stamp: at, AtMs: 12, Us: 13}}
-	s.Ends = []End{{Hash: fold.Hash{Lo: 1, Hi: 2}, Stamp: at, Us: 14, AtMs: 15},
-		{Hash: fold.Hash{Lo: 3}, Stamp: at, Us: 16, AtMs: 17, Before: &Row{Names: []string{"id"},
-			Values: []connectors.Value{connectors.Int(schema.Long, 5)},
-			Rescue: []string{""}, From: []*fold.Stamp{nil}}}}
+	before := &Row{Names: []string{"id"}, Values: []connectors.Value{connectors.Int(schema.Long, 5)}, Rescue: []string{""},
+		From: []*fold.Stamp{nil}}
+	unmatched := []Event{{Kind: Unmatched, Op: connectors.Delete, Stamp: at, TsUs: 16, AtMs: 17, Before: before}}
+	s.Pending.Set(fold.Hash{Lo: 1, Hi: 2}, []Event{{Kind: Unmatched, Stamp: at, TsUs: 14, AtMs: 15}})
+	s.Pending.Set(fold.Hash{Lo: 3}, unmatched)
 	want, err := hex.DecodeString(goldenHistory)
 	if err != nil {
 		t.Fatal(err)
@@ -250,7 +263,7 @@ func TestHistoryStateGolden(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if d := cmp.Diff(s.Ends, got.Ends, stamps) + cmp.Diff(s.Truncates, got.Truncates, stamps); d != "" {
+	if d := cmp.Diff(unmatched, got.Pending.Of(fold.Hash{Lo: 3}), stamps) + cmp.Diff(s.Truncates, got.Truncates, stamps); d != "" {
 		t.Fatal(d)
 	}
 }
@@ -295,9 +308,9 @@ func TestSeveralSourcesComeBack(t *testing.T) {
 	*s.Lineages.Part("t", 1, "a") = fold.PartLineage{Epoch: 3, OldTs: 4, Lineage: "log", MaxPos: "of a", MaxTs: 5,
 		Again: fold.Again{Since: 6, Seen: 7, OnceMore: 8}}
 	row := func(table string) *Row { return &Row{Table: table, Meta: fold.Meta{Op: 'c', EventID: "t-1-2"}} }
-	s.Opens = []Open{{Base: row(""), Events: []Event{{Image: row("a\x00d\x00\x00u"), Before: row("")}}}}
-	s.Moves = []Move{{Row: row("a\x00d\x00\x00v")}}
-	s.Ends = []End{{Before: row("")}, {Before: row("b\x00d\x00s\x00w")}}
+	s.Pending.Set(fold.Hash{}, []Event{{Kind: Left, Image: row("a\x00d\x00\x00v")},
+		{Kind: Base, Image: row("")}, {Kind: Shared, Image: row("a\x00d\x00\x00u"), Before: row("")},
+		{Kind: Unmatched, Before: row("")}, {Kind: Unmatched, Before: row("b\x00d\x00s\x00w")}})
 	b := s.Encode()
 	if got := hex.EncodeToString(b[:len(b)-4]); got != goldenSources {
 		t.Fatalf("the bytes of format %d changed:\n%s", Version, got)
@@ -306,7 +319,7 @@ func TestSeveralSourcesComeBack(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if d := cmp.Diff(s, got, stamps); d != "" {
+	if d := cmp.Diff(s, got, stamps, cmp.AllowUnexported(Pending{})); d != "" {
 		t.Fatal(d)
 	}
 	if got.Lineages.First != "b" || got.Lineages.Epoch("t", 1) != 3 || got.Lineages.Epoch("t", 0) != 0 {
@@ -335,7 +348,7 @@ func TestPlacesOfSnapshotsComeBack(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if d := cmp.Diff(s, got, stamps); d != "" {
+	if d := cmp.Diff(s, got, stamps, cmp.AllowUnexported(Pending{})); d != "" {
 		t.Fatal(d)
 	}
 }
@@ -348,20 +361,22 @@ func TestLiftedStampComesBack(t *testing.T) {
 	if !lifted.Lifted || fold.Compare(lifted, before) <= 0 {
 		t.Fatalf("%+v does not lie behind %+v", lifted, before)
 	}
-	s := New()
-	s.Opens = []Open{{Hash: fold.Hash{Lo: 3}, Stamp: before, Events: []Event{{Stamp: lifted, Op: connectors.Delete}}}}
 	const golden = "534c555354415445010557000000000000000300000000000000011300000002706f7300000003000000000000000901" +
 		"021300000002706f730000000300000000000000080003000000000000000000000000000000000000000000000000000000"
-	b := s.Encode()
-	if got := hex.EncodeToString(b[:len(b)-4]); got != golden {
-		t.Fatalf("the bytes of format %d changed:\n%s", Version, got)
-	}
-	got, err := Decode(b)
+	b, err := hex.DecodeString(golden)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if at := got.Opens[0].Events[0].Stamp; at != lifted || fold.Compare(at, before) <= 0 {
-		t.Fatalf("%+v, want %+v", at, lifted)
+	b = (&enc{b: b}).end()
+	for range 2 { // as stored, and as written again
+		got, err := Decode(b)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if at := got.Pending.Of(fold.Hash{Lo: 3})[0].Stamp; at != lifted {
+			t.Fatalf("%+v, want %+v", at, lifted)
+		}
+		b = got.Encode()
 	}
 }
 
@@ -415,7 +430,7 @@ func TestStatesAreRetired(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if err := s.Clean(ctx, m, st); err != nil {
+	if err := s.Clean(ctx, m); err != nil {
 		t.Fatal(err)
 	}
 	got, err := other.Load(ctx, at)

@@ -16,7 +16,9 @@ import (
 const (
 	folder      = "_sluice/"
 	stateFolder = folder + "state/"
-	tombFolder  = folder + "tombstones/"
+	// The folders of segments, below folder.
+	tombFolder    = "tombstones/"
+	pendingFolder = "pending/"
 
 	// inlineTombs is how many tombstones a state object may hold before they go to a segment.
 	inlineTombs = 2048
@@ -57,6 +59,25 @@ func name(m int64) string { return fmt.Sprintf("%s%020d", stateFolder, m) }
 
 // Load reads the state committed by merge m. If m < 0, it returns an empty state.
 func (s *Store) Load(ctx context.Context, m int64) (*State, error) {
+	st, err := s.Peek(ctx, m)
+	if err != nil {
+		return nil, err
+	}
+	for i := range st.Pending.segments {
+		g := &st.Pending.segments[i]
+		data, err := s.bucket.Get(ctx, s.root+folder+g.Name)
+		if err == nil {
+			*g, err = decodePending(g.Name, data)
+		}
+		if err != nil {
+			return nil, fmt.Errorf("read %s of merge state %d: %w", g.Name, m, err)
+		}
+	}
+	return st, nil
+}
+
+// Peek is like Load, but reads only the state object. The result lacks pending events, and must not be merged with or saved.
+func (s *Store) Peek(ctx context.Context, m int64) (*State, error) {
 	if m < 0 {
 		return New(), nil
 	}
@@ -102,6 +123,9 @@ func (s *Store) segment(ctx context.Context, g Segment) ([]Tomb, error) {
 // so the retry of an interrupted merge reuses its own object.
 func (s *Store) Save(ctx context.Context, m int64, st *State, keep func(*Tomb) bool, expired int64) (int64, error) {
 	if err := s.compact(ctx, m, st, keep, expired); err != nil {
+		return 0, err
+	}
+	if err := s.savePending(ctx, m, &st.Pending); err != nil {
 		return 0, err
 	}
 	data := st.Encode()
@@ -173,6 +197,42 @@ func (s *Store) putOnce(ctx context.Context, key string, data []byte) error {
 	return err
 }
 
+// putSegment writes a segment of merge m under the first free name in a folder, and returns that name.
+func (s *Store) putSegment(ctx context.Context, in string, m int64, data []byte) (string, error) {
+	for n := 0; ; n++ {
+		name := fmt.Sprintf("%s%020d-%d", in, m, n)
+		switch err := s.putOnce(ctx, s.root+folder+name, data); {
+		case err == nil:
+			return name, nil
+		case !errors.Is(err, store.ErrExists):
+			return "", fmt.Errorf("write %s of the merge state: %w", name, err)
+		}
+	}
+}
+
+// savePending moves the recent pending events to a segment if there are too many.
+func (s *Store) savePending(ctx context.Context, m int64, p *Pending) error {
+	all, stay := p.due()
+	if all == nil {
+		return nil
+	}
+	segments := slices.Clone(p.segments[:stay])
+	if len(all) > 0 {
+		data := encodePending(all)
+		name, err := s.putSegment(ctx, pendingFolder, m, data)
+		if err != nil {
+			return err
+		}
+		g, err := decodePending(name, data) // so that no record keeps the memory of an older segment
+		if err != nil {
+			return err
+		}
+		segments = append(segments, g)
+	}
+	*p = Pending{segments: segments}
+	return nil
+}
+
 // compact moves inline tombstones to a segment if there are too many, combines segments of similar size, and drops segments
 // whose tombstones have all expired.
 func (s *Store) compact(ctx context.Context, m int64, st *State, keep func(*Tomb) bool, expired int64) error {
@@ -185,28 +245,19 @@ func (s *Store) compact(ctx context.Context, m int64, st *State, keep func(*Tomb
 		st.Tombs = tombs
 		return nil
 	}
-	n := 0
-	write := func(tombs []Tomb) error {
+	write := func(tombs []Tomb) (err error) {
 		if len(tombs) == 0 {
 			return nil
 		}
 		data := EncodeTombs(tombs)
-		for {
-			g := Segment{Name: fmt.Sprintf("tombstones/%020d-%d", m, n), Count: int64(len(tombs)), Size: int64(len(data))}
-			n++
-			for i := range tombs {
-				g.NewestMs = max(g.NewestMs, tombs[i].AtMs)
-			}
-			err := s.putOnce(ctx, s.root+folder+g.Name, data)
-			if errors.Is(err, store.ErrExists) {
-				continue
-			}
-			if err != nil {
-				return fmt.Errorf("write tombstones %s: %w", g.Name, err)
-			}
-			st.Segments = append(st.Segments, g)
-			return nil
+		g := Segment{Count: int64(len(tombs)), Size: int64(len(data))}
+		for i := range tombs {
+			g.NewestMs = max(g.NewestMs, tombs[i].AtMs)
 		}
+		if g.Name, err = s.putSegment(ctx, tombFolder, m, data); err == nil {
+			st.Segments = append(st.Segments, g)
+		}
+		return err
 	}
 	if err := write(tombs); err != nil {
 		return err
@@ -263,33 +314,31 @@ func mergeable(g []Segment) []int {
 
 // Clean deletes the objects that neither the valid state m nor those just before it refer to, including objects left by other
 // writers. It lists the bucket, so call it only occasionally.
-func (s *Store) Clean(ctx context.Context, m int64, st *State) error {
+func (s *Store) Clean(ctx context.Context, m int64) error {
 	used := map[string]bool{}
-	for _, g := range st.Segments {
-		used[g.Name] = true
-	}
-	for v := max(0, m-3); v < m; v++ {
-		if old, err := s.Load(ctx, v); err == nil {
-			for _, g := range old.Segments {
-				used[g.Name] = true
-			}
+	for v := max(0, m-late); v <= m; v++ {
+		st, err := s.Peek(ctx, v)
+		if v < m && (errors.Is(err, store.ErrNotFound) || errors.Is(err, ErrFormat)) {
+			continue
+		} else if err != nil {
+			return err
+		}
+		for _, g := range st.Segments {
+			used[s.root+folder+g.Name] = true
+		}
+		for _, g := range st.Pending.segments {
+			used[s.root+folder+g.Name] = true
 		}
 	}
 	var old []string
-	for info, err := range s.bucket.List(ctx, s.root+stateFolder, "") {
-		if err != nil {
-			return fmt.Errorf("list merge states: %w", err)
-		}
-		if v, ok := number(info.Key, s.root+stateFolder); ok && v < m-late {
-			old = append(old, info.Key)
-		}
-	}
-	for info, err := range s.bucket.List(ctx, s.root+tombFolder, "") {
-		if err != nil {
-			return fmt.Errorf("list tombstones: %w", err)
-		}
-		if v, ok := number(info.Key, s.root+tombFolder); ok && v <= m && !used[strings.TrimPrefix(info.Key, s.root+folder)] {
-			old = append(old, info.Key)
+	for in, newest := range map[string]int64{stateFolder: m - late - 1, folder + tombFolder: m, folder + pendingFolder: m} {
+		for info, err := range s.bucket.List(ctx, s.root+in, "") {
+			if err != nil {
+				return fmt.Errorf("list %s: %w", s.root+in, err)
+			}
+			if v, ok := number(info.Key, s.root+in); ok && v <= newest && !used[info.Key] {
+				old = append(old, info.Key)
+			}
 		}
 	}
 	return s.drop(ctx, old)

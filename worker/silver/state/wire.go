@@ -13,7 +13,7 @@ import (
 // enc appends the values that sections and segments consist of.
 type enc struct {
 	b []byte
-	// sources collects the source tables of the encoded rows for sectionRowTables. It is nil when encoding a segment.
+	// sources collects the source tables of the encoded rows for sectionRowTables.
 	sources *rowSources
 }
 
@@ -30,15 +30,20 @@ func (e *enc) str(s string) {
 	e.u(uint64(len(s)))
 	e.b = append(e.b, s...)
 }
+
+// hashBytes is the size of an encoded hash.
+const hashBytes = 12
+
 func (e *enc) hash(h fold.Hash) {
 	e.b = binary.BigEndian.AppendUint64(e.b, h.Lo)
 	e.b = binary.BigEndian.AppendUint32(e.b, h.Hi)
 }
 
-// Kinds of stamp, encoded before the sequence. Older readers treat any value other than stampExact as 0.
+// Kinds of stamp, encoded before the sequence. Older readers treat values that they do not know as 0.
 const (
 	stampExact  = 1
 	stampLifted = 2
+	stampTimed  = 3 // plus Stamp.Ts, which orders changes without a position across partitions
 )
 
 func (e *enc) stamp(s fold.Stamp) {
@@ -46,6 +51,8 @@ func (e *enc) stamp(s fold.Stamp) {
 	case s.Lifted:
 		e.u(stampLifted)
 		s.Lifted = false // already encoded in the kind
+	case s.Pos == "" && s.Ts > 0:
+		e.u(stampTimed + uint64(s.Ts))
 	default:
 		e.flag(s.Exact)
 	}
@@ -104,12 +111,12 @@ func (d *dec) str() string {
 }
 
 func (d *dec) hash() fold.Hash {
-	if len(d.b) < 12 {
+	if len(d.b) < hashBytes {
 		d.fail("hash cut off")
 		return fold.Hash{}
 	}
-	b := []byte(d.b[:12])
-	d.b = d.b[12:]
+	b := []byte(d.b[:hashBytes])
+	d.b = d.b[hashBytes:]
 	return fold.Hash{Lo: binary.BigEndian.Uint64(b), Hi: binary.BigEndian.Uint32(b[8:])}
 }
 
@@ -120,6 +127,9 @@ func (d *dec) stamp() fold.Stamp {
 		d.fail(err.Error())
 	}
 	s.Exact, s.Lifted = is == stampExact, is == stampLifted
+	if is > stampTimed {
+		s.Ts = int64(is - stampTimed)
+	}
 	return s
 }
 
@@ -133,6 +143,15 @@ func (e *enc) truncate(t *Truncate) {
 func (d *dec) truncate() Truncate {
 	return Truncate{Topic: d.str(), Table: d.str(), Stamp: d.stamp(), AtMs: d.i()}
 }
+
+func (e *enc) segment(g Segment) {
+	e.str(g.Name)
+	e.i(g.Count)
+	e.i(g.Size)
+	e.i(g.NewestMs)
+}
+
+func (d *dec) segment() Segment { return Segment{d.str(), d.i(), d.i(), d.i()} }
 
 func (e *enc) tomb(t *Tomb) {
 	e.hash(t.Hash)
@@ -151,22 +170,6 @@ func (e *enc) flag(b bool) {
 	} else {
 		e.u(0)
 	}
-}
-
-func (e *enc) event(v *Event) {
-	e.stamp(v.Stamp)
-	e.i(int64(v.Sub))
-	e.u(uint64(v.Op))
-	e.str(v.Tx)
-	e.hash(v.From)
-	e.hash(v.To)
-	e.row(v.Image)
-	e.row(v.Before)
-}
-
-func (d *dec) event() Event {
-	return Event{Stamp: d.stamp(), Sub: int32(d.i()), Op: connectors.Op(d.u()), Tx: d.str(), From: d.hash(), To: d.hash(),
-		Image: d.row(), Before: d.row()}
 }
 
 func (e *enc) row(r *Row) {
