@@ -19,18 +19,19 @@ import (
 	"sluice.io/sluice/worker/silver/evolve"
 )
 
-// past returns changes from the bronze tables of a silver table (silver.Past). It is owned by one goroutine.
+// past returns changes from the bronze tables of a silver table (silver.Past).
 type past struct {
 	lake  store.Bucket
 	cfg   *config.Sink
 	table string // path of the silver table
-	dec   connectors.Decoder
-	feeds []string // paths of the bronze tables
+	// decoder returns a new decoder, since that of the task is in use by its merges.
+	decoder func(*config.Sink) (connectors.Decoder, error)
+	feeds   []string // paths of the bronze tables
 }
 
 // past returns what the task's bronze tables have about one of its silver tables.
 func (t *tableRun) past(table string) *past {
-	p := &past{lake: t.lake, cfg: t.cfg, table: table, dec: t.dec}
+	p := &past{lake: t.lake, cfg: t.cfg, table: table, decoder: t.u.rt.decoder}
 	for _, x := range t.feeds {
 		p.feeds = append(p.feeds, x.path)
 	}
@@ -39,14 +40,19 @@ func (t *tableRun) past(table string) *past {
 
 // Changes implements silver.Past.
 func (p *past) Changes(ctx context.Context, want func(connectors.Row) bool) iter.Seq2[silver.PastPiece, error] {
-	o := bronze.SearchOptions{Sure: p.cfg.Format == "debezium"}
-	if len(p.cfg.SilverKeys) == 0 { // otherwise columns of the row are the key
-		o.Key = func(r *connectors.Record) bool {
-			out, err := p.dec.Decode(nil, r)
-			return err != nil || len(out) != 1 || out[0].Kind != connectors.Tombstone || out[0].Key.IsZero() || want(out[0].Key)
-		}
-	}
 	return func(yield func(silver.PastPiece, error) bool) {
+		dec, err := p.decoder(p.cfg)
+		if err != nil {
+			yield(silver.PastPiece{}, err)
+			return
+		}
+		o := bronze.SearchOptions{Sure: p.cfg.Format == "debezium"}
+		if len(p.cfg.SilverKeys) == 0 { // otherwise columns of the row are the key
+			o.Key = func(r *connectors.Record) bool {
+				out, err := dec.Decode(nil, r)
+				return err != nil || len(out) != 1 || out[0].Kind != connectors.Tombstone || out[0].Key.IsZero() || want(out[0].Key)
+			}
+		}
 		for _, path := range p.feeds {
 			t, err := delta.Open(ctx, p.lake, path)
 			if errors.Is(err, delta.ErrNotTable) {
@@ -56,7 +62,7 @@ func (p *past) Changes(ctx context.Context, want func(connectors.Row) bool) iter
 				yield(silver.PastPiece{}, err)
 				return
 			}
-			for found, err := range bronze.Search(ctx, t.Cached(), p.dec, o) {
+			for found, err := range bronze.Search(ctx, t.Cached(), dec, o) {
 				if err != nil {
 					yield(silver.PastPiece{}, err)
 					return
@@ -136,13 +142,10 @@ func Why(ctx context.Context, o WhyOptions, q silver.Question) (*silver.Story, e
 	if err != nil {
 		return nil, err
 	}
-	p := &past{lake: o.Lake, cfg: o.Config, feeds: slices.Sorted(maps.Keys(feeds))}
+	reads := &Runtime{o: Options{Formats: o.Formats}}
+	p := &past{lake: o.Lake, cfg: o.Config, feeds: slices.Sorted(maps.Keys(feeds)), decoder: reads.decoder}
 	if !o.Anywhere {
 		p.table = o.Table
-	}
-	reads := &Runtime{o: Options{Formats: o.Formats}}
-	if p.dec, err = reads.decoder(o.Config); err != nil {
-		return nil, fmt.Errorf("read the events of %s: %w", o.Table, err)
 	}
 	return silver.Explain(ctx, silver.Options{Bucket: o.Lake, Path: o.Table, Connector: o.Config.Name, Config: o.Config}, p, q)
 }

@@ -273,7 +273,6 @@ func (m *Merger) accept(w *merge, saved *savedState) {
 	if saved.written {
 		m.StateNumber, m.Unsaved = saved.number, false
 	}
-	m.pruneRecalls(w)
 	m.stats.Upserted += int64(len(w.Winners))
 	if w.Healed > 0 {
 		m.Log.Warn("keys that the table had more than once have one row again", "keys", w.Healed)

@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -102,7 +103,7 @@ type StoryEvent struct {
 // Explain reports what each event of a row did, using the same replay as the merge. o is as for Open and determines how events are read.
 // Explain writes nothing.
 func Explain(ctx context.Context, o Options, past Past, q Question) (*Story, error) {
-	m, err := openReadOnly(ctx, o)
+	m, err := openView(ctx, o)
 	if err != nil {
 		return nil, err
 	}
@@ -110,7 +111,7 @@ func Explain(ctx context.Context, o Options, past Past, q Question) (*Story, err
 	if err != nil {
 		return nil, err
 	}
-	c, err := m.chronicle(ctx, past, h)
+	c, err := m.chronicle(ctx, past, math.MaxInt64, h)
 	if err != nil {
 		return nil, fmt.Errorf("read the events of %s: %w", m.opt.Path, err)
 	}
@@ -186,19 +187,12 @@ type explainer struct {
 
 func (t *explainer) play() {
 	t.of, t.names = map[*replay.Event]*connectors.Change{}, map[fold.Seq]string{}
-	events := t.c.merged(t.merged)
+	var events []*replay.Event
+	events, t.rows = t.c.replay(t.merged)
 	for _, e := range events {
-		t.of[e] = &t.c.changes[e.Ref]
-	}
-	for i := range t.m.State.Truncates {
-		if x := &t.m.State.Truncates[i]; x.Snapshot {
-			e := &replay.Event{Snapshot: true, Event: fold.Event{Stamp: x.Stamp, Op: connectors.Truncate, TsUs: x.Us}}
-			e.Takes = func(row *fold.Image) bool { return x.Takes(row.Stamp, row.Meta.TsUs) }
-			events, t.of[e] = append(events, e), nil
+		if !e.Snapshot {
+			t.of[e] = &t.c.changes[e.Ref]
 		}
-	}
-	t.rows = replay.Replay(events, t.c.rules(t.m))
-	for _, e := range events {
 		t.names[e.Stamp.Seq()] = t.name(e)
 	}
 }
@@ -229,7 +223,7 @@ func (t *explainer) events() []StoryEvent {
 	}
 	var all []placed
 	for e, c := range t.of {
-		if c == nil || e.Key != t.h && e.Op != connectors.Truncate {
+		if e.Key != t.h && e.Op != connectors.Truncate {
 			continue
 		}
 		x := t.event(c)
@@ -343,7 +337,7 @@ func (t *explainer) rowAt(at string) ([]connectors.Value, error) {
 	} else if at != "" {
 		var place *fold.Stamp
 		for e, c := range t.of {
-			if c != nil && c.Record.EventID() == at && e.Op != connectors.Truncate {
+			if c.Record.EventID() == at && e.Op != connectors.Truncate {
 				place = &e.Stamp
 			}
 		}
@@ -365,7 +359,7 @@ func (t *explainer) rowAt(at string) ([]connectors.Value, error) {
 
 func (t *explainer) someEvent() string {
 	for e, c := range t.of {
-		if c != nil && e.Key == t.h {
+		if e.Key == t.h {
 			return c.Record.EventID()
 		}
 	}

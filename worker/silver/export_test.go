@@ -1,12 +1,32 @@
 package silver
 
 import (
+	"context"
+	"time"
+
 	"sluice.io/sluice/worker/silver/index"
 	"sluice.io/sluice/worker/silver/record"
 )
 
 // KeyIndex lets tests damage the key index.
 func (m *Merger) KeyIndex() *index.Index { return m.Index }
+
+// Recall runs Idle, waits for the search in bronze that it may have started, and commits the result.
+func (m *Merger) Recall(ctx context.Context) error {
+	for range 2 { // the first search may have begun during a merge
+		if err := m.Idle(ctx); err != nil {
+			return err
+		}
+		if s := m.recalls.search; s != nil {
+			<-s.done
+			if err := m.Idle(ctx); err != nil {
+				return err
+			}
+		}
+		m.recalls.next = time.Time{}
+	}
+	return nil
+}
 
 // Tombstones returns how many removed files the Merger's snapshot remembers.
 func (m *Merger) Tombstones() int { return m.Snap.NumTombstones() }

@@ -98,9 +98,10 @@ func (m *Merger) Merge(ctx context.Context, batches []Batch) (Result, error) {
 				if _, err := m.Maintain(ctx); err != nil && ctx.Err() == nil {
 					m.Log.Warn("upkeep failed; it is tried again later", "error", err)
 				}
+				err = m.recall(ctx, false)
 				res.Took.Upkeep = m.now().Sub(start)
 			}
-			return res, nil
+			return res, err
 		}
 		if w.Partial {
 			before.add(res.Took)

@@ -133,10 +133,7 @@ func (m *Merger) loadAt(ctx context.Context, snap *delta.Snapshot) error {
 		return err
 	}
 	done := progress.Of(snap, m.opt.Connector)
-	stateNumber := int64(-1)
-	if v, ok := snap.Txn(done.StateID()); ok {
-		stateNumber = v
-	}
+	number := stateNumber(snap, done)
 	if m.Snap == nil && len(done.Durable) > 0 {
 		switch err := m.checkRestore(ctx, -1, snap.Version); {
 		case errors.Is(err, ErrSetBack): // it happened while no task was running
@@ -146,7 +143,7 @@ func (m *Merger) loadAt(ctx context.Context, snap *delta.Snapshot) error {
 			return err
 		}
 	}
-	if m.Loaded && (stateNumber != m.StateNumber || !maps.Equal(done.Durable, m.done.Durable)) {
+	if m.Loaded && (number != m.StateNumber || !maps.Equal(done.Durable, m.done.Durable)) {
 		m.Loaded = false // another owner has merged, so the state in memory is invalid
 	}
 	if m.Loaded {
@@ -161,11 +158,11 @@ func (m *Merger) loadAt(ctx context.Context, snap *delta.Snapshot) error {
 		// The caller believes that these merges are done.
 		return fmt.Errorf("%w: %s was merged to version %d, and the table has it to %d", ErrFenced, feed, m.done.At(feed), done.At(feed))
 	} else {
-		st, err := m.Store.Load(ctx, stateNumber)
+		st, err := m.Store.Load(ctx, number)
 		if err != nil {
 			return err
 		}
-		m.State, m.StateNumber, m.Unsaved = st, stateNumber, false
+		m.State, m.StateNumber, m.Unsaved = st, number, false
 		m.done, m.Lazy = done, 0
 		maps.Copy(m.Watermarks, st.Watermarks)
 		if err := m.buildIndex(ctx); err != nil {
@@ -175,6 +172,14 @@ func (m *Merger) loadAt(ctx context.Context, snap *delta.Snapshot) error {
 	m.Snap, m.Loading = snap, nil
 	m.Loaded, m.ready = true, true
 	return nil
+}
+
+// stateNumber returns the number of the state that is valid in a version, or -1.
+func stateNumber(snap *delta.Snapshot, done *progress.Progress) int64 {
+	if n, ok := snap.Txn(done.StateID()); ok {
+		return n
+	}
+	return -1
 }
 
 // Stats returns what the Merger has done, and how large its table is.
@@ -193,6 +198,7 @@ func (m *Merger) Schema() schema.Schema { return m.Columns.Schema }
 
 // Close commits unwritten progress and releases memory.
 func (m *Merger) Close(ctx context.Context) error {
+	m.recalls.stop()
 	if m.ready && m.Delta != nil && m.done.Waits() {
 		if err := m.Flush(ctx); err != nil && !errors.Is(err, ErrFenced) {
 			return err

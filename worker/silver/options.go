@@ -52,7 +52,7 @@ type Options struct {
 	Spares *columnar.Spares
 	// Upkeep tunes compaction and checkpoints; the zero value is the default.
 	Upkeep Upkeep
-	// Past, if not nil, supplies already merged changes, from which Idle fills values that rows lack.
+	// Past, if not nil, supplies already merged changes, from which doubtful carried values are corrected.
 	Past Past
 	// Behind, if not nil, reports whether more batches are waiting after the current Merge. Compaction that is not urgent then waits for
 	// Idle, to avoid rewriting rows that are about to be superseded.

@@ -13,13 +13,14 @@ import (
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/worker/silver/fold"
 	"sluice.io/sluice/worker/silver/gather"
-	"sluice.io/sluice/worker/silver/index"
+	"sluice.io/sluice/worker/silver/known"
 	"sluice.io/sluice/worker/silver/progress"
 	"sluice.io/sluice/worker/silver/replay"
+	"sluice.io/sluice/worker/silver/state"
 	"sluice.io/sluice/worker/silver/table"
 )
 
-// Past provides the earlier changes of a table from bronze.
+// Past provides the earlier changes of a table from bronze. A Merger uses it from one goroutine of its own, concurrently with merges.
 type Past interface {
 	// Changes yields, in pieces, the changes of all records that have no key or a key that want accepts. It may yield others too. The
 	// records of a partition are in order.
@@ -41,46 +42,59 @@ const (
 	maxLetters = 1000
 )
 
+// errTooMany reports that the events of a chronicle exceed its limit.
+var errTooMany = errors.New("too many events")
+
 // chronicle holds all events, with their stamps, of some keys and of the keys they exchanged rows with.
 type chronicle struct {
+	table   *known.Table
 	events  []*replay.Event
 	changes []connectors.Change // by Event.Ref
+	// ends holds the ends of complete snapshots, by stamp.
+	ends    map[fold.Seq]*replay.Event
 	letters []connectors.DeadLetter
 	left    []connectors.Change // changes that the connector's transforms drop
+	room    int64               // bytes that further events may take
 }
 
-// chronicle reads the events of the given keys from past.
-func (m *Merger) chronicle(ctx context.Context, past Past, keys ...fold.Hash) (*chronicle, error) {
-	c := &chronicle{}
+// chronicle reads the events of the given keys from past. It returns errTooMany if they take more than limit bytes.
+func (m *Merger) chronicle(ctx context.Context, past Past, limit int64, keys ...fold.Hash) (*chronicle, error) {
+	c := &chronicle{table: &m.Table, ends: map[fold.Seq]*replay.Event{}, room: limit}
 	known, wanted := map[fold.Hash]bool{}, map[fold.Hash]bool{}
 	for _, h := range keys {
 		wanted[h] = true
 	}
 	for round := 0; len(wanted) > 0 && round < maxRelated; round++ {
-		related, err := c.search(ctx, m, past, wanted, round == 0)
+		w := gather.New(&m.Table, m.now())
+		w.Merged = true
+		related, err := c.search(ctx, &w, past, wanted, round == 0)
 		if err != nil {
 			return nil, err
 		}
 		maps.Copy(known, wanted)
 		wanted = related
-		maps.DeleteFunc(wanted, func(h fold.Hash, _ bool) bool { return known[h] })
+		maps.DeleteFunc(wanted, func(h fold.Hash, _ bool) bool { return known[h] || h.IsZero() })
 	}
 	return c, nil
 }
 
 // search adds the events of the wanted keys and returns the other keys of their key changes. If first is set, it also adds truncates,
 // dropped changes and dead letters.
-func (c *chronicle) search(ctx context.Context, m *Merger, past Past, wanted map[fold.Hash]bool, first bool) (map[fold.Hash]bool, error) {
-	w := gather.New(&m.Table, m.now())
-	w.Merged = true
+func (c *chronicle) search(ctx context.Context, w *gather.Gatherer, past Past, wanted map[fold.Hash]bool,
+	first bool) (map[fold.Hash]bool, error) {
 	hash := func(key connectors.Row) (fold.Hash, bool) {
-		key, _ = m.Columns.Typed(key)
-		h, why := w.KeyHash(nil, key)
+		key, _ = c.table.Columns.Typed(key)
+		h, why := w.KeyHash(key)
 		return h, why == ""
 	}
 	want := func(key connectors.Row) bool {
 		h, ok := hash(key)
 		return !ok || wanted[h]
+	}
+	for i := range w.State.Truncates {
+		if t := &w.State.Truncates[i]; t.Snapshot {
+			c.ends[t.Stamp.Seq()] = w.TruncateEvent(t)
+		}
 	}
 	related := map[fold.Hash]bool{}
 	for piece, err := range past.Changes(ctx, want) {
@@ -89,32 +103,25 @@ func (c *chronicle) search(ctx context.Context, m *Merger, past Past, wanted map
 		}
 		w.Add(piece.Changes)
 		for i := range w.Events {
-			e := &w.Events[i]
-			if !wanted[e.Hash] {
-				continue
-			}
-			e.Change, e.Stamp.Pos = e.Change.Own(), strings.Clone(e.Stamp.Pos) // copy, or each would pin thousands of bronze rows
-			x := pastEvent(&w, e)
-			for _, k := range []fold.Hash{x.From, x.To} {
-				if !k.IsZero() {
-					related[k] = true
-				}
-			}
-			c.add(x, e.Change)
-		}
-		for i := range w.Truncates {
-			if t := &w.Truncates[i]; first {
-				c.add(&replay.Event{Event: fold.Event{Stamp: t.Stamp, Op: connectors.Truncate, TsUs: gather.Micros(t.Change)}}, t.Change.Own())
+			if e := &w.Events[i]; wanted[e.Hash] {
+				x := c.addEvent(w, e)
+				related[x.From], related[x.To] = true, true
 			}
 		}
-		for i := range piece.Changes {
-			if x := &piece.Changes[i]; first && x.Kind == connectors.Control && x.OpText != "" && !x.Key.IsZero() {
-				if h, ok := hash(x.Key); ok && wanted[h] {
-					c.left = append(c.left, *x.Own())
-				}
-			}
+		if c.room < 0 {
+			return nil, errTooMany
 		}
 		if first {
+			for i := range w.Truncates {
+				c.add(w.TruncateEvent(w.StateTruncate(&w.Truncates[i])), w.Truncates[i].Change.Own())
+			}
+			for i := range piece.Changes {
+				if x := &piece.Changes[i]; x.Kind == connectors.Control && x.OpText != "" && !x.Key.IsZero() {
+					if h, ok := hash(x.Key); ok && wanted[h] {
+						c.left = append(c.left, *x.Own())
+					}
+				}
+			}
 			for _, l := range append(piece.Letters, w.Letters...) {
 				if len(c.letters) < maxLetters {
 					l.Record = l.Record.Own()
@@ -127,65 +134,80 @@ func (c *chronicle) search(ctx context.Context, m *Merger, past Past, wanted map
 	return related, nil
 }
 
+// eventBytes is the approximate size of an event in a chronicle, without its values.
+const eventBytes = 1 << 10
+
+func (c *chronicle) addEvent(w *gather.Gatherer, e *gather.Event) *replay.Event {
+	e.Change, e.Stamp.Pos = e.Change.Own(), strings.Clone(e.Stamp.Pos) // copy, or each would pin thousands of bronze rows
+	x := &replay.Event{Key: e.Hash, Event: w.FoldEvent(e)}
+	if e.Change.Op == connectors.Read || e.Stamp.Pos == "" || c.table.Sequenced() {
+		x.Tx = ""
+	}
+	if c.room -= eventBytes; x.Image != nil {
+		c.room -= x.Image.Bytes()
+	}
+	c.add(x, e.Change)
+	if e.Op == connectors.Read && e.Change.Snapshot != connectors.SnapshotIncremental && e.Stamp.Pos != "" {
+		// The state has only the newest complete snapshot. The rows of older ones show where those were.
+		end := gather.Truncate{Change: e.Change, Stamp: e.Stamp.SnapshotEnd()}
+		if c.ends[end.Stamp.Seq()] == nil && slices.ContainsFunc(w.State.Truncates, func(t state.Truncate) bool {
+			return t.Snapshot && w.OfChange(&t, e.Change) && fold.Compare(end.Stamp, t.Stamp) < 0
+		}) {
+			c.ends[end.Stamp.Seq()] = w.TruncateEvent(w.StateTruncate(&end))
+		}
+	}
+	return x
+}
+
 func (c *chronicle) add(e *replay.Event, of *connectors.Change) {
 	e.Ref = len(c.changes)
 	c.events, c.changes = append(c.events, e), append(c.changes, *of)
 }
 
-// merged returns the events whose records are merged.
-func (c *chronicle) merged(is func(*connectors.Record) bool) (events []*replay.Event) {
+// replay plays the events whose records are merged, and the ends of snapshots. It returns both, and all versions of the rows.
+func (c *chronicle) replay(merged func(*connectors.Record) bool) (events []*replay.Event, rows []*replay.Row) {
 	for _, e := range c.events {
-		if is(c.changes[e.Ref].Record) {
+		if merged(c.changes[e.Ref].Record) {
 			events = append(events, e)
 		}
 	}
-	return events
-}
-
-// rules returns the rules for replaying the chronicle.
-func (c *chronicle) rules(m *Merger) replay.Rules {
+	events = slices.AppendSeq(events, maps.Values(c.ends))
 	behind := func(x connectors.Change) bool { return x.Source != nil && !gather.CommitOrdered(x.Source) }
-	return replay.Rules{Columns: m.Sequenced(), Behind: !m.Sequenced() && slices.ContainsFunc(c.changes, behind)}
+	columns := c.table.Sequenced()
+	return events, replay.Replay(events, replay.Rules{Columns: columns, Behind: !columns && slices.ContainsFunc(c.changes, behind)})
 }
 
-// pastEvent converts an event for package replay.
-func pastEvent(w *gather.Gatherer, e *gather.Event) *replay.Event {
-	out := &replay.Event{Key: e.Hash, Event: w.FoldEvent(e)}
-	if e.Change.Op == connectors.Read || e.Stamp.Pos == "" || w.Table.Sequenced() {
-		out.Tx = ""
-	}
-	return out
+// viewOf makes a new Merger a view of a table's version, which can stamp events and convert rows but cannot merge.
+func (m *Merger) viewOf(snap *delta.Snapshot, keys []string, st *state.State) {
+	m.Snap, m.Keys, m.Decided, m.State = snap, keys, keys != nil, st
+	m.loadColumns(snap)
 }
 
-// openReadOnly opens a table and its state without building the key index. The result cannot merge.
-func openReadOnly(ctx context.Context, o Options) (*Merger, error) {
+// openView returns a view of the newest version of a table.
+func openView(ctx context.Context, o Options) (*Merger, error) {
 	m := newMerger(o)
 	t, err := delta.Open(ctx, m.opt.Bucket, m.opt.Path, delta.WithLogger(m.Log))
 	if err != nil {
 		return nil, err
 	}
-	m.Delta = t
-	if m.Snap, err = t.Snapshot(ctx); err != nil {
+	snap, err := t.Snapshot(ctx)
+	if err != nil {
 		return nil, err
 	}
-	text, ok := m.Snap.Property(table.PropKeys)
+	text, ok := snap.Property(table.PropKeys)
 	if !ok {
 		return nil, ErrNotSilver
 	}
-	if m.Keys, err = table.DecodeKeys(text); err != nil {
+	keys, err := table.DecodeKeys(text)
+	if err != nil {
 		return nil, err
 	}
-	m.Decided, m.Index = m.Keys != nil, index.New(m.Snap.Version)
-	m.loadColumns(m.Snap)
-	m.done = progress.Of(m.Snap, o.Connector)
-	at, ok := m.Snap.Txn(m.done.StateID())
-	if !ok {
-		at = -1
-	}
-	if m.State, err = m.Store.Peek(ctx, at); err != nil {
+	m.done = progress.Of(snap, o.Connector)
+	st, err := m.Store.Peek(ctx, stateNumber(snap, m.done))
+	if err != nil {
 		return nil, fmt.Errorf("open silver table %s: %w", m.opt.Path, err)
 	}
-	m.StateNumber = at
+	m.viewOf(snap, keys, st)
 	return m, nil
 }
 

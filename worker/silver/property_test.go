@@ -137,7 +137,7 @@ func (r *simRun) merge(feed string, in []connectors.Change) {
 	r.told = append(r.told, in...)
 	if r.waits || r.recalls {
 		r.past += time.Hour
-		if err := m.Idle(ctx); err != nil {
+		if err := m.Recall(ctx); err != nil {
 			r.t.Fatalf("%v", err)
 		}
 	}

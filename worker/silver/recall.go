@@ -1,139 +1,255 @@
 package silver
 
 import (
+	"cmp"
 	"context"
+	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"time"
 
-	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/internal/guard"
 	"sluice.io/sluice/worker/silver/fold"
 	"sluice.io/sluice/worker/silver/gather"
 	"sluice.io/sluice/worker/silver/index"
-	"sluice.io/sluice/worker/silver/replay"
 )
 
-// A row that changed its key may lack a large value that its event omitted, because the event with the value was late or another row had
-// taken the old key. Only bronze still has the value. The state lists such keys, and an idle Merger reads all their events from bronze
-// and replays them. Only unknown or guessed columns are filled; values that an event supplied stay.
+// A merge sees only rows and pending events, so a carried value can be unknown or doubtful (fold.Image.Doubtful). Bronze has all
+// events, but finding those of a key takes as long as reading all of its keys. So the state lists the doubtful keys, and a goroutine
+// replays their events from bronze while merges continue. Only carried values are corrected.
 
-// recallState tracks this owner's searches for missing values.
-type recallState struct {
-	tries map[fold.Hash]int
-	// merges is the merge count at the last search, and next the earliest time for another.
-	merges int64
-	next   time.Time
-}
+// recallAfter holds the ages at which a doubt is looked up. There are several, because events may yet arrive through a partition
+// that lags. A table that is not idle skips the first, since its next merges resolve most doubts.
+var recallAfter = []time.Duration{0, time.Minute, time.Hour}
 
 const (
-	// recallKeys limits the keys in one search.
-	recallKeys = 1 << 12
+	// recallKeys limits the keys in one search, and recallBytes the values of their events.
+	recallKeys, recallBytes = 1 << 12, 128 << 20
 	// recallRest is the pause after a search, as a multiple of its duration. It keeps the CPU share small.
 	recallRest = 20
-	// recallTries limits the searches for one key, because no event may ever have had the value.
-	recallTries = 3
-	// recallTime limits the duration of a search, because new changes wait for it.
-	recallTime = 5 * time.Second
 )
 
-// pruneRecalls drops the search counts of keys that lack nothing after a committed merge.
-func (m *Merger) pruneRecalls(w *merge) {
-	if len(m.recalls.tries) == 0 {
-		return
-	}
-	lacks := map[fold.Hash]bool{}
-	for _, h := range w.State.Lacks {
-		lacks[h] = true
-	}
-	maps.DeleteFunc(m.recalls.tries, func(h fold.Hash, _ int) bool { return !lacks[h] })
+// recallState tracks this owner's searches in bronze.
+type recallState struct {
+	doubts map[fold.Hash]doubt
+	search *search   // the running search, or nil
+	next   time.Time // the earliest start of another
+	most   int       // replaces recallKeys after a search that was too large
 }
 
-// recall searches bronze for the values that rows lack, and commits those it finds.
-func (m *Merger) recall(ctx context.Context) error {
-	d := &m.recalls
-	if len(m.State.Lacks) == 0 || d.merges == m.stats.Merges || !m.ready || m.Delta == nil || m.now().Before(d.next) || !m.MayRecall() {
+// doubt records when a key became doubtful, and how many of recallAfter have been used.
+type doubt struct {
+	since time.Time
+	tries int
+}
+
+// search is a replay of some keys from bronze.
+type search struct {
+	keys   []fold.Hash
+	began  time.Time
+	view   *Merger                   // the table at that time
+	stored map[fold.Hash]*fold.Image // the rows of the keys at that time
+	cancel context.CancelFunc
+	done   chan struct{}
+	// The result, valid once done is closed.
+	rows map[fold.Hash]*fold.Image
+	err  error
+}
+
+// recall commits the result of a finished search, or starts one if it is due. It only logs failures, except ErrFenced.
+func (m *Merger) recall(ctx context.Context, idle bool) (err error) {
+	switch s := m.recalls.search; {
+	case !m.ready || m.Delta == nil:
+	case s == nil:
+		err = m.startSearch(ctx, m.dueDoubts(idle))
+	case s.finished():
+		m.recalls.stop()
+		m.recalls.next = m.now().Add(recallRest * m.now().Sub(s.began))
+		err = m.finishSearch(ctx, s)
+	}
+	if err == nil || errors.Is(err, ErrFenced) {
+		return err
+	}
+	if ctx.Err() == nil {
+		m.Log.Warn("cannot look up doubtful values in bronze; trying again later", "error", err)
+		m.recalls.next = m.now().Add(time.Minute)
+	}
+	return nil
+}
+
+// dueDoubts returns the keys to look up now.
+func (m *Merger) dueDoubts(idle bool) (keys []fold.Hash) {
+	r, now := &m.recalls, m.now()
+	if len(m.State.Doubts) == 0 || !m.MayRecall() {
+		r.doubts = nil
 		return nil
 	}
-	began := m.now()
-	defer func() { d.merges, d.next = m.stats.Merges, m.now().Add(recallRest*m.now().Sub(began)) }()
-	if d.tries == nil {
-		d.tries = map[fold.Hash]int{}
+	doubts := make(map[fold.Hash]doubt, len(m.State.Doubts))
+	for _, h := range m.State.Doubts {
+		d, ok := r.doubts[h]
+		if !ok {
+			d.since = now
+		}
+		next := d.tries
+		if !idle {
+			next = max(next, 1)
+		}
+		if doubts[h] = d; now.Sub(d.since) >= recallAfter[next] && len(keys) < cmp.Or(r.most, recallKeys) {
+			keys = append(keys, h)
+		}
 	}
-	keys := slices.DeleteFunc(slices.Clone(m.State.Lacks), func(h fold.Hash) bool { return d.tries[h] >= recallTries })
+	r.doubts = doubts
+	if now.Before(r.next) || !idle && m.opt.Behind != nil && m.opt.Behind() {
+		return nil
+	}
+	return keys
+}
+
+func (m *Merger) startSearch(ctx context.Context, keys []fold.Hash) error {
 	if len(keys) == 0 {
 		return nil
 	}
-	keys = keys[:min(len(keys), recallKeys)]
-	for _, h := range keys {
-		d.tries[h]++
+	s := &search{keys: keys, began: m.now(), view: newMerger(m.opt), stored: map[fold.Hash]*fold.Image{}, done: make(chan struct{})}
+	if err := m.readRows(ctx, keys, func(h fold.Hash, _ index.Entry, img *fold.Image) { s.stored[h] = img }); err != nil {
+		return err
 	}
-	look, cancel := context.WithTimeout(ctx, recallTime)
-	defer cancel()
-	c, err := m.chronicle(look, m.opt.Past, keys...)
-	if look.Err() != nil && ctx.Err() == nil {
-		m.Log.Info("rows lack a large value, and bronze is too large to look for it while changes are merged; sluice table rebuild finds it",
-			"rows", len(keys))
-		for _, h := range keys {
-			d.tries[h] = recallTries
-		}
-		return nil
-	}
+	s.view.viewOf(m.Snap, m.Keys, m.State.Clone())
+	merged := m.done.Bronze()
+	ctx, s.cancel = context.WithCancel(context.WithoutCancel(ctx)) // the search outlives this call; Close waits for it
+	m.recalls.search = s
+	go func() {
+		defer close(s.done)
+		s.err = guard.Do(func() error { return s.run(ctx, merged) })
+	}()
+	return nil
+}
+
+// run replays the events that the given bronze versions have.
+func (s *search) run(ctx context.Context, merged map[string]int64) error {
+	past := s.view.opt.Past
+	c, err := s.view.chronicle(ctx, past, recallBytes, s.keys...)
 	if err != nil {
 		return err
 	}
-	rows := map[fold.Hash]*replay.Row{}
-	for _, r := range replay.Replay(c.merged(m.opt.Past.Merged(ctx, m.done.Bronze())), c.rules(m)) {
-		if r.EndBy == nil {
-			rows[r.Key] = r
+	s.rows = map[fold.Hash]*fold.Image{}
+	_, rows := c.replay(past.Merged(ctx, merged))
+	for _, r := range rows {
+		if r.EndBy == nil && s.stored[r.Key] != nil {
+			s.rows[r.Key] = r.Image
 		}
+	}
+	return nil
+}
+
+func (s *search) finished() bool {
+	select {
+	case <-s.done:
+		return true
+	default:
+		return false
+	}
+}
+
+// stop ends the running search, if any, and waits for it.
+func (r *recallState) stop() {
+	if s := r.search; s != nil {
+		s.cancel()
+		<-s.done
+		r.search = nil
+	}
+}
+
+// finishSearch commits the values that a search found, and drops the doubts that have had their last try.
+func (m *Merger) finishSearch(ctx context.Context, s *search) error {
+	r := &m.recalls
+	switch {
+	case errors.Is(s.err, errTooMany) && len(s.keys) > 1:
+		r.most = (len(s.keys) + 3) / 4
+		return nil
+	case errors.Is(s.err, errTooMany):
+		m.Log.Warn("a row has a doubtful large value, and too many events to replay; sluice table why shows them",
+			"event", s.eventOf(s.keys[0]), "error", s.err)
+	case s.err != nil:
+		return s.err
+	case !s.view.Columns.Schema.Equal(m.Columns.Schema):
+		return nil // the images do not fit; search again
 	}
 	w := m.begin()
 	defer w.finish()
-	var entries []index.Entry
-	for _, h := range keys {
-		e, ok, more := m.Index.Get(h)
-		if ok && !more && e.File != index.Dead && !e.Bound() && rows[h] != nil {
-			entries = append(entries, e)
-		}
-	}
-	locate := func(e index.Entry) (uint32, int64) { return e.File, e.Position() }
-	if err := gather.ReadEach(ctx, entries, locate, w.Images, func(e index.Entry, stored *fold.Image) {
-		if img := recalled(stored, rows[e.Hash].Image); img != nil {
-			w.UpsertImage(e.Hash, img, e, true)
+	if err := m.readRows(ctx, s.keys, func(h fold.Hash, e index.Entry, now *fold.Image) {
+		if img := recalled(now, s.stored[h], s.rows[h]); img != nil {
+			w.UpsertImage(h, img, e, true)
 		}
 	}); err != nil {
 		return err
 	}
-	w.NoteLacks()
-	n := len(w.Winners)
-	if n == 0 {
-		return nil
+	if w.NoteDoubts(); len(w.Winners) > 0 {
+		if _, again, err := w.commit(ctx); err != nil || again {
+			return m.failed(err)
+		}
+		m.Log.Info("corrected carried values from bronze", "rows", len(w.Winners))
 	}
-	if _, again, err := w.commit(ctx); err != nil || again {
-		m.ready = false
-		return err
+	for _, h := range s.keys {
+		d := r.doubts[h]
+		for d.tries < len(recallAfter) && recallAfter[d.tries] <= s.began.Sub(d.since) {
+			d.tries++
+		}
+		r.doubts[h] = d
 	}
-	m.Log.Info("rows got values that only bronze had", "rows", n)
+	over := func(h fold.Hash) bool { return r.doubts[h].tries == len(recallAfter) }
+	if rest := slices.DeleteFunc(slices.Clone(m.State.Doubts), over); len(rest) < len(m.State.Doubts) {
+		m.State.Doubts, m.Unsaved = rest, true
+	}
+	maps.DeleteFunc(r.doubts, func(h fold.Hash, _ doubt) bool { return over(h) })
+	r.most = min(2*r.most, recallKeys)
 	return nil
 }
 
-// recalled returns img with its missing columns filled from past. It returns nil if past adds nothing or stems from a different event.
-func recalled(img, past *fold.Image) *fold.Image {
-	if past.Meta.EventID != img.Meta.EventID {
-		return nil
+func (s *search) eventOf(h fold.Hash) string {
+	if img := s.stored[h]; img != nil {
+		return img.Meta.EventID
 	}
-	out := img.Clone()
-	learned := false
-	for col, from := range img.From {
-		lost := !from.Set() || img.Guess || img.At(col).State != connectors.Present && past.At(col).State == connectors.Present
-		if at := past.StampAt(col); at.Set() && lost {
-			out.Take(col, past, at)
-			learned = true
+	return ""
+}
+
+// readRows calls use with the row of each key that has exactly one.
+func (m *Merger) readRows(ctx context.Context, keys []fold.Hash, use func(fold.Hash, index.Entry, *fold.Image)) error {
+	type row struct {
+		key   fold.Hash
+		entry index.Entry
+	}
+	var rows []row
+	for _, h := range keys {
+		if e, ok, more := m.Index.Get(h); ok && !more && e.File != index.Dead {
+			rows = append(rows, row{h, e})
 		}
 	}
-	if !learned {
+	w := gather.New(&m.Table, m.now())
+	locate := func(r row) (uint32, int64) { return r.entry.File, r.entry.Position() }
+	if err := gather.ReadEach(ctx, rows, locate, w.Images, func(r row, img *fold.Image) { use(r.key, r.entry, img) }); err != nil {
+		return fmt.Errorf("read doubtful rows: %w", err)
+	}
+	return nil
+}
+
+// recalled returns the row now with the carried values that the replay from bronze has corrected, or nil if there are none. then is
+// the row when the search began, and past what the replay made of it. A value that a merge has replaced since stays.
+func recalled(now, then, past *fold.Image) *fold.Image {
+	if past == nil || past.Meta.EventID != then.Meta.EventID || now.Origin != then.Origin || now.Guess != then.Guess || now.Deleted {
 		return nil
 	}
-	out.Guess = false
+	var out *fold.Image
+	for col, from := range now.From {
+		at := past.StampAt(col)
+		if was, ok := then.From[col]; !ok || was != from || !at.Set() || !now.Guess && at.Seq() == from.Seq() {
+			continue
+		}
+		if out == nil {
+			out = now.Clone()
+			out.Guess = false
+		}
+		out.Take(col, past, at)
+	}
 	return out
 }

@@ -34,7 +34,7 @@ func TestValuesThatOnlyBronzeHas(t *testing.T) {
 	x.want(`{"big":"second","id":1}`, `{"big":null,"id":2}`)
 	for range 2 { // the second time there is nothing left to do
 		past += time.Hour
-		if err := m.Idle(context.Background()); err != nil {
+		if err := m.Recall(context.Background()); err != nil {
 			t.Fatal(err)
 		}
 		x.want(`{"big":"first","id":2}`, `{"big":"second","id":1}`)

@@ -41,7 +41,7 @@ type compaction struct {
 }
 
 // Idle should be called when there is nothing to merge. It ends snapshots that have waited long enough, commits pending progress, looks
-// up missing values and does one step of upkeep. It costs nothing for a table at rest.
+// up doubtful values and does one step of upkeep. It costs nothing for a table at rest.
 func (m *Merger) Idle(ctx context.Context) error {
 	if err := m.endWaiting(ctx); err != nil {
 		return err
@@ -49,10 +49,8 @@ func (m *Merger) Idle(ctx context.Context) error {
 	if err := m.Flush(ctx); err != nil {
 		return err
 	}
-	if err := m.recall(ctx); errors.Is(err, ErrFenced) {
+	if err := m.recall(ctx, true); err != nil {
 		return err
-	} else if err != nil && ctx.Err() == nil {
-		m.Log.Warn("values that are missing in rows could not be looked for in bronze; that is tried again later", "error", err)
 	}
 	if m.opt.Upkeep.Manual || !m.ready || m.Delta == nil || m.rested == m.Snap.Version+1 {
 		return nil

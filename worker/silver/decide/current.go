@@ -67,7 +67,7 @@ func (w *Work) replayCurrent(ctx context.Context) error {
 	for i := range w.Replayed {
 		w.settle(&w.Replayed[i], came)
 	}
-	w.NoteLacks()
+	w.NoteDoubts()
 	return nil
 }
 
@@ -140,7 +140,7 @@ func (w *Work) line(c *currentKey) *replay.Line {
 	}
 	if slices.ContainsFunc(pending, isShared) { // they stand for the stored row
 		for k := range w.State.Truncates {
-			cut := w.truncateEvent(&w.State.Truncates[k])
+			cut := w.TruncateEvent(&w.State.Truncates[k])
 			cut.Kind = replay.Stored // it does not count as an event of this merge
 			l.Events = append(l.Events, cut)
 		}

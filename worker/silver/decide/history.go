@@ -381,7 +381,7 @@ func (w *Work) historyLine(g *historyKey) *replay.Line {
 		if !w.truncateApplies(t, g) { // positions in another table's log may coincide with those of this key
 			continue
 		}
-		e := w.truncateEvent(t)
+		e := w.TruncateEvent(t)
 		if e.Kind = replay.Stored; t.Loose {
 			e.To = fold.Elsewhere
 		}

@@ -146,24 +146,10 @@ func (w *Work) fillFromFile(ctx context.Context, r *partReader, f *index.File, l
 		if err != nil {
 			return read, fmt.Errorf("row %d of %s: %w", rows[i], f.Path, err)
 		}
-		for _, c := range r.cols {
-			read += bytesOf(&row.Vals[c])
-		}
+		read += row.Bytes()
 		w.fillRow(l, row)
 	}
 	return read, nil
-}
-
-// valueBytes is the approximate size of a connectors.Value.
-const valueBytes = 40
-
-// bytesOf returns the approximate number of bytes that v points to.
-func bytesOf(v *connectors.Value) int64 {
-	n := int64(len(v.Str))
-	for _, kid := range v.Kids() {
-		n += valueBytes + bytesOf(&kid)
-	}
-	return n
 }
 
 // fillRow completes a partial row from the row it replaces, and adds it to the commit.

@@ -63,7 +63,7 @@ func (w *Work) sweepGhosts(ctx context.Context) error {
 		// A row that an insert shadowed, and that was gone by the time of the snapshot, no longer shares the key.
 		for _, h := range w.sharedKeys() {
 			c := w.markReplayed(h)
-			c.extra = append(c.extra, w.truncateEvent(of))
+			c.extra = append(c.extra, w.TruncateEvent(of))
 		}
 		if n > 0 {
 			w.Table.Log.Info("rows that a complete snapshot did not bring are gone from the source", "keys", n,

@@ -16,7 +16,6 @@ import (
 	"sluice.io/sluice/worker/silver/gather"
 	"sluice.io/sluice/worker/silver/index"
 	"sluice.io/sluice/worker/silver/record"
-	"sluice.io/sluice/worker/silver/replay"
 	"sluice.io/sluice/worker/silver/state"
 )
 
@@ -149,17 +148,10 @@ func (w *Work) replayTruncates(ctx context.Context) error {
 				continue
 			}
 			c := w.markReplayed(h)
-			c.extra = append(c.extra, w.truncateEvent(w.StateTruncate(t)))
+			c.extra = append(c.extra, w.TruncateEvent(w.StateTruncate(t)))
 		}
 	}
 	return nil
-}
-
-// truncateEvent returns the replay event for a truncate or a complete snapshot.
-func (w *Work) truncateEvent(t *state.Truncate) *replay.Event {
-	e := &replay.Event{Event: fold.Event{Stamp: t.Stamp, Op: connectors.Truncate, TsUs: t.Us}, Snapshot: t.Snapshot}
-	e.Takes = func(row *fold.Image) bool { return w.OfRow(t, row) && t.Takes(row.Stamp, row.Meta.TsUs) }
-	return e
 }
 
 // truncatesWholeTable reports whether each truncate of this merge applies to the source table of every row.

@@ -22,8 +22,9 @@ type Image struct {
 	// Guess reports whether the carried values were taken from the old key's row before the delete arrived that
 	// identifies which row moved.
 	Guess bool
-	// Lost is set if a value turned out to belong to another row and no event supplied the right one. It is not stored.
-	Lost bool
+	// Doubt is set if only all events of the row can show that its carried values are right: one turned out to belong to another row,
+	// or was taken from a snapshot's row at the new key. It passes on with the values.
+	Doubt bool
 	// Origin identifies the key change that moved the row to its key. It is kept as long as columns are carried over.
 	Origin string
 
@@ -87,6 +88,7 @@ func (m *Image) Take(col int, o *Image, from Stamp) {
 		m.SetRescue(col, raw)
 	}
 	m.SetFrom(col, from)
+	m.Doubt = m.Doubt || o.Doubt
 }
 
 // Forget sets a column to NULL. No event older than from may fill it.
@@ -110,6 +112,30 @@ func (m *Image) Tidy() {
 	if since {
 		m.Origin = ""
 	}
+	m.Doubt = m.Doubt && len(m.From) > 0
+}
+
+// Doubtful reports whether a carried value may be wrong: Doubt is set, or the row changed its key and a value is guessed or unknown.
+func (m *Image) Doubtful() bool {
+	for _, from := range m.From {
+		if m.Doubt || m.Origin != "" && (m.Guess || !from.Set()) {
+			return !m.Deleted
+		}
+	}
+	return false
+}
+
+// Bytes returns the approximate number of bytes that the values point to.
+func (m *Image) Bytes() int64 { return bytesOf(m.Vals) }
+
+func bytesOf(values []connectors.Value) (n int64) {
+	const valueBytes = 40 // the size of a connectors.Value
+	for i := range values {
+		if n += valueBytes + int64(len(values[i].Str)); values[i].Kind >= schema.Array {
+			n += bytesOf(values[i].Kids())
+		}
+	}
+	return n
 }
 
 // Inherit carries the columns that m omits over from o, which may be nil.
@@ -239,7 +265,7 @@ func Differ(a, b *Image) bool {
 // SameRow reports whether two images would be stored as the same row.
 func SameRow(a, b *Image) bool {
 	if a.Stamp.Seq() != b.Stamp.Seq() || a.Meta != b.Meta || a.Deleted != b.Deleted || a.Took.Seq() != b.Took.Seq() ||
-		a.Origin != b.Origin || a.Guess != b.Guess || len(a.From) != len(b.From) || len(a.Rescue) != len(b.Rescue) {
+		a.Origin != b.Origin || a.Guess != b.Guess || a.Doubt != b.Doubt || len(a.From) != len(b.From) || len(a.Rescue) != len(b.Rescue) {
 		return false
 	}
 	for c, s := range a.From {

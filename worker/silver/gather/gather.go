@@ -168,7 +168,7 @@ func (w *Gatherer) tombstone(c *connectors.Change) {
 		return
 	}
 	p := w.partition(c.Record)
-	h, why := w.KeyHash(c, c.Key)
+	h, why := w.KeyHash(c.Key)
 	if why != "" {
 		// The record's key may not yield the table's key: under silver.keys, or from a MongoDB source that the record does not identify.
 		// A tombstone record directly after a delete belongs to that delete.
@@ -245,7 +245,7 @@ func (w *Gatherer) rowChange(c *connectors.Change) {
 	if c.Op != connectors.Delete && !w.observeAfter(c) {
 		return
 	}
-	h, why := w.KeyHash(c, key)
+	h, why := w.KeyHash(key)
 	if why != "" {
 		w.reject(c, connectors.ClassApply, "%s", why)
 		return
@@ -322,7 +322,7 @@ func (w *Gatherer) truncate(c *connectors.Change) {
 func (w *Gatherer) add(e Event) { w.Events = append(w.Events, e) }
 
 // KeyHash returns the hash of a row's key columns, or a non-empty reason why it cannot be computed.
-func (w *Gatherer) KeyHash(c *connectors.Change, key connectors.Row) (fold.Hash, string) {
+func (w *Gatherer) KeyHash(key connectors.Row) (fold.Hash, string) {
 	m := w.Table
 	p := m.KeyPlans[key.Shape]
 	if p == nil {

@@ -29,7 +29,7 @@ func (w *Gatherer) movesKey(c *connectors.Change, h fold.Hash) bool {
 		!beforeIsReliable(c, w.Table.Keys) {
 		return false
 	}
-	was, why := w.KeyHash(c, c.Before)
+	was, why := w.KeyHash(c.Before)
 	return why == "" && was != h
 }
 
@@ -55,7 +55,7 @@ func (w *Gatherer) splitKeyChange(c *connectors.Change, st fold.Stamp) *connecto
 		from.SetKeyHints(connectors.Row{}, c.After)
 		to.SetKeyHints(c.Before, connectors.Row{})
 	}
-	if was, _ := w.KeyHash(c, c.Before); c.Filtered || w.Table.Config.SilverDeleteMode != "ignore" {
+	if was, _ := w.KeyHash(c.Before); c.Filtered || w.Table.Config.SilverDeleteMode != "ignore" {
 		w.add(Event{Change: &from, Stamp: st, Hash: was, Op: connectors.Delete})
 	}
 	return &to

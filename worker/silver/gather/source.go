@@ -9,6 +9,7 @@ import (
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/fold"
 	"sluice.io/sluice/worker/silver/record"
+	"sluice.io/sluice/worker/silver/replay"
 	"sluice.io/sluice/worker/silver/state"
 )
 
@@ -180,6 +181,13 @@ func (w *Gatherer) timeTruncates() {
 			t.Stamp.Ts = t.Us
 		}
 	}
+}
+
+// TruncateEvent returns the replay event for a truncate or a complete snapshot.
+func (w *Gatherer) TruncateEvent(t *state.Truncate) *replay.Event {
+	e := &replay.Event{Event: fold.Event{Stamp: t.Stamp, Op: connectors.Truncate, TsUs: t.Us}, Snapshot: t.Snapshot}
+	e.Takes = func(row *fold.Image) bool { return w.OfRow(t, row) && t.Takes(row.Stamp, row.Meta.TsUs) }
+	return e
 }
 
 // StateTruncate converts a truncate, or the end of a complete snapshot, for storage in the state.

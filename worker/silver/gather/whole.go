@@ -78,7 +78,7 @@ func (w *Gatherer) NewKey(e *Event) fold.Hash {
 // otherKey returns the hash of key if that is a valid key other than e's own.
 func (w *Gatherer) otherKey(e *Event, key connectors.Row) fold.Hash {
 	if key.Shape != nil {
-		if h, why := w.KeyHash(e.Change, key); why == "" && h != e.Hash {
+		if h, why := w.KeyHash(key); why == "" && h != e.Hash {
 			return h
 		}
 	}

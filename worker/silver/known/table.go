@@ -33,7 +33,7 @@ type Table struct {
 	CutKeys   int
 	// SnapshotWait is how long the end of a complete snapshot waits for partitions that have not reached it.
 	SnapshotWait time.Duration
-	Recalls      bool   // whether missing values may be looked up in bronze
+	Recalls      bool   // whether doubtful values may be looked up in bronze
 	Touched      uint64 // keeps the compiler from eliminating prefetch reads
 }
 
@@ -176,7 +176,7 @@ func (m *Table) Due(x *state.Wait, nowMs int64) bool {
 	return nowMs >= x.SinceMs+m.SnapshotWait.Milliseconds()
 }
 
-// MayRecall reports whether missing values can be looked up in bronze. Merged events must get their original stamps again, which requires
+// MayRecall reports whether doubtful values can be looked up in bronze. Merged events must get their original stamps again, which requires
 // a single source ordered by its positions.
 func (m *Table) MayRecall() bool {
 	return m.Recalls && m.Keyed() && !m.History() && !m.Sequenced() && !m.State.Lineages.Many() && !m.State.Lineages.Raised()

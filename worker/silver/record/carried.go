@@ -17,8 +17,9 @@ type carried struct {
 	Origin []byte `json:"origin,omitempty"`
 	// Guess is set if the row found at the old key may have been a different row.
 	Guess bool `json:"guess,omitempty"`
-	// Took is fold.Image.Took.
-	Took []byte `json:"took,omitempty"`
+	// Doubt and Took are as in fold.Image.
+	Doubt bool   `json:"doubt,omitempty"`
+	Took  []byte `json:"took,omitempty"`
 	// Columns holds, by column, the sequence of the event that supplied the value.
 	Columns map[string][]byte `json:"columns"`
 }
@@ -33,18 +34,21 @@ func carriedJSON(cols *evolve.Columns, img *fold.Image) string {
 	if img.Guess {
 		b = append(b, `"guess":true,`...)
 	}
+	if img.Doubt {
+		b = append(b, `"doubt":true,`...)
+	}
 	var buf [64]byte
 	if img.Took != (fold.Stamp{}) {
 		b = appendSequence(b, "took", img.Took.Append(buf[:0]))
 	}
 	b = append(b, `"columns":{`...)
 	var few [8]int
-	told := few[:0]
+	cs := few[:0]
 	for c := range img.From {
-		told = append(told, c)
+		cs = append(cs, c)
 	}
-	slices.SortFunc(told, func(x, y int) int { return strings.Compare(cols.Source[x].Name, cols.Source[y].Name) })
-	for _, c := range told {
+	slices.SortFunc(cs, func(x, y int) int { return strings.Compare(cols.Source[x].Name, cols.Source[y].Name) })
+	for _, c := range cs {
 		name := cols.Source[c].Name
 		if !plainText(name) {
 			quoted, err := json.Marshal(name)
@@ -56,7 +60,7 @@ func carriedJSON(cols *evolve.Columns, img *fold.Image) string {
 		s := img.From[c]
 		b = appendSequence(b, name, s.Append(buf[:0]))
 	}
-	if len(told) > 0 {
+	if len(cs) > 0 {
 		b = b[:len(b)-1]
 	}
 	return string(append(b, "}}"...))
@@ -87,7 +91,7 @@ func ReadCarried(cols *evolve.Columns, img *fold.Image, text string) error {
 	if err := json.Unmarshal([]byte(text), &x); err != nil {
 		return fmt.Errorf("%s: %w", evolve.ColCarried, err)
 	}
-	img.Origin, img.Guess = string(x.Origin), x.Guess
+	img.Origin, img.Guess, img.Doubt = string(x.Origin), x.Guess, x.Doubt
 	if len(x.Took) > 0 {
 		s, err := fold.Parse(string(x.Took))
 		if err != nil {

@@ -26,7 +26,7 @@ func (p *player) inherit(l *Line, e *Event, img, snapshot *fold.Image, insert bo
 		}
 		src, sure := from, !guess
 		if snapshot != nil && snapshot.FromSnapshot(i) {
-			src, sure = snapshot, true
+			src, sure, img.Doubt = snapshot, true, true
 		}
 		switch {
 		case !fold.Unknown(v): // a part of a nested value
@@ -249,7 +249,7 @@ func (d *Departure) correct(img *fold.Image) (learned bool) {
 			img.Take(i, d.Row, fold.Stamp{}) // another guess
 		case img.At(i).State == connectors.Present && (d.final || other && !img.FromSnapshot(i)):
 			img.Forget(i, fold.Stamp{}) // the row left with an unknown value
-			img.Lost = true
+			img.Doubt = true
 		default:
 			continue
 		}
@@ -274,7 +274,7 @@ func (l *Line) correct(img *fold.Image) (since fold.Stamp, learned bool) {
 		ok = ok && (same || fold.SinceOrigin(img.Origin, at))
 		switch {
 		case other && fold.Compare(stamp, s.since) < 0:
-			img.Lost = img.Lost || !ok
+			img.Doubt = img.Doubt || !ok
 			if ok {
 				img.Take(i, row, at)
 			} else if s.origin == "" {

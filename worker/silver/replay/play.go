@@ -74,7 +74,7 @@ func Play(lines []*Line, r Rules) {
 		p.step(l, e)
 	}
 	for _, l := range lines {
-		l.tidy()
+		l.tidy(r.All || r.Versions)
 	}
 }
 
@@ -343,9 +343,10 @@ func (p *player) softDelete(l *Line, e *Event, last *fold.Image) *fold.Image {
 	return img
 }
 
-// tidy drops the notes that the rows no longer need.
-func (l *Line) tidy() {
+// tidy drops the notes that the rows no longer need. If sure is set, no more events could be read, and no value is in doubt.
+func (l *Line) tidy(sure bool) {
 	for _, r := range l.Rows {
+		r.Image.Doubt = r.Image.Doubt && !sure
 		r.Image.Tidy()
 	}
 	if l.Last != nil {

@@ -46,7 +46,7 @@ const (
 	sectionSnapshots         = 18 // the complete snapshots in State.Truncates
 	sectionSnapshotPositions = 19 // positions of the snapshots seen in each partition
 	sectionWaits             = 20 // State.Waits
-	sectionLacks             = 21 // State.Lacks
+	sectionDoubts            = 21 // State.Doubts
 	sectionPendingSegments   = 22 // the segments of pending events
 	sectionSettled           = 23 // keys whose pending events in those segments are gone
 )
@@ -154,8 +154,8 @@ func (s *State) Encode() []byte {
 	})
 	section(sectionSnapshotPositions, func(e *enc) { encodeSnapshots(e, s.Lineages) })
 	section(sectionWaits, func(e *enc) { encodeWaits(e, s.Waits) })
-	section(sectionLacks, func(e *enc) {
-		for _, h := range s.Lacks {
+	section(sectionDoubts, func(e *enc) {
+		for _, h := range s.Doubts {
 			e.hash(h)
 		}
 	})
@@ -240,8 +240,8 @@ func (s *State) item(in *dec, id uint64, pending map[fold.Hash][]Event) {
 		s.Lineages.Place(fold.PartKey{Topic: in.str(), Partition: int32(in.i()), Source: in.str()}).Snapshots = in.str()
 	case sectionWaits:
 		s.Waits = append(s.Waits, decodeWait(in))
-	case sectionLacks:
-		s.Lacks = append(s.Lacks, in.hash())
+	case sectionDoubts:
+		s.Doubts = append(s.Doubts, in.hash())
 	case sectionPendingSegments:
 		s.Pending.segments = append(s.Pending.segments, pendingSegment{Segment: in.segment()})
 	case sectionSettled:

@@ -19,8 +19,8 @@ type State struct {
 	// Deletes are the newest few deletes of each partition whose tombstone record has not been seen.
 	Deletes []Delete
 	Pending Pending
-	// Lacks are the keys whose rows lack a value that bronze may have.
-	Lacks []fold.Hash
+	// Doubts are the keys whose carried values must be checked against bronze.
+	Doubts []fold.Hash
 	// Watermarks are the highest merged Kafka timestamps by partition, in ms. A change to them alone does not cause a write.
 	Watermarks map[fold.PartKey]int64
 	// Segments and Tombs together hold the tombstones: Segments in separate objects, Tombs inline.
@@ -40,7 +40,7 @@ func (s *State) Clone() *State {
 	c.Waits = slices.Clone(s.Waits)
 	c.Deletes = slices.Clone(s.Deletes)
 	c.Pending = s.Pending.clone()
-	c.Lacks = slices.Clone(s.Lacks)
+	c.Doubts = slices.Clone(s.Doubts)
 	c.Segments = slices.Clone(s.Segments)
 	c.Tombs = slices.Clip(s.Tombs) // appended to, never changed
 	return &c
@@ -113,9 +113,9 @@ type Row struct {
 	Meta  fold.Meta
 	// Table names the source table, or is "" if the topic implies it.
 	Table string
-	// Origin, Deleted and Guess are as in fold.Image.
-	Origin         string
-	Deleted, Guess bool
+	// Origin, Deleted, Guess and Doubt are as in fold.Image.
+	Origin                string
+	Deleted, Guess, Doubt bool
 }
 
 // Tomb records that a key was deleted or, in a keyless table, that a row was removed.

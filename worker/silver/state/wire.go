@@ -172,6 +172,12 @@ func (e *enc) flag(b bool) {
 	}
 }
 
+// Kinds of row. Older readers treat any value other than rowDeleted as 0.
+const (
+	rowDeleted = 1
+	rowDoubt   = 2
+)
+
 func (e *enc) row(r *Row) {
 	if r == nil {
 		e.u(0)
@@ -187,7 +193,11 @@ func (e *enc) row(r *Row) {
 	e.i(r.Meta.TsUs)
 	e.str(r.Meta.EventID)
 	e.str(r.Origin)
-	e.flag(r.Deleted)
+	if r.Doubt && !r.Deleted {
+		e.u(rowDoubt)
+	} else {
+		e.flag(r.Deleted)
+	}
 	e.flag(r.Guess)
 	e.u(uint64(len(r.Names)))
 	for i, n := range r.Names {
@@ -214,7 +224,9 @@ func (d *dec) row() *Row {
 	r := &Row{Stamp: d.stamp()}
 	*d.rows = append(*d.rows, r)
 	r.Meta = fold.Meta{Op: byte(d.u()), TsUs: d.i(), EventID: d.str()}
-	r.Origin, r.Deleted, r.Guess = d.str(), d.u() == 1, d.u() == 1
+	r.Origin = d.str()
+	is := d.u()
+	r.Deleted, r.Doubt, r.Guess = is == rowDeleted, is == rowDoubt, d.u() == 1
 	for n := d.n(); n > 0 && d.err == nil; n-- {
 		r.Names = append(r.Names, d.str())
 		r.Values = append(r.Values, d.value(0))

@@ -9,16 +9,16 @@ import (
 )
 
 // Keys whose rows lack a value round-trip in their own section, which older readers skip.
-func TestLacksComeBack(t *testing.T) {
+func TestDoubtsComeBack(t *testing.T) {
 	const golden = "534c5553544154450115180000000000000001000000020000000000000003" + "00000000"
 	s := New()
-	s.Lacks = []fold.Hash{{Lo: 1, Hi: 2}, {Lo: 3}}
+	s.Doubts = []fold.Hash{{Lo: 1, Hi: 2}, {Lo: 3}}
 	b := s.Encode()
 	if got := hex.EncodeToString(b[:len(b)-4]); got != golden {
 		t.Fatalf("the bytes of format %d changed:\n%s", Version, got)
 	}
 	got, err := Decode(b)
-	if err != nil || !slices.Equal(got.Lacks, s.Lacks) {
-		t.Fatalf("%v, %v", got.Lacks, err)
+	if err != nil || !slices.Equal(got.Doubts, s.Doubts) {
+		t.Fatalf("%v, %v", got.Doubts, err)
 	}
 }
