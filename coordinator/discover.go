@@ -35,6 +35,8 @@ type finding struct {
 	failed int
 	busy   bool
 	done   *found // answer that has not been taken over
+	// awaited is not nil if somebody waits for the next request. It becomes the applied of that request's answer.
+	awaited chan struct{}
 }
 
 type found struct {
@@ -43,34 +45,51 @@ type found struct {
 	topics    []ownership.Topic
 	tasks     []ownership.Task
 	err       error
+	applied   chan struct{} // closed when the state has the answer; nil if nobody waits for that
 }
 
 func newFinder(c *Coordinator) *finder { return &finder{c: c, known: map[string]*finding{}} }
 
 func (f *finder) wait() { f.wg.Wait() }
 
-// ask starts a request for c if one is due. It is due at once if another task has failed: the topic may have been
-// deleted and created again, and whoever restarts the task should know that.
+// next returns a channel that is closed when the state has the answer to a request that starts after this call. It is
+// never closed if the connector is not asked about any more.
+func (f *finder) next(name string) <-chan struct{} {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	k := f.finding(name)
+	if k.awaited == nil {
+		k.awaited = make(chan struct{})
+	}
+	return k.awaited
+}
+
+// finding returns the entry of a connector, which it adds if necessary. The caller holds f.mu.
+func (f *finder) finding(name string) *finding {
+	if f.known[name] == nil {
+		f.known[name] = &finding{}
+	}
+	return f.known[name]
+}
+
+// ask starts a request for c if one is due. It is due at once if somebody waits for it, or if another task has failed:
+// the topic may have been deleted and created again, and whoever restarts the task should know that.
 func (f *finder) ask(ctx context.Context, c ownership.Connector, run uint64, failed int, wake func()) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	k := f.known[c.Name]
-	if k == nil {
-		k = &finding{}
-		f.known[c.Name] = k
-	}
-	if k.busy {
+	k := f.finding(c.Name)
+	if k.busy || k.done != nil {
 		return
 	}
 	more := failed > k.failed
-	if k.failed = failed; k.run == run && !more && time.Since(k.asked) < f.c.timing.Discover {
+	if k.failed = failed; k.run == run && !more && k.awaited == nil && time.Since(k.asked) < f.c.timing.Discover {
 		return
 	}
-	k.busy, k.run, k.asked = true, run, time.Now()
+	out := &found{connector: c, run: run, applied: k.awaited}
+	k.busy, k.run, k.asked, k.awaited = true, run, time.Now(), nil
 	f.wg.Go(func() {
 		dctx, cancel := context.WithTimeout(ctx, discoverTimeout)
 		defer cancel()
-		out := &found{connector: c, run: run}
 		out.topics, out.tasks, out.err = f.call(dctx, c)
 		f.mu.Lock()
 		k.busy, k.done = false, out
@@ -148,8 +167,34 @@ func (l *leadership) discover(ctx context.Context) error {
 		if err := l.takeOver(ctx, a); err != nil {
 			return err
 		}
+		if a.applied != nil {
+			close(a.applied)
+		}
 	}
 	return nil
+}
+
+// refresh waits until the state has the current topics of a connector with failed tasks, which are about to be
+// restarted. A task may notice before the leader that its topic was deleted and created again. The leader stops the
+// tasks of such a topic when it gets the new id, and that must not undo a later restart.
+//
+// If the broker is slow, refresh returns before a node that has forwarded the request stops waiting for the answer.
+func (l *leadership) refresh(ctx context.Context, name string) {
+	if l.c.opts.Discovery == nil || !view(l.c.m, func(s *state.State) bool {
+		c, ok := s.Connector(name)
+		_, st, _, _, _ := s.Run(name)
+		return ok && c.Target == ownership.TargetRunning && st != ownership.Failed && s.FailedTasks(name) > 0
+	}) {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, l.c.timing.Write/5)
+	defer cancel()
+	applied := l.finder.next(name)
+	l.wake()
+	select {
+	case <-applied:
+	case <-ctx.Done():
+	}
 }
 
 func (f *finder) asked(name string, run uint64) bool {

@@ -131,8 +131,14 @@ func (c *Coordinator) call(ctx context.Context, addr string, req *peerv1.Request
 
 // serveForward executes a write on the leader.
 func (c *Coordinator) serveForward(ctx context.Context, req *peerv1.ForwardRequest) *peerv1.Response {
-	if c.leading() == nil {
+	l := c.leading()
+	if l == nil {
 		return c.notLeader()
+	}
+	if name, id := restarts(req); name != "" {
+		if _, repeated := c.answered(id); !repeated {
+			l.refresh(ctx, name)
+		}
 	}
 	var res state.Result
 	var err error
@@ -168,6 +174,23 @@ func (c *Coordinator) serveForward(ctx context.Context, req *peerv1.ForwardReque
 		fwd.RestartedTasks = append(fwd.RestartedTasks, state.TaskIDToProto(id))
 	}
 	return &peerv1.Response{Body: &peerv1.Response_Forward{Forward: fwd}}
+}
+
+// restarts returns the connector whose tasks a request may restart, or "", and the id of the request.
+func restarts(req *peerv1.ForwardRequest) (connector, id string) {
+	if p := req.GetPatch(); p != nil {
+		return p.GetName(), p.GetRequestId()
+	}
+	cmd := req.GetCommand()
+	switch {
+	case cmd.GetRestart().GetIncludeTasks():
+		connector = cmd.GetRestart().GetName()
+	case cmd.GetRestartTask() != nil:
+		connector = state.TaskIDFromProto(cmd.GetRestartTask().GetTask()).Connector
+	case cmd.GetPutConnector() != nil:
+		connector = cmd.GetPutConnector().GetName()
+	}
+	return connector, cmd.GetRequestId()
 }
 
 // failure maps an error of the leader to an answer.

@@ -71,7 +71,7 @@ func TestClusterTopics(t *testing.T) {
 	c.topic(w.topics[0], 3)
 	stopped := func(why string) {
 		t.Helper()
-		proc.Eventually(t, time.Minute, "the tasks of the topic that was made again say: "+why, func() (bool, string) {
+		proc.Eventually(t, time.Minute, "the tasks of the recreated topic say: "+why, func() (bool, string) {
 			_, body := n.call(t, "GET", "/sluice/v1/connectors/shop/tasks", nil)
 			var tasks []struct{ Name, Topic, State, Trace string }
 			if err := json.Unmarshal([]byte(body), &tasks); err != nil {
@@ -81,7 +81,8 @@ func TestClusterTopics(t *testing.T) {
 			for _, x := range tasks {
 				if x.Topic == w.topics[0] && x.State == "FAILED" && strings.Contains(x.Trace, why) {
 					failed++
-				} else if x.Topic == "bench.public.late" && x.State != "RUNNING" {
+				} else if x.Topic == "bench.public.late" && x.State != "RUNNING" && x.State != "UNASSIGNED" {
+					// A task is UNASSIGNED while it moves to balance the load, which the stopped tasks have changed.
 					t.Errorf("%s of another topic is %s: %s", x.Name, x.State, x.Trace)
 				}
 			}
@@ -89,9 +90,15 @@ func TestClusterTopics(t *testing.T) {
 		})
 	}
 	stopped("deleted and created again")
-	// Whoever restarts them without having read why meets the table, which remembers the topic.
+	// After a restart they fail again, since the table has the id of the deleted topic.
 	if status, body := n.call(t, "POST", "/connectors/shop/restart?includeTasks=true&onlyFailed=true", nil); status >= 300 {
 		t.Fatalf("restart: %d %s", status, body)
 	}
 	stopped("Point bronze.path at another table")
+
+	produce("bench.public.late")
+	late := ends{"bench.public.late": w.ends["bench.public.late"]}
+	reached := map[string]int64{}
+	proc.Eventually(t, time.Minute, "the other topic is still read", func() (bool, string) { return c.lake.covered(late, reached) })
+	n.everyOffsetOnce(t, late)
 }

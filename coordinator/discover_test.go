@@ -1,0 +1,143 @@
+package coordinator
+
+import (
+	"context"
+	"sync"
+	"testing"
+	"time"
+
+	"sluice.io/sluice/internal/ownership"
+)
+
+// slowBroker is a broker whose answers can be held back.
+type slowBroker struct {
+	broker
+	open chan struct{} // answers wait until it is closed; guarded by mu
+}
+
+// hold delays all answers until release is called.
+func (b *slowBroker) hold() (release func()) {
+	open := make(chan struct{})
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.open = open
+	return sync.OnceFunc(func() { close(open) })
+}
+
+func (b *slowBroker) Discover(ctx context.Context, c ownership.Connector) ([]ownership.Topic, []ownership.Task, error) {
+	b.mu.Lock()
+	open := b.open
+	b.mu.Unlock()
+	select {
+	case <-open:
+		return b.broker.Discover(ctx, c)
+	case <-ctx.Done():
+		return nil, nil, ctx.Err()
+	}
+}
+
+// failedBeforeTheLeaderKnows returns a node with the connector "c", whose topic "a" was deleted and created again. Task
+// 0, which reads it, has failed, but the leader does not get the new id until release is called.
+func failedBeforeTheLeaderKnows(t *testing.T, write time.Duration) (n *testNode, release func()) {
+	t.Helper()
+	other := ownership.Topic{Name: "b", ID: "other", Partitions: 1}
+	b := &slowBroker{}
+	b.hold()()
+	b.set(ownership.Topic{Name: "a", ID: "one", Partitions: 1}, other)
+	timing := quick()
+	timing.Write = write
+	n = start(t, Options{
+		NodeID: "n1", DataDir: t.TempDir(), PeerListen: addresses(t, 1)[0], RESTAdvertised: "127.0.0.1:8083", Timing: timing,
+		Logger: testLogger(t), Version: "test", Discovery: b,
+	})
+	n.ready()
+	if _, err := n.c.Create(t.Context(), "c", nil, ownership.TargetRunning); err != nil {
+		t.Fatal(err)
+	}
+	eventually(t, "tasks", func() bool { return len(n.tasks()) == 4 })
+	release = b.hold()
+	b.set(ownership.Topic{Name: "a", ID: "two", Partitions: 1}, other)
+	id := ownership.TaskID{Connector: "c", Kind: ownership.PartitionTask, Topic: "a"}
+	n.mu.Lock()
+	n.fails[id] = "the topic is another one"
+	n.mu.Unlock()
+	if err := n.c.RestartTask(t.Context(), "c", 0); err != nil { // the worker reports only after a change
+		t.Fatal(err)
+	}
+	eventually(t, "FAILED", func() bool {
+		st, _ := n.c.Status("c")
+		return st.Tasks[0].State == ownership.Failed
+	})
+	n.mu.Lock()
+	delete(n.fails, id)
+	n.mu.Unlock()
+	return n, release
+}
+
+// TestRestartOfRecreatedTopicHolds checks that a task that was restarted after it had reported a recreated topic is not
+// stopped again when the leader learns of the same topic later, and that the tasks of other topics are not restarted.
+func TestRestartOfRecreatedTopicHolds(t *testing.T) {
+	t.Parallel()
+	path := "elsewhere"
+	for name, x := range map[string]struct {
+		restart func(context.Context, *Coordinator) error
+		all     bool // it restarts the tasks of other topics, too
+	}{
+		"failed tasks": {restart: func(ctx context.Context, c *Coordinator) error {
+			_, err := c.Restart(ctx, "c", ownership.RestartOptions{OnlyFailed: true, IncludeTasks: true})
+			return err
+		}},
+		"one task": {restart: func(ctx context.Context, c *Coordinator) error { return c.RestartTask(ctx, "c", 0) }},
+		"put": {all: true, restart: func(ctx context.Context, c *Coordinator) error {
+			_, _, err := c.Put(ctx, "c", map[string]string{"bronze.path": path})
+			return err
+		}},
+		"patch": {all: true, restart: func(ctx context.Context, c *Coordinator) error {
+			_, err := c.Patch(ctx, "c", map[string]*string{"bronze.path": &path})
+			return err
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			n, release := failedBeforeTheLeaderKnows(t, time.Minute)
+			other := ownership.TaskID{Connector: "c", Kind: ownership.PartitionTask, Topic: "b"}
+			epoch := n.tasks()[other]
+			// The broker answers after the restart, unless the restart waits for it.
+			defer time.AfterFunc(500*time.Millisecond, release).Stop()
+			if err := x.restart(t.Context(), n.c); err != nil {
+				t.Fatal(err)
+			}
+			release()
+			eventually(t, "the new id", func() bool { return n.c.Topics("c")[0].ID == "two" })
+			if st, _ := n.c.Status("c"); st.Tasks[0].State == ownership.Failed {
+				t.Fatalf("the restart is undone: %s", st.Tasks[0].Trace)
+			}
+			eventually(t, "RUNNING", func() bool {
+				st, _ := n.c.Status("c")
+				return st.Tasks[0].State == ownership.Running
+			})
+			if now := n.tasks()[other]; !x.all && now != epoch {
+				t.Errorf("the task of the other topic has epoch %d, want %d", now, epoch)
+			}
+		})
+	}
+}
+
+// TestRestartWithoutBroker checks that a broker that does not answer does not prevent a restart, and that a recreated
+// topic is still reported when it answers again.
+func TestRestartWithoutBroker(t *testing.T) {
+	t.Parallel()
+	n, release := failedBeforeTheLeaderKnows(t, quick().Write)
+	if err := n.c.RestartTask(t.Context(), "c", 0); err != nil {
+		t.Fatal(err)
+	}
+	state := func(want ownership.State) func() bool {
+		return func() bool {
+			st, _ := n.c.Status("c")
+			return st.Tasks[0].State == want
+		}
+	}
+	eventually(t, "RUNNING", state(ownership.Running))
+	release()
+	eventually(t, "FAILED", state(ownership.Failed))
+}
