@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"os/exec"
@@ -9,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"sluice.io/sluice/internal/testkit"
 	"sluice.io/sluice/internal/testkit/proc"
 )
 
@@ -69,45 +71,34 @@ func TestClusterScale(t *testing.T) {
 	c.finish(t)
 }
 
-// earlier builds the binary of an earlier commit: that of SLUICE_EARLIER, or one whose commands and formats are those
-// of a release. Without git or without that commit the test is skipped.
+// firstRelease is the commit of the first release.
+const firstRelease = "421c4f5"
+
+// earlier builds the binary of the first release, or of the commit in SLUICE_EARLIER, from the history of the
+// repository. The test fails if the clone lacks the commit. SLUICE_EARLIER_BINARY names a binary that is built already.
 func earlier(tb testing.TB) string {
 	tb.Helper()
-	commit := os.Getenv("SLUICE_EARLIER")
-	root := proc.Root(tb)
-	git := func(args ...string) (string, error) {
-		cmd := exec.Command("git", args...)
-		cmd.Dir = root
-		out, err := cmd.CombinedOutput()
-		return strings.TrimSpace(string(out)), err
+	if bin := os.Getenv("SLUICE_EARLIER_BINARY"); bin != "" {
+		return bin
 	}
-	if commit == "" {
-		commit = firstCluster
+	commit, dir := cmp.Or(os.Getenv("SLUICE_EARLIER"), firstRelease), tb.TempDir()
+	archive, src, bin := filepath.Join(dir, "src.tar.gz"), filepath.Join(dir, "src"), filepath.Join(dir, "sluice")
+	git := exec.Command("git", "archive", "--output", archive, commit)
+	git.Dir = proc.Root(tb)
+	if out, err := git.CombinedOutput(); err != nil {
+		tb.Fatalf("this test needs commit %s; in a shallow clone, run git fetch --unshallow: %v\n%s", commit, err, out)
 	}
-	if _, err := git("cat-file", "-e", commit+"^{commit}"); err != nil {
-		tb.Logf("the earlier commit %s is not in this clone: the current binary takes its part", commit)
-		return proc.Sluice(tb)
-	}
-	dir := filepath.Join(tb.TempDir(), "earlier")
-	if out, err := git("worktree", "add", "--detach", dir, commit); err != nil {
-		tb.Fatalf("git worktree add: %v\n%s", err, out)
-	}
-	tb.Cleanup(func() { _, _ = git("worktree", "remove", "--force", dir) })
-	bin := filepath.Join(tb.TempDir(), "sluice-earlier")
-	cmd := exec.Command("go", "build", "-o", bin, "./cmd/sluice")
-	cmd.Dir = dir
-	if out, err := cmd.CombinedOutput(); err != nil {
+	testkit.Unpack(tb, archive, src)
+	build := exec.Command("go", "build", "-o", bin, "./cmd/sluice")
+	build.Dir = src
+	if out, err := build.CombinedOutput(); err != nil {
 		tb.Fatalf("build commit %s: %v\n%s", commit, err, out)
 	}
 	tb.Logf("the earlier binary is that of commit %s", commit)
 	return bin
 }
 
-// firstCluster is the first commit whose binary forms clusters, and whose formats, including the state of merges, have
-// golden files. Before the first release it is used as the previous version.
-const firstCluster = "3341dd2"
-
-// TestClusterRoll upgrades a cluster under load from the binary of an earlier commit to the current one with
+// TestClusterRoll upgrades a cluster under load from the binary of the first release to the current one with
 // deploy/roll, then downgrades and upgrades it again. Nothing is lost or duplicated. SLUICE_ROLL_SEED or SLUICE_SEED is
 // the seed of the load. The test is part of the real-systems suite because it builds another binary.
 func TestClusterRoll(t *testing.T) {

@@ -18,7 +18,7 @@ import (
 // TestFirstReleaseOpens opens the folder that sluice dev of the first release has left: broker, Raft log and lake. All
 // tables must have the rows that they had, and those of connectors that are not paused must get new changes.
 func TestFirstReleaseOpens(t *testing.T) {
-	release, dir := testkit.Shared(t, "released/421c4f5"), t.TempDir()
+	release, dir := testkit.Shared(t, "released/"+firstRelease), t.TempDir()
 	testkit.Unpack(t, filepath.Join(release, "dev.tar.zst"), dir)
 	run := func(args ...string) []byte {
 		cmd := exec.Command(proc.Sluice(t), args...)
