@@ -3,6 +3,9 @@
 // (docker load, podman load, skopeo copy oci-archive:…), and whose bytes depend on nothing but what goes in.
 //
 //	go run ./internal/tools/image -binary bin/sluice -version 0.1.0 -out dist/sluice.tar
+//
+// It does not use go-containerregistry. With v0.22.1 this file had 67 lines fewer and go.mod three modules more. The bytes
+// were reproducible, too, but its tarball package writes only Docker's format, without the OCI layout.
 package main
 
 import (
