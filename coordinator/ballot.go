@@ -35,7 +35,7 @@ func (b *ballot) open(dir string) error {
 	return nil
 }
 
-// grant gives the consent to a candidate unless another one has it, and returns who has it.
+// grant consents to a candidate unless another one has the consent, and returns who has it.
 func (b *ballot) grant(candidate string) (ok bool, has string, err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -62,7 +62,7 @@ func TestNodesSayHowTheyAre(t *testing.T) {
 	for _, a := range k.addrs[:2] {
 		k.net.set(k.addrs[2], a, false)
 	}
-	eventually(t, "the status to tell of it", func() bool {
+	eventually(t, "the status to report it", func() bool {
 		c := k.nodes[0].c.Conditions(ctx)[2]
 		return c.HoldsLease && c.LeasesLost > 0 && c.LeaseLostMs > 0
 	})

@@ -171,7 +171,7 @@ func TestWritesAreLinearizable(t *testing.T) {
 			_ = file.Close()
 			t.Logf("picture: %s", file.Name())
 		}
-		t.Fatal("what clients were told fits no order of their writes")
+		t.Fatal("the answers to clients fit no order of their writes")
 	case porcupine.Unknown:
 		t.Log("the history was too long to be judged in time")
 	}

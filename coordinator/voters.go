@@ -101,7 +101,7 @@ func (l *leadership) voters(ctx context.Context) error {
 	if step.promote != "" {
 		for _, v := range all {
 			if v.id == step.promote {
-				l.c.log.Info("gives a vote", "member", v.id)
+				l.c.log.Info("promotes a member to voter", "member", v.id)
 				return l.c.node.AddVoter(ctx, v.id, v.address)
 			}
 		}

@@ -14,14 +14,14 @@ import (
 // leaves a note in the table's folder and restarts the task. The next run finds the note before it opens the table. If the caller
 // dies between the two, nothing must be undone: the note is valid for any later run.
 const (
-	anewNote = "_sluice/again"
-	// anewNotes is the common prefix of the note and the order. Most tables have neither, so one list request is enough.
-	anewNotes = "_sluice/a"
+	rebuildNote = "_sluice/again"
+	// rebuildNotes is the common prefix of the note and the order. Most tables have neither, so one list request is enough.
+	rebuildNotes = "_sluice/a"
 )
 
 // AskAnew requests that the next run of its task rebuilds a silver table from bronze. Readers see the old table until then.
 func AskAnew(ctx context.Context, b store.Bucket, path string) error {
-	if err := b.Put(ctx, strings.Trim(path, "/")+"/"+anewNote, []byte("{}\n")); err != nil {
+	if err := b.Put(ctx, strings.Trim(path, "/")+"/"+rebuildNote, []byte("{}\n")); err != nil {
 		return fmt.Errorf("request to rebuild %s: %w", path, err)
 	}
 	return nil
@@ -35,11 +35,11 @@ func Asked(ctx context.Context, b store.Bucket, path string) (bool, error) {
 
 func notes(ctx context.Context, b store.Bucket, path string) (asked, ordered bool, err error) {
 	path = strings.Trim(path, "/")
-	for o, err := range b.List(ctx, path+"/"+anewNotes, "") {
+	for o, err := range b.List(ctx, path+"/"+rebuildNotes, "") {
 		if err != nil {
 			return false, false, fmt.Errorf("check whether %s is being rebuilt: %w", path, err)
 		}
-		asked, ordered = asked || o.Key == path+"/"+anewNote, true
+		asked, ordered = asked || o.Key == path+"/"+rebuildNote, true
 	}
 	return asked, ordered, nil
 }
@@ -55,7 +55,7 @@ func (t *tableRun) anewIn(ctx context.Context, path string) (folder string, err 
 		if _, err := silver.OrderAnew(ctx, t.lake, path); err != nil {
 			return "", err
 		}
-		if err := t.lake.Delete(ctx, path+"/"+anewNote); err != nil {
+		if err := t.lake.Delete(ctx, path+"/"+rebuildNote); err != nil {
 			return "", err
 		}
 	}

@@ -27,10 +27,10 @@ func (w *world) columnsOf(path string) []string {
 	return out
 }
 
-// TestMadeAnewBeside rebuilds a table with settings that the existing one could not change to. The old table stays
+// TestRebuildBeside rebuilds a table with settings that the existing one could not change to. The old table stays
 // readable until the new one replaces it in one step and continues. Remains of earlier orders and rebuilds do not
 // interfere, and are removed.
-func TestMadeAnewBeside(t *testing.T) {
+func TestRebuildBeside(t *testing.T) {
 	ctx := context.Background()
 	w := newWorld(t, mem.New("lake"))
 	w.b.Topic(topic, 2)
@@ -112,9 +112,9 @@ func (s *stopsAt) PutIfAbsent(ctx context.Context, key string, data []byte) erro
 	return s.Bucket.PutIfAbsent(ctx, key, data)
 }
 
-// TestMadeAnewMeanwhile checks that changes that arrive during a rebuild are merged once, since the new table has its
+// TestChangesDuringRebuild checks that changes that arrive during a rebuild are merged once, since the new table has its
 // own progress.
-func TestMadeAnewMeanwhile(t *testing.T) {
+func TestChangesDuringRebuild(t *testing.T) {
 	lake := &stopsAt{Bucket: mem.New("lake"), part: "/anew-"}
 	w := newWorld(t, lake)
 	w.b.Topic(topic, 1)
@@ -148,9 +148,9 @@ func TestMadeAnewMeanwhile(t *testing.T) {
 	}
 }
 
-// TestMadeAnewByTheNextRun checks that a request to rebuild a table does not stop the current run of its task. The next
+// TestRebuildByTheNextRun checks that a request to rebuild a table does not stop the current run of its task. The next
 // run starts with it, even if the caller has disappeared.
-func TestMadeAnewByTheNextRun(t *testing.T) {
+func TestRebuildByTheNextRun(t *testing.T) {
 	for _, silverPath := range []string{"silver/" + topic, "silver/${table}"} {
 		ctx := t.Context()
 		w := newWorld(t, mem.New("lake"))
@@ -195,7 +195,7 @@ func TestMadeAnewByTheNextRun(t *testing.T) {
 			t.Errorf("before the next run: %v, %v, made: %v", rows, err, made())
 		}
 		run(6)
-		until(t, "the next run makes it anew", func() bool {
+		until(t, "the next run rebuilds it", func() bool {
 			rows, err := MadeSoFar(ctx, w.lake, path)
 			return err == nil && rows == nil && made()
 		})

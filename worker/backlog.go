@@ -46,7 +46,7 @@ func (t *tableRun) openBacklog(ctx context.Context, x *follower) error {
 	}}
 	var rows *bronze.Backlog
 	err := delta.ErrVersionNotFound
-	if o.Upto > at && !x.anew {
+	if o.Upto > at && !x.fromNewest {
 		o.Row = max(0, t.mergers.progress(rowsFeed(x.path, o.Upto)))
 		rows, err = bronze.OpenBacklog(ctx, x.table, t.dec, o)
 	}
@@ -104,11 +104,11 @@ func (t *tableRun) catchUp(ctx context.Context, x *follower, budget int64, more 
 			x.closeBacklog()
 			return append(out, silver.Batch{Feed: x.path, Version: b.rows.Upto()}), bytes, nil
 		}
-		if goneVersion(err) && !x.anew {
+		if goneVersion(err) && !x.fromNewest {
 			// A previous owner started so long ago that the files of that version are gone, too. What it has merged
 			// comes again and changes nothing.
 			x.closeBacklog()
-			x.anew = true
+			x.fromNewest = true
 			return out, bytes, nil
 		}
 		if err != nil {

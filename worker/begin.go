@@ -43,7 +43,7 @@ func (t *tableRun) begin(ctx context.Context, x *follower) (bool, error) {
 type bronzeTable struct {
 	id     string
 	topics []int64 // numbers of the topics in it
-	newest int64   // newest version when the Merger was last told
+	newest int64   // newest version when the Merger was last notified
 }
 
 // follow implements mergers.

@@ -24,8 +24,8 @@ func (f *eventTableFigures) step(appended int64, seen map[int32]int64) {
 	f.appended, f.seen = f.appended+appended, seen
 }
 
-// tell sets the measurements. Only the node that reads the partitions knows the end of the topic.
-func (f *eventTableFigures) tell(to *ownership.TaskFigures) {
+// measure sets the measurements. Only the node that reads the partitions knows the end of the topic.
+func (f *eventTableFigures) measure(to *ownership.TaskFigures) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	to.Records = f.appended

@@ -72,7 +72,7 @@ func (u *run) eventTable(s *config.EventStore, cfg *config.Sink, lake store.Buck
 		}
 	})
 	f := &eventTableFigures{u: u, table: func() *delta.Table { return u.rt.tables.Opened(lake, s.Path) }}
-	u.rt.letters.tells(u, f.tell)
+	u.rt.letters.measureWith(u, f.measure)
 	var looked, appended time.Time
 	version := int64(-1)
 	for sleep(u.ctx, eventsLook) {

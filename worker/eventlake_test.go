@@ -98,7 +98,7 @@ func TestEventsInTheLake(t *testing.T) {
 		}
 		return table.Cached().Schema().String()
 	}
-	until(t, "the read model is made anew", func() bool { return strings.Contains(columns(), `"town"`) })
+	until(t, "the read model is rebuilt", func() bool { return strings.Contains(columns(), `"town"`) })
 	have("silver/crm.customer", "aggregate_id version town", "aggregate_id=C10 version=2 town=Porto0 ",
 		"aggregate_id=C20 version=1 town=Oslo0 ")
 	if s := columns(); strings.Contains(s, `"city"`) {

@@ -58,7 +58,7 @@ func (u *run) eventStore(props map[string]string) error {
 		Logger: u.log, Trouble: u.wait,
 		Wrote: func(n int64) { u.bytes.Add(n) },
 	})
-	u.rt.letters.tells(u, func(f *ownership.TaskFigures) { f.Records, f.Lag = p.Figures() })
+	u.rt.letters.measureWith(u, func(f *ownership.TaskFigures) { f.Records, f.Lag = p.Figures() })
 	err = u.rt.stores.Run(u.ctx, p)
 	if errors.Is(err, decisions.ErrLog) {
 		return commit.Permanent(err)

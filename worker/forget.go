@@ -121,6 +121,6 @@ func (f *forgetful) forget(ctx context.Context, t *tableRun) error {
 			return fmt.Errorf("note what %s has forgotten: %w", path, err)
 		}
 	}
-	f.done = n // not before: after an error the lake may still have to be told
+	f.done = n // not before: after an error the lake may still lack the request
 	return fmt.Errorf("%w: personal data was erased since it was made", errClosed)
 }

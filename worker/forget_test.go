@@ -108,7 +108,7 @@ func TestHistoryDoesNotRemember(t *testing.T) {
 
 	const path = "history/crm.customer"
 	w.c.set(func() { w.c.mine = own(1, append(tasks, task(ownership.TableTask, 0, "history/crm.${table}"))...) })
-	until(t, "the history is there, and was made anew", func() bool {
+	until(t, "the history is there, and was rebuilt", func() bool {
 		if there, err := tableThere(t.Context(), w.lake, path); err != nil || !there {
 			return false
 		}
@@ -157,7 +157,7 @@ func TestHistoryIsForgottenAfterTrouble(t *testing.T) {
 	}
 	lake.prefix = "none/"
 	if err := f.forget(ctx, run); !errors.Is(err, errClosed) {
-		t.Errorf("%v: the history is not made anew", err)
+		t.Errorf("%v: the history is not rebuilt", err)
 	}
 	if asked, err := Asked(ctx, lake, "history/crm.customer"); err != nil || !asked {
 		t.Errorf("nobody was asked to: %v", err)

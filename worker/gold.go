@@ -73,7 +73,7 @@ func (u *run) gold(props map[string]string) error {
 // have changed one. It calls committed after each commit.
 func (u *run) goldSteps(k *gold.Keeper, every time.Duration, news <-chan struct{}, committed func()) error {
 	var shown atomic.Pointer[delta.Snapshot]
-	u.rt.letters.tells(u, func(f *ownership.TaskFigures) {
+	u.rt.letters.measureWith(u, func(f *ownership.TaskFigures) {
 		if s := shown.Load(); s != nil {
 			f.Rows, _ = s.NumRecords()
 			f.LastCommitMs = s.Timestamp.UnixMilli()

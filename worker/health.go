@@ -21,7 +21,7 @@ type health struct {
 	task    ownership.Task
 	letters int64
 	reasons map[string]*reason           // by shape
-	tells   func(*ownership.TaskFigures) // adds measurements that only the run knows; nil: those of topics and tables are enough
+	measure func(*ownership.TaskFigures) // adds measurements that only the run knows; nil: those of topics and tables are enough
 
 	records, bad int64 // as they were counted last
 	all, dead    int64 // of the newest records: about a thousand, or those of a second
@@ -95,7 +95,7 @@ func (h *health) reason(l *connectors.DeadLetter) *reason {
 
 func (hs *healths) reader(l *connectors.DeadLetter) *health {
 	for _, h := range hs.tasks {
-		if h.tells != nil || h.task.ID.Kind != ownership.PartitionTask || h.task.ID.Connector != l.Connector ||
+		if h.measure != nil || h.task.ID.Kind != ownership.PartitionTask || h.task.ID.Connector != l.Connector ||
 			h.task.ID.Topic != l.Record.Topic {
 			continue
 		}
@@ -209,22 +209,22 @@ func (r *Runtime) Figures(connector string) []ownership.TaskFigures {
 	r.letters.health.mu.Lock()
 	defer r.letters.health.mu.Unlock()
 	out := []ownership.TaskFigures{}
-	told := map[string]bool{}
+	counted := map[string]bool{}
 	for _, t := range stats.Tasks {
 		h := r.letters.health.tasks[t.Task]
 		if h == nil || connector != "" && t.Task.Connector != connector {
 			continue
 		}
 		f := ownership.TaskFigures{ID: t.Task, DeadLetters: h.letters, Reason: h.most(), Lag: -1, Rows: -1}
-		if h.tells != nil {
-			h.tells(&f)
+		if h.measure != nil {
+			h.measure(&f)
 		} else if t.Task.Kind == ownership.PartitionTask {
 			stats.ofPartitions(&f, h.task)
 		} else {
 			r.ofTable(&f, stats)
 		}
-		if asked := stats.Requests[t.Task.Connector]; !told[t.Task.Connector] {
-			told[t.Task.Connector] = true
+		if asked := stats.Requests[t.Task.Connector]; !counted[t.Task.Connector] {
+			counted[t.Task.Connector] = true
 			f.WritesADay, f.DollarsADay = asked.WritesADay, asked.DollarsADay
 		}
 		out = append(out, f)

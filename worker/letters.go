@@ -37,12 +37,12 @@ func (l *letterBoxes) begin(u *run) {
 	l.health.begin(u.task, records, bad)
 }
 
-// tells makes a run provide its measurements itself.
-func (l *letterBoxes) tells(u *run, tell func(*ownership.TaskFigures)) {
+// measureWith makes a run provide its measurements itself.
+func (l *letterBoxes) measureWith(u *run, measure func(*ownership.TaskFigures)) {
 	l.health.mu.Lock()
 	defer l.health.mu.Unlock()
 	if h := l.health.tasks[u.task.ID]; h != nil {
-		h.tells = tell
+		h.measure = measure
 	}
 }
 

@@ -14,7 +14,7 @@ import (
 var ErrNotHere = errors.New("the table is not merged on this node")
 
 // openTables holds the silver tables that tasks of this node merge, by lake and path. Others can look up rows in their
-// key indexes and are told of their commits.
+// key indexes and are notified of their commits.
 type openTables struct {
 	mu       sync.Mutex
 	merged   map[tableAt]*sharedMerger

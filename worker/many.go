@@ -112,11 +112,11 @@ func (m *manyTables) look(ctx context.Context, bronze string, table *delta.Table
 			if err != nil {
 				return err
 			}
-			anew, err := m.t.anewIn(ctx, path)
+			folder, err := m.t.anewIn(ctx, path)
 			if err != nil {
 				return err
 			}
-			if !there || anew != "" {
+			if !there || folder != "" {
 				gone = append(gone, path)
 			}
 		}

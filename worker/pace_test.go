@@ -103,9 +103,9 @@ func TestWhoseCommitsAreSpaced(t *testing.T) {
 	}
 }
 
-// TestTablesTellWhichPaceTheyHad checks that a connector with tables from a release without the limit keeps its pace,
+// TestTablesKeepTheirPace checks that a connector with tables from a release without the limit keeps its pace,
 // even for new topics.
-func TestTablesTellWhichPaceTheyHad(t *testing.T) {
+func TestTablesKeepTheirPace(t *testing.T) {
 	t.Parallel()
 	lake := mem.New("lake")
 	table := func(topic string, before bool) *delta.Table {

@@ -298,7 +298,7 @@ func TestBronzeFromBrokerToTable(t *testing.T) {
 		seen["sluice_tasks"] != 3 {
 		t.Errorf("metrics %v", seen)
 	}
-	until(t, "the topic is told to be active", func() bool {
+	until(t, "the topic is reported as active", func() bool {
 		w.c.mu.Lock()
 		defer w.c.mu.Unlock()
 		return w.c.active["c/"+topic]
@@ -325,7 +325,7 @@ func TestPauseResumeRestartStop(t *testing.T) {
 	until(t, "ten rows", func() bool { return w.rows() == 10 })
 	w.c.set(func() { w.c.conns[0].Target = ownership.TargetPaused })
 	until(t, "PAUSED", func() bool { return w.c.status(task.ID).State == ownership.Paused })
-	until(t, "the topic is told to be active, however short it was", func() bool {
+	until(t, "the topic is reported as active, however short it was", func() bool {
 		w.c.mu.Lock()
 		defer w.c.mu.Unlock()
 		return w.c.active["c/"+topic]

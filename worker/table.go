@@ -46,9 +46,9 @@ type follower struct {
 	at     atomic.Int64 // merged up to here
 	wake   chan struct{}
 	// torn reports whether the next version cannot be read by itself. backlog is the alternative that is in progress,
-	// or nil. If anew is set it must start with the newest version.
-	torn, anew bool
-	backlog    *backlog
+	// or nil. If fromNewest is set it must start with the newest version.
+	torn, fromNewest bool
+	backlog          *backlog
 }
 
 func (x *follower) poke() {
@@ -289,7 +289,7 @@ func (t *tableRun) step(ctx context.Context) (did bool, err error) {
 		for _, x := range t.feeds {
 			if x.path == b.Feed {
 				x.at.Store(max(x.at.Load(), b.Version))
-				x.torn, x.anew = false, false
+				x.torn, x.fromNewest = false, false
 			}
 		}
 	}

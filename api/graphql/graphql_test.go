@@ -226,8 +226,8 @@ func TestSubscription(t *testing.T) {
 	}
 }
 
-// TestSubscriptionOutlivesItsRequest checks that a client whose request times out during a subscription is not told
-// that the subscription is complete.
+// TestSubscriptionOutlivesItsRequest checks that a client whose request times out during a subscription does not get
+// the event "complete".
 func TestSubscriptionOutlivesItsRequest(t *testing.T) {
 	t.Parallel()
 	ctx, end := context.WithCancel(t.Context())

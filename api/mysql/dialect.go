@@ -294,7 +294,7 @@ func (t *translator) call(n *syntax.Call) syntax.Node {
 	}
 	if len(args) == 3 && n.Name == "convert_tz" {
 		if !isUTC(args[1]) || !isUTC(args[2]) {
-			return t.fail(n, "times are in UTC here, and stay so: date_trunc('day', x, 'Europe/Berlin') gives the days of a zone")
+			return t.fail(n, "times are in UTC here, and stay so: date_trunc('day', x, 'Europe/Berlin') returns the days of a zone")
 		}
 		return args[0]
 	}

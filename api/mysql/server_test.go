@@ -180,7 +180,7 @@ func TestEnter(t *testing.T) {
 				t.Errorf("gold has %q %v", got, err)
 			}
 			if got, err := c.query("SELECT count(*) FROM information_schema.columns WHERE table_schema = 'silver'"); err != nil || got[1] != "0" {
-				t.Errorf("columns of tables without a right are told: %q %v", got, err)
+				t.Errorf("columns of tables that the user may not read are listed: %q %v", got, err)
 			}
 			for _, q := range []string{"SELECT * FROM silver.types", "DESCRIBE silver.types", "SHOW CREATE TABLE silver.types"} {
 				if _, err := c.query(q); err == nil || !strings.Contains(err.Error(), "may not read") {

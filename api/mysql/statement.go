@@ -153,7 +153,8 @@ func (c *session) setOne(words []word) error {
 		return failure(1193, "HY000", "there are no variables of users here: write the value of %s into the query", words[0].text)
 	case name == "time_zone":
 		if zone := strings.ToLower(value.text); !slices.Contains(namesOfUTC, zone) {
-			return failure(1298, "HY000", "times are in UTC here, and stay so: date_trunc('day', x, 'Europe/Berlin') gives the days of a zone")
+			return failure(1298, "HY000",
+				"times are in UTC here, and stay so: date_trunc('day', x, 'Europe/Berlin') returns the days of a zone")
 		}
 	case name == "sql_select_limit":
 		n, err := strconv.ParseInt(value.text, 10, 64)

@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-var update = flag.Bool("update", false, "write the answers to what tools ask anew")
+var update = flag.Bool("update", false, "rewrite the expected answers to the queries of tools")
 
 // clocked matches queries whose result depends on the time or on the connection.
 var clocked = regexp.MustCompile(`(?i)\bnow\(|connection_id|processlist`)

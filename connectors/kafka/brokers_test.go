@@ -207,11 +207,11 @@ func TestTruncatedLogThatHasGrown(t *testing.T) {
 	if n := len(read(t, c.Read("a", 0, 10, ""), 20)); n != 10 {
 		t.Errorf("%d records after a restart, which accepts the loss", n)
 	}
-	anew := dial(t, b)
-	if err := anew.Recall(context10(t), "g", "a", 0); err != nil {
+	fresh := dial(t, b)
+	if err := fresh.Recall(context10(t), "g", "a", 0); err != nil {
 		t.Fatal(err)
 	}
-	lost(anew.Read("a", 0, 10, ""))
+	lost(fresh.Read("a", 0, 10, ""))
 	if n := len(read(t, dial(t, b).Read("a", 0, 10, ""), 20)); n != 10 {
 		t.Errorf("%d records where nothing is known", n)
 	}

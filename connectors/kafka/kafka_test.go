@@ -133,11 +133,11 @@ func TestAbortedTransactionsAreJumpedOver(t *testing.T) {
 		got = append(got, string(r.Value))
 	}
 	if s := strings.Join(got, " "); s != "v0 v1 kept v2" {
-		t.Errorf("read committed gives %q", s)
+		t.Errorf("read committed returns %q", s)
 	}
 	all := read(t, dial(t, b, "isolation.level", "read_uncommitted").Read("a", 0, 0, ""), end)
 	if len(all) != 6 {
-		t.Errorf("read uncommitted gives %d records, want 6", len(all))
+		t.Errorf("read uncommitted returns %d records, want 6", len(all))
 	}
 }
 
@@ -196,7 +196,7 @@ func TestWaitsForTopicAndLeader(t *testing.T) {
 	c := dial(t, b)
 	r := c.Read("later", 0, 0, "")
 	if !eventually(func() bool { return r.Trouble() != "" }) {
-		t.Fatal("a topic that does not exist is not told")
+		t.Fatal("a topic that does not exist is not reported")
 	}
 	b.Topic("later", 1)
 	fill(b, "later", 0, 0, 10)

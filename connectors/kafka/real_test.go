@@ -98,21 +98,21 @@ func TestRealBroker(t *testing.T) {
 		put(plain, fmt.Sprint("v", i))
 	}
 	until(6)
-	anew, err := Dial(ctx, Properties{"bootstrap.servers": k.Addr}, Options{})
+	fresh, err := Dial(ctx, Properties{"bootstrap.servers": k.Addr}, Options{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer anew.Close()
-	if err := anew.Recall(context10(t), "g", "a", 0); err != nil {
+	defer fresh.Close()
+	if err := fresh.Recall(context10(t), "g", "a", 0); err != nil {
 		t.Fatal(err)
 	}
-	if anew.epochs.before("a", 0, committed) == unknownEpoch {
-		t.Error("the group does not tell the epoch of its offset")
+	if fresh.epochs.before("a", 0, committed) == unknownEpoch {
+		t.Error("the group does not return the epoch of its offset")
 	}
-	if n := len(read(t, anew.Read("a", 0, committed, ""), next)); n != 3 {
+	if n := len(read(t, fresh.Read("a", 0, committed, ""), next)); n != 3 {
 		t.Errorf("%d records", n)
 	}
 	for _, fenced := range []bool{true, false} {
-		t.Run(fmt.Sprint("log, fenced=", fenced), func(t *testing.T) { logUnderFaults(t, anew, fenced) })
+		t.Run(fmt.Sprint("log, fenced=", fenced), func(t *testing.T) { logUnderFaults(t, fresh, fenced) })
 	}
 }

@@ -132,8 +132,8 @@ type Appender struct {
 	wake  chan struct{} // the cutter looks again
 	flush atomic.Bool   // cut now
 
-	build *columnar.Builder // the cutter's
-	told  time.Time         // the committer's: when a slow commit was last explained
+	build     *columnar.Builder // the cutter's
+	explained time.Time         // the committer's: when a slow commit was last explained
 
 	stats counters
 }

@@ -71,7 +71,7 @@ func TestBacklogIsWhatTheVersionsBrought(t *testing.T) {
 		var want, got []string
 		for v := after + 1; v <= upto; v++ {
 			for _, c := range brought[v] {
-				want = append(want, told(c))
+				want = append(want, summary(c))
 			}
 		}
 		vacuumAll(t, table)
@@ -89,7 +89,7 @@ func TestBacklogIsWhatTheVersionsBrought(t *testing.T) {
 					t.Fatal(err)
 				}
 				for _, c := range cs {
-					got = append(got, told(c))
+					got = append(got, summary(c))
 				}
 			}
 			b.Close()
@@ -102,7 +102,9 @@ func TestBacklogIsWhatTheVersionsBrought(t *testing.T) {
 	})
 }
 
-func told(c connectors.Change) string { return fmt.Sprint(c.Record.EventID(), c.OpText, c.Raw.After) }
+func summary(c connectors.Change) string {
+	return fmt.Sprint(c.Record.EventID(), c.OpText, c.Raw.After)
+}
 
 func versionOf(t *rapid.T, table *delta.Table, v int64) []connectors.Change {
 	dec, _ := newText()
@@ -126,7 +128,7 @@ func vacuumAll(t interface{ Fatal(...any) }, table *delta.Table) {
 	}
 }
 
-// Files of a commit a second become few, and rows are written anew as often as there are sizes, at most.
+// Files of a commit a second become few, and rows are rewritten as often as there are sizes, at most.
 func TestFewFilesAreLeft(t *testing.T) {
 	t.Parallel()
 	const commits = 20_000

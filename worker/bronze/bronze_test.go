@@ -93,7 +93,7 @@ func (l *log) end(p int32) int64 {
 	return rs[len(rs)-1].Offset + 1
 }
 
-// from gives at most n records from an offset on, as a reader would.
+// from returns at most n records from an offset on, as a reader would.
 func (l *log) from(p int32, offset int64, n int) kafka.Batch {
 	var b kafka.Batch
 	b.Next = offset
@@ -276,7 +276,7 @@ func TestEveryOffsetOnceWhateverHappens(t *testing.T) {
 	})
 }
 
-// live runs an Appender over all partitions until limit records were added, then drops everything, as a crash does. It tells
+// live runs an Appender over all partitions until limit records were added, then drops everything, as a crash does. It reports
 // whether all was committed.
 func live(o Options, l *log, size, limit int, epoch uint64) bool {
 	ctx, crash := context.WithTimeout(context.Background(), 20*time.Second)

@@ -18,10 +18,10 @@ const (
 func (a *Appender) explain(c *chunk) {
 	t := c.took
 	total := t.encode + t.store + t.letters + t.hand
-	if total < max(slowCommit, a.o.Interval) || a.o.Now().Sub(a.told) < slowEvery {
+	if total < max(slowCommit, a.o.Interval) || a.o.Now().Sub(a.explained) < slowEvery {
 		return
 	}
-	a.told = a.o.Now()
+	a.explained = a.o.Now()
 	why, part := "store latency", t.store
 	for _, x := range []struct {
 		why  string

@@ -12,7 +12,8 @@ import (
 
 const topicA, topicB = "AAAAAAAAAAAAAAAAAAAAAQ", "AQAAAAAAAAAAAAAAAAAAAQ"
 
-// TestProgressBelongsToThePartition: whatever names tell it, the highest of the same topic counts, and all of them move together.
+// TestProgressBelongsToThePartition: under whichever names it is stored, the highest of the same topic counts, and all of them
+// move together.
 func TestProgressBelongsToThePartition(t *testing.T) {
 	t.Parallel()
 	a, b := topicNumber(topicA), topicNumber(topicB)

@@ -61,7 +61,7 @@ func smallRegistry(t *testing.T, down *atomic.Bool) string {
 	return s.URL
 }
 
-// inserted gives a record that inserts a row, framed for the schemas of smallRegistry.
+// inserted returns a record that inserts a row, framed for the schemas of smallRegistry.
 func inserted(partition int32, offset int64, id byte) connectors.Record {
 	return connectors.Record{Topic: "t", Partition: partition, Offset: offset, Key: []byte{0, 0, 0, 0, 1, 2 * id},
 		Value: append([]byte{0, 0, 0, 0, 2, 2, 2 * id, 10}, "mysql\x02c"...)}
@@ -111,7 +111,7 @@ func TestRegistryIsAway(t *testing.T) {
 			}
 		}
 	}
-	until("the reason is told", func() bool {
+	until("the reason is reported", func() bool {
 		return strings.Contains(a.Trouble(), "waiting for schema 1 (subject t-key)") && strings.Contains(a.Trouble(), "503")
 	})
 	if err := other.Add(ctx, kafka.Batch{Records: []connectors.Record{plain(1, 0)}, Next: 1}); err != nil {
@@ -242,7 +242,7 @@ func TestUnknownSchemaIsLetter(t *testing.T) {
 	}
 }
 
-// What the registry did not know is no row of silver until it does; then reading bronze anew brings it.
+// What the registry did not know is no row of silver until it does; then reading bronze again brings it.
 func TestUnknownSchemaComesBack(t *testing.T) {
 	t.Parallel()
 	var known atomic.Bool

@@ -22,7 +22,7 @@ import (
 	"sluice.io/sluice/worker/commit"
 )
 
-// makeDecoder gives a new decoder.
+// makeDecoder returns a new decoder.
 type makeDecoder func() (connectors.Decoder, error)
 
 func ofFormat(format string) makeDecoder {
@@ -77,7 +77,7 @@ func throughBronze(t *testing.T, write, read makeDecoder, records []connectors.R
 	return out
 }
 
-// sameChanges compares what decoding records gives with what their rows give.
+// sameChanges compares the changes decoded from records with those decoded from their rows.
 func sameChanges(t *testing.T, write, read makeDecoder, records []connectors.Record) (n int) {
 	t.Helper()
 	dec, err := write()

@@ -10,7 +10,7 @@ import (
 	"sluice.io/sluice/connectors/store/mem"
 )
 
-// A trouble that lasts is told once, though each try fails at a file of another name.
+// A trouble that lasts is logged once, though each try fails at a file of another name.
 func TestTroubleIsSaidOnce(t *testing.T) {
 	t.Parallel()
 	var log bytes.Buffer

@@ -51,7 +51,7 @@ func TestOnceAndInOrder(t *testing.T) {
 	rows := func(from, to int) {
 		for i := from; i < to; i++ {
 			r := broker.Rec(outbox, 0, fmt.Sprint("C", i%customers), fmt.Sprintf(`{"n": %d}`, i))
-			r.Headers = []kgo.RecordHeader{{Key: "id", Value: fmt.Append(nil, "row", i)}, {Key: "eventType", Value: []byte("Told")}}
+			r.Headers = []kgo.RecordHeader{{Key: "id", Value: fmt.Append(nil, "row", i)}, {Key: "eventType", Value: []byte("Noted")}}
 			b.Put(r)
 		}
 	}

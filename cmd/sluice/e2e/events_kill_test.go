@@ -38,7 +38,7 @@ func (e *eventClients) append(rnd *rand.Rand, id, name string) (status, version 
 	known := e.versions[id]
 	e.mu.Unlock()
 	for try := 0; ; try++ {
-		body := fmt.Sprintf(`[{"event_type":"Told","event_data":{"name":%q,"part":1}},{"event_type":"Told","event_data":{"name":%q,"part":2}}]`,
+		body := fmt.Sprintf(`[{"event_type":"Sent","event_data":{"name":%q,"part":1}},{"event_type":"Sent","event_data":{"name":%q,"part":2}}]`,
 			name, name)
 		req, err := http.NewRequest("POST", e.c.nodes[rnd.IntN(len(e.c.nodes))].rest+"/sluice/v1/events/crm/customer/"+id+"/events",
 			strings.NewReader(body))
@@ -98,8 +98,8 @@ func (e *eventClients) run(clients int, seed uint64) {
 	}
 }
 
-// toldEvent is an event of the clients, two of which are a request.
-type toldEvent struct {
+// sentEvent is an event of the clients, two of which are a request.
+type sentEvent struct {
 	Version int `json:"event_version"`
 	Data    struct {
 		Name string
@@ -167,11 +167,11 @@ func killOwners(t testing.TB, kills int, kafka bool) {
 	e.wg.Wait()
 	there := map[string]int{}
 	for id := range eventAggregates {
-		var list []toldEvent
+		var list []sentEvent
 		for more := true; more; {
 			status, text := c.nodes[0].call(t, "GET", fmt.Sprintf("/sluice/v1/events/crm/customer/%d/events?limit=1000&from=%d", id, len(list)+1),
 				nil)
-			var page []toldEvent
+			var page []sentEvent
 			if err := json.Unmarshal([]byte(text), &page); status != http.StatusOK || err != nil {
 				t.Fatalf("the events of %d: %d, %v in %.200s", id, status, err, text)
 			}

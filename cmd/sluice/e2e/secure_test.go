@@ -122,7 +122,7 @@ func TestSecureBroker(t *testing.T) {
 			}
 		}
 		if strings.Contains(text, "guess") || strings.Contains(text, "secret") {
-			t.Errorf("%s: validate tells the password: %s", name, text)
+			t.Errorf("%s: validate reveals the password: %s", name, text)
 		}
 	}
 }

@@ -46,7 +46,7 @@ func TestFollowGoesOnWhereItWas(t *testing.T) {
 		for range times {
 			sent++
 			path := fmt.Sprintf("/sluice/v1/events/crm/customer/C%d/events", sent%7)
-			if status, text, _, _ := n.send("POST", path, fmt.Sprintf(`{"event_type": "Told", "event_data": {"n": %d, "text": %q}}`, sent,
+			if status, text, _, _ := n.send("POST", path, fmt.Sprintf(`{"event_type": "Noted", "event_data": {"n": %d, "text": %q}}`, sent,
 				data)); status != 200 {
 				t.Fatalf("%d %s", status, text)
 			}
@@ -84,7 +84,7 @@ func TestFollowGoesOnWhereItWas(t *testing.T) {
 	send(3, "")
 	take(lines, 3)
 	if seen[5] {
-		t.Error("after=now gives an event of before")
+		t.Error("after=now returns an earlier event")
 	}
 	hangUp()
 	_, _, _ = n.listen("follow=true") // and does not read

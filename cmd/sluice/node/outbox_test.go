@@ -71,15 +71,15 @@ customer:
 	settled(14, "Porto")
 }
 
-// TestOutboxOfAStoreMadeAnew checks that a store whose topic was deleted gets all rows again, including those that the
+// TestOutboxOfRecreatedStore checks that a store whose topic was deleted gets all rows again, including those that the
 // previous one had.
-func TestOutboxOfAStoreMadeAnew(t *testing.T) {
+func TestOutboxOfRecreatedStore(t *testing.T) {
 	b := broker.Start(t)
 	n := startNode(t, b.Servers(), nil)
 	b.Topic("outbox.event.customer", 1)
 	for i := range 3 {
 		r := broker.Rec("outbox.event.customer", 0, "C1", fmt.Sprintf(`{"n": %d}`, i))
-		r.Headers = []kgo.RecordHeader{{Key: "id", Value: fmt.Append(nil, "row", i)}, {Key: "eventType", Value: []byte("Told")}}
+		r.Headers = []kgo.RecordHeader{{Key: "id", Value: fmt.Append(nil, "row", i)}, {Key: "eventType", Value: []byte("Noted")}}
 		b.Put(r)
 	}
 	for range 2 {

@@ -44,7 +44,7 @@ customer:
 	}
 	n.call("PUT", "/connectors/crm/config", object(store...), 201)
 	const at = "/sluice/v1/events/crm/customer/C1"
-	tell := func(id, command, data string) {
+	send := func(id, command, data string) {
 		t.Helper()
 		for end := time.Now().Add(time.Minute); ; {
 			status, text := n.try("POST", "/sluice/v1/events/crm/customer/"+id+"/commands/"+command, data)
@@ -56,9 +56,9 @@ customer:
 			}
 		}
 	}
-	tell("C1", "Create", `{"name": "Marietta", "city": "Ghent"}`)
-	tell("C2", "Create", `{"name": "Bo", "city": "Oslo"}`)
-	tell("C1", "Rename", `{"name": "Marietta Zorn"}`)
+	send("C1", "Create", `{"name": "Marietta", "city": "Ghent"}`)
+	send("C2", "Create", `{"name": "Bo", "city": "Oslo"}`)
+	send("C1", "Rename", `{"name": "Marietta Zorn"}`)
 	doors := []string{at, at + "?version=1", at + "/events", "/sluice/v1/events/crm/events", "/rest/v1/crm.customer?aggregate_id=eq.C1"}
 	for _, door := range doors {
 		n.until(door, "Marietta")

@@ -80,14 +80,14 @@ func TestRebuildOfAReadModel(t *testing.T) {
 	before := epochs()
 	n.call("POST", "/sluice/v1/connectors/crm/rebuild?table="+table, "", 202)
 	n.until("/sluice/v1/tables/"+table, `"REBUILD"`)
-	var anew []string
+	var restarted []string
 	for name, epoch := range epochs() {
 		if epoch != before[name] {
-			anew = append(anew, name)
+			restarted = append(restarted, name)
 		}
 	}
-	if len(anew) != 1 || !strings.Contains(anew[0], "silver/") {
-		t.Errorf("the tasks %q began anew, want that of the read model alone", anew)
+	if len(restarted) != 1 || !strings.Contains(restarted[0], "silver/") {
+		t.Errorf("the tasks %q were restarted, want that of the read model alone", restarted)
 	}
 }
 

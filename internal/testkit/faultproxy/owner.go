@@ -10,7 +10,7 @@ import (
 )
 
 // Pid returns the process among pids that owns the other end of a local TCP connection with the client address addr. It
-// returns 0 if there is none, or if the system does not tell (only Linux does).
+// returns 0 if there is none, or if the system does not report it (only Linux does).
 func Pid(addr net.Addr, pids []int) int {
 	tcp, ok := addr.(*net.TCPAddr)
 	if !ok {

@@ -7,7 +7,7 @@ import (
 
 func ptr(s string) *string { return &s }
 
-func TestCompareTellsDifferences(t *testing.T) {
+func TestCompareReportsDifferences(t *testing.T) {
 	t.Parallel()
 	table := &Table{Database: "postgresql", PrimaryKey: []string{"id"},
 		Columns: []Column{{"id", "integer"}, {"at", "timestamp with time zone"}, {"n", "numeric(10,2)"}, {"day", "date"}, {"raw", "bytea"},
@@ -33,7 +33,7 @@ func TestCompareTellsDifferences(t *testing.T) {
 	} {
 		d := strings.Join(table.Compare(rows), "\n")
 		if !strings.Contains(d, what) {
-			t.Errorf("%s: not told in %q", what, d)
+			t.Errorf("%s: not reported in %q", what, d)
 		}
 	}
 }

@@ -124,7 +124,7 @@ func TestConsole(t *testing.T) {
 	click(t, p, "Rebuild tables…")
 	click(t, p, "Rebuild")
 	p.Wait(t, `/done, 2 rows/.test(document.querySelector("dialog[open]").textContent)`)
-	look("anew")
+	look("rebuilt")
 	click(t, p, "Close")
 
 	p.Go(t, base+"/tables/silver%2Forders")
