@@ -3,6 +3,7 @@ package evolve
 import (
 	"math"
 	"math/big"
+	"strconv"
 	"strings"
 
 	"sluice.io/sluice/connectors"
@@ -298,7 +299,7 @@ func TypeOf(v connectors.Value) schema.Type {
 		var t schema.Type
 		t.Kind = schema.Struct
 		for i, kid := range v.Kids() {
-			t.Fields = append(t.Fields, schema.Field{Name: "f" + string(rune('0'+i%10)), Type: TypeOf(kid), Nullable: true})
+			t.Fields = append(t.Fields, schema.Field{Name: "f" + strconv.Itoa(i), Type: TypeOf(kid), Nullable: true})
 		}
 		return t
 	}

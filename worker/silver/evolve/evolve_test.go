@@ -11,7 +11,7 @@ import (
 	"sluice.io/sluice/connectors/schema"
 )
 
-func TestNamesComeBack(t *testing.T) {
+func TestEscapedNamesRoundTrip(t *testing.T) {
 	for name, want := range map[string]string{
 		"id": "id", "Ledger No": "Ledger_x0020_No", "a=b": "a_x003D_b", "_x0020_": "_x005F_x0020_", "": "_x_", "_x_": "_x005F_x_",
 		"_cdc_sequence": "_x005F_cdc_sequence", "_CDC_Sequence": "_x005F_CDC_Sequence", "über,x": "über_x002C_x", "a_b": "a_b",
@@ -25,7 +25,7 @@ func TestNamesComeBack(t *testing.T) {
 		name := rapid.StringOfN(rapid.SampledFrom([]rune(" _xX0020_,aé;=\t{}5F")), 0, 14, -1).Draw(t, "name")
 		col := EscapeName(name)
 		if strings.ContainsAny(col, " ,;{}()\n\t=") || Reserved(col) {
-			t.Fatalf("%q is no name", col)
+			t.Fatalf("%q is not a valid name", col)
 		}
 		if got := UnescapeName(col); got != name {
 			t.Fatalf("%q → %q → %q", name, col, got)
@@ -67,7 +67,7 @@ func TestColumnsFollowRowsWithoutSchema(t *testing.T) {
 		t.Fatal(got)
 	}
 	if c.Widened["a"].Kind != schema.Long {
-		t.Fatal("the widening is not told of")
+		t.Fatal("the widening is not reported")
 	}
 	if p.Src[3] != 0 || p.Src[0] != -1 || p.Src[1] != 1 {
 		t.Fatal(p.Src)
@@ -106,7 +106,7 @@ func TestPolicies(t *testing.T) {
 }
 
 // The policies hold for the first merge, too (D7).
-func TestPoliciesOfATableYetToBeMade(t *testing.T) {
+func TestPoliciesBeforeTableExists(t *testing.T) {
 	long := schema.Of(schema.Long)
 	one := connectors.Int(schema.Long, 1)
 	first, more, less := row([]schema.Type{long, long}, "id", one, "a", one), row([]schema.Type{long, long, long}, "id", one, "a", one, "n",
@@ -277,5 +277,19 @@ func TestTextsTakeScalars(t *testing.T) {
 	}
 	if to, change := Unify(member(str), member(schema.Of(schema.Long), str)); change != Wider || !to.Equal(member(str, str)) {
 		t.Errorf("a struct whose text gets a number grows to %s", to)
+	}
+}
+
+func TestTypeOfNamesStructMembersUniquely(t *testing.T) {
+	kids := make([]connectors.Value, 12)
+	for i := range kids {
+		kids[i] = connectors.Int(schema.Long, int64(i))
+	}
+	var names []string
+	for _, f := range TypeOf(connectors.Nested(schema.Struct, kids)).Fields {
+		names = append(names, f.Name)
+	}
+	if got, want := strings.Join(names, " "), "f0 f1 f2 f3 f4 f5 f6 f7 f8 f9 f10 f11"; got != want {
+		t.Errorf("member names = %s, want %s", got, want)
 	}
 }
