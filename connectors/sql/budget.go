@@ -30,7 +30,7 @@ func (b *Budget) take(bytes int64) bool {
 func (r *run) enough(what string, bytes int64) error {
 	bytes += r.held
 	if bytes > r.opts.Memory {
-		return fmt.Errorf("%w: its %s take more than the %d MiB that it has. Ask for fewer rows with WHERE, or for fewer columns", ErrMemory,
+		return fmt.Errorf("%w: its %s take more than the %d MiB that it may use. Select fewer rows with WHERE, or fewer columns", ErrMemory,
 			what, r.opts.Memory>>20)
 	}
 	if r.opts.Shared == nil || bytes <= r.taken {

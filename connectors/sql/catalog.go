@@ -57,7 +57,7 @@ func (l Lake) Table(ctx context.Context, name []string) (*delta.Table, error) {
 	}
 	t, err := delta.Open(ctx, l.Bucket, l.Root+p)
 	if errors.Is(err, delta.ErrNotTable) {
-		return nil, fmt.Errorf("the lake has no table %s (SHOW TABLES lists those that there are): %w", p, err)
+		return nil, fmt.Errorf("the lake has no table %s (SHOW TABLES lists the tables): %w", p, err)
 	}
 	return t, err
 }

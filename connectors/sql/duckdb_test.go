@@ -49,7 +49,7 @@ func TestDuckDBAgrees(t *testing.T) {
 		got, err := cells(Lake{Bucket: b}, q.text)
 		slices.Sort(got)
 		if err != nil || !slices.Equal(got, want) {
-			t.Fatalf("seed %d: %s\ngives  %q, %v\nDuckDB %q", seed, q.text, got, err, want)
+			t.Fatalf("seed %d: %s\ngot    %q, %v\nDuckDB %q", seed, q.text, got, err, want)
 		}
 	}
 }

@@ -38,7 +38,7 @@ func (q *Query) bindJoin(b *expr.Binder, i int) (join, error) {
 	on := from.On
 	for _, u := range from.Using {
 		if j.kind == syntax.Right || j.kind == syntax.Full {
-			return j, syntax.Errorf(b.Text, from.Place(), "USING goes with JOIN and LEFT JOIN: write ON")
+			return j, syntax.Errorf(b.Text, from.Place(), "USING works only with JOIN and LEFT JOIN: use ON")
 		}
 		l := &syntax.Name{At: from.At, Parts: []string{u}}
 		r := &syntax.Name{At: from.At, Parts: []string{src.names[0], u}}

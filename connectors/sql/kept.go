@@ -47,8 +47,7 @@ func CheckKept(text string) error {
 		return refuse(s.From[0].Place(), "a table cannot follow a UNION: create a gold table for each of its queries, and use UNION when you "+
 			"read them")
 	case s.Having != nil:
-		return refuse(s.HavingAt, "HAVING is not supported in gold tables: remove it, and put the condition into the WHERE of those "+
-			"who read the table")
+		return refuse(s.HavingAt, "HAVING is not supported in gold tables: remove it, and apply the condition in WHERE when you read the table")
 	case len(s.OrderBy) > 0:
 		return refuse(s.OrderAt, "a table has no order: use ORDER BY when you read it")
 	case s.Limit >= 0 || s.Offset > 0:
@@ -78,8 +77,8 @@ func CheckKept(text string) error {
 		return refuse(in.Place(), "a table cannot follow a query after IN: use a JOIN")
 	}
 	if clock != nil {
-		return refuse(clock.Place(), clock.Name+"() changes without a change of a table, so no table can follow it: remove it, and put "+
-			"it into the WHERE of those who read the table")
+		return refuse(clock.Place(), clock.Name+"() changes without a change of a table, so no table can follow it: remove it, and put it in "+
+			"WHERE when you read the table")
 	}
 	for _, it := range s.Items {
 		if it.X == nil {
@@ -93,7 +92,7 @@ func CheckKept(text string) error {
 			name = it.Label
 		}
 		if strings.ContainsAny(name, " ,;{}()\n\t=") { // as the table format has it
-			return refuse(it.Place(), "this column needs a name without blanks, commas and brackets: write … AS name")
+			return refuse(it.Place(), "this column needs a name without spaces, commas or brackets: write … AS name")
 		}
 	}
 	_, err = Reads(text)

@@ -69,7 +69,7 @@ func addRows(tb testing.TB, t *delta.Table, text string) {
 				x, ok = connectors.NullValue(), true
 			}
 			if !ok {
-				tb.Fatalf("%q is no %s", v, sc.Fields[i].Type)
+				tb.Fatalf("%q is not a %s", v, sc.Fields[i].Type)
 			}
 			if err := b.Append(i, x); err != nil {
 				tb.Fatal(err)
@@ -157,7 +157,9 @@ func answers(c Catalog, text string, o Options) ([][]string, error) {
 
 func shopLake(tb testing.TB) Lake {
 	b := mem.New("lake")
-	makeTable(tb, b, "silver/shop.public.orders", "id long, customer_id long, status string, total decimal(10,2), weight double, created_at timestamp, shipped_on date, partition integer", `
+	makeTable(tb, b, "silver/shop.public.orders",
+		"id long, customer_id long, status string, total decimal(10,2), weight double, created_at timestamp, shipped_on "+
+			"date, partition integer", `
 1 | 10 | PAID | 10.50 | 1.5 | 2026-01-01T10:00:00Z | 2026-01-02 | 0
 2 | 10 | NEW | 20.00 | 0.1 | 2026-01-01T23:30:00Z | - | 0
 3 | 11 | PAID | 0.50 | 0.2 | 2026-01-02T00:00:00Z | 2026-01-05 | 1`, `

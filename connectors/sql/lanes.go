@@ -105,7 +105,7 @@ func touched(ctx context.Context, l *lanes, next *delta.Snapshot) ([]string, err
 		return out, nil
 	}
 	if l.id != next.Metadata.ID || l.version > next.Version {
-		return nil, fmt.Errorf("%w: it is another one, or was set back", ErrMoved)
+		return nil, fmt.Errorf("%w: it was replaced or restored to an earlier version", ErrMoved)
 	}
 	if l.version == next.Version {
 		return nil, nil
@@ -280,7 +280,7 @@ func (r *run) relieve(held int64, l *lane) error {
 	if r.spill == nil {
 		var err error
 		if r.spill, err = vec.NewSpill(r.opts.Spill); err != nil {
-			return fmt.Errorf("no room in memory for what is remembered, and none on disk: %w", err)
+			return fmt.Errorf("no room for the remembered rows in memory or on disk: %w", err)
 		}
 	}
 	for _, c := range l.cols {

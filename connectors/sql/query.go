@@ -252,7 +252,7 @@ func groupKey(b *expr.Binder, s *syntax.Select, n syntax.Node) (*expr.Expr, erro
 		return nil, err
 	}
 	if nestedType(e.Type) {
-		return nil, syntax.Errorf(b.Text, place.Place(), "values of %s can't be grouped by", e.Type)
+		return nil, syntax.Errorf(b.Text, place.Place(), "values of %s can't be grouped", e.Type)
 	}
 	return e, nil
 }
@@ -283,7 +283,7 @@ func (q *Query) bindItem(b *expr.Binder, it *syntax.Item) error {
 // star adds all columns of all tables, or of one.
 func (q *Query) star(b *expr.Binder, it *syntax.Item) error {
 	if q.grouped != nil {
-		return syntax.Errorf(b.Text, it.Place(), "* does not go with GROUP BY and aggregates: name the columns")
+		return syntax.Errorf(b.Text, it.Place(), "* cannot be combined with GROUP BY or aggregates: name the columns")
 	}
 	n := len(q.items)
 	for i, src := range q.rows.sources {
@@ -298,7 +298,7 @@ func (q *Query) star(b *expr.Binder, it *syntax.Item) error {
 		}
 	}
 	if len(q.items) == n {
-		return syntax.Errorf(b.Text, it.Place(), "* gives no column: there is no such table in FROM")
+		return syntax.Errorf(b.Text, it.Place(), "* matches no column: there is no such table in FROM")
 	}
 	return nil
 }
@@ -347,7 +347,7 @@ func (q *Query) name() error {
 		}
 		q.schema.Fields = append(q.schema.Fields, schema.Field{Name: name, Type: q.items[i].expr.Type, Nullable: true})
 		if q.distinct && nestedType(it.expr.Type) {
-			return fmt.Errorf("DISTINCT can't tell values of %s from each other: column %s", it.expr.Type, name)
+			return fmt.Errorf("DISTINCT cannot compare values of %s: column %s", it.expr.Type, name)
 		}
 	}
 	return nil

@@ -28,14 +28,18 @@ func TestQueries(t *testing.T) {
 	for _, c := range []struct{ name, query, want string }{
 		{"plain rows", "SELECT id, total" + from + "WHERE total > 5 ORDER BY total DESC", `4 "99.99"; 2 "20.00"; 1 "10.50"`},
 		{"all columns", `SELECT * FROM silver."shop.public.customers" WHERE country IS NULL`, `13 null "Di"`},
-		{"one table's columns", "SELECT c.*, o.id" + from + `JOIN silver."shop.public.customers" c ON o.customer_id = c.id WHERE o.id = 3`, `11 "FR" "Bo" 3`},
-		{"groups", "SELECT status, count(*) AS n, sum(total)" + from + "GROUP BY status ORDER BY n DESC, status", `"PAID" 3 "11.00"; "CANCELLED" 1 "99.99"; "NEW" 1 "20.00"; null 1 "5.00"`},
+		{"one table's columns", "SELECT c.*, o.id" + from + `JOIN silver."shop.public.customers" c ON o.customer_id = c.id WHERE o.id = 3`,
+			`11 "FR" "Bo" 3`},
+		{"groups", "SELECT status, count(*) AS n, sum(total)" + from + "GROUP BY status ORDER BY n DESC, status",
+			`"PAID" 3 "11.00"; "CANCELLED" 1 "99.99"; "NEW" 1 "20.00"; null 1 "5.00"`},
 		{"no groups, no rows", "SELECT count(*), sum(total), min(id), avg(weight)" + from + "WHERE id > 100", `0 null null null`},
 		{"groups, no rows", "SELECT status, count(*)" + from + "WHERE id > 100 GROUP BY status", ``},
 		{"aggregates", "SELECT count(total), count(DISTINCT customer_id), avg(total), max(status), min(created_at), max(weight)" + from,
 			`5 4 "27.198000" "PAID" "2026-01-01T10:00:00.000000Z" "NaN"`},
 		{"exact floats", "SELECT sum(weight), avg(id)" + from + "WHERE id < 4", `1.8 2`},
-		{"arithmetic above aggregates", "SELECT status, sum(total) / count(*) AS mean, count(*) * 2 + 1" + from + "WHERE status = 'PAID' GROUP BY 1", `"PAID" "3.66666666666666666667" 7`},
+		{"arithmetic above aggregates",
+			"SELECT status, sum(total) / count(*) AS mean, count(*) * 2 + 1" + from + "WHERE status = 'PAID' GROUP BY 1",
+			`"PAID" "3.66666666666666666667" 7`},
 		{"filter", "SELECT count(*) FILTER (WHERE status = 'PAID'), sum(total) FILTER (WHERE total > 50)" + from, `3 "99.99"`},
 		{"having", "SELECT customer_id, count(*) n" + from + "GROUP BY customer_id HAVING n > 1 AND sum(total) > 1", `10 2`},
 		{"group by an alias and by an expression", "SELECT date_trunc('day', created_at) AS day, count(*)" + from + "GROUP BY day ORDER BY " +
@@ -44,14 +48,21 @@ func TestQueries(t *testing.T) {
 		{"group by a zone's day", "SELECT date_trunc('day', o.created_at, 'Europe/Berlin') d, count(*)" + from + "WHERE id < 4 GROUP BY " +
 			"date_trunc('day', created_at, 'Europe/Berlin') ORDER BY 1",
 			`"2025-12-31T23:00:00.000000Z" 1; "2026-01-01T23:00:00.000000Z" 2`},
-		{"left join", `SELECT o.id, c.country` + from + `LEFT JOIN silver."shop.public.customers" c ON o.customer_id = c.id AND c.country = 'DE' ORDER BY o.id`,
+		{"left join", `SELECT o.id, c.country` + from + `LEFT JOIN silver."shop.public.customers" c ON o.customer_id = c.id AND ` +
+			`c.country = 'DE' ORDER BY o.id`,
 			`1 "DE"; 2 "DE"; 3 null; 4 "DE"; 5 null; 6 null`},
-		{"inner join", `SELECT o.id` + from + `JOIN silver."shop.public.customers" c ON o.customer_id = c.id AND o.total > 15 ORDER BY o.id`, `2; 4`},
-		{"right join", `SELECT c.id, o.id AS o_id` + from + `RIGHT JOIN silver."shop.public.customers" c ON o.customer_id = c.id ORDER BY 1, 2`, `10 1; 10 2; 11 3; 12 4; 13 null`},
-		{"full join", `SELECT c.id, o.id` + from + `FULL OUTER JOIN silver."shop.public.customers" c ON o.customer_id = c.id WHERE o.id IS NULL OR c.id IS NULL ORDER BY 1, 2`, `13 null; null 5; null 6`},
-		{"what is missing, by a left join", `SELECT o.id` + from + `LEFT JOIN silver."shop.public.customers" c ON o.customer_id = c.id WHERE c.id IS NULL ORDER BY id`, `5; 6`},
-		{"join using", `SELECT id, a.name, b.name FROM silver."shop.public.customers" a JOIN silver."shop.public.customers" b USING (id) WHERE id = 12`, `12 "Cy" "Cy"`},
-		{"joins over joins", `SELECT a.id, count(*) FROM silver."shop.public.customers" a JOIN silver."shop.public.orders" o ON o.customer_id = a.id JOIN silver."shop.public.customers" b ON b.country = a.country GROUP BY a.id ORDER BY 1`,
+		{"inner join", `SELECT o.id` + from + `JOIN silver."shop.public.customers" c ON o.customer_id = c.id AND o.total > 15 ORDER BY o.id`,
+			`2; 4`},
+		{"right join", `SELECT c.id, o.id AS o_id` + from + `RIGHT JOIN silver."shop.public.customers" c ON o.customer_id = c.id ORDER BY 1, 2`,
+			`10 1; 10 2; 11 3; 12 4; 13 null`},
+		{"full join", `SELECT c.id, o.id` + from + `FULL OUTER JOIN silver."shop.public.customers" c ON o.customer_id = c.id WHERE ` +
+			`o.id IS NULL OR c.id IS NULL ORDER BY 1, 2`, `13 null; null 5; null 6`},
+		{"what is missing, by a left join",
+			`SELECT o.id` + from + `LEFT JOIN silver."shop.public.customers" c ON o.customer_id = c.id WHERE c.id IS NULL ORDER BY id`, `5; 6`},
+		{"join using", `SELECT id, a.name, b.name FROM silver."shop.public.customers" a JOIN silver."shop.public.customers" b USING ` +
+			`(id) WHERE id = 12`, `12 "Cy" "Cy"`},
+		{"joins over joins", `SELECT a.id, count(*) FROM silver."shop.public.customers" a JOIN silver."shop.public.orders" o ON ` +
+			`o.customer_id = a.id JOIN silver."shop.public.customers" b ON b.country = a.country GROUP BY a.id ORDER BY 1`,
 			`10 4; 11 1; 12 2`},
 		{"distinct", "SELECT DISTINCT status" + from + "ORDER BY status", `"CANCELLED"; "NEW"; "PAID"; null`},
 		{"limit and offset", "SELECT id" + from + "ORDER BY id LIMIT 2 OFFSET 3", `4; 5`},
@@ -61,15 +72,18 @@ func TestQueries(t *testing.T) {
 		{"in with null", "SELECT id" + from + "WHERE status NOT IN ('PAID', NULL)", ``},
 		{"distinct from", "SELECT id" + from + "WHERE status IS DISTINCT FROM 'PAID' ORDER BY id", `2; 4; 6`},
 		{"like", "SELECT name" + ` FROM silver."shop.public.customers" WHERE name LIKE '_nne' OR name ILIKE 'b%'`, `"Änne"; "Bo"`},
-		{"strings take the type of what they are beside", "SELECT id" + from + "WHERE shipped_on = '2026-01-05' OR created_at >= '2026-02-03 00:00:00' ORDER BY id", `3; 6`},
+		{"strings take the type of what they are beside",
+			"SELECT id" + from + "WHERE shipped_on = '2026-01-05' OR created_at >= '2026-02-03 00:00:00' ORDER BY id", `3; 6`},
 		{"case, coalesce, nullif", "SELECT CASE status WHEN 'PAID' THEN 'yes' WHEN 'NEW' THEN 'no' END, coalesce(total, 0), nullif(id, " +
 			"5)" + from + "WHERE id IN (2, 5, 6) ORDER BY id",
 			`"no" "20.00" 2; "yes" "0.00" null; null "5.00" 6`},
-		{"only the branch that counts is computed", "SELECT CASE WHEN id < 9 THEN id ELSE CAST('x' || status AS long) END" + from + "WHERE id = 1", `1`},
+		{"only the branch that counts is computed",
+			"SELECT CASE WHEN id < 9 THEN id ELSE CAST('x' || status AS long) END" + from + "WHERE id = 1", `1`},
 		{"time", "SELECT now() - INTERVAL 1 MONTH, current_date - 30, year(created_at), extract(month FROM created_at), date_diff('day', " +
 			"created_at, now())" + from + "WHERE id = 1",
 			`"2025-12-31T12:30:00.000000Z" "2026-01-01" 2026 1 30`},
-		{"text", `SELECT upper(name), substring(name, 2, 2), length(name), name || '!', replace(name, 'n', 'm'), left(name, 1), strpos(name, 'e') FROM silver."shop.public.customers" WHERE id = 10`,
+		{"text", `SELECT upper(name), substring(name, 2, 2), length(name), name || '!', replace(name, 'n', 'm'), left(name, 1), ` +
+			`strpos(name, 'e') FROM silver."shop.public.customers" WHERE id = 10`,
 			`"ÄNNE" "nn" 4 "Änne!" "Ämme" "Ä" 4`},
 		{"numbers", "SELECT 7 / 2, 7 // 2, 7 % 4, 1.10 + 2, 1.5 * 1.5, round(2.345, 2), abs(-3), 1 / 0, CAST('12.345' AS decimal(5,1)), " +
 			"'5'::long + 1, -2 * -3",
@@ -136,7 +150,7 @@ func TestQueries(t *testing.T) {
 			t.Parallel()
 			got, err := answer(lake, c.query, Options{})
 			if text := strings.Join(got, "; "); err != nil || text != c.want {
-				t.Errorf("%s\ngives %s, %v\nwant  %s", c.query, text, err, c.want)
+				t.Errorf("%s\ngot   %s, %v\nwant  %s", c.query, text, err, c.want)
 			}
 		})
 	}
@@ -184,7 +198,7 @@ func TestParts(t *testing.T) {
 	} {
 		got, err := answer(Lake{Bucket: b}, query, Options{})
 		if err != nil || strings.Join(got, "; ") != want {
-			t.Errorf("%s\ngives %s, %v\nwant  %s", query, strings.Join(got, "; "), err, want)
+			t.Errorf("%s\ngot   %s, %v\nwant  %s", query, strings.Join(got, "; "), err, want)
 		}
 	}
 	q, err := Prepare(t.Context(), "SELECT data['city'] AS city, count(*) AS n FROM events.crm GROUP BY data['city']",
@@ -205,8 +219,8 @@ func TestParts(t *testing.T) {
 	}
 	for query, want := range map[string]string{
 		"SELECT id['x'] FROM events.crm":    "id is long, which has no keys",
-		"SELECT sizes['x'] FROM events.crm": "this is no key of sizes",
-		"SELECT data[id] FROM events.crm":   "a key in brackets is a text",
+		"SELECT sizes['x'] FROM events.crm": "this is not a valid key of sizes",
+		"SELECT data[id] FROM events.crm":   "a key in brackets must be a string",
 		"SELECT (1 + 2)['x']":               "must follow a column",
 		"SELECT data['x' FROM events.crm":   "] expected",
 		"SELECT nope['x'] FROM events.crm":  `there is no column "nope"`,
@@ -230,15 +244,15 @@ func TestFaultsAreNamed(t *testing.T) {
 		{"SELECT 1 FROM silver.\"../x\"", "no table of the lake can have this name"},
 		{"SELECT id, count(*)" + from, "id is neither in GROUP BY nor in an aggregate such as max(id) (at character 8"},
 		{"SELECT id" + from + "WHERE count(*) > 1", "HAVING"},
-		{"SELECT sum(count(*))" + from, "belongs into"},
+		{"SELECT sum(count(*))" + from, "is allowed only in"},
 		{"SELECT sum(status)" + from, "sum needs numbers, not string"},
 		{"SELECT id" + from + "WHERE status = 5", `"5" is no string`},
 		{"SELECT id" + from + "WHERE status = id", "common type"},
 		{"SELECT id" + from + "WHERE shipped_on = 'soon'", `"soon" is no date`},
-		{"SELECT id" + from + "WHERE id", "a condition expected: this is long"},
+		{"SELECT id" + from + "WHERE id", "expected a condition, but this is long"},
 		{"SELECT foo(id)" + from, "there is no function foo"},
 		{"SELECT sum(id) OVER (PARTITION BY status)" + from, "window functions are not supported"},
-		{"SELECT id" + from + "UNION SELECT 1, 2", "as many columns as the first: 1, and this one has 2 (at character 59: 1, 2)"},
+		{"SELECT id" + from + "UNION SELECT 1, 2", "as many columns as the first: 1, but this one has 2 (at character 59: 1, 2)"},
 		{"SELECT id" + from + "UNION ALL SELECT status" + from, "no common type"},
 		{"SELECT id" + from + "LIMIT 1 UNION SELECT 1", "put the clauses of a single query of a UNION in brackets"},
 		{"SELECT id" + from + "EXCEPT SELECT 1", "EXCEPT is not supported"},
@@ -253,9 +267,9 @@ func TestFaultsAreNamed(t *testing.T) {
 		{"WITH " + doubling(8) + " SELECT count(*) FROM t8", "reads more than 64 tables"},
 		{"WITH " + strings.ReplaceAll(doubling(40), " FROM silver.\"shop.public.orders\"", "") + " SELECT count(*) FROM t40",
 			"reads more than 64 tables"},
-		{"SELECT true" + strings.Repeat(" BETWEEN false AND true", 40), "computed again for each BETWEEN"},
-		{"SELECT " + strings.Repeat("nullif(", 60) + "id" + strings.Repeat(", 1.5)", 60) + from, "too much is computed again"},
-		{"SELECT " + strings.Repeat("CASE ", 40) + "1" + strings.Repeat(" WHEN 1 THEN 1 WHEN 2 THEN 2 END", 40), "computed again for each"},
+		{"SELECT true" + strings.Repeat(" BETWEEN false AND true", 40), "repeated for each BETWEEN"},
+		{"SELECT " + strings.Repeat("nullif(", 60) + "id" + strings.Repeat(", 1.5)", 60) + from, "too many repeated subexpressions"},
+		{"SELECT " + strings.Repeat("CASE ", 40) + "1" + strings.Repeat(" WHEN 1 THEN 1 WHEN 2 THEN 2 END", 40), "repeated for each"},
 		{"SELECT id IN (SELECT 1, 2)" + from, "a query after IN must have one column, but this one has 2"},
 		{"SELECT id IN (SELECT 'x')" + from, `"x" is no long`},
 		{"SELECT id" + from + "WHERE id IN (SELECT id" + customers + "WHERE name = o.status)", `there is no column "o.status"`},
@@ -272,16 +286,16 @@ func TestFaultsAreNamed(t *testing.T) {
 		{"SELECT 1" + strings.Repeat("+1", 500_000), "more than 20000 operators"},
 		{"SELECT (id - 9223372036854775807 - 2) * -1" + from + "WHERE id = 1", "too large"},
 		{"SELECT shipped_on + 3000000000" + from + "WHERE id = 1", "too large"},
-		{"SELECT now() + INTERVAL 100001 YEAR", "100000 years the most"},
+		{"SELECT now() + INTERVAL 100001 YEAR", "up to 100000 years"},
 		{"SELECT now() + INTERVAL '-9223372036854775808 hours'", "an interval is a whole number"},
 		{"SELECT 'x", "not closed"},
 		{"SELECT id" + from + "WHERE id = ?", "parameter 1 has no value"},
 		{"SELECT 1 FROM silver.\"shop.public.orders\" AS OF 99", "99"},
-		{"SELECT 1e999", "this is no double"},
+		{"SELECT 1e999", "this is not a valid double"},
 	} {
 		got, err := answer(lake, c.query, Options{})
 		if err == nil || !strings.Contains(err.Error(), c.want) {
-			t.Errorf("%s\ngives %v, %v\nwant  an error with %q", c.query, got, err, c.want)
+			t.Errorf("%s\ngot   %v, %v\nwant  an error with %q", c.query, got, err, c.want)
 		}
 	}
 }

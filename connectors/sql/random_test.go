@@ -492,7 +492,7 @@ func TestRandomQueries(t *testing.T) {
 			slices.Sort(got)
 			slices.Sort(q.rows)
 			if !slices.Equal(got, q.rows) {
-				t.Fatalf("seed %d: %s\ngives %q\nwant  %q", seed, q.text, got, q.rows)
+				t.Fatalf("seed %d: %s\ngot   %q\nwant  %q", seed, q.text, got, q.rows)
 			}
 		}
 	}

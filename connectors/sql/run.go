@@ -17,7 +17,7 @@ import (
 )
 
 // ErrMemory means that a query was stopped because it needs more memory than it may use.
-var ErrMemory = errors.New("the query needs more memory than it may have")
+var ErrMemory = errors.New("the query exceeds its memory limit")
 
 // errEnough ends a scan when no more rows are needed.
 var errEnough = errors.New("enough rows")

@@ -83,7 +83,7 @@ func (s *tables) find(n *syntax.Name, key *syntax.Literal) (*expr.Expr, error) {
 			return nil
 		}
 		if found >= 0 {
-			return syntax.Errorf(s.text, n.Place(), "%s is a column of both %s and %s: write the table before it", n, s.sources[found].names[0],
+			return syntax.Errorf(s.text, n.Place(), "%s is a column of both %s and %s: qualify it with the table", n, s.sources[found].names[0],
 				src.names[0])
 		}
 		found = i
@@ -131,7 +131,7 @@ func (s *tables) part(n *syntax.Name, key *syntax.Literal, c column, member bool
 	case member || t.Kind != schema.Map && t.Kind != schema.Array:
 		return nil, syntax.Errorf(s.text, key.Place(), "%s is %s, which has no keys: a member of a struct is written %s.name", n, t, n)
 	case t.Kind == schema.Map && nestedType(*t.Key) || t.Kind == schema.Array && key.Kind != syntax.Number:
-		return nil, syntax.Errorf(s.text, key.Place(), "this is no key of %s, which is %s", n, t)
+		return nil, syntax.Errorf(s.text, key.Place(), "this is not a valid key of %s, which is %s", n, t)
 	}
 	return expr.Part(expr.ColumnOf(s.place(c), "", *t.Elem))
 }
@@ -163,7 +163,7 @@ func (s *tables) Replace(n syntax.Node) (*expr.Expr, error) {
 		return s.find(name, of.Key)
 	}
 	if c, ok := n.(*syntax.Call); ok && agg.Is(c.Name) {
-		return nil, syntax.Errorf(s.text, n.Place(), "%s() belongs into the columns of the result, into HAVING or into ORDER BY", c.Name)
+		return nil, syntax.Errorf(s.text, n.Place(), "%s() is allowed only in the result columns, HAVING or ORDER BY", c.Name)
 	}
 	return nil, nil
 }

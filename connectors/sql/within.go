@@ -28,8 +28,8 @@ func (at *binding) united(ctx context.Context, from *syntax.Source) (*source, er
 			return nil, err
 		}
 		if all = append(all, q); len(q.items) != len(all[0].items) {
-			return nil, syntax.Errorf(at.text, s.Items[0].Place(), "the queries of a UNION have as many columns as the first: %d, and this "+
-				"one has %d", len(all[0].items), len(q.items))
+			return nil, syntax.Errorf(at.text, s.Items[0].Place(), "the queries of a UNION must have as many columns as the first: %d, but "+
+				"this one has %d", len(all[0].items), len(q.items))
 		}
 	}
 	src := &source{syntax: from, queries: all, schema: all[0].schema, names: []string{from.Alias}}

@@ -37,7 +37,7 @@ func TestChangeDataFeed(t *testing.T) {
 		c.do()
 		r := step(t, k)
 		if r.Anew {
-			t.Errorf("%s: computed anew: %s", c.name, r.Why)
+			t.Errorf("%s: recomputed: %s", c.name, r.Why)
 		}
 		tab, err := delta.Open(ctx, b, "gold/g")
 		if err != nil {

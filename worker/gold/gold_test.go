@@ -203,15 +203,17 @@ func TestRowsFollow(t *testing.T) {
 			`{"last":5,"n":1,"status":"NEW","total":1.5} {"last":7,"n":2,"status":"PAID","total":2.25}`},
 		{"a group empties", func() { s.change([]int64{1}) }, 0, 1, `{"last":7,"n":2,"status":"PAID","total":2.25}`},
 		{"and comes back, with NULL", func() { s.change(nil, order{4, -1, "NEW", 9}, order{5, -1, "", 1}) }, 2, 0,
-			`{"last":7,"n":2,"status":"PAID","total":2.25} {"last":null,"n":1,"status":"NEW","total":9} {"last":null,"n":1,"status":null,"total":1}`},
+			`{"last":7,"n":2,"status":"PAID","total":2.25} {"last":null,"n":1,"status":"NEW","total":9} {"last":null,"n":1,` +
+				`"status":null,"total":1}`},
 		{"a change that no column shows", func() { s.change([]int64{3}, order{33, 7, "PAID", 0.25}) }, 0, 0,
-			`{"last":7,"n":2,"status":"PAID","total":2.25} {"last":null,"n":1,"status":"NEW","total":9} {"last":null,"n":1,"status":null,"total":1}`},
+			`{"last":7,"n":2,"status":"PAID","total":2.25} {"last":null,"n":1,"status":"NEW","total":9} {"last":null,"n":1,` +
+				`"status":null,"total":1}`},
 		{"all goes", func() { s.change([]int64{2, 33, 4, 5}) }, 0, 3, ``},
 	} {
 		c.do()
 		r := step(t, k)
 		if got := strings.Join(table(t, b), " "); got != c.want || r.Added != c.added || r.Deleted != c.deleted {
-			t.Errorf("%s: %+v\ngives %s\nwant  %s", c.name, r, got, c.want)
+			t.Errorf("%s: %+v\ngot   %s\nwant  %s", c.name, r, got, c.want)
 		}
 		if r.Version >= 0 {
 			faithful(t, b)
@@ -246,10 +248,13 @@ var errKilled = errors.New("killed")
 // queries has one query of each kind: with groups, joins, a single row, and plain rows.
 var queries = map[string]string{
 	"groups": byStatus,
-	"left join": `SELECT c.status AS land, count(*) AS n, count(DISTINCT o.status) AS kinds, min(o.total) AS least, max(o.total) AS most, avg(o.total) AS mean
+	"left join": `SELECT c.status AS land, count(*) AS n, count(DISTINCT o.status) AS kinds,
+		min(o.total) AS least, max(o.total) AS most, avg(o.total) AS mean
 		FROM silver.orders o LEFT JOIN silver.customers c ON o.customer = c.id GROUP BY c.status`,
-	"join with conditions": `SELECT o.status AS s, c.total > 70 AS rich, sum(o.total) FILTER (WHERE o.total > 50) AS high, sum(DISTINCT o.customer) AS buyers
-		FROM silver.orders o JOIN silver.customers c ON o.customer = c.id AND c.total > 20 WHERE o.total < 130 AND coalesce(c.status, 'x') <> 'NEW' GROUP BY 1, 2`,
+	"join with conditions": `SELECT o.status AS s, c.total > 70 AS rich, sum(o.total) FILTER (WHERE o.total > 50) AS high,
+		sum(DISTINCT o.customer) AS buyers
+		FROM silver.orders o JOIN silver.customers c ON o.customer = c.id AND c.total > 20
+		WHERE o.total < 130 AND coalesce(c.status, 'x') <> 'NEW' GROUP BY 1, 2`,
 	"chain of joins": `SELECT b.status AS s, count(*) AS n, max(a.total) AS m FROM silver.orders a JOIN silver.customers b ON a.customer = b.id
 		LEFT JOIN silver.customers c ON b.customer = c.id WHERE c.id IS NULL OR c.total > 30 GROUP BY b.status`,
 	"one row":    "SELECT count(*) AS n, sum(total) AS t, min(status) AS first FROM silver.orders WHERE status <> 'SENT'",
@@ -312,7 +317,7 @@ func TestChangesAreFollowed(t *testing.T) {
 		if name != "full join" {
 			k.Memory, k.Spill = func() int64 { return 20_000 }, t.TempDir()
 		}
-		anew := 0
+		recomputed := 0
 		for i := range 60 {
 			s.tick()
 			joined.tick()
@@ -322,7 +327,7 @@ func TestChangesAreFollowed(t *testing.T) {
 				}
 			}
 			if r := step(t, k); r.Anew {
-				anew++
+				recomputed++
 				if i > 0 && name != "plain rows" && name != "full join" {
 					t.Errorf("%s, step %d: %s", name, i, r.Why)
 				}
@@ -331,8 +336,8 @@ func TestChangesAreFollowed(t *testing.T) {
 				faithful(t, b)
 			}
 		}
-		if anew > 1 != (name == "plain rows" || name == "full join") {
-			t.Errorf("%s: computed anew %d times", name, anew)
+		if recomputed > 1 != (name == "plain rows" || name == "full join") {
+			t.Errorf("%s: recomputed %d times", name, recomputed)
 		}
 	}
 }
@@ -387,7 +392,7 @@ func exactlyOnce(t *testing.T, query string, seed uint64) {
 			k = begin()
 		}
 		if tab, err := delta.Open(ctx, b, "gold/g"); err == nil {
-			if _, said := tab.Cached().Property(propQuery); said {
+			if _, message := tab.Cached().Property(propQuery); message {
 				faithful(t, b)
 			}
 		}
@@ -407,8 +412,8 @@ func exactlyOnce(t *testing.T, query string, seed uint64) {
 	}
 }
 
-// TestForeignWritesAreMended checks that changes to the table by other writers are corrected after a restart.
-func TestForeignWritesAreMended(t *testing.T) {
+// TestForeignWritesAreRepaired checks that changes to the table by other writers are corrected after a restart.
+func TestForeignWritesAreRepaired(t *testing.T) {
 	t.Parallel()
 	b := mem.New("lake")
 	s := newSource(t, b, "silver/orders", orders)
@@ -462,8 +467,8 @@ func TestOtherQuery(t *testing.T) {
 	faithful(t, b)
 }
 
-// TestColumnGoes checks that a missing column is reported by name, and does not change the table.
-func TestColumnGoes(t *testing.T) {
+// TestColumnDropped checks that a missing column is reported by name, and does not change the table.
+func TestColumnDropped(t *testing.T) {
 	t.Parallel()
 	b := mem.New("lake")
 	newSource(t, b, "silver/orders", orders).change(nil, order{1, 5, "NEW", 1})
@@ -537,7 +542,7 @@ func TestWhatNoTableCanFollow(t *testing.T) {
 		"SELECT a FROM silver.a ORDER BY a":                             "a table has no order",
 		"SELECT a FROM silver.a LIMIT 5":                                "a table has no limit",
 		"SELECT DISTINCT a FROM silver.a":                               "GROUP BY",
-		"SELECT a, count(*) AS n FROM silver.a GROUP BY a HAVING n > 1": "WHERE of those who read",
+		"SELECT a, count(*) AS n FROM silver.a GROUP BY a HAVING n > 1": "WHERE when you read",
 		"SELECT a FROM silver.a WHERE t > now() - INTERVAL 1 HOUR":      "no table can follow it",
 		"SELECT a FROM silver.a AS OF 5":                                "remove AS OF",
 		"SELECT a FROM gold.g":                                          "itself",

@@ -461,7 +461,7 @@ func (k *Keeper) upkeep(ctx context.Context) error {
 	s := k.table.Cached()
 	if s.NumFiles() > compactAfter {
 		if _, err := optimize.Run(ctx, k.table, optimize.Options{}); err != nil && ctx.Err() == nil {
-			k.Logger.Warn("compaction of a gold table failed; it is tried again later", "table", k.Path, "error", err)
+			k.Logger.Warn("compaction of a gold table failed; retrying later", "table", k.Path, "error", err)
 		}
 		if err := k.relocate(ctx); err != nil {
 			k.follower = nil

@@ -80,10 +80,10 @@ func TestRules(t *testing.T) {
 				s.change(st.gone, st.add...)
 				r := step(t, k)
 				if got := strings.Join(table(t, b), " "); got != st.want {
-					t.Fatalf("step %d gives %s\nwant %s", i, got, st.want)
+					t.Fatalf("step %d returns %s\nwant %s", i, got, st.want)
 				}
 				if r.Anew && i > 0 {
-					t.Errorf("step %d was computed anew: %s", i, r.Why)
+					t.Errorf("step %d was recomputed: %s", i, r.Why)
 				}
 				faithful(t, b)
 			}
@@ -114,7 +114,7 @@ func TestJoinedTableMoves(t *testing.T) {
 			t.Errorf("step %d: %s", i, r.Why)
 		}
 		if got := strings.Join(table(t, b), " "); got != st.want {
-			t.Errorf("step %d gives %s, want %s", i, got, st.want)
+			t.Errorf("step %d returns %s, want %s", i, got, st.want)
 		}
 	}
 }
@@ -162,7 +162,7 @@ func TestGoldOverGold(t *testing.T) {
 			t.Errorf("step %d: %s", i, r.Why)
 		}
 		if got := strings.Join(table(t, b), " "); got != want {
-			t.Errorf("step %d gives %s, want %s", i, got, want)
+			t.Errorf("step %d returns %s, want %s", i, got, want)
 		}
 	}
 }
@@ -202,7 +202,7 @@ func TestSourceChangesItsColumns(t *testing.T) {
 	columns(less)
 	_, err := k.Step(context.Background())
 	if !errors.Is(err, ErrQuery) || !strings.Contains(err.Error(), `there is no column "customer"`) {
-		t.Errorf("a column that went: %v", err)
+		t.Errorf("a dropped column: %v", err)
 	}
 	if got := table(t, b); fmt.Sprint(got) != fmt.Sprint(want) {
 		t.Errorf("the table has become %v", got)

@@ -58,7 +58,7 @@ func Verify(ctx context.Context, s *delta.Snapshot) (Verified, error) {
 		return v, err
 	}
 	if !query.Schema().Equal(s.Schema()) {
-		return v, fmt.Errorf("%s has other columns than its query", s.Table().URL())
+		return v, fmt.Errorf("%s does not have the columns of its query", s.Table().URL())
 	}
 	left := rowCounts{}
 	if err := eachRow(ctx, s, func(_ *delta.Add, _ int64, row xxh3.Uint128) { left[row]++ }); err != nil {

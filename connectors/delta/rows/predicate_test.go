@@ -423,7 +423,7 @@ func TestSkippingReadsNoFile(t *testing.T) {
 func TestBadPredicates(t *testing.T) {
 	t.Parallel()
 	for text, want := range map[string]string{
-		"": "ends too early", "id": "a condition expected", "id = ": "ends too early", "id = 'x": "not closed", "id = x": `no column "x"`,
+		"": "ends too early", "id": "expected a condition", "id = ": "ends too early", "id = 'x": "not closed", "id = x": `no column "x"`,
 		"id = 'x'": `"x" is no long`, "nope = 1": `no column "nope"`,
 		"id = 1 OR": "ends too early", "(id = 1": ") expected", "id = 1)": "should end here", "id = 1 id = 2": "should end here",
 		"NOT": "ends too early", "id NOT = 1": "should end here",
@@ -432,7 +432,7 @@ func TestBadPredicates(t *testing.T) {
 		"name LIKE": "ends too early", "name LIKE 'a' ESCAPE '!!'": "one character", "name LIKE 'a!' ESCAPE '!'": "ends with its escape",
 		"name LIKE a": "no column", "name = NOT": "no column",
 		"s = 1": "can't be compared", "id ~ 1": "should end here", "name = x": "no column", "name = 5": `"5" is no string`,
-		"id + 1 = 2": "takes any expression", "s.at.x = 1": "no column", "id IS 1": "IS wants NULL", "= 1": "a column, a value",
+		"id + 1 = 2": "takes any expression", "s.at.x = 1": "no column", "id IS 1": "IS needs NULL", "= 1": "a column, a value",
 		"id = X'00'": "is no long", "b = X'0'": "hexadecimal", "b = X'00": "not closed", "`odd.`x = 1": "should end here",
 		"n.`nope` = 1": "no column", "n.`in, side = 1": "not closed",
 	} {

@@ -23,7 +23,7 @@ type Acc interface {
 }
 
 // ErrNegative means that more values were subtracted than added.
-var ErrNegative = errors.New("more rows were taken from a group than it has")
+var ErrNegative = errors.New("more rows were removed from a group than it has")
 
 // GroupError is an error about the result of one group.
 type GroupError struct {
@@ -54,7 +54,7 @@ func New(name string, distinct bool, of schema.Type, keep int) (Acc, error) {
 		return a, err
 	}
 	if vec.ClassOf(of) == vec.Nested {
-		return nil, fmt.Errorf("values of %s can't be told from each other", of)
+		return nil, fmt.Errorf("values of %s cannot be compared for equality", of)
 	}
 	return newDistinct(a), nil
 }

@@ -35,7 +35,7 @@ func (b *Binder) arithmetic(n *syntax.Binary, args []*Expr) (*Expr, error) {
 	case l.Kind == schema.Date && r.Kind == schema.Date && n.Op == "-":
 		return computed("days between", Other, long, args, wholes(func(x, y int64) (int64, bool) { return x - y, true }))
 	case timed(l) || timed(r):
-		return nil, fmt.Errorf("%s %s %s is not supported: add or take INTERVAL 1 HOUR, or use date_diff('second', a, b)", l, n.Op, r)
+		return nil, fmt.Errorf("%s %s %s is not supported: add or subtract INTERVAL 1 HOUR, or use date_diff('second', a, b)", l, n.Op, r)
 	}
 	for _, a := range args {
 		if !numeric(a.Type) && a.Type.Kind != schema.Void {

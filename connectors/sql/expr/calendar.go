@@ -100,7 +100,7 @@ func pieces(format string) ([]piece, error) {
 		c := format[at+1]
 		switch {
 		case strings.IndexByte(formatLetters, c) < 0:
-			return nil, fmt.Errorf("the format has %%%c, which is not known: there are %%Y %%m %%d %%H %%i %%s %%f and others", c)
+			return nil, fmt.Errorf("the format has %%%c, which is not supported: use %%Y %%m %%d %%H %%i %%s %%f and others", c)
 		case c == '%':
 			out = append(out, piece{text: "%"})
 		default:
@@ -194,7 +194,7 @@ func dateParse(args []*Expr) (*Expr, error) {
 		}
 	}
 	if args[0].Type.Kind != schema.String && args[0].Type.Kind != schema.Void {
-		return nil, errors.New("date_parse wants a text")
+		return nil, errors.New("date_parse needs text")
 	}
 	s, err := Cast(args[0], text)
 	if err != nil {

@@ -69,7 +69,7 @@ func TestCalendar(t *testing.T) {
 		"date_add('day', 1.5, now())", "date_add('year', 9000000000000, now())", "date_add('year', 400000, now())",
 		"date_format(now(), '%Q')", "date_parse(5, '%Y')", "date_parse('x', '%j')", "from_unixtime('x')"} {
 		if got := value(t, text); len(got) < 6 || got[:6] != "error:" {
-			t.Errorf("%s gives %s", text, got)
+			t.Errorf("%s returns %s", text, got)
 		}
 	}
 }

@@ -185,7 +185,7 @@ func node(name string, op Op, t schema.Type, args []*Expr, run func(*Batch) (*ve
 // nesting.
 const maxCost = 1 << 17
 
-var errTooDeep = errors.New("too much is computed again here: compute the inner part in a query of FROM, and name it here")
+var errTooDeep = errors.New("too many repeated subexpressions here: compute the inner part in a subquery in FROM, and refer to it by name")
 
 // Scope resolves names.
 type Scope interface {
@@ -266,7 +266,7 @@ func (b *Binder) bind(n syntax.Node) (*Expr, error) {
 	case *syntax.Literal:
 		return b.literal(n)
 	case *syntax.Interval:
-		return nil, b.fail(n, "an interval is added to a time or taken from it")
+		return nil, b.fail(n, "an interval can only be added to or subtracted from a time")
 	case *syntax.Unary:
 		x, err := b.Bind(n.X)
 		if err != nil {
@@ -317,7 +317,7 @@ func (b *Binder) Condition(n syntax.Node) (*Expr, error) {
 // truth returns an expression as a condition.
 func (b *Binder) truth(n syntax.Node, e *Expr) (*Expr, error) {
 	if e.Type.Kind != schema.Boolean && e.Type.Kind != schema.Void {
-		return nil, b.fail(n, "a condition expected: this is %s", e.Type)
+		return nil, b.fail(n, "expected a condition, but this is %s", e.Type)
 	}
 	return e, nil
 }
@@ -329,7 +329,7 @@ func (b *Binder) literal(n *syntax.Literal) (*Expr, error) {
 	}
 	v, ok := parseAs(n, t)
 	if !ok {
-		return nil, b.fail(n, "this is no %s", t)
+		return nil, b.fail(n, "this is not a valid %s", t)
 	}
 	e := Constant(v)
 	e.literal = n

@@ -133,7 +133,7 @@ func (b *Binder) call(n *syntax.Call) (*Expr, error) {
 		return nil, b.fail(n, "there is no function %s%s", n.Name, nearest(n.Name))
 	}
 	if len(n.Args) < f.least || f.most >= 0 && len(n.Args) > f.most || !ok {
-		return nil, b.fail(n, "%s takes another number of arguments", n.Name)
+		return nil, b.fail(n, "%s has the wrong number of arguments", n.Name)
 	}
 	args, err := b.all(n.Args)
 	if err != nil {
@@ -167,8 +167,8 @@ func AsksClock(name string) bool {
 
 func (b *Binder) now(n *syntax.Call, name string) (*Expr, error) {
 	if b.Now.IsZero() {
-		return nil, b.fail(n, "%s() changes without a change of a table, so no table can follow it: leave it out here, and put it into the "+
-			"WHERE of those who read the table", n.Name)
+		return nil, b.fail(n, "%s() changes without a change of a table, so no table can follow it: remove it here, and put it in WHERE when "+
+			"you read the table", n.Name)
 	}
 	t, us := schema.Of(schema.Timestamp), b.Now.UnixMicro()
 	if name == "current_date" {
@@ -297,7 +297,7 @@ func (b *Binder) extreme(n *syntax.Call, greatest bool) (*Expr, error) {
 // textOf returns the value of an argument that must be a constant text.
 func textOf(x *Expr, what string) (string, error) {
 	if x.Const == nil || x.Type.Kind != schema.String || x.Const.IsNull(0) {
-		return "", fmt.Errorf("%s is a text in quotes", what)
+		return "", fmt.Errorf("%s must be a quoted string", what)
 	}
 	return x.Const.Strs[0], nil
 }
@@ -410,7 +410,7 @@ func round(args []*Expr) (*Expr, error) {
 	x, digits := args[0], int64(0)
 	if len(args) == 2 {
 		if args[1].Const == nil || !whole(args[1].Type) {
-			return nil, errors.New("round wants a number of digits: round(x, 2)")
+			return nil, errors.New("round needs a number of digits: round(x, 2)")
 		}
 		digits = args[1].Const.Ints[0]
 	}
@@ -421,7 +421,7 @@ func round(args []*Expr) (*Expr, error) {
 		s := int(min(digits, int64(x.Type.Scale)))
 		return Cast(x, schema.DecimalOf(min(maxPrecision, x.Type.Precision-x.Type.Scale+1+s), s))
 	case digits < -30 || digits > 300:
-		return nil, errors.New("round does not take so many digits")
+		return nil, errors.New("round does not support that many digits")
 	}
 	unit := math.Pow10(int(max(digits, -digits)))
 	return floatFunc(fmt.Sprint("round ", digits), args[:1], func(x, _ float64) float64 {
@@ -511,7 +511,7 @@ func replaced(s []string, _ []int64) (string, error) {
 		return s[0], nil
 	}
 	if len(s[0])+strings.Count(s[0], s[1])*len(s[2]) > maxText {
-		return "", fmt.Errorf("replace would make a text of more than %d MiB", maxText>>20)
+		return "", fmt.Errorf("replace would produce a string of more than %d MiB", maxText>>20)
 	}
 	return strings.ReplaceAll(s[0], s[1], s[2]), nil
 }

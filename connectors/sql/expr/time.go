@@ -25,7 +25,7 @@ func (b *Binder) shift(n, of syntax.Node, iv *syntax.Interval, back bool) (*Expr
 		x = Constant(v)
 	}
 	if !timed(x.Type) {
-		return nil, b.fail(of, "an interval is added to a time, and this is %s", x.Type)
+		return nil, b.fail(of, "an interval can only be added to a time, but this is %s", x.Type)
 	}
 	if x.Type.Kind == schema.Date && iv.Micros%dayMicros != 0 {
 		if x, err = Cast(x, schema.Of(schema.TimestampNTZ)); err != nil {
@@ -142,7 +142,7 @@ func micros(x *Expr) (*Expr, error) {
 		return Constant(v), nil
 	}
 	if !timed(x.Type) {
-		return nil, fmt.Errorf("a time expected, and this is %s", x.Type)
+		return nil, fmt.Errorf("expected a time, but this is %s", x.Type)
 	}
 	if x.Type.Kind == schema.Date {
 		return Cast(x, schema.Of(schema.TimestampNTZ))
@@ -163,7 +163,7 @@ func dateTrunc(args []*Expr) (*Expr, error) {
 			return nil, err
 		}
 		if zone, err = time.LoadLocation(name); err != nil || name == "Local" {
-			return nil, fmt.Errorf("there is no zone %q", name)
+			return nil, fmt.Errorf("unknown time zone %q", name)
 		}
 	}
 	f := truncate(unitOf(unit), zone)
@@ -192,7 +192,7 @@ func datePart(args []*Expr) (*Expr, error) {
 func partOf(unit string, x *Expr) (*Expr, error) {
 	f := part(unitOf(unit))
 	if f == nil {
-		return nil, fmt.Errorf("a time has no part %q: there are year, quarter, month, week, day, dow, doy, hour, minute, second and epoch", unit)
+		return nil, fmt.Errorf("a time has no part %q: use year, quarter, month, week, day, dow, doy, hour, minute, second or epoch", unit)
 	}
 	x, err := micros(x)
 	if err != nil {

@@ -114,7 +114,7 @@ func write(out *bufio.Writer, k Kind, s schema.Schema, recs iter.Seq2[arrow.Reco
 	case JSON, Lines:
 		return n, jsonRows(out, k == JSON, s, each)
 	}
-	return 0, fmt.Errorf("there is no format %q", k)
+	return 0, fmt.Errorf("unknown format %q", k)
 }
 
 func columnsOf(rec arrow.Record, s schema.Schema) []*vec.Vec {

@@ -51,7 +51,8 @@ func rowsOf(t *testing.T) (schema.Schema, iter.Seq2[arrow.Record, error]) {
 func TestFormats(t *testing.T) {
 	t.Parallel()
 	for k, want := range map[Kind]string{
-		JSON: `[{"a \"b\"":"x,\"ä\"\n<&>","d":1234567890123456789012345678901234.56,"n":9223372036854775807,"f":0.1,"t":"1970-01-01T00:00:01.500000Z","l":[1,null]},` + "\n" +
+		JSON: `[{"a \"b\"":"x,\"ä\"\n<&>","d":1234567890123456789012345678901234.56,"n":9223372036854775807,"f":0.1,` +
+			`"t":"1970-01-01T00:00:01.500000Z","l":[1,null]},` + "\n" +
 			`{"a \"b\"":"","d":null,"n":null,"f":"NaN","t":null,"l":null}]` + "\n",
 		CSV: "\"a \"\"b\"\"\",d,n,f,t,l\n\"x,\"\"ä\"\"\n<&>\",1234567890123456789012345678901234.56,9223372036854775807,0.1,1970-01-01T00:0" +
 			"0:01.500000Z,\"[1,null]\"\n" +
@@ -60,7 +61,7 @@ func TestFormats(t *testing.T) {
 		s, recs := rowsOf(t)
 		var b bytes.Buffer
 		if n, err := Write(&b, k, s, recs); err != nil || n != 2 || b.String() != want {
-			t.Errorf("%s gives %d rows, %v\n%s\nwant\n%s", k, n, err, b.String(), want)
+			t.Errorf("%s returns %d rows, %v\n%s\nwant\n%s", k, n, err, b.String(), want)
 		}
 	}
 }

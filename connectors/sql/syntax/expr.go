@@ -147,7 +147,7 @@ func (p *parser) is(at At, x Node) (Node, error) {
 		}
 		out = &Binary{at, "IS DISTINCT FROM", x, r}
 	default:
-		return nil, p.fail(p.peek().at, "IS wants NULL, TRUE, FALSE or DISTINCT FROM")
+		return nil, p.fail(p.peek().at, "IS needs NULL, TRUE, FALSE or DISTINCT FROM")
 	}
 	if not {
 		out = &Unary{at, "NOT", out}
@@ -179,7 +179,7 @@ func (p *parser) like(at At, x Node, fold bool) (Node, error) {
 	if p.word("ESCAPE") {
 		t := p.next()
 		if l.Escape = t.text; t.kind != 's' || utf8.RuneCountInString(t.text) != 1 {
-			return nil, p.fail(t.at, "ESCAPE wants one character in quotes")
+			return nil, p.fail(t.at, "ESCAPE needs one character in quotes")
 		}
 	}
 	return l, nil
@@ -226,7 +226,7 @@ func (p *parser) subscript(of Node) (Node, error) {
 	}
 	l, ok := key.(*Literal)
 	if !ok || l.Kind != String && l.Kind != Number {
-		return nil, p.fail(key.Place(), "a key in brackets is a text in single quotes or a number: x['city']")
+		return nil, p.fail(key.Place(), "a key in brackets must be a string in single quotes or a number: x['city']")
 	}
 	return &Subscript{at, of, l}, p.want("]", "the key")
 }
@@ -275,7 +275,7 @@ func (p *parser) param() (Node, error) {
 		d := p.next()
 		k, err := strconv.Atoi(d.text)
 		if err != nil || d.kind != 'n' || k < 1 {
-			return nil, p.fail(t.at, "$ wants the number of a parameter: $1")
+			return nil, p.fail(t.at, "$ needs the number of a parameter: $1")
 		}
 		n = k - 1
 	} else {
@@ -413,8 +413,7 @@ func (p *parser) interval(at At) (Node, error) {
 		most = math.MaxInt64 / u.Micros
 	}
 	if err != nil || !ok || n > most || n < -most {
-		return nil, p.fail(t.at, "an interval is a whole number and a unit: INTERVAL 1 HOUR; units are microsecond to year, 100000 "+
-			"years the most")
+		return nil, p.fail(t.at, "an interval is a whole number and a unit: INTERVAL 1 HOUR; units are microsecond to year, up to 100000 years")
 	}
 	if minus {
 		n = -n
@@ -432,7 +431,7 @@ func (p *parser) call(at At, name string) (Node, error) {
 			return nil, err
 		}
 		if !p.word("AS") {
-			return nil, p.fail(p.peek().at, "CAST wants a type: CAST(x AS long)")
+			return nil, p.fail(p.peek().at, "CAST needs a type: CAST(x AS long)")
 		}
 		ty, err := p.typeName()
 		if err != nil {
@@ -442,7 +441,7 @@ func (p *parser) call(at At, name string) (Node, error) {
 	case "extract":
 		unit := p.next()
 		if !p.word("FROM") {
-			return nil, p.fail(p.peek().at, "EXTRACT wants FROM: EXTRACT(year FROM x)")
+			return nil, p.fail(p.peek().at, "EXTRACT needs FROM: EXTRACT(year FROM x)")
 		}
 		x, err := p.expr()
 		if err != nil {
@@ -468,7 +467,7 @@ func (p *parser) call(at At, name string) (Node, error) {
 	if p.peek().is("FILTER") && p.ahead(1).is("(") {
 		p.at += 2
 		if !p.word("WHERE") {
-			return nil, p.fail(p.peek().at, "FILTER wants WHERE")
+			return nil, p.fail(p.peek().at, "FILTER needs WHERE")
 		}
 		var err error
 		if c.Filter, err = p.expr(); err != nil {
@@ -525,7 +524,7 @@ func (p *parser) typeName() (schema.Type, error) {
 	}
 	ty, err := schema.ParsePrimitive(name)
 	if err != nil || t.kind != 'w' {
-		return ty, p.fail(t.at, "%q is not a type: there are boolean, integer, long, double, decimal(p,s), string, binary, date and timestamp",
+		return ty, p.fail(t.at, "%q is not a type: use boolean, integer, long, double, decimal(p,s), string, binary, date or timestamp",
 			t.text)
 	}
 	return ty, nil

@@ -94,7 +94,7 @@ type parser struct {
 
 func newParser(text string, params []Literal, whole func(run, rest string) (byte, bool)) (*parser, error) {
 	if len(text) > maxText {
-		return nil, Errorf(text[:0], 0, "the query has %d bytes; %d are the most", len(text), maxText)
+		return nil, Errorf(text[:0], 0, "the query has %d bytes; the limit is %d", len(text), maxText)
 	}
 	toks, err := lex(text, whole)
 	if err != nil {
@@ -164,8 +164,8 @@ var refused = map[string]string{
 	"INTERSECT": "INTERSECT is not supported: use a JOIN",
 	"EXCEPT":    "EXCEPT is not supported: use a LEFT JOIN and IS NULL", "FOR": "FOR UPDATE is not supported: tables are read by version, " +
 		"nothing is locked",
-	"OVER": "window functions are not supported: group in a query of FROM and join it, as in " +
-		"JOIN (SELECT customer, sum(total) AS spent FROM … GROUP BY customer) t ON …; how many rows there are in all is a query of its own",
+	"OVER": "window functions are not supported: group in a subquery in FROM and join it, as in JOIN (SELECT customer, sum(total) AS spent " +
+		"FROM … GROUP BY customer) t ON …; count all rows with a separate query",
 	"WINDOW":  "window functions are not supported: use GROUP BY",
 	"NATURAL": "NATURAL JOIN is not supported: name the columns with ON or USING",
 }
@@ -527,7 +527,7 @@ func (p *parser) source() (Source, error) {
 		case t.kind == 'n' && err == nil:
 			src.Version = n
 		default:
-			return src, p.fail(t.at, "AS OF wants a version, as in AS OF 812, or a time, as in AS OF '2026-01-31 12:00:00'")
+			return src, p.fail(t.at, "AS OF needs a version, as in AS OF 812, or a time, as in AS OF '2026-01-31 12:00:00'")
 		}
 	}
 	src.Alias, err = p.alias()
@@ -545,7 +545,8 @@ func (s *Select) size() (n int) {
 func (p *parser) repeat(x Node) error {
 	Walk(x, func(Node) { p.again++ })
 	if p.again > maxAgain {
-		return p.fail(x.Place(), "too much is computed again for each BETWEEN or WHEN: compute it in a query of FROM, and name it here")
+		return p.fail(x.Place(), "too many subexpressions are repeated for each BETWEEN or WHEN: compute them in a subquery in FROM, and "+
+			"refer to them by name")
 	}
 	return nil
 }
