@@ -54,14 +54,14 @@ func check(s *Snapshot, a *Actions, p *Protocol, m *Metadata) error {
 			return invalid("B6 txn", "%s would go from %d to %d", t.AppID, old, t.Version)
 		}
 		if t.AppID == "" || seen[t.AppID] {
-			return invalid("B6 txn", "appId %q is empty or twice in the commit", t.AppID)
+			return invalid("B6 txn", "appId %q is empty or appears twice in the commit", t.AppID)
 		}
 		seen[t.AppID] = true
 	}
 	domains := map[string]bool{}
 	for _, d := range a.Domains {
 		if d.Domain == "" || domains[d.Domain] {
-			return invalid("domainMetadata", "domain %q is empty or twice in the commit", d.Domain)
+			return invalid("domainMetadata", "domain %q is empty or appears twice in the commit", d.Domain)
 		}
 		domains[d.Domain] = true
 	}
@@ -79,7 +79,7 @@ func checkFiles(s *Snapshot, a *Actions, p *Protocol, m *Metadata, sc schema.Sch
 		removed[key] = r
 		live, ok := s.File(r.Path)
 		if !ok {
-			return invalid("B1 paths", "%s is removed and not in the table", r.Path)
+			return invalid("B1 paths", "%s is removed but is not in the table", r.Path)
 		}
 		if live.DVID() != r.DVID() {
 			return invalid("B1 paths", "%s is removed with the deletion vector %q, the table has it with %q", r.Path, r.DVID(),
@@ -339,7 +339,7 @@ func checkMetadata(p *Protocol, m *Metadata, sc schema.Schema) error {
 		seen[strings.ToLower(c)] = true
 		switch sc.Fields[i].Type.Kind {
 		case schema.Array, schema.Map, schema.Struct, schema.Variant, schema.Void:
-			return invalid("partitioning", "%q is %s: no type to partition by", c, sc.Fields[i].Type)
+			return invalid("partitioning", "%q is %s: this type cannot partition a table", c, sc.Fields[i].Type)
 		}
 	}
 	if len(sc.Fields) > 0 && len(seen) == len(sc.Fields) {
@@ -373,9 +373,9 @@ func checkNames(fields []schema.Field, mapped bool, prefix string) error {
 		case f.Name == "":
 			return invalid("schema", "a column below %q has no name", prefix)
 		case seen[lower]:
-			return invalid("schema", "column %q is there twice (case does not count)", path)
+			return invalid("schema", "column %q appears twice (names are case-insensitive)", path)
 		case !mapped && strings.ContainsAny(f.Name, invalidNameChars):
-			return invalid("schema", "column %q: without column mapping names can't hold any of %q", path, invalidNameChars)
+			return invalid("schema", "column %q: without column mapping names cannot contain any of %q", path, invalidNameChars)
 		case mapped && f.Metadata[columnMappingPhysicalName] == nil:
 			return invalid("column mapping", "column %q has no %s", path, columnMappingPhysicalName)
 		default:

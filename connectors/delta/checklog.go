@@ -196,7 +196,7 @@ func (c *logChecker) hint(ctx context.Context) error {
 	h := parseHint(data)
 	switch {
 	case h == nil:
-		err = errors.New("it is not what a hint at a checkpoint is; readers list the log instead")
+		err = errors.New("it is not a valid checkpoint hint; readers list the log instead")
 	case !slices.ContainsFunc(c.l.checkpoints, func(s checkpointSet) bool { return s.version == h.Version }):
 		err = fmt.Errorf("it names a checkpoint of version %d, which does not exist; readers list the log instead", h.Version)
 	default:

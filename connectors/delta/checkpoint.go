@@ -116,7 +116,7 @@ func (t *Table) Checkpoint(ctx context.Context, s *Snapshot, o CheckpointOptions
 	}
 	t.forget(&w)
 	if err := t.writeHint(ctx, info); err != nil {
-		return info, fmt.Errorf("hint at checkpoint %d of %s: %w", s.Version, t.URL(), err)
+		return info, fmt.Errorf("write the hint for checkpoint %d of %s: %w", s.Version, t.URL(), err)
 	}
 	return info, nil
 }

@@ -102,7 +102,7 @@ func (s *Snapshot) protectedBefore() (int64, error) {
 	}
 	n, err := strconv.ParseInt(v, 10, 64)
 	if err != nil {
-		return 0, fmt.Errorf("property %s is %q, no version", PropProtectedBefore, v)
+		return 0, fmt.Errorf("property %s is %q, not a version", PropProtectedBefore, v)
 	}
 	return n, nil
 }

@@ -210,7 +210,7 @@ func (c *Commit) Do(ctx context.Context) Outcome {
 		return out
 	}
 	if c.done {
-		return fail(errors.New("this commit was done before"))
+		return fail(errors.New("this commit was already applied"))
 	}
 	c.done = true
 	if c.base == nil || c.base.table != c.t {
@@ -365,8 +365,8 @@ func (c *Commit) build(txnID string) (*Actions, error) {
 		a.Adds = append(a.Adds, &x)
 	}
 	if v, ok := meta.Configuration[PropTxnRetention]; ok && len(c.progress) > 0 {
-		return nil, &UnsupportedError{Write: true, Protocol: proto, Reason: fmt.Sprintf("its property %s=%s lets writers forget how far "+
-			"it was written, and rows would come twice; take it away: ALTER TABLE … UNSET TBLPROPERTIES ('%s')", PropTxnRetention, v,
+		return nil, &UnsupportedError{Write: true, Protocol: proto, Reason: fmt.Sprintf("its property %s=%s lets writers discard the recorded "+
+			"progress, so rows would be duplicated; remove it: ALTER TABLE … UNSET TBLPROPERTIES ('%s')", PropTxnRetention, v,
 			PropTxnRetention)}
 	}
 	for _, p := range slices.Concat(c.progress, c.expected) {

@@ -153,7 +153,7 @@ func TestConflicts(t *testing.T) {
 				t.Fatal(err)
 			}
 			if a, b := strings.Join(state(s), "\n"), strings.Join(state(fresh.Cached()), "\n"); a != b {
-				t.Errorf("followed:\n%s\nread anew:\n%s", a, b)
+				t.Errorf("followed:\n%s\nreopened:\n%s", a, b)
 			}
 			switch tc.name {
 			case "different rows of one file", "rows on top of a vector":
@@ -227,7 +227,7 @@ func TestBrokenCommitsAreRefused(t *testing.T) {
 			c.Append(a)
 		},
 		"never changes": func(c *Commit) { m := c.Base().Metadata.Clone(); m.ID = "other"; c.SetMetadata(m) },
-		"is there twice": func(c *Commit) {
+		"appears twice": func(c *Commit) {
 			m := c.Base().Metadata.Clone()
 			s := c.Base().Schema()
 			s.Fields = append(s.Fields[:3:3], schema.Field{Name: "ID", Type: schema.Of(schema.Long), Nullable: true})
@@ -247,8 +247,8 @@ func TestBrokenCommitsAreRefused(t *testing.T) {
 	}
 }
 
-// TestFilesAreLookedAtBeforeTheCommit checks B2, B3 and B5, for what the caller states and for what is in the store.
-func TestFilesAreLookedAtBeforeTheCommit(t *testing.T) {
+// TestFilesAreCheckedBeforeCommit checks B2, B3 and B5, for what the caller states and for what is in the store.
+func TestFilesAreCheckedBeforeCommit(t *testing.T) {
 	t.Parallel()
 	ctx := context.Background()
 	b := mem.New("x")

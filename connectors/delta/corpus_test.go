@@ -32,7 +32,7 @@ func tableRoots(tb testing.TB, dir string) []string {
 	return out
 }
 
-var update = flag.Bool("update", false, "write the expected outcomes anew")
+var update = flag.Bool("update", false, "rewrite the expected outcomes")
 
 // TestCorpora opens every table of other writers, at its newest version and at every version in its log. The outcomes
 // are in testdata/corpora.txt: the content of the log, or the reason why the table is refused. Package
@@ -127,7 +127,7 @@ func followsItself(t *testing.T, name string, tab *Table) {
 			// Tombstones may have expired in one and not in the other.
 			x, y := liveState(next), liveState(at)
 			if diff := cmp.Diff(x, y); diff != "" {
-				t.Errorf("%s, version %d: followed and read anew differ: %s", name, v, diff)
+				t.Errorf("%s, version %d: the followed and the reopened table differ: %s", name, v, diff)
 				return
 			}
 		}

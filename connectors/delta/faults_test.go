@@ -157,11 +157,11 @@ func TestEveryKindOfCommitOverABrokenStore(t *testing.T) {
 		switch a.out.Kind {
 		case Committed:
 			if !there || version != a.out.Version {
-				t.Errorf("%s: told of version %d, in the log: %v, %d", a.kind, a.out.Version, there, version)
+				t.Errorf("%s: reported version %d, in the log: %v, %d", a.kind, a.out.Version, there, version)
 			}
 		case Conflict:
 			if there {
-				t.Errorf("%s: told of a conflict (%v), it is version %d", a.kind, a.out.Err, version)
+				t.Errorf("%s: reported a conflict (%v), but it is version %d", a.kind, a.out.Err, version)
 			}
 			if errors.Is(a.out.Err, ErrInvalidCommit) {
 				t.Errorf("%s: %v", a.kind, a.out.Err)

@@ -124,7 +124,7 @@ var features = map[string]feature{
 }
 
 // ErrUnsupported is wrapped by every UnsupportedError.
-var ErrUnsupported = errors.New("the table needs what this software does not have")
+var ErrUnsupported = errors.New("the table needs an unsupported feature")
 
 // UnsupportedError lists the features of a table that prevent reading or writing it.
 type UnsupportedError struct {
@@ -176,7 +176,7 @@ func (p *Protocol) Has(name string) bool {
 func readable(p *Protocol) error {
 	if p.MinReaderVersion > 3 {
 		return &UnsupportedError{Protocol: p, Reason: fmt.Sprintf(
-			"it wants readers of protocol version %d, this software reads up to 3 (a newer release could)", p.MinReaderVersion)}
+			"it requires reader protocol version %d, this software reads up to 3 (a newer release could)", p.MinReaderVersion)}
 	}
 	if p.MinReaderVersion < 3 {
 		return nil
@@ -204,7 +204,7 @@ func maintainable(p *Protocol) error {
 	}
 	if p.MinWriterVersion > 7 {
 		return &UnsupportedError{Write: true, Protocol: p,
-			Reason: fmt.Sprintf("it wants writers of protocol version %d, this software writes up to 7 (a newer release could)",
+			Reason: fmt.Sprintf("it requires writer protocol version %d, this software writes up to 7 (a newer release could)",
 				p.MinWriterVersion)}
 	}
 	var bad []string
@@ -290,7 +290,7 @@ func (p *Protocol) WithFeatures(names ...string) (*Protocol, error) {
 	for _, name := range names {
 		f, ok := features[name]
 		if !ok {
-			return nil, fmt.Errorf("%q is not a table feature that is known here", name)
+			return nil, fmt.Errorf("%q is not a known table feature", name)
 		}
 		if p.Has(name) && (!f.reader || p.MinReaderVersion < 3 || p.HasReaderFeature(name)) {
 			continue

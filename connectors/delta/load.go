@@ -30,7 +30,7 @@ func (t *Table) load(ctx context.Context, target int64) (*Snapshot, error) {
 		s, err := t.build(ctx, l, target)
 		if err == nil || from == 0 || ctx.Err() != nil || errors.Is(err, ErrUnsupported) {
 			if err == nil && h != nil && s.checkpoint < 0 && h.Version <= s.Version {
-				t.log.Warn("the hint names a checkpoint that is not there", "table", t.URL(), "checkpoint", h.Version)
+				t.log.Warn("the hint names a checkpoint that does not exist", "table", t.URL(), "checkpoint", h.Version)
 			}
 			return s, err
 		}

@@ -164,8 +164,8 @@ func TestCorruptLineIsNamed(t *testing.T) {
 	appendOne(t, tab, "a")
 	line := `{"add":{"path":"x","size":1,"partitionValues":{},"modificationTime":1,"dataChange":true}}` + "\n"
 	for bad, want := range map[string]string{`{"add":{"path":5}}`: "path must be a string", `{"add":`: "not JSON", `[]`: "must be an object",
-		`{"add":{"size":1}}`: "path is missing", `{"txn":{"appId":"a","version":1.5}}`: "integer of 64 bits",
-		`{"txn":{"appId":"a","version":99999999999999999999}}`: "integer of 64 bits", `{"add":[]}`: "add must be an object",
+		`{"add":{"size":1}}`: "path is missing", `{"txn":{"appId":"a","version":1.5}}`: "64-bit integer",
+		`{"txn":{"appId":"a","version":99999999999999999999}}`: "64-bit integer", `{"add":[]}`: "add must be an object",
 		`{"add":{"path":"x","deletionVector":{"storageType":"u","pathOrInlineDv":"x","offset":-1}}}`: "out of range"} {
 		if err := b.Put(ctx, tab.key(logDir+versionName(2)+".json"), []byte(line+bad+"\n"+line)); err != nil {
 			t.Fatal(err)
@@ -184,7 +184,8 @@ func TestUnknownFieldsAndExactNumbers(t *testing.T) {
 {"futureAction":{"x":1}}
 
 {"txn":{"appId":"ä\u003c","version":9007199254740993,"zzz":null}}
-{"add":{"path":"p","partitionValues":{"b":null,"a":"x<y"},"size":9223372036854775807,"modificationTime":0,"dataChange":false,"stats":"{\"numRecords\":9007199254740993}","future":[1],"tags":{"t":null,"u":"1"}}}`
+{"add":{"path":"p","partitionValues":{"b":null,"a":"x<y"},"size":9223372036854775807,"modificationTime":0,"dataChange":false,` +
+		`"stats":"{\"numRecords\":9007199254740993}","future":[1],"tags":{"t":null,"u":"1"}}}`
 	var p parser
 	a, err := p.commit([]byte(text))
 	if err != nil {
@@ -193,7 +194,8 @@ func TestUnknownFieldsAndExactNumbers(t *testing.T) {
 	e := enc{}
 	e.actions(&Actions{Txns: a.Txns, Adds: a.Adds})
 	want := `{"txn":{"appId":"ä<","version":9007199254740993}}
-{"add":{"path":"p","partitionValues":{"a":"x<y","b":null},"size":9223372036854775807,"modificationTime":0,"dataChange":false,"stats":"{\"numRecords\":9007199254740993}","tags":{"u":"1"}}}
+{"add":{"path":"p","partitionValues":{"a":"x<y","b":null},"size":9223372036854775807,"modificationTime":0,"dataChange":false,` +
+		`"stats":"{\"numRecords\":9007199254740993}","tags":{"u":"1"}}}
 `
 	if diff := cmp.Diff(want, string(e.b)); diff != "" {
 		t.Error(diff)
@@ -233,8 +235,10 @@ func TestFormatsAndTypesThatAreNotRead(t *testing.T) {
 	t.Parallel()
 	ctx := context.Background()
 	for meta, want := range map[string]string{
-		`"format":{"provider":"orc"},"schemaString":"{\"type\":\"struct\",\"fields\":[]}"`:                                                        `format "orc"`,
-		`"schemaString":"{\"type\":\"struct\",\"fields\":[{\"name\":\"x\",\"type\":\"geometry(OGC:CRS84)\",\"nullable\":true,\"metadata\":{}}]}"`: `column "x": unknown type "geometry(OGC:CRS84)"`,
+		`"format":{"provider":"orc"},` +
+			`"schemaString":"{\"type\":\"struct\",\"fields\":[]}"`: `format "orc"`,
+		`"schemaString":"{\"type\":\"struct\",\"fields\":[{\"name\":\"x\",\"type\":\"geometry(OGC:CRS84)\",\"nullable\":true,` +
+			`\"metadata\":{}}]}"`: `column "x": unknown type "geometry(OGC:CRS84)"`,
 	} {
 		b := mem.New("x")
 		text := `{"protocol":{"minReaderVersion":1,"minWriterVersion":2}}` + "\n" + `{"metaData":{"id":"i",` + meta +
@@ -253,9 +257,12 @@ func TestUnknownFeaturesAreNamed(t *testing.T) {
 	t.Parallel()
 	ctx := context.Background()
 	for proto, want := range map[string]string{
-		`{"minReaderVersion":3,"minWriterVersion":7,"readerFeatures":["deletionVectors","timeTravel9"],"writerFeatures":["deletionVectors","timeTravel9"]}`: "feature timeTravel9 is not supported",
-		`{"minReaderVersion":3,"minWriterVersion":7,"readerFeatures":["variantShredding"],"writerFeatures":["variantShredding"]}`:                           "variantShredding is not supported (Spark with Delta 4.0",
-		`{"minReaderVersion":3,"minWriterVersion":7,"readerFeatures":["catalogManaged"],"writerFeatures":["catalogManaged"]}`:                               "catalog",
+		`{"minReaderVersion":3,"minWriterVersion":7,"readerFeatures":["deletionVectors","timeTravel9"],` +
+			`"writerFeatures":["deletionVectors","timeTravel9"]}`: "feature timeTravel9 is not supported",
+		`{"minReaderVersion":3,"minWriterVersion":7,"readerFeatures":["variantShredding"],` +
+			`"writerFeatures":["variantShredding"]}`: "variantShredding is not supported (Spark with Delta 4.0",
+		`{"minReaderVersion":3,"minWriterVersion":7,"readerFeatures":["catalogManaged"],` +
+			`"writerFeatures":["catalogManaged"]}`: "catalog",
 		`{"minReaderVersion":4,"minWriterVersion":7}`: "version 4",
 	} {
 		b := mem.New("x")

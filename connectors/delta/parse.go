@@ -49,7 +49,7 @@ func (p *parser) line(a *Actions, text []byte) error {
 	}
 	obj, err := v.Object()
 	if err != nil {
-		return fmt.Errorf("an action must be an object, this is %s", v.Type())
+		return fmt.Errorf("an action must be an object, not %s", v.Type())
 	}
 	obj.Visit(func(key []byte, v *fastjson.Value) {
 		if err != nil || v.Type() == fastjson.TypeNull {
@@ -59,7 +59,7 @@ func (p *parser) line(a *Actions, text []byte) error {
 		case "add", "remove", "cdc", "txn", "metaData", "protocol", "commitInfo", "domainMetadata", "sidecar",
 			"checkpointMetadata":
 			if v.Type() != fastjson.TypeObject {
-				err = fmt.Errorf("%s must be an object, this is %s", key, v.Type())
+				err = fmt.Errorf("%s must be an object, not %s", key, v.Type())
 				return
 			}
 			if e := p.action(a, string(key), v, text); e != nil {
@@ -154,7 +154,7 @@ func readProtocol(f *fields) *Protocol {
 		ReaderFeatures:   f.list("readerFeatures"), WriterFeatures: f.list("writerFeatures"),
 	}
 	if f.err == nil && (p.MinReaderVersion < 1 || p.MinWriterVersion < 1) {
-		f.err = errors.New("minReaderVersion and minWriterVersion must be there and at least 1")
+		f.err = errors.New("minReaderVersion and minWriterVersion must be present and at least 1")
 	}
 	return p
 }
@@ -276,7 +276,7 @@ type fields struct {
 
 func (f *fields) fail(name, want string, v *fastjson.Value) {
 	if f.err == nil {
-		f.err = fmt.Errorf("%s must be %s, this is %s", name, want, v.Type())
+		f.err = fmt.Errorf("%s must be %s, not %s", name, want, v.Type())
 	}
 }
 
@@ -328,7 +328,7 @@ func (f *fields) intPtr(name string) *int64 {
 	}
 	if err != nil {
 		if f.err == nil {
-			f.err = fmt.Errorf("%s must be an integer of 64 bits: %w", name, shorten(err))
+			f.err = fmt.Errorf("%s must be a 64-bit integer: %w", name, shorten(err))
 		}
 		return nil
 	}

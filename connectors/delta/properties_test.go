@@ -32,7 +32,7 @@ func setProperty(t *testing.T, tab *Table, name, value string) {
 
 // Delta may delete txn actions that are older than delta.setTransactionRetentionDuration. So commits with progress are
 // refused in tables with that property, but others are accepted.
-func TestProgressIsNotPutWhereItIsForgotten(t *testing.T) {
+func TestExpiringProgressIsRefused(t *testing.T) {
 	t.Parallel()
 	ctx := context.Background()
 	tab := newTestTable(t, mem.New("x"), nil)

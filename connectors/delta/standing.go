@@ -44,7 +44,7 @@ func (t *Table) stands(ctx context.Context, s *Snapshot) (bool, error) {
 			continue
 		}
 		if err != nil {
-			return false, fmt.Errorf("look at the log of %s: %w", t.URL(), err)
+			return false, fmt.Errorf("check the log of %s: %w", t.URL(), err)
 		}
 		t.rooted.Store(now.UnixNano())
 		return true, nil
@@ -100,7 +100,7 @@ func (t *Table) reread(ctx context.Context, known *Snapshot) (*Snapshot, error) 
 	s, err := newTable(t.bucket, t.path, []Option{WithLogger(t.log), WithClock(t.now)}).load(ctx, -1)
 	switch {
 	case errors.Is(err, ErrNotTable):
-		err = fmt.Errorf("%w: there is no table any more", ErrReplaced)
+		err = fmt.Errorf("%w: the table no longer exists", ErrReplaced)
 	case err != nil:
 	case s.Metadata.ID != known.Metadata.ID || s.Version < known.Version:
 		err = fmt.Errorf("%w: it has id %s and version %d, and had id %s and version %d", ErrReplaced, s.Metadata.ID, s.Version,
@@ -115,7 +115,7 @@ func (t *Table) reread(ctx context.Context, known *Snapshot) (*Snapshot, error) 
 			return &c, nil
 		}
 		if err = herr; err == nil {
-			err = fmt.Errorf("%w: version %d is not the one that it was%s", ErrReplaced, known.Version, t.writerOf(ctx, known.Version))
+			err = fmt.Errorf("%w: version %d is no longer the same commit%s", ErrReplaced, known.Version, t.writerOf(ctx, known.Version))
 		}
 	}
 	return nil, fmt.Errorf("delta table %s: %w", t.URL(), err)

@@ -52,7 +52,7 @@ func TestNoCommitOnAHole(t *testing.T) {
 	t.Parallel()
 	ctx := context.Background()
 	all := func(string) bool { return true }
-	anew := func(t *testing.T, b store.Bucket, commits int) {
+	recreate := func(t *testing.T, b store.Bucket, commits int) {
 		remove(t, b, all)
 		other := newTestTable(t, b, nil)
 		for i := range commits {
@@ -61,9 +61,9 @@ func TestNoCommitOnAHole(t *testing.T) {
 	}
 	for name, change := range map[string]func(t *testing.T, b store.Bucket){
 		"deleted":            func(t *testing.T, b store.Bucket) { remove(t, b, all) },
-		"made anew, shorter": func(t *testing.T, b store.Bucket) { anew(t, b, 1) },
-		"made anew, as long": func(t *testing.T, b store.Bucket) { anew(t, b, 3) },
-		"made anew, longer":  func(t *testing.T, b store.Bucket) { anew(t, b, 5) },
+		"recreated, shorter": func(t *testing.T, b store.Bucket) { recreate(t, b, 1) },
+		"recreated, as long": func(t *testing.T, b store.Bucket) { recreate(t, b, 3) },
+		"recreated, longer":  func(t *testing.T, b store.Bucket) { recreate(t, b, 5) },
 		"an older copy": func(t *testing.T, b store.Bucket) {
 			remove(t, b, func(k string) bool { return strings.HasSuffix(k, "3.json") })
 		},

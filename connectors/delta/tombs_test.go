@@ -77,7 +77,7 @@ func TestCommitsOfVectorsDoNotGrowWithTheirTombstones(t *testing.T) {
 		t.Errorf("%d files with %d vectors", s.NumFiles(), s.NumDeletionVectors())
 	}
 	if last > 4*first {
-		t.Errorf("%d commits take %d bytes behind 2000 others, %d as the first", few, last, first)
+		t.Errorf("%d commits take %d bytes after 2000 others, %d as the first", few, last, first)
 	}
 }
 

@@ -30,7 +30,8 @@ func TestParseTypesOfOtherWriters(t *testing.T) {
 	t.Parallel()
 	for s, want := range map[string]Type{
 		`"char(10)"`: Of(String), `"varchar(5)"`: Of(String), `"null"`: Of(Void), `"decimal"`: DecimalOf(10, 0),
-		`{"type":"udt","class":"org.apache.spark.ml.linalg.VectorUDT","pyClass":"p","sqlType":{"type":"struct","fields":[{"name":"type","type":"byte","nullable":false,"metadata":{}}]}}`: StructOf(
+		`{"type":"udt","class":"org.apache.spark.ml.linalg.VectorUDT","pyClass":"p","sqlType":{"type":"struct",` +
+			`"fields":[{"name":"type","type":"byte","nullable":false,"metadata":{}}]}}`: StructOf(
 			Field{Name: "type", Type: Of(Byte)}),
 	} {
 		got, err := Parse(`{"type":"struct","fields":[{"name":"x","type":` + s + `,"nullable":true,"metadata":{}}]}`)

@@ -47,7 +47,7 @@ func Run(ctx context.Context, args []string) error {
 	}
 	var o options
 	flags := flag.NewFlagSet("bench-delta", flag.ContinueOnError)
-	flags.IntVar(&o.n, "n", 3, "runs of each step; the median counts")
+	flags.IntVar(&o.n, "n", 3, "runs of each step; the median is reported")
 	flags.IntVar(&o.rows, "rows", 10_000_000, "rows of the tables that are scanned")
 	flags.IntVar(&o.appended, "append", 1_000_000, "rows that are appended")
 	flags.IntVar(&o.commits, "commits", 10_000, "commits of the log without checkpoint")
@@ -98,7 +98,7 @@ func (o *options) all(ctx context.Context) error {
 	}
 	archive := filepath.Join(o.shared, "corpora", "delta-kernel", "300k-add-files-100-col-partitioned.tar.zst")
 	if _, err := os.Stat(archive); err != nil {
-		fmt.Println("left out: the table of 300 000 files, for there is no", archive)
+		fmt.Println("skipped the table of 300 000 files: there is no", archive)
 		return nil
 	}
 	many := filepath.Join(o.work, "many")

@@ -364,7 +364,7 @@ func (r *reader) removedFile(ctx context.Context, version int64, x *delta.Remove
 	}
 	s, err := r.table.SnapshotAt(ctx, version-1)
 	if err != nil {
-		return nil, fmt.Errorf("version %d removes %s without saying its partition: %w", version, x.Path, err)
+		return nil, fmt.Errorf("version %d removes %s without partition values: %w", version, x.Path, err)
 	}
 	a, ok := s.File(x.Path)
 	if !ok {

@@ -29,7 +29,7 @@ import (
 	"sluice.io/sluice/internal/testkit"
 )
 
-var update = flag.Bool("update", false, "write testdata/outcomes.txt anew")
+var update = flag.Bool("update", false, "rewrite testdata/outcomes.txt")
 
 // outcomesFile has a line for each table and version: name@version, tab, outcome, tab, sentence. Outcomes:
 //

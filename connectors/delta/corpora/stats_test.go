@@ -13,8 +13,8 @@ import (
 	"sluice.io/sluice/internal/testkit"
 )
 
-// TestStatisticsAreSparks writes the rows of files from Spark again, and compares the statistics with those of Spark.
-func TestStatisticsAreSparks(t *testing.T) {
+// TestStatisticsMatchSpark writes the rows of files from Spark again, and compares the statistics with those of Spark.
+func TestStatisticsMatchSpark(t *testing.T) {
 	shared := testkit.Shared(t, "corpora/delta-kernel")
 	for _, name := range []string{"stats-writing-all-types", "timestamp-truncation-stats", "mixed-nulls"} {
 		dir := t.TempDir()

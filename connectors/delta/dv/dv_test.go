@@ -48,7 +48,7 @@ func (m *mem) List(context.Context, string, string) iter.Seq2[store.Info, error]
 
 func of(rows ...uint64) *roaring64.Bitmap { return roaring64.BitmapOf(rows...) }
 
-func TestPackGivesTheBytesOfTheGoldenFile(t *testing.T) {
+func TestPackMatchesGoldenFile(t *testing.T) {
 	t.Parallel()
 	// deletion_vector_61d16c75-…bin of table-with-dv-small: rows 0 and 9.
 	const want = "0100000024d1d339640100000000000000000000003a30000001000000000001001000000000000900"

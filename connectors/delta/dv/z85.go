@@ -50,7 +50,7 @@ func DecodeZ85(s string) ([]byte, error) {
 		for i := range 5 {
 			d := z85Digits[s[i]]
 			if d == 0xff {
-				return nil, fmt.Errorf("%w: %q is not of Z85's alphabet", ErrCorrupt, s[i])
+				return nil, fmt.Errorf("%w: %q is not in the Z85 alphabet", ErrCorrupt, s[i])
 			}
 			v = v*85 + uint64(d)
 		}
@@ -71,7 +71,7 @@ func decodeTail(s string) ([]byte, error) {
 	for i := missing; i < 5; i++ {
 		d := z85Digits[s[i]]
 		if d == 0xff {
-			return nil, fmt.Errorf("%w: %q is not of Z85's alphabet", ErrCorrupt, s[i])
+			return nil, fmt.Errorf("%w: %q is not in the Z85 alphabet", ErrCorrupt, s[i])
 		}
 		v = v*85 + uint64(d)
 	}

@@ -162,10 +162,10 @@ func writers(t *testing.T, e *engines.Engine) {
 		}
 		// A new reader must read the same.
 		if got, want := ours(t, b, w.name, -1, ""), k.read(e, at, "at the end"); !slices.Equal(got, want) {
-			t.Errorf("%s: opened anew: %d rows, %s reads %d\n%s", w.name, len(got), name, len(want), firstDifferences(got, want))
+			t.Errorf("%s: reopened: %d rows, %s reads %d\n%s", w.name, len(got), name, len(want), firstDifferences(got, want))
 		}
 	}
-	t.Logf("FIGURE foreign writer %s: %d operations on our tables, read and gone on from by us; %d refused as listed", name, done, refused)
+	t.Logf("FIGURE foreign writer %s: %d operations on our tables, read and continued by Sluice; %d refused as listed", name, done, refused)
 }
 
 // read asks the engine for the newest rows.

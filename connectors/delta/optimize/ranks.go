@@ -63,7 +63,7 @@ func (in *input) carry(now *roaring64.Bitmap, present bool, out *roaring64.Bitma
 	}
 	if in.gone != nil {
 		if now == nil || roaring64.AndNot(in.gone, now).GetCardinality() > 0 {
-			return fmt.Errorf("%w: rows of %s came back", delta.ErrConcurrentRemove, in.add.Path)
+			return fmt.Errorf("%w: rows of %s were restored", delta.ErrConcurrentRemove, in.add.Path)
 		}
 	}
 	if now == nil {

@@ -42,7 +42,7 @@ func TestDefault(t *testing.T) {
 		text, _ := json.Marshal(expr)
 		if v, err := Default(&schema.Field{Name: "c", Type: schema.Of(schema.String), Metadata: map[string]json.RawMessage{metaDefault: text}},
 			now); err == nil {
-			t.Errorf("%s gives %+v", expr, v)
+			t.Errorf("%s returns %+v", expr, v)
 		}
 	}
 }

@@ -211,7 +211,7 @@ func (c *checker) rows(a *delta.Add, f *columnar.File, sc schema.Schema) error {
 	var p fastjson.Parser
 	stats, err := p.Parse(a.Stats)
 	if err != nil {
-		c.note(WrongStats, a, "its statistics are no JSON: %v", err)
+		c.note(WrongStats, a, "its statistics are not valid JSON: %v", err)
 		return nil
 	}
 	if !c.deep {

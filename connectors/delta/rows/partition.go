@@ -32,7 +32,7 @@ func ParsePartitionValue(text string, t schema.Type, zone *time.Location) (conne
 	}
 	v, ok := parseLiteral(text, t)
 	if !ok {
-		return connectors.Value{}, fmt.Errorf("%w: %q is no %s", ErrPartitionValue, text, t)
+		return connectors.Value{}, fmt.Errorf("%w: %q is not a valid %s", ErrPartitionValue, text, t)
 	}
 	return v, nil
 }
@@ -149,7 +149,7 @@ func FormatPartitionValue(v connectors.Value, t schema.Type) (text string, null 
 	case schema.String, schema.Binary:
 		// The log is UTF-8, and engines use the bytes of the text as the binary value.
 		if text = v.Str; !utf8.ValidString(text) {
-			return "", false, fmt.Errorf("%w: bytes that are no UTF-8 have no form in the log", ErrPartitionValue)
+			return "", false, fmt.Errorf("%w: bytes that are not UTF-8 cannot be stored in the log", ErrPartitionValue)
 		}
 	case schema.Decimal, schema.Date, schema.Timestamp, schema.TimestampNTZ:
 		text = columnar.FormatValue(v, t)

@@ -288,7 +288,7 @@ func TestDiff(t *testing.T) {
 	var done, total int64
 	d, err := Diff(context.Background(), b, b, DiffOptions{Progress: func(d, of int64) { done, total = d, of }})
 	if n, _ := b.NumRecords(); done != 2*n || total != 2*n {
-		t.Errorf("told of %d of %d rows, want all %d of both", done, total, n)
+		t.Errorf("reported %d of %d rows, want all %d of both", done, total, n)
 	}
 	if err != nil || !d.Equal() {
 		t.Errorf("%+v, %v", d, err)
@@ -306,7 +306,7 @@ func TestWriteFileRefuses(t *testing.T) {
 		t.Errorf("null in a column without nulls: %v", err)
 	}
 	if _, err := s.Table().Bucket().Stat(context.Background(), "t/a"); err == nil {
-		t.Error("a file that failed is there")
+		t.Error("a failed file exists")
 	}
 	for _, sc := range []schema.Schema{testSchema, {Fields: []schema.Field{{Name: "nope", Type: schema.Of(schema.Long)}}},
 		{Fields: []schema.Field{{Name: "id", Type: schema.Of(schema.String)}}}} {

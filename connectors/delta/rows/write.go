@@ -53,7 +53,7 @@ func writerOptions(s *delta.Snapshot, o WriteOptions) (columnar.WriterOptions, e
 	if v, ok := s.Property(delta.PropStatsColumns); ok {
 		n, err := strconv.Atoi(v)
 		if err != nil {
-			return w, fmt.Errorf("property %s is %q, no number", delta.PropStatsColumns, v)
+			return w, fmt.Errorf("property %s is %q, not a number", delta.PropStatsColumns, v)
 		}
 		w.StatsColumns = n
 		if n == 0 {
@@ -119,7 +119,7 @@ func tableFields(s *delta.Snapshot, sc schema.Schema) (schema.Schema, error) {
 		}
 		for _, p := range s.Metadata.PartitionColumns {
 			if strings.EqualFold(p, f.Name) {
-				return out, fmt.Errorf("column %q partitions table %s: its value belongs to the options, not to the file", f.Name, s.Table().URL())
+				return out, fmt.Errorf("column %q partitions table %s: its value belongs in the options, not in the file", f.Name, s.Table().URL())
 			}
 		}
 		if !all.Fields[i].Type.Equal(f.Type) {

@@ -26,8 +26,7 @@ const DefaultRetention = 7 * 24 * time.Hour
 
 // ErrRetention means that the requested retention is shorter than the table's.
 var ErrRetention = errors.New(
-	"the retention is shorter than the table's delta.deletedFileRetentionDuration: readers and writers that are " +
-		"under way may lose their files")
+	"the retention is shorter than the table's delta.deletedFileRetentionDuration: active readers and writers may lose their files")
 
 // Options select what to delete.
 type Options struct {
