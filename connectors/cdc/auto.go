@@ -79,8 +79,8 @@ func (a *Auto) other(dst []connectors.Change, rec *connectors.Record, err error)
 	if f.Format == "" {
 		a.noteFinding(rec, f)
 		if k := lacksKey(rec, a.opts); k != "" && f.Encoding != "registry" {
-			f.Why = fmt.Sprintf("the value has no column %q, which silver.keys names; or it is an event of a kind that is not recognised: "+
-				"set cdc.format then", k)
+			f.Why = fmt.Sprintf("the value has no column %q, which silver.keys names; or it is an event of a kind that is not recognised: in "+
+				"that case set cdc.format", k)
 		}
 		if f.Encoding == "json" || f.Encoding == "json-schema" {
 			return dst, &connectors.DecodeError{Class: connectors.ClassUnknown, Reason: f.Why, Err: err}

@@ -57,7 +57,7 @@ func (r *Registry) converter(c config.Converter, key bool) (Converter, error) {
 			known = append(known, class[strings.LastIndexByte(class, '.')+1:])
 		}
 		slices.Sort(known)
-		return nil, fmt.Errorf("%s %s cannot be used here; there are: %s", setting, c.Class, strings.Join(known, ", "))
+		return nil, fmt.Errorf("%s %s cannot be used here; use one of: %s", setting, c.Class, strings.Join(known, ", "))
 	}
 	made, err := fn(c, key)
 	if err != nil {

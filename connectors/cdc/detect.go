@@ -79,7 +79,7 @@ func Detect(rec *connectors.Record) Finding {
 	_, flat := rec.Header(flatHeader)
 	none := func(encoding, why string) Finding {
 		if flat {
-			return Finding{Format: "debezium-flat", Encoding: encoding, Why: why + ", and a header __op is there"}
+			return Finding{Format: "debezium-flat", Encoding: encoding, Why: why + ", and a header __op is present"}
 		}
 		return Finding{Format: FormatTombstone, Encoding: encoding, Why: why}
 	}
@@ -132,28 +132,28 @@ func Detect(rec *connectors.Record) Finding {
 	}
 	switch {
 	case object(mMetadata) && strings.Contains(texts[mMetadata], `"record-type"`):
-		f.Format, f.Why = "dms", "metadata.record-type is there"
+		f.Format, f.Why = "dms", "metadata.record-type is present"
 	case has(mSpecversion, mDebeziumOp):
-		f.Format, f.Why = "cloudevents", "specversion and iodebeziumop are there"
+		f.Format, f.Why = "cloudevents", "specversion and iodebeziumop are present"
 	case has(mOp) && object(mSource) && strings.Contains(texts[mSource], `"connector"`):
-		f.Format, f.Why = "debezium", "op and source.connector are there"
+		f.Format, f.Why = "debezium", "op and source.connector are present"
 	case has(mTableChanges), has(mStatus, mID, mEventCount), n == 1 && has(mTsMs), has(mAggregateType, mID, mType, mAdditionalData):
 		f.Format, f.Why = "debezium", "it has the members of a Debezium control event"
 	case has(mOpType, mSCN, mRowID) && !has(mPos):
-		f.Format, f.Why = "debezium-flat", "op_type, scn and row_id are there, as Confluent's Oracle CDC source writes them"
+		f.Format, f.Why = "debezium-flat", "op_type, scn and row_id are present, as Confluent's Oracle CDC source writes them"
 	case has(mOpType, mTable) && (has(mPos) || has(mOpTs) || slices.Contains([]string{`"I"`, `"U"`, `"D"`, `"T"`}, texts[mOpType])):
-		f.Format, f.Why = "goldengate", "op_type and table are there, with pos, op_ts or one of its operations"
+		f.Format, f.Why = "goldengate", "op_type and table are present, with pos, op_ts or one of its operations"
 	case has(mIsDDL) && (has(mMysqlType) || has(mType)):
-		f.Format, f.Why = "canal", "isDdl is there"
+		f.Format, f.Why = "canal", "isDdl is present"
 	case has(mDatabase, mTable, mType, mTs) && maxwellType(texts[mType]),
 		has(mDatabase, mTable, mReason) && n == 3:
-		f.Format, f.Why = "maxwell", "database, table, type and ts are there"
+		f.Format, f.Why = "maxwell", "database, table, type and ts are present"
 	case flat: // must come before all cases that columns of a row may look like
-		f.Format, f.Why = "debezium-flat", "a header __op is there"
+		f.Format, f.Why = "debezium-flat", "a header __op is present"
 	case has(mOpMark), has(mDeletedMark), has(mCRDB):
-		f.Format, f.Why = "debezium-flat", "__op, __deleted or __crdb__ is there"
+		f.Format, f.Why = "debezium-flat", "__op, __deleted or __crdb__ is present"
 	case has(mOpType) && (has(mBefore) || has(mAfter)):
-		f.Format, f.Why = "goldengate", "op_type is there, with images"
+		f.Format, f.Why = "goldengate", "op_type is present, with images"
 	case begins(mData, "[") && typed("INSERT", "UPDATE", "DELETE"):
 		f.Format, f.Why = "canal", "data is a list of rows, and type an operation"
 	case object(mData) && typed("insert", "update", "delete"):
@@ -162,9 +162,9 @@ func Detect(rec *connectors.Record) Finding {
 		begins(mDocID, `{"_id":{"$oid"`):
 		f.Format, f.Why = "mongodb", "it is an event of a MongoDB change stream, or a document"
 	default:
-		f.Why = "no known format has the members of this value: where values are rows, name the columns of their key in " +
-			"silver.keys; where they are events of another kind, " +
-			"set cdc.format (generic reads any JSON by format.generic.mapping). Then sluice table rebuild brings in what came before"
+		f.Why = "no known format has the members of this value: if values are rows, name their key columns in silver.keys; if they are events " +
+			"of another kind, set cdc.format (generic reads any JSON by format.generic.mapping). Then run sluice table rebuild to apply the " +
+			"earlier records"
 	}
 	return f
 }

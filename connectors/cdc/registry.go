@@ -63,7 +63,7 @@ type ErrUnknownFormat struct {
 
 // Error implements error.
 func (e *ErrUnknownFormat) Error() string {
-	return fmt.Sprintf("cdc.format %q is unknown; there are: %s", e.Name, strings.Join(e.Known, ", "))
+	return fmt.Sprintf("cdc.format %q is unknown; use one of: %s", e.Name, strings.Join(e.Known, ", "))
 }
 
 // New returns a decoder for a format, with the converters that the options name in front of it.

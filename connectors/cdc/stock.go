@@ -53,7 +53,7 @@ type scalar struct {
 // Convert implements Converter.
 func (s scalar) Convert(_ *connectors.Record, data []byte) ([]byte, error) {
 	if len(data) != s.size {
-		return nil, connectors.Poison(connectors.ClassMalformed, "%sConverter reads %d bytes, and there are %d: %.24q", s.name, s.size,
+		return nil, connectors.Poison(connectors.ClassMalformed, "%sConverter expects %d bytes, but got %d: %.24q", s.name, s.size,
 			len(data), data)
 	}
 	return s.text(data), nil
@@ -77,7 +77,7 @@ func newText(c config.Converter, key bool) (Converter, error) {
 	case "ISO-8859-1", "ISO8859-1", "LATIN1", "LATIN-1":
 		t.latin1 = true
 	default:
-		return nil, fmt.Errorf("converter.encoding=%s cannot be read here; there are UTF-8, US-ASCII and ISO-8859-1", enc)
+		return nil, fmt.Errorf("converter.encoding=%s is not supported; use UTF-8, US-ASCII or ISO-8859-1", enc)
 	}
 	switch {
 	case key:
@@ -95,7 +95,7 @@ func (t text) Convert(_ *connectors.Record, data []byte) ([]byte, error) {
 	}
 	if !utf8.Valid(data) {
 		return nil, connectors.Poison(connectors.ClassMalformed,
-			"the key is no text in UTF-8: %.24q; its converter is another one (key.converter), or its encoding (key.converter.converter.encoding)",
+			"the key is not UTF-8 text: %.24q; check its converter (key.converter) and its encoding (key.converter.converter.encoding)",
 			data)
 	}
 	s := js.Text(data)

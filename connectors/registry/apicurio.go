@@ -37,7 +37,7 @@ func (c *client) fetchApicurio(ctx context.Context, ref registry.Ref) (registry.
 		path = c.artifact(ref.Group, ref.Artifact, ref.Version)
 	default:
 		return registry.Document{}, &missing{c.o.urls[0],
-			"it has no ids of 16 bytes: use io.confluent.connect.avro.AvroConverter with schema.registry.url"}
+			"it does not support 16-byte ids: use io.confluent.connect.avro.AvroConverter with schema.registry.url"}
 	}
 	d := registry.Document{Type: c.o.language}
 	body, h, _, err := c.ask(ctx, path+c.content(ref.Kind))
@@ -76,7 +76,7 @@ func (c *client) apicurioReferences(ctx context.Context, d *registry.Document, p
 	}
 	var refs []apicurioReference
 	if err := json.Unmarshal(body, &refs); err != nil {
-		return fmt.Errorf("what the schema refers to: %w", err)
+		return fmt.Errorf("references of the schema: %w", err)
 	}
 	for _, r := range refs {
 		if seen[r.Name] {

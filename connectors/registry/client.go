@@ -84,7 +84,7 @@ type awaited struct {
 }
 
 // Error implements error.
-func (a *awaited) Error() string { return a.ref.String() + " was not asked for yet" }
+func (a *awaited) Error() string { return a.ref.String() + " has not been requested yet" }
 
 // Await implements connectors.Awaited. It asks until it gets an answer.
 func (a *awaited) Await(ctx context.Context, say func(string)) error {
@@ -125,7 +125,7 @@ func (a *awaited) turn(ctx context.Context, say func(string)) error {
 		case a.e.turn <- struct{}{}:
 			return nil
 		case <-slow.C:
-			say("waiting for " + a.ref.String() + ", which another partition asks for")
+			say("waiting for " + a.ref.String() + ", which another partition is fetching")
 		case <-ctx.Done():
 			return ctx.Err()
 		}
@@ -149,7 +149,7 @@ func (a *awaited) take(doc registry.Document, err error) bool {
 	case errors.As(err, &none):
 		a.e.until = time.Now().Add(missingFor)
 		a.e.missing = &connectors.DecodeError{Class: connectors.ClassUnknown, Err: err,
-			Reason: a.ref.String() + " does not exist in the registry. Once it does, sluice table rebuild brings the record back"}
+			Reason: a.ref.String() + " does not exist in the registry. Once it does, sluice table rebuild recovers the record"}
 	default:
 		return false
 	}
@@ -232,7 +232,7 @@ func (c *client) get(ctx context.Context, path string, into any) error {
 		return err
 	}
 	if err := json.Unmarshal(body, into); err != nil {
-		return fmt.Errorf("%s answers with something that is not a schema; is it the URL of a schema registry? %w", from, err)
+		return fmt.Errorf("%s returned a response that is not a schema; is it the URL of a schema registry? %w", from, err)
 	}
 	return nil
 }
@@ -277,7 +277,7 @@ func (c *client) askOne(ctx context.Context, base, path string) (body []byte, h 
 	body, err = io.ReadAll(io.LimitReader(resp.Body, maxAnswer+1))
 	switch {
 	case err != nil:
-		return nil, nil, true, fmt.Errorf("the answer of the schema registry %s breaks off: %w", base, err)
+		return nil, nil, true, fmt.Errorf("the answer of the schema registry %s is truncated: %w", base, err)
 	case len(body) > maxAnswer:
 		return nil, nil, false, fmt.Errorf("the answer of the schema registry %s is larger than %d MiB", base, maxAnswer>>20)
 	case resp.StatusCode == http.StatusOK:

@@ -59,20 +59,20 @@ var seven = registry.Ref{ID: 7, Subject: "t-value"}
 func wait(t *testing.T, s registry.Source, ref registry.Ref) (registry.Document, []string, error) {
 	t.Helper()
 	var mu sync.Mutex
-	var said []string
+	var message []string
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	for {
 		d, err := s.Schema(ref)
 		missing, ok := errors.AsType[connectors.Awaited](err)
 		if !ok {
-			return d, said, err
+			return d, message, err
 		}
 		if err := missing.Await(ctx, func(what string) {
 			mu.Lock()
 			defer mu.Unlock()
 			if what != "" {
-				said = append(said, what)
+				message = append(message, what)
 			}
 		}); err != nil {
 			t.Fatal(err)
@@ -105,12 +105,13 @@ func TestWaitsForRegistry(t *testing.T) {
 				}
 				return 200, answerOf7
 			})
-			d, said, err := wait(t, source(t, url), seven)
+			d, message, err := wait(t, source(t, url), seven)
 			if err != nil || d.Schema != `"string"` || d.Type != registry.Avro {
 				t.Errorf("%+v, %v", d, err)
 			}
-			if len(said) != 1 || !strings.Contains(said[0], "waiting for schema 7 (subject t-value)") || !strings.Contains(said[0], c.want) {
-				t.Errorf("it said %q, want %q", said, c.want)
+			if len(message) != 1 || !strings.Contains(message[0], "waiting for schema 7 (subject t-value)") || !strings.Contains(message[0],
+				c.want) {
+				t.Errorf("it said %q, want %q", message, c.want)
 			}
 		})
 	}
@@ -144,11 +145,11 @@ func TestMissingSchema(t *testing.T) {
 		"/apis/registry/v3": `{"status":404,"name":"ArtifactNotFoundException","title":"Schema 7 not found"}`,
 	} {
 		s := source(t, serve(t, func(*http.Request) (int, string) { return 404, answer })+path)
-		_, said, err := wait(t, s, seven)
+		_, message, err := wait(t, s, seven)
 		d, ok := connectors.IsPoison(err)
 		if !ok || !strings.Contains(d.Reason, "schema 7 (subject t-value) does not exist in the registry") ||
-			!strings.Contains(err.Error(), "Schema 7 not found") || len(said) != 0 {
-			t.Errorf("%s: %v, said %q", path, err, said)
+			!strings.Contains(err.Error(), "Schema 7 not found") || len(message) != 0 {
+			t.Errorf("%s: %v, said %q", path, err, message)
 		}
 	}
 }

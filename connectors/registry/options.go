@@ -99,7 +99,7 @@ func languageOf(class string) string {
 // addresses parses the URLs. A user and password in one of them are credentials and are never shown.
 func (o *options) addresses(key, list string) error {
 	if list == "" {
-		return wrong(key, "give the URL of the schema registry")
+		return wrong(key, "set the URL of the schema registry")
 	}
 	for part := range strings.SplitSeq(list, ",") {
 		if part = strings.TrimSpace(part); part == "" {
@@ -121,7 +121,7 @@ func (o *options) addresses(key, list string) error {
 		o.urls = append(o.urls, strings.TrimRight(u.String(), "/"))
 	}
 	if len(o.urls) == 0 {
-		return wrong(key, "give the URL of the schema registry")
+		return wrong(key, "set the URL of the schema registry")
 	}
 	return nil
 }
@@ -138,7 +138,7 @@ func (o *options) credentials(get func(...string) string) error {
 	case "", "URL": // Kafka Connect ignores user.info without USER_INFO; whoever sets it wants it used
 	case "USER_INFO":
 		if info == "" {
-			return wrong("basic.auth.user.info", "%s is USER_INFO: give user:password", basic)
+			return wrong("basic.auth.user.info", "%s is USER_INFO: set user:password", basic)
 		}
 	case "SASL_INHERIT":
 		info = get("sasl.username") + ":" + get("sasl.password")
@@ -146,7 +146,7 @@ func (o *options) credentials(get func(...string) string) error {
 			return wrong(basic, "SASL_INHERIT needs sasl.username and sasl.password; or use USER_INFO with basic.auth.user.info")
 		}
 	default:
-		return wrong(basic, "it is one of URL, USER_INFO, SASL_INHERIT")
+		return wrong(basic, "it must be one of URL, USER_INFO, SASL_INHERIT")
 	}
 	if info != "" {
 		user, password, ok := strings.Cut(info, ":")

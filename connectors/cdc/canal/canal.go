@@ -95,9 +95,8 @@ func (d *Decoder) Decode(dst []connectors.Change, rec *connectors.Record) ([]con
 	c.OpText = event.OpText(c.Op)
 	if keyOnly != "" && c.Op != connectors.Delete {
 		return dst, connectors.Poison(connectors.ClassIncomplete,
-			"TiCDC left out all columns but the key, since the row is larger than a message may be (%s). Raise max-message-bytes of the "+
-				"changefeed and of the topic, "+
-				"and set large-message-handle-option=none; the row comes with its next change", keyOnly)
+			"TiCDC left out all columns but the key, since the row exceeds the message size limit (%s). Raise max-message-bytes of the "+
+				"changefeed and of the topic, and set large-message-handle-option=none; the row arrives with its next change", keyOnly)
 	}
 	if keyOnly != "" {
 		c.BeforeQuality = connectors.BeforeKeyOnly
@@ -194,7 +193,7 @@ func (d *Decoder) extension(f event.Fields) (commit uint64, keyOnly string, err 
 	if x.Get("onlyHandleKey") == "true" {
 		keyOnly = "onlyHandleKey"
 	} else if at := d.Str(x.Get("claimCheckLocation")); at != "" {
-		keyOnly = "it lies at " + at
+		keyOnly = "it is stored at " + at
 	}
 	ts := d.Str(x.Get("commitTs"))
 	if ts == "" {

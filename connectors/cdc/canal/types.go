@@ -212,7 +212,7 @@ func convert(s string, t schema.Type, r *js.Reader) (v connectors.Value, rescued
 			exact, ok = js.Rescale(n, scale, t.Scale)
 		}
 		if !ok {
-			return v, false, fmt.Errorf("%q is no %s", s, t)
+			return v, false, fmt.Errorf("%q is not a valid %s", s, t)
 		}
 		b := r.Keep(connectors.AppendUnscaled(nil, exact))
 		if !typed.Fits(b, t.Precision) {

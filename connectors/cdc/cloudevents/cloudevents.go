@@ -68,7 +68,7 @@ func (d *Decoder) Decode(dst []connectors.Change, rec *connectors.Record) ([]con
 		return dst, connectors.Poison(connectors.ClassIncomplete, "specversion is missing")
 	}
 	if f.Get("iodebeziumop") == "" {
-		return dst, connectors.Poison(connectors.ClassUnknown, "iodebeziumop is missing, so this is no event of Debezium's: cdc.format=generic "+
+		return dst, connectors.Poison(connectors.ClassUnknown, "iodebeziumop is missing, so this is not a Debezium event: cdc.format=generic "+
 			"reads CloudEvents of applications, by format.generic.mapping")
 	}
 	data := f.Get("data")

@@ -48,7 +48,7 @@ func (d *Decoder) meaning(c *connectors.Change, rec *connectors.Record, sch *com
 	case `"m"`:
 		c.Op, c.OpText, c.Kind, c.ControlKind = connectors.Message, "m", connectors.Control, connectors.LogicalMessage
 	default:
-		return connectors.Poison(connectors.ClassUnknown, "op is %s, none of c u d r t m", op)
+		return connectors.Poison(connectors.ClassUnknown, "op is %s, not one of c u d r t m", op)
 	}
 	if e.text[envTx] != "" {
 		tx, err := d.transaction(e.text[envTx], src.engine)

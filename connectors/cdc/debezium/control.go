@@ -52,7 +52,7 @@ func (d *Decoder) control(c *connectors.Change, rec *connectors.Record, sch *com
 	case e.has(envSource) && (e.has(envAfter) || e.has(envBefore)):
 		return connectors.Poison(connectors.ClassIncomplete, "op is missing")
 	default:
-		return connectors.Poison(connectors.ClassUnknown, "not a Debezium event: no op, no source, and no control event that is known")
+		return connectors.Poison(connectors.ClassUnknown, "not a Debezium event: no op, no source, and not a known control event")
 	}
 	var ok bool
 	if c.CaptureTsNs, _, ok = e.captureTime(); !ok {

@@ -152,12 +152,12 @@ func (d *Decoder) value(c *connectors.Change, rec *connectors.Record, s string) 
 	}
 	if wrapped {
 		if i = js.Space(s, i); i >= len(s) || s[i] != '}' {
-			return connectors.Poison(connectors.ClassMalformed, "beside schema and payload there is more: %q", js.Excerpt(s, i))
+			return connectors.Poison(connectors.ClassMalformed, "unexpected member next to schema and payload: %q", js.Excerpt(s, i))
 		}
 		i++
 	}
 	if js.Space(s, i) != len(s) {
-		return connectors.Poison(connectors.ClassMalformed, "there is text behind the value: %q", js.Excerpt(s, i))
+		return connectors.Poison(connectors.ClassMalformed, "unexpected text after the value: %q", js.Excerpt(s, i))
 	}
 	if !wrapped && d.e.has(envPayload) && d.e.has(envSchema) && d.e.members == 2 {
 		return d.payloadFirst(c, rec)

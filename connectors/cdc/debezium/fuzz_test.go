@@ -37,7 +37,7 @@ func FuzzDecode(f *testing.F) {
 		}
 		if err != nil {
 			if _, ok := connectors.IsPoison(err); !ok {
-				t.Fatalf("an error that is no dead letter: %v", err)
+				t.Fatalf("an error that is not a dead letter: %v", err)
 			}
 			return
 		}

@@ -113,7 +113,7 @@ func TestSamples(t *testing.T) {
 					t.Errorf("%s: the Debezium decoder took a record of another format", s.Name)
 				}
 				if p == "malformed-avro" && (!strings.HasPrefix(got, "dead letter") || !strings.Contains(err.Error(), "schema registry")) {
-					t.Errorf("%s: %s (%v), want a dead letter that tells of the schema registry", s.Name, got, err)
+					t.Errorf("%s: %s (%v), want a dead letter that mentions the schema registry", s.Name, got, err)
 				}
 			}
 		}
@@ -315,7 +315,7 @@ func TestDeclaredTypesAreChecked(t *testing.T) {
 		return d.Decode(nil, &connectors.Record{Key: []byte(`{"id":1}`), Value: fmt.Appendf(nil, envelope, v)})
 	}
 	if cs, err := decode(`"%%not-base64%%"`); !strings.HasPrefix(outcome(cs, err), "dead letter") {
-		t.Errorf("a decimal that is not base64 gives %s", outcome(cs, err))
+		t.Errorf("a decimal that is not base64 returns %s", outcome(cs, err))
 	}
 	cs, err := decode(`"LNdv4Ia5POL3aKALIqAAAAAAAA=="`)
 	if err != nil {
@@ -331,8 +331,8 @@ func TestDeclaredTypesAreChecked(t *testing.T) {
 	}
 }
 
-// TestTextBehindTheValue: text after the value is an error, not ignored.
-func TestTextBehindTheValue(t *testing.T) {
+// TestTextAfterValue: text after the value is an error, not ignored.
+func TestTextAfterValue(t *testing.T) {
 	t.Parallel()
 	for _, s := range samples.Load(t, testkit.Shared(t, "samples"), "debezium-mysql-insert", "debezium-mysql-types-with-schema") {
 		rec := s.Record

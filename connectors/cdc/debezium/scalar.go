@@ -48,8 +48,8 @@ func (d *Decoder) named(key connectors.Row, rec *connectors.Record, err error) (
 	if err != nil {
 		if d.table == nil {
 			if e, ok := connectors.IsPoison(err); ok {
-				e.Reason += "; key.converter says what keys are (" + config.StringConverter +
-					": text), silver.keys which columns identify a row, whatever its record's key is"
+				e.Reason += "; key.converter sets the format of keys (" + config.StringConverter +
+					": text), and silver.keys names the columns that identify a row, regardless of the record key"
 			}
 			return key, err
 		}

@@ -154,14 +154,14 @@ func (d *Decoder) images(dst []connectors.Change, c connectors.Change, f event.F
 func (d *Decoder) beforeImage(f event.Fields, data connectors.Row) (row, before connectors.Row, err error) {
 	var names []string
 	var vals []connectors.Value
-	told := false
+	hasBefore := false
 	for i, n := range data.Shape.Names {
 		if base, ok := strings.CutPrefix(n, d.beforePrefix); ok {
 			names, vals = append(names, base), append(vals, data.Values[i])
-			told = told || data.Shape.Index(base) >= 0
+			hasBefore = hasBefore || data.Shape.Index(base) >= 0
 		}
 	}
-	if row = data; told {
+	if row = data; hasBefore {
 		before = connectors.Row{Shape: d.R.ShapeOf(names), Values: vals}
 		row = d.Without(data, func(n string) bool { return strings.HasPrefix(n, d.beforePrefix) })
 	}

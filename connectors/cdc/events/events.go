@@ -38,7 +38,7 @@ const (
 
 // Format is the entry for a registry.
 func Format() cdc.Format {
-	return cdc.Format{Name: Name, Doc: "Events of a store of Sluice's own",
+	return cdc.Format{Name: Name, Doc: "Events of a Sluice event store",
 		New: func(o cdc.Options) (connectors.Decoder, error) { return New(o) }}
 }
 
@@ -133,28 +133,28 @@ func idle(rec *connectors.Record, standing Standing) connectors.Change {
 }
 
 // row returns the columns that an event sets, and those that are known from earlier events. known may be nil.
-func (d *Decoder) row(e *eventstore.Event, told connectors.Row, known *known) connectors.Row {
+func (d *Decoder) row(e *eventstore.Event, partial connectors.Row, known *known) connectors.Row {
 	at := connectors.Int(schema.Timestamp, e.CreatedAt.UnixMicro())
-	vals := d.R.Values(4 + len(told.Values))[:0]
+	vals := d.R.Values(4 + len(partial.Values))[:0]
 	d.names = append(d.names[:0], ColumnID, ColumnVersion, ColumnLast)
 	vals = append(vals, connectors.Text(e.AggregateID), connectors.Int(schema.Long, e.Version), at)
 	if known != nil && known.first.State == connectors.Present {
 		d.names, vals = append(d.names, ColumnFirst), append(vals, known.first)
 	}
 	var rescued []connectors.Rescued
-	for i, v := range told.Values {
+	for i, v := range partial.Values {
 		if v.State == connectors.Absent && known != nil && known.values[i].State == connectors.Present {
 			v = known.values[i]
 		}
 		if v.State == connectors.Absent {
 			continue
 		}
-		for _, x := range told.Rescued() {
+		for _, x := range partial.Rescued() {
 			if x.Column == i {
 				rescued = append(rescued, connectors.Rescued{Column: len(vals), Text: x.Text})
 			}
 		}
-		d.names, vals = append(d.names, told.Shape.Names[i]), append(vals, v)
+		d.names, vals = append(d.names, partial.Shape.Names[i]), append(vals, v)
 	}
 	return connectors.NewRow(d.R.ShapeOf(d.names), vals, rescued)
 }

@@ -52,7 +52,7 @@ func TestWhatRecordsCountFor(t *testing.T) {
 		{name: "a header of something else", letter: `header at is "noon"`,
 			change: func(r *connectors.Record) { r.Headers[0].Value = []byte("noon") }},
 		{name: "zeros before the offset", letter: `header at is "07"`, change: func(r *connectors.Record) { r.Headers[0].Value = []byte("07") }},
-		{name: "a null header", letter: "no offset", change: func(r *connectors.Record) { r.Headers[0].Value = nil }},
+		{name: "a null header", letter: "not an offset", change: func(r *connectors.Record) { r.Headers[0].Value = nil }},
 		{name: "no JSON", letter: "not an event", change: func(r *connectors.Record) { r.Value = []byte("{") }},
 		{name: "no value", letter: "not an event", change: func(r *connectors.Record) { r.Value = nil }},
 		{name: "another aggregate's key", letter: `the record's key is "customer/b"`,
@@ -75,7 +75,7 @@ func TestWhatRecordsCountFor(t *testing.T) {
 
 // A decoder that has read the earlier events returns the whole row; another one returns what the event sets. Without a
 // model the row has the columns that every read model has.
-func TestChangesTellWhatIsKnown(t *testing.T) {
+func TestChangesCarryKnownColumns(t *testing.T) {
 	t.Parallel()
 	d, err := New(cdc.Options{})
 	if err != nil {
@@ -113,7 +113,7 @@ func TestChangesTellWhatIsKnown(t *testing.T) {
 	}
 }
 
-func TestRowsGiveTheEventBack(t *testing.T) {
+func TestRowsRestoreTheEvent(t *testing.T) {
 	t.Parallel()
 	d, err := NewRows()
 	if err != nil {
@@ -152,7 +152,7 @@ func TestRowsGiveTheEventBack(t *testing.T) {
 	r := record(t, 0, twice)
 	cs, err := d.Decode(nil, &r)
 	if err != nil || len(cs[0].After.Values[ColEventData].Kids()) != 2 || cs[0].After.Values[ColTexts].State != connectors.Null {
-		t.Errorf("a member that is there twice: %+v, %v", cs, err)
+		t.Errorf("a duplicate member: %+v, %v", cs, err)
 	}
 }
 

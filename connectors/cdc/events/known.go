@@ -27,13 +27,13 @@ type known struct {
 const mostBytes = 2 << 20
 
 // after applies an event and returns the row that results. whole is false if the row is not known.
-func (r *rows) after(e *eventstore.Event, told connectors.Row, gone bool) (row *known, whole bool) {
+func (r *rows) after(e *eventstore.Event, partial connectors.Row, gone bool) (row *known, whole bool) {
 	key := eventstore.Key(e.AggregateType, e.AggregateID)
 	k := r.m[key]
 	switch {
 	case e.Version == 1:
 		k = r.put(key, k, &known{first: connectors.Int(schema.Timestamp, e.CreatedAt.UnixMicro()),
-			values: make([]connectors.Value, len(told.Values))})
+			values: make([]connectors.Value, len(partial.Values))})
 	case gone: // the next event starts with an empty row
 		k = r.put(key, k, &known{})
 	case k == nil:
@@ -47,10 +47,10 @@ func (r *rows) after(e *eventstore.Event, told connectors.Row, gone bool) (row *
 		k.first, k.values = connectors.Value{}, nil
 		return k, true
 	}
-	if len(k.values) != len(told.Values) {
-		k.values = make([]connectors.Value, len(told.Values))
+	if len(k.values) != len(partial.Values) {
+		k.values = make([]connectors.Value, len(partial.Values))
 	}
-	for i, v := range told.Values {
+	for i, v := range partial.Values {
 		if v.State != connectors.Absent {
 			r.bytes += len(v.Str) - len(k.values[i].Str)
 			k.bytes += len(v.Str) - len(k.values[i].Str)

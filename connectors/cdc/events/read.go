@@ -36,7 +36,7 @@ func Read(rec *connectors.Record) (*eventstore.Event, Standing, error) {
 	if string(at) != strconv.FormatInt(rec.Offset, 10) {
 		if n, err := strconv.ParseUint(string(at), 10, 63); err != nil || strconv.FormatUint(n, 10) != string(at) {
 			return nil, Void, connectors.Poison(connectors.ClassUnknown,
-				"header %s is %.24q and no offset: another program wrote the record, and only Sluice may write to the topic of an event store",
+				"header %s is %.24q and not an offset: another program wrote the record, and only Sluice may write to the topic of an event store",
 				eventstore.HeaderAt, at)
 		}
 		return nil, Void, nil
@@ -46,7 +46,7 @@ func Read(rec *connectors.Record) (*eventstore.Event, Standing, error) {
 		return nil, Void, &connectors.DecodeError{Class: connectors.ClassMalformed, Reason: "the value cannot be read", Err: err}
 	}
 	if key := eventstore.Key(e.AggregateType, e.AggregateID); string(rec.Key) != key {
-		return nil, Void, connectors.Poison(connectors.ClassBadValue, "the record's key is %.80q, and its event is one of %.80q", rec.Key, key)
+		return nil, Void, connectors.Poison(connectors.ClassBadValue, "the record's key is %.80q, but its event belongs to %.80q", rec.Key, key)
 	}
 	return e, Valid, nil
 }

@@ -10,8 +10,8 @@ import (
 	"sluice.io/sluice/connectors/cdc"
 )
 
-// told formats the changes of records, a line for each: c id=1 name="x" < before > after.
-func told(t *testing.T, format, config string, recs ...connectors.Record) string {
+// reported formats the changes of records, a line for each: c id=1 name="x" < before > after.
+func reported(t *testing.T, format, config string, recs ...connectors.Record) string {
 	t.Helper()
 	o := cdc.Options{Before: cdc.BeforeAlways, Config: map[string]string{}}
 	for pair := range strings.SplitSeq(config, ";") {
@@ -88,7 +88,7 @@ func TestSourceOfOracleCDC(t *testing.T) {
 			t.Errorf("%s: %+v", columns, s)
 		}
 		if cs[0].Position == "" || cs[0].Position <= last || cs[0].SourceTsNs != 1655974754000e6 {
-			t.Errorf("%s: position %q behind %q, at %d", columns, cs[0].Position, last, cs[0].SourceTsNs)
+			t.Errorf("%s: position %q after %q, at %d", columns, cs[0].Position, last, cs[0].SourceTsNs)
 		}
 		last = cs[0].Position
 	}
@@ -222,7 +222,7 @@ func TestToolsAroundDebezium(t *testing.T) {
 			"c id=1 > id=1\nu id=1 > id=1"},
 	} {
 		for format := range strings.FieldsSeq(c.formats) {
-			if got := told(t, format, c.config, c.records...); got != c.want {
+			if got := reported(t, format, c.config, c.records...); got != c.want {
 				t.Errorf("%s by %s:\n%s\nwant\n%s", c.name, format, got, c.want)
 			}
 		}
@@ -242,20 +242,21 @@ func TestRowsLookLikeEvents(t *testing.T) {
 		`{"id":"A1","resolved":"yes"}`, `{"id":"A1","before":{"a":1},"after":{"a":2}}`, `{"id":"A1","op":"x","source":{"a":1}}`,
 	} {
 		for _, config := range []string{"", "silver.keys=id"} {
-			got := told(t, "auto", config, event(`{"id":"A1"}`, row))
+			got := reported(t, "auto", config, event(`{"id":"A1"}`, row))
 			if !strings.HasPrefix(got, `u id="A1" > id="A1"`) {
 				t.Errorf("%s (%s):\n%s", row, config, got)
 			}
 		}
 	}
-	if got, want := told(t, "auto", "", event(`{"id":1}`, `{"id":1,"__version":7,"__name":"x"}`)),
+	if got, want := reported(t, "auto", "", event(`{"id":1}`, `{"id":1,"__version":7,"__name":"x"}`)),
 		`u id=1 > id=1 __version=7 __name="x"`; got != want {
 		t.Errorf("%s\nwant %s", got, want)
 	}
-	if got, want := told(t, "auto", "", event(`{"id":1}`, `{"id":1,"__version":"3.2","__op":"c"}`)), `c id=1 > id=1`; got != want {
+	if got, want := reported(t, "auto", "", event(`{"id":1}`, `{"id":1,"__version":"3.2","__op":"c"}`)), `c id=1 > id=1`; got != want {
 		t.Errorf("%s\nwant %s", got, want)
 	}
-	if got := told(t, "auto", "silver.keys=topic", event("", `{"topic":"A1","resolved":"yes"}`)); !strings.Contains(got, `resolved="yes"`) {
+	if got := reported(t, "auto", "silver.keys=topic", event("", `{"topic":"A1","resolved":"yes"}`)); !strings.Contains(got,
+		`resolved="yes"`) {
 		t.Error(got)
 	}
 }
@@ -277,7 +278,7 @@ func TestEventsWithFewMembers(t *testing.T) {
 		{"flattened, with a column of the source", event(`{"id":1}`, `{"id":1,"__db":"d","__table":"a"}`), "u id=1 > id=1"},
 		{"flattened, marked by a header", marked, "c id=1 > id=1"},
 	} {
-		if got := told(t, "auto", "silver.keys=id", c.rec); got != c.want {
+		if got := reported(t, "auto", "silver.keys=id", c.rec); got != c.want {
 			t.Errorf("%s:\n%s\nwant\n%s", c.name, got, c.want)
 		}
 	}
@@ -286,7 +287,7 @@ func TestEventsWithFewMembers(t *testing.T) {
 // Where silver.keys names a column that rows do not have, the reason says which one.
 func TestKeyColumnThatRowsLack(t *testing.T) {
 	t.Parallel()
-	got := told(t, "auto", "silver.keys=tenant, ID", event("", `{"tenant":1,"id":1,"v":2}`))
+	got := reported(t, "auto", "silver.keys=tenant, ID", event("", `{"tenant":1,"id":1,"v":2}`))
 	if want := `the value has no column "ID", which silver.keys names`; !strings.Contains(got, want) {
 		t.Errorf("%s\nwant %s", got, want)
 	}
@@ -301,8 +302,8 @@ func TestFlattenedRowsLookLikeEvents(t *testing.T) {
 		`{"id":1,"type":"insert","data":{"a":1}`, `{"id":1,"type":"DELETE","data":[{"a":1}]`, `{"id":1,"operationType":"x","ns":{"a":1}`,
 		`{"id":1,"op_type":"D","before":{"id":2}`, `{"id":1,"op":"d","before":{"id":2},"after":null`, `{"op":"d","before":{"id":2},"after":null`,
 	} {
-		if got, want := told(t, "auto", "", event(`{"id":1}`, row+mark)),
-			told(t, "debezium-flat", "", event(`{"id":1}`, row+mark)); got != want || !strings.HasPrefix(got, "c id=1 > ") {
+		if got, want := reported(t, "auto", "", event(`{"id":1}`, row+mark)),
+			reported(t, "debezium-flat", "", event(`{"id":1}`, row+mark)); got != want || !strings.HasPrefix(got, "c id=1 > ") {
 			t.Errorf("%s:\n%s\nwant\n%s", row, got, want)
 		}
 	}
@@ -351,23 +352,23 @@ func TestMongoDBSource(t *testing.T) {
 				}
 				recs = append(recs, event(wrap(key), v))
 			}
-			if got := told(t, format, "", recs...); got != want {
+			if got := reported(t, format, "", recs...); got != want {
 				t.Errorf("%s by %s:\n%s\nwant\n%s", name, format, got, want)
 			}
 		}
 	}
-	if got, want := told(t, "auto", "", event("", `{"_id":`+oid+`,"operationType":"BUY"}`)),
+	if got, want := reported(t, "auto", "", event("", `{"_id":`+oid+`,"operationType":"BUY"}`)),
 		"u "+id+" > "+id+` operationType="BUY"`; got != want {
 		t.Errorf("a document: %s\nwant %s", got, want)
 	}
 	// output.format.value=schema: a struct whose documents are texts
-	if got, want := told(t, "auto", "", event("", `{"_id":"{\"_data\":\"82\"}","operationType":"insert","fullDocument":`+
+	if got, want := reported(t, "auto", "", event("", `{"_id":"{\"_data\":\"82\"}","operationType":"insert","fullDocument":`+
 		quoted(`{"_id": `+oid+`, "kwh": 10.5}`)+`,"ns":{"db":"iot","coll":"meters"},"documentKey":`+quoted(`{"_id": `+oid+`}`)+
 		`,"updateDescription":null,"clusterTime":`+quoted(`{"$timestamp": {"t": 1766300001, "i": 1}}`)+`}`)),
 		"c "+id+" < "+id+" > "+id+" kwh=10.5"; got != want {
 		t.Errorf("with a schema: %s\nwant %s", got, want)
 	}
-	if got := told(t, "auto", "",
+	if got := reported(t, "auto", "",
 		event("", `{"_id":{"_data":"83"},"operationType":"update","ns":{"db":"iot","coll":"meters"},"documentKey":{"_id":`+oid+
 			`},"updateDescription":{}}`)); !strings.Contains(got, "change.stream.full.document") {
 		t.Errorf("an update without its document: %s", got)
@@ -399,7 +400,7 @@ func TestMappingsOfTools(t *testing.T) {
 		"text in JSON, twice": {`{"table":{"const":"t"},"key":{"columns":["id"]},"after":"row"}`,
 			[]connectors.Record{event("", quoted(`{"row":`+quoted(`{"id":1}`)+`}`))}, "u id=1 > id=1"},
 	} {
-		if got := told(t, "generic", "format.generic.mapping="+c.mapping, c.records...); got != c.want {
+		if got := reported(t, "generic", "format.generic.mapping="+c.mapping, c.records...); got != c.want {
 			t.Errorf("%s:\n%s\nwant\n%s", name, got, c.want)
 		}
 	}
@@ -420,18 +421,18 @@ func TestKeyChangesAreUpdates(t *testing.T) {
 		config :=
 			`silver.keys=id;format.generic.mapping={"op":{"path":"op","map":{"U":"update"}},"table":{"const":"t"},"key":{"columns":["id"]},` +
 				`"before":"before","after":"after"}`
-		if got := told(t, format, config, event("", value)); !strings.HasPrefix(got, "u id=1") || !strings.Contains(got, "\nu id=2") {
+		if got := reported(t, format, config, event("", value)); !strings.HasPrefix(got, "u id=1") || !strings.Contains(got, "\nu id=2") {
 			t.Errorf("%s:\n%s", format, got)
 		}
 	}
 }
 
 // The error for a record that auto does not recognise names the settings that help.
-func TestNoFormatIsToldWithTheWayOut(t *testing.T) {
+func TestUnknownFormatErrorNamesTheFix(t *testing.T) {
 	t.Parallel()
 	for _, r := range []connectors.Record{event("A-1", `{"a":1}`), event("", `{"id":1,"v":2}`),
 		event(`{"id":1}`, `{"kind":"changed","row":{"id":1}}`)} {
-		got := told(t, "auto", "", r)
+		got := reported(t, "auto", "", r)
 		if !strings.Contains(got, "silver.keys") || !strings.Contains(got, "format.generic.mapping") {
 			t.Errorf("%s: %s", r.Value, got)
 		}

@@ -26,7 +26,7 @@ func Default() *cdc.Registry {
 	}
 	all = append(all, cdc.Format{
 		Name: cdc.AutoName,
-		Doc:  "Finds out the format of each record",
+		Doc:  "Detects the format of each record",
 		New: func(o cdc.Options) (connectors.Decoder, error) {
 			return cdc.NewAuto(r, debezium.Name, o)
 		},

@@ -483,7 +483,7 @@ func TestAuto(t *testing.T) {
 }
 
 // The error must not name a format that nobody configured.
-func TestTombstoneOfAKeyThatIsNoObject(t *testing.T) {
+func TestTombstoneWithNonObjectKey(t *testing.T) {
 	t.Parallel()
 	d, err := Default().New("auto", cdc.Options{})
 	if err != nil {
@@ -577,10 +577,10 @@ func FuzzFormats(f *testing.F) {
 			}
 			cs, err := d.Decode(nil, rec)
 			if err == nil && len(cs) == 0 {
-				t.Fatalf("%s: a record gave no change", name)
+				t.Fatalf("%s: a record produced no change", name)
 			}
 			if _, poison := connectors.IsPoison(err); err != nil && !poison {
-				t.Fatalf("%s: an error that is no dead letter: %v", name, err)
+				t.Fatalf("%s: an error that is not a dead letter: %v", name, err)
 			}
 			for i := range cs {
 				if cs[i].Sub != int32(i) && len(cs) > 1 {

@@ -102,7 +102,7 @@ func TestKeyConverters(t *testing.T) {
 func TestKeysOfAnotherKind(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ converter, key, want string }{
-		{kafkaConverters + "LongConverter", "101", "LongConverter reads 8 bytes, and there are 3"},
+		{kafkaConverters + "LongConverter", "101", "LongConverter expects 8 bytes, but got 3"},
 		{config.StringConverter, "\xff\xfe", "key.converter"},
 		{"", "A-17", "key.converter"},
 		{"", "A-17", "silver.keys"},

@@ -18,7 +18,7 @@ func TestPlaceholdersInCreatesOfOracle(t *testing.T) {
 		r := event(`{"ID":1}`, `{"before":null,"after":{"ID":1,"DOC":"`+text+`"},"op":"`+c.op+`","source":{"connector":"`+c.connector+
 			`","name":"s","db":"d","table":"T","ts_ms":1}}`)
 		r.Headers = []connectors.Header{{Key: "__debezium.context.connectorName", Value: []byte(c.connector)}}
-		if got, want := told(t, "auto", "", r), c.op+" ID=1 > ID=1 DOC="+c.want; got != want {
+		if got, want := reported(t, "auto", "", r), c.op+" ID=1 > ID=1 DOC="+c.want; got != want {
 			t.Errorf("%s: %s, want %s", c.connector, got, want)
 		}
 	}
@@ -61,7 +61,7 @@ func TestKeysOfLargeRowsOfTiCDC(t *testing.T) {
 			return event("", `{"database":"d","table":"t","pkNames":["id"],"isDdl":false,"type":"`+op+
 				`","es":1,"ts":1,"mysqlType":{"id":"int(11)","doc":"text"},"data":[{"id":"1"}],"old":null,"_tidb":{"commitTs":5,`+mark+`}}`)
 		}
-		got := told(t, "auto", "", message("INSERT"), message("UPDATE"), message("DELETE"))
+		got := reported(t, "auto", "", message("INSERT"), message("UPDATE"), message("DELETE"))
 		lines := strings.Split(got, "\n")
 		if len(lines) != 3 || !strings.Contains(lines[0], "max-message-bytes") || !strings.Contains(lines[1], "max-message-bytes") ||
 			lines[2] != "d id=1 < id=1" {
@@ -81,7 +81,7 @@ func TestLabelsOfCanal(t *testing.T) {
 	}
 	want := "c id=1 > id=1 state=\"Paid\" tags=\"a,c\" odd=\"2\"\nc id=1 > id=1 state=\"it's, ok\" tags=\"\" odd=null\nc id=1 > id=1 " +
 		"state=\"\" tags=null odd=null\nc id=1 > id=1 state=\"NEW\" tags=\"a,b\" odd=null"
-	if got := told(t, "canal", "", row(`"2"`, `"5"`, `"2"`), row(`"3"`, `"0"`, `null`), row(`"0"`, `null`, `null`),
+	if got := reported(t, "canal", "", row(`"2"`, `"5"`, `"2"`), row(`"3"`, `"0"`, `null`), row(`"0"`, `null`, `null`),
 		row(`"NEW"`, `"a,b"`, `null`)); got != want {
 		t.Errorf("%s\nwant\n%s", got, want)
 	}
@@ -105,7 +105,7 @@ func TestOutboxPayloads(t *testing.T) {
 	} {
 		r := event(`{"schema":{"type":"string"},"payload":"k"}`, c.value)
 		r.Headers = []connectors.Header{{Key: "id", Value: []byte("m1")}}
-		if got, want := told(t, "outbox", c.config, r), "c id=\"m1\" >"+c.want; got != want {
+		if got, want := reported(t, "outbox", c.config, r), "c id=\"m1\" >"+c.want; got != want {
 			t.Errorf("%s\n%s\nwant\n%s", c.value, got, want)
 		}
 	}

@@ -206,8 +206,8 @@ func (d *Decoder) tombstone(dst []connectors.Change, c connectors.Change) ([]con
 		err := d.keys.Keys(&c, c.Record, "")
 		if c.Key = d.Pick(c.Key, cols); err == nil && c.Key.IsZero() {
 			err = connectors.Poison(connectors.ClassIncomplete,
-				"the value is null, and the record's key does not have %s, the key of the mapping: nothing says which row is gone. \"tombstone\": "+
-					"\"ignore\" passes such records over",
+				"the value is null, and the record's key does not have %s, the key of the mapping: the deleted row cannot be identified. "+
+					"\"tombstone\": \"ignore\" skips such records",
 				strings.Join(cols, ", "))
 		}
 		if err != nil && !slices.Contains(slices.Collect(maps.Values(d.m.Op.Map)), "delete") {
@@ -353,7 +353,7 @@ func (d *Decoder) images(dst []connectors.Change, c connectors.Change, f event.F
 	if c.After.IsZero() {
 		hint := ""
 		if d.m.Values == "mongodb" {
-			hint = "; let the source look documents up (change.stream.full.document=updateLookup)"
+			hint = "; let the source look up documents (change.stream.full.document=updateLookup)"
 		}
 		return dst, connectors.Poison(connectors.ClassIncomplete, "op is %s and %s is missing%s", c.OpText, *d.m.After, hint)
 	}
@@ -448,7 +448,7 @@ func (d *Decoder) position(c *connectors.Change, f event.Fields, op connectors.O
 			b = pos.U64(b, uint64(ns)^1<<63)
 		}
 		if !ok {
-			return "", connectors.Poison(connectors.ClassBadPosition, "%s is %q, no %s", o.Path, t, o.Type)
+			return "", connectors.Poison(connectors.ClassBadPosition, "%s is %q, not a valid %s", o.Path, t, o.Type)
 		}
 	}
 	lineage := d.m.Lineage.Const

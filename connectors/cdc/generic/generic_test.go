@@ -46,7 +46,7 @@ func TestTombstonesUnderAKeyOfColumns(t *testing.T) {
 	t.Parallel()
 	for _, x := range []struct {
 		op, tombstone, key string
-		tells, refused     bool
+		mentions, refused  bool
 	}{
 		{"", "", `{"id":1}`, true, false},
 		{"", "", `{"id":1,"x":2}`, true, false},
@@ -63,7 +63,7 @@ func TestTombstonesUnderAKeyOfColumns(t *testing.T) {
 			t.Fatal(err)
 		}
 		cs, err := d.Decode(nil, &connectors.Record{Topic: "t", Key: []byte(x.key)})
-		if _, poison := connectors.IsPoison(err); poison != x.refused || !poison && cs[0].Key.IsZero() == x.tells {
+		if _, poison := connectors.IsPoison(err); poison != x.refused || !poison && cs[0].Key.IsZero() == x.mentions {
 			t.Errorf("%+v: %+v %v", x, cs, err)
 		}
 	}

@@ -94,7 +94,7 @@ func (d *Decoder) Decode(dst []connectors.Change, rec *connectors.Record) ([]con
 	}
 	c.After = connectors.Row{Shape: d.R.ShapeOf(names), Values: vals}
 	if c.After.Get("id").State != connectors.Present {
-		return dst, connectors.Poison(connectors.ClassIncomplete, "the header id is missing: nothing says whether the message came before")
+		return dst, connectors.Poison(connectors.ClassIncomplete, "the header id is missing: duplicates of the message cannot be detected")
 	}
 	c.Key = d.Pick(c.After, []string{"id"})
 	return append(dst, c), nil

@@ -236,8 +236,8 @@ func (c *Converter) foreign(data []byte) error {
 	why := errors.New("a frame is a byte 0 with an id of 4 bytes, or a byte 1 with one of 16")
 	reason := "the " + c.side + " ends within the name of its schema"
 	if data[0] == 3 && len(data) >= 18 {
-		reason, why = "the "+c.side+" was framed for AWS Glue's schema registry, which is not asked",
-			errors.New("let the source write for a registry with Confluent's API")
+		reason, why = "the "+c.side+" was framed for AWS Glue's schema registry, which is not supported",
+			errors.New("configure the source to use a registry with Confluent's API")
 	} else if data[0] > 1 {
 		reason = "the " + c.side + " is neither JSON nor framed for a schema registry"
 	}

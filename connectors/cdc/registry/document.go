@@ -172,7 +172,7 @@ func (s *Schema) compile(d Document) error {
 	case KConnect:
 		s.program, s.connect = func(dst, in []byte) ([]byte, error) { return append(dst, in...), nil }, new(connect.Schema)
 		if err := json.Unmarshal([]byte(d.Schema), s.connect); err != nil {
-			return fmt.Errorf("the schema is none of Kafka Connect: %w", err)
+			return fmt.Errorf("not a Kafka Connect schema: %w", err)
 		}
 	default:
 		return fmt.Errorf("schemas of type %s cannot be read", d.Type)

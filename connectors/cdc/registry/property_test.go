@@ -268,7 +268,7 @@ func FuzzAvro(f *testing.F) {
 		rec := connectors.Record{Topic: "t", Value: append([]byte{0, 0, 0, 0, 1}, b...)}
 		if _, err := d.Decode(nil, &rec); err != nil {
 			if _, ok := connectors.IsPoison(err); !ok {
-				t.Errorf("%v is no dead letter", err)
+				t.Errorf("%v is not a dead letter", err)
 			}
 		}
 	})

@@ -88,21 +88,21 @@ func Parse(text string) (*Mapping, error) {
 	d.DisallowUnknownFields()
 	err := d.Decode(m)
 	if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
-		return nil, fmt.Errorf("not the JSON object that it should be: %s", textfile.JSONProblem(syntax))
+		return nil, fmt.Errorf("not a valid mapping object: %s", textfile.JSONProblem(syntax))
 	}
 	if err != nil {
-		return nil, fmt.Errorf("not the JSON object that it should be: %w", err)
+		return nil, fmt.Errorf("not a valid mapping object: %w", err)
 	}
 	if m.After == nil {
 		return nil, errors.New(`"after" is missing ("" takes the whole value)`)
 	}
 	for word, op := range m.Op.Map {
 		if _, ok := Operations[op]; !ok {
-			return nil, fmt.Errorf("op.map gives %q for %q; there are insert, update, delete, read, truncate, ignore", op, word)
+			return nil, fmt.Errorf("op.map has %q for %q; use one of insert, update, delete, read, truncate, ignore", op, word)
 		}
 	}
 	if _, ok := Operations[m.Op.Default]; !ok && m.Op.Default != "" && m.Op.Default != "error" && m.Op.Default != Images {
-		return nil, fmt.Errorf("op.default is %q; there are insert, update, delete, read, truncate, ignore, images, error", m.Op.Default)
+		return nil, fmt.Errorf("op.default is %q; use one of insert, update, delete, read, truncate, ignore, images, error", m.Op.Default)
 	}
 	if m.Table.Path == "" && m.Table.Const == "" {
 		return nil, errors.New(`"table" needs "path" or "const"`)
@@ -117,13 +117,13 @@ func Parse(text string) (*Mapping, error) {
 		{"srcTs.unit", m.SrcTs.Unit, []string{"", "s", "ms", "us", "ns", "rfc3339"}},
 	} {
 		if !slices.Contains(c.allowed, c.value) {
-			return nil, fmt.Errorf("%s is %q; there are %q", c.name, c.value, c.allowed[1:])
+			return nil, fmt.Errorf("%s is %q; use one of %q", c.name, c.value, c.allowed[1:])
 		}
 	}
 	types := []string{"uint", "bigint", "decimal", "hex", "lsn", "string", "rfc3339"}
 	for _, o := range m.Order {
 		if !slices.Contains(types, o.Type) {
-			return nil, fmt.Errorf("the type of order %q is %q; there are %q", o.Path, o.Type, types)
+			return nil, fmt.Errorf("the type of order %q is %q; use one of %q", o.Path, o.Type, types)
 		}
 	}
 	return m, nil

@@ -108,7 +108,7 @@ func TestRowsOfOneTableShareTheirShape(t *testing.T) {
 	}
 	e, _ := r.PlainRow(`{"id":1,"b":"first","id":7}`, 0, &slot)
 	if len(e.Values) != 2 || e.Get("id").Int != 7 {
-		t.Errorf("of repeated members the last counts: %+v", e)
+		t.Errorf("the last of repeated members must win: %+v", e)
 	}
 }
 
@@ -189,6 +189,6 @@ func TestPlaceholderForms(t *testing.T) {
 		t.Errorf("%+v %v", h, err)
 	}
 	if _, err := NewPlaceholder("hex:xy"); err == nil {
-		t.Error("a placeholder that is no hex is taken")
+		t.Error("a placeholder that is not hex is accepted")
 	}
 }

@@ -20,7 +20,7 @@ func TestBinlog(t *testing.T) {
 		}
 	}
 	if _, _, ok := Binlog("binlog"); ok {
-		t.Error("a name without number is taken")
+		t.Error("a name without a number is accepted")
 	}
 }
 

@@ -158,7 +158,7 @@ func TestSemanticTypes(t *testing.T) {
 	}
 }
 
-func TestSchemaAreBounded(t *testing.T) {
+func TestSchemasAreBounded(t *testing.T) {
 	t.Parallel()
 	deep := `{"type":"int32"}`
 	for range maxDepth + 2 {

@@ -67,7 +67,7 @@ func Compile(text string, references ...string) (*Program, error) {
 	p := &parser{named: map[string]*definition{}}
 	for _, r := range references {
 		if _, err := p.text(r); err != nil {
-			return nil, fmt.Errorf("an Avro schema that is referred to: %w", err)
+			return nil, fmt.Errorf("a referenced Avro schema: %w", err)
 		}
 	}
 	d, err := p.text(text)
@@ -87,7 +87,7 @@ func Compile(text string, references ...string) (*Program, error) {
 		m.node = &node{op: opRest}
 	}
 	if n := m.schema.Size(); n > connect.MaxNodes {
-		return nil, fmt.Errorf("the Avro schema: it has more than %d types when each is written out where it is used", connect.MaxNodes)
+		return nil, fmt.Errorf("the Avro schema: it has more than %d types when all references are expanded", connect.MaxNodes)
 	}
 	return &Program{root: m.node, Schema: m.schema}, nil
 }
@@ -108,7 +108,7 @@ func (c *compiler) compile(d *definition) (*made, error) {
 		return m, nil
 	}
 	if c.open[d] {
-		return nil, fmt.Errorf("type %s contains itself, and a column's type cannot", d.name)
+		return nil, fmt.Errorf("type %s contains itself, but column types cannot be recursive", d.name)
 	}
 	c.open[d] = true
 	defer delete(c.open, d)

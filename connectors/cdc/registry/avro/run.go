@@ -86,7 +86,7 @@ func (r *run) bytes() ([]byte, bool) {
 
 func (r *run) take(n int64) ([]byte, bool) {
 	if n < 0 {
-		return nil, r.fail("a length is below zero")
+		return nil, r.fail("a length is negative")
 	}
 	if n > int64(len(r.in)-r.at) {
 		return nil, r.short()
@@ -202,7 +202,7 @@ func (r *run) value(n *node) bool {
 
 func (r *run) record(n *node) bool {
 	if len(r.out) > r.limit {
-		return r.fail("the value becomes more than " + strconv.Itoa(r.limit>>20) + " MiB of text")
+		return r.fail("the value expands to more than " + strconv.Itoa(r.limit>>20) + " MiB of text")
 	}
 	if len(n.kids) == 0 {
 		r.out = append(r.out, '{')
@@ -252,7 +252,7 @@ func (r *run) items(n *node, open, closing byte) bool {
 			}
 		}
 		if len(r.out) > r.limit {
-			return r.fail("the value becomes more than " + strconv.Itoa(r.limit>>20) + " MiB of text")
+			return r.fail("the value expands to more than " + strconv.Itoa(r.limit>>20) + " MiB of text")
 		}
 	}
 	r.out = append(r.out, closing)

@@ -111,7 +111,7 @@ func (p *parser) object(o map[string]any, space string, depth int) (*definition,
 	case "array", "map":
 		inner, there := o[map[string]string{"array": "items", "map": "values"}[kind]]
 		if !there {
-			return nil, fmt.Errorf("%s without the type of what is inside", kind)
+			return nil, fmt.Errorf("%s without an element type", kind)
 		}
 		var err error
 		d.elem, err = p.any(inner, space, depth+1)

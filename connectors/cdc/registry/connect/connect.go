@@ -62,7 +62,7 @@ func (s *Schema) Size() int {
 // Text returns the schema in JsonConverter's form.
 func (s *Schema) Text() (string, error) {
 	if s.Size() > MaxNodes {
-		return "", errors.New("the schema has more than " + strconv.Itoa(MaxNodes) + " types when each is written out where it is used")
+		return "", errors.New("the schema has more than " + strconv.Itoa(MaxNodes) + " types when all references are expanded")
 	}
 	b, err := json.Marshal(s)
 	return string(b), err

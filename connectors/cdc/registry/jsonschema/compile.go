@@ -171,13 +171,13 @@ func (c *compiler) reference(ref, file, path string, depth int) (*node, *connect
 	if name != "" {
 		text, ok := c.files[name]
 		if !ok {
-			return nil, nil, fmt.Errorf("%s: the registry has no schema %s, which is referred to", place(path), name)
+			return nil, nil, fmt.Errorf("%s: the registry has no referenced schema %s", place(path), name)
 		}
 		file = text
 	}
 	at := name + "\x00" + pointer + "\x00" + strconv.Itoa(len(file))
 	if slices.Contains(c.open, at) {
-		return nil, nil, fmt.Errorf("%s: type %s contains itself, and a column's type cannot", place(path), ref)
+		return nil, nil, fmt.Errorf("%s: type %s contains itself, but column types cannot be recursive", place(path), ref)
 	}
 	c.open = append(c.open, at)
 	defer func() { c.open = c.open[:len(c.open)-1] }()

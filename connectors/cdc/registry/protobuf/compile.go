@@ -96,7 +96,7 @@ func Compile(text string, imports map[string]string, message string) (*Program, 
 		return nil, fmt.Errorf("the Protobuf schema: %w", err)
 	}
 	if x.schema.Size() > connect.MaxNodes {
-		return nil, fmt.Errorf("the Protobuf schema: it has more than %d types when each is written out where it is used", connect.MaxNodes)
+		return nil, fmt.Errorf("the Protobuf schema: it has more than %d types when all references are expanded", connect.MaxNodes)
 	}
 	return &Program{root: x.node, Schema: x.schema}, nil
 }
@@ -133,7 +133,7 @@ func (c *compiler) message(m protoreflect.MessageDescriptor, params map[string]s
 		return x, nil
 	}
 	if c.open[name] {
-		return nil, fmt.Errorf("message %s contains itself, and a column's type cannot", name)
+		return nil, fmt.Errorf("message %s contains itself, but column types cannot be recursive", name)
 	}
 	c.open[name] = true
 	defer delete(c.open, name)
@@ -217,7 +217,7 @@ func (c *compiler) field(d protoreflect.FieldDescriptor) (field, *connect.Schema
 		m.Fields().ByName("key") != nil && m.Fields().ByName("value") != nil) {
 		key, value := x.schema.Fields[0].As(""), x.schema.Fields[1].As("")
 		if m.Fields().Get(0).Name() != "key" {
-			return f, nil, errors.New("an entry of a map has its value in front of its key")
+			return f, nil, errors.New("a map entry has its value before its key")
 		}
 		f.entry, f.pairs = x.node, key.Type != "string"
 		key.Optional = false

@@ -116,7 +116,7 @@ func (r *run) message(n *node, in []byte) bool {
 		}
 		f, s := &n.fields[i], &r.spots[base+i]
 		if f.node.wire != typ && !(f.repeated && typ == protowire.BytesType) {
-			return r.fail("field %s is of another kind: it was written by another schema", f.name)
+			return r.fail("field %s is of another kind: it was written with another schema", f.name)
 		}
 		if s.n > 0 && !f.repeated && f.node.op == opMessage {
 			val = append(append(make([]byte, 0, len(s.val)+len(val)), s.val...), val...)
@@ -138,7 +138,7 @@ func (r *run) message(n *node, in []byte) bool {
 	r.out = append(r.out, '}')
 	r.spots = r.spots[:base]
 	r.depth--
-	return len(r.out) <= r.limit || r.fail("the value becomes more than %d MiB of text", r.limit>>20)
+	return len(r.out) <= r.limit || r.fail("the value expands to more than %d MiB of text", r.limit>>20)
 }
 
 // consume reads the value after a tag. It returns its bytes or its number.
@@ -247,12 +247,12 @@ func (r *run) entry(f *field, in []byte) bool {
 	for rest := in; len(rest) > 0; {
 		num, typ, size := protowire.ConsumeTag(rest)
 		if size < 0 {
-			return r.fail("an entry of the map is no message")
+			return r.fail("a map entry is not a message")
 		}
 		rest = rest[size:]
 		val, x, size := consume(num, typ, rest)
 		if size < 0 {
-			return r.fail("an entry of the map ends too early")
+			return r.fail("a map entry ends too early")
 		}
 		rest = rest[size:]
 		switch num {
@@ -369,7 +369,7 @@ func (r *run) single(n *node, in []byte) bool {
 	case opDecimal:
 		val, ok := rescale(s[1].val, int(int32(part(3))), n.scale)
 		if !ok {
-			return r.fail("a decimal of scale %d is none of scale %d", int32(part(3)), n.scale)
+			return r.fail("a decimal of scale %d does not fit scale %d", int32(part(3)), n.scale)
 		}
 		r.out = connect.AppendBytes(r.out, val)
 	}
