@@ -92,7 +92,7 @@ func (s Seen) Encode() []byte {
 func DecodeSeen(b []byte) (Seen, error) {
 	const size = len(CommandID{})
 	if len(b)%size != 0 {
-		return nil, fmt.Errorf("header %s has %d bytes, which is no multiple of %d", HeaderSeen, len(b), size)
+		return nil, fmt.Errorf("header %s has %d bytes, which is not a multiple of %d", HeaderSeen, len(b), size)
 	}
 	var s Seen
 	for id := range slices.Chunk(b, size) {

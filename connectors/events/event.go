@@ -85,7 +85,7 @@ func Decode(value []byte) (*Event, error) {
 	case e.AggregateType == "" || e.AggregateID == "":
 		return nil, errors.New("not an event: aggregate_type or aggregate_id is missing")
 	case e.Version < 1:
-		return nil, fmt.Errorf("not an event: event_version is %d, and the first one is 1", e.Version)
+		return nil, fmt.Errorf("not an event: event_version is %d, but versions start at 1", e.Version)
 	case e.CreatedAt.IsZero():
 		return nil, errors.New("not an event: created_at is missing")
 	}
@@ -95,7 +95,7 @@ func Decode(value []byte) (*Event, error) {
 	}{{"event_data", &e.Data}, {"metadata", &e.Metadata}} {
 		*part.data = object(*part.data)
 		if !isObject(*part.data) {
-			return nil, fmt.Errorf("not an event: %s is no JSON object", part.name)
+			return nil, fmt.Errorf("not an event: %s is not a JSON object", part.name)
 		}
 	}
 	return &e, nil

@@ -14,9 +14,11 @@ import (
 // TestRecord checks the bytes of a record, which consumers in other languages read.
 func TestRecord(t *testing.T) {
 	id := NewCommandID("customer", "C1", "6d0c")
-	e := Event{ID: id.EventID(0), Type: "CustomerCreated", AggregateID: "C1", AggregateType: "customer", Data: json.RawMessage(`{"name":"A<b>&"}`), Version: 1, CreatedAt: noon.Add(1500 * time.Nanosecond).Truncate(time.Microsecond)}
+	e := Event{ID: id.EventID(0), Type: "CustomerCreated", AggregateID: "C1", AggregateType: "customer",
+		Data: json.RawMessage(`{"name":"A<b>&"}`), Version: 1, CreatedAt: noon.Add(1500 * time.Nanosecond).Truncate(time.Microsecond)}
 	got, err := e.Encode()
-	const want = `{"event_id":"b796a5d5-58f8-570a-a887-93e7f8dfb90f","event_type":"CustomerCreated","aggregate_id":"C1","aggregate_type":"customer","event_data":{"name":"A<b>&"},"metadata":{},"event_version":1,"created_at":"2026-03-01T12:00:00.000001Z"}`
+	const want = `{"event_id":"b796a5d5-58f8-570a-a887-93e7f8dfb90f","event_type":"CustomerCreated","aggregate_id":"C1",` +
+		`"aggregate_type":"customer","event_data":{"name":"A<b>&"},"metadata":{},"event_version":1,"created_at":"2026-03-01T12:00:00.000001Z"}`
 	if err != nil || string(got) != want {
 		t.Errorf("got  %s, %v\nwant %s", got, err, want)
 	}
@@ -28,13 +30,15 @@ func TestRecord(t *testing.T) {
 }
 
 func TestDecodeRefuses(t *testing.T) {
-	const whole = `{"event_id":"1","event_type":"X","aggregate_id":"C1","aggregate_type":"customer","event_data":{},"metadata":{},"event_version":1,"created_at":"2026-03-01T12:00:00Z"}`
+	const whole = `{"event_id":"1","event_type":"X","aggregate_id":"C1","aggregate_type":"customer","event_data":{},"metadata":{},` +
+		`"event_version":1,"created_at":"2026-03-01T12:00:00Z"}`
 	if _, err := Decode([]byte(whole)); err != nil {
 		t.Fatal(err)
 	}
 	for old, wrong := range map[string]string{
-		`"event_id":"1"`: `"event_id":""`, `"event_type":"X"`: `"t":"X"`, `"aggregate_id":"C1"`: `"a":1`, `"event_version":1`: `"event_version":0`,
-		`"event_data":{}`: `"event_data":[]`, `"metadata":{}`: `"metadata":"x"`, `"created_at":"2026-03-01T12:00:00Z"`: `"c":1`, `}`: ``,
+		`"event_id":"1"`: `"event_id":""`, `"event_type":"X"`: `"t":"X"`, `"aggregate_id":"C1"`: `"a":1`,
+		`"event_version":1`: `"event_version":0`,
+		`"event_data":{}`:   `"event_data":[]`, `"metadata":{}`: `"metadata":"x"`, `"created_at":"2026-03-01T12:00:00Z"`: `"c":1`, `}`: ``,
 	} {
 		if e, err := Decode([]byte(strings.Replace(whole, old, wrong, 1))); err == nil || !strings.HasPrefix(err.Error(), "not an event: ") {
 			t.Errorf("with %s: %+v, %v", wrong, e, err)
@@ -48,7 +52,7 @@ func TestKey(t *testing.T) {
 	}
 	for _, key := range []string{"", "order", "order/", "/7"} {
 		if _, _, ok := ParseKey(key); ok {
-			t.Errorf("%q is taken for a key", key)
+			t.Errorf("%q is accepted as a key", key)
 		}
 	}
 }
@@ -73,7 +77,7 @@ func TestSeen(t *testing.T) {
 		t.Errorf("read again: %v, %v", back, err)
 	}
 	if _, err := DecodeSeen(make([]byte, 17)); err == nil {
-		t.Error("17 bytes are taken")
+		t.Error("17 bytes are accepted")
 	}
 }
 
@@ -112,7 +116,7 @@ func TestHistories(t *testing.T) {
 				}
 				ids[e.ID] = true
 				effect, err := m.Effect(e)
-				told, gone := effect.Row, effect.Delete
+				reported, gone := effect.Row, effect.Delete
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -121,9 +125,9 @@ func TestHistories(t *testing.T) {
 				} else if row == nil {
 					row = map[string]any{"name": nil, "email": nil, "city": nil}
 				}
-				for i, v := range told.Values {
+				for i, v := range reported.Values {
 					if v.State != 0 {
-						row[told.Shape.Names[i]] = native(v)
+						row[reported.Shape.Names[i]] = native(v)
 					}
 				}
 				if replayed, err = m.Evolve(replayed, e); err != nil {
@@ -132,7 +136,7 @@ func TestHistories(t *testing.T) {
 			}
 			a = after
 			if !reflect.DeepEqual(a, replayed) || !reflect.DeepEqual(a.State(), row) {
-				t.Fatalf("commands %+v\nreplay   %+v\ntold     %v", a, replayed, row)
+				t.Fatalf("commands %+v\nreplay   %+v\nreported %v", a, replayed, row)
 			}
 		}
 	})

@@ -14,7 +14,7 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// Sample is a commented model to begin with. Its tests hold.
+// Sample is a commented model to start from. Its tests pass.
 //
 //go:embed sample.yaml
 var Sample []byte
@@ -46,11 +46,11 @@ func (p *page) examples(t *aggregateType, n *yaml.Node) []example {
 			case "name":
 				x.name = p.text(y.value, "name")
 			case "given":
-				x.given = p.told(t, y.value, "given")
+				x.given = p.eventList(t, y.value, "given")
 			case "now":
 				at, err := time.Parse(time.RFC3339, y.value.Value)
 				if now = at; err != nil {
-					p.wrong(y.value, "now is to be a time such as 2026-03-01T12:00:00Z")
+					p.wrong(y.value, "now must be a time such as 2026-03-01T12:00:00Z")
 				}
 			case "metadata":
 				metadata = p.json(y.value)
@@ -60,7 +60,7 @@ func (p *page) examples(t *aggregateType, n *yaml.Node) []example {
 				if x.expected = true; y.value.Kind == yaml.ScalarNode && !isNull(y.value) {
 					x.refused = p.text(y.value, "then")
 				} else {
-					x.then = p.told(t, y.value, "then")
+					x.then = p.eventList(t, y.value, "then")
 				}
 			case "state":
 				if x.deleted = isNull(y.value); !x.deleted {
@@ -75,7 +75,7 @@ func (p *page) examples(t *aggregateType, n *yaml.Node) []example {
 			x.name = fmt.Sprintf("line %d", x.line)
 		}
 		if item.Kind == yaml.MappingNode && x.expected != (x.when != nil) {
-			p.wrong(item, "a test has when, a command, and then, what it leads to; or neither, and state")
+			p.wrong(item, "a test needs both when (a command) and then (its result), or state without either")
 		}
 		all = append(all, x)
 	}
@@ -88,7 +88,7 @@ func (p *page) json(n *yaml.Node) json.RawMessage {
 		return nil
 	}
 	if n.Kind != yaml.MappingNode {
-		p.wrong(n, "a mapping is to stand here, and this is %s", kindOf(n))
+		p.wrong(n, "expected a mapping, but found %s", kindOf(n))
 		return nil
 	}
 	text, err := json.Marshal(p.value(n))
@@ -98,13 +98,13 @@ func (p *page) json(n *yaml.Node) json.RawMessage {
 	return text
 }
 
-// told parses a list of events, each {Type: data}.
-func (p *page) told(t *aggregateType, n *yaml.Node, what string) []Event {
+// eventList parses a list of events, each {Type: data}.
+func (p *page) eventList(t *aggregateType, n *yaml.Node, what string) []Event {
 	var all []Event
 	for _, item := range p.items(n, what) {
 		one := p.members(item, "an event of a test", t.eventNames...)
 		if len(one) != 1 && len(item.Content) != 2 {
-			p.wrong(item, "an event of a test is its type with its data, such as {%s: {…}}", t.eventNames[0])
+			p.wrong(item, "an event of a test must be its type with its data, such as {%s: {…}}", t.eventNames[0])
 		}
 		for _, x := range one {
 			all = append(all, Event{Type: x.name, Data: p.json(x.value)})
@@ -117,7 +117,7 @@ func (p *page) told(t *aggregateType, n *yaml.Node, what string) []Event {
 func (p *page) sent(t *aggregateType, n *yaml.Node) *Command {
 	all := p.members(n, "when")
 	if len(all) == 0 {
-		p.wrong(n, "when is a command with its data, such as {Rename: {name: Ana}}")
+		p.wrong(n, "when must be a command with its data, such as {Rename: {name: Ana}}")
 		return nil
 	}
 	x := all[0]
@@ -126,9 +126,9 @@ func (p *page) sent(t *aggregateType, n *yaml.Node) *Command {
 	case c == nil:
 		p.wrong(x.key, "%s has no command %q%s", t.name, x.name, meant(x.name, slices.Sorted(maps.Keys(t.commands))))
 	case c.handler != "":
-		p.wrong(x.key, "%s is decided by own code, which is not asked here; test its events under given", x.name)
+		p.wrong(x.key, "%s is decided by a handler, which tests do not call; test its events under given", x.name)
 	case len(n.Content) != 2:
-		p.wrong(n, "when is one command")
+		p.wrong(n, "when must be a single command")
 	}
 	return &Command{Name: x.name, Data: p.json(x.value)}
 }

@@ -49,9 +49,9 @@ var itemScope = sync.OnceValues(func() (*cel.Env, error) {
 
 // wayOut has a hint for each name that is not available everywhere.
 var wayOut = map[string]string{
-	"undeclared reference to 'state'":  ": set sees the event alone; let the command put the new value into the event",
-	"undeclared reference to 'exists'": ": set sees the event alone",
-	"undeclared reference to 'now'":    ": set sees the event alone; created_at is its time",
+	"undeclared reference to 'state'":  ": set sees only the event; let the command put the new value into the event",
+	"undeclared reference to 'exists'": ": set sees only the event",
+	"undeclared reference to 'now'":    ": set sees only the event; created_at is its time",
 	"undeclared reference to 'item'":   ": it is an element of the list that each names in a view",
 }
 
@@ -122,8 +122,8 @@ func (p *page) arithmetic(x *expression) {
 		for i, arg := range call.Args() {
 			other := x.typeOf(call.Args()[1-i])
 			if x.typeOf(arg).Kind() == types.DynKind && (isNumber(other) || other.Kind() == types.DynKind) {
-				p.wrongIn(x, arg, "say what is calculated with here: int(…), double(…) or string(…). JSON's 5 is an int and 5.5 a "+
-					"double, and CEL does not mix them")
+				p.wrongIn(x, arg, "convert the operands explicitly: int(…), double(…) or string(…). JSON's 5 is an int and 5.5 a double, and CEL "+
+					"does not mix them")
 				return
 			}
 		}

@@ -81,7 +81,7 @@ func (m *Model) find(name string) (*aggregateType, error) {
 
 func (m *Model) command(aggregateType, name string) (*aggregateType, *command, error) {
 	if m == nil {
-		return nil, nil, refuse(Unknown, "the event store has no model, so it knows no commands; events can be appended")
+		return nil, nil, refuse(Unknown, "the event store has no model, so it has no commands; events can be appended")
 	}
 	t, err := m.find(aggregateType)
 	if err != nil {
@@ -135,7 +135,7 @@ func (m *Model) Decide(a Aggregate, c *Command) ([]Event, Aggregate, error) {
 	for _, r := range known.rules {
 		out, err := eval(r.check, s)
 		if err == nil && out.Type() != types.BoolType {
-			err = fmt.Errorf("it gives %s, and is to give true or false", out.Type().TypeName())
+			err = fmt.Errorf("it returns %s, but must return true or false", out.Type().TypeName())
 		}
 		if err != nil {
 			return nil, a, refuse(Rule, "%s: the rule %q cannot be checked: %v", c.Name, r.message, err)
@@ -146,11 +146,11 @@ func (m *Model) Decide(a Aggregate, c *Command) ([]Event, Aggregate, error) {
 	}
 	out, err := eval(known.events, s)
 	if err != nil {
-		return nil, a, refuse(Rule, "%s: its events cannot be made: %v", c.Name, err)
+		return nil, a, refuse(Rule, "%s: its events cannot be computed: %v", c.Name, err)
 	}
 	list, err := made(out)
 	if err != nil {
-		return nil, a, refuse(Rule, "%s: its events cannot be made: %v", c.Name, err)
+		return nil, a, refuse(Rule, "%s: its events cannot be computed: %v", c.Name, err)
 	}
 	return m.accept(t, a, c, list, Rule)
 }
@@ -159,13 +159,13 @@ func (m *Model) Decide(a Aggregate, c *Command) ([]Event, Aggregate, error) {
 func made(v ref.Val) ([]Event, error) {
 	l, ok := v.(traits.Lister)
 	if !ok {
-		return nil, fmt.Errorf("%s is no list", v.Type().TypeName())
+		return nil, fmt.Errorf("%s is not a list", v.Type().TypeName())
 	}
 	var list []Event
 	for it := l.Iterator(); it.HasNext() == types.True; {
 		m, ok := it.Next().(traits.Mapper)
 		if !ok {
-			return nil, fmt.Errorf("an event is a map with type and data")
+			return nil, fmt.Errorf("an event must be a map with type and data")
 		}
 		name, _ := m.Find(types.String("type"))
 		is, ok := name.(types.String)
@@ -175,7 +175,7 @@ func made(v ref.Val) ([]Event, error) {
 		e := Event{Type: string(is)}
 		if data, ok := m.Find(types.String("data")); ok && data != types.NullValue {
 			if _, ok := data.(traits.Mapper); !ok {
-				return nil, fmt.Errorf("the data of %s is no map", is)
+				return nil, fmt.Errorf("the data of %s is not a map", is)
 			}
 			text, err := appendJSON(nil, data)
 			if err != nil {

@@ -41,13 +41,13 @@ func TestMistakes(t *testing.T) {
 		{"empty", "", "line 1, column 1: the model is empty"},
 		{"comment only", "# soon\n", "line 1, column 1: the model is empty"},
 		{"no YAML", "a:\n  b: [1,\nc: 2", "not YAML"},
-		{"list", "[1]", "line 1, column 1: the model is to be a mapping, and this is a list"},
-		{"two documents", "a: {events: {X: }}\n---\nb: 1", "a second document"},
+		{"list", "[1]", "line 1, column 1: the model must be a mapping, not a list"},
+		{"two documents", "a: {events: {X: }}\n---\nb: 1", "unexpected second document"},
 		{"name of a type", "a/b: {events: {X: }}", "line 1, column 1: the aggregate type \"a/b\""},
 		{"no events", "a: {commands: {}}", "line 1, column 1: a has no events"},
 		{"unknown word", "a:\n  comands: {}" + events, "line 2, column 3: the aggregate type a has no \"comands\"; did you mean commands?"},
 		{"twice", "a:\n  events:\n    X: {}\n    X: {}", "line 4, column 5: events has \"X\" twice"},
-		{"alias", "a:\n  events: {X: &x {delete: true}, Y: *x}", "line 2, column 37: aliases are not taken"},
+		{"alias", "a:\n  events: {X: &x {delete: true}, Y: *x}", "line 2, column 37: aliases are not supported"},
 		{"syntax in double quotes", "a:\n  events:\n    X: {set: \"{'name': data.}\"}", "line 3, column 29: "},
 		{"syntax in single quotes", "a:\n  events:\n    X: {set: '{\"näme\": nam}'}", "line 3, column 24: undeclared reference to 'nam'"},
 		{"literal block", "a:\n  events:\n    X:\n      set: |\n        {'name':\n          nam}",
@@ -62,7 +62,7 @@ func TestMistakes(t *testing.T) {
 			"line 1, column 23: set is an expression: put it in double quotes"},
 		{"not without quotes", "a:" + events + "\n  commands:\n    C:\n      events: []\n      rules:\n        - check: !exists\n          " +
 			"message: no", "line 7, column 18: check is an expression: put it in double quotes"},
-		{"set is no map", "a: {events: {X: {set: data}}}", "line 1, column 23: set is to be a map"},
+		{"set is no map", "a: {events: {X: {set: data}}}", "line 1, column 23: set must be a map"},
 		{"now in set", "a: {events: {X: {set: \"{'at': now}\"}}}", "line 1, column 31: undeclared reference to 'now'"},
 		{"reserved column", "a: {events: {X: {set: \"{'version': 1}\"}}}", "line 1, column 25: a column cannot be called version"},
 		{"columns that differ in case", "a: {events: {X: {set: \"{'a': 1}\"}, Y: {set: \"{'A': 1}\"}}}", "another event calls the column a"},
@@ -71,36 +71,37 @@ func TestMistakes(t *testing.T) {
 		{"column without type", "a: {events: {X: {set: \"{'a': duration('1s')}\"}}}", "no column holds values of type google.protobuf.Duration"},
 		{"delete and set", "a: {events: {X: {delete: true, set: \"{'a': 1}\"}}}", "cannot set columns of a row that it deletes"},
 		{"state in set", "a: {events: {X: {set: \"{'sum': state.sum}\"}}}",
-			"line 1, column 32: undeclared reference to 'state': set sees the event alone; let the command"},
-		{"arithmetic", "a: {events: {X: {set: \"{'sum': data.net + data.vat}\"}}}", "line 1, column 36: say what is calculated with here"},
+			"line 1, column 32: undeclared reference to 'state': set sees only the event; let the command"},
+		{"arithmetic", "a: {events: {X: {set: \"{'sum': data.net + data.vat}\"}}}", "line 1, column 36: convert the operands explicitly"},
 		{"column of state", "a:" + events + "\n  commands:\n    C: {events: \"state.nam == null ? [] : []\"}",
 			"line 4, column 23: state has no column \"nam\", since no event sets it; did you mean name?"},
 		{"unknown event", "a:" + events + "\n  commands:\n    C: {events: \"exists ? [] : [{'type': 'Mad'}]\"}",
 			"line 4, column 42: a has no event \"Mad\"; did you mean Made?"},
 		{"event without type", "a:" + events + "\n  commands:\n    C: {events: \"[{'data': data}]\"}",
 			"line 4, column 19: the event has no type"},
-		{"events is no list", "a:" + events + "\n  commands:\n    C: {events: \"{'type': 'Made'}\"}", "events is to be a list"},
-		{"no events of a command", "a:" + events + "\n  commands:\n    C: {rules: []}", "line 4, column 5: C leads to nothing"},
+		{"events is no list", "a:" + events + "\n  commands:\n    C: {events: \"{'type': 'Made'}\"}", "events must be a list"},
+		{"no events of a command", "a:" + events + "\n  commands:\n    C: {rules: []}", "line 4, column 5: C has no effect"},
 		{"rule without message", "a:" + events + "\n  commands:\n    C: {events: \"[]\", rules: [{check: exists}]}",
-			"line 4, column 31: a rule needs check, and message"},
+			"line 4, column 31: a rule needs check, and a message"},
 		{"rule is no condition", "a:" + events + "\n  commands:\n    C: {events: \"[]\", rules: [{check: version, message: x}]}",
-			"line 4, column 39: check is to give true or false, and gives int"},
+			"line 4, column 39: check must return true or false, but returns int"},
 		{"handler and rules", "a:" + events + "\n  commands:\n    C: {handler: \"http://h/\", events: \"[]\"}",
 			"line 4, column 31: C has a handler"},
-		{"handler", "a:" + events + "\n  commands:\n    C: {handler: \"file:///etc/passwd\"}", "line 4, column 18: handler is to be a URL"},
+		{"handler", "a:" + events + "\n  commands:\n    C: {handler: \"file:///etc/passwd\"}", "line 4, column 18: handler must be a URL"},
 		{"schema", "a:" + events + "\n  commands:\n    C:\n      events: \"[]\"\n      schema:\n        properties:\n          name: {type: " +
 			"txt}", "line 8, column 24: JSON Schema: "},
 		{"misspelt keyword", "a:" + events + "\n  commands:\n    C: {events: \"[]\", schema: {properties: {n: {minimun: 1}}}}",
 			"line 4, column 49: JSON Schema has no \"minimun\"; did you mean minimum?"},
 		{"properties forgotten", "a:" + events + "\n  commands:\n    C: {events: \"[]\", schema: {name: {type: string}}}",
-			"line 4, column 32: JSON Schema has no \"name\"; what an object has stands under properties"},
-		{"schema elsewhere", "a:" + events + "\n  commands:\n    C: {events: \"[]\", schema: {$ref: \"file:///etc/passwd\"}}", "none is fetched"},
+			"line 4, column 32: JSON Schema has no \"name\"; the members of an object belong under properties"},
+		{"schema elsewhere", "a:" + events + "\n  commands:\n    C: {events: \"[]\", schema: {$ref: \"file:///etc/passwd\"}}", "external " +
+			"schemas are not fetched"},
 		{"pattern of a schema", "a:" + events + "\n  commands:\n    C: {events: \"[]\", schema: {pattern: \"(\"}}",
 			"line 4, column 41: JSON Schema"},
 		{"event of a test", "a:" + events + "\n  tests: [{given: [{Mad: {}}], state: {}}]",
 			"line 3, column 21: an event of a test has no \"Mad\"; did you mean Made?"},
 		{"command of a test", "a:" + events + "\n  tests: [{when: {C: {}}, then: []}]", "line 3, column 19: a has no command \"C\""},
-		{"then without when", "a:" + events + "\n  tests: [{then: []}]", "line 3, column 11: a test has when"},
+		{"then without when", "a:" + events + "\n  tests: [{then: []}]", "line 3, column 11: a test needs both when"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			_, err := Parse([]byte(test.model))
@@ -142,8 +143,9 @@ order:
       rules: [{check: "!exists", message: "it is placed"}]
       events: "[{'type': 'Placed', 'data': data}]"
     Raise:
-      rules: [{check: "double(data.by) > 0.0", message: "by is to be above zero"}]
-      events: "[{'type': 'Raised', 'data': {'total': double(state.total) + double(data.by)}}, {'type': 'Noted', 'data': {'who': metadata.?user.orValue('nobody')}}]"
+      rules: [{check: "double(data.by) > 0.0", message: "by must be above zero"}]
+      events: "[{'type': 'Raised', 'data': {'total': double(state.total) + double(data.by)}},` +
+	` {'type': 'Noted', 'data': {'who': metadata.?user.orValue('nobody')}}]"
     Dynamic: {events: "[{'type': data.type}]"}
     Loop: {events: "data.l.all(a, data.l.all(b, data.l.all(c, a != b || b != c || true))) ? [] : []"}
     Ask: {handler: "http://127.0.0.1:9000/ask"}
@@ -163,15 +165,16 @@ func TestDecide(t *testing.T) {
 		{"accepted", "Place", placed, false, `Placed {"at":"2026-03-01T00:00:00Z","lines":[{"n":2,"sku":"a<b"}],"total":5}`, 0},
 		{"two events", "Raise", `{"by": 2}`, true, `Raised {"total":7.0}, Noted {"who":"nobody"}`, 0},
 		{"rule", "Place", placed, true, "it is placed", Rule},
-		{"rule that fails", "Raise", `{}`, true, `Raise: the rule "by is to be above zero" cannot be checked: by is missing`, Rule},
+		{"rule that fails", "Raise", `{}`, true, `Raise: the rule "by must be above zero" cannot be checked: by is missing`, Rule},
 		{"schema", "Place", `{"total": -1, "at": "soon"}`, false, "total: minimum: got -1, want 0", Invalid},
 		{"schema, other fault", "Place", `{"total": -1, "at": "soon"}`, false, "at: 'soon' is not valid date-time", Invalid},
 		{"schema, missing", "Place", `{}`, false, "the data of Place: missing property 'total'", Invalid},
 		{"no JSON", "Place", `{"total"`, false, "it is not JSON", Invalid},
-		{"two values", "Place", `{"total":1} {}`, false, "something follows", Invalid},
+		{"two values", "Place", `{"total":1} {}`, false, "unexpected data after", Invalid},
 		{"no object", "Place", `[1]`, false, "JSON object", Invalid},
 		{"no UTF-8", "Place", "{\"total\":1,\"x\":\"\xff\"}", false, "UTF-8", Invalid},
-		{"too many digits", "Place", `{"total": 1, "a": [12345678901234567890]}`, false, "a/0: 12345678901234567890 has more digits than a number keeps", Invalid},
+		{"too many digits", "Place", `{"total": 1, "a": [12345678901234567890]}`, false, "a/0: 12345678901234567890 has more digits than a " +
+			"number can hold", Invalid},
 		{"too many decimals", "Place", `{"total": 1.00000000000000000001}`, false, "more digits", Invalid},
 		{"event that the row refuses", "Place", `{"total": 1, "at": "2026-03-01T00:00:00Z"}`, false, "lines is missing", Rule},
 		{"unknown command", "Plce", `{}`, false, `order has no command "Plce"; did you mean Place?`, Unknown},
@@ -217,7 +220,7 @@ func TestHandler(t *testing.T) {
 	}
 	var refused *Refused
 	if _, _, err := m.Decide(Aggregate{Type: "order", ID: "7"}, &Command{Name: "Ask"}); err == nil || errors.As(err, &refused) {
-		t.Errorf("the model decided, or refused, what own code is to decide: %v", err)
+		t.Errorf("the model decided, or refused, what a handler must decide: %v", err)
 	}
 }
 
@@ -245,9 +248,9 @@ func TestColumns(t *testing.T) {
 	raised := step("Raised", `{"total": 5.5}`)
 	state(`{"lines":"[1,{\"a\":2.0}]","placed":"2026-03-01T00:00:00Z","total":5.5}`)
 	effect, err := m.Effect(&raised[0])
-	told, gone := effect.Row, effect.Delete
-	if err != nil || gone || told.Get("total").Float64() != 5.5 || told.Get("lines").State != connectors.Absent {
-		t.Errorf("told %v, %v, %v", told, gone, err)
+	reported, gone := effect.Row, effect.Delete
+	if err != nil || gone || reported.Get("total").Float64() != 5.5 || reported.Get("lines").State != connectors.Absent {
+		t.Errorf("got %v, %v, %v", reported, gone, err)
 	}
 	step("Noted", `{"x": 1}`)
 	if a.Version != 3 || !a.Exists() {
@@ -274,7 +277,7 @@ func TestAppend(t *testing.T) {
 		{"ordr", Event{Type: "Noted"}, Unknown, `no aggregate type "ordr"; did you mean order?`},
 		{"order", Event{Type: "Note"}, Invalid, `order has no event "Note"; did you mean Noted?`},
 		{"order", Event{}, Invalid, "event 1 has no event_type"},
-		{"order", Event{Type: "Noted", Data: []byte("[]")}, Invalid, "the data of Noted: it is to be a JSON object"},
+		{"order", Event{Type: "Noted", Data: []byte("[]")}, Invalid, "the data of Noted: it must be a JSON object"},
 		{"order", Event{Type: "Noted", Metadata: []byte("1")}, Invalid, "the metadata of Noted"},
 		{"order", Event{Type: "Placed", Data: []byte(`{"total":"x"}`)}, Invalid, "Placed has no value for column total of the row"},
 	} {
@@ -286,7 +289,8 @@ func TestAppend(t *testing.T) {
 		}
 	}
 	var none *Model
-	got, after, err := none.Append(Aggregate{Type: "anything", ID: "1"}, &Command{Now: noon, Metadata: []byte(`{"user":"u7"}`)}, []Event{{Type: "Happened"}})
+	got, after, err := none.Append(Aggregate{Type: "anything", ID: "1"}, &Command{Now: noon, Metadata: []byte(`{"user":"u7"}`)},
+		[]Event{{Type: "Happened"}})
 	if err != nil || !after.Exists() || string(got[0].Data) != "{}" || string(got[0].Metadata) != `{"user":"u7"}` {
 		t.Errorf("without a model: %+v, %+v, %v", got, after, err)
 	}
@@ -297,11 +301,13 @@ func TestSchemas(t *testing.T) {
 	const model = `a: {events: {X: }, commands: {C: {events: "[]", schema: %s}}}`
 	for _, schema := range []string{
 		`{properties: {minimun: {type: string}, x: {x-ui: {a: 1}}}, default: {a: 1}, enum: [{b: 1}], additionalProperties: false}`,
-		`{$ref: "#/$defs/d", $defs: {d: {type: object}}}`, `{$schema: "http://json-schema.org/draft-07/schema#", definitions: {d: true}, dependencies: {a: [b]}}`, "true",
+		`{$ref: "#/$defs/d", $defs: {d: {type: object}}}`,
+		`{$schema: "http://json-schema.org/draft-07/schema#", definitions: {d: true}, dependencies: {a: [b]}}`, "true",
 	} {
 		mustParse(t, fmt.Sprintf(model, schema))
 	}
-	for _, schema := range []string{`{items: {tipe: 1}}`, `{anyOf: [{}, {tipe: 1}]}`, `{$defs: {d: {not: {tipe: 1}}}}`, `{if: true, then: {patternProperties: {a: {tipe: 1}}}}`} {
+	for _, schema := range []string{`{items: {tipe: 1}}`, `{anyOf: [{}, {tipe: 1}]}`, `{$defs: {d: {not: {tipe: 1}}}}`,
+		`{if: true, then: {patternProperties: {a: {tipe: 1}}}}`} {
 		if _, err := Parse(fmt.Appendf(nil, model, schema)); err == nil || !strings.Contains(err.Error(), "did you mean type?") {
 			t.Errorf("%s: %v", schema, err)
 		}
@@ -311,8 +317,10 @@ func TestSchemas(t *testing.T) {
 // TestChangedModel checks that a changed model reads earlier events, and validates only new ones.
 func TestChangedModel(t *testing.T) {
 	before := mustParse(t, `a: {events: {Made: {set: "{'name': data.name}"}, Gone: }}`)
-	after := mustParse(t, `a: {events: {Made: {set: "{'name': data.name, 'phone': data.phone, 'size': int(data.size), ?'city': data.?city}"}}}`)
-	list, _, err := before.Append(Aggregate{Type: "a", ID: "1"}, &Command{Now: noon}, []Event{{Type: "Made", Data: []byte(`{"name":"Ana","size":"large"}`)}, {Type: "Gone"}})
+	after := mustParse(t, `a: {events: {Made: {set: "{'name': data.name, 'phone': data.phone, 'size': int(data.size), `+
+		`?'city': data.?city}"}}}`)
+	list, _, err := before.Append(Aggregate{Type: "a", ID: "1"}, &Command{Now: noon},
+		[]Event{{Type: "Made", Data: []byte(`{"name":"Ana","size":"large"}`)}, {Type: "Gone"}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -334,7 +342,8 @@ func TestChangedModel(t *testing.T) {
 // TestHash checks that a read model is rebuilt only after changes that affect its rows.
 func TestHash(t *testing.T) {
 	model := func(set, rule string) string {
-		return mustParse(t, fmt.Sprintf(`a: {events: {X: {set: "%s"}}, commands: {C: {rules: [{check: "%s", message: no}], events: "[]"}}}`, set, rule)).Hash("a")
+		return mustParse(t, fmt.Sprintf(`a: {events: {X: {set: "%s"}}, commands: {C: {rules: [{check: "%s", message: no}], events: "[]"}}}`,
+			set, rule)).Hash("a")
 	}
 	first := model("{'b': data.b}", "exists")
 	if first != model("{'b': data.b}", "!exists") {
@@ -348,7 +357,8 @@ func TestHash(t *testing.T) {
 func BenchmarkDecide(b *testing.B) {
 	m := mustParse(b, string(Sample))
 	a := Aggregate{Type: "customer", ID: "C1"}
-	_, a, err := m.Append(a, &Command{Now: noon}, []Event{{Type: "CustomerCreated", Data: []byte(`{"name":"Ana","email":"a@example.org","city":"Lisbon"}`)}})
+	_, a, err := m.Append(a, &Command{Now: noon},
+		[]Event{{Type: "CustomerCreated", Data: []byte(`{"name":"Ana","email":"a@example.org","city":"Lisbon"}`)}})
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -361,7 +371,8 @@ func BenchmarkDecide(b *testing.B) {
 
 func BenchmarkEvolve(b *testing.B) {
 	m := mustParse(b, string(Sample))
-	e := Event{Type: "CustomerCreated", AggregateType: "customer", AggregateID: "C1", Version: 1, CreatedAt: noon, Data: []byte(`{"name":"Ana","email":"a@example.org","city":"Lisbon"}`), Metadata: []byte("{}")}
+	e := Event{Type: "CustomerCreated", AggregateType: "customer", AggregateID: "C1", Version: 1, CreatedAt: noon,
+		Data: []byte(`{"name":"Ana","email":"a@example.org","city":"Lisbon"}`), Metadata: []byte("{}")}
 	for b.Loop() {
 		if _, err := m.Evolve(Aggregate{Type: "customer", ID: "C1"}, &e); err != nil {
 			b.Fatal(err)

@@ -81,11 +81,11 @@ func parseAny(text []byte) (map[string]any, error) {
 		return nil, fmt.Errorf("it is not JSON: %w", err)
 	}
 	if _, err := dec.Token(); !errors.Is(err, io.EOF) {
-		return nil, errors.New("it is not JSON: something follows the first value")
+		return nil, errors.New("it is not JSON: unexpected data after the first value")
 	}
 	m, ok := v.(map[string]any)
 	if !ok {
-		return nil, errors.New("it is to be a JSON object")
+		return nil, errors.New("it must be a JSON object")
 	}
 	_, err := numbers(m, "")
 	return m, err
@@ -111,7 +111,7 @@ func numbers(v any, path string) (any, error) {
 		if n, exact := number(string(x)); exact {
 			return n, nil
 		}
-		return nil, fmt.Errorf("%s: %s has more digits than a number keeps; send it as text", path[1:], x)
+		return nil, fmt.Errorf("%s: %s has more digits than a number can hold; send it as a string", path[1:], x)
 	}
 	return v, nil
 }

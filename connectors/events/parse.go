@@ -68,7 +68,7 @@ func Parse(model []byte) (*Model, error) {
 		}
 		for _, x := range all {
 			if !typeName.MatchString(x.name) {
-				p.wrong(x.key, "the aggregate type %q is to begin with a letter, with letters, digits, - and _ behind it", x.name)
+				p.wrong(x.key, "the aggregate type %q must begin with a letter, followed by letters, digits, - and _", x.name)
 				continue
 			}
 			m.types[x.name] = p.aggregate(m, x)
@@ -130,13 +130,13 @@ func (p *page) events(t *aggregateType, n *yaml.Node) {
 		e := &eventType{}
 		t.events[x.name], t.eventNames = e, append(t.eventNames, x.name)
 		if x.name == ErasedType && len(t.personal) > 0 {
-			p.wrong(x.key, "%s is the event by which Sluice says that personal data was erased; give yours another name", x.name)
+			p.wrong(x.key, "%s is reserved for the event that records an erasure of personal data; choose another name", x.name)
 		}
 		for _, y := range p.members(x.value, "the event "+x.name, "set", "delete") {
 			fmt.Fprintf(sum, "%q %s %q\n", x.name, y.name, strings.TrimSpace(y.value.Value))
 			if y.name == "delete" {
 				if e.delete = isTrue(y.value); !e.delete {
-					p.wrong(y.value, "delete is to be true, or to be left out")
+					p.wrong(y.value, "delete must be true or omitted")
 				}
 				continue
 			}
@@ -162,7 +162,7 @@ func isTrue(n *yaml.Node) bool { return n.Value == "true" && n.ShortTag() == "!!
 // set parses a map from column to value, and adds its columns to t, a read model of the aggregate type of.
 func (p *page) set(of *aggregateType, t *table, what string, x *expression) (set []setter) {
 	if x.root().Kind() != celast.MapKind {
-		p.wrong(x.node, "%s is to be a map from column to value, such as {'city': data.city}", what)
+		p.wrong(x.node, "%s must be a map from column to value, such as {'city': data.city}", what)
 		return nil
 	}
 	for _, entry := range x.root().AsMap().Entries() {
@@ -172,24 +172,24 @@ func (p *page) set(of *aggregateType, t *table, what string, x *expression) (set
 		at := slices.IndexFunc(t.shape.Names, func(n string) bool { return strings.EqualFold(n, name) })
 		switch {
 		case !ok || name == "":
-			p.wrongIn(x, key, "the name of a column is to stand here, as a text")
+			p.wrongIn(x, key, "expected a column name as a string")
 		case slices.Contains(reserved, strings.ToLower(name)) || strings.HasPrefix(name, "_"):
-			p.wrongIn(x, key, "a column cannot be called %s: names that begin with _ and %s are those of Sluice", name, strings.Join(reserved, ", "))
+			p.wrongIn(x, key, "a column cannot be called %s: names that begin with _ and %s are reserved", name, strings.Join(reserved, ", "))
 		case slices.ContainsFunc(set, func(s setter) bool { return s.at == at }):
 			p.wrongIn(x, key, "%s is set twice", name)
 		case !fits:
-			p.wrongIn(x, value, "no column holds values of type %s; string(…) makes a text", x.typeOf(value))
+			p.wrongIn(x, value, "no column holds values of type %s; convert it with string(…)", x.typeOf(value))
 		case at < 0:
 			at = len(t.kinds)
 			t.shape.Names, t.kinds = append(t.shape.Names, name), append(t.kinds, kind)
 		case t.shape.Names[at] != name:
-			p.wrongIn(x, key, "another event calls the column %s; names of columns differ in more than case", t.shape.Names[at])
+			p.wrongIn(x, key, "another event calls the column %s; column names must differ in more than case", t.shape.Names[at])
 		case t.kinds[at] == schema.Void || t.kinds[at] == schema.Long && kind == schema.Double:
 			t.kinds[at] = kind
 		case kind != schema.Void && kind != t.kinds[at] && !(kind == schema.Long && t.kinds[at] == schema.Double):
 			p.wrongIn(x, value, "%s is %s here, and %s where another event sets it", name, kind, t.kinds[at])
 		}
-		set = append(set, setter{at, p.program(x, value), of.tellsPersonal(value)})
+		set = append(set, setter{at, p.program(x, value), of.usesPersonal(value)})
 	}
 	return set
 }
@@ -235,7 +235,7 @@ func (p *page) command(t *aggregateType, of member) *command {
 			events = x.key
 			if e := compile(x.value, "events"); e != nil {
 				if k := e.typeOf(e.root()).Kind(); k != types.ListKind && k != types.DynKind {
-					p.wrong(x.value, "events is to be a list, such as [{'type': '%s', 'data': data}]", t.eventNames[0])
+					p.wrong(x.value, "events must be a list, such as [{'type': '%s', 'data': data}]", t.eventNames[0])
 				}
 				p.leadsTo(t, e, e.root())
 				c.events = p.program(e, e.root())
@@ -243,15 +243,16 @@ func (p *page) command(t *aggregateType, of member) *command {
 		case "handler":
 			c.handler = p.text(x.value, "handler")
 			if u, err := url.Parse(c.handler); c.handler != "" && (err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "") {
-				p.wrong(x.value, "handler is to be a URL such as http://127.0.0.1:9000/merge")
+				p.wrong(x.value, "handler must be a URL such as http://127.0.0.1:9000/merge")
 			}
 		}
 	}
 	switch {
 	case c.handler != "" && (rules != nil || events != nil):
-		p.wrong(cmp.Or(rules, events), "%s has a handler, which decides alone: leave out rules and events, or the handler", of.name)
+		p.wrong(cmp.Or(rules, events), "%s has a handler, which makes the whole decision: remove either rules and events, or the handler",
+			of.name)
 	case c.handler == "" && events == nil:
-		p.wrong(of.key, "%s leads to nothing: it needs events, or a handler", of.name)
+		p.wrong(of.key, "%s has no effect: it needs events, or a handler", of.name)
 	}
 	return c
 }
@@ -268,12 +269,12 @@ func (p *page) rule(n *yaml.Node, compile func(*yaml.Node, string) *expression) 
 			return rule{message: "-"}
 		}
 		if k := e.typeOf(e.root()).Kind(); k != types.BoolKind && k != types.DynKind {
-			p.wrong(x.value, "check is to give true or false, and gives %s", e.typeOf(e.root()))
+			p.wrong(x.value, "check must return true or false, but returns %s", e.typeOf(e.root()))
 		}
 		r.check = p.program(e, e.root())
 	}
 	if n.Kind == yaml.MappingNode && (r.check == nil || r.message == "") {
-		p.wrong(n, "a rule needs check, and message for those whom it refuses")
+		p.wrong(n, "a rule needs check, and a message to return when it refuses a command")
 	}
 	return r
 }
@@ -306,7 +307,7 @@ func (p *page) leadsTo(t *aggregateType, x *expression, e celast.Expr) {
 					p.wrongIn(x, value, "%s has no event %q%s", t.name, is, meant(is, t.eventNames))
 				}
 			case name != "data":
-				p.wrongIn(x, key, "an event has type and data, and no %q", name)
+				p.wrongIn(x, key, "an event has only type and data, not %q", name)
 			case value.Kind() == celast.MapKind:
 				p.leaks(t, x, value)
 			}

@@ -21,7 +21,7 @@ func (p *page) personal(t *aggregateType, n *yaml.Node) {
 		}
 	}
 	if len(t.personal) == 0 {
-		p.wrong(n, "personal is to name members of the data of events, such as [name, email]")
+		p.wrong(n, "personal must name members of the data of events, such as [name, email]")
 	}
 	slices.Sort(t.personal)
 }
@@ -38,15 +38,15 @@ func (p *page) meantPersonal(t *aggregateType, n *yaml.Node) {
 	}
 }
 
-// tellsPersonal reports whether a value of the row may contain personal data of the event, and records the members that
+// usesPersonal reports whether a value of the row may contain personal data of the event, and records the members that
 // it uses.
-func (t *aggregateType) tellsPersonal(value celast.Expr) bool {
-	tells := false
+func (t *aggregateType) usesPersonal(value celast.Expr) bool {
+	found := false
 	whole := namesIn(value, "data", func(_ celast.Expr, name string) {
 		t.notes(name)
-		tells = tells || slices.Contains(t.personal, name)
+		found = found || slices.Contains(t.personal, name)
 	})
-	return tells || whole && len(t.personal) > 0
+	return found || whole && len(t.personal) > 0
 }
 
 // notes records that events have a member.
@@ -71,7 +71,7 @@ func (p *page) leaks(t *aggregateType, x *expression, data celast.Expr) {
 		}
 		of, column := value.AsSelect().Operand(), value.AsSelect().FieldName()
 		if of.Kind() == celast.IdentKind && of.AsIdent() == "state" && t.isPersonal(column) {
-			p.wrongIn(x, value, "state.%s is personal, and %s would keep it as it is, for good: name %s under personal, too", column, name, name)
+			p.wrongIn(x, value, "state.%s is personal, and %s would store it unencrypted forever: list %s under personal, too", column, name, name)
 		}
 	}
 }

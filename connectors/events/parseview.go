@@ -109,7 +109,7 @@ func (p *page) viewStep(t *aggregateType, v *view, x member, scope func() (*cel.
 		case at < v.keys && !has:
 			p.wrong(x.value, "%s needs the key column %s to find its row, as in \"{'%s': data.%s}\"", x.name, name, name, name)
 		case at >= v.keys && has && step.delete:
-			p.wrong(x.value, "delete takes only the columns of the key, and %s is none of them", name)
+			p.wrong(x.value, "delete takes only the columns of the key, and %s is not one of them", name)
 		}
 	}
 	return step
@@ -119,7 +119,7 @@ func (p *page) viewStep(t *aggregateType, v *view, x member, scope func() (*cel.
 // rows that an aggregate has in a view, so it could not clear them.
 func (p *page) viewExpression(t *aggregateType, x member, scope func() (*cel.Env, error)) *expression {
 	e := p.compile(x.value, x.name, scope)
-	if e != nil && t.tellsPersonal(e.root()) {
+	if e != nil && t.usesPersonal(e.root()) {
 		p.wrong(x.value, "a view cannot use personal data (%s), since it would not be erased there; join the view with %s by aggregate_id",
 			strings.Join(t.personal, ", "), t.name)
 	}

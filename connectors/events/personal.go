@@ -78,8 +78,8 @@ func (m members) encode() (json.RawMessage, error) {
 	return bytes.TrimSpace(b.Bytes()), err
 }
 
-// told returns the names with a value other than null.
-func (m members) told(names []string) (out []string) {
+// nonNull returns the names with a value other than null.
+func (m members) nonNull(names []string) (out []string) {
 	for _, name := range names {
 		if v := bytes.TrimSpace(m[name]); len(v) > 0 && string(v) != "null" {
 			out = append(out, name)
@@ -99,7 +99,7 @@ func (m *Model) Seal(e *Event, key func() (KeyID, []byte, error)) (*Event, error
 	if err != nil {
 		return nil, fmt.Errorf("the data of %s: %w", e.Type, err)
 	}
-	if names = data.told(names); len(names) == 0 {
+	if names = data.nonNull(names); len(names) == 0 {
 		return e, nil
 	}
 	id, by, err := key()
@@ -167,14 +167,14 @@ func (m *Model) Open(e *Event, keys Keys) error {
 	for _, name := range sealed.Members {
 		var text string
 		if err := json.Unmarshal(data[name], &text); err != nil {
-			return fmt.Errorf("%s of event %s is not encrypted, and is to be: %w", name, e.ID, err)
+			return fmt.Errorf("%s of event %s should be encrypted, but is not: %w", name, e.ID, err)
 		}
 		raw, err := encoding.DecodeString(strings.TrimPrefix(text, sealedMark))
 		if err == nil {
 			data[name], err = c.Decrypt(raw, e.about(name)...)
 		}
 		if err != nil {
-			return fmt.Errorf("%s of event %s of %s cannot be decrypted; it is not what the store has written there: %w", name, e.ID,
+			return fmt.Errorf("%s of event %s of %s cannot be decrypted; it differs from what the store wrote: %w", name, e.ID,
 				aggregate, err)
 		}
 	}
@@ -189,7 +189,7 @@ func (e *Event) blank(names []string) error {
 	if err != nil {
 		return err
 	}
-	if names = data.told(names); len(names) == 0 {
+	if names = data.nonNull(names); len(names) == 0 {
 		return nil
 	}
 	for _, name := range names {
@@ -219,8 +219,8 @@ func (m *Model) Erase(a Aggregate, c *Command, by string) ([]Event, Aggregate, e
 	t, err := m.find(a.Type)
 	switch {
 	case m == nil || err == nil && len(t.personal) == 0:
-		return nil, a, refuse(Rule, "the model of the event store does not say what is personal of %s, so nothing is encrypted "+
-			"that could be erased; personal: [name] under the aggregate type says it of events to come", a.Type)
+		return nil, a, refuse(Rule, "the model of the event store declares no personal data for %s, so nothing is encrypted or can be erased; "+
+			"add personal: [name] under the aggregate type to cover future events", a.Type)
 	case err != nil:
 		return nil, a, err
 	case a.Version == 0:
@@ -247,29 +247,29 @@ func (t *aggregateType) forgotten(a *Aggregate, c *Command, e *Event) error {
 	if err != nil {
 		return refuse(Invalid, "the data of %s: %v", e.Type, err)
 	}
-	names := data.told(t.personal)
+	names := data.nonNull(t.personal)
 	if len(names) == 0 {
 		return nil
 	}
 	if c.Forgets {
 		return e.blank(names)
 	}
-	return refuse(Rule, "the personal data of %s %s was erased on %s, and none is kept of it since, as %s of %s would be: "+
-		"who comes back gets another id",
+	return refuse(Rule, "the personal data of %s %s was erased on %s, and no more can be stored, including %s of %s: use a new id for a "+
+		"person who returns",
 		a.Type, a.ID, a.ErasedAt.Format(time.DateOnly), strings.Join(names, ", "), e.Type)
 }
 
 // erased returns the columns that an event of ErasedType sets.
-func (t *aggregateType) erased(told connectors.Row, data map[string]any) (_ connectors.Row, gone bool) {
+func (t *aggregateType) erased(partial connectors.Row, data map[string]any) (_ connectors.Row, gone bool) {
 	if data["deleted"] == true {
 		return connectors.Row{}, true
 	}
 	for _, e := range t.events {
 		for _, set := range e.set {
 			if set.personal {
-				told.Values[set.at] = connectors.NullValue()
+				partial.Values[set.at] = connectors.NullValue()
 			}
 		}
 	}
-	return told, false
+	return partial, false
 }

@@ -149,7 +149,7 @@ func TestErase(t *testing.T) {
 	m := mustParse(t, persons)
 	a, log := Aggregate{Type: "person", ID: "1"}, []Event(nil)
 	key := bytes.Repeat([]byte{7}, KeySize)
-	tell := func(list []Event, after Aggregate, err error) {
+	describe := func(list []Event, after Aggregate, err error) {
 		t.Helper()
 		if err != nil {
 			t.Fatal(err)
@@ -168,9 +168,9 @@ func TestErase(t *testing.T) {
 	if _, _, err := m.Erase(a, command(), ""); err == nil {
 		t.Error("nobody was erased")
 	}
-	tell(m.Append(a, command(), one("Created", `{"name":"Ana","email":"a@b","city":"Oslo"}`)))
-	tell(m.Append(a, command(), one("Written", `{"old_email":"a@b","email":"a@c"}`)))
-	tell(m.Erase(a, command(), "bo"))
+	describe(m.Append(a, command(), one("Created", `{"name":"Ana","email":"a@b","city":"Oslo"}`)))
+	describe(m.Append(a, command(), one("Written", `{"old_email":"a@b","email":"a@c"}`)))
+	describe(m.Erase(a, command(), "bo"))
 	want := map[string]any{"name": nil, "email": nil, "greeting": nil, "city": "Oslo"}
 	if !reflect.DeepEqual(a.State(), want) || a.ErasedAt.IsZero() {
 		t.Errorf("the row is %v, erased at %s", a.State(), a.ErasedAt)
@@ -181,12 +181,12 @@ func TestErase(t *testing.T) {
 	var no *Refused
 	if _, _, err := m.Append(a, command(), one("Written", `{"email":"a@d"}`)); !errors.As(err, &no) || no.Reason != Rule ||
 		!strings.Contains(no.Text, "email") {
-		t.Errorf("personal data of who is forgotten: %v", err)
+		t.Errorf("personal data of an erased aggregate: %v", err)
 	}
-	tell(m.Append(a, command(), one("Moved", `{"city":"Rome"}`)))
+	describe(m.Append(a, command(), one("Moved", `{"city":"Rome"}`)))
 	late := command()
 	late.Forgets = true
-	tell(m.Append(a, late, one("Created", `{"name":"Ana","email":"a@b","city":"Bonn"}`)))
+	describe(m.Append(a, late, one("Created", `{"name":"Ana","email":"a@b","city":"Bonn"}`)))
 	want["city"] = "Bonn"
 	again := Aggregate{Type: "person", ID: "1"}
 	for i := range log {
@@ -232,15 +232,15 @@ func TestErase(t *testing.T) {
 func TestPersonalMistakes(t *testing.T) {
 	const rest = "\n  events: {Made: {set: \"{'name': data.name, 'city': data.city}\"}}"
 	for _, test := range []struct{ name, model, want string }{
-		{"none", "a:\n  personal: []" + rest, "line 2, column 13: personal is to name members"},
-		{"no list", "a:\n  personal: name" + rest, "line 2, column 13: personal is to be a list"},
+		{"none", "a:\n  personal: []" + rest, "line 2, column 13: personal must name members"},
+		{"no list", "a:\n  personal: name" + rest, "line 2, column 13: personal must be a list"},
 		{"twice", "a:\n  personal: [name, name]" + rest, "line 2, column 20: personal has \"name\" twice"},
 		{"misspelt", "a:\n  personal: [nam]" + rest, "line 2, column 14: no event has nam; did you mean name?"},
 		{"reserved", "a:\n  personal: [name]\n  events: {PersonalDataErased: {set: \"{'name': data.name}\"}}",
-			"line 3, column 12: PersonalDataErased is the event"},
+			"line 3, column 12: PersonalDataErased is reserved"},
 		{"copied", "a:\n  personal: [name]" + rest + "\n  commands:\n    C: {events: \"[{'type': 'Made', 'data': {'name': data.name, " +
 			"'city': state.name}}]\"}",
-			"state.name is personal, and city would keep it as it is"},
+			"state.name is personal, and city would store it unencrypted"},
 		{"right", "a:\n  personal: [name, phone]" + rest, ""},
 	} {
 		_, err := Parse([]byte(test.model))

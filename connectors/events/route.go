@@ -31,7 +31,7 @@ func ParseRoute(text string) (*Route, error) {
 			" (in container 'aggregate')"))
 	}
 	if ast.OutputType().Kind() != types.StringKind {
-		return nil, fmt.Errorf("it gives %s, and is to give a text, such as id.split('/')[0]", ast.OutputType())
+		return nil, fmt.Errorf("it returns %s, but must return a string, such as id.split('/')[0]", ast.OutputType())
 	}
 	program, err := env.Program(ast, cel.EvalOptions(cel.OptOptimize), cel.CostLimit(maxCost))
 	if err != nil {
@@ -48,10 +48,10 @@ func (r *Route) Of(aggregateType, id string) (string, error) {
 	out, _, err := r.program.Eval(map[string]any{"aggregate.type": aggregateType, "aggregate.id": id})
 	text, ok := out.(types.String)
 	if err == nil && !ok {
-		err = errors.New("it gives no text")
+		err = errors.New("it does not return a string")
 	}
 	if err != nil {
-		return "", refuse(Invalid, "events.route says nothing of %s: %v", Key(aggregateType, id), err)
+		return "", refuse(Invalid, "events.route fails for %s: %v", Key(aggregateType, id), err)
 	}
 	return string(text), nil
 }

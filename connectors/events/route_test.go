@@ -10,8 +10,8 @@ func TestRoutes(t *testing.T) {
 	for _, c := range []struct{ route, kind, id, want, fault string }{
 		{"id.split('/')[0]", "order", "acme/order-7", "acme", ""},
 		{"type == 'order' ? id.split('/')[0] : id", "customer", "acme", "acme", ""},
-		{"id.split('/')[1]", "order", "acme", "", "events.route says nothing of order/acme"},
-		{"size(id)", "", "", "", "is to give a text"},
+		{"id.split('/')[1]", "order", "acme", "", "events.route fails for order/acme"},
+		{"size(id)", "", "", "", "must return a string"},
 		{"id.spilt('/')", "", "", "", "line 1, column 9"},
 		{"data.tenant", "", "", "", "undeclared reference to 'data'"},
 	} {

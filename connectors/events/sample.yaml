@@ -3,8 +3,8 @@
 #
 #   sluice events test FILE      checks this file and runs the tests at its end
 #
-# Texts in double quotes are expressions of CEL (https://cel.dev). They can name
-#   data       what the command, or the event, says
+# Strings in double quotes are CEL expressions (https://cel.dev). They can use
+#   data       the data of the command or the event
 #   state      the row of the customer; columns that are not set are null
 #   metadata   what was sent beside the data: who, from where
 #   id         the customer's id          version   how many events there are
@@ -12,7 +12,7 @@
 #   exists     whether there is a row     now       the time of the command
 
 customer:
-  # What is personal in the data of events can be encrypted, and erased for good when a customer asks to be forgotten. It takes a
+  # Personal data in events can be encrypted, and erased permanently when a customer asks to be forgotten. That needs a
   # master key in the connector's events.personal.secret.
   # personal: [name, email, old_email, new_email]
 
@@ -25,7 +25,7 @@ customer:
           name: {type: string, minLength: 1}
           email: {type: string, format: email}
           city: {type: string}
-      rules: # each one is to be true; the message of the first that is not is the answer
+      rules: # each must be true; the first that fails returns its message
         - {check: "!exists", message: "the customer is there already"}
       events: "[{'type': 'CustomerCreated', 'data': data}]"
 
@@ -45,7 +45,7 @@ customer:
       schema: {type: object, required: [email], properties: {email: {type: string, format: email}}}
       rules:
         - {check: "exists", message: "no such customer"}
-      # No event where nothing changes: the command is accepted, and nothing is kept.
+      # No event if nothing changes: the command is accepted, and nothing is kept.
       events: "data.email == state.email ? [] : [{'type': 'CustomerEmailUpdated', 'data': {'old_email': state.email, 'new_email': data.email}}]"
 
     DeleteCustomer:

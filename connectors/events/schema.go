@@ -16,7 +16,7 @@ import (
 type offline struct{}
 
 func (offline) Load(string) (any, error) {
-	return nil, errors.New("a schema is written out in the model; none is fetched")
+	return nil, errors.New("a schema must be inline in the model; external schemas are not fetched")
 }
 
 const schemaURL = "model:///schema"
@@ -151,7 +151,7 @@ func (p *page) keywords(n *yaml.Node) {
 		switch {
 		case !known && !strings.HasPrefix(key.Value, "x-"):
 			p.wrong(key, "JSON Schema has no %q%s", key.Value, cmp.Or(meant(key.Value, slices.Sorted(maps.Keys(keywords))),
-				"; what an object has stands under properties, and words of your own begin with x-"))
+				"; the members of an object belong under properties, and custom keywords must begin with x-"))
 		case is == schemas:
 			p.keywords(value)
 		case is == named && value.Kind == yaml.MappingNode:

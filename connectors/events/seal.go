@@ -37,7 +37,7 @@ type Cipher struct{ c cipher.AEAD }
 // NewCipher returns a Cipher for a key.
 func NewCipher(key []byte) (Cipher, error) {
 	if len(key) != KeySize {
-		return Cipher{}, fmt.Errorf("a key has %d bytes, and this one %d", KeySize, len(key))
+		return Cipher{}, fmt.Errorf("a key must have %d bytes, but this one has %d", KeySize, len(key))
 	}
 	block, err := aes.NewCipher(key)
 	if err != nil {

@@ -30,13 +30,13 @@ func appendJSON(dst []byte, v ref.Val) ([]byte, error) {
 		return strconv.AppendInt(dst, int64(x), 10), nil
 	case types.Uint:
 		if x > math.MaxInt64 {
-			return nil, fmt.Errorf("%d is too large for a number; make it a text", uint64(x))
+			return nil, fmt.Errorf("%d is too large for a number; use a string", uint64(x))
 		}
 		return strconv.AppendUint(dst, uint64(x), 10), nil
 	case types.Double:
 		f := float64(x)
 		if math.IsNaN(f) || math.IsInf(f, 0) {
-			return nil, fmt.Errorf("JSON has no number %v", f)
+			return nil, fmt.Errorf("JSON cannot represent the number %v", f)
 		}
 		start := len(dst)
 		if dst = strconv.AppendFloat(dst, f, 'g', -1, 64); !bytes.ContainsAny(dst[start:], ".e") {
@@ -59,7 +59,7 @@ func appendJSON(dst []byte, v ref.Val) ([]byte, error) {
 			key := it.Next()
 			name, ok := key.(types.String)
 			if !ok {
-				return nil, fmt.Errorf("a name in JSON is a text, not %v", key)
+				return nil, fmt.Errorf("a JSON member name must be a string, not %v", key)
 			}
 			names, members[string(name)] = append(names, string(name)), x.Get(key)
 		}
@@ -86,7 +86,7 @@ func appendJSON(dst []byte, v ref.Val) ([]byte, error) {
 		}
 		return append(dst, ']'), nil
 	}
-	return nil, fmt.Errorf("JSON has no %s", v.Type().TypeName())
+	return nil, fmt.Errorf("JSON cannot represent %s", v.Type().TypeName())
 }
 
 func appendText(dst []byte, s string) []byte {
@@ -137,7 +137,7 @@ func column(v ref.Val, want schema.Kind) (connectors.Value, error) {
 		out = connectors.Int(schema.Long, int64(x))
 	case types.Uint:
 		if x > math.MaxInt64 {
-			return out, fmt.Errorf("%d is too large for a number; make it a text", uint64(x))
+			return out, fmt.Errorf("%d is too large for a number; use a string", uint64(x))
 		}
 		return column(types.Int(x), want)
 	case types.Double:
@@ -161,7 +161,7 @@ func column(v ref.Val, want schema.Kind) (connectors.Value, error) {
 		return out, fmt.Errorf("no column holds a value of type %s", v.Type().TypeName())
 	}
 	if want != schema.Void && out.Kind != want {
-		return out, fmt.Errorf("the column is %s, and this is %s", want, out.Kind)
+		return out, fmt.Errorf("the column is %s, but the value is %s", want, out.Kind)
 	}
 	return out, nil
 }

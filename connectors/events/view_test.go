@@ -77,7 +77,7 @@ func TestMistakesInViews(t *testing.T) {
 		`a/b: {}`:                         `line 5, column 5: the name of the view "a/b"`,
 		`Z: {}`:                           "line 5, column 5: an aggregate type or another view is called Z",
 		`v: {key: [k]}`:                   "the view v has no events",
-		`v: {key: k}`:                     "key is to be a list",
+		`v: {key: k}`:                     "key must be a list",
 		`v: {key: [k, k]}`:                `key has "k" twice`,
 		`v: {events: {Mad: {set: "{}"}}}`: `line 5, column 18: a has no event "Mad"; did you mean Made?`,
 		`v: {events: {Made: }}`:           "it needs set or delete",

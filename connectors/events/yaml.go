@@ -28,12 +28,12 @@ func (p *page) read(text []byte) *yaml.Node {
 	dec := yaml.NewDecoder(bytes.NewReader(text))
 	err := dec.Decode(&doc)
 	if errors.Is(err, io.EOF) || err == nil && isNull(doc.Content[0]) {
-		p.wrongAt(1, 1, "the model is empty; `sluice events init` writes one to begin with")
+		p.wrongAt(1, 1, "the model is empty; `sluice events init` writes a sample")
 		return nil
 	}
 	if err == nil {
 		if err = dec.Decode(&more); err == nil {
-			p.wrong(&more, "a second document begins; a model is one")
+			p.wrong(&more, "unexpected second document; a model must be a single YAML document")
 			return nil
 		}
 	}
@@ -65,7 +65,7 @@ func (p *page) members(n *yaml.Node, what string, known ...string) []member {
 		return nil
 	}
 	if n.Kind != yaml.MappingNode {
-		p.wrong(n, "%s is to be a mapping, and this is %s", what, kindOf(n))
+		p.wrong(n, "%s must be a mapping, not %s", what, kindOf(n))
 		return nil
 	}
 	var all []member
@@ -73,13 +73,13 @@ func (p *page) members(n *yaml.Node, what string, known ...string) []member {
 		k, v := n.Content[i], n.Content[i+1]
 		switch {
 		case k.Kind != yaml.ScalarNode || k.ShortTag() == "!!merge":
-			p.wrong(k, "a name is to stand here")
+			p.wrong(k, "expected a name")
 		case slices.ContainsFunc(all, func(m member) bool { return m.name == k.Value }):
 			p.wrong(k, "%s has %q twice", what, k.Value)
 		case len(known) > 0 && !slices.Contains(known, k.Value):
 			p.wrong(k, "%s has no %q%s", what, k.Value, cmp.Or(meant(k.Value, known), "; it takes "+strings.Join(known, ", ")))
 		case v.Kind == yaml.AliasNode:
-			p.wrong(v, "aliases are not taken; write out what *%s stands for", v.Value)
+			p.wrong(v, "aliases are not supported; write out what *%s stands for", v.Value)
 		default:
 			all = append(all, member{k.Value, k, v})
 		}
@@ -93,7 +93,7 @@ func (p *page) items(n *yaml.Node, what string) []*yaml.Node {
 		return nil
 	}
 	if n.Kind != yaml.SequenceNode {
-		p.wrong(n, "%s is to be a list, and this is %s", what, kindOf(n))
+		p.wrong(n, "%s must be a list, not %s", what, kindOf(n))
 		return nil
 	}
 	return n.Content
@@ -102,7 +102,7 @@ func (p *page) items(n *yaml.Node, what string) []*yaml.Node {
 // text returns the text of a node. An empty text is a mistake.
 func (p *page) text(n *yaml.Node, what string) string {
 	if n.Kind != yaml.ScalarNode || isNull(n) || strings.TrimSpace(n.Value) == "" {
-		p.wrong(n, "%s is to be a text, and this is %s", what, kindOf(n))
+		p.wrong(n, "%s must be a string, not %s", what, kindOf(n))
 		return ""
 	}
 	return n.Value
@@ -140,7 +140,7 @@ func (p *page) value(n *yaml.Node) any {
 		}
 		return list
 	case yaml.AliasNode:
-		p.wrong(n, "aliases are not taken; write out what *%s stands for", n.Value)
+		p.wrong(n, "aliases are not supported; write out what *%s stands for", n.Value)
 		return nil
 	}
 	switch n.ShortTag() {
@@ -156,7 +156,7 @@ func (p *page) value(n *yaml.Node) any {
 		if n.Decode(&i) == nil {
 			return json.Number(strconv.FormatInt(i, 10))
 		}
-		p.wrong(n, "JSON has no number %s", n.Value)
+		p.wrong(n, "JSON cannot represent the number %s", n.Value)
 		return nil
 	}
 	return n.Value

@@ -9,6 +9,6 @@ func TestShape(t *testing.T) {
 		t.Errorf("%s\n%s", Shape(first), Shape(next))
 	}
 	if Shape(first) == Shape("permission denied") || Shape("topic a has no key") == Shape("topic b has no key") {
-		t.Error("other troubles are other troubles")
+		t.Error("unrelated errors are misclassified")
 	}
 }

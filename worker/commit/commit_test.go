@@ -102,7 +102,7 @@ func TestManyWriters(t *testing.T) {
 }
 
 // Writers that share a table check for new versions before they commit, so there are almost no conflicts.
-func TestWritersInTurnDoNotMeet(t *testing.T) {
+func TestAlternatingWritersDoNotConflict(t *testing.T) {
 	t.Parallel()
 	ctx := context.Background()
 	lake := mem.New("lake")
@@ -219,7 +219,7 @@ func TestTransient(t *testing.T) {
 	}
 }
 
-func TestCheckpointsComeByThemselves(t *testing.T) {
+func TestCheckpointsAreAutomatic(t *testing.T) {
 	t.Parallel()
 	ctx := context.Background()
 	b := mem.New("lake")
@@ -241,7 +241,7 @@ func TestCheckpointsComeByThemselves(t *testing.T) {
 func TestDeletedWhileOpen(t *testing.T) {
 	t.Parallel()
 	ctx := context.Background()
-	for name, again := range map[string]bool{"gone": false, "made anew": true} {
+	for name, again := range map[string]bool{"gone": false, "recreated": true} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			b := mem.New("lake")

@@ -137,7 +137,7 @@ type Append struct {
 }
 
 // ErrLost means that the progress in the table is not what the append continues. It wraps delta.ErrProgress.
-var ErrLost = fmt.Errorf("the progress was made by another writer: %w", delta.ErrProgress)
+var ErrLost = fmt.Errorf("another writer advanced the progress: %w", delta.ErrProgress)
 
 // Append commits files with their progress. It waits for its turn, rebases on commits of other writers, and settles an
 // unknown outcome (D3). The error is ErrLost, or delta.ErrReplaced if the table must be opened again and the uploaded

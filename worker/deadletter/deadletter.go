@@ -157,7 +157,7 @@ func (b *Box) Write(ctx context.Context, letters []connectors.DeadLetter, ranges
 			continue // another writer has stored letters of these partitions: check again which ones exist
 		}
 		if err != nil {
-			return fmt.Errorf("keep %d dead letters: %w", len(letters), err)
+			return fmt.Errorf("write %d dead letters: %w", len(letters), err)
 		}
 		break
 	}

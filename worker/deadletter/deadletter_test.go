@@ -67,7 +67,7 @@ func content(t interface{ Fatal(...any) }, b store.Bucket) []string {
 	return out
 }
 
-func TestOnceHoweverOftenWritten(t *testing.T) {
+func TestRepeatedWritesAreDeduplicated(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
 		b := mem.New("lake")
@@ -139,7 +139,7 @@ func TestKafkaTopicGetsConnectsHeaders(t *testing.T) {
 	}
 	p.err = errors.New("no such topic")
 	if err := box.Write(context.Background(), []connectors.DeadLetter{letter("t", 3, 8, connectors.StageDecode)}, nil); err == nil {
-		t.Error("a topic that refuses is not told")
+		t.Error("a topic's refusal is not reported")
 	}
 }
 

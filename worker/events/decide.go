@@ -146,7 +146,7 @@ func (p *Partition) smaller(t *round, batch []*request) []*request {
 	}
 	large := t.answers[t.writes[0].answer].to
 	p.send(large, reply{fault: ask.Faultf(ask.TooLarge,
-		"the events of this request are %d bytes, more than the topic takes in one batch (max.message.bytes)", t.bytes)})
+		"the events of this request are %d bytes, more than the topic accepts in one batch (max.message.bytes)", t.bytes)})
 	return slices.DeleteFunc(slices.Clone(batch), func(r *request) bool { return r == large })
 }
 
@@ -228,7 +228,7 @@ func (r *request) misfit(version int64) error {
 }
 
 func (p *Partition) crowded() error {
-	return ask.Faultf(ask.Unavailable, "partition %d of event store %s has no memory for more events until those of before are in the lake; "+
+	return ask.Faultf(ask.Unavailable, "partition %d of event store %s has no memory for more events until earlier ones are in the lake; "+
 		"nothing was written: send the request again later", p.o.Partition, p.o.Store)
 }
 

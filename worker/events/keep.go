@@ -114,7 +114,7 @@ func (p *Partition) keep(x *portion) {
 	p.state.kept(x)
 	if x.err != nil {
 		p.notBefore = time.Now().Add(5 * time.Second)
-		p.o.Logger.Warn("what is known of aggregates cannot be kept; trying again, and the next owner has to read more events meanwhile",
+		p.o.Logger.Warn("cannot save the aggregate state; retrying, and until then the next owner has to read more events",
 			"error", x.err)
 	}
 }
@@ -175,7 +175,7 @@ func (p *Partition) find(ctx context.Context, known *aggregate, set *shelf.Set) 
 		case a.Version == 0:
 			a.Version, a.base, a.last = old.Version, old.Version, old.Places.Last
 		case old.Version != a.base:
-			return nil, fmt.Errorf("%w: %s is at version %d there, and its events go on behind version %d", shelf.ErrDamaged, key, old.Version,
+			return nil, fmt.Errorf("%w: %s is at version %d there, and its events continue after version %d", shelf.ErrDamaged, key, old.Version,
 				a.base)
 		}
 		a.did = shelf.Follow(old.Did, a.did...)
@@ -241,7 +241,7 @@ func (p *Partition) places(ctx context.Context, a *aggregate, set *shelf.Set, fr
 		out = append(out, a.at[max(from-a.base-1, 0):to-a.base-1]...)
 	}
 	if int64(len(out)) != to-from {
-		return nil, fmt.Errorf("%w: of %s it has %d places for the versions %d to %d", shelf.ErrDamaged, events.Key(a.Type, a.ID), len(out),
+		return nil, fmt.Errorf("%w: for %s it has %d positions for versions %d to %d", shelf.ErrDamaged, events.Key(a.Type, a.ID), len(out),
 			from, to-1)
 	}
 	return out, nil

@@ -203,7 +203,7 @@ func (p *Partition) Run(ctx context.Context) error {
 		batch, err = p.serve(whole, batch)
 		cancel()
 		if err != nil {
-			p.o.Logger.Info("taking the partition over once more", "reason", err)
+			p.o.Logger.Info("taking the partition over again", "reason", err)
 			p.taken = false
 		}
 	}
@@ -297,12 +297,12 @@ func (p *Partition) takeOver(ctx context.Context) error {
 }
 
 func (p *Partition) cut(end int64) error {
-	return fmt.Errorf("%s-%d goes on at offset %d, and had %d before; was the topic recreated, or a replica elected that lacked records?",
+	return fmt.Errorf("%s-%d continues at offset %d, but had reached %d; was the topic recreated, or a replica elected that lacked records?",
 		p.o.Topic, p.o.Partition, end, p.state.next)
 }
 
 func (p *Partition) reads() string {
-	return fmt.Sprintf("reading about %d events of partition %d that came behind what was kept of the aggregates", p.left.Load(),
+	return fmt.Sprintf("reading about %d events of partition %d that follow the saved aggregate state", p.left.Load(),
 		p.o.Partition)
 }
 
@@ -314,7 +314,7 @@ func (p *Partition) forget(ctx context.Context, b broken) {
 	if b.set != p.state.set {
 		return // an older one, whose objects may have been deleted
 	}
-	p.o.Logger.Warn("what is known of aggregates cannot be read; rebuilding it from an older copy and the log", "error", b.err)
+	p.o.Logger.Warn("cannot read the saved aggregate state; rebuilding it from an older copy and the log", "error", b.err)
 	if errors.Is(b.err, shelf.ErrDamaged) {
 		if err := p.o.Shelf.Drop(ctx, b.set); err != nil {
 			p.o.Trouble(err.Error())
@@ -384,12 +384,12 @@ func doubt() error {
 }
 
 func (p *Partition) moved() error {
-	return ask.Faultf(ask.Unavailable, "partition %d of event store %s moves to another node; nothing was written: send the request again",
+	return ask.Faultf(ask.Unavailable, "partition %d of event store %s is moving to another node; nothing was written: send the request again",
 		p.o.Partition, p.o.Store)
 }
 
 func (p *Partition) full() error {
-	return ask.Faultf(ask.Unavailable, "%d requests wait for partition %d of event store %s already; nothing was written: send the "+
+	return ask.Faultf(ask.Unavailable, "%d requests are already waiting for partition %d of event store %s; nothing was written: send the "+
 		"request again later",
 		queueLength, p.o.Partition, p.o.Store)
 }
@@ -432,7 +432,7 @@ func (p *Partition) again(ctx context.Context, r *request, a reply) (*request, e
 	var err error
 	if next.found, err = p.find(ctx, &a.aggregate, a.set); err != nil {
 		p.lost(a.set, err)
-		return nil, r.undecided(ask.Faultf(ask.Unavailable, "what is known of %s %s cannot be read, and nothing was written: %v", r.Type, r.ID,
+		return nil, r.undecided(ask.Faultf(ask.Unavailable, "the saved state of %s %s cannot be read, and nothing was written: %v", r.Type, r.ID,
 			err))
 	}
 	return next, nil
@@ -458,7 +458,7 @@ func (p *Partition) decided(ctx context.Context, r *request) (reply, error) {
 		if r.Writes() && !r.stage.CompareAndSwap(waits, given) {
 			return reply{}, doubt()
 		}
-		return reply{}, r.undecided(ask.Faultf(ask.Unavailable, "partition %d of event store %s has not answered in time; nothing was written",
+		return reply{}, r.undecided(ask.Faultf(ask.Unavailable, "partition %d of event store %s did not answer in time; nothing was written",
 			p.o.Partition, p.o.Store))
 	case <-p.ended:
 		select {

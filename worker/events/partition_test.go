@@ -169,9 +169,9 @@ func TestBatchOutlivesItsOwner(t *testing.T) {
 	}
 }
 
-// TestOwnerOfYesterday checks that an owner that was replaced without noticing never answers a client from its old
+// TestStaleOwner checks that an owner that was replaced without noticing never answers a client from its old
 // state.
-func TestOwnerOfYesterday(t *testing.T) {
+func TestStaleOwner(t *testing.T) {
 	c := start(t)
 	ctx := t.Context()
 	old, _ := c.own("old") // the broker does not fence it
@@ -186,7 +186,7 @@ func TestOwnerOfYesterday(t *testing.T) {
 		t.Errorf("the old owner shows %+v, %v; the aggregate is at version 2", a, err)
 	}
 	if a, err := young.Do(ctx, add("C1", 1, "", 2)); err != nil || a.Version != 3 {
-		t.Errorf("the young owner appends: %+v, %v", a, err)
+		t.Errorf("the new owner appends: %+v, %v", a, err)
 	}
 }
 
@@ -209,7 +209,7 @@ func TestForeignRecordsAreNamed(t *testing.T) {
 	c.Put(bad)
 	p = New(c.options("t"))
 	if err := p.Run(t.Context()); !errors.Is(err, ErrLog) {
-		t.Errorf("a record that says it is valid and is no event: %v", err)
+		t.Errorf("a record that says it is valid but is not an event: %v", err)
 	}
 }
 
@@ -294,15 +294,15 @@ func TestLogThatWasCut(t *testing.T) {
 	}
 	for range 4 { // however often it is tried
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
-		if err := New(o).Run(ctx); !errors.Is(err, ErrLog) || !strings.Contains(err.Error(), "had 2 before") {
+		if err := New(o).Run(ctx); !errors.Is(err, ErrLog) || !strings.Contains(err.Error(), "had reached 2") {
 			t.Errorf("a log that lacks events: %v", err)
 		}
 		cancel()
 	}
 }
 
-// TestDoubtStays checks that a request in a batch with an unknown outcome is never reported as not written.
-func TestDoubtStays(t *testing.T) {
+// TestUnknownOutcomePersists checks that a request in a batch with an unknown outcome is never reported as not written.
+func TestUnknownOutcomePersists(t *testing.T) {
 	c := start(t)
 	over, cancel := context.WithCancel(t.Context())
 	cancel()

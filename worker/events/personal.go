@@ -81,7 +81,7 @@ func (t *round) seal(a *events.Aggregate, e *events.Event) (*events.Event, error
 func (t *round) sealed(r *request, err error) error {
 	if errors.Is(err, events.ErrErased) { // by another owner, of whose events this one has not read; or in an earlier life of the topic
 		t.behind = true
-		return ask.Faultf(ask.Rule, "the personal data of %s %s was erased, and none is kept of it since: who comes back gets another id. "+
+		return ask.Faultf(ask.Rule, "the personal data of %s %s was erased, and no more can be stored: use a new id for a person who returns. "+
 			"If the store was recreated since then, delete topic %s.keys as well", r.Type, r.ID, t.p.o.Topic)
 	}
 	return ask.Faultf(ask.Unavailable, "the personal data of %s %s cannot be encrypted, and nothing was written: %v", r.Type, r.ID, err)
@@ -91,7 +91,7 @@ func (t *round) sealed(r *request, err error) error {
 func (p *Partition) current(ctx context.Context) error {
 	end, err := p.log.End(ctx)
 	if err == nil && end != p.state.next {
-		err = fmt.Errorf("%w: the log ends at offset %d, and this node knows of %d", kafka.ErrDisplaced, end, p.state.next)
+		err = fmt.Errorf("%w: the log ends at offset %d, but this node has seen %d", kafka.ErrDisplaced, end, p.state.next)
 	}
 	return err
 }
@@ -122,7 +122,7 @@ func (t *round) keep(ctx context.Context) error {
 		list = append(list, m)
 	}
 	if err := t.p.o.Keys.Keep(ctx, list); err != nil {
-		return fmt.Errorf("keep the keys of personal data: %w", err)
+		return fmt.Errorf("store the keys of personal data: %w", err)
 	}
 	return nil
 }

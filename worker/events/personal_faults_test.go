@@ -16,9 +16,9 @@ import (
 
 // What a client of the fault run with personal data does.
 const (
-	tells  = iota // an event without personal data
-	names         // one that has it
-	erases        // the personal data
+	reveals = iota // an event without personal data
+	names          // one that has it
+	erases         // the personal data
 )
 
 type person struct {
@@ -62,7 +62,7 @@ func TestErasureUnderFaults(t *testing.T) {
 		expected := int64(version)
 		q := &ask.Request{Type: "customer", ID: strconv.Itoa(id), Expected: &expected, Erase: in.what == erases}
 		switch in.what {
-		case tells:
+		case reveals:
 			q.Events = []events.Event{{Type: "Told", Data: []byte(`{"n":1}`)}}
 		case names:
 			q.Events = []events.Event{{Type: "Named", Data: fmt.Appendf(nil, `{"name":"Marietta %d"}`, id)}}
@@ -87,6 +87,6 @@ func TestErasureUnderFaults(t *testing.T) {
 		t.Error("the log has a name in plain text")
 	}
 	if r := porcupine.CheckOperationsTimeout(persons, history, 20*time.Second); r != porcupine.Ok {
-		t.Errorf("the history of %d deeds is %s", len(history), r)
+		t.Errorf("the history of %d operations is %s", len(history), r)
 	}
 }

@@ -123,7 +123,7 @@ func TestErasedThroughOwners(t *testing.T) {
 					t.Errorf("%s, %s", a.Events[0].Data, a.Events[2].Data)
 				}
 				if a, err := p.Do(t.Context(), named("C1", "Marietta")); reasonOf(err) != ask.Rule {
-					t.Errorf("who was forgotten has a name again: %+v, %v", a, err)
+					t.Errorf("an erased person has a name again: %+v, %v", a, err)
 				}
 				if a := do(&ask.Request{Type: "customer", ID: "C2"}); string(a.State) != `{"n":null,"name":"Bo"}` {
 					t.Errorf("another one lost it, too: %s", a.State)
@@ -138,7 +138,7 @@ func TestErasedThroughOwners(t *testing.T) {
 					t.Fatal(err)
 				}
 				if b, err := c.lake.Get(t.Context(), o.Key); err != nil || bytes.Contains(b, []byte("Marietta")) {
-					t.Errorf("%s tells it: %v", o.Key, err)
+					t.Errorf("%s reveals it: %v", o.Key, err)
 				}
 			}
 		})

@@ -141,17 +141,17 @@ func TestKeyOfARefusedRequest(t *testing.T) {
 			t.Errorf("the version is wrong, and the answer is %v", err)
 		}
 	})
-	told := make(chan error, 1)
+	reported := make(chan error, 1)
 	wg.Go(func() {
 		_, err := p.Do(ctx, add("C3", 1, "", -1))
-		told <- err
+		reported <- err
 	})
 	for len(p.queue) < 2 { // so that they are in one batch
 		time.Sleep(time.Millisecond)
 	}
 	wg.Go(func() { _ = p.Run(ctx) })
 	select {
-	case err := <-told:
+	case err := <-reported:
 		if err != nil {
 			t.Error(err)
 		}
@@ -183,7 +183,7 @@ func TestKeyOfAnErasedEvent(t *testing.T) {
 	wg.Go(func() { _ = p.Run(ctx) })
 	asked.Wait()
 	if n := bytes.Count(c.written("events.crm.keys"), []byte("C1")); n != 3 {
-		t.Errorf("the key's topic has %d records, want the key, its gravestone and its deletion", n)
+		t.Errorf("the key's topic has %d records, want the key, its tombstone and its deletion", n)
 	}
 }
 
@@ -203,14 +203,14 @@ func TestAnotherMasterKey(t *testing.T) {
 	o.Keys = keys.New(keys.Options{Topic: "events.crm.keys", Masters: []string{"another master key, by mistake"},
 		Client: func(context.Context) (*kafka.Client, func(), error) { return c.client, func() {}, nil }})
 	t.Cleanup(o.Keys.Close)
-	var told atomic.Int64
+	var reported atomic.Int64
 	o.Trouble = func(text string) {
 		if strings.Contains(text, "events.personal.secret") {
-			told.Add(1)
+			reported.Add(1)
 		}
 	}
 	_, stop = c.run(o)
-	for told.Load() < 4 {
+	for reported.Load() < 4 {
 		time.Sleep(5 * time.Millisecond)
 	}
 	if err := stop(); err != nil {
@@ -221,8 +221,8 @@ func TestAnotherMasterKey(t *testing.T) {
 	}
 }
 
-// TestKeysOfAnEarlierLife creates a store anew whose key topic still has the gravestone of an aggregate.
-func TestKeysOfAnEarlierLife(t *testing.T) {
+// TestKeysOfRecreatedStore recreates a store whose key topic still has the gravestone of an aggregate.
+func TestKeysOfRecreatedStore(t *testing.T) {
 	c := start(t)
 	c.Topic("events.crm.keys", 1)
 	o := c.secret(c.options("t"))

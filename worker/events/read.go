@@ -150,7 +150,7 @@ func (p *Partition) read(ctx context.Context, a *aggregate, version int64, offse
 					}
 				}
 				if err == nil && (records[i].Offset != run[0] || e.Version != version || e.AggregateID != a.ID || e.AggregateType != a.Type) {
-					err = fmt.Errorf("event %d of %s is to lie at offset %d", version, events.Key(a.Type, a.ID), run[0])
+					err = fmt.Errorf("event %d of %s is expected at offset %d", version, events.Key(a.Type, a.ID), run[0])
 				}
 				if err != nil { // the shelf has a wrong offset, or the log has changed; a caller that reads everything gets the error
 					return fmt.Errorf("%w: %s-%d at offset %d: %w", shelf.ErrDamaged, p.o.Topic, p.o.Partition, records[i].Offset, err)
@@ -168,7 +168,7 @@ func (p *Partition) read(ctx context.Context, a *aggregate, version int64, offse
 			return nil
 		}
 		if err == nil && len(run) > 0 {
-			err = fmt.Errorf("%s-%d has no record any more at offset %d, where event %d of %s was", p.o.Topic, p.o.Partition, run[0], version,
+			err = fmt.Errorf("%s-%d no longer has a record at offset %d, where event %d of %s was", p.o.Topic, p.o.Partition, run[0], version,
 				events.Key(a.Type, a.ID))
 		}
 		if err != nil {

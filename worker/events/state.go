@@ -152,7 +152,7 @@ func (s *state) read(r *connectors.Record) error {
 		return nil
 	}
 	wrong := func(err error) error {
-		return fmt.Errorf("%s-%d at offset %d holds what no owner of the store has written: %w; only Sluice may write to the topic of "+
+		return fmt.Errorf("%s-%d at offset %d has a record that the store did not write: %w; only Sluice may write to the topic of "+
 			"an event store", r.Topic, r.Partition, r.Offset, err)
 	}
 	e, err := events.Decode(r.Value)
@@ -173,8 +173,8 @@ func (s *state) read(r *connectors.Record) error {
 	key := events.Key(e.AggregateType, e.AggregateID)
 	if s.place != nil {
 		if p, err := s.place(e.AggregateType, e.AggregateID); err != nil || p != r.Partition {
-			return fmt.Errorf("%s-%d has events of %s, which are not to be there: set events.partitions and events.route to what they were when "+
-				"the first event was written",
+			return fmt.Errorf("%s-%d has events of %s, which belong in another partition: set events.partitions and events.route to what they "+
+				"were when the first event was written",
 				r.Topic, r.Partition, key)
 		}
 	}

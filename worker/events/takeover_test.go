@@ -19,9 +19,9 @@ import (
 	"sluice.io/sluice/worker/events/shelf"
 )
 
-// TestTheNextOwnerGoesOnFromTheShelf checks that rows, versions and earlier states equal those of the log, even if the
+// TestNextOwnerResumesFromShelf checks that rows, versions and earlier states equal those of the log, even if the
 // model has changed.
-func TestTheNextOwnerGoesOnFromTheShelf(t *testing.T) {
+func TestNextOwnerResumesFromShelf(t *testing.T) {
 	c := start(t)
 	run := func(column string) (*Partition, func() error) {
 		o := c.options("t")
@@ -33,7 +33,7 @@ func TestTheNextOwnerGoesOnFromTheShelf(t *testing.T) {
 		return c.run(o)
 	}
 	p, stop := run("number")
-	tell := func(id, kind, data string) {
+	report := func(id, kind, data string) {
 		t.Helper()
 		q := &ask.Request{Type: "customer", ID: id, Events: []events.Event{{Type: kind, Data: []byte(data)}}}
 		if _, err := p.Do(t.Context(), q); err != nil {
@@ -42,12 +42,12 @@ func TestTheNextOwnerGoesOnFromTheShelf(t *testing.T) {
 	}
 	for i := range 40 {
 		id := strconv.Itoa(i % 8)
-		tell(id, "Told", fmt.Sprintf(`{"n":%d}`, i))
+		report(id, "Told", fmt.Sprintf(`{"n":%d}`, i))
 		if i < 8 {
-			tell(id, "Named", fmt.Sprintf(`{"name":"n%d"}`, i))
+			report(id, "Named", fmt.Sprintf(`{"name":"n%d"}`, i))
 		}
 	}
-	tell("7", "Left", `{}`)
+	report("7", "Left", `{}`)
 	state := func(q *ask.Request, version int64, want string) {
 		t.Helper()
 		q.Type = "customer"
@@ -69,7 +69,7 @@ func TestTheNextOwnerGoesOnFromTheShelf(t *testing.T) {
 			t.Errorf("an aggregate that is not there: %+v, %v", a, err)
 		}
 	}
-	tell("7", "Told", `{"n":1}`)
+	report("7", "Told", `{"n":1}`)
 	state(&ask.Request{ID: "7"}, 8, `{"name":null,"ordinal":1}`)
 }
 
@@ -124,9 +124,9 @@ func (c *cluster) shelved(upto int64) {
 	}
 }
 
-// TestRepeatsOfWhatWasShelvedInPart checks that an owner that has read only the last events of an aggregate can save
+// TestRepeatsOfPartlyShelvedCommands checks that an owner that has read only the last events of an aggregate can save
 // what it knows, without losing the results of earlier commands.
-func TestRepeatsOfWhatWasShelvedInPart(t *testing.T) {
+func TestRepeatsOfPartlyShelvedCommands(t *testing.T) {
 	c := start(t)
 	o := c.options("t")
 	do := func(p *Partition, q *ask.Request) *ask.Answer {
@@ -196,7 +196,7 @@ func TestShelfThatCannotGrow(t *testing.T) {
 	o := c.options("t")
 	o.Behind = 1
 	p, _ := c.run(o)
-	tell := func(version int64) {
+	report := func(version int64) {
 		t.Helper()
 		if a, err := p.Do(t.Context(), add("C1", 1, "", version)); err != nil || a.Version != version+1 {
 			t.Fatalf("%+v, %v", a, err)
@@ -211,7 +211,7 @@ func TestShelfThatCannotGrow(t *testing.T) {
 		}
 		return keys
 	}
-	tell(0)
+	report(0)
 	c.shelved(2)
 	broken := manifests()
 	for o, err := range c.lake.List(t.Context(), "shelf/aggregates-", "") {
@@ -219,15 +219,15 @@ func TestShelfThatCannotGrow(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	tell(1)
+	report(1)
 	for slices.Contains(manifests(), broken[0]) { // a missing object is noticed when the next portion is merged with it
 		time.Sleep(time.Millisecond)
 	}
-	tell(2)
+	report(2)
 }
 
-// TestPlacesThatAreWrong checks that a shelf with wrong offsets for an aggregate is rebuilt from the log.
-func TestPlacesThatAreWrong(t *testing.T) {
+// TestWrongPositions checks that a shelf with wrong offsets for an aggregate is rebuilt from the log.
+func TestWrongPositions(t *testing.T) {
 	c := start(t)
 	o := c.options("t")
 	o.Behind = 2
@@ -261,9 +261,9 @@ func TestPlacesThatAreWrong(t *testing.T) {
 	}
 }
 
-// TestWhatIsFoundOfADoubtStays checks a request in a batch without an answer that the log shows as written. Its result
+// TestResolvedOutcomePersists checks a request in a batch without an answer that the log shows as written. Its result
 // must be correct even if the aggregate must be looked up first while its partition continues.
-func TestWhatIsFoundOfADoubtStays(t *testing.T) {
+func TestResolvedOutcomePersists(t *testing.T) {
 	c := start(t)
 	ctx := t.Context()
 	first, stop := c.own("t")

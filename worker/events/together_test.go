@@ -41,7 +41,7 @@ func TestSeveralAreOne(t *testing.T) {
 		t.Errorf("the second expects another version: %v", err)
 	}
 	if _, err := p.Do(ctx, several("", add("A", 1, "", -1), &ask.Request{Type: "customer", ID: "B"})); reasonOf(err) != ask.Invalid {
-		t.Errorf("the second is no command: %v", err)
+		t.Errorf("the second is not a command: %v", err)
 	}
 	versions(3, 1)
 	if err := stop(); err != nil {
@@ -97,8 +97,8 @@ func TestSeveralInABatch(t *testing.T) {
 	})
 }
 
-// TestDoubtOfSeveral checks that all parts of a request with an unknown outcome have an unknown outcome.
-func TestDoubtOfSeveral(t *testing.T) {
+// TestUnknownOutcomeOfSeveralCommands checks that all parts of a request with an unknown outcome have an unknown outcome.
+func TestUnknownOutcomeOfSeveralCommands(t *testing.T) {
 	p := New(start(t).options("t"))
 	for range cap(p.finds) { // so that nothing can be looked up
 		p.finds <- struct{}{}

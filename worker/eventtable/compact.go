@@ -201,7 +201,7 @@ func (c *cursor) advance() error {
 	before := c.row
 	r, err, _ := c.pull()
 	if c.row = r; err == nil && before != nil && r != nil && order(before, r) > 0 {
-		err = commit.Permanent(errors.New("a file is not in its order"))
+		err = commit.Permanent(errors.New("a file is not sorted"))
 	}
 	return err
 }

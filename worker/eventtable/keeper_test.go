@@ -291,7 +291,7 @@ func TestEachEventOnce(t *testing.T) {
 }
 
 // A rebuilt bronze table does not lead to duplicate events, and a recreated topic is reported.
-func TestBronzeMadeAnew(t *testing.T) {
+func TestBronzeRecreated(t *testing.T) {
 	t.Parallel()
 	ctx := context.Background()
 	w := newWorld(t, 2)
@@ -390,7 +390,7 @@ func TestAnAggregateIsInFewFiles(t *testing.T) {
 	}
 	for f := range s.Files() {
 		if !strings.HasPrefix(f.Path, "aggregate_type=") {
-			t.Errorf("a file lies at %s", f.Path)
+			t.Errorf("a file exists at %s", f.Path)
 		}
 	}
 	if got, err := Events(ctx, s, "customer", "0-0007", 2, 2); err != nil || len(got) != 2 || got[0].Version != 2 ||

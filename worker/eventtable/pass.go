@@ -45,7 +45,7 @@ func (p *pass) read(ctx context.Context, before, upto *delta.Snapshot, at map[in
 			return err
 		}
 		if len(refused) > 0 { // bronze applied the same rule when they arrived
-			return commit.Permanent(fmt.Errorf("record %s was no dead letter when it came, and is one now: %s", refused[0].Record.EventID(),
+			return commit.Permanent(fmt.Errorf("record %s was not a dead letter when it arrived, but is one now: %s", refused[0].Record.EventID(),
 				refused[0].Reason))
 		}
 		for len(cuts) > 0 && row > cuts[0].Row { // the changes are of the next file

@@ -36,7 +36,7 @@ func TestViewsOfEvents(t *testing.T) {
 			t.Fatal(err)
 		}
 		if round > 0 && res.Anew {
-			t.Errorf("round %d: the view was computed of all events: %s", round, res.Why)
+			t.Errorf("round %d: the view was computed from all events: %s", round, res.Why)
 		}
 	}
 	table, err := w.tables.Open(ctx, w.lake, "gold/views")

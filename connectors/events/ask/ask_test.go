@@ -3,7 +3,7 @@ package ask
 import "testing"
 
 // The numbers are those of Kafka's own tests of Utils.murmur2, made positive and taken modulo a large prime.
-func TestPartitionOfIsThatOfJavaClients(t *testing.T) {
+func TestPartitionOfMatchesJavaClients(t *testing.T) {
 	const prime = 1_000_003
 	for key, hash := range map[string]int32{
 		"21": -973932308, "foobar": -790332482, "a-little-bit-long-string": -985981536, "a-little-bit-longer-string": -1486304829,

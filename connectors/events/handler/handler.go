@@ -76,7 +76,7 @@ func (h *Handlers) Do(ctx context.Context, m *events.Model, address string, q *a
 	}
 	if !slices.Contains(h.hosts, u.Host) && !slices.Contains(h.hosts, u.Hostname()) {
 		return nil, ask.Faultf(ask.Unavailable,
-			"%s is decided by a handler at %s, which this node may not ask: events.handler.hosts lists those that it may", q.Command, u.Host)
+			"%s is decided by a handler at %s, which this node may not call: the host is not in events.handler.hosts", q.Command, u.Host)
 	}
 	if err := m.Check(q.Type, &events.Command{Name: q.Command, Data: q.Data, Metadata: q.Metadata}); err != nil {
 		return nil, ask.Faultf(ask.Invalid, "%v", err)
@@ -159,15 +159,15 @@ func (h *Handlers) ask(ctx context.Context, u *url.URL, q *ask.Request, now *ask
 	if err != nil {
 		var late interface{ Timeout() bool }
 		if errors.As(err, &late) && late.Timeout() {
-			return nil, ask.Faultf(ask.Doubt, "the handler at %s has not decided on %s in time; nothing was written", u.Host, q.Command)
+			return nil, ask.Faultf(ask.Doubt, "the handler at %s did not decide on %s in time; nothing was written", u.Host, q.Command)
 		}
 		if whole, ok := errors.AsType[*url.Error](err); ok { // names the address, which may have a secret
 			err = whole.Err
 		}
-		return nil, ask.Faultf(ask.Unavailable, "the handler at %s cannot be asked about %s; nothing was written: %v", u.Host, q.Command, err)
+		return nil, ask.Faultf(ask.Unavailable, "the handler at %s cannot be called for %s; nothing was written: %v", u.Host, q.Command, err)
 	}
 	wrong := func(format string, args ...any) error {
-		return ask.Faultf(ask.Unavailable, "the handler at %s has not decided on %s, and nothing was written: %s", u.Host, q.Command,
+		return ask.Faultf(ask.Unavailable, "the handler at %s did not decide on %s, and nothing was written: %s", u.Host, q.Command,
 			fmt.Sprintf(format, args...))
 	}
 	if resp.StatusCode != http.StatusOK {
@@ -182,7 +182,7 @@ func (h *Handlers) ask(ctx context.Context, u *url.URL, q *ask.Request, now *ask
 	}
 	switch {
 	case d.Refused != "" && d.Events != nil && len(*d.Events) > 0:
-		return nil, wrong("it answered events and refused")
+		return nil, wrong("its answer has both events and refused")
 	case d.Refused != "":
 		return nil, ask.Faultf(ask.Rule, "%s", d.Refused)
 	case d.Events == nil:

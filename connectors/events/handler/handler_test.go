@@ -74,7 +74,8 @@ func start(t *testing.T, decide http.HandlerFunc) (*memory, func(key string) (*a
 	h := New([]string{u.Host})
 	h.client.Timeout = 200 * time.Millisecond
 	return s, func(key string) (*ask.Answer, error) {
-		return h.Do(t.Context(), m, srv.URL, &ask.Request{Store: "bank", Type: "account", ID: "7", Command: "Merge", Data: json.RawMessage(`{"from":"8"}`), Key: key}, s.do)
+		return h.Do(t.Context(), m, srv.URL,
+			&ask.Request{Store: "bank", Type: "account", ID: "7", Command: "Merge", Data: json.RawMessage(`{"from":"8"}`), Key: key}, s.do)
 	}
 }
 
@@ -99,7 +100,8 @@ func TestDecision(t *testing.T) {
 	if err != nil || a.Version != 3 || len(a.Events) != 2 || len(asked) != 2 {
 		t.Fatalf("%+v, %v after %d questions", a, err, len(asked))
 	}
-	const first = `{"command":"Merge","aggregate_type":"account","aggregate_id":"7","version":0,"state":null,"data":{"from":"8"},"metadata":null}`
+	const first = `{"command":"Merge","aggregate_type":"account","aggregate_id":"7","version":0,"state":null,` +
+		`"data":{"from":"8"},"metadata":null}`
 	if asked[0] != first || !strings.Contains(asked[1], `"version":1,"state":{"from":null}`) {
 		t.Errorf("asked %s", asked)
 	}
@@ -121,7 +123,7 @@ func TestFaults(t *testing.T) {
 		reason     ask.Reason
 		decide     http.HandlerFunc
 	}{
-		{"hangs", "has not decided on Merge in time; nothing was written", ask.Doubt, func(_ http.ResponseWriter, r *http.Request) {
+		{"hangs", "did not decide on Merge in time; nothing was written", ask.Doubt, func(_ http.ResponseWriter, r *http.Request) {
 			_, _ = io.Copy(io.Discard, r.Body)
 			<-r.Context().Done()
 		}},
@@ -134,7 +136,7 @@ func TestFaults(t *testing.T) {
 		{"says both", "events and refused", ask.Unavailable, func(w http.ResponseWriter, _ *http.Request) {
 			fmt.Fprint(w, `{"refused":"no","events":[{"event_type":"Noted"}]}`)
 		}},
-		{"breaks off", "cannot be asked", ask.Unavailable, func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }},
+		{"breaks off", "cannot be called", ask.Unavailable, func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			s, send := start(t, test.decide)
@@ -153,7 +155,8 @@ func TestHosts(t *testing.T) {
 	srv := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { t.Error("the handler was asked") }))
 	defer srv.Close()
 	for _, hosts := range [][]string{nil, {"127.0.0.1:1"}, {"127.0.0"}} {
-		_, err := New(hosts).Do(t.Context(), s.m, srv.URL, &ask.Request{Type: "account", ID: "7", Command: "Merge", Data: json.RawMessage(`{"from":"8"}`)}, s.do)
+		_, err := New(hosts).Do(t.Context(), s.m, srv.URL,
+			&ask.Request{Type: "account", ID: "7", Command: "Merge", Data: json.RawMessage(`{"from":"8"}`)}, s.do)
 		if err == nil || !strings.Contains(err.Error(), "events.handler.hosts") {
 			t.Errorf("%v: %v", hosts, err)
 		}

@@ -40,7 +40,7 @@ func recordKey(aggregate string, id events.KeyID) string {
 func parseRecordKey(key []byte) (aggregate string, id events.KeyID, err error) {
 	at := len(key) - 2*len(id) - 1
 	if at < 1 || key[at] != '#' {
-		return "", id, fmt.Errorf("%q is no name of a key", key)
+		return "", id, fmt.Errorf("%q is not a valid key name", key)
 	}
 	return string(key[:at]), id, id.UnmarshalText(key[at+1:])
 }
@@ -56,7 +56,7 @@ var errMaster = errors.New("the master key is not among those of events.personal
 // unwrap is the inverse. old reports that it was not the first of the master keys.
 func unwrap(masters []master, record string, value []byte) (key []byte, old bool, err error) {
 	if len(value) < 1+len(master{}.id) || value[0] != recordVersion {
-		return nil, false, fmt.Errorf("the record of key %s is of a newer release of Sluice, or of another program", record)
+		return nil, false, fmt.Errorf("the record of key %s was written by a newer release of Sluice, or by another program", record)
 	}
 	for i := range masters {
 		if m := &masters[i]; string(m.id[:]) == string(value[1:1+len(m.id)]) {

@@ -120,7 +120,7 @@ func (r *Ring) connect(ctx context.Context) (err error) {
 		return nil
 	}
 	if len(r.masters) == 0 {
-		return errors.New("events.personal.secret is missing, by which the keys of personal data are encrypted")
+		return errors.New("events.personal.secret is missing; it encrypts the keys of personal data")
 	}
 	if r.client, r.release, err = r.o.Client(ctx); err != nil {
 		r.client = nil
@@ -301,12 +301,12 @@ func (r *Ring) Key(aggregate string, id events.KeyID) ([]byte, error) {
 	case err != nil:
 		return nil, err
 	case !known:
-		return nil, fmt.Errorf("topic %s has no key %s any more, and nothing says that the personal data was erased: was the "+
-			"topic emptied or recreated? Bring its records back", r.o.Topic, recordKey(aggregate, id))
+		return nil, fmt.Errorf("topic %s has no key %s any more, and no erasure of the personal data is recorded: was the topic emptied or "+
+			"recreated? Restore its records", r.o.Topic, recordKey(aggregate, id))
 	case e.id == events.KeyID{}:
 		return nil, events.ErrErased
 	case e.foreign:
-		return nil, fmt.Errorf("key %s: %w; add the one of before behind a comma", recordKey(aggregate, id), errMaster)
+		return nil, fmt.Errorf("key %s: %w; append the previous master key after a comma", recordKey(aggregate, id), errMaster)
 	}
 	return e.key[:], nil
 }

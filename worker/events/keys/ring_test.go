@@ -50,9 +50,9 @@ func keep(t *testing.T, r *Ring, aggregate string) Made {
 	return m
 }
 
-// TestKeysThatAreErasedStaySo checks that erased keys stay erased on all nodes, even if another owner had created its
+// TestErasedKeysStayErased checks that erased keys stay erased on all nodes, even if another owner had created its
 // own key, or does so later.
-func TestKeysThatAreErasedStaySo(t *testing.T) {
+func TestErasedKeysStayErased(t *testing.T) {
 	_, open := rings(t)
 	one, another, late := open(old), open(old), open(old)
 	for _, r := range []*Ring{one, another, late} {
@@ -143,7 +143,7 @@ func TestMasterKeyIsChanged(t *testing.T) {
 		t.Fatal(err)
 	}
 	if key, err := late.Key("customer/C1", m.ID); err != nil || !bytes.Equal(key, m.Key) {
-		t.Errorf("a node with the master key of before has lost what it knew: %x, %v", key, err)
+		t.Errorf("a node with the previous master key has lost its keys: %x, %v", key, err)
 	}
 }
 

@@ -55,7 +55,7 @@ func PlacesOf(offsets []int64) Places {
 	return p
 }
 
-var errPlaces = fmt.Errorf("places of events cannot be read: %w", ErrDamaged)
+var errPlaces = fmt.Errorf("event positions cannot be read: %w", ErrDamaged)
 
 // behind returns the places of older followed by those of p.
 func (p Places) behind(older Places) (Places, error) {

@@ -65,7 +65,7 @@ func (s *Shelf) Load(ctx context.Context) (*Set, error) {
 	var manifests, segments []string
 	for o, err := range s.b.List(ctx, s.dir, "") {
 		if err != nil {
-			return nil, fmt.Errorf("look for what is known of aggregates: %w", err)
+			return nil, fmt.Errorf("list the saved aggregate state: %w", err)
 		}
 		name := strings.TrimPrefix(o.Key, s.dir)
 		switch {
@@ -79,7 +79,7 @@ func (s *Shelf) Load(ctx context.Context) (*Set, error) {
 	for i, name := range slices.Backward(manifests) {
 		set, err := s.open(ctx, name)
 		if errors.Is(err, ErrDamaged) || errors.Is(err, store.ErrNotFound) {
-			s.log.Warn("what is known of aggregates cannot be read, an older state is looked for", "object", s.dir+name, "error", err)
+			s.log.Warn("cannot read the saved aggregate state; looking for an older copy", "object", s.dir+name, "error", err)
 			continue
 		}
 		if err != nil {
@@ -101,7 +101,7 @@ func (s *Shelf) open(ctx context.Context, name string) (*Set, error) {
 	}
 	var m manifest
 	if err := json.Unmarshal(text, &m); err != nil || m.Format != format || m.Origin != s.origin {
-		return nil, fmt.Errorf("%s%s: %w, or of another log or release", s.dir, name, ErrDamaged)
+		return nil, fmt.Errorf("%s%s: %w, or belongs to another log or release", s.dir, name, ErrDamaged)
 	}
 	set := &Set{Upto: m.Upto, manifest: name}
 	for d := (decoder{b: m.Recent}); len(d.b) > 0; {
@@ -175,7 +175,7 @@ func (s *Shelf) Save(ctx context.Context, set *Set, entries []*Entry, upto int64
 			continue
 		}
 		if err := s.b.Delete(ctx, s.dir+name); err != nil {
-			s.log.Debug("an object that is not needed any more stays", "object", s.dir+name, "error", err)
+			s.log.Debug("cannot delete an obsolete object", "object", s.dir+name, "error", err)
 		}
 	}
 	return next, nil

@@ -123,7 +123,7 @@ func TestWhatWasSavedIsFound(t *testing.T) {
 		}
 	}
 	if strangers > 1500 {
-		t.Errorf("of 10 000 strangers %d may be there", strangers)
+		t.Errorf("%d of 10 000 absent keys are false positives", strangers)
 	}
 	objects := 0
 	for range b.List(ctx, "shelf/", "") {
