@@ -70,7 +70,7 @@ func (s *Server) putLogger(r request) (answer, error) {
 		return empty(http.StatusNoContent)
 	}
 	if scope != "" && scope != "worker" && s.Logger != nil {
-		s.Logger.Warn("unknown scope of a logger's level; it is set on this node only", "scope", scope)
+		s.Logger.Warn("unknown logger scope; the level is set on this node only", "scope", scope)
 	}
 	return ok(affected)
 }

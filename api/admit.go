@@ -32,12 +32,12 @@ func (s *Server) Remark(text string) { s.remark = text }
 // admit checks a request. It returns the request with its caller, or a *restError.
 func (s *Server) admit(r *http.Request, need access.Right) (*http.Request, error) {
 	if !need.Data && !need.Commands && !s.pace.allow(remoteHost(r), time.Now()) {
-		return r, &restError{status: http.StatusTooManyRequests, message: "this address sends more requests than a node answers; wait a moment",
+		return r, &restError{status: http.StatusTooManyRequests, message: "too many requests from this address; try again shortly",
 			retryAfter: time.Second}
 	}
 	if site := foreign(r); site != "" && !s.allowsOrigin(site) {
 		return r, fail(http.StatusForbidden,
-			"a page of %s had a browser send this, and access.control.allow.origin does not name that site", site)
+			"cross-origin request from %s refused: access.control.allow.origin does not list that site", site)
 	}
 	rec, recorded := r.Context().Value(recorderKey{}).(*recorder)
 	if recorded {

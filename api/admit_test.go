@@ -62,9 +62,9 @@ func sent(s *Server, method, path, token string) *httptest.ResponseRecorder {
 	return w
 }
 
-// TestEveryRouteAsksWhoItIs checks that all routes refuse unknown callers and those without a role, except health
+// TestEveryRouteAuthenticates checks that all routes refuse unknown callers and those without a role, except health
 // checks and the files of pages.
-func TestEveryRouteAsksWhoItIs(t *testing.T) {
+func TestEveryRouteAuthenticates(t *testing.T) {
 	t.Parallel()
 	s := protected(t, new(strings.Builder))
 	s.Events(events.Options{Store: takes{}})
@@ -166,9 +166,9 @@ func TestReadersSeeNoPasswords(t *testing.T) {
 	}
 }
 
-// TestPagesOfOthersChangeNothing checks that pages of other websites cannot change anything, although browsers send
+// TestCrossOriginPagesChangeNothing checks that pages of other websites cannot change anything, although browsers send
 // their POST requests with saved passwords.
-func TestPagesOfOthersChangeNothing(t *testing.T) {
+func TestCrossOriginPagesChangeNothing(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, func(o *Options) { o.AllowOrigin = "https://ui.example" })
 	for header, refused := range map[string]bool{
@@ -189,8 +189,8 @@ func TestPagesOfOthersChangeNothing(t *testing.T) {
 	}
 }
 
-// TestQuestionsAreNoChanges checks that the audit log has changes and refused requests, but no queries sent with POST.
-func TestQuestionsAreNoChanges(t *testing.T) {
+// TestQueriesAreNotChanges checks that the audit log has changes and refused requests, but no queries sent with POST.
+func TestQueriesAreNotChanges(t *testing.T) {
 	t.Parallel()
 	var audit strings.Builder
 	s := protected(t, &audit)

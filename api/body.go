@@ -31,7 +31,7 @@ func readBody(r *http.Request) ([]byte, error) {
 	}
 	b, err := io.ReadAll(http.MaxBytesReader(nil, r.Body, maxBody))
 	if tooLarge := (*http.MaxBytesError)(nil); errors.As(err, &tooLarge) {
-		return nil, fail(http.StatusRequestEntityTooLarge, "the body has more than %d bytes", maxBody)
+		return nil, fail(http.StatusRequestEntityTooLarge, "the request body exceeds %d bytes", maxBody)
 	}
 	if err != nil {
 		return nil, fail(http.StatusBadRequest, "the body could not be read: %v", err)
@@ -122,8 +122,8 @@ func scalar(name string, raw json.RawMessage) (*string, error) {
 		return &s, nil
 	case '{', '[':
 		if name == "config" && raw[0] == '{' { // the body of POST /connectors, sent to /connectors/{name}/config
-			return nil, fail(http.StatusBadRequest, "Cannot deserialize value of type `java.lang.String` from Object value: "+
-				"send the configuration alone, as it is inside of \"config\"")
+			return nil, fail(http.StatusBadRequest, "Cannot deserialize value of type `java.lang.String` from Object value: send the "+
+				"configuration alone, as it appears inside \"config\"")
 		}
 		kind, token := "Object", "START_OBJECT"
 		if raw[0] == '[' {
@@ -198,7 +198,7 @@ func readCreate(r *http.Request) (createRequest, error) {
 			c.initial = ownership.TargetState(strings.ToUpper(*s))
 		}
 		if c.initial != ownership.TargetRunning && c.initial != ownership.TargetPaused && c.initial != ownership.TargetStopped {
-			return c, fail(http.StatusBadRequest, "initial_state is one of RUNNING, PAUSED and STOPPED, not %q", *s)
+			return c, fail(http.StatusBadRequest, "initial_state must be RUNNING, PAUSED or STOPPED, not %q", *s)
 		}
 	}
 	return c, nil

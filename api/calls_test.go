@@ -53,9 +53,9 @@ func TestCallsHaveTheRightsOfREST(t *testing.T) {
 	}
 }
 
-// TestPagesElsewhereMaySendHeaders checks that pages of allowed origins can send the headers of commands and gRPC-Web.
+// TestCrossOriginPagesMaySendHeaders checks that pages of allowed origins can send the headers of commands and gRPC-Web.
 // The paths of Kafka Connect are not affected.
-func TestPagesElsewhereMaySendHeaders(t *testing.T) {
+func TestCrossOriginPagesMaySendHeaders(t *testing.T) {
 	t.Parallel()
 	s, err := New(Options{Metrics: http.NotFoundHandler(), Admin: noAdmin{}, AllowOrigin: "https://shop.example"})
 	if err != nil {

@@ -70,7 +70,7 @@ func (s *Server) restoreSnapshot(r request) (answer, error) {
 		return answer{}, err
 	}
 	if len(body.Snapshot) == 0 {
-		return answer{}, fail(http.StatusBadRequest, "The body has no snapshot; send what GET /sluice/v1/cluster/snapshot gave")
+		return answer{}, fail(http.StatusBadRequest, "The body has no snapshot; send the response of GET /sluice/v1/cluster/snapshot")
 	}
 	doing(r.Context(), "waiting for the cluster to agree on the snapshot")
 	if err := s.Admin.Restore(r.Context(), bytes.NewReader(body.Snapshot)); err != nil {

@@ -63,7 +63,7 @@ func (s *Server) current(ctx context.Context) error {
 	if s.Health == nil || s.Health(ctx) == nil {
 		return nil
 	}
-	doing(ctx, "waiting for the cluster to take this node in")
+	doing(ctx, "waiting for the cluster to admit this node")
 	return s.Cluster.Sync(ctx)
 }
 

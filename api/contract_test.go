@@ -149,13 +149,13 @@ func TestGoldenCreateAndUpdate(t *testing.T) {
 		{do: "POST /connectors", body: `{"name":"q","config":` + sinkConfig() + `,"initialState":"x"}`, status: 400,
 			want: `Unrecognized field \"initialState\"`},
 		{do: "POST /connectors", body: `{"name":"q","config":` + sinkConfig() + `,"initial_state":"DEAD"}`, status: 400,
-			want: "RUNNING, PAUSED and STOPPED"},
+			want: "RUNNING, PAUSED or STOPPED"},
 		{do: "PUT /connectors/new/config", body: sinkConfig("topics", "new"), status: 201},
 		{do: "PUT /connectors/a/config", body: sinkConfig(), status: 200,
 			want: `"tasks":[{"connector":"a","task":0},{"connector":"a","task":1}]`},
 		{do: "PUT /connectors/a/config", body: sinkConfig("name", "b"), status: 400, want: "doesn't match"},
 		{do: "PUT /connectors/a/config", body: create("a"), status: 400, want: "send the configuration alone"},
-		{do: "PUT /connectors/a/config", body: `{"topics":"orders",}`, status: 400, want: "the comma in front of it is one too many"},
+		{do: "PUT /connectors/a/config", body: `{"topics":"orders",}`, status: 400, want: "remove the comma before it"},
 		{do: "PUT /connectors/a/config", body: `{"connector.class":"LakehouseSink","topics":"orders","k":null}`, status: 400,
 			want: "Null value can not be supplied as the configuration value."},
 		{do: "PUT /connectors/a/config", body: sinkConfig("k", "v"), status: 200},
@@ -220,7 +220,7 @@ func TestNamesRoundTrip(t *testing.T) {
 		}{{"GET", "", 200}, {"GET", "/config", 200}, {"GET", "/status/", 200}, {"PUT", "/pause", 202}, {"GET", "/topics", 200},
 			{"DELETE", "", 204}} {
 			if got := w.send(s.method, at+s.path, "", ""); got.Code != s.status {
-				t.Errorf("%s: %s %s gives %d %s", name, s.method, at+s.path, got.Code, got.Body)
+				t.Errorf("%s: %s %s returns %d %s", name, s.method, at+s.path, got.Code, got.Body)
 			}
 		}
 	}

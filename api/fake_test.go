@@ -437,7 +437,7 @@ func (l *fakeLake) Rebuild(_ context.Context, c ownership.Connector, path string
 	if path != "silver/orders" {
 		return "", fmt.Errorf("%w: connector %s writes no table %s", ownership.ErrInvalid, c.Name, path)
 	}
-	return "It is made anew.", nil
+	return "The table is being rebuilt.", nil
 }
 
 // connectRegistry has the connectors that were installed where the transcripts were recorded.

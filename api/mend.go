@@ -33,7 +33,7 @@ func (s *Server) partitions(r request) (answer, error) {
 	if err := s.lake(); err != nil {
 		return answer{}, err
 	}
-	doing(r.Context(), "asking lake and broker how far connector %s is", c.Name)
+	doing(r.Context(), "reading the progress of connector %s from the lake and the broker", c.Name)
 	out, err := s.Lake.Partitions(r.Context(), c)
 	if err != nil {
 		return answer{}, err

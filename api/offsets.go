@@ -232,7 +232,7 @@ func readOffset(e map[string]json.RawMessage) (Offset, error) {
 			"be integers.", shown)
 	}
 	if out.Next < 0 {
-		return bad("The offset %d of %s partition %d is negative; offsets begin at 0, and null forgets the progress", out.Next, out.Topic,
+		return bad("The offset %d of %s partition %d is negative; offsets begin at 0, and null resets the progress", out.Next, out.Topic,
 			out.Partition)
 	}
 	return out, nil

@@ -53,7 +53,7 @@ func (s *Server) figures(ctx context.Context, connector string) map[ownership.Ta
 	if s.Figures == nil {
 		return out
 	}
-	doing(ctx, "asking the nodes what their tasks do")
+	doing(ctx, "collecting task activity from the nodes")
 	for _, f := range s.Figures(ctx, connector) {
 		out[f.ID] = &taskFigures{f.Records, known(f.Lag), known(f.Rows), f.DeadLetters, f.Reason, f.P50Ms, f.P99Ms, f.LastCommitMs,
 			f.WritesADay, f.DollarsADay}

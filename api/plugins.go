@@ -198,6 +198,6 @@ func (s *Server) taken(sink *config.Sink) []config.Problem {
 		key = "topics.regex"
 	}
 	return []config.Problem{{Key: key, Reason: "connector " + other + " writes the table " + table +
-		" already, and a table has one writer; add the topics to that connector's, or give another topic, bronze.path or silver.path " +
+		" already, and a table has one writer; add the topics to that connector, or choose another topic, bronze.path or silver.path " +
 		"(${connector} in a path keeps connectors apart)"}}
 }

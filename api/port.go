@@ -146,11 +146,10 @@ func (e *BackwardError) Error() string {
 	if e.To < 0 {
 		to = "back to the beginning"
 	}
-	return fmt.Sprintf("The offset of topic %[1]s, partition %[2]d, is %[3]d and cannot go %[4]s: bronze holds the records below "+
-		"%[3]d already, and reading them again would double them. "+
-		"Nothing was changed. To rebuild silver from the records that bronze holds, with the connector's present configuration, use "+
-		"`sluice table rebuild`: it tries those that are dead letters again, too. "+
-		"To read the topic itself again, delete the connector, move its bronze and silver tables away, and create it again.",
+	return fmt.Sprintf("The offset of topic %[1]s, partition %[2]d, is %[3]d and cannot go %[4]s: bronze holds the records below %[3]d "+
+		"already, and reading them again would duplicate them. Nothing was changed. To rebuild silver from the records that bronze holds, "+
+		"with the connector's current configuration, use `sluice table rebuild`, which also retries dead letters. To read the topic itself "+
+		"again, delete the connector, move its bronze and silver tables away, and create it again.",
 		e.Topic, e.Partition, e.From, to)
 }
 

@@ -51,7 +51,7 @@ func (s *Server) readsOwn(ctx context.Context, props map[string]*string) error {
 	}
 	for _, t := range tables {
 		if err := s.access.Reads(callerOf(ctx), t); err != nil {
-			return fail(http.StatusForbidden, "%s, and a gold table would hand out its rows: the data of access.rules say who may", err)
+			return fail(http.StatusForbidden, "%s, and a gold table would expose its rows: see the data section of access.rules", err)
 		}
 	}
 	return nil

@@ -11,9 +11,9 @@ import (
 	"sluice.io/sluice/api/access"
 )
 
-// TestGoldReadsWhatItsMakerMay checks that users who may create connectors cannot use one to copy the rows of a table
+// TestGoldNeedsReadAccessToSources checks that users who may create connectors cannot use one to copy the rows of a table
 // that they may not read.
-func TestGoldReadsWhatItsMakerMay(t *testing.T) {
+func TestGoldNeedsReadAccessToSources(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	tokens, rules := filepath.Join(dir, "tokens"), filepath.Join(dir, "rules")

@@ -45,8 +45,8 @@ func unknownSecrets(props map[string]*string) []config.Problem {
 	var out []config.Problem
 	for _, k := range slices.Sorted(maps.Keys(props)) {
 		if v := props[k]; v != nil && *v == hidden && config.SecretName(k) {
-			out = append(out, config.Problem{Key: k, Reason: "it " +
-				"stands for a secret that was not shown; write the secret, or better a reference to it such as ${env:VAR}"})
+			out = append(out, config.Problem{Key: k, Reason: "this is the placeholder of a hidden secret; enter the secret or, preferably, a " +
+				"reference to it such as ${env:VAR}"})
 		}
 	}
 	return out

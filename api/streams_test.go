@@ -17,7 +17,7 @@ import (
 // patient is an event store in which something happens on demand, as long as somebody listens.
 type patient struct {
 	events.Store
-	tell chan string
+	notify chan string
 }
 
 func (patient) Table(context.Context, string) (string, error) { return "events/crm", nil }
@@ -26,7 +26,7 @@ func (p patient) Follow(ctx context.Context, _ string, _ events.Span, begun func
 	begun(nil)
 	for {
 		select {
-		case kind := <-p.tell:
+		case kind := <-p.notify:
 			if err := each([]events.Placed{{Event: &eventstore.Event{Type: kind}}}); err != nil {
 				return err
 			}
@@ -45,7 +45,7 @@ func TestStreamsLastAsLongAsTheirClients(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	store := patient{tell: make(chan string)}
+	store := patient{notify: make(chan string)}
 	s.Events(events.Options{Store: store, May: func(*http.Request, string) error { return nil }})
 	server := httptest.NewServer(s)
 	defer server.Close()
@@ -57,7 +57,7 @@ func TestStreamsLastAsLongAsTheirClients(t *testing.T) {
 	lines := bufio.NewScanner(resp.Body)
 	for _, kind := range []string{"Created", "Moved"} {
 		time.Sleep(2 * limit)
-		store.tell <- kind
+		store.notify <- kind
 		if !lines.Scan() || !strings.Contains(lines.Text(), kind) {
 			t.Fatalf("%q, %v; want %s", lines.Text(), lines.Err(), kind)
 		}
@@ -68,7 +68,7 @@ func TestStreamsLastAsLongAsTheirClients(t *testing.T) {
 		t.Errorf("the server waits for a stream: %v", err)
 	}
 	if lines.Scan() {
-		t.Errorf("%q comes behind the end", lines.Text())
+		t.Errorf("%q follows the end", lines.Text())
 	}
 }
 

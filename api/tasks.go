@@ -171,7 +171,7 @@ func (s *Server) ownCluster(r request) (answer, error) {
 	}
 	conditions := []ownership.Condition{}
 	if s.Conditions != nil {
-		doing(r.Context(), "asking all nodes how they are")
+		doing(r.Context(), "collecting the status of all nodes")
 		conditions = append(conditions, s.Conditions(r.Context())...)
 	}
 	out := map[string]any{"cluster_id": s.Cluster.ClusterID(), "node": s.Node, "leader": leader, "members": members,
@@ -193,7 +193,7 @@ func (s *Server) drain(on bool) handler {
 		case until == "restart" && on && s.Leave != nil:
 			do = s.Leave
 		case until != "":
-			return answer{}, fail(http.StatusBadRequest, "until is %q; the only value is restart, of a PUT", until)
+			return answer{}, fail(http.StatusBadRequest, "until is %q; the only valid value is restart, with PUT", until)
 		}
 		if err := do(r.Context(), r.vars["member"]); err != nil {
 			what := "drain"

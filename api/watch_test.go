@@ -65,7 +65,7 @@ func TestConsoleRoutes(t *testing.T) {
 		{do: "POST /connectors", body: create("a", password, "hush"), status: 201},
 		{do: "GET /sluice/v1/caller", status: 200, want: `"role":"admin"`},
 		{do: "GET /connectors/a/config?secrets=hidden", status: 200, want: `"consumer.override.ssl.key.password":"[hidden]"`},
-		{do: "PUT /connectors/a/config", body: sinkConfig(password, "[hidden]"), status: 400, want: "stands for a secret that was not shown"},
+		{do: "PUT /connectors/a/config", body: sinkConfig(password, "[hidden]"), status: 400, want: "placeholder of a hidden secret"},
 		{do: "PUT " + validate + "?connector=a&reach=false", body: sinkConfig("name", "a", password, "[hidden]"), status: 200,
 			want: `"error_count":0`},
 		{do: "PUT " + validate + "?warnings=true", body: sinkConfig("name", "a", "owner", "ana"), status: 200, want: "owner is not a key of"},
@@ -78,7 +78,7 @@ func TestConsoleRoutes(t *testing.T) {
 		{do: "GET /sluice/v1/tables/silver%2F%3Cb%3E", status: 200, want: `"path":"silver/<b>"`},
 		{do: "GET /sluice/v1/tables/silver%2Fnone?lake=s3://other", status: 404},
 		{do: "GET /sluice/v1/tables/silver%2Fnone?optional=true", status: 200, want: "="},
-		{do: "POST /sluice/v1/connectors/a/rebuild?table=silver/orders", status: 202, want: `={"message":"It is made anew."}`},
+		{do: "POST /sluice/v1/connectors/a/rebuild?table=silver/orders", status: 202, want: `={"message":"The table is being rebuilt."}`},
 		{do: "POST /sluice/v1/connectors/a/rebuild?table=silver/other", status: 400, want: "writes no table"},
 		{do: "POST /sluice/v1/connectors/a/rebuild", status: 400, want: "?table="},
 	})

@@ -29,7 +29,7 @@ func (s *Server) Explain(x Explainer) {
 func (s *Server) why(x Explainer, r request) (answer, error) {
 	table := strings.Trim(r.vars["table"], "/")
 	if !fs.ValidPath(table) { // otherwise the rights to one table could give access to another
-		return answer{}, fail(http.StatusBadRequest, "%q is no path of a table, such as silver/orders", table)
+		return answer{}, fail(http.StatusBadRequest, "%q is not a table path, such as silver/orders", table)
 	}
 	if err := s.mayRead(x.May)(r.Request, table); err != nil {
 		return answer{}, fail(http.StatusForbidden, "%s", err)
@@ -40,7 +40,7 @@ func (s *Server) why(x Explainer, r request) (answer, error) {
 		name, value, ok := strings.Cut(text, "=")
 		if !ok {
 			return answer{}, fail(http.StatusBadRequest,
-				"key is %q: give column=value, percent-encoded, once for each column of the table's key: ?key=id%%3D7", text)
+				"key is %q: use column=value, percent-encoded, once for each column of the table's key: ?key=id%%3D7", text)
 		}
 		key[name] = value
 	}

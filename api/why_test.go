@@ -12,9 +12,9 @@ import (
 	"sluice.io/sluice/internal/ownership"
 )
 
-// TestWhyAsksWhoItIs checks that the history of a row, which contains its values, needs the right to read the rows of
+// TestWhyAuthenticates checks that the history of a row, which contains its values, needs the right to read the rows of
 // the table. No role includes it.
-func TestWhyAsksWhoItIs(t *testing.T) {
+func TestWhyAuthenticates(t *testing.T) {
 	t.Parallel()
 	s := protected(t, new(strings.Builder))
 	x := Explainer{Why: func(context.Context, string, map[string]string, string) (any, error) { return "secret", nil }}
@@ -53,7 +53,7 @@ func TestWhyAsksTheNode(t *testing.T) {
 	for path, want := range map[string]string{
 		"silver%2Fshop.orders/why?key=id%3D7%3D8&key=region%3Deu&at=2026-01-31": `200 {"at":"2026-01-31","key":{"id":"7=8","region":"eu"},` +
 			`"table":"silver/shop.orders"}`,
-		"silver%2Fshop.orders/why?key=7":                  `400 {"error_code":400,"message":"key is \"7\": give column`,
+		"silver%2Fshop.orders/why?key=7":                  `400 {"error_code":400,"message":"key is \"7\": use column`,
 		"silver%2Fshop.orders/why":                        `400 {"error_code":400,"message":"the value of id is missing`,
 		"gold%2F..%2Fsilver%2Fshop.orders/why?key=id%3D7": `400 {"error_code":400,"message":"\"gold/../silver`,
 		"silver%2Fother/why?key=id%3D7":                   `403 {"error_code":403,"message":"not this table"}`,

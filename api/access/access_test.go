@@ -70,17 +70,17 @@ func TestRules(t *testing.T) {
 	}
 }
 
-func TestRulesSayWhatIsWrong(t *testing.T) {
+func TestRulesErrors(t *testing.T) {
 	t.Parallel()
 	for text, want := range map[string]string{
 		"":                                   "line 1: the file is empty",
 		"roles:\n  boss: [ana]\n":            `line 2: unknown role "boss"; the roles are reader, operator, admin`,
 		"rolls: {}\n":                        `line 1: unknown key "rolls"; the keys are roles, data`,
 		"roles:\n  admin: [user:ana]\n":      `line 2: "user:ana" is not a valid name`,
-		"roles:\n  admin: {a: b}\n":          "line 2: names are expected",
+		"roles:\n  admin: {a: b}\n":          "line 2: expected names",
 		"data:\n  s3://lake/gold: [ana]\n":   "line 2: \"s3://lake/gold\" is not a table of the lake",
 		"roles:\n  admin: [a]\n  admin: [b]": "line 3",
-		"roles: [admin]\n":                   "line 1: a mapping",
+		"roles: [admin]\n":                   "line 1: expected a mapping",
 		"roles:\n\tadmin: a\n":               "line 2",
 	} {
 		if _, err := ParseRules([]byte(text)); err == nil || !strings.Contains(err.Error(), want) {
@@ -110,7 +110,7 @@ func TestPasswordsAndTokens(t *testing.T) {
 		{"unknown name", func(r *http.Request) { r.SetBasicAuth("bob", "correct horse") }, "", "the name or the password is wrong"},
 		{"token", func(r *http.Request) { r.Header.Set("Authorization", "bearer slc_1") }, "ci", ""},
 		{"unknown token", func(r *http.Request) { r.Header.Set("Authorization", "Bearer a.b.c") }, "", "the token is unknown"},
-		{"nobody", func(*http.Request) {}, "", "say who you are"},
+		{"nobody", func(*http.Request) {}, "", "authentication required"},
 	} {
 		who, err := g.Who(request(c.set))
 		if who.Name != c.who || (err == nil) != (c.why == "") || err != nil && !strings.Contains(err.Error(), c.why) {
@@ -173,7 +173,7 @@ func TestAFileWithAMistakeChangesNothing(t *testing.T) {
 	change("roles: {boss: [bob]}\n")
 	for range 2 {
 		if r := f.current(); r.Role(ana) != Admin {
-			t.Fatal("a mistake took the rules out of force")
+			t.Fatal("an invalid file disabled the rules")
 		}
 		f.looked = time.Time{}
 	}
@@ -182,7 +182,7 @@ func TestAFileWithAMistakeChangesNothing(t *testing.T) {
 	}
 	change("roles: {admin: [bob], reader: [ana]}\n")
 	if r := f.current(); r.Role(bob) != Admin || r.Role(ana) != Reader {
-		t.Error("the mended file is not in force")
+		t.Error("the corrected file is not in effect")
 	}
 }
 
@@ -282,7 +282,7 @@ func TestNobodyToAskFor(t *testing.T) {
 	}
 }
 
-func TestAGivenUpRequestDoesNotWait(t *testing.T) {
+func TestCanceledRequestDoesNotWait(t *testing.T) {
 	t.Parallel()
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
@@ -305,7 +305,7 @@ func TestAProviderThatIsDown(t *testing.T) {
 	cancel()
 	var away *unreachableError
 	if _, err := p.ready(gone); !errors.As(err, &away) || errors.Is(err, context.Canceled) {
-		t.Errorf("of a caller that is gone the others learn %v", err)
+		t.Errorf("after one caller left, the others get %v", err)
 	}
 	p.looked = time.Now().Add(time.Hour) // the check ends after all of these have begun to wait
 	for range 5 {

@@ -46,7 +46,7 @@ func (f *file[T]) read(now time.Time) error {
 		return nil
 	}
 	if info.Size() > maxFile {
-		return fmt.Errorf("%s has %d bytes; %d are the most", f.path, info.Size(), maxFile)
+		return fmt.Errorf("%s has %d bytes; the limit is %d", f.path, info.Size(), maxFile)
 	}
 	bytes, err := os.ReadFile(f.path)
 	if err != nil {
@@ -77,7 +77,7 @@ func (f *file[T]) current() T {
 	switch {
 	case err != nil && err.Error() != f.wrong:
 		f.wrong = err.Error()
-		f.log.Error("what was read before stays in force", "file", f.path, "error", err)
+		f.log.Error("the previous contents stay in effect", "file", f.path, "error", err)
 	case err == nil && (f.wrong != "" || f.seen != was):
 		f.wrong = ""
 		f.log.Info("read again", "file", f.path)

@@ -83,7 +83,7 @@ func New(c Config) (*Guard, error) {
 	}
 	if c.OIDC.Issuer != "" {
 		if c.OIDC.Audience == "" {
-			return nil, errors.New("access.oidc.issuer is set without access.oidc.audience: tokens for any other service would count")
+			return nil, errors.New("access.oidc.issuer is set without access.oidc.audience: tokens for any other service would be accepted")
 		}
 		g.oidc = newProvider(c.OIDC)
 	}
@@ -118,9 +118,9 @@ func (g *Guard) Who(r *http.Request) (Caller, error) {
 		if name := r.TLS.PeerCertificates[0].Subject.CommonName; name != "" {
 			return Caller{Name: "cert:" + name, By: "certificate"}, nil
 		}
-		return Caller{}, unknown("the client certificate has no common name, which says who the caller is", "")
+		return Caller{}, unknown("the client certificate has no common name to identify the caller", "")
 	}
-	return Caller{}, unknown("say who you are: this node asks for "+g.asks(), "no credentials")
+	return Caller{}, unknown("authentication required: this node accepts "+g.asks(), "no credentials")
 }
 
 func (g *Guard) asks() string {
@@ -143,7 +143,7 @@ const nobodysHash = "$2a$10$j2/QfSceakVvLcEpIK1n3.ISEf3juyv6t2RlpVN52STdDfvv2m1m
 func (g *Guard) byPassword(r *http.Request, name, password string) (Caller, error) {
 	wrong := unknown("the name or the password is wrong", "user "+name)
 	if g.users == nil {
-		return Caller{}, unknown("passwords are not taken here; use "+g.asks(), "user "+name)
+		return Caller{}, unknown("this node does not accept passwords; use "+g.asks(), "user "+name)
 	}
 	caller := Caller{Name: name, By: "password"}
 	hash, known := g.users.current()[name]
@@ -203,7 +203,7 @@ func (g *Guard) byToken(ctx context.Context, token string) (Caller, error) {
 	var away *unreachableError
 	switch {
 	case errors.As(err, &away):
-		return Caller{}, &Refusal{Status: http.StatusServiceUnavailable, Reason: "nobody can say now whether the token is good; try again",
+		return Caller{}, &Refusal{Status: http.StatusServiceUnavailable, Reason: "the token cannot be verified at the moment; try again",
 			Detail: err.Error()}
 	case err != nil:
 		return Caller{}, unknown("the token is refused: "+err.Error(), "")

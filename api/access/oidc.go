@@ -53,7 +53,7 @@ type unreachableError struct {
 }
 
 func (e *unreachableError) Error() string {
-	return fmt.Sprintf("the keys of %s, which made the token, can't be fetched: %v", e.issuer, e.err)
+	return fmt.Sprintf("the keys of %s, which issued the token, can't be fetched: %v", e.issuer, e.err)
 }
 
 func (e *unreachableError) Unwrap() error { return e.err }

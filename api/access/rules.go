@@ -41,7 +41,7 @@ func ParseRules(text []byte) (*Rules, error) {
 	}
 	r := &Rules{}
 	if len(doc.Content) == 0 {
-		return nil, errors.New("line 1: the file is empty; it has the members roles, data and commands")
+		return nil, errors.New("line 1: the file is empty; expected the members roles, data and commands")
 	}
 	err := members(doc.Content[0], func(key, value *yaml.Node) error {
 		switch key.Value {
@@ -85,7 +85,7 @@ func members(n *yaml.Node, fn func(key, value *yaml.Node) error) error {
 		return nil
 	}
 	if n.Kind != yaml.MappingNode {
-		return fmt.Errorf("line %d: a mapping (name: value) is expected", n.Line)
+		return fmt.Errorf("line %d: expected a mapping (name: value)", n.Line)
 	}
 	seen := map[string]bool{}
 	for i := 0; i < len(n.Content); i += 2 {
@@ -112,7 +112,7 @@ func names(n *yaml.Node) ([]string, error) {
 		kind, rest, prefixed := strings.Cut(e.Value, ":")
 		switch {
 		case e.Kind != yaml.ScalarNode || strings.TrimSpace(e.Value) == "":
-			return nil, fmt.Errorf("line %d: names are expected, such as [ana, group:analysts]", e.Line)
+			return nil, fmt.Errorf("line %d: expected names, such as [ana, group:analysts]", e.Line)
 		case prefixed && (rest == "" || kind != "cert" && kind != "oidc" && kind != "group"):
 			return nil, fmt.Errorf("line %d: %q is not a valid name: use NAME, cert:NAME, oidc:NAME, group:NAME, or \"*\" for all identified "+
 				"callers",

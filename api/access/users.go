@@ -22,7 +22,7 @@ func entries(text []byte, check func(rest string) error) (map[string]string, err
 		}
 		name, rest, found := strings.Cut(line, ":")
 		if !found || name == "" {
-			return nil, fmt.Errorf("line %d: name:hash is expected", n)
+			return nil, fmt.Errorf("line %d: expected name:hash", n)
 		}
 		if _, twice := out[name]; twice {
 			return nil, fmt.Errorf("line %d: %s appears twice", n, name)

@@ -127,7 +127,7 @@ func marshal(v any) ([]byte, error) {
 // ServeHTTP implements http.Handler.
 func (b *Board) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if r.Method != http.MethodGet {
-		http.Error(w, "the board is read with GET", http.StatusMethodNotAllowed)
+		http.Error(w, "the board supports only GET", http.StatusMethodNotAllowed)
 		return
 	}
 	if b.streams.Add(1) > maxStreams {

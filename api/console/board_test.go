@@ -42,7 +42,7 @@ type news struct {
 	Trails map[string][]point
 }
 
-func told(t *testing.T, event []byte) news {
+func update(t *testing.T, event []byte) news {
 	t.Helper()
 	var n news
 	_, data, ok := strings.Cut(string(event), "data: ")
@@ -52,7 +52,7 @@ func told(t *testing.T, event []byte) news {
 	return n
 }
 
-func TestBoardTellsWhatChanged(t *testing.T) {
+func TestBoardReportsChanges(t *testing.T) {
 	t.Parallel()
 	w := &world{}
 	b := &Board{Look: w.look}
@@ -66,17 +66,17 @@ func TestBoardTellsWhatChanged(t *testing.T) {
 	one := &listener{kinds: []string{"connector", "task"}, below: Key("a/b"), sent: map[string]uint64{}}
 	w.set(Entry{Kind: "connector", Key: Key("a/b"), Value: "<b>&"}, Entry{Kind: "connector", Key: "a", Value: 1, NewestMs: 999_000},
 		Entry{Kind: "node", Key: "n", Value: 1}, Entry{Kind: "task", Key: Key("a/b", "0"), Value: "runs"})
-	if n := told(t, turn(all)); !n.All || len(n.Set) != 3 || n.Set["connector/a%2Fb"] != "<b>&" || n.Trails["connector/a"][0][1] != 2000 {
+	if n := update(t, turn(all)); !n.All || len(n.Set) != 3 || n.Set["connector/a%2Fb"] != "<b>&" || n.Trails["connector/a"][0][1] != 2000 {
 		t.Errorf("the first news: %+v", n)
 	}
-	if n := told(t, turn(one)); len(n.Set) != 2 {
+	if n := update(t, turn(one)); len(n.Set) != 2 {
 		t.Errorf("of one connector: %+v", n)
 	}
 	if e := turn(all); e != nil {
 		t.Errorf("nothing changed: %s", e)
 	}
 	w.set(Entry{Kind: "connector", Key: "a", Value: 2}, Entry{Kind: "node", Key: "n", Value: 2})
-	if n := told(t, turn(all)); n.All || len(n.Set) != 1 || n.Set["connector/a"] != 2.0 ||
+	if n := update(t, turn(all)); n.All || len(n.Set) != 1 || n.Set["connector/a"] != 2.0 ||
 		!slices.Equal(n.Gone, []string{"connector/a%2Fb", "task/a%2Fb/0"}) {
 		t.Errorf("a change: %+v", n)
 	}
@@ -98,8 +98,8 @@ func TestTrail(t *testing.T) {
 	}
 }
 
-// TestOneLooksForAll checks that many pages cost as much as one, and that each gets all changes.
-func TestOneLooksForAll(t *testing.T) {
+// TestViewersShareOnePoll checks that many pages cost as much as one, and that each gets all changes.
+func TestViewersShareOnePoll(t *testing.T) {
 	t.Parallel()
 	w := &world{}
 	w.set(Entry{Kind: "connector", Key: "a", Value: 1})
@@ -158,9 +158,9 @@ func (d *deadlines) Write(b []byte) (int, error) {
 	return d.ResponseRecorder.Write(b)
 }
 
-// TestClientsThatTakeNothing checks that a stream ends even if its client never reads, and that it resets the deadline
+// TestClientsThatDoNotRead checks that a stream ends even if its client never reads, and that it resets the deadline
 // of the connection.
-func TestClientsThatTakeNothing(t *testing.T) {
+func TestClientsThatDoNotRead(t *testing.T) {
 	t.Parallel()
 	ctx, cancel := context.WithCancel(t.Context())
 	w := &deadlines{ResponseRecorder: httptest.NewRecorder(), written: cancel, set: []time.Time{{}}}

@@ -152,7 +152,7 @@ func (h *Handler) serve(w http.ResponseWriter, r *http.Request) (any, error) {
 		w.WriteHeader(http.StatusNoContent)
 		return nil, nil
 	}
-	return nil, refuse(http.StatusMethodNotAllowed, "a dashboard takes GET, PUT and DELETE")
+	return nil, refuse(http.StatusMethodNotAllowed, "a dashboard supports only GET, PUT and DELETE")
 }
 
 // Summary is one dashboard of the list.
@@ -202,11 +202,11 @@ type Applied struct {
 // put checks a dashboard and lets the cluster keep it; with ?dry_run=true only the first.
 func (h *Handler) put(r *http.Request, name string) (any, error) {
 	if len(name) > 200 || strings.ContainsFunc(name, unicode.IsControl) || strings.TrimSpace(name) != name {
-		return nil, refuse(http.StatusBadRequest, "a name has at most 200 bytes, no control characters, and no space at its ends")
+		return nil, refuse(http.StatusBadRequest, "a name must have at most 200 bytes, no control characters, and no leading or trailing spaces")
 	}
 	kind, _, _ := strings.Cut(r.Header.Get("Content-Type"), ";")
 	if kind = strings.TrimSpace(kind); kind != "application/json" && kind != "application/yaml" {
-		return nil, refuse(http.StatusUnsupportedMediaType, "a dashboard is sent as application/yaml or application/json")
+		return nil, refuse(http.StatusUnsupportedMediaType, "a dashboard must be sent as application/yaml or application/json")
 	}
 	text, err := io.ReadAll(io.LimitReader(r.Body, maxBytes+1))
 	if err != nil {

@@ -295,12 +295,12 @@ func TestViewersShare(t *testing.T) {
 	defer end()
 	next()
 	if e := next(); fmt.Sprint(e.Rows) != "[map[n:1]]" || s.catalog.opened.Load() != 2 {
-		t.Errorf("who comes back gets %+v after %d queries", e, s.catalog.opened.Load())
+		t.Errorf("a returning viewer gets %+v after %d queries", e, s.catalog.opened.Load())
 	}
 }
 
-// TestWhatIsReadAnew: a query in FROM follows its table, and one of an old version runs once.
-func TestWhatIsReadAnew(t *testing.T) {
+// TestWhatIsReread: a query in FROM follows its table, and one of an old version runs once.
+func TestWhatIsReread(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, open)
 	if status, text := s.ask(t, "PUT", "/n", `title: a
@@ -375,7 +375,7 @@ tiles:
 	const secret = "title: S\ntiles: [{chart: table, sql: SELECT nothing FROM silver.secret}]"
 	for name, text := range map[string]string{"both": both, "secret": secret} {
 		if status, text := s.ask(t, "PUT", "/"+name, text); status != 200 {
-			t.Fatalf("whoever may not read a table learns whether a column is there: %s", text)
+			t.Fatalf("a caller who may not read a table learns whether a column exists: %s", text)
 		}
 	}
 	next, end := s.look(t, "both")

@@ -50,7 +50,7 @@ func (h *Handler) live(w http.ResponseWriter, r *http.Request, name string) erro
 	}
 	if h.viewers.Add(1) > maxViewers {
 		h.viewers.Add(-1)
-		return refuse(http.StatusServiceUnavailable, "%d pages are open on this node, and no more are taken", maxViewers)
+		return refuse(http.StatusServiceUnavailable, "%d pages are open on this node, which is the limit", maxViewers)
 	}
 	defer h.viewers.Add(-1)
 	spec, err := stored(kept)

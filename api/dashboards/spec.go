@@ -46,7 +46,7 @@ const (
 // Parse parses a dashboard. The error lists all mistakes, by line or by tile.
 func Parse(text []byte) (*Dashboard, error) {
 	if len(text) > maxBytes {
-		return nil, fmt.Errorf("a dashboard has at most %d KB", maxBytes>>10)
+		return nil, fmt.Errorf("a dashboard may have at most %d KB", maxBytes>>10)
 	}
 	var doc yaml.Node // JSON is YAML, too
 	in := yaml.NewDecoder(bytes.NewReader(text))
@@ -57,14 +57,14 @@ func Parse(text []byte) (*Dashboard, error) {
 		return nil, errors.New("there is text after the dashboard; use one file for each dashboard")
 	}
 	if len(doc.Content) == 0 {
-		return nil, errors.New("the dashboard is empty; it has the members title and tiles")
+		return nil, errors.New("the dashboard is empty; expected the members title and tiles")
 	}
 	d := &Dashboard{}
 	if err := members(doc.Content[0], "a dashboard", map[string]func(*yaml.Node) error{
 		"title": scalar(&d.Title),
 		"tiles": func(n *yaml.Node) error {
 			if n.Kind != yaml.SequenceNode {
-				return fmt.Errorf("line %d: tiles is a list", n.Line)
+				return fmt.Errorf("line %d: tiles must be a list", n.Line)
 			}
 			for _, e := range n.Content {
 				t := Tile{}
@@ -87,7 +87,7 @@ func Parse(text []byte) (*Dashboard, error) {
 // members passes the members of a mapping to their functions.
 func members(n *yaml.Node, what string, known map[string]func(*yaml.Node) error) error {
 	if n.Kind != yaml.MappingNode {
-		return fmt.Errorf("line %d: %s is a mapping (name: value)", n.Line, what)
+		return fmt.Errorf("line %d: %s must be a mapping (name: value)", n.Line, what)
 	}
 	seen := map[string]bool{}
 	for i := 0; i < len(n.Content); i += 2 {
@@ -100,7 +100,7 @@ func members(n *yaml.Node, what string, known map[string]func(*yaml.Node) error)
 				names = append(names, k)
 			}
 			slices.Sort(names)
-			return fmt.Errorf("line %d: %s has no member %q; there are: %s", key.Line, what, key.Value, strings.Join(names, ", "))
+			return fmt.Errorf("line %d: %s has no member %q; use one of: %s", key.Line, what, key.Value, strings.Join(names, ", "))
 		case seen[key.Value]:
 			return fmt.Errorf("line %d: %q appears twice", key.Line, key.Value)
 		}
@@ -115,7 +115,7 @@ func members(n *yaml.Node, what string, known map[string]func(*yaml.Node) error)
 func scalar(into *string) func(*yaml.Node) error {
 	return func(n *yaml.Node) error {
 		if n.Kind != yaml.ScalarNode {
-			return fmt.Errorf("line %d: a text is expected", n.Line)
+			return fmt.Errorf("line %d: expected a string", n.Line)
 		}
 		if n.Tag != "!!null" {
 			*into = n.Value
@@ -131,7 +131,7 @@ func (d *Dashboard) check() error {
 		errs = append(errs, errors.New("the dashboard has no title"))
 	}
 	if len(d.Tiles) == 0 || len(d.Tiles) > maxTiles {
-		errs = append(errs, fmt.Errorf("the dashboard has %d tiles; it needs one, and at most %d", len(d.Tiles), maxTiles))
+		errs = append(errs, fmt.Errorf("the dashboard has %d tiles; it must have from 1 to %d", len(d.Tiles), maxTiles))
 	}
 	for i, t := range d.Tiles {
 		if err := t.check(); err != nil {
@@ -143,10 +143,10 @@ func (d *Dashboard) check() error {
 
 func (t Tile) check() error {
 	if !slices.Contains(Charts, t.Chart) {
-		return fmt.Errorf("chart is %q; there are: %s", t.Chart, strings.Join(Charts, ", "))
+		return fmt.Errorf("chart is %q; use one of: %s", t.Chart, strings.Join(Charts, ", "))
 	}
 	if (t.Chart == "number" || t.Chart == "table") && t.X+t.Y+t.By != "" {
-		return fmt.Errorf("x, y and by belong to line, area and bar, not to %s", t.Chart)
+		return fmt.Errorf("x, y and by apply to line, area and bar, not to %s", t.Chart)
 	}
 	if t.SQL == "" {
 		return errors.New("it has no sql")

@@ -137,9 +137,9 @@ func (h *hub) run(ctx context.Context, w *watch) {
 		var took time.Duration
 		err := guard.Do(func() error { now, took = h.look(ctx, w.text, old); return nil })
 		if err != nil {
-			h.log.Error("a dashboard's query ended with a fault of Sluice", "sql", w.text, "error", err)
+			h.log.Error("a dashboard query failed with an internal error", "sql", w.text, "error", err)
 			took = longest // the next run would most likely take as long
-			now = &answer{fault: "the query ended with a fault of Sluice itself; the log of the node has it"}
+			now = &answer{fault: "the query failed with an internal error; see the node's log"}
 		}
 		if ctx.Err() != nil {
 			return
@@ -164,7 +164,7 @@ func (h *hub) run(ctx context.Context, w *watch) {
 }
 
 // crowded is the error of the tile that was opened last.
-const crowded = "the tiles that are open on this node have too many rows together: close some pages, or group the rows"
+const crowded = "the tiles that are open on this node have too many rows in total: close some pages, or group the rows"
 
 // room returns the result, or an error if the other tiles leave no room for its rows. The caller holds h.mu.
 func (h *hub) room(w *watch, now *answer) *answer {
@@ -212,7 +212,7 @@ func (h *hub) look(ctx context.Context, text string, old *answer) (now *answer, 
 		fault += " yet"
 	}
 	if errors.Is(err, context.DeadlineExceeded) {
-		fault = fmt.Sprintf("the query takes longer than %s: ask for less, or let a gold table keep it", longest)
+		fault = fmt.Sprintf("the query takes longer than %s: narrow it, or keep its result in a gold table", longest)
 	}
 	if old != nil && old.fault == fault {
 		return old, took

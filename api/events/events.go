@@ -147,9 +147,9 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case found != nil:
 		err = found.serve(h, w, &call{r, at, http.NewResponseController(w)})
 	case known:
-		err = &refusal{http.StatusMethodNotAllowed, "an event store takes no " + r.Method + " here"}
+		err = &refusal{http.StatusMethodNotAllowed, "an event store does not support " + r.Method + " here"}
 	default:
-		err = &refusal{http.StatusNotFound, "there is nothing here; there are " + resources()}
+		err = &refusal{http.StatusNotFound, "there is nothing here; the resources are " + resources()}
 	}
 	if err != nil {
 		fail(w, err)
@@ -233,13 +233,13 @@ func (c *call) request() (*ask.Request, error) {
 func CheckName(q *ask.Request) error {
 	switch {
 	case q.Type == "" || q.ID == "":
-		return ask.Faultf(ask.Invalid, "an aggregate has a type and an id")
+		return ask.Faultf(ask.Invalid, "an aggregate needs a type and an id")
 	case strings.Contains(q.Type, "/"):
-		return ask.Faultf(ask.Invalid, "an aggregate type has no slash: %q", q.Type)
+		return ask.Faultf(ask.Invalid, "an aggregate type must not contain a slash: %q", q.Type)
 	case !utf8.ValidString(q.Type + q.ID):
-		return ask.Faultf(ask.Invalid, "the type and the id of an aggregate are UTF-8, and %q is not", q.Type+"/"+q.ID)
+		return ask.Faultf(ask.Invalid, "the type and the id of an aggregate must be UTF-8, and %q is not", q.Type+"/"+q.ID)
 	case len(q.Type)+len(q.ID) > 1024:
-		return ask.Faultf(ask.Invalid, "the type and the id of an aggregate have 1024 bytes at most")
+		return ask.Faultf(ask.Invalid, "the type and the id of an aggregate must not exceed 1024 bytes")
 	}
 	return nil
 }
@@ -248,7 +248,7 @@ func CheckName(q *ask.Request) error {
 func (c *call) expects(q *ask.Request) error {
 	if meta := c.Header.Get("Sluice-Metadata"); meta != "" {
 		if q.Metadata = json.RawMessage(meta); !json.Valid(q.Metadata) || meta[0] != '{' {
-			return wrong(`Sluice-Metadata is to be a JSON object, such as {"user": "u7"}`)
+			return wrong(`Sluice-Metadata must be a JSON object, such as {"user": "u7"}`)
 		}
 	}
 	q.Key = c.Header.Get("Idempotency-Key")
@@ -256,16 +256,16 @@ func (c *call) expects(q *ask.Request) error {
 	expected := int64(0)
 	switch {
 	case match != "" && none != "":
-		return wrong("If-Match and If-None-Match contradict each other; give one")
+		return wrong("If-Match and If-None-Match cannot be combined")
 	case none == "*":
 	case none != "":
-		return wrong(`If-None-Match is %s, and * is what it may be here: there is no such aggregate yet`, none)
+		return wrong(`If-None-Match is %s, but only * is supported: it requires that the aggregate does not exist yet`, none)
 	case match == "*":
 		expected = ask.Existing
 	case match != "":
 		v, err := strconv.ParseInt(strings.Trim(match, `"`), 10, 64)
 		if err != nil || v < 0 {
-			return wrong(`If-Match is %s, and is to be the version on which you have decided, such as "3"`, match)
+			return wrong(`If-Match is %s, but must be the version that the decision is based on, such as "3"`, match)
 		}
 		expected = v
 	default:
@@ -283,7 +283,7 @@ const (
 
 func (c *call) body() ([]byte, error) {
 	if kind, _, err := mime.ParseMediaType(c.Header.Get("Content-Type")); err != nil || kind != "application/json" {
-		return nil, &refusal{http.StatusUnsupportedMediaType, "the body is to be JSON: send Content-Type: application/json"}
+		return nil, &refusal{http.StatusUnsupportedMediaType, "the body must be JSON: send Content-Type: application/json"}
 	}
 	_ = c.out.SetReadDeadline(time.Now().Add(bodyTime)) // recorders in tests do not support it
 	defer func() { _ = c.out.SetReadDeadline(time.Time{}) }()
@@ -314,7 +314,7 @@ func unread(err error) string {
 		reflect.Struct: "an object"}
 	name := kind.Field
 	if name == "" {
-		name = "what stands there"
+		name = "the value"
 	}
 	return fmt.Sprintf("%s is JSON of the kind %s, and is to be %s", name, kind.Value, want[kind.Type.Kind()])
 }
@@ -328,13 +328,13 @@ func eventsOf(body []byte) ([]events.Event, error) {
 	dec.DisallowUnknownFields() // a misspelled event_data would be lost
 	var list []event
 	if err := dec.Decode(&list); err != nil {
-		return nil, wrong(`the body is to be a list of events, [{"event_type": "…", "event_data": {…}, "metadata": {…}}]: %s`, unread(err))
+		return nil, wrong(`the body must be a list of events, [{"event_type": "…", "event_data": {…}, "metadata": {…}}]: %s`, unread(err))
 	}
 	if _, err := dec.Token(); !errors.Is(err, io.EOF) {
-		return nil, wrong("something follows the list of events")
+		return nil, wrong("unexpected data after the list of events")
 	}
 	if len(list) == 0 {
-		return nil, wrong("there is no event in the body")
+		return nil, wrong("the body contains no events")
 	}
 	out := make([]events.Event, len(list))
 	for i, e := range list {
@@ -373,7 +373,7 @@ func (h *Handler) command(w http.ResponseWriter, c *call) error {
 		q.Data = nil
 	}
 	if q.Data != nil && !json.Valid(q.Data) {
-		return wrong("the body is no JSON")
+		return wrong("the body is not valid JSON")
 	}
 	q.Command = c.at["command"]
 	return h.decide(w, c, q)
@@ -443,7 +443,7 @@ func (h *Handler) state(w http.ResponseWriter, c *call) error {
 	}
 	if at := c.URL.Query().Get("at"); at != "" {
 		if q.AsOf, err = time.Parse(time.RFC3339, at); err != nil {
-			return wrong("at is %q, and is to be a time such as 2026-03-01T00:00:00Z", at)
+			return wrong("at is %q, but must be a time such as 2026-03-01T00:00:00Z", at)
 		}
 	}
 	if q.AsOfVersion, err = c.number("version", 0); err != nil {
@@ -494,7 +494,7 @@ func (c *call) number(name string, absent int64) (int64, error) {
 	}
 	n, err := strconv.ParseInt(text, 10, 64)
 	if err != nil || n < 1 {
-		return 0, wrong("%s is %q, and is to be a number from 1 on", name, text)
+		return 0, wrong("%s is %q, but must be a positive integer", name, text)
 	}
 	return n, nil
 }

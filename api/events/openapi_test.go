@@ -8,9 +8,9 @@ import (
 	"sluice.io/sluice/connectors/events"
 )
 
-// TestDescriptionNamesWhatIsThere checks that every reference has a target, and that operations have unique names,
+// TestDescriptionMatchesRoutes checks that every reference has a target, and that operations have unique names,
 // which client generators need.
-func TestDescriptionNamesWhatIsThere(t *testing.T) {
+func TestDescriptionMatchesRoutes(t *testing.T) {
 	t.Parallel()
 	m, err := events.Parse([]byte(`
 customer:
@@ -49,7 +49,7 @@ customer:
 			case map[string]any:
 				if id, ok := x["operationId"].(string); ok {
 					if id == "" || operations[id] {
-						t.Errorf("the operation %q is there twice, or has no name", id)
+						t.Errorf("the operation %q appears twice, or has no name", id)
 					}
 					operations[id] = true
 				}

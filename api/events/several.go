@@ -29,7 +29,7 @@ const MostOrders = 500
 // Several combines several requests into one, or returns an error if they cannot be combined.
 func Several(store, key string, list []*ask.Request) (*ask.Request, error) {
 	if len(list) == 0 || len(list) > MostOrders {
-		return nil, ask.Faultf(ask.Invalid, "a request has from 1 to %d commands, and this one has %d", MostOrders, len(list))
+		return nil, ask.Faultf(ask.Invalid, "a request must have from 1 to %d commands, but this one has %d", MostOrders, len(list))
 	}
 	for i, q := range list {
 		err := CheckName(q)
@@ -39,9 +39,10 @@ func Several(store, key string, list []*ask.Request) (*ask.Request, error) {
 		case q.Command == "" && len(q.Events) == 0:
 			return nil, wrong("number %d has neither a command nor events", i+1)
 		case q.Command != "" && len(q.Events) > 0:
-			return nil, wrong("number %d has a command and events; the command says which events there are", i+1)
+			return nil, wrong("number %d has both a command and events; a command produces its own events", i+1)
 		case q.Expected != nil && *q.Expected < ask.Existing:
-			return nil, wrong("number %d expects version %d, and the first one is 1; 0 is for an aggregate that is not there yet", i+1, *q.Expected)
+			return nil, wrong("number %d expects version %d, but versions start at 1; use 0 for an aggregate that does not exist yet",
+				i+1, *q.Expected)
 		}
 		q.Store = store
 	}
@@ -58,18 +59,18 @@ func (h *Handler) several(w http.ResponseWriter, c *call) error {
 	dec.DisallowUnknownFields()
 	var list []order
 	if err := dec.Decode(&list); err != nil {
-		return wrong(`the body is to be a list of commands, [{"aggregate_type": "order", "aggregate_id": "7", "command": "Pay"}]: %s`,
+		return wrong(`the body must be a list of commands, [{"aggregate_type": "order", "aggregate_id": "7", "command": "Pay"}]: %s`,
 			unread(err))
 	}
 	if _, err := dec.Token(); !errors.Is(err, io.EOF) {
-		return wrong("something follows the list of commands")
+		return wrong("unexpected data after the list of commands")
 	}
 	all := &ask.Request{}
 	if err := c.expects(all); err != nil {
 		return err
 	}
 	if all.Expected != nil {
-		return wrong("If-Match and If-None-Match are about one aggregate; here each command says by expected_version what it expects")
+		return wrong("If-Match and If-None-Match apply to a single aggregate; set expected_version in each command instead")
 	}
 	requests := make([]*ask.Request, len(list))
 	for i, o := range list {

@@ -38,7 +38,7 @@ var content = sync.OnceValue(func() *site {
 		return err
 	})
 	if err != nil {
-		panic("files that are compiled in can't be read: " + err.Error())
+		panic("cannot read the embedded files: " + err.Error())
 	}
 	s.sum = fmt.Sprintf("%x", all.Sum(nil))[:12]
 	return s
@@ -88,7 +88,7 @@ func newFile(name string, b []byte) *file {
 func (f *file) serve(w http.ResponseWriter, r *http.Request, forGood bool) {
 	if r.Method != http.MethodGet && r.Method != http.MethodHead {
 		w.Header().Set("Allow", "GET, HEAD")
-		http.Error(w, "this can only be read", http.StatusMethodNotAllowed)
+		http.Error(w, "this resource is read-only", http.StatusMethodNotAllowed)
 		return
 	}
 	h := w.Header()

@@ -30,7 +30,7 @@ type exchange struct {
 const recorded = "testdata/clients.json"
 
 // TestClientsOfPostgREST replays what PostgREST's own clients have sent, and wants the answers that they understood. To record the scripts
-// of testdata anew, with a newer release of a client, say:
+// of testdata again with a newer release of a client, run:
 //
 //	SLUICE_RECORD='node client.mjs URL && python3 client.py URL' go test -v -run TestClientsOfPostgREST ./api/query
 func TestClientsOfPostgREST(t *testing.T) {

@@ -10,8 +10,8 @@ import (
 // empty for a query without tables.
 type Door func(r *http.Request, table string) error
 
-var errClosed = errors.New("this node accepts requests from other machines, but there are no rules for who may read its tables: " +
-	"say so with access.users, or let rest.listen be on 127.0.0.1")
+var errClosed = errors.New("this node accepts requests from other machines, but there are no rules for who may read its tables: set " +
+	"access.users, or bind rest.listen to 127.0.0.1")
 
 func closed(*http.Request, string) error { return errors.New("nobody may read tables here") }
 
@@ -23,7 +23,7 @@ func OwnMachine(listen string) Door {
 	}
 	return func(r *http.Request, _ string) error {
 		if !loopback(r.Host) {
-			return errors.New("queries are open for this machine alone: ask for localhost, not for " + r.Host)
+			return errors.New("queries are accepted from this machine only: use the host name localhost, not " + r.Host)
 		}
 		return nil
 	}

@@ -58,7 +58,7 @@ func selectOf(raw string) (*request, error) {
 func count(key, value string) (int64, error) {
 	n, err := strconv.ParseInt(value, 10, 64)
 	if err != nil || n < 0 {
-		return 0, wrong("PGRST100", "%s is %q, and has to be a whole number", key, value)
+		return 0, wrong("PGRST100", "%s is %q, but must be an integer", key, value)
 	}
 	return n, nil
 }
@@ -197,8 +197,8 @@ func item(part string) (it syntax.Item, total bool, err error) {
 	default:
 		dot := strings.LastIndexByte(text[:call], '.')
 		if dot < 0 || text[call:] != "()" || !agg.Is(text[dot+1:call]) {
-			return it, false, wrong("PGRST200", "%q would embed another table, which is not possible here: ask with a JOIN at /sluice/v1/sql, "+
-				"or make a gold table", part)
+			return it, false, wrong("PGRST200", "%q would embed another table, which is not supported: use a JOIN at /sluice/v1/sql, or "+
+				"create a gold table", part)
 		}
 		it.X, total = &syntax.Call{Name: text[dot+1 : call], Args: []syntax.Node{column(text[:dot])}}, true
 		if it.As == "" {
@@ -208,7 +208,7 @@ func item(part string) (it syntax.Item, total bool, err error) {
 	if cast != "" {
 		t, err := schema.ParsePrimitive(typeNames(cast))
 		if err != nil {
-			return it, false, wrong("42704", "there is no type %q", cast)
+			return it, false, wrong("42704", "unknown type %q", cast)
 		}
 		if n, ok := it.X.(*syntax.Name); ok && it.As == "" {
 			it.As = n.Parts[len(n.Parts)-1]
@@ -242,8 +242,8 @@ func (s *request) order(text string) error {
 			case "nullsfirst", "nullslast":
 				nulls = last
 			default:
-				return wrong("PGRST100", "%q in order is neither asc, desc, nullsfirst nor nullslast; a column with a dot in its name stands in "+
-					"double quotes", last)
+				return wrong("PGRST100", "%q in order is neither asc, desc, nullsfirst nor nullslast; put a column name that contains a dot "+
+					"in double quotes", last)
 			}
 			words = words[:len(words)-1]
 		}
@@ -264,7 +264,7 @@ func grouped(key, value string, depth int) (syntax.Node, error) {
 		return nil, wrong("PGRST100", "the filter is nested deeper than %d", maxNested)
 	}
 	if len(value) < 2 || value[0] != '(' || value[len(value)-1] != ')' {
-		return nil, wrong("PGRST100", "%s wants filters in brackets: %s=(id.eq.5,total.gt.10)", key, key)
+		return nil, wrong("PGRST100", "%s needs filters in parentheses: %s=(id.eq.5,total.gt.10)", key, key)
 	}
 	op := strings.ToUpper(strings.TrimPrefix(key, "not."))
 	var out syntax.Node
@@ -342,7 +342,7 @@ func condition(name, text string, plain func(string) string) (syntax.Node, error
 		return &syntax.Like{X: x, Pattern: lit(strings.ReplaceAll(plain(value), "*", "%")), Fold: op == "ilike", Escape: `\`}, nil
 	case op == "in":
 		if len(value) < 2 || value[0] != '(' || value[len(value)-1] != ')' {
-			return nil, wrong("PGRST100", "in wants values in brackets: %s=in.(1,2)", name)
+			return nil, wrong("PGRST100", "in needs values in parentheses: %s=in.(1,2)", name)
 		}
 		in := &syntax.In{X: x}
 		if value == "()" { // as clients write an empty list
@@ -362,8 +362,8 @@ func condition(name, text string, plain func(string) string) (syntax.Node, error
 			return &syntax.Unary{Op: "NOT", X: &syntax.Binary{Op: "IS DISTINCT FROM", L: x, R: &syntax.Literal{Kind: syntax.Bool,
 				Text: strings.ToLower(value)}}}, nil
 		}
-		return nil, wrong("PGRST100", "is wants null, not_null, true, false or unknown, not %q", value)
+		return nil, wrong("PGRST100", "is needs null, not_null, true, false or unknown, not %q", value)
 	}
-	return nil, wrong("PGRST100", "%s=%s is not a filter: %s=eq.VALUE; there are eq, neq, gt, gte, lt, lte, like, ilike, in, is and "+
-		"isdistinct, each also behind not.", name, text, name)
+	return nil, wrong("PGRST100", "%s=%s is not a filter: %s=eq.VALUE; the operators are eq, neq, gt, gte, lt, lte, like, ilike, in, is "+
+		"and isdistinct, each optionally preceded by not.", name, text, name)
 }

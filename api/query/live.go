@@ -36,7 +36,7 @@ func wantsEvents(r *http.Request) bool {
 func (h *Handler) live(w *answer, r *http.Request, asked string, bind func() (*sql.Query, error)) error {
 	if h.streams.Add(1) > maxLive {
 		h.streams.Add(-1)
-		return refuse(http.StatusServiceUnavailable, "%d live answers are open, and no more are taken: ask again later", maxLive)
+		return refuse(http.StatusServiceUnavailable, "%d live answers are open, which is the limit: try again later", maxLive)
 	}
 	defer h.streams.Add(-1)
 	out := http.NewResponseController(w.ResponseWriter)
@@ -139,7 +139,7 @@ func (s *shared) get(ctx context.Context, asked string, run func() ([]byte, erro
 		}
 		return run()
 	}
-	mine := &result{ready: make(chan struct{}), err: errors.New("the query did not end")}
+	mine := &result{ready: make(chan struct{}), err: errors.New("the query did not finish")}
 	if s.by == nil {
 		s.by = map[string]*result{}
 	}
@@ -175,7 +175,7 @@ type bounded struct{ data []byte }
 // Write implements io.Writer.
 func (b *bounded) Write(p []byte) (int, error) {
 	if len(b.data)+len(p) > maxEvent {
-		return 0, refuse(http.StatusUnprocessableEntity, "a live answer has at most %d MiB: ask for fewer rows or columns", maxEvent>>20)
+		return 0, refuse(http.StatusUnprocessableEntity, "a live answer is limited to %d MiB: select fewer rows or columns", maxEvent>>20)
 	}
 	b.data = append(b.data, p...)
 	return len(p), nil

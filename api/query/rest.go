@@ -86,7 +86,7 @@ func faultOf(err error) *fault {
 	case sql.AtFault(err):
 		return &fault{status: http.StatusBadRequest, Code: "22000", Message: err.Error()}
 	case errors.Is(err, context.DeadlineExceeded):
-		return &fault{status: http.StatusGatewayTimeout, Code: "57014", Message: "the query took longer than a request may"}
+		return &fault{status: http.StatusGatewayTimeout, Code: "57014", Message: "the query exceeded the request time limit"}
 	}
 	return &fault{status: http.StatusInternalServerError, Code: "XX000", Message: err.Error()}
 }
@@ -95,7 +95,7 @@ func (h *REST) serve(w *answer, r *http.Request) error {
 	if r.Method != http.MethodGet && r.Method != http.MethodHead {
 		w.Header().Set("Allow", "GET, HEAD")
 		return &fault{status: http.StatusMethodNotAllowed, Code: "PGRST117",
-			Message: "tables of the lake follow their sources: they are read here, and written where they come from"}
+			Message: "tables of the lake are read-only here: write to their sources instead"}
 	}
 	name := strings.TrimPrefix(r.URL.Path, strings.TrimSuffix(Prefix, "/"))
 	if name = strings.TrimPrefix(name, "/"); name == "" {
@@ -274,7 +274,7 @@ func version(name string) (number int64, at, table string, err error) {
 	if t, err := time.Parse("20060102150405.000", insert(text)); err == nil {
 		return -1, t.Format("2006-01-02 15:04:05.000"), table, nil
 	}
-	return 0, "", "", wrong("PGRST100", "%q is no version: write %s@v812, or %s@20260131120000000 for a time in UTC", text, table, table)
+	return 0, "", "", wrong("PGRST100", "%q is not a version: write %s@v812, or %s@20260131120000000 for a time in UTC", text, table, table)
 }
 
 // insert puts a point before the milliseconds.

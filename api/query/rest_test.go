@@ -107,7 +107,7 @@ func TestRequestsOfClients(t *testing.T) {
 		{"no such table", "GET", "nothing?select=id", nil, 404, "", `"code":"PGRST205"`},
 		{"no such operator", "GET", "orders?id=foo.5", nil, 400, "", "is not a filter"},
 		{"a value of another type", "GET", "orders?id=eq.five", nil, 400, "", `\"five\" is no long`},
-		{"a write", "POST", "orders", nil, 405, "", "written where they come from"},
+		{"a write", "POST", "orders", nil, 405, "", "write to their sources instead"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()

@@ -48,13 +48,13 @@ func TestSlowReaders(t *testing.T) {
 	for deadline := time.Now().Add(time.Minute); ; time.Sleep(time.Millisecond) { // until the long one runs
 		status, body, header := get("SELECT 1 AS one")
 		if status == http.StatusServiceUnavailable {
-			if !strings.Contains(body, "1 queries run") || header.Get("Retry-After") == "" {
+			if !strings.Contains(body, "1 queries are running") || header.Get("Retry-After") == "" {
 				t.Errorf("%s %v", body, header)
 			}
 			break
 		}
 		if time.Now().After(deadline) {
-			t.Fatal("a client that takes nothing is in nobody's way")
+			t.Fatal("a client that reads nothing blocks no other client")
 		}
 	}
 	slow.Close()

@@ -85,7 +85,7 @@ func (h *Handler) turn(r *http.Request) (done func(), err error) {
 	case h.slots <- struct{}{}:
 		return sync.OnceFunc(func() { <-h.slots }), nil
 	case <-patience.C:
-		return nil, refuse(http.StatusServiceUnavailable, "%d queries run, and others wait: ask again later", cap(h.slots))
+		return nil, refuse(http.StatusServiceUnavailable, "%d queries are running and others are waiting: try again later", cap(h.slots))
 	case <-r.Context().Done():
 		return nil, r.Context().Err()
 	}
@@ -119,7 +119,7 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case sql.AtFault(err):
 		status = http.StatusBadRequest
 	case errors.Is(err, context.DeadlineExceeded):
-		status, err = http.StatusGatewayTimeout, errors.New("the query took longer than a request may: ask for less, or run it with `sluice sql`")
+		status, err = http.StatusGatewayTimeout, errors.New("the query exceeded the request time limit: narrow it, or run it with `sluice sql`")
 	}
 	body, _ := json.Marshal(map[string]any{"error_code": status, "message": err.Error()}) // a number and a text always encode
 	w.Header().Del("ETag")
@@ -240,19 +240,19 @@ func read(r *http.Request) (question, error) {
 	case http.MethodGet, http.MethodHead:
 		q.SQL = r.URL.Query().Get("sql")
 		if q.SQL == "" {
-			return q, refuse(http.StatusBadRequest, "ask with ?sql=SELECT…, or POST {\"sql\": \"SELECT…\"}")
+			return q, refuse(http.StatusBadRequest, "use ?sql=SELECT…, or POST {\"sql\": \"SELECT…\"}")
 		}
 		return q, nil
 	case http.MethodPost:
 	default:
-		return q, refuse(http.StatusMethodNotAllowed, "queries are asked with GET and POST")
+		return q, refuse(http.StatusMethodNotAllowed, "queries must use GET or POST")
 	}
 	b, err := io.ReadAll(io.LimitReader(r.Body, maxBody+1))
 	if err != nil {
 		return q, err
 	}
 	if len(b) > maxBody {
-		return q, refuse(http.StatusRequestEntityTooLarge, "a query has at most %d bytes", maxBody)
+		return q, refuse(http.StatusRequestEntityTooLarge, "a query may have at most %d bytes", maxBody)
 	}
 	media, _, _ := mime.ParseMediaType(r.Header.Get("Content-Type"))
 	switch media {
@@ -261,13 +261,14 @@ func read(r *http.Request) (question, error) {
 		return q, nil
 	case "application/json":
 	default:
-		return q, refuse(http.StatusUnsupportedMediaType, "a query is sent as application/json, {\"sql\": \"SELECT…\"}, or as application/sql")
+		return q, refuse(http.StatusUnsupportedMediaType, "a query must be sent as application/json, {\"sql\": \"SELECT…\"}, or as "+
+			"application/sql")
 	}
 	d := json.NewDecoder(strings.NewReader(string(b)))
 	d.UseNumber()
 	d.DisallowUnknownFields()
 	if err := d.Decode(&q); err != nil {
-		return q, refuse(http.StatusBadRequest, "the body is no {\"sql\": \"SELECT…\", \"params\": []}: %w", err)
+		return q, refuse(http.StatusBadRequest, "the body is not of the form {\"sql\": \"SELECT…\", \"params\": []}: %w", err)
 	}
 	if q.SQL == "" {
 		return q, refuse(http.StatusBadRequest, "the body has no \"sql\"")
@@ -288,7 +289,7 @@ func literals(params []any) ([]syntax.Literal, error) {
 		case json.Number:
 			out = append(out, syntax.Literal{Kind: syntax.Number, Text: p.String()})
 		default:
-			return nil, refuse(http.StatusBadRequest, "parameter %d is neither text nor a number, true, false or null", i+1)
+			return nil, refuse(http.StatusBadRequest, "parameter %d must be a string, a number, true, false or null", i+1)
 		}
 	}
 	return out, nil

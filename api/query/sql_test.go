@@ -112,7 +112,7 @@ func TestSQLOverHTTP(t *testing.T) {
 		{"no query", "GET", "/sluice/v1/sql", "", nil, 400, "?sql="},
 		{"a form", "POST", "/sluice/v1/sql", "sql=x", []string{"Content-Type", "application/x-www-form-urlencoded"}, 415, "application/json"},
 		{"an unknown member", "POST", "/sluice/v1/sql", `{"query": "x"}`, []string{"Content-Type", "application/json"}, 400, "query"},
-		{"a write", "PUT", "/sluice/v1/sql", "", nil, 405, "GET and POST"},
+		{"a write", "PUT", "/sluice/v1/sql", "", nil, 405, "GET or POST"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
@@ -202,6 +202,6 @@ func TestBrokenAnswers(t *testing.T) {
 	}
 	defer r.Body.Close()
 	if _, err := io.Copy(io.Discard, r.Body); err == nil {
-		t.Errorf("status %d, and the body ends as if it were whole", r.StatusCode)
+		t.Errorf("status %d, and the body ends as if it were complete", r.StatusCode)
 	}
 }

@@ -21,7 +21,7 @@ func (e *evaluation) canRun() {
 			return
 		}
 		if p := e.registry.find(v.text, kind); p != nil && !can(kind, p.Class) {
-			e.fail(key, "this "+string(kind)+" is known by name and not built into this version of Sluice; "+e.wayOut(kind, can))
+			e.fail(key, "this "+string(kind)+" is recognised but not built into this version of Sluice; "+e.wayOut(kind, can))
 		}
 	}
 	for _, k := range []string{"key.converter", "value.converter"} {
@@ -29,7 +29,7 @@ func (e *evaluation) canRun() {
 	}
 	if v := e.get("value.converter"); e.props["value.converter"] != nil && !e.wrong("value.converter") {
 		if p := e.registry.find(v.text, KindConverter); p != nil && isScalar(p.Class) {
-			e.fail("value.converter", "it reads single numbers, and values are events or rows: use "+JSONConverter+"; for keys, key.converter")
+			e.fail("value.converter", "it reads single numbers, but values are events or rows: use "+JSONConverter+"; for keys, key.converter")
 		}
 	}
 	for _, a := range e.get("transforms").list {

@@ -43,7 +43,7 @@ func TestMessages(t *testing.T) {
 		{"no name of a topic", []string{"topics", "orders,or ders"}, []string{`"or ders" cannot be the name of a Kafka topic`}},
 		{"dots for a topic", []string{"topics", ".."}, []string{`".." cannot be the name of a Kafka topic`}},
 		{"long topic", []string{"topics", strings.Repeat("a", 250)}, []string{"up to 249 letters"}},
-		{"a pattern in topics", []string{"topics", "orders.*"}, []string{"patterns go to topics.regex"}},
+		{"a pattern in topics", []string{"topics", "orders.*"}, []string{"use topics.regex for patterns"}},
 		{"tasks", []string{"tasks.max", "0"}, []string{"Invalid value 0 for configuration tasks.max: Value must be at least 1"}},
 		{"tasks no number", []string{"tasks.max", "1.5"}, []string{"Invalid value 1.5 for configuration tasks.max: Not a number of type INT",
 			"Invalid value null for configuration tasks.max: Value must be non-null"}},
@@ -90,7 +90,7 @@ func TestMessages(t *testing.T) {
 		{"namespace left out", []string{"delete.mode", "soft"}, []string{"did you mean silver.delete.mode?"}},
 		{"underscores", []string{"cdc_format", "dms"}, []string{"did you mean cdc.format?"}},
 		{"a rename", []string{"schema.evolution.rename", "reject"},
-			[]string{"schema.evolution.rename: no such key; events show a rename as a column that goes and one that comes: set " +
+			[]string{"schema.evolution.rename: no such key; events show a rename as one column dropped and another added: set " +
 				"schema.evolution.drop and schema.evolution.add"}},
 		{"unknown of ours", []string{"silver.magic", "2"}, []string{"no such key; GET /connector-plugins/LakehouseSink/config"}},
 		{"a note is no error", []string{"owner", "team-a", "note", "x", "flag", "true"}, nil},
@@ -108,14 +108,14 @@ func TestMessages(t *testing.T) {
 		{"a filter beside other errors", []string{"silver.filter", "a ==", "silver.scd.type", "3"},
 			[]string{"Value must be 1 or 2", "configuration silver.filter: "}},
 		{"no registry beside other errors", []string{"value.converter", "AvroConverter", "silver.scd.type", "3"}, []string{
-			"Value must be 1 or 2", "value.converter.schema.registry.url: give the URL of the schema registry"}},
+			"Value must be 1 or 2", "value.converter.schema.registry.url: set the URL of the schema registry"}},
 		{"a registry's address", []string{"value.converter", "AvroConverter", "value.converter.schema.registry.url", "http//registry:8081"},
 			[]string{
 				"schema.registry.url: write the URL of a schema registry as http://host:port"}},
 		{"keys that are numbers", []string{"key.converter", "LongConverter"}, nil},
 		{"values that are numbers", []string{"value.converter", "LongConverter"},
-			[]string{"it reads single numbers, and values are events or rows"}},
-		{"generic without mapping", []string{"cdc.format", "generic"}, []string{"cdc.format=generic needs it"}},
+			[]string{"it reads single numbers, but values are events or rows"}},
+		{"generic without mapping", []string{"cdc.format", "generic"}, []string{"required with cdc.format=generic"}},
 		{"mapping", []string{"cdc.format", "generic", "format.generic.mapping",
 			`{"op":{"path":"o","map":{"I":"insert"}},"table":{"const":"t"},"after":"new"}`}, nil},
 		{"mapping with another member", []string{"cdc.format", "generic", "format.generic.mapping", `{"ops":{}}`},
@@ -152,7 +152,7 @@ func TestMessages(t *testing.T) {
 }
 
 // Validation and the log report a property of a Kafka client that has no effect.
-func TestOverrideWithoutEffectSaysSo(t *testing.T) {
+func TestIneffectiveOverrideWarns(t *testing.T) {
 	t.Parallel()
 	d := Defaults{ClientProperty: func(client, property string) string {
 		if client == "producer" && property == "retries" {
@@ -165,17 +165,18 @@ func TestOverrideWithoutEffectSaysSo(t *testing.T) {
 		props[k] = &v
 	}
 	r := Check(t.Context(), d.registry().Connector(LakehouseClass), props, d, nil)
-	told := 0
+	reported := 0
 	for _, e := range r.Entries {
 		if strings.Contains(e.Definition.Doc, "no effect") {
-			told++
+			reported++
 			if e.Definition.Name != "producer.override.retries" {
 				t.Error(e.Definition.Name)
 			}
 		}
 	}
-	if want := []string{"producer.override.retries: It has no effect."}; told != 1 || !slices.Equal(r.Warnings, want) || r.ErrorCount != 0 {
-		t.Errorf("%d entries, warnings %q, %d errors", told, r.Warnings, r.ErrorCount)
+	if want := []string{"producer.override.retries: It has no effect."}; reported != 1 || !slices.Equal(r.Warnings,
+		want) || r.ErrorCount != 0 {
+		t.Errorf("%d entries, warnings %q, %d errors", reported, r.Warnings, r.ErrorCount)
 	}
 }
 
@@ -187,7 +188,7 @@ func TestSettingsOfNodes(t *testing.T) {
 		props[k] = &v
 	}
 	r := Check(t.Context(), Defaults{}.registry().Connector(LakehouseClass), props, Defaults{}, nil)
-	if len(r.Warnings) != 1 || !strings.HasSuffix(r.Warnings[0], "it is consumer.override.sasl.mechanism") || r.ErrorCount != 0 {
+	if len(r.Warnings) != 1 || !strings.HasSuffix(r.Warnings[0], "use consumer.override.sasl.mechanism") || r.ErrorCount != 0 {
 		t.Errorf("warnings %q, %d errors", r.Warnings, r.ErrorCount)
 	}
 }
@@ -327,18 +328,18 @@ func TestTransformsThatRun(t *testing.T) {
 		{[]string{"transforms", "x", "transforms.x.type", "RegexRouter", "transforms.x.regex", "a", "transforms.x.replacement", "b",
 			"transforms.x.predicate", "p", "predicates", "p", "predicates.p.type", "TopicNameMatches", "predicates.p.pattern", "a.*"}, nil},
 		{[]string{"transforms", "x", "transforms.x.type", apache + "Flatten$Value"},
-			[]string{"transforms.x.type: this transformation is known by name and not built into this version of Sluice; there are Filter, " +
+			[]string{"transforms.x.type: this transformation is recognised but not built into this version of Sluice; there are Filter, " +
 				"InsertField$Key, InsertField$Value, MaskField$Key"}},
 		{[]string{"transforms", "x", "transforms.x.type", "RegexRouter", "transforms.x.regex", "a", "transforms.x.replacement", "b",
 			"transforms.x.predicate", "p", "predicates", "p", "predicates.p.type", "HasHeaderKey", "predicates.p.name", "h"},
-			[]string{"Invalid value p for configuration transforms.x.predicate: a RegexRouter decides into which table a whole topic goes"}},
+			[]string{"Invalid value p for configuration transforms.x.predicate: a RegexRouter selects the table for a whole topic"}},
 		{[]string{"transforms", "x", "transforms.x.type", "ReplaceField$Value", "transforms.x.renames", "ab"},
 			[]string{"Invalid value ab for configuration transforms.x.renames: renames has \"ab\", which is not old:new"}},
 		{[]string{"silver.filter", "after.total > 10 && table == 'orders'"}, nil},
 		{[]string{"silver.filter", "after.total >\n  10 && tabel == 'orders'"},
 			[]string{"for configuration silver.filter: line 2, column 9: undeclared reference to 'tabel'"}},
 		{[]string{"silver.filter", "after.total >"}, []string{"line 1, column 14: Syntax error"}},
-		{[]string{"silver.filter", "table"}, []string{"the expression gives string, and is to give true or false"}},
+		{[]string{"silver.filter", "table"}, []string{"the expression returns string, but must return true or false"}},
 		{[]string{"silver.filter", "table ==", "silver.columns.mask", "card"},
 			[]string{"silver.columns.mask.salt: silver.columns.mask needs a salt", "line 1, column 9"}},
 		{[]string{"silver.columns.mask", "card", "silver.columns.mask.salt", "pepper"}, nil},
@@ -404,7 +405,7 @@ func TestResolvePath(t *testing.T) {
 		{"plain", src, "plain"},
 	} {
 		if got := ResolvePath(c.template, "t.o", c.src, "c"); got != c.want {
-			t.Errorf("%s gives %s, want %s", c.template, got, c.want)
+			t.Errorf("%s returns %s, want %s", c.template, got, c.want)
 		}
 	}
 	if PathNeedsRow("a/${topic}${connector}") || !PathNeedsRow("a/${schema}") {
@@ -460,7 +461,7 @@ func TestVersions(t *testing.T) {
 	}
 }
 
-func TestDefinitionsAreWhole(t *testing.T) {
+func TestDefinitionsAreComplete(t *testing.T) {
 	t.Parallel()
 	r := NewRegistry("1.2.3")
 	for _, p := range r.Plugins(false) {

@@ -80,7 +80,7 @@ func unmarshal(text string, into any) error {
 func parseObject(raw json.RawMessage) ([]Document, error) {
 	var doc map[string]json.RawMessage
 	if err := json.Unmarshal(raw, &doc); err != nil {
-		return nil, errors.New("a connector is a JSON object")
+		return nil, errors.New("a connector must be a JSON object")
 	}
 	if inner := doc["config"]; isObject(inner) {
 		var d Document
@@ -156,7 +156,7 @@ func scalarOf(key string, raw json.RawMessage) (string, error) {
 		return s, nil
 	}
 	if raw[0] == '{' || raw[0] == '[' {
-		return "", fmt.Errorf("%s: a value is a text or number, not %s", key, raw)
+		return "", fmt.Errorf("%s: a value must be a string or a number, not %s", key, raw)
 	}
 	return string(raw), nil
 }

@@ -67,7 +67,7 @@ func (e *evaluation) one(d *Definition, shownName string) Entry {
 	switch {
 	case ref && !e.defaults.mayRefer(d.Name):
 		entry.Errors = append(entry.Errors, invalid(*raw, shownName,
-			"this key holds no secret and is shown in many places, so it cannot be a reference to one; write its value out"))
+			"this key holds no secret and is shown in many places, so it cannot be a reference to one; enter the value itself"))
 		v = value{null: true}
 		entry.Value = raw
 	case given && raw != nil:
@@ -121,9 +121,9 @@ func (e *evaluation) discreet(d *Definition, ref bool, reason string) string {
 	}
 	switch d.Type {
 	case Boolean, Int, Short, Long, Double:
-		return "what the reference stands for is wrong: " + reason
+		return "the referenced value is invalid: " + reason
 	default:
-		return "what the reference stands for is not allowed here"
+		return "the referenced value is not allowed here"
 	}
 }
 

@@ -30,7 +30,8 @@ func splitMasters(text string) (out []string) {
 func masterKeys(v value) string {
 	for _, one := range splitMasters(v.text) {
 		if len(one) < leastMaster {
-			return fmt.Sprintf("A master key has at least %d characters, and should be random: openssl rand -base64 32 makes one", leastMaster)
+			return fmt.Sprintf("A master key must have at least %d characters, and should be random: openssl rand -base64 32 generates one",
+				leastMaster)
 		}
 	}
 	return ""
@@ -43,7 +44,7 @@ func (e *evaluation) personal() {
 		return
 	}
 	if m, err := events.Parse([]byte(text)); err == nil && len(m.Personal()) > 0 {
-		e.fail("events.personal.secret", "The model says personal, and what is personal is encrypted: give "+
-			"a master key, such as ${env:CRM_KEY}; openssl rand -base64 32 makes one")
+		e.fail("events.personal.secret", "The model declares personal data, which is encrypted: set a master key, such as ${env:CRM_KEY}; "+
+			"openssl rand -base64 32 generates one")
 	}
 }

@@ -47,36 +47,34 @@ func eventStoreDefs(d Defaults) defs {
 			Width:       WidthMedium,
 			DisplayName: display, Doc: doc, check: c})
 	}
-	add("events.model", String, High, nil, "Model", "Commands, rules, events and what these do to the rows of read models, as YAML or JSON. "+
-		"Without it the store takes any event, and has no commands and no read models.", eventModel)
+	add("events.model", String, High, nil, "Model", "Commands, rules, events and their effect on the rows of read models, as YAML or JSON. "+
+		"Without a model the store accepts any event, and has no commands and no read models.", eventModel)
 	out[0].Width = WidthLong
 	lake := (*string)(nil)
 	if d.LakeURL != "" {
 		lake = text(d.LakeURL)
 	}
-	add("lake.url", String, High, lake, "Lake", "Where the event table and the read models are. The worker's lake.url where not given.",
+	add("lake.url", String, High, lake, "Lake", "URL of the lake with the event table and the read models. Default: the node's lake.url.",
 		lakeURL)
 	out[1].Required, out[1].Width = lake == nil, WidthLong
 	add("events.topic", String, Medium, text("events.${connector}"), "Topic",
-		"The topic that holds the events. Sluice makes it, and only Sluice may write to it. "+
-			"${connector} stands for the connector's name.", notBlank)
+		"The topic that holds the events. Sluice creates it, and only Sluice may write to it. ${connector} stands for the "+
+			"connector's name.", notBlank)
 	add("events.partitions", Int, Medium, text("16"), "Partitions",
-		"Over how many partitions aggregates are spread. It can't be changed later, "+
-			"since their events would be elsewhere.", between(1, 10_000))
-	add("events.route", String, Low, nil, "Route", "What the partition of an aggregate is computed from, an expression over type and id "+
-		"that returns a text: "+
-		"id.split('/')[0] brings all of acme/order-7 and acme/invoice-9 together, so that one request changes both or neither. "+
-		"Without it each aggregate is by itself. It can't be changed once there are events.", eventRoute)
+		"Number of partitions that aggregates are spread over. It cannot be changed later, because existing "+
+			"events do not move.", between(1, 10_000))
+	add("events.route", String, Low, nil, "Route", "Expression over type and id that returns the string from which an aggregate's "+
+		"partition is computed: id.split('/')[0] puts acme/order-7 and acme/invoice-9 in one partition, so that one request changes both or "+
+		"neither. By default each aggregate is routed on its own. It can't be changed once there are events.", eventRoute)
 	add("events.path", String, Medium, text("events/${connector}"), "Path",
 		"Path of the event table. ${connector} stands for the connector's name.", notBlank)
-	add("events.history", Boolean, Medium, text("false"), "History", "Whether read models keep the former rows of an aggregate too.", nil)
-	add("events.outbox.topics", String, Low, nil, "Outbox", "Topics with the rows of outbox tables, as Debezium brings them: a regular "+
-		"expression "+
-		"that whole names match, such as outbox\\.event\\..*. Each row becomes an event, once and in order.", wholeName)
+	add("events.history", Boolean, Medium, text("false"), "History", "Whether read models also keep the earlier rows of an aggregate.", nil)
+	add("events.outbox.topics", String, Low, nil, "Outbox", "Topics to which Debezium writes the rows of outbox tables: a regular "+
+		"expression that must match the whole name, such as outbox\\.event\\..*. Each row becomes an event, once and in order.", wholeName)
 	add("events.personal.secret", Password, Medium, nil, "Master key",
-		"What encrypts the keys by which personal data is encrypted: a random text of at least 32 characters, as a reference such as "+
-			"${env:CRM_KEY}. Needed where the model says personal. To change it, put the new one before the old one, with a "+
-			"comma between them; the old one can go when the tasks run.", masterKeys)
+		"Master key that encrypts the keys of personal data: a random string of at least 32 characters, as a reference such as "+
+			"${env:CRM_KEY}. Required if the model declares personal data. To rotate it, set NEW,OLD; the old key can be removed once the "+
+			"tasks are running.", masterKeys)
 	return out
 }
 

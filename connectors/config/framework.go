@@ -73,13 +73,13 @@ func (r *Registry) framework(p *Plugin, d Defaults) defs {
 				x.Default, x.check = text("restart"), oneOf("none", "restart")
 			}),
 		errorsKey("errors.retry.timeout", Long, 1, WidthMedium, "Retry Timeout for Errors",
-			"Accepted for compatibility: what fails for a moment, in the broker or the lake, is tried again for as long as it takes.",
+			"Accepted for compatibility: temporary failures of the broker or the lake are retried indefinitely.",
 			text("0"), nil),
 		errorsKey("errors.retry.delay.max.ms", Long, 2, WidthMedium, "Maximum Delay Between Retries for Errors",
-			"Accepted for compatibility: pauses between tries grow to ten seconds at most.", text("60000"), nil),
+			"Accepted for compatibility: the delay between retries grows to at most ten seconds.", text("60000"), nil),
 		errorsKey("errors.tolerance", String, 3, WidthShort, "Error Tolerance",
-			"What happens to a record that cannot be used. all: it becomes a dead letter, and the stream goes on. none: it becomes a dead letter, "+
-				"too, and its task fails.", def("errors.tolerance", "none"), oneOf("none", "all")),
+			"What happens to a record that cannot be used. all: it becomes a dead letter, and the stream continues. none: it becomes a dead "+
+				"letter, too, and its task fails.", def("errors.tolerance", "none"), oneOf("none", "all")),
 		errorsKey("errors.log.enable", Boolean, 4, WidthShort, "Log Errors",
 			"Write the stage and the reason of each dead letter to the log. A reason may quote some bytes of the record.", text("false"), nil),
 		errorsKey("errors.log.include.messages", Boolean, 5, WidthShort, "Log Error Details",
@@ -96,7 +96,7 @@ func (r *Registry) framework(p *Plugin, d Defaults) defs {
 		errorsKey("errors.deadletterqueue.topic.replication.factor", Short, 7, WidthMedium, "Dead Letter Queue Topic Replication Factor",
 			"Replication factor of that topic if it has to be created.", text("3"), nil),
 		errorsKey("errors.deadletterqueue.context.headers.enable", Boolean, 8, WidthMedium, "Enable Error Context Headers",
-			"Whether to add headers __connect.errors.… that say what went wrong.", text("false"), nil),
+			"Whether to add headers __connect.errors.… that describe the error.", text("false"), nil),
 	}
 }
 

@@ -41,7 +41,7 @@ func goldDefs(d Defaults) defs {
 		out = append(out, Definition{Name: name, Type: t, Importance: imp, Default: dflt, Group: "Gold", Order: len(out) + 1, Width: WidthMedium,
 			DisplayName: display, Doc: doc, check: c})
 	}
-	add("gold.query", String, High, nil, "Query", "The SELECT whose result the table has: docs/gold.md.", keptQuery)
+	add("gold.query", String, High, nil, "Query", "The SELECT that defines the table; see docs/gold.md.", keptQuery)
 	out[0].Required, out[0].Width = true, WidthLong
 	lake := (*string)(nil)
 	if d.LakeURL != "" {

@@ -19,7 +19,7 @@ func TestGold(t *testing.T) {
 	}
 	for _, class := range []string{"LakehouseGoldConnector", "io.sluice.LakehouseGoldConnector"} {
 		if !IsGold(map[string]string{"connector.class": class}) {
-			t.Errorf("%s is no gold", class)
+			t.Errorf("%s is not a gold connector", class)
 		}
 	}
 	if IsGold(map[string]string{"connector.class": LakehouseClass}) {

@@ -77,7 +77,7 @@ func lakehouseDefs(d Defaults) defs {
 	add("unavailable.value.placeholder", String, Low, text(DefaultUnavailable), "Unavailable placeholder",
 		"Text that the source sends instead of a value that did not change.", notBlank)
 	add(mapping.Key, String, Low, nil, "Mapping",
-		"For cdc.format=generic: a JSON object with the places of the parts of an event (docs/json.md).",
+		"For cdc.format=generic: a JSON object with the paths of the parts of an event (docs/json.md).",
 		genericMapping)
 	add("format.flat.prefix", String, Low, text("__"), "Prefix of flattened metadata",
 		"For cdc.format=debezium-flat: the transform's add.fields.prefix and add.headers.prefix.", notBlank)
@@ -143,13 +143,13 @@ func lakehouseDefs(d Defaults) defs {
 	add("silver.columns.mask", List, Low, text(""), "Columns to mask",
 		"Values of these columns become hex(SHA-256(salt followed by the value's text)) in silver. Bronze keeps what was sent.", names)
 	add("silver.columns.mask.salt", Password, Low, nil, "Salt of masks",
-		"Salt of silver.columns.mask. Another salt results in other values.", nil)
+		"Salt of silver.columns.mask. A different salt produces different values.", nil)
 	add("silver.columns.computed", String, Low, text(""), "Computed columns",
 		"Map from column to CEL expression, such as {'total_eur': after.total * 0.92, 'day': string(after.placed_at).substring(0, 10)}.",
 		nil)
 	add("silver.partition.by", List, Low, text(""), "Partition columns",
-		"Columns that partition the table's files. All tables of the connector must have them permanently. Binary and nested "+
-			"columns are not possible.", names)
+		"Columns that partition the table's files. All tables of the connector must have them permanently. Binary and nested columns are "+
+			"not supported.", names)
 	add("silver.filter", String, Low, text(""), "Row filter",
 		"CEL expression. Silver has only the rows for which it is true. Example: after.status == 'paid' && after.total > 10.", nil)
 	add("silver.change.data.feed", Boolean, Low, text("false"), "Change data feed",
@@ -176,7 +176,7 @@ func lakehouseDefs(d Defaults) defs {
 		evolve...)
 	for _, k := range []struct{ kind, display, doc string }{
 		{"add", "New columns", "A column that the table does not have."},
-		{"widen", "Wider types", "A type that holds more than the column's."},
+		{"widen", "Wider types", "A type that is wider than the column's."},
 		{"drop", "Dropped columns", "A column that the source no longer has. The table's column stays."},
 		{"type", "Other types", "A type that the column's cannot be widened to."},
 	} {
@@ -242,7 +242,7 @@ func names(v value) string {
 
 func lakeURL(v value) string {
 	if v.null || v.text == "" {
-		return "a lake is needed: give file:///path, s3://bucket/prefix, gs://bucket/prefix or azblob://container/prefix here or in the " +
+		return "a lake is required: set file:///path, s3://bucket/prefix, gs://bucket/prefix or azblob://container/prefix here or in the " +
 			"worker's settings"
 	}
 	u, err := url.Parse(v.text)
@@ -251,7 +251,7 @@ func lakeURL(v value) string {
 	}
 	switch {
 	case !slices.Contains(lakeSchemes, u.Scheme):
-		return "unknown scheme " + u.Scheme + "; known are file, s3, gs and azblob"
+		return "unknown scheme " + u.Scheme + "; supported are file, s3, gs and azblob"
 	case u.Scheme == "file" && u.Host != "" && u.Host != "localhost":
 		return "a file URL has three slashes and an absolute path: file:///" + strings.TrimPrefix(u.Host+u.Path, "/")
 	case u.Scheme == "file" && (u.Path == "" || !strings.HasPrefix(u.Path, "/")):
@@ -270,7 +270,7 @@ func pathTemplate(bronze bool) check {
 		}
 		for _, seg := range splitTemplate(v.text) {
 			if seg.variable && !slices.Contains(pathVariables, seg.text) {
-				return "unknown variable ${" + seg.text + "}; known are ${" + strings.Join(pathVariables, "} ${") + "}"
+				return "unknown variable ${" + seg.text + "}; available are ${" + strings.Join(pathVariables, "} ${") + "}"
 			}
 			if !seg.variable && strings.ContainsAny(seg.text, `$\{}:*?"<>|#%`) {
 				return "a path may not contain any of $ \\ { } : * ? \" < > | # %"
@@ -288,7 +288,7 @@ func pathTemplate(bronze bool) check {
 			}
 		}
 		if bronze && PathNeedsRow(v.text) {
-			return "bronze has a row for every record of a topic, also for those that name no table, so its path can depend on ${topic} and " +
+			return "bronze has a row for every record of a topic, including those that name no table, so its path can depend on ${topic} and " +
 				"${connector} only"
 		}
 		return ""
@@ -307,7 +307,7 @@ func acrossKeys(get func(string) value, shown func(string) string, fail func(key
 	}
 	include, exclude := get("silver.columns.include").list, get("silver.columns.exclude").list
 	if len(include) > 0 && len(exclude) > 0 {
-		fail("silver.columns.exclude", "only one of silver.columns.include and silver.columns.exclude can be given")
+		fail("silver.columns.exclude", "only one of silver.columns.include and silver.columns.exclude can be set")
 	}
 	for _, k := range []string{"silver.keys", "silver.partition.by", "silver.sequence.by"} {
 		for _, c := range get(k).list {
@@ -320,11 +320,11 @@ func acrossKeys(get func(string) value, shown func(string) string, fail func(key
 	for _, c := range get("silver.sequence.by").list {
 		if slices.Contains(get("silver.columns.mask").list, c) {
 			fail("silver.columns.mask", "column "+c+" of silver.sequence.by is among them, and masked values have no order: order by a column "+
-				"that is told as it is")
+				"that is not masked")
 		}
 	}
 	if m := get(mapping.Key); get("cdc.format").text == "generic" && (m.null || m.text == "") {
-		fail(mapping.Key, "cdc.format=generic needs it: where in an event operation, table, row and order are (docs/json.md)")
+		fail(mapping.Key, "required with cdc.format=generic: it locates the operation, table, row and order in an event (docs/json.md)")
 	}
 	if get("silver.scd.type").num == 2 && get("silver.delete.mode").text == "soft" {
 		fail("silver.delete.mode", "a table with history (silver.scd.type=2) always keeps deleted rows; use hard or ignore")

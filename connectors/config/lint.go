@@ -47,7 +47,7 @@ func suggest(unknown string, known []string) string {
 // unknownKey returns what is wrong with an undefined key, or "" if it is allowed.
 func unknownKey(k string, known []string) string {
 	if k == "schema.evolution.rename" {
-		return "no such key; events show a rename as a column that goes and one that comes: set schema.evolution.drop and schema.evolution.add"
+		return "no such key; events show a rename as one column dropped and another added: set schema.evolution.drop and schema.evolution.add"
 	}
 	s := suggest(k, known)
 	own := slices.ContainsFunc(ownNamespaces, func(p string) bool { return strings.HasPrefix(k, p) })
@@ -55,7 +55,7 @@ func unknownKey(k string, known []string) string {
 	case s != "":
 		return "no such key; did you mean " + s + "?"
 	case own:
-		return "no such key; GET /connector-plugins/" + LakehouseClass + "/config lists all that there are"
+		return "no such key; GET /connector-plugins/" + LakehouseClass + "/config lists all keys"
 	}
 	return ""
 }

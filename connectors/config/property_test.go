@@ -84,10 +84,10 @@ func TestPathsAreKeys(t *testing.T) {
 		topic := rapid.StringMatching(`[._-]{1,2}[aA]?`) // topics that differ in characters that others replace
 		one, two := topic.Draw(t, "topic"), topic.Draw(t, "topic2")
 		if got := ResolvePath("bronze/${topic}", one, nil, "c"); one != two && got == ResolvePath("bronze/${topic}", two, nil, "c") {
-			t.Fatalf("topics %q and %q both give %q", one, two, got)
+			t.Fatalf("topics %q and %q both map to %q", one, two, got)
 		}
 		if a.DB != "" && a.Table != "" && b.DB != "" && b.Table != "" && a != b && x == ResolvePath("silver/${database}/${table}", "t", &b, "c") {
-			t.Fatalf("%q and %q both give %q", a, b, x)
+			t.Fatalf("%q and %q both map to %q", a, b, x)
 		}
 	})
 }

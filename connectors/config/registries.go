@@ -31,11 +31,11 @@ var idleOptions = map[string]string{
 	"latest.compatibility.strict": whoWrites,
 	"normalize.schemas":           whoWrites, "enhanced.avro.schema.support": whoWrites, "scrub.invalid.names": whoWrites,
 	"use.schema.id":                whoWrites,
-	"ignore.default.for.nullables": "a NULL is read as what was written for it", "discard.type.doc.default": whoWrites,
+	"ignore.default.for.nullables": "a NULL is read as the value that was written for it", "discard.type.doc.default": whoWrites,
 	"generalized.sum.type.support": whoWrites,
 	"allow.optional.map.keys":      whoWrites, "flatten.singleton.unions": whoWrites, "object.additional.properties": whoWrites,
 	"use.optional.for.nonrequired": whoWrites,
-	"connect.meta.data":            "what a schema says of its types is always read", "schemas.enable": "it is an option of JsonConverter",
+	"connect.meta.data":            "the type metadata of a schema is always read", "schemas.enable": "it is an option of JsonConverter",
 	"decimal.format":       "a decimal is read in either form",
 	"schemas.cache.config": remembered, "schemas.cache.size": remembered, "max.schemas.per.subject": remembered,
 	"latest.cache.size": remembered, "latest.cache.ttl.sec": remembered,
@@ -52,10 +52,10 @@ var idleOptions = map[string]string{
 }
 
 const (
-	whoWrites  = "it is for who writes records; they are read by the schema that they were written by"
-	remembered = "schemas are remembered for as long as the node runs"
+	whoWrites  = "it applies to producers; records are read with the schema that they were written with"
+	remembered = "schemas are cached for as long as the node runs"
 	byID       = "records name their schema by id"
-	seen       = "it is seen of each record how it names its schema"
+	seen       = "the way a record names its schema is detected for each record"
 )
 
 func registryConverters(kind Definition) []Plugin {
@@ -66,7 +66,7 @@ func registryConverters(kind Definition) []Plugin {
 		"no registry is needed.")
 	tls := func(prefix string) (out []Definition) {
 		for _, d := range []Definition{
-			medium("truststore.location", String, nil, "A PEM file of the authorities that the registry's certificate may be of."),
+			medium("truststore.location", String, nil, "A PEM file with the certificate authorities to trust for the registry."),
 			medium("truststore.certificates", Password, nil, "Those certificates as PEM text."),
 			medium("truststore.type", String, nil, "PEM."),
 			medium("keystore.location", String, nil, "A PEM file of the client's key and certificate."),
@@ -82,7 +82,7 @@ func registryConverters(kind Definition) []Plugin {
 	theirs := append([]Definition{
 		kind,
 		optional("schema.registry.url", List, High, nil,
-			"Comma list of URLs of the schema registry; where one does not answer the next is asked.").checked(registryURLs),
+			"Comma-separated URLs of the schema registry; if one does not answer, the next is tried.").checked(registryURLs),
 		medium("basic.auth.credentials.source", String, text("URL"),
 			"Where the credentials for the registry come from: URL, USER_INFO, SASL_INHERIT."),
 		medium("basic.auth.user.info", Password, text(""), "user:password for the registry."),
@@ -97,7 +97,7 @@ func registryConverters(kind Definition) []Plugin {
 		optional("apicurio.registry.url", String, High, nil, "URL of Apicurio's own API: http://host:port/apis/registry/v2 or v3.").checked(
 			registryURLs),
 		medium("apicurio.registry.use-id", String, nil,
-			"What the ids of records are: globalId, or contentId. Empty: content ids for version 3 of the API, else global ids.").
+			"Kind of schema id in records: globalId or contentId. Empty: content ids for version 3 of the API, else global ids.").
 			checked(func(v value) string {
 				if v.null {
 					return ""
@@ -147,7 +147,7 @@ func (e *evaluation) registries() {
 		}
 		if v := e.get(prefix + address); (v.null || v.text == "" && len(v.list) == 0) && e.get(prefix+SchemaFile).text == "" &&
 			!e.wrong(prefix+address) {
-			e.fail(prefix+address, "give the URL of the schema registry, or "+prefix+SchemaFile+" for records that name no schema")
+			e.fail(prefix+address, "set the URL of the schema registry, or "+prefix+SchemaFile+" for records that name no schema")
 		}
 		for _, k := range slices.Sorted(maps.Keys(e.props)) {
 			option, ok := strings.CutPrefix(k, prefix)

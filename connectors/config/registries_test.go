@@ -27,7 +27,7 @@ func TestRegistryConverters(t *testing.T) {
 				"value.converter.schema.registry.url?"}},
 		{[]string{"value.converter", ApicurioAvro, "value.converter.apicurio.registry.url", "http://a/apis/registry/v2",
 			"value.converter.apicurio.registry.as-confluent", "true"},
-			ApicurioAvro, []string{"as-confluent has no effect: it is seen of each record"}},
+			ApicurioAvro, []string{"as-confluent has no effect: the way a record names its schema is detected"}},
 		{[]string{"value.converter", "AvroConverter", "value.converter.schema.file", "/schemas/orders.avsc"}, AvroConverter, nil},
 	} {
 		s, err := Parse(base(c.set...), Defaults{})

@@ -62,7 +62,7 @@ func (s Secrets) lookup(provider, arg string) (string, error) {
 		}
 		switch v, ok := lookup(arg); {
 		case slices.Contains(ownCredentials, arg):
-			return "", fmt.Errorf("the environment variable %s opens this cluster, and is not for connectors", arg)
+			return "", fmt.Errorf("the environment variable %s grants access to this cluster, and connectors may not read it", arg)
 		case s.EnvAllow != nil && s.EnvAllow.FindString(arg) != arg:
 			return "", fmt.Errorf("the node's settings do not allow the environment variable %s to be read", arg)
 		case !ok:
@@ -85,7 +85,7 @@ func (s Secrets) lookup(provider, arg string) (string, error) {
 		path = filepath.Join(path, key)
 	}
 	if s.closed(path) {
-		return "", fmt.Errorf("%s is the node's own, and not for connectors: keep their secrets in a file apart", path)
+		return "", fmt.Errorf("%s belongs to the node, and connectors may not read it: keep their secrets in a separate file", path)
 	}
 	if !s.allowed(path) {
 		return "", fmt.Errorf("the node's settings do not allow %s to be read", path)

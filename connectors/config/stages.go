@@ -18,7 +18,7 @@ func (e *evaluation) stages() {
 		if v.null || v.text == "" || slices.Contains(e.get("predicates").list, v.text) {
 			continue
 		}
-		e.fail(key, "no predicate of this name; list it in predicates and give its type")
+		e.fail(key, "no predicate of this name; list it in predicates and set its type")
 	}
 }
 

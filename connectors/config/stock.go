@@ -39,9 +39,10 @@ func stockConverters() []Plugin {
 		kind,
 		optional("schemas.enable", Boolean, High, text("true"), "Whether each key or value is an object of schema and payload.").in("Schemas", 0,
 			"Enable Schemas"),
-		optional("schemas.cache.size", Int, High, text("1000"), "How many schemas are kept in memory.").in("Schemas", 1,
+		optional("schemas.cache.size", Int, High, text("1000"), "Maximum number of cached schemas.").in("Schemas", 1,
 			"Schema Cache Size").checked(atLeast(0)),
-		optional("schema.content", String, High, nil, "A schema for all messages; those inside of messages are ignored then.").in("Schemas", 2,
+		optional("schema.content", String, High, nil, "A schema for all messages; schemas embedded in messages "+
+			"are then ignored.").in("Schemas", 2,
 			"Schema Content"),
 		optional("decimal.format", String, Low, text("BASE64"), "How decimals are written: BASE64 or NUMERIC.").in("Serialization", 0,
 			"Decimal Format").checked(oneOfAnyCase("BASE64", "NUMERIC")),
@@ -79,12 +80,12 @@ func stockTransforms() []Plugin {
 			out = append(out, Plugin{Class: transformsPackage + n, Kind: KindTransformation, Definitions: defs})
 		}
 	}
-	add("Cast*", key("spec", List, High, "Comma list of field:type pairs; a bare type casts the whole value."), nulls)
+	add("Cast*", key("spec", List, High, "Comma-separated list of field:type pairs; a bare type casts the whole value."), nulls)
 	add("DropHeaders", key("headers", List, High, "The names of the headers to be removed."))
 	add("ExtractField*", key("field", String, Medium, "Field name to extract."),
 		optional("field.syntax.version", String, High, text("V1"), "V1: plain names. V2: dotted paths.").checked(oneOfAnyCase("V1", "V2")), nulls)
 	add("Filter")
-	add("Flatten*", optional("delimiter", String, Medium, text("."), "What stands between field names of different levels."))
+	add("Flatten*", optional("delimiter", String, Medium, text("."), "Delimiter between the field names of different levels."))
 	add("HeaderFrom*", key("fields", List, High, "Fields whose values go to headers."),
 		key("headers", List, High, "Names of these headers, in the same order."),
 		key("operation", String, High, "move or copy.").checked(oneOf("move", "copy")), nulls)
@@ -99,12 +100,12 @@ func stockTransforms() []Plugin {
 	add("InsertHeader", key("header", String, High, "The name of the header."),
 		key("value.literal", String, High, "The literal value of the header."))
 	add("MaskField*", key("fields", List, High, "Names of fields to mask."),
-		optional("replacement", String, Low, nil, "What they get; empty: a value of their type that means nothing."), nulls)
+		optional("replacement", String, Low, nil, "Replacement value; empty: the zero value of the field's type."), nulls)
 	add("RegexRouter", key("regex", String, High, "Regular expression to use for matching.").checked(goRegex),
 		key("replacement", String, High, "Replacement string."))
 	add("ReplaceField*", optional("exclude", List, Medium, text(""), "Fields to leave out."),
-		optional("include", List, Medium, text(""), "Fields to keep; all others go."),
-		optional("renames", List, Medium, text(""), "Comma list of old:new names."), nulls)
+		optional("include", List, Medium, text(""), "Fields to keep; all others are dropped."),
+		optional("renames", List, Medium, text(""), "Comma-separated list of old:new names."), nulls)
 	add("SetSchemaMetadata*", optional("schema.name", String, High, nil, "Schema name to set."),
 		optional("schema.version", Int, High, nil, "Schema version to set."), nulls)
 	add("TimestampConverter*", optional("field", String, High, text(""), "The field; empty: the whole value."),
@@ -114,7 +115,7 @@ func stockTransforms() []Plugin {
 			"milliseconds", "seconds")), nulls)
 	add("TimestampRouter", optional("topic.format", String, High, text("${topic}-${timestamp}"), "Format with ${topic} and ${timestamp}."),
 		optional("timestamp.format", String, High, text("yyyyMMdd"), "A SimpleDateFormat pattern."))
-	add("ValueToKey", key("fields", List, High, "Fields of the value that make the key."), nulls)
+	add("ValueToKey", key("fields", List, High, "Fields of the value that form the key."), nulls)
 
 	predicate := func(class string, defs ...Definition) {
 		out = append(out, Plugin{Class: transformsPackage + "predicates." + class, Kind: KindPredicate, Definitions: defs})
@@ -143,7 +144,7 @@ func classHint(class string) string {
 	case strings.HasSuffix(simple, "ByLogicalTableRouter"), strings.HasPrefix(class, "io.debezium."):
 		return " Transformations of Debezium are not built in."
 	case strings.HasPrefix(class, "com.amazonaws.services.schemaregistry."):
-		return " AWS Glue's schema registry is not asked: let the source write for a registry with Confluent's API."
+		return " AWS Glue's schema registry is not supported: configure the source to use a registry with Confluent's API."
 	case strings.HasSuffix(simple, "Converter"):
 		return " Converters that are built in are listed by GET /connector-plugins?connectorsOnly=false."
 	}

@@ -293,8 +293,8 @@ func (e *evaluation) rest() {
 			if why := unknownKey(k, e.known); why != "" {
 				e.message(k, invalid(*e.shownRaw(k), k, why))
 			} else if name, ok := strings.CutPrefix(k, "kafka."); ok {
-				e.report.Warnings = append(e.report.Warnings, k+" is a setting of nodes and is ignored here; "+
-					"for one connector it is consumer.override."+name)
+				e.report.Warnings = append(e.report.Warnings, k+" is a node setting and is ignored here; for a single connector use "+
+					"consumer.override."+name)
 			} else {
 				e.report.Warnings = append(e.report.Warnings, k+" is not a key of "+e.plugin.Class+" and is ignored")
 			}

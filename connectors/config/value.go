@@ -181,8 +181,8 @@ func topicNames(v value) string {
 		if t == "." || t == ".." || len(t) > 249 || strings.ContainsFunc(t, func(r rune) bool {
 			return (r < 'a' || r > 'z') && (r < 'A' || r > 'Z') && (r < '0' || r > '9') && r != '.' && r != '_' && r != '-'
 		}) {
-			return fmt.Sprintf("%q cannot be the name of a Kafka topic: those are up to 249 letters, digits, '.', '_' and '-'; patterns go to "+
-				"topics.regex", t)
+			return fmt.Sprintf("%q cannot be the name of a Kafka topic: those are up to 249 letters, digits, '.', '_' and '-'; use "+
+				"topics.regex for patterns", t)
 		}
 	}
 	return ""

@@ -63,7 +63,7 @@ func TestWritersAgreeWithConflict(t *testing.T) {
 		}
 	}
 	if found < 50 || found > 550 {
-		t.Errorf("%d of 600 were taken: the cases are too much alike", found)
+		t.Errorf("%d of 600 were accepted: the cases are too similar", found)
 	}
 }
 

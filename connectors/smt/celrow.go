@@ -143,12 +143,12 @@ func celValue(v *connectors.Value, t *schema.Type) ref.Val {
 			case types.Bool, types.Int, types.String:
 				m[key] = celValue(&kids[i+1], elem(t))
 			default:
-				return types.NewErr("a map with keys of type %s can't be looked at", kids[i].Kind)
+				return types.NewErr("a map with keys of type %s cannot be used in an expression", kids[i].Kind)
 			}
 		}
 		return types.NewRefValMap(types.DefaultTypeAdapter, m)
 	}
-	return types.NewErr("a value of type %s can't be looked at", v.Kind)
+	return types.NewErr("a value of type %s cannot be used in an expression", v.Kind)
 }
 
 func elem(t *schema.Type) *schema.Type {

@@ -129,7 +129,7 @@ func (c *Chain) add(alias string, s settings, predicates map[string]predicate) e
 		case p.of == nil:
 			return nil // reported already
 		case router && p.topic == nil:
-			return wrong("predicate", "a RegexRouter decides into which table a whole topic goes, so its predicate can only be TopicNameMatches")
+			return wrong("predicate", "a RegexRouter selects the table for a whole topic, so its predicate can only be TopicNameMatches")
 		}
 		st.when, when = p.of, p.topic
 		if negate {
@@ -137,7 +137,7 @@ func (c *Chain) add(alias string, s settings, predicates map[string]predicate) e
 			when = func(topic string) bool { return !p.topic(topic) }
 		}
 	} else if negate {
-		return wrong("negate", "negate is set and no predicate")
+		return wrong("negate", "negate is set without a predicate")
 	}
 	var err error
 	if router {
@@ -275,7 +275,7 @@ func newPredicate(s settings) (predicate, error) {
 		// Kafka Connect also treats the text null, and a null beside a schema, as a null value.
 		return predicate{of: func(c *connectors.Change) bool { return c.Record.Value == nil || c.Kind == connectors.Tombstone }}, nil
 	}
-	return predicate{}, fmt.Errorf("type %q is not built in; there are %s", class, strings.Join(SupportedPredicates(), ", "))
+	return predicate{}, fmt.Errorf("type %q is not built in; use one of %s", class, strings.Join(SupportedPredicates(), ", "))
 }
 
 func transformClass(s settings) string {
@@ -297,13 +297,13 @@ func newTransform(s settings) (func(*connectors.Change) (bool, error), error) {
 	case "InsertField":
 		edit, err = newInsert(s)
 	default:
-		return nil, fmt.Errorf("type %q is not built in; there are %s", s.get("type"), strings.Join(Supported(), ", "))
+		return nil, fmt.Errorf("type %q is not built in; use one of %s", s.get("type"), strings.Join(Supported(), ", "))
 	}
 	if err != nil {
 		return nil, err
 	}
 	if target != "Key" && target != "Value" {
-		return nil, fmt.Errorf("type %q needs $Key or $Value behind it", s.get("type"))
+		return nil, fmt.Errorf("type %q needs the suffix $Key or $Value", s.get("type"))
 	}
 	return func(c *connectors.Change) (bool, error) {
 		rows, old, to := [...]*connectors.Row{&c.Before, &c.After, nil}, c.OldKey(), c.NewKey()

@@ -64,7 +64,7 @@ func newComputed(text string, hasKeys bool) (func(*connectors.Change) error, err
 	}
 	src := checked.NativeRep()
 	if src.Expr().Kind() != celast.MapKind {
-		return nil, wrong(computedKey, "line 1, column 1: it is to be a map from column to expression, such as {'total_eur': after.total * 0.92}")
+		return nil, wrong(computedKey, "line 1, column 1: expected a map from column to expression, such as {'total_eur': after.total * 0.92}")
 	}
 	var cols []computed
 	for _, entry := range src.Expr().AsMap().Entries() {
@@ -75,7 +75,7 @@ func newComputed(text string, hasKeys bool) (func(*connectors.Change) error, err
 		}
 		at := src.SourceInfo().GetStartLocation(e.Key().ID())
 		if !ok || name == "" || slices.ContainsFunc(cols, func(c computed) bool { return c.name == name }) {
-			return nil, wrong(computedKey, "line %d, column %d: the name of a column is to stand there, each one once", at.Line(), at.Column()+1)
+			return nil, wrong(computedKey, "line %d, column %d: expected a unique column name", at.Line(), at.Column()+1)
 		}
 		c := computed{name: name}
 		is := src.GetType(e.Value().ID())
@@ -85,8 +85,8 @@ func newComputed(text string, hasKeys bool) (func(*connectors.Change) error, err
 			}
 		}
 		if c.typ.Kind == schema.Void {
-			return nil, wrong(computedKey, "line %d, column %d: the type of column %s is %s: say what it is to be with string(…), int(…), "+
-				"double(…), bool(…), bytes(…) or timestamp(…)",
+			return nil, wrong(computedKey, "line %d, column %d: the type of column %s is %s: convert it with string(…), int(…), double(…), "+
+				"bool(…), bytes(…) or timestamp(…)",
 				at.Line(), at.Column()+1, name, is)
 		}
 		alone := celast.NewCheckedAST(celast.NewAST(e.Value(), src.SourceInfo()), src.TypeMap(), src.ReferenceMap())
@@ -178,7 +178,7 @@ func (k *computer) apply(c *connectors.Change) error {
 	if !k.hasKeys && !c.Key.IsZero() {
 		for i := range k.cols {
 			if c.Key.Shape.Index(k.cols[i].name) >= 0 {
-				return fmt.Errorf("column %q is one of the key, which cannot be computed; give it another name, or set silver.keys", k.cols[i].name)
+				return fmt.Errorf("column %q is part of the key and cannot be computed; give it another name, or set silver.keys", k.cols[i].name)
 			}
 		}
 	}
@@ -281,16 +281,16 @@ func (c *computed) value(vars *filterVars, row connectors.Row, absentIsNull bool
 	if err == nil {
 		return c.convert(out)
 	}
-	untold := 0
+	omitted := 0
 	for _, n := range c.needs {
 		switch v := row.Get(n); {
 		case v.State == connectors.Null, v.State == connectors.Absent && absentIsNull:
 			return connectors.NullValue(), nil
 		case v.State == connectors.Unavailable, v.State == connectors.Absent:
-			untold++
+			omitted++
 		}
 	}
-	if untold > 0 && untold == len(c.needs) {
+	if omitted > 0 && omitted == len(c.needs) {
 		return connectors.UnavailableValue(), nil
 	}
 	return connectors.Value{}, err
@@ -313,5 +313,5 @@ func (c *computed) convert(v ref.Val) (connectors.Value, error) {
 	case types.Timestamp:
 		return connectors.Int(schema.Timestamp, x.UnixMicro()), nil
 	}
-	return connectors.Value{}, fmt.Errorf("the expression gives %s, which no column holds", v.Type().TypeName())
+	return connectors.Value{}, fmt.Errorf("the expression returns %s, which no column can hold", v.Type().TypeName())
 }

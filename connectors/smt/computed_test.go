@@ -72,11 +72,11 @@ func TestComputedColumnsOfKeys(t *testing.T) {
 	c = change()
 	c.Source = &connectors.Source{DB: "eu"}
 	if _, err := ch.Apply(c); err != nil || len(c.Key.Values) != 1 || c.Key.Get("id").Int != 7 {
-		t.Errorf("a change that tells its row: %+v %v", c.Key, err)
+		t.Errorf("a change that carries its row: %+v %v", c.Key, err)
 	}
 }
 
-func TestComputedColumnsOfWhatIsNotTold(t *testing.T) {
+func TestComputedColumnsOfOmittedValues(t *testing.T) {
 	t.Parallel()
 	ch := chain(t, map[string]string{
 		"silver.columns.computed": `{'x': string(after.name).upperAscii(), 'y': string(after.name) + string(after.pin), 'z': has(after.name)}`})
@@ -101,7 +101,7 @@ func TestComputedColumnsOfWhatIsNotTold(t *testing.T) {
 	if _, err := ch.Apply(c); err == nil || !strings.Contains(err.Error(), `column "y"`) {
 		t.Errorf("left out in part: %v", err)
 	} else if x, ok := connectors.IsPoison(err); !ok || x.Stage != connectors.StageTransform {
-		t.Errorf("%v is no dead letter", err)
+		t.Errorf("%v is not a dead letter", err)
 	}
 	// The before image may have only some of the columns.
 	c = set(connectors.Text("a"), connectors.Dec("\x64", 2))
@@ -118,7 +118,7 @@ func TestComputedColumnsOfWhatIsNotTold(t *testing.T) {
 		t.Error("Ann is a number")
 	}
 	key := chain(t, map[string]string{"silver.columns.computed": `{'id': int(after.id) + 1}`})
-	if _, err := key.Apply(change()); err == nil || !strings.Contains(err.Error(), "one of the key") {
+	if _, err := key.Apply(change()); err == nil || !strings.Contains(err.Error(), "part of the key") {
 		t.Errorf("a key is computed: %v", err)
 	}
 }
@@ -127,9 +127,9 @@ func TestBadComputedColumns(t *testing.T) {
 	t.Parallel()
 	for text, want := range map[string]string{
 		"after.x":                               "a map from column to expression",
-		"{'a': after.x}":                        "say what it is to be with string(…)",
-		"{'a': 1, 'a': 2}":                      "each one once",
-		"{after.x: 1}":                          "the name of a column",
+		"{'a': after.x}":                        "convert it with string(…)",
+		"{'a': 1, 'a': 2}":                      "unique column name",
+		"{after.x: 1}":                          "expected a unique column name",
 		"{'a': 1,\n 'b': tabel}":                "line 2, column 7: undeclared reference to 'tabel'",
 		"{'a': [1]}":                            "is list(int)",
 		"{'a': offset}":                         "undeclared reference to 'offset'", // it differs between the events of a row

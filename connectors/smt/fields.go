@@ -157,7 +157,7 @@ func masked(v connectors.Value, replacement string) (connectors.Value, error) {
 			r.Mul(r, new(big.Rat).SetInt(new(big.Int).Exp(big.NewInt(10), big.NewInt(v.Int), nil)))
 		}
 		if !ok || !r.IsInt() || r.Num().BitLen() > 63 {
-			return v, fmt.Errorf("the replacement %q is no such decimal", replacement)
+			return v, fmt.Errorf("the replacement %q is not a valid decimal for the column", replacement)
 		}
 		n := r.Num().Int64()
 		b := make([]byte, 8)

@@ -48,7 +48,7 @@ func newFilter(text string, hasKeys bool) (*filter, error) {
 		return nil, wrong(filterKey, "%s", mistakes(issues))
 	}
 	if t := ast.OutputType(); !t.IsExactType(cel.BoolType) && !t.IsExactType(cel.DynType) {
-		return nil, wrong(filterKey, "line 1, column 1: the expression gives %s, and is to give true or false", t)
+		return nil, wrong(filterKey, "line 1, column 1: the expression returns %s, but must return true or false", t)
 	}
 	prg, err := env.Program(ast, cel.EvalOptions(cel.OptOptimize))
 	if err != nil {
@@ -77,7 +77,7 @@ func (f *filter) apply(c *connectors.Change) (keep bool, err error) {
 	b, ok := out.(types.Bool)
 	switch {
 	case !ok:
-		return false, fmt.Errorf("the expression gives %s, and is to give true or false", out.Type().TypeName())
+		return false, fmt.Errorf("the expression returns %s, but must return true or false", out.Type().TypeName())
 	case bool(b):
 		return true, nil
 	}

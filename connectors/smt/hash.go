@@ -20,7 +20,7 @@ const (
 // so that equal values stay equal and masked keys still identify rows. NULL and missing columns stay as they are.
 func newHash(columns []string, salt string) (editor, error) {
 	if salt == "" {
-		return nil, wrong(saltKey, "silver.columns.mask needs a salt: without one, values that can be guessed are as good as written out")
+		return nil, wrong(saltKey, "silver.columns.mask needs a salt: without one, guessable values can be recovered from their hashes")
 	}
 	type plan struct {
 		shape *connectors.Shape

@@ -52,7 +52,7 @@ func TestAgainstJava(t *testing.T) {
 		if os.Getenv("SLUICE_RECORD") != "" {
 			err = os.WriteFile(recorded, now, 0o644)
 		} else if !bytes.Equal(now, out) {
-			t.Errorf("Kafka Connect gives other answers than those in %s", recorded)
+			t.Errorf("Kafka Connect's answers differ from those in %s", recorded)
 		}
 		out = now
 	}
@@ -78,7 +78,7 @@ func TestAgainstJava(t *testing.T) {
 			if x.Value != nil {
 				value = *x.Value
 			}
-			t.Errorf("%s %v of %s on %s\n%s\nKafka Connect gives\n%s", x.Type, x.Config, value, x.Topic, got, want)
+			t.Errorf("%s %v of %s on %s\n%s\nKafka Connect returns\n%s", x.Type, x.Config, value, x.Topic, got, want)
 		}
 	}
 }
@@ -188,7 +188,8 @@ func trials() (out []trial) {
 	const plain = `{"id":7,"name":"Ada","ok":true,"x":1.5,"none":null}`
 	const typed = `{"schema":{"type":"struct","fields":[{"type":"int32","field":"id"},{"type":"string","optional":true,"field":"name"},` +
 		`{"type":"boolean","field":"ok"},{"type":"double","field":"x"},` +
-		`{"type":"string","optional":true,"field":"none"},{"type":"int8","field":"b"},{"type":"int64","field":"l"},{"type":"float","field":"f"},` +
+		`{"type":"string","optional":true,"field":"none"},{"type":"int8","field":"b"},{"type":"int64","field":"l"},` +
+		`{"type":"float","field":"f"},` +
 		`{"type":"bytes","name":"org.apache.kafka.connect.data.Decimal","parameters":{"scale":"2"},"field":"d"},{"type":"array",` +
 		`"items":{"type":"int32"},"field":"a"}]},` +
 		`"payload":{"id":7,"name":"Ada","ok":true,"x":1.5,"none":null,"b":3,"l":5,"f":2.5,"d":"AfQ=","a":[1,2]}}`

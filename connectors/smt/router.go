@@ -92,7 +92,7 @@ func javaReplacement(s string, re *regexp.Regexp) (string, error) {
 		case strings.HasPrefix(s[i:], "${"):
 			name, _, ok := strings.Cut(s[i+2:], "}")
 			if !ok || re.SubexpIndex(name) < 0 {
-				return "", fmt.Errorf("there is no group named %q in the regular expression; one is written (?<name>…)", name)
+				return "", fmt.Errorf("there is no group named %q in the regular expression; define one with (?<name>…)", name)
 			}
 			out.WriteString("${" + name + "}")
 			i += len(name) + 2

@@ -84,7 +84,7 @@ func TestMaskAndInsert(t *testing.T) {
 	if _, err := ch.Apply(d); err == nil {
 		t.Error("a long is masked with x")
 	} else if x, ok := connectors.IsPoison(err); !ok || x.Class != connectors.ClassTransform {
-		t.Errorf("%v is no dead letter", err)
+		t.Errorf("%v is not a dead letter", err)
 	}
 }
 
@@ -146,12 +146,12 @@ func TestReplacementsOfJava(t *testing.T) {
 func TestBadChains(t *testing.T) {
 	t.Parallel()
 	for want, config := range map[string]map[string]string{
-		"not built in":          {"transforms": "a", "transforms.a.type": "com.example.X"},
-		"needs $Key or $Value":  {"transforms": "a", "transforms.a.type": pkg + "MaskField", "transforms.a.fields": "x"},
-		"there is no predicate": {"transforms": "a", "transforms.a.type": pkg + "Filter", "transforms.a.predicate": "p"},
-		"negate is set":         {"transforms": "a", "transforms.a.type": pkg + "Filter", "transforms.a.negate": "true"},
-		"regex":                 {"transforms": "a", "transforms.a.type": pkg + "RegexRouter", "transforms.a.regex": "("},
-		"old:new":               {"transforms": "a", "transforms.a.type": pkg + "ReplaceField$Value", "transforms.a.renames": "x"},
+		"not built in":                    {"transforms": "a", "transforms.a.type": "com.example.X"},
+		"needs the suffix $Key or $Value": {"transforms": "a", "transforms.a.type": pkg + "MaskField", "transforms.a.fields": "x"},
+		"there is no predicate":           {"transforms": "a", "transforms.a.type": pkg + "Filter", "transforms.a.predicate": "p"},
+		"negate is set":                   {"transforms": "a", "transforms.a.type": pkg + "Filter", "transforms.a.negate": "true"},
+		"regex":                           {"transforms": "a", "transforms.a.type": pkg + "RegexRouter", "transforms.a.regex": "("},
+		"old:new":                         {"transforms": "a", "transforms.a.type": pkg + "ReplaceField$Value", "transforms.a.renames": "x"},
 	} {
 		if _, err := New(config); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v: %v, want %q", config, err, want)

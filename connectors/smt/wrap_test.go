@@ -38,11 +38,11 @@ func TestWrap(t *testing.T) {
 	}
 	drop := map[string]string{"transforms": "f", "transforms.f.type": pkg + "Filter"}
 	if _, ok := Wrap(inner, chain(t, drop)).(connectors.Rebuilder); ok {
-		t.Error("what can't rebuild can't do so wrapped")
+		t.Error("a wrapped decoder claims to rebuild although the inner one cannot")
 	}
 	d := Wrap(fixedRebuilder{inner}, chain(t, drop))
 	if r, ok := d.(connectors.Rebuilder); !ok || string(r.Rebuild(nil, "c", 0, connectors.Raw{})) != "rebuilt" {
-		t.Error("what can rebuild can't do so wrapped")
+		t.Error("a wrapped decoder lost its ability to rebuild")
 	}
 	rec := inner[0].Record
 	before := []connectors.Change{{Kind: connectors.Tombstone}}
@@ -108,7 +108,7 @@ func TestFilter(t *testing.T) {
 		{"after.?name.orValue('x') == 'x'", func(c *connectors.Change) { c.After.Values[1] = connectors.UnavailableValue() }, kept},
 		{"after.name == null", func(c *connectors.Change) { c.After.Values[1] = connectors.NullValue() }, kept},
 		{"after.name > 'A'", func(c *connectors.Change) { c.After.Values[1] = connectors.NullValue() }, "no such overload"},
-		{"after.name", nil, "the expression gives string"},
+		{"after.name", nil, "the expression returns string"},
 		{"after.name < timestamp('2024-10-05T00:00:00Z')", func(c *connectors.Change) { c.After.Values[1] = day }, kept},
 		{"after.name.a[1].b == 'x'", func(c *connectors.Change) {
 			typ := schema.StructOf(schema.Field{Name: "b", Type: schema.Of(schema.String)})

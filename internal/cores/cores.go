@@ -15,13 +15,13 @@ import (
 // least is the minimum number of threads of a node, so that some are left while others wait for the disk.
 const least = 8
 
-// told is the value of GOMAXPROCS before Spare changed it, or 0.
-var told atomic.Int32
+// original is the value of GOMAXPROCS before Spare changed it, or 0.
+var original atomic.Int32
 
 // Count returns the number of processors for computing: those of the machine or of the container's quota, or the value
 // of GOMAXPROCS.
 func Count() int {
-	if n := told.Load(); n > 0 {
+	if n := original.Load(); n > 0 {
 		return int(n)
 	}
 	return runtime.GOMAXPROCS(0)
@@ -30,7 +30,7 @@ func Count() int {
 // Spare adds threads for waiting, unless GOMAXPROCS is set in the environment.
 func Spare() {
 	n := runtime.GOMAXPROCS(0)
-	if os.Getenv("GOMAXPROCS") != "" || n >= least || !told.CompareAndSwap(0, int32(n)) {
+	if os.Getenv("GOMAXPROCS") != "" || n >= least || !original.CompareAndSwap(0, int32(n)) {
 		return
 	}
 	runtime.GOMAXPROCS(least)

@@ -7,7 +7,7 @@ import (
 
 func TestSpareLeavesTheCount(t *testing.T) {
 	before := runtime.GOMAXPROCS(2)
-	defer func() { runtime.GOMAXPROCS(before); told.Store(0) }()
+	defer func() { runtime.GOMAXPROCS(before); original.Store(0) }()
 	t.Setenv("GOMAXPROCS", "2")
 	Spare()
 	if n := runtime.GOMAXPROCS(0); n != 2 {

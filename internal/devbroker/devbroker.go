@@ -56,7 +56,7 @@ func Open(o Options) (*Broker, error) {
 	opts := []kfake.Opt{kfake.NumBrokers(1), kfake.ClusterID("sluice-dev"), kfake.DefaultNumPartitions(4)}
 	if o.Dir != "" {
 		if err := os.MkdirAll(o.Dir, 0o755); err != nil {
-			return nil, fmt.Errorf("make the broker's folder: %w", err)
+			return nil, fmt.Errorf("create the broker's folder: %w", err)
 		}
 		if err := check(o.Dir); err != nil {
 			return nil, err

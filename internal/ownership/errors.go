@@ -27,12 +27,12 @@ var (
 // Errorf returns an error of one of these kinds whose text consists only of the format, since the text already tells
 // people what kind of error it is. errors.Is recognises the kind and what the format wraps.
 func Errorf(kind error, format string, args ...any) error {
-	return &said{error: fmt.Errorf(format, args...), kind: kind}
+	return &kindError{error: fmt.Errorf(format, args...), kind: kind}
 }
 
-type said struct {
+type kindError struct {
 	error
 	kind error
 }
 
-func (e *said) Unwrap() []error { return []error{e.kind, e.error} }
+func (e *kindError) Unwrap() []error { return []error{e.kind, e.error} }

@@ -30,14 +30,14 @@ func run(s *Shop, steps int) []Record {
 func TestSameSeedSameRecords(t *testing.T) {
 	a, b := run(New(rough(7, true)), 500), run(New(rough(7, true)), 500)
 	if !reflect.DeepEqual(a, b) {
-		t.Fatal("the same seed gives another life")
+		t.Fatal("the same seed produces different records")
 	}
 	if c := run(New(rough(8, true)), 500); reflect.DeepEqual(a, c) {
-		t.Fatal("another seed gives the same life")
+		t.Fatal("a different seed produces the same records")
 	}
 }
 
-func TestGoesOnAfterSave(t *testing.T) {
+func TestContinuesAfterSave(t *testing.T) {
 	a := New(rough(3, false))
 	run(a, 300)
 	var saved bytes.Buffer
@@ -52,7 +52,7 @@ func TestGoesOnAfterSave(t *testing.T) {
 	a.AdvanceTo(wall)
 	b.AdvanceTo(wall)
 	if !reflect.DeepEqual(run(a, 300), run(b, 300)) {
-		t.Fatal("what was saved goes on in another way")
+		t.Fatal("the restored shop continues differently")
 	}
 	if d := cmp.Diff(a.Expected(Orders), b.Expected(Orders)); d != "" {
 		t.Fatal(d)
@@ -78,9 +78,9 @@ func TestOffsetsAreDense(t *testing.T) {
 	}
 }
 
-// TestFoldGivesExpected applies the records by position, with the partitions in random order and only encoding/json.
+// TestFoldMatchesExpected applies the records by position, with the partitions in random order and only encoding/json.
 // The result must match the model.
-func TestFoldGivesExpected(t *testing.T) {
+func TestFoldMatchesExpected(t *testing.T) {
 	for seed := range uint64(6) {
 		for _, schemas := range []bool{true, false} {
 			s := New(rough(seed, schemas))
@@ -99,7 +99,7 @@ func TestFoldGivesExpected(t *testing.T) {
 	}
 }
 
-func TestAllMishapsHappen(t *testing.T) {
+func TestAllFaultsOccur(t *testing.T) {
 	s := New(rough(1, true))
 	seen := map[string]int{}
 	offsets := map[string]string{} // position → event id

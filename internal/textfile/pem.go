@@ -37,7 +37,7 @@ func Authorities(path string) (*x509.CertPool, error) {
 	}
 	pool := x509.NewCertPool()
 	if !pool.AppendCertsFromPEM(PEM(text)) {
-		return nil, fmt.Errorf("%s holds no certificate in PEM", path)
+		return nil, fmt.Errorf("%s holds no certificate in PEM format", path)
 	}
 	return pool, nil
 }

@@ -107,7 +107,7 @@ func unescape(s string) (text, problem string) {
 		i += size - 1
 		switch pair := utf16.DecodeRune(half, r); {
 		case half != 0 && (!unit || pair == utf8.RuneError):
-			return "", fmt.Sprintf(`\u%04x is half a letter, and the other half does not follow`, half)
+			return "", fmt.Sprintf(`\u%04x is an unpaired surrogate`, half)
 		case half != 0:
 			b.WriteRune(pair)
 			half = 0
@@ -118,7 +118,7 @@ func unescape(s string) (text, problem string) {
 		}
 	}
 	if half != 0 {
-		return "", fmt.Sprintf(`\u%04x is half a letter, and the other half does not follow`, half)
+		return "", fmt.Sprintf(`\u%04x is an unpaired surrogate`, half)
 	}
 	return b.String(), ""
 }

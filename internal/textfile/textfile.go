@@ -98,7 +98,7 @@ func fromUTF16(name string, b []byte, order binary.ByteOrder) (string, error) {
 				second = rune(units[i+1])
 			}
 			if r = utf16.DecodeRune(r, second); r == utf8.RuneError {
-				return fail("half a letter is missing in the UTF-16 text")
+				return fail("the UTF-16 text has an unpaired surrogate")
 			}
 			i++
 		}

@@ -34,7 +34,7 @@ func TestDecode(t *testing.T) {
 		{"Latin-1 after old line ends", "a\rb\r\xe9", "f.yaml:3: column 1: byte 0xe9"},
 		{"UTF-16 without mark", "a\x00:\x00", "f.yaml:1: column 2: there is a zero byte"},
 		{"UTF-32", "\xff\xfe\x00\x00a\x00\x00\x00", "f.yaml:1: column 1: the file is in UTF-32"},
-		{"half a letter", "\xff\xfea\x00\x3d\xd8", "column 2: half a letter is missing"},
+		{"unpaired surrogate", "\xff\xfea\x00\x3d\xd8", "column 2: the UTF-16 text has an unpaired surrogate"},
 		{"cut off", "\xff\xfea\x00b", "column 2: the UTF-16 text ends in the middle"},
 		{"a cut letter", "a\xc3", "column 2: byte 0xc3"},
 	} {
@@ -99,10 +99,10 @@ func TestProperties(t *testing.T) {
 		"a=1\nb=\\u00g0":    `line 2: column 1: \u needs four hexadecimal digits`,
 		`a=\u1`:             "four hexadecimal digits",
 		`C:\users=1`:        "a backslash is written as",
-		`a=\ud83d`:          "half a letter",
-		`a=\ud83dx`:         "half a letter",
-		`a=\ude00\ud83d`:    "half a letter",
-		`a=\ud83d\\u0061=1`: "half a letter",
+		`a=\ud83d`:          "unpaired surrogate",
+		`a=\ud83dx`:         "unpaired surrogate",
+		`a=\ude00\ud83d`:    "unpaired surrogate",
+		`a=\ud83d\\u0061=1`: "unpaired surrogate",
 	} {
 		if got, err := Properties(in); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v, %v; want %q", in, got, err, want)

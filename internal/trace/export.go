@@ -41,7 +41,7 @@ type Exporter struct {
 	spans   chan Span
 	lost    atomic.Int64
 	client  http.Client
-	told    time.Time // when the log last heard that spans were lost; Run's
+	warned  time.Time // when the log last heard that spans were lost; Run's
 }
 
 const (
@@ -69,7 +69,8 @@ func NewExporter(o Options) (*Exporter, error) {
 	}
 	u, err := url.Parse(at)
 	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" {
-		return nil, errors.New("the collector of traces is an address such as http://localhost:4318 (otel.endpoint, OTEL_EXPORTER_OTLP_ENDPOINT)")
+		return nil, errors.New("the trace collector must be an address such as http://localhost:4318 (otel.endpoint, " +
+			"OTEL_EXPORTER_OTLP_ENDPOINT)")
 	}
 	e := &Exporter{url: at, shown: u.Redacted(), headers: map[string]string{}, share: 1, log: o.Logger, spans: make(chan Span, queued),
 		client: http.Client{Timeout: sendLimit}}
@@ -85,7 +86,7 @@ func NewExporter(o Options) (*Exporter, error) {
 		return nil, nil
 	case strings.HasSuffix(kind, "traceidratio"):
 		if e.share, err = strconv.ParseFloat(o.Env("OTEL_TRACES_SAMPLER_ARG"), 64); err != nil || e.share < 0 || e.share > 1 {
-			return nil, errors.New("OTEL_TRACES_SAMPLER_ARG is the share of traces that are sent, from 0 to 1")
+			return nil, errors.New("OTEL_TRACES_SAMPLER_ARG must be the fraction of traces to send, from 0 to 1")
 		}
 	}
 	about := o.Attributes
@@ -144,8 +145,8 @@ func (e *Exporter) sendAll(ctx context.Context) {
 			continue
 		}
 		e.lost.Add(int64(len(batch)))
-		if time.Since(e.told) > time.Minute {
-			e.told = time.Now()
+		if time.Since(e.warned) > time.Minute {
+			e.warned = time.Now()
 			e.log.Warn("cannot send traces; tasks are not affected", "collector", e.shown, "error", err, "lost", e.lost.Load())
 		}
 		return

@@ -65,7 +65,7 @@ func TestOff(t *testing.T) {
 		t.Errorf("without an address: %v %v", e, err)
 	}
 	if _, err := NewExporter(Options{Endpoint: "localhost:4318", Env: none}); err == nil {
-		t.Error("an address without http:// is taken")
+		t.Error("an address without http:// is accepted")
 	}
 	e, err := NewExporter(Options{Endpoint: "http://127.0.0.1:1", Env: none, Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {

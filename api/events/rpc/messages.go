@@ -37,10 +37,10 @@ func expected(e *eventsv1.Expected) *int64 {
 func text(s *structpb.Struct, written string) (json.RawMessage, error) {
 	switch {
 	case written != "" && s != nil:
-		return nil, ask.Faultf(ask.Invalid, "it has data and data_json; give one")
+		return nil, ask.Faultf(ask.Invalid, "data and data_json cannot both be set")
 	case written != "":
 		if !json.Valid([]byte(written)) {
-			return nil, ask.Faultf(ask.Invalid, "data_json is no JSON")
+			return nil, ask.Faultf(ask.Invalid, "data_json is not valid JSON")
 		}
 		return json.RawMessage(written), nil
 	case s == nil:

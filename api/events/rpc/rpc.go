@@ -100,7 +100,7 @@ type request struct {
 func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	c, ok := h.calls[r.URL.Path]
 	if !ok {
-		if text := "the service has no such call"; !Refuse(w, r, http.StatusNotImplemented, text) {
+		if text := "the service has no such method"; !Refuse(w, r, http.StatusNotImplemented, text) {
 			events.WriteError(w, http.StatusNotFound, text)
 		}
 		return
@@ -242,7 +242,7 @@ func (h *Handler) append(ctx context.Context, m *eventsv1.AppendRequest) (*event
 		q.Events = append(q.Events, one)
 	}
 	if len(q.Events) == 0 {
-		return nil, ask.Faultf(ask.Invalid, "there is no event in the request")
+		return nil, ask.Faultf(ask.Invalid, "the request contains no events")
 	}
 	a, err := h.do(ctx, q)
 	if err != nil {
@@ -351,7 +351,7 @@ func (h *Handler) subscribe(ctx context.Context, m *eventsv1.SubscribeRequest, s
 	err = h.o.Store.Follow(ctx, store, span, begun, func(list []events.Placed) error {
 		if time.Since(looked) > events.LookAgain {
 			if looked = time.Now(); h.may(ctx, store) != nil {
-				return connect.NewError(connect.CodePermissionDenied, errors.New("the events may not be read any more"))
+				return connect.NewError(connect.CodePermissionDenied, errors.New("the caller may no longer read the events"))
 			}
 		}
 		for _, e := range list {
@@ -366,7 +366,7 @@ func (h *Handler) subscribe(ctx context.Context, m *eventsv1.SubscribeRequest, s
 		return nil
 	})
 	if err != nil && errors.Is(ctx.Err(), context.Canceled) {
-		return connect.NewError(connect.CodeUnavailable, errors.New("the stream ends here: go on from the last positions, at any node"))
+		return connect.NewError(connect.CodeUnavailable, errors.New("the stream has ended: resume from the last positions on any node"))
 	}
 	return err
 }

@@ -120,7 +120,7 @@ func backlogIn(ctx context.Context, o Options) error {
 		formats = []string{formatSchema, formatAvro}
 	case formatSchema:
 	default:
-		return fmt.Errorf("there is no format %q; there are %s, %s and %s", o.Format, formatJSON, formatSchema, formatAvro)
+		return fmt.Errorf("unknown format %q; use %s, %s or %s", o.Format, formatJSON, formatSchema, formatAvro)
 	}
 	for _, f := range formats {
 		fmt.Fprintln(o.Out, "events in", f)
@@ -140,7 +140,7 @@ func figure(ctx context.Context, o Options, what, format string) error {
 		events = 10_000
 	case "backlog":
 	default:
-		return fmt.Errorf("there is no figure %q; there are bronze, backlog, fresh, many and events", what)
+		return fmt.Errorf("unknown figure %q; use bronze, backlog, fresh, many or events", what)
 	}
 	broker, err := spawn(ctx, nil, "bench", "broker-process", what, strconv.Itoa(events), strconv.Itoa(partitions), format)
 	if err != nil {
@@ -201,12 +201,12 @@ func once(ctx context.Context, o Options, what string, broker *process, j job, n
 		time.Sleep(2 * time.Second) // the last ones arrive
 		_ = w.in.Close()
 	}
-	said, err := w.line("measured")
+	output, err := w.line("measured")
 	if err != nil {
 		return result{}, err
 	}
 	var r result
-	if err := json.Unmarshal([]byte(said), &r.measured); err != nil {
+	if err := json.Unmarshal([]byte(output), &r.measured); err != nil {
 		return result{}, err
 	}
 	r.brokerCPU = broker.cpu() - before

@@ -40,7 +40,7 @@ func TestFigures(t *testing.T) {
 	}
 }
 
-func TestEventsHaveTheSizesThatAreTold(t *testing.T) {
+func TestEventsHaveTheDocumentedSizes(t *testing.T) {
 	t.Parallel()
 	for _, i := range []int64{0, 1, 999_999, 12_345_678} {
 		if e := smallEvent(i); len(e) != 142 || !json.Valid(e) {
@@ -79,7 +79,7 @@ func TestRun(t *testing.T) {
 	}
 	for _, want := range []string{"machine:", "median bronze", "median backlog", "median fresh", "p99", "per CPU second", "broker"} {
 		if !strings.Contains(out.String(), want) {
-			t.Errorf("%q is not said:\n%s", want, out.String())
+			t.Errorf("output lacks %q:\n%s", want, out.String())
 		}
 	}
 	t.Log("\n" + out.String())
@@ -94,7 +94,7 @@ func TestEventStore(t *testing.T) {
 	for _, want := range []string{"one partition     1024 clients", "REST                64 clients",
 		"appends/s", "read model: from", "rebuilt from 2000"} {
 		if !strings.Contains(out.String(), want) {
-			t.Errorf("%q is not said:\n%s", want, out.String())
+			t.Errorf("output lacks %q:\n%s", want, out.String())
 		}
 	}
 }
@@ -110,7 +110,7 @@ func TestMany(t *testing.T) {
 		t.Fatalf("%v\n%s", err, out.String())
 	}
 	if p50 <= 0 || p99 < p50 || cores <= 0 {
-		t.Errorf("figures that can't be:\n%s", out.String())
+		t.Errorf("impossible figures:\n%s", out.String())
 	}
 	if !strings.Contains(out.String(), "many 3: all") || strings.Contains(out.String(), " 0 store writes") {
 		t.Errorf("something is not measured:\n%s", out.String())

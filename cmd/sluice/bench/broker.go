@@ -173,7 +173,7 @@ func (p *process) line(word string) (string, error) {
 			return strings.TrimSpace(rest), nil
 		}
 	}
-	return "", fmt.Errorf("the process %s ended before it said %q", strings.Join(p.cmd.Args[1:], " "), word)
+	return "", fmt.Errorf("the process %s exited before it printed %q", strings.Join(p.cmd.Args[1:], " "), word)
 }
 
 func (p *process) ask(line, word string) (string, error) {

@@ -48,12 +48,12 @@ func many(ctx context.Context, o Options) error {
 	}
 	for {
 		load := broker.cpu()
-		said, err := node.line("part")
+		output, err := node.line("part")
 		if err != nil {
 			return err
 		}
 		var p part
-		if err := json.Unmarshal([]byte(said), &p); err != nil {
+		if err := json.Unmarshal([]byte(output), &p); err != nil {
 			return err
 		}
 		fmt.Fprintln(o.Out, p.line(o.Tables, (broker.cpu()-load)/p.Seconds))

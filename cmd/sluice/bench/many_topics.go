@@ -22,7 +22,7 @@ func topicName(i int) string { return fmt.Sprintf("many.public.t%04d", i) }
 // events are spread evenly over the second.
 func topicsMain(ctx context.Context, args []string, in io.Reader, out io.Writer) error {
 	if len(args) != 1 {
-		return errors.New("bench topics: how many?")
+		return errors.New("bench topics: a count is needed")
 	}
 	n, err := strconv.Atoi(args[0])
 	if err != nil {

@@ -101,7 +101,7 @@ func pgbenchTimes(pattern string) (took []time.Duration, err error) {
 		}
 	}
 	if len(took) == 0 {
-		return nil, fmt.Errorf("pgbench has written no times in %s", pattern)
+		return nil, fmt.Errorf("pgbench wrote no timings in %s", pattern)
 	}
 	return took, nil
 }

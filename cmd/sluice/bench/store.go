@@ -52,7 +52,8 @@ func eventStore(ctx context.Context, o Options) error {
 		if addr, err = broker.line("ready"); err != nil {
 			return err
 		}
-		fmt.Fprintln(o.Out, "the broker keeps events in memory; --kafka names one that has them on disk before it answers, as PostgreSQL does")
+		fmt.Fprintln(o.Out, "the broker keeps events in memory; --kafka names one that writes them to disk before it acknowledges them, as "+
+			"PostgreSQL does")
 	}
 	for _, name := range []string{ownerTopic, restTopic} {
 		if err := makeStoreTopic(ctx, addr, name); err != nil {
@@ -70,7 +71,7 @@ func eventStore(ctx context.Context, o Options) error {
 		return err
 	}
 	if o.Postgres == "" {
-		fmt.Fprintln(o.Out, "--postgres names a server to measure beside it")
+		fmt.Fprintln(o.Out, "--postgres names a server to compare with")
 		return nil
 	}
 	return postgresAppends(ctx, o.Postgres, dir, d, o.Out)
@@ -95,7 +96,7 @@ func makeStoreTopic(ctx context.Context, addr, topic string) error {
 	req.TimeoutMillis, req.Topics = 10_000, []kmsg.CreateTopicsRequestTopic{t}
 	resp, err := req.RequestWith(ctx, cl)
 	if err == nil && len(resp.Topics) == 1 && resp.Topics[0].ErrorCode != 0 {
-		err = fmt.Errorf("make topic %s: error %d; it must not be there yet", topic, resp.Topics[0].ErrorCode)
+		err = fmt.Errorf("create topic %s: error %d; it must not exist yet", topic, resp.Topics[0].ErrorCode)
 	}
 	return err
 }

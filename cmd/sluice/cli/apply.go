@@ -30,10 +30,9 @@ func (a *app) applyCommand(client clientFunc) *cobra.Command {
 	c := &cobra.Command{
 		Use: "apply -f FILE|DIR", Short: "Create and change connectors to match files", Args: cobra.NoArgs,
 		Long: "Create connectors that are missing and change those that differ from the files; leave the others alone.\n\n" +
-			"A file has a connector or a list of them, as JSON or as .properties of Kafka Connect; in a folder all .json and .properties files " +
-			"count. A connector\n" +
-			"that its file does not name gets the name of the file. Nothing is changed unless all files can be read and all configurations " +
-			"are valid.",
+			"A file holds one connector or a list of them, as JSON or Kafka Connect .properties; in a folder, all .json and .properties files\n" +
+			"are read. A connector without a name is named after its file. Nothing is changed unless all files can be read and all " +
+			"configurations are valid.",
 		Example: "  sluice connector apply -f connectors/ --dry-run\n  sluice connector apply -f connectors/ --prune",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			want, err := a.wanted(files)
@@ -59,7 +58,7 @@ func (a *app) applyCommand(client clientFunc) *cobra.Command {
 			return a.printPlan(plan, dry)
 		},
 	}
-	c.Flags().StringArrayVarP(&files, "file", "f", nil, "file or folder with connectors; - reads the input; may be repeated")
+	c.Flags().StringArrayVarP(&files, "file", "f", nil, "file or folder with connectors; - reads standard input; may be repeated")
 	c.Flags().BoolVar(&dry, "dry-run", false, "show what would change, and change nothing")
 	c.Flags().BoolVar(&prune, "prune", false, "delete connectors that no file names; their tables stay")
 	return c
@@ -253,6 +252,6 @@ func (a *app) printPlan(plan []change, dry bool) error {
 			fmt.Fprintln(a.Out, "  "+l)
 		}
 	}
-	_, err := fmt.Fprintf(a.Out, "%d as wanted already\n", same)
+	_, err := fmt.Fprintf(a.Out, "%d already up to date\n", same)
 	return err
 }

@@ -29,7 +29,7 @@ func (a *app) authUser() *cobra.Command {
 		Example: "  sluice auth user ana >> /etc/sluice/users",
 		RunE: func(_ *cobra.Command, args []string) error {
 			if strings.ContainsAny(args[0], ":\n") {
-				return usagef("a name has no colon")
+				return usagef("a name must not contain a colon")
 			}
 			password, err := a.askPassword()
 			if err != nil {
@@ -58,7 +58,7 @@ func (a *app) askPassword() (string, error) {
 	} else {
 		line, err := bufio.NewReader(a.In).ReadString('\n')
 		if err != nil && line == "" {
-			return "", errors.New("no password came on the input")
+			return "", errors.New("no password on standard input")
 		}
 		password = strings.TrimRight(line, "\r\n")
 	}
@@ -76,14 +76,14 @@ func (a *app) authToken() *cobra.Command {
 		Example: "  sluice auth token ci >> /etc/sluice/tokens",
 		RunE: func(_ *cobra.Command, args []string) error {
 			if strings.ContainsAny(args[0], ":\n") {
-				return usagef("a name has no colon")
+				return usagef("a name must not contain a colon")
 			}
 			secret := make([]byte, 32)
 			if _, err := rand.Read(secret); err != nil {
 				return err
 			}
 			token := "slc_" + base64.RawURLEncoding.EncodeToString(secret)
-			fmt.Fprintf(a.Err, "The token of %s, shown this once: %s\n", args[0], token)
+			fmt.Fprintf(a.Err, "The token of %s, shown only once: %s\n", args[0], token)
 			_, err := fmt.Fprintf(a.Out, "%s:%s\n", args[0], access.HashToken(token))
 			return err
 		},
@@ -103,8 +103,8 @@ var verbs = map[string]access.Right{
 func (a *app) authCan() *cobra.Command {
 	var groups []string
 	c := &cobra.Command{
-		Use: "can USER VERB [THING]", Short: "Tell whether a user may do something, and by which rule", Args: cobra.RangeArgs(2, 3),
-		Long: "Tell whether a user may do something by the rules in access.rules, and why. USER is written as in the rules: ana, " +
+		Use: "can USER VERB [THING]", Short: "Report whether a user may do something, and which rule applies", Args: cobra.RangeArgs(2, 3),
+		Long: "Report whether a user may do something under the rules in access.rules, and why. USER is written as in the rules: ana, " +
 			"cert:lake-1, oidc:ana@example.org.\n" +
 			"Verbs: list, see, status; create, change, delete, pause, resume, stop, restart, move-offsets, validate; drain, remove, snapshot, " +
 			"restore, set-loggers;\n" +
@@ -117,7 +117,7 @@ func (a *app) authCan() *cobra.Command {
 	c.RunE = func(_ *cobra.Command, args []string) error {
 		need, known := verbs[args[1]]
 		if !known {
-			return usagef("%q is no verb; `sluice auth can --help` lists them", args[1])
+			return usagef("%q is not a verb; `sluice auth can --help` lists them", args[1])
 		}
 		named := need.Data || need.Commands
 		if named && len(args) < 3 {
@@ -128,7 +128,7 @@ func (a *app) authCan() *cobra.Command {
 			return err
 		}
 		rules := access.Everything
-		why := "access.rules is not set: all who are known may do everything"
+		why := "access.rules is not set: every identified caller may do everything"
 		if s.Access.Rules != "" {
 			text, err := os.ReadFile(s.Access.Rules)
 			if err != nil {

@@ -19,38 +19,38 @@ func (a *app) benchCommand() *cobra.Command {
 			"  bronze   small JSON events into bronze\n" +
 			"  backlog  Debezium events over 200 000 keys into bronze and silver\n" +
 			"  fresh    5 000 events a second: from the append in Kafka to the commit in silver\n" +
-			"  many     a node with its defaults over hundreds of topics of one event a second each: freshness, cores, memory, requests to the " +
-			"store.\n" +
+			"  many     a node with its defaults over hundreds of topics of one event a second each: freshness, cores, memory, requests " +
+			"to the store.\n" +
 			"           It is not part of all, and is measured once\n" +
-			"  events   appends to an event store, each on an expected version: to the owner of a partition, through REST, and beside it to a\n" +
-			"           table in PostgreSQL that makes the same checks. It is not part of all, and is measured once",
+			"  events   appends to an event store, each on an expected version: to the owner of a partition, through REST, and, for\n" +
+			"           comparison, to a table in PostgreSQL that makes the same checks. It is not part of all, and is measured once",
 		ValidArgs: []string{"all", "bronze", "backlog", "fresh", "many", "events"},
 		Args:      cobra.OnlyValidArgs,
 	}
 	f := c.Flags()
-	f.IntVar(&o.Runs, "runs", 3, "how many times each figure is measured")
-	f.IntVar(&events, "events", 0, "events of bronze (default 4 million), of backlog and of the rebuild in events (1 million)")
-	f.IntVar(&o.FreshSeconds, "seconds", 30, "how long freshness is measured, many and events")
-	f.IntVar(&o.Tables, "tables", 300, "tables of many")
+	f.IntVar(&o.Runs, "runs", 3, "number of runs for each figure")
+	f.IntVar(&events, "events", 0, "number of events for bronze (default 4 million), and for backlog and the rebuild in events (1 million)")
+	f.IntVar(&o.FreshSeconds, "seconds", 30, "duration of fresh, many and events, in seconds")
+	f.IntVar(&o.Tables, "tables", 300, "number of tables for many")
 	f.Int64Var(&memory, "memory", 500, "memory limit of the worker in MiB")
 	f.Int64Var(&o.Interval, "interval", 0, "commit.interval.ms (default the connector's)")
 	f.Int64Var(&o.MaxBytes, "max-bytes", 0, "commit.max.bytes (default the connector's)")
-	f.StringVar(&o.Format, "format", "json", "events of backlog: json, json-schema (Connect's schemas in each), or avro (measured beside "+
-		"json-schema)")
+	f.StringVar(&o.Format, "format", "json", "event format for backlog: json, json-schema (Connect's schemas in each), or avro (measured "+
+		"beside json-schema)")
 	f.StringVar(&o.Dir, "dir", "", "folder to work in (default the system's temporary folder)")
-	f.StringVar(&o.Kafka, "kafka", "", "broker of events, host:port, which has them on disk before it answers (default one in memory)")
+	f.StringVar(&o.Kafka, "kafka", "", "broker for events, as host:port, that writes to disk before it acknowledges (default one in memory)")
 	f.StringVar(&o.Postgres, "postgres", "",
-		`PostgreSQL server beside events, such as "host=127.0.0.1 user=postgres"; it needs psql and pgbench`)
-	f.StringVar(&o.Profile, "profile", "", "write CPU profiles of the worker to files that begin so")
+		`PostgreSQL server to compare with in events, such as "host=127.0.0.1 user=postgres"; it needs psql and pgbench`)
+	f.StringVar(&o.Profile, "profile", "", "write CPU profiles of the worker to files with this prefix")
 	c.RunE = func(cmd *cobra.Command, args []string) error {
 		if a.output != "text" {
 			return usagef("bench prints text only")
 		}
 		if o.Runs < 1 {
-			return usagef("--runs is %d: one at least", o.Runs)
+			return usagef("--runs is %d: the minimum is 1", o.Runs)
 		}
 		if o.Tables < 1 || o.FreshSeconds < 1 {
-			return usagef("--tables is %d and --seconds is %d: one at least", o.Tables, o.FreshSeconds)
+			return usagef("--tables is %d and --seconds is %d: the minimum is 1", o.Tables, o.FreshSeconds)
 		}
 		o.BronzeEvents, o.BacklogEvents, o.MemoryLimit, o.Out = events, events, memory<<20, a.Out
 		for _, name := range args {

@@ -35,11 +35,11 @@ type rowFlags struct {
 func (f *rowFlags) add(c *cobra.Command) {
 	f.versionFlags.add(c)
 	c.Flags().StringSliceVar(&f.columns, "columns", nil, "columns to read, separated by commas (default: all)")
-	c.Flags().StringVar(&f.where, "where", "", "rows to read: a condition of SQL, such as \"status IN ('PAID', 'SENT') AND NOT (total < 100 "+
+	c.Flags().StringVar(&f.where, "where", "", "rows to read: an SQL condition, such as \"status IN ('PAID', 'SENT') AND NOT (total < 100 "+
 		"OR shipped_on IS NULL)\"")
-	c.Flags().StringVar(&f.zone, "zone", "UTC", "zone of the writers, such as Europe/Berlin: old ones gave partitions by a timestamp the "+
-		"time of their clocks, and no zone")
-	c.Flags().Int64Var(&f.limit, "limit", 0, "how many rows at most; 0: all")
+	c.Flags().StringVar(&f.zone, "zone", "UTC", "time zone of the writers, such as Europe/Berlin: older writers stored timestamp partition "+
+		"values in local time, without a zone")
+	c.Flags().Int64Var(&f.limit, "limit", 0, "maximum number of rows; 0: all")
 }
 
 // scan returns the names of the columns, then each row as canonical JSON, which is only valid during the call.
@@ -47,7 +47,7 @@ func (f *rowFlags) scan(ctx context.Context, s *delta.Snapshot, begin func(colum
 	o := rows.Options{Columns: f.columns, Reuse: true}
 	sc, err := o.Schema(s)
 	if err != nil {
-		return fmt.Errorf("%w; there are: %s", err, strings.Join(columnNames(s.Schema()), ", "))
+		return fmt.Errorf("%w; available: %s", err, strings.Join(columnNames(s.Schema()), ", "))
 	}
 	if f.where != "" {
 		if o.Where, err = sql.Condition(f.where, s.Schema()); err != nil {
@@ -150,7 +150,7 @@ func (a *app) tableCat() *cobra.Command {
 		Long: "Print the rows of a table, in the order of its files.\n\n" +
 			"With --output json each row is a line of canonical JSON: sorted keys, no white space, decimals as strings with their scale,\n" +
 			"binary as base64, timestamps with six digits in UTC, maps as sorted pairs. Two tables have the same rows if and only if\n" +
-			"their sorted lines are equal, whichever engine has written them.",
+			"their sorted lines are equal, whichever engine wrote them.",
 		Example: "  sluice table cat data/lake/silver/shop.public.orders --where \"status = 'PAID'\" --columns id,total --limit 10\n" +
 			"  sluice table cat s3://bucket/lake/silver/orders --version 7 --output json --sort",
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -192,7 +192,7 @@ func (a *app) tableCat() *cobra.Command {
 		},
 	}
 	f.add(c)
-	c.Flags().StringVar(&feed, "cdf", "", "FROM:TO: the row changes of these versions, both included, in place of rows; TO may be left out")
+	c.Flags().StringVar(&feed, "cdf", "", "FROM:TO: print the row changes of these versions, inclusive, instead of rows; TO may be omitted")
 	c.Flags().BoolVar(&sorted, "sort", false, "sort the lines by bytes, to compare tables")
 	return c
 }

@@ -56,10 +56,10 @@ func (c condition) remarks(now time.Time) []string {
 			now.Sub(time.UnixMilli(c.LeaseLostMs)).Round(time.Second)))
 	}
 	if c.RefusedCommits > 0 {
-		out = append(out, fmt.Sprintf("%d of its commits were refused by tables' logs: others had taken its tasks over", c.RefusedCommits))
+		out = append(out, fmt.Sprintf("%d of its commits were refused by tables' logs: other nodes had taken over its tasks", c.RefusedCommits))
 	}
 	if d := time.Duration(c.ClockAheadMs) * time.Millisecond; d.Abs() > clockRemark {
-		out = append(out, fmt.Sprintf("its clock is %s off that of the node asked", d.Abs().Round(100*time.Millisecond)))
+		out = append(out, fmt.Sprintf("its clock differs by %s from that of the queried node", d.Abs().Round(100*time.Millisecond)))
 	}
 	return out
 }
@@ -91,7 +91,7 @@ func (a *app) clusterCommand() *cobra.Command {
 	c := &cobra.Command{Use: "cluster", Short: "Inspect and control the cluster over REST"}
 	client := a.restFlag(c)
 	c.AddCommand(a.clusterStatus(client), a.clusterMembers(client), a.clusterDrain(client),
-		a.clusterDo(client, "undrain NODE", "Let a drained node have tasks again", cobra.ExactArgs(1), func(args []string) (string, string) {
+		a.clusterDo(client, "undrain NODE", "Allow a drained node to run tasks again", cobra.ExactArgs(1), func(args []string) (string, string) {
 			return "DELETE", "/sluice/v1/cluster/members/" + url.PathEscape(args[0]) + "/drain"
 		}),
 		a.clusterDo(client, "remove NODE", "Remove a node from the cluster permanently", cobra.ExactArgs(1),
@@ -276,8 +276,8 @@ func (a *app) clusterDrain(client clientFunc) *cobra.Command {
 			return err
 		},
 	}
-	c.Flags().BoolVar(&restart, "until-restart", false, "let it have tasks again after its restart")
-	c.Flags().DurationVar(&wait, "wait", 2*time.Minute, "how long to wait; 0: only ask for it")
+	c.Flags().BoolVar(&restart, "until-restart", false, "allow it to run tasks again after it restarts")
+	c.Flags().DurationVar(&wait, "wait", 2*time.Minute, "how long to wait; 0: do not wait")
 	return c
 }
 
@@ -297,8 +297,8 @@ func (r *restClient) canDrain(ctx context.Context, node string) error {
 	if !known {
 		return nil // the request says so
 	}
-	return fmt.Errorf("no other node could take the tasks of %s: all are dead or draining, or there is none; with --wait 0 it is drained as "+
-		"soon as one comes", node)
+	return fmt.Errorf("no other node could take the tasks of %s: all are dead or draining, or there is none; with --wait 0 it is drained "+
+		"as soon as one is available", node)
 }
 
 func (a *app) clusterDo(client clientFunc, use, short string, args cobra.PositionalArgs,
@@ -352,7 +352,7 @@ func (a *app) clusterSnapshot(client clientFunc) *cobra.Command {
 
 func (a *app) clusterRestore(client clientFunc) *cobra.Command {
 	return &cobra.Command{
-		Use: "restore FILE", Short: "Replace all connectors by those in a snapshot", Args: cobra.ExactArgs(1),
+		Use: "restore FILE", Short: "Replace all connectors with those in a snapshot", Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			r, err := client()
 			if err != nil {

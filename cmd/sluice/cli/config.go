@@ -36,10 +36,10 @@ func (a *app) readConfig(file string, sets []string) (definition, error) {
 	for _, s := range sets {
 		k, v, ok := strings.Cut(s, "=")
 		if !ok || k == "" {
-			return d, usagef("%q is no key=value", s)
+			return d, usagef("%q is not of the form key=value", s)
 		}
 		if !utf8.ValidString(s) {
-			return d, usagef("the value of %s is not UTF-8: the terminal or the script is in another encoding", k)
+			return d, usagef("the value of %s is not UTF-8: the terminal or the script uses another encoding", k)
 		}
 		// The mark is of a file that a shell has put there. No model begins with @.
 		v = strings.TrimPrefix(v, "\ufeff")

@@ -25,7 +25,7 @@ func TestDefinitions(t *testing.T) {
 		{"a pattern", `topics.regex=shop\\.public\\..*`, ` map[topics.regex:shop\.public\..*]`},
 		{"empty", " \n", "FILE: the file is empty"},
 		{"Latin-1", "name=a\nk=Stra\xdfe", "FILE:2: column 7: byte 0xdf is not UTF-8"},
-		{"nested", `{"a":"1","b":{"c":1}}`, `FILE: b: a value is a text or number, not {"c":1}`},
+		{"nested", `{"a":"1","b":{"c":1}}`, `FILE: b: a value must be a string or a number, not {"c":1}`},
 		{"no JSON", "{\"a\":1,\n\"b\":}", "FILE:2: column 5: not JSON"},
 		{"copied with its frame", "```json\n{\"a\":\"1\"}\n```", "FILE:1: column 1: this is neither JSON nor key=value"},
 		{"JSON with a comment", "// ours\n{\"a\":\"1\"}", "FILE:1: column 1: this is neither JSON nor key=value"},

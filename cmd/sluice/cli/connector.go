@@ -21,11 +21,11 @@ func (a *app) connectorCommand() *cobra.Command {
 	client := a.restFlag(c)
 	c.AddCommand(
 		a.connectorList(client), a.connectorCreate(client), a.connectorGet(client), a.connectorPut(client), a.connectorStatus(client),
-		a.connectorVerb(client, "pause", "PUT", "/pause", "Stop reading, keep the tasks"),
-		a.connectorVerb(client, "resume", "PUT", "/resume", "Read again after pause or stop"),
-		a.connectorVerb(client, "stop", "PUT", "/stop", "Stop reading and give the tasks up"),
+		a.connectorVerb(client, "pause", "PUT", "/pause", "Stop reading but keep the tasks"),
+		a.connectorVerb(client, "resume", "PUT", "/resume", "Resume reading after pause or stop"),
+		a.connectorVerb(client, "stop", "PUT", "/stop", "Stop reading and release the tasks"),
 		a.connectorRestart(client),
-		a.connectorVerb(client, "delete", "DELETE", "", "Forget a connector; its tables stay, and a new one of this name goes on"),
+		a.connectorVerb(client, "delete", "DELETE", "", "Delete a connector; its tables stay, and a new one with this name continues them"),
 		a.connectorValidate(client), a.connectorDescribe(client), a.connectorOffsets(client), a.applyCommand(client), a.pluginsCommand(client),
 		a.loggersCommand(client),
 	)
@@ -80,11 +80,11 @@ func (a *app) connectorCreate(client clientFunc) *cobra.Command {
 			if a.output == "json" {
 				return a.json(made)
 			}
-			_, err = fmt.Fprintf(a.Out, "%s is made; `sluice connector status %s` shows what it does\n", args[0], args[0])
+			_, err = fmt.Fprintf(a.Out, "%s was created; `sluice connector status %s` shows what it does\n", args[0], args[0])
 			return err
 		},
 	}
-	c.Flags().StringVarP(&file, "file", "f", "", "JSON or properties file with the configuration; - reads the input")
+	c.Flags().StringVarP(&file, "file", "f", "", "JSON or properties file with the configuration; - reads standard input")
 	c.Flags().StringVar(&state, "initial-state", "", "running, paused or stopped")
 	return c
 }
@@ -116,7 +116,7 @@ func (a *app) connectorPut(client clientFunc) *cobra.Command {
 	var file string
 	var patch bool
 	c := &cobra.Command{
-		Use: "put NAME [key=value …]", Short: "Replace a connector's configuration (or, with --patch, change keys of it)",
+		Use: "put NAME [key=value …]", Short: "Replace a connector's configuration (or, with --patch, change some of its keys)",
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			r, err := client()
@@ -157,13 +157,13 @@ func (a *app) connectorPut(client clientFunc) *cobra.Command {
 			return err
 		},
 	}
-	c.Flags().StringVarP(&file, "file", "f", "", "JSON or properties file with the configuration; - reads the input")
-	c.Flags().BoolVar(&patch, "patch", false, "change only the keys given; key= takes one away")
+	c.Flags().StringVarP(&file, "file", "f", "", "JSON or properties file with the configuration; - reads standard input")
+	c.Flags().BoolVar(&patch, "patch", false, "change only the given keys; key= removes one")
 	return c
 }
 
 // eachName calls do for each connector, and continues after an error.
-func (a *app) eachName(names []string, done, said string, do func(name string) error) error {
+func (a *app) eachName(names []string, done, message string, do func(name string) error) error {
 	var errs []error
 	var out []map[string]string
 	for _, name := range names {
@@ -175,7 +175,7 @@ func (a *app) eachName(names []string, done, said string, do func(name string) e
 			continue
 		}
 		if out = append(out, map[string]string{"name": name, "done": done}); a.output != "json" {
-			fmt.Fprintf(a.Out, "%s: %s\n", name, said)
+			fmt.Fprintf(a.Out, "%s: %s\n", name, message)
 		}
 	}
 	if a.output == "json" && len(out) > 0 {
@@ -221,7 +221,7 @@ func (a *app) connectorRestart(client clientFunc) *cobra.Command {
 		},
 	}
 	c.Flags().BoolVar(&tasks, "tasks", false, "restart the tasks as well")
-	c.Flags().BoolVar(&failed, "failed", false, "only what has failed")
+	c.Flags().BoolVar(&failed, "failed", false, "restart only what has failed")
 	c.Flags().IntVar(&task, "task", -1, "restart this task only")
 	return c
 }
@@ -271,7 +271,7 @@ func (a *app) connectorValidate(client clientFunc) *cobra.Command {
 			return nil
 		},
 	}
-	c.Flags().StringVarP(&file, "file", "f", "", "JSON or properties file with the configuration; - reads the input")
+	c.Flags().StringVarP(&file, "file", "f", "", "JSON or properties file with the configuration; - reads standard input")
 	return c
 }
 

@@ -45,7 +45,7 @@ func (a *app) connectorOffsets(client clientFunc) *cobra.Command {
 					return err
 				}
 				if len(rows) == 0 {
-					_, err := fmt.Fprintln(a.Out, "nothing was read yet")
+					_, err := fmt.Fprintln(a.Out, "nothing has been read yet")
 					return err
 				}
 				head := []string{"TOPIC", "PARTITION", "NEXT OFFSET"}
@@ -66,7 +66,7 @@ func offsetRows(raw json.RawMessage) ([][]string, error) {
 		Offsets []partitionOffset `json:"offsets"`
 	}
 	if err := json.Unmarshal(raw, &doc); err != nil {
-		return nil, fmt.Errorf("the node answered no offsets: %w", err)
+		return nil, fmt.Errorf("the node's response has no offsets: %w", err)
 	}
 	var rows [][]string
 	for _, o := range doc.Offsets {
@@ -114,7 +114,7 @@ func (a *app) offsetsSet(client clientFunc) *cobra.Command {
 func parseOffset(arg string) (partitionOffset, error) {
 	var o partitionOffset
 	bad := func() (partitionOffset, error) {
-		return o, usagef("%q is no TOPIC/PARTITION=OFFSET, such as shop.public.orders/0=1200", arg)
+		return o, usagef("%q is not of the form TOPIC/PARTITION=OFFSET, such as shop.public.orders/0=1200", arg)
 	}
 	place, next, ok := strings.Cut(arg, "=")
 	i := strings.LastIndexByte(place, '/')

@@ -55,7 +55,7 @@ func (a *app) loadContexts() (*contexts, error) {
 	}
 	if err == nil {
 		if err := json.Unmarshal([]byte(text), cs); err != nil {
-			return nil, fmt.Errorf("%s is not what `sluice context` has written: %w; correct it or delete it", cs.path, err)
+			return nil, fmt.Errorf("%s is not a valid file of `sluice context`: %w; correct it or delete it", cs.path, err)
 		}
 	}
 	if cs.Contexts == nil {
@@ -86,8 +86,8 @@ func (cs *contexts) save() error {
 func (cs *contexts) find(name string) (savedContext, error) {
 	c, ok := cs.Contexts[name]
 	if !ok {
-		return c, usagef("there is no context %q; there are: %s", name,
-			strings.Join(append(slices.Sorted(maps.Keys(cs.Contexts)), "(`sluice context set NAME URL` makes one)"), ", "))
+		return c, usagef("there is no context %q; available: %s", name,
+			strings.Join(append(slices.Sorted(maps.Keys(cs.Contexts)), "(`sluice context set NAME URL` creates one)"), ", "))
 	}
 	return c, nil
 }
@@ -105,7 +105,7 @@ func (a *app) savedAddress() (string, error) {
 func (a *app) contextCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use: "context", Short: "Save addresses of clusters, and choose one for later commands",
-		Long:    "Save addresses of clusters under names, and choose one for later commands.\n--url and $SLUICE_URL have priority.",
+		Long:    "Save addresses of clusters under names, and choose one for later commands.\n--url and $SLUICE_URL take precedence.",
 		Example: "  sluice context set prod http://sluice.example.com:8083\n  sluice context use prod\n  sluice connector list",
 	}
 	change := func(use, short string, args cobra.PositionalArgs, do func(cs *contexts, args []string) (string, error)) *cobra.Command {
@@ -165,14 +165,14 @@ func (a *app) contextCommand() *cobra.Command {
 				if cs.Current == "" {
 					cs.Current = args[0]
 				}
-				return fmt.Sprintf("%s is %s; commands speak to %s", args[0], cs.Contexts[args[0]], cs.Current), nil
+				return fmt.Sprintf("%s is %s; commands connect to %s", args[0], cs.Contexts[args[0]], cs.Current), nil
 			}),
-		change("use NAME", "Choose the cluster that commands speak to", cobra.ExactArgs(1), func(cs *contexts, args []string) (string, error) {
+		change("use NAME", "Choose the cluster that commands connect to", cobra.ExactArgs(1), func(cs *contexts, args []string) (string, error) {
 			c, err := cs.find(args[0])
 			cs.Current = args[0]
-			return "commands speak to " + c.String(), err
+			return "commands connect to " + c.String(), err
 		}),
-		change("delete NAME", "Forget a context", cobra.ExactArgs(1), func(cs *contexts, args []string) (string, error) {
+		change("delete NAME", "Delete a context", cobra.ExactArgs(1), func(cs *contexts, args []string) (string, error) {
 			_, err := cs.find(args[0])
 			if delete(cs.Contexts, args[0]); cs.Current == args[0] {
 				cs.Current = ""

@@ -32,13 +32,13 @@ func (a *app) dashboardApply(client clientFunc) *cobra.Command {
 	var dry bool
 	c := &cobra.Command{
 		Use: "apply FILE…", Short: "Create or change dashboards from files", Args: cobra.MinimumNArgs(1),
-		Long: "Create or change dashboards from files, in YAML or JSON. A dashboard gets the name of its file. A file with a mistake changes\n" +
+		Long: "Create or change dashboards from files, in YAML or JSON. A dashboard gets the name of its file. An invalid file changes\n" +
 			"nothing.",
 		Example: "  sluice dashboard apply shop.yaml\n" +
 			"  sluice dashboard apply --dry-run boards/*.yaml",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if name != "" && len(args) > 1 {
-				return usagef("--name is for one file, and there are %d", len(args))
+				return usagef("--name needs a single file, but got %d", len(args))
 			}
 			r, err := client()
 			if err != nil {
@@ -53,8 +53,8 @@ func (a *app) dashboardApply(client clientFunc) *cobra.Command {
 			return errors.Join(errs...)
 		},
 	}
-	c.Flags().StringVar(&name, "name", "", "another name than that of the file")
-	c.Flags().BoolVar(&dry, "dry-run", false, "look for mistakes, and change nothing")
+	c.Flags().StringVar(&name, "name", "", "name of the dashboard (default: the file's name)")
+	c.Flags().BoolVar(&dry, "dry-run", false, "check the files, and change nothing")
 	return c
 }
 
@@ -94,7 +94,7 @@ func (a *app) applyDashboard(cmd *cobra.Command, r *restClient, file, name strin
 	case a.output == "json":
 		return a.json(out)
 	case dry:
-		fmt.Fprintf(a.Out, "%s is right; nothing was changed\n", name)
+		fmt.Fprintf(a.Out, "%s is valid; nothing was changed\n", name)
 	default:
 		fmt.Fprintf(a.Out, "%s is at %s/dashboards/%s\n", name, r.base, url.PathEscape(name))
 	}

@@ -28,13 +28,13 @@ func (a *app) devCommand() *cobra.Command {
 		"log.level": "warn"},
 		"data.dir", "lake.url", "kafka.bootstrap.servers", "cluster.join")
 	c.Flags().StringVar(&data, "data", filepath.Join(".", "data", "dev"), "folder for all data")
-	c.Flags().Float64Var(&o.Rate, "rate", 200, "events that the shop writes a second")
+	c.Flags().Float64Var(&o.Rate, "rate", 200, "events that the shop writes per second")
 	c.Flags().BoolVar(&fast, "fast", false, "as fast as the broker accepts them (same as --rate 0)")
 	c.Flags().BoolVar(&o.Calm, "calm", false, "nothing goes wrong in the shop: no truncates, repeats, late or malformed events")
 	c.Flags().Uint64Var(&o.Seed, "seed", 1, "seed of a new shop")
 	c.Flags().StringVar(&o.BrokerListen, "broker-listen", "127.0.0.1:0", "address of the embedded broker; port 0 selects a free one")
 	c.Flags().DurationVar(&o.For, "for", 0, "stop after this time")
-	c.Flags().DurationVar(&o.Every, "every", 5*time.Second, "time between two lines of a table when the output is no terminal")
+	c.Flags().DurationVar(&o.Every, "every", 5*time.Second, "time between two lines of a table when the output is not a terminal")
 	c.RunE = func(cmd *cobra.Command, _ []string) error {
 		if fast {
 			if cmd.Flags().Changed("rate") && o.Rate != 0 {

@@ -15,7 +15,7 @@ import (
 	"sluice.io/sluice/connectors/config"
 )
 
-var update = flag.Bool("update", false, "write the generated parts of docs/ anew")
+var update = flag.Bool("update", false, "rewrite the generated parts of docs/")
 
 const docs = "../../../docs"
 
@@ -142,7 +142,7 @@ func TestDocsNameWhatExists(t *testing.T) {
 			c, rest, err := root.Find(words)
 			if err != nil || c == root || c.HasSubCommands() && len(rest) > 0 && !strings.HasPrefix(rest[0], "-") &&
 				!strings.HasPrefix(rest[0], "…") && !strings.HasPrefix(rest[0], "{") {
-				t.Errorf("%s: `sluice %s` is no command: %v", filepath.Base(page), m[1], err)
+				t.Errorf("%s: `sluice %s` is not a command: %v", filepath.Base(page), m[1], err)
 				continue
 			}
 			n++

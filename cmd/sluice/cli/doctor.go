@@ -81,7 +81,7 @@ func (a *app) askHealth(ctx context.Context, client clientFunc) error {
 		_, err = r.do(ctx, http.MethodGet, "/readyz", nil, nil)
 	}
 	if errors.As(err, &rest) {
-		return fmt.Errorf("the node at %s is not well: %s", r.base, rest.Message)
+		return fmt.Errorf("the node at %s is unhealthy: %s", r.base, rest.Message)
 	}
 	if err != nil {
 		return err

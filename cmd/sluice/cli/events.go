@@ -43,7 +43,7 @@ func (a *app) eventsInit() *cobra.Command {
 			}
 			f, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644)
 			if errors.Is(err, fs.ErrExist) {
-				return fmt.Errorf("%s is there already, and stays as it is; name another file", name)
+				return fmt.Errorf("%s already exists and was not changed; choose another file", name)
 			}
 			if err != nil {
 				return err
@@ -55,7 +55,7 @@ func (a *app) eventsInit() *cobra.Command {
 			if a.output == "json" {
 				return a.json(map[string]string{"file": name})
 			}
-			_, err = fmt.Fprintf(a.Out, "%s is written; `sluice events test %s` runs its tests\n", name, name)
+			_, err = fmt.Fprintf(a.Out, "wrote %s; `sluice events test %s` runs its tests\n", name, name)
 			return err
 		},
 	}
@@ -63,8 +63,8 @@ func (a *app) eventsInit() *cobra.Command {
 
 func (a *app) eventsTest() *cobra.Command {
 	return &cobra.Command{
-		Use: "test FILE", Short: "Check a model, and run the tests that it brings: given events, when a command comes, then events or a " +
-			"refusal", Args: cobra.ExactArgs(1),
+		Use: "test FILE", Short: "Check a model, and run its tests: given events, when a command comes, then " +
+			"events or a refusal", Args: cobra.ExactArgs(1),
 		RunE: func(_ *cobra.Command, args []string) error {
 			text, err := textfile.Read(args[0])
 			if err != nil {
@@ -91,7 +91,7 @@ func (a *app) eventsTest() *cobra.Command {
 				err = a.printModelTests(args[0], report.Mistakes, report.Tests, failed)
 			}
 			if err == nil && len(report.Mistakes)+failed > 0 {
-				return foundError{errors.New("the model is not as its tests want it")}
+				return foundError{errors.New("the model fails its tests")}
 			}
 			return err
 		},
@@ -115,11 +115,11 @@ func (a *app) printModelTests(file string, mistakes events.Mistakes, tests []eve
 	var err error
 	switch {
 	case len(tests) == 0:
-		_, err = fmt.Fprintf(a.Out, "%s has no mistakes, and no tests\n", file)
+		_, err = fmt.Fprintf(a.Out, "%s is valid, and has no tests\n", file)
 	case failed > 0:
 		_, err = fmt.Fprintf(a.Out, "%d of %d tests failed\n", failed, len(tests))
 	default:
-		_, err = fmt.Fprintf(a.Out, "all %d tests hold\n", len(tests))
+		_, err = fmt.Fprintf(a.Out, "all %d tests passed\n", len(tests))
 	}
 	return err
 }

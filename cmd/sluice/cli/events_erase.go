@@ -33,10 +33,10 @@ func (a *app) eventsErase(client clientFunc) *cobra.Command {
 			if err := json.Unmarshal(raw, &out); err != nil {
 				return fmt.Errorf("read the answer of %s: %w", r.base, err)
 			}
-			_, err = fmt.Fprintf(a.Out, "the personal data of %s %s is erased since %s\n", args[1], args[2], timeText(out.ErasedAt))
+			_, err = fmt.Fprintf(a.Out, "the personal data of %s %s was erased at %s\n", args[1], args[2], timeText(out.ErasedAt))
 			if err == nil && out.Plain > 0 {
-				_, err = fmt.Fprintf(a.Out, "%d events were written before the model named it personal: no answer has it any more, but the topic, "+
-					"bronze and the event table have it as it was\n", out.Plain)
+				_, err = fmt.Fprintf(a.Out, "%d events were written before the model marked it personal: responses no longer include it, but the "+
+					"topic, bronze and the event table still have it in plain text\n", out.Plain)
 			}
 			return err
 		},

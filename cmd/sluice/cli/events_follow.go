@@ -59,7 +59,7 @@ func (a *app) eventsFollow(client clientFunc) *cobra.Command {
 // run prints events until ctx ends. It continues if a node stops, since the next connection may reach another node, or
 // the same one again.
 func (f *follower) run(ctx context.Context) error {
-	for told := false; ; {
+	for warned := false; ; {
 		n, err := f.listen(ctx)
 		var no *restError
 		switch {
@@ -72,9 +72,9 @@ func (f *follower) run(ctx context.Context) error {
 		case len(f.last) == 0 && err != nil:
 			return err // it has never worked
 		}
-		if told = told && n == 0; !told {
+		if warned = warned && n == 0; !warned {
 			fmt.Fprintln(f.a.Err, "sluice: the connection was lost; events are shown when it is restored")
-			told = true
+			warned = true
 		}
 		select {
 		case <-time.After(time.Second):

@@ -49,7 +49,7 @@ func runPage(t *testing.T, name string, minCommands int) {
 				}
 			}
 			if !looksAs(got, want) {
-				t.Errorf("%s\ngives %s\nand the page shows %s", line, got, want)
+				t.Errorf("%s\ngot %s\nbut the page shows %s", line, got, want)
 			}
 			if ran++; day == "" && strings.Contains(line, "CreateCustomer") {
 				day = time.Now().UTC().Format("2006-01-02T15:04:05.000000Z")

@@ -24,9 +24,9 @@ type conditions struct {
 
 func (x *conditions) flags(c *cobra.Command) {
 	c.Flags().Int64Var(&x.version, "version", 0, "only if the aggregate is at this version")
-	c.Flags().BoolVar(&x.new, "new", false, "only if there is no such aggregate yet")
-	c.Flags().StringVar(&x.key, "key", "", "a command with the same key counts once, however often it is sent")
-	c.Flags().StringArrayVar(&x.metadata, "metadata", nil, "what the events keep beside their data, as name=value; again for more")
+	c.Flags().BoolVar(&x.new, "new", false, "only if the aggregate does not exist yet")
+	c.Flags().StringVar(&x.key, "key", "", "a command with the same key takes effect once, however often it is sent")
+	c.Flags().StringArrayVar(&x.metadata, "metadata", nil, "metadata of the events, as name=value; may be repeated")
 }
 
 // headers returns the same for REST.
@@ -34,11 +34,11 @@ func (x *conditions) headers() (map[string]string, error) {
 	out := map[string]string{"Idempotency-Key": x.key}
 	switch {
 	case x.new && x.version != 0:
-		return nil, usagef("--new and --version contradict each other; give one")
+		return nil, usagef("--new and --version cannot be combined")
 	case x.new:
 		out["If-None-Match"] = "*"
 	case x.version < 0:
-		return nil, usagef("--version is %d, and the first one is 1", x.version)
+		return nil, usagef("--version is %d, but versions start at 1", x.version)
 	case x.version > 0:
 		out["If-Match"] = strconv.Quote(strconv.FormatInt(x.version, 10))
 	}
@@ -56,7 +56,7 @@ func (x *conditions) headers() (map[string]string, error) {
 func dataOf(args []string) (json.RawMessage, error) {
 	if len(args) == 1 && strings.HasPrefix(strings.TrimSpace(args[0]), "{") {
 		if !json.Valid([]byte(args[0])) {
-			return nil, usagef("%s is no JSON", args[0])
+			return nil, usagef("%s is not valid JSON", args[0])
 		}
 		return json.RawMessage(args[0]), nil
 	}
@@ -71,7 +71,7 @@ func dataOf(args []string) (json.RawMessage, error) {
 		case !written:
 			data[name] = value
 		case !json.Valid([]byte(value)):
-			return nil, usagef("%s is no JSON: := is for numbers, true, false, null, lists and objects, and = for text", arg)
+			return nil, usagef("%s is not valid JSON: := is for numbers, true, false, null, lists and objects, and = for text", arg)
 		default:
 			data[plain] = json.RawMessage(value)
 		}
@@ -125,8 +125,7 @@ func (a *app) eventsSend(client clientFunc) *cobra.Command {
 func (a *app) eventsAppend(client clientFunc) *cobra.Command {
 	var x conditions
 	c := &cobra.Command{
-		Use: "append STORE TYPE ID EVENT [name=value …]", Short: "Append an event on which you have decided " +
-			"yourself", Args: cobra.MinimumNArgs(4),
+		Use: "append STORE TYPE ID EVENT [name=value …]", Short: "Append an event directly, without a command", Args: cobra.MinimumNArgs(4),
 		Example: "  sluice events append crm customer C101 CustomerAddressChanged new_city=Faro --version 3",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			data, err := dataOf(args[4:])
@@ -169,12 +168,12 @@ func (a *app) write(cmd *cobra.Command, client clientFunc, x *conditions, names 
 	for _, e := range out.Events {
 		again := ""
 		if out.Repeated {
-			again = " (it was there already)"
+			again = " (already stored)"
 		}
 		fmt.Fprintf(a.Out, "%d  %s%s\n", e.Version, e.Type, again)
 	}
 	if len(out.Events) == 0 {
-		fmt.Fprintf(a.Out, "accepted, and nothing has happened: %s %s is at version %d\n", names[1], names[2], out.Version)
+		fmt.Fprintf(a.Out, "accepted, with no events: %s %s is at version %d\n", names[1], names[2], out.Version)
 	}
 	return nil
 }
@@ -241,6 +240,6 @@ func (a *app) eventsShow(client clientFunc) *cobra.Command {
 	}
 	c.Flags().StringVar(&at, "at", "", "as of a time, such as 2026-03-01T00:00:00Z")
 	c.Flags().Int64Var(&version, "version", 0, "as of a version")
-	c.Flags().Int64Var(&limit, "limit", 100, "how many of the last events are shown")
+	c.Flags().Int64Var(&limit, "limit", 100, "number of most recent events to show")
 	return c
 }

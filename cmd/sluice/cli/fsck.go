@@ -67,16 +67,15 @@ func (a *app) tableFsck() *cobra.Command {
 				return err
 			}
 			if bad > 0 {
-				return foundError{errors.New("the table is not whole")}
+				return foundError{errors.New("the table is damaged")}
 			}
 			return nil
 		},
 	}
 	v.add(c)
 	c.Flags().BoolVar(&quick, "quick", false, "look at files and footers only, do not read the rows")
-	c.Flags().BoolVar(&repair, "repair", false, "delete checkpoints, hints and checksums that are wrong, and take files out of the table "+
-		"that are not there any more: "+
-		"their rows are lost, and readers work again")
+	c.Flags().BoolVar(&repair, "repair", false, "delete checkpoints, hints and checksums that are wrong, and remove missing files from the "+
+		"table: their rows are lost, and readers work again")
 	return c
 }
 
@@ -143,7 +142,7 @@ func (a *app) printFsck(r *fsckReport) error {
 		fmt.Fprintf(a.Out, "%s: %s: %s\n", p.File, p.Kind, p.Text)
 	}
 	for _, f := range r.Removed {
-		fmt.Fprintf(a.Out, "%s: taken out of the table\n", f)
+		fmt.Fprintf(a.Out, "%s: removed from the table\n", f)
 	}
 	if r.Version < 0 {
 		_, err := fmt.Fprintf(a.Out, "%d problems in the log\n", len(r.Problems))
@@ -215,7 +214,7 @@ func (a *app) tableDiff() *cobra.Command {
 	one.add(c)
 	versionFlag(c, &two.version, "other-version", "version of the second table (default: the newest)")
 	c.Flags().StringSliceVar(&o.Columns, "columns", nil, "columns to compare, separated by commas (default: all)")
-	c.Flags().IntVar(&o.Sample, "show", 10, "how many differences of each side to print")
+	c.Flags().IntVar(&o.Sample, "show", 10, "maximum number of differences to print for each side")
 	return c
 }
 

@@ -28,7 +28,7 @@ func (a *app) verifyGold(ctx context.Context, s *delta.Snapshot) (ours bool, err
 		for _, path := range slices.Sorted(maps.Keys(v.Sources)) {
 			fmt.Fprintf(a.Out, "%s: version %d\n", path, v.Sources[path])
 		}
-		fmt.Fprintf(a.Out, "%s rows by the query, %s of them missing, %s rows too many\n", countText(v.Rows), countText(v.Missing),
+		fmt.Fprintf(a.Out, "the query returns %s rows: %s missing, %s extra\n", countText(v.Rows), countText(v.Missing),
 			countText(v.Extra))
 	}
 	if v.Missing+v.Extra > 0 {
@@ -53,7 +53,8 @@ func (a *app) rebuildGold(ctx context.Context, r *restClient, s *delta.Snapshot,
 	if a.output == "json" {
 		return true, a.json(map[string]any{"table": s.Table().URL(), "connector": connector})
 	}
-	_, err = fmt.Fprintf(a.Out, "%s starts again: it computes the query of all rows, and mends what differs. `sluice table verify` compares\n",
+	_, err = fmt.Fprintf(a.Out, "%s is restarting: it recomputes the query over all rows and repairs any differences; check with `sluice "+
+		"table verify`\n",
 		connector)
 	return true, err
 }

@@ -45,7 +45,7 @@ func TestGoldTables(t *testing.T) {
 	}
 	table := filepath.Join(dir, "gold", "sums")
 	if code, out := run("table", "verify", table); code != exitOK ||
-		!strings.Contains(out, "silver/orders: version 2\n1 rows by the query, 0 of them missing") {
+		!strings.Contains(out, "silver/orders: version 2\nthe query returns 1 rows: 0 missing") {
 		t.Errorf("%d %s", code, out)
 	}
 	if code, out := run("table", "rebuild", table, "--connector", "sums", "--url", srv.URL); code != exitOK ||

@@ -28,8 +28,8 @@ func TestLocation(t *testing.T) {
 	}
 }
 
-// TestPathsThatAreNoTables checks that paths that cannot be tables are refused without a request to the store.
-func TestPathsThatAreNoTables(t *testing.T) {
+// TestPathsThatAreNotTables checks that paths that cannot be tables are refused without a request to the store.
+func TestPathsThatAreNotTables(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	if err := os.WriteFile(filepath.Join(dir, "file"), nil, 0o600); err != nil {

@@ -56,7 +56,7 @@ func newOperator(t *testing.T) (*operator, *broker.Broker) {
 	})
 	<-n.Ready()
 	o := &operator{t: t, env: []string{"HOME=" + dir}, dir: dir, url: n.URL()}
-	o.run(0, "context set here "+strings.TrimPrefix(n.URL(), "http://"), "commands speak to here")
+	o.run(0, "context set here "+strings.TrimPrefix(n.URL(), "http://"), "commands connect to here")
 	return o, br
 }
 
@@ -98,7 +98,7 @@ func (o *operator) until(line, want string) {
 		if text := o.run(0, line); regexp.MustCompile(want).MatchString(text) {
 			return
 		} else if time.Now().After(deadline) {
-			o.t.Fatalf("sluice %s never says %q:\n%s", line, want, text)
+			o.t.Fatalf("sluice %s never prints %q:\n%s", line, want, text)
 		}
 	}
 }
@@ -121,13 +121,13 @@ func TestOperate(t *testing.T) {
 	o.file("conf/README.md", "not a connector")
 	dir := filepath.Join(o.dir, "conf")
 	o.run(0, "connector apply --dry-run -f "+dir, "a would be created", `\+ topics=a`, `sasl.jaas.config=\[hidden\]`, "!hush",
-		"0 as wanted already")
-	o.run(0, "connector validate topics=a kafka.security.protocol=SSL", "valid", "warning: kafka.security.protocol is a setting of nodes")
+		"0 already up to date")
+	o.run(0, "connector validate topics=a kafka.security.protocol=SSL", "valid", "warning: kafka.security.protocol is a node setting")
 	o.run(0, "connector list", "no connectors")
 	o.run(0, "connector apply -f "+dir, "a created", "b created", "c created")
-	o.run(0, "connector apply -f "+dir, "3 as wanted already", "!created")
+	o.run(0, "connector apply -f "+dir, "3 already up to date", "!created")
 	o.file("conf/c.json", `{"topics":"c","tasks.max":2}`)
-	o.run(0, "connector apply -f "+dir, `(?s)c changed.*- tasks.max=1.*\+ tasks.max=2.*2 as wanted`)
+	o.run(0, "connector apply -f "+dir, `(?s)c changed.*- tasks.max=1.*\+ tasks.max=2.*2 already up to date`)
 	o.file("conf/c.json", `{"topics":"c","tasks.max":"two"}`)
 	o.file("conf/d.json", `{"topics":"d"}`)
 	o.run(1, "connector apply -f "+dir, "c.json.*Not a number", "!d created")
@@ -147,7 +147,7 @@ func TestOperate(t *testing.T) {
 		`jaas.config +\[hidden\]`, "!hush")
 	o.run(0, "connector describe a -o json", `"offsets"`, `"tasks"`)
 	o.run(0, "connector offsets get a", `a +0 +3`)
-	o.run(0, "connector offsets get b", "nothing was read yet")
+	o.run(0, "connector offsets get b", "nothing has been read yet")
 	o.run(2, "connector offsets set b b=2", "TOPIC/PARTITION=OFFSET")
 	o.run(0, "connector offsets set b b/0=2", "altered successfully")
 	o.run(0, "connector offsets get b", `b +0 +2`)
@@ -168,7 +168,7 @@ func TestOperate(t *testing.T) {
 	o.run(1, "connector loggers worker loud", "invalid log level")
 
 	o.run(0, "context list", `\* +here +http://127`)
-	o.run(2, "context use there", `no context "there"; there are: here`)
+	o.run(2, "context use there", `no context "there"; available: here`)
 	o.run(0, "context delete here", "forgotten")
 	o.run(0, "context list", "no contexts")
 

@@ -32,7 +32,7 @@ func (a *app) tableRebuild() *cobra.Command {
 	c.RunE = func(cmd *cobra.Command, args []string) error {
 		ctx := cmd.Context()
 		if connector == "" {
-			return usagef("--connector is needed: the one that writes the table")
+			return usagef("--connector is required: name the connector that writes the table")
 		}
 		r, err := client()
 		if err != nil {
@@ -70,7 +70,7 @@ func (a *app) tableRebuild() *cobra.Command {
 		}
 		rows, _ := s.NumRecords()
 		if !yes {
-			return usagef("this replaces the table %s with %s rows by a new one; add --yes to confirm", t.URL(), countText(rows))
+			return usagef("this replaces the table %s with %s rows with a new one; add --yes to confirm", t.URL(), countText(rows))
 		}
 		wasRunning := st.Connector.State != "STOPPED" && st.Connector.State != "PAUSED"
 		if err := worker.AskAnew(ctx, lake, path); err != nil {
@@ -81,7 +81,7 @@ func (a *app) tableRebuild() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if err := a.madeAnew(ctx, r, connector, tasks, lake, path, rows); err != nil {
+			if err := a.awaitRebuild(ctx, r, connector, tasks, lake, path, rows); err != nil {
 				return err
 			}
 			if t, err = delta.Open(ctx, lake, path); err != nil {
@@ -93,8 +93,7 @@ func (a *app) tableRebuild() *cobra.Command {
 			return a.json(map[string]any{"table": t.URL(), "objects_deleted": 0, "connector": connector, "resumed": wasRunning, "rows": rows})
 		}
 		if !wasRunning {
-			_, err = fmt.Fprintf(a.Out, "%s is left %s, as it was; once resumed it rebuilds the table, and the one that is there stays until "+
-				"then\n",
+			_, err = fmt.Fprintf(a.Out, "%s is left %s, as it was; once resumed it rebuilds the table, and the current one stays until then\n",
 				connector, st.Connector.State)
 			return err
 		}
@@ -103,7 +102,7 @@ func (a *app) tableRebuild() *cobra.Command {
 		return err
 	}
 	c.Flags().StringVar(&connector, "connector", "", "the connector that writes the table")
-	c.Flags().BoolVar(&yes, "yes", false, "do it without asking")
+	c.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
 	return c
 }
 
@@ -115,9 +114,9 @@ func missingTable(connector string) string {
 // mostStart is how long a task may take to start again.
 const mostStart = 3 * time.Minute
 
-// madeAnew waits until the tasks have replaced the old table by the new one, and shows how many rows that has so far, compared with the
+// awaitRebuild waits until the tasks have replaced the old table by the new one, and shows how many rows that has so far, compared with the
 // old one.
-func (a *app) madeAnew(ctx context.Context, r *restClient, connector string, tasks []int, lake store.Bucket, path string,
+func (a *app) awaitRebuild(ctx context.Context, r *restClient, connector string, tasks []int, lake store.Bucket, path string,
 	rows int64) error {
 	bar := a.progress("rebuilding", countText)
 	defer bar.done()

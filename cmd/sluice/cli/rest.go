@@ -59,7 +59,7 @@ func (a *app) restFlag(c *cobra.Command) func() (*restClient, error) {
 		}
 		u, err := url.Parse(at)
 		if err != nil || u.Host == "" {
-			return nil, usagef("the node's address (--url, $SLUICE_URL or the chosen context) can't be read: give http://host:port")
+			return nil, usagef("the node's address (--url, $SLUICE_URL or the chosen context) is invalid: use http://host:port")
 		}
 		own, transport, err := credentialsOf(a.environ)
 		if err != nil {
@@ -99,7 +99,7 @@ func (r *restClient) do(ctx context.Context, method, path string, body, into any
 	}
 	if into != nil && len(text) > 0 {
 		if err := json.Unmarshal(text, into); err != nil {
-			return resp.StatusCode, fmt.Errorf("%s%s answered something that is not JSON: %w (is that a Sluice or Kafka Connect address?)",
+			return resp.StatusCode, fmt.Errorf("%s%s returned a response that is not JSON: %w (is that a Sluice or Kafka Connect address?)",
 				r.base, path, err)
 		}
 	}

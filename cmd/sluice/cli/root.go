@@ -108,7 +108,7 @@ func (a *app) root() *cobra.Command {
 	})
 	root.PersistentPreRunE = func(*cobra.Command, []string) error {
 		if a.output != "text" && a.output != "json" {
-			return usagef("--output is %q: give text or json", a.output)
+			return usagef("--output is %q: use text or json", a.output)
 		}
 		return nil
 	}

@@ -62,7 +62,7 @@ func (a *app) settingFlags(c *cobra.Command, defaults map[string]string, skip ..
 		for _, s := range sets {
 			k, v, ok := strings.Cut(s, "=")
 			if !ok {
-				return nil, usagef("--set is %q: give name=value", s)
+				return nil, usagef("--set is %q: use name=value", s)
 			}
 			src.Flags[k] = v
 		}
@@ -101,7 +101,7 @@ func (a *app) serveCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use: "serve", Short: "Run a node against your own Kafka", Args: cobra.NoArgs,
 		Long: "Run a node: a complete pipeline by itself, or a member of a cluster (cluster.join).\n\n" +
-			"Every setting can be in the file, as SLUICE_… in the environment, or a flag; the later ones have priority.\n" +
+			"Every setting can be in the file, as SLUICE_… in the environment, or a flag; the later ones take precedence.\n" +
 			"SIGTERM and Ctrl-C drain the node: it finishes its batches and hands over its tasks. A second one ends the process at once.\n\n" +
 			"On a terminal the node shows its tables, and its log goes to sluice.log in data.dir; --log-format text prints the log instead.",
 		Example: "  sluice serve --kafka-bootstrap-servers localhost:9092 --lake-url file:///tmp/lake\n" +
@@ -156,7 +156,7 @@ func crashAt(spec string, signal syscall.Signal) (func(string), error) {
 	if times != "" {
 		var err error
 		if n, err = strconv.Atoi(times); err != nil {
-			return nil, fmt.Errorf("SLUICE_CRASH_AT or SLUICE_STOP_AT is %q: give phase:times", spec)
+			return nil, fmt.Errorf("SLUICE_CRASH_AT or SLUICE_STOP_AT is %q: use phase:times", spec)
 		}
 	}
 	var mu sync.Mutex

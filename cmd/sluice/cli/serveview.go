@@ -56,8 +56,8 @@ func (v *nodeView) show(ctx context.Context, n *node.Node) {
 			out.Notes = []string{"no connectors yet; in another terminal: sluice connector create NAME topics=…"}
 		}
 		for _, w := range v.warnings.Last() {
-			said := slices.ContainsFunc(tables, func(t live.Table) bool { return t.Trouble != "" && strings.Contains(w, t.Trouble) })
-			if !said && !slices.ContainsFunc(troubles, func(t string) bool {
+			reported := slices.ContainsFunc(tables, func(t live.Table) bool { return t.Trouble != "" && strings.Contains(w, t.Trouble) })
+			if !reported && !slices.ContainsFunc(troubles, func(t string) bool {
 				_, text, _ := strings.Cut(t, ": ")
 				return strings.Contains(w, text)
 			}) {

@@ -125,7 +125,7 @@ func (a *app) connectorList(client clientFunc) *cobra.Command {
 
 func listLines(all []overview, width int) []string {
 	if len(all) == 0 {
-		return []string{"no connectors; `sluice connector create NAME topics=… lake.url=…` makes one"}
+		return []string{"no connectors; `sluice connector create NAME topics=… lake.url=…` creates one"}
 	}
 	rows := [][]string{{"NAME", "STATE", "TASKS", "LAG", "DEAD LETTERS"}}
 	for _, o := range all {
@@ -458,7 +458,7 @@ func indented(lines []string) []string {
 }
 
 func watchFlag(c *cobra.Command, watch *bool) {
-	c.Flags().BoolVarP(watch, "watch", "w", false, "show it again each second, until Ctrl-C")
+	c.Flags().BoolVarP(watch, "watch", "w", false, "refresh every second, until Ctrl-C")
 }
 
 // size returns the size of the terminal, or zero if the output is not one.
@@ -515,6 +515,6 @@ func costText(tasks []live.Task) string {
 	if dollars == 0 {
 		return ""
 	}
-	return fmt.Sprintf("requests to the store, at the present pace: %s a day that write, %.2f dollars a day in all",
+	return fmt.Sprintf("requests to the store, at the current rate: %s writes a day, %.2f dollars a day in total",
 		countText(writes), dollars)
 }

@@ -37,7 +37,7 @@ func (n namedTables) Table(ctx context.Context, name []string) (*delta.Table, er
 	}
 	t, err := openTable(ctx, target)
 	if err != nil && n.lake == "." {
-		return nil, fmt.Errorf("%w; --lake says where the lake is", err)
+		return nil, fmt.Errorf("%w; set the lake with --lake", err)
 	}
 	return t, err
 }
@@ -75,17 +75,17 @@ func (a *app) sqlCommand() *cobra.Command {
 		"parquet": format.Parquet}
 	c.PersistentPreRunE = func(*cobra.Command, []string) error {
 		if kinds[a.output] == "" {
-			return usagef("--output is %q: give text, json, csv, arrow or parquet", a.output)
+			return usagef("--output is %q: use text, json, csv, arrow or parquet", a.output)
 		}
 		if f, ok := a.Out.(*os.File); ok && isTerminal(f) && (a.output == "arrow" || a.output == "parquet") {
-			return usagef("%s is not for terminals: send it to a file with >", a.output)
+			return usagef("%s cannot be printed to a terminal: redirect it to a file with >", a.output)
 		}
 		return nil
 	}
 	c.RunE = func(cmd *cobra.Command, args []string) error {
 		o := sql.Options{Now: time.Now(), Memory: memory << 20}
 		if memory <= 0 {
-			return usagef("--memory is %d: give MiB, at least 1", memory)
+			return usagef("--memory is %d: use a number of MiB, at least 1", memory)
 		}
 		for _, p := range params {
 			o.Params = append(o.Params, syntax.Literal{Kind: syntax.String, Text: p})

@@ -23,7 +23,7 @@ import (
 func (a *app) tableCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use: "table", Aliases: []string{"tables"}, Short: "Inspect and maintain Delta tables, by path or URL",
-		Long: "Inspect and maintain Delta tables, whichever program has written them.\n\n" +
+		Long: "Inspect and maintain Delta tables, whichever program wrote them.\n\n" +
 			"A table is named by its path or URL: data/lake/silver/orders, file:///srv/lake/silver/orders, s3://bucket/lake/silver/orders.",
 	}
 	c.AddCommand(a.tableList(), a.tableInfo(), a.tableCat(), a.tableHistory(), a.tableDiff(), a.tableFsck(), a.tableVerify(),
@@ -143,7 +143,7 @@ type tableVersion int64
 func (v *tableVersion) Set(text string) error {
 	n, err := strconv.ParseInt(text, 10, 64)
 	if err != nil || n < 0 {
-		return errors.New("versions count from 0")
+		return errors.New("versions start at 0")
 	}
 	*v = tableVersion(n)
 	return nil
@@ -192,7 +192,7 @@ func (v *versionFlags) snapshot(ctx context.Context, t *delta.Table) (*delta.Sna
 		at, err := time.Parse(time.RFC3339Nano, v.asOf)
 		if err != nil {
 			if at, err = time.Parse("2006-01-02", v.asOf); err != nil {
-				return nil, usagef("--as-of is %q: give a time such as 2026-01-31T12:00:00Z", v.asOf)
+				return nil, usagef("--as-of is %q: use a time such as 2026-01-31T12:00:00Z", v.asOf)
 			}
 		}
 		return t.SnapshotAsOf(ctx, at)
@@ -316,6 +316,6 @@ func (a *app) tableHistory() *cobra.Command {
 			return a.columns([]string{"VERSION", "COMMITTED", "OPERATION", "FILES", "", "ROWS", "WRITTEN BY"}, lines)
 		},
 	}
-	c.Flags().IntVarP(&limit, "limit", "n", 20, "how many commits; 0: all")
+	c.Flags().IntVarP(&limit, "limit", "n", 20, "maximum number of commits; 0: all")
 	return c
 }

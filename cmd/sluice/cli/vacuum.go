@@ -24,7 +24,7 @@ func (a *app) tableVacuum() *cobra.Command {
 			ctx := cmd.Context()
 			if cmd.Flags().Changed("retention") {
 				if o.Retention < 0 {
-					return usagef("--retention is %s: no file is as young as that", o.Retention)
+					return usagef("--retention is %s: it must not be negative", o.Retention)
 				}
 				o.Retention = max(o.Retention, 1) // 0 would mean the table's own retention
 			}
@@ -121,7 +121,7 @@ func (a *app) tableOptimize() *cobra.Command {
 				return err
 			}
 			if res.Lost > 0 {
-				fmt.Fprintf(a.Out, "%d new files were dropped: other writers changed what they were made of meanwhile; run it again\n", res.Lost)
+				fmt.Fprintf(a.Out, "%d new files were dropped: other writers changed their input files in the meantime; run it again\n", res.Lost)
 			}
 			_, err = fmt.Fprintf(a.Out, "%d files (%s) were merged into %d (%s), and %s deleted rows removed, "+
 				"in %d commits and %s\n", res.FilesRemoved,
@@ -130,7 +130,7 @@ func (a *app) tableOptimize() *cobra.Command {
 			return err
 		},
 	}
-	c.Flags().Int64Var(&target, "target", 256, "size that new files aim at, in MiB")
+	c.Flags().Int64Var(&target, "target", 256, "target size of new files, in MiB")
 	c.Flags().BoolVar(&o.Purge, "purge", false, "rewrite every file that has a deletion vector, and no others")
 	return c
 }

@@ -80,7 +80,7 @@ func (a *app) tableVerify() *cobra.Command {
 				for _, kv := range sets {
 					k, v, ok := strings.Cut(kv, "=")
 					if !ok {
-						return usagef("--kafka-property is %q: give name=value", kv)
+						return usagef("--kafka-property is %q: use name=value", kv)
 					}
 					props[k] = v
 				}
@@ -108,7 +108,7 @@ func (a *app) printVerify(report []*partitionReport, asked bool) error {
 		verdict := "every offset once"
 		switch {
 		case p.Doubled > 0:
-			verdict = fmt.Sprintf("%d offsets are doubled", p.Doubled)
+			verdict = fmt.Sprintf("%d offsets are duplicated", p.Doubled)
 		case p.Beyond > 0:
 			verdict = fmt.Sprintf("%d rows lie beyond the progress", p.Beyond)
 		case p.Lost > 0:
@@ -216,7 +216,7 @@ func (a *app) verifyEvents(ctx context.Context, s *delta.Snapshot) error {
 		if r.Bronze == "" {
 			unseen = "; its bronze table is not beside it, which would show whether last events are missing"
 		}
-		_, err = fmt.Fprintf(a.Out, "%s events of %s aggregates: %s are doubled, %s lie beyond the progress, %s aggregates lack events%s\n",
+		_, err = fmt.Fprintf(a.Out, "%s events of %s aggregates: %s are duplicated, %s lie beyond the progress, %s aggregates lack events%s\n",
 			countText(r.Events), countText(r.Aggregates), countText(r.Doubled), countText(r.Beyond), countText(r.Incomplete), unseen)
 	}
 	if err != nil {

@@ -24,7 +24,7 @@ func (a *app) tableWhy() *cobra.Command {
 	q := silver.Question{Key: map[string]string{}}
 	c := &cobra.Command{
 		Use: "why TABLE", Args: cobra.ExactArgs(1),
-		Short: "Explain a row of a silver table: each of its events, and what that did",
+		Short: "Explain a row of a silver table: each of its events, and what it did",
 		Long: "Read every event of a row from bronze, and print them in the order of the source: what each did, which one superseded it, what\n" +
 			"it left out and where that came from. Then compare the resulting row with the one in the table. Nothing is\n" +
 			"written.\n\n" +
@@ -39,7 +39,7 @@ func (a *app) tableWhy() *cobra.Command {
 		for _, text := range keys {
 			name, value, ok := strings.Cut(text, "=")
 			if !ok {
-				return usagef("--key is %q: give column=value", text)
+				return usagef("--key is %q: use column=value", text)
 			}
 			q.Key[name] = value
 		}
@@ -53,11 +53,11 @@ func (a *app) tableWhy() *cobra.Command {
 		if a.output == "json" {
 			return a.json(story)
 		}
-		return a.tell(story)
+		return a.printStory(story)
 	}
 	c.Flags().StringArrayVar(&keys, "key", nil, "column=value of the row's key; once for each column")
 	c.Flags().StringVar(&q.At, "at", "",
-		"tell the row as it was then: a time such as 2026-01-31T12:00:00Z, or behind an event, as the first column names it")
+		"show the row as of a time such as 2026-01-31T12:00:00Z, or after an event, named as in the first column")
 	return c
 }
 
@@ -73,7 +73,7 @@ func (a *app) why(ctx context.Context, target string, client func() (*restClient
 	}
 	name, feeds, err := silver.Feeds(t.Cached())
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w: only of those is known which events made a row", target, err)
+		return nil, fmt.Errorf("%s: %w: only silver tables record which events produced a row", target, err)
 	}
 	if err := worker.NotReadModel(ctx, b, path, name); err != nil {
 		return nil, fmt.Errorf("%s: %w", target, err)
@@ -142,8 +142,8 @@ func connectorConfig(ctx context.Context, client func() (*restClient, error), na
 	return config.Parse(props, config.Defaults{LakeURL: lakeURL}.ForTasks())
 }
 
-// tell prints a story.
-func (a *app) tell(s *silver.Story) error {
+// printStory prints a story.
+func (a *app) printStory(s *silver.Story) error {
 	rows := make([][]string, 0, len(s.Events))
 	for _, e := range s.Events {
 		rows = append(rows, []string{e.Event, timeText(e.Time), e.Operation, didText(e), string(e.Values)})

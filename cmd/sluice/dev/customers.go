@@ -36,10 +36,10 @@ var cities = []string{"Lisbon", "Porto", "Oslo", "Vienna", "Ghent", "Turin", "Ly
 
 // customers sends commands like an application: customers register, move, change their e-mail address and leave.
 type customers struct {
-	url   string // of the node
-	there map[int]bool
-	log   *slog.Logger
-	told  string
+	url        string // of the node
+	there      map[int]bool
+	log        *slog.Logger
+	lastLogged string
 }
 
 func newCustomers(url string, log slog.Handler) *customers {
@@ -63,10 +63,10 @@ func (c *customers) run(ctx context.Context) {
 		if err != nil {
 			text = err.Error()
 		}
-		if text != c.told && text != "" {
+		if text != c.lastLogged && text != "" {
 			c.log.Warn("a command was not accepted", "store", storeConnector, "error", err)
 		}
-		c.told = text
+		c.lastLogged = text
 		select {
 		case <-tick.C:
 		case <-ctx.Done():

@@ -37,7 +37,7 @@ func TestCustomersOfTheEventStore(t *testing.T) {
 	}
 	for _, want := range []string{`silver."crm.customer"`, `FROM events.crm`} {
 		if !strings.Contains(out.String(), want) {
-			t.Errorf("%q is not said:\n%s", want, out)
+			t.Errorf("output lacks %q:\n%s", want, out)
 		}
 	}
 }

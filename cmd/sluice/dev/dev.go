@@ -79,7 +79,7 @@ func Run(ctx context.Context, o Options) error {
 	}
 	began := time.Now()
 	if err := os.MkdirAll(o.Data, 0o755); err != nil {
-		return fmt.Errorf("--data is %s, and the folder can't be made: %w", o.Data, err)
+		return fmt.Errorf("--data is %s, and the folder cannot be created: %w", o.Data, err)
 	}
 	lock, err := node.LockDir(o.Data, "--data") // before the broker touches its files
 	if err != nil {
@@ -156,7 +156,7 @@ func Run(ctx context.Context, o Options) error {
 		err = nil
 	}
 	if err == nil && ctx.Err() != nil {
-		o.say("stopping: the shop is closed, the tables take what is left")
+		o.say("stopping: the shop is closed, writing the remaining events to the tables")
 		settle(n, w, source.Ends(), o.Settle)
 	}
 	stopNode()
@@ -248,7 +248,7 @@ func (o Options) live(ctx context.Context, began time.Time, n *node.Node, broker
 				fmt.Sprintf("the shop has written %s events", live.Count(source.Written())),
 				"REST " + n.URL(), "Kafka " + broker,
 			},
-			Foot:   "Ctrl-C stops; everything is kept in " + filepath.Join(o.Data, "lake") + " and goes on next time",
+			Foot:   "Ctrl-C stops; everything is kept in " + filepath.Join(o.Data, "lake") + " and the next run continues from there",
 			Tables: w.tables(n.Stats(), source.Ends(), time.Now()),
 		}
 		if note != "" {
@@ -302,10 +302,11 @@ The tables are in %[1]s. Look at them:
   DuckDB:  duckdb -c "INSTALL delta; LOAD delta; SELECT status, count(*), sum(total) FROM delta_scan('%[2]s') GROUP BY status"
   Polars:  python -c "import polars as pl; print(pl.scan_delta('%[2]s').group_by('status').len().collect())"
 
-The event store %[5]s has what happened to people. The first one as it is now, and all events about it:
+The event store %[5]s records what happened to customers. The first one as it is now, and all events about it:
 
   %[4]s sql --lake %[1]s --param C1 'SELECT * FROM silver."%[5]s.customer" WHERE aggregate_id = ?'
-  %[4]s sql --lake %[1]s --param C1 'SELECT event_version, created_at, event_type, event_data FROM events.%[5]s WHERE aggregate_id = ? ORDER BY event_version'
+  %[4]s sql --lake %[1]s --param C1 'SELECT event_version, created_at, event_type, event_data `+
+		`FROM events.%[5]s WHERE aggregate_id = ? ORDER BY event_version'
 
 '%[4]s dev' again continues from here; delete %[3]s to start over.`, lake, path, o.Data, o.Program, storeConnector)
 }

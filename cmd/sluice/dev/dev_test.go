@@ -67,7 +67,7 @@ func TestShopReachesSilver(t *testing.T) {
 		}
 		for _, want := range []string{"first silver rows", "shop.public.orders: ", "sluice table cat", "delta_scan"} {
 			if !strings.Contains(out.String(), want) {
-				t.Errorf("round %d: %q is not said:\n%s", round, want, out)
+				t.Errorf("round %d: output lacks %q:\n%s", round, want, out)
 			}
 		}
 		earned(t, data)
@@ -81,7 +81,7 @@ func TestShopReachesSilver(t *testing.T) {
 			t.Fatal(err)
 		}
 		if round == 1 && s.Rows(shop.Orders) == 0 {
-			t.Fatal("the shop has not gone on")
+			t.Fatal("the shop did not continue")
 		}
 		if len(s.Drain()) > 0 {
 			continue // an event is still held back, but the model already counts it

@@ -73,11 +73,11 @@ func (t Table) troubles(width int) []string {
 
 // fitting returns the tables for which there is room, in order. Those with problems or the largest lag have priority.
 func (v View) fitting(size Size) (shown []Table, hidden int) {
-	said := 0
+	troubleLines := 0
 	for _, t := range v.Tables {
-		said += len(t.troubles(size.Width))
+		troubleLines += len(t.troubles(size.Width))
 	}
-	room := max(size.Height-9-min(said, size.Height/2), 3)
+	room := max(size.Height-9-min(troubleLines, size.Height/2), 3)
 	if size.Height == 0 || len(v.Tables) <= room {
 		return v.Tables, 0
 	}

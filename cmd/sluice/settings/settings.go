@@ -105,7 +105,7 @@ func flatten(errs []error) []error {
 }
 
 // set checks a value and stores it.
-func (s *Settings) set(d Definition, v said) error {
+func (s *Settings) set(d Definition, v assignment) error {
 	text := strings.TrimSpace(v.value)
 	wrong := func(format string, args ...any) error {
 		return fmt.Errorf("%s: %s is %q: %s", v.where, d.Name, v.value, fmt.Sprintf(format, args...))
@@ -131,7 +131,7 @@ func (s *Settings) set(d Definition, v said) error {
 			ok = ok || strings.EqualFold(c, text)
 		}
 		if !ok {
-			return wrong("give one of %s", strings.Join(d.Choices, ", "))
+			return wrong("must be one of %s", strings.Join(d.Choices, ", "))
 		}
 		text = strings.ToLower(text)
 	case Duration:
@@ -155,7 +155,7 @@ func (s *Settings) set(d Definition, v said) error {
 	case Switch:
 		on, err := strconv.ParseBool(text)
 		if err != nil {
-			return wrong("give true or false")
+			return wrong("must be true or false")
 		}
 		if d.Name == "access.required" {
 			s.AccessRequired = on
@@ -165,7 +165,7 @@ func (s *Settings) set(d Definition, v said) error {
 	switch name := d.Name; {
 	case name == "node.id":
 		if strings.ContainsAny(text, "/\\ \t\n") {
-			return wrong("a node's id has neither blanks nor slashes")
+			return wrong("a node id must not contain spaces or slashes")
 		}
 		s.NodeID = text
 	case name == "data.dir":
@@ -197,7 +197,8 @@ func (s *Settings) set(d Definition, v said) error {
 		s.PeerTLS.Key = text
 	case name == "cluster.secret":
 		if text != "" && len(text) < peer.MinSecret {
-			return fmt.Errorf("%s: cluster.secret has %d characters and needs %d: `openssl rand -hex 32` makes a good one", v.where, len(text),
+			return fmt.Errorf("%s: cluster.secret has %d characters and needs %d: `openssl rand -hex 32` generates a suitable one", v.where,
+				len(text),
 				peer.MinSecret)
 		}
 		s.ClusterSecret = text
@@ -223,7 +224,7 @@ func (s *Settings) set(d Definition, v said) error {
 			}
 			host, port, err := net.SplitHostPort(part)
 			if n, nerr := strconv.Atoi(port); err != nil || nerr != nil || n < 1 || n > 65535 || host == "" {
-				return wrong("%q is no host:port with a port from 1 to 65535", part)
+				return wrong("%q is not a host:port with a port from 1 to 65535", part)
 			}
 			s.ClusterJoin = append(s.ClusterJoin, part)
 		}
@@ -252,7 +253,7 @@ func (s *Settings) complete() error {
 		return fmt.Errorf("data.dir: %w", err)
 	}
 	if (s.RESTTLS.Cert == "") != (s.RESTTLS.Key == "") || s.RESTTLS.Cert == "" && s.RESTTLS.ClientCA != "" {
-		return errors.New("TLS for REST needs both rest.tls.cert and rest.tls.key; rest.tls.client.ca goes with them")
+		return errors.New("TLS for REST needs both rest.tls.cert and rest.tls.key; rest.tls.client.ca requires them, too")
 	}
 	if s.ClusterSecret != "" && s.PeerTLS != (peer.TLSFiles{}) {
 		return errors.New("cluster.secret and peer.tls cannot be combined; set one of them")

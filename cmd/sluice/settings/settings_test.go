@@ -45,7 +45,7 @@ func TestKafkaPassesThrough(t *testing.T) {
 	}
 }
 
-func TestErrorsNameTheWayOut(t *testing.T) {
+func TestErrorsNameTheFix(t *testing.T) {
 	for _, c := range []struct{ name, yaml, want string }{
 		{"unknown", "rest.lisen: :1", `sluice.yaml:1: unknown setting "rest.lisen"; did you mean rest.listen?`},
 		{"nested unknown", "rest:\n  prot: 1", `sluice.yaml:2: unknown setting "rest.prot"`},
@@ -55,7 +55,7 @@ func TestErrorsNameTheWayOut(t *testing.T) {
 		{"advertised", "rest.advertised: 0.0.0.0:8083", "cannot reach"},
 		{"size", "memory.limit: lots", `memory.limit is "lots": a size is`},
 		{"small", "memory.limit: 1MiB", "at least 64MiB"},
-		{"level", "log.level: loud", "give one of debug, info, warn, error"},
+		{"level", "log.level: loud", "must be one of debug, info, warn, error"},
 		{"lake path", "lake.url: ./lake", "a lake is a URL: file://"},
 		{"lake scheme", "lake.url: hdfs://x/y", "unknown kind of store hdfs"},
 		{"lake slashes", "lake.url: file://srv/lake", "three slashes"},
@@ -63,8 +63,8 @@ func TestErrorsNameTheWayOut(t *testing.T) {
 		{"twice", "rest:\n  listen: :1\nrest.listen: :2", "sluice.yaml:3: rest.listen is set twice, first in line 2"},
 		{"not yaml", "a: [", "is not YAML"},
 		{"no map", "- a", "`name: value` lines"},
-		{"join", "cluster.join: a:1,b", `"b" is no host:port`},
-		{"join without a host", "cluster.join: a:1,:8093", `":8093" is no host:port`},
+		{"join", "cluster.join: a:1,b", `"b" is not a host:port`},
+		{"join without a host", "cluster.join: a:1,:8093", `":8093" is not a host:port`},
 		{"join with a port out of range", "cluster.join: a:99999", "from 1 to 65535"},
 		{"duration", "shutdown.timeout: 5", "a number with a unit"},
 	} {
@@ -90,7 +90,8 @@ func TestForeignEnvironment(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if d := cmp.Diff([]string{"SLUICE_REST_LISTN in the environment is no setting; did you mean SLUICE_REST_LISTEN?"}, s.Warnings); d != "" {
+	if d := cmp.Diff([]string{"SLUICE_REST_LISTN in the environment is not a setting; did you mean " +
+		"SLUICE_REST_LISTEN?"}, s.Warnings); d != "" {
 		t.Fatal(d)
 	}
 }

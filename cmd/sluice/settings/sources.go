@@ -14,14 +14,14 @@ import (
 	"sluice.io/sluice/internal/textfile"
 )
 
-// said is a setting in one source.
-type said struct {
+// assignment is a setting in one source.
+type assignment struct {
 	name, value string
 	where       string // sluice.yaml:12, SLUICE_REST_LISTEN, --rest-listen
 }
 
 // layer is the content of one source: a koanf.Provider.
-type layer []said
+type layer []assignment
 
 // ReadBytes implements koanf.Provider; it is never called, since no parser is given.
 func (layer) ReadBytes() ([]byte, error) { return nil, errors.New("a layer of settings has no bytes") }
@@ -51,7 +51,7 @@ type Sources struct {
 const delimiter = "\x00"
 
 // merge returns the settings in force, by name, and warnings.
-func (src Sources) merge() (map[string]said, []string, error) {
+func (src Sources) merge() (map[string]assignment, []string, error) {
 	var problems []error
 	var warnings []string
 	k := koanf.New(delimiter)
@@ -67,9 +67,9 @@ func (src Sources) merge() (map[string]said, []string, error) {
 	var defaults layer
 	for _, d := range definitions {
 		if v, ok := src.Defaults[d.Name]; ok {
-			defaults = append(defaults, said{d.Name, v, "default"})
+			defaults = append(defaults, assignment{d.Name, v, "default"})
 		} else if d.Default != "" {
-			defaults = append(defaults, said{d.Name, d.Default, "default"})
+			defaults = append(defaults, assignment{d.Name, d.Default, "default"})
 		}
 	}
 	load(defaults)
@@ -85,13 +85,13 @@ func (src Sources) merge() (map[string]said, []string, error) {
 	load(l)
 	var flags layer
 	for name, v := range src.Flags {
-		flags = append(flags, said{name, v, "--" + Definition{Name: name}.Flag()})
+		flags = append(flags, assignment{name, v, "--" + Definition{Name: name}.Flag()})
 	}
 	load(flags)
 
-	out := map[string]said{}
+	out := map[string]assignment{}
 	for name := range k.All() {
-		s := said{name, k.String(name), where[name]}
+		s := assignment{name, k.String(name), where[name]}
 		if !utf8.ValidString(s.value) {
 			problems = append(problems, fmt.Errorf("%s: the value of %s is not UTF-8", s.where, name))
 			continue
@@ -110,7 +110,7 @@ func sorted(errs []error) []error {
 	return errs
 }
 
-func unknown(s said) error {
+func unknown(s assignment) error {
 	if meant := Nearest(s.name, names()); meant != "" {
 		return fmt.Errorf("%s: unknown setting %q; did you mean %s?", s.where, s.name, meant)
 	}
@@ -132,7 +132,7 @@ func fileLayer(path string) (layer, error) {
 	if err := yaml.Unmarshal([]byte(text), &doc); err != nil {
 		hint := ""
 		if strings.Contains(text, "\n\t") {
-			hint = "; lines are indented with blanks, not with tabs"
+			hint = "; lines are indented with spaces, not with tabs"
 		}
 		return nil, fmt.Errorf("%s is not YAML: %w%s", path, err, hint)
 	}
@@ -154,7 +154,7 @@ func fileLayer(path string) (layer, error) {
 				return
 			}
 			seen[prefix] = n.Line
-			l = append(l, said{prefix, value, at})
+			l = append(l, assignment{prefix, value, at})
 		}
 		switch n.Kind {
 		case yaml.MappingNode:
@@ -184,7 +184,7 @@ func fileLayer(path string) (layer, error) {
 	}
 	root := doc.Content[0]
 	if root.Kind != yaml.MappingNode {
-		return nil, fmt.Errorf("%s:%d: settings are `name: value` lines, and this is none", path, root.Line)
+		return nil, fmt.Errorf("%s:%d: settings are `name: value` lines, and this line is not", path, root.Line)
 	}
 	walk("", root)
 	return l, errors.Join(problems...)
@@ -208,19 +208,19 @@ func envLayer(environ []string) (layer, []string) {
 			continue
 		}
 		if name, ok := byEnv[key]; ok {
-			l = append(l, said{name, value, key})
+			l = append(l, assignment{name, value, key})
 			continue
 		}
 		open := false
 		for _, p := range Prefixes {
 			if tail, ok := strings.CutPrefix(rest, strings.TrimPrefix(p.Env(), "SLUICE_")); ok && tail != "" {
-				l = append(l, said{p.Name + strings.ReplaceAll(strings.ToLower(tail), "_", "."), value, key})
+				l = append(l, assignment{p.Name + strings.ReplaceAll(strings.ToLower(tail), "_", "."), value, key})
 				open = true
 				break
 			}
 		}
 		if meant := near.Nearest(key, envs, 2); !open && meant != "" {
-			warnings = append(warnings, fmt.Sprintf("%s in the environment is no setting; did you mean %s?", key, meant))
+			warnings = append(warnings, fmt.Sprintf("%s in the environment is not a setting; did you mean %s?", key, meant))
 		}
 	}
 	slices.Sort(warnings)

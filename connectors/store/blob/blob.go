@@ -109,7 +109,7 @@ func plain(err error) error {
 // there are new credentials.
 func tooOld(err error) error {
 	return fmt.Errorf("the credentials have expired, and no newer ones are found (AWS_* variables are those of the process's start: "+
-		"credentials that change belong into the shared credentials file or come from a role): %w", err)
+		"credentials that change belong in the shared credentials file or come from a role): %w", err)
 }
 
 // refused reports whether the store denies access or rejects the request.

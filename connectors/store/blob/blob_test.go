@@ -200,7 +200,7 @@ func TestStoreThatOverwrites(t *testing.T) {
 	f.careless = false
 	f.mu.Unlock()
 	if err := b.PutIfAbsent(t.Context(), "k", []byte("x")); err != nil {
-		t.Errorf("after it was mended: %v", err)
+		t.Errorf("after the repair: %v", err)
 	}
 	if err := b.PutIfAbsent(t.Context(), "k", []byte("x")); !errors.Is(err, store.ErrExists) {
 		t.Errorf("the second write: %v", err)

@@ -69,7 +69,7 @@ func optionsOfGCS(u *url.URL) ([]option.ClientOption, error) {
 			}
 			anonymous = anonymous || is && k == "anonymous"
 		case "zonal":
-			return nil, errors.New("buckets of Rapid Storage answer gRPC alone, which is not spoken here; take a regional bucket")
+			return nil, errors.New("buckets of Rapid Storage support only gRPC, which Sluice does not use; use a regional bucket")
 		default:
 			return nil, fmt.Errorf("unknown parameter %q (anonymous, universe_domain)", k)
 		}
@@ -114,7 +114,7 @@ func (b *GCS) whole(ctx context.Context, key string) ([]byte, error) {
 	}
 	for sums := range strings.SplitSeq(strings.Join(r.Header.Values("X-Goog-Hash"), ","), ",") {
 		if sum, ok := strings.CutPrefix(strings.TrimSpace(sums), "crc32c="); ok && !r.Uncompressed && sum != sumOf(data) {
-			return nil, fmt.Errorf("the %d bytes that came have another checksum than the object", len(data))
+			return nil, fmt.Errorf("the checksum of the %d bytes received does not match the object's", len(data))
 		}
 	}
 	return data, nil

@@ -85,7 +85,7 @@ func TestParametersOfGCS(t *testing.T) {
 	}
 }
 
-// TestNoBucketOnGCS: who lists a bucket that does not exist is told its name.
+// TestNoBucketOnGCS checks that listing a missing bucket returns an error with its name.
 func TestNoBucketOnGCS(t *testing.T) {
 	b := openGCS(t, http.NotFound)
 	for info, err := range b.List(t.Context(), "", "") {

@@ -34,8 +34,8 @@ func OpenS3(ctx context.Context, u *url.URL) (*Bucket, error) {
 		return fail(errNoBucket)
 	}
 	if strings.HasSuffix(u.Host, "--x-s3") || strings.HasSuffix(u.Host, "--xa-s3") {
-		return fail(errors.New("it is a directory bucket (S3 Express One Zone), which does not list objects in the order of their names, " +
-			"as Delta's log needs it; take a general purpose bucket"))
+		return fail(errors.New("it is a directory bucket (S3 Express One Zone), which does not list objects in the order of their names, as " +
+			"Delta's log requires; use a general purpose bucket"))
 	}
 	q := u.Query()
 	known := map[string]bool{"region": true, "endpoint": true, "path_style": true, "use_path_style": true, "s3ForcePathStyle": true,

@@ -210,7 +210,7 @@ func (b *Bucket) List(ctx context.Context, prefix, after string) iter.Seq2[store
 					continue
 				}
 			}
-			if err == nil && b.hit("list broken off", b.o.Truncated/10) {
+			if err == nil && b.hit("listing interrupted", b.o.Truncated/10) {
 				yield(store.Info{}, fmt.Errorf("list %s: %w", prefix, io.ErrUnexpectedEOF))
 				return
 			}

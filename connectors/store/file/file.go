@@ -60,11 +60,11 @@ func (b *Bucket) Close() error { return nil }
 // path returns the path for a key. It fails for keys that would leave the folder.
 func (b *Bucket) path(key string) (string, error) {
 	if key == "" || strings.HasPrefix(key, "/") || strings.ContainsRune(key, 0) {
-		return "", fmt.Errorf("%q is no key", key)
+		return "", fmt.Errorf("%q is not a valid key", key)
 	}
 	for seg := range strings.SplitSeq(key, "/") {
 		if seg == "" || seg == "." || seg == ".." {
-			return "", fmt.Errorf("%q is no key: it holds the segment %q", key, seg)
+			return "", fmt.Errorf("%q is not a valid key: it contains the segment %q", key, seg)
 		}
 	}
 	return filepath.Join(b.root, filepath.FromSlash(key)), nil

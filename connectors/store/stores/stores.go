@@ -60,9 +60,8 @@ func Open(ctx context.Context, rawURL string) (store.Bucket, error) {
 		return nil, fmt.Errorf("open lake: %w", err)
 	}
 	if u.User != nil {
-		return nil, fmt.Errorf("open lake %s://%s%s: a lake's URL is shown and kept as it is, so it holds no credentials; give them to the "+
-			"process, "+
-			"as the tools of the store's vendor take them", scheme, u.Host, u.Path)
+		return nil, fmt.Errorf("open lake %s://%s%s: a lake's URL is displayed and stored verbatim, so it must not contain credentials; pass "+
+			"them to the process as you would to the store vendor's tools", scheme, u.Host, u.Path)
 	}
 	var b store.Bucket
 	switch scheme {
@@ -73,7 +72,7 @@ func Open(ctx context.Context, rawURL string) (store.Bucket, error) {
 	case "azblob":
 		b, err = blob.OpenAzure(ctx, u)
 	default:
-		return nil, fmt.Errorf("open lake %s://…: there is no store of this kind (a path, file, s3, gs, azblob)", scheme)
+		return nil, fmt.Errorf("open lake %s://…: unsupported kind of store (use a path, file, s3, gs, azblob)", scheme)
 	}
 	if err != nil {
 		return nil, err

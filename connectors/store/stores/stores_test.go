@@ -10,10 +10,10 @@ func TestWrongURLs(t *testing.T) {
 	t.Parallel()
 	for url, want := range map[string]string{
 		"":                        "the URL is empty",
-		"ftp://x/y":               "no store of this kind",
+		"ftp://x/y":               "unsupported kind of store",
 		"file://host/x":           `names the host "host"`,
-		"s3://key:hidden@bucket":  "holds no credentials",
-		"gs://key:hidden@bucket":  "holds no credentials",
+		"s3://key:hidden@bucket":  "must not contain credentials",
+		"gs://key:hidden@bucket":  "must not contain credentials",
 		"s3://bucket?secret=x":    "unknown parameter",
 		"azblob://container?no=1": "unknown query parameter",
 	} {

@@ -224,7 +224,7 @@ func ranges(t *testing.T, b store.Bucket, _ Options) {
 	}
 	for _, r := range [][2]int64{{0, 5001}, {4999, 2}, {5000, 1}, {5001, -1}, {6000, 10}, {-1, 1}} {
 		if got, err := b.ReadRange(ctx, "k", r[0], r[1]); err == nil {
-			t.Errorf("range %v gives %d bytes and no error", r, len(got))
+			t.Errorf("range %v returns %d bytes and no error", r, len(got))
 		}
 	}
 }
@@ -266,7 +266,7 @@ func abandoned(t *testing.T, b store.Bucket, _ Options) {
 	cancel()
 	_, _ = w.Write([]byte("other half"))
 	if err := w.Close(); err == nil {
-		t.Error("Close after cancel gives no error")
+		t.Error("Close after cancel returns no error")
 	}
 	if _, err := b.Stat(t.Context(), "s/k"); !errors.Is(err, store.ErrNotFound) {
 		t.Errorf("the abandoned object: %v", err)

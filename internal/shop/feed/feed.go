@@ -304,11 +304,11 @@ func (f *Feed) makeTopics(ctx context.Context) error {
 	}
 	resp, err := req.RequestWith(ctx, f.client)
 	if err != nil {
-		return fmt.Errorf("make the shop's topics: %w", err)
+		return fmt.Errorf("create the shop's topics: %w", err)
 	}
 	for _, t := range resp.Topics {
 		if err := kerr.ErrorForCode(t.ErrorCode); err != nil && !errors.Is(err, kerr.TopicAlreadyExists) {
-			return fmt.Errorf("make the topic %s: %w", t.Topic, err)
+			return fmt.Errorf("create the topic %s: %w", t.Topic, err)
 		}
 	}
 	return nil
@@ -334,14 +334,14 @@ func (f *Feed) ends(ctx context.Context) (map[string][]int64, error) {
 		retry := false
 		for _, shard := range f.client.RequestSharded(ctx, req) {
 			if shard.Err != nil {
-				return nil, fmt.Errorf("ask for the ends of the shop's topics: %w", shard.Err)
+				return nil, fmt.Errorf("get the ends of the shop's topics: %w", shard.Err)
 			}
 			for _, t := range shard.Resp.(*kmsg.ListOffsetsResponse).Topics {
 				for _, p := range t.Partitions {
 					if err := kerr.ErrorForCode(p.ErrorCode); kerr.IsRetriable(err) {
 						retry = true // a topic just made has no leader for a moment
 					} else if err != nil {
-						return nil, fmt.Errorf("ask for the end of %s-%d: %w", t.Topic, p.Partition, err)
+						return nil, fmt.Errorf("get the end of %s-%d: %w", t.Topic, p.Partition, err)
 					}
 					out[t.Topic][p.Partition] = p.Offset
 				}

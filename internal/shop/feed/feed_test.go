@@ -10,9 +10,9 @@ import (
 	"sluice.io/sluice/internal/shop"
 )
 
-// TestGoesOnAfterACrash interrupts a feed without saving its state. The next one must write exactly what is missing, so
+// TestContinuesAfterCrash interrupts a feed without saving its state. The next one must write exactly what is missing, so
 // that the broker has the same records as after an uninterrupted run.
-func TestGoesOnAfterACrash(t *testing.T) {
+func TestContinuesAfterCrash(t *testing.T) {
 	b, err := devbroker.Open(devbroker.Options{})
 	if err != nil {
 		t.Fatal(err)

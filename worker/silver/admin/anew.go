@@ -27,13 +27,13 @@ import (
 // no work is lost if a node is killed. The commit includes a txn named after the subfolder; if that txn exists, only the
 // cleanup remains.
 const (
-	anewObject  = "_sluice/anew.json"
-	anewPrefix  = "anew-"
-	anewAppID   = "sluice-anew/"
-	anewVersion = 1
+	rebuildObject  = "_sluice/anew.json"
+	rebuildPrefix  = "anew-"
+	rebuildAppID   = "sluice-anew/"
+	rebuildVersion = 1
 )
 
-type anewOrder struct {
+type rebuildOrder struct {
 	Version int    `json:"version"`
 	Folder  string `json:"folder"`
 }
@@ -49,13 +49,13 @@ func OrderAnew(ctx context.Context, b store.Bucket, path string) (folder string,
 			return "", err
 		}
 	}
-	folder = anewPrefix + uuid.NewString()[:8]
-	text, err := json.Marshal(anewOrder{anewVersion, folder})
+	folder = rebuildPrefix + uuid.NewString()[:8]
+	text, err := json.Marshal(rebuildOrder{rebuildVersion, folder})
 	if err != nil {
 		return "", err
 	}
-	if err := b.Put(ctx, path+"/"+anewObject, text); err != nil {
-		return "", fmt.Errorf("order that %s is rebuilt: %w", path, err)
+	if err := b.Put(ctx, path+"/"+rebuildObject, text); err != nil {
+		return "", fmt.Errorf("request a rebuild of %s: %w", path, err)
 	}
 	return folder, nil
 }
@@ -63,18 +63,18 @@ func OrderAnew(ctx context.Context, b store.Bucket, path string) (folder string,
 // Anew returns the subfolder in which the table is being rebuilt, or "" if no rebuild is pending.
 func Anew(ctx context.Context, b store.Bucket, path string) (folder string, err error) {
 	path = strings.Trim(path, "/")
-	text, err := b.Get(ctx, path+"/"+anewObject)
+	text, err := b.Get(ctx, path+"/"+rebuildObject)
 	if errors.Is(err, store.ErrNotFound) {
 		return "", nil
 	}
 	if err != nil {
-		return "", fmt.Errorf("look whether %s is rebuilt: %w", path, err)
+		return "", fmt.Errorf("check for a rebuild of %s: %w", path, err)
 	}
-	var o anewOrder
-	if err := json.Unmarshal(text, &o); err != nil || o.Version != anewVersion || !strings.HasPrefix(o.Folder, anewPrefix) ||
+	var o rebuildOrder
+	if err := json.Unmarshal(text, &o); err != nil || o.Version != rebuildVersion || !strings.HasPrefix(o.Folder, rebuildPrefix) ||
 		strings.Contains(o.Folder, "/") {
-		return "", fmt.Errorf("%s/%s is %q, which this release does not understand; sluice table rebuild writes it again after it was deleted",
-			path, anewObject, text)
+		return "", fmt.Errorf("%s/%s is %q, which this release does not understand; delete it, then run sluice table rebuild again",
+			path, rebuildObject, text)
 	}
 	t, err := delta.Open(ctx, b, path)
 	if errors.Is(err, delta.ErrNotTable) {
@@ -83,20 +83,20 @@ func Anew(ctx context.Context, b store.Bucket, path string) (folder string, err 
 	if err != nil {
 		return "", err
 	}
-	if _, done := t.Cached().Txn(anewAppID + o.Folder); done {
-		return "", tidyAnew(ctx, b, path, o.Folder)
+	if _, done := t.Cached().Txn(rebuildAppID + o.Folder); done {
+		return "", cleanUpRebuild(ctx, b, path, o.Folder)
 	}
 	return o.Folder, nil
 }
 
-// tidyAnew cleans up after a rebuild: it deletes the log and state in the subfolder, and then the request.
-func tidyAnew(ctx context.Context, b store.Bucket, path, folder string) error {
+// cleanUpRebuild cleans up after a rebuild: it deletes the log and state in the subfolder, and then the request.
+func cleanUpRebuild(ctx context.Context, b store.Bucket, path, folder string) error {
 	for _, sub := range []string{"/_delta_log/", "/_sluice/"} {
 		if err := deleteBelow(ctx, b, path+"/"+folder+sub); err != nil {
 			return err
 		}
 	}
-	return b.Delete(ctx, path+"/"+anewObject)
+	return b.Delete(ctx, path+"/"+rebuildObject)
 }
 
 // deleteBelow deletes a folder's contents, newest commit first, so that an interruption leaves an older version or none.
@@ -122,12 +122,12 @@ func deleteBelow(ctx context.Context, b store.Bucket, prefix string) error {
 func TakePlace(ctx context.Context, b store.Bucket, path, folder, connector string, log *slog.Logger) (done bool, err error) {
 	path = strings.Trim(path, "/")
 	fail := func(err error) (bool, error) {
-		return false, fmt.Errorf("put the table that was rebuilt in the place of %s: %w", path, err)
+		return false, fmt.Errorf("replace %s with the rebuilt table: %w", path, err)
 	}
 	made, err := delta.Open(ctx, b, path+"/"+folder)
 	if errors.Is(err, delta.ErrNotTable) {
-		log.Warn("no row of bronze came into the table that was rebuilt; the old one stays", "table", path)
-		return true, b.Delete(ctx, path+"/"+anewObject)
+		log.Warn("the rebuilt table got no rows from bronze; the old one stays", "table", path)
+		return true, b.Delete(ctx, path+"/"+rebuildObject)
 	}
 	if err != nil {
 		return fail(err)
@@ -154,12 +154,12 @@ func TakePlace(ctx context.Context, b store.Bucket, path, folder, connector stri
 	if err := moveState(ctx, b, path, folder, c, next, now, from.StateID(), to.StateID()); err != nil {
 		return fail(err)
 	}
-	c.Progress(anewAppID+folder, -1, 1)
+	c.Progress(rebuildAppID+folder, -1, 1)
 	c.Info(delta.CommitInfo{Operation: "REBUILD", OperationParameters: map[string]string{"connector": connector}})
 	if out := c.Do(ctx); out.Kind != delta.Committed {
 		return fail(out.Err)
 	}
-	return true, tidyAnew(ctx, b, path, folder)
+	return true, cleanUpRebuild(ctx, b, path, folder)
 }
 
 // below converts an add action of the table in folder into one for the enclosing table.

@@ -39,7 +39,7 @@ func RaiseEpoch(ctx context.Context, b store.Bucket, path, connector, source str
 		}
 		keys, _ := snap.Property(table.PropKeys)
 		if by, _ := snap.Property(table.PropSequence); by != "" && keys != table.EncodeKeys(nil) {
-			return nil, fmt.Errorf("new epoch for %s: %w that has a place in its log: changes are ordered by columns (silver.sequence.by=%s)",
+			return nil, fmt.Errorf("new epoch for %s: %w that has a log position: changes are ordered by columns (silver.sequence.by=%s)",
 				path, ErrNoSource, by)
 		}
 		id := progress.Of(snap, connector).StateID()

@@ -17,7 +17,7 @@ import (
 // silver tables can be rebuilt from bronze.
 func Writers(s *delta.Snapshot) ([]string, error) {
 	if _, ok := s.Property(table.PropKeys); !ok {
-		return nil, errors.New("this is no silver table of Sluice; nothing else can be rebuilt from bronze")
+		return nil, errors.New("this is not a Sluice silver table; only those can be rebuilt from bronze")
 	}
 	return progress.Writers(s), nil
 }

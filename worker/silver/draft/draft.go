@@ -137,7 +137,7 @@ func (d *Draft) WriteRows(ctx context.Context) error {
 
 // WriteRest writes the removals: the change data feed, deletion vectors, and rewritten files.
 func (d *Draft) WriteRest(ctx context.Context) error {
-	anew, err := d.sortGone()
+	toRewrite, err := d.sortGone()
 	if err != nil {
 		return err
 	}
@@ -149,8 +149,9 @@ func (d *Draft) WriteRest(ctx context.Context) error {
 	if len(d.changed) > 0 {
 		d.Go(d.writeVectors)
 	}
-	if len(anew) > 0 {
-		w := upkeep.New(d.ctx, upkeep.Job{Keys: d.Keys, Kind: "cow", Input: d.Input, Files: anew, Deleted: d.Next, To: d.write.Columns.Schema,
+	if len(toRewrite) > 0 {
+		w := upkeep.New(d.ctx, upkeep.Job{Keys: d.Keys, Kind: "cow", Input: d.Input, Files: toRewrite, Deleted: d.Next,
+			To:         d.write.Columns.Schema,
 			TargetRows: d.Upkeep.TargetRows, TargetBytes: d.Upkeep.TargetBytes})
 		if err := w.All(d.ctx); err != nil {
 			return cmp.Or(d.Wait(), err) // prefer the error of a background write that cancelled the rewrite
@@ -161,7 +162,7 @@ func (d *Draft) WriteRest(ctx context.Context) error {
 }
 
 // sortGone decides what happens to each file that loses rows. It returns the files to rewrite.
-func (d *Draft) sortGone() (anew []uint32, err error) {
+func (d *Draft) sortGone() (toRewrite []uint32, err error) {
 	snap := d.Keys.Files.Snap
 	for _, o := range slices.Sorted(maps.Keys(d.Gone)) {
 		f := d.Keys.Index.File(o)
@@ -178,17 +179,17 @@ func (d *Draft) sortGone() (anew []uint32, err error) {
 		case int64(v.GetCardinality()) >= f.Rows:
 			d.removed = append(d.removed, a)
 		case d.CopyOnWrite:
-			d.removed, anew = append(d.removed, a), append(anew, o)
+			d.removed, toRewrite = append(d.removed, a), append(toRewrite, o)
 		default:
 			if _, ok := a.NumRecords(); !ok { // another writer omitted numRecords, which a deletion vector requires
-				told := *a
-				told.Stats = fmt.Sprintf(`{"numRecords":%d}`, f.Rows)
-				a = &told
+				withStats := *a
+				withStats.Stats = fmt.Sprintf(`{"numRecords":%d}`, f.Rows)
+				a = &withStats
 			}
 			d.changed = append(d.changed, changedFile{add: a, before: f.Deleted, after: v.Clone()})
 		}
 	}
-	return anew, nil
+	return toRewrite, nil
 }
 
 // writeVectors writes the deletion vectors of the files that stay, all into one file.

@@ -86,7 +86,7 @@ func (k *Keys) compareFile(ctx context.Context, o uint32, n int) (why string, er
 		case !live && found:
 			why = fmt.Sprintf("row %d of %s is deleted, and the index points to it", r.Row, f.Path)
 		case live && !marked:
-			why = fmt.Sprintf("row %d of %s has another sequence than the index says", r.Row, f.Path)
+			why = fmt.Sprintf("row %d of %s does not have the sequence that the index records", r.Row, f.Path)
 		}
 		return nil
 	})

@@ -75,7 +75,7 @@ func (k *Keys) Observe(ctx context.Context, newest *Newest, l *fold.Lineages) er
 		g.Go(func() error {
 			ts, err := k.timeOf(gctx, r)
 			if err != nil {
-				return fmt.Errorf("when the newest change of %s-%d was: %w", at.Topic, at.Partition, err)
+				return fmt.Errorf("read the time of the newest change of %s-%d: %w", at.Topic, at.Partition, err)
 			}
 			mu.Lock()
 			defer mu.Unlock()

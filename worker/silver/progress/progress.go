@@ -43,18 +43,18 @@ func New(connector string) *Progress {
 // Of returns the progress that connector resumes from in the table version s.
 func Of(s *delta.Snapshot, connector string) *Progress {
 	p := New(writerOf(s, connector))
-	told := map[string]int64{}
+	recorded := map[string]int64{}
 	for t := range s.Txns() {
 		feed, ok := strings.CutPrefix(t.AppID, p.prefix())
 		if !ok || feed == stateName {
 			continue
 		}
-		told[feed] = t.Version
+		recorded[feed] = t.Version
 		if base, way := cutFeed(feed); strings.HasPrefix(way, fromMark) {
 			p.rounds[base] = max(p.rounds[base], t.Version)
 		}
 	}
-	for feed, v := range told {
+	for feed, v := range recorded {
 		base, way := cutFeed(feed)
 		if r := p.rounds[base]; r > 1 && !isMark(way) {
 			rest, ok := strings.CutPrefix(way, roundMark+strconv.FormatInt(r, 10))

@@ -59,7 +59,7 @@ func TestWriterStays(t *testing.T) {
 	l.merge(a, map[string]int64{"bronze/t": 4})
 	b := progress.Of(l.snap(), "b")
 	if b.Writer != "a" || b.At("bronze/t") != 4 || b.At("bronze/other") != -1 {
-		t.Fatalf("b goes on as %q behind version %d", b.Writer, b.At("bronze/t"))
+		t.Fatalf("b continues as %q after version %d", b.Writer, b.At("bronze/t"))
 	}
 	c := l.tab.NewCommit(l.snap())
 	a.Put(c, map[string]int64{"bronze/t": 5})
@@ -73,12 +73,12 @@ func TestWriterStays(t *testing.T) {
 }
 
 // A recreated bronze table restarts its versions at 0. All of them are merged, and the log records the progress.
-func TestBronzeMadeAnew(t *testing.T) {
+func TestBronzeRecreated(t *testing.T) {
 	const feed = "bronze/t"
 	l := newLake(t)
 	p := progress.New("c")
 	if p.Turn(feed, "first", []int64{1}, 9) {
-		t.Error("the first bronze table is no other one")
+		t.Error("the first bronze table counts as a replacement")
 	}
 	l.merge(p, map[string]int64{feed: 9})
 	for _, next := range []string{"second", "third"} {
@@ -91,7 +91,7 @@ func TestBronzeMadeAnew(t *testing.T) {
 			t.Fatalf("%s: %v", next, p.Bronze())
 		}
 		if p.Turn(feed, next, []int64{2}, 3) {
-			t.Errorf("%s begins anew twice", next)
+			t.Errorf("%s starts over twice", next)
 		}
 	}
 	if p.OtherTopics(feed, []int64{2, 5}) || !p.OtherTopics(feed, []int64{6}) {

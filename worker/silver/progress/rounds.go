@@ -11,14 +11,14 @@ import (
 
 // Turn binds a feed to a bronze table, given the table's id, the numbers of its Kafka topics and its newest version. It reports
 // whether the feed's progress starts over because it belonged to another table, or to a newer copy of this one.
-func (p *Progress) Turn(feed, table string, topics []int64, newest int64) (anew bool) {
+func (p *Progress) Turn(feed, table string, topics []int64, newest int64) (restarted bool) {
 	round, mark := p.rounds[feed], feed+fromMark+table
 	at, known := p.Merged[mark]
 	if known && at == round && p.At(feed) <= newest {
 		return false
 	}
-	anew = round > 0 && at != round || p.At(feed) > newest
-	if anew {
+	restarted = round > 0 && at != round || p.At(feed) > newest
+	if restarted {
 		round = max(round, 1)
 		old := func(f string, _ int64) bool {
 			base, way := cutFeed(f)
@@ -32,7 +32,7 @@ func (p *Progress) Turn(feed, table string, topics []int64, newest int64) (anew 
 	for _, topic := range topics {
 		p.Merged[feed+topicMark+strconv.FormatInt(topic, 10)] = round
 	}
-	return anew
+	return restarted
 }
 
 // OtherTopics reports whether the feed has recorded topics and none of them is in the non-empty list topics.
