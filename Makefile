@@ -61,7 +61,9 @@ test: ## Run all regular tests (under ten minutes on two cores)
 
 .PHONY: race
 race: ## Run the tests with the race detector, without benchmarks and tests of the binary, and with fewer random rounds
-	CGO_ENABLED=1 GOGC=400 $(GO) test -race -short -timeout 20m -skip 'BytesPerKey|SpilledPastBytes|SpilledTombstones|ShrinkWrites|FarLargerThanMemory' $(TESTFLAGS) $$($(GO) list ./... | grep -v -e /cmd/sluice/e2e -e '/bench$$' $(RACE_NOT))
+	CGO_ENABLED=1 GOGC=400 $(GO) test -race -short -timeout 20m \
+		-skip 'BytesPerKey|SpilledPastBytes|SpilledTombstones|ShrinkWrites|FarLargerThanMemory' \
+		$(TESTFLAGS) $$($(GO) list ./... | grep -v -e /cmd/sluice/e2e -e '/bench$$' $(RACE_NOT))
 
 .PHONY: long
 long: ## Run property tests, fuzz seeds and kill tests with many more rounds
@@ -69,7 +71,9 @@ long: ## Run property tests, fuzz seeds and kill tests with many more rounds
 
 .PHONY: histories
 histories: ## Check the merge with 10 000 random histories (some minutes)
-	GOGC=800 GOMEMLIMIT=3GiB $(GO) test -count=1 -timeout 30m -run '^(TestLaws|TestHistoryLaws|TestColumnLaws|TestKeylessLaws|TestKeylessOrderLaws|TestKeylessSourcesLaws|TestSourcesLaws)$$' ./worker/silver -rapid.checks=140
+	GOGC=800 GOMEMLIMIT=3GiB $(GO) test -count=1 -timeout 30m \
+		-run '^(TestLaws|TestHistoryLaws|TestColumnLaws|TestKeylessLaws|TestKeylessOrderLaws|TestKeylessSourcesLaws|TestSourcesLaws)$$' \
+		./worker/silver -rapid.checks=140
 
 .PHONY: real
 real: ## Run end-to-end tests with a real Apache Kafka broker and other engines (installs them)
@@ -121,7 +125,8 @@ bench-many: build ## A node with 300 tables that get one event per second each (
 	./bin/sluice bench many $(ARGS)
 
 .PHONY: bench-events
-bench-events: ## Appends to an event store on Apache Kafka, compared with a table in PostgreSQL, each on disk before its answer (SLUICE_KAFKA_LIBS, SLUICE_POSTGRES; SLUICE_BENCH_SECONDS=30)
+# Both sides write each append to disk before they acknowledge it.
+bench-events: ## Appends to an event store on Apache Kafka vs. PostgreSQL (SLUICE_KAFKA_LIBS, SLUICE_POSTGRES; SLUICE_BENCH_SECONDS=30)
 	$(GO) test -tags real -v -count=1 -run '^$$' -bench Events -benchtime 1x -timeout 30m ./cmd/sluice/e2e
 
 .PHONY: bench-delta
@@ -130,24 +135,25 @@ bench-delta: ## Compare connectors/delta with delta-rs (READERS_HOME): open, sca
 	SLUICE_BENCH_DELTA=1 ./bin/bench-delta $(ARGS)
 
 .PHONY: bench-merge bench-lineitem bench-sustained bench-skew bin/bench-merge
-bench-merge: bin/bench-merge ## 10 000 updates into 10^5, 10^6, 10^7 rows compared with MERGE of delta-rs and Spark (if READERS_HOME has them; ARGS=-spark=false)
+bench-merge: bin/bench-merge ## 10 000 updates into 10^5 to 10^7 rows vs. MERGE of delta-rs and Spark (READERS_HOME; ARGS=-spark=false)
 	SLUICE_BENCH_MERGE=1 ./bin/bench-merge $(ARGS)
-bench-lineitem: bin/bench-merge ## 0.6 M mixed upserts into lineitem of 60 M rows, cold and warm (6 GB of disk; ARGS=-delta-rs for that, too)
+bench-lineitem: bin/bench-merge ## 0.6 M mixed upserts into lineitem of 60 M rows, cold and warm (6 GB of disk; ARGS=-delta-rs compares)
 	SLUICE_BENCH_MERGE=1 ./bin/bench-merge lineitem $(ARGS)
-bench-sustained: bin/bench-merge ## 20 000 changes/s over 10^7 keys for ten minutes: freshness, memory, and reading the table afterwards (READERS_HOME)
+bench-sustained: bin/bench-merge ## 20 000 changes/s over 10^7 keys for ten minutes: freshness, memory, later reads (READERS_HOME)
 	SLUICE_BENCH_MERGE=1 ./bin/bench-merge sustained $(ARGS)
-bench-skew: bin/bench-merge ## Equal rows without key, many versions of one key, a truncate: CPU a row, memory (ARGS=-rows=1000000 -only=equal)
+bench-skew: bin/bench-merge ## Equal keyless rows, many versions of a key, a truncate: CPU, memory (ARGS=-rows=1000000 -only=equal)
 	SLUICE_BENCH_MERGE=1 ./bin/bench-merge skew $(ARGS)
 bin/bench-merge:
 	CGO_ENABLED=0 $(GO) test -c -o bin/bench-merge ./worker/silver/bench
 
 .PHONY: bench-cluster
-bench-cluster: ## Three nodes: kill to fresh, pause of moved tasks, cost per event on 1, 2, 3 nodes, conflicts; planner and state at scale
+bench-cluster: ## Three nodes: kill to fresh, pause of moved tasks, cost per event on 1 to 3 nodes, conflicts; planner and state at scale
 	$(GO) test -run '^$$' -bench 'Plan|State' -benchmem ./coordinator/placement ./coordinator
-	$(GO) test -v -run '^$$' -bench Cluster -benchtime 1x -timeout 60m ./cmd/sluice/e2e | grep -aE '^(Benchmark|ok|FAIL|---)|FIGURE|kill [0-9]+ of'
+	$(GO) test -v -run '^$$' -bench Cluster -benchtime 1x -timeout 60m ./cmd/sluice/e2e | \
+		grep -aE '^(Benchmark|ok|FAIL|---)|FIGURE|kill [0-9]+ of'
 
 .PHONY: bench-gold
-bench-gold: ## gold tables: 10 000 updates into 10^5 to 10^7 rows, compared with DuckDB (READERS_HOME); age of changes, rows by key; GROUP BY
+bench-gold: ## Gold tables: 10 000 updates into 10^5 to 10^7 rows vs. DuckDB (READERS_HOME); age of changes, rows by key; GROUP BY
 	CGO_ENABLED=0 SLUICE_BENCH_LARGE=1 $(GO) test -run '^$$' -bench Follow -benchtime 10x -timeout 60m ./worker/gold
 	CGO_ENABLED=0 SLUICE_BENCH_SECONDS=30 $(GO) test -run '^$$' -bench 'Gold$$' -benchtime 1x -timeout 10m ./cmd/sluice/node
 	CGO_ENABLED=0 $(GO) test -run '^$$' -bench GroupBy -benchtime 10x ./connectors/sql
