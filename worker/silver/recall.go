@@ -236,18 +236,17 @@ func (m *Merger) readRows(ctx context.Context, keys []fold.Hash, use func(fold.H
 // recalled returns the row now with the carried values that the replay from bronze has corrected, or nil if there are none. then is
 // the row when the search began, and past what the replay made of it. A value that a merge has replaced since stays.
 func recalled(now, then, past *fold.Image) *fold.Image {
-	if past == nil || past.Meta.EventID != then.Meta.EventID || now.Origin != then.Origin || now.Guess != then.Guess || now.Deleted {
+	if past == nil || past.Meta.EventID != then.Meta.EventID || now.Origin != then.Origin || now.Deleted {
 		return nil
 	}
 	var out *fold.Image
 	for col, from := range now.From {
 		at := past.StampAt(col)
-		if was, ok := then.From[col]; !ok || was != from || !at.Set() || !now.Guess && at.Seq() == from.Seq() {
+		if was, ok := then.From[col]; !ok || was != from || !at.Set() || at.Seq() == from.Seq() {
 			continue
 		}
 		if out == nil {
 			out = now.Clone()
-			out.Guess = false
 		}
 		out.Take(col, past, at)
 	}

@@ -160,7 +160,7 @@ func (w *Work) fillRow(l *partialRow, row *fold.Image) {
 		floor = row.Stamp
 	} else {
 		l.img.Inherit(row)
-		l.img.Origin, l.img.Guess = row.Origin, row.Guess
+		l.img.Origin = row.Origin
 		l.img.Tidy()
 	}
 	w.Counts.Unfilled += l.img.BlankSince(floor)

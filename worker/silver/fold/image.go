@@ -17,11 +17,9 @@ type Image struct {
 	Vals []connectors.Value
 	// Rescue holds the values that did not fit their columns, as raw JSON. It may be nil.
 	Rescue map[int]string
-	// From holds, for each column that was carried over, the stamp of the event that supplied the value. It may be nil.
+	// From holds, for each column that was carried over, the stamp of the event that supplied the value. It may be nil. The
+	// zero Stamp marks a value that is unknown, or guessed from the old key's row before the delete arrived that shows which row moved.
 	From map[int]Stamp
-	// Guess reports whether the carried values were taken from the old key's row before the delete arrived that
-	// identifies which row moved.
-	Guess bool
 	// Doubt is set if only all events of the row can show that its carried values are right: one turned out to belong to another row,
 	// or was taken from a snapshot's row at the new key. It passes on with the values.
 	Doubt bool
@@ -115,10 +113,21 @@ func (m *Image) Tidy() {
 	m.Doubt = m.Doubt && len(m.From) > 0
 }
 
+// MarkGuessed marks the values that the row took along from its old key as guesses. The first release stores a flag for the whole
+// row instead.
+func (m *Image) MarkGuessed() {
+	m.Doubt = len(m.From) > 0
+	for col, from := range m.From {
+		if m.Origin == "" || !SinceOrigin(m.Origin, from) {
+			m.From[col] = Stamp{}
+		}
+	}
+}
+
 // Doubtful reports whether a carried value may be wrong: Doubt is set, or the row changed its key and a value is guessed or unknown.
 func (m *Image) Doubtful() bool {
 	for _, from := range m.From {
-		if m.Doubt || m.Origin != "" && (m.Guess || !from.Set()) {
+		if m.Doubt || m.Origin != "" && !from.Set() {
 			return !m.Deleted
 		}
 	}
@@ -265,7 +274,7 @@ func Differ(a, b *Image) bool {
 // SameRow reports whether two images would be stored as the same row.
 func SameRow(a, b *Image) bool {
 	if a.Stamp.Seq() != b.Stamp.Seq() || a.Meta != b.Meta || a.Deleted != b.Deleted || a.Took.Seq() != b.Took.Seq() ||
-		a.Origin != b.Origin || a.Guess != b.Guess || a.Doubt != b.Doubt || len(a.From) != len(b.From) || len(a.Rescue) != len(b.Rescue) {
+		a.Origin != b.Origin || a.Doubt != b.Doubt || len(a.From) != len(b.From) || len(a.Rescue) != len(b.Rescue) {
 		return false
 	}
 	for c, s := range a.From {

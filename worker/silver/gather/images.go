@@ -207,7 +207,7 @@ func (w *Gatherer) ToRow(img *fold.Image, omittable bool) *state.Row {
 	}
 	omittable = omittable && !w.Table.Compressed && !w.Table.Columns.CarriesAbsent()
 	r := &state.Row{Stamp: img.Stamp, Meta: img.Meta, Table: w.ExplicitTableOf(img),
-		Origin: img.Origin, Deleted: img.Deleted, Guess: img.Guess, Doubt: img.Doubt}
+		Origin: img.Origin, Deleted: img.Deleted, Doubt: img.Doubt}
 	for i := range img.Vals {
 		col := &w.Table.Columns.Source[i]
 		if omittable {
@@ -235,7 +235,7 @@ func (w *Gatherer) FromRow(r *state.Row) *fold.Image {
 		return nil
 	}
 	img := &fold.Image{Vals: make([]connectors.Value, len(w.Table.Columns.Source)), Stamp: r.Stamp, Meta: r.Meta,
-		Origin: r.Origin, Deleted: r.Deleted, Guess: r.Guess, Doubt: r.Doubt,
+		Origin: r.Origin, Deleted: r.Deleted, Doubt: r.Doubt,
 		Table: record.Topics(w.Table.State.Topics).TableOf(record.EventTopic(r.Meta.EventID), r.Table)}
 	for i, n := range r.Names {
 		k := w.Table.Columns.BySource(n)
@@ -254,6 +254,9 @@ func (w *Gatherer) FromRow(r *state.Row) *fold.Image {
 		if r.From != nil && r.From[i] != nil {
 			img.SetFrom(k, *r.From[i])
 		}
+	}
+	if r.Guess {
+		img.MarkGuessed()
 	}
 	return img
 }

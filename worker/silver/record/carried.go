@@ -15,7 +15,7 @@ import (
 type carried struct {
 	// Origin identifies the key change that moved the row to its key.
 	Origin []byte `json:"origin,omitempty"`
-	// Guess is set if the row found at the old key may have been a different row.
+	// Guess is only read: see fold.Image.MarkGuessed.
 	Guess bool `json:"guess,omitempty"`
 	// Doubt and Took are as in fold.Image.
 	Doubt bool   `json:"doubt,omitempty"`
@@ -30,9 +30,6 @@ func carriedJSON(cols *evolve.Columns, img *fold.Image) string {
 	b = append(b, '{')
 	if img.Origin != "" {
 		b = appendSequence(b, "origin", []byte(img.Origin))
-	}
-	if img.Guess {
-		b = append(b, `"guess":true,`...)
 	}
 	if img.Doubt {
 		b = append(b, `"doubt":true,`...)
@@ -91,7 +88,7 @@ func ReadCarried(cols *evolve.Columns, img *fold.Image, text string) error {
 	if err := json.Unmarshal([]byte(text), &x); err != nil {
 		return fmt.Errorf("%s: %w", evolve.ColCarried, err)
 	}
-	img.Origin, img.Guess, img.Doubt = string(x.Origin), x.Guess, x.Doubt
+	img.Origin, img.Doubt = string(x.Origin), x.Doubt
 	if len(x.Took) > 0 {
 		s, err := fold.Parse(string(x.Took))
 		if err != nil {
@@ -105,6 +102,9 @@ func ReadCarried(cols *evolve.Columns, img *fold.Image, text string) error {
 			return fmt.Errorf("%s: %w", evolve.ColCarried, err)
 		}
 		setFrom(cols, img, name, s)
+	}
+	if x.Guess {
+		img.MarkGuessed()
 	}
 	return nil
 }

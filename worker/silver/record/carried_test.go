@@ -24,10 +24,10 @@ func TestCarriedText(t *testing.T) {
 	for _, img := range []*fold.Image{
 		{From: map[int]fold.Stamp{1: at}},
 		{From: map[int]fold.Stamp{0: {}, 1: at, 2: at, 3: at}},
-		{From: map[int]fold.Stamp{1: at}, Origin: "origin", Guess: true},
+		{From: map[int]fold.Stamp{1: at}, Origin: "origin", Doubt: true},
 		{Took: at},
 	} {
-		want := carried{Columns: map[string][]byte{}, Guess: img.Guess, Origin: []byte(img.Origin)}
+		want := carried{Columns: map[string][]byte{}, Doubt: img.Doubt, Origin: []byte(img.Origin)}
 		if img.Took != (fold.Stamp{}) {
 			want.Took = img.Took.Append(nil)
 		}
@@ -44,7 +44,7 @@ func TestCarriedText(t *testing.T) {
 		}
 		var back fold.Image
 		err = ReadCarried(cols, &back, text)
-		same := maps.Equal(back.From, img.From) && back.Origin == img.Origin && back.Guess == img.Guess && back.Took == img.Took
+		same := maps.Equal(back.From, img.From) && back.Origin == img.Origin && back.Doubt == img.Doubt && back.Took == img.Took
 		if err != nil || !same {
 			t.Errorf("%s is read as %+v, %v", text, back, err)
 		}

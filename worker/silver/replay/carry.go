@@ -161,6 +161,10 @@ func hasSnapshotValueAfter(img *fold.Image, at fold.Stamp) bool {
 
 // playLeft replays a row that moved to another key in an earlier merge, so that late values follow it there.
 func (p *player) playLeft(l *Line, e *Event) {
+	if p.departures[keyChange{e.To, e.Change}] != nil {
+		// The first release keeps the stamp of the second half if that arrives first. The first half has now come, and has the row.
+		return
+	}
 	img := &fold.Image{Vals: make([]connectors.Value, p.width)}
 	if e.Image != nil {
 		img = e.Image.Clone()
@@ -194,12 +198,6 @@ func (p *player) leave(l *Line, e *Event, img *fold.Image) {
 // inserted, those of its own key.
 func (p *player) refresh(l *Line, d *Departure, insert bool) {
 	img := d.Row
-	if img.Guess {
-		for i := range img.From {
-			img.From[i] = fold.Stamp{}
-		}
-		img.Guess = false
-	}
 	if from := p.lines[fold.FromOf(img.Origin)]; from != nil && img.Origin != "" {
 		if was := p.findDeparture(from, l.Key, img.Origin, img.Stamp); was != nil {
 			d.since, d.final, d.Learned = was.since, was.final, was.correct(img)
