@@ -17,15 +17,23 @@ func (m *Merger) Recall(ctx context.Context) error {
 		if err := m.Idle(ctx); err != nil {
 			return err
 		}
-		if s := m.recalls.search; s != nil {
-			<-s.done
-			if err := m.Idle(ctx); err != nil {
-				return err
-			}
+		m.AwaitSearch()
+		if err := m.recall(ctx, false); err != nil {
+			return err
 		}
 		m.recalls.next = time.Time{}
 	}
 	return nil
+}
+
+// Searching reports whether a search in bronze has begun whose result is not used yet.
+func (m *Merger) Searching() bool { return m.recalls.search != nil }
+
+// AwaitSearch waits until the search, if any, has a result.
+func (m *Merger) AwaitSearch() {
+	if m.Searching() {
+		<-m.recalls.search.done
+	}
 }
 
 // Tombstones returns how many removed files the Merger's snapshot remembers.

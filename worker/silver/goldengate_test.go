@@ -1,6 +1,8 @@
 package silver_test
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"sort"
 	"strings"
@@ -18,8 +20,8 @@ import (
 
 // GoldenGate updates omit unchanged columns even when they change the key, so the values come from the row at the old key. Some
 // runs merge each change as its own batch, in order; the format is either configured or detected. If a new key is read ahead of
-// the old key's partition and the old key has been reused meanwhile, a value may end up unknown (docs/exactly-once.md). It is
-// never wrong, and no row is missing or extra. Decoding the events with a mapping (cdc.format=generic) has the same result.
+// the old key's partition and the old key has been reused meanwhile, the value comes from bronze. Decoding the events with a
+// mapping (cdc.format=generic) has the same result.
 func TestCompressedKeyChanges(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
@@ -122,7 +124,17 @@ func TestCompressedKeyChanges(t *testing.T) {
 			conf.SilverSCDType = 2
 		}
 		b := mem.New("lake")
-		mergeEach(fataler{t}, b, conf, batches)
+		r := &simRun{t: t, conf: conf, b: b, recalls: true}
+		m := r.open()
+		for _, x := range batches {
+			r.note(x.Changes)
+			if _, err := m.Merge(context.Background(), []silver.Batch{x}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if err := errors.Join(m.Recall(context.Background()), m.Close(context.Background())); err != nil {
+			t.Fatal(err)
+		}
 		var want, got []string
 		for k, r := range rows {
 			want = append(want, fmt.Sprintf(`{"id":%d,"u":%d,"v":%d}`, k, r["u"], r["v"]))
@@ -137,9 +149,6 @@ func TestCompressedKeyChanges(t *testing.T) {
 		}
 		sort.Strings(want)
 		sort.Strings(got)
-		if step && sameButUnknown(t, got, want, "u", "v") {
-			return
-		}
 		if strings.Join(want, "\n") != strings.Join(got, "\n") {
 			t.Fatalf("got\n%s\nwant\n%s\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"), strings.Join(lines, "\n"))
 		}

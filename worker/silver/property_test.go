@@ -11,6 +11,7 @@ import (
 	"slices"
 	"sort"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -70,9 +71,17 @@ type simRun struct {
 	past  time.Duration
 	// hand is called at random to modify the table as a user would.
 	hand func()
-	// recalls lets the Merger look up previously merged changes, which the field told holds.
+	// recalls lets the Merger look up previously merged changes, which bronze holds.
 	recalls bool
-	told    []connectors.Change
+	mu      sync.Mutex // guards bronze
+	bronze  []connectors.Change
+}
+
+// note adds changes to bronze.
+func (r *simRun) note(in []connectors.Change) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.bronze = append(r.bronze, in...)
 }
 
 func (r *simRun) open() *silver.Merger {
@@ -134,7 +143,7 @@ func (r *simRun) merge(feed string, in []connectors.Change) {
 			at = int(m.Progress(feed)) + 1
 		}
 	}
-	r.told = append(r.told, in...)
+	r.note(in)
 	if r.waits || r.recalls {
 		r.past += time.Hour
 		if err := m.Recall(ctx); err != nil {
@@ -152,7 +161,10 @@ type simPast struct{ r *simRun }
 func (p simPast) Changes(_ context.Context, want func(connectors.Row) bool) iter.Seq2[silver.PastPiece, error] {
 	return func(yield func(silver.PastPiece, error) bool) {
 		var out []connectors.Change
-		for _, c := range p.r.told {
+		p.r.mu.Lock()
+		all := p.r.bronze
+		p.r.mu.Unlock()
+		for _, c := range all {
 			if c.Key.IsZero() || want(c.Key) {
 				out = append(out, c)
 			}
@@ -253,7 +265,7 @@ func TestLaws(t *testing.T) {
 					conf.SilverDeleteMode = "soft"
 				}
 				somePartition(rng, conf)
-				r.recalls = rng.IntN(2) == 0
+				r.recalls = rng.IntN(2) == 0 || mode.doubts
 				r.merge("bronze/t", in)
 				checkFeed(t, r)
 				got := tableLines(t, r.b)

@@ -2,6 +2,9 @@ package silver_test
 
 import (
 	"context"
+	"iter"
+	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -10,37 +13,160 @@ import (
 	"sluice.io/sluice/worker/silver"
 )
 
-// A row leaves its key and another takes it. Only then is the first row's arrival at its new key read, without its large value.
-// No row has that value any more, so it is recovered from bronze.
-func TestValuesThatOnlyBronzeHas(t *testing.T) {
+const omittedValue = `"__debezium_unavailable_value"`
+
+// doubtful is a table in which row 2 lacks a value that only bronze has: it left key 1, another row took that key, and only then its
+// arrival is read.
+type doubtful struct {
+	*bench
+	simPast
+	w        *wire
+	first    int64         // offset of the first record
+	ahead    atomic.Int64  // of the clock
+	searches atomic.Int64  // calls of Changes
+	gate     chan struct{} // searches wait until it is closed
+	copies   int           // how often bronze has each event, beyond once
+}
+
+func newDoubtful(t *testing.T) *doubtful {
 	t.Parallel()
-	const hole = `"__debezium_unavailable_value"`
-	w := newWire(t)
-	told := &simRun{b: mem.New("lake"), conf: sinkConfig()}
-	past := time.Duration(0)
-	m, err := silver.Open(context.Background(), silver.Options{Bucket: told.b, Path: "silver/t", Connector: "c", Config: told.conf,
-		Past: simPast{told}, Now: func() time.Time { return time.Now().Add(past) }})
+	b := mem.New("lake")
+	x := &doubtful{bench: &bench{t: t, b: b}, simPast: simPast{&simRun{}}, w: newWire(t), gate: make(chan struct{})}
+	var err error
+	x.m, err = silver.Open(t.Context(), silver.Options{Bucket: b, Path: "silver/t", Connector: "c", Config: sinkConfig(), Past: x,
+		Now: func() time.Time { return time.Now().Add(time.Duration(x.ahead.Load())) }})
 	if err != nil {
 		t.Fatal(err)
 	}
-	x := &bench{t: t, b: told.b.(*mem.Bucket), m: m}
-	merge := func(c ...connectors.Change) {
-		x.merge(c...)
-		told.told = append(told.told, c...)
-	}
-	merge(w.pg("c", 10, 10, 1, `{"id":1,"big":"first"}`)...)
-	merge(w.pg("u", 35, 35, 1, `{"id":1,"big":"second"}`)...)
-	merge(w.pg("c", 20, 20, 2, `{"id":2,"big":`+hole+`}`, "__debezium.oldkey", `{"id":1}`)...)
-	x.want(`{"big":"second","id":1}`, `{"big":null,"id":2}`)
-	for range 2 { // the second time there is nothing left to do
-		past += time.Hour
-		if err := m.Recall(context.Background()); err != nil {
-			t.Fatal(err)
+	t.Cleanup(x.close)
+	x.send(x.w.pg("c", 10, 10, 1, `{"id":1,"n":0,"big":"first"}`))
+	x.send(x.w.pg("u", 35, 35, 1, `{"id":1,"n":0,"big":"second"}`))
+	x.send(x.w.pg("c", 20, 20, 2, `{"id":2,"n":0,"big":`+omittedValue+`}`, "__debezium.oldkey", `{"id":1}`))
+	x.wantRow2(`"big":null,"id":2,"n":0`)
+	return x
+}
+
+func (x *doubtful) Changes(ctx context.Context, want func(connectors.Row) bool) iter.Seq2[silver.PastPiece, error] {
+	x.searches.Add(1)
+	return func(yield func(silver.PastPiece, error) bool) {
+		select {
+		case <-ctx.Done():
+			yield(silver.PastPiece{}, ctx.Err())
+		case <-x.gate:
+			for range x.copies + 1 {
+				for piece := range x.simPast.Changes(ctx, want) {
+					if !yield(piece, nil) {
+						return
+					}
+				}
+			}
 		}
-		x.want(`{"big":"first","id":2}`, `{"big":"second","id":1}`)
 	}
-	merge(w.pg("d", 20, 20, 1, "", "__debezium.newkey", `{"id":2}`)...)
-	merge(w.pg("c", 30, 30, 1, `{"id":1,"big":"new"}`)...)
-	merge(w.pg("u", 40, 40, 2, `{"id":2,"big":`+hole+`}`)...)
-	x.want(`{"big":"first","id":2}`, `{"big":"second","id":1}`)
+}
+
+func (x *doubtful) Merged(_ context.Context, versions map[string]int64) func(*connectors.Record) bool {
+	return func(r *connectors.Record) bool { return r.Offset <= x.first+versions["bronze/t"] }
+}
+
+// send merges one record as a version of bronze.
+func (x *doubtful) send(c []connectors.Change) {
+	if x.version == 0 {
+		x.first = c[0].Record.Offset
+	}
+	x.r.note(c)
+	x.merge(c...)
+}
+
+func (x *doubtful) wait(d time.Duration) { x.ahead.Add(int64(d)) }
+
+func (x *doubtful) recall() {
+	x.t.Helper()
+	if err := x.m.Recall(x.t.Context()); err != nil {
+		x.t.Fatal(err)
+	}
+}
+
+func (x *doubtful) wantRow2(row string) {
+	x.t.Helper()
+	if got := x.rows(); !strings.Contains(got, "{"+row+"}") {
+		x.t.Fatalf("want %s in\n%s", row, got)
+	}
+}
+
+func TestValuesThatOnlyBronzeHas(t *testing.T) {
+	x := newDoubtful(t)
+	close(x.gate)
+	x.recall()
+	x.wantRow2(`"big":"first","id":2,"n":0`)
+	searches := x.searches.Load()
+	x.wait(2 * time.Hour)
+	if x.recall(); x.searches.Load() != searches {
+		t.Error("bronze is searched although no value is in doubt")
+	}
+	x.send(x.w.pg("d", 20, 20, 1, "", "__debezium.newkey", `{"id":2}`))
+	x.send(x.w.pg("c", 30, 30, 1, `{"id":1,"n":0,"big":"new"}`))
+	x.send(x.w.pg("u", 40, 40, 2, `{"id":2,"n":1,"big":`+omittedValue+`}`))
+	x.want(`{"big":"first","id":2,"n":1}`, `{"big":"second","id":1,"n":0}`)
+}
+
+// A table that is never idle gets the value too. Merges continue during the search, and what they write to the row stays.
+func TestBusyTableRecalls(t *testing.T) {
+	for update, want := range map[string]string{omittedValue: `"first"`, `"newer"`: `"newer"`} {
+		t.Run(want, func(t *testing.T) {
+			x := newDoubtful(t)
+			x.send(x.w.pg("u", 40, 40, 2, `{"id":2,"n":1,"big":`+omittedValue+`}`))
+			if x.m.Searching() {
+				t.Fatal("a busy table searches bronze at once")
+			}
+			x.wait(2 * time.Minute)
+			x.send(x.w.pg("u", 50, 50, 2, `{"id":2,"n":2,"big":`+omittedValue+`}`))
+			x.send(x.w.pg("u", 60, 60, 2, `{"id":2,"n":3,"big":`+update+`}`))
+			if !x.m.Searching() {
+				t.Fatal("no search is running")
+			}
+			close(x.gate)
+			x.m.AwaitSearch()
+			x.send(x.w.pg("u", 70, 70, 2, `{"id":2,"n":4,"big":`+omittedValue+`}`))
+			x.wantRow2(`"big":` + want + `,"id":2,"n":4`)
+		})
+	}
+}
+
+func TestCloseEndsTheSearch(t *testing.T) {
+	x := newDoubtful(t)
+	if err := x.m.Idle(t.Context()); err != nil || !x.m.Searching() {
+		t.Fatalf("no search is running: %v", err)
+	}
+	if x.close(); x.m.Searching() {
+		t.Error("the search outlives the Merger")
+	}
+}
+
+// A value that cannot be found is looked up three times, and then left alone, even if its row changes.
+func TestDoubtsEnd(t *testing.T) {
+	for name, hide := range map[string]func(*doubtful){
+		"bronze lacks the event": func(x *doubtful) { x.r.bronze = x.r.bronze[1:] },
+		"there are too many events": func(x *doubtful) {
+			x.send(x.w.pg("u", 36, 36, 1, `{"id":1,"n":0,"big":"`+strings.Repeat("x", 1<<20)+`"}`))
+			x.copies = 200
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			x := newDoubtful(t)
+			hide(x)
+			close(x.gate)
+			tries := 0
+			for i := range 8 {
+				before := x.searches.Load()
+				if x.recall(); x.searches.Load() > before {
+					tries++
+				}
+				x.send(x.w.pg("u", 40+i, 40+i, 2, `{"id":2,"n":0,"big":`+omittedValue+`}`))
+				x.wait(25 * time.Minute)
+			}
+			if x.wantRow2(`"big":null,"id":2,"n":0`); tries != 3 {
+				t.Errorf("%d tries, want 3", tries)
+			}
+		})
+	}
 }

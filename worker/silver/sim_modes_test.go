@@ -7,7 +7,8 @@ func historyModes() map[string]simMode {
 	m := modes()
 	delete(m, "late placeholders")
 	delete(m, "late one")
-	delete(m, "flat") // null-valued records have no source time
+	delete(m, "snapshots toast") // histories are not checked against bronze
+	delete(m, "flat")            // null-valued records have no source time
 	m["new snapshots lineage one"] = simMode{tombs: true, full: true, parts: 1, keys: 8, failover: 2, resnap: true, repeats: true}
 	m["new snapshots lineage named"] = simMode{tombs: true, full: true, parts: 3, keys: 8, failover: 2, named: true,
 		resnap: true, repeats: true, late: true}
@@ -37,6 +38,7 @@ func modes() map[string]simMode {
 		"snapshots behind": {tombs: true, keyChange: true, parts: 3, keys: 8, resnap: true, window: true, postgres: true,
 			repeats: true, fresh: true},
 		"snapshots toast one": {tombs: true, keyChange: true, parts: 1, keys: 5, resnap: true, postgres: true},
+		"snapshots toast":     {tombs: true, keyChange: true, parts: 3, keys: 8, resnap: true, postgres: true, doubts: true},
 		"flat":                {flat: true, noHints: true, full: true, keyChange: true, parts: 3, keys: 8, repeats: true},
 		"late placeholders":   {tombs: true, keyChange: true, parts: 3, keys: 8, late: true, repeats: true, gaps: true},
 		"late one":            {tombs: true, keyChange: true, parts: 1, keys: 5, late: true, txMeta: true, gaps: true},

@@ -64,6 +64,7 @@ type simMode struct {
 	postgres  bool // such a source is PostgreSQL; else MariaDB, whose positions follow commits
 	keyChange bool
 	gaps      bool   // values may be unknown in the end
+	doubts    bool   // values may be wrong until they are checked against bronze
 	noHints   bool   // headers of key changes are lost
 	nulls     bool   // updates send NULL for unchanged columns (silver.ignore.null.updates)
 	engine    string // sqlserver: all changes of a transaction share a position; mysql: two may share one

@@ -50,3 +50,21 @@ func TestCarriedText(t *testing.T) {
 		}
 	}
 }
+
+// The first release flags a whole row as guessed. That concerns the values from the old key, and not those of later events.
+func TestGuessOfTheFirstRelease(t *testing.T) {
+	cols := evolve.New(schema.Schema{}, evolve.Policy{Add: "evolve"})
+	x := connectors.Text("x")
+	cols.Observe(connectors.Row{Shape: &connectors.Shape{Names: []string{"taken", "later"}}, Values: []connectors.Value{x, x}}, false)
+	at := func(pos string) fold.Stamp { return fold.Stamp{Epoch: fold.FirstEpoch, Pos: pos + "123456789"} }
+	moved := fold.Event{Stamp: at("2")}
+	text, err := json.Marshal(carried{Origin: []byte(moved.Origin(fold.Hash{Lo: 1})), Guess: true,
+		Columns: map[string][]byte{"taken": at("1").Append(nil), "later": at("3").Append(nil)}})
+	var img fold.Image
+	if err == nil {
+		err = ReadCarried(cols, &img, string(text))
+	}
+	if want := (map[int]fold.Stamp{0: {}, 1: at("3")}); err != nil || !maps.Equal(img.From, want) || !img.Doubtful() {
+		t.Errorf("%s is read as %+v, %v", text, img, err)
+	}
+}

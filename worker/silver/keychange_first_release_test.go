@@ -1,0 +1,28 @@
+package silver_test
+
+import (
+	"testing"
+
+	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/worker/silver/fold"
+	"sluice.io/sluice/worker/silver/replay"
+	"sluice.io/sluice/worker/silver/state"
+)
+
+// If the second half of a key change arrives first, the first release keeps it pending under the old key, with its own stamp and no row.
+// The first half then has the lower stamp, and its row must still supply the omitted value.
+func TestSecondHalfOfTheFirstRelease(t *testing.T) {
+	t.Parallel()
+	x, w := newBench(t, nil), newWire(t)
+	x.merge(w.pg("c", 10, 10, 1, `{"id":1,"big":"large"}`)...)
+	first := w.pg("d", 20, 20, 1, "", "__debezium.newkey", `{"id":2}`)
+	second := w.pg("c", 20, 20, 2, `{"id":2,"big":`+omittedValue+`}`, "__debezium.oldkey", `{"id":1}`)
+	x.merge(second...)
+
+	e := fold.Event{Stamp: fold.StampOf(&second[0], fold.FirstEpoch, 1)}
+	from, to := simHash(keyRow(1)), simHash(keyRow(2))
+	x.m.State.Pending.Set(from, []state.Event{
+		{Kind: state.Left, Op: connectors.Delete, Stamp: e.Stamp, To: to, Change: e.Origin(from), Born: replay.UnknownOrigin}})
+	x.merge(first...)
+	x.want(`{"big":"large","id":2}`)
+}
