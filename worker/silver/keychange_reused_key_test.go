@@ -87,3 +87,18 @@ func TestSwappedKeysKeepTheirLargeValues(t *testing.T) {
 		}
 	}
 }
+
+// A row leaves a key whose events are pending. Late events then show that it was another row, which had arrived there from a third key.
+func TestLateArrivalAtASharedKey(t *testing.T) {
+	t.Parallel()
+	x, w := newBench(t, nil), newWire(t)
+	move := func(lsn, from, to int) []connectors.Change {
+		return all(w.pg("d", lsn, lsn, from, "", "__debezium.newkey", fmt.Sprintf(`{"id":%d}`, to)),
+			w.pg("c", lsn, lsn, to, fmt.Sprintf(`{"id":%d,"big":%s}`, to, omittedValue), "__debezium.oldkey", fmt.Sprintf(`{"id":%d}`, from)))
+	}
+	x.merge(all(w.pg("c", 10, 10, 1, `{"id":1,"big":"moves"}`), w.pg("c", 20, 20, 3, `{"id":3,"big":"first"}`))...)
+	x.merge(w.pg("c", 30, 30, 3, `{"id":3,"big":"second"}`)...)
+	x.merge(move(60, 3, 2)...)
+	x.merge(all(w.pg("d", 40, 40, 3, ""), move(50, 1, 3))...)
+	x.want(`{"big":"moves","id":2}`)
+}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -13,6 +12,7 @@ import (
 	"sluice.io/sluice/worker/silver/fold"
 	"sluice.io/sluice/worker/silver/gather"
 	"sluice.io/sluice/worker/silver/index"
+	"sluice.io/sluice/worker/silver/record"
 )
 
 // A merge sees only rows and pending events, so a carried value can be unknown or doubtful (fold.Image.Doubtful). Bronze has all
@@ -225,12 +225,14 @@ func (m *Merger) readRows(ctx context.Context, keys []fold.Hash, use func(fold.H
 			rows = append(rows, row{h, e})
 		}
 	}
-	w := gather.New(&m.Table, m.now())
 	locate := func(r row) (uint32, int64) { return r.entry.File, r.entry.Position() }
-	if err := gather.ReadEach(ctx, rows, locate, w.Images, func(r row, img *fold.Image) { use(r.key, r.entry, img) }); err != nil {
-		return fmt.Errorf("read doubtful rows: %w", err)
-	}
-	return nil
+	return gather.ReadEach(ctx, &m.Table, nil, rows, locate, func(r row, from *record.ImageReader, i int) error {
+		img, err := from.Image(i)
+		if err == nil {
+			use(r.key, r.entry, img)
+		}
+		return err
+	})
 }
 
 // recalled returns the row now with the carried values that the replay from bronze has corrected, or nil if there are none. then is

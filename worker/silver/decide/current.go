@@ -9,6 +9,7 @@ import (
 	"sluice.io/sluice/worker/silver/fold"
 	"sluice.io/sluice/worker/silver/gather"
 	"sluice.io/sluice/worker/silver/index"
+	"sluice.io/sluice/worker/silver/record"
 	"sluice.io/sluice/worker/silver/replay"
 )
 
@@ -113,17 +114,17 @@ func (w *Work) loadBases(ctx context.Context) error {
 		}
 	}
 	locate := func(r request) (uint32, int64) { return r.entry.File, r.entry.Position() }
-	return gather.ReadEach(ctx, requests, locate, w.Images, func(r request, img *fold.Image) {
+	return gather.ReadEach(ctx, w.Table, nil, requests, locate, func(r request, from *record.ImageReader, row int) error {
 		c := r.key
-		if c.base != nil {
-			if fold.Compare(c.base.Stamp, img.Stamp) >= 0 {
-				return
-			}
-			if i := slices.Index(c.More, r.entry); i >= 0 {
-				c.More[i], c.entry = c.entry, r.entry
-			}
+		img, err := from.Image(row)
+		if err != nil || c.base != nil && fold.Compare(c.base.Stamp, img.Stamp) >= 0 {
+			return err
+		}
+		if i := slices.Index(c.More, r.entry); i >= 0 && c.base != nil {
+			c.More[i], c.entry = c.entry, r.entry
 		}
 		c.base = &fold.Base{Stamp: img.Stamp, Image: img}
+		return nil
 	})
 }
 

@@ -10,6 +10,7 @@ import (
 	"sluice.io/sluice/worker/silver/fold"
 	"sluice.io/sluice/worker/silver/gather"
 	"sluice.io/sluice/worker/silver/index"
+	"sluice.io/sluice/worker/silver/record"
 	"sluice.io/sluice/worker/silver/replay"
 	"sluice.io/sluice/worker/silver/state"
 )
@@ -271,9 +272,11 @@ func (w *Work) loadHistory(ctx context.Context) error {
 		fresh = append(fresh, g)
 	}
 	locate := func(r request) (uint32, int64) { return r.key.refs[r.ref].location() }
-	if err := gather.ReadEach(ctx, requests, locate, w.Versions, func(r request, v fold.Version) {
+	if err := gather.ReadEach(ctx, w.Table, nil, requests, locate, func(r request, from *record.ImageReader, row int) error {
+		v, err := from.Version(row)
 		v.Row = r.ref
 		r.key.rows[r.ref] = v
+		return err
 	}); err != nil {
 		return err
 	}

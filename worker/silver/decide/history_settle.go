@@ -21,10 +21,7 @@ func (w *Work) truncateHistory(ctx context.Context) error {
 	if m.Snap == nil {
 		return nil
 	}
-	r := record.NewKeyReader(m.Snap.Schema(), m.Identity())
-	r.TellSource()
-	r.TellTime()
-	truncs := w.stateTruncates()
+	r, truncates := w.keyReader(), w.stateTruncates()
 	n, most := 0, cmp.Or(m.CutKeys, cutKeys)
 	for _, o := range m.IndexedFiles() {
 		if n >= most && m.Keyed() {
@@ -36,11 +33,8 @@ func (w *Work) truncateHistory(ctx context.Context) error {
 		}
 		live := func(row int64) bool { return (n < most || !m.Keyed()) && !f.Gone(row) }
 		if err := m.Files().Keys(ctx, r, f.Path, live, func(k *record.Key) error {
-			for i := range w.Truncates {
-				t := &w.Truncates[i]
-				if fold.Compare(k.Stamp, t.Stamp) >= 0 || k.Ended && fold.Compare(k.End, t.Stamp) <= 0 ||
-					!w.OfRows(truncs[i], record.EventTopic(k.Event), k.Source) ||
-					!truncs[i].Takes(k.Stamp, k.Us) || k.Ended && truncs[i].Has(k.End) || m.Keyed() && w.inSnapshot(k.Hash, truncs[i]) {
+			for _, t := range truncates {
+				if !w.takes(t, k) || k.Ended && (fold.Compare(k.End, t.Stamp) <= 0 || t.Has(k.End)) || m.Keyed() && w.inSnapshot(k.Hash, t) {
 					continue
 				}
 				n++

@@ -3,17 +3,12 @@ package decide
 import (
 	"cmp"
 	"context"
-	"fmt"
-	"maps"
 	"slices"
 
-	"github.com/apache/arrow/go/v17/arrow"
-
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/columnar"
-	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/fold"
+	"sluice.io/sluice/worker/silver/gather"
 	"sluice.io/sluice/worker/silver/index"
 	"sluice.io/sluice/worker/silver/record"
 )
@@ -95,65 +90,62 @@ func samePosition(a, b *fold.Stamp) bool {
 // mendBytes is the default for known.Table.MendBytes.
 const mendBytes = 256 << 20
 
-// fillOmitted completes the partial rows from the stored rows.
+// fillOmitted completes the partial rows from the stored rows. If those take more than MendBytes, the next commit does the rest.
 func (w *Work) fillOmitted(ctx context.Context) error {
 	if len(w.partialRows) == 0 {
 		return nil
 	}
-	missing := make([]bool, len(w.Table.Columns.Source))
-	byFile := map[uint32][]*partialRow{}
-	for i := range w.partialRows {
-		l := &w.partialRows[i]
-		for c := range l.img.Vals {
-			missing[c] = missing[c] || fold.Unknown(&l.img.Vals[c])
+	rows, columns := w.partialRows, w.omittedColumns()
+	slices.SortFunc(rows, func(a, b partialRow) int {
+		return cmp.Or(cmp.Compare(a.entry.File, b.entry.File), cmp.Compare(a.entry.Position(), b.entry.Position()))
+	})
+	var stored fold.Image
+	for left := cmp.Or(w.Table.MendBytes, mendBytes); len(rows) > 0; {
+		if left <= 0 && len(w.Truncates)+len(w.sweeps) == 0 {
+			w.Partial = true
+			return nil
 		}
-		byFile[l.entry.File] = append(byFile[l.entry.File], l)
-	}
-	r := w.partReader(missing)
-	left := cmp.Or(w.Table.MendBytes, mendBytes)
-	for _, file := range slices.Sorted(maps.Keys(byFile)) {
-		lacks := byFile[file]
-		slices.SortFunc(lacks, func(a, b *partialRow) int { return int(a.entry.Position() - b.entry.Position()) })
-		for f := w.Table.Index.File(file); len(lacks) > 0; {
-			if left <= 0 && len(w.Truncates)+len(w.sweeps) == 0 {
-				w.Partial = true
-				return nil
-			}
-			each := max(1, 8*f.Size/max(1, f.Rows)) // estimated size of a row in memory
-			n := int(min(int64(len(lacks)), max(16, left/each)))
-			read, err := w.fillFromFile(ctx, r, f, lacks[:n])
-			if err != nil {
+		n := 0
+		for estimate := int64(0); n < len(rows) && (estimate < left || n < 16); n++ {
+			f := w.Table.Index.File(rows[n].entry.File)
+			estimate += max(1, 8*f.Size/max(1, f.Rows)) // the size of a row in memory
+		}
+		fill := func(p partialRow, r *record.ImageReader, row int) error {
+			if err := r.Read(&stored, row); err != nil {
 				return err
 			}
-			left, lacks = left-read, lacks[n:]
+			left -= stored.Bytes()
+			w.fillRow(p, &stored)
+			return nil
 		}
+		if err := gather.ReadEach(ctx, w.Table, columns, rows[:n], partialRow.location, fill); err != nil {
+			return err
+		}
+		rows = rows[n:]
 	}
 	return nil
 }
 
-// fillFromFile completes partial rows from one file and returns the number of bytes read.
-func (w *Work) fillFromFile(ctx context.Context, r *partReader, f *index.File, lacks []*partialRow) (read int64, err error) {
-	rows := make([]int64, len(lacks))
-	for i, l := range lacks {
-		rows[i] = l.entry.Position()
-	}
-	rec, err := w.Table.Files().ReadRows(ctx, f.Path, r.names, r.sch, rows)
-	if err != nil {
-		return 0, err
-	}
-	for i, l := range lacks {
-		row, err := r.at(rec, i)
-		if err != nil {
-			return read, fmt.Errorf("row %d of %s: %w", rows[i], f.Path, err)
+func (p partialRow) location() (file uint32, row int64) { return p.entry.File, p.entry.Position() }
+
+// omittedColumns returns the names of the columns that any partial row lacks, and of those that describe their values.
+func (w *Work) omittedColumns() (names []string) {
+	cols := w.Table.Columns
+	for i := range cols.Source {
+		if slices.ContainsFunc(w.partialRows, func(p partialRow) bool { return fold.Unknown(&p.img.Vals[i]) }) {
+			names = append(names, cols.Schema.Fields[cols.Source[i].At].Name)
 		}
-		read += row.Bytes()
-		w.fillRow(l, row)
 	}
-	return read, nil
+	for _, name := range []string{evolve.ColSequence, evolve.ColRescued, evolve.ColCarried, evolve.ColDeleted} {
+		if cols.Schema.Index(name) >= 0 {
+			names = append(names, name)
+		}
+	}
+	return names
 }
 
 // fillRow completes a partial row from the row it replaces, and adds it to the commit.
-func (w *Work) fillRow(l *partialRow, row *fold.Image) {
+func (w *Work) fillRow(l partialRow, row *fold.Image) {
 	g := &w.Groups[l.group]
 	floor := fold.Stamp{}
 	if row.Deleted {
@@ -165,66 +157,4 @@ func (w *Work) fillRow(l *partialRow, row *fold.Image) {
 	}
 	w.Counts.Unfilled += l.img.BlankSince(floor)
 	w.UpsertImage(g.h, l.img, l.entry, true)
-}
-
-// partReader reads a subset of the columns of stored rows as images.
-type partReader struct {
-	columns *evolve.Columns
-	sch     schema.Schema
-	names   []string
-	cols    []int // source column index of each leading element of names
-	// Indexes of Sluice's own columns in names, or -1.
-	seq, rescued, carried, deleted int
-	img                            fold.Image // reused for each row
-}
-
-func (w *Work) partReader(columns []bool) *partReader {
-	r := &partReader{columns: w.Table.Columns, sch: w.Table.Columns.Schema}
-	r.img.Vals = make([]connectors.Value, len(columns))
-	for i, ok := range columns {
-		if ok {
-			r.names, r.cols = append(r.names, r.sch.Fields[w.Table.Columns.Source[i].At].Name), append(r.cols, i)
-		}
-	}
-	own := func(name string) int {
-		if r.sch.Index(name) < 0 {
-			return -1
-		}
-		r.names = append(r.names, name)
-		return len(r.names) - 1
-	}
-	r.seq, r.rescued, r.carried, r.deleted = own(evolve.ColSequence), own(evolve.ColRescued), own(evolve.ColCarried), own(evolve.ColDeleted)
-	return r
-}
-
-// at returns the image of a row, valid until the next call. Columns that were not read are absent.
-func (r *partReader) at(rec arrow.Record, row int) (*fold.Image, error) {
-	img := &r.img
-	clear(img.From)
-	*img = fold.Image{Vals: img.Vals, From: img.From}
-	for k, c := range r.cols {
-		img.Vals[c] = columnar.ValueAt(rec.Column(k), r.sch.Fields[r.columns.Source[c].At].Type, row)
-	}
-	text := func(col int) string {
-		if col < 0 || rec.Column(col).IsNull(row) {
-			return ""
-		}
-		return columnar.ValueAt(rec.Column(col), r.sch.Fields[r.sch.Index(r.names[col])].Type, row).Str
-	}
-	var err error
-	if img.Stamp, err = fold.Parse(text(r.seq)); err != nil {
-		return nil, fmt.Errorf("%s: %w", evolve.ColSequence, err)
-	}
-	if r.deleted >= 0 {
-		img.Deleted = columnar.ValueAt(rec.Column(r.deleted), schema.Of(schema.Boolean), row).Int == 1
-	}
-	for name, raw := range evolve.ParseRescue(text(r.rescued)) {
-		if i := r.columns.Named(name); i >= 0 {
-			img.SetRescue(i, raw)
-		}
-	}
-	if t := text(r.carried); t != "" {
-		return img, record.ReadCarried(r.columns, img, t)
-	}
-	return img, nil
 }

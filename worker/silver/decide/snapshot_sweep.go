@@ -3,13 +3,9 @@ package decide
 import (
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 
-	"github.com/RoaringBitmap/roaring/v2/roaring64"
-
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/columnar"
 	"sluice.io/sluice/worker/silver/fold"
 	"sluice.io/sluice/worker/silver/gather"
 	"sluice.io/sluice/worker/silver/index"
@@ -52,13 +48,21 @@ func (w *Work) sweepGhosts(ctx context.Context) error {
 			}
 			return true
 		})
+		// The index has neither the source table nor the commit time, which decides if positions do not follow commits.
 		n := 0
-		for _, o := range slices.Sorted(maps.Keys(byFile)) {
-			k, err := w.sweepFile(ctx, s, o, byFile[o])
-			if err != nil {
-				return fmt.Errorf("sweep ghost rows: %w", err)
+		if err := w.eachKey(ctx, byFile, func(k *record.Key) {
+			if k.Stamp.Pos == "" || !w.takes(of, k) || w.inSnapshot(k.Hash, of) {
+				return
 			}
-			n += k
+			n++
+			gone := w.ghostEnd(of)
+			if w.Table.Soft() {
+				gone.Image = &fold.Image{Meta: fold.Meta{Op: 'd', TsUs: gather.Micros(s.Change), EventID: s.Change.Record.EventID()}}
+			}
+			c := w.markReplayed(k.Hash)
+			c.extra = append(c.extra, gone)
+		}); err != nil {
+			return fmt.Errorf("sweep ghost rows: %w", err)
 		}
 		// A row that an insert shadowed, and that was gone by the time of the snapshot, no longer shares the key.
 		for _, h := range w.sharedKeys() {
@@ -66,7 +70,7 @@ func (w *Work) sweepGhosts(ctx context.Context) error {
 			c.extra = append(c.extra, w.TruncateEvent(of))
 		}
 		if n > 0 {
-			w.Table.Log.Info("rows that a complete snapshot did not bring are gone from the source", "keys", n,
+			w.Table.Log.Info("removed rows that a complete snapshot does not contain", "keys", n,
 				"snapshot", s.Change.Record.EventID())
 		}
 	}
@@ -112,44 +116,4 @@ func (w *Work) inSnapshot(h fold.Hash, s *state.Truncate) bool {
 		}
 	}
 	return false
-}
-
-// sweepFile adds deletes for the ghosts among the given rows of a file, and returns their number. It reads each row's source table, exact
-// stamp and commit time. If positions do not follow commits, the time shows whether the row is newer than the snapshot.
-func (w *Work) sweepFile(ctx context.Context, s *gather.Truncate, o uint32, bits *roaring64.Bitmap) (int, error) {
-	f := w.Table.Index.File(o)
-	rows := make([]int64, 0, bits.GetCardinality())
-	for it := bits.Iterator(); it.HasNext(); {
-		rows = append(rows, int64(it.Next()))
-	}
-	sch := w.Table.Snap.Schema()
-	r := record.NewKeyReader(sch, w.Table.Identity())
-	k := len(r.Columns)
-	cols := append(r.Columns, provenanceColumns(sch)...)
-	rec, err := w.Table.Files().ReadRows(ctx, f.Path, cols, sch, rows)
-	if err != nil {
-		return 0, err
-	}
-	defer rec.Release()
-	n := 0
-	of := w.StateTruncate(s)
-	for i, row := range rows {
-		key, err := r.Key(columnar.Batch{Record: rec}, i)
-		if err != nil {
-			return n, fmt.Errorf("row %d of %s: %w", row, f.Path, err)
-		}
-		topic, table, ts := provenance(rec.Columns()[k:len(cols)], i)
-		if key.Stamp.Pos == "" || fold.Compare(s.Stamp, key.Stamp) <= 0 || !w.OfRows(of, topic, table) || !of.Takes(key.Stamp, ts) ||
-			w.inSnapshot(key.Hash, of) {
-			continue
-		}
-		n++
-		gone := w.ghostEnd(of)
-		if w.Table.Soft() {
-			gone.Image = &fold.Image{Meta: fold.Meta{Op: 'd', TsUs: gather.Micros(s.Change), EventID: s.Change.Record.EventID()}}
-		}
-		c := w.markReplayed(key.Hash)
-		c.extra = append(c.extra, gone)
-	}
-	return n, nil
 }

@@ -6,12 +6,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/apache/arrow/go/v17/arrow"
-
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/columnar"
-	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/fold"
 	"sluice.io/sluice/worker/silver/gather"
 	"sluice.io/sluice/worker/silver/index"
@@ -130,15 +125,8 @@ func (w *Work) replayTruncates(ctx context.Context) error {
 		}
 		return true
 	})
-	r := record.NewKeyReader(w.Table.Snap.Schema(), w.Table.Identity())
-	for _, o := range slices.Sorted(maps.Keys(cutOff)) {
-		f, rows := w.Table.Index.File(o), cutOff[o]
-		if err := w.Table.Files().Keys(ctx, r, f.Path, func(row int64) bool { return rows.Contains(uint64(row)) }, func(k *record.Key) error {
-			hashes = append(hashes, k.Hash)
-			return nil
-		}); err != nil {
-			return fmt.Errorf("truncate: find the rows with values carried over: %w", err)
-		}
+	if err := w.eachKey(ctx, cutOff, func(k *record.Key) { hashes = append(hashes, k.Hash) }); err != nil {
+		return fmt.Errorf("truncate: find the rows with carried values: %w", err)
 	}
 	slices.SortFunc(hashes, fold.ByHash)
 	for _, h := range slices.Compact(hashes) {
@@ -201,52 +189,44 @@ func (w *Work) stateTruncates() []*state.Truncate {
 	return out
 }
 
-// truncateByScan finds the truncated rows by reading the sequence and provenance of every row.
+// truncateByScan finds the truncated rows by reading the key and origin of every row.
 func (w *Work) truncateByScan(ctx context.Context) error {
-	sch := w.Table.Snap.Schema()
-	cols := append([]string{evolve.ColSequence}, provenanceColumns(sch)...)
-	truncs := w.stateTruncates()
+	r, truncates := w.keyReader(), w.stateTruncates()
 	for _, o := range w.Table.IndexedFiles() {
-		path := w.Table.Index.File(o).Path
-		file, err := w.Table.Files().Open(ctx, path)
-		if err != nil {
+		if err := w.Table.Files().Keys(ctx, r, w.Table.Index.File(o).Path, nil, func(k *record.Key) error {
+			if slices.ContainsFunc(truncates, func(t *state.Truncate) bool {
+				return w.takes(t, k) || t.Stamp.Pos == "" && w.OfRows(t, k.Topic, k.Source)
+			}) {
+				w.truncatedRows.add(o, k.Row)
+			}
+			return nil
+		}); err != nil {
 			return err
-		}
-		for b, err := range file.Read(ctx, columnar.ReadOptions{Columns: cols, Target: &sch}) {
-			if err != nil {
-				return fmt.Errorf("read %s: %w", path, err)
-			}
-			for i := range int(b.Record.NumRows()) {
-				st, err := fold.Parse(columnar.ValueAt(b.Record.Column(0), schema.Of(schema.Binary), i).Str)
-				if err != nil {
-					return fmt.Errorf("row %d of %s: %w", b.FirstRow+int64(i), path, err)
-				}
-				topic, table, us := provenance(b.Record.Columns()[1:len(cols)], i)
-				for _, t := range truncs {
-					if w.OfRows(t, topic, table) && (t.Stamp.Pos == "" || fold.Compare(t.Stamp, st) > 0 && t.Takes(st, us)) {
-						w.truncatedRows.add(o, b.FirstRow+int64(i))
-					}
-				}
-			}
 		}
 	}
 	return nil
 }
 
-// provenanceColumns returns the names of the columns that provenance needs.
-func provenanceColumns(sch schema.Schema) []string {
-	cols := []string{evolve.ColEventID, evolve.ColTimestamp}
-	if sch.Index(evolve.ColSource) >= 0 {
-		cols = append(cols, evolve.ColSource)
-	}
-	return cols
+// takes reports whether a truncate or a complete snapshot applies to a stored row, and is newer.
+func (w *Work) takes(t *state.Truncate, k *record.Key) bool {
+	return fold.Compare(k.Stamp, t.Stamp) < 0 && w.OfRows(t, k.Topic, k.Source) && t.Takes(k.Stamp, k.Us)
 }
 
-// provenance returns a row's topic, its source table if the row names one, and its commit time in µs.
-func provenance(cols []arrow.Array, row int) (topic, table string, us int64) {
-	topic = record.EventTopic(columnar.ValueAt(cols[0], schema.Of(schema.String), row).Str)
-	if len(cols) > 2 {
-		table = record.SourceKey(columnar.ValueAt(cols[2], schema.Of(schema.String), row).Str)
+func (w *Work) keyReader() *record.KeyReader {
+	return record.NewKeyReader(w.Table.Snap.Schema(), w.Table.Identity()).WithOrigin()
+}
+
+// eachKey calls do with the key and origin of each of the rows.
+func (w *Work) eachKey(ctx context.Context, rows rowSet, do func(*record.Key)) error {
+	r := w.keyReader()
+	for _, o := range slices.Sorted(maps.Keys(rows)) {
+		at := make([]int64, 0, rows[o].GetCardinality())
+		for it := rows[o].Iterator(); it.HasNext(); {
+			at = append(at, int64(it.Next()))
+		}
+		if err := w.Table.Files().KeysAt(ctx, r, w.Table.Index.File(o).Path, at, func(k *record.Key) error { do(k); return nil }); err != nil {
+			return err
+		}
 	}
-	return topic, table, columnar.ValueAt(cols[1], schema.Of(schema.Timestamp), row).Int
+	return nil
 }

@@ -70,7 +70,7 @@ func (w *Gatherer) Image(c *connectors.Change, row, key connectors.Row) *fold.Im
 			if c.Omitted == connectors.OmittedNull {
 				img.Vals[i] = null
 			} else if c.Omitted == connectors.OmittedGone && plan.Whole {
-				img.Vals[i] = *w.Table.RowWriter().Untold(i)
+				img.Vals[i] = *w.Table.RowWriter().Default(i)
 			}
 			continue
 		}

@@ -4,70 +4,66 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 
-	"sluice.io/sluice/worker/silver/fold"
+	"sluice.io/sluice/internal/guard"
+	"sluice.io/sluice/worker/silver/known"
 	"sluice.io/sluice/worker/silver/record"
 )
 
-// Images reads whole rows of a file. The table's columns are those before this merge; columns that it adds are NULL.
-func (w *Gatherer) Images(ctx context.Context, file uint32, rows []int64) ([]*fold.Image, error) {
-	return readAll(ctx, w, file, rows, (*record.ImageReader).Image)
-}
+// readers is the number of files that ReadEach reads at a time. On an object store each takes several round trips.
+const readers = 8
 
-// Versions reads whole rows of a history.
-func (w *Gatherer) Versions(ctx context.Context, file uint32, rows []int64) ([]fold.Version, error) {
-	return readAll(ctx, w, file, rows, (*record.ImageReader).Version)
-}
-
-func readAll[R any](ctx context.Context, w *Gatherer, file uint32, rows []int64,
-	read func(*record.ImageReader, int) (R, error)) ([]R, error) {
-	path := w.Table.Index.File(file).Path
-	rec, err := w.Table.Files().ReadRows(ctx, path, nil, w.Table.Columns.Schema, rows)
-	if err != nil {
-		return nil, err
-	}
-	r := record.NewImageReader(rec, w.Table.Columns, w.Table.State.Topics)
-	out := make([]R, len(rows))
-	for i := range out {
-		if out[i], err = read(r, i); err != nil {
-			return nil, fmt.Errorf("row %d of %s: %w", rows[i], path, err)
-		}
-	}
-	return out, nil
-}
-
-// ReadEach reads the table row of each item and passes both to use, in order of file and row. It calls read once per file.
-func ReadEach[T, R any](ctx context.Context, items []T, locate func(T) (file uint32, row int64),
-	read func(ctx context.Context, file uint32, rows []int64) ([]R, error), use func(T, R)) error {
+// ReadEach reads the stored row of each item, and calls use with both in order of file and row. If columns is not nil, it reads only
+// those. Columns that the running merge adds are NULL.
+func ReadEach[T any](ctx context.Context, t *known.Table, columns []string, items []T, locate func(T) (file uint32, row int64),
+	use func(item T, r *record.ImageReader, row int) error) error {
 	type request struct {
+		file uint32
 		row  int64
 		item int
 	}
-	byFile := map[uint32][]request{}
+	type fileRead struct {
+		path     string
+		requests []request
+		rows     []int64 // without duplicates
+		reader   *record.ImageReader
+	}
+	requests := make([]request, len(items))
 	for i, item := range items {
 		file, row := locate(item)
-		byFile[file] = append(byFile[file], request{row, i})
+		requests[i] = request{file, row, i}
 	}
-	for _, file := range slices.Sorted(maps.Keys(byFile)) {
-		requests := byFile[file]
-		slices.SortFunc(requests, func(a, b request) int { return cmp.Compare(a.row, b.row) })
-		rows := make([]int64, len(requests))
-		for i, r := range requests {
-			rows[i] = r.row
+	slices.SortFunc(requests, func(a, b request) int { return cmp.Or(cmp.Compare(a.file, b.file), cmp.Compare(a.row, b.row)) })
+	var reads []*fileRead
+	g, ctx := guard.WithContext(ctx)
+	g.SetLimit(readers)
+	for files := t.Files(); len(requests) > 0; {
+		f, n := &fileRead{path: t.Index.File(requests[0].file).Path}, 0
+		for ; n < len(requests) && requests[n].file == requests[0].file; n++ {
+			f.rows = append(f.rows, requests[n].row)
 		}
-		rows = slices.Compact(rows)
-		results, err := read(ctx, file, rows)
-		if err != nil {
+		f.rows, f.requests, requests, reads = slices.Compact(f.rows), requests[:n], requests[n:], append(reads, f)
+		g.Go(func() error {
+			rec, err := files.ReadRows(ctx, f.path, columns, t.Columns.Schema, f.rows)
+			if err == nil {
+				f.reader = record.NewImageReader(rec, columns, t.Columns, t.State.Topics)
+			}
 			return err
-		}
+		})
+	}
+	if err := g.Wait(); err != nil {
+		return err
+	}
+	for _, f := range reads {
 		k := 0
-		for _, r := range requests {
-			for rows[k] != r.row {
+		for _, r := range f.requests {
+			for f.rows[k] != r.row {
 				k++
 			}
-			use(items[r.item], results[k])
+			if err := use(items[r.item], f.reader, k); err != nil {
+				return fmt.Errorf("row %d of %s: %w", r.row, f.path, err)
+			}
 		}
 	}
 	return nil

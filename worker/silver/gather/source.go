@@ -30,7 +30,7 @@ func (w *Gatherer) SourceOf(c *connectors.Change) string {
 // sourceName formats a source table for messages.
 func sourceName(s *connectors.Source) string {
 	if s == nil {
-		return "a table that is not told"
+		return "an unnamed table"
 	}
 	return strings.Join(slices.DeleteFunc([]string{s.DB, s.Schema, s.Table}, func(n string) bool { return n == "" }), ".")
 }
@@ -69,7 +69,7 @@ func (w *Gatherer) topic(name string) state.Topic {
 
 // ExplicitTable returns the source table that a row must store, or "" if its topic implies it.
 func (w *Gatherer) ExplicitTable(topic, table string) string {
-	return record.Topics(w.State.Topics).Told(topic, table)
+	return record.Topics(w.State.Topics).Explicit(topic, table)
 }
 
 // ExplicitTableOf is ExplicitTable for an image.

@@ -79,8 +79,8 @@ func plainText(s string) bool {
 	return true
 }
 
-// ReadCarried parses a row's _cdc_carried value into img.
-func ReadCarried(cols *evolve.Columns, img *fold.Image, text string) error {
+// readCarried parses a row's _cdc_carried value into img.
+func readCarried(cols *evolve.Columns, img *fold.Image, text string) error {
 	if readPlain(cols, img, text) {
 		return nil
 	}
@@ -109,7 +109,7 @@ func ReadCarried(cols *evolve.Columns, img *fold.Image, text string) error {
 	return nil
 }
 
-// readPlain is the fast path of ReadCarried, for the output of carriedJSON for a row without a key change. It returns false for
+// readPlain is the fast path of readCarried, for the output of carriedJSON for a row without a key change. It returns false for
 // anything else.
 func readPlain(cols *evolve.Columns, img *fold.Image, text string) bool {
 	rest, ok := strings.CutPrefix(text, `{"columns":{"`)

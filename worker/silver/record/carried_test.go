@@ -43,7 +43,7 @@ func TestCarriedText(t *testing.T) {
 			t.Errorf("got %s\nwant %s", text, b)
 		}
 		var back fold.Image
-		err = ReadCarried(cols, &back, text)
+		err = readCarried(cols, &back, text)
 		same := maps.Equal(back.From, img.From) && back.Origin == img.Origin && back.Doubt == img.Doubt && back.Took == img.Took
 		if err != nil || !same {
 			t.Errorf("%s is read as %+v, %v", text, back, err)
@@ -62,7 +62,7 @@ func TestGuessOfTheFirstRelease(t *testing.T) {
 		Columns: map[string][]byte{"taken": at("1").Append(nil), "later": at("3").Append(nil)}})
 	var img fold.Image
 	if err == nil {
-		err = ReadCarried(cols, &img, string(text))
+		err = readCarried(cols, &img, string(text))
 	}
 	if want := (map[int]fold.Stamp{0: {}, 1: at("3")}); err != nil || !maps.Equal(img.From, want) || !img.Doubtful() {
 		t.Errorf("%s is read as %+v, %v", text, img, err)

@@ -2,6 +2,7 @@ package record
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/apache/arrow/go/v17/arrow"
 
@@ -12,7 +13,7 @@ import (
 	"sluice.io/sluice/worker/silver/fold"
 )
 
-// ImageReader reads row images from a record that has all columns of the table.
+// ImageReader reads row images from a record.
 type ImageReader struct {
 	cols   *evolve.Columns
 	topics Topics
@@ -38,14 +39,18 @@ func (c column) value(row int) connectors.Value {
 func (c column) text(row int) string { return c.value(row).Str }
 func (c column) int(row int) int64   { return c.value(row).Int }
 
-// NewImageReader returns a reader of a record with the columns cols, in the order of their schema.
-func NewImageReader(rec arrow.Record, cols *evolve.Columns, topics Topics) *ImageReader {
+// NewImageReader returns a reader of a record with the named columns of cols.Schema or, if names is nil, with all of them.
+func NewImageReader(rec arrow.Record, names []string, cols *evolve.Columns, topics Topics) *ImageReader {
 	sch := cols.Schema
-	at := func(i int) column {
-		if i < 0 || i >= int(rec.NumCols()) {
+	at := func(field int) column {
+		i := field
+		if names != nil && field >= 0 {
+			i = slices.Index(names, sch.Fields[field].Name)
+		}
+		if i < 0 {
 			return column{}
 		}
-		return column{rec.Column(i), sch.Fields[i].Type}
+		return column{rec.Column(i), sch.Fields[field].Type}
 	}
 	own := func(name string) column { return at(sch.Index(name)) }
 	r := &ImageReader{cols: cols, topics: topics, source: make([]column, len(cols.Source)),
@@ -58,32 +63,48 @@ func NewImageReader(rec arrow.Record, cols *evolve.Columns, topics Topics) *Imag
 	return r
 }
 
+// Stamp returns the stamp of a row.
+func (r *ImageReader) Stamp(row int) (fold.Stamp, error) {
+	s, err := fold.Parse(r.seq.text(row))
+	if err != nil {
+		return s, fmt.Errorf("%s: %w", evolve.ColSequence, err)
+	}
+	return s, nil
+}
+
 // Image returns the image of a row.
 func (r *ImageReader) Image(row int) (*fold.Image, error) {
-	img := &fold.Image{Vals: make([]connectors.Value, len(r.source))}
-	for i := range r.source {
-		img.Vals[i] = r.source[i].value(row)
+	img := &fold.Image{}
+	return img, r.Read(img, row)
+}
+
+// Read is like Image, but reuses the memory of img. Source columns that the record does not have are absent.
+func (r *ImageReader) Read(img *fold.Image, row int) (err error) {
+	clear(img.From)
+	*img = fold.Image{Vals: slices.Grow(img.Vals[:0], len(r.source)), From: img.From, Deleted: r.deleted.int(row) == 1,
+		Meta: fold.Meta{EventID: r.event.text(row), TsUs: r.ts.int(row)}}
+	for _, c := range r.source {
+		var v connectors.Value
+		if c.from != nil {
+			v = c.value(row)
+		}
+		img.Vals = append(img.Vals, v)
 	}
-	var err error
-	if img.Stamp, err = fold.Parse(r.seq.text(row)); err != nil {
-		return nil, fmt.Errorf("%s: %w", evolve.ColSequence, err)
+	if img.Stamp, err = r.Stamp(row); err != nil {
+		return err
 	}
 	if op := r.op.text(row); op != "" {
 		img.Meta.Op = op[0]
 	}
-	img.Meta.EventID, img.Meta.TsUs = r.event.text(row), r.ts.int(row)
 	img.Table = r.topics.TableOf(EventTopic(img.Meta.EventID), SourceKey(r.table.text(row)))
 	if img.Stamp.Pos == "" && img.Meta.EventID != "" {
 		img.Stamp.Ts = img.Meta.TsUs
 	}
-	img.Deleted = r.deleted.int(row) == 1
 	readRescued(r.cols, img, r.rescued.text(row))
 	if t := r.carried.text(row); t != "" {
-		if err := ReadCarried(r.cols, img, t); err != nil {
-			return nil, err
-		}
+		return readCarried(r.cols, img, t)
 	}
-	return img, nil
+	return nil
 }
 
 // Version returns a row of a history.

@@ -35,10 +35,10 @@ type Key struct {
 	// Ended and End say, in a history, whether the version has ended and by which event.
 	Ended bool
 	End   fold.Stamp
-	// Event and Source are the event that wrote the row and the source table that the row names. They require TellSource.
-	Event, Source string
-	// Us is the row's source commit time in µs. It requires TellTime.
-	Us int64
+	// Topic and Source are the topic of the event that wrote the row and the source table that the row names, and Us is its source
+	// commit time in µs. They require WithOrigin.
+	Topic, Source string
+	Us            int64
 }
 
 // KeyReader reads the keys of rows from records.
@@ -111,7 +111,7 @@ func NewKeyReader(sch schema.Schema, id Identity) *KeyReader {
 	r.own.carried, r.own.end, r.own.rescued = r.add(evolve.ColCarried), r.add(evolve.ColEndSequence), r.add(evolve.ColRescued)
 	if !id.Keyed() && (len(id.Topics) > 1 || sch.Index(evolve.ColSource) >= 0) {
 		r.apart = true
-		r.TellSource()
+		r.WithOrigin()
 	}
 	return r
 }
@@ -132,17 +132,12 @@ func (r *KeyReader) add(name string) int {
 	return len(r.Columns) - 1
 }
 
-// TellTime makes r fill in Key.Us.
-func (r *KeyReader) TellTime() { r.own.time = r.add(evolve.ColTimestamp) }
-
-// TellSource makes r fill in Key.Event and Key.Source.
-func (r *KeyReader) TellSource() {
+// WithOrigin makes r fill in Key.Topic, Key.Source and Key.Us.
+func (r *KeyReader) WithOrigin() *KeyReader {
 	if r.own.event < 0 {
-		r.own.event = r.add(evolve.ColEventID)
+		r.own.event, r.own.source, r.own.time = r.add(evolve.ColEventID), r.add(evolve.ColSource), r.add(evolve.ColTimestamp)
 	}
-	if r.own.source < 0 {
-		r.own.source = r.add(evolve.ColSource)
-	}
+	return r
 }
 
 // bind makes rec the current record.
@@ -200,16 +195,11 @@ func (r *KeyReader) Key(b columnar.Batch, i int) (*Key, error) {
 		r.buf = r.appendKey(r.buf, n, &v, rescued)
 	}
 	if r.own.event >= 0 {
-		k.Event = r.value(r.own.event, i).Str
-	}
-	if r.has(r.own.source, i) {
-		k.Source = SourceKey(r.value(r.own.source, i).Str)
-	}
-	if r.own.time >= 0 {
+		k.Topic, k.Source = EventTopic(r.value(r.own.event, i).Str), SourceKey(r.value(r.own.source, i).Str)
 		k.Us = r.value(r.own.time, i).Int
 	}
 	if r.apart {
-		r.buf = r.id.Topics.AppendSource(r.buf, EventTopic(k.Event), k.Source)
+		r.buf = r.id.Topics.AppendSource(r.buf, k.Topic, k.Source)
 	}
 	k.Hash = fold.Sum(r.buf)
 	seq := ""

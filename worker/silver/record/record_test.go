@@ -80,7 +80,7 @@ func TestImagesComeBack(t *testing.T) {
 			img.Table = "first"
 		}
 		rec := write(t, cols, []record.Row{r})
-		got, err := record.NewImageReader(rec, cols, topics).Image(0)
+		got, err := record.NewImageReader(rec, nil, cols, topics).Image(0)
 		if err != nil {
 			t.Fatalf("%s: %v", name, err)
 		}

@@ -33,6 +33,9 @@ func SourceText(key string) string {
 
 // SourceKey is the inverse of SourceText. For any other text it returns a key that no source table has.
 func SourceKey(text string) string {
+	if text == "" {
+		return ""
+	}
 	var parts []string
 	for rest, more := text, true; more; {
 		var part string
@@ -84,18 +87,18 @@ func (t Topics) Of(name string) state.Topic {
 	return state.Topic{Name: name}
 }
 
-// Told returns the source table that a row must name explicitly, or "" if its topic implies it.
-func (t Topics) Told(topic, table string) string {
+// Explicit returns the source table that a row must name explicitly, or "" if its topic implies it.
+func (t Topics) Explicit(topic, table string) string {
 	if x := t.Of(topic); x.Table == table && !x.Mixed {
 		return ""
 	}
 	return table
 }
 
-// TableOf returns a row's source table: told if the row names one, otherwise the one its topic implies, or "" if unknown.
-func (t Topics) TableOf(topic, told string) string {
-	if told != "" {
-		return told
+// TableOf returns a row's source table: explicit if the row names one, otherwise the one its topic implies, or "" if unknown.
+func (t Topics) TableOf(topic, explicit string) string {
+	if explicit != "" {
+		return explicit
 	}
 	if x := t.Of(topic); !x.Mixed {
 		return x.Table
@@ -106,8 +109,8 @@ func (t Topics) TableOf(topic, told string) string {
 // AppendSource appends the source table to the hash input of a keyless row, unless it is the table's first source table. A
 // removal must match a row of its own source table, because truncates and snapshots affect only one source table and positions
 // in different logs are not comparable.
-func (t Topics) AppendSource(dst []byte, topic, told string) []byte {
-	table := told
+func (t Topics) AppendSource(dst []byte, topic, explicit string) []byte {
+	table := explicit
 	if table == "" {
 		if x := t.Of(topic); x.Apart {
 			table = x.Table

@@ -123,7 +123,7 @@ func (w *Writer) Cell(r *Row, col int) *connectors.Value {
 		if col < len(r.Image.Vals) {
 			return &r.Image.Vals[col]
 		}
-		return w.Untold(col)
+		return w.Default(col)
 	}
 	if r.plan == nil {
 		r.plan = w.Columns.Plan(r.Change.After)
@@ -134,13 +134,13 @@ func (w *Writer) Cell(r *Row, col int) *connectors.Value {
 	case s == evolve.LeftOut, r.Change.Omitted == connectors.OmittedNull:
 		return &null
 	}
-	return w.Untold(col)
+	return w.Default(col)
 }
 
 var null = connectors.NullValue()
 
-// Untold returns the value of a column that a row omits: the column's default, or NULL. If the default cannot be evaluated, Write fails.
-func (w *Writer) Untold(col int) *connectors.Value {
+// Default returns the value of a column that a row omits: the column's default, or NULL. If the default cannot be evaluated, Write fails.
+func (w *Writer) Default(col int) *connectors.Value {
 	c := &w.Columns.Source[col]
 	if !c.Default {
 		return &null

@@ -183,7 +183,7 @@ func (p *player) leave(l *Line, e *Event, img *fold.Image) {
 		return
 	}
 	d := &Departure{To: e.To, Change: e.Origin(l.Key), By: e, Row: img, final: true}
-	if d.Partial = !l.now.complete; d.Partial || p.Versions {
+	if d.Partial = !l.now.complete; d.Partial || p.Versions || e.Kind == Stored {
 		d.since = l.now.since
 	}
 	if n := len(l.Left); img == nil && n > 0 && l.Left[n-1].To == fold.Elsewhere && fold.Compare(l.Left[n-1].By.Stamp, l.Stamp) == 0 {
