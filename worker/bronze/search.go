@@ -11,6 +11,7 @@ import (
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/delta/optimize"
 	deltarows "sluice.io/sluice/connectors/delta/rows"
+	"sluice.io/sluice/connectors/schema"
 )
 
 // SearchOptions select the records for Search.
@@ -20,8 +21,8 @@ type SearchOptions struct {
 	// Key reports whether records with the key of a record are wanted. It is called once for each key, with a record
 	// that has topic, key and the key's schema. nil: all records.
 	Key func(*connectors.Record) bool
-	// Sure declares that a record's key is always that of its row. Otherwise that is assumed only for files in which
-	// all records are Debezium envelopes, since other formats may have the key in the value.
+	// Sure declares that a record's key is always that of its row. Otherwise that is assumed only for
+	// Debezium envelopes, since other formats may have the key in the value.
 	Sure bool
 }
 
@@ -116,7 +117,7 @@ func (x *search) file(ctx context.Context, a *delta.Add, yield func(Found, error
 
 // rows returns the wanted rows of a file.
 func (x *search) rows(ctx context.Context, f *columnar.File, live func(int64) bool) (rows []int64, err error) {
-	if x.o.Key == nil || !x.o.Sure && !envelopes(f) {
+	if x.o.Key == nil {
 		for row := range f.NumRows() {
 			if live(row) {
 				rows = append(rows, row)
@@ -125,10 +126,17 @@ func (x *search) rows(ctx context.Context, f *columnar.File, live func(int64) bo
 		return rows, nil
 	}
 	target := bronzeSchema
-	text := func(b columnar.Batch, col, row int, name string) string {
-		return columnar.ValueAt(b.Record.Column(col), target.Fields[target.Index(name)].Type, row).Str
-	}
 	columns := []string{"kafka_key", "topic", keySchemaColumn}
+	if !x.o.Sure && !envelopes(f) {
+		columns = append(columns, target.Fields[colKafkaValue].Name)
+	}
+	var types []schema.Type
+	for _, name := range columns {
+		types = append(types, target.Fields[target.Index(name)].Type)
+	}
+	text := func(b columnar.Batch, col, row int) string {
+		return columnar.ValueAt(b.Record.Column(col), types[col], row).Str
+	}
 	for b, err := range f.Read(ctx, columnar.ReadOptions{Columns: columns, Target: &target}) {
 		if err != nil {
 			return nil, err
@@ -139,14 +147,14 @@ func (x *search) rows(ctx context.Context, f *columnar.File, live func(int64) bo
 			if !live(b.FirstRow + int64(i)) {
 				continue
 			}
-			k := askedKey{text(b, 1, i, "topic"), text(b, 0, i, "kafka_key"), text(b, 2, i, keySchemaColumn)}
+			k := askedKey{text(b, 1, i), text(b, 0, i), text(b, 2, i)}
 			if k.key == "" {
 				yes = true
 			} else if k != last {
 				yes = x.wantedKey(k)
 			}
 			last = k
-			if yes {
+			if yes || len(columns) > 3 && !b.Record.Column(3).IsNull(i) { // only an envelope is stored without its value
 				rows = append(rows, b.FirstRow+int64(i))
 			}
 		}

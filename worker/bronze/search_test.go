@@ -14,7 +14,8 @@ import (
 	"sluice.io/sluice/connectors/store/mem"
 )
 
-// TestSearchAsksByTopic: topics that share a table may have equal keys beside each other.
+// TestSearchAsksByTopic: topics that share a table may have equal keys beside each other. A record whose value is stored may
+// have its key there, and is wanted unless the format rules that out. The others in its file are still chosen by their keys.
 func TestSearchAsksByTopic(t *testing.T) {
 	t.Parallel()
 	ctx := t.Context()
@@ -23,7 +24,7 @@ func TestSearchAsksByTopic(t *testing.T) {
 		t.Fatal(err)
 	}
 	b := columnar.NewBuilder(bronzeSchema)
-	for _, topic := range []string{"a", "b", "b", "a"} {
+	for row, topic := range []string{"a", "b", "b", "a"} {
 		for i, f := range bronzeSchema.Fields {
 			v := connectors.NullValue()
 			switch f.Name {
@@ -31,6 +32,10 @@ func TestSearchAsksByTopic(t *testing.T) {
 				v = connectors.Text(topic)
 			case "kafka_key":
 				v = connectors.Bytes("k")
+			case "kafka_value":
+				if row == 3 {
+					v = connectors.Bytes("not an envelope")
+				}
 			}
 			if err := b.Append(i, v); err != nil {
 				t.Fatal(f.Name, err)
@@ -46,9 +51,11 @@ func TestSearchAsksByTopic(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	x := &search{o: SearchOptions{Sure: true, Key: func(r *connectors.Record) bool { return r.Topic == "b" }}, asked: map[askedKey]bool{}}
-	got, err := x.rows(ctx, f, func(int64) bool { return true })
-	if err != nil || !slices.Equal(got, []int64{1, 2}) {
-		t.Errorf("the rows of topic b are %v, %v", got, err)
+	for sure, want := range map[bool][]int64{true: {1, 2}, false: {1, 2, 3}} {
+		x := &search{o: SearchOptions{Sure: sure, Key: func(r *connectors.Record) bool { return r.Topic == "b" }}, asked: map[askedKey]bool{}}
+		got, err := x.rows(ctx, f, func(int64) bool { return true })
+		if err != nil || !slices.Equal(got, want) {
+			t.Errorf("sure %t: the rows of topic b are %v, want %v: %v", sure, got, want, err)
+		}
 	}
 }
