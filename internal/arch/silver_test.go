@@ -1,0 +1,54 @@
+package arch
+
+import (
+	"go/ast"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// silverOrder lists the packages of the merge from the top down, like worker/silver/DESIGN.md. Each imports only those after it.
+var silverOrder = []string{"", "decide", "bag", "gather", "known", "replay",
+	"admin", "progress", "draft", "upkeep", "follow", "table", "record", "index", "state", "evolve", "fold"}
+
+const (
+	maxSilverLines  = 4000 // of a package, without tests
+	maxSilverFields = 15   // of a struct
+)
+
+// silverRank returns the index in silverOrder of a folder or import path, or -1. ok is false if it is not a part of silver.
+func silverRank(path string) (rank int, ok bool) {
+	_, rest, ok := strings.Cut(path, "worker/silver")
+	return slices.Index(silverOrder, strings.TrimPrefix(rest, "/")), ok
+}
+
+func TestSilverStaysReadable(t *testing.T) {
+	lines := map[string]int{}
+	for _, s := range sources(t) {
+		rank, ok := silverRank(s.pkg)
+		if !ok || s.test || s.pkg == "worker/silver/bench" {
+			continue
+		}
+		if lines[s.pkg] += s.lines; rank < 0 {
+			t.Errorf("%s has no place in silverOrder: add it there and to worker/silver/DESIGN.md.", s.pkg)
+		}
+		for _, path := range imports(s) {
+			if other, ok := silverRank(path); ok && other <= rank {
+				t.Errorf("%s imports %s, which is above it.", s.path, path)
+			}
+		}
+		ast.Inspect(s.file, func(n ast.Node) bool {
+			if spec, ok := n.(*ast.TypeSpec); ok {
+				if x, ok := spec.Type.(*ast.StructType); ok && x.Fields.NumFields() > maxSilverFields {
+					t.Errorf("%s: %s has %d fields, more than %d: split it by purpose.", s.path, spec.Name, x.Fields.NumFields(), maxSilverFields)
+				}
+			}
+			return true
+		})
+	}
+	for pkg, n := range lines {
+		if n > maxSilverLines {
+			t.Errorf("%s has %d lines, more than %d: move one of its jobs to a package of its own.", pkg, n, maxSilverLines)
+		}
+	}
+}
