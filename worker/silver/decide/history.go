@@ -17,7 +17,7 @@ import (
 
 // A history (silver.scd.type=2) has a row for each version of a key, with the period in which it was current. A merge reads the versions
 // that a change affects, nearly always just the newest, replays them with the change, and writes those that differ. The rows hold almost
-// all that a later replay needs. The state adds only deletes that found no row, truncates, and key changes that carried values over.
+// all that a later replay needs. The state adds only truncates and pending events: deletes that found no row, and key changes.
 
 // lifetime holds the fields that a version has in addition to a current row.
 type lifetime struct {
@@ -457,7 +457,7 @@ func (w *Work) truncateApplies(t *state.Truncate, g *historyKey) bool {
 	return false
 }
 
-// beforeWindow reports whether a stored delete is older than everything that may change, so that it still ends nothing.
+// beforeWindow reports whether a pending delete is older than everything that may change, so that it still ends nothing.
 func (w *Work) beforeWindow(g *historyKey, at fold.Stamp) bool {
 	return g.base != nil && fold.Compare(at, w.txFloor(g)) < 0
 }

@@ -103,7 +103,7 @@ func (w *Work) unmatchedEvents(g *historyKey) (events []state.Event) {
 			since[p.Stamp.Seq()] = p.AtMs
 		}
 	}
-	for _, e := range g.line.Lost {
+	for _, e := range g.line.Unmatched {
 		atMs, ok := since[e.Stamp.Seq()]
 		if !ok {
 			atMs = g.atMs

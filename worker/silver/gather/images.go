@@ -208,6 +208,9 @@ func (w *Gatherer) ToRow(img *fold.Image, omittable bool) *state.Row {
 	omittable = omittable && !w.Table.Compressed && !w.Table.Columns.CarriesAbsent()
 	r := &state.Row{Stamp: img.Stamp, Meta: img.Meta, Table: w.ExplicitTableOf(img),
 		Origin: img.Origin, Deleted: img.Deleted, Doubt: img.Doubt}
+	n := len(img.Vals)
+	r.Names, r.Values = make([]string, 0, n), make([]connectors.Value, 0, n)
+	r.Rescue, r.From = make([]string, 0, n), make([]*fold.Stamp, 0, n)
 	for i := range img.Vals {
 		col := &w.Table.Columns.Source[i]
 		if omittable {

@@ -11,11 +11,11 @@ type Kind uint8
 const (
 	// New events are being merged.
 	New Kind = iota
-	// Stored events are reconstructed from rows or from the state.
+	// Stored events are reconstructed from rows, or were pending.
 	Stored
 	// Base is the first stored event of a key whose earlier events are not all available.
 	Base
-	// Left is a row, kept in the state, that moved to another key. It does not affect the row of its old key.
+	// Left is a pending key change: a row that moved to another key. It does not affect the row of its old key.
 	Left
 )
 
@@ -34,7 +34,7 @@ type Event struct {
 	Snapshot bool
 	// Sure is set if Before comes from the event itself, not from the row that it presumably removed.
 	Sure bool
-	// Ref is the caller's number for the row, change or move that the event comes from.
+	// Ref is the caller's number for the row, change or pending event that the event comes from.
 	Ref int
 	// Again is the event that this one repeats, if any. Play sets it.
 	Again *Event
@@ -102,8 +102,8 @@ type Line struct {
 	Left []*Departure
 	// loose holds the elements of Left that cannot be found by their key change alone.
 	loose []*Departure
-	// Lost holds the deletes that cannot be reconstructed from Rows.
-	Lost []*Event
+	// Unmatched holds the deletes that cannot be reconstructed from Rows.
+	Unmatched []*Event
 	// Stamp is the stamp of the newest event. It is valid if Seen is set.
 	Stamp fold.Stamp
 	Seen  bool

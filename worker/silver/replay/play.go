@@ -247,7 +247,7 @@ func (p *player) remove(l *Line, e *Event) {
 		return
 	}
 	if l.Row != nil && p.deletesOtherRow(l.Row, e) {
-		l.Row.Upto, l.Stamp, l.Shared, l.Lost = e.Stamp, e.Stamp, true, append(l.Lost, e)
+		l.Row.Upto, l.Stamp, l.Shared, l.Unmatched = e.Stamp, e.Stamp, true, append(l.Unmatched, e)
 		return
 	}
 	l.Took = fold.Stamp{}
@@ -256,7 +256,7 @@ func (p *player) remove(l *Line, e *Event) {
 		l.Took, img = l.Row.Upto, l.Row.Image
 	}
 	if e.Op == connectors.Delete && (img == nil || e.Before != nil && !fold.Agrees(e.Before, img)) {
-		l.Lost = append(l.Lost, e)
+		l.Unmatched = append(l.Unmatched, e)
 	}
 	p.leave(l, e, img)
 	last := l.Last
@@ -286,7 +286,7 @@ func (p *player) deletesOtherRow(r *Row, e *Event) bool {
 // removeShared removes one of several rows that share a key within a transaction. The key keeps a row.
 func (p *player) removeShared(l *Line, e *Event) {
 	s := &l.now
-	l.Lost = append(l.Lost, e)
+	l.Unmatched = append(l.Unmatched, e)
 	top, drop := false, 0
 	if e.Before != nil {
 		drop = slices.IndexFunc(s.shadowed, func(u *Row) bool { return fold.Agrees(e.Before, u.Image) })

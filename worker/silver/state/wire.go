@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"math"
+	"slices"
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/schema"
@@ -227,7 +228,9 @@ func (d *dec) row() *Row {
 	r.Origin = d.str()
 	is := d.u()
 	r.Deleted, r.Doubt, r.Guess = is == rowDeleted, is == rowDoubt, d.u() == 1
-	for n := d.n(); n > 0 && d.err == nil; n-- {
+	n := d.n()
+	r.Names, r.Values, r.Rescue, r.From = slices.Grow(r.Names, n), slices.Grow(r.Values, n), slices.Grow(r.Rescue, n), slices.Grow(r.From, n)
+	for ; n > 0 && d.err == nil; n-- {
 		r.Names = append(r.Names, d.str())
 		r.Values = append(r.Values, d.value(0))
 		r.Rescue = append(r.Rescue, d.str())
