@@ -64,7 +64,7 @@ func (o *oneTable) open(ctx context.Context) error {
 	m, err := silver.Open(ctx, silver.Options{
 		Bucket: lake, Path: pathpkg.Join(o.path, o.anew), Connector: t.cfg.Name, Config: t.cfg, Epoch: t.u.epoch, DataDir: dir,
 		IndexMemory: t.u.rt.indexMemory, Spares: t.u.rt.spares, Logger: t.u.rt.log,
-		DeadLetters: t.letters(o.path), Behind: t.behind, Past: t.past(o.path),
+		DeadLetters: t.letters(o.path), Behind: t.behind, Past: t.past(o.path), Searches: t.u.rt.searches,
 	})
 	if err != nil {
 		return err

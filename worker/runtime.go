@@ -44,6 +44,7 @@ type Runtime struct {
 	encoders chan struct{} // bronze.Options.Encoders
 	coldRoom *coldRoom
 	vacuums  chan struct{} // a table of the node is vacuumed at a time
+	searches chan struct{} // one table of the node searches bronze at a time
 	// compactions likewise: a bronze table of the node is compacted at a time.
 	compactions chan struct{}
 	stats       *statistics
@@ -118,7 +119,7 @@ func New(o Options) (*Runtime, error) {
 	r.spares = columnar.NewSpares(o.share(pagesShare))
 	r.encoders = make(chan struct{}, cores.Count())
 	r.coldRoom = newColdRoom(o.share(mergeShare))
-	r.vacuums, r.compactions = make(chan struct{}, 1), make(chan struct{}, 1)
+	r.vacuums, r.compactions, r.searches = make(chan struct{}, 1), make(chan struct{}, 1), make(chan struct{}, 1)
 	r.mirror = newMirror(o.Logger)
 	r.rings = newRings()
 	r.letters = newLetterBoxes(r)

@@ -26,3 +26,17 @@ func TestSecondHalfOfTheFirstRelease(t *testing.T) {
 	x.merge(first...)
 	x.want(`{"big":"large","id":2}`)
 }
+
+// The first release does not see pending events in segments, and may change their row without writing a state. They are outdated then.
+func TestSharedKeyChangedByTheFirstRelease(t *testing.T) {
+	t.Parallel()
+	x, w := newBench(t, nil), newWire(t)
+	x.merge(w.pg("c", 10, 10, 1, `{"id":1,"big":"first"}`)...)
+	x.merge(w.pg("c", 20, 20, 1, `{"id":1,"big":"second"}`)...)
+	pending := x.m.State.Pending
+	x.m.State.Pending = state.Pending{}
+	x.merge(w.pg("u", 30, 30, 1, `{"id":1,"big":"third"}`)...)
+	x.m.State.Pending = pending
+	x.merge(w.pg("u", 40, 40, 1, `{"id":1,"big":`+omittedValue+`}`)...)
+	x.want(`{"big":"third","id":1}`)
+}

@@ -54,6 +54,8 @@ type Options struct {
 	Upkeep Upkeep
 	// Past, if not nil, supplies already merged changes, from which doubtful carried values are corrected.
 	Past Past
+	// Searches, if not nil, limits the concurrent searches in Past to its capacity. Mergers share it to bound their memory (D9).
+	Searches chan struct{}
 	// Behind, if not nil, reports whether more batches are waiting after the current Merge. Compaction that is not urgent then waits for
 	// Idle, to avoid rewriting rows that are about to be superseded.
 	Behind func() bool

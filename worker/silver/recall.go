@@ -54,6 +54,8 @@ type search struct {
 	done   chan struct{}
 	// The result, valid once done is closed.
 	rows map[fold.Hash]*fold.Image
+	seen map[fold.Seq]bool // the events that were replayed
+	took time.Duration
 	err  error
 }
 
@@ -65,7 +67,7 @@ func (m *Merger) recall(ctx context.Context, idle bool) (err error) {
 		err = m.startSearch(ctx, m.dueDoubts(idle))
 	case s.finished():
 		m.recalls.stop()
-		m.recalls.next = m.now().Add(recallRest * m.now().Sub(s.began))
+		m.recalls.next = m.now().Add(recallRest * s.took)
 		err = m.finishSearch(ctx, s)
 	}
 	if err == nil || errors.Is(err, ErrFenced) {
@@ -73,7 +75,7 @@ func (m *Merger) recall(ctx context.Context, idle bool) (err error) {
 	}
 	if ctx.Err() == nil {
 		m.Log.Warn("cannot look up doubtful values in bronze; trying again later", "error", err)
-		m.recalls.next = m.now().Add(time.Minute)
+		m.recalls.next = m.now().Add(max(time.Minute, m.recalls.next.Sub(m.now())))
 	}
 	return nil
 }
@@ -127,13 +129,25 @@ func (m *Merger) startSearch(ctx context.Context, keys []fold.Hash) error {
 
 // run replays the events that the given bronze versions have.
 func (s *search) run(ctx context.Context, merged map[string]int64) error {
-	past := s.view.opt.Past
+	past, turn := s.view.opt.Past, s.view.opt.Searches
+	if turn != nil {
+		select {
+		case turn <- struct{}{}:
+			defer func() { <-turn }()
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	defer func(began time.Time) { s.took = time.Since(began) }(time.Now())
 	c, err := s.view.chronicle(ctx, past, recallBytes, s.keys...)
 	if err != nil {
 		return err
 	}
-	s.rows = map[fold.Hash]*fold.Image{}
-	_, rows := c.replay(past.Merged(ctx, merged))
+	s.rows, s.seen = map[fold.Hash]*fold.Image{}, map[fold.Seq]bool{}
+	events, rows := c.replay(past.Merged(ctx, merged))
+	for _, e := range events {
+		s.seen[e.Stamp.Seq()] = true
+	}
 	for _, r := range rows {
 		if r.EndBy == nil && s.stored[r.Key] != nil {
 			s.rows[r.Key] = r.Image
@@ -178,7 +192,7 @@ func (m *Merger) finishSearch(ctx context.Context, s *search) error {
 	w := m.begin()
 	defer w.finish()
 	if err := m.readRows(ctx, s.keys, func(h fold.Hash, e index.Entry, now *fold.Image) {
-		if img := recalled(now, s.stored[h], s.rows[h]); img != nil {
+		if img := s.corrected(h, now); img != nil {
 			w.UpsertImage(h, img, e, true)
 		}
 	}); err != nil {
@@ -235,16 +249,17 @@ func (m *Merger) readRows(ctx context.Context, keys []fold.Hash, use func(fold.H
 	})
 }
 
-// recalled returns the row now with the carried values that the replay from bronze has corrected, or nil if there are none. then is
-// the row when the search began, and past what the replay made of it. A value that a merge has replaced since stays.
-func recalled(now, then, past *fold.Image) *fold.Image {
+// corrected returns now, the row of key h, with the carried values that the replay has corrected, or nil if there are none. A value
+// stays if a merge has replaced it since the search began, or if bronze lacks the event that supplied it.
+func (s *search) corrected(h fold.Hash, now *fold.Image) *fold.Image {
+	then, past := s.stored[h], s.rows[h]
 	if past == nil || past.Meta.EventID != then.Meta.EventID || now.Origin != then.Origin || now.Deleted {
 		return nil
 	}
 	var out *fold.Image
 	for col, from := range now.From {
 		at := past.StampAt(col)
-		if was, ok := then.From[col]; !ok || was != from || !at.Set() || at.Seq() == from.Seq() {
+		if was, ok := then.From[col]; !ok || was != from || !at.Set() || at.Seq() == from.Seq() || from.Set() && !s.seen[from.Seq()] {
 			continue
 		}
 		if out == nil {

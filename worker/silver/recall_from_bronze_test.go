@@ -25,16 +25,18 @@ type doubtful struct {
 	ahead    atomic.Int64  // of the clock
 	searches atomic.Int64  // calls of Changes
 	gate     chan struct{} // searches wait until it is closed
+	turn     chan struct{} // Options.Searches
 	copies   int           // how often bronze has each event, beyond once
 }
 
 func newDoubtful(t *testing.T) *doubtful {
 	t.Parallel()
 	b := mem.New("lake")
-	x := &doubtful{bench: &bench{t: t, b: b}, simPast: simPast{&simRun{}}, w: newWire(t), gate: make(chan struct{})}
+	x := &doubtful{bench: &bench{t: t, b: b}, simPast: simPast{&simRun{}}, w: newWire(t), gate: make(chan struct{}),
+		turn: make(chan struct{}, 1)}
 	var err error
 	x.m, err = silver.Open(t.Context(), silver.Options{Bucket: b, Path: "silver/t", Connector: "c", Config: sinkConfig(), Past: x,
-		Now: func() time.Time { return time.Now().Add(time.Duration(x.ahead.Load())) }})
+		Searches: x.turn, Now: func() time.Time { return time.Now().Add(time.Duration(x.ahead.Load())) }})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -129,6 +131,30 @@ func TestBusyTableRecalls(t *testing.T) {
 			x.send(x.w.pg("u", 70, 70, 2, `{"id":2,"n":4,"big":`+omittedValue+`}`))
 			x.wantRow2(`"big":` + want + `,"id":2,"n":4`)
 		})
+	}
+}
+
+// If bronze has lost the event that supplied a value, the older value that it has does not replace it.
+func TestRecallOverAGap(t *testing.T) {
+	x := newDoubtful(t)
+	close(x.gate)
+	x.send(x.w.pg("u", 40, 40, 2, `{"id":2,"n":7,"big":`+omittedValue+`}`))
+	x.r.bronze = x.r.bronze[:len(x.r.bronze)-1]
+	x.send(x.w.pg("u", 50, 50, 2, `{"id":2,"n":`+omittedValue+`,"big":`+omittedValue+`}`))
+	x.recall()
+	x.wantRow2(`"big":"first","id":2,"n":7`)
+}
+
+// A search waits while that of another table is running, and can be ended meanwhile.
+func TestSearchesTakeTurns(t *testing.T) {
+	x := newDoubtful(t)
+	close(x.gate)
+	x.turn <- struct{}{}
+	if err := x.m.Idle(t.Context()); err != nil || !x.m.Searching() {
+		t.Fatalf("no search has begun: %v", err)
+	}
+	if x.close(); x.searches.Load() > 0 {
+		t.Error("bronze was searched out of turn")
 	}
 }
 

@@ -136,6 +136,9 @@ func (w *Work) line(c *currentKey) *replay.Line {
 		l.Events = append(l.Events, &replay.Event{Event: e, Key: c.h, Kind: kind})
 	}
 	pending := w.pending(c.h)
+	if c.base != nil && c.base.Image != nil && !reaches(pending, c.base.Stamp) {
+		pending = w.left(c.h) // the first release has changed the row without seeing the others
+	}
 	for i := range pending {
 		l.Events = append(l.Events, w.restore(c.h, i))
 	}

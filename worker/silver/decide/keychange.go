@@ -2,6 +2,7 @@ package decide
 
 import (
 	"slices"
+	"sort"
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/worker/silver/fold"
@@ -23,10 +24,7 @@ type keyChange struct {
 // left returns the pending key changes by which rows left a key.
 func (w *Work) left(h fold.Hash) []state.Event {
 	events := w.pending(h)
-	n := 0
-	for n < len(events) && events[n].Kind == state.Left {
-		n++
-	}
+	n := sort.Search(len(events), func(i int) bool { return events[i].Kind != state.Left })
 	return events[:n:n]
 }
 

@@ -29,6 +29,11 @@ func (w *Work) isPending(h fold.Hash) bool { return w.Table.State.Pending.Has(h)
 
 func isShared(e state.Event) bool { return e.Kind == state.Shared }
 
+// reaches reports whether a Shared event is at least as new as at.
+func reaches(events []state.Event, at fold.Stamp) bool {
+	return slices.ContainsFunc(events, func(e state.Event) bool { return isShared(e) && fold.Compare(e.Stamp, at) >= 0 })
+}
+
 // sharedKeys returns the keys that have pending events of the kind Shared.
 func (w *Work) sharedKeys() (keys []fold.Hash) {
 	for h, events := range w.Table.State.Pending.All() {

@@ -235,8 +235,8 @@ func (d *Departure) correct(img *fold.Image) (learned bool) {
 		}
 		at, ok := valueStamp(d.Row, i)
 		other := stamp.Set() && d.since.Set() && fold.Compare(stamp, d.since) < 0
-		// If a snapshot has a row at both keys, the old key's is the one that moves (fold.Arrived), whichever has the higher offset.
-		both := img.FromSnapshot(i) && at.Pos == stamp.Pos && at.Seq() != stamp.Seq()
+		// If a snapshot has a row at both keys, the old key's is the one that moves (fold.Arrived).
+		both := ok && img.FromSnapshot(i) && at.Pos == stamp.Pos && !img.Vals[i].Equal(d.Row.Vals[i])
 		switch {
 		case ok && (!stamp.Set() || other || both || fold.Compare(at, stamp) > 0):
 			img.Take(i, d.Row, at)
