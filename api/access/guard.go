@@ -56,8 +56,8 @@ func New(c Config) (*Guard, error) {
 	}
 	if c.Users == "" && c.Tokens == "" && c.OIDC.Issuer == "" && !c.Certificates {
 		if c.Rules != "" {
-			return nil, errors.New("access.rules is set, but callers cannot be identified: set access.users, access.tokens, access.oidc.issuer or " +
-				"rest.tls.client.ca, too")
+			return nil, errors.New("access.rules is set, but callers cannot be identified: also set access.users, access.tokens, " +
+				"access.oidc.issuer or rest.tls.client.ca")
 		}
 		return nil, nil
 	}

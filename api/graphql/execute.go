@@ -170,7 +170,7 @@ func (q *request) rows(t *table, f *field, sets []ast.SelectionSet, more syntax.
 			continue
 		}
 		if *at, err = strconv.ParseInt(fmt.Sprint(v), 10, 64); err != nil || *at < 0 {
-			return nil, 0, fmt.Errorf("%s needs an integer that is not negative", name)
+			return nil, 0, fmt.Errorf("%s must be a non-negative integer", name)
 		}
 	}
 	return q.run(s)
@@ -199,7 +199,7 @@ func (q *request) run(s *syntax.Select) ([]byte, int64, error) {
 	}
 	for i, f := range bound.Schema().Fields {
 		if f.Name != s.Items[i].As {
-			return nil, 0, fmt.Errorf("the names %s differ in capital letters alone: choose others", s.Items[i].As)
+			return nil, 0, fmt.Errorf("the names %s differ only in case: choose others", s.Items[i].As)
 		}
 	}
 	var out limited
@@ -207,7 +207,7 @@ func (q *request) run(s *syntax.Select) ([]byte, int64, error) {
 	return []byte(strings.TrimSpace(string(out.text))), n, err
 }
 
-var errLarge = fmt.Errorf("the answer has more than %d MiB: ask for fewer rows with limit", maxAnswer>>20)
+var errLarge = fmt.Errorf("the response exceeds %d MiB: request fewer rows with limit", maxAnswer>>20)
 
 // limited stores what is written to it, up to maxAnswer.
 type limited struct{ text []byte }
@@ -233,7 +233,8 @@ func (q *request) aggregate(t *table, f *field) ([]byte, error) {
 			v, _, err = q.rows(t, f, c.sets, nil)
 		case "aggregate":
 			if f.arg(q, "limit") != nil || f.arg(q, "offset") != nil {
-				return nil, errors.New("limit and offset bound nodes; aggregate is over all rows of where: ask for it in a field without them")
+				return nil, errors.New("limit and offset apply to nodes, while aggregate covers all rows that match where: request it in a field " +
+					"without them")
 			}
 			v, err = q.figures(t, f, c)
 		}
@@ -292,7 +293,7 @@ func (q *request) figures(t *table, f, asked *field) ([]byte, error) {
 			var places []int
 			for _, col := range columns {
 				if col.name == "__typename" {
-					return nil, errors.New("__typename is not answered here")
+					return nil, errors.New("__typename is not supported here")
 				}
 				places = append(places, item(&syntax.Call{Name: c.name, Args: []syntax.Node{t.ref(col.name)}}))
 			}

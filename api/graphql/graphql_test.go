@@ -183,14 +183,14 @@ func TestRefused(t *testing.T) {
 		{"a write", `mutation { insert_x { id } }`, "{}", 400, "mutation"},
 		{"a value of another type", `{ shop_public_orders(where: {id: {_eq: "x"}}) { id } }`, "{}", 200, "no long"},
 		{"null", `{ shop_public_orders(where: {id: {_eq: null}}) { id } }`, "{}", 200, "_is_null"},
-		{"a negative limit", `{ shop_public_orders(limit: -1) { id } }`, "{}", 200, "not negative"},
+		{"a negative limit", `{ shop_public_orders(limit: -1) { id } }`, "{}", 200, "non-negative"},
 		{"a thousand aliases", many(1000, `shop_public_orders { id }`), "{}", 400, "more than"},
 		{"thirty questions", many(30, `shop_public_orders { id }`), "{}", 400, "questions"},
 		{"fragments in fragments", bomb + " fragment f12 on query_root { __typename }", "{}", 400, "more than"},
 		{"a circle of fragments", "{ ...a } fragment a on query_root { ...a }", "{}", 400, "more than"},
 		{"depth", strings.Repeat("{ a ", 30) + strings.Repeat("}", 30), "{}", 400, "deeper"},
 		{"a subscription without events", `subscription { shop_public_orders { id } }`, "{}", 406, "text/event-stream"},
-		{"size", "{ a(b: \"" + strings.Repeat("x", maxBody) + "\") }", "{}", 413, "at most"},
+		{"size", "{ a(b: \"" + strings.Repeat("x", maxBody) + "\") }", "{}", 413, "exceeds"},
 	} {
 		if status, got := ask(t, s, c.query, c.vars); status != c.status || !strings.Contains(got, c.want) || !strings.Contains(got, `"errors"`) {
 			t.Errorf("%s: %d %.300s, want %d %s", c.name, status, got, c.status, c.want)

@@ -75,7 +75,7 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	events := strings.HasPrefix(r.Header.Get("Accept"), "text/event-stream")
 	q, err := h.prepare(r, a)
 	if err == nil && q.op.Operation == ast.Subscription && !events {
-		err = &refusal{http.StatusNotAcceptable, errors.New("a subscription is answered with events: ask with Accept: text/event-stream")}
+		err = &refusal{http.StatusNotAcceptable, errors.New("a subscription responds with server-sent events: send Accept: text/event-stream")}
 	}
 	if err != nil {
 		respond(w, nil, err)
@@ -92,7 +92,7 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 func read(r *http.Request) (asked, error) {
 	var a asked
 	if r.Method != http.MethodPost {
-		return a, &refusal{http.StatusMethodNotAllowed, errors.New("GraphQL is asked with POST")}
+		return a, &refusal{http.StatusMethodNotAllowed, errors.New("GraphQL requests must use POST")}
 	}
 	if media, _, _ := mime.ParseMediaType(r.Header.Get("Content-Type")); media != "application/json" {
 		return a, &refusal{http.StatusUnsupportedMediaType, errors.New(`a request is sent as application/json: {"query": "{ … }"}`)}
@@ -102,7 +102,7 @@ func read(r *http.Request) (asked, error) {
 		return a, err
 	}
 	if len(body) > maxBody {
-		return a, &refusal{http.StatusRequestEntityTooLarge, fmt.Errorf("a request has at most %d bytes", maxBody)}
+		return a, &refusal{http.StatusRequestEntityTooLarge, fmt.Errorf("the request exceeds %d bytes", maxBody)}
 	}
 	d := json.NewDecoder(bytes.NewReader(body))
 	d.UseNumber()
@@ -124,7 +124,7 @@ func (h *Handler) prepare(r *http.Request, a asked) (*request, error) {
 	}
 	op := doc.Operations.ForName(a.OperationName)
 	if op == nil {
-		return nil, wrong(errors.New("operationName names none of the operations"))
+		return nil, wrong(errors.New("operationName matches no operation"))
 	}
 	roots, err := measure(doc, op)
 	if err != nil {
@@ -175,7 +175,7 @@ func (q *request) again(r *http.Request, a asked) (*request, error) {
 func (h *Handler) stream(w http.ResponseWriter, r *http.Request, a asked, q *request) {
 	if h.live.Add(1) > mostLive {
 		h.live.Add(-1)
-		respond(w, nil, &refusal{http.StatusServiceUnavailable, fmt.Errorf("%d subscriptions are open, and no more are taken", mostLive)})
+		respond(w, nil, &refusal{http.StatusServiceUnavailable, fmt.Errorf("%d subscriptions are open, which is the limit", mostLive)})
 		return
 	}
 	defer h.live.Add(-1)

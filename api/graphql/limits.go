@@ -27,7 +27,7 @@ func measure(doc *ast.QueryDocument, op *ast.OperationDefinition) (roots []strin
 		}
 		for _, s := range set {
 			if fields++; fields > maxFields {
-				return fmt.Errorf("the request asks for more than %d fields, those of fragments counted each time", maxFields)
+				return fmt.Errorf("the request selects more than %d fields, counting each use of a fragment", maxFields)
 			}
 			var err error
 			switch s := s.(type) {
@@ -55,7 +55,7 @@ func measure(doc *ast.QueryDocument, op *ast.OperationDefinition) (roots []strin
 		return nil, err
 	}
 	if len(roots) > maxRoots {
-		return nil, fmt.Errorf("the request asks %d questions, aliases counted; %d are the most", len(roots), maxRoots)
+		return nil, fmt.Errorf("the request has %d root fields, counting aliases; the limit is %d", len(roots), maxRoots)
 	}
 	return roots, nil
 }

@@ -69,7 +69,7 @@ func ordered(v any) any {
 func literal(v any) (syntax.Node, error) {
 	switch v := v.(type) {
 	case nil:
-		return nil, errors.New("null is compared with _is_null")
+		return nil, errors.New("use _is_null to compare with null")
 	case bool:
 		return &syntax.Literal{Kind: syntax.Bool, Text: fmt.Sprint(v)}, nil
 	case string:

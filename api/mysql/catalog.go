@@ -136,7 +136,7 @@ func (c catalog) Table(ctx context.Context, name []string) (*delta.Table, error)
 	}
 	if len(name) == 1 {
 		if c.database == "" {
-			return nil, failure(1046, "3D000", "no database is chosen: write gold.%s, or USE gold", name[0])
+			return nil, failure(1046, "3D000", "no database is selected: write gold.%s, or USE gold", name[0])
 		}
 		name = []string{c.database, name[0]}
 	}

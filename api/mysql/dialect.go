@@ -171,7 +171,7 @@ func call(at syntax.At, name string, args ...syntax.Node) syntax.Node {
 func (t *translator) variable(n *syntax.Name) syntax.Node {
 	name := strings.ToLower(strings.TrimLeft(n.Parts[0], "@"))
 	if !strings.HasPrefix(n.Parts[0], "@@") {
-		return t.fail(n, "there are no variables of users here: write the value of %s into the query", n.Parts[0])
+		return t.fail(n, "user variables are not supported: write the value of %s into the query", n.Parts[0])
 	}
 	if scope, rest, ok := strings.Cut(name, "."); ok && (scope == "session" || scope == "global" || scope == "local") {
 		name = rest
@@ -294,7 +294,7 @@ func (t *translator) call(n *syntax.Call) syntax.Node {
 	}
 	if len(args) == 3 && n.Name == "convert_tz" {
 		if !isUTC(args[1]) || !isUTC(args[2]) {
-			return t.fail(n, "times are in UTC here, and stay so: date_trunc('day', x, 'Europe/Berlin') returns the days of a zone")
+			return t.fail(n, "the time zone is always UTC: date_trunc('day', x, 'Europe/Berlin') returns the days of a zone")
 		}
 		return args[0]
 	}
@@ -322,7 +322,7 @@ func (t *translator) complete(n *syntax.Call) syntax.Node {
 			"week": 7 * 86400e6}[strings.ToLower(unit.Parts[0])]
 	}
 	if size == 0 {
-		return t.fail(n, "TIMESTAMPDIFF knows MICROSECOND to WEEK: date_diff('month', a, b) counts the first days of months between two times")
+		return t.fail(n, "TIMESTAMPDIFF supports MICROSECOND to WEEK: date_diff('month', a, b) counts the month boundaries between two times")
 	}
 	return &syntax.Binary{At: n.At, Op: "//", L: call(n.At, "date_diff", str(n.At, "microsecond"), n.Args[1], n.Args[2]), R: num(n.At, size)}
 }
@@ -347,7 +347,7 @@ func (t *translator) converted(n *syntax.Call) syntax.Node {
 		"float":  schema.Of(schema.Double), "date": schema.Of(schema.Date), "datetime": schema.Of(schema.TimestampNTZ),
 		"decimal": schema.DecimalOf(size[0], size[1])}[name]
 	if !ok || size[0] < 1 || size[0] > 38 || size[1] < 0 || size[1] > size[0] {
-		return t.fail(n, "CONVERT knows SIGNED, CHAR, DECIMAL(p,s), DOUBLE, DATE and DATETIME")
+		return t.fail(n, "CONVERT supports SIGNED, CHAR, DECIMAL(p,s), DOUBLE, DATE and DATETIME")
 	}
 	return &syntax.Cast{At: n.At, X: n.Args[0], Type: to}
 }

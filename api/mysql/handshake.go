@@ -151,7 +151,7 @@ func (c *session) hello(p []byte) (answer []byte, plugin string, err error) {
 		plugin = in.ended()
 	}
 	if in.bad {
-		return nil, "", failure(1043, "08S01", "the client's greeting can't be read")
+		return nil, "", failure(1043, "08S01", "the client's greeting cannot be read")
 	}
 	return answer, plugin, nil
 }
@@ -195,7 +195,7 @@ func (c *session) password(plugin string, nonce []byte, secure bool) (string, er
 	}
 	plain, err := rsa.DecryptOAEP(sha1.New(), nil, key, p, nil)
 	if err != nil {
-		return "", c.refuse(failure(1045, "28000", "the password did not come as %s has it: connect with TLS", method))
+		return "", c.refuse(failure(1045, "28000", "the password was not sent as %s requires: connect with TLS", method))
 	}
 	for i := range plain {
 		plain[i] ^= nonce[i%len(nonce)]

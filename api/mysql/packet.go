@@ -15,7 +15,7 @@ import (
 const maxChunk = 1<<24 - 1
 
 // errTooLarge reports that a client sent more than it may.
-var errTooLarge = errors.New("the packet is larger than is taken here")
+var errTooLarge = errors.New("the packet exceeds the size limit")
 
 // wire reads and writes packets. It is owned by one goroutine.
 type wire struct {

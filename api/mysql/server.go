@@ -105,7 +105,7 @@ func (s *Server) Serve(ctx context.Context, ln net.Listener) error {
 			return err
 		}
 		if err != nil { // too many open files, or a client that has gone
-			s.Logger.Warn("a connection could not be taken", "error", err)
+			s.Logger.Warn("cannot accept a connection", "error", err)
 			select {
 			case <-time.After(100 * time.Millisecond):
 			case <-ctx.Done():
@@ -124,7 +124,7 @@ func (s *Server) serve(ctx context.Context, conn net.Conn) {
 	defer conn.Close()
 	defer func() {
 		if r := recover(); r != nil {
-			s.Logger.Error("a connection ended with a panic; others go on", "client", conn.RemoteAddr(), "panic", r)
+			s.Logger.Error("a connection ended with a panic; other connections are not affected", "client", conn.RemoteAddr(), "panic", r)
 		}
 	}()
 	c := &session{server: s, cancel: cancel, stopQuery: func() {}, status: autocommit | plainBackslashes}
@@ -135,7 +135,7 @@ func (s *Server) serve(ctx context.Context, conn net.Conn) {
 	}
 	defer s.drop(c)
 	if err := c.enter(ctx); err != nil {
-		s.Logger.Debug("a client was not let in", "client", conn.RemoteAddr(), "user", c.user, "error", err)
+		s.Logger.Debug("a client was refused", "client", conn.RemoteAddr(), "user", c.user, "error", err)
 		return
 	}
 	if err := c.commands(ctx); err != nil && ctx.Err() == nil {

@@ -107,12 +107,12 @@ func TestRefused(t *testing.T) {
 		"SELECT x FROM gold.revenue":              "there is no column",
 		"SELECT 1 FROM `../../etc`":               "no table of the lake",
 		"SELECT @@nix":                            "there is no variable @@nix",
-		"SELECT @mine":                            "variables of users",
+		"SELECT @mine":                            "user variables",
 		"SET GLOBAL x = 1":                        "1227",
-		"SET time_zone = 'Europe/Berlin'":         "times are in UTC",
-		"SELECT convert_tz(now(), 'UTC', 'CET')":  "times are in UTC",
+		"SET time_zone = 'Europe/Berlin'":         "always UTC",
+		"SELECT convert_tz(now(), 'UTC', 'CET')":  "always UTC",
 		"USE nix":                                 "there is no database",
-		"EXPLAIN SELECT 1":                        "EXPLAIN is not answered",
+		"EXPLAIN SELECT 1":                        "EXPLAIN is not supported",
 		"SHOW MASTER STATUS":                      "SHOW MASTER STATUS is not answered",
 		"SELECT * FROM information_schema.nix":    "information_schema has no table",
 		"KILL 4711":                               "no connection 4711",
@@ -229,7 +229,7 @@ func TestBadBytes(t *testing.T) {
 	}
 	c.seq = 0
 	c.must(c.send(append([]byte{comQuery}, strings.Repeat(" ", maxCommand)...)))
-	if p := c.answer(); p[0] != 0xff || !strings.Contains(string(p), "at most") {
+	if p := c.answer(); p[0] != 0xff || !strings.Contains(string(p), "exceeds") {
 		t.Errorf("a command that is too large: %q", p)
 	}
 	if got, err := c.query("SELECT 1"); err != nil || len(got) != 2 {

@@ -47,7 +47,7 @@ func (c *session) commands(ctx context.Context) error {
 		}
 		p, err := c.read(maxCommand)
 		if errors.Is(err, errTooLarge) {
-			if err := c.fail(failure(1153, "08S01", "a command has at most %d bytes", maxCommand)); err != nil {
+			if err := c.fail(failure(1153, "08S01", "the command exceeds %d bytes", maxCommand)); err != nil {
 				return err
 			}
 			continue
@@ -56,7 +56,7 @@ func (c *session) commands(ctx context.Context) error {
 			return err
 		}
 		if len(p) == 0 {
-			return errors.New("a command without a letter")
+			return errors.New("the command packet is empty")
 		}
 		if p[0] == comQuit {
 			return nil
@@ -109,7 +109,7 @@ func (c *session) command(ctx context.Context, letter byte, p []byte) error {
 		table, _, _ := strings.Cut(string(p), "\x00")
 		return c.fields(ctx, table)
 	}
-	return c.fail(failure(1047, "08S01", "the command %d is not answered here: ask queries", letter))
+	return c.fail(failure(1047, "08S01", "command %d is not supported: send queries", letter))
 }
 
 // query runs a statement and sends the result.
@@ -175,7 +175,7 @@ func (c *session) fail(err error) error {
 	switch {
 	case ok:
 	case errors.Is(err, context.DeadlineExceeded):
-		f = &Failure{3024, "HY000", fmt.Sprintf("the query took longer than %s: ask for less", queryLimit)}
+		f = &Failure{3024, "HY000", fmt.Sprintf("the query took longer than %s: narrow it", queryLimit)}
 	case errors.Is(err, context.Canceled):
 		f = &Failure{1317, "70100", "the query was stopped"}
 	case sql.AtFault(err):
@@ -214,7 +214,7 @@ func (c *session) prepare(ctx context.Context, text string) error {
 	}
 	_, n := plain(text, scan(text))
 	if n > math.MaxUint16 {
-		return c.fail(failure(1390, "HY000", "a statement has at most %d parameters", math.MaxUint16))
+		return c.fail(failure(1390, "HY000", "a statement can have at most %d parameters", math.MaxUint16))
 	}
 	held := len(text)
 	for _, s := range c.prepared {
@@ -297,7 +297,7 @@ func (c *session) bound(p []byte) (string, []syntax.Literal, error) {
 	}
 	if s.held > maxCommand {
 		s.long, s.held = nil, 0
-		return "", nil, failure(1153, "08S01", "the parameters of a statement have at most %d bytes", maxCommand)
+		return "", nil, failure(1153, "08S01", "the parameters of the statement exceed %d bytes", maxCommand)
 	}
 	in.take(1 + 4) // cursors are not supported, so all rows are sent at once
 	if s.params == 0 {
@@ -308,7 +308,7 @@ func (c *session) bound(p []byte) (string, []syntax.Literal, error) {
 		s.types = append([]byte(nil), in.take(2*uint64(s.params))...)
 	}
 	if in.bad || len(s.types) != 2*s.params {
-		return "", nil, failure(1210, "HY000", "the parameters can't be read")
+		return "", nil, failure(1210, "HY000", "the parameters cannot be read")
 	}
 	out := make([]syntax.Literal, s.params)
 	for i := range out {
@@ -326,7 +326,7 @@ func (c *session) bound(p []byte) (string, []syntax.Literal, error) {
 	}
 	s.long, s.held = nil, 0
 	if in.bad {
-		return "", nil, failure(1210, "HY000", "the parameters can't be read")
+		return "", nil, failure(1210, "HY000", "the parameters cannot be read")
 	}
 	return s.text, out, nil
 }

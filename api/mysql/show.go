@@ -41,7 +41,7 @@ func (c *session) show(ctx context.Context, text string, words []word, params []
 			what = as
 		}
 	} else if take("SELECT", "FORMAT", "ANALYZE", "EXTENDED") {
-		return nil, failure(1064, "42000", "EXPLAIN is not answered here: `sluice sql` runs a query and reports what it read")
+		return nil, failure(1064, "42000", "EXPLAIN is not supported: `sluice sql` runs a query and reports what it read")
 	}
 	take("FROM", "IN")
 	for len(in) > 0 && !in[0].is("LIKE", "WHERE", "FOR", "USING", "LIMIT") {
@@ -101,7 +101,7 @@ func (c *session) answer(ctx context.Context, what string, full bool, names []st
 			database = names[0]
 		}
 		if database == "" {
-			return r, failure(1046, "3D000", "no database is chosen: SHOW TABLES FROM gold, or USE gold")
+			return r, failure(1046, "3D000", "no database is selected: SHOW TABLES FROM gold, or USE gold")
 		}
 		if r.columns = []string{"Tables_in_" + database}; full {
 			r.columns = append(r.columns, "Table_type")
@@ -160,7 +160,7 @@ func (c *session) answer(ctx context.Context, what string, full bool, names []st
 		return r, err
 	case "CREATE DATABASE", "CREATE SCHEMA":
 		if len(names) == 0 {
-			return r, failure(1064, "42000", "SHOW %s wants a name", what)
+			return r, failure(1064, "42000", "SHOW %s needs a name", what)
 		}
 		r.columns = []string{"Database", "Create Database"}
 		r.rows = [][]any{{names[0], "CREATE DATABASE " + quote(names[0]) + " /*!40100 DEFAULT CHARACTER SET " + charset + " */"}}
@@ -195,8 +195,7 @@ func (c *session) answer(ctx context.Context, what string, full bool, names []st
 		r.rows = [][]any{{int(c.id), c.user, c.conn.RemoteAddr().String(), c.database, "Query", 0, "executing", nil}}
 		return r, nil
 	}
-	return r, failure(1064, "42000", "SHOW %s is not answered here; there are DATABASES, TABLES, COLUMNS, CREATE TABLE, VARIABLES and "+
-		"GRANTS", what)
+	return r, failure(1064, "42000", "SHOW %s is not supported; use DATABASES, TABLES, COLUMNS, CREATE TABLE, VARIABLES or GRANTS", what)
 }
 
 func (c *session) grantee() string { return quote(c.user) + "@`%`" }
@@ -204,7 +203,7 @@ func (c *session) grantee() string { return quote(c.user) + "@`%`" }
 // fieldsOf returns the columns of a table: names are table, database.
 func (c *session) fieldsOf(ctx context.Context, names []string) (place, []schema.Field, error) {
 	if len(names) == 0 {
-		return place{}, nil, failure(1064, "42000", "the name of a table is missing")
+		return place{}, nil, failure(1064, "42000", "the table name is missing")
 	}
 	t := place{c.database, names[0]}
 	parts := names[:1]

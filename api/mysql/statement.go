@@ -38,12 +38,12 @@ func (c *session) plan(ctx context.Context, text string, params []syntax.Literal
 	case first.is("KILL"):
 		id, err := strconv.ParseUint(words[len(words)-1].text, 10, 32)
 		if err != nil {
-			return nil, nil, failure(1064, "42000", "KILL wants the number of a connection")
+			return nil, nil, failure(1064, "42000", "KILL needs a connection id")
 		}
 		return nil, func() error { return c.server.kill(c, uint32(id), !words[1].is("QUERY")) }, nil
 	default:
 		return nil, nil, failure(1290, "HY000",
-			"%s is refused: tables of the lake follow their sources, and are only read here, with SELECT and SHOW", strings.ToUpper(first.text))
+			"%s is refused: tables of the lake follow their sources, and can only be read, with SELECT and SHOW", strings.ToUpper(first.text))
 	}
 }
 
@@ -139,7 +139,7 @@ func (c *session) setOne(words []word) error {
 		words = words[1:]
 	}
 	if len(words) == 0 {
-		return failure(1064, "42000", "SET wants a variable and its value")
+		return failure(1064, "42000", "SET needs a variable and its value")
 	}
 	name := strings.ToLower(words[0].text)
 	for _, scope := range []string{"@@session.", "@@local.", "@@"} {
@@ -150,11 +150,11 @@ func (c *session) setOne(words []word) error {
 	case words[0].is("GLOBAL", "PERSIST", "PASSWORD", "ROLE"), strings.HasPrefix(name, "global."):
 		return failure(1227, "42000", "SET %s is refused: this node's settings are in its configuration", strings.ToUpper(words[0].text))
 	case strings.HasPrefix(name, "@"):
-		return failure(1193, "HY000", "there are no variables of users here: write the value of %s into the query", words[0].text)
+		return failure(1193, "HY000", "user variables are not supported: write the value of %s into the query", words[0].text)
 	case name == "time_zone":
 		if zone := strings.ToLower(value.text); !slices.Contains(namesOfUTC, zone) {
 			return failure(1298, "HY000",
-				"times are in UTC here, and stay so: date_trunc('day', x, 'Europe/Berlin') returns the days of a zone")
+				"the time zone is always UTC: date_trunc('day', x, 'Europe/Berlin') returns the days of a zone")
 		}
 	case name == "sql_select_limit":
 		n, err := strconv.ParseInt(value.text, 10, 64)

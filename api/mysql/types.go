@@ -144,7 +144,7 @@ func literal(in *cursor, kind byte, unsigned bool) (syntax.Literal, error) {
 	case typeDate, typeDatetime, typeTimestamp:
 		return syntax.Literal{Kind: syntax.String, Text: moment(in)}, nil
 	case typeTime:
-		return syntax.Literal{}, failure(1210, "HY000", "times of day without a day are not known here")
+		return syntax.Literal{}, failure(1210, "HY000", "a time of day without a date is not supported")
 	case typeTinyBlob, typeTinyBlob + 1, typeTinyBlob + 2, typeBlob:
 		return syntax.Literal{Kind: syntax.Bytes, Text: string(in.take(in.length()))}, nil
 	}

@@ -13,7 +13,9 @@ type Door func(r *http.Request, table string) error
 var errClosed = errors.New("this node accepts requests from other machines, but there are no rules for who may read its tables: set " +
 	"access.users, or bind rest.listen to 127.0.0.1")
 
-func closed(*http.Request, string) error { return errors.New("nobody may read tables here") }
+func closed(*http.Request, string) error {
+	return errors.New("reading tables is disabled on this node")
+}
 
 // OwnMachine permits programs on this machine to read, if the node listens only locally. It refuses pages in a browser
 // that use another host name for this machine.

@@ -59,7 +59,7 @@ func (a *assembler) structData(r *readNode, p place, n int) (arrow.ArrayData, er
 				continue
 			}
 			if i >= n {
-				return nil, fmt.Errorf("%w: levels of columns do not agree", parquet.ErrCorrupt)
+				return nil, fmt.Errorf("%w: the levels of the columns are inconsistent", parquet.ErrCorrupt)
 			}
 			if d >= r.def {
 				valid[i>>3] |= 1 << (i & 7)
@@ -69,7 +69,7 @@ func (a *assembler) structData(r *readNode, p place, n int) (arrow.ArrayData, er
 			i++
 		}
 		if i != n {
-			return nil, fmt.Errorf("%w: levels of columns do not agree", parquet.ErrCorrupt)
+			return nil, fmt.Errorf("%w: the levels of the columns are inconsistent", parquet.ErrCorrupt)
 		}
 	}
 	var buf *memory.Buffer
@@ -102,7 +102,7 @@ func (a *assembler) listData(r *readNode, p place, n int) (arrow.ArrayData, erro
 			}
 			i := len(offs) - 1
 			if i >= n {
-				return nil, fmt.Errorf("%w: levels of columns do not agree", parquet.ErrCorrupt)
+				return nil, fmt.Errorf("%w: the levels of the columns are inconsistent", parquet.ErrCorrupt)
 			}
 			if d >= r.def {
 				valid[i>>3] |= 1 << (i & 7)
@@ -122,7 +122,7 @@ func (a *assembler) listData(r *readNode, p place, n int) (arrow.ArrayData, erro
 		}
 	}
 	if len(offs) != n+1 {
-		return nil, fmt.Errorf("%w: levels of columns do not agree", parquet.ErrCorrupt)
+		return nil, fmt.Errorf("%w: the levels of the columns are inconsistent", parquet.ErrCorrupt)
 	}
 	var buf *memory.Buffer
 	if nulls > 0 {
@@ -211,7 +211,7 @@ func validity(v *parquet.Vector, p place, top uint8, n int) (valid []byte, nulls
 			continue
 		}
 		if i >= n {
-			return nil, 0, fmt.Errorf("%w: levels of columns do not agree", parquet.ErrCorrupt)
+			return nil, 0, fmt.Errorf("%w: the levels of the columns are inconsistent", parquet.ErrCorrupt)
 		}
 		if d == top {
 			valid[i>>3] |= 1 << (i & 7)
@@ -221,7 +221,7 @@ func validity(v *parquet.Vector, p place, top uint8, n int) (valid []byte, nulls
 		i++
 	}
 	if i != n {
-		return nil, 0, fmt.Errorf("%w: levels of columns do not agree", parquet.ErrCorrupt)
+		return nil, 0, fmt.Errorf("%w: the levels of the columns are inconsistent", parquet.ErrCorrupt)
 	}
 	return valid[:(n+7)/8], nulls, nil
 }

@@ -230,7 +230,7 @@ func (f *File) ReadRowsAt(ctx context.Context, o ReadOptions, rows []int64) (arr
 		parts = append(parts, array.NewRecord(p.arrow, cols, int64(at-first)))
 	}
 	if at < len(rows) {
-		return nil, fmt.Errorf("row %d is behind the end of the file, which has %d", rows[at], f.meta.NumRows)
+		return nil, fmt.Errorf("row %d is beyond the end of the file, which has %d", rows[at], f.meta.NumRows)
 	}
 	return Concat(p.arrow, parts)
 }

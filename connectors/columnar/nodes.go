@@ -141,7 +141,7 @@ func typeNode(name, path string, t schema.Type, nullable bool, m Mapping, nested
 			return nil, err
 		}
 		if e == nil {
-			return nil, fmt.Errorf("%w: void inside an array is not written", ErrType)
+			return nil, fmt.Errorf("%w: void inside an array cannot be written", ErrType)
 		}
 		n.Logical = parquet.LogicalList
 		n.Children = []*parquet.Node{{Name: "list", Rep: parquet.Repeated, Children: []*parquet.Node{e}}}
@@ -155,7 +155,7 @@ func typeNode(name, path string, t schema.Type, nullable bool, m Mapping, nested
 			return nil, err
 		}
 		if k == nil || v == nil {
-			return nil, fmt.Errorf("%w: void inside a map is not written", ErrType)
+			return nil, fmt.Errorf("%w: void inside a map cannot be written", ErrType)
 		}
 		n.Logical = parquet.LogicalMap
 		n.Children = []*parquet.Node{{Name: "key_value", Rep: parquet.Repeated, Children: []*parquet.Node{k, v}}}
@@ -175,7 +175,7 @@ func typeNode(name, path string, t schema.Type, nullable bool, m Mapping, nested
 			}
 		}
 		if len(n.Children) == 0 {
-			return nil, fmt.Errorf("%w: a struct of nothing but void is not written", ErrType)
+			return nil, fmt.Errorf("%w: a struct with only void fields cannot be written", ErrType)
 		}
 	default:
 		return nil, fmt.Errorf("%w: %s", ErrType, t)

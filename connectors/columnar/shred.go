@@ -156,7 +156,7 @@ func checkRequired(a arrow.Array, in spots) error {
 			}
 		}
 		if a.IsNull(at) {
-			return fmt.Errorf("%w: row %d is null in a column that has no nulls", ErrKind, i)
+			return fmt.Errorf("%w: row %d is null in a non-nullable column", ErrKind, i)
 		}
 	}
 	return nil

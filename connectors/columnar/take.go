@@ -135,7 +135,7 @@ func selectData(a arrow.Array, runs []Run, n int, mem *parquet.Lease) (arrow.Arr
 		}
 		return array.NewData(t, n, []*memory.Buffer{valid, bufferOf(offs)}, []arrow.ArrayData{e}, nulls, 0), nil
 	}
-	return nil, fmt.Errorf("%w: rows of Arrow's %s are not selected", ErrType, t)
+	return nil, fmt.Errorf("%w: cannot select rows of Arrow type %s", ErrType, t)
 }
 
 func selectFixed[T any](a arrow.Array, runs []Run, n int, mem *parquet.Lease) []T {

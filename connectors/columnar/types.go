@@ -186,5 +186,5 @@ func FromArrow(t arrow.DataType) (schema.Type, error) {
 	case arrow.ExtensionType:
 		return FromArrow(t.StorageType())
 	}
-	return schema.Type{}, fmt.Errorf("%w: Arrow's %s has no Delta type", ErrType, t)
+	return schema.Type{}, fmt.Errorf("%w: Arrow type %s has no Delta equivalent", ErrType, t)
 }

@@ -32,7 +32,7 @@ func (v *Vector) deltaBytes(t Type, length int, b []byte, n int) error {
 	last, end := 0, 0
 	for i, l := range lengths {
 		if prefixes[i] > uint64(end-last) || l > uint64(len(b)) {
-			return fmt.Errorf("%w: value %d takes more than there is", ErrCorrupt, i)
+			return fmt.Errorf("%w: value %d extends past the end of the data", ErrCorrupt, i)
 		}
 		size := int(prefixes[i]) + int(l)
 		if end+size > maxPage || t == FixedLenByteArray && size != length {

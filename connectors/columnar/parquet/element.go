@@ -159,7 +159,7 @@ func buildTree(elems []schemaElement) (*Node, error) {
 	var build func(depth int) (*Node, error)
 	build = func(depth int) (*Node, error) {
 		if next >= len(elems) {
-			return nil, fmt.Errorf("%w: the schema's tree is cut off", ErrCorrupt)
+			return nil, fmt.Errorf("%w: the schema's tree is truncated", ErrCorrupt)
 		}
 		if depth > 200 {
 			return nil, fmt.Errorf("%w: the schema is nested too deeply", ErrUnsupported)
@@ -175,7 +175,7 @@ func buildTree(elems []schemaElement) (*Node, error) {
 				return nil, fmt.Errorf("%w: column %q has physical type %d", ErrCorrupt, n.Name, n.Type)
 			}
 			if n.Type == FixedLenByteArray && (n.TypeLength <= 0 || n.TypeLength > 1<<20) {
-				return nil, fmt.Errorf("%w: column %q is of %d fixed bytes", ErrCorrupt, n.Name, n.TypeLength)
+				return nil, fmt.Errorf("%w: column %q has a fixed length of %d bytes", ErrCorrupt, n.Name, n.TypeLength)
 			}
 			return n, nil
 		}

@@ -219,7 +219,7 @@ func readColumnChunk(t *thriftReader) ColumnChunk {
 		switch {
 		case id == 1 && typ == tBinary:
 			if p := t.string(); p != "" {
-				t.fail("column chunk lies in another file %q", p)
+				t.fail("column chunk is in another file %q", p)
 			}
 		case id == 3 && typ == tStruct:
 			readColumnMeta(t, &c)

@@ -74,7 +74,7 @@ func openPacked(b []byte, limit int) (packed, int, error) {
 	return d, walk.p, nil
 }
 
-var errPackedShort = fmt.Errorf("%w: packed numbers are cut off", ErrCorrupt)
+var errPackedShort = fmt.Errorf("%w: packed numbers are truncated", ErrCorrupt)
 
 func (d *packed) varint() (uint64, bool) {
 	x, n := binary.Uvarint(d.b[d.p:])

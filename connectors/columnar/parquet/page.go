@@ -189,7 +189,7 @@ func (w *window) body(h pageHeader) ([]byte, error) {
 		return nil, err
 	}
 	if len(b) < h.compressed {
-		return nil, fmt.Errorf("%w: a page of %d bytes is cut off after %d", ErrCorrupt, h.compressed, len(b))
+		return nil, fmt.Errorf("%w: a page of %d bytes is truncated after %d", ErrCorrupt, h.compressed, len(b))
 	}
 	b = b[:h.compressed]
 	if h.hasCRC && crc32.ChecksumIEEE(b) != h.crc {

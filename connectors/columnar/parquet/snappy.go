@@ -5,7 +5,7 @@ import (
 	"unsafe"
 )
 
-var errSnappy = errors.New("the compressed bytes do not fit together")
+var errSnappy = errors.New("the compressed data is inconsistent")
 
 const (
 	// snappyLeft is the room in the output that decoding by whole words needs: only a long literal produces more.

@@ -182,7 +182,7 @@ func (p *Page) Axe(tb testing.TB) []string {
 	tb.Helper()
 	b, err := os.ReadFile(os.Getenv("SLUICE_AXE"))
 	if err != nil {
-		tb.Fatalf("%v; .ci/stack/install axe prints what SLUICE_AXE is to be", err)
+		tb.Fatalf("%v; .ci/stack/install axe prints what SLUICE_AXE must be", err)
 	}
 	p.Eval(tb, string(b)+"\n;0", nil)
 	var out []string

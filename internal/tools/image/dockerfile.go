@@ -75,7 +75,7 @@ func readDockerfile(path string) (containerConfig, error) {
 		case "HEALTHCHECK":
 			err = c.Healthcheck.read(in.rest)
 		default:
-			err = errors.New("the instruction is not known here")
+			err = errors.New("unknown instruction")
 		}
 		if err != nil {
 			return c, fmt.Errorf("%s: %s %s: %w", path, in.word, in.rest, err)

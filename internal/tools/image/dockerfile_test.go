@@ -30,7 +30,7 @@ func TestDockerfile(t *testing.T) {
 		{"VOLUME /var/lib/sluice", "VOLUME /data", "VOLUME /data: it belongs to root"},
 		{"--timeout=3s", "--timeout=soon", "HEALTHCHECK"},
 		{`CMD ["serve"]`, "CMD serve", "CMD serve"},
-		{"STOPSIGNAL", "ONBUILD", "not known here"},
+		{"STOPSIGNAL", "ONBUILD", "unknown instruction"},
 	} {
 		path := filepath.Join(t.TempDir(), "Dockerfile")
 		if err := os.WriteFile(path, []byte(strings.Replace(string(text), c.old, c.now, 1)), 0o600); err != nil {

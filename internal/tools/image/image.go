@@ -154,7 +154,7 @@ func build(o options) error {
 func static(name string) error {
 	f, err := elf.Open(name)
 	if err != nil {
-		return fmt.Errorf("%s is no Linux program: %w", name, err)
+		return fmt.Errorf("%s is not a Linux program: %w", name, err)
 	}
 	defer f.Close()
 	libs, err := f.ImportedLibraries()
@@ -162,7 +162,7 @@ func static(name string) error {
 		return fmt.Errorf("%s: %w", name, err)
 	}
 	if len(libs) > 0 || slices.ContainsFunc(f.Progs, func(p *elf.Prog) bool { return p.Type == elf.PT_INTERP }) {
-		return fmt.Errorf("%s is not static (it wants %s): build it with CGO_ENABLED=0", name, strings.Join(libs, ", "))
+		return fmt.Errorf("%s is not static (it needs %s): build it with CGO_ENABLED=0", name, strings.Join(libs, ", "))
 	}
 	return nil
 }
