@@ -160,7 +160,7 @@ func (c *Coordinator) admin(ctx context.Context, req *peerv1.AdminRequest) error
 	wctx, cancel := context.WithTimeout(ctx, c.timing.Write)
 	defer cancel()
 	if err := c.m.waitIndex(wctx, resp.GetAdmin().GetIndex()); err != nil {
-		return fmt.Errorf("agreed on, but this node has not followed in time: %w", errors.Join(ownership.ErrTimeout, err))
+		return fmt.Errorf("committed, but this node has not applied it in time: %w", errors.Join(ownership.ErrTimeout, err))
 	}
 	return nil
 }
@@ -181,7 +181,7 @@ func (c *Coordinator) serveAdmin(ctx context.Context, req *peerv1.AdminRequest) 
 	case *peerv1.AdminRequest_Restore:
 		err = l.restore(ctx, op.Restore)
 	default:
-		return refuse("unimplemented", errors.New("the leader does not know this request; upgrade it"))
+		return refuse("unimplemented", errors.New("the leader does not support this request; upgrade it"))
 	}
 	if err != nil {
 		return c.failure(err)
@@ -262,7 +262,8 @@ func (l *leadership) restore(ctx context.Context, data []byte) error {
 	}
 	if needs, known := from.FeatureVersion(), c.knownToAll(); needs > known {
 		return ownership.Errorf(ownership.ErrConflict,
-			"the snapshot needs command version %d, and not every node knows more than %d: upgrade all of them before you restore it", needs, known)
+			"the snapshot needs command version %d, and not every node supports more than %d: upgrade all of them before you restore it",
+			needs, known)
 	}
 	var buf bytes.Buffer
 	c.m.mu.RLock()

@@ -178,7 +178,7 @@ func (c *Coordinator) serveHeartbeat(req *peerv1.HeartbeatRequest) *peerv1.Respo
 		return refuse(codeDuplicate, err)
 	}
 	if !ok {
-		return refuse(codeBusy, fmt.Errorf("node %s is being declared dead; it is to ask again", req.GetNodeId()))
+		return refuse(codeBusy, fmt.Errorf("node %s is being declared dead; it must try again", req.GetNodeId()))
 	}
 	return &peerv1.Response{Body: &peerv1.Response_Heartbeat{Heartbeat: &peerv1.HeartbeatResponse{
 		Term: l.term, LeaseMs: uint32(c.timing.Lease.Milliseconds()), Index: view(c.m, (*state.State).Index),

@@ -48,7 +48,7 @@ func (c *Coordinator) form(ctx context.Context) error {
 		if wait != said {
 			said = wait
 			c.setStage("waiting for " + wait)
-			c.log.Info("waits to be part of a cluster", "for", wait)
+			c.log.Info("waiting to join a cluster", "for", wait)
 		}
 		if !sleep(ctx, max(c.timing.Heartbeat/2, 10*time.Millisecond)) {
 			return nil
@@ -79,7 +79,7 @@ func (c *Coordinator) formStep(ctx context.Context) (done bool, wait string, err
 				s.address, c.opts.NodeID)
 		case !s.self && c.skewed(s.status.GetUnixMs()):
 			return false, "", ownership.Errorf(ownership.ErrConflict,
-				"the clocks of this node and of %s are %s apart (at most %s is allowed): set them right, with NTP if possible",
+				"the clocks of this node and of %s are %s apart (at most %s is allowed): synchronize them, with NTP if possible",
 				s.address, c.skew(s.status.GetUnixMs()).Round(time.Second), c.timing.ClockSkew)
 		case s.status.GetFormed():
 			if id := s.status.GetClusterId(); id != "" {
@@ -149,7 +149,7 @@ func (c *Coordinator) stand(ctx context.Context, seeds []seed, need int) (done b
 		}
 	}
 	if votes >= need {
-		c.log.Info("forms the cluster", "votes", votes, "seeds", len(seeds))
+		c.log.Info("forming the cluster", "votes", votes, "seeds", len(seeds))
 		if err := c.node.Bootstrap(); err != nil {
 			return false, "", err
 		}
@@ -262,7 +262,7 @@ func (c *Coordinator) join(ctx context.Context, addr string, empty bool) (joined
 // rejoin is for a node with data. It belongs to a cluster, which it finds through Raft. The seeds are asked once
 // whether they belong to the same one.
 func (c *Coordinator) rejoin(ctx context.Context) error {
-	c.setStage("looking for the leader of its cluster")
+	c.setStage("looking for the cluster's leader")
 	if len(c.opts.Join) == 0 {
 		return nil
 	}
@@ -281,7 +281,7 @@ func (c *Coordinator) rejoin(ctx context.Context) error {
 						"or start this node with an empty data.dir to join the other cluster", mine, s.address, id)
 			}
 			if c.skewed(s.status.GetUnixMs()) {
-				c.log.Warn("the clocks of two nodes are apart", "peer", s.address, "by", c.skew(s.status.GetUnixMs()).Round(time.Second))
+				c.log.Warn("the clocks of two nodes differ", "peer", s.address, "by", c.skew(s.status.GetUnixMs()).Round(time.Second))
 			}
 			// If all nodes of a cluster have new addresses, they find each other through the seeds.
 			if addr := s.status.GetLeaderAddress(); addr != "" && c.moved(addr) {

@@ -27,7 +27,7 @@ func (i *identity) open(dir string) error {
 	i.path = filepath.Join(dir, identityFile)
 	data, err := os.ReadFile(i.path)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("read identity of cluster: %w", err)
+		return fmt.Errorf("read the cluster id: %w", err)
 	}
 	i.id = strings.TrimSpace(string(data))
 	return nil
@@ -50,7 +50,7 @@ func (i *identity) set(id string) error {
 		return nil
 	}
 	if err := writeSmall(i.path, id); err != nil {
-		return fmt.Errorf("write identity of cluster: %w", err)
+		return fmt.Errorf("write the cluster id: %w", err)
 	}
 	return nil
 }
@@ -77,7 +77,7 @@ const nodeFile = "node" // in data.dir/raft; the node.id that the log and votes 
 func folderOf(dir string) (string, error) {
 	data, err := os.ReadFile(filepath.Join(dir, nodeFile))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return "", fmt.Errorf("read name of node: %w", err)
+		return "", fmt.Errorf("read the node id: %w", err)
 	}
 	return strings.TrimSpace(string(data)), nil
 }
@@ -106,7 +106,7 @@ func (c *Coordinator) keepName(dir string) error {
 		}
 	}
 	if err := writeSmall(filepath.Join(dir, nodeFile), c.opts.NodeID); err != nil {
-		return fmt.Errorf("write name of node: %w", err)
+		return fmt.Errorf("write the node id: %w", err)
 	}
 	return nil
 }
@@ -129,7 +129,7 @@ func (j *joining) open(dir string) (bool, error) {
 	case errors.Is(err, fs.ErrNotExist):
 		return false, nil
 	default:
-		return false, fmt.Errorf("look whether this node was joining: %w", err)
+		return false, fmt.Errorf("check whether this node was joining: %w", err)
 	}
 }
 
@@ -138,7 +138,7 @@ func (j *joining) begin() error {
 		return nil
 	}
 	if err := writeSmall(j.path, ""); err != nil {
-		return fmt.Errorf("note that this node joins: %w", err)
+		return fmt.Errorf("record that this node is joining: %w", err)
 	}
 	return nil
 }
@@ -148,7 +148,7 @@ func (j *joining) end() error {
 		return nil
 	}
 	if err := os.Remove(j.path); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("note that this node has joined: %w", err)
+		return fmt.Errorf("record that this node has joined: %w", err)
 	}
 	return nil
 }

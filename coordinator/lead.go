@@ -69,7 +69,7 @@ func (c *Coordinator) leadOnce(ctx context.Context) {
 	term := c.node.Term()
 	// First apply everything that former leaders have committed.
 	if err := c.node.Barrier(ctx); err != nil {
-		c.log.Debug("elected, and lost before the log was applied", "error", err)
+		c.log.Debug("elected, but lost leadership before the log was applied", "error", err)
 		sleep(ctx, 20*time.Millisecond)
 		return
 	}
@@ -80,7 +80,7 @@ func (c *Coordinator) leadOnce(ctx context.Context) {
 	l.pulses = newPulses(c, l.wake)
 	l.finder = newFinder(c)
 	if err := l.establish(ctx); err != nil {
-		c.log.Debug("elected, and lost before the first entry", "error", err)
+		c.log.Debug("elected, but lost leadership before the first entry", "error", err)
 		sleep(ctx, 20*time.Millisecond)
 		return
 	}
@@ -95,7 +95,7 @@ func (c *Coordinator) leadOnce(ctx context.Context) {
 		cancel()
 		l.pulses.wait()
 		l.finder.wait()
-		c.log.Info("leads the cluster no more", "term", term)
+		c.log.Info("no longer leads the cluster", "term", term)
 	}()
 	l.run(ctx)
 }

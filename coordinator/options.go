@@ -148,7 +148,7 @@ func (o *Options) complete() error {
 		o.NodeID = host
 	}
 	if strings.ContainsAny(o.NodeID, " \t\n/,") {
-		return fmt.Errorf("node.id %q: no spaces, slashes and commas, please", o.NodeID)
+		return fmt.Errorf("node.id %q must not contain spaces, slashes or commas", o.NodeID)
 	}
 	if o.PeerListen == "" {
 		o.PeerListen = ":8093"

@@ -63,7 +63,7 @@ func (l *leadership) plan(ctx context.Context) error {
 		why[mv.Why]++
 		cmd.Moves = append(cmd.Moves, &raftv1.Place_Move{Task: state.TaskIDToProto(mv.Task), Epoch: mv.Epoch, Node: mv.To})
 	}
-	l.c.log.Info("places tasks", "moves", len(moves), "new", why["new"], "drain", why["drain"], "balance", why["balance"], "gravity",
+	l.c.log.Info("placing tasks", "moves", len(moves), "new", why["new"], "drain", why["drain"], "balance", why["balance"], "gravity",
 		why["gravity"])
 	err := l.propose(ctx, &raftv1.Command{Body: &raftv1.Command_Place{Place: cmd}})
 	if err == nil && l.c.m.changes.Load() == changes {
@@ -94,7 +94,7 @@ func (l *leadership) overdue(ctx context.Context) error {
 			continue
 		}
 		if now.Sub(r.since) >= l.c.timing.Revoke {
-			l.c.log.Warn("an owner does not release a task, it is taken away", "task", id.String(), "member", a.Node, "epoch", a.Epoch)
+			l.c.log.Warn("an owner has not released its task; reassigning it", "task", id.String(), "member", a.Node, "epoch", a.Epoch)
 			cmd.Items = append(cmd.Items, &raftv1.Release_Item{Task: state.TaskIDToProto(id), Epoch: a.Epoch})
 		}
 	}

@@ -153,7 +153,7 @@ func (c *Coordinator) watchLease(ctx context.Context) {
 			c.mu.lost++
 			c.mu.lostAt = time.Now()
 			c.mu.Unlock()
-			c.log.Warn("lost touch with the leader past the lease: tasks stop here until it is back")
+			c.log.Warn("lost contact with the leader for longer than the lease: tasks stop here until it is back")
 			c.m.changed.broadcast()
 		}
 		held = now

@@ -231,7 +231,7 @@ func (l *leadership) members(ctx context.Context) error {
 				if !l.pulses.condemn(m.ID) {
 					continue
 				}
-				l.c.log.Warn("a node is gone, its tasks go to others", "member", m.ID, "silent", v.silent.Round(time.Millisecond))
+				l.c.log.Warn("a node is gone; reassigning its tasks", "member", m.ID, "silent", v.silent.Round(time.Millisecond))
 			}
 			err := l.propose(ctx, &raftv1.Command{Body: &raftv1.Command_MarkMember{MarkMember: &raftv1.MarkMember{
 				Id: m.ID, Incarnation: m.Incarnation, Alive: v.alive,

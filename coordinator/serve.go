@@ -32,7 +32,7 @@ func refuse(code string, err error) *peerv1.Response {
 
 func (c *Coordinator) notLeader() *peerv1.Response {
 	_, addr := c.node.Leader()
-	r := refuse(codeNotLeader, fmt.Errorf("node %s does not lead", c.opts.NodeID))
+	r := refuse(codeNotLeader, fmt.Errorf("node %s is not the leader", c.opts.NodeID))
 	if addr != c.opts.PeerAdvertised {
 		r.LeaderAddress = addr
 	}
@@ -70,7 +70,7 @@ func (c *Coordinator) serve(ctx context.Context, req *peerv1.Request) *peerv1.Re
 	case *peerv1.Request_Work:
 		return c.serveWork(ctx, b.Work)
 	default:
-		return refuse("unimplemented", fmt.Errorf("node %s does not know this request; it is older than the caller", c.opts.NodeID))
+		return refuse("unimplemented", fmt.Errorf("node %s does not support this request; it is older than the caller", c.opts.NodeID))
 	}
 }
 
@@ -101,11 +101,11 @@ func (c *Coordinator) serveJoin(ctx context.Context, req *peerv1.JoinRequest) *p
 	}
 	if skew := c.skew(req.GetUnixMs()); skew > c.timing.ClockSkew {
 		return refuse(codeClock, fmt.Errorf(
-			"the clock of node %s is %s off that of node %s (at most %s is allowed): set it right, with NTP if possible",
+			"the clock of node %s differs by %s from that of node %s (at most %s is allowed): synchronize it, with NTP if possible",
 			req.GetNodeId(), skew.Round(time.Second), c.opts.NodeID, c.timing.ClockSkew))
 	}
 	if feature := view(c.m, (*state.State).FeatureVersion); req.GetVersions().GetCommand() < feature {
-		return refuse("too_new", fmt.Errorf("the cluster uses command version %d and node %s (%s) knows up to %d: start it with a newer "+
+		return refuse("too_new", fmt.Errorf("the cluster uses command version %d and node %s (%s) supports up to %d: start it with a newer "+
 			"binary: %w",
 			feature, req.GetNodeId(), req.GetVersions().GetBinary(), req.GetVersions().GetCommand(), ownership.ErrTooNew))
 	}

@@ -101,11 +101,11 @@ func (l *leadership) voters(ctx context.Context) error {
 	if step.promote != "" {
 		for _, v := range all {
 			if v.id == step.promote {
-				l.c.log.Info("promotes a member to voter", "member", v.id)
+				l.c.log.Info("promoting a member to voter", "member", v.id)
 				return l.c.node.AddVoter(ctx, v.id, v.address)
 			}
 		}
 	}
-	l.c.log.Warn("takes the vote of a node that is gone", "member", step.demote)
+	l.c.log.Warn("revoking the vote of a node that is gone", "member", step.demote)
 	return l.c.node.Demote(ctx, step.demote)
 }

@@ -42,7 +42,7 @@ func (c *Coordinator) apply(ctx context.Context, cmd *raftv1.Command) (state.Res
 	}
 	res, ok := v.(state.Result)
 	if !ok {
-		return state.Result{}, fmt.Errorf("the state machine answered %T", v)
+		return state.Result{}, fmt.Errorf("the state machine returned %T", v)
 	}
 	return res, nil
 }
@@ -66,7 +66,7 @@ func (c *Coordinator) write(ctx context.Context, req *peerv1.ForwardRequest) (*p
 	wctx, cancel := context.WithTimeout(ctx, c.timing.Write)
 	defer cancel()
 	if err := c.m.waitIndex(wctx, fwd.GetIndex()); err != nil {
-		return nil, fmt.Errorf("the write is agreed on (raft index %d), but this node has not followed in time: %w",
+		return nil, fmt.Errorf("the write is committed (raft index %d), but this node has not applied it in time: %w",
 			fwd.GetIndex(), errors.Join(ownership.ErrTimeout, err))
 	}
 	return fwd, nil
@@ -156,7 +156,7 @@ func (c *Coordinator) serveForward(ctx context.Context, req *peerv1.ForwardReque
 			res.Index = view(c.m, (*state.State).Index)
 		}
 	default:
-		return refuse("unimplemented", errors.New("the leader does not know this request; upgrade it"))
+		return refuse("unimplemented", errors.New("the leader does not support this request; upgrade it"))
 	}
 	if err == nil {
 		err = res.Err

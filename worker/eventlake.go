@@ -35,7 +35,7 @@ func (u *run) eventLake(s *config.EventStore, props map[string]string) error {
 		return u.partitions(cfg)
 	case ownership.TableTask:
 	default:
-		return commit.Permanent(fmt.Errorf("a task of kind %d of an event store is of a newer version than this node", u.task.ID.Kind))
+		return commit.Permanent(fmt.Errorf("an event store task of kind %d needs a newer release than this node runs", u.task.ID.Kind))
 	}
 	lake, err := u.rt.lakes.get(u.ctx, cfg.LakeURL)
 	if err != nil {
@@ -68,7 +68,7 @@ func (u *run) eventTable(s *config.EventStore, cfg *config.Sink, lake store.Buck
 		log: u.log}
 	helpers.Go(func() {
 		if err := beside.run(u.ctx); err != nil {
-			u.log.Error("the upkeep of an event table has a defect", "error", err)
+			u.log.Error("internal error in the upkeep of an event table", "error", err)
 		}
 	})
 	f := &eventTableFigures{u: u, table: func() *delta.Table { return u.rt.tables.Opened(lake, s.Path) }}
@@ -152,7 +152,7 @@ func (u *run) renewReadModels(s *config.EventStore, cfg *config.Sink, lake store
 			u.log.Info("the model has changed: rebuilding the read model", "table", path)
 		}
 		if err := lake.Put(u.ctx, path+"/"+modelObject, []byte(hash)); err != nil {
-			return fmt.Errorf("note the model of %s: %w", path, err)
+			return fmt.Errorf("record the model of %s: %w", path, err)
 		}
 	}
 	return nil

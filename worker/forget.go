@@ -91,7 +91,7 @@ func (f *forgetful) forget(ctx context.Context, t *tableRun) error {
 			err = json.Unmarshal(text, &was)
 		}
 		if err != nil && !errors.Is(err, store.ErrNotFound) {
-			return fmt.Errorf("look what %s has forgotten: %w", path, err)
+			return fmt.Errorf("read the erasure progress of %s: %w", path, err)
 		}
 		if again := was.At.Add(forgetEvery); was.Aggregates < n && time.Now().Before(again) {
 			f.next = again
@@ -118,9 +118,9 @@ func (f *forgetful) forget(ctx context.Context, t *tableRun) error {
 			return err
 		}
 		if err := t.lake.Put(ctx, path+"/"+forgottenObject, text); err != nil {
-			return fmt.Errorf("note what %s has forgotten: %w", path, err)
+			return fmt.Errorf("record the erasure progress of %s: %w", path, err)
 		}
 	}
 	f.done = n // not before: after an error the lake may still lack the request
-	return fmt.Errorf("%w: personal data was erased since it was made", errClosed)
+	return fmt.Errorf("%w: personal data was erased after it was built", errClosed)
 }

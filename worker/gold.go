@@ -63,7 +63,7 @@ func (u *run) gold(props map[string]string) error {
 	beside := vacuumer{lake: lake, tables: func() []string { return []string{cfg.Path} }, every: cfg.Vacuum, turn: u.rt.vacuums, log: u.log}
 	helpers.Go(func() {
 		if err := beside.run(u.ctx); err != nil {
-			u.log.Error("the upkeep of a gold table has a defect", "error", err)
+			u.log.Error("internal error in the upkeep of a gold table", "error", err)
 		}
 	})
 	return u.goldSteps(k, max(cfg.Interval, 50*time.Millisecond), news, func() { u.rt.open.committed(tableAt{lake.URL(), cfg.Path}) })
@@ -93,7 +93,7 @@ func (u *run) goldSteps(k *gold.Keeper, every time.Duration, news <-chan struct{
 		}
 		if r.Anew && r.Why != why {
 			why = r.Why
-			u.log.Info("the gold table was computed of all rows", "reason", why, "rows", r.Rows)
+			u.log.Info("the gold table was computed from all rows", "reason", why, "rows", r.Rows)
 		}
 		switch {
 		case u.ctx.Err() != nil:
@@ -104,7 +104,7 @@ func (u *run) goldSteps(k *gold.Keeper, every time.Duration, news <-chan struct{
 			u.wait(err.Error())
 			pause = min(2*pause, 5*time.Second)
 		case errors.Is(err, delta.ErrConflict):
-			return commit.Retry(fmt.Errorf("%w; beginning again from the table", err))
+			return commit.Retry(fmt.Errorf("%w; restarting from the table", err))
 		case err != nil:
 			return err // the next run begins from the table, after a pause that grows
 		default:

@@ -63,9 +63,9 @@ func (k *keeper) run(ctx context.Context) error {
 			case ctx.Err() != nil:
 				return nil
 			case err != nil:
-				k.u.log.Warn("compaction failed; it is tried again later", "table", path, "error", err)
+				k.u.log.Warn("compaction failed; retrying later", "table", path, "error", err)
 			case did:
-				k.u.log.Debug("small files became a larger one", "table", path, "took", took.Round(time.Millisecond))
+				k.u.log.Debug("compacted small files", "table", path, "took", took.Round(time.Millisecond))
 			}
 			pause = max(pause, compactRest*took)
 		}

@@ -109,7 +109,7 @@ func (o *oneTable) level(ctx context.Context) error {
 }
 
 // errClosed ends a run whose Merger is closed.
-var errClosed = errors.New("the table is opened again")
+var errClosed = errors.New("reopening the table")
 
 // oneTable is the usual case: all topics of the task feed one table.
 type oneTable struct {

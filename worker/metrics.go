@@ -30,7 +30,7 @@ var (
 	descSilverLast = prometheus.NewDesc("sluice_silver_last_commit_timestamp_seconds", "Time of the last silver commit.", perTable, nil)
 	descIndexBytes = prometheus.NewDesc("sluice_silver_index_bytes", "Bytes of memory of the table's key index.", perTable, nil)
 	descIndexDisk  = prometheus.NewDesc("sluice_silver_index_disk_bytes",
-		"Bytes of the table's key index that are in a file, for want of memory.", perTable, nil)
+		"Bytes of the table's key index that are in a file, because memory is short.", perTable, nil)
 	descIndexLies = prometheus.NewDesc("sluice_silver_index_mismatches_total",
 		"Times that the key index did not agree with the table since the start: it was rebuilt, or the task stopped.", perTable, nil)
 	descFresh = prometheus.NewDesc("sluice_silver_freshness_seconds", "Time from the record in Kafka to the silver commit that shows it.",
@@ -38,15 +38,15 @@ var (
 	descCold = prometheus.NewDesc("sluice_silver_cold_versions_total",
 		"Bronze versions that were read from files rather than from memory.", nil, nil)
 	descRefused = prometheus.NewDesc("sluice_refused_commits_total",
-		"Commits that a table's log refused since another writer had moved its progress: this node was a zombie.", []string{"layer"}, nil)
+		"Commits that a table's log refused because another writer had moved its progress: this node was a zombie.", []string{"layer"}, nil)
 	descConflicts = prometheus.NewDesc("sluice_commit_conflicts_total",
-		"Commits that met a version that somebody else had just written; most of them go on top of it.", nil, nil)
+		"Commits that found their version just taken by another writer; most are retried on top of it.", nil, nil)
 	descMemory   = prometheus.NewDesc("sluice_memory_bytes", "Bytes in flight, by what they are.", []string{"what"}, nil)
 	descRequests = prometheus.NewDesc("sluice_store_requests_total",
 		"Requests to the lake's store since the start, by whether they write (PUT, LIST) or read.", []string{"connector", "kind"}, nil)
-	descADay = prometheus.NewDesc("sluice_store_requests_per_day", "The same for a day at the pace of the last ten minutes.",
+	descADay = prometheus.NewDesc("sluice_store_requests_per_day", "The same requests per day, at the rate of the last ten minutes.",
 		[]string{"connector", "kind"}, nil)
-	descDollars = prometheus.NewDesc("sluice_store_dollars_per_day", "What they cost a day, at the list price of S3; 0 on a disk.",
+	descDollars = prometheus.NewDesc("sluice_store_dollars_per_day", "Daily cost of those requests at the list price of S3; 0 on a disk.",
 		[]string{"connector"}, nil)
 	descTasks = prometheus.NewDesc("sluice_tasks", "Tasks of this node, by state.", []string{"connector", "state"}, nil)
 )

@@ -110,7 +110,7 @@ func TestPanicFailsOnlyItsTask(t *testing.T) {
 			})
 			if c.task.ID == silverTask.ID {
 				w.produce(0, 20, 10)
-				until(t, "bronze goes on", func() bool { return w.rows() >= 20 })
+				until(t, "bronze has resumed", func() bool { return w.rows() >= 20 })
 			}
 		})
 	}

@@ -36,7 +36,7 @@ func (u *run) partitions(cfg *config.Sink) error {
 		return brokerError(err)
 	}
 	if err := client.Recall(u.ctx, cfg.GroupID, topic.Name, u.task.Partitions...); err != nil {
-		u.log.Debug("whether the broker lost records since the last run is not known", "group", cfg.GroupID, "error", err)
+		u.log.Debug("cannot determine whether the broker lost records since the last run", "group", cfg.GroupID, "error", err)
 	}
 	g, err := u.rt.groups.join(u, cfg, client, topic)
 	if err != nil {
@@ -203,7 +203,7 @@ func (p *pump) run(ctx context.Context) error {
 			grace, cancel := context.WithTimeout(p.u.hard, p.u.rt.o.Grace)
 			defer cancel()
 			if err := part.Leave(grace); err != nil && !errors.Is(err, bronze.ErrReseek) {
-				p.u.log.Info("a partition was left with records that are not committed", "partition", p.id, "error", err)
+				p.u.log.Info("a partition was left with uncommitted records", "partition", p.id, "error", err)
 			}
 			return nil
 		case errors.Is(err, bronze.ErrReseek):
@@ -281,7 +281,7 @@ type group struct {
 func newGroups(rt *Runtime) *groups {
 	gs := &groups{rt: rt, m: map[groupKey]*group{}, registries: registry.New()}
 	if err := gs.registries.Register(rt.o.Formats); err != nil { // the converters have been registered already
-		rt.log.Debug("schema registries are asked by others", "error", err)
+		rt.log.Debug("the schema registry converters are already registered", "error", err)
 	}
 	return gs
 }
@@ -331,7 +331,7 @@ func (gs *groups) join(u *run, cfg *config.Sink, client *kafka.Client, topic kaf
 		defer gs.rt.runs.Done()
 		defer close(g.done)
 		if err := guard.Do(func() error { return g.appender.Run(ctx) }); err != nil {
-			gs.rt.log.Error("bronze cannot go on", "connector", cfg.Name, "topic", topic.Name, "error", err)
+			gs.rt.log.Error("bronze cannot continue", "connector", cfg.Name, "topic", topic.Name, "error", err)
 		}
 	}()
 	return g, nil

@@ -145,11 +145,11 @@ func TestWhy(t *testing.T) {
 		}
 	}
 	for want, q := range map[string]silver.Question{
-		`"order" is no column of the key; the key of silver/shop.public.orders is (id)`: {Key: map[string]string{"order": "1"}},
-		`the value of "id" is missing`:                      {},
-		`"x" is no value of the key column "id", which is `: {Key: map[string]string{"id": "x"}},
-		"nothing with this key ever came":                   id(99),
-		"is neither a time":                                 {Key: map[string]string{"id": "1"}, At: "yesterday"},
+		`"order" is not a key column; the key of silver/shop.public.orders is (id)`: {Key: map[string]string{"order": "1"}},
+		`the value of "id" is missing`:                                              {},
+		`"x" is not a valid value for the key column "id", which is `:               {Key: map[string]string{"id": "x"}},
+		"nothing with this key ever arrived":                                        id(99),
+		"is neither a time":                                                         {Key: map[string]string{"id": "1"}, At: "yesterday"},
 	} {
 		if _, err := w.why(c, "silver/"+topic, q); !errors.Is(err, silver.ErrQuestion) || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v, want %s", err, want)
@@ -210,7 +210,7 @@ func TestWhyByColumns(t *testing.T) {
 	if s, err = w.why(c, "silver/all", q); err != nil {
 		t.Fatal(err)
 	}
-	const note = "shop.public.sales-0-0, which bronze does not have any more"
+	const note = "shop.public.sales-0-0, which bronze no longer has"
 	if got = told(s); got != "orders-0-0 applied" || *s.Agrees || !strings.Contains(s.Note, note) {
 		t.Errorf("%s, agrees %t: %s", got, *s.Agrees, s.Note)
 	}

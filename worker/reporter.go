@@ -156,7 +156,7 @@ func (p *reporter) send(ctx context.Context, last bool) bool {
 	for id, epoch := range releases {
 		if err := p.port.Release(ctx, id, epoch); err != nil {
 			ok = false
-			p.log.Debug("the task is given back later", "task", id.String(), "error", err)
+			p.log.Debug("the task will be released later", "task", id.String(), "error", err)
 			continue
 		}
 		p.mu.Lock()

@@ -274,7 +274,7 @@ func (r *Runtime) start(t *taskState, epoch uint64) {
 		u.kill()
 		if asked || errors.Is(err, context.Canceled) {
 			if err != nil && !errors.Is(err, context.Canceled) {
-				u.log.Warn("task ended with work undone; it is done again by the next owner", "error", err)
+				u.log.Warn("task ended with unfinished work; the next owner will redo it", "error", err)
 			}
 			err = nil
 		}
@@ -311,7 +311,7 @@ func (u *run) work() error {
 	case ownership.TableTask:
 		return u.table(cfg)
 	}
-	return commit.Permanent(fmt.Errorf("a task of kind %d is of a newer version than this node", u.task.ID.Kind))
+	return commit.Permanent(fmt.Errorf("a task of kind %d needs a newer release than this node runs", u.task.ID.Kind))
 }
 
 // wait sets the text that says what the run waits for, or clears it. The first text about a problem stays until there

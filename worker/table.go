@@ -122,7 +122,7 @@ func (u *run) table(cfg *config.Sink) error {
 		grace, cancel := context.WithTimeout(u.hard, u.rt.o.Grace)
 		defer cancel()
 		if err := t.mergers.close(grace); err != nil {
-			u.log.Info("progress of a silver table was not written to the last; it is made again", "error", err)
+			u.log.Info("cannot save the final progress of a silver table; the work will be repeated", "error", err)
 		}
 	}()
 	for _, x := range t.feeds {
@@ -151,10 +151,10 @@ func (u *run) table(cfg *config.Sink) error {
 // mergeError marks the errors of silver that waiting cannot solve.
 func mergeError(err error) error {
 	if beginsAgain(err) {
-		return commit.Retry(fmt.Errorf("%w; beginning again from what is there", err))
+		return commit.Retry(fmt.Errorf("%w; restarting from the table's current state", err))
 	}
 	if errors.Is(err, silver.ErrSetBack) {
-		return commit.Permanent(fmt.Errorf("%w; sluice table rebuild restores it from bronze, a restart of the task goes on with the rows as "+
+		return commit.Permanent(fmt.Errorf("%w; sluice table rebuild restores it from bronze; restarting the task continues with the rows as "+
 			"they are", err))
 	}
 	if errors.Is(err, silver.ErrPartition) {
@@ -202,7 +202,7 @@ func (t *tableRun) follow(ctx context.Context) error {
 		case err != nil:
 			text := err.Error()
 			if strings.Contains(text, "no space left on device") {
-				text = "the lake's disk is full, nothing is lost; going on when there is room: " + text
+				text = "the lake's disk is full, nothing is lost; resuming when there is space: " + text
 			}
 			t.u.wait(text)
 			if !sleep(ctx, pause) {

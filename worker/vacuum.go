@@ -83,7 +83,7 @@ func (v *vacuumer) run(ctx context.Context) error {
 			case ctx.Err() != nil:
 				return nil
 			case err != nil:
-				v.log.Warn("vacuum failed; it is tried again later", "table", path, "error", err)
+				v.log.Warn("vacuum failed; retrying later", "table", path, "error", err)
 			case gone.files.Deleted > 0 || gone.log > 0:
 				v.log.Info("deleted files that no version within the retention needs", "table", path, "files", gone.files.Deleted, "bytes",
 					gone.files.Bytes,

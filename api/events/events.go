@@ -304,19 +304,19 @@ type event struct {
 	Metadata json.RawMessage `json:"metadata"`
 }
 
-// unread explains an error in JSON to its author.
-func unread(err error) string {
+// describeJSONError explains an error in JSON to its author.
+func describeJSONError(err error) string {
 	var kind *json.UnmarshalTypeError
 	if !errors.As(err, &kind) {
 		return strings.TrimPrefix(err.Error(), "json: ")
 	}
-	want := map[reflect.Kind]string{reflect.String: "a text", reflect.Int64: "a whole number", reflect.Slice: "a list",
+	want := map[reflect.Kind]string{reflect.String: "a string", reflect.Int64: "an integer", reflect.Slice: "a list",
 		reflect.Struct: "an object"}
 	name := kind.Field
 	if name == "" {
 		name = "the value"
 	}
-	return fmt.Sprintf("%s is JSON of the kind %s, and is to be %s", name, kind.Value, want[kind.Type.Kind()])
+	return fmt.Sprintf("%s is a JSON %s, but must be %s", name, kind.Value, want[kind.Type.Kind()])
 }
 
 // eventsOf reads the events of a body: a list, or one alone.
@@ -328,7 +328,8 @@ func eventsOf(body []byte) ([]events.Event, error) {
 	dec.DisallowUnknownFields() // a misspelled event_data would be lost
 	var list []event
 	if err := dec.Decode(&list); err != nil {
-		return nil, wrong(`the body must be a list of events, [{"event_type": "…", "event_data": {…}, "metadata": {…}}]: %s`, unread(err))
+		return nil, wrong(`the body must be a list of events, [{"event_type": "…", "event_data": {…}, "metadata": {…}}]: %s`,
+			describeJSONError(err))
 	}
 	if _, err := dec.Token(); !errors.Is(err, io.EOF) {
 		return nil, wrong("unexpected data after the list of events")

@@ -27,13 +27,13 @@ func ParsePositions(text string) ([]Place, error) {
 		i := strings.LastIndexByte(one, '@')
 		k := strings.LastIndexByte(one[:max(i, 0)], '-')
 		if k <= 0 {
-			return nil, wrong("%q is no position of an event, such as crm-5@8812", one)
+			return nil, wrong("%q is not an event position, such as crm-5@8812", one)
 		}
 		store, err := url.PathUnescape(one[:k])
 		partition, err2 := strconv.ParseInt(one[k+1:i], 10, 32)
 		offset, err3 := strconv.ParseInt(one[i+1:], 10, 64)
 		if err != nil || err2 != nil || err3 != nil || partition < 0 || offset < -1 {
-			return nil, wrong("%q is no position of an event, such as crm-5@8812", one)
+			return nil, wrong("%q is not an event position, such as crm-5@8812", one)
 		}
 		out = append(out, Place{store, int32(partition), offset})
 	}

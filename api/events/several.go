@@ -60,7 +60,7 @@ func (h *Handler) several(w http.ResponseWriter, c *call) error {
 	var list []order
 	if err := dec.Decode(&list); err != nil {
 		return wrong(`the body must be a list of commands, [{"aggregate_type": "order", "aggregate_id": "7", "command": "Pay"}]: %s`,
-			unread(err))
+			describeJSONError(err))
 	}
 	if _, err := dec.Token(); !errors.Is(err, io.EOF) {
 		return wrong("unexpected data after the list of commands")

@@ -127,9 +127,9 @@ func hint(err error, s *settings) string {
 	case strings.Contains(t, "tls:") || strings.Contains(t, "x509:"):
 		return "; check security.protocol and ssl.*"
 	case errors.Is(err, context.DeadlineExceeded) || strings.Contains(t, "i/o timeout"):
-		return "; no answer in time: check the address, a firewall between, and that security.protocol is the one of this listener"
+		return "; no answer in time: check the address, any firewall in between, and that security.protocol matches this listener"
 	case strings.Contains(t, "EOF") && !s.conf.Net.TLS.Enable:
-		return "; the broker hung up: does this listener want TLS (security.protocol=SSL or SASL_SSL) or SASL?"
+		return "; the broker closed the connection: does this listener require TLS (security.protocol=SSL or SASL_SSL) or SASL?"
 	}
 	return ""
 }

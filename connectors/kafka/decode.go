@@ -73,7 +73,7 @@ func (d *decoder) decode(p *kmsg.FetchResponseTopicPartition) error {
 		case 2:
 			err = d.batch(entry)
 		default:
-			err = &corruptError{offset, -1, fmt.Errorf("its format %d is not known", magic)}
+			err = &corruptError{offset, -1, fmt.Errorf("its format %d is unknown", magic)}
 		}
 		if err != nil {
 			return err
@@ -117,7 +117,7 @@ const batchHead = 61
 func (d *decoder) batch(b []byte) error {
 	first := int64(binary.BigEndian.Uint64(b))
 	if len(b) < batchHead {
-		return &corruptError{first, -1, fmt.Errorf("it has %d bytes only", len(b))}
+		return &corruptError{first, -1, fmt.Errorf("it has only %d bytes", len(b))}
 	}
 	next := first + int64(int32(binary.BigEndian.Uint32(b[23:]))) + 1
 	bad := func(err error) error { return &corruptError{first, max(next, first+1), err} }
@@ -144,7 +144,7 @@ func (d *decoder) batch(b []byte) error {
 		if control {
 			_, key, _ := r.record()
 			if r.bad || len(key) < 4 {
-				return bad(errors.New("its control record is cut"))
+				return bad(errors.New("its control record is truncated"))
 			}
 			if key[2] == 0 && key[3] == 0 { // the transaction was aborted and ends here
 				delete(d.aborted, producer)
@@ -171,7 +171,7 @@ func (d *decoder) batch(b []byte) error {
 // records reads the records of a batch. If one cannot be read, it keeps none of them.
 func (d *decoder) records(r *cursor, count int, first int64, timeOf func(delta int64) int64) error {
 	if count > len(r.b)/leastRecord {
-		return fmt.Errorf("it is said to have %d records, in %d bytes", count, len(r.b))
+		return fmt.Errorf("it claims to have %d records in %d bytes", count, len(r.b))
 	}
 	had, bytes := len(d.out.Records), int64(0)
 	d.out.Records = slices.Grow(d.out.Records, count)
@@ -180,7 +180,7 @@ func (d *decoder) records(r *cursor, count int, first int64, timeOf func(delta i
 		headers := r.headers()
 		if r.bad {
 			d.out.Records = d.out.Records[:had]
-			return errors.New("its records are cut")
+			return errors.New("its records are truncated")
 		}
 		offset := first + at.offset
 		if offset < d.from {
@@ -275,7 +275,7 @@ type message struct {
 // parseMessage parses an entry: offset, length, checksum, magic, attributes, the time in format 1, key and value.
 func parseMessage(b []byte) (message, error) {
 	if len(b) < 26 {
-		return message{}, fmt.Errorf("it has %d bytes only", len(b))
+		return message{}, fmt.Errorf("it has only %d bytes", len(b))
 	}
 	if want, got := binary.BigEndian.Uint32(b[12:]), crc32.ChecksumIEEE(b[16:]); want != got {
 		return message{}, fmt.Errorf("its checksum is %08x instead of %08x", got, want)
@@ -320,7 +320,7 @@ func (d *decoder) legacy(b []byte) error {
 		for len(set) >= 12 {
 			size := 12 + int64(int32(binary.BigEndian.Uint32(set[8:])))
 			if size < 12 || size > int64(len(set)) {
-				return bad(errors.New("the messages in it are cut"))
+				return bad(errors.New("its messages are truncated"))
 			}
 			in, err := parseMessage(set[:size])
 			if err != nil {

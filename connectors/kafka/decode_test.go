@@ -150,7 +150,7 @@ func TestCorruptBatch(t *testing.T) {
 			if !errors.Is(err, ErrCorrupt) || !errors.As(err, &part) || part.Partition != 0 || part.Offset != 5 {
 				t.Fatalf("got %v", err)
 			}
-			if text := err.Error(); !strings.Contains(text, "a-0 at offset 5") || !strings.Contains(text, "by REST to leave it out") {
+			if text := err.Error(); !strings.Contains(text, "a-0 at offset 5") || !strings.Contains(text, "through the REST API to skip it") {
 				t.Errorf("%s", text)
 			}
 		})

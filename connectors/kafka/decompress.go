@@ -70,7 +70,7 @@ func decompress(codec int, src []byte) ([]byte, error) {
 		}
 		return out, nil
 	}
-	return nil, fmt.Errorf("its compression %d is not known", codec)
+	return nil, fmt.Errorf("its compression %d is unknown", codec)
 }
 
 // unpackedSize returns the decompressed size according to Snappy data. Java clients write a header of 16 bytes and

@@ -15,9 +15,9 @@ var (
 	ErrRetentionLoss = errors.New("the broker has deleted records that were not read yet")
 	// ErrEndBelow means that the partition ends before the offset that was already reached: records were lost, or the
 	// topic was created again.
-	ErrEndBelow = errors.New("the partition ends before the offset that was reached already")
+	ErrEndBelow = errors.New("the partition ends before the offset that was already reached")
 	// ErrTruncated means that the broker has lost records that were already read, and has others at their offsets.
-	ErrTruncated = errors.New("the broker has lost records that were read already, and has others in their place")
+	ErrTruncated = errors.New("the broker has lost records that were already read, and has others in their place")
 	// ErrCorrupt means that a batch of records cannot be read, even after several requests.
 	ErrCorrupt = errors.New("a batch of records is corrupt")
 	// ErrNoOffset means that the partition was never read, and auto.offset.reset=none forbids choosing a start.
@@ -49,25 +49,25 @@ func (e *PartitionError) Error() string {
 	where := fmt.Sprintf("%s-%d at offset %d", e.Topic, e.Partition, e.Offset)
 	switch {
 	case errors.Is(e.Err, ErrRetentionLoss):
-		return fmt.Sprintf("%s: %v: the log starts at %d, so %d offsets are missing; "+
-			"move the task's offset forward by REST to accept the gap", where, e.Err, e.Start, e.Start-e.Offset)
+		return fmt.Sprintf("%s: %v: the log starts at %d, so %d offsets are missing; move the task's offset forward through the REST API to "+
+			"accept the gap", where, e.Err, e.Start, e.Start-e.Offset)
 	case errors.Is(e.Err, ErrEndBelow):
-		return fmt.Sprintf("%s: %v: the log ends at %d; was the topic created again, or the broker restored from an older state? "+
-			"nothing is read until the connector is pointed at another table or the topic is as it was", where, e.Err, e.End)
+		return fmt.Sprintf("%s: %v: the log ends at %d; was the topic recreated, or the broker restored from an older state? nothing is read "+
+			"until the connector is pointed at another table or the topic is restored", where, e.Err, e.End)
 	case errors.Is(e.Err, ErrTruncated):
-		return fmt.Sprintf("%s: %v, from offset %d on: a replica that lacked them was elected (unclean.leader.election.enable). "+
-			"The table keeps the lost ones. Restart the task to go on without the %d offsets that were written again, "+
-			"or start a new table to have them",
+		return fmt.Sprintf("%s: %v, from offset %d on: a replica that lacked them was elected (unclean.leader.election.enable). The table "+
+			"keeps the lost ones. Restart the task to continue without the %d offsets that were written again, or start a new table to "+
+			"include them",
 			where, e.Err, e.End, e.Offset-e.End)
 	case errors.Is(e.Err, ErrCorrupt):
-		way := "move the partition's offset behind it by REST to leave it out"
+		way := "move the partition's offset past it through the REST API to skip it"
 		if e.End > e.Offset {
-			way = fmt.Sprintf("move the partition's offset to %d by REST to leave it out", e.End)
+			way = fmt.Sprintf("move the partition's offset to %d through the REST API to skip it", e.End)
 		}
 		return fmt.Sprintf("%s: %v; restore the log from another replica, or %s", where, e.Err, way)
 	case errors.Is(e.Err, ErrNoOffset):
-		return fmt.Sprintf("%s-%d: %v: the table has no progress of this partition, and auto.offset.reset=none. "+
-			"Set the partition's offset by REST, or set consumer.override.auto.offset.reset to earliest or latest", e.Topic, e.Partition, e.Err)
+		return fmt.Sprintf("%s-%d: %v: the table has no progress for this partition, and auto.offset.reset=none. Set the partition's offset "+
+			"through the REST API, or set consumer.override.auto.offset.reset to earliest or latest", e.Topic, e.Partition, e.Err)
 	}
 	return fmt.Sprintf("%s: %v", where, e.Err)
 }

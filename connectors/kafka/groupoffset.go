@@ -15,14 +15,14 @@ import (
 func (c *Client) GroupOffset(ctx context.Context, group, topic string, partition int32, purpose string) (int64, error) {
 	resp, err := c.groupOffsets(ctx, group, topic, partition)
 	if err != nil {
-		return -1, fmt.Errorf("ask group %s where it is: %w", group, err)
+		return -1, fmt.Errorf("fetch the offsets of group %s: %w", group, err)
 	}
 	at := resp.GetBlock(topic, partition)
 	if at == nil {
 		return -1, nil
 	}
 	if !errors.Is(at.Err, sarama.ErrNoError) {
-		return -1, fmt.Errorf("ask group %s where it is in %s-%d: %w", group, topic, partition, at.Err)
+		return -1, fmt.Errorf("fetch the offset of group %s in %s-%d: %w", group, topic, partition, at.Err)
 	}
 	if noted, ok := strings.CutPrefix(at.Metadata, mirrored+" "); ok && noted != purpose {
 		return -1, nil

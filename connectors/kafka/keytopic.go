@@ -5,9 +5,9 @@ import "context"
 // keyedSettings are the settings of a topic that keeps the last record of each key, and removes deleted ones completely
 // after a day.
 var keyedSettings = []setting{
-	{"cleanup.policy", "compact", "the last record of each key has to stay"},
-	{"max.compaction.lag.ms", "86400000", "deleted records have to go within a day"},
-	{"unclean.leader.election.enable", "false", "an unclean election takes back what was acknowledged"},
+	{"cleanup.policy", "compact", "the last record of each key must be kept"},
+	{"max.compaction.lag.ms", "86400000", "deleted records must be removed within a day"},
+	{"unclean.leader.election.enable", "false", "an unclean election discards acknowledged records"},
 }
 
 // CreateKeyed creates a topic with one partition that keeps the last record of each key. The error is ErrTopicExists if the topic exists.

@@ -131,14 +131,14 @@ func (l *link) ask(req kmsg.Request, wait time.Duration) (kmsg.Response, error) 
 	}
 	n := binary.BigEndian.Uint32(size[:])
 	if n < 4 || n > mostAnswer {
-		return nil, fmt.Errorf("the answer is said to have %d bytes", n)
+		return nil, fmt.Errorf("the response claims to have %d bytes", n)
 	}
 	b := make([]byte, n)
 	if _, err := io.ReadFull(l.conn, b); err != nil {
 		return nil, brokenError{err}
 	}
 	if got := int32(binary.BigEndian.Uint32(b)); got != l.number {
-		return nil, fmt.Errorf("request %d has the answer of request %d", l.number, got)
+		return nil, fmt.Errorf("request %d received the response to request %d", l.number, got)
 	}
 	b = b[4:]
 	resp := req.ResponseKind()
@@ -149,14 +149,14 @@ func (l *link) ask(req kmsg.Request, wait time.Duration) (kmsg.Response, error) 
 		}
 	}
 	if err := resp.ReadFrom(b); err != nil {
-		return nil, fmt.Errorf("the answer cannot be read: %w", err)
+		return nil, fmt.Errorf("the response cannot be read: %w", err)
 	}
 	return resp, nil
 }
 
 // skipTags skips the tagged fields in the header of an answer.
 func skipTags(b []byte) ([]byte, error) {
-	bad := errors.New("the answer's header cannot be read")
+	bad := errors.New("the response header cannot be read")
 	count, n := binary.Uvarint(b)
 	if n <= 0 {
 		return nil, bad

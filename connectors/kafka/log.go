@@ -19,14 +19,14 @@ import (
 var (
 	// ErrDisplaced means that a batch is not at the offsets that it names, because another writer came first. Its
 	// records are void.
-	ErrDisplaced = errors.New("somebody else has written to the partition")
+	ErrDisplaced = errors.New("another producer has written to the partition")
 	// ErrFenced means that the broker refused a batch, because another owner has taken over the partition.
 	ErrFenced = errors.New("another owner has taken the partition over")
 	// ErrTooLarge means that the broker does not accept a batch of that size. Nothing was written, and the Log can
 	// still be used.
-	ErrTooLarge = errors.New("the batch is larger than the broker takes (max.message.bytes)")
+	ErrTooLarge = errors.New("the batch is larger than the broker accepts (max.message.bytes)")
 	// ErrNotTaken means that the Log must take over the partition before it can append.
-	ErrNotTaken = errors.New("the partition is not taken over")
+	ErrNotTaken = errors.New("the partition has not been taken over")
 )
 
 // AtHeader is the header with the offset that a record of a Log must have, as a decimal number. A record at another
@@ -169,7 +169,7 @@ func (l *Log) Append(ctx context.Context, next int64, records []connectors.Recor
 	}
 	base, err := l.produce(ctx, records)
 	if err == nil && base != next {
-		err = fmt.Errorf("%w: the batch lies at offset %d instead of %d", ErrDisplaced, base, next)
+		err = fmt.Errorf("%w: the batch is at offset %d instead of %d", ErrDisplaced, base, next)
 	}
 	if err == nil {
 		return nil
@@ -191,7 +191,7 @@ const (
 func (l *Log) produce(ctx context.Context, records []connectors.Record) (base int64, err error) {
 	version, ok := l.link.speaks(produceKey, mostProduceVersion)
 	if !ok || version < leastProduceVersion {
-		return 0, fmt.Errorf("the broker speaks no version of Produce from %d to %d", leastProduceVersion, mostProduceVersion)
+		return 0, fmt.Errorf("the broker supports no version of Produce from %d to %d", leastProduceVersion, mostProduceVersion)
 	}
 	p := kmsg.NewProduceRequestTopicPartition()
 	p.Partition, p.Records = l.partition, l.batch(records)
@@ -281,7 +281,7 @@ func (l *Log) End(ctx context.Context) (int64, error) {
 func (l *Log) end(ctx context.Context) (int64, error) {
 	version, ok := l.link.speaks(listOffsetsKey, mostListOffsetsVersion)
 	if !ok || version < leastListOffsetsVersion {
-		return 0, fmt.Errorf("the broker speaks no version of ListOffsets from %d to %d", leastListOffsetsVersion, mostListOffsetsVersion)
+		return 0, fmt.Errorf("the broker supports no version of ListOffsets from %d to %d", leastListOffsetsVersion, mostListOffsetsVersion)
 	}
 	p := kmsg.NewListOffsetsRequestTopicPartition()
 	p.Partition, p.Timestamp = l.partition, sarama.OffsetNewest

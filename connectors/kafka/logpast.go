@@ -135,7 +135,7 @@ func (p *Past) link(ctx context.Context) (*link, error) {
 func (p *Past) fetch(ctx context.Context, l *link, from int64, size int32) (Batch, error) {
 	version, ok := l.speaks(fetchKey, mostFetchVersion)
 	if !ok || version < leastFetchVersion {
-		return Batch{}, fmt.Errorf("the broker speaks no version of Fetch from %d to %d", leastFetchVersion, mostFetchVersion)
+		return Batch{}, fmt.Errorf("the broker supports no version of Fetch from %d to %d", leastFetchVersion, mostFetchVersion)
 	}
 	part := kmsg.NewFetchRequestTopicPartition()
 	part.Partition, part.FetchOffset, part.PartitionMaxBytes = p.partition, from, size

@@ -24,10 +24,10 @@ func (s *setting) holds(value string) bool {
 
 // logSettings are the settings that a topic needs for a Log: its offsets must never change, and its records must stay.
 var logSettings = []setting{
-	{"cleanup.policy", "delete", "compaction takes events away"},
-	{"retention.ms", "-1", "events are kept for good"},
-	{"retention.bytes", "-1", "events are kept for good"},
-	{"unclean.leader.election.enable", "false", "an unclean election takes back what was acknowledged"},
+	{"cleanup.policy", "delete", "compaction removes events"},
+	{"retention.ms", "-1", "events must be kept forever"},
+	{"retention.bytes", "-1", "events must be kept forever"},
+	{"unclean.leader.election.enable", "false", "an unclean election discards acknowledged records"},
 }
 
 // CreateLog creates a topic with the settings that a Log needs, with three replicas if there are enough brokers. The
@@ -86,8 +86,8 @@ func (c *Client) checkTopic(ctx context.Context, name string, settings []setting
 		}
 	}
 	if n := replicasOf(meta, name); n > 1 && have["min.insync.replicas"] == "1" {
-		out = append(out, fmt.Sprintf("topic %s has min.insync.replicas=1 on %d replicas, so one broker that is lost takes records along: set "+
-			"it to 2", name, n))
+		out = append(out, fmt.Sprintf("topic %s has min.insync.replicas=1 on %d replicas, so losing one broker can lose records: set it to 2",
+			name, n))
 	}
 	return out, nil
 }

@@ -80,7 +80,7 @@ func NoEffect(client, property string) string {
 	case client == "consumer" && property == "group.id": // it applies to the mirrored offsets
 		return ""
 	case !known && slices.Contains(quiet, property):
-		return "It has no effect: Sluice decides this by itself, or has no use for it."
+		return "It has no effect: Sluice sets this itself, or does not use it."
 	case !known:
 		if m := Meant(property); m != "" {
 			return "It has no effect: no such property is known; was " + m + " meant?"

@@ -261,7 +261,7 @@ func (r *Reader) broken(err error, now time.Time) verdict {
 		return moves
 	}
 	if r.corrupt++; r.corrupt < corruptTries {
-		r.trouble = fmt.Sprintf("reading %s-%d: a batch at offset %d is corrupt (%v); asking for it again", r.topic, r.partition, r.position, err)
+		r.trouble = fmt.Sprintf("reading %s-%d: a batch at offset %d is corrupt (%v); fetching it again", r.topic, r.partition, r.position, err)
 		return parted
 	}
 	at := &PartitionError{Topic: r.topic, Partition: r.partition, Offset: r.position, Start: -1, End: -1,
@@ -317,7 +317,7 @@ func grow(size int32) int32 {
 func (r *Reader) refused(err error) {
 	switch {
 	case errors.Is(err, sarama.ErrOffsetOutOfRange):
-		r.trouble = "the broker does not have the offset; looking at the partition's ends"
+		r.trouble = "the broker does not have the offset; checking the partition's start and end"
 		return // the router decides
 	case authorization(err):
 		r.fail(fmt.Errorf("%w: %w", ErrAuthorization, err))

@@ -178,7 +178,7 @@ func (c *Client) place(r *Reader, resp *sarama.MetadataResponse, ends limits, er
 		if authorization(err) {
 			r.fail(fmt.Errorf("%w: %w", ErrAuthorization, err))
 		}
-		r.trouble = fmt.Sprintf("no leader of %s-%d is to be had: %v", r.topic, r.partition, err)
+		r.trouble = fmt.Sprintf("no leader of %s-%d is available: %v", r.topic, r.partition, err)
 		over := r.err != nil
 		r.mu.Unlock()
 		if over {
@@ -301,7 +301,7 @@ func (r *Reader) inRange(l limits) error {
 		r.fail(&PartitionError{Topic: r.topic, Partition: r.partition, Offset: r.position, Start: start, End: end, Err: ErrRetentionLoss})
 	case r.position > end:
 		if r.below++; r.below < 3 {
-			return errors.New("the partition's end is below the offset that was reached; looking again")
+			return errors.New("the partition's end is below the offset that was reached; checking again")
 		}
 		r.fail(&PartitionError{Topic: r.topic, Partition: r.partition, Offset: r.position, Start: start, End: end, Err: ErrEndBelow})
 	default:

@@ -216,7 +216,7 @@ func verifyChainOnly(c *tls.Config) {
 	c.InsecureSkipVerify = true // the chain is verified below
 	c.VerifyConnection = func(s tls.ConnectionState) error {
 		if len(s.PeerCertificates) == 0 {
-			return errors.New("the broker shows no certificate")
+			return errors.New("the broker presents no certificate")
 		}
 		options := x509.VerifyOptions{Roots: roots, Intermediates: x509.NewCertPool()}
 		for _, cert := range s.PeerCertificates[1:] {

@@ -244,7 +244,7 @@ func unknownTopic(err error) error {
 }
 
 // ErrTopicExists means that CreateTopic found the topic.
-var ErrTopicExists = errors.New("the topic exists already")
+var ErrTopicExists = errors.New("the topic already exists")
 
 // CreateTopic creates a topic. If there are fewer brokers than replicas, it uses as many replicas as there are brokers.
 func (c *Client) CreateTopic(ctx context.Context, name string, partitions int32, replicas int16) error {

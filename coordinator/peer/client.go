@@ -114,10 +114,11 @@ func (c *Client) Call(ctx context.Context, address string, req *peerv1.Request) 
 
 // Where one node has TLS and the other has not, both only see that the connection ends.
 var (
-	errNoTLS    = errors.New("it ended the connection before TLS was there; is cluster.secret (or peer.tls) set on that node, too?")
+	errNoTLS    = errors.New("it closed the connection during the TLS handshake; is cluster.secret (or peer.tls) set on that node, too?")
 	errStranger = errors.New("its certificate is signed by unknown authority: cluster.secret, or the authority in peer.tls.ca, must be the " +
 		"same on all nodes")
-	errHungUp = errors.New("it ended the connection without an answer; is cluster.secret (or peer.tls) set on that node, and not on this one?")
+	errHungUp = errors.New("it closed the connection without a response; is cluster.secret (or peer.tls) set on that node, and not on " +
+		"this one?")
 )
 
 func hungUp(err error) bool {

@@ -41,21 +41,21 @@ func SecretTLS(secret string) (*tls.Config, error) {
 	}
 	der, err := x509.CreateCertificate(rand.Reader, ca, ca, authority.Public(), authority)
 	if err != nil {
-		return nil, fmt.Errorf("make the cluster's authority: %w", err)
+		return nil, fmt.Errorf("create the cluster's authority: %w", err)
 	}
 	if ca, err = x509.ParseCertificate(der); err != nil {
 		return nil, fmt.Errorf("read the cluster's authority: %w", err)
 	}
 	public, key, err := ed25519.GenerateKey(rand.Reader)
 	if err != nil {
-		return nil, fmt.Errorf("make this node's key: %w", err)
+		return nil, fmt.Errorf("create this node's key: %w", err)
 	}
 	own, err := x509.CreateCertificate(rand.Reader, &x509.Certificate{
 		SerialNumber: big.NewInt(2), Subject: pkix.Name{CommonName: secretName}, DNSNames: []string{secretName}, NotBefore: from, NotAfter: to,
 		KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
 	}, ca, public, authority)
 	if err != nil {
-		return nil, fmt.Errorf("make this node's certificate: %w", err)
+		return nil, fmt.Errorf("create this node's certificate: %w", err)
 	}
 	pool := x509.NewCertPool()
 	pool.AddCert(ca)

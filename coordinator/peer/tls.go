@@ -67,7 +67,7 @@ func (f TLSFiles) check(cert *tls.Certificate, authority *x509.CertPool, now tim
 		switch {
 		case err == nil:
 		case errors.As(err, &invalid) && invalid.Reason == x509.IncompatibleUsage:
-			return fmt.Errorf("peer.tls.cert %s is not for %s; nodes are both to each other, so it needs serverAuth and clientAuth: %w",
+			return fmt.Errorf("peer.tls.cert %s is not valid for %s; each node is both server and client, so it needs serverAuth and clientAuth: %w",
 				f.Cert, name, err)
 		case errors.As(err, &x509.UnknownAuthorityError{}):
 			return fmt.Errorf("peer.tls.cert %s is not signed by the authority in peer.tls.ca %s, so other nodes would refuse it: %w",

@@ -8,9 +8,9 @@ import (
 
 var (
 	// ErrNotLeader: the entry was not accepted here and will not be applied.
-	ErrNotLeader = errors.New("this node does not lead")
+	ErrNotLeader = errors.New("this node is not the leader")
 	// ErrUnknown: the entry was accepted, then leadership or patience was lost: it may be applied or not.
-	ErrUnknown = errors.New("outcome unknown: leadership was lost while the entry was on its way")
+	ErrUnknown = errors.New("outcome unknown: leadership was lost while the entry was in flight")
 	// ErrClosed: the node is shut down.
 	ErrClosed = errors.New("raft node is closed")
 	// ErrDamaged means that the files on disk cannot be used. The error that wraps it names the file and the way out.

@@ -38,7 +38,7 @@ func memoryStores() *stores {
 
 func openStores(dir string, o Options) (*stores, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return nil, fmt.Errorf("make folder of raft: %w", err)
+		return nil, fmt.Errorf("create the raft folder: %w", err)
 	}
 	snaps, err := raft.NewFileSnapshotStoreWithLogger(dir, 2, newLogger(o.Logger))
 	if err != nil {
@@ -58,7 +58,7 @@ func openStores(dir string, o Options) (*stores, error) {
 	}
 	cache, err := raft.NewLogCache(512, bolt)
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("make cache of raft log: %w", err), bolt.Close())
+		return nil, errors.Join(fmt.Errorf("create the raft log cache: %w", err), bolt.Close())
 	}
 	return &stores{log: cache, stable: bolt, snaps: snaps, close: bolt.Close}, nil
 }
@@ -67,8 +67,8 @@ func openStores(dir string, o Options) (*stores, error) {
 func openBolt(path string, covered uint64) (store *raftboltdb.BoltStore, err error) {
 	damaged := func(cause any) error {
 		return fmt.Errorf("%w: %s cannot be read (%v). Stop this node, move the folder %s out of the way and start it again: in a cluster it "+
-			"joins again and gets everything from the others. On a cluster of one the connectors have to be created again; "+
-			"the tables are in the lake with their progress, so each goes on where it was", ErrDamaged, path, cause, filepath.Dir(path))
+			"joins again and gets everything from the others. On a cluster of one the connectors have to be created again; the tables are in the "+
+			"lake with their progress, so each continues where it stopped", ErrDamaged, path, cause, filepath.Dir(path))
 	}
 	// A damaged page makes bolt panic or read beyond the file, which is a fatal fault unless it is turned into a panic.
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
@@ -101,7 +101,7 @@ func openBolt(path string, covered uint64) (store *raftboltdb.BoltStore, err err
 func checkBolt(path string, store *raftboltdb.BoltStore, covered uint64) error {
 	info, err := os.Stat(path)
 	if err != nil {
-		return fmt.Errorf("look at raft log: %w", err)
+		return fmt.Errorf("inspect raft log: %w", err)
 	}
 	first, err := store.FirstIndex()
 	if err != nil {

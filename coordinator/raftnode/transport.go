@@ -130,7 +130,7 @@ func (n *nudged) elect(id, address string, timeout time.Duration) error {
 	case <-n.done:
 		return ErrClosed
 	case <-timer.C:
-		return errors.New("raft does not take requests")
+		return errors.New("raft does not accept requests")
 	}
 	select {
 	case r := <-answer:

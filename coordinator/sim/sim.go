@@ -221,7 +221,7 @@ func (w *World) elect() {
 			w.electAt = w.now + electionMin + w.rnd.Int64N(electionMax-electionMin)
 		}
 		if !l.up || w.now-w.majorityLost > leaderLease {
-			w.say("%s leads no more", l.id)
+			w.say("%s no longer leads", l.id)
 			w.leader = -1
 		}
 		return

@@ -79,7 +79,7 @@ func (s *State) ApplyBytes(index uint64, data []byte) (Result, []Event, error) {
 // the node must not continue (D10). Everything else, including errors for the proposer, is in the result.
 func (s *State) Apply(index uint64, cmd *raftv1.Command) (Result, []Event, error) {
 	if cmd.GetMinVersion() > CommandVersion {
-		return Result{}, nil, fmt.Errorf("command at raft index %d needs command version %d, this binary knows up to %d: %w",
+		return Result{}, nil, fmt.Errorf("command at raft index %d needs command version %d, this binary supports up to %d: %w",
 			index, cmd.GetMinVersion(), CommandVersion, ownership.ErrTooNew)
 	}
 	if cmd.GetBody() == nil || len(cmd.ProtoReflect().GetUnknown()) > 0 {
@@ -87,7 +87,7 @@ func (s *State) Apply(index uint64, cmd *raftv1.Command) (Result, []Event, error
 			index, ownership.ErrTooNew)
 	}
 	if v := cmd.GetRatchetVersion().GetVersion(); v > CommandVersion {
-		return Result{}, nil, fmt.Errorf("the cluster goes to command version %d at raft index %d, this binary knows up to %d: %w",
+		return Result{}, nil, fmt.Errorf("the cluster moves to command version %d at raft index %d, this binary supports up to %d: %w",
 			v, index, CommandVersion, ownership.ErrTooNew)
 	}
 	s.index = index

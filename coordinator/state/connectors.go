@@ -25,7 +25,7 @@ func (a *applier) putConnector(p *raftv1.PutConnector) Result {
 			return Result{Err: notFound(name)}
 		}
 		if old.Version != p.GetIfVersion() {
-			return Result{Err: fmt.Errorf("connector %s was changed meanwhile: %w", name, ownership.ErrConflict)}
+			return Result{Err: fmt.Errorf("connector %s was changed concurrently: %w", name, ownership.ErrConflict)}
 		}
 	}
 	config := ConfigFromProto(p.GetConfig())

@@ -165,7 +165,7 @@ func (s *State) load(rec *snapshotv1.Record) error {
 			return fmt.Errorf("snapshot has format %d, this binary reads up to %d: %w", h.GetFormat(), SnapshotFormat, ownership.ErrTooNew)
 		}
 		if h.GetFeatureVersion() > CommandVersion {
-			return fmt.Errorf("the cluster is at command version %d, this binary knows up to %d: %w",
+			return fmt.Errorf("the cluster is at command version %d, this binary supports up to %d: %w",
 				h.GetFeatureVersion(), CommandVersion, ownership.ErrTooNew)
 		}
 		s.feature, s.index, s.clusterID = h.GetFeatureVersion(), h.GetIndex(), h.GetClusterId()

@@ -22,11 +22,11 @@ import (
 var (
 	// ErrReseek means that the table's progress of a partition is not what this Appender expected. The pump must
 	// continue from the table.
-	ErrReseek = errors.New("another writer moved the partition's progress; reading on from the table")
+	ErrReseek = errors.New("another writer moved the partition's progress; resuming from the table's progress")
 	// ErrTopicChanged: the table holds records of another topic of the same name.
-	ErrTopicChanged = errors.New("the topic was deleted and created again since the table was begun")
+	ErrTopicChanged = errors.New("the topic was deleted and created again after the table was created")
 	// ErrClosed: the Appender has ended.
-	ErrClosed = errors.New("the appender has ended")
+	ErrClosed = errors.New("the appender has stopped")
 )
 
 // DeadLetters stores records that could not be decoded (D6). When Write returns nil all letters must be stored. After a
@@ -235,7 +235,7 @@ func (a *Appender) setTrouble(err error) {
 	if err != nil {
 		text = err.Error()
 		if isFull(err) {
-			text = "the lake's disk is full, nothing is lost; going on when there is room: " + text
+			text = "the lake's disk is full, nothing is lost; resuming when there is space: " + text
 		}
 	}
 	a.mu.Lock()
@@ -245,9 +245,9 @@ func (a *Appender) setTrouble(err error) {
 	}
 	a.mu.Unlock()
 	if changed && text != "" {
-		a.log.Warn("bronze waits", "reason", text)
+		a.log.Warn("bronze is waiting", "reason", text)
 	} else if changed {
-		a.log.Info("bronze goes on")
+		a.log.Info("bronze has resumed")
 	}
 }
 

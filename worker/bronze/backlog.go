@@ -53,7 +53,7 @@ func OpenBacklog(ctx context.Context, t *delta.Table, dec connectors.Decoder, o 
 		before, err = t.SnapshotAt(ctx, o.After)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("read what %s got from version %d to %d: %w", t.URL(), o.After, o.Upto, err)
+		return nil, fmt.Errorf("read the rows appended to %s from version %d to %d: %w", t.URL(), o.After, o.Upto, err)
 	}
 	return between(ctx, before, upto, dec, o)
 }
@@ -87,7 +87,7 @@ func between(ctx context.Context, before, upto *delta.Snapshot, dec connectors.D
 		if !ok {
 			file, err := deltarows.OpenFile(ctx, upto.Table(), f)
 			if err != nil {
-				return nil, fmt.Errorf("read what %s got from version %d to %d: %w", upto.Table().URL(), o.After, o.Upto, err)
+				return nil, fmt.Errorf("read the rows appended to %s from version %d to %d: %w", upto.Table().URL(), o.After, o.Upto, err)
 			}
 			n = file.NumRows()
 		}
@@ -178,7 +178,7 @@ func (b *Backlog) Next() (changes []connectors.Change, refused []connectors.Dead
 		changes, err = b.r.decode(batch.Record)
 	}
 	if errors.Is(err, store.ErrNotFound) {
-		err = commit.Permanent(fmt.Errorf("%w; bring the file back, then restart the task", err))
+		err = commit.Permanent(fmt.Errorf("%w; restore the file, then restart the task", err))
 	}
 	if err != nil {
 		return nil, nil, b.row, fmt.Errorf("read version %d of %s: %w", b.upto.Version, b.upto.Table().URL(), err)

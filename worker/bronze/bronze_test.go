@@ -411,7 +411,7 @@ func TestStoreDown(t *testing.T) {
 		}()
 	}
 	poll(t, "trouble", func() bool {
-		return strings.Contains(a.Trouble(), "no space left") && strings.Contains(a.Trouble(), "going on when there is room")
+		return strings.Contains(a.Trouble(), "no space left") && strings.Contains(a.Trouble(), "resuming when there is space")
 	})
 	if used := o.Memory.Used(); used > 3*o.MaxBytes+64<<10 {
 		t.Errorf("%d bytes are held while the store is down", used)

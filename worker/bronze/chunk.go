@@ -380,8 +380,8 @@ func (a *Appender) reseek() {
 	a.gen++
 	parts := a.partitions()
 	a.mu.Unlock()
-	a.log.Warn("the table's progress is not what it was: another writer moved it, or the table was deleted or replaced; reading on " +
-		"from what is there now")
+	a.log.Warn("the table's progress has changed: another writer moved it, or the table was deleted or replaced; resuming from its current " +
+		"progress")
 	for _, p := range parts {
 		p.abandon(ErrReseek)
 	}

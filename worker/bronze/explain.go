@@ -26,7 +26,7 @@ func (a *Appender) explain(c *chunk) {
 	for _, x := range []struct {
 		why  string
 		took time.Duration
-	}{{"encoding rows, and waiting for a turn to", t.encode}, {"keeping dead letters", t.letters},
+	}{{"encoding rows, or waiting for a turn to encode", t.encode}, {"keeping dead letters", t.letters},
 		{"silver has no room for the changes yet", t.hand}} {
 		if x.took > part {
 			why, part = x.why, x.took

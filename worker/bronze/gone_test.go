@@ -62,7 +62,7 @@ func TestDeletedFileIsNoTroubleThatPasses(t *testing.T) {
 	}
 	defer b.Close()
 	if _, _, _, err = b.Next(); commit.Transient(err) || !errors.Is(err, store.ErrNotFound) ||
-		!strings.Contains(err.Error(), "bring the file back") {
+		!strings.Contains(err.Error(), "restore the file") {
 		t.Errorf("%v", err)
 	}
 	// The log may have been cleaned up behind a table that was not merged for long.

@@ -78,7 +78,7 @@ func (a *Appender) Join(ctx context.Context, partition int32, epoch uint64) (*Pa
 		return nil, a.err
 	}
 	if old := a.parts[partition]; old != nil {
-		return nil, fmt.Errorf("%s-%d is appended already, under epoch %d", a.o.Topic, partition, old.epoch)
+		return nil, fmt.Errorf("%s-%d is already being appended under epoch %d", a.o.Topic, partition, old.epoch)
 	}
 	p.gen = a.gen
 	a.parts[partition] = p
@@ -192,9 +192,9 @@ func (p *Partition) say(what string) {
 	switch {
 	case old != nil && *old == what, old == nil && what == "":
 	case what != "":
-		p.a.log.Warn("a partition waits", "partition", p.id, "reason", what)
+		p.a.log.Warn("a partition is waiting", "partition", p.id, "reason", what)
 	default:
-		p.a.log.Info("a partition goes on", "partition", p.id)
+		p.a.log.Info("a partition has resumed", "partition", p.id)
 	}
 }
 
@@ -398,7 +398,7 @@ func (p *Partition) settle(ctx context.Context) error {
 		case <-moved:
 		case <-p.ctx.Done():
 		case <-ctx.Done():
-			return fmt.Errorf("leave %s-%d with records that are not committed: %w", p.a.o.Topic, p.id, ctx.Err())
+			return fmt.Errorf("leave %s-%d with uncommitted records: %w", p.a.o.Topic, p.id, ctx.Err())
 		}
 	}
 }

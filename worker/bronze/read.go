@@ -144,7 +144,7 @@ type columns struct {
 func columnsOf(rec arrow.Record) (c columns, err error) {
 	defer func() {
 		if recover() != nil {
-			err = errors.New("its columns have other types than those of a bronze table")
+			err = errors.New("its column types differ from those of a bronze table")
 		}
 	}()
 	c.key, c.value = rec.Column(inKey).(*array.Binary), rec.Column(inValue).(*array.Binary)
@@ -244,8 +244,8 @@ func (c *columns) record(r *connectors.Record, i int, op string, dec connectors.
 	case op != opTombstone && op != "":
 		rebuilder, ok := dec.(connectors.Rebuilder)
 		if !ok {
-			return nil, fmt.Errorf("row %s has no kafka_value, and the format cannot make it again; is cdc.format another one than when it "+
-				"was written?", r.EventID())
+			return nil, fmt.Errorf("row %s has no kafka_value, and the format cannot reconstruct it; has cdc.format changed since it was written?",
+				r.EventID())
 		}
 		raw := connectors.Raw{
 			Before: orEmpty(c.before, i), After: orEmpty(c.after, i), Source: orEmpty(c.source, i),

@@ -23,7 +23,7 @@ func TestTroubleIsSaidOnce(t *testing.T) {
 	first := a.Trouble()
 	a.setTrouble(nil)
 	a.setTrouble(fmt.Errorf("permission denied"))
-	if said := strings.Count(log.String(), "bronze waits"); said != 2 || !strings.Contains(first, "tmp-10cvg4-0") ||
+	if said := strings.Count(log.String(), "bronze is waiting"); said != 2 || !strings.Contains(first, "tmp-10cvg4-0") ||
 		a.Trouble() != "permission denied" {
 		t.Errorf("said %d times, first %q, then %q:\n%s", said, first, a.Trouble(), log.String())
 	}

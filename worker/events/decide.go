@@ -222,7 +222,7 @@ func (r *request) misfit(version int64) error {
 	case version == 0:
 		text = fmt.Sprintf("%s %s has no events yet", r.Type, r.ID)
 	case *r.Expected == 0:
-		text = fmt.Sprintf("%s %s is there already, at version %d", r.Type, r.ID, version)
+		text = fmt.Sprintf("%s %s already exists at version %d", r.Type, r.ID, version)
 	}
 	return &ask.Fault{Reason: ask.Version, Version: version, Text: text}
 }

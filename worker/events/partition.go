@@ -380,7 +380,7 @@ func (r *request) undecided(fault error) error {
 }
 
 func doubt() error {
-	return ask.Faultf(ask.Doubt, "nobody knows yet whether the events were written: send the request again with the same Idempotency-Key")
+	return ask.Faultf(ask.Doubt, "it is not yet known whether the events were written: send the request again with the same Idempotency-Key")
 }
 
 func (p *Partition) moved() error {

@@ -140,8 +140,8 @@ func (k *Keeper) offsets(s *delta.Snapshot) map[int32]int64 {
 func (k *Keeper) steps(upto, s *delta.Snapshot, offsets map[int32]int64, version int64) ([]commit.Step, error) {
 	theirs, ours := bronze.TopicNumbers(upto), bronze.TopicNumbers(s)
 	if len(theirs) > 0 && len(ours) > 0 && !slices.ContainsFunc(ours, func(n int64) bool { return slices.Contains(theirs, n) }) {
-		return nil, commit.Permanent(fmt.Errorf("%s has the events of a topic %s that was deleted and created again since: move the "+
-			"table away, or give the store another events.path",
+		return nil, commit.Permanent(fmt.Errorf("%s holds events of topic %s, which has since been deleted and created again: move the table "+
+			"away, or give the store another events.path",
 			s.Table().URL(), k.o.Topic))
 	}
 	var steps []commit.Step

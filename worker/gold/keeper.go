@@ -278,7 +278,7 @@ func (k *Keeper) advance(ctx context.Context) (Result, error) {
 		next = append(next, newest[path])
 	}
 	if f.st.Worn() {
-		return nothing, errors.New("much of what was remembered is gone")
+		return nothing, errors.New("much of the cached state is gone")
 	}
 	now, err := k.table.Snapshot(ctx)
 	if err != nil {
@@ -469,7 +469,7 @@ func (k *Keeper) upkeep(ctx context.Context) error {
 	}
 	if s.Version > 0 && s.Version%checkpointInterval == 0 {
 		if _, err := k.table.Checkpoint(ctx, s, delta.CheckpointOptions{Brief: true}); err != nil && ctx.Err() == nil {
-			k.Logger.Warn("a checkpoint of a gold table failed; the next one is tried later", "table", k.Path, "error", err)
+			k.Logger.Warn("a checkpoint of a gold table failed; retrying later", "table", k.Path, "error", err)
 		}
 	}
 	return ctx.Err()

@@ -74,12 +74,12 @@ func Run(ctx context.Context, o Options) error {
 	}
 	from, err := o.Client.GroupOffset(ctx, o.Group, o.Topic, o.Partition, o.Events)
 	if err != nil {
-		o.Logger.Info("all rows of the outbox are read again, since the consumer group cannot be asked; what the store has stays as it is",
+		o.Logger.Info("cannot fetch the consumer group's offsets; rereading all rows of the outbox, which leaves stored events unchanged",
 			"group", o.Group, "error", err)
 	}
 	if start := ends[o.Partition].Start; from < start || from > ends[o.Partition].End {
 		if from >= 0 && from < start {
-			o.Logger.Warn("rows of the outbox are gone from Kafka and never became events: keep its topic for longer than the store may stand still",
+			o.Logger.Warn("rows of the outbox are gone from Kafka and never became events: keep its topic for longer than the store may be stopped",
 				"topic", o.Topic, "partition", o.Partition, "from", from, "to", start-1)
 		}
 		from = start
@@ -102,7 +102,7 @@ func Run(ctx context.Context, o Options) error {
 		}
 		o.Wrote(b.Bytes)
 		if err := o.Client.SetGroupOffset(ctx, o.Group, o.Topic, o.Partition, b.Next, o.Events); err != nil && ctx.Err() == nil {
-			o.Logger.Info("the place in the outbox was not noted; rows may be read again", "error", err)
+			o.Logger.Info("cannot save the outbox offset; rows may be read again", "error", err)
 		}
 	}
 }
@@ -157,7 +157,7 @@ func (r *relay) decode(dst []connectors.Change, rec *connectors.Record) ([]conne
 }
 
 func bad(topic string, partition int32, offset int64, err error) error {
-	return fmt.Errorf("%w: offset %d of %s-%d: %w. Change the model so that it takes the event, or move the consumer group past it, and "+
+	return fmt.Errorf("%w: offset %d of %s-%d: %w. Change the model so that it accepts the event, or move the consumer group past it, and "+
 		"restart the task",
 		ErrRow, offset, topic, partition, err)
 }
@@ -191,7 +191,7 @@ func (r *relay) put(ctx context.Context, key string, one *row) error {
 		case ctx.Err() != nil:
 			return ctx.Err()
 		case !errors.As(err, &no) || no.Reason == ask.Unavailable || no.Reason == ask.Doubt:
-			r.Trouble(fmt.Sprintf("the event store %s does not take the rows of %s now: %v", r.Store, one.topic, err))
+			r.Trouble(fmt.Sprintf("the event store %s does not accept the rows of %s now: %v", r.Store, one.topic, err))
 		case no.Reason == ask.Version: // another writer has changed the aggregate
 			r.forget(key)
 			continue

@@ -26,7 +26,7 @@ var ErrPartition = draft.ErrPartition
 func (m *Merger) adopt(snap *delta.Snapshot) error {
 	text, ok := snap.Property(table.PropKeys)
 	if !ok {
-		return fmt.Errorf("%s is a Delta table that Sluice did not make (property %s is missing): choose another silver.path",
+		return fmt.Errorf("%s is a Delta table that Sluice did not create (property %s is missing): choose another silver.path",
 			m.Delta.URL(), table.PropKeys)
 	}
 	if err := m.checkHistory(snap); err != nil {
@@ -52,8 +52,7 @@ func (m *Merger) adopt(snap *delta.Snapshot) error {
 }
 
 // lostColumnAdvice is the remedy for a column that the table has lost.
-const lostColumnAdvice = "where it was renamed, give it its name again; where it was dropped, rebuild the table from bronze " +
-	"(sluice table rebuild)"
+const lostColumnAdvice = "if it was renamed, rename it back; if it was dropped, rebuild the table from bronze (sluice table rebuild)"
 
 // checkHistory refuses a table whose SCD type differs from the configured one.
 func (m *Merger) checkHistory(snap *delta.Snapshot) error {
@@ -64,7 +63,7 @@ func (m *Merger) checkHistory(snap *delta.Snapshot) error {
 	if is == m.History() {
 		return nil
 	}
-	what := "is no history (silver.scd.type=1)"
+	what := "is not a history (silver.scd.type=1)"
 	if is {
 		what = "is a history (silver.scd.type=2)"
 	}
@@ -75,9 +74,9 @@ func (m *Merger) checkHistory(snap *delta.Snapshot) error {
 // checkKeys refuses a table whose key differs from silver.keys or is masked differently, because its rows would not be found.
 func (m *Merger) checkKeys(snap *delta.Snapshot) error {
 	if is, ok := snap.Property(table.PropMask); ok && m.Decided && is != m.KeyMask() {
-		return fmt.Errorf("%w: the columns that tell the rows of %s, those of its key or all where it has none, were masked in another way: "+
-			"rows that are there would not be found. Set silver.columns.mask and its salt back, choose another silver.path, or rebuild the table "+
-			"from bronze (sluice table rebuild)", ErrConfig, m.Delta.URL())
+		return fmt.Errorf("%w: the columns that identify the rows of %s (its key, or all columns if it has none) were masked differently: "+
+			"existing rows would not be found. Set silver.columns.mask and its salt back, choose another silver.path, or rebuild the table from "+
+			"bronze (sluice table rebuild)", ErrConfig, m.Delta.URL())
 	}
 	want := slices.Sorted(slices.Values(m.Config.SilverKeys))
 	if len(want) == 0 || !m.Decided || slices.Equal(want, slices.Sorted(slices.Values(m.Keys))) {
@@ -107,7 +106,7 @@ func (m *Merger) checkColumns(snap *delta.Snapshot) error {
 	}
 	for _, key := range m.Keys {
 		if m.Columns.BySource(key) < 0 && snap.NumFiles() > 0 {
-			return fmt.Errorf("%w: %s has lost the column of its key %q: what its rows are is not known any more; choose another silver.path",
+			return fmt.Errorf("%w: %s has lost its key column %q, so its rows can no longer be identified; choose another silver.path",
 				ErrColumns, m.Delta.URL(), key)
 		}
 	}

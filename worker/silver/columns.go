@@ -91,7 +91,7 @@ func (m *Merger) create(ctx context.Context, by []string) error {
 		delta.CreateOptions{Schema: m.Columns.Schema, PartitionColumns: by, Configuration: conf}, delta.WithLogger(m.Log))
 	if errors.Is(err, delta.ErrTableExists) {
 		m.ready = false
-		return fmt.Errorf("somebody else made the table meanwhile: %w", err)
+		return fmt.Errorf("another writer created the table concurrently: %w", err)
 	}
 	if err != nil {
 		return err
@@ -162,7 +162,7 @@ func (m *Merger) mapColumns(ctx context.Context) error {
 		meta.Configuration = map[string]string{}
 	}
 	maps.Copy(meta.Configuration, map[string]string{delta.PropColumnMappingMode: "name", delta.PropMaxColumnID: strconv.Itoa(top)})
-	m.Log.Info("the table gets column mapping", "columns", len(s.Fields))
+	m.Log.Info("enabling column mapping on the table", "columns", len(s.Fields))
 	return m.alter(ctx, meta, "SET TBLPROPERTIES")
 }
 
@@ -209,7 +209,7 @@ func (m *Merger) widen(ctx context.Context) error {
 	if len(files) == 0 {
 		return m.alter(ctx, m.metadataWith(m.Columns.Schema), "CHANGE COLUMN")
 	}
-	m.Log.Info("columns grow: the table's files are rewritten", "columns", slices.Sorted(maps.Keys(grown)), "files", len(files))
+	m.Log.Info("column types are widened: rewriting the table's files", "columns", slices.Sorted(maps.Keys(grown)), "files", len(files))
 	if err := m.rewriteAndCommit(ctx, "widen", files, m.Columns.Schema, grown); err != nil {
 		return err
 	}

@@ -31,7 +31,7 @@ type Question struct {
 }
 
 // ErrQuestion reports that a Question is invalid for the table.
-var ErrQuestion = errors.New("wrong question")
+var ErrQuestion = errors.New("invalid question")
 
 // questionError says what is wrong with a question. It is an ErrQuestion.
 type questionError string
@@ -129,8 +129,8 @@ func Explain(ctx context.Context, o Options, past Past, q Question) (*Story, err
 		return nil, err
 	}
 	if there == nil && len(s.Events) == 0 {
-		return nil, badQuestion("%s has no row with the key %s, and bronze has no event of one: nothing with this key ever came. "+
-			"Is the key as the table shows it (`sluice table cat`)?", m.opt.Path, s.Key)
+		return nil, badQuestion("%s has no row with the key %s, and bronze has no event for it: nothing with this key ever arrived. Is the key "+
+			"written as the table shows it (`sluice table cat`)?", m.opt.Path, s.Key)
 	}
 	s.InTable = m.jsonOf(there)
 	if q.At == "" {
@@ -142,13 +142,13 @@ func Explain(ctx context.Context, o Options, past Past, q Question) (*Story, err
 // parseKey returns the hash and values of the key in a Question.
 func (m *Merger) parseKey(texts map[string]string) (h fold.Hash, key []connectors.Value, err error) {
 	if !m.Keyed() {
-		return h, nil, badQuestion("%s has no key, so nothing says which events are of one row; `sluice table cat --where` finds rows, "+
-			"and their _event_id names the event that made each", m.opt.Path)
+		return h, nil, badQuestion("%s has no key, so events cannot be attributed to a row; `sluice table cat --where` finds rows, and their "+
+			"_event_id names the event that produced each", m.opt.Path)
 	}
 	want := strings.Join(m.Keys, ", ")
 	for name := range texts {
 		if !slices.Contains(m.Keys, name) {
-			return h, nil, badQuestion("%q is no column of the key; the key of %s is (%s)", name, m.opt.Path, want)
+			return h, nil, badQuestion("%q is not a key column; the key of %s is (%s)", name, m.opt.Path, want)
 		}
 	}
 	var b []byte
@@ -164,7 +164,7 @@ func (m *Merger) parseKey(texts map[string]string) (h fold.Hash, key []connector
 		v := connectors.Text(text)
 		if typ.Kind != schema.String {
 			if v, err = rows.ParsePartitionValue(text, typ, nil); err != nil {
-				return h, nil, badQuestion("%q is no value of the key column %q, which is %s", text, name, typ)
+				return h, nil, badQuestion("%q is not a valid value for the key column %q, which is %s", text, name, typ)
 			}
 		}
 		key = append(key, v)
@@ -440,9 +440,9 @@ func (t *explainer) compare(s *Story, row, there []connectors.Value, event strin
 	known := slices.ContainsFunc(s.Events, func(x StoryEvent) bool { return x.Event == event })
 	switch {
 	case there != nil && event == "":
-		s.Note = "the table's row was written by another program than Sluice"
+		s.Note = "the table's row was written by a program other than Sluice"
 	case there != nil && !known:
-		s.Note = "the table's row is of the event " + event + ", which bronze does not have any more"
+		s.Note = "the table's row comes from the event " + event + ", which bronze no longer has"
 	default:
 		s.Note = "sluice table rebuild restores the table from all events"
 	}

@@ -43,7 +43,7 @@ func TestKeyDefinitionChanges(t *testing.T) {
 		for _, e := range events {
 			x.merge(e...)
 		}
-		if len(x.letters) != 2 || !strings.Contains(x.letters[0].Reason, "set silver.keys=a,b, then sluice table rebuild") {
+		if len(x.letters) != 2 || !strings.Contains(x.letters[0].Reason, "set silver.keys=a,b, then run sluice table rebuild") {
 			t.Fatalf("keyless %t: letters %v", keyless, x.letters)
 		}
 		anew := func(c *config.Sink) { c.SilverKeys = []string{"a", "b"} }

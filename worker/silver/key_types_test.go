@@ -45,7 +45,7 @@ func TestKeyTypesChange(t *testing.T) {
 		"another order of columns": {both(false), both(true), ""},
 		"null":                     {id(integer, connectors.NullValue()), id(integer, connectors.NullValue()), ""},
 		"int to text": {id(integer, connectors.Int(schema.Integer, 5)), id(str, text("5")),
-			"a new snapshot into topics and a silver.path of its own"},
+			"a new snapshot into new topics and a new silver.path"},
 		"text to int": {id(str, text("5")), id(integer, connectors.Int(schema.Integer, 5)), ""},
 		"a column is renamed": {id(integer, connectors.Int(schema.Integer, 5)), typed([]string{"uid"}, []schema.Type{integer},
 			connectors.Int(schema.Integer, 5)), "set silver.keys=uid"},

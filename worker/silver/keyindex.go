@@ -102,7 +102,7 @@ func (m *Merger) catchUp(ctx context.Context) error {
 	}
 	m.Twice = append(m.Twice, k.Twice...)
 	m.stats.Foreign++
-	m.Log.Info("followed changes of the table by others", "version", snap.Version, "new files", did.New, "gone files", did.Gone,
+	m.Log.Info("caught up with changes by other writers", "version", snap.Version, "new files", did.New, "gone files", did.Gone,
 		"keys twice", len(k.Twice), "took", time.Since(start).Round(time.Millisecond))
 	if !k.Agrees() {
 		n, _ := snap.NumRecords()
@@ -160,7 +160,7 @@ func (m *Merger) mismatch(why string) error {
 	err := fmt.Errorf("%w: %s, version %d", ErrIndex, why, m.Snap.Version)
 	if m.stats.Mismatches > 1 {
 		m.Broken = err
-		m.Log.Error("the key index does not agree with the table again: nothing is merged until it is opened again",
+		m.Log.Error("the key index does not agree with the table again: nothing is merged until it is reopened",
 			"difference", why, "version", m.Snap.Version)
 		return err
 	}
@@ -220,7 +220,7 @@ func (m *Merger) shrink() {
 		}
 	}
 	if err := cmp.Or(m.Index.Err(), m.Ended.Err()); err != nil {
-		m.Log.Error("the key index could not be kept on disk; it is rebuilt", "error", err)
+		m.Log.Error("the key index could not be kept on disk; rebuilding it", "error", err)
 		m.ready, m.Loaded = false, false
 	}
 }

@@ -10,7 +10,7 @@ import (
 )
 
 // ErrNoPlace reports that the key index cannot locate a row. The caller must scan the table.
-var ErrNoPlace = errors.New("the key index does not tell")
+var ErrNoPlace = errors.New("the key index cannot locate the row")
 
 // Find returns the location of the row with the given key values, in key column order. It must not run concurrently with Merge.
 func (m *Merger) Find(key []connectors.Value) (rows.Place, error) {

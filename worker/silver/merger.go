@@ -137,8 +137,8 @@ func (m *Merger) loadAt(ctx context.Context, snap *delta.Snapshot) error {
 	if m.Snap == nil && len(done.Durable) > 0 {
 		switch err := m.checkRestore(ctx, -1, snap.Version); {
 		case errors.Is(err, ErrSetBack): // it happened while no task was running
-			m.Log.Error("changes are missing in the table: sluice table rebuild restores it from bronze; merging goes on with the rows "+
-				"as they are", "error", err)
+			m.Log.Error("changes are missing from the table: sluice table rebuild restores it from bronze; merging continues with the rows as "+
+				"they are", "error", err)
 		case err != nil:
 			return err
 		}
@@ -156,7 +156,7 @@ func (m *Merger) loadAt(ctx context.Context, snap *delta.Snapshot) error {
 		m.lateDeletes = nil
 	} else if feed := m.done.Lost(done); feed != "" {
 		// The caller believes that these merges are done.
-		return fmt.Errorf("%w: %s was merged to version %d, and the table has it to %d", ErrFenced, feed, m.done.At(feed), done.At(feed))
+		return fmt.Errorf("%w: %s was merged to version %d, but the table records version %d", ErrFenced, feed, m.done.At(feed), done.At(feed))
 	} else {
 		st, err := m.Store.Load(ctx, number)
 		if err != nil {

@@ -22,10 +22,10 @@ var ErrReplaced = table.ErrReplaced
 
 // ErrSetBack reports that another writer has undone merges with RESTORE. Merging stops until a new Merger is opened,
 // which continues with the restored rows.
-var ErrSetBack = errors.New("the silver table was set back to an earlier version by somebody else")
+var ErrSetBack = errors.New("the silver table was set back to an earlier version by another writer")
 
 // ErrConfig reports that the configuration differs from settings that were fixed when the table was created.
-var ErrConfig = errors.New("the configuration is not that of the silver table")
+var ErrConfig = errors.New("the configuration does not match the silver table")
 
 // Options configures a Merger.
 type Options struct {
@@ -108,10 +108,10 @@ func (p *Phases) add(o Phases) {
 // named returns the phases with descriptions for operators.
 func (p Phases) named() []phase {
 	return []phase{
-		{"store latency", p.Commit}, {"deciding, and reading rows that the events do not tell whole", p.Fold}, {"encoding rows", p.Emit},
+		{"store latency", p.Commit}, {"deciding, and reading rows to complete partial events", p.Fold}, {"encoding rows", p.Emit},
 		{"sorting events by key", p.Gather}, {"upkeep", p.Upkeep}, {"the key index", p.Index}, {"rewriting files", p.Rewrite},
-		{"reading what others changed in the table", p.Load}, {"keeping dead letters", p.Letters},
-		{"beginning again because others changed the table", p.Again},
+		{"reading changes by other writers", p.Load}, {"keeping dead letters", p.Letters},
+		{"retrying because other writers changed the table", p.Again},
 		{"reading bronze files", p.Read},
 	}
 }

@@ -30,7 +30,7 @@ func (m *Merger) Follow(ctx context.Context, feed, table string, topics []int64,
 	if !m.done.Turn(feed, table, topics, newest) {
 		return nil // any update is stored with the next commit
 	}
-	m.Log.Warn("the bronze table is another one than the one that was merged; all of it is merged",
+	m.Log.Warn("the bronze table differs from the one that was merged; merging all of it",
 		"bronze", feed, "merged", at, "newest", newest)
 	if another {
 		for name := range m.State.Lineages.Sources {
@@ -65,7 +65,7 @@ func (m *Merger) checkRestore(ctx context.Context, known, newest int64) error {
 			case v <= then && e.CommitInfo != nil && e.CommitInfo.Operation == "RESTORE":
 				restored = v
 				if then, err = strconv.ParseInt(strings.Trim(e.CommitInfo.OperationParameters["version"], `"`), 10, 64); err != nil {
-					return fmt.Errorf("%w: version %d of %s is a RESTORE to some time", ErrSetBack, v, m.Delta.URL())
+					return fmt.Errorf("%w: version %d of %s is a RESTORE to a timestamp", ErrSetBack, v, m.Delta.URL())
 				}
 			}
 		}

@@ -58,7 +58,7 @@ func (m *Merger) Idle(ctx context.Context) error {
 	did, err := m.Maintain(ctx)
 	switch {
 	case err != nil && ctx.Err() == nil:
-		m.Log.Warn("upkeep failed; it is tried again later", "error", err)
+		m.Log.Warn("upkeep failed; retrying later", "error", err)
 	case err == nil && !did && m.ready:
 		m.rested = m.Snap.Version + 1
 	}
@@ -97,7 +97,7 @@ func (m *Merger) Maintain(ctx context.Context) (bool, error) {
 	if keep := m.Config.SilverTombstoneRetention.Milliseconds(); m.Expiry() > m.expired+keep/16 {
 		m.expired = m.Expiry()
 		if n := m.expire(); n > 0 {
-			m.Log.Info("forgot deletes that no late event can reach", "keys", n)
+			m.Log.Info("dropped tombstones that no late event can reach", "keys", n)
 			return true, nil
 		}
 	}

@@ -315,7 +315,7 @@ func (t Task) ended(e Ended) (Task, []Effect) {
 		}
 		t.tries++
 		t.Phase, t.trace = Backoff, e.Err.Error()
-		return t, []Effect{Report{t.Epoch, ownership.Running, "waits and tries again: " + t.trace}, Retry{t.Epoch, Pause(t.tries)}}
+		return t, []Effect{Report{t.Epoch, ownership.Running, "waiting to retry: " + t.trace}, Retry{t.Epoch, Pause(t.tries)}}
 	}
 	t.Phase, t.trace = Failed, e.Err.Error()
 	return t, []Effect{Report{t.Epoch, ownership.Failed, t.trace}}

@@ -22,23 +22,23 @@ import (
 func Openness(s *settings.Settings) string {
 	var open []string
 	if !closedToCallers(s) {
-		open = append(open, "whoever reaches rest.listen "+s.RESTListen+" may change connectors and the cluster")
+		open = append(open, "anyone who can reach rest.listen "+s.RESTListen+" may change connectors and the cluster")
 	}
 	if !closedToPeers(s) {
-		open = append(open, "whoever reaches peer.listen "+s.PeerListen+" may join the cluster")
+		open = append(open, "anyone who can reach peer.listen "+s.PeerListen+" may join the cluster")
 	}
 	if len(open) == 0 {
 		return ""
 	}
-	return strings.Join(open, ", and ") + ". To close it, set access.users: FILE (sluice auth user NAME makes its lines), " +
+	return strings.Join(open, ", and ") + ". To close it, set access.users: FILE (sluice auth user NAME prints its lines), " +
 		"cluster.secret: TEXT (the same on all nodes), and access.required: true"
 }
 
 // closedText returns what protects a node that Openness has nothing to say about.
 func closedText(s *settings.Settings) string {
-	callers, nodes := "callers are asked who they are", "so are nodes that join"
+	callers, nodes := "callers are authenticated", "so are joining nodes"
 	if !asksCallers(s) {
-		callers, nodes = "only this machine reaches rest.listen", "nodes that join are asked who they are"
+		callers, nodes = "only this machine reaches rest.listen", "joining nodes are authenticated"
 	}
 	if s.ClusterSecret == "" && s.PeerTLS == (peer.TLSFiles{}) {
 		nodes = "only this machine reaches peer.listen"
@@ -109,7 +109,7 @@ func restTLS(f settings.RESTTLS, log *slog.Logger) (*tls.Config, error) {
 	conf.GetConfigForClient = func(*tls.ClientHelloInfo) (*tls.Config, error) {
 		now, err := load()
 		if err != nil {
-			log.Error("the certificate of before stays in use", "error", err)
+			log.Error("the previous certificate stays in use", "error", err)
 			return last.Load(), nil
 		}
 		last.Store(now)
@@ -135,7 +135,7 @@ func lakeAllowed(s *settings.Settings) func(url string) (refused, doubtful strin
 				" only, with the same parameters or none (lake.allowed)", ""
 		case onDisk(lake) && s.LakeURL != "" && asksCallers(s):
 			return "connectors of this node may write to folders below its own lake only, " + s.LakeURL +
-				"; the setting lake.allowed names others", ""
+				"; the setting lake.allowed allows others", ""
 		case s.LakeURL != "":
 			return "", "this is not the node's own lake; the setting lake.allowed says where connectors may write"
 		}

@@ -110,11 +110,11 @@ func TestClosedText(t *testing.T) {
 		{settings.Settings{RESTListen: local, PeerListen: local},
 			"only this machine reaches rest.listen, and only this machine reaches peer.listen"},
 		{settings.Settings{Access: access.Config{Users: users}, PeerListen: local},
-			"callers are asked who they are, and only this machine reaches peer.listen"},
+			"callers are authenticated, and only this machine reaches peer.listen"},
 		{settings.Settings{Access: access.Config{Users: users}, ClusterSecret: "s"},
-			"callers are asked who they are, and so are nodes that join"},
+			"callers are authenticated, and so are joining nodes"},
 		{settings.Settings{RESTListen: local, ClusterSecret: "s"},
-			"only this machine reaches rest.listen, and nodes that join are asked who they are"},
+			"only this machine reaches rest.listen, and joining nodes are authenticated"},
 	} {
 		if got := closedText(&c.s); got != c.want {
 			t.Errorf("%q, want %q", got, c.want)

@@ -82,7 +82,7 @@ func (s *eventStores) awaitTable(ctx context.Context, cfg *config.EventStore, at
 		select {
 		case <-time.After(pause):
 		case <-ctx.Done():
-			return ask.Faultf(ask.Unavailable, "%s does not have the event at %s yet: ask again", path, apievents.Position(at.Store, at.Partition,
+			return ask.Faultf(ask.Unavailable, "%s does not have the event at %s yet: try again", path, apievents.Position(at.Store, at.Partition,
 				at.Offset))
 		}
 	}

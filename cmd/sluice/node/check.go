@@ -37,7 +37,7 @@ func checkProperties(p kafka.Properties) error {
 
 // unknownProperty returns a warning about an unknown Kafka property, and the one that was probably meant.
 func unknownProperty(k string) string {
-	text := "this Kafka property is not known and changes nothing"
+	text := "unknown Kafka property; it has no effect"
 	if meant := kafka.Meant(k); meant != "" {
 		text += "; did you mean kafka." + meant + "?"
 	}
@@ -69,7 +69,7 @@ func (n *Node) checkSurroundings(ctx context.Context) error {
 	ctx, n.stopCheck = context.WithCancel(context.WithoutCancel(ctx))
 	n.checks.Go(func() {
 		if err := check(ctx); err != nil && ctx.Err() == nil {
-			n.log.Warn("tasks will wait for what can't be reached", "error", err)
+			n.log.Warn("tasks will wait for what is unreachable", "error", err)
 		}
 	})
 	return nil
@@ -86,7 +86,7 @@ func (n *Node) checkBroker(ctx context.Context) error {
 	case ctx.Err() != nil:
 		return fmt.Errorf("stopped while connecting to Kafka: %w", ctx.Err())
 	}
-	return fmt.Errorf("kafka: %w (security.protocol and the credentials under kafka. must fit that listener)", err)
+	return fmt.Errorf("kafka: %w (security.protocol and the credentials under kafka. must match that listener)", err)
 }
 
 // checkLake checks that the default lake can be read and, if it is local, written.
@@ -186,7 +186,7 @@ func (l *lakes) probe(ctx context.Context, url string) string {
 		case errors.Is(err, store.ErrPermission):
 			return fmt.Sprintf("the store refuses access: %v; check the credentials of this process", err)
 		default:
-			return fmt.Sprintf("the lake can't be listed: %v; check that the bucket exists and the address is right", err)
+			return fmt.Sprintf("the lake cannot be listed: %v; check that the bucket exists and the address is right", err)
 		}
 		break
 	}
@@ -211,17 +211,17 @@ func localPath(url string) (string, bool) {
 // probeFolder creates the folder of a local lake, like the first table would, and tries to write to it.
 func probeFolder(path string) string {
 	if info, err := os.Stat(path); err == nil && !info.IsDir() {
-		return fmt.Sprintf("%s is a file, and a lake is a folder", path)
+		return fmt.Sprintf("%s is a file, but a lake must be a folder", path)
 	}
 	if err := os.MkdirAll(path, 0o755); err != nil {
-		return fmt.Sprintf("the folder can't be made: %v", err)
+		return fmt.Sprintf("cannot create the folder: %v", err)
 	}
 	f, err := os.CreateTemp(path, ".sluice-probe-*")
 	if errors.Is(err, fs.ErrPermission) {
-		return fmt.Sprintf("no permission to write in %s; give this user the right to, or choose another folder", path)
+		return fmt.Sprintf("no permission to write in %s; grant it to this user, or choose another folder", path)
 	}
 	if err != nil {
-		return fmt.Sprintf("nothing can be written in %s: %v", path, err)
+		return fmt.Sprintf("cannot write to %s: %v", path, err)
 	}
 	_ = f.Close()
 	_ = os.Remove(f.Name())

@@ -53,8 +53,8 @@ func (d *discovery) discoverStore(ctx context.Context, c ownership.Connector) ([
 	faults = append(faults, secrets...)
 	t := found[0]
 	if t.Partitions < s.Partitions {
-		faults = append(faults, fmt.Sprintf("topic %s has %d partitions and the store %d: set events.partitions to what it was when the first "+
-			"event was written",
+		faults = append(faults, fmt.Sprintf("topic %s has %d partitions but the store has %d: set events.partitions to what it was when the "+
+			"first event was written",
 			t.Name, t.Partitions, s.Partitions))
 	}
 	elsewhere, err := beyond(ctx, cl, t, s.Partitions)
@@ -103,7 +103,7 @@ func makeLog(ctx context.Context, cl *kafka.Client, s *config.EventStore) ([]kaf
 			return nil, ctx.Err()
 		}
 	}
-	return nil, fmt.Errorf("topic %s is being made", s.Topic)
+	return nil, fmt.Errorf("topic %s is being created", s.Topic)
 }
 
 // beyond checks whether the store once had more partitions, whose events would be missing.
@@ -151,11 +151,11 @@ func validateStore(c ownership.Connector, others []ownership.Connector, d config
 		switch {
 		case err != nil: // a connector with an invalid configuration writes nothing
 		case other.Topic == s.Topic:
-			return ownership.Errorf(ownership.ErrInvalid, "event store %s writes to topic %s already; give events.topic another value", o.Name,
+			return ownership.Errorf(ownership.ErrInvalid, "event store %s already writes to topic %s; give events.topic another value", o.Name,
 				s.Topic)
 		case other.Path == s.Path && strings.TrimRight(other.LakeURL, "/") == strings.TrimRight(s.LakeURL, "/"):
-			return ownership.Errorf(ownership.ErrInvalid, "event store %s keeps its events in %s of this lake already; give events.path another "+
-				"value", o.Name, s.Path)
+			return ownership.Errorf(ownership.ErrInvalid, "event store %s already keeps its events in %s of this lake; give events.path "+
+				"another value", o.Name, s.Path)
 		}
 	}
 	sink, err := s.Sink(withName(c), "", d)
@@ -163,7 +163,7 @@ func validateStore(c ownership.Connector, others []ownership.Connector, d config
 		return ownership.Errorf(ownership.ErrInvalid, "%w", err)
 	}
 	if other, table, taken := writers.Taken(sink, others); taken {
-		return ownership.Errorf(ownership.ErrInvalid, "connector %s writes the table %s of this lake already, and events would be there twice: "+
+		return ownership.Errorf(ownership.ErrInvalid, "connector %s already writes the table %s of this lake, so events would be stored twice: "+
 			"leave topic %s out of its topics, or give its bronze.path and silver.path another value", other, table, s.Topic)
 	}
 	return nil
@@ -295,10 +295,9 @@ func partitionOf(cfg *config.EventStore, q *ask.Request) (int32, error) {
 		case err != nil:
 			return 0, invalid(err)
 		case p != partition:
-			return 0, ask.Faultf(ask.Rule, "%s %s and %s %s lie in different partitions, and only what lies in one is kept as a whole or not at "+
-				"all: "+
-				"send the commands one by one, or create the store with events.route, which brings together what changes together, "+
-				"such as id.split('/')[0] for acme/order-7 and acme/order-8",
+			return 0, ask.Faultf(ask.Rule, "%s %s and %s %s are in different partitions, and a request is atomic only within one: send the "+
+				"commands one by one, or create the store with an events.route that groups what changes together, such as id.split('/')[0] for "+
+				"acme/order-7 and acme/order-8",
 				q.Type, q.ID, one.Type, one.ID)
 		}
 	}
@@ -343,7 +342,7 @@ func (s *eventStores) Do(ctx context.Context, q *ask.Request) (*ask.Answer, erro
 		case <-time.After(pause):
 		case <-ctx.Done():
 			if doubt {
-				return nil, ask.Faultf(ask.Doubt, "nobody knows yet whether the events were written: send the request again with the same "+
+				return nil, ask.Faultf(ask.Doubt, "it is not yet known whether the events were written: send the request again with the same "+
 					"Idempotency-Key")
 			}
 			return nil, err
@@ -389,7 +388,8 @@ func (s *eventStores) askOwner(ctx context.Context, cfg *config.EventStore, part
 	case s.forwards <- struct{}{}:
 		defer func() { <-s.forwards }()
 	case <-ctx.Done():
-		return nil, false, ask.Faultf(ask.Unavailable, "too many requests wait for node %s; nothing was written: send the request again later",
+		return nil, false, ask.Faultf(ask.Unavailable, "too many requests are waiting for node %s; nothing was written: send the request "+
+			"again later",
 			st.Tasks[i].Node)
 	}
 	if body, err = s.n.coord.Ask(ctx, st.Tasks[i].Node, body); err != nil {
@@ -403,7 +403,7 @@ func (s *eventStores) askOwner(ctx context.Context, cfg *config.EventStore, part
 		return nil, passes(done.Fault), done.Fault
 	}
 	if done.Answer == nil || len(done.Answer.Together) != len(q.Together) {
-		return nil, false, ask.Faultf(ask.Unavailable, "node %s is of an earlier release, which takes one command at a time; nothing was "+
+		return nil, false, ask.Faultf(ask.Unavailable, "node %s runs an earlier release, which accepts one command at a time; nothing was "+
 			"written", st.Tasks[i].Node)
 	}
 	return done.Answer, false, nil
@@ -434,7 +434,7 @@ func (n *Node) work(ctx context.Context, body []byte) ([]byte, error) {
 	}
 	var q work
 	if err := json.Unmarshal(body, &q); err != nil || q.Request == nil {
-		return nil, fmt.Errorf("the request can't be read: %w", err)
+		return nil, fmt.Errorf("the request cannot be read: %w", err)
 	}
 	var out worked
 	w := n.running.Load()

@@ -57,7 +57,7 @@ func TestEventsOverREST(t *testing.T) {
 		{"POST", c1 + "/events", created, []string{"If-None-Match: *", "Idempotency-Key: k1"}, 200,
 			`"event_type":"CustomerEmailUpdated","event_version":2}]`, `"2"`},
 		{"POST", c1 + "/events", created, []string{"If-None-Match: *", "Idempotency-Key: k1"}, 200, `"repeated":true`, `"2"`},
-		{"POST", c1 + "/events", created, []string{"If-None-Match: *"}, 412, "customer C1 is there already, at version 2", `"2"`},
+		{"POST", c1 + "/events", created, []string{"If-None-Match: *"}, 412, "customer C1 already exists at version 2", `"2"`},
 		{"POST", c1 + "/events", moved, []string{`If-Match: "1"`}, 412, "customer C1 is at version 2, not 1", `"2"`},
 		{"POST", c1 + "/events", moved, []string{`If-Match: "2"`, `Sluice-Metadata: u7`}, 400, `Sluice-Metadata`, ""},
 		{"POST", c1 + "/events", moved, []string{`If-Match: "2"`, `Sluice-Metadata: {"user": "u8"}`}, 200, `"version":3`, `"3"`},
@@ -77,11 +77,11 @@ func TestEventsOverREST(t *testing.T) {
 		{"GET", c1 + "?version=9", "", nil, 404, "customer C1 is at version 3, and has not been at 9 yet", ""},
 		{"GET", c1 + "?at=2001-01-01T00:00:00Z", "", nil, 404, "customer C1 had no events at 2001-01-01T00:00:00Z", ""},
 		{"GET", "/sluice/v1/events/crm/customer/%FF", "", nil, 400, "UTF-8", ""},
-		{"GET", "/sluice/v1/events/crm/events?after=crm-0@99999", "", nil, 400, "behind the last event", ""},
-		{"GET", "/sluice/v1/events/crm/events?after=8812", "", nil, 400, "no position", ""},
+		{"GET", "/sluice/v1/events/crm/events?after=crm-0@99999", "", nil, 400, "beyond the last event", ""},
+		{"GET", "/sluice/v1/events/crm/events?after=8812", "", nil, 400, "not an event position", ""},
 		{"GET", "/sluice/v1/events/crm/events?after=crm-7@0", "", nil, 400, "does not have: it has 2", ""},
-		{"POST", c1 + "/events", `[{"event_type": 5}]`, nil, 400, "event_type is JSON of the kind number, and is to be a text", ""},
-		{"POST", c1 + "/events", `"x"`, nil, 400, "is to be a list", ""},
+		{"POST", c1 + "/events", `[{"event_type": 5}]`, nil, 400, "event_type is a JSON number, but must be a string", ""},
+		{"POST", c1 + "/events", `"x"`, nil, 400, "must be a list", ""},
 	} {
 		status, text, tag, position := n.send(step.method, step.path, step.body, step.headers...)
 		if status != step.status || !strings.Contains(text, step.want) || tag != step.tag {
@@ -101,7 +101,7 @@ func TestEventsOverREST(t *testing.T) {
 	}
 	same := object("name", "same", "connector.class", "EventStore", "events.topic", "events.crm")
 	if text := n.call("PUT", "/connectors/same/config", same, 400); !strings.Contains(text,
-		"event store crm writes to topic events.crm already") {
+		"event store crm already writes to topic events.crm") {
 		t.Errorf("two stores on one topic: %s", text)
 	}
 	same = object("name", "same", "connector.class", "EventStore", "events.path", "/events/crm/")

@@ -46,7 +46,7 @@ func (s *eventStores) Follow(ctx context.Context, store string, span apievents.S
 	case s.followers <- struct{}{}:
 		defer func() { <-s.followers }()
 	default:
-		return ask.Faultf(ask.Unavailable, "%d streams of events are open on this node, and no more are taken: ask another node, or later",
+		return ask.Faultf(ask.Unavailable, "%d event streams are open on this node, which is the limit: try another node, or try again later",
 			mostFollowers)
 	}
 	cl, err := s.n.clients.dial(ctx, s.n.clients.base.With(cfg.Kafka))
@@ -77,7 +77,7 @@ func (s *eventStores) Follow(ctx context.Context, store string, span apievents.S
 		}
 		if at, ok := span.After[p]; ok {
 			if at >= ends[p].End {
-				return ask.Faultf(ask.Invalid, "%s is behind the last event of its partition, which ends before %d", apievents.Position(store, p, at),
+				return ask.Faultf(ask.Invalid, "%s is beyond the last event of its partition, which ends before %d", apievents.Position(store, p, at),
 					ends[p].End)
 			}
 			f.next[p] = max(at+1, ends[p].Start)

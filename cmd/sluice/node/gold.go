@@ -70,8 +70,8 @@ func validateGold(c ownership.Connector, others []ownership.Connector, d config.
 	}
 	for _, o := range others {
 		if config.WritesGold(withName(o), d, g) {
-			return ownership.Errorf(ownership.ErrInvalid, "connector %s writes the table %s of this lake already, and a table has one writing "+
-				"connector; give gold.path another value", o.Name, g.Path)
+			return ownership.Errorf(ownership.ErrInvalid, "connector %s already writes the table %s of this lake, and only one connector may "+
+				"write a table; give gold.path another value", o.Name, g.Path)
 		}
 	}
 	return nil

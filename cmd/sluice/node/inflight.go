@@ -46,6 +46,6 @@ func (b *inFlight) PutIfAbsent(ctx context.Context, key string, data []byte) err
 		return b.Bucket.PutIfAbsent(ctx, key, data)
 	}
 	err := b.Bucket.PutIfAbsent(context.WithoutCancel(ctx), key, data)
-	b.log.Warn("a commit was on its way while this process stood still", "key", key, "refused", errors.Is(err, store.ErrExists), "error", err)
+	b.log.Warn("a commit was in flight while this process was paused", "key", key, "refused", errors.Is(err, store.ErrExists), "error", err)
 	return err
 }

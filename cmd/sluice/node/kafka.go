@@ -181,8 +181,8 @@ func validate(d config.Defaults) func(context.Context, ownership.Connector, []ow
 		}
 		if other, table, taken := writers.Taken(sink, others); taken {
 			return ownership.Errorf(ownership.ErrInvalid,
-				"connector %s writes the table %s of this lake already, and a table has one writing connector; "+
-					"give bronze.path and silver.path of one of them another value", other, table)
+				"connector %s already writes the table %s of this lake, and only one connector may write a table; give bronze.path and silver.path "+
+					"of one of them another value", other, table)
 		}
 		return nil
 	}

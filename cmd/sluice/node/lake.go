@@ -181,7 +181,7 @@ func (l *lakePort) Move(ctx context.Context, c ownership.Connector, to []api.Off
 		var parts []int32
 		for _, o := range offsets {
 			if o.Partition < 0 || o.Partition >= have[0].Partitions {
-				return ownership.Errorf(ownership.ErrInvalid, "topic %s has %d partitions, so none with the number %d",
+				return ownership.Errorf(ownership.ErrInvalid, "topic %s has %d partitions, so there is no partition %d",
 					topic, have[0].Partitions, o.Partition)
 			}
 			parts = append(parts, o.Partition)
@@ -279,7 +279,7 @@ func (l *lakePort) raiseEpoch(ctx context.Context, c ownership.Connector, table,
 		paths = []string{table}
 	}
 	if len(paths) == 0 {
-		return nil, ownership.Errorf(ownership.ErrInvalid, "the tables of %s are known by their rows only: name one (?table=silver/...)", c.Name)
+		return nil, ownership.Errorf(ownership.ErrInvalid, "the tables of %s are determined by its records: name one (?table=silver/...)", c.Name)
 	}
 	out := []api.RaisedEpoch{}
 	for _, p := range paths {
@@ -296,7 +296,7 @@ func (l *lakePort) raiseEpoch(ctx context.Context, c ownership.Connector, table,
 		}
 	}
 	if len(out) == 0 {
-		return nil, ownership.Errorf(ownership.ErrInvalid, "no silver table of %s has anything of the source %q", c.Name, source)
+		return nil, ownership.Errorf(ownership.ErrInvalid, "no silver table of %s has changes from the source %q", c.Name, source)
 	}
 	return out, nil
 }

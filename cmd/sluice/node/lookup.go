@@ -102,7 +102,7 @@ func (n *Node) located(ctx context.Context, body []byte) (out []byte, mine bool,
 	}
 	var q lookup
 	if err := json.Unmarshal(body, &q); err != nil {
-		return nil, true, fmt.Errorf("the request can't be read: %w", err)
+		return nil, true, fmt.Errorf("the request cannot be read: %w", err)
 	}
 	w := n.running.Load()
 	if w == nil {

@@ -49,7 +49,7 @@ func (n *Node) listenMySQL(tables query.Options, guard *access.Guard, conf *tls.
 		return &ListenError{Setting: "mysql.listen", Address: s.MySQLListen, Err: err}
 	}
 	n.mysql = &mysqlDoor{mysql.New(o), ln}
-	log.Info("tables can be read by MySQL's protocol", "address", ln.Addr().String(), "tls", conf != nil)
+	log.Info("serving tables over the MySQL protocol", "address", ln.Addr().String(), "tls", conf != nil)
 	return nil
 }
 

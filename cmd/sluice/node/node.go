@@ -82,7 +82,7 @@ func (e *ListenError) Error() string {
 		return fmt.Sprintf("%s is %s and that port is in use; stop what uses it, or choose another with --%s (:0 takes any free one)",
 			e.Setting, e.Address, flag)
 	}
-	return fmt.Sprintf("%s is %s and can't be listened on: %v; choose another with --%s", e.Setting, e.Address, e.Err, flag)
+	return fmt.Sprintf("%s is %s and listening on it failed: %v; choose another with --%s", e.Setting, e.Address, e.Err, flag)
 }
 
 // Unwrap returns the cause.
@@ -437,16 +437,15 @@ func explainCoordinator(err error, s *settings.Settings) error {
 	if _, another := errors.AsType[*coordinator.FolderError](err); another || errors.Is(err, raftnode.ErrDamaged) {
 		return err // it says all
 	}
-	return fmt.Errorf("the Raft log in %s can't be opened: %w. Connectors and assignments are kept there; the tables and their "+
-		"progress are not. "+
-		"On a node of a cluster, move the folder away and let the node join again; on a cluster of one, move it away and create the "+
-		"connectors again: they go on where they were", dir, err)
+	return fmt.Errorf("the Raft log in %s cannot be opened: %w. Connectors and assignments are kept there; the tables and their progress "+
+		"are not. On a node of a cluster, move the folder away and let the node join again; on a cluster of one, move it away and create the "+
+		"connectors again: they continue where they stopped", dir, err)
 }
 
 // leave tells the cluster that this node is stopping, unless it is the only one.
 func (n *Node) leave(ctx context.Context) {
 	if err := n.coord.Leave(ctx); err != nil {
-		n.log.Warn("could not tell the other nodes that this one is stopping; they will notice", "error", err)
+		n.log.Warn("could not notify the other nodes that this one is stopping; they will notice", "error", err)
 	}
 }
 

@@ -21,7 +21,7 @@ const (
 )
 
 // errQueriesOff is the answer to all queries if query.enabled is false.
-var errQueriesOff = query.Refuse("nobody may read rows on this node: query.enabled is false")
+var errQueriesOff = query.Refuse("reading rows is disabled on this node: query.enabled is false")
 
 // ownLake is the node's lake, for queries.
 type ownLake struct {

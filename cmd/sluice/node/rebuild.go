@@ -22,7 +22,7 @@ func (l *lakePort) Rebuild(ctx context.Context, c ownership.Connector, path stri
 	}
 	path = strings.Trim(path, "/")
 	if !fs.ValidPath(path) {
-		return invalid("%q is no path of a table, such as silver/orders", path)
+		return invalid("%q is not a table path, such as silver/orders", path)
 	}
 	b, err := l.lakeOf(ctx, c)
 	if err != nil {

@@ -155,7 +155,7 @@ func (l *lakePort) Page(ctx context.Context, lake, path string) (api.TablePage, 
 		return page, err
 	}
 	if !fs.ValidPath(page.Path) {
-		return page, ownership.Errorf(ownership.ErrInvalid, "%q is no path of a table, such as silver/orders", path)
+		return page, ownership.Errorf(ownership.ErrInvalid, "%q is not a table path, such as silver/orders", path)
 	}
 	t, err := delta.Open(ctx, b, page.Path)
 	if errors.Is(err, delta.ErrNotTable) {

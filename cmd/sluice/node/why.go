@@ -43,7 +43,7 @@ func (l *lakePort) why(ctx context.Context, lake, table string, q silver.Questio
 	}
 	name, _, err := silver.Feeds(t.Cached())
 	if err != nil {
-		return nil, ownership.Errorf(ownership.ErrInvalid, "%s: %w: only of those is known which events made a row", table, err)
+		return nil, ownership.Errorf(ownership.ErrInvalid, "%s: %w: only silver tables record which events produced a row", table, err)
 	}
 	if err := worker.NotReadModel(ctx, b, table, name); err != nil {
 		return nil, ownership.Errorf(ownership.ErrInvalid, "%s: %w", table, err)

@@ -150,7 +150,7 @@ func (r *Ring) look(ctx context.Context) error {
 		return fail(err)
 	}
 	if ends[0].End < r.next {
-		r.o.Logger.Warn("the topic with the keys of personal data was recreated, or has lost records; it is read again", "topic", r.o.Topic)
+		r.o.Logger.Warn("the topic with the keys of personal data was recreated, or has lost records; reading it again", "topic", r.o.Topic)
 		r.forget()
 	}
 	if from := max(r.next, ends[0].Start); from < ends[0].End {
@@ -257,7 +257,7 @@ func (r *Ring) fresh() {
 	defer cancel()
 	if err := r.look(ctx); err != nil {
 		r.looked.CompareAndSwap(now, now+int64(afterFailure))
-		r.o.Logger.Warn("it is not known whether personal data was erased since", "error", err)
+		r.o.Logger.Warn("it is unknown whether personal data has been erased since", "error", err)
 	}
 }
 
@@ -301,7 +301,7 @@ func (r *Ring) Key(aggregate string, id events.KeyID) ([]byte, error) {
 	case err != nil:
 		return nil, err
 	case !known:
-		return nil, fmt.Errorf("topic %s has no key %s any more, and no erasure of the personal data is recorded: was the topic emptied or "+
+		return nil, fmt.Errorf("topic %s no longer has key %s, and no erasure of the personal data is recorded: was the topic emptied or "+
 			"recreated? Restore its records", r.o.Topic, recordKey(aggregate, id))
 	case e.id == events.KeyID{}:
 		return nil, events.ErrErased

@@ -17,7 +17,7 @@ import (
 )
 
 // ErrNoSource reports that the table has no source of that name, or nothing was merged into it.
-var ErrNoSource = errors.New("nothing of this source was merged into the table")
+var ErrNoSource = errors.New("nothing from this source was merged into the table")
 
 // attempts limits the tries of a commit that conflicts with the owner's commits.
 const attempts = 20

@@ -32,8 +32,8 @@ func HasKeys(s *delta.Snapshot, keys string) error {
 		name = strings.TrimSpace(name)
 		has := func(f schema.Field) bool { return strings.EqualFold(evolve.SourceName(&f), name) }
 		if name != "" && !slices.ContainsFunc(s.Schema().Fields, has) {
-			return fmt.Errorf("silver.keys is %s, and the table has no column %q: the events that it was merged from don't have it, and "+
-				"would be dead letters; correct silver.keys, or take a new snapshot into another silver.path", keys, name)
+			return fmt.Errorf("silver.keys is %s, and the table has no column %q: the events that it was merged from do not have it, and would be "+
+				"dead letters; correct silver.keys, or take a new snapshot into another silver.path", keys, name)
 		}
 	}
 	return nil

@@ -46,9 +46,9 @@ func Run(ctx context.Context, args []string) error {
 	var o Options
 	sizes := ""
 	flags := flag.NewFlagSet("bench-merge", flag.ContinueOnError)
-	flags.StringVar(&sizes, "rows", "100000,1000000,10000000", "sizes of the tables, comma list")
+	flags.StringVar(&sizes, "rows", "100000,1000000,10000000", "sizes of the tables, comma-separated")
 	flags.IntVar(&o.Updates, "updates", 10_000, "changes of a round")
-	flags.IntVar(&o.Rounds, "rounds", 15, "rounds of ours; the median counts")
+	flags.IntVar(&o.Rounds, "rounds", 15, "rounds of Sluice's merge; the median is reported")
 	flags.IntVar(&o.TheirRounds, "their-rounds", 3, "rounds of delta-rs")
 	flags.StringVar(&o.Work, "work", "", "folder to work in (default: a new one, removed afterwards)")
 	flags.StringVar(&o.Readers, "readers", os.Getenv("READERS_HOME"), "folder of delta-rs")

@@ -58,7 +58,7 @@ func hashes(ctx context.Context, dir string, version int64, n int) ([]uint64, er
 		for i := range int(batch.Record.NumRows()) {
 			k := columnar.ValueAt(batch.Record.Column(id), schema.Of(schema.Long), i).Int
 			if k < 1 || k > int64(n) || out[k-1] != 0 {
-				return nil, fmt.Errorf("%s has a row with id %d too much", dir, k)
+				return nil, fmt.Errorf("%s has an extra row with id %d", dir, k)
 			}
 			if line, err = columnar.AppendCanonicalJSON(line[:0], batch.Record, s.Schema(), i); err != nil {
 				return nil, err

@@ -45,12 +45,12 @@ func runLines(ctx context.Context, args []string) error {
 	var o LineOptions
 	flags := flag.NewFlagSet("bench-lineitem", flag.ContinueOnError)
 	flags.IntVar(&o.Rows, "rows", 60_000_000, "rows of the table")
-	flags.IntVar(&o.Changes, "changes", 600_000, "changes of a merge: four in five are updates, the others inserts")
+	flags.IntVar(&o.Changes, "changes", 600_000, "changes per merge: four in five are updates, the others inserts")
 	flags.IntVar(&o.Rounds, "rounds", 4, "merges; the first is cold, the median of the others counts")
 	flags.StringVar(&o.Work, "work", "", "folder to work in (default: a new one, removed afterwards)")
 	flags.StringVar(&o.Readers, "readers", os.Getenv("READERS_HOME"), "folder of delta-rs and DuckDB")
 	flags.BoolVar(&o.Theirs, "delta-rs", false, "merge the first round with delta-rs too, into a copy of the table")
-	flags.BoolVar(&o.Keep, "keep", false, "leave the table in -work, which need not be loaded again then")
+	flags.BoolVar(&o.Keep, "keep", false, "leave the table in -work, so that it need not be loaded again")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}

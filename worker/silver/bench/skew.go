@@ -261,10 +261,10 @@ func runSkew(ctx context.Context, args []string) error {
 	var o SkewOptions
 	rows, truncated, profile := "", "", ""
 	flags := flag.NewFlagSet("bench-skew", flag.ContinueOnError)
-	flags.StringVar(&rows, "rows", "1000,10000,100000,1000000", "numbers of changes, comma list")
-	flags.StringVar(&truncated, "truncated", "1000000,10000000", "rows of the tables that are truncated, comma list")
+	flags.StringVar(&rows, "rows", "1000,10000,100000,1000000", "numbers of changes, comma-separated")
+	flags.StringVar(&truncated, "truncated", "1000000,10000000", "rows of the tables that are truncated, comma-separated")
 	flags.IntVar(&o.Spilled, "index-memory", 10<<20, "bytes of memory that the index has in the cases on disk")
-	flags.StringVar(&o.Only, "only", "", "a part of the names of the cases that run")
+	flags.StringVar(&o.Only, "only", "", "run only the cases whose name contains this text")
 	flags.StringVar(&profile, "cpuprofile", "", "folder for a CPU profile of each case")
 	if err := flags.Parse(args); err != nil {
 		return err

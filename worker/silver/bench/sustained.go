@@ -83,13 +83,13 @@ func runSustained(ctx context.Context, args []string) error {
 	flags.IntVar(&o.Keys, "keys", 10_000_000, "rows of the table")
 	flags.IntVar(&o.Rate, "rate", 20_000, "changes a second, spread uniformly over the keys")
 	flags.IntVar(&o.Seconds, "seconds", 600, "how long")
-	flags.DurationVar(&o.Interval, "interval", time.Second, "time between the beginnings of commits")
+	flags.DurationVar(&o.Interval, "interval", time.Second, "time between the starts of commits")
 	flags.StringVar(&o.Work, "work", "", "folder to work in (default: a new one, removed afterwards)")
 	flags.StringVar(&o.Readers, "readers", os.Getenv("READERS_HOME"), "folder of delta-rs and DuckDB")
 	flags.StringVar(&o.Profile, "cpuprofile", "", "file for the CPU profile of the stream")
 	flags.BoolVar(&o.Unpaced, "unpaced", false,
-		"do not wait for changes: each commit takes those of one interval (freshness says nothing then)")
-	flags.BoolVar(&o.Keep, "keep", false, "leave the tables in -work, which need not be loaded again then")
+		"do not wait for changes: each commit takes those of one interval (freshness is then meaningless)")
+	flags.BoolVar(&o.Keep, "keep", false, "leave the tables in -work, so that they need not be loaded again")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
@@ -134,7 +134,7 @@ func (o *SustainedOptions) Measure(ctx context.Context) (string, error) {
 		fmt.Fprintf(&b, "%8d | %7.2f %7.2f | %9.0f %9.2f | %7.0f %6d %11d | %7.2f %8.0f\n", w.Second, w.P99, w.Slowest, w.Batch, w.Upkeep,
 			w.RSS, w.Files, w.Compactions, w.CPU, w.IndexMB)
 	}
-	fmt.Fprintf(&b, "\np50, p99, longest: merge %.2f s, upkeep behind it %.2f s, index %.2f s\n", r.Merge, r.Upkeep, r.Index)
+	fmt.Fprintf(&b, "\np50, p99, longest: merge %.2f s, upkeep after it %.2f s, index %.2f s\n", r.Merge, r.Upkeep, r.Index)
 	fmt.Fprintf(&b, "freshness p50 %.2f s, p99 %.2f s, max %.2f s; %d changes in %d commits, %.0f MB written, %.2f cores with the "+
 		"generator; peak memory %.0f MB; %d compactions\n",
 		r.P50, r.P99, r.Slowest, r.Changes, r.Commits, float64(r.Bytes)/(1<<20), r.CPU/r.Seconds, r.RSS, r.Compactions)
@@ -172,8 +172,8 @@ func (o *SustainedOptions) read(ctx context.Context, dir string, version int64, 
 	if !read.Equal || read.Rows != int64(o.Keys) {
 		return "", fmt.Errorf("DuckDB reads %d rows, want %d; equal to those that delta-rs wrote: %v", read.Rows, o.Keys, read.Equal)
 	}
-	return fmt.Sprintf("DuckDB reads it in %.2f s, %.2f CPU s (%d files, %.0f MB, %.1f %% of the rows dead); written anew by delta-rs: "+
-		"%.2f s, %.2f CPU s (%d files, %.0f MB): %.2f times the time, %.2f times the CPU seconds",
+	return fmt.Sprintf("DuckDB reads it in %.2f s, %.2f CPU s (%d files, %.0f MB, %.1f %% of the rows dead); rewritten by delta-rs: %.2f s, "+
+		"%.2f CPU s (%d files, %.0f MB): %.2f times the time, %.2f times the CPU seconds",
 		median(read.Ours), median(read.OursCPU), read.OursFiles, read.OursMB, 100*float64(read.Dead)/float64(read.Rows+read.Dead),
 		median(read.Fresh), median(read.FreshCPU), read.FreshFiles,
 		read.FreshMB, median(read.Ours)/median(read.Fresh), median(read.OursCPU)/median(read.FreshCPU)), nil

@@ -101,7 +101,7 @@ func (b *builder) enter(ctx context.Context, a *delta.Add) error {
 		return err
 	}
 	if file.Rows > index.MaxRows {
-		return fmt.Errorf("%s has %d rows, the index can hold %d of one file", a.Path, file.Rows, index.MaxRows)
+		return fmt.Errorf("%s has %d rows, the index can hold %d per file", a.Path, file.Rows, index.MaxRows)
 	}
 	// Ordinals depend on goroutine scheduling, but nothing that is stored depends on them.
 	n := min(file.Rows, buildBatch)

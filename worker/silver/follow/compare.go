@@ -75,7 +75,7 @@ func (k *Keys) compareFile(ctx context.Context, o uint32, n int) (why string, er
 		return "", err
 	}
 	if !equal(del, f.Deleted) {
-		return "the index has other deleted rows of " + f.Path + " than the table", nil
+		return "the index disagrees about the deleted rows of " + f.Path + " than the table", nil
 	}
 	err = k.Files.KeysAt(ctx, k.reader(), f.Path, pickRows(f.Rows, n), func(r *record.Key) error {
 		found, marked := k.lookUp(r, o)

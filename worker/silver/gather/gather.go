@@ -237,9 +237,9 @@ func (w *Gatherer) rowChange(c *connectors.Change) {
 	}
 	if key.IsZero() {
 		keys := strings.Join(w.Table.Keys, ",")
-		w.reject(c, connectors.ClassIncomplete, "the event has no key, the table's is (%s): did the source table lose it? "+
-			"Set silver.keys=%s, then events are told apart by these columns of their rows; "+
-			"sluice table rebuild brings those in that were dead letters before", strings.Join(w.Table.Keys, ", "), keys)
+		w.reject(c, connectors.ClassIncomplete, "the event has no key, but the table's key is (%s): did the source table lose its key? Set "+
+			"silver.keys=%s to identify events by these columns of their rows; sluice table rebuild then applies the earlier dead "+
+			"letters", strings.Join(w.Table.Keys, ", "), keys)
 		return
 	}
 	if c.Op != connectors.Delete && !w.observeAfter(c) {
@@ -274,7 +274,7 @@ func (w *Gatherer) rowChange(c *connectors.Change) {
 // observeAfter evolves the table's columns to fit the after image of c. If it cannot, it rejects c and returns false.
 func (w *Gatherer) observeAfter(c *connectors.Change) bool {
 	if c.After.IsZero() {
-		w.reject(c, connectors.ClassIncomplete, "the event has no image of the row")
+		w.reject(c, connectors.ClassIncomplete, "the event has no row image")
 		return false
 	}
 	if w.Merged {
@@ -300,15 +300,14 @@ func (w *Gatherer) truncate(c *connectors.Change) {
 	st := w.stamp(c, p)
 	byOffset := st.Pos == "" && w.Table.History()
 	if byOffset && !w.offsetsOrder(c) {
-		w.reject(c, connectors.ClassApply, "a history (silver.scd.type=2) needs the position of a truncate, which the event does not tell. "+
-			"Its offset is enough where the table has a key and all of its changes come through one partition")
+		w.reject(c, connectors.ClassApply, "a history (silver.scd.type=2) needs the position of a truncate, which the event does not carry. "+
+			"Its offset is enough if the table has a key and all of its changes come through one partition")
 		return
 	}
 	if t := w.topic(c.Record.Topic); t.Mixed {
 		if !w.knownTruncate(c, st) {
-			w.reject(c, connectors.ClassApply, "truncate of %s: rows of this and of other source tables came through topic %s "+
-				"before rows of the table told which are whose: "+
-				"delete them by hand, or let sluice table rebuild find out", sourceName(c.Source), t.Name)
+			w.reject(c, connectors.ClassApply, "truncate of %s: rows of this and of other source tables came through topic %s before the table "+
+				"recorded the source of each row: delete them by hand, or run sluice table rebuild to separate them", sourceName(c.Source), t.Name)
 		}
 		return
 	}
@@ -345,13 +344,13 @@ func (w *Gatherer) KeyHash(key connectors.Row) (fold.Hash, string) {
 			col := &m.Columns.Source[k]
 			if v.Str == "" && v.Kind == schema.String && m.PartitionedBy(k) {
 				return fold.Hash{}, fmt.Sprintf(
-					"key column %q, by which the table is partitioned, is the empty text, which no partition can hold", m.Keys[i])
+					"key column %q, by which the table is partitioned, is an empty string, which no partition can hold", m.Keys[i])
 			}
 			if !known.SameClass(v, col.Type.Kind) {
 				conv, ok := keyValue(key, int(at), col.Type)
 				if !ok {
-					return fold.Hash{}, fmt.Sprintf("key column %q is %s, the event's value %s does not fit; a key that got such a type "+
-						"needs a new table: a new snapshot into topics and a silver.path of its own", col.Name, col.Type, evolve.AppendJSON(nil, *v))
+					return fold.Hash{}, fmt.Sprintf("key column %q is %s, and the event's value %s does not fit; such a change of a key's type needs a "+
+						"new table: take a new snapshot into new topics and a new silver.path", col.Name, col.Type, evolve.AppendJSON(nil, *v))
 				}
 				b = fold.AppendCanonical(b, &conv)
 				continue

@@ -40,9 +40,9 @@ func (w *Gatherer) warnUnordered(e *Event) {
 		return
 	}
 	w.Table.WarnedOrder = true
-	w.Table.Log.Warn("the topic has more partitions than before, and its events name neither a position in the source's log nor the source's "+
-		"time: which of two changes of a row that came through different partitions is newer is told by the records' times. Let the source "+
-		"send them (with ExtractNewRecordState: add.fields), or name a column that tells the order in silver.sequence.by",
+	w.Table.Log.Warn("the topic has more partitions than before, and its events carry neither a source log position nor a source time: "+
+		"changes of a row that arrive through different partitions are ordered by record timestamp. Configure the source to send them (with "+
+		"ExtractNewRecordState: add.fields), or name an ordering column in silver.sequence.by",
 		"topic", e.Change.Record.Topic)
 }
 

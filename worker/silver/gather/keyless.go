@@ -21,9 +21,9 @@ func (w *Gatherer) keyless(c *connectors.Change, p *Partition) {
 	}
 	removes := c.Op == connectors.Delete || c.Op == connectors.Update
 	if removes && (c.BeforeQuality != connectors.BeforeFull || c.Before.IsZero()) {
-		w.reject(c, connectors.ClassIncomplete, "the table has no key and the event does not tell the row before it whole: "+
-			"which row changed is not known; "+
-			"name the columns of its key in silver.keys, or let the source send whole rows before changes (REPLICA IDENTITY FULL in PostgreSQL)")
+		w.reject(c, connectors.ClassIncomplete, "the table has no key and the event lacks a complete before image, so the changed row cannot "+
+			"be identified; name the key columns in silver.keys, or configure the source to send complete before images (REPLICA IDENTITY FULL "+
+			"in PostgreSQL)")
 		return
 	}
 	st := w.stamp(c, p)

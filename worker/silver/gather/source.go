@@ -54,8 +54,8 @@ func (w *Gatherer) noteTable(c *connectors.Change) {
 			name := func(key string) string {
 				return strings.Join(strings.FieldsFunc(key, func(r rune) bool { return r == 0 }), ".")
 			}
-			w.Table.Log.Warn("several source tables come through a topic into this table, where nothing but their keys tells their rows apart; "+
-				"unless they are parts of one table, set silver.path with ${database} or ${table}",
+			w.Table.Log.Warn("several source tables reach this table through one topic, and only their keys distinguish their rows; unless they "+
+				"are parts of one table, set silver.path with ${database} or ${table}",
 				"topic", t.Name, "one", name(t.Table), "other", name(table))
 		}
 		w.Mixed = w.Mixed || t.Mixed || t.Table != table

@@ -262,7 +262,7 @@ func (m pastMover) put(w *runWriter, e Entry, _ *run) error {
 		return nil
 	}
 	if e.File > maxRunFile {
-		return fmt.Errorf("%d files of a history are more than it can hold", e.File)
+		return fmt.Errorf("%d history files exceed its capacity", e.File)
 	}
 	return w.add(e)
 }

@@ -81,7 +81,7 @@ func (m *mover) parts(begin, end int) (err error) {
 func (m *mover) part(begin, end int) error {
 	x := m.x
 	if len(x.files) > maxRunFile {
-		return fmt.Errorf("spill the key index: %d files are more than it can hold", len(x.files))
+		return fmt.Errorf("spill the key index: %d files exceed its capacity", len(x.files))
 	}
 	n := x.disk.runs[begin].len()
 	for s := begin; s < end; s++ {

@@ -118,7 +118,7 @@ func (f *filling) part(p *stagePart, begin, end int) error {
 		f.buf = f.buf[:min(n, stageBatch)]
 		for i := range f.buf {
 			if _, err := io.ReadFull(r, b[:]); err != nil {
-				return fmt.Errorf("read what was spilled of the key index: %w", err)
+				return fmt.Errorf("read the spilled part of the key index: %w", err)
 			}
 			f.buf[i] = Entry{Hash: fold.Hash{Lo: binary.BigEndian.Uint64(b[:]), Hi: binary.BigEndian.Uint32(b[8:])},
 				Prefix:  binary.BigEndian.Uint64(b[12:]),

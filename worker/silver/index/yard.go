@@ -61,7 +61,7 @@ func appendStamp(b []byte, s *fold.Stamp) []byte {
 	return append(b, s.Pos...)
 }
 
-var errYard = errors.New("it is not what was written")
+var errYard = errors.New("the data differs from what was written")
 
 func decodeGrave(b []byte) (g Grave, err error) {
 	var n int

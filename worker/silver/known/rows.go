@@ -43,20 +43,20 @@ func (m *Rows) SettleKey(key connectors.Row, override bool) {
 
 // missingKeyColumn returns the message for an event that lacks a column of silver.keys.
 func (m *Rows) missingKeyColumn(key connectors.Row, column string) string {
-	return fmt.Sprintf("the event tells (%s) and not %s, a column of silver.keys (%s): which row it is of is not known. Set silver.keys to "+
-		"columns that all events have, then sluice table rebuild; where only deletes lack it, the source has to send whole rows before changes "+
-		"(REPLICA IDENTITY FULL in PostgreSQL), and a new snapshot into another silver.path makes up for these",
+	return fmt.Sprintf("the event has (%s) but not %s, a column of silver.keys (%s), so its row cannot be identified. Set silver.keys to "+
+		"columns that all events have, then run sluice table rebuild; if only deletes lack the column, the source must send complete before "+
+		"images (REPLICA IDENTITY FULL in PostgreSQL), and a new snapshot into another silver.path makes up for the missed deletes",
 		strings.Join(key.Shape.Names, ", "), column, strings.Join(m.Keys, ", "))
 }
 
 // OtherKey returns the message for an event whose key columns differ from the table's.
 func (m *Rows) OtherKey(key connectors.Row) string {
-	has := "the table's is (" + strings.Join(m.Keys, ", ") + ")"
+	has := "but the table's key is (" + strings.Join(m.Keys, ", ") + ")"
 	if !m.Keyed() {
-		has = "the table has none"
+		has = "but the table has none"
 	}
-	return fmt.Sprintf("the event's key is (%s), %s: a changed key definition needs the table to be rebuilt. Where the events of before "+
-		"have these columns, too: set silver.keys=%s, then sluice table rebuild; else a new snapshot into another silver.path",
+	return fmt.Sprintf("the event's key is (%s), %s: a changed key definition needs the table to be rebuilt. If earlier events also have "+
+		"these columns, set silver.keys=%s, then run sluice table rebuild; otherwise take a new snapshot into another silver.path",
 		strings.Join(key.Shape.Names, ", "), has, strings.Join(key.Shape.Names, ","))
 }
 

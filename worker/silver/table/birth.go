@@ -10,7 +10,7 @@ import (
 )
 
 // ErrReplaced is returned when a table has been deleted or recreated.
-var ErrReplaced = errors.New("the silver table was deleted or recreated by somebody else")
+var ErrReplaced = errors.New("the silver table was deleted or recreated by another writer")
 
 // Birth distinguishes a table from another one created later at the same path. The zero Birth matches any table.
 type Birth struct {
@@ -63,7 +63,7 @@ func (b *Birth) Check(ctx context.Context, last int64) error {
 	path := b.table.Path()
 	t, err := delta.Open(ctx, b.table.Bucket(), path)
 	if errors.Is(err, delta.ErrNotTable) {
-		return fmt.Errorf("%w: there is no table at %s any more", ErrReplaced, path)
+		return fmt.Errorf("%w: there is no longer a table at %s", ErrReplaced, path)
 	}
 	if err != nil {
 		return err
