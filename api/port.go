@@ -104,7 +104,7 @@ type TablePage struct {
 	Kind      string   `json:"kind"`
 	Connector string   `json:"connector"`
 	Topics    []string `json:"topics,omitempty"`
-	// Query is the table's name in SQL. It is empty for a table in another lake than the node's, which SQL cannot read.
+	// Query is the table's name in SQL. It is empty for a table in a lake other than the node's, which SQL cannot read.
 	Query string `json:"query,omitempty"`
 	delta.Description
 	History []delta.CommitLine `json:"history"`

@@ -33,6 +33,6 @@ func TestAloneIsAlive(t *testing.T) {
 	l.pulses.byID["n2"].last = time.Now().Add(-time.Hour)
 	l.pulses.mu.Unlock()
 	if v := l.pulses.judge(t.Context(), m); v.alive {
-		t.Error("a node that was silent for an hour lives")
+		t.Error("a node that was silent for an hour counts as alive")
 	}
 }

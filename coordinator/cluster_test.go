@@ -273,7 +273,7 @@ func TestRefusals(t *testing.T) {
 		t.Errorf("data of another cluster: %v", err)
 	}
 	if _, err := New(Options{NodeID: "a b"}); err == nil {
-		t.Error("node.id with a space was taken")
+		t.Error("node.id with a space was accepted")
 	}
 	if _, err := New(Options{NodeID: "a", Join: []string{"nohost"}}); err == nil || !strings.Contains(err.Error(), "cluster.join") {
 		t.Errorf("seed without port: %v", err)

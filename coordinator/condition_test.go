@@ -12,8 +12,8 @@ import (
 	"sluice.io/sluice/coordinator/state"
 )
 
-// TestNodesSayHowTheyAre: any node returns the conditions of all others, and forwards log levels.
-func TestNodesSayHowTheyAre(t *testing.T) {
+// TestNodesReportTheirCondition: any node returns the conditions of all others, and forwards log levels.
+func TestNodesReportTheirCondition(t *testing.T) {
 	t.Parallel()
 	var mu sync.Mutex
 	levels := map[int]string{}

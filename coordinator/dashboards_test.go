@@ -59,9 +59,9 @@ func TestDashboards(t *testing.T) {
 	})
 }
 
-// TestOlderNodesStayWelcome: a change without effect does not introduce commands that older nodes do not know, and a
+// TestOlderNodesCanStillJoin: a change without effect does not introduce commands that older nodes do not know, and a
 // backup that needs them waits for those nodes.
-func TestOlderNodesStayWelcome(t *testing.T) {
+func TestOlderNodesCanStillJoin(t *testing.T) {
 	t.Parallel()
 	newer, n := single(t, nil), single(t, nil)
 	newer.ready()

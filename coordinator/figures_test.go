@@ -10,9 +10,9 @@ import (
 	"sluice.io/sluice/internal/ownership"
 )
 
-// TestNodesSayWhatTheirTasksDo: any node returns the measurements of all running tasks, except those of nodes that are
+// TestNodesReportTaskActivity: any node returns the measurements of all running tasks, except those of nodes that are
 // gone or do not know the question.
-func TestNodesSayWhatTheirTasksDo(t *testing.T) {
+func TestNodesReportTaskActivity(t *testing.T) {
 	t.Parallel()
 	figures := func(i int, connector string) ownership.TaskFigures {
 		return ownership.TaskFigures{

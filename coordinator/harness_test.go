@@ -127,7 +127,7 @@ func (n *testNode) end() error {
 	case err := <-n.done:
 		return err
 	case <-time.After(time.Minute):
-		n.t.Fatalf("node %s goes on; it is at: %s", n.opts.NodeID, n.c.Stage())
+		n.t.Fatalf("node %s is still running; its stage: %s", n.opts.NodeID, n.c.Stage())
 		return nil
 	}
 }

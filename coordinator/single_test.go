@@ -94,7 +94,7 @@ func TestClusterOfOne(t *testing.T) {
 		t.Fatalf("restart of what has failed: %+v, %v", st, err)
 	}
 	if err := c.RestartTask(ctx, "orders", 9); !errors.Is(err, ownership.ErrNotFound) {
-		t.Fatalf("restart of a task that is not: %v", err)
+		t.Fatalf("restart of a task that does not exist: %v", err)
 	}
 	if err := c.RestartTask(ctx, "orders", 4); err != nil {
 		t.Fatal(err)

@@ -59,8 +59,8 @@ func TestPeersInMutualTLS(t *testing.T) {
 	}
 }
 
-// TestTLSFilesThatNoPeerTakes: files that every peer would refuse are refused at the start, with the reason.
-func TestTLSFilesThatNoPeerTakes(t *testing.T) {
+// TestTLSFilesThatNoPeerAccepts: files that every peer would refuse are refused at the start, with the reason.
+func TestTLSFilesThatNoPeerAccepts(t *testing.T) {
 	t.Parallel()
 	ca, other := proc.NewAuthority(t, "an authority"), proc.NewAuthority(t, "another authority")
 	good := issue(t, ca, "good", nil)

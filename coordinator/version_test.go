@@ -14,9 +14,9 @@ import (
 	raftv1 "sluice.io/sluice/proto/raft/v1"
 )
 
-// TestNodeStopsAtACommandOfTheFuture: a node that meets a command of a newer release reports that and stops, and does
+// TestNodeStopsAtANewerCommand: a node that meets a command of a newer release reports that and stops, and does
 // so again when it is restarted with the same data (D10).
-func TestNodeStopsAtACommandOfTheFuture(t *testing.T) {
+func TestNodeStopsAtANewerCommand(t *testing.T) {
 	t.Parallel()
 	n := single(t, nil)
 	n.ready()
@@ -31,7 +31,7 @@ func TestNodeStopsAtACommandOfTheFuture(t *testing.T) {
 		t.Fatalf("the node ended with: %v", err)
 	}
 	if err := n.c.Compact(t.Context()); err == nil {
-		t.Fatal("a node that has lost the thread took a snapshot")
+		t.Fatal("a halted node took a snapshot")
 	}
 	n.restart()
 	if err := n.end(); !errors.Is(err, ownership.ErrTooNew) {

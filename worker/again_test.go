@@ -95,7 +95,7 @@ func TestStartOver(t *testing.T) {
 						more()
 						until(t, fmt.Sprintf("all rows are there again, %d", 2*total), there)
 						more()
-						until(t, "and it goes on", there)
+						until(t, "it continues", there)
 					}
 				})
 			}
@@ -122,7 +122,7 @@ func TestAnotherName(t *testing.T) {
 		w.c.set(func() { w.c.conns, w.c.mine = nil, nil })
 		until(t, "no task", func() bool { return len(w.rt.Stats().Tasks) == 0 })
 		if at := w.progress(0); at != total {
-			t.Errorf("%s: the first connector would go on at %d, not at %d", name, at, total)
+			t.Errorf("%s: the first connector would continue at %d, not at %d", name, at, total)
 		}
 	}
 }

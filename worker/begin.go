@@ -10,7 +10,7 @@ import (
 )
 
 // begin opens the bronze table of a follower, as soon as there is something in it, and determines where merging
-// continues. It reports whether the table is open. If it is another table than the one merged before, all of it is
+// continues. It reports whether the table is open. If it differs from the table merged before, all of it is
 // merged. If this node has appended to another table since this one was opened, that is noticed at once.
 func (t *tableRun) begin(ctx context.Context, x *follower) (bool, error) {
 	if x.table != nil {

@@ -38,7 +38,7 @@ func TestIntolerance(t *testing.T) {
 		}
 	}
 	if !logged.has("a record became a dead letter", "stage=decode", "offset=3") {
-		t.Error("the log has no line of it")
+		t.Error("the log does not mention it")
 	}
 }
 

@@ -18,7 +18,7 @@ import (
 
 // A bronze table with many commits is compacted and vacuumed without losing rows. A silver table that starts then, or
 // was stopped in the meantime, gets every row once, even though the original files of the versions no longer exist.
-func TestBronzeIsLookedAfter(t *testing.T) {
+func TestBronzeIsMaintained(t *testing.T) {
 	t.Parallel()
 	t.Run("one table", func(t *testing.T) { t.Parallel(); lookedAfter(t, "silver/"+topic, "silver/"+topic) })
 	t.Run("a topic of many", func(t *testing.T) { t.Parallel(); lookedAfter(t, "silver/${schema}/${table}", "silver/public/orders") })
@@ -102,7 +102,7 @@ func lookedAfter(t *testing.T, silverPath, silver string) {
 	run("0", bronzeTask, silverTask)
 	until(t, "silver has what came meanwhile", func() bool { return w.tableRows(silver) == int64(made) })
 	commits(5)
-	until(t, "and goes on", func() bool { return w.tableRows(silver) == int64(made) })
+	until(t, "it continues", func() bool { return w.tableRows(silver) == int64(made) })
 	if got := w.rt.Stats().Tables[0].DeadLetters; got != 0 {
 		t.Errorf("%d dead letters", got)
 	}

@@ -112,7 +112,7 @@ func (m *manyTables) look(ctx context.Context, bronze string, table *delta.Table
 			if err != nil {
 				return err
 			}
-			folder, err := m.t.anewIn(ctx, path)
+			folder, err := m.t.rebuildFolder(ctx, path)
 			if err != nil {
 				return err
 			}
@@ -344,7 +344,7 @@ func (m *manyTables) level(ctx context.Context) error {
 	m.missed = nil
 	for _, path := range slices.Sorted(maps.Keys(m.tables)) {
 		o := m.tables[path]
-		if o.anew == "" {
+		if o.rebuildDir == "" {
 			continue
 		}
 		var ends []silver.Batch

@@ -34,11 +34,11 @@ type mergers interface {
 func (t *tableRun) open(ctx context.Context, path string) (*oneTable, error) {
 	o := &oneTable{t: t, path: path}
 	var err error
-	if o.anew, err = silver.Anew(ctx, t.lake, path); err != nil {
+	if o.rebuildDir, err = silver.Anew(ctx, t.lake, path); err != nil {
 		return nil, err
 	}
-	if o.anew != "" {
-		t.u.log.Info("rebuilding the table from bronze; the old one stays readable until then", "table", path, "in", o.anew)
+	if o.rebuildDir != "" {
+		t.u.log.Info("rebuilding the table from bronze; the old one stays readable until then", "table", path, "in", o.rebuildDir)
 	}
 	t.u.rt.merging.Add(1)
 	if err := o.open(ctx); err != nil {
@@ -62,7 +62,7 @@ func (o *oneTable) open(ctx context.Context) error {
 		dir = filepath.Join(t.u.rt.o.DataDir, "index")
 	}
 	m, err := silver.Open(ctx, silver.Options{
-		Bucket: lake, Path: pathpkg.Join(o.path, o.anew), Connector: t.cfg.Name, Config: t.cfg, Epoch: t.u.epoch, DataDir: dir,
+		Bucket: lake, Path: pathpkg.Join(o.path, o.rebuildDir), Connector: t.cfg.Name, Config: t.cfg, Epoch: t.u.epoch, DataDir: dir,
 		IndexMemory: t.u.rt.indexMemory, Spares: t.u.rt.spares, Logger: t.u.rt.log,
 		DeadLetters: t.letters(o.path), Behind: t.behind, Past: t.past(o.path),
 	})
@@ -70,7 +70,7 @@ func (o *oneTable) open(ctx context.Context) error {
 		return err
 	}
 	o.m = m
-	if o.anew == "" { // otherwise readers see another table in its place
+	if o.rebuildDir == "" { // otherwise readers see another table in its place
 		o.m = t.u.rt.open.share(m, t.lake.URL(), o.path)
 	}
 	for _, x := range t.feeds {
@@ -87,17 +87,17 @@ func (o *oneTable) open(ctx context.Context) error {
 
 // level implements mergers.
 func (o *oneTable) level(ctx context.Context) error {
-	if o.anew == "" || !slices.ContainsFunc(o.t.feeds, func(x *follower) bool { return x.table != nil }) {
+	if o.rebuildDir == "" || !slices.ContainsFunc(o.t.feeds, func(x *follower) bool { return x.table != nil }) {
 		return nil
 	}
 	err := o.m.Close(ctx)
 	done := false
 	if err == nil {
-		done, err = silver.TakePlace(ctx, o.t.lake, o.path, o.anew, o.t.cfg.Name, o.t.u.log)
+		done, err = silver.TakePlace(ctx, o.t.lake, o.path, o.rebuildDir, o.t.cfg.Name, o.t.u.log)
 	}
 	if err == nil && done {
 		o.t.u.log.Info("the rebuilt table has replaced the old one", "table", o.path)
-		o.anew = ""
+		o.rebuildDir = ""
 	}
 	if err == nil {
 		err = o.open(ctx)
@@ -113,13 +113,13 @@ var errClosed = errors.New("reopening the table")
 
 // oneTable is the usual case: all topics of the task feed one table.
 type oneTable struct {
-	t    *tableRun
-	path string
-	anew string // folder below path in which the table is being rebuilt, or empty
-	m    tableMerger
-	seen *tableFigures
-	// told is the time at which a slow batch was last explained.
-	told time.Time
+	t          *tableRun
+	path       string
+	rebuildDir string // folder below path in which the table is being rebuilt, or empty
+	m          tableMerger
+	seen       *tableFigures
+	// explainedAt is the time at which a slow batch was last explained.
+	explainedAt time.Time
 }
 
 // A batch that takes longer than slowBatch is explained in the log, but at most once every slowInterval.
@@ -132,10 +132,10 @@ const (
 func (o *oneTable) explain(res silver.Result, batches int) {
 	res.Took.Read, o.t.read = o.t.read, 0
 	total := res.Took.Total()
-	if total < max(slowBatch, o.t.cfg.CommitInterval) || time.Since(o.told) < slowInterval {
+	if total < max(slowBatch, o.t.cfg.CommitInterval) || time.Since(o.explainedAt) < slowInterval {
 		return
 	}
-	o.told = time.Now()
+	o.explainedAt = time.Now()
 	why, part := res.Took.Slowest()
 	o.t.u.log.Info(fmt.Sprintf("batch %.1f s: %s", total.Seconds(), why), "of it", part.Round(time.Millisecond), "events", res.Events,
 		"versions", batches,
@@ -143,7 +143,7 @@ func (o *oneTable) explain(res silver.Result, batches int) {
 }
 
 func (t *tableRun) openOne(ctx context.Context) (mergers, error) {
-	if _, err := t.anewIn(ctx, t.u.task.ID.Table); err != nil {
+	if _, err := t.rebuildFolder(ctx, t.u.task.ID.Table); err != nil {
 		return nil, err
 	}
 	o, err := t.open(ctx, t.u.task.ID.Table)

@@ -97,7 +97,7 @@ func TestWhoseCommitsAreSpaced(t *testing.T) {
 		a := &account{part: 1}
 		a.early.Store(c.early)
 		if got := a.limited(c.cfg, nil); got != c.want || a.spaced() != c.want {
-			t.Errorf("limit %d (given: %t), a connector of before: %t: spaced %t, want %t", c.cfg.CommitCostLimit, c.cfg.CommitCostGiven, c.early,
+			t.Errorf("limit %d (given: %t), an older connector: %t: spaced %t, want %t", c.cfg.CommitCostLimit, c.cfg.CommitCostGiven, c.early,
 				got, c.want)
 		}
 	}
@@ -128,7 +128,7 @@ func TestTablesKeepTheirPace(t *testing.T) {
 		t.Error("a connector of this release is not limited")
 	}
 	if b.limited(cfg, table("old", true)) || b.limited(cfg, nil) || b.limited(cfg, table("later", false)) {
-		t.Error("a connector of a release before has lost its pace")
+		t.Error("a connector of an earlier release has lost its pace")
 	}
 }
 

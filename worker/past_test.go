@@ -54,8 +54,8 @@ func (w *world) why(c ownership.Connector, table string, q silver.Question) (*si
 	return Why(context.Background(), WhyOptions{Lake: w.lake, Table: table, Config: conf, Formats: formats.Default()}, q)
 }
 
-// told summarizes the effects of events.
-func told(s *silver.Story) string {
+// effectsOf summarizes the effects of events.
+func effectsOf(s *silver.Story) string {
 	var out []string
 	for _, e := range s.Events {
 		text := strings.TrimPrefix(e.Event, "shop.public.") + " " + e.Did
@@ -111,7 +111,7 @@ func TestWhy(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if got := told(s); got != want || s.Agrees == nil || !*s.Agrees {
+			if got := effectsOf(s); got != want || s.Agrees == nil || !*s.Agrees {
 				t.Errorf("%s, key %d: agrees %v, in the table %s, by the events %s:\n%s\nwant\n%s", what, key, s.Agrees, s.InTable, s.Row, got, want)
 			}
 		}
@@ -119,7 +119,7 @@ func TestWhy(t *testing.T) {
 	ask("small files")
 	until(t, "progress of all is durable", func() bool {
 		s, err := w.why(c, "silver/"+topic, id(8))
-		return err == nil && told(s) == "orders-1-3 applied"
+		return err == nil && effectsOf(s) == "orders-1-3 applied"
 	})
 	w.end()
 	bronzeTable, err := delta.Open(t.Context(), w.lake, "bronze/"+topic)
@@ -201,7 +201,7 @@ func TestWhyByColumns(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	got := told(s)
+	got := effectsOf(s)
 	if got != "orders-0-0 superseded sales-0-0\nsales-0-0 applied" || string(s.Row) != `{"id":9,"code":"a","number":3}` || !*s.Agrees {
 		t.Errorf("%s\n%s, in the table %s", got, s.Row, s.InTable)
 	}
@@ -211,7 +211,7 @@ func TestWhyByColumns(t *testing.T) {
 		t.Fatal(err)
 	}
 	const note = "shop.public.sales-0-0, which bronze no longer has"
-	if got = told(s); got != "orders-0-0 applied" || *s.Agrees || !strings.Contains(s.Note, note) {
+	if got = effectsOf(s); got != "orders-0-0 applied" || *s.Agrees || !strings.Contains(s.Note, note) {
 		t.Errorf("%s, agrees %t: %s", got, *s.Agrees, s.Note)
 	}
 }

@@ -13,7 +13,7 @@ import (
 
 // A new owner starts at the progress in the table (D1). The consumer's setting for partitions without progress does not
 // matter. If the log now starts after that offset or ends before it, the task reports the offsets and reads nothing.
-func TestNewOwnersBeginAtTheProgress(t *testing.T) {
+func TestNewOwnersResumeFromProgress(t *testing.T) {
 	w := newWorld(t, mem.New("lake"))
 	w.b.Topic(topic, 1)
 	task := partitionTask(0, 0)

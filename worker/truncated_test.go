@@ -52,7 +52,7 @@ func TestLogThatLostRecordsAndGrew(t *testing.T) {
 		t.Errorf("%d rows", n)
 	}
 	owner(7)
-	until(t, "reading on after a restart", func() bool { return w.rows() == 20 })
+	until(t, "reading resumes after a restart", func() bool { return w.rows() == 20 })
 }
 
 // With auto.offset.reset=none, partitions without progress are not read.

@@ -130,7 +130,7 @@ func TestOwnerCleansTheLogUp(t *testing.T) {
 
 // Even without retention, files that are written but not committed yet are not deleted, since a merge is about to
 // commit them.
-func TestVacuumSparesWhatIsUnderWay(t *testing.T) {
+func TestVacuumSparesFilesInFlight(t *testing.T) {
 	t.Parallel()
 	ctx, lake := context.Background(), mem.New("lake")
 	o := bronze.TableOptions(topic)

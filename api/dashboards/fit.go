@@ -84,7 +84,7 @@ func (t Tile) fit(cols []column) (Tile, error) {
 	return t, nil
 }
 
-// bind looks whether a tile fits its tables, as far as they can be opened: one that does not exist yet may come. The warning says so.
+// bind checks whether a tile fits its tables, as far as they can be opened: one that does not exist yet may come. The warning says so.
 func (t Tile) bind(ctx context.Context, c sql.Catalog) (warning string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()

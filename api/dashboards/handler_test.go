@@ -354,7 +354,7 @@ func TestFaultsStayInTheirTile(t *testing.T) {
 		t.Fatal(text)
 	}
 	if e := next(); e.name != "" {
-		t.Errorf("the stream of the old dashboard goes on: %+v", e)
+		t.Errorf("the stream of the old dashboard is still open: %+v", e)
 	}
 }
 

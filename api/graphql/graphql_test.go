@@ -72,7 +72,7 @@ func shop(t *testing.T) (*httptest.Server, func(id int64, status string)) {
 	add(3, "")
 	find := func(context.Context, *delta.Snapshot, []connectors.Value) (rows.Place, error) {
 		finds.Add(1)
-		return rows.Place{}, errors.New("nobody knows")
+		return rows.Place{}, errors.New("unknown")
 	}
 	h := New(Options{Catalog: sql.Lake{Bucket: b}, Find: find, May: func(_ *http.Request, table string) error {
 		if strings.HasPrefix(table, "gold/") {
@@ -266,7 +266,7 @@ func TestSchemaIsShared(t *testing.T) {
 		t.Errorf("each request builds a schema (%v)", err)
 	}
 	if q, err := first.again(r, a); err != nil || q.schema != first.schema || q.versions() != other.versions() {
-		t.Errorf("the subscription does not go on with the new version: %v", err)
+		t.Errorf("the subscription does not continue with the new version: %v", err)
 	}
 	snap := other.tables["shop_public_orders"].snap
 	c, m := snap.Table().NewCommit(snap), snap.Metadata.Clone()

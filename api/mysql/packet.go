@@ -150,7 +150,7 @@ func appendText[T string | []byte](p []byte, s T) []byte {
 	return append(appendLength(p, uint64(len(s))), s...)
 }
 
-// cursor reads the parts of a payload. Behind the first one that is not there, all are empty and bad is true.
+// cursor reads the parts of a payload. After the first missing one, all are empty and bad is true.
 type cursor struct {
 	rest []byte
 	bad  bool

@@ -35,7 +35,7 @@ func (c *session) rows(ctx context.Context, q *sql.Query, binary bool) error {
 	}
 	for rec, err := range q.Run(ctx) {
 		if err != nil {
-			return c.fail(err) // also behind rows
+			return c.fail(err) // even after rows were sent
 		}
 		if !begun {
 			if err := begin(); err != nil {

@@ -270,7 +270,7 @@ func TestFind(t *testing.T) {
 	var asked atomic.Int64
 	o.Find = func(context.Context, *delta.Snapshot, []connectors.Value) (rows.Place, error) {
 		asked.Add(1)
-		return rows.Place{}, errors.New("nobody knows")
+		return rows.Place{}, errors.New("unknown")
 	}
 	got, err := open(t, o).query("SELECT status FROM `shop.public.orders` WHERE id = 1")
 	if err != nil || got[1] != "PAID" || asked.Load() == 0 {

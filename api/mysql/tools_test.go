@@ -63,7 +63,7 @@ func TestTools(t *testing.T) {
 			want := strings.Split(string(recorded), "\n\n")
 			for i, got := range strings.Split(out.String(), "\n\n") {
 				if i >= len(want) || got != want[i] {
-					t.Errorf("an answer has changed; -update takes it over.\n%s", got)
+					t.Errorf("an answer has changed; -update accepts it.\n%s", got)
 				}
 			}
 		})

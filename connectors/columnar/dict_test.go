@@ -39,13 +39,13 @@ func TestDictionaryOfManyValues(t *testing.T) {
 		mustEqual(t, rows, readRows(t, data, s, ReadOptions{Target: &s}))
 		return data
 	}
-	plain, blind, told := write(WriterOptions{NoDictionary: true}), write(WriterOptions{}), write(WriterOptions{ExpectedRows: n})
+	plain, blind, hinted := write(WriterOptions{NoDictionary: true}), write(WriterOptions{}), write(WriterOptions{ExpectedRows: n})
 	if len(blind) < len(plain)*98/100 {
-		t.Errorf("%d bytes without a word of how many rows come, %d without dictionaries", len(blind), len(plain))
+		t.Errorf("%d bytes without an expected row count, %d without dictionaries", len(blind), len(plain))
 	}
 	// 14 bits instead of 8 and of about 14 bytes, in two of three columns.
-	if len(told) > len(plain)*6/10 {
-		t.Errorf("%d bytes, %d without dictionaries", len(told), len(plain))
+	if len(hinted) > len(plain)*6/10 {
+		t.Errorf("%d bytes, %d without dictionaries", len(hinted), len(plain))
 	}
 	// Too few rows for that many values.
 	if few := write(WriterOptions{ExpectedRows: 4 * distinct}); len(few) < len(plain)*98/100 {

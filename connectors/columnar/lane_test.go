@@ -182,6 +182,6 @@ func TestLanesStop(t *testing.T) {
 		t.Errorf("%v of a damaged file", err)
 	}
 	if len(slots) != 0 {
-		t.Errorf("%d lanes go on", len(slots))
+		t.Errorf("%d lanes are still running", len(slots))
 	}
 }

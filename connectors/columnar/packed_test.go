@@ -192,10 +192,10 @@ func TestPrefixedTexts(t *testing.T) {
 			"uncompressed [DELTA_BYTE_ARRAY]"},
 		{"names for old readers", func(i int) connectors.Value { return connectors.Text(fmt.Sprint("customer ", i*7919%1000003)) },
 			WriterOptions{NoPacking: true}, "snappy [PLAIN]"},
-		{"same text behind a number", func(i int) connectors.Value {
+		{"same text after a number", func(i int) connectors.Value {
 			return connectors.Text(fmt.Sprint(i*7919%1000003, " is the number of a customer"))
 		}, WriterOptions{}, "snappy [PLAIN]"},
-		{"a prefix, and the same text behind a number", func(i int) connectors.Value {
+		{"a prefix, and the same text after a number", func(i int) connectors.Value {
 			return connectors.Text(fmt.Sprint("number: ", i*7919%1000003, " is the number of a customer, and nothing else"))
 		}, WriterOptions{}, "snappy [PLAIN]"},
 	} {

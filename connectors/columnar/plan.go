@@ -16,7 +16,7 @@ type shape struct {
 	kind schema.Kind // Struct, Array, Map; Void for a leaf
 	// rep is the repeated node of a list or map.
 	rep *parquet.Node
-	// elem is the element of a list, if it is another node than rep; key and value are those of a map.
+	// elem is the element of a list, if that node is not rep; key and value are those of a map.
 	elem, key, value *parquet.Node
 }
 

@@ -66,7 +66,7 @@ func TestMemoryIsReused(t *testing.T) {
 				t.Fatal(err)
 			}
 			if !bytes.Equal(want, buf.Bytes()) {
-				t.Fatalf("a file of %d rows in used memory has other bytes than alone", len(rows))
+				t.Fatalf("a file of %d rows in used memory differs from one in fresh memory", len(rows))
 			}
 		}
 	})

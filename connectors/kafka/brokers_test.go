@@ -74,7 +74,7 @@ func TestNearestReplicaIsRead(t *testing.T) {
 	}
 	fill(b, "a", 0, 20, 10)
 	if n := len(read(t, r2, 30)); n != 10 {
-		t.Errorf("%d records after the replica went", n)
+		t.Errorf("%d records after the replica left", n)
 	}
 }
 

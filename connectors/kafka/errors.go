@@ -22,7 +22,7 @@ var (
 	ErrCorrupt = errors.New("a batch of records is corrupt")
 	// ErrNoOffset means that the partition was never read, and auto.offset.reset=none forbids choosing a start.
 	ErrNoOffset = errors.New("there is no offset to begin from")
-	// ErrTopicRecreated means that the topic has the same name but another id than before, so its records are others.
+	// ErrTopicRecreated means that the topic has the same name but a different id, so its records are not the same.
 	ErrTopicRecreated = errors.New("the topic was deleted and created again")
 	// ErrUnknownTopic means that the broker does not have the topic.
 	ErrUnknownTopic = errors.New("the broker has no such topic")

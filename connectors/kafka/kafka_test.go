@@ -119,7 +119,7 @@ func TestNullAndEmptyAreDifferent(t *testing.T) {
 	}
 }
 
-func TestAbortedTransactionsAreJumpedOver(t *testing.T) {
+func TestAbortedTransactionsAreSkipped(t *testing.T) {
 	b := broker.Start(t)
 	b.Topic("a", 1)
 	fill(b, "a", 0, 0, 2)
@@ -432,7 +432,7 @@ func TestTwoReadersOfOnePartition(t *testing.T) {
 			}
 		}
 	case <-context10(t).Done():
-		t.Fatal("the reader ahead does not get on")
+		t.Fatal("the reader ahead makes no progress")
 	}
 }
 

@@ -322,7 +322,7 @@ func logUnderFaults(t *testing.T, c *Client, fenced bool) {
 		t.Error("what an old owner wrote counts")
 	}
 	if r := porcupine.CheckOperationsTimeout(versions, history, 20*time.Second); r != porcupine.Ok {
-		t.Errorf("the history of %d appends is %s: an append was lost, doubled, or refused for a version that never was", len(history), r)
+		t.Errorf("the history of %d appends is %s: an append was lost, doubled, or refused for a version that never existed", len(history), r)
 	}
 }
 
@@ -365,6 +365,6 @@ func TestPast(t *testing.T) {
 	wg.Wait()
 	var gone *PartitionError
 	if err := p.Read(t.Context(), 400, 500, nil); !errors.As(err, &gone) || !errors.Is(err, ErrEndBelow) {
-		t.Errorf("behind the end: %v", err)
+		t.Errorf("past the end: %v", err)
 	}
 }

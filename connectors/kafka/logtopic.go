@@ -12,7 +12,7 @@ import (
 // setting is a setting that a topic must have.
 type setting struct{ name, value, why string }
 
-// holds reports whether a value does what is needed. Of a time less does, too.
+// holds reports whether a value meets the requirement. For a duration, a shorter one also does.
 func (s *setting) holds(value string) bool {
 	most, err := strconv.ParseInt(s.value, 10, 64)
 	if err != nil || most < 0 {

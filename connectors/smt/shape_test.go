@@ -7,7 +7,7 @@ import (
 	"sluice.io/sluice/connectors"
 )
 
-// What a column looks like without a schema stays known behind every step, so that its table can be read on when the source stops sending
+// What a column looks like without a schema stays known after every step, so that its table can be read on when the source stops sending
 // schemas. A column that a step makes has no such form.
 func TestFormsStay(t *testing.T) {
 	t.Parallel()

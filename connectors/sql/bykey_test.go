@@ -91,7 +91,7 @@ func byKey(t *testing.T, b store.Bucket) {
 		{"another row is there", whole, rows.Place{Version: 4, File: "f1.parquet", Row: 1}, nil, 1, "40"},
 		{"another file has it", whole, rows.Place{Version: 4, File: "f0.parquet", Row: 1}, nil, 1, "40"},
 		{"the row that is there was deleted", whole, rows.Place{Version: 4, File: "f2.parquet"}, nil, 1, "40"},
-		{"a row behind the last", whole, rows.Place{Version: 4, File: "f1.parquet", Row: 99}, nil, 1, "40"},
+		{"a row past the last", whole, rows.Place{Version: 4, File: "f1.parquet", Row: 99}, nil, 1, "40"},
 		{"a file that is not there", whole, rows.Place{Version: 4, File: "gone"}, nil, 1, "40"},
 		{"of an older version", whole, rows.Place{Version: 1}, nil, 3, "40"},
 		{"of one that nobody else sees", whole, rows.Place{Version: 5}, nil, 1, "40"},

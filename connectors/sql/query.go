@@ -51,7 +51,7 @@ type Query struct {
 	limit, offset int64
 	clocked       bool
 	syntax        *syntax.Select
-	asked         map[*syntax.Select]*asked // behind IN
+	asked         map[*syntax.Select]*asked // after IN
 	found         *found                    // nil: the tables are scanned
 }
 

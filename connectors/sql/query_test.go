@@ -118,8 +118,8 @@ func TestQueries(t *testing.T) {
 		{"a union of nothing but NULL", "SELECT NULL AS n UNION SELECT NULL", `null`},
 		{"queries of a union with clauses of their own", "(SELECT id" + from + "ORDER BY id DESC LIMIT 1) UNION ALL (SELECT id" + from +
 			"ORDER BY id LIMIT 2) LIMIT 2", `6; 1`},
-		{"clauses behind brackets", "(SELECT id" + from + "ORDER BY id LIMIT 3) ORDER BY id DESC LIMIT 2", `3; 2`},
-		{"UNION ALL behind UNION", "SELECT 1 AS n UNION SELECT 1 UNION ALL SELECT 1", `1; 1`},
+		{"clauses after parentheses", "(SELECT id" + from + "ORDER BY id LIMIT 3) ORDER BY id DESC LIMIT 2", `3; 2`},
+		{"UNION ALL after UNION", "SELECT 1 AS n UNION SELECT 1 UNION ALL SELECT 1", `1; 1`},
 		{"a union in FROM", "SELECT count(*), max(t.id) FROM ((SELECT id" + from + ") UNION ALL SELECT id" + customers +
 			") t WHERE id > 5", `5 13`},
 		{"a union of WITH", "WITH a AS (SELECT 1 AS x UNION ALL SELECT 2) SELECT x FROM a UNION ALL SELECT x + 2 FROM a", `1; 2; 3; 4`},

@@ -125,8 +125,8 @@ func (r *run) padded(source int) bool {
 	return false
 }
 
-// behind returns the conditions that remain for joined rows.
-func (r *run) behind() []*expr.Expr {
+// afterJoin returns the conditions that remain for joined rows.
+func (r *run) afterJoin() []*expr.Expr {
 	var out []*expr.Expr
 next:
 	for _, c := range r.filters {
@@ -237,7 +237,7 @@ func (r *run) joined(emit func(*expr.Batch) error) error {
 
 // stages returns the steps that rows go through: the joins in their order, then the remaining conditions.
 func (r *run) stages(emit func(*expr.Batch) error) []func(*expr.Batch) error {
-	last := r.behind()
+	last := r.afterJoin()
 	out := make([]func(*expr.Batch) error, len(r.joins)+1)
 	out[len(r.joins)] = func(b *expr.Batch) error {
 		b, err := kept(b, last)

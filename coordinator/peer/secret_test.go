@@ -23,9 +23,9 @@ func secretTLS(t *testing.T, secret string) *tls.Config {
 	return conf
 }
 
-// TestWhoLacksTheSecretIsRefused: nodes with the same secret can communicate. If the secrets differ, or only one side
+// TestPeerWithoutSecretIsRefused: nodes with the same secret can communicate. If the secrets differ, or only one side
 // has one, both sides report the reason.
-func TestWhoLacksTheSecretIsRefused(t *testing.T) {
+func TestPeerWithoutSecretIsRefused(t *testing.T) {
 	t.Parallel()
 	const ours, other = "sixteen characters", "sixteen other characters"
 	for _, c := range []struct{ name, server, client, why string }{
@@ -65,6 +65,6 @@ func TestWhoLacksTheSecretIsRefused(t *testing.T) {
 		})
 	}
 	if _, err := SecretTLS("short"); err == nil {
-		t.Error("a short secret is taken")
+		t.Error("a short secret is accepted")
 	}
 }

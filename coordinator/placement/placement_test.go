@@ -232,7 +232,7 @@ func TestPlanProperties(t *testing.T) {
 		}
 		for _, mv := range Plan(w.input(false)) { // like after the death of a node, while the other tasks keep running
 			if _, alive := w.nodes[mv.From]; alive && !w.nodes[mv.From] {
-				t.Fatalf("task %s is taken from node %s, which is well", mv.Task, mv.From)
+				t.Fatalf("task %s is taken from node %s, which is healthy", mv.Task, mv.From)
 			}
 		}
 		seen := map[ownership.TaskID]bool{}

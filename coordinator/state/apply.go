@@ -35,7 +35,7 @@ const (
 	TasksChanged
 	// Assigned: Task has Epoch on Node.
 	Assigned
-	// Revoked: Node is to release Task.
+	// Revoked: Node must release Task.
 	Revoked
 	// Released: Node has Task no more.
 	Released

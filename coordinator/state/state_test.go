@@ -225,9 +225,9 @@ func TestUnknownCommandsStopTheNode(t *testing.T) {
 	t.Parallel()
 	s := New()
 	for name, data := range map[string][]byte{
-		"a command of a number that is not known": {0x08, 1, 0x92, 0x3f, 0x00}, // field 1010
-		"a newer version":                         {0x08, CommandVersion + 1, 0x92, 0x01, 0x00},
-		"no body":                                 {0x08, 1},
+		"a command with an unknown number": {0x08, 1, 0x92, 0x3f, 0x00}, // field 1010
+		"a newer version":                  {0x08, CommandVersion + 1, 0x92, 0x01, 0x00},
+		"no body":                          {0x08, 1},
 	} {
 		if _, _, err := s.ApplyBytes(7, data); !errors.Is(err, ownership.ErrTooNew) {
 			t.Errorf("%s: %v", name, err)
@@ -308,7 +308,7 @@ func TestDamagedSnapshotsAreRefused(t *testing.T) {
 		bad := slices.Clone(good)
 		bad[i] ^= 0x55
 		if x, err := Load(bytes.NewReader(bad)); err == nil && !bytes.Equal(save(t, x), good) {
-			t.Fatalf("byte %d of %d was changed and nobody noticed", i, len(good))
+			t.Fatalf("byte %d of %d was changed undetected", i, len(good))
 		}
 		if _, err := Load(bytes.NewReader(good[:i])); err == nil {
 			t.Fatalf("a snapshot of %d of %d bytes was accepted", i, len(good))

@@ -67,7 +67,7 @@ func (a *applier) drop(as *ownership.Assignment) {
 	a.emit(Event{Kind: Released, Task: id, Node: as.Node, Epoch: as.Epoch})
 }
 
-// revoke asks the owner to release the task, which next is to have then.
+// revoke asks the owner to release the task, which then goes to next.
 func (a *applier) revoke(id ownership.TaskID, next string) {
 	as, ok := a.assigned[id]
 	if !ok || (as.Revoked && as.Next == next) {

@@ -373,7 +373,7 @@ func (f *flaky) PutIfAbsent(ctx context.Context, key string, data []byte) error 
 	return f.Bucket.PutIfAbsent(ctx, key, data)
 }
 
-func TestTopicThatWasMadeAnewIsRefused(t *testing.T) {
+func TestRecreatedTopicIsRefused(t *testing.T) {
 	t.Parallel()
 	l := makeLog(1, 10)
 	b := mem.New("lake")

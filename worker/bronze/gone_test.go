@@ -14,7 +14,7 @@ import (
 )
 
 // A file of the table that somebody has deleted does not come back by trying again: the reader says what is wrong.
-func TestDeletedFileIsNoTroubleThatPasses(t *testing.T) {
+func TestDeletedFileIsPermanentError(t *testing.T) {
 	t.Parallel()
 	ctx, stop := context.WithCancel(context.Background())
 	defer stop()

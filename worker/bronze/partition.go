@@ -211,7 +211,7 @@ func (p *Partition) keep(ctx context.Context, err error) error {
 	if !errors.As(err, &bad) {
 		return err
 	}
-	if err := p.settle(ctx); err != nil { // whoever moves the offset behind the record loses none in front of it
+	if err := p.settle(ctx); err != nil { // so that moving the offset past the record loses no earlier one
 		return err
 	}
 	if p.a.o.DeadLetters != nil {

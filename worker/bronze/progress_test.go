@@ -28,7 +28,7 @@ func TestProgressBelongsToThePartition(t *testing.T) {
 		"our own":                {map[string]int64{"sluice/c/x.t/0": 7, "sluice/c/x.t/id": a}, topicA, 7, 1, nil},
 		"of another name":        {map[string]int64{"sluice/old/x.t/0": 7, "sluice/old/x.t/id": a}, topicA, 7, 2, nil},
 		"of a name with slashes": {map[string]int64{"sluice/a/b/x.t/0": 7}, topicA, 7, 2, nil},
-		"behind another one": {map[string]int64{"sluice/c/x.t/0": 3, "sluice/old/x.t/0": 7, "sluice/older/x.t/0": 5}, topicA,
+		"behind another connector": {map[string]int64{"sluice/c/x.t/0": 3, "sluice/old/x.t/0": 7, "sluice/older/x.t/0": 5}, topicA,
 			7, 3, nil},
 		"of other partitions and topics": {map[string]int64{"sluice/old/x.t/1": 7, "sluice/old/t/0": 8, "sluice/old/y.x.t/0": 9, "other": 10},
 			topicA, -1, 1, nil},

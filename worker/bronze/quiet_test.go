@@ -108,8 +108,8 @@ func TestChunksWaitForTheirTurn(t *testing.T) {
 	}
 }
 
-// TestNewTableIsNoOtherTable: a partition that is busy with its first commit while Notice looks does not start again.
-func TestNewTableIsNoOtherTable(t *testing.T) {
+// TestNewTableIsNotAReplacement: a partition that is busy with its first commit while Notice looks does not start again.
+func TestNewTableIsNotAReplacement(t *testing.T) {
 	t.Parallel()
 	a := New(options(mem.New("lake"), makeLog(1, 1)))
 	p, err := a.Join(t.Context(), 0, 1)

@@ -72,7 +72,7 @@ func plain(partition int32, offset int64) connectors.Record {
 		Value: fmt.Appendf(nil, `{"after":{"id":%d},"source":{"connector":"mysql"},"op":"c"}`, offset)}
 }
 
-// While the registry is down its records wait, and say for what; other partitions go on, and nothing becomes a dead letter. The table is
+// While the registry is down its records wait, and say for what; other partitions continue, and nothing becomes a dead letter. The table is
 // one of a former version, without the column that such records need; it is read, compacted or not, when the registry is gone for good.
 func TestRegistryIsAway(t *testing.T) {
 	t.Parallel()
@@ -117,7 +117,7 @@ func TestRegistryIsAway(t *testing.T) {
 	if err := other.Add(ctx, kafka.Batch{Records: []connectors.Record{plain(1, 0)}, Next: 1}); err != nil {
 		t.Fatal(err)
 	}
-	until("another partition goes on, and what came before the record too",
+	until("another partition continues, and earlier records are committed",
 		func() bool { return other.Committed() == 1 && framed.Committed() == 1 })
 	down.Store(false)
 	if err := errors.Join(<-added, framed.Leave(ctx), other.Leave(ctx)); err != nil {
@@ -175,7 +175,7 @@ func TestRegistryIsAway(t *testing.T) {
 	}
 }
 
-// A record that waited for its schema goes on also where other topics have taken all the memory: the appender holds nothing that it could
+// A record that waited for its schema continues even if other topics have taken all the memory: the appender holds nothing that it could
 // cut to make room.
 func TestWaitsWithoutMemory(t *testing.T) {
 	t.Parallel()
@@ -223,7 +223,7 @@ func TestSchemasOfRecordThatWaited(t *testing.T) {
 	}
 }
 
-// A record whose schema the registry does not have is a dead letter that names it, and the stream goes on.
+// A record whose schema the registry does not have is a dead letter that names it, and the stream continues.
 func TestUnknownSchemaIsLetter(t *testing.T) {
 	t.Parallel()
 	dec, err := withRegistry(smallRegistry(t, new(atomic.Bool)))()

@@ -11,7 +11,7 @@ import (
 )
 
 // A trouble that lasts is logged once, though each try fails at a file of another name.
-func TestTroubleIsSaidOnce(t *testing.T) {
+func TestTroubleIsLoggedOnce(t *testing.T) {
 	t.Parallel()
 	var log bytes.Buffer
 	o := options(mem.New("lake"), makeLog(1, 1))

@@ -50,7 +50,7 @@ func TestEventsOfOneRequestComeTogether(t *testing.T) {
 		s, err := table.SnapshotAt(t.Context(), v)
 		if errors.Is(err, delta.ErrVersionNotFound) {
 			if v < 10 {
-				t.Errorf("there were %d commits only", v-1)
+				t.Errorf("there were only %d commits", v-1)
 			}
 			return
 		}

@@ -104,11 +104,11 @@ func TestRefusalCountsWheneverTheTaskIsStopped(t *testing.T) {
 		stop()
 		<-ended
 		if n := refused.Load(); n != 1 {
-			t.Errorf("stopped at question %d to the store after the refusal: %d refusals counted", nth, n)
+			t.Errorf("stopped at store request %d after the refusal: %d refusals counted", nth, n)
 		}
 		if !stopped {
 			if nth < 4 {
-				t.Errorf("the task asked the store %d times only", nth-1)
+				t.Errorf("the task asked the store only %d times", nth-1)
 			}
 			return
 		}

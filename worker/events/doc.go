@@ -29,7 +29,7 @@
 //
 // What the model calls personal lies in the log encrypted by a key of its aggregate (package keys). A key is durable before an event that
 // it has encrypted is appended. To erase, the event that says so is appended first, then the key is deleted, then the client is told.
-// Whoever takes over behind a crash finds the event in the log, before the shelf covers it, and deletes the key.
+// An owner that takes over after a crash finds the event in the log, before the shelf covers it, and deletes the key.
 //
 // # Goroutines
 //

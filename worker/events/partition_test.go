@@ -115,8 +115,8 @@ func TestRepeatsCountOnce(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	same("behind nine other requests", 0)
-	same("behind nine other requests, without a version", -1)
+	same("after nine other requests", 0)
+	same("after nine other requests, without a version", -1)
 	if _, err := p.Do(ctx, add("C1", 2, "another", 0)); reasonOf(err) != ask.Version {
 		t.Errorf("another request on an old version: %v", err)
 	}

@@ -107,7 +107,7 @@ func (t *round) keyless(batch []*request, err error) []*request {
 	return slices.DeleteFunc(slices.Clone(batch), func(r *request) bool { return r.gone })
 }
 
-// keep makes the keys of the round durable, but for those that only refused requests would have used. An erasure behind the events of an
+// keep makes the keys of the round durable, but for those that only refused requests would have used. An erasure after the events of an
 // aggregate leaves their key out of its state, but not out of the log.
 func (t *round) keep(ctx context.Context) error {
 	maps.DeleteFunc(t.made, func(aggregate string, m keys.Made) bool {

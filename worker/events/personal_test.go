@@ -126,7 +126,7 @@ func TestErasedThroughOwners(t *testing.T) {
 					t.Errorf("an erased person has a name again: %+v, %v", a, err)
 				}
 				if a := do(&ask.Request{Type: "customer", ID: "C2"}); string(a.State) != `{"n":null,"name":"Bo"}` {
-					t.Errorf("another one lost it, too: %s", a.State)
+					t.Errorf("another aggregate also lost it: %s", a.State)
 				}
 				next()
 			}

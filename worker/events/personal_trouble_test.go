@@ -19,7 +19,7 @@ import (
 	"sluice.io/sluice/worker/events/keys"
 )
 
-// end returns the offset behind the last record of the log.
+// end returns the offset after the last record of the log.
 func (c *cluster) end() int64 { return c.PartitionInfo("events.crm", 0).HighWatermark }
 
 // closeKeys has the broker refuse records with keys until open is called.
@@ -160,7 +160,7 @@ func TestKeyOfARefusedRequest(t *testing.T) {
 	}
 }
 
-// TestKeyOfAnErasedEvent: an event and the erasure behind it may be in one batch. The event's key is stored first, since an owner who finds
+// TestKeyOfAnErasedEvent: an event and the erasure after it may be in one batch. The event's key is stored first, since an owner who finds
 // the event in the log and no gravestone needs it.
 func TestKeyOfAnErasedEvent(t *testing.T) {
 	c := start(t)

@@ -123,7 +123,7 @@ type difference struct {
 	left  int64   // rows that go
 }
 
-// compare finds which of some groups have another row than the table has.
+// compare finds which of some groups have a row that differs from the table's.
 func (f *follower) compare(ctx context.Context, groups []int32, extra map[string]*roaring64.Bitmap) (*difference, error) {
 	f.grow()
 	d := &difference{gone: extra, old: map[string]*roaring64.Bitmap{}}

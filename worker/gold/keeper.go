@@ -212,7 +212,7 @@ func (k *Keeper) step(ctx context.Context) (Result, error) {
 	if err != nil {
 		return nothing, err
 	}
-	if err := k.behind(base, at); err != nil {
+	if err := k.checkVisible(base, at); err != nil {
 		return nothing, err
 	}
 	r, err := k.begin(ctx, base, q, at)
@@ -395,8 +395,8 @@ func (k *Keeper) reflected(s *delta.Snapshot) versions {
 	return out
 }
 
-// behind returns an error if the table reflects a version of a source that this node cannot see yet.
-func (k *Keeper) behind(s *delta.Snapshot, at versions) error {
+// checkVisible returns an error if the table reflects a version of a source that this node cannot see yet.
+func (k *Keeper) checkVisible(s *delta.Snapshot, at versions) error {
 	for path, was := range k.reflected(s) {
 		if now, ok := at[path]; ok && now.ID == was.ID && now.Number < was.Number {
 			return fmt.Errorf("table %s reflects version %d of %s, whose newest version here is %d: waiting for it", k.Path, was.Number, path,
@@ -427,7 +427,7 @@ func (k *Keeper) Flush(ctx context.Context) (Result, error) {
 	if maps.Equal(k.reflected(s), k.seen) {
 		return nothing, nil
 	}
-	if k.behind(s, k.seen) != nil { // another node has updated the rows further: the next Step examines them
+	if k.checkVisible(s, k.seen) != nil { // another node has updated the rows further: the next Step examines them
 		k.seen, k.follower = nil, nil
 		return nothing, nil
 	}

@@ -103,10 +103,10 @@ func (w *streamWriter) Close() error {
 	return w.WriteCloser.Close()
 }
 
-// TestFilesThatWereBegun aborts a merge after part of a file has been streamed to the store. Each step of each stream fails
+// TestAbortedUploads aborts a merge after part of a file has been streamed to the store. Each step of each stream fails
 // once, by a store error or by cancellation. No version may refer to a partial file, no stream may stay open or leave data
 // behind, and retrying the merge must produce the right rows.
-func TestFilesThatWereBegun(t *testing.T) {
+func TestAbortedUploads(t *testing.T) {
 	defer silver.SetStreamFrom(512)()
 	integer, long8 := schema.Of(schema.Integer), schema.Of(schema.Long)
 	row := func(op connectors.Op, off, id int64, typ schema.Type, v int64) connectors.Change {
@@ -240,6 +240,6 @@ func wholeFiles(t *testing.T, b store.Bucket, where string) {
 		}
 	}
 	if len(sizes) > 0 {
-		t.Errorf("%s: the log has %v, the store not", where, slices.Collect(maps.Keys(sizes)))
+		t.Errorf("%s: the log has %v, but the store does not", where, slices.Collect(maps.Keys(sizes)))
 	}
 }

@@ -35,8 +35,8 @@ func TestColumnDefaults(t *testing.T) {
 			x.alter(withDefault("word", schema.String, "'it''s new'"))
 			x.alter(withDefault("none", schema.String, "NULL"))
 			x.merge(rec(cOp, 2, 2, "a", text("y"), "site", text("s")))
-			told, null := connectors.Int(schema.Integer, 7), connectors.NullValue()
-			x.merge(rec(cOp, 3, 3, "a", text("z"), "site", text("s"), "n", null), rec(cOp, 4, 4, "a", text("z"), "site", text("s"), "n", told))
+			seven, null := connectors.Int(schema.Integer, 7), connectors.NullValue()
+			x.merge(rec(cOp, 3, 3, "a", text("z"), "site", text("s"), "n", null), rec(cOp, 4, 4, "a", text("z"), "site", text("s"), "n", seven))
 			x.merge(rec(uOp, 5, 4, "a", connectors.UnavailableValue(), "site", text("s")), rec(uOp, 6, 2, "a", text("yy"), "site", text("s")))
 			x.want(
 				`{"a":"x","id":1,"n":null,"none":null,"site":"s","word":null}`,

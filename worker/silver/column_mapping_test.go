@@ -246,7 +246,7 @@ func TestTheSettingChanges(t *testing.T) {
 	x.merge(rec(uOp, 3, 1, "a b", long(3), "p", connectors.UnavailableValue()), rec(cOp, 4, 4, "a b", long(4), "p",
 		text("x"), "c d", text("new")))
 	if got := x.files(); !strings.Contains(got, files) {
-		t.Fatalf("files were written anew: %s, now %s", files, got)
+		t.Fatalf("files were rewritten: %s, now %s", files, got)
 	}
 	want := []string{`{"a_x0020_b":2,"c d":null,"id":2,"p":"x"}`, `{"a_x0020_b":3,"c d":null,"id":1,"p":"x"}`, `{"a_x0020_b":4,"c d":"new","id":4,"p":"x"}`}
 	x.want(want...)

@@ -117,7 +117,7 @@ func TestSettingsTogether(t *testing.T) {
 			row(1, "false", "c", "7", "null", `{"id":7,"a":1}`),
 			row(2, "false", "c", "18446744073709551615", "null", `{"id":18446744073709551615,"a":2}`),
 		}, []string{`{"a":1,"id":"7"}`, `{"a":2,"id":"18446744073709551615"}`}, 0},
-		"an order by columns is none of rows without key": {"silver.sequence.by=v", []string{
+		"an order by columns does not apply to rows without key": {"silver.sequence.by=v", []string{
 			row(1, "false", "c", "", "null", `{"a":1,"v":5}`),
 			row(2, "false", "u", "", `{"a":1,"v":5}`, `{"a":2,"v":3}`),
 			row(3, "false", "c", "", "null", `{"a":3,"v":1}`),

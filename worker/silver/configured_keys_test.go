@@ -13,7 +13,7 @@ import (
 
 // Under PostgreSQL's default replica identity, a delete has the source's key and filler values in the other columns. The
 // fillers must not be used as a key for silver.keys.
-func TestInventedValuesAreNoKey(t *testing.T) {
+func TestInventedValuesAreNotAKey(t *testing.T) {
 	t.Parallel()
 	const source = `"snapshot":"false","sequence":"[\"%\",\"%\"]","lsn":%`
 	for _, before := range []string{`{"id":1,"a":null,"b":0,"v":null}`, `{"id":1,"a":"","b":0,"v":null}`} {

@@ -98,9 +98,9 @@ func TestDecisions(t *testing.T) {
 		"a-new-lineage-is-in-the-table": func(t *testing.T) {
 			x := newBench(t, nil)
 			x.merge(rec(cOp, 1000, 1, "a", text("old")), rec(cOp, 1001, 2, "a", text("old")))
-			anew := rec(uOp, 1002, 1, "a", text("new"))
-			anew.Position, anew.SourceTsNs = benchPosition(5, 2), 1100e9
-			x.merge(anew)
+			inNewLog := rec(uOp, 1002, 1, "a", text("new"))
+			inNewLog.Position, inNewLog.SourceTsNs = benchPosition(5, 2), 1100e9
+			x.merge(inNewLog)
 			x.reopen(nil)
 			more := rec(uOp, 1003, 2, "a", text("new"))
 			more.Position, more.SourceTsNs = benchPosition(6, 2), 1101e9
@@ -111,7 +111,7 @@ func TestDecisions(t *testing.T) {
 			x.merge(stale)
 			x.want(`{"a":"new","id":1}`, `{"a":"new","id":2}`)
 		},
-		"a-carried-value-remembers-when-it-was-told": func(t *testing.T) {
+		"a-carried-value-remembers-when-it-was-set": func(t *testing.T) {
 			const hole = `"__debezium_unavailable_value"`
 			x, w := newBench(t, nil), newWire(t)
 			x.merge(w.pg("c", 50, 50, 1, `{"id":1,"a":1,"big":"first"}`)...)
@@ -246,7 +246,7 @@ func TestDecisions(t *testing.T) {
 			x.merge(decoded(t, "dms", "", 2, "", update)...)
 			x.want(`{"a":"z","b":null,"id":1}`)
 		},
-		"a-table-loaded-again-behind-its-changes": func(t *testing.T) {
+		"a-table-loaded-again-after-its-changes": func(t *testing.T) {
 			record := func(op, id, a string, minute, pos int64) string {
 				when := fmt.Sprintf("2026-03-14T09:%02d:00.000000Z", minute)
 				at := ""

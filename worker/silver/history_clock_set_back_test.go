@@ -23,7 +23,7 @@ func (b *reads) Get(ctx context.Context, key string) ([]byte, error) {
 }
 
 // If the source's clock is set back past many versions of a key, their rows are read a few times, not once per version.
-func TestClockSetBackBehindManyVersions(t *testing.T) {
+func TestClockSetBackAfterManyVersions(t *testing.T) {
 	t.Parallel()
 	const n = 20
 	lake := mem.New("lake")

@@ -177,7 +177,7 @@ func intervals(t *rapid.T, h []version) {
 		sort.Slice(l, func(i, j int) bool { return l[i].seq < l[j].seq })
 		for i := range l[:len(l)-1] {
 			if l[i].open {
-				t.Fatalf("key %d has a version behind one that has not ended:\n%s", id, printHistory(l))
+				t.Fatalf("key %d has a version after one that has not ended:\n%s", id, printHistory(l))
 			}
 			for _, v := range l[i+1:] {
 				if v.at(v.start) && l[i].at(v.start) || l[i].at(l[i].start) && v.at(l[i].start) {

@@ -46,18 +46,18 @@ func TestKeyDefinitionChanges(t *testing.T) {
 		if len(x.letters) != 2 || !strings.Contains(x.letters[0].Reason, "set silver.keys=a,b, then run sluice table rebuild") {
 			t.Fatalf("keyless %t: letters %v", keyless, x.letters)
 		}
-		anew := func(c *config.Sink) { c.SilverKeys = []string{"a", "b"} }
+		newKey := func(c *config.Sink) { c.SilverKeys = []string{"a", "b"} }
 		if err := x.m.Close(context.Background()); err != nil {
 			t.Fatal(err)
 		}
 		conf := sinkConfig()
-		anew(conf)
+		newKey(conf)
 		_, err := silver.Open(context.Background(), silver.Options{Bucket: x.b, Path: "silver/t", Connector: "c", Config: conf})
 		if err == nil || !strings.Contains(err.Error(), silver.ErrConfig.Error()) {
 			t.Errorf("keyless %t: a table with another key was opened: %v", keyless, err)
 		}
 		for cut := range 1 << (len(events) - 1) {
-			y := newBench(t, anew)
+			y := newBench(t, newKey)
 			var pending []connectors.Change
 			for i, e := range events {
 				if pending = append(pending, e...); cut>>i&1 == 1 {
@@ -76,7 +76,7 @@ func TestKeyDefinitionChanges(t *testing.T) {
 
 // The advice in the dead letter of an event without the table's key works: with silver.keys the table continues, and merging
 // all events again produces the source's rows.
-func TestLettersAboutKeysSayWhatHelps(t *testing.T) {
+func TestKeyDeadLettersNameTheFix(t *testing.T) {
 	t.Parallel()
 	keys := func(names ...string) func(*config.Sink) { return func(c *config.Sink) { c.SilverKeys = names } }
 	for _, c := range []struct {
@@ -118,7 +118,7 @@ func TestLettersAboutKeysSayWhatHelps(t *testing.T) {
 				x.reopen(c.then)
 				x.merge(last...)
 				if len(x.letters) != n {
-					t.Fatalf("the table does not go on: %v", x.letters[n:])
+					t.Fatalf("the table does not continue: %v", x.letters[n:])
 				}
 				if !strings.Contains(x.rows(), source[1]) {
 					t.Fatalf("got\n%s", x.rows())

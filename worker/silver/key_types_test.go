@@ -53,7 +53,7 @@ func TestKeyTypesChange(t *testing.T) {
 			both(false), "set silver.keys=a,b"},
 		"a column less": {both(false), typed([]string{"a"}, []schema.Type{integer},
 			connectors.Int(schema.Integer, 5)), "set silver.keys=a"},
-		"a name in other case letter": {id(integer, connectors.Int(schema.Integer, 5)), typed([]string{"ID"}, []schema.Type{integer},
+		"a name in another case": {id(integer, connectors.Int(schema.Integer, 5)), typed([]string{"ID"}, []schema.Type{integer},
 			connectors.Int(schema.Integer, 5)), "set silver.keys=ID"},
 	} {
 		change := func(op connectors.Op, off int64, key connectors.Row, v string) connectors.Change {

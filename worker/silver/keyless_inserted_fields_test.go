@@ -12,7 +12,7 @@ import (
 )
 
 // Fields that InsertField copies from the record (offset, partition, timestamp) are not part of a keyless row's identity.
-func TestInsertedFieldsTellNoRow(t *testing.T) {
+func TestInsertedFieldsDoNotIdentifyRows(t *testing.T) {
 	t.Parallel()
 	options := map[string]string{"offset.field": "o!", "partition.field": "p", "timestamp.field": "ts", "topic.field": "topic"}
 	props := map[string]string{"transforms": "i", "transforms.i.type": "InsertField$Value"}

@@ -143,7 +143,7 @@ func TestKeylessOrderLaws(t *testing.T) {
 			}
 			x.merge(batch...)
 			order = order[k:]
-			if rapid.Bool().Draw(r, "open anew") {
+			if rapid.Bool().Draw(r, "reopen") {
 				x.reopen(set)
 			}
 		}

@@ -111,14 +111,14 @@ func wantEach(t *rapid.T, conf *config.Sink, batches []silver.Batch, column stri
 	}
 	for v := 1; v <= 3; v++ {
 		if got[v] != want[v] {
-			t.Fatalf("%d rows have %d, %d are to have it", got[v], v, want[v])
+			t.Fatalf("%d rows have %d, want %d", got[v], v, want[v])
 		}
 	}
 }
 
 // A restarted source resends an insert right after the truncate that ended its row. In a keyless history the repeat adds no
 // row, in any batching.
-func TestRepeatBehindATruncateWithoutKey(t *testing.T) {
+func TestRepeatAfterTruncateWithoutKey(t *testing.T) {
 	t.Parallel()
 	for name, cut := range map[string]int{"in one merge": 3, "in two": 2} {
 		in := []connectors.Change{rec(cOp, 1, 0, "a", text("x")), rec(cOp, 2, 0, "a", text("y")), rec(uOp, 3, 0), rec(cOp, 4, 0, "a", text("x"))}

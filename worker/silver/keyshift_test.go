@@ -39,17 +39,17 @@ func (x *bench) wantLive(rows ...string) {
 }
 
 // A row takes another row's key before that row is deleted. Its create arrives last, after the other row's delete.
-func TestCreateBehindTheDeleteOfTheRowBeforeIt(t *testing.T) {
+func TestCreateAfterDeleteOfPreviousRow(t *testing.T) {
 	t.Parallel()
 	for _, mode := range []string{"hard", "soft"} {
 		t.Run(mode, func(t *testing.T) {
 			t.Parallel()
-			createBehindDelete(t, func(c *config.Sink) { c.SilverDeleteMode = mode })
+			createAfterDelete(t, func(c *config.Sink) { c.SilverDeleteMode = mode })
 		})
 	}
 }
 
-func createBehindDelete(t *testing.T, set func(*config.Sink)) {
+func createAfterDelete(t *testing.T, set func(*config.Sink)) {
 	a := inTx(rec(cOp, 1, 1, "a", text("old")), 100, 110)
 	b := inTx(rec(cOp, 2, 1, "a", text("new")), 200, 220)
 	goA := inTx(gone(rec(dOp, 3, 1), "a", text("old")), 200, 230)

@@ -94,7 +94,7 @@ func (x *bench) wantCurrent(scd int, want ...string) {
 }
 
 // A NULL that silver.ignore.null.updates treats as unchanged supplies no value, regardless of order and repeats.
-func TestIgnoredNullsTellNothing(t *testing.T) {
+func TestIgnoredNullsChangeNothing(t *testing.T) {
 	t.Parallel()
 	null := connectors.NullValue()
 	events := []connectors.Change{rec(cOp, 1, 1, "a", long(1), "b", text("x")), rec(uOp, 2, 1, "a", null, "b", text("y")),

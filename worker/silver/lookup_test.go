@@ -60,7 +60,7 @@ func TestFind(t *testing.T) {
 				if p.File != "" {
 					f, ok := s.File(p.File)
 					if !ok {
-						t.Fatalf("key %d is in %s, which the table has not", id, p.File)
+						t.Fatalf("key %d is in %s, which the table does not have", id, p.File)
 					}
 					rec, err := rows.ReadAt(ctx, s, f, []int64{p.Row}, []string{"id", "a"})
 					if err != nil {

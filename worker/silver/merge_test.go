@@ -144,7 +144,7 @@ func TestColumnsFollow(t *testing.T) {
 }
 
 // A table that is behind defers compaction, and catches up on all of it when there is time.
-func TestCompactionWaitsForThoseWhoAreBehind(t *testing.T) {
+func TestCompactionWaitsWhileBehind(t *testing.T) {
 	t.Parallel()
 	ctx, behind := context.Background(), true
 	m, err := silver.Open(ctx, silver.Options{Bucket: mem.New("lake"), Path: "silver/t", Connector: "c", Config: sinkConfig(),
@@ -186,7 +186,7 @@ func TestCompactionWaitsForThoseWhoAreBehind(t *testing.T) {
 	}
 }
 
-// D6: what cannot be applied is a dead letter of stage apply, and the rest goes on.
+// D6: what cannot be applied is a dead letter of stage apply, and the rest is merged.
 func TestRejectedEventsAreDeadLetters(t *testing.T) {
 	t.Parallel()
 	x := newBench(t, func(c *config.Sink) { c.EvolveAdd = "reject" })
@@ -283,9 +283,9 @@ func TestNewLineage(t *testing.T) {
 	t.Parallel()
 	x := newBench(t, nil)
 	x.merge(rec(cOp, 1000, 1, "a", text("old")), rec(cOp, 1001, 2, "a", text("old")))
-	anew := rec(uOp, 1002, 1, "a", text("new"))
-	anew.Position, anew.SourceTsNs = benchPosition(5, 2), 1100e9
-	x.merge(anew)
+	inNewLog := rec(uOp, 1002, 1, "a", text("new"))
+	inNewLog.Position, inNewLog.SourceTsNs = benchPosition(5, 2), 1100e9
+	x.merge(inNewLog)
 	again := rec(uOp, 1003, 2, "a", text("repeat"))
 	again.Position, again.SourceTsNs = benchPosition(1000*8-1, 2), 999e9 // repeated events keep their old times
 	x.merge(again)
@@ -435,7 +435,7 @@ func TestEpochByCommand(t *testing.T) {
 // in that partition look stale.
 func TestThePartitionThatLagsBehindAFailOver(t *testing.T) {
 	t.Parallel()
-	for name, high := range map[string]uint64{"positions begin anew": 1000, "positions go on": 1} {
+	for name, high := range map[string]uint64{"positions restart": 1000, "positions continue": 1} {
 		x := newBench(t, nil)
 		on := func(part int32, server string, off int64, pos uint64, ts int64, id int64, a string) connectors.Change {
 			c := at(rec(uOp, off, id, "a", text(a)), part)

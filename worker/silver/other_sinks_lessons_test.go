@@ -71,7 +71,7 @@ func TestLessons(t *testing.T) {
 			x.want(`{"a":"y","id":1}`)
 		},
 		"E04-a-table-that-was-dropped-stops-the-merge": func(t *testing.T) { replaced(t, 0) },
-		"E04-a-table-that-was-made-anew-stops-the-merge": func(t *testing.T) {
+		"E04-a-table-that-was-recreated-stops-the-merge": func(t *testing.T) {
 			for _, commits := range []int{1, 2, 5} {
 				replaced(t, commits)
 			}

@@ -26,15 +26,15 @@ customer:
     Left: {delete: true}
 `
 
-// told is an event, and its aggregate after it.
-type told struct {
+// stateAt is an event, and its aggregate after it.
+type stateAt struct {
 	events.Aggregate
 	at time.Time
 }
 
 // eventLog writes n events of some customers, and gives their changes, those of a partition in order, and what the model says of each
 // customer.
-func eventLog(t *testing.T, rng *rand.Rand, n int) (changes []connectors.Change, want map[string][]told) {
+func eventLog(t *testing.T, rng *rand.Rand, n int) (changes []connectors.Change, want map[string][]stateAt) {
 	t.Helper()
 	m, err := events.Parse([]byte(customers))
 	if err != nil {
@@ -44,7 +44,7 @@ func eventLog(t *testing.T, rng *rand.Rand, n int) (changes []connectors.Change,
 	if err != nil {
 		t.Fatal(err)
 	}
-	want = map[string][]told{}
+	want = map[string][]stateAt{}
 	next := map[int32]int64{}
 	for i := range n {
 		customer := rng.IntN(8)
@@ -75,7 +75,7 @@ func eventLog(t *testing.T, rng *rand.Rand, n int) (changes []connectors.Change,
 		if a, err = m.Evolve(a, &e); err != nil {
 			t.Fatal(err)
 		}
-		want[id] = append(want[id], told{a, e.CreatedAt})
+		want[id] = append(want[id], stateAt{a, e.CreatedAt})
 		value, err := e.Encode()
 		if err != nil {
 			t.Fatal(err)

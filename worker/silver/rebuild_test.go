@@ -117,7 +117,7 @@ func TestProgressFollowsTheBronzeTable(t *testing.T) {
 	x.version = 5
 	x.merge(w.pg("c", 10, 10, 1, `{"id":1}`)...) // like a release that does not record the bronze table's id
 	x.follow("b1", 5)
-	at("the table of before", 5)
+	at("the old table", 5)
 	x.merge(w.pg("c", 11, 11, 2, `{"id":2}`)...)
 	again("other")
 	x.follow("b1", 6)

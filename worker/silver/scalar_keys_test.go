@@ -33,7 +33,7 @@ func TestKeysWithoutColumns(t *testing.T) {
 		// The row 7 stays: 7 is a customer's number there.
 		"envelopes whose key is another column": {"", "id", []record{envelope("7", "null", `{"id":7,"v":1}`, "c", 10), envelope("7", "null", `{"id":5,"v":2}`, "c", 11),
 			envelope("7", `{"id":5,"v":null}`, "null", "d", 12), {"7", ""}}, "1", 0},
-		"a tombstone that tells no row": {"", "a,b", []record{{"1", `{"a":1,"b":1,"v":1}`}, {"1", ""}}, "1", 1},
+		"a tombstone that identifies no row": {"", "a,b", []record{{"1", `{"a":1,"b":1,"v":1}`}, {"1", ""}}, "1", 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

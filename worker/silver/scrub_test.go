@@ -43,7 +43,7 @@ func damage(x *index.Index, f func(*index.Index, index.Entry)) {
 
 // D8, E11: a corrupt index is detected, reported and rebuilt before any merge uses it. If the new one is also wrong, merging
 // stops until the table is reopened.
-func TestScrubFindsWhatLies(t *testing.T) {
+func TestScrubFindsWrongEntries(t *testing.T) {
 	t.Parallel()
 	ctx := context.Background()
 	for name, f := range damages {
@@ -72,7 +72,7 @@ func TestScrubFindsWhatLies(t *testing.T) {
 			}
 			if _, err := x.mergeVersion(x.version, rec(uOp, 22, 1, "a", long(200))); !errors.Is(err, silver.ErrIndex) ||
 				!strings.Contains(err.Error(), "version") {
-				t.Fatalf("merged onto an index that lies: %v", err)
+				t.Fatalf("merged onto a wrong index: %v", err)
 			}
 			if x.rows() != before {
 				t.Fatal("rows changed")

@@ -174,11 +174,11 @@ func TestSequenceByBareDelete(t *testing.T) {
 				for i, c := range again(in) {
 					x.merge(c)
 					if x.wantCurrent(scd, want...); t.Failed() {
-						t.Fatalf("%s, second value %s, opened anew %t, event %d", mode, v, reopen, i)
+						t.Fatalf("%s, second value %s, reopened %t, event %d", mode, v, reopen, i)
 					}
 				}
 				if x.rows() != rows {
-					t.Errorf("%s, second value %s, opened anew %t: a repeat changed\n%s\nto\n%s", mode, v, reopen, rows, x.rows())
+					t.Errorf("%s, second value %s, reopened %t: a repeat changed\n%s\nto\n%s", mode, v, reopen, rows, x.rows())
 				}
 				w.off *= 2
 				x.merge(del(91, 1)...)

@@ -37,7 +37,7 @@ func (s *source) resnapshot() {
 	at, ts, n, rows := s.seq0, s.ts, len(s.emitted), maps.Clone(s.rows)
 	if s.mode.window {
 		if s.rng.IntN(2) == 0 { // uncaptured tables have written to the log; the next transaction is in progress
-			at, s.anew = s.lsn+24+uint64(s.rng.IntN(20))*8, true
+			at, s.restarted = s.lsn+24+uint64(s.rng.IntN(20))*8, true
 			s.commit = at
 		}
 		ts += 500_000
@@ -51,10 +51,10 @@ func (s *source) resnapshot() {
 			ts = s.ts + 500_000
 		}
 	}
-	behind := slices.Clone(s.emitted[n:])
+	following := slices.Clone(s.emitted[n:])
 	s.emitted = s.emitted[:n]
-	commit, anew := s.seq0, s.anew
-	s.seq0, s.anew = at, false
+	commit, restarted := s.seq0, s.restarted
+	s.seq0, s.restarted = at, false
 	for i, id := range slices.Sorted(maps.Keys(rows)) {
 		c := connectors.Change{Kind: connectors.RowChange, Op: connectors.Read, Snapshot: connectors.SnapshotTrue, Source: s.src,
 			Key: keyRow(id), SourceTsNs: ts, PosQuality: connectors.Exact, After: rows[id].values()}
@@ -64,8 +64,8 @@ func (s *source) resnapshot() {
 		s.position(&c, at)
 		s.emit(c, s.partOf(id))
 	}
-	s.seq0, s.anew = commit, anew
-	s.emitted = append(s.emitted, behind...)
+	s.seq0, s.restarted = commit, restarted
+	s.emitted = append(s.emitted, following...)
 }
 
 // lose runs a transaction whose events are never sent.

@@ -19,15 +19,15 @@ type source struct {
 	rng  *rand.Rand
 	mode simMode
 
-	rows   map[int64]simRow
-	lsn    uint64
-	seq0   uint64 // commit of the transaction before
-	anew   bool   // the connector has restarted and knows no previous commit
-	commit uint64 // the next commit lies after this position
-	tx     uint64
-	txN    int64
-	ts     int64
-	name   string
+	rows      map[int64]simRow
+	lsn       uint64
+	seq0      uint64 // commit of the transaction before
+	restarted bool   // the connector has restarted and knows no previous commit
+	commit    uint64 // the next commit lies after this position
+	tx        uint64
+	txN       int64
+	ts        int64
+	name      string
 
 	parts   [][]connectors.Change // by partition, in the order of Kafka
 	emitted []simEvent            // in the order of the connector
@@ -176,7 +176,7 @@ func (s *source) position(c *connectors.Change, lsn uint64) {
 		return
 	}
 	commit := s.seq0
-	if s.anew && c.Snapshot == connectors.NotSnapshot {
+	if s.restarted && c.Snapshot == connectors.NotSnapshot {
 		commit = lsn
 	}
 	b := binary.BigEndian.AppendUint64(nil, commit)
@@ -205,7 +205,7 @@ func (s *source) position(c *connectors.Change, lsn uint64) {
 	if s.mode.engine != "" && !s.mode.txMeta && c.Kind == connectors.RowChange && c.Op != connectors.Read {
 		c.PosQuality, sub = connectors.TieMayHappen, 1
 	}
-	if s.anew && c.Snapshot == connectors.NotSnapshot {
+	if s.restarted && c.Snapshot == connectors.NotSnapshot {
 		sub |= connectors.PosFirst
 	}
 	c.Position = connectors.Position(append(b, sub))
@@ -240,7 +240,7 @@ func (s *source) transaction(fn func()) {
 	fn()
 	s.commits = append(s.commits, simCommit{s.ts, s.lines()})
 	s.lsn = max(s.lsn, s.commit) + 40
-	s.seq0, s.anew = s.lsn, false
+	s.seq0, s.restarted = s.lsn, false
 }
 
 func (s *source) insert(id int64) {
@@ -421,7 +421,7 @@ func (s *source) work() {
 				s.update(one())
 			case k < 14:
 				s.delete(one())
-			case k < 17 && s.mode.keyChange && !s.anew:
+			case k < 17 && s.mode.keyChange && !s.restarted:
 				s.keyChange(one(), s.free())
 			case k == 17 && s.mode.keyChange && s.mode.full && s.mode.engine == "" && !s.mode.bare && !s.mode.flat && len(ids) < 12:
 				s.shift(1 - 2*s.rng.Int64N(2))

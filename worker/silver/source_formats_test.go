@@ -107,11 +107,11 @@ func TestWaysOfSources(t *testing.T) {
 		"headers of Debezium Server, outbox": {"outbox", []message{
 			{`agg`, `{"x":1}`, []string{"id", wrapped("u-1"), "type", `"Made"`}}, {`agg`, `{"x":1}`, []string{"id", "u-1", "type", "Made"}},
 		}, []string{`{"id":"u-1","key":"agg","payload":"{\"x\":1}","type":"Made"}`}},
-		"Cloud Spanner tells what changed": {"debezium", []message{
+		"Cloud Spanner sends what changed": {"debezium", []message{
 			spanner("c", "OLD_AND_NEW_VALUES", "null", `{"id":1,"a":"x","b":1,"c":true}`), spanner("u", "OLD_AND_NEW_VALUES", `{"id":1,"a":"x","b":null,"c":null}`, `{"id":1,"a":"y","b":null,"c":null}`),
 			spanner("u", "OLD_AND_NEW_VALUES", `{"id":1,"a":null,"b":1,"c":null}`, `{"id":1,"a":null,"b":null,"c":null}`),
 		}, []string{`{"a":"y","b":null,"c":true,"id":1}`}},
-		"Cloud Spanner tells whole rows": {"debezium", []message{
+		"Cloud Spanner sends whole rows": {"debezium", []message{
 			spanner("c", "NEW_ROW", "null", `{"id":1,"a":"x","b":1}`), spanner("u", "NEW_ROW", `{"id":1,"a":null,"b":null}`, `{"id":1,"a":"y","b":null}`),
 		}, []string{`{"a":"y","b":null,"id":1}`}},
 		"MySQL with binlog_row_image=NOBLOB": {"debezium", []message{
@@ -120,14 +120,14 @@ func TestWaysOfSources(t *testing.T) {
 		}, []string{`{"a":2,"id":2,"note":"x"}`}},
 	} {
 		for _, scd := range []int{1, 2} {
-			for _, anew := range []bool{false, true} {
-				t.Run(fmt.Sprintf("%s/SCD %d, anew %t", name, scd, anew), func(t *testing.T) {
+			for _, newDecoder := range []bool{false, true} {
+				t.Run(fmt.Sprintf("%s/SCD %d, new decoder %t", name, scd, newDecoder), func(t *testing.T) {
 					t.Parallel()
 					set := func(s *config.Sink) { s.SilverSCDType = scd }
 					x, w := newBench(t, set), newWire(t)
 					var d connectors.Decoder
 					for _, m := range c.in {
-						if d == nil || anew {
+						if d == nil || newDecoder {
 							var err error
 							if d, err = formats.Default().New(c.format, cdc.Options{}); err != nil {
 								t.Fatal(err)

@@ -10,7 +10,7 @@ import (
 
 // After RESET MASTER or a restore, a server's log starts over under the same name, or none, so positions and times must reveal
 // it. Partitions are read one after another, in any order, together or separately (D5, D7).
-func TestLogBeginsAnewUnderItsName(t *testing.T) {
+func TestLogRestartsUnderSameName(t *testing.T) {
 	t.Parallel()
 	type event struct {
 		part  int32
@@ -23,7 +23,7 @@ func TestLogBeginsAnewUnderItsName(t *testing.T) {
 		events []event
 		want   []string
 	}{
-		"the first change behind a snapshot": {[]event{
+		"the first change after a snapshot": {[]event{
 			{0, "true", 1400, 1, `{"id":1,"a":"there"}`}, {1, "last", 1400, 2, `{"id":2,"a":"there"}`},
 			{2, "c", 1100, 3, `{"id":3,"a":"new"}`}, {0, "u", 1200, 1, `{"id":1,"a":"new"}`},
 		}, []string{`{"a":"new","id":1}`, `{"a":"new","id":3}`, `{"a":"there","id":2}`}},
@@ -35,7 +35,7 @@ func TestLogBeginsAnewUnderItsName(t *testing.T) {
 			{0, "c", 100, 1, `{"id":1,"a":"old"}`}, {1, "c", 4000, 2, `{"id":2,"a":"old"}`}, {1, "c", 4100, 3, `{"id":3,"a":"ghost"}`}, {0, "c", 110, 4, `{"id":4,"a":"ghost"}`},
 			{0, "true", 500, 1, `{"id":1,"a":"again"}`}, {1, "last", 500, 2, `{"id":2,"a":"again"}`}, {0, "c", 600, 5, `{"id":5,"a":"new"}`}, {1, "u", 700, 2, `{"id":2,"a":"new"}`},
 		}, []string{`{"a":"again","id":1}`, `{"a":"new","id":2}`, `{"a":"new","id":5}`}},
-		"changes and a truncate behind a snapshot of the new log": {[]event{
+		"changes and a truncate after a snapshot of the new log": {[]event{
 			{0, "true", 1400, 1, `{"id":1,"a":"old"}`}, {1, "true", 1400, 2, `{"id":2,"a":"old"}`}, {2, "last", 1400, 3, `{"id":3,"a":"old"}`}, {2, "u", 9000, 3, `{"id":3,"a":"older"}`},
 			{0, "true", 2700, 1, `{"id":1,"a":"again"}`}, {1, "true", 2700, 2, `{"id":2,"a":"again"}`}, {2, "last", 2700, 3, `{"id":3,"a":"again"}`},
 			{2, "u", 2800, 3, `{"id":3,"a":"new"}`}, {2, "t", 2900, 0, ""}, {0, "c", 3000, 1, `{"id":1,"a":"left"}`}, {1, "c", 3100, 2, `{"id":2,"a":"left"}`}, {2, "c", 3200, 3, `{"id":3,"a":"left"}`},

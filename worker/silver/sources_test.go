@@ -28,7 +28,7 @@ func sourceModes() map[string]simMode {
 }
 
 // Maxwell, DMS and Canal send all tables to one topic. Mixing rows of different source tables in one table is reported once.
-func TestSeveralTablesInOneAreToldOf(t *testing.T) {
+func TestSeveralTablesInOneAreReported(t *testing.T) {
 	t.Parallel()
 	var log bytes.Buffer
 	conf := sinkConfig()
@@ -178,7 +178,7 @@ func TestSourceText(t *testing.T) {
 }
 
 // The column is added when a row first needs it, and holds the name that users would search for.
-func TestRowsTellTheirSourceTable(t *testing.T) {
+func TestRowsRecordTheirSourceTable(t *testing.T) {
 	t.Parallel()
 	x := newBench(t, nil)
 	a := func(c connectors.Change) connectors.Change { return of("part_a", "all", c) }
@@ -192,14 +192,14 @@ func TestRowsTellTheirSourceTable(t *testing.T) {
 		2: `"` + silver.SourceText(strings.Join([]string{benchSource.Name, benchSource.DB, benchSource.Schema, "part_b"},
 			"\x00")) + `"`, 3: "null"} {
 		if !x.has(`"_cdc_source":`+want, fmt.Sprintf(`"id":%d`, id)) {
-			t.Errorf("key %d should tell %s: %s", id, want, canonicalRows(t, x.b, "silver/t"))
+			t.Errorf("key %d should record %s: %s", id, want, canonicalRows(t, x.b, "silver/t"))
 		}
 	}
 }
 
 // Rows of several source tables merged by a release without _cdc_source do not name their source. A truncate then removes
 // nothing and becomes a dead letter that explains why (D6). New rows name their source.
-func TestTruncateOfRowsThatTellNothing(t *testing.T) {
+func TestTruncateOfRowsWithoutSourceTable(t *testing.T) {
 	t.Parallel()
 	x := newBench(t, nil)
 	a := func(c connectors.Change) connectors.Change { return of("part_a", "all", c) }

@@ -29,7 +29,7 @@ var scalars = []struct {
 
 // A string column keeps working when its source type becomes a number, boolean, date or time: in rows, in updates that omit it,
 // in partitions, and in keyless tables, whose removals contain the whole row.
-func TestTextsGoOnAsNumbers(t *testing.T) {
+func TestStringsContinueAsNumbers(t *testing.T) {
 	t.Parallel()
 	for _, s := range scalars {
 		for n := range 16 {
@@ -83,7 +83,7 @@ func TestTextsGoOnAsNumbers(t *testing.T) {
 }
 
 // In a string column, "5" and 5 are the same key whatever the source's current type, also in an index rebuilt from the table.
-func TestKeysOfTextGoOnAsNumbers(t *testing.T) {
+func TestTextKeysContinueAsNumbers(t *testing.T) {
 	t.Parallel()
 	for _, s := range scalars {
 		for _, scd := range []int{1, 2} {
@@ -128,7 +128,7 @@ func TestTextsTakeWhatNoTypeHolds(t *testing.T) {
 }
 
 // In a string column, numbers that differ only beyond any numeric precision are distinct keys, also in an index rebuilt from the table.
-func TestKeysOfTextHaveAllDigits(t *testing.T) {
+func TestTextKeysHaveAllDigits(t *testing.T) {
 	t.Parallel()
 	x := newBench(t, nil)
 	event := func(off int64, digits, v string) connectors.Change {

@@ -158,7 +158,7 @@ func TestTruncateOfOneOfSeveralTablesInATopic(t *testing.T) {
 			[]string{row2}, []string{v1cut, v2}, 0},
 		"once more when there are two": {[][]connectors.Change{{a1}, {a(truncateAt(4))}, {b2}, {a(truncateAt(4))}},
 			[]string{row2}, []string{v1cut, v2}, 0},
-		"late rows behind it": {[][]connectors.Change{{a1}, {a(truncateAt(4))}, {b2}, {late}, {a1, b2}}, []string{row2},
+		"late rows after it": {[][]connectors.Change{{a1}, {a(truncateAt(4))}, {b2}, {late}, {a1, b2}}, []string{row2},
 			[]string{v1cut, v2, v3cut}, 0},
 		"a late change of a key that the other has": {[][]connectors.Change{{a1}, {a(truncateAt(4))}, {b(rec(cOp, 2, 1, "a", long(2)))},
 			{b(rec(uOp, 5, 1, "a", long(5)))}},
@@ -220,8 +220,8 @@ func (b *busy) PutIfAbsent(ctx context.Context, key string, data []byte) error {
 	return b.Bucket.PutIfAbsent(ctx, key, data)
 }
 
-// D2: a truncate that takes several commits goes on, and its batch is merged, when others commit between.
-func TestTruncateGoesOnBehindOthers(t *testing.T) {
+// D2: a truncate that takes several commits continues, and its batch is merged, when others commit between.
+func TestTruncateContinuesAfterOtherCommits(t *testing.T) {
 	t.Parallel()
 	for _, mode := range []string{"deletion-vectors", "copy-on-write"} {
 		lake := mem.New("lake")

@@ -102,7 +102,7 @@ func (x *bench) files() string {
 
 // A date that identifies rows or partitions the table stays a date when its source becomes a timestamp. Midnights convert to
 // dates; other times are rescued, or are dead letters if the column is the key.
-func TestDatesThatTellRowsStay(t *testing.T) {
+func TestIdentifyingDatesStayDates(t *testing.T) {
 	t.Parallel()
 	date, local := schema.Of(schema.Date), schema.Of(schema.TimestampNTZ)
 	day, midnight, later := connectors.Int(schema.Date, 20443), connectors.Int(schema.TimestampNTZ, 20443*86400e6),

@@ -74,7 +74,7 @@ func TestUnknownOutcomes(t *testing.T) {
 }
 
 // A merge whose commit lost to another owner that merged less is not considered done.
-func TestUnknownOutcomeBehindAnotherOwner(t *testing.T) {
+func TestUnknownOutcomeAfterAnotherOwner(t *testing.T) {
 	t.Parallel()
 	b := &cutLine{Bucket: mem.New("lake")}
 	x := &bench{t: t, b: b.Bucket.(*mem.Bucket), m: openSilver(t, b, sinkConfig(), "silver/t")}
@@ -98,7 +98,7 @@ func TestUnknownOutcomeBehindAnotherOwner(t *testing.T) {
 }
 
 // Versions that changed no row and whose progress could not be written are merged again after a reopen.
-func TestProgressThatIsLostIsNotPassedOver(t *testing.T) {
+func TestLostProgressIsNotSkipped(t *testing.T) {
 	t.Parallel()
 	b := &cutLine{Bucket: mem.New("lake")}
 	x := &bench{t: t, b: b.Bucket.(*mem.Bucket), m: openSilver(t, b, sinkConfig(), "silver/t")}

@@ -212,7 +212,7 @@ func TestCompactionOfDeadRows(t *testing.T) {
 }
 
 // When changes stop, the remaining upkeep is done in steps, and then the table is idle.
-func TestUpkeepGoesOnWithoutChanges(t *testing.T) {
+func TestUpkeepContinuesWithoutChanges(t *testing.T) {
 	t.Parallel()
 	x := newStepper(t, silver.Upkeep{SmallFiles: 4, PieceBytes: 1})
 	x.m = x.open(silver.Upkeep{SmallFiles: 4, PieceBytes: 1}) // automatic upkeep

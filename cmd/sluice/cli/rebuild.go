@@ -157,7 +157,7 @@ func (a *app) awaitRebuild(ctx context.Context, r *restClient, connector string,
 		if failed++; trace == "" {
 			failed = 0
 		}
-		if failed > 20 { // perhaps it is the failure of before, but then the task has had enough time
+		if failed > 20 { // perhaps it is the earlier failure, but then the task has had enough time
 			return fmt.Errorf("the table was not rebuilt, and readers see the old one; a task of %s has FAILED: %s", connector, trace)
 		}
 		select {

@@ -58,7 +58,7 @@ func (n *node) refuses(tb testing.TB, want ...string) {
 	select {
 	case <-n.Done():
 	case <-time.After(time.Minute):
-		tb.Fatalf("%s goes on:\n%s", n.id, n.Output())
+		tb.Fatalf("%s is still running:\n%s", n.id, n.Output())
 	}
 	lines := strings.Split(strings.TrimSpace(n.Output()), "\n")
 	last := lines[len(lines)-1]

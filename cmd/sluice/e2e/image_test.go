@@ -146,13 +146,13 @@ func TestImage(t *testing.T) {
 		t.Errorf("health check: %v", err)
 	}
 	if err := check("http://127.0.0.1:1"); err == nil {
-		t.Error("the health check of nobody is well")
+		t.Error("the health check passes without a node")
 	}
 	// It must be able to write where it needs to, and nowhere else.
 	if os.Geteuid() == 0 {
 		status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", node.Process.Pid))
 		if err != nil || !strings.Contains(string(status), "Uid:\t65532\t65532") {
-			t.Errorf("the node runs as somebody else: %v\n%s", err, status)
+			t.Errorf("the node runs as another user: %v\n%s", err, status)
 		}
 	}
 	if _, err := os.Stat(filepath.Join(root, "var/lib/sluice/raft")); err != nil {

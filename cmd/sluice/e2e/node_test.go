@@ -29,7 +29,7 @@ type node struct {
 	rest      string
 	pid       atomic.Int64 // of the present or last process
 	frozen    bool         // stopped by SIGSTOP
-	bin       string       // another binary than that under test
+	bin       string       // a binary other than the one under test
 	env       []string
 	args      []string
 }

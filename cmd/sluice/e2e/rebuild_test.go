@@ -60,6 +60,6 @@ func TestRebuildOneOfManyTables(t *testing.T) {
 		}
 		has("the table is there again", 10+round)
 		put(2)
-		has("and goes on", 11+round)
+		has("it continues", 11+round)
 	}
 }

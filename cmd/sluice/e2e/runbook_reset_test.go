@@ -87,7 +87,7 @@ func TestRunbookCommands(t *testing.T) {
 		t.Helper()
 		has(what)
 		put()
-		has(what + ", and goes on")
+		has(what + ", and continues")
 	}
 	reset := commandsOf(t, "reset-a-connector.md")
 
@@ -134,7 +134,7 @@ func TestRunbookCommands(t *testing.T) {
 	})
 	put()
 	if at := pos - first; at != 50 {
-		t.Fatalf("the topic ends at %d, the runbook goes on at 50", at)
+		t.Fatalf("the topic ends at %d, the runbook continues at 50", at)
 	}
 	n.follow(t, br.Servers(), reset["Skip records"])
 	first += 10

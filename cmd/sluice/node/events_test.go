@@ -97,7 +97,7 @@ func TestEventsOverREST(t *testing.T) {
 	}
 	bad := object("name", "bad", "connector.class", "EventStore", "events.topic", "taken", "events.partitions", "1")
 	if text := n.call("PUT", "/connector-plugins/EventStore/config/validate", bad, 200); !strings.Contains(text, "cleanup.policy=compact") {
-		t.Errorf("a compacted topic is taken: %s", text)
+		t.Errorf("a compacted topic is accepted: %s", text)
 	}
 	same := object("name", "same", "connector.class", "EventStore", "events.topic", "events.crm")
 	if text := n.call("PUT", "/connectors/same/config", same, 400); !strings.Contains(text,

@@ -35,9 +35,9 @@ func (n *testNode) listen(query string) (lines *bufio.Scanner, positions string,
 	return lines, resp.Header.Get("Sluice-Position"), hangUp
 }
 
-// TestFollowGoesOnWhereItWas checks that a client that reconnects with its last position in each partition gets every
+// TestFollowResumes checks that a client that reconnects with its last position in each partition gets every
 // event exactly once, and that a client that does not read does not delay others.
-func TestFollowGoesOnWhereItWas(t *testing.T) {
+func TestFollowResumes(t *testing.T) {
 	n := startNode(t, broker.Start(t).Servers(), nil)
 	n.call("PUT", "/connectors/crm/config", object("name", "crm", "connector.class", "EventStore", "events.partitions", "3"), 201)
 	sent := 0
@@ -58,14 +58,14 @@ func TestFollowGoesOnWhereItWas(t *testing.T) {
 		t.Helper()
 		for range count {
 			if !lines.Scan() {
-				t.Fatalf("the stream ends behind %d events: %v", len(seen), lines.Err())
+				t.Fatalf("the stream ends after %d events: %v", len(seen), lines.Err())
 			}
 			var e struct {
 				Position string
 				Data     struct{ N int } `json:"event_data"`
 			}
 			if err := json.Unmarshal(lines.Bytes(), &e); err != nil || seen[e.Data.N] {
-				t.Fatalf("%.200s comes again, or is none: %v", lines.Text(), err)
+				t.Fatalf("%.200s is repeated, or is not an event: %v", lines.Text(), err)
 			}
 			seen[e.Data.N] = true
 			part, _, _ := strings.Cut(e.Position, "@")

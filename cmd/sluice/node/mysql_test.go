@@ -61,7 +61,7 @@ func TestEnterMySQL(t *testing.T) {
 func TestMySQLListen(t *testing.T) {
 	t.Parallel()
 	if n := startNode(t, broker.Start(t).Servers(), nil); n.mysql != nil {
-		t.Error("the door is open without mysql.listen")
+		t.Error("the port is open without mysql.listen")
 	}
 	s, err := settings.Load(settings.Sources{Flags: map[string]string{"mysql.listen": ":3306"}})
 	if err != nil {

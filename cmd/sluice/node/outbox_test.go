@@ -104,18 +104,18 @@ func TestOutboxOfRecreatedStore(t *testing.T) {
 func TestStoresThatOldNodesMisread(t *testing.T) {
 	store := map[string]string{"connector.class": "EventStore", "events.outbox.topics": ""}
 	if got := needs(store); got != storeVersion {
-		t.Errorf("a store of before needs version %d", got)
+		t.Errorf("an older store needs version %d", got)
 	}
 	if got := needs(map[string]string{"connector.class": "EventStore", "events.personal.secret": "k", "events.route": "id"}); got != 5 {
-		t.Errorf("a store with personal data needs version %d of commands, which nodes have that would not encrypt it", got)
+		t.Errorf("a store with personal data needs version %d of commands, which admits nodes that would not encrypt it", got)
 	}
 	store["events.model"] = `{a: {events: {X: }, views: {v: {events: {X: {delete: true}}}}}}`
 	if got := needs(store); got != 5 {
-		t.Errorf("a store with a view needs version %d of commands, which nodes have that cannot read its model", got)
+		t.Errorf("a store with a view needs version %d of commands, which admits nodes that cannot read its model", got)
 	}
 	for key, value := range map[string]string{"events.outbox.topics": "outbox", "events.route": "id"} {
 		if got := needs(map[string]string{"connector.class": "EventStore", key: value}); got != 4 {
-			t.Errorf("%s needs version %d of commands, which nodes have that do not know it", key, got)
+			t.Errorf("%s needs version %d of commands, which admits nodes that do not support it", key, got)
 		}
 	}
 }

@@ -30,7 +30,7 @@ type ownLake struct {
 	closed bool
 }
 
-// ownLake returns the lake that all doors to rows read from.
+// ownLake returns the lake that every query interface reads from.
 func (n *Node) ownLake() ownLake {
 	s := n.o.Settings
 	open := func(ctx context.Context) (store.Bucket, error) { return n.lakes.get(ctx, s.LakeURL) }

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-func TestRotatedLogGoesOnInANewFile(t *testing.T) {
+func TestRotatedLogContinuesInANewFile(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "audit.log")
 	r, err := openRotated(path)

@@ -17,6 +17,6 @@ func TestTracerOfTheEnvironment(t *testing.T) {
 		t.Errorf("by the environment: %v %v", e, err)
 	}
 	if _, err := n.tracer(&settings.Settings{OTelEndpoint: "collector:4317"}); err == nil {
-		t.Error("a wrong otel.endpoint is taken")
+		t.Error("a wrong otel.endpoint is accepted")
 	}
 }

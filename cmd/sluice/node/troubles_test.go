@@ -32,7 +32,7 @@ func (l *lines) count(text string) int {
 
 // A connector that makes no progress reports that in its status, and once in the log, if all its records are dead
 // letters of decoding or of the merge, or if its topic does not exist.
-func TestConnectorsThatGetNothingDoneSaySo(t *testing.T) {
+func TestStalledConnectorsAreReported(t *testing.T) {
 	br := broker.Start(t)
 	br.Topic("garbage", 1)
 	br.Topic("keyless", 1)

@@ -41,7 +41,7 @@ type Decoder struct {
 	s                   sourceBlock
 	sources             map[string]*source
 	lastSource          *source
-	moved               bool         // the current source block may belong to another source than lastSource
+	moved               bool         // the current source block may belong to a source other than lastSource
 	last                []lastMember // members of the previous source block
 	lineages            lineageCache
 	txs                 []connectors.Tx // slab for transactions

@@ -28,7 +28,7 @@
 //     value is a decimal of variable scale: its digits, as String.
 //   - Keys: a key that is no object (after ExtractField) is a row of the one column KeyColumn; under silver.keys it is the
 //     value of the column named there, and a row's own columns go before it. A key that is not JSON is a dead letter, under
-//     silver.keys text. Variable-scale decimals in keys are canonical (no zeros behind the fraction), in the key's columns of
+//     silver.keys text. Variable-scale decimals in keys are canonical (no trailing zeros in the fraction), in the key's columns of
 //     the images too.
 //   - A lone surrogate becomes U+FFFD in the column; the text as sent is rescued. Invalid UTF-8 is a dead letter.
 //   - MongoDB: fields of the document are columns; ObjectIds are 24 hex digits, nested documents and arrays relaxed

@@ -8,7 +8,7 @@ import (
 
 // Transforms change the record's key and not the headers of a key change. The key of the other half must get the form
 // of the record's key.
-func TestHeaderKeyBehindTransforms(t *testing.T) {
+func TestHeaderKeyAfterTransforms(t *testing.T) {
 	t.Parallel()
 	typed := func(fields, payload string) string {
 		return `{"schema":{"type":"struct","fields":[` + fields + `]},"payload":` + payload + `}`

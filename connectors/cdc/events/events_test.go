@@ -45,7 +45,7 @@ func TestWhatRecordsCountFor(t *testing.T) {
 	}{
 		{name: "an event", change: func(*connectors.Record) {}},
 		{name: "a barrier", want: Barrier, change: func(r *connectors.Record) { r.Key, r.Value, r.Headers = nil, nil, nil }},
-		{name: "a batch behind a stranger's record", want: Void, change: func(r *connectors.Record) { r.Offset++ }},
+		{name: "a batch after a foreign record", want: Void, change: func(r *connectors.Record) { r.Offset++ }},
 		{name: "a void record need not be an event", want: Void, change: func(r *connectors.Record) { r.Offset, r.Value = 0, []byte("?") }},
 		{name: "no header", letter: "another program wrote it", change: func(r *connectors.Record) { r.Headers = r.Headers[1:] }},
 		{name: "a tombstone", letter: "another program wrote it", change: func(r *connectors.Record) { r.Value, r.Headers = nil, nil }},

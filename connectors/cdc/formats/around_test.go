@@ -177,7 +177,7 @@ func TestToolsAroundDebezium(t *testing.T) {
 				`{"schema":{"type":"struct","fields":[{"type":"int32","field":"id"},{"type":"int64","name":"org.apache.kafka.connect.data.Timestamp",`+
 					`"field":"at"}]},"payload":{"id":1,"at":1766300000000}}`)},
 			"u none > id=1 at=timestamp_ntz"},
-		{"rows and keys with their schemas behind them", "auto debezium-flat", "", []connectors.Record{
+		{"rows and keys with their schemas after them", "auto debezium-flat", "", []connectors.Record{
 			event(`{"payload":{"id":1},"schema":{"type":"struct","fields":[{"type":"int32","field":"id"}]}}`,
 				`{"payload":{"id":1,"day":20000},"schema":{"type":"struct","fields":[{"type":"int32","field":"id"},{"type":"int32",`+
 					`"name":"io.debezium.time.Date","field":"day"}]}}`)},

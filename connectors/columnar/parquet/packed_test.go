@@ -92,8 +92,8 @@ func TestPlainStrings(t *testing.T) {
 		page = append(binary.LittleEndian.AppendUint32(page, uint32(len(s))), s...)
 		want = append(want, s)
 	}
-	for _, behind := range []int{0, 5, 16, 100} {
-		b := append(make([]byte, 0, len(page)+behind), page...)
+	for _, trailing := range []int{0, 5, 16, 100} {
+		b := append(make([]byte, 0, len(page)+trailing), page...)
 		for _, step := range []int{1, 3, 50, len(want)} {
 			d := values{typ: ByteArray}
 			if err := d.open(Plain, b, len(want), nil); err != nil {

@@ -59,8 +59,8 @@ func TestPrefixedStrings(t *testing.T) {
 	t.Parallel()
 	want := sharingStrings(3000)
 	page := prefixedPage(t, want)
-	for _, behind := range []int{0, 5, 100} {
-		b := append(make([]byte, 0, len(page)+behind), page...)
+	for _, trailing := range []int{0, 5, 100} {
+		b := append(make([]byte, 0, len(page)+trailing), page...)
 		for _, step := range []int{1, 3, 255, 256, 257, len(want)} {
 			d := values{typ: ByteArray}
 			if err := d.open(DeltaBytes, b, len(want), nil); err != nil {

@@ -50,7 +50,7 @@ func decodedSnappy(t testing.TB, src []byte, size int) ([]byte, error) {
 	mem := bytes.Repeat([]byte{0xa5}, size+slack+8)
 	err := decodeSnappy(mem[:size:size+slack], append(make([]byte, 0, len(src)), src...))
 	if !bytes.Equal(mem[size+slack:], bytes.Repeat([]byte{0xa5}, 8)) {
-		t.Fatal("bytes behind the slack were written")
+		t.Fatal("bytes beyond the slack were written")
 	}
 	return mem[:size], err
 }
@@ -81,7 +81,7 @@ func TestSnappy(t *testing.T) {
 func TestSnappyElements(t *testing.T) {
 	for off := 1; off <= 80; off++ {
 		for n := 1; n <= 64; n++ {
-			for _, behind := range []int{0, 1, 30, 100} {
+			for _, trailing := range []int{0, 1, 30, 100} {
 				want := make([]byte, 80, 300)
 				for i := range want {
 					want[i] = byte(i)
@@ -94,16 +94,16 @@ func TestSnappyElements(t *testing.T) {
 				if n >= 4 && n <= 11 {
 					copies = append(copies, []byte{byte(n-4)<<2 | 1, byte(off)})
 				}
-				for i := range behind {
+				for i := range trailing {
 					want = append(want, byte(i))
 				}
 				for _, c := range copies {
 					block := append(bytes.Clone(src), c...)
-					if behind > 0 {
-						block = append(append(block, 60<<2, byte(behind-1)), want[80+n:]...)
+					if trailing > 0 {
+						block = append(append(block, 60<<2, byte(trailing-1)), want[80+n:]...)
 					}
 					if got, err := decodedSnappy(t, block, len(want)); err != nil || !bytes.Equal(got, want) {
-						t.Fatalf("copy %v of %d bytes from %d before, %d behind: differs, %v", c, n, off, behind, err)
+						t.Fatalf("copy %v of %d bytes from %d before, %d after: differs, %v", c, n, off, trailing, err)
 					}
 				}
 			}

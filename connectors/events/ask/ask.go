@@ -57,7 +57,7 @@ func (r *Request) Fits(version int64) bool {
 	return r.Expected == nil || *r.Expected == version || *r.Expected == Existing && version > 0
 }
 
-// Writes reports whether the request is to lead to events.
+// Writes reports whether the request is meant to produce events.
 func (r *Request) Writes() bool {
 	return r.Command != "" || len(r.Events) > 0 || len(r.Together) > 0 || r.Erase
 }
@@ -106,7 +106,7 @@ type Reason string
 
 // The reasons.
 const (
-	Version     Reason = "version"     // the aggregate has another version than was expected
+	Version     Reason = "version"     // the aggregate is not at the expected version
 	Unknown     Reason = "unknown"     // the store, type, command or aggregate does not exist
 	Invalid     Reason = "invalid"     // the request cannot be parsed, or its data does not match the schema
 	Rule        Reason = "rule"        // a rule refuses the command

@@ -140,11 +140,11 @@ func (p *parser) fail(at int, format string, args ...any) error {
 	return Errorf(p.text, at, format, args...)
 }
 
-func (p *parser) want(o, behind string) error {
+func (p *parser) want(o, after string) error {
 	if p.op(o) {
 		return nil
 	}
-	return p.fail(p.peek().at, "%s expected after %s", o, behind)
+	return p.fail(p.peek().at, "%s expected after %s", o, after)
 }
 
 func (p *parser) end() error {
@@ -370,7 +370,7 @@ func (p *parser) ends(s *Select) (err error) {
 	return err
 }
 
-func (p *parser) count(behind string) (int64, error) {
+func (p *parser) count(after string) (int64, error) {
 	t := p.peek()
 	if t.kind == 'o' && (t.text == "?" || t.text == "$") {
 		n, err := p.param()
@@ -383,7 +383,7 @@ func (p *parser) count(behind string) (int64, error) {
 	}
 	n, err := strconv.ParseInt(t.text, 10, 64)
 	if err != nil || n < 0 {
-		return 0, p.fail(t.at, "%s needs an integer", behind)
+		return 0, p.fail(t.at, "%s needs an integer", after)
 	}
 	return n, nil
 }

@@ -81,7 +81,7 @@ func TestFaults(t *testing.T) {
 	}
 	p.SetFor("", Fault{Cut: true})
 	if hears(t, c, time.Second) {
-		t.Fatal("a cut connection goes on")
+		t.Fatal("a cut connection is still open")
 	}
 	if d, err := net.Dial("tcp", p.Addr().String()); err == nil { // or it is reset before the call returns
 		defer d.Close()

@@ -9,7 +9,7 @@
 // events name theirs. Which one counts is decided where all is: by the event that lies at its offset.
 //
 // The name with zeros in the place of the key is a gravestone. It stays, and says for good that the aggregate has no keys: one that comes
-// behind it, by a node that slept, is none, and is deleted by the next owner.
+// after it, by a node that was paused, is invalid, and is deleted by the next owner.
 //
 // # Ring
 //

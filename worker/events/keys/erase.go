@@ -19,7 +19,7 @@ func (r *Ring) Erase(ctx context.Context, aggregate string) error {
 		e, known := r.get(of, events.KeyID{})
 		return known && e.id == events.KeyID{}
 	}
-	if buried() { // an owner who begins is told of many that are; a try before may have left keys behind
+	if buried() { // a new owner sees many that already are; an earlier attempt may have left keys behind
 		return r.sweep(ctx)
 	}
 	if err := r.look(ctx); err != nil { // another owner may have made keys, too

@@ -57,8 +57,8 @@ func PlacesOf(offsets []int64) Places {
 
 var errPlaces = fmt.Errorf("event positions cannot be read: %w", ErrDamaged)
 
-// behind returns the places of older followed by those of p.
-func (p Places) behind(older Places) (Places, error) {
+// appendedTo returns the places of older followed by those of p.
+func (p Places) appendedTo(older Places) (Places, error) {
 	if older.N == 0 || p.N == 0 {
 		if p.N == 0 {
 			return older, nil
@@ -99,7 +99,7 @@ func (e *Entry) over(older *Entry) error {
 		e.Did = Follow(older.Did, e.Did...)
 	}
 	var err error
-	e.Places, err = e.Places.behind(older.Places)
+	e.Places, err = e.Places.appendedTo(older.Places)
 	return err
 }
 

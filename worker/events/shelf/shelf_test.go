@@ -65,7 +65,7 @@ func TestWhatWasSavedIsFound(t *testing.T) {
 			if e.RowAt != Unknown {
 				e.RowAt, e.Row, e.Model = k.version, k.row, "m"
 			}
-			p, err := PlacesOf([]int64{offset}).behind(e.Places)
+			p, err := PlacesOf([]int64{offset}).appendedTo(e.Places)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -108,7 +108,7 @@ func TestWhatWasSavedIsFound(t *testing.T) {
 		}
 		from := 1 + rng.Int64N(k.version)
 		if at, err := set.Places(ctx, key, from, k.version+9); err != nil || !slices.Equal(at, k.at[from-1:]) {
-			t.Fatalf("the events of %s from %d on lie at %v, %v; want %v", key, from, at, err, k.at[from-1:])
+			t.Fatalf("the events of %s from %d on are at %v, %v; want %v", key, from, at, err, k.at[from-1:])
 		}
 	}
 	strangers := 0

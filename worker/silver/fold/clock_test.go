@@ -8,7 +8,7 @@ import (
 )
 
 // A restarted log gets a new epoch. A clock that is set back does not, even if a change from before the step arrives late.
-func TestClockStepIsNoNewLog(t *testing.T) {
+func TestClockStepIsNotANewLog(t *testing.T) {
 	t.Parallel()
 	at := func(file, pos uint64, ts int64, op connectors.Op) *connectors.Change {
 		b := binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, file), pos)

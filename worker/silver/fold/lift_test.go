@@ -25,7 +25,7 @@ func TestLiftedSequence(t *testing.T) {
 		other := prev
 		other.Part, other.Off = PartitionMask, 1<<60
 		if bytes.Compare(s.Append(nil), other.Append(nil)) <= 0 || Compare(back, other) <= 0 {
-			t.Errorf("%+v does not sort behind %+v", s, other)
+			t.Errorf("%+v does not sort after %+v", s, other)
 		}
 	}
 }

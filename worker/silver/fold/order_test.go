@@ -70,6 +70,6 @@ func TestMarkFields(t *testing.T) {
 		}
 	})
 	if _, ok := markFields(strings.Repeat("\x00\x00\x12\x34", 6)); !ok {
-		t.Error("a position of small numbers does not take the quick way")
+		t.Error("a position of small numbers does not take the fast path")
 	}
 }

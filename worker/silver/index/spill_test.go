@@ -394,7 +394,7 @@ func sameOrder(t *rapid.T, small, big *Index, at Entry) {
 	walk := func(x *Index, go_ func(Entry, func(Entry) bool), up bool) (out []Entry) {
 		go_(at, func(e Entry) bool {
 			if n := len(out); n > 0 && out[n-1].cmp(e) != 0 && out[n-1].cmp(e) < 0 != up {
-				t.Fatalf("%+v comes behind %+v", e, out[n-1])
+				t.Fatalf("%+v comes after %+v", e, out[n-1])
 			}
 			out = append(out, e)
 			return true

@@ -95,7 +95,7 @@ func TestImagesComeBack(t *testing.T) {
 
 // A keyless row with a number rescued from a string column, as older releases write it, equals the row that has the number as
 // text. Rescued bytes remain a different value.
-func TestRescuedOfTextsAreTexts(t *testing.T) {
+func TestRescuedStringsStayStrings(t *testing.T) {
 	cols := columns(t)
 	hash := func(v connectors.Value, rescue map[int]string) fold.Hash {
 		img := &fold.Image{Vals: []connectors.Value{connectors.Int(schema.Long, 7), v, connectors.NullValue()}, Rescue: rescue}

@@ -359,7 +359,7 @@ func TestLiftedStampComesBack(t *testing.T) {
 	lifted := fold.Stamp{Off: 8, Epoch: 2, Part: 1<<fold.PartitionBits | 3}.Lift(fold.Stamp{Pos: "pos", Off: 7, Epoch: 2, Part: 3,
 		Exact: true})
 	if !lifted.Lifted || fold.Compare(lifted, before) <= 0 {
-		t.Fatalf("%+v does not lie behind %+v", lifted, before)
+		t.Fatalf("%+v does not sort after %+v", lifted, before)
 	}
 	const golden = "534c555354415445010557000000000000000300000000000000011300000002706f7300000003000000000000000901" +
 		"021300000002706f730000000300000000000000080003000000000000000000000000000000000000000000000000000000"

@@ -44,9 +44,9 @@ func notes(ctx context.Context, b store.Bucket, path string) (asked, ordered boo
 	return asked, ordered, nil
 }
 
-// anewIn returns the folder in which a table is being rebuilt, or "". It starts what AskAnew has requested, so the table must not
+// rebuildFolder returns the folder in which a table is being rebuilt, or "". It starts what AskAnew has requested, so the table must not
 // be open.
-func (t *tableRun) anewIn(ctx context.Context, path string) (folder string, err error) {
+func (t *tableRun) rebuildFolder(ctx context.Context, path string) (folder string, err error) {
 	asked, ordered, err := notes(ctx, t.lake, path)
 	if err != nil || !ordered {
 		return "", err

@@ -10,7 +10,7 @@ import (
 
 // Rows take each other's keys within one transaction. The PostgreSQL connector does not identify the first transaction after a
 // snapshot, whether it was in progress during the snapshot or began later. No row is lost or duplicated.
-func TestKeyShiftBehindSnapshot(t *testing.T) {
+func TestKeyShiftAfterSnapshot(t *testing.T) {
 	t.Parallel()
 	row := func(id int, a string) string { return fmt.Sprintf(`{"id":%d,"a":%q}`, id, a) }
 	for _, scd := range []int{1, 2} {

@@ -70,7 +70,7 @@ func TestRebuildBeside(t *testing.T) {
 		}
 		was := w.tableRows(path)
 		run(extra...)
-		until(t, "the order is done", func() bool {
+		until(t, "the request is done", func() bool {
 			if n := w.tableRows(path); n < was {
 				t.Fatalf("readers find %d rows of %d", n, was)
 			}
@@ -83,7 +83,7 @@ func TestRebuildBeside(t *testing.T) {
 			t.Errorf("%v: columns %v", extra, w.columnsOf(path))
 		}
 		more()
-		until(t, "it goes on", there)
+		until(t, "it continues", there)
 		for info, err := range w.lake.List(ctx, path+"/", "") {
 			if err != nil {
 				t.Fatal(err)
@@ -134,9 +134,9 @@ func TestChangesDuringRebuild(t *testing.T) {
 		t.Fatal(err)
 	}
 	w.c.set(func() { w.c.conns, w.c.mine = conns, own(6, tasks...) })
-	until(t, "the order is done", func() bool { return must(silver.Anew(t.Context(), lake, path)) == "" })
+	until(t, "the request is done", func() bool { return must(silver.Anew(t.Context(), lake, path)) == "" })
 	w.produce(0, 10, 5)
-	until(t, "it goes on", func() bool { return w.tableRows(path) == 15 })
+	until(t, "it continues", func() bool { return w.tableRows(path) == 15 })
 	made, err := delta.Open(t.Context(), lake, path)
 	if err != nil {
 		t.Fatal(err)
@@ -178,7 +178,7 @@ func TestRebuildByTheNextRun(t *testing.T) {
 			t.Fatal(err)
 		}
 		w.produce(0, 10, 10)
-		until(t, "the run goes on", func() bool { return w.tableRows(path) == 20 })
+		until(t, "the run continues", func() bool { return w.tableRows(path) == 20 })
 		made := func() bool {
 			now, err := delta.Open(ctx, w.lake, path)
 			if err != nil {
@@ -200,7 +200,7 @@ func TestRebuildByTheNextRun(t *testing.T) {
 			return err == nil && rows == nil && made()
 		})
 		w.produce(0, 20, 5)
-		until(t, "it goes on", func() bool { return w.tableRows(path) == 25 })
+		until(t, "it continues", func() bool { return w.tableRows(path) == 25 })
 	}
 }
 

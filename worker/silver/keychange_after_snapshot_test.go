@@ -50,7 +50,7 @@ func TestKeyChangeBetweenSnapshotAndItsPosition(t *testing.T) {
 
 // If the key changed more than once, the snapshot has the row only under the last key, as it was when the table was read. The
 // changes that follow do not overwrite it with older values.
-func TestKeysChangeTwiceBehindSnapshot(t *testing.T) {
+func TestKeysChangeTwiceAfterSnapshot(t *testing.T) {
 	t.Parallel()
 	const hole = `"__debezium_unavailable_value"`
 	for _, scd := range []int{1, 2} {
@@ -91,7 +91,7 @@ func TestTransactionUnderWayAtSnapshot(t *testing.T) {
 				read := func(id int, last string) connectors.Change {
 					return w.event("postgresql", "r", `"snapshot":"`+last+`","sequence":"[null,\"200\"]","lsn":200`, fmt.Sprintf(`{"id":%d}`, id), "", fmt.Sprintf(`{"id":%d,"n":0}`, id))[0]
 				}
-				told := func(op string, lsn, id int, after string) connectors.Change {
+				streamed := func(op string, lsn, id int, after string) connectors.Change {
 					before := ""
 					if op == "d" {
 						before = fmt.Sprintf(`{"id":%d}`, id)
@@ -100,8 +100,8 @@ func TestTransactionUnderWayAtSnapshot(t *testing.T) {
 					c.SourceTsNs -= 5e9
 					return c
 				}
-				in := []connectors.Change{read(1, "true"), read(2, "last"), told("u", 180, 1, `{"id":1,"n":1}`), told("d", 190, 2, ""),
-					at(told("c", 195, 3, `{"id":3,"n":1}`), part), told("u", 210, 1, `{"id":1,"n":2}`)}
+				in := []connectors.Change{read(1, "true"), read(2, "last"), streamed("u", 180, 1, `{"id":1,"n":1}`), streamed("d", 190, 2, ""),
+					at(streamed("c", 195, 3, `{"id":3,"n":1}`), part), streamed("u", 210, 1, `{"id":1,"n":2}`)}
 				again := slices.Clone(in[2:]) // the connector stopped before storing its offset
 				for i, c := range again {
 					r := *c.Record
