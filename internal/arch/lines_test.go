@@ -1,9 +1,6 @@
 package arch
 
 import (
-	"go/ast"
-	"go/parser"
-	"go/token"
 	"os"
 	"path/filepath"
 	"strings"
@@ -11,7 +8,7 @@ import (
 	"unicode/utf8"
 )
 
-// maxLineLength is how many characters a line of a hand-written file may have. Text in backquotes may be longer.
+// maxLineLength is how many characters a line of a hand-written file may have.
 const maxLineLength = 140
 
 func TestLinesStayShort(t *testing.T) {
@@ -24,35 +21,10 @@ func TestLinesStayShort(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		var quoted map[int]bool
 		for i, line := range strings.Split(string(text), "\n") {
-			n := utf8.RuneCountInString(line)
-			if n > maxLineLength && quoted == nil {
-				quoted = quotedLines(t, text)
-			}
-			if n > maxLineLength && !quoted[i+1] {
+			if n := utf8.RuneCountInString(line); n > maxLineLength {
 				t.Errorf("%s:%d has %d characters: break it before %d", s.path, i+1, n, maxLineLength)
 			}
 		}
 	}
-}
-
-// quotedLines returns the lines of a source that have text in backquotes.
-func quotedLines(t *testing.T, text []byte) map[int]bool {
-	t.Helper()
-	set := token.NewFileSet()
-	f, err := parser.ParseFile(set, "", text, parser.SkipObjectResolution)
-	if err != nil {
-		t.Fatal(err)
-	}
-	out := map[int]bool{}
-	ast.Inspect(f, func(n ast.Node) bool {
-		if l, ok := n.(*ast.BasicLit); ok && strings.HasPrefix(l.Value, "`") {
-			for i := set.Position(l.Pos()).Line; i <= set.Position(l.End()).Line; i++ {
-				out[i] = true
-			}
-		}
-		return true
-	})
-	return out
 }

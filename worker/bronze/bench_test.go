@@ -27,7 +27,8 @@ func benchRecords(n, size int) kafka.Batch {
 	var b kafka.Batch
 	for i := range n {
 		v := fmt.Sprintf(`{"before":null,"after":{"id":%d,"customer":%d,"status":"paid","total":"12.50","note":"`, i, i%100)
-		tail := fmt.Sprintf(`"},"source":{"version":"3.7","connector":"postgresql","name":"s","ts_ms":%d,"db":"d","sequence":"[\"%d\",\"%d\"]","schema":"public","table":"t","txId":%d,"lsn":%d},"op":"c","ts_ms":%d}`,
+		tail := fmt.Sprintf(`"},"source":{"version":"3.7","connector":"postgresql","name":"s","ts_ms":%d,"db":"d",`+
+			`"sequence":"[\"%d\",\"%d\"]","schema":"public","table":"t","txId":%d,"lsn":%d},"op":"c","ts_ms":%d}`,
 			1790000000000+i, 1000+i, 1001+i, i, 1001+i, 1790000000005+i)
 		v += strings.Repeat("x", max(0, size-len(v)-len(tail)))
 		r := connectors.Record{Topic: "b", Offset: int64(i), TimestampMs: int64(i + 1), Key: fmt.Appendf(nil, `{"id":%d}`, i),

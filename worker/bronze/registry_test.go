@@ -46,7 +46,8 @@ func smallRegistry(t *testing.T, down *atomic.Bool) string {
 			"/schemas/ids/1": `{"schema":"{\"type\":\"record\",\"name\":\"Key\",\"fields\":[{\"name\":\"id\",\"type\":\"long\"}]}"}`,
 			"/schemas/ids/2": `{"schema":"{\"type\":\"record\",\"name\":\"Envelope\",\"fields\":[` +
 				`{\"name\":\"after\",\"type\":[\"null\",{\"type\":\"record\",\"name\":\"Value\",\"fields\":[{\"name\":\"id\",\"type\":\"long\"}]}]},` +
-				`{\"name\":\"source\",\"type\":{\"type\":\"record\",\"name\":\"Source\",\"fields\":[{\"name\":\"connector\",\"type\":\"string\"}]}},{\"name\":\"op\",\"type\":\"string\"}]}"}`,
+				`{\"name\":\"source\",\"type\":{\"type\":\"record\",\"name\":\"Source\",\"fields\":[{\"name\":\"connector\",` +
+				`\"type\":\"string\"}]}},{\"name\":\"op\",\"type\":\"string\"}]}"}`,
 		}[r.URL.Path]
 		switch {
 		case down.Load():
@@ -252,8 +253,10 @@ func TestUnknownSchemaComesBack(t *testing.T) {
 			_, _ = io.WriteString(w, `{"error_code":40403,"message":"Schema not found"}`)
 			return
 		}
-		_, _ = io.WriteString(w, `{"schema":"{\"type\":\"record\",\"name\":\"Envelope\",\"fields\":[{\"name\":\"after\",\"type\":{\"type\":\"record\",\"name\":\"Value\",`+
-			`\"fields\":[{\"name\":\"id\",\"type\":\"long\"}]}},{\"name\":\"source\",\"type\":{\"type\":\"record\",\"name\":\"Source\",\"fields\":[{\"name\":\"connector\",\"type\":\"string\"}]}},`+
+		_, _ = io.WriteString(w, `{"schema":"{\"type\":\"record\",\"name\":\"Envelope\",\"fields\":[{\"name\":\"after\",`+
+			`\"type\":{\"type\":\"record\",\"name\":\"Value\",`+
+			`\"fields\":[{\"name\":\"id\",\"type\":\"long\"}]}},`+
+			`{\"name\":\"source\",\"type\":{\"type\":\"record\",\"name\":\"Source\",\"fields\":[{\"name\":\"connector\",\"type\":\"string\"}]}},`+
 			`{\"name\":\"op\",\"type\":\"string\"}]}"}`)
 	}))
 	t.Cleanup(s.Close)

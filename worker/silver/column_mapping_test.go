@@ -175,10 +175,13 @@ func TestMappedNames(t *testing.T) {
 					t.Fatalf("%q", names)
 				}
 				now := func() []string {
-					return slices.DeleteFunc(canonicalRows(t, x.b, "silver/t"), func(l string) bool { return scd == 2 && !strings.Contains(l, `"__END_AT":null`) })
+					return slices.DeleteFunc(canonicalRows(t, x.b, "silver/t"),
+						func(l string) bool { return scd == 2 && !strings.Contains(l, `"__END_AT":null`) })
 				}()
-				if all := strings.Join(now, "\n"); len(now) != 2 || !strings.Contains(all, `"Value":"UPPER"`) || !strings.Contains(all, `"a b,;{}()=\n\t.d":4,"a_x0020_b":"as it is","id":2`) ||
-					!strings.Contains(all, `"s t":{"IN NER_ac0b9843":-4,"in ner":4}`) || !strings.Contains(all, `"new \t one":6`) || !strings.Contains(all, `"value_1d775834":"lower"`) {
+				if all := strings.Join(now, "\n"); len(now) != 2 || !strings.Contains(all, `"Value":"UPPER"`) ||
+					!strings.Contains(all, `"a b,;{}()=\n\t.d":4,"a_x0020_b":"as it is","id":2`) ||
+					!strings.Contains(all, `"s t":{"IN NER_ac0b9843":-4,"in ner":4}`) || !strings.Contains(all, `"new \t one":6`) ||
+					!strings.Contains(all, `"value_1d775834":"lower"`) {
 					t.Fatal(all)
 				}
 				maintain(t, x)
@@ -221,7 +224,8 @@ func TestNamesOfMembers(t *testing.T) {
 		x.reopen(func(k *config.Sink) { k.SilverCompatibility = compatibility })
 		put(uOp, 3, []string{"x", "a b", "c=d", "X"}, long(4), long(5), long(6), long(3))
 		got := x.rows()
-		for _, part := range map[string][]string{"widest": {`"a_x0020_b":5`, `"c_x003D_d":6`, `"x":4`, `"X_b7b2364b":3`}, "full": {`"a b":5`, `"c=d":6`, `"x":4`, `"X_b7b2364b":3`}}[compatibility] {
+		for _, part := range map[string][]string{"widest": {`"a_x0020_b":5`, `"c_x003D_d":6`, `"x":4`, `"X_b7b2364b":3`},
+			"full": {`"a b":5`, `"c=d":6`, `"x":4`, `"X_b7b2364b":3`}}[compatibility] {
 			if !strings.Contains(got, part) {
 				t.Errorf("%s: %s lacks %s", compatibility, got, part)
 			}
@@ -248,7 +252,8 @@ func TestTheSettingChanges(t *testing.T) {
 	if got := x.files(); !strings.Contains(got, files) {
 		t.Fatalf("files were rewritten: %s, now %s", files, got)
 	}
-	want := []string{`{"a_x0020_b":2,"c d":null,"id":2,"p":"x"}`, `{"a_x0020_b":3,"c d":null,"id":1,"p":"x"}`, `{"a_x0020_b":4,"c d":"new","id":4,"p":"x"}`}
+	want := []string{`{"a_x0020_b":2,"c d":null,"id":2,"p":"x"}`, `{"a_x0020_b":3,"c d":null,"id":1,"p":"x"}`,
+		`{"a_x0020_b":4,"c d":"new","id":4,"p":"x"}`}
 	x.want(want...)
 	if f := x.field("a_x0020_b"); columnar.PhysicalName(&f, columnar.MapName) != "a_x0020_b" {
 		t.Fatalf("%+v", f)
@@ -257,7 +262,8 @@ func TestTheSettingChanges(t *testing.T) {
 	// Switch back: existing columns stay, and new ones follow the table's mapping mode.
 	x.reopen(part)
 	x.merge(rec(uOp, 5, 2, "a b", long(5), "p", text("x"), "c d", text("too"), "e f", long(9)))
-	x.want(`{"a_x0020_b":3,"c d":null,"e f":null,"id":1,"p":"x"}`, `{"a_x0020_b":4,"c d":"new","e f":null,"id":4,"p":"x"}`, `{"a_x0020_b":5,"c d":"too","e f":9,"id":2,"p":"x"}`)
+	x.want(`{"a_x0020_b":3,"c d":null,"e f":null,"id":1,"p":"x"}`, `{"a_x0020_b":4,"c d":"new","e f":null,"id":4,"p":"x"}`,
+		`{"a_x0020_b":5,"c d":"too","e f":9,"id":2,"p":"x"}`)
 	// Widening a type now rewrites the files again, this time with column mapping.
 	x.merge(rec(uOp, 6, 2, "a b", connectors.Float(1.5), "p", text("x"), "c d", text("too"), "e f", long(9)))
 	if x.field("a_x0020_b").Metadata["delta.typeChanges"] != nil || !x.has(`"a_x0020_b":1.5`, `"e f":9`) {
@@ -303,8 +309,10 @@ func TestColumnsChangedByHand(t *testing.T) {
 						}
 					}
 					slices.Sort(now)
-					want := []string{`{"key":1,"n":11,"part":1,"renamed":"one","renamed_0960bb0f":null,"v":null}`, `{"key":2,"n":22,"part":2,"renamed":"two","renamed_0960bb0f":null,"v":null}`,
-						`{"key":3,"n":3,"part":1,"renamed":"three","renamed_0960bb0f":null,"v":null}`, `{"key":4,"n":4,"part":2,"renamed":"four","renamed_0960bb0f":5,"v":"now a text"}`}
+					want := []string{`{"key":1,"n":11,"part":1,"renamed":"one","renamed_0960bb0f":null,"v":null}`,
+						`{"key":2,"n":22,"part":2,"renamed":"two","renamed_0960bb0f":null,"v":null}`,
+						`{"key":3,"n":3,"part":1,"renamed":"three","renamed_0960bb0f":null,"v":null}`,
+						`{"key":4,"n":4,"part":2,"renamed":"four","renamed_0960bb0f":5,"v":"now a text"}`}
 					if !slices.Equal(now, want) {
 						t.Fatalf("got\n%s\nwant\n%s", strings.Join(now, "\n"), strings.Join(want, "\n"))
 					}
@@ -355,7 +363,8 @@ func TestColumnsThatAreNeeded(t *testing.T) {
 		t.Fatal(err)
 	}
 	x.alter(drop("id"))
-	if _, err := x.mergeVersion(2, rec(cOp, 3, 3, "a", long(3))); !errors.Is(err, silver.ErrColumns) || !strings.Contains(err.Error(), `"id"`) {
+	if _, err := x.mergeVersion(2, rec(cOp, 3, 3, "a", long(3))); !errors.Is(err, silver.ErrColumns) ||
+		!strings.Contains(err.Error(), `"id"`) {
 		t.Fatal(err)
 	}
 }
@@ -405,20 +414,24 @@ func TestNestedTypesGrow(t *testing.T) {
 	}{
 		{"member", st(of(schema.Integer), of(schema.String)), st(of(schema.Long), of(schema.String)), nest(schema.Struct, small(-7), text("x")),
 			nest(schema.Struct, long(1<<40), text("y")), true,
-			map[string]string{"v/a": `[{"fromType":"integer","toType":"long"}]`}, []string{`{"id":1,"v":{"a":-7,"b c":"x"}}`, `{"id":2,"v":{"a":1099511627776,"b c":"y"}}`}},
+			map[string]string{"v/a": `[{"fromType":"integer","toType":"long"}]`},
+			[]string{`{"id":1,"v":{"a":-7,"b c":"x"}}`, `{"id":2,"v":{"a":1099511627776,"b c":"y"}}`}},
 		{"element", schema.ArrayOf(of(schema.Integer)), schema.ArrayOf(of(schema.Long)), nest(schema.Array, small(1), small(2)),
 			nest(schema.Array, long(1<<40)), true,
-			map[string]string{"v": `[{"fromType":"integer","toType":"long","fieldPath":"element"}]`}, []string{`{"id":1,"v":[1,2]}`, `{"id":2,"v":[1099511627776]}`}},
+			map[string]string{"v": `[{"fromType":"integer","toType":"long","fieldPath":"element"}]`},
+			[]string{`{"id":1,"v":[1,2]}`, `{"id":2,"v":[1099511627776]}`}},
 		{"value of elements", schema.ArrayOf(schema.MapOf(of(schema.String), of(schema.Float))),
 			schema.ArrayOf(schema.MapOf(of(schema.String), of(schema.Double))),
 			nest(schema.Array, nest(schema.Map, text("k"), connectors.Float(0.5))),
 			nest(schema.Array, nest(schema.Map, text("k"), connectors.Float(1e300))), true,
-			map[string]string{"v": `[{"fromType":"float","toType":"double","fieldPath":"element.value"}]`}, []string{`{"id":1,"v":[[["k",0.5]]]}`, `{"id":2,"v":[[["k",1e+300]]]}`}},
+			map[string]string{"v": `[{"fromType":"float","toType":"double","fieldPath":"element.value"}]`},
+			[]string{`{"id":1,"v":[[["k",0.5]]]}`, `{"id":2,"v":[[["k",1e+300]]]}`}},
 		{"member of elements, and a new one", schema.ArrayOf(st(of(schema.Integer), schema.DecimalOf(4, 1))),
 			schema.ArrayOf(schema.StructOf(field("a", of(schema.Long)), field("b c", schema.DecimalOf(8, 2)), field("new", of(schema.Long)))),
 			nest(schema.Array, nest(schema.Struct, small(1), connectors.Dec("\x0f", 1))),
 			nest(schema.Array, nest(schema.Struct, long(1<<40), connectors.Dec("\x7f", 2), long(3))), true,
-			map[string]string{"v": "", "v/a": `[{"fromType":"integer","toType":"long"}]`, "v/b c": `[{"fromType":"decimal(4,1)","toType":"decimal(8,2)"}]`},
+			map[string]string{"v": "", "v/a": `[{"fromType":"integer","toType":"long"}]`,
+				"v/b c": `[{"fromType":"decimal(4,1)","toType":"decimal(8,2)"}]`},
 			[]string{`{"id":1,"v":[{"a":1,"b c":"1.50","new":null}]}`, `{"id":2,"v":[{"a":1099511627776,"b c":"1.27","new":3}]}`}},
 		{"long to double", st(of(schema.Long), of(schema.String)), st(of(schema.Double), of(schema.String)),
 			nest(schema.Struct, long(7), text("x")), nest(schema.Struct, connectors.Float(1.5), text("y")), false,

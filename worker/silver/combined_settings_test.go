@@ -48,7 +48,8 @@ func TestSettingsTogether(t *testing.T) {
 		if id != "" {
 			key = `{"id":` + id + `}`
 		}
-		return key + "|" + fmt.Sprintf(`{"before":%s,"after":%s,"source":{"connector":"mysql","name":"s","db":"d","table":"t","ts_ms":%d,"snapshot":"%s","server_id":1,"file":"b.000001","pos":%d,"row":0},"op":"%s","ts_ms":1}`,
+		return key + "|" + fmt.Sprintf(`{"before":%s,"after":%s,"source":{"connector":"mysql","name":"s","db":"d","table":"t","ts_ms":%d,`+
+			`"snapshot":"%s","server_id":1,"file":"b.000001","pos":%d,"row":0},"op":"%s","ts_ms":1}`,
 			before, after, 1773480413000+pos, snapshot, pos, op)
 	}
 	load := func(op, minute, pos string, data string) string {
@@ -56,7 +57,8 @@ func TestSettingsTogether(t *testing.T) {
 		if pos != "" {
 			at = `,"commit-timestamp":"2026-03-14T09:0` + minute + `:00.000000Z","stream-position":"mysql-bin.000001:` + pos + `:0"`
 		}
-		return `|{"data":` + data + `,"metadata":{"timestamp":"2026-03-14T09:0` + minute + `:00.000000Z","record-type":"data","operation":"` + op + `","schema-name":"s","table-name":"t"` + at + `}}`
+		return `|{"data":` + data + `,"metadata":{"timestamp":"2026-03-14T09:0` + minute + `:00.000000Z","record-type":"data","operation":"` +
+			op + `","schema-name":"s","table-name":"t"` + at + `}}`
 	}
 	for name, c := range map[string]struct {
 		set    string

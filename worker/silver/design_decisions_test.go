@@ -203,20 +203,24 @@ func TestDecisions(t *testing.T) {
 		"documents-of-mongodb": func(t *testing.T) {
 			x, w := newBench(t, nil), newWire(t)
 			x.merge(w.event("mongodb", "c", `"snapshot":"false","collection":"t","ord":1`, `{"id":"{\"$oid\": \"596e275826f08b2730779e1f\"}"}`, "",
-				`"{\"_id\": {\"$oid\": \"596e275826f08b2730779e1f\"}, \"n\": {\"$numberLong\": \"5\"}, \"sub\": {\"at\": {\"$date\": 1773480413123}, \"k\": {\"$numberInt\": \"1\"}}}"`)...)
+				`"{\"_id\": {\"$oid\": \"596e275826f08b2730779e1f\"}, \"n\": {\"$numberLong\": \"5\"}, \"sub\": {\"at\": {\"$date\": `+
+					`1773480413123}, \"k\": {\"$numberInt\": \"1\"}}}"`)...)
 			if got := x.column(`"596e275826f08b2730779e1f"`, "n"); got != "5" {
 				t.Errorf("n is %s: %s", got, x.rows())
 			}
-			if got := x.column(`"596e275826f08b2730779e1f"`, "sub"); got != `"{\"at\": {\"$date\": \"2026-03-14T09:26:53.123Z\"}, \"k\": 1}"` && got != `"{\"at\":{\"$date\":\"2026-03-14T09:26:53.123Z\"},\"k\":1}"` {
+			if got := x.column(`"596e275826f08b2730779e1f"`, "sub"); got != `"{\"at\": {\"$date\": \"2026-03-14T09:26:53.123Z\"}, \"k\": 1}"` &&
+				got != `"{\"at\":{\"$date\":\"2026-03-14T09:26:53.123Z\"},\"k\":1}"` {
 				t.Errorf("sub is %s, want relaxed extended JSON", got)
 			}
 		},
 		"documents-of-mongodb-as-columns": func(t *testing.T) {
 			for doc, want := range map[string]string{
-				`{"_id": 1, "a": {"b": {"$numberLong": "5"}, "c": {"d": {"$date": 1773480413123}, "e": []}}, "n": {}}`: `{"a_b":5,"a_c_d":"2026-03-14T09:26:53.123000Z","a_c_e":"[]","n":"{}"}`,
+				`{"_id": 1, "a": {"b": {"$numberLong": "5"}, "c": {"d": {"$date": 1773480413123}, "e": []}}, "n": {}}`: `{"a_b":5,` +
+					`"a_c_d":"2026-03-14T09:26:53.123000Z","a_c_e":"[]","n":"{}"}`,
 				`{"_id": 1, "a": {"b": 1}, "a_b": 2}`: `{"a":"{\"b\":1}","a_b":2}`,
 				`{"_id": {"x": 1}, "a": 1}`:           `{"a":1}`,
-				`{"_id": 1, "a": {"b c": {"$oid": "596e275826f08b2730779e1f"}}, "l": [{"x": 1}]}`: `{"a_b_x0020_c":"596e275826f08b2730779e1f","l":"[{\"x\":1}]"}`,
+				`{"_id": 1, "a": {"b c": {"$oid": "596e275826f08b2730779e1f"}}, "l": [{"x": 1}]}`: `{"a_b_x0020_c":"596e275826f08b2730779e1f",` +
+					`"l":"[{\"x\":1}]"}`,
 			} {
 				x, w := newBench(t, nil), newWire(t)
 				var err error
@@ -232,9 +236,12 @@ func TestDecisions(t *testing.T) {
 			}
 		},
 		"columns-that-dms-leaves-out": func(t *testing.T) {
-			const load = `{"data":{"id":1,"a":"x","b":"y"},"metadata":{"timestamp":"2026-03-14T09:26:53Z","record-type":"data","operation":"load","partition-key-type":"primary-key","schema-name":"s","table-name":"t"}}`
-			const update = `{"data":{"id":1,"a":"z"},"metadata":{"timestamp":"2026-03-14T09:26:54Z","record-type":"data","operation":"update","partition-key-type":"primary-key","schema-name":"s","table-name":"t"}}`
-			for absent, want := range map[string]string{"": `{"a":"z","b":null,"id":1}`, "null": `{"a":"z","b":null,"id":1}`, "unchanged": `{"a":"z","b":"y","id":1}`} {
+			const load = `{"data":{"id":1,"a":"x","b":"y"},"metadata":{"timestamp":"2026-03-14T09:26:53Z","record-type":"data",` +
+				`"operation":"load","partition-key-type":"primary-key","schema-name":"s","table-name":"t"}}`
+			const update = `{"data":{"id":1,"a":"z"},"metadata":{"timestamp":"2026-03-14T09:26:54Z","record-type":"data","operation":"update",` +
+				`"partition-key-type":"primary-key","schema-name":"s","table-name":"t"}}`
+			for absent, want := range map[string]string{"": `{"a":"z","b":null,"id":1}`, "null": `{"a":"z","b":null,"id":1}`,
+				"unchanged": `{"a":"z","b":"y","id":1}`} {
 				x := newBench(t, func(k *config.Sink) { k.Format, k.CDCAbsent, k.SilverKeys = "dms", absent, []string{"id"} })
 				x.merge(decoded(t, "dms", absent, 1, "", load)...)
 				x.merge(decoded(t, "dms", absent, 2, "", update)...)
@@ -253,7 +260,8 @@ func TestDecisions(t *testing.T) {
 				if pos > 0 {
 					at = fmt.Sprintf(`,"commit-timestamp":%q,"stream-position":"mysql-bin.000001:%d:0"`, when, pos)
 				}
-				return fmt.Sprintf(`{"data":{"id":%s,"a":%q},"metadata":{"timestamp":%q,"record-type":"data","operation":%q,"schema-name":"s","table-name":"t"%s}}`, id, a, when, op, at)
+				return fmt.Sprintf(`{"data":{"id":%s,"a":%q},"metadata":{"timestamp":%q,"record-type":"data","operation":%q,"schema-name":"s",`+
+					`"table-name":"t"%s}}`, id, a, when, op, at)
 			}
 			for _, scd := range []int{1, 2} {
 				for _, every := range []int{1, 2, 100} { // records per merge, each merge by a new owner
@@ -281,9 +289,12 @@ func TestDecisions(t *testing.T) {
 			}
 		},
 		"columns-that-goldengate-leaves-out": func(t *testing.T) {
-			const insert = `{"table":"S.T","op_type":"I","op_ts":"2026-03-14 09:26:53.000000","pos":"00000000000000000001","primary_keys":["id"],"after":{"id":1,"a":"x","b":"y"}}`
-			const update = `{"table":"S.T","op_type":"U","op_ts":"2026-03-14 09:26:54.000000","pos":"00000000000000000002","primary_keys":["id"],"before":{"id":1},"after":{"id":1,"a":"z"}}`
-			for absent, want := range map[string]string{"": `{"a":"z","b":"y","id":1}`, "unchanged": `{"a":"z","b":"y","id":1}`, "null": `{"a":"z","b":null,"id":1}`} {
+			const insert = `{"table":"S.T","op_type":"I","op_ts":"2026-03-14 09:26:53.000000","pos":"00000000000000000001",` +
+				`"primary_keys":["id"],"after":{"id":1,"a":"x","b":"y"}}`
+			const update = `{"table":"S.T","op_type":"U","op_ts":"2026-03-14 09:26:54.000000","pos":"00000000000000000002",` +
+				`"primary_keys":["id"],"before":{"id":1},"after":{"id":1,"a":"z"}}`
+			for absent, want := range map[string]string{"": `{"a":"z","b":"y","id":1}`, "unchanged": `{"a":"z","b":"y","id":1}`,
+				"null": `{"a":"z","b":null,"id":1}`} {
 				x := newBench(t, func(k *config.Sink) { k.Format, k.CDCAbsent = "goldengate", absent })
 				x.merge(decoded(t, "goldengate", absent, 1, "", insert)...)
 				x.merge(decoded(t, "goldengate", absent, 2, "", update)...)

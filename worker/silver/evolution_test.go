@@ -48,19 +48,24 @@ func TestEvolutionCells(t *testing.T) {
 		rows    []string // rows 1 and 2, with rescued values after ~
 		letters string   // part of the reason for rows 1 and 2
 	}{
-		{"add", "", "id long, a integer, b string, n string", []string{`{"a":10,"b":"y","id":1,"n":"new"}`, `{"a":20,"b":"y","id":2,"n":"new"}`, `{"a":3,"b":"z","id":3,"n":null}`, `{"a":4,"b":"z","id":4,"n":null}`}, ""},
+		{"add", "", "id long, a integer, b string, n string", []string{`{"a":10,"b":"y","id":1,"n":"new"}`, `{"a":20,"b":"y","id":2,"n":"new"}`,
+			`{"a":3,"b":"z","id":3,"n":null}`, `{"a":4,"b":"z","id":4,"n":null}`}, ""},
 		{"add", "add=ignore", "id long, a integer, b string", []string{`{"a":10,"b":"y","id":1}`, `{"a":20,"b":"y","id":2}`, three, four}, ""},
 		{"add", "add=reject", "id long, a integer, b string", []string{was, three, four}, `column "n" is new`},
-		{"widen", "", "id long, a long, b string", []string{`{"a":1099511627776,"b":"y","id":1}`, `{"a":2199023255552,"b":"y","id":2}`, three, four}, ""},
-		{"widen", "widen=ignore", "id long, a integer, b string", []string{`{"a":null,"b":"y","id":1}~{"a":1099511627776}`, `{"a":null,"b":"y","id":2}~{"a":2199023255552}`, three, four}, ""},
+		{"widen", "", "id long, a long, b string",
+			[]string{`{"a":1099511627776,"b":"y","id":1}`, `{"a":2199023255552,"b":"y","id":2}`, three, four}, ""},
+		{"widen", "widen=ignore", "id long, a integer, b string",
+			[]string{`{"a":null,"b":"y","id":1}~{"a":1099511627776}`, `{"a":null,"b":"y","id":2}~{"a":2199023255552}`, three, four}, ""},
 		{"widen", "widen=reject", "id long, a integer, b string", []string{was, three, four}, `column "a" grows from integer to long`},
 		{"fits", "", "id long, a long, b string", []string{`{"a":10,"b":"y","id":1}`, `{"a":20,"b":"y","id":2}`, three, four}, ""},
 		{"fits", "widen=ignore", "id long, a integer, b string", []string{`{"a":10,"b":"y","id":1}`, `{"a":20,"b":"y","id":2}`, three, four}, ""},
 		{"drop", "", "id long, a integer, b string", []string{`{"a":10,"b":null,"id":1}`, `{"a":20,"b":null,"id":2}`, three, four}, ""},
 		{"drop", "drop=ignore", "id long, a integer, b string", []string{`{"a":10,"b":"x","id":1}`, `{"a":20,"b":null,"id":2}`, three, four}, ""},
 		{"drop", "drop=reject", "id long, a integer, b string", []string{was, three, four}, `column "b" is missing`},
-		{"rename", "", "id long, a integer, b string, b2 string", []string{`{"a":10,"b":null,"b2":"y","id":1}`, `{"a":20,"b":null,"b2":"y","id":2}`, `{"a":3,"b":"z","b2":null,"id":3}`, `{"a":4,"b":"z","b2":null,"id":4}`}, ""},
-		{"rename", "add=ignore,drop=ignore", "id long, a integer, b string", []string{`{"a":10,"b":"x","id":1}`, `{"a":20,"b":null,"id":2}`, three, four}, ""},
+		{"rename", "", "id long, a integer, b string, b2 string", []string{`{"a":10,"b":null,"b2":"y","id":1}`,
+			`{"a":20,"b":null,"b2":"y","id":2}`, `{"a":3,"b":"z","b2":null,"id":3}`, `{"a":4,"b":"z","b2":null,"id":4}`}, ""},
+		{"rename", "add=ignore,drop=ignore", "id long, a integer, b string",
+			[]string{`{"a":10,"b":"x","id":1}`, `{"a":20,"b":null,"id":2}`, three, four}, ""},
 		{"rename", "add=reject,drop=reject", "id long, a integer, b string", []string{was, three, four}, `column "b2" is new`},
 		{"rename", "drop=reject", "id long, a integer, b string", []string{was, three, four}, `column "b" is missing`},
 		{"rename", "add=reject", "id long, a integer, b string", []string{was, three, four}, `column "b2" is new`},
@@ -274,7 +279,8 @@ func TestUnsignedNumbersWithoutSchema(t *testing.T) {
 	for _, ids := range [][2]string{{"7", "18446744073709551615"}, {"18446744073709551615", "7"}} {
 		x := newBench(t, func(k *config.Sink) { k.Format = "maxwell" })
 		for i, id := range append(ids[:], ids[0]) {
-			x.merge(decoded(t, "maxwell", "", int64(i+1), "", fmt.Sprintf(`{"database":"d","table":"t","type":"insert","ts":1773480413,"primary_key_columns":["id"],"data":{"id":%s,"n":%s,"i":%d}}`, id, id, i))...)
+			x.merge(decoded(t, "maxwell", "", int64(i+1), "", fmt.Sprintf(`{"database":"d","table":"t","type":"insert","ts":1773480413,`+
+				`"primary_key_columns":["id"],"data":{"id":%s,"n":%s,"i":%d}}`, id, id, i))...)
 		}
 		x.want(`{"i":1,"id":"`+ids[1]+`","n":"`+ids[1]+`"}`, `{"i":2,"id":"`+ids[0]+`","n":"`+ids[0]+`"}`)
 	}

@@ -66,7 +66,8 @@ func TestDuplicatesOfAHistory(t *testing.T) {
 		}
 		x.merge(rec(cOp, 9, 9, "a", text("z")))
 		x.merge(rec(cOp, 10, 10, "a", text("z")))
-		x.wantVersions(`{"a":"gone","id":3} 00:06-00:07`, `{"a":"new","id":1} 00:05-`, `{"a":"old","id":1} 00:01-00:05`, `{"a":"soon","id":3} 00:07-00:08`, `{"a":"y","id":2} 00:02-`, `{"a":"z","id":10} 00:10-`, `{"a":"z","id":9} 00:09-`)
+		x.wantVersions(`{"a":"gone","id":3} 00:06-00:07`, `{"a":"new","id":1} 00:05-`, `{"a":"old","id":1} 00:01-00:05`,
+			`{"a":"soon","id":3} 00:07-00:08`, `{"a":"y","id":2} 00:02-`, `{"a":"z","id":10} 00:10-`, `{"a":"z","id":9} 00:09-`)
 	}
 }
 
@@ -209,9 +210,11 @@ func TestOldVersionsAreDeletedByHand(t *testing.T) {
 		next connectors.Change
 		want []string
 	}{
-		"offsets only":  {offsets, rec(uOp, 4, 1, "a", long(4), "big", un, "p", text("y")), []string{`{"a":3,"big":"large","id":1,"p":"y"} 00:03-00:04`, `{"a":4,"big":"large","id":1,"p":"y"} 00:04-`}},
-		"a repeat":      {same, second, []string{`{"a":3,"big":"large","id":1,"p":"y"} 00:03-`}},
-		"a late change": {same, rec(uOp, 2, 1, "a", long(2), "big", un, "p", text("y")), []string{`{"a":2,"big":"large","id":1,"p":"y"} 00:02-00:03`, `{"a":3,"big":"large","id":1,"p":"y"} 00:03-`}},
+		"offsets only": {offsets, rec(uOp, 4, 1, "a", long(4), "big", un, "p", text("y")),
+			[]string{`{"a":3,"big":"large","id":1,"p":"y"} 00:03-00:04`, `{"a":4,"big":"large","id":1,"p":"y"} 00:04-`}},
+		"a repeat": {same, second, []string{`{"a":3,"big":"large","id":1,"p":"y"} 00:03-`}},
+		"a late change": {same, rec(uOp, 2, 1, "a", long(2), "big", un, "p", text("y")),
+			[]string{`{"a":2,"big":"large","id":1,"p":"y"} 00:02-00:03`, `{"a":3,"big":"large","id":1,"p":"y"} 00:03-`}},
 	} {
 		for _, reopen := range []bool{false, true} {
 			t.Run(name, func(t *testing.T) {

@@ -30,7 +30,8 @@ func TestCompressedKeyChanges(t *testing.T) {
 		if format == "generic" {
 			make = generic.Format().New
 		}
-		d, err := make(cdc.Options{Config: map[string]string{generic.MappingKey: `{"op":{"path":"op_type","map":{"I":"insert","U":"update","D":"delete"}},"table":{"path":"table"},
+		d, err := make(cdc.Options{Config: map[string]string{generic.MappingKey: `{"op":{"path":"op_type","map":{"I":"insert","U":"update",` +
+			`"D":"delete"}},"table":{"path":"table"},
 			"key":{"columns":["id"]},"before":"before","after":"after","order":[{"path":"pos","type":"uint"}]}`}})
 		if err != nil {
 			t.Fatal(err)

@@ -75,7 +75,8 @@ func TestTruncateEndsVersions(t *testing.T) {
 		x.merge(ev(12, 12))
 		x.merge(truncateAt(10), ev(11, 1), ev(13, 13))
 		x.merge(ev(6, 6))
-		want := []string{`{"a":1,"id":1} 00:01-00:10`, `{"a":11,"id":1} 00:11-`, `{"a":12,"id":12} 00:12-`, `{"a":13,"id":13} 00:13-`, `{"a":2,"id":2} 00:02-00:10`,
+		want := []string{`{"a":1,"id":1} 00:01-00:10`, `{"a":11,"id":1} 00:11-`, `{"a":12,"id":12} 00:12-`, `{"a":13,"id":13} 00:13-`,
+			`{"a":2,"id":2} 00:02-00:10`,
 			`{"a":3,"id":3} 00:03-00:10`, `{"a":4,"id":4} 00:04-00:10`, `{"a":5,"id":5} 00:05-00:10`, `{"a":6,"id":6} 00:06-00:10`}
 		x.wantVersions(want...)
 		x.reopen(asHistory)
@@ -92,7 +93,8 @@ func TestHistoryColumnsFollow(t *testing.T) {
 		x.merge(rec(cOp, 1, 1, "a", long(1)), rec(cOp, 2, 2, "a", long(2)))
 		x.merge(rec(uOp, 3, 1, "a", connectors.Float(1.5), "b", text("new")))
 		x.merge(rec(uOp, 4, 2, "a", text("no number"), "b", text("q")))
-		x.wantVersions(`{"a":1,"b":null,"id":1} 00:01-00:03`, `{"a":1.5,"b":"new","id":1} 00:03-`, `{"a":2,"b":null,"id":2} 00:02-00:04`, `{"a":null,"b":"q","id":2} 00:04-`)
+		x.wantVersions(`{"a":1,"b":null,"id":1} 00:01-00:03`, `{"a":1.5,"b":"new","id":1} 00:03-`, `{"a":2,"b":null,"id":2} 00:02-00:04`,
+			`{"a":null,"b":"q","id":2} 00:04-`)
 	}
 }
 
@@ -144,7 +146,8 @@ func TestSnapshotEndsVersions(t *testing.T) {
 		events := []connectors.Change{ev(cOp, 1, 1), ev(cOp, 2, 2), ev(uOp, 3, 1), ev(cOp, 4, 4), ev(cOp, 5, 5), ev(cOp, 12, 1),
 			ev(dOp, 13, 4), ev(cOp, 14, 4),
 			read(2, connectors.SnapshotTrue), read(3, connectors.SnapshotLast)}
-		want := []string{`{"a":1,"id":1} 00:01-00:03`, `{"a":10,"id":2} 00:10-`, `{"a":10,"id":3} 00:10-`, `{"a":12,"id":1} 00:12-`, `{"a":14,"id":4} 00:14-`,
+		want := []string{`{"a":1,"id":1} 00:01-00:03`, `{"a":10,"id":2} 00:10-`, `{"a":10,"id":3} 00:10-`, `{"a":12,"id":1} 00:12-`,
+			`{"a":14,"id":4} 00:14-`,
 			`{"a":2,"id":2} 00:02-00:10`, `{"a":3,"id":1} 00:03-00:10`, `{"a":4,"id":4} 00:04-00:10`, `{"a":5,"id":5} 00:05-00:10`}
 		if connector == "postgresql" {
 			c := ev(cOp, 6, 6)
@@ -178,7 +181,8 @@ func TestVersionsNeverOverlap(t *testing.T) {
 		for _, i := range rand.New(rand.NewPCG(seed, 1)).Perm(len(events)) {
 			x.merge(events[i])
 		}
-		x.wantVersions(`{"a":1,"id":1} 00:01-00:06`, `{"a":12,"id":1} 00:12-`, `{"a":5,"id":1} 00:09-00:06`, `{"a":6,"id":1} 00:06-00:07`, `{"a":8,"id":1} 00:08-00:12`)
+		x.wantVersions(`{"a":1,"id":1} 00:01-00:06`, `{"a":12,"id":1} 00:12-`, `{"a":5,"id":1} 00:09-00:06`, `{"a":6,"id":1} 00:06-00:07`,
+			`{"a":8,"id":1} 00:08-00:12`)
 	}
 }
 

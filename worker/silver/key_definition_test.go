@@ -27,7 +27,8 @@ func TestKeyDefinitionChanges(t *testing.T) {
 			} else if oldKey {
 				key = `{"id":` + string((after + before)[len(`{"id":`)]) + `}`
 			}
-			return w.event("mysql", op, fmt.Sprintf(`"snapshot":"false","server_id":1,"file":"bin.000001","pos":%d,"row":0`, pos), key, before, after)
+			return w.event("mysql", op, fmt.Sprintf(`"snapshot":"false","server_id":1,"file":"bin.000001","pos":%d,"row":0`, pos), key, before,
+				after)
 		}
 		events := [][]connectors.Change{
 			event("c", 10, true, "", `{"id":1,"a":"x","b":2,"v":1}`),
@@ -93,7 +94,8 @@ func TestKeyDeadLettersNameTheFix(t *testing.T) {
 			w, pos := newWire(t), 10
 			event := func(op, key, before, after string) []connectors.Change {
 				pos++
-				return w.event("mysql", op, fmt.Sprintf(`"snapshot":"false","server_id":1,"file":"bin.000001","pos":%d,"row":0`, pos), key, before, after)
+				return w.event("mysql", op, fmt.Sprintf(`"snapshot":"false","server_id":1,"file":"bin.000001","pos":%d,"row":0`, pos), key, before,
+					after)
 			}
 			events := [][]connectors.Change{
 				event("c", `{"id":1}`, "", `{"id":1,"v":1}`),

@@ -32,7 +32,8 @@ func TestKeyChangeBetweenSnapshotAndItsPosition(t *testing.T) {
 						if other {
 							put(1, w.pg("c", 51, 51, 2, `{"id":2,"big":"another"}`))
 						}
-						put(1, w.event("postgresql", "r", `"snapshot":"last","sequence":"[\"200\",\"200\"]","lsn":200`, `{"id":2}`, "", `{"id":2,"big":"large"}`))
+						put(1, w.event("postgresql", "r", `"snapshot":"last","sequence":"[\"200\",\"200\"]","lsn":200`, `{"id":2}`, "",
+							`{"id":2,"big":"large"}`))
 						if other {
 							put(1, w.pg("d", 240, 230, 2, ""))
 						}
@@ -62,7 +63,8 @@ func TestKeysChangeTwiceAfterSnapshot(t *testing.T) {
 				if known {
 					in = w.pg("c", 50, 50, 21, `{"id":21,"n":1,"big":"old"}`)
 				}
-				in = append(in, w.event("postgresql", "r", `"snapshot":"last","sequence":"[null,\"200\"]","lsn":200`, `{"id":24}`, "", `{"id":24,"n":3,"big":"large"}`)...)
+				in = append(in, w.event("postgresql", "r", `"snapshot":"last","sequence":"[null,\"200\"]","lsn":200`, `{"id":24}`, "",
+					`{"id":24,"n":3,"big":"large"}`)...)
 				in = append(in, w.pg("u", 210, 220, 21, `{"id":21,"n":2,"big":`+hole+`}`)...)
 				in = append(in, w.pg("d", 230, 240, 21, "", "__debezium.newkey", `{"id":23}`)...)
 				in = append(in, w.pg("c", 230, 240, 23, `{"id":23,"n":2,"big":`+hole+`}`, "__debezium.oldkey", `{"id":21}`)...)
@@ -89,14 +91,16 @@ func TestTransactionUnderWayAtSnapshot(t *testing.T) {
 				set := func(c *config.Sink) { c.SilverSCDType = scd }
 				x, w := newBench(t, set), newWire(t)
 				read := func(id int, last string) connectors.Change {
-					return w.event("postgresql", "r", `"snapshot":"`+last+`","sequence":"[null,\"200\"]","lsn":200`, fmt.Sprintf(`{"id":%d}`, id), "", fmt.Sprintf(`{"id":%d,"n":0}`, id))[0]
+					return w.event("postgresql", "r", `"snapshot":"`+last+`","sequence":"[null,\"200\"]","lsn":200`, fmt.Sprintf(`{"id":%d}`, id), "",
+						fmt.Sprintf(`{"id":%d,"n":0}`, id))[0]
 				}
 				streamed := func(op string, lsn, id int, after string) connectors.Change {
 					before := ""
 					if op == "d" {
 						before = fmt.Sprintf(`{"id":%d}`, id)
 					}
-					c := w.event("postgresql", op, fmt.Sprintf(`"snapshot":"false","sequence":"[null,\"%d\"]","lsn":%d`, lsn, lsn), fmt.Sprintf(`{"id":%d}`, id), before, after)[0]
+					c := w.event("postgresql", op, fmt.Sprintf(`"snapshot":"false","sequence":"[null,\"%d\"]","lsn":%d`, lsn, lsn),
+						fmt.Sprintf(`{"id":%d}`, id), before, after)[0]
 					c.SourceTsNs -= 5e9
 					return c
 				}

@@ -70,7 +70,8 @@ func TestSwappedKeysKeepTheirLargeValues(t *testing.T) {
 			for id, last := range []string{1: "first", 2: "last"} {
 				if last != "" {
 					source := `"snapshot":"` + last + `","sequence":"[null,\"210\"]","lsn":210`
-					in = append(in, w.event("postgresql", "r", source, fmt.Sprintf(`{"id":%d}`, id), "", fmt.Sprintf(`{"id":%d,"big":"of %d"}`, id, id))...)
+					in = append(in,
+						w.event("postgresql", "r", source, fmt.Sprintf(`{"id":%d}`, id), "", fmt.Sprintf(`{"id":%d,"big":"of %d"}`, id, id))...)
 				}
 			}
 			lsn := 400

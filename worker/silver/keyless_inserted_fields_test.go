@@ -29,9 +29,11 @@ func TestInsertedFieldsDoNotIdentifyRows(t *testing.T) {
 		}
 		x, w := newBench(t, set), newWire(t)
 		event := func(op, before, after string) connectors.Change {
-			return w.event("mysql", op, fmt.Sprintf(`"snapshot":"false","server_id":1,"file":"bin.000001","row":0,"pos":%d`, w.off+10), "", before, after)[0]
+			return w.event("mysql", op, fmt.Sprintf(`"snapshot":"false","server_id":1,"file":"bin.000001","row":0,"pos":%d`, w.off+10), "", before,
+				after)[0]
 		}
-		for i, c := range []connectors.Change{event("c", "", `{"a":1}`), event("c", "", `{"a":1}`), event("c", "", `{"a":2}`), event("d", `{"a":1}`, ""), event("u", `{"a":2}`, `{"a":3}`)} {
+		for i, c := range []connectors.Change{event("c", "", `{"a":1}`), event("c", "", `{"a":1}`), event("c", "", `{"a":2}`),
+			event("d", `{"a":1}`, ""), event("u", `{"a":2}`, `{"a":3}`)} {
 			c = at(c, int32(i%2))
 			if _, err := chain.Apply(&c); err != nil {
 				t.Fatal(err)

@@ -30,7 +30,8 @@ func TestEqualRowsOfOneMessage(t *testing.T) {
 		var batches []silver.Batch
 		var cur []connectors.Change
 		say := func(n int64, kind string, rows, old []string) {
-			text := fmt.Sprintf(`{"type":"%s","database":"d","table":"t","es":%d,"ts":%d,"id":%d,"isDdl":false,"pkNames":null,"mysqlType":{"v":"int"},"data":[%s],"old":%s}`,
+			text := fmt.Sprintf(`{"type":"%s","database":"d","table":"t","es":%d,"ts":%d,"id":%d,"isDdl":false,"pkNames":null,`+
+				`"mysqlType":{"v":"int"},"data":[%s],"old":%s}`,
 				kind, n, n, n, strings.Join(rows, ","), map[bool]string{true: "null", false: "[" + strings.Join(old, ",") + "]"}[old == nil])
 			cs, err := d.Decode(nil, &connectors.Record{Topic: "t", Offset: n, TimestampMs: n, Value: []byte(text)})
 			if err != nil {

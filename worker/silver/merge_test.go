@@ -214,7 +214,8 @@ func TestSoftAndIgnoredDeletes(t *testing.T) {
 		t.Fatal(all)
 	}
 	x.merge(rec(cOp, 3, 1, "a", text("z")))
-	if all := strings.Join(canonicalRows(t, x.b, "silver/t"), "\n"); !strings.Contains(all, `"_cdc_deleted":false`) || strings.Count(all, "\n") != 0 {
+	if all := strings.Join(canonicalRows(t, x.b, "silver/t"), "\n"); !strings.Contains(all, `"_cdc_deleted":false`) ||
+		strings.Count(all, "\n") != 0 {
 		t.Fatal(all)
 	}
 	y := newBench(t, func(c *config.Sink) { c.SilverDeleteMode = "ignore" })
@@ -464,7 +465,8 @@ func TestTheSnapshotThatLagsBehindTheLog(t *testing.T) {
 	t.Parallel()
 	x, w := newBench(t, nil), newWire(t)
 	read := func(kind string, id int) []connectors.Change {
-		return w.event("mysql", "r", fmt.Sprintf(`"snapshot":"%s","server_id":0,"file":"b.000002","pos":900,"row":0`, kind), fmt.Sprintf(`{"id":%d}`, id), "", fmt.Sprintf(`{"id":%d,"a":"read"}`, id))
+		return w.event("mysql", "r", fmt.Sprintf(`"snapshot":"%s","server_id":0,"file":"b.000002","pos":900,"row":0`, kind),
+			fmt.Sprintf(`{"id":%d}`, id), "", fmt.Sprintf(`{"id":%d,"a":"read"}`, id))
 	}
 	behind, last := read("first", 2), read("last", 1)
 	behind[0] = at(behind[0], 1)

@@ -132,6 +132,7 @@ func (w *flatWire) record(key, value string, headers ...string) []connectors.Cha
 // row is an event of PostgreSQL with its position beside the columns.
 func (w *flatWire) row(op string, commit, lsn, id int, columns string, headers ...string) []connectors.Change {
 	w.t.Helper()
-	return w.record(fmt.Sprintf(`{"id":%d}`, id), fmt.Sprintf(`{"id":%d,%s,"__op":%q,"__connector":"postgresql","__source_sequence":"[\"%d\",\"%d\"]","__source_lsn":%d}`,
-		id, columns, op, commit, lsn, lsn), headers...)
+	return w.record(fmt.Sprintf(`{"id":%d}`, id),
+		fmt.Sprintf(`{"id":%d,%s,"__op":%q,"__connector":"postgresql","__source_sequence":"[\"%d\",\"%d\"]","__source_lsn":%d}`,
+			id, columns, op, commit, lsn, lsn), headers...)
 }

@@ -19,7 +19,8 @@ import (
 // one wins, even if a restarted producer repeats some.
 func TestOrderWithTies(t *testing.T) {
 	t.Parallel()
-	const mapping = `{"op":{"path":"op","map":{"I":"insert","U":"update","D":"delete"}},"table":{"const":"t"},"key":{"columns":["id"]},"before":"old","after":"new",
+	const mapping = `{"op":{"path":"op","map":{"I":"insert","U":"update","D":"delete"}},"table":{"const":"t"},"key":{"columns":["id"]},` +
+		`"before":"old","after":"new",
 		"order":[{"path":"scn","type":"uint"}]}`
 	rapid.Check(t, func(t *rapid.T) {
 		d, err := generic.Format().New(cdc.Options{Config: map[string]string{generic.MappingKey: mapping}})

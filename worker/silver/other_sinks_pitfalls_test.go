@@ -68,7 +68,8 @@ func (w *wire) event(connector, op, source, key, before, after string, headers .
 		after = "null"
 	}
 	w.ts += 10
-	return w.record(key, fmt.Sprintf(`{"before":%s,"after":%s,"source":{"connector":"%s","name":"s","db":"d","schema":"p","table":"%s","ts_ms":%d,%s},"op":"%s","ts_ms":%d}`,
+	return w.record(key, fmt.Sprintf(`{"before":%s,"after":%s,"source":{"connector":"%s","name":"s","db":"d","schema":"p","table":"%s",`+
+		`"ts_ms":%d,%s},"op":"%s","ts_ms":%d}`,
 		before, after, connector, w.table, w.ts, source, op, w.ts), headers...)
 }
 
@@ -78,7 +79,8 @@ func (w *wire) pg(op string, commit, lsn int, id int, after string, headers ...s
 	if op == "d" {
 		before = fmt.Sprintf(`{"id":%d}`, id)
 	}
-	return w.event("postgresql", op, fmt.Sprintf(`"snapshot":"false","sequence":"[\"%d\",\"%d\"]","lsn":%d`, commit, lsn, lsn), fmt.Sprintf(`{"id":%d}`, id), before, after, headers...)
+	return w.event("postgresql", op, fmt.Sprintf(`"snapshot":"false","sequence":"[\"%d\",\"%d\"]","lsn":%d`, commit, lsn, lsn),
+		fmt.Sprintf(`{"id":%d}`, id), before, after, headers...)
 }
 
 func (w *wire) mysql(op, file string, pos, server, id int, after string) []connectors.Change {
@@ -87,7 +89,8 @@ func (w *wire) mysql(op, file string, pos, server, id int, after string) []conne
 	if op == "d" {
 		before = fmt.Sprintf(`{"id":%d}`, id)
 	}
-	return w.event("mysql", op, fmt.Sprintf(`"snapshot":"false","server_id":%d,"file":"%s","pos":%d,"row":0`, server, file, pos), fmt.Sprintf(`{"id":%d}`, id), before, after)
+	return w.event("mysql", op, fmt.Sprintf(`"snapshot":"false","server_id":%d,"file":"%s","pos":%d,"row":0`, server, file, pos),
+		fmt.Sprintf(`{"id":%d}`, id), before, after)
 }
 
 func all(lists ...[]connectors.Change) []connectors.Change {
@@ -156,7 +159,8 @@ func TestPitfalls(t *testing.T) {
 		"5.02-incremental-snapshot-beats-older-update": func(t *testing.T) {
 			x, w := newBench(t, nil), newWire(t)
 			x.merge(w.pg("u", 100, 90, 1, `{"id":1,"a":"old"}`)...)
-			r := w.event("postgresql", "r", `"snapshot":"incremental","sequence":"[\"160\",\"160\"]","lsn":null`, `{"id":1}`, "", `{"id":1,"a":"snapshot"}`)
+			r := w.event("postgresql", "r", `"snapshot":"incremental","sequence":"[\"160\",\"160\"]","lsn":null`, `{"id":1}`, "",
+				`{"id":1,"a":"snapshot"}`)
 			x.merge(r...)
 			x.want(`{"a":"snapshot","id":1}`)
 			x.merge(w.pg("u", 170, 165, 1, `{"id":1,"a":"new"}`)...)
@@ -197,8 +201,10 @@ func TestPitfalls(t *testing.T) {
 			for cut := range 5 {
 				x, w := newBench(t, nil), newWire(t)
 				x.merge(all(
-					w.event("oracle", "c", `"snapshot":"false","scn":"100","commit_scn":"101","txId":"t0","txSeq":1`, `{"ID":1}`, "", `{"ID":1,"NAME":"A"}`),
-					w.event("oracle", "c", `"snapshot":"false","scn":"100","commit_scn":"101","txId":"t0","txSeq":2`, `{"ID":2}`, "", `{"ID":2,"NAME":"B"}`))...)
+					w.event("oracle", "c", `"snapshot":"false","scn":"100","commit_scn":"101","txId":"t0","txSeq":1`, `{"ID":1}`, "",
+						`{"ID":1,"NAME":"A"}`),
+					w.event("oracle", "c", `"snapshot":"false","scn":"100","commit_scn":"101","txId":"t0","txSeq":2`, `{"ID":2}`, "",
+						`{"ID":2,"NAME":"B"}`))...)
 				events := [][]connectors.Change{w.sample("debezium-oracle-keyshift-1-delete"), w.sample("debezium-oracle-keyshift-2-tombstone"),
 					w.sample("debezium-oracle-keyshift-3-create"), w.sample("debezium-oracle-keyshift-4-delete"),
 					w.sample("debezium-oracle-keyshift-6-create")}
@@ -228,7 +234,8 @@ func TestPitfalls(t *testing.T) {
 		"5.09-invented-before-image-is-not-used": func(t *testing.T) {
 			x, w := newBench(t, func(c *config.Sink) { c.SilverDeleteMode = "soft" }), newWire(t)
 			x.merge(w.pg("c", 50, 50, 1, `{"id":1,"a":7,"b":"kept"}`)...)
-			x.merge(w.event("postgresql", "d", `"snapshot":"false","sequence":"[\"60\",\"60\"]","lsn":60`, `{"id":1}`, `{"id":1,"a":0,"b":""}`, "")...)
+			x.merge(w.event("postgresql", "d", `"snapshot":"false","sequence":"[\"60\",\"60\"]","lsn":60`, `{"id":1}`, `{"id":1,"a":0,"b":""}`,
+				"")...)
 			if !x.has(`"a":7`, `"b":"kept"`, `"_cdc_deleted":true`) {
 				t.Fatal(canonicalRows(t, x.b, "silver/t"))
 			}
@@ -347,7 +354,8 @@ func TestPitfalls(t *testing.T) {
 		"5.23-a-snapshot-in-windows-sweeps-nothing": func(t *testing.T) {
 			x, w := newBench(t, nil), newWire(t)
 			x.merge(w.mysql("c", "b.000001", 10, 7, 1, `{"id":1,"a":"x"}`)...)
-			x.merge(w.event("mysql", "r", `"snapshot":"incremental","server_id":7,"file":"b.000002","pos":900,"row":0`, `{"id":2}`, "", `{"id":2,"a":"y"}`)...)
+			x.merge(w.event("mysql", "r", `"snapshot":"incremental","server_id":7,"file":"b.000002","pos":900,"row":0`, `{"id":2}`, "",
+				`{"id":2,"a":"y"}`)...)
 			x.want(`{"a":"x","id":1}`, `{"a":"y","id":2}`)
 		},
 		"5.23-a-snapshot-of-one-shard-leaves-the-others": func(t *testing.T) {
@@ -356,10 +364,12 @@ func TestPitfalls(t *testing.T) {
 			x.merge(w.mysql("c", "b.000001", 10, 7, 1, `{"id":1,"a":"of t"}`)...)
 			w.table = "u"
 			x.merge(w.mysql("c", "b.000001", 20, 7, 2, `{"id":2,"a":"a ghost of u"}`)...)
-			x.merge(w.event("mysql", "r", `"snapshot":"last","server_id":7,"file":"b.000002","pos":900,"row":0`, `{"id":3}`, "", `{"id":3,"a":"new in u"}`)...)
+			x.merge(w.event("mysql", "r", `"snapshot":"last","server_id":7,"file":"b.000002","pos":900,"row":0`, `{"id":3}`, "",
+				`{"id":3,"a":"new in u"}`)...)
 			x.want(`{"a":"new in u","id":3}`, `{"a":"of t","id":1}`)
 			w.table = "t"
-			x.merge(w.event("mysql", "r", `"snapshot":"last","server_id":7,"file":"b.000003","pos":100,"row":0`, `{"id":4}`, "", `{"id":4,"a":"new in t"}`)...)
+			x.merge(w.event("mysql", "r", `"snapshot":"last","server_id":7,"file":"b.000003","pos":100,"row":0`, `{"id":4}`, "",
+				`{"id":4,"a":"new in t"}`)...)
 			x.want(`{"a":"new in t","id":4}`, `{"a":"new in u","id":3}`)
 		},
 		"5.25-rows-at-one-position": func(t *testing.T) {

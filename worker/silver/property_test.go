@@ -360,7 +360,8 @@ func tableLines(t *rapid.T, b store.Bucket) []string {
 
 // liveRows returns the rows of the table, except soft-deleted ones.
 func liveRows(t *rapid.T, b store.Bucket) []string {
-	return slices.DeleteFunc(canonicalRows(fataler{t}, b, "silver/t"), func(l string) bool { return strings.Contains(l, `"_cdc_deleted":true`) })
+	return slices.DeleteFunc(canonicalRows(fataler{t}, b, "silver/t"),
+		func(l string) bool { return strings.Contains(l, `"_cdc_deleted":true`) })
 }
 
 // fataler adapts a rapid.T to the test helpers.

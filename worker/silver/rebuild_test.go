@@ -40,7 +40,8 @@ func TestTakePlace(t *testing.T) {
 	t.Parallel()
 	ctx, log := context.Background(), slog.New(slog.DiscardHandler)
 	x, w := newBench(t, nil), newWire(t)
-	first := append(append(w.pg("c", 10, 10, 1, `{"id":1,"v":"a"}`), w.pg("c", 11, 11, 2, `{"id":2,"v":"a"}`)...), w.pg("c", 12, 12, 3, `{"id":3,"v":"a"}`)...)
+	first := append(append(w.pg("c", 10, 10, 1, `{"id":1,"v":"a"}`), w.pg("c", 11, 11, 2, `{"id":2,"v":"a"}`)...),
+		w.pg("c", 12, 12, 3, `{"id":3,"v":"a"}`)...)
 	second := append(w.pg("u", 20, 20, 1, `{"id":1,"v":"b"}`), w.pg("d", 21, 21, 2, "")...)
 	x.follow("b1", 0)
 	x.merge(first...)

@@ -21,7 +21,10 @@ func TestKeysThatDoNotFit(t *testing.T) {
 	t.Parallel()
 	const stamp = `{"type":"int64","name":"io.debezium.time.MicroTimestamp","field":"until"}`
 	const row = `{"type":"struct","optional":true,"fields":[` + stamp + `,{"type":"string","optional":true,"field":"v"}],"field":%q}`
-	schema := `{"type":"struct","fields":[` + fmt.Sprintf(row, "before") + "," + fmt.Sprintf(row, "after") + `,{"type":"struct","fields":[{"type":"string","field":"connector"},{"type":"string","field":"table"},{"type":"string","field":"sequence"},{"type":"int64","field":"lsn"},{"type":"int64","field":"ts_ms"}],"field":"source"},{"type":"string","field":"op"}],"name":"p.public.t.Envelope"}`
+	schema := `{"type":"struct","fields":[` + fmt.Sprintf(row, "before") + "," + fmt.Sprintf(row, "after") +
+		`,{"type":"struct","fields":[{"type":"string","field":"connector"},{"type":"string","field":"table"},{"type":"string",` +
+		`"field":"sequence"},{"type":"int64","field":"lsn"},{"type":"int64","field":"ts_ms"}],"field":"source"},{"type":"string",` +
+		`"field":"op"}],"name":"p.public.t.Envelope"}`
 	for _, scd := range []int{1, 2} {
 		d, err := debezium.New(cdc.Options{})
 		if err != nil {
@@ -40,7 +43,8 @@ func TestKeysThatDoNotFit(t *testing.T) {
 			}
 			r := &connectors.Record{Topic: "p.public.t", Offset: at, TimestampMs: 1000 * at,
 				Key: fmt.Appendf(nil, `{"schema":{"type":"struct","fields":[%s]},"payload":{"until":%d}}`, stamp, until),
-				Value: fmt.Appendf(nil, `{"schema":%s,"payload":{"before":%s,"after":%s,"source":{"connector":"postgresql","table":"t","sequence":"[\"%d\",\"%d\"]","lsn":%d,"ts_ms":%d},"op":%q}}`,
+				Value: fmt.Appendf(nil, `{"schema":%s,"payload":{"before":%s,"after":%s,"source":{"connector":"postgresql","table":"t",`+
+					`"sequence":"[\"%d\",\"%d\"]","lsn":%d,"ts_ms":%d},"op":%q}}`,
 					schema, before, after, at, at, at, 1000*at, op)}
 			out, err := d.Decode(nil, r)
 			if err != nil || len(out) != 1 {

@@ -14,7 +14,8 @@ import (
 // Record keys may be single values: text, digits, or a value used only for partitioning. Each row appears once, and deletes apply.
 func TestKeysWithoutColumns(t *testing.T) {
 	t.Parallel()
-	const event = `{"before":%s,"after":%s,"op":"%s","source":{"connector":"postgresql","name":"s","ts_ms":%d,"db":"d","schema":"p","table":"t","sequence":"[\"%[4]d\",\"%[4]d\"]","lsn":%[4]d}}`
+	const event = `{"before":%s,"after":%s,"op":"%s","source":{"connector":"postgresql","name":"s","ts_ms":%d,"db":"d","schema":"p",` +
+		`"table":"t","sequence":"[\"%[4]d\",\"%[4]d\"]","lsn":%[4]d}}`
 	type record struct{ key, value string }
 	envelope := func(key, before, after, op string, at int) record {
 		return record{key, fmt.Sprintf(event, before, after, op, at)}
@@ -27,12 +28,15 @@ func TestKeysWithoutColumns(t *testing.T) {
 	}{
 		"plain rows, text": {config.StringConverter, "id", []record{{"A-1", `{"id":"A-1","v":1}`},
 			{"17", `{"id":"17","v":2}`}, {"18", `{"id":"18","v":3}`}, {"A-1", ""}, {"17", ""}}, "3", 0},
-		"plain rows, text, no silver.keys":        {config.StringConverter, "", []record{{"17", `{"v":2}`}, {"A-1", `{"v":1}`}, {"017", `{"v":3}`}, {"17", ""}}, "1 3", 0},
-		"plain rows, numbers":                     {"", "id", []record{{"1", `{"id":1,"v":1}`}, {"2", `{"id":2,"v":2}`}, {"1", ""}}, "2", 0},
-		"a key of text over a column of integers": {config.StringConverter, "id", []record{{"1", `{"id":1,"v":1}`}, {"2", `{"id":2,"v":2}`}, {"1", ""}}, "2", 0},
+		"plain rows, text, no silver.keys": {config.StringConverter, "",
+			[]record{{"17", `{"v":2}`}, {"A-1", `{"v":1}`}, {"017", `{"v":3}`}, {"17", ""}}, "1 3", 0},
+		"plain rows, numbers": {"", "id", []record{{"1", `{"id":1,"v":1}`}, {"2", `{"id":2,"v":2}`}, {"1", ""}}, "2", 0},
+		"a key of text over a column of integers": {config.StringConverter, "id",
+			[]record{{"1", `{"id":1,"v":1}`}, {"2", `{"id":2,"v":2}`}, {"1", ""}}, "2", 0},
 		// The row 7 stays: 7 is a customer's number there.
-		"envelopes whose key is another column": {"", "id", []record{envelope("7", "null", `{"id":7,"v":1}`, "c", 10), envelope("7", "null", `{"id":5,"v":2}`, "c", 11),
-			envelope("7", `{"id":5,"v":null}`, "null", "d", 12), {"7", ""}}, "1", 0},
+		"envelopes whose key is another column": {"", "id",
+			[]record{envelope("7", "null", `{"id":7,"v":1}`, "c", 10), envelope("7", "null", `{"id":5,"v":2}`, "c", 11),
+				envelope("7", `{"id":5,"v":null}`, "null", "d", 12), {"7", ""}}, "1", 0},
 		"a tombstone that identifies no row": {"", "a,b", []record{{"1", `{"a":1,"b":1,"v":1}`}, {"1", ""}}, "1", 1},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -25,16 +25,20 @@ func TestSchemasSwitchedOff(t *testing.T) {
 		field("ms", "int64", "io.debezium.time.Timestamp", ""),
 		field("us", "int64", "io.debezium.time.MicroTimestamp", ""), field("ns", "int64", "io.debezium.time.NanoTimestamp", ""),
 		field("clock", "int32", "io.debezium.time.Time", ""),
-		field("at", "string", "io.debezium.time.ZonedTimestamp", ""), field("price", "bytes", "org.apache.kafka.connect.data.Decimal", `,"parameters":{"scale":"2","connect.decimal.precision":"10"}`),
+		field("at", "string", "io.debezium.time.ZonedTimestamp", ""),
+		field("price", "bytes", "org.apache.kafka.connect.data.Decimal", `,"parameters":{"scale":"2","connect.decimal.precision":"10"}`),
 		`{"type":"bytes","optional":true,"field":"raw"}`, `{"type":"float","optional":true,"field":"f"}`}, ",")
-	const row = `{"id":%d,"day":20443,"ms":1766300000123,"us":1766300000123456,"ns":1766300000123456789,"clock":3600000,"at":"2025-12-21T06:53:20.5Z","price":"AfQ=","raw":"AAH/","f":1.1}`
-	const source = `"source":{"connector":"postgresql","name":"s","ts_ms":1,"db":"d","schema":"p","table":"t","sequence":"[\"%d\",\"%[2]d\"]","lsn":%[2]d}`
+	const row = `{"id":%d,"day":20443,"ms":1766300000123,"us":1766300000123456,"ns":1766300000123456789,"clock":3600000,` +
+		`"at":"2025-12-21T06:53:20.5Z","price":"AfQ=","raw":"AAH/","f":1.1}`
+	const source = `"source":{"connector":"postgresql","name":"s","ts_ms":1,"db":"d","schema":"p","table":"t",` +
+		`"sequence":"[\"%d\",\"%[2]d\"]","lsn":%[2]d}`
 	x := newBench(t, nil)
 	for i, id := range []int{1, 2, 1} {
 		value := fmt.Sprintf(`{"before":null,"after":`+row+`,`+source+`,"op":"u"}`, id, 10+i)
 		key := fmt.Sprintf(`{"id":%d}`, id)
 		if i == 0 {
-			value = `{"schema":{"type":"struct","fields":[{"type":"struct","optional":true,"field":"after","fields":[` + fields + `]}]},"payload":` + value + `}`
+			value = `{"schema":{"type":"struct","fields":[{"type":"struct","optional":true,"field":"after","fields":[` + fields +
+				`]}]},"payload":` + value + `}`
 			key = `{"schema":{"type":"struct","fields":[{"type":"int32","field":"id"}]},"payload":` + key + `}`
 		}
 		cs, err := d.Decode(nil, &connectors.Record{Topic: "t", Offset: int64(i), Key: []byte(key), Value: []byte(value)})

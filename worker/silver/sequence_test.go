@@ -153,7 +153,8 @@ func TestSequenceByBareDelete(t *testing.T) {
 				}
 				x, w := newBench(t, set), newWire(t)
 				del := func(lsn, id int) []connectors.Change { // with PostgreSQL's filler values
-					return w.event("postgresql", "d", fmt.Sprintf(`"snapshot":"false","sequence":"[\"%[1]d\",\"%[1]d\"]","lsn":%[1]d`, lsn), fmt.Sprintf(`{"id":%d}`, id), fmt.Sprintf(`{"id":%d,"v":0,"a":null}`, id), "")
+					return w.event("postgresql", "d", fmt.Sprintf(`"snapshot":"false","sequence":"[\"%[1]d\",\"%[1]d\"]","lsn":%[1]d`, lsn),
+						fmt.Sprintf(`{"id":%d}`, id), fmt.Sprintf(`{"id":%d,"v":0,"a":null}`, id), "")
 				}
 				in := all(
 					w.pg("c", 50, 51, 1, `{"id":1,"v":1,"a":1}`),

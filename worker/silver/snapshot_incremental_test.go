@@ -24,7 +24,8 @@ func TestChangeThatEndsAnIncrementalSnapshotsWindow(t *testing.T) {
 						x, w := newBench(t, func(c *config.Sink) { c.SilverSCDType = scd }), newWire(t)
 						var in []connectors.Change
 						for id := 1; id <= 2; id++ {
-							in = append(in, w.event(source, "r", `"snapshot":"incremental",`+place, fmt.Sprintf(`{"id":%d}`, id), "", fmt.Sprintf(`{"id":%d,"a":"x"}`, id))...)
+							in = append(in,
+								w.event(source, "r", `"snapshot":"incremental",`+place, fmt.Sprintf(`{"id":%d}`, id), "", fmt.Sprintf(`{"id":%d,"a":"x"}`, id))...)
 						}
 						key, before, after := `{"id":1}`, `{"id":1,"a":"x"}`, ""
 						switch op {

@@ -30,7 +30,8 @@ func TestSecondSnapshotOfMariaDB(t *testing.T) {
 					if op == "d" {
 						before, img = img, ""
 					}
-					cs := w.event("mariadb", op, fmt.Sprintf(`"snapshot":%q,"server_id":%d,"gtid":%s,"file":"b.000001","pos":%d,"row":0`, snapshot, server, gtid, pos), key, before, img)
+					cs := w.event("mariadb", op, fmt.Sprintf(`"snapshot":%q,"server_id":%d,"gtid":%s,"file":"b.000001","pos":%d,"row":0`, snapshot,
+						server, gtid, pos), key, before, img)
 					cs[0].Record.Partition = partition
 					return cs
 				}

@@ -38,7 +38,8 @@ func TestSeveralTablesInOneAreReported(t *testing.T) {
 		t.Fatal(err)
 	}
 	for i, table := range []string{"orders", "orders", "customers", "orders", "customers"} {
-		cs := decoded(t, "maxwell", "", int64(i), "", fmt.Sprintf(`{"database":"shop","table":%q,"type":"insert","ts":1773480413,"primary_key_columns":["id"],"data":{"id":%d}}`, table, i))
+		cs := decoded(t, "maxwell", "", int64(i), "",
+			fmt.Sprintf(`{"database":"shop","table":%q,"type":"insert","ts":1773480413,"primary_key_columns":["id"],"data":{"id":%d}}`, table, i))
 		if _, err := m.Merge(t.Context(), []silver.Batch{{Feed: "f", Version: int64(i), Changes: cs}}); err != nil {
 			t.Fatal(err)
 		}

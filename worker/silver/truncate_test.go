@@ -55,14 +55,16 @@ func TestTruncateOfOneOfSeveralTopics(t *testing.T) {
 				a(truncateAt(4)), b(rec(cOp, 5, 3, "a", long(5))),
 				a(rec(cOp, 6, 4, "a", long(6))), b(truncateAt(7))},
 			[]string{`{"a":6,"id":4}`},
-			[]string{`{"a":1,"id":1} 00:01-00:03`, `{"a":2,"id":2} 00:02-00:07`, `{"a":3,"id":1} 00:03-00:04`, `{"a":5,"id":3} 00:05-00:07`, `{"a":6,"id":4} 00:06-`},
+			[]string{`{"a":1,"id":1} 00:01-00:03`, `{"a":2,"id":2} 00:02-00:07`, `{"a":3,"id":1} 00:03-00:04`, `{"a":5,"id":3} 00:05-00:07`,
+				`{"a":6,"id":4} 00:06-`},
 		},
 		"values carried over in the other table": {
 			[]connectors.Change{a(rec(cOp, 1, 1, "a", long(1), "b", text("x"))), b(rec(cOp, 2, 2, "a", long(2), "b", text("y"))),
 				b(rec(uOp, 3, 2, "a", long(3), "b", connectors.UnavailableValue())), a(truncateAt(4)),
 				b(rec(uOp, 5, 2, "a", long(5), "b", connectors.UnavailableValue()))},
 			[]string{`{"a":5,"b":"y","id":2}`},
-			[]string{`{"a":1,"b":"x","id":1} 00:01-00:04`, `{"a":2,"b":"y","id":2} 00:02-00:03`, `{"a":3,"b":"y","id":2} 00:03-00:05`, `{"a":5,"b":"y","id":2} 00:05-`},
+			[]string{`{"a":1,"b":"x","id":1} 00:01-00:04`, `{"a":2,"b":"y","id":2} 00:02-00:03`, `{"a":3,"b":"y","id":2} 00:03-00:05`,
+				`{"a":5,"b":"y","id":2} 00:05-`},
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

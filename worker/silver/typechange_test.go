@@ -38,14 +38,16 @@ func TestTypesGrow(t *testing.T) {
 			[]string{`{"id":1,"v":0.5}`, `{"id":2,"v":1e+300}`}},
 		{"int to double", schema.Of(schema.Integer), schema.Of(schema.Double), connectors.Int(schema.Integer, 3), connectors.Float(1.5), false,
 			[]string{`{"id":1,"v":3}`, `{"id":2,"v":1.5}`}},
-		{"decimal", dec(5, 1), dec(12, 2), connectors.Dec("\x0f", 1), connectors.Dec("\x7f", 2), false, []string{`{"id":1,"v":"1.50"}`, `{"id":2,"v":"1.27"}`}},
+		{"decimal", dec(5, 1), dec(12, 2), connectors.Dec("\x0f", 1), connectors.Dec("\x7f", 2), false,
+			[]string{`{"id":1,"v":"1.50"}`, `{"id":2,"v":"1.27"}`}},
 		{"date to local time", schema.Of(schema.Date), schema.Of(schema.TimestampNTZ), connectors.Int(schema.Date, 20443),
 			connectors.Int(schema.TimestampNTZ, 1766300000123456), false,
 			[]string{`{"id":1,"v":"2025-12-21T00:00:00.000000"}`, `{"id":2,"v":"2025-12-21T06:53:20.123456"}`}},
 		{"date to moment", schema.Of(schema.Date), schema.Of(schema.Timestamp), connectors.Int(schema.Date, 20443),
 			connectors.Int(schema.Timestamp, 1766300000123456), true,
 			[]string{`{"id":1,"v":"2025-12-21T00:00:00.000000Z"}`, `{"id":2,"v":"2025-12-21T06:53:20.123456Z"}`}},
-		{"long to double", schema.Of(schema.Long), schema.Of(schema.Double), long(3), connectors.Float(1.5), true, []string{`{"id":1,"v":3}`, `{"id":2,"v":1.5}`}},
+		{"long to double", schema.Of(schema.Long), schema.Of(schema.Double), long(3), connectors.Float(1.5), true,
+			[]string{`{"id":1,"v":3}`, `{"id":2,"v":1.5}`}},
 	} {
 		for _, compatibility := range []string{"widest", "full"} {
 			t.Run(c.name+" "+compatibility, func(t *testing.T) {
@@ -69,7 +71,8 @@ func TestTypesGrow(t *testing.T) {
 					t.Fatalf("the first file stays: %t; protocol %+v", stays, s.Protocol)
 				}
 				f := s.Schema().Fields[s.Schema().Index("v")]
-				if got := string(f.Metadata["delta.typeChanges"]); (got != "") != widened || widened && !strings.Contains(got, `"fromType":"`+c.from.String()) {
+				if got := string(f.Metadata["delta.typeChanges"]); (got != "") != widened || widened &&
+					!strings.Contains(got, `"fromType":"`+c.from.String()) {
 					t.Fatalf("type changes %s", got)
 				}
 				// Merges and compactions read old rows as the new type.

@@ -182,7 +182,8 @@ func TestRealRegistry(t *testing.T) {
 	db.exec(t,
 		`create table orders (id bigint primary key, customer int not null, status varchar(20), total numeric(12,2), paid boolean,
 			placed timestamptz, day date, ref uuid, doc jsonb, rate float8);
-insert into orders select i, i % 7, 'new', i * 1.25, i % 2 = 0, timestamptz '2026-03-14 09:26:53.123456Z' + i * interval '1 minute', date '2026-01-01' + i,
+insert into orders select i, i % 7, 'new', i * 1.25, i % 2 = 0, timestamptz '2026-03-14 09:26:53.123456Z' + i * interval '1 minute', `+
+			`date '2026-01-01' + i,
  md5(i::text)::uuid, json_build_object('n', i), i / 8.0 from generate_series(1, 200) i`)
 	url := startRegistry(t, home)
 	connect := startConnect(t, home, k.Addr)

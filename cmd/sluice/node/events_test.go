@@ -45,7 +45,8 @@ func TestEventsOverREST(t *testing.T) {
 	n := startNode(t, b.Servers(), nil)
 	n.call("PUT", "/connectors/crm/config", object("name", "crm", "connector.class", "EventStore", "events.partitions", "2"), 201)
 	const c1 = "/sluice/v1/events/crm/customer/C1"
-	created := `[{"event_type": "CustomerCreated", "event_data": {"name": "Ana"}, "metadata": {"user": "u7"}}, {"event_type": "CustomerEmailUpdated", "event_data": {"new_email": "a@example.org"}}]`
+	created := `[{"event_type": "CustomerCreated", "event_data": {"name": "Ana"}, "metadata": {"user": "u7"}}, {"event_type": ` +
+		`"CustomerEmailUpdated", "event_data": {"new_email": "a@example.org"}}]`
 	moved := `{"event_type": "CustomerAddressChanged", "event_data": {"new_city": "Porto"}}`
 	for i, step := range []struct {
 		method, path, body string
