@@ -109,7 +109,7 @@ func TestPartitionedNodeStopsWithinItsLease(t *testing.T) {
 		}
 		return true
 	})
-	for range 2 { // a leader, then whoever
+	for range 2 { // a leader, then any node
 		victim := k.leader()
 		for _, n := range k.nodes {
 			if n != victim {

@@ -18,5 +18,5 @@
 // offsets. Run returns when all of them have ended.
 //
 // The package does not know coordinator or api. The table decides at the commit whether a task may write (D2), not what this
-// node believes to own.
+// node believes it owns.
 package worker

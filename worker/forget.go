@@ -34,7 +34,7 @@ type forgotten struct {
 
 const forgottenVersion = 1
 
-// forgetting returns the keys of the personal data that a table would keep for good, as they are now; nil: it keeps none.
+// forgetting returns the keys of the personal data that a table would keep forever, as they are now, or nil if it keeps none.
 func (u *run) forgetting(cfg *config.Sink) (*keys.Ring, error) {
 	if cfg.SilverSCDType != 2 || cfg.EventKeys == nil || len(cfg.EventKeys.Masters) == 0 {
 		return nil, nil

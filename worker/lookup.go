@@ -46,7 +46,7 @@ func (r *Runtime) Find(ctx context.Context, lake, path string, key []connectors.
 	return m.find(key)
 }
 
-// watch has news sent of each commit to some tables of a lake by this node, until stop is called. news holds one.
+// watch signals on news each commit by this node to some tables of a lake, until stop is called. news buffers one signal.
 func (t *openTables) watch(lake string, paths []string) (news <-chan struct{}, stop func()) {
 	c := make(chan struct{}, 1)
 	t.mu.Lock()

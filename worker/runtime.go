@@ -90,7 +90,7 @@ type run struct {
 	text string // what it waits for
 }
 
-// taskEvent is news of a task for the loop.
+// taskEvent reports a change of a task to the loop.
 type taskEvent struct {
 	id ownership.TaskID
 	e  task.Event

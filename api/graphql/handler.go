@@ -250,7 +250,7 @@ func respond(w http.ResponseWriter, data json.RawMessage, err error) {
 	_, _ = w.Write(body(data, err)) // the client has disconnected
 }
 
-// body is an answer as GraphQL has it.
+// body is a response in GraphQL's format.
 func body(data json.RawMessage, err error) []byte {
 	type problem struct {
 		Message   string              `json:"message"`

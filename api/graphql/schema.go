@@ -12,7 +12,7 @@ import (
 	"sluice.io/sluice/connectors/sql"
 )
 
-// table is a table of the lake as the schema has it.
+// table is a table of the lake as it appears in the schema.
 type table struct {
 	name    string
 	path    []string // its folder, and its name there

@@ -180,7 +180,7 @@ func plain(s string, words []word) (text string, params int) {
 			b.WriteString("'" + strings.ReplaceAll(w.text, "'", "''") + "'")
 		case w.is("SIGNED", "UNSIGNED") && i > 0 && words[i-1].is("AS"):
 			b.WriteString("bigint")
-		case w.text == "18446744073709551615": // all rows, as LIMIT has it
+		case w.text == "18446744073709551615": // LIMIT's notation for all rows
 			b.WriteString("9223372036854775807")
 		default:
 			if w.is("?") {

@@ -217,7 +217,7 @@ func TestTruncatedLogThatHasGrown(t *testing.T) {
 	}
 }
 
-// Releases before this one mirrored all offsets with epoch 0, and so do other programs that move a group. That is no loss of records.
+// Releases before this one mirrored all offsets with epoch 0, and so do other programs that move a group. That is not a loss.
 func TestEpochZeroOfOthers(t *testing.T) {
 	b := broker.Start(t, kfake.NumBrokers(2))
 	b.Topic("a", 1)

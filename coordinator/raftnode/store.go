@@ -20,7 +20,7 @@ const (
 	snapshotDir = "snapshots" // made by raft.FileSnapshotStore
 )
 
-// checkedSize is the file size up to which every page is checked at start. Of larger files only the ends of the log are
+// checkedSize is the file size up to which every page is checked at start. In larger files only the ends of the log are
 // read. Trimming after snapshots keeps the file far smaller.
 const checkedSize = 64 << 20
 

@@ -11,7 +11,7 @@ import (
 	"sluice.io/sluice/worker/commit"
 )
 
-// A panic while rows are taken from a partition ends the Appender: the partition's lock does not stay held, so nobody waits for ever.
+// A panic while rows are taken from a partition ends the Appender: the partition's lock does not stay held, so nothing waits forever.
 func TestPanicOfTheCutEndsTheAppender(t *testing.T) {
 	t.Parallel()
 	ctx := context.Background()

@@ -294,7 +294,7 @@ func (p *Partition) addOne(buf *part, rec *connectors.Record) error {
 		}
 	}
 	made := changes[at:]
-	if fresh { // only once there is a row: whoever waits for room waits for the rows that take it
+	if fresh { // only once there is a row: a wait for room is a wait for the rows that take it
 		buf.slabs = append(buf.slabs, nil)
 		buf.hold(room)
 	}

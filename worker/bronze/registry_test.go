@@ -243,7 +243,7 @@ func TestUnknownSchemaIsLetter(t *testing.T) {
 	}
 }
 
-// What the registry did not know is no row of silver until it does; then reading bronze again brings it.
+// What the registry did not know becomes a row of silver once it is known and bronze is read again.
 func TestUnknownSchemaComesBack(t *testing.T) {
 	t.Parallel()
 	var known atomic.Bool

@@ -1,8 +1,8 @@
 // Package events decides what is written to an event store. The owner of a partition accepts appends and commands and returns
 // the state of aggregates.
 //
-// Of all who want to write the next version of an aggregate exactly one succeeds, and whoever was told "written" will always
-// find the events, whichever node dies. That depends on kafka.Log alone: a record is void unless it has the offset that it
+// Of all concurrent attempts to write the next version of an aggregate exactly one succeeds, and acknowledged events are never
+// lost, whichever node dies. That depends on kafka.Log alone: a record is void unless it has the offset that it
 // names. Clocks, leases and Raft only make it rare that there are two owners.
 //
 // # Key types
@@ -27,8 +27,9 @@
 //
 // # Personal data
 //
-// What the model calls personal lies in the log encrypted by a key of its aggregate (package keys). A key is durable before an event that
-// it has encrypted is appended. To erase, the event that says so is appended first, then the key is deleted, then the client is told.
+// Fields that the model marks as personal are encrypted with a key of its aggregate (package keys). A key is durable before
+// an event that it has encrypted is appended.
+// To erase, the erasure event is appended first, then the key is deleted, then the client gets its answer.
 // An owner that takes over after a crash finds the event in the log, before the shelf covers it, and deletes the key.
 //
 // # Goroutines
@@ -39,6 +40,6 @@
 // # Errors
 //
 // If a broker fails, requests wait as long as their callers do, and Trouble gives the reason. If the log has lost records or
-// contains others than events, Run ends with an error that names the offset. If the lake fails, aggregates in memory can be used
+// contains records that are not events, Run ends with an error that names the offset. If the lake fails, aggregates in memory can be used
 // until there is no more room; then requests are refused, and nothing is lost. A damaged shelf is rebuilt from the log.
 package events

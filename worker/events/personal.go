@@ -37,7 +37,7 @@ func openWith(m *events.Model, ring *keys.Ring) func(*events.Event) error {
 	}
 }
 
-// keyError is the trouble of reading an event whose record is right. again tries to read it once more.
+// keyError is a failure to read an event whose record is intact. again retries the read.
 type keyError struct {
 	err   error
 	again func() error
@@ -96,7 +96,7 @@ func (p *Partition) current(ctx context.Context) error {
 	return err
 }
 
-// keyless refuses the requests whose events need keys that cannot be kept. It returns the others, which are to be decided again.
+// keyless refuses the requests whose events need keys that cannot be kept. It returns the others, which must be decided again.
 func (t *round) keyless(batch []*request, err error) []*request {
 	for _, w := range t.writes {
 		to := t.answers[w.answer].to

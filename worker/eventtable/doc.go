@@ -10,7 +10,7 @@
 //
 // Each step writes a run: files of one aggregate type that do not overlap, sorted by aggregate_id and event_version. Compact
 // merges several runs of similar size, so that there are few runs and each row is rewritten once for each size. In a run the events
-// of an aggregate are in one file, or in two neighbouring ones, and the statistics tell which.
+// of an aggregate are in one file, or in two neighbouring ones, and the statistics show which.
 //
 // The package does not decide which records count (connectors/cdc/events does), does not read from brokers, and starts no
 // goroutine that outlives a call.

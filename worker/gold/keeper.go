@@ -355,7 +355,7 @@ func (k *Keeper) open(ctx context.Context, sc schema.Schema) (*delta.Snapshot, e
 		if errors.Is(err, delta.ErrNotTable) {
 			t, err = delta.Create(ctx, k.Lake, k.Path, delta.CreateOptions{Schema: sc,
 				Configuration: map[string]string{delta.PropEnableDVs: "true"}}, delta.WithLogger(k.Logger))
-			if errors.Is(err, delta.ErrTableExists) { // somebody else was faster
+			if errors.Is(err, delta.ErrTableExists) { // another writer was faster
 				t, err = delta.Open(ctx, k.Lake, k.Path, delta.WithLogger(k.Logger))
 			}
 		}

@@ -38,7 +38,7 @@ func (m message) under(headers ...string) message {
 	return m
 }
 
-// A UUID, as MongoDB has it; the header that names the connector, and a value of it.
+// A UUID, in MongoDB's format; the header that names the connector, and a value of it.
 const uuid, server, mongo = `fCfEYzK3SGSmM8yRLzsVpQ==`, "__debezium.context.connectorName", "mongodb"
 
 // wrapped is a header as Debezium Server writes it.

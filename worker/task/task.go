@@ -201,7 +201,7 @@ func (t Task) stopThen(next then) (Task, []Effect) {
 
 func (t Task) assigned(e Assigned) (Task, []Effect) {
 	if e.Epoch < t.Epoch {
-		return t, nil // news of the past
+		return t, nil // a stale event
 	}
 	fresh := e.Epoch > t.Epoch
 	if fresh {

@@ -60,7 +60,7 @@ type Node struct {
 	api     *api.Server
 	ln      net.Listener
 	mysql   *mysqlDoor      // nil: there is none
-	traces  *trace.Exporter // nil: nobody wants them
+	traces  *trace.Exporter // nil: tracing is off
 	scheme  string          // of the REST address
 	up      atomic.Bool
 	checks  sync.WaitGroup
@@ -282,7 +282,7 @@ func (n *Node) Stats() worker.Stats { return n.worker.Stats() }
 //
 //  1. the cluster is told that this node leaves, so that its tasks are planned elsewhere;
 //  2. the worker finishes its batches and releases its tasks, for which it needs the coordinator;
-//  3. REST answers to the last, so that whoever drains can watch it;
+//  3. REST keeps serving until the end, so that the drain can be watched;
 //  4. the coordinator hands on leadership and closes the log; then Kafka clients, lakes, the lock.
 func (n *Node) Run(ctx context.Context) error {
 	hard, kill := context.WithCancel(context.WithoutCancel(ctx))

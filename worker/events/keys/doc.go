@@ -1,18 +1,19 @@
-// Package keys keeps the keys by which the personal data in events is encrypted, one for each aggregate. An event store forgets nobody;
-// what can be forgotten is a key, so keys are where records really go: in a compacted topic beside that of the events, with one
-// partition.
+// Package keys stores the keys that encrypt the personal data in events, one for each aggregate. An event store never deletes
+// events, so personal data is erased by deleting its key. Keys are therefore kept where records can really be removed: in a
+// compacted topic with one partition, beside the topic of the events.
 //
 // # Records
 //
-// The key of a record names an aggregate and one of its keys: customer/C1#0123456789abcdef. The value is the key, encrypted by a master
-// key of the configuration. Owners of a partition that overlap may each make a key for an aggregate. Neither overwrites the other's, and
-// events name theirs. Which one counts is decided where all is: by the event that lies at its offset.
+// The key of a record names an aggregate and one of its keys: customer/C1#0123456789abcdef. The value is the key, encrypted with
+// a master key from the configuration. Overlapping owners of a partition may each create a key for an aggregate. Neither
+// overwrites the other's, and each event names its key. As everywhere in the store, the event that is at the offset it names
+// decides which one counts.
 //
-// The name with zeros in the place of the key is a gravestone. It stays, and says for good that the aggregate has no keys: one that comes
-// after it, by a node that was paused, is invalid, and is deleted by the next owner.
+// A name with zeros in place of the key is a gravestone. It is never deleted, and records that the aggregate has no keys: a key
+// written after it, by a node that was paused, is invalid, and the next owner deletes it.
 //
 // # Ring
 //
-// A Ring is the topic as a node knows it, in memory, some hundred bytes for each aggregate. It looks for news once a second while it is
-// used, and before it says that there is no such key. Who does not use it for a while does not keep the keys.
+// A Ring is a node's in-memory copy of the topic, a few hundred bytes for each aggregate. It polls for new records once a second
+// while it is in use, and before it reports that a key does not exist. A Ring that is unused for a while drops its keys.
 package keys

@@ -81,7 +81,7 @@ func New(o Options) *Ring {
 const (
 	// lookEvery is the maximum time after which changes by other nodes are noticed.
 	lookEvery = time.Second
-	// afterFailure is how long nobody waits for a broker that has not answered such a look.
+	// afterFailure is how long callers skip waiting for a broker after such a poll has failed.
 	afterFailure = 15 * time.Second
 	// patience is the timeout for the broker, and longReading the timeout for reading all keys.
 	patience, longReading = 5 * time.Second, 5 * time.Minute

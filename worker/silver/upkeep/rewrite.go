@@ -48,7 +48,7 @@ type Rewrite struct {
 	keys *record.KeyReader
 	as   schema.Schema // To, with the column types of the old files
 	from []source
-	live int64 // rows that are to be written
+	live int64 // rows to write
 	at   int   // index in from of the file being read
 	next func() (columnar.Batch, error, bool)
 	stop func()
