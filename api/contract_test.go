@@ -165,7 +165,7 @@ func TestGoldenCreateAndUpdate(t *testing.T) {
 		{do: "PATCH /connectors/a/config", body: `{"name":null}`, status: 200, want: `"name":"a"`},
 		{do: "PATCH /connectors/a/config", body: `{"tasks.max":"-1"}`, status: 400, want: "Value must be at least 1"},
 		{do: "PATCH /connectors/none/config", body: `{}`, status: 404, want: errorOf(404, "Connector none not found")},
-		{do: "POST /connectors", body: create("a b"), status: 400, want: "connector a writes the table bronze/orders already"},
+		{do: "POST /connectors", body: create("a b"), status: 400, want: "connector a already writes the table bronze/orders"},
 		{do: "POST /connectors", body: create("a b", "topics", "t1"), status: 201},
 		{do: "GET /connectors/a%20b/config", status: 200},
 		{do: "POST /connectors", body: create("a/b", "topics", "t2"), status: 201},

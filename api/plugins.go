@@ -197,7 +197,7 @@ func (s *Server) taken(sink *config.Sink) []config.Problem {
 	if sink.TopicsRegex != "" {
 		key = "topics.regex"
 	}
-	return []config.Problem{{Key: key, Reason: "connector " + other + " writes the table " + table +
-		" already, and a table has one writer; add the topics to that connector, or choose another topic, bronze.path or silver.path " +
+	return []config.Problem{{Key: key, Reason: "connector " + other + " already writes the table " + table +
+		", and a table has one writer; add the topics to that connector, or choose another topic, bronze.path or silver.path " +
 		"(${connector} in a path keeps connectors apart)"}}
 }

@@ -185,7 +185,7 @@ func TestRefused(t *testing.T) {
 		{"null", `{ shop_public_orders(where: {id: {_eq: null}}) { id } }`, "{}", 200, "_is_null"},
 		{"a negative limit", `{ shop_public_orders(limit: -1) { id } }`, "{}", 200, "non-negative"},
 		{"a thousand aliases", many(1000, `shop_public_orders { id }`), "{}", 400, "more than"},
-		{"thirty questions", many(30, `shop_public_orders { id }`), "{}", 400, "questions"},
+		{"thirty root fields", many(30, `shop_public_orders { id }`), "{}", 400, "root fields"},
 		{"fragments in fragments", bomb + " fragment f12 on query_root { __typename }", "{}", 400, "more than"},
 		{"a circle of fragments", "{ ...a } fragment a on query_root { ...a }", "{}", 400, "more than"},
 		{"depth", strings.Repeat("{ a ", 30) + strings.Repeat("}", 30), "{}", 400, "deeper"},

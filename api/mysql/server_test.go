@@ -113,7 +113,7 @@ func TestRefused(t *testing.T) {
 		"SELECT convert_tz(now(), 'UTC', 'CET')":  "always UTC",
 		"USE nix":                                 "there is no database",
 		"EXPLAIN SELECT 1":                        "EXPLAIN is not supported",
-		"SHOW MASTER STATUS":                      "SHOW MASTER STATUS is not answered",
+		"SHOW MASTER STATUS":                      "SHOW MASTER STATUS is not supported",
 		"SELECT * FROM information_schema.nix":    "information_schema has no table",
 		"KILL 4711":                               "no connection 4711",
 		"SELECT 'open":                            "",

@@ -87,7 +87,7 @@ func TestKeyDeadLettersNameTheFix(t *testing.T) {
 		then   func(*config.Sink)
 		goesOn bool // the table opens with the settings in then, and new events need no rebuild
 	}{
-		{"no key", nil, "Set silver.keys=id,", keys("id"), true},
+		{"no key", nil, "Set silver.keys=id to", keys("id"), true},
 		{"a column that came later", keys("id", "b"), "Set silver.keys to columns that all events have", keys("id"), false},
 	} {
 		t.Run(c.name, func(t *testing.T) {

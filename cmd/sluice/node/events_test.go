@@ -106,11 +106,13 @@ func TestEventsOverREST(t *testing.T) {
 		t.Errorf("two stores on one topic: %s", text)
 	}
 	same = object("name", "same", "connector.class", "EventStore", "events.path", "/events/crm/")
-	if text := n.call("PUT", "/connectors/same/config", same, 400); !strings.Contains(text, "event store crm keeps its events in events/crm") {
+	if text := n.call("PUT", "/connectors/same/config", same, 400); !strings.Contains(text,
+		"event store crm already keeps its events in events/crm") {
 		t.Errorf("two stores with one event table: %s", text)
 	}
 	raw := object("name", "raw", "connector.class", "LakehouseSink", "topics.regex", `events\..*`)
-	if text := n.call("PUT", "/connectors/raw/config", raw, 400); !strings.Contains(text, "connector crm writes the table bronze/events.crm") {
+	if text := n.call("PUT", "/connectors/raw/config", raw, 400); !strings.Contains(text,
+		"connector crm already writes the table bronze/events.crm") {
 		t.Errorf("a sink that writes the store's bronze table, too: %s", text)
 	}
 	raw = object("name", "raw", "connector.class", "LakehouseSink", "topics", "events.late", "bronze.path", "raw/${topic}")

@@ -83,7 +83,7 @@ func TestGoldOverREST(t *testing.T) {
 		t.Errorf("openapi: %s", text)
 	}
 	if text := n.call("PUT", "/connectors/other/config", object("connector.class", "LakehouseGold", "gold.query", query, "gold.path",
-		"gold/earned"), 400); !strings.Contains(text, "earned writes the table") {
+		"gold/earned"), 400); !strings.Contains(text, "earned already writes the table") {
 		t.Errorf("two writers: %s", text)
 	}
 	n.call("PUT", "/connectors/earned/pause", "", 202)
