@@ -54,8 +54,8 @@ func (w *world) why(c ownership.Connector, table string, q silver.Question) (*si
 	return Why(context.Background(), WhyOptions{Lake: w.lake, Table: table, Config: conf, Formats: formats.Default()}, q)
 }
 
-// told summarizes the effects of events.
-func told(s *silver.Story) string {
+// effectsOf summarizes the effects of events.
+func effectsOf(s *silver.Story) string {
 	var out []string
 	for _, e := range s.Events {
 		text := strings.TrimPrefix(e.Event, "shop.public.") + " " + e.Did
@@ -111,7 +111,7 @@ func TestWhy(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if got := told(s); got != want || s.Agrees == nil || !*s.Agrees {
+			if got := effectsOf(s); got != want || s.Agrees == nil || !*s.Agrees {
 				t.Errorf("%s, key %d: agrees %v, in the table %s, by the events %s:\n%s\nwant\n%s", what, key, s.Agrees, s.InTable, s.Row, got, want)
 			}
 		}
@@ -119,7 +119,7 @@ func TestWhy(t *testing.T) {
 	ask("small files")
 	until(t, "progress of all is durable", func() bool {
 		s, err := w.why(c, "silver/"+topic, id(8))
-		return err == nil && told(s) == "orders-1-3 applied"
+		return err == nil && effectsOf(s) == "orders-1-3 applied"
 	})
 	w.end()
 	bronzeTable, err := delta.Open(t.Context(), w.lake, "bronze/"+topic)
@@ -145,11 +145,11 @@ func TestWhy(t *testing.T) {
 		}
 	}
 	for want, q := range map[string]silver.Question{
-		`"order" is no column of the key; the key of silver/shop.public.orders is (id)`: {Key: map[string]string{"order": "1"}},
-		`the value of "id" is missing`:                      {},
-		`"x" is no value of the key column "id", which is `: {Key: map[string]string{"id": "x"}},
-		"nothing with this key ever came":                   id(99),
-		"is neither a time":                                 {Key: map[string]string{"id": "1"}, At: "yesterday"},
+		`"order" is not a key column; the key of silver/shop.public.orders is (id)`: {Key: map[string]string{"order": "1"}},
+		`the value of "id" is missing`:                                              {},
+		`"x" is not a valid value for the key column "id", which is `:               {Key: map[string]string{"id": "x"}},
+		"nothing with this key ever arrived":                                        id(99),
+		"is neither a time":                                                         {Key: map[string]string{"id": "1"}, At: "yesterday"},
 	} {
 		if _, err := w.why(c, "silver/"+topic, q); !errors.Is(err, silver.ErrQuestion) || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v, want %s", err, want)
@@ -201,7 +201,7 @@ func TestWhyByColumns(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	got := told(s)
+	got := effectsOf(s)
 	if got != "orders-0-0 superseded sales-0-0\nsales-0-0 applied" || string(s.Row) != `{"id":9,"code":"a","number":3}` || !*s.Agrees {
 		t.Errorf("%s\n%s, in the table %s", got, s.Row, s.InTable)
 	}
@@ -210,8 +210,8 @@ func TestWhyByColumns(t *testing.T) {
 	if s, err = w.why(c, "silver/all", q); err != nil {
 		t.Fatal(err)
 	}
-	const note = "shop.public.sales-0-0, which bronze does not have any more"
-	if got = told(s); got != "orders-0-0 applied" || *s.Agrees || !strings.Contains(s.Note, note) {
+	const note = "shop.public.sales-0-0, which bronze no longer has"
+	if got = effectsOf(s); got != "orders-0-0 applied" || *s.Agrees || !strings.Contains(s.Note, note) {
 		t.Errorf("%s, agrees %t: %s", got, *s.Agrees, s.Note)
 	}
 }

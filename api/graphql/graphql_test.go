@@ -72,7 +72,7 @@ func shop(t *testing.T) (*httptest.Server, func(id int64, status string)) {
 	add(3, "")
 	find := func(context.Context, *delta.Snapshot, []connectors.Value) (rows.Place, error) {
 		finds.Add(1)
-		return rows.Place{}, errors.New("nobody knows")
+		return rows.Place{}, errors.New("unknown")
 	}
 	h := New(Options{Catalog: sql.Lake{Bucket: b}, Find: find, May: func(_ *http.Request, table string) error {
 		if strings.HasPrefix(table, "gold/") {
@@ -183,14 +183,14 @@ func TestRefused(t *testing.T) {
 		{"a write", `mutation { insert_x { id } }`, "{}", 400, "mutation"},
 		{"a value of another type", `{ shop_public_orders(where: {id: {_eq: "x"}}) { id } }`, "{}", 200, "no long"},
 		{"null", `{ shop_public_orders(where: {id: {_eq: null}}) { id } }`, "{}", 200, "_is_null"},
-		{"a negative limit", `{ shop_public_orders(limit: -1) { id } }`, "{}", 200, "not negative"},
+		{"a negative limit", `{ shop_public_orders(limit: -1) { id } }`, "{}", 200, "non-negative"},
 		{"a thousand aliases", many(1000, `shop_public_orders { id }`), "{}", 400, "more than"},
-		{"thirty questions", many(30, `shop_public_orders { id }`), "{}", 400, "questions"},
+		{"thirty root fields", many(30, `shop_public_orders { id }`), "{}", 400, "root fields"},
 		{"fragments in fragments", bomb + " fragment f12 on query_root { __typename }", "{}", 400, "more than"},
 		{"a circle of fragments", "{ ...a } fragment a on query_root { ...a }", "{}", 400, "more than"},
 		{"depth", strings.Repeat("{ a ", 30) + strings.Repeat("}", 30), "{}", 400, "deeper"},
 		{"a subscription without events", `subscription { shop_public_orders { id } }`, "{}", 406, "text/event-stream"},
-		{"size", "{ a(b: \"" + strings.Repeat("x", maxBody) + "\") }", "{}", 413, "at most"},
+		{"size", "{ a(b: \"" + strings.Repeat("x", maxBody) + "\") }", "{}", 413, "exceeds"},
 	} {
 		if status, got := ask(t, s, c.query, c.vars); status != c.status || !strings.Contains(got, c.want) || !strings.Contains(got, `"errors"`) {
 			t.Errorf("%s: %d %.300s, want %d %s", c.name, status, got, c.status, c.want)
@@ -266,7 +266,7 @@ func TestSchemaIsShared(t *testing.T) {
 		t.Errorf("each request builds a schema (%v)", err)
 	}
 	if q, err := first.again(r, a); err != nil || q.schema != first.schema || q.versions() != other.versions() {
-		t.Errorf("the subscription does not go on with the new version: %v", err)
+		t.Errorf("the subscription does not continue with the new version: %v", err)
 	}
 	snap := other.tables["shop_public_orders"].snap
 	c, m := snap.Table().NewCommit(snap), snap.Metadata.Clone()

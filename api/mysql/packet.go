@@ -15,7 +15,7 @@ import (
 const maxChunk = 1<<24 - 1
 
 // errTooLarge reports that a client sent more than it may.
-var errTooLarge = errors.New("the packet is larger than is taken here")
+var errTooLarge = errors.New("the packet exceeds the size limit")
 
 // wire reads and writes packets. It is owned by one goroutine.
 type wire struct {
@@ -150,7 +150,7 @@ func appendText[T string | []byte](p []byte, s T) []byte {
 	return append(appendLength(p, uint64(len(s))), s...)
 }
 
-// cursor reads the parts of a payload. Behind the first one that is not there, all are empty and bad is true.
+// cursor reads the parts of a payload. After the first missing one, all are empty and bad is true.
 type cursor struct {
 	rest []byte
 	bad  bool

@@ -119,7 +119,7 @@ func TestNullAndEmptyAreDifferent(t *testing.T) {
 	}
 }
 
-func TestAbortedTransactionsAreJumpedOver(t *testing.T) {
+func TestAbortedTransactionsAreSkipped(t *testing.T) {
 	b := broker.Start(t)
 	b.Topic("a", 1)
 	fill(b, "a", 0, 0, 2)
@@ -382,7 +382,7 @@ func TestProducerProperties(t *testing.T) {
 		{"producer", "acks", ""}, {"consumer", "acks", "no effect on consumers"}, {"admin", "acks", "no effect on admins"},
 		{"consumer", "isolation.level", ""}, {"producer", "isolation.level", "no effect on producers"},
 		{"admin", "sasl.jaas.config", ""}, {"consumer", "group.id", ""}, {"producer", "group.id", "no effect"},
-		{"producer", "retries", "decides this by itself"}, {"producer", "ack", "was acks meant?"}, {"admin", "qwertz", "no such property"},
+		{"producer", "retries", "sets this itself"}, {"producer", "ack", "was acks meant?"}, {"admin", "qwertz", "no such property"},
 	} {
 		if got := NoEffect(c.client, c.property); (got == "") != (c.want == "") || !strings.Contains(got, c.want) {
 			t.Errorf("%s of a %s: %q", c.property, c.client, got)
@@ -432,7 +432,7 @@ func TestTwoReadersOfOnePartition(t *testing.T) {
 			}
 		}
 	case <-context10(t).Done():
-		t.Fatal("the reader ahead does not get on")
+		t.Fatal("the reader ahead makes no progress")
 	}
 }
 

@@ -14,7 +14,7 @@ import (
 )
 
 // A file of the table that somebody has deleted does not come back by trying again: the reader says what is wrong.
-func TestDeletedFileIsNoTroubleThatPasses(t *testing.T) {
+func TestDeletedFileIsPermanentError(t *testing.T) {
 	t.Parallel()
 	ctx, stop := context.WithCancel(context.Background())
 	defer stop()
@@ -62,7 +62,7 @@ func TestDeletedFileIsNoTroubleThatPasses(t *testing.T) {
 	}
 	defer b.Close()
 	if _, _, _, err = b.Next(); commit.Transient(err) || !errors.Is(err, store.ErrNotFound) ||
-		!strings.Contains(err.Error(), "bring the file back") {
+		!strings.Contains(err.Error(), "restore the file") {
 		t.Errorf("%v", err)
 	}
 	// The log may have been cleaned up behind a table that was not merged for long.

@@ -46,7 +46,8 @@ func smallRegistry(t *testing.T, down *atomic.Bool) string {
 			"/schemas/ids/1": `{"schema":"{\"type\":\"record\",\"name\":\"Key\",\"fields\":[{\"name\":\"id\",\"type\":\"long\"}]}"}`,
 			"/schemas/ids/2": `{"schema":"{\"type\":\"record\",\"name\":\"Envelope\",\"fields\":[` +
 				`{\"name\":\"after\",\"type\":[\"null\",{\"type\":\"record\",\"name\":\"Value\",\"fields\":[{\"name\":\"id\",\"type\":\"long\"}]}]},` +
-				`{\"name\":\"source\",\"type\":{\"type\":\"record\",\"name\":\"Source\",\"fields\":[{\"name\":\"connector\",\"type\":\"string\"}]}},{\"name\":\"op\",\"type\":\"string\"}]}"}`,
+				`{\"name\":\"source\",\"type\":{\"type\":\"record\",\"name\":\"Source\",\"fields\":[{\"name\":\"connector\",` +
+				`\"type\":\"string\"}]}},{\"name\":\"op\",\"type\":\"string\"}]}"}`,
 		}[r.URL.Path]
 		switch {
 		case down.Load():
@@ -72,7 +73,7 @@ func plain(partition int32, offset int64) connectors.Record {
 		Value: fmt.Appendf(nil, `{"after":{"id":%d},"source":{"connector":"mysql"},"op":"c"}`, offset)}
 }
 
-// While the registry is down its records wait, and say for what; other partitions go on, and nothing becomes a dead letter. The table is
+// While the registry is down its records wait, and say for what; other partitions continue, and nothing becomes a dead letter. The table is
 // one of a former version, without the column that such records need; it is read, compacted or not, when the registry is gone for good.
 func TestRegistryIsAway(t *testing.T) {
 	t.Parallel()
@@ -117,7 +118,7 @@ func TestRegistryIsAway(t *testing.T) {
 	if err := other.Add(ctx, kafka.Batch{Records: []connectors.Record{plain(1, 0)}, Next: 1}); err != nil {
 		t.Fatal(err)
 	}
-	until("another partition goes on, and what came before the record too",
+	until("another partition continues, and earlier records are committed",
 		func() bool { return other.Committed() == 1 && framed.Committed() == 1 })
 	down.Store(false)
 	if err := errors.Join(<-added, framed.Leave(ctx), other.Leave(ctx)); err != nil {
@@ -175,7 +176,7 @@ func TestRegistryIsAway(t *testing.T) {
 	}
 }
 
-// A record that waited for its schema goes on also where other topics have taken all the memory: the appender holds nothing that it could
+// A record that waited for its schema continues even if other topics have taken all the memory: the appender holds nothing that it could
 // cut to make room.
 func TestWaitsWithoutMemory(t *testing.T) {
 	t.Parallel()
@@ -223,7 +224,7 @@ func TestSchemasOfRecordThatWaited(t *testing.T) {
 	}
 }
 
-// A record whose schema the registry does not have is a dead letter that names it, and the stream goes on.
+// A record whose schema the registry does not have is a dead letter that names it, and the stream continues.
 func TestUnknownSchemaIsLetter(t *testing.T) {
 	t.Parallel()
 	dec, err := withRegistry(smallRegistry(t, new(atomic.Bool)))()
@@ -242,7 +243,7 @@ func TestUnknownSchemaIsLetter(t *testing.T) {
 	}
 }
 
-// What the registry did not know is no row of silver until it does; then reading bronze again brings it.
+// What the registry did not know becomes a row of silver once it is known and bronze is read again.
 func TestUnknownSchemaComesBack(t *testing.T) {
 	t.Parallel()
 	var known atomic.Bool
@@ -252,8 +253,10 @@ func TestUnknownSchemaComesBack(t *testing.T) {
 			_, _ = io.WriteString(w, `{"error_code":40403,"message":"Schema not found"}`)
 			return
 		}
-		_, _ = io.WriteString(w, `{"schema":"{\"type\":\"record\",\"name\":\"Envelope\",\"fields\":[{\"name\":\"after\",\"type\":{\"type\":\"record\",\"name\":\"Value\",`+
-			`\"fields\":[{\"name\":\"id\",\"type\":\"long\"}]}},{\"name\":\"source\",\"type\":{\"type\":\"record\",\"name\":\"Source\",\"fields\":[{\"name\":\"connector\",\"type\":\"string\"}]}},`+
+		_, _ = io.WriteString(w, `{"schema":"{\"type\":\"record\",\"name\":\"Envelope\",\"fields\":[{\"name\":\"after\",`+
+			`\"type\":{\"type\":\"record\",\"name\":\"Value\",`+
+			`\"fields\":[{\"name\":\"id\",\"type\":\"long\"}]}},`+
+			`{\"name\":\"source\",\"type\":{\"type\":\"record\",\"name\":\"Source\",\"fields\":[{\"name\":\"connector\",\"type\":\"string\"}]}},`+
 			`{\"name\":\"op\",\"type\":\"string\"}]}"}`)
 	}))
 	t.Cleanup(s.Close)

@@ -212,7 +212,7 @@ func (k *Keeper) step(ctx context.Context) (Result, error) {
 	if err != nil {
 		return nothing, err
 	}
-	if err := k.behind(base, at); err != nil {
+	if err := k.checkVisible(base, at); err != nil {
 		return nothing, err
 	}
 	r, err := k.begin(ctx, base, q, at)
@@ -278,7 +278,7 @@ func (k *Keeper) advance(ctx context.Context) (Result, error) {
 		next = append(next, newest[path])
 	}
 	if f.st.Worn() {
-		return nothing, errors.New("much of what was remembered is gone")
+		return nothing, errors.New("much of the cached state is gone")
 	}
 	now, err := k.table.Snapshot(ctx)
 	if err != nil {
@@ -355,7 +355,7 @@ func (k *Keeper) open(ctx context.Context, sc schema.Schema) (*delta.Snapshot, e
 		if errors.Is(err, delta.ErrNotTable) {
 			t, err = delta.Create(ctx, k.Lake, k.Path, delta.CreateOptions{Schema: sc,
 				Configuration: map[string]string{delta.PropEnableDVs: "true"}}, delta.WithLogger(k.Logger))
-			if errors.Is(err, delta.ErrTableExists) { // somebody else was faster
+			if errors.Is(err, delta.ErrTableExists) { // another writer was faster
 				t, err = delta.Open(ctx, k.Lake, k.Path, delta.WithLogger(k.Logger))
 			}
 		}
@@ -395,8 +395,8 @@ func (k *Keeper) reflected(s *delta.Snapshot) versions {
 	return out
 }
 
-// behind returns an error if the table reflects a version of a source that this node cannot see yet.
-func (k *Keeper) behind(s *delta.Snapshot, at versions) error {
+// checkVisible returns an error if the table reflects a version of a source that this node cannot see yet.
+func (k *Keeper) checkVisible(s *delta.Snapshot, at versions) error {
 	for path, was := range k.reflected(s) {
 		if now, ok := at[path]; ok && now.ID == was.ID && now.Number < was.Number {
 			return fmt.Errorf("table %s reflects version %d of %s, whose newest version here is %d: waiting for it", k.Path, was.Number, path,
@@ -427,7 +427,7 @@ func (k *Keeper) Flush(ctx context.Context) (Result, error) {
 	if maps.Equal(k.reflected(s), k.seen) {
 		return nothing, nil
 	}
-	if k.behind(s, k.seen) != nil { // another node has updated the rows further: the next Step examines them
+	if k.checkVisible(s, k.seen) != nil { // another node has updated the rows further: the next Step examines them
 		k.seen, k.follower = nil, nil
 		return nothing, nil
 	}
@@ -469,7 +469,7 @@ func (k *Keeper) upkeep(ctx context.Context) error {
 	}
 	if s.Version > 0 && s.Version%checkpointInterval == 0 {
 		if _, err := k.table.Checkpoint(ctx, s, delta.CheckpointOptions{Brief: true}); err != nil && ctx.Err() == nil {
-			k.Logger.Warn("a checkpoint of a gold table failed; the next one is tried later", "table", k.Path, "error", err)
+			k.Logger.Warn("a checkpoint of a gold table failed; retrying later", "table", k.Path, "error", err)
 		}
 	}
 	return ctx.Err()

@@ -48,7 +48,8 @@ func TestSettingsTogether(t *testing.T) {
 		if id != "" {
 			key = `{"id":` + id + `}`
 		}
-		return key + "|" + fmt.Sprintf(`{"before":%s,"after":%s,"source":{"connector":"mysql","name":"s","db":"d","table":"t","ts_ms":%d,"snapshot":"%s","server_id":1,"file":"b.000001","pos":%d,"row":0},"op":"%s","ts_ms":1}`,
+		return key + "|" + fmt.Sprintf(`{"before":%s,"after":%s,"source":{"connector":"mysql","name":"s","db":"d","table":"t","ts_ms":%d,`+
+			`"snapshot":"%s","server_id":1,"file":"b.000001","pos":%d,"row":0},"op":"%s","ts_ms":1}`,
 			before, after, 1773480413000+pos, snapshot, pos, op)
 	}
 	load := func(op, minute, pos string, data string) string {
@@ -56,7 +57,8 @@ func TestSettingsTogether(t *testing.T) {
 		if pos != "" {
 			at = `,"commit-timestamp":"2026-03-14T09:0` + minute + `:00.000000Z","stream-position":"mysql-bin.000001:` + pos + `:0"`
 		}
-		return `|{"data":` + data + `,"metadata":{"timestamp":"2026-03-14T09:0` + minute + `:00.000000Z","record-type":"data","operation":"` + op + `","schema-name":"s","table-name":"t"` + at + `}}`
+		return `|{"data":` + data + `,"metadata":{"timestamp":"2026-03-14T09:0` + minute + `:00.000000Z","record-type":"data","operation":"` +
+			op + `","schema-name":"s","table-name":"t"` + at + `}}`
 	}
 	for name, c := range map[string]struct {
 		set    string
@@ -117,7 +119,7 @@ func TestSettingsTogether(t *testing.T) {
 			row(1, "false", "c", "7", "null", `{"id":7,"a":1}`),
 			row(2, "false", "c", "18446744073709551615", "null", `{"id":18446744073709551615,"a":2}`),
 		}, []string{`{"a":1,"id":"7"}`, `{"a":2,"id":"18446744073709551615"}`}, 0},
-		"an order by columns is none of rows without key": {"silver.sequence.by=v", []string{
+		"an order by columns does not apply to rows without key": {"silver.sequence.by=v", []string{
 			row(1, "false", "c", "", "null", `{"a":1,"v":5}`),
 			row(2, "false", "u", "", `{"a":1,"v":5}`, `{"a":2,"v":3}`),
 			row(3, "false", "c", "", "null", `{"a":3,"v":1}`),

@@ -98,9 +98,9 @@ func TestDecisions(t *testing.T) {
 		"a-new-lineage-is-in-the-table": func(t *testing.T) {
 			x := newBench(t, nil)
 			x.merge(rec(cOp, 1000, 1, "a", text("old")), rec(cOp, 1001, 2, "a", text("old")))
-			anew := rec(uOp, 1002, 1, "a", text("new"))
-			anew.Position, anew.SourceTsNs = benchPosition(5, 2), 1100e9
-			x.merge(anew)
+			inNewLog := rec(uOp, 1002, 1, "a", text("new"))
+			inNewLog.Position, inNewLog.SourceTsNs = benchPosition(5, 2), 1100e9
+			x.merge(inNewLog)
 			x.reopen(nil)
 			more := rec(uOp, 1003, 2, "a", text("new"))
 			more.Position, more.SourceTsNs = benchPosition(6, 2), 1101e9
@@ -111,7 +111,7 @@ func TestDecisions(t *testing.T) {
 			x.merge(stale)
 			x.want(`{"a":"new","id":1}`, `{"a":"new","id":2}`)
 		},
-		"a-carried-value-remembers-when-it-was-told": func(t *testing.T) {
+		"a-carried-value-remembers-when-it-was-set": func(t *testing.T) {
 			const hole = `"__debezium_unavailable_value"`
 			x, w := newBench(t, nil), newWire(t)
 			x.merge(w.pg("c", 50, 50, 1, `{"id":1,"a":1,"big":"first"}`)...)
@@ -203,20 +203,24 @@ func TestDecisions(t *testing.T) {
 		"documents-of-mongodb": func(t *testing.T) {
 			x, w := newBench(t, nil), newWire(t)
 			x.merge(w.event("mongodb", "c", `"snapshot":"false","collection":"t","ord":1`, `{"id":"{\"$oid\": \"596e275826f08b2730779e1f\"}"}`, "",
-				`"{\"_id\": {\"$oid\": \"596e275826f08b2730779e1f\"}, \"n\": {\"$numberLong\": \"5\"}, \"sub\": {\"at\": {\"$date\": 1773480413123}, \"k\": {\"$numberInt\": \"1\"}}}"`)...)
+				`"{\"_id\": {\"$oid\": \"596e275826f08b2730779e1f\"}, \"n\": {\"$numberLong\": \"5\"}, \"sub\": {\"at\": {\"$date\": `+
+					`1773480413123}, \"k\": {\"$numberInt\": \"1\"}}}"`)...)
 			if got := x.column(`"596e275826f08b2730779e1f"`, "n"); got != "5" {
 				t.Errorf("n is %s: %s", got, x.rows())
 			}
-			if got := x.column(`"596e275826f08b2730779e1f"`, "sub"); got != `"{\"at\": {\"$date\": \"2026-03-14T09:26:53.123Z\"}, \"k\": 1}"` && got != `"{\"at\":{\"$date\":\"2026-03-14T09:26:53.123Z\"},\"k\":1}"` {
+			if got := x.column(`"596e275826f08b2730779e1f"`, "sub"); got != `"{\"at\": {\"$date\": \"2026-03-14T09:26:53.123Z\"}, \"k\": 1}"` &&
+				got != `"{\"at\":{\"$date\":\"2026-03-14T09:26:53.123Z\"},\"k\":1}"` {
 				t.Errorf("sub is %s, want relaxed extended JSON", got)
 			}
 		},
 		"documents-of-mongodb-as-columns": func(t *testing.T) {
 			for doc, want := range map[string]string{
-				`{"_id": 1, "a": {"b": {"$numberLong": "5"}, "c": {"d": {"$date": 1773480413123}, "e": []}}, "n": {}}`: `{"a_b":5,"a_c_d":"2026-03-14T09:26:53.123000Z","a_c_e":"[]","n":"{}"}`,
+				`{"_id": 1, "a": {"b": {"$numberLong": "5"}, "c": {"d": {"$date": 1773480413123}, "e": []}}, "n": {}}`: `{"a_b":5,` +
+					`"a_c_d":"2026-03-14T09:26:53.123000Z","a_c_e":"[]","n":"{}"}`,
 				`{"_id": 1, "a": {"b": 1}, "a_b": 2}`: `{"a":"{\"b\":1}","a_b":2}`,
 				`{"_id": {"x": 1}, "a": 1}`:           `{"a":1}`,
-				`{"_id": 1, "a": {"b c": {"$oid": "596e275826f08b2730779e1f"}}, "l": [{"x": 1}]}`: `{"a_b_x0020_c":"596e275826f08b2730779e1f","l":"[{\"x\":1}]"}`,
+				`{"_id": 1, "a": {"b c": {"$oid": "596e275826f08b2730779e1f"}}, "l": [{"x": 1}]}`: `{"a_b_x0020_c":"596e275826f08b2730779e1f",` +
+					`"l":"[{\"x\":1}]"}`,
 			} {
 				x, w := newBench(t, nil), newWire(t)
 				var err error
@@ -232,9 +236,12 @@ func TestDecisions(t *testing.T) {
 			}
 		},
 		"columns-that-dms-leaves-out": func(t *testing.T) {
-			const load = `{"data":{"id":1,"a":"x","b":"y"},"metadata":{"timestamp":"2026-03-14T09:26:53Z","record-type":"data","operation":"load","partition-key-type":"primary-key","schema-name":"s","table-name":"t"}}`
-			const update = `{"data":{"id":1,"a":"z"},"metadata":{"timestamp":"2026-03-14T09:26:54Z","record-type":"data","operation":"update","partition-key-type":"primary-key","schema-name":"s","table-name":"t"}}`
-			for absent, want := range map[string]string{"": `{"a":"z","b":null,"id":1}`, "null": `{"a":"z","b":null,"id":1}`, "unchanged": `{"a":"z","b":"y","id":1}`} {
+			const load = `{"data":{"id":1,"a":"x","b":"y"},"metadata":{"timestamp":"2026-03-14T09:26:53Z","record-type":"data",` +
+				`"operation":"load","partition-key-type":"primary-key","schema-name":"s","table-name":"t"}}`
+			const update = `{"data":{"id":1,"a":"z"},"metadata":{"timestamp":"2026-03-14T09:26:54Z","record-type":"data","operation":"update",` +
+				`"partition-key-type":"primary-key","schema-name":"s","table-name":"t"}}`
+			for absent, want := range map[string]string{"": `{"a":"z","b":null,"id":1}`, "null": `{"a":"z","b":null,"id":1}`,
+				"unchanged": `{"a":"z","b":"y","id":1}`} {
 				x := newBench(t, func(k *config.Sink) { k.Format, k.CDCAbsent, k.SilverKeys = "dms", absent, []string{"id"} })
 				x.merge(decoded(t, "dms", absent, 1, "", load)...)
 				x.merge(decoded(t, "dms", absent, 2, "", update)...)
@@ -246,14 +253,15 @@ func TestDecisions(t *testing.T) {
 			x.merge(decoded(t, "dms", "", 2, "", update)...)
 			x.want(`{"a":"z","b":null,"id":1}`)
 		},
-		"a-table-loaded-again-behind-its-changes": func(t *testing.T) {
+		"a-table-loaded-again-after-its-changes": func(t *testing.T) {
 			record := func(op, id, a string, minute, pos int64) string {
 				when := fmt.Sprintf("2026-03-14T09:%02d:00.000000Z", minute)
 				at := ""
 				if pos > 0 {
 					at = fmt.Sprintf(`,"commit-timestamp":%q,"stream-position":"mysql-bin.000001:%d:0"`, when, pos)
 				}
-				return fmt.Sprintf(`{"data":{"id":%s,"a":%q},"metadata":{"timestamp":%q,"record-type":"data","operation":%q,"schema-name":"s","table-name":"t"%s}}`, id, a, when, op, at)
+				return fmt.Sprintf(`{"data":{"id":%s,"a":%q},"metadata":{"timestamp":%q,"record-type":"data","operation":%q,"schema-name":"s",`+
+					`"table-name":"t"%s}}`, id, a, when, op, at)
 			}
 			for _, scd := range []int{1, 2} {
 				for _, every := range []int{1, 2, 100} { // records per merge, each merge by a new owner
@@ -281,9 +289,12 @@ func TestDecisions(t *testing.T) {
 			}
 		},
 		"columns-that-goldengate-leaves-out": func(t *testing.T) {
-			const insert = `{"table":"S.T","op_type":"I","op_ts":"2026-03-14 09:26:53.000000","pos":"00000000000000000001","primary_keys":["id"],"after":{"id":1,"a":"x","b":"y"}}`
-			const update = `{"table":"S.T","op_type":"U","op_ts":"2026-03-14 09:26:54.000000","pos":"00000000000000000002","primary_keys":["id"],"before":{"id":1},"after":{"id":1,"a":"z"}}`
-			for absent, want := range map[string]string{"": `{"a":"z","b":"y","id":1}`, "unchanged": `{"a":"z","b":"y","id":1}`, "null": `{"a":"z","b":null,"id":1}`} {
+			const insert = `{"table":"S.T","op_type":"I","op_ts":"2026-03-14 09:26:53.000000","pos":"00000000000000000001",` +
+				`"primary_keys":["id"],"after":{"id":1,"a":"x","b":"y"}}`
+			const update = `{"table":"S.T","op_type":"U","op_ts":"2026-03-14 09:26:54.000000","pos":"00000000000000000002",` +
+				`"primary_keys":["id"],"before":{"id":1},"after":{"id":1,"a":"z"}}`
+			for absent, want := range map[string]string{"": `{"a":"z","b":"y","id":1}`, "unchanged": `{"a":"z","b":"y","id":1}`,
+				"null": `{"a":"z","b":null,"id":1}`} {
 				x := newBench(t, func(k *config.Sink) { k.Format, k.CDCAbsent = "goldengate", absent })
 				x.merge(decoded(t, "goldengate", absent, 1, "", insert)...)
 				x.merge(decoded(t, "goldengate", absent, 2, "", update)...)

@@ -27,7 +27,8 @@ func TestKeyDefinitionChanges(t *testing.T) {
 			} else if oldKey {
 				key = `{"id":` + string((after + before)[len(`{"id":`)]) + `}`
 			}
-			return w.event("mysql", op, fmt.Sprintf(`"snapshot":"false","server_id":1,"file":"bin.000001","pos":%d,"row":0`, pos), key, before, after)
+			return w.event("mysql", op, fmt.Sprintf(`"snapshot":"false","server_id":1,"file":"bin.000001","pos":%d,"row":0`, pos), key, before,
+				after)
 		}
 		events := [][]connectors.Change{
 			event("c", 10, true, "", `{"id":1,"a":"x","b":2,"v":1}`),
@@ -43,21 +44,21 @@ func TestKeyDefinitionChanges(t *testing.T) {
 		for _, e := range events {
 			x.merge(e...)
 		}
-		if len(x.letters) != 2 || !strings.Contains(x.letters[0].Reason, "set silver.keys=a,b, then sluice table rebuild") {
+		if len(x.letters) != 2 || !strings.Contains(x.letters[0].Reason, "set silver.keys=a,b, then run sluice table rebuild") {
 			t.Fatalf("keyless %t: letters %v", keyless, x.letters)
 		}
-		anew := func(c *config.Sink) { c.SilverKeys = []string{"a", "b"} }
+		newKey := func(c *config.Sink) { c.SilverKeys = []string{"a", "b"} }
 		if err := x.m.Close(context.Background()); err != nil {
 			t.Fatal(err)
 		}
 		conf := sinkConfig()
-		anew(conf)
+		newKey(conf)
 		_, err := silver.Open(context.Background(), silver.Options{Bucket: x.b, Path: "silver/t", Connector: "c", Config: conf})
 		if err == nil || !strings.Contains(err.Error(), silver.ErrConfig.Error()) {
 			t.Errorf("keyless %t: a table with another key was opened: %v", keyless, err)
 		}
 		for cut := range 1 << (len(events) - 1) {
-			y := newBench(t, anew)
+			y := newBench(t, newKey)
 			var pending []connectors.Change
 			for i, e := range events {
 				if pending = append(pending, e...); cut>>i&1 == 1 {
@@ -76,7 +77,7 @@ func TestKeyDefinitionChanges(t *testing.T) {
 
 // The advice in the dead letter of an event without the table's key works: with silver.keys the table continues, and merging
 // all events again produces the source's rows.
-func TestLettersAboutKeysSayWhatHelps(t *testing.T) {
+func TestKeyDeadLettersNameTheFix(t *testing.T) {
 	t.Parallel()
 	keys := func(names ...string) func(*config.Sink) { return func(c *config.Sink) { c.SilverKeys = names } }
 	for _, c := range []struct {
@@ -86,14 +87,15 @@ func TestLettersAboutKeysSayWhatHelps(t *testing.T) {
 		then   func(*config.Sink)
 		goesOn bool // the table opens with the settings in then, and new events need no rebuild
 	}{
-		{"no key", nil, "Set silver.keys=id,", keys("id"), true},
+		{"no key", nil, "Set silver.keys=id to", keys("id"), true},
 		{"a column that came later", keys("id", "b"), "Set silver.keys to columns that all events have", keys("id"), false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			w, pos := newWire(t), 10
 			event := func(op, key, before, after string) []connectors.Change {
 				pos++
-				return w.event("mysql", op, fmt.Sprintf(`"snapshot":"false","server_id":1,"file":"bin.000001","pos":%d,"row":0`, pos), key, before, after)
+				return w.event("mysql", op, fmt.Sprintf(`"snapshot":"false","server_id":1,"file":"bin.000001","pos":%d,"row":0`, pos), key, before,
+					after)
 			}
 			events := [][]connectors.Change{
 				event("c", `{"id":1}`, "", `{"id":1,"v":1}`),
@@ -118,7 +120,7 @@ func TestLettersAboutKeysSayWhatHelps(t *testing.T) {
 				x.reopen(c.then)
 				x.merge(last...)
 				if len(x.letters) != n {
-					t.Fatalf("the table does not go on: %v", x.letters[n:])
+					t.Fatalf("the table does not continue: %v", x.letters[n:])
 				}
 				if !strings.Contains(x.rows(), source[1]) {
 					t.Fatalf("got\n%s", x.rows())

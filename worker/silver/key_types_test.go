@@ -45,7 +45,7 @@ func TestKeyTypesChange(t *testing.T) {
 		"another order of columns": {both(false), both(true), ""},
 		"null":                     {id(integer, connectors.NullValue()), id(integer, connectors.NullValue()), ""},
 		"int to text": {id(integer, connectors.Int(schema.Integer, 5)), id(str, text("5")),
-			"a new snapshot into topics and a silver.path of its own"},
+			"a new snapshot into new topics and a new silver.path"},
 		"text to int": {id(str, text("5")), id(integer, connectors.Int(schema.Integer, 5)), ""},
 		"a column is renamed": {id(integer, connectors.Int(schema.Integer, 5)), typed([]string{"uid"}, []schema.Type{integer},
 			connectors.Int(schema.Integer, 5)), "set silver.keys=uid"},
@@ -53,7 +53,7 @@ func TestKeyTypesChange(t *testing.T) {
 			both(false), "set silver.keys=a,b"},
 		"a column less": {both(false), typed([]string{"a"}, []schema.Type{integer},
 			connectors.Int(schema.Integer, 5)), "set silver.keys=a"},
-		"a name in other case letter": {id(integer, connectors.Int(schema.Integer, 5)), typed([]string{"ID"}, []schema.Type{integer},
+		"a name in another case": {id(integer, connectors.Int(schema.Integer, 5)), typed([]string{"ID"}, []schema.Type{integer},
 			connectors.Int(schema.Integer, 5)), "set silver.keys=ID"},
 	} {
 		change := func(op connectors.Op, off int64, key connectors.Row, v string) connectors.Change {

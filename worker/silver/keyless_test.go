@@ -30,7 +30,8 @@ func TestEqualRowsOfOneMessage(t *testing.T) {
 		var batches []silver.Batch
 		var cur []connectors.Change
 		say := func(n int64, kind string, rows, old []string) {
-			text := fmt.Sprintf(`{"type":"%s","database":"d","table":"t","es":%d,"ts":%d,"id":%d,"isDdl":false,"pkNames":null,"mysqlType":{"v":"int"},"data":[%s],"old":%s}`,
+			text := fmt.Sprintf(`{"type":"%s","database":"d","table":"t","es":%d,"ts":%d,"id":%d,"isDdl":false,"pkNames":null,`+
+				`"mysqlType":{"v":"int"},"data":[%s],"old":%s}`,
 				kind, n, n, n, strings.Join(rows, ","), map[bool]string{true: "null", false: "[" + strings.Join(old, ",") + "]"}[old == nil])
 			cs, err := d.Decode(nil, &connectors.Record{Topic: "t", Offset: n, TimestampMs: n, Value: []byte(text)})
 			if err != nil {
@@ -111,14 +112,14 @@ func wantEach(t *rapid.T, conf *config.Sink, batches []silver.Batch, column stri
 	}
 	for v := 1; v <= 3; v++ {
 		if got[v] != want[v] {
-			t.Fatalf("%d rows have %d, %d are to have it", got[v], v, want[v])
+			t.Fatalf("%d rows have %d, want %d", got[v], v, want[v])
 		}
 	}
 }
 
 // A restarted source resends an insert right after the truncate that ended its row. In a keyless history the repeat adds no
 // row, in any batching.
-func TestRepeatBehindATruncateWithoutKey(t *testing.T) {
+func TestRepeatAfterTruncateWithoutKey(t *testing.T) {
 	t.Parallel()
 	for name, cut := range map[string]int{"in one merge": 3, "in two": 2} {
 		in := []connectors.Change{rec(cOp, 1, 0, "a", text("x")), rec(cOp, 2, 0, "a", text("y")), rec(uOp, 3, 0), rec(cOp, 4, 0, "a", text("x"))}

@@ -153,7 +153,8 @@ func TestSequenceByBareDelete(t *testing.T) {
 				}
 				x, w := newBench(t, set), newWire(t)
 				del := func(lsn, id int) []connectors.Change { // with PostgreSQL's filler values
-					return w.event("postgresql", "d", fmt.Sprintf(`"snapshot":"false","sequence":"[\"%[1]d\",\"%[1]d\"]","lsn":%[1]d`, lsn), fmt.Sprintf(`{"id":%d}`, id), fmt.Sprintf(`{"id":%d,"v":0,"a":null}`, id), "")
+					return w.event("postgresql", "d", fmt.Sprintf(`"snapshot":"false","sequence":"[\"%[1]d\",\"%[1]d\"]","lsn":%[1]d`, lsn),
+						fmt.Sprintf(`{"id":%d}`, id), fmt.Sprintf(`{"id":%d,"v":0,"a":null}`, id), "")
 				}
 				in := all(
 					w.pg("c", 50, 51, 1, `{"id":1,"v":1,"a":1}`),
@@ -174,11 +175,11 @@ func TestSequenceByBareDelete(t *testing.T) {
 				for i, c := range again(in) {
 					x.merge(c)
 					if x.wantCurrent(scd, want...); t.Failed() {
-						t.Fatalf("%s, second value %s, opened anew %t, event %d", mode, v, reopen, i)
+						t.Fatalf("%s, second value %s, reopened %t, event %d", mode, v, reopen, i)
 					}
 				}
 				if x.rows() != rows {
-					t.Errorf("%s, second value %s, opened anew %t: a repeat changed\n%s\nto\n%s", mode, v, reopen, rows, x.rows())
+					t.Errorf("%s, second value %s, reopened %t: a repeat changed\n%s\nto\n%s", mode, v, reopen, rows, x.rows())
 				}
 				w.off *= 2
 				x.merge(del(91, 1)...)

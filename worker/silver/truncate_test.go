@@ -55,14 +55,16 @@ func TestTruncateOfOneOfSeveralTopics(t *testing.T) {
 				a(truncateAt(4)), b(rec(cOp, 5, 3, "a", long(5))),
 				a(rec(cOp, 6, 4, "a", long(6))), b(truncateAt(7))},
 			[]string{`{"a":6,"id":4}`},
-			[]string{`{"a":1,"id":1} 00:01-00:03`, `{"a":2,"id":2} 00:02-00:07`, `{"a":3,"id":1} 00:03-00:04`, `{"a":5,"id":3} 00:05-00:07`, `{"a":6,"id":4} 00:06-`},
+			[]string{`{"a":1,"id":1} 00:01-00:03`, `{"a":2,"id":2} 00:02-00:07`, `{"a":3,"id":1} 00:03-00:04`, `{"a":5,"id":3} 00:05-00:07`,
+				`{"a":6,"id":4} 00:06-`},
 		},
 		"values carried over in the other table": {
 			[]connectors.Change{a(rec(cOp, 1, 1, "a", long(1), "b", text("x"))), b(rec(cOp, 2, 2, "a", long(2), "b", text("y"))),
 				b(rec(uOp, 3, 2, "a", long(3), "b", connectors.UnavailableValue())), a(truncateAt(4)),
 				b(rec(uOp, 5, 2, "a", long(5), "b", connectors.UnavailableValue()))},
 			[]string{`{"a":5,"b":"y","id":2}`},
-			[]string{`{"a":1,"b":"x","id":1} 00:01-00:04`, `{"a":2,"b":"y","id":2} 00:02-00:03`, `{"a":3,"b":"y","id":2} 00:03-00:05`, `{"a":5,"b":"y","id":2} 00:05-`},
+			[]string{`{"a":1,"b":"x","id":1} 00:01-00:04`, `{"a":2,"b":"y","id":2} 00:02-00:03`, `{"a":3,"b":"y","id":2} 00:03-00:05`,
+				`{"a":5,"b":"y","id":2} 00:05-`},
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -158,7 +160,7 @@ func TestTruncateOfOneOfSeveralTablesInATopic(t *testing.T) {
 			[]string{row2}, []string{v1cut, v2}, 0},
 		"once more when there are two": {[][]connectors.Change{{a1}, {a(truncateAt(4))}, {b2}, {a(truncateAt(4))}},
 			[]string{row2}, []string{v1cut, v2}, 0},
-		"late rows behind it": {[][]connectors.Change{{a1}, {a(truncateAt(4))}, {b2}, {late}, {a1, b2}}, []string{row2},
+		"late rows after it": {[][]connectors.Change{{a1}, {a(truncateAt(4))}, {b2}, {late}, {a1, b2}}, []string{row2},
 			[]string{v1cut, v2, v3cut}, 0},
 		"a late change of a key that the other has": {[][]connectors.Change{{a1}, {a(truncateAt(4))}, {b(rec(cOp, 2, 1, "a", long(2)))},
 			{b(rec(uOp, 5, 1, "a", long(5)))}},
@@ -220,8 +222,8 @@ func (b *busy) PutIfAbsent(ctx context.Context, key string, data []byte) error {
 	return b.Bucket.PutIfAbsent(ctx, key, data)
 }
 
-// D2: a truncate that takes several commits goes on, and its batch is merged, when others commit between.
-func TestTruncateGoesOnBehindOthers(t *testing.T) {
+// D2: a truncate that takes several commits continues, and its batch is merged, when others commit between.
+func TestTruncateContinuesAfterOtherCommits(t *testing.T) {
 	t.Parallel()
 	for _, mode := range []string{"deletion-vectors", "copy-on-write"} {
 		lake := mem.New("lake")

@@ -201,7 +201,7 @@ func (t Task) stopThen(next then) (Task, []Effect) {
 
 func (t Task) assigned(e Assigned) (Task, []Effect) {
 	if e.Epoch < t.Epoch {
-		return t, nil // news of the past
+		return t, nil // a stale event
 	}
 	fresh := e.Epoch > t.Epoch
 	if fresh {
@@ -315,7 +315,7 @@ func (t Task) ended(e Ended) (Task, []Effect) {
 		}
 		t.tries++
 		t.Phase, t.trace = Backoff, e.Err.Error()
-		return t, []Effect{Report{t.Epoch, ownership.Running, "waits and tries again: " + t.trace}, Retry{t.Epoch, Pause(t.tries)}}
+		return t, []Effect{Report{t.Epoch, ownership.Running, "waiting to retry: " + t.trace}, Retry{t.Epoch, Pause(t.tries)}}
 	}
 	t.Phase, t.trace = Failed, e.Err.Error()
 	return t, []Effect{Report{t.Epoch, ownership.Failed, t.trace}}

@@ -60,7 +60,7 @@ type Node struct {
 	api     *api.Server
 	ln      net.Listener
 	mysql   *mysqlDoor      // nil: there is none
-	traces  *trace.Exporter // nil: nobody wants them
+	traces  *trace.Exporter // nil: tracing is off
 	scheme  string          // of the REST address
 	up      atomic.Bool
 	checks  sync.WaitGroup
@@ -82,7 +82,7 @@ func (e *ListenError) Error() string {
 		return fmt.Sprintf("%s is %s and that port is in use; stop what uses it, or choose another with --%s (:0 takes any free one)",
 			e.Setting, e.Address, flag)
 	}
-	return fmt.Sprintf("%s is %s and can't be listened on: %v; choose another with --%s", e.Setting, e.Address, e.Err, flag)
+	return fmt.Sprintf("%s is %s and listening on it failed: %v; choose another with --%s", e.Setting, e.Address, e.Err, flag)
 }
 
 // Unwrap returns the cause.
@@ -282,7 +282,7 @@ func (n *Node) Stats() worker.Stats { return n.worker.Stats() }
 //
 //  1. the cluster is told that this node leaves, so that its tasks are planned elsewhere;
 //  2. the worker finishes its batches and releases its tasks, for which it needs the coordinator;
-//  3. REST answers to the last, so that whoever drains can watch it;
+//  3. REST keeps serving until the end, so that the drain can be watched;
 //  4. the coordinator hands on leadership and closes the log; then Kafka clients, lakes, the lock.
 func (n *Node) Run(ctx context.Context) error {
 	hard, kill := context.WithCancel(context.WithoutCancel(ctx))
@@ -437,16 +437,15 @@ func explainCoordinator(err error, s *settings.Settings) error {
 	if _, another := errors.AsType[*coordinator.FolderError](err); another || errors.Is(err, raftnode.ErrDamaged) {
 		return err // it says all
 	}
-	return fmt.Errorf("the Raft log in %s can't be opened: %w. Connectors and assignments are kept there; the tables and their "+
-		"progress are not. "+
-		"On a node of a cluster, move the folder away and let the node join again; on a cluster of one, move it away and create the "+
-		"connectors again: they go on where they were", dir, err)
+	return fmt.Errorf("the Raft log in %s cannot be opened: %w. Connectors and assignments are kept there; the tables and their progress "+
+		"are not. On a node of a cluster, move the folder away and let the node join again; on a cluster of one, move it away and create the "+
+		"connectors again: they continue where they stopped", dir, err)
 }
 
 // leave tells the cluster that this node is stopping, unless it is the only one.
 func (n *Node) leave(ctx context.Context) {
 	if err := n.coord.Leave(ctx); err != nil {
-		n.log.Warn("could not tell the other nodes that this one is stopping; they will notice", "error", err)
+		n.log.Warn("could not notify the other nodes that this one is stopping; they will notice", "error", err)
 	}
 }
 

@@ -21,7 +21,7 @@ const (
 )
 
 // errQueriesOff is the answer to all queries if query.enabled is false.
-var errQueriesOff = query.Refuse("nobody may read rows on this node: query.enabled is false")
+var errQueriesOff = query.Refuse("reading rows is disabled on this node: query.enabled is false")
 
 // ownLake is the node's lake, for queries.
 type ownLake struct {
@@ -30,7 +30,7 @@ type ownLake struct {
 	closed bool
 }
 
-// ownLake returns the lake that all doors to rows read from.
+// ownLake returns the lake that every query interface reads from.
 func (n *Node) ownLake() ownLake {
 	s := n.o.Settings
 	open := func(ctx context.Context) (store.Bucket, error) { return n.lakes.get(ctx, s.LakeURL) }
