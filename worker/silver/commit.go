@@ -275,7 +275,7 @@ func (m *Merger) accept(w *merge, saved *savedState) {
 	}
 	m.stats.Upserted += int64(len(w.Winners))
 	if w.Healed > 0 {
-		m.Log.Warn("keys that the table had more than once have one row again", "keys", w.Healed)
+		m.Log.Warn("removed duplicate rows of keys", "keys", w.Healed)
 		m.stats.Healed += int64(w.Healed)
 		m.Twice = m.Twice[min(w.Healed, len(m.Twice)):]
 	}
@@ -443,7 +443,7 @@ func (w *merge) choosePartition() ([]string, error) {
 		}
 		switch col := &m.Columns.Source[i]; col.Type.Kind {
 		case schema.Binary, schema.Array, schema.Map, schema.Struct, schema.Variant, schema.Void:
-			return nil, fmt.Errorf("%w: column %q is %s, which has no form in a partition's name", ErrPartition, source, col.Type)
+			return nil, fmt.Errorf("%w: column %q is %s, which cannot be a partition value", ErrPartition, source, col.Type)
 		default:
 			names = append(names, col.Name)
 		}

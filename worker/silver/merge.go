@@ -96,7 +96,7 @@ func (m *Merger) Merge(ctx context.Context, batches []Batch) (Result, error) {
 			if res.Committed && !m.opt.Upkeep.Manual {
 				start := m.now()
 				if _, err := m.Maintain(ctx); err != nil && ctx.Err() == nil {
-					m.Log.Warn("upkeep failed; it is tried again later", "error", err)
+					m.Log.Warn("upkeep failed; retrying later", "error", err)
 				}
 				err = m.recall(ctx, false)
 				res.Took.Upkeep = m.now().Sub(start)
@@ -110,7 +110,7 @@ func (m *Merger) Merge(ctx context.Context, batches []Batch) (Result, error) {
 		}
 		before.Again += res.Took.Total()
 		if attempt == maxAttempts {
-			return res, m.failed(fmt.Errorf("merge into %s: others changed the table %d times in a row", m.opt.Path, attempt))
+			return res, m.failed(fmt.Errorf("merge into %s: other writers changed the table %d times in a row", m.opt.Path, attempt))
 		}
 	}
 }

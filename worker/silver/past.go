@@ -172,9 +172,9 @@ func (c *chronicle) replay(merged func(*connectors.Record) bool) (events []*repl
 		}
 	}
 	events = slices.AppendSeq(events, maps.Values(c.ends))
-	behind := func(x connectors.Change) bool { return x.Source != nil && !gather.CommitOrdered(x.Source) }
+	readLate := func(x connectors.Change) bool { return x.Source != nil && !gather.CommitOrdered(x.Source) }
 	columns := c.table.Sequenced()
-	return events, replay.Replay(events, replay.Rules{Columns: columns, Behind: !columns && slices.ContainsFunc(c.changes, behind)})
+	return events, replay.Replay(events, replay.Rules{Columns: columns, Behind: !columns && slices.ContainsFunc(c.changes, readLate)})
 }
 
 // viewOf makes a new Merger a view of a table's version, which can stamp events and convert rows but cannot merge.
@@ -212,7 +212,7 @@ func openView(ctx context.Context, o Options) (*Merger, error) {
 }
 
 // ErrNotSilver reports that a table is not one that Sluice merges changes into.
-var ErrNotSilver = errors.New("this is no silver table of Sluice")
+var ErrNotSilver = errors.New("this is not a Sluice silver table")
 
 // Feeds returns the connector that writes a silver table, and the merged version of each bronze table that feeds it.
 func Feeds(s *delta.Snapshot) (connector string, feeds map[string]int64, err error) {

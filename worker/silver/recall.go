@@ -74,7 +74,7 @@ func (m *Merger) recall(ctx context.Context, idle bool) (err error) {
 		return err
 	}
 	if ctx.Err() == nil {
-		m.Log.Warn("cannot look up doubtful values in bronze; trying again later", "error", err)
+		m.Log.Warn("cannot look up doubtful values in bronze; retrying later", "error", err)
 		m.recalls.next = m.now().Add(max(time.Minute, m.recalls.next.Sub(m.now())))
 	}
 	return nil

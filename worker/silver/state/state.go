@@ -67,7 +67,7 @@ type Truncate struct {
 	// Topic is the topic that delivered the truncate; Table names the source table.
 	Topic, Table string
 	Stamp        fold.Stamp
-	AtMs         int64 // Kafka timestamp
+	AtMs         int64 // start of retention: its Kafka timestamp, or when it was merged if that is later
 	Us           int64 // source commit time in µs; 0 if stored by a release that does not record it
 	// Snapshot marks a complete snapshot: rows committed before it that it does not contain are removed.
 	Snapshot bool
