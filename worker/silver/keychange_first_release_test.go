@@ -10,12 +10,12 @@ import (
 )
 
 // If the second half of a key change arrives first, the first release keeps it pending under the old key, with its own stamp and no row.
-// The first half then has the lower stamp, and its row must still supply the omitted value.
+// The old key's insert and delete arrive later with lower stamps, and must still supply the omitted value.
 func TestSecondHalfOfTheFirstRelease(t *testing.T) {
 	t.Parallel()
 	x, w := newBench(t, nil), newWire(t)
-	x.merge(w.pg("c", 10, 10, 1, `{"id":1,"big":"large"}`)...)
-	first := w.pg("d", 20, 20, 1, "", "__debezium.newkey", `{"id":2}`)
+	x.merge(w.pg("c", 5, 5, 9, `{"id":9,"big":"other"}`)...)
+	first := all(w.pg("c", 10, 10, 1, `{"id":1,"big":"large"}`), w.pg("d", 20, 20, 1, "", "__debezium.newkey", `{"id":2}`))
 	second := w.pg("c", 20, 20, 2, `{"id":2,"big":`+omittedValue+`}`, "__debezium.oldkey", `{"id":1}`)
 	x.merge(second...)
 
@@ -24,7 +24,7 @@ func TestSecondHalfOfTheFirstRelease(t *testing.T) {
 	x.m.State.Pending.Set(from, []state.Event{
 		{Kind: state.Left, Op: connectors.Delete, Stamp: e.Stamp, To: to, Change: e.Origin(from), Born: replay.UnknownOrigin}})
 	x.merge(first...)
-	x.want(`{"big":"large","id":2}`)
+	x.want(`{"big":"large","id":2}`, `{"big":"other","id":9}`)
 }
 
 // The first release does not see pending events in segments, and may change their row without writing a state. They are outdated then.
