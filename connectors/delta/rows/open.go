@@ -8,12 +8,9 @@ import (
 	"io"
 	"strings"
 
-	"github.com/RoaringBitmap/roaring/v2/roaring64"
-
 	"sluice.io/sluice/connectors/columnar"
 	"sluice.io/sluice/connectors/columnar/parquet"
 	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/delta/dv"
 	"sluice.io/sluice/connectors/store"
 )
 
@@ -122,28 +119,6 @@ func fileError(t *delta.Table, key string, err error) error {
 		return fmt.Errorf("table %s: data file %s, which the log refers to, is missing: %w", t.URL(), key, err)
 	}
 	return fmt.Errorf("table %s: data file %s: %w", t.URL(), key, err)
-}
-
-// DeletedRows returns the rows that a file's deletion vector deletes, or nil if there is none.
-func DeletedRows(ctx context.Context, t *delta.Table, a *delta.Add) (*roaring64.Bitmap, error) {
-	if a.DeletionVector == nil {
-		return nil, nil
-	}
-	v, err := dv.Read(ctx, t.Bucket(), t.Path(), *a.DeletionVector)
-	if err != nil {
-		if errors.Is(err, dv.ErrCorrupt) {
-			c := &delta.CorruptError{Table: t.URL(), Version: -1, File: a.Path, Offset: -1, Err: err}
-			if key, kerr := dv.Key(t.Bucket().URL(), t.Path(), *a.DeletionVector); kerr == nil {
-				c.File, c.Err = strings.TrimPrefix(key, t.Path()+"/"), fmt.Errorf("for data file %s: %w", a.Path, err)
-				if a.DeletionVector.Offset != nil {
-					c.Offset = int64(*a.DeletionVector.Offset)
-				}
-			}
-			return nil, c
-		}
-		return nil, fmt.Errorf("table %s: file %s: %w", t.URL(), a.Path, err)
-	}
-	return v, nil
 }
 
 // atVersion adds the version of the table to the error for a corrupt file.
