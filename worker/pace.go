@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/cores"
 	"sluice.io/sluice/internal/ownership"
@@ -67,6 +68,7 @@ type paces struct {
 	commits int64
 	each    float64 // CPU seconds for each commit
 	whole   map[topicKey]bool
+	writers map[topicKey]writers
 }
 
 func newPaces() *paces {
@@ -100,10 +102,10 @@ func (p *paces) look(commits int64) {
 	p.spent, p.commits = now, commits
 }
 
-// places sets the topics that only this node reads.
-func (p *paces) places(whole map[topicKey]bool) {
+// places sets the topics that only this node reads, and the writers of all topics.
+func (p *paces) places(whole map[topicKey]bool, all map[topicKey]writers) {
 	p.mu.Lock()
-	p.whole = whole
+	p.whole, p.writers = whole, all
 	p.mu.Unlock()
 }
 
@@ -120,37 +122,81 @@ func (p *paces) alone(connector string, topics []string) bool {
 	return true
 }
 
-// due returns a function for the chunks of a topic. Given the arrival of a chunk's first row, it returns when to
-// commit: after half of the interval, since encoding, upload and commit need the rest, or at the next free turn.
-func (r *Runtime) due(cfg *config.Sink, lake store.Bucket, path string) func(first time.Time) time.Time {
-	bill := r.bills.of(cfg.Name)
-	var last, at time.Time
-	var taken []*pacer
-	return func(first time.Time) time.Time {
-		if first.Equal(last) {
-			return at
-		}
-		now := time.Now()
-		if at.After(now) { // the previous chunk was full, or a partition has left
-			for _, p := range taken {
-				p.giveBack()
-			}
-		}
-		last, at, taken = first, first.Add(cfg.CommitInterval/2), append(taken[:0], &r.paces.work)
-		if costs(lake.URL()) && bill.limited(cfg, r.tables.Opened(lake, path)) {
-			taken = append(taken, &bill.pacer)
-		}
-		for _, p := range taken {
-			if turn := p.take(now); turn.After(at) {
-				at = turn
-			}
-		}
-		return at
-	}
+// writersOf returns the nodes that read a topic. They are known only if the lake is in an object store.
+func (p *paces) writersOf(connector, topic string) writers {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.writers[topicKey{connector, topic}]
 }
 
-// budget updates once a second what commits cost, which part of each connector's partitions this node reads, and which
-// topics it reads alone.
+// schedule decides when the chunks of a topic are cut. It belongs to the cutter of an Appender.
+type schedule struct {
+	paces       *paces
+	cfg         *config.Sink
+	topic, path string
+	bill        *account            // nil unless the lake is in an object store
+	table       func() *delta.Table // the bronze table, or nil
+	now         func() time.Time
+
+	first, at time.Time // of the current chunk
+	taken     []*pacer  // whose turns it has
+	written   time.Time // when the last upload ended
+}
+
+func (r *Runtime) schedule(cfg *config.Sink, lake store.Bucket, topic, path string) *schedule {
+	s := &schedule{paces: r.paces, cfg: cfg, topic: topic, path: path, now: time.Now,
+		table: func() *delta.Table { return r.tables.Opened(lake, path) }}
+	if costs(lake.URL()) {
+		s.bill = r.bills.of(cfg.Name)
+	}
+	return s
+}
+
+// uploaded notes the end of an upload.
+func (s *schedule) uploaded() { s.written = s.now() }
+
+// due returns when to cut the chunk whose first row arrived at the given time: after half of the interval, since encoding, upload and
+// commit need the rest, or at the next free turn. Object stores charge for each commit, so there a node commits once in an interval: a
+// whole interval after its last upload, or in its slot if it is one of several.
+func (s *schedule) due(first time.Time) time.Time {
+	if first.Equal(s.first) {
+		return s.at
+	}
+	now := s.now()
+	if s.at.After(now) { // the previous chunk was full, or a partition has left
+		for _, p := range s.taken {
+			p.giveBack()
+		}
+	}
+	s.first, s.taken = first, append(s.taken[:0], &s.paces.work)
+	if s.bill != nil && s.bill.limited(s.cfg, s.table()) {
+		s.taken = append(s.taken, &s.bill.pacer)
+	}
+	free := first
+	for _, p := range s.taken {
+		free = later(free, p.take(now))
+	}
+	s.at = later(free, first.Add(s.cfg.CommitInterval/2))
+	if s.bill == nil {
+		return s.at
+	}
+	if w := s.paces.writersOf(s.cfg.Name, s.topic); w.takeTurns() {
+		s.at = w.slot(later(free, now), s.cfg.CommitInterval, s.path)
+	} else {
+		s.at = later(s.at, s.written.Add(s.cfg.CommitInterval))
+	}
+	return s.at
+}
+
+func later(a, b time.Time) time.Time {
+	if b.After(a) {
+		return b
+	}
+	return a
+}
+
+// budget updates once a second what commits cost, which part of each connector's partitions this node reads, and with
+// whom it shares topics.
 func (r *Runtime) budget() {
 	r.paces.look(r.stats.commits())
 	r.bills.look(time.Now())
@@ -165,10 +211,12 @@ func (r *Runtime) budget() {
 	for id, t := range r.tasks {
 		if id.Kind == ownership.PartitionTask && t.run != nil {
 			mine[topicKey{id.Connector, id.Topic}] += len(t.assignment.Task.Partitions)
+		}
+		if t.run != nil {
 			connectors[id.Connector] = true
 		}
 	}
-	whole := map[topicKey]bool{}
+	whole, l := map[topicKey]bool{}, r.layout()
 	for c := range connectors {
 		here, all := 0, 0
 		for _, t := range cluster.Topics(c) {
@@ -177,8 +225,17 @@ func (r *Runtime) budget() {
 			whole[topicKey{c, t.Name}] = n > 0 && n == int(t.Partitions)
 		}
 		if all > 0 {
-			r.bills.of(c).here(float64(here) / float64(all))
+			r.bills.of(c).here(float64(here)/float64(all), l.split[c])
 		}
 	}
-	r.paces.places(whole)
+	r.paces.places(whole, l.writers)
+}
+
+// layout returns where the tasks of the cluster are. It is empty unless this node uses an object store.
+func (r *Runtime) layout() layout {
+	cluster, ok := r.o.Ownership.(interface{ Assignments() []ownership.Assignment })
+	if !ok || !r.bills.anyDear() {
+		return layout{}
+	}
+	return layoutOf(r.o.Node, cluster.Assignments())
 }

@@ -241,7 +241,7 @@ func (gs *groups) join(u *run, cfg *config.Sink, client *kafka.Client, topic kaf
 	}
 	g := &group{key: k, refs: 1, done: make(chan struct{}), feed: gs.rt.feeds.get(lake.URL(), path, k.digest)}
 	g.requests = watchdog.New(stallAfter)
-	due := gs.rt.due(cfg, lake, path)
+	cuts := gs.rt.schedule(cfg, lake, topic.Name, path)
 	g.appender = bronze.New(bronze.Options{
 		Connector: cfg.Name, Topic: topic.Name, TopicID: topic.ID, Interval: cfg.CommitInterval, MaxBytes: cfg.CommitMaxBytes,
 		Bucket: lake, Path: path, Tables: gs.rt.tables,
@@ -250,8 +250,9 @@ func (gs *groups) join(u *run, cfg *config.Sink, client *kafka.Client, topic kaf
 		Whole:        cfg.Format == events.Name,
 		DeadLetters:  gs.rt.letters.box(lake, cfg, "", u.notices),
 		Hot:          g.feed,
+		Uploaded:     cuts.uploaded,
 		Due: func(first time.Time) time.Time {
-			at := due(first)
+			at := cuts.due(first)
 			g.due.Store(at.UnixNano())
 			return at
 		},

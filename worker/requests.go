@@ -49,7 +49,14 @@ type account struct {
 	perDay  int64   // requests; 0: no limit
 	part    float64 // of the connector that this node runs
 	samples []sample
+	// split reports whether this node shares a family of the connector with others. own is what was counted while it did not, and seen
+	// is what was counted in all, at the last call of here.
+	split     bool
+	own, seen spending
 }
+
+// spending is a number of commits to bronze, and the writes of the same time.
+type spending struct{ turns, writes int64 }
 
 type sample struct {
 	at            time.Time
@@ -62,6 +69,11 @@ const sampleInterval, sampleCount = time.Minute, 10
 // Until enoughTurns commits were counted, one is taken for firstWrites requests: two for bronze, and about three for silver. Of a day's
 // requests a hundredth may be saved for times when many tables have something to commit.
 const enoughTurns, firstWrites, savedOfDay = 100, 5, 100
+
+// splitWrites is the least price of a commit in a family that is on several nodes: firstWrites, and one for upkeep and lost races. No node
+// can measure that price. It does not see the merges that its commits cause elsewhere, and if it paid for those that others cause here,
+// its commits would get rarer and so dearer without end.
+const splitWrites = firstWrites + 1
 
 // limited reports whether the connector's commits are spaced, and sets this up. A connector that was created by a
 // release without this feature keeps its pace until its configuration sets a limit. table is its bronze table, or nil
@@ -102,16 +114,24 @@ func (a *account) price() {
 		return
 	}
 	each := float64(firstWrites)
-	if n := a.turns.Load(); n >= enoughTurns {
-		each = max(float64(a.writes.Load())/float64(n), 1)
+	if a.own.turns >= enoughTurns {
+		each = max(float64(a.own.writes)/float64(a.own.turns), 1)
+	}
+	if a.split {
+		each = max(each, splitWrites)
 	}
 	a.pacer.set(time.Duration(each/(float64(a.perDay)*a.part)*float64(day)), day/savedOfDay)
 }
 
-// here sets which part of the connector's partitions this node reads.
-func (a *account) here(part float64) {
+// here sets which part of the connector's partitions this node reads, and whether it shares a family with other nodes.
+func (a *account) here(part float64, split bool) {
 	a.mu.Lock()
-	a.part = part
+	now := spending{a.turns.Load(), a.writes.Load()}
+	if !split && !a.split {
+		a.own.turns += now.turns - a.seen.turns
+		a.own.writes += now.writes - a.seen.writes
+	}
+	a.part, a.split, a.seen = part, split, now
 	a.price()
 	a.mu.Unlock()
 }
@@ -177,6 +197,18 @@ func (as *accounts) look(now time.Time) {
 	for _, a := range as.m {
 		a.look(now)
 	}
+}
+
+// anyDear reports whether a connector has used an object store.
+func (as *accounts) anyDear() bool {
+	as.mu.Lock()
+	defer as.mu.Unlock()
+	for _, a := range as.m {
+		if a.dear.Load() {
+			return true
+		}
+	}
+	return false
 }
 
 type payerKey struct{}

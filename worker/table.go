@@ -76,6 +76,8 @@ type tableRun struct {
 	states  letterStates
 	keys    *keys.Ring    // of the personal data that a history must not keep; nil: there is none, or no history
 	read    time.Duration // time spent on reading the current batches from files, until a merge reports it
+	// restUntil is an interval after the beginning of the last merge, if that took all there was and the lake is in an object store.
+	restUntil time.Time
 }
 
 // mergeShare is the share of the memory limit for the changes of one merge, and also for those of all merges that were
@@ -96,6 +98,9 @@ func (u *run) table(cfg *config.Sink) error {
 		cold:   coldShare{room: u.rt.coldRoom, ratio: firstRatio},
 		lacks:  rebuildLacks{board: u.notices, connector: cfg.Name, topics: u.task.Topics},
 		states: u.letterStates(cfg),
+	}
+	if costs(lake.URL()) {
+		u.rt.bills.of(cfg.Name).dear.Store(true)
 	}
 	if t.keys, err = u.forgetting(cfg); err != nil {
 		return err
@@ -215,7 +220,11 @@ func (t *tableRun) follow(ctx context.Context) error {
 			continue
 		}
 		t.done(t.poll)
-		timer.Reset(t.poll)
+		wait := t.poll
+		if !t.restUntil.IsZero() {
+			wait = min(wait, time.Until(t.restUntil))
+		}
+		timer.Reset(wait)
 		select {
 		case <-t.wake:
 		case <-timer.C:
@@ -226,6 +235,11 @@ func (t *tableRun) follow(ctx context.Context) error {
 
 // step merges what there is, up to the budget. It reports whether there may be more.
 func (t *tableRun) step(ctx context.Context) (did bool, err error) {
+	began := time.Now()
+	if t.rests(began) {
+		return false, nil
+	}
+	t.restUntil = time.Time{}
 	var batches []silver.Batch
 	bytes := int64(0)
 	full := false
@@ -285,6 +299,9 @@ func (t *tableRun) step(ctx context.Context) (did bool, err error) {
 		return false, err
 	}
 	t.done(0)
+	if !full && costs(t.lake.URL()) {
+		t.restUntil = began.Add(t.cfg.CommitInterval)
+	}
 	t.u.bytes.Add(bytes)
 	for _, b := range batches {
 		for _, x := range t.feeds {

@@ -65,6 +65,8 @@ type Options struct {
 	// Due returns when to cut the chunk whose first row arrived at the given time, unless it is full before. It is
 	// called repeatedly. nil: after half of the Interval.
 	Due func(first time.Time) time.Time
+	// Uploaded is called after the upload of each chunk, by the goroutine that calls Due; may be nil.
+	Uploaded func()
 
 	// Whole keeps consecutive records with the same timestamp in one commit. The events of a request have that, and
 	// readers see all of them or none.
@@ -335,6 +337,9 @@ func (a *Appender) cutter(ctx context.Context, chunks chan<- *chunk, cancel cont
 			c.drop(a)
 			cancel(err)
 			return
+		}
+		if a.o.Uploaded != nil {
+			a.o.Uploaded()
 		}
 		select {
 		case chunks <- c:
