@@ -93,6 +93,7 @@ func (s *Server) ownRoutes(on func(path string, methods ...method)) {
 		does(http.MethodDelete, access.Administer, s.drain(false)))
 	s.adminRoutes(on)
 	s.letterRoutes(on)
+	s.profileRoutes(on)
 	on("/sluice/v1/connectors", get(access.Read, s.ownConnectors))
 	on("/sluice/v1/connectors/{connector}/tasks", get(access.Read, s.ownTasks))
 	on("/sluice/v1/connectors/{connector}/health", get(access.Read, s.connectorHealth))
