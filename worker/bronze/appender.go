@@ -122,6 +122,7 @@ type Appender struct {
 	log    *slog.Logger
 	filled atomic.Int64 // bytes in chunks that are not cut yet
 	open   atomic.Int64 // arrival of the first row in the current chunk, Unix ns; 0: none
+	out    atomic.Int64 // bytes in chunks that are cut and not yet handed on
 
 	mu      sync.Mutex
 	parts   map[int32]*Partition
