@@ -160,6 +160,12 @@ bench-cluster: ## Three nodes: kill to fresh, pause of moved tasks, cost per eve
 	$(GO) test -v -run '^$$' -bench Cluster -benchtime 1x -timeout 60m ./cmd/sluice/e2e | \
 		grep -aE '^(Benchmark|ok|FAIL|---)|FIGURE|kill [0-9]+ of'
 
+.PHONY: bench-s3
+# The variables are in cmd/sluice/e2e/large_bench_test.go.
+bench-s3: ## Three nodes, a large table behind the delays of S3: pauses, requests, queries (installs MinIO; SLUICE_BENCH_S3_ROWS=100000)
+	$(if $(SLUICE_MINIO)$(SLUICE_BENCH_ENDPOINT),,SLUICE_MINIO=$$(.ci/stack/install minio | tail -n 1)) \
+		$(GO) test -v -run '^$$' -bench LargeTable -benchtime 1x -timeout 90m ./cmd/sluice/e2e
+
 .PHONY: bench-erase
 EVENTS ?= 10000000
 bench-erase: ## Erase 1 000 keys from 10^7 events (EVENTS=1000000), beside one pass over their key column; peak memory
@@ -184,4 +190,4 @@ clean: ## Remove what was built (data/ stays)
 
 .PHONY: help
 help: ## Show this list
-	@awk 'BEGIN {FS = ":.*## "} /^##@/ {printf "\n%s\n", substr($$0, 5)} /^[a-z-]+:.*## / {printf "  %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
+	@awk 'BEGIN {FS = ":.*## "} /^##@/ {printf "\n%s\n", substr($$0, 5)} /^[a-z0-9-]+:.*## / {printf "  %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)

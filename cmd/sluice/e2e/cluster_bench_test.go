@@ -24,6 +24,7 @@ type wide struct {
 	topics []string
 	parts  int32
 	rows   int // of each topic
+	first  int // the first row that fill inserts
 	rnd    *rand.Rand
 
 	mu   sync.Mutex
@@ -56,11 +57,11 @@ func (w *wide) event(topic string, id int, op byte) *kgo.Record {
 		1_000_000+w.next*100, w.next/5, op, 1_790_000_000_000+w.next)}
 }
 
-// fill inserts all rows.
+// fill inserts the rows.
 func (w *wide) fill(tb testing.TB) {
 	tb.Helper()
 	for _, topic := range w.topics {
-		for id := 0; id < w.rows; id += 10_000 {
+		for id := w.first; id < w.rows; id += 10_000 {
 			w.mu.Lock()
 			var out []*kgo.Record
 			for i := id; i < min(w.rows, id+10_000); i++ {
