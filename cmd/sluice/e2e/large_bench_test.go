@@ -199,7 +199,8 @@ func (l *large) preload() {
 			id, c, row := from+i, models[i%len(models)], values[i*width:(i+1)*width]
 			copy(row, c.After.Values)
 			row[0] = connectors.Int(schema.Long, int64(id))
-			records[i] = connectors.Record{Topic: "preload", Offset: int64(id)}
+			records[i] = connectors.Record{Topic: largeTopic, Partition: int32(id) % l.wide.parts}
+			c.Position, c.SourceTsNs = models[0].Position, models[0].SourceTsNs // positions that go back would begin an epoch
 			c.Record, c.Key.Values, c.After.Values = &records[i], row[:1], row
 			changes[i] = c
 		}
