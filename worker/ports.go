@@ -9,6 +9,7 @@ import (
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/kafka"
 	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/connectors/store/cache"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/ownership"
 
@@ -43,6 +44,8 @@ type Options struct {
 	Defaults config.Defaults
 	// DataDir is a folder for caches of table tasks.
 	DataDir string
+	// Cache holds parts of the files of remote lakes; nil: none.
+	Cache *cache.Cache
 	// MemoryLimit is the memory that the process may use, in bytes; 0: 1 GiB. The Runtime uses shares of it for fetched
 	// records, for rows on their way to bronze, and for changes on their way to silver (D9).
 	MemoryLimit int64

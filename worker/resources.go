@@ -10,6 +10,7 @@ import (
 
 	"sluice.io/sluice/connectors/kafka"
 	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/connectors/store/cache"
 	"sluice.io/sluice/worker/commit"
 )
 
@@ -18,6 +19,7 @@ type lakes struct {
 	open      func(context.Context, string) (store.Bucket, error)
 	taken     func() // a commit met another
 	committed func(tableAt)
+	cache     *cache.Cache // nil: none
 	mu        sync.Mutex
 	m         map[string]store.Bucket
 }
@@ -36,7 +38,7 @@ func (l *lakes) get(ctx context.Context, url string) (store.Bucket, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open lake.url %s: %w", url, err)
 	}
-	b = &signalling{commit.Fenced(b, l.taken), l.committed}
+	b = l.cache.Wrap(&signalling{commit.Fenced(b, l.taken), l.committed})
 	l.m[url] = b
 	return b, nil
 }

@@ -120,6 +120,7 @@ func New(o Options) (*Runtime, error) {
 	r.bills, r.paces = newAccounts(), newPaces()
 	r.open = newOpenTables()
 	r.lakes = newLakes(r.bills.count(o.OpenLake), func() { r.stats.conflicts.Add(1) }, r.open.committed)
+	r.lakes.cache = o.Cache
 	r.clients = newClients(o.Logger, kafka.NewBudget(o.share(fetchShare)))
 	r.tables = commit.NewTables(o.Logger)
 	r.groups = newGroups(r)

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sort"
 	"sync"
 
 	"github.com/apache/arrow/go/v17/arrow"
@@ -100,6 +101,13 @@ func (r *lane) next(rows int, runs []Run, mem *parquet.Lease) ([]arrow.Array, er
 
 // pick returns arrays of n rows: the given runs of a row group of which nothing has been read.
 func (r *lane) pick(runs []Run, n int) ([]arrow.Array, error) {
+	err := parquet.Fetch(r.chunks, func(from, to int64) bool {
+		i := sort.Search(len(runs), func(i int) bool { return int64(runs[i].To) > from })
+		return i < len(runs) && int64(runs[i].From) < to
+	})
+	if err != nil {
+		return nil, err
+	}
 	for i, c := range r.chunks {
 		v, at := &r.vecs[i], 0
 		v.Reset(nil)
@@ -201,14 +209,19 @@ func (f *File) readGroup(ctx context.Context, p *plan, g int, o ReadOptions, row
 	if o.Slots != nil {
 		n = lanesPerSlot * cap(o.Slots)
 	}
+	var chunks []*parquet.Chunk
 	for _, fields := range f.laneFields(p, g, n) {
-		work.lanes = append(work.lanes, f.openLane(p, fields, g, o.Block, o.Pool))
+		l := f.openLane(p, fields, g, o.Block, o.Pool)
+		work.lanes, chunks = append(work.lanes, l), append(chunks, l.chunks...)
 	}
 	work.start()
 	defer work.stop()
 	fail := func(err error) bool {
 		yield(Batch{}, err)
 		return false
+	}
+	if err := parquet.Fetch(chunks, nil); err != nil {
+		return fail(fmt.Errorf("row group %d: %w", g, err))
 	}
 	var waiting []*pass
 	for at := int64(0); at < rg.NumRows || len(waiting) > 0; {

@@ -203,7 +203,7 @@ func (t *Table) replayCommits(ctx context.Context, l *logListing, r *replay, tar
 		return s, err
 	}
 	// The listing may miss the newest commits if the store lists with a delay.
-	return t.forward(ctx, s, true)
+	return t.forward(ctx, s, run{}, false)
 }
 
 // timeOfCheckpoint sets the time of a snapshot that was read from a checkpoint alone to that of its commit, since the

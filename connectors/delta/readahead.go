@@ -5,6 +5,7 @@ import (
 	"iter"
 	"sync"
 
+	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/guard"
 )
 
@@ -15,14 +16,18 @@ type segmentResult struct {
 	err     error
 }
 
-// readers is the number of log files that are read ahead.
-const readers = 8
+// The number of log files that are read ahead, from a disk and from a remote store.
+const localReaders, remoteReaders = 8, 32
 
-// readSegments reads segments concurrently and yields them in order. It holds at most readers segments in memory.
+// readSegments reads segments concurrently and yields them in order. It holds only those in memory that it reads ahead.
 func (t *Table) readSegments(ctx context.Context, segs []segment) iter.Seq2[*segment, segmentResult] {
 	return func(yield func(*segment, segmentResult) bool) {
 		if len(segs) == 0 {
 			return
+		}
+		readers := localReaders
+		if store.Remote(t.bucket) {
+			readers = remoteReaders
 		}
 		ctx, cancel := context.WithCancel(ctx)
 		var wg sync.WaitGroup

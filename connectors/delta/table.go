@@ -197,6 +197,7 @@ func (t *Table) remembered(version int64) *Actions {
 // Snapshot returns the table at its newest version. With a cached snapshot the cost depends on the number of new
 // commits; checking that there are none takes one read.
 func (t *Table) Snapshot(ctx context.Context) (*Snapshot, error) {
+	asked := t.now()
 	select {
 	case t.refreshing <- struct{}{}:
 		defer func() { <-t.refreshing }()
@@ -205,17 +206,11 @@ func (t *Table) Snapshot(ctx context.Context) (*Snapshot, error) {
 	}
 	at := t.now()
 	if c := t.cached.Load(); c != nil {
-		if at.UnixNano()-t.looked.Load() >= int64(lookEvery) {
-			ok, err := t.stands(ctx, c.Snapshot)
-			if err != nil {
-				return nil, err
-			}
-			if !ok {
-				return t.reread(ctx, c.Snapshot)
-			}
-			t.looked.Store(at.UnixNano())
+		doubt := at.UnixNano()-t.looked.Load() >= int64(lookEvery)
+		if !doubt && c.verified.After(asked) && !c.verified.After(at) { // callers that wait together share one request
+			return c.Snapshot, nil
 		}
-		s, err := t.forward(ctx, c.Snapshot, false)
+		s, err := t.refresh(ctx, c.Snapshot, doubt)
 		if !errors.Is(err, ErrGap) && !errors.Is(err, ErrVersionNotFound) {
 			return s, err
 		}
@@ -228,50 +223,6 @@ func (t *Table) Snapshot(ctx context.Context) (*Snapshot, error) {
 	t.looked.Store(at.UnixNano())
 	t.publish(s, at)
 	return s, nil
-}
-
-// forward reads the commits after s one by one. If there are many it lists them and reads them concurrently. fresh
-// reports whether s has just been read. Otherwise the commits after it belong to the same table only if s itself still
-// exists.
-func (t *Table) forward(ctx context.Context, s *Snapshot, fresh bool) (*Snapshot, error) {
-	var p parser
-	for n := 0; ; n++ {
-		if n == 16 {
-			newer, err := t.catchUp(ctx, s)
-			if err != nil {
-				return nil, err
-			}
-			s = newer
-		}
-		at := t.now()
-		var err error
-		a := t.remembered(s.Version + 1) // set if our own commit lost to it
-		if a == nil {
-			a, err = t.readCommit(ctx, &p, s.Version+1)
-		}
-		if errors.Is(err, store.ErrNotFound) {
-			t.publish(s, at)
-			return s, nil
-		}
-		if err != nil {
-			t.publish(s, time.Time{}) // avoids reading it again
-			return nil, err
-		}
-		if !fresh {
-			ok, err := t.stands(ctx, s)
-			if err != nil {
-				return nil, err
-			}
-			if !ok {
-				return t.reread(ctx, s)
-			}
-			fresh = true
-		}
-		t.remember(s.Version+1, a)
-		if s, err = s.next(s.Version+1, a, time.Time{}); err != nil {
-			return nil, err
-		}
-	}
 }
 
 // readCommit reads a commit. If it does not exist the error wraps store.ErrNotFound.

@@ -112,6 +112,10 @@ func (q *Query) find(ctx context.Context, again func() (*Query, error)) (*Query,
 			return q, ctx.Err()
 		}
 		if p.Version > q.onlyScan().table.snap.Version { // it was merged since
+			if a, ok := q.onlyScan().table.snap.File(p.File); ok { // but not this row
+				q.found = &found{a, p.Row, is}
+				return q, nil
+			}
 			if q, err = again(); err != nil {
 				return nil, err
 			}
@@ -151,29 +155,9 @@ func (r *run) one(n *node, emit func(*expr.Batch) error) (ok bool, err error) {
 
 // look reads the row that was found; nil: it is not where the index says.
 func (r *run) look(n *node) (*expr.Batch, error) {
-	src, f, columns := n.table, r.found, n.read()
-	if !rows.Near(src.snap.Table()) { // a store answers many columns at once, but each by itself
-		var is rows.And
-		for _, e := range f.is {
-			p, _ := expr.Predicate(e)
-			is = append(is, p)
-		}
-		for batch, err := range rows.Scan(r.ctx, src.snap, rows.Options{Where: is, Columns: columns, Files: []*delta.Add{f.file}}) {
-			if err != nil {
-				return nil, err
-			}
-			if batch.Record.NumRows() > 0 {
-				return r.scanBatch(n, batch.Record), nil
-			}
-		}
-		return nil, nil
-	}
-	gone, err := rows.DeletedRows(r.ctx, src.snap.Table(), f.file)
-	if err != nil || gone != nil && gone.Contains(uint64(f.row)) {
-		return nil, err
-	}
-	rec, err := rows.ReadAt(r.ctx, src.snap, f.file, []int64{f.row}, columns)
-	if err != nil {
+	f := r.found
+	rec, err := rows.ReadLive(r.ctx, n.table.snap, f.file, f.row, n.read())
+	if err != nil || rec == nil {
 		return nil, err
 	}
 	b, err := r.kept(r.scanBatch(n, rec), f.is)

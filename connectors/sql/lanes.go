@@ -46,7 +46,16 @@ func (l *lanes) step(emit sink) error {
 	}
 	net := l.space.NewIndex()
 	defer net.Clear()
-	var load []*delta.Add
+	var changed, load []*delta.Add
+	for _, path := range paths {
+		if f, exists := next.File(path); exists && (l.files[path] == nil || l.files[path].dv != f.DVID()) {
+			changed = append(changed, f)
+		}
+	}
+	vectors, err := rows.DeletedRowsOf(l.run.ctx, next.Table(), changed)
+	if err != nil {
+		return err
+	}
 	for _, path := range paths {
 		old := l.files[path]
 		f, exists := next.File(path)
@@ -55,9 +64,7 @@ func (l *lanes) step(emit sink) error {
 		}
 		var gone *roaring64.Bitmap
 		if exists {
-			if gone, err = rows.DeletedRows(l.run.ctx, next.Table(), f); err != nil {
-				return err
-			}
+			gone, vectors = vectors[0], vectors[1:]
 		}
 		if old != nil && exists && l.forgetDeleted(old, gone, net) {
 			old.gone, old.dv = gone, f.DVID()

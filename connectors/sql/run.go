@@ -80,6 +80,9 @@ func (r *run) rows(n *node) stream {
 		if n.op == opScan {
 			return r.scan(n, keeps, emit)
 		}
+		if b := r.counted(n); b != nil {
+			return emit(b)
+		}
 		in := make([]stream, len(n.in))
 		for i := range in {
 			in[i] = r.rows(n.in[i])

@@ -1,6 +1,7 @@
 package sql
 
 import (
+	"slices"
 	"strconv"
 
 	"github.com/apache/arrow/go/v17/arrow"
@@ -81,6 +82,28 @@ func (r *run) scan(n *node, keeps bool, emit func(*expr.Batch) error) error {
 		}
 	}
 	return r.ctx.Err()
+}
+
+// counted returns the row of a node that only counts all rows of a table, from the table's log. It returns nil for other nodes, and if
+// the log lacks the count of a file.
+func (r *run) counted(n *node) *expr.Batch {
+	if n.op != opAggregate || len(n.keys) > 0 || n.in[0].op != opScan || len(n.in[0].conds) > 0 ||
+		slices.ContainsFunc(n.aggs, func(a aggregate) bool { return a.name != "count" || a.arg != nil || a.filter != nil }) {
+		return nil
+	}
+	var count int64
+	for f := range n.in[0].table.snap.Files() {
+		live, ok := f.LiveRecords()
+		if !ok || live < 0 {
+			return nil
+		}
+		count += live
+	}
+	b := r.blank(1)
+	for _, c := range n.out {
+		b.Cols[c] = &vec.Vec{Type: r.columns[c].Type, Ints: []int64{count}}
+	}
+	return r.narrow(n, b)
 }
 
 // textsOf returns the values of a key in maps from text to text, or nil for other types.

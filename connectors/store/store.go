@@ -10,6 +10,7 @@ import (
 	"errors"
 	"io"
 	"iter"
+	"strings"
 	"time"
 )
 
@@ -68,4 +69,10 @@ type Bucket interface {
 // io.ReaderAt it returns an error if it reads less than len(p) bytes, which is io.EOF at the end of the object.
 type IntoReader interface {
 	ReadInto(ctx context.Context, key string, p []byte, offset int64) (int, error)
+}
+
+// Remote reports whether the requests to a bucket go over a network, so that it pays to send few of them, and those concurrently.
+func Remote(b Bucket) bool {
+	url := b.URL()
+	return !strings.HasPrefix(url, "file:") && !strings.HasPrefix(url, "mem:")
 }

@@ -21,6 +21,7 @@ import (
 	"sluice.io/sluice/connectors/registry"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/connectors/store/blob"
+	"sluice.io/sluice/connectors/store/cache"
 	"sluice.io/sluice/connectors/store/stores"
 	"sluice.io/sluice/coordinator/peer"
 )
@@ -148,6 +149,8 @@ func (n *Node) reachBroker(ctx context.Context, prefix string, over map[string]s
 
 // lakes keeps the lakes open that REST needs.
 type lakes struct {
+	cache *cache.Cache // of the node; nil: none
+
 	mu   sync.Mutex
 	open map[string]store.Bucket
 }
@@ -165,6 +168,7 @@ func (l *lakes) get(ctx context.Context, url string) (store.Bucket, error) {
 	if l.open == nil {
 		l.open = map[string]store.Bucket{}
 	}
+	b = l.cache.Wrap(b)
 	l.open[url] = b
 	return b, nil
 }

@@ -12,6 +12,7 @@ import (
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/coordinator"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/worker"
@@ -29,6 +30,8 @@ type finder struct {
 const (
 	// findLimit limits the wait for the owner of a table. After that the files are searched.
 	findLimit = 50 * time.Millisecond
+	// remoteFindLimit is that for an object store, where the owner may be in a merge of several requests, and searching is slow.
+	remoteFindLimit = time.Second
 	// ownersFor is how long the owners of tables are cached.
 	ownersFor = time.Second
 )
@@ -38,6 +41,16 @@ type lookup struct {
 	Lake string     `json:"lake"`
 	Path string     `json:"path"`
 	Key  []keyValue `json:"key"`
+	// Remote is set if the lake is in an object store.
+	Remote bool `json:"remote,omitempty"`
+}
+
+// limit returns how long the asker waits for the answer.
+func (l *lookup) limit() time.Duration {
+	if l.Remote {
+		return remoteFindLimit
+	}
+	return findLimit
 }
 
 var lookupBegins = []byte(`{"lake":`)
@@ -56,9 +69,9 @@ func (f *finder) find(ctx context.Context, s *delta.Snapshot, key []connectors.V
 	if owner == "" {
 		return p, worker.ErrNotHere
 	}
-	ctx, cancel := context.WithTimeout(ctx, findLimit)
+	ask := lookup{Lake: t.Bucket().URL(), Path: t.Path(), Remote: store.Remote(t.Bucket())}
+	ctx, cancel := context.WithTimeout(ctx, ask.limit())
 	defer cancel()
-	ask := lookup{Lake: t.Bucket().URL(), Path: t.Path()}
 	for _, v := range key {
 		of := schema.Of(v.Kind)
 		if v.Kind == schema.Decimal {
@@ -112,7 +125,7 @@ func (n *Node) located(ctx context.Context, body []byte) (out []byte, mine bool,
 		}
 		key = append(key, connectors.Value{State: connectors.Present, Kind: of.Kind, Int: v.Int, Str: string(v.Bytes)})
 	}
-	ctx, cancel := context.WithTimeout(ctx, findLimit) // by then nobody waits for the answer any more
+	ctx, cancel := context.WithTimeout(ctx, q.limit()) // by then nobody waits for the answer any more
 	defer cancel()
 	p, err := w.Find(ctx, q.Lake, q.Path, key)
 	if err != nil {

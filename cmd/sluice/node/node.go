@@ -156,7 +156,7 @@ func Start(ctx context.Context, o Options) (_ *Node, err error) {
 			"front does TLS")
 	}
 	rest := settings.Advertise(n.ln.Addr().String(), hostOf(s.RESTAdvertised))
-	n.lakes = &lakes{}
+	n.lakes = &lakes{cache: newCache(s.MemoryLimit, n.metrics)}
 	n.names = n.namedLake()
 	defaults := n.defaults()
 	base := kafka.Properties(s.Kafka)
@@ -204,7 +204,7 @@ func Start(ctx context.Context, o Options) (_ *Node, err error) {
 	}
 	n.worker, err = worker.New(worker.Options{
 		Node: s.NodeID, Ownership: n.coord, Kafka: base, OpenLake: openLake, Formats: formats.Default(), Defaults: defaults.ForTasks(),
-		DataDir: s.DataDir, MemoryLimit: s.MemoryLimit, Grace: s.ShutdownTimeout / 2,
+		DataDir: s.DataDir, MemoryLimit: s.MemoryLimit, Cache: n.lakes.cache, Grace: s.ShutdownTimeout / 2,
 		Logger: n.loggers.Logger("worker"), Registerer: n.metrics, Crash: o.Crash, Notices: n.coord.Board,
 		ErasureDue: func() { n.erasures.Wake() },
 	})

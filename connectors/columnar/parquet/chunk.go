@@ -14,8 +14,10 @@ const DefaultBlock = 16 << 20
 // Chunk reads the column of one row group in order. It is owned by one goroutine.
 type Chunk struct {
 	leaf  *Node
+	meta  *ColumnChunk
 	codec Codec
 	w     window
+	pages []page // those that are left, if the index was read
 	// level entries left in the chunk, according to its metadata
 	left int64
 
@@ -41,7 +43,7 @@ func NewChunk(r io.ReaderAt, leaf *Node, cc *ColumnChunk, block int, pool *Pool)
 		block = DefaultBlock
 	}
 	life := pool.Lease()
-	return &Chunk{leaf: leaf, codec: cc.Codec, left: cc.NumValues, pool: pool, life: life,
+	return &Chunk{leaf: leaf, meta: cc, codec: cc.Codec, left: cc.NumValues, pool: pool, life: life,
 		w:    window{r: r, pos: cc.Offset, end: cc.Offset + cc.Compressed, block: block, mem: life},
 		vals: values{typ: leaf.Type, length: int(leaf.TypeLength)}}
 }
@@ -310,6 +312,12 @@ func (c *Chunk) nextPage(skip bool, rows int) error {
 		if c.left <= 0 {
 			return fmt.Errorf("%w: the column has fewer values than its row group has rows", ErrCorrupt)
 		}
+		p, indexed := c.indexed()
+		if indexed && skip && p.rows <= int64(rows) {
+			c.left, c.entries = c.left-p.rows, -int(p.rows)
+			c.w.skip(int(p.Length))
+			return nil
+		}
 		h, ok, err := c.w.header()
 		if err != nil {
 			return err
@@ -331,6 +339,9 @@ func (c *Chunk) nextPage(skip bool, rows int) error {
 		}
 		if int64(h.values) > c.left {
 			return fmt.Errorf("%w: pages hold more values than the chunk", ErrCorrupt)
+		}
+		if indexed && int64(h.values) != p.rows {
+			return fmt.Errorf("%w: a page has %d rows, the index of pages says %d", ErrCorrupt, h.values, p.rows)
 		}
 		if h.values == 0 {
 			c.w.skip(h.compressed)

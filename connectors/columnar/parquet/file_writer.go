@@ -98,6 +98,7 @@ type writtenColumn struct {
 	ColumnChunk
 	encodings []Encoding
 	dictSize  int64
+	pages     [][2]int // rows and bytes of each data page
 }
 
 // NewFileWriter starts a file with the schema root, for which it calls Finish.
@@ -174,7 +175,8 @@ func (f *FileWriter) FlushRowGroup(rows int64) error {
 				}
 			}
 		}
-		g.columns = append(g.columns, writtenColumn{cc, encodings, sizeOf(dict)})
+		g.columns = append(g.columns, writtenColumn{cc, encodings, sizeOf(dict), c.written})
+		c.written = nil
 		g.uncompressed += cc.Uncompressed
 		g.compressed += cc.Compressed
 		f.total[i].Merge(&c.chunk)
@@ -192,6 +194,9 @@ const leafBytes = 80
 func (f *FileWriter) Close() error {
 	if f.err != nil {
 		return f.err
+	}
+	if err := f.writeIndexes(); err != nil {
+		return err
 	}
 	t := &thriftWriter{b: make([]byte, 0, (1+len(f.groups))*len(f.leaves)*leafBytes)}
 	t.i32(1, 1)
@@ -272,6 +277,10 @@ func (f *FileWriter) writeGroup(t *thriftWriter, g *writtenGroup, ordinal int) {
 		}
 		t.end()
 		t.end()
+		if c.index.Length > 0 {
+			t.i64(4, c.index.Offset)
+			t.i32(5, int32(c.index.Length))
+		}
 		t.end()
 	}
 	t.i64(2, g.uncompressed)

@@ -66,6 +66,8 @@ type ColumnChunk struct {
 	// Min and Max are the encoded statistics min_value and max_value, or nil if the file has none.
 	Min, Max  []byte
 	NullCount int64 // -1: unknown
+
+	index Range // of its OffsetIndex; empty: it has none
 }
 
 const (
@@ -183,6 +185,9 @@ func (m *Meta) check(size int64) error {
 				return fmt.Errorf("%w: row group %d, column %s: bytes %d+%d lie outside the file of %d bytes", ErrCorrupt, i, m.Leaves[c].Path(),
 					cc.Offset, cc.Compressed, size)
 			}
+			if x := cc.index; x.Offset <= 0 || x.Length < 0 || x.Length > maxIndex || x.Offset > size-x.Length {
+				cc.index = Range{} // the chunk can be read without it
+			}
 			if cc.NumValues < 0 || m.Leaves[c].MaxRep == 0 && cc.NumValues != g.NumRows {
 				return fmt.Errorf("%w: row group %d, column %s: %d values, %d rows", ErrCorrupt, i, m.Leaves[c].Path(), cc.NumValues, g.NumRows)
 			}
@@ -223,6 +228,10 @@ func readColumnChunk(t *thriftReader) ColumnChunk {
 			}
 		case id == 3 && typ == tStruct:
 			readColumnMeta(t, &c)
+		case id == 4 && typ == tI64:
+			c.index.Offset = t.i64()
+		case id == 5 && typ == tI32:
+			c.index.Length = int64(t.i32())
 		default:
 			t.skip(typ)
 		}

@@ -117,12 +117,18 @@ type window struct {
 	buf   []byte
 	at    int
 	mem   *Lease
+	// fetched are parts of the chunk that Fetch has read, in order. shared is set while buf is one of them, which must not be changed.
+	fetched []piece
+	shared  bool
 }
 
 // peek returns at least n bytes, or fewer at the end of the chunk, without consuming them. They are valid until the
 // next call.
 func (w *window) peek(n int) ([]byte, error) {
 	if have := len(w.buf) - w.at; have >= n || int64(have) >= w.end-w.pos {
+		return w.buf[w.at:], nil
+	}
+	if w.useFetched(n) {
 		return w.buf[w.at:], nil
 	}
 	want := int(min(int64(max(n, w.block)), w.end-w.pos))
@@ -134,8 +140,11 @@ func (w *window) peek(n int) ([]byte, error) {
 		if len(b) != want {
 			return nil, io.ErrUnexpectedEOF
 		}
-		w.buf, w.at = b, 0
+		w.buf, w.at, w.shared = b, 0, false
 		return b, nil
+	}
+	if w.shared {
+		w.buf, w.at, w.shared = append(RawIn[byte](w.mem, want+slack), w.buf[w.at:]...), 0, false
 	}
 	have := copy(w.buf, w.buf[w.at:])
 	if cap(w.buf) < want+slack {

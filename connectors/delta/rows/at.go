@@ -19,7 +19,7 @@ type Place struct {
 	Row  int64  `json:"row"`
 }
 
-// Near reports whether reading single rows of a table is cheap. An object store would need a request for each column.
+// Near reports whether small reads of a table's files are cheap.
 func Near(t *delta.Table) bool {
 	_, near := t.Bucket().(store.IntoReader)
 	return near
@@ -56,4 +56,14 @@ func ReadAt(ctx context.Context, s *delta.Snapshot, a *delta.Add, at []int64, co
 		return nil, atVersion(fileError(s.Table(), a.Path, err), s.Version)
 	}
 	return sc.complete(&opened{add: a, parts: parts}, rec, map[int]arrow.Array{})
+}
+
+// ReadLive is ReadAt for one row. It returns nil if the row is deleted.
+func ReadLive(ctx context.Context, s *delta.Snapshot, a *delta.Add, row int64, columns []string) (arrow.Record, error) {
+	var rec arrow.Record
+	gone, err := withDeleted(ctx, s.Table(), a, func() (err error) { rec, err = ReadAt(ctx, s, a, []int64{row}, columns); return err })
+	if err != nil || gone != nil && gone.Contains(uint64(row)) {
+		return nil, err
+	}
+	return rec, nil
 }

@@ -1,23 +1,28 @@
 package rows
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"strings"
 
 	"github.com/RoaringBitmap/roaring/v2/roaring64"
-	"golang.org/x/sync/errgroup"
 
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/delta/dv"
 	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/connectors/store/cache"
 	"sluice.io/sluice/internal/guard"
 )
 
 // DeletedRows returns the rows that a file's deletion vector deletes, or nil if there is none.
 func DeletedRows(ctx context.Context, t *delta.Table, a *delta.Add) (*roaring64.Bitmap, error) {
-	return deletedRows(ctx, t, t.Bucket(), a)
+	out := make([]*roaring64.Bitmap, 1)
+	key, _ := vectorAt(t, a)
+	err := readVectors(ctx, t, key, []*delta.Add{a}, []int{0}, out)
+	return out[0], err
 }
 
 // vectorReaders is the number of files of deletion vectors that are read concurrently.
@@ -28,55 +33,88 @@ func DeletedRowsOf(ctx context.Context, t *delta.Table, adds []*delta.Add) ([]*r
 	byFile := map[string][]int{}
 	for i, a := range adds {
 		if a.DeletionVector != nil {
-			key, _ := dv.Key(t.Bucket().URL(), t.Path(), *a.DeletionVector) // empty if it is inline, or wrong, which reading it reports
+			key, _ := vectorAt(t, a)
 			byFile[key] = append(byFile[key], i)
 		}
 	}
 	out := make([]*roaring64.Bitmap, len(adds))
-	g, ctx := errgroup.WithContext(ctx)
+	g, ctx := guard.WithContext(ctx)
 	g.SetLimit(vectorReaders)
 	for key, members := range byFile {
-		read := func() (err error) {
-			from := &span{Bucket: t.Bucket(), offset: -1}
-			var end int64
-			for _, i := range members {
-				if d := adds[i].DeletionVector; key != "" && d.Offset != nil {
-					if from.offset < 0 || int64(*d.Offset) < from.offset {
-						from.offset = int64(*d.Offset)
-					}
-					end = max(end, int64(*d.Offset)+int64(d.SizeInBytes)+8)
-				}
-			}
-			if from.offset >= 0 && end-from.offset <= 64<<20 {
-				from.data, _ = t.Bucket().ReadRange(ctx, key, from.offset, end-from.offset)
-			}
-			for _, i := range members {
-				if out[i], err = deletedRows(ctx, t, from, adds[i]); err != nil {
-					return err
-				}
-			}
-			return nil
-		}
-		g.Go(func() error { return guard.Do(read) })
+		g.Go(func() error { return readVectors(ctx, t, key, adds, members, out) })
 	}
 	return out, g.Wait()
 }
 
-// span is a bucket of which a part of one object has been read.
-type span struct {
+// vectorAt returns the place of a file's deletion vector, with its length and checksum. The key is empty unless the vector is at a known
+// offset of a file that is named by a UUID, and so never replaced.
+func vectorAt(t *delta.Table, a *delta.Add) (key string, at cache.Range) {
+	d := a.DeletionVector
+	if d == nil || d.StorageType != dv.StorageUUID || d.Offset == nil || *d.Offset < 0 || d.SizeInBytes < 0 || d.SizeInBytes > dv.MaxSize {
+		return "", at
+	}
+	key, _ = dv.Key(t.Bucket().URL(), t.Path(), *d) // reading the vector reports the error
+	return key, cache.Range{Offset: int64(*d.Offset), Length: int64(d.SizeInBytes) + 8}
+}
+
+// readVectors sets out[i] to the vector of adds[i], for the members, whose vectors all have this key.
+func readVectors(ctx context.Context, t *delta.Table, key string, adds []*delta.Add, members []int, out []*roaring64.Bitmap) error {
+	frames := make([]frame, len(members))
+	if key != "" {
+		ranges := make([]cache.Range, len(members))
+		for k, i := range members {
+			_, ranges[k] = vectorAt(t, adds[i])
+		}
+		data, err := (&cache.Object{Bucket: t.Bucket(), Key: key}).ReadRanges(ctx, ranges...)
+		for k := range frames {
+			if err == nil {
+				frames[k].data = data[k]
+			} else if len(members) == 1 || !errors.Is(err, io.ErrUnexpectedEOF) { // else each is read alone, to find which is cut off
+				frames[k].err = err
+			}
+		}
+	}
+	for k, i := range members {
+		frames[k].Bucket = t.Bucket()
+		var err error
+		if out[i], err = deletedRows(ctx, t, &frames[k], adds[i]); err != nil {
+			cache.Forget(t.Bucket(), key)
+			return err
+		}
+	}
+	return nil
+}
+
+// frame is a bucket for reading one vector, which has the answer of the store already if data or err is set.
+type frame struct {
 	store.Bucket
-	offset int64
-	data   []byte
+	data []byte
+	err  error
 }
 
 // ReadRange implements store.Bucket.
-func (s *span) ReadRange(ctx context.Context, key string, offset, length int64) ([]byte, error) {
-	if at := offset - s.offset; at >= 0 && length > 0 && at+length <= int64(len(s.data)) {
-		return s.data[at : at+length], nil
+func (f *frame) ReadRange(ctx context.Context, key string, offset, length int64) ([]byte, error) {
+	if f.data != nil || f.err != nil {
+		return f.data, f.err
 	}
-	return s.Bucket.ReadRange(ctx, key, offset, length)
+	return f.Bucket.ReadRange(ctx, key, offset, length)
 }
 
+// withDeleted calls read and returns DeletedRows, which it reads meanwhile if the store is remote.
+func withDeleted(ctx context.Context, t *delta.Table, a *delta.Add, read func() error) (gone *roaring64.Bitmap, err error) {
+	if a.DeletionVector == nil || !store.Remote(t.Bucket()) {
+		if err := read(); err != nil {
+			return nil, err
+		}
+		return DeletedRows(ctx, t, a)
+	}
+	g := guard.New()
+	g.Go(func() (err error) { gone, err = DeletedRows(ctx, t, a); return err })
+	err = cmp.Or(guard.Do(read), g.Wait())
+	return gone, err
+}
+
+// deletedRows reads the deletion vector of a file from a bucket.
 func deletedRows(ctx context.Context, t *delta.Table, from store.Bucket, a *delta.Add) (*roaring64.Bitmap, error) {
 	if a.DeletionVector == nil {
 		return nil, nil

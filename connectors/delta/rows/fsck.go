@@ -16,6 +16,7 @@ import (
 	"sluice.io/sluice/connectors/delta/dv"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/connectors/store/cache"
 )
 
 // Trouble is the kind of a Finding.
@@ -129,7 +130,8 @@ func (c *checker) file(a *delta.Add) error {
 	if st.Size != a.Size {
 		c.note(WrongSize, a, "%d bytes, the log says %d", st.Size, a.Size)
 	}
-	f, err := openObject(c.ctx, t, key, st.Size)
+	cache.Forget(t.Bucket(), key) // it is the store that is checked
+	f, err := openObject(c.ctx, t, key, cache.Version{Size: st.Size})
 	if err != nil {
 		return c.unread(a, err)
 	}
@@ -170,7 +172,7 @@ func (c *checker) vector(a *delta.Add, n int64) error {
 	if a.DeletionVector == nil {
 		return nil
 	}
-	v, err := DeletedRows(c.ctx, c.s.Table(), a)
+	v, err := deletedRows(c.ctx, c.s.Table(), c.s.Table().Bucket(), a)
 	if err != nil {
 		var corrupt *delta.CorruptError
 		switch {

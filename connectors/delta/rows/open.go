@@ -12,6 +12,7 @@ import (
 	"sluice.io/sluice/connectors/columnar/parquet"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/connectors/store/cache"
 )
 
 // wholeFile is the size up to which a data file is read with a single request.
@@ -20,31 +21,38 @@ const wholeFile = 256 << 10
 // objectReader reads an object of a bucket by ranges.
 type objectReader struct {
 	ctx    context.Context
-	bucket store.Bucket
-	key    string
-	size   int64
+	object *cache.Object
 }
 
 // ReadAt implements io.ReaderAt.
 func (o *objectReader) ReadAt(p []byte, off int64) (int, error) {
-	n := min(int64(len(p)), o.size-off)
+	n := min(int64(len(p)), o.object.Version.Size-off)
 	if n <= 0 {
 		return 0, io.EOF
 	}
-	b, err := o.bucket.ReadRange(o.ctx, o.key, off, n)
+	b, err := o.object.ReadRanges(o.ctx, cache.Range{Offset: off, Length: n})
 	if err != nil {
 		return 0, err
 	}
-	k := copy(p, b)
+	k := copy(p, b[0])
 	if k < len(p) {
 		return k, io.EOF
 	}
 	return k, nil
 }
 
-// ReadRange implements parquet.RangeReader.
+// ReadRange implements parquet.RangeReader. The bytes belong to the caller, so they are not cached.
 func (o *objectReader) ReadRange(off, n int64) ([]byte, error) {
-	return o.bucket.ReadRange(o.ctx, o.key, off, n)
+	return o.object.Bucket.ReadRange(o.ctx, o.object.Key, off, n)
+}
+
+// ReadRanges implements parquet.RangesReader.
+func (o *objectReader) ReadRanges(ranges []parquet.Range) ([][]byte, error) {
+	all := make([]cache.Range, len(ranges))
+	for i, r := range ranges {
+		all[i] = r
+	}
+	return o.object.ReadRanges(o.ctx, all...)
 }
 
 // localReader reads an object for which small reads are cheap. Reading small pieces into the same memory costs less
@@ -77,16 +85,18 @@ func OpenFile(ctx context.Context, t *delta.Table, a *delta.Add) (*columnar.File
 	if err != nil {
 		return nil, err
 	}
-	return openObject(ctx, t, key, a.Size)
+	return openObject(ctx, t, key, cache.Version{Size: a.Size, Modified: a.ModificationTime})
 }
 
-func openObject(ctx context.Context, t *delta.Table, key string, size int64) (*columnar.File, error) {
-	var r io.ReaderAt = &objectReader{ctx, t.Bucket(), key, size}
+// openObject opens a Parquet file. A table that is deleted and created again may use a name again, so the version belongs to it.
+func openObject(ctx context.Context, t *delta.Table, key string, version cache.Version) (*columnar.File, error) {
+	object, size := &cache.Object{Bucket: t.Bucket(), Key: key, Version: version}, version.Size
+	var r io.ReaderAt = &objectReader{ctx, object}
 	if near, ok := t.Bucket().(store.IntoReader); ok {
 		r = &localReader{ctx, near, key}
 	}
 	if size <= wholeFile {
-		b, err := t.Bucket().Get(ctx, key)
+		b, err := object.Get(ctx)
 		if err != nil {
 			return nil, fileError(t, key, err)
 		}
@@ -105,10 +115,11 @@ func openObject(ctx context.Context, t *delta.Table, key string, size int64) (*c
 	return f, nil
 }
 
-// fileError adds the file and the table to an error.
+// fileError adds the file and the table to an error. If the file seems damaged, the next reader asks the store again.
 func fileError(t *delta.Table, key string, err error) error {
 	key = strings.TrimPrefix(key, t.Path()+"/")
 	if errors.Is(err, parquet.ErrCorrupt) {
+		cache.Forget(t.Bucket(), joinKey(t.Path(), key))
 		c := &delta.CorruptError{Table: t.URL(), Version: -1, File: key, Offset: -1, Err: err}
 		if at, ok := parquet.Place(err); ok {
 			c.Offset = at

@@ -18,6 +18,7 @@ import (
 	"sluice.io/sluice/connectors/columnar/parquet"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/cores"
 	"sluice.io/sluice/internal/guard"
 )
@@ -185,10 +186,17 @@ type item struct {
 	err   error
 }
 
+// remoteAhead is the number of files of a remote store that are opened in advance.
+const remoteAhead = 32
+
 // run reads the files in order. It opens files in advance and decodes units concurrently; a unit is one or all row
 // groups of a file. Units are emitted in order, and the oldest one can always proceed.
 func (sc *scanner) run(ctx context.Context, files iter.Seq[*delta.Add], yield func(Batch, error) bool) {
-	if sc.opts.Parallel == 1 {
+	ahead := sc.opts.Parallel
+	if store.Remote(sc.table.Bucket()) {
+		ahead = max(ahead, remoteAhead)
+	}
+	if ahead == 1 {
 		sc.runSerial(ctx, files, yield)
 		return
 	}
@@ -198,7 +206,7 @@ func (sc *scanner) run(ctx context.Context, files iter.Seq[*delta.Add], yield fu
 	defer wg.Wait()
 	defer cancel()
 
-	opening := make(chan chan *opened, sc.opts.Parallel)
+	opening := make(chan chan *opened, ahead)
 	units := make(chan chan item, sc.opts.Parallel)
 	slots := make(chan struct{}, sc.opts.Parallel)
 
@@ -346,13 +354,14 @@ func (o *opened) units() [][]int {
 // open reads the footer and the deletion vector of a file.
 func (sc *scanner) open(ctx context.Context, a *delta.Add, parts map[int]connectors.Value) *opened {
 	o := &opened{add: a, parts: parts}
-	if o.file, o.err = OpenFile(ctx, sc.table, a); o.err != nil {
-		return o
+	open := func() (err error) { o.file, err = OpenFile(ctx, sc.table, a); return err }
+	if sc.opts.IncludeDeleted {
+		o.err = open()
+	} else {
+		o.deleted, o.err = withDeleted(ctx, sc.table, a, open)
 	}
-	if !sc.opts.IncludeDeleted {
-		if o.deleted, o.err = DeletedRows(ctx, sc.table, a); o.err != nil {
-			return o
-		}
+	if o.err != nil {
+		return o
 	}
 	o.groups = newSkipper(sc.opts.Where, sc.asked, sc.layout).keepGroups(o.file)
 	return o

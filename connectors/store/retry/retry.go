@@ -1,5 +1,5 @@
 // Package retry repeats the idempotent operations of a bucket if they fail with a temporary error. It never repeats
-// PutIfAbsent, whose outcome the caller must examine (D3), nor a streamed Create.
+// PutIfAbsent, whose outcome the caller must examine (D3), nor a streamed Create. It can also send a slow read a second time.
 package retry
 
 import (
@@ -18,6 +18,7 @@ type Options struct {
 	Tries int           // number of attempts; default 5
 	First time.Duration // the first pause; default 50 ms. It doubles, with jitter
 	Most  time.Duration // the longest pause; default 3 s
+	Hedge bool          // send a read again if it takes much longer than usual, and take the first answer
 }
 
 // Wrap returns b with retries.
@@ -36,7 +37,8 @@ func Wrap(b store.Bucket, o Options) store.Bucket {
 
 type bucket struct {
 	store.Bucket
-	o Options
+	o     Options
+	hedge hedge
 }
 
 // Temporary reports whether another attempt may succeed.
@@ -77,14 +79,25 @@ func (b *bucket) do(ctx context.Context, f func() error) error {
 	}
 }
 
-func (b *bucket) Get(ctx context.Context, key string) (data []byte, err error) {
-	err = b.do(ctx, func() error { data, err = b.Bucket.Get(ctx, key); return err })
+// read is do for a read of about length bytes.
+func (b *bucket) read(ctx context.Context, length int64, f func(context.Context) ([]byte, error)) (data []byte, err error) {
+	err = b.do(ctx, func() error {
+		if b.o.Hedge && length <= maxHedged {
+			data, err = b.hedge.read(ctx, f)
+		} else {
+			data, err = f(ctx)
+		}
+		return err
+	})
 	return data, err
 }
 
-func (b *bucket) ReadRange(ctx context.Context, key string, offset, length int64) (data []byte, err error) {
-	err = b.do(ctx, func() error { data, err = b.Bucket.ReadRange(ctx, key, offset, length); return err })
-	return data, err
+func (b *bucket) Get(ctx context.Context, key string) ([]byte, error) {
+	return b.read(ctx, 0, func(ctx context.Context) ([]byte, error) { return b.Bucket.Get(ctx, key) })
+}
+
+func (b *bucket) ReadRange(ctx context.Context, key string, offset, length int64) ([]byte, error) {
+	return b.read(ctx, length, func(ctx context.Context) ([]byte, error) { return b.Bucket.ReadRange(ctx, key, offset, length) })
 }
 
 func (b *bucket) Stat(ctx context.Context, key string) (info store.Info, err error) {

@@ -30,7 +30,7 @@ var (
 //	mem://name                        memory of this process, for trials and tests; the same name is the same bucket
 //
 // Open sends no request, so an error is about the URL or the configuration. Reads of remote stores are repeated after
-// temporary errors.
+// temporary errors, and if they are slow.
 func Open(ctx context.Context, rawURL string) (store.Bucket, error) {
 	scheme, rest, ok := strings.Cut(rawURL, ":")
 	if !ok || len(scheme) < 2 || strings.ContainsAny(scheme, "/\\.") { // C:\lake has no scheme
@@ -77,7 +77,7 @@ func Open(ctx context.Context, rawURL string) (store.Bucket, error) {
 	if err != nil {
 		return nil, err
 	}
-	return retry.Wrap(blob.Guard(b), retry.Options{}), nil
+	return retry.Wrap(blob.Guard(b), retry.Options{Hedge: true}), nil
 }
 
 // filePath returns the path that follows "file:".
