@@ -90,15 +90,15 @@ func (t *Table) forward(ctx context.Context, s *Snapshot, r run, jump bool) (*Sn
 	}
 }
 
-// expected returns how many commits to ask for at once after a, whose predecessor is of the time before: one more than were made since
-// at that pace. A reader that keeps up asks for one, so a wrong guess is rare, and costs only requests.
+// expected returns how many commits to ask for at once after a, whose predecessor is of the time before: a few more than were made
+// since at that pace. A reader that keeps up asks for one. A wrong guess costs only requests or time.
 func (t *Table) expected(before time.Time, a *Actions) int {
 	if !store.Remote(t.bucket) || a.CommitInfo == nil || a.CommitInfo.Timestamp <= 0 {
 		return 1
 	}
 	at := timeOfMs(a.CommitInfo.Timestamp)
 	since := t.now().Sub(at) / max(at.Sub(before), time.Second)
-	return 1 + int(min(max(since, 0), remoteReaders-1))
+	return 1 + int(min(max(since+since/2, 0), remoteReaders-1))
 }
 
 // readRun reads up to n commits after a version, concurrently.

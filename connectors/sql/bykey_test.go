@@ -97,6 +97,7 @@ func byKey(t *testing.T, b store.Bucket) {
 		{"of one that nobody else sees", whole, rows.Place{Version: 5}, nil, 1, "40"},
 		{"an older version is asked for", "SELECT count(*) FROM silver.a AS OF 1 WHERE id = 4 AND part = 'b'",
 			rows.Place{Version: 4, File: "f1.parquet"}, nil, 1, "0"},
+		{"of a later version, in a file of this one", whole, rows.Place{Version: 5, File: "f1.parquet"}, nil, 1, "40"},
 		{"no answer", whole, rows.Place{}, errors.New("busy"), 1, "40"},
 		{"a part of the key", "SELECT n FROM silver.a WHERE id = 4", rows.Place{Version: 4}, nil, 0, "40"},
 		{"one of several", "SELECT n FROM silver.a WHERE id = 4 AND part = 'b' OR id = 1", rows.Place{Version: 4}, nil, 0, "10;40"},
@@ -113,8 +114,10 @@ func byKey(t *testing.T, b store.Bucket) {
 	if err := b.Delete(ctx, "silver/a/f2.parquet"); err != nil {
 		t.Fatal(err)
 	}
-	place, fails = rows.Place{Version: 4, File: "f1.parquet", Row: 0}, nil
-	if got, err := answer(Lake{Bucket: b}, whole, Options{Find: find}); err != nil || !slices.Equal(got, []string{"40"}) {
-		t.Errorf("without the other files: %q, %v", got, err)
+	for _, version := range []int64{4, 5} {
+		place, fails = rows.Place{Version: version, File: "f1.parquet", Row: 0}, nil
+		if got, err := answer(Lake{Bucket: b}, whole, Options{Find: find}); err != nil || !slices.Equal(got, []string{"40"}) {
+			t.Errorf("without the other files, with a place in version %d: %q, %v", version, got, err)
+		}
 	}
 }

@@ -98,6 +98,9 @@ func plainTables() []table {
 			k.do(c, "WRITE")
 			k.del(3, 1, 1).del(7, 0, 1)
 		}},
+		// Several pages in a row group, so the file has an index of them.
+		{name: "pages", sc: schemaOf(col("byte", of(schema.Byte)), col("list", schema.ArrayOf(of(schema.Byte)))), conf: withDVs(),
+			fill: func(k *kit) { k.add(20_100).del(3, 1, 1) }, where: []string{"id = 20049", "id BETWEEN 19990 AND 20010"}},
 		// A row group for each width that differences of numbers can have.
 		{name: "packed", sc: schemaOf(col("byte", of(schema.Byte)), col("short", of(schema.Short)), col("int", of(schema.Integer)),
 			must("long", of(schema.Long)),

@@ -77,8 +77,9 @@ func azureClient(serviceURL, name string, timeout time.Duration) (*container.Cli
 				"and set AZURE_STORAGE_ACCOUNT and AZURE_STORAGE_DOMAIN")
 		}
 	}
-	t := &http.Transport{Proxy: http.ProxyFromEnvironment, ForceAttemptHTTP2: true, MaxIdleConnsPerHost: 10, IdleConnTimeout: 90 * time.Second,
-		DialContext: (&net.Dialer{Timeout: timeout}).DialContext, TLSHandshakeTimeout: timeout,
+	t := &http.Transport{Proxy: http.ProxyFromEnvironment, ForceAttemptHTTP2: true, MaxIdleConnsPerHost: idleConnections,
+		IdleConnTimeout: 90 * time.Second,
+		DialContext:     (&net.Dialer{Timeout: timeout}).DialContext, TLSHandshakeTimeout: timeout,
 		TLSClientConfig: &tls.Config{MinVersion: tls.VersionTLS12, Renegotiation: tls.RenegotiateFreelyAsClient}}
 	pingIdle(t, timeout)
 	client := watched{(&http.Client{Transport: t}).Do, timeout}

@@ -38,6 +38,9 @@ type watched struct {
 // so a request that has handed over so many gets twice the time, and a smaller one its share.
 const socketBuffer = 4 << 20
 
+// idleConnections is the number of connections to a store that stay open, for readers that send many requests at once.
+const idleConnections = 64
+
 // pingIdle makes t close HTTP/2 connections that are dead. Giving up a request ends only its stream, and the next one
 // would use the same connection.
 func pingIdle(t *http.Transport, timeout time.Duration) {

@@ -136,7 +136,7 @@ func OpenS3(ctx context.Context, u *url.URL) (*Bucket, error) {
 		cfg.ResponseChecksumValidation = aws.ResponseChecksumValidationWhenRequired
 	}
 	if loaded, ok := cfg.HTTPClient.(*awshttp.BuildableClient); ok { // unlike brief, it has the certificates of AWS_CA_BUNDLE
-		cfg.HTTPClient = loaded.WithTimeout(0)
+		cfg.HTTPClient = loaded.WithTimeout(0).WithTransportOptions(func(t *http.Transport) { t.MaxIdleConnsPerHost = idleConnections })
 	}
 	cfg.HTTPClient = watched{cfg.HTTPClient.Do, timeout}
 	style := func(o *s3.Options) { o.UsePathStyle = pathStyle }

@@ -1,0 +1,143 @@
+package rows
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/RoaringBitmap/roaring/v2/roaring64"
+	"github.com/apache/arrow/go/v17/arrow/array"
+
+	"sluice.io/sluice/connectors/columnar"
+	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/connectors/delta/dv"
+	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/connectors/store/cache"
+	"sluice.io/sluice/connectors/store/mem"
+)
+
+// remote is a bucket whose reads take a second of a synctest's clock.
+type remote struct {
+	store.Bucket
+	reads atomic.Int64
+}
+
+func (*remote) URL() string { return "s3://lake" }
+
+func (b *remote) Get(ctx context.Context, key string) ([]byte, error) {
+	b.reads.Add(1)
+	time.Sleep(time.Second)
+	return b.Bucket.Get(ctx, key)
+}
+
+func (b *remote) ReadRange(ctx context.Context, key string, offset, length int64) ([]byte, error) {
+	b.reads.Add(1)
+	time.Sleep(time.Second)
+	return b.Bucket.ReadRange(ctx, key, offset, length)
+}
+
+// remoteTable returns a table with a cache, whose files have these numbers of rows, and lack their first row.
+func remoteTable(t *testing.T, sizes ...int64) (*remote, *delta.Snapshot, []*delta.Add) {
+	t.Helper()
+	b := &remote{Bucket: mem.New("lake")}
+	tab, err := delta.Create(t.Context(), cache.New(64<<20).Wrap(b), "t",
+		delta.CreateOptions{Schema: testSchema, PartitionColumns: []string{"p"}, Configuration: map[string]string{delta.PropEnableDVs: "true"}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := tab.Cached()
+	c := tab.NewCommit(s)
+	var vectors []*roaring64.Bitmap
+	for i, n := range sizes {
+		rows := columnar.NewBuilder(dataSchema(t, s))
+		for id := range n {
+			testRow(rows, id)
+		}
+		a, err := WriteFile(t.Context(), s, fmt.Sprintf("f%d.parquet", i), dataSchema(t, s), one(rows.NewRecord()),
+			WriteOptions{Partition: delta.NewPartition(delta.PartitionValue{Name: "p", Null: true})})
+		if err != nil {
+			t.Fatal(err)
+		}
+		c.Append(a)
+		vectors = append(vectors, roaring64.BitmapOf(0))
+	}
+	s = commit(t, c)
+	places, _, err := dv.Write(t.Context(), b, "t", vectors)
+	if err != nil {
+		t.Fatal(err)
+	}
+	c = tab.NewCommit(s)
+	for i, a := range slices.Collect(s.Files()) {
+		c.SetDV(a, places[i])
+	}
+	s = commit(t, c)
+	return b, s, slices.Collect(s.Files())
+}
+
+func TestRoundTripsOfOneRow(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, s, files := remoteTable(t, 70_000)
+		// First the footer together with the vector, then the pages.
+		for _, c := range []struct{ row, trips int64 }{{45_001, 2}, {45_002, 0}, {0, 1}} {
+			began := time.Now()
+			rec, err := ReadLive(t.Context(), s, files[0], c.row, nil)
+			if err != nil || (rec == nil) != (c.row == 0) || rec != nil && rec.Column(0).(*array.Int64).Value(0) != c.row {
+				t.Fatalf("row %d: %v, %v", c.row, rec, err)
+			}
+			if trips := int64(time.Since(began) / time.Second); trips > c.trips {
+				t.Errorf("row %d: %d round trips, want at most %d", c.row, trips, c.trips)
+			}
+		}
+	})
+}
+
+func TestRoundTripsOfAScan(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, s, _ := remoteTable(t, slices.Repeat([]int64{10}, 20)...)
+		for _, want := range []time.Duration{time.Second, 0} {
+			began, n := time.Now(), int64(0)
+			for b, err := range Scan(t.Context(), s, Options{Parallel: 1}) {
+				if err != nil {
+					t.Fatal(err)
+				}
+				n += b.Record.NumRows()
+			}
+			if n != 20*9 || time.Since(began) != want {
+				t.Errorf("%d rows in %s, want 180 in %s", n, time.Since(began), want)
+			}
+		}
+	})
+}
+
+func TestVectorsOfOneFileTakeOneRequest(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b, s, files := remoteTable(t, 5, 5, 5)
+		key, _ := vectorAt(s.Table(), files[0])
+		whole, err := b.Get(t.Context(), key)
+		if err != nil {
+			t.Fatal(err)
+		}
+		flipped := slices.Clone(whole)
+		flipped[len(flipped)-1]++
+		for _, data := range [][]byte{whole[:len(whole)-1], flipped, whole} { // what is damaged does not stay in the cache
+			if err := b.Put(t.Context(), key, data); err != nil {
+				t.Fatal(err)
+			}
+			b.reads.Store(0)
+			got, err := DeletedRowsOf(t.Context(), s.Table(), append(files, &delta.Add{}))
+			switch {
+			case !slices.Equal(data, whole):
+				if !errors.Is(err, dv.ErrCorrupt) {
+					t.Errorf("a damaged file: %v", err)
+				}
+			case err != nil || b.reads.Load() != 1 || !got[2].Contains(0) || got[3] != nil:
+				t.Errorf("%v, %v after %d requests", got, err, b.reads.Load())
+			}
+		}
+	})
+}
