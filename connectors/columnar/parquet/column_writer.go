@@ -24,6 +24,7 @@ type ColumnWriter struct {
 	noDict bool
 
 	pages       pageList // finished pages
+	written     [][2]int // rows and bytes of each finished page
 	head        []byte   // header of a page
 	codec       Codec    // codec of the row group, set with its first page
 	hasCodec    bool

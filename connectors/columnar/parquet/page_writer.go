@@ -32,6 +32,7 @@ func (c *ColumnWriter) flushPage() error {
 	c.scratch = b
 	head, body, err := c.encodePage(b, pageData, c.levels.N, enc)
 	c.pages.add(head, body)
+	c.written = append(c.written, [2]int{c.rows, len(head) + len(body)})
 	n := &c.levels
 	n.N, n.Reps = 0, n.Reps[:0]
 	if n.Defs != nil {
