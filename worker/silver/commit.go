@@ -165,11 +165,12 @@ func (w *merge) conclude(ctx context.Context, d *draft.Draft, saved *savedState,
 			}
 			return w.res, w.Partial, nil
 		}
+		m.basis = nil
 		w.apply(out.Snapshot, d)
 		m.shrink()
 		w.res.Took.Index = m.now().Sub(start)
 		m.notePartial(&w.Work)
-		return w.res, w.Partial, m.checkCount()
+		return w.res, w.Partial, m.checkCount(nil)
 	case errors.Is(out.Err, delta.ErrProgress): // D2
 		m.ready, m.Loaded = false, false
 		return w.res, false, fmt.Errorf("%w: %w", ErrFenced, out.Err)

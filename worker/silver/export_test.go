@@ -57,3 +57,9 @@ func (m *Merger) Mix() {
 	}
 	m.Unsaved = true
 }
+
+// Indexes of any size are saved, and followed as long as they locate a row.
+func init() { saveFrom, buildFactor = 0, 1<<20 }
+
+// Abandon ends the Merger like a run that cannot reach the store any more.
+func (m *Merger) Abandon() { m.keep() }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"time"
 
 	"sluice.io/sluice/worker/silver/bag"
@@ -21,13 +22,13 @@ var ErrIndex = errors.New("the key index does not agree with the silver table")
 // buildIndex builds the index of the current version, with the tombstones of the state.
 func (m *Merger) buildIndex(ctx context.Context) error {
 	start := time.Now()
-	m.Twice, m.lateDeletes = nil, nil
-	k, newest, err := follow.Build(ctx, m.Files(), m.Identity(), m.spill())
+	m.Twice, m.lateDeletes, m.basis = nil, nil, nil
+	k, newest, err := follow.Build(follow.WithProgress(ctx, m.opt.Progress), m.Files(), m.Identity(), m.spill())
 	if err != nil {
 		return err
 	}
 	m.Twice = k.Twice
-	if err := m.loadTombs(ctx, k.Index); err != nil {
+	if err := m.loadTombs(ctx, k.Index, m.State, nil); err != nil {
 		return err
 	}
 	if !m.Sequenced() { // otherwise rows do not store log positions
@@ -37,17 +38,22 @@ func (m *Merger) buildIndex(ctx context.Context) error {
 	}
 	m.Index, m.Ended = k.Index, k.Past
 	m.stats.Rebuilds++
-	m.Log.Info("key index built", "version", m.Index.Version, "rows", k.Rows(), "tombstones", m.Index.Tombstones(),
+	level := slog.LevelInfo
+	if m.opt.follows && !large(m.Index, m.Ended) { // small tables are built again and again
+		level = slog.LevelDebug
+	}
+	m.Log.Log(ctx, level, "key index built", "version", m.Index.Version, "rows", k.Rows(), "tombstones", m.Index.Tombstones(),
 		"files", m.Current().NumFiles(), "keys twice", len(m.Twice),
 		"bytes", m.Index.MemoryBytes()+m.Ended.MemoryBytes(), "on disk", m.Index.Spilled()+m.Ended.Spilled(),
 		"took", time.Since(start).Round(time.Millisecond), "reading the log took", m.LogTook.Round(time.Millisecond))
 	return nil
 }
 
-// loadTombs adds the stored tombstones to the index, except for keys that have a row again.
-func (m *Merger) loadTombs(ctx context.Context, x *index.Index) error {
-	l := bag.NewLoader(x, m.State)
-	err := m.Store.Tombs(ctx, m.State, func(tombs []state.Tomb) error {
+// loadTombs adds the tombstones of st to the index, except for keys that have a row again. If first is not nil, it is called with each
+// key before.
+func (m *Merger) loadTombs(ctx context.Context, x *index.Index, st *state.State, first func(fold.Hash)) error {
+	l := bag.NewLoader(x, st)
+	err := m.Store.Tombs(ctx, st, func(tombs []state.Tomb) error {
 		for i := range tombs {
 			t := &tombs[i]
 			g, err := parseGrave(t)
@@ -59,6 +65,9 @@ func (m *Merger) loadTombs(ctx context.Context, x *index.Index) error {
 					return err
 				}
 				continue
+			}
+			if first != nil {
+				first(t.Hash)
 			}
 			putTombstone(x, t.Hash, g)
 		}
@@ -94,7 +103,7 @@ func (m *Merger) catchUp(ctx context.Context) error {
 		return nil
 	}
 	start := time.Now()
-	m.Loaded = false // until all is done
+	m.Loaded, m.basis = false, nil // until all is done
 	k := m.TableKeys()
 	did, err := k.Follow(ctx)
 	if err != nil {
@@ -126,10 +135,12 @@ func putTombstone(x *index.Index, h fold.Hash, g index.Grave) {
 	}
 }
 
-// checkCount compares the row counts of the index and the table. If they differ, the index is not used again (D8).
-func (m *Merger) checkCount() error {
+// checkCount compares the row counts of the index and the table. If they differ, the index is not used again (D8). before is as for
+// noteBasis.
+func (m *Merger) checkCount(before *basis) error {
 	k := m.TableKeys()
 	if k.Agrees() {
+		m.noteBasis(before)
 		return nil
 	}
 	n, _ := m.Snap.NumRecords()
@@ -155,7 +166,8 @@ func (m *Merger) Scrub(ctx context.Context, rows int) error {
 
 // mismatch invalidates an index that was found to be wrong, and returns an ErrIndex.
 func (m *Merger) mismatch(why string) error {
-	m.ready, m.Loaded = false, false
+	m.ready, m.Loaded, m.basis = false, false, nil
+	m.opt.Kept.remove()
 	m.stats.Mismatches++
 	err := fmt.Errorf("%w: %s, version %d", ErrIndex, why, m.Snap.Version)
 	if m.stats.Mismatches > 1 {
@@ -186,13 +198,12 @@ func (m *Merger) verifyRebuilt(ctx context.Context) error {
 
 // spill returns the settings for moving the key index to disk. Keyless tables and histories need whole entries. A history splits the
 // memory between its two indexes.
-func (m *Merger) spill() index.Spill {
-	if m.opt.DataDir == "" || m.opt.IndexMemory == nil {
-		return index.Spill{}
-	}
-	s := index.Spill{Dir: m.opt.DataDir, Limit: m.opt.IndexMemory, Whole: !m.Keyed() || m.History()}
-	if m.History() {
-		s.Limit = func() int64 { return m.opt.IndexMemory() / 2 }
+func (m *Merger) spill() index.Spill { return spillOf(&m.opt, !m.Keyed() || m.History(), m.History()) }
+
+func spillOf(o *Options, whole, history bool) index.Spill {
+	s := index.Spill{Dir: o.DataDir, Limit: o.IndexMemory, Whole: whole}
+	if limit := o.IndexMemory; history && limit != nil {
+		s.Limit = func() int64 { return limit() / 2 }
 	}
 	return s
 }

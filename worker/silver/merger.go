@@ -45,12 +45,21 @@ type Merger struct {
 	watcher *watch.Watcher // nil: no notices
 	// lateDeletes holds the deletes of a commit that followed another writer's. Their tombstones enter the index once it has caught up.
 	lateDeletes []decide.Deletion
+	// basis is what the index was made from, or nil if the index must not outlive the Merger.
+	basis *basis
 }
 
-// Open returns a Merger for a table, which need not exist. It reads the table's keys to build the index.
+// Open returns a Merger for a table, which need not exist. It reads the table's keys to build the index, unless o.Kept has one.
 func Open(ctx context.Context, o Options) (*Merger, error) {
 	m := newMerger(o)
+	if k := o.Kept; k != nil {
+		m.Delta, m.Born, k.saved.next = k.table, k.born, m.now().Add(savePause)
+	}
 	if err := m.load(ctx); err != nil {
+		if m.keep(); o.Kept != nil && o.Kept.table != nil && replaced(err) {
+			o.Kept.Release()
+			return Open(ctx, o)
+		}
 		return nil, fmt.Errorf("open silver table %s: %w", o.Path, err)
 	}
 	return m, nil
@@ -62,6 +71,9 @@ func newMerger(o Options) *Merger {
 	}
 	if o.Now == nil {
 		o.Now = time.Now
+	}
+	if o.Progress == nil {
+		o.Progress = func(float64) {}
 	}
 	o.Path = strings.Trim(o.Path, "/")
 	o.Upkeep = o.Upkeep.WithDefaults()
@@ -124,7 +136,7 @@ func (m *Merger) loadNone(ctx context.Context) error {
 	if len(m.State.Tombs) == 0 && len(m.State.Segments) == 0 { // tombstones are valid only with the key that they were hashed by
 		m.Decided, m.Keys = false, nil
 	}
-	if err := m.loadTombs(ctx, m.Index); err != nil {
+	if err := m.loadTombs(ctx, m.Index, m.State, nil); err != nil {
 		return err
 	}
 	if m.rebuilding() {
@@ -150,7 +162,7 @@ func (m *Merger) loadAt(ctx context.Context, snap *delta.Snapshot) error {
 	}
 	done := progress.Of(snap, m.opt.Connector)
 	number := stateNumber(snap, done)
-	if m.Snap == nil && len(done.Durable) > 0 {
+	if m.Snap == nil && len(done.Durable) > 0 && !m.opt.follows {
 		switch err := m.checkRestore(ctx, -1, snap.Version); {
 		case errors.Is(err, ErrSetBack): // it happened while no task was running
 			m.Log.Error("changes are missing from the table: sluice table rebuild restores it from bronze; merging continues with the rows as "+
@@ -162,6 +174,7 @@ func (m *Merger) loadAt(ctx context.Context, snap *delta.Snapshot) error {
 	if m.Loaded && (number != m.StateNumber || !maps.Equal(done.Durable, m.done.Durable)) {
 		m.Loaded = false // another owner has merged, so the state in memory is invalid
 	}
+	before := m.basis
 	if m.Loaded {
 		if err := m.catchUp(ctx); err != nil {
 			return err
@@ -181,12 +194,17 @@ func (m *Merger) loadAt(ctx context.Context, snap *delta.Snapshot) error {
 		m.State, m.StateNumber, m.Unsaved = st, number, false
 		m.done, m.Lazy = done, 0
 		maps.Copy(m.Watermarks, st.Watermarks)
-		if err := m.buildIndex(ctx); err != nil {
+		resumed, err := m.resume(ctx)
+		if err == nil && !resumed {
+			err = m.buildIndex(ctx)
+		}
+		if err != nil {
 			return err
 		}
 	}
 	m.Snap, m.Loading = snap, nil
 	m.Loaded, m.ready = true, true
+	m.noteBasis(before)
 	return nil
 }
 
@@ -212,15 +230,14 @@ func (m *Merger) Stats() Stats {
 // Schema returns the table's columns as they are now.
 func (m *Merger) Schema() schema.Schema { return m.Columns.Schema }
 
-// Close commits unwritten progress and releases memory.
+// Close commits unwritten progress. It leaves the index in Options.Kept, or else releases it.
 func (m *Merger) Close(ctx context.Context) error {
+	defer m.keep()
 	m.recalls.stop()
 	if m.ready && m.Delta != nil && m.done.Waits() {
 		if err := m.Flush(ctx); err != nil && !errors.Is(err, ErrFenced) {
 			return err
 		}
 	}
-	m.dropJob()
-	m.ready, m.Index, m.Ended, m.State = false, index.New(-1), index.NewPast(index.Spill{}), state.New()
 	return nil
 }

@@ -84,7 +84,41 @@ func (r *simRun) note(in []connectors.Change) {
 	r.bronze = append(r.bronze, in...)
 }
 
-func (r *simRun) open() *silver.Merger {
+func (r *simRun) open() *silver.Merger { return r.openKept(nil) }
+
+func (r *simRun) openKept(kept *silver.Kept) *silver.Merger {
+	m, err := silver.Open(context.Background(), r.options(kept))
+	if err != nil {
+		r.t.Fatalf("%v", err)
+	}
+	return m
+}
+
+// move goes on with the index of one of some nodes, which it may have kept, saved or warmed up, and compares it with the table.
+func (r *simRun) move(m *silver.Merger, nodes []*silver.Kept) *silver.Merger {
+	ctx := context.Background()
+	m.Abandon()
+	var err error
+	switch k := nodes[r.rng.IntN(len(nodes))]; r.rng.IntN(4) {
+	case 0:
+		err = silver.Warm(ctx, r.options(k))
+	case 1:
+		err = k.Save(ctx, func() {})
+		k.Release()
+	case 2:
+		k.Release()
+	}
+	if err == nil {
+		m = r.openKept(nodes[r.rng.IntN(len(nodes))])
+		err = m.Scrub(ctx, 64)
+	}
+	if err != nil {
+		r.t.Fatalf("%v", err)
+	}
+	return m
+}
+
+func (r *simRun) options(kept *silver.Kept) silver.Options {
 	wait := time.Duration(1)
 	if r.waits {
 		wait = time.Hour
@@ -93,18 +127,14 @@ func (r *simRun) open() *silver.Merger {
 	if r.recalls {
 		past = simPast{r}
 	}
-	m, err := silver.Open(context.Background(), silver.Options{Bucket: r.b, Path: "silver/t", Connector: r.conf.Name, Config: r.conf,
+	return silver.Options{Bucket: r.b, Path: "silver/t", Connector: r.conf.Name, Config: r.conf, Kept: kept,
 		Past: past, DataDir: r.spill, IndexMemory: func() int64 { return 0 },
 		Upkeep: silver.Upkeep{SmallFiles: 6, StepBytes: 1 << 20, PieceBytes: 1, Checkpoint: 7, SnapshotWait: wait}, // compactions of many steps
 		Now:    func() time.Time { return time.Now().Add(r.past) },
 		DeadLetters: func(_ context.Context, l []connectors.DeadLetter) error {
 			r.t.Fatalf("dead letter %s: %s", l[0].Record.EventID(), l[0].Reason)
 			return nil
-		}})
-	if err != nil {
-		r.t.Fatalf("%v", err)
-	}
-	return m
+		}}
 }
 
 // merge merges all changes in random batches.
@@ -116,7 +146,16 @@ func (r *simRun) merge(feed string, in []connectors.Change) {
 		batches = append(batches, silver.Batch{Feed: feed, Version: int64(len(batches)), Changes: in[i : i+n]})
 		i += n
 	}
-	m := r.open()
+	nodes := []*silver.Kept{{}, {}}
+	if r.restarts {
+		dir, err := os.MkdirTemp("", "kept")
+		if err != nil {
+			r.t.Fatalf("%v", err)
+		}
+		defer os.RemoveAll(dir)
+		nodes[0].File, nodes[1].File = dir+"/0", dir+"/1"
+	}
+	m := r.openKept(nodes[0])
 	for at := 0; at < len(batches); {
 		k := min(len(batches)-at, 1+r.rng.IntN(2))
 		if _, err := m.Merge(ctx, batches[at:at+k]); err != nil {
@@ -139,7 +178,7 @@ func (r *simRun) merge(feed string, in []connectors.Change) {
 			}
 		}
 		if r.restarts && r.rng.IntN(5) == 0 {
-			m = r.open()
+			m = r.move(m, nodes)
 			at = int(m.Progress(feed)) + 1
 		}
 	}

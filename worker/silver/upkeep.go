@@ -65,7 +65,7 @@ func (m *Merger) Idle(ctx context.Context) error {
 	if err := m.recall(ctx, true); err != nil {
 		return err
 	}
-	if m.opt.Upkeep.Manual || !m.ready || m.Delta == nil || m.rested == m.Snap.Version+1 {
+	if m.opt.Upkeep.Manual || !m.ready || m.Delta == nil || m.saveIfDue(ctx) || m.rested == m.Snap.Version+1 {
 		return nil
 	}
 	did, err := m.Maintain(ctx)
@@ -100,6 +100,9 @@ func (m *Merger) Maintain(ctx context.Context) (bool, error) {
 		if s := m.Delta.Cached(); s != nil && s.Version == m.Snap.Version {
 			m.Snap = s // without the tombstones that the checkpoint left out
 		}
+		return true, nil
+	}
+	if m.saveIfDue(ctx) {
 		return true, nil
 	}
 	if did, err := m.compact(ctx); err != nil {
@@ -231,6 +234,8 @@ func (m *Merger) commitRewrite(ctx context.Context, reason string, w *upkeep.Rew
 		m.ready, m.Loaded = false, false
 		return nil
 	}
+	before := m.basis
+	m.basis = nil
 	m.Loaded = w.Moved.Place(m.Index, m.Ended) && m.Loaded
 	for _, o := range w.Files {
 		m.Index.DropFile(o)
@@ -238,7 +243,7 @@ func (m *Merger) commitRewrite(ctx context.Context, reason string, w *upkeep.Rew
 	m.Snap, m.Index.Version = out.Snapshot, out.Snapshot.Version
 	m.shrink()
 	m.ready = m.ready && m.Loaded
-	return m.checkCount()
+	return m.checkCount(before)
 }
 
 // endWaiting ends the snapshots that have waited long enough or have their answer, by running an empty merge.

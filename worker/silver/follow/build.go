@@ -25,10 +25,18 @@ func Build(ctx context.Context, files *table.Files, id record.Identity, spill in
 	return k, newest, nil
 }
 
+type progressKey struct{}
+
+// WithProgress returns a context with which Build reports the share of the rows that it has read. f is called concurrently.
+func WithProgress(ctx context.Context, f func(share float64)) context.Context {
+	return context.WithValue(ctx, progressKey{}, f)
+}
+
 func build(ctx context.Context, files *table.Files, id record.Identity, spill index.Spill) (*Keys, *Newest, error) {
 	x := index.New(files.Snap.Version)
 	x.WithSpill(spill)
 	b := &builder{keys: Keys{Files: files, Identity: id, Index: x, Past: index.NewPast(spill)}, bulk: x.Bulk()}
+	b.progress, _ = ctx.Value(progressKey{}).(func(float64))
 	if n, ok := files.Snap.NumRecords(); ok {
 		var err error
 		if b.stage, err = x.Stage(int(n)); err != nil {
@@ -58,7 +66,9 @@ func build(ctx context.Context, files *table.Files, id record.Identity, spill in
 type builder struct {
 	bulk *index.Bulk
 	// stage, if not nil, is used instead of bulk because the entries far exceed memory.
-	stage *index.Stage
+	stage    *index.Stage
+	progress func(share float64) // may be nil
+	read     atomic.Int64        // rows
 
 	filling sync.RWMutex // held exclusively to spill the index and to change keys.Twice
 	filled  atomic.Int64 // entries added since the last spill
@@ -132,6 +142,7 @@ const buildBatch = 1 << 16
 type fileKeys struct {
 	b            *builder
 	file         uint32
+	rows         int
 	keys, sorted []index.Entry
 	seen         index.File
 	newest       Newest
@@ -143,6 +154,10 @@ func (f *fileKeys) see(k *record.Key) error {
 		if err := f.flush(); err != nil {
 			return err
 		}
+	}
+	if f.rows++; f.rows%buildBatch == 0 && f.b.progress != nil {
+		all, _ := f.b.keys.Files.Snap.NumRecords()
+		f.b.progress(min(float64(f.b.read.Add(buildBatch))/float64(max(all, 1)), 1))
 	}
 	f.newest.see(&k.Stamp, f.file, k.Row, false)
 	if k.Ended {

@@ -2,10 +2,14 @@ package follow
 
 import (
 	"context"
+	"maps"
+	"slices"
 
 	"github.com/RoaringBitmap/roaring/v2/roaring64"
 
 	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/connectors/delta/rows"
+	"sluice.io/sluice/worker/silver/fold"
 	"sluice.io/sluice/worker/silver/index"
 	"sluice.io/sluice/worker/silver/record"
 )
@@ -13,156 +17,250 @@ import (
 // Changes counts the files that other writers added and removed.
 type Changes struct{ New, Gone int }
 
-// Follow updates the index from an older version to the version of k.Files. It reads the new files and the rows affected by
-// changed deletion vectors. After an error the index matches no version and must be discarded.
+// Follow updates the index from another version to the version of k.Files. After an error the index matches no version and must be
+// discarded.
 func (k *Keys) Follow(ctx context.Context) (Changes, error) {
-	c := &catchup{Keys: k, reader: k.reader(), gone: map[uint32]bool{}}
-	if err := c.follow(ctx); err != nil {
+	c, err := k.Begin(ctx, nil)
+	if err == nil {
+		err = c.Enter(ctx)
+	}
+	if err == nil {
+		err = c.End(ctx)
+	}
+	if err != nil {
 		return Changes{}, err
 	}
-	k.Index.Version = k.Files.Snap.Version
 	return Changes{New: len(c.fresh), Gone: len(c.gone)}, nil
 }
 
-// catchup is the state of one call of Follow.
-type catchup struct {
+// Catchup is Follow in steps: Begin, Enter, any calls of Supersede, and End.
+//
+// Reading the keys of scattered rows costs as much as reading their files. So the entries of removed rows are found by the keys of the
+// rows and tombstones that replace them, and only the rest is read.
+type Catchup struct {
 	*Keys
-	reader *record.KeyReader
-	fresh  []*delta.Add
-	gone   map[uint32]bool // ordinals of files that the table does not have any more
+	// Newest is about the rows of the new files.
+	Newest Newest
+
+	reader  *record.KeyReader
+	fresh   []*delta.Add
+	gone    map[uint32]bool              // ordinals of files that the table does not have any more
+	vectors map[string]*roaring64.Bitmap // deleted rows by path, of new files and of those whose vector may differ
+	removed map[uint32]*roaring64.Bitmap // by file: rows that the table has lost and the index still has
+	entered int
 }
 
-func (c *catchup) follow(ctx context.Context) error {
-	known := map[string]bool{}
-	for a := range c.Files.Snap.Files() {
-		known[a.Path] = true
-		o, ok := c.Index.Ordinal(a.Path)
-		if !ok {
+// Begin finds out what has changed, and leaves the index as it is. from is the version of the index, or nil if it is not at hand.
+func (k *Keys) Begin(ctx context.Context, from *delta.Snapshot) (*Catchup, error) {
+	c := &Catchup{Keys: k, reader: k.reader(), gone: map[uint32]bool{}, vectors: map[string]*roaring64.Bitmap{},
+		removed: map[uint32]*roaring64.Bitmap{}}
+	var changed []*delta.Add
+	for a := range k.Files.Snap.Files() {
+		if _, ok := k.Index.Ordinal(a.Path); !ok {
 			c.fresh = append(c.fresh, a)
+		} else if sameVector(from, a) {
 			continue
 		}
-		if err := c.redelete(ctx, o, a); err != nil {
-			return err
-		}
+		changed = append(changed, a)
 	}
-	c.Index.Ordinals(func(o uint32, f *index.File) {
-		if !known[f.Path] {
-			c.gone[o] = true
-		}
-	})
-	for _, a := range c.fresh {
-		if err := c.enter(ctx, a); err != nil {
-			return err
-		}
-	}
-	return c.drop()
-}
-
-// redelete applies a change of a file's deletion vector, which may delete rows or restore them.
-func (c *catchup) redelete(ctx context.Context, o uint32, a *delta.Add) error {
-	f := c.Index.File(o)
-	del, err := c.Files.Deleted(ctx, a)
-	if err != nil || equal(f.Deleted, del) {
-		return err
-	}
-	err = c.differing(ctx, a, f.Deleted, del, func(k *record.Key) error {
-		gone := has(del, k.Row)
-		switch {
-		case k.Ended && gone:
-			c.Past.Remove(k.Hash, index.SpotAt(k.Stamp, o, k.Row))
-		case k.Ended:
-			c.Past.Add(k.Hash, index.SpotAt(k.Stamp, o, k.Row))
-		case gone:
-			c.Index.Remove(index.At(k.Hash, k.Stamp, o, k.Row, k.Carried))
-		default:
-			c.Index.Insert(index.At(k.Hash, k.Stamp, o, k.Row, k.Carried))
-		}
-		return nil
-	})
-	if err == nil {
-		f.Deleted = del
-	}
-	return err
-}
-
-// differing calls do for the rows of a file that are in exactly one of two deletion vectors. If they are few, it reads only those.
-func (c *catchup) differing(ctx context.Context, a *delta.Add, was, is *roaring64.Bitmap, do func(*record.Key) error) error {
-	differ := roaring64.New()
-	for _, b := range []*roaring64.Bitmap{was, is} {
-		if b != nil {
-			differ.Xor(b)
-		}
-	}
-	n, known := a.NumRecords()
-	if few := int64(differ.GetCardinality()); !known || few > 4096 && few > n/16 {
-		return c.Files.Keys(ctx, c.reader, a.Path, func(row int64) bool { return differ.Contains(uint64(row)) }, do)
-	}
-	at := make([]int64, 0, differ.GetCardinality())
-	for it := differ.Iterator(); it.HasNext(); {
-		at = append(at, int64(it.Next()))
-	}
-	return c.Files.KeysAt(ctx, c.reader, a.Path, at, do)
-}
-
-// enter indexes a new file. A key whose entry points to a removed file has moved here.
-func (c *catchup) enter(ctx context.Context, a *delta.Add) error {
-	x := c.Index
-	f, err := describe(ctx, c.Files, a)
+	vectors, err := rows.DeletedRowsOf(ctx, k.Files.Snap.Table(), changed)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	o := x.AddFile(f)
-	return c.Files.Keys(ctx, c.reader, a.Path, notIn(f.Deleted), func(k *record.Key) error {
-		if k.Ended {
-			spot := index.SpotAt(k.Stamp, o, k.Row)
-			if c.Identity.Keyed() && c.Past.Began(k.Hash, spot, c.gone) {
+	for i, a := range changed {
+		c.vectors[a.Path] = vectors[i]
+	}
+	k.Index.Ordinals(func(o uint32, f *index.File) {
+		if a, ok := k.Files.Snap.File(f.Path); !ok || a.Path != f.Path {
+			all := roaring64.New()
+			all.AddRange(0, uint64(f.Rows))
+			c.gone[o], c.removed[o] = true, without(all, f.Deleted)
+		} else if now, ok := c.vectors[f.Path]; ok {
+			c.removed[o] = without(now, f.Deleted)
+		}
+	})
+	return c, nil
+}
+
+// sameVector reports whether a file had the same deletion vector in from.
+func sameVector(from *delta.Snapshot, a *delta.Add) bool {
+	if from == nil {
+		return false
+	}
+	was, ok := from.File(a.Path)
+	if !ok || was.DeletionVector == nil || a.DeletionVector == nil {
+		return ok && was.DeletionVector == a.DeletionVector
+	}
+	return was.DeletionVector.UniqueID() == a.DeletionVector.UniqueID()
+}
+
+// without returns the rows of a that are not in b. Both may be nil.
+func without(a, b *roaring64.Bitmap) *roaring64.Bitmap {
+	switch {
+	case a == nil:
+		return roaring64.New()
+	case b == nil:
+		return a.Clone()
+	}
+	return roaring64.AndNot(a, b)
+}
+
+// Staying returns the number of indexed rows that the table still has in the same place.
+func (c *Catchup) Staying() (kept int64) {
+	c.Index.Ordinals(func(o uint32, f *index.File) {
+		if kept += f.Live(); c.removed[o] != nil {
+			kept -= int64(c.removed[o].GetCardinality())
+		}
+	})
+	return kept
+}
+
+// Enter indexes the rows that are new or restored.
+func (c *Catchup) Enter(ctx context.Context) error {
+	for _, o := range slices.Sorted(maps.Keys(c.removed)) {
+		if c.gone[o] {
+			continue
+		}
+		f := c.Index.File(o)
+		restored := without(f.Deleted, c.vectors[f.Path])
+		f.Deleted = c.vectors[f.Path]
+		if err := c.keysOf(ctx, o, restored, func(k *record.Key) error { return c.put(k, o) }); err != nil {
+			return err
+		}
+	}
+	for _, a := range c.fresh {
+		n, err := c.Files.Records(ctx, a)
+		if err != nil {
+			return err
+		}
+		f := index.File{Path: a.Path, Size: a.Size, Rows: n, Deleted: c.vectors[a.Path]}
+		o := c.Index.AddFile(f)
+		var newest Newest
+		err = c.Files.Keys(ctx, c.reader, a.Path, notIn(f.Deleted), func(k *record.Key) error {
+			if newest.see(&k.Stamp, o, k.Row, false); k.Ended {
+				newest.see(&k.End, o, k.Row, true)
+			}
+			return c.put(k, o)
+		})
+		if err != nil {
+			return err
+		}
+		c.Newest.join(&newest)
+	}
+	return nil
+}
+
+// put indexes a row of a file, in place of the row that it supersedes.
+func (c *Catchup) put(k *record.Key, file uint32) error {
+	if c.entered++; c.entered%buildBatch == 0 { // D9
+		if _, err := c.Index.Shrink(); err != nil {
+			return err
+		}
+		if err := c.Past.Shrink(); err != nil {
+			return err
+		}
+	}
+	keyed, x := c.Identity.Keyed(), c.Index
+	if k.Ended {
+		spot := index.SpotAt(k.Stamp, file, k.Row)
+		if keyed {
+			c.Supersede(k.Hash)
+			for _, old := range c.Past.Marked(k.Hash, k.Stamp, false) {
+				if c.take(old.File, old.Position()) {
+					c.Past.Remove(k.Hash, old)
+				}
+			}
+			if c.Past.Began(k.Hash, spot, c.gone) {
 				c.Twice = append(c.Twice, k.Hash)
 			}
-			c.Past.Add(k.Hash, spot)
-			return nil
 		}
-		e := index.At(k.Hash, k.Stamp, o, k.Row, k.Carried)
-		if !c.Identity.Keyed() {
-			x.Insert(e)
-			return nil
-		}
-		switch old, ok, more := x.Get(k.Hash); {
-		case !ok:
-			x.Insert(e)
-		case !more && old.File == index.Dead: // the table has the key again
-			x.Raise(old)
-			x.Replace(old, e)
-		case !more && c.gone[old.File]:
-			x.Replace(old, e)
-		default:
-			c.Twice = append(c.Twice, k.Hash)
-			x.Insert(e)
-		}
-		return nil
-	})
-}
-
-// drop deletes the removed files from the index, with the entries that still point to them.
-func (c *catchup) drop() error {
-	if len(c.gone) == 0 {
+		c.Past.Add(k.Hash, spot)
 		return nil
 	}
-	x := c.Index
+	e := index.At(k.Hash, k.Stamp, file, k.Row, k.Carried)
+	if !keyed {
+		x.Insert(e)
+		return nil
+	}
+	switch old, ok, more := x.Get(k.Hash); {
+	case !ok:
+		x.Insert(e)
+	case !more && old.File == index.Dead: // the table has the key again
+		x.Raise(old)
+		x.Replace(old, e)
+	case !more && c.take(old.File, old.Position()):
+		x.Replace(old, e)
+	default:
+		c.Twice = append(c.Twice, k.Hash)
+		x.Insert(e)
+	}
+	return nil
+}
+
+// take reports whether the table has lost a row that the index still has. The caller then removes its entry.
+func (c *Catchup) take(file uint32, row int64) bool {
+	return c.removed[file] != nil && c.removed[file].CheckedRemove(uint64(row))
+}
+
+// Supersede removes the entries of a key whose rows the table has lost. The table must have a key.
+func (c *Catchup) Supersede(h fold.Hash) {
 	var lost []index.Entry
-	x.All(func(e *index.Entry) bool {
-		if !e.Gone() && c.gone[e.File] {
-			lost = append(lost, *e)
+	c.Index.Each(h, func(e index.Entry) bool {
+		if !e.Gone() && c.take(e.File, e.Position()) {
+			lost = append(lost, e)
 		}
 		return true
 	})
 	for _, e := range lost {
-		x.Remove(e)
+		c.Index.Remove(e)
 	}
-	if err := c.Past.DropFiles(c.gone); err != nil {
-		return err
+}
+
+// End removes the entries of the other lost rows, and the files that are gone.
+func (c *Catchup) End(ctx context.Context) error {
+	search := false
+	for o, lost := range c.removed {
+		if c.gone[o] { // it may have been vacuumed
+			search = search || !lost.IsEmpty()
+			continue
+		}
+		err := c.keysOf(ctx, o, lost, func(k *record.Key) error {
+			if k.Ended {
+				c.Past.Remove(k.Hash, index.SpotAt(k.Stamp, o, k.Row))
+			} else {
+				c.Index.Remove(index.At(k.Hash, k.Stamp, o, k.Row, k.Carried))
+			}
+			return nil
+		})
+		if err != nil {
+			return err
+		}
+	}
+	if search {
+		c.Index.RemoveIf(func(e *index.Entry) bool { return !e.Gone() && c.gone[e.File] })
+		if err := c.Past.DropFiles(c.gone); err != nil {
+			return err
+		}
 	}
 	for o := range c.gone {
-		x.DropFile(o)
+		c.Index.DropFile(o)
 	}
+	c.Index.Version = c.Files.Snap.Version
 	return nil
+}
+
+// keysOf calls do for some rows of a file. If they are few, it reads only those.
+func (c *Catchup) keysOf(ctx context.Context, file uint32, some *roaring64.Bitmap, do func(*record.Key) error) error {
+	f, n := c.Index.File(file), int64(some.GetCardinality())
+	if n == 0 {
+		return nil
+	}
+	if n > 4096 && n > f.Rows/16 {
+		return c.Files.Keys(ctx, c.reader, f.Path, func(row int64) bool { return some.Contains(uint64(row)) }, do)
+	}
+	at := make([]int64, 0, n)
+	for it := some.Iterator(); it.HasNext(); {
+		at = append(at, int64(it.Next()))
+	}
+	return c.Files.KeysAt(ctx, c.reader, f.Path, at, do)
 }

@@ -33,7 +33,7 @@ func NewPast(s Spill) *Past {
 	return p
 }
 
-// WithSpill configures spilling. It must be called before anything is on disk.
+// WithSpill configures spilling.
 func (p *Past) WithSpill(s Spill) {
 	s.Whole = true
 	p.spill = s

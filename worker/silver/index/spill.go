@@ -9,8 +9,11 @@ import (
 	"sluice.io/sluice/worker/silver/fold"
 )
 
-// WithSpill configures spilling. It must be called before the first entry is added.
+// WithSpill configures spilling. s.Whole must not change once entries are on disk.
 func (x *Index) WithSpill(s Spill) { x.spill = s }
+
+// Whole returns Spill.Whole.
+func (x *Index) Whole() bool { return x.spill.Whole }
 
 // Spilled returns the number of bytes that the index has on disk.
 func (x *Index) Spilled() int64 { return x.disk.size() }
@@ -270,6 +273,22 @@ func (x *Index) Move(e Entry, toFile, toRow uint32) bool {
 
 // Remove removes the entry of e's hash that points to e's file and row, and reports whether it was found.
 func (x *Index) Remove(e Entry) bool { return x.Table.Remove(e) || x.disk.take(e) }
+
+// RemoveIf removes the entries that lost accepts, with their tombstones. It scans the whole index.
+func (x *Index) RemoveIf(lost func(*Entry) bool) {
+	var all []Entry
+	x.All(func(e *Entry) bool {
+		if lost(e) {
+			all = append(all, *e)
+		}
+		return true
+	})
+	for _, e := range all {
+		if x.Remove(e) && e.Gone() {
+			x.Raise(e)
+		}
+	}
+}
 
 // Knows reports whether there is an entry that points to e's file and row, with its mark.
 func (x *Index) Knows(e Entry) bool {

@@ -3,7 +3,6 @@ package index
 import (
 	"bufio"
 	"context"
-	"encoding/binary"
 	"fmt"
 	"io"
 	"os"
@@ -63,12 +62,7 @@ func (s *Stage) Add(es []Entry) error {
 	for i := range es {
 		e := &es[i]
 		p := &s.parts[shardOf(e.Hash)>>s.shift]
-		binary.BigEndian.PutUint64(b[:], e.Hash.Lo)
-		binary.BigEndian.PutUint32(b[8:], e.Hash.Hi)
-		binary.BigEndian.PutUint64(b[12:], e.Prefix)
-		binary.BigEndian.PutUint32(b[20:], e.SeqHash)
-		binary.BigEndian.PutUint32(b[24:], e.File)
-		binary.BigEndian.PutUint32(b[28:], e.Row)
+		putEntry(&b, e)
 		if _, err := p.w.Write(b[:]); err != nil {
 			return fmt.Errorf("spill the key index: %w", err)
 		}
@@ -120,9 +114,7 @@ func (f *filling) part(p *stagePart, begin, end int) error {
 			if _, err := io.ReadFull(r, b[:]); err != nil {
 				return fmt.Errorf("read the spilled part of the key index: %w", err)
 			}
-			f.buf[i] = Entry{Hash: fold.Hash{Lo: binary.BigEndian.Uint64(b[:]), Hi: binary.BigEndian.Uint32(b[8:])},
-				Prefix:  binary.BigEndian.Uint64(b[12:]),
-				SeqHash: binary.BigEndian.Uint32(b[20:]), File: binary.BigEndian.Uint32(b[24:]), Row: binary.BigEndian.Uint32(b[28:])}
+			f.buf[i] = entryOf(&b)
 		}
 		n, inMemory = n-len(f.buf), inMemory+len(f.buf)
 		f.bulk.Add(f.buf, f.sorted)

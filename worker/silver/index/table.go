@@ -1,8 +1,8 @@
 // Package index is the key index of a silver table (D8): for each key the file and row that hold its newest image, and
 // enough of the image's sequence that nearly every comparison is decided without a read.
 //
-// The index caches the table at one version, Index.Version, and can be rebuilt from the table at any time. It is neither
-// durable nor shared: an Index belongs to the goroutine that merges the table.
+// The index caches the table at one version, Index.Version, and can be rebuilt from the table at any time. It is not
+// shared: an Index belongs to the goroutine that merges or follows the table. Save and Load bring it to the next process.
 //
 // Key types: Table (the hash table, 32 bytes per slot), Entry (the location of a key), Index (a Table, the files its entries
 // point to, and the version). An index that exceeds its memory limit spills to files at 15 bytes per key, with tombstones in

@@ -1,0 +1,217 @@
+package silver_test
+
+import (
+	"bytes"
+	"context"
+	"encoding/hex"
+	"fmt"
+	"math"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/worker/silver"
+)
+
+// keeper is a node that keeps the index of one table.
+type keeper struct {
+	*bench
+	kept *silver.Kept
+	conf *config.Sink
+	read *readLog
+}
+
+// readLog is a bucket that remembers which data files were read.
+type readLog struct {
+	store.Bucket
+	first string // part of the name of the table's first file
+	seen  bool
+}
+
+func (b *readLog) Get(ctx context.Context, key string) ([]byte, error) {
+	if strings.Contains(key, b.first) {
+		b.seen = true
+	}
+	return b.Bucket.Get(ctx, key)
+}
+
+func newKeeper(t *testing.T, b *mem.Bucket, change func(*config.Sink)) *keeper {
+	k := &keeper{bench: &bench{t: t, b: b}, conf: sinkConfig(), kept: &silver.Kept{File: filepath.Join(t.TempDir(), "index")},
+		read: &readLog{Bucket: b, first: "part-00000000000000000001"}}
+	if change != nil {
+		change(k.conf)
+	}
+	return k
+}
+
+func (k *keeper) options() silver.Options {
+	return silver.Options{Bucket: k.read, Path: "silver/t", Connector: "c", Config: k.conf, Kept: k.kept}
+}
+
+// open opens the table, checks the whole index, and reports whether it was built.
+func (k *keeper) open() (built bool) {
+	k.t.Helper()
+	var err error
+	if k.m, err = silver.Open(k.t.Context(), k.options()); err != nil {
+		k.t.Fatal(err)
+	}
+	seen := k.read.seen
+	if err := k.m.Scrub(k.t.Context(), math.MaxInt); err != nil {
+		k.t.Fatal(err)
+	}
+	k.version, k.read.seen = k.m.Progress("bronze/t")+1, seen
+	return k.m.Stats().Rebuilds > 0
+}
+
+func (k *keeper) close() {
+	k.t.Helper()
+	if err := k.m.Close(k.t.Context()); err != nil {
+		k.t.Fatal(err)
+	}
+}
+
+// restart leaves only the file.
+func (k *keeper) restart() {
+	k.t.Helper()
+	if err := k.kept.Save(k.t.Context(), func() {}); err != nil {
+		k.t.Fatal(err)
+	}
+	k.kept = &silver.Kept{File: k.kept.File}
+}
+
+func (k *keeper) load(rows int64) {
+	k.open()
+	var all []connectors.Change
+	for id := range rows {
+		all = append(all, rec(cOp, 1+id, id, "a", long(id)))
+	}
+	k.merge(all...)
+	k.close()
+}
+
+// An index that is kept, saved or warmed up takes over another owner's updates and deletes without reading the old rows.
+func TestIndexFollowsAnotherOwner(t *testing.T) {
+	t.Parallel()
+	for _, scd := range []int{1, 2} {
+		for _, way := range []string{"kept", "saved", "warmed"} {
+			t.Run(fmt.Sprint(way, scd), func(t *testing.T) {
+				b, change := mem.New("lake"), func(c *config.Sink) { c.SilverSCDType = scd }
+				a, other := newKeeper(t, b, change), newKeeper(t, b, change)
+				if way == "warmed" {
+					other.load(100)
+					if err := silver.Warm(t.Context(), a.options()); err != nil {
+						t.Fatal(err)
+					}
+				} else if a.load(100); way == "saved" {
+					a.restart()
+				}
+				other.open()
+				other.merge(rec(uOp, 201, 1, "a", long(-1)), rec(dOp, 202, 2), rec(cOp, 203, 500, "a", long(5)))
+				other.close()
+				a.read.seen = false
+				if a.open() || a.read.seen {
+					t.Fatalf("the index was built, or old rows were read (%t)", a.read.seen)
+				}
+				if scd == 1 {
+					if res := a.merge(rec(uOp, 150, 1, "a", long(7)), rec(uOp, 151, 2, "a", long(7))); res.Stale != 2 {
+						t.Errorf("of two late events %d are stale", res.Stale)
+					}
+				}
+			})
+		}
+	}
+}
+
+// A saved index is used only for the table, the key and the log that it was made from.
+func TestSavedIndexIsChecked(t *testing.T) {
+	t.Parallel()
+	wipe := func(k *keeper, prefix, after string) {
+		for info := range k.b.List(t.Context(), prefix, after) {
+			if err := k.b.Delete(t.Context(), info.Key); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	edit := func(f func([]byte) []byte) func(*keeper) {
+		return func(k *keeper) {
+			data, err := os.ReadFile(k.kept.File)
+			if err != nil || os.WriteFile(k.kept.File, f(data), 0o600) != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	for name, spoil := range map[string]func(*keeper){
+		"a bit":     edit(func(b []byte) []byte { b[len(b)/2] ^= 1; return b }),
+		"cut short": edit(func(b []byte) []byte { return b[:len(b)-9] }),
+		"empty":     edit(func([]byte) []byte { return nil }),
+		"another table": func(k *keeper) {
+			wipe(k, "silver/", "")
+			newKeeper(t, k.b, nil).load(100)
+		},
+		"an older copy that went another way": func(k *keeper) {
+			wipe(k, "silver/t/_delta_log/", "silver/t/_delta_log/00000000000000000001.json")
+			other := newKeeper(t, k.b, nil)
+			other.open()
+			other.merge(rec(uOp, 300, 9, "a", long(0)))
+		},
+	} {
+		k := newKeeper(t, mem.New("lake"), nil)
+		k.load(100)
+		k.open()
+		k.merge(rec(dOp, 200, 5))
+		k.close()
+		k.restart()
+		spoil(k)
+		if !k.open() {
+			t.Errorf("%s: the saved index was trusted", name)
+		}
+		if _, err := os.Stat(k.kept.File); err == nil {
+			t.Errorf("%s: the file is still there", name)
+		}
+	}
+}
+
+// An index that was found to be wrong outlives neither its Merger nor its process.
+func TestWrongIndexIsNotKept(t *testing.T) {
+	t.Parallel()
+	k := newKeeper(t, mem.New("lake"), nil)
+	k.load(100)
+	k.restart()
+	k.open()
+	k.m.KeyIndex().File(0).Rows--
+	if err := k.m.Scrub(t.Context(), math.MaxInt); err == nil {
+		t.Fatal("the damage was not found")
+	}
+	k.close()
+	if !k.open() {
+		t.Error("the index was not built again")
+	}
+}
+
+// A change of these bytes needs another version in the first line of the file.
+func TestSavedIndexBytes(t *testing.T) {
+	t.Parallel()
+	k := newKeeper(t, mem.New("lake"), nil)
+	k.load(1)
+	k.open()
+	k.merge(rec(dOp, 2, 7))
+	k.close()
+	k.restart()
+	data, err := os.ReadFile(k.kept.File)
+	if err != nil {
+		t.Fatal(err)
+	}
+	parts := bytes.SplitN(data[:len(data)-4], []byte("\n"), 3)
+	_, entries, _ := bytes.Cut(parts[2], []byte(".parquet"))
+	got := string(parts[0]) + " " + strings.ReplaceAll(hex.EncodeToString(entries[3:]), "00000000", "") // after rows and size
+	const want = "sluice key index 1 9c8080c09d8080883800000202428516d12156e7b63e3cd4691c080000ec00000ea9975e4500000202d8197fcc417a9adfb8" +
+		"2b9d9e1c080000f018000d581c5fecffffffff40a01f0101000419000000080000018800000400"
+	if got != want {
+		t.Errorf("got\n%s", got)
+	}
+}
