@@ -56,6 +56,8 @@ func (c *Coordinator) drain(ctx context.Context, node string, on, leaving bool) 
 // that the node is gone without waiting for its silence. It remains a member and returns when it starts again. The
 // worker must keep running until Leave returns, since it releases the tasks. In a cluster of one, or if no other node
 // could take the tasks, Leave returns at once.
+//
+// Tables wait for their next owners to be warm, but only for half of the time until the deadline of ctx.
 func (c *Coordinator) Leave(ctx context.Context) error {
 	alone := func() bool {
 		for _, m := range view(c.m, (*state.State).Members) {
@@ -67,6 +69,9 @@ func (c *Coordinator) Leave(ctx context.Context) error {
 	}
 	if alone() {
 		return nil
+	}
+	if deadline, ok := ctx.Deadline(); ok {
+		defer time.AfterFunc(time.Until(deadline)/2, c.hurry).Stop()
 	}
 	if err := c.drain(ctx, c.opts.NodeID, true, true); err != nil {
 		return fmt.Errorf("leave the cluster: %w", err)

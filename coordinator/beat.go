@@ -83,6 +83,7 @@ func (c *Coordinator) beatOnce(ctx context.Context) (refused bool) {
 			return false
 		}
 		c.renewLease(sent, lease, alone)
+		c.setStandbys(resp.GetHeartbeat().GetStandbys())
 		c.checkReady()
 	case codeRemoved:
 		c.stop(removedError(c.opts.NodeID))
@@ -125,6 +126,7 @@ func (c *Coordinator) heartbeat() *peerv1.HeartbeatRequest {
 	req := &peerv1.HeartbeatRequest{
 		NodeId: c.opts.NodeID, Incarnation: c.incarnation, AppliedIndex: c.node.AppliedIndex(), UnixMs: c.opts.Now().UnixMilli(),
 		PeerAddress: c.opts.PeerAdvertised, RestAddress: c.opts.RESTAdvertised, Versions: c.versions(),
+		Follows: c.opts.Indexes != nil, Indexes: indexesToProto(c.indexes()), Hurries: c.hurries(),
 	}
 	for id, l := range c.currentLoads() {
 		if l > 0 {
@@ -183,5 +185,6 @@ func (c *Coordinator) serveHeartbeat(req *peerv1.HeartbeatRequest) *peerv1.Respo
 	}
 	return &peerv1.Response{Body: &peerv1.Response_Heartbeat{Heartbeat: &peerv1.HeartbeatResponse{
 		Term: l.term, LeaseMs: uint32(c.timing.Lease.Milliseconds()), Index: view(c.m, (*state.State).Index),
+		Standbys: l.standbysOf(req.GetNodeId()),
 	}}}
 }

@@ -22,6 +22,7 @@ func (c *Coordinator) Condition() ownership.Condition {
 	out := ownership.Condition{
 		Node: c.opts.NodeID, AppliedIndex: c.node.AppliedIndex(), Term: c.node.Term(), HoldsLease: c.holdsLease(),
 		Binary: c.opts.Version, CommandVersion: state.CommandVersion, PeerVersion: peer.Version, SnapshotFormat: state.SnapshotFormat,
+		Indexes: c.indexes(),
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -71,7 +72,7 @@ func (c *Coordinator) conditionOf(ctx context.Context, m state.Member) ownership
 		Node: m.ID, AppliedIndex: st.GetAppliedIndex(), Term: st.GetTerm(), HoldsLease: st.GetHoldsLease(), LeasesLost: st.GetLeasesLost(),
 		LeaseLostMs: st.GetLeaseLostUnixMs(), RefusedCommits: st.GetRefusedCommits(), ClockAheadMs: st.GetUnixMs() - half.UnixMilli(),
 		Binary: st.GetVersions().GetBinary(), CommandVersion: st.GetVersions().GetCommand(), PeerVersion: st.GetVersions().GetPeer(),
-		SnapshotFormat: st.GetVersions().GetSnapshot(),
+		SnapshotFormat: st.GetVersions().GetSnapshot(), Indexes: indexesFromProto(st.GetIndexes()),
 	}
 }
 

@@ -56,6 +56,8 @@ type Coordinator struct {
 		lost     uint64    // leases that ran out
 		lostAt   time.Time
 		leaving  bool
+		hurries  bool // its tasks must not wait for their next owners
+		standbys []ownership.Standby
 		reported map[ownership.TaskID]ownership.TaskStatus
 		loads    map[ownership.TaskID]int64
 		lead     *leadership // nil while this node does not lead

@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"sync/atomic"
 	"time"
 
+	"sluice.io/sluice/coordinator/placement"
 	"sluice.io/sluice/coordinator/raftnode"
 	"sluice.io/sluice/coordinator/state"
 	"sluice.io/sluice/internal/ownership"
@@ -28,6 +30,10 @@ type leadership struct {
 	looked   time.Time // for overdue releases
 	voted    time.Time
 	takers   string
+
+	scheduler placement.Scheduler
+	needs     map[string]connectorNeeds
+	standbys  atomic.Pointer[map[string][]ownership.Standby] // by node, as of the last plan
 }
 
 type revocation struct {

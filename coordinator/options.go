@@ -110,6 +110,10 @@ type Options struct {
 	Needs func(config map[string]string) uint32
 	// Unaffected returns those of a connector's tasks that a new configuration does not concern, so that they run on; nil: all restart.
 	Unaffected func(old, next ownership.Connector, tasks []ownership.Task) []ownership.Task
+	// Placement returns what the tasks of a connector need of their places; nil: nothing.
+	Placement func(ownership.Connector) ownership.Needs
+	// Indexes returns the key indexes that this node has for tasks of others; nil: it does not follow tables.
+	Indexes func() []ownership.KeyIndex
 	// Observe is called for every change of the agreed state, in order, on every node. It must not block.
 	Observe func(Event)
 	// Refused returns the number of commits that tables have refused since the start of this process, for Conditions;

@@ -19,6 +19,9 @@ func (l *leadership) plan(ctx context.Context) error {
 	now := time.Now()
 	changes := l.c.m.changes.Load()
 	due := now.Sub(l.balanced) >= l.c.timing.Balance && now.Sub(l.since) >= 2*l.c.timing.Heartbeat
+	if l.pulses.news.Swap(false) {
+		l.planned = 0
+	}
 	if l.planned == changes+1 && !due {
 		return nil // nothing has changed since the last plan was executed
 	}
@@ -42,14 +45,19 @@ func (l *leadership) plan(ctx context.Context) error {
 		}
 		return true
 	})
-	in.Loads = l.pulses.loads()
+	var complete bool
+	if in.Reports, complete = l.pulses.reports(in.Nodes); !complete && now.Sub(l.since) < 2*l.c.timing.Heartbeat {
+		return nil // a new leader does not know yet who has which index
+	}
+	in.Loads, in.Needs = l.pulses.loads(), l.connectorNeeds()
 	// Balance soon after a node has joined or left, but not immediately: more nodes may follow.
 	if names := strings.Join(takers, ","); names != l.takers {
 		l.takers = names
 		l.balanced = now.Add(-l.c.timing.Balance + 2*l.c.timing.Heartbeat)
 	}
 	in.Rebalance = !busy && due
-	moves := placement.Plan(in)
+	moves, standbys := l.scheduler.Plan(in)
+	l.standbys.Store(&standbys)
 	if in.Rebalance {
 		l.balanced = now
 	}

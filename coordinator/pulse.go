@@ -8,9 +8,11 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
+	"sluice.io/sluice/coordinator/placement"
 	"sluice.io/sluice/coordinator/raftnode"
 	"sluice.io/sluice/coordinator/state"
 	"sluice.io/sluice/internal/ownership"
@@ -26,6 +28,7 @@ type pulse struct {
 	retired map[string]bool
 	request *peerv1.HeartbeatRequest // nil before the first heartbeat of this term
 	loads   map[ownership.TaskID]int64
+	report  placement.Report // replaced, never changed
 	probing bool
 	refused int // consecutive probes that found nobody listening
 	gone    bool
@@ -42,6 +45,7 @@ type pulses struct {
 
 	mu   sync.Mutex
 	byID map[string]*pulse
+	news atomic.Bool // a report has changed since the last plan
 }
 
 func newPulses(c *Coordinator, wake func()) *pulses {
@@ -64,6 +68,7 @@ func (p *pulses) heard(req *peerv1.HeartbeatRequest) (bool, error) {
 	for _, t := range req.GetLoads() {
 		loads[state.TaskIDFromProto(t.GetTask())] = t.GetLoad()
 	}
+	report := reportOf(req)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	b := p.byID[req.GetNodeId()]
@@ -89,8 +94,10 @@ func (p *pulses) heard(req *peerv1.HeartbeatRequest) (bool, error) {
 		b.well = now
 	}
 	b.last, b.life, b.refused, b.gone = now, life, 0, false
-	b.loads, b.request = loads, req
+	fresh = fresh || report.Hurries != b.report.Hurries || !maps.Equal(report.Indexes, b.report.Indexes)
+	b.loads, b.request, b.report = loads, req, report
 	if fresh {
+		p.news.Store(true)
 		p.wake()
 	}
 	return true, nil

@@ -178,7 +178,11 @@ func (p *planner) pick(items []*item, low int, diff int64) int {
 // its table. It is negative if they come together.
 func (p *planner) parting(it *item, to int) int64 {
 	if it.task.ID.Kind == ownership.TableTask {
-		return (p.affinity(it, it.node) - p.affinity(it, to)) / 4
+		loss := (p.affinity(it, it.node) - p.affinity(it, to)) / 4
+		if p.in.Reports[p.nodes[to].ID].warmth(it.task.ID) > 0 {
+			loss -= it.cost / 4
+		}
+		return loss
 	}
 	var loss int64
 	if p.tableOn(it, it.node) {

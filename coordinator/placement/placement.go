@@ -10,7 +10,11 @@
 //  4. a table and the partitions that feed it, its family, run on one node as far as the other aims permit. Then changes
 //     reach the table in memory; otherwise it has to read files and decode them again.
 //
-// The leader decides when to plan, and package state executes the moves (revoke, release, assign).
+// Two things come before the balance: a table that needs an owner goes to a node that has its key index, and a light family
+// whose requests cost money is never divided.
+//
+// A Scheduler holds moves back until the next owner is warm. The leader decides when to plan, and package state executes the
+// moves (revoke, release, assign).
 package placement
 
 import (
@@ -42,6 +46,32 @@ type Input struct {
 	Rebalance bool
 	// MaxMoves limits how many running tasks a plan moves; 0: no limit.
 	MaxMoves int
+	// Reports are what nodes have said about key indexes, by node.
+	Reports map[string]Report
+	// Needs are those of the connectors, by name.
+	Needs map[string]ownership.Needs
+}
+
+// Report is what a node says about key indexes.
+type Report struct {
+	// Follows reports whether the node follows tables when it is asked to. Older releases do not.
+	Follows bool
+	// Hurries reports whether the node is stopping and cannot wait any longer for next owners.
+	Hurries bool
+	Indexes map[ownership.TaskID]ownership.KeyIndex
+}
+
+// warmth ranks what a node has of the key index of a task. 0 is nothing.
+func (r Report) warmth(id ownership.TaskID) int {
+	switch x, ok := r.Indexes[id]; {
+	case !ok || x.Problem != "":
+		return 0
+	case x.Ready:
+		return 3
+	case x.Following:
+		return 2
+	}
+	return 1
 }
 
 // Move assigns a task to a node.
@@ -53,6 +83,8 @@ type Move struct {
 	From, To string
 	// Why is the reason in one word: new, drain, balance or gravity.
 	Why string
+
+	family int
 }
 
 // tolerance is the imbalance, in percent of the mean load, that is accepted. Balancing stops at half of it.
@@ -114,6 +146,7 @@ func Plan(in Input) []Move {
 	}
 	p.load = make([]int64, len(p.nodes))
 	p.read()
+	members := p.bundle()
 	for i := range p.items {
 		p.mean += p.items[i].cost
 	}
@@ -124,6 +157,7 @@ func Plan(in Input) []Move {
 		p.gravity()
 		p.gather()
 	}
+	p.follow(members)
 	return p.moves
 }
 
@@ -229,6 +263,14 @@ func (p *planner) placeHomeless() {
 	slices.SortFunc(families, func(a, b int) int { return cmp.Or(cmp.Compare(costs[b], costs[a]), cmp.Compare(a, b)) })
 	for _, f := range families {
 		home := p.home(f, costs[f])
+		for _, it := range homeless[f] {
+			if warm := p.warmest(it); warm >= 0 {
+				if home = warm; p.load[warm]+costs[f] > p.roomy() {
+					home = -1
+				}
+				break
+			}
+		}
 		slices.SortStableFunc(homeless[f], func(a, b *item) int {
 			kinds := cmp.Compare(a.task.ID.Kind, b.task.ID.Kind)
 			if home < 0 {
@@ -242,7 +284,9 @@ func (p *planner) placeHomeless() {
 				why = "drain"
 			}
 			to := home
-			if it.beside >= 0 || to < 0 && it.task.ID.Kind == ownership.TableTask {
+			if warm := p.warmest(it); warm >= 0 {
+				to = warm
+			} else if it.beside >= 0 || to < 0 && it.task.ID.Kind == ownership.TableTask {
 				to = p.nearest(it)
 			} else if to < 0 {
 				to = p.beside(it)
@@ -250,6 +294,21 @@ func (p *planner) placeHomeless() {
 			p.move(it, to, why)
 		}
 	}
+}
+
+// warmest returns the node that has most of the key index of a task, or -1.
+func (p *planner) warmest(it *item) int {
+	best, most := -1, 0
+	if it.task.ID.Kind != ownership.TableTask {
+		return best
+	}
+	for n, node := range p.nodes {
+		w := p.in.Reports[node.ID].warmth(it.task.ID)
+		if !node.Draining && w > 0 && (w > most || w == most && p.load[n] < p.load[best]) {
+			best, most = n, w
+		}
+	}
+	return best
 }
 
 // home returns the node that has room for this much more of a family and already has most of it, or -1.
@@ -344,7 +403,7 @@ func (p *planner) move(it *item, to int, why string) {
 	if to < 0 || to == it.node {
 		return
 	}
-	mv := Move{Task: it.task.ID, Epoch: it.epoch, To: p.nodes[to].ID, Why: why}
+	mv := Move{Task: it.task.ID, Epoch: it.epoch, To: p.nodes[to].ID, Why: why, family: it.family}
 	var near []int64
 	if it.task.ID.Kind == ownership.PartitionTask {
 		near = p.nearby(topic{it.task.ID.Connector, it.task.ID.Topic})

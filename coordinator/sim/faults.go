@@ -10,7 +10,7 @@ import (
 
 // disturb does one of the things that happen to clusters, now and then.
 func (w *World) disturb() {
-	if w.rnd.IntN(40) > 0 {
+	if w.rnd.IntN(40) > 0 && (!w.waiting() || w.rnd.IntN(40) > 0) {
 		return
 	}
 	n := w.nodes[w.rnd.IntN(len(w.nodes))]
@@ -61,6 +61,7 @@ func (w *World) disturb() {
 
 func (w *World) fault(what string, n *node) {
 	w.faults[what]++
+	w.interrupted("fault")
 	w.say("%s %s", what, n.id)
 }
 
@@ -114,6 +115,8 @@ func (w *World) discover() {
 		}
 		cmd.Tasks = append(cmd.Tasks, state.TaskToProto(t))
 	}
+	table := ownership.Task{ID: ownership.TaskID{Connector: "c", Kind: ownership.TableTask, Table: "silver/t"}, Topics: []string{"t"}}
+	cmd.Tasks = append(cmd.Tasks, state.TaskToProto(table))
 	w.propose(&raftv1.Command{Body: &raftv1.Command_SetTasks{SetTasks: cmd}})
 }
 
@@ -143,9 +146,9 @@ func (w *World) Settle() bool {
 	return true
 }
 
-// Settled reports whether every task runs exactly once.
+// Settled reports whether every task runs exactly once, and no move waits.
 func (w *World) Settled() bool {
-	if w.leader < 0 {
+	if w.leader < 0 || w.waiting() {
 		return false
 	}
 	tasks, ok := w.nodes[w.leader].state.Tasks("c")
@@ -202,5 +205,5 @@ func (w *World) check() error {
 			}
 		}
 	}
-	return nil
+	return w.violated
 }

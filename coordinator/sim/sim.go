@@ -5,7 +5,7 @@
 // coordinator/state (one replica for each node) and coordinator/placement are the real code. The rest is a model of the
 // coordinator: Raft (committed entries reach every node in order, with delays; a leader without a majority commits
 // nothing and stops granting leases after LeaderLease; a successor is not elected earlier), heartbeats, leases, the
-// failure detector, a worker that reads, writes and commits in batches, and a table whose log decides by compare and
+// failure detector, nodes that warm up for a table, a worker that reads, writes and commits in batches, and a table whose log decides by compare and
 // set (D2).
 //
 // After every step it checks the invariants of state, that no two live nodes run the same task with a valid lease, and
@@ -57,6 +57,11 @@ type World struct {
 	lives        int
 	orphans      []orphan
 	forced       bool // an owner was relieved by force: two nodes may run one task, and D2 decides
+
+	needs     ownership.Needs
+	scheduler placement.Scheduler            // the leader's
+	standbys  map[string][]ownership.Standby // of its last plan
+	violated  error
 }
 
 type mark struct {
@@ -65,8 +70,9 @@ type mark struct {
 }
 
 type pulse struct {
-	last int64
-	life string
+	last   int64
+	life   string
+	report placement.Report
 }
 
 // node is one process.
@@ -84,6 +90,9 @@ type node struct {
 	beatAt  int64
 	running map[ownership.TaskID]*run
 	release map[ownership.TaskID]uint64
+
+	follows   bool
+	followers map[ownership.TaskID]*follower
 }
 
 // run is a task at work.
@@ -121,6 +130,8 @@ func New(seed uint64) *World {
 		revoked: map[ownership.TaskID]mark{},
 		table:   map[string]*progress{}, partitions: 4, faults: map[string]int{},
 	}
+	standbys := w.rnd.IntN(2)
+	w.needs = ownership.Needs{Together: w.rnd.IntN(2) == 0, Standbys: func(ownership.Task) int { return standbys }}
 	for i := range 3 + w.rnd.IntN(3) {
 		w.nodes = append(w.nodes, &node{id: fmt.Sprintf("n%d", i+1)})
 		w.boot(w.nodes[i])
@@ -142,6 +153,7 @@ func (w *World) boot(n *node) {
 	n.state, n.applied = state.New(), 0
 	n.up, n.stalled, n.lag, n.lease, n.beatAt = true, 0, 0, 0, w.now
 	n.running, n.release = map[ownership.TaskID]*run{}, map[ownership.TaskID]uint64{}
+	n.follows, n.followers = w.rnd.IntN(4) > 0, nil
 	w.say("%s starts as %s", n.id, n.life)
 }
 
@@ -235,6 +247,8 @@ func (w *World) elect() {
 			w.leader, w.majorityLost = i, -1
 			w.term++
 			w.apply(n, len(w.log)) // the barrier
+			w.interrupted("election")
+			w.scheduler, w.standbys = placement.Scheduler{}, nil
 			w.pulses, w.revoked = map[string]*pulse{}, map[ownership.TaskID]mark{}
 			for _, m := range n.state.Members() {
 				w.pulses[m.ID] = &pulse{last: w.now, life: m.Incarnation}
@@ -274,6 +288,7 @@ func (w *World) beat(n *node) {
 		w.pulses[n.id] = p
 	}
 	p.last, p.life = w.now, n.life
+	w.exchange(n, p)
 	if m, ok := l.state.Member(n.id); !ok || m.Incarnation != n.life {
 		w.propose(&raftv1.Command{Body: &raftv1.Command_RegisterMember{RegisterMember: &raftv1.RegisterMember{
 			Id: n.id, Incarnation: n.life, Versions: &raftv1.Versions{Command: 1},
@@ -315,7 +330,7 @@ func (w *World) lead() {
 			in.Nodes = append(in.Nodes, placement.Node{ID: m.ID, Draining: m.Draining || m.Leaving})
 		}
 	}
-	moves := placement.Plan(in)
+	moves := w.schedule(in)
 	if len(moves) == 0 {
 		return
 	}

@@ -100,6 +100,11 @@ func TestSim(t *testing.T) {
 			faults[k] += n
 		}
 	}
+	for _, step := range []string{"before", "during", "after"} {
+		if name := "fault " + step + " a warm-up"; histories >= 80 && faults[name] == 0 {
+			t.Errorf("no history has a %s", name)
+		}
+	}
 	t.Logf("FIGURE simulation: %d histories from seed %d on, violations 0, faults by kind: %v", histories, first+1, faults)
 }
 

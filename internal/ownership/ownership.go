@@ -175,6 +175,8 @@ type Condition struct {
 	CommandVersion uint32 `json:"command_version"`
 	PeerVersion    uint32 `json:"peer_version"`
 	SnapshotFormat uint32 `json:"snapshot_format"`
+	// Indexes are the key indexes that it has for tasks of other nodes.
+	Indexes []KeyIndex `json:"indexes,omitempty"`
 }
 
 // SortAssignments orders assignments by task.

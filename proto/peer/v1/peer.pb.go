@@ -535,7 +535,8 @@ type StatusResponse struct {
 	LeasesLost      uint64 `protobuf:"varint,14,opt,name=leases_lost,json=leasesLost,proto3" json:"leases_lost,omitempty"`
 	LeaseLostUnixMs int64  `protobuf:"varint,15,opt,name=lease_lost_unix_ms,json=leaseLostUnixMs,proto3" json:"lease_lost_unix_ms,omitempty"`
 	// Commits of this life that a table's log refused, since another writer had moved the progress.
-	RefusedCommits uint64 `protobuf:"varint,16,opt,name=refused_commits,json=refusedCommits,proto3" json:"refused_commits,omitempty"`
+	RefusedCommits uint64      `protobuf:"varint,16,opt,name=refused_commits,json=refusedCommits,proto3" json:"refused_commits,omitempty"`
+	Indexes        []*KeyIndex `protobuf:"bytes,17,rep,name=indexes,proto3" json:"indexes,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -680,6 +681,13 @@ func (x *StatusResponse) GetRefusedCommits() uint64 {
 		return x.RefusedCommits
 	}
 	return 0
+}
+
+func (x *StatusResponse) GetIndexes() []*KeyIndex {
+	if x != nil {
+		return x.Indexes
+	}
+	return nil
 }
 
 // JoinRequest asks the leader to enter a node.
@@ -839,15 +847,20 @@ func (x *JoinResponse) GetIndex() uint64 {
 
 // HeartbeatRequest renews the sender's lease on what it owns and brings its loads.
 type HeartbeatRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	NodeId        string                 `protobuf:"bytes,1,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
-	Incarnation   string                 `protobuf:"bytes,2,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
-	AppliedIndex  uint64                 `protobuf:"varint,3,opt,name=applied_index,json=appliedIndex,proto3" json:"applied_index,omitempty"`
-	Loads         []*TaskLoad            `protobuf:"bytes,4,rep,name=loads,proto3" json:"loads,omitempty"`
-	UnixMs        int64                  `protobuf:"varint,5,opt,name=unix_ms,json=unixMs,proto3" json:"unix_ms,omitempty"`
-	PeerAddress   string                 `protobuf:"bytes,6,opt,name=peer_address,json=peerAddress,proto3" json:"peer_address,omitempty"`
-	RestAddress   string                 `protobuf:"bytes,7,opt,name=rest_address,json=restAddress,proto3" json:"rest_address,omitempty"`
-	Versions      *v1.Versions           `protobuf:"bytes,8,opt,name=versions,proto3" json:"versions,omitempty"`
+	state        protoimpl.MessageState `protogen:"open.v1"`
+	NodeId       string                 `protobuf:"bytes,1,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
+	Incarnation  string                 `protobuf:"bytes,2,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
+	AppliedIndex uint64                 `protobuf:"varint,3,opt,name=applied_index,json=appliedIndex,proto3" json:"applied_index,omitempty"`
+	Loads        []*TaskLoad            `protobuf:"bytes,4,rep,name=loads,proto3" json:"loads,omitempty"`
+	UnixMs       int64                  `protobuf:"varint,5,opt,name=unix_ms,json=unixMs,proto3" json:"unix_ms,omitempty"`
+	PeerAddress  string                 `protobuf:"bytes,6,opt,name=peer_address,json=peerAddress,proto3" json:"peer_address,omitempty"`
+	RestAddress  string                 `protobuf:"bytes,7,opt,name=rest_address,json=restAddress,proto3" json:"rest_address,omitempty"`
+	Versions     *v1.Versions           `protobuf:"bytes,8,opt,name=versions,proto3" json:"versions,omitempty"`
+	// Whether the sender follows the tables that the answer names. Without it no move to the sender waits.
+	Follows bool        `protobuf:"varint,9,opt,name=follows,proto3" json:"follows,omitempty"`
+	Indexes []*KeyIndex `protobuf:"bytes,10,rep,name=indexes,proto3" json:"indexes,omitempty"`
+	// The sender is stopping, and its tasks must not wait any longer for their next owners.
+	Hurries       bool `protobuf:"varint,11,opt,name=hurries,proto3" json:"hurries,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -938,6 +951,159 @@ func (x *HeartbeatRequest) GetVersions() *v1.Versions {
 	return nil
 }
 
+func (x *HeartbeatRequest) GetFollows() bool {
+	if x != nil {
+		return x.Follows
+	}
+	return false
+}
+
+func (x *HeartbeatRequest) GetIndexes() []*KeyIndex {
+	if x != nil {
+		return x.Indexes
+	}
+	return nil
+}
+
+func (x *HeartbeatRequest) GetHurries() bool {
+	if x != nil {
+		return x.Hurries
+	}
+	return false
+}
+
+// KeyIndex is the key index that a node has for a task of another node.
+type KeyIndex struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Task  *v1.TaskID             `protobuf:"bytes,1,opt,name=task,proto3" json:"task,omitempty"`
+	// Whether the node keeps it up to date, and if so, whether it has caught up, how far it has come, and why it has failed.
+	Following     bool   `protobuf:"varint,2,opt,name=following,proto3" json:"following,omitempty"`
+	Ready         bool   `protobuf:"varint,3,opt,name=ready,proto3" json:"ready,omitempty"`
+	Percent       uint32 `protobuf:"varint,4,opt,name=percent,proto3" json:"percent,omitempty"`
+	Problem       string `protobuf:"bytes,5,opt,name=problem,proto3" json:"problem,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *KeyIndex) Reset() {
+	*x = KeyIndex{}
+	mi := &file_peer_v1_peer_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *KeyIndex) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*KeyIndex) ProtoMessage() {}
+
+func (x *KeyIndex) ProtoReflect() protoreflect.Message {
+	mi := &file_peer_v1_peer_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use KeyIndex.ProtoReflect.Descriptor instead.
+func (*KeyIndex) Descriptor() ([]byte, []int) {
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *KeyIndex) GetTask() *v1.TaskID {
+	if x != nil {
+		return x.Task
+	}
+	return nil
+}
+
+func (x *KeyIndex) GetFollowing() bool {
+	if x != nil {
+		return x.Following
+	}
+	return false
+}
+
+func (x *KeyIndex) GetReady() bool {
+	if x != nil {
+		return x.Ready
+	}
+	return false
+}
+
+func (x *KeyIndex) GetPercent() uint32 {
+	if x != nil {
+		return x.Percent
+	}
+	return 0
+}
+
+func (x *KeyIndex) GetProblem() string {
+	if x != nil {
+		return x.Problem
+	}
+	return ""
+}
+
+// Standby is a task whose tables a node shall follow.
+type Standby struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Task  *v1.TaskID             `protobuf:"bytes,1,opt,name=task,proto3" json:"task,omitempty"`
+	// The task moves to the node as soon as it is ready.
+	Next          bool `protobuf:"varint,2,opt,name=next,proto3" json:"next,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Standby) Reset() {
+	*x = Standby{}
+	mi := &file_peer_v1_peer_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Standby) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Standby) ProtoMessage() {}
+
+func (x *Standby) ProtoReflect() protoreflect.Message {
+	mi := &file_peer_v1_peer_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Standby.ProtoReflect.Descriptor instead.
+func (*Standby) Descriptor() ([]byte, []int) {
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *Standby) GetTask() *v1.TaskID {
+	if x != nil {
+		return x.Task
+	}
+	return nil
+}
+
+func (x *Standby) GetNext() bool {
+	if x != nil {
+		return x.Next
+	}
+	return false
+}
+
 type TaskLoad struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Task          *v1.TaskID             `protobuf:"bytes,1,opt,name=task,proto3" json:"task,omitempty"`
@@ -948,7 +1114,7 @@ type TaskLoad struct {
 
 func (x *TaskLoad) Reset() {
 	*x = TaskLoad{}
-	mi := &file_peer_v1_peer_proto_msgTypes[7]
+	mi := &file_peer_v1_peer_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -960,7 +1126,7 @@ func (x *TaskLoad) String() string {
 func (*TaskLoad) ProtoMessage() {}
 
 func (x *TaskLoad) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[7]
+	mi := &file_peer_v1_peer_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -973,7 +1139,7 @@ func (x *TaskLoad) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskLoad.ProtoReflect.Descriptor instead.
 func (*TaskLoad) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{7}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *TaskLoad) GetTask() *v1.TaskID {
@@ -996,14 +1162,15 @@ type HeartbeatResponse struct {
 	// How long the lease lasts, counted from when the request was sent.
 	LeaseMs uint32 `protobuf:"varint,2,opt,name=lease_ms,json=leaseMs,proto3" json:"lease_ms,omitempty"`
 	// The lease counts once the sender has applied this much: whatever was taken from it before is known to it then.
-	Index         uint64 `protobuf:"varint,3,opt,name=index,proto3" json:"index,omitempty"`
+	Index         uint64     `protobuf:"varint,3,opt,name=index,proto3" json:"index,omitempty"`
+	Standbys      []*Standby `protobuf:"bytes,4,rep,name=standbys,proto3" json:"standbys,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *HeartbeatResponse) Reset() {
 	*x = HeartbeatResponse{}
-	mi := &file_peer_v1_peer_proto_msgTypes[8]
+	mi := &file_peer_v1_peer_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1015,7 +1182,7 @@ func (x *HeartbeatResponse) String() string {
 func (*HeartbeatResponse) ProtoMessage() {}
 
 func (x *HeartbeatResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[8]
+	mi := &file_peer_v1_peer_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1028,7 +1195,7 @@ func (x *HeartbeatResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeartbeatResponse.ProtoReflect.Descriptor instead.
 func (*HeartbeatResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{8}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *HeartbeatResponse) GetTerm() uint64 {
@@ -1052,6 +1219,13 @@ func (x *HeartbeatResponse) GetIndex() uint64 {
 	return 0
 }
 
+func (x *HeartbeatResponse) GetStandbys() []*Standby {
+	if x != nil {
+		return x.Standbys
+	}
+	return nil
+}
+
 // ForwardRequest brings a write to the leader.
 type ForwardRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1067,7 +1241,7 @@ type ForwardRequest struct {
 
 func (x *ForwardRequest) Reset() {
 	*x = ForwardRequest{}
-	mi := &file_peer_v1_peer_proto_msgTypes[9]
+	mi := &file_peer_v1_peer_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1079,7 +1253,7 @@ func (x *ForwardRequest) String() string {
 func (*ForwardRequest) ProtoMessage() {}
 
 func (x *ForwardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[9]
+	mi := &file_peer_v1_peer_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1092,7 +1266,7 @@ func (x *ForwardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardRequest.ProtoReflect.Descriptor instead.
 func (*ForwardRequest) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{9}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ForwardRequest) GetOp() isForwardRequest_Op {
@@ -1164,7 +1338,7 @@ type PatchConnector struct {
 
 func (x *PatchConnector) Reset() {
 	*x = PatchConnector{}
-	mi := &file_peer_v1_peer_proto_msgTypes[10]
+	mi := &file_peer_v1_peer_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1176,7 +1350,7 @@ func (x *PatchConnector) String() string {
 func (*PatchConnector) ProtoMessage() {}
 
 func (x *PatchConnector) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[10]
+	mi := &file_peer_v1_peer_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1189,7 +1363,7 @@ func (x *PatchConnector) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PatchConnector.ProtoReflect.Descriptor instead.
 func (*PatchConnector) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{10}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *PatchConnector) GetName() string {
@@ -1229,7 +1403,7 @@ type ReadConnector struct {
 
 func (x *ReadConnector) Reset() {
 	*x = ReadConnector{}
-	mi := &file_peer_v1_peer_proto_msgTypes[11]
+	mi := &file_peer_v1_peer_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1241,7 +1415,7 @@ func (x *ReadConnector) String() string {
 func (*ReadConnector) ProtoMessage() {}
 
 func (x *ReadConnector) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[11]
+	mi := &file_peer_v1_peer_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1254,7 +1428,7 @@ func (x *ReadConnector) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadConnector.ProtoReflect.Descriptor instead.
 func (*ReadConnector) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{11}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{13}
 }
 
 type ForwardResponse struct {
@@ -1273,7 +1447,7 @@ type ForwardResponse struct {
 
 func (x *ForwardResponse) Reset() {
 	*x = ForwardResponse{}
-	mi := &file_peer_v1_peer_proto_msgTypes[12]
+	mi := &file_peer_v1_peer_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1285,7 +1459,7 @@ func (x *ForwardResponse) String() string {
 func (*ForwardResponse) ProtoMessage() {}
 
 func (x *ForwardResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[12]
+	mi := &file_peer_v1_peer_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1298,7 +1472,7 @@ func (x *ForwardResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardResponse.ProtoReflect.Descriptor instead.
 func (*ForwardResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{12}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ForwardResponse) GetIndex() uint64 {
@@ -1349,7 +1523,7 @@ type Connector struct {
 
 func (x *Connector) Reset() {
 	*x = Connector{}
-	mi := &file_peer_v1_peer_proto_msgTypes[13]
+	mi := &file_peer_v1_peer_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1361,7 +1535,7 @@ func (x *Connector) String() string {
 func (*Connector) ProtoMessage() {}
 
 func (x *Connector) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[13]
+	mi := &file_peer_v1_peer_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1374,7 +1548,7 @@ func (x *Connector) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Connector.ProtoReflect.Descriptor instead.
 func (*Connector) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{13}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Connector) GetName() string {
@@ -1425,7 +1599,7 @@ type VoteRequest struct {
 
 func (x *VoteRequest) Reset() {
 	*x = VoteRequest{}
-	mi := &file_peer_v1_peer_proto_msgTypes[14]
+	mi := &file_peer_v1_peer_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1437,7 +1611,7 @@ func (x *VoteRequest) String() string {
 func (*VoteRequest) ProtoMessage() {}
 
 func (x *VoteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[14]
+	mi := &file_peer_v1_peer_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1450,7 +1624,7 @@ func (x *VoteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VoteRequest.ProtoReflect.Descriptor instead.
 func (*VoteRequest) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{14}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *VoteRequest) GetCandidateId() string {
@@ -1485,7 +1659,7 @@ type VoteResponse struct {
 
 func (x *VoteResponse) Reset() {
 	*x = VoteResponse{}
-	mi := &file_peer_v1_peer_proto_msgTypes[15]
+	mi := &file_peer_v1_peer_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1497,7 +1671,7 @@ func (x *VoteResponse) String() string {
 func (*VoteResponse) ProtoMessage() {}
 
 func (x *VoteResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[15]
+	mi := &file_peer_v1_peer_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1510,7 +1684,7 @@ func (x *VoteResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VoteResponse.ProtoReflect.Descriptor instead.
 func (*VoteResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{15}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *VoteResponse) GetGranted() bool {
@@ -1543,7 +1717,7 @@ type AdminRequest struct {
 
 func (x *AdminRequest) Reset() {
 	*x = AdminRequest{}
-	mi := &file_peer_v1_peer_proto_msgTypes[16]
+	mi := &file_peer_v1_peer_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1555,7 +1729,7 @@ func (x *AdminRequest) String() string {
 func (*AdminRequest) ProtoMessage() {}
 
 func (x *AdminRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[16]
+	mi := &file_peer_v1_peer_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1568,7 +1742,7 @@ func (x *AdminRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdminRequest.ProtoReflect.Descriptor instead.
 func (*AdminRequest) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{16}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *AdminRequest) GetOp() isAdminRequest_Op {
@@ -1655,7 +1829,7 @@ type TransferLeader struct {
 
 func (x *TransferLeader) Reset() {
 	*x = TransferLeader{}
-	mi := &file_peer_v1_peer_proto_msgTypes[17]
+	mi := &file_peer_v1_peer_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1667,7 +1841,7 @@ func (x *TransferLeader) String() string {
 func (*TransferLeader) ProtoMessage() {}
 
 func (x *TransferLeader) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[17]
+	mi := &file_peer_v1_peer_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1680,7 +1854,7 @@ func (x *TransferLeader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeader.ProtoReflect.Descriptor instead.
 func (*TransferLeader) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{17}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *TransferLeader) GetNodeId() string {
@@ -1698,7 +1872,7 @@ type TakeSnapshot struct {
 
 func (x *TakeSnapshot) Reset() {
 	*x = TakeSnapshot{}
-	mi := &file_peer_v1_peer_proto_msgTypes[18]
+	mi := &file_peer_v1_peer_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1710,7 +1884,7 @@ func (x *TakeSnapshot) String() string {
 func (*TakeSnapshot) ProtoMessage() {}
 
 func (x *TakeSnapshot) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[18]
+	mi := &file_peer_v1_peer_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1723,7 +1897,7 @@ func (x *TakeSnapshot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeSnapshot.ProtoReflect.Descriptor instead.
 func (*TakeSnapshot) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{18}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{20}
 }
 
 type AdminResponse struct {
@@ -1735,7 +1909,7 @@ type AdminResponse struct {
 
 func (x *AdminResponse) Reset() {
 	*x = AdminResponse{}
-	mi := &file_peer_v1_peer_proto_msgTypes[19]
+	mi := &file_peer_v1_peer_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1747,7 +1921,7 @@ func (x *AdminResponse) String() string {
 func (*AdminResponse) ProtoMessage() {}
 
 func (x *AdminResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[19]
+	mi := &file_peer_v1_peer_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1760,7 +1934,7 @@ func (x *AdminResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdminResponse.ProtoReflect.Descriptor instead.
 func (*AdminResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{19}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *AdminResponse) GetIndex() uint64 {
@@ -1781,7 +1955,7 @@ type LevelRequest struct {
 
 func (x *LevelRequest) Reset() {
 	*x = LevelRequest{}
-	mi := &file_peer_v1_peer_proto_msgTypes[20]
+	mi := &file_peer_v1_peer_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1793,7 +1967,7 @@ func (x *LevelRequest) String() string {
 func (*LevelRequest) ProtoMessage() {}
 
 func (x *LevelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[20]
+	mi := &file_peer_v1_peer_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1806,7 +1980,7 @@ func (x *LevelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LevelRequest.ProtoReflect.Descriptor instead.
 func (*LevelRequest) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{20}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *LevelRequest) GetLogger() string {
@@ -1831,7 +2005,7 @@ type LevelResponse struct {
 
 func (x *LevelResponse) Reset() {
 	*x = LevelResponse{}
-	mi := &file_peer_v1_peer_proto_msgTypes[21]
+	mi := &file_peer_v1_peer_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1843,7 +2017,7 @@ func (x *LevelResponse) String() string {
 func (*LevelResponse) ProtoMessage() {}
 
 func (x *LevelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[21]
+	mi := &file_peer_v1_peer_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1856,7 +2030,7 @@ func (x *LevelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LevelResponse.ProtoReflect.Descriptor instead.
 func (*LevelResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{21}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{23}
 }
 
 // FiguresRequest asks the node that gets it what its tasks do: those of a connector, or, where the name is empty, all.
@@ -1869,7 +2043,7 @@ type FiguresRequest struct {
 
 func (x *FiguresRequest) Reset() {
 	*x = FiguresRequest{}
-	mi := &file_peer_v1_peer_proto_msgTypes[22]
+	mi := &file_peer_v1_peer_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1881,7 +2055,7 @@ func (x *FiguresRequest) String() string {
 func (*FiguresRequest) ProtoMessage() {}
 
 func (x *FiguresRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[22]
+	mi := &file_peer_v1_peer_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1894,7 +2068,7 @@ func (x *FiguresRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FiguresRequest.ProtoReflect.Descriptor instead.
 func (*FiguresRequest) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{22}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *FiguresRequest) GetConnector() string {
@@ -1913,7 +2087,7 @@ type FiguresResponse struct {
 
 func (x *FiguresResponse) Reset() {
 	*x = FiguresResponse{}
-	mi := &file_peer_v1_peer_proto_msgTypes[23]
+	mi := &file_peer_v1_peer_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1925,7 +2099,7 @@ func (x *FiguresResponse) String() string {
 func (*FiguresResponse) ProtoMessage() {}
 
 func (x *FiguresResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[23]
+	mi := &file_peer_v1_peer_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1938,7 +2112,7 @@ func (x *FiguresResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FiguresResponse.ProtoReflect.Descriptor instead.
 func (*FiguresResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{23}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *FiguresResponse) GetTasks() []*TaskFigures {
@@ -1959,7 +2133,7 @@ type WorkRequest struct {
 
 func (x *WorkRequest) Reset() {
 	*x = WorkRequest{}
-	mi := &file_peer_v1_peer_proto_msgTypes[24]
+	mi := &file_peer_v1_peer_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1971,7 +2145,7 @@ func (x *WorkRequest) String() string {
 func (*WorkRequest) ProtoMessage() {}
 
 func (x *WorkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[24]
+	mi := &file_peer_v1_peer_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1984,7 +2158,7 @@ func (x *WorkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkRequest.ProtoReflect.Descriptor instead.
 func (*WorkRequest) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{24}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *WorkRequest) GetBody() []byte {
@@ -2003,7 +2177,7 @@ type WorkResponse struct {
 
 func (x *WorkResponse) Reset() {
 	*x = WorkResponse{}
-	mi := &file_peer_v1_peer_proto_msgTypes[25]
+	mi := &file_peer_v1_peer_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2015,7 +2189,7 @@ func (x *WorkResponse) String() string {
 func (*WorkResponse) ProtoMessage() {}
 
 func (x *WorkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[25]
+	mi := &file_peer_v1_peer_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2028,7 +2202,7 @@ func (x *WorkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkResponse.ProtoReflect.Descriptor instead.
 func (*WorkResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{25}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *WorkResponse) GetBody() []byte {
@@ -2061,7 +2235,7 @@ type TaskFigures struct {
 
 func (x *TaskFigures) Reset() {
 	*x = TaskFigures{}
-	mi := &file_peer_v1_peer_proto_msgTypes[26]
+	mi := &file_peer_v1_peer_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2073,7 +2247,7 @@ func (x *TaskFigures) String() string {
 func (*TaskFigures) ProtoMessage() {}
 
 func (x *TaskFigures) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[26]
+	mi := &file_peer_v1_peer_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2086,7 +2260,7 @@ func (x *TaskFigures) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskFigures.ProtoReflect.Descriptor instead.
 func (*TaskFigures) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{26}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *TaskFigures) GetTask() *v1.TaskID {
@@ -2202,7 +2376,7 @@ const file_peer_v1_peer_proto_rawDesc = "" +
 	"\afigures\x18\x17 \x01(\v2\x1f.sluice.peer.v1.FiguresResponseH\x00R\afigures\x122\n" +
 	"\x04work\x18\x18 \x01(\v2\x1c.sluice.peer.v1.WorkResponseH\x00R\x04workB\x06\n" +
 	"\x04body\"\x0f\n" +
-	"\rStatusRequest\"\x9f\x04\n" +
+	"\rStatusRequest\"\xd3\x04\n" +
 	"\x0eStatusResponse\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\tR\vincarnation\x12\x1d\n" +
@@ -2223,7 +2397,8 @@ const file_peer_v1_peer_proto_rawDesc = "" +
 	"\vleases_lost\x18\x0e \x01(\x04R\n" +
 	"leasesLost\x12+\n" +
 	"\x12lease_lost_unix_ms\x18\x0f \x01(\x03R\x0fleaseLostUnixMs\x12'\n" +
-	"\x0frefused_commits\x18\x10 \x01(\x04R\x0erefusedCommits\"\x92\x02\n" +
+	"\x0frefused_commits\x18\x10 \x01(\x04R\x0erefusedCommits\x122\n" +
+	"\aindexes\x18\x11 \x03(\v2\x18.sluice.peer.v1.KeyIndexR\aindexes\"\x92\x02\n" +
 	"\vJoinRequest\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\tR\vincarnation\x12!\n" +
@@ -2237,7 +2412,7 @@ const file_peer_v1_peer_proto_rawDesc = "" +
 	"\fJoinResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x14\n" +
-	"\x05index\x18\x02 \x01(\x04R\x05index\"\xb7\x02\n" +
+	"\x05index\x18\x02 \x01(\x04R\x05index\"\x9f\x03\n" +
 	"\x10HeartbeatRequest\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\tR\vincarnation\x12#\n" +
@@ -2246,14 +2421,28 @@ const file_peer_v1_peer_proto_rawDesc = "" +
 	"\aunix_ms\x18\x05 \x01(\x03R\x06unixMs\x12!\n" +
 	"\fpeer_address\x18\x06 \x01(\tR\vpeerAddress\x12!\n" +
 	"\frest_address\x18\a \x01(\tR\vrestAddress\x124\n" +
-	"\bversions\x18\b \x01(\v2\x18.sluice.raft.v1.VersionsR\bversions\"J\n" +
+	"\bversions\x18\b \x01(\v2\x18.sluice.raft.v1.VersionsR\bversions\x12\x18\n" +
+	"\afollows\x18\t \x01(\bR\afollows\x122\n" +
+	"\aindexes\x18\n" +
+	" \x03(\v2\x18.sluice.peer.v1.KeyIndexR\aindexes\x12\x18\n" +
+	"\ahurries\x18\v \x01(\bR\ahurries\"\x9e\x01\n" +
+	"\bKeyIndex\x12*\n" +
+	"\x04task\x18\x01 \x01(\v2\x16.sluice.raft.v1.TaskIDR\x04task\x12\x1c\n" +
+	"\tfollowing\x18\x02 \x01(\bR\tfollowing\x12\x14\n" +
+	"\x05ready\x18\x03 \x01(\bR\x05ready\x12\x18\n" +
+	"\apercent\x18\x04 \x01(\rR\apercent\x12\x18\n" +
+	"\aproblem\x18\x05 \x01(\tR\aproblem\"I\n" +
+	"\aStandby\x12*\n" +
+	"\x04task\x18\x01 \x01(\v2\x16.sluice.raft.v1.TaskIDR\x04task\x12\x12\n" +
+	"\x04next\x18\x02 \x01(\bR\x04next\"J\n" +
 	"\bTaskLoad\x12*\n" +
 	"\x04task\x18\x01 \x01(\v2\x16.sluice.raft.v1.TaskIDR\x04task\x12\x12\n" +
-	"\x04load\x18\x02 \x01(\x03R\x04load\"X\n" +
+	"\x04load\x18\x02 \x01(\x03R\x04load\"\x8d\x01\n" +
 	"\x11HeartbeatResponse\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x19\n" +
 	"\blease_ms\x18\x02 \x01(\rR\aleaseMs\x12\x14\n" +
-	"\x05index\x18\x03 \x01(\x04R\x05index\"\xb8\x01\n" +
+	"\x05index\x18\x03 \x01(\x04R\x05index\x123\n" +
+	"\bstandbys\x18\x04 \x03(\v2\x17.sluice.peer.v1.StandbyR\bstandbys\"\xb8\x01\n" +
 	"\x0eForwardRequest\x123\n" +
 	"\acommand\x18\x01 \x01(\v2\x17.sluice.raft.v1.CommandH\x00R\acommand\x126\n" +
 	"\x05patch\x18\x02 \x01(\v2\x1e.sluice.peer.v1.PatchConnectorH\x00R\x05patch\x123\n" +
@@ -2338,7 +2527,7 @@ func file_peer_v1_peer_proto_rawDescGZIP() []byte {
 	return file_peer_v1_peer_proto_rawDescData
 }
 
-var file_peer_v1_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 27)
+var file_peer_v1_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 29)
 var file_peer_v1_peer_proto_goTypes = []any{
 	(*Request)(nil),           // 0: sluice.peer.v1.Request
 	(*Response)(nil),          // 1: sluice.peer.v1.Response
@@ -2347,73 +2536,80 @@ var file_peer_v1_peer_proto_goTypes = []any{
 	(*JoinRequest)(nil),       // 4: sluice.peer.v1.JoinRequest
 	(*JoinResponse)(nil),      // 5: sluice.peer.v1.JoinResponse
 	(*HeartbeatRequest)(nil),  // 6: sluice.peer.v1.HeartbeatRequest
-	(*TaskLoad)(nil),          // 7: sluice.peer.v1.TaskLoad
-	(*HeartbeatResponse)(nil), // 8: sluice.peer.v1.HeartbeatResponse
-	(*ForwardRequest)(nil),    // 9: sluice.peer.v1.ForwardRequest
-	(*PatchConnector)(nil),    // 10: sluice.peer.v1.PatchConnector
-	(*ReadConnector)(nil),     // 11: sluice.peer.v1.ReadConnector
-	(*ForwardResponse)(nil),   // 12: sluice.peer.v1.ForwardResponse
-	(*Connector)(nil),         // 13: sluice.peer.v1.Connector
-	(*VoteRequest)(nil),       // 14: sluice.peer.v1.VoteRequest
-	(*VoteResponse)(nil),      // 15: sluice.peer.v1.VoteResponse
-	(*AdminRequest)(nil),      // 16: sluice.peer.v1.AdminRequest
-	(*TransferLeader)(nil),    // 17: sluice.peer.v1.TransferLeader
-	(*TakeSnapshot)(nil),      // 18: sluice.peer.v1.TakeSnapshot
-	(*AdminResponse)(nil),     // 19: sluice.peer.v1.AdminResponse
-	(*LevelRequest)(nil),      // 20: sluice.peer.v1.LevelRequest
-	(*LevelResponse)(nil),     // 21: sluice.peer.v1.LevelResponse
-	(*FiguresRequest)(nil),    // 22: sluice.peer.v1.FiguresRequest
-	(*FiguresResponse)(nil),   // 23: sluice.peer.v1.FiguresResponse
-	(*WorkRequest)(nil),       // 24: sluice.peer.v1.WorkRequest
-	(*WorkResponse)(nil),      // 25: sluice.peer.v1.WorkResponse
-	(*TaskFigures)(nil),       // 26: sluice.peer.v1.TaskFigures
-	(*v1.Versions)(nil),       // 27: sluice.raft.v1.Versions
-	(*v1.TaskID)(nil),         // 28: sluice.raft.v1.TaskID
-	(*v1.Command)(nil),        // 29: sluice.raft.v1.Command
-	(*v1.KeyValue)(nil),       // 30: sluice.raft.v1.KeyValue
-	(v1.TargetState)(0),       // 31: sluice.raft.v1.TargetState
+	(*KeyIndex)(nil),          // 7: sluice.peer.v1.KeyIndex
+	(*Standby)(nil),           // 8: sluice.peer.v1.Standby
+	(*TaskLoad)(nil),          // 9: sluice.peer.v1.TaskLoad
+	(*HeartbeatResponse)(nil), // 10: sluice.peer.v1.HeartbeatResponse
+	(*ForwardRequest)(nil),    // 11: sluice.peer.v1.ForwardRequest
+	(*PatchConnector)(nil),    // 12: sluice.peer.v1.PatchConnector
+	(*ReadConnector)(nil),     // 13: sluice.peer.v1.ReadConnector
+	(*ForwardResponse)(nil),   // 14: sluice.peer.v1.ForwardResponse
+	(*Connector)(nil),         // 15: sluice.peer.v1.Connector
+	(*VoteRequest)(nil),       // 16: sluice.peer.v1.VoteRequest
+	(*VoteResponse)(nil),      // 17: sluice.peer.v1.VoteResponse
+	(*AdminRequest)(nil),      // 18: sluice.peer.v1.AdminRequest
+	(*TransferLeader)(nil),    // 19: sluice.peer.v1.TransferLeader
+	(*TakeSnapshot)(nil),      // 20: sluice.peer.v1.TakeSnapshot
+	(*AdminResponse)(nil),     // 21: sluice.peer.v1.AdminResponse
+	(*LevelRequest)(nil),      // 22: sluice.peer.v1.LevelRequest
+	(*LevelResponse)(nil),     // 23: sluice.peer.v1.LevelResponse
+	(*FiguresRequest)(nil),    // 24: sluice.peer.v1.FiguresRequest
+	(*FiguresResponse)(nil),   // 25: sluice.peer.v1.FiguresResponse
+	(*WorkRequest)(nil),       // 26: sluice.peer.v1.WorkRequest
+	(*WorkResponse)(nil),      // 27: sluice.peer.v1.WorkResponse
+	(*TaskFigures)(nil),       // 28: sluice.peer.v1.TaskFigures
+	(*v1.Versions)(nil),       // 29: sluice.raft.v1.Versions
+	(*v1.TaskID)(nil),         // 30: sluice.raft.v1.TaskID
+	(*v1.Command)(nil),        // 31: sluice.raft.v1.Command
+	(*v1.KeyValue)(nil),       // 32: sluice.raft.v1.KeyValue
+	(v1.TargetState)(0),       // 33: sluice.raft.v1.TargetState
 }
 var file_peer_v1_peer_proto_depIdxs = []int32{
 	2,  // 0: sluice.peer.v1.Request.status:type_name -> sluice.peer.v1.StatusRequest
 	4,  // 1: sluice.peer.v1.Request.join:type_name -> sluice.peer.v1.JoinRequest
 	6,  // 2: sluice.peer.v1.Request.heartbeat:type_name -> sluice.peer.v1.HeartbeatRequest
-	9,  // 3: sluice.peer.v1.Request.forward:type_name -> sluice.peer.v1.ForwardRequest
-	14, // 4: sluice.peer.v1.Request.vote:type_name -> sluice.peer.v1.VoteRequest
-	16, // 5: sluice.peer.v1.Request.admin:type_name -> sluice.peer.v1.AdminRequest
-	20, // 6: sluice.peer.v1.Request.level:type_name -> sluice.peer.v1.LevelRequest
-	22, // 7: sluice.peer.v1.Request.figures:type_name -> sluice.peer.v1.FiguresRequest
-	24, // 8: sluice.peer.v1.Request.work:type_name -> sluice.peer.v1.WorkRequest
+	11, // 3: sluice.peer.v1.Request.forward:type_name -> sluice.peer.v1.ForwardRequest
+	16, // 4: sluice.peer.v1.Request.vote:type_name -> sluice.peer.v1.VoteRequest
+	18, // 5: sluice.peer.v1.Request.admin:type_name -> sluice.peer.v1.AdminRequest
+	22, // 6: sluice.peer.v1.Request.level:type_name -> sluice.peer.v1.LevelRequest
+	24, // 7: sluice.peer.v1.Request.figures:type_name -> sluice.peer.v1.FiguresRequest
+	26, // 8: sluice.peer.v1.Request.work:type_name -> sluice.peer.v1.WorkRequest
 	3,  // 9: sluice.peer.v1.Response.status:type_name -> sluice.peer.v1.StatusResponse
 	5,  // 10: sluice.peer.v1.Response.join:type_name -> sluice.peer.v1.JoinResponse
-	8,  // 11: sluice.peer.v1.Response.heartbeat:type_name -> sluice.peer.v1.HeartbeatResponse
-	12, // 12: sluice.peer.v1.Response.forward:type_name -> sluice.peer.v1.ForwardResponse
-	15, // 13: sluice.peer.v1.Response.vote:type_name -> sluice.peer.v1.VoteResponse
-	19, // 14: sluice.peer.v1.Response.admin:type_name -> sluice.peer.v1.AdminResponse
-	21, // 15: sluice.peer.v1.Response.level:type_name -> sluice.peer.v1.LevelResponse
-	23, // 16: sluice.peer.v1.Response.figures:type_name -> sluice.peer.v1.FiguresResponse
-	25, // 17: sluice.peer.v1.Response.work:type_name -> sluice.peer.v1.WorkResponse
-	27, // 18: sluice.peer.v1.StatusResponse.versions:type_name -> sluice.raft.v1.Versions
-	27, // 19: sluice.peer.v1.JoinRequest.versions:type_name -> sluice.raft.v1.Versions
-	7,  // 20: sluice.peer.v1.HeartbeatRequest.loads:type_name -> sluice.peer.v1.TaskLoad
-	27, // 21: sluice.peer.v1.HeartbeatRequest.versions:type_name -> sluice.raft.v1.Versions
-	28, // 22: sluice.peer.v1.TaskLoad.task:type_name -> sluice.raft.v1.TaskID
-	29, // 23: sluice.peer.v1.ForwardRequest.command:type_name -> sluice.raft.v1.Command
-	10, // 24: sluice.peer.v1.ForwardRequest.patch:type_name -> sluice.peer.v1.PatchConnector
-	11, // 25: sluice.peer.v1.ForwardRequest.read:type_name -> sluice.peer.v1.ReadConnector
-	30, // 26: sluice.peer.v1.PatchConnector.set:type_name -> sluice.raft.v1.KeyValue
-	28, // 27: sluice.peer.v1.ForwardResponse.restarted_tasks:type_name -> sluice.raft.v1.TaskID
-	13, // 28: sluice.peer.v1.ForwardResponse.connector:type_name -> sluice.peer.v1.Connector
-	30, // 29: sluice.peer.v1.Connector.config:type_name -> sluice.raft.v1.KeyValue
-	31, // 30: sluice.peer.v1.Connector.target:type_name -> sluice.raft.v1.TargetState
-	17, // 31: sluice.peer.v1.AdminRequest.transfer_leader:type_name -> sluice.peer.v1.TransferLeader
-	18, // 32: sluice.peer.v1.AdminRequest.snapshot:type_name -> sluice.peer.v1.TakeSnapshot
-	26, // 33: sluice.peer.v1.FiguresResponse.tasks:type_name -> sluice.peer.v1.TaskFigures
-	28, // 34: sluice.peer.v1.TaskFigures.task:type_name -> sluice.raft.v1.TaskID
-	35, // [35:35] is the sub-list for method output_type
-	35, // [35:35] is the sub-list for method input_type
-	35, // [35:35] is the sub-list for extension type_name
-	35, // [35:35] is the sub-list for extension extendee
-	0,  // [0:35] is the sub-list for field type_name
+	10, // 11: sluice.peer.v1.Response.heartbeat:type_name -> sluice.peer.v1.HeartbeatResponse
+	14, // 12: sluice.peer.v1.Response.forward:type_name -> sluice.peer.v1.ForwardResponse
+	17, // 13: sluice.peer.v1.Response.vote:type_name -> sluice.peer.v1.VoteResponse
+	21, // 14: sluice.peer.v1.Response.admin:type_name -> sluice.peer.v1.AdminResponse
+	23, // 15: sluice.peer.v1.Response.level:type_name -> sluice.peer.v1.LevelResponse
+	25, // 16: sluice.peer.v1.Response.figures:type_name -> sluice.peer.v1.FiguresResponse
+	27, // 17: sluice.peer.v1.Response.work:type_name -> sluice.peer.v1.WorkResponse
+	29, // 18: sluice.peer.v1.StatusResponse.versions:type_name -> sluice.raft.v1.Versions
+	7,  // 19: sluice.peer.v1.StatusResponse.indexes:type_name -> sluice.peer.v1.KeyIndex
+	29, // 20: sluice.peer.v1.JoinRequest.versions:type_name -> sluice.raft.v1.Versions
+	9,  // 21: sluice.peer.v1.HeartbeatRequest.loads:type_name -> sluice.peer.v1.TaskLoad
+	29, // 22: sluice.peer.v1.HeartbeatRequest.versions:type_name -> sluice.raft.v1.Versions
+	7,  // 23: sluice.peer.v1.HeartbeatRequest.indexes:type_name -> sluice.peer.v1.KeyIndex
+	30, // 24: sluice.peer.v1.KeyIndex.task:type_name -> sluice.raft.v1.TaskID
+	30, // 25: sluice.peer.v1.Standby.task:type_name -> sluice.raft.v1.TaskID
+	30, // 26: sluice.peer.v1.TaskLoad.task:type_name -> sluice.raft.v1.TaskID
+	8,  // 27: sluice.peer.v1.HeartbeatResponse.standbys:type_name -> sluice.peer.v1.Standby
+	31, // 28: sluice.peer.v1.ForwardRequest.command:type_name -> sluice.raft.v1.Command
+	12, // 29: sluice.peer.v1.ForwardRequest.patch:type_name -> sluice.peer.v1.PatchConnector
+	13, // 30: sluice.peer.v1.ForwardRequest.read:type_name -> sluice.peer.v1.ReadConnector
+	32, // 31: sluice.peer.v1.PatchConnector.set:type_name -> sluice.raft.v1.KeyValue
+	30, // 32: sluice.peer.v1.ForwardResponse.restarted_tasks:type_name -> sluice.raft.v1.TaskID
+	15, // 33: sluice.peer.v1.ForwardResponse.connector:type_name -> sluice.peer.v1.Connector
+	32, // 34: sluice.peer.v1.Connector.config:type_name -> sluice.raft.v1.KeyValue
+	33, // 35: sluice.peer.v1.Connector.target:type_name -> sluice.raft.v1.TargetState
+	19, // 36: sluice.peer.v1.AdminRequest.transfer_leader:type_name -> sluice.peer.v1.TransferLeader
+	20, // 37: sluice.peer.v1.AdminRequest.snapshot:type_name -> sluice.peer.v1.TakeSnapshot
+	28, // 38: sluice.peer.v1.FiguresResponse.tasks:type_name -> sluice.peer.v1.TaskFigures
+	30, // 39: sluice.peer.v1.TaskFigures.task:type_name -> sluice.raft.v1.TaskID
+	40, // [40:40] is the sub-list for method output_type
+	40, // [40:40] is the sub-list for method input_type
+	40, // [40:40] is the sub-list for extension type_name
+	40, // [40:40] is the sub-list for extension extendee
+	0,  // [0:40] is the sub-list for field type_name
 }
 
 func init() { file_peer_v1_peer_proto_init() }
@@ -2443,12 +2639,12 @@ func file_peer_v1_peer_proto_init() {
 		(*Response_Figures)(nil),
 		(*Response_Work)(nil),
 	}
-	file_peer_v1_peer_proto_msgTypes[9].OneofWrappers = []any{
+	file_peer_v1_peer_proto_msgTypes[11].OneofWrappers = []any{
 		(*ForwardRequest_Command)(nil),
 		(*ForwardRequest_Patch)(nil),
 		(*ForwardRequest_Read)(nil),
 	}
-	file_peer_v1_peer_proto_msgTypes[16].OneofWrappers = []any{
+	file_peer_v1_peer_proto_msgTypes[18].OneofWrappers = []any{
 		(*AdminRequest_Remove)(nil),
 		(*AdminRequest_TransferLeader)(nil),
 		(*AdminRequest_Snapshot)(nil),
@@ -2460,7 +2656,7 @@ func file_peer_v1_peer_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_peer_v1_peer_proto_rawDesc), len(file_peer_v1_peer_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   27,
+			NumMessages:   29,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -1,0 +1,130 @@
+package placement
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"sluice.io/sluice/internal/ownership"
+)
+
+// cluster has three nodes and topics of two partitions, each with its table. It executes moves at once.
+type cluster struct {
+	Scheduler
+	in       Input
+	standbys map[string][]ownership.Standby
+}
+
+func tableTask(topic string) ownership.TaskID {
+	return ownership.TaskID{Connector: "c", Kind: ownership.TableTask, Table: topic}
+}
+
+func newCluster(needs ownership.Needs, topics ...string) *cluster {
+	c := &cluster{in: Input{Nodes: []Node{{ID: "a"}, {ID: "b"}, {ID: "c"}}, Reports: map[string]Report{},
+		Needs: map[string]ownership.Needs{"c": needs}, Loads: map[ownership.TaskID]int64{}}}
+	for _, n := range c.in.Nodes {
+		c.in.Reports[n.ID] = Report{Follows: true, Indexes: map[ownership.TaskID]ownership.KeyIndex{}}
+	}
+	for _, topic := range topics {
+		for p := range int32(2) {
+			c.in.Tasks = append(c.in.Tasks,
+				ownership.Task{ID: ownership.TaskID{Connector: "c", Kind: ownership.PartitionTask, Topic: topic, Group: p}})
+		}
+		c.in.Tasks = append(c.in.Tasks, ownership.Task{ID: tableTask(topic), Topics: []string{topic}})
+	}
+	c.plan()
+	return c
+}
+
+// plan returns the owners of all tasks after a round.
+func (c *cluster) plan() string {
+	var moves []Move
+	moves, c.standbys = c.Plan(c.in)
+	for _, mv := range moves {
+		c.in.Current = slices.DeleteFunc(c.in.Current, func(a ownership.Assignment) bool { return a.Task.ID == mv.Task })
+		task := c.in.Tasks[slices.IndexFunc(c.in.Tasks, func(t ownership.Task) bool { return t.ID == mv.Task })]
+		c.in.Current = append(c.in.Current, ownership.Assignment{Task: task, Node: mv.To, Epoch: mv.Epoch + 1})
+	}
+	var owners strings.Builder
+	for _, t := range c.in.Tasks {
+		owners.WriteString(c.in.Current[slices.IndexFunc(c.in.Current, func(a ownership.Assignment) bool { return a.Task.ID == t.ID })].Node)
+	}
+	return owners.String()
+}
+
+func (c *cluster) want(t *testing.T, owners, followers string) {
+	t.Helper()
+	got, following := c.plan(), ""
+	for _, n := range c.in.Nodes {
+		for _, s := range c.standbys[n.ID] {
+			following += fmt.Sprintf("%s:%s:%t ", n.ID, s.Task.ID.Table, s.Next)
+		}
+	}
+	if following = strings.TrimSpace(following); got != owners || following != followers {
+		t.Fatalf("owners %s and followers %q, want %s and %q", got, following, owners, followers)
+	}
+}
+
+func (c *cluster) has(node string, x ownership.KeyIndex) {
+	c.in.Reports[node].Indexes[tableTask("t")] = x
+}
+
+func (c *cluster) kill(i int) {
+	c.in.Current = slices.DeleteFunc(c.in.Current, func(a ownership.Assignment) bool { return a.Node == c.in.Nodes[i].ID })
+	c.in.Nodes = slices.Delete(c.in.Nodes, i, i+1)
+}
+
+func TestMoveWaitsForTheNextOwner(t *testing.T) {
+	building := ownership.KeyIndex{Following: true}
+	for name, tc := range map[string]struct {
+		then              func(*cluster)
+		owners, followers string
+	}{
+		"ready":         {func(c *cluster) { c.has("b", ownership.KeyIndex{Following: true, Ready: true}) }, "bbb", ""},
+		"cannot follow": {func(c *cluster) { c.has("b", ownership.KeyIndex{Following: true, Problem: "no"}) }, "bbb", ""},
+		"owner hurries": {func(c *cluster) { c.in.Reports["a"] = Report{Hurries: true} }, "bbb", ""},
+		"older release": {func(c *cluster) { c.in.Reports["b"] = Report{} }, "bbb", ""},
+		"undrained":     {func(c *cluster) { c.in.Nodes[0].Draining = false }, "aaa", ""},
+		"next dies":     {func(c *cluster) { c.kill(1) }, "aaa", "c:t:true"},
+		"owner dies":    {func(c *cluster) { c.has("b", building); c.kill(0) }, "bbb", ""},
+		"new leader":    {func(c *cluster) { c.has("c", building); c.Scheduler = Scheduler{} }, "aaa", "c:t:true"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := newCluster(ownership.Needs{Together: true}, "t")
+			c.in.Nodes[0].Draining = true
+			c.want(t, "aaa", "b:t:true")
+			c.want(t, "aaa", "b:t:true")
+			tc.then(c)
+			c.want(t, tc.owners, tc.followers)
+		})
+	}
+}
+
+func TestStandbyTakesOver(t *testing.T) {
+	c := newCluster(ownership.Needs{Together: true, Standbys: func(ownership.Task) int { return 1 }}, "t")
+	c.has("c", ownership.KeyIndex{})
+	c.want(t, "aaa", "c:t:false")
+	c.kill(0)
+	c.want(t, "ccc", "")
+	c.want(t, "ccc", "b:t:false")
+}
+
+func TestLightFamilyStaysTogether(t *testing.T) {
+	c := newCluster(ownership.Needs{Together: true}, "t")
+	clear(c.in.Reports)
+	c.in.Rebalance = true
+	for _, step := range []struct {
+		load     int64
+		together bool
+	}{{1000, true}, {lightLoad - 1, true}, {lightLoad + 1, false}, {lightLoad - 1, false}, {1000, true}} {
+		for _, task := range c.in.Tasks {
+			c.in.Loads[task.ID] = step.load
+		}
+		if owners := c.plan(); (strings.Count(owners, owners[:1]) == 3) != step.together {
+			t.Fatalf("with %d bytes a second in each partition: %s", step.load, owners)
+		}
+	}
+	c = newCluster(ownership.Needs{Together: true}, "t", "u", "v")
+	c.want(t, "aaabbbccc", "")
+}

@@ -1,0 +1,140 @@
+package coordinator
+
+import (
+	"slices"
+
+	"sluice.io/sluice/coordinator/placement"
+	"sluice.io/sluice/coordinator/state"
+	"sluice.io/sluice/internal/ownership"
+	peerv1 "sluice.io/sluice/proto/peer/v1"
+)
+
+// Standbys returns the tasks of other nodes whose tables this node shall follow. The channel of Owned is closed when they change.
+func (c *Coordinator) Standbys() []ownership.Standby {
+	c.mu.Lock()
+	list := c.mu.standbys
+	c.mu.Unlock()
+	if len(list) == 0 {
+		return nil
+	}
+	tasks := map[ownership.TaskID]ownership.Task{}
+	for _, a := range view(c.m, (*state.State).Assignments) {
+		tasks[a.Task.ID] = a.Task
+	}
+	var out []ownership.Standby
+	for _, s := range list {
+		if t, ok := tasks[s.Task.ID]; ok {
+			out = append(out, ownership.Standby{Task: t, Next: s.Next})
+		}
+	}
+	return out
+}
+
+// setStandbys takes what the leader has answered to a heartbeat.
+func (c *Coordinator) setStandbys(answer []*peerv1.Standby) {
+	var list []ownership.Standby
+	for _, s := range answer {
+		list = append(list, ownership.Standby{Task: ownership.Task{ID: state.TaskIDFromProto(s.GetTask())}, Next: s.GetNext()})
+	}
+	c.mu.Lock()
+	same := slices.EqualFunc(list, c.mu.standbys, func(a, b ownership.Standby) bool { return a.Task.ID == b.Task.ID && a.Next == b.Next })
+	c.mu.standbys = list
+	c.mu.Unlock()
+	if !same {
+		c.m.changed.broadcast()
+	}
+}
+
+// hurry makes the tasks of this node move without waiting for their next owners.
+func (c *Coordinator) hurry() {
+	c.log.Warn("the next owners are not warm yet, and half of shutdown.timeout has passed: handing over all the same; " +
+		"sluice cluster drain before the stop waits for them")
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.mu.hurries = true
+}
+
+func (c *Coordinator) hurries() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.mu.hurries
+}
+
+func (c *Coordinator) indexes() []ownership.KeyIndex {
+	if c.opts.Indexes == nil {
+		return nil
+	}
+	return c.opts.Indexes()
+}
+
+func indexesToProto(list []ownership.KeyIndex) (out []*peerv1.KeyIndex) {
+	for _, x := range list {
+		out = append(out, &peerv1.KeyIndex{Task: state.TaskIDToProto(x.Task), Following: x.Following, Ready: x.Ready, Percent: uint32(x.Percent),
+			Problem: x.Problem})
+	}
+	return out
+}
+
+func indexesFromProto(list []*peerv1.KeyIndex) (out []ownership.KeyIndex) {
+	for _, x := range list {
+		out = append(out, ownership.KeyIndex{Task: state.TaskIDFromProto(x.GetTask()), Following: x.GetFollowing(), Ready: x.GetReady(),
+			Percent: int(x.GetPercent()), Problem: x.GetProblem()})
+	}
+	return out
+}
+
+// reportOf returns what a heartbeat means for placement.
+func reportOf(req *peerv1.HeartbeatRequest) placement.Report {
+	r := placement.Report{Follows: req.GetFollows(), Hurries: req.GetHurries(), Indexes: map[ownership.TaskID]ownership.KeyIndex{}}
+	for _, x := range indexesFromProto(req.GetIndexes()) {
+		x.Percent = 0 // no reason to plan again
+		r.Indexes[x.Task] = x
+	}
+	return r
+}
+
+// reports returns the last reports of nodes, and whether all of them have sent one in this term.
+func (p *pulses) reports(nodes []placement.Node) (out map[string]placement.Report, complete bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	out = map[string]placement.Report{}
+	for _, n := range nodes {
+		if b := p.byID[n.ID]; b != nil && b.request != nil {
+			out[n.ID] = b.report
+		}
+	}
+	return out, len(out) == len(nodes) || len(nodes) == 1
+}
+
+// standbysOf returns the tasks that a node shall follow.
+func (l *leadership) standbysOf(node string) (out []*peerv1.Standby) {
+	if all := l.standbys.Load(); all != nil {
+		for _, s := range (*all)[node] {
+			out = append(out, &peerv1.Standby{Task: state.TaskIDToProto(s.Task.ID), Next: s.Next})
+		}
+	}
+	return out
+}
+
+// connectorNeeds is the result of Options.Placement for a version of a connector.
+type connectorNeeds struct {
+	version uint64
+	ownership.Needs
+}
+
+// connectorNeeds returns the needs of all connectors.
+func (l *leadership) connectorNeeds() map[string]ownership.Needs {
+	if l.c.opts.Placement == nil {
+		return nil
+	}
+	known, out := l.needs, map[string]ownership.Needs{}
+	l.needs = map[string]connectorNeeds{}
+	for _, c := range view(l.c.m, (*state.State).Connectors) {
+		n, ok := known[c.Name]
+		if !ok || n.version != c.Version {
+			n = connectorNeeds{c.Version, l.c.opts.Placement(c)}
+		}
+		l.needs[c.Name], out[c.Name] = n, n.Needs
+	}
+	return out
+}

@@ -1,0 +1,41 @@
+package ownership
+
+import "encoding/json"
+
+// Needs is what the tasks of a connector need of their places.
+type Needs struct {
+	// Together reports whether a table and its partitions belong on one node as long as it can take them, because the requests of
+	// several nodes would cost more.
+	Together bool
+	// Standbys returns the number of nodes that follow the tables of a task beside its owner; nil: none.
+	Standbys func(Task) int
+}
+
+// Standby is a task of another node whose tables a node shall follow, so that it can take over without reading all keys.
+type Standby struct {
+	Task Task
+	// Next reports whether the task moves to the node as soon as it is ready.
+	Next bool
+}
+
+// KeyIndex is the key index that a node has for a task of another node.
+type KeyIndex struct {
+	Task TaskID `json:"-"`
+	// Following reports whether the node keeps the index up to date. Otherwise it is left from an earlier time.
+	Following bool `json:"following"`
+	// Ready reports whether it has caught up. Until then Percent is how much of the table it has read.
+	Ready   bool `json:"ready"`
+	Percent int  `json:"percent"`
+	// Problem is why the last attempt to follow has failed, or "".
+	Problem string `json:"problem,omitempty"`
+}
+
+// MarshalJSON names the task as REST does.
+func (x KeyIndex) MarshalJSON() ([]byte, error) {
+	type fields KeyIndex
+	return json.Marshal(struct {
+		Task  string `json:"task"`
+		Table string `json:"table"`
+		fields
+	}{x.Task.String(), x.Task.Table, fields(x)})
+}
