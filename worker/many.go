@@ -66,7 +66,7 @@ func (t *tableRun) openMany(ctx context.Context) (mergers, error) {
 	m := &manyTables{t: t, tables: map[string]*oneTable{}, durable: map[string]int64{}, apps: map[string]string{},
 		last: map[partitionKey]lastDelete{}, missed: map[string][]string{}, moved: time.Now(), confirmed: time.Now(), names: names}
 	for _, x := range t.feeds {
-		m.apps[x.path] = "sluice/" + t.cfg.Name + "/silver/" + t.u.task.ID.Table
+		m.apps[x.path] = manyApp(t.cfg.Name, t.u.task.ID.Table)
 		table, err := t.u.rt.tables.Open(ctx, t.lake, x.path)
 		if errors.Is(err, delta.ErrNotTable) {
 			continue
@@ -86,6 +86,9 @@ func (t *tableRun) openMany(ctx context.Context) (mergers, error) {
 	}
 	return m, nil
 }
+
+// manyApp returns the name of the txn in bronze that has the progress of a task with many tables.
+func manyApp(connector, table string) string { return "sluice/" + connector + "/silver/" + table }
 
 // hasFeed returns the feed whose progress shows that a table was created from a bronze table.
 func hasFeed(bronze, table string) string { return bronze + sink.TableMark + table }

@@ -41,9 +41,12 @@ func (t *tableRun) open(ctx context.Context, path string, cfg *config.Sink) (*on
 	if o.rebuildDir != "" {
 		t.u.log.Info("rebuilding the table from bronze; the old one stays readable until then", "table", path, "in", o.rebuildDir)
 	}
+	if o.index, err = t.u.rt.indexes.take(ctx, indexKey{t.u.task.ID, path}, true, t.u.watchdog.Moved); err != nil {
+		return nil, err
+	}
 	t.u.rt.merging.Add(1)
 	if err := o.open(ctx); err != nil {
-		t.u.rt.merging.Add(-1)
+		o.release()
 		return nil, o.rebuildIfEmpty(ctx, err)
 	}
 	t.places.add(path, cfg.SilverVacuumInterval)
@@ -51,25 +54,33 @@ func (t *tableRun) open(ctx context.Context, path string, cfg *config.Sink) (*on
 	return o, nil
 }
 
+// silverOptions returns the options that merging a table and following it have in common.
+func (r *Runtime) silverOptions(lake store.Bucket, path string, cfg *config.Sink, kept *silver.Kept) silver.Options {
+	o := silver.Options{Bucket: lake, Path: path, Connector: cfg.Name, Config: cfg, Kept: kept, Spares: r.spares, Logger: r.log}
+	if r.crashes {
+		o.Bucket = &crashBucket{Bucket: lake, crash: r.o.Crash}
+	}
+	if r.o.DataDir != "" {
+		o.DataDir = filepath.Join(r.o.DataDir, "index")
+	}
+	return o
+}
+
 // open opens the Merger.
 func (o *oneTable) open(ctx context.Context) error {
 	t := o.t
-	var lake store.Bucket = t.lake
-	if t.u.rt.crashes {
-		lake = &crashBucket{Bucket: t.lake, crash: t.u.rt.o.Crash}
+	opts := t.u.rt.silverOptions(t.lake, pathpkg.Join(o.path, o.rebuildDir), o.cfg, o.index.Kept)
+	if o.rebuildDir != "" {
+		o.index.Release()
+		opts.Kept = nil
 	}
-	dir := ""
-	if t.u.rt.o.DataDir != "" {
-		dir = filepath.Join(t.u.rt.o.DataDir, "index")
-	}
-	m, err := silver.Open(ctx, silver.Options{
-		Bucket: lake, Path: pathpkg.Join(o.path, o.rebuildDir), Connector: t.cfg.Name, Config: o.cfg, Epoch: t.u.epoch, DataDir: dir,
-		IndexMemory: t.u.rt.indexMemory, Spares: t.u.rt.spares, Logger: t.u.rt.log,
-		DeadLetters: t.letters(o.path), Behind: t.behind, Past: t.past(o.path, o.cfg), Searches: t.u.rt.searches,
-	})
+	opts.Epoch, opts.IndexMemory, opts.Progress = t.u.epoch, t.u.rt.indexMemory, func(float64) { t.u.watchdog.Moved() }
+	opts.DeadLetters, opts.Behind, opts.Past, opts.Searches = t.letters(o.path), t.behind, t.past(o.path, o.cfg), t.u.rt.searches
+	m, err := silver.Open(ctx, opts)
 	if err != nil {
 		return err
 	}
+	o.countIndex(m.Stats().IndexBytes)
 	m.Notify(t.u.notices)
 	t.lacks.watch(o.path, o.rebuildDir != "")
 	o.m = m
@@ -124,6 +135,8 @@ type oneTable struct {
 	cfg        *config.Sink
 	rebuildDir string // folder below path in which the table is being rebuilt, or empty
 	m          tableMerger
+	index      *keptIndex
+	indexBytes int64 // as counted in indexes.merging
 	seen       *tableFigures
 	names      *columnNames // nil if it is one of many tables
 	// explainedAt is the time at which a slow batch was last explained.
@@ -185,7 +198,9 @@ func (o *oneTable) merge(ctx context.Context, batches []silver.Batch) error {
 	if o.t.u.rt.crashes && res.Committed {
 		o.t.u.rt.o.Crash(phaseSilverAfterCommit)
 	}
-	o.seen.merged(o.m.Stats(), res, batches, time.Now())
+	stats := o.m.Stats()
+	o.countIndex(stats.IndexBytes)
+	o.seen.merged(stats, res, batches, time.Now())
 	o.explain(res, len(batches))
 	o.names.look(ctx, batches)
 	return nil
@@ -197,8 +212,20 @@ func (o *oneTable) idle(ctx context.Context) error {
 }
 
 func (o *oneTable) close(ctx context.Context) error {
-	o.t.u.rt.merging.Add(-1)
+	defer o.release()
 	return o.m.Close(ctx)
+}
+
+// release gives back the place of the index, and its share of the memory.
+func (o *oneTable) release() {
+	o.countIndex(0)
+	o.t.u.rt.merging.Add(-1)
+	o.t.u.rt.indexes.give(o.index)
+}
+
+func (o *oneTable) countIndex(bytes int64) {
+	o.t.u.rt.indexes.merging.Add(bytes - o.indexBytes)
+	o.indexBytes = bytes
 }
 
 // phases of a silver commit at which Options.Crash is called.

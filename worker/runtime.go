@@ -53,6 +53,8 @@ type Runtime struct {
 	merging     atomic.Int64 // silver tables that are open
 	goldMemory  *spill.Budget
 	open        *openTables
+	indexes     *indexes
+	standbys    *standbys
 	crashes     bool // a crash hook is set
 	status      *reporter
 
@@ -119,6 +121,7 @@ func New(o Options) (*Runtime, error) {
 	r.hard, r.kill = context.WithCancel(context.Background())
 	r.bills, r.paces = newAccounts(), newPaces()
 	r.open = newOpenTables()
+	r.indexes, r.standbys = newIndexes(o.DataDir, o.Logger), newStandbys(r)
 	r.lakes = newLakes(r.bills.count(o.OpenLake), func() { r.stats.conflicts.Add(1) }, r.open.committed)
 	r.lakes.cache = o.Cache
 	r.clients = newClients(o.Logger, kafka.NewBudget(o.share(fetchShare)))
@@ -144,11 +147,12 @@ func New(o Options) (*Runtime, error) {
 	return r, nil
 }
 
-// Run runs tasks until ctx ends; then all of them finish their batches, within Options.Grace, and Run returns.
+// Run runs tasks until ctx ends; then all of them finish their batches, within Options.Grace. Saving the key indexes may take
+// as long again.
 func (r *Runtime) Run(ctx context.Context) error {
 	background, stop := context.WithCancel(context.WithoutCancel(ctx))
 	var helpers sync.WaitGroup
-	for _, f := range []func(context.Context){r.mirror.run, r.status.run} {
+	for _, f := range []func(context.Context){r.mirror.run, r.status.run, r.indexes.run} {
 		helpers.Add(1)
 		go func() { defer helpers.Done(); f(background) }()
 	}
@@ -157,6 +161,7 @@ func (r *Runtime) Run(ctx context.Context) error {
 	for ctx.Err() == nil {
 		conns, mine, changed := r.o.Ownership.Owned()
 		r.reconcile(conns, mine)
+		r.standbys.reconcile(conns)
 	events:
 		for {
 			select {
@@ -166,14 +171,20 @@ func (r *Runtime) Run(ctx context.Context) error {
 				r.step(e.id, e.e)
 			case <-tick.C:
 				r.tick()
+				r.standbys.reconcile(conns)
+				r.standbys.noteLeft()
 			case <-ctx.Done():
 				break events
 			}
 		}
 	}
 	r.drain()
+	r.standbys.stop()
 	stop()
 	helpers.Wait()
+	saving, cancel := context.WithTimeout(r.hard, r.o.Grace)
+	r.indexes.evict(saving, 0)
+	cancel()
 	r.rings.close()
 	r.clients.closeAll()
 	r.tables.Wait()

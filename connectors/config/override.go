@@ -413,7 +413,7 @@ func (s *Sink) RebuildCommand(lake, path, key, value string) string {
 func (s *Sink) Digest(topic string) uint64 {
 	h, raw := sha256.New(), s.For(topic).Raw
 	for _, key := range slices.Sorted(maps.Keys(raw)) {
-		if key != "tasks.max" && !strings.HasPrefix(key, "topics") {
+		if key != "tasks.max" && key != StandbyKey && !strings.HasPrefix(key, "topics") {
 			fmt.Fprintf(h, "%q%q", key, raw[key])
 		}
 	}

@@ -98,7 +98,8 @@ func (e *evaluation) parsed() *Sink {
 		SilverPartitionBy:    smt.PartitionColumns(get("silver.partition.by").list), SilverCDF: yes("silver.change.data.feed"),
 		SilverMongoFlatten: yes("silver.mongo.flatten"), SilverFilter: get("silver.filter").text,
 		SilverColumnsComputed: get("silver.columns.computed").text, SilverColumnsKeepOnNull: get("silver.columns.keep.on.null").list,
-		SilverShards: get("silver.shards").list, SilverSweepSpares: 100 - int(get("silver.snapshot.sweep.max.percent").num),
+		SilverStandbys: int(get(StandbyKey).num),
+		SilverShards:   get("silver.shards").list, SilverSweepSpares: 100 - int(get("silver.snapshot.sweep.max.percent").num),
 
 		EvolveAdd: evolve("add"), EvolveWiden: evolve("widen"), EvolveDrop: evolve("drop"), EvolveType: evolve("type"),
 		UnavailablePlaceholder: get("unavailable.value.placeholder").text, CDCAbsent: get("cdc.absent").text,

@@ -73,6 +73,8 @@ type Sink struct {
 	SilverColumnsComputed    string   // silver.columns.computed
 	SilverColumnsKeepOnNull  []string // silver.columns.keep.on.null
 	SilverShards             []string // silver.shards
+	// SilverStandbys is silver.standby.replicas.
+	SilverStandbys int
 	// SilverSweepSpares is 100 minus silver.snapshot.sweep.max.percent: the percentage of rows that a sweep must leave, or else it waits.
 	SilverSweepSpares int
 
@@ -157,3 +159,6 @@ type Converter struct {
 	// Options are the properties with the converter's prefix: schemas.enable, schema.registry.url …
 	Options map[string]string
 }
+
+// StandbyKey is the key of Sink.SilverStandbys.
+const StandbyKey = "silver.standby.replicas"

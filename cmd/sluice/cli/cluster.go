@@ -27,19 +27,70 @@ type memberInfo struct {
 
 // condition is what a node reports about itself.
 type condition struct {
-	Node           string `json:"node"`
-	Problem        string `json:"problem,omitempty"`
-	AppliedIndex   uint64 `json:"applied_index"`
-	Term           uint64 `json:"term"`
-	HoldsLease     bool   `json:"holds_lease"`
-	LeasesLost     int64  `json:"leases_lost"`
-	LeaseLostMs    int64  `json:"lease_lost_ms"`
-	RefusedCommits int64  `json:"refused_commits"`
-	ClockAheadMs   int64  `json:"clock_ahead_ms"`
-	Binary         string `json:"binary"`
-	CommandVersion uint32 `json:"command_version"`
-	PeerVersion    uint32 `json:"peer_version"`
-	SnapshotFormat uint32 `json:"snapshot_format"`
+	Node           string     `json:"node"`
+	Problem        string     `json:"problem,omitempty"`
+	AppliedIndex   uint64     `json:"applied_index"`
+	Term           uint64     `json:"term"`
+	HoldsLease     bool       `json:"holds_lease"`
+	LeasesLost     int64      `json:"leases_lost"`
+	LeaseLostMs    int64      `json:"lease_lost_ms"`
+	RefusedCommits int64      `json:"refused_commits"`
+	ClockAheadMs   int64      `json:"clock_ahead_ms"`
+	Binary         string     `json:"binary"`
+	CommandVersion uint32     `json:"command_version"`
+	PeerVersion    uint32     `json:"peer_version"`
+	SnapshotFormat uint32     `json:"snapshot_format"`
+	Indexes        []keyIndex `json:"indexes,omitempty"`
+}
+
+// keyIndex is the index that a node has for a task of another.
+type keyIndex struct {
+	Task      string `json:"task"`
+	Table     string `json:"table"`
+	Following bool   `json:"following"`
+	Ready     bool   `json:"ready"`
+	Percent   int    `json:"percent"`
+	Problem   string `json:"problem,omitempty"`
+}
+
+// follows says how far a node is with the tables that it follows.
+func (c condition) follows() (warming []string, ready string) {
+	var tables []string
+	for _, x := range c.Indexes {
+		switch {
+		case x.Problem != "":
+			warming = append(warming, "cannot follow "+x.Table+": "+x.Problem)
+		case x.Ready:
+			tables = append(tables, x.Table)
+		case x.Following:
+			warming = append(warming, fmt.Sprintf("is reading the keys of %s: %d %%", x.Table, x.Percent/10*10))
+		}
+	}
+	if len(warming) > 3 {
+		warming = append(warming[:2], fmt.Sprintf("is not ready for %d more tables", len(warming)-2))
+	}
+	if len(tables) > 3 {
+		tables = []string{fmt.Sprintf("%d tables", len(tables))}
+	}
+	if len(tables) > 0 {
+		ready = "is ready to take over " + strings.Join(tables, ", ")
+	}
+	return warming, ready
+}
+
+// warming returns what the nodes do to become ready for tables, or "" if that is not known.
+func (r *restClient) warming(ctx context.Context) (text string) {
+	var st struct {
+		Conditions []condition `json:"conditions"`
+	}
+	_, _ = r.do(ctx, "GET", "/sluice/v1/cluster", nil, &st) // the drain goes on without it
+	for _, c := range st.Conditions {
+		lines, _ := c.follows()
+		for _, line := range lines {
+			text += "; " + c.Node + " " + line
+		}
+	}
+	return text
 }
 
 // remarks returns what an operator should know about the node; there are none for a healthy one.
@@ -154,7 +205,11 @@ func (a *app) clusterStatus(client clientFunc) *cobra.Command {
 				{"connectors", strconv.Itoa(st.Connectors)},
 			}
 			for _, c := range st.Conditions {
-				for _, text := range c.remarks(time.Now()) {
+				lines, ready := c.follows()
+				if ready != "" {
+					lines = append(lines, ready)
+				}
+				for _, text := range append(c.remarks(time.Now()), lines...) {
 					rows = append(rows, []string{"node " + c.Node, text})
 				}
 			}
@@ -214,7 +269,7 @@ func (a *app) clusterDrain(client clientFunc) *cobra.Command {
 		Example: "  sluice cluster drain lake-2 --until-restart",
 		Long: "Move a node's tasks to the others, and wait until it has none. The default NODE is the one at --url. It gets no tasks until " +
 			"`undrain`,\n" +
-			"or, with --until-restart, until it starts again.",
+			"or, with --until-restart, until it starts again. A table moves when its next owner has read its keys, and is merged until then.",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			r, err := client()
 			if err != nil {
@@ -244,8 +299,8 @@ func (a *app) clusterDrain(client clientFunc) *cobra.Command {
 			ctx, cancel := context.WithTimeout(ctx, wait)
 			defer cancel()
 			began := time.Now()
-			for left := -1; wait > 0; {
-				ms, err := r.members(ctx)
+			for said := ""; wait > 0; {
+				ms, err := r.members(cmd.Context())
 				if err != nil {
 					return err
 				}
@@ -258,10 +313,16 @@ func (a *app) clusterDrain(client clientFunc) *cobra.Command {
 				if now == 0 {
 					break
 				}
-				if now != left && a.output == "text" {
-					fmt.Fprintf(a.Out, "%d tasks left\n", now)
+				if a.output == "text" {
+					line := fmt.Sprintf("%d tasks left", now)
+					if time.Since(began) > time.Second {
+						line += r.warming(ctx)
+					}
+					if line != said {
+						fmt.Fprintln(a.Out, line)
+					}
+					said = line
 				}
-				left = now
 				select {
 				case <-ctx.Done():
 					return fmt.Errorf("%s still has %d tasks after %s; it continues to hand them over; `sluice cluster undrain %s` cancels that",

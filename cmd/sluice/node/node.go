@@ -30,6 +30,7 @@ import (
 	"sluice.io/sluice/connectors/store/stores"
 	"sluice.io/sluice/coordinator"
 	"sluice.io/sluice/coordinator/raftnode"
+	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/internal/trace"
 	"sluice.io/sluice/worker"
 )
@@ -181,7 +182,7 @@ func Start(ctx context.Context, o Options) (_ *Node, err error) {
 		Discovery: discovery{n},
 		Validate:  n.connectors.Validate, Needs: n.connectors.MinVersion, Unaffected: n.connectors.Unaffected,
 		Logger: n.loggers.Logger("coordinator"), Timing: o.Timing,
-		Refused: n.refused, Figures: n.figures, Work: n.work,
+		Refused: n.refused, Figures: n.figures, Work: n.work, Placement: n.connectors.Placement, Indexes: n.keyIndexes,
 		SetLevel: func(logger string, level slog.Level) { n.loggers.Set(logger, level, time.Now()) },
 	})
 	if err != nil {
@@ -445,6 +446,14 @@ func (n *Node) refused() int64 {
 		return w.RefusedCommits()
 	}
 	return 0
+}
+
+// keyIndexes returns the indexes that this node has for tasks of others.
+func (n *Node) keyIndexes() []ownership.KeyIndex {
+	if w := n.running.Load(); w != nil {
+		return w.KeyIndexes()
+	}
+	return nil
 }
 
 func hostOf(addr string) string {

@@ -56,6 +56,15 @@ type (
 	Keeper interface {
 		Keeps(old Connector) func(ownership.Task) bool
 	}
+	// Merger returns the configuration with which a task merges silver tables, or nil, so that other nodes can follow them.
+	Merger interface {
+		Silver(t ownership.Task) (*config.Sink, error)
+	}
+	// Placer has tasks that belong beside each other if its lake charges for requests, and tables that standbys follow.
+	Placer interface {
+		Lake() string
+		Standbys(t ownership.Task) int
+	}
 	// TableReader returns the tables that the connector reads, so that its health shows when their writers stand still.
 	TableReader interface {
 		Sources() []claim.Claim

@@ -81,6 +81,14 @@ func outboxTasks(ctx context.Context, cl *kafka.Client, s *config.EventStore) (t
 	return topics, tasks, nil
 }
 
+// Silver implements class.Merger.
+func (c *connector) Silver(t ownership.Task) (*config.Sink, error) {
+	if roleOf(c.EventStore, t.ID) != readModelsRole {
+		return nil, nil
+	}
+	return c.Sink(c.agreed.Config, t.ID.Table, c.defaults)
+}
+
 // Run implements class.Connector.
 func (c *connector) Run(ctx context.Context, t *class.Task) error {
 	switch roleOf(c.EventStore, t.ID) {

@@ -120,3 +120,9 @@ func (g connector) Rebuild(ctx context.Context, n class.Node, table *delta.Snaps
 	_, err := n.Cluster.Restart(ctx, g.Name, ownership.RestartOptions{IncludeTasks: true})
 	return "The task restarts. It runs the query over all rows, and corrects the table.", err
 }
+
+// Lake implements class.Placer.
+func (g connector) Lake() string { return g.LakeURL }
+
+// Standbys implements class.Placer. A gold table has no key index.
+func (connector) Standbys(ownership.Task) int { return 0 }

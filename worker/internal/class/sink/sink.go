@@ -29,6 +29,8 @@ type connector struct {
 var (
 	_ class.Checker         = (*connector)(nil)
 	_ class.Keeper          = (*connector)(nil)
+	_ class.Merger          = (*connector)(nil)
+	_ class.Placer          = (*connector)(nil)
 	_ class.OffsetReader    = (*connector)(nil)
 	_ class.OffsetMover     = (*connector)(nil)
 	_ class.PartitionLister = (*connector)(nil)
@@ -44,7 +46,7 @@ func parse(c ownership.Connector, d config.Defaults) (class.Connector, error) {
 
 // newKeys are those that nodes before class.PathsVersion do not know.
 var newKeys = []string{"bronze.retention.ms",
-	"silver.shards", "silver.columns.keep.on.null", "silver.snapshot.sweep.max.percent", "topics.exclude"}
+	"silver.shards", "silver.columns.keep.on.null", "silver.snapshot.sweep.max.percent", "topics.exclude", config.StandbyKey}
 
 func minVersion(props map[string]string) uint32 {
 	for key, value := range props {
@@ -93,7 +95,9 @@ func (s *connector) Plan(ctx context.Context, n class.Node) ([]ownership.Topic, 
 	}
 	slices.SortFunc(topics, func(a, b ownership.Topic) int { return cmp.Compare(a.Name, b.Name) })
 	s.noteUnusedOverrides(n, topics)
-	return topics, tasksOf(s.Sink, topics), waitsFor(s.Sink, topics)
+	tasks := tasksOf(s.Sink, topics)
+	s.noteStandbys(n, tasks)
+	return topics, tasks, waitsFor(s.Sink, topics)
 }
 
 // waitsFor returns an error that lists the topics that do not exist yet, or nil.
