@@ -60,7 +60,7 @@ var nodeFaults = []fault{
 	}},
 	{"config update", 3, true, func(c *chaos, tb testing.TB, i int) func() {
 		c.ask(tb, c.answering(i), "PUT", "/connectors/shop/config",
-			c.config(map[string]string{"commit.interval.ms": one(c, "100", "200", "500")}), 200)
+			c.config(map[string]string{"commit.interval.ms": one(c, "100", "200", "500"), "silver.standby.replicas": "1"}), 200)
 		return func() {}
 	}},
 	{"drain and undrain", 1, false, func(c *chaos, tb testing.TB, i int) func() {

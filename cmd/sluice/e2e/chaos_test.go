@@ -101,7 +101,7 @@ func (c *chaos) ask(tb testing.TB, n *node, method, path string, body any, good 
 
 // TestChaos applies random faults to three nodes under load. It then compares bronze, silver and dead letters with the
 // model of the source, and checks that the answers of REST were linearizable. The broker is kfake, and the lake is a
-// folder. If the test may mount file systems, disks also become full.
+// folder. Each table has a standby. If the test may mount file systems, disks also become full.
 //
 // SLUICE_CHAOS_FAULTS is the number of faults (default 10; use 1 000 for a long run), and SLUICE_CHAOS_SEED or
 // SLUICE_SEED the seed.
@@ -122,7 +122,7 @@ func runChaos(t *testing.T, count int, on stack) {
 	c := &chaos{cluster: prepare(t, 3, on), rnd: rand.New(rand.NewPCG(seed, 23)), done: map[string]int{}}
 	c.faults = faultsOf(c.cluster)
 	c.startAll(t, []int{0, 1, 2})
-	c.shop(t, seed, nil)
+	c.shop(t, seed, map[string]string{"silver.standby.replicas": "1"})
 	c.load.run(c.client, 60)
 	c.spread(t, time.Minute, 0, 1, 2)
 	c.whole(t)
