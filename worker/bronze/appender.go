@@ -130,7 +130,7 @@ type Appender struct {
 	trouble string
 	err     error
 	done    chan struct{}
-	cutDone chan struct{} // closed and replaced after each cut
+	cutDone chan struct{} // closed and replaced after each cut, and when a chunk frees memory
 
 	wake  chan struct{} // the cutter looks again
 	flush atomic.Bool   // cut now

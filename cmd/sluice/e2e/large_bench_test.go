@@ -228,7 +228,8 @@ func (l *large) measure() {
 		l.nodes[0].put(b, "shop", l.props)
 	})
 	l.pause("pause after SIGKILL of the owner", rounds, l.calm, (*node).Kill)
-	if _, keys := l.nodes[0].call(b, "GET", "/connector-plugins/LakehouseSink/config", nil); strings.Contains(keys, "silver.standby.replicas") {
+	_, keys := l.nodes[0].call(b, "GET", "/connector-plugins/LakehouseSink/config", nil)
+	if strings.Contains(keys, "silver.standby.replicas") { // older binaries lack it
 		l.props["silver.standby.replicas"] = "1"
 		l.nodes[0].put(b, "shop", l.props)
 		ready := func() { l.calm(); l.standby(b, largeTask, l.owner().Node, largeLimit); l.calm() }
