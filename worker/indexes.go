@@ -163,7 +163,8 @@ func (xs *indexes) evict(ctx context.Context, unused time.Duration) {
 			return
 		}
 		began := time.Now()
-		err := guard.Do(func() error { return x.Save(ctx, func() { x.moves.Add(1) }) })
+		x.Progress = func(float64) { x.moves.Add(1) }
+		err := guard.Do(func() error { return x.Save(ctx) })
 		switch {
 		case err != nil && ctx.Err() != nil && unused > 0: // the node stops, and tries again
 			xs.give(x)

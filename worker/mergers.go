@@ -55,8 +55,8 @@ func (t *tableRun) open(ctx context.Context, path string, cfg *config.Sink) (*on
 }
 
 // silverOptions returns the options that merging a table and following it have in common.
-func (r *Runtime) silverOptions(lake store.Bucket, path string, cfg *config.Sink, kept *silver.Kept) silver.Options {
-	o := silver.Options{Bucket: lake, Path: path, Connector: cfg.Name, Config: cfg, Kept: kept, Spares: r.spares, Logger: r.log}
+func (r *Runtime) silverOptions(lake store.Bucket, path string, cfg *config.Sink) silver.Options {
+	o := silver.Options{Bucket: lake, Path: path, Connector: cfg.Name, Config: cfg, Spares: r.spares, Logger: r.log}
 	if r.crashes {
 		o.Bucket = &crashBucket{Bucket: lake, crash: r.o.Crash}
 	}
@@ -69,14 +69,16 @@ func (r *Runtime) silverOptions(lake store.Bucket, path string, cfg *config.Sink
 // open opens the Merger.
 func (o *oneTable) open(ctx context.Context) error {
 	t := o.t
-	opts := t.u.rt.silverOptions(t.lake, pathpkg.Join(o.path, o.rebuildDir), o.cfg, o.index.Kept)
+	opts := t.u.rt.silverOptions(t.lake, pathpkg.Join(o.path, o.rebuildDir), o.cfg)
+	kept := o.index.Kept
+	kept.Progress = func(float64) { t.u.watchdog.Moved() }
 	if o.rebuildDir != "" {
-		o.index.Release()
-		opts.Kept = nil
+		kept.Release()
+		kept = nil
 	}
-	opts.Epoch, opts.IndexMemory, opts.Progress = t.u.epoch, t.u.rt.indexMemory, func(float64) { t.u.watchdog.Moved() }
+	opts.Epoch, opts.IndexMemory = t.u.epoch, t.u.rt.indexMemory
 	opts.DeadLetters, opts.Behind, opts.Past, opts.Searches = t.letters(o.path), t.behind, t.past(o.path, o.cfg), t.u.rt.searches
-	m, err := silver.Open(ctx, opts)
+	m, err := silver.Resume(ctx, opts, kept)
 	if err != nil {
 		return err
 	}

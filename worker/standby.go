@@ -259,14 +259,14 @@ func (w *warmer) step(ctx context.Context, o *standbyOrder) error {
 		if x == nil {
 			return err
 		}
-		opts := w.rt.silverOptions(lake, path, w.cfg.ForTopics(tables[path]...), x.Kept)
+		opts := w.rt.silverOptions(lake, path, w.cfg.ForTopics(tables[path]...))
 		opts.IndexMemory = w.rt.standbyMemory
-		opts.Progress = func(share float64) {
+		x.Progress = func(share float64) {
 			if x.moves.Add(1); share > 0 {
 				w.progress((float64(i) + share) / float64(len(tables)))
 			}
 		}
-		err = guard.Do(func() error { return silver.Warm(ctx, opts) })
+		err = guard.Do(func() error { return silver.Warm(ctx, opts, x.Kept) })
 		if w.rt.indexes.give(x); err != nil {
 			return err
 		}

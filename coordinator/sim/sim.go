@@ -5,8 +5,8 @@
 // coordinator/state (one replica for each node) and coordinator/placement are the real code. The rest is a model of the
 // coordinator: Raft (committed entries reach every node in order, with delays; a leader without a majority commits
 // nothing and stops granting leases after LeaderLease; a successor is not elected earlier), heartbeats, leases, the
-// failure detector, nodes that warm up for a table, a worker that reads, writes and commits in batches, and a table whose log decides by compare and
-// set (D2).
+// failure detector, nodes that warm up for a table, a worker that reads, writes and commits in batches, and a table
+// whose log decides by compare and set (D2).
 //
 // After every step it checks the invariants of state, that no two live nodes run the same task with a valid lease, and
 // that the table's progress matches its commits, with each offset once (D1 to D3). At the end, when all faults are

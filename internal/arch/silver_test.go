@@ -8,7 +8,7 @@ import (
 )
 
 // silverOrder lists the packages of the merge from the top down, like worker/silver/DESIGN.md. Each imports only those after it.
-var silverOrder = []string{"", "internal/watch", "internal/drift", "decide", "bag", "gather", "replay", "known",
+var silverOrder = []string{"", "internal/watch", "internal/drift", "decide", "internal/kept", "bag", "gather", "replay", "known",
 	"admin", "progress", "draft", "upkeep", "follow", "table", "record", "index", "state", "evolve", "fold"}
 
 const (

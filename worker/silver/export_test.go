@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/worker/silver/index"
+	"sluice.io/sluice/worker/silver/internal/kept"
 	"sluice.io/sluice/worker/silver/record"
 )
 
@@ -59,7 +60,7 @@ func (m *Merger) Mix() {
 }
 
 // Indexes of any size are saved, and followed as long as they locate a row.
-func init() { saveFrom, buildFactor = 0, 1<<20 }
+func init() { kept.SaveFrom, kept.BuildFactor = 0, 1<<20 }
 
 // Abandon ends the Merger like a run that cannot reach the store any more.
-func (m *Merger) Abandon() { m.keep() }
+func (m *Merger) Abandon() { m.release() }

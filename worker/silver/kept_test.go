@@ -50,14 +50,14 @@ func newKeeper(t *testing.T, b *mem.Bucket, change func(*config.Sink)) *keeper {
 }
 
 func (k *keeper) options() silver.Options {
-	return silver.Options{Bucket: k.read, Path: "silver/t", Connector: "c", Config: k.conf, Kept: k.kept}
+	return silver.Options{Bucket: k.read, Path: "silver/t", Connector: "c", Config: k.conf}
 }
 
 // open opens the table, checks the whole index, and reports whether it was built.
 func (k *keeper) open() (built bool) {
 	k.t.Helper()
 	var err error
-	if k.m, err = silver.Open(k.t.Context(), k.options()); err != nil {
+	if k.m, err = silver.Resume(k.t.Context(), k.options(), k.kept); err != nil {
 		k.t.Fatal(err)
 	}
 	seen := k.read.seen
@@ -78,7 +78,7 @@ func (k *keeper) close() {
 // restart leaves only the file.
 func (k *keeper) restart() {
 	k.t.Helper()
-	if err := k.kept.Save(k.t.Context(), func() {}); err != nil {
+	if err := k.kept.Save(k.t.Context()); err != nil {
 		k.t.Fatal(err)
 	}
 	k.kept = &silver.Kept{File: k.kept.File}
@@ -104,7 +104,7 @@ func TestIndexFollowsAnotherOwner(t *testing.T) {
 				a, other := newKeeper(t, b, change), newKeeper(t, b, change)
 				if way == "warmed" {
 					other.load(100)
-					if err := silver.Warm(t.Context(), a.options()); err != nil {
+					if err := silver.Warm(t.Context(), a.options(), a.kept); err != nil {
 						t.Fatal(err)
 					}
 				} else if a.load(100); way == "saved" {

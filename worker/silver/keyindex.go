@@ -8,11 +8,9 @@ import (
 	"log/slog"
 	"time"
 
-	"sluice.io/sluice/worker/silver/bag"
-	"sluice.io/sluice/worker/silver/fold"
 	"sluice.io/sluice/worker/silver/follow"
 	"sluice.io/sluice/worker/silver/index"
-	"sluice.io/sluice/worker/silver/state"
+	"sluice.io/sluice/worker/silver/internal/kept"
 )
 
 // ErrIndex reports that the key index disagrees with the table even after a rebuild. The Merger then stops merging (D8). Opening a new
@@ -23,12 +21,12 @@ var ErrIndex = errors.New("the key index does not agree with the silver table")
 func (m *Merger) buildIndex(ctx context.Context) error {
 	start := time.Now()
 	m.Twice, m.lateDeletes, m.basis = nil, nil, nil
-	k, newest, err := follow.Build(follow.WithProgress(ctx, m.opt.Progress), m.Files(), m.Identity(), m.spill())
+	k, newest, err := follow.Build(follow.WithProgress(ctx, m.kept.Report), m.Files(), m.Identity(), m.spill())
 	if err != nil {
 		return err
 	}
 	m.Twice = k.Twice
-	if err := m.loadTombs(ctx, k.Index, m.State, nil); err != nil {
+	if err := kept.LoadTombs(ctx, &m.Table, k.Index); err != nil {
 		return err
 	}
 	if !m.Sequenced() { // otherwise rows do not store log positions
@@ -39,7 +37,7 @@ func (m *Merger) buildIndex(ctx context.Context) error {
 	m.Index, m.Ended = k.Index, k.Past
 	m.stats.Rebuilds++
 	level := slog.LevelInfo
-	if m.opt.follows && !large(m.Index, m.Ended) { // small tables are built again and again
+	if m.follows && !kept.Large(m.Index, m.Ended) { // small tables are built again and again
 		level = slog.LevelDebug
 	}
 	m.Log.Log(ctx, level, "key index built", "version", m.Index.Version, "rows", k.Rows(), "tombstones", m.Index.Tombstones(),
@@ -47,53 +45,6 @@ func (m *Merger) buildIndex(ctx context.Context) error {
 		"bytes", m.Index.MemoryBytes()+m.Ended.MemoryBytes(), "on disk", m.Index.Spilled()+m.Ended.Spilled(),
 		"took", time.Since(start).Round(time.Millisecond), "reading the log took", m.LogTook.Round(time.Millisecond))
 	return nil
-}
-
-// loadTombs adds the tombstones of st to the index, except for keys that have a row again. If first is not nil, it is called with each
-// key before.
-func (m *Merger) loadTombs(ctx context.Context, x *index.Index, st *state.State, first func(fold.Hash)) error {
-	l := bag.NewLoader(x, st)
-	err := m.Store.Tombs(ctx, st, func(tombs []state.Tomb) error {
-		for i := range tombs {
-			t := &tombs[i]
-			g, err := parseGrave(t)
-			if err != nil {
-				return fmt.Errorf("tombstone: %w", err)
-			}
-			if !m.Keyed() {
-				if err := l.Load(t, g); err != nil {
-					return err
-				}
-				continue
-			}
-			if first != nil {
-				first(t.Hash)
-			}
-			putTombstone(x, t.Hash, g)
-		}
-		more, err := x.Shrink()
-		if m.Keyed() {
-			m.Twice = append(m.Twice, more...)
-		}
-		return err
-	})
-	if err != nil || m.Keyed() {
-		return err
-	}
-	if err := l.Done(); err != nil {
-		return err
-	}
-	_, err = x.Shrink()
-	return err
-}
-
-// parseGrave converts a stored tombstone for the index.
-func parseGrave(t *state.Tomb) (g index.Grave, err error) {
-	g.AtMs = t.AtMs
-	if g.Stamp, err = fold.Parse(string(t.Seq)); err == nil && t.Add != "" {
-		g.Add, err = fold.Parse(string(t.Add))
-	}
-	return g, err
 }
 
 // catchUp applies other writers' commits to the index, up to the current version (D8).
@@ -125,19 +76,9 @@ func (m *Merger) catchUp(ctx context.Context) error {
 	return nil
 }
 
-// putTombstone adds a tombstone to the index, unless the key has a row or a tombstone that is at least as new.
-func putTombstone(x *index.Index, h fold.Hash, g index.Grave) {
-	switch e, ok, _ := x.Get(h); {
-	case !ok:
-		x.Insert(x.Bury(h, g))
-	case e.File == index.Dead && fold.Compare(x.Grave(e).Stamp, g.Stamp) < 0:
-		x.Rebury(e, g)
-	}
-}
-
 // checkCount compares the row counts of the index and the table. If they differ, the index is not used again (D8). before is as for
-// noteBasis.
-func (m *Merger) checkCount(before *basis) error {
+// kept.BasisOf.
+func (m *Merger) checkCount(before *kept.Basis) error {
 	k := m.TableKeys()
 	if k.Agrees() {
 		m.noteBasis(before)
@@ -167,7 +108,7 @@ func (m *Merger) Scrub(ctx context.Context, rows int) error {
 // mismatch invalidates an index that was found to be wrong, and returns an ErrIndex.
 func (m *Merger) mismatch(why string) error {
 	m.ready, m.Loaded, m.basis = false, false, nil
-	m.opt.Kept.remove()
+	m.kept.Remove()
 	m.stats.Mismatches++
 	err := fmt.Errorf("%w: %s, version %d", ErrIndex, why, m.Snap.Version)
 	if m.stats.Mismatches > 1 {

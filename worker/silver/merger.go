@@ -20,6 +20,7 @@ import (
 	"sluice.io/sluice/worker/silver/fold"
 	"sluice.io/sluice/worker/silver/index"
 	"sluice.io/sluice/worker/silver/internal/drift"
+	"sluice.io/sluice/worker/silver/internal/kept"
 	"sluice.io/sluice/worker/silver/internal/watch"
 	"sluice.io/sluice/worker/silver/known"
 	"sluice.io/sluice/worker/silver/progress"
@@ -46,19 +47,24 @@ type Merger struct {
 	// lateDeletes holds the deletes of a commit that followed another writer's. Their tombstones enter the index once it has caught up.
 	lateDeletes []decide.Deletion
 	// basis is what the index was made from, or nil if the index must not outlive the Merger.
-	basis *basis
+	basis   *kept.Basis
+	kept    *Kept // may be nil
+	follows bool  // the Merger only serves Warm
 }
 
-// Open returns a Merger for a table, which need not exist. It reads the table's keys to build the index, unless o.Kept has one.
-func Open(ctx context.Context, o Options) (*Merger, error) {
+// Open returns a Merger for a table, which need not exist. It reads the table's keys to build the index.
+func Open(ctx context.Context, o Options) (*Merger, error) { return open(ctx, o, nil, false) }
+
+func open(ctx context.Context, o Options, k *Kept, follows bool) (*Merger, error) {
 	m := newMerger(o)
-	if k := o.Kept; k != nil {
-		m.Delta, m.Born, k.saved.next = k.table, k.born, m.now().Add(savePause)
+	if m.kept, m.follows = k, follows; k != nil {
+		m.Delta, m.Born = k.Table, k.Born
+		k.Postpone(m.now())
 	}
 	if err := m.load(ctx); err != nil {
-		if m.keep(); o.Kept != nil && o.Kept.table != nil && replaced(err) {
-			o.Kept.Release()
-			return Open(ctx, o)
+		if m.release(); k != nil && k.Table != nil && replaced(err) {
+			k.Release()
+			return open(ctx, o, k, follows)
 		}
 		return nil, fmt.Errorf("open silver table %s: %w", o.Path, err)
 	}
@@ -71,9 +77,6 @@ func newMerger(o Options) *Merger {
 	}
 	if o.Now == nil {
 		o.Now = time.Now
-	}
-	if o.Progress == nil {
-		o.Progress = func(float64) {}
 	}
 	o.Path = strings.Trim(o.Path, "/")
 	o.Upkeep = o.Upkeep.WithDefaults()
@@ -136,7 +139,7 @@ func (m *Merger) loadNone(ctx context.Context) error {
 	if len(m.State.Tombs) == 0 && len(m.State.Segments) == 0 { // tombstones are valid only with the key that they were hashed by
 		m.Decided, m.Keys = false, nil
 	}
-	if err := m.loadTombs(ctx, m.Index, m.State, nil); err != nil {
+	if err := kept.LoadTombs(ctx, &m.Table, m.Index); err != nil {
 		return err
 	}
 	if m.rebuilding() {
@@ -162,7 +165,7 @@ func (m *Merger) loadAt(ctx context.Context, snap *delta.Snapshot) error {
 	}
 	done := progress.Of(snap, m.opt.Connector)
 	number := stateNumber(snap, done)
-	if m.Snap == nil && len(done.Durable) > 0 && !m.opt.follows {
+	if m.Snap == nil && len(done.Durable) > 0 && !m.follows {
 		switch err := m.checkRestore(ctx, -1, snap.Version); {
 		case errors.Is(err, ErrSetBack): // it happened while no task was running
 			m.Log.Error("changes are missing from the table: sluice table rebuild restores it from bronze; merging continues with the rows as "+
@@ -180,7 +183,7 @@ func (m *Merger) loadAt(ctx context.Context, snap *delta.Snapshot) error {
 			return err
 		}
 		for _, d := range m.lateDeletes {
-			putTombstone(m.Index, d.Hash, d.Grave)
+			kept.PutTombstone(m.Index, d.Hash, d.Grave)
 		}
 		m.lateDeletes = nil
 	} else if feed := m.done.Lost(done); feed != "" {
@@ -194,11 +197,7 @@ func (m *Merger) loadAt(ctx context.Context, snap *delta.Snapshot) error {
 		m.State, m.StateNumber, m.Unsaved = st, number, false
 		m.done, m.Lazy = done, 0
 		maps.Copy(m.Watermarks, st.Watermarks)
-		resumed, err := m.resume(ctx)
-		if err == nil && !resumed {
-			err = m.buildIndex(ctx)
-		}
-		if err != nil {
+		if err := m.loadIndex(ctx); err != nil {
 			return err
 		}
 	}
@@ -230,9 +229,9 @@ func (m *Merger) Stats() Stats {
 // Schema returns the table's columns as they are now.
 func (m *Merger) Schema() schema.Schema { return m.Columns.Schema }
 
-// Close commits unwritten progress. It leaves the index in Options.Kept, or else releases it.
+// Close commits unwritten progress. It releases the index, unless Resume has named a place for it.
 func (m *Merger) Close(ctx context.Context) error {
-	defer m.keep()
+	defer m.release()
 	m.recalls.stop()
 	if m.ready && m.Delta != nil && m.done.Waits() {
 		if err := m.Flush(ctx); err != nil && !errors.Is(err, ErrFenced) {

@@ -42,12 +42,7 @@ type Options struct {
 	// IndexMemory returns the current memory limit of the key index, in bytes. The excess goes to a file in DataDir. If
 	// nil, there is no limit.
 	IndexMemory func() int64
-	// Kept, if not nil, may have the index of an earlier Merger, and gets this one's.
-	Kept *Kept
-	// Progress, if not nil, is called during long work on the index, with the share of the rows that a build has read. It may be
-	// called concurrently.
-	Progress func(share float64)
-	Logger   *slog.Logger
+	Logger      *slog.Logger
 	// DeadLetters commits records that cannot be applied. It is called before the silver commit that moves past them, and again with the
 	// same records if that commit is retried.
 	DeadLetters func(context.Context, []connectors.DeadLetter) error
@@ -64,8 +59,6 @@ type Options struct {
 	// Behind, if not nil, reports whether more batches are waiting after the current Merge. Compaction that is not urgent then waits for
 	// Idle, to avoid rewriting rows that are about to be superseded.
 	Behind func() bool
-
-	follows bool // the Merger only serves Warm
 }
 
 // Batch holds the changes of one version of a bronze table, in bronze order.

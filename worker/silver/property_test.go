@@ -87,7 +87,7 @@ func (r *simRun) note(in []connectors.Change) {
 func (r *simRun) open() *silver.Merger { return r.openKept(nil) }
 
 func (r *simRun) openKept(kept *silver.Kept) *silver.Merger {
-	m, err := silver.Open(context.Background(), r.options(kept))
+	m, err := silver.Resume(context.Background(), r.options(), kept)
 	if err != nil {
 		r.t.Fatalf("%v", err)
 	}
@@ -101,9 +101,9 @@ func (r *simRun) move(m *silver.Merger, nodes []*silver.Kept) *silver.Merger {
 	var err error
 	switch k := nodes[r.rng.IntN(len(nodes))]; r.rng.IntN(4) {
 	case 0:
-		err = silver.Warm(ctx, r.options(k))
+		err = silver.Warm(ctx, r.options(), k)
 	case 1:
-		err = k.Save(ctx, func() {})
+		err = k.Save(ctx)
 		k.Release()
 	case 2:
 		k.Release()
@@ -118,7 +118,7 @@ func (r *simRun) move(m *silver.Merger, nodes []*silver.Kept) *silver.Merger {
 	return m
 }
 
-func (r *simRun) options(kept *silver.Kept) silver.Options {
+func (r *simRun) options() silver.Options {
 	wait := time.Duration(1)
 	if r.waits {
 		wait = time.Hour
@@ -127,7 +127,7 @@ func (r *simRun) options(kept *silver.Kept) silver.Options {
 	if r.recalls {
 		past = simPast{r}
 	}
-	return silver.Options{Bucket: r.b, Path: "silver/t", Connector: r.conf.Name, Config: r.conf, Kept: kept,
+	return silver.Options{Bucket: r.b, Path: "silver/t", Connector: r.conf.Name, Config: r.conf,
 		Past: past, DataDir: r.spill, IndexMemory: func() int64 { return 0 },
 		Upkeep: silver.Upkeep{SmallFiles: 6, StepBytes: 1 << 20, PieceBytes: 1, Checkpoint: 7, SnapshotWait: wait}, // compactions of many steps
 		Now:    func() time.Time { return time.Now().Add(r.past) },

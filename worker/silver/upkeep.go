@@ -65,7 +65,7 @@ func (m *Merger) Idle(ctx context.Context) error {
 	if err := m.recall(ctx, true); err != nil {
 		return err
 	}
-	if m.opt.Upkeep.Manual || !m.ready || m.Delta == nil || m.saveIfDue(ctx) || m.rested == m.Snap.Version+1 {
+	if m.opt.Upkeep.Manual || !m.ready || m.Delta == nil || m.saveIndex(ctx) || m.rested == m.Snap.Version+1 {
 		return nil
 	}
 	did, err := m.Maintain(ctx)
@@ -102,7 +102,7 @@ func (m *Merger) Maintain(ctx context.Context) (bool, error) {
 		}
 		return true, nil
 	}
-	if m.saveIfDue(ctx) {
+	if m.saveIndex(ctx) {
 		return true, nil
 	}
 	if did, err := m.compact(ctx); err != nil {

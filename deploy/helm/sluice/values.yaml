@@ -25,6 +25,7 @@ storage:
   className: ""
 
 # How long a pod may take to finish its commits and hand over its tasks before it gets SIGTERM, and the limit for the complete shutdown.
+# Tables move once their next owners have read their keys: add a second to both for each million rows on a pod.
 drainSeconds: 45
 terminationGracePeriodSeconds: 90
 

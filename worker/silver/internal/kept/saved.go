@@ -1,4 +1,4 @@
-package silver
+package kept
 
 import (
 	"bufio"
@@ -18,6 +18,7 @@ import (
 
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/worker/silver/index"
+	"sluice.io/sluice/worker/silver/known"
 	"sluice.io/sluice/worker/silver/state"
 )
 
@@ -25,24 +26,24 @@ import (
 // of another version is deleted and not migrated, so the version must change with anything that index.Entry is computed from.
 const savedMagic = "sluice key index 1\n"
 
-// Unfinished ends the name of Kept.File while it is written.
+// Unfinished ends the name of Index.File while it is written.
 const Unfinished = ".new"
 
 type savedHead struct {
-	basis
+	Basis
 	// Lineages is a state that has nothing else, and so no values of rows.
 	Lineages []byte
 }
 
-// savedIndex describes what is in Kept.File, as far as this process knows.
+// savedIndex describes what is in Index.File, as far as this process knows.
 type savedIndex struct {
 	version int64
 	files   map[string]bool // nil: nothing is known
 	next    time.Time       // a Merger does not save before
 }
 
-// saveFrom is the number of keys from which loading an index is worth a file. Tests lower it.
-var saveFrom = 100_000
+// SaveFrom is the number of keys from which loading an index is worth a file. Tests lower it.
+var SaveFrom = 100_000
 
 const (
 	// Saving delays merges, so a Merger waits savePause after its start, and saveRest times as long as saving took.
@@ -54,26 +55,30 @@ const (
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // Large reports whether there is an index in memory that is worth saving.
-func (k *Kept) Large() bool { return k.index != nil && large(k.index, k.ended) }
+func (k *Index) Large() bool { return k.index != nil && Large(k.index, k.ended) }
 
-func large(x *index.Index, p *index.Past) bool { return x.Len()+int(p.Len()) >= saveFrom }
+// Large reports whether an index is worth saving.
+func Large(x *index.Index, p *index.Past) bool { return x.Len()+int(p.Len()) >= SaveFrom }
 
-// Save writes the index to File, if it is large. It calls moved as it proceeds.
-func (k *Kept) Save(ctx context.Context, moved func()) error {
+// Save writes the index to File, if it is large.
+func (k *Index) Save(ctx context.Context) error {
 	if k.File == "" || !k.Large() {
 		return nil
 	}
 	if k.saved.files != nil && k.saved.version == k.basis.Version && os.Chtimes(k.File, time.Time{}, time.Now()) == nil {
 		return nil
 	}
-	return k.write(ctx, k.index, k.ended, &k.basis, moved)
+	return k.write(ctx, k.index, k.ended, &k.basis)
 }
 
-// saveIfDue saves the index if a quarter of the rows are in files that the saved one lacks, for a process that is killed. It reports
-// whether it has tried.
-func (m *Merger) saveIfDue(ctx context.Context) bool {
-	k, start := m.opt.Kept, m.now()
-	if k == nil || k.File == "" || m.basis == nil || start.Before(k.saved.next) || m.opt.Behind != nil && m.opt.Behind() {
+// Postpone keeps SaveIfDue from lengthening the pause of a Merger that starts.
+func (k *Index) Postpone(now time.Time) { k.saved.next = now.Add(savePause) }
+
+// SaveIfDue saves the index that m has, if a quarter of the rows are in files that the saved one lacks. That is for a process that is
+// killed. It reports whether it has tried. k and b may be nil.
+func (k *Index) SaveIfDue(ctx context.Context, m *known.Table, b *Basis, now func() time.Time) bool {
+	start := now()
+	if k == nil || k.File == "" || b == nil || start.Before(k.saved.next) {
 		return false
 	}
 	k.saved.next = start.Add(savePause)
@@ -83,16 +88,16 @@ func (m *Merger) saveIfDue(ctx context.Context) bool {
 			unsaved += f.Live()
 		}
 	})
-	if !large(m.Index, m.Ended) || 4*unsaved <= m.TableKeys().Rows() {
+	if !Large(m.Index, m.Ended) || 4*unsaved <= m.TableKeys().Rows() {
 		return false
 	}
-	err := k.write(ctx, m.Index, m.Ended, m.basis, func() { m.opt.Progress(0) })
-	took := m.now().Sub(start)
-	k.saved.next = m.now().Add(max(savePause, saveRest*took))
+	err := k.write(ctx, m.Index, m.Ended, b)
+	took := now().Sub(start)
+	k.saved.next = now().Add(max(savePause, saveRest*took))
 	if err == nil {
-		m.Log.Info("key index saved", "version", m.basis.Version, "took", took.Round(time.Millisecond))
+		m.Log.Info("key index saved", "version", b.Version, "took", took.Round(time.Millisecond))
 	} else if ctx.Err() == nil {
-		k.saved.next = m.now().Add(time.Hour)
+		k.saved.next = now().Add(time.Hour)
 		m.Log.Warn("the key index is not saved, so a restart will build it again", "error", err)
 	}
 	return true
@@ -100,20 +105,20 @@ func (m *Merger) saveIfDue(ctx context.Context) bool {
 
 // watched is a stream that ends with a context, and reports that it moves.
 type watched struct {
-	ctx   context.Context
-	w     io.Writer
-	moved func()
+	ctx context.Context
+	w   io.Writer
+	of  *Index
 }
 
 func (s watched) Write(p []byte) (int, error) {
 	if err := s.ctx.Err(); err != nil {
 		return 0, err
 	}
-	s.moved()
+	s.of.Report(0)
 	return s.w.Write(p)
 }
 
-func (k *Kept) write(ctx context.Context, x *index.Index, p *index.Past, b *basis, moved func()) error {
+func (k *Index) write(ctx context.Context, x *index.Index, p *index.Past, b *Basis) error {
 	dir := filepath.Dir(k.File)
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err
@@ -133,7 +138,7 @@ func (k *Kept) write(ctx context.Context, x *index.Index, p *index.Past, b *basi
 	}
 	defer os.Remove(f.Name())
 	sum := crc32.New(castagnoli)
-	w := bufio.NewWriterSize(watched{ctx, io.MultiWriter(f, sum), moved}, 1<<20)
+	w := bufio.NewWriterSize(watched{ctx, io.MultiWriter(f, sum), k}, 1<<20)
 	_, _ = fmt.Fprintf(w, "%s%s\n", savedMagic, head) // Flush has the error
 	if err = cmp.Or(index.Save(w, x, p), w.Flush()); err == nil {
 		_, err = f.Write(sum.Sum(nil))
@@ -148,13 +153,13 @@ func (k *Kept) write(ctx context.Context, x *index.Index, p *index.Past, b *basi
 	return nil
 }
 
-func (k *Kept) noteSaved(x *index.Index, b *basis) {
+func (k *Index) noteSaved(x *index.Index, b *Basis) {
 	k.saved.version, k.saved.files = b.Version, map[string]bool{}
 	x.Ordinals(func(_ uint32, f *index.File) { k.saved.files[f.Path] = true })
 }
 
-// remove deletes File.
-func (k *Kept) remove() {
+// Remove deletes File. k may be nil.
+func (k *Index) Remove() {
 	if k != nil && k.File != "" {
 		_ = os.Remove(k.File) // if it stays, it is checked again
 		k.saved.files = nil
@@ -162,7 +167,7 @@ func (k *Kept) remove() {
 }
 
 // read loads the index in File, if there is one. It must be of an earlier version of the table at snap, with the same identity.
-func (k *Kept) read(ctx context.Context, snap *delta.Snapshot, identity string, spill index.Spill, moved func()) error {
+func (k *Index) read(ctx context.Context, snap *delta.Snapshot, identity string, spill index.Spill) error {
 	f, err := os.Open(k.File)
 	if k.File == "" || errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -170,11 +175,11 @@ func (k *Kept) read(ctx context.Context, snap *delta.Snapshot, identity string, 
 		return err
 	}
 	defer f.Close()
-	size, err := checkSaved(ctx, f, moved)
+	size, err := k.check(ctx, f)
 	if err != nil {
 		return err
 	}
-	r := bufio.NewReaderSize(io.TeeReader(io.NewSectionReader(f, 0, size), watched{ctx, io.Discard, moved}), 1<<20)
+	r := bufio.NewReaderSize(io.TeeReader(io.NewSectionReader(f, 0, size), watched{ctx, io.Discard, k}), 1<<20)
 	if magic, _ := r.ReadString('\n'); magic != savedMagic {
 		return errors.New("another release has written it")
 	}
@@ -196,19 +201,19 @@ func (k *Kept) read(ctx context.Context, snap *delta.Snapshot, identity string, 
 	if k.index, k.ended, err = index.Load(r, spill); err != nil {
 		return err
 	}
-	k.basis, k.basis.lineages = head.basis, st.Lineages
+	k.basis, k.basis.lineages = head.Basis, st.Lineages
 	k.noteSaved(k.index, &k.basis)
 	return nil
 }
 
-// checkSaved compares a file with its checksum, and returns its size without that.
-func checkSaved(ctx context.Context, f *os.File, moved func()) (int64, error) {
+// check compares a file with its checksum, and returns its size without that.
+func (k *Index) check(ctx context.Context, f *os.File) (int64, error) {
 	info, err := f.Stat()
 	if err != nil {
 		return 0, err
 	}
 	size, sum := max(info.Size()-crc32.Size, 0), crc32.New(castagnoli)
-	if _, err := io.CopyBuffer(watched{ctx, sum, moved}, io.NewSectionReader(f, 0, size), make([]byte, 1<<20)); err != nil {
+	if _, err := io.CopyBuffer(watched{ctx, sum, k}, io.NewSectionReader(f, 0, size), make([]byte, 1<<20)); err != nil {
 		return 0, err
 	}
 	var want [crc32.Size]byte

@@ -1,0 +1,144 @@
+// Package kept lets the key index of a silver table outlive its Merger, and in a file its process. An index that is taken up again is
+// checked, and brought to the table's version at a cost that follows the changes since (D8).
+package kept
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/worker/silver/fold"
+	"sluice.io/sluice/worker/silver/index"
+	"sluice.io/sluice/worker/silver/known"
+	"sluice.io/sluice/worker/silver/table"
+)
+
+// Index holds the key index of a table while no Merger has it. The zero value is empty. It is not safe for concurrent use.
+type Index struct {
+	// File is where the index of a large table is saved, for the next process; empty: nowhere.
+	File string
+	// Progress, if not nil, is called during long work on the index, with the share of the rows that a build has read, or 0. It may be
+	// called concurrently.
+	Progress func(share float64)
+	// Table is the table as it was open; nil if the index comes from File.
+	Table *delta.Table
+	Born  table.Birth
+
+	index *index.Index // nil if there is none in memory
+	ended *index.Past
+	basis Basis
+	saved savedIndex
+
+	scrubbedAt time.Time
+	expired    int64
+}
+
+// Basis is what an index was made from, as of a commit. Its exported fields are saved.
+type Basis struct {
+	// Version and Checksum identify the commit, and Identity is what the hashes of the rows depend on.
+	Version  int64
+	Checksum uint64
+	Identity string
+	// State is the number of the valid state. The index has its tombstones, which include those of Segments.
+	State    int64
+	Segments []string
+	Twice    []fold.Hash
+
+	// lineages are those of the state, advanced by the rows that were merged after it was written.
+	lineages *fold.Lineages
+	snap     *delta.Snapshot // nil if the index comes from a file
+}
+
+// Bytes returns the memory that the index takes.
+func (k *Index) Bytes() int64 {
+	if k.index == nil {
+		return 0
+	}
+	return k.index.MemoryBytes() + k.ended.MemoryBytes()
+}
+
+// Release drops the index, and leaves File as it is.
+func (k *Index) Release() {
+	if k.index != nil {
+		index.Release(k.index, k.ended)
+	}
+	k.Table, k.Born, k.index, k.ended, k.basis = nil, table.Birth{}, nil, nil, Basis{}
+}
+
+// Report calls Progress. k may be nil.
+func (k *Index) Report(share float64) {
+	if k != nil && k.Progress != nil {
+		k.Progress(share)
+	}
+}
+
+// Current reports whether the index describes the newest version of its table, and is within the limits that spill returns for it.
+func (k *Index) Current(ctx context.Context, spill func(whole bool) index.Spill) (bool, error) {
+	if k.Table == nil || k.index == nil {
+		return false, nil
+	}
+	k.index.WithSpill(spill(k.index.Whole()))
+	k.ended.WithSpill(spill(true))
+	s, err := k.Table.Snapshot(ctx)
+	return err == nil && s.Version == k.basis.Version && !k.index.Over() && !k.ended.Over(), err
+}
+
+// Tend does for an index that is only followed what an owner's upkeep does: it drops old tombstones, and reports whether it is time to
+// compare a sample with the table.
+func (k *Index) Tend(m *known.Table, now time.Time, scrubEvery time.Duration) (scrub bool) {
+	if keep := m.Config.SilverTombstoneRetention.Milliseconds(); m.Expiry() > k.expired+keep/16 {
+		k.expired = m.Expiry()
+		m.Index.Expire(k.expired)
+	}
+	if scrub = now.Sub(k.scrubbedAt) >= scrubEvery; scrub {
+		k.scrubbedAt = now
+	}
+	return scrub
+}
+
+// identity returns what the hashes of the rows of a version depend on.
+func identity(m *known.Table, snap *delta.Snapshot) string {
+	id := fmt.Sprintf("%s %q %t", snap.Metadata.ID, m.Keys, m.History())
+	if !m.Keyed() {
+		return fmt.Sprintf("%s %q %v %x", id, m.Inserted, m.State.Topics, fold.Sum([]byte(snap.Metadata.SchemaString)))
+	}
+	for _, key := range m.Keys {
+		if i := m.Columns.BySource(key); i >= 0 {
+			id += " " + m.Columns.Source[i].Type.String()
+		}
+	}
+	return id
+}
+
+// BasisOf returns the basis of an index that describes m.Snap, or nil if there is none.
+//
+// lazy reports whether there are merges that have written nothing. The next Merger repeats them, so what they did to the state is left
+// out: before is a basis that has the state without them, or nil.
+func BasisOf(m *known.Table, lazy bool, before *Basis) *Basis {
+	if !m.Loaded || m.Snap == nil || lazy && before == nil {
+		return nil
+	}
+	b := &Basis{Version: m.Snap.Version, Checksum: m.Snap.Checksum(), Identity: identity(m, m.Snap), snap: m.Snap, Twice: slices.Clone(m.Twice)}
+	if lazy {
+		b.State, b.Segments, b.lineages = before.State, before.Segments, before.lineages
+		return b
+	}
+	b.State, b.lineages = m.StateNumber, m.State.Lineages.Clone()
+	for _, g := range m.State.Segments {
+		b.Segments = append(b.Segments, g.Name)
+	}
+	return b
+}
+
+// Take takes the index away from m. It releases it instead if k is nil, or if it may be wrong, which a nil basis means.
+func (k *Index) Take(m *known.Table, b *Basis) {
+	if k != nil && b != nil && cmp.Or(m.Index.Err(), m.Ended.Err()) == nil {
+		k.Table, k.Born, k.index, k.ended, k.basis = m.Delta, m.Born, m.Index, m.Ended, *b
+	} else if m.Index != nil {
+		index.Release(m.Index, m.Ended)
+	}
+	m.Index, m.Ended = index.New(-1), index.NewPast(index.Spill{})
+}
