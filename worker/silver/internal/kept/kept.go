@@ -121,7 +121,8 @@ func BasisOf(m *known.Table, lazy bool, before *Basis) *Basis {
 	if !m.Loaded || m.Snap == nil || lazy && before == nil {
 		return nil
 	}
-	b := &Basis{Version: m.Snap.Version, Checksum: m.Snap.Checksum(), Identity: identity(m, m.Snap), snap: m.Snap, Twice: slices.Clone(m.Twice)}
+	b := &Basis{Version: m.Snap.Version, Checksum: m.Snap.Checksum(), Identity: identity(m, m.Snap), snap: m.Snap,
+		Twice: slices.Clone(m.Twice)}
 	if lazy {
 		b.State, b.Segments, b.lineages = before.State, before.Segments, before.lineages
 		return b
