@@ -48,7 +48,7 @@ type answer struct {
 	state   string // versions of the tables
 	clocked bool
 	ran     time.Time
-	took    time.Duration
+	took    time.Duration // without the wait for the logs of the tables
 }
 
 // hub has the watches. It is safe for concurrent use.
@@ -132,7 +132,7 @@ func (h *hub) current(w *watch) *answer {
 
 func (h *hub) run(ctx context.Context, w *watch) {
 	for {
-		old := h.current(w)
+		old, began := h.current(w), time.Now()
 		var now *answer
 		var took time.Duration
 		err := guard.Do(func() error { now, took = h.look(ctx, w.text, old); return nil })
@@ -156,7 +156,7 @@ func (h *hub) run(ctx context.Context, w *watch) {
 			h.mu.Unlock()
 		}
 		select {
-		case <-time.After(max(pollInterval, restFactor*took)):
+		case <-time.After(max(pollInterval-time.Since(began), restFactor*took)):
 		case <-ctx.Done():
 			return
 		}
@@ -203,8 +203,8 @@ func (h *hub) look(ctx context.Context, text string, old *answer) (now *answer, 
 	now, err := h.ask(ctx, text)
 	took = time.Since(began)
 	if err == nil {
-		now.ran, now.took = began, took
-		return now, took
+		now.ran = began
+		return now, now.took
 	}
 	fault := err.Error()
 	if errors.Is(err, delta.ErrNotTable) { // the text after the first colon is where it was searched
@@ -251,6 +251,7 @@ func (h *hub) ask(ctx context.Context, text string) (*answer, error) {
 		}
 	}
 	var b bounded
+	began := time.Now()
 	if _, err := format.Write(&b, format.JSON, q.Schema(), q.Run(ctx)); err != nil {
 		return nil, err
 	}
@@ -258,7 +259,7 @@ func (h *hub) ask(ctx context.Context, text string) (*answer, error) {
 	if err := json.Compact(&rows, b.data); err != nil {
 		return nil, err
 	}
-	a.rows = rows.Bytes()
+	a.rows, a.took = rows.Bytes(), time.Since(began)
 	return a, nil
 }
 

@@ -121,12 +121,12 @@ func Rewrite(ctx context.Context, s *delta.Snapshot, b Bin, o Options) (*Rewritt
 		return nil, err
 	}
 	w := &Rewritten{table: t, base: s, bin: b, ranks: Ranks{inputs: map[string]*input{}}}
-	for _, f := range b.Files {
-		gone, err := rows.DeletedRows(ctx, t, f)
-		if err != nil {
-			return nil, err
-		}
-		in := &input{add: f, start: w.rows, gone: gone}
+	gone, err := rows.DeletedRowsOf(ctx, t, b.Files)
+	if err != nil {
+		return nil, err
+	}
+	for i, f := range b.Files {
+		in := &input{add: f, start: w.rows, gone: gone[i]}
 		n, ok := f.NumRecords()
 		if !ok {
 			file, err := rows.OpenFile(ctx, t, f)

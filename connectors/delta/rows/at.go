@@ -61,7 +61,8 @@ func ReadAt(ctx context.Context, s *delta.Snapshot, a *delta.Add, at []int64, co
 // ReadLive is ReadAt for one row. It returns nil if the row is deleted.
 func ReadLive(ctx context.Context, s *delta.Snapshot, a *delta.Add, row int64, columns []string) (arrow.Record, error) {
 	var rec arrow.Record
-	gone, err := withDeleted(ctx, s.Table(), a, func() (err error) { rec, err = ReadAt(ctx, s, a, []int64{row}, columns); return err })
+	read := func() (err error) { rec, err = ReadAt(ctx, s, a, []int64{row}, columns); return err }
+	gone, err := withDeleted(s.Table(), vectorReaders(ctx, s.Table(), a)[0], read)
 	if err != nil || gone != nil && gone.Contains(uint64(row)) {
 		return nil, err
 	}

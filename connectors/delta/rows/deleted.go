@@ -25,8 +25,8 @@ func DeletedRows(ctx context.Context, t *delta.Table, a *delta.Add) (*roaring64.
 	return out[0], err
 }
 
-// vectorReaders is the number of files of deletion vectors that are read concurrently.
-const vectorReaders = 16
+// vectorFiles is the number of files of deletion vectors that are read concurrently.
+const vectorFiles = 16
 
 // DeletedRowsOf returns DeletedRows for each of the files. Vectors that are stored in one file are read together.
 func DeletedRowsOf(ctx context.Context, t *delta.Table, adds []*delta.Add) ([]*roaring64.Bitmap, error) {
@@ -39,7 +39,7 @@ func DeletedRowsOf(ctx context.Context, t *delta.Table, adds []*delta.Add) ([]*r
 	}
 	out := make([]*roaring64.Bitmap, len(adds))
 	g, ctx := guard.WithContext(ctx)
-	g.SetLimit(vectorReaders)
+	g.SetLimit(vectorFiles)
 	for key, members := range byFile {
 		g.Go(func() error { return readVectors(ctx, t, key, adds, members, out) })
 	}
@@ -100,18 +100,52 @@ func (f *frame) ReadRange(ctx context.Context, key string, offset, length int64)
 	return f.Bucket.ReadRange(ctx, key, offset, length)
 }
 
-// withDeleted calls read and returns DeletedRows, which it reads meanwhile if the store is remote.
-func withDeleted(ctx context.Context, t *delta.Table, a *delta.Add, read func() error) (gone *roaring64.Bitmap, err error) {
-	if a.DeletionVector == nil || !store.Remote(t.Bucket()) {
-		if err := read(); err != nil {
+// vectorReader returns the DeletedRows of a file.
+type vectorReader func() (*roaring64.Bitmap, error)
+
+// withDeleted calls read and returns the result of vector, which it calls meanwhile if the store is remote. vector may be nil.
+func withDeleted(t *delta.Table, vector vectorReader, read func() error) (gone *roaring64.Bitmap, err error) {
+	if vector == nil || !store.Remote(t.Bucket()) {
+		if err := read(); err != nil || vector == nil {
 			return nil, err
 		}
-		return DeletedRows(ctx, t, a)
+		return vector()
 	}
 	g := guard.New()
-	g.Go(func() (err error) { gone, err = DeletedRows(ctx, t, a); return err })
+	g.Go(func() (err error) { gone, err = vector(); return err })
 	err = cmp.Or(guard.Do(read), g.Wait())
 	return gone, err
+}
+
+// vectorReaders returns a vectorReader for each file that has a deletion vector, and nil for the others. The first call of any of them
+// reads the vectors of all.
+func vectorReaders(ctx context.Context, t *delta.Table, adds ...*delta.Add) []vectorReader {
+	var gone []*roaring64.Bitmap
+	var err error
+	first, done := make(chan struct{}, 1), make(chan struct{})
+	all := func() ([]*roaring64.Bitmap, error) {
+		select {
+		case first <- struct{}{}:
+			defer close(done)
+			gone, err = DeletedRowsOf(ctx, t, adds)
+		case <-done:
+		}
+		return gone, err
+	}
+	out := make([]vectorReader, len(adds))
+	for i, a := range adds {
+		if a.DeletionVector != nil {
+			out[i] = func() (*roaring64.Bitmap, error) {
+				if len(adds) > 1 {
+					if gone, err := all(); err == nil { // otherwise each file finds its own error
+						return gone[i], nil
+					}
+				}
+				return DeletedRows(ctx, t, a)
+			}
+		}
+	}
+	return out
 }
 
 // deletedRows reads the deletion vector of a file from a bucket.

@@ -98,7 +98,8 @@ func TestRoundTripsOfOneRow(t *testing.T) {
 
 func TestRoundTripsOfAScan(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		_, s, _ := remoteTable(t, slices.Repeat([]int64{10}, 20)...)
+		lake, s, _ := remoteTable(t, slices.Repeat([]int64{10}, 20)...)
+		lake.reads.Store(0)
 		for _, want := range []time.Duration{time.Second, 0} {
 			began, n := time.Now(), int64(0)
 			for b, err := range Scan(t.Context(), s, Options{Parallel: 1}) {
@@ -107,8 +108,8 @@ func TestRoundTripsOfAScan(t *testing.T) {
 				}
 				n += b.Record.NumRows()
 			}
-			if n != 20*9 || time.Since(began) != want {
-				t.Errorf("%d rows in %s, want 180 in %s", n, time.Since(began), want)
+			if n != 20*9 || time.Since(began) != want || lake.reads.Load() != 21 {
+				t.Errorf("%d rows in %s and %d requests, want 180 in %s and 21", n, time.Since(began), lake.reads.Load(), want)
 			}
 		}
 	})

@@ -186,9 +186,6 @@ type item struct {
 	err   error
 }
 
-// remoteAhead is the number of files of a remote store that are opened in advance.
-const remoteAhead = 32
-
 // run reads the files in order. It opens files in advance and decodes units concurrently; a unit is one or all row
 // groups of a file. Units are emitted in order, and the oldest one can always proceed.
 func (sc *scanner) run(ctx context.Context, files iter.Seq[*delta.Add], yield func(Batch, error) bool) {
@@ -214,12 +211,7 @@ func (sc *scanner) run(ctx context.Context, files iter.Seq[*delta.Add], yield fu
 	go func() { // opens files in advance
 		defer wg.Done()
 		defer close(opening)
-		skip := newSkipper(sc.opts.Where, sc.asked, sc.layout)
-		for a := range files {
-			parts, err := partitionValues(a, sc.layout, sc.opts.Zone)
-			if err == nil && !skip.keepFile(a, parts) {
-				continue
-			}
+		for f := range sc.wantedFiles(ctx, files) {
 			ready := make(chan *opened, 1)
 			select {
 			case opening <- ready:
@@ -229,12 +221,8 @@ func (sc *scanner) run(ctx context.Context, files iter.Seq[*delta.Add], yield fu
 			wg.Add(1)
 			go func() {
 				defer wg.Done()
-				if err != nil {
-					ready <- &opened{err: sc.place(err)}
-					return
-				}
 				var o *opened
-				if err := guard.Do(func() error { o = sc.open(ctx, a, parts); return nil }); err != nil {
+				if err := guard.Do(func() error { o = sc.open(ctx, f); return nil }); err != nil {
 					o = &opened{err: sc.place(err)}
 				}
 				ready <- o
@@ -306,18 +294,9 @@ func (sc *scanner) place(err error) error {
 
 // runSerial is run without goroutines.
 func (sc *scanner) runSerial(ctx context.Context, files iter.Seq[*delta.Add], yield func(Batch, error) bool) {
-	skip := newSkipper(sc.opts.Where, sc.asked, sc.layout)
-	for a := range files {
-		parts, err := partitionValues(a, sc.layout, sc.opts.Zone)
-		if err != nil {
-			yield(Batch{}, sc.place(err))
-			return
-		}
-		if !skip.keepFile(a, parts) {
-			continue
-		}
+	for f := range sc.wantedFiles(ctx, files) {
 		on := true
-		sc.decode(ctx, sc.open(ctx, a, parts), nil, func(i item) bool {
+		sc.decode(ctx, sc.open(ctx, f), nil, func(i item) bool {
 			on = yield(i.batch, i.err) && i.err == nil
 			i.batch.memory.Done()
 			return on
@@ -349,22 +328,6 @@ func (o *opened) units() [][]int {
 		out[i] = []int{g}
 	}
 	return out
-}
-
-// open reads the footer and the deletion vector of a file.
-func (sc *scanner) open(ctx context.Context, a *delta.Add, parts map[int]connectors.Value) *opened {
-	o := &opened{add: a, parts: parts}
-	open := func() (err error) { o.file, err = OpenFile(ctx, sc.table, a); return err }
-	if sc.opts.IncludeDeleted {
-		o.err = open()
-	} else {
-		o.deleted, o.err = withDeleted(ctx, sc.table, a, open)
-	}
-	if o.err != nil {
-		return o
-	}
-	o.groups = newSkipper(sc.opts.Where, sc.asked, sc.layout).keepGroups(o.file)
-	return o
 }
 
 // decode reads row groups of a file (nil: all wanted ones) and emits the remaining rows of each batch.

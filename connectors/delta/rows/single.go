@@ -44,7 +44,7 @@ func ReadSingle(ctx context.Context, s *delta.Snapshot, f Single, o Options) ite
 			yield(Batch{}, err)
 			return
 		}
-		op := r.open(ctx, f.File, parts)
+		op := r.open(ctx, wantedFile{add: f.File, parts: parts})
 		op.deleted = f.Drop
 		if f.Only != nil && op.err == nil {
 			not := roaring64.New()

@@ -1,0 +1,66 @@
+package rows
+
+import (
+	"context"
+	"iter"
+
+	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/connectors/store"
+)
+
+// remoteAhead is the number of files of a remote store that a scan opens in advance.
+const remoteAhead = 32
+
+// wantedFile is a file that a scan cannot skip.
+type wantedFile struct {
+	add    *delta.Add
+	parts  map[int]connectors.Value
+	vector vectorReader // nil: no rows are left out
+	err    error        // of its partition values
+}
+
+// wantedFiles returns the files that may have wanted rows. On a remote store, neighbours read their deletion vectors together.
+func (sc *scanner) wantedFiles(ctx context.Context, files iter.Seq[*delta.Add]) iter.Seq[wantedFile] {
+	return func(yield func(wantedFile) bool) {
+		var group []wantedFile
+		var adds []*delta.Add
+		flush := func() bool {
+			for i, vector := range vectorReaders(ctx, sc.table, adds...) {
+				if !sc.opts.IncludeDeleted {
+					group[i].vector = vector
+				}
+				if !yield(group[i]) {
+					return false
+				}
+			}
+			group, adds = group[:0], nil
+			return true
+		}
+		skip, remote := newSkipper(sc.opts.Where, sc.asked, sc.layout), store.Remote(sc.table.Bucket())
+		for a := range files {
+			parts, err := partitionValues(a, sc.layout, sc.opts.Zone)
+			if err == nil && !skip.keepFile(a, parts) {
+				continue
+			}
+			group, adds = append(group, wantedFile{add: a, parts: parts, err: err}), append(adds, a)
+			if (!remote || len(group) == remoteAhead) && !flush() {
+				return
+			}
+		}
+		flush()
+	}
+}
+
+// open reads the footer and the deletion vector of a file.
+func (sc *scanner) open(ctx context.Context, f wantedFile) *opened {
+	if f.err != nil {
+		return &opened{err: sc.place(f.err)}
+	}
+	o := &opened{add: f.add, parts: f.parts}
+	o.deleted, o.err = withDeleted(sc.table, f.vector, func() (err error) { o.file, err = OpenFile(ctx, sc.table, f.add); return err })
+	if o.err == nil {
+		o.groups = newSkipper(sc.opts.Where, sc.asked, sc.layout).keepGroups(o.file)
+	}
+	return o
+}
