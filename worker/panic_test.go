@@ -99,9 +99,16 @@ func TestPanicFailsOnlyItsTask(t *testing.T) {
 			broken := func(op, key string) bool {
 				return op == c.op && strings.Contains(key, c.key) && strings.HasPrefix(key, bronze) == (c.task.ID == bronzeTask.ID)
 			}
+			anew := c.name == "building the key index" // only a new process lacks the index
+			if anew {
+				w.end()
+			}
 			b.broken.Store(&broken)
-			if c.name == "building the key index" || c.name == "vacuum" {
+			if anew || c.name == "vacuum" {
 				begin(2)
+			}
+			if anew {
+				w.start()
 			}
 			w.produce(0, 10, 10)
 			until(t, "FAILED", func() bool {
