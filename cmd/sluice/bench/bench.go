@@ -14,6 +14,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"sluice.io/sluice/cmd/sluice/settings"
 )
 
 // childEnv marks a process that a bench has started.
@@ -53,7 +55,7 @@ type Options struct {
 	FreshSeconds int
 	// Tables is the number of tables for "many"; 0: 300.
 	Tables int
-	// MemoryLimit of the worker; 0: 500 MB.
+	// MemoryLimit of the worker; 0: the default of memory.limit.
 	MemoryLimit int64
 	// Dir is the folder for lakes, which are removed afterwards; empty: the system's folder for temporary files.
 	Dir string
@@ -65,6 +67,8 @@ type Options struct {
 	// Kafka is a broker for "events"; empty: one in memory. Postgres is a server to compare with, as libpq names it;
 	// empty: none.
 	Kafka, Postgres string
+	// Readers is the folder of delta-rs and Polars, with which "backlog" is compared if its format is json; empty: none.
+	Readers string
 	// Profile is the start of the names of CPU profiles; empty: none.
 	Profile string
 	Out     io.Writer
@@ -77,7 +81,6 @@ func (o *Options) fill() {
 	o.FreshSeconds = cmp.Or(o.FreshSeconds, 30)
 	o.Format = cmp.Or(o.Format, formatJSON)
 	o.Tables = cmp.Or(o.Tables, 300)
-	o.MemoryLimit = cmp.Or(o.MemoryLimit, 500<<20)
 	if len(o.Figures) == 0 {
 		o.Figures = []string{"bronze", "backlog", "fresh"}
 	}
@@ -93,6 +96,13 @@ type result struct {
 // Run measures and prints.
 func Run(ctx context.Context, o Options) error {
 	o.fill()
+	if o.MemoryLimit == 0 {
+		s, err := settings.Load(settings.Sources{})
+		if err != nil {
+			return err
+		}
+		o.MemoryLimit = s.MemoryLimit
+	}
 	fmt.Fprintln(o.Out, machine())
 	for _, f := range o.Figures {
 		measure := func() error { return figure(ctx, o, f, formatJSON) }
@@ -151,6 +161,17 @@ func figure(ctx context.Context, o Options, what, format string) error {
 	if err != nil {
 		return err
 	}
+	var theirs *deltaRS
+	if what == "backlog" && format == formatJSON && o.Readers != "" {
+		dir, err := os.MkdirTemp(o.Dir, "sluice-bench-")
+		if err != nil {
+			return err
+		}
+		defer os.RemoveAll(dir)
+		if theirs, err = newDeltaRS(o.Readers, dir, events, int32(partitions)); err != nil {
+			return err
+		}
+	}
 	var runs []result
 	for i := range o.Runs {
 		r, err := once(ctx, o, what, broker, job{
@@ -165,8 +186,21 @@ func figure(ctx context.Context, o Options, what, format string) error {
 		}
 		runs = append(runs, r)
 		print(o.Out, what, fmt.Sprintf("  run %d", i+1), r)
+		if theirs != nil { // in turns, so that both meet the same load of the machine
+			if r, err = theirs.run(ctx, r.Rows); err != nil {
+				return err
+			}
+			print(o.Out, what, "  delta-rs", r)
+		}
 	}
-	print(o.Out, what, "median "+what, median(runs))
+	ours := median(runs)
+	print(o.Out, what, "median "+what, ours)
+	if theirs != nil {
+		m := median(theirs.runs)
+		print(o.Out, what, "median delta-rs", m)
+		fmt.Fprintf(o.Out, "Sluice does %.1f times the events per CPU second of delta-rs with Polars, whose time does not include "+
+			"reading Kafka\n", m.CPU/ours.CPU)
+	}
 	return nil
 }
 
@@ -213,12 +247,20 @@ func once(ctx context.Context, o Options, what string, broker *process, j job, n
 	if err := w.end(); err != nil {
 		return result{}, err
 	}
-	if u, ok := w.cmd.ProcessState.SysUsage().(*syscall.Rusage); ok {
-		if r.peak = u.Maxrss; runtime.GOOS != "darwin" { // which counts bytes, and others KiB
-			r.peak <<= 10
-		}
-	}
+	r.peak = peakMemory(w.cmd.ProcessState)
 	return r, nil
+}
+
+// peakMemory returns the most bytes that were resident in a process that has ended.
+func peakMemory(p *os.ProcessState) int64 {
+	u, ok := p.SysUsage().(*syscall.Rusage)
+	if !ok {
+		return 0
+	}
+	if runtime.GOOS == "darwin" { // which counts bytes, and others KiB
+		return u.Maxrss
+	}
+	return u.Maxrss << 10
 }
 
 // median returns the median of the runs for each figure.

@@ -73,9 +73,15 @@ func TestEventsHaveTheDocumentedSizes(t *testing.T) {
 
 func TestRun(t *testing.T) {
 	var out bytes.Buffer
-	err := Run(t.Context(), Options{Runs: 1, BronzeEvents: 20_000, BacklogEvents: 20_000, FreshSeconds: 2, Dir: t.TempDir(), Out: &out})
-	if err != nil {
+	o := Options{Runs: 1, BronzeEvents: 20_000, BacklogEvents: 20_000, FreshSeconds: 2, Dir: t.TempDir(), Out: &out}
+	if o.Readers = os.Getenv("READERS_HOME"); o.Readers != "" {
+		o.BacklogEvents += deltaRSBatch // the second batch is a MERGE
+	}
+	if err := Run(t.Context(), o); err != nil {
 		t.Fatalf("%v\n%s", err, out.String())
+	}
+	if compared := strings.Contains(out.String(), "median delta-rs"); compared != (o.Readers != "") {
+		t.Errorf("READERS_HOME is %q:\n%s", o.Readers, out.String())
 	}
 	for _, want := range []string{"machine:", "median bronze", "median backlog", "median fresh", "p99", "per CPU second", "broker"} {
 		if !strings.Contains(out.String(), want) {

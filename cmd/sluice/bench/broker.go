@@ -47,7 +47,7 @@ func brokerMain(ctx context.Context, args []string, in io.Reader, out io.Writer)
 	if err := createTopics(ctx, cl, int32(partitions)); err != nil {
 		return err
 	}
-	gen := newOrders(200_000, int32(partitions), 1)
+	gen := backlogOrders(int32(partitions))
 	if err := fill(ctx, cl, args[0], events, int32(partitions), gen, newEncoder(args[3])); err != nil {
 		return err
 	}

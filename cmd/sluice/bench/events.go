@@ -38,6 +38,9 @@ func newOrders(keys int, partitions int32, seed uint64) *orders {
 	return &orders{rnd: rand.New(rand.NewPCG(seed, 1)), parts: partitions, alive: make([]bool, keys)}
 }
 
+// backlogOrders returns the generator of the events that are measured. They are the same each time.
+func backlogOrders(partitions int32) *orders { return newOrders(200_000, partitions, 1) }
+
 // next makes an event.
 func (o *orders) next() *kgo.Record {
 	o.n++

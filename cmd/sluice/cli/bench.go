@@ -2,6 +2,7 @@ package cli
 
 import (
 	"errors"
+	"os"
 
 	"github.com/spf13/cobra"
 
@@ -9,7 +10,7 @@ import (
 )
 
 func (a *app) benchCommand() *cobra.Command {
-	o := bench.Options{}
+	o := bench.Options{Readers: os.Getenv("READERS_HOME")}
 	var events int
 	var memory int64
 	c := &cobra.Command{
@@ -18,7 +19,8 @@ func (a *app) benchCommand() *cobra.Command {
 		Long: "Measure this binary on this machine. Broker and worker run in separate processes, so that their CPU and memory are measured\n" +
 			"separately. Every figure is the median of several runs, and is printed with the size of the machine.\n\n" +
 			"  bronze   small JSON events into bronze\n" +
-			"  backlog  Debezium events over 200 000 keys into bronze and silver\n" +
+			"  backlog  Debezium events over 200 000 keys into bronze and silver. If READERS_HOME is the folder of delta-rs and\n" +
+			"           Polars, they take turns with Sluice on the same events\n" +
 			"  fresh    5 000 events a second: from the append in Kafka to the commit in silver\n" +
 			"  many     a node with its defaults over hundreds of topics of one event a second each: freshness, cores, memory, requests " +
 			"to the store.\n" +
@@ -33,7 +35,7 @@ func (a *app) benchCommand() *cobra.Command {
 	f.IntVar(&events, "events", 0, "number of events for bronze (default 4 million), and for backlog and the rebuild in events (1 million)")
 	f.IntVar(&o.FreshSeconds, "seconds", 30, "duration of fresh, many and events, in seconds")
 	f.IntVar(&o.Tables, "tables", 300, "number of tables for many")
-	f.Int64Var(&memory, "memory", 500, "memory limit of the worker in MiB")
+	f.Int64Var(&memory, "memory", 500, "memory limit of the worker in MiB; 0 is the default of a node, 75 % of the machine's memory")
 	f.Int64Var(&o.Interval, "interval", 0, "commit.interval.ms (default the connector's)")
 	f.Int64Var(&o.MaxBytes, "max-bytes", 0, "commit.max.bytes (default the connector's)")
 	f.StringVar(&o.Format, "format", "json", "event format for backlog: json, json-schema (Connect's schemas in each), or avro (measured "+
