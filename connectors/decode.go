@@ -88,7 +88,5 @@ func Poison(class, format string, args ...any) error {
 
 // IsPoison reports whether err is the fault of the record itself, and returns the reason.
 func IsPoison(err error) (*DecodeError, bool) {
-	var d *DecodeError
-	ok := errors.As(err, &d)
-	return d, ok
+	return errors.AsType[*DecodeError](err)
 }

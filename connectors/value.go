@@ -197,7 +197,7 @@ func (r Row) Rescued() []Rescued {
 func (r *Row) SetRescued(x []Rescued) {
 	r.rescued = nil
 	if len(x) > 0 {
-		r.rescued = &x
+		r.rescued = new(x) // &x would allocate in every call
 	}
 }
 

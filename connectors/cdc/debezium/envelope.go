@@ -2,6 +2,7 @@ package debezium
 
 import (
 	"math"
+	"math/bits"
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/cdc/internal/js"
@@ -56,7 +57,13 @@ type envelope struct {
 	after connectors.Row
 }
 
-func (e *envelope) reset() { *e = envelope{} }
+// reset clears only the members that were set: while the garbage collector runs, each pointer that is cleared is work for it.
+func (e *envelope) reset() {
+	for set := e.set; set != 0; set &= set - 1 {
+		e.text[bits.TrailingZeros32(set)] = ""
+	}
+	e.set, e.members, e.others, e.after = 0, 0, 0, connectors.Row{}
+}
 
 // only reports whether the event has no members other than these.
 func (e *envelope) only(members ...int) bool {
@@ -78,6 +85,7 @@ func (d *Decoder) envelope(s string, i int, sch *compiled) int {
 		if at < 0 || at >= len(s) {
 			return d.r.Malformed(s, i)
 		}
+		e.set |= 1 << id
 		if id == envSource && s[at] == '{' {
 			if i = d.readSource(s, at); i < 0 {
 				return -1
@@ -103,7 +111,6 @@ func (d *Decoder) envelope(s string, i int, sch *compiled) int {
 			}
 		}
 		e.members++
-		e.set |= 1 << id
 		if id == envOther {
 			e.others++
 		}
@@ -182,13 +189,9 @@ func integer(text string) (int64, bool) {
 	if text == "" || len(text) > 19 {
 		return 0, false
 	}
-	var n uint64
-	for i := 0; i < len(text); i++ {
-		c := text[i] - '0'
-		if c > 9 {
-			return 0, false
-		}
-		n = n*10 + uint64(c)
+	n, end := js.Digits(text, 0)
+	if end < len(text) {
+		return 0, false
 	}
 	if neg {
 		return -int64(n), n <= 1<<63

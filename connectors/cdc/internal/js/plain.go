@@ -270,15 +270,7 @@ func (r *Reader) plainNumber(s string, i int, v *connectors.Value, col int) int 
 		j++
 	}
 	start := j
-	var n uint64
-	for j < len(s) {
-		c := s[j] - '0'
-		if c > 9 {
-			break
-		}
-		n = n*10 + uint64(c)
-		j++
-	}
+	n, j := Digits(s, start)
 	digits := j - start
 	if digits > 0 && digits <= 19 && (digits == 1 || s[start] != '0') && (j == len(s) || s[j] != '.' && s[j]|0x20 != 'e') {
 		switch {

@@ -116,9 +116,7 @@ func Number(s string, i int) (end int, fraction bool) {
 		i++
 	}
 	start := i
-	for i < len(s) && s[i]-'0' <= 9 {
-		i++
-	}
+	i = skipDigits(s, i)
 	if i == start || (s[start] == '0' && i > start+1) {
 		return -1, false
 	}

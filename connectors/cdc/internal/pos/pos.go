@@ -6,6 +6,8 @@ import (
 	"encoding/binary"
 	"math/big"
 	"strconv"
+
+	"sluice.io/sluice/connectors/cdc/internal/js"
 )
 
 // Sub orders of events at the same position. A delete comes before the create that takes its place.
@@ -52,6 +54,9 @@ func Unsigned(text string) (uint64, bool) {
 		n, err := strconv.ParseInt(text, 10, 64)
 		return uint64(n), err == nil
 	}
+	if n, end := js.Digits(text, 0); end == len(text) && end > 0 && end <= 19 {
+		return n, true
+	}
 	n, err := strconv.ParseUint(text, 10, 64)
 	return n, err == nil
 }
@@ -72,12 +77,17 @@ func Pair(text string) (first, second uint64, ok1, ok2, valid bool) {
 	for n := 0; ; n++ {
 		skip()
 		start := i
+		v, end := js.Digits(text, i)
+		i = end
 		for i < len(text) && (text[i]-'0' <= 9 || text[i] == '-') {
 			i++
 		}
 		switch {
 		case i > start:
-			v, ok := Unsigned(text[start:i])
+			ok := i == end && end-start <= 19
+			if !ok {
+				v, ok = Unsigned(text[start:i])
+			}
 			if !ok || n > 1 {
 				return 0, 0, false, false, false
 			}

@@ -172,18 +172,12 @@ func number(r *js.Reader, s string, i int) (n int64, end int, ok bool) {
 		return 0, end, false
 	}
 	if end-i < 19 {
-		neg := s[i] == '-'
-		j := i
-		if neg {
-			j++
+		if s[i] == '-' {
+			digits, _ := js.Digits(s, i+1)
+			return -int64(digits), end, true
 		}
-		for ; j < end; j++ {
-			n = n*10 + int64(s[j]-'0')
-		}
-		if neg {
-			n = -n
-		}
-		return n, end, true
+		digits, _ := js.Digits(s, i)
+		return int64(digits), end, true
 	}
 	n, err := strconv.ParseInt(s[i:end], 10, 64)
 	return n, end, err == nil
