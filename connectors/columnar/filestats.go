@@ -80,8 +80,11 @@ func newStatsTree(s schema.Schema, m Mapping, limit int, names []string, always 
 			for _, n := range names {
 				want = want || strings.EqualFold(strings.ReplaceAll(n, "`", ""), p)
 			}
-			t := &statsTree{name: PhysicalName(f, m), typ: f.Type, column: -1}
-			at := append(physical[:len(physical):len(physical)], t.name)
+			t := statsTree{name: PhysicalName(f, m), typ: f.Type, column: -1}
+			var at []string
+			if len(always) > 0 {
+				at = append(slices.Clip(physical), t.name)
+			}
 			switch f.Type.Kind {
 			case schema.Struct:
 				t.kids = walk(f.Type.Fields, p+".", at, want)
@@ -103,7 +106,7 @@ func newStatsTree(s schema.Schema, m Mapping, limit int, names []string, always 
 					continue
 				}
 			}
-			out[i] = t
+			out[i] = new(t)
 		}
 		return out
 	}
@@ -113,7 +116,7 @@ func newStatsTree(s schema.Schema, m Mapping, limit int, names []string, always 
 // collect returns the statistics of a writer whose row groups have been flushed.
 func (t *statsTree) collect(w *parquet.FileWriter) []ColumnStats {
 	var out []ColumnStats
-	for _, k := range t.kids {
+	for i, k := range t.kids {
 		if k == nil {
 			continue
 		}
@@ -130,7 +133,7 @@ func (t *statsTree) collect(w *parquet.FileWriter) []ColumnStats {
 				c.Min, c.Max = bounds(st, k.typ)
 			}
 		}
-		out = append(out, c)
+		out = append(slices.Grow(out, len(t.kids)-i), c)
 	}
 	return out
 }

@@ -26,6 +26,7 @@ type shredder struct {
 	leaf     int
 	stats    *statsTree
 	parallel int
+	same     map[int]string // see Writer.WriteWith
 }
 
 // minParallel is the number of rows from which goroutines are worthwhile.
@@ -41,13 +42,38 @@ func (s *shredder) record(rec arrow.Record, fields []schema.Field, root *parquet
 		if fields[i].Type.Kind == schema.Void {
 			continue
 		}
-		top := spots{n: int(rec.NumRows())}
-		if err := s.node(root.Children[at], fields[i].Type, rec.Column(i), top, s.stats.child(i)); err != nil {
-			return fmt.Errorf("column %q: %w", fields[i].Name, err)
+		if err := s.column(root.Children[at], rec, fields, i); err != nil {
+			return err
 		}
 		at++
 	}
 	return nil
+}
+
+// column writes column i of a record.
+func (s *shredder) column(n *parquet.Node, rec arrow.Record, fields []schema.Field, i int) (err error) {
+	t, rows, st := fields[i].Type, int(rec.NumRows()), s.stats.child(i)
+	switch text, same := s.same[i]; {
+	case !same:
+		err = s.node(n, t, rec.Column(i), spots{n: rows}, st)
+	case t.Kind != schema.String:
+		err = fmt.Errorf("%w: a text as %s", ErrType, t)
+	default:
+		err = s.nextLeaf(st).Repeat(&parquet.Vector{N: 1, Values: 1, Offs: []int32{0, int32(len(text))}, Data: []byte(text)}, rows)
+	}
+	if err != nil {
+		return fmt.Errorf("column %q: %w", fields[i].Name, err)
+	}
+	return nil
+}
+
+// nextLeaf returns the writer of the next leaf, whose statistics are st.
+func (s *shredder) nextLeaf(st *statsTree) *parquet.ColumnWriter {
+	if st != nil {
+		st.column = s.leaf
+	}
+	s.leaf++
+	return s.w.Column(s.leaf - 1)
 }
 
 // columns is like record, with several columns at a time.
@@ -59,14 +85,9 @@ func (s *shredder) columns(rec arrow.Record, fields []schema.Field, root *parque
 		if fields[i].Type.Kind == schema.Void {
 			continue
 		}
-		n, part := root.Children[at], &shredder{w: s.w, leaf: leaf}
+		n, part := root.Children[at], &shredder{w: s.w, leaf: leaf, stats: s.stats, same: s.same}
 		at, leaf = at+1, leaf+countLeaves(n)
-		g.Go(func() error {
-			if err := part.node(n, fields[i].Type, rec.Column(i), spots{n: int(rec.NumRows())}, s.stats.child(i)); err != nil {
-				return fmt.Errorf("column %q: %w", fields[i].Name, err)
-			}
-			return nil
-		})
+		g.Go(func() error { return part.column(n, rec, fields, i) })
 	}
 	return g.Wait()
 }
@@ -138,12 +159,7 @@ func (s *shredder) node(n *parquet.Node, t schema.Type, a arrow.Array, in spots,
 	if err != nil {
 		return err
 	}
-	col := s.leaf
-	s.leaf++
-	if st != nil {
-		st.column = col
-	}
-	return s.w.Column(col).Write(v)
+	return s.nextLeaf(st).Write(v)
 }
 
 // checkRequired returns an error for a null in a column that is not nullable. A null below a null does not count.

@@ -105,10 +105,15 @@ func NewWriter(w io.Writer, s schema.Schema, opts WriterOptions) (*Writer, error
 
 // Write appends the rows of a record, which has the columns of the schema in the same order. After an error all further
 // calls return it.
-func (w *Writer) Write(rec arrow.Record) error {
+func (w *Writer) Write(rec arrow.Record) error { return w.WriteWith(rec, nil) }
+
+// WriteWith is like Write, but in the string columns whose indexes are in same, all rows have the given text. That is much faster than
+// an array that repeats it. The record should have nulls in these columns.
+func (w *Writer) WriteWith(rec arrow.Record, same map[int]string) error {
 	if w.err != nil {
 		return w.err
 	}
+	w.shred.same = same
 	if int(rec.NumCols()) != len(w.schema.Fields) {
 		return fmt.Errorf("%w: record of %d columns, the file has %d", ErrType, rec.NumCols(), len(w.schema.Fields))
 	}
@@ -125,6 +130,9 @@ func (w *Writer) Write(rec arrow.Record) error {
 		w.rows += n
 		w.total += n
 		w.texts += textBytes(part)
+		for _, text := range same {
+			w.texts += n * int64(len(text))
+		}
 		if w.rows >= w.opts.RowGroupRows || w.w.Buffered() >= w.opts.RowGroupBytes || w.swells() {
 			if w.err = w.flush(); w.err != nil {
 				return w.err

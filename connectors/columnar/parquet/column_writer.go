@@ -32,12 +32,10 @@ type ColumnWriter struct {
 	usedPlain   bool
 	usedPacked  bool
 	prefixed    bool // strings of the row group without dictionary are DELTA_BYTE_ARRAY
-	strings     splitStrings
 	entries     int64
 	uncomp      int64
-	scratch     []byte
-	packed      []byte
-	chunk       Stats // statistics of the row group
+	work        *workspace // nil unless a page is being encoded
+	chunk       Stats      // statistics of the row group
 	dictPresent int64
 }
 
@@ -55,14 +53,12 @@ func newColumnWriter(leaf *Node, opts *WriterOptions, old *ColumnWriter) *Column
 
 // empty forgets all but the memory that is worth keeping.
 func (c *ColumnWriter) empty() {
-	kept := func(b []byte) []byte {
-		if cap(b) > maxKept {
-			return nil
-		}
-		return b[:0]
+	if cap(c.plain) > maxKept {
+		c.plain = nil
 	}
-	*c = ColumnWriter{plain: kept(c.plain), scratch: kept(c.scratch), packed: kept(c.packed), head: c.head[:0], pages: c.pages.kept(maxKept),
-		idx: c.idx[:0], strings: c.strings, levels: Vector{Reps: c.levels.Reps[:0]}, spare: c.spare}
+	c.pages.reset()
+	*c = ColumnWriter{plain: c.plain[:0], head: c.head[:0], pages: c.pages, idx: c.idx[:0], levels: Vector{Reps: c.levels.Reps[:0]},
+		spare: c.spare}
 }
 
 func orderOf(n *Node) Order {
@@ -112,6 +108,30 @@ func (c *ColumnWriter) Write(v *Vector) error {
 				return err
 			}
 		}
+	}
+	return nil
+}
+
+// Repeat appends n rows that are equal to one, which has a single row with a value, in a column that does not repeat.
+func (c *ColumnWriter) Repeat(one *Vector, n int) error {
+	for n > 0 {
+		if err := c.Write(one); err != nil {
+			return err
+		}
+		if n--; len(c.idx) == 0 { // there is no dictionary, or the page has ended
+			continue
+		}
+		k := max(min(n, c.opts.PageRows-c.rows-1, (c.opts.PageBytes-c.size())/4-1), 0) // the next Write may end the page
+		entry := c.idx[len(c.idx)-1]
+		for range k {
+			c.idx = append(c.idx, entry)
+		}
+		c.addLevels(one, 0, k)
+		c.rows += k
+		c.entries += int64(k)
+		c.chunk.Values += int64(k)
+		c.dictPresent += int64(k)
+		n -= k
 	}
 	return nil
 }
@@ -325,9 +345,7 @@ func (c *ColumnWriter) addPlain(v *Vector, at, n int) error {
 		}
 		c.plain = p
 		if c.order == BytesOrder {
-			for k := at; k < at+n; k++ {
-				s.addBytes(v.Data[v.Offs[k]:v.Offs[k+1]])
-			}
+			s.addStrings(v.Data, v.Offs[at:at+n+1])
 		}
 	case FixedLenByteArray:
 		l := int(c.leaf.TypeLength)
@@ -359,6 +377,7 @@ func (c *ColumnWriter) finish() (dict, pages [][]byte, cc ColumnChunk, encodings
 		c.noDict = false
 	}
 	if c.usedDict {
+		c.borrow()
 		head, body, err := c.encodePage(c.dict.plain, pageDictionary, int(c.dict.n), PlainDictionary)
 		if err != nil {
 			return nil, nil, cc, nil, err
@@ -382,11 +401,12 @@ func (c *ColumnWriter) finish() (dict, pages [][]byte, cc ColumnChunk, encodings
 	cc = ColumnChunk{Codec: c.codec, NumValues: c.entries, Uncompressed: c.uncomp,
 		Compressed: sizeOf(dict) + c.pages.size, NullCount: c.chunk.Nulls}
 	cc.Min, cc.Max = c.chunk.encoded(c.leaf.Type)
-	return dict, c.pages.used, cc, encodings, nil
+	return dict, c.pages.blocks(), cc, encodings, nil
 }
 
 // reset prepares the writer for the next row group.
 func (c *ColumnWriter) reset() {
+	c.giveBack()
 	c.pages.reset()
 	if c.dict != nil {
 		c.dict, c.spare = nil, c.dict

@@ -41,11 +41,7 @@ func (b *Buffers) Size() int64 {
 		if k == nil {
 			continue
 		}
-		n += cap(k.plain) + cap(k.scratch) + cap(k.packed) + cap(k.strings.rest) + 4*(cap(k.idx)+cap(k.strings.shared)+cap(k.strings.own)) +
-			cap(k.levels.Reps)
-		for _, b := range k.pages.free {
-			n += cap(b)
-		}
+		n += cap(k.plain) + 4*cap(k.idx) + cap(k.levels.Reps) + cap(k.pages.first)
 		if d := k.spare; d != nil {
 			n += cap(d.plain) + 4*(cap(d.ends)+cap(d.slots)+cap(d.hashes))
 		}

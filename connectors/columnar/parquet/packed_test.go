@@ -23,7 +23,7 @@ func packedSeeds() (seeds [][]byte) {
 		}
 		seeds = append(seeds, b)
 	}
-	c := &ColumnWriter{opts: &WriterOptions{}, plain: plainStrings(sharingStrings(300)), prefixed: true, hasCodec: true}
+	c := &ColumnWriter{work: &workspace{}, opts: &WriterOptions{}, plain: plainStrings(sharingStrings(300)), prefixed: true, hasCodec: true}
 	b, _ := c.appendPrefixed(nil)
 	return append(seeds, b)
 }

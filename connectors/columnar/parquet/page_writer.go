@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"math"
+	"sync"
 )
 
 // flushPage encodes the current page.
@@ -12,7 +13,9 @@ func (c *ColumnWriter) flushPage() error {
 	if c.levels.N == 0 {
 		return nil
 	}
-	b := c.scratch[:0]
+	c.borrow()
+	defer c.giveBack()
+	b := c.work.page[:0]
 	if c.leaf.MaxRep > 0 {
 		b = appendLevels(b, c.levels.Reps, c.levels.N, c.leaf.MaxRep)
 	}
@@ -29,7 +32,7 @@ func (c *ColumnWriter) flushPage() error {
 	} else {
 		b, enc = c.appendValues(b)
 	}
-	c.scratch = b
+	c.work.page = b
 	head, body, err := c.encodePage(b, pageData, c.levels.N, enc)
 	c.pages.add(head, body)
 	c.written = append(c.written, [2]int{c.rows, len(head) + len(body)})
@@ -123,11 +126,11 @@ func (c *ColumnWriter) compress(body []byte, enc Encoding) ([]byte, error) {
 	if c.codec == Uncompressed {
 		return body, nil
 	}
-	out, err := compress(c.codec, c.packed[:0], body)
+	out, err := compress(c.codec, c.work.packed[:0], body)
 	if err != nil {
 		return nil, err
 	}
-	c.packed = out
+	c.work.packed = out
 	if trial && len(body) >= minTrial && len(out) > len(body)-len(body)/8 {
 		c.codec = Uncompressed
 		return body, nil
@@ -138,53 +141,70 @@ func (c *ColumnWriter) compress(body []byte, enc Encoding) ([]byte, error) {
 // minTrial is the size from which a page shows whether compression is worthwhile.
 const minTrial = 4 << 10
 
-// pageList stores pages in blocks, so that growing does not copy them.
-type pageList struct {
-	used, free [][]byte
-	size       int64 // bytes in used
+// workspace is the memory in which a page is encoded. All columns of all files share a few, which therefore stay in the processor's
+// cache.
+type workspace struct {
+	page, packed []byte
+	strings      splitStrings
 }
 
-// pageBlock is the size of a block, except for larger pages and for the first blocks of a short column.
-const pageBlock = 256 << 10
+var workspaces = sync.Pool{New: func() any { return new(workspace) }}
+
+// borrow sets c.work until giveBack is called.
+func (c *ColumnWriter) borrow() { c.work = workspaces.Get().(*workspace) }
+
+func (c *ColumnWriter) giveBack() {
+	if c.work != nil {
+		workspaces.Put(c.work)
+		c.work = nil
+	}
+}
+
+// pageList stores the bytes of pages in blocks, so that growing does not copy them. The first block is its own, and grows up to
+// firstBlock. The others are borrowed.
+type pageList struct {
+	first []byte
+	more  []*[pageBlock]byte
+	size  int64
+}
+
+const firstBlock, pageBlock = 32 << 10, 128 << 10
+
+var pageBlocks = sync.Pool{New: func() any { return new([pageBlock]byte) }}
 
 // add appends the parts of a page.
 func (l *pageList) add(parts ...[]byte) {
-	n := sizeOf(parts)
-	last := len(l.used) - 1
-	if last < 0 || int64(cap(l.used[last])-len(l.used[last])) < n {
-		var b []byte
-		if k := len(l.free) - 1; k >= 0 && int64(cap(l.free[k])) >= n {
-			b, l.free = l.free[k], l.free[:k]
-		} else {
-			b = Raw[byte](int(max(n, min(l.size, pageBlock))))
-		}
-		l.used, last = append(l.used, b), last+1
-	}
 	for _, p := range parts {
-		l.used[last] = append(l.used[last], p...)
-	}
-	l.size += n
-}
-
-// reset empties the list and keeps its memory.
-func (l *pageList) reset() {
-	for i, b := range l.used {
-		l.free = append(l.free, b[:0])
-		l.used[i] = nil
-	}
-	l.used, l.size = l.used[:0], 0
-}
-
-// kept returns an empty list with at most limit bytes of the memory.
-func (l *pageList) kept(limit int) pageList {
-	l.reset()
-	n := 0
-	for i, b := range l.free {
-		if n += cap(b); n > limit {
-			return pageList{free: l.free[:i]}
+		n := min(len(p), firstBlock-len(l.first))
+		l.first = append(l.first, p[:n]...)
+		l.size += int64(n)
+		for p = p[n:]; len(p) > 0; p = p[n:] {
+			at := (l.size - firstBlock) % pageBlock
+			if at == 0 {
+				l.more = append(l.more, pageBlocks.Get().(*[pageBlock]byte))
+			}
+			n = copy(l.more[len(l.more)-1][at:], p)
+			l.size += int64(n)
 		}
 	}
-	return pageList{free: l.free}
+}
+
+// blocks returns the bytes, which are valid until reset.
+func (l *pageList) blocks() [][]byte {
+	out, left := [][]byte{l.first}, l.size-firstBlock
+	for _, b := range l.more {
+		out = append(out, b[:min(left, pageBlock)])
+		left -= pageBlock
+	}
+	return out
+}
+
+// reset empties the list.
+func (l *pageList) reset() {
+	for _, b := range l.more {
+		pageBlocks.Put(b)
+	}
+	*l = pageList{first: l.first[:0]}
 }
 
 func sizeOf(parts [][]byte) int64 {

@@ -156,7 +156,7 @@ func (c *ColumnWriter) appendPrefixed(b []byte) (out []byte, ok bool) {
 	if c.hasCodec && !c.prefixed || len(c.plain) == 0 {
 		return b, false
 	}
-	s := &c.strings
+	s := &c.work.strings
 	if !s.split(c.plain, !c.prefixed) {
 		return b, false
 	}
@@ -166,11 +166,11 @@ func (c *ColumnWriter) appendPrefixed(b []byte) (out []byte, ok bool) {
 	if c.prefixed {
 		return out, true
 	}
-	compressed, err := compress(c.opts.Codec, c.packed[:0], c.plain)
+	compressed, err := compress(c.opts.Codec, c.work.packed[:0], c.plain)
 	if err != nil { // encodePage fails in the same way
 		return b, false
 	}
-	if c.packed = compressed; len(out)-len(b) > len(compressed) {
+	if c.work.packed = compressed; len(out)-len(b) > len(compressed) {
 		return b, false
 	}
 	c.prefixed, c.codec, c.hasCodec = true, Uncompressed, true

@@ -21,7 +21,7 @@ func plainStrings(list [][]byte) (page []byte) {
 
 // prefixedPage returns a page of strings in DELTA_BYTE_ARRAY encoding.
 func prefixedPage(t testing.TB, list [][]byte) []byte {
-	c := &ColumnWriter{opts: &WriterOptions{}, plain: slices.Clip(plainStrings(list)), prefixed: true, hasCodec: true}
+	c := &ColumnWriter{work: &workspace{}, opts: &WriterOptions{}, plain: slices.Clip(plainStrings(list)), prefixed: true, hasCodec: true}
 	page, ok := c.appendPrefixed(nil)
 	if !ok {
 		t.Fatal("not written")
@@ -149,7 +149,7 @@ func BenchmarkPrefixed(b *testing.B) {
 	for i := range names {
 		names[i] = []byte("customer " + strconv.Itoa(i*7919%1000003))
 	}
-	c := &ColumnWriter{opts: &WriterOptions{}, plain: plainStrings(names), prefixed: true, hasCodec: true}
+	c := &ColumnWriter{work: &workspace{}, opts: &WriterOptions{}, plain: plainStrings(names), prefixed: true, hasCodec: true}
 	page, _ := c.appendPrefixed(nil)
 	b.Run("read", func(b *testing.B) {
 		pool := &Pool{}
@@ -188,7 +188,7 @@ func TestPrefixedPagesAreWhole(t *testing.T) {
 	for _, n := range []int{1, 200, packedTrial - 1, packedTrial, packedTrial + 1, 3000, 6000} {
 		for _, from := range []int{0, 100, 2000, n} { // from this index on strings share prefixes
 			var want [][]byte
-			c := &ColumnWriter{leaf: &Node{Type: ByteArray, Logical: LogicalString}, opts: &WriterOptions{Codec: Snappy}}
+			c := &ColumnWriter{work: &workspace{}, leaf: &Node{Type: ByteArray, Logical: LogicalString}, opts: &WriterOptions{Codec: Snappy}}
 			for i := range n {
 				s := text(10 + r.IntN(12))
 				if i >= from {

@@ -90,6 +90,21 @@ func (s *Stats) addBytes(b []byte) {
 	}
 }
 
+// addStrings adds one or more values of BytesOrder. They often rise, so only the least and the greatest are copied.
+func (s *Stats) addStrings(data []byte, offs []int32) {
+	lo := data[offs[0]:offs[1]]
+	hi := lo
+	for k := 2; k < len(offs); k++ {
+		if b := data[offs[k-1]:offs[k]]; bytes.Compare(b, hi) > 0 {
+			hi = b
+		} else if bytes.Compare(b, lo) < 0 {
+			lo = b
+		}
+	}
+	s.addBytes(lo)
+	s.addBytes(hi)
+}
+
 func (s *Stats) less(a, b []byte) bool {
 	if s.Order == DecimalOrder && len(a) > 0 && len(b) > 0 && (a[0]^b[0])&0x80 != 0 {
 		return a[0]&0x80 != 0
