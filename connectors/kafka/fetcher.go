@@ -26,6 +26,9 @@ const (
 // was at least half full, the next request follows at once.
 const pace = 15 * time.Millisecond
 
+// partitionPace is the pause for each of many quiet partitions, since a request costs both sides something for each that it names.
+const partitionPace = 150 * time.Microsecond
+
 // lane identifies a fetcher: the broker, and which of several fetchers for that broker it is. A request can have a
 // partition only once. So if two connectors read the same partition at different offsets, their Readers use different
 // lanes. An anonymous lane does not send its rack, so that the leader itself serves the records.
@@ -168,7 +171,7 @@ func (f *fetcher) round(ctx context.Context, l *link) (more bool, err error) {
 	if err != nil {
 		return true, err
 	}
-	topics := map[string][]kmsg.FetchRequestTopicPartition{}
+	topics := make(map[string][]kmsg.FetchRequestTopicPartition, len(readers))
 	asked, skipped, want := 0, 0, int64(0)
 	for _, r := range readers { // in random order, so that each partition is first at times
 		p := kmsg.NewFetchRequestTopicPartition()
@@ -192,6 +195,7 @@ func (f *fetcher) round(ctx context.Context, l *link) (more bool, err error) {
 		f.wait(ctx, wait)
 		return true, nil
 	}
+	req.Topics = make([]kmsg.FetchRequestTopic, 0, len(topics))
 	for name, partitions := range topics {
 		t := kmsg.NewFetchRequestTopic()
 		t.Topic, t.Partitions = name, partitions
@@ -213,10 +217,22 @@ func (f *fetcher) round(ctx context.Context, l *link) (more bool, err error) {
 	if err != nil {
 		return true, err
 	}
-	if kept < int64(f.c.s.fetchMaxBytes)/2 && kept < want/2 {
-		f.pause(ctx)
+	if d := f.c.s.pause(asked, want, reserved, kept); d > 0 {
+		sleep(ctx, d)
 	}
 	return true, nil
+}
+
+// pause returns the time between an answer of kept bytes and the next request. The request has named asked partitions, which had room
+// for want bytes, and it was limited to reserved bytes.
+func (s *settings) pause(asked int, want, reserved, kept int64) time.Duration {
+	switch {
+	case kept >= int64(s.fetchMaxBytes)/2 || kept >= want/2:
+		return 0
+	case kept >= min(reserved, int64(s.partitionMaxBytes))/4: // a partition may have a backlog
+		return pace
+	}
+	return min(max(time.Duration(asked)*partitionPace, pace), 3*pace)
 }
 
 // request returns a Fetch request without partitions, in the newest version that the broker supports.
@@ -314,5 +330,3 @@ func (f *fetcher) wait(ctx context.Context, d time.Duration) {
 	case <-ctx.Done():
 	}
 }
-
-func (f *fetcher) pause(ctx context.Context) { sleep(ctx, pace) }

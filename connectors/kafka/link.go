@@ -8,7 +8,9 @@ import (
 	"io"
 	"net"
 	"reflect"
+	"strings"
 	"time"
+	"unsafe"
 
 	"github.com/IBM/sarama"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -145,7 +147,7 @@ func (l *link) ask(req kmsg.Request, wait time.Duration) (kmsg.Response, error) 
 	if n < 4 || n > mostAnswer {
 		return nil, fmt.Errorf("the response claims to have %d bytes", n)
 	}
-	b := make([]byte, n)
+	b := uncleared(int(n))
 	if _, err := io.ReadFull(l.conn, b); err != nil {
 		return nil, brokenError{err}
 	}
@@ -164,6 +166,14 @@ func (l *link) ask(req kmsg.Request, wait time.Duration) (kmsg.Response, error) 
 		return nil, fmt.Errorf("the response cannot be read: %w", err)
 	}
 	return resp, nil
+}
+
+// uncleared returns n bytes of any content, where n is at least 1. Clearing a response would take half as long as receiving it.
+func uncleared(n int) []byte {
+	var b strings.Builder // the only allocation in Go that does not clear memory
+	b.Grow(n)
+	b.WriteByte(0)
+	return unsafe.Slice(unsafe.StringData(b.String()), n)
 }
 
 // skipTags skips the tagged fields in the header of an answer.
