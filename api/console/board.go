@@ -251,10 +251,12 @@ func part(out *bytes.Buffer, id string, text []byte) {
 	out.Write(text)
 }
 
+var keyEscaper = strings.NewReplacer("%", "%25", "/", "%2F")
+
 // Key returns a key for names, which may contain any character.
 func Key(names ...string) string {
 	for i, n := range names {
-		names[i] = strings.NewReplacer("%", "%25", "/", "%2F").Replace(n)
+		names[i] = keyEscaper.Replace(n)
 	}
 	return strings.Join(names, "/")
 }

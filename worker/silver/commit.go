@@ -203,6 +203,11 @@ func (w *merge) apply(snap *delta.Snapshot, d *draft.Draft) {
 	for _, p := range d.Parts {
 		o := x.AddFile(index.File{Path: p.Add.Path, Rows: p.Rows, Size: p.Add.Size})
 		for row := range p.Rows {
+			if row%decide.FetchAhead == 0 {
+				for k := row; k < min(row+decide.FetchAhead, p.Rows); k++ {
+					m.Touched += x.Touch(w.Winners[d.At(from+int(k))].Hash)
+				}
+			}
 			n := &w.Winners[d.At(from+int(row))]
 			if n.Life != nil && n.Life.Ended {
 				m.Ended.Add(n.Hash, index.SpotAt(n.Stamp, o, row))

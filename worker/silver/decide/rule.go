@@ -39,8 +39,8 @@ func (w *Work) decideGroups(ctx context.Context) error {
 		if gi&4095 == 0 && ctx.Err() != nil {
 			return ctx.Err()
 		}
-		if gi%fetchAhead == 0 {
-			for k := gi; k < min(gi+fetchAhead, len(w.Groups)); k++ {
+		if gi%FetchAhead == 0 {
+			for k := gi; k < min(gi+FetchAhead, len(w.Groups)); k++ {
 				w.Table.Touched += w.Table.Index.Touch(w.Groups[k].h)
 			}
 		}
@@ -208,7 +208,8 @@ func (w *Work) delete(d Deletion) {
 // removeRow marks a stored row for removal.
 func (w *Work) removeRow(e index.Entry) { w.Gone.add(e.File, e.Position()) }
 
-const fetchAhead = 64
+// FetchAhead is the number of keys whose index slots are touched before they are used (see index.Table.Touch).
+const FetchAhead = 64
 
 // Was returns the location of the stored row that x replaces.
 func (x *Winner) Was() (file uint32, row int64, ok bool) {

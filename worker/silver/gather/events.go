@@ -18,6 +18,8 @@ type Event struct {
 	// Op is the operation. It is Delete for tombstone records.
 	Op   connectors.Op
 	Drop bool
+	// NoNull is set if the after image is known to have no NULL, which saves reading it again.
+	NoNull bool
 	// Again is, in a keyless table, the offset below which this event may already have arrived. It is 0 if the event cannot be a repeat.
 	Again int64
 	// whole caches wholeRow, computed while the row was in the CPU cache. It is valid for column generation gen-1; gen

@@ -285,7 +285,7 @@ func (w *Gatherer) rowChange(c *connectors.Change) {
 	if w.movesKey(c, h) {
 		c = w.splitKeyChange(c, st)
 	}
-	e := Event{Change: c, Stamp: st, Hash: h, Op: w.opOf(c)}
+	e := Event{Change: c, Stamp: st, Hash: h, Op: w.opOf(c), NoNull: noNull(c.After)}
 	if c.Op != connectors.Delete {
 		e.whole, e.gen = w.wholeRow(&e), w.Table.Columns.Gen+1
 	}

@@ -39,6 +39,15 @@ func (w *Gatherer) wholeRow(e *Event) bool {
 	return true
 }
 
+func noNull(row connectors.Row) bool {
+	for i := range row.Values {
+		if row.Values[i].State == connectors.Null {
+			return false
+		}
+	}
+	return true
+}
+
 // WholeBefore reports whether a delete has the full row that it removes. For a row that no longer passes silver.filter,
 // the stored row counts instead.
 func (w *Gatherer) WholeBefore(e *Event) bool {

@@ -105,6 +105,8 @@ type shard struct {
 	bags  map[fold.Hash]*bag
 	// Total entries and bytes in bags.
 	bagged, bagBytes int
+	// shared reports whether a hash has ever had several slots. If not, a lookup ends at its first match.
+	shared bool
 }
 
 // Len returns the number of entries, including Dead ones.
@@ -148,6 +150,9 @@ func (t *Table) Get(h fold.Hash) (e Entry, ok, more bool) {
 				b := s.bags[h]
 				return b.blocks[0][0].entry(h), true, b.n > 1
 			}
+			if !s.shared {
+				return
+			}
 		} else if c.Hash.IsZero() {
 			return
 		}
@@ -179,7 +184,7 @@ func (t *Table) Each(h fold.Hash, f func(Entry) bool) {
 				s.bags[h].each(h, f)
 				return
 			}
-			if !f(s.slots[i]) {
+			if !f(s.slots[i]) || !s.shared {
 				return
 			}
 		}
@@ -262,6 +267,7 @@ func (s *shard) add(e Entry) (twice bool) {
 	}
 	s.slots[i] = e
 	s.n++
+	s.shared = s.shared || same > 0
 	if same+1 >= bagFrom {
 		s.gather(e.Hash)
 	}

@@ -37,6 +37,7 @@ const (
 // encoded holds what this run has seen of the columns of events without a schema.
 type encoded struct {
 	columns map[string]look
+	names   map[string]nameLook // of the columns with numbers
 }
 
 // checkEncoded notes the columns that look encoded. A column stays noted when the source begins to send its values readably, because
@@ -45,7 +46,7 @@ func (x *Watcher) checkEncoded(w *decide.Work) {
 	e, cols, n := &x.encoded, x.table.Columns, len(w.Events)
 	f, _ := w.State.Findings.Get(kindEncoded, "")
 	if e.columns == nil {
-		e.columns = map[string]look{}
+		e.columns, e.names = map[string]look{}, map[string]nameLook{}
 		for _, name := range f.Values {
 			e.columns[name] = looksEncoded
 		}
@@ -65,7 +66,7 @@ func (x *Watcher) checkEncoded(w *decide.Work) {
 					continue
 				}
 				if v := c.After.Values[j]; e.columns[name] != looksEncoded || !readable.MatchString(v.Str) {
-					e.columns[cols.Source[k].Source] = max(e.columns[name], lookOf(name, v))
+					e.columns[cols.Source[k].Source] = max(e.columns[name], e.lookOf(cols.Source[k].Source, v))
 				}
 			}
 		}
@@ -148,14 +149,19 @@ func words(name string) string {
 	return "_" + strings.ToLower(wordStart.ReplaceAllString(name, "${1}_${2}"))
 }
 
-func lookOf(name string, v connectors.Value) look {
+func (e *encoded) lookOf(name string, v connectors.Value) look {
 	switch {
 	case v.State != connectors.Present:
 		return unseen
 	case v.Kind == schema.String:
 		return lookOfText(name, v.Str)
 	case v.Kind == schema.Long:
-		return lookOfNumber(words(name), v.Int)
+		l, ok := e.names[name]
+		if !ok {
+			l = nameLook{date: dateName.MatchString(words(name)), time: timeName.MatchString(words(name))}
+			e.names[name] = l
+		}
+		return lookOfNumber(l, v.Int)
 	}
 	return notEncoded
 }
@@ -179,17 +185,19 @@ func lookOfText(name, s string) look {
 	return unclear
 }
 
+// nameLook is what the name of a column suggests.
+type nameLook struct{ date, time bool }
+
 // lookOfNumber recognises days, milliseconds, microseconds and nanoseconds since 1970 in a column whose name suggests a time.
-func lookOfNumber(name string, n int64) look {
+func lookOfNumber(name nameLook, n int64) look {
 	const firstDay, lastDay, dayMs = 10957, 29220, 86_400_000 // the years from 2000 to 2049
 	within := func(perDay int64) bool { return n/perDay >= firstDay && n/perDay < lastDay }
-	date := dateName.MatchString(name)
 	switch {
-	case !date && !timeName.MatchString(name):
+	case !name.date && !name.time:
 		return notEncoded
 	case within(dayMs) && n%1000 != 0: // applications keep such times in a bigint, and a datetime has whole seconds unless asked
 		return notEncoded
-	case within(1), within(dayMs), within(dayMs * 1e3), within(dayMs * 1e6), date && max(n, -n) > 366 && max(n, -n) < lastDay:
+	case within(1), within(dayMs), within(dayMs * 1e3), within(dayMs * 1e6), name.date && max(n, -n) > 366 && max(n, -n) < lastDay:
 		return looksEncoded
 	}
 	return unclear

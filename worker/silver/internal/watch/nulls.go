@@ -136,7 +136,7 @@ func (x *Watcher) findNulled(ctx context.Context, w *decide.Work, mayRead bool) 
 		var last *gather.Event
 		for i, _ := w.Groups[g].Head(); i >= 0; last, i = &w.Events[i], w.Events[i].Next {
 			e := &w.Events[i]
-			if !postgres(e) || !smt.MayHideValues(e.Change) {
+			if e.NoNull || !postgres(e) || !smt.MayHideValues(e.Change) {
 				continue
 			}
 			for _, col := range exposed {

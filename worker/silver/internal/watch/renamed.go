@@ -71,9 +71,21 @@ type search struct {
 	tries int
 }
 
-func beginningOf(l state.Findings) (b beginning, ok bool) {
-	f, ok := l.Get(kindBeginning, "")
-	return b, ok && json.Unmarshal([]byte(f.Text), &b) == nil && len(b.Keys) > 0
+// parsedBeginning is the beginning that was parsed last, since each merge asks for it.
+type parsedBeginning struct {
+	text  string
+	value beginning
+	valid bool
+}
+
+func (x *Watcher) beginningOf(l state.Findings) (b beginning, ok bool) {
+	f, _ := l.Get(kindBeginning, "")
+	p := &x.began
+	if p.text != f.Text {
+		*p = parsedBeginning{text: f.Text}
+		p.valid = json.Unmarshal([]byte(f.Text), &p.value) == nil && len(p.value.Keys) > 0
+	}
+	return p.value, p.valid
 }
 
 func sourceName(s *connectors.Source) string {
@@ -86,7 +98,7 @@ func (x *Watcher) List(ctx context.Context, w *decide.Work, d Drift) {
 	if len(w.Events) == 0 || !m.Keyed() {
 		return
 	}
-	b, began := beginningOf(w.State.Findings)
+	b, began := x.beginningOf(w.State.Findings)
 	changed := false
 	if sightings := w.Sightings(); d.Fresh && gather.Relational(sightings[0].Change.Source) && sightings[0].Change.Source.Table != "" {
 		newest := sightings[len(sightings)-1].Change
@@ -156,7 +168,7 @@ func (x *Watcher) findPast(ctx context.Context) error {
 	if x.now().Before(s.due) || s.tries >= 3 && !standing {
 		return nil
 	}
-	b, ok := beginningOf(m.State.Findings)
+	b, ok := x.beginningOf(m.State.Findings)
 	if !ok || x.joins(&b) {
 		s.tries = 3
 		return nil
@@ -308,7 +320,7 @@ func readRow(ctx context.Context, files *table.Files, path string, at int64) (ma
 // describeTableRenamed returns the notice about a table's past. Its command also gives all topics the same settings of their own.
 func (x *Watcher) describeTableRenamed(f state.Finding) (text, repair string) {
 	m := x.table
-	b, ok := beginningOf(m.State.Findings)
+	b, ok := x.beginningOf(m.State.Findings)
 	if !ok || len(f.Values) < 3 || len(m.State.Topics) == 0 {
 		return "", ""
 	}

@@ -57,6 +57,7 @@ type Watcher struct {
 	shards   shards
 	nulls    nulls
 	encoded  encoded
+	began    parsedBeginning
 	sourceChanges
 }
 
