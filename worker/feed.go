@@ -62,16 +62,27 @@ func (fs *feeds) get(lake, path string, config uint64) *feed {
 
 // take waits until n bytes are free, but no longer than wait. A request that exceeds the limit is admitted alone.
 func (fs *feeds) take(n int64, wait time.Duration) bool {
+	return fs.await(wait, func() bool {
+		fs.mu.Lock()
+		defer fs.mu.Unlock()
+		if fs.used > 0 && fs.used+n > fs.limit {
+			return false
+		}
+		fs.used += n
+		return true
+	})
+}
+
+// await calls done now and whenever memory is freed, until it returns true or wait has passed. It returns the last answer.
+func (fs *feeds) await(wait time.Duration, done func() bool) bool {
 	var timer <-chan time.Time
 	for {
 		fs.mu.Lock()
-		if fs.used == 0 || fs.used+n <= fs.limit {
-			fs.used += n
-			fs.mu.Unlock()
-			return true
-		}
 		freed := fs.freed
 		fs.mu.Unlock()
+		if done() {
+			return true
+		}
 		if timer == nil {
 			timer = time.After(wait)
 		}
@@ -139,6 +150,20 @@ func (f *feed) begin(table string) {
 	f.fs.give(freed)
 }
 
+// hotAhead is the size of unmerged changes from which a feed delays the next version, although the node has room for it. Otherwise
+// one table with a backlog would fill the memory of all feeds. The delay is short, so merges that take long still get many versions.
+const hotAhead = 16 << 20
+
+// bytes returns the size of the changes that the feed has.
+func (f *feed) bytes() (n int64) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, h := range f.versions {
+		n += h.bytes
+	}
+	return n
+}
+
 // Offer implements bronze.Hot. The wait is a courtesy that pays: a follower that is a little behind would have to read and
 // decode the version again.
 func (f *feed) Offer(table string, version int64, changes [][]connectors.Change, bytes int64, wait time.Duration) {
@@ -147,7 +172,8 @@ func (f *feed) Offer(table string, version int64, changes [][]connectors.Change,
 		f.mu.Lock()
 		f.coming = version
 		f.mu.Unlock()
-		room := f.fs.take(bytes, wait)
+		f.fs.await(wait/4, func() bool { return f.bytes() < hotAhead })
+		room := f.fs.take(bytes, wait-wait/4)
 		f.mu.Lock()
 		f.coming = -1
 		stale := f.table != table
@@ -241,3 +267,6 @@ func (f *feed) unfollow(x *follower) {
 	f.mu.Unlock()
 	f.trim()
 }
+
+// InFlight returns the bytes of the rows and changes that are on their way to bronze and silver.
+func (r *Runtime) InFlight() int64 { return r.memory.Used() + r.feeds.bytes() }

@@ -11,6 +11,9 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
+
+	"github.com/apache/arrow/go/v17/arrow"
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/columnar"
@@ -32,10 +35,23 @@ type chunk struct {
 	since int64 // arrival of its first row, Unix ns; 0: just before the cut
 }
 
-// drop frees the memory of a chunk that will not be committed.
-func (c *chunk) drop(a *Appender) {
-	a.o.Memory.Add(-c.held)
-	c.held = 0
+// drop frees the memory of a chunk that is handed on or will not be committed.
+func (c *chunk) drop(a *Appender) { c.keep(a, 0) }
+
+// keep frees the memory of a chunk except for n bytes.
+func (c *chunk) keep(a *Appender, n int64) {
+	a.o.Memory.Add(n - c.held)
+	a.out.Add(n - c.held)
+	c.held = n
+	a.freed()
+}
+
+// freed wakes the partitions that wait for room.
+func (a *Appender) freed() {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	close(a.cutDone)
+	a.cutDone = make(chan struct{})
 }
 
 // cut takes the buffered rows of all partitions. It returns nil if there are none.
@@ -55,12 +71,10 @@ func (a *Appender) cut() *chunk {
 			c.keyed = c.keyed || b.keyed
 		}
 	}
+	a.out.Add(c.bytes)
 	a.filled.Add(-c.bytes)
 	c.held = c.bytes
-	a.mu.Lock()
-	close(a.cutDone)
-	a.cutDone = make(chan struct{})
-	a.mu.Unlock()
+	a.freed()
 	if len(c.parts) == 0 {
 		return nil
 	}
@@ -117,20 +131,31 @@ func (a *Appender) write(ctx context.Context, c *chunk) error {
 		p.rows = nil
 		hot += p.hotBytes
 	}
-	a.o.Memory.Add(hot - c.held)
-	c.held = hot
+	c.keep(a, hot)
 	return nil
 }
 
-var bronzeSchema = Schema()
+var (
+	bronzeSchema  = Schema()
+	unkeyedSchema = schema.Schema{Fields: bronzeSchema.Fields[:colKeySchema]}
+	bronzeArrow   = arrowOf(bronzeSchema)
+	unkeyedArrow  = arrowOf(unkeyedSchema)
+)
+
+func arrowOf(s schema.Schema) *arrow.Schema {
+	out, err := columnar.ArrowSchema(s)
+	if err != nil { // Arrow has all types of bronze
+		panic(err)
+	}
+	return out
+}
 
 // columns returns the columns of the chunk's file. The last one is included only if a row needs it.
-func (c *chunk) columns() schema.Schema {
-	s := bronzeSchema
-	if !c.keyed {
-		s.Fields = s.Fields[:colKeySchema]
+func (c *chunk) columns() (schema.Schema, *arrow.Schema) {
+	if c.keyed {
+		return bronzeSchema, bronzeArrow
 	}
-	return s
+	return unkeyedSchema, unkeyedArrow
 }
 
 // statsColumns have minima and maxima in the log. Those of text columns would only make it longer.
@@ -139,6 +164,9 @@ var statsColumns = []string{"operation", "source_ts_ms", "topic", "partition", "
 // smallChunk is the size below which a chunk is encoded without waiting for Encoders: it takes little memory, and the
 // hundreds of tables with little traffic should not wait for the few with much.
 const smallChunk = 256 << 10
+
+// pageBytes limits a page, so that it stays in the processor's cache until it is compressed.
+const pageBytes = 256 << 10
 
 func (a *Appender) encode(ctx context.Context, c *chunk, file *bytes.Buffer) (columnar.FileStats, error) {
 	if c.bytes >= smallChunk {
@@ -149,13 +177,10 @@ func (a *Appender) encode(ctx context.Context, c *chunk, file *bytes.Buffer) (co
 		}
 		defer func() { <-a.o.Encoders }()
 	}
-	fields := c.columns()
-	arrowSchema, err := columnar.ArrowSchema(fields)
-	if err != nil {
-		return columnar.FileStats{}, err
-	}
+	fields, arrowSchema := c.columns()
 	pages := a.o.Spares.Pages()
-	w, err := columnar.NewWriter(file, fields, columnar.WriterOptions{StatsNames: statsColumns, Buffers: pages, NoPacking: a.plainIntegers()})
+	w, err := columnar.NewWriter(file, fields, columnar.WriterOptions{StatsNames: statsColumns, Buffers: pages, PageBytes: pageBytes,
+		NoPacking: a.plainIntegers()})
 	if err != nil {
 		return columnar.FileStats{}, err
 	}
@@ -166,7 +191,7 @@ func (a *Appender) encode(ctx context.Context, c *chunk, file *bytes.Buffer) (co
 	made := newWindow(arrowSchema, a.o.Connector, a.o.Topic, a.o.Now().UnixMicro(), longest)
 	for _, p := range c.parts {
 		for rec := range made.records(p.rows, p.p.id, a.build) {
-			if err := w.Write(rec); err != nil {
+			if err := w.WriteWith(rec, made.same); err != nil {
 				return columnar.FileStats{}, err
 			}
 		}
@@ -203,6 +228,7 @@ func (a *Appender) commit(ctx context.Context, c *chunk) error {
 	}
 	start := a.o.Now()
 	if err := a.deadLetters(ctx, c); err != nil {
+		c.drop(a)
 		return err
 	}
 	c.took.letters = a.o.Now().Sub(start)
@@ -353,22 +379,11 @@ func TableOptions(topic string) delta.CreateOptions {
 		Configuration: map[string]string{
 			delta.PropAppendOnly:         "true",
 			delta.PropCheckpointInterval: strconv.Itoa(commit.CheckpointEvery),
-			delta.PropStatsColumnNames:   joinNames(statsColumns),
+			delta.PropStatsColumnNames:   strings.Join(statsColumns, ","),
 			PropPace:                     "cost",
 		},
 		Description: "Raw change events of the Kafka topic " + topic + ", one row per record",
 	}
-}
-
-func joinNames(names []string) string {
-	out := ""
-	for i, n := range names {
-		if i > 0 {
-			out += ","
-		}
-		out += n
-	}
-	return out
 }
 
 func (a *Appender) current(gen uint64) bool {

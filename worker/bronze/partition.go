@@ -373,14 +373,14 @@ const (
 	recordBytes = int64(unsafe.Sizeof(connectors.Record{}))
 )
 
-// room waits while the current chunk is full or all Appenders together have reached the memory limit.
+// room waits while the current chunk is full, two large ones are on their way, or all Appenders together have reached the memory limit.
 func (a *Appender) room(ctx context.Context, p *Partition) error {
 	for {
 		a.mu.Lock()
 		cut := a.cutDone
 		a.mu.Unlock()
 		filled := a.filled.Load()
-		if filled < a.o.MaxBytes && (filled == 0 || a.o.Memory.Used() < a.o.Memory.Limit()) {
+		if filled < a.o.MaxBytes && a.out.Load()/3*2 < a.o.MaxBytes && (filled == 0 || a.o.Memory.Used() < a.o.Memory.Limit()) {
 			return nil
 		}
 		a.poke()

@@ -60,8 +60,8 @@ func TestFewRowsTakeFewBytes(t *testing.T) {
 		runtime.ReadMemStats(&after)
 		return after.TotalAlloc - before.TotalAlloc
 	}
-	if few, many := cost(1), cost(windowRows); few > many/4 {
-		t.Errorf("a row takes %d bytes, where a window of %d takes %d", few/20, windowRows, many/20)
+	if few, many := cost(1), cost(4*windowRows); few > many/4 {
+		t.Errorf("a row takes %d bytes, where a window of %d takes %d", few/20, 4*windowRows, many/20)
 	}
 }
 

@@ -19,7 +19,7 @@ const (
 
 // windowRows is the number of rows in a window. What is copied or built together stays in the processor's cache, and no
 // buffer has to grow by copying everything.
-const windowRows = 4096
+const windowRows = 1024
 
 // Columns that are stored for each row while a chunk fills. The other columns have the same value for runs of rows or
 // can be derived; window creates them when the file is written.
@@ -59,7 +59,7 @@ type rows struct {
 	n       int
 	bytes   int64
 	windows []arrow.Record // of the stored columns
-	kept    []row
+	kept    [][]row        // by window
 	sources []run[*connectors.Source]
 	schemas []run[string]
 	keys    []run[string] // schemas of keys
@@ -103,7 +103,13 @@ func (r *rows) keep(x row) {
 	if x.c == nil {
 		r.bytes += int64(len(x.rec.Key)+len(x.rec.Value)) + recordBytes
 	}
-	r.kept = append(r.kept, x)
+	if r.kept == nil {
+		r.kept = make([][]row, 1) // most chunks have few rows, so the first window grows
+	} else if len(r.kept[len(r.kept)-1]) == windowRows {
+		r.kept = append(r.kept, make([]row, 0, windowRows))
+	}
+	last := &r.kept[len(r.kept)-1]
+	*last = append(*last, x)
 }
 
 // stored yields the stored columns of all rows, window by window. What is built in b is valid until the next window.
@@ -114,9 +120,8 @@ func (r *rows) stored(b *columnar.Builder) iter.Seq[arrow.Record] {
 				return
 			}
 		}
-		for n, left := 0, r.kept; len(left) > 0; {
-			part := left[:min(windowRows, len(left))]
-			left = left[len(part):]
+		n := 0
+		for _, part := range r.kept {
 			for i := range part {
 				n++
 				r.append(b, part[i], n)

@@ -6,6 +6,7 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/columnar"
+	"sluice.io/sluice/connectors/schema"
 
 	"github.com/apache/arrow/go/v17/arrow"
 	"github.com/apache/arrow/go/v17/arrow/array"
@@ -14,33 +15,30 @@ import (
 
 // window creates the columns that are not stored for each row, for all partitions of a chunk.
 type window struct {
-	schema    *arrow.Schema
-	rows      int         // of the longest record
-	connector arrow.Array // rows times the same, to be cut to size
-	topic     arrow.Array
-	none      arrow.Array // nulls
-	processed arrow.Array
-	topicName string
+	schema           *arrow.Schema
+	rows             int // of the longest record
+	connector, topic string
+	none             arrow.Array // rows nulls, to be cut to size
+	processed        arrow.Array
+	// same has the columns in which all rows of the current record have one text. The record itself has nulls there.
+	same map[int]string
 
 	text    *array.StringBuilder
+	ids     *columnar.Builder
 	scratch []byte
-	schemas map[string]arrow.Array // texts of schemas, rows times each
-	// names of the last source, rows times
-	source                      *connectors.Source
-	sourceDB, sourceSc, sourceT arrow.Array
 }
 
-// maxSchemas is the number of schema texts that a window caches: those of values and of keys, and further ones if two
-// alternate.
-const maxSchemas = 4
+var idSchema = schema.Schema{Fields: bronzeSchema.Fields[colEventID : colEventID+1]}
 
 var utcMicros = &arrow.TimestampType{Unit: arrow.Microsecond, TimeZone: "UTC"}
 
 // newWindow returns a window for records of up to the given number of rows.
 func newWindow(s *arrow.Schema, connector, topic string, processedAtUs int64, rows int) *window {
-	w := &window{schema: s, rows: rows, topicName: topic, schemas: map[string]arrow.Array{},
-		text: array.NewStringBuilder(memory.DefaultAllocator)}
-	w.connector, w.topic, w.none = w.same(connector), w.same(topic), w.same("")
+	w := &window{schema: s, rows: rows, connector: connector, topic: topic, same: map[int]string{},
+		text: array.NewStringBuilder(memory.DefaultAllocator), ids: columnar.NewBuilder(idSchema)}
+	w.text.Reserve(rows)
+	w.fill("", 0, rows)
+	w.none = w.text.NewStringArray()
 	stamps := array.NewTimestampBuilder(memory.DefaultAllocator, utcMicros)
 	stamps.Reserve(rows)
 	for range rows {
@@ -50,18 +48,21 @@ func newWindow(s *arrow.Schema, connector, topic string, processedAtUs int64, ro
 	return w
 }
 
-// same returns a text column that repeats s, or nulls if s is empty.
-func (w *window) same(s string) arrow.Array {
-	w.text.Reserve(w.rows)
-	w.text.ReserveData(w.rows * len(s))
-	for range w.rows {
-		if s == "" {
-			w.text.AppendNull()
-		} else {
-			w.text.Append(s)
-		}
+// all returns column col for n rows that all have the text s, or nulls if s is empty.
+func (w *window) all(col int, s string, n int) arrow.Array {
+	if s != "" {
+		w.same[col] = s
 	}
-	return w.text.NewStringArray()
+	return cut(w.none, n)
+}
+
+// cut returns the first n values of a. The caller releases them.
+func cut(a arrow.Array, n int) arrow.Array {
+	if n == a.Len() {
+		a.Retain()
+		return a
+	}
+	return array.NewSlice(a, 0, int64(n))
 }
 
 // records yields the rows of a partition as records of the table. A record is valid until the next one.
@@ -83,12 +84,12 @@ func (w *window) records(r *rows, partition int32, b *columnar.Builder) iter.Seq
 				cols[to] = stored.Column(i)
 				cols[to].Retain()
 			}
-			cut := func(a arrow.Array) arrow.Array { return array.NewSlice(a, 0, int64(n)) }
-			cols[colConnector], cols[colTopic], cols[colPartition] = cut(w.connector), cut(w.topic), cut(partitions)
-			cols[colProcessedAt] = cut(w.processed)
+			clear(w.same)
+			cols[colConnector], cols[colTopic] = w.all(colConnector, w.connector, n), w.all(colTopic, w.topic, n)
+			cols[colPartition], cols[colProcessedAt] = cut(partitions, n), cut(w.processed, n)
 			cols[colEventID] = w.eventIDs(stored.Column(stOffset).(*array.Int64).Int64Values(), partition)
 			w.sources(&sources, from, n, cols)
-			cols[colValueSchema], cols[colKeySchema] = w.texts(&schemas, from, n), w.texts(&keys, from, n)
+			cols[colValueSchema], cols[colKeySchema] = w.texts(colValueSchema, &schemas, from, n), w.texts(colKeySchema, &keys, from, n)
 			rec := array.NewRecord(w.schema, cols[:w.schema.NumFields()], int64(n))
 			for _, c := range cols {
 				c.Release()
@@ -124,13 +125,8 @@ func (w *window) sources(c *cursor[*connectors.Source], from, n int, cols []arro
 		if src == nil {
 			src = &connectors.Source{}
 		}
-		if w.source != src {
-			w.sourceDB, w.sourceSc, w.sourceT = w.same(src.DB), w.same(src.Schema), w.same(src.Table)
-			w.source = src
-		}
-		for col, a := range map[int]arrow.Array{colSourceDB: w.sourceDB, colSourceSchema: w.sourceSc, colSourceTable: w.sourceT} {
-			cols[col] = array.NewSlice(a, 0, int64(n))
-		}
+		cols[colSourceDB], cols[colSourceSchema] = w.all(colSourceDB, src.DB, n), w.all(colSourceSchema, src.Schema, n)
+		cols[colSourceTable] = w.all(colSourceTable, src.Table, n)
 		return
 	}
 	for col, name := range map[int]func(*connectors.Source) string{
@@ -163,18 +159,9 @@ func (w *window) fill(s string, i, end int) int {
 	return end
 }
 
-func (w *window) texts(c *cursor[string], from, n int) arrow.Array {
+func (w *window) texts(col int, c *cursor[string], from, n int) arrow.Array {
 	if s, end := c.until(from, from+n); end == from+n { // the usual case: one schema, which is long
-		if s == "" {
-			return array.NewSlice(w.none, 0, int64(n))
-		}
-		if w.schemas[s] == nil {
-			if len(w.schemas) >= maxSchemas {
-				clear(w.schemas)
-			}
-			w.schemas[s] = w.same(s)
-		}
-		return array.NewSlice(w.schemas[s], 0, int64(n))
+		return w.all(col, s, n)
 	}
 	for i := from; i < from+n; {
 		s, end := c.until(i, from+n)
@@ -183,17 +170,22 @@ func (w *window) texts(c *cursor[string], from, n int) arrow.Array {
 	return w.text.NewStringArray()
 }
 
+// eventIDs returns a column that is valid until the next call.
 func (w *window) eventIDs(offsets []int64, partition int32) arrow.Array {
-	w.scratch = append(w.scratch[:0], w.topicName...)
-	w.scratch = append(w.scratch, '-')
-	w.scratch = strconv.AppendInt(w.scratch, int64(partition), 10)
-	w.scratch = append(w.scratch, '-')
-	k := len(w.scratch)
-	w.text.Reserve(len(offsets))
-	w.text.ReserveData(len(offsets) * (k + 10))
-	for _, o := range offsets {
-		w.scratch = strconv.AppendInt(w.scratch[:k], o, 10)
-		w.text.BinaryBuilder.Append(w.scratch)
+	id := append(w.scratch[:0], w.topic...)
+	id = append(strconv.AppendInt(append(id, '-'), int64(partition), 10), '-')
+	k := len(id)
+	w.ids.Reset()
+	for i, o := range offsets {
+		if last := len(id) - 1; i > 0 && o == offsets[i-1]+1 && id[last] < '9' { // most offsets follow each other
+			id[last]++
+		} else {
+			id = strconv.AppendInt(id[:k], o, 10)
+		}
+		w.ids.AppendBytes(0, id)
 	}
-	return w.text.NewStringArray()
+	w.scratch = id
+	rec := w.ids.View()
+	defer rec.Release()
+	return cut(rec.Column(0), len(offsets))
 }

@@ -115,6 +115,7 @@ func workerMain(ctx context.Context, args []string, in io.Reader, out io.Writer)
 	if err != nil {
 		return err
 	}
+	defer node.Discount(rt.InFlight)()
 	if j.Profile != "" {
 		end, err := cpuProfile(j.Profile)
 		if err != nil {

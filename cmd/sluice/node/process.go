@@ -5,6 +5,7 @@ import (
 	"runtime"
 	"runtime/debug"
 	"runtime/metrics"
+	"sync/atomic"
 	"time"
 
 	"sluice.io/sluice/internal/cores"
@@ -24,21 +25,35 @@ func Prepare(memory int64) {
 	}
 }
 
-// garbage is the intended amount of garbage between collections, as long as it is between minPercent and maxPercent
-// of the live memory. A node with a few busy tables has little live memory and produces much garbage, so rare
-// collections are cheaper. With hundreds of quiet tables it is the other way round.
-const garbage, minPercent, maxPercent = 256 << 20, 100, 300
+// Between collections a node may have as much garbage as live memory, but at least garbage, since rare collections are cheaper. Changes
+// in flight earn no such room, or a backlog would take its memory twice. The result is kept between minPercent and maxPercent of the
+// live memory.
+const garbage, minPercent, maxPercent = 256 << 20, 50, 300
+
+// flying is the function of Discount.
+var flying atomic.Pointer[func() int64]
+
+// Discount tells the garbage collector how to ask for the bytes of changes in flight, until end is called.
+func Discount(inFlight func() int64) (end func()) {
+	flying.Store(&inFlight)
+	return func() { flying.CompareAndSwap(&inFlight, nil) }
+}
 
 // collect adapts GOGC to the live memory, now and after each collection.
 func collect() {
 	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
 	metrics.Read(live)
-	debug.SetGCPercent(percent(live[0].Value.Uint64()))
+	inFlight := int64(0)
+	if f := flying.Load(); f != nil {
+		inFlight = (*f)()
+	}
+	debug.SetGCPercent(percent(int64(live[0].Value.Uint64()), inFlight))
 	runtime.AddCleanup(new([64]byte), func(struct{}) { collect() }, struct{}{})
 }
 
-func percent(live uint64) int {
-	return int(min(max(garbage*100/max(live, 1), minPercent), maxPercent))
+func percent(live, inFlight int64) int {
+	room := max(live, garbage) - inFlight*3/2 // encoding and merging changes takes half as much again
+	return int(min(max(room*100/max(live, 1), minPercent), maxPercent))
 }
 
 // Freshness returns quantiles of the time that records took from Kafka to the commit of their silver table, over
