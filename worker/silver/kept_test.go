@@ -127,6 +127,28 @@ func TestIndexFollowsAnotherOwner(t *testing.T) {
 	}
 }
 
+// The positions that only the rows show are not lost if a state is written beside the owner.
+func TestKeptIndexKeepsPositions(t *testing.T) {
+	t.Parallel()
+	k := newKeeper(t, mem.New("lake"), nil)
+	k.load(100)
+	k.open()
+	last := rec(uOp, 5000, 1, "a", long(0))
+	k.merge(last)
+	k.close()
+	if _, err := silver.RaiseEpoch(t.Context(), k.b, "silver/t", "c", ""); err != nil {
+		t.Fatal(err)
+	}
+	if k.open() || len(k.m.State.Lineages.Parts) != 1 {
+		t.Fatal("the index was built, or the partition is unknown")
+	}
+	for _, p := range k.m.State.Lineages.Parts {
+		if p.MaxPos != string(last.Position) {
+			t.Errorf("the partition is at %x instead of %x", p.MaxPos, last.Position)
+		}
+	}
+}
+
 // A saved index is used only for the table, the key and the log that it was made from.
 func TestSavedIndexIsChecked(t *testing.T) {
 	t.Parallel()

@@ -65,6 +65,11 @@ func advance(ctx context.Context, m *known.Table, c *follow.Catchup, from *Basis
 	if err := c.Enter(ctx); err != nil {
 		return err
 	}
+	for at, p := range m.State.Lineages.Parts { // an operator's request writes a state without what the rows show
+		if was := from.lineages.Parts[at]; was != nil {
+			p.Observe(fold.Stamp{Epoch: was.Epoch, Pos: was.MaxPos}, was.MaxTs)
+		}
+	}
 	var err error
 	switch {
 	case m.StateNumber == from.State:

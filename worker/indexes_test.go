@@ -1,0 +1,67 @@
+package worker
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/worker/silver"
+)
+
+func indexOf(table string) indexKey {
+	return indexKey{ownership.TaskID{Connector: "c", Kind: ownership.TableTask, Table: table}, table}
+}
+
+// An index has one user at a time. A run waits for a follower, but not for a run that was left behind.
+func TestIndexHasOneUser(t *testing.T) {
+	xs, k, nothing := newIndexes("", slog.New(slog.DiscardHandler)), indexOf("t"), func() {}
+	followed, _ := xs.take(t.Context(), k, false, nothing)
+	ended, cancel := context.WithCancel(t.Context())
+	cancel()
+	if x, err := xs.take(ended, k, true, nothing); x != nil || !errors.Is(err, context.Canceled) {
+		t.Fatalf("a run got the index of a follower: %v", err)
+	}
+	xs.give(followed)
+	if x, _ := xs.take(t.Context(), k, true, nothing); x != followed {
+		t.Fatal("the run did not get what the follower has left")
+	}
+	xs.evict(t.Context(), 0)
+	if x, err := xs.take(t.Context(), k, false, nothing); x != nil || err != nil {
+		t.Fatalf("a follower got the index of a run: %v", err)
+	}
+	if x, _ := xs.take(t.Context(), k, true, nothing); x == nil || x == followed {
+		t.Fatal("two runs share an index")
+	}
+}
+
+func TestSavedIndexesAreTidied(t *testing.T) {
+	xs := newIndexes(t.TempDir(), slog.New(slog.DiscardHandler))
+	if _, err := xs.take(t.Context(), indexOf("old, in use"), true, func() {}); err != nil {
+		t.Fatal(err)
+	}
+	for _, tc := range []struct {
+		table, suffix string
+		age           time.Duration
+		stays         bool
+	}{
+		{"recent", "", time.Hour, true},
+		{"old", "", 2 * savedFor, false},
+		{"old, in use", "", 2 * savedFor, true},
+		{"left by a kill", silver.Unfinished, 0, false},
+	} {
+		k := indexOf(tc.table)
+		file, at := xs.file(k)+tc.suffix, time.Now().Add(-tc.age)
+		if err := errors.Join(os.MkdirAll(filepath.Dir(file), 0o700), os.WriteFile(file, nil, 0o600), os.Chtimes(file, at, at)); err != nil {
+			t.Fatal(err)
+		}
+		xs.list()
+		if _, err := os.Stat(file); (err == nil) != tc.stays || xs.has()(k.task) != tc.stays {
+			t.Errorf("%s: the file: %v; reported: %t", tc.table, err, xs.has()(k.task))
+		}
+	}
+}
