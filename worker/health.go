@@ -275,7 +275,7 @@ func (r *Runtime) ofTable(f *ownership.TaskFigures, s Stats) {
 		if !t.LastCommit.IsZero() {
 			f.LastCommitMs = max(f.LastCommitMs, t.LastCommit.UnixMilli())
 		}
-		if s.sees(t) {
+		if s.sees(t) && !t.unsure {
 			f.Lag = max(f.Lag, t.Lag)
 		}
 	}

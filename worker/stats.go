@@ -60,6 +60,7 @@ type TableStats struct {
 	// IndexBytes is the memory of the key index, and IndexDisk the size of its part in a file. IndexMismatches is how
 	// often it differed from the table since the start.
 	IndexBytes, IndexDisk, IndexMismatches int64
+	unsure                                 bool // the table has just come to this node, which does not know yet how far it is
 	// Lag is the number of offsets in Kafka that the table does not show yet, in partitions that this node knows.
 	Lag        int64
 	LastCommit time.Time
@@ -219,7 +220,7 @@ func (s *statistics) table(path string, task ownership.Task) *tableFigures {
 	k := topicKey{task.ID.Connector, path}
 	t := s.tables[k]
 	if t == nil {
-		t = &tableFigures{s: s, task: task.ID, topics: slices.Clone(task.Topics)}
+		t = &tableFigures{s: s, task: task.ID, topics: slices.Clone(task.Topics), opened: time.Now()}
 		s.tables[k] = t
 	}
 	return t
@@ -254,6 +255,7 @@ func (s *statistics) forget(id ownership.TaskID) {
 type tableFigures struct {
 	s      *statistics
 	task   ownership.TaskID
+	opened time.Time
 	topics []string
 
 	mu     sync.Mutex
@@ -408,8 +410,10 @@ func (r *Runtime) Stats() Stats {
 	for k, t := range s.tables {
 		x := t.snapshot(k)
 		for _, topic := range t.topics {
-			n, _ := lag(k.connector, topic, func(p PartitionStats) int64 { return p.Merged })
+			n, ps := lag(k.connector, topic, func(p PartitionStats) int64 { return p.Merged })
 			x.Lag += n
+			x.unsure = x.unsure || x.Rows > 0 && time.Since(t.opened) < stallAfter &&
+				slices.ContainsFunc(ps, func(p PartitionStats) bool { return p.Merged < 0 && p.End > 0 })
 		}
 		x.Trouble = s.tasks[t.task].Trace
 		out.Tables = append(out.Tables, x)

@@ -121,8 +121,8 @@ func lakehouseDefs(d Defaults) defs {
 
 	start("Commits")
 	add("commit.interval.ms", Long, Medium, text("1000"), "Commit interval",
-		"Maximum time in milliseconds that a change waits for its bronze commit. If it is not set, commit.cost.limit may make it longer on "+
-			"object stores.", between(1, 24*3600*1000))
+		"Maximum time in milliseconds that a change waits for its bronze commit. On object stores it is the least time between two "+
+			"commits, and if it is not set, commit.cost.limit may make that longer.", between(1, 24*3600*1000))
 	add("commit.cost.limit", Long, Medium, text("200000"), "Requests a day",
 		"On object stores: maximum number of PUT and LIST requests a day. Commits are spaced to stay below it. The default costs "+
 			"about a dollar a day. 0: no limit.", between(0, 1e12))
