@@ -2,6 +2,7 @@ package silver_test
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/hex"
 	"fmt"
@@ -16,6 +17,7 @@ import (
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/connectors/store/mem"
 	"sluice.io/sluice/worker/silver"
+	"sluice.io/sluice/worker/silver/state"
 )
 
 // keeper is a node that keeps the index of one table.
@@ -127,7 +129,7 @@ func TestIndexFollowsAnotherOwner(t *testing.T) {
 	}
 }
 
-// The positions that only the rows show are not lost if a state is written beside the owner.
+// The positions that only the rows show are not lost if a state is written beside the owner, as by an erasure.
 func TestKeptIndexKeepsPositions(t *testing.T) {
 	t.Parallel()
 	k := newKeeper(t, mem.New("lake"), nil)
@@ -136,7 +138,14 @@ func TestKeptIndexKeepsPositions(t *testing.T) {
 	last := rec(uOp, 5000, 1, "a", long(0))
 	k.merge(last)
 	k.close()
-	if _, err := silver.RaiseEpoch(t.Context(), k.b, "silver/t", "c", ""); err != nil {
+	objects, at := state.NewStore(k.b, "silver/t"), k.m.StateNumber
+	st, err := objects.Load(t.Context(), at)
+	if err == nil {
+		_, err = objects.Save(t.Context(), at+1, st, nil, math.MinInt64)
+	}
+	c := k.m.Delta.NewCommit(k.m.Snap)
+	c.Progress("sluice/c/state", at, at+1)
+	if err = cmp.Or(err, c.Do(t.Context()).Err); err != nil {
 		t.Fatal(err)
 	}
 	if k.open() || len(k.m.State.Lineages.Parts) != 1 {

@@ -316,6 +316,7 @@ func (n *Node) Stats() worker.Stats { return n.worker.Stats() }
 //  3. REST keeps serving until the end, so that the drain can be watched;
 //  4. the coordinator hands on leadership and closes the log; then Kafka clients, lakes, the lock.
 func (n *Node) Run(ctx context.Context) error {
+	defer Discount(n.worker.InFlight)()
 	hard, kill := context.WithCancel(context.WithoutCancel(ctx))
 	defer kill()
 	soft, drain := context.WithCancel(ctx)
