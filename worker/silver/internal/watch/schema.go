@@ -27,6 +27,7 @@ const (
 
 // sourceChanges holds what the checks of columns and of renamed tables remember.
 type sourceChanges struct {
+	began  parsedBeginning
 	search search
 	drift  drift.Tracker
 	types  []smt.ColumnType // of silver.columns.types

@@ -57,7 +57,6 @@ type Watcher struct {
 	shards   shards
 	nulls    nulls
 	encoded  encoded
-	began    parsedBeginning
 	sourceChanges
 }
 
