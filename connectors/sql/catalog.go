@@ -91,6 +91,14 @@ func (u underscored) Table(ctx context.Context, name []string) (*delta.Table, er
 
 // open returns the version of a table that a query asks for.
 func open(ctx context.Context, c Catalog, text string, src *syntax.Source) (*delta.Snapshot, error) {
+	s, err := openOnce(ctx, c, text, src)
+	if errors.Is(err, delta.ErrReplaced) { // the catalog has remembered a table that is gone, and knows that now
+		return openOnce(ctx, c, text, src)
+	}
+	return s, err
+}
+
+func openOnce(ctx context.Context, c Catalog, text string, src *syntax.Source) (*delta.Snapshot, error) {
 	fail := func(err error) error {
 		if ctx.Err() != nil {
 			return err

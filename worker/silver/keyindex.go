@@ -37,7 +37,7 @@ func (m *Merger) buildIndex(ctx context.Context) error {
 	m.Index, m.Ended = k.Index, k.Past
 	m.stats.Rebuilds++
 	level := slog.LevelInfo
-	if m.follows && !kept.Large(m.Index, m.Ended) { // small tables are built again and again
+	if m.follows && time.Since(start) < 5*time.Second { // a small table is built again after each compaction
 		level = slog.LevelDebug
 	}
 	m.Log.Log(ctx, level, "key index built", "version", m.Index.Version, "rows", k.Rows(), "tombstones", m.Index.Tombstones(),

@@ -55,10 +55,9 @@ const (
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // Large reports whether there is an index in memory that is worth saving.
-func (k *Index) Large() bool { return k.index != nil && Large(k.index, k.ended) }
+func (k *Index) Large() bool { return k.index != nil && large(k.index, k.ended) }
 
-// Large reports whether an index is worth saving.
-func Large(x *index.Index, p *index.Past) bool { return x.Len()+int(p.Len()) >= SaveFrom }
+func large(x *index.Index, p *index.Past) bool { return x.Len()+int(p.Len()) >= SaveFrom }
 
 // Save writes the index to File, if it is large.
 func (k *Index) Save(ctx context.Context) error {
@@ -88,7 +87,7 @@ func (k *Index) SaveIfDue(ctx context.Context, m *known.Table, b *Basis, now fun
 			unsaved += f.Live()
 		}
 	})
-	if !Large(m.Index, m.Ended) || 4*unsaved <= m.TableKeys().Rows() {
+	if !large(m.Index, m.Ended) || 4*unsaved <= m.TableKeys().Rows() {
 		return false
 	}
 	err := k.write(ctx, m.Index, m.Ended, b)
