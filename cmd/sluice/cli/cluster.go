@@ -204,6 +204,11 @@ func (a *app) clusterStatus(client clientFunc) *cobra.Command {
 				{"nodes", fmt.Sprintf("%d of %d alive, %d voters", alive, len(st.Members), voters)},
 				{"connectors", strconv.Itoa(st.Connectors)},
 			}
+			for _, m := range st.Members {
+				if m.Alive && m.Draining {
+					rows = append(rows, []string{"node " + m.ID, "is drained, and gets no tasks until `sluice cluster undrain " + m.ID + "`"})
+				}
+			}
 			for _, c := range st.Conditions {
 				lines, ready := c.follows()
 				if ready != "" {
