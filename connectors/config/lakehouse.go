@@ -163,7 +163,7 @@ func lakehouseDefs(d Defaults) defs {
 		"A snapshot that would delete more than this share of a table's rows, and more than 20 rows, waits for sluice connector sweep. "+
 			"100: none waits.", between(0, 100))
 	add(StandbyKey, Int, Low, text("0"), "Standbys",
-		"How many other nodes keep the key index of each table up to date, so that one of them takes over at once if the owner dies. "+
+		"How many other nodes, up to 4, keep the key index of each table up to date, so that one of them takes over at once if the owner dies. "+
 			"Each needs the memory or disk for the index.", between(0, 4))
 	add("silver.ignore.null.updates", Boolean, Low, text("false"), "Ignore null updates",
 		"Whether a NULL in an update leaves the column as it was.", nil)

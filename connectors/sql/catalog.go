@@ -109,8 +109,9 @@ func openOnce(ctx context.Context, c Catalog, text string, src *syntax.Source) (
 	if err != nil {
 		return nil, fail(err)
 	}
-	var s *delta.Snapshot
+	s, err := t.Snapshot(ctx) // also for an older version, whose files are cached only if the newest one has them
 	switch {
+	case errors.Is(err, delta.ErrReplaced):
 	case src.Version >= 0:
 		s, err = t.SnapshotAt(ctx, src.Version)
 	case src.Time != "":
@@ -120,8 +121,6 @@ func openOnce(ctx context.Context, c Catalog, text string, src *syntax.Source) (
 				"version", src.Time)
 		}
 		s, err = t.SnapshotAsOf(ctx, time.UnixMicro(us).UTC())
-	default:
-		s, err = t.Snapshot(ctx)
 	}
 	if err != nil {
 		return nil, fail(err)

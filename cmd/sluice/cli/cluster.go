@@ -56,18 +56,21 @@ type keyIndex struct {
 // follows says how far a node is with the tables that it follows.
 func (c condition) follows() (warming []string, ready string) {
 	var tables []string
+	failing := 0
 	for _, x := range c.Indexes {
 		switch {
 		case x.Problem != "":
-			warming = append(warming, "cannot follow "+x.Table+": "+x.Problem)
+			if failing++; failing == 1 {
+				warming = append(warming, fmt.Sprintf("cannot follow %s: %.200s", x.Table, x.Problem))
+			}
 		case x.Ready:
 			tables = append(tables, x.Table)
 		case x.Following:
 			warming = append(warming, fmt.Sprintf("is reading the keys of %s: %d %%", x.Table, x.Percent/10*10))
 		}
 	}
-	if len(warming) > 3 {
-		warming = append(warming[:2], fmt.Sprintf("is not ready for %d more tables", len(warming)-2))
+	if more := max(len(warming)-2, 0) + max(failing-1, 0); more > 0 {
+		warming = append(warming[:min(len(warming), 2)], fmt.Sprintf("is not ready for %d more", more))
 	}
 	if len(tables) > 3 {
 		tables = []string{fmt.Sprintf("%d tables", len(tables))}

@@ -85,7 +85,15 @@ func OpenFile(ctx context.Context, t *delta.Table, a *delta.Add) (*columnar.File
 	if err != nil {
 		return nil, err
 	}
+	if newest := t.Cached(); newest == nil || !hasFile(newest, a) { // it may have been deleted for an erasure
+		cache.Forget(t.Bucket(), key)
+	}
 	return openObject(ctx, t, key, cache.Version{Size: a.Size, Modified: a.ModificationTime})
+}
+
+func hasFile(s *delta.Snapshot, a *delta.Add) bool {
+	_, ok := s.File(a.Path)
+	return ok
 }
 
 // openObject opens a Parquet file. A table that is deleted and created again may use a name again, so the version belongs to it.

@@ -142,3 +142,22 @@ func TestVectorsOfOneFileTakeOneRequest(t *testing.T) {
 		}
 	})
 }
+
+// An erasure removes a file from the table and then deletes it. Older versions must not be answered from the cache.
+func TestRemovedFileIsNotCached(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b, s, files := remoteTable(t, 10)
+		if _, err := ReadLive(t.Context(), s, files[0], 5, nil); err != nil {
+			t.Fatal(err)
+		}
+		c := s.Table().NewCommit(s)
+		c.Remove(files[0])
+		commit(t, c)
+		if err := b.Delete(t.Context(), "t/"+files[0].Path); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := ReadLive(t.Context(), s, files[0], 5, nil); !errors.Is(err, store.ErrNotFound) {
+			t.Errorf("a row of a deleted file: %v", err)
+		}
+	})
+}
