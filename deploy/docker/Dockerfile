@@ -5,7 +5,8 @@ COPY go.mod go.sum ./
 RUN go mod download
 COPY . .
 ARG VERSION=dev
-RUN CGO_ENABLED=0 go build -trimpath -tags grpcnotrace -ldflags "-s -w -X main.version=${VERSION}" -o /out/sluice ./cmd/sluice && mkdir /out/data
+RUN CGO_ENABLED=0 go build -trimpath -pgo=cmd/sluice/cpu.pgo -tags grpcnotrace \
+    -ldflags "-s -w -X main.version=${VERSION}" -o /out/sluice ./cmd/sluice && mkdir /out/data
 
 FROM gcr.io/distroless/static-debian12:nonroot
 COPY --from=build /out/sluice /usr/local/bin/sluice
