@@ -12,7 +12,8 @@ BUILD = $(GO) build -buildvcs=false -tags '$(TAGS)' -ldflags '$(LDFLAGS) -X main
 BINDIR ?= $(or $(shell $(GO) env GOBIN),$(firstword $(subst :, ,$(shell $(GO) env GOPATH)))/bin)
 # Platforms of make packages. The binaries have no paths of this machine, so equal sources result in equal binaries.
 PLATFORMS ?= linux/amd64 linux/arm64 darwin/amd64 darwin/arm64
-PACKAGEFLAGS ?= -trimpath
+# Packages and the image are optimized with a profile. It is not named default.pgo, or every build would compile all libraries again.
+PACKAGEFLAGS ?= -trimpath -pgo=cmd/sluice/cpu.pgo
 # More flags for go test, such as -v or -run.
 TESTFLAGS ?=
 ARGS ?=
@@ -52,7 +53,7 @@ $(PLATFORMS:%=dist/%/sluice): dist/%/sluice:
 
 .PHONY: image
 image: ## Build the container image dist/sluice.tar, without a container daemon
-	$(BUILD) -trimpath -o dist/sluice ./cmd/sluice
+	$(BUILD) $(PACKAGEFLAGS) -o dist/sluice ./cmd/sluice
 	$(GO) run ./internal/tools/image -binary dist/sluice -version $(patsubst v%,%,$(VERSION)) -out dist/sluice.tar
 
 ##@ Change it
@@ -113,6 +114,13 @@ fmt: ## Format all Go files
 .PHONY: proto
 proto: ## Generate the code in proto/
 	$(GO) run ./internal/tools/protogen
+
+.PHONY: pgo
+pgo: build ## Renew the profile with which packages and the image are optimized
+	READERS_HOME= ./bin/sluice bench backlog --memory 0 --runs 2 --profile bin/pgo-json
+	./bin/sluice bench backlog --memory 0 --runs 1 --format json-schema --events 400000 --profile bin/pgo-schema
+	$(GO) tool pprof -proto -taghide=. -output cmd/sluice/cpu.pgo bin/pgo-*.prof
+	rm bin/pgo-*
 
 ##@ Measure it
 
