@@ -111,7 +111,10 @@ func (s *sharedMerger) take() func() {
 // Merge implements tableMerger.
 func (s *sharedMerger) Merge(ctx context.Context, batches []silver.Batch) (silver.Result, error) {
 	defer s.take()()
-	return s.tableMerger.Merge(ctx, batches)
+	return s.tableMerger.Merge(silver.WithLender(ctx, func() func() {
+		<-s.turn
+		return func() { s.turn <- struct{}{} }
+	}), batches)
 }
 
 // Follow implements tableMerger.

@@ -125,7 +125,11 @@ func (q *Query) find(ctx context.Context, again func() (*Query, error)) (*Query,
 		switch {
 		case p.Version > s.Version || is == nil: // the query asks for an older version
 			return q, nil
-		case p.Version < s.Version:
+		case p.Version < s.Version: // the owner has not heard of its own commit yet
+			if a, ok := s.File(p.File); ok && p.Version == s.Version-1 { // the row is checked when it is read
+				q.found = &found{a, p.Row, is}
+				return q, nil
+			}
 			continue
 		case p.File == "" && slices.ContainsFunc(is, ofNumerals): // the index has texts, and the key may have more zeros
 			return q, nil

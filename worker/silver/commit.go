@@ -55,7 +55,12 @@ func (w *merge) commit(ctx context.Context) (res Result, again bool, err error) 
 	if err := d.WriteRest(ctx); err != nil {
 		return w.res, false, err
 	}
-	if err := d.Wait(); err != nil {
+	if saved.written { // that reads the index
+		err = d.Wait()
+	} else {
+		lend(ctx, func() { err = d.Wait() })
+	}
+	if err != nil {
 		return w.res, false, err
 	}
 	c := d.Commit()
@@ -67,7 +72,8 @@ func (w *merge) commit(ctx context.Context) (res Result, again bool, err error) 
 		c.Expect(m.done.StateID(), m.StateNumber) // D2: the decisions depend on this state
 	}
 	c.Info(w.info())
-	out := c.Do(ctx)
+	var out delta.Outcome
+	lend(ctx, func() { out = c.Do(ctx) })
 	w.res.Took.Commit += m.now().Sub(start)
 	return w.conclude(ctx, d, saved, out)
 }

@@ -224,6 +224,27 @@ func TestWrongIndexIsNotKept(t *testing.T) {
 	}
 }
 
+// While a merge waits for the store, the index answers for the version before.
+func TestFindDuringMerge(t *testing.T) {
+	t.Parallel()
+	x := newBench(t, nil)
+	x.merge(rec(cOp, 1, 1, "a", long(1)))
+	key, asked := []connectors.Value{long(1)}, 0
+	before, err := x.m.Find(key)
+	ctx := silver.WithLender(t.Context(), func() func() {
+		if p, err := x.m.Find(key); p != before || err != nil {
+			t.Errorf("%v, %v; want %v", p, err, before)
+		}
+		return func() { asked++ }
+	})
+	if err == nil {
+		_, err = x.m.Merge(ctx, []silver.Batch{{Feed: "bronze/t", Version: 1, Changes: []connectors.Change{rec(uOp, 2, 1, "a", long(2))}}})
+	}
+	if after, _ := x.m.Find(key); err != nil || asked == 0 || after == before {
+		t.Errorf("%v; lent %d times; the row is at %v", err, asked, after)
+	}
+}
+
 // A change of these bytes needs another version in the first line of the file.
 func TestSavedIndexBytes(t *testing.T) {
 	t.Parallel()

@@ -1,6 +1,7 @@
 package silver
 
 import (
+	"context"
 	"errors"
 
 	"sluice.io/sluice/connectors"
@@ -12,7 +13,24 @@ import (
 // ErrNoPlace reports that the key index cannot locate a row. The caller must scan the table.
 var ErrNoPlace = errors.New("the key index cannot locate the row")
 
-// Find returns the location of the row with the given key values, in key column order. It must not run concurrently with Merge.
+type lenderKey struct{}
+
+// WithLender returns a context with which Merge calls lender when it starts to wait for the store, and the result before it goes on.
+// Find may be called in between.
+func WithLender(ctx context.Context, lender func() (back func())) context.Context {
+	return context.WithValue(ctx, lenderKey{}, lender)
+}
+
+// lend calls wait, which must not use the index.
+func lend(ctx context.Context, wait func()) {
+	if lender, ok := ctx.Value(lenderKey{}).(func() func()); ok {
+		defer lender()()
+	}
+	wait()
+}
+
+// Find returns the location of the row with the given key values, in key column order. It must not run concurrently with Merge, except
+// as WithLender says.
 func (m *Merger) Find(key []connectors.Value) (rows.Place, error) {
 	p := rows.Place{Version: m.Index.Version}
 	if !m.ready || m.Broken != nil || m.Snap == nil || m.History() || len(key) == 0 || len(key) != len(m.Keys) {
