@@ -35,9 +35,10 @@ type indexes struct {
 	saved map[string]bool // names of the folders in dir
 }
 
+// indexKey names an index. One in memory has its table open, so it belongs to a lake. A saved one also fits a copy of the table.
 type indexKey struct {
-	task ownership.TaskID
-	path string
+	task       ownership.TaskID
+	lake, path string
 }
 
 // keptIndex is the place of an index. Its fields are guarded by indexes.mu.

@@ -14,7 +14,7 @@ import (
 )
 
 func indexOf(table string) indexKey {
-	return indexKey{ownership.TaskID{Connector: "c", Kind: ownership.TableTask, Table: table}, table}
+	return indexKey{ownership.TaskID{Connector: "c", Kind: ownership.TableTask, Table: table}, "mem://lake", table}
 }
 
 // An index has one user at a time. A run waits for a follower, but not for a run that was left behind.

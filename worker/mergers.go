@@ -41,7 +41,7 @@ func (t *tableRun) open(ctx context.Context, path string, cfg *config.Sink) (*on
 	if o.rebuildDir != "" {
 		t.u.log.Info("rebuilding the table from bronze; the old one stays readable until then", "table", path, "in", o.rebuildDir)
 	}
-	if o.index, err = t.u.rt.indexes.take(ctx, indexKey{t.u.task.ID, path}, true, t.u.watchdog.Moved); err != nil {
+	if o.index, err = t.u.rt.indexes.take(ctx, indexKey{t.u.task.ID, t.cfg.LakeURL, path}, true, t.u.watchdog.Moved); err != nil {
 		return nil, err
 	}
 	t.u.rt.merging.Add(1)

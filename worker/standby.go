@@ -255,7 +255,7 @@ func (w *warmer) step(ctx context.Context, o *standbyOrder) error {
 	w.rt.standbys.count.Add(int64(len(tables)) - w.tables)
 	w.tables = int64(len(tables))
 	for i, path := range slices.Sorted(maps.Keys(tables)) {
-		x, err := w.rt.indexes.take(ctx, indexKey{o.Task.ID, path}, false, func() {})
+		x, err := w.rt.indexes.take(ctx, indexKey{o.Task.ID, w.cfg.LakeURL, path}, false, func() {})
 		if x == nil {
 			return err
 		}

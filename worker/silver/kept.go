@@ -11,7 +11,7 @@ import (
 	"sluice.io/sluice/worker/silver/state"
 )
 
-// Kept holds the key index of a table while no Merger has it.
+// Kept holds the key index of a table while no Merger has it. It must always be used with the same bucket and path.
 type Kept = kept.Index
 
 // Unfinished ends the name of Kept.File while it is written.
