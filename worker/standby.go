@@ -33,6 +33,9 @@ const (
 	unwantedFor = 5 * time.Second
 	// warmAtOnce limits the followers that build their first index (D9).
 	warmAtOnce = 8
+	// The owner goes on during a step, so a follower is ready after one that took less than shortStep. After longSteps others in a row it
+	// will not come closer.
+	shortStep, longSteps = 3 * time.Second, 5
 )
 
 // standbys follows the tables of tasks that other nodes own, so that this node can take over without reading all keys. Followers
@@ -177,7 +180,7 @@ func (s *standbys) run(ctx context.Context, f *standby, report func(func(*owners
 		})
 	}}
 	defer func() { s.count.Add(-w.tables) }()
-	warm, problem := false, ""
+	warm, long, problem := false, 0, ""
 	for pause := standbyPoll; ; {
 		select {
 		case <-f.wake:
@@ -192,6 +195,7 @@ func (s *standbys) run(ctx context.Context, f *standby, report func(func(*owners
 		if pause = standbyPoll; order.Next {
 			pause = nextPoll
 		}
+		var began time.Time
 		err := guard.Do(func() error {
 			if !warm {
 				select {
@@ -201,6 +205,7 @@ func (s *standbys) run(ctx context.Context, f *standby, report func(func(*owners
 					return ctx.Err()
 				}
 			}
+			began = time.Now()
 			return w.step(ctx, order)
 		})
 		was := problem
@@ -210,8 +215,15 @@ func (s *standbys) run(ctx context.Context, f *standby, report func(func(*owners
 		if was == "" && err != nil && ctx.Err() == nil {
 			s.rt.log.Warn("cannot follow a table of another node; trying again", "task", order.Task.ID.String(), "error", err)
 		}
+		if long++; !warm || time.Since(began) < shortStep {
+			long = 0
+		}
+		ready := warm && (long == 0 || long >= longSteps)
+		if warm && !ready {
+			pause = 0
+		}
 		report(func(x *ownership.KeyIndex) {
-			if x.Ready, x.Problem, x.Percent = warm, problem, 0; warm {
+			if x.Ready, x.Problem, x.Percent = ready, problem, 0; warm {
 				x.Percent = 100
 			}
 		})

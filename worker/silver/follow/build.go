@@ -27,7 +27,8 @@ func Build(ctx context.Context, files *table.Files, id record.Identity, spill in
 
 type progressKey struct{}
 
-// WithProgress returns a context with which Build reports the share of the rows that it has read. f is called concurrently.
+// WithProgress returns a context with which Build reports the share of the rows that it has read, and a Catchup 0 as it proceeds.
+// f is called concurrently.
 func WithProgress(ctx context.Context, f func(share float64)) context.Context {
 	return context.WithValue(ctx, progressKey{}, f)
 }

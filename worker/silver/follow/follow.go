@@ -48,12 +48,14 @@ type Catchup struct {
 	vectors map[string]*roaring64.Bitmap // deleted rows by path, of new files and of those whose vector may differ
 	removed map[uint32]*roaring64.Bitmap // by file: rows that the table has lost and the index still has
 	entered int
+	moved   func(share float64) // see WithProgress; may be nil
 }
 
 // Begin finds out what has changed, and leaves the index as it is. from is the version of the index, or nil if it is not at hand.
 func (k *Keys) Begin(ctx context.Context, from *delta.Snapshot) (*Catchup, error) {
 	c := &Catchup{Keys: k, reader: k.reader(), gone: map[uint32]bool{}, vectors: map[string]*roaring64.Bitmap{},
 		removed: map[uint32]*roaring64.Bitmap{}}
+	c.moved, _ = ctx.Value(progressKey{}).(func(float64))
 	var changed []*delta.Add
 	for a := range k.Files.Snap.Files() {
 		if _, ok := k.Index.Ordinal(a.Path); !ok {
@@ -152,8 +154,11 @@ func (c *Catchup) Enter(ctx context.Context) error {
 
 // put indexes a row of a file, in place of the row that it supersedes.
 func (c *Catchup) put(k *record.Key, file uint32) error {
-	if c.entered++; c.entered%buildBatch == 0 { // D9
-		if _, err := c.Index.Shrink(); err != nil {
+	if c.entered++; c.entered%buildBatch == 0 {
+		if c.moved != nil {
+			c.moved(0)
+		}
+		if _, err := c.Index.Shrink(); err != nil { // D9
 			return err
 		}
 		if err := c.Past.Shrink(); err != nil {

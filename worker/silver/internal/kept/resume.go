@@ -33,7 +33,7 @@ func (k *Index) Resume(ctx context.Context, m *known.Table, spill index.Spill) (
 		return -1, nil
 	}
 	keys := &follow.Keys{Files: m.Files(), Identity: m.Identity(), Index: k.index, Past: k.ended}
-	c, err := keys.Begin(ctx, k.basis.snap)
+	c, err := keys.Begin(follow.WithProgress(ctx, k.Report), k.basis.snap)
 	if err != nil {
 		return -1, err
 	}
