@@ -196,7 +196,7 @@ func (xs *indexes) idle(unused time.Duration) (indexKey, *keptIndex) {
 	return indexKey{}, nil
 }
 
-// list notes which tasks have saved indexes, and deletes the files that are no longer worth their space.
+// list notes which tasks have saved indexes, and deletes unused files that are unfinished or older than savedFor.
 func (xs *indexes) list() {
 	used, saved := map[string]bool{}, map[string]bool{}
 	xs.mu.Lock()

@@ -43,7 +43,7 @@ func replaced(err error) bool {
 	return errors.Is(err, ErrReplaced) || errors.Is(err, delta.ErrReplaced) || errors.Is(err, delta.ErrNotTable)
 }
 
-// noteBasis records that the index describes m.Snap. Whoever changes the index clears m.basis first.
+// noteBasis records that the index describes m.Snap. Whoever changes the index clears m.basis first (D8).
 func (m *Merger) noteBasis(before *kept.Basis) {
 	if m.kept != nil {
 		m.basis = kept.BasisOf(&m.Table, m.done.Waits() || m.Unsaved, before)

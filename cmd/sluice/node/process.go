@@ -33,7 +33,7 @@ const garbage, minPercent, maxPercent = 256 << 20, 50, 300
 // flying is the function of Discount.
 var flying atomic.Pointer[func() int64]
 
-// Discount tells the garbage collector how to ask for the bytes of changes in flight, until end is called.
+// Discount subtracts the bytes that inFlight returns from the room for garbage, until end is called.
 func Discount(inFlight func() int64) (end func()) {
 	flying.Store(&inFlight)
 	return func() { flying.CompareAndSwap(&inFlight, nil) }

@@ -202,7 +202,7 @@ func (c *Catchup) put(k *record.Key, file uint32) error {
 	return nil
 }
 
-// take reports whether the table has lost a row that the index still has. The caller then removes its entry.
+// take reports whether the table has lost a row that the index still has. The caller then removes its entry (D8).
 func (c *Catchup) take(file uint32, row int64) bool {
 	return c.removed[file] != nil && c.removed[file].CheckedRemove(uint64(row))
 }
