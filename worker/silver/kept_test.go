@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/config"
@@ -204,6 +205,31 @@ func TestSavedIndexIsChecked(t *testing.T) {
 		if _, err := os.Stat(k.kept.File); err == nil {
 			t.Errorf("%s: the file is still there", name)
 		}
+	}
+}
+
+// A running Merger saves its index after a minute, for a process that is killed.
+func TestIndexIsSavedWhileMerging(t *testing.T) {
+	t.Parallel()
+	k, now := newKeeper(t, mem.New("lake"), nil), time.Now()
+	k.load(100)
+	o := k.options()
+	o.Now = func() time.Time { return now }
+	m, err := silver.Resume(t.Context(), o, k.kept)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, due := range []bool{false, true} {
+		if err := m.Idle(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := os.Stat(k.kept.File); (err == nil) != due {
+			t.Fatalf("due: %t; the file: %v", due, err)
+		}
+		now = now.Add(2 * time.Minute)
+	}
+	if k.kept = (&silver.Kept{File: k.kept.File}); k.open() {
+		t.Error("the next process has built the index")
 	}
 }
 
