@@ -3,8 +3,10 @@ package silver_test
 import (
 	"encoding/json"
 	"fmt"
+	"hash/crc32"
 	"maps"
 	"slices"
+	"strings"
 	"testing"
 
 	"sluice.io/sluice/connectors"
@@ -172,4 +174,62 @@ func TestOptionalFieldsAreNoRename(t *testing.T) {
 			t.Error(x.board.All())
 		}
 	}
+}
+
+// The second spelling gets a hash as a suffix, like a column of a relational table. The result must not depend on the merges.
+func TestFieldsThatDifferOnlyInCase(t *testing.T) {
+	t.Parallel()
+	flatten := []string{nativeTypes, "transforms=f", "transforms.f.type=org.apache.kafka.connect.transforms.Flatten$Value"}
+	for name, test := range map[string]struct {
+		settings       []string
+		format, prefix string // of the fields in a document, and of their columns
+	}{
+		"native":              {[]string{nativeTypes}, `,%s`, ""},
+		"strict":              {nil, `,%s`, ""},
+		"nested":              {[]string{nativeTypes, "silver.mongo.flatten=true"}, `,"a":{%s}`, "a_"},
+		"nested, transformed": {flatten, `,"a":{%s}`, "a."},
+	} {
+		for _, size := range []int{1, 4} {
+			t.Run(fmt.Sprint(name, " ", size), func(t *testing.T) {
+				x := newWatched(t, test.settings...)
+				var changes []connectors.Change
+				for id, fields := range []string{`"Name":"a"`, `"name":"b"`, `"NAME":"c","name":"d"`, `"name":"e","Name":"f"`} {
+					changes = append(changes, x.document("c", fmt.Sprint(id), fmt.Sprintf(test.format, fields))...)
+				}
+				for batch := range slices.Chunk(changes, size) {
+					x.merge(batch...)
+					x.open("silver/t")
+				}
+				hashed := func(field string) string {
+					return fmt.Sprintf("%s%s_%08x", test.prefix, field, crc32.ChecksumIEEE([]byte(test.prefix+field)))
+				}
+				x.wantFields(test.prefix+"Name", map[string]string{"0": `"a"`, "1": "null", "2": "null", "3": `"f"`})
+				x.wantFields(hashed("name"), map[string]string{"0": "null", "1": `"b"`, "2": `"d"`, "3": `"e"`})
+				x.wantFields(hashed("NAME"), map[string]string{"0": "null", "1": "null", "2": `"c"`, "3": "null"})
+			})
+		}
+	}
+}
+
+func TestSettingsJoinFieldsThatDifferOnlyInCase(t *testing.T) {
+	t.Parallel()
+	for setting, want := range map[string]string{
+		"silver.columns.renames=name:Name": `"b"`,
+		"silver.columns.include=Name":      `"b"`,
+		"silver.columns.exclude=Name":      "null",
+	} {
+		x := newWatched(t, nativeTypes)
+		x.merge(x.document("c", "1", `,"Name":"a"`)...)
+		x.set(nativeTypes, setting)
+		x.open("silver/t")
+		x.merge(x.document("c", "2", `,"name":"b"`)...)
+		x.wantFields("Name", map[string]string{"1": `"a"`, "2": want})
+		if rows := fmt.Sprint(canonicalRows(t, x.b, "silver/t")); strings.Contains(rows, "name_") {
+			t.Errorf("with %s the table has a second column: %s", setting, rows)
+		}
+	}
+
+	x := newWatched(t, nativeTypes, "silver.partition.by=Name")
+	x.merge(all(x.document("c", "1", `,"Name":"a"`), x.document("c", "2", `,"name":"b"`))...)
+	x.wantFields("Name", map[string]string{"1": `"a"`, "2": `"b"`})
 }

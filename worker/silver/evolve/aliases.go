@@ -38,17 +38,20 @@ func getMeta[T any](f *schema.Field, key string) (v T) {
 	return v
 }
 
-// spelled is the cache of Spell.
+// spelled is the state of Spell, with its cache.
 type spelled struct {
 	gen    int
 	shapes map[*connectors.Shape]*connectors.Shape
+	// documents is set by ExpectDocuments.
+	documents bool
 }
 
 // Spell returns sh with the source names of the table's columns: sh itself, unless it has an alias of one or its name in another case.
 // It records the aliases that sh declares.
 func (c *Columns) Spell(sh *connectors.Shape) *connectors.Shape {
 	if s := &c.spelled; s.gen != c.Gen || len(s.shapes) > 4096 || s.shapes == nil {
-		*s = spelled{c.Gen, map[*connectors.Shape]*connectors.Shape{}}
+		s.gen = c.Gen
+		s.shapes = map[*connectors.Shape]*connectors.Shape{}
 	}
 	out := c.spelled.shapes[sh]
 	if out != nil {
@@ -96,10 +99,33 @@ func (c *Columns) sourceOf(name string, aliases []string, sh *connectors.Shape) 
 			return alias, true
 		}
 	}
-	if k := find(func(n string) bool { return strings.EqualFold(n, name) }); k >= 0 {
+	if k := find(func(n string) bool { return strings.EqualFold(n, name) }); k >= 0 && c.ignoresCase(name) {
 		return c.Source[k].Source, false
 	}
 	return name, false
+}
+
+// ExpectDocuments records that the rows are documents of MongoDB. Each has its own fields, so a name in another case is a further field
+// and not a renamed column.
+func (c *Columns) ExpectDocuments() {
+	if !c.spelled.documents {
+		c.spelled = spelled{documents: true}
+	}
+}
+
+// ignoresCase reports whether a name may continue a column that differs from it in case. The field of a document does so only if the
+// settings refer to it by a single spelling. Otherwise its other spellings would escape a key, a partition or a list of columns.
+func (c *Columns) ignoresCase(name string) bool {
+	if !c.spelled.documents {
+		return true
+	}
+	spellings := map[string]bool{}
+	for _, listed := range slices.Concat(c.policy.Named, c.policy.Include, c.policy.Exclude) {
+		if strings.EqualFold(listed, name) {
+			spellings[listed] = true
+		}
+	}
+	return len(spellings) == 1
 }
 
 // learn records that a column is called name, and was called by the aliases before.

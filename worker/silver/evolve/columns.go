@@ -175,6 +175,7 @@ func (c *Columns) Clone() *Columns {
 	o.Gen = c.Gen
 	o.fresh = c.fresh
 	o.begun = c.begun
+	o.spelled.documents = c.spelled.documents
 	o.maxID = c.maxID
 	return o
 }

@@ -36,6 +36,9 @@ type shapes struct {
 
 // named returns c with the source names that the table has for its columns.
 func (w *Gatherer) named(c *connectors.Change) *connectors.Change {
+	if FromMongoDB(c) {
+		w.Table.Columns.ExpectDocuments()
+	}
 	if c.After.Shape != w.lastAfter && c.After.Shape != nil && c.Kind == connectors.RowChange {
 		w.sight(c)
 	}
@@ -103,6 +106,11 @@ func Relational(s *connectors.Source) bool {
 }
 
 var relational = []string{"postgresql", "mysql", "mariadb", "sqlserver", "oracle", "db2", "informix", "vitess"}
+
+// FromMongoDB reports whether the rows of c are documents of MongoDB.
+func FromMongoDB(c *connectors.Change) bool {
+	return c.Source != nil && c.Source.Connector == "mongodb" || c.After.Shape != nil && evolve.IsDocument(c.After.Shape)
+}
 
 // Backfills reports whether b applies to a row with the given stamp and time.
 func Backfills(b *evolve.Backfill, st fold.Stamp, us int64) bool {

@@ -209,12 +209,7 @@ func storedColumns(w *gather.Gatherer, first gather.Sighting) (out []column) {
 
 // whole reports whether the row of c has all columns that its source has.
 func whole(c *connectors.Change) bool {
-	return gather.Relational(c.Source) || c.After.Shape.Types != nil && !fromMongoDB(c)
-}
-
-// fromMongoDB reports whether the row of c is a document of MongoDB.
-func fromMongoDB(c *connectors.Change) bool {
-	return c.Source != nil && c.Source.Connector == "mongodb" || evolve.IsDocument(c.After.Shape)
+	return gather.Relational(c.Source) || c.After.Shape.Types != nil && !gather.FromMongoDB(c)
 }
 
 // filled returns Change.Filled for a column that c brings.
@@ -332,7 +327,7 @@ func (f *follower) explain(x gather.Sighting, shape *connectors.Shape, came, wen
 		})
 		switch {
 		case quiet:
-		case i >= 0 && !fromMongoDB(x.Change):
+		case i >= 0 && !gather.FromMongoDB(x.Change):
 			from, to := f.Columns[went[i]].Name, c.Name
 			went = slices.Delete(went, i, i+1)
 			if !newer {
