@@ -13,6 +13,7 @@ import (
 	"sluice.io/sluice/worker/silver/fold"
 	"sluice.io/sluice/worker/silver/gather"
 	"sluice.io/sluice/worker/silver/internal/drift"
+	"sluice.io/sluice/worker/silver/internal/watch"
 	"sluice.io/sluice/worker/silver/upkeep"
 )
 
@@ -56,6 +57,10 @@ func (w *merge) chooseBackfills() {
 			return c.Kind == drift.Replaced && (c.Column == col.Source || c.From == col.Source)
 		}) {
 			cols.SetBackfill(k, nil)
+			continue
+		}
+		if col.Backfill != nil && watch.Reveals(&m.Table, col.Source, col.Backfill.Value(col.Type)) {
+			cols.SetBackfill(k, nil) // it was recorded before the mask was set, and late events get it without passing the mask
 			continue
 		}
 		if col.At < stored || col.Backfill != nil || cols.CarriesAbsent() {

@@ -247,6 +247,37 @@ func TestOldRowsGetAConstantDefault(t *testing.T) {
 	x.expect("without a key", 2, "Older rows have its default")
 }
 
+func TestTheDefaultOfAMaskedColumnIsNeverReadable(t *testing.T) {
+	t.Parallel()
+	for name, mask := range map[string][]string{
+		"hash": {"silver.columns.mask=plan", "silver.columns.mask.salt=pepper"},
+		"MaskField": {"transforms=m", "transforms.m.type=org.apache.kafka.connect.transforms.MaskField$Value", "transforms.m.fields=plan",
+			"transforms.m.replacement=hidden"},
+	} {
+		old, added := pg("c", 1, 1, ""), pg("c", 3, 3, `"plan":"pro"`, planField)
+		late := pg("c", 2, 2, "")
+		wantReadable := func(x *watched, when string, want int) {
+			t.Helper()
+			rows := fmt.Sprint(canonicalRows(t, x.b, "silver/t"))
+			if strings.Count(rows, `"free"`) != want {
+				t.Errorf("%s, %s: want the default in %d rows, got %s", name, when, want, rows)
+			}
+		}
+		x := newWatched(t, mask...)
+		x.play(old, added, late)
+		wantReadable(x, "set before the column was added", 0)
+
+		x = newWatched(t)
+		x.play(old, added)
+		x.set(mask...)
+		x.open("silver/t")
+		x.play(late)
+		wantReadable(x, "set afterwards", 1) // the row that was merged before
+		x.rebuild(x.decode(old, added, late))
+		wantReadable(x, "after a rebuild", 0)
+	}
+}
+
 func TestWhichDefaultsAreConstant(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ field, value, want string }{

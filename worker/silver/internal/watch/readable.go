@@ -15,6 +15,7 @@ import (
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/fold"
 	"sluice.io/sluice/worker/silver/gather"
+	"sluice.io/sluice/worker/silver/known"
 	"sluice.io/sluice/worker/silver/record"
 	"sluice.io/sluice/worker/silver/state"
 )
@@ -75,9 +76,18 @@ func hiddenBy(t config.Transform) ([]string, cover) {
 	return nil, nil
 }
 
+// Reveals reports whether storing v in a column would show a value that the configuration hides.
+func Reveals(m *known.Table, column string, v connectors.Value) bool {
+	if !Hides(m.Config) || v.State != connectors.Present {
+		return false
+	}
+	covered := coverOf(m, column)
+	return covered != nil && !covered(&v)
+}
+
 // coverOf returns how the configuration hides a column, or nil.
-func (x *Watcher) coverOf(column string) cover {
-	m, c := x.table, x.table.Config
+func coverOf(m *known.Table, column string) cover {
+	c := m.Config
 	identifies := !m.Keyed() || slices.Contains(m.Keys, column)
 	switch {
 	case !identifies && m.Columns.Lists(c.SilverColumnsExclude, column, nil):
@@ -108,7 +118,7 @@ func (x *Watcher) findReadable(ctx context.Context) error {
 	if !h.read {
 		covers := map[int]cover{}
 		for i, col := range m.Columns.Source {
-			if how := x.coverOf(col.Source); how != nil && Hides(m.Config) {
+			if how := coverOf(m, col.Source); how != nil && Hides(m.Config) {
 				covers[i] = how
 			}
 		}
