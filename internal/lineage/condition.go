@@ -7,6 +7,10 @@ import (
 	"sluice.io/sluice/internal/ownership"
 )
 
+// KindSourceTableGone is the kind of a source's notice about a topic that it no longer writes. Ended relies on the notice to last, open or
+// dismissed, until the source reads the table again.
+const KindSourceTableGone = "source-table-gone"
+
 // Condition says whether a place can be trusted. The zero value is that of a healthy place.
 //
 // Its texts never contain the trace of a task, which may quote rows. Everybody who may read a status may see them.
@@ -62,6 +66,24 @@ func (g *Graph) Condition(p Place) Condition {
 		}
 	}
 	return Condition{}
+}
+
+// Ended returns the condition of a table whose connector still runs, but gets no more changes: the sources of all its topics no longer
+// read their tables. ok is false for other places. Dismissing the notice of a source makes the connectors healthy again, but the table
+// stays as old as it is, so that makes no difference here.
+func (g *Graph) Ended(p Place) (c Condition, ok bool) {
+	for _, w := range g.Writers(p) {
+		for _, topic := range w.Topics() {
+			source := g.Writer(Topic(topic))
+			if source == nil || !source.faults.gone[topic] {
+				return Condition{}, false
+			}
+			c = Condition{Health: ownership.HealthAttention, Connector: source.Connector,
+				Cause: "connector " + source.Connector + " no longer reads the source table of " + p.String() +
+					", which was dropped, renamed or excluded"}
+		}
+	}
+	return c, !c.healthy()
 }
 
 // Inherited returns the condition that a connector inherits from another one through its inputs.
@@ -152,10 +174,11 @@ type faults struct {
 	tasks     map[ownership.TaskID]fault
 	notices   map[string]fault // by notice.Key.Table
 	noticed   []string         // the keys of notices, in the order of the status
+	gone      map[string]bool  // the topics that a source no longer writes
 }
 
 func faultsOf(st ownership.ConnectorStatus) *faults {
-	out := &faults{tasks: map[ownership.TaskID]fault{}, notices: map[string]fault{}}
+	out := &faults{tasks: map[ownership.TaskID]fault{}, notices: map[string]fault{}, gone: map[string]bool{}}
 	next := func() string { return "`" + notice.Command("sluice", "connector", "status", st.Name) + "` shows why" }
 	switch {
 	case st.State == ownership.Failed:
@@ -172,6 +195,9 @@ func faultsOf(st ownership.ConnectorStatus) *faults {
 		}
 	}
 	for _, n := range st.Notices {
+		if n.Kind == KindSourceTableGone {
+			out.gone[n.Table] = true
+		}
 		if _, taken := out.notices[n.Table]; taken || n.Dismissed || !notice.AffectsRows(n.Kind) {
 			continue
 		}

@@ -156,7 +156,14 @@ type tableLineage struct {
 // lineageOf describes the table at a place. It is the one answer that lists, pages, tiles and the readers of a table get.
 func (cs *Connectors) lineageOf(g *lineage.Graph, place lineage.Place, s *delta.Snapshot) tableLineage {
 	if w := writerOf(g, place, s); w != nil {
-		return tableLineage{w.Kind, w.Connector, lineage.NewReport(g.Condition(place), w.Inputs)}
+		condition := g.Condition(place)
+		ended, abandoned := g.Ended(place)
+		if ended.Health > condition.Health {
+			condition = ended
+		}
+		report := lineage.NewReport(condition, w.Inputs)
+		report.Abandoned = abandoned
+		return tableLineage{w.Kind, w.Connector, report}
 	}
 	kind, former := originOf(s)
 	if kind == kindForeign || kind == claim.Letters {

@@ -75,9 +75,13 @@ func (cs *Connectors) noteAbandonedInputs(ctx context.Context, g *lineage.Graph,
 			continue
 		}
 		keep[input.Path] = true
+		reason, fix := report.HealthReason, "Create a connector that writes it"
+		if ended, ok := g.Ended(input); ok {
+			reason, fix = ended.Cause, "Restore the source table"
+		}
 		board.Raise(notice.Notice{
 			Key: notice.Key{Kind: kindInputAbandoned, Table: input.Path}, Standing: true,
-			Text: "An input is not being updated: " + report.HealthReason + ". Create a connector that writes it, or read a different table.",
+			Text: "An input is not being updated: " + reason + ". " + fix + ", or read a different table.",
 			Repair: "# to keep its last rows as they are:\n# " +
 				notice.Command("sluice", "connector", "notices", c.Name, "--dismiss", kindInputAbandoned, "--table", input.Path),
 		})
@@ -85,14 +89,16 @@ func (cs *Connectors) noteAbandonedInputs(ctx context.Context, g *lineage.Graph,
 	notice.ClearIf(board, kindInputAbandoned, func(k notice.Key) bool { return !keep[k.Table] })
 }
 
-// uncertainInputs returns the tables that a connector reads and that no flow names as its output. A path with variables may match them.
+// uncertainInputs returns the tables that a connector reads and that may be abandoned. Either their source has ended, or no flow names
+// them as its output, although a path with variables may match them.
 func uncertainInputs(g *lineage.Graph, connector string) (tables []lineage.Place) {
 	for _, flow := range g.Flows(connector) {
 		for _, input := range flow.Inputs {
 			if input.IsTopic() {
 				continue
 			}
-			if w := g.Writer(input); w == nil || w.Matches != nil {
+			_, ended := g.Ended(input)
+			if w := g.Writer(input); w == nil || w.Matches != nil || ended {
 				tables = append(tables, input)
 			}
 		}

@@ -2,8 +2,11 @@ package answers_test
 
 import (
 	"slices"
+	"strings"
 	"testing"
 
+	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/store/mem"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/ownership"
@@ -168,4 +171,59 @@ func TestReadersLearnThatATopicHasLostItsSource(t *testing.T) {
 		p.Want("sink")
 		p.Want("yearly")
 	}
+}
+
+func TestATableThatItsSourceNoLongerReadsIsAbandoned(t *testing.T) {
+	t.Parallel()
+	lake := mem.New("lake")
+	columns := schema.Schema{Fields: []schema.Field{{Name: "id", Type: schema.Of(schema.Long), Nullable: true}}}
+	for _, path := range []string{"bronze/shop.orders", "silver/shop.orders", "silver/shop.items", "all"} {
+		if _, err := delta.Create(t.Context(), lake, path, delta.CreateOptions{Schema: columns}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	p := answerstest.NewPipeline(t, lake)
+	p.AddSource("shop")
+	p.AddSink("sink", "silver/${topic}", "shop.orders", "shop.items")
+	p.AddSink("joined", "all", "shop.orders", "shop.items") // one of its topics is still written
+	p.AddGold("daily", `silver."shop.orders"`)
+	p.AddGold("weekly", "gold.daily")
+	wantAbandoned := func(when string, want ...string) {
+		t.Helper()
+		tables, err := p.Answers.Tables(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		var got []string
+		for _, table := range tables {
+			if !table.Abandoned {
+				continue
+			}
+			got = append(got, table.Path)
+			page, err := p.Answers.Page(t.Context(), "", table.Path)
+			if err != nil || !page.Abandoned || page.Health != "attention" || !strings.Contains(page.HealthReason, "connector shop") {
+				t.Errorf("%s: the page of %s has %+v: %v", when, table.Path, page.Report, err)
+			}
+		}
+		if !slices.Equal(got, want) {
+			t.Errorf("%s: the abandoned tables are %q, want %q", when, got, want)
+		}
+	}
+	source := p.Statuses["shop"]
+	source.Notices = []notice.Notice{{Key: notice.Key{Kind: "source-table-gone", Table: "shop.orders"}}}
+	wantAbandoned("the notice is open", "bronze/shop.orders", "silver/shop.orders")
+
+	source.Notices[0].Dismissed = true
+	p.Plan()
+	wantAbandoned("the notice is dismissed", "bronze/shop.orders", "silver/shop.orders")
+	p.Want("shop")
+	p.Want("sink")
+	p.Want("daily", "silver/shop.orders", "no longer reads")
+	p.Want("weekly", "input-abandoned")
+
+	source.Notices = nil
+	p.Plan()
+	wantAbandoned("the table is back")
+	p.Want("daily")
+	p.Want("weekly")
 }

@@ -29,14 +29,21 @@ func (a absence) gap() string {
 	}
 }
 
-// describe returns the reason for the status of a table, and the sentence for its notice after the table's name.
-func (a absence) describe() (reason, predicate string) {
-	if a == absentDeselected {
-		return "the include and exclude lists no longer select it", "is no longer selected by the include and exclude lists, so its changes " +
-			"are not read"
+// describe returns the reason for the status of a table, and the first sentence of its notice. connector is that of the database's dialect.
+func (a absence) describe(connector, name string) (reason, sentence string) {
+	subject := "table " + name
+	if connector == "mongodb" {
+		subject = "collection " + name
 	}
-	return "it was dropped or renamed", "was dropped or renamed in the database (in PostgreSQL, it may also have become a partition of " +
-		"another table)"
+	if a == absentDeselected {
+		return "the include and exclude lists no longer select it",
+			subject + " is no longer selected by the include and exclude lists, so its changes are not read"
+	}
+	sentence = subject + " was dropped or renamed in the database"
+	if connector == "postgresql" {
+		sentence += ", or has become a partition of another table"
+	}
+	return "it was dropped or renamed", sentence
 }
 
 // markAbsent records that a table is not captured. Its state is kept, since the lake still has its rows.

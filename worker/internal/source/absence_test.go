@@ -97,3 +97,18 @@ func TestAnAbsenceKeepsItsStoredForm(t *testing.T) {
 		}
 	}
 }
+
+func TestTheNoticeAboutADroppedTableFitsItsDatabase(t *testing.T) {
+	for connector, want := range map[string]string{
+		"postgresql": "table public.a was dropped or renamed in the database, or has become a partition of another table. ",
+		"mysql":      "table public.a was dropped or renamed in the database. ",
+		"mongodb":    "collection public.a was dropped or renamed in the database. ",
+	} {
+		simulateCase(t, connector, func(r *rig) {
+			r.db.connector = connector
+			r.run()
+			r.db.drop("a")
+			r.expectText(r.awaitNotice(kindGone).Text, want)
+		})
+	}
+}

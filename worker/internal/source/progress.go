@@ -65,7 +65,8 @@ type tableState struct {
 	Stale string `json:"stale,omitempty"`
 	// Losses has the columns of which a value was sent only in part, since the last copy began.
 	Losses []capture.Loss `json:"losses,omitempty"`
-	// Reset means that the offsets were replaced, so that the table counts as new. It keeps its topic, and is missed if it is gone.
+	// Reset means that the table counts as new, because the offsets were replaced or the catalog has never listed it. It keeps its topic,
+	// and is missed if it is gone.
 	Reset bool `json:"reset,omitempty"`
 	// Gone means that the table is no longer captured, and Absence says why.
 	Gone    bool    `json:"gone,omitempty"`

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 
 	"sluice.io/sluice/internal/capture"
+	"sluice.io/sluice/internal/lineage"
 	"sluice.io/sluice/internal/notice"
 )
 
@@ -16,7 +17,7 @@ import (
 const (
 	kindSkipped  = "source-table-skipped"
 	kindStale    = "source-table-stale"
-	kindGone     = "source-table-gone"
+	kindGone     = lineage.KindSourceTableGone
 	kindWarning  = "source-table-incomplete"
 	kindLoss     = "source-value-changed"
 	kindBlocked  = "source-copy-blocked"
@@ -57,13 +58,12 @@ func (r *session) showTables() {
 		case t.unlisted:
 			continue
 		case t.Gone:
-			reason, predicate := t.Absence.describe()
+			reason, sentence := t.Absence.describe(r.connector, name)
 			st.State, st.Reason = "gone", reason
 			if t.Absence == absentDeselected {
 				deselected++
 			}
-			raise(kindGone, t.Topic, name, fmt.Sprintf("table %s %s. Tables in the lake keep its last rows; if that is intended, dismiss "+
-				"this notice", name, predicate),
+			raise(kindGone, t.Topic, name, sentence+". Tables in the lake keep its last rows; if that is intended, dismiss this notice",
 				notice.Command("sluice", "connector", "notices", r.Options.Name, "--dismiss", kindGone, "--table", t.Topic))
 		case t.Copy != "":
 			phase = "copying"

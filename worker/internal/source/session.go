@@ -28,6 +28,8 @@ type session struct {
 	writer Writer
 	out    *sender // for the log's events
 
+	connector string // of the dialect of db, which is closed before the session ends
+
 	head, stored head
 	tables       map[capture.TableID]*table
 	dirty        map[capture.TableID]bool // tables whose state is not stored, including removed ones
@@ -110,6 +112,7 @@ func (r *session) begin(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
+	r.connector = r.db.Dialect().Connector
 	if err := r.check(ctx, true); err != nil {
 		return err
 	}

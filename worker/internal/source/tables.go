@@ -20,7 +20,7 @@ type table struct {
 	tableState
 
 	estimate    int64
-	unlisted    bool // only the log has named it, and it is not stored
+	unlisted    bool // the log has named it since the last catalog poll, and it is not stored
 	unpublished bool // it must not be copied yet, since the log lacks its changes
 	opened      bool // the Writer knows its topic
 
@@ -238,7 +238,11 @@ func (r *session) reconcile(entries []capture.Entry) (ids []capture.TableID, pub
 	for id, t := range r.tables {
 		switch {
 		case listed[id]:
-		case t.unlisted && r.skipped[id] == nil: // its changes in the log are still sent
+		case t.unlisted && r.skipped[id] == nil:
+			// It came and went between two polls, but the lake has the rows that the log has shown. Its remaining changes are still sent.
+			t.unlisted = false
+			t.Reset = true
+			r.markAbsent(t)
 		case t.unlisted:
 			r.forgetTable(id)
 		default:

@@ -363,10 +363,17 @@ func TestATableThatOnlyTheLogNamesIsSent(t *testing.T) {
 		r.settle()
 		r.expect("the operations", r.ops("b"), "cc")
 		r.expect("the times that its topic was opened", r.count("OpenTopic"), opened+1)
-		r.expect("the listed tables", len(r.owner.Status().Tables), 1)
-		r.expect("the stored tables", len(r.storedTables()), 1)
-		r.expect("the notices", r.kinds(), []string{})
+		r.expect("the state", r.status("b").State, "gone")
+		r.expect("the notices", r.kinds(), []string{kindGone})
 		r.expectInvalid(r.owner.Snapshot(r.ctx(), []string{"public.b"}))
+
+		r.killAndStart()
+		r.settle()
+		r.expect("the notices after a restart", r.kinds(), []string{kindGone})
+		r.refuse("Cut", errBlocked)
+		r.db.create("b", true, 1)
+		r.expect("the reason once it exists", r.awaitState("b", "waiting").Reason, "the table is new to the source")
+		r.expect("whether it is still missed", slices.Contains(r.kinds(), kindGone), false)
 	})
 }
 
