@@ -279,7 +279,11 @@ func TestEverybodyReadsTheSameHealth(t *testing.T) {
 			coord.Board("shop", shop.Version).Raise(notice.Notice{Key: notice.Key{Kind: kind, Table: topic}, Text: "Rows are missing."})
 		}
 		p.call("PUT", "/connectors/shop/resume", "")
-		p.expect("the source has "+kind, plain+many+store, "connector shop, which writes the topic .*, has (the notice "+kind+"|a stalled task)")
+		reason := "connector shop, which writes the topic .*, has (the notice " + kind + "|a stalled task)"
+		if kind == "source-table-gone" { // gold tables get a notice of their own
+			reason += "|input-abandoned: .* connector shop no longer reads the source table of (silver|many)/"
+		}
+		p.expect("the source has "+kind, plain+many+store, reason)
 		if err := coord.Delete(t.Context(), "shop"); err != nil { // unlike REST, this raises no notice
 			t.Fatal(err)
 		}

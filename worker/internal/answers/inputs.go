@@ -97,8 +97,9 @@ func uncertainInputs(g *lineage.Graph, connector string) (tables []lineage.Place
 			if input.IsTopic() {
 				continue
 			}
+			w := g.Writer(input)
 			_, ended := g.Ended(input)
-			if w := g.Writer(input); w == nil || w.Matches != nil || ended {
+			if w == nil || w.Matches != nil || ended && w.Connector != connector { // a sink reads its own bronze tables
 				tables = append(tables, input)
 			}
 		}
