@@ -78,14 +78,25 @@ func lookedAfter(t *testing.T, silverPath, silver string) {
 	}
 	tidy := func() {
 		t.Helper()
-		run("20", bronzeTask)
 		until(t, "the table has few files", func() bool {
 			s, err := bronzeTable.Snapshot(ctx)
 			if err != nil {
 				t.Fatal(err)
 			}
 			n, _ := s.NumRecords()
-			return n == int64(made) && s.NumFiles() < 80 && objects() == s.NumFiles()
+			return n == int64(made) && s.NumFiles() < 80
+		})
+		// A compaction is a commit, too. None may be left for the time of the vacuum.
+		if _, err := bronze.Compact(ctx, bronzeTable); err != nil {
+			t.Fatal(err)
+		}
+		run("20", bronzeTask)
+		until(t, "the replaced files are deleted", func() bool {
+			s, err := bronzeTable.Snapshot(ctx)
+			if err != nil {
+				t.Fatal(err)
+			}
+			return objects() == s.NumFiles()
 		})
 	}
 	run("0", bronzeTask)

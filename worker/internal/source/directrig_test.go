@@ -114,8 +114,7 @@ func (n *DirectNode) Owned() (connectors []ownership.Connector, tasks []ownershi
 	r := n.rig
 	r.sinksMu.Lock()
 	defer r.sinksMu.Unlock()
-	for name, target := range r.sinks {
-		connectors = append(connectors, ownership.Connector{Name: name, Config: r.sinkProperties(name), Target: target, Version: 1})
+	for name := range r.sinks {
 		for _, table := range directTables {
 			topic := "db.public." + table
 			silver := r.sink(name).SilverTable(topic)
@@ -129,7 +128,15 @@ func (n *DirectNode) Owned() (connectors []ownership.Connector, tasks []ownershi
 			}
 		}
 	}
-	return connectors, tasks, r.changed
+	return r.sinkConnectors(), tasks, r.changed
+}
+
+// sinkConnectors must be cheap, because the source asks for the sinks every few milliseconds. The caller holds sinksMu.
+func (r *directRig) sinkConnectors() (connectors []ownership.Connector) {
+	for name, target := range r.sinks {
+		connectors = append(connectors, ownership.Connector{Name: name, Config: r.sinkProperties(name), Target: target, Version: 1})
+	}
+	return connectors
 }
 
 func (*DirectNode) Release(context.Context, ownership.TaskID, uint64) error  { return nil }
@@ -157,8 +164,9 @@ func (r *directRig) startNode() {
 	n.Hub = pipe.New(pipe.Options{
 		Lake: func(context.Context) (store.Bucket, error) { return n.Lake, nil },
 		Connectors: func() []ownership.Connector {
-			all, _, _ := n.Owned()
-			return append(all, ownership.Connector{Name: "shop", Config: map[string]string{"connector.class": "PostgresSource",
+			r.sinksMu.Lock()
+			defer r.sinksMu.Unlock()
+			return append(r.sinkConnectors(), ownership.Connector{Name: "shop", Config: map[string]string{"connector.class": "PostgresSource",
 				"topic.prefix": "db", "database.hostname": "simulated", "database.user": "app", "database.dbname": "db"}})
 		},
 		Broker: func(start bool) (string, error) {
