@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -55,7 +56,7 @@ func pauseSink(r *directRig) {
 	r.setSink("lake", ownership.TargetPaused)
 	r.write(10)
 	r.expectText(r.awaitNotice(kindHeld).Text, "sink lake", "table db.public.", "MiB", "sluice connector resume lake")
-	r.expectText(r.owner.Status().Waiting, "sink lake")
+	r.await("the status to name the sink", func() bool { return strings.Contains(r.owner.Status().Waiting, "sink lake") })
 	r.setSink("lake", ownership.TargetRunning)
 	r.awaitNoNotice()
 	if st := r.owner.Status(); st.HeldBy != nil {
