@@ -59,9 +59,7 @@ func pauseSink(r *directRig) {
 	r.await("the status to name the sink", func() bool { return strings.Contains(r.owner.Status().Waiting, "sink lake") })
 	r.setSink("lake", ownership.TargetRunning)
 	r.awaitNoNotice()
-	if st := r.owner.Status(); st.HeldBy != nil {
-		r.test.Fatalf("the source still waits: %+v", st)
-	}
+	r.await("the source to stop waiting", func() bool { return r.owner.Status().HeldBy == nil })
 }
 
 func takeOverFromRunning(r *directRig) {
