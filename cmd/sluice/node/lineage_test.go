@@ -215,7 +215,10 @@ func (p *pipeline) disagreement(want map[string]string, reason *regexp.Regexp) s
 		if connector.Health != health || inherits && !reason.MatchString(connector.Reason) {
 			return fmt.Sprintf("connector %s has %+v", x.connector, connector)
 		}
-		if status := p.call("GET", "/connectors/"+x.connector+"/status", ""); strings.Contains(status, "its input may be stale") != inherits {
+		status := p.call("GET", "/connectors/"+x.connector+"/status", "")
+		warns := strings.Contains(status, "its input may be stale")
+		mayInherit := inherits || strings.Contains(page.Reason, "input-abandoned") // its own notice hides a stall of the source
+		if inherits && !warns || warns && !mayInherit {
 			return "Kafka Connect's status is " + status
 		}
 		if line := fmt.Sprintf("sluice_connector_health{connector=%q,health=%q} 1", x.connector, health); !strings.Contains(metrics, line) {
