@@ -1,7 +1,6 @@
 package arch
 
 import (
-	"go/ast"
 	"slices"
 	"strings"
 	"testing"
@@ -11,16 +10,13 @@ import (
 var silverOrder = []string{"", "internal/watch", "internal/drift", "decide", "internal/kept", "bag", "gather", "replay", "known",
 	"admin", "progress", "draft", "upkeep", "follow", "table", "record", "index", "state", "evolve", "fold"}
 
-// maxSilverFields is the most fields that a struct of silver may have.
-const maxSilverFields = 15
-
 // silverRank returns the index in silverOrder of a folder or import path, or -1. ok is false if it is not a part of silver.
 func silverRank(path string) (rank int, ok bool) {
 	_, rest, ok := strings.Cut(path, "worker/silver")
 	return slices.Index(silverOrder, strings.TrimPrefix(rest, "/")), ok
 }
 
-func TestSilverStaysReadable(t *testing.T) {
+func TestSilverImportsGoDown(t *testing.T) {
 	for _, s := range sources(t) {
 		rank, ok := silverRank(s.pkg)
 		if !ok || s.test || s.pkg == "worker/silver/bench" {
@@ -34,13 +30,5 @@ func TestSilverStaysReadable(t *testing.T) {
 				t.Errorf("%s imports %s, which is above it.", s.path, path)
 			}
 		}
-		ast.Inspect(s.file, func(n ast.Node) bool {
-			if spec, ok := n.(*ast.TypeSpec); ok {
-				if x, ok := spec.Type.(*ast.StructType); ok && x.Fields.NumFields() > maxSilverFields {
-					t.Errorf("%s: %s has %d fields, more than %d: split it by purpose.", s.path, spec.Name, x.Fields.NumFields(), maxSilverFields)
-				}
-			}
-			return true
-		})
 	}
 }

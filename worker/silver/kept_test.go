@@ -300,3 +300,20 @@ func TestSavedIndexBytes(t *testing.T) {
 		t.Errorf("got\n%s", got)
 	}
 }
+
+// A table that is being rebuilt has no Kept. Its task would be restarted as stalled if a long build of the index were silent.
+func TestBuildOfAnIndexReportsProgressWithoutKept(t *testing.T) {
+	t.Parallel()
+	x := newOnDisk(t, silver.Upkeep{}, func(*config.Sink) {})
+	x.merge(x.changes(cOp, 0, 1<<16)...) // a build reports once for this many rows
+	var reports atomic.Int64
+	m, err := silver.Open(t.Context(), silver.Options{Bucket: x.b, Path: "silver/t", Connector: "c", Config: sinkConfig(),
+		Building: func() { reports.Add(1) }})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer m.Abandon()
+	if reports.Load() == 0 {
+		t.Error("the index was built without a report")
+	}
+}

@@ -21,7 +21,7 @@ var ErrIndex = errors.New("the key index does not agree with the silver table")
 func (m *Merger) buildIndex(ctx context.Context) error {
 	start := time.Now()
 	m.Twice, m.lateDeletes, m.basis = nil, nil, nil
-	k, newest, err := follow.Build(follow.WithProgress(ctx, m.kept.Report), m.Files(), m.Identity(), m.spill())
+	k, newest, err := follow.Build(follow.WithProgress(ctx, m.reportBuild), m.Files(), m.Identity(), m.spill())
 	if err != nil {
 		return err
 	}
@@ -45,6 +45,13 @@ func (m *Merger) buildIndex(ctx context.Context) error {
 		"bytes", m.Index.MemoryBytes()+m.Ended.MemoryBytes(), "on disk", m.Index.Spilled()+m.Ended.Spilled(),
 		"took", time.Since(start).Round(time.Millisecond), "reading the log took", m.LogTook.Round(time.Millisecond))
 	return nil
+}
+
+func (m *Merger) reportBuild(share float64) {
+	m.kept.Report(share)
+	if m.opt.Building != nil {
+		m.opt.Building()
+	}
 }
 
 // catchUp applies other writers' commits to the index, up to the current version (D8).

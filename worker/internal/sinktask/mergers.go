@@ -91,6 +91,7 @@ func (o *oneTable) open(ctx context.Context) error {
 	opts.Epoch, opts.IndexMemory = t.u.epoch, t.u.rt.IndexMemory
 	opts.DeadLetters = t.letters(o.path)
 	opts.Behind = t.behind
+	opts.Building = t.u.watchdog.Moved
 	opts.Past = t.past(o.path, o.cfg)
 	opts.Searches = t.u.rt.searches
 	m, err := silver.Resume(ctx, opts, kept)
