@@ -7,14 +7,14 @@ VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo deve
 # VERSION is the version that the binary prints. The build must also work if git refuses the folder of another user.
 LDFLAGS := -s -w
 TAGS := grpcnotrace
-BUILD = $(GO) build -buildvcs=false -tags '$(TAGS)' -ldflags '$(LDFLAGS) -X main.version=$(VERSION)'
+BUILD = $(GO) build -ldflags '$(LDFLAGS) -X main.version=$(VERSION)'
 # make install uses the same folder as go install.
 BINDIR ?= $(or $(shell $(GO) env GOBIN),$(firstword $(subst :, ,$(shell $(GO) env GOPATH)))/bin)
 # Platforms of make packages. The binaries have no paths of this machine, so equal sources result in equal binaries.
 PLATFORMS ?= linux/amd64 linux/arm64 darwin/amd64 darwin/arm64
 # make install, the packages and the image are optimized with a profile. It is not named default.pgo, or every build would compile all
 # libraries again.
-PACKAGEFLAGS ?= -trimpath -pgo=cmd/sluice/cpu.pgo
+PACKAGEFLAGS ?= -pgo=cmd/sluice/cpu.pgo
 # More flags for go test, such as -v or -run.
 TESTFLAGS ?=
 # Most tests wait more than they compute, so more packages and tests run at once than there are cores. make lint runs go vet.
@@ -35,8 +35,10 @@ RACE_SKIP := BytesPerKey IsMetered SpilledPastBytes SpilledTombstones ShrinkWrit
 # No C: a static binary, nothing but Go needed, and one build cache for binary and tests. Only the race detector needs C.
 export CGO_ENABLED = 0
 
+# All targets compile with the same flags, so that they share the build cache, also with a clone in another directory (-trimpath).
 # Tables for debuggers take an eighth of the compiler's time, and the linker leaves them out of the binary and the tests anyway.
-build install quick test: export GOFLAGS := $(shell $(GO) env GOFLAGS) $(if $(filter -w,$(LDFLAGS)),-gcflags=all=-dwarf=false)
+NO_DWARF := $(if $(filter -w,$(LDFLAGS)),-gcflags=all=-dwarf=false)
+export GOFLAGS := $(shell $(GO) env GOFLAGS) -buildvcs=false -trimpath -tags=$(TAGS) $(NO_DWARF)
 
 .DEFAULT_GOAL := help
 
@@ -112,7 +114,7 @@ deploy: ## Check the files in deploy/: chart, compose file, unit, image (install
 lint: ## Run gofmt, go vet, staticcheck and golangci-lint (built once, in some minutes); check module, generated files and Go API
 	@test -z "$$(gofmt -l $$(git ls-files '*.go'))" || { echo "gofmt -w these:"; gofmt -l $$(git ls-files '*.go'); exit 1; }
 	$(GO) vet ./...
-	$(GO) vet -tags crashhooks ./cmd/sluice/cli
+	$(GO) vet -tags crashhooks,$(TAGS) ./cmd/sluice/cli
 	$(GO) tool staticcheck ./...
 	golangci=$$(.ci/stack/install golangci-lint | tail -n 1) && "$$golangci" run
 	$(GO) mod verify >/dev/null
@@ -159,22 +161,22 @@ bench-many: build ## A node with 300 tables that get one event per second each (
 .PHONY: bench-events
 # Both sides write each append to disk before they acknowledge it.
 bench-events: ## Appends to an event store on Apache Kafka vs. PostgreSQL (SLUICE_KAFKA_LIBS, SLUICE_POSTGRES; SLUICE_BENCH_SECONDS=30)
-	$(GO) test -tags real -v -count=1 -run '^$$' -bench Events -benchtime 1x -timeout 30m ./cmd/sluice/e2e
+	$(GO) test -tags real,$(TAGS) -v -count=1 -run '^$$' -bench Events -benchtime 1x -timeout 30m ./cmd/sluice/e2e
 
 .PHONY: bench-source
 # It measures the binary that make install builds, or SLUICE_BINARY. SLUICE_BENCH_COPY_ROWS=1000000,10000000 sets the sizes of the copy.
 bench-source: ## First copy vs. connectorx with delta-rs (installs them); sources vs. Debezium (SLUICE_DEBEZIUM, SLUICE_KAFKA_LIBS)
 	$(if $(SLUICE_BINARY),,$(BUILD) $(PACKAGEFLAGS) -o bin/sluice ./cmd/sluice)
 	$(POSTGRES) SLUICE_BINARY=$(or $(SLUICE_BINARY),$(CURDIR)/bin/sluice) SLUICE_PLAIN_COPY=$$(.ci/stack/install plain-copy | tail -n 1) \
-		$(GO) test -tags real -v -count=1 -run '^$$' -bench 'FirstCopy$$|Source$$' -benchtime 1x -timeout 90m ./cmd/sluice/e2e
+		$(GO) test -tags real,$(TAGS) -v -count=1 -run '^$$' -bench 'FirstCopy$$|Source$$' -benchtime 1x -timeout 90m ./cmd/sluice/e2e
 
 .PHONY: bench-transactions
 bench-transactions: ## A mirror with and without whole transactions, on 3 and 300 busy tables
-	$(POSTGRES) $(GO) test -tags real -v -count=1 -run '^$$' -bench 'WholeTransactions$$' -benchtime 1x -timeout 30m ./cmd/sluice/e2e
+	$(POSTGRES) $(GO) test -tags real,$(TAGS) -v -count=1 -run '^$$' -bench 'WholeTransactions$$' -benchtime 1x -timeout 30m ./cmd/sluice/e2e
 
 .PHONY: bench-migrations
 bench-migrations: ## Random migrations through a mirror, 40 histories on each database (SLUICE_POSTGRES, SLUICE_MYSQL)
-	SLUICE_MIGRATION_SEEDS=$${SLUICE_MIGRATION_SEEDS:-1-40} $(GO) test -tags real -count=1 -run RandomMigrations -timeout 90m ./cmd/sluice/e2e
+	SLUICE_MIGRATION_SEEDS=$${SLUICE_MIGRATION_SEEDS:-1-40} $(GO) test -tags real,$(TAGS) -count=1 -run RandomMigrations -timeout 90m ./cmd/sluice/e2e
 
 .PHONY: bench-delta
 bench-delta: ## Compare connectors/delta with delta-rs (READERS_HOME): open, scan, append, checkpoint, commit

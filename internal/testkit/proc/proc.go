@@ -49,7 +49,7 @@ func Sluice(tb testing.TB) string {
 			return
 		}
 		build.path = filepath.Join(dir, "sluice")
-		cmd := exec.Command("go", "build", "-tags", "crashhooks", "-ldflags", "-s -w", "-o", build.path, "./cmd/sluice")
+		cmd := exec.Command("go", "build", "-tags", "crashhooks,grpcnotrace", "-ldflags", "-s -w", "-o", build.path, "./cmd/sluice")
 		cmd.Dir = root
 		if out, err := cmd.CombinedOutput(); err != nil {
 			build.err = fmt.Errorf("go build ./cmd/sluice: %w\n%s", err, out)
