@@ -16,7 +16,8 @@ import (
 const (
 	firstRelease  = "421c4f5"
 	secondRelease = "a65f80c4"
-	lastRelease   = "43d0d747"
+	thirdRelease  = "43d0d747"
+	lastRelease   = "dfa60885"
 )
 
 // releasedBinary builds the binary of a release from the history of the repository, and fails if the clone does not
