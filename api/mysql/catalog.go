@@ -128,6 +128,12 @@ type catalog struct {
 // codeDenied is MySQL's error for a table that the user may not read.
 const codeDenied = 1142
 
+// deniedError keeps the error of Caller.Reads, which the audit log needs, and unwraps to the Failure that the client gets.
+type deniedError struct{ reason error }
+
+func (e deniedError) Error() string { return e.reason.Error() }
+func (e deniedError) Unwrap() error { return failure(codeDenied, "42000", "%s", e.reason) }
+
 // shown is the name of the table that a SHOW is answered from.
 const shown = "SHOW"
 
@@ -142,6 +148,7 @@ func (c catalog) Table(ctx context.Context, name []string) (*delta.Table, error)
 	if !unknown {
 		return t, err
 	}
+	denied, isDenied := errors.AsType[deniedError](err)
 	path, err := c.shortName(ctx, name)
 	if err != nil {
 		return nil, err
@@ -149,8 +156,8 @@ func (c catalog) Table(ctx context.Context, name []string) (*delta.Table, error)
 	if path != "" {
 		return c.server.Catalog.Table(ctx, strings.SplitN(path, "/", 2))
 	}
-	if missing.Code == codeDenied && c.caller.Refused != nil {
-		c.caller.Refused(errors.New(missing.Text))
+	if isDenied && c.caller.Refused != nil {
+		c.caller.Refused(denied.reason)
 	}
 	return nil, missing
 }
@@ -210,7 +217,7 @@ func (c catalog) exact(ctx context.Context, name []string) (*delta.Table, error)
 	if refused == nil {
 		return nil, failure(1146, "42S02", "the lake has no table %s", strings.Join(name, "."))
 	}
-	return nil, failure(codeDenied, "42000", "%s", refused)
+	return nil, deniedError{refused}
 }
 
 // described is a table with what the catalog says about it.

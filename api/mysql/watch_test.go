@@ -12,9 +12,10 @@ import (
 func TestSessionsEndWithTheirCallers(t *testing.T) {
 	t.Parallel()
 	removed, refused := make(chan struct{}), make(chan error, 1)
+	errClosed := errors.New("closed")
 	address := start(t, Options{Version: "test", Enter: func(context.Context, Login) (Caller, error) {
 		return Caller{
-			Reads: func(string) error { return errors.New("closed") }, Refused: func(err error) { refused <- err },
+			Reads: func(string) error { return errClosed }, Refused: func(err error) { refused <- err },
 			Watch: func(ctx context.Context) error {
 				select {
 				case <-removed:
@@ -29,7 +30,10 @@ func TestSessionsEndWithTheirCallers(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := c.query("SELECT * FROM gold.t"); err == nil || len(refused) != 1 {
-		t.Errorf("a refused read is not reported: %v", err)
+		t.Fatalf("a refused read is not reported: %v", err)
+	}
+	if reason := <-refused; !errors.Is(reason, errClosed) {
+		t.Errorf("the audit log gets %#v instead of the guard's own error", reason)
 	}
 	close(removed)
 	_ = c.conn.SetDeadline(time.Now().Add(time.Minute))
