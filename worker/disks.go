@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/diskspace"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/ownership"
@@ -26,7 +28,14 @@ const diskCheckEvery = 10 * time.Second
 type directory struct {
 	setting string // data.dir or lake.url
 	path    string
+	// reference is the setting as it was submitted if it refers to a secret. Then the path must not be shown.
+	reference string
 }
+
+// label is how metrics and notices name a directory.
+type label struct{ setting, path string }
+
+func (d directory) label() label { return label{d.setting, cmp.Or(d.reference, d.path)} }
 
 // diskWatch measures the disks of data.dir and of local lakes. While one is nearly full, each connector that writes to it from this
 // node has a notice.
@@ -36,7 +45,7 @@ type diskWatch struct {
 	usage func(dir string) (diskspace.Usage, bool)
 
 	known    map[string]connectorLakes // by connector; only check uses it
-	measured atomic.Pointer[map[directory]diskspace.Usage]
+	measured atomic.Pointer[map[label]diskspace.Usage]
 }
 
 // connectorLakes are the local lakes of a version of a connector's configuration.
@@ -65,16 +74,16 @@ func (w *diskWatch) check(ctx context.Context, connectors []ownership.Connector,
 	for _, a := range mine {
 		runsHere[a.Task.ID.Connector] = true
 	}
-	measured := map[directory]diskspace.Usage{}
+	measured := map[label]diskspace.Usage{}
 	measure := func(d directory) diskspace.Usage {
-		if _, done := measured[d]; !done && d.path != "" {
+		if _, done := measured[d.label()]; !done && d.path != "" {
 			if u, ok := w.usage(d.path); ok {
-				measured[d] = u
+				measured[d.label()] = u
 			}
 		}
-		return measured[d]
+		return measured[d.label()]
 	}
-	dataDir := directory{"data.dir", w.o.DataDir}
+	dataDir := directory{setting: "data.dir", path: w.o.DataDir}
 	measure(dataDir)
 	known := map[string]connectorLakes{}
 	for _, c := range connectors {
@@ -117,11 +126,15 @@ func (w *diskWatch) notice(d directory, u diskspace.Usage) notice.Notice {
 	if d.setting == "data.dir" {
 		advice = "Enlarge the disk or delete other files on it, or raise memory.limit so that fewer key indexes are kept in files."
 	}
+	repair := notice.Command("df", inspect, d.path)
+	if d.reference != "" {
+		repair = notice.Command("df", inspect)
+	}
 	return notice.Notice{
 		Key: notice.Key{Kind: kindDiskFull, Subject: d.setting + " of " + w.o.Node}, Standing: true,
 		Text: fmt.Sprintf("The disk of %s (%s) on node %s is running out of %s. Writes will fail when it is full. %s",
-			d.setting, d.path, w.o.Node, resource, advice),
-		Repair: notice.Command("df", inspect, d.path),
+			d.setting, d.label().path, w.o.Node, resource, advice),
+		Repair: repair,
 	}
 }
 
@@ -138,6 +151,10 @@ func (r *Runtime) localLakes(ctx context.Context, c ownership.Connector) (lakes 
 	for _, claim := range conn.Claims(nil) {
 		urls = append(urls, claim.Lake)
 	}
+	var reference string
+	if submitted := c.Config["lake.url"]; config.HasReference(submitted) {
+		reference = strings.TrimPrefix(submitted, "file://")
+	}
 	slices.Sort(urls)
 	for _, url := range slices.Compact(urls) {
 		if url == "" || strings.Contains(url, "://") && !strings.HasPrefix(url, "file:") {
@@ -148,7 +165,7 @@ func (r *Runtime) localLakes(ctx context.Context, c ownership.Connector) (lakes 
 			continue
 		}
 		if path, local := strings.CutPrefix(b.URL(), "file://"); local {
-			lakes = append(lakes, directory{"lake.url", path})
+			lakes = append(lakes, directory{setting: "lake.url", path: path, reference: reference})
 		}
 	}
 	return lakes

@@ -2,9 +2,12 @@ package worker
 
 import (
 	"context"
+	"fmt"
 	"strings"
 	"testing"
 
+	"sluice.io/sluice/connectors/cdc/formats"
+	"sluice.io/sluice/connectors/store/stores"
 	"sluice.io/sluice/internal/diskspace"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/ownership"
@@ -16,8 +19,10 @@ func TestNearlyFullDiskRaisesNotice(t *testing.T) {
 	board.Raise(notice.Notice{Key: notice.Key{Kind: kindDiskFull, Subject: "data.dir of other"}, Text: "of another node"})
 	disks := map[string]diskspace.Usage{}
 	w := &diskWatch{
-		o:     &Options{Node: "a", DataDir: "/data", Notices: func(string, uint64) notice.Board { return &board }},
-		lakes: func(context.Context, ownership.Connector) []directory { return []directory{{"lake.url", "/lake"}} },
+		o: &Options{Node: "a", DataDir: "/data", Notices: func(string, uint64) notice.Board { return &board }},
+		lakes: func(context.Context, ownership.Connector) []directory {
+			return []directory{{setting: "lake.url", path: "/lake"}}
+		},
 		usage: func(dir string) (diskspace.Usage, bool) { return disks[dir], true },
 	}
 	mine := []ownership.Assignment{{Task: ownership.Task{ID: ownership.TaskID{Connector: "shop"}}}}
@@ -42,4 +47,24 @@ func TestNearlyFullDiskRaisesNotice(t *testing.T) {
 	delete(disks, "/data")
 	expect(mine, "another node", "/lake")
 	expect(nil, "another node")
+}
+
+func TestDiskOfALakeDoesNotShowAResolvedReference(t *testing.T) {
+	t.Setenv("LAKE_NAME", "hunter2")
+	var board notice.List
+	rt, err := New(Options{Node: "a", Ownership: newCluster(), Formats: formats.Default(), OpenLake: stores.Open,
+		Notices: func(string, uint64) notice.Board { return &board }})
+	if err != nil {
+		t.Fatal(err)
+	}
+	full := func(string) (diskspace.Usage, bool) { return diskspace.Usage{FreeBytes: 1, Bytes: 1 << 40}, true }
+	w := &diskWatch{o: &rt.o, lakes: rt.localLakes, usage: full}
+	sink := ownership.Connector{Name: "shop", Config: map[string]string{"connector.class": "LakehouseSink", "topics": "t",
+		"lake.url": "file://" + t.TempDir() + "/${env:LAKE_NAME}"}}
+	w.check(t.Context(), []ownership.Connector{sink}, own(1, ownership.Task{ID: ownership.TaskID{Connector: "shop"}}))
+	for _, shown := range []string{fmt.Sprint(*w.measured.Load()), fmt.Sprintf("%#v", board.All())} {
+		if strings.Contains(shown, "hunter2") || !strings.Contains(shown, "${env:LAKE_NAME}") {
+			t.Errorf("want the reference instead of its value in %s", shown)
+		}
+	}
 }
