@@ -51,21 +51,30 @@ func (c Condition) inherited() Condition {
 // the graph knows, since another program may write it.
 func (g *Graph) Condition(p Place) Condition {
 	k := g.key(p)
-	if c, known := g.conditions[k]; known {
+	c, known := g.conditions[k]
+	if known && c.healthy() {
 		return c
 	}
 	writers := g.writers(k)
-	if c := g.own(k, writers); !c.healthy() {
+	if own := g.own(k, writers); !own.healthy() {
+		return own.beside(g.inheritedBy(writers, own.Connector))
+	}
+	if known {
 		return c
 	}
-	for _, w := range writers {
-		for _, input := range w.inputs {
-			if c := g.conditions[input]; !c.healthy() {
-				return c.inherited()
-			}
-		}
+	return g.inheritedBy(writers, "")
+}
+
+// beside adds an inherited cause to the detail of a place's own problem, since fixing only one of them would not make the place right.
+func (c Condition) beside(inherited Condition) Condition {
+	if inherited.healthy() {
+		return c
 	}
-	return Condition{}
+	if c.Detail != "" {
+		c.Detail = strings.TrimSuffix(c.Detail, ".") + "; "
+	}
+	c.Detail += "its input may also be stale or wrong, because " + inherited.Cause
+	return c
 }
 
 // Ended returns the condition of a table whose connector still runs, but gets no more changes: the sources of all its topics no longer
@@ -88,9 +97,14 @@ func (g *Graph) Ended(p Place) (c Condition, ok bool) {
 
 // Inherited returns the condition that a connector inherits from another one through its inputs.
 func (g *Graph) Inherited(connector string) Condition {
-	for _, w := range g.byConnector[connector] {
+	return g.inheritedBy(g.byConnector[connector], connector)
+}
+
+// inheritedBy returns the first problem of the writers' inputs that does not begin at the connector except.
+func (g *Graph) inheritedBy(writers []*Writer, except string) Condition {
+	for _, w := range writers {
 		for _, input := range w.inputs {
-			if c := g.conditions[input]; !c.healthy() && c.Connector != connector {
+			if c := g.conditions[input]; !c.healthy() && c.Connector != except {
 				return c.inherited()
 			}
 		}

@@ -207,3 +207,15 @@ func BenchmarkThousandTables(b *testing.B) {
 		}
 	}
 }
+
+func TestOwnProblemDoesNotHideThatOfAnInput(t *testing.T) {
+	gold := running("gold", flow(table("gold/a"), table("silver/a")))
+	gold.Status.Notices = []notice.Notice{{Key: notice.Key{Kind: "input-abandoned"}, Text: "An input is abandoned."}}
+	g := New([]Connector{gold, paused(running("sink", flow(table("silver/a"), Topic("a"))))})
+	reason := g.Condition(table("gold/a")).Reason()
+	for _, want := range []string{"input-abandoned", "connector sink, which writes silver/a, is paused"} {
+		if !strings.Contains(reason, want) {
+			t.Errorf("%q does not contain %q", reason, want)
+		}
+	}
+}

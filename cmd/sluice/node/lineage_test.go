@@ -217,8 +217,7 @@ func (p *pipeline) disagreement(want map[string]string, reason *regexp.Regexp) s
 		}
 		status := p.call("GET", "/connectors/"+x.connector+"/status", "")
 		warns := strings.Contains(status, "its input may be stale")
-		mayInherit := inherits || strings.Contains(page.Reason, "input-abandoned") // its own notice hides a stall of the source
-		if inherits && !warns || warns && !mayInherit {
+		if warns != (inherits || strings.Contains(page.Reason, "its input may also be stale")) {
 			return "Kafka Connect's status is " + status
 		}
 		if line := fmt.Sprintf("sluice_connector_health{connector=%q,health=%q} 1", x.connector, health); !strings.Contains(metrics, line) {
