@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -23,25 +22,26 @@ func TestDirectSourceLosesNoChange(t *testing.T) {
 	for seed := range uint64(3) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			t.Parallel()
-			r := newDirectRig(t, seed)
-			r.startNode()
-			r.await("the first rows", func() bool { return r.owner.Status().Events > 3 })
-			r.node.kill()
-			r.write(5)
-			r.startNode()
-			r.settle()
-			cuts := r.count("Cut")
-			faults := slices.Repeat([]func(*directRig){restartEmpty, pauseSink, takeOverFromRunning, refuseCommit}, 2)
-			random := rand.New(rand.NewPCG(seed, 1))
-			random.Shuffle(len(faults), func(i, j int) { faults[i], faults[j] = faults[j], faults[i] })
-			for _, fault := range faults {
-				r.await("the source to read", func() bool { return r.owner.Status().Phase == "streaming" })
-				r.write(1 + random.IntN(30))
-				fault(r)
-			}
-			r.settle()
-			r.expect("the number of cuts", r.count("Cut"), cuts)
-			r.expectMirrored()
+			simulateDirect(t, seed, func(t *testing.T, r *directRig) {
+				r.startNode()
+				r.await("the first rows", func() bool { return r.owner.Status().Events > 3 })
+				r.node.kill()
+				r.write(5)
+				r.startNode()
+				r.settle()
+				cuts := r.count("Cut")
+				faults := slices.Repeat([]func(*directRig){restartEmpty, pauseSink, takeOverFromRunning, refuseCommit}, 2)
+				random := rand.New(rand.NewPCG(seed, 1))
+				random.Shuffle(len(faults), func(i, j int) { faults[i], faults[j] = faults[j], faults[i] })
+				for _, fault := range faults {
+					r.await("the source to read", func() bool { return r.owner.Status().Phase == "streaming" })
+					r.write(1 + random.IntN(30))
+					fault(r)
+				}
+				r.settle()
+				r.expect("the number of cuts", r.count("Cut"), cuts)
+				r.expectMirrored()
+			})
 		})
 	}
 }
@@ -56,7 +56,10 @@ func pauseSink(r *directRig) {
 	r.setSink("lake", ownership.TargetPaused)
 	r.write(10)
 	r.expectText(r.awaitNotice(kindHeld).Text, "sink lake", "table db.public.", "MiB", "sluice connector resume lake")
-	r.await("the status to name the sink", func() bool { return strings.Contains(r.owner.Status().Waiting, "sink lake") })
+	for range 200 {
+		r.expectText(r.owner.Status().Waiting, "sink lake")
+		r.sleep(time.Millisecond)
+	}
 	r.setSink("lake", ownership.TargetRunning)
 	r.awaitNoNotice()
 	r.await("the source to stop waiting", func() bool { return r.owner.Status().HeldBy == nil })
@@ -86,44 +89,46 @@ func refuseCommit(r *directRig) {
 
 func TestDirectSourceCopiesWhatBronzeLacks(t *testing.T) {
 	t.Parallel()
-	r := newDirectRig(t, 1)
-	r.startNode()
-	r.settle()
-	r.node.kill()
-	backup := r.objects("lake/")
-	r.startNode()
-	for name, damage := range map[string]func(){
-		"older tables":   func() { r.replaceObjects("lake/", backup) },
-		"deleted bronze": func() { r.replaceObjects("lake/bronze/", nil) },
-	} {
-		t.Log(name)
-		r.write(20)
+	simulateDirect(t, 1, func(t *testing.T, r *directRig) {
+		r.startNode()
 		r.settle()
 		r.node.kill()
-		damage()
-		r.write(5)
+		backup := r.objects("lake/")
 		r.startNode()
+		for name, damage := range map[string]func(){
+			"older tables":   func() { r.replaceObjects("lake/", backup) },
+			"deleted bronze": func() { r.replaceObjects("lake/bronze/", nil) },
+		} {
+			t.Log(name)
+			r.write(20)
+			r.settle()
+			r.node.kill()
+			damage()
+			r.write(5)
+			r.startNode()
+			r.expectMirrored()
+		}
+		r.setSink("second", ownership.TargetRunning)
+		r.await("the copy for the second sink", func() bool { return len(r.objects("second/silver/")) > 0 })
+		r.write(5)
 		r.expectMirrored()
-	}
-	r.setSink("second", ownership.TargetRunning)
-	r.await("the copy for the second sink", func() bool { return len(r.objects("second/silver/")) > 0 })
-	r.write(5)
-	r.expectMirrored()
+	})
 }
 
 func TestDrainedSourceRepeatsNoChange(t *testing.T) {
 	t.Parallel()
-	r := newDirectRig(t, 1)
-	r.startNode()
-	r.settle()
-	sent := r.owner.Status().Events
-	r.db.insert("a", 7)
-	r.await("the changes", func() bool { return r.owner.Status().Events == sent+7 })
-	r.node.Hub.Drain(r.ctx())
-	r.node.kill()
-	r.startNode()
-	r.settle()
-	r.expect("the events after the restart", r.owner.Status().Events, 0)
+	simulateDirect(t, 1, func(t *testing.T, r *directRig) {
+		r.startNode()
+		r.settle()
+		sent := r.owner.Status().Events
+		r.db.insert("a", 7)
+		r.await("the changes", func() bool { return r.owner.Status().Events == sent+7 })
+		r.node.Hub.Drain(r.ctx())
+		r.node.kill()
+		r.startNode()
+		r.settle()
+		r.expect("the events after the restart", r.owner.Status().Events, 0)
+	})
 }
 
 // billedLake is a lake that charges for requests.

@@ -73,9 +73,10 @@ func TestSilverThatIsNewerThanItsBronzeBecomesEqual(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			r := newDirectRig(t, 1)
-			r.restoreOlder("lake/silver/db.public.a", older...)
-			r.expectMirrored()
+			simulateDirect(t, 1, func(t *testing.T, r *directRig) {
+				r.restoreOlder("lake/silver/db.public.a", older...)
+				r.expectMirrored()
+			})
 		})
 	}
 }
@@ -83,44 +84,46 @@ func TestSilverThatIsNewerThanItsBronzeBecomesEqual(t *testing.T) {
 // A task with many tables opens only those for which changes arrive, and none do while the source waits.
 func TestNewerSilverThatIsNamedByItsRowsStartsOver(t *testing.T) {
 	t.Parallel()
-	r := newDirectRig(t, 1)
-	r.more = map[string]string{"silver.path": "lake/silver/${table}"}
-	r.restoreOlder("lake/silver/a", "lake/bronze/", "_sluice/sources/")
-	r.settle()
-	if !r.progressOf("lake/silver/a").Restarted(bronzeOfA) {
-		t.Error("the table skips the versions that bronze has written again")
-	}
+	simulateDirect(t, 1, func(t *testing.T, r *directRig) {
+		r.more = map[string]string{"silver.path": "lake/silver/${table}"}
+		r.restoreOlder("lake/silver/a", "lake/bronze/", "_sluice/sources/")
+		r.settle()
+		if !r.progressOf("lake/silver/a").Restarted(bronzeOfA) {
+			t.Error("the table skips the versions that bronze has written again")
+		}
+	})
 }
 
 func TestSkippedRecordStaysSkippedAfterARestart(t *testing.T) {
 	t.Parallel()
-	r := newDirectRig(t, 1)
-	r.more = map[string]string{"errors.tolerance": "none"}
-	r.startNode()
-	r.settle()
-	r.db.insert("a", 1)
-	r.awaitPosition() // the end of the copy is stored, too, so its last row is not sent again
-	r.node.kill()
-	// The transform refuses every record from now on, and there are two.
-	maps.Copy(r.more, map[string]string{"transforms": "x", "transforms.x.type": "org.apache.kafka.connect.transforms.ExtractField$Key",
-		"transforms.x.field": "missing"})
-	r.db.insert("a", 2)
-	book := new(letters.Books).Of(r.lake)
-	for _, open := range []int64{1, 2} { // at the second start, the skipped record gets another letter before the next one stops the task
+	simulateDirect(t, 1, func(t *testing.T, r *directRig) {
+		r.more = map[string]string{"errors.tolerance": "none"}
 		r.startNode()
-		r.await("the task to stop at a record", func() bool {
-			l, err := book.Read(r.ctx(), "lake", time.Now())
-			r.must(err)
-			return l.Open.Len() >= open && slices.Contains(r.kinds(), kindHeld)
-		})
+		r.settle()
+		r.db.insert("a", 1)
+		r.awaitPosition() // the end of the copy is stored, too, so its last row is not sent again
 		r.node.kill()
-		_, err := book.Update(r.ctx(), "lake", func(l *letters.Letters, s *letters.State) error {
-			s.Dismissed = l.All
-			return nil
-		})
-		r.must(err)
-		r.notices.Clear(r.awaitNotice(kindHeld).Key)
-	}
-	r.startNode()
-	r.settle()
+		// The transform refuses every record from now on, and there are two.
+		maps.Copy(r.more, map[string]string{"transforms": "x", "transforms.x.type": "org.apache.kafka.connect.transforms.ExtractField$Key",
+			"transforms.x.field": "missing"})
+		r.db.insert("a", 2)
+		book := new(letters.Books).Of(r.lake)
+		for _, open := range []int64{1, 2} { // at the second start, the skipped record gets another letter before the next one stops the task
+			r.startNode()
+			r.await("the task to stop at a record", func() bool {
+				l, err := book.Read(r.ctx(), "lake", time.Now())
+				r.must(err)
+				return l.Open.Len() >= open && slices.Contains(r.kinds(), kindHeld)
+			})
+			r.node.kill()
+			_, err := book.Update(r.ctx(), "lake", func(l *letters.Letters, s *letters.State) error {
+				s.Dismissed = l.All
+				return nil
+			})
+			r.must(err)
+			r.notices.Clear(r.awaitNotice(kindHeld).Key)
+		}
+		r.startNode()
+		r.settle()
+	})
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"sluice.io/sluice/connectors/cdc"
@@ -75,11 +76,17 @@ func (l mortalLake) PutIfAbsent(ctx context.Context, key string, data []byte) er
 	return l.Bucket.PutIfAbsent(ctx, key, data)
 }
 
+// simulateDirect runs a test of a directRig in simulated time.
+func simulateDirect(t *testing.T, seed uint64, test func(*testing.T, *directRig)) {
+	t.Helper()
+	synctest.Test(t, func(t *testing.T) { test(t, newDirectRig(t, seed)) })
+}
+
 func newDirectRig(t *testing.T, seed uint64) *directRig {
 	const ms = time.Millisecond
 	r := &directRig{rig: newRig(t, seed), test: t, lake: mem.New("lake"), changed: make(chan struct{}),
 		sinks: map[string]ownership.TargetState{"lake": ownership.TargetRunning}}
-	r.realClock = true
+	r.limit = 2 * time.Minute // Simulated minutes are expensive at this pace.
 	r.pace = pace{checkpoint: 5 * ms, idle: 40 * ms, catalogue: 100 * ms, cut: 20 * ms, retry: ms}
 	r.latency = 0
 	r.db.idle = 5 * ms

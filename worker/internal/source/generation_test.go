@@ -147,31 +147,32 @@ func TestEndOfACopyReachesEveryPartition(t *testing.T) {
 // Each migration is followed by a kill, at a later moment each time.
 func TestMirrorFollowsKeysThroughKills(t *testing.T) {
 	t.Parallel()
-	r := newDirectRig(t, 1)
-	r.options.Follow = true
-	r.startNode()
-	r.expectMirrored()
-	for i, key := range [][]string{{"id", "n"}, {"id"}, {"n", "id"}} {
-		r.db.setKey("a", key...)
-		r.db.insert("a", 2)
-		time.Sleep(time.Duration(i) * 70 * time.Millisecond)
-		r.node.kill()
-		r.db.insert("a", 1)
+	simulateDirect(t, 1, func(t *testing.T, r *directRig) {
+		r.options.Follow = true
 		r.startNode()
-	}
-	const path = "lake/silver/db.public.a"
-	r.await("the new key", func() bool {
-		ctx, cancel := context.WithTimeout(t.Context(), r.timeout())
-		defer cancel()
-		table, err := delta.Open(ctx, r.lake, path)
-		r.must(err)
-		key, _ := table.Cached().Property("sluice.keys")
-		return key == `["n","id"]` && admin.Rebuilds(table.Cached()) > 0
-	})
-	r.expectMirrored()
-	for key := range r.objects("") {
-		if strings.Contains(key, "_dead_letters") && strings.HasSuffix(key, ".parquet") {
-			t.Errorf("there are dead letters: %s", key)
+		r.expectMirrored()
+		for i, key := range [][]string{{"id", "n"}, {"id"}, {"n", "id"}} {
+			r.db.setKey("a", key...)
+			r.db.insert("a", 2)
+			time.Sleep(time.Duration(i) * 70 * time.Millisecond)
+			r.node.kill()
+			r.db.insert("a", 1)
+			r.startNode()
 		}
-	}
+		const path = "lake/silver/db.public.a"
+		r.await("the new key", func() bool {
+			ctx, cancel := context.WithTimeout(t.Context(), r.timeout())
+			defer cancel()
+			table, err := delta.Open(ctx, r.lake, path)
+			r.must(err)
+			key, _ := table.Cached().Property("sluice.keys")
+			return key == `["n","id"]` && admin.Rebuilds(table.Cached()) > 0
+		})
+		r.expectMirrored()
+		for key := range r.objects("") {
+			if strings.Contains(key, "_dead_letters") && strings.HasSuffix(key, ".parquet") {
+				t.Errorf("there are dead letters: %s", key)
+			}
+		}
+	})
 }

@@ -1,6 +1,7 @@
 package source
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -39,8 +40,8 @@ type rig struct {
 	watch   watchLog
 	owner   *owner
 
-	// realClock is set for a test that has no broker and no simulated clock.
-	realClock bool
+	// limit replaces the default timeout in simulated time.
+	limit time.Duration
 
 	// incomplete means that the test makes the topics differ from the tables on purpose.
 	incomplete      bool
@@ -194,10 +195,10 @@ func (r *rig) createForManyCuts(name string, rows int) {
 
 // timeout is the longest that a test waits for something.
 func (r *rig) timeout() time.Duration {
-	if r.real != nil || r.realClock {
+	if r.real != nil {
 		return 2 * time.Minute
 	}
-	return 15 * time.Minute
+	return cmp.Or(r.limit, 15*time.Minute)
 }
 
 func (r *rig) ctx() context.Context { return r.ctxFor(r.timeout()) }
@@ -212,7 +213,7 @@ func (r *rig) ctxFor(d time.Duration) context.Context {
 func (r *rig) sleep(d time.Duration) {
 	r.t.Helper()
 	time.Sleep(d)
-	if r.real == nil && !r.realClock {
+	if r.real == nil {
 		synctest.Wait()
 	}
 	if violation := locked(r.world, func() string { return r.violation }); violation != "" {

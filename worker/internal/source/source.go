@@ -2,6 +2,7 @@
 package source
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -143,7 +144,12 @@ func (s *Source) Run(ctx context.Context) error {
 			<-ctx.Done()
 			return ctx.Err()
 		}
-		s.show(func(st *capture.Status) { st.Phase, st.Waiting = "starting", err.Error() })
+		s.show(func(st *capture.Status) {
+			st.Phase = "starting"
+			if st.HeldBy == nil || !errors.Is(err, pipe.ErrSinksChanged) {
+				st.Waiting = err.Error()
+			}
+		})
 		if Permanent(err) {
 			return err
 		}
@@ -176,6 +182,9 @@ func (s *Source) Status() capture.Status {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	st := s.status
+	if st.HeldBy != nil { // A holdup outlasts sessions, each of which resets Waiting.
+		st.Waiting = cmp.Or(st.Waiting, st.HeldBy.Cause())
+	}
 	st.Events = s.events.Load()
 	st.LagMs = s.lagMs.Load()
 	st.Tables = slices.Clone(st.Tables)
