@@ -27,7 +27,7 @@ type earlierMirror struct {
 
 // TestMirrorConversion starts this release in folders that the last one has left with a backlog.
 func TestMirrorConversion(t *testing.T) {
-	old := releasedBinary(t, lastRelease)
+	old := releasedBinary(t, thirdRelease)
 	s := startSourcePostgres(t)
 	for db, test := range map[string]func(*testing.T, *earlierMirror){
 		"backlog": convertBacklog, "lost": convertLostBroker, "damaged": convertDamagedBroker,

@@ -19,17 +19,19 @@ import (
 // had, and those of connectors that are not paused must get new changes. What else the release stored must be served.
 func TestReleasesOpen(t *testing.T) {
 	t.Parallel()
+	recent := map[string]string{
+		"/sluice/v1/dashboards":                     `"name":"shop"`,
+		"/sluice/v1/erasures":                       `"state":"done"`,
+		"/iceberg/v1/namespaces/gold/tables/buyers": `"current-snapshot-id"`,
+	}
 	for _, c := range []struct {
 		release string
 		answers map[string]string // a text that the answer to each path must contain
 	}{
 		{firstRelease, nil},
 		{secondRelease, map[string]string{"/sluice/v1/dashboards": `"name":"shop"`}},
-		{lastRelease, map[string]string{
-			"/sluice/v1/dashboards":                     `"name":"shop"`,
-			"/sluice/v1/erasures":                       `"state":"done"`,
-			"/iceberg/v1/namespaces/gold/tables/buyers": `"current-snapshot-id"`,
-		}},
+		{thirdRelease, recent},
+		{lastRelease, recent},
 	} {
 		t.Run(c.release, func(t *testing.T) {
 			dir := unpackRelease(t, c.release)

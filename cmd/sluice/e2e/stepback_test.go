@@ -47,7 +47,9 @@ var releasedTables = []releasedTable{
 	{connector: "shop", table: shop.OrderLines, current: anyRow},
 	{connector: "cow", folder: "cow/", table: shop.Customers, current: notDeleted},
 	{connector: "history", folder: "history/", table: shop.Orders, current: notEnded},
-	// Its key is the name, which several customers share and which deletes lack, so nothing says whose notes an update has omitted.
+	// Its key is the name, which several customers share. An update that omits the notes means those of its own customer, but the table
+	// keeps one row for each name, and a namesake from another partition may already have replaced that row. No merge can then know the
+	// value, so D7 covers omitted values only under a key that is unique in the source. The values that events do contain are compared.
 	{connector: "keyless", folder: "keyless/", table: shop.Customers, undefined: []string{"notes"}},
 	{connector: "parted", folder: "parted/", table: shop.Orders},
 }
