@@ -16,19 +16,31 @@ const (
 	highest = 32000
 )
 
-var (
-	mu    sync.Mutex
-	given = map[int]bool{}
-)
+// reservations keeps the sockets of reserve open until the process ends.
+var reservations struct {
+	sync.Mutex
+	sockets []net.PacketConn
+}
 
-// Free returns a port of 127.0.0.1 on which nobody listens, and which it has not returned before in this process.
+// reserve reports whether this is the first call for a port among all running test processes. It binds a UDP port that stands for it,
+// which the system releases however the process ends.
+func reserve(port int) bool {
+	socket, err := net.ListenPacket("udp", fmt.Sprintf("127.0.0.1:%d", highest+port))
+	if err != nil {
+		return false
+	}
+	reservations.Lock()
+	defer reservations.Unlock()
+	reservations.sockets = append(reservations.sockets, socket)
+	return true
+}
+
+// Free returns a port of 127.0.0.1 on which nobody listens, and which it has not returned to any test process that is still running.
 func Free(tb testing.TB) int {
 	tb.Helper()
-	mu.Lock()
-	defer mu.Unlock()
 	for range 1000 {
 		port := lowest + rand.IntN(highest-lowest)
-		if given[port] {
+		if !reserve(port) {
 			continue
 		}
 		l, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", port))
@@ -36,7 +48,6 @@ func Free(tb testing.TB) int {
 			continue
 		}
 		_ = l.Close()
-		given[port] = true
 		return port
 	}
 	tb.Fatal("no free port was found")
