@@ -2,14 +2,14 @@
 package testkit
 
 import (
+	"cmp"
 	"os"
 	"path/filepath"
 	"testing"
 )
 
-// Shared returns the path of name in the folder "shared" beside the repository, which has captured streams, samples and
-// tables of other programs. If the folder is missing the test is skipped, or fails with SLUICE_REQUIRE_SHARED=1 (CI).
-func Shared(tb testing.TB, name string) string {
+// Root returns the directory of go.mod.
+func Root(tb testing.TB) string {
 	tb.Helper()
 	dir, err := os.Getwd()
 	if err != nil {
@@ -17,23 +17,32 @@ func Shared(tb testing.TB, name string) string {
 	}
 	for {
 		if _, err := os.Stat(filepath.Join(dir, "go.mod")); err == nil {
-			break
+			return dir
 		}
 		parent := filepath.Dir(dir)
 		if parent == dir {
-			tb.Fatal("the repository's root (go.mod) is not above the test's folder")
+			tb.Fatal("the repository's root (go.mod) is not above the test's directory")
 		}
 		dir = parent
 	}
-	path := filepath.Join(filepath.Dir(dir), "shared", name)
-	if p := os.Getenv("SLUICE_SHARED"); p != "" {
-		path = filepath.Join(p, name)
-	}
+}
+
+// Data returns the path of name in this package's testdata, which contains captured change streams and samples of each format.
+func Data(tb testing.TB, name string) string {
+	tb.Helper()
+	return filepath.Join(Root(tb), "internal", "testkit", "testdata", name)
+}
+
+// Shared returns the path of name in the directory of data that is not in the repository: test tables of other projects, exchanges with
+// Kafka Connect, and the lakes of releases. It is SLUICE_SHARED, or "shared" beside the repository. The test is skipped without it.
+//
+// A test that calls Shared must be listed in .ci/tests/external, which keeps it out of make test.
+func Shared(tb testing.TB, name string) string {
+	tb.Helper()
+	dir := cmp.Or(os.Getenv("SLUICE_SHARED"), filepath.Join(filepath.Dir(Root(tb)), "shared"))
+	path := filepath.Join(dir, name)
 	if _, err := os.Stat(path); err != nil {
-		if os.Getenv("SLUICE_REQUIRE_SHARED") != "" {
-			tb.Fatalf("shared/%s is needed here and absent: %v", name, err)
-		}
-		tb.Skipf("SKIPPED: shared/%s is not beside the repository; this test compares with data that lies there", name)
+		tb.Skipf("SKIPPED: this test needs data that is not in the repository: %v", err)
 	}
 	return path
 }

@@ -161,7 +161,7 @@ func TestStreamsComeBack(t *testing.T) {
 // Every sample event, of every format, comes back as it was decoded.
 func TestSamplesComeBack(t *testing.T) {
 	t.Parallel()
-	dir := testkit.Shared(t, "samples")
+	dir := testkit.Data(t, "samples")
 	entries, err := os.ReadDir(dir)
 	if err != nil {
 		t.Fatal(err)

@@ -104,7 +104,7 @@ func all(lists ...[]connectors.Change) []connectors.Change {
 // sample decodes a captured sample event.
 func (w *wire) sample(name string) []connectors.Change {
 	w.t.Helper()
-	b, err := os.ReadFile(filepath.Join(testkit.Shared(w.t, "samples"), name+".json"))
+	b, err := os.ReadFile(filepath.Join(testkit.Data(w.t, "samples"), name+".json"))
 	if err != nil {
 		w.t.Fatal(err)
 	}

@@ -13,7 +13,7 @@ import (
 // FuzzDecode decodes arbitrary bytes. The decoder may refuse them, but it must not panic, hang or use unbounded memory,
 // and a value that it accepts must decode to the same change after Rebuild.
 func FuzzDecode(f *testing.F) {
-	for _, s := range samples.Load(f, testkit.Shared(f, "samples"), "debezium-", "malformed-") {
+	for _, s := range samples.Load(f, testkit.Data(f, "samples"), "debezium-", "malformed-") {
 		header := []byte(nil)
 		if len(s.Record.Headers) > 0 {
 			header = s.Record.Headers[0].Value

@@ -102,7 +102,7 @@ func TestSamples(t *testing.T) {
 	t.Parallel()
 	d := newDecoder(t, always)
 	var table strings.Builder
-	for _, s := range samples.Load(t, testkit.Shared(t, "samples"), "debezium-", "malformed-") {
+	for _, s := range samples.Load(t, testkit.Data(t, "samples"), "debezium-", "malformed-") {
 		cs, err := d.Decode(nil, &s.Record)
 		got := outcome(cs, err)
 		note := ""
@@ -334,7 +334,7 @@ func TestDeclaredTypesAreChecked(t *testing.T) {
 // TestTextAfterValue: text after the value is an error, not ignored.
 func TestTextAfterValue(t *testing.T) {
 	t.Parallel()
-	for _, s := range samples.Load(t, testkit.Shared(t, "samples"), "debezium-mysql-insert", "debezium-mysql-types-with-schema") {
+	for _, s := range samples.Load(t, testkit.Data(t, "samples"), "debezium-mysql-insert", "debezium-mysql-types-with-schema") {
 		rec := s.Record
 		rec.Value = append(slices.Clone(rec.Value), " {}"...)
 		if cs, err := newDecoder(t, always).Decode(nil, &rec); !strings.HasPrefix(outcome(cs, err), "dead letter") {

@@ -52,7 +52,7 @@ var families = []string{"flattened-", "cloudevents-", "dms-", "goldengate-", "ma
 func TestSamples(t *testing.T) {
 	t.Parallel()
 	var table strings.Builder
-	for _, s := range samples.Load(t, testkit.Shared(t, "samples"), families...) {
+	for _, s := range samples.Load(t, testkit.Data(t, "samples"), families...) {
 		format, config := setting(s.Name)
 		d, err := Default().New(format, cdc.Options{Config: config})
 		if err != nil {
@@ -141,7 +141,7 @@ func check(t *testing.T, s samples.Sample, cs []connectors.Change, err error) {
 func TestValues(t *testing.T) {
 	t.Parallel()
 	byName := map[string][]connectors.Change{}
-	for _, s := range samples.Load(t, testkit.Shared(t, "samples"), families...) {
+	for _, s := range samples.Load(t, testkit.Data(t, "samples"), families...) {
 		format, config := setting(s.Name)
 		d, err := Default().New(format, cdc.Options{Config: config})
 		if err != nil {
@@ -297,7 +297,7 @@ func TestAuto(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, s := range samples.Load(t, testkit.Shared(t, "samples"), append(families, "debezium-", "malformed-")...) {
+	for _, s := range samples.Load(t, testkit.Data(t, "samples"), append(families, "debezium-", "malformed-")...) {
 		want, _, _ := strings.Cut(s.Name, "-")
 		want = strings.Replace(want, "flattened", "debezium-flat", 1)
 		f := cdc.Detect(&s.Record)
@@ -334,7 +334,7 @@ func TestTombstoneWithNonObjectKey(t *testing.T) {
 
 // FuzzFormats passes arbitrary bytes to every decoder.
 func FuzzFormats(f *testing.F) {
-	for _, s := range samples.Load(f, testkit.Shared(f, "samples"), append(families, "debezium-mysql-insert", "malformed-")...) {
+	for _, s := range samples.Load(f, testkit.Data(f, "samples"), append(families, "debezium-mysql-insert", "malformed-")...) {
 		f.Add(s.Record.Key, s.Record.Value)
 	}
 	r := Default()

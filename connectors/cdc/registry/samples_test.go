@@ -65,7 +65,7 @@ func schemasOf(s samples.Sample) known {
 // Each framing and each language results in the same row, and so does what bronze stores of it.
 func TestSamples(t *testing.T) {
 	t.Parallel()
-	for _, s := range samples.Load(t, testkit.Shared(t, "samples"), "avro-", "protobuf-", "jsonschema-") {
+	for _, s := range samples.Load(t, testkit.Data(t, "samples"), "avro-", "protobuf-", "jsonschema-") {
 		for _, format := range []string{"debezium", "auto"} {
 			cs, err := decoder(t, format, schemasOf(s)).Decode(nil, &s.Record)
 			if err != nil {
@@ -99,7 +99,7 @@ func TestSamples(t *testing.T) {
 // Broken frames and values are dead letters that name the schema, the subject and the place.
 func TestMalformedSamples(t *testing.T) {
 	t.Parallel()
-	for _, s := range samples.Load(t, testkit.Shared(t, "samples"), "malformed-avro") {
+	for _, s := range samples.Load(t, testkit.Data(t, "samples"), "malformed-avro") {
 		cs, err := decoder(t, "debezium", schemasOf(s)).Decode(nil, &s.Record)
 		if _, poison := connectors.IsPoison(err); !poison {
 			t.Errorf("%s: %v, %v, want a dead letter", s.Name, cs, err)

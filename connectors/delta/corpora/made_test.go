@@ -143,7 +143,6 @@ func one(r arrow.Record) iter.Seq2[arrow.Record, error] {
 // TestMadeTables writes a table of each kind and reads it back. With -made DIR it leaves them there:
 //
 //	go test ./connectors/delta/corpora -run TestMadeTables -made DIR
-//	read-table delta-rs DIR/plain | cmp - DIR/plain.jsonl
 func TestMadeTables(t *testing.T) {
 	ctx := context.Background()
 	dir := *made

@@ -133,7 +133,7 @@ type player struct {
 func play(t *testing.T, exchanges []exchange) (p *player, port int) {
 	p = &player{t: t, exchanges: exchanges}
 	t.Cleanup(func() {
-		if !t.Failed() && p.played < len(exchanges) {
+		if !t.Failed() && !t.Skipped() && p.played < len(exchanges) {
 			t.Errorf("the recorded request %.500q was not made", exchanges[p.played].Request)
 		}
 	})

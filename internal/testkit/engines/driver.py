@@ -1,6 +1,6 @@
-"""driver.py READ_TABLE: does what requests ask, one JSON object a line on stdin, one answer a line on stdout.
+"""driver.py does what requests ask, one JSON object a line on stdin, one answer a line on stdout.
 
-READ_TABLE is the tool whose engines and canonical encoding are used. Requests:
+Requests:
   {"do":"read","engine":E,"path":P[,"version":N][,"cdf":[FROM,TO]][,"where":SQL]}   -> {"lines":[...]}
   {"do":"history","path":P}                        (delta-rs, Spark)                -> {"lines":[...]}
   {"do":"call","path":P,"name":METHOD,"args":{}}   a method of delta-rs' DeltaTable -> {"lines":[]}
@@ -15,18 +15,15 @@ An engine that refuses or fails: {"error":"..."}.
 """
 import contextlib
 import functools
-import importlib.util
+import importlib
 import io
 import json
 import os
 import sys
 import zlib
-from importlib.machinery import SourceFileLoader
 
-sys.dont_write_bytecode = True
-loader = SourceFileLoader("read_table", sys.argv[1])
-rt = importlib.util.module_from_spec(importlib.util.spec_from_loader("read_table", loader))
-loader.exec_module(rt)
+import canonical
+import readers
 
 
 def where(engine, path, text):
@@ -34,7 +31,7 @@ def where(engine, path, text):
     if engine == "delta-rs":
         import pyarrow as pa
         from deltalake import DeltaTable, QueryBuilder
-        dt = DeltaTable(path, storage_options=rt.storage())
+        dt = DeltaTable(path, storage_options=readers.storage())
         return pa.table(QueryBuilder().register("t", dt).execute(f"select * from t where {text}"))
     if engine == "duckdb":
         return duck_read(path, text=text)
@@ -61,7 +58,7 @@ def spark_read(path, version=None, cdf=None, text=None):
             return T.MapType(loose(t.keyType), loose(t.valueType), True)
         return t
 
-    r = rt.spark_session().read.format("delta")
+    r = readers.spark_session().read.format("delta")
     if cdf:
         r = r.option("readChangeFeed", "true").option("startingVersion", cdf[0]).option("endingVersion", cdf[1])
     elif version is not None:
@@ -77,9 +74,9 @@ def duck(*extensions: str):
     import duckdb
     con = duckdb.connect(config={"autoinstall_known_extensions": False})
     for name in extensions or ["delta"]:
-        folder = os.path.dirname(rt.need("duckdb_extension_" + name).__file__)
+        folder = os.path.dirname(importlib.import_module("duckdb_extension_" + name).__file__)
         con.execute(f"LOAD '{folder}/extensions/v{duckdb.__version__}/{name}.duckdb_extension'")
-    if rt._has_icu(con):
+    if readers.has_icu(con):
         con.execute("SET TimeZone='UTC'")
     return con
 
@@ -141,7 +138,7 @@ def run(engine: str, text: str) -> list[str]:
 
 def script(engine: str, text: str) -> list[str]:
     if engine == "spark":
-        return printed_by(text, {"spark": rt.spark_session()})
+        return printed_by(text, {"spark": readers.spark_session()})
     import duckdb
     duckdb.set_default_connection(duck())
     return printed_by(text, {})
@@ -171,15 +168,15 @@ def answer(q):
     do, path = q["do"], q.get("path")
     if do == "read":
         if q.get("where"):
-            return rt.lines(where(q["engine"], path, q["where"]))
+            return canonical.lines(where(q["engine"], path, q["where"]))
         cdf = tuple(q["cdf"]) if q.get("cdf") else None
         if q["engine"] == "spark":
-            return rt.lines(spark_read(path, q.get("version"), cdf))
+            return canonical.lines(spark_read(path, q.get("version"), cdf))
         if q["engine"] == "duckdb" and not cdf and "://" not in path:
-            return rt.lines(duck_read(path, q.get("version")))
-        return rt.read(q["engine"], path, q.get("version"), cdf)
+            return canonical.lines(duck_read(path, q.get("version")))
+        return readers.read(q["engine"], path, q.get("version"), cdf)
     if do == "iceberg":
-        return rt.lines(iceberg_read(q["engine"], path, q["name"], q.get("where"), q.get("args", {})))
+        return canonical.lines(iceberg_read(q["engine"], path, q["name"], q.get("where"), q.get("args", {})))
     if do == "run":
         return run(q["engine"], q["sql"])
     if do == "script":
@@ -220,7 +217,7 @@ def answer(q):
          .when_matched_update_all().when_not_matched_insert_all().execute())
         return []
     if do == "sql":
-        rt.spark_session().sql(q["sql"]).collect()
+        readers.spark_session().sql(q["sql"]).collect()
         return []
     raise ValueError(f"unknown request {do}")
 

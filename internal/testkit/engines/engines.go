@@ -6,7 +6,7 @@ package engines
 import (
 	"bufio"
 	"bytes"
-	_ "embed" // the programs
+	"embed"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -20,15 +20,10 @@ import (
 	"strings"
 	"sync"
 	"testing"
-
-	"sluice.io/sluice/internal/testkit"
 )
 
-//go:embed driver.py
-var driver []byte
-
-//go:embed Batch.java
-var batch []byte
+//go:embed *.py Batch.java
+var programs embed.FS
 
 // Request is a request to an engine; driver.py documents it.
 type Request struct {
@@ -95,7 +90,7 @@ func StartIceberg(tb testing.TB, name string) *Engine {
 
 func start(tb testing.TB, home, name string) *Engine {
 	tb.Helper()
-	e, err := run(home, testkit.Shared(tb, "tools"), tb.TempDir(), name)
+	e, err := run(home, tb.TempDir(), name)
 	if err != nil {
 		tb.Fatal(err)
 	}
@@ -118,7 +113,7 @@ var kept struct {
 // takes Spark half a minute.
 func Keep(tb testing.TB, name string) *Engine {
 	tb.Helper()
-	home, tools := Home(tb), testkit.Shared(tb, "tools")
+	home := Home(tb)
 	kept.mu.Lock()
 	defer kept.mu.Unlock()
 	if e := kept.by[name]; e != nil {
@@ -128,7 +123,7 @@ func Keep(tb testing.TB, name string) *Engine {
 	if err != nil {
 		tb.Fatal(err)
 	}
-	e, err := run(home, tools, dir, name)
+	e, err := run(home, dir, name)
 	if err != nil {
 		tb.Fatal(err)
 	}
@@ -159,20 +154,17 @@ func Run(m *testing.M) (code int) {
 }
 
 // run starts an engine's process. Its program is written to dir.
-func run(home, tools, dir, name string) (*Engine, error) {
+func run(home, dir, name string) (*Engine, error) {
 	e := &Engine{Name: name}
-	program, text := filepath.Join(dir, "driver.py"), driver
-	if name == "kernel-java" {
-		program, text = filepath.Join(dir, "Batch.java"), batch
-	}
-	if err := os.WriteFile(program, text, 0o600); err != nil {
+	if err := os.CopyFS(dir, programs); err != nil {
 		return nil, err
 	}
 	if name == "kernel-java" {
 		e.cmd = exec.Command("java", "-Xmx1g", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Duser.timezone=UTC", "-cp",
-			filepath.Join(home, "kernel-java", "classes")+string(os.PathListSeparator)+filepath.Join(home, "kernel-java", "lib", "*"), program)
+			filepath.Join(home, "kernel-java", "classes")+string(os.PathListSeparator)+filepath.Join(home, "kernel-java", "lib", "*"),
+			filepath.Join(dir, "Batch.java"))
 	} else {
-		e.cmd = exec.Command(filepath.Join(home, "venv", "bin", "python"), program, filepath.Join(tools, "read-table"))
+		e.cmd = exec.Command(filepath.Join(home, "venv", "bin", "python"), filepath.Join(dir, "driver.py"))
 		e.cmd.Env = append(os.Environ(), "TZ=UTC", "AWS_EC2_METADATA_DISABLED=true", "POLARS_MAX_THREADS="+strconv.Itoa(runtime.NumCPU()))
 	}
 	if name == "spark" {

@@ -15,7 +15,7 @@ import (
 func Registry(tb testing.TB, name string) string {
 	tb.Helper()
 	var schemas map[string]json.RawMessage
-	readJSON(tb, filepath.Join(testkit.Shared(tb, filepath.Join("streams", name)), "schemas.json"), &schemas)
+	readJSON(tb, filepath.Join(testkit.Data(tb, filepath.Join("streams", name)), "schemas.json"), &schemas)
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		answer, ok := schemas[strings.TrimPrefix(r.URL.Path, "/schemas/ids/")]
 		if !ok {

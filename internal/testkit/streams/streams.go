@@ -73,7 +73,7 @@ type Table struct {
 // Load loads a captured stream. If it is missing the test is skipped with a message.
 func Load(tb testing.TB, name string) *Stream {
 	tb.Helper()
-	dir := testkit.Shared(tb, filepath.Join("streams", name))
+	dir := testkit.Data(tb, filepath.Join("streams", name))
 	s := &Stream{Name: name}
 	var err error
 	s.Records, err = readRecords(filepath.Join(dir, "records.jsonl.zst"))

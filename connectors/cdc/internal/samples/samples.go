@@ -79,7 +79,7 @@ func Load(tb testing.TB, dir string, prefixes ...string) []Sample {
 		out = append(out, s)
 	}
 	if len(out) == 0 {
-		tb.Skipf("SKIPPED: no samples named %v in shared/samples", prefixes)
+		tb.Fatalf("there are no samples named %v", prefixes)
 	}
 	return out
 }
