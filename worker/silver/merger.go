@@ -93,7 +93,8 @@ func newMerger(o Options) *Merger {
 	return &Merger{opt: o, now: o.Now, done: progress.New(o.Connector), Table: known.Table{
 		Rows: known.Rows{Config: o.Config, Connector: o.Connector, Lake: o.Bucket.URL(), Path: home, Log: o.Logger.With("table", o.Path),
 			Writer: &record.Writer{Now: o.Now}, Inserted: o.Config.InsertedFields(), Sharded: sharded},
-		Version:      known.Version{Owner: table.Files{Connector: o.Connector, Epoch: o.Epoch, Spares: o.Spares, StreamFrom: streamFrom}},
+		Version: known.Version{Owner: table.Files{Connector: o.Connector, Epoch: o.Epoch, Writer: o.Writer,
+			Spares: o.Spares, StreamFrom: streamFrom}},
 		SnapshotWait: o.Upkeep.SnapshotWait, Recalls: o.Past != nil,
 		Memory: known.Memory{Store: state.NewStore(o.Bucket, o.Path), Questions: state.NewQuestions(o.Bucket, home),
 			Watermarks: map[fold.PartKey]int64{}}}}

@@ -89,6 +89,7 @@ func (o *oneTable) open(ctx context.Context) error {
 		kept = nil
 	}
 	opts.Epoch, opts.IndexMemory = t.u.epoch, t.u.rt.IndexMemory
+	opts.Writer = t.u.rt.writer
 	opts.DeadLetters = t.letters(o.path)
 	opts.Behind = t.behind
 	opts.Building = t.u.watchdog.Moved

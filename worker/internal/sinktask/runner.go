@@ -2,6 +2,7 @@ package sinktask
 
 import (
 	"context"
+	"crypto/rand"
 	"encoding/json"
 	"log/slog"
 	"sync/atomic"
@@ -73,6 +74,7 @@ type Runner struct {
 	log     *slog.Logger
 	hard    context.Context // ends when runs must drop everything
 	crashes bool            // a crash hook is set
+	writer  string          // bronze.Options.Writer
 
 	bills   *accounts
 	paces   *paces
@@ -107,7 +109,7 @@ func New(hard context.Context, host Host, o Options) *Runner {
 	if !crashes {
 		o.Crash = func(string) {}
 	}
-	r := &Runner{o: o, host: host, log: o.Logger, hard: hard, crashes: crashes, tables: o.Tables}
+	r := &Runner{o: o, host: host, log: o.Logger, hard: hard, crashes: crashes, tables: o.Tables, writer: rand.Text()}
 	r.memory = kafka.NewBudget(memshare.Chunks.Of(o.MemoryLimit))
 	r.bills, r.paces = newAccounts(), newPaces()
 	r.rounds = newRounds()

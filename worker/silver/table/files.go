@@ -20,9 +20,10 @@ import (
 // Files reads and writes the data files of a silver table as one version describes them.
 type Files struct {
 	Snap *delta.Snapshot
-	// Connector and Epoch identify the writer, so that different owners of the table use different file names (D4).
+	// Connector, Epoch and Writer identify the writer, so that different owners of the table use different file names (D4).
 	Connector string
 	Epoch     uint64
+	Writer    string
 	// Spares supplies reusable write buffers.
 	Spares *columnar.Spares
 	// StreamFrom is the size in bytes above which a file is streamed to the store instead of buffered in memory.
@@ -136,6 +137,7 @@ func (f *Files) KeysAt(ctx context.Context, r *record.KeyReader, path string, at
 func (f *Files) Name(kind string, input []byte, n int) string {
 	h := xxh3.New()
 	_, _ = h.WriteString(f.Connector)
+	_, _ = h.WriteString(f.Writer)
 	_, _ = h.Write(input)
 	var b [24]byte
 	binary.LittleEndian.PutUint64(b[:], uint64(f.Snap.Version))
