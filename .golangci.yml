@@ -1,7 +1,8 @@
-# Mistakes that neither the compiler nor go vet nor staticcheck finds. `golangci-lint run` finds none; editors may run it, too.
+# go vet and staticcheck run inside golangci-lint, so that the code is loaded only once.
 version: "2"
 run:
   timeout: 30m
+  build-tags: [grpcnotrace, real, crashhooks]
 linters:
   default: none
   enable:
@@ -10,12 +11,17 @@ linters:
     - copyloopvar       # copies of loop variables that Go needs no more
     - durationcheck     # durations that are multiplied with each other
     - fatcontext        # contexts that grow in a loop
+    - govet
     - misspell
     - nolintlint        # exceptions without a reason
     - nosprintfhostport # addresses that IPv6 breaks
     - reassign          # variables of other packages that are set
     - rowserrcheck      # errors of rows that nobody looks at
+    - staticcheck
+    - unused
   settings:
+    staticcheck: # the defaults of the staticcheck command
+      checks: [all, -QF*, -SA9003, -ST1000, -ST1003, -ST1016, -ST1020, -ST1021, -ST1022, -ST1023]
     nolintlint:
       require-explanation: true
       require-specific: true

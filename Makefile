@@ -19,18 +19,24 @@ PACKAGEFLAGS ?= -pgo=cmd/sluice/cpu.pgo
 TESTFLAGS ?=
 # Most tests wait more than they compute, so more packages and tests run at once than there are cores. make lint runs go vet.
 JOBS ?= $(shell echo $$(($$(getconf _NPROCESSORS_ONLN) + 2)))
-TEST = $(GO) test -vet=off -p $(JOBS) -parallel $(JOBS) -timeout 9m
+# Collecting garbage less often saves the compiler and the tests CPU time.
+TEST = GOGC=300 $(GO) test -vet=off -p $(JOBS) -parallel $(JOBS) -timeout 20m
 ARGS ?=
 # Rounds of each law in make histories.
 ROUNDS ?= 140
-# Packages that make race omits, as options of grep.
-RACE_NOT ?=
-# Tests that make race omits. They measure sizes or decode much data, which is slow under the race detector and shows it nothing new.
-RACE_SKIP := BytesPerKey IsMetered SpilledPastBytes SpilledTombstones ShrinkWrites FarLargerThanMemory StagedIndexHasAll \
-	TestDamagedFiles TestDamagedValues TestPrefixedGrowth TestPackedIntegers TestDictionaryOfManyValues TestCorpora \
-	TestValuesThatShareTheirParts TestCostlyExpressionsFail TestCostDoesNotGrowWithTheAggregate TestDeepAndWideEvents \
-	TestLargeSegmentsStay TestLargeResultsAreRead TestLargeValuesComeIn TestLongLogIsNotListed TestFewFilesAreLeft \
-	TestWritersAgreeWithConflict TestRandomViews TestRandomQueries
+# Property tests check the same cases in every run. With 0, as in make long, they choose a new seed.
+export RAPID_SEED ?= 1
+
+# make test leaves the tests and packages below to the targets slow, external and e2e, and to the tests with real systems.
+any_of = '^($(subst $() ,|,$(strip $1)))$$'
+listed = $(shell grep -h '^Test' $(addprefix .ci/tests/,$1))
+SLOW_PACKAGES := ./cmd/sluice/bench ./connectors/delta/bench ./worker/silver/bench
+PACKAGES = $$($(GO) list ./... | grep -v -e /cmd/sluice/e2e -e /delta/foreign -e /delta/s3test $(SLOW_PACKAGES:.%=-e %))
+# The packages in which goroutines share state. make race RACE=./... checks all of them.
+RACE ?= ./api ./api/console ./api/dashboards ./api/mysql ./cmd/sluice/internal/... ./connectors/delta ./connectors/kafka \
+	./connectors/store/cache ./coordinator ./coordinator/peer ./coordinator/raftnode ./worker ./worker/bronze ./worker/commit \
+	./worker/events ./worker/relay ./worker/silver ./worker/internal/class/... ./worker/internal/erase ./worker/internal/pipe \
+	./worker/internal/sinktask ./worker/internal/source
 
 # No C: a static binary, nothing but Go needed, and one build cache for binary and tests. Only the race detector needs C.
 export CGO_ENABLED = 0
@@ -51,6 +57,10 @@ build: ## Build bin/sluice
 .PHONY: run
 run: build ## Run the whole pipeline on a sample shop (sluice dev); ARGS="--fast" and others are passed on
 	./bin/sluice dev $(ARGS)
+
+.PHONY: cluster
+cluster: build ## Run the sample shop on a cluster of three node processes
+	./bin/sluice dev --nodes 3 $(ARGS)
 
 .PHONY: install
 install: ## Build an optimized sluice and install it into GOBIN, or into BINDIR
@@ -75,26 +85,37 @@ image: ## Build the container image dist/sluice.tar, without a container daemon
 ##@ Change it
 
 .PHONY: quick
-quick: ## Run the tests that a change affects, except the end-to-end tests (Go's test cache answers for the others)
-	$(TEST) $(TESTFLAGS) $$($(GO) list ./... | grep -v /cmd/sluice/e2e)
+quick: ## Run make test without its two end-to-end tests (Go's test cache answers for packages that have not changed)
+	@$(TEST) -skip $(call any_of,$(call listed,slow external)) $(TESTFLAGS) $(PACKAGES)
 
 .PHONY: test
-test: ## Run all regular tests (under ten minutes on two cores)
-	$(TEST) $(TESTFLAGS) ./...
+test: quick ## Run the regular tests, which need only Go
+	@$(TEST) -run $(call any_of,TestKill TestClusterForms) $(TESTFLAGS) ./cmd/sluice/e2e
+
+.PHONY: slow
+slow: ## Run the tests with large inputs, and those of the benchmarks
+	.ci/tests/run slow env $(TEST) $(TESTFLAGS)
+	$(TEST) $(TESTFLAGS) $(SLOW_PACKAGES)
+
+.PHONY: e2e
+e2e: ## Run the end-to-end tests: clusters of real processes, with kills and faults
+	$(TEST) -skip $(call any_of,$(call listed,external) TestChart.*) $(TESTFLAGS) ./cmd/sluice/e2e
+
+.PHONY: external
+external: ## Run the tests that need data from outside the repository (SLUICE_SHARED)
+	.ci/tests/run external env $(TEST) $(TESTFLAGS)
 
 .PHONY: race
-race: ## Run the tests with the race detector, without benchmarks and tests of the binary, and with fewer random rounds
-	CGO_ENABLED=1 GOGC=400 $(GO) test -race -short -vet=off -p $(JOBS) -timeout 20m \
-		-skip '$(subst $() ,|,$(strip $(RACE_SKIP)))' \
-		$(TESTFLAGS) $$($(GO) list ./... | grep -v -e /cmd/sluice/e2e -e '/bench$$' $(RACE_NOT))
+race: ## Run the tests of the concurrent packages with the race detector, with fewer random rounds
+	@CGO_ENABLED=1 $(TEST) -race -short -skip $(call any_of,$(call listed,slow external)) $(TESTFLAGS) $(RACE)
 
 .PHONY: long
-long: ## Run property tests, fuzz seeds and kill tests with many more rounds
-	SLUICE_TEST_LONG=1 $(GO) test -timeout 60m $(TESTFLAGS) ./...
+long: ## Run all tests with new seeds, and with many more rounds and kills
+	RAPID_SEED=0 SLUICE_SEED=$${SLUICE_SEED:-$$RANDOM} SLUICE_TEST_LONG=1 $(GO) test -count=1 -timeout 60m $(TESTFLAGS) ./...
 
 .PHONY: histories
 histories: ## Check the merge with 10 000 random histories (some minutes)
-	GOGC=800 GOMEMLIMIT=3GiB $(GO) test -count=1 -timeout 30m \
+	GOGC=800 GOMEMLIMIT=3GiB $(GO) test -vet=off -count=1 -timeout 30m \
 		-run '^(TestLaws|TestHistoryLaws|TestColumnLaws|TestKeylessLaws|TestKeylessOrderLaws|TestKeylessSourcesLaws|TestSourcesLaws)$$' \
 		./worker/silver -rapid.checks=$(ROUNDS)
 
@@ -111,16 +132,13 @@ deploy: ## Check the files in deploy/: chart, compose file, unit, image (install
 	.ci/deploy
 
 .PHONY: lint
-lint: ## Run gofmt, go vet, staticcheck and golangci-lint (built once, in some minutes); check module, generated files and Go API
+lint: ## Run gofmt and golangci-lint, which includes go vet and staticcheck; check module, generated files and Go API
 	@test -z "$$(gofmt -l $$(git ls-files '*.go'))" || { echo "gofmt -w these:"; gofmt -l $$(git ls-files '*.go'); exit 1; }
-	$(GO) vet ./...
-	$(GO) vet -tags crashhooks,$(TAGS) ./cmd/sluice/cli
-	$(GO) tool staticcheck ./...
 	golangci=$$(.ci/stack/install golangci-lint | tail -n 1) && "$$golangci" run
 	$(GO) mod verify >/dev/null
 	$(GO) mod tidy -diff
 	$(GO) run ./internal/tools/protogen -check
-	$(GO) test -count=1 ./internal/arch
+	$(GO) test -vet=off -count=1 ./internal/arch
 	.ci/apidiff
 
 .PHONY: vuln
@@ -236,6 +254,10 @@ bench-go: ## Run the Go benchmarks
 	$(GO) test -run '^$$' -bench . -benchmem ./...
 
 ##@ Other
+
+.PHONY: env
+env: ## Print the variables with which go commands share the build cache of make: eval "$(make -s env)"
+	@echo "export CGO_ENABLED=0 GOFLAGS='$(GOFLAGS)' RAPID_SEED=$(RAPID_SEED)"
 
 .PHONY: clean
 clean: ## Remove what was built (data/ stays)

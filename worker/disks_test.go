@@ -7,7 +7,8 @@ import (
 	"testing"
 
 	"sluice.io/sluice/connectors/cdc/formats"
-	"sluice.io/sluice/connectors/store/stores"
+	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/connectors/store/file"
 	"sluice.io/sluice/internal/diskspace"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/ownership"
@@ -52,7 +53,8 @@ func TestNearlyFullDiskRaisesNotice(t *testing.T) {
 func TestDiskOfALakeDoesNotShowAResolvedReference(t *testing.T) {
 	t.Setenv("LAKE_NAME", "hunter2")
 	var board notice.List
-	rt, err := New(Options{Node: "a", Ownership: newCluster(), Formats: formats.Default(), OpenLake: stores.Open,
+	open := func(_ context.Context, url string) (store.Bucket, error) { return file.Open(strings.TrimPrefix(url, "file://")) }
+	rt, err := New(Options{Node: "a", Ownership: newCluster(), Formats: formats.Default(), OpenLake: open,
 		Notices: func(string, uint64) notice.Board { return &board }})
 	if err != nil {
 		t.Fatal(err)

@@ -1,4 +1,5 @@
 # The steps of .ci/run, side by side: a public host has a machine for each. On one machine .ci/run does all of them.
+# The step external is left out, because its data is not in the repository.
 name: gate
 on:
   push:
@@ -18,7 +19,9 @@ jobs:
       fail-fast: false
       matrix:
         include:
-          - { name: test, run: make test }
+          - { name: test, run: .ci/plain }
+          - { name: slow, run: make slow }
+          - { name: e2e, run: make e2e }
           - { name: lint, run: make lint }
           - { name: vuln, run: make vuln }
           - { name: race, run: make race }
@@ -27,8 +30,7 @@ jobs:
           - name: real # as root, since it installs packages of databases and a browser
             run: git config --global --add safe.directory '*' && sudo --preserve-env env HOME="$HOME" PATH="$PATH" .ci/real
     env:
-      TESTFLAGS: -v -timeout 25m
-      RACE_NOT: -e /internal/arch -e /internal/shop -e /internal/tools -e /delta/corpora
+      TESTFLAGS: -v
     steps:
       - uses: actions/checkout@v4
         with:

@@ -461,13 +461,18 @@ func TestChecksum(t *testing.T) {
 			t.Error(d)
 		}
 	}
+}
+
+func TestChecksumOfAnotherWriter(t *testing.T) {
+	t.Parallel()
+	ctx := t.Context()
 	dir := t.TempDir()
 	testkit.Unpack(t, testkit.Shared(t, "corpora/delta-kernel/crc-full.tar.gz"), dir)
 	full, err := Open(ctx, fileBucket(t, filepath.Join(dir, "crc-full")), "")
 	if err != nil {
 		t.Fatal(err)
 	}
-	c, err = full.ReadChecksum(ctx, 0)
+	c, err := full.ReadChecksum(ctx, 0)
 	if err != nil || c.NumFiles != 10 || c.TableSizeBytes != 5259 || len(c.SetTransactions) != 2 || len(c.Domains) != 3 {
 		t.Errorf("%+v, %v", c, err)
 	}

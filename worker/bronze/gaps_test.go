@@ -7,13 +7,13 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/store/stores"
+	"sluice.io/sluice/connectors/store/file"
 	"sluice.io/sluice/worker/commit"
 )
 
 func tableForGaps(t *testing.T) *delta.Table {
 	t.Helper()
-	lake, err := stores.Open(t.Context(), "file://"+t.TempDir())
+	lake, err := file.Open(t.TempDir())
 	if err != nil {
 		t.Fatal(err)
 	}

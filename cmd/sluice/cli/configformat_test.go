@@ -3,7 +3,6 @@ package cli
 import (
 	"bytes"
 	"encoding/json"
-	"flag"
 	"maps"
 	"net/http"
 	"net/http/httptest"
@@ -42,10 +41,6 @@ func awkwardText() *rapid.Generator[string] {
 }
 
 func TestPrintedConfigurationsReadBack(t *testing.T) {
-	if seed := flag.Lookup("rapid.seed").Value; seed.String() == "0" {
-		_ = seed.Set("1")
-		defer func() { _ = seed.Set("0") }()
-	}
 	get := printedConfig(t)
 	dir := t.TempDir()
 	if err := os.WriteFile(filepath.Join(dir, "there"), []byte("the text of a file"), 0o600); err != nil {

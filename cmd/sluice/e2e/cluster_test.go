@@ -301,7 +301,7 @@ func (c *cluster) fresh(tb testing.TB, began time.Time, had ends, limit time.Dur
 func TestClusterForms(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 3)
-	c.startAll(t, rand.Perm(3))
+	c.startAll(t, rand.New(rand.NewPCG(envSeed(t, "SLUICE_SEED", 1), 0)).Perm(3))
 	c.whole(t)
 	lead := c.leader(t)
 	// A connector that is created on a follower is available there immediately, and soon on the others.

@@ -204,7 +204,7 @@ func mustSluice(t *testing.T, args ...string) {
 
 // keepChanging runs random transactions until stop is called.
 func keepChanging(t *testing.T, s server, db string) (stop func()) {
-	seed := rand.Uint64()
+	seed := envSeed(t, "SLUICE_SEED", 1)
 	t.Logf("the transactions have the seed %d", seed)
 	done := make(chan struct{})
 	var wg sync.WaitGroup

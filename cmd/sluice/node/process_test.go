@@ -1,7 +1,6 @@
 package node
 
 import (
-	"os"
 	"runtime"
 	"runtime/debug"
 	"testing"
@@ -19,9 +18,6 @@ func TestCollectFollowsWhatLives(t *testing.T) {
 		if got := percent(live, 200<<20); got != want {
 			t.Errorf("%d bytes live, of which 200 MB are in flight: GOGC %d, want %d", live, got, want)
 		}
-	}
-	if os.Getenv("GOGC") != "" {
-		t.Skip("SKIPPED: GOGC is set")
 	}
 	defer debug.SetGCPercent(100)
 	collect()

@@ -81,7 +81,8 @@ func Start(tb testing.TB, name string, env []string, path string, args ...string
 	tb.Helper()
 	p := &Process{Name: name, log: &tail{}, done: make(chan struct{})}
 	p.cmd = exec.Command(path, args...)
-	p.cmd.Env = append(os.Environ(), env...)
+	p.cmd.Env = append(os.Environ(), "GOGC=") // make sets it for the tests, but a node must pace its own garbage collection
+	p.cmd.Env = append(p.cmd.Env, env...)
 	p.cmd.Stdout, p.cmd.Stderr = p.log, p.log
 	p.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
 	p.cmd.WaitDelay = 5 * time.Second

@@ -14,6 +14,7 @@ import (
 // Each case is a series of events on equal rows: A adds one, R removes one, T truncates, and the number is the position.
 // The result must not depend on the order in which the events are passed.
 func TestBagRules(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 1))
 	for story, want := range map[string]string{
 		"A1":                "1-",
 		"A1 R2":             "1-2",
@@ -65,7 +66,7 @@ func TestBagRules(t *testing.T) {
 			if strings.Join(got, " ") != want {
 				t.Fatalf("%s: %q, want %s", story, got, want)
 			}
-			rand.Shuffle(len(steps), func(i, k int) { steps[i], steps[k] = steps[k], steps[i] })
+			random.Shuffle(len(steps), func(i, k int) { steps[i], steps[k] = steps[k], steps[i] })
 		}
 	}
 }

@@ -13,7 +13,7 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/store/stores"
+	"sluice.io/sluice/connectors/store/file"
 	"sluice.io/sluice/internal/capture"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/ownership"
@@ -75,13 +75,14 @@ func TestGapAsksItsSourceForASnapshot(t *testing.T) {
 // watchOfAGap returns the watch of a bronze table that has a gap and no records.
 func watchOfAGap(t *testing.T, topic string) GapWatch {
 	t.Helper()
-	url := "file://" + t.TempDir()
+	dir := t.TempDir()
+	url := "file://" + dir
 	cfg, err := config.Parse(map[string]string{"name": "lake", "connector.class": config.LakehouseClass, "topics": topic},
 		config.Defaults{LakeURL: url})
 	if err != nil {
 		t.Fatal(err)
 	}
-	lake, err := stores.Open(t.Context(), url)
+	lake, err := file.Open(dir)
 	if err != nil {
 		t.Fatal(err)
 	}
