@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/coordinator/state"
+	"sluice.io/sluice/internal/ownership"
 	peerv1 "sluice.io/sluice/proto/peer/v1"
 )
 
@@ -84,6 +85,10 @@ func (c *Coordinator) beatOnce(ctx context.Context) (refused bool) {
 		}
 		c.renewLease(sent, lease, alone)
 		c.setStandbys(resp.GetHeartbeat().GetStandbys())
+		if c.opts.OthersReach != nil {
+			answer := resp.GetHeartbeat()
+			c.opts.OthersReach(ownership.Reached{Kafka: !answer.GetOthersLackKafka(), Lake: !answer.GetOthersLackLake()})
+		}
 		c.checkReady()
 	case codeRemoved:
 		c.stop(removedError(c.opts.NodeID))
@@ -126,7 +131,7 @@ func (c *Coordinator) heartbeat() *peerv1.HeartbeatRequest {
 	req := &peerv1.HeartbeatRequest{
 		NodeId: c.opts.NodeID, Incarnation: c.incarnation, AppliedIndex: c.node.AppliedIndex(), UnixMs: c.opts.Now().UnixMilli(),
 		PeerAddress: c.opts.PeerAdvertised, RestAddress: c.opts.RESTAdvertised, Versions: c.versions(),
-		Follows: c.opts.Indexes != nil, Indexes: indexesToProto(c.indexes()), Hurries: c.hurries(),
+		Follows: c.opts.Indexes != nil, Indexes: indexesToProto(c.indexes()), Hurries: c.hurries(), Vitals: c.vitals(),
 	}
 	for id, l := range c.currentLoads() {
 		if l > 0 {
@@ -183,8 +188,9 @@ func (c *Coordinator) serveHeartbeat(req *peerv1.HeartbeatRequest) *peerv1.Respo
 	if !ok {
 		return refuse(codeBusy, fmt.Errorf("node %s is being declared dead; it must try again", req.GetNodeId()))
 	}
+	others := l.pulses.othersReach(req.GetNodeId())
 	return &peerv1.Response{Body: &peerv1.Response_Heartbeat{Heartbeat: &peerv1.HeartbeatResponse{
 		Term: l.term, LeaseMs: uint32(c.timing.Lease.Milliseconds()), Index: view(c.m, (*state.State).Index),
-		Standbys: l.standbysOf(req.GetNodeId()),
+		Standbys: l.standbysOf(req.GetNodeId()), OthersLackKafka: !others.Kafka, OthersLackLake: !others.Lake,
 	}}}
 }

@@ -88,6 +88,8 @@ func (t Timing) withDefaults() Timing {
 type Options struct {
 	// NodeID is this node's name for all time; unique in the cluster. Default: the host's name.
 	NodeID string
+	// Zone names the group of nodes that may fail together with this one, such as an availability zone. It may be empty.
+	Zone string
 	// DataDir is the folder that contains raft. If it is empty, everything is kept in memory, for tests.
 	DataDir string
 	// PeerListen is the address to listen on (":8093"); PeerAdvertised the one under which others reach it.
@@ -114,6 +116,11 @@ type Options struct {
 	Placement func(ownership.Connector) ownership.Needs
 	// Indexes returns the key indexes that this node has for tasks of others; nil: it does not follow tables.
 	Indexes func() []ownership.KeyIndex
+	// Fitness returns the latest results of this node's probes. It is called for every heartbeat and must not block; nil: the node is fit.
+	Fitness func() ownership.Fitness
+	// OthersReach is told what the other live nodes reach, after every heartbeat that the leader answers. The first call comes
+	// before the node is ready. It must not block, and may be nil.
+	OthersReach func(ownership.Reached)
 	// Observe is called for every change of the agreed state, in order, on every node. It must not block.
 	Observe func(Event)
 	// Refused returns the number of commits that tables have refused since the start of this process, for Conditions;

@@ -537,6 +537,7 @@ type StatusResponse struct {
 	// Commits of this life that a table's log refused, since another writer had moved the progress.
 	RefusedCommits uint64      `protobuf:"varint,16,opt,name=refused_commits,json=refusedCommits,proto3" json:"refused_commits,omitempty"`
 	Indexes        []*KeyIndex `protobuf:"bytes,17,rep,name=indexes,proto3" json:"indexes,omitempty"`
+	Vitals         *Vitals     `protobuf:"bytes,18,opt,name=vitals,proto3" json:"vitals,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -686,6 +687,13 @@ func (x *StatusResponse) GetRefusedCommits() uint64 {
 func (x *StatusResponse) GetIndexes() []*KeyIndex {
 	if x != nil {
 		return x.Indexes
+	}
+	return nil
+}
+
+func (x *StatusResponse) GetVitals() *Vitals {
+	if x != nil {
+		return x.Vitals
 	}
 	return nil
 }
@@ -860,7 +868,8 @@ type HeartbeatRequest struct {
 	Follows bool        `protobuf:"varint,9,opt,name=follows,proto3" json:"follows,omitempty"`
 	Indexes []*KeyIndex `protobuf:"bytes,10,rep,name=indexes,proto3" json:"indexes,omitempty"`
 	// The sender is stopping, and its tasks must not wait any longer for their next owners.
-	Hurries       bool `protobuf:"varint,11,opt,name=hurries,proto3" json:"hurries,omitempty"`
+	Hurries       bool    `protobuf:"varint,11,opt,name=hurries,proto3" json:"hurries,omitempty"`
+	Vitals        *Vitals `protobuf:"bytes,12,opt,name=vitals,proto3" json:"vitals,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -972,6 +981,83 @@ func (x *HeartbeatRequest) GetHurries() bool {
 	return false
 }
 
+func (x *HeartbeatRequest) GetVitals() *Vitals {
+	if x != nil {
+		return x.Vitals
+	}
+	return nil
+}
+
+// Vitals is what a node says about itself. A node that sends none counts as fit.
+type Vitals struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Zone  string                 `protobuf:"bytes,1,opt,name=zone,proto3" json:"zone,omitempty"`
+	// Empty if the node reaches it; otherwise "not_probed", "unreachable" or, for the lake, "different".
+	Kafka         string `protobuf:"bytes,2,opt,name=kafka,proto3" json:"kafka,omitempty"`
+	Lake          string `protobuf:"bytes,3,opt,name=lake,proto3" json:"lake,omitempty"`
+	Reason        string `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Vitals) Reset() {
+	*x = Vitals{}
+	mi := &file_peer_v1_peer_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Vitals) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Vitals) ProtoMessage() {}
+
+func (x *Vitals) ProtoReflect() protoreflect.Message {
+	mi := &file_peer_v1_peer_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Vitals.ProtoReflect.Descriptor instead.
+func (*Vitals) Descriptor() ([]byte, []int) {
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *Vitals) GetZone() string {
+	if x != nil {
+		return x.Zone
+	}
+	return ""
+}
+
+func (x *Vitals) GetKafka() string {
+	if x != nil {
+		return x.Kafka
+	}
+	return ""
+}
+
+func (x *Vitals) GetLake() string {
+	if x != nil {
+		return x.Lake
+	}
+	return ""
+}
+
+func (x *Vitals) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
 // KeyIndex is the key index that a node has for a task of another node.
 type KeyIndex struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -987,7 +1073,7 @@ type KeyIndex struct {
 
 func (x *KeyIndex) Reset() {
 	*x = KeyIndex{}
-	mi := &file_peer_v1_peer_proto_msgTypes[7]
+	mi := &file_peer_v1_peer_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -999,7 +1085,7 @@ func (x *KeyIndex) String() string {
 func (*KeyIndex) ProtoMessage() {}
 
 func (x *KeyIndex) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[7]
+	mi := &file_peer_v1_peer_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1012,7 +1098,7 @@ func (x *KeyIndex) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeyIndex.ProtoReflect.Descriptor instead.
 func (*KeyIndex) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{7}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *KeyIndex) GetTask() *v1.TaskID {
@@ -1062,7 +1148,7 @@ type Standby struct {
 
 func (x *Standby) Reset() {
 	*x = Standby{}
-	mi := &file_peer_v1_peer_proto_msgTypes[8]
+	mi := &file_peer_v1_peer_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1074,7 +1160,7 @@ func (x *Standby) String() string {
 func (*Standby) ProtoMessage() {}
 
 func (x *Standby) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[8]
+	mi := &file_peer_v1_peer_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1087,7 +1173,7 @@ func (x *Standby) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Standby.ProtoReflect.Descriptor instead.
 func (*Standby) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{8}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Standby) GetTask() *v1.TaskID {
@@ -1114,7 +1200,7 @@ type TaskLoad struct {
 
 func (x *TaskLoad) Reset() {
 	*x = TaskLoad{}
-	mi := &file_peer_v1_peer_proto_msgTypes[9]
+	mi := &file_peer_v1_peer_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1126,7 +1212,7 @@ func (x *TaskLoad) String() string {
 func (*TaskLoad) ProtoMessage() {}
 
 func (x *TaskLoad) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[9]
+	mi := &file_peer_v1_peer_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1139,7 +1225,7 @@ func (x *TaskLoad) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskLoad.ProtoReflect.Descriptor instead.
 func (*TaskLoad) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{9}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *TaskLoad) GetTask() *v1.TaskID {
@@ -1162,15 +1248,18 @@ type HeartbeatResponse struct {
 	// How long the lease lasts, counted from when the request was sent.
 	LeaseMs uint32 `protobuf:"varint,2,opt,name=lease_ms,json=leaseMs,proto3" json:"lease_ms,omitempty"`
 	// The lease counts once the sender has applied this much: whatever was taken from it before is known to it then.
-	Index         uint64     `protobuf:"varint,3,opt,name=index,proto3" json:"index,omitempty"`
-	Standbys      []*Standby `protobuf:"bytes,4,rep,name=standbys,proto3" json:"standbys,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Index    uint64     `protobuf:"varint,3,opt,name=index,proto3" json:"index,omitempty"`
+	Standbys []*Standby `protobuf:"bytes,4,rep,name=standbys,proto3" json:"standbys,omitempty"`
+	// No live node other than the sender is known to reach Kafka, or the lake.
+	OthersLackKafka bool `protobuf:"varint,5,opt,name=others_lack_kafka,json=othersLackKafka,proto3" json:"others_lack_kafka,omitempty"`
+	OthersLackLake  bool `protobuf:"varint,6,opt,name=others_lack_lake,json=othersLackLake,proto3" json:"others_lack_lake,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *HeartbeatResponse) Reset() {
 	*x = HeartbeatResponse{}
-	mi := &file_peer_v1_peer_proto_msgTypes[10]
+	mi := &file_peer_v1_peer_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1182,7 +1271,7 @@ func (x *HeartbeatResponse) String() string {
 func (*HeartbeatResponse) ProtoMessage() {}
 
 func (x *HeartbeatResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[10]
+	mi := &file_peer_v1_peer_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1195,7 +1284,7 @@ func (x *HeartbeatResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeartbeatResponse.ProtoReflect.Descriptor instead.
 func (*HeartbeatResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{10}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *HeartbeatResponse) GetTerm() uint64 {
@@ -1226,6 +1315,20 @@ func (x *HeartbeatResponse) GetStandbys() []*Standby {
 	return nil
 }
 
+func (x *HeartbeatResponse) GetOthersLackKafka() bool {
+	if x != nil {
+		return x.OthersLackKafka
+	}
+	return false
+}
+
+func (x *HeartbeatResponse) GetOthersLackLake() bool {
+	if x != nil {
+		return x.OthersLackLake
+	}
+	return false
+}
+
 // ForwardRequest brings a write to the leader.
 type ForwardRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1241,7 +1344,7 @@ type ForwardRequest struct {
 
 func (x *ForwardRequest) Reset() {
 	*x = ForwardRequest{}
-	mi := &file_peer_v1_peer_proto_msgTypes[11]
+	mi := &file_peer_v1_peer_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1253,7 +1356,7 @@ func (x *ForwardRequest) String() string {
 func (*ForwardRequest) ProtoMessage() {}
 
 func (x *ForwardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[11]
+	mi := &file_peer_v1_peer_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1266,7 +1369,7 @@ func (x *ForwardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardRequest.ProtoReflect.Descriptor instead.
 func (*ForwardRequest) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{11}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ForwardRequest) GetOp() isForwardRequest_Op {
@@ -1338,7 +1441,7 @@ type PatchConnector struct {
 
 func (x *PatchConnector) Reset() {
 	*x = PatchConnector{}
-	mi := &file_peer_v1_peer_proto_msgTypes[12]
+	mi := &file_peer_v1_peer_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1350,7 +1453,7 @@ func (x *PatchConnector) String() string {
 func (*PatchConnector) ProtoMessage() {}
 
 func (x *PatchConnector) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[12]
+	mi := &file_peer_v1_peer_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1363,7 +1466,7 @@ func (x *PatchConnector) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PatchConnector.ProtoReflect.Descriptor instead.
 func (*PatchConnector) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{12}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *PatchConnector) GetName() string {
@@ -1403,7 +1506,7 @@ type ReadConnector struct {
 
 func (x *ReadConnector) Reset() {
 	*x = ReadConnector{}
-	mi := &file_peer_v1_peer_proto_msgTypes[13]
+	mi := &file_peer_v1_peer_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1415,7 +1518,7 @@ func (x *ReadConnector) String() string {
 func (*ReadConnector) ProtoMessage() {}
 
 func (x *ReadConnector) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[13]
+	mi := &file_peer_v1_peer_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1428,7 +1531,7 @@ func (x *ReadConnector) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadConnector.ProtoReflect.Descriptor instead.
 func (*ReadConnector) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{13}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{14}
 }
 
 type ForwardResponse struct {
@@ -1447,7 +1550,7 @@ type ForwardResponse struct {
 
 func (x *ForwardResponse) Reset() {
 	*x = ForwardResponse{}
-	mi := &file_peer_v1_peer_proto_msgTypes[14]
+	mi := &file_peer_v1_peer_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1459,7 +1562,7 @@ func (x *ForwardResponse) String() string {
 func (*ForwardResponse) ProtoMessage() {}
 
 func (x *ForwardResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[14]
+	mi := &file_peer_v1_peer_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1472,7 +1575,7 @@ func (x *ForwardResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardResponse.ProtoReflect.Descriptor instead.
 func (*ForwardResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{14}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ForwardResponse) GetIndex() uint64 {
@@ -1523,7 +1626,7 @@ type Connector struct {
 
 func (x *Connector) Reset() {
 	*x = Connector{}
-	mi := &file_peer_v1_peer_proto_msgTypes[15]
+	mi := &file_peer_v1_peer_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1535,7 +1638,7 @@ func (x *Connector) String() string {
 func (*Connector) ProtoMessage() {}
 
 func (x *Connector) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[15]
+	mi := &file_peer_v1_peer_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1548,7 +1651,7 @@ func (x *Connector) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Connector.ProtoReflect.Descriptor instead.
 func (*Connector) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{15}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Connector) GetName() string {
@@ -1599,7 +1702,7 @@ type VoteRequest struct {
 
 func (x *VoteRequest) Reset() {
 	*x = VoteRequest{}
-	mi := &file_peer_v1_peer_proto_msgTypes[16]
+	mi := &file_peer_v1_peer_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1611,7 +1714,7 @@ func (x *VoteRequest) String() string {
 func (*VoteRequest) ProtoMessage() {}
 
 func (x *VoteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[16]
+	mi := &file_peer_v1_peer_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1624,7 +1727,7 @@ func (x *VoteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VoteRequest.ProtoReflect.Descriptor instead.
 func (*VoteRequest) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{16}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *VoteRequest) GetCandidateId() string {
@@ -1659,7 +1762,7 @@ type VoteResponse struct {
 
 func (x *VoteResponse) Reset() {
 	*x = VoteResponse{}
-	mi := &file_peer_v1_peer_proto_msgTypes[17]
+	mi := &file_peer_v1_peer_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1671,7 +1774,7 @@ func (x *VoteResponse) String() string {
 func (*VoteResponse) ProtoMessage() {}
 
 func (x *VoteResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[17]
+	mi := &file_peer_v1_peer_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1684,7 +1787,7 @@ func (x *VoteResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VoteResponse.ProtoReflect.Descriptor instead.
 func (*VoteResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{17}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *VoteResponse) GetGranted() bool {
@@ -1717,7 +1820,7 @@ type AdminRequest struct {
 
 func (x *AdminRequest) Reset() {
 	*x = AdminRequest{}
-	mi := &file_peer_v1_peer_proto_msgTypes[18]
+	mi := &file_peer_v1_peer_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1729,7 +1832,7 @@ func (x *AdminRequest) String() string {
 func (*AdminRequest) ProtoMessage() {}
 
 func (x *AdminRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[18]
+	mi := &file_peer_v1_peer_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1742,7 +1845,7 @@ func (x *AdminRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdminRequest.ProtoReflect.Descriptor instead.
 func (*AdminRequest) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{18}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *AdminRequest) GetOp() isAdminRequest_Op {
@@ -1829,7 +1932,7 @@ type TransferLeader struct {
 
 func (x *TransferLeader) Reset() {
 	*x = TransferLeader{}
-	mi := &file_peer_v1_peer_proto_msgTypes[19]
+	mi := &file_peer_v1_peer_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1841,7 +1944,7 @@ func (x *TransferLeader) String() string {
 func (*TransferLeader) ProtoMessage() {}
 
 func (x *TransferLeader) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[19]
+	mi := &file_peer_v1_peer_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1854,7 +1957,7 @@ func (x *TransferLeader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeader.ProtoReflect.Descriptor instead.
 func (*TransferLeader) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{19}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *TransferLeader) GetNodeId() string {
@@ -1872,7 +1975,7 @@ type TakeSnapshot struct {
 
 func (x *TakeSnapshot) Reset() {
 	*x = TakeSnapshot{}
-	mi := &file_peer_v1_peer_proto_msgTypes[20]
+	mi := &file_peer_v1_peer_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1884,7 +1987,7 @@ func (x *TakeSnapshot) String() string {
 func (*TakeSnapshot) ProtoMessage() {}
 
 func (x *TakeSnapshot) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[20]
+	mi := &file_peer_v1_peer_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1897,7 +2000,7 @@ func (x *TakeSnapshot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeSnapshot.ProtoReflect.Descriptor instead.
 func (*TakeSnapshot) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{20}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{21}
 }
 
 type AdminResponse struct {
@@ -1909,7 +2012,7 @@ type AdminResponse struct {
 
 func (x *AdminResponse) Reset() {
 	*x = AdminResponse{}
-	mi := &file_peer_v1_peer_proto_msgTypes[21]
+	mi := &file_peer_v1_peer_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1921,7 +2024,7 @@ func (x *AdminResponse) String() string {
 func (*AdminResponse) ProtoMessage() {}
 
 func (x *AdminResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[21]
+	mi := &file_peer_v1_peer_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1934,7 +2037,7 @@ func (x *AdminResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdminResponse.ProtoReflect.Descriptor instead.
 func (*AdminResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{21}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *AdminResponse) GetIndex() uint64 {
@@ -1955,7 +2058,7 @@ type LevelRequest struct {
 
 func (x *LevelRequest) Reset() {
 	*x = LevelRequest{}
-	mi := &file_peer_v1_peer_proto_msgTypes[22]
+	mi := &file_peer_v1_peer_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1967,7 +2070,7 @@ func (x *LevelRequest) String() string {
 func (*LevelRequest) ProtoMessage() {}
 
 func (x *LevelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[22]
+	mi := &file_peer_v1_peer_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1980,7 +2083,7 @@ func (x *LevelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LevelRequest.ProtoReflect.Descriptor instead.
 func (*LevelRequest) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{22}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *LevelRequest) GetLogger() string {
@@ -2005,7 +2108,7 @@ type LevelResponse struct {
 
 func (x *LevelResponse) Reset() {
 	*x = LevelResponse{}
-	mi := &file_peer_v1_peer_proto_msgTypes[23]
+	mi := &file_peer_v1_peer_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2017,7 +2120,7 @@ func (x *LevelResponse) String() string {
 func (*LevelResponse) ProtoMessage() {}
 
 func (x *LevelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[23]
+	mi := &file_peer_v1_peer_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2030,7 +2133,7 @@ func (x *LevelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LevelResponse.ProtoReflect.Descriptor instead.
 func (*LevelResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{23}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{24}
 }
 
 // FiguresRequest asks the node that gets it what its tasks do: those of a connector, or, where the name is empty, all.
@@ -2043,7 +2146,7 @@ type FiguresRequest struct {
 
 func (x *FiguresRequest) Reset() {
 	*x = FiguresRequest{}
-	mi := &file_peer_v1_peer_proto_msgTypes[24]
+	mi := &file_peer_v1_peer_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2055,7 +2158,7 @@ func (x *FiguresRequest) String() string {
 func (*FiguresRequest) ProtoMessage() {}
 
 func (x *FiguresRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[24]
+	mi := &file_peer_v1_peer_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2068,7 +2171,7 @@ func (x *FiguresRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FiguresRequest.ProtoReflect.Descriptor instead.
 func (*FiguresRequest) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{24}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *FiguresRequest) GetConnector() string {
@@ -2087,7 +2190,7 @@ type FiguresResponse struct {
 
 func (x *FiguresResponse) Reset() {
 	*x = FiguresResponse{}
-	mi := &file_peer_v1_peer_proto_msgTypes[25]
+	mi := &file_peer_v1_peer_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2099,7 +2202,7 @@ func (x *FiguresResponse) String() string {
 func (*FiguresResponse) ProtoMessage() {}
 
 func (x *FiguresResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[25]
+	mi := &file_peer_v1_peer_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2112,7 +2215,7 @@ func (x *FiguresResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FiguresResponse.ProtoReflect.Descriptor instead.
 func (*FiguresResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{25}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *FiguresResponse) GetTasks() []*TaskFigures {
@@ -2133,7 +2236,7 @@ type WorkRequest struct {
 
 func (x *WorkRequest) Reset() {
 	*x = WorkRequest{}
-	mi := &file_peer_v1_peer_proto_msgTypes[26]
+	mi := &file_peer_v1_peer_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2145,7 +2248,7 @@ func (x *WorkRequest) String() string {
 func (*WorkRequest) ProtoMessage() {}
 
 func (x *WorkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[26]
+	mi := &file_peer_v1_peer_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2158,7 +2261,7 @@ func (x *WorkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkRequest.ProtoReflect.Descriptor instead.
 func (*WorkRequest) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{26}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *WorkRequest) GetBody() []byte {
@@ -2177,7 +2280,7 @@ type WorkResponse struct {
 
 func (x *WorkResponse) Reset() {
 	*x = WorkResponse{}
-	mi := &file_peer_v1_peer_proto_msgTypes[27]
+	mi := &file_peer_v1_peer_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2189,7 +2292,7 @@ func (x *WorkResponse) String() string {
 func (*WorkResponse) ProtoMessage() {}
 
 func (x *WorkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[27]
+	mi := &file_peer_v1_peer_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2202,7 +2305,7 @@ func (x *WorkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkResponse.ProtoReflect.Descriptor instead.
 func (*WorkResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{27}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *WorkResponse) GetBody() []byte {
@@ -2235,7 +2338,7 @@ type TaskFigures struct {
 
 func (x *TaskFigures) Reset() {
 	*x = TaskFigures{}
-	mi := &file_peer_v1_peer_proto_msgTypes[28]
+	mi := &file_peer_v1_peer_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2247,7 +2350,7 @@ func (x *TaskFigures) String() string {
 func (*TaskFigures) ProtoMessage() {}
 
 func (x *TaskFigures) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[28]
+	mi := &file_peer_v1_peer_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2260,7 +2363,7 @@ func (x *TaskFigures) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskFigures.ProtoReflect.Descriptor instead.
 func (*TaskFigures) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{28}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *TaskFigures) GetTask() *v1.TaskID {
@@ -2376,7 +2479,7 @@ const file_peer_v1_peer_proto_rawDesc = "" +
 	"\afigures\x18\x17 \x01(\v2\x1f.sluice.peer.v1.FiguresResponseH\x00R\afigures\x122\n" +
 	"\x04work\x18\x18 \x01(\v2\x1c.sluice.peer.v1.WorkResponseH\x00R\x04workB\x06\n" +
 	"\x04body\"\x0f\n" +
-	"\rStatusRequest\"\xd3\x04\n" +
+	"\rStatusRequest\"\x83\x05\n" +
 	"\x0eStatusResponse\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\tR\vincarnation\x12\x1d\n" +
@@ -2398,7 +2501,8 @@ const file_peer_v1_peer_proto_rawDesc = "" +
 	"leasesLost\x12+\n" +
 	"\x12lease_lost_unix_ms\x18\x0f \x01(\x03R\x0fleaseLostUnixMs\x12'\n" +
 	"\x0frefused_commits\x18\x10 \x01(\x04R\x0erefusedCommits\x122\n" +
-	"\aindexes\x18\x11 \x03(\v2\x18.sluice.peer.v1.KeyIndexR\aindexes\"\x92\x02\n" +
+	"\aindexes\x18\x11 \x03(\v2\x18.sluice.peer.v1.KeyIndexR\aindexes\x12.\n" +
+	"\x06vitals\x18\x12 \x01(\v2\x16.sluice.peer.v1.VitalsR\x06vitals\"\x92\x02\n" +
 	"\vJoinRequest\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\tR\vincarnation\x12!\n" +
@@ -2412,7 +2516,7 @@ const file_peer_v1_peer_proto_rawDesc = "" +
 	"\fJoinResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x14\n" +
-	"\x05index\x18\x02 \x01(\x04R\x05index\"\x9f\x03\n" +
+	"\x05index\x18\x02 \x01(\x04R\x05index\"\xcf\x03\n" +
 	"\x10HeartbeatRequest\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\tR\vincarnation\x12#\n" +
@@ -2425,7 +2529,13 @@ const file_peer_v1_peer_proto_rawDesc = "" +
 	"\afollows\x18\t \x01(\bR\afollows\x122\n" +
 	"\aindexes\x18\n" +
 	" \x03(\v2\x18.sluice.peer.v1.KeyIndexR\aindexes\x12\x18\n" +
-	"\ahurries\x18\v \x01(\bR\ahurries\"\x9e\x01\n" +
+	"\ahurries\x18\v \x01(\bR\ahurries\x12.\n" +
+	"\x06vitals\x18\f \x01(\v2\x16.sluice.peer.v1.VitalsR\x06vitals\"^\n" +
+	"\x06Vitals\x12\x12\n" +
+	"\x04zone\x18\x01 \x01(\tR\x04zone\x12\x14\n" +
+	"\x05kafka\x18\x02 \x01(\tR\x05kafka\x12\x12\n" +
+	"\x04lake\x18\x03 \x01(\tR\x04lake\x12\x16\n" +
+	"\x06reason\x18\x04 \x01(\tR\x06reason\"\x9e\x01\n" +
 	"\bKeyIndex\x12*\n" +
 	"\x04task\x18\x01 \x01(\v2\x16.sluice.raft.v1.TaskIDR\x04task\x12\x1c\n" +
 	"\tfollowing\x18\x02 \x01(\bR\tfollowing\x12\x14\n" +
@@ -2437,12 +2547,14 @@ const file_peer_v1_peer_proto_rawDesc = "" +
 	"\x04next\x18\x02 \x01(\bR\x04next\"J\n" +
 	"\bTaskLoad\x12*\n" +
 	"\x04task\x18\x01 \x01(\v2\x16.sluice.raft.v1.TaskIDR\x04task\x12\x12\n" +
-	"\x04load\x18\x02 \x01(\x03R\x04load\"\x8d\x01\n" +
+	"\x04load\x18\x02 \x01(\x03R\x04load\"\xe3\x01\n" +
 	"\x11HeartbeatResponse\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x19\n" +
 	"\blease_ms\x18\x02 \x01(\rR\aleaseMs\x12\x14\n" +
 	"\x05index\x18\x03 \x01(\x04R\x05index\x123\n" +
-	"\bstandbys\x18\x04 \x03(\v2\x17.sluice.peer.v1.StandbyR\bstandbys\"\xb8\x01\n" +
+	"\bstandbys\x18\x04 \x03(\v2\x17.sluice.peer.v1.StandbyR\bstandbys\x12*\n" +
+	"\x11others_lack_kafka\x18\x05 \x01(\bR\x0fothersLackKafka\x12(\n" +
+	"\x10others_lack_lake\x18\x06 \x01(\bR\x0eothersLackLake\"\xb8\x01\n" +
 	"\x0eForwardRequest\x123\n" +
 	"\acommand\x18\x01 \x01(\v2\x17.sluice.raft.v1.CommandH\x00R\acommand\x126\n" +
 	"\x05patch\x18\x02 \x01(\v2\x1e.sluice.peer.v1.PatchConnectorH\x00R\x05patch\x123\n" +
@@ -2527,7 +2639,7 @@ func file_peer_v1_peer_proto_rawDescGZIP() []byte {
 	return file_peer_v1_peer_proto_rawDescData
 }
 
-var file_peer_v1_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 29)
+var file_peer_v1_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 30)
 var file_peer_v1_peer_proto_goTypes = []any{
 	(*Request)(nil),           // 0: sluice.peer.v1.Request
 	(*Response)(nil),          // 1: sluice.peer.v1.Response
@@ -2536,80 +2648,83 @@ var file_peer_v1_peer_proto_goTypes = []any{
 	(*JoinRequest)(nil),       // 4: sluice.peer.v1.JoinRequest
 	(*JoinResponse)(nil),      // 5: sluice.peer.v1.JoinResponse
 	(*HeartbeatRequest)(nil),  // 6: sluice.peer.v1.HeartbeatRequest
-	(*KeyIndex)(nil),          // 7: sluice.peer.v1.KeyIndex
-	(*Standby)(nil),           // 8: sluice.peer.v1.Standby
-	(*TaskLoad)(nil),          // 9: sluice.peer.v1.TaskLoad
-	(*HeartbeatResponse)(nil), // 10: sluice.peer.v1.HeartbeatResponse
-	(*ForwardRequest)(nil),    // 11: sluice.peer.v1.ForwardRequest
-	(*PatchConnector)(nil),    // 12: sluice.peer.v1.PatchConnector
-	(*ReadConnector)(nil),     // 13: sluice.peer.v1.ReadConnector
-	(*ForwardResponse)(nil),   // 14: sluice.peer.v1.ForwardResponse
-	(*Connector)(nil),         // 15: sluice.peer.v1.Connector
-	(*VoteRequest)(nil),       // 16: sluice.peer.v1.VoteRequest
-	(*VoteResponse)(nil),      // 17: sluice.peer.v1.VoteResponse
-	(*AdminRequest)(nil),      // 18: sluice.peer.v1.AdminRequest
-	(*TransferLeader)(nil),    // 19: sluice.peer.v1.TransferLeader
-	(*TakeSnapshot)(nil),      // 20: sluice.peer.v1.TakeSnapshot
-	(*AdminResponse)(nil),     // 21: sluice.peer.v1.AdminResponse
-	(*LevelRequest)(nil),      // 22: sluice.peer.v1.LevelRequest
-	(*LevelResponse)(nil),     // 23: sluice.peer.v1.LevelResponse
-	(*FiguresRequest)(nil),    // 24: sluice.peer.v1.FiguresRequest
-	(*FiguresResponse)(nil),   // 25: sluice.peer.v1.FiguresResponse
-	(*WorkRequest)(nil),       // 26: sluice.peer.v1.WorkRequest
-	(*WorkResponse)(nil),      // 27: sluice.peer.v1.WorkResponse
-	(*TaskFigures)(nil),       // 28: sluice.peer.v1.TaskFigures
-	(*v1.Versions)(nil),       // 29: sluice.raft.v1.Versions
-	(*v1.TaskID)(nil),         // 30: sluice.raft.v1.TaskID
-	(*v1.Command)(nil),        // 31: sluice.raft.v1.Command
-	(*v1.KeyValue)(nil),       // 32: sluice.raft.v1.KeyValue
-	(v1.TargetState)(0),       // 33: sluice.raft.v1.TargetState
+	(*Vitals)(nil),            // 7: sluice.peer.v1.Vitals
+	(*KeyIndex)(nil),          // 8: sluice.peer.v1.KeyIndex
+	(*Standby)(nil),           // 9: sluice.peer.v1.Standby
+	(*TaskLoad)(nil),          // 10: sluice.peer.v1.TaskLoad
+	(*HeartbeatResponse)(nil), // 11: sluice.peer.v1.HeartbeatResponse
+	(*ForwardRequest)(nil),    // 12: sluice.peer.v1.ForwardRequest
+	(*PatchConnector)(nil),    // 13: sluice.peer.v1.PatchConnector
+	(*ReadConnector)(nil),     // 14: sluice.peer.v1.ReadConnector
+	(*ForwardResponse)(nil),   // 15: sluice.peer.v1.ForwardResponse
+	(*Connector)(nil),         // 16: sluice.peer.v1.Connector
+	(*VoteRequest)(nil),       // 17: sluice.peer.v1.VoteRequest
+	(*VoteResponse)(nil),      // 18: sluice.peer.v1.VoteResponse
+	(*AdminRequest)(nil),      // 19: sluice.peer.v1.AdminRequest
+	(*TransferLeader)(nil),    // 20: sluice.peer.v1.TransferLeader
+	(*TakeSnapshot)(nil),      // 21: sluice.peer.v1.TakeSnapshot
+	(*AdminResponse)(nil),     // 22: sluice.peer.v1.AdminResponse
+	(*LevelRequest)(nil),      // 23: sluice.peer.v1.LevelRequest
+	(*LevelResponse)(nil),     // 24: sluice.peer.v1.LevelResponse
+	(*FiguresRequest)(nil),    // 25: sluice.peer.v1.FiguresRequest
+	(*FiguresResponse)(nil),   // 26: sluice.peer.v1.FiguresResponse
+	(*WorkRequest)(nil),       // 27: sluice.peer.v1.WorkRequest
+	(*WorkResponse)(nil),      // 28: sluice.peer.v1.WorkResponse
+	(*TaskFigures)(nil),       // 29: sluice.peer.v1.TaskFigures
+	(*v1.Versions)(nil),       // 30: sluice.raft.v1.Versions
+	(*v1.TaskID)(nil),         // 31: sluice.raft.v1.TaskID
+	(*v1.Command)(nil),        // 32: sluice.raft.v1.Command
+	(*v1.KeyValue)(nil),       // 33: sluice.raft.v1.KeyValue
+	(v1.TargetState)(0),       // 34: sluice.raft.v1.TargetState
 }
 var file_peer_v1_peer_proto_depIdxs = []int32{
 	2,  // 0: sluice.peer.v1.Request.status:type_name -> sluice.peer.v1.StatusRequest
 	4,  // 1: sluice.peer.v1.Request.join:type_name -> sluice.peer.v1.JoinRequest
 	6,  // 2: sluice.peer.v1.Request.heartbeat:type_name -> sluice.peer.v1.HeartbeatRequest
-	11, // 3: sluice.peer.v1.Request.forward:type_name -> sluice.peer.v1.ForwardRequest
-	16, // 4: sluice.peer.v1.Request.vote:type_name -> sluice.peer.v1.VoteRequest
-	18, // 5: sluice.peer.v1.Request.admin:type_name -> sluice.peer.v1.AdminRequest
-	22, // 6: sluice.peer.v1.Request.level:type_name -> sluice.peer.v1.LevelRequest
-	24, // 7: sluice.peer.v1.Request.figures:type_name -> sluice.peer.v1.FiguresRequest
-	26, // 8: sluice.peer.v1.Request.work:type_name -> sluice.peer.v1.WorkRequest
+	12, // 3: sluice.peer.v1.Request.forward:type_name -> sluice.peer.v1.ForwardRequest
+	17, // 4: sluice.peer.v1.Request.vote:type_name -> sluice.peer.v1.VoteRequest
+	19, // 5: sluice.peer.v1.Request.admin:type_name -> sluice.peer.v1.AdminRequest
+	23, // 6: sluice.peer.v1.Request.level:type_name -> sluice.peer.v1.LevelRequest
+	25, // 7: sluice.peer.v1.Request.figures:type_name -> sluice.peer.v1.FiguresRequest
+	27, // 8: sluice.peer.v1.Request.work:type_name -> sluice.peer.v1.WorkRequest
 	3,  // 9: sluice.peer.v1.Response.status:type_name -> sluice.peer.v1.StatusResponse
 	5,  // 10: sluice.peer.v1.Response.join:type_name -> sluice.peer.v1.JoinResponse
-	10, // 11: sluice.peer.v1.Response.heartbeat:type_name -> sluice.peer.v1.HeartbeatResponse
-	14, // 12: sluice.peer.v1.Response.forward:type_name -> sluice.peer.v1.ForwardResponse
-	17, // 13: sluice.peer.v1.Response.vote:type_name -> sluice.peer.v1.VoteResponse
-	21, // 14: sluice.peer.v1.Response.admin:type_name -> sluice.peer.v1.AdminResponse
-	23, // 15: sluice.peer.v1.Response.level:type_name -> sluice.peer.v1.LevelResponse
-	25, // 16: sluice.peer.v1.Response.figures:type_name -> sluice.peer.v1.FiguresResponse
-	27, // 17: sluice.peer.v1.Response.work:type_name -> sluice.peer.v1.WorkResponse
-	29, // 18: sluice.peer.v1.StatusResponse.versions:type_name -> sluice.raft.v1.Versions
-	7,  // 19: sluice.peer.v1.StatusResponse.indexes:type_name -> sluice.peer.v1.KeyIndex
-	29, // 20: sluice.peer.v1.JoinRequest.versions:type_name -> sluice.raft.v1.Versions
-	9,  // 21: sluice.peer.v1.HeartbeatRequest.loads:type_name -> sluice.peer.v1.TaskLoad
-	29, // 22: sluice.peer.v1.HeartbeatRequest.versions:type_name -> sluice.raft.v1.Versions
-	7,  // 23: sluice.peer.v1.HeartbeatRequest.indexes:type_name -> sluice.peer.v1.KeyIndex
-	30, // 24: sluice.peer.v1.KeyIndex.task:type_name -> sluice.raft.v1.TaskID
-	30, // 25: sluice.peer.v1.Standby.task:type_name -> sluice.raft.v1.TaskID
-	30, // 26: sluice.peer.v1.TaskLoad.task:type_name -> sluice.raft.v1.TaskID
-	8,  // 27: sluice.peer.v1.HeartbeatResponse.standbys:type_name -> sluice.peer.v1.Standby
-	31, // 28: sluice.peer.v1.ForwardRequest.command:type_name -> sluice.raft.v1.Command
-	12, // 29: sluice.peer.v1.ForwardRequest.patch:type_name -> sluice.peer.v1.PatchConnector
-	13, // 30: sluice.peer.v1.ForwardRequest.read:type_name -> sluice.peer.v1.ReadConnector
-	32, // 31: sluice.peer.v1.PatchConnector.set:type_name -> sluice.raft.v1.KeyValue
-	30, // 32: sluice.peer.v1.ForwardResponse.restarted_tasks:type_name -> sluice.raft.v1.TaskID
-	15, // 33: sluice.peer.v1.ForwardResponse.connector:type_name -> sluice.peer.v1.Connector
-	32, // 34: sluice.peer.v1.Connector.config:type_name -> sluice.raft.v1.KeyValue
-	33, // 35: sluice.peer.v1.Connector.target:type_name -> sluice.raft.v1.TargetState
-	19, // 36: sluice.peer.v1.AdminRequest.transfer_leader:type_name -> sluice.peer.v1.TransferLeader
-	20, // 37: sluice.peer.v1.AdminRequest.snapshot:type_name -> sluice.peer.v1.TakeSnapshot
-	28, // 38: sluice.peer.v1.FiguresResponse.tasks:type_name -> sluice.peer.v1.TaskFigures
-	30, // 39: sluice.peer.v1.TaskFigures.task:type_name -> sluice.raft.v1.TaskID
-	40, // [40:40] is the sub-list for method output_type
-	40, // [40:40] is the sub-list for method input_type
-	40, // [40:40] is the sub-list for extension type_name
-	40, // [40:40] is the sub-list for extension extendee
-	0,  // [0:40] is the sub-list for field type_name
+	11, // 11: sluice.peer.v1.Response.heartbeat:type_name -> sluice.peer.v1.HeartbeatResponse
+	15, // 12: sluice.peer.v1.Response.forward:type_name -> sluice.peer.v1.ForwardResponse
+	18, // 13: sluice.peer.v1.Response.vote:type_name -> sluice.peer.v1.VoteResponse
+	22, // 14: sluice.peer.v1.Response.admin:type_name -> sluice.peer.v1.AdminResponse
+	24, // 15: sluice.peer.v1.Response.level:type_name -> sluice.peer.v1.LevelResponse
+	26, // 16: sluice.peer.v1.Response.figures:type_name -> sluice.peer.v1.FiguresResponse
+	28, // 17: sluice.peer.v1.Response.work:type_name -> sluice.peer.v1.WorkResponse
+	30, // 18: sluice.peer.v1.StatusResponse.versions:type_name -> sluice.raft.v1.Versions
+	8,  // 19: sluice.peer.v1.StatusResponse.indexes:type_name -> sluice.peer.v1.KeyIndex
+	7,  // 20: sluice.peer.v1.StatusResponse.vitals:type_name -> sluice.peer.v1.Vitals
+	30, // 21: sluice.peer.v1.JoinRequest.versions:type_name -> sluice.raft.v1.Versions
+	10, // 22: sluice.peer.v1.HeartbeatRequest.loads:type_name -> sluice.peer.v1.TaskLoad
+	30, // 23: sluice.peer.v1.HeartbeatRequest.versions:type_name -> sluice.raft.v1.Versions
+	8,  // 24: sluice.peer.v1.HeartbeatRequest.indexes:type_name -> sluice.peer.v1.KeyIndex
+	7,  // 25: sluice.peer.v1.HeartbeatRequest.vitals:type_name -> sluice.peer.v1.Vitals
+	31, // 26: sluice.peer.v1.KeyIndex.task:type_name -> sluice.raft.v1.TaskID
+	31, // 27: sluice.peer.v1.Standby.task:type_name -> sluice.raft.v1.TaskID
+	31, // 28: sluice.peer.v1.TaskLoad.task:type_name -> sluice.raft.v1.TaskID
+	9,  // 29: sluice.peer.v1.HeartbeatResponse.standbys:type_name -> sluice.peer.v1.Standby
+	32, // 30: sluice.peer.v1.ForwardRequest.command:type_name -> sluice.raft.v1.Command
+	13, // 31: sluice.peer.v1.ForwardRequest.patch:type_name -> sluice.peer.v1.PatchConnector
+	14, // 32: sluice.peer.v1.ForwardRequest.read:type_name -> sluice.peer.v1.ReadConnector
+	33, // 33: sluice.peer.v1.PatchConnector.set:type_name -> sluice.raft.v1.KeyValue
+	31, // 34: sluice.peer.v1.ForwardResponse.restarted_tasks:type_name -> sluice.raft.v1.TaskID
+	16, // 35: sluice.peer.v1.ForwardResponse.connector:type_name -> sluice.peer.v1.Connector
+	33, // 36: sluice.peer.v1.Connector.config:type_name -> sluice.raft.v1.KeyValue
+	34, // 37: sluice.peer.v1.Connector.target:type_name -> sluice.raft.v1.TargetState
+	20, // 38: sluice.peer.v1.AdminRequest.transfer_leader:type_name -> sluice.peer.v1.TransferLeader
+	21, // 39: sluice.peer.v1.AdminRequest.snapshot:type_name -> sluice.peer.v1.TakeSnapshot
+	29, // 40: sluice.peer.v1.FiguresResponse.tasks:type_name -> sluice.peer.v1.TaskFigures
+	31, // 41: sluice.peer.v1.TaskFigures.task:type_name -> sluice.raft.v1.TaskID
+	42, // [42:42] is the sub-list for method output_type
+	42, // [42:42] is the sub-list for method input_type
+	42, // [42:42] is the sub-list for extension type_name
+	42, // [42:42] is the sub-list for extension extendee
+	0,  // [0:42] is the sub-list for field type_name
 }
 
 func init() { file_peer_v1_peer_proto_init() }
@@ -2639,12 +2754,12 @@ func file_peer_v1_peer_proto_init() {
 		(*Response_Figures)(nil),
 		(*Response_Work)(nil),
 	}
-	file_peer_v1_peer_proto_msgTypes[11].OneofWrappers = []any{
+	file_peer_v1_peer_proto_msgTypes[12].OneofWrappers = []any{
 		(*ForwardRequest_Command)(nil),
 		(*ForwardRequest_Patch)(nil),
 		(*ForwardRequest_Read)(nil),
 	}
-	file_peer_v1_peer_proto_msgTypes[18].OneofWrappers = []any{
+	file_peer_v1_peer_proto_msgTypes[19].OneofWrappers = []any{
 		(*AdminRequest_Remove)(nil),
 		(*AdminRequest_TransferLeader)(nil),
 		(*AdminRequest_Snapshot)(nil),
@@ -2656,7 +2771,7 @@ func file_peer_v1_peer_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_peer_v1_peer_proto_rawDesc), len(file_peer_v1_peer_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   29,
+			NumMessages:   30,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -1,0 +1,42 @@
+package coordinator
+
+import (
+	"time"
+
+	"sluice.io/sluice/internal/ownership"
+	peerv1 "sluice.io/sluice/proto/peer/v1"
+)
+
+// vitals returns what this node tells others about itself.
+func (c *Coordinator) vitals() *peerv1.Vitals {
+	v := &peerv1.Vitals{Zone: c.opts.Zone}
+	if c.opts.Fitness != nil {
+		f := c.opts.Fitness()
+		v.Kafka = string(f.Kafka)
+		v.Lake = string(f.Lake)
+		v.Reason = f.Reason
+	}
+	return v
+}
+
+func fitnessOf(v *peerv1.Vitals) ownership.Fitness {
+	return ownership.Fitness{Kafka: ownership.Reach(v.GetKafka()), Lake: ownership.Reach(v.GetLake()), Reason: v.GetReason()}
+}
+
+// zone returns the zone of a member, or "" if it has none or has not sent a heartbeat in this term.
+func (v verdict) zone() string { return v.request.GetVitals().GetZone() }
+
+// othersReach returns what the live nodes other than this one reach.
+func (p *pulses) othersReach(node string) (reached ownership.Reached) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for id, b := range p.byID {
+		if id == node || b.request == nil || b.gone || time.Since(b.last) >= p.c.timing.Dead {
+			continue
+		}
+		f := fitnessOf(b.request.GetVitals())
+		reached.Kafka = reached.Kafka || f.Kafka == ownership.Reachable
+		reached.Lake = reached.Lake || f.Lake == ownership.Reachable
+	}
+	return reached
+}

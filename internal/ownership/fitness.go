@@ -1,0 +1,30 @@
+package ownership
+
+// Reach is the result of a node's probes of Kafka or the lake. Nodes exchange the values, so they never change.
+type Reach string
+
+// The results of probes.
+const (
+	// Reachable is also assumed for nodes that do not probe.
+	Reachable   Reach = ""
+	NotProbed   Reach = "not_probed"
+	Unreachable Reach = "unreachable"
+	// DifferentLake means that the node reaches a lake, but not the one that its cluster uses.
+	DifferentLake Reach = "different"
+)
+
+// Fitness says whether a node reaches what its tasks need. The zero value is fit.
+type Fitness struct {
+	Kafka Reach `json:"kafka,omitempty"`
+	Lake  Reach `json:"lake,omitempty"`
+	// Reason tells people what is wrong and how to fix it. It contains no secrets.
+	Reason string `json:"reason,omitempty"`
+}
+
+// Fit reports whether the node reaches both Kafka and the lake of its cluster.
+func (f Fitness) Fit() bool { return f.Kafka == Reachable && f.Lake == Reachable }
+
+// Reached says what at least one node in a group reaches.
+type Reached struct {
+	Kafka, Lake bool
+}
