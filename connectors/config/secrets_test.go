@@ -69,6 +69,7 @@ func TestWhatReferencesMayRead(t *testing.T) {
 		"${directory:" + dir + "/link:key}": true, "${directory:" + dir + "/real:key}": true, "${directory:" + dir + "/other:key}": false,
 		"${directory:" + dir + "/real:again}": false, // the closed file under another name
 		"${env:KAFKA_PASSWORD}":               true, "${env:SLUICE_TOKEN}": false, "${env:SLUICE_CLUSTER_SECRET}": false,
+		"${env:SLUICE_CLUSTER_SECRET_PREVIOUS}": false,
 	} {
 		if got, err := s.resolve(ref, map[string]string{}); (err == nil) != allowed || allowed && got != "value" {
 			t.Errorf("%s: %q, %v", ref, got, err)

@@ -66,6 +66,9 @@ var Prefixes = []Definition{
 var definitions = []Definition{
 	{Name: "node.id", Kind: Text, DefaultText: "host name", Help: "name of this node in the cluster; it must not change between restarts",
 		set: as(nodeID, func(s *Settings) *string { return &s.NodeID })},
+	{Name: "node.zone", Kind: Text, DefaultText: "empty",
+		Help: "availability zone or rack of this node; voters, and a table and its standby, are spread over zones",
+		set:  asText(func(s *Settings) *string { return &s.NodeZone })},
 	{Name: "data.dir", Kind: Text, Default: "./data",
 		Help: "directory for the Raft log, key indexes and temporary files; the tables do not depend on it",
 		set:  as(folder, func(s *Settings) *string { return &s.DataDir })},
@@ -126,8 +129,9 @@ var definitions = []Definition{
 		Help: "other nodes to join, as a comma-separated list of host:port; the list may include this node",
 		set:  as(peers, func(s *Settings) *[]string { return &s.ClusterJoin })},
 	{Name: "peer.tls.ca", Kind: Text, DefaultText: "empty: no TLS",
-		Help: "PEM file with the CA certificate for all nodes; set it with peer.tls.cert and peer.tls.key to enable mutual TLS between nodes",
-		set:  asText(func(s *Settings) *string { return &s.PeerTLS.CA })},
+		Help: "PEM file with the CA certificates for all nodes, which is reloaded when it changes; set it with peer.tls.cert and " +
+			"peer.tls.key to enable mutual TLS between nodes",
+		set: asText(func(s *Settings) *string { return &s.PeerTLS.CA })},
 	{Name: "peer.tls.cert", Kind: Text, DefaultText: "empty",
 		Help: "PEM file with this node's certificate for the host in peer.advertised; it must be valid for server and client authentication, " +
 			"and is reloaded when it changes",
@@ -137,6 +141,9 @@ var definitions = []Definition{
 	{Name: "cluster.secret", Kind: Text, DefaultText: "empty: anyone who can reach peer.listen may join",
 		Help: "shared secret of at least 16 characters; when it is set, nodes communicate over TLS and cannot join without it",
 		set:  as(clusterSecret, func(s *Settings) *string { return &s.ClusterSecret }), secret: true},
+	{Name: "cluster.secret.previous", Kind: Text, DefaultText: "empty",
+		Help: "the secret that cluster.secret replaces; while it is set, this node also communicates with nodes that have only that secret",
+		set:  as(clusterSecret, func(s *Settings) *string { return &s.PreviousClusterSecret }), secret: true},
 	{Name: "rest.tls.cert", Kind: Text, DefaultText: "empty: plain HTTP",
 		Help: "PEM file with the TLS certificate of the REST API; it is reloaded when it changes",
 		set:  asText(func(s *Settings) *string { return &s.RESTTLS.Cert })},

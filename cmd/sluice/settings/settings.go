@@ -20,8 +20,10 @@ import (
 
 // Settings of one node, checked.
 type Settings struct {
-	NodeID  string
-	DataDir string
+	NodeID string
+	// NodeZone is the failure domain of the node, or "".
+	NodeZone string
+	DataDir  string
 	// File is the file that the settings were read from, or "".
 	File string
 	// Kafka holds the client properties without the prefix "kafka.".
@@ -50,6 +52,8 @@ type Settings struct {
 	PeerTLS peer.TLSFiles
 	// ClusterSecret is required of joining nodes; empty: none.
 	ClusterSecret string
+	// PreviousClusterSecret is valid beside ClusterSecret while the secret is being changed.
+	PreviousClusterSecret string
 	// RESTTLS names the files of TLS for REST; the zero value is plain HTTP.
 	RESTTLS RESTTLS
 	// Access has the rules for callers. The node sets its Logger.
@@ -132,6 +136,9 @@ func (s *Settings) complete() error {
 	}
 	if s.ClusterSecret != "" && s.PeerTLS != (peer.TLSFiles{}) {
 		return errors.New("cluster.secret and peer.tls cannot be combined; set one of them")
+	}
+	if s.PreviousClusterSecret != "" && s.ClusterSecret == "" {
+		return errors.New("cluster.secret.previous is set, but cluster.secret is not; set cluster.secret to the new secret")
 	}
 	if _, err := catalog.Open(s.Catalog); err != nil {
 		return err
