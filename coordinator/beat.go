@@ -14,8 +14,9 @@ import (
 
 // beat sends heartbeats to the leader and renews the lease with the answers.
 func (c *Coordinator) beat(ctx context.Context) {
+	var usage usageSent
 	for {
-		refused := c.beatOnce(ctx)
+		refused := c.beatOnce(ctx, &usage)
 		pause := c.timing.Heartbeat
 		if refused {
 			pause /= 4
@@ -43,7 +44,7 @@ func (c *Coordinator) isReady() bool {
 }
 
 // beatOnce sends a heartbeat and reports whether the leader's port refused it.
-func (c *Coordinator) beatOnce(ctx context.Context) (refused bool) {
+func (c *Coordinator) beatOnce(ctx context.Context, usage *usageSent) (refused bool) {
 	c.mu.Lock()
 	leaving := c.mu.leaving
 	c.mu.Unlock()
@@ -52,6 +53,9 @@ func (c *Coordinator) beatOnce(ctx context.Context) (refused bool) {
 	}
 	sent := time.Now()
 	req := c.heartbeat()
+	if usage.term != c.node.Term() || sent.Sub(usage.at) >= c.timing.Balance/2 {
+		req.Usage = c.usage()
+	}
 	var resp *peerv1.Response
 	if c.node.IsLeader() {
 		resp = c.serveHeartbeat(req)
@@ -71,6 +75,9 @@ func (c *Coordinator) beatOnce(ctx context.Context) (refused bool) {
 	c.refusals = 0
 	switch resp.GetCode() {
 	case "":
+		if req.GetUsage() != nil {
+			*usage = usageSent{term: resp.GetHeartbeat().GetTerm(), at: sent}
+		}
 		alone := false
 		if c.node.IsLeader() {
 			alone = len(c.node.Servers()) == 1
@@ -128,17 +135,11 @@ func (c *Coordinator) leaderSilent(addr string, err error) (refused bool) {
 }
 
 func (c *Coordinator) heartbeat() *peerv1.HeartbeatRequest {
-	req := &peerv1.HeartbeatRequest{
+	return &peerv1.HeartbeatRequest{
 		NodeId: c.opts.NodeID, Incarnation: c.incarnation, AppliedIndex: c.node.AppliedIndex(), UnixMs: c.opts.Now().UnixMilli(),
 		PeerAddress: c.opts.PeerAdvertised, RestAddress: c.opts.RESTAdvertised, Versions: c.versions(),
 		Follows: c.opts.Indexes != nil, Indexes: indexesToProto(c.indexes()), Hurries: c.hurries(), Vitals: c.vitals(),
 	}
-	for id, l := range c.currentLoads() {
-		if l > 0 {
-			req.Loads = append(req.Loads, &peerv1.TaskLoad{Task: state.TaskIDToProto(id), Load: l})
-		}
-	}
-	return req
 }
 
 // checkReady closes Ready once the replicated state has this node's current process. A node that abstains is not ready,

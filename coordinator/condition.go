@@ -22,7 +22,7 @@ func (c *Coordinator) Condition() ownership.Condition {
 	out := ownership.Condition{
 		Node: c.opts.NodeID, AppliedIndex: c.node.AppliedIndex(), Term: c.node.Term(), HoldsLease: c.holdsLease(),
 		Binary: c.opts.Version, CommandVersion: state.CommandVersion, PeerVersion: peer.Version, SnapshotFormat: state.SnapshotFormat,
-		Indexes: c.indexes(),
+		Indexes: c.indexes(), Zone: c.opts.Zone, Fitness: fitnessOf(c.vitals()), Usage: usageFromProto(c.usage()),
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -50,6 +50,7 @@ func (c *Coordinator) Conditions(ctx context.Context) []ownership.Condition {
 		wg.Go(func() { out[i] = c.conditionOf(ctx, m) })
 	}
 	wg.Wait()
+	c.nameTables(out)
 	return out
 }
 
@@ -73,6 +74,7 @@ func (c *Coordinator) conditionOf(ctx context.Context, m state.Member) ownership
 		LeaseLostMs: st.GetLeaseLostUnixMs(), RefusedCommits: st.GetRefusedCommits(), ClockAheadMs: st.GetUnixMs() - half.UnixMilli(),
 		Binary: st.GetVersions().GetBinary(), CommandVersion: st.GetVersions().GetCommand(), PeerVersion: st.GetVersions().GetPeer(),
 		SnapshotFormat: st.GetVersions().GetSnapshot(), Indexes: indexesFromProto(st.GetIndexes()),
+		Zone: st.GetVitals().GetZone(), Fitness: fitnessOf(st.GetVitals()), Usage: usageFromProto(st.GetUsage()),
 	}
 }
 

@@ -53,6 +53,9 @@ type Timing struct {
 	Discover time.Duration
 	// Balance is the interval in which healthy tasks may be moved to balance the load (5 s).
 	Balance time.Duration
+	// Unfit is how long a node keeps its tasks while another node reaches more of Kafka and the lake (15 s). It covers the time
+	// that all nodes need to notice the start or the end of a common outage.
+	Unfit time.Duration
 	// Revoke is the time that an owner has to release a task before it is taken away (30 s).
 	Revoke time.Duration
 	// Write is how long a write waits for a leader before it fails with ErrNoLeader (10 s).
@@ -76,6 +79,7 @@ func (t Timing) withDefaults() Timing {
 	def(&t.Dead, t.Lease+300*time.Millisecond)
 	def(&t.Discover, 3*time.Second)
 	def(&t.Balance, 5*time.Second)
+	def(&t.Unfit, 15*time.Second)
 	def(&t.Revoke, 30*time.Second)
 	def(&t.Write, 10*time.Second)
 	def(&t.Stable, time.Second)
@@ -121,6 +125,8 @@ type Options struct {
 	// OthersReach is told what the other live nodes reach, after every heartbeat that the leader answers. The first call comes
 	// before the node is ready. It must not block, and may be nil.
 	OthersReach func(ownership.Reached)
+	// Usage returns how busy this node and its tasks are. It must not block; nil: all tasks count the same.
+	Usage func() ownership.Usage
 	// Observe is called for every change of the agreed state, in order, on every node. It must not block.
 	Observe func(Event)
 	// Refused returns the number of commits that tables have refused since the start of this process, for Conditions;

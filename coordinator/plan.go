@@ -50,7 +50,8 @@ func (l *leadership) plan(ctx context.Context) error {
 	if !complete && now.Sub(l.since) < 2*l.c.timing.Heartbeat {
 		return nil // a new leader does not know yet who has which index
 	}
-	in.Loads, in.Needs = l.pulses.loads(), l.connectorNeeds()
+	l.pulses.addLoads(&in)
+	in.Needs = l.connectorNeeds()
 	// Balance soon after a node has joined or left, but not immediately: more nodes may follow.
 	if names := strings.Join(takers, ","); names != l.takers {
 		l.takers = names

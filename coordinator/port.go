@@ -2,7 +2,6 @@ package coordinator
 
 import (
 	"context"
-	"maps"
 	"time"
 
 	"sluice.io/sluice/coordinator/state"
@@ -23,6 +22,10 @@ func (c *Coordinator) Owned() ([]ownership.Connector, []ownership.Assignment, <-
 	if m, ok := c.m.st.Member(c.opts.NodeID); ok && held && m.Incarnation == c.incarnation {
 		mine = c.m.st.Owned(c.opts.NodeID)
 	}
+	for i := range mine {
+		status, _ := c.m.st.TaskStatus(mine[i].Task.ID)
+		mine[i].Deaths = status.Deaths.AfterRun().Count
+	}
 	return c.m.st.Connectors(), mine, changed
 }
 
@@ -36,12 +39,11 @@ func (c *Coordinator) Release(ctx context.Context, id ownership.TaskID, epoch ui
 }
 
 // Report stores the statuses of this node's tasks. They are delivered in the background, the newest of each task, until
-// the cluster has them. Loads are sent to the leader outside of the log.
+// the cluster has them.
 func (c *Coordinator) Report(_ context.Context, statuses []ownership.TaskStatus) error {
 	c.mu.Lock()
 	for _, s := range statuses {
-		c.mu.loads[s.ID] = s.Load
-		s.Load, s.Node = 0, c.opts.NodeID
+		s.Node = c.opts.NodeID
 		s.State = state.StateFromProto(state.StateToProto(s.State)) // the closed list
 		if s.State == ownership.Stopped {
 			s.State = ownership.Unassigned // tasks are never STOPPED
@@ -97,7 +99,6 @@ func (c *Coordinator) undelivered() []ownership.TaskStatus {
 		have, known := c.m.st.TaskStatus(id)
 		if !ok || a.Node != c.opts.NodeID || a.Epoch > s.Epoch {
 			delete(c.mu.reported, id)
-			delete(c.mu.loads, id)
 			continue
 		}
 		if a.Epoch == s.Epoch && known && have.Epoch == s.Epoch && have != s {
@@ -108,12 +109,6 @@ func (c *Coordinator) undelivered() []ownership.TaskStatus {
 		}
 	}
 	return due
-}
-
-func (c *Coordinator) currentLoads() map[ownership.TaskID]int64 {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return maps.Clone(c.mu.loads)
 }
 
 // holdsLease reports whether this node may run its tasks.

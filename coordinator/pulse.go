@@ -27,7 +27,7 @@ type pulse struct {
 	life    string
 	retired map[string]bool
 	request *peerv1.HeartbeatRequest // nil before the first heartbeat of this term
-	loads   map[ownership.TaskID]int64
+	usage   ownership.Usage
 	report  placement.Report // replaced, never changed
 	probing bool
 	refused int // consecutive probes that found nobody listening
@@ -43,13 +43,14 @@ type pulses struct {
 	wake func()
 	wg   sync.WaitGroup
 
-	mu   sync.Mutex
-	byID map[string]*pulse
-	news atomic.Bool // a report has changed since the last plan
+	mu    sync.Mutex
+	byID  map[string]*pulse
+	loads map[ownership.TaskID]ownership.TaskUsage
+	news  atomic.Bool // a report has changed since the last plan
 }
 
 func newPulses(c *Coordinator, wake func()) *pulses {
-	p := &pulses{c: c, wake: wake, byID: map[string]*pulse{}}
+	p := &pulses{c: c, wake: wake, byID: map[string]*pulse{}, loads: map[ownership.TaskID]ownership.TaskUsage{}}
 	now := time.Now()
 	for _, m := range view(c.m, (*state.State).Members) {
 		// Nobody is dead for not having spoken to a leader that was not there.
@@ -64,10 +65,7 @@ func (p *pulses) wait() { p.wg.Wait() }
 // same name.
 func (p *pulses) heard(req *peerv1.HeartbeatRequest) (bool, error) {
 	now := time.Now()
-	loads := make(map[ownership.TaskID]int64, len(req.GetLoads()))
-	for _, t := range req.GetLoads() {
-		loads[state.TaskIDFromProto(t.GetTask())] = t.GetLoad()
-	}
+	usage := usageFromProto(req.GetUsage())
 	report := reportOf(req)
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -98,23 +96,20 @@ func (p *pulses) heard(req *peerv1.HeartbeatRequest) (bool, error) {
 	b.refused = 0
 	b.gone = false
 	fresh = fresh || report.Hurries != b.report.Hurries || !maps.Equal(report.Indexes, b.report.Indexes)
-	b.loads, b.request, b.report = loads, req, report
+	fresh = fresh || reachOf(req) != reachOf(b.request)
+	b.request = req
+	b.report = report
+	if req.GetUsage() != nil {
+		b.usage = usage
+	}
+	for _, t := range usage.Tasks {
+		p.loads[t.Task] = t
+	}
 	if fresh {
 		p.news.Store(true)
 		p.wake()
 	}
 	return true, nil
-}
-
-// loads returns the measurements of all nodes.
-func (p *pulses) loads() map[ownership.TaskID]int64 {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	out := map[ownership.TaskID]int64{}
-	for _, b := range p.byID {
-		maps.Copy(out, b.loads)
-	}
-	return out
 }
 
 // verdict of the failure detector on a member.

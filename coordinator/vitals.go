@@ -23,6 +23,12 @@ func fitnessOf(v *peerv1.Vitals) ownership.Fitness {
 	return ownership.Fitness{Kafka: ownership.Reach(v.GetKafka()), Lake: ownership.Reach(v.GetLake()), Reason: v.GetReason()}
 }
 
+// reachOf returns what the sender of a heartbeat reaches.
+func reachOf(req *peerv1.HeartbeatRequest) ownership.Reached {
+	f := fitnessOf(req.GetVitals())
+	return ownership.Reached{Kafka: f.Kafka == ownership.Reachable, Lake: f.Lake == ownership.Reachable}
+}
+
 // zone returns the zone of a member, or "" if it has none or has not sent a heartbeat in this term.
 func (v verdict) zone() string { return v.request.GetVitals().GetZone() }
 
@@ -34,9 +40,9 @@ func (p *pulses) othersReach(node string) (reached ownership.Reached) {
 		if id == node || b.request == nil || b.gone || time.Since(b.last) >= p.c.timing.Dead {
 			continue
 		}
-		f := fitnessOf(b.request.GetVitals())
-		reached.Kafka = reached.Kafka || f.Kafka == ownership.Reachable
-		reached.Lake = reached.Lake || f.Lake == ownership.Reachable
+		its := reachOf(b.request)
+		reached.Kafka = reached.Kafka || its.Kafka
+		reached.Lake = reached.Lake || its.Lake
 	}
 	return reached
 }

@@ -21,7 +21,6 @@ type reporter struct {
 	mu       sync.Mutex
 	newest   map[ownership.TaskID]ownership.TaskStatus
 	dirty    map[ownership.TaskID]bool
-	loads    map[ownership.TaskID]int64
 	releases map[ownership.TaskID]uint64
 	topics   map[string]map[string]bool // topics with records that have not been reported yet, by connector
 	poke     chan struct{}
@@ -30,7 +29,7 @@ type reporter struct {
 func newReporter(o Options) *reporter {
 	return &reporter{
 		port: o.Ownership, log: o.Logger, newest: map[ownership.TaskID]ownership.TaskStatus{}, dirty: map[ownership.TaskID]bool{},
-		loads: map[ownership.TaskID]int64{}, releases: map[ownership.TaskID]uint64{}, topics: map[string]map[string]bool{},
+		releases: map[ownership.TaskID]uint64{}, topics: map[string]map[string]bool{},
 		poke: make(chan struct{}, 1),
 	}
 }
@@ -48,13 +47,6 @@ func (p *reporter) report(s ownership.TaskStatus) {
 	p.dirty[s.ID] = true
 	p.mu.Unlock()
 	p.kick()
-}
-
-// load records what a task did in the last second, for the next report.
-func (p *reporter) load(id ownership.TaskID, bytes int64) {
-	p.mu.Lock()
-	p.loads[id] = (p.loads[id]*7 + bytes) / 8
-	p.mu.Unlock()
 }
 
 // active notes that records of a topic have passed since it was looked last.
@@ -85,26 +77,18 @@ func (p *reporter) forget(id ownership.TaskID) {
 	p.mu.Lock()
 	delete(p.newest, id)
 	delete(p.dirty, id)
-	delete(p.loads, id)
 	p.mu.Unlock()
 }
 
-// loadInterval is the interval of reports that have only loads.
-const loadInterval = 10 * time.Second
-
 func (p *reporter) run(ctx context.Context) {
-	timer := time.NewTimer(loadInterval)
-	defer timer.Stop()
 	for {
-		again := loadInterval
+		var retry <-chan time.Time
 		if !p.send(ctx, false) {
-			again = time.Second
+			retry = time.After(time.Second)
 		}
-		timer.Reset(again)
 		select {
 		case <-p.poke:
-		case <-timer.C:
-			p.touch()
+		case <-retry:
 		case <-ctx.Done():
 			// The final statuses of the tasks, if a leader accepts them within a short time.
 			last, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
@@ -115,24 +99,13 @@ func (p *reporter) run(ctx context.Context) {
 	}
 }
 
-// touch makes the next report include the loads of all tasks.
-func (p *reporter) touch() {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	for id := range p.newest {
-		p.dirty[id] = true
-	}
-}
-
 // send sends what is due. It returns false if it must be repeated.
 func (p *reporter) send(ctx context.Context, last bool) bool {
 	p.mu.Lock()
 	releases := maps.Clone(p.releases)
 	var statuses []ownership.TaskStatus
 	for id := range p.dirty {
-		s := p.newest[id]
-		s.Load = p.loads[id]
-		statuses = append(statuses, s)
+		statuses = append(statuses, p.newest[id])
 	}
 	clear(p.dirty)
 	topics := p.topics

@@ -336,7 +336,7 @@ func (r *Runtime) tick() {
 		r.checkProgress(t, stacks)
 		text := cmp.Or(t.run.waiting(), t.watchdog.Failure(), t.watchdog.Unanswered(), r.sinks.Assess(id, t.run.log))
 		r.step(id, task.Trouble{Epoch: t.run.epoch, Text: text})
-		r.status.load(id, r.passed(id, t.run))
+		r.passed(id, t.run)
 	}
 }
 

@@ -42,6 +42,8 @@ type Input struct {
 	Current []ownership.Assignment
 	// Loads are measured loads by task. For a missing task the mean of its kind is assumed.
 	Loads map[ownership.TaskID]int64
+	// Memory is the number of bytes that each task needs.
+	Memory map[ownership.TaskID]int64
 	// Rebalance permits moves of tasks that run well. Without it only tasks without a home are placed.
 	Rebalance bool
 	// MaxMoves limits how many running tasks a plan moves; 0: no limit.

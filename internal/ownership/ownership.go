@@ -116,6 +116,8 @@ type Assignment struct {
 	// Revoked tells the owner to finish or drop its batch and release the task. Next is the node that gets it then.
 	Revoked bool
 	Next    string
+	// Deaths is the Count of the task's Deaths. It is set only in the assignments that a node gives to its worker.
+	Deaths uint32
 }
 
 // TaskStatus is what an owner reports about a task.
@@ -126,9 +128,8 @@ type TaskStatus struct {
 	State State
 	// Trace is the reason why a task has FAILED, or what a running one waits for.
 	Trace string
-	// Load is the work of the task in bytes per second, or in any unit that all tasks share; 0 if it is unknown. It
-	// influences placement, and is not part of the log or of the replicated state.
-	Load int64
+	// Deaths is carried over from one owner to the next.
+	Deaths Deaths
 }
 
 // Topic describes a topic that a connector reads.
@@ -177,6 +178,9 @@ type Condition struct {
 	SnapshotFormat uint32 `json:"snapshot_format"`
 	// Indexes are the key indexes that it has for tasks of other nodes.
 	Indexes []KeyIndex `json:"indexes,omitempty"`
+	Zone    string     `json:"zone,omitempty"`
+	Fitness Fitness    `json:"fitness,omitzero"`
+	Usage   Usage      `json:"usage,omitzero"`
 }
 
 // SortAssignments orders assignments by task.

@@ -538,6 +538,7 @@ type StatusResponse struct {
 	RefusedCommits uint64      `protobuf:"varint,16,opt,name=refused_commits,json=refusedCommits,proto3" json:"refused_commits,omitempty"`
 	Indexes        []*KeyIndex `protobuf:"bytes,17,rep,name=indexes,proto3" json:"indexes,omitempty"`
 	Vitals         *Vitals     `protobuf:"bytes,18,opt,name=vitals,proto3" json:"vitals,omitempty"`
+	Usage          *Usage      `protobuf:"bytes,19,opt,name=usage,proto3" json:"usage,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -694,6 +695,13 @@ func (x *StatusResponse) GetIndexes() []*KeyIndex {
 func (x *StatusResponse) GetVitals() *Vitals {
 	if x != nil {
 		return x.Vitals
+	}
+	return nil
+}
+
+func (x *StatusResponse) GetUsage() *Usage {
+	if x != nil {
+		return x.Usage
 	}
 	return nil
 }
@@ -859,17 +867,20 @@ type HeartbeatRequest struct {
 	NodeId       string                 `protobuf:"bytes,1,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
 	Incarnation  string                 `protobuf:"bytes,2,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
 	AppliedIndex uint64                 `protobuf:"varint,3,opt,name=applied_index,json=appliedIndex,proto3" json:"applied_index,omitempty"`
-	Loads        []*TaskLoad            `protobuf:"bytes,4,rep,name=loads,proto3" json:"loads,omitempty"`
-	UnixMs       int64                  `protobuf:"varint,5,opt,name=unix_ms,json=unixMs,proto3" json:"unix_ms,omitempty"`
-	PeerAddress  string                 `protobuf:"bytes,6,opt,name=peer_address,json=peerAddress,proto3" json:"peer_address,omitempty"`
-	RestAddress  string                 `protobuf:"bytes,7,opt,name=rest_address,json=restAddress,proto3" json:"rest_address,omitempty"`
-	Versions     *v1.Versions           `protobuf:"bytes,8,opt,name=versions,proto3" json:"versions,omitempty"`
+	// Sent only by older releases, and ignored.
+	Loads       []*TaskLoad  `protobuf:"bytes,4,rep,name=loads,proto3" json:"loads,omitempty"`
+	UnixMs      int64        `protobuf:"varint,5,opt,name=unix_ms,json=unixMs,proto3" json:"unix_ms,omitempty"`
+	PeerAddress string       `protobuf:"bytes,6,opt,name=peer_address,json=peerAddress,proto3" json:"peer_address,omitempty"`
+	RestAddress string       `protobuf:"bytes,7,opt,name=rest_address,json=restAddress,proto3" json:"rest_address,omitempty"`
+	Versions    *v1.Versions `protobuf:"bytes,8,opt,name=versions,proto3" json:"versions,omitempty"`
 	// Whether the sender follows the tables that the answer names. Without it no move to the sender waits.
 	Follows bool        `protobuf:"varint,9,opt,name=follows,proto3" json:"follows,omitempty"`
 	Indexes []*KeyIndex `protobuf:"bytes,10,rep,name=indexes,proto3" json:"indexes,omitempty"`
 	// The sender is stopping, and its tasks must not wait any longer for their next owners.
-	Hurries       bool    `protobuf:"varint,11,opt,name=hurries,proto3" json:"hurries,omitempty"`
-	Vitals        *Vitals `protobuf:"bytes,12,opt,name=vitals,proto3" json:"vitals,omitempty"`
+	Hurries bool    `protobuf:"varint,11,opt,name=hurries,proto3" json:"hurries,omitempty"`
+	Vitals  *Vitals `protobuf:"bytes,12,opt,name=vitals,proto3" json:"vitals,omitempty"`
+	// Sent to a new leader, and then every few seconds.
+	Usage         *Usage `protobuf:"bytes,13,opt,name=usage,proto3" json:"usage,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -988,6 +999,150 @@ func (x *HeartbeatRequest) GetVitals() *Vitals {
 	return nil
 }
 
+func (x *HeartbeatRequest) GetUsage() *Usage {
+	if x != nil {
+		return x.Usage
+	}
+	return nil
+}
+
+// Usage is how busy a node is. CPU is in microseconds per second, and memory in bytes.
+type Usage struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Cpu           int64                  `protobuf:"varint,1,opt,name=cpu,proto3" json:"cpu,omitempty"`
+	CpuLimit      int64                  `protobuf:"varint,2,opt,name=cpu_limit,json=cpuLimit,proto3" json:"cpu_limit,omitempty"`
+	Memory        int64                  `protobuf:"varint,3,opt,name=memory,proto3" json:"memory,omitempty"`
+	MemoryLimit   int64                  `protobuf:"varint,4,opt,name=memory_limit,json=memoryLimit,proto3" json:"memory_limit,omitempty"`
+	Tasks         []*TaskUsage           `protobuf:"bytes,5,rep,name=tasks,proto3" json:"tasks,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Usage) Reset() {
+	*x = Usage{}
+	mi := &file_peer_v1_peer_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Usage) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Usage) ProtoMessage() {}
+
+func (x *Usage) ProtoReflect() protoreflect.Message {
+	mi := &file_peer_v1_peer_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Usage.ProtoReflect.Descriptor instead.
+func (*Usage) Descriptor() ([]byte, []int) {
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *Usage) GetCpu() int64 {
+	if x != nil {
+		return x.Cpu
+	}
+	return 0
+}
+
+func (x *Usage) GetCpuLimit() int64 {
+	if x != nil {
+		return x.CpuLimit
+	}
+	return 0
+}
+
+func (x *Usage) GetMemory() int64 {
+	if x != nil {
+		return x.Memory
+	}
+	return 0
+}
+
+func (x *Usage) GetMemoryLimit() int64 {
+	if x != nil {
+		return x.MemoryLimit
+	}
+	return 0
+}
+
+func (x *Usage) GetTasks() []*TaskUsage {
+	if x != nil {
+		return x.Tasks
+	}
+	return nil
+}
+
+type TaskUsage struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Task          *v1.TaskID             `protobuf:"bytes,1,opt,name=task,proto3" json:"task,omitempty"`
+	Cpu           int64                  `protobuf:"varint,2,opt,name=cpu,proto3" json:"cpu,omitempty"`
+	IndexBytes    int64                  `protobuf:"varint,3,opt,name=index_bytes,json=indexBytes,proto3" json:"index_bytes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TaskUsage) Reset() {
+	*x = TaskUsage{}
+	mi := &file_peer_v1_peer_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TaskUsage) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TaskUsage) ProtoMessage() {}
+
+func (x *TaskUsage) ProtoReflect() protoreflect.Message {
+	mi := &file_peer_v1_peer_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TaskUsage.ProtoReflect.Descriptor instead.
+func (*TaskUsage) Descriptor() ([]byte, []int) {
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *TaskUsage) GetTask() *v1.TaskID {
+	if x != nil {
+		return x.Task
+	}
+	return nil
+}
+
+func (x *TaskUsage) GetCpu() int64 {
+	if x != nil {
+		return x.Cpu
+	}
+	return 0
+}
+
+func (x *TaskUsage) GetIndexBytes() int64 {
+	if x != nil {
+		return x.IndexBytes
+	}
+	return 0
+}
+
 // Vitals is what a node says about itself. A node that sends none counts as fit.
 type Vitals struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1002,7 +1157,7 @@ type Vitals struct {
 
 func (x *Vitals) Reset() {
 	*x = Vitals{}
-	mi := &file_peer_v1_peer_proto_msgTypes[7]
+	mi := &file_peer_v1_peer_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1014,7 +1169,7 @@ func (x *Vitals) String() string {
 func (*Vitals) ProtoMessage() {}
 
 func (x *Vitals) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[7]
+	mi := &file_peer_v1_peer_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1027,7 +1182,7 @@ func (x *Vitals) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Vitals.ProtoReflect.Descriptor instead.
 func (*Vitals) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{7}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Vitals) GetZone() string {
@@ -1073,7 +1228,7 @@ type KeyIndex struct {
 
 func (x *KeyIndex) Reset() {
 	*x = KeyIndex{}
-	mi := &file_peer_v1_peer_proto_msgTypes[8]
+	mi := &file_peer_v1_peer_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1085,7 +1240,7 @@ func (x *KeyIndex) String() string {
 func (*KeyIndex) ProtoMessage() {}
 
 func (x *KeyIndex) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[8]
+	mi := &file_peer_v1_peer_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1098,7 +1253,7 @@ func (x *KeyIndex) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeyIndex.ProtoReflect.Descriptor instead.
 func (*KeyIndex) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{8}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *KeyIndex) GetTask() *v1.TaskID {
@@ -1148,7 +1303,7 @@ type Standby struct {
 
 func (x *Standby) Reset() {
 	*x = Standby{}
-	mi := &file_peer_v1_peer_proto_msgTypes[9]
+	mi := &file_peer_v1_peer_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1160,7 +1315,7 @@ func (x *Standby) String() string {
 func (*Standby) ProtoMessage() {}
 
 func (x *Standby) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[9]
+	mi := &file_peer_v1_peer_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1173,7 +1328,7 @@ func (x *Standby) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Standby.ProtoReflect.Descriptor instead.
 func (*Standby) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{9}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Standby) GetTask() *v1.TaskID {
@@ -1200,7 +1355,7 @@ type TaskLoad struct {
 
 func (x *TaskLoad) Reset() {
 	*x = TaskLoad{}
-	mi := &file_peer_v1_peer_proto_msgTypes[10]
+	mi := &file_peer_v1_peer_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1212,7 +1367,7 @@ func (x *TaskLoad) String() string {
 func (*TaskLoad) ProtoMessage() {}
 
 func (x *TaskLoad) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[10]
+	mi := &file_peer_v1_peer_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1225,7 +1380,7 @@ func (x *TaskLoad) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskLoad.ProtoReflect.Descriptor instead.
 func (*TaskLoad) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{10}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *TaskLoad) GetTask() *v1.TaskID {
@@ -1259,7 +1414,7 @@ type HeartbeatResponse struct {
 
 func (x *HeartbeatResponse) Reset() {
 	*x = HeartbeatResponse{}
-	mi := &file_peer_v1_peer_proto_msgTypes[11]
+	mi := &file_peer_v1_peer_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1271,7 +1426,7 @@ func (x *HeartbeatResponse) String() string {
 func (*HeartbeatResponse) ProtoMessage() {}
 
 func (x *HeartbeatResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[11]
+	mi := &file_peer_v1_peer_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1284,7 +1439,7 @@ func (x *HeartbeatResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeartbeatResponse.ProtoReflect.Descriptor instead.
 func (*HeartbeatResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{11}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *HeartbeatResponse) GetTerm() uint64 {
@@ -1344,7 +1499,7 @@ type ForwardRequest struct {
 
 func (x *ForwardRequest) Reset() {
 	*x = ForwardRequest{}
-	mi := &file_peer_v1_peer_proto_msgTypes[12]
+	mi := &file_peer_v1_peer_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1356,7 +1511,7 @@ func (x *ForwardRequest) String() string {
 func (*ForwardRequest) ProtoMessage() {}
 
 func (x *ForwardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[12]
+	mi := &file_peer_v1_peer_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1369,7 +1524,7 @@ func (x *ForwardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardRequest.ProtoReflect.Descriptor instead.
 func (*ForwardRequest) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{12}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ForwardRequest) GetOp() isForwardRequest_Op {
@@ -1441,7 +1596,7 @@ type PatchConnector struct {
 
 func (x *PatchConnector) Reset() {
 	*x = PatchConnector{}
-	mi := &file_peer_v1_peer_proto_msgTypes[13]
+	mi := &file_peer_v1_peer_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1453,7 +1608,7 @@ func (x *PatchConnector) String() string {
 func (*PatchConnector) ProtoMessage() {}
 
 func (x *PatchConnector) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[13]
+	mi := &file_peer_v1_peer_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1466,7 +1621,7 @@ func (x *PatchConnector) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PatchConnector.ProtoReflect.Descriptor instead.
 func (*PatchConnector) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{13}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *PatchConnector) GetName() string {
@@ -1506,7 +1661,7 @@ type ReadConnector struct {
 
 func (x *ReadConnector) Reset() {
 	*x = ReadConnector{}
-	mi := &file_peer_v1_peer_proto_msgTypes[14]
+	mi := &file_peer_v1_peer_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1518,7 +1673,7 @@ func (x *ReadConnector) String() string {
 func (*ReadConnector) ProtoMessage() {}
 
 func (x *ReadConnector) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[14]
+	mi := &file_peer_v1_peer_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1531,7 +1686,7 @@ func (x *ReadConnector) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadConnector.ProtoReflect.Descriptor instead.
 func (*ReadConnector) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{14}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{16}
 }
 
 type ForwardResponse struct {
@@ -1550,7 +1705,7 @@ type ForwardResponse struct {
 
 func (x *ForwardResponse) Reset() {
 	*x = ForwardResponse{}
-	mi := &file_peer_v1_peer_proto_msgTypes[15]
+	mi := &file_peer_v1_peer_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1562,7 +1717,7 @@ func (x *ForwardResponse) String() string {
 func (*ForwardResponse) ProtoMessage() {}
 
 func (x *ForwardResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[15]
+	mi := &file_peer_v1_peer_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1575,7 +1730,7 @@ func (x *ForwardResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardResponse.ProtoReflect.Descriptor instead.
 func (*ForwardResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{15}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ForwardResponse) GetIndex() uint64 {
@@ -1626,7 +1781,7 @@ type Connector struct {
 
 func (x *Connector) Reset() {
 	*x = Connector{}
-	mi := &file_peer_v1_peer_proto_msgTypes[16]
+	mi := &file_peer_v1_peer_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1638,7 +1793,7 @@ func (x *Connector) String() string {
 func (*Connector) ProtoMessage() {}
 
 func (x *Connector) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[16]
+	mi := &file_peer_v1_peer_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1651,7 +1806,7 @@ func (x *Connector) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Connector.ProtoReflect.Descriptor instead.
 func (*Connector) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{16}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Connector) GetName() string {
@@ -1702,7 +1857,7 @@ type VoteRequest struct {
 
 func (x *VoteRequest) Reset() {
 	*x = VoteRequest{}
-	mi := &file_peer_v1_peer_proto_msgTypes[17]
+	mi := &file_peer_v1_peer_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1714,7 +1869,7 @@ func (x *VoteRequest) String() string {
 func (*VoteRequest) ProtoMessage() {}
 
 func (x *VoteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[17]
+	mi := &file_peer_v1_peer_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1727,7 +1882,7 @@ func (x *VoteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VoteRequest.ProtoReflect.Descriptor instead.
 func (*VoteRequest) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{17}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *VoteRequest) GetCandidateId() string {
@@ -1762,7 +1917,7 @@ type VoteResponse struct {
 
 func (x *VoteResponse) Reset() {
 	*x = VoteResponse{}
-	mi := &file_peer_v1_peer_proto_msgTypes[18]
+	mi := &file_peer_v1_peer_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1774,7 +1929,7 @@ func (x *VoteResponse) String() string {
 func (*VoteResponse) ProtoMessage() {}
 
 func (x *VoteResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[18]
+	mi := &file_peer_v1_peer_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1787,7 +1942,7 @@ func (x *VoteResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VoteResponse.ProtoReflect.Descriptor instead.
 func (*VoteResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{18}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *VoteResponse) GetGranted() bool {
@@ -1820,7 +1975,7 @@ type AdminRequest struct {
 
 func (x *AdminRequest) Reset() {
 	*x = AdminRequest{}
-	mi := &file_peer_v1_peer_proto_msgTypes[19]
+	mi := &file_peer_v1_peer_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1832,7 +1987,7 @@ func (x *AdminRequest) String() string {
 func (*AdminRequest) ProtoMessage() {}
 
 func (x *AdminRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[19]
+	mi := &file_peer_v1_peer_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1845,7 +2000,7 @@ func (x *AdminRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdminRequest.ProtoReflect.Descriptor instead.
 func (*AdminRequest) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{19}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *AdminRequest) GetOp() isAdminRequest_Op {
@@ -1932,7 +2087,7 @@ type TransferLeader struct {
 
 func (x *TransferLeader) Reset() {
 	*x = TransferLeader{}
-	mi := &file_peer_v1_peer_proto_msgTypes[20]
+	mi := &file_peer_v1_peer_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1944,7 +2099,7 @@ func (x *TransferLeader) String() string {
 func (*TransferLeader) ProtoMessage() {}
 
 func (x *TransferLeader) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[20]
+	mi := &file_peer_v1_peer_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1957,7 +2112,7 @@ func (x *TransferLeader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeader.ProtoReflect.Descriptor instead.
 func (*TransferLeader) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{20}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *TransferLeader) GetNodeId() string {
@@ -1975,7 +2130,7 @@ type TakeSnapshot struct {
 
 func (x *TakeSnapshot) Reset() {
 	*x = TakeSnapshot{}
-	mi := &file_peer_v1_peer_proto_msgTypes[21]
+	mi := &file_peer_v1_peer_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1987,7 +2142,7 @@ func (x *TakeSnapshot) String() string {
 func (*TakeSnapshot) ProtoMessage() {}
 
 func (x *TakeSnapshot) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[21]
+	mi := &file_peer_v1_peer_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2000,7 +2155,7 @@ func (x *TakeSnapshot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeSnapshot.ProtoReflect.Descriptor instead.
 func (*TakeSnapshot) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{21}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{23}
 }
 
 type AdminResponse struct {
@@ -2012,7 +2167,7 @@ type AdminResponse struct {
 
 func (x *AdminResponse) Reset() {
 	*x = AdminResponse{}
-	mi := &file_peer_v1_peer_proto_msgTypes[22]
+	mi := &file_peer_v1_peer_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2024,7 +2179,7 @@ func (x *AdminResponse) String() string {
 func (*AdminResponse) ProtoMessage() {}
 
 func (x *AdminResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[22]
+	mi := &file_peer_v1_peer_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2037,7 +2192,7 @@ func (x *AdminResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdminResponse.ProtoReflect.Descriptor instead.
 func (*AdminResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{22}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *AdminResponse) GetIndex() uint64 {
@@ -2058,7 +2213,7 @@ type LevelRequest struct {
 
 func (x *LevelRequest) Reset() {
 	*x = LevelRequest{}
-	mi := &file_peer_v1_peer_proto_msgTypes[23]
+	mi := &file_peer_v1_peer_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2070,7 +2225,7 @@ func (x *LevelRequest) String() string {
 func (*LevelRequest) ProtoMessage() {}
 
 func (x *LevelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[23]
+	mi := &file_peer_v1_peer_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2083,7 +2238,7 @@ func (x *LevelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LevelRequest.ProtoReflect.Descriptor instead.
 func (*LevelRequest) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{23}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *LevelRequest) GetLogger() string {
@@ -2108,7 +2263,7 @@ type LevelResponse struct {
 
 func (x *LevelResponse) Reset() {
 	*x = LevelResponse{}
-	mi := &file_peer_v1_peer_proto_msgTypes[24]
+	mi := &file_peer_v1_peer_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2120,7 +2275,7 @@ func (x *LevelResponse) String() string {
 func (*LevelResponse) ProtoMessage() {}
 
 func (x *LevelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[24]
+	mi := &file_peer_v1_peer_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2133,7 +2288,7 @@ func (x *LevelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LevelResponse.ProtoReflect.Descriptor instead.
 func (*LevelResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{24}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{26}
 }
 
 // FiguresRequest asks the node that gets it what its tasks do: those of a connector, or, where the name is empty, all.
@@ -2146,7 +2301,7 @@ type FiguresRequest struct {
 
 func (x *FiguresRequest) Reset() {
 	*x = FiguresRequest{}
-	mi := &file_peer_v1_peer_proto_msgTypes[25]
+	mi := &file_peer_v1_peer_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2158,7 +2313,7 @@ func (x *FiguresRequest) String() string {
 func (*FiguresRequest) ProtoMessage() {}
 
 func (x *FiguresRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[25]
+	mi := &file_peer_v1_peer_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2171,7 +2326,7 @@ func (x *FiguresRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FiguresRequest.ProtoReflect.Descriptor instead.
 func (*FiguresRequest) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{25}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *FiguresRequest) GetConnector() string {
@@ -2190,7 +2345,7 @@ type FiguresResponse struct {
 
 func (x *FiguresResponse) Reset() {
 	*x = FiguresResponse{}
-	mi := &file_peer_v1_peer_proto_msgTypes[26]
+	mi := &file_peer_v1_peer_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2202,7 +2357,7 @@ func (x *FiguresResponse) String() string {
 func (*FiguresResponse) ProtoMessage() {}
 
 func (x *FiguresResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[26]
+	mi := &file_peer_v1_peer_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2215,7 +2370,7 @@ func (x *FiguresResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FiguresResponse.ProtoReflect.Descriptor instead.
 func (*FiguresResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{26}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *FiguresResponse) GetTasks() []*TaskFigures {
@@ -2236,7 +2391,7 @@ type WorkRequest struct {
 
 func (x *WorkRequest) Reset() {
 	*x = WorkRequest{}
-	mi := &file_peer_v1_peer_proto_msgTypes[27]
+	mi := &file_peer_v1_peer_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2248,7 +2403,7 @@ func (x *WorkRequest) String() string {
 func (*WorkRequest) ProtoMessage() {}
 
 func (x *WorkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[27]
+	mi := &file_peer_v1_peer_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2261,7 +2416,7 @@ func (x *WorkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkRequest.ProtoReflect.Descriptor instead.
 func (*WorkRequest) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{27}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *WorkRequest) GetBody() []byte {
@@ -2280,7 +2435,7 @@ type WorkResponse struct {
 
 func (x *WorkResponse) Reset() {
 	*x = WorkResponse{}
-	mi := &file_peer_v1_peer_proto_msgTypes[28]
+	mi := &file_peer_v1_peer_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2292,7 +2447,7 @@ func (x *WorkResponse) String() string {
 func (*WorkResponse) ProtoMessage() {}
 
 func (x *WorkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[28]
+	mi := &file_peer_v1_peer_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2305,7 +2460,7 @@ func (x *WorkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkResponse.ProtoReflect.Descriptor instead.
 func (*WorkResponse) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{28}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *WorkResponse) GetBody() []byte {
@@ -2338,7 +2493,7 @@ type TaskFigures struct {
 
 func (x *TaskFigures) Reset() {
 	*x = TaskFigures{}
-	mi := &file_peer_v1_peer_proto_msgTypes[29]
+	mi := &file_peer_v1_peer_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2350,7 +2505,7 @@ func (x *TaskFigures) String() string {
 func (*TaskFigures) ProtoMessage() {}
 
 func (x *TaskFigures) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_v1_peer_proto_msgTypes[29]
+	mi := &file_peer_v1_peer_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2363,7 +2518,7 @@ func (x *TaskFigures) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskFigures.ProtoReflect.Descriptor instead.
 func (*TaskFigures) Descriptor() ([]byte, []int) {
-	return file_peer_v1_peer_proto_rawDescGZIP(), []int{29}
+	return file_peer_v1_peer_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *TaskFigures) GetTask() *v1.TaskID {
@@ -2479,7 +2634,7 @@ const file_peer_v1_peer_proto_rawDesc = "" +
 	"\afigures\x18\x17 \x01(\v2\x1f.sluice.peer.v1.FiguresResponseH\x00R\afigures\x122\n" +
 	"\x04work\x18\x18 \x01(\v2\x1c.sluice.peer.v1.WorkResponseH\x00R\x04workB\x06\n" +
 	"\x04body\"\x0f\n" +
-	"\rStatusRequest\"\x83\x05\n" +
+	"\rStatusRequest\"\xb0\x05\n" +
 	"\x0eStatusResponse\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\tR\vincarnation\x12\x1d\n" +
@@ -2502,7 +2657,8 @@ const file_peer_v1_peer_proto_rawDesc = "" +
 	"\x12lease_lost_unix_ms\x18\x0f \x01(\x03R\x0fleaseLostUnixMs\x12'\n" +
 	"\x0frefused_commits\x18\x10 \x01(\x04R\x0erefusedCommits\x122\n" +
 	"\aindexes\x18\x11 \x03(\v2\x18.sluice.peer.v1.KeyIndexR\aindexes\x12.\n" +
-	"\x06vitals\x18\x12 \x01(\v2\x16.sluice.peer.v1.VitalsR\x06vitals\"\x92\x02\n" +
+	"\x06vitals\x18\x12 \x01(\v2\x16.sluice.peer.v1.VitalsR\x06vitals\x12+\n" +
+	"\x05usage\x18\x13 \x01(\v2\x15.sluice.peer.v1.UsageR\x05usage\"\x92\x02\n" +
 	"\vJoinRequest\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\tR\vincarnation\x12!\n" +
@@ -2516,7 +2672,7 @@ const file_peer_v1_peer_proto_rawDesc = "" +
 	"\fJoinResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x14\n" +
-	"\x05index\x18\x02 \x01(\x04R\x05index\"\xcf\x03\n" +
+	"\x05index\x18\x02 \x01(\x04R\x05index\"\xfc\x03\n" +
 	"\x10HeartbeatRequest\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\tR\vincarnation\x12#\n" +
@@ -2530,7 +2686,19 @@ const file_peer_v1_peer_proto_rawDesc = "" +
 	"\aindexes\x18\n" +
 	" \x03(\v2\x18.sluice.peer.v1.KeyIndexR\aindexes\x12\x18\n" +
 	"\ahurries\x18\v \x01(\bR\ahurries\x12.\n" +
-	"\x06vitals\x18\f \x01(\v2\x16.sluice.peer.v1.VitalsR\x06vitals\"^\n" +
+	"\x06vitals\x18\f \x01(\v2\x16.sluice.peer.v1.VitalsR\x06vitals\x12+\n" +
+	"\x05usage\x18\r \x01(\v2\x15.sluice.peer.v1.UsageR\x05usage\"\xa2\x01\n" +
+	"\x05Usage\x12\x10\n" +
+	"\x03cpu\x18\x01 \x01(\x03R\x03cpu\x12\x1b\n" +
+	"\tcpu_limit\x18\x02 \x01(\x03R\bcpuLimit\x12\x16\n" +
+	"\x06memory\x18\x03 \x01(\x03R\x06memory\x12!\n" +
+	"\fmemory_limit\x18\x04 \x01(\x03R\vmemoryLimit\x12/\n" +
+	"\x05tasks\x18\x05 \x03(\v2\x19.sluice.peer.v1.TaskUsageR\x05tasks\"j\n" +
+	"\tTaskUsage\x12*\n" +
+	"\x04task\x18\x01 \x01(\v2\x16.sluice.raft.v1.TaskIDR\x04task\x12\x10\n" +
+	"\x03cpu\x18\x02 \x01(\x03R\x03cpu\x12\x1f\n" +
+	"\vindex_bytes\x18\x03 \x01(\x03R\n" +
+	"indexBytes\"^\n" +
 	"\x06Vitals\x12\x12\n" +
 	"\x04zone\x18\x01 \x01(\tR\x04zone\x12\x14\n" +
 	"\x05kafka\x18\x02 \x01(\tR\x05kafka\x12\x12\n" +
@@ -2639,7 +2807,7 @@ func file_peer_v1_peer_proto_rawDescGZIP() []byte {
 	return file_peer_v1_peer_proto_rawDescData
 }
 
-var file_peer_v1_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 30)
+var file_peer_v1_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 32)
 var file_peer_v1_peer_proto_goTypes = []any{
 	(*Request)(nil),           // 0: sluice.peer.v1.Request
 	(*Response)(nil),          // 1: sluice.peer.v1.Response
@@ -2648,83 +2816,89 @@ var file_peer_v1_peer_proto_goTypes = []any{
 	(*JoinRequest)(nil),       // 4: sluice.peer.v1.JoinRequest
 	(*JoinResponse)(nil),      // 5: sluice.peer.v1.JoinResponse
 	(*HeartbeatRequest)(nil),  // 6: sluice.peer.v1.HeartbeatRequest
-	(*Vitals)(nil),            // 7: sluice.peer.v1.Vitals
-	(*KeyIndex)(nil),          // 8: sluice.peer.v1.KeyIndex
-	(*Standby)(nil),           // 9: sluice.peer.v1.Standby
-	(*TaskLoad)(nil),          // 10: sluice.peer.v1.TaskLoad
-	(*HeartbeatResponse)(nil), // 11: sluice.peer.v1.HeartbeatResponse
-	(*ForwardRequest)(nil),    // 12: sluice.peer.v1.ForwardRequest
-	(*PatchConnector)(nil),    // 13: sluice.peer.v1.PatchConnector
-	(*ReadConnector)(nil),     // 14: sluice.peer.v1.ReadConnector
-	(*ForwardResponse)(nil),   // 15: sluice.peer.v1.ForwardResponse
-	(*Connector)(nil),         // 16: sluice.peer.v1.Connector
-	(*VoteRequest)(nil),       // 17: sluice.peer.v1.VoteRequest
-	(*VoteResponse)(nil),      // 18: sluice.peer.v1.VoteResponse
-	(*AdminRequest)(nil),      // 19: sluice.peer.v1.AdminRequest
-	(*TransferLeader)(nil),    // 20: sluice.peer.v1.TransferLeader
-	(*TakeSnapshot)(nil),      // 21: sluice.peer.v1.TakeSnapshot
-	(*AdminResponse)(nil),     // 22: sluice.peer.v1.AdminResponse
-	(*LevelRequest)(nil),      // 23: sluice.peer.v1.LevelRequest
-	(*LevelResponse)(nil),     // 24: sluice.peer.v1.LevelResponse
-	(*FiguresRequest)(nil),    // 25: sluice.peer.v1.FiguresRequest
-	(*FiguresResponse)(nil),   // 26: sluice.peer.v1.FiguresResponse
-	(*WorkRequest)(nil),       // 27: sluice.peer.v1.WorkRequest
-	(*WorkResponse)(nil),      // 28: sluice.peer.v1.WorkResponse
-	(*TaskFigures)(nil),       // 29: sluice.peer.v1.TaskFigures
-	(*v1.Versions)(nil),       // 30: sluice.raft.v1.Versions
-	(*v1.TaskID)(nil),         // 31: sluice.raft.v1.TaskID
-	(*v1.Command)(nil),        // 32: sluice.raft.v1.Command
-	(*v1.KeyValue)(nil),       // 33: sluice.raft.v1.KeyValue
-	(v1.TargetState)(0),       // 34: sluice.raft.v1.TargetState
+	(*Usage)(nil),             // 7: sluice.peer.v1.Usage
+	(*TaskUsage)(nil),         // 8: sluice.peer.v1.TaskUsage
+	(*Vitals)(nil),            // 9: sluice.peer.v1.Vitals
+	(*KeyIndex)(nil),          // 10: sluice.peer.v1.KeyIndex
+	(*Standby)(nil),           // 11: sluice.peer.v1.Standby
+	(*TaskLoad)(nil),          // 12: sluice.peer.v1.TaskLoad
+	(*HeartbeatResponse)(nil), // 13: sluice.peer.v1.HeartbeatResponse
+	(*ForwardRequest)(nil),    // 14: sluice.peer.v1.ForwardRequest
+	(*PatchConnector)(nil),    // 15: sluice.peer.v1.PatchConnector
+	(*ReadConnector)(nil),     // 16: sluice.peer.v1.ReadConnector
+	(*ForwardResponse)(nil),   // 17: sluice.peer.v1.ForwardResponse
+	(*Connector)(nil),         // 18: sluice.peer.v1.Connector
+	(*VoteRequest)(nil),       // 19: sluice.peer.v1.VoteRequest
+	(*VoteResponse)(nil),      // 20: sluice.peer.v1.VoteResponse
+	(*AdminRequest)(nil),      // 21: sluice.peer.v1.AdminRequest
+	(*TransferLeader)(nil),    // 22: sluice.peer.v1.TransferLeader
+	(*TakeSnapshot)(nil),      // 23: sluice.peer.v1.TakeSnapshot
+	(*AdminResponse)(nil),     // 24: sluice.peer.v1.AdminResponse
+	(*LevelRequest)(nil),      // 25: sluice.peer.v1.LevelRequest
+	(*LevelResponse)(nil),     // 26: sluice.peer.v1.LevelResponse
+	(*FiguresRequest)(nil),    // 27: sluice.peer.v1.FiguresRequest
+	(*FiguresResponse)(nil),   // 28: sluice.peer.v1.FiguresResponse
+	(*WorkRequest)(nil),       // 29: sluice.peer.v1.WorkRequest
+	(*WorkResponse)(nil),      // 30: sluice.peer.v1.WorkResponse
+	(*TaskFigures)(nil),       // 31: sluice.peer.v1.TaskFigures
+	(*v1.Versions)(nil),       // 32: sluice.raft.v1.Versions
+	(*v1.TaskID)(nil),         // 33: sluice.raft.v1.TaskID
+	(*v1.Command)(nil),        // 34: sluice.raft.v1.Command
+	(*v1.KeyValue)(nil),       // 35: sluice.raft.v1.KeyValue
+	(v1.TargetState)(0),       // 36: sluice.raft.v1.TargetState
 }
 var file_peer_v1_peer_proto_depIdxs = []int32{
 	2,  // 0: sluice.peer.v1.Request.status:type_name -> sluice.peer.v1.StatusRequest
 	4,  // 1: sluice.peer.v1.Request.join:type_name -> sluice.peer.v1.JoinRequest
 	6,  // 2: sluice.peer.v1.Request.heartbeat:type_name -> sluice.peer.v1.HeartbeatRequest
-	12, // 3: sluice.peer.v1.Request.forward:type_name -> sluice.peer.v1.ForwardRequest
-	17, // 4: sluice.peer.v1.Request.vote:type_name -> sluice.peer.v1.VoteRequest
-	19, // 5: sluice.peer.v1.Request.admin:type_name -> sluice.peer.v1.AdminRequest
-	23, // 6: sluice.peer.v1.Request.level:type_name -> sluice.peer.v1.LevelRequest
-	25, // 7: sluice.peer.v1.Request.figures:type_name -> sluice.peer.v1.FiguresRequest
-	27, // 8: sluice.peer.v1.Request.work:type_name -> sluice.peer.v1.WorkRequest
+	14, // 3: sluice.peer.v1.Request.forward:type_name -> sluice.peer.v1.ForwardRequest
+	19, // 4: sluice.peer.v1.Request.vote:type_name -> sluice.peer.v1.VoteRequest
+	21, // 5: sluice.peer.v1.Request.admin:type_name -> sluice.peer.v1.AdminRequest
+	25, // 6: sluice.peer.v1.Request.level:type_name -> sluice.peer.v1.LevelRequest
+	27, // 7: sluice.peer.v1.Request.figures:type_name -> sluice.peer.v1.FiguresRequest
+	29, // 8: sluice.peer.v1.Request.work:type_name -> sluice.peer.v1.WorkRequest
 	3,  // 9: sluice.peer.v1.Response.status:type_name -> sluice.peer.v1.StatusResponse
 	5,  // 10: sluice.peer.v1.Response.join:type_name -> sluice.peer.v1.JoinResponse
-	11, // 11: sluice.peer.v1.Response.heartbeat:type_name -> sluice.peer.v1.HeartbeatResponse
-	15, // 12: sluice.peer.v1.Response.forward:type_name -> sluice.peer.v1.ForwardResponse
-	18, // 13: sluice.peer.v1.Response.vote:type_name -> sluice.peer.v1.VoteResponse
-	22, // 14: sluice.peer.v1.Response.admin:type_name -> sluice.peer.v1.AdminResponse
-	24, // 15: sluice.peer.v1.Response.level:type_name -> sluice.peer.v1.LevelResponse
-	26, // 16: sluice.peer.v1.Response.figures:type_name -> sluice.peer.v1.FiguresResponse
-	28, // 17: sluice.peer.v1.Response.work:type_name -> sluice.peer.v1.WorkResponse
-	30, // 18: sluice.peer.v1.StatusResponse.versions:type_name -> sluice.raft.v1.Versions
-	8,  // 19: sluice.peer.v1.StatusResponse.indexes:type_name -> sluice.peer.v1.KeyIndex
-	7,  // 20: sluice.peer.v1.StatusResponse.vitals:type_name -> sluice.peer.v1.Vitals
-	30, // 21: sluice.peer.v1.JoinRequest.versions:type_name -> sluice.raft.v1.Versions
-	10, // 22: sluice.peer.v1.HeartbeatRequest.loads:type_name -> sluice.peer.v1.TaskLoad
-	30, // 23: sluice.peer.v1.HeartbeatRequest.versions:type_name -> sluice.raft.v1.Versions
-	8,  // 24: sluice.peer.v1.HeartbeatRequest.indexes:type_name -> sluice.peer.v1.KeyIndex
-	7,  // 25: sluice.peer.v1.HeartbeatRequest.vitals:type_name -> sluice.peer.v1.Vitals
-	31, // 26: sluice.peer.v1.KeyIndex.task:type_name -> sluice.raft.v1.TaskID
-	31, // 27: sluice.peer.v1.Standby.task:type_name -> sluice.raft.v1.TaskID
-	31, // 28: sluice.peer.v1.TaskLoad.task:type_name -> sluice.raft.v1.TaskID
-	9,  // 29: sluice.peer.v1.HeartbeatResponse.standbys:type_name -> sluice.peer.v1.Standby
-	32, // 30: sluice.peer.v1.ForwardRequest.command:type_name -> sluice.raft.v1.Command
-	13, // 31: sluice.peer.v1.ForwardRequest.patch:type_name -> sluice.peer.v1.PatchConnector
-	14, // 32: sluice.peer.v1.ForwardRequest.read:type_name -> sluice.peer.v1.ReadConnector
-	33, // 33: sluice.peer.v1.PatchConnector.set:type_name -> sluice.raft.v1.KeyValue
-	31, // 34: sluice.peer.v1.ForwardResponse.restarted_tasks:type_name -> sluice.raft.v1.TaskID
-	16, // 35: sluice.peer.v1.ForwardResponse.connector:type_name -> sluice.peer.v1.Connector
-	33, // 36: sluice.peer.v1.Connector.config:type_name -> sluice.raft.v1.KeyValue
-	34, // 37: sluice.peer.v1.Connector.target:type_name -> sluice.raft.v1.TargetState
-	20, // 38: sluice.peer.v1.AdminRequest.transfer_leader:type_name -> sluice.peer.v1.TransferLeader
-	21, // 39: sluice.peer.v1.AdminRequest.snapshot:type_name -> sluice.peer.v1.TakeSnapshot
-	29, // 40: sluice.peer.v1.FiguresResponse.tasks:type_name -> sluice.peer.v1.TaskFigures
-	31, // 41: sluice.peer.v1.TaskFigures.task:type_name -> sluice.raft.v1.TaskID
-	42, // [42:42] is the sub-list for method output_type
-	42, // [42:42] is the sub-list for method input_type
-	42, // [42:42] is the sub-list for extension type_name
-	42, // [42:42] is the sub-list for extension extendee
-	0,  // [0:42] is the sub-list for field type_name
+	13, // 11: sluice.peer.v1.Response.heartbeat:type_name -> sluice.peer.v1.HeartbeatResponse
+	17, // 12: sluice.peer.v1.Response.forward:type_name -> sluice.peer.v1.ForwardResponse
+	20, // 13: sluice.peer.v1.Response.vote:type_name -> sluice.peer.v1.VoteResponse
+	24, // 14: sluice.peer.v1.Response.admin:type_name -> sluice.peer.v1.AdminResponse
+	26, // 15: sluice.peer.v1.Response.level:type_name -> sluice.peer.v1.LevelResponse
+	28, // 16: sluice.peer.v1.Response.figures:type_name -> sluice.peer.v1.FiguresResponse
+	30, // 17: sluice.peer.v1.Response.work:type_name -> sluice.peer.v1.WorkResponse
+	32, // 18: sluice.peer.v1.StatusResponse.versions:type_name -> sluice.raft.v1.Versions
+	10, // 19: sluice.peer.v1.StatusResponse.indexes:type_name -> sluice.peer.v1.KeyIndex
+	9,  // 20: sluice.peer.v1.StatusResponse.vitals:type_name -> sluice.peer.v1.Vitals
+	7,  // 21: sluice.peer.v1.StatusResponse.usage:type_name -> sluice.peer.v1.Usage
+	32, // 22: sluice.peer.v1.JoinRequest.versions:type_name -> sluice.raft.v1.Versions
+	12, // 23: sluice.peer.v1.HeartbeatRequest.loads:type_name -> sluice.peer.v1.TaskLoad
+	32, // 24: sluice.peer.v1.HeartbeatRequest.versions:type_name -> sluice.raft.v1.Versions
+	10, // 25: sluice.peer.v1.HeartbeatRequest.indexes:type_name -> sluice.peer.v1.KeyIndex
+	9,  // 26: sluice.peer.v1.HeartbeatRequest.vitals:type_name -> sluice.peer.v1.Vitals
+	7,  // 27: sluice.peer.v1.HeartbeatRequest.usage:type_name -> sluice.peer.v1.Usage
+	8,  // 28: sluice.peer.v1.Usage.tasks:type_name -> sluice.peer.v1.TaskUsage
+	33, // 29: sluice.peer.v1.TaskUsage.task:type_name -> sluice.raft.v1.TaskID
+	33, // 30: sluice.peer.v1.KeyIndex.task:type_name -> sluice.raft.v1.TaskID
+	33, // 31: sluice.peer.v1.Standby.task:type_name -> sluice.raft.v1.TaskID
+	33, // 32: sluice.peer.v1.TaskLoad.task:type_name -> sluice.raft.v1.TaskID
+	11, // 33: sluice.peer.v1.HeartbeatResponse.standbys:type_name -> sluice.peer.v1.Standby
+	34, // 34: sluice.peer.v1.ForwardRequest.command:type_name -> sluice.raft.v1.Command
+	15, // 35: sluice.peer.v1.ForwardRequest.patch:type_name -> sluice.peer.v1.PatchConnector
+	16, // 36: sluice.peer.v1.ForwardRequest.read:type_name -> sluice.peer.v1.ReadConnector
+	35, // 37: sluice.peer.v1.PatchConnector.set:type_name -> sluice.raft.v1.KeyValue
+	33, // 38: sluice.peer.v1.ForwardResponse.restarted_tasks:type_name -> sluice.raft.v1.TaskID
+	18, // 39: sluice.peer.v1.ForwardResponse.connector:type_name -> sluice.peer.v1.Connector
+	35, // 40: sluice.peer.v1.Connector.config:type_name -> sluice.raft.v1.KeyValue
+	36, // 41: sluice.peer.v1.Connector.target:type_name -> sluice.raft.v1.TargetState
+	22, // 42: sluice.peer.v1.AdminRequest.transfer_leader:type_name -> sluice.peer.v1.TransferLeader
+	23, // 43: sluice.peer.v1.AdminRequest.snapshot:type_name -> sluice.peer.v1.TakeSnapshot
+	31, // 44: sluice.peer.v1.FiguresResponse.tasks:type_name -> sluice.peer.v1.TaskFigures
+	33, // 45: sluice.peer.v1.TaskFigures.task:type_name -> sluice.raft.v1.TaskID
+	46, // [46:46] is the sub-list for method output_type
+	46, // [46:46] is the sub-list for method input_type
+	46, // [46:46] is the sub-list for extension type_name
+	46, // [46:46] is the sub-list for extension extendee
+	0,  // [0:46] is the sub-list for field type_name
 }
 
 func init() { file_peer_v1_peer_proto_init() }
@@ -2754,12 +2928,12 @@ func file_peer_v1_peer_proto_init() {
 		(*Response_Figures)(nil),
 		(*Response_Work)(nil),
 	}
-	file_peer_v1_peer_proto_msgTypes[12].OneofWrappers = []any{
+	file_peer_v1_peer_proto_msgTypes[14].OneofWrappers = []any{
 		(*ForwardRequest_Command)(nil),
 		(*ForwardRequest_Patch)(nil),
 		(*ForwardRequest_Read)(nil),
 	}
-	file_peer_v1_peer_proto_msgTypes[19].OneofWrappers = []any{
+	file_peer_v1_peer_proto_msgTypes[21].OneofWrappers = []any{
 		(*AdminRequest_Remove)(nil),
 		(*AdminRequest_TransferLeader)(nil),
 		(*AdminRequest_Snapshot)(nil),
@@ -2771,7 +2945,7 @@ func file_peer_v1_peer_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_peer_v1_peer_proto_rawDesc), len(file_peer_v1_peer_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   30,
+			NumMessages:   32,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -1,0 +1,75 @@
+package coordinator
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+
+	"sluice.io/sluice/coordinator/placement"
+	"sluice.io/sluice/coordinator/state"
+	"sluice.io/sluice/internal/ownership"
+	peerv1 "sluice.io/sluice/proto/peer/v1"
+)
+
+// usage returns how busy this node is, or nil if it does not measure that.
+func (c *Coordinator) usage() *peerv1.Usage {
+	if c.opts.Usage == nil {
+		return nil
+	}
+	u := c.opts.Usage()
+	out := &peerv1.Usage{Cpu: u.CPU, CpuLimit: u.CPULimit, Memory: u.Memory, MemoryLimit: u.MemoryLimit}
+	for _, t := range u.Tasks {
+		out.Tasks = append(out.Tasks, &peerv1.TaskUsage{Task: state.TaskIDToProto(t.Task), Cpu: t.CPU, IndexBytes: t.IndexBytes})
+	}
+	return out
+}
+
+func usageFromProto(u *peerv1.Usage) ownership.Usage {
+	out := ownership.Usage{CPU: u.GetCpu(), CPULimit: u.GetCpuLimit(), Memory: u.GetMemory(), MemoryLimit: u.GetMemoryLimit()}
+	for _, t := range u.GetTasks() {
+		id := state.TaskIDFromProto(t.GetTask())
+		out.Tasks = append(out.Tasks, ownership.TaskUsage{Task: id, CPU: t.GetCpu(), IndexBytes: t.GetIndexBytes()})
+	}
+	return out
+}
+
+// usageSent is when a leader last received this node's usage. It lists every task, so most heartbeats leave it out.
+type usageSent struct {
+	term uint64
+	at   time.Time
+}
+
+// addLoads gives a plan the latest measurements. A task that has moved keeps those of its former owner until the new one has its own.
+func (p *pulses) addLoads(in *placement.Input) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	in.Loads = map[ownership.TaskID]int64{}
+	in.Memory = map[ownership.TaskID]int64{}
+	for _, t := range in.Tasks {
+		if u, ok := p.loads[t.ID]; ok {
+			in.Loads[t.ID] = u.CPU
+			in.Memory[t.ID] = u.IndexBytes
+		}
+	}
+	maps.DeleteFunc(p.loads, func(id ownership.TaskID, _ ownership.TaskUsage) bool {
+		_, exists := in.Loads[id]
+		return !exists
+	})
+}
+
+// nameTables sets the table of each task in the conditions, so that people see the work of a partition under the table that it feeds.
+func (c *Coordinator) nameTables(conditions []ownership.Condition) {
+	type topic struct{ connector, name string }
+	feeds := map[topic]string{}
+	for _, a := range slices.Backward(view(c.m, (*state.State).Assignments)) {
+		for _, name := range a.Task.Topics {
+			feeds[topic{a.Task.ID.Connector, name}] = a.Task.ID.Table
+		}
+	}
+	for _, condition := range conditions {
+		for i, t := range condition.Usage.Tasks {
+			condition.Usage.Tasks[i].Table = cmp.Or(t.Task.Table, feeds[topic{t.Task.Connector, t.Task.Topic}], t.Task.Topic)
+		}
+	}
+}

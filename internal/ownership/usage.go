@@ -1,0 +1,41 @@
+package ownership
+
+import "encoding/json"
+
+// Core is one fully used CPU core, in the unit of Usage: microseconds of CPU time per second.
+const Core = 1_000_000
+
+// Usage is how busy a node has recently been.
+type Usage struct {
+	// CPU is what the process uses, and CPULimit what it may use. CPULimit is 0 if the node does not report its usage.
+	CPU      int64 `json:"cpu_microcores"`
+	CPULimit int64 `json:"cpu_limit_microcores"`
+	// Memory is the number of bytes that the process uses, and MemoryLimit is the setting memory.limit.
+	Memory      int64 `json:"memory_bytes"`
+	MemoryLimit int64 `json:"memory_limit_bytes"`
+	// Tasks omits the tasks that have not run long enough to be measured. It is shared and must not be changed.
+	Tasks []TaskUsage `json:"tasks,omitempty"`
+}
+
+// Busy returns the part of its CPU limit that the node uses, from 0 to 1.
+func (u Usage) Busy() float64 { return min(float64(u.CPU)/float64(max(u.CPULimit, 1)), 1) }
+
+// TaskUsage is a task's part of the Usage of its node.
+type TaskUsage struct {
+	Task TaskID `json:"-"`
+	// Table is the table that the task writes or feeds, or else the topic that it reads. It is set only in a Condition.
+	Table string `json:"table"`
+	CPU   int64  `json:"cpu_microcores"`
+	// IndexBytes is the size of the task's key indexes, including the part that does not fit in memory.
+	IndexBytes int64 `json:"index_bytes"`
+}
+
+// MarshalJSON names the task as REST does.
+func (u TaskUsage) MarshalJSON() ([]byte, error) {
+	type fields TaskUsage
+	return json.Marshal(struct {
+		Task      string `json:"task"`
+		Connector string `json:"connector"`
+		fields
+	}{u.Task.String(), u.Task.Connector, fields(u)})
+}
