@@ -106,6 +106,8 @@ type Options struct {
 	TLS peer.TLSFiles
 	// Secret secures the traffic without files. A node with another secret, or with none, is refused.
 	Secret string
+	// PreviousSecret is valid beside Secret, so that the secret can be changed one node at a time.
+	PreviousSecret string
 	// Version of the binary, for people.
 	Version string
 
