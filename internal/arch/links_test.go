@@ -61,14 +61,14 @@ func TestLinksResolve(t *testing.T) {
 	}
 }
 
-// TestIndexHasAllPages checks that the README leads to each page of docs/.
+// TestIndexHasAllPages checks that docs/README.md leads to each page of docs/.
 func TestIndexHasAllPages(t *testing.T) {
 	top := root(t)
-	index, err := os.ReadFile(filepath.Join(top, "README.md"))
+	index, err := os.ReadFile(filepath.Join(top, "docs", "README.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	listed := map[string]bool{}
+	listed := map[string]bool{"README.md": true}
 	for _, target := range links(string(index)) {
 		listed[target] = true
 	}
@@ -77,8 +77,8 @@ func TestIndexHasAllPages(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, p := range pages {
-		if name := "docs/" + filepath.Base(p); !listed[name] {
-			t.Errorf("README.md has no link to %s: add it to its pages", name)
+		if name := filepath.Base(p); !listed[name] {
+			t.Errorf("docs/README.md has no link to %s: add it to its pages", name)
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"io"
 	"log/slog"
 	"os"
@@ -11,25 +12,31 @@ import (
 
 	"sluice.io/sluice/cmd/sluice/dev"
 	"sluice.io/sluice/cmd/sluice/node"
+	"sluice.io/sluice/cmd/sluice/settings"
 )
 
 func (a *app) devCommand() *cobra.Command {
 	o := dev.Options{Program: os.Args[0]}
 	var data string
 	var fast bool
+	var nodes int
 	c := &cobra.Command{
 		Use: "dev", Short: "Run a self-contained demo with data from a sample shop", Args: cobra.NoArgs,
-		Example: "  sluice dev\n  sluice dev --calm --rate 20 --data /tmp/shop",
+		Example: "  sluice dev\n  sluice dev --nodes 3\n  sluice dev --calm --rate 20 --data /tmp/shop",
 		Long: "Run the whole pipeline in one process: an embedded Kafka broker, a sample shop that writes change events to it, and a\n" +
 			"node. The terminal shows the bronze and silver tables as they grow. The first line of output is the URL of the shop's\n" +
 			"dashboard. All data is stored in the --data directory, and the next run continues where this one stopped.\n\n" +
+			"With --nodes, the shop runs on a cluster of separate processes, which you can kill, add to and upgrade. The nodes use\n" +
+			"consecutive ports, starting at those of rest.listen and peer.listen. See docs/cluster-tutorial.md.\n\n" +
 			"To try your own records, give the broker a port with --broker-listen, write the records to a new topic, and create a\n" +
 			"connector for that topic.",
 	}
-	load := a.settingFlags(c, map[string]string{"rest.listen": "127.0.0.1:8083", "peer.listen": "127.0.0.1:8093", "node.id": "dev",
+	sources := a.settingSources(c, map[string]string{"rest.listen": "127.0.0.1:8083", "peer.listen": "127.0.0.1:8093", "node.id": "dev",
 		"log.level": "warn"},
 		"data.dir", "lake.url", "kafka.bootstrap.servers", "cluster.join")
-	c.Flags().StringVar(&data, "data", filepath.Join(".", "data", "dev"), "directory that stores all data")
+	referToServe(c, "rest-listen")
+	c.Flags().IntVar(&nodes, "nodes", 0, "run a cluster of this many node processes")
+	c.Flags().StringVar(&data, "data", "", "directory that stores all data (default data/dev, or data/cluster with --nodes)")
 	c.Flags().Float64Var(&o.Rate, "rate", 200, "events that the shop writes per second")
 	c.Flags().BoolVar(&fast, "fast", false, "write events as fast as the broker accepts them (same as --rate 0)")
 	c.Flags().BoolVar(&o.Calm, "calm", false, "do not generate truncates, duplicate events or late events")
@@ -48,11 +55,23 @@ func (a *app) devCommand() *cobra.Command {
 		if o.Rate < 0 {
 			return usagef("--rate is %v: use the number of events per second, or 0 for no limit", o.Rate)
 		}
-		s, err := load()
+		src, err := sources()
 		if err != nil {
 			return err
 		}
-		o.Data, err = filepath.Abs(data)
+		s, err := settings.Load(src)
+		if err != nil {
+			return usageError{err}
+		}
+		defaultData := filepath.Join("data", "dev")
+		if cmd.Flags().Changed("nodes") {
+			defaultData = filepath.Join("data", "cluster")
+			o.Cluster, err = dev.NewCluster(nodes, src)
+			if err != nil {
+				return usageError{err}
+			}
+		}
+		o.Data, err = filepath.Abs(cmp.Or(data, defaultData))
 		if err != nil {
 			return err
 		}

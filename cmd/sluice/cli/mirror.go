@@ -46,6 +46,7 @@ func (a *app) mirrorCommand() *cobra.Command {
 	}
 	load := a.settingFlags(c, map[string]string{"rest.listen": "127.0.0.1:8083", "peer.listen": "127.0.0.1:8093", "node.id": "mirror",
 		"log.level": "warn"}, "data.dir", "cluster.join")
+	referToServe(c, "rest-listen", "lake-url", "kafka-bootstrap-servers")
 	c.Flags().StringVar(&data, "data", "", "directory that stores all data (default data/mirror-NAME, where NAME is the database name)")
 	c.Flags().BoolVar(&drop, "drop", false, "remove the replication slots and the publications of all sources of the mirror, and exit")
 	c.Flags().StringVar(&m.BrokerListen, "broker-listen", "",

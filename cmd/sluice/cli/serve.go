@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
+	"sluice.io/sluice/cmd/sluice/dev"
 	"sluice.io/sluice/cmd/sluice/live"
 	"sluice.io/sluice/cmd/sluice/node"
 	"sluice.io/sluice/cmd/sluice/settings"
@@ -18,6 +19,22 @@ import (
 
 // settingFlags adds a flag for every setting and returns a function that loads the settings.
 func (a *app) settingFlags(c *cobra.Command, defaults map[string]string, skip ...string) func() (*settings.Settings, error) {
+	sources := a.settingSources(c, defaults, skip...)
+	return func() (*settings.Settings, error) {
+		src, err := sources()
+		if err != nil {
+			return nil, err
+		}
+		s, err := settings.Load(src)
+		if err != nil {
+			return nil, usageError{err}
+		}
+		return s, nil
+	}
+}
+
+// settingSources adds a flag for every setting and returns a function that collects the file, the environment and the flags.
+func (a *app) settingSources(c *cobra.Command, defaults map[string]string, skip ...string) func() (settings.Sources, error) {
 	var file string
 	var sets []string
 	values := map[string]*string{}
@@ -46,7 +63,7 @@ func (a *app) settingFlags(c *cobra.Command, defaults map[string]string, skip ..
 		c.Flags().StringVar(v, d.Flag(), "", help)
 		c.Flags().Lookup(d.Flag()).Annotations = map[string][]string{settingMark: d.Choices}
 	}
-	return func() (*settings.Settings, error) {
+	return func() (settings.Sources, error) {
 		src := settings.Sources{Defaults: defaults, File: file, Environ: a.environ, Flags: map[string]string{}}
 		if src.File == "" {
 			src.File = lookup(a.environ, "SLUICE_CONFIG")
@@ -59,15 +76,11 @@ func (a *app) settingFlags(c *cobra.Command, defaults map[string]string, skip ..
 		for _, s := range sets {
 			k, v, ok := strings.Cut(s, "=")
 			if !ok {
-				return nil, usagef("--set is %q: use name=value", s)
+				return src, usagef("--set is %q: use name=value", s)
 			}
 			src.Flags[k] = v
 		}
-		s, err := settings.Load(src)
-		if err != nil {
-			return nil, usageError{err}
-		}
-		return s, nil
+		return src, nil
 	}
 }
 
@@ -94,6 +107,16 @@ func isTerminal(w io.Writer) bool {
 	return ok && term.IsTerminal(int(f.Fd()))
 }
 
+// untilClosed returns a context that also ends when in does. A read cannot be interrupted, so it may stay until the process exits.
+func untilClosed(ctx context.Context, in io.Reader) context.Context {
+	ctx, cancel := context.WithCancel(ctx)
+	go func() {
+		defer cancel()
+		_, _ = io.Copy(io.Discard, in) // an error is an end, too
+	}()
+	return ctx
+}
+
 func (a *app) serveCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use: "serve", Short: "Run a node against your own Kafka", Args: cobra.NoArgs,
@@ -108,7 +131,12 @@ func (a *app) serveCommand() *cobra.Command {
 			"  sluice serve --config sluice.yaml",
 	}
 	load := a.settingFlags(c, nil)
+	supervised := c.Flags().Bool(dev.SupervisedFlag, false, "stop when standard input is closed")
+	c.Flags().Lookup(dev.SupervisedFlag).Hidden = true
 	c.RunE = func(cmd *cobra.Command, _ []string) error {
+		if *supervised {
+			cmd.SetContext(untilClosed(cmd.Context(), a.In))
+		}
 		s, err := load()
 		if err != nil {
 			return err

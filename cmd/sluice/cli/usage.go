@@ -162,11 +162,21 @@ func flagError(c *cobra.Command, err error) error {
 // settingMark is the annotation of flags that are settings of a node. Its values are the choices.
 const settingMark = "setting"
 
+// listedSettings is the annotation of a command whose help lists only some settings. Its value has their flags, separated by spaces.
+const listedSettings = "listed settings"
+
+// referToServe makes the help of a command refer to `sluice serve` for all settings but the given flags. The others are not hidden flags,
+// so the shell still completes them.
+func referToServe(c *cobra.Command, except ...string) {
+	c.Annotations = map[string]string{listedSettings: strings.Join(except, " ")}
+}
+
 // printUsage prints cobra's usage, but the many settings of a node come after the flags of the command itself.
 func printUsage(c *cobra.Command) error {
+	listed, refers := c.Annotations[listedSettings]
 	settings := pflag.NewFlagSet("", pflag.ContinueOnError)
 	c.LocalFlags().VisitAll(func(f *pflag.Flag) {
-		if _, ok := f.Annotations[settingMark]; ok {
+		if _, ok := f.Annotations[settingMark]; ok && !slices.Contains(strings.Fields(listed), f.Name) {
 			settings.AddFlag(new(*f))
 			f.Hidden = true
 		}
@@ -174,6 +184,10 @@ func printUsage(c *cobra.Command) error {
 	if err := new(cobra.Command).UsageFunc()(c); err != nil || !settings.HasFlags() {
 		return err
 	}
-	_, err := fmt.Fprintf(c.OutOrStderr(), "\nSettings of the node:\n%s", settings.FlagUsages())
+	text := "Settings of the node:\n" + settings.FlagUsages()
+	if refers {
+		text = "This command also accepts the settings of a node, such as --memory-limit. `sluice serve --help` lists them.\n"
+	}
+	_, err := fmt.Fprint(c.OutOrStderr(), "\n", text)
 	return err
 }

@@ -13,6 +13,12 @@ import (
 	"sluice.io/sluice/cmd/sluice/node"
 )
 
+// endpoint is the REST API of a node, in this process or in another one.
+type endpoint interface {
+	URL() string
+	Client() *http.Client
+}
+
 // awaitReady waits until the node has a leader, and has applied its Raft log.
 func awaitReady(ctx context.Context, n *node.Node) error {
 	select {
@@ -23,17 +29,14 @@ func awaitReady(ctx context.Context, n *node.Node) error {
 	}
 }
 
-// put sends something to the node, once that is ready.
-func put(ctx context.Context, n *node.Node, path, kind string, body []byte) error {
+// put sends something to a node that is ready.
+func put(ctx context.Context, n endpoint, path, kind string, body []byte) error {
 	_, err := send(ctx, n, http.MethodPut, path, kind, body)
 	return err
 }
 
 // send is put for any method. It also returns the status of the answer, or 0.
-func send(ctx context.Context, n *node.Node, method, path, kind string, body []byte) (int, error) {
-	if err := awaitReady(ctx, n); err != nil {
-		return 0, err
-	}
+func send(ctx context.Context, n endpoint, method, path, kind string, body []byte) (int, error) {
 	req, err := http.NewRequestWithContext(ctx, method, n.URL()+path, bytes.NewReader(body))
 	if err != nil {
 		return 0, err
@@ -56,7 +59,7 @@ func send(ctx context.Context, n *node.Node, method, path, kind string, body []b
 }
 
 // get reads a resource of the node into v, and reports whether it could.
-func get(ctx context.Context, n *node.Node, path string, v any) bool {
+func get(ctx context.Context, n endpoint, path string, v any) bool {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, n.URL()+path, nil)

@@ -6,7 +6,6 @@ import (
 	"fmt"
 
 	"sluice.io/sluice/api/dashboards"
-	"sluice.io/sluice/cmd/sluice/node"
 )
 
 // shopDashboard shows what the shop earns. It is also the example that people copy.
@@ -15,7 +14,7 @@ import (
 var shopDashboard []byte
 
 // dashboard creates the shop's dashboard through the REST API, and prints its address once.
-func (o Options) dashboard(ctx context.Context, n *node.Node) error {
+func (o Options) dashboard(ctx context.Context, n endpoint) error {
 	if err := put(ctx, n, dashboards.Path+"/"+connector, "application/yaml", shopDashboard); err != nil {
 		return fmt.Errorf("declare the shop's dashboard: %w", err)
 	}

@@ -1,6 +1,7 @@
 package dev
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -9,6 +10,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"time"
 
@@ -17,6 +19,7 @@ import (
 	"sluice.io/sluice/cmd/sluice/live"
 	"sluice.io/sluice/cmd/sluice/node"
 	"sluice.io/sluice/cmd/sluice/settings"
+	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/connectors/store/stores"
 	"sluice.io/sluice/internal/devbroker"
 	"sluice.io/sluice/internal/shop"
@@ -39,7 +42,9 @@ type Options struct {
 	BrokerListen string
 	// Settings of the node; data.dir, lake.url and kafka.* are set here.
 	Settings *settings.Settings
-	Version  string
+	// Cluster, if it is set, runs the nodes as separate processes.
+	Cluster *Cluster
+	Version string
 	// Program is how the user calls the binary, for the commands that are shown. Default sluice.
 	Program string
 	// Log gets the node's lines; Out the view.
@@ -65,23 +70,26 @@ const connector = "shop"
 // goldConnector maintains a table with the shop's revenue.
 const goldConnector = "revenue"
 
+// sample is everything in a run except for the nodes.
+type sample struct {
+	began  time.Time
+	broker *devbroker.Broker
+	source *feed.Feed
+	lake   store.Bucket
+	limits shopLimits
+}
+
 // Run runs the pipeline until ctx ends.
 func Run(ctx context.Context, o Options) error {
-	if o.Program == "" {
-		o.Program = "sluice"
-	}
-	if o.Every == 0 {
-		o.Every = 5 * time.Second
-	}
-	if o.Settle == 0 {
-		o.Settle = 5 * time.Second
-	}
+	o.Program = cmp.Or(o.Program, "sluice")
+	o.Every = cmp.Or(o.Every, 5*time.Second)
+	o.Settle = cmp.Or(o.Settle, 5*time.Second)
 	if o.For > 0 {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, o.For)
 		defer cancel()
 	}
-	began := time.Now()
+	s := &sample{began: time.Now()}
 	if err := os.MkdirAll(o.Data, 0o755); err != nil {
 		return fmt.Errorf("--data is %s, but the directory cannot be created: %w", o.Data, err)
 	}
@@ -90,38 +98,62 @@ func Run(ctx context.Context, o Options) error {
 		return err
 	}
 	defer lock.Close()
-	lake := filepath.Join(o.Data, "lake")
-	o.Settings.DataDir = filepath.Join(o.Data, "node")
-	o.Settings.LakeURL = "file://" + filepath.ToSlash(lake)
+	if err := o.checkDirectory(); err != nil {
+		return err
+	}
+	o.Settings.LakeURL = "file://" + filepath.ToSlash(filepath.Join(o.Data, "lake"))
 
-	broker, err := devbroker.Open(devbroker.Options{Dir: filepath.Join(o.Data, "broker"), Listen: o.BrokerListen, Log: o.Log})
+	s.broker, err = devbroker.Open(devbroker.Options{Dir: filepath.Join(o.Data, "broker"), Listen: o.BrokerListen, Log: o.Log})
 	if err != nil {
 		return o.explain(err)
 	}
-	defer broker.Close()
-	o.Settings.Kafka["bootstrap.servers"] = broker.Addr()
+	defer s.broker.Close()
+	o.Settings.Kafka["bootstrap.servers"] = s.broker.Addr()
 
-	bucket, err := stores.Open(ctx, o.Settings.LakeURL)
+	s.lake, err = stores.Open(ctx, o.Settings.LakeURL)
 	if err != nil {
 		return err
 	}
-	defer bucket.Close()
-	versionsMax, err := defaultVersionsMax(ctx, bucket)
+	defer s.lake.Close()
+	s.limits.versionsMax, err = defaultVersionsMax(ctx, s.lake)
 	if err != nil {
 		return err
 	}
-	limits := shopLimits{versionsMax: versionsMax}
-	source, err := feed.Open(ctx, feed.Options{Brokers: []string{broker.Addr()}, State: filepath.Join(o.Data, "shop.json"), Rate: o.Rate,
+	s.source, err = feed.Open(ctx, feed.Options{Brokers: []string{s.broker.Addr()}, State: filepath.Join(o.Data, "shop.json"), Rate: o.Rate,
 		Shop: shop.Options{Seed: o.Seed, Schemas: true, Unavailable: true, PlainNames: true, Mishaps: o.mishaps(), MaxOrders: shopRows,
 			MaxCustomers: shopRows, MaxMalformed: shopDeadLetters, Start: time.Now()}})
 	if err != nil {
 		return o.explain(err)
 	}
-	defer source.Close()
-	w := newWatch(bucket, source.Shop().Topics())
+	defer s.source.Close()
+	if o.Cluster != nil {
+		return o.explain(o.runCluster(ctx, s))
+	}
+	return o.runNode(ctx, s)
+}
 
+// checkDirectory refuses to mix runs with and without --nodes, which would put two clusters on the same tables.
+func (o Options) checkDirectory() error {
+	if o.Cluster != nil && exists(filepath.Join(o.Data, "node")) {
+		return fmt.Errorf("%s belongs to a run without --nodes: choose another directory with --data", o.Data)
+	}
+	if o.Cluster == nil && exists(filepath.Join(o.Data, "n1")) {
+		return fmt.Errorf("%s belongs to a cluster: add --nodes, or choose another directory with --data", o.Data)
+	}
+	return nil
+}
+
+func exists(path string) bool {
+	_, err := os.Stat(path)
+	return err == nil
+}
+
+// runNode runs the sample on a node in this process.
+func (o Options) runNode(ctx context.Context, s *sample) error {
+	w := newWatch(s.lake, s.source.Shop().Topics())
+	o.Settings.DataDir = filepath.Join(o.Data, "node")
 	n, err := node.Start(ctx, node.Options{Settings: o.Settings, Version: o.Version, Log: o.Log,
-		VersionsMax: versionsMax, KeepVersionsFor: limits.versionsFor()})
+		VersionsMax: s.limits.versionsMax, KeepVersionsFor: s.limits.versionsFor()})
 	if err != nil {
 		return o.explain(err)
 	}
@@ -140,16 +172,12 @@ func Run(ctx context.Context, o Options) error {
 		<-ended
 		stopLife()
 	}()
-	err = o.dashboard(life, n)
+	err = awaitReady(life, n)
 	if err == nil {
-		o.sayLimits(limits)
-		err = o.register(life, n, connector, limits.applyToSink(sinkOf(source.Shop())))
+		err = o.declareShop(life, n, s, 250*time.Millisecond)
 	}
 	if err == nil {
-		err = o.register(life, n, goldConnector, limits.apply(goldOfShop))
-	}
-	if err == nil {
-		err = o.register(life, n, storeConnector, limits.apply(storeOfShop()))
+		err = o.register(life, n, storeConnector, s.limits.apply(storeOfShop()))
 	}
 	if err == nil {
 		visits, closed := context.WithCancel(life)
@@ -157,7 +185,7 @@ func Run(ctx context.Context, o Options) error {
 			newCustomers(n, o.Log).run(visits)
 			return nil
 		})
-		err = o.live(life, began, n, broker, source, w)
+		err = o.live(life, s.began, n, s.broker, s.source, w)
 		closed()
 	}
 	if ctx.Err() != nil && errors.Is(err, context.Canceled) {
@@ -165,7 +193,7 @@ func Run(ctx context.Context, o Options) error {
 	}
 	if err == nil && ctx.Err() != nil {
 		o.say("stopping: the shop is closed, writing the remaining events to the tables")
-		settle(n, w, source.Ends(), o.Settle)
+		settle(n, w, s.source.Ends(), o.Settle)
 	}
 	stopNode()
 	if nodeErr := g.Wait(); nodeErr != nil {
@@ -174,16 +202,29 @@ func Run(ctx context.Context, o Options) error {
 	if err != nil {
 		return o.explain(err)
 	}
-	o.farewell(lake, source.Shop())
+	o.farewell(filepath.Join(o.Data, "lake"), s.source.Shop())
 	return nil
 }
 
 func (o Options) say(format string, args ...any) { fmt.Fprintf(o.Out, format+"\n", args...) }
 
+// declareShop creates the shop's dashboard, its sink and its gold table.
+func (o Options) declareShop(ctx context.Context, n endpoint, s *sample, commitInterval time.Duration) error {
+	if err := o.dashboard(ctx, n); err != nil {
+		return err
+	}
+	o.sayLimits(s.limits)
+	if err := o.register(ctx, n, connector, s.limits.applyToSink(sinkOf(s.source.Shop(), commitInterval))); err != nil {
+		return err
+	}
+	return o.register(ctx, n, goldConnector, s.limits.apply(goldOfShop))
+}
+
 // sinkOf configures the connector of the shop's tables.
-func sinkOf(s *shop.Shop) map[string]string {
+func sinkOf(s *shop.Shop, commitInterval time.Duration) map[string]string {
 	return map[string]string{
-		"connector.class": "LakehouseSink", "topics": strings.Join(s.Topics(), ","), "cdc.format": "debezium", "commit.interval.ms": "250",
+		"connector.class": "LakehouseSink", "topics": strings.Join(s.Topics(), ","), "cdc.format": "debezium",
+		"commit.interval.ms": strconv.FormatInt(commitInterval.Milliseconds(), 10),
 	}
 }
 
@@ -194,7 +235,7 @@ var goldOfShop = map[string]string{
 }
 
 // register creates a connector through the REST API, like any user.
-func (o Options) register(ctx context.Context, n *node.Node, name string, config map[string]string) error {
+func (o Options) register(ctx context.Context, n endpoint, name string, config map[string]string) error {
 	body, err := json.Marshal(config)
 	if err == nil {
 		err = put(ctx, n, "/connectors/"+name+"/config", "application/json", body)

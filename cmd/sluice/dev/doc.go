@@ -7,8 +7,11 @@
 // Everything is in one folder (--data): the records in broker/, the shop in shop.json, the Raft log and the key indexes
 // in node/, and the tables in lake/. Delete the folder to start again.
 //
+// With --nodes, the nodes are `sluice serve` processes (cluster.go). Node n1 has its settings in n1.yaml, its log in n1.log, its process ID
+// in n1.pid and its data in n1/. The broker and the shop stay in this process, which watches the cluster through the REST API.
+//
 // `sluice mirror` runs a source and a sink for each of its databases. Mirror.Run shows the order of the steps. The mirror saves its
 // connectors and dashboards in the lake (mirrorbackup.go), so a node that has lost its directory gets them back.
 //
-// Both commands call their node in process (client.go), and therefore work with any access control and any certificate.
+// A node in this process is called directly (client.go), which works with any access control and any certificate.
 package dev

@@ -91,7 +91,7 @@ func (m *Mirror) mirror(ctx context.Context, began time.Time, declared []declara
 		return err
 	}
 	defer saved.close()
-	m.say("Watch the mirror: %s/console", n.URL())
+	m.say("Watch the mirror: %s", n.URL())
 	m.sayVersions()
 	for _, d := range m.Databases {
 		if len(m.Databases) > 1 && len(d.Findings) > 0 {
