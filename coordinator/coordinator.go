@@ -60,7 +60,6 @@ type Coordinator struct {
 		hurries  bool // its tasks must not wait for their next owners
 		standbys []ownership.Standby
 		reported map[ownership.TaskID]ownership.TaskStatus
-		loads    map[ownership.TaskID]int64
 		lead     *leadership // nil while this node does not lead
 		stage    string      // what forming the cluster waits for, for people
 	}
@@ -90,7 +89,6 @@ func New(o Options) (*Coordinator, error) {
 		m: newMachine(o.Observe), ready: make(chan struct{}), fatal: make(chan error, 1),
 	}
 	c.mu.reported = map[ownership.TaskID]ownership.TaskStatus{}
-	c.mu.loads = map[ownership.TaskID]int64{}
 	c.mu.stage = "starting"
 
 	var err error

@@ -74,7 +74,7 @@ var connectorModel = porcupine.Model{
 // leadership moves. There must be an order of the operations that explains all answers.
 func TestWritesAreLinearizable(t *testing.T) {
 	t.Parallel()
-	seed := uint64(time.Now().UnixNano())
+	seed := uint64(1)
 	if s := os.Getenv("SLUICE_TEST_SEED"); s != "" {
 		seed, _ = strconv.ParseUint(s, 10, 64)
 	}

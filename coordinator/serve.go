@@ -86,7 +86,7 @@ func (c *Coordinator) serveStatus() *peerv1.Response {
 		HoldsLease: own.HoldsLease, LeasesLost: own.LeasesLost, LeaseLostUnixMs: own.LeaseLostMs, RefusedCommits: own.RefusedCommits,
 		NodeId: c.opts.NodeID, Incarnation: c.incarnation, ClusterId: c.ClusterID(), Formed: formed, LeaderId: id, LeaderAddress: addr,
 		UnixMs: c.opts.Now().UnixMilli(), Versions: c.versions(), AppliedIndex: c.node.AppliedIndex(), RestAddress: c.opts.RESTAdvertised,
-		Term: c.node.Term(), State: c.Stage(), Indexes: indexesToProto(own.Indexes),
+		Term: c.node.Term(), State: c.Stage(), Indexes: indexesToProto(own.Indexes), Vitals: c.vitals(), Usage: c.usage(),
 	}}}
 }
 

@@ -65,6 +65,7 @@ func TopicFromProto(t *raftv1.Topic) ownership.Topic {
 func StatusToProto(s ownership.TaskStatus) *raftv1.TaskStatus {
 	return &raftv1.TaskStatus{
 		Id: TaskIDToProto(s.ID), Node: s.Node, Epoch: s.Epoch, State: StateToProto(s.State), Trace: s.Trace,
+		Deaths: s.Deaths.Count, Suspicion: uint32(s.Deaths.Suspicion),
 	}
 }
 
@@ -72,7 +73,7 @@ func StatusToProto(s ownership.TaskStatus) *raftv1.TaskStatus {
 func StatusFromProto(s *raftv1.TaskStatus) ownership.TaskStatus {
 	return ownership.TaskStatus{
 		ID: TaskIDFromProto(s.GetId()), Node: s.GetNode(), Epoch: s.GetEpoch(), State: StateFromProto(s.GetState()),
-		Trace: s.GetTrace(),
+		Trace: s.GetTrace(), Deaths: ownership.Deaths{Count: s.GetDeaths(), Suspicion: ownership.Suspicion(s.GetSuspicion())},
 	}
 }
 

@@ -27,6 +27,7 @@ func (a *applier) registerMember(r *raftv1.RegisterMember) Result {
 	m.Version = m.Versions.GetBinary()
 	m.Alive = true
 	if newLife {
+		a.countDeath(m)
 		m.Leaving = false
 		a.reincarnate(m.ID)
 	}
@@ -56,10 +57,23 @@ func (a *applier) markMember(r *raftv1.MarkMember) Result {
 	text := "alive"
 	if !m.Alive {
 		text = "lost"
+		a.countDeath(m)
 		a.bereave(m.ID)
 	}
 	a.emit(Event{Kind: MemberChanged, Node: m.ID, Text: text})
 	return Result{}
+}
+
+// countDeath records the death of a node for each of its tasks, unless the node was being stopped.
+func (a *applier) countDeath(m *Member) {
+	if m.Leaving {
+		return
+	}
+	for _, held := range a.Owned(m.ID) {
+		if t, ok := a.wanted(held.Task.ID); ok {
+			t.status.Deaths = t.status.Deaths.AfterDeath()
+		}
+	}
 }
 
 // bereave takes all tasks away from a node that is gone.

@@ -32,7 +32,7 @@ func (a *applier) wanted(id ownership.TaskID) (*task, bool) {
 func (a *applier) assign(t *task, node string) {
 	as := &ownership.Assignment{Task: t.Task, Node: node, Epoch: a.index}
 	a.enter(as)
-	t.status = ownership.TaskStatus{ID: t.ID, Node: node, Epoch: a.index, State: ownership.Unassigned}
+	t.status = ownership.TaskStatus{ID: t.ID, Node: node, Epoch: a.index, State: ownership.Unassigned, Deaths: t.status.Deaths.AfterRun()}
 	a.emit(Event{Kind: Assigned, Task: t.ID, Node: node, Epoch: a.index})
 }
 
@@ -63,7 +63,7 @@ func (a *applier) drop(as *ownership.Assignment) {
 		}
 	}
 	if t, ok := a.wanted(id); ok && t.status.Epoch == as.Epoch && !t.parked {
-		t.status = ownership.TaskStatus{ID: id, State: ownership.Unassigned}
+		t.status = ownership.TaskStatus{ID: id, State: ownership.Unassigned, Deaths: t.status.Deaths.AfterRun()}
 	}
 	a.emit(Event{Kind: Released, Task: id, Node: as.Node, Epoch: as.Epoch})
 }

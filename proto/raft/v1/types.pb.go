@@ -435,12 +435,15 @@ func (x *Topic) GetPartitions() int32 {
 }
 
 type TaskStatus struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            *TaskID                `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	Node          string                 `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"`
-	Epoch         uint64                 `protobuf:"varint,3,opt,name=epoch,proto3" json:"epoch,omitempty"`
-	State         State                  `protobuf:"varint,4,opt,name=state,proto3,enum=sluice.raft.v1.State" json:"state,omitempty"`
-	Trace         string                 `protobuf:"bytes,5,opt,name=trace,proto3" json:"trace,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Id    *TaskID                `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Node  string                 `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"`
+	Epoch uint64                 `protobuf:"varint,3,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	State State                  `protobuf:"varint,4,opt,name=state,proto3,enum=sluice.raft.v1.State" json:"state,omitempty"`
+	Trace string                 `protobuf:"bytes,5,opt,name=trace,proto3" json:"trace,omitempty"`
+	// Consecutive owners that died while the task was suspected, and whether it is now: 0 undecided, 1 suspected, 2 cleared.
+	Deaths        uint32 `protobuf:"varint,6,opt,name=deaths,proto3" json:"deaths,omitempty"`
+	Suspicion     uint32 `protobuf:"varint,7,opt,name=suspicion,proto3" json:"suspicion,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -508,6 +511,20 @@ func (x *TaskStatus) GetTrace() string {
 		return x.Trace
 	}
 	return ""
+}
+
+func (x *TaskStatus) GetDeaths() uint32 {
+	if x != nil {
+		return x.Deaths
+	}
+	return 0
+}
+
+func (x *TaskStatus) GetSuspicion() uint32 {
+	if x != nil {
+		return x.Suspicion
+	}
+	return 0
 }
 
 // Notice is what an operator must know about a connector although its tasks run. Kind, table and subject identify it.
@@ -647,7 +664,9 @@ type Versions struct {
 	// Highest format of snapshots that it reads.
 	Snapshot uint32 `protobuf:"varint,3,opt,name=snapshot,proto3" json:"snapshot,omitempty"`
 	// Version of the binary, for people.
-	Binary        string `protobuf:"bytes,4,opt,name=binary,proto3" json:"binary,omitempty"`
+	Binary string `protobuf:"bytes,4,opt,name=binary,proto3" json:"binary,omitempty"`
+	// As the leader, it takes the votes of nodes that leave, and tells them when they may stop.
+	MovesVotes    bool `protobuf:"varint,5,opt,name=moves_votes,json=movesVotes,proto3" json:"moves_votes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -710,6 +729,13 @@ func (x *Versions) GetBinary() string {
 	return ""
 }
 
+func (x *Versions) GetMovesVotes() bool {
+	if x != nil {
+		return x.MovesVotes
+	}
+	return false
+}
+
 var File_raft_v1_types_proto protoreflect.FileDescriptor
 
 const file_raft_v1_types_proto_rawDesc = "" +
@@ -735,14 +761,16 @@ const file_raft_v1_types_proto_rawDesc = "" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x1e\n" +
 	"\n" +
 	"partitions\x18\x03 \x01(\x05R\n" +
-	"partitions\"\xa1\x01\n" +
+	"partitions\"\xd7\x01\n" +
 	"\n" +
 	"TaskStatus\x12&\n" +
 	"\x02id\x18\x01 \x01(\v2\x16.sluice.raft.v1.TaskIDR\x02id\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x14\n" +
 	"\x05epoch\x18\x03 \x01(\x04R\x05epoch\x12+\n" +
 	"\x05state\x18\x04 \x01(\x0e2\x15.sluice.raft.v1.StateR\x05state\x12\x14\n" +
-	"\x05trace\x18\x05 \x01(\tR\x05trace\"\xb6\x02\n" +
+	"\x05trace\x18\x05 \x01(\tR\x05trace\x12\x16\n" +
+	"\x06deaths\x18\x06 \x01(\rR\x06deaths\x12\x1c\n" +
+	"\tsuspicion\x18\a \x01(\rR\tsuspicion\"\xb6\x02\n" +
 	"\x06Notice\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x14\n" +
 	"\x05table\x18\x02 \x01(\tR\x05table\x12\x18\n" +
@@ -756,12 +784,14 @@ const file_raft_v1_types_proto_rawDesc = "" +
 	"\x10ends_with_config\x18\t \x01(\bR\x0eendsWithConfig\x12\x18\n" +
 	"\areopens\x18\n" +
 	" \x01(\bR\areopens\x12\x1c\n" +
-	"\tdismissed\x18\v \x01(\bR\tdismissed\"l\n" +
+	"\tdismissed\x18\v \x01(\bR\tdismissed\"\x8d\x01\n" +
 	"\bVersions\x12\x18\n" +
 	"\acommand\x18\x01 \x01(\rR\acommand\x12\x12\n" +
 	"\x04peer\x18\x02 \x01(\rR\x04peer\x12\x1a\n" +
 	"\bsnapshot\x18\x03 \x01(\rR\bsnapshot\x12\x16\n" +
-	"\x06binary\x18\x04 \x01(\tR\x06binary*x\n" +
+	"\x06binary\x18\x04 \x01(\tR\x06binary\x12\x1f\n" +
+	"\vmoves_votes\x18\x05 \x01(\bR\n" +
+	"movesVotes*x\n" +
 	"\vTargetState\x12\x1c\n" +
 	"\x18TARGET_STATE_UNSPECIFIED\x10\x00\x12\x18\n" +
 	"\x14TARGET_STATE_RUNNING\x10\x01\x12\x17\n" +
