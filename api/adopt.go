@@ -24,6 +24,14 @@ type Adopted struct {
 	Remarks []string `json:"remarks"`
 }
 
+// answer returns the body with empty lists in place of null.
+func (a Adopted) answer() (answer, error) {
+	a.Connectors = append([]string{}, a.Connectors...)
+	a.Dashboards = append([]string{}, a.Dashboards...)
+	a.Remarks = append([]string{}, a.Remarks...)
+	return ok(a)
+}
+
 // adoptBody is the optional body of the request.
 type adoptBody struct {
 	Set map[string]map[string]string `json:"set"`
@@ -42,10 +50,7 @@ func (s *Server) ServeAdoption(a Adopter) {
 		if err != nil {
 			return answer{}, err
 		}
-		done.Connectors = append([]string{}, done.Connectors...)
-		done.Dashboards = append([]string{}, done.Dashboards...)
-		done.Remarks = append([]string{}, done.Remarks...)
-		return ok(done)
+		return done.answer()
 	}
 	s.resources.Handle("/sluice/v1/cluster/adopt/{mirror}", endpoint{server: s, methods: []method{
 		reads(http.MethodPost, access.Administer, adopt)}})

@@ -86,6 +86,7 @@ func addOptionalRoutes(s *Server) {
 	s.ServeSources(nil)
 	s.ServeStates(States{})
 	s.ServeAdoption(nil)
+	s.ServeRestore(nil)
 	s.Explore(Explorer{})
 	s.Explain(Explainer{})
 	s.Erase(Eraser{})

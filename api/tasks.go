@@ -183,6 +183,9 @@ func (s *Server) ownCluster(r request) (answer, error) {
 	}
 	out := map[string]any{"cluster_id": s.Cluster.ClusterID(), "node": s.Node, "leader": leader, "members": members,
 		"connectors": len(s.Cluster.Connectors()), "conditions": conditions}
+	if problems := s.problems(r.Context()); len(problems) > 0 {
+		out["problems"] = problems
+	}
 	if s.remark != "" {
 		out["remark"] = s.remark
 	}

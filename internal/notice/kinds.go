@@ -71,6 +71,7 @@ var kinds = map[string]effect{
 	"standby-missing":            connectorOnly,
 	"state-lost":                 rows,
 	"sweep-waits":                rows,
+	"table-has-two-clusters":     rows,
 	"table-has-two-writers":      rows,
 	"table-renamed":              rows,
 	"topic-gone":                 rows,

@@ -21,7 +21,7 @@ type status struct {
 	URL        string       `json:"url"`
 	Lake       string       `json:"lake,omitempty"`
 	Nodes      []memberInfo `json:"nodes"`
-	Problems   []string     `json:"problems"` // of the nodes
+	Problems   []string     `json:"problems"` // of the nodes, and of the cluster as a whole
 	Connectors []overview   `json:"connectors"`
 }
 
@@ -85,6 +85,7 @@ func (a *app) askCluster(ctx context.Context, r *restClient) (*status, error) {
 		Leader     string       `json:"leader"`
 		Members    []memberInfo `json:"members"`
 		Conditions []condition  `json:"conditions"`
+		Problems   []string     `json:"problems"`
 	}
 	if _, err := r.do(ctx, "GET", "/sluice/v1/cluster", nil, &cluster); err != nil {
 		return nil, err
@@ -103,6 +104,10 @@ func (a *app) askCluster(ctx context.Context, r *restClient) (*status, error) {
 	if cluster.Leader == "" {
 		s.Problems = append(s.Problems, "the cluster has no leader, so tasks stop: start a majority of its nodes")
 		s.worsen(ownership.HealthStalled)
+	}
+	for _, problem := range cluster.Problems {
+		s.Problems = append(s.Problems, problem)
+		s.worsen(ownership.HealthAttention)
 	}
 	for _, m := range s.Nodes {
 		at := slices.IndexFunc(cluster.Conditions, func(c condition) bool { return c.Node == m.ID && (c.Problem != "" || !c.HoldsLease) })

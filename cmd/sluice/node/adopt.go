@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
-	"slices"
 	"strings"
 
 	"sluice.io/sluice/api"
@@ -70,7 +69,7 @@ func (ad adopter) Adopt(ctx context.Context, mirror string, set map[string]map[s
 // openAdoption reads what a mirror has saved in the node's lake.
 func (n *Node) openAdoption(ctx context.Context, mirror string) (*adoption, error) {
 	s := n.o.Settings
-	if n.direct != nil || len(s.Mirror.Sources) > 0 {
+	if n.isMirror() {
 		return nil, ownership.Errorf(ownership.ErrInvalid, "this node is a mirror: use --url to specify a node that was started with `sluice "+
 			"serve`")
 	}
@@ -113,7 +112,7 @@ func (a *adoption) stage(ctx context.Context) (mirrorstate.Stage, error) {
 	if record.Stage != mirrorstate.Begun && record.Cluster != a.n.coord.ClusterID() {
 		return "", ownership.Errorf(ownership.ErrConflict, "the cluster %s has adopted the mirror %s, so the progress in the lake is out of "+
 			"date. If this cluster replaces that one, give it the same Kafka cluster, and create the connectors with `sluice cluster "+
-			"restore` or `sluice apply`", record.Cluster, a.mirror)
+			"restore --from-lake`", record.Cluster, a.mirror)
 	}
 	return record.Stage, nil
 }
@@ -177,20 +176,14 @@ func (a *adoption) create(ctx context.Context) error {
 			return fmt.Errorf("create the connector %s: %w", c.Name, err)
 		}
 	}
-	existing := a.n.coord.Dashboards()
-	for _, d := range a.saved.Dashboards {
-		if slices.ContainsFunc(existing, func(e ownership.Dashboard) bool { return e.Name == d.Name }) {
-			continue
-		}
-		if _, err := a.n.coord.PutDashboard(ctx, d.Name, d.Spec); err != nil {
-			return fmt.Errorf("create the dashboard %s: %w", d.Name, err)
-		}
+	if _, err := a.n.addDashboards(ctx, a.saved.Dashboards); err != nil {
+		return err
 	}
 	return a.reach(ctx, mirrorstate.Done)
 }
 
 // backupRemark ends the answer, because a mirror's user is used to backing up only the lake.
-const backupRemark = "From now on the lake alone is not a full backup. Save the connectors with `sluice cluster snapshot FILE`."
+const backupRemark = "From now on the lake alone is not a full backup, because a cluster keeps the positions of its sources in Kafka."
 
 func (a *adoption) outcome() api.Adopted {
 	return api.Adopted{

@@ -2,7 +2,6 @@ package node
 
 import (
 	"context"
-	"fmt"
 	"maps"
 	"slices"
 	"strconv"
@@ -89,10 +88,7 @@ func (a *adoption) forCluster(saved mirrorstate.Connector, set map[string]string
 	}
 	if len(missing) > 0 {
 		c.Target = ownership.TargetStopped
-		a.remarks = append(a.remarks, fmt.Sprintf("%s is stopped, because literal passwords are not saved in the lake. Set %s again, and "+
-			"resume it:\n    %s\n    %s", c.Name, strings.Join(missing, ", "),
-			notice.Command("sluice", "connector", "put", c.Name, "--patch", missing[0]+"=${env:VARIABLE}"),
-			notice.Command("sluice", "connector", "resume", c.Name)))
+		a.remarks = append(a.remarks, stoppedRemark(c.Name, "passwords", missing))
 	}
 	return c, nil
 }

@@ -11,7 +11,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"time"
 
 	"github.com/google/uuid"
 
@@ -58,36 +57,30 @@ func checkPeerTLS(s *settings.Settings) error {
 }
 
 // checkSurroundings checks that the lake and the broker in the settings can be reached. A node that has a Raft log
-// already had the right settings once, and it is needed for its vote and its REST API. So it starts anyway and reports
-// problems later.
+// already had the right settings once, and it is needed for its vote and its REST API. So it starts anyway, and its probes
+// report problems later.
 func (n *Node) checkSurroundings(ctx context.Context) error {
-	check := func(ctx context.Context) error {
-		if err := n.checkLake(ctx, n.o.Settings.LakeURL); err != nil {
+	if _, err := os.Stat(filepath.Join(n.o.Settings.DataDir, "raft")); err == nil {
+		return nil
+	}
+	for _, p := range []*probe{n.lakeProbe, n.kafkaProbe} {
+		if err := p.contact(ctx); err != nil {
 			return err
 		}
-		return n.checkBroker(ctx)
+		p.note(nil)
 	}
-	if _, err := os.Stat(filepath.Join(n.o.Settings.DataDir, "raft")); err != nil {
-		return check(ctx)
-	}
-	ctx, n.stopCheck = context.WithCancel(context.WithoutCancel(ctx))
-	n.checks.Go(func() {
-		if err := check(ctx); err != nil && ctx.Err() == nil {
-			n.log.Warn("tasks will wait until the unreachable services are available", "error", err)
-		}
-	})
 	return nil
 }
 
 // checkBroker checks that the broker in the settings can be reached.
 func (n *Node) checkBroker(ctx context.Context) error {
-	limited, cancel := context.WithTimeout(ctx, 15*time.Second)
+	limited, cancel := context.WithTimeout(ctx, contactTimeout)
 	defer cancel()
 	_, err := n.clients.get(limited, &config.Sink{})
 	switch {
 	case err == nil:
 		return nil
-	case ctx.Err() != nil:
+	case errors.Is(ctx.Err(), context.Canceled):
 		return fmt.Errorf("stopped while connecting to Kafka: %w", ctx.Err())
 	}
 	return fmt.Errorf("kafka: %w (security.protocol and the credentials under kafka. must match that listener)", err)

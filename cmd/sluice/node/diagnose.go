@@ -44,6 +44,9 @@ func (n *Node) examine(ctx context.Context) any {
 		cluster.Problem = "no leader answers: " + err.Error() + "; sluice cluster status shows the members"
 	}
 	out = append(out, cluster)
+	for _, problem := range n.problems(ctx) {
+		out = append(out, Finding{What: "cluster", Problem: problem})
+	}
 	for _, c := range n.coord.Connectors() {
 		if own := c.Config["lake.url"]; own != "" && !config.HasReference(own) && n.isOtherLake(ctx, own) {
 			out = append(out, Finding{What: "lake.url", Note: fmt.Sprintf("queries read the node's lake, not that of connector %s, which is %s",

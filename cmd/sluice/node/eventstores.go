@@ -33,5 +33,10 @@ func (n *Node) work(ctx context.Context, body []byte) ([]byte, error) {
 	if out, mine, err := n.answerRound(ctx, body); mine {
 		return out, err
 	}
+	if keeper := n.keeper.Load(); keeper != nil {
+		if out, mine, err := keeper.Answer(ctx, body); mine {
+			return out, err
+		}
+	}
 	return eventstores.Answer(ctx, n.o.Settings.NodeID, n.running.Load(), body)
 }

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -10,7 +11,6 @@ import (
 	"net/http"
 	"os"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -22,6 +22,7 @@ import (
 
 	"sluice.io/sluice/api"
 	"sluice.io/sluice/api/loggers"
+	"sluice.io/sluice/cmd/sluice/internal/clusterstate"
 	"sluice.io/sluice/cmd/sluice/settings"
 	"sluice.io/sluice/connectors/cdc/formats"
 	"sluice.io/sluice/connectors/config"
@@ -87,10 +88,10 @@ type Node struct {
 	traces     *trace.Exporter // nil: tracing is off
 	scheme     string          // of the REST address
 	up         atomic.Bool
-	checks     sync.WaitGroup
-	// stopCheck ends the check of lake and broker that continues after the start; nil: there is none.
-	stopCheck context.CancelFunc
-	running   atomic.Pointer[worker.Runtime] // the worker, once it exists: other nodes may send requests before
+	kafkaProbe *probe
+	lakeProbe  *probe
+	keeper     atomic.Pointer[clusterstate.Keeper] // nil: the node keeps no record in a lake, or not yet
+	running    atomic.Pointer[worker.Runtime]      // the worker, once it exists: other nodes may send requests before
 }
 
 // ListenError is the error for an address that cannot be listened on. It names the setting.
@@ -191,14 +192,15 @@ func Start(ctx context.Context, o Options) (_ *Node, err error) {
 	for _, k := range base.Unknown() {
 		n.log.Warn(unknownProperty(k), "setting", "kafka."+k)
 	}
+	n.createProbes()
 	if err = n.checkSurroundings(ctx); err != nil {
 		return nil, err
 	}
 	n.coord, err = coordinator.New(coordinator.Options{
 		NodeID: s.NodeID, DataDir: s.DataDir, PeerListen: s.PeerListen, PeerAdvertised: s.PeerAdvertised, RESTAdvertised: rest,
-		Join: s.ClusterJoin, TLS: s.PeerTLS, Secret: s.ClusterSecret, Version: o.Version,
-		Discovery: discovery{n},
-		Validate:  n.connectors.Validate, Needs: n.connectors.MinVersion, Unaffected: n.connectors.Unaffected,
+		Join: s.ClusterJoin, TLS: s.PeerTLS, Secret: s.ClusterSecret, PreviousSecret: s.PreviousClusterSecret, Version: o.Version,
+		Discovery: discovery{n}, Zone: s.NodeZone, Fitness: n.fitness, OthersReach: n.noteOthersReach,
+		Validate: n.validate, Needs: n.connectors.MinVersion, Unaffected: n.connectors.Unaffected,
 		Logger: n.loggers.Logger("coordinator"), Timing: o.Timing,
 		Refused: n.refused, Figures: n.figures, Work: n.work, Placement: n.connectors.Placement, Indexes: n.keyIndexes,
 		SetLevel: func(logger string, level slog.Level) { n.loggers.Set(logger, level, time.Now()) },
@@ -207,6 +209,10 @@ func Start(ctx context.Context, o Options) (_ *Node, err error) {
 		return nil, explainCoordinator(err, s)
 	}
 	n.connectors.Cluster = n.coord
+	owner, err := n.keepRecord()
+	if err != nil {
+		return nil, err
+	}
 	n.missing = worker.NewMissingFiles(n.connectors, n.loggers.Logger("worker"))
 	n.letters = worker.NewDeadLetters(n.connectors, n.loggers.Logger("worker"))
 	if err = n.metrics.Register(collectors.NewGoCollector()); err == nil {
@@ -223,7 +229,7 @@ func Start(ctx context.Context, o Options) (_ *Node, err error) {
 		openLake = openInFlight(openLake, o.Crash, n.log)
 	}
 	n.worker, err = worker.New(worker.Options{
-		Node: s.NodeID, Ownership: n.coord, Kafka: base, OpenLake: openLake, Formats: formats.Default(), Defaults: defaults.ForTasks(),
+		Node: s.NodeID, Ownership: owner, Kafka: base, OpenLake: openLake, Formats: formats.Default(), Defaults: defaults.ForTasks(),
 		DataDir: s.DataDir, MemoryLimit: s.MemoryLimit, Cache: n.lakes.cache, Grace: s.ShutdownTimeout / 2,
 		Logger: n.loggers.Logger("worker"), Registerer: n.metrics, Crash: o.Crash, Notices: n.coord.Board,
 		ErasureDue: func() { n.erasures.Wake() }, StallAfter: o.StallAfter, KeepVersionsFor: o.KeepVersionsFor,
@@ -254,6 +260,7 @@ func Start(ctx context.Context, o Options) (_ *Node, err error) {
 	n.serveWhy()
 	n.serveExplorer()
 	n.serveErasures()
+	n.serveRecord()
 	if err = n.serveSources(); err != nil {
 		return nil, err
 	}
@@ -284,10 +291,6 @@ func (n *Node) auditLog() (*slog.Logger, error) {
 
 // release releases what Start has acquired.
 func (n *Node) release() {
-	if n.stopCheck != nil {
-		n.stopCheck()
-		n.checks.Wait()
-	}
 	if n.coord != nil {
 		_ = n.coord.Close() // there is another error already
 	}
@@ -388,6 +391,10 @@ func (n *Node) Run(ctx context.Context) error {
 	part("catalog", soft, n.registrar.run)
 	workerHard, stopWorker := context.WithCancel(hard)
 	defer stopWorker()
+	part("probes", workerHard, n.runProbes)
+	if keeper := n.keeper.Load(); keeper != nil {
+		part("record", workerHard, keeper.Run)
+	}
 	workerDone := part("worker", workerHard, n.worker.Run)
 	n.log.Info("node is up", "node", n.o.Settings.NodeID, "rest", n.URL(), "peer", n.coord.PeerAddress(), "version", n.o.Version,
 		"data", n.o.Settings.DataDir, "lake", n.o.Settings.LakeURL)
@@ -449,7 +456,7 @@ func (n *Node) apiOptions(d config.Defaults) api.Options {
 	return api.Options{
 		Cluster: clusterPort{n.coord, n.connectors}, Graph: n.connectors.Graph,
 		Lake: lake, Registry: d.Registry, Defaults: d, Reach: n.reach,
-		KafkaClusterID: n.clients.clusterID, Health: n.health, Loggers: n.loggers, Logger: n.loggers.Logger("rest"),
+		KafkaClusterID: n.clients.clusterID, Health: n.health, Problems: n.problems, Loggers: n.loggers, Logger: n.loggers.Logger("rest"),
 		Node: n.o.Settings.NodeID, Version: n.o.Version,
 		Metrics: promhttp.HandlerFor(n.metrics, promhttp.HandlerOpts{}),
 		Drain:   n.drainMember, RaiseEpoch: lake.raiseEpoch,
@@ -464,7 +471,7 @@ func (n *Node) apiOptions(d config.Defaults) api.Options {
 func (n *Node) health(context.Context) error {
 	select {
 	case <-n.coord.Ready():
-		return leaderContact(n.coord.Condition())
+		return cmp.Or(leaderContact(n.coord.Condition()), n.checkFitness())
 	default:
 		return fmt.Errorf("%w: %s", api.ErrStarting, n.coord.Stage())
 	}

@@ -2,7 +2,7 @@
 // it, the lake is enough to start the mirror on another machine, or to move it into a cluster.
 //
 // More people can read a lake than a configuration, so the object contains secrets only as references. Each literal secret is replaced
-// by NotSaved.
+// by NotSaved. Package clusterstate saves the connectors of a cluster in the same form.
 package mirrorstate
 
 import (
@@ -91,11 +91,19 @@ func (d *document) check() error {
 	if d.Version < 1 {
 		return errors.New("it has no version")
 	}
-	targets := []ownership.TargetState{ownership.TargetRunning, ownership.TargetPaused, ownership.TargetStopped}
 	for _, c := range d.Connectors {
-		if c.Name == "" || len(c.Config) == 0 || !slices.Contains(targets, c.Target) {
-			return fmt.Errorf("the connector %q is incomplete", c.Name)
+		if err := c.Check(); err != nil {
+			return err
 		}
+	}
+	return nil
+}
+
+// Check returns an error if a connector that was read is incomplete.
+func (c Connector) Check() error {
+	targets := []ownership.TargetState{ownership.TargetRunning, ownership.TargetPaused, ownership.TargetStopped}
+	if c.Name == "" || len(c.Config) == 0 || !slices.Contains(targets, c.Target) {
+		return fmt.Errorf("the connector %q is incomplete", c.Name)
 	}
 	return nil
 }
@@ -105,7 +113,7 @@ func Save(ctx context.Context, lake store.Bucket, mirror string, s State) error 
 	d := document{Version: version, State: State{Writer: s.Writer, Connectors: []Connector{}, Dashboards: []Dashboard{}}}
 	d.VersionsMax = s.VersionsMax
 	for _, c := range s.Connectors {
-		c.Config = withoutSecrets(c.Config)
+		c.Config = WithoutSecrets(c.Config)
 		d.Connectors = append(d.Connectors, c)
 	}
 	d.Dashboards = append(d.Dashboards, s.Dashboards...)
@@ -119,7 +127,8 @@ func Save(ctx context.Context, lake store.Bucket, mirror string, s State) error 
 	return nil
 }
 
-func withoutSecrets(props map[string]string) map[string]string {
+// WithoutSecrets returns a configuration in which NotSaved replaces each literal secret.
+func WithoutSecrets(props map[string]string) map[string]string {
 	out := maps.Clone(props)
 	for key, value := range props {
 		name := key

@@ -1,0 +1,33 @@
+package api
+
+import (
+	"context"
+	"net/http"
+
+	"sluice.io/sluice/api/access"
+)
+
+// Restored is the answer to POST /sluice/v1/cluster/restore.
+type Restored = Adopted
+
+// ServeRestore adds the route of `sluice cluster restore --from-lake`. restore gets the ID of the earlier cluster, which may be empty.
+// It creates connectors that the caller has not written, so it is for admins. It must be called before the first request.
+func (s *Server) ServeRestore(restore func(ctx context.Context, cluster string) (Restored, error)) {
+	handle := func(r request) (answer, error) {
+		doing(r.Context(), "restoring the connectors from the lake (repeat the request to continue)")
+		done, err := restore(r.Context(), r.URL.Query().Get("cluster"))
+		if err != nil {
+			return answer{}, err
+		}
+		return done.answer()
+	}
+	s.resources.Handle("/sluice/v1/cluster/restore", endpoint{server: s, methods: []method{does(http.MethodPost, access.Administer, handle)}})
+}
+
+// problems returns the problems of the cluster as a whole.
+func (s *Server) problems(ctx context.Context) []string {
+	if s.Problems == nil {
+		return nil
+	}
+	return s.Problems(ctx)
+}

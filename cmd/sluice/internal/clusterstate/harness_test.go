@@ -1,0 +1,210 @@
+package clusterstate
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/notice"
+	"sluice.io/sluice/internal/ownership"
+)
+
+// testCluster stands in for Raft, so that minutes pass at no cost. The tests of package node use the real coordinator.
+type testCluster struct {
+	t       *testing.T
+	id      string
+	hosts   string // the prefix of the host names
+	notices notice.List
+	dirs    map[string]string
+	stops   map[string]func()
+
+	mu         sync.Mutex
+	leader     string
+	nodes      map[string]*Keeper // nil: the node is down
+	connectors map[string]ownership.Connector
+}
+
+// startCluster starts the nodes n1, n2 and so on, one for each lake.
+func startCluster(t *testing.T, id, hosts string, lakes ...store.Bucket) *testCluster {
+	c := &testCluster{t: t, id: id, hosts: hosts, leader: "n1", dirs: map[string]string{}, stops: map[string]func(){},
+		nodes: map[string]*Keeper{}, connectors: map[string]ownership.Connector{}}
+	t.Cleanup(c.stopAll)
+	for i, lake := range lakes {
+		c.start("n"+string(rune('1'+i)), lake)
+	}
+	pass(time.Second)
+	return c
+}
+
+func pass(d time.Duration) {
+	time.Sleep(d)
+	synctest.Wait()
+}
+
+func (c *testCluster) locked(f func()) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	f()
+}
+
+// start starts or restarts a node.
+func (c *testCluster) start(node string, lake store.Bucket) {
+	if c.dirs[node] == "" {
+		c.dirs[node] = c.t.TempDir()
+	} else {
+		c.stop(node)
+	}
+	k := New(Options{Self: Node{ID: node, Host: c.hosts + node, DataDir: c.dirs[node]}, Cluster: c, Tables: c.tables,
+		Lake: func(context.Context) (store.Bucket, error) { return lake, nil }, Log: slog.New(slog.DiscardHandler)})
+	c.locked(func() { c.nodes[node] = k })
+	ctx, cancel := context.WithCancel(context.Background())
+	var wg sync.WaitGroup
+	wg.Go(func() { _ = k.Run(ctx) })
+	wg.Go(func() {
+		for {
+			select {
+			case <-time.After(Interval):
+				_ = k.Probe(ctx)
+			case <-ctx.Done():
+				return
+			}
+		}
+	})
+	c.stops[node] = func() {
+		cancel()
+		wg.Wait()
+	}
+}
+
+func (c *testCluster) stop(node string) {
+	c.stops[node]()
+	c.locked(func() { c.nodes[node] = nil })
+}
+
+func (c *testCluster) stopAll() {
+	for node := range c.stops {
+		c.stop(node)
+	}
+}
+
+func (c *testCluster) elect(node string) { c.locked(func() { c.leader = node }) }
+
+func (c *testCluster) node(id string) (k *Keeper) {
+	c.locked(func() { k = c.nodes[id] })
+	return k
+}
+
+func (c *testCluster) put(name, topic string, target ownership.TargetState) {
+	c.locked(func() {
+		c.connectors[name] = ownership.Connector{Name: name, Target: target, Config: map[string]string{"topics": topic}}
+	})
+	c.node("n1").SaveChanges(c.t.Context())
+}
+
+func (c *testCluster) run(name, topic string) { c.put(name, topic, ownership.TargetRunning) }
+
+// wantAdmitted checks which of the running nodes may run tasks. The others must report a different lake.
+func (c *testCluster) wantAdmitted(nodes ...string) {
+	c.t.Helper()
+	for _, m := range c.Members() {
+		if !m.Alive {
+			continue
+		}
+		want := slices.Contains(nodes, m.ID)
+		k := c.node(m.ID)
+		if verdict, _ := k.Verdict(); k.Admitted() != want || (verdict == ownership.DifferentLake) == want {
+			c.t.Fatalf("%s: verdict %q, admitted %v, want %v", m.ID, verdict, k.Admitted(), want)
+		}
+	}
+}
+
+// wantProblem checks that n1 reports a problem with a text, or none if the text is empty.
+func (c *testCluster) wantProblem(text string) {
+	c.t.Helper()
+	if got := strings.Join(c.node("n1").Problems(), "\n"); !strings.Contains(got, text) || text == "" && got != "" {
+		c.t.Fatalf("cluster %s has the problems %q, want %q", c.id, got, text)
+	}
+}
+
+func (c *testCluster) tables() map[string][]string {
+	tables := map[string][]string{}
+	for _, k := range c.Connectors() {
+		tables[k.Name] = []string{"bronze/" + k.Config["topics"]}
+	}
+	return tables
+}
+
+func (c *testCluster) ClusterID() string                 { return c.id }
+func (c *testCluster) Condition() ownership.Condition    { return ownership.Condition{HoldsLease: true} }
+func (c *testCluster) Dashboards() []ownership.Dashboard { return nil }
+func (c *testCluster) Board(string, uint64) notice.Board { return &c.notices }
+func (c *testCluster) Sync(context.Context) error        { return nil }
+
+func (c *testCluster) Ready() <-chan struct{} {
+	ready := make(chan struct{})
+	close(ready)
+	return ready
+}
+
+func (c *testCluster) Members() (members []ownership.Member) {
+	c.locked(func() {
+		for _, id := range slices.Sorted(maps.Keys(c.nodes)) {
+			members = append(members, ownership.Member{ID: id, PeerAddress: id + ":8093", Alive: c.nodes[id] != nil, Leader: id == c.leader})
+		}
+	})
+	return members
+}
+
+func (c *testCluster) Connectors() (connectors []ownership.Connector) {
+	c.locked(func() {
+		for _, name := range slices.Sorted(maps.Keys(c.connectors)) {
+			connectors = append(connectors, c.connectors[name])
+		}
+	})
+	return connectors
+}
+
+func (c *testCluster) Ask(ctx context.Context, node string, body []byte) ([]byte, error) {
+	k := c.node(node)
+	if k == nil {
+		return nil, errors.New("connection refused")
+	}
+	out, _, err := k.Answer(ctx, body)
+	return out, err
+}
+
+// faultyLake is a lake whose reads and writes can be made to fail.
+type faultyLake struct {
+	store.Bucket
+	down, full atomic.Bool
+}
+
+func (l *faultyLake) Get(ctx context.Context, key string) ([]byte, error) {
+	if l.down.Load() {
+		return nil, errors.New("connection refused")
+	}
+	return l.Bucket.Get(ctx, key)
+}
+
+func (l *faultyLake) Put(ctx context.Context, key string, data []byte) error {
+	if l.full.Load() {
+		return errors.New("no space left on device")
+	}
+	return l.Bucket.Put(ctx, key, data)
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}

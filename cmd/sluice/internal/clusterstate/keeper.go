@@ -1,0 +1,191 @@
+package clusterstate
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/notice"
+	"sluice.io/sluice/internal/ownership"
+)
+
+const (
+	// Interval is the time between two comparisons of the nodes' lakes. Probe must be called as often.
+	Interval = 3 * time.Second
+	// startInterval replaces Interval until a node knows whether it may run tasks.
+	startInterval = 200 * time.Millisecond
+	// requestTimeout limits the wait for another node, and how long a REST request waits for the Keeper.
+	requestTimeout = 3 * time.Second
+	// roundTimeout limits one round of comparing and saving.
+	roundTimeout = 20 * time.Second
+)
+
+// Cluster is what a Keeper needs of the coordinator.
+type Cluster interface {
+	Ready() <-chan struct{}
+	ClusterID() string
+	Condition() ownership.Condition
+	Members() []ownership.Member
+	Connectors() []ownership.Connector
+	Dashboards() []ownership.Dashboard
+	Board(connector string, version uint64) notice.Board
+	Sync(ctx context.Context) error
+	// Ask passes a request to Keeper.Answer on another node.
+	Ask(ctx context.Context, node string, body []byte) ([]byte, error)
+}
+
+// Options configure a Keeper.
+type Options struct {
+	Self    Node
+	Cluster Cluster
+	// Lake returns the node's lake, which stays open.
+	Lake func(context.Context) (store.Bucket, error)
+	// Tables returns the sorted paths of the tables in that lake, by connector.
+	Tables func() map[string][]string
+	Log    *slog.Logger
+}
+
+// Keeper is one node's part in keeping the record. Every node compares its lake with those of the others. One of the nodes that see the
+// right lake is the writer, which saves the record and watches other clusters. If two nodes write for a moment, the next heartbeat
+// corrects the record.
+type Keeper struct {
+	Options
+	started  chan struct{} // closed after the first round that has come to a result
+	admitted atomic.Bool
+
+	behindSince time.Time // only used by Run
+
+	mu      sync.Mutex
+	own     report
+	peers   map[string]report // of the nodes that answered in the last round
+	writer  string
+	roundAt time.Time // when the last round began
+
+	turn    chan struct{} // a mutex for what follows, which a request can stop waiting for
+	saved   Record
+	savedAt time.Time
+	others  neighbors
+	// failingSince is when saving began to fail, or zero.
+	failingSince time.Time
+}
+
+// New returns a Keeper, which does nothing until Run is called.
+func New(o Options) *Keeper {
+	k := &Keeper{Options: o, started: make(chan struct{}), turn: make(chan struct{}, 1)}
+	k.own = report{Node: o.Self, Read: ownership.NotProbed, Witness: k.loadWitness()}
+	k.roundAt = time.Now()
+	return k
+}
+
+// Run compares lakes and saves the record until ctx ends.
+func (k *Keeper) Run(ctx context.Context) error {
+	select {
+	case <-k.Cluster.Ready():
+	case <-ctx.Done():
+		return nil
+	}
+	start := sync.OnceFunc(func() { close(k.started) })
+	for {
+		k.round(ctx)
+		own := k.report()
+		pause := startInterval
+		if own.Compared || own.Read == ownership.Unreachable {
+			k.admitted.Store(own.Witness == nil)
+			start()
+			pause = Interval
+		}
+		select {
+		case <-time.After(pause):
+		case <-ctx.Done():
+			return nil
+		}
+	}
+}
+
+func (k *Keeper) round(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, roundTimeout)
+	defer cancel()
+	k.mu.Lock()
+	k.roundAt = time.Now()
+	k.mu.Unlock()
+	if k.report().Read == ownership.NotProbed {
+		_ = k.Probe(ctx) // the report has the outcome
+	}
+	peers := k.askPeers(ctx)
+	current := k.compare(ctx, peers)
+	k.chooseWriter(current, peers)
+	k.save(ctx, false)
+	k.update(func(own *report) {
+		// Without a heartbeat there is nothing to compare yet. If none can be written, as on a full disk, tasks must run nevertheless.
+		decided := own.Heartbeat.exists() || own.SaveFails || peers[k.writer].SaveFails
+		own.Compared = own.Compared || own.Witness != nil || current && decided
+	})
+}
+
+// Probe reads the cluster's heartbeat, which also shows whether the node reaches the lake.
+func (k *Keeper) Probe(ctx context.Context) error {
+	_, err := k.readHeartbeat(ctx)
+	return err
+}
+
+func (k *Keeper) readHeartbeat(ctx context.Context) (h heartbeat, err error) {
+	id := k.Cluster.ClusterID()
+	if id == "" {
+		return h, nil
+	}
+	lake, err := k.Lake(ctx)
+	if err == nil {
+		h, err = loadHeartbeat(ctx, lake, id)
+	}
+	k.update(func(own *report) {
+		own.Read = ownership.Unreachable
+		if err == nil {
+			own.Read = ownership.Reachable
+			own.Heartbeat = h
+		}
+	})
+	return h, err
+}
+
+// Admitted reports whether the node may run tasks: it has the right lake, or it reaches none, which its tasks will report.
+func (k *Keeper) Admitted() bool { return k.admitted.Load() }
+
+// AwaitStart waits briefly for the first round, so that Problems is complete on a node that has just started.
+func (k *Keeper) AwaitStart(ctx context.Context) {
+	select {
+	case <-k.Cluster.Ready():
+	default:
+		return
+	}
+	select {
+	case <-k.started:
+	case <-time.After(requestTimeout):
+	case <-ctx.Done():
+	}
+}
+
+// Problems returns what is wrong with the cluster as a whole, each with its fix.
+func (k *Keeper) Problems() []string {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.writer == k.Self.ID {
+		return k.own.Problems
+	}
+	return k.peers[k.writer].Problems
+}
+
+func (k *Keeper) report() report {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.own
+}
+
+// update calls change with k.mu held.
+func (k *Keeper) update(change func(own *report)) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	change(&k.own)
+}

@@ -1,0 +1,190 @@
+package clusterstate
+
+import (
+	"bytes"
+	"errors"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/ownership"
+)
+
+// lose leaves the record of a cluster that had a connector for each topic.
+func lose(t *testing.T, lake store.Bucket, id, hosts string, topics ...string) {
+	c := startCluster(t, id, hosts, lake)
+	for _, topic := range topics {
+		c.run(topic, topic)
+	}
+	c.stopAll()
+}
+
+func (c *testCluster) wantLost(id, want string) {
+	c.t.Helper()
+	if r, err := c.node("n1").Lost(c.t.Context(), id); err != nil || r.Cluster != want {
+		c.t.Fatalf("restores from %q (%v), want %q", r.Cluster, err, want)
+	}
+}
+
+func (c *testCluster) wantRefusal(id, want string) {
+	c.t.Helper()
+	if _, err := c.node("n1").Lost(c.t.Context(), id); err == nil || !strings.Contains(err.Error(), want) {
+		c.t.Fatalf("got %v, want %q", err, want)
+	}
+}
+
+func TestLossIsReportedUntilAllConnectorsAreBack(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		lake := mem.New("lake")
+		lose(t, lake, "first", "host", "items", "orders")
+		c := startCluster(t, "second", "host", lake)
+		c.wantProblem("(items, orders)")
+		c.run("items", "items")
+		c.wantProblem("(orders)")
+		c.run("orders", "orders")
+		c.wantProblem("")
+		c.wantRefusal("", ErrRestored.Error())
+
+		// A connector that is deleted afterwards is not lost, even for the next cluster.
+		c.locked(func() { delete(c.connectors, "orders") })
+		c.start("n1", lake)
+		pass(time.Minute)
+		c.wantProblem("")
+		c.stopAll()
+		c = startCluster(t, "third", "host", lake)
+		c.wantLost("", "second")
+		c.run("items", "items")
+		c.wantProblem("")
+	})
+}
+
+func TestLossOnNewHosts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		lake := mem.New("lake")
+		lose(t, lake, "first", "old", "orders")
+		c := startCluster(t, "second", "new", lake, lake)
+		c.elect("n2")
+		c.wantLost("", "first")
+		pass(time.Minute)
+		c.wantProblem("--from-lake first")
+		must(t, lake.Delete(t.Context(), recordKey("first")))
+		pass(time.Minute)
+		c.wantProblem("")
+	})
+}
+
+func TestRestoreAsksWhichCluster(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		lake := mem.New("lake")
+		lose(t, lake, "a", "a", "orders")
+		lose(t, lake, "b", "b", "items")
+		c := startCluster(t, "c", "c", lake)
+		c.wantRefusal("", "several clusters")
+		c.wantRefusal("d", "no record")
+		c.wantLost("b", "b")
+		c.run("items", "items")
+		c.wantProblem("")
+		c.wantRefusal("", ErrRestored.Error())
+	})
+}
+
+func TestClustersShareALake(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		lake := mem.New("lake")
+		a := startCluster(t, "a", "a", lake)
+		a.run("shop", "orders")
+		b := startCluster(t, "b", "b", lake)
+		b.wantProblem("")
+		b.wantRefusal("", "still running")
+		b.run("shop", "items")
+		pass(time.Minute)
+		if n := slices.Concat(a.notices.All(), b.notices.All()); len(n) > 0 {
+			t.Fatal(n)
+		}
+		a.stopAll()
+		pass(time.Minute)
+		b.wantProblem("")
+		startCluster(t, "successor", "a", lake).wantProblem("--from-lake a")
+	})
+}
+
+func TestConflictEndsWithItsCause(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		lake := mem.New("lake")
+		a, b := startCluster(t, "a", "a", lake), startCluster(t, "b", "b", lake)
+		want := func(count int, clusters ...*testCluster) {
+			t.Helper()
+			for _, c := range clusters {
+				if got := c.notices.All(); len(got) != count {
+					t.Fatalf("cluster %s has the notices %v, want %d", c.id, got, count)
+				}
+			}
+		}
+		a.run("shop", "orders")
+		b.run("other-name", "orders")
+		pass(time.Minute)
+		want(1, a, b)
+		a.start("n1", lake)
+		pass(time.Millisecond)
+		want(1, a)
+		b.put("other-name", "orders", ownership.TargetStopped)
+		pass(time.Minute)
+		want(0, a, b)
+		b.run("other-name", "orders")
+		pass(time.Minute)
+		want(1, a, b)
+		b.stopAll()
+		pass(time.Minute)
+		want(0, a)
+	})
+}
+
+func TestOnlyObsoleteRecordsExpire(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		lake := mem.New("lake")
+		lose(t, lake, "empty", "a")
+		lose(t, lake, "replaced", "b", "orders")
+		lose(t, lake, "unrestored", "c", "items")
+		pass(keepObsolete)
+		startCluster(t, "new", "b", lake).run("orders", "orders")
+		if ids, err := clusterIDs(t.Context(), lake); !slices.Equal(ids, []string{"new", "unrestored"}) {
+			t.Fatal(ids, err)
+		}
+	})
+}
+
+func TestDamagedRecordIsReported(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		lake := mem.New("lake")
+		must(t, lake.Put(t.Context(), recordKey("old"), []byte("{")))
+		c := startCluster(t, "new", "host", lake)
+		c.wantAdmitted("n1")
+		c.wantProblem("old.json")
+		c.wantRefusal("", "old.json")
+	})
+}
+
+func TestStoredFormats(t *testing.T) {
+	lake := mem.New("lake")
+	record, err := os.ReadFile("testdata/v1.json")
+	must(t, err)
+	beat, err := os.ReadFile("testdata/v1.heartbeat")
+	must(t, err)
+	must(t, lake.Put(t.Context(), "_sluice/clusters/old.json", record))
+	must(t, lake.Put(t.Context(), "_sluice/clusters/old.heartbeat", beat))
+	if r, err := loadRecord(t.Context(), lake, "old"); err != nil || !bytes.Equal(encode(r), record) {
+		t.Errorf("read %s, %v", encode(r), err)
+	}
+	if h, err := loadHeartbeat(t.Context(), lake, "old"); err != nil || !bytes.Equal(encode(h), beat) {
+		t.Errorf("read %s, %v", encode(h), err)
+	}
+	must(t, lake.Put(t.Context(), recordKey("old"), []byte(`{"version": 2, "cluster": "old"}`)))
+	if _, err := loadRecord(t.Context(), lake, "old"); !errors.Is(err, errUnreadable) {
+		t.Errorf("a newer format: %v", err)
+	}
+}

@@ -1,0 +1,124 @@
+package clusterstate
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"sluice.io/sluice/internal/ownership"
+)
+
+const (
+	// witnessFile is the file in data.dir in which a node remembers that it has a different lake. Otherwise it would take over all tables
+	// if it restarted while the nodes with the right lake are down.
+	witnessFile = "different-lake.json"
+	// behindGrace is how long a node that had the right lake may be behind. If somebody deletes the heartbeat, the other nodes still report
+	// it until their next probes.
+	behindGrace = 2 * Interval
+)
+
+// witness is a node that has read a heartbeat. It is the evidence against a lake that is behind that heartbeat.
+type witness struct {
+	Cluster   string    `json:"cluster"`
+	Node      string    `json:"node"`
+	Heartbeat heartbeat `json:"heartbeat"`
+}
+
+// Verdict returns whether this node has the lake of its cluster: Reachable, NotProbed, or DifferentLake with the reason.
+func (k *Keeper) Verdict() (verdict ownership.Reach, reason string) {
+	switch own := k.report(); {
+	case own.Witness != nil:
+		return ownership.DifferentLake, fmt.Sprintf("it sees a different lake than node %s, so it gets no tasks: give all nodes the same "+
+			"lake.url, on object storage or a shared file system (deploy/runbooks/different-lake.md)", own.Witness.Node)
+	case !own.Compared:
+		return ownership.NotProbed, "it has not yet compared its lake with those of the other nodes"
+	}
+	return ownership.Reachable, ""
+}
+
+// compare reports whether the node's lake has everything that other nodes have seen, and updates the witness.
+func (k *Keeper) compare(ctx context.Context, peers map[string]report) bool {
+	own := k.report()
+	if own.Read != ownership.Reachable {
+		return false
+	}
+	newest := k.newestWitness(own, peers)
+	seen := own.Heartbeat
+	if seen.behind(newest.Heartbeat) { // only a read after the other node's read proves anything
+		var err error
+		seen, err = k.readHeartbeat(ctx)
+		if err != nil {
+			return false
+		}
+	}
+	if !seen.behind(newest.Heartbeat) {
+		k.behindSince = time.Time{}
+		k.setWitness(nil)
+		return true
+	}
+	if k.behindSince.IsZero() {
+		k.behindSince = time.Now()
+	}
+	if !own.Compared || own.Witness != nil || time.Since(k.behindSince) >= behindGrace {
+		k.setWitness(&newest)
+	}
+	return false
+}
+
+// newestWitness returns the newest heartbeat that another node has read. What is remembered about a node counts until that node reports
+// what it reads now.
+func (k *Keeper) newestWitness(own report, peers map[string]report) (newest witness) {
+	cluster := k.Cluster.ClusterID()
+	remembered := []*witness{own.Witness}
+	for _, id := range slices.Sorted(maps.Keys(peers)) {
+		r := peers[id]
+		remembered = append(remembered, r.Witness)
+		if r.Heartbeat.UnixMs > newest.Heartbeat.UnixMs {
+			newest = witness{Cluster: cluster, Node: id, Heartbeat: r.Heartbeat}
+		}
+	}
+	for _, w := range remembered {
+		if w == nil || w.Cluster != cluster || w.Node == k.Self.ID {
+			continue
+		}
+		r, answered := peers[w.Node]
+		if (!answered || r.Read != ownership.Reachable) && w.Heartbeat.UnixMs > newest.Heartbeat.UnixMs {
+			newest = *w
+		}
+	}
+	return newest
+}
+
+func (k *Keeper) witnessPath() string { return filepath.Join(k.Self.DataDir, witnessFile) }
+
+func (k *Keeper) loadWitness() *witness {
+	var w witness
+	text, err := os.ReadFile(k.witnessPath())
+	if err != nil || json.Unmarshal(text, &w) != nil {
+		return nil
+	}
+	return &w
+}
+
+func (k *Keeper) setWitness(w *witness) {
+	old := k.report().Witness
+	k.update(func(own *report) { own.Witness = w })
+	var err error
+	switch {
+	case w == nil && old != nil:
+		k.Log.Info("this node sees the lake of its cluster now")
+		err = os.RemoveAll(k.witnessPath())
+	case w != nil && (old == nil || old.Cluster != w.Cluster):
+		_, reason := k.Verdict()
+		k.Log.Error("this node cannot run tasks", "reason", reason)
+		err = os.WriteFile(k.witnessPath(), encode(w), 0o600)
+	}
+	if err != nil {
+		k.Log.Warn("cannot store whether this node sees the lake of its cluster", "error", err)
+	}
+}

@@ -1,0 +1,150 @@
+package clusterstate
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/ownership"
+)
+
+func copyOf(t *testing.T, lake store.Bucket) store.Bucket {
+	to := mem.New("copy")
+	for info, err := range lake.List(t.Context(), "", "") {
+		must(t, err)
+		data, err := lake.Get(t.Context(), info.Key)
+		must(t, err)
+		must(t, to.Put(t.Context(), info.Key, data))
+	}
+	return to
+}
+
+// The lake of a cluster stays the same when another node leads, and when the only node that sees it is down.
+func TestUnsharedLakes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		lake := mem.New("lake")
+		second, third := mem.New("second"), mem.New("third")
+		c := startCluster(t, "c", "host", lake, second, third)
+		c.run("shop", "orders")
+		c.wantAdmitted("n1")
+
+		c.elect("n2")
+		pass(time.Minute)
+		c.wantAdmitted("n1")
+
+		c.stopAll()
+		c.start("n2", second)
+		c.start("n3", third)
+		c.start("n4", third)
+		pass(time.Minute)
+		c.wantAdmitted()
+
+		c.start("n3", lake)
+		pass(time.Second)
+		c.wantAdmitted("n3")
+	})
+}
+
+func TestCopyIsADifferentLake(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		lake := mem.New("lake")
+		c := startCluster(t, "c", "host", lake, lake)
+		c.run("shop", "orders")
+		c.start("n2", copyOf(t, lake))
+		pass(time.Millisecond)
+		c.wantAdmitted("n1")
+	})
+}
+
+func TestMoveToACopyWhileConnectorsAreStopped(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		lake := mem.New("lake")
+		c := startCluster(t, "c", "host", lake, lake, lake)
+		c.put("shop", "orders", ownership.TargetStopped)
+		moved := copyOf(t, lake)
+		for _, node := range []string{"n3", "n1", "n2"} {
+			c.start(node, moved)
+			pass(time.Minute)
+			c.wantAdmitted("n1", "n2", "n3")
+		}
+		c.run("shop", "orders")
+		pass(time.Minute)
+		c.wantAdmitted("n1", "n2", "n3")
+	})
+}
+
+func TestAllNodesSwitchToAnEmptyLake(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		lake := mem.New("lake")
+		empty := mem.New("empty")
+		c := startCluster(t, "c", "host", lake, lake)
+		c.start("n1", empty)
+		pass(time.Minute)
+		c.wantAdmitted("n2")
+		c.start("n2", empty)
+		pass(time.Minute)
+		c.wantAdmitted("n1", "n2")
+	})
+}
+
+func TestDeletedRecordIsWrittenAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		lake := mem.New("lake")
+		c := startCluster(t, "c", "host", lake, lake, lake)
+		c.run("shop", "orders")
+		must(t, lake.Delete(t.Context(), heartbeatKey("c")))
+		must(t, lake.Delete(t.Context(), recordKey("c")))
+		for range 30 {
+			pass(time.Second)
+			c.wantAdmitted("n1", "n2", "n3")
+		}
+		_, err := loadRecord(t.Context(), lake, "c")
+		must(t, err)
+	})
+}
+
+func TestWrongLakeDoesNotWinDuringAnOutage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		lake := &faultyLake{Bucket: mem.New("lake")}
+		c := startCluster(t, "c", "host", lake, lake)
+		c.run("shop", "orders")
+		c.stopAll()
+		lake.down.Store(true)
+		c.start("n2", lake)
+		c.start("n1", mem.New("wrong"))
+		pass(time.Minute)
+		lake.down.Store(false)
+		pass(time.Minute)
+		c.wantAdmitted("n2")
+	})
+}
+
+func TestFollowerSavesIfTheLeaderLosesTheLake(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		lake := mem.New("lake")
+		ofLeader := &faultyLake{Bucket: lake}
+		c := startCluster(t, "c", "host", ofLeader, lake)
+		ofLeader.down.Store(true)
+		pass(time.Minute)
+		c.run("shop", "orders")
+		if r, err := loadRecord(t.Context(), lake, "c"); err != nil || len(r.Connectors) != 1 {
+			t.Fatalf("saved %+v, %v", r, err)
+		}
+	})
+}
+
+func TestFullLakeIsReportedAndStopsNoTask(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		lake := &faultyLake{Bucket: mem.New("lake")}
+		lake.full.Store(true)
+		c := startCluster(t, "c", "host", lake, lake)
+		c.wantAdmitted("n1", "n2")
+		pass(time.Minute)
+		c.wantProblem("cannot save")
+		lake.full.Store(false)
+		pass(time.Minute)
+		c.wantProblem("")
+	})
+}

@@ -1,0 +1,89 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"sync"
+
+	"sluice.io/sluice/api"
+	"sluice.io/sluice/internal/ownership"
+)
+
+// isMirror reports whether the node belongs to `sluice mirror`. It is then the only node, and the mirror saves its connectors.
+func (n *Node) isMirror() bool { return n.direct != nil || len(n.o.Settings.Mirror.Sources) > 0 }
+
+func (n *Node) createProbes() {
+	n.kafkaProbe = &probe{service: "Kafka", contact: n.checkBroker, check: n.pingBroker}
+	n.lakeProbe = &probe{
+		service: "the lake",
+		contact: func(ctx context.Context) error { return n.checkLake(ctx, n.o.Settings.LakeURL) },
+		check:   n.pingLake,
+	}
+}
+
+func (n *Node) pingBroker(ctx context.Context) error {
+	if n.isMirror() { // no other node could take over
+		return nil
+	}
+	client, err := n.clients.with(ctx, nil)
+	if err != nil {
+		return err
+	}
+	return client.Ping(ctx)
+}
+
+func (n *Node) pingLake(ctx context.Context) error {
+	if keeper := n.keeper.Load(); keeper != nil {
+		return keeper.Probe(ctx)
+	}
+	return nil
+}
+
+func (n *Node) runProbes(ctx context.Context) error {
+	var wg sync.WaitGroup
+	wg.Go(func() { n.kafkaProbe.run(ctx, n.log) })
+	wg.Go(func() { n.lakeProbe.run(ctx, n.log) })
+	wg.Wait()
+	return nil
+}
+
+func (n *Node) noteOthersReach(others ownership.Reached) {
+	n.kafkaProbe.noteOthers(others.Kafka)
+	n.lakeProbe.noteOthers(others.Lake)
+}
+
+// fitness returns whether the node reaches what its tasks need, without waiting.
+func (n *Node) fitness() ownership.Fitness {
+	kafka, kafkaErr := n.kafkaProbe.result()
+	lake, lakeErr := n.lakeProbe.result()
+	f := ownership.Fitness{Kafka: kafka, Lake: lake}
+	if keeper := n.keeper.Load(); keeper != nil {
+		if verdict, reason := keeper.Verdict(); lake == ownership.Reachable || verdict == ownership.DifferentLake {
+			f.Lake = verdict
+			f.Reason = reason
+		}
+	}
+	switch {
+	case f.Lake == ownership.DifferentLake:
+	case kafkaErr != nil:
+		f.Reason = fmt.Sprintf("it cannot reach Kafka, so check kafka.bootstrap.servers, the brokers and the network: %.500v", kafkaErr)
+	case lakeErr != nil:
+		f.Reason = fmt.Sprintf("it cannot reach the lake, so check lake.url, the credentials and the network: %.500v", lakeErr)
+	case kafka == ownership.NotProbed:
+		f.Reason = "it is still connecting to Kafka"
+	case lake == ownership.NotProbed:
+		f.Reason = "it is still connecting to the lake"
+	}
+	return f
+}
+
+// checkFitness returns an error if the node's own settings or surroundings are probably wrong, so that a rolling restart stops at this
+// node. An outage that affects all nodes is no reason to take the REST API out of a load balancer.
+func (n *Node) checkFitness() error {
+	f := n.fitness()
+	comparing := f.Lake == ownership.NotProbed && len(n.coord.Members()) > 1
+	if f.Lake == ownership.DifferentLake || comparing || n.kafkaProbe.onlyOthersReach() || n.lakeProbe.onlyOthersReach() {
+		return fmt.Errorf("%w: %s", api.ErrStarting, f.Reason)
+	}
+	return nil
+}

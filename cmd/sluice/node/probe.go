@@ -1,0 +1,118 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"sync"
+	"time"
+
+	"sluice.io/sluice/cmd/sluice/internal/clusterstate"
+	"sluice.io/sluice/internal/ownership"
+)
+
+// All nodes must notice an outage, and its end, within about ten seconds of each other. Otherwise the leader moves tasks in vain.
+const (
+	probeInterval = clusterstate.Interval
+	probeTimeout  = 5 * time.Second
+	// contactTimeout replaces probeTimeout for the first contact, which includes authentication.
+	contactTimeout = 15 * time.Second
+	// probeHangsAfter is when a probe that ignores its deadline, as on a hung network file system, counts as failed.
+	probeHangsAfter = contactTimeout + time.Second
+	// othersMemory bridges the moment in which a new leader does not know yet what the other nodes reach.
+	othersMemory = 5 * time.Second
+)
+
+var errProbeHangs = errors.New("a request does not return")
+
+// probe watches whether the node reaches a service.
+type probe struct {
+	service string
+	// contact is the thorough check that must succeed once, and check is the cheap one that follows.
+	contact, check func(context.Context) error
+
+	mu        sync.Mutex
+	contacted bool
+	failures  int // in a row
+	err       error
+	began     time.Time // of the attempt that is running, or zero
+	othersAt  time.Time // when another node was last known to reach the service
+}
+
+func (p *probe) run(ctx context.Context, log *slog.Logger) {
+	for reported := false; ; {
+		p.attempt(ctx)
+		switch reach, err := p.result(); {
+		case ctx.Err() != nil:
+			return
+		case reach == ownership.Unreachable && !reported:
+			log.Warn("this node cannot reach "+p.service+"; its tasks wait, or move to nodes that can", "error", err)
+			reported = true
+		case reach == ownership.Reachable && reported:
+			log.Info("this node reaches " + p.service + " again")
+			reported = false
+		}
+		select {
+		case <-time.After(probeInterval):
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+func (p *probe) attempt(ctx context.Context) {
+	try, timeout := p.contact, contactTimeout
+	p.mu.Lock()
+	if p.contacted {
+		try, timeout = p.check, probeTimeout
+	}
+	p.began = time.Now()
+	p.mu.Unlock()
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	p.note(try(ctx))
+}
+
+// note records the outcome of an attempt.
+func (p *probe) note(err error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.began = time.Time{}
+	p.err = err
+	if err != nil {
+		p.failures++
+		return
+	}
+	p.contacted = true
+	p.failures = 0
+}
+
+// result returns whether the service is reachable, and if not, the cause. A single failure after a success does not count.
+func (p *probe) result() (ownership.Reach, error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	switch {
+	case p.failures > 1, p.failures == 1 && !p.contacted:
+		return ownership.Unreachable, p.err
+	case !p.began.IsZero() && time.Since(p.began) > probeHangsAfter:
+		return ownership.Unreachable, errProbeHangs
+	case !p.contacted:
+		return ownership.NotProbed, nil
+	}
+	return ownership.Reachable, nil
+}
+
+func (p *probe) noteOthers(reach bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if reach {
+		p.othersAt = time.Now()
+	}
+}
+
+// onlyOthersReach reports whether this node has not reached the service since it started, while another node does.
+func (p *probe) onlyOthersReach() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return !p.contacted && time.Since(p.othersAt) < othersMemory
+}

@@ -1,0 +1,92 @@
+package node
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"sluice.io/sluice/api"
+	"sluice.io/sluice/cmd/sluice/internal/clusterstate"
+	"sluice.io/sluice/coordinator"
+	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/worker"
+)
+
+// admissionPoll is how often the worker asks for its tasks while the node may not run any.
+const admissionPoll = 50 * time.Millisecond
+
+// keepRecord prepares the cluster's record in the lake, if the node keeps one. It returns the coordinator as the worker must see it.
+func (n *Node) keepRecord() (worker.Ownership, error) {
+	s := n.o.Settings
+	if s.LakeURL == "" || n.isMirror() {
+		return n.coord, nil
+	}
+	dir, err := filepath.Abs(s.DataDir)
+	if err != nil {
+		return nil, err
+	}
+	host, _ := os.Hostname() // without it, a lost cluster is recognized some seconds later
+	keeper := clusterstate.New(clusterstate.Options{
+		Self:    clusterstate.Node{ID: n.coord.NodeID(), Host: host, DataDir: dir},
+		Cluster: n.coord, Lake: n.names.bucket, Tables: n.connectors.ClaimedTables, Log: n.log,
+	})
+	n.keeper.Store(keeper)
+	problems := prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+		Name: "sluice_cluster_problems", Help: "Problems of the whole cluster: lost connectors, or connectors that are not saved in the lake.",
+	}, func() float64 { return float64(len(keeper.Problems())) })
+	return admittedOwnership{n.coord, keeper}, n.metrics.Register(problems)
+}
+
+// serveRecord makes the REST API save its changes in the record, and restore from the records of other clusters.
+func (n *Node) serveRecord() {
+	if keeper := n.keeper.Load(); keeper != nil {
+		n.api.SaveChanges(recordBackup{keeper})
+	}
+	n.api.ServeRestore(n.restoreFromLake)
+}
+
+// problems implements api.Options.Problems.
+func (n *Node) problems(ctx context.Context) []string {
+	keeper := n.keeper.Load()
+	if keeper == nil {
+		return nil
+	}
+	keeper.AwaitStart(ctx)
+	return keeper.Problems()
+}
+
+// admittedOwnership hides a node's tasks until it has compared its lake with those of the other nodes. A node that has restarted with a
+// different lake would otherwise write tables there before the leader moves its tasks.
+type admittedOwnership struct {
+	*coordinator.Coordinator
+	keeper *clusterstate.Keeper
+}
+
+// Owned implements worker.Ownership.
+func (o admittedOwnership) Owned() ([]ownership.Connector, []ownership.Assignment, <-chan struct{}) {
+	connectors, assignments, changed := o.Coordinator.Owned()
+	if len(assignments) == 0 || o.keeper.Admitted() {
+		return connectors, assignments, changed
+	}
+	again := make(chan struct{})
+	time.AfterFunc(admissionPoll, func() { close(again) })
+	return connectors, slices.DeleteFunc(assignments, func(a ownership.Assignment) bool { return !a.Revoked }), again
+}
+
+// recordBackup saves changes before they are acknowledged. It never fails, because the Raft log has them.
+type recordBackup struct{ keeper *clusterstate.Keeper }
+
+var _ api.Backup = recordBackup{}
+
+// AwaitRestored implements api.Backup. A cluster only restores on request.
+func (recordBackup) AwaitRestored(context.Context) error { return nil }
+
+// Save implements api.Backup.
+func (b recordBackup) Save(ctx context.Context) error {
+	b.keeper.SaveChanges(ctx)
+	return nil
+}

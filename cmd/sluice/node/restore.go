@@ -1,0 +1,104 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"sluice.io/sluice/api"
+	"sluice.io/sluice/cmd/sluice/internal/clusterstate"
+	"sluice.io/sluice/cmd/sluice/internal/mirrorstate"
+	"sluice.io/sluice/internal/notice"
+	"sluice.io/sluice/internal/ownership"
+)
+
+// restoreFromLake implements `sluice cluster restore --from-lake`. It only adds what the cluster does not have, so it can be repeated.
+func (n *Node) restoreFromLake(ctx context.Context, cluster string) (api.Restored, error) {
+	record, err := n.lostRecord(ctx, cluster)
+	if errors.Is(err, clusterstate.ErrRestored) {
+		return api.Restored{Message: "This cluster has already taken over the connectors in the lake, so nothing has changed."}, nil
+	}
+	if err != nil {
+		return api.Restored{}, err
+	}
+	done := api.Restored{Message: "Restored from cluster " + record.Cluster + ". The tasks continue from the progress in their tables."}
+	done.Dashboards, err = n.addDashboards(ctx, record.Dashboards)
+	if err != nil {
+		return api.Restored{}, err
+	}
+	var refusals []string
+	for _, saved := range record.Connectors {
+		c := saved.Restored(nil)
+		switch _, err := n.coord.Create(ctx, c.Name, c.Config, c.Target); {
+		case errors.Is(err, ownership.ErrExists):
+			done.Remarks = append(done.Remarks, c.Name+" already exists, and has not been changed.")
+		case errors.Is(err, ownership.ErrInvalid):
+			refusals = append(refusals, fmt.Sprintf("connector %s cannot run in this cluster: %v", c.Name, err))
+		case err != nil:
+			return api.Restored{}, fmt.Errorf("create the connector %s: %w", c.Name, err)
+		default:
+			done.Connectors = append(done.Connectors, c.Name)
+			if missing := mirrorstate.Missing(c.Config); len(missing) > 0 {
+				done.Remarks = append(done.Remarks, stoppedRemark(c.Name, "secrets", missing))
+			}
+		}
+	}
+	if len(refusals) > 0 {
+		return api.Restored{}, ownership.Errorf(ownership.ErrInvalid, "%s\nEverything else is restored. Start the nodes with the settings and "+
+			"environment variables of the earlier cluster, and run the command again", strings.Join(append(refusals, done.Remarks...), "\n"))
+	}
+	return done, nil
+}
+
+func (n *Node) lostRecord(ctx context.Context, cluster string) (clusterstate.Record, error) {
+	keeper := n.keeper.Load()
+	switch {
+	case n.isMirror():
+		return clusterstate.Record{}, ownership.Errorf(ownership.ErrInvalid, "this node is a mirror, which restores its connectors by itself "+
+			"when it starts")
+	case keeper == nil:
+		return clusterstate.Record{}, ownership.Errorf(ownership.ErrInvalid, "this node has no lake.url: start the nodes with the lake.url of "+
+			"the earlier cluster")
+	}
+	if err := n.coord.Sync(ctx); err != nil {
+		return clusterstate.Record{}, err
+	}
+	if verdict, reason := keeper.Verdict(); verdict == ownership.DifferentLake {
+		return clusterstate.Record{}, ownership.Errorf(ownership.ErrConflict, "node %s cannot restore: %s", n.coord.NodeID(), reason)
+	}
+	return keeper.Lost(ctx, cluster)
+}
+
+// addDashboards creates the dashboards that the cluster does not have, and returns their names.
+func (n *Node) addDashboards(ctx context.Context, saved []mirrorstate.Dashboard) (added []string, err error) {
+	for _, d := range saved {
+		if _, err := n.coord.Dashboard(d.Name); err == nil {
+			continue
+		}
+		if _, err := n.coord.PutDashboard(ctx, d.Name, d.Spec); err != nil {
+			return nil, fmt.Errorf("create the dashboard %s: %w", d.Name, err)
+		}
+		added = append(added, d.Name)
+	}
+	return added, nil
+}
+
+// stoppedRemark explains how to resume a connector whose missing properties had literal secrets of some kind.
+func stoppedRemark(connector, kind string, missing []string) string {
+	put := []string{"sluice", "connector", "put", connector, "--patch"}
+	for _, key := range missing {
+		put = append(put, key+"=${env:VARIABLE}")
+	}
+	return fmt.Sprintf("%s is stopped, because literal %s are not saved in the lake. Set %s again, and resume it:\n    %s\n    %s",
+		connector, kind, strings.Join(missing, ", "), notice.Command(put...), notice.Command("sluice", "connector", "resume", connector))
+}
+
+// validate implements coordinator.ValidateFunc. It admits a stopped connector that is restored without its secrets. Such a connector
+// cannot run before its configuration is changed, and is validated then.
+func (n *Node) validate(ctx context.Context, c ownership.Connector, others []ownership.Connector) error {
+	if c.Target == ownership.TargetStopped && len(mirrorstate.Missing(c.Config)) > 0 && !n.connectors.CanRun(c) {
+		return nil
+	}
+	return n.connectors.Validate(ctx, c, others)
+}
