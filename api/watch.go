@@ -65,6 +65,9 @@ func (s *Server) entries(ctx context.Context) []console.Entry {
 	for _, m := range s.members() {
 		out = append(out, console.Entry{Kind: "node", Key: console.Key(m.ID), Value: m})
 	}
+	for i, text := range s.problems(ctx) {
+		out = append(out, console.Entry{Kind: "problem", Key: strconv.Itoa(i), Value: map[string]string{"text": text}})
+	}
 	return append(out, console.Entry{Kind: "total", Key: "all", Value: sum})
 }
 

@@ -183,7 +183,7 @@ func (a *adoption) create(ctx context.Context) error {
 }
 
 // backupRemark ends the answer, because a mirror's user is used to backing up only the lake.
-const backupRemark = "From now on the lake alone is not a full backup, because a cluster keeps the positions of its sources in Kafka."
+const backupRemark = "From now on the lake alone is not a full backup. Save the connectors with `sluice cluster snapshot FILE`."
 
 func (a *adoption) outcome() api.Adopted {
 	return api.Adopted{

@@ -138,7 +138,25 @@ func (n neighbor) missing(own Record) (names []string) {
 // obsolete reports whether nothing is left to restore from a neighbor.
 func (ns neighbors) obsolete(n neighbor, own Record) bool {
 	empty := n.unreadable == nil && len(n.Connectors) == 0 && len(n.Dashboards) == 0
-	return empty || n.in(own.Replaced) || slices.ContainsFunc(ns, func(other neighbor) bool { return n.in(other.Replaced) })
+	return empty || n.in(own.Replaced) || ns.haveReplaced(n)
+}
+
+func (ns neighbors) haveReplaced(n neighbor) bool {
+	return slices.ContainsFunc(ns, func(other neighbor) bool { return n.in(other.Replaced) })
+}
+
+// Records returns the records of the clusters in a lake that have not been replaced. An unreadable one only has its ID.
+func Records(ctx context.Context, lake store.Bucket) (records []Record, err error) {
+	var all neighbors
+	if err := all.refresh(ctx, lake, ""); err != nil {
+		return nil, err
+	}
+	for _, n := range all {
+		if !all.haveReplaced(n) {
+			records = append(records, n.Record)
+		}
+	}
+	return records, nil
 }
 
 // settle updates the predecessors and the replaced clusters of own. isNew reports whether it is saved for the first time.
