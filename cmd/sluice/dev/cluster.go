@@ -20,6 +20,9 @@ import (
 // clusterCommitInterval is longer than that of the single node. `sluice serve` keeps half an hour of versions, so this limits the disk use.
 const clusterCommitInterval = time.Second
 
+// faultTolerantNodes is the size of the smallest cluster that keeps its majority when a node dies.
+const faultTolerantNodes = 3
+
 // exampleConnector is the sink that the user is invited to register. It keeps every version of each customer.
 const exampleConnector = `{"name": "history", "config": {
     "connector.class": "LakehouseSink", "topics": "shop.public.customers", "silver.scd.type": "2",
@@ -75,7 +78,23 @@ func (o Options) startCluster(ctx context.Context, nodes []*clusterNode) error {
 		return err
 	}
 	stopNodes(nodes[o.Cluster.nodes:])
-	return nil
+	if o.Cluster.nodes < faultTolerantNodes {
+		return nil
+	}
+	return awaitVoters(ctx, nodes[0])
+}
+
+// awaitVoters waits until the cluster would survive a kill. Nodes get their votes one by one, a moment after they are ready.
+func awaitVoters(ctx context.Context, n *clusterNode) error {
+	return n.await(ctx, func() error {
+		var members []member
+		get(ctx, n, membersPath, &members)
+		voters := slices.DeleteFunc(members, func(m member) bool { return !m.Alive || !m.Voter })
+		if len(voters) < faultTolerantNodes {
+			return fmt.Errorf("it sees only %d voters", len(voters))
+		}
+		return nil
+	})
 }
 
 // startNodes starts nodes and waits until they are ready, or one of them has failed.
@@ -123,7 +142,7 @@ func (o Options) sayInstructions(nodes []*clusterNode) {
 	o.say("Kill a node:     kill -9 %d", last.pid)
 	o.say("Start it again:  %s serve --config %s", o.Program, shellPath(last.settingsFile()))
 	o.say("Add a node:      %s serve --config %s\n", o.Program, shellPath(nodes[len(running)].settingsFile()))
-	if len(running) < 3 {
+	if len(running) < faultTolerantNodes {
 		o.say("A cluster needs three nodes to keep working when one is killed.\n")
 	}
 }

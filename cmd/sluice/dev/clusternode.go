@@ -112,9 +112,17 @@ func (n *clusterNode) start(environ []string, killAfter time.Duration) error {
 
 // awaitReady waits until a started node belongs to a cluster with a leader.
 func (n *clusterNode) awaitReady(ctx context.Context) error {
+	return n.await(ctx, func() error {
+		_, err := send(ctx, n, http.MethodGet, "/health", "", nil)
+		return err
+	})
+}
+
+// await repeats a check of a starting node until it passes.
+func (n *clusterNode) await(ctx context.Context, check func() error) error {
 	timeout := time.After(nodeStartTimeout)
 	for {
-		_, err := send(ctx, n, http.MethodGet, "/health", "", nil)
+		err := check()
 		if err == nil {
 			return nil
 		}

@@ -61,6 +61,7 @@ func (o Options) planNodes() ([]*clusterNode, error) {
 		n.settings = map[string]string{
 			"memory.limit":     fmt.Sprintf("%dMiB", o.Settings.MemoryLimit>>20/int64(o.Cluster.nodes)), // they share the machine
 			"shutdown.timeout": nodeShutdownTimeout.String(),
+			"log.level":        "warn", // at info, the requests of the view would fill the log
 			"log.format":       "text",
 		}
 		maps.Copy(n.settings, o.Cluster.given)

@@ -16,9 +16,12 @@ type clusterState struct {
 	tasks   map[string][]live.Task // by connector
 }
 
+const membersPath = "/sluice/v1/cluster/members"
+
 type member struct {
 	ID       string `json:"id"`
 	Alive    bool   `json:"alive"`
+	Voter    bool   `json:"voter"`
 	Draining bool   `json:"draining"`
 	Leader   bool   `json:"leader"`
 }
@@ -57,7 +60,7 @@ func (w *clusterWatch) state(ctx context.Context) (clusterState, bool) {
 		}
 		state.tasks[name] = tasks
 	}
-	known := w.get(ctx, "/sluice/v1/cluster/members", &state.members)
+	known := w.get(ctx, membersPath, &state.members)
 	return state, known
 }
 
