@@ -10,7 +10,9 @@ import (
 func (c *Coordinator) tls() (*tls.Config, error) {
 	switch {
 	case c.opts.TLS != (peer.TLSFiles{}):
-		return c.opts.TLS.Load()
+		return c.opts.TLS.Reloading(c.log)
+	case c.opts.PreviousSecret != "":
+		return peer.SecretsTLS(c.opts.Secret, c.opts.PreviousSecret)
 	case c.opts.Secret != "":
 		return peer.SecretTLS(c.opts.Secret)
 	}

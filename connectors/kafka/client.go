@@ -101,7 +101,8 @@ func Dial(ctx context.Context, p Properties, o Options) (*Client, error) {
 	c.ctx, c.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	s.bind(c.ctx)
 	c.dialer = newDialer(c.ctx, s.conf.Net.DialTimeout)
-	s.conf.Net.Proxy.Enable, s.conf.Net.Proxy.Dialer = true, c.dialer
+	s.conf.Net.Proxy.Enable = true
+	s.conf.Net.Proxy.Dialer = dialFunc(c.connect)
 
 	start := time.Now()
 	dialCtx, stop := context.WithTimeout(ctx, timeout)
@@ -142,7 +143,7 @@ func hint(err error, s *settings) string {
 	case strings.Contains(t, "tls: bad certificate") || strings.Contains(t, "tls: certificate required") ||
 		strings.Contains(t, "tls: unknown certificate"):
 		return "; the broker requires a client certificate from a CA that it trusts: set ssl.keystore.location to a key store that contains one"
-	case s.unusedSASL && s.conf.Net.TLS.Enable && (hungUp(err) || errors.Is(err, sarama.ErrIllegalSASLState)):
+	case s.unusedSASL && s.tls != nil && (hungUp(err) || errors.Is(err, sarama.ErrIllegalSASLState)):
 		return "; the sasl.* properties have no effect with security.protocol=SSL: set it to SASL_SSL"
 	case errors.Is(err, sarama.ErrIllegalSASLState):
 		return "; this listener does not use SASL: set security.protocol to PLAINTEXT or SSL"
@@ -154,7 +155,7 @@ func hint(err error, s *settings) string {
 		return "; check security.protocol and ssl.*"
 	case errors.Is(err, context.DeadlineExceeded) || strings.Contains(t, "i/o timeout"):
 		return "; no answer in time: check the address, any firewall in between, and that security.protocol matches this listener"
-	case strings.Contains(t, "EOF") && !s.conf.Net.TLS.Enable:
+	case strings.Contains(t, "EOF") && s.tls == nil:
 		return "; the broker closed the connection: does this listener require TLS (security.protocol=SSL or SASL_SSL) or SASL?"
 	}
 	return ""

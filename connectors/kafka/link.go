@@ -1,7 +1,6 @@
 package kafka
 
 import (
-	"crypto/tls"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -44,14 +43,10 @@ func (c *Client) link(addr string) (*link, error) {
 	l := &link{timeout: c.s.requestTimeout, format: kmsg.NewRequestFormatter(kmsg.FormatterClientID(c.s.clientID)), login: c.s.login}
 	conf := *c.s.conf
 	conf.Net.Proxy.Dialer = dialFunc(func(network, addr string) (net.Conn, error) {
-		conn, err := c.dialer.Dial(network, addr)
-		if err == nil && c.s.conf.Net.TLS.Enable {
-			conn, err = c.secure(conn, addr)
-		}
+		conn, err := c.connect(network, addr)
 		l.conn = conn
 		return conn, err
 	})
-	conf.Net.TLS.Enable = false // TLS is below the connection that Sarama gets
 	l.broker = sarama.NewBroker(addr)
 	if err := l.broker.Open(&conf); err != nil {
 		return nil, err
@@ -91,26 +86,6 @@ type dialFunc func(network, addr string) (net.Conn, error)
 
 // Dial implements proxy.Dialer.
 func (f dialFunc) Dial(network, addr string) (net.Conn, error) { return f(network, addr) }
-
-// secure starts TLS on conn.
-func (c *Client) secure(conn net.Conn, addr string) (net.Conn, error) {
-	conf := c.s.conf.Net.TLS.Config.Clone()
-	if conf.ServerName == "" {
-		host, _, err := net.SplitHostPort(addr)
-		if err != nil {
-			host = addr
-		}
-		conf.ServerName = host
-	}
-	t := tls.Client(conn, conf)
-	_ = conn.SetDeadline(time.Now().Add(c.s.conf.Net.DialTimeout))
-	if err := t.HandshakeContext(c.ctx); err != nil {
-		_ = conn.Close()
-		return nil, err
-	}
-	_ = conn.SetDeadline(time.Time{})
-	return t, nil
-}
 
 func (l *link) close() {
 	if open, _ := l.broker.Connected(); open {

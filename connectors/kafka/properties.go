@@ -2,6 +2,7 @@ package kafka
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"maps"
@@ -13,6 +14,7 @@ import (
 	"github.com/IBM/sarama"
 
 	"sluice.io/sluice/internal/near"
+	"sluice.io/sluice/internal/reload"
 )
 
 // Properties are client properties with the names of the Java client (bootstrap.servers, security.protocol,
@@ -35,7 +37,8 @@ type settings struct {
 	rack              string
 
 	conf  *sarama.Config
-	login *login // nil without SASL
+	tls   *reload.Value[*tls.Config] // nil without TLS
+	login *login                     // nil without SASL
 	// unusedSASL is true if there are sasl.* properties, and security.protocol does not ask for SASL.
 	unusedSASL bool
 }
@@ -260,7 +263,7 @@ func (p Properties) parse() (*settings, error) {
 	c.Producer.Return.Errors = true
 	c.Producer.Retry.Max = 5
 	c.Producer.Partitioner = sarama.NewHashPartitioner
-	s.login = r.security(c, s.brokers)
+	r.security(c, s)
 	s.unusedSASL = s.login == nil && slices.ContainsFunc(keys(p), func(k string) bool { return strings.HasPrefix(k, "sasl.") })
 	if len(r.errs) > 0 {
 		return nil, errors.Join(r.errs...)

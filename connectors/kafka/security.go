@@ -78,17 +78,15 @@ func (s *settings) bind(ctx context.Context) {
 	})
 }
 
-// security configures TLS and SASL by security.protocol and related properties. It returns nil without SASL.
-func (r *propertyReader) security(c *sarama.Config, brokers []string) *login {
+// security configures TLS and SASL by security.protocol and related properties.
+func (r *propertyReader) security(c *sarama.Config, s *settings) {
 	protocol := r.oneOf("security.protocol", "PLAINTEXT", "PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL")
 	if protocol == "SSL" || protocol == "SASL_SSL" {
-		c.Net.TLS.Enable = true
-		c.Net.TLS.Config = r.tls()
+		s.tls = r.reloadingTLS()
 	}
 	if protocol == "SASL_PLAINTEXT" || protocol == "SASL_SSL" {
-		return r.sasl(c, brokers)
+		s.login = r.sasl(c, s.brokers)
 	}
-	return nil
 }
 
 func (r *propertyReader) sasl(c *sarama.Config, brokers []string) *login {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"os"
 	"strings"
+	"time"
 
 	"sluice.io/sluice/connectors/kafka/internal/keystore"
 	"sluice.io/sluice/internal/textfile"
@@ -13,28 +14,20 @@ import (
 
 const keyPasswordKey = "ssl.key.password"
 
-// TLS returns the TLS configuration for the ssl.* properties of a client, for other services that are configured like
-// Kafka clients. The error consists of *ConfigErrors.
-func TLS(p Properties) (*tls.Config, error) {
-	r := &propertyReader{p: p}
-	c := r.tls()
-	return c, errors.Join(r.errs...)
-}
-
 // tls returns the TLS configuration. As in Java, the content of a store decides how it is read, not its declared type.
-func (r *propertyReader) tls() *tls.Config {
-	c := &tls.Config{MinVersion: tls.VersionTLS12}
+func (r *propertyReader) tls() tlsConfig {
+	c := tlsConfig{Config: &tls.Config{MinVersion: tls.VersionTLS12}, expiries: map[string]time.Time{}}
 	for _, key := range []string{"ssl.truststore.type", "ssl.keystore.type"} {
 		r.oneOf(key, "", "PEM", "JKS", "PKCS12")
 	}
 	r.roots(c)
 	r.clientCertificate(c)
 	if v, set := r.p["ssl.endpoint.identification.algorithm"]; set && strings.TrimSpace(v) == "" {
-		verifyChainOnly(c)
+		verifyChainOnly(c.Config)
 	} else if set && !strings.EqualFold(strings.TrimSpace(v), "https") && !strings.EqualFold(strings.TrimSpace(v), "none") {
 		r.fail("ssl.endpoint.identification.algorithm", "it must be https, or empty to accept any host name")
 	} else if set && strings.EqualFold(strings.TrimSpace(v), "none") {
-		verifyChainOnly(c)
+		verifyChainOnly(c.Config)
 	}
 	if strings.EqualFold(strings.TrimSpace(r.p["enable.ssl.certificate.verification"]), "false") {
 		c.InsecureSkipVerify = true
@@ -87,7 +80,7 @@ func (r *propertyReader) wrongPassword(key, what string) {
 	}
 }
 
-func (r *propertyReader) roots(c *tls.Config) {
+func (r *propertyReader) roots(c tlsConfig) {
 	text, key := r.first("ssl.truststore.certificates", "ssl.ca.pem")
 	content := keystore.Unfold(text)
 	if text == "" {
@@ -96,11 +89,12 @@ func (r *propertyReader) roots(c *tls.Config) {
 	if len(content) == 0 {
 		return
 	}
-	c.RootCAs = x509.NewCertPool()
 	if !keystore.IsStore(content) {
-		if !c.RootCAs.AppendCertsFromPEM(content) {
+		certs := textfile.Certificates(content)
+		if len(certs) == 0 {
 			r.fail(key, "it is not a JKS or PKCS#12 store, and it contains no PEM certificate (-----BEGIN CERTIFICATE-----)")
 		}
+		c.trust(key, certs)
 		return
 	}
 	certs, err := keystore.Trusted(content, r.p["ssl.truststore.password"])
@@ -110,12 +104,10 @@ func (r *propertyReader) roots(c *tls.Config) {
 	if err != nil {
 		r.unreadable(key, "ssl.truststore.password", err)
 	}
-	for _, cert := range certs {
-		c.RootCAs.AddCert(cert)
-	}
+	c.trust(key, certs)
 }
 
-func (r *propertyReader) clientCertificate(c *tls.Config) {
+func (r *propertyReader) clientCertificate(c tlsConfig) {
 	const store = "ssl.keystore.location" // has both key and chain, also as PEM
 	before := len(r.errs)
 	key, keyName := r.material([]string{"ssl.key.location", store}, "ssl.keystore.key", "ssl.key.pem")
@@ -123,11 +115,12 @@ func (r *propertyReader) clientCertificate(c *tls.Config) {
 		return
 	}
 	if keystore.IsStore(key) {
-		var err error
-		c.Certificates, err = keystore.Identities(key, r.p["ssl.keystore.password"], r.p[keyPasswordKey])
+		identities, err := keystore.Identities(key, r.p["ssl.keystore.password"], r.p[keyPasswordKey])
 		if err != nil {
 			r.unreadable(keyName, "ssl.keystore.password", err)
+			return
 		}
+		c.present(keyName, identities...)
 		return
 	}
 	chain, name := r.material([]string{"ssl.certificate.location", store}, "ssl.keystore.certificate.chain", "ssl.certificate.pem")
@@ -144,7 +137,7 @@ func (r *propertyReader) clientCertificate(c *tls.Config) {
 		r.fail(name, "the certificate does not match the key: %v", err)
 		return
 	}
-	c.Certificates = []tls.Certificate{pair}
+	c.present(name, pair)
 }
 
 // verifyChainOnly makes c verify the broker's chain but not its host name, as an empty

@@ -52,11 +52,7 @@ func (c *Client) connect(ctx context.Context, address string, kind byte) (net.Co
 	}
 	conn := raw
 	if c.tls != nil {
-		conf := c.tls.Clone()
-		if conf.ServerName == "" {
-			conf.ServerName, _, _ = net.SplitHostPort(address)
-		}
-		tc := tls.Client(raw, conf)
+		tc := tls.Client(raw, dialConfig(c.tls, address))
 		if err := tc.HandshakeContext(ctx); err != nil {
 			_ = raw.Close()
 			switch unknown := (x509.UnknownAuthorityError{}); {
@@ -116,7 +112,7 @@ func (c *Client) Call(ctx context.Context, address string, req *peerv1.Request) 
 var (
 	errNoTLS    = errors.New("it closed the connection during the TLS handshake; is cluster.secret (or peer.tls) set on that node, too?")
 	errStranger = errors.New("its certificate is signed by unknown authority: cluster.secret, or the authority in peer.tls.ca, must be the " +
-		"same on all nodes")
+		"same on all nodes; while you change the secret, keep the old one in cluster.secret.previous")
 	errHungUp = errors.New("it closed the connection without a response; is cluster.secret (or peer.tls) set on that node, and not on " +
 		"this one?")
 )

@@ -3,6 +3,7 @@ package peer
 import (
 	"context"
 	"crypto/tls"
+	"errors"
 	"log/slog"
 	"strings"
 	"testing"
@@ -66,5 +67,26 @@ func TestPeerWithoutSecretIsRefused(t *testing.T) {
 	}
 	if _, err := SecretTLS("short"); err == nil {
 		t.Error("a short secret is accepted")
+	}
+}
+
+// TestSecretChangesNodeByNode checks that two nodes communicate exactly if they have a secret in common.
+func TestSecretChangesNodeByNode(t *testing.T) {
+	t.Parallel()
+	const before, after = "sixteen characters", "sixteen other characters"
+	both, err := SecretsTLS(after, before)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, other := range map[string]*tls.Config{"the old secret": secretTLS(t, before), "the new one": secretTLS(t, after), "both": both} {
+		if err := errors.Join(ping(t, both, other), ping(t, other, both)); err != nil {
+			t.Errorf("a node with %s: %v", name, err)
+		}
+	}
+	stranger := secretTLS(t, "the secret of another cluster")
+	stranger.RootCAs = both.RootCAs // only the node under test may be the one that refuses
+	stranger.ClientCAs = both.ClientCAs
+	if ping(t, both, stranger) == nil || ping(t, stranger, both) == nil {
+		t.Error("a node with neither secret is accepted")
 	}
 }

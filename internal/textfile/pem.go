@@ -3,6 +3,7 @@ package textfile
 import (
 	"crypto/tls"
 	"crypto/x509"
+	"encoding/pem"
 	"fmt"
 	"os"
 )
@@ -40,4 +41,15 @@ func Authorities(path string) (*x509.CertPool, error) {
 		return nil, fmt.Errorf("%s holds no certificate in PEM format", path)
 	}
 	return pool, nil
+}
+
+// Certificates returns the certificates in PEM text. Like x509.CertPool, it skips other blocks and those that it cannot parse.
+func Certificates(text []byte) []*x509.Certificate {
+	var out []*x509.Certificate
+	for block, rest := pem.Decode(PEM(text)); block != nil; block, rest = pem.Decode(rest) {
+		if cert, err := x509.ParseCertificate(block.Bytes); block.Type == "CERTIFICATE" && err == nil {
+			out = append(out, cert)
+		}
+	}
+	return out
 }

@@ -10,11 +10,11 @@ import (
 	"os"
 	"slices"
 	"strings"
-	"sync/atomic"
 
 	"sluice.io/sluice/api/access"
 	"sluice.io/sluice/cmd/sluice/settings"
 	"sluice.io/sluice/coordinator/peer"
+	"sluice.io/sluice/internal/reload"
 	"sluice.io/sluice/internal/textfile"
 )
 
@@ -120,22 +120,12 @@ func restTLS(f settings.RESTTLS, log *slog.Logger) (*tls.Config, error) {
 		}
 		return conf, nil
 	}
-	first, err := load()
+	current, err := reload.New(load, f.Cert, f.Key, f.ClientCA)
 	if err != nil {
 		return nil, err
 	}
-	var last atomic.Pointer[tls.Config]
-	last.Store(first)
-	conf := first.Clone()
-	conf.GetConfigForClient = func(*tls.ClientHelloInfo) (*tls.Config, error) {
-		now, err := load()
-		if err != nil {
-			log.Error("the previous certificate stays in use", "error", err)
-			return last.Load(), nil
-		}
-		last.Store(now)
-		return now, nil
-	}
+	conf := current.Get(log).Clone()
+	conf.GetConfigForClient = func(*tls.ClientHelloInfo) (*tls.Config, error) { return current.Get(log), nil }
 	return conf, nil
 }
 

@@ -6,15 +6,13 @@ import (
 	"regexp"
 	"strings"
 	"testing"
-
-	"sluice.io/sluice/internal/testkit/proc"
 )
 
 // TestMonitoringNamesMetrics: the alerts and boards that are shipped ask for figures that a node has.
 func TestMonitoringNamesMetrics(t *testing.T) {
 	t.Parallel()
 	var code strings.Builder
-	for _, file := range []string{"metrics.go", "hostmetrics.go", "../../../worker/internal/sinktask/metrics.go",
+	for _, file := range []string{"metrics.go", "hostmetrics.go", "certmetrics.go", "../../../worker/internal/sinktask/metrics.go",
 		"../../../worker/internal/class/source/metrics.go", "../../../worker/disks.go"} {
 		text, err := os.ReadFile(file)
 		if err != nil {
@@ -36,17 +34,5 @@ func TestMonitoringNamesMetrics(t *testing.T) {
 				t.Errorf("%s asks for %s, which no node has", file, name)
 			}
 		}
-	}
-}
-
-// TestHostMetrics checks the metric for the expiry of the certificate.
-func TestHostMetrics(t *testing.T) {
-	t.Parallel()
-	_, cert, _ := proc.NewAuthority(t, "ca").Issue(t, "lake", nil)
-	if end, ok := expiry(cert); !ok || end < 1 {
-		t.Errorf("the certificate ends at %d, %v", end, ok)
-	}
-	if _, ok := expiry(filepath.Join(t.TempDir(), "nothing")); ok {
-		t.Error("a file that is not there has a certificate")
 	}
 }
