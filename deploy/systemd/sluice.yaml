@@ -1,8 +1,11 @@
 # /etc/sluice/sluice.yaml. Each setting may also be given as SLUICE_… in the environment or as a flag.
 node:
   id: lake-1
+  # zone: eu-central-1a
 data.dir: /var/lib/sluice
-lake.url: file:///srv/lake
+# All nodes must see the same lake. Put the bucket's credentials into /etc/sluice/sluice.env. A directory, such as file:///srv/lake, works
+# only for a single node, or if every node mounts the same shared file system there.
+lake.url: s3://bucket/prefix?region=eu-central-1
 kafka:
   bootstrap.servers: kafka-1:9092,kafka-2:9092
 rest:

@@ -19,16 +19,35 @@ mirror:
   # Further databases, as NAME: { url: …, properties: {} }. Put SLUICE_MIRROR_DATABASES_NAME_PASSWORD into a secret of envFromSecrets.
   databases: {}
 
+# Changing the number of pods does not restart the others.
 replicas: 3
+
+# A HorizontalPodAutoscaler, which replaces `replicas`.
+autoscaling:
+  enabled: false
+  minReplicas: 3     # at least 2
+  maxReplicas: 9
+  # cpu is the share of resources.requests.cpu in use. busy is sluice_node_busy_ratio, which needs an adapter for custom metrics.
+  metric: cpu
+  targetPercent: 60
+  # Moving a table costs CPU itself, so the cluster gets time to settle after each change.
+  behavior:
+    scaleUp:
+      stabilizationWindowSeconds: 120
+    scaleDown:
+      stabilizationWindowSeconds: 600
+      policies: [{ type: Pods, value: 1, periodSeconds: 120 }]
 
 kafka:
   bootstrapServers: kafka:9092
 lake:
   url: s3://lake/prefix
 
-# Other settings of sluice.yaml, by their dotted names.
+# Other settings of sluice.yaml, nested or by their dotted names. They are stored in a ConfigMap, so keep passwords out of them.
 settings: {}
 
+# Environment variables in the syntax of a container, such as [{ name: AWS_REGION, value: eu-central-1 }].
+env: []
 # Names of secrets whose keys become environment variables (AWS_ACCESS_KEY_ID, SLUICE_KAFKA_SASL_PASSWORD …).
 envFromSecrets: []
 
@@ -40,6 +59,7 @@ serviceAccount:
   annotations: {}
 # Further labels of the pods, such as azure.workload.identity/use: "true".
 podLabels: {}
+podAnnotations: {}
 
 # Volumes for the files that settings name, such as access.users or a database's certificate authority, in the syntax of a pod.
 extraVolumes: []
@@ -47,6 +67,13 @@ extraVolumeMounts: []
 
 nodeSelector: {}
 tolerations: []
+# Unless this contains a podAntiAffinity, the pods prefer different machines.
+affinity: {}
+# A constraint without a labelSelector applies to the pods of this release. For example:
+#   [{ maxSkew: 1, topologyKey: topology.kubernetes.io/zone, whenUnsatisfiable: ScheduleAnyway }]
+topologySpreadConstraints: []
+# The label of a pod that becomes its node.zone. A pod without the label has no zone.
+zoneLabel: topology.kubernetes.io/zone
 
 resources:
   requests: { cpu: "1", memory: 2Gi }
@@ -65,6 +92,10 @@ terminationGracePeriodSeconds: 90
 # *.RELEASE-peers.NAMESPACE.svc, both for servers and for clients. To turn TLS on or off, scale to 0 first: nodes with and
 # without it cannot connect to each other.
 peerTLS:
+  secretName: ""
+
+# TLS for the REST API. The secret has tls.crt and tls.key. Probes, the preStop hook and the PodMonitor then use HTTPS.
+restTLS:
   secretName: ""
 
 # Callers and joining nodes must identify themselves. The chart creates a secret for that, with a token that has all rights:
@@ -88,6 +119,13 @@ monitoring:
   labels: {}         # labels that the operator selects, such as release: prometheus
   # The token for reading /metrics. The default is that of access, which has all rights; the role reader is sufficient.
   token: { secretName: "", key: token }
+  # How Prometheus verifies a REST API with TLS. The default expects the name RELEASE.NAMESPACE.svc, and ca.crt in the secret of restTLS.
+  tlsConfig: {}
 
 networkPolicy:
   enabled: true
+
+# Runs `sluice cluster recover` after a majority of the volumes is lost. Follow deploy/runbooks/lost-majority.md.
+recovery:
+  step: ""           # inspect, recover or rejoin; the first two stop all pods
+  pods: []           # the numbers of the pods, such as [0, 2]

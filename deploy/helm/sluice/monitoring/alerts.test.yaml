@@ -26,6 +26,7 @@ tests:
       - { series: 'sluice_directory_nearly_full{job="sluice", instance="a", setting="lake.url", path="/lake"}', values: '0x60' }
       - { series: 'sluice_disk_size_bytes{job="sluice", instance="a"}', values: '100x60' }
       - { series: 'sluice_certificate_expiry_timestamp_seconds{job="sluice", instance="a", setting="rest.tls.cert"}', values: '2000000x60' }
+      - { series: 'sluice_connector_certificate_expiry_timestamp_seconds{job="sluice", connector="shop", property="p"}', values: '2000000x60' }
     alert_rule_test:
       - { eval_time: 50m, alertname: SluiceDown }
       - { eval_time: 50m, alertname: SluiceTaskFailed }
@@ -43,6 +44,7 @@ tests:
       - { eval_time: 50m, alertname: SluiceDiskFull }
       - { eval_time: 50m, alertname: SluiceDiskNearlyFull }
       - { eval_time: 50m, alertname: SluiceCertificateExpires }
+      - { eval_time: 50m, alertname: SluiceConnectorCertificateExpires }
   - name: all is wrong
     interval: 1m
     input_series:
@@ -69,11 +71,12 @@ tests:
       - { series: 'sluice_directory_nearly_full{job="sluice", instance="a", setting="lake.url", path="/lake"}', values: '1x60' }
       - { series: 'sluice_disk_size_bytes{job="sluice", instance="a"}', values: '100x60' }
       - { series: 'sluice_certificate_expiry_timestamp_seconds{job="sluice", instance="a", setting="rest.tls.cert"}', values: '86400x60' }
+      - { series: 'sluice_connector_certificate_expiry_timestamp_seconds{job="sluice", connector="shop", property="p"}', values: '86400x60' }
     promql_expr_test:
       # The number of alerts that fire. Their texts are not compared, so they can change without a change here.
       - expr: count(count by (alertname) (ALERTS{alertstate="firing"}))
         eval_time: 50m
-        exp_samples: [{ labels: '{}', value: 18 }]
+        exp_samples: [{ labels: '{}', value: 19 }]
       - expr: sum by (connector) (sluice_tasks{state="FAILED"})
         eval_time: 50m
         exp_samples: [{ labels: '{connector="shop"}', value: 2 }]

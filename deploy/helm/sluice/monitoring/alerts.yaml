@@ -143,4 +143,10 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }}: the certificate of {{ $labels.setting }} expires in {{ $value | humanizeDuration }}"
-          do: "renew the file; the node reads it again automatically"
+          do: "renew the file; the node reads it again automatically. If the alert stays, the new file is invalid or does not match its key"
+      - alert: SluiceConnectorCertificateExpires
+        expr: min by (job, connector, property) (sluice_connector_certificate_expiry_timestamp_seconds) - time() < 14 * 86400
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.connector }}: the certificate of {{ $labels.property }} expires in {{ $value | humanizeDuration }}"
+          do: "renew the file on every node; the nodes read it again automatically"

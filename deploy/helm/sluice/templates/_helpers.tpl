@@ -3,14 +3,60 @@ app.kubernetes.io/name: sluice
 app.kubernetes.io/instance: {{ .Release.Name }}
 {{- end -}}
 
-{{- define "sluice.join" -}}
-{{- $name := .Release.Name -}}
-{{- $ns := .Release.Namespace -}}
-{{- $list := list -}}
-{{- range $i := until (int .Values.replicas) -}}
-{{- $list = append $list (printf "%s-%d.%s-peers.%s.svc:8093" $name $i $name $ns) -}}
+{{/* A scalar as a quoted string. Helm reads all numbers as floats, which `quote` alone would print as 1.048576e+06. */}}
+{{- define "sluice.quote" -}}
+{{- if kindIs "float64" . }}{{ toJson . | quote }}{{ else }}{{ quote . }}{{ end -}}
 {{- end -}}
-{{- join "," $list -}}
+
+{{/* The number of pods, or the lowest number if the autoscaler chooses it. */}}
+{{- define "sluice.size" -}}
+{{- if (.Values.autoscaling).enabled }}{{ .Values.autoscaling.minReplicas }}{{ else }}{{ .Values.replicas }}{{ end -}}
+{{- end -}}
+
+{{/* The replicas of the StatefulSet, or nothing to leave them to the autoscaler. */}}
+{{- define "sluice.replicas" -}}
+{{- $size := include "sluice.size" . -}}
+{{- $step := include "sluice.recoveryStep" . -}}
+{{- if include "sluice.mirror" . -}}
+1
+{{- else if eq $step "rejoin" -}}
+{{- max $size (add1 (first .Values.recovery.pods)) -}}
+{{- else if $step -}}
+0
+{{- else if (.Values.autoscaling).enabled -}}
+{{- /* Removing the field from a running StatefulSet would scale it to one pod. */ -}}
+{{- with lookup "apps/v1" "StatefulSet" .Release.Namespace .Release.Name }}{{ max $size .spec.replicas }}{{ end -}}
+{{- else -}}
+{{- $size -}}
+{{- end -}}
+{{- end -}}
+
+{{/*
+The seeds are the first three pods, however many there are. Two of them can form a cluster, and further pods can never be a majority that
+forms a second one. A single pod, or one that was recovered, is the only seed.
+*/}}
+{{- define "sluice.join" -}}
+{{- $pods := list 0 1 2 -}}
+{{- if include "sluice.recoveryStep" . -}}
+{{- $pods = .Values.recovery.pods -}}
+{{- else if eq (include "sluice.size" .) "1" -}}
+{{- $pods = list 0 -}}
+{{- end -}}
+{{- range $i, $pod := $pods -}}
+{{- if $i }},{{ end }}{{ $.Release.Name }}-{{ $pod }}.{{ $.Release.Name }}-peers.{{ $.Release.Namespace }}.svc:8093
+{{- end -}}
+{{- end -}}
+
+{{/* The current step of recovering from a lost majority, or nothing. */}}
+{{- define "sluice.recoveryStep" -}}
+{{- with (.Values.recovery).step -}}
+{{- if not $.Values.recovery.pods -}}
+{{- fail "recovery.step needs the numbers of the pods, such as --set 'recovery.pods={0}'" -}}
+{{- else if and (ne . "inspect") (gt (len $.Values.recovery.pods) 1) -}}
+{{- fail "recovering several pods would create several clusters: set recovery.pods to the one pod with the most recent log" -}}
+{{- end -}}
+{{- . -}}
+{{- end -}}
 {{- end -}}
 
 {{- define "sluice.accessSecret" -}}
@@ -34,6 +80,8 @@ yes
 {{- end -}}
 {{- if .Values.peerTLS.secretName -}}
 {{- fail "a mirror has no peers: remove peerTLS.secretName" -}}
+{{- else if or (.Values.autoscaling).enabled (.Values.recovery).step -}}
+{{- fail "a mirror is a single pod: remove autoscaling.enabled and recovery.step" -}}
 {{- end -}}
 yes
 {{- else if or (.Values.mirror).url (.Values.mirror).databases -}}

@@ -26,6 +26,18 @@ spec:
   podMetricsEndpoints:
     - port: rest
       path: /metrics
+      {{- if include "sluice.setting" (list . "rest.tls.cert") }}
+      scheme: https
+      tlsConfig:
+        {{- with .Values.monitoring.tlsConfig }}
+        {{- toYaml . | nindent 8 }}
+        {{- else }}
+        serverName: {{ .Release.Name }}.{{ .Release.Namespace }}.svc
+        {{- with (.Values.restTLS).secretName }}
+        ca: { secret: { name: {{ . }}, key: ca.crt } }
+        {{- end }}
+        {{- end }}
+      {{- end }}
       {{- if .Values.access.enabled }}
       authorization:
         credentials:

@@ -6,40 +6,9 @@ metadata:
   labels: {{- include "sluice.labels" . | nindent 4 }}
 data:
   sluice.yaml: |
-    {{- if not $mirror }}
-    data.dir: /var/lib/sluice
-    {{- end }}
-    lake.url: {{ .Values.lake.url | quote }}
-    {{- if $mirror }}
-    rest.listen: ":8083"
-    mirror.data: /var/lib/sluice/mirror
-    {{- with .Values.mirror.url }}
-    mirror.url: {{ . | quote }}
-    {{- end }}
-    {{- range $key, $value := .Values.mirror.properties }}
-    mirror.properties.{{ $key }}: {{ toJson $value }}
-    {{- end }}
-    {{- range $name, $database := .Values.mirror.databases }}
-    mirror.databases.{{ $name }}.url: {{ $database.url | quote }}
-    {{- range $key, $value := $database.properties }}
-    mirror.databases.{{ $name }}.properties.{{ $key }}: {{ toJson $value }}
-    {{- end }}
-    {{- end }}
-    {{- else }}
-    kafka.bootstrap.servers: {{ .Values.kafka.bootstrapServers | quote }}
+    {{- include "sluice.settings" . | trim | nindent 4 }}
+    {{- if not (or $mirror (include "sluice.setting" (list . "cluster.join"))) }}
     cluster.join: {{ include "sluice.join" . | quote }}
-    {{- end }}
-    log.format: json
-    {{- if .Values.mysql.enabled }}
-    mysql.listen: ":3306"
-    {{- end }}
-    {{- if .Values.peerTLS.secretName }}
-    peer.tls.ca: /etc/sluice-peer-tls/ca.crt
-    peer.tls.cert: /etc/sluice-peer-tls/tls.crt
-    peer.tls.key: /etc/sluice-peer-tls/tls.key
-    {{- end }}
-    {{- range $key, $value := .Values.settings }}
-    {{ $key }}: {{ $value | quote }}
     {{- end }}
 ---
 apiVersion: v1

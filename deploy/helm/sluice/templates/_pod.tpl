@@ -1,0 +1,135 @@
+{{/* The parts that the pods of the StatefulSet share with those of the recovery jobs. */}}
+
+{{- define "sluice.pod" -}}
+securityContext:
+  runAsNonRoot: true
+  runAsUser: 65532
+  fsGroup: 65532
+  seccompProfile: { type: RuntimeDefault }
+{{- with include "sluice.serviceAccount" . }}
+serviceAccountName: {{ . }}
+{{- end }}
+{{- with .Values.imagePullSecrets }}
+imagePullSecrets: {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- with .Values.nodeSelector }}
+nodeSelector: {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- with .Values.tolerations }}
+tolerations: {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- end -}}
+
+{{- define "sluice.volumes" -}}
+- name: config
+  configMap: { name: {{ .Release.Name }} }
+- name: tmp
+  emptyDir: {}
+{{- if include "sluice.closed" . }}
+- name: access
+  secret: { secretName: {{ include "sluice.accessSecret" . }}, items: [{ key: tokens, path: tokens }], defaultMode: 0440 }
+{{- end }}
+{{- with .Values.peerTLS.secretName }}
+- name: peer-tls
+  secret: { secretName: {{ . }}, defaultMode: 0440 }
+{{- end }}
+{{- with (.Values.restTLS).secretName }}
+- name: rest-tls
+  secret: { secretName: {{ . }}, defaultMode: 0440 }
+{{- end }}
+{{- with .Values.extraVolumes }}
+{{- toYaml . | nindent 0 }}
+{{- end }}
+{{- end -}}
+
+{{- define "sluice.container" -}}
+image: "{{ .Values.image.repository }}:{{ include "sluice.quote" (.Values.image.tag | default .Chart.AppVersion) | trimAll "\"" }}"
+imagePullPolicy: {{ .Values.image.pullPolicy }}
+{{- with .Values.envFromSecrets }}
+envFrom:
+  {{- range . }}
+  - secretRef: { name: {{ . }} }
+  {{- end }}
+{{- end }}
+resources: {{- toYaml .Values.resources | nindent 2 }}
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities: { drop: [ALL] }
+volumeMounts:
+  - { name: data, mountPath: /var/lib/sluice }
+  - { name: config, mountPath: /etc/sluice, readOnly: true }
+  - { name: tmp, mountPath: /tmp }
+  {{- if include "sluice.closed" . }}
+  - { name: access, mountPath: /etc/sluice-access, readOnly: true }
+  {{- end }}
+  {{- if .Values.peerTLS.secretName }}
+  - { name: peer-tls, mountPath: /etc/sluice-peer-tls, readOnly: true }
+  {{- end }}
+  {{- if (.Values.restTLS).secretName }}
+  - { name: rest-tls, mountPath: /etc/sluice-rest-tls, readOnly: true }
+  {{- end }}
+  {{- with .Values.extraVolumeMounts }}
+  {{- toYaml . | nindent 2 }}
+  {{- end }}
+{{- end -}}
+
+{{/* The variables that follow POD_NAME. Those in the value `env` replace the chart's, since server-side apply rejects duplicates. */}}
+{{- define "sluice.env" -}}
+{{- $own := list -}}
+{{- range .Values.env }}{{ $own = append $own .name }}{{ end -}}
+{{- range include "sluice.chartEnv" . | fromYamlArray }}
+{{- if not (has .name $own) }}
+{{ list . | toYaml }}
+{{- end }}
+{{- end }}
+{{- range .Values.env }}
+- name: {{ quote .name }}
+  {{- if .valueFrom }}
+  valueFrom: {{ toJson .valueFrom }}
+  {{- else }}
+  value: {{ include "sluice.quote" (get . "value") }}
+  {{- end }}
+{{- end }}
+{{- end -}}
+
+{{- define "sluice.chartEnv" -}}
+{{- if include "sluice.mirror" . }}
+{{- with (.Values.mirror.password).secretName }}
+- name: SLUICE_MIRROR_PASSWORD
+  valueFrom: { secretKeyRef: { name: {{ . }}, key: {{ $.Values.mirror.password.key | default "password" }} } }
+{{- end }}
+{{- else }}
+- name: SLUICE_NODE_ID
+  value: "$(POD_NAME)"
+- name: SLUICE_REST_ADVERTISED
+  value: "$(POD_NAME).{{ .Release.Name }}-peers.{{ .Release.Namespace }}.svc:8083"
+- name: SLUICE_PEER_ADVERTISED
+  value: "$(POD_NAME).{{ .Release.Name }}-peers.{{ .Release.Namespace }}.svc:8093"
+{{- if and .Values.zoneLabel (not (include "sluice.setting" (list . "node.zone"))) }}
+- name: SLUICE_NODE_ZONE
+  valueFrom: { fieldRef: { fieldPath: "metadata.labels['{{ .Values.zoneLabel }}']" } }
+{{- end }}
+{{- end }}
+{{- with include "sluice.setting" (list . "rest.tls.cert") }}
+# Commands in the pod, such as the preStop hook, recognize their node by its certificate, whichever names that has.
+- name: SLUICE_URL
+  value: https://localhost:8083
+- name: SLUICE_PINNED_CERT
+  value: {{ quote . }}
+{{- end }}
+{{- if include "sluice.closed" . }}
+- name: SLUICE_ACCESS_REQUIRED
+  value: "true"
+- name: SLUICE_ACCESS_TOKENS
+  value: /etc/sluice-access/tokens
+- name: SLUICE_TOKEN
+  valueFrom: { secretKeyRef: { name: {{ include "sluice.accessSecret" . }}, key: token } }
+{{- if not (include "sluice.setting" (list . "peer.tls.cert")) }}
+- name: SLUICE_CLUSTER_SECRET
+  valueFrom: { secretKeyRef: { name: {{ include "sluice.accessSecret" . }}, key: cluster-secret } }
+- name: SLUICE_CLUSTER_SECRET_PREVIOUS
+  valueFrom: { secretKeyRef: { name: {{ include "sluice.accessSecret" . }}, key: cluster-secret-previous, optional: true } }
+{{- end }}
+{{- end }}
+{{- end -}}
