@@ -19,9 +19,10 @@ func TLS(p Properties) (*tls.Config, error) {
 	if current == nil {
 		return nil, errors.Join(r.errs...)
 	}
-	c := current.Get(slog.Default()).Clone()
+	noLog := slog.New(slog.DiscardHandler)
+	c := current.Get(noLog).Clone()
 	c.GetClientCertificate = func(request *tls.CertificateRequestInfo) (*tls.Certificate, error) {
-		for _, cert := range current.Get(slog.Default()).Certificates {
+		for _, cert := range current.Get(noLog).Certificates {
 			if request.SupportsCertificate(&cert) == nil {
 				return &cert, nil
 			}

@@ -1,0 +1,168 @@
+package e2e
+
+import (
+	"crypto/x509"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"sluice.io/sluice/cmd/sluice/settings"
+	"sluice.io/sluice/internal/testkit/proc"
+)
+
+// chartCluster prepares a release with room for size pods, a broker and a lake.
+func chartCluster(t *testing.T, size int, values string) (*cluster, *kubelet) {
+	helmBinary(t)
+	c := newCluster(t, size)
+	return c, newKubelet(t, c.nodes, fmt.Sprintf(`
+kafka: { bootstrapServers: "%s" }
+lake: { url: "file://%s" }
+env: [{ name: SLUICE_MEMORY_LIMIT, value: 268435456 }]
+%s`, c.kafka.Addr(), c.nodes[0].lake, values))
+}
+
+// TestChartScales runs the chart with TLS for REST under constant writes. It grows from one pod, changes the cluster's secret, and shrinks.
+func TestChartScales(t *testing.T) {
+	t.Parallel()
+	c, k := chartCluster(t, 5, `
+settings:
+  kafka: { max.partition.fetch.bytes: 1048576 }
+  rest: { tls: { cert: /etc/own/tls.crt, key: /etc/own/tls.key } }
+extraVolumes: [{ name: own, secret: { secretName: own } }]
+extraVolumeMounts: [{ name: own, mountPath: /etc/own }]`)
+	ca, cert, key := proc.NewAuthority(t, "authority").Issue(t, "rest", func(c *x509.Certificate) {
+		c.IPAddresses = nil
+		c.DNSNames = []string{"sluice.example.org"}
+	})
+	k.addTLSSecret("own", ca, cert, key)
+	k.upgrade("replicas=1")
+	c.shop(t, 5, nil)
+	c.load.run(c.client, 100)
+	k.upgrade("replicas=3")
+	if _, members := c.nodes[0].call(t, "GET", "/sluice/v1/cluster/members", nil); strings.Count(members, `"alive":true`) != 3 {
+		t.Fatalf("the pods are not one cluster: %s", members)
+	}
+	proc.Eventually(t, time.Minute, "the label of a pod is its zone", func() (bool, string) {
+		_, members := c.nodes[0].call(t, "GET", "/sluice/v1/cluster/members", nil)
+		return strings.Contains(members, "zone-2"), members
+	})
+
+	restart := func() {
+		for i := 2; i >= 0; i-- {
+			k.check(k.stop(k.pods[i]))
+			k.start(k.pods[:3]...)
+		}
+	}
+	access := k.secrets["sluice-access"]
+	access["cluster-secret-previous"] = access["cluster-secret"]
+	access["cluster-secret"] = "the next secret of the cluster"
+	restart()
+	delete(access, "cluster-secret-previous")
+	restart()
+
+	k.scale(5)
+	k.upgrade("replicas=2")
+	c.nodes[1].put(t, "shop", c.config(map[string]string{"errors.tolerance": "all"}))
+	c.finish(t)
+}
+
+// TestChartRecovers follows the runbook for a lost majority. The surviving pod is not one of the usual seeds.
+func TestChartRecovers(t *testing.T) {
+	t.Parallel()
+	c, k := chartCluster(t, 4, `
+autoscaling: { enabled: true, minReplicas: 2 }
+peerTLS: { secretName: tls }
+restTLS: { secretName: tls }`)
+	ca, cert, key := proc.NewAuthority(t, "authority").Issue(t, "nodes", nil)
+	k.addTLSSecret("tls", ca, cert, key)
+	k.upgrade()
+	c.shop(t, 6, nil)
+	c.load.run(c.client, 100)
+	k.scale(4)
+	nodes := []string{"sluice-0=https://" + k.pods[0].restAddress, "sluice-1=https://" + k.pods[1].restAddress}
+	if out, err := rollInPlace(t, nodes, "SLUICE_TOKEN="+k.token(), "SLUICE_CA="+ca); err != nil {
+		t.Errorf("deploy/roll with a token and TLS: %v: %s", err, out)
+	}
+	if _, metrics := c.nodes[0].call(t, "GET", "/metrics", nil); !strings.Contains(metrics, `seconds{setting="peer.tls.ca"}`) {
+		t.Error("the expiry of peer.tls.ca is not exported")
+	}
+
+	for _, p := range k.pods {
+		p.Kill()
+	}
+	for _, p := range k.pods[:3] {
+		k.check(os.RemoveAll(filepath.Join(k.claims, "data-"+p.id)))
+	}
+	k.upgrade("recovery.step=inspect", "recovery.pods={3}")
+	if out := k.runJob("sluice-inspect-3", k.pods[3]); !strings.Contains(out, "sluice-3: the log ends") || strings.Contains(out, "member") {
+		t.Errorf("the inspection prints %q", out)
+	}
+	k.upgrade("recovery.step=recover", "recovery.pods={3}")
+	k.runJob("sluice-recover-3", k.pods[3])
+	k.upgrade("recovery.step=rejoin", "recovery.pods={3}")
+	k.upgrade()
+	c.finish(t)
+}
+
+// TestChartValues checks what the chart renders, without starting it.
+func TestChartValues(t *testing.T) {
+	t.Parallel()
+	const values = `
+image: { tag: 20260101 }
+podAnnotations: { limit: 1048576 }
+affinity: { nodeAffinity: {} }
+topologySpreadConstraints: [{ maxSkew: 1, topologyKey: zone, whenUnsatisfiable: DoNotSchedule }]
+settings:
+  log.format: text
+  memory: { limit: 17179869184 }
+  node: { zone: "007" }
+  rest.hosts: [a, b]
+  kafka: { client.id: "a: \"b\" & #c\nd", fetch: { min.bytes: 0 }, check.crcs: false }`
+	objects := renderChart(t, values)
+	file := filepath.Join(t.TempDir(), "sluice.yaml")
+	if err := os.WriteFile(file, []byte(objects["ConfigMap/sluice"].at("data").fields()["sluice.yaml"].(string)), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	s, err := settings.Load(settings.Sources{File: file})
+	if err != nil {
+		t.Fatal(err)
+	}
+	template := objects["StatefulSet/sluice"].at("spec.template")
+	container := template.at("spec.containers").items()[0]
+	for _, pair := range [][2]any{
+		{s.LogFormat, "text"}, {s.MemoryLimit, int64(16 << 30)}, {s.NodeZone, "007"}, {strings.Join(s.RESTHosts, " "), "a b"},
+		{s.Kafka["client.id"], "a: \"b\" & #c\nd"}, {s.Kafka["fetch.min.bytes"], "0"}, {s.Kafka["check.crcs"], "false"},
+		{container.at("image").value, "sluice:20260101"},
+		{container.at("readinessProbe.httpGet.scheme").value, "HTTP"},
+		{strings.Contains(container.at("env").String(), "SLUICE_NODE_ZONE"), false},
+		{template.at("metadata.annotations.limit").value, "1048576"},
+		{len(template.at("spec.affinity").fields()), 2},
+		{template.at("spec.topologySpreadConstraints").items()[0].at("labelSelector.matchLabels").String(),
+			template.at("metadata.labels").String()},
+	} {
+		if pair[0] != pair[1] {
+			t.Errorf("got %#v, want %#v", pair[0], pair[1])
+		}
+	}
+
+	for set, restarts := range map[string]bool{
+		"replicas=0": false, "replicas=1": false, "replicas=7": false, "autoscaling.enabled=true": false,
+		"recovery.step=rejoin,recovery.pods={1}": false, "settings.log.level=debug": true, "mysql.enabled=true": true,
+	} {
+		if changed := renderChart(t, values, set)["StatefulSet/sluice"].at("spec.template").String() != template.String(); changed != restarts {
+			t.Errorf("%s restarts the pods: %t, want %t", set, changed, restarts)
+		}
+	}
+	for set, want := range map[string]string{
+		"replicaCount=3": "replicaCount", "replicas=-1": "replicas", "lake.url=/srv/lake": "url", "autoscaling.minReplicas=1": "minReplicas",
+		"autoscaling.enabled=true,autoscaling.maxReplicas=2": "maxReplicas",
+		"recovery.step=recover":                              "recovery.pods", "recovery.step=recover,recovery.pods={0,1}": "several clusters",
+	} {
+		if out, err := helmTemplate(t, "", set).CombinedOutput(); err == nil || !strings.Contains(string(out), want) {
+			t.Errorf("%s is not rejected with %q: %.300s", set, want, out)
+		}
+	}
+}
