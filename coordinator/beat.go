@@ -48,7 +48,7 @@ func (c *Coordinator) beatOnce(ctx context.Context, usage *usageSent) (refused b
 	c.mu.Lock()
 	leaving := c.mu.leaving
 	c.mu.Unlock()
-	if leaving {
+	if leaving || c.node.Abstains() { // a node that abstains must not be given a vote
 		return false
 	}
 	sent := time.Now()

@@ -50,7 +50,7 @@ func (c *Coordinator) Conditions(ctx context.Context) []ownership.Condition {
 		wg.Go(func() { out[i] = c.conditionOf(ctx, m) })
 	}
 	wg.Wait()
-	c.nameTables(out)
+	c.sumTables(out)
 	return out
 }
 

@@ -129,6 +129,8 @@ type Options struct {
 	OthersReach func(ownership.Reached)
 	// Usage returns how busy this node and its tasks are. It must not block; nil: all tasks count the same.
 	Usage func() ownership.Usage
+	// Recorded returns the clusters that the lake knows; nil: none.
+	Recorded func(context.Context) ([]RecordedCluster, error)
 	// Observe is called for every change of the agreed state, in order, on every node. It must not block.
 	Observe func(Event)
 	// Refused returns the number of commits that tables have refused since the start of this process, for Conditions;

@@ -50,6 +50,7 @@ func (l *leadership) plan(ctx context.Context) error {
 	if !complete && now.Sub(l.since) < 2*l.c.timing.Heartbeat {
 		return nil // a new leader does not know yet who has which index
 	}
+	outage := l.pulses.addVitals(&in, now)
 	l.pulses.addLoads(&in)
 	in.Needs = l.connectorNeeds()
 	// Balance soon after a node has joined or left, but not immediately: more nodes may follow.
@@ -57,15 +58,15 @@ func (l *leadership) plan(ctx context.Context) error {
 		l.takers = names
 		l.balanced = now.Add(-l.c.timing.Balance + 2*l.c.timing.Heartbeat)
 	}
-	in.Rebalance = !busy && due
+	in.Rebalance = !busy && due && !outage
 	moves, standbys := l.scheduler.Plan(in)
 	l.standbys.Store(&standbys)
-	if in.Rebalance {
+	if due && !busy {
 		l.balanced = now
 	}
 	if len(moves) == 0 {
 		l.planned = changes + 1
-		return nil
+		return l.yieldIfUnfit(ctx, in, now)
 	}
 	cmd := &raftv1.Place{}
 	why := map[string]int{}

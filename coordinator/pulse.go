@@ -29,6 +29,7 @@ type pulse struct {
 	request *peerv1.HeartbeatRequest // nil before the first heartbeat of this term
 	usage   ownership.Usage
 	report  placement.Report // replaced, never changed
+	outdone time.Time        // since when another node reaches more of Kafka and the lake; zero if none does
 	probing bool
 	refused int // consecutive probes that found nobody listening
 	gone    bool

@@ -58,18 +58,27 @@ func (p *pulses) addLoads(in *placement.Input) {
 	})
 }
 
-// nameTables sets the table of each task in the conditions, so that people see the work of a partition under the table that it feeds.
-func (c *Coordinator) nameTables(conditions []ownership.Condition) {
-	type topic struct{ connector, name string }
-	feeds := map[topic]string{}
+// sumTables adds up the usage in the conditions by table, so that people see the work of a partition under the table that it feeds.
+func (c *Coordinator) sumTables(conditions []ownership.Condition) {
+	type name struct{ connector, name string }
+	feeds := map[name]string{}
 	for _, a := range slices.Backward(view(c.m, (*state.State).Assignments)) {
-		for _, name := range a.Task.Topics {
-			feeds[topic{a.Task.ID.Connector, name}] = a.Task.ID.Table
+		for _, topic := range a.Task.Topics {
+			feeds[name{a.Task.ID.Connector, topic}] = a.Task.ID.Table
 		}
 	}
-	for _, condition := range conditions {
-		for i, t := range condition.Usage.Tasks {
-			condition.Usage.Tasks[i].Table = cmp.Or(t.Task.Table, feeds[topic{t.Task.Connector, t.Task.Topic}], t.Task.Topic)
+	for i := range conditions {
+		u := &conditions[i].Usage
+		at := map[name]int{}
+		for _, t := range u.Tasks {
+			id := t.Task
+			table := name{id.Connector, cmp.Or(id.Table, feeds[name{id.Connector, id.Topic}], id.Topic)}
+			if _, ok := at[table]; !ok {
+				at[table] = len(u.Tables)
+				u.Tables = append(u.Tables, ownership.TableUsage{Connector: table.connector, Table: table.name})
+			}
+			u.Tables[at[table]].CPU += t.CPU
+			u.Tables[at[table]].IndexBytes += t.IndexBytes
 		}
 	}
 }

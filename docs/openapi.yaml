@@ -2266,6 +2266,31 @@ components:
           type: array
           items: {type: object}
           description: The key indexes that the node keeps for tasks of other nodes.
+        zone: {type: string}
+        fitness:
+          type: object
+          description: What the node does not reach. It is absent if the node reaches Kafka and the lake of its cluster.
+          properties:
+            kafka: {type: string, enum: [not_probed, unreachable]}
+            lake: {type: string, enum: [not_probed, unreachable, different]}
+            reason: {type: string}
+        usage:
+          type: object
+          description: How busy the node is. CPU is averaged over 15 seconds, in millionths of a core.
+          properties:
+            cpu_microcores: {type: integer, format: int64}
+            cpu_limit_microcores: {type: integer, format: int64}
+            memory_bytes: {type: integer, format: int64}
+            memory_limit_bytes: {type: integer, format: int64}
+            tables:
+              type: array
+              items:
+                type: object
+                properties:
+                  connector: {type: string}
+                  table: {type: string}
+                  cpu_microcores: {type: integer, format: int64}
+                  index_bytes: {type: integer, format: int64}
     ClusterSnapshot:
       type: object
       required: [snapshot]

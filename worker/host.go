@@ -52,7 +52,7 @@ func (s status) Alive(rest time.Duration)               { s.u.watchdog.Done(rest
 func (s status) Moved()                                 { s.u.watchdog.Moved() }
 func (s status) Fail(reason string)                     { s.u.fail(reason) }
 func (s status) Waiting(reason string)                  { s.u.wait(reason) }
-func (s status) Worked(bytes int64)                     { s.u.bytes.Add(bytes) }
+func (s status) Worked(bytes int64)                     { s.u.worked(bytes) }
 func (s status) Measure(f func(*ownership.TaskFigures)) { s.u.rt.sinks.MeasureWith(s.u.task.ID, f) }
 
 // host implements class.Host.

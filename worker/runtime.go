@@ -39,6 +39,7 @@ type Runtime struct {
 	goldMemory *spill.Budget
 	status     *reporter
 	disks      *diskWatch
+	usage      usageMeter
 
 	events chan taskEvent
 	tasks  map[ownership.TaskID]*taskState // the loop's
@@ -46,6 +47,10 @@ type Runtime struct {
 	runs   sync.WaitGroup
 	hard   context.Context // ends when runs must drop everything
 	kill   context.CancelFunc
+
+	// These belong to the loop.
+	judgeAgain <-chan time.Time
+	shortUntil time.Time // until when memory counts as short
 }
 
 // taskState is a task and its run. It is owned by the loop.
@@ -59,6 +64,10 @@ type taskState struct {
 	watchdog   *watchdog.Watch
 	stalled    string // the trace of a stalled task, or ""
 	lastErr    error  // why the last run has ended
+
+	deaths    ownership.Deaths
+	clearedAt time.Time
+	effort    time.Duration // estimated CPU time of the last few seconds
 }
 
 // run is one run of a task.
@@ -76,9 +85,10 @@ type run struct {
 	stop   context.CancelFunc
 	hard   context.Context // ends when the run must drop what it has
 	kill   context.CancelCauseFunc
-	bytes  atomic.Int64 // work done, for Load
+	bytes  atomic.Int64 // work done
+	effort atomic.Int64 // estimated CPU time since the last sample, in nanoseconds
 	passed int64        // bytes when they were looked at last; the loop's
-	began  time.Time
+	began  time.Time    // in the future while the start is delayed
 
 	mu   sync.Mutex
 	text string // what it waits for
@@ -149,6 +159,8 @@ func (r *Runtime) Run(ctx context.Context) error {
 				break events
 			case e := <-r.events:
 				r.step(e.id, e.e)
+			case <-r.judgeAgain:
+				r.judge()
 			case <-tick.C:
 				r.tick()
 				r.sinks.Follow(conns)
@@ -188,7 +200,7 @@ func (r *Runtime) reconcile(conns []ownership.Connector, mine []ownership.Assign
 		owned[id] = true
 		t := r.tasks[id]
 		if t == nil {
-			t = &taskState{id: id}
+			t = &taskState{id: id, deaths: ownership.Deaths{Count: a.Deaths}}
 			r.tasks[id] = t
 		}
 		c, known := byName[id.Connector]
@@ -273,7 +285,12 @@ func (r *Runtime) start(t *taskState, epoch uint64) {
 	u.notices = &u.board
 	u.hard, u.kill = context.WithCancelCause(watchdog.With(r.sinks.Pays(r.hard, t.id.Connector), t.watchdog))
 	u.ctx, u.stop = context.WithCancel(u.hard)
+	if t.run == nil { // later runs on this node were requested, or follow one that the node has survived
+		u.began = u.began.Add(startDelay(t.id, t.deaths.Count))
+	}
 	t.run = u
+	t.deaths.Suspicion = t.suspicion(false, 0)
+	r.judgeAgain = time.After(judgeInterval)
 	r.sinks.Begin(u.task)
 	r.runs.Add(1)
 	go func() {
@@ -323,11 +340,13 @@ func (u *run) waiting() string {
 // tick examines all runs once a second: whether they make progress, what they wait for, and how much they do.
 func (r *Runtime) tick() {
 	r.sinks.Budget(r.started())
+	r.sampleUsage()
+	r.judge()
 	suspended := time.Since(r.ticked) > r.o.StallAfter/2 // the whole process was, which is no task's fault
 	r.ticked = time.Now()
 	stacks := sync.OnceValue(watchdog.TakeStacks)
 	for id, t := range r.tasks {
-		if t.run == nil || t.life.Phase != task.Running && t.life.Phase != task.Backoff {
+		if t.run == nil || t.delayed() || t.life.Phase != task.Running && t.life.Phase != task.Backoff {
 			continue
 		}
 		if suspended {
@@ -350,15 +369,14 @@ func (r *Runtime) started() (tasks []ownership.Task) {
 	return tasks
 }
 
-// passed returns what a run has done since the previous call.
-func (r *Runtime) passed(id ownership.TaskID, u *run) int64 {
+// passed notes that the topic of a run is active if records have passed since the previous call.
+func (r *Runtime) passed(id ownership.TaskID, u *run) {
 	n := u.bytes.Load()
 	did := n - u.passed
 	u.passed = n
 	if did > 0 && id.Kind == ownership.PartitionTask {
 		r.noteActive(id)
 	}
-	return did
 }
 
 // drain ends all tasks.
@@ -366,6 +384,7 @@ func (r *Runtime) drain() {
 	for id := range r.tasks {
 		r.step(id, task.Drain{})
 	}
+	r.judge()                                                // an orderly stop is no task's fault
 	timer := time.AfterFunc(r.o.Grace+5*time.Second, r.kill) // by then runs have given up themselves
 	defer timer.Stop()
 	ended := make(chan struct{})

@@ -8,6 +8,7 @@ import (
 	"sluice.io/sluice/internal/guard"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/worker/commit"
+	"sluice.io/sluice/worker/internal/class"
 	"sluice.io/sluice/worker/internal/sinktask"
 	"sluice.io/sluice/worker/internal/watchdog"
 	"sluice.io/sluice/worker/task"
@@ -23,6 +24,13 @@ func (o *Options) abandonAfter() time.Duration { return o.StallAfter / 6 }
 // where no context reaches it, it is left behind, so that the task can be restarted, moved or deleted. What it may still
 // commit is checked like the commit of any former owner (D2).
 func (u *run) supervise() error {
+	if delay := time.Until(u.began); delay > 0 {
+		u.log.Warn("the nodes running this task have died repeatedly, so its start is delayed", "delay", delay.Round(time.Second))
+		if !class.Sleep(u.ctx, delay) {
+			return nil
+		}
+		u.watchdog.Begin()
+	}
 	ended := make(chan error, 1)
 	go watchdog.Label(u.ctx, u.task.ID.String(), func() { ended <- guard.Do(u.work) })
 	select {
@@ -97,8 +105,9 @@ func (r *Runtime) checkProgress(t *taskState, stacks func() watchdog.Stacks) {
 // report reports the status of a task.
 func (r *Runtime) report(t *taskState) {
 	s := ownership.TaskStatus{ID: t.id, Node: r.o.Node, Epoch: t.status.Epoch, State: t.status.State, Trace: t.status.Trace}
+	s.Deaths = t.deaths
 	if s.State == ownership.Running {
-		s.Trace = cmp.Or(t.stalled, s.Trace)
+		s.Trace = cmp.Or(t.deathsTrace(), t.stalled, s.Trace)
 	}
 	r.status.report(s)
 	var failure error

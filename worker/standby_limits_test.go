@@ -190,7 +190,7 @@ func TestLargeIndexOutlivesItsFollower(t *testing.T) {
 func TestPlacementNeeds(t *testing.T) {
 	t.Parallel()
 	for words, want := range map[string]struct {
-		together bool
+		billed   bool
 		standbys int
 	}{
 		"LakehouseSink topics=" + topic:                                   {false, 0},
@@ -205,8 +205,8 @@ func TestPlacementNeeds(t *testing.T) {
 		if needs.Standbys != nil {
 			standbys = needs.Standbys(tableTask())
 		}
-		if needs.Together != want.together || standbys != want.standbys {
-			t.Errorf("%s: together %t and %d standbys, want %+v", words, needs.Together, standbys, want)
+		if needs.Together != (needs.Standbys != nil) || needs.Billed != want.billed || standbys != want.standbys {
+			t.Errorf("%s: %+v and %d standbys, want %+v", words, needs, standbys, want)
 		}
 	}
 }

@@ -3,193 +3,146 @@ package placement
 import (
 	"cmp"
 	"slices"
-
-	"sluice.io/sluice/internal/ownership"
 )
 
-// gravity moves a table that runs apart from all of its partitions to the node that has most of them. That node must
-// have room, or a partition there that is not next to its table must be able to take the table's place.
-func (p *planner) gravity() {
-	for i := range p.items {
-		it := &p.items[i]
-		if it.task.ID.Kind != ownership.TableTask || !it.movable() || p.left == 0 || p.affinity(it, it.node) > 0 {
-			continue
-		}
-		best, bestNear, total := -1, int64(0), int64(0)
-		for n := range p.nodes {
-			near := p.affinity(it, n)
-			total += near
-			if !p.nodes[n].Draining && near > bestNear {
-				best, bestNear = n, near
+// step is a move of a unit in the draft.
+type step struct {
+	unit *unit
+	to   int
+}
+
+// balance evens out the nodes as far as that is worth the moves, unless they are in balance already. trade permits exchanges.
+func (p *planner) balance(trade bool) {
+	if slices.ContainsFunc(p.takers, func(n int) bool { return !p.nodes[n].balanced() }) {
+		for steps := p.improvement(trade); steps != nil && p.left > 0; steps = p.improvement(trade) {
+			for _, s := range steps {
+				p.left -= len(s.unit.items)
+				p.put(s.unit, s.to)
 			}
 		}
-		if best < 0 || bestNear*2 < total {
-			continue
-		}
-		asEven := it.beside >= 0 && p.spread(it.node, best, it.cost) <= p.spread(it.node, best, 0) // as it is now
-		if !asEven && !p.even(it.node, best, it.cost) {
-			other := p.exchange(it, best)
-			if other == nil || p.left < 2 || !p.even(it.node, best, it.cost-other.cost) {
-				continue
+	}
+	p.gather()
+}
+
+// improvement returns the steps for the busiest node that can be relieved, or nil.
+func (p *planner) improvement(trade bool) []step {
+	nodes := slices.Clone(p.takers)
+	slices.SortStableFunc(nodes, func(a, b int) int { return cmp.Compare(p.nodes[b].busy(), p.nodes[a].busy()) })
+	ways := []func(int) []step{p.shed}
+	if trade {
+		ways = append(ways, p.exchange)
+	}
+	for _, relieve := range ways {
+		for _, n := range nodes {
+			if steps := relieve(n); steps != nil {
+				return steps
 			}
-			p.left--
-			p.move(other, it.node, "gravity")
 		}
-		p.left--
-		p.move(it, best, "gravity")
 	}
+	return nil
 }
 
-// even reports whether the loads would still be balanced if cost moved from one node to another. Otherwise balancing
-// would undo the move.
-func (p *planner) even(from, to int, cost int64) bool {
-	return p.spread(from, to, cost) <= p.mean*tolerance/100
-}
-
-// exchange returns a partition on node that could change places with the table it: of similar cost, not one of the
-// table's, and not next to its own table.
-func (p *planner) exchange(it *item, node int) *item {
-	var best *item
-	var bestScore int64
-	for i := range p.items {
-		o := &p.items[i]
-		if o.node != node || o.task.ID.Kind != ownership.PartitionTask || !o.movable() {
+// gather moves single tasks to nodes that have more of their family, where that does not worsen the balance.
+func (p *planner) gather() {
+	const rounding = 1e-9
+	for _, u := range p.units {
+		if u.pinned || len(u.items) > 1 || p.left <= 0 || !p.nodes[u.node].takes() {
 			continue
 		}
-		off := max(o.cost-it.cost, it.cost-o.cost)
-		if off > it.cost/4 || slices.Contains(it.task.Topics, o.task.ID.Topic) {
+		for _, n := range p.takers {
+			from, to := &p.nodes[u.node], &p.nodes[n]
+			if n != u.node && to.kin[u.family] >= from.kin[u.family] && to.burden(u) <= from.relief(u)+rounding {
+				p.left--
+				p.put(u, n)
+			}
+		}
+	}
+}
+
+// gain returns how much a move lowers the strain, less a price for the pause. The price is such that the two nodes must differ by
+// 1.5 times the unit's load, plus 5 %. Noise in the measurements then cannot make the way back look like a gain.
+func (p *planner) gain(u *unit, to int) float64 {
+	from := &p.nodes[u.node]
+	price := u.cpu*u.cpu + u.cpu*from.busy()/10 + u.memory*u.memory/10
+	return from.relief(u) - p.nodes[to].burden(u) - price
+}
+
+// shed returns a step that takes a unit away from a node, or nil if none is a gain.
+func (p *planner) shed(node int) []step {
+	type option struct {
+		step
+		gain float64
+	}
+	var options []option
+	most := 0.0
+	for _, u := range p.nodes[node].units {
+		if u.pinned {
 			continue
 		}
-		score := off + p.parting(o, it.node)
-		if p.tableOn(o, node) {
-			continue
+		to := p.home(u)
+		if p.gain(u, to) <= 0 {
+			to = p.lightest(u)
 		}
-		if best == nil || score < bestScore {
-			best, bestScore = o, score
+		if gain := p.gain(u, to); gain > 0 {
+			options = append(options, option{step{u, to}, gain})
+			most = max(most, gain)
 		}
 	}
-	return best
+	if len(options) == 0 {
+		return nil
+	}
+	options = slices.DeleteFunc(options, func(o option) bool { return o.gain < most/2 })
+	best := slices.MaxFunc(options, func(a, b option) int {
+		return cmp.Or(
+			cmp.Compare(p.warmth(a.to, a.unit.head.task.ID), p.warmth(b.to, b.unit.head.task.ID)),
+			cmp.Compare(p.nodes[a.to].kin[a.unit.family], p.nodes[b.to].kin[b.unit.family]),
+			// The unit that has stayed longest goes first. So one that costs more than it seems is not passed on from node to node.
+			cmp.Compare(b.unit.head.epoch, a.unit.head.epoch),
+			cmp.Compare(a.gain, b.gain),
+		)
+	})
+	return []step{best.step}
 }
 
-// tableOn reports whether a table that the partition feeds is on node.
-func (p *planner) tableOn(it *item, node int) bool {
-	for _, t := range p.tables[topic{it.task.ID.Connector, it.task.ID.Topic}] {
-		if p.items[t].node == node {
-			return true
+// exchange is for a node whose units are all too large to give away. It returns the steps that trade one for smaller ones, or nil.
+func (p *planner) exchange(node int) []step {
+	if p.nodes[node].busy() <= cpuHigh {
+		return nil
+	}
+	units := p.movable(node)
+	slices.SortStableFunc(units, func(a, b *unit) int { return cmp.Compare(a.head.epoch, b.head.epoch) })
+	for _, u := range units {
+		for _, other := range p.takers {
+			if back := p.trade(u, other); back != nil {
+				return append(back, step{u, other})
+			}
 		}
 	}
-	return false
+	return nil
 }
 
-// balance moves tasks from the most to the least loaded node while the difference is worth the pause: whole families
-// first, then single tasks.
-func (p *planner) balance() {
-	if !p.uneven() {
-		return
-	}
-	p.balanceFamilies()
-	if !p.uneven() {
-		return
-	}
-	at := p.movable()
-	for p.left > 0 {
-		high, low := p.extremes()
-		diff := p.load[high] - p.load[low]
-		if diff <= p.mean*tolerance/200 {
-			return
+// trade returns what another node would give back for u, or nil if the trade would not be a clear gain.
+func (p *planner) trade(u *unit, other int) (back []step) {
+	here, there := &p.nodes[u.node], &p.nodes[other]
+	strain := func(cpu, memory float64) float64 { return here.strain(-cpu, -memory) + there.strain(cpu, memory) }
+	cpu, memory := u.cpu, u.memory // what changes hands on balance
+	for _, small := range p.movable(other) {
+		if strain(cpu-small.cpu, memory-small.memory) < strain(cpu, memory) {
+			back = append(back, step{small, u.node})
+			cpu -= small.cpu
+			memory -= small.memory
 		}
-		i := p.pick(at[high], low, diff)
-		if i < 0 {
-			return
-		}
-		it := at[high][i]
-		at[high] = slices.Delete(at[high], i, i+1)
-		p.left--
-		p.move(it, low, "balance")
 	}
+	busiest := max((here.cpu-cpu)/here.cpuShare, (there.cpu+cpu)/there.cpuShare)
+	if busiest+u.cpu/4 > here.busy() || strain(cpu, memory) >= strain(0, 0) {
+		return nil
+	}
+	return back
 }
 
-// uneven reports whether the loads differ by more than the tolerance.
-func (p *planner) uneven() bool {
-	high, low := p.extremes()
-	return high >= 0 && p.load[high]-p.load[low] > p.mean*tolerance/100
-}
-
-func (p *planner) extremes() (high, low int) {
-	high, low = -1, -1
-	for n := range p.nodes {
-		if p.nodes[n].Draining {
-			continue
-		}
-		if high < 0 || p.load[n] > p.load[high] {
-			high = n
-		}
-		if low < 0 || p.load[n] < p.load[low] {
-			low = n
-		}
-	}
-	return high, low
-}
-
-// movable lists each node's tasks that may move, by cost.
-func (p *planner) movable() [][]*item {
-	at := make([][]*item, len(p.nodes))
-	for i := range p.items {
-		it := &p.items[i]
-		// What has only just been placed stays: it would be moved in the same breath.
-		if it.movable() {
-			at[it.node] = append(at[it.node], it)
-		}
-	}
-	for _, items := range at {
-		slices.SortStableFunc(items, func(a, b *item) int { return cmp.Compare(a.cost, b.cost) })
-	}
-	return at
-}
-
-// window is the number of tasks of suitable size that are compared.
-const window = 16
-
-// pick returns the task whose move to node low balances diff best: half of diff would be perfect, and all of it
-// useless. Among tasks of similar size it prefers the one that separates the fewest tables from their partitions.
-func (p *planner) pick(items []*item, low int, diff int64) int {
-	end, _ := slices.BinarySearchFunc(items, diff, func(it *item, d int64) int { return cmp.Compare(it.cost, d) })
-	if end == 0 {
-		return -1
-	}
-	mid, _ := slices.BinarySearchFunc(items[:end], diff/2, func(it *item, d int64) int { return cmp.Compare(it.cost, d) })
-	best := -1
-	var bestScore int64
-	for i := max(0, mid-window); i < min(end, mid+window); i++ {
-		it := items[i]
-		off := it.cost - diff/2
-		if off < 0 {
-			off = -off
-		}
-		score := off + p.parting(it, low)
-		if best < 0 || score < bestScore {
-			best, bestScore = i, score
-		}
-	}
-	return best
-}
-
-// parting returns the cost of a move in terms of distance: that of a table from its partitions, or of a partition from
-// its table. It is negative if they come together.
-func (p *planner) parting(it *item, to int) int64 {
-	if it.task.ID.Kind == ownership.TableTask {
-		loss := (p.affinity(it, it.node) - p.affinity(it, to)) / 4
-		if p.in.Reports[p.nodes[to].ID].warmth(it.task.ID) > 0 {
-			loss -= it.cost / 4
-		}
-		return loss
-	}
-	var loss int64
-	if p.tableOn(it, it.node) {
-		loss += it.cost / 2
-	}
-	if p.tableOn(it, to) {
-		loss -= it.cost / 2
-	}
-	return loss
+// movable returns the units that may leave a node, the heaviest first.
+func (p *planner) movable(node int) []*unit {
+	units := slices.DeleteFunc(slices.Clone(p.nodes[node].units), func(u *unit) bool { return u.pinned })
+	slices.SortStableFunc(units, func(a, b *unit) int { return cmp.Compare(b.cpu, a.cpu) })
+	return units
 }

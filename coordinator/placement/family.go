@@ -1,177 +1,198 @@
 package placement
 
 import (
-	"cmp"
 	"slices"
 
 	"sluice.io/sluice/internal/ownership"
 )
 
-// families determines the family of each item: the tables of a connector, the topics that feed them, the other tables
-// that those topics feed, and the tables derived from them. Families are numbered in the order of their first items.
-func (p *planner) families() {
-	parent := map[topic]topic{}
-	var root func(t topic) topic
-	root = func(t topic) topic {
-		up, ok := parent[t]
-		if !ok || up == t {
-			return t
-		}
-		up = root(up)
-		parent[t] = up
-		return up
+// idleLoad is added to the load of every task, so that idle and unmeasured tasks are spread by their number.
+const idleLoad = ownership.Core / 5000
+
+// A family may be divided when it alone uses more than divideAbove of its node's CPU. It is reunited below uniteBelow.
+const divideAbove, uniteBelow = 0.7, 0.45
+
+// item is a task and its present place.
+type item struct {
+	task    ownership.Task
+	load    int64
+	epoch   uint64
+	node    int // for a revoked task, its next owner
+	revoked bool
+	derived bool // it is a table that is made of another table
+}
+
+func (it *item) isSilver() bool { return it.task.ID.Kind == ownership.TableTask && !it.derived }
+
+// unit is what moves as a whole: a family, or one task of a divided family.
+type unit struct {
+	items  []*item
+	head   *item // the most expensive one to move, which the others join
+	family int
+	// After planner.share, cpu and memory are in shares of an average node.
+	cpu, memory  float64
+	origin, node int  // now, and in the draft
+	pinned       bool // balancing leaves it alone
+}
+
+// items returns the tasks in order.
+func (p *planner) items() []*item {
+	at := make(map[string]int, len(p.nodes))
+	for i := range p.nodes {
+		at[p.nodes[i].ID] = i
 	}
-	for i := range p.items {
-		task := &p.items[i].task
-		for _, name := range task.Topics {
-			parent[root(topic{task.ID.Connector, name})] = root(topic{task.ID.Connector, task.Topics[0]})
+	current := make(map[ownership.TaskID]*ownership.Assignment, len(p.in.Current))
+	for i := range p.in.Current {
+		current[p.in.Current[i].Task.ID] = &p.in.Current[i]
+	}
+	sum, count := map[ownership.Kind]int64{}, map[ownership.Kind]int64{}
+	for id, load := range p.in.Loads {
+		sum[id.Kind] += load
+		count[id.Kind]++
+	}
+	items := make([]*item, 0, len(p.in.Tasks))
+	for _, t := range p.in.Tasks {
+		load, measured := p.in.Loads[t.ID]
+		if !measured {
+			load = sum[t.ID.Kind] / max(count[t.ID.Kind], 1)
+		}
+		it := &item{task: t, load: idleLoad + load, node: nowhere}
+		if a := current[t.ID]; a != nil {
+			owner := a.Node
+			if a.Revoked {
+				owner = a.Next
+			}
+			n, alive := at[owner]
+			if alive {
+				it.node = n
+			}
+			it.epoch = a.Epoch
+			it.revoked = a.Revoked || !alive
+		}
+		items = append(items, it)
+	}
+	slices.SortFunc(items, func(a, b *item) int { return a.task.ID.Compare(b.task.ID) })
+	return items
+}
+
+// families groups each table with the partitions that feed it, the other tables that those feed, and the tables derived from them,
+// which it marks. Families are in the order of their first items.
+func families(items []*item) (out [][]*item) {
+	parent := make([]int, len(items))
+	tables := map[string]int{}
+	for i, it := range items {
+		parent[i] = i
+		if it.task.ID.Kind == ownership.TableTask {
+			tables[it.task.ID.Table] = i
 		}
 	}
-	for i := range p.items {
-		if it := &p.items[i]; it.beside >= 0 {
-			parent[root(it.feeds())] = root(p.items[it.beside].feeds())
+	root := func(i int) int {
+		for parent[i] != i {
+			parent[i] = parent[parent[i]]
+			i = parent[i]
+		}
+		return i
+	}
+	type topic struct{ connector, name string }
+	readers := map[topic]int{}
+	reads := func(i int, name string) {
+		t := topic{items[i].task.ID.Connector, name}
+		if other, ok := readers[t]; ok {
+			parent[root(i)] = root(other)
+		}
+		readers[t] = i
+	}
+	for i, it := range items {
+		if it.task.ID.Kind == ownership.PartitionTask {
+			reads(i, it.task.ID.Topic)
+		}
+		for _, name := range it.task.Topics {
+			reads(i, name)
+			if input, ok := tables[name]; ok && input != i {
+				it.derived = true
+				parent[root(i)] = root(input)
+			}
 		}
 	}
-	number := map[topic]int{}
-	for i := range p.items {
-		it := &p.items[i]
-		t := root(it.feeds())
-		n, ok := number[t]
+	number := map[int]int{}
+	for i, it := range items {
+		n, ok := number[root(i)]
 		if !ok {
-			n = len(number)
-			number[t] = n
-			p.kin = append(p.kin, make([]int64, len(p.nodes)))
+			n = len(out)
+			number[root(i)] = n
+			out = append(out, nil)
 		}
-		it.family = n
-		if it.node >= 0 {
-			p.kin[n][it.node] += it.cost
-		}
+		out[n] = append(out[n], it)
 	}
-}
-
-// feeds returns the topic that represents all topics of a table, or the topic that a partition task reads.
-func (it *item) feeds() topic {
-	t := topic{it.task.ID.Connector, it.task.ID.Topic}
-	if it.task.ID.Kind == ownership.TableTask && len(it.task.Topics) > 0 {
-		t.name = it.task.Topics[0]
-	} // otherwise it is a table that no topic feeds yet; all of these form one family, which does not matter
-	return t
-}
-
-// balanceFamilies moves all that a node has of a family from the most to the least loaded node, while that brings both
-// closer to the mean. It prefers moves that join more of the family, and then the largest.
-func (p *planner) balanceFamilies() {
-	type block struct {
-		cost  int64
-		items []*item
-	}
-	blocks := make([][]block, len(p.nodes)) // by node, by family
-	for n := range blocks {
-		blocks[n] = make([]block, len(p.kin))
-	}
-	for i := range p.items {
-		if it := &p.items[i]; it.movable() {
-			b := &blocks[it.node][it.family]
-			b.cost += it.cost
-			b.items = append(b.items, it)
-		}
-	}
-	for p.left > 0 {
-		high, low := p.extremes()
-		if p.load[high]-p.load[low] <= p.mean*tolerance/200 {
-			return
-		}
-		best := -1
-		for f := range p.kin {
-			b := &blocks[high][f]
-			if len(b.items) == 0 || len(b.items) > p.left || p.load[low]+b.cost > p.roomy() || p.load[high]-b.cost < p.mean*(100-tolerance/2)/100 {
-				continue
-			}
-			if best < 0 || p.kin[f][low] > p.kin[best][low] || p.kin[f][low] == p.kin[best][low] && b.cost > blocks[high][best].cost {
-				best = f
-			}
-		}
-		if best < 0 {
-			return
-		}
-		for _, it := range blocks[high][best].items {
-			p.left--
-			p.move(it, low, "balance")
-		}
-		blocks[high][best] = block{}
-	}
-}
-
-// gather moves partitions to the node of the table that they feed. The loads must stay balanced, or two partitions of
-// similar cost change places if that brings both closer to their tables.
-func (p *planner) gather() {
-	type way struct{ from, to int }
-	away := map[way][]*item{}
-	var ways []way
-	for i := range p.items {
-		it := &p.items[i]
-		if it.task.ID.Kind != ownership.PartitionTask || !it.movable() || p.tableOn(it, it.node) {
-			continue
-		}
-		to := p.tableOf(it)
-		if to < 0 || p.nodes[to].Draining {
-			continue
-		}
-		if p.left > 0 && p.spread(it.node, to, it.cost) <= p.mean*tolerance/200 {
-			p.left--
-			p.move(it, to, "gravity")
-			continue
-		}
-		w := way{it.node, to}
-		if away[w] == nil {
-			ways = append(ways, w)
-		}
-		away[w] = append(away[w], it)
-	}
-	for _, w := range ways {
-		if w.from > w.to {
-			continue
-		}
-		there, back := away[w], away[way{w.to, w.from}]
-		byCost := func(a, b *item) int { return cmp.Compare(b.cost, a.cost) }
-		slices.SortStableFunc(there, byCost)
-		slices.SortStableFunc(back, byCost)
-		for len(there) > 0 && len(back) > 0 && p.left >= 2 {
-			a, b := there[0], back[0]
-			switch off := a.cost - b.cost; {
-			case off > b.cost/4:
-				there = there[1:]
-			case -off > a.cost/4:
-				back = back[1:]
-			case p.spread(w.from, w.to, off) > max(p.mean*tolerance/200, p.spread(w.from, w.to, 0)):
-				there, back = there[1:], back[1:]
-			default:
-				there, back = there[1:], back[1:]
-				p.left -= 2
-				p.move(a, w.to, "gravity")
-				p.move(b, w.from, "gravity")
-			}
-		}
-	}
-}
-
-// tableOf returns the node of the table that a partition feeds. It returns -1 if there is no such table, none with a
-// node, or more than one.
-func (p *planner) tableOf(it *item) int {
-	tables := p.tables[topic{it.task.ID.Connector, it.task.ID.Topic}]
-	if len(tables) != 1 {
-		return -1
-	}
-	return p.items[tables[0]].node
-}
-
-// spread is how far loads would be apart if cost went from one node to another.
-func (p *planner) spread(from, to int, cost int64) int64 {
-	p.load[from] -= cost
-	p.load[to] += cost
-	high, low := p.extremes()
-	out := p.load[high] - p.load[low]
-	p.load[from] += cost
-	p.load[to] -= cost
 	return out
+}
+
+// addFamily adds one unit for the tasks of a family that stay together, and one for each of the others.
+func (p *planner) addFamily(number int, family []*item) {
+	var together, loose []*item
+	for _, it := range family {
+		if needs := p.in.Needs[it.task.ID.Connector]; needs.Together && (needs.Billed || !it.derived) {
+			together = append(together, it)
+		} else {
+			loose = append(loose, it)
+		}
+	}
+	if len(together) > 0 && p.fitOneNode(together) {
+		p.addUnit(number, p.head(together), together)
+	} else {
+		loose = family
+	}
+	head := p.head(family)
+	for i, it := range loose {
+		u := p.addUnit(number, it, loose[i:i+1])
+		if it == head && it.isSilver() { // partitions are cheaper to move, so they leave first
+			u.pinned = u.pinned || slices.ContainsFunc(loose, func(other *item) bool { return other != it && other.node == it.node })
+		}
+	}
+}
+
+func (p *planner) addUnit(family int, head *item, items []*item) *unit {
+	u := &unit{items: items, head: head, family: family, origin: head.node, node: nowhere}
+	for _, it := range items {
+		u.cpu += float64(it.load)
+		u.memory += float64(p.in.Memory[it.task.ID])
+		u.pinned = u.pinned || it.revoked
+	}
+	p.units = append(p.units, u)
+	return u
+}
+
+// fitOneNode reports whether the node of these tasks has the CPU for all of them. Only measured loads count.
+func (p *planner) fitOneNode(items []*item) bool {
+	head := p.head(items)
+	load, limit := int64(0), divideAbove
+	for _, it := range items {
+		load += p.in.Loads[it.task.ID]
+		if it.node != head.node {
+			limit = uniteBelow
+		}
+	}
+	node := head.node
+	if p.homeless(node) {
+		node = p.takers[0]
+	}
+	cpu := p.nodes[node].CPU
+	if cpu == 0 {
+		cpu = ownership.Core
+	}
+	return float64(load) <= limit*float64(cpu)
+}
+
+// head returns the task of a family that is most expensive to move: a silver table, unless no node has anything of it.
+func (p *planner) head(family []*item) *item {
+	for _, is := range []func(*item) bool{
+		func(it *item) bool { return it.isSilver() && (it.node != nowhere || p.warmest(it.task.ID) != nowhere) },
+		func(it *item) bool { return it.node != nowhere },
+		(*item).isSilver,
+	} {
+		if i := slices.IndexFunc(family, is); i >= 0 {
+			return family[i]
+		}
+	}
+	return family[0]
 }

@@ -24,10 +24,14 @@ type world struct {
 	loads   map[ownership.TaskID]int64
 	current map[ownership.TaskID]ownership.Assignment
 	epoch   uint64
+	loose   bool // families need not stay together
 }
 
 func (w *world) input(rebalance bool) Input {
-	in := Input{Tasks: w.tasks, Loads: w.loads, Rebalance: rebalance}
+	in := Input{Tasks: w.tasks, Loads: w.loads, Rebalance: rebalance, Needs: map[string]ownership.Needs{}}
+	for _, t := range w.tasks {
+		in.Needs[t.ID.Connector] = ownership.Needs{Together: !w.loose, Billed: true}
+	}
 	for id, draining := range w.nodes {
 		in.Nodes = append(in.Nodes, Node{ID: id, Draining: draining})
 	}
@@ -210,7 +214,7 @@ func TestPlanProperties(t *testing.T) {
 		fixed := map[ownership.TaskID]bool{}
 		for _, task := range w.tasks {
 			if rapid.Bool().Draw(t, "measured") {
-				w.loads[task.ID] = rapid.Int64Range(0, 1<<40).Draw(t, "load")
+				w.loads[task.ID] = rapid.Int64Range(0, ownership.Core).Draw(t, "load")
 			}
 			if rapid.Bool().Draw(t, "owned") {
 				a := ownership.Assignment{Task: task, Node: fmt.Sprint("n", rapid.IntRange(0, 7).Draw(t, "owner")), Epoch: 1}
@@ -224,6 +228,7 @@ func TestPlanProperties(t *testing.T) {
 				w.current[task.ID] = a
 			}
 		}
+		w.loose = rapid.Bool().Draw(t, "loose")
 		in := w.input(true)
 		moves := Plan(in)
 		rand.New(rand.NewPCG(1, 2)).Shuffle(len(in.Tasks), func(i, j int) { in.Tasks[i], in.Tasks[j] = in.Tasks[j], in.Tasks[i] })
@@ -290,7 +295,7 @@ func large() *world {
 		})
 	}
 	for _, t := range w.tasks {
-		w.loads[t.ID] = int64(rnd.ExpFloat64() * 1e6)
+		w.loads[t.ID] = int64(rnd.ExpFloat64() * 2000)
 	}
 	return w
 }
@@ -301,7 +306,7 @@ func TestLargeWorldIsBalanced(t *testing.T) {
 	w.carry(Plan(w.input(true)))
 	load := map[string]int64{}
 	for id, a := range w.current {
-		load[a.Node] += w.loads[id] + 250_000
+		load[a.Node] += w.loads[id] + idleLoad
 	}
 	ls := slices.Sorted(maps.Values(load))
 	if len(ls) != 50 || float64(ls[49]) > 1.3*float64(ls[0]) {

@@ -14,13 +14,16 @@ import (
 type Scheduler struct {
 	held     [][]Move
 	standbys map[ownership.TaskID][]string
+	pace     pace
 }
 
 // Plan returns the moves to execute now, and the tasks that each node shall follow.
 func (s *Scheduler) Plan(in Input) (now []Move, standbys map[string][]ownership.Standby) {
 	takes := map[string]bool{}
+	closed := map[string]bool{}
 	for _, n := range in.Nodes {
 		takes[n.ID] = !n.Draining
+		closed[n.ID] = n.Closed
 	}
 	in.Current = slices.Clone(in.Current)
 	current := make(map[ownership.TaskID]*ownership.Assignment, len(in.Current))
@@ -30,7 +33,7 @@ func (s *Scheduler) Plan(in Input) (now []Move, standbys map[string][]ownership.
 	groups := slices.DeleteFunc(s.held, func(group []Move) bool {
 		return slices.ContainsFunc(group, func(mv Move) bool {
 			a := current[mv.Task]
-			return a == nil || a.Revoked || a.Epoch != mv.Epoch || !takes[mv.To] || mv.Why == "drain" && takes[mv.From]
+			return a == nil || a.Revoked || a.Epoch != mv.Epoch || !takes[mv.To] || closed[mv.To] || mv.Why == "drain" && takes[mv.From]
 		})
 	})
 	for _, mv := range slices.Concat(groups...) { // to the plan they are on their way
@@ -38,8 +41,10 @@ func (s *Scheduler) Plan(in Input) (now []Move, standbys map[string][]ownership.
 		current[mv.Task].Next = mv.To
 		in.Rebalance = false
 	}
+	p := newPlanner(in)
+	s.pace.balance(p)
 	families := map[int][]Move{}
-	for _, mv := range Plan(in) {
+	for _, mv := range p.moves() {
 		if mv.From == "" {
 			now = append(now, mv)
 		} else {
@@ -82,13 +87,18 @@ func (in *Input) waits(mv Move) bool {
 	return mv.Task.Kind == ownership.TableTask && to.Follows && !in.Reports[mv.From].Hurries && !x.Ready && x.Problem == ""
 }
 
-// choose gives each table its standbys: those that it has, then nodes with its index, then nodes with few other tables to follow.
+// choose gives each table its standbys. It prefers zones that have no copy of the index yet, then the standbys that the table has, then
+// nodes with its index, then nodes with few other tables to follow.
 func (s *Scheduler) choose(in *Input, takes map[string]bool) {
 	before, count := s.standbys, map[string]int{}
 	for _, nodes := range before {
 		for _, node := range nodes {
 			count[node]++
 		}
+	}
+	zones := map[string]string{}
+	for _, n := range in.Nodes {
+		zones[n.ID] = n.Zone
 	}
 	s.standbys = map[ownership.TaskID][]string{}
 	for _, a := range in.Current {
@@ -103,19 +113,25 @@ func (s *Scheduler) choose(in *Input, takes map[string]bool) {
 			}
 			return in.Reports[node].warmth(id)
 		}
+		copies := map[string]int{zones[a.Node]: 1} // by zone
 		for range want(a.Task) {
 			best := ""
 			for _, n := range in.Nodes {
 				if !takes[n.ID] || n.ID == a.Node || !in.Reports[n.ID].Follows || slices.Contains(s.standbys[id], n.ID) {
 					continue
 				}
-				if best == "" || cmp.Or(rank(best)-rank(n.ID), count[n.ID]-count[best], cmp.Compare(n.ID, best)) < 0 {
+				if n.Closed && !slices.Contains(before[id], n.ID) {
+					continue
+				}
+				crowding := copies[n.Zone] - copies[zones[best]]
+				if best == "" || cmp.Or(crowding, rank(best)-rank(n.ID), count[n.ID]-count[best], cmp.Compare(n.ID, best)) < 0 {
 					best = n.ID
 				}
 			}
 			if best == "" {
 				break
 			}
+			copies[zones[best]]++
 			s.standbys[id] = append(s.standbys[id], best)
 			if !slices.Contains(before[id], best) {
 				count[best]++

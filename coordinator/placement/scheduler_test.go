@@ -13,6 +13,7 @@ import (
 type cluster struct {
 	Scheduler
 	in       Input
+	epoch    uint64
 	standbys map[string][]ownership.Standby
 }
 
@@ -41,14 +42,19 @@ func newCluster(needs ownership.Needs, topics ...string) *cluster {
 func (c *cluster) plan() string {
 	var moves []Move
 	moves, c.standbys = c.Plan(c.in)
+	c.epoch++
 	for _, mv := range moves {
 		c.in.Current = slices.DeleteFunc(c.in.Current, func(a ownership.Assignment) bool { return a.Task.ID == mv.Task })
 		task := c.in.Tasks[slices.IndexFunc(c.in.Tasks, func(t ownership.Task) bool { return t.ID == mv.Task })]
-		c.in.Current = append(c.in.Current, ownership.Assignment{Task: task, Node: mv.To, Epoch: mv.Epoch + 1})
+		c.in.Current = append(c.in.Current, ownership.Assignment{Task: task, Node: mv.To, Epoch: c.epoch})
+	}
+	nodes := map[ownership.TaskID]string{}
+	for _, a := range c.in.Current {
+		nodes[a.Task.ID] = a.Node
 	}
 	var owners strings.Builder
 	for _, t := range c.in.Tasks {
-		owners.WriteString(c.in.Current[slices.IndexFunc(c.in.Current, func(a ownership.Assignment) bool { return a.Task.ID == t.ID })].Node)
+		owners.WriteString(nodes[t.ID])
 	}
 	return owners.String()
 }
@@ -109,23 +115,4 @@ func TestStandbyTakesOver(t *testing.T) {
 	c.kill(0)
 	c.want(t, "ccc", "")
 	c.want(t, "ccc", "b:t:false")
-}
-
-func TestLightFamilyStaysTogether(t *testing.T) {
-	c := newCluster(ownership.Needs{Together: true}, "t")
-	clear(c.in.Reports)
-	c.in.Rebalance = true
-	for _, step := range []struct {
-		load     int64
-		together bool
-	}{{1000, true}, {lightLoad - 1, true}, {lightLoad + 1, false}, {lightLoad - 1, false}, {1000, true}} {
-		for _, task := range c.in.Tasks {
-			c.in.Loads[task.ID] = step.load
-		}
-		if owners := c.plan(); (strings.Count(owners, owners[:1]) == 3) != step.together {
-			t.Fatalf("with %d bytes a second in each partition: %s", step.load, owners)
-		}
-	}
-	c = newCluster(ownership.Needs{Together: true}, "t", "u", "v")
-	c.want(t, "aaabbbccc", "")
 }

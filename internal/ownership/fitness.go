@@ -1,5 +1,7 @@
 package ownership
 
+import "cmp"
+
 // Reach is the result of a node's probes of Kafka or the lake. Nodes exchange the values, so they never change.
 type Reach string
 
@@ -24,7 +26,20 @@ type Fitness struct {
 // Fit reports whether the node reaches both Kafka and the lake of its cluster.
 func (f Fitness) Fit() bool { return f.Kafka == Reachable && f.Lake == Reachable }
 
+// Problem returns why the node is not fit, or "".
+func (f Fitness) Problem() string {
+	if f.Fit() {
+		return ""
+	}
+	return cmp.Or(f.Reason, "it has not reached Kafka and the lake yet")
+}
+
 // Reached says what at least one node in a group reaches.
 type Reached struct {
 	Kafka, Lake bool
+}
+
+// LessThan reports whether other includes all that r does, and more.
+func (r Reached) LessThan(other Reached) bool {
+	return r != other && (other.Kafka || !r.Kafka) && (other.Lake || !r.Lake)
 }

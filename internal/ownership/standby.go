@@ -4,9 +4,11 @@ import "encoding/json"
 
 // Needs is what the tasks of a connector need of their places.
 type Needs struct {
-	// Together reports whether a table and its partitions belong on one node as long as it can take them, because the requests of
-	// several nodes would cost more.
+	// Together reports whether a table and its partitions belong on one node as long as it can take them, because the table would
+	// otherwise have to read and decode their changes again.
 	Together bool
+	// Billed reports whether the lake charges for requests. Then a derived table also stays with its input, so that it need not poll.
+	Billed bool
 	// Standbys returns the number of nodes that follow the tables of a task beside its owner; nil: none.
 	Standbys func(Task) int
 }

@@ -14,6 +14,7 @@ const {live, lost} = board({of: "place,node"}, (all) => {
   tasks = new Map([...all].filter(([id]) => id.startsWith("place/")));
   follow();
   heads();
+  loads();
   rows = draw([...new Set([...tasks.values()].map((t) => t.connector))].sort());
   filter();
   troubles();
@@ -47,16 +48,36 @@ let drawn = "";
 
 function heads() {
   const lonely = [...tasks.values()].some((t) => !t.node);
-  const now = JSON.stringify([nodes, lonely]);
+  const now = JSON.stringify([nodes.map((n) => ({...n, load: null})), lonely]);
   if (now === drawn) return;
   drawn = now;
   const focused = head.contains(document.activeElement) && document.activeElement.dataset.node;
-  show(head, h("th", {scope: "col"}, "Connector"), nodes.map((n) => h("th", {scope: "col"}, h("b", {}, n.id), ` · ${number(n.tasks)} ${n.tasks === 1 ? "task" : "tasks"}`, h("div", {class: "row"},
+  show(head, h("th", {scope: "col"}, "Connector"), nodes.map((n) => h("th", {scope: "col"}, h("b", {}, n.id), ` · ${number(n.tasks)} ${n.tasks === 1 ? "task" : "tasks"}`,
+    h("div", {class: "small muted", "data-load": n.id}), h("div", {class: "row"}, n.unfit && badge("unfit", "bad"),
     n.leader && badge("leader", "idle"), !n.alive && badge("away", "bad"), n.draining && badge("drained", "wait"),
     n.draining ? button("Undrain", "admin", () => drain(n, false), {"data-node": n.id, "aria-label": "Undrain " + n.id}) :
       button("Drain…", "admin", () => drain(n, true), {"data-node": n.id, class: "quiet", "aria-label": "Drain " + n.id})))),
   lonely && h("th", {scope: "col"}, h("b", {}, "nowhere")));
   if (focused) head.querySelector(`[data-node="${CSS.escape(focused)}"]`)?.focus();
+}
+
+// loads updates the figures in the heads by themselves, since they change too often to redraw the buttons with them.
+function loads() {
+  for (const n of nodes) {
+    const figures = n.load && `CPU ${n.load.cpu_percent} % · memory ${n.load.memory_percent} %`;
+    head.querySelector(`[data-load="${CSS.escape(n.id)}"]`).textContent = [n.zone, figures].filter(Boolean).join(" · ");
+  }
+}
+
+const tablesShown = 8;
+const millicores = (node, connector) => nodes.find((n) => n.id === node)?.load?.millicores[connector] ?? {};
+
+// busiest lists the tables among some tasks with the CPU that they use, the busiest first.
+function busiest(here, used) {
+  const tables = here.filter(([, t]) => t.kind === "table").map(([, t]) => ({name: t.table, cpu: used[t.table] ?? 0})).sort((a, b) => b.cpu - a.cpu);
+  const lines = tables.slice(0, tablesShown).map((t) => t.name + (t.cpu ? ` · ${(t.cpu / 1000).toFixed(3)} cores` : ""));
+  if (tables.length > tablesShown) lines.push(`and ${tables.length - tablesShown} more`);
+  return lines.map((line) => h("div", {class: "small muted"}, line));
 }
 
 async function drain(n, on) {
@@ -77,7 +98,7 @@ const draw = keyed(body, (name) => {
   return {element: cells, set() {
     const mine = [...tasks].filter(([, t]) => t.connector === name);
     const places = [...nodes.map((n) => n.id), ...([...tasks.values()].some((t) => !t.node) ? [nowhere] : [])];
-    const now = JSON.stringify([places, mine.map(([, t]) => [t.node, t.state, t.trace, t.epoch])]);
+    const now = JSON.stringify([places, places.map((node) => millicores(node, name)), mine.map(([, t]) => [t.node, t.state, t.trace, t.epoch])]);
     if (now === said) return;
     said = now;
     while (cells.childElementCount > 1) cells.lastElementChild.remove();
@@ -86,7 +107,8 @@ const draw = keyed(body, (name) => {
       const bad = here.filter(([, t]) => kindOf(t) === "bad").length, wait = here.filter(([, t]) => kindOf(t) === "wait").length;
       return h("td", {}, here.length > 0 && h("span", {class: "hidden"}, `${here.length} ${here.length === 1 ? "task" : "tasks"}` + (bad ? `, ${bad} failed` : "") + (wait ? `, ${wait} waiting` : "")),
         h("div", {class: "squares", "aria-hidden": "true"}, here.map(([id, t]) => h("i", {
-          class: `${t.kind === "table" ? "table" : ""} ${kindOf(t)} ${Date.now() - (before.get(id)?.moved ?? 0) < 4000 ? "moved" : ""}`, title: `${what(t)}: ${t.state.toLowerCase()}${t.trace ? ". " + t.trace : ""}`}))));
+          class: `${t.kind === "table" ? "table" : ""} ${kindOf(t)} ${Date.now() - (before.get(id)?.moved ?? 0) < 4000 ? "moved" : ""}`, title: `${what(t)}: ${t.state.toLowerCase()}${t.trace ? ". " + t.trace : ""}`}))),
+        busiest(here, millicores(node, name)));
     }));
   }};
 }, (name) => name);
@@ -107,9 +129,11 @@ function troubles() {
     const k = t.connector + "\0" + why;
     by.set(k, [...(by.get(k) ?? []), t]);
   }
-  const now = JSON.stringify([...by].map(([k, list]) => [k, list.length]));
+  const unfit = nodes.filter((n) => n.unfit).map((n) => `${n.id}: ${n.unfit}`);
+  const now = JSON.stringify([unfit, [...by].map(([k, list]) => [k, list.length])]);
   if (now === told) return;
   told = now;
-  show(waiting, by.size === 0 ? h("li", {class: "muted"}, "All tasks are running.") : [...by].slice(0, 100).map(([k, list]) => h("li", {}, badge(kindOf(list[0]) === "bad" ? list[0].health : "waits", kindOf(list[0])), " ",
+  show(waiting, unfit.map((text) => h("li", {}, badge("unfit", "bad"), " ", text)),
+    by.size === 0 ? h("li", {class: "muted"}, "All tasks are running.") : [...by].slice(0, 100).map(([k, list]) => h("li", {}, badge(kindOf(list[0]) === "bad" ? list[0].health : "waits", kindOf(list[0])), " ",
     h("a", {href: at("console", "connectors", list[0].connector)}, list[0].connector), list.length > 3 ? ` ${list.length} tasks: ` : ` ${list.map(what).join(", ")}: `, k.split("\0")[1])));
 }

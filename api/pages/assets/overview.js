@@ -49,8 +49,9 @@ function draw() {
   figures(total, connectors, tables, nameOf);
   picture.set(connectors, tables);
   redraw(nodes, members, () => members.map((n) => h("li", {}, h("a", {class: "panel card", href: "/console/map"},
-    h("span", {class: "row"}, h("b", {}, n.id), badge(!n.alive ? "Away" : n.draining ? "Drained" : "Up", !n.alive ? "bad" : n.draining ? "wait" : "ok")),
-    h("small", {}, [count(n.tasks, "task"), n.leader && "leader", n.version].filter(Boolean).join(" · "))))));
+    h("span", {class: "row"}, h("b", {}, n.id), badge(!n.alive ? "Away" : n.unfit ? "Unfit" : n.draining ? "Drained" : "Up", !n.alive || n.unfit ? "bad" : n.draining ? "wait" : "ok")),
+    h("small", {}, [count(n.tasks, "task"), n.load && `CPU ${n.load.cpu_percent} %`, n.leader && "leader", n.zone, n.version].filter(Boolean).join(" · ")),
+    n.unfit && h("small", {class: "error"}, n.unfit)))));
 }
 
 // distinctNames returns a function that names a table briefly, or in full if another one has the same short name.

@@ -6,11 +6,14 @@ import (
 	"fmt"
 	"net/url"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
+
+	"sluice.io/sluice/internal/ownership"
 )
 
 type memberInfo struct {
@@ -41,6 +44,10 @@ type condition struct {
 	PeerVersion    uint32     `json:"peer_version"`
 	SnapshotFormat uint32     `json:"snapshot_format"`
 	Indexes        []keyIndex `json:"indexes,omitempty"`
+
+	Zone    string            `json:"zone,omitempty"`
+	Fitness ownership.Fitness `json:"fitness,omitzero"`
+	Usage   ownership.Usage   `json:"usage,omitzero"`
 }
 
 // keyIndex is the index that a node has for a task of another.
@@ -103,6 +110,9 @@ func (c condition) remarks(now time.Time) []string {
 		return []string{"does not answer: " + c.Problem}
 	}
 	var out []string
+	if !c.Fitness.Fit() {
+		out = append(out, c.Fitness.Problem())
+	}
 	if !c.HoldsLease {
 		out = append(out, "has no contact with the leader and runs no tasks")
 	}
@@ -151,7 +161,7 @@ func (a *app) clusterCommand() *cobra.Command {
 		a.clusterDo(client, "undrain NODE", "Allow a drained node to run tasks again", cobra.ExactArgs(1), func(args []string) (string, string) {
 			return "DELETE", "/sluice/v1/cluster/members/" + url.PathEscape(args[0]) + "/drain"
 		}),
-		a.clusterDo(client, "remove NODE", "Remove a node from the cluster permanently", cobra.ExactArgs(1),
+		a.clusterDo(client, "remove NODE", "Remove a node from the cluster", cobra.ExactArgs(1),
 			func(args []string) (string, string) {
 				return "DELETE", "/sluice/v1/cluster/members/" + url.PathEscape(args[0])
 			}),
@@ -163,7 +173,7 @@ func (a *app) clusterCommand() *cobra.Command {
 				}
 				return "PUT", path
 			}),
-		a.clusterSnapshot(client), a.clusterRestore(client), a.clusterRecover(), a.clusterAdopt(client))
+		a.clusterSnapshot(client), a.clusterRestoreCommand(client), a.clusterRecover(), a.clusterAdopt(client))
 	return c
 }
 
@@ -184,6 +194,7 @@ func (a *app) clusterStatus(client clientFunc) *cobra.Command {
 				Connectors int          `json:"connectors"`
 				Conditions []condition  `json:"conditions"`
 				Remark     string       `json:"remark,omitempty"`
+				Problems   []string     `json:"problems,omitempty"`
 				outage
 			}
 			if _, err := r.do(cmd.Context(), "GET", "/sluice/v1/cluster", nil, &st); err != nil {
@@ -218,6 +229,9 @@ func (a *app) clusterStatus(client clientFunc) *cobra.Command {
 			if st.Problem != "" {
 				rows = append(rows, []string{"problem", st.Problem}, []string{"fix", st.Fix})
 			}
+			for _, p := range st.Problems {
+				rows = append(rows, []string{"problem", p})
+			}
 			for _, m := range st.Members {
 				if m.Alive && m.Draining {
 					rows = append(rows, []string{"node " + m.ID, "is drained, and gets no tasks until `sluice cluster undrain " + m.ID + "`"})
@@ -235,7 +249,10 @@ func (a *app) clusterStatus(client clientFunc) *cobra.Command {
 			if st.Remark != "" {
 				rows = append(rows, []string{"node " + st.Node, "is open: " + st.Remark})
 			}
-			return a.columns(nil, rows)
+			if err := a.columns(nil, rows); err != nil {
+				return err
+			}
+			return a.printLoad(st.Conditions)
 		},
 	}
 }
@@ -335,6 +352,9 @@ func (a *app) clusterDrain(client clientFunc) *cobra.Command {
 				if now == 0 {
 					break
 				}
+				if restart && !hasHeir(ms, node) { // all nodes are stopping
+					return noHeirError(node)
+				}
 				if a.output == "text" {
 					line := fmt.Sprintf("%d tasks left", now)
 					if time.Since(began) > time.Second {
@@ -374,16 +394,19 @@ func (r *restClient) canDrain(ctx context.Context, node string) error {
 	if err != nil {
 		return err
 	}
-	known := false
-	for _, m := range ms {
-		known = known || m.ID == node
-		if m.ID != node && m.Alive && !m.Draining {
-			return nil
-		}
+	known := slices.ContainsFunc(ms, func(m memberInfo) bool { return m.ID == node })
+	if !known || hasHeir(ms, node) { // the request itself reports an unknown node
+		return nil
 	}
-	if !known {
-		return nil // the request says so
-	}
+	return noHeirError(node)
+}
+
+// hasHeir reports whether another node could take the tasks of a node.
+func hasHeir(members []memberInfo, node string) bool {
+	return slices.ContainsFunc(members, func(m memberInfo) bool { return m.ID != node && m.Alive && !m.Draining })
+}
+
+func noHeirError(node string) error {
 	return fmt.Errorf("no other node could take the tasks of %s: all are dead or draining, or there is none; with --wait 0 it is drained "+
 		"as soon as one is available", node)
 }
@@ -433,34 +456,6 @@ func (a *app) clusterSnapshot(client clientFunc) *cobra.Command {
 				return a.json(map[string]string{"file": args[0]})
 			}
 			_, err = fmt.Fprintf(a.Out, "saved to %s; it contains the connectors' configurations as submitted, so protect it like them\n", args[0])
-			return err
-		},
-	}
-}
-
-func (a *app) clusterRestore(client clientFunc) *cobra.Command {
-	return &cobra.Command{
-		Use: "restore FILE", Short: "Replace all connectors with those in a snapshot", Args: cobra.ExactArgs(1),
-		Example: "  sluice cluster restore connectors.snapshot",
-		RunE: func(cmd *cobra.Command, args []string) error {
-			r, err := client()
-			if err != nil {
-				return err
-			}
-			text, err := os.ReadFile(args[0])
-			if err != nil {
-				return fmt.Errorf("read the snapshot: %w", err)
-			}
-			if !json.Valid(text) {
-				return fmt.Errorf("%s is not a snapshot; `sluice cluster snapshot` creates one", args[0])
-			}
-			if _, err := r.do(cmd.Context(), "PUT", "/sluice/v1/cluster/snapshot", json.RawMessage(text), nil); err != nil {
-				return err
-			}
-			if a.output == "json" {
-				return a.json(map[string]string{"restored": args[0]})
-			}
-			_, err = fmt.Fprintln(a.Out, "restored; tasks continue from the progress in their tables")
 			return err
 		},
 	}

@@ -20,6 +20,11 @@ var (
 	descHealth = prometheus.NewDesc("sluice_connector_health", "1 for the health that a connector has, and 0 for the other three.",
 		[]string{"connector", "health"}, nil)
 	descNotices = prometheus.NewDesc("sluice_connector_notices", "Open notices of a connector, by kind.", []string{"connector", "kind"}, nil)
+
+	descBusy    = prometheus.NewDesc("sluice_node_busy_ratio", "Part of its CPU limit that the node used in the last 15 seconds.", nil, nil)
+	descFit     = prometheus.NewDesc("sluice_node_fit", "1 while the node reaches Kafka and the lake of its cluster.", nil, nil)
+	descTaskCPU = prometheus.NewDesc("sluice_task_cpu_cores", "The task's estimated part of the CPU that its node used in the last 15 seconds.",
+		[]string{"connector", "task"}, nil)
 )
 
 // clusterMetrics are the figures of this node's part in the cluster.
@@ -30,7 +35,8 @@ type clusterMetrics struct {
 
 // Describe implements prometheus.Collector.
 func (m clusterMetrics) Describe(out chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{descLeader, descLease, descLost, descIndex, descTerm, descPeople, descHealth, descNotices} {
+	for _, d := range []*prometheus.Desc{descLeader, descLease, descLost, descIndex, descTerm, descPeople, descHealth, descNotices,
+		descBusy, descFit, descTaskCPU} {
 		out <- d
 	}
 }
@@ -52,6 +58,11 @@ func (m clusterMetrics) Collect(out chan<- prometheus.Metric) {
 	one(descLost, prometheus.CounterValue, float64(own.LeasesLost))
 	one(descIndex, prometheus.GaugeValue, float64(own.AppliedIndex))
 	one(descTerm, prometheus.GaugeValue, float64(own.Term))
+	one(descBusy, prometheus.GaugeValue, own.Usage.Busy())
+	one(descFit, prometheus.GaugeValue, flag(own.Fitness.Fit()))
+	for _, t := range own.Usage.Tasks {
+		one(descTaskCPU, prometheus.GaugeValue, float64(t.CPU)/ownership.Core, t.Task.Connector, t.Task.String())
+	}
 	states := map[string]int{"alive": 0, "draining": 0, "dead": 0}
 	for _, p := range m.c.Members() {
 		switch {

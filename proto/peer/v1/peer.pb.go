@@ -539,8 +539,10 @@ type StatusResponse struct {
 	Indexes        []*KeyIndex `protobuf:"bytes,17,rep,name=indexes,proto3" json:"indexes,omitempty"`
 	Vitals         *Vitals     `protobuf:"bytes,18,opt,name=vitals,proto3" json:"vitals,omitempty"`
 	Usage          *Usage      `protobuf:"bytes,19,opt,name=usage,proto3" json:"usage,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// Where this node has found other nodes, by node.id.
+	Addresses     []*v1.KeyValue `protobuf:"bytes,20,rep,name=addresses,proto3" json:"addresses,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *StatusResponse) Reset() {
@@ -702,6 +704,13 @@ func (x *StatusResponse) GetVitals() *Vitals {
 func (x *StatusResponse) GetUsage() *Usage {
 	if x != nil {
 		return x.Usage
+	}
+	return nil
+}
+
+func (x *StatusResponse) GetAddresses() []*v1.KeyValue {
+	if x != nil {
+		return x.Addresses
 	}
 	return nil
 }
@@ -2634,7 +2643,7 @@ const file_peer_v1_peer_proto_rawDesc = "" +
 	"\afigures\x18\x17 \x01(\v2\x1f.sluice.peer.v1.FiguresResponseH\x00R\afigures\x122\n" +
 	"\x04work\x18\x18 \x01(\v2\x1c.sluice.peer.v1.WorkResponseH\x00R\x04workB\x06\n" +
 	"\x04body\"\x0f\n" +
-	"\rStatusRequest\"\xb0\x05\n" +
+	"\rStatusRequest\"\xe8\x05\n" +
 	"\x0eStatusResponse\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\tR\vincarnation\x12\x1d\n" +
@@ -2658,7 +2667,8 @@ const file_peer_v1_peer_proto_rawDesc = "" +
 	"\x0frefused_commits\x18\x10 \x01(\x04R\x0erefusedCommits\x122\n" +
 	"\aindexes\x18\x11 \x03(\v2\x18.sluice.peer.v1.KeyIndexR\aindexes\x12.\n" +
 	"\x06vitals\x18\x12 \x01(\v2\x16.sluice.peer.v1.VitalsR\x06vitals\x12+\n" +
-	"\x05usage\x18\x13 \x01(\v2\x15.sluice.peer.v1.UsageR\x05usage\"\x92\x02\n" +
+	"\x05usage\x18\x13 \x01(\v2\x15.sluice.peer.v1.UsageR\x05usage\x126\n" +
+	"\taddresses\x18\x14 \x03(\v2\x18.sluice.raft.v1.KeyValueR\taddresses\"\x92\x02\n" +
 	"\vJoinRequest\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\tR\vincarnation\x12!\n" +
@@ -2842,9 +2852,9 @@ var file_peer_v1_peer_proto_goTypes = []any{
 	(*WorkResponse)(nil),      // 30: sluice.peer.v1.WorkResponse
 	(*TaskFigures)(nil),       // 31: sluice.peer.v1.TaskFigures
 	(*v1.Versions)(nil),       // 32: sluice.raft.v1.Versions
-	(*v1.TaskID)(nil),         // 33: sluice.raft.v1.TaskID
-	(*v1.Command)(nil),        // 34: sluice.raft.v1.Command
-	(*v1.KeyValue)(nil),       // 35: sluice.raft.v1.KeyValue
+	(*v1.KeyValue)(nil),       // 33: sluice.raft.v1.KeyValue
+	(*v1.TaskID)(nil),         // 34: sluice.raft.v1.TaskID
+	(*v1.Command)(nil),        // 35: sluice.raft.v1.Command
 	(v1.TargetState)(0),       // 36: sluice.raft.v1.TargetState
 }
 var file_peer_v1_peer_proto_depIdxs = []int32{
@@ -2870,35 +2880,36 @@ var file_peer_v1_peer_proto_depIdxs = []int32{
 	10, // 19: sluice.peer.v1.StatusResponse.indexes:type_name -> sluice.peer.v1.KeyIndex
 	9,  // 20: sluice.peer.v1.StatusResponse.vitals:type_name -> sluice.peer.v1.Vitals
 	7,  // 21: sluice.peer.v1.StatusResponse.usage:type_name -> sluice.peer.v1.Usage
-	32, // 22: sluice.peer.v1.JoinRequest.versions:type_name -> sluice.raft.v1.Versions
-	12, // 23: sluice.peer.v1.HeartbeatRequest.loads:type_name -> sluice.peer.v1.TaskLoad
-	32, // 24: sluice.peer.v1.HeartbeatRequest.versions:type_name -> sluice.raft.v1.Versions
-	10, // 25: sluice.peer.v1.HeartbeatRequest.indexes:type_name -> sluice.peer.v1.KeyIndex
-	9,  // 26: sluice.peer.v1.HeartbeatRequest.vitals:type_name -> sluice.peer.v1.Vitals
-	7,  // 27: sluice.peer.v1.HeartbeatRequest.usage:type_name -> sluice.peer.v1.Usage
-	8,  // 28: sluice.peer.v1.Usage.tasks:type_name -> sluice.peer.v1.TaskUsage
-	33, // 29: sluice.peer.v1.TaskUsage.task:type_name -> sluice.raft.v1.TaskID
-	33, // 30: sluice.peer.v1.KeyIndex.task:type_name -> sluice.raft.v1.TaskID
-	33, // 31: sluice.peer.v1.Standby.task:type_name -> sluice.raft.v1.TaskID
-	33, // 32: sluice.peer.v1.TaskLoad.task:type_name -> sluice.raft.v1.TaskID
-	11, // 33: sluice.peer.v1.HeartbeatResponse.standbys:type_name -> sluice.peer.v1.Standby
-	34, // 34: sluice.peer.v1.ForwardRequest.command:type_name -> sluice.raft.v1.Command
-	15, // 35: sluice.peer.v1.ForwardRequest.patch:type_name -> sluice.peer.v1.PatchConnector
-	16, // 36: sluice.peer.v1.ForwardRequest.read:type_name -> sluice.peer.v1.ReadConnector
-	35, // 37: sluice.peer.v1.PatchConnector.set:type_name -> sluice.raft.v1.KeyValue
-	33, // 38: sluice.peer.v1.ForwardResponse.restarted_tasks:type_name -> sluice.raft.v1.TaskID
-	18, // 39: sluice.peer.v1.ForwardResponse.connector:type_name -> sluice.peer.v1.Connector
-	35, // 40: sluice.peer.v1.Connector.config:type_name -> sluice.raft.v1.KeyValue
-	36, // 41: sluice.peer.v1.Connector.target:type_name -> sluice.raft.v1.TargetState
-	22, // 42: sluice.peer.v1.AdminRequest.transfer_leader:type_name -> sluice.peer.v1.TransferLeader
-	23, // 43: sluice.peer.v1.AdminRequest.snapshot:type_name -> sluice.peer.v1.TakeSnapshot
-	31, // 44: sluice.peer.v1.FiguresResponse.tasks:type_name -> sluice.peer.v1.TaskFigures
-	33, // 45: sluice.peer.v1.TaskFigures.task:type_name -> sluice.raft.v1.TaskID
-	46, // [46:46] is the sub-list for method output_type
-	46, // [46:46] is the sub-list for method input_type
-	46, // [46:46] is the sub-list for extension type_name
-	46, // [46:46] is the sub-list for extension extendee
-	0,  // [0:46] is the sub-list for field type_name
+	33, // 22: sluice.peer.v1.StatusResponse.addresses:type_name -> sluice.raft.v1.KeyValue
+	32, // 23: sluice.peer.v1.JoinRequest.versions:type_name -> sluice.raft.v1.Versions
+	12, // 24: sluice.peer.v1.HeartbeatRequest.loads:type_name -> sluice.peer.v1.TaskLoad
+	32, // 25: sluice.peer.v1.HeartbeatRequest.versions:type_name -> sluice.raft.v1.Versions
+	10, // 26: sluice.peer.v1.HeartbeatRequest.indexes:type_name -> sluice.peer.v1.KeyIndex
+	9,  // 27: sluice.peer.v1.HeartbeatRequest.vitals:type_name -> sluice.peer.v1.Vitals
+	7,  // 28: sluice.peer.v1.HeartbeatRequest.usage:type_name -> sluice.peer.v1.Usage
+	8,  // 29: sluice.peer.v1.Usage.tasks:type_name -> sluice.peer.v1.TaskUsage
+	34, // 30: sluice.peer.v1.TaskUsage.task:type_name -> sluice.raft.v1.TaskID
+	34, // 31: sluice.peer.v1.KeyIndex.task:type_name -> sluice.raft.v1.TaskID
+	34, // 32: sluice.peer.v1.Standby.task:type_name -> sluice.raft.v1.TaskID
+	34, // 33: sluice.peer.v1.TaskLoad.task:type_name -> sluice.raft.v1.TaskID
+	11, // 34: sluice.peer.v1.HeartbeatResponse.standbys:type_name -> sluice.peer.v1.Standby
+	35, // 35: sluice.peer.v1.ForwardRequest.command:type_name -> sluice.raft.v1.Command
+	15, // 36: sluice.peer.v1.ForwardRequest.patch:type_name -> sluice.peer.v1.PatchConnector
+	16, // 37: sluice.peer.v1.ForwardRequest.read:type_name -> sluice.peer.v1.ReadConnector
+	33, // 38: sluice.peer.v1.PatchConnector.set:type_name -> sluice.raft.v1.KeyValue
+	34, // 39: sluice.peer.v1.ForwardResponse.restarted_tasks:type_name -> sluice.raft.v1.TaskID
+	18, // 40: sluice.peer.v1.ForwardResponse.connector:type_name -> sluice.peer.v1.Connector
+	33, // 41: sluice.peer.v1.Connector.config:type_name -> sluice.raft.v1.KeyValue
+	36, // 42: sluice.peer.v1.Connector.target:type_name -> sluice.raft.v1.TargetState
+	22, // 43: sluice.peer.v1.AdminRequest.transfer_leader:type_name -> sluice.peer.v1.TransferLeader
+	23, // 44: sluice.peer.v1.AdminRequest.snapshot:type_name -> sluice.peer.v1.TakeSnapshot
+	31, // 45: sluice.peer.v1.FiguresResponse.tasks:type_name -> sluice.peer.v1.TaskFigures
+	34, // 46: sluice.peer.v1.TaskFigures.task:type_name -> sluice.raft.v1.TaskID
+	47, // [47:47] is the sub-list for method output_type
+	47, // [47:47] is the sub-list for method input_type
+	47, // [47:47] is the sub-list for extension type_name
+	47, // [47:47] is the sub-list for extension extendee
+	0,  // [0:47] is the sub-list for field type_name
 }
 
 func init() { file_peer_v1_peer_proto_init() }

@@ -11,5 +11,5 @@ func (cs *Connectors) Placement(c ownership.Connector) ownership.Needs {
 	if err != nil {
 		return ownership.Needs{}
 	}
-	return ownership.Needs{Together: class.Costs(conn.Lake()), Standbys: conn.Standbys}
+	return ownership.Needs{Together: true, Billed: class.Costs(conn.Lake()), Standbys: conn.Standbys}
 }

@@ -80,7 +80,7 @@ type (
 	Merger interface {
 		Silver(t ownership.Task) (*config.Sink, error)
 	}
-	// Placer has tasks that belong beside each other if its lake charges for requests, and tables that standbys follow.
+	// Placer has tasks that belong beside each other, and tables that standbys follow.
 	Placer interface {
 		Lake() string
 		Standbys(t ownership.Task) int

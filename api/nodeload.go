@@ -1,0 +1,63 @@
+package api
+
+import (
+	"context"
+	"time"
+
+	"sluice.io/sluice/internal/ownership"
+)
+
+// shownNode is a node on the board.
+type shownNode struct {
+	memberBody
+	Zone string `json:"zone,omitempty"`
+	// Unfit says what the node cannot reach.
+	Unfit string     `json:"unfit,omitempty"`
+	Load  *shownLoad `json:"load,omitempty"`
+}
+
+// shownLoad is how busy a node is. The figures are rounded, so that the board changes less often.
+type shownLoad struct {
+	CPUPercent    int64 `json:"cpu_percent"`
+	MemoryPercent int64 `json:"memory_percent"`
+	// Millicores is the CPU of each table that uses any, by connector and table.
+	Millicores map[string]map[string]int64 `json:"millicores"`
+}
+
+// loadTimeout limits how long a node that does not answer holds up the board.
+const loadTimeout = 500 * time.Millisecond
+
+// shownNodes returns the members, with what they report about themselves.
+func (s *Server) shownNodes(ctx context.Context) (out []shownNode) {
+	conditions := map[string]ownership.Condition{}
+	if s.Conditions != nil {
+		ctx, cancel := context.WithTimeout(ctx, loadTimeout)
+		defer cancel()
+		for _, c := range s.Conditions(ctx) {
+			conditions[c.Node] = c
+		}
+	}
+	for _, m := range s.members() {
+		c := conditions[m.ID]
+		out = append(out, shownNode{memberBody: m, Zone: c.Zone, Unfit: c.Fitness.Problem(), Load: loadOf(c.Usage)})
+	}
+	return out
+}
+
+func loadOf(u ownership.Usage) *shownLoad {
+	if u.CPULimit == 0 {
+		return nil
+	}
+	load := &shownLoad{CPUPercent: u.CPUPercent(), MemoryPercent: u.Memory * 100 / max(u.MemoryLimit, 1)}
+	load.Millicores = map[string]map[string]int64{}
+	for _, t := range u.Tables {
+		if t.CPU < ownership.Core/1000 {
+			continue
+		}
+		if load.Millicores[t.Connector] == nil {
+			load.Millicores[t.Connector] = map[string]int64{}
+		}
+		load.Millicores[t.Connector][t.Table] = t.CPU * 1000 / ownership.Core
+	}
+	return load
+}

@@ -1,0 +1,76 @@
+package coordinator
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"sluice.io/sluice/coordinator/placement"
+	"sluice.io/sluice/internal/ownership"
+)
+
+// addVitals gives a plan the zones and limits of its nodes, and keeps tasks away from nodes that reach less than another one does. It
+// reports whether there is an outage that is, or may turn out to be, common to all nodes. Loads mean nothing during such an outage.
+func (p *pulses) addVitals(in *placement.Input, now time.Time) (outage bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	var offers []ownership.Reached
+	for _, n := range in.Nodes {
+		if b := p.byID[n.ID]; b != nil && b.request != nil && !n.Draining && !b.seesDifferentLake() {
+			offers = append(offers, reachOf(b.request))
+		}
+	}
+	for i := range in.Nodes {
+		n := &in.Nodes[i]
+		b := p.byID[n.ID]
+		if b == nil || b.request == nil {
+			continue
+		}
+		n.Zone = b.request.GetVitals().GetZone()
+		n.CPU = b.usage.CPULimit
+		n.Memory = b.usage.MemoryLimit
+		n.Closed = slices.ContainsFunc(offers, reachOf(b.request).LessThan)
+		if !n.Closed {
+			b.outdone = time.Time{}
+		} else if b.outdone.IsZero() {
+			b.outdone = now
+		}
+		if p.evicted(b, now) {
+			n.Draining = true
+			report := b.report
+			report.Hurries = true // its tables are not being updated, so waiting for a warm successor gains nothing
+			in.Reports[n.ID] = report
+		}
+		outage = outage || !n.Draining && !fitnessOf(b.request.GetVitals()).Fit()
+	}
+	return outage
+}
+
+func (b *pulse) seesDifferentLake() bool {
+	return fitnessOf(b.request.GetVitals()).Lake == ownership.DifferentLake
+}
+
+// evicted reports whether a node must give its tasks away. The caller holds p.mu.
+func (p *pulses) evicted(b *pulse, now time.Time) bool {
+	return b.seesDifferentLake() || !b.outdone.IsZero() && now.Sub(b.outdone) >= p.c.timing.Unfit
+}
+
+// yieldIfUnfit hands leadership to a fit voter once this node has given its tasks away, since the leader needs Kafka and the lake to
+// validate connectors and to find their topics.
+func (l *leadership) yieldIfUnfit(ctx context.Context, in placement.Input, now time.Time) error {
+	self := l.c.opts.NodeID
+	l.pulses.mu.Lock()
+	own := l.pulses.byID[self]
+	evicted := own != nil && l.pulses.evicted(own, now)
+	l.pulses.mu.Unlock()
+	if !evicted || slices.ContainsFunc(in.Current, func(a ownership.Assignment) bool { return a.Node == self }) {
+		return nil
+	}
+	for _, s := range l.c.node.Servers() {
+		if s.Voter && slices.ContainsFunc(in.Nodes, func(n placement.Node) bool { return n.ID == s.ID && !n.Draining && !n.Closed }) {
+			l.c.log.Warn("handing leadership to a node that reaches Kafka and the lake", "member", s.ID)
+			return l.c.node.Transfer(ctx, s.ID, s.Address)
+		}
+	}
+	return nil
+}
