@@ -218,22 +218,6 @@ func (c *Coordinator) ResetActiveTopics(ctx context.Context, name string) error 
 	return err
 }
 
-// Members lists the nodes by id.
-func (c *Coordinator) Members() []ownership.Member {
-	voters := map[string]bool{}
-	for _, s := range c.node.Servers() {
-		voters[s.ID] = s.Voter
-	}
-	leader, _ := c.node.Leader()
-	var out []ownership.Member
-	for _, m := range view(c.m, (*state.State).Members) {
-		m.Voter, m.Leader = voters[m.ID], m.ID == leader
-		m.Draining = m.Draining || m.Leaving
-		out = append(out, m.Member)
-	}
-	return out
-}
-
 // LeaderInfo returns the leader as far as this node knows it.
 func (c *Coordinator) LeaderInfo() ownership.LeaderInfo {
 	id, addr := c.node.Leader()

@@ -13,11 +13,9 @@ import (
 	"time"
 
 	"sluice.io/sluice/coordinator/placement"
-	"sluice.io/sluice/coordinator/raftnode"
 	"sluice.io/sluice/coordinator/state"
 	"sluice.io/sluice/internal/ownership"
 	peerv1 "sluice.io/sluice/proto/peer/v1"
-	raftv1 "sluice.io/sluice/proto/raft/v1"
 )
 
 // pulse is what the leader knows of a node beyond the log.
@@ -213,79 +211,4 @@ func (p *pulses) strangers(known []state.Member) []*peerv1.HeartbeatRequest {
 	}
 	slices.SortFunc(out, func(a, b *peerv1.HeartbeatRequest) int { return strings.Compare(a.GetNodeId(), b.GetNodeId()) })
 	return out
-}
-
-// members updates the members in the replicated state by what is known from heartbeats.
-func (l *leadership) members(ctx context.Context) error {
-	for _, r := range l.pulses.strangers(view(l.c.m, (*state.State).Members)) {
-		if err := l.register(ctx, r); err != nil {
-			return err
-		}
-	}
-	for _, m := range view(l.c.m, (*state.State).Members) {
-		v := l.pulses.judge(ctx, m)
-		if v.request != nil && v.alive && differs(m, v.request) {
-			if err := l.register(ctx, v.request); err != nil {
-				return err
-			}
-			continue
-		}
-		if m.Alive != v.alive && (!v.alive || v.request != nil) {
-			if v.alive {
-				l.c.log.Info("a node is back", "member", m.ID)
-			} else {
-				if !l.pulses.condemn(m.ID) {
-					continue
-				}
-				l.c.log.Warn("a node is gone; reassigning its tasks", "member", m.ID, "silent", v.silent.Round(time.Millisecond))
-			}
-			err := l.propose(ctx, &raftv1.Command{Body: &raftv1.Command_MarkMember{MarkMember: &raftv1.MarkMember{
-				Id: m.ID, Incarnation: m.Incarnation, Alive: v.alive,
-			}}})
-			if errors.Is(err, raftnode.ErrUnknown) {
-				// The entry may still be committed, so this term grants the node no more leases. If it is not, the next
-				// term judges again.
-				return err
-			}
-			l.pulses.acquit(m.ID)
-			if err != nil {
-				return err
-			}
-		}
-	}
-	return nil
-}
-
-func differs(m state.Member, r *peerv1.HeartbeatRequest) bool {
-	return m.Incarnation != r.GetIncarnation() || m.PeerAddress != r.GetPeerAddress() || m.RESTAddress != r.GetRestAddress() ||
-		m.Versions.GetCommand() != r.GetVersions().GetCommand() || m.Versions.GetBinary() != r.GetVersions().GetBinary()
-}
-
-// register adds a node, or its new process, to the replicated state. A node that Raft no longer has was removed,
-// however recent its last heartbeat is.
-func (l *leadership) register(ctx context.Context, r *peerv1.HeartbeatRequest) error {
-	if !l.entering.TryLock() {
-		return nil // a member is being removed: in the next round it is known which
-	}
-	defer l.entering.Unlock()
-	if !slices.ContainsFunc(l.c.node.Servers(), func(s raftServer) bool { return s.ID == r.GetNodeId() }) {
-		return nil
-	}
-	if err := l.propose(ctx, &raftv1.Command{Body: &raftv1.Command_RegisterMember{RegisterMember: &raftv1.RegisterMember{
-		Id: r.GetNodeId(), Incarnation: r.GetIncarnation(), PeerAddress: r.GetPeerAddress(), RestAddress: r.GetRestAddress(),
-		Versions: r.GetVersions(),
-	}}}); err != nil {
-		return err
-	}
-	// Raft keeps using the address under which it knows a server.
-	for _, s := range l.c.node.Servers() {
-		if s.ID != r.GetNodeId() || s.Address == r.GetPeerAddress() {
-			continue
-		}
-		if s.Voter {
-			return l.c.node.AddVoter(ctx, s.ID, r.GetPeerAddress())
-		}
-		return l.c.node.AddNonvoter(ctx, s.ID, r.GetPeerAddress())
-	}
-	return nil
 }
