@@ -186,7 +186,7 @@ paths:
       operationId: removeMember
       tags: [Cluster]
       summary: Remove a node
-      description: Removes a node from the cluster permanently. Requires the admin role.
+      description: Removes a node from the cluster. Requires the admin role.
       x-permission: admin
       parameters:
         - {$ref: '#/components/parameters/member'}
@@ -309,6 +309,41 @@ paths:
       responses:
         '200':
           description: The mirror was adopted.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [message, connectors, dashboards, remarks]
+                properties:
+                  message: {type: string}
+                  connectors:
+                    type: array
+                    items: {type: string}
+                  dashboards:
+                    type: array
+                    items: {type: string}
+                  remarks:
+                    type: array
+                    items: {type: string}
+                    description: What the operator still has to do or know.
+        default: {$ref: '#/components/responses/Error'}
+  /sluice/v1/cluster/restore:
+    post:
+      operationId: restoreFromLake
+      tags: [Cluster]
+      summary: Restore the connectors from the lake
+      description: >-
+        Adds the connectors and dashboards that an earlier cluster saved in the lake. Existing ones are not changed.
+        Requires the admin role.
+      x-permission: admin
+      parameters:
+        - name: cluster
+          in: query
+          description: The ID of the earlier cluster. It is only needed if the lake contains several.
+          schema: {type: string}
+      responses:
+        '200':
+          description: What was restored.
           content:
             application/json:
               schema:
@@ -1927,7 +1962,7 @@ paths:
       parameters:
         - name: of
           in: query
-          description: The kinds of entries to send, separated by commas, such as `connector,task,node`.
+          description: The kinds of entries to send, separated by commas, such as `connector,task,node,problem`.
           schema: {type: string}
         - name: connector
           in: query
@@ -2220,6 +2255,10 @@ components:
         remark:
           type: string
           description: A remark about the node, such as that it is open to everyone.
+        problems:
+          type: array
+          items: {type: string}
+          description: Problems of the whole cluster, such as lost connectors, each with its fix.
     NodeCondition:
       type: object
       required:

@@ -1,6 +1,6 @@
 // @ts-check
 // The overview: what needs attention, the figures of the last hour, the flow of data, and the nodes.
-import {badge, bytes, compact, duration, h, number, show} from "./ui.js";
+import {badge, bytes, compact, duration, h, notice, number, show} from "./ui.js";
 import {board, count, entries, limits, main, redraw, severity, tableLink, text} from "./kit.js";
 import {attention} from "./attention.js";
 import {everyStep, figure, holdup} from "./figure.js";
@@ -11,6 +11,7 @@ import {byUrgency, fullName, late, tableNames} from "./names.js";
 let history = [];
 let disk; // undefined until the node has answered, and null if its lake is not a directory
 
+const alarms = h("div", {class: "group-list", hidden: true});
 const verdict = h("section", {class: "verdict", role: "status"}), problems = attention(5), picture = flow(), nodes = h("ul", {class: "nodes"});
 const rate = figure("Events per second", (t) => t.rate, (n) => (n < 10000 ? number(n < 100 ? n : Math.round(n)) : compact(n)), 10);
 const lag = figure("Lag", (t) => t.lag, (n) => (n < 100000 ? number(n) : compact(n)), 100);
@@ -28,10 +29,10 @@ const running = h("div", {class: "group-list", hidden: true}, h("div", {class: "
   picture.element);
 
 let all = new Map(), doubt = "";
-const {live, lost} = board({of: "connector,table,node,total"}, (now) => { all = now; draw(); }, (why) => { doubt = why; draw(); });
+const {live, lost} = board({of: "connector,table,node,total,problem"}, (now) => { all = now; draw(); }, (why) => { doubt = why; draw(); });
 
 show(main, h("div", {class: "head"}, h("h1", {}, "Overview"), live, h("a", {class: "button primary", href: "/console/create"}, "New connector")),
-  lost, limits("operator"), verdict, problems.element, start, running,
+  lost, limits("operator"), alarms, verdict, problems.element, start, running,
   h("section", {class: "group-list"}, h("h2", {}, "Nodes"), nodes));
 
 everyStep("/sluice/v1/history", (points) => { history = points; draw(); });
@@ -41,6 +42,9 @@ function draw() {
   const total = all.get("total/all");
   if (!total) return;
   const connectors = entries(all, "connector"), tables = entries(all, "table"), members = entries(all, "node");
+  const texts = entries(all, "problem").map((p) => p.text);
+  alarms.hidden = texts.length === 0;
+  redraw(alarms, texts, () => texts.map((t) => notice(t, "bad")));
   start.hidden = connectors.length > 0;
   verdict.hidden = running.hidden = connectors.length === 0;
   const ill = causes(connectors, tables), nameOf = distinctNames(tables);
