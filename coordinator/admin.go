@@ -8,7 +8,6 @@ import (
 	"io"
 	"path/filepath"
 	"slices"
-	"time"
 
 	"sluice.io/sluice/coordinator/raftnode"
 	"sluice.io/sluice/coordinator/state"
@@ -51,60 +50,8 @@ func (c *Coordinator) drain(ctx context.Context, node string, on, leaving bool) 
 	return err
 }
 
-// Leave prepares this node for being stopped. Its tasks move to other nodes, leadership follows, and the others learn
-// that the node is gone without waiting for its silence. It remains a member and returns when it starts again. The
-// worker must keep running until Leave returns, since it releases the tasks. In a cluster of one, or if no other node
-// could take the tasks, Leave returns at once.
-//
-// Tables wait for their next owners to be warm, but only for half of the time until the deadline of ctx.
-func (c *Coordinator) Leave(ctx context.Context) error {
-	alone := func() bool {
-		for _, m := range view(c.m, (*state.State).Members) {
-			if m.ID != c.opts.NodeID && m.Alive && !m.Draining && !m.Leaving {
-				return false
-			}
-		}
-		return true
-	}
-	if alone() {
-		return nil
-	}
-	if deadline, ok := ctx.Deadline(); ok {
-		defer time.AfterFunc(time.Until(deadline)/2, c.hurry).Stop()
-	}
-	if err := c.drain(ctx, c.opts.NodeID, true, true); err != nil {
-		return fmt.Errorf("leave the cluster: %w", err)
-	}
-	for len(view(c.m, func(s *state.State) []ownership.Assignment { return s.Owned(c.opts.NodeID) })) > 0 && !alone() {
-		if !sleep(ctx, 10*time.Millisecond) {
-			return fmt.Errorf("leave the cluster: some tasks have not been handed over: %w", errors.Join(ownership.ErrTimeout, ctx.Err()))
-		}
-	}
-	c.mu.Lock()
-	c.mu.leaving = true
-	c.mu.Unlock()
-	heirs := slices.ContainsFunc(c.node.Servers(), func(s raftServer) bool { return s.Voter && s.ID != c.opts.NodeID })
-	if c.node.IsLeader() && heirs {
-		if err := c.abdicate(ctx, "", ""); err != nil {
-			return fmt.Errorf("leave the cluster: hand over leadership: %w", err)
-		}
-		for c.node.IsLeader() || c.leading() != nil {
-			if !sleep(ctx, 5*time.Millisecond) {
-				return fmt.Errorf("leave the cluster: hand over leadership: %w", ctx.Err())
-			}
-		}
-	}
-	_, err := c.command(ctx, &raftv1.Command{Body: &raftv1.Command_MarkMember{
-		MarkMember: &raftv1.MarkMember{Id: c.opts.NodeID, Incarnation: c.incarnation},
-	}})
-	if err != nil {
-		return fmt.Errorf("leave the cluster: %w", err)
-	}
-	return nil
-}
-
-// Remove removes a node from the cluster permanently. Drain a live node first. A node that is still running stops with
-// an error that gives the reason.
+// Remove removes a node from the cluster. Drain a live node first. A node that is still running stops with an error that gives the
+// reason. It joins again if it is started again.
 func (c *Coordinator) Remove(ctx context.Context, node string) error {
 	return c.admin(ctx, &peerv1.AdminRequest{Op: &peerv1.AdminRequest_Remove{Remove: node}})
 }
@@ -219,6 +166,7 @@ func (l *leadership) remove(ctx context.Context, node string) error {
 		return err
 	}
 	l.pulses.forget(node)
+	l.departed.Delete(node)
 	return nil
 }
 

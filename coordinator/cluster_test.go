@@ -160,15 +160,7 @@ func TestLeaveDrainRemoveAndTransfer(t *testing.T) {
 	}
 	to.kill()
 	k.settled(10)
-	// A restart, for example by a supervisor, does not undo that.
-	to.start()
-	if err := to.end(); err == nil || !strings.Contains(err.Error(), "was removed from its cluster") {
-		t.Fatalf("removed node came back with: %v", err)
-	}
-	to.kill()
-	if err := os.RemoveAll(filepath.Join(to.opts.DataDir, "raft")); err != nil {
-		t.Fatal(err)
-	}
+	// It joins again with the data that it has.
 	to.start()
 	to.ready()
 	k.voters(3)

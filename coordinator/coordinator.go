@@ -42,11 +42,13 @@ type Coordinator struct {
 	refusals  int
 	refusedBy string
 
-	outgoing outgoingNotices
+	outgoing  outgoingNotices
+	addresses addressBook
 
 	vote    ballot
 	cluster identity
 	joining joining
+	past    past // used only by the goroutine that forms the cluster
 	empty   bool // the node came without Raft state, or has only what it received before it was admitted
 
 	mu struct {
@@ -113,7 +115,7 @@ func New(o Options) (*Coordinator, error) {
 		return nil, errors.Join(&OpenError{dir, err}, c.ln.Close())
 	}
 	c.node, err = raftnode.Open(raftnode.Options{
-		ID: o.NodeID, Address: c.opts.PeerAdvertised, Dir: dir, Abstain: c.empty, Listener: c.ln.Raft(), Dial: c.client.DialRaft,
+		ID: o.NodeID, Address: c.opts.PeerAdvertised, Dir: dir, Abstain: c.empty, Listener: c.ln.Raft(), DialServer: c.dialRaft,
 		Network: o.Network,
 		Machine: c.m, Timing: o.Timing.Raft, SnapshotEvery: o.SnapshotEvery, Trailing: o.Trailing, Logger: c.log,
 	})
@@ -197,7 +199,7 @@ func (c *Coordinator) ClusterID() string {
 
 func (c *Coordinator) versions() *raftv1.Versions {
 	return &raftv1.Versions{
-		Command: state.CommandVersion, Peer: peer.Version, Snapshot: state.SnapshotFormat, Binary: c.opts.Version,
+		Command: state.CommandVersion, Peer: peer.Version, Snapshot: state.SnapshotFormat, Binary: c.opts.Version, MovesVotes: true,
 	}
 }
 

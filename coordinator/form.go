@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"sluice.io/sluice/coordinator/internal/votes"
 	"sluice.io/sluice/coordinator/state"
 	"sluice.io/sluice/internal/ownership"
 	peerv1 "sluice.io/sluice/proto/peer/v1"
@@ -17,8 +18,8 @@ import (
 //
 // A new cluster is formed by the seed with the smallest address among those that answer. A majority of the seeds,
 // including itself, must belong to no cluster and consent. Each node consents to one candidate and writes that down, so
-// two clusters cannot form, in whatever order the nodes start. The others find the cluster and join it. A majority is
-// required because a cluster that exists may be unreachable, but then a majority of its seeds would not be empty.
+// two clusters cannot form, in whatever order the nodes start. The others find the cluster and join it. If the lake knows
+// an earlier cluster of these nodes, a majority is not enough: all seeds must be empty.
 func (c *Coordinator) form(ctx context.Context) error {
 	if !c.node.Abstains() {
 		return c.rejoin(ctx)
@@ -26,27 +27,34 @@ func (c *Coordinator) form(ctx context.Context) error {
 	if err := c.joining.begin(); err != nil {
 		return err
 	}
-	var said string
 	for {
 		done, wait, err := c.formStep(ctx)
 		if err != nil {
 			return err
 		}
 		if done {
-			err := c.joining.end()
-			c.node.Vote()
-			return err
+			break
 		}
-		if wait != said {
-			said = wait
-			c.setStage("waiting for " + wait)
-			c.log.Info("waiting to join a cluster", "for", wait)
-		}
+		c.waitFor(wait)
 		if !sleep(ctx, max(c.timing.Heartbeat/2, 10*time.Millisecond)) {
 			return nil
 		}
 	}
+	if err := c.joining.end(); err != nil {
+		return err
+	}
+	c.node.Vote()
+	select {
+	case <-c.ready:
+	case <-time.After(c.timing.Lease):
+	case <-ctx.Done():
+		return nil
+	}
+	return c.rejoin(ctx)
 }
+
+// askTimeout limits a question to a seed or to the lake.
+const askTimeout = 2 * time.Second
 
 // seed is the answer of a node about itself.
 type seed struct {
@@ -61,11 +69,7 @@ func (c *Coordinator) formStep(ctx context.Context) (done bool, wait string, err
 	if c.node.IsLeader() { // as the only voter: it has formed or recovered its cluster, and was stopped before it noted that
 		return true, "", nil
 	}
-	seeds := c.askSeeds(ctx)
-	if len(c.opts.Join) == 0 && !seeds[0].status.GetFormed() {
-		c.setStage("forming a cluster of one")
-		return true, "", c.node.Bootstrap()
-	}
+	seeds := c.askSeeds(ctx, c.opts.Join)
 	var silent, empty []string
 	var cluster string
 	for _, s := range seeds {
@@ -92,25 +96,24 @@ func (c *Coordinator) formStep(ctx context.Context) (done bool, wait string, err
 			empty = append(empty, s.address)
 		}
 	}
-	for _, s := range seeds {
-		if s.err == nil && s.status.GetFormed() {
-			addr := s.status.GetLeaderAddress()
-			if addr == "" {
-				addr = s.address
-			}
-			joined, why, err := c.join(ctx, addr, true)
-			if joined || err != nil {
-				return joined, "", err
-			}
-			wait = why
-		}
+	if joined, wait, err := c.joinAny(ctx, seeds); joined || wait != "" || err != nil {
+		return joined, wait, err
 	}
-	if wait != "" {
-		return false, wait, nil
-	}
-	need := len(seeds)/2 + 1
-	if len(empty) < need {
+	if need := votes.Founders(len(seeds), false); len(empty) < need {
 		return false, fmt.Sprintf("a majority of the seeds (%d of %d); no answer from %s", need, len(seeds), strings.Join(silent, ", ")), nil
+	}
+	past := c.recall(ctx, seeds)
+	if joined, wait, err := c.joinAny(ctx, past.survivors); joined || wait != "" || err != nil {
+		return joined, wait, err
+	}
+	if len(c.opts.Join) == 0 {
+		c.setStage("forming a cluster of one")
+		return true, "", c.node.Bootstrap()
+	}
+	need := votes.Founders(len(seeds), past.doubt != "")
+	if len(empty) < need {
+		return false, fmt.Sprintf("all seeds, since %s; no answer from %s. Start them, or take those that are lost for good out of cluster.join",
+			past.doubt, strings.Join(silent, ", ")), nil
 	}
 	// seeds are sorted: the first empty one is the candidate.
 	for _, s := range seeds {
@@ -124,12 +127,30 @@ func (c *Coordinator) formStep(ctx context.Context) (done bool, wait string, err
 	return false, "the seeds", nil
 }
 
+// joinAny joins the cluster of the first seed that has one with a leader. If no seed has a cluster, there is nothing to wait for.
+func (c *Coordinator) joinAny(ctx context.Context, seeds []seed) (joined bool, wait string, err error) {
+	for _, s := range seeds {
+		if s.err != nil || !s.status.GetFormed() {
+			continue
+		}
+		address := s.status.GetLeaderAddress()
+		if address == "" || s.status.GetLeaderId() == s.status.GetNodeId() {
+			address = s.address
+		}
+		joined, wait, err = c.join(ctx, address, true)
+		if joined || err != nil {
+			break
+		}
+	}
+	return joined, wait, err
+}
+
 // stand asks the empty seeds for their consent and forms the cluster if a majority agrees.
 func (c *Coordinator) stand(ctx context.Context, seeds []seed, need int) (done bool, wait string, err error) {
 	if ok, other, err := c.vote.grant(c.opts.NodeID); err != nil || !ok {
 		return false, "the node " + other + ", which this node has voted for, to form the cluster", err
 	}
-	votes := 1
+	consents := 1
 	refused := ""
 	for _, s := range seeds {
 		if s.self || s.err != nil || s.status.GetFormed() {
@@ -142,13 +163,13 @@ func (c *Coordinator) stand(ctx context.Context, seeds []seed, need int) (done b
 		cancel()
 		switch {
 		case err == nil && resp.GetVote().GetGranted():
-			votes++
+			consents++
 		case err == nil && resp.GetCode() == "":
 			refused = resp.GetVote().GetVotedFor()
 		}
 	}
-	if votes >= need {
-		c.log.Info("forming the cluster", "votes", votes, "seeds", len(seeds))
+	if consents >= need {
+		c.log.Info("forming the cluster", "votes", consents, "seeds", len(seeds))
 		if err := c.node.Bootstrap(); err != nil {
 			return false, "", err
 		}
@@ -171,13 +192,13 @@ func (c *Coordinator) stand(ctx context.Context, seeds []seed, need int) (done b
 	if refused != "" {
 		return false, "the votes of more seeds: some have voted for " + refused, nil
 	}
-	return false, fmt.Sprintf("the votes of %d of %d seeds (%d so far)", need, len(seeds), votes), nil
+	return false, fmt.Sprintf("the votes of %d of %d seeds (%d so far)", need, len(seeds), consents), nil
 }
 
-// askSeeds asks all seeds concurrently who they are. This node is one of them, whether it is listed or not. The result
+// askSeeds asks nodes concurrently who they are. This node is one of them, whether it is listed or not. The result
 // is sorted by address and has each node once.
-func (c *Coordinator) askSeeds(ctx context.Context) []seed {
-	addrs := slices.Clone(c.opts.Join)
+func (c *Coordinator) askSeeds(ctx context.Context, addrs []string) []seed {
+	addrs = slices.Clone(addrs)
 	slices.Sort(addrs)
 	addrs = slices.Compact(addrs)
 	out := make([]seed, len(addrs))
@@ -213,13 +234,18 @@ func (c *Coordinator) askSeed(ctx context.Context, addr string) seed {
 	if addr == c.opts.PeerAdvertised {
 		return seed{address: addr, self: true, status: c.serveStatus().GetStatus()}
 	}
-	actx, cancel := context.WithTimeout(ctx, 2*time.Second)
+	status, err := c.askStatus(ctx, addr)
+	return seed{address: addr, status: status, err: err, self: status.GetIncarnation() == c.incarnation}
+}
+
+func (c *Coordinator) askStatus(ctx context.Context, addr string) (*peerv1.StatusResponse, error) {
+	actx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	resp, err := c.call(actx, addr, &peerv1.Request{Body: &peerv1.Request_Status{Status: &peerv1.StatusRequest{}}})
 	if err == nil && resp.GetCode() != "" {
 		err = errors.New(resp.GetMessage())
 	}
-	return seed{address: addr, status: resp.GetStatus(), err: err, self: resp.GetStatus().GetIncarnation() == c.incarnation}
+	return resp.GetStatus(), err
 }
 
 // join asks the node at addr, or the leader that it names, to admit this node. An error means that waiting does not
@@ -237,6 +263,10 @@ func (c *Coordinator) join(ctx context.Context, addr string, empty bool) (joined
 		}
 		switch resp.GetCode() {
 		case "":
+			// With less than the log that it may once have had, it could help a node with an outdated configuration to a majority.
+			if c.node.Abstains() && !c.catchUp(ctx, resp.GetJoin().GetIndex()) {
+				return false, "the log of the cluster of " + addr, nil
+			}
 			return true, "", nil
 		case codeNotLeader:
 			if resp.GetLeaderAddress() == "" {
@@ -244,7 +274,7 @@ func (c *Coordinator) join(ctx context.Context, addr string, empty bool) (joined
 			}
 			addr = resp.GetLeaderAddress()
 		case codeRemoved:
-			return false, "", removedError(c.opts.NodeID)
+			empty = true // a leader of an older release admits a removed node only as a new one
 		case codeWrongCluster, codeClock, codeDuplicate, "too_new":
 			kind := "conflict"
 			if resp.GetCode() == "too_new" {
@@ -258,49 +288,16 @@ func (c *Coordinator) join(ctx context.Context, addr string, empty bool) (joined
 	return false, "a leader that stays", nil
 }
 
-// rejoin is for a node with data. It belongs to a cluster, which it finds through Raft. The seeds are asked once
-// whether they belong to the same one.
-func (c *Coordinator) rejoin(ctx context.Context) error {
-	c.setStage("looking for the cluster's leader")
-	if len(c.opts.Join) == 0 {
-		return nil
-	}
-	mine := c.ClusterID()
-	for !c.isReady() {
-		if mine == "" {
-			mine = c.ClusterID()
-		}
-		for _, s := range c.askSeeds(ctx) {
-			if s.err != nil || s.self {
-				continue
-			}
-			if id := s.status.GetClusterId(); mine != "" && id != "" && id != mine {
-				return ownership.Errorf(ownership.ErrConflict,
-					"data.dir of this node belongs to cluster %s, but the seed %s belongs to cluster %s: correct cluster.join, or start this node with "+
-						"an empty data.dir to join the other cluster", mine, s.address, id)
-			}
-			if c.skewed(s.status.GetUnixMs()) {
-				c.log.Warn("the clocks of two nodes differ", "peer", s.address, "by", c.skew(s.status.GetUnixMs()).Round(time.Second))
-			}
-			// If all nodes of a cluster have new addresses, they find each other through the seeds.
-			if addr := s.status.GetLeaderAddress(); addr != "" && c.moved(addr) {
-				if _, _, err := c.join(ctx, addr, false); err != nil {
-					return err
-				}
-			}
-		}
-		if !sleep(ctx, 5*c.timing.Heartbeat) {
-			return nil
+// catchUp waits for the log up to index, and reports whether it has arrived in time.
+func (c *Coordinator) catchUp(ctx context.Context, index uint64) bool {
+	ctx, cancel := context.WithTimeout(ctx, c.timing.Write)
+	defer cancel()
+	for c.node.AppliedIndex() < index {
+		if !sleep(ctx, 5*time.Millisecond) {
+			return false
 		}
 	}
-	return nil
-}
-
-// moved reports whether Raft on this node has heard nothing from that leader, which may know this node by an old
-// address.
-func (c *Coordinator) moved(leader string) bool {
-	_, addr := c.node.Leader()
-	return addr == "" && leader != c.opts.PeerAdvertised
+	return true
 }
 
 // skew is how far another clock is off this node's.

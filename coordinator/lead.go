@@ -21,15 +21,16 @@ type leadership struct {
 	since time.Time
 	poke  chan struct{} // holds at most one wake-up
 
-	pulses   *pulses
-	entering sync.Mutex // held while a member is registered or removed
-	finder   *finder
-	revoked  map[ownership.TaskID]revocation
-	balanced time.Time
-	planned  uint64    // number of changes after which there was nothing to place, plus one
-	checked  time.Time // for overdue releases
-	voted    time.Time
-	takers   string
+	pulses     *pulses
+	entering   sync.Mutex // held while members or votes change
+	departed   sync.Map   // the incarnations that have said farewell, by node
+	finder     *finder
+	revoked    map[ownership.TaskID]revocation
+	balanced   time.Time
+	planned    uint64    // number of changes after which there was nothing to place, plus one
+	checked    time.Time // for overdue releases
+	handedOver time.Time // the end of the last attempt
+	takers     string
 
 	scheduler placement.Scheduler
 	needs     map[string]connectorNeeds
@@ -159,6 +160,12 @@ func (l *leadership) step(ctx context.Context) error {
 	if err := l.members(ctx); err != nil {
 		return err
 	}
+	if err := l.readdress(ctx); err != nil {
+		return err
+	}
+	if err := l.forgetLeft(ctx); err != nil {
+		return err
+	}
 	if err := l.voters(ctx); err != nil {
 		return err
 	}
@@ -195,12 +202,14 @@ func (l *leadership) ratchet(ctx context.Context) error {
 	return l.propose(ctx, &raftv1.Command{Body: &raftv1.Command_RatchetVersion{RatchetVersion: &raftv1.RatchetVersion{Version: 1}}})
 }
 
-// knownToAll returns the newest version of commands that every member knows (D10).
+// knownToAll returns the newest version of commands that every member knows (D10), apart from those that have left.
 func (c *Coordinator) knownToAll() uint32 {
 	return view(c.m, func(s *state.State) uint32 {
 		known := uint32(state.CommandVersion)
 		for _, m := range s.Members() {
-			known = min(known, m.Versions.GetCommand())
+			if !m.Left() {
+				known = min(known, m.Versions.GetCommand())
+			}
 		}
 		return known
 	})

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"slices"
 	"time"
 
 	"sluice.io/sluice/coordinator/state"
@@ -87,6 +86,7 @@ func (c *Coordinator) serveStatus() *peerv1.Response {
 		NodeId: c.opts.NodeID, Incarnation: c.incarnation, ClusterId: c.ClusterID(), Formed: formed, LeaderId: id, LeaderAddress: addr,
 		UnixMs: c.opts.Now().UnixMilli(), Versions: c.versions(), AppliedIndex: c.node.AppliedIndex(), RestAddress: c.opts.RESTAdvertised,
 		Term: c.node.Term(), State: c.Stage(), Indexes: indexesToProto(own.Indexes), Vitals: c.vitals(), Usage: c.usage(),
+		Addresses: state.ConfigToProto(c.addresses.all()),
 	}}}
 }
 
@@ -94,6 +94,9 @@ func (c *Coordinator) serveStatus() *peerv1.Response {
 func (c *Coordinator) serveJoin(ctx context.Context, req *peerv1.JoinRequest) *peerv1.Response {
 	l := c.leading()
 	if l == nil {
+		if !req.GetEmpty() && !c.hasLeader() {
+			c.addresses.note(req.GetNodeId(), req.GetPeerAddress())
+		}
 		return c.notLeader()
 	}
 	if req.GetClusterId() != "" && req.GetClusterId() != c.ClusterID() {
@@ -113,52 +116,45 @@ func (c *Coordinator) serveJoin(ctx context.Context, req *peerv1.JoinRequest) *p
 	if err := l.pulses.collides(ctx, req); err != nil {
 		return refuse(codeDuplicate, err)
 	}
-	if !req.GetEmpty() && c.removed(req.GetNodeId()) {
-		return refuse(codeRemoved, removedError(req.GetNodeId()))
-	}
-	if err := c.enter(ctx, req); err != nil {
+	if err := l.enter(ctx, req); err != nil {
 		return c.failure(err)
 	}
 	return &peerv1.Response{Body: &peerv1.Response_Join{Join: &peerv1.JoinResponse{ClusterId: c.ClusterID(), Index: c.node.CommitIndex()}}}
 }
 
-// removed reports whether a node with data of this cluster is no longer a member.
-func (c *Coordinator) removed(id string) bool {
-	_, member := view2(c.m, func(s *state.State) (state.Member, bool) { return s.Member(id) })
-	return !member && !slices.ContainsFunc(c.node.Servers(), func(s raftServer) bool { return s.ID == id })
-}
-
 func removedError(id string) error {
-	return ownership.Errorf(ownership.ErrConflict,
-		"node %s was removed from its cluster; to join again it has to start with an empty data.dir", id)
+	return ownership.Errorf(ownership.ErrConflict, "node %s was removed from its cluster; it joins again if you start it again", id)
 }
 
-func (c *Coordinator) enter(ctx context.Context, req *peerv1.JoinRequest) error {
-	id, addr := req.GetNodeId(), req.GetPeerAddress()
+func (l *leadership) enter(ctx context.Context, req *peerv1.JoinRequest) error {
+	c := l.c
+	id := req.GetNodeId()
 	if id == c.opts.NodeID {
 		return errors.New("a node cannot join itself")
 	}
-	for _, s := range c.node.Servers() {
-		switch {
-		case s.ID != id && s.Address == addr:
-			// The node was renamed, so its old name will not return.
-			if err := c.node.Remove(ctx, s.ID); err != nil {
-				return err
-			}
-		case s.ID != id:
-		case req.GetEmpty() && s.Voter:
-			// It has lost its votes and its log, so it must not vote before it has the log again.
-			if err := c.node.Demote(ctx, id); err != nil {
-				return err
-			}
-		case s.Voter:
-			if s.Address == addr {
-				return nil
-			}
-			return c.node.AddVoter(ctx, id, addr)
+	l.entering.Lock()
+	defer l.entering.Unlock()
+	c.addresses.note(id, req.GetPeerAddress())
+	l.pulses.supersede(req)
+	if s, _ := c.server(id); s.Voter && req.GetEmpty() {
+		// It has lost its votes and its log, so it must not vote before it has the log again.
+		if err := c.node.Demote(ctx, id); err != nil {
+			return err
 		}
 	}
-	return c.node.AddNonvoter(ctx, id, addr)
+	if err := c.setAddress(ctx, id, req.GetPeerAddress()); err != nil {
+		return err
+	}
+	return c.node.Barrier(ctx) // a leader that has been replaced admits nobody
+}
+
+// supersede drops the last heartbeat of a node's former process, which says nothing about the log and the address of the one that joins.
+func (p *pulses) supersede(req *peerv1.JoinRequest) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if b := p.byID[req.GetNodeId()]; b != nil && b.life != req.GetIncarnation() {
+		b.request = nil
+	}
 }
 
 // collides returns an error if another live process has the name of a node that wants to join.

@@ -2,110 +2,105 @@ package coordinator
 
 import (
 	"context"
+	"slices"
 	"time"
 
+	"sluice.io/sluice/coordinator/internal/votes"
 	"sluice.io/sluice/coordinator/state"
 )
-
-// maxVoters limits the nodes that vote. More voters would make every write wait for more disks and protect against more
-// failures than anybody needs.
-const maxVoters = 5
 
 // nearLog is how many entries a follower may lack when it gets a vote.
 const nearLog = 256
 
-// voter has the facts about a node that decide whether it votes.
-type voter struct {
-	id, address string
-	votes       bool
-	alive       bool
-	stable      bool // alive long enough and near the end of the log: fit to vote
-	deadFor     time.Duration
-	leader      bool
+// lostAfter is how long the last node to leave waits for a node that has gone silent (20 s).
+func (t Timing) lostAfter() time.Duration { return 2 * t.DeadVoter }
+
+// forgetAfter is how long a node that has left remains a member (10 min). A restart must not outlast it, since older releases do not
+// join again once they are removed.
+func (t Timing) forgetAfter() time.Duration { return 60 * t.DeadVoter }
+
+func (c *Coordinator) member(id string) (state.Member, bool) {
+	return view2(c.m, func(s *state.State) (state.Member, bool) { return s.Member(id) })
 }
 
-// change is one step towards the right voters.
-type change struct {
-	promote, demote string
+func (c *Coordinator) server(id string) (raftServer, bool) {
+	servers := c.node.Servers()
+	i := slices.IndexFunc(servers, func(s raftServer) bool { return s.ID == id })
+	if i < 0 {
+		return raftServer{}, false
+	}
+	return servers[i], true
 }
 
-// nextVoter returns the next step: votes for healthy followers, up to an odd number of at most five, and no vote for
-// dead nodes once there is a replacement or the rest is better off without them.
-func nextVoter(all []voter, deadVoter time.Duration) (change, bool) {
-	var votes, living, fit int
-	for _, v := range all {
-		if v.votes {
-			votes++
-			if v.alive {
-				living++
-			}
-		} else if v.stable {
-			fit++
+// electorate returns Raft's servers with what the replicated state says about them.
+func (c *Coordinator) electorate() []votes.Node {
+	leader, _ := c.node.Leader()
+	var nodes []votes.Node
+	for _, s := range c.node.Servers() {
+		m, _ := c.member(s.ID)
+		n := votes.Node{ID: s.ID, Health: votes.Silent, Votes: s.Voter, Leads: s.ID == leader, Leaving: m.Leaving}
+		if m.Alive || n.Leads {
+			n.Health = votes.Alive
+		}
+		nodes = append(nodes, n)
+	}
+	return nodes
+}
+
+// electorate adds what the leader knows from heartbeats.
+func (l *leadership) electorate(ctx context.Context) []votes.Node {
+	timing := l.c.timing
+	commit := l.c.node.CommitIndex()
+	nodes := l.c.electorate()
+	for i := range nodes {
+		n := &nodes[i]
+		m, registered := l.c.member(n.ID)
+		v := verdict{silent: time.Since(l.since)}
+		if registered {
+			v = l.pulses.judge(ctx, m)
+		}
+		n.Zone = v.zone()
+		alive := m.Alive && v.alive
+		current := v.request != nil && v.silent < timing.Lease/2 && v.request.GetAppliedIndex()+nearLog >= commit
+		switch {
+		case alive && current && time.Since(v.well) >= timing.Stable:
+			n.Health = votes.Stable
+		case alive || n.Leads:
+			n.Health = votes.Alive
+		case v.silent < timing.DeadVoter:
+			n.Health = votes.Silent
+		case v.silent < timing.lostAfter():
+			n.Health = votes.Dead
+		default:
+			n.Health = votes.Lost
 		}
 	}
-	want := min(maxVoters, living+fit)
-	if want%2 == 0 && want > 2 {
-		want--
-	}
-	dead := -1
-	for i, v := range all {
-		if v.votes && !v.alive && v.deadFor >= deadVoter && (dead < 0 || v.deadFor > all[dead].deadFor) {
-			dead = i
-		}
-	}
-	// Add the new voter before removing the dead one, so that there are never fewer live votes.
-	if living < want && fit > 0 && (votes < maxVoters || dead >= 0) {
-		for _, v := range all {
-			if !v.votes && v.stable {
-				if votes >= maxVoters {
-					return change{demote: all[dead].id}, living > (votes-1)/2
-				}
-				return change{promote: v.id}, true
-			}
-		}
-	}
-	if dead >= 0 && living >= 3 && votes > living {
-		return change{demote: all[dead].id}, true
-	}
-	return change{}, false
+	return nodes
 }
 
 // voters takes one step towards the right set of voters in each round.
 func (l *leadership) voters(ctx context.Context) error {
-	if time.Since(l.voted) < l.c.timing.Heartbeat {
-		return nil
-	}
-	l.voted = time.Now()
-	members := map[string]state.Member{}
-	for _, m := range view(l.c.m, (*state.State).Members) {
-		members[m.ID] = m
-	}
-	commit := l.c.node.CommitIndex()
-	var all []voter
-	for _, s := range l.c.node.Servers() {
-		v := voter{id: s.ID, address: s.Address, votes: s.Voter, leader: s.ID == l.c.opts.NodeID}
-		m, ok := members[s.ID]
-		if ok {
-			j := l.pulses.judge(ctx, m)
-			v.alive = m.Alive && j.alive
-			v.deadFor = j.silent
-			fit := j.request != nil && time.Since(j.well) >= l.c.timing.Stable && j.request.GetAppliedIndex()+nearLog >= commit
-			v.stable = v.alive && fit && !m.Leaving
+	l.entering.Lock()
+	defer l.entering.Unlock()
+	step := votes.Next(l.electorate(ctx))
+	s, _ := l.c.server(step.Node)
+	switch step.Action {
+	case votes.Promote:
+		l.c.log.Info("promoting a member to voter", "member", s.ID)
+		return l.c.node.AddVoter(ctx, s.ID, s.Address)
+	case votes.Demote:
+		l.c.log.Info("revoking the vote of a member", "member", s.ID)
+		return l.c.node.Demote(ctx, s.ID)
+	case votes.HandOver:
+		// Writes wait during an attempt, so there is a pause after one that fails.
+		if time.Since(l.handedOver) < l.c.timing.Heartbeat {
+			return nil
 		}
-		all = append(all, v)
-	}
-	step, ok := nextVoter(all, l.c.timing.DeadVoter)
-	if !ok {
-		return nil
-	}
-	if step.promote != "" {
-		for _, v := range all {
-			if v.id == step.promote {
-				l.c.log.Info("promoting a member to voter", "member", v.id)
-				return l.c.node.AddVoter(ctx, v.id, v.address)
-			}
+		if err := l.c.node.Transfer(ctx, s.ID, s.Address); err != nil {
+			l.c.log.Debug("leadership was not handed over", "member", s.ID, "error", err)
 		}
+		l.handedOver = time.Now()
+	case votes.None:
 	}
-	l.c.log.Warn("revoking the vote of a node that is gone", "member", step.demote)
-	return l.c.node.Demote(ctx, step.demote)
+	return nil
 }

@@ -135,6 +135,9 @@ func (c *Coordinator) serveForward(ctx context.Context, req *peerv1.ForwardReque
 	if l == nil {
 		return c.notLeader()
 	}
+	if mark := req.GetCommand().GetMarkMember(); mark != nil && !mark.GetAlive() {
+		return l.farewell(ctx, req.GetCommand())
+	}
 	if name, id := restarts(req); name != "" {
 		if _, repeated := c.answered(id); !repeated {
 			l.refresh(ctx, name)

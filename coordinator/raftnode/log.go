@@ -34,7 +34,8 @@ func (g *logger) level(l hclog.Level, msg string) slog.Level {
 	case hclog.Warn:
 		if strings.Contains(msg, "heartbeat timeout reached") || strings.Contains(msg, "Election timeout reached") ||
 			strings.Contains(msg, "failed to contact") || strings.Contains(msg, "rejecting") ||
-			strings.Contains(msg, "previous log term mis-match") || strings.Contains(msg, "no known peers") {
+			strings.Contains(msg, "previous log term mis-match") || strings.Contains(msg, "no known peers") ||
+			strings.Contains(msg, "not part of stable configuration") {
 			return slog.LevelDebug
 		}
 		return slog.LevelWarn

@@ -50,7 +50,9 @@ type Options struct {
 	// Listener and Dial carry Raft's own streams.
 	Listener net.Listener
 	Dial     func(address string, timeout time.Duration) (net.Conn, error)
-	// Network replaces both in tests.
+	// DialServer is used instead of Dial if it is set. It also gets the id of the server that is expected at the address.
+	DialServer func(id, address string, timeout time.Duration) (net.Conn, error)
+	// Network replaces them in tests.
 	Network *Network
 	Machine Machine
 	Timing  Timing
@@ -124,9 +126,9 @@ func Open(o Options) (*Node, error) {
 	if o.Network != nil {
 		tr = o.Network.attach(o.Address, t.Heartbeat)
 	} else {
-		tr = raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
-			Stream: streams{o.Listener, o.Dial}, MaxPool: 3, Timeout: 5 * time.Second, Logger: log, MsgpackUseNewTimeFormat: true,
-		})
+		tr = routed{raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
+			Stream: streams{o.Listener, o}, MaxPool: 3, Timeout: 5 * time.Second, Logger: log, MsgpackUseNewTimeFormat: true,
+		})}
 	}
 	n.trans = newNudged(tr, o.Abstain || !had)
 	n.raft, err = raft.NewRaft(conf, n.fsm, n.stores.log, n.stores.stable, n.stores.snaps, n.trans)
@@ -136,6 +138,7 @@ func Open(o Options) (*Node, error) {
 		}
 		return nil, errors.Join(fmt.Errorf("start raft from %s: %w", o.Dir, err), n.trans.Close(), n.stores.close())
 	}
+	n.trans.node.Store(n)
 	if servers := n.Servers(); len(servers) == 1 && servers[0].ID == o.ID {
 		n.elect()
 	}
@@ -233,6 +236,14 @@ func (n *Node) IsLeader() bool { return n.raft.State() == raft.Leader }
 // Leader returns the leader's id and address, which are empty if there is none.
 func (n *Node) Leader() (id, address string) {
 	a, i := n.raft.LeaderWithID()
+	// A leader of an older release sends the address on which it listens.
+	if host, _, _ := net.SplitHostPort(string(a)); net.ParseIP(host).IsUnspecified() {
+		for _, s := range n.Servers() {
+			if s.ID == string(i) {
+				return s.ID, s.Address
+			}
+		}
+	}
 	return string(i), string(a)
 }
 
@@ -377,8 +388,22 @@ func Recover(o Options) error {
 	if f.err != nil {
 		err = f.err
 	}
+	if err == nil {
+		err = skipTerms(st.stable)
+	}
 	if err != nil {
 		err = fmt.Errorf("recover from %s: %w", o.Dir, err)
 	}
 	return errors.Join(err, trans.Close(), st.close())
+}
+
+// skipTerms moves a recovered node past all terms that the lost nodes can have reached. If one of them returns, it cannot win an
+// election, and its entries are not mistaken for those of the recovered cluster.
+func skipTerms(store raft.StableStore) error {
+	key := []byte("CurrentTerm") // as raft stores it
+	term, err := store.GetUint64(key)
+	if err != nil {
+		return fmt.Errorf("read the term: %w", err)
+	}
+	return store.SetUint64(key, term+100_000)
 }

@@ -2,7 +2,6 @@ package raftnode
 
 import (
 	"errors"
-	"net"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -17,22 +16,13 @@ type transport interface {
 	raft.WithClose
 }
 
-// streams is a raft.StreamLayer made of a listener and a dial function.
-type streams struct {
-	net.Listener
-	dial func(address string, timeout time.Duration) (net.Conn, error)
-}
-
-func (s streams) Dial(address raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
-	return s.dial(string(address), timeout)
-}
-
 // nudged forwards the requests of a transport, except those for votes while the node abstains. It also lets the node
 // send TimeoutNow to itself, which makes a cluster of one elect itself at once instead of waiting for a time-out. It
 // does not support pipelines.
 type nudged struct {
 	transport
 	abstains atomic.Bool
+	node     atomic.Pointer[Node] // nil until raft has started
 	out      chan raft.RPC
 	done     chan struct{}
 	once     sync.Once
@@ -50,6 +40,7 @@ func newNudged(t transport, abstains bool) *nudged {
 				if n.abstains.Load() && refuseVote(rpc) {
 					continue
 				}
+				rpc.Command = n.vouch(rpc.Command)
 				select {
 				case n.out <- rpc:
 				case <-n.done:
@@ -62,6 +53,35 @@ func newNudged(t transport, abstains bool) *nudged {
 		}
 	})
 	return n
+}
+
+// vouch presents every candidate to raft under the id of a known voter, since raft refuses the others. A node that was away while the
+// votes moved would otherwise refuse the only nodes that can win. Raft's safety rests on terms and logs, and not on this check; the
+// library uses the id for nothing else, and records its vote by the candidate's address.
+func (n *nudged) vouch(command any) any {
+	switch req := command.(type) {
+	case *raft.RequestVoteRequest:
+		vouched := *req
+		vouched.ID = n.anyVoter(req.ID)
+		return &vouched
+	case *raft.RequestPreVoteRequest:
+		vouched := *req
+		vouched.ID = n.anyVoter(req.ID)
+		return &vouched
+	default:
+		return command
+	}
+}
+
+func (n *nudged) anyVoter(fallback []byte) []byte {
+	if node := n.node.Load(); node != nil {
+		for _, s := range node.Servers() {
+			if s.Voter {
+				return []byte(s.ID)
+			}
+		}
+	}
+	return fallback
 }
 
 // refuseVote answers requests for votes with no.

@@ -47,6 +47,9 @@ type Member struct {
 	Versions *raftv1.Versions
 }
 
+// Left reports whether the node has stopped on purpose.
+func (m Member) Left() bool { return m.Leaving && !m.Alive }
+
 // Outcome is the remembered result of a request.
 type Outcome struct {
 	Index   uint64
