@@ -8,6 +8,7 @@ import (
 	"io"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"sluice.io/sluice/coordinator/raftnode"
 	"sluice.io/sluice/coordinator/state"

@@ -56,13 +56,13 @@ func newNudged(t transport, abstains bool) *nudged {
 }
 
 // vouch presents every candidate to raft under the id of a known voter, since raft refuses the others. A node that was away while the
-// votes moved would otherwise refuse the only nodes that can win. Raft's safety rests on terms and logs, and not on this check; the
-// library uses the id for nothing else, and records its vote by the candidate's address.
+// votes moved would otherwise refuse the only nodes that can win. Raft's safety rests on terms and logs, and not on this check.
 func (n *nudged) vouch(command any) any {
 	switch req := command.(type) {
 	case *raft.RequestVoteRequest:
 		vouched := *req
 		vouched.ID = n.anyVoter(req.ID)
+		vouched.Addr = req.ID // raft records its vote under this field, and nodes may swap addresses
 		return &vouched
 	case *raft.RequestPreVoteRequest:
 		vouched := *req

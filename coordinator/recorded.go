@@ -5,8 +5,6 @@ import (
 	"maps"
 	"slices"
 	"time"
-
-	"sluice.io/sluice/coordinator/state"
 )
 
 // RecordedCluster is what the lake knows of a cluster.
@@ -30,24 +28,6 @@ func (c *Coordinator) recorded(ctx context.Context) ([]RecordedCluster, error) {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	return c.opts.Recorded(ctx)
-}
-
-// Predecessors returns the IDs of the lost clusters that this one replaces. They are those in the lake that share a node.id or an
-// address with it, and of which no node answers.
-func (c *Coordinator) Predecessors(ctx context.Context) ([]string, error) {
-	records, err := c.recorded(ctx)
-	if err != nil {
-		return nil, err
-	}
-	members := view(c.m, (*state.State).Members)
-	var lost []string
-	for _, r := range records {
-		related := slices.ContainsFunc(members, func(m state.Member) bool { return r.has(m.ID, m.PeerAddress) })
-		if related && c.isForeign(r.ID) && len(c.survivors(ctx, r)) == 0 {
-			lost = append(lost, r.ID)
-		}
-	}
-	return lost, ctx.Err()
 }
 
 // survivors returns the nodes of a recorded cluster that answer and still belong to it.
