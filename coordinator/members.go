@@ -28,7 +28,7 @@ func (l *leadership) members(ctx context.Context) error {
 			}
 			continue
 		}
-		if m.Alive != v.alive && (!v.alive || v.request != nil) {
+		if m.Alive != v.alive && (!v.alive || v.request != nil) && !l.hasDeparted(m) {
 			if v.alive {
 				l.c.log.Info("a node is back", "member", m.ID)
 			} else {
@@ -63,32 +63,19 @@ func differs(m state.Member, r *peerv1.HeartbeatRequest) bool {
 // however recent its last heartbeat is.
 func (l *leadership) register(ctx context.Context, r *peerv1.HeartbeatRequest) error {
 	if !l.entering.TryLock() {
-		return nil // a member is being removed: in the next round it is known which
+		return nil // the members are changing: the next round sees the result
 	}
 	defer l.entering.Unlock()
 	if !slices.ContainsFunc(l.c.node.Servers(), func(s raftServer) bool { return s.ID == r.GetNodeId() }) {
 		return nil
 	}
-	if err := l.propose(ctx, &raftv1.Command{Body: &raftv1.Command_RegisterMember{RegisterMember: &raftv1.RegisterMember{
+	return l.propose(ctx, &raftv1.Command{Body: &raftv1.Command_RegisterMember{RegisterMember: &raftv1.RegisterMember{
 		Id: r.GetNodeId(), Incarnation: r.GetIncarnation(), PeerAddress: r.GetPeerAddress(), RestAddress: r.GetRestAddress(),
 		Versions: r.GetVersions(),
-	}}}); err != nil {
-		return err
-	}
-	// Raft keeps using the address under which it knows a server.
-	for _, s := range l.c.node.Servers() {
-		if s.ID != r.GetNodeId() || s.Address == r.GetPeerAddress() {
-			continue
-		}
-		if s.Voter {
-			return l.c.node.AddVoter(ctx, s.ID, r.GetPeerAddress())
-		}
-		return l.c.node.AddNonvoter(ctx, s.ID, r.GetPeerAddress())
-	}
-	return nil
+	}}})
 }
 
-// Members lists the nodes by id.
+// Members lists the nodes by id, without those that have left.
 func (c *Coordinator) Members() []ownership.Member {
 	voters := map[string]bool{}
 	for _, s := range c.node.Servers() {
@@ -97,6 +84,9 @@ func (c *Coordinator) Members() []ownership.Member {
 	leader, _ := c.node.Leader()
 	var out []ownership.Member
 	for _, m := range view(c.m, (*state.State).Members) {
+		if m.Left() && m.ID != c.opts.NodeID {
+			continue
+		}
 		m.Voter, m.Leader = voters[m.ID], m.ID == leader
 		m.Draining = m.Draining || m.Leaving
 		out = append(out, m.Member)
