@@ -199,7 +199,7 @@ func Start(ctx context.Context, o Options) (_ *Node, err error) {
 	n.coord, err = coordinator.New(coordinator.Options{
 		NodeID: s.NodeID, DataDir: s.DataDir, PeerListen: s.PeerListen, PeerAdvertised: s.PeerAdvertised, RESTAdvertised: rest,
 		Join: s.ClusterJoin, TLS: s.PeerTLS, Secret: s.ClusterSecret, PreviousSecret: s.PreviousClusterSecret, Version: o.Version,
-		Discovery: discovery{n}, Zone: s.NodeZone, Fitness: n.fitness, OthersReach: n.noteOthersReach,
+		Discovery: discovery{n}, Zone: s.NodeZone, Fitness: n.fitness, OthersReach: n.noteOthersReach, Recorded: n.recordedClusters,
 		Validate: n.validate, Needs: n.connectors.MinVersion, Unaffected: n.connectors.Unaffected,
 		Logger: n.loggers.Logger("coordinator"), Timing: o.Timing,
 		Refused: n.refused, Figures: n.figures, Work: n.work, Placement: n.connectors.Placement, Indexes: n.keyIndexes,
@@ -209,7 +209,7 @@ func Start(ctx context.Context, o Options) (_ *Node, err error) {
 		return nil, explainCoordinator(err, s)
 	}
 	n.connectors.Cluster = n.coord
-	owner, err := n.keepRecord()
+	owner, err := n.createKeeper()
 	if err != nil {
 		return nil, err
 	}
@@ -240,7 +240,8 @@ func Start(ctx context.Context, o Options) (_ *Node, err error) {
 		return nil, err
 	}
 	n.running.Store(n.worker)
-	err = errors.Join(n.metrics.Register(clusterMetrics{n.coord, n.connectors.Graph}), n.metrics.Register(hostMetrics{s}))
+	err = errors.Join(n.metrics.Register(clusterMetrics{n.coord, n.connectors.Graph}), n.metrics.Register(hostMetrics{s}),
+		n.metrics.Register(newCertificateMetrics(s, n.coord.Connectors, defaults.Secrets)))
 	if err != nil {
 		return nil, fmt.Errorf("register metrics of the cluster: %w", err)
 	}
@@ -512,7 +513,7 @@ func explainCoordinator(err error, s *settings.Settings) error {
 	}
 	return fmt.Errorf("the Raft log in %s cannot be opened: %w. Connectors and assignments are kept there; the tables and their progress "+
 		"are not. On a node of a cluster, move the directory away and let the node join again; on a single-node cluster, move it away and "+
-		"create the connectors again: they continue where they stopped", open.Dir, err)
+		"run `sluice cluster restore --from-lake`, or create the connectors again: they continue where they stopped", open.Dir, err)
 }
 
 // leave tells the cluster that this node is stopping, unless it is the only one.

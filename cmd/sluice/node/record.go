@@ -19,13 +19,33 @@ import (
 // admissionPoll is how often the worker asks for its tasks while the node may not run any.
 const admissionPoll = 50 * time.Millisecond
 
-// keepRecord prepares the cluster's record in the lake, if the node keeps one. It returns the coordinator as the worker must see it.
-func (n *Node) keepRecord() (worker.Ownership, error) {
-	s := n.o.Settings
-	if s.LakeURL == "" || n.isMirror() {
+func (n *Node) keepsRecord() bool { return n.o.Settings.LakeURL != "" && !n.isMirror() }
+
+// recordedClusters implements coordinator.Options.Recorded.
+func (n *Node) recordedClusters(ctx context.Context) ([]coordinator.RecordedCluster, error) {
+	if !n.keepsRecord() {
+		return nil, nil
+	}
+	lake, err := n.names.bucket(ctx)
+	if err != nil {
+		return nil, err
+	}
+	records, err := clusterstate.Records(ctx, lake)
+	return convert(records, func(r clusterstate.Record) coordinator.RecordedCluster {
+		nodes := map[string]string{}
+		for _, node := range r.Nodes {
+			nodes[node.ID] = node.PeerAddress
+		}
+		return coordinator.RecordedCluster{ID: r.Cluster, Nodes: nodes}
+	}), err
+}
+
+// createKeeper prepares the cluster's record in the lake, if the node keeps one. It returns the coordinator as the worker must see it.
+func (n *Node) createKeeper() (worker.Ownership, error) {
+	if !n.keepsRecord() {
 		return n.coord, nil
 	}
-	dir, err := filepath.Abs(s.DataDir)
+	dir, err := filepath.Abs(n.o.Settings.DataDir)
 	if err != nil {
 		return nil, err
 	}
