@@ -62,7 +62,7 @@ func (s *Server) entries(ctx context.Context) []console.Entry {
 			out = append(out, console.Entry{Kind: "place", Key: key, Value: shownTask{c.Name, t}})
 		}
 	}
-	for _, m := range s.members() {
+	for _, m := range s.shownNodes(ctx) {
 		out = append(out, console.Entry{Kind: "node", Key: console.Key(m.ID), Value: m})
 	}
 	for i, text := range s.problems(ctx) {

@@ -110,7 +110,7 @@ func (a *app) askCluster(ctx context.Context, r *restClient) (*status, error) {
 		s.worsen(ownership.HealthAttention)
 	}
 	for _, m := range s.Nodes {
-		at := slices.IndexFunc(cluster.Conditions, func(c condition) bool { return c.Node == m.ID && (c.Problem != "" || !c.HoldsLease) })
+		at := slices.IndexFunc(cluster.Conditions, func(c condition) bool { return c.Node == m.ID && c.needsAttention() })
 		switch {
 		case !m.Alive:
 			s.Problems = append(s.Problems, fmt.Sprintf("node %s is dead: start it, or run `sluice cluster remove %s`", m.ID, m.ID))
@@ -125,6 +125,12 @@ func (a *app) askCluster(ctx context.Context, r *restClient) (*status, error) {
 		s.worsen(ownership.ParseHealth(c.Health))
 	}
 	return s, nil
+}
+
+// needsAttention reports whether a live node cannot run tasks. Its first remark is then the reason.
+func (c condition) needsAttention() bool {
+	failed := func(r ownership.Reach) bool { return r != ownership.Reachable && r != ownership.NotProbed }
+	return c.Problem != "" || !c.HoldsLease || failed(c.Fitness.Kafka) || failed(c.Fitness.Lake)
 }
 
 func (s *status) lines(width int) []string {
