@@ -115,7 +115,8 @@ func (a *app) askCluster(ctx context.Context, r *restClient) (*status, error) {
 		case !m.Alive:
 			s.Problems = append(s.Problems, fmt.Sprintf("node %s is dead: start it, or run `sluice cluster remove %s`", m.ID, m.ID))
 		case at >= 0:
-			s.Problems = append(s.Problems, "node "+m.ID+" "+cluster.Conditions[at].remarks(time.Now())[0])
+			remark := cluster.Conditions[at].remarks(time.Now())[0]
+			s.Problems = append(s.Problems, "node "+m.ID+" "+strings.TrimPrefix(remark, "it "))
 		default:
 			continue
 		}

@@ -150,6 +150,24 @@ func TestRestoreFromLake(t *testing.T) {
 	n.until("/sluice/v1/connectors/masked/health", `"ok"`)
 }
 
+func TestEmptyNodesWaitForTheNodeWithData(t *testing.T) {
+	t.Parallel()
+	h := newHosts(t, "n1", "n2", "n3")
+	nodes := []*testNode{h.start("n1"), h.start("n2"), h.start("n3")}
+	for _, n := range nodes {
+		n.awaitReadiness(http.StatusOK, "ok")
+	}
+	nodes[0].createSink("shop", "orders")
+	cluster := nodes[0].coord.ClusterID()
+	h.wipe("n1")
+	h.wipe("n2")
+	h.stops["n3"]()
+
+	for _, n := range []*testNode{h.start("n1"), h.start("n2")} {
+		n.awaitReadiness(http.StatusServiceUnavailable, "only copy of cluster "+cluster)
+	}
+}
+
 func TestSecondClusterOnTheSameTables(t *testing.T) {
 	t.Parallel()
 	h := newHosts(t, "n1")
