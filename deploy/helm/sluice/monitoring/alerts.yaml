@@ -56,6 +56,13 @@ groups:
         annotations:
           summary: "{{ $value }} nodes do not answer; the others have their tasks"
           do: "`sluice cluster members` lists them: start them again, or `sluice cluster remove NODE`"
+      - alert: SluiceClusterProblem
+        expr: max by (job) (sluice_cluster_problems) > 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: "the cluster has lost connectors, or cannot save them in the lake"
+          do: "`sluice status` shows the cause and the fix"
       - alert: SluiceNodeCutOff
         expr: sluice_cluster_lease == 0
         for: 5m

@@ -32,11 +32,11 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 {{- end -}}
 
 {{/*
-The seeds are the first three pods, however many there are. Two of them can form a cluster, and further pods can never be a majority that
-forms a second one. A single pod, or one that was recovered, is the only seed.
+The seeds are the pods that always exist, since a majority of them must run to form a cluster. Two pods are also a majority of three. A
+recovered pod is the only seed, so that the empty ones cannot form a second cluster.
 */}}
 {{- define "sluice.join" -}}
-{{- $pods := list 0 1 2 -}}
+{{- $pods := include "sluice.size" . | max 3 | int | until -}}
 {{- if include "sluice.recoveryStep" . -}}
 {{- $pods = .Values.recovery.pods -}}
 {{- else if eq (include "sluice.size" .) "1" -}}
