@@ -1,13 +1,17 @@
 package e2e
 
 import (
+	"fmt"
 	"net/url"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"golang.org/x/crypto/bcrypt"
 
 	"sluice.io/sluice/internal/testkit/proc"
@@ -92,4 +96,46 @@ func TestElectionAfterNewAuthority(t *testing.T) {
 	leader.start(t)
 	leader.ready(t)
 	leader.put(t, "a", map[string]string{"connector.class": "LakehouseSink", "topics": "nothing"})
+}
+
+// TestRenewedKafkaCertificate makes Apache Kafka reject the certificate of a running node. The table continues once the file is replaced.
+func TestRenewedKafkaCertificate(t *testing.T) {
+	ca, cert, key := proc.NewAuthority(t, "before").Issue(t, "client", nil)
+	kafka, secure := proc.StartSecureKafka(t, t.TempDir(), "ssl.truststore.location="+ca)
+	keystore := filepath.Join(t.TempDir(), "keystore.pem")
+	proc.Replace(t, keystore, key, cert)
+	n := newNode(t, secure.SSL)
+	n.env = []string{"SLUICE_KAFKA_SECURITY_PROTOCOL=SSL", "SLUICE_KAFKA_SSL_TRUSTSTORE_LOCATION=" + secure.CA,
+		"SLUICE_KAFKA_SSL_KEYSTORE_LOCATION=" + keystore}
+	n.start(t)
+	n.ready(t)
+	client, err := kgo.NewClient(kgo.SeedBrokers(kafka.Addr), kgo.UnknownTopicRetries(100))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	if _, err := kadm.NewClient(client).CreateTopic(t.Context(), 1, 1, nil, "orders"); err != nil {
+		t.Fatal(err)
+	}
+	insert := func(id int) {
+		record := &kgo.Record{Topic: "orders", Key: fmt.Appendf(nil, `{"id":%d}`, id),
+			Value: fmt.Appendf(nil, `{"op":"c","source":{"connector":"postgresql","table":"t","lsn":%d},"after":{"id":%[1]d}}`, id)}
+		if err := client.ProduceSync(t.Context(), record).FirstErr(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	insert(1)
+	n.put(t, "shop", map[string]string{"connector.class": "LakehouseSink", "topics": "orders", "cdc.format": "debezium"})
+	n.caughtUp(t, "shop", ends{"orders": {0: 1}}, feeds{"silver/orders": {"orders"}}, time.Minute)
+
+	newCA, newCert, newKey := proc.NewAuthority(t, "after").Issue(t, "client", nil)
+	kafka.Kill()
+	proc.Replace(t, ca, newCA)
+	kafka.Restart(t)
+	insert(2)
+	proc.Replace(t, keystore, newKey, newCert)
+	n.caughtUp(t, "shop", ends{"orders": {0: 2}}, feeds{"silver/orders": {"orders"}}, 2*time.Minute)
+	if rows := n.cat(t, "silver/orders"); len(rows) != 2 {
+		t.Errorf("silver has %d rows, want 2", len(rows))
+	}
 }

@@ -14,6 +14,7 @@ tests:
       - { series: 'sluice_cluster_leader{job="sluice", instance="b"}', values: '0x60' }
       - { series: 'sluice_cluster_lease{job="sluice", instance="a"}', values: '1x60' }
       - { series: 'sluice_cluster_members{job="sluice", instance="a", state="dead"}', values: '0x60' }
+      - { series: 'sluice_node_fit{job="sluice", instance="a"}', values: '1x60' }
       - { series: 'sluice_cluster_problems{job="sluice", instance="a"}', values: '0x60' }
       - { series: 'sluice_silver_lag_records{job="sluice", instance="a", connector="shop", table="t"}', values: '50000-500x60' }
       - { series: 'sluice_partition_end_offset{job="sluice", instance="a", connector="shop", topic="t", partition="0"}', values: '1000000+1000x60' }
@@ -36,6 +37,7 @@ tests:
       - { eval_time: 50m, alertname: SluiceConnectorNeedsAttention }
       - { eval_time: 50m, alertname: SluiceNoLeader }
       - { eval_time: 50m, alertname: SluiceNodeAway }
+      - { eval_time: 50m, alertname: SluiceNodeUnfit }
       - { eval_time: 50m, alertname: SluiceClusterProblem }
       - { eval_time: 50m, alertname: SluiceNodeCutOff }
       - { eval_time: 50m, alertname: SluiceLagGrows }
@@ -58,6 +60,7 @@ tests:
       - { series: 'sluice_cluster_leader{job="sluice", instance="a"}', values: '0x60' }
       - { series: 'sluice_cluster_lease{job="sluice", instance="a"}', values: '0x60' }
       - { series: 'sluice_cluster_members{job="sluice", instance="a", state="dead"}', values: '1x60' }
+      - { series: 'sluice_node_fit{job="sluice", instance="a"}', values: '0x60' }
       - { series: 'sluice_cluster_problems{job="sluice", instance="a"}', values: '1x60' }
       - { series: 'sluice_silver_lag_records{job="sluice", instance="a", connector="shop", table="t"}', values: '20000+500x60' }
       - { series: 'sluice_partition_end_offset{job="sluice", instance="a", connector="shop", topic="t", partition="0"}', values: '1000000+1000x60' }
@@ -79,7 +82,7 @@ tests:
       # The number of alerts that fire. Their texts are not compared, so they can change without a change here.
       - expr: count(count by (alertname) (ALERTS{alertstate="firing"}))
         eval_time: 50m
-        exp_samples: [{ labels: '{}', value: 20 }]
+        exp_samples: [{ labels: '{}', value: 21 }]
       - expr: sum by (connector) (sluice_tasks{state="FAILED"})
         eval_time: 50m
         exp_samples: [{ labels: '{connector="shop"}', value: 2 }]

@@ -63,6 +63,13 @@ groups:
         annotations:
           summary: "the cluster has lost connectors, or cannot save them in the lake"
           do: "`sluice status` shows the cause and the fix"
+      - alert: SluiceNodeUnfit
+        expr: sluice_node_fit == 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} cannot reach Kafka or the lake of its cluster"
+          do: "`sluice cluster status` shows the cause"
       - alert: SluiceNodeCutOff
         expr: sluice_cluster_lease == 0
         for: 5m
