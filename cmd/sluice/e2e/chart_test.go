@@ -46,8 +46,8 @@ extraVolumeMounts: [{ name: own, mountPath: /etc/own }]`)
 		t.Fatalf("the pods are not one cluster: %s", members)
 	}
 	proc.Eventually(t, time.Minute, "the label of a pod is its zone", func() (bool, string) {
-		_, members := c.nodes[0].call(t, "GET", "/sluice/v1/cluster/members", nil)
-		return strings.Contains(members, "zone-2"), members
+		_, status := c.nodes[0].call(t, "GET", "/sluice/v1/cluster", nil)
+		return strings.Contains(status, "zone-2"), status
 	})
 
 	restart := func() {
@@ -157,7 +157,7 @@ settings:
 		}
 	}
 	for set, want := range map[string]string{
-		"replicaCount=3": "replicaCount", "replicas=-1": "replicas", "lake.url=/srv/lake": "url", "autoscaling.minReplicas=1": "minReplicas",
+		"replicaCount=3": "replicaCount", "replicas=-1": "replicas", "lake.uri=s3://a": "uri", "autoscaling.minReplicas=1": "minReplicas",
 		"autoscaling.enabled=true,autoscaling.maxReplicas=2": "maxReplicas",
 		"recovery.step=recover":                              "recovery.pods", "recovery.step=recover,recovery.pods={0,1}": "several clusters",
 	} {
