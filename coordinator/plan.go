@@ -22,7 +22,8 @@ func (l *leadership) plan(ctx context.Context) error {
 	if l.pulses.news.Swap(false) {
 		l.planned = 0
 	}
-	if l.planned == changes+1 && !due {
+	alone := len(view(l.c.m, (*state.State).Members)) == 1 // there is nothing to balance
+	if l.planned == changes+1 && (!due || alone) {
 		return nil // nothing has changed since the last plan was executed
 	}
 	in := placement.Input{MaxMoves: movesAtOnce}
@@ -66,7 +67,10 @@ func (l *leadership) plan(ctx context.Context) error {
 	}
 	if len(moves) == 0 {
 		l.planned = changes + 1
-		return l.yieldIfUnfit(ctx, in, now)
+		if due && !busy {
+			l.yieldIfUnfit(ctx, in, now)
+		}
+		return nil
 	}
 	cmd := &raftv1.Place{}
 	why := map[string]int{}
@@ -93,7 +97,7 @@ func (l *leadership) overdue(ctx context.Context) error {
 	l.checked = now
 	cmd := &raftv1.Release{}
 	seen := map[ownership.TaskID]bool{}
-	for _, a := range view(l.c.m, (*state.State).Assignments) {
+	for _, a := range l.c.Assignments() {
 		if !a.Revoked {
 			continue
 		}

@@ -38,6 +38,10 @@ func (c *Coordinator) Release(ctx context.Context, id ownership.TaskID, epoch ui
 	return err
 }
 
+// unsteadyFor is how long a node suspects no task after it has lost its lease. The leader cannot tell silence from death, and a node
+// that has just survived one silence is likely to have another.
+const unsteadyFor = time.Minute
+
 // Report stores the statuses of this node's tasks. They are delivered in the background, the newest of each task, until
 // the cluster has them.
 func (c *Coordinator) Report(_ context.Context, statuses []ownership.TaskStatus) error {
@@ -47,6 +51,9 @@ func (c *Coordinator) Report(_ context.Context, statuses []ownership.TaskStatus)
 		s.State = state.StateFromProto(state.StateToProto(s.State)) // the closed list
 		if s.State == ownership.Stopped {
 			s.State = ownership.Unassigned // tasks are never STOPPED
+		}
+		if s.Deaths.Suspicion == ownership.Suspected && time.Since(c.mu.lostAt) < unsteadyFor {
+			s.Deaths.Suspicion = ownership.Undecided
 		}
 		c.mu.reported[s.ID] = s
 	}

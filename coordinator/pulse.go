@@ -102,6 +102,9 @@ func (p *pulses) heard(req *peerv1.HeartbeatRequest) (bool, error) {
 		b.usage = usage
 	}
 	for _, t := range usage.Tasks {
+		if t.IndexBytes == 0 { // a new owner is still building the index
+			t.IndexBytes = p.loads[t.Task].IndexBytes
+		}
 		p.loads[t.Task] = t
 	}
 	if fresh {

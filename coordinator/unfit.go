@@ -56,21 +56,23 @@ func (p *pulses) evicted(b *pulse, now time.Time) bool {
 }
 
 // yieldIfUnfit hands leadership to a fit voter once this node has given its tasks away, since the leader needs Kafka and the lake to
-// validate connectors and to find their topics.
-func (l *leadership) yieldIfUnfit(ctx context.Context, in placement.Input, now time.Time) error {
+// validate connectors and to find their topics. Writes wait during an attempt, so there is at most one in each balancing round.
+func (l *leadership) yieldIfUnfit(ctx context.Context, in placement.Input, now time.Time) {
 	self := l.c.opts.NodeID
 	l.pulses.mu.Lock()
 	own := l.pulses.byID[self]
 	evicted := own != nil && l.pulses.evicted(own, now)
 	l.pulses.mu.Unlock()
 	if !evicted || slices.ContainsFunc(in.Current, func(a ownership.Assignment) bool { return a.Node == self }) {
-		return nil
+		return
 	}
 	for _, s := range l.c.node.Servers() {
 		if s.Voter && slices.ContainsFunc(in.Nodes, func(n placement.Node) bool { return n.ID == s.ID && !n.Draining && !n.Closed }) {
 			l.c.log.Warn("handing leadership to a node that reaches Kafka and the lake", "member", s.ID)
-			return l.c.node.Transfer(ctx, s.ID, s.Address)
+			if err := l.c.node.Transfer(ctx, s.ID, s.Address); err != nil {
+				l.c.log.Warn("leadership was not handed over; trying again later", "member", s.ID, "error", err)
+			}
+			return
 		}
 	}
-	return nil
 }

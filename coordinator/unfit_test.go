@@ -60,7 +60,7 @@ func TestUnfitLeaderGivesTasksAndLeadershipAway(t *testing.T) {
 		o.Timing.Unfit = 100 * time.Millisecond
 		o.Fitness = func() ownership.Fitness {
 			if _, cut := cutOff.Load(o.NodeID); cut {
-				return ownership.Fitness{Kafka: ownership.Unreachable, Reason: "no route"}
+				return ownership.Fitness{Kafka: ownership.Unreachable, Reason: "no route\xff"}
 			}
 			return ownership.Fitness{}
 		}
@@ -76,7 +76,7 @@ func TestUnfitLeaderGivesTasksAndLeadershipAway(t *testing.T) {
 	eventually(t, "the unfit node to give up everything", func() bool { return len(victim.tasks()) == 0 && k.leader() != victim })
 	k.settled(6)
 	eventually(t, "other nodes to show the reason", func() bool {
-		return k.leader().c.Conditions(t.Context())[slices.Index(k.nodes, victim)].Fitness.Reason == "no route"
+		return k.leader().c.Conditions(t.Context())[slices.Index(k.nodes, victim)].Fitness.Reason == "no route\uFFFD"
 	})
 	cutOff.Clear()
 	eventually(t, "the node to get tasks again", func() bool { return len(victim.tasks()) > 0 })

@@ -9,12 +9,12 @@ import (
 
 // vitals returns what this node tells others about itself.
 func (c *Coordinator) vitals() *peerv1.Vitals {
-	v := &peerv1.Vitals{Zone: c.opts.Zone}
+	v := &peerv1.Vitals{Zone: clip(c.opts.Zone, maxNoticeName)}
 	if c.opts.Fitness != nil {
 		f := c.opts.Fitness()
 		v.Kafka = string(f.Kafka)
 		v.Lake = string(f.Lake)
-		v.Reason = f.Reason
+		v.Reason = clip(f.Reason, maxNoticeText)
 	}
 	return v
 }

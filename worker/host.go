@@ -39,6 +39,9 @@ func (u *run) forClass() *class.Task {
 
 // connectors returns all connectors of the cluster.
 func (r *Runtime) connectors() []ownership.Connector {
+	if cluster, ok := r.o.Ownership.(interface{ Connectors() []ownership.Connector }); ok {
+		return cluster.Connectors() // Owned also sorts all tasks of the node
+	}
 	connectors, _, _ := r.o.Ownership.Owned()
 	return connectors
 }

@@ -9,6 +9,9 @@ import (
 // idleLoad is added to the load of every task, so that idle and unmeasured tasks are spread by their number.
 const idleLoad = ownership.Core / 5000
 
+// smallIndex is subtracted from the memory of every task, so that many small tables do not add up to a large one.
+const smallIndex = 512 << 10
+
 // A family may be divided when it alone uses more than divideAbove of its node's CPU. It is reunited below uniteBelow.
 const divideAbove, uniteBelow = 0.7, 0.45
 
@@ -155,7 +158,7 @@ func (p *planner) addUnit(family int, head *item, items []*item) *unit {
 	u := &unit{items: items, head: head, family: family, origin: head.node, node: nowhere}
 	for _, it := range items {
 		u.cpu += float64(it.load)
-		u.memory += float64(p.in.Memory[it.task.ID])
+		u.memory += float64(max(p.in.Memory[it.task.ID]-smallIndex, 0))
 		u.pinned = u.pinned || it.revoked
 	}
 	p.units = append(p.units, u)

@@ -213,3 +213,34 @@ func TestStandbyIsInAnotherZone(t *testing.T) {
 	c.kill(2)
 	c.want(t, "aaa", "b:t:false")
 }
+
+func TestTablesThatBecomeBusyAmongIdleOnesSpread(t *testing.T) {
+	w := newTraffic(1, slices.Repeat([]float64{1}, 12)...)
+	w.resize(3)
+	w.run(roundsPerMinute)
+	var busy []int
+	for i := range w.cpu {
+		if w.owner(i) == 'a' && len(busy) < 3 {
+			busy = append(busy, i)
+			w.cpu[i] = 20_000
+		}
+	}
+	w.run(roundsPerMinute)
+	if got := w.imbalance(); len(busy) != 3 || got > 1.01 {
+		t.Errorf("the busy tables %v have the owners %s", busy, w.owners)
+	}
+	if moved := w.run(10 * roundsPerMinute); moved > 0 {
+		t.Errorf("tasks moved %d times under steady traffic", moved)
+	}
+}
+
+func TestOnlyBusyTableKeepsItsNodeAndPartitions(t *testing.T) {
+	w := newTraffic(1, 10_000, 1, 1, 1)
+	w.resize(3)
+	for range 2 * roundsPerMinute {
+		w.run(1)
+		if !strings.HasPrefix(w.owners, "aaa") {
+			t.Fatalf("the owners are %s", w.owners)
+		}
+	}
+}

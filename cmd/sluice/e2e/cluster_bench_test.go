@@ -157,7 +157,7 @@ func (w *wide) feeds() feeds {
 func BenchmarkClusterKill(b *testing.B) {
 	kills, rows := envInt(b, "SLUICE_CLUSTER_KILLS", 30), envInt(b, "SLUICE_BENCH_ROWS", 1_000_000)
 	for b.Loop() {
-		c, w := wideCluster(b, 3, 2, 3, rows, map[string]string{})
+		c, w := wideCluster(b, 3, 3, 3, rows, map[string]string{})
 		n := c.nodes[0]
 		n.caughtUp(b, "shop", w.ends, w.feeds(), 10*time.Minute)
 		stop := w.update(600)
@@ -402,31 +402,5 @@ func BenchmarkClusterScale(b *testing.B) {
 				float64(idle.Milliseconds())/rest.Seconds()/float64(size), conflicts, cold, loadAverage())
 			b.ReportMetric(float64(perEvent.Nanoseconds()), fmt.Sprintf("ns-cpu/event-%d-nodes", size))
 		}
-	}
-}
-
-// BenchmarkClusterConflicts prints how many commits a minute conflict with a version that another node has just
-// written, for bronze tables that three nodes write with the default interval.
-func BenchmarkClusterConflicts(b *testing.B) {
-	for b.Loop() {
-		c, w := wideCluster(b, 3, 1, 12, 12_000, map[string]string{"silver.enabled": "false"})
-		defer w.update(600)()
-		c.spread(b, time.Minute, 0, 1, 2)
-		total := func(name string) float64 {
-			sum := 0.0
-			for _, n := range c.nodes {
-				sum += max(0, n.metric(b, name))
-			}
-			return sum
-		}
-		time.Sleep(5 * time.Second)
-		commits := total("sluice_bronze_commits_total")
-		conflicts := total("sluice_commit_conflicts_total")
-		began := time.Now()
-		time.Sleep(time.Duration(envInt(b, "SLUICE_BENCH_SECONDS", 60)) * time.Second)
-		minutes := time.Since(began).Minutes()
-		commits, conflicts = (total("sluice_bronze_commits_total")-commits)/minutes, (total("sluice_commit_conflicts_total")-conflicts)/minutes
-		b.Logf("FIGURE a bronze table written by three nodes: %.0f commits and %.1f conflicts a minute", commits, conflicts)
-		b.ReportMetric(conflicts, "conflicts/min")
 	}
 }
