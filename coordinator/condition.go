@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync"
 	"time"
 
@@ -36,10 +37,11 @@ func (c *Coordinator) Condition() ownership.Condition {
 	return out
 }
 
-// Conditions asks every member concurrently for its condition. For one that does not answer, Problem says so. The
+// Conditions asks every member that has not left for its condition. For one that does not answer, Problem says so. The
 // result is sorted by node.
 func (c *Coordinator) Conditions(ctx context.Context) []ownership.Condition {
 	members := view(c.m, (*state.State).Members)
+	members = slices.DeleteFunc(members, func(m state.Member) bool { return m.Left() && m.ID != c.opts.NodeID })
 	out := make([]ownership.Condition, len(members))
 	var wg sync.WaitGroup
 	for i, m := range members {
