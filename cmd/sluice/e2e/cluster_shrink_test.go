@@ -28,7 +28,7 @@ func TestMixedClusterShrinks(t *testing.T) {
 			c.startAll(t, []int{0, 1, 2, 3, 4})
 			c.whole(t)
 			c.shop(t, 21, nil)
-			c.load.run(c.client, 20)
+			c.load.run(c.client, 100)
 			proc.Eventually(t, time.Minute, "n1 leads", func() (bool, string) {
 				status, body := c.nodes[0].call(t, "PUT", "/sluice/v1/cluster/leader/n1", nil)
 				return c.leader(t) == 0, fmt.Sprint(status, body)
