@@ -52,7 +52,7 @@ func (n *Node) createKeeper() (worker.Ownership, error) {
 	host, _ := os.Hostname() // without it, a lost cluster is recognized some seconds later
 	keeper := clusterstate.New(clusterstate.Options{
 		Self:    clusterstate.Node{ID: n.coord.NodeID(), Host: host, DataDir: dir},
-		Cluster: n.coord, Lake: n.names.bucket, Tables: n.connectors.ClaimedTables, Log: n.log,
+		Cluster: n.coord, Lake: n.names.bucket, Tables: n.connectors.ClaimedTables(), Log: n.log,
 	})
 	n.keeper.Store(keeper)
 	problems := prometheus.NewGaugeFunc(prometheus.GaugeOpts{
