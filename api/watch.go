@@ -62,8 +62,11 @@ func (s *Server) entries(ctx context.Context) []console.Entry {
 			out = append(out, console.Entry{Kind: "place", Key: key, Value: shownTask{c.Name, t}})
 		}
 	}
-	for _, m := range s.members() {
+	for _, m := range s.shownNodes(ctx) {
 		out = append(out, console.Entry{Kind: "node", Key: console.Key(m.ID), Value: m})
+	}
+	for i, text := range s.problems(ctx) {
+		out = append(out, console.Entry{Kind: "problem", Key: strconv.Itoa(i), Value: map[string]string{"text": text}})
 	}
 	return append(out, console.Entry{Kind: "total", Key: "all", Value: sum})
 }

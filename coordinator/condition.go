@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync"
 	"time"
 
@@ -22,7 +23,7 @@ func (c *Coordinator) Condition() ownership.Condition {
 	out := ownership.Condition{
 		Node: c.opts.NodeID, AppliedIndex: c.node.AppliedIndex(), Term: c.node.Term(), HoldsLease: c.holdsLease(),
 		Binary: c.opts.Version, CommandVersion: state.CommandVersion, PeerVersion: peer.Version, SnapshotFormat: state.SnapshotFormat,
-		Indexes: c.indexes(),
+		Indexes: c.indexes(), Zone: c.opts.Zone, Fitness: fitnessOf(c.vitals()), Usage: usageFromProto(c.usage()),
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -36,10 +37,11 @@ func (c *Coordinator) Condition() ownership.Condition {
 	return out
 }
 
-// Conditions asks every member concurrently for its condition. For one that does not answer, Problem says so. The
+// Conditions asks every member that has not left for its condition. For one that does not answer, Problem says so. The
 // result is sorted by node.
 func (c *Coordinator) Conditions(ctx context.Context) []ownership.Condition {
 	members := view(c.m, (*state.State).Members)
+	members = slices.DeleteFunc(members, func(m state.Member) bool { return m.Left() && m.ID != c.opts.NodeID })
 	out := make([]ownership.Condition, len(members))
 	var wg sync.WaitGroup
 	for i, m := range members {
@@ -50,6 +52,7 @@ func (c *Coordinator) Conditions(ctx context.Context) []ownership.Condition {
 		wg.Go(func() { out[i] = c.conditionOf(ctx, m) })
 	}
 	wg.Wait()
+	c.sumTables(out)
 	return out
 }
 
@@ -73,6 +76,7 @@ func (c *Coordinator) conditionOf(ctx context.Context, m state.Member) ownership
 		LeaseLostMs: st.GetLeaseLostUnixMs(), RefusedCommits: st.GetRefusedCommits(), ClockAheadMs: st.GetUnixMs() - half.UnixMilli(),
 		Binary: st.GetVersions().GetBinary(), CommandVersion: st.GetVersions().GetCommand(), PeerVersion: st.GetVersions().GetPeer(),
 		SnapshotFormat: st.GetVersions().GetSnapshot(), Indexes: indexesFromProto(st.GetIndexes()),
+		Zone: st.GetVitals().GetZone(), Fitness: fitnessOf(st.GetVitals()), Usage: usageFromProto(st.GetUsage()),
 	}
 }
 

@@ -42,11 +42,13 @@ type Coordinator struct {
 	refusals  int
 	refusedBy string
 
-	outgoing outgoingNotices
+	outgoing  outgoingNotices
+	addresses addressBook
 
 	vote    ballot
 	cluster identity
 	joining joining
+	past    past // used only by the goroutine that forms the cluster
 	empty   bool // the node came without Raft state, or has only what it received before it was admitted
 
 	mu struct {
@@ -60,7 +62,6 @@ type Coordinator struct {
 		hurries  bool // its tasks must not wait for their next owners
 		standbys []ownership.Standby
 		reported map[ownership.TaskID]ownership.TaskStatus
-		loads    map[ownership.TaskID]int64
 		lead     *leadership // nil while this node does not lead
 		stage    string      // what forming the cluster waits for, for people
 	}
@@ -90,7 +91,6 @@ func New(o Options) (*Coordinator, error) {
 		m: newMachine(o.Observe), ready: make(chan struct{}), fatal: make(chan error, 1),
 	}
 	c.mu.reported = map[ownership.TaskID]ownership.TaskStatus{}
-	c.mu.loads = map[ownership.TaskID]int64{}
 	c.mu.stage = "starting"
 
 	var err error
@@ -115,7 +115,7 @@ func New(o Options) (*Coordinator, error) {
 		return nil, errors.Join(&OpenError{dir, err}, c.ln.Close())
 	}
 	c.node, err = raftnode.Open(raftnode.Options{
-		ID: o.NodeID, Address: c.opts.PeerAdvertised, Dir: dir, Abstain: c.empty, Listener: c.ln.Raft(), Dial: c.client.DialRaft,
+		ID: o.NodeID, Address: c.opts.PeerAdvertised, Dir: dir, Abstain: c.empty, Listener: c.ln.Raft(), DialServer: c.dialRaft,
 		Network: o.Network,
 		Machine: c.m, Timing: o.Timing.Raft, SnapshotEvery: o.SnapshotEvery, Trailing: o.Trailing, Logger: c.log,
 	})
@@ -199,7 +199,7 @@ func (c *Coordinator) ClusterID() string {
 
 func (c *Coordinator) versions() *raftv1.Versions {
 	return &raftv1.Versions{
-		Command: state.CommandVersion, Peer: peer.Version, Snapshot: state.SnapshotFormat, Binary: c.opts.Version,
+		Command: state.CommandVersion, Peer: peer.Version, Snapshot: state.SnapshotFormat, Binary: c.opts.Version, MovesVotes: true,
 	}
 }
 

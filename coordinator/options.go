@@ -53,6 +53,9 @@ type Timing struct {
 	Discover time.Duration
 	// Balance is the interval in which healthy tasks may be moved to balance the load (5 s).
 	Balance time.Duration
+	// Unfit is how long a node keeps its tasks while another node reaches more of Kafka and the lake (15 s). It covers the time
+	// that all nodes need to notice the start or the end of a common outage.
+	Unfit time.Duration
 	// Revoke is the time that an owner has to release a task before it is taken away (30 s).
 	Revoke time.Duration
 	// Write is how long a write waits for a leader before it fails with ErrNoLeader (10 s).
@@ -76,6 +79,7 @@ func (t Timing) withDefaults() Timing {
 	def(&t.Dead, t.Lease+300*time.Millisecond)
 	def(&t.Discover, 3*time.Second)
 	def(&t.Balance, 5*time.Second)
+	def(&t.Unfit, 15*time.Second)
 	def(&t.Revoke, 30*time.Second)
 	def(&t.Write, 10*time.Second)
 	def(&t.Stable, time.Second)
@@ -88,6 +92,8 @@ func (t Timing) withDefaults() Timing {
 type Options struct {
 	// NodeID is this node's name for all time; unique in the cluster. Default: the host's name.
 	NodeID string
+	// Zone names the group of nodes that may fail together with this one, such as an availability zone. It may be empty.
+	Zone string
 	// DataDir is the folder that contains raft. If it is empty, everything is kept in memory, for tests.
 	DataDir string
 	// PeerListen is the address to listen on (":8093"); PeerAdvertised the one under which others reach it.
@@ -100,6 +106,8 @@ type Options struct {
 	TLS peer.TLSFiles
 	// Secret secures the traffic without files. A node with another secret, or with none, is refused.
 	Secret string
+	// PreviousSecret is valid beside Secret, so that the secret can be changed one node at a time.
+	PreviousSecret string
 	// Version of the binary, for people.
 	Version string
 
@@ -114,6 +122,15 @@ type Options struct {
 	Placement func(ownership.Connector) ownership.Needs
 	// Indexes returns the key indexes that this node has for tasks of others; nil: it does not follow tables.
 	Indexes func() []ownership.KeyIndex
+	// Fitness returns the latest results of this node's probes. It is called for every heartbeat and must not block; nil: the node is fit.
+	Fitness func() ownership.Fitness
+	// OthersReach is told what the other live nodes reach, after every heartbeat that the leader answers. The first call comes
+	// before the node is ready. It must not block, and may be nil.
+	OthersReach func(ownership.Reached)
+	// Usage returns how busy this node and its tasks are. It must not block; nil: all tasks count the same.
+	Usage func() ownership.Usage
+	// Recorded returns the clusters that the lake knows; nil: none.
+	Recorded func(context.Context) ([]RecordedCluster, error)
 	// Observe is called for every change of the agreed state, in order, on every node. It must not block.
 	Observe func(Event)
 	// Refused returns the number of commits that tables have refused since the start of this process, for Conditions;

@@ -22,7 +22,8 @@ func (l *leadership) plan(ctx context.Context) error {
 	if l.pulses.news.Swap(false) {
 		l.planned = 0
 	}
-	if l.planned == changes+1 && !due {
+	alone := len(view(l.c.m, (*state.State).Members)) == 1 // there is nothing to balance
+	if l.planned == changes+1 && (!due || alone) {
 		return nil // nothing has changed since the last plan was executed
 	}
 	in := placement.Input{MaxMoves: movesAtOnce}
@@ -50,20 +51,25 @@ func (l *leadership) plan(ctx context.Context) error {
 	if !complete && now.Sub(l.since) < 2*l.c.timing.Heartbeat {
 		return nil // a new leader does not know yet who has which index
 	}
-	in.Loads, in.Needs = l.pulses.loads(), l.connectorNeeds()
+	outage := l.pulses.addVitals(&in, now)
+	l.pulses.addLoads(&in)
+	in.Needs = l.connectorNeeds()
 	// Balance soon after a node has joined or left, but not immediately: more nodes may follow.
 	if names := strings.Join(takers, ","); names != l.takers {
 		l.takers = names
 		l.balanced = now.Add(-l.c.timing.Balance + 2*l.c.timing.Heartbeat)
 	}
-	in.Rebalance = !busy && due
+	in.Rebalance = !busy && due && !outage
 	moves, standbys := l.scheduler.Plan(in)
 	l.standbys.Store(&standbys)
-	if in.Rebalance {
+	if due && !busy {
 		l.balanced = now
 	}
 	if len(moves) == 0 {
 		l.planned = changes + 1
+		if due && !busy {
+			l.yieldIfUnfit(ctx, in, now)
+		}
 		return nil
 	}
 	cmd := &raftv1.Place{}
@@ -91,7 +97,7 @@ func (l *leadership) overdue(ctx context.Context) error {
 	l.checked = now
 	cmd := &raftv1.Release{}
 	seen := map[ownership.TaskID]bool{}
-	for _, a := range view(l.c.m, (*state.State).Assignments) {
+	for _, a := range l.c.Assignments() {
 		if !a.Revoked {
 			continue
 		}

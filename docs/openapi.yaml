@@ -186,7 +186,7 @@ paths:
       operationId: removeMember
       tags: [Cluster]
       summary: Remove a node
-      description: Removes a node from the cluster permanently. Requires the admin role.
+      description: Removes a node from the cluster. Requires the admin role.
       x-permission: admin
       parameters:
         - {$ref: '#/components/parameters/member'}
@@ -309,6 +309,41 @@ paths:
       responses:
         '200':
           description: The mirror was adopted.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [message, connectors, dashboards, remarks]
+                properties:
+                  message: {type: string}
+                  connectors:
+                    type: array
+                    items: {type: string}
+                  dashboards:
+                    type: array
+                    items: {type: string}
+                  remarks:
+                    type: array
+                    items: {type: string}
+                    description: What the operator still has to do or know.
+        default: {$ref: '#/components/responses/Error'}
+  /sluice/v1/cluster/restore:
+    post:
+      operationId: restoreFromLake
+      tags: [Cluster]
+      summary: Restore the connectors from the lake
+      description: >-
+        Adds the connectors and dashboards that an earlier cluster saved in the lake. Existing ones are not changed.
+        Requires the admin role.
+      x-permission: admin
+      parameters:
+        - name: cluster
+          in: query
+          description: The ID of the earlier cluster. It is only needed if the lake contains several.
+          schema: {type: string}
+      responses:
+        '200':
+          description: What was restored.
           content:
             application/json:
               schema:
@@ -1927,7 +1962,7 @@ paths:
       parameters:
         - name: of
           in: query
-          description: The kinds of entries to send, separated by commas, such as `connector,task,node`.
+          description: The kinds of entries to send, separated by commas, such as `connector,task,node,problem`.
           schema: {type: string}
         - name: connector
           in: query
@@ -2220,6 +2255,10 @@ components:
         remark:
           type: string
           description: A remark about the node, such as that it is open to everyone.
+        problems:
+          type: array
+          items: {type: string}
+          description: Problems of the whole cluster, such as lost connectors, each with its fix.
     NodeCondition:
       type: object
       required:
@@ -2266,6 +2305,31 @@ components:
           type: array
           items: {type: object}
           description: The key indexes that the node keeps for tasks of other nodes.
+        zone: {type: string}
+        fitness:
+          type: object
+          description: What the node does not reach. It is absent if the node reaches Kafka and the lake of its cluster.
+          properties:
+            kafka: {type: string, enum: [not_probed, unreachable]}
+            lake: {type: string, enum: [not_probed, unreachable, different]}
+            reason: {type: string}
+        usage:
+          type: object
+          description: How busy the node is. CPU is averaged over 15 seconds, in millionths of a core.
+          properties:
+            cpu_microcores: {type: integer, format: int64}
+            cpu_limit_microcores: {type: integer, format: int64}
+            memory_bytes: {type: integer, format: int64}
+            memory_limit_bytes: {type: integer, format: int64}
+            tables:
+              type: array
+              items:
+                type: object
+                properties:
+                  connector: {type: string}
+                  table: {type: string}
+                  cpu_microcores: {type: integer, format: int64}
+                  index_bytes: {type: integer, format: int64}
     ClusterSnapshot:
       type: object
       required: [snapshot]

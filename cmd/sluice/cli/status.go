@@ -21,7 +21,7 @@ type status struct {
 	URL        string       `json:"url"`
 	Lake       string       `json:"lake,omitempty"`
 	Nodes      []memberInfo `json:"nodes"`
-	Problems   []string     `json:"problems"` // of the nodes
+	Problems   []string     `json:"problems"` // of the nodes, and of the cluster as a whole
 	Connectors []overview   `json:"connectors"`
 }
 
@@ -85,6 +85,7 @@ func (a *app) askCluster(ctx context.Context, r *restClient) (*status, error) {
 		Leader     string       `json:"leader"`
 		Members    []memberInfo `json:"members"`
 		Conditions []condition  `json:"conditions"`
+		Problems   []string     `json:"problems"`
 	}
 	if _, err := r.do(ctx, "GET", "/sluice/v1/cluster", nil, &cluster); err != nil {
 		return nil, err
@@ -104,13 +105,18 @@ func (a *app) askCluster(ctx context.Context, r *restClient) (*status, error) {
 		s.Problems = append(s.Problems, "the cluster has no leader, so tasks stop: start a majority of its nodes")
 		s.worsen(ownership.HealthStalled)
 	}
+	for _, problem := range cluster.Problems {
+		s.Problems = append(s.Problems, problem)
+		s.worsen(ownership.HealthAttention)
+	}
 	for _, m := range s.Nodes {
-		at := slices.IndexFunc(cluster.Conditions, func(c condition) bool { return c.Node == m.ID && (c.Problem != "" || !c.HoldsLease) })
+		at := slices.IndexFunc(cluster.Conditions, func(c condition) bool { return c.Node == m.ID && c.needsAttention() })
 		switch {
 		case !m.Alive:
 			s.Problems = append(s.Problems, fmt.Sprintf("node %s is dead: start it, or run `sluice cluster remove %s`", m.ID, m.ID))
 		case at >= 0:
-			s.Problems = append(s.Problems, "node "+m.ID+" "+cluster.Conditions[at].remarks(time.Now())[0])
+			remark := cluster.Conditions[at].remarks(time.Now())[0]
+			s.Problems = append(s.Problems, "node "+m.ID+" "+strings.TrimPrefix(remark, "it "))
 		default:
 			continue
 		}
@@ -120,6 +126,12 @@ func (a *app) askCluster(ctx context.Context, r *restClient) (*status, error) {
 		s.worsen(ownership.ParseHealth(c.Health))
 	}
 	return s, nil
+}
+
+// needsAttention reports whether a live node cannot run tasks. Its first remark is then the reason.
+func (c condition) needsAttention() bool {
+	failed := func(r ownership.Reach) bool { return r != ownership.Reachable && r != ownership.NotProbed }
+	return c.Problem != "" || !c.HoldsLease || failed(c.Fitness.Kafka) || failed(c.Fitness.Lake)
 }
 
 func (s *status) lines(width int) []string {

@@ -14,6 +14,8 @@ tests:
       - { series: 'sluice_cluster_leader{job="sluice", instance="b"}', values: '0x60' }
       - { series: 'sluice_cluster_lease{job="sluice", instance="a"}', values: '1x60' }
       - { series: 'sluice_cluster_members{job="sluice", instance="a", state="dead"}', values: '0x60' }
+      - { series: 'sluice_node_fit{job="sluice", instance="a"}', values: '1x60' }
+      - { series: 'sluice_cluster_problems{job="sluice", instance="a"}', values: '0x60' }
       - { series: 'sluice_silver_lag_records{job="sluice", instance="a", connector="shop", table="t"}', values: '50000-500x60' }
       - { series: 'sluice_partition_end_offset{job="sluice", instance="a", connector="shop", topic="t", partition="0"}', values: '1000000+1000x60' }
       - { series: 'sluice_partition_committed_offset{job="sluice", instance="a", connector="shop", topic="t", partition="0"}', values: '999000+1000x60' }
@@ -26,6 +28,7 @@ tests:
       - { series: 'sluice_directory_nearly_full{job="sluice", instance="a", setting="lake.url", path="/lake"}', values: '0x60' }
       - { series: 'sluice_disk_size_bytes{job="sluice", instance="a"}', values: '100x60' }
       - { series: 'sluice_certificate_expiry_timestamp_seconds{job="sluice", instance="a", setting="rest.tls.cert"}', values: '2000000x60' }
+      - { series: 'sluice_connector_certificate_expiry_timestamp_seconds{job="sluice", connector="shop", property="p"}', values: '2000000x60' }
     alert_rule_test:
       - { eval_time: 50m, alertname: SluiceDown }
       - { eval_time: 50m, alertname: SluiceTaskFailed }
@@ -34,6 +37,8 @@ tests:
       - { eval_time: 50m, alertname: SluiceConnectorNeedsAttention }
       - { eval_time: 50m, alertname: SluiceNoLeader }
       - { eval_time: 50m, alertname: SluiceNodeAway }
+      - { eval_time: 50m, alertname: SluiceNodeUnfit }
+      - { eval_time: 50m, alertname: SluiceClusterProblem }
       - { eval_time: 50m, alertname: SluiceNodeCutOff }
       - { eval_time: 50m, alertname: SluiceLagGrows }
       - { eval_time: 50m, alertname: SluiceReadingFallsBehind }
@@ -43,6 +48,7 @@ tests:
       - { eval_time: 50m, alertname: SluiceDiskFull }
       - { eval_time: 50m, alertname: SluiceDiskNearlyFull }
       - { eval_time: 50m, alertname: SluiceCertificateExpires }
+      - { eval_time: 50m, alertname: SluiceConnectorCertificateExpires }
   - name: all is wrong
     interval: 1m
     input_series:
@@ -54,6 +60,8 @@ tests:
       - { series: 'sluice_cluster_leader{job="sluice", instance="a"}', values: '0x60' }
       - { series: 'sluice_cluster_lease{job="sluice", instance="a"}', values: '0x60' }
       - { series: 'sluice_cluster_members{job="sluice", instance="a", state="dead"}', values: '1x60' }
+      - { series: 'sluice_node_fit{job="sluice", instance="a"}', values: '0x60' }
+      - { series: 'sluice_cluster_problems{job="sluice", instance="a"}', values: '1x60' }
       - { series: 'sluice_silver_lag_records{job="sluice", instance="a", connector="shop", table="t"}', values: '20000+500x60' }
       - { series: 'sluice_partition_end_offset{job="sluice", instance="a", connector="shop", topic="t", partition="0"}', values: '1000000+1000x60' }
       - { series: 'sluice_partition_committed_offset{job="sluice", instance="a", connector="shop", topic="t", partition="0"}', values: '800000x60' }
@@ -69,11 +77,12 @@ tests:
       - { series: 'sluice_directory_nearly_full{job="sluice", instance="a", setting="lake.url", path="/lake"}', values: '1x60' }
       - { series: 'sluice_disk_size_bytes{job="sluice", instance="a"}', values: '100x60' }
       - { series: 'sluice_certificate_expiry_timestamp_seconds{job="sluice", instance="a", setting="rest.tls.cert"}', values: '86400x60' }
+      - { series: 'sluice_connector_certificate_expiry_timestamp_seconds{job="sluice", connector="shop", property="p"}', values: '86400x60' }
     promql_expr_test:
       # The number of alerts that fire. Their texts are not compared, so they can change without a change here.
       - expr: count(count by (alertname) (ALERTS{alertstate="firing"}))
         eval_time: 50m
-        exp_samples: [{ labels: '{}', value: 18 }]
+        exp_samples: [{ labels: '{}', value: 21 }]
       - expr: sum by (connector) (sluice_tasks{state="FAILED"})
         eval_time: 50m
         exp_samples: [{ labels: '{connector="shop"}', value: 2 }]

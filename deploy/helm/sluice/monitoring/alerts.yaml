@@ -56,6 +56,20 @@ groups:
         annotations:
           summary: "{{ $value }} nodes do not answer; the others have their tasks"
           do: "`sluice cluster members` lists them: start them again, or `sluice cluster remove NODE`"
+      - alert: SluiceClusterProblem
+        expr: max by (job) (sluice_cluster_problems) > 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: "the cluster has lost connectors, or cannot save them in the lake"
+          do: "`sluice status` shows the cause and the fix"
+      - alert: SluiceNodeUnfit
+        expr: sluice_node_fit == 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} cannot reach Kafka or the lake of its cluster"
+          do: "`sluice cluster status` shows the cause"
       - alert: SluiceNodeCutOff
         expr: sluice_cluster_lease == 0
         for: 5m
@@ -143,4 +157,10 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }}: the certificate of {{ $labels.setting }} expires in {{ $value | humanizeDuration }}"
-          do: "renew the file; the node reads it again automatically"
+          do: "renew the file; the node reads it again automatically. If the alert stays, the new file is invalid or does not match its key"
+      - alert: SluiceConnectorCertificateExpires
+        expr: min by (job, connector, property) (sluice_connector_certificate_expiry_timestamp_seconds) - time() < 14 * 86400
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.connector }}: the certificate of {{ $labels.property }} expires in {{ $value | humanizeDuration }}"
+          do: "renew the file on every node; the nodes read it again automatically"
