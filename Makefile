@@ -25,7 +25,7 @@ ARGS ?=
 # Rounds of each law in make histories.
 ROUNDS ?= 140
 # Property tests check the same cases in every run. With 0, as in make long, they choose a new seed.
-export RAPID_SEED ?= 1
+export RAPID_SEED ?= 20261123
 
 # make test leaves the tests and packages below to the targets slow, external and e2e, and to the tests with real systems.
 any_of = '^($(subst $() ,|,$(strip $1)))$$'
@@ -115,9 +115,7 @@ long: ## Run all tests with new seeds, and with many more rounds and kills
 
 .PHONY: histories
 histories: ## Check the merge with 10 000 random histories (some minutes)
-	GOGC=800 GOMEMLIMIT=3GiB $(GO) test -vet=off -count=1 -timeout 30m \
-		-run '^(TestLaws|TestHistoryLaws|TestColumnLaws|TestKeylessLaws|TestKeylessOrderLaws|TestKeylessSourcesLaws|TestSourcesLaws)$$' \
-		./worker/silver -rapid.checks=$(ROUNDS)
+	GOGC=800 GOMEMLIMIT=3GiB $(GO) test -vet=off -count=1 -timeout 30m ./worker/silver -rapid.checks=$(ROUNDS)
 
 .PHONY: real
 real: ## Run end-to-end tests with a real Apache Kafka broker and other engines (installs them)
@@ -218,7 +216,7 @@ bin/bench-merge:
 	CGO_ENABLED=0 $(GO) test -c -o bin/bench-merge ./worker/silver/bench
 
 .PHONY: bench-cluster
-bench-cluster: ## Three nodes: kill to fresh, pause of moved tasks, cost per event on 1 to 3 nodes, conflicts; planner and state at scale
+bench-cluster: ## Three nodes: kill to fresh, pause of moved tasks, scale-out to five nodes; planner and state at scale
 	$(GO) test -run '^$$' -bench 'Plan|State' -benchmem ./coordinator/placement ./coordinator
 	$(GO) test -v -run '^$$' -bench Cluster -benchtime 1x -timeout 60m ./cmd/sluice/e2e | \
 		grep -aE '^(Benchmark|ok|FAIL|---)|FIGURE|kill [0-9]+ of'

@@ -251,24 +251,18 @@ func diff(got, want []string) string {
 	return b.String()
 }
 
-// TestMain sets how many histories each property checks: few by default, many with SLUICE_TEST_LONG=1. The CI step `make
-// histories` sets its own number (60 laws, 300 histories each).
+// TestMain sets how many histories each property checks: few by default, and many with SLUICE_TEST_LONG=1. The gate also runs
+// `make histories`, which sets its own number.
 func TestMain(m *testing.M) {
 	flag.Parse()
 	set := map[string]bool{}
 	flag.Visit(func(f *flag.Flag) { set[f.Name] = true })
 	if !set["rapid.checks"] {
-		n := "10"
+		n := "3"
 		if os.Getenv("SLUICE_TEST_LONG") != "" {
 			n = "700"
 		}
 		if err := flag.Set("rapid.checks", n); err != nil {
-			panic(err)
-		}
-	}
-	if !set["rapid.seed"] && os.Getenv("SLUICE_TEST_LONG") == "" {
-		// The short run looks at the same histories each time; the long one at new ones.
-		if err := flag.Set("rapid.seed", "20261123"); err != nil {
 			panic(err)
 		}
 	}
