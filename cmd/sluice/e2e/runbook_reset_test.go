@@ -119,11 +119,13 @@ func TestRunbookCommands(t *testing.T) {
 	goesOn("the lake is moved")
 
 	// The connector with the other name uses the lake of the node's settings again.
-	if err := os.RemoveAll(n.lake); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.Rename(lake, n.lake); err != nil {
-		t.Fatal(err)
+	for _, tables := range []string{"bronze", "silver"} { // the node keeps writing its heartbeat beside them
+		if err := os.RemoveAll(filepath.Join(n.lake, tables)); err != nil {
+			t.Fatal(err)
+		}
+		if err := os.Rename(filepath.Join(lake, tables), filepath.Join(n.lake, tables)); err != nil {
+			t.Fatal(err)
+		}
 	}
 	lake = n.lake
 	n.follow(t, br.Servers(), reset["Rename a connector"])
