@@ -1,0 +1,5 @@
+//go:build crashhooks
+
+package scribble
+
+const crashHooks = true
