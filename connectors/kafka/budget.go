@@ -3,6 +3,8 @@ package kafka
 import (
 	"context"
 	"sync"
+
+	"sluice.io/sluice/internal/memshare"
 )
 
 // Budget limits the bytes in flight (D9). It is a counting semaphore that may be overdrawn: the size of a response is
@@ -13,11 +15,25 @@ type Budget struct {
 	limit int64
 	used  int64
 	freed chan struct{} // closed and replaced whenever bytes are returned
+
+	// Readers reserve decompressed batches in these pools. Large batches have their own, so that they do not hold up the others.
+	ordinary, large *memshare.Pool
+	maxRecord       int
 }
 
 // NewBudget returns a budget of limit bytes.
 func NewBudget(limit int64) *Budget {
-	return &Budget{limit: limit, freed: make(chan struct{})}
+	return &Budget{limit: limit, freed: make(chan struct{}), maxRecord: maxUnpacked}
+}
+
+// NewFetchBudget returns the Budget for all Readers of a node with the given memory.limit. Besides the fetched bytes, it limits the
+// decompressed bytes and the size of a record.
+func NewFetchBudget(memoryLimit int64) *Budget {
+	b := NewBudget(memshare.Fetch.Of(memoryLimit))
+	b.ordinary = memshare.NewPool(memshare.Decompressed.Of(memoryLimit) / 2)
+	b.large = memshare.NewPool(memshare.Decompressed.Of(memoryLimit) / 2)
+	b.maxRecord = int(min(memshare.Record.Of(memoryLimit), maxUnpacked))
+	return b
 }
 
 // Acquire waits until at least least bytes are free. It takes up to n bytes and returns how many it took.

@@ -8,6 +8,8 @@ type Share int64
 const (
 	// Fetch is for records that were fetched from Kafka and are not decoded yet.
 	Fetch Share = 3
+	// Decompressed is for the batches of those records that are being decoded.
+	Decompressed Share = 2
 	// Chunks is for rows that wait for their bronze commit.
 	Chunks Share = 10
 	// Hot is for changes that wait in memory for their merge. Others are read from bronze.
@@ -32,11 +34,15 @@ const (
 // Query is the part of Queries that a single query may use.
 const Query Share = 5
 
+// Record is the size of the largest record that a node accepts. On its way to silver, a record is copied several times.
+const Record Share = 10
+
 // Heap is the soft limit of Go's garbage collector. The rest of the memory limit is for what the runtime does not count.
 const Heap Share = 90
 
 // unshared is left for everything else even if all shares are exhausted. It does not compile if they exceed Heap.
-const unshared = uint(Heap - Fetch - Chunks - Hot - Merge - SpareChanges - SparePages - Indexes - Gold - Aggregates - Queries - Cache)
+const unshared = uint(Heap - Fetch - Decompressed - Chunks - Hot - Merge - SpareChanges - SparePages -
+	Indexes - Gold - Aggregates - Queries - Cache)
 
 var _ = unshared
 
