@@ -104,7 +104,7 @@ func New(o Options) (*Runtime, error) {
 	if o.MissingFile != nil {
 		r.hard = rows.OnMissing(r.hard, o.MissingFile)
 	}
-	r.clients = newClients(o.Logger, kafka.NewBudget(memshare.Fetch.Of(o.MemoryLimit)))
+	r.clients = newClients(o.Logger, kafka.NewFetchBudget(o.MemoryLimit))
 	r.clients.direct = o.Direct
 	r.tables = commit.NewTables(o.Logger)
 	r.rings = newRings()

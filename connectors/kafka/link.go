@@ -126,6 +126,11 @@ func (l *link) speaks(key, most int16) (version int16, ok bool) {
 
 // ask sends a request, whose version must be set, and waits for the answer. wait is added to the usual time limit.
 func (l *link) ask(req kmsg.Request, wait time.Duration) (kmsg.Response, error) {
+	return l.askInto(uncleared, req, wait)
+}
+
+// askInto is like ask, but the answer refers to the n bytes that alloc returns.
+func (l *link) askInto(alloc func(n int) []byte, req kmsg.Request, wait time.Duration) (kmsg.Response, error) {
 	if l.login != nil && time.Now().After(l.renewAt) { // Sarama signs in again before a request of its own
 		if _, err := l.broker.ApiVersions(&sarama.ApiVersionsRequest{}); err != nil {
 			return nil, brokenError{l.login.explain(err)}
@@ -147,7 +152,7 @@ func (l *link) ask(req kmsg.Request, wait time.Duration) (kmsg.Response, error) 
 	if n < 4 || n > mostAnswer {
 		return nil, fmt.Errorf("the response claims to have %d bytes", n)
 	}
-	b := uncleared(int(n))
+	b := alloc(int(n))
 	if _, err := io.ReadFull(l.conn, b); err != nil {
 		return nil, brokenError{err}
 	}
