@@ -37,7 +37,7 @@ type ReadOptions struct {
 	Mapping Mapping
 	// RowGroups are the indexes of row groups, in ascending order; nil: all.
 	RowGroups []int
-	// BatchRows limits the rows of a batch. The default is 20 000.
+	// BatchRows limits the rows of a batch. The default is 20 000. Batches of large rows are shorter; see BatchBytes.
 	BatchRows int
 	// Block is the number of bytes of a column to fetch at once. The default is parquet.DefaultBlock.
 	Block int

@@ -204,6 +204,8 @@ func (f *File) laneFields(p *plan, g, n int) [][]int {
 // readGroup yields the batches of a row group and reports whether to continue.
 func (f *File) readGroup(ctx context.Context, p *plan, g int, o ReadOptions, rows int, yield func(Batch, error) bool) bool {
 	rg := &f.meta.RowGroups[g]
+	rows = int(min(int64(rows), f.batchRows(p, g)))
+	block := f.blockSize(p, g, o.Block)
 	work := &groupWork{slots: o.Slots}
 	n := 1
 	if o.Slots != nil {
@@ -211,7 +213,7 @@ func (f *File) readGroup(ctx context.Context, p *plan, g int, o ReadOptions, row
 	}
 	var chunks []*parquet.Chunk
 	for _, fields := range f.laneFields(p, g, n) {
-		l := f.openLane(p, fields, g, o.Block, o.Pool)
+		l := f.openLane(p, fields, g, block, o.Pool)
 		work.lanes, chunks = append(work.lanes, l), append(chunks, l.chunks...)
 	}
 	work.start()

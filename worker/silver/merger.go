@@ -90,11 +90,16 @@ func newMerger(o Options) *Merger {
 	sharded := slices.ContainsFunc(o.Config.SilverShards, func(p string) bool { // commands name a table by its whole path in the store
 		return strings.HasSuffix("/"+home, "/"+strings.Trim(p, "/"))
 	})
+	files := table.Files{Connector: o.Connector, Epoch: o.Epoch, Spares: o.Spares, StreamFrom: streamFrom}
+	if o.Memory != nil {
+		files.StreamFrom = int(min(o.Memory.Size()/4, int64(streamFrom)))
+		files.RowGroupBytes = min(o.Memory.Size()/2, columnar.DefaultRowGroupBytes)
+	}
 	return &Merger{opt: o, now: o.Now, done: progress.New(o.Connector), Table: known.Table{
 		Rows: known.Rows{Config: o.Config, Connector: o.Connector, Lake: o.Bucket.URL(), Path: home, Log: o.Logger.With("table", o.Path),
 			Writer: &record.Writer{Now: o.Now}, Inserted: o.Config.InsertedFields(), Sharded: sharded},
-		Version:      known.Version{Owner: table.Files{Connector: o.Connector, Epoch: o.Epoch, Spares: o.Spares, StreamFrom: streamFrom}},
-		SnapshotWait: o.Upkeep.SnapshotWait, Recalls: o.Past != nil,
+		Version:      known.Version{Owner: files},
+		SnapshotWait: o.Upkeep.SnapshotWait, Recalls: o.Past != nil, RowMemory: o.Memory,
 		Memory: known.Memory{Store: state.NewStore(o.Bucket, o.Path), Questions: state.NewQuestions(o.Bucket, home),
 			Watermarks: map[fold.PartKey]int64{}}}}
 }

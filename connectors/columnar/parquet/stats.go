@@ -79,6 +79,10 @@ func (s *Stats) addFloat(x float64) {
 }
 
 func (s *Stats) addBytes(b []byte) {
+	if len(b) > maxBound {
+		s.addBytes(b[:maxBound-1])
+		b = append(b[:maxBound-1:maxBound-1], 0xff) // UTF-8 has no such byte, so this is above the value
+	}
 	switch {
 	case !s.Has:
 		s.Has = true
@@ -135,6 +139,9 @@ func (s *Stats) addInts8(v []uint64) {
 	s.addInt(lo)
 	s.addInt(hi)
 }
+
+// maxBound limits the length of MinB and MaxB. For longer strings they are bounds instead of copies.
+const maxBound = 64 << 10
 
 // maxStat limits the length of a minimum or maximum in a footer.
 const maxStat = 256

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"iter"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -345,7 +344,7 @@ func (sc *scanner) decode(ctx context.Context, o *opened, groups []int, emit fun
 		emit(item{err: atVersion(fileError(sc.table, o.add.Path, err), sc.version)})
 	}
 	opts := columnar.ReadOptions{Target: &sc.read, Mapping: sc.layout.mapping, RowGroups: groups,
-		BatchRows: sc.batchRows(o.file.Meta(), groups), Block: blockOf(sc.table),
+		BatchRows: sc.opts.BatchRows, Block: blockOf(sc.table),
 		Pool: sc.pool, Slots: sc.slots}
 	constants := map[int]arrow.Array{}
 	var deleted roaring64.IntPeekable64
@@ -378,38 +377,6 @@ func (sc *scanner) decode(ctx context.Context, o *opened, groups []int, emit fun
 			return
 		}
 	}
-}
-
-// batchBytes limits a batch, by the uncompressed size of its columns in the file.
-const batchBytes = 32 << 20
-
-// batchRows returns the number of rows in a batch of some row groups (nil: all).
-func (sc *scanner) batchRows(m *parquet.Meta, groups []int) int {
-	n := int64(sc.opts.BatchRows)
-	for g := range m.RowGroups {
-		if groups != nil && !slices.Contains(groups, g) {
-			continue
-		}
-		rg, bytes := &m.RowGroups[g], int64(0)
-		for i := range rg.Columns {
-			bytes += rg.Columns[i].Uncompressed
-		}
-		if bytes <= batchBytes {
-			continue
-		}
-		bytes = 0
-		read := map[string]bool{}
-		for i := range sc.read.Fields {
-			read[columnar.PhysicalName(&sc.read.Fields[i], sc.layout.mapping)] = true
-		}
-		for i, leaf := range m.Leaves {
-			if top, _, _ := strings.Cut(leaf.Path(), "."); read[top] || read[leaf.Name] {
-				bytes += rg.Columns[i].Uncompressed
-			}
-		}
-		n = min(n, batchBytes/max(1, bytes/max(1, rg.NumRows)))
-	}
-	return int(max(1, n))
 }
 
 // complete adds the partition columns.

@@ -105,10 +105,16 @@ func (f *feed) before(ctx context.Context) error {
 	for _, o := range slices.Sorted(maps.Keys(f.d.Gone)) {
 		path := f.d.Keys.Index.File(o).Path
 		part := f.d.Keys.Files.PartitionOf(path)
-		for gone := range slices.Chunk(f.d.Gone[o].ToArray(), record.MaxRows) {
-			at := make([]int64, len(gone))
-			for i := range at {
-				at[i] = int64(gone[i])
+		sizes, err := f.d.Keys.Files.RowSizes(ctx, path)
+		if err != nil {
+			return err
+		}
+		for gone := f.d.Gone[o].Iterator(); gone.HasNext(); {
+			var at []int64
+			for bytes := int64(0); gone.HasNext() && len(at) < record.MaxRows && bytes < columnar.BatchBytes; {
+				row := int64(gone.Next())
+				at = append(at, row)
+				bytes += sizes.Of(row)
 			}
 			rec, err := f.d.Keys.Files.ReadRows(ctx, path, nil, f.d.write.Columns.Schema, at)
 			if err != nil {

@@ -89,6 +89,7 @@ type Columns struct {
 	by      map[string]int
 	plans   map[*connectors.Shape]*Plan
 	keys    map[*connectors.Shape]*Plan
+	empty   *Plan // see emptyPlan
 	partial bool
 	fresh   bool
 	begun   bool // a row that declares its columns was seen
@@ -300,7 +301,7 @@ func (c *Columns) Observe(row connectors.Row, key bool) (*Plan, string) {
 			// Do not cache the rejection: the next row of this shape may be valid.
 			q := *p
 			q.gen--
-			plans[row.Shape] = &q
+			c.keep(plans, row.Shape, &q)
 			return p, reason
 		}
 		c.keep(plans, row.Shape, p)
@@ -317,13 +318,6 @@ func (c *Columns) Plan(row connectors.Row) *Plan {
 		c.keep(c.plans, row.Shape, p)
 	}
 	return p
-}
-
-func (c *Columns) keep(plans map[*connectors.Shape]*Plan, sh *connectors.Shape, p *Plan) {
-	if len(plans) > 4096 {
-		clear(plans)
-	}
-	plans[sh] = p
 }
 
 // surprises reports whether an untyped row has a value that lacks a column or does not fit its column directly.
@@ -534,43 +528,4 @@ func (c *Columns) settle(have *schema.Type, t schema.Type) schema.Type {
 		t.Fields = fields
 	}
 	return t
-}
-
-func (c *Columns) plan(sh *connectors.Shape, key bool) *Plan {
-	p := &Plan{gen: c.Gen, untyped: sh.Types == nil, Whole: true,
-		Src: make([]int32, len(c.Source)), Mask: make([]uint32, len(c.Source)), From: make([]schema.Type, len(c.Source))}
-	for i := range p.Src {
-		p.Src[i] = -1
-		if c.leftOut(c.Source[i].Source, key, sh) {
-			p.Src[i] = LeftOut
-		}
-	}
-	for i, name := range sh.Names {
-		k, ok := c.by[name]
-		if ok && p.Src[k] == LeftOut {
-			continue
-		}
-		if !ok {
-			if p.untyped && c.wanted(name, key, sh) {
-				p.open = append(p.open, int32(i))
-			}
-			continue
-		}
-		p.Src[k] = int32(i)
-		p.Mask[k] = Direct(c.Source[k].Type)
-		if sh.Types != nil {
-			p.From[k] = sh.Types[i]
-			if sh.Types[i].Kind == schema.Decimal && sh.Types[i].Equal(c.Source[k].Type) {
-				p.Mask[k] = 1 << schema.Decimal
-			}
-		} else if t := sh.Declared[name].Type; t.Kind == schema.Decimal && t.Equal(c.Source[k].Type) {
-			p.Mask[k] = 1 << schema.Decimal
-		}
-	}
-	if c.policy.CarryAbsent || c.policy.Drop == Ignore {
-		for _, s := range p.Src {
-			p.Whole = p.Whole && s != -1
-		}
-	}
-	return p
 }

@@ -9,6 +9,7 @@ import (
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/internal/logpos"
+	"sluice.io/sluice/internal/memshare"
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/fold"
 	"sluice.io/sluice/worker/silver/follow"
@@ -29,10 +30,14 @@ type Table struct {
 	TruncatedFiles map[string]bool
 	// Settled holds the keys whose rows are already committed, while a merge spans several commits.
 	Settled map[fold.Hash]bool
-	// MendBytes is roughly the most that one commit reads from stored rows to fill omitted values. CutKeys is the most rows that one
+	// MendBytes is roughly the most that one commit reads from stored rows. CutKeys is the most rows that one
 	// commit ends for a truncate in a keyed history. The next commit does the rest. Zero selects the default of package decide.
 	MendBytes int64
 	CutKeys   int
+	// RowMemory limits the stored rows that the merges of all tables hold. It may be nil.
+	RowMemory *memshare.Pool
+	// RowSizes caches the sizes of stored rows, by the path of their file.
+	RowSizes map[string]table.RowSizes
 	// SnapshotWait is how long the end of a complete snapshot waits for partitions that have not reached it.
 	SnapshotWait time.Duration
 	Recalls      bool   // whether doubtful values may be looked up in bronze

@@ -27,6 +27,8 @@ type Files struct {
 	Spares *columnar.Spares
 	// StreamFrom is the size in bytes above which a file is streamed to the store instead of buffered in memory.
 	StreamFrom int
+	// RowGroupBytes limits a row group, which stays in memory until it is complete. Zero selects the default.
+	RowGroupBytes int64
 }
 
 // Mapping returns how the table's columns are named in its files.
