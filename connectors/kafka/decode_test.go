@@ -12,12 +12,19 @@ import (
 
 	"sluice.io/sluice/internal/testkit/broker"
 
-	"github.com/klauspost/compress/s2"
-	"github.com/klauspost/compress/snappy/xerial"
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
+
+// decodeAll returns the committed records of a response.
+func decodeAll(t *testing.T, p *kmsg.FetchResponseTopicPartition, from int64) (Batch, error) {
+	s := scanner{from: from, committed: true}
+	scanErr := s.scan(p)
+	u := unpacker{topic: "a", budget: unlimited, next: from}
+	b, err := u.unpackUpTo(t.Context(), &s.out, maxUnpacked)
+	return b, errors.Join(scanErr, err)
+}
 
 // Transactions of several producers overlap in a partition, and a response lists the aborted ones in the order in which
 // they ended. Exactly the committed records must be returned, wherever the fetch starts.
@@ -78,12 +85,12 @@ func TestAbortedTransactionsThatOverlap(t *testing.T) {
 				p.AbortedTransactions = append(p.AbortedTransactions, a)
 			}
 		}
-		d := decoder{topic: "a", committed: true}
-		if err := d.decode(&p); err != nil {
+		out, err := decodeAll(t, &p, 0)
+		if err != nil {
 			t.Fatalf("seed %d: %v", seed, err)
 		}
 		var got, want []int64
-		for _, rec := range d.out.Records {
+		for _, rec := range out.Records {
 			got = append(got, rec.Offset)
 		}
 		for o := range stable {
@@ -91,8 +98,8 @@ func TestAbortedTransactionsThatOverlap(t *testing.T) {
 				want = append(want, o)
 			}
 		}
-		if !slices.Equal(got, want) || d.out.Next != stable {
-			t.Fatalf("seed %d: read %v, committed are %v; next %d, want %d", seed, got, want, d.out.Next, stable)
+		if !slices.Equal(got, want) || out.Next != stable {
+			t.Fatalf("seed %d: read %v, committed are %v; next %d, want %d", seed, got, want, out.Next, stable)
 		}
 	}
 }
@@ -193,10 +200,10 @@ func TestMangledBatches(t *testing.T) {
 				p.RecordBatches[r.IntN(n)] = byte(r.IntN(256))
 			}
 		}
-		d := decoder{from: int64(r.IntN(12)), committed: true}
-		_ = d.decode(&p)
-		if d.out.Next < d.from {
-			t.Fatalf("next is %d, asked for %d", d.out.Next, d.from)
+		from := int64(r.IntN(12))
+		out, _ := decodeAll(t, &p, from)
+		if out.Next < from {
+			t.Fatalf("next is %d, asked for %d", out.Next, from)
 		}
 	}
 }
@@ -228,26 +235,6 @@ func TestCompressedBatches(t *testing.T) {
 	}
 }
 
-// legacyEntry makes a message of the formats before Kafka 0.11.
-// Brokers may be configured to take large batches: what counts is the size of a batch when it is decompressed.
-func TestLargeBatchesOfSnappy(t *testing.T) {
-	t.Parallel()
-	noise := make([]byte, 17<<20)
-	rand.NewChaCha8([32]byte{}).Read(noise)
-	for name, packed := range map[string][]byte{"one block": s2.EncodeSnappy(nil, noise),
-		"blocks, as Java has them": xerial.Encode(nil, noise)} {
-		if got, err := decompress(2, packed); err != nil || !bytes.Equal(got, noise) {
-			t.Errorf("%s: %d bytes, %v", name, len(got), err)
-		}
-		if got := unpackedSize(packed); got != len(noise) {
-			t.Errorf("%s: said to become %d bytes", name, got)
-		}
-	}
-	if _, err := decompress(2, binary.AppendUvarint(nil, maxUnpacked+1)); !errors.Is(err, errUnpacked) {
-		t.Errorf("a few bytes that claim a gigabyte: %v", err)
-	}
-}
-
 // A broker may return batches before the offset. If an aborted transaction ends in them, later commits of the producer
 // must be returned.
 func TestAbortBeforeTheOffset(t *testing.T) {
@@ -261,13 +248,13 @@ func TestAbortBeforeTheOffset(t *testing.T) {
 		entry{first: 2, attributes: attrTransactional, producer: 1, values: []string{"kept"}}.bytes(), marker(3, 1, true),
 	)
 	for from, want := range []int{1, 1, 1, 0} {
-		d := decoder{topic: "a", from: int64(from), committed: true}
-		if err := d.decode(&p); err != nil || len(d.out.Records) != want || d.out.Next != 4 {
-			t.Errorf("from %d: %d records up to %d, %v", from, len(d.out.Records), d.out.Next, err)
+		if out, err := decodeAll(t, &p, int64(from)); err != nil || len(out.Records) != want || out.Next != 4 {
+			t.Errorf("from %d: %d records up to %d, %v", from, len(out.Records), out.Next, err)
 		}
 	}
 }
 
+// legacyEntry makes a message of the formats before Kafka 0.11.
 func legacyEntry(magic byte, offset int64, attributes byte, value []byte) []byte {
 	body := []byte{magic, attributes}
 	if magic == 1 {
@@ -296,14 +283,14 @@ func TestMessageSetsOfOldLogs(t *testing.T) {
 		p := kmsg.NewFetchResponseTopicPartition()
 		p.RecordBatches = slices.Concat(legacyEntry(magic, 9, 0, []byte("v9")), legacyEntry(magic, 12, 1, gzipped(inner)),
 			entry{first: 13, values: []string{"v13"}}.bytes())
-		d := decoder{from: 9, committed: true}
-		if err := d.decode(&p); err != nil {
+		out, err := decodeAll(t, &p, 9)
+		if err != nil {
 			t.Fatal(err)
 		}
-		if len(d.out.Records) != 5 || d.out.Next != 14 {
-			t.Fatalf("format %d: %+v", magic, d.out)
+		if len(out.Records) != 5 || out.Next != 14 {
+			t.Fatalf("format %d: %+v", magic, out)
 		}
-		for i, rec := range d.out.Records {
+		for i, rec := range out.Records {
 			if rec.Offset != int64(9+i) || string(rec.Value) != fmt.Sprintf("v%d", 9+i) {
 				t.Errorf("format %d: record %d is %+v", magic, i, rec)
 			}

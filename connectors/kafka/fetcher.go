@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"sluice.io/sluice/internal/guard"
+	"sluice.io/sluice/internal/recordbuf"
 )
 
 // Versions of Fetch: the newest one that identifies topics by name, which all brokers since 2.7 support, including
@@ -203,7 +204,7 @@ func (f *fetcher) round(ctx context.Context, l *link) (more bool, err error) {
 		t.Topic, t.Partitions = name, partitions
 		req.Topics = append(req.Topics, t)
 	}
-	// A response stays in memory as long as any of its records, so it must be a small part of the budget.
+	// A response takes only a small part of the budget, so that a long poll leaves room for the other fetchers.
 	most := max(f.c.budget.Limit()/8, 256<<10)
 	reserved, err := f.c.budget.Acquire(ctx, min(want, int64(f.c.s.fetchMaxBytes), most), min(want, 256<<10))
 	if err != nil {
@@ -281,7 +282,13 @@ func (f *fetcher) checked(l *link, readers []*Reader) (stay []*Reader, err error
 // fetch sends a request and distributes the answer. It returns the part of the reserved budget that is not needed.
 func (f *fetcher) fetch(ctx context.Context, l *link, req *kmsg.FetchRequest, readers []*Reader, reserved int64) (kept int64, err error) {
 	defer func() { f.c.budget.Add(kept - reserved) }()
-	answer, err := l.ask(req, time.Duration(req.MaxWaitMillis)*time.Millisecond)
+	var response *recordbuf.Buffer
+	defer func() { response.Release() }()
+	alloc := func(n int) []byte {
+		response = recordbuf.Get(n)
+		return response.Take(n)
+	}
+	answer, err := l.askInto(alloc, req, time.Duration(req.MaxWaitMillis)*time.Millisecond)
 	if err != nil {
 		return 0, err
 	}

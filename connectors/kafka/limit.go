@@ -1,12 +1,6 @@
 package kafka
 
-import (
-	"cmp"
-	"math"
-	"slices"
-
-	"sluice.io/sluice/connectors"
-)
+import "math"
 
 // NoLimit is the limit of a Reader that returns all records.
 const NoLimit = math.MaxInt64
@@ -34,26 +28,4 @@ func (r *Reader) fetchLimit() int64 {
 		return NoLimit
 	}
 	return r.limit
-}
-
-// dequeue removes the first batch from the queue, or the part of it that precedes the limit. The caller holds r.mu.
-func (r *Reader) dequeue() Batch {
-	b := r.queue[0]
-	if b.Next > r.limit {
-		b, r.queue[0] = b.splitAt(r.limit)
-	} else {
-		r.queue[0] = Batch{}
-		r.queue = r.queue[1:]
-	}
-	r.queued -= b.Bytes
-	return b
-}
-
-// splitAt returns the parts of a batch before an offset and from it on. They share its bytes by their numbers of records.
-func (b Batch) splitAt(offset int64) (head, tail Batch) {
-	n, _ := slices.BinarySearchFunc(b.Records, offset, func(r connectors.Record, offset int64) int { return cmp.Compare(r.Offset, offset) })
-	bytes := b.Bytes * int64(n) / int64(max(len(b.Records), 1))
-	head = Batch{Records: b.Records[:n:n], Next: offset, HighWater: b.HighWater, Bytes: bytes}
-	tail = Batch{Records: b.Records[n:], Next: b.Next, HighWater: b.HighWater, Bytes: b.Bytes - bytes}
-	return head, tail
 }

@@ -374,6 +374,7 @@ func (c *Client) Scan(ctx context.Context, topic string, partition int32, from, 
 		return nil
 	}
 	r := c.Read(topic, partition, from, "")
+	r.unpacker.budget = unlimited
 	defer r.Close()
 	for from < to {
 		b, err := r.Next(ctx)

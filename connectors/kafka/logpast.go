@@ -168,12 +168,17 @@ func (p *Past) fetch(ctx context.Context, l *link, from int64, size int32) (Batc
 	case !errors.Is(e, sarama.ErrNoError):
 		return Batch{}, unknownTopic(e)
 	}
-	d := decoder{topic: p.topic, partition: p.partition, from: from}
-	if err := d.decode(got); err != nil && d.out.Next == from {
+	s := scanner{from: from}
+	if err := s.scan(got); err != nil && s.out.next == from {
 		return Batch{}, &PartitionError{Topic: p.topic, Partition: p.partition, Offset: from, Start: -1, End: -1,
 			Err: fmt.Errorf("%w: %w", ErrCorrupt, err)}
 	}
-	return d.out, nil
+	u := unpacker{topic: p.topic, partition: p.partition, budget: unlimited, next: from}
+	b, err := u.unpackUpTo(ctx, &s.out, max(int64(size), maxWhole))
+	if b.Next == from {
+		return b, err
+	}
+	return b, nil
 }
 
 // outOfRange returns the error for an offset that the log does not have. It asks for the limits of the log, since Kafka answers such a

@@ -22,6 +22,7 @@ type entry struct {
 	attributes int16
 	producer   int64
 	values     []string
+	compress   func([]byte) []byte // for the codec in attributes, or nil
 }
 
 func (e entry) bytes() []byte {
@@ -41,6 +42,9 @@ func (e entry) bytes() []byte {
 		rec = append(rec, v...)
 		rec = binary.AppendVarint(rec, 0) // headers
 		records = append(binary.AppendVarint(records, int64(len(rec))), rec...)
+	}
+	if e.compress != nil {
+		records = e.compress(records)
 	}
 	covers := max(e.covers, int32(len(e.values)))
 	tail := binary.BigEndian.AppendUint16(nil, uint16(e.attributes))

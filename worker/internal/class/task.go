@@ -12,6 +12,7 @@ import (
 	"sluice.io/sluice/connectors/kafka"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/guard"
+	"sluice.io/sluice/internal/memshare"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/internal/spill"
@@ -138,10 +139,11 @@ func Sleep(ctx context.Context, d time.Duration) bool {
 // BrokerError marks the errors of a broker that waiting cannot solve.
 func BrokerError(err error) error {
 	var bad *kafka.ConfigError
+	var large *memshare.RecordError
 	switch {
 	case err == nil:
 		return nil
-	case errors.As(err, &bad), errors.Is(err, kafka.ErrAuthorization), errors.Is(err, kafka.ErrRetentionLoss),
+	case errors.As(err, &bad), errors.As(err, &large), errors.Is(err, kafka.ErrAuthorization), errors.Is(err, kafka.ErrRetentionLoss),
 		errors.Is(err, kafka.ErrEndBelow), errors.Is(err, kafka.ErrTruncated), errors.Is(err, kafka.ErrNoOffset),
 		errors.Is(err, kafka.ErrTopicRecreated), errors.Is(err, bronze.ErrTopicChanged):
 		return commit.Permanent(err)

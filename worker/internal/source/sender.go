@@ -2,10 +2,12 @@ package source
 
 import (
 	"context"
+	"fmt"
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/internal/capture"
 	"sluice.io/sluice/internal/logpos"
+	"sluice.io/sluice/internal/memshare"
 )
 
 // sender passes the messages of an encoder to the Writer. One goroutine uses it.
@@ -31,6 +33,9 @@ func (s *sender) send(ctx context.Context, topic, generation string, messages []
 	if len(messages) == 0 {
 		return nil
 	}
+	if err := s.checkSizes(topic, messages); err != nil {
+		return err
+	}
 	s.source.events.Add(1)
 	if s.bytes > 1<<20 {
 		s.report()
@@ -39,6 +44,20 @@ func (s *sender) send(ctx context.Context, topic, generation string, messages []
 		s.generation = []byte(generation)
 	}
 	return s.writer.Add(ctx, topic, s.convert(messages)...)
+}
+
+// checkSizes refuses events that the sinks of this node cannot hold in memory. With Kafka, the node that reads them does that.
+func (s *sender) checkSizes(topic string, messages []capture.Message) error {
+	limit := s.source.MaxRecord
+	if s.source.Direct == nil || limit == 0 {
+		return nil
+	}
+	for i := range messages {
+		if size := int64(len(messages[i].Key) + len(messages[i].Value)); size > limit {
+			return permanentError{fmt.Errorf("table %s: %w", topic, &memshare.RecordError{Size: size, Max: limit})}
+		}
+	}
+	return nil
 }
 
 // convert returns messages as records, which are valid until the next call.

@@ -26,6 +26,8 @@ type Config struct {
 	Kafka   Broker
 	// Direct, if it is not nil, takes the place of Kafka: events go straight to bronze, and the progress is stored in the lake.
 	Direct *pipe.Hub
+	// MaxRecord, if it is not 0, is the size of the largest event that may go straight to bronze.
+	MaxRecord int64
 	// Topics says how the topics of tables are created.
 	Topics  kafka.TopicSpec
 	Notices notice.Board

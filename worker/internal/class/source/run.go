@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"sluice.io/sluice/internal/capture"
+	"sluice.io/sluice/internal/memshare"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/internal/redact"
@@ -41,6 +42,7 @@ func (c *connector) Run(ctx context.Context, t *class.Task) error {
 	cfg.Notices = discreetBoard{t.Notices, c}
 	cfg.Watch = discreetStatus{t.Status, c}
 	cfg.Log = t.Log
+	cfg.MaxRecord = memshare.Record.Of(t.MemoryLimit)
 	r := &run{connector: c, task: t, verifier: newVerifier()}
 	r.rounds = &conductors{run: r, checked: map[string]uint64{}, active: map[string]*activeConductor{}}
 	cfg.LastRound = r.rounds.lastRound
