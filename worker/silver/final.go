@@ -13,3 +13,9 @@ func (m *Merger) Final() (s *delta.Snapshot, ok bool) {
 	}
 	return m.Snap, true
 }
+
+// AtRest reports whether Idle has finished its work, so that until the next merge it only has to check that the table still exists.
+func (m *Merger) AtRest() bool {
+	s, final := m.Final()
+	return final && (s == nil || m.rested == s.Version+1)
+}

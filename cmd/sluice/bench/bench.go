@@ -55,6 +55,8 @@ type Options struct {
 	FreshSeconds int
 	// Tables is the number of tables for "many"; 0: 300.
 	Tables int
+	// Idle makes "many" measure tables without events, and compare them with a tenth as many.
+	Idle bool
 	// MemoryLimit of the worker; 0: the default of memory.limit.
 	MemoryLimit int64
 	// Dir is the folder for lakes, which are removed afterwards; empty: the system's folder for temporary files.

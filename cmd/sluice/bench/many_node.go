@@ -29,6 +29,7 @@ type nodeJob struct {
 	Broker, Dir string
 	Tables      int
 	Seconds     int
+	Idle        bool   // each table gets only one event
 	Interval    int64  // commit.interval.ms; 0: the default
 	Profile     string // start of the names of profiles; empty: none
 }
@@ -106,7 +107,11 @@ func (j nodeJob) measure(ctx context.Context, n *node.Node, out io.Writer) error
 			}
 		}
 	}
-	if err := nap(ctx, min(warmUp, time.Duration(j.Seconds)*time.Second)); err != nil {
+	settle := time.Duration(j.Seconds) * time.Second // Idle tables need all of it, since they are first vacuumed after a minute or two.
+	if !j.Idle {
+		settle = min(settle, warmUp)
+	}
+	if err := nap(ctx, settle); err != nil {
 		return err
 	}
 	fmt.Fprintln(out, "up")
@@ -202,7 +207,7 @@ type totals struct {
 }
 
 func taken(n *node.Node) totals {
-	t := totals{at: time.Now(), part: part{CPU: cpuSeconds()}}
+	t := totals{at: time.Now(), part: part{CPU: cpuSeconds(), Goroutines: runtime.NumGoroutine()}}
 	t.RSS, t.Peak = resident()
 	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
 	metrics.Read(live)

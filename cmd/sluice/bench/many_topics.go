@@ -19,10 +19,10 @@ import (
 func topicName(i int) string { return fmt.Sprintf("many.public.t%04d", i) }
 
 // topicsMain is the broker's process for "many". Each topic gets an event every second until the input ends, and the
-// events are spread evenly over the second.
+// events are spread evenly over the second. Idle topics get only the first event.
 func topicsMain(ctx context.Context, args []string, in io.Reader, out io.Writer) error {
-	if len(args) != 1 {
-		return errors.New("bench topics: a count is needed")
+	if len(args) != 2 {
+		return errors.New("bench topics: the number of topics and whether they are idle are needed")
 	}
 	n, err := strconv.Atoi(args[0])
 	if err != nil {
@@ -53,7 +53,7 @@ func topicsMain(ctx context.Context, args []string, in io.Reader, out io.Writer)
 
 	ctx, stop := context.WithCancel(ctx)
 	ended := make(chan struct{})
-	go func() { defer close(ended); trickle(ctx, cl, n) }()
+	go func() { defer close(ended); trickle(ctx, cl, n, args[1] == "true") }()
 	defer func() { stop(); <-ended }()
 	lines := bufio.NewScanner(in)
 	for lines.Scan() {
@@ -64,8 +64,8 @@ func topicsMain(ctx context.Context, args []string, in io.Reader, out io.Writer)
 	return lines.Err()
 }
 
-// trickle writes an event a second to each topic until ctx ends.
-func trickle(ctx context.Context, cl *kgo.Client, topics int) {
+// trickle writes an event a second to each topic until ctx ends, or only once.
+func trickle(ctx context.Context, cl *kgo.Client, topics int, once bool) {
 	tables := make([]*orders, topics)
 	for i := range tables {
 		tables[i] = newOrders(1000, 1, uint64(i))
@@ -80,6 +80,9 @@ func trickle(ctx context.Context, cl *kgo.Client, topics int) {
 			return
 		}
 		for due := int(float64(topics) * time.Since(start).Seconds()); sent < due; sent++ {
+			if once && sent == topics {
+				return
+			}
 			i := sent % topics
 			r := tables[i].next()
 			r.Topic, r.Timestamp = topicName(i), time.Now()

@@ -35,6 +35,7 @@ func (a *app) benchCommand() *cobra.Command {
 	f.IntVar(&events, "events", 0, "number of events for bronze (default 4 million), and for backlog and the rebuild in events (1 million)")
 	f.IntVar(&o.FreshSeconds, "seconds", 30, "duration of fresh, many and events, in seconds")
 	f.IntVar(&o.Tables, "tables", 300, "number of tables for many")
+	f.BoolVar(&o.Idle, "idle", false, "for many: measure tables that get no events, and compare them with a tenth as many")
 	f.Int64Var(&memory, "memory", 500, "memory limit of the worker in MiB; 0 is the default of a node, 75 % of the machine's memory")
 	f.Int64Var(&o.Interval, "interval", 0, "commit.interval.ms (default the connector's)")
 	f.Int64Var(&o.MaxBytes, "max-bytes", 0, "commit.max.bytes (default the connector's)")

@@ -16,11 +16,15 @@ import (
 	"sluice.io/sluice/worker"
 )
 
+// refreshInterval returns the time between two updates of the view. An update takes time for each table, so many tables make it rarer.
+func (m *Mirror) refreshInterval(tables int) time.Duration {
+	return max(500*time.Millisecond, min(time.Duration(tables)*5*time.Millisecond, 5*time.Second, m.Every))
+}
+
 // show draws what happens until ctx ends or all sources have failed.
 func (m *Mirror) show(ctx context.Context, began time.Time, n *node.Node, broker *devbroker.OnDemand) error {
 	screen := live.Screen{Out: m.Out, Size: m.Size}
-	ticker := time.NewTicker(500 * time.Millisecond)
-	defer ticker.Stop()
+	tables := 0
 	var rates live.Rates
 	var printed time.Time
 	first := false
@@ -29,9 +33,10 @@ func (m *Mirror) show(ctx context.Context, began time.Time, n *node.Node, broker
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-ticker.C:
+		case <-time.After(m.refreshInterval(tables)):
 		}
 		stats := n.Stats()
+		tables = len(stats.Tables)
 		if err := m.failure(stats.Tasks); err != nil {
 			return err
 		}

@@ -35,15 +35,11 @@ func (d discovery) Discover(ctx context.Context, c ownership.Connector) ([]owner
 // noteStrays keeps the notices of a connector that sends the node's credentials to other addresses. Only one that was accepted
 // under other rules can do so.
 func (n *Node) noteStrays(c ownership.Connector, d config.Defaults) {
-	st, err := n.coord.Status(c.Name)
-	if err != nil {
-		return // it was deleted meanwhile
-	}
 	board := n.coord.Board(c.Name, c.Version)
-	open := slices.DeleteFunc(slices.Clone(st.Notices), func(x notice.Notice) bool { return x.Kind != strayKind })
+	open := board.Keys(strayKind)
 	for _, s := range config.Strays(c.Named().Config, d) {
 		key := notice.Key{Kind: strayKind, Subject: s.Key}
-		if i := slices.IndexFunc(open, func(x notice.Notice) bool { return x.Key == key }); i >= 0 {
+		if i := slices.Index(open, key); i >= 0 {
 			open = slices.Delete(open, i, i+1)
 			continue
 		}
@@ -53,6 +49,6 @@ func (n *Node) noteStrays(c ownership.Connector, d config.Defaults) {
 				"configuration cannot be changed until you %s.", s.Key, s.What, s.WayOut())})
 	}
 	for _, ended := range open {
-		board.Clear(ended.Key)
+		board.Clear(ended)
 	}
 }

@@ -54,7 +54,10 @@ func (cs *Connectors) Discover(ctx context.Context, c ownership.Connector) ([]ow
 	}
 	cs.noteOverlap(c)
 	topics, tasks, err := conn.Plan(ctx, cs.Node)
-	g := cs.planningGraph()
+	g := cs.graphs.large(cs.Cluster.Connectors(), c.Name, tasks)
+	if g == nil {
+		g = cs.planningGraph()
+	}
 	cs.clearDeletedSources(g, c)
 	if err != nil {
 		return topics, tasks, err

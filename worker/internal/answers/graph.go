@@ -29,6 +29,14 @@ const graphReuse = time.Second
 // connector, which would otherwise take quadratic time.
 const manyConnectors = 50
 
+// The leader also reuses the graph of a cluster with more than manyTasks tasks, for reusePerTask for each of them but at most maxReuse,
+// since it takes time for each task to build one.
+const (
+	manyTasks    = 100
+	reusePerTask = 10 * time.Millisecond
+	maxReuse     = 30 * time.Second
+)
+
 // graphCache remembers the flows of connectors, since parsing a configuration costs much more than building a graph.
 type graphCache struct {
 	mu      sync.Mutex
@@ -38,9 +46,10 @@ type graphCache struct {
 }
 
 type cachedFlows struct {
-	stamp string
-	tasks []ownership.TaskID
-	flows []lineage.Flow
+	version uint64
+	stamp   string
+	tasks   []ownership.TaskID
+	flows   []lineage.Flow
 }
 
 // Graph returns the lineage of all tables and topics, with the current statuses of their connectors. It uses only the agreed state.
@@ -85,9 +94,30 @@ func (cs *Connectors) planningGraph() *lineage.Graph {
 	return cs.Graph()
 }
 
+// large returns the last graph if it is too large to be built again yet, and otherwise nil. Only its statuses may be old: it has the
+// current configurations of all connectors, and the tasks that were just planned for one.
+func (cache *graphCache) large(all []ownership.Connector, connector string, tasks []ownership.Task) *lineage.Graph {
+	cache.mu.Lock()
+	defer cache.mu.Unlock()
+	size := 0
+	for _, c := range all {
+		cached, known := cache.flows[c.Name]
+		if !known || cached.version != c.Version {
+			return nil
+		}
+		size += len(cached.tasks)
+	}
+	recent := size > manyTasks && time.Since(cache.builtAt) < min(time.Duration(size)*reusePerTask, maxReuse)
+	sameTasks := slices.EqualFunc(cache.flows[connector].tasks, tasks, func(id ownership.TaskID, t ownership.Task) bool { return id == t.ID })
+	if !recent || !sameTasks || len(all) != len(cache.flows) {
+		return nil
+	}
+	return cache.graph
+}
+
 // flowsOf returns the flows of a connector, which are the cached ones if nothing has changed. One with an invalid configuration has none.
 func (cs *Connectors) flowsOf(c ownership.Connector, st ownership.ConnectorStatus, cached cachedFlows) cachedFlows {
-	now := cachedFlows{stamp: cs.cacheStamp(c), tasks: make([]ownership.TaskID, len(st.Tasks))}
+	now := cachedFlows{version: c.Version, stamp: cs.cacheStamp(c), tasks: make([]ownership.TaskID, len(st.Tasks))}
 	for i, t := range st.Tasks {
 		now.tasks[i] = t.ID
 	}

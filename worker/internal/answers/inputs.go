@@ -23,23 +23,20 @@ const (
 // noteGoneTopics raises a notice for each topic that a pattern has matched so far and that is not among found. Its tasks end with
 // it, so nothing else would show that.
 func (cs *Connectors) noteGoneTopics(c ownership.Connector, found []ownership.Topic) {
-	st, err := cs.Cluster.Status(c.Name)
-	if err != nil {
-		return
-	}
 	board, there := cs.Cluster.Board(c.Name, c.Version), map[string]bool{}
 	for _, t := range found {
 		there[t.Name] = true
 	}
-	for _, n := range st.Notices {
-		if n.Kind == kindTopicGone && there[n.Table] {
-			board.Clear(n.Key)
-		}
+	notice.ClearIf(board, kindTopicGone, func(k notice.Key) bool { return there[k.Table] })
+	last, known := cs.planned.Swap(c.Name, c.Version)
+	gone := slices.DeleteFunc(cs.topics(c.Name), func(name string) bool { return there[name] })
+	if len(gone) == 0 {
+		return
 	}
-	if last, known := cs.planned.Swap(c.Name, c.Version); st.State != ownership.Running || known && last != c.Version {
+	if st, err := cs.Cluster.Status(c.Name); err != nil || st.State != ownership.Running || known && last != c.Version {
 		return // the topics so far are those of another configuration
 	}
-	for _, topic := range slices.DeleteFunc(cs.topics(c.Name), func(name string) bool { return there[name] }) {
+	for _, topic := range gone {
 		board.Raise(notice.Notice{
 			Key: notice.Key{Kind: kindTopicGone, Table: topic},
 			Text: fmt.Sprintf("The broker no longer lists the topic %s, so its tables are not being updated. If Sluice's user has lost the "+
@@ -141,6 +138,9 @@ func (cs *Connectors) Change(name string, change func() error) error {
 func (cs *Connectors) clearDeletedSources(recent *lineage.Graph, c ownership.Connector) {
 	board := cs.Cluster.Board(c.Name, c.Version)
 	ended := func(g *lineage.Graph, keys []notice.Key) []notice.Key {
+		if len(keys) == 0 {
+			return nil
+		}
 		reads := topicsRead(g, c.Name)
 		return slices.DeleteFunc(keys, func(k notice.Key) bool { return reads[k.Table] && g.Writer(lineage.Topic(k.Table)) == nil })
 	}

@@ -28,12 +28,17 @@ const (
 	doubtEvery = 10 * time.Second
 	// expireEvery is how often old states are deleted.
 	expireEvery = 5 * time.Minute
+	// A round takes time for each table. While the source sends nothing, rounds are therefore idlePerTable apart for each table, but no more
+	// than maxIdle, so that the limits do not expire.
+	idlePerTable = 15 * time.Millisecond
+	maxIdle      = round.LimitsLast - 2*time.Second
 )
 
 // Source is the part of a source.Source that a Conductor needs.
 type Source interface {
 	Mark(ctx context.Context, sink string, doubt bool) (round.Mark, error)
 	Session() int64
+	Sent() int64
 }
 
 // Options configure a Conductor.
@@ -116,6 +121,7 @@ func (c *Conductor) conduct(ctx context.Context) error {
 	var finishing chan struct{}
 	for ctx.Err() == nil {
 		began := time.Now()
+		sent := c.Source.Sent()
 		changed, err := c.round(ctx)
 		if finishing != nil {
 			close(finishing)
@@ -128,8 +134,21 @@ func (c *Conductor) conduct(ctx context.Context) error {
 			c.report(time.Now())
 		}
 		finishing = c.rest(ctx, began.Add(c.spacing(changed)), err == nil)
+		if finishing == nil && err == nil && changed == 0 && c.failure == "" && c.tally.complete() {
+			finishing = c.skipRounds(ctx, began, sent)
+		}
 	}
 	return nil
+}
+
+// skipRounds is rest for the rounds that would find no new records. The last round began at a time when Source.Sent returned sent.
+func (c *Conductor) skipRounds(ctx context.Context, began time.Time, sent int64) (finishing chan struct{}) {
+	until := began.Add(min(time.Duration(len(c.tally.tables))*idlePerTable, maxIdle))
+	spacing := c.spacing(0)
+	for finishing == nil && ctx.Err() == nil && c.Source.Sent() == sent && time.Until(until) >= spacing {
+		finishing = c.rest(ctx, time.Now().Add(spacing), false)
+	}
+	return finishing
 }
 
 // round takes a mark, waits for the tables, and writes their state. It returns the number of tables that had new records. After an error

@@ -44,6 +44,7 @@ type model struct {
 	noMarks  bool
 	finished bool
 	doubts   int
+	marks    int
 	ahead    []string
 	// With faults, nodes ignore limits, answers are lost, and marks are old or within transactions.
 	faults bool
@@ -88,6 +89,12 @@ func (m *model) Session() int64 {
 	return m.session
 }
 
+func (m *model) Sent() int64 {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return int64(len(m.ends))
+}
+
 func (m *model) Mark(_ context.Context, _ string, doubt bool) (round.Mark, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -99,6 +106,7 @@ func (m *model) Mark(_ context.Context, _ string, doubt bool) (round.Mark, error
 	case doubt:
 		m.doubts++
 	}
+	m.marks++
 	commit := len(m.ends) - 1
 	mark := round.Mark{Whole: true, Position: lakestate.Position{Commit: uint64(commit)}, Time: time.Now(), Session: m.session,
 		Ends: round.Ends{}, LeftOut: map[string]round.Omission{}}

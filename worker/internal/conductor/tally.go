@@ -155,6 +155,16 @@ func (y *tally) state() (lakestate.State, map[string]round.Omission) {
 	return s, missing
 }
 
+// complete reports whether the mark is whole, and no table is still on its way into the state.
+func (y *tally) complete() bool {
+	for _, t := range y.tables {
+		if why := t.omission(); why.Reason != "" && !why.Lasting {
+			return false
+		}
+	}
+	return y.mark.Whole && len(y.ahead) == 0
+}
+
 // reasonLate is the reason of a table that should be in the state, and has nothing but more records to merge.
 const reasonLate = "it has not merged all changes yet"
 

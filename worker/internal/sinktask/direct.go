@@ -35,7 +35,7 @@ func (p *pump) readPipe(ctx context.Context, hub *pipe.Hub, part *bronze.Partiti
 	for {
 		p.idle.Store(true)
 		b, barrier, err := reader.Next(ctx)
-		p.idle.Store(false)
+		p.resume()
 		switch {
 		case err != nil:
 			return err

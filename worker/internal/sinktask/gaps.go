@@ -121,8 +121,8 @@ func withSkipAdvice(cfg *config.Sink, err error) error {
 // minGapInterval is the shortest time between two inspections of a table's open gaps.
 const minGapInterval = 250 * time.Millisecond
 
-// watchGaps looks after the gaps of the run's topic until ctx ends.
-func (u *run) watchGaps(ctx context.Context, cfg *config.Sink, lake store.Bucket) {
+// watchGaps looks after the gaps of the run's topic.
+func (u *run) watchGaps(cfg *config.Sink, lake store.Bucket) {
 	if !tracksGaps(cfg) {
 		return
 	}
@@ -135,5 +135,5 @@ func (u *run) watchGaps(ctx context.Context, cfg *config.Sink, lake store.Bucket
 		NewDecoder: func() (connectors.Decoder, error) { return u.decoder(cfg) },
 		Connectors: u.rt.allConnectors, AskSource: u.rt.o.AskSource,
 	}
-	w.Run(ctx)
+	w.Start(u.polls)
 }

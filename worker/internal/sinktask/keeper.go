@@ -11,30 +11,23 @@ import (
 	"sluice.io/sluice/internal/guard"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/deadletter"
-	"sluice.io/sluice/worker/internal/class"
 )
 
-// keep maintains the bronze table of the run's topic until ctx ends. It does nothing unless the run has the first
+// keep starts the maintenance of the bronze table of the run's topic. It does nothing unless the run has the first
 // partition, so that only one node does it. It merges small files into larger ones and deletes the old ones in time, so
 // that the cost of a commit, a checkpoint and a reader depends on the number of rows and not on the number of commits.
-// It also maintains the dead letters, which all topics share, if any were written. Only a panic results in an error.
-func (u *run) keep(ctx context.Context, cfg *config.Sink) error {
+// It also maintains the dead letters, which all topics share, if any were written.
+func (u *run) keep(ctx context.Context, cfg *config.Sink, lake store.Bucket) {
 	if !slices.Contains(u.task.Partitions, 0) {
-		return nil
-	}
-	lake, err := u.rt.host.Lake(ctx, cfg.LakeURL)
-	if err != nil {
-		return err
+		return
 	}
 	k := keeper{u: u, lake: lake, paths: []string{config.ResolvePath(cfg.BronzePath, u.task.ID.Topic, nil, cfg.Name), deadletter.Path},
 		every: compactInterval * cfg.CommitInterval}
-	g, ctx := guard.WithContext(ctx)
-	g.Go(func() error { return u.tidy(ctx, cfg, lake, k.used, cfg.BronzeVacuumInterval) })
-	g.Go(func() error { return k.run(ctx) })
-	g.Go(func() error { u.expire(ctx, cfg, lake, k.paths[0]); return nil })
-	g.Go(func() error { u.removeStates(ctx, cfg, lake); return nil })
-	g.Go(func() error { u.watchGaps(ctx, cfg, lake); return nil })
-	return g.Wait()
+	u.tidy(ctx, cfg, lake, k.used, cfg.BronzeVacuumInterval)
+	u.polls.Repeat(k.every, k.poll)
+	u.expire(cfg, lake, k.paths[0])
+	u.watchGaps(cfg, lake)
+	u.removeStates(ctx, cfg, lake)
 }
 
 // Compaction examines a table every compactInterval commit intervals. It pauses compactRest times as long as it has
@@ -54,26 +47,25 @@ func (k *keeper) used() []string {
 	return slices.DeleteFunc(slices.Clone(k.paths), func(path string) bool { return k.u.rt.tables.Opened(k.lake, path) == nil })
 }
 
-func (k *keeper) run(ctx context.Context) error {
-	for pause := k.every; class.Sleep(ctx, pause); {
-		pause = k.every
-		for _, path := range k.used() {
-			took, did, err := k.compact(ctx, path)
-			var defect *guard.PanicError
-			switch {
-			case errors.As(err, &defect):
-				return err
-			case ctx.Err() != nil:
-				return nil
-			case err != nil:
-				k.u.log.Warn("compaction failed; retrying later", "table", path, "error", err)
-			case did:
-				k.u.log.Debug("compacted small files", "table", path, "took", took.Round(time.Millisecond))
-			}
-			pause = max(pause, compactRest*took)
+// poll is an idle.Poll. Only a panic results in an error.
+func (k *keeper) poll(ctx context.Context) (time.Duration, error) {
+	pause := k.every
+	for _, path := range k.used() {
+		took, did, err := k.compact(ctx, path)
+		var defect *guard.PanicError
+		switch {
+		case errors.As(err, &defect):
+			return 0, err
+		case ctx.Err() != nil:
+			return pause, nil
+		case err != nil:
+			k.u.log.Warn("compaction failed; retrying later", "table", path, "error", err)
+		case did:
+			k.u.log.Debug("compacted small files", "table", path, "took", took.Round(time.Millisecond))
 		}
+		pause = max(pause, compactRest*took)
 	}
-	return nil
+	return pause, nil
 }
 
 // compact does a piece of work, one at a time on a node.

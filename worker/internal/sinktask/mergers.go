@@ -105,6 +105,7 @@ func (o *oneTable) open(ctx context.Context) error {
 	o.m = m
 	o.copy = m.Copy
 	o.final = m.Final
+	o.atRest = m.AtRest
 	if o.rebuildDir == "" { // otherwise readers see another table in its place
 		o.m = t.u.rt.open.share(m, t.lake.URL(), o.path)
 	}
@@ -165,6 +166,7 @@ type oneTable struct {
 	exists     bool                           // the Merger has a table
 	copy       func() state.Copy              // of the Merger
 	final      func() (*delta.Snapshot, bool) // likewise
+	atRest     func() bool                    // likewise
 	index      *keptIndex
 	indexBytes int64 // as counted in indexes.merging
 	seen       *tableFigures

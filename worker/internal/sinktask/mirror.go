@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/kafka"
-	"sluice.io/sluice/worker/internal/class"
+	"sluice.io/sluice/worker/internal/idle"
 )
 
 // mirror copies progress to group offsets after commits (D1), for tools that show the lag. A newer offset replaces one
@@ -114,15 +114,15 @@ const (
 	renewTimeout  = 10 * time.Second
 )
 
-// keepAlive calls renew regularly until ctx ends, since Kafka drops the group offsets of a partition that is idle for seven days.
-func (m *mirror) keepAlive(ctx context.Context, renew func(context.Context) error) {
-	for pause := renewFirst; class.Sleep(ctx, pause); {
-		pause = renewInterval
+// keepAlive calls renew regularly, since Kafka drops the group offsets of a partition that is idle for seven days.
+func (m *mirror) keepAlive(polls *idle.Group, renew func(context.Context) error) {
+	polls.Repeat(renewFirst, func(ctx context.Context) (time.Duration, error) {
 		if err := m.betweenWrites(ctx, renew); err != nil {
 			m.log.Debug("group offsets were not renewed; retrying later", "error", err)
-			pause = renewFirst
+			return renewFirst, nil
 		}
-	}
+		return renewInterval, nil
+	})
 }
 
 // betweenWrites calls do while no offsets are written, so that it cannot replace a newer offset with the one that it has read.
@@ -138,9 +138,9 @@ func (m *mirror) betweenWrites(ctx context.Context, do func(context.Context) err
 	return do(ctx)
 }
 
-// renewOffsets keeps the group offsets of a partition task from expiring, until ctx ends.
-func (u *run) renewOffsets(ctx context.Context, client *kafka.Client, group string) {
-	u.rt.mirror.keepAlive(ctx, func(ctx context.Context) error {
+// renewOffsets keeps the group offsets of a partition task from expiring.
+func (u *run) renewOffsets(client *kafka.Client, group string) {
+	u.rt.mirror.keepAlive(u.polls, func(ctx context.Context) error {
 		return client.RenewOffsets(ctx, group, u.task.ID.Topic, u.task.Partitions...)
 	})
 }

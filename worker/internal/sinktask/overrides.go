@@ -10,7 +10,6 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/internal/guard"
 	"sluice.io/sluice/worker/commit"
 	"sluice.io/sluice/worker/internal/class/sink"
 	"sluice.io/sluice/worker/silver"
@@ -79,10 +78,9 @@ func (u *run) decoders(cfg *config.Sink) func(topic string) (connectors.Decoder,
 	}
 }
 
-// vacuum vacuums the task's tables, each in its own interval, until ctx ends.
-func (t *tableRun) vacuum(ctx context.Context) error {
+// startTidying starts to vacuum the run's tables, each at the interval of its topics.
+func (t *tableRun) startTidying(ctx context.Context) {
 	var intervals []time.Duration
-	g, ctx := guard.WithContext(ctx)
 	for _, topic := range t.u.task.Topics {
 		every := t.cfg.For(topic).SilverVacuumInterval
 		if slices.Contains(intervals, every) {
@@ -90,9 +88,8 @@ func (t *tableRun) vacuum(ctx context.Context) error {
 		}
 		intervals = append(intervals, every)
 		tables := func() []string { return t.places.due(every) }
-		g.Go(func() error { return t.u.tidy(ctx, t.cfg, t.lake, tables, every) })
+		t.u.tidy(ctx, t.cfg, t.lake, tables, every)
 	}
-	return g.Wait()
 }
 
 // topicsOf returns the topics that are known to feed one of many tables.

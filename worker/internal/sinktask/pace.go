@@ -9,7 +9,6 @@ import (
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/cores"
-	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/worker/internal/class"
 )
 
@@ -103,11 +102,18 @@ func (p *paces) measure(commits int64) {
 	p.spent, p.commits = now, commits
 }
 
-// places sets the topics that only this node reads, and the writers of all topics.
-func (p *paces) places(whole map[topicKey]bool, all map[topicKey]writers) {
+// places sets the topics that only this node reads, and the writers of all topics. It returns the topics that this node has stopped
+// reading alone.
+func (p *paces) places(whole map[topicKey]bool, all map[topicKey]writers) (shared []string) {
 	p.mu.Lock()
+	defer p.mu.Unlock()
+	for topic, was := range p.whole {
+		if was && !whole[topic] {
+			shared = append(shared, topic.name)
+		}
+	}
 	p.whole, p.writers = whole, all
-	p.mu.Unlock()
+	return shared
 }
 
 // alone reports whether only this node appends records of the topics, so that it knows every version of their bronze
@@ -203,47 +209,4 @@ func later(a, b time.Time) time.Time {
 		return b
 	}
 	return a
-}
-
-// Budget updates once a second what commits cost, which part of each connector's partitions this node reads, and with
-// whom it shares topics. started are the tasks of this node that have a run.
-func (r *Runner) Budget(started []ownership.Task) {
-	r.paces.measure(r.stats.commits())
-	r.bills.measure(time.Now())
-	cluster, ok := r.o.Ownership.(interface {
-		Topics(connector string) []ownership.Topic
-	})
-	if !ok {
-		return
-	}
-	mine := map[topicKey]int{}
-	connectors := map[string]bool{}
-	for _, t := range started {
-		if t.ID.Kind == ownership.PartitionTask {
-			mine[topicKey{t.ID.Connector, t.ID.Topic}] += len(t.Partitions)
-		}
-		connectors[t.ID.Connector] = true
-	}
-	whole, l := map[topicKey]bool{}, r.layout()
-	for c := range connectors {
-		here, all := 0, 0
-		for _, t := range cluster.Topics(c) {
-			n := mine[topicKey{c, t.Name}]
-			here, all = here+n, all+int(t.Partitions)
-			whole[topicKey{c, t.Name}] = n > 0 && n == int(t.Partitions)
-		}
-		if all > 0 {
-			r.bills.of(c).here(float64(here)/float64(all), l.split[c])
-		}
-	}
-	r.paces.places(whole, l.writers)
-}
-
-// layout returns where the tasks of the cluster are. It is empty unless this node uses an object store.
-func (r *Runner) layout() layout {
-	cluster, ok := r.o.Ownership.(interface{ Assignments() []ownership.Assignment })
-	if !ok || !r.bills.anyBilled() {
-		return layout{}
-	}
-	return layoutOf(r.o.Node, cluster.Assignments())
 }

@@ -5,7 +5,8 @@ import (
 	"time"
 )
 
-// restingPoll is how often the store is asked for versions of other writers if there should be none.
+// restingPoll is how often the store is asked for versions of other writers if there should be none. It is less than idle.After, so
+// that a table finds the last commit of a former owner before it becomes idle.
 const restingPoll = 10 * time.Second
 
 // pollIntervals returns how often a run looks for new versions of bronze, and how often it asks the store for those of other writers. That

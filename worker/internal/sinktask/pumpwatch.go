@@ -3,12 +3,12 @@ package sinktask
 import (
 	"cmp"
 	"context"
+	"slices"
 	"sync/atomic"
 	"time"
 
 	"sluice.io/sluice/connectors/kafka"
 	"sluice.io/sluice/worker/bronze"
-	"sluice.io/sluice/worker/internal/class"
 )
 
 // watchInterval is how often the progress of pumps is examined.
@@ -50,10 +50,10 @@ func (p *pumpProgress) keepsUp(due time.Time) bool {
 // unseen is the offset of a pump that has not been examined yet.
 const unseen = -2
 
-// watch reports the progress of a partition task and what it waits for, until ctx ends. The task has completed a step
-// when each of its pumps has.
-func (u *run) watch(ctx context.Context, g *group, pumps []*pump) {
-	for {
+// watch reports the progress of a partition task and what it waits for. The task has completed a step when each of its pumps has.
+func (u *run) watch(g *group, pumps []*pump) {
+	u.polls.Repeat(0, func(context.Context) (time.Duration, error) {
+		u.watchdog.Resume()
 		g.appender.Notice()
 		text := cmp.Or(g.appender.Trouble(), g.requests.Unanswered())
 		all := true
@@ -74,17 +74,26 @@ func (u *run) watch(ctx context.Context, g *group, pumps []*pump) {
 		}
 		u.watchdog.Doing(doing)
 		if all {
-			u.watchdog.Done(watchInterval)
+			u.watchdog.Done(watchInterval + u.rt.polls.Cycle())
 			g.requests.Done(0)
 			for _, p := range pumps {
 				p.advanced = false
 			}
 		}
 		u.wait(text)
-		if !class.Sleep(ctx, watchInterval) {
-			return
+		if text != "" {
+			u.polls.Alert()
+		} else if !all || slices.ContainsFunc(pumps, (*pump).unfinished) {
+			u.polls.Wake()
 		}
-	}
+		return watchInterval, nil
+	})
+}
+
+// unfinished reports whether records wait for their commit, or for the end of a producer's transaction.
+func (p *pump) unfinished() bool {
+	part, reader := p.part.Load(), p.reader.Load()
+	return part != nil && part.Pending() || reader != nil && !reader.Hold().Since.IsZero()
 }
 
 // AppenderLabel returns the name of the goroutines of a topic's Appender.

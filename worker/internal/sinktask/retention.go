@@ -10,7 +10,6 @@ import (
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/worker/bronze"
-	"sluice.io/sluice/worker/internal/class"
 	"sluice.io/sluice/worker/internal/class/sink"
 	"sluice.io/sluice/worker/silver"
 	silverprogress "sluice.io/sluice/worker/silver/progress"
@@ -19,15 +18,16 @@ import (
 // A bronze table is examined expireChecks times within its retention, but no more often than minExpire and no less than maxExpire.
 const expireChecks, minExpire, maxExpire = 10, 250 * time.Millisecond, 10 * time.Minute
 
-// expire applies bronze.retention.ms to the bronze table of the run's topic, until ctx ends.
-func (u *run) expire(ctx context.Context, cfg *config.Sink, lake store.Bucket, path string) {
+// expire applies bronze.retention.ms to the bronze table of the run's topic.
+func (u *run) expire(cfg *config.Sink, lake store.Bucket, path string) {
 	if cfg.BronzeRetention <= 0 {
 		return
 	}
-	for class.Sleep(ctx, min(max(cfg.BronzeRetention/expireChecks, minExpire), maxExpire)) {
+	every := min(max(cfg.BronzeRetention/expireChecks, minExpire), maxExpire)
+	u.polls.Repeat(every, func(ctx context.Context) (time.Duration, error) {
 		t := u.rt.tables.Opened(lake, path)
 		if t == nil {
-			continue
+			return every, nil
 		}
 		n, err := expireOnce(ctx, cfg, t, u.task.ID.Topic)
 		switch {
@@ -37,7 +37,8 @@ func (u *run) expire(ctx context.Context, cfg *config.Sink, lake store.Bucket, p
 		case n > 0:
 			u.log.Info("deleted records that are older than bronze.retention.ms", "table", path, "records", n)
 		}
-	}
+		return every, nil
+	})
 }
 
 // expireOnce removes the records that are old and merged, and returns their number. It sends no requests unless some are old.

@@ -10,6 +10,7 @@ import (
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/worker/internal/class"
+	"sluice.io/sluice/worker/internal/idle"
 	"sluice.io/sluice/worker/internal/watchdog"
 )
 
@@ -43,6 +44,7 @@ type run struct {
 	notices    notice.Board
 	awaitTopic func(c *kafka.Client, name string, partitions []int32) (kafka.Topic, error)
 	ctx, hard  context.Context
+	polls      *idle.Group // set by withPolls
 }
 
 func (r *Runner) newRun(of Run) *run {
@@ -56,4 +58,7 @@ func (r *Runner) newRun(of Run) *run {
 func (u *run) wait(text string) { u.status.Waiting(text) }
 
 // fail reports that an attempt has failed, and that the run will try again.
-func (u *run) fail(text string) { u.status.Fail(text) }
+func (u *run) fail(text string) {
+	u.status.Fail(text)
+	u.polls.Alert()
+}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"log/slog"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -18,6 +19,7 @@ import (
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/commit"
 	"sluice.io/sluice/worker/events/keys"
+	"sluice.io/sluice/worker/internal/idle"
 )
 
 // Host is the part of the runtime that the tasks need.
@@ -84,6 +86,10 @@ type Runner struct {
 	letters *letterBoxes
 	stats   *statistics
 
+	polls  idle.Scheduler
+	boards sync.Map // a notice.Board for each connector that has tasks here, by its name
+	survey survey
+
 	memory   *kafka.Budget
 	slabs    *bronze.Slabs
 	spares   *columnar.Spares
@@ -141,8 +147,12 @@ func (r *Runner) SaveIndexes(ctx context.Context) { r.indexes.evict(ctx, 0) }
 // Follow starts and stops the followers of other nodes' tables. One goroutine calls it, NoteLeftIndexes and StopFollowing.
 func (r *Runner) Follow(conns []ownership.Connector) { r.standbys.reconcile(conns) }
 
-// NoteLeftIndexes finds the tasks of other nodes whose key indexes are left here.
-func (r *Runner) NoteLeftIndexes() { r.standbys.noteLeft() }
+// NoteLeftIndexes finds the tasks of other nodes whose key indexes are left here. It is called after Budget.
+func (r *Runner) NoteLeftIndexes() {
+	if r.survey.fresh || r.standbys.anyLeft() {
+		r.standbys.noteLeft()
+	}
+}
 
 // StopFollowing ends all followers, and waits for them.
 func (r *Runner) StopFollowing() { r.standbys.stop() }

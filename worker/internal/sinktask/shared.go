@@ -32,6 +32,7 @@ func (r *Runner) NoteConflict() { r.stats.conflicts.Add(1) }
 func (r *Runner) NoteCommit(lake, path string) {
 	r.open.committed(tableAt{lake, path})
 	r.commits.add(tableAt{lake, path})
+	r.polls.Wake(path)
 }
 
 // Watch signals each commit by this node to some tables of a lake, until stop is called.

@@ -146,6 +146,12 @@ func (s *standbys) noteLeft() {
 	s.mu.Unlock()
 }
 
+func (s *standbys) anyLeft() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(s.left) > 0
+}
+
 // stop ends all followers, and waits for them.
 func (s *standbys) stop() {
 	for _, f := range s.tasks {

@@ -13,6 +13,7 @@ import (
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/diskspace"
 	"sluice.io/sluice/worker/deadletter"
+	"sluice.io/sluice/worker/internal/idle"
 	"sluice.io/sluice/worker/internal/tidy"
 )
 
@@ -72,8 +73,16 @@ func (c *commitCounts) forget(lake string, paths []string) {
 	}
 }
 
-// Tidy vacuums tables and expires their old versions until ctx ends. It fills in the options that belong to the node.
+// Tidy vacuums tables and expires their old versions until ctx ends.
 func (r *Runner) Tidy(ctx context.Context, o tidy.Options) error {
+	polls, ctx := r.polls.NewGroup(ctx, o.Tables()...)
+	r.startTidying(ctx, polls, o)
+	<-ctx.Done()
+	return polls.Close()
+}
+
+// startTidying calls tidy.Start with the options that belong to the node. ctx must end with polls.
+func (r *Runner) startTidying(ctx context.Context, polls *idle.Group, o tidy.Options) {
 	url := o.Lake.URL()
 	o.MinAge = cmp.Or(r.o.KeepVersionsFor, delta.MinVersionAge)
 	o.Turn = r.vacuums
@@ -88,13 +97,13 @@ func (r *Runner) Tidy(ctx context.Context, o tidy.Options) error {
 		usage, _ := diskspace.OfURL(url)
 		return usage.NearlyFull()
 	}
-	defer func() { r.commits.forget(url, o.Tables()) }()
-	return tidy.Run(ctx, o)
+	context.AfterFunc(ctx, func() { r.commits.forget(url, o.Tables()) })
+	tidy.Start(polls, o)
 }
 
-// tidy calls Tidy for tables of the run's connector.
-func (u *run) tidy(ctx context.Context, cfg *config.Sink, lake store.Bucket, tables func() []string, every time.Duration) error {
-	return u.rt.Tidy(ctx, tidy.Options{
+// tidy starts to tidy tables of the run's connector.
+func (u *run) tidy(ctx context.Context, cfg *config.Sink, lake store.Bucket, tables func() []string, every time.Duration) {
+	u.rt.startTidying(ctx, u.polls, tidy.Options{
 		Connector: cfg.Name, Versions: cfg.Versions, VacuumEvery: every, Lake: lake, Tables: tables, Notices: u.notices, Log: u.log,
 	})
 }

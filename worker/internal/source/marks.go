@@ -61,6 +61,9 @@ func (s *Source) Mark(ctx context.Context, sink string, doubt bool) (round.Mark,
 // Session returns the number that a round.Mark of the current session has.
 func (s *Source) Session() int64 { return s.sessions.Load() }
 
+// Sent returns a number that grows with each event that the source sends.
+func (s *Source) Sent() int64 { return s.events.Load() }
+
 // serveMark answers a request for a mark, if one is waiting and this is a good moment.
 func (r *session) serveMark(ctx context.Context, now time.Time) error {
 	if r.within && now.Sub(r.withinSince) < longTransaction {

@@ -16,10 +16,10 @@ import (
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/guard"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/worker/internal/class"
+	"sluice.io/sluice/worker/internal/idle"
 )
 
-// Options configure Run.
+// Options configure Start.
 type Options struct {
 	Connector string
 	Versions  config.Versions
@@ -52,7 +52,7 @@ func (o *Options) limitsCount() bool { return o.Versions.Max > 0 && o.Versions.M
 const (
 	// firstVacuum is the part of the interval after which a new table is first vacuumed.
 	firstVacuum = 24
-	// pollInterval is the longest time between two checks for tables that are due. A check sends no requests.
+	// pollInterval is the time between two checks for tables that are due, unless the task is idle. A check sends no requests.
 	pollInterval = 2 * time.Second
 	// startDelay is the time after which a task first examines a table that nothing is urgent for. Up to the same is added at random.
 	startDelay = time.Minute
@@ -94,11 +94,11 @@ type table struct {
 	failures   int   // of consecutive passes
 }
 
-// Run tidies the tables until ctx ends. It retries after errors; only a panic results in an error.
-func Run(ctx context.Context, o Options) error {
+// Start tidies the tables until polls is closed. It retries after errors; only a panic ends the Group.
+func Start(polls *idle.Group, o Options) {
 	o.Notices = notice.Or(o.Notices)
 	tables := map[string]*table{}
-	for class.Sleep(ctx, o.poll()) {
+	polls.Repeat(o.poll(), func(ctx context.Context) (time.Duration, error) {
 		diskFull := o.DiskFull()
 		for _, path := range o.Tables() {
 			x := tables[path]
@@ -114,14 +114,17 @@ func Run(ctx context.Context, o Options) error {
 			if !filledUp && !x.due(time.Now(), commits-x.counted) {
 				continue
 			}
+			if filledUp {
+				polls.Alert()
+			}
 			x.counted = commits
 			x.diskFull = diskFull
 			if err := o.takeTurn(ctx, x); err != nil || ctx.Err() != nil {
-				return err
+				return 0, err
 			}
 		}
-	}
-	return nil
+		return o.poll(), nil
+	})
 }
 
 func (o *Options) poll() time.Duration {

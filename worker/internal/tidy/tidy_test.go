@@ -19,6 +19,7 @@ import (
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/connectors/store/mem"
 	"sluice.io/sluice/internal/notice"
+	"sluice.io/sluice/worker/internal/idle"
 )
 
 const day = 24 * time.Hour
@@ -61,13 +62,9 @@ func (s *scene) options(v config.Versions) Options {
 
 // start runs the task until stop is called.
 func (s *scene) start(o Options) (stop func()) {
-	ctx, cancel := context.WithCancel(s.Context())
-	done := make(chan error)
-	go func() { done <- Run(ctx, o) }()
-	return func() {
-		cancel()
-		s.must(<-done)
-	}
+	polls, _ := new(idle.Scheduler).NewGroup(s.Context())
+	Start(polls, o)
+	return func() { s.must(polls.Close()) }
 }
 
 func (s *scene) runFor(d time.Duration, o Options) {

@@ -104,6 +104,15 @@ func (w *Watch) Done(rest time.Duration) {
 	clear(w.seen)
 }
 
+// Resume reports that the task has ended the rest that it announced to Done, perhaps early.
+func (w *Watch) Resume() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if now := time.Now(); w.done.After(now) {
+		w.done = now
+	}
+}
+
 // Moved reports that long work has come a little further.
 func (w *Watch) Moved() {
 	w.mu.Lock()

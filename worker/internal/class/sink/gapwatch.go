@@ -19,8 +19,8 @@ import (
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/commit"
-	"sluice.io/sluice/worker/internal/class"
 	"sluice.io/sluice/worker/internal/cover"
+	"sluice.io/sluice/worker/internal/idle"
 )
 
 // GapWatch looks after the gaps of one topic: it keeps their notices in line with the bronze table, asks the topic's source for a
@@ -60,34 +60,38 @@ const (
 	askTimeout   = 30 * time.Second
 )
 
-// Run works until ctx ends.
-func (w *GapWatch) Run(ctx context.Context) {
+// Start makes the watch work until polls is closed.
+func (w *GapWatch) Start(polls *idle.Group) {
 	w.searches = map[notice.Key]*gapSearch{}
 	again, failure := false, ""
-	for class.Sleep(ctx, w.Interval) {
+	polls.Repeat(w.Interval, func(ctx context.Context) (time.Duration, error) {
 		shown := w.shown()
 		if !again && len(shown) == 0 && !w.knowsOfGaps() {
-			continue
+			return w.Interval, nil
 		}
 		err := w.inspect(ctx, shown)
 		// Ending a notice may have undone its raising for a new gap on another node, so one more inspection follows.
 		again = len(shown) > 0 || err != nil
 		if err == nil || ctx.Err() != nil {
 			failure = ""
-			continue
+			return w.Interval, nil
 		}
 		if shape := commit.Shape(err.Error()); shape != failure {
 			failure = shape
 			w.Log.Warn("cannot check whether a snapshot has replaced the missing records; retrying", "topic", w.Topic, "error", err)
 		}
-		class.Sleep(ctx, gapRetry)
-	}
+		return gapRetry + w.Interval, nil
+	})
+}
+
+// GapNotices returns the keys of a connector's notices about gaps.
+func GapNotices(board notice.Board) []notice.Key {
+	return slices.Concat(board.Keys(kindGap), board.Keys(kindExpired))
 }
 
 // shown returns the notices about the topic's gaps. That is how the watch learns of those that other nodes record.
 func (w *GapWatch) shown() []notice.Key {
-	keys := slices.Concat(w.Notices.Keys(kindGap), w.Notices.Keys(kindExpired))
-	return slices.DeleteFunc(keys, func(k notice.Key) bool { return GapTopic(k) != w.Topic })
+	return slices.DeleteFunc(GapNotices(w.Notices), func(k notice.Key) bool { return GapTopic(k) != w.Topic })
 }
 
 func (w *GapWatch) knowsOfGaps() bool {

@@ -19,6 +19,7 @@ import (
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/commit"
+	"sluice.io/sluice/worker/internal/idle"
 )
 
 // A source of Sluice is asked for one snapshot for each gap, however often the sink's task starts.
@@ -57,9 +58,12 @@ func TestGapAsksItsSourceForASnapshot(t *testing.T) {
 				}
 				for range 2 {
 					run := w
-					ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-					run.Run(ctx)
-					cancel()
+					polls, _ := new(idle.Scheduler).NewGroup(t.Context())
+					run.Start(polls)
+					time.Sleep(time.Minute)
+					if err := polls.Close(); err != nil {
+						t.Fatal(err)
+					}
 				}
 				if !slices.Equal(copied, c.want) {
 					t.Errorf("snapshots were requested of %q, want %q", copied, c.want)
