@@ -68,7 +68,7 @@ func (t *tableRun) open(ctx context.Context, path string, cfg *config.Sink) (*on
 
 // silverOptions returns the options that merging a table and following it have in common.
 func (r *Runner) silverOptions(lake store.Bucket, path string, cfg *config.Sink) silver.Options {
-	o := silver.Options{Bucket: lake, Path: path, Connector: cfg.Name, Config: cfg, Spares: r.spares, Logger: r.log}
+	o := silver.Options{Bucket: lake, Path: path, Connector: cfg.Name, Config: cfg, Spares: r.spares, Memory: r.storedRows, Logger: r.log}
 	if r.crashes {
 		o.Bucket = &crashBucket{Bucket: lake, crash: r.o.Crash}
 	}

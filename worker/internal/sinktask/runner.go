@@ -90,10 +90,11 @@ type Runner struct {
 	boards sync.Map // a notice.Board for each connector that has tasks here, by its name
 	survey survey
 
-	memory   *kafka.Budget
-	slabs    *bronze.Slabs
-	spares   *columnar.Spares
-	coldRoom *coldRoom
+	memory     *kafka.Budget
+	slabs      *bronze.Slabs
+	spares     *columnar.Spares
+	coldRoom   *coldRoom
+	storedRows *memshare.Pool // silver.Options.Memory
 
 	encoders    chan struct{} // bronze.Options.Encoders
 	vacuums     chan struct{} // one table of the node is vacuumed at a time
@@ -125,6 +126,7 @@ func New(hard context.Context, host Host, o Options) *Runner {
 	r.spares = columnar.NewSpares(memshare.SparePages.Of(o.MemoryLimit))
 	r.encoders = make(chan struct{}, cores.Count())
 	r.coldRoom = newColdRoom(memshare.Merge.Of(o.MemoryLimit))
+	r.storedRows = memshare.NewPool(memshare.Merge.Of(o.MemoryLimit))
 	r.vacuums = make(chan struct{}, 1)
 	r.compactions = make(chan struct{}, 1)
 	r.searches = make(chan struct{}, 1)
