@@ -17,8 +17,22 @@ type Decoder interface {
 	// With a *DecodeError of StageTransform the changes are appended nevertheless, as Controls, so that the record has
 	// its row in bronze.
 	//
-	// The changes refer to rec and its bytes. Their Rows stay valid; the memory is never reused.
+	// The changes refer to rec and its bytes. They stay valid unless the caller recycles them (Recycler).
 	Decode(dst []Change, rec *Record) ([]Change, error)
+}
+
+// Recycler is a Decoder, or a part of one, that can reuse its memory.
+type Recycler interface {
+	// Recycle tells it that the changes decoded so far are no longer used, except for their sources and shapes, the Schemas of their
+	// records, and the Raw.Schema of those that are complete. It reports whether the memory of records may be reused too, because it
+	// never keeps a reference to their keys, values or headers.
+	Recycle() bool
+}
+
+// Recycle calls the method of a Recycler. It returns false for other decoders.
+func Recycle(d Decoder) bool {
+	r, ok := d.(Recycler)
+	return ok && r.Recycle()
 }
 
 // PrefixDecoder is a Decoder that accepts records with a ValuePrefix. It calls JoinValue on each of them, unless the record is one row

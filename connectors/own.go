@@ -32,6 +32,24 @@ func (r *Record) Own() *Record {
 		Key: bytes.Clone(r.Key)}
 }
 
+// Clone returns a copy of the record with its own key, value and headers.
+func (r *Record) Clone() *Record {
+	x := *r
+	x.Key = bytes.Clone(r.Key)
+	x.Value = bytes.Clone(r.Value)
+	x.Headers = CloneHeaders(r.Headers)
+	return &x
+}
+
+// CloneHeaders returns a deep copy of headers.
+func CloneHeaders(headers []Header) []Header {
+	out := slices.Clone(headers)
+	for i, h := range out {
+		out[i] = Header{Key: strings.Clone(h.Key), Value: bytes.Clone(h.Value)}
+	}
+	return out
+}
+
 func (r Row) own() Row {
 	r.Values = ownAll(r.Values)
 	rescued := slices.Clone(r.Rescued())

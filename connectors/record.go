@@ -8,8 +8,8 @@ type Header struct {
 	Value []byte
 }
 
-// Record is one Kafka record. A nil Key or Value is a null; an empty one is not. The bytes are never changed after the
-// record has been read: decoded values point into them.
+// Record is one Kafka record. A nil Key or Value is a null; an empty one is not. The bytes must not change while its changes
+// are in use: decoded values point into them.
 type Record struct {
 	Topic     string
 	Partition int32

@@ -116,8 +116,7 @@ func TestColdThenHot(t *testing.T) {
 		w.produce(int32(i%2), 500+i*10, 10)
 		until(t, "silver from memory", func() bool { return w.tableRows("silver/"+topic) == int64(1000+(i+1)*10) })
 	}
-	// The task may find a version in the log just before its changes are offered, and then reads that one from its files.
-	if now := w.rt.sinks.ColdVersions(); now-cold >= 5 {
+	if now := w.rt.sinks.ColdVersions(); now != cold {
 		t.Errorf("%d versions were read from files although they were appended here", now-cold)
 	}
 	until(t, "no memory held", func() bool {

@@ -24,10 +24,11 @@ type Found struct {
 //
 // Found may be called from any goroutine.
 type Auto struct {
-	reg  *Registry
-	opts Options
-	main connectors.Decoder // Debezium
-	subs map[string]connectors.Decoder
+	reg    *Registry
+	opts   Options
+	main   connectors.Decoder // Debezium
+	subs   map[string]connectors.Decoder
+	others []connectors.Decoder // the subs besides main
 
 	mu    sync.Mutex
 	found map[foundKey]*Found
@@ -109,6 +110,7 @@ func (a *Auto) other(dst []connectors.Change, rec *connectors.Record, err error)
 			return dst, fmt.Errorf("format %s, detected on topic %s: %w", f.Format, rec.Topic, err)
 		}
 		a.subs[f.Format] = d
+		a.others = append(a.others, d)
 	}
 	return d.Decode(dst, rec)
 }
@@ -171,4 +173,13 @@ func (a *Auto) Rebuild(dst []byte, opText string, captureTsNs int64, raw connect
 		return r.Rebuild(dst, opText, captureTsNs, raw)
 	}
 	return dst
+}
+
+// Recycle implements connectors.Recycler.
+func (a *Auto) Recycle() bool {
+	all := connectors.Recycle(a.main)
+	for _, d := range a.others {
+		all = connectors.Recycle(d) && all
+	}
+	return all
 }

@@ -188,6 +188,19 @@ func (d *converting) Decode(dst []connectors.Change, rec *connectors.Record) ([]
 	return out, err
 }
 
+// Recycle implements connectors.Recycler.
+func (d *converting) Recycle() bool {
+	if !connectors.Recycle(d.inner) {
+		return false // it may refer to converted texts
+	}
+	for _, c := range [...]Converter{d.key, d.value} {
+		if r, ok := c.(connectors.Recycler); ok && !r.Recycle() {
+			return false
+		}
+	}
+	return true
+}
+
 // keep adds the schemas that were used to a record, unless it has them. A record may have only one of the two: a record
 // that waits for a schema is decoded again once the schema is there.
 func (d *converting) keep(rec *connectors.Record, s connectors.Schemas) {

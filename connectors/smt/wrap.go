@@ -69,3 +69,6 @@ func silence(c *connectors.Change) {
 	c.ControlKind = connectors.OtherControl
 	c.Op = connectors.NoOp
 }
+
+// Recycle implements connectors.Recycler.
+func (d *decoder) Recycle() bool { return connectors.Recycle(d.inner) }

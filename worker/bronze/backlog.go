@@ -8,12 +8,15 @@ import (
 	"iter"
 	"slices"
 
+	"github.com/apache/arrow/go/v17/arrow"
+
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/delta/optimize"
 	deltarows "sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/worker/commit"
+	"sluice.io/sluice/worker/internal/packed"
 )
 
 // backlogRows limits the rows in a piece.
@@ -221,16 +224,30 @@ func (b *Backlog) Ahead() int64 {
 // Next returns the next changes, and the records that the transforms refuse, like ReadVersion. row is the position
 // after them. The error is io.EOF at the end.
 func (b *Backlog) Next() (changes []connectors.Change, refused []connectors.DeadLetter, row int64, err error) {
+	refused, row, err = b.advance(func(rec arrow.Record) (err error) {
+		// The record is not released, since values point into its memory, which the garbage collector frees.
+		changes, err = b.r.decode(rec)
+		return err
+	})
+	return changes, refused, row, err
+}
+
+// PackNext is like Next, but adds the changes to a Packer. It recycles all changes of the decoder.
+func (b *Backlog) PackNext(to *packed.Packer) (refused []connectors.DeadLetter, row int64, err error) {
+	return b.advance(func(rec arrow.Record) error { return b.r.pack(rec, to) })
+}
+
+// advance passes the next rows to decode.
+func (b *Backlog) advance(decode func(arrow.Record) error) (refused []connectors.DeadLetter, row int64, err error) {
 	batch, err, ok := b.next()
 	if !ok {
 		if b.cursor != nil {
 			b.cursor.Reach(b.upto)
 		}
-		return nil, nil, b.row, io.EOF
+		return nil, b.row, io.EOF
 	}
 	if err == nil {
-		// The record is not released, since values point into its memory, which the garbage collector frees.
-		changes, err = b.r.decode(batch.Record)
+		err = decode(batch.Record)
 	}
 	if err == nil && b.cursor != nil {
 		err = b.cursor.noteRows(batch.Record, b.r.topics)
@@ -239,10 +256,10 @@ func (b *Backlog) Next() (changes []connectors.Change, refused []connectors.Dead
 		err = commit.Permanent(fmt.Errorf("%w; restore the file, then restart the task", err))
 	}
 	if err != nil {
-		return nil, nil, b.row, fmt.Errorf("read version %d of %s: %w", b.upto.Version, b.upto.Table().URL(), err)
+		return nil, b.row, fmt.Errorf("read version %d of %s: %w", b.upto.Version, b.upto.Table().URL(), err)
 	}
 	refused, b.r.letters = b.r.letters, nil
-	return changes, refused, b.row, nil
+	return refused, b.row, nil
 }
 
 // Close ends the reading.

@@ -10,7 +10,8 @@
 // # Key types
 //
 // An Appender writes one topic to one table for this node. Each partition that joins it gets a Partition, in which its pump
-// decodes and buffers rows. When the interval or the size is reached, the Appender cuts a chunk: the rows of all partitions,
+// decodes records, encodes their rows and packs their changes.
+// When the interval or the size is reached, the Appender cuts a chunk: the rows of all partitions,
 // sorted by partition and offset, become one Parquet file and one commit with a txn for each partition. While a chunk is
 // being committed, the next one is encoded and a third one fills; there are never more (D9).
 //

@@ -11,33 +11,6 @@ import (
 	"sluice.io/sluice/connectors/store/mem"
 )
 
-// TestSlabsGrow: a chunk of one change takes little room, and one of many has large pieces soon, each of which counts for the room that
-// it takes.
-func TestSlabsGrow(t *testing.T) {
-	t.Parallel()
-	for _, n := range []int{1, 5, 3000} {
-		a := New(Options{Connector: "c", Topic: "t", MaxBytes: 1 << 30, Hot: keep(true), Slabs: NewSlabs(1 << 20)})
-		dec, _ := newText()
-		p := &Partition{a: a, dec: dec, build: columnar.NewBuilder(storedSchema)}
-		buf := &part{p: p, rows: &rows{}, hot: true}
-		for i := range n {
-			if err := p.addOne(buf, &connectors.Record{Topic: "t", Offset: int64(i), Value: []byte("x")}); err != nil {
-				t.Fatal(err)
-			}
-		}
-		room, have := 0, 0
-		for _, s := range buf.slabs {
-			room, have = room+cap(s), have+len(s)
-		}
-		if have != n || room > firstSlab+2*n {
-			t.Errorf("%d changes: %d are kept, in room for %d", n, have, room)
-		}
-		if buf.hotBytes < int64(room)*changeBytes || buf.bytes < buf.hotBytes {
-			t.Errorf("%d changes in room for %d count as %d bytes, of %d in all", n, room, buf.hotBytes, buf.bytes)
-		}
-	}
-}
-
 // TestFewRowsTakeFewBytes: a file of one row does not cost columns of thousands.
 func TestFewRowsTakeFewBytes(t *testing.T) {
 	schema, err := columnar.ArrowSchema(bronzeSchema)
@@ -46,15 +19,14 @@ func TestFewRowsTakeFewBytes(t *testing.T) {
 	}
 	r := &rows{}
 	b := columnar.NewBuilder(storedSchema)
-	r.keep(row{rec: &connectors.Record{Topic: "topic", Value: []byte("x")}})
+	r.add(b, row{rec: &connectors.Record{Topic: "topic", Value: []byte("x")}})
+	r.seal(b)
 	cost := func(longest int) uint64 {
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)
 		for range 20 {
-			for rec := range newWindow(schema, "connector", "topic", 1, longest).records(r, 1, b) {
-				if rec.NumRows() != 1 {
-					t.Fatalf("%d rows", rec.NumRows())
-				}
+			if rec := newWindow(schema, "connector", "topic", longest).record(r, 1, time.Now()); rec.NumRows() != 1 {
+				t.Fatalf("%d rows", rec.NumRows())
 			}
 		}
 		runtime.ReadMemStats(&after)
@@ -141,7 +113,7 @@ func TestAnOrdinaryDecoderGetsTheWholeValue(t *testing.T) {
 	if err := p.addOne(&part{p: p, rows: &rows{}}, rec); err != nil {
 		t.Fatal(err)
 	}
-	if rec.ValuePrefix != "" || string(rec.Value) != "shared own" {
+	if rec := p.scratch[0].Record; rec.ValuePrefix != "" || string(rec.Value) != "shared own" {
 		t.Errorf("the decoder has got %+v", rec)
 	}
 }

@@ -20,6 +20,7 @@ import (
 	"sluice.io/sluice/internal/testkit"
 	"sluice.io/sluice/internal/testkit/streams"
 	"sluice.io/sluice/worker/commit"
+	"sluice.io/sluice/worker/internal/packed"
 )
 
 // makeDecoder returns a new decoder.
@@ -32,11 +33,17 @@ func ofFormat(format string) makeDecoder {
 // throughBronze appends records of one topic partition, decoded by write, and reads the changes of the table by read.
 func throughBronze(t *testing.T, write, read makeDecoder, records []connectors.Record) []connectors.Change {
 	t.Helper()
+	return changesOf(t, bronzeOf(t, write, nil, records), read)
+}
+
+// bronzeOf returns a table with the records of one topic partition.
+func bronzeOf(t *testing.T, write makeDecoder, feed Feed, records []connectors.Record) *delta.Table {
+	t.Helper()
 	ctx, stop := context.WithCancel(context.Background())
 	b := mem.New("lake")
 	o := Options{Connector: "c", Topic: records[0].Topic, Interval: 1e7, MaxBytes: 1 << 30, Bucket: b, Path: "bronze/t",
 		Tables:     commit.NewTables(nil),
-		NewDecoder: write, DeadLetters: &lettersSink{m: map[string]int{}}}
+		NewDecoder: write, Feed: feed, DeadLetters: &lettersSink{m: map[string]int{}}}
 	a := New(o)
 	ended := make(chan error, 1)
 	go func() { ended <- a.Run(ctx) }()
@@ -59,6 +66,28 @@ func throughBronze(t *testing.T, write, read makeDecoder, records []connectors.R
 	if err != nil {
 		t.Fatal(err)
 	}
+	return table
+}
+
+// packsOf is like changesOf, but returns packs.
+func packsOf(t *testing.T, table *delta.Table, read makeDecoder) []*packed.Pack {
+	t.Helper()
+	dec, err := read()
+	if err != nil {
+		t.Fatal(err)
+	}
+	packer := packed.Packer{Strip: true}
+	for v := int64(1); v <= table.Cached().Version; v++ {
+		if _, err := PackVersion(t.Context(), table, v, dec, &packer, ReadOptions{}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return packer.Take()
+}
+
+// changesOf reads all versions of a table.
+func changesOf(t *testing.T, table *delta.Table, read makeDecoder) []connectors.Change {
+	t.Helper()
 	dec, err := read()
 	if err != nil {
 		t.Fatal(err)
@@ -92,10 +121,14 @@ func sameChanges(t *testing.T, write, read makeDecoder, records []connectors.Rec
 			want = out
 		}
 	}
-	got := throughBronze(t, write, read, records)
+	feed := &packFeed{}
+	table := bronzeOf(t, write, feed, records)
+	got := changesOf(t, table, read)
 	if len(got) != len(want) {
 		t.Fatalf("%s: %d changes come back of %d", records[0].Topic, len(got), len(want))
 	}
+	wantPacked(t, feed.packs, want, got)
+	wantPacked(t, packsOf(t, table, read), got, got)
 	for i := range want {
 		a, b := want[i], got[i]
 		if a.Record.EventID() != b.Record.EventID() || a.Record.TimestampMs != b.Record.TimestampMs ||
@@ -194,7 +227,9 @@ func TestSamplesComeBack(t *testing.T) {
 		if f.ValueRaw != nil {
 			r.Value = []byte(*f.ValueRaw)
 		}
-		n += sameChanges(t, ofFormat("auto"), ofFormat("auto"), []connectors.Record{r})
+		again := r // It is decoded with what the decoder has kept of the first, and packed as an entry.
+		again.Offset++
+		n += sameChanges(t, ofFormat("auto"), ofFormat("auto"), []connectors.Record{r, again})
 	}
 	if n < 20 {
 		t.Errorf("only %d changes", n)

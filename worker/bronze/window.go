@@ -1,8 +1,8 @@
 package bronze
 
 import (
-	"iter"
 	"strconv"
+	"time"
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/columnar"
@@ -13,18 +13,19 @@ import (
 	"github.com/apache/arrow/go/v17/arrow/memory"
 )
 
-// window creates the columns that are not stored for each row, for all partitions of a chunk.
+// window creates the columns that are not stored for each row.
 type window struct {
 	schema           *arrow.Schema
-	rows             int // of the longest record
 	connector, topic string
 	none             arrow.Array // rows nulls, to be cut to size
-	processed        arrow.Array
+	processed        []int64
+	partitions       []int32
 	// same has the columns in which all rows of the current record have one text. The record itself has nulls there.
 	same map[int]string
 
 	text    *array.StringBuilder
 	ids     *columnar.Builder
+	names   []run[string]
 	scratch []byte
 }
 
@@ -33,18 +34,14 @@ var idSchema = schema.Schema{Fields: bronzeSchema.Fields[colEventID : colEventID
 var utcMicros = &arrow.TimestampType{Unit: arrow.Microsecond, TimeZone: "UTC"}
 
 // newWindow returns a window for records of up to the given number of rows.
-func newWindow(s *arrow.Schema, connector, topic string, processedAtUs int64, rows int) *window {
-	w := &window{schema: s, rows: rows, connector: connector, topic: topic, same: map[int]string{},
+func newWindow(s *arrow.Schema, connector, topic string, rows int) *window {
+	w := &window{schema: s, connector: connector, topic: topic, same: map[int]string{},
 		text: array.NewStringBuilder(memory.DefaultAllocator), ids: columnar.NewBuilder(idSchema)}
 	w.text.Reserve(rows)
-	w.fill("", 0, rows)
+	w.fill("", rows)
 	w.none = w.text.NewStringArray()
-	stamps := array.NewTimestampBuilder(memory.DefaultAllocator, utcMicros)
-	stamps.Reserve(rows)
-	for range rows {
-		stamps.UnsafeAppend(arrow.Timestamp(processedAtUs))
-	}
-	w.processed = stamps.NewTimestampArray()
+	w.processed = make([]int64, rows)
+	w.partitions = make([]int32, rows)
 	return w
 }
 
@@ -56,7 +53,7 @@ func (w *window) all(col int, s string, n int) arrow.Array {
 	return cut(w.none, n)
 }
 
-// cut returns the first n values of a. The caller releases them.
+// cut returns the first n values of a.
 func cut(a arrow.Array, n int) arrow.Array {
 	if n == a.Len() {
 		a.Retain()
@@ -65,111 +62,82 @@ func cut(a arrow.Array, n int) arrow.Array {
 	return array.NewSlice(a, 0, int64(n))
 }
 
-// records yields the rows of a partition as records of the table. A record is valid until the next one.
-func (w *window) records(r *rows, partition int32, b *columnar.Builder) iter.Seq[arrow.Record] {
-	return func(yield func(arrow.Record) bool) {
-		ints := array.NewInt32Builder(memory.DefaultAllocator)
-		ints.Reserve(w.rows)
-		for range w.rows {
-			ints.UnsafeAppend(partition)
-		}
-		partitions := arrow.Array(ints.NewInt32Array())
-		defer partitions.Release()
-		sources := cursor[*connectors.Source]{runs: &r.sources}
-		schemas := cursor[string]{runs: &r.schemas}
-		keys := cursor[string]{runs: &r.keys}
-		from := 0
-		for stored := range r.stored(b) {
-			n := int(stored.NumRows())
-			cols := make([]arrow.Array, numColumns)
-			for i, to := range storedColumns {
-				cols[to] = stored.Column(i)
-				cols[to].Retain()
-			}
-			clear(w.same)
-			cols[colConnector], cols[colTopic] = w.all(colConnector, w.connector, n), w.all(colTopic, w.topic, n)
-			cols[colPartition], cols[colProcessedAt] = cut(partitions, n), cut(w.processed, n)
-			cols[colEventID] = w.eventIDs(stored.Column(stOffset).(*array.Int64).Int64Values(), partition)
-			w.sources(&sources, from, n, cols)
-			cols[colValueSchema], cols[colKeySchema] = w.texts(colValueSchema, &schemas, from, n), w.texts(colKeySchema, &keys, from, n)
-			rec := array.NewRecord(w.schema, cols[:w.schema.NumFields()], int64(n))
-			for _, c := range cols {
-				c.Release()
-			}
-			more := yield(rec)
-			rec.Release()
-			from += n
-			if !more {
-				return
-			}
-		}
+// repeated returns a column in which all rows have the value v. room is its memory.
+func repeated[T int32 | int64](t arrow.DataType, room []T, v T) arrow.Array {
+	for i := range room {
+		room[i] = v
 	}
+	return array.MakeFromData(array.NewData(t, len(room), []*memory.Buffer{nil, memory.NewBufferBytes(arrow.GetBytes(room))}, nil, 0, 0))
 }
 
-// cursor walks over runs, which may grow meanwhile.
-type cursor[T any] struct {
-	runs *[]run[T]
-	at   int
-}
-
-// until returns the value of row i, and the end of its run, but at most to.
-func (c *cursor[T]) until(i, to int) (T, int) {
-	runs := *c.runs
-	for runs[c.at].end <= i {
-		c.at++
+// write encodes the rows of a partition.
+func (w *window) write(to *columnar.Writer, r *rows, partition int32, now time.Time) error {
+	if r.n == 0 {
+		return nil
 	}
-	return runs[c.at].value, min(runs[c.at].end, to)
+	return to.WriteWith(w.record(r, partition, now), w.same)
 }
 
-func (w *window) sources(c *cursor[*connectors.Source], from, n int, cols []arrow.Array) {
-	src, end := c.until(from, from+n)
-	if end == from+n { // the usual case: one table
-		if src == nil {
-			src = &connectors.Source{}
+// record returns the rows of a partition as a record of the table, which is valid until the next call.
+func (w *window) record(r *rows, partition int32, now time.Time) arrow.Record {
+	cols := make([]arrow.Array, numColumns)
+	for i, to := range storedColumns {
+		cols[to] = r.stored.Column(i)
+	}
+	clear(w.same)
+	cols[colConnector] = w.all(colConnector, w.connector, r.n)
+	cols[colTopic] = w.all(colTopic, w.topic, r.n)
+	cols[colPartition] = repeated(arrow.PrimitiveTypes.Int32, w.partitions[:r.n], partition)
+	cols[colProcessedAt] = repeated(utcMicros, w.processed[:r.n], now.UnixMicro())
+	cols[colEventID] = w.eventIDs(r.stored.Column(stOffset).(*array.Int64).Int64Values(), partition)
+	cols[colSourceDB] = w.sources(colSourceDB, r.sources, func(s *connectors.Source) string { return s.DB })
+	cols[colSourceSchema] = w.sources(colSourceSchema, r.sources, func(s *connectors.Source) string { return s.Schema })
+	cols[colSourceTable] = w.sources(colSourceTable, r.sources, func(s *connectors.Source) string { return s.Table })
+	cols[colValueSchema] = w.texts(colValueSchema, r.schemas)
+	cols[colKeySchema] = w.texts(colKeySchema, r.keys)
+	return array.NewRecord(w.schema, cols[:w.schema.NumFields()], int64(r.n))
+}
+
+// sources returns column col, which has one of the names of the rows' sources.
+func (w *window) sources(col int, runs []run[*connectors.Source], name func(*connectors.Source) string) arrow.Array {
+	w.names = w.names[:0]
+	for _, r := range runs {
+		text := ""
+		if r.value != nil {
+			text = name(r.value)
 		}
-		cols[colSourceDB], cols[colSourceSchema] = w.all(colSourceDB, src.DB, n), w.all(colSourceSchema, src.Schema, n)
-		cols[colSourceTable] = w.all(colSourceTable, src.Table, n)
-		return
+		extend(&w.names, r.end, text)
 	}
-	for col, name := range map[int]func(*connectors.Source) string{
-		colSourceDB:     func(s *connectors.Source) string { return s.DB },
-		colSourceSchema: func(s *connectors.Source) string { return s.Schema },
-		colSourceTable:  func(s *connectors.Source) string { return s.Table },
-	} {
-		again := cursor[*connectors.Source]{runs: c.runs}
-		for i := from; i < from+n; {
-			src, end := again.until(i, from+n)
-			text := ""
-			if src != nil {
-				text = name(src)
-			}
-			i = w.fill(text, i, end)
-		}
-		cols[col] = w.text.NewStringArray()
-	}
+	return w.texts(col, w.names)
 }
 
-// fill appends s for rows i to end.
-func (w *window) fill(s string, i, end int) int {
-	for ; i < end; i++ {
+// texts returns column col, in which an empty text is a null.
+func (w *window) texts(col int, runs []run[string]) arrow.Array {
+	if len(runs) == 1 { // the usual case
+		return w.all(col, runs[0].value, runs[0].end)
+	}
+	size, from := 0, 0
+	for _, r := range runs {
+		size += (r.end - from) * len(r.value)
+		from = r.end
+	}
+	w.text.Reserve(from)
+	w.text.ReserveData(size)
+	for _, r := range runs {
+		w.fill(r.value, r.end)
+	}
+	return w.text.NewStringArray()
+}
+
+// fill appends s to w.text until that has end rows.
+func (w *window) fill(s string, end int) {
+	for w.text.Len() < end {
 		if s == "" {
 			w.text.AppendNull()
 		} else {
 			w.text.Append(s)
 		}
 	}
-	return end
-}
-
-func (w *window) texts(col int, c *cursor[string], from, n int) arrow.Array {
-	if s, end := c.until(from, from+n); end == from+n { // the usual case: one schema, which is long
-		return w.all(col, s, n)
-	}
-	for i := from; i < from+n; {
-		s, end := c.until(i, from+n)
-		i = w.fill(s, i, end)
-	}
-	return w.text.NewStringArray()
 }
 
 // eventIDs returns a column that is valid until the next call.

@@ -65,7 +65,6 @@ func BenchmarkStages(b *testing.B) {
 type stages struct {
 	memory int64
 	config *config.Sink
-	slabs  *bronze.Slabs
 	spares *columnar.Spares
 	// records are the same events that startBroker produces.
 	records []connectors.Record
@@ -76,7 +75,6 @@ func newStages(b *testing.B) *stages {
 	check(b, err)
 	s := &stages{memory: defaults.MemoryLimit}
 	node.Prepare(s.memory)
-	s.slabs = bronze.NewSlabs(memshare.SpareChanges.Of(s.memory))
 	s.spares = columnar.NewSpares(memshare.SparePages.Of(s.memory))
 
 	properties := map[string]string{"name": "bench", "connector.class": "LakehouseSink", "topics": ordersTopic, "cdc.format": "debezium"}
@@ -229,15 +227,7 @@ func (r *replay) Decode(dst []connectors.Change, _ *connectors.Record) ([]connec
 	return dst, nil
 }
 
-// discard stands in for silver. It asks bronze to keep the changes, and returns their memory at once.
-type discard struct{ slabs *bronze.Slabs }
-
-func (discard) Wanted() bool       { return true }
-func (discard) Skip(string, int64) {}
-
-func (d discard) Offer(_ string, _ int64, changes [][]connectors.Change, _ int64, _ time.Duration) {
-	d.slabs.Give(changes)
-}
+func (*replay) Recycle() bool { return true }
 
 func (s *stages) bronze(b *testing.B) {
 	changes := s.decodeAll(b, nil, s.records)
@@ -251,7 +241,7 @@ func (s *stages) writeBronze(b *testing.B, lake store.Bucket, changes []connecto
 		Connector: "bench", Topic: ordersTopic, Interval: time.Hour, MaxBytes: s.config.CommitMaxBytes,
 		Bucket: lake, Path: "bronze", Tables: commit.NewTables(nil),
 		NewDecoder: func() (connectors.Decoder, error) { return decoder, nil },
-		Hot:        discard{s.slabs}, Slabs: s.slabs, Spares: s.spares, Memory: kafka.NewBudget(memshare.Chunks.Of(s.memory)),
+		Spares:     s.spares, Memory: kafka.NewBudget(memshare.Chunks.Of(s.memory)),
 	})
 	ctx, stop := context.WithCancel(b.Context())
 	ended := make(chan error, 1)

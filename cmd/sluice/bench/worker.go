@@ -79,7 +79,7 @@ func workerMain(ctx context.Context, args []string, in io.Reader, out io.Writer)
 	}
 	node.Prepare(j.Memory) // as sluice serve does
 	conf := map[string]string{
-		"connector.class": "LakehouseSink", "topics": j.topic(), "lake.url": "file://" + j.Lake, "cdc.format": "debezium",
+		"connector.class": "LakehouseSink", "topics": j.topic(), "lake.url": "file://" + j.Lake,
 		"silver.enabled": strconv.FormatBool(j.What != "bronze"),
 	}
 	if j.Interval > 0 {

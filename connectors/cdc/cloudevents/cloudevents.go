@@ -147,3 +147,6 @@ func object(b []byte, f event.Fields, names map[string]string) []byte {
 	}
 	return append(b, '}')
 }
+
+// Recycle implements connectors.Recycler.
+func (d *Decoder) Recycle() bool { return d.Reader.Recycle() && d.inner.Recycle() }

@@ -170,3 +170,9 @@ func (d *Decoder) row(e *eventstore.Event, partial connectors.Row, known *known)
 	}
 	return connectors.NewRow(d.R.ShapeOf(d.names), vals, rescued)
 }
+
+// Recycle implements connectors.Recycler. The cached rows of aggregates may point into their records.
+func (d *Decoder) Recycle() bool {
+	d.R.Recycle()
+	return false
+}

@@ -338,3 +338,6 @@ func number(v connectors.Value) int64 {
 	}
 	return v.Int
 }
+
+// Recycle implements connectors.Recycler.
+func (d *Decoder) Recycle() bool { return d.Reader.Recycle() && d.inner.Recycle() }

@@ -79,3 +79,6 @@ func isEvent(s, id string) bool {
 	return js.MemberText(s, "operationType") != "" &&
 		(strings.Contains(id, "_data") || js.MemberText(s, "documentKey") != "" || js.MemberText(s, "ns") != "")
 }
+
+// Recycle implements connectors.Recycler.
+func (d *Decoder) Recycle() bool { return d.events.Recycle() && d.documents.Recycle() }

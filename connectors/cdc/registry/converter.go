@@ -8,6 +8,7 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/cdc/registry/jsonschema"
 	"sluice.io/sluice/connectors/cdc/registry/protobuf"
+	"sluice.io/sluice/internal/scribble"
 )
 
 // Source returns schemas. It never blocks: the error for a schema that is not loaded yet is a connectors.Awaited, and
@@ -112,6 +113,16 @@ func (c *Converter) Convert(rec *connectors.Record, data []byte) ([]byte, error)
 	f.ref.Subject = c.subject
 	s, err := c.find(f, data)
 	return c.run(s, f.ref, data, err)
+}
+
+// Recycle implements connectors.Recycler.
+func (c *Converter) Recycle() bool {
+	scribble.Bytes(c.slab)
+	c.slab = c.slab[:0]
+	if cap(c.slab) > slabSize {
+		c.slab = nil // a large record has grown it
+	}
+	return true
 }
 
 // fits reports whether x holds the schema for data, given that the record names the same id as before.

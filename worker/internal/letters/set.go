@@ -13,6 +13,7 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/internal/letter"
+	"sluice.io/sluice/worker/internal/packed"
 )
 
 type partition struct {
@@ -134,13 +135,15 @@ func (s Set) Span() (from, to int64) {
 }
 
 // Find yields the changes whose records are in the set. It costs little for records that are newer than all of those.
-func (s Set) Find(changes []connectors.Change) iter.Seq[*connectors.Change] {
+// Each change is valid until the next one.
+func (s Set) Find(p *packed.Pack) iter.Seq[*connectors.Change] {
 	return func(yield func(*connectors.Change) bool) {
 		var at partition
 		var b *roaring64.Bitmap
 		last := int64(-1)
-		for i := range changes {
-			r := changes[i].Record
+		var slot packed.Slot
+		for ref := range p.Refs() {
+			r := ref.Template().Record
 			if r.Partition != at.id || r.Topic != at.topic {
 				at, last = partition{r.Topic, r.Partition}, -1
 				b = s[at]
@@ -148,7 +151,7 @@ func (s Set) Find(changes []connectors.Change) iter.Seq[*connectors.Change] {
 					last = int64(b.Maximum())
 				}
 			}
-			if r.Offset <= last && b.Contains(uint64(r.Offset)) && !yield(&changes[i]) {
+			if last >= 0 && ref.Offset() <= last && b.Contains(uint64(ref.Offset())) && !yield(ref.Unpack(&slot)) {
 				return
 			}
 		}

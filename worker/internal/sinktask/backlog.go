@@ -8,13 +8,13 @@ import (
 	"strconv"
 	"time"
 
-	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/commit"
+	"sluice.io/sluice/worker/internal/packed"
 	"sluice.io/sluice/worker/silver"
 	silverprogress "sluice.io/sluice/worker/silver/progress"
 )
@@ -113,12 +113,13 @@ func (t *tableRun) catchUp(ctx context.Context, x *follower, budget int64, more 
 // readBacklog is catchUp for a backlog that has begun, without the batches of its cursor.
 func (t *tableRun) readBacklog(ctx context.Context, x *follower, budget int64, more bool) (out []silver.Batch, bytes int64, err error) {
 	b := x.backlog
+	packer := t.newPacker()
 	for bytes < budget {
 		files := b.rows.Ahead()
 		if ok, err := t.cold.admit(ctx, files, more || len(out) > 0); err != nil || !ok {
 			return out, bytes, err
 		}
-		changes, refused, row, err := b.rows.Next()
+		refused, row, err := b.rows.PackNext(packer)
 		if errors.Is(err, io.EOF) {
 			t.cold.correct(files, 0)
 			x.closeBacklog()
@@ -132,21 +133,19 @@ func (t *tableRun) readBacklog(ctx context.Context, x *follower, budget int64, m
 		if err != nil {
 			return nil, 0, err
 		}
+		n := packer.Bytes()
+		packs := packer.Take()
 		if b.rows.Expired() && !t.offsetsCurrent(x) {
-			if err := t.checkRepeatable(x, changes); err != nil {
+			if err := t.checkRepeatable(x, packs); err != nil {
 				return nil, 0, err
 			}
 		}
 		if err := t.refused(ctx, refused); err != nil {
 			return nil, 0, err
 		}
-		n := int64(0)
-		for i := range changes {
-			n += bronze.HotBytes(&changes[i])
-		}
 		t.cold.correct(files, n)
 		bytes += n
-		out = append(out, silver.Batch{Feed: b.feed, Version: row, Changes: changes})
+		out = append(out, batchesOf(b.feed, row, packs)...)
 	}
 	return out, bytes, nil
 }
@@ -167,17 +166,17 @@ func (x *follower) outdate(ctx context.Context, cause error) error {
 
 // checkRepeatable returns an error unless some changes can safely be merged although they may have been merged before. That holds only
 // while the table has their tombstones (D5). An older insert would bring back a row that was deleted, truncated or swept.
-func (t *tableRun) checkRepeatable(x *follower, changes []connectors.Change) error {
+func (t *tableRun) checkRepeatable(x *follower, packs []*packed.Pack) error {
 	now := time.Now()
 	var topic string
 	var oldest int64
-	for i := range changes {
-		r := changes[i].Record
+	for ref := range packed.Refs(packs) {
+		r := ref.Template().Record
 		if r.Topic != topic {
 			topic = r.Topic
 			oldest = now.Add(-t.cfg.For(topic).SilverTombstoneRetention).UnixMilli()
 		}
-		if r.TimestampMs >= oldest {
+		if ref.TimestampMs() >= oldest {
 			continue
 		}
 		fix := "rebuild its tables (sluice table rebuild)"

@@ -11,7 +11,7 @@ import (
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/store/mem"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/worker/silver"
+	"sluice.io/sluice/worker/internal/packed"
 )
 
 // A name that no table of the connector has is a notice. It ends when any task finds the column, and stays away after that.
@@ -46,7 +46,7 @@ func TestNamesThatMatchNoColumn(t *testing.T) {
 			t.Fatal(err)
 		}
 		if row != "{}" { // otherwise the topic is quiet
-			names.inspect(t.Context(), []silver.Batch{{Changes: changes}})
+			names.inspect(t.Context(), batchesOf("", 0, packed.Of(changes)))
 		}
 		for _, x := range names.open {
 			x.due = time.Time{} // the other tables have had their time

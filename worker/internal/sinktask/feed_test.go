@@ -10,7 +10,7 @@ import (
 func TestFeedDelaysVersionsOfABusyTable(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		f, x := newFeeds(1<<40, nil).get("lake", "bronze/t", 1), &follower{}
+		f, x := newFeeds(1<<40).get("lake", "bronze/t", 1), &follower{}
 		f.follow(x)
 		offer := func(version, bytes int64, want time.Duration) {
 			t.Helper()
@@ -25,5 +25,25 @@ func TestFeedDelaysVersionsOfABusyTable(t *testing.T) {
 		time.AfterFunc(time.Millisecond, func() { x.at.Store(2); f.trim() })
 		offer(3, hotAhead, time.Millisecond)
 		offer(4, hotAhead, time.Second)
+	})
+}
+
+// A follower that finds a version in the log before its offer waits for that, but not for a commit that hangs.
+func TestFeedHidesAnExpectedVersion(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		f, x := newFeeds(1<<40).get("lake", "bronze/t", 1), &follower{wake: make(chan struct{}, 1)}
+		f.follow(x)
+		done := f.Expect("id", 5, time.Second)
+		if mine, other := f.known("id", 6), f.known("other", 6); mine != 4 || other != 6 {
+			t.Errorf("while version 5 is expected, a follower takes %d, and one of another table %d", mine, other)
+		}
+		done()
+		<-x.wake
+		f.Expect("id", 6, time.Second)
+		<-x.wake
+		if got := f.known("id", 6); got != 6 {
+			t.Errorf("after the wait, a follower takes version %d of 6", got)
+		}
 	})
 }

@@ -55,9 +55,8 @@ func (t *tableRun) outdated(hot hotVersion) bool {
 	if t.keys == nil {
 		return false
 	}
-	for _, slab := range hot.changes {
-		for i := range slab {
-			c := &slab[i]
+	for _, p := range hot.packs {
+		for _, c := range p.All() {
 			if c.Kind != connectors.RowChange || c.Source == nil || c.Key.IsZero() {
 				continue
 			}
@@ -77,8 +76,8 @@ func (t *tableRun) tidyErased(ctx context.Context, batches []silver.Batch) error
 	}
 	paths := map[string]bool{}
 	for _, b := range batches {
-		for i := range b.Changes {
-			if c := &b.Changes[i]; c.Kind == connectors.RowChange && c.Sub == 0 && isErasure(c.Record.Value) {
+		for _, c := range b.Pack.All() {
+			if c.Kind == connectors.RowChange && c.Sub == 0 && isErasure(c.Record.Value) {
 				paths[config.ResolvePath(t.cfg.SilverPath, c.Topic(), c.Source, t.cfg.Name)] = true
 			}
 		}

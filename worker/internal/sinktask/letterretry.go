@@ -15,6 +15,7 @@ import (
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/internal/letters"
+	"sluice.io/sluice/worker/internal/packed"
 	"sluice.io/sluice/worker/silver"
 )
 
@@ -122,29 +123,26 @@ func (t *tableRun) retryTopic(ctx context.Context, x *follower, s *delta.Snapsho
 		return true
 	}}
 	o.From, o.To = wanted.Span()
-	var changes []connectors.Change
-	bytes := int64(0)
+	packer := packed.Packer{History: t.cfg.SilverSCDType == 2}
 	merge := func() error {
-		if len(changes) == 0 {
+		packs := packer.Take()
+		if len(packs) == 0 {
 			return nil
 		}
 		feed := lettersFeed(x.path)
-		b := silver.Batch{Feed: feed, Version: max(time.Now().UnixMicro(), t.mergers.progress(feed)+1), Changes: changes}
-		changes, bytes = nil, 0
-		return t.mergers.merge(ctx, []silver.Batch{b})
+		return t.mergers.merge(ctx, batchesOf(feed, max(time.Now().UnixMicro(), t.mergers.progress(feed)+1), packs))
 	}
 	for found, err := range bronze.Pick(ctx, s, dec, o) {
 		if err != nil {
 			return err
 		}
 		t.states.refuse(found.Letters)
-		for i := range found.Changes {
-			if c := &found.Changes[i]; c.Kind != connectors.Control {
-				r.changes.Add(letters.PlaceOf(c.Record))
-				changes, bytes = append(changes, *c), bytes+bronze.HotBytes(c)
-			}
+		changes := slices.DeleteFunc(found.Changes, func(c connectors.Change) bool { return c.Kind == connectors.Control })
+		for i := range changes {
+			r.changes.Add(letters.PlaceOf(changes[i].Record))
 		}
-		if bytes >= t.budget {
+		packer.Add(changes)
+		if packer.Bytes() >= t.budget {
 			if err := merge(); err != nil {
 				return err
 			}
@@ -157,17 +155,17 @@ func (t *tableRun) retryTopic(ctx context.Context, x *follower, s *delta.Snapsho
 func (r *letterRetry) admit(m *trackedMerger, batches []silver.Batch) []silver.Batch {
 	batches = slices.Clone(batches)
 	for i := range batches {
-		batches[i].Changes = slices.DeleteFunc(slices.Clone(batches[i].Changes), func(c connectors.Change) bool {
-			why := m.whyNotLate(&c)
+		batches[i].Pack = batches[i].Pack.Filter(func(c *connectors.Change) bool {
+			why := m.whyNotLate(c)
 			if why == "" {
-				return false
+				return true
 			}
 			if r.held[m.path] == nil {
 				r.held[m.path] = letters.Set{}
 			}
 			r.held[m.path].Add(letters.PlaceOf(c.Record))
 			r.why[m.path] = cmp.Or(r.why[m.path], why)
-			return true
+			return false
 		})
 	}
 	return batches

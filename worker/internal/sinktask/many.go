@@ -270,8 +270,7 @@ func (m *manyTables) split(batches []silver.Batch) (map[string][]silver.Batch, [
 	paths := map[route]string{}
 	for _, b := range batches {
 		by := map[string][]int{} // indexes of changes
-		for i := range b.Changes {
-			c := &b.Changes[i]
+		for i, c := range b.Pack.All() {
 			k := partitionKey{c.Record.Topic, c.Record.Partition}
 			if c.Kind == connectors.Control && c.ControlKind != connectors.Description {
 				continue
@@ -281,7 +280,7 @@ func (m *manyTables) split(batches []silver.Batch) (map[string][]silver.Batch, [
 					by[d.path] = append(by[d.path], i)
 				} else if c.Record.Key != nil {
 					lost = append(lost, connectors.DeadLetter{
-						Record: c.Record, Connector: m.t.cfg.Name, Stage: connectors.StageApply, Class: connectors.ClassApply,
+						Record: c.Record.Clone(), Connector: m.t.cfg.Name, Stage: connectors.StageApply, Class: connectors.ClassApply,
 						Reason: "the topic contains several tables, and this tombstone does not follow a delete event, so its table is unknown",
 					})
 				}
@@ -289,7 +288,7 @@ func (m *manyTables) split(batches []silver.Batch) (map[string][]silver.Batch, [
 			}
 			if c.Source == nil {
 				lost = append(lost, connectors.DeadLetter{
-					Record: c.Record, Connector: m.t.cfg.Name, Stage: connectors.StageApply, Class: connectors.ClassApply,
+					Record: c.Record.Clone(), Connector: m.t.cfg.Name, Stage: connectors.StageApply, Class: connectors.ClassApply,
 					Reason: "silver.path is " + m.t.u.task.ID.Table + ", but the event contains no table name",
 				})
 				continue
@@ -306,22 +305,10 @@ func (m *manyTables) split(batches []silver.Batch) (map[string][]silver.Batch, [
 			by[path] = append(by[path], i)
 		}
 		for path, at := range by {
-			out[path] = append(out[path], silver.Batch{Feed: b.Feed, Version: b.Version, Changes: pick(b.Changes, at)})
+			out[path] = append(out[path], silver.Batch{Feed: b.Feed, Version: b.Version, Pack: b.Pack.Part(at)})
 		}
 	}
 	return out, lost
-}
-
-// pick returns the changes at some indexes, which ascend. Adjacent changes are not copied.
-func pick(changes []connectors.Change, at []int) []connectors.Change {
-	if first, end := at[0], at[len(at)-1]+1; end-first == len(at) {
-		return changes[first:end:end]
-	}
-	out := make([]connectors.Change, len(at))
-	for k, i := range at {
-		out[k] = changes[i]
-	}
-	return out
 }
 
 // flush writes the progress of the task to its bronze tables.

@@ -14,6 +14,7 @@ import (
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/worker/bronze"
+	"sluice.io/sluice/worker/internal/packed"
 	"sluice.io/sluice/worker/silver"
 )
 
@@ -130,6 +131,7 @@ func (p *previewRun) merge(ctx context.Context, s *delta.Snapshot) error {
 	}
 	defer rows.Close()
 	var batches []silver.Batch
+	var packer packed.Packer
 	for before, bytes := p.done, int64(0); ; {
 		changes, refused, row, err := rows.Next()
 		if errors.Is(err, io.EOF) {
@@ -141,10 +143,9 @@ func (p *previewRun) merge(ctx context.Context, s *delta.Snapshot) error {
 		}
 		p.count(refused)
 		changes = slices.DeleteFunc(changes, func(c connectors.Change) bool { return !p.merged(c.Record) || p.past.elsewhere(c) })
-		batches = append(batches, silver.Batch{Feed: rowsFeed(feed, s.Version), Version: row, Changes: changes})
-		for i := range changes {
-			bytes += bronze.HotBytes(&changes[i])
-		}
+		packer.Add(changes)
+		bytes += packer.Bytes()
+		batches = append(batches, batchesOf(rowsFeed(feed, s.Version), row, packer.Take())...)
 		if bytes >= previewBatch {
 			if _, err := p.merger.Merge(ctx, batches); err != nil {
 				return err

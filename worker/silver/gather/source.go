@@ -127,7 +127,7 @@ func (w *Gatherer) sawSnapshot(c *connectors.Change, st fold.Stamp) {
 		w.topic(c.Record.Topic).Mixed {
 		return
 	}
-	end := Truncate{Change: c, Stamp: st.SnapshotEnd(), After: len(w.Events)}
+	end := Truncate{Change: w.retain(c), Stamp: st.SnapshotEnd(), After: len(w.Events)}
 	if st.CommitOrdered() {
 		// The snapshot is a series of cuts. It says nothing about rows that changed after the first.
 		from, _ := c.Record.Header(logpos.HeaderFrom)

@@ -45,6 +45,12 @@ func New(o cdc.Options) (*Reader, error) {
 	return e, nil
 }
 
+// Recycle implements connectors.Recycler.
+func (e *Reader) Recycle() bool {
+	e.R.Recycle()
+	return true
+}
+
 // Setting returns the value of a configuration key, or otherwise if it is not set.
 func (e *Reader) Setting(key, otherwise string) string {
 	if v := e.Options.Config[key]; v != "" {

@@ -1,0 +1,36 @@
+package bronze
+
+import (
+	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/internal/scribble"
+)
+
+// lender gives a decoder records whose memory is going to be reused.
+type lender struct {
+	dec connectors.Decoder
+	// forgets reports whether the decoder keeps no reference to records (connectors.Recycler).
+	forgets bool
+}
+
+func newLender(dec connectors.Decoder) lender { return lender{dec, connectors.Recycle(dec)} }
+
+// lend returns the record to decode: r itself, or a copy for a decoder that may keep it. Tests always use a copy, which reclaim overwrites.
+func (l *lender) lend(r *connectors.Record) *connectors.Record {
+	if !l.forgets || scribble.On {
+		return r.Clone()
+	}
+	return r
+}
+
+// reclaim ends the use of a record that lend has returned, and of its changes.
+func (l *lender) reclaim(r *connectors.Record) {
+	l.forgets = connectors.Recycle(l.dec)
+	if l.forgets && scribble.On {
+		scribble.Bytes(r.Key)
+		scribble.Bytes(r.Value)
+		for _, h := range r.Headers {
+			scribble.Bytes(h.Value)
+		}
+		*r = connectors.Record{}
+	}
+}

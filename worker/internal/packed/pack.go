@@ -1,0 +1,199 @@
+// Package packed holds changes that wait for their merge as bytes without pointers. A packed change takes a fraction of the memory of a
+// connectors.Change with its record and values, costs the garbage collector nothing, and refers to no memory of its record or decoder,
+// which can therefore be reused at once.
+//
+// Most changes of a stream differ only in their values, position, offset and times. The first of each kind is kept as a template, and the
+// others are entries that have only these differences. Packs exist only in memory, so their layout may change at any time.
+package packed
+
+import (
+	"iter"
+	"slices"
+
+	"sluice.io/sluice/connectors"
+)
+
+// Pack is a sequence of changes. It never changes, and is safe for concurrent use. A nil Pack is empty.
+type Pack struct {
+	*content
+	index []entry
+}
+
+// content is the memory that a pack shares with its parts.
+type content struct {
+	templates []*template
+	entries   []byte // see entry.go; followed by slack
+	// Positions and records are apart, because a merge reads only the former for most changes, and the latter hardly ever.
+	positions, records []byte
+}
+
+// entry locates a change in content.templates and content.entries.
+type entry struct{ template, at uint32 }
+
+// template is the first change of its kind in a pack.
+type template struct {
+	change connectors.Change
+	in     *content
+	at     uint32 // of its own entry
+	strips bool   // the records of the other changes are stripped
+}
+
+// Len returns the number of changes.
+func (p *Pack) Len() int {
+	if p == nil {
+		return 0
+	}
+	return len(p.index)
+}
+
+// At returns the change with an index.
+func (p *Pack) At(i int) Ref {
+	e := p.index[i]
+	return Ref{p.templates[e.template], e.at}
+}
+
+// Refs yields all changes without unpacking them.
+func (p *Pack) Refs() iter.Seq[Ref] {
+	return func(yield func(Ref) bool) {
+		for i := range p.Len() {
+			if !yield(p.At(i)) {
+				return
+			}
+		}
+	}
+}
+
+// Refs yields the changes of several packs without unpacking them.
+func Refs(packs []*Pack) iter.Seq[Ref] {
+	return func(yield func(Ref) bool) {
+		for _, p := range packs {
+			for ref := range p.Refs() {
+				if !yield(ref) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// All yields all changes with their indexes. Each is valid until the next one, but its strings stay valid.
+func (p *Pack) All() iter.Seq2[int, *connectors.Change] {
+	return func(yield func(int, *connectors.Change) bool) {
+		var slot Slot
+		for i := range p.Len() {
+			if !yield(i, p.At(i).Unpack(&slot)) {
+				return
+			}
+		}
+	}
+}
+
+// Templates yields the templates of the changes, once each. See Ref.Template.
+func (p *Pack) Templates() iter.Seq[*connectors.Change] {
+	return func(yield func(*connectors.Change) bool) {
+		if p == nil {
+			return
+		}
+		seen := make([]bool, len(p.templates))
+		for _, e := range p.index {
+			if !seen[e.template] && !yield(&p.templates[e.template].change) {
+				return
+			}
+			seen[e.template] = true
+		}
+	}
+}
+
+// End is the offset after some changes of a partition.
+type End struct {
+	Topic     string
+	Partition int32
+	Next      int64
+}
+
+// Ends returns the end of each run of changes from one partition.
+func (p *Pack) Ends() (ends []End) {
+	for i := range p.Len() {
+		r := p.At(i).Template().Record
+		if i+1 < p.Len() {
+			if next := p.At(i + 1).Template().Record; next.Partition == r.Partition && next.Topic == r.Topic {
+				continue
+			}
+		}
+		ends = append(ends, End{r.Topic, r.Partition, p.At(i).Offset() + 1})
+	}
+	return ends
+}
+
+// Part returns the changes with some indexes. It does not copy them.
+func (p *Pack) Part(indexes []int) *Pack {
+	if len(indexes) == 0 {
+		return nil
+	}
+	part := &Pack{content: p.content, index: make([]entry, len(indexes))}
+	for k, i := range indexes {
+		part.index[k] = p.index[i]
+	}
+	return part
+}
+
+// Filter returns the Part with the changes that keep accepts.
+func (p *Pack) Filter(keep func(*connectors.Change) bool) *Pack {
+	var indexes []int
+	for i, c := range p.All() {
+		if keep(c) {
+			indexes = append(indexes, i)
+		}
+	}
+	return p.Part(indexes)
+}
+
+// Ref is a change in a pack.
+type Ref struct {
+	template *template
+	at       uint32
+}
+
+// Template returns a change that differs from this one at most in the values of its rows, Position, Sub, the times, the transaction,
+// and the offset, key, value and header values of its record. The header logpos.HeaderGeneration is the same, though.
+// A connectors.Description, and a change with key hints or rescued values, is its own template. A template's record is whole.
+func (r Ref) Template() *connectors.Change { return &r.template.change }
+
+// Slot is memory for one unpacked change. The zero Slot is ready for use.
+type Slot struct {
+	template *template
+	change   connectors.Change
+	record   connectors.Record
+	tx       connectors.Tx
+	values   []connectors.Value // of key, after image and before image
+	headers  []connectors.Header
+}
+
+// become makes the slot's change a copy of a template, with its own record and room for values.
+func (s *Slot) become(t *template) {
+	c := &s.change
+	s.template = t
+	*c = t.change
+	s.record = *c.Record
+	c.Record = &s.record
+	if t.strips {
+		s.record.Schemas = stripped
+	}
+	if len(s.record.Headers) > 0 {
+		s.headers = append(s.headers[:0], s.record.Headers...)
+		s.record.Headers = slices.Clip(s.headers)
+	}
+	n := countValues(c)
+	s.values = slices.Grow(s.values[:0], n)[:n]
+	free := s.values
+	for _, row := range [...]*connectors.Row{&c.Key, &c.After, &c.Before} {
+		if n := len(row.Values); n > 0 {
+			row.Values = free[:n:n]
+			free = free[n:]
+		}
+	}
+}
+
+func countValues(c *connectors.Change) int {
+	return len(c.Key.Values) + len(c.After.Values) + len(c.Before.Values)
+}

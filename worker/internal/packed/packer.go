@@ -1,0 +1,234 @@
+package packed
+
+import (
+	"bytes"
+	"slices"
+	"strings"
+	"unsafe"
+
+	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/internal/logpos"
+)
+
+const (
+	// packBytes is the size at which a pack is full. A string that outlives its merge keeps only one pack in memory.
+	packBytes = 512 << 10
+	// mergeBytes is about what a merge needs for a change that stays packed.
+	mergeBytes = 128
+	// recentTemplates is the number of templates that are tried before the map.
+	recentTemplates = 4
+
+	slotBytes  = int64(unsafe.Sizeof(Slot{}))
+	valueBytes = int64(unsafe.Sizeof(connectors.Value{}))
+)
+
+// Packer copies changes into packs. The zero Packer is ready for use.
+type Packer struct {
+	// Strip leaves out of records what bronze has in its columns. See Stripped.
+	Strip bool
+	// History means that the changes are for a table that keeps every one of them, and so needs more memory for their merge.
+	History bool
+
+	packs []*Pack
+	bytes int64
+	// The templates of the last pack that other changes may use: their indexes, and the newest index for each kind.
+	shared []uint32
+	byKind map[kind]uint32
+	// The records of the last pack's templates. They are loaded when the pack is complete, since its memory moves while it grows.
+	records []storedRecord
+}
+
+// kind is what most often distinguishes templates.
+type kind struct {
+	source             *connectors.Source
+	key, after, before *connectors.Shape
+	partition          int32
+	op                 connectors.Op
+	beforeQuality      connectors.BeforeQuality
+}
+
+func kindOf(c *connectors.Change) kind {
+	return kind{c.Source, c.Key.Shape, c.After.Shape, c.Before.Shape, c.Record.Partition, c.Op, c.BeforeQuality}
+}
+
+// Of returns packs with copies of some changes and their whole records.
+func Of(changes []connectors.Change) []*Pack {
+	var w Packer
+	w.Add(changes)
+	return w.Take()
+}
+
+// Bytes returns about how much memory the changes take while they wait and while they are merged.
+func (w *Packer) Bytes() int64 { return w.bytes }
+
+// Take returns the packs, none of which is empty, and empties the Packer.
+func (w *Packer) Take() []*Pack {
+	w.complete()
+	packs := w.packs
+	w.packs = nil
+	w.bytes = 0
+	return packs
+}
+
+// Add appends copies of some changes. Those of one record should be added together, so that it is copied only once.
+// Sources, shapes, Record.Schemas and Record.ValuePrefix stay shared.
+func (w *Packer) Add(changes []connectors.Change) {
+	for len(changes) > 0 {
+		n := 1
+		for n < len(changes) && changes[n].Record == changes[0].Record {
+			n++
+		}
+		w.addRecord(changes[:n])
+		changes = changes[n:]
+	}
+}
+
+// addRecord appends the changes of one record.
+func (w *Packer) addRecord(changes []connectors.Change) {
+	p := w.current()
+	before := p.size()
+	strip := w.Strip && len(changes) == 1 && isEnvelope(&changes[0])
+	var record storedRecord
+	for i := range changes {
+		c := &changes[i]
+		at := uint32(len(p.entries))
+		t, found := w.findTemplate(p, c, strip)
+		if i == 0 {
+			record = p.appendRecord(c, strip && found)
+		}
+		if found {
+			p.appendEntry(c, p.templates[t], record)
+		} else {
+			t = w.addTemplate(p, c, strip, record)
+		}
+		p.index = append(p.index, entry{t, at})
+		w.bytes += mergeBytes
+		if w.History || isFolded(c) {
+			w.bytes += slotBytes + valueBytes*int64(countValues(c))
+		}
+	}
+	w.bytes += int64(p.size() - before)
+}
+
+// isFolded reports whether a merge is likely to combine a change with other rows, for which it keeps all its values unpacked.
+func isFolded(c *connectors.Change) bool {
+	if c.Op == connectors.Update {
+		for i := range c.After.Values {
+			if c.After.Values[i].State == connectors.Unavailable {
+				return true
+			}
+		}
+	}
+	return c.Kind == connectors.RowChange && (c.Key.IsZero() || c.Omitted == connectors.OmittedUnchanged)
+}
+
+func (p *Pack) size() int { return len(p.entries) + len(p.positions) + len(p.records) }
+
+// current returns the pack that takes the next record.
+func (w *Packer) current() *Pack {
+	var last *Pack
+	if n := len(w.packs); n > 0 {
+		last = w.packs[n-1]
+		if last.size() < packBytes {
+			return last
+		}
+	}
+	w.complete()
+	p := &Pack{content: &content{records: []byte{}}} // not nil, which would turn an empty key into a null
+	// Most commits have few changes, so the first pack grows. Later ones resemble the last, unless that has large records.
+	if last != nil && last.size() < packBytes+packBytes/16 {
+		p.index = roomLike(last.index)
+		p.entries = roomLike(last.entries)
+		p.positions = roomLike(last.positions)
+		p.records = roomLike(last.records)
+	}
+	w.packs = append(w.packs, p)
+	return p
+}
+
+func roomLike[T any](s []T) []T { return make([]T, 0, len(s)+len(s)/16) }
+
+// complete ends the last pack.
+func (w *Packer) complete() {
+	for i, record := range w.records {
+		p := w.packs[len(w.packs)-1]
+		record.load(p.templates[i].change.Record, p.content)
+	}
+	w.records = w.records[:0]
+	w.shared = w.shared[:0]
+	clear(w.byKind)
+}
+
+// findTemplate returns the index of a template that is like c.
+func (w *Packer) findTemplate(p *Pack, c *connectors.Change, strip bool) (uint32, bool) {
+	if !isOrdinary(c) {
+		return 0, false
+	}
+	for _, i := range w.shared[max(0, len(w.shared)-recentTemplates):] {
+		if t := p.templates[i]; t.change.Op == c.Op && t.strips == strip && alike(&t.change, c) {
+			return i, true
+		}
+	}
+	i, ok := w.byKind[kindOf(c)]
+	return i, ok && p.templates[i].strips == strip && alike(&p.templates[i].change, c)
+}
+
+// addTemplate appends a change as a template, and returns its index.
+func (w *Packer) addTemplate(p *Pack, c *connectors.Change, strip bool, record storedRecord) uint32 {
+	t := &template{change: *c.Own(), in: p.content, at: uint32(len(p.entries)), strips: strip}
+	t.change.Raw.Source = strings.Clone(c.Raw.Source) // it shows that Debezium has written the event
+	r := t.change.Record
+	r.ValuePrefix = c.Record.ValuePrefix
+	r.Schemas = c.Record.Schemas
+	r.Headers = connectors.CloneHeaders(c.Record.Headers)
+	p.appendFixed(c)
+	i := uint32(len(p.templates))
+	p.templates = append(p.templates, t)
+	w.records = append(w.records, record)
+	w.bytes += slotBytes + int64(len(c.Raw.Source)) + sizeOf(c.Key.Values) + sizeOf(c.After.Values) + sizeOf(c.Before.Values)
+	for _, h := range r.Headers {
+		w.bytes += int64(len(h.Key) + len(h.Value))
+	}
+	if isOrdinary(c) {
+		if w.byKind == nil {
+			w.byKind = map[kind]uint32{}
+		}
+		w.byKind[kindOf(c)] = i
+		w.shared = append(w.shared, i)
+	}
+	return i
+}
+
+func sizeOf(values []connectors.Value) (n int64) {
+	for i := range values {
+		n += valueBytes + int64(len(values[i].Str))
+		if values[i].Kind >= schema.Array {
+			n += sizeOf(values[i].Kids())
+		}
+	}
+	return n
+}
+
+// isOrdinary reports whether a change can be an entry, or the template of others.
+func isOrdinary(c *connectors.Change) bool {
+	return c.ControlKind != connectors.Description && !c.HasHint() &&
+		c.Key.Rescued() == nil && c.After.Rescued() == nil && c.Before.Rescued() == nil
+}
+
+// alike reports whether c differs from the template t only in what an entry holds.
+func alike(t, c *connectors.Change) bool {
+	a, b := t.Record, c.Record
+	return t.Kind == c.Kind && t.Op == c.Op && t.ControlKind == c.ControlKind && t.Snapshot == c.Snapshot && t.Source == c.Source &&
+		alikeRow(&t.Key, &c.Key) && alikeRow(&t.After, &c.After) && alikeRow(&t.Before, &c.Before) &&
+		t.PosQuality == c.PosQuality && t.BeforeQuality == c.BeforeQuality && t.Omitted == c.Omitted && t.Filtered == c.Filtered &&
+		t.SourceTsDigits == c.SourceTsDigits && t.Lineage == c.Lineage && t.Route == c.Route && t.OpText == c.OpText &&
+		a.Partition == b.Partition && a.Topic == b.Topic && a.Schemas == b.Schemas && a.ValuePrefix == b.ValuePrefix &&
+		slices.EqualFunc(a.Headers, b.Headers, alikeHeader)
+}
+
+func alikeRow(a, b *connectors.Row) bool { return a.Shape == b.Shape && len(a.Values) == len(b.Values) }
+
+func alikeHeader(a, b connectors.Header) bool {
+	return a.Key == b.Key && (a.Value == nil) == (b.Value == nil) && (a.Key != logpos.HeaderGeneration || bytes.Equal(a.Value, b.Value))
+}
