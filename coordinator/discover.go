@@ -173,7 +173,8 @@ func (l *leadership) discover(ctx context.Context) error {
 				}
 			}
 		default:
-			l.finder.ask(ctx, c, run, view(l.c.m, func(s *state.State) int { return s.FailedTasks(c.Name) }), l.wake)
+			failed := cachedView(l.c.m, viewKey{"failed tasks", c.Name}, func(s *state.State) int { return s.FailedTasks(c.Name) })
+			l.finder.ask(ctx, c, run, failed, l.wake)
 		}
 	}
 	l.finder.keep(names)
@@ -231,7 +232,7 @@ func (l *leadership) takeOver(ctx context.Context, a *found) error {
 			a.tasks[i].ID.Connector = c.Name
 			cmd.Tasks = append(cmd.Tasks, state.TaskToProto(a.tasks[i]))
 		}
-		if !view(l.c.m, func(s *state.State) bool { return same(s, c.Name, a) }) {
+		if !l.c.hasFound(a) {
 			if err := l.propose(ctx, &raftv1.Command{Body: &raftv1.Command_SetTasks{SetTasks: cmd}}); err != nil {
 				return err
 			}
@@ -251,10 +252,14 @@ func (l *leadership) takeOver(ctx context.Context, a *found) error {
 	return l.connectorStatus(ctx, c, a.run, st, trace)
 }
 
-// same reports whether the replicated state already has what was found.
-func same(s *state.State, name string, a *found) bool {
-	tasks, _ := s.Tasks(name)
-	topics := slices.EqualFunc(s.Topics(name), a.topics, func(x, y ownership.Topic) bool {
+// hasFound reports whether the replicated state already has what was found.
+func (c *Coordinator) hasFound(a *found) bool {
+	name := a.connector.Name
+	tasks := cachedView(c.m, viewKey{"tasks", name}, func(s *state.State) []ownership.Task {
+		tasks, _ := s.Tasks(name) // a deleted connector has none
+		return tasks
+	})
+	topics := slices.EqualFunc(c.Topics(name), a.topics, func(x, y ownership.Topic) bool {
 		return x.Name == y.Name && x.Partitions == y.Partitions && (x.ID == y.ID || y.ID == "") // a known id is not forgotten
 	})
 	return topics && slices.EqualFunc(tasks, a.tasks, func(x, y ownership.Task) bool {

@@ -43,6 +43,8 @@ func (s *signal) broadcast() {
 type machine struct {
 	mu sync.RWMutex
 	st *state.State
+	// derived has the results of cachedView by their viewKey. It is cleared whenever st changes.
+	derived sync.Map
 
 	applied signal // after every entry
 	changed signal // sent after changes of ownership or of configurations
@@ -59,6 +61,7 @@ func newMachine(observe func(Event)) *machine {
 func (m *machine) Apply(index uint64, data []byte) (any, error) {
 	m.mu.Lock()
 	res, events, err := m.st.ApplyBytes(index, data)
+	m.derived.Clear()
 	m.mu.Unlock()
 	if err != nil {
 		return nil, err
@@ -110,6 +113,7 @@ func (m *machine) Restore(r io.Reader) error {
 	}
 	m.mu.Lock()
 	m.st = st
+	m.derived.Clear()
 	m.mu.Unlock()
 	m.changes.Add(1)
 	m.applied.broadcast()
@@ -152,4 +156,21 @@ func (m *machine) until(ctx context.Context, f func(*state.State) bool) error {
 			return ctx.Err()
 		}
 	}
+}
+
+// viewKey identifies a result of cachedView.
+type viewKey struct{ what, connector string }
+
+// cachedView is view for results that are polled, and that take time for each task or topic. The caller must not change the result.
+func cachedView[T any](m *machine, key viewKey, f func(*state.State) T) T {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	if result, ok := m.derived.Load(key); ok {
+		return result.(T)
+	}
+	result := f(m.st)
+	if _, exists := m.st.Connector(key.connector); exists || key.connector == "" { // Names from requests must not fill the cache.
+		m.derived.Store(key, result)
+	}
+	return result
 }

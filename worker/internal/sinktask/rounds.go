@@ -137,7 +137,8 @@ func (s *sinkRound) setLimits(limits round.Ends) {
 		s.commitIfThere(topic)
 	}
 	for _, t := range s.tables {
-		if slices.ContainsFunc(t.topics, moved) {
+		// Limits that expire, or return unchanged, must not wake all idle tables: that would delay the next round, too.
+		if limits != nil && slices.ContainsFunc(t.topics, moved) && t.answer(limits, s.empty).Progress != round.Arrived {
 			t.expect()
 		}
 	}

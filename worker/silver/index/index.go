@@ -56,7 +56,7 @@ type Index struct {
 	files   []File
 	byPath  map[string]uint32
 	freeF   []uint32
-	graves  [shards]graveyard
+	graves  []graveyard // by shard; nil until there is a tombstone
 	spill   Spill
 	disk    disk
 	dead    int   // number of tombstones, including those on disk
@@ -87,7 +87,13 @@ func (x *Index) held() (n int64) {
 	return n
 }
 
-func (x *Index) heldBy(shard int) int64 { return x.shards[shard].bytes() + x.graves[shard].bytes() }
+func (x *Index) heldBy(shard int) int64 {
+	n := x.shards[shard].bytes()
+	if x.graves != nil {
+		n += x.graves[shard].bytes()
+	}
+	return n
+}
 
 // AddFile registers a file and returns its ordinal.
 func (x *Index) AddFile(f File) uint32 {
@@ -153,6 +159,9 @@ func (x *Index) Bury(h fold.Hash, g Grave) Entry { return x.BuryAs(Dead, h, g) }
 
 // BuryAs is Bury for the kinds of tombstones that a table without key has: Dead, Waiting, Undone.
 func (x *Index) BuryAs(kind uint32, h fold.Hash, g Grave) Entry {
+	if x.graves == nil {
+		x.graves = make([]graveyard, shards)
+	}
 	y := &x.graves[shardOf(h)]
 	var slot uint32
 	if n := len(y.free); n > 0 {

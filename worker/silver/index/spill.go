@@ -97,8 +97,10 @@ func (m *mover) part(begin, end int) error {
 // copies are not both retained.
 func (m *mover) fresh(s int, order func(a, b Entry) int) []Entry {
 	x := m.x
-	m.graves = x.graves[s].graves
-	x.graves[s] = graveyard{}
+	if x.graves != nil {
+		m.graves = x.graves[s].graves
+		x.graves[s] = graveyard{}
+	}
 	m.sorted = x.Table.take(s, m.sorted[:0], order)
 	return m.sorted
 }
