@@ -43,6 +43,7 @@ func (p *pump) readPipe(ctx context.Context, hub *pipe.Hub, part *bronze.Partiti
 			err = p.acknowledge(ctx, part, reader, barrier)
 		default:
 			err = part.Add(ctx, withBase(b, base))
+			b.Release()
 		}
 		if err != nil {
 			return err

@@ -16,7 +16,6 @@ import (
 	"sluice.io/sluice/internal/cores"
 	"sluice.io/sluice/internal/memshare"
 	"sluice.io/sluice/internal/ownership"
-	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/commit"
 	"sluice.io/sluice/worker/events/keys"
 	"sluice.io/sluice/worker/internal/idle"
@@ -91,7 +90,6 @@ type Runner struct {
 	survey survey
 
 	memory     *kafka.Budget
-	slabs      *bronze.Slabs
 	spares     *columnar.Spares
 	coldRoom   *coldRoom
 	storedRows *memshare.Pool // silver.Options.Memory
@@ -121,8 +119,7 @@ func New(hard context.Context, host Host, o Options) *Runner {
 	r.open = newOpenTables()
 	r.indexes, r.standbys = newIndexes(o.DataDir, o.Logger), newStandbys(r)
 	r.groups = newGroups(r)
-	r.slabs = bronze.NewSlabs(memshare.SpareChanges.Of(o.MemoryLimit))
-	r.feeds = newFeeds(memshare.Hot.Of(o.MemoryLimit), r.slabs)
+	r.feeds = newFeeds(memshare.Hot.Of(o.MemoryLimit))
 	r.spares = columnar.NewSpares(memshare.SparePages.Of(o.MemoryLimit))
 	r.encoders = make(chan struct{}, cores.Count())
 	r.coldRoom = newColdRoom(memshare.Merge.Of(o.MemoryLimit))
