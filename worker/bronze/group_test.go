@@ -9,13 +9,14 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/worker/internal/packed"
 )
 
 func TestBusyAndQuietPartitionsShareAFile(t *testing.T) {
 	simulate(t, func(t *testing.T, lake store.Bucket) {
 		n := startNode(t, lake, func(o *Options) { o.MaxBytes = 1 << 28 })
 		var want []connectors.Record
-		for id, count := range []int64{3, pageRows + 3*encodeRows + 1, 2, encodeRows} {
+		for id, count := range []int64{3, 3*laneRows + 1, 2, encodeRows} {
 			rs := records(int32(id), 0, count)
 			for i := range rs { // Some windows have the same headers in all rows, and others do not.
 				if run := i / 1200; run != 2 {
@@ -38,9 +39,19 @@ func TestBusyAndQuietPartitionsShareAFile(t *testing.T) {
 		if err != nil || !slices.EqualFunc(slices.Concat(pieces...), want, same) {
 			t.Errorf("the records differ from those that were added (error: %v)", err)
 		}
+		decoders := 1
+		o := PackOptions{Slots: make(chan struct{}, 8), NewDecoder: func() (connectors.Decoder, error) {
+			decoders++
+			return newText()
+		}}
+		var packer packed.Packer
+		if _, err := PackVersion(t.Context(), s.Table(), s.Version, dec, &packer, o); err != nil || decoders != 3 || len(o.Slots) != 0 {
+			t.Fatalf("packing has used %d decoders and kept %d slots (error: %v)", decoders, len(o.Slots), err)
+		}
+		wantPacked(t, packer.Take(), slices.Concat(pieces...), nil)
 		for f := range s.Files() {
 			rows, _ := f.NumRecords()
-			if rows != int64(len(want)) || !strings.Contains(f.Stats, fmt.Sprintf(`"offset":%d`, pageRows+3*encodeRows)) {
+			if rows != int64(len(want)) || !strings.Contains(f.Stats, fmt.Sprintf(`"offset":%d`, 3*laneRows)) {
 				t.Errorf("the statistics of %d rows are %s", len(want), f.Stats)
 			}
 		}

@@ -78,7 +78,7 @@ func packsOf(t *testing.T, table *delta.Table, read makeDecoder) []*packed.Pack 
 	}
 	packer := packed.Packer{Strip: true}
 	for v := int64(1); v <= table.Cached().Version; v++ {
-		if _, err := PackVersion(t.Context(), table, v, dec, &packer, ReadOptions{}); err != nil {
+		if _, err := PackVersion(t.Context(), table, v, dec, &packer, PackOptions{}); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -71,6 +71,13 @@ func (w *Packer) Take() []*Pack {
 	return packs
 }
 
+// Join moves the changes of another Packer to the end of w.
+func (w *Packer) Join(other *Packer) {
+	w.complete()
+	w.bytes += other.bytes
+	w.packs = append(w.packs, other.Take()...)
+}
+
 // Add appends copies of some changes. Those of one record should be added together, so that it is copied only once.
 // Sources, shapes, Record.Schemas and Record.ValuePrefix stay shared.
 func (w *Packer) Add(changes []connectors.Change) {
@@ -130,7 +137,7 @@ func (w *Packer) current() *Pack {
 	var last *Pack
 	if n := len(w.packs); n > 0 {
 		last = w.packs[n-1]
-		if last.size() < packBytes {
+		if open := len(w.records) > 0; open && last.size() < packBytes {
 			return last
 		}
 	}

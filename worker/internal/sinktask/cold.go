@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"sluice.io/sluice/connectors/kafka"
+	"sluice.io/sluice/internal/cores"
 	"sluice.io/sluice/worker/internal/watchdog"
 )
 
@@ -18,10 +19,12 @@ type coldRoom struct {
 	budget *kafka.Budget
 	turn   chan struct{} // its holder is admitted next, so that small requests do not overtake a large one forever
 	queue  sync.Map      // of the *watchdog.Watch of those who wait
+	// decoding limits the goroutines that help table tasks to decode their versions.
+	decoding chan struct{}
 }
 
 func newColdRoom(limit int64) *coldRoom {
-	return &coldRoom{budget: kafka.NewBudget(limit), turn: make(chan struct{}, 1)}
+	return &coldRoom{budget: kafka.NewBudget(limit), turn: make(chan struct{}, 1), decoding: make(chan struct{}, cores.Count()-1)}
 }
 
 // take waits until n bytes are free.

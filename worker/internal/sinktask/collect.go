@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/internal/packed"
 	"sluice.io/sluice/worker/silver"
@@ -26,8 +27,7 @@ func (t *tableRun) collect(ctx context.Context, x *follower, version int64, more
 	}
 	files, began := int64(0), time.Now()
 	defer func() { t.read += time.Since(began) }()
-	packer := t.newPacker()
-	refused, err := bronze.PackVersion(ctx, x.table, version, x.dec, packer, bronze.ReadOptions{
+	read := bronze.ReadOptions{
 		Topics:  t.hasTopic,
 		Omitted: t.lacks.inAll,
 		Admit: func(bytes int64) error {
@@ -38,6 +38,12 @@ func (t *tableRun) collect(ctx context.Context, x *follower, version int64, more
 			}
 			return err
 		},
+	}
+	packer := t.newPacker()
+	refused, err := bronze.PackVersion(ctx, x.table, version, x.dec, packer, bronze.PackOptions{
+		ReadOptions: read,
+		Slots:       t.cold.room.decoding,
+		NewDecoder:  func() (connectors.Decoder, error) { return t.u.decoder(x.cfg) },
 	})
 	if err != nil {
 		return nil, 0, err

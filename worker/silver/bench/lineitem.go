@@ -17,7 +17,6 @@ import (
 	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/store/file"
-	"sluice.io/sluice/worker/silver"
 )
 
 // LineOptions are the parameters of mixed upserts into lineitem.
@@ -220,10 +219,11 @@ func lineMerges(ctx context.Context, dir string, rows int64, changes, rounds int
 			in = nil //nolint:wastedassign // not two rounds in memory at once
 			in = lineEvents(rows, changes, round)
 		}
+		batches := packBatches(m.Progress(feed)+1, in)
 		bytes := c.n.Load()
 		cpu0, _ := usage()
 		began := time.Now()
-		res, err := m.Merge(ctx, []silver.Batch{{Feed: feed, Version: m.Progress(feed) + 1, Changes: in}})
+		res, err := m.Merge(ctx, batches)
 		if err != nil {
 			return out, err
 		}

@@ -23,6 +23,7 @@ import (
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/connectors/store/file"
+	"sluice.io/sluice/worker/internal/packed"
 	"sluice.io/sluice/worker/silver"
 )
 
@@ -307,10 +308,11 @@ func rounds(ctx context.Context, dir string, rows, n, count int, profile string)
 	for round := range count {
 		in := updates(rows, n, round)
 		version++
+		batches := packBatches(version, in)
 		bytes := c.n.Load()
 		cpu, _ := usage()
 		began := time.Now()
-		res, err := m.Merge(ctx, []silver.Batch{{Feed: feed, Version: version, Changes: in}})
+		res, err := m.Merge(ctx, batches)
 		if err != nil {
 			return out, err
 		}
@@ -398,4 +400,12 @@ func takeOver(ctx context.Context, dir string, rows, n, round int, profile strin
 	out.RSS = rss
 	out.recordSizes(m.Stats())
 	return out, m.Close(ctx)
+}
+
+// packBatches packs changes, as a partition task does before their merge begins.
+func packBatches(version int64, changes []connectors.Change) (batches []silver.Batch) {
+	for _, p := range packed.Of(changes) {
+		batches = append(batches, silver.Batch{Feed: feed, Version: version, Pack: p})
+	}
+	return batches
 }
