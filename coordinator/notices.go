@@ -109,7 +109,8 @@ func (b board) Keys(kind string) []notice.Key {
 	o := &b.c.outgoing
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	keys, _ := view2(b.c.m, func(s *state.State) ([]notice.Key, bool) { return s.NoticeKeys(b.connector, kind), true })
+	agreed := func(s *state.State) []notice.Key { return s.NoticeKeys(b.connector, kind) }
+	keys := slices.Clone(cachedView(b.c.m, viewKey{"notices " + kind, b.connector}, agreed))
 	for _, changes := range []map[noticeID]noticeChange{o.sending, o.changes} {
 		for id, change := range changes {
 			if id.connector == b.connector && id.key.Kind == kind && change.raised.Count > 0 && !slices.Contains(keys, id.key) {

@@ -1,6 +1,8 @@
 package sinktask
 
 import (
+	"cmp"
+	"slices"
 	"sync"
 
 	"sluice.io/sluice/connectors"
@@ -216,6 +218,7 @@ func (r *Runner) counters(id ownership.TaskID) (records, bad int64) {
 // Figures returns the measurements of a connector's tasks on this node, or of all tasks if connector is empty.
 func (r *Runner) Figures(connector string) []ownership.TaskFigures {
 	stats := r.Stats()
+	tables := r.stats.byTask(stats.Tables)
 	r.letters.health.mu.Lock()
 	defer r.letters.health.mu.Unlock()
 	out := []ownership.TaskFigures{}
@@ -231,7 +234,7 @@ func (r *Runner) Figures(connector string) []ownership.TaskFigures {
 		} else if t.Task.Kind == ownership.PartitionTask {
 			stats.ofPartitions(&f, h.task)
 		} else {
-			r.ofTable(&f, stats)
+			stats.ofTables(&f, tables[t.Task])
 		}
 		if asked := stats.Requests[t.Task.Connector]; !counted[t.Task.Connector] {
 			counted[t.Task.Connector] = true
@@ -244,38 +247,50 @@ func (r *Runner) Figures(connector string) []ownership.TaskFigures {
 
 // ofPartitions sets the measurements of a partition task.
 func (s *Stats) ofPartitions(f *ownership.TaskFigures, task ownership.Task) {
-	for _, t := range s.Topics {
-		if t.Connector != f.ID.Connector || t.Topic != f.ID.Topic {
-			continue
-		}
-		f.Records, f.Rows = t.Appended, t.Rows
-		if !t.LastCommit.IsZero() {
-			f.LastCommitMs = t.LastCommit.UnixMilli()
-		}
-		for _, p := range t.Partitions {
-			for _, n := range task.Partitions {
-				if n == p.Partition && p.End >= 0 {
-					f.Lag = max(f.Lag, 0) + max(0, p.End-max(p.Committed, 0))
-				}
+	t, ok := s.topic(f.ID.Connector, f.ID.Topic)
+	if !ok {
+		return
+	}
+	f.Records, f.Rows = t.Appended, t.Rows
+	if !t.LastCommit.IsZero() {
+		f.LastCommitMs = t.LastCommit.UnixMilli()
+	}
+	for _, p := range t.Partitions {
+		for _, n := range task.Partitions {
+			if n == p.Partition && p.End >= 0 {
+				f.Lag = max(f.Lag, 0) + max(0, p.End-max(p.Committed, 0))
 			}
 		}
 	}
 }
 
-// ofTable sets the measurements of a table task, over all tables that it merges.
-func (r *Runner) ofTable(f *ownership.TaskFigures, s Stats) {
-	mine := map[string]bool{}
-	r.stats.mu.Lock()
-	for k, t := range r.stats.tables {
-		if t.task == f.ID {
-			mine[k.name] = true
+// topic returns the entry of a topic in Topics, which is sorted.
+func (s *Stats) topic(connector, name string) (TopicStats, bool) {
+	i, ok := slices.BinarySearchFunc(s.Topics, name, func(t TopicStats, name string) int {
+		return cmp.Or(cmp.Compare(t.Connector, connector), cmp.Compare(t.Topic, name))
+	})
+	if !ok {
+		return TopicStats{}, false
+	}
+	return s.Topics[i], true
+}
+
+// byTask groups tables by the tasks that merge them.
+func (s *statistics) byTask(tables []TableStats) map[ownership.TaskID][]TableStats {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	grouped := make(map[ownership.TaskID][]TableStats, len(tables))
+	for _, table := range tables {
+		if t := s.tables[topicKey{table.Connector, table.Table}]; t != nil {
+			grouped[t.task] = append(grouped[t.task], table)
 		}
 	}
-	r.stats.mu.Unlock()
-	for _, t := range s.Tables {
-		if t.Connector != f.ID.Connector || !mine[t.Table] {
-			continue
-		}
+	return grouped
+}
+
+// ofTables sets the measurements of a table task, over all tables that it merges.
+func (s *Stats) ofTables(f *ownership.TaskFigures, tables []TableStats) {
+	for _, t := range tables {
 		f.Records += t.Events
 		f.Rows = max(f.Rows, 0) + t.Rows
 		f.P50Ms, f.P99Ms = max(f.P50Ms, t.P50.Milliseconds()), max(f.P99Ms, t.P99.Milliseconds())
@@ -291,10 +306,8 @@ func (r *Runner) ofTable(f *ownership.TaskFigures, s Stats) {
 // sees reports whether this node knows the ends of the partitions that feed a table, which other nodes may read.
 func (s *Stats) sees(table TableStats) bool {
 	for _, topic := range table.Topics {
-		for _, t := range s.Topics {
-			if t.Connector == table.Connector && t.Topic == topic && len(t.Partitions) > 0 {
-				return true
-			}
+		if t, _ := s.topic(table.Connector, topic); len(t.Partitions) > 0 {
+			return true
 		}
 	}
 	return false
