@@ -68,7 +68,7 @@ func (t *tableRun) open(ctx context.Context, path string, cfg *config.Sink) (*on
 
 // silverOptions returns the options that merging a table and following it have in common.
 func (r *Runner) silverOptions(lake store.Bucket, path string, cfg *config.Sink) silver.Options {
-	o := silver.Options{Bucket: lake, Path: path, Connector: cfg.Name, Config: cfg, Spares: r.spares, Logger: r.log}
+	o := silver.Options{Bucket: lake, Path: path, Connector: cfg.Name, Config: cfg, Spares: r.spares, Memory: r.storedRows, Logger: r.log}
 	if r.crashes {
 		o.Bucket = &crashBucket{Bucket: lake, crash: r.o.Crash}
 	}
@@ -106,6 +106,7 @@ func (o *oneTable) open(ctx context.Context) error {
 	o.m = m
 	o.copy = m.Copy
 	o.final = m.Final
+	o.atRest = m.AtRest
 	if o.rebuildDir == "" { // otherwise readers see another table in its place
 		o.m = t.u.rt.open.share(m, t.lake.URL(), o.path)
 	}
@@ -166,6 +167,7 @@ type oneTable struct {
 	exists     bool                           // the Merger has a table
 	copy       func() state.Copy              // of the Merger
 	final      func() (*delta.Snapshot, bool) // likewise
+	atRest     func() bool                    // likewise
 	index      *keptIndex
 	indexBytes int64 // as counted in indexes.merging
 	seen       *tableFigures

@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"encoding/json"
 	"log/slog"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -16,9 +17,9 @@ import (
 	"sluice.io/sluice/internal/cores"
 	"sluice.io/sluice/internal/memshare"
 	"sluice.io/sluice/internal/ownership"
-	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/commit"
 	"sluice.io/sluice/worker/events/keys"
+	"sluice.io/sluice/worker/internal/idle"
 )
 
 // Host is the part of the runtime that the tasks need.
@@ -86,10 +87,14 @@ type Runner struct {
 	letters *letterBoxes
 	stats   *statistics
 
-	memory   *kafka.Budget
-	slabs    *bronze.Slabs
-	spares   *columnar.Spares
-	coldRoom *coldRoom
+	polls  idle.Scheduler
+	boards sync.Map // a notice.Board for each connector that has tasks here, by its name
+	survey survey
+
+	memory     *kafka.Budget
+	spares     *columnar.Spares
+	coldRoom   *coldRoom
+	storedRows *memshare.Pool // silver.Options.Memory
 
 	encoders    chan struct{} // bronze.Options.Encoders
 	vacuums     chan struct{} // one table of the node is vacuumed at a time
@@ -116,11 +121,11 @@ func New(hard context.Context, host Host, o Options) *Runner {
 	r.open = newOpenTables()
 	r.indexes, r.standbys = newIndexes(o.DataDir, o.Logger), newStandbys(r)
 	r.groups = newGroups(r)
-	r.slabs = bronze.NewSlabs(memshare.SpareChanges.Of(o.MemoryLimit))
-	r.feeds = newFeeds(memshare.Hot.Of(o.MemoryLimit), r.slabs)
+	r.feeds = newFeeds(memshare.Hot.Of(o.MemoryLimit))
 	r.spares = columnar.NewSpares(memshare.SparePages.Of(o.MemoryLimit))
 	r.encoders = make(chan struct{}, cores.Count())
 	r.coldRoom = newColdRoom(memshare.Merge.Of(o.MemoryLimit))
+	r.storedRows = memshare.NewPool(memshare.Merge.Of(o.MemoryLimit))
 	r.vacuums = make(chan struct{}, 1)
 	r.compactions = make(chan struct{}, 1)
 	r.searches = make(chan struct{}, 1)
@@ -143,8 +148,12 @@ func (r *Runner) SaveIndexes(ctx context.Context) { r.indexes.evict(ctx, 0) }
 // Follow starts and stops the followers of other nodes' tables. One goroutine calls it, NoteLeftIndexes and StopFollowing.
 func (r *Runner) Follow(conns []ownership.Connector) { r.standbys.reconcile(conns) }
 
-// NoteLeftIndexes finds the tasks of other nodes whose key indexes are left here.
-func (r *Runner) NoteLeftIndexes() { r.standbys.noteLeft() }
+// NoteLeftIndexes finds the tasks of other nodes whose key indexes are left here. It is called after Budget.
+func (r *Runner) NoteLeftIndexes() {
+	if r.survey.fresh || r.standbys.anyLeft() {
+		r.standbys.noteLeft()
+	}
+}
 
 // StopFollowing ends all followers, and waits for them.
 func (r *Runner) StopFollowing() { r.standbys.stop() }
