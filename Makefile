@@ -160,7 +160,7 @@ pgo: build ## Renew the profile with which make install, packages and the image 
 
 ##@ Measure it
 
-.PHONY: bench bench-bronze bench-backlog bench-stages bench-fresh bench-many
+.PHONY: bench bench-bronze bench-backlog bench-stages bench-fresh bench-many bench-idle
 bench: build ## Print all figures: bronze, backlog, freshness
 	./bin/sluice bench all $(ARGS)
 bench-bronze: build ## Small JSON events into bronze
@@ -173,6 +173,8 @@ bench-fresh: build ## From the append in Kafka to the commit in silver
 	./bin/sluice bench fresh $(ARGS)
 bench-many: build ## A node with 300 tables that get one event per second each (ARGS="--tables 1000 --seconds 600")
 	./bin/sluice bench many $(ARGS)
+bench-idle: build ## A node with 2 000 idle tables, beside one with 200
+	./bin/sluice bench many --idle --tables 2000 --seconds 180 $(ARGS)
 
 .PHONY: bench-events
 # Both sides write each append to disk before they acknowledge it.

@@ -48,7 +48,7 @@ func (c *Coordinator) Tasks(name string) ([]ownership.Task, error) {
 // Topics returns the topics that a connector reads, as described by the broker. It returns none for an unknown
 // connector.
 func (c *Coordinator) Topics(name string) []ownership.Topic {
-	return view(c.m, func(s *state.State) []ownership.Topic { return s.Topics(name) })
+	return slices.Clone(cachedView(c.m, viewKey{"topics", name}, func(s *state.State) []ownership.Topic { return s.Topics(name) }))
 }
 
 // ActiveTopics returns the topics from which a connector has received records since the last reset. It returns none for
@@ -59,7 +59,7 @@ func (c *Coordinator) ActiveTopics(name string) []string {
 
 // Assignments lists all assignments by task.
 func (c *Coordinator) Assignments() []ownership.Assignment {
-	return view(c.m, (*state.State).Assignments)
+	return slices.Clone(cachedView(c.m, viewKey{what: "assignments"}, (*state.State).Assignments))
 }
 
 // Idle reports whether no node holds a task of the connector any more, so that it really has stopped.

@@ -2,7 +2,6 @@ package sinktask
 
 import (
 	"sync"
-	"syscall"
 	"time"
 
 	"sluice.io/sluice/connectors/config"
@@ -10,6 +9,7 @@ import (
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/cores"
 	"sluice.io/sluice/worker/internal/class"
+	"sluice.io/sluice/worker/internal/usage"
 )
 
 // pacer spaces commits that share a budget: the processors of the node, or the number of requests that a connector may
@@ -81,18 +81,9 @@ func (p *paces) price() {
 	p.work.set(time.Duration(max(p.each, minWork.Seconds())/(busyShare*float64(cores.Count()))*float64(time.Second)), 0)
 }
 
-// processTime is the CPU time of this process.
-func processTime() time.Duration {
-	var u syscall.Rusage
-	if syscall.Getrusage(syscall.RUSAGE_SELF, &u) != nil {
-		return 0
-	}
-	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
-}
-
 // measure measures the cost of a commit once a second. commits is the number of commits since the start.
 func (p *paces) measure(commits int64) {
-	now := processTime()
+	now := usage.ProcessTime()
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if n := commits - p.commits; n > 0 && p.spent > 0 {
