@@ -103,10 +103,15 @@ func TestClusterRefuses(t *testing.T) {
 	}
 	stray := c.nodes[2].like(t, map[string]string{"node.id": "n9", "data.dir": filepath.Join(stranger.dir, "data")})
 	stray.refuses(t, "data.dir", "belongs to cluster", "correct cluster.join")
-	// A member can return while the broker is unavailable, but a new node cannot start.
+	// A member can return while it cannot reach the broker, and becomes ready once it can.
 	c.kafka.SetFor("n2", faultproxy.Fault{Cut: true})
 	c.nodes[1].Kill()
 	c.nodes[1].start(t)
+	proc.Eventually(t, time.Minute, "the only node without Kafka is not ready", func() (bool, string) {
+		status, body := c.nodes[1].call(t, "GET", "/health", nil)
+		return status == 503 && strings.Contains(body, "cannot reach Kafka"), fmt.Sprint(status, body)
+	})
+	c.kafka.SetFor("n2", faultproxy.Fault{})
 	c.nodes[1].ready(t)
 	// What is set on one node holds on all.
 	if status, body := c.nodes[0].call(t, "PUT", "/admin/loggers/worker?scope=cluster", map[string]string{"level": "DEBUG"}); status != 204 {
