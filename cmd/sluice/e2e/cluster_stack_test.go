@@ -30,6 +30,8 @@ type stack struct {
 	kafka bool // a real Apache Kafka in place of kfake
 	minio bool // the lake is in MinIO behind a fault proxy instead of a folder
 	disks bool // the lake and the data of each node have small file systems of their own, if the test may mount them
+
+	broker *proc.Kafka // a running Apache Kafka to use, without a fault proxy
 }
 
 // newCluster prepares nodes n1, n2, … and a broker; the nodes are started by the test.
@@ -44,9 +46,12 @@ func prepare(tb testing.TB, size int, on stack) *cluster {
 	tb.Helper()
 	c := &cluster{}
 	var servers string
-	if on.kafka {
+	switch {
+	case on.broker != nil:
+		servers = c.useKafka(tb, on.broker)
+	case on.kafka:
 		servers = c.realKafka(tb)
-	} else {
+	default:
 		servers = c.fakeKafka(tb)
 	}
 	dir := tb.TempDir()
@@ -139,7 +144,7 @@ func (c *cluster) fakeKafka(tb testing.TB) string {
 
 // realKafka starts an Apache Kafka behind a fault proxy.
 func (c *cluster) realKafka(tb testing.TB) string {
-	c.real = proc.StartKafkaBehind(tb, tb.TempDir(), func(listens string) string {
+	kafka := proc.StartKafkaBehind(tb, tb.TempDir(), func(listens string) string {
 		p, err := faultproxy.Listen("127.0.0.1:0", listens, c.owner)
 		if err != nil {
 			tb.Fatal(err)
@@ -148,6 +153,12 @@ func (c *cluster) realKafka(tb testing.TB) string {
 		c.kafka = p
 		return p.Addr().String()
 	})
+	return c.useKafka(tb, kafka)
+}
+
+// useKafka connects the test to an Apache Kafka, and returns its address.
+func (c *cluster) useKafka(tb testing.TB, kafka *proc.Kafka) string {
+	c.real = kafka
 	var err error
 	// It takes a moment until all parts of the broker know a new topic.
 	c.client, err = kgo.NewClient(kgo.SeedBrokers(c.real.Addr), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.UnknownTopicRetries(100),

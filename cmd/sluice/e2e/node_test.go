@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -30,6 +31,7 @@ type node struct {
 	pid       atomic.Int64 // of the present or last process
 	frozen    bool         // stopped by SIGSTOP
 	bin       string       // a binary other than the one under test
+	client    *http.Client // for TLS and credentials; nil: the default client
 	env       []string
 	args      []string
 }
@@ -77,7 +79,7 @@ func (n *node) ready(tb testing.TB) {
 			tb.Fatalf("sluice serve ended by itself:\n%s", n.Output())
 		default:
 		}
-		resp, err := http.Get(n.rest + "/health")
+		resp, err := cmp.Or(n.client, http.DefaultClient).Get(n.rest + "/health")
 		if err != nil {
 			return false, err.Error()
 		}
@@ -104,7 +106,7 @@ func (n *node) call(tb testing.TB, method, path string, body any) (int, string) 
 	if body != nil {
 		req.Header.Set("Content-Type", "application/json")
 	}
-	resp, err := http.DefaultClient.Do(req)
+	resp, err := cmp.Or(n.client, http.DefaultClient).Do(req)
 	if err != nil {
 		return 0, err.Error()
 	}
