@@ -140,7 +140,8 @@ func (s *search) run(ctx context.Context, merged map[string]int64) error {
 		}
 	}
 	defer func(began time.Time) { s.took = time.Since(began) }(time.Now())
-	c, err := s.view.chronicle(ctx, past, recallBytes, s.keys...)
+	maxBytes := cmp.Or(min(2*s.view.RowMemory.Size(), recallBytes), recallBytes) // more than the largest record
+	c, err := s.view.chronicle(ctx, past, maxBytes, s.keys...)
 	if err != nil {
 		return err
 	}

@@ -168,6 +168,9 @@ func (c *ColumnWriter) appendPrefixed(b []byte) (out []byte, ok bool) {
 	if c.hasCodec && !c.prefixed || len(c.plain) == 0 {
 		return b, false
 	}
+	if !c.prefixed && len(c.plain) > maxKept { // the trial would copy a huge value three times
+		return b, false
+	}
 	s := &c.work.strings
 	if !s.split(c.plain, !c.prefixed) {
 		return b, false

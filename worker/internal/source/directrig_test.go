@@ -38,6 +38,8 @@ type directRig struct {
 	noSilver bool
 	// more has properties that all sinks get.
 	more map[string]string
+	// maxRecord is Config.MaxRecord.
+	maxRecord int64
 }
 
 var directTables = []string{"a", "bag"}
@@ -182,6 +184,7 @@ func (r *directRig) startNode() {
 	c := r.configOf(o.process)
 	c.Kafka = nil
 	c.Direct = n.Hub
+	c.MaxRecord = r.maxRecord
 	o.Source = New(c)
 	o.pace = r.pace
 	var running sync.WaitGroup

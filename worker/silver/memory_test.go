@@ -1,0 +1,96 @@
+package silver_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/internal/memshare"
+	"sluice.io/sluice/worker/silver"
+)
+
+const largeRows = 40
+
+// largeValue is the same in all rows, so that their file is tiny.
+var largeValue = strings.Repeat("x", 10_000)
+
+func eachLargeRow(change func(id int64) connectors.Change) (changes []connectors.Change) {
+	for id := int64(1); id <= largeRows; id++ {
+		changes = append(changes, change(id))
+	}
+	return changes
+}
+
+func insertLarge(id int64) connectors.Change {
+	return rec(cOp, id, id, "a", long(1), "big", text(largeValue))
+}
+func deleteLarge(id int64) connectors.Change { return rec(dOp, largeRows+id, id) }
+func updateLarge(id int64) connectors.Change {
+	return rec(uOp, largeRows+id, id, "a", long(2), "big", connectors.UnavailableValue())
+}
+
+func TestACommitReadsOnlyTheStoredRowsThatFit(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		scd     int
+		deletes string
+		change  func(id int64) connectors.Change
+		a       int
+	}{
+		"omitted values": {1, "hard", updateLarge, 2},
+		"a history":      {2, "hard", updateLarge, 2},
+		"soft deletes":   {1, "soft", deleteLarge, 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			x := newBench(t, func(s *config.Sink) {
+				s.SilverSCDType = c.scd
+				s.SilverDeleteMode = c.deletes
+			})
+			x.m.RowMemory = memshare.NewPool(2 * 55_000) // five rows for each commit
+			x.merge(eachLargeRow(insertLarge)...)
+			changes := eachLargeRow(c.change)
+			x.merge(changes[:10]...) // as if the node had been killed after two commits
+			before := x.m.Stats()
+			x.merge(changes...)
+			after := x.m.Stats()
+			if commits, rows := after.Version-before.Version, after.Upserted-before.Upserted; commits < 6 || rows != int64(30*c.scd) {
+				t.Errorf("%d commits wrote %d rows", commits, rows)
+			}
+			var want []string
+			for id := 1; id <= largeRows; id++ {
+				want = append(want, fmt.Sprintf(`{"a":%d,"big":%q,"id":%d}`, c.a, largeValue, id))
+			}
+			x.wantCurrent(c.scd, want...)
+		})
+	}
+}
+
+func TestMergesShareTheMemoryForStoredRows(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		pool := memshare.NewPool(1 << 20)
+		x := newBench(t, nil)
+		x.m.RowMemory = pool
+		x.merge(eachLargeRow(insertLarge)...)
+		other, _ := pool.Reserve(t.Context(), pool.Size())
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		updates := eachLargeRow(updateLarge)
+		_, err := x.m.Merge(ctx, []silver.Batch{{Feed: "bronze/t", Version: x.version, Changes: updates}})
+		if !errors.Is(err, context.DeadlineExceeded) {
+			t.Fatalf("the merge did not wait for another table: %v", err)
+		}
+		other.Release()
+		if res := x.merge(updates...); res.Upserted != largeRows {
+			t.Errorf("%d rows", res.Upserted)
+		}
+		if _, err := pool.Reserve(t.Context(), pool.Size()); err != nil { // deadlocks if the merge has kept its part
+			t.Fatal(err)
+		}
+	})
+}
