@@ -174,10 +174,14 @@ func (w *Work) limitReplay(ctx context.Context, keys []storedKey) error {
 
 // limitCurrent applies limitReplay to the replayed keys of a table of current rows.
 func (w *Work) limitCurrent(ctx context.Context) error {
+	if len(w.Replayed) == 0 {
+		return nil
+	}
+	needed := w.oldKeys()
 	var keys []storedKey
 	for i := range w.Replayed {
 		c := &w.Replayed[i]
-		if c.has && c.entry.File != index.Dead && len(c.More) == 0 && w.independent(&w.Groups[c.group]) {
+		if c.has && c.entry.File != index.Dead && len(c.More) == 0 && !needed[c.h] && w.independent(&w.Groups[c.group]) {
 			keys = append(keys, storedKey{c.group, c.entry})
 		}
 	}
@@ -195,6 +199,18 @@ func (w *Work) limitCurrent(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// oldKeys returns the keys that rows leave in this merge. Their stored rows must stay until the new keys have taken their values.
+func (w *Work) oldKeys() map[fold.Hash]bool {
+	keys := map[fold.Hash]bool{}
+	for gi := range w.Groups {
+		g := &w.Groups[gi]
+		for i := g.head; i >= 0 && g.flags&hasHint != 0; i = w.Events[i].Next {
+			keys[w.OldKey(&w.Events[i])] = true
+		}
+	}
+	return keys
 }
 
 // limitHistory drops the events that earlier commits of the merge have decided, and applies limitReplay to the rest of a history.
