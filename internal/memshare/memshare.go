@@ -15,10 +15,10 @@ const (
 	// Hot is for changes that wait in memory for their merge. Others are read from bronze.
 	Hot Share = 5
 	// Merge is for the changes of one merge, and also for those of all merges that were read from bronze.
+	// The stored rows that all merges read have a pool of the same size.
 	Merge Share = 8
-	// SpareChanges and SparePages are for buffers of changes and of files that wait for their next use.
-	SpareChanges Share = 2
-	SparePages   Share = 2
+	// SparePages is for buffers of files that wait for their next use.
+	SparePages Share = 2
 	// Indexes is for the key indexes of all tables. The rest of them is in files.
 	Indexes Share = 25
 	// Gold is for the state of all gold tables. The rest of it is in files.
@@ -41,7 +41,7 @@ const Record Share = 10
 const Heap Share = 90
 
 // unshared is left for everything else even if all shares are exhausted. It does not compile if they exceed Heap.
-const unshared = uint(Heap - Fetch - Decompressed - Chunks - Hot - Merge - SpareChanges - SparePages -
+const unshared = uint(Heap - Fetch - Decompressed - Chunks - Hot - Merge - SparePages -
 	Indexes - Gold - Aggregates - Queries - Cache)
 
 var _ = unshared
