@@ -80,3 +80,16 @@ func TestAVersionIsExpectedBeforeItIsInTheLog(t *testing.T) {
 		}
 	})
 }
+
+func TestALetterOutlivesTheMemoryOfItsRecord(t *testing.T) {
+	simulate(t, func(t *testing.T, lake store.Bucket) {
+		n := startNode(t, lake, func(o *Options) { o.NewDecoder = ofFormat("debezium") })
+		p := n.join(0)
+		sent := record(0, 0, "not JSON")
+		n.add(p, sent)
+		clear(sent.Value)
+		if got := *p.buf.letters[0].Record; !reflect.DeepEqual(got, record(0, 0, "not JSON")) {
+			t.Errorf("the letter has %+v", got)
+		}
+	})
+}
