@@ -31,7 +31,8 @@ func startDelay(id ownership.TaskID, deaths uint32) time.Duration {
 		return 0
 	}
 	delay := min(firstDelay<<min(deaths-deathsBeforeDelay, 16), lastDelay)
-	return delay + delay/200*time.Duration(crc32.ChecksumIEEE([]byte(id.String()))%100)
+	spread := crc32.ChecksumIEEE(fmt.Append(nil, id, deaths)) % 100 // Two tasks that start together once do not do so every time.
+	return delay + delay/200*time.Duration(spread)
 }
 
 // delayed reports whether the task still waits for its start.
