@@ -165,8 +165,9 @@ bench: build ## Print all figures: bronze, backlog, freshness
 	./bin/sluice bench all $(ARGS)
 bench-bronze: build ## Small JSON events into bronze
 	./bin/sluice bench bronze $(ARGS)
-bench-backlog: build ## Debezium events into bronze and silver
-	./bin/sluice bench backlog $(ARGS)
+bench-backlog: ## Debezium events into bronze and silver with default settings, vs. delta-rs with Polars (installs them)
+	$(BUILD) $(PACKAGEFLAGS) -o bin/sluice ./cmd/sluice
+	READERS_HOME=$${READERS_HOME-$$(.ci/stack/install readers | tail -n 1)} ./bin/sluice bench backlog --memory 0 $(ARGS)
 bench-stages: ## CPU time of each stage of bench-backlog, beside a lower bound for the same bytes
 	CGO_ENABLED=0 $(GO) test -run '^$$' -bench Stages -benchtime 5x ./cmd/sluice/bench
 bench-fresh: build ## From the append in Kafka to the commit in silver

@@ -53,7 +53,9 @@ func TestNearlyFullDiskRaisesNotice(t *testing.T) {
 func TestDiskOfALakeDoesNotShowAResolvedReference(t *testing.T) {
 	t.Setenv("LAKE_NAME", "hunter2")
 	var board notice.List
-	open := func(_ context.Context, url string) (store.Bucket, error) { return file.Open(strings.TrimPrefix(url, "file://")) }
+	open := func(_ context.Context, url string) (store.Bucket, error) {
+		return file.Open(strings.TrimPrefix(url, "file://"))
+	}
 	rt, err := New(Options{Node: "a", Ownership: newCluster(), Formats: formats.Default(), OpenLake: open,
 		Notices: func(string, uint64) notice.Board { return &board }})
 	if err != nil {

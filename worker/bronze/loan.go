@@ -14,9 +14,9 @@ type lender struct {
 
 func newLender(dec connectors.Decoder) lender { return lender{dec, connectors.Recycle(dec)} }
 
-// lend returns the record to decode: r itself, or a copy for a decoder that may keep it. Tests always use a copy, which reclaim overwrites.
+// lend returns the record to decode: r itself, or a copy for a decoder that may keep it.
 func (l *lender) lend(r *connectors.Record) *connectors.Record {
-	if !l.forgets || scribble.On {
+	if !l.forgets || overwrites(r) {
 		return r.Clone()
 	}
 	return r
@@ -25,7 +25,7 @@ func (l *lender) lend(r *connectors.Record) *connectors.Record {
 // reclaim ends the use of a record that lend has returned, and of its changes.
 func (l *lender) reclaim(r *connectors.Record) {
 	l.forgets = connectors.Recycle(l.dec)
-	if l.forgets && scribble.On {
+	if l.forgets && overwrites(r) {
 		scribble.Bytes(r.Key)
 		scribble.Bytes(r.Value)
 		for _, h := range r.Headers {
@@ -34,3 +34,6 @@ func (l *lender) reclaim(r *connectors.Record) {
 		*r = connectors.Record{}
 	}
 }
+
+// overwrites reports whether a test lends a copy of a record and overwrites it afterwards. Every other record takes the usual path.
+func overwrites(r *connectors.Record) bool { return scribble.On && r.Offset%2 == 0 }

@@ -75,7 +75,7 @@ func (o *PackOptions) packFile(ctx context.Context, f *columnar.File, dec connec
 	}
 	work, ctx := guard.WithContext(ctx)
 	for i := range lanes {
-		lanes[i].packer = &packed.Packer{Strip: like.Strip, History: like.History}
+		lanes[i].packer = &packed.Packer{Strip: like.Strip, Unpacked: like.Unpacked}
 		work.Go(func() error { return lanes[i].pack(ctx, f, decoders[i], o.Topics) })
 	}
 	return lanes, work.Wait()

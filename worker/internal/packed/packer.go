@@ -27,8 +27,8 @@ const (
 type Packer struct {
 	// Strip leaves out of records what bronze has in its columns. See Stripped.
 	Strip bool
-	// History means that the changes are for a table that keeps every one of them, and so needs more memory for their merge.
-	History bool
+	// Unpacked means that a merge keeps all of these changes unpacked, and so needs more memory for them.
+	Unpacked bool
 
 	packs []*Pack
 	bytes int64
@@ -111,7 +111,7 @@ func (w *Packer) addRecord(changes []connectors.Change) {
 		}
 		p.index = append(p.index, entry{t, at})
 		w.bytes += mergeBytes
-		if w.History || isFolded(c) {
+		if w.Unpacked || isFolded(c) {
 			w.bytes += slotBytes + valueBytes*int64(countValues(c))
 		}
 	}

@@ -3,9 +3,11 @@ package sinktask
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/internal/packed"
 	"sluice.io/sluice/worker/silver"
@@ -61,7 +63,16 @@ func (t *tableRun) collect(ctx context.Context, x *follower, version int64, more
 
 // newPacker returns a Packer for changes that are read from bronze.
 func (t *tableRun) newPacker() *packed.Packer {
-	return &packed.Packer{Strip: true, History: t.cfg.SilverSCDType == 2}
+	return &packed.Packer{Strip: true, Unpacked: t.mergesUnpacked()}
+}
+
+func (t *tableRun) mergesUnpacked() bool {
+	return slices.ContainsFunc(t.u.task.Topics, func(topic string) bool { return mergesUnpacked(t.cfg.For(topic)) })
+}
+
+// mergesUnpacked reports whether a merge keeps every change unpacked, because it stores all of them or gives each another key.
+func mergesUnpacked(cfg *config.Sink) bool {
+	return cfg.SilverSCDType == 2 || len(cfg.SilverShards) > 0 || len(cfg.SilverKeys) > 0
 }
 
 // batchesOf returns a batch for each pack of a version. Without packs it returns an empty batch, so that the progress moves.

@@ -123,7 +123,7 @@ func (t *tableRun) retryTopic(ctx context.Context, x *follower, s *delta.Snapsho
 		return true
 	}}
 	o.From, o.To = wanted.Span()
-	packer := packed.Packer{History: t.cfg.SilverSCDType == 2}
+	packer := packed.Packer{Unpacked: t.mergesUnpacked()}
 	merge := func() error {
 		packs := packer.Take()
 		if len(packs) == 0 {
