@@ -91,7 +91,7 @@ func (r *simRun) openKept(kept *silver.Kept) *silver.Merger {
 	if err != nil {
 		r.t.Fatalf("%v", err)
 	}
-	if r.rng.IntN(3) == 0 {
+	if r.rng != nil && r.rng.IntN(3) == 0 {
 		m.MendBytes = 1 // each commit reads a single stored row
 	}
 	return m

@@ -65,6 +65,13 @@ func (w *Work) deferEvents() {
 	}
 	st := w.Table.State.Clone()
 	st.Truncates, w.StateChanged = w.State.Truncates, true
+	// The rows of this commit refer to the source tables of the topics. The next attempt counts the new partitions of known topics again.
+	topics := slices.Clone(w.State.Topics)
+	for i, known := range st.Topics {
+		topics[i].Generation = known.Generation
+		topics[i].MaxPartition = known.MaxPartition
+	}
+	st.Topics = topics
 	w.State = st
 	clear(w.Partitions)
 }
