@@ -11,8 +11,8 @@ import (
 	"github.com/IBM/sarama"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"sluice.io/sluice/connectors/recordbuf"
 	"sluice.io/sluice/internal/guard"
-	"sluice.io/sluice/internal/recordbuf"
 )
 
 // Versions of Fetch: the newest one that identifies topics by name, which all brokers since 2.7 support, including

@@ -11,7 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"sluice.io/sluice/internal/recordbuf"
+	"sluice.io/sluice/connectors/recordbuf"
 )
 
 // segment is one partition's part of a response, checked but still compressed.

@@ -10,8 +10,8 @@ import (
 	"unsafe"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/recordbuf"
 	"sluice.io/sluice/internal/memshare"
-	"sluice.io/sluice/internal/recordbuf"
 )
 
 const (

@@ -190,3 +190,19 @@ func TestDamagedCompressionWithAValidChecksum(t *testing.T) {
 		}
 	}
 }
+
+func TestStalledReadersDoNotStopTheOthers(t *testing.T) {
+	log := logOf(codecs["lz4"], texts(600, 5000))
+	synctest.Test(t, func(t *testing.T) {
+		budget := NewFetchBudget(64 << 20)
+		stalled := fetched(t, budget, log, 0)
+		before := len(read(t, stalled, 1))
+		read(t, fetched(t, budget, log, 0), 1)
+		if n := len(read(t, fetched(t, budget, log, 0), 600)); n != 600 {
+			t.Errorf("%d records beside two stalled readers", n)
+		}
+		if n := before + len(read(t, stalled, 600)); n != 600 {
+			t.Errorf("%d records of a reader that has resumed", n)
+		}
+	})
+}
