@@ -94,3 +94,19 @@ func TestMergesShareTheMemoryForStoredRows(t *testing.T) {
 		}
 	})
 }
+
+// A delete that precedes all versions of its key writes no row, but must end the version of an insert that arrives later (D7).
+func TestAPartThatWritesNoRowKeepsItsState(t *testing.T) {
+	t.Parallel()
+	history := func(budget int64) []string {
+		x := newBench(t, func(s *config.Sink) { s.SilverSCDType = 2 })
+		x.m.MendBytes = budget
+		x.merge(rec(cOp, 5, 1, "a", long(2)), rec(cOp, 6, 2, "a", long(2)))
+		x.merge(rec(dOp, 3, 1), rec(dOp, 4, 2))
+		x.merge(rec(cOp, 1, 1, "a", long(1)), rec(cOp, 2, 2, "a", long(1)))
+		return canonicalRows(t, x.b, "silver/t")
+	}
+	if d := diff(history(1), history(0)); d != "" {
+		t.Error(d)
+	}
+}
