@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -44,6 +45,7 @@ type Coordinator struct {
 
 	outgoing  outgoingNotices
 	addresses addressBook
+	awaited   atomic.Pointer[string] // see Awaited
 
 	vote    ballot
 	cluster identity

@@ -114,6 +114,7 @@ func (c *Coordinator) sayFarewell(ctx context.Context) error {
 		if c.serveForward(ctx, req).GetCode() != "" {
 			return errVoteNeeded
 		}
+		c.log.Info("this node stops last and keeps the only vote, so the cluster needs it to start again")
 		return nil
 	}
 	resp, err := c.call(ctx, address, &peerv1.Request{Body: &peerv1.Request_Forward{Forward: req}})

@@ -18,6 +18,8 @@ func (c *Coordinator) rejoin(ctx context.Context) error {
 			if err := c.rejoinStep(ctx); err != nil {
 				return err
 			}
+		} else {
+			c.awaited.Store(nil)
 		}
 		if !sleep(ctx, 5*c.timing.Heartbeat) {
 			return nil
@@ -27,7 +29,8 @@ func (c *Coordinator) rejoin(ctx context.Context) error {
 
 func (c *Coordinator) rejoinStep(ctx context.Context) error {
 	var peers []seed
-	for _, s := range c.askAround(ctx) {
+	answers := c.askAround(ctx)
+	for _, s := range answers {
 		switch {
 		case s.err != nil || s.status.GetNodeId() == c.opts.NodeID:
 		case !c.isForeign(s.status.GetClusterId()):
@@ -55,8 +58,10 @@ func (c *Coordinator) rejoinStep(ctx context.Context) error {
 			return err
 		}
 	}
-	if !c.isReady() && !c.hasLeader() {
-		c.waitFor(c.missingVotes(peers))
+	if !c.hasLeader() {
+		missing := c.missingVotes(peers, answers)
+		c.awaited.Store(&missing)
+		c.waitFor(missing)
 	}
 	return nil
 }
@@ -79,29 +84,54 @@ func (c *Coordinator) askAround(ctx context.Context) []seed {
 	return append(answers, c.askSeeds(ctx, more)...)
 }
 
-// missingVotes says what keeps the cluster from electing a leader, given the other nodes that answer.
-func (c *Coordinator) missingVotes(peers []seed) string {
-	var missing []string
+// Awaited says what this node is waiting for if it has searched for a leader in vain. Otherwise it returns "".
+func (c *Coordinator) Awaited() string {
+	if awaited := c.awaited.Load(); awaited != nil && !c.hasLeader() {
+		return *awaited
+	}
+	return ""
+}
+
+// missingVotes says what keeps the cluster from electing a leader. peers are the nodes of this cluster among the answers.
+func (c *Coordinator) missingVotes(peers, answers []seed) string {
+	var absent, absentVoters []string
 	voters := 0
 	for _, s := range c.node.Servers() {
-		if !s.Voter {
+		if s.Voter {
+			voters++
+		}
+		why := absence(s, peers, answers)
+		if s.ID == c.opts.NodeID || why == "" {
 			continue
 		}
-		voters++
-		i := slices.IndexFunc(peers, func(p seed) bool { return p.status.GetNodeId() == s.ID })
-		switch {
-		case s.ID == c.opts.NodeID:
-		case i < 0:
-			missing = append(missing, s.ID+" does not answer")
-		case !peers[i].status.GetFormed():
-			missing = append(missing, s.ID+" has lost its data")
+		absent = append(absent, why)
+		if s.Voter {
+			absentVoters = append(absentVoters, why)
 		}
 	}
-	if len(missing) == 0 || 2*len(missing) < voters {
+	switch {
+	case len(absent) == 0:
 		return "the cluster's leader"
+	case 2*len(absentVoters) < voters: // Votes may have moved since this node stopped.
+		return "the cluster's leader, which may need the node that stopped last: " + strings.Join(absent, ", ")
 	}
-	return fmt.Sprintf("a majority of the voters to elect a leader: %s. Start them with their data. If that is lost for good, keep this "+
-		"data.dir, stop the node with the newest data and run `sluice cluster recover` on it", strings.Join(missing, ", "))
+	return fmt.Sprintf("a majority of the voters to elect a leader: %s. If they are running, fix the connection. Otherwise start them with "+
+		"their data. Only if that is lost for good, keep this data.dir, stop the node with the newest data and run `sluice cluster recover` "+
+		"on it", strings.Join(absentVoters, ", "))
+}
+
+// absence returns why a server cannot take part in an election, or "".
+func absence(s raftServer, peers, answers []seed) string {
+	if i := slices.IndexFunc(peers, func(p seed) bool { return p.status.GetNodeId() == s.ID }); i >= 0 {
+		if peers[i].status.GetFormed() {
+			return ""
+		}
+		return s.ID + " has lost its data"
+	}
+	if i := slices.IndexFunc(answers, func(a seed) bool { return a.address == s.Address && a.err != nil }); i >= 0 {
+		return fmt.Sprintf("%s does not answer (%v)", s.ID, rootCause(answers[i].err))
+	}
+	return s.ID + " does not answer"
 }
 
 // waitFor shows and logs what a node that is not ready waits for.

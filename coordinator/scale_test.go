@@ -98,7 +98,8 @@ func TestScaleInAndOut(t *testing.T) {
 
 func TestScaleToZeroAndBack(t *testing.T) {
 	t.Parallel()
-	k := newScaled(t, 3, nil)
+	// On a busy machine, a short silence of the first node would rightly leave the vote with another one.
+	k := newScaled(t, 3, func(_ int, o *Options) { o.Timing.Dead = 5 * time.Second })
 	for _, n := range k.nodes { // as the hooks of the pods do
 		if err := n.c.DrainUntilRestart(t.Context(), n.opts.NodeID); err != nil {
 			t.Fatal(err)

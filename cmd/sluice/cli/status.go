@@ -93,6 +93,9 @@ func (a *app) askCluster(ctx context.Context, r *restClient) (*status, error) {
 	s := &status{Health: "ok", URL: r.base, Nodes: cluster.Members, Problems: []string{}}
 	var err error
 	s.Connectors, err = overviews(ctx, r)
+	if err != nil && cluster.Leader == "" && len(cluster.Problems) > 0 {
+		return nil, fmt.Errorf("the cluster has no leader: %s", strings.Join(cluster.Problems, "; "))
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -45,8 +45,8 @@ func TestNotReadyWithoutQuorum(t *testing.T) {
 		return &testNode{Node: n, tb: t}, stop
 	}
 	first, _ := start("n1")
-	_, stopSecond := start("n2")
-	_, stopThird := start("n3")
+	second, stopSecond := start("n2")
+	third, stopThird := start("n3")
 	await := func(path string, status int, want string) {
 		t.Helper()
 		proc.Eventually(t, 2*time.Minute, path+" answers "+want, func() (bool, string) {
@@ -60,9 +60,13 @@ func TestNotReadyWithoutQuorum(t *testing.T) {
 		return strings.Count(body, `"voter":true`) == 3, body
 	})
 
+	// A graceful stop would hand the votes over, so both nodes are cut off first.
+	_ = second.coord.Close()
+	_ = third.coord.Close()
 	stopSecond()
 	stopThird()
 	await("/readyz", http.StatusServiceUnavailable, "sluice cluster status")
+	await("/sluice/v1/cluster", http.StatusOK, "n2 does not answer (connection refused)")
 	first.call("GET", "/healthz", "", http.StatusOK) // A restart would not help.
 
 	start("n2")

@@ -71,6 +71,9 @@ func (n *Node) serveRecord() {
 
 // problems implements api.Options.Problems.
 func (n *Node) problems(ctx context.Context) []string {
+	if awaited := n.coord.Awaited(); awaited != "" {
+		return []string{"node " + n.coord.NodeID() + " is waiting for " + awaited}
+	}
 	keeper := n.keeper.Load()
 	if keeper == nil {
 		return nil

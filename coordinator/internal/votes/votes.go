@@ -140,10 +140,11 @@ func choose(nodes []Node) []Node {
 }
 
 // withKeeper returns the nodes in the order of their names. If all that run are leaving, the first one counts as staying, so that it ends
-// up with the only vote. A StatefulSet of any size starts that node.
+// up with the only vote. A StatefulSet of any size starts that node. The others wait until it is stable,
+// which no node is for a new leader.
 func withKeeper(nodes []Node) []Node {
 	nodes = slices.SortedFunc(slices.Values(nodes), func(a, b Node) int { return CompareNames(a.ID, b.ID) })
-	if i := slices.IndexFunc(nodes, Node.electable); i >= 0 && !slices.ContainsFunc(nodes, Node.stays) {
+	if i := slices.IndexFunc(nodes, Node.alive); i >= 0 && !slices.ContainsFunc(nodes, Node.stays) {
 		nodes[i].Leaving = false
 	}
 	return nodes

@@ -93,7 +93,11 @@ func (k *Kafka) java(args ...string) *exec.Cmd {
 // Restart starts the broker again with its data and waits until it listens. End it before with Kill or Stop.
 func (k *Kafka) Restart(tb testing.TB) {
 	tb.Helper()
-	k.Process = Start(tb, "kafka", nil, "java", "-Xms128m", "-Xmx768m",
+	var env []string
+	if _, measures := tb.(*testing.B); !measures { // A broker that lives for a minute spends most of its CPU time on optimizing its code.
+		env = []string{"JDK_JAVA_OPTIONS=-XX:TieredStopAtLevel=1 -XX:+UseSerialGC"}
+	}
+	k.Process = Start(tb, "kafka", env, "java", "-Xms128m", "-Xmx768m",
 		"-Dlog4j2.configurationFile="+filepath.Join(k.dir, "log4j2.properties"),
 		"-cp", filepath.Join(k.libs, "*"), "kafka.Kafka", filepath.Join(k.dir, "kafka.properties"))
 	Eventually(tb, 2*time.Minute, "kafka listens on "+k.listens, func() (bool, string) {

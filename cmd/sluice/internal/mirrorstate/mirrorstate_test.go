@@ -91,7 +91,7 @@ func TestOptionsOfMongoDBAreSaved(t *testing.T) {
 		"authSource=admin&tlsCertificateKeyFilePassword=hush":          true,
 		"authSource=admin&authMechanismProperties=AWS_SESSION_TOKEN:x": true,
 	} {
-		saved := withoutSecrets(map[string]string{key: "mongodb://db/crm?" + options})
+		saved := WithoutSecrets(map[string]string{key: "mongodb://db/crm?" + options})
 		if missing := len(Missing(saved)) > 0; missing != secret {
 			t.Errorf("%s is saved as %s", options, saved[key])
 		}
