@@ -56,6 +56,10 @@ type Dialect struct {
 // Entry is a table as the catalogue has it.
 type Entry struct {
 	ID TableID
+	// Identity stays the same when the table is renamed. It is empty if the database has no such thing. It is stored.
+	Identity string
+	// Columns are in the table's order. A collection has none.
+	Columns []EntryColumn
 	// Key is the result of Options.KeyOf. It is empty for a table without a key.
 	Key []string
 	// Stamp is a short text that is different after each change that Database.Changed must judge. It is stored.
@@ -66,6 +70,13 @@ type Entry struct {
 	Unpublished bool
 	// Problem says why the table cannot be captured. It is then neither published nor copied.
 	Problem *Finding
+}
+
+// EntryColumn is a column as the catalog has it. It is stored.
+type EntryColumn struct {
+	Name string `json:"name"`
+	// Number stays the same when the column is renamed. It is 0 if the database has no such thing.
+	Number int `json:"number,omitempty"`
 }
 
 // Position is a place in the log between two transactions. It is stored.

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -117,6 +118,15 @@ func Pattern(expr string) (*regexp.Regexp, error) {
 func (l List) Matches(name string) bool {
 	matches := func(r *regexp.Regexp) bool { return r.MatchString(name) }
 	return (len(l.Include) == 0 || slices.ContainsFunc(l.Include, matches)) && !slices.ContainsFunc(l.Exclude, matches)
+}
+
+// Excludes reports whether the exclude list matches a name.
+func (l List) Excludes(name string) bool { return !List{Exclude: l.Exclude}.Matches(name) }
+
+// Expression returns the entry from which Pattern has made a pattern, as it is written in a list.
+func Expression(pattern *regexp.Regexp) string {
+	expr := strings.TrimSuffix(strings.TrimPrefix(pattern.String(), `(?is)^(?:`), `)$`)
+	return strings.ReplaceAll(expr, ",", `\,`)
 }
 
 // KeyColumns is an entry of message.key.columns: in the tables that match, the columns that match are the key.

@@ -30,6 +30,8 @@ type Table struct {
 	Document bool
 	// Parameters are those of the row's struct in the schema of values, as in Type. They describe the columns for queries.
 	Parameters []string
+	// Identity is that of the table's Entry, or empty if it is not known.
+	Identity string
 }
 
 // Needs reports whether events hold the values of column i. A Row may have null for the others.

@@ -266,7 +266,7 @@ func (d *database) Tables(ctx context.Context) ([]capture.Entry, error) {
 	all, err := d.collections(ctx)
 	entries := make([]capture.Entry, len(all))
 	for i, c := range all {
-		entries[i] = capture.Entry{ID: c.id, Key: []string{"id"}, Stamp: c.uuid, Problem: c.problem()}
+		entries[i] = capture.Entry{ID: c.id, Identity: c.uuid, Key: []string{"id"}, Stamp: c.uuid, Problem: c.problem()}
 		limited, cancel := context.WithTimeout(ctx, queryTimeout)
 		if !c.timeSeries { // an estimate may be missing
 			entries[i].Rows, _ = d.client.Database(c.id.Schema).Collection(c.id.Name).EstimatedDocumentCount(limited)

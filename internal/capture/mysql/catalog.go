@@ -256,6 +256,9 @@ func (d *database) Tables(ctx context.Context) ([]capture.Entry, error) {
 	d.stamped = map[string][]string{}
 	for i, t := range tables {
 		e := capture.Entry{ID: t.id, Stamp: t.stamp(), Rows: t.rows}
+		for _, c := range t.columns {
+			e.Columns = append(e.Columns, capture.EntryColumn{Name: c.name})
+		}
 		e.Key, e.Problem = d.judge(t)
 		if e.Problem == nil && !end.logs(t.id.Schema) {
 			e.Problem = &capture.Finding{Table: t.id, Text: fmt.Sprintf("the server does not log the changes of table %s: remove binlog_do_db "+

@@ -349,6 +349,10 @@ func (d *database) Tables(ctx context.Context) ([]capture.Entry, error) {
 	for i, t := range cat.tables {
 		e := capture.Entry{ID: t.id(), Unpublished: len(cat.unpublished(t)) > 0, Problem: cat.problem(t)}
 		e.Stamp = cat.stamp(t, d.wasEmpty, conflicts[t.OID])
+		e.Identity = fmt.Sprint(t.OID)
+		for _, a := range t.Columns {
+			e.Columns = append(e.Columns, capture.EntryColumn{Name: a.Name, Number: a.Number})
+		}
 		e.Key, _ = cat.keyOf(t) // the error is in Problem
 		for _, r := range t.leaves {
 			e.Rows += int64(r.Rows)

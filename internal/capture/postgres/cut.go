@@ -116,6 +116,7 @@ func (c *cut) Scan(ctx context.Context, reader int, id capture.TableID, from str
 	if err != nil {
 		return nil, err
 	}
+	shape.table.Identity = fmt.Sprint(t.OID)
 	s := &scan{cut: c, table: t, shape: shape, origin: c.originOf(shape), filter: "true", sizes: map[uint32]uint32{}, at: cursor{table: t.OID}}
 	names := make([]string, len(columns))
 	for i, a := range columns {

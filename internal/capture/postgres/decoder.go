@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"reflect"
@@ -274,6 +275,7 @@ func (d *decoder) resolve(ctx context.Context, r *described) (err error) {
 	if err != nil {
 		return err
 	}
+	r.shape.table.Identity = fmt.Sprint(cmp.Or(now.OID, r.OID))
 	if old := d.tables[id]; reflect.DeepEqual(old, r.shape.table) {
 		r.shape.table = old
 	}

@@ -1,6 +1,7 @@
 package source
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/json"
 	"fmt"
@@ -33,6 +34,7 @@ type event struct {
 	keyed         bool
 	before, after *jsonRow
 	oldID         int
+	hasBig        bool // a value of the column big, under any name
 }
 
 // endsCopy reports whether the event is the last row of a copy, or the truncate that stands for an empty table.
@@ -53,6 +55,7 @@ func parseEvent(r connectors.Record) (event, error) {
 		return event{}, fmt.Errorf("the record with the headers %q is not an event: %s", r.Headers, r.Value)
 	}
 	e := event{place: at, op: value.Op, keyed: r.Key != nil, before: value.Before, after: value.After}
+	e.hasBig = bytes.Contains(r.Value, []byte(`:"big`))
 	from, _ := r.Header(logpos.HeaderFrom)
 	e.from, _ = strconv.ParseUint(string(from), 10, 64)
 	if text, ok := r.Header("__debezium.oldkey"); ok {

@@ -345,10 +345,13 @@ func (c *copier) besideLog(ctx context.Context, t *table, read func(context.Cont
 
 func (c *copier) scan(ctx context.Context, t *table, cursor string) (capture.Scan, error) {
 	scan, err := timed(ctx, func(ctx context.Context) (capture.Scan, error) { return c.cut.Scan(ctx, 0, t.id, cursor) })
-	if err == nil && (len(scan.Table().Key) == 0) != (len(t.Key) == 0) {
+	if err != nil {
+		return nil, err
+	}
+	if (len(scan.Table().Key) == 0) != (len(t.Key) == 0) || c.withholds(scan.Table()) {
 		return nil, capture.ErrVoid
 	}
-	return scan, err
+	return t.screenScan(scan)
 }
 
 // readRanges has all readers read ranges, each at least one, until the time is up. It reports whether the table's end was reached.

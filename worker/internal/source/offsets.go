@@ -36,7 +36,7 @@ func ClearOffsets(ctx context.Context, c Config) error {
 // replace returns the records that replace all progress by a head.
 func replace(p *progress, h head) (records []connectors.Record) {
 	for id, t := range p.tables {
-		records = append(records, tableRecord(id, &tableState{Topic: t.Topic, Gone: t.Gone, Reset: true}))
+		records = append(records, tableRecord(id, &tableState{Topic: t.Topic, Gone: t.Gone, Reset: true, ancestry: t.ancestry}))
 	}
 	return append(records, headRecord(h))
 }

@@ -68,10 +68,13 @@ type tableState struct {
 	// Reset means that the table counts as new, because the offsets were replaced or the catalog has never listed it. It keeps its topic,
 	// and is missed if it is gone.
 	Reset bool `json:"reset,omitempty"`
+	// Unsent means that the table has been skipped since it got its name, and is stored only for its ancestry.
+	Unsent bool `json:"unsent,omitempty"`
 	// Gone means that the table is no longer captured, and Absence says why.
 	Gone    bool    `json:"gone,omitempty"`
 	Absence absence `json:"absence,omitempty"`
 	generationState
+	ancestry
 }
 
 // progress is all that a source has stored.

@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/kafka"
 	"sluice.io/sluice/internal/capture"
 	"sluice.io/sluice/internal/notice"
@@ -39,6 +40,7 @@ type rig struct {
 	notices notice.List
 	watch   watchLog
 	owner   *owner
+	sinks   []*config.Sink
 
 	// limit replaces the default timeout in simulated time.
 	limit time.Duration
@@ -110,7 +112,7 @@ func (r *rig) config() Config { return r.configOf(&process{world: r.world}) }
 func (r *rig) configOf(p *process) Config {
 	options := r.options
 	c := Config{Options: &options, Open: r.db.opener(p), Kafka: simClient{r.kafka, p}, Topics: r.topics, Notices: &r.notices,
-		Watch: &r.watch}
+		Watch: &r.watch, Sinks: func() []*config.Sink { return locked(r.world, func() []*config.Sink { return r.sinks }) }}
 	if r.real != nil {
 		c.Kafka = realClient{BrokerOf(r.real), p}
 	}

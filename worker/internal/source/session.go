@@ -36,6 +36,7 @@ type session struct {
 	queue        []*table                 // those to be copied; it may also hold some that no longer are
 	catalogue
 	marking
+	protection
 
 	reading bool           // begin has succeeded
 	start   uint64         // changes below it were sent by an earlier session
@@ -360,7 +361,7 @@ func permanentIfFinding(err error) error {
 // send sends a change.
 func (r *session) send(ctx context.Context, ev *capture.Event) error {
 	id := ev.Table.ID
-	if r.skipped[id] != nil {
+	if r.skipped[id] != nil || r.withholds(ev.Table) {
 		return nil
 	}
 	t := r.tables[id]
@@ -376,6 +377,7 @@ func (r *session) send(ctx context.Context, ev *capture.Event) error {
 	if err := r.awaitRelease(ctx, t); err != nil {
 		return err
 	}
+	ev = r.screenChange(t, ev)
 	at := logpos.Place{Log: r.head.Log, Commit: ev.Commit, Ordinal: ev.Ordinal}
 	if err := r.followChange(ctx, t, ev, at); err != nil {
 		return err

@@ -1,6 +1,7 @@
 package source
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -36,9 +37,9 @@ func (c *simConn) Close() { c.do(func() { c.open["connection"]-- }) }
 
 func simID(name string) capture.TableID { return capture.TableID{Schema: "public", Name: name} }
 
-func (c *simConn) shape(name string, key []string) *capture.Table {
+func (c *simConn) shape(name, bigName string, key []string) *capture.Table {
 	t, _ := c.options.NewTable(simID(name), []capture.Column{
-		{Name: "id", Type: capture.Int32}, {Name: "n", Type: capture.Int32}, {Name: "big", Type: capture.String}}, key)
+		{Name: "id", Type: capture.Int32}, {Name: "n", Type: capture.Int32}, {Name: cmp.Or(bigName, "big"), Type: capture.String}}, key)
 	return t
 }
 
@@ -89,6 +90,7 @@ func (c *simConn) Tables(ctx context.Context) (out []capture.Entry, err error) {
 			if c.options.Wants(simID(name)) {
 				out = append(out, capture.Entry{ID: simID(name), Key: t.key, Stamp: t.stamp(), Rows: int64(len(t.slots)),
 					Unpublished: !t.published, Problem: t.problem})
+				c.identify(&out[len(out)-1], t)
 			}
 		}
 		return nil
@@ -235,7 +237,7 @@ func (l *simLog) event(c simChange) capture.Event {
 	if c.kind == capture.Altered {
 		return capture.Event{Kind: c.kind, Commit: c.commit, ID: simID(c.table), Reason: c.reason}
 	}
-	ev := capture.Event{Kind: c.kind, Table: l.shape(c.table, c.key), Commit: c.commit, Ordinal: c.ordinal,
+	ev := capture.Event{Kind: c.kind, Table: l.shape(c.table, c.bigName, c.key), Commit: c.commit, Ordinal: c.ordinal,
 		Origin: simOrigin(c.table, c.at)}
 	if c.kind == capture.Update || c.kind == capture.Delete {
 		ev.Before = c.old.row(len(c.key) > 0)
@@ -323,7 +325,7 @@ func (c *simCut) Scan(ctx context.Context, _ int, id capture.TableID, cursor str
 	if !ok {
 		return nil, capture.ErrVoid
 	}
-	s := &simScan{cut: c, name: id.Name, table: t, shape: c.conn.shape(id.Name, t.key)}
+	s := &simScan{cut: c, name: id.Name, table: t, shape: c.conn.shape(id.Name, t.bigName, t.key)}
 	s.next, s.restarted = t.slotAt(cursor)
 	return s, nil
 }

@@ -72,6 +72,8 @@ type simTable struct {
 	version   int // it is another after each change without events
 	comments  int // it counts changes of the catalog that leave the rows alone
 	problem   *capture.Finding
+	identity  string
+	bigName   string // of the column big, if it was renamed
 }
 
 func (t *simTable) keyed() bool   { return len(t.key) > 0 }
@@ -108,6 +110,7 @@ type simChange struct {
 	key             []string
 	old, new        simRow
 	reason          string
+	bigName         string
 }
 
 func newSimDB(w *world, seed uint64) *simDB {
@@ -150,6 +153,7 @@ func (d *simDB) nextFile() int {
 func (d *simDB) create(name string, keyed bool, rows int) {
 	d.commit(func() {
 		t := &simTable{bag: !keyed, file: d.nextFile(), version: d.nextFile()}
+		t.identity = strconv.Itoa(t.file)
 		if keyed {
 			t.key = []string{"id"}
 		}
@@ -178,6 +182,7 @@ func (d *simDB) record(c simChange) {
 	c.commit = d.end
 	c.ordinal = 1
 	c.key = t.key
+	c.bigName = t.bigName
 	c.at = time.Now()
 	if n := len(d.log); n > 0 && d.log[n-1].commit == c.commit {
 		c.ordinal = d.log[n-1].ordinal + 1

@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/kafka"
 	"sluice.io/sluice/internal/capture"
 	"sluice.io/sluice/internal/notice"
@@ -32,6 +33,8 @@ type Config struct {
 	Notices notice.Board
 	Watch   Watch
 	Log     *slog.Logger
+	// Sinks returns the sinks of the cluster. It may be nil.
+	Sinks func() []*config.Sink
 	// LastRound, if it is not nil, is called when a direct source has stopped reading. The source answers requests for marks until it
 	// returns.
 	LastRound func(context.Context)
@@ -205,9 +208,11 @@ func (s *Source) show(change func(*capture.Status)) {
 	change(&s.status)
 }
 
-// Snapshot orders that tables, named SCHEMA.TABLE, are copied again. It returns once that is stored.
+// Snapshot orders that tables, named SCHEMA.TABLE, are copied again. It returns once that is stored. A table that waits
+// because it may reveal hidden values is copied as it is.
 func (s *Source) Snapshot(ctx context.Context, names []string) error {
 	return s.ask(ctx, func(ctx context.Context, r *session) error {
+		r.release(names)
 		tables, err := r.named(ctx, names)
 		if err != nil {
 			return err

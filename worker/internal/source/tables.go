@@ -37,6 +37,7 @@ type table struct {
 	retryAt  time.Time
 	obstacle *capture.Finding
 	layouts  layoutCache
+	screened screenedShape
 }
 
 // setEntry takes over what the catalog reports about the table.
@@ -48,6 +49,7 @@ func (t *table) setEntry(e capture.Entry, topic string) {
 	t.Gone = false
 	t.Absence = ""
 	t.Reset = false
+	t.Unsent = false
 	t.estimate = e.Rows
 	t.unlisted = false
 	t.unpublished = e.Unpublished
@@ -224,6 +226,7 @@ func (r *session) reconcile(entries []capture.Entry) (ids []capture.TableID, pub
 	for id, t := range r.tables {
 		r.topics[collisionKey(t.Topic)] = id
 	}
+	r.protect(entries)
 	now, listed := format(r.Options), map[capture.TableID]bool{}
 	for _, e := range entries {
 		if e.Problem != nil {
@@ -243,7 +246,7 @@ func (r *session) reconcile(entries []capture.Entry) (ids []capture.TableID, pub
 			t.unlisted = false
 			t.Reset = true
 			r.markAbsent(t)
-		case t.unlisted:
+		case t.unlisted, t.Unsent && r.skipped[id] == nil:
 			r.forgetTable(id)
 		default:
 			r.markAbsent(t)
@@ -259,12 +262,14 @@ func (r *session) update(e capture.Entry, otherFormat bool) {
 	t := r.tables[e.ID]
 	isNew := t == nil || t.unlisted || t.Reset
 	if t == nil {
-		t = &table{id: e.ID}
+		t = &table{id: e.ID, tableState: tableState{ancestry: r.traced[e.ID]}}
 		r.tables[e.ID] = t
 	}
 	topic, mayCopy := r.topicFor(e.ID, t.Topic), r.Options.SnapshotMode != capture.NoData
 	onChange := mayCopy && r.Options.CopyOnSchemaChange
 	switch {
+	case isNew && !mayCopy && (r.withheld[e.ID] || t.Absence == absentSkipped):
+		r.outdated(t, "its first changes were left out, since they might have revealed hidden values", false)
 	case isNew && (!mayCopy || r.head.Adopt && len(e.Key) > 0 && !e.Unpublished):
 	case isNew && r.head.Log == 0:
 		r.copyAgain(t, reasonFirst)
@@ -324,6 +329,9 @@ func (r *session) altered(ev *capture.Event) {
 	r.recheck = true
 	if soon := time.Now().Add(r.pace.catalogue / 100); r.nextRefresh.After(soon) { // a migration has many statements
 		r.nextRefresh = soon
+	}
+	if len(r.protected) > 0 { // a protected table may have taken the name of another
+		r.refreshNext()
 	}
 	if t := r.tables[ev.ID]; t != nil && ev.Reason != "" && !t.Gone && !t.unlisted {
 		r.outdated(t, ev.Reason, r.Options.CopyOnSchemaChange && r.Options.SnapshotMode != capture.NoData)

@@ -48,6 +48,7 @@ type verification struct {
 	name, topic, path string
 	id                capture.TableID
 	dialect           capture.Dialect
+	ancestry          ancestry
 
 	attempts    int
 	readTimeout time.Duration // 0: none
@@ -157,6 +158,7 @@ func (v *verification) awaitCopy(ctx context.Context) error {
 			}
 			v.id = t.id
 			v.topic = t.Topic
+			v.ancestry = t.ancestry
 			v.dialect = r.db.Dialect()
 			done = !t.needsCut()
 			if !done && t.failures >= blockedAfter {
@@ -386,6 +388,9 @@ func (v *verification) isEmpty(ctx context.Context, wait time.Duration) (bool, e
 // scan passes on all rows of the table. It returns the Scan, which describes the table even if that is empty.
 func (v *verification) scan(ctx context.Context, cut capture.Cut, each func(capture.Scan, *capture.Row) error) (capture.Scan, error) {
 	scan, err := timed(ctx, func(ctx context.Context) (capture.Scan, error) { return cut.Scan(ctx, 0, v.id, "") })
+	if err == nil {
+		scan, err = v.ancestry.screenScan(scan)
+	}
 	for err == nil {
 		var part capture.Range
 		part, err = timed(ctx, func(ctx context.Context) (capture.Range, error) { return scan.Next(ctx, 0) })

@@ -44,6 +44,7 @@ func (c *connector) Run(ctx context.Context, t *class.Task) error {
 	r := &run{connector: c, task: t, verifier: newVerifier()}
 	r.rounds = &conductors{run: r, checked: map[string]uint64{}, active: map[string]*activeConductor{}}
 	cfg.LastRound = r.rounds.lastRound
+	cfg.Sinks = background{r}.Sinks
 	r.loop = source.New(cfg)
 	r.schedule = r.newSchedule()
 	t.Status.Measure(func(f *ownership.TaskFigures) { f.Records = r.loop.Status().Events })

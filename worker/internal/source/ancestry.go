@@ -1,0 +1,205 @@
+package source
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"sluice.io/sluice/internal/capture"
+)
+
+// ancestry is the part of a table's progress by which the table and its columns are recognized under other names. Its slices are replaced,
+// and never changed.
+type ancestry struct {
+	// Identity and Columns are those of the table's last capture.Entry.
+	Identity string   `json:"identity,omitempty"`
+	Columns  []column `json:"columns,omitempty"`
+	// LostExcluded means that an excluded column was dropped. The log may still have its values, under any name.
+	LostExcluded bool `json:"lost_excluded,omitempty"`
+	// Former has the names that the table had, or may have had.
+	Former []formerName `json:"former,omitempty"`
+}
+
+type column struct {
+	capture.EntryColumn
+	// ExcludedAs is the present or former SCHEMA.TABLE.COLUMN by which column.exclude.list matches the column, or empty.
+	ExcludedAs string `json:"excluded_as,omitempty"`
+	// Guessed means that ExcludedAs may be the name of another column, and that the list has never matched this one.
+	Guessed bool `json:"guessed,omitempty"`
+}
+
+func (c column) excluded() bool { return c.ExcludedAs != "" }
+
+type formerName struct {
+	Topic string `json:"topic"`
+	// Certain means that the database has identified the table, and that no other table has taken the topic since.
+	Certain bool `json:"certain,omitempty"`
+	// Lookalike means that a table with that name still existed, and that only the columns suggest a rename.
+	Lookalike bool `json:"lookalike,omitempty"`
+	// Went and Came are the columns that the table lost and gained along with the name.
+	Went []string `json:"went,omitempty"`
+	Came []string `json:"came,omitempty"`
+	// Released means that the table does not need the masks of that topic.
+	Released bool `json:"released,omitempty"`
+}
+
+// maxFormerNames limits the names that a table remembers.
+const maxFormerNames = 64
+
+func (a *ancestry) names() []string {
+	names := make([]string, len(a.Columns))
+	for i, c := range a.Columns {
+		names[i] = c.Name
+	}
+	return names
+}
+
+func fullName(id capture.TableID, column string) string { return id.String() + "." + column }
+
+// without returns the names that others lacks.
+func without(names, others []string) (rest []string) {
+	for _, name := range names {
+		if !slices.Contains(others, name) {
+			rest = append(rest, name)
+		}
+	}
+	return rest
+}
+
+// aliases returns the other names in now that column i of old may have, as far as names and their order tell.
+func aliases(old, now []string, i int) []string {
+	came, went := without(now, old), without(old, now)
+	at := slices.Index(now, old[i])
+	if at < 0 {
+		if len(came) == 0 && i < len(now) && slices.Index(old, now[i]) > i+len(went) { // it has replaced a later column
+			return now[i : i+1]
+		}
+		return came
+	}
+	keptOld, keptNow := without(old, went), without(now, came)
+	if inPlace := keptNow[slices.Index(keptOld, old[i])]; inPlace != old[i] {
+		return append(came, inPlace)
+	}
+	if at > i && slices.Contains(came, now[i]) { // a new column may have taken its name
+		return now[i : i+1]
+	}
+	return nil
+}
+
+// trace returns the ancestry of an entry. listed has all tables of the catalog.
+func (r *session) trace(e capture.Entry, listed map[capture.TableID]bool) ancestry {
+	a := ancestry{Identity: e.Identity}
+	for _, c := range e.Columns {
+		a.Columns = append(a.Columns, column{EntryColumn: c})
+	}
+	own := r.tables[e.ID]
+	if own != nil {
+		for _, f := range own.Former {
+			f.Certain = f.Certain && own.Identity == e.Identity
+			a.Former = append(a.Former, f)
+		}
+		a.inheritExclusions(own, true, r.Options.Columns)
+	}
+	for _, t := range r.predecessors(own, &a, listed) {
+		a.inheritExclusions(t, a.Identity != "", r.Options.Columns)
+		a.inheritNames(t, a.Identity == "" && listed[t.id])
+	}
+	for i, c := range a.Columns {
+		if name := fullName(e.ID, c.Name); r.Options.Columns.Excludes(name) {
+			a.Columns[i].ExcludedAs = cmp.Or(c.ExcludedAs, name)
+			a.Columns[i].Guessed = false
+		}
+	}
+	return a
+}
+
+// predecessors returns the tables that may have been renamed to the one that a describes. own is the table that had its name, or nil.
+func (r *session) predecessors(own *table, a *ancestry, listed map[capture.TableID]bool) (found []*table) {
+	known := own != nil && !own.unlisted && own.wasListed()
+	if known && a.Identity != "" && own.Identity == a.Identity {
+		return nil
+	}
+	names := a.names()
+	candidates := r.vanished
+	if !known || a.Identity != "" {
+		candidates = slices.Collect(maps.Values(r.tables))
+	}
+	for _, t := range candidates {
+		var related bool
+		switch {
+		case t == own:
+		case a.Identity != "":
+			related = t.Identity == a.Identity
+		case len(t.Columns) == 0:
+		case known: // it may have replaced this table
+			related = slices.Equal(t.names(), names) && (r.protected[t.id] || !slices.Equal(own.names(), names))
+		case slices.Contains(r.vanished, t):
+			related = 2*len(without(t.names(), names)) <= len(t.Columns)
+		case r.protected[t.id] || !listed[t.id]: // another table may have taken its name, or it had a name that is not selected
+			related = len(without(t.names(), names)) == 0
+		}
+		if related {
+			found = append(found, t)
+		}
+	}
+	slices.SortFunc(found, func(a, b *table) int { return a.id.Compare(b.id) })
+	return found
+}
+
+// noteReusedNames records which former names of a table belong to listed tables again.
+func (r *session) noteReusedNames(t *table, listed map[capture.TableID]bool) {
+	for i, f := range t.Former {
+		if f.Certain && listed[r.topics[collisionKey(f.Topic)]] {
+			t.Former = slices.Clone(t.Former)
+			t.Former[i].Certain = false
+			r.dirty[t.id] = true
+		}
+	}
+}
+
+// wasListed reports whether the last poll of the catalog has found the table.
+func (t *table) wasListed() bool { return !t.Gone || t.Absence == absentSkipped }
+
+// inheritExclusions excludes the columns that were excluded in a table, or may have been. certain means that it is the same table.
+func (a *ancestry) inheritExclusions(from *table, certain bool, lists capture.List) {
+	a.LostExcluded = a.LostExcluded || from.LostExcluded
+	numbered := a.Identity != "" && a.Identity == from.Identity
+	for i, old := range from.Columns {
+		if !old.excluded() || !lists.Excludes(old.ExcludedAs) {
+			old = column{EntryColumn: old.EntryColumn, ExcludedAs: fullName(from.id, old.Name)}
+		}
+		if !lists.Excludes(old.ExcludedAs) {
+			continue
+		}
+		var others []string
+		if !numbered {
+			others = aliases(from.names(), a.names(), i)
+		}
+		kept := false
+		for k := range a.Columns {
+			c := &a.Columns[k]
+			same := numbered && c.Number == old.Number || !numbered && c.Name == old.Name
+			kept = kept || same
+			if (same || slices.Contains(others, c.Name)) && (!c.excluded() || c.Guessed) {
+				c.ExcludedAs = old.ExcludedAs
+				c.Guessed = old.Guessed || !same || !certain
+			}
+		}
+		a.LostExcluded = a.LostExcluded || !kept
+	}
+}
+
+// inheritNames adds the name of a table, and its former ones.
+func (a *ancestry) inheritNames(from *table, lookalike bool) {
+	went, came := without(from.names(), a.names()), without(a.names(), from.names())
+	// A database that was restored from a dump may have given the identity to another table.
+	certain := a.Identity != "" && (len(went) == 0 || 2*len(went) < len(from.Columns))
+	for _, f := range append(slices.Clone(from.Former), formerName{Topic: from.Topic, Certain: true}) {
+		f.Certain = f.Certain && certain
+		f.Lookalike = f.Lookalike || lookalike
+		f.Went = append(without(f.Went, went), went...)
+		f.Came = append(without(f.Came, came), came...)
+		a.Former = append(slices.DeleteFunc(a.Former, func(o formerName) bool { return o.Topic == f.Topic }), f)
+	}
+	a.Former = a.Former[max(0, len(a.Former)-maxFormerNames):]
+}

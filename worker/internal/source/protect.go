@@ -1,0 +1,209 @@
+package source
+
+import (
+	"fmt"
+	"reflect"
+	"regexp"
+	"slices"
+	"strings"
+
+	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/internal/capture"
+	"sluice.io/sluice/internal/near"
+	"sluice.io/sluice/internal/notice"
+)
+
+// protection is what a session needs to keep hidden values hidden when tables and columns are renamed.
+type protection struct {
+	// These are from the last poll of the catalog.
+	sinks     []*config.Sink
+	traced    map[capture.TableID]ancestry
+	vanished  []*table                 // the poll before it has found them
+	protected map[capture.TableID]bool // tables with excluded or masked columns
+
+	// withheld has the names under which changes were left out.
+	withheld map[capture.TableID]bool
+}
+
+// maxWithheld limits protection.withheld.
+const maxWithheld = 4096
+
+func (c *Config) currentSinks() []*config.Sink {
+	if c.Sinks == nil {
+		return nil
+	}
+	return c.Sinks()
+}
+
+// protect updates the ancestry of the tables, and gives a Problem to the entries that might reveal hidden values.
+func (r *session) protect(entries []capture.Entry) {
+	r.sinks = r.currentSinks()
+	listed := map[capture.TableID]bool{}
+	for _, e := range entries {
+		listed[e.ID] = true
+	}
+	r.vanished = nil
+	r.protected = map[capture.TableID]bool{}
+	for id, t := range r.tables {
+		r.noteProtected(id, t.Topic, &t.ancestry)
+		if !listed[id] && t.wasListed() {
+			r.vanished = append(r.vanished, t)
+		}
+	}
+	r.traced = map[capture.TableID]ancestry{}
+	for _, e := range entries { // before any is applied, since tables may have swapped their names
+		r.traced[e.ID] = r.trace(e, listed)
+	}
+	for i := range entries {
+		r.protectEntry(&entries[i])
+	}
+	for _, t := range r.tables {
+		r.noteReusedNames(t, listed)
+	}
+}
+
+func (r *session) protectEntry(e *capture.Entry) {
+	a, t := r.traced[e.ID], r.tables[e.ID]
+	switch { // what a table has inherited must be stored even if it is skipped
+	case len(a.Former) == 0:
+	case t == nil:
+		t = &table{id: e.ID, tableState: tableState{Topic: r.topicFor(e.ID, ""), Reset: true, Unsent: true}}
+		r.tables[e.ID] = t
+	case t.unlisted:
+		t.unlisted = false
+		t.Reset = true
+	}
+	if t == nil {
+		r.noteProtected(e.ID, r.Options.Topic(e.ID), &a)
+		return
+	}
+	if !reflect.DeepEqual(a, t.ancestry) {
+		t.ancestry = a
+		t.screened = screenedShape{}
+		r.dirty[t.id] = true
+	}
+	r.noteProtected(t.id, t.Topic, &a)
+	if e.Problem == nil {
+		e.Problem = r.exposure(t)
+	}
+}
+
+func (r *session) noteProtected(id capture.TableID, topic string, a *ancestry) {
+	hides := func(sink *config.Sink) bool {
+		if !sink.Reads(topic) {
+			return false
+		}
+		s := sink.For(topic)
+		return len(s.SilverColumnsInclude) > 0 || slices.ContainsFunc(slices.Concat(s.SilverColumnsMask, s.SilverColumnsExclude), a.mayHave)
+	}
+	if slices.ContainsFunc(a.Columns, column.excluded) || slices.ContainsFunc(r.sinks, hides) || r.skipsHeir(id) {
+		r.protected[id] = true
+	}
+}
+
+// skipsHeir reports whether a renamed table is skipped, as it is while it lacks its masks.
+func (r *session) skipsHeir(id capture.TableID) bool {
+	t := r.tables[id]
+	return t != nil && len(t.Former) > 0 && (t.Reset && !t.Gone || t.Absence == absentSkipped)
+}
+
+// mayHave reports whether a name in a sink's setting may be a column of the table. Documents may have any field.
+func (a *ancestry) mayHave(name string) bool {
+	return len(a.Columns) == 0 || slices.ContainsFunc(a.Columns, func(c column) bool { return strings.EqualFold(c.Name, name) })
+}
+
+// exposure returns why a table must wait for an operator, or nil.
+func (r *session) exposure(t *table) *capture.Finding {
+	var causes, repairs, list []string
+	for _, p := range r.Options.Columns.Exclude {
+		list = append(list, capture.Expression(p))
+	}
+	for _, c := range t.Columns {
+		if c.Guessed {
+			causes = append(causes, fmt.Sprintf("its column %s may be the excluded column %s under a new name", c.Name, c.ExcludedAs))
+			list = append(list, strings.ReplaceAll(regexp.QuoteMeta(fullName(t.id, c.Name)), ",", `\,`))
+		}
+	}
+	if len(causes) > 0 {
+		repairs = append(repairs, setCommand(r.Options.Name, "column.exclude.list="+strings.Join(list, ",")))
+	}
+	for _, sink := range r.sinks {
+		for _, f := range slices.Backward(t.Former) {
+			if settings := t.lostMasks(sink, f); len(settings) > 0 {
+				causes = append(causes, fmt.Sprintf("it appears to be %s under a new name, and connector %s would show columns that it hides there",
+					f.Topic, sink.Name))
+				repairs = append(repairs, setCommand(sink.Name, settings...))
+				break
+			}
+		}
+	}
+	if len(causes) == 0 {
+		return nil
+	}
+	return &capture.Finding{Table: t.id, Repair: strings.Join(repairs, " && "), Text: fmt.Sprintf("%s. The suggested fix keeps the values "+
+		"hidden. If they may be visible, run `%s` instead", strings.Join(causes, "; "),
+		notice.Command("sluice", "source", "snapshot", r.Options.Name, t.id.String()))}
+}
+
+func setCommand(connector string, settings ...string) string {
+	return notice.Command(append([]string{"sluice", "connector", "put", connector, "--patch"}, settings...)...)
+}
+
+// lostMasks returns the settings that a sink needs in order to hide in the table what it hides under a former name.
+func (t *table) lostMasks(sink *config.Sink, f formerName) (settings []string) {
+	if f.Released || f.Topic == t.Topic || !sink.Reads(t.Topic) || sink.SilverTable(t.Topic) == "" {
+		return nil
+	}
+	was, now := sink.For(f.Topic), sink.For(t.Topic)
+	set := func(key string, values ...string) {
+		settings = append(settings, config.OverrideKey(t.Topic, key)+"="+strings.Join(values, ","))
+	}
+	if lost := t.shown(was.SilverColumnsMask, f, now); len(lost) > 0 {
+		set("silver.columns.mask", slices.Concat(now.SilverColumnsMask, lost)...)
+		const saltKey = "silver.columns.mask.salt"
+		if salt := was.Raw[saltKey]; now.Raw[saltKey] == "" && config.HasReference(salt) { // a notice must not show the salt itself
+			set(saltKey, salt)
+		}
+	}
+	if lost := t.shown(was.SilverColumnsExclude, f, now); len(lost) > 0 {
+		set("silver.columns.exclude", slices.Concat(now.SilverColumnsExclude, lost)...)
+	}
+	if len(was.SilverColumnsInclude) > 0 && len(now.SilverColumnsInclude) == 0 {
+		set("silver.columns.include", was.SilverColumnsInclude...)
+	}
+	return settings
+}
+
+// shown returns the columns that a sink shows, although they may be among those that it hid under a former name of the table.
+func (t *table) shown(hidden []string, f formerName, now *config.Sink) []string {
+	if slices.ContainsFunc(f.Went, func(name string) bool { return near.Lists(hidden, name, f.Went) }) {
+		hidden = slices.Concat(hidden, without(f.Came, hidden))
+	}
+	names := t.names()
+	return slices.DeleteFunc(slices.Clone(near.Spell(names, hidden)), func(name string) bool {
+		lists := func(list []string) bool { return near.Lists(list, name, names) }
+		included := len(now.SilverColumnsInclude) == 0 || lists(now.SilverColumnsInclude)
+		return !t.mayHave(name) || !included || lists(now.SilverColumnsMask) || lists(now.SilverColumnsExclude)
+	})
+}
+
+// release lets those of the named tables go on that wait because of their exposure.
+func (r *session) release(names []string) {
+	for id, t := range r.tables {
+		if !slices.Contains(names, id.String()) || r.exposure(t) == nil {
+			continue
+		}
+		t.Columns = slices.Clone(t.Columns)
+		for i, c := range t.Columns {
+			if c.Guessed {
+				t.Columns[i] = column{EntryColumn: c.EntryColumn}
+			}
+		}
+		t.Former = slices.Clone(t.Former)
+		for i := range t.Former {
+			t.Former[i].Released = true
+		}
+		t.screened = screenedShape{}
+		r.dirty[id] = true
+	}
+}

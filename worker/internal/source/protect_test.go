@@ -1,0 +1,158 @@
+package source
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"testing"
+
+	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/internal/capture"
+)
+
+// identify adds to an entry what the catalog knows about a table and its columns. MySQL's has only names.
+func (d *simDB) identify(e *capture.Entry, t *simTable) {
+	for i, name := range []string{"id", "n", cmp.Or(t.bigName, "big")} {
+		e.Columns = append(e.Columns, capture.EntryColumn{Name: name})
+		if d.connector != "mysql" {
+			e.Identity = t.identity
+			e.Columns[i].Number = i + 1
+		}
+	}
+}
+
+// renameBig renames the column big, and inserts a row.
+func (d *simDB) renameBig(table, to string) {
+	d.alter(table, func(t *simTable) {
+		t.bigName = to
+		t.comments++
+	})
+	d.insert(table, 1)
+}
+
+func (r *rig) runWithoutBig(connector string) {
+	r.incomplete = true
+	r.db.connector = connector
+	r.options.Columns.Exclude = patterns("public.a.big")
+	r.run()
+}
+
+// sentBig reports whether a table's topic has a value of the column big, under any name.
+func (r *rig) sentBig(table string) bool {
+	return locked(r.world, func() bool {
+		return slices.ContainsFunc(r.kafka.eventsOf("db.public."+table), func(e event) bool { return e.hasBig })
+	})
+}
+
+func (r *rig) setSink(settings ...string) {
+	props := map[string]string{"name": "lake", "connector.class": config.LakehouseClass, "topics.regex": `db\..*`,
+		"silver.columns.mask.salt": "salt"}
+	for _, setting := range settings {
+		key, value, _ := strings.Cut(setting, "=")
+		props[key] = value
+	}
+	sink, err := config.Parse(props, config.Defaults{LakeURL: "file:///lake"}.ForTasks())
+	r.must(err)
+	r.do(func() { r.sinks = []*config.Sink{sink} })
+}
+
+func TestExclusionFollowsRenames(t *testing.T) {
+	for _, state := range []string{"running", "down"} {
+		simulateCase(t, state, func(r *rig) {
+			r.runWithoutBig("postgresql")
+			if state == "down" {
+				r.owner.kill()
+			}
+			r.db.renameBig("a", "large")
+			r.db.rename("a", "tmp")
+			r.db.insert("tmp", 1)
+			r.db.rename("tmp", "b")
+			r.db.renameBig("b", "huge")
+			if state == "down" {
+				r.start()
+			}
+			r.awaitState("b", "streaming")
+			r.settle()
+			r.killAndStart()
+			r.db.insert("b", 1)
+			r.settle()
+			r.expect("the copies", r.copies("b"), 1)
+			r.expect("revealed", r.sentBig("a") || r.sentBig("tmp") || r.sentBig("b"), false)
+
+			r.reconfigure(func(o *capture.Options) { o.Columns.Exclude = nil })
+			r.await("the column is copied", func() bool { return r.sentBig("b") })
+		})
+	}
+}
+
+func TestTableWaitsIfAColumnMayBeAnExcludedOne(t *testing.T) {
+	for _, table := range []string{"a", "b"} {
+		for _, answer := range []string{"hide", "show"} {
+			simulateCase(t, table+" "+answer, func(r *rig) {
+				r.runWithoutBig("mysql")
+				if table != "a" {
+					r.db.rename("a", table)
+				}
+				r.db.renameBig(table, "large")
+				r.expectText(r.awaitNotice(kindSkipped).Repair, `column.exclude.list=^public.a.big$,public\.`+table+`\.large`)
+				r.killAndStart()
+				r.awaitState(table, "skipped")
+				r.expect("revealed", r.sentBig(table), false)
+				if answer == "show" {
+					r.snapshot(table)
+				} else {
+					r.reconfigure(func(o *capture.Options) { o.Columns.Exclude = patterns(`public.a.big|.*\.large`) })
+				}
+				r.awaitState(table, "streaming")
+				r.settle()
+				// A mirror that restarts has the list of its command line again.
+				r.reconfigure(func(o *capture.Options) { o.Columns.Exclude = patterns("public.a.big") })
+				r.awaitState(table, "streaming")
+				r.expect("revealed", r.sentBig(table), answer == "show")
+			})
+		}
+	}
+}
+
+func TestRenamedTableWaitsForItsMask(t *testing.T) {
+	const mask, next = "topic.override.db.public.a.silver.columns.mask=big", "topic.override.db.public.b.silver.columns.mask=big"
+	for _, connector := range []string{"postgresql", "mysql"} {
+		simulateCase(t, connector, func(r *rig) {
+			r.incomplete = true
+			r.db.connector = connector
+			r.setSink(mask)
+			r.run()
+			r.db.rename("a", "b")
+			r.db.create("a", true, 1)
+			r.db.insert("b", 1)
+			r.expectText(r.awaitNotice(kindSkipped).Repair, next)
+			r.killAndStart()
+			r.awaitState("b", "skipped")
+			r.expect("the events", r.ops("b"), "")
+			r.setSink(mask, next)
+			r.awaitState("b", "streaming")
+			r.expect("the copies", r.copies("b"), 1)
+		})
+	}
+}
+
+func TestAliasesOfAColumn(t *testing.T) {
+	for now, want := range map[string]string{
+		"id secret a b c": "", "c id secret a b": "", "secret b": "", "id a b": "", "id secret c b": "",
+		"id c a b": "c", "id a secret b": "a", "id c a b secret": "c a", "id c secret a b": "c", "id b a": "b",
+	} {
+		if got := strings.Join(aliases([]string{"id", "secret", "a", "b"}, strings.Fields(now), 1), " "); got != want {
+			t.Errorf("among %s: got %q, want %q", now, got, want)
+		}
+	}
+}
+
+func TestStoredAncestry(t *testing.T) {
+	const want = `{"topic":"t","identity":"7","columns":[{"name":"c","number":2,"excluded_as":"s.t.b","guessed":true}],` +
+		`"lost_excluded":true,"former":[{"topic":"u","certain":true,"lookalike":true,"went":["b"],"came":["c"],"released":true}]}`
+	a := ancestry{"7", []column{{capture.EntryColumn{Name: "c", Number: 2}, "s.t.b", true}}, true,
+		[]formerName{{"u", true, true, []string{"b"}, []string{"c"}, true}}}
+	if got := marshal(tableState{Topic: "t", ancestry: a}); string(got) != want {
+		t.Errorf("got %s", got)
+	}
+}
