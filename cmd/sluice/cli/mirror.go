@@ -69,7 +69,7 @@ func (a *app) mirrorCommand() *cobra.Command {
 		}
 		m.Version, m.Out = a.version, a.Out
 		for _, d := range m.Databases {
-			d.Findings, err = a.checkDatabase(cmd.Context(), d.Source)
+			d.Findings, err = a.checkDatabase(cmd.Context(), d.Source, d.Sink)
 			if err != nil {
 				return err
 			}
@@ -156,8 +156,8 @@ func (a *app) sourceOfURL(url string, pairs []string) (source *database.Source, 
 }
 
 // checkDatabase checks a source. If the database wants a password that was not given, it asks for it on a terminal.
-func (a *app) checkDatabase(ctx context.Context, s *database.Source) ([]capture.Finding, error) {
-	found, err := database.Check(ctx, s.Config)
+func (a *app) checkDatabase(ctx context.Context, s *database.Source, sink map[string]string) ([]capture.Finding, error) {
+	found, err := database.CheckMirror(ctx, s.Config, sink)
 	in, isFile := a.In.(*os.File)
 	if err != nil || s.Config[s.PasswordKey()] != "" || !database.WantsPassword(found) || !isFile || !term.IsTerminal(int(in.Fd())) {
 		return found, err
@@ -169,7 +169,7 @@ func (a *app) checkDatabase(ctx context.Context, s *database.Source) ([]capture.
 		return nil, fmt.Errorf("read the password: %w", err)
 	}
 	s.Config[s.PasswordKey()] = string(password)
-	return database.Check(ctx, s.Config)
+	return database.CheckMirror(ctx, s.Config, sink)
 }
 
 // readPassword reads a line from a terminal without showing it. A read cannot be interrupted, so if ctx ends it stays until the process

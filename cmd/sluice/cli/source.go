@@ -63,9 +63,10 @@ func (a *app) sourceCheck(client clientFunc) *cobra.Command {
 				found, err = a.checkFile(cmd.Context(), file, args)
 			case database.IsURL(args[0]):
 				var s *database.Source
-				s, _, err = a.sourceOfURL(args[0], args[1:])
+				var sink map[string]string
+				s, sink, err = a.sourceOfURL(args[0], args[1:])
 				if err == nil {
-					found, err = a.checkDatabase(cmd.Context(), s)
+					found, err = a.checkDatabase(cmd.Context(), s, sink)
 					hint = missingPasswordHint(s, found)
 				}
 			case len(args) > 1:

@@ -2,9 +2,11 @@ package database
 
 import (
 	"context"
+	"maps"
 	"regexp"
 	"slices"
 
+	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/capture"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/worker"
@@ -17,6 +19,19 @@ func connector(props map[string]string) ownership.Connector {
 // Check returns what a source lacks in its database, and the settings with which silver would differ from that.
 func Check(ctx context.Context, props map[string]string) ([]capture.Finding, error) {
 	return new(worker.Connectors).CheckSource(ctx, connector(props))
+}
+
+// CheckMirror is like Check, and also checks the masks among the properties that a user has given for the source's sink.
+func CheckMirror(ctx context.Context, props, given map[string]string) ([]capture.Finding, error) {
+	if len(given) == 0 {
+		return Check(ctx, props)
+	}
+	sink := map[string]string{"name": "sink", "connector.class": config.LakehouseClass, "lake.url": "file:///unused"}
+	if given["topics"] == "" {
+		sink["topics.regex"] = regexp.QuoteMeta(props["topic.prefix"]) + `\..+`
+	}
+	maps.Copy(sink, given)
+	return new(worker.Connectors).CheckSourceFor(ctx, connector(props), connector(sink))
 }
 
 // Drop removes what a source has created in its database, and returns a sentence for each thing.

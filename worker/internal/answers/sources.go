@@ -18,11 +18,16 @@ import (
 
 // CheckSource returns what a source lacks in its database and in Kafka. The zero Connectors checks only the database.
 func (cs *Connectors) CheckSource(ctx context.Context, c ownership.Connector) ([]capture.Finding, error) {
+	return cs.CheckSourceFor(ctx, c)
+}
+
+// CheckSourceFor is like CheckSource, and also checks the masks of sinks that are not created yet.
+func (cs *Connectors) CheckSourceFor(ctx context.Context, c ownership.Connector, sinks ...ownership.Connector) ([]capture.Finding, error) {
 	conn, err := able[class.DatabaseReader](cs, c, "checks of a database")
 	if err != nil {
 		return nil, err
 	}
-	return conn.Inspect(ctx, cs.Node)
+	return conn.Inspect(ctx, cs.Node, sinks...)
 }
 
 // DropSource removes what a source has created in its database, and returns a sentence for each thing. It works on the zero Connectors.

@@ -13,7 +13,8 @@ import (
 // DatabaseReader is a connector that reads the log of a database. These methods need no running task.
 type DatabaseReader interface {
 	// Inspect returns what is missing in the database and in Kafka. It changes nothing. If n.Kafka is nil it leaves Kafka out.
-	Inspect(ctx context.Context, n Node) ([]capture.Finding, error)
+	// It also checks the masks of the cluster's sinks, and of those that are planned.
+	Inspect(ctx context.Context, n Node, planned ...ownership.Connector) ([]capture.Finding, error)
 	// Position returns the progress as Kafka Connect shows that of a source. offset is nil if there is none.
 	Position(ctx context.Context, n Node) (partition, offset map[string]any, err error)
 	// SetPosition replaces the progress by what Position or Debezium has returned. A nil offset clears it.

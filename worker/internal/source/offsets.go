@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"slices"
 	"strconv"
 
 	"sluice.io/sluice/connectors"
@@ -109,6 +110,10 @@ func Check(ctx context.Context, c Config) (findings []capture.Finding) {
 	db, err := c.connect(ctx)
 	if err == nil {
 		findings, err = timed(ctx, db.Check)
+		blocks := func(f capture.Finding) bool { return !f.Warning && f.Table == capture.TableID{} }
+		if err == nil && !slices.ContainsFunc(findings, blocks) {
+			findings = append(findings, c.checkHiding(ctx, db)...)
+		}
 		db.Close()
 	}
 	add(err)

@@ -20,6 +20,7 @@ type protection struct {
 	traced    map[capture.TableID]ancestry
 	vanished  []*table                 // the poll before it has found them
 	protected map[capture.TableID]bool // tables with excluded or masked columns
+	unmatched map[string]string        // the result of unmatchedExclusions
 
 	// withheld has the names under which changes were left out.
 	withheld map[capture.TableID]bool
@@ -54,6 +55,7 @@ func (r *session) protect(entries []capture.Entry) {
 	for _, e := range entries { // before any is applied, since tables may have swapped their names
 		r.traced[e.ID] = r.trace(e, listed)
 	}
+	r.unmatched = unmatchedExclusions(r.Options, entries, r.traced)
 	for i := range entries {
 		r.protectEntry(&entries[i])
 	}

@@ -15,15 +15,16 @@ import (
 
 // The kinds of notices.
 const (
-	kindSkipped  = "source-table-skipped"
-	kindStale    = "source-table-stale"
-	kindGone     = lineage.KindSourceTableGone
-	kindWarning  = "source-table-incomplete"
-	kindLoss     = "source-value-changed"
-	kindBlocked  = "source-copy-blocked"
-	kindGap      = "source-log-lost"
-	kindRetained = "source-log-retained"
-	kindNoTables = "source-no-tables"
+	kindSkipped   = "source-table-skipped"
+	kindStale     = "source-table-stale"
+	kindGone      = lineage.KindSourceTableGone
+	kindWarning   = "source-table-incomplete"
+	kindLoss      = "source-value-changed"
+	kindBlocked   = "source-copy-blocked"
+	kindGap       = "source-log-lost"
+	kindRetained  = "source-log-retained"
+	kindNoTables  = "source-no-tables"
+	kindUnmatched = "column-unknown"
 )
 
 const (
@@ -96,6 +97,9 @@ func (r *session) showTables() {
 			raise(kindWarning, r.Options.Topic(w.Table), w.Table.String(), w.Text, w.Repair)
 		}
 	}
+	for expr, text := range r.unmatched {
+		raise(kindUnmatched, "", "column.exclude.list="+expr, text, "")
+	}
 	if r.head.Mending {
 		raise(kindGap, "", "", "the database's log was lost, so all tables are being copied again. Until then they are stale, and histories "+
 			"will not contain the changes in between. "+r.head.Gap, "")
@@ -104,7 +108,7 @@ func (r *session) showTables() {
 		raise(kindNoTables, "", "", "the include and exclude lists select no table in the database; their patterns must match whole names, "+
 			"such as SCHEMA.TABLE", notice.Command("sluice", "source", "check", r.Options.Name))
 	}
-	for _, kind := range []string{kindSkipped, kindStale, kindGone, kindWarning, kindLoss, kindBlocked, kindGap, kindNoTables} {
+	for _, kind := range []string{kindSkipped, kindStale, kindGone, kindWarning, kindLoss, kindBlocked, kindGap, kindNoTables, kindUnmatched} {
 		notice.ClearIf(r.Notices, kind, func(k notice.Key) bool { return !open[k] })
 	}
 	r.show(func(st *capture.Status) {

@@ -141,7 +141,7 @@ func shared(a, b *capture.Options) (key, why string) {
 }
 
 // Inspect implements class.DatabaseReader.
-func (c *connector) Inspect(ctx context.Context, n class.Node) (found []capture.Finding, err error) {
+func (c *connector) Inspect(ctx context.Context, n class.Node, planned ...ownership.Connector) (found []capture.Finding, err error) {
 	var cl *kafka.Client
 	if n.Kafka != nil {
 		cl, err = n.Kafka(ctx, c.Kafka)
@@ -149,7 +149,13 @@ func (c *connector) Inspect(ctx context.Context, n class.Node) (found []capture.
 			found = append(found, capture.Finding{Text: "Kafka cannot be reached: " + err.Error()})
 		}
 	}
-	for _, f := range source.Check(ctx, c.config(cl)) {
+	others := planned
+	if n.Cluster != nil {
+		others = slices.Concat(n.Cluster.Connectors(), planned)
+	}
+	cfg := c.config(cl)
+	cfg.Sinks = func() []*config.Sink { return c.sinksOf(others) }
+	for _, f := range source.Check(ctx, cfg) {
 		f.Text, f.Repair = c.Scrub(f.Text), c.Scrub(f.Repair)
 		found = append(found, f)
 	}

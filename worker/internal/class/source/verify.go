@@ -73,9 +73,9 @@ func (r *run) startVerify(names []string, connectors []ownership.Connector) (cap
 }
 
 // sinksOf returns those of the connectors that are sinks.
-func (r *run) sinksOf(connectors []ownership.Connector) (sinks []*config.Sink) {
+func (c *connector) sinksOf(connectors []ownership.Connector) (sinks []*config.Sink) {
 	for _, other := range connectors {
-		if s, err := config.Parse(other.Named().Config, r.defaults); err == nil {
+		if s, err := config.Parse(other.Named().Config, c.defaults); err == nil {
 			sinks = append(sinks, s)
 		}
 	}

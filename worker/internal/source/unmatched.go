@@ -1,0 +1,124 @@
+package source
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/internal/capture"
+	"sluice.io/sluice/internal/near"
+)
+
+// checkHiding returns a warning for each exclusion and mask that matches nothing in the database.
+func (c *Config) checkHiding(ctx context.Context, db capture.Database) (findings []capture.Finding) {
+	sinks := c.currentSinks()
+	if len(c.Options.Columns.Exclude) == 0 && len(sinks) == 0 {
+		return nil
+	}
+	entries, err := timed(ctx, db.Tables)
+	if err != nil {
+		return []capture.Finding{{Warning: true, Text: "exclusions and masks were not checked: " + err.Error()}}
+	}
+	traced := map[capture.TableID]ancestry{}
+	if c.Kafka != nil || c.Direct != nil {
+		if p, err := timed(ctx, c.readProgress); err == nil { // without it, former names are reported too
+			for id, t := range p.tables {
+				traced[id] = t.ancestry
+			}
+		}
+	}
+	texts := slices.Sorted(maps.Values(unmatchedExclusions(c.Options, entries, traced)))
+	for _, sink := range sinks {
+		texts = append(texts, unmatchedMasks(c.Options, entries, sink)...)
+	}
+	for _, text := range texts {
+		findings = append(findings, capture.Finding{Warning: true, Text: text})
+	}
+	return findings
+}
+
+// unmatchedExclusions returns a message for each entry of column.exclude.list that matches no column, by its present or former name.
+func unmatchedExclusions(o *capture.Options, entries []capture.Entry, traced map[capture.TableID]ancestry) map[string]string {
+	if len(o.Columns.Exclude) == 0 {
+		return nil
+	}
+	var names, followed []string
+	for _, e := range entries {
+		for _, c := range e.Columns {
+			names = append(names, fullName(e.ID, c.Name))
+		}
+		for _, c := range traced[e.ID].Columns {
+			if c.excluded() {
+				followed = append(followed, c.ExcludedAs)
+			}
+		}
+	}
+	texts := map[string]string{}
+	for _, p := range o.Columns.Exclude {
+		if slices.ContainsFunc(names, p.MatchString) || slices.ContainsFunc(followed, p.MatchString) {
+			continue
+		}
+		expr := capture.Expression(p)
+		texts[expr] = fmt.Sprintf("%s in column.exclude.list matches no column of the selected tables%s. Write the column's present name as "+
+			"SCHEMA.TABLE.COLUMN", expr, suggest(strings.NewReplacer(`.*\.`, "", `\`, "").Replace(expr), names))
+	}
+	return texts
+}
+
+// unmatchedMasks returns a message for each column that a sink hides, and that the tables to which the setting applies do not have.
+func unmatchedMasks(o *capture.Options, entries []capture.Entry, sink *config.Sink) (texts []string) {
+	columns := map[string][]string{} // by topic, and those of all topics under ""
+	var topics []string
+	for _, e := range entries {
+		topic := o.Topic(e.ID)
+		if !sink.Reads(topic) {
+			continue
+		}
+		topics = append(topics, topic)
+		for _, c := range e.Columns {
+			columns[topic] = append(columns[topic], c.Name)
+			columns[""] = append(columns[""], c.Name)
+		}
+	}
+	for _, key := range slices.Sorted(maps.Keys(sink.Raw)) {
+		topic, _, _ := config.SplitOverride(key)
+		s := sink.For(topic)
+		hidden := map[string][]string{"silver.columns.mask": s.SilverColumnsMask, "silver.columns.exclude": s.SilverColumnsExclude}
+		names := hidden[config.PlainKey(key)]
+		switch {
+		case len(names) == 0 || len(topics) == 0:
+		case topic != "" && !slices.Contains(topics, topic):
+			if strings.HasPrefix(topic, o.TopicPrefix+".") || !sink.Reads(topic) { // otherwise it is for another source
+				texts = append(texts, fmt.Sprintf("%s matches the topic of no selected table%s", key, suggest(topic, topics)))
+			}
+		case len(columns[topic]) == 0 || len(s.Transforms) > 0 || s.SilverColumnsComputed != "": // only events show the columns
+		default:
+			for _, name := range names {
+				if !slices.ContainsFunc(columns[topic], func(c string) bool { return strings.EqualFold(c, name) }) {
+					texts = append(texts, fmt.Sprintf("%s in %s matches no column%s", name, key, suggest(name, columns[topic])))
+				}
+			}
+		}
+	}
+	return texts
+}
+
+// suggest returns a clause with the known name that is nearest to name, or "" if none is known. Of two names it compares as many of the
+// last parts as both have, since a common mistake is a missing schema or an extra database.
+func suggest(name string, known []string) string {
+	clause, least := "", 1<<16
+	ours := strings.Split(name, ".")
+	for _, k := range known {
+		theirs := strings.Split(k, ".")
+		n := min(len(ours), len(theirs))
+		tail := func(parts []string) string { return near.Fold(strings.Join(parts[len(parts)-n:], ".")) }
+		if d := near.Distance(tail(ours), tail(theirs), least); d < least {
+			clause = "; the nearest is " + k
+			least = d
+		}
+	}
+	return clause
+}

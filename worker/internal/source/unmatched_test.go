@@ -1,0 +1,37 @@
+package source
+
+import (
+	"testing"
+
+	"sluice.io/sluice/internal/capture"
+)
+
+func TestExclusionThatMatchesNothingIsReported(t *testing.T) {
+	simulate(t, func(r *rig) {
+		r.incomplete = true
+		r.options.Columns.Exclude = patterns(`a\.big`)
+		r.run()
+		r.expectText(r.awaitNotice(kindUnmatched).Text, `a\.big$ in column.exclude.list`, "the nearest is public.a.big")
+		r.expectText(Check(r.ctx(), r.config())[0].Text, "the nearest is public.a.big")
+
+		r.reconfigure(func(o *capture.Options) { o.Columns.Exclude = patterns("public.a.big") })
+		r.awaitNoNotice()
+		r.db.renameBig("a", "large")
+		r.settle()
+		r.expect("the notices about a former name", len(r.kinds()), 0)
+		r.expect("the findings about a former name", len(Check(r.ctx(), r.config())), 0)
+	})
+}
+
+func TestCheckReportsMasksThatMatchNothing(t *testing.T) {
+	simulate(t, func(r *rig) {
+		r.db.create("users", true, 1)
+		r.setSink("silver.columns.mask=BIG,bug", "topic.override.db.public.user.silver.columns.exclude=n",
+			"topic.override.db.public.users.silver.columns.exclude=n")
+		r.expect("the findings", Check(r.ctx(), r.config()), []capture.Finding{
+			{Warning: true, Text: "bug in silver.columns.mask matches no column; the nearest is big"},
+			{Warning: true, Text: "topic.override.db.public.user.silver.columns.exclude matches the topic of no selected table; the nearest is " +
+				"db.public.users"},
+		})
+	})
+}
