@@ -33,10 +33,11 @@ type (
 
 // Values of Receipt.State.
 const (
-	ErasureRunning = answers.ErasureRunning
-	ErasureWaiting = answers.ErasureWaiting
-	ErasureDone    = answers.ErasureDone
-	ErasureRefused = answers.ErasureRefused
+	ErasureRunning    = answers.ErasureRunning
+	ErasureWaiting    = answers.ErasureWaiting
+	ErasureDone       = answers.ErasureDone
+	ErasureRefused    = answers.ErasureRefused
+	ErasureIncomplete = answers.ErasureIncomplete
 )
 
 // Connectors answers for connectors of any class, on any node: what the coordinator and the API need to know besides the state of the

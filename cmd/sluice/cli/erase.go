@@ -69,7 +69,10 @@ func (a *app) tableErase() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		return a.printReceipt(receipt)
+		if err := a.printReceipt(receipt); err != nil || receipt.State == worker.ErasureDone {
+			return err
+		}
+		return errors.New("the erasure is incomplete: the receipt lists what it has not reached")
 	}
 	c.Flags().StringArrayVar(&pairs, "key", nil, "primary key of a row, as column=value; repeat for each key column and for each "+
 		"additional row")
@@ -133,6 +136,9 @@ func (a *app) awaitErasure(ctx context.Context, r *restClient, receipt *worker.R
 	for pause := 50 * time.Millisecond; receipt.State != worker.ErasureDone; pause = min(2*pause, 400*time.Millisecond) {
 		if receipt.State == worker.ErasureRefused {
 			return nil, errors.New(receipt.Problem)
+		}
+		if receipt.State == worker.ErasureIncomplete {
+			break
 		}
 		text := receipt.Step
 		if receipt.State == worker.ErasureWaiting {

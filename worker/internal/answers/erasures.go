@@ -25,10 +25,11 @@ type Receipt = erase.Receipt
 
 // Values of Receipt.State.
 const (
-	ErasureRunning = erase.Running
-	ErasureWaiting = erase.Waiting
-	ErasureDone    = erase.Done
-	ErasureRefused = erase.Refused
+	ErasureRunning    = erase.Running
+	ErasureWaiting    = erase.Waiting
+	ErasureDone       = erase.Done
+	ErasureRefused    = erase.Refused
+	ErasureIncomplete = erase.Incomplete
 )
 
 // ErasureOptions configure Erasures.

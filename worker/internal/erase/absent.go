@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/store"
@@ -48,6 +49,10 @@ func (x *search) noneFound(ctx context.Context) error {
 			r.NotFound = x.found.NotFound
 			r.NotFoundAt = x.found.NotFoundAt
 		})
+		if len(x.found.Missed) > 0 {
+			return refusal{fmt.Errorf("none of the keys was found in %s, so nothing was erased. The rows may be in %s", x.own.Path(),
+				strings.Join(x.found.Missed, "; and in "))}
+		}
 		return refusal{fmt.Errorf("neither %s nor its events contain any of the keys, so nothing was erased and the history is kept: "+
 			"write each key exactly as `sluice table cat %[1]s` prints it", x.own.Path())}
 	}

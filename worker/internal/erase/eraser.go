@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -222,7 +223,7 @@ type refusal struct{ error }
 func (j *job) attempt(ctx context.Context) bool {
 	var err error
 	problem := j.receipt.Problem
-	if j.receipt.State != Done && j.receipt.State != Refused {
+	if j.receipt.State != Done && j.receipt.State != Refused && j.receipt.State != Incomplete {
 		err = class.Beside(ctx, j.run, j.report)
 		if ctx.Err() != nil {
 			return false
@@ -239,6 +240,9 @@ func (j *job) attempt(ctx context.Context) bool {
 				err = nil
 			} else if err != nil {
 				r.State, r.Problem = Waiting, err.Error()
+			} else if f := j.order.Found; f != nil && len(f.Missed) > 0 {
+				r.State = Incomplete
+				r.Problem = "the rows may remain in " + strings.Join(f.Missed, "; and in ")
 			}
 		})
 		err = errors.Join(err, j.save(ctx))

@@ -21,6 +21,8 @@ const (
 	Waiting = "waiting" // it is tried again; Problem says what it waits for
 	Done    = "done"
 	Refused = "refused" // nothing was changed; Problem says why
+	// Incomplete means that it has ended, but that tables of the lake may still have the rows. Problem says which.
+	Incomplete = "incomplete"
 )
 
 // Receipt describes an erasure. It has neither keys nor values of rows.
@@ -113,6 +115,8 @@ type found struct {
 	Expired bool `json:"expired,omitempty"`
 	// Doubtful are the silver tables that have such keys, but whose events for them may have expired or been erased.
 	Doubtful []string `json:"doubtful,omitempty"`
+	// Missed describes the parts of the lake that may have the rows under another name or key.
+	Missed []string `json:"missed,omitempty"`
 	// Repeat reports that earlier erasures have left nothing to do. Nodes that do not know this field go through all steps again.
 	Repeat bool `json:"repeat,omitempty"`
 }

@@ -23,6 +23,8 @@ type scope struct {
 	letters *delta.Table // nil if there is none
 	silver  []*delta.Table
 	gold    []*delta.Table // each after its sources
+	// otherNames are the tables that may have the same rows, because the source table was renamed.
+	otherNames []otherName
 	// unread are the tables that the erasure cannot open or cannot clean completely, with the reasons.
 	unread []string
 }
@@ -89,6 +91,17 @@ func (sc *scope) addFed(ctx context.Context, j *job, all map[string]*delta.Table
 	var feeds map[string]int64
 	if own != nil {
 		_, feeds, _ = silver.Feeds(own.Cached())
+	}
+	var err error
+	sc.otherNames, err = findOtherNames(ctx, j.lake, all, feeds)
+	if err != nil {
+		return err
+	}
+	feeds = maps.Clone(feeds)
+	for _, name := range sc.otherNames {
+		if name.followed {
+			feeds[name.bronze.Path()] = 0
+		}
 	}
 	var numbers []int64
 	var compared []*delta.Snapshot // records are known by their offsets, so these must mean the same in all bronze tables

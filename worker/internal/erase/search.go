@@ -48,11 +48,12 @@ type search struct {
 	// sources are the source tables of own, if it shares its topics with other tables and the configuration no longer says how.
 	sources []string
 
-	keys  map[fold.Hash]bool // true once a row or an event was seen
-	moved map[fold.Hash]bool // those whose row went on under a key that is not among them
-	found found
-	bans  map[string]*bronze.Bans // by topic
-	moves *moves
+	keys    map[fold.Hash]bool // true once a row or an event was seen
+	moved   map[fold.Hash]bool // those whose row went on under a key that is not among them
+	found   found
+	bans    map[string]*bronze.Bans // by topic
+	moves   *moves
+	history *keyHistory
 	// unproven are the other silver tables that have some of the keys, in rows that none of the found events has produced.
 	unproven []string
 	// searched holds the files of bronze that were searched for keys.
@@ -78,7 +79,7 @@ const maxSearches = 3
 // search finds what belongs to the keys of the order, and keeps more of it from entering bronze.
 func (j *job) search(ctx context.Context, sc *scope) (*found, error) {
 	x := &search{job: j, sc: sc, keys: map[fold.Hash]bool{}, bans: map[string]*bronze.Bans{}, moves: newMoves(), searched: map[string]bool{},
-		moved: map[fold.Hash]bool{}, found: found{Records: bronze.Records{}, Ends: map[string]map[int32]int64{}}}
+		history: newKeyHistory(), moved: map[fold.Hash]bool{}, found: found{Records: bronze.Records{}, Ends: map[string]map[int32]int64{}}}
 	x.own = sc.silver[slices.IndexFunc(sc.silver, func(t *delta.Table) bool { return t.Path() == j.receipt.Table })]
 	var err error
 	x.table, x.reading, err = j.openKeys(ctx, x.own.Cached())
@@ -96,6 +97,9 @@ func (j *job) search(ctx context.Context, sc *scope) (*found, error) {
 			return nil, err
 		}
 		if round == 1 {
+			if err := x.underEarlierKeys(ctx); err != nil {
+				return nil, err
+			}
 			if err := x.inLetters(ctx); err != nil {
 				return nil, err
 			}
@@ -118,6 +122,9 @@ func (j *job) search(ctx context.Context, sc *scope) (*found, error) {
 		}
 	}
 	if err := x.inSilver(ctx); err != nil {
+		return nil, err
+	}
+	if err := x.inOtherNames(ctx); err != nil {
 		return nil, err
 	}
 	for _, seen := range x.keys {
@@ -209,13 +216,19 @@ func (x *search) inBronze(ctx context.Context) error {
 // each calls take with the changes of each record in some files that may have a wanted key. There are none if it cannot be decoded.
 func (x *search) each(ctx context.Context, s *delta.Snapshot, file func(*delta.Add) bool, wanted func(fold.Hash) bool,
 	take func(*connectors.Record, []connectors.Change) error) error {
+	return x.eachByKey(ctx, s, file, func(key connectors.Row) bool {
+		h := x.hashKey(key)
+		return h.IsZero() || wanted(h) || x.history.samples(key)
+	}, take)
+}
+
+// eachByKey is like each, but selects records by their own keys.
+func (x *search) eachByKey(ctx context.Context, s *delta.Snapshot, file func(*delta.Add) bool, wanted func(connectors.Row) bool,
+	take func(*connectors.Record, []connectors.Change) error) error {
 	done := int64(0)
 	o := bronze.SearchOptions{Sure: x.cfg.Format == "debezium",
 		Topics: func(topic string) bool { return slices.Contains(x.sc.topics, topic) },
-		Key: func(r *connectors.Record) bool {
-			h := x.recordKey(r)
-			return h.IsZero() || wanted(h)
-		},
+		Key:    func(r *connectors.Record) bool { return wanted(x.decodeKey(r)) },
 		File: func(f *delta.Add) bool {
 			x.progress(done, s.SizeBytes())
 			done += f.Size
@@ -248,9 +261,19 @@ func (x *search) each(ctx context.Context, s *delta.Snapshot, file func(*delta.A
 }
 
 // recordKey returns the table's key if the key of a record has it, and otherwise the zero Hash.
-func (x *search) recordKey(r *connectors.Record) fold.Hash {
-	if len(r.Key) == 0 {
+func (x *search) recordKey(r *connectors.Record) fold.Hash { return x.hashKey(x.decodeKey(r)) }
+
+func (x *search) hashKey(key connectors.Row) fold.Hash {
+	if key.IsZero() {
 		return fold.Hash{}
+	}
+	return x.table.OfKey(key)
+}
+
+// decodeKey returns the key of a record, or the zero Row.
+func (x *search) decodeKey(r *connectors.Record) connectors.Row {
+	if len(r.Key) == 0 {
+		return connectors.Row{}
 	}
 	if r.Value != nil {
 		r = &connectors.Record{Topic: r.Topic, Key: r.Key, Schemas: r.Schemas, TimestampMs: -1}
@@ -258,9 +281,9 @@ func (x *search) recordKey(r *connectors.Record) fold.Hash {
 	var err error
 	x.scratch, err = x.dec.Decode(x.scratch[:0], r)
 	if err != nil || len(x.scratch) != 1 {
-		return fold.Hash{}
+		return connectors.Row{}
 	}
-	return x.table.OfKey(x.scratch[0].Key)
+	return x.scratch[0].Key
 }
 
 // elsewhere reports whether a change is for another table than the erasure's, or does not say for which.
@@ -286,6 +309,7 @@ func (x *search) takeNamed(r *connectors.Record, changes []connectors.Change) er
 	for i := range changes {
 		c := &changes[i]
 		h, former := x.table.Of(c)
+		x.noteKey(c, h)
 		if x.elsewhere(c) || !has(x.keys, h) {
 			others = true
 			continue

@@ -109,6 +109,9 @@ func (j *job) describe(sc *scope) {
 			r.NotFoundAt = f.NotFoundAt
 			r.Live = f.Live
 		})
+		for _, text := range f.Missed {
+			j.cannotReach("%s", text)
+		}
 		for _, path := range f.Doubtful {
 			j.cannotReach("the rows with these keys in %s and in the gold tables built from it: their events have expired or were erased, so they "+
 				"may be different rows with the same keys. Erase them there, too, or delete that table if no connector writes it", path)

@@ -11,6 +11,7 @@ import (
 	"sluice.io/sluice/internal/capture"
 	"sluice.io/sluice/internal/near"
 	"sluice.io/sluice/internal/notice"
+	"sluice.io/sluice/worker/internal/renames"
 )
 
 // protection is what a session needs to keep hidden values hidden when tables and columns are renamed.
@@ -24,6 +25,8 @@ type protection struct {
 
 	// withheld has the names under which changes were left out.
 	withheld map[capture.TableID]bool
+	// recorded has the former names that this session has written into lakes.
+	recorded map[lakeTopic][]renames.Former
 }
 
 // maxWithheld limits protection.withheld.

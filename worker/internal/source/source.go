@@ -14,6 +14,7 @@ import (
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/kafka"
+	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/capture"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/ownership"
@@ -35,6 +36,8 @@ type Config struct {
 	Log     *slog.Logger
 	// Sinks returns the sinks of the cluster. It may be nil.
 	Sinks func() []*config.Sink
+	// OpenLake opens the lake of a sink. It may be nil.
+	OpenLake func(ctx context.Context, url string) (store.Bucket, error)
 	// LastRound, if it is not nil, is called when a direct source has stopped reading. The source answers requests for marks until it
 	// returns.
 	LastRound func(context.Context)

@@ -45,6 +45,7 @@ func (c *connector) Run(ctx context.Context, t *class.Task) error {
 	r.rounds = &conductors{run: r, checked: map[string]uint64{}, active: map[string]*activeConductor{}}
 	cfg.LastRound = r.rounds.lastRound
 	cfg.Sinks = background{r}.Sinks
+	cfg.OpenLake = t.Host.Lake
 	r.loop = source.New(cfg)
 	r.schedule = r.newSchedule()
 	t.Status.Measure(func(f *ownership.TaskFigures) { f.Records = r.loop.Status().Events })

@@ -1,0 +1,91 @@
+package erase
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"sluice.io/sluice/worker/internal/renames"
+)
+
+// migrateKey sends the rows 1 and 7 with the key id, and then a snapshot of them with the key uid, which silver has alone.
+// extra, with the id as its argument, is the format of one more column.
+func (w *world) migrateKey(uids map[int]int, extra string) {
+	names := map[int]string{1: "Ann", 7: secret}
+	snapshot := func() {
+		for id, name := range names {
+			w.produce(w.change("r", fmt.Sprintf(`{"uid":%d}`, uids[id]), "null", fmt.Sprintf(`{"uid":%d,"name":%q,`+extra+`}`, uids[id], name, id)))
+		}
+		w.settle()
+	}
+	w.sink("a", "errors.tolerance=all")
+	snapshot() // the first events decide the key of a table that does not follow migrations
+	w.send(w.insert(1, "Ann"), w.insert(7, secret+"-old"), w.update(7, secret+"-old", secret))
+	time.Sleep(time.Second)
+	snapshot()
+}
+
+func TestErasureFollowsEarlierKeyColumns(t *testing.T) {
+	for name, c := range map[string]struct {
+		uids  map[int]int
+		extra string
+	}{
+		"renamed":  {map[int]int{1: 1, 7: 7}, `"n":%d`},
+		"replaced": {map[int]int{1: 7, 7: 1}, `"id":%d`},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, func(t *testing.T, w *world) {
+				w.migrateKey(c.uids, c.extra)
+				r := w.erase("silver/db", fmt.Sprint("uid=", c.uids[7]))
+				w.wantNoSecret()
+				if r.Records != 4 {
+					t.Errorf("%d records were erased, want 4", r.Records)
+				}
+			})
+		})
+	}
+}
+
+func TestErasureIsIncompleteIfNothingLinksTheKeys(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.migrateKey(map[int]int{1: 7, 7: 1}, `"n":%d`)
+		r := w.await(w.request("silver/db", "uid=1"), Incomplete)
+		w.wantNotReached(r, "the events in bronze/db from when the key was (id)")
+		if r.Records != 2 {
+			t.Errorf("%d records were erased, want only the 2 with the present key", r.Records)
+		}
+	})
+}
+
+// copyUnderNewName fills the tables old and new with the same rows.
+func (w *world) copyUnderNewName() {
+	w.sink("a", "topics=old,new")
+	for _, name := range []string{"old", "new"} {
+		w.send(ofTable(w.insert(1, "Ann"), name, name), ofTable(w.insert(7, secret), name, name))
+	}
+}
+
+func TestErasureFollowsARecordedRename(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.copyUnderNewName()
+		w.must(w.lake.Put(t.Context(), "_sluice/renames/new.json", []byte(`{"version":1,"former":[{"topic":"old","certain":true}]}`)))
+		w.wantNotReached(w.erase("silver/new", "id=7"))
+		w.wantNoSecret()
+		w.wantRows("silver/old", "id", "1")
+	})
+}
+
+func TestErasureNamesATableThatMayBeTheSame(t *testing.T) {
+	for first, second := range map[string]string{"silver/new": "silver/old", "silver/old": "silver/new"} {
+		t.Run(first, func(t *testing.T) {
+			inWorld(t, func(t *testing.T, w *world) {
+				w.copyUnderNewName()
+				w.must(renames.Save(t.Context(), w.lake, "new", []renames.Former{{Topic: "old"}}))
+				w.wantNotReached(w.await(w.request(first, "id=7"), Incomplete), "erase the rows from "+second)
+				w.wantRows(second, "id", "1", "7")
+				w.erase(second, "id=7")
+				w.wantNoSecret()
+			})
+		})
+	}
+}

@@ -1,0 +1,123 @@
+package erase
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/worker/bronze"
+	"sluice.io/sluice/worker/gold"
+	"sluice.io/sluice/worker/internal/renames"
+	"sluice.io/sluice/worker/silver/admin"
+	"sluice.io/sluice/worker/silver/fold"
+)
+
+// otherName is a bronze table that may have the erasure's source table under an earlier or later name, with the tables that it feeds.
+type otherName struct {
+	bronze *delta.Table
+	silver []*delta.Table
+	// followed means that it certainly is an earlier name, so that the tables are in the scope.
+	followed bool
+}
+
+// findOtherNames returns the tables that a source has recorded as other names of the one in some bronze tables.
+func findOtherNames(ctx context.Context, lake store.Bucket, all map[string]*delta.Table, feeds map[string]int64) ([]otherName, error) {
+	recorded, err := renames.Load(ctx, lake)
+	if err != nil {
+		return nil, err
+	}
+	var ours, certain, related []string
+	for path := range feeds {
+		if t := all[path]; t != nil {
+			ours = append(ours, bronze.Topics(t.Cached())...)
+		}
+	}
+	for topic, former := range recorded {
+		for _, f := range former {
+			if slices.Contains(ours, f.Topic) {
+				related = append(related, topic)
+			} else if slices.Contains(ours, topic) {
+				related = append(related, f.Topic)
+				if f.Certain {
+					certain = append(certain, f.Topic)
+				}
+			}
+		}
+	}
+	var names []otherName
+	paths := slices.Sorted(maps.Keys(all))
+	for _, path := range paths {
+		topics := bronze.Topics(all[path].Cached())
+		if _, isGold := gold.Writer(all[path].Cached()); isGold || overlap(topics, ours) || !overlap(topics, related) {
+			continue
+		}
+		name := otherName{bronze: all[path], followed: isSubset(topics, certain)}
+		for _, other := range paths {
+			if slices.Contains(feedsOf(all[other]), path) {
+				name.silver = append(name.silver, all[other])
+			}
+		}
+		names = append(names, name)
+	}
+	return names, nil
+}
+
+// inOtherNames notes the tables with other names in which the rows may remain.
+func (x *search) inOtherNames(ctx context.Context) error {
+	for _, name := range x.sc.otherNames {
+		inEvents := false
+		if !name.followed {
+			var err error
+			inEvents, err = x.eventsHaveKeys(ctx, name)
+			if err != nil {
+				return err
+			}
+		} else if !x.found.Expired { // the events identify all rows
+			continue
+		}
+		if inEvents && len(name.silver) == 0 {
+			x.miss("%s, which may be this table under another name: delete its directory", name.bronze.Path())
+		}
+		for _, t := range name.silver {
+			remains := inEvents
+			err := admin.EachOrigin(ctx, t.Cached(), nil, func(_ *delta.Add, _ int64, o admin.Origin) {
+				remains = remains || has(x.keys, o.Key) && !x.found.hasEvent(o.Event)
+			})
+			if err != nil {
+				return err
+			}
+			if remains || admin.KeyDefinition(t.Cached()) != admin.KeyDefinition(x.own.Cached()) {
+				x.miss("%s and %s, which may be this table under another name: if so, erase the rows from %[1]s, too", t.Path(), name.bronze.Path())
+			}
+		}
+	}
+	return nil
+}
+
+// eventsHaveKeys reports whether the bronze table of another name has changes that have one of the keys, or cannot be told from those.
+func (x *search) eventsHaveKeys(ctx context.Context, name otherName) (found bool, err error) {
+	x.step("searching %s", name.bronze.Path())
+	wanted := func(h fold.Hash) bool { return h.IsZero() || has(x.keys, h) }
+	o := bronze.SearchOptions{Key: func(r *connectors.Record) bool { return wanted(x.recordKey(r)) }}
+	for piece, err := range bronze.Search(ctx, name.bronze.Cached(), x.dec, o) {
+		if err != nil {
+			return false, err
+		}
+		for i := range piece.Changes {
+			c := &piece.Changes[i]
+			if h, _ := x.table.Of(c); !imageOf(c).IsZero() && wanted(h) {
+				return true, nil
+			}
+		}
+	}
+	return false, nil
+}
+
+// miss notes a part of the lake in which the rows may remain.
+func (x *search) miss(format string, args ...any) {
+	x.found.Missed = append(x.found.Missed, fmt.Sprintf(format, args...))
+}
