@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"slices"
 	"strconv"
 
 	"sluice.io/sluice/connectors"
@@ -36,7 +37,7 @@ func ClearOffsets(ctx context.Context, c Config) error {
 // replace returns the records that replace all progress by a head.
 func replace(p *progress, h head) (records []connectors.Record) {
 	for id, t := range p.tables {
-		records = append(records, tableRecord(id, &tableState{Topic: t.Topic, Gone: t.Gone, Reset: true}))
+		records = append(records, tableRecord(id, &tableState{Topic: t.Topic, Gone: t.Gone, Reset: true, ancestry: t.ancestry}))
 	}
 	return append(records, headRecord(h))
 }
@@ -109,6 +110,10 @@ func Check(ctx context.Context, c Config) (findings []capture.Finding) {
 	db, err := c.connect(ctx)
 	if err == nil {
 		findings, err = timed(ctx, db.Check)
+		blocks := func(f capture.Finding) bool { return !f.Warning && f.Table == capture.TableID{} }
+		if err == nil && !slices.ContainsFunc(findings, blocks) {
+			findings = append(findings, c.checkHiding(ctx, db)...)
+		}
 		db.Close()
 	}
 	add(err)
