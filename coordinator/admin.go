@@ -245,6 +245,9 @@ func Recover(o Options) error {
 	} else if was != "" && was != o.NodeID {
 		return &FolderError{Dir: dir, Was: was, Node: o.NodeID}
 	}
+	if err := checkLeaderless(o); err != nil {
+		return err
+	}
 	return raftnode.Recover(raftnode.Options{
 		ID: o.NodeID, Address: o.PeerAdvertised, Dir: dir, Machine: newMachine(nil), Logger: o.Logger,
 	})

@@ -117,6 +117,12 @@ var (
 		"this one?")
 )
 
+// IsMismatch reports whether a call has failed because the other node has a different secret or certificate authority. A connection that
+// merely ends does not count, since a proxy in front of a stopped node does the same.
+func IsMismatch(err error) bool {
+	return errors.Is(err, errStranger)
+}
+
 func hungUp(err error) bool {
 	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, syscall.ECONNRESET)
 }

@@ -48,19 +48,20 @@ func TestDirectSourceLosesNoChange(t *testing.T) {
 
 func TestARowThatCannotFitStopsTheSourceAndIsNotLost(t *testing.T) {
 	t.Parallel()
-	r := newDirectRig(t, 1)
-	r.startNode()
-	r.settle()
-	r.node.stop()
-	r.write(5)
-	r.maxRecord = 10
-	r.startNode()
-	r.expectFailure("table db.public.", "set memory.limit to at least")
-	r.node.stop()
-	r.maxRecord = 1 << 20
-	r.startNode()
-	r.settle()
-	r.expectMirrored()
+	simulateDirect(t, 1, func(t *testing.T, r *directRig) {
+		r.startNode()
+		r.settle()
+		r.node.stop()
+		r.write(5)
+		r.maxRecord = 10
+		r.startNode()
+		r.expectFailure("table db.public.", "set memory.limit to at least")
+		r.node.stop()
+		r.maxRecord = 1 << 20
+		r.startNode()
+		r.settle()
+		r.expectMirrored()
+	})
 }
 
 func restartEmpty(r *directRig) {
