@@ -212,7 +212,7 @@ func runTable(t *testing.T, name, dir, expected string, record func(string, outc
 		record(name+"@latest", refusal(t, name, dir, err))
 		return
 	}
-	o := outcome{}
+	var o outcome
 	if expected != "" {
 		o = compareRows(t, name, dir, s, expected)
 	} else {

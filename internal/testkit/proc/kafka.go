@@ -87,7 +87,7 @@ func startKafka(tb testing.TB, dir string, announce func(listens string) string,
 }
 
 func (k *Kafka) java(args ...string) *exec.Cmd {
-	return exec.Command("java", append([]string{"-cp", filepath.Join(k.libs, "*")}, args...)...)
+	return exec.Command("java", append([]string{"-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", filepath.Join(k.libs, "*")}, args...)...)
 }
 
 // Restart starts the broker again with its data and waits until it listens. End it before with Kill or Stop.
