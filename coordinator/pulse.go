@@ -43,6 +43,7 @@ type pulses struct {
 	wg   sync.WaitGroup
 
 	mu    sync.Mutex
+	ended bool // The term has ended, so a request that is still being served starts no probe.
 	byID  map[string]*pulse
 	loads map[ownership.TaskID]ownership.TaskUsage
 	news  atomic.Bool // a report has changed since the last plan
@@ -58,7 +59,12 @@ func newPulses(c *Coordinator, wake func()) *pulses {
 	return p
 }
 
-func (p *pulses) wait() { p.wg.Wait() }
+func (p *pulses) wait() {
+	p.mu.Lock()
+	p.ended = true
+	p.mu.Unlock()
+	p.wg.Wait()
+}
 
 // heard records a heartbeat and reports whether the answer may grant a lease. An error means that two processes use the
 // same name.
@@ -140,7 +146,7 @@ func (p *pulses) judge(ctx context.Context, m state.Member) verdict {
 	v := verdict{alive: alone || !b.condemned && silent < p.c.timing.Dead && !b.gone, request: b.request, well: b.well, silent: silent}
 	// A new leader tries the silent ones at once: one of them led before.
 	quiet := silent > p.c.timing.Heartbeat*3/2 || (b.request == nil && silent > p.c.timing.Heartbeat/4)
-	if m.Alive && v.alive && quiet && !b.probing && m.ID != p.c.opts.NodeID {
+	if m.Alive && v.alive && quiet && !b.probing && !p.ended && m.ID != p.c.opts.NodeID {
 		b.probing = true
 		p.wg.Go(func() { p.probe(ctx, m) })
 	}
