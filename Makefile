@@ -37,6 +37,8 @@ RACE ?= ./api ./api/console ./api/dashboards ./api/mysql ./cmd/sluice/internal/.
 	./connectors/store/cache ./coordinator ./coordinator/peer ./coordinator/raftnode ./worker ./worker/bronze ./worker/commit \
 	./worker/events ./worker/relay ./worker/silver ./worker/internal/class/... ./worker/internal/erase ./worker/internal/pipe \
 	./worker/internal/sinktask ./worker/internal/source
+# The laws of the merge take minutes with the race detector, and the other tests of silver start the same goroutines.
+RACE_SKIP ?= Test.*Laws TestMergesEqualReplay
 
 # No C: a static binary, nothing but Go needed, and one build cache for binary and tests. Only the race detector needs C.
 export CGO_ENABLED = 0
@@ -107,7 +109,7 @@ external: ## Run the tests that need data from outside the repository (SLUICE_SH
 
 .PHONY: race
 race: ## Run the tests of the concurrent packages with the race detector, with fewer random rounds
-	@CGO_ENABLED=1 $(TEST) -race -short -skip $(call any_of,$(call listed,slow external)) $(TESTFLAGS) $(RACE)
+	@CGO_ENABLED=1 $(TEST) -race -short -p 2 -parallel 2 -skip $(call any_of,$(call listed,slow external) $(RACE_SKIP)) $(TESTFLAGS) $(RACE)
 
 .PHONY: long
 long: ## Run all tests with new seeds, and with many more rounds and kills

@@ -190,14 +190,14 @@ func TestLargeIndexOutlivesItsFollower(t *testing.T) {
 func TestPlacementNeeds(t *testing.T) {
 	t.Parallel()
 	for words, want := range map[string]struct {
-		billed   bool
-		standbys int
+		together, billed bool
+		standbys         int
 	}{
-		"LakehouseSink topics=" + topic:                                   {false, 0},
-		"LakehouseSink silver.standby.replicas=2 topics=" + topic:         {false, 2},
-		"LakehouseSink lake.url=s3://bucket/lake topics=" + topic:         {true, 0},
-		"LakehouseSink silver.standby.replicas=several topics=" + topic:   {false, 0},
-		"LakehouseGold lake.url=s3://bucket/lake gold.interval.ms=100000": {true, 0},
+		"LakehouseSink topics=" + topic:                                   {true, false, 0},
+		"LakehouseSink silver.standby.replicas=2 topics=" + topic:         {true, false, 2},
+		"LakehouseSink lake.url=s3://bucket/lake topics=" + topic:         {true, true, 0},
+		"LakehouseSink silver.standby.replicas=several topics=" + topic:   {false, false, 0},
+		"LakehouseGold lake.url=s3://bucket/lake gold.interval.ms=100000": {true, true, 0},
 	} {
 		cs, _ := connectorsOf(mem.New("lake"))
 		needs := cs.Placement(configured("c", words))
@@ -205,7 +205,7 @@ func TestPlacementNeeds(t *testing.T) {
 		if needs.Standbys != nil {
 			standbys = needs.Standbys(tableTask())
 		}
-		if needs.Together != (needs.Standbys != nil) || needs.Billed != want.billed || standbys != want.standbys {
+		if needs.Together != want.together || needs.Billed != want.billed || standbys != want.standbys {
 			t.Errorf("%s: %+v and %d standbys, want %+v", words, needs, standbys, want)
 		}
 	}

@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"fmt"
 	"io"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -31,7 +30,7 @@ func TestClusterTutorial(t *testing.T) {
 		t.Fatalf("build the next version: %v\n%s", err, out)
 	}
 	const defaultPort, tutorialNodes = 8083, 5
-	first := consecutivePorts(t, 2*tutorialNodes)
+	first := ports.Consecutive(t, 2*tutorialNodes)
 	onOurPorts := func(command string) string {
 		return regexp.MustCompile(`\b808\d\b`).ReplaceAllStringFunc(command, func(text string) string {
 			port, _ := strconv.Atoi(text)
@@ -53,19 +52,6 @@ func TestClusterTutorial(t *testing.T) {
 	if err := sample.Stop(time.Minute); err != nil {
 		t.Error(err)
 	}
-}
-
-// consecutivePorts returns the first of count free ports.
-func consecutivePorts(t *testing.T, count int) int {
-	first := ports.Free(t)
-	for port := first; port < first+count; port++ {
-		l, err := net.Listen("tcp", fmt.Sprint("127.0.0.1:", port))
-		if err != nil {
-			return consecutivePorts(t, count)
-		}
-		_ = l.Close()
-	}
-	return first
 }
 
 // consoleStep is a command of a page, with the output that the page shows.

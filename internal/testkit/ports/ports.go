@@ -38,20 +38,34 @@ func reserve(port int) bool {
 // Free returns a port of 127.0.0.1 on which nobody listens, and which it has not returned to any test process that is still running.
 func Free(tb testing.TB) int {
 	tb.Helper()
+	return Consecutive(tb, 1)
+}
+
+// Consecutive is like Free, and returns the first of several consecutive ports.
+func Consecutive(tb testing.TB, count int) int {
+	tb.Helper()
 	for range 1000 {
-		port := lowest + rand.IntN(highest-lowest)
-		if !reserve(port) {
-			continue
+		first := lowest + rand.IntN(highest-lowest-count)
+		if take(first, count) {
+			return first
 		}
-		l, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", port))
-		if err != nil {
-			continue
-		}
-		_ = l.Close()
-		return port
 	}
 	tb.Fatal("no free port was found")
 	return 0
+}
+
+func take(first, count int) bool {
+	for port := first; port < first+count; port++ {
+		if !reserve(port) {
+			return false
+		}
+		l, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", port))
+		if err != nil {
+			return false
+		}
+		_ = l.Close()
+	}
+	return true
 }
 
 // Address returns 127.0.0.1 with a free port.
