@@ -37,8 +37,8 @@ RACE ?= ./api ./api/console ./api/dashboards ./api/mysql ./cmd/sluice/internal/.
 	./connectors/store/cache ./coordinator ./coordinator/peer ./coordinator/raftnode ./worker ./worker/bronze ./worker/commit \
 	./worker/events ./worker/relay ./worker/silver ./worker/internal/class/... ./worker/internal/erase ./worker/internal/pipe \
 	./worker/internal/sinktask ./worker/internal/source
-# The laws of the merge take minutes with the race detector, and the other tests of silver start the same goroutines.
-RACE_SKIP ?= Test.*Laws TestMergesEqualReplay
+# The laws and captured streams take minutes with the race detector, and the other tests of silver start the same goroutines.
+RACE_SKIP ?= Test.*Laws TestStreams
 
 # No C: a static binary, nothing but Go needed, and one build cache for binary and tests. Only the race detector needs C.
 export CGO_ENABLED = 0

@@ -66,7 +66,8 @@ func TestOnceAndInOrder(t *testing.T) {
 				}
 				return a, err
 			}}
-		for ctx.Err() == nil {
+		// Each run lives a little longer than the last, so that one gets through however slow the machine is.
+		for least := 10; ctx.Err() == nil; least += 10 {
 			var err error
 			o.Router, err = formats.Default().New("outbox", cdc.Options{})
 			if err == nil {
@@ -76,7 +77,7 @@ func TestOnceAndInOrder(t *testing.T) {
 				t.Error(err)
 				return
 			}
-			life, kill := context.WithTimeout(ctx, time.Duration(10+rand.IntN(150))*time.Millisecond)
+			life, kill := context.WithTimeout(ctx, time.Duration(least+rand.IntN(150))*time.Millisecond)
 			if err := Run(life, o); err != nil && life.Err() == nil {
 				t.Error(err)
 			}
