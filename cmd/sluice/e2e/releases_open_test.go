@@ -45,7 +45,7 @@ func TestReleasesOpen(t *testing.T) {
 
 			rest := ports.Address(t)
 			proc.Start(t, "sluice dev", nil, proc.Sluice(t), "dev", "--data", dir, "--node-id", "lake-1",
-				"--rest-listen", rest, "--peer-listen", "127.0.0.1:0")
+				"--rate", "30", "--rest-listen", rest, "--peer-listen", "127.0.0.1:0")
 			for table, old := range stored {
 				// The shop sends a malformed event only now and then.
 				if !strings.HasPrefix(table, "paused/") && table != "bronze/_dead_letters" {
