@@ -108,7 +108,7 @@ func testMirror(t *testing.T, s server) {
 	if err := n.Stop(waitTimeout); err != nil || n.ExitCode() != 0 {
 		t.Fatalf("mirror ended with %d, %v", n.ExitCode(), err)
 	}
-	if out := n.Output(); !strings.Contains(out, n.rest+"/console") || strings.Contains(out, sourcePassword) ||
+	if out := n.Output(); !strings.Contains(out, "Watch the mirror: "+n.rest+"\n") || strings.Contains(out, sourcePassword) ||
 		strings.Contains(out, "--drop") != strings.HasPrefix(url, "postgres") {
 		t.Errorf("mirror has printed:\n%s", out)
 	}
