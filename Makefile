@@ -248,7 +248,8 @@ bench-gold: ## Steps of 25 gold views over 10^6 orders (ORDERS=10000000) vs. Duc
 COMMITS ?= 100000
 POSTGRES = $(if $(SLUICE_POSTGRES),,SLUICE_POSTGRES=$$(.ci/stack/install postgres | tail -n 1))
 bench-soak: ## Age a mirror with gold tables through 100 000 commits (COMMITS=20000): disk, files, memory, CPU (installs PostgreSQL)
-	$(POSTGRES) SLUICE_BENCH_COMMITS=$(COMMITS) $(GO) test -v -vet=off -run '^$$' -bench Soak -benchtime 1x -timeout 0 ./cmd/sluice/dev
+	$(POSTGRES) SLUICE_BENCH_COMMITS=$(COMMITS) $(GO) test -v -vet=off -run '^$$' -bench Soak -benchtime 1x -timeout 0 \
+		./cmd/sluice/internal/mirror
 bench-memory: ## Peak memory of a node whose parts are all busy (SLUICE_BENCH_MEGABYTES=512, SLUICE_BENCH_ROWS=1000000; Linux)
 	$(POSTGRES) $(GO) test -v -vet=off -run '^$$' -bench 'Memory$$' -benchtime 1x -timeout 60m ./cmd/sluice/e2e
 

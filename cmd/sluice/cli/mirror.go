@@ -17,7 +17,7 @@ import (
 	"golang.org/x/term"
 
 	"sluice.io/sluice/cmd/sluice/database"
-	"sluice.io/sluice/cmd/sluice/dev"
+	"sluice.io/sluice/cmd/sluice/internal/mirror"
 	"sluice.io/sluice/cmd/sluice/node"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/kafka"
@@ -26,7 +26,7 @@ import (
 )
 
 func (a *app) mirrorCommand() *cobra.Command {
-	m := dev.Mirror{Options: dev.Options{Program: os.Args[0]}}
+	m := mirror.Mirror{Options: mirror.Options{Program: os.Args[0]}}
 	var data string
 	var drop bool
 	c := &cobra.Command{

@@ -11,13 +11,13 @@ import (
 	"github.com/spf13/cobra"
 
 	"sluice.io/sluice/cmd/sluice/database"
-	"sluice.io/sluice/cmd/sluice/dev"
+	"sluice.io/sluice/cmd/sluice/internal/mirror"
 	"sluice.io/sluice/cmd/sluice/settings"
 	"sluice.io/sluice/connectors/config"
 )
 
 // describeMirror gives m its name and its databases, which come either from the settings or from the first argument.
-func (a *app) describeMirror(cmd *cobra.Command, m *dev.Mirror, args []string) error {
+func (a *app) describeMirror(cmd *cobra.Command, m *mirror.Mirror, args []string) error {
 	s := m.Settings.Mirror
 	inSettings := s.HasDatabases()
 	url, pairs := s.URL, args
@@ -68,7 +68,7 @@ func (a *app) describeMirror(cmd *cobra.Command, m *dev.Mirror, args []string) e
 }
 
 // mirroredDatabase returns a database of a mirror. Pairs override the database's own properties, which override the common ones.
-func (a *app) mirroredDatabase(name string, d settings.Database, common map[string]string, pairs []string) (*dev.Database, error) {
+func (a *app) mirroredDatabase(name string, d settings.Database, common map[string]string, pairs []string) (*mirror.Database, error) {
 	var all []string
 	if name != "" {
 		all = append(all, "name="+name)
@@ -93,7 +93,7 @@ func (a *app) mirroredDatabase(name string, d settings.Database, common map[stri
 	if source.Config["connector.class"] == config.MongoSourceClass {
 		addDocumentDefaults(source.Config, sink)
 	}
-	return &dev.Database{Source: source, Sink: sink}, nil
+	return &mirror.Database{Source: source, Sink: sink}, nil
 }
 
 // addDocumentDefaults adds the properties that the sink of a MongoDB has unless the user has given them.
@@ -105,7 +105,7 @@ func addDocumentDefaults(source, sink map[string]string) {
 }
 
 // checkDistinct returns an error if two databases would share their connectors or their tables.
-func checkDistinct(databases []*dev.Database) error {
+func checkDistinct(databases []*mirror.Database) error {
 	for i, d := range databases {
 		for _, other := range databases[:i] {
 			for _, key := range []string{"name", "topic.prefix"} {
@@ -155,8 +155,8 @@ func (a *app) showsPassword(pair string) bool {
 
 // refuseUnready returns an error, and prints the problems, unless a database is ready. One database that is down must not keep the others
 // from being mirrored, since their logs would pile up.
-func (a *app) refuseUnready(databases []*dev.Database) error {
-	if slices.ContainsFunc(databases, func(d *dev.Database) bool { return !d.Blocked() }) {
+func (a *app) refuseUnready(databases []*mirror.Database) error {
+	if slices.ContainsFunc(databases, func(d *mirror.Database) bool { return !d.Blocked() }) {
 		return nil
 	}
 	var reasons []string

@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"sluice.io/sluice/cmd/sluice/internal/nodeclient"
 	"sluice.io/sluice/cmd/sluice/node"
 	"sluice.io/sluice/cmd/sluice/settings"
 )
@@ -88,7 +89,7 @@ func (o Options) startCluster(ctx context.Context, nodes []*clusterNode) error {
 func awaitVoters(ctx context.Context, n *clusterNode) error {
 	return n.await(ctx, func() error {
 		var members []member
-		get(ctx, n, membersPath, &members)
+		nodeclient.Get(ctx, n, membersPath, &members)
 		voters := slices.DeleteFunc(members, func(m member) bool { return !m.Alive || !m.Voter })
 		if len(voters) < faultTolerantNodes {
 			return fmt.Errorf("it sees only %d voters", len(voters))

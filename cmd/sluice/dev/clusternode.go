@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"sluice.io/sluice/cmd/sluice/internal/nodeclient"
 	"sluice.io/sluice/cmd/sluice/node"
 	"sluice.io/sluice/cmd/sluice/settings"
 )
@@ -36,7 +37,7 @@ type clusterNode struct {
 	exited chan struct{}
 }
 
-var _ endpoint = (*clusterNode)(nil)
+var _ nodeclient.Endpoint = (*clusterNode)(nil)
 
 func (n *clusterNode) settingsFile() string { return n.dir + ".yaml" }
 func (n *clusterNode) logFile() string      { return n.dir + ".log" }
@@ -113,7 +114,7 @@ func (n *clusterNode) start(environ []string, killAfter time.Duration) error {
 // awaitReady waits until a started node belongs to a cluster with a leader.
 func (n *clusterNode) awaitReady(ctx context.Context) error {
 	return n.await(ctx, func() error {
-		_, err := send(ctx, n, http.MethodGet, "/health", "", nil)
+		_, err := nodeclient.Send(ctx, n, http.MethodGet, "/health", "", nil)
 		return err
 	})
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"sluice.io/sluice/api"
+	"sluice.io/sluice/cmd/sluice/internal/nodeclient"
 	"sluice.io/sluice/cmd/sluice/live"
 	"sluice.io/sluice/worker"
 )
@@ -36,7 +37,7 @@ type clusterWatch struct {
 func (w *clusterWatch) get(ctx context.Context, path string, v any) bool {
 	for range w.nodes {
 		// The port of a node that has never run may belong to another program.
-		if n := w.nodes[w.current]; exists(n.dir) && get(ctx, n, path, v) {
+		if n := w.nodes[w.current]; exists(n.dir) && nodeclient.Get(ctx, n, path, v) {
 			return true
 		}
 		w.current = (w.current + 1) % len(w.nodes)

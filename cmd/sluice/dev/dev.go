@@ -3,7 +3,6 @@ package dev
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -16,6 +15,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"sluice.io/sluice/cmd/sluice/internal/lakedefaults"
+	"sluice.io/sluice/cmd/sluice/internal/nodeclient"
 	"sluice.io/sluice/cmd/sluice/live"
 	"sluice.io/sluice/cmd/sluice/node"
 	"sluice.io/sluice/cmd/sluice/settings"
@@ -58,10 +59,6 @@ type Options struct {
 	For time.Duration
 	// Settle limits how long the end waits for silver to show everything that the shop has written. The default is 5 s.
 	Settle time.Duration
-
-	// These are for the node.Options of a mirror. limitVersions sets versionsMax, and the soak benchmark shortens keepVersionsFor.
-	versionsMax     int64
-	keepVersionsFor time.Duration
 }
 
 // connector is the name under which the shop's topics are read.
@@ -115,7 +112,7 @@ func Run(ctx context.Context, o Options) error {
 		return err
 	}
 	defer s.lake.Close()
-	s.limits.versionsMax, err = defaultVersionsMax(ctx, s.lake)
+	s.limits.versionsMax, err = lakedefaults.VersionsMax(ctx, s.lake)
 	if err != nil {
 		return err
 	}
@@ -172,12 +169,12 @@ func (o Options) runNode(ctx context.Context, s *sample) error {
 		<-ended
 		stopLife()
 	}()
-	err = awaitReady(life, n)
+	err = nodeclient.AwaitReady(life, n)
 	if err == nil {
 		err = o.declareShop(life, n, s, 250*time.Millisecond)
 	}
 	if err == nil {
-		err = o.register(life, n, storeConnector, s.limits.apply(storeOfShop()))
+		err = nodeclient.Register(life, n, storeConnector, s.limits.apply(storeOfShop()))
 	}
 	if err == nil {
 		visits, closed := context.WithCancel(life)
@@ -209,15 +206,15 @@ func (o Options) runNode(ctx context.Context, s *sample) error {
 func (o Options) say(format string, args ...any) { fmt.Fprintf(o.Out, format+"\n", args...) }
 
 // declareShop creates the shop's dashboard, its sink and its gold table.
-func (o Options) declareShop(ctx context.Context, n endpoint, s *sample, commitInterval time.Duration) error {
+func (o Options) declareShop(ctx context.Context, n nodeclient.Endpoint, s *sample, commitInterval time.Duration) error {
 	if err := o.dashboard(ctx, n); err != nil {
 		return err
 	}
 	o.sayLimits(s.limits)
-	if err := o.register(ctx, n, connector, s.limits.applyToSink(sinkOf(s.source.Shop(), commitInterval))); err != nil {
+	if err := nodeclient.Register(ctx, n, connector, s.limits.applyToSink(sinkOf(s.source.Shop(), commitInterval))); err != nil {
 		return err
 	}
-	return o.register(ctx, n, goldConnector, s.limits.apply(goldOfShop))
+	return nodeclient.Register(ctx, n, goldConnector, s.limits.apply(goldOfShop))
 }
 
 // sinkOf configures the connector of the shop's tables.
@@ -232,18 +229,6 @@ var goldOfShop = map[string]string{
 	"connector.class": "LakehouseGold",
 	"gold.query": "SELECT status, count(*) AS orders, sum(total) AS revenue, max(total) AS largest FROM " +
 		"silver.\"shop.public.orders\" GROUP BY status",
-}
-
-// register creates a connector through the REST API, like any user.
-func (o Options) register(ctx context.Context, n endpoint, name string, config map[string]string) error {
-	body, err := json.Marshal(config)
-	if err == nil {
-		err = put(ctx, n, "/connectors/"+name+"/config", "application/json", body)
-	}
-	if err != nil {
-		return fmt.Errorf("register the connector %s: %w", name, err)
-	}
-	return nil
 }
 
 // live runs the shop, trims its topics and shows what happens until ctx ends.

@@ -1,4 +1,4 @@
-package dev
+package mirror
 
 import (
 	"context"
@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"sluice.io/sluice/cmd/sluice/internal/nodeclient"
 	"sluice.io/sluice/cmd/sluice/live"
 	"sluice.io/sluice/cmd/sluice/node"
 	"sluice.io/sluice/internal/capture"
@@ -120,7 +121,7 @@ func (m *Mirror) view(ctx context.Context, n *node.Node, stats worker.Stats, rat
 	v.Tables = live.TablesOf(stats, rates, time.Now())
 	for _, d := range m.Databases {
 		var st capture.Status
-		if get(ctx, n, "/sluice/v1/connectors/"+d.name()+"/source", &st) {
+		if nodeclient.Get(ctx, n, "/sluice/v1/connectors/"+d.name()+"/source", &st) {
 			v.Title = append(v.Title, m.label(d.name())+live.SourceSummary(st))
 			v.Notes = append(v.Notes, live.Copies(st)...)
 		}
@@ -136,7 +137,7 @@ func notices(ctx context.Context, n *node.Node, connectors ...string) (lines []s
 			Text, Repair string
 			Dismissed    bool
 		}
-		get(ctx, n, "/sluice/v1/connectors/"+name+"/notices", &all) // otherwise the next look has them
+		nodeclient.Get(ctx, n, "/sluice/v1/connectors/"+name+"/notices", &all) // otherwise the next look has them
 		for _, x := range all {
 			if x.Dismissed {
 				continue

@@ -1,4 +1,5 @@
-package dev
+// Package lakedefaults stores the defaults of a lake that `sluice mirror` or `sluice dev` has begun.
+package lakedefaults
 
 import (
 	"context"
@@ -8,15 +9,13 @@ import (
 	"io/fs"
 	"os"
 	"slices"
-	"strconv"
 	"strings"
 
-	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/store"
 )
 
-// versionLimit is the versions.max of a new lake in a directory.
-const versionLimit = 1000
+// VersionLimit is the versions.max of a new lake in a directory.
+const VersionLimit = 1000
 
 const lakeDefaultsKey = "_sluice/defaults.json"
 
@@ -27,9 +26,9 @@ type lakeDefaults struct {
 	VersionsMax int64 `json:"versions_max"`
 }
 
-// defaultVersionsMax returns the versions.max for connectors that do not set it, or 0 for none. If the lake is new and in a directory, it
+// VersionsMax returns the versions.max for connectors that do not set it, or 0 for none. If the lake is new and in a directory, it
 // stores the limit there for later starts.
-func defaultVersionsMax(ctx context.Context, lake store.Bucket) (int64, error) {
+func VersionsMax(ctx context.Context, lake store.Bucket) (int64, error) {
 	dir, local := strings.CutPrefix(lake.URL(), "file://")
 	if !local {
 		return 0, nil
@@ -49,8 +48,8 @@ func defaultVersionsMax(ctx context.Context, lake store.Bucket) (int64, error) {
 	if err != nil || !isNew {
 		return 0, err
 	}
-	text, _ = json.Marshal(lakeDefaults{Version: 1, VersionsMax: versionLimit}) // numbers cannot fail
-	return versionLimit, lake.Put(ctx, lakeDefaultsKey, append(text, '\n'))
+	text, _ = json.Marshal(lakeDefaults{Version: 1, VersionsMax: VersionLimit}) // numbers cannot fail
+	return VersionLimit, lake.Put(ctx, lakeDefaultsKey, append(text, '\n'))
 }
 
 // isNewLake reports whether a directory is missing or has no tables. Sluice's own files and those of a new volume do not count.
@@ -63,32 +62,4 @@ func isNewLake(dir string) (bool, error) {
 		return !e.Type().IsRegular() && e.Name() != "_sluice" && e.Name() != "lost+found"
 	}
 	return !slices.ContainsFunc(entries, mayHaveTables), err
-}
-
-// limitVersions finds the lake's default for versions.max, and shows it in the configuration of the sinks.
-func (m *Mirror) limitVersions(ctx context.Context, declared []declaration, saved *backup) error {
-	limit, err := defaultVersionsMax(ctx, saved.lake)
-	if err != nil || limit == 0 {
-		return err
-	}
-	m.versionsMax = limit
-	saved.versionsMax = limit
-	const key = config.VersionsMaxKey
-	for i := range declared {
-		d := &declared[i]
-		if !m.isSink(d.name) || d.config[key] != "" || d.config["lake.url"] != "" {
-			continue
-		}
-		d.setDefault(key, strconv.FormatInt(limit, 10))
-	}
-	return nil
-}
-
-// sayVersions tells the user about the lake's default for versions.max.
-func (m *Mirror) sayVersions() {
-	if m.versionsMax == 0 {
-		return
-	}
-	m.say("To limit disk use, tables keep their latest %[1]d versions and at least 30 minutes of them (versions.max=%[1]d), unless their "+
-		"connector sets another value. With versions.max=0, time travel reaches back seven days.", m.versionsMax)
 }

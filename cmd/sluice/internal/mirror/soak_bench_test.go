@@ -1,4 +1,4 @@
-package dev
+package mirror
 
 import (
 	"cmp"
@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/cmd/sluice/database"
+	"sluice.io/sluice/cmd/sluice/internal/lakedefaults"
 	"sluice.io/sluice/cmd/sluice/settings"
 	"sluice.io/sluice/connectors/columnar"
 	"sluice.io/sluice/connectors/delta"
@@ -85,7 +86,7 @@ func BenchmarkSoak(b *testing.B) {
 	if err != nil || total < 10_000 {
 		b.Fatal("SLUICE_BENCH_COMMITS must be a number of at least 10000")
 	}
-	s := &soak{b: b, pg: pgserver.Start(b), data: b.TempDir(), rest: ports.Address(b), versions: min(total/100, versionLimit),
+	s := &soak{b: b, pg: pgserver.Start(b), data: b.TempDir(), rest: ports.Address(b), versions: min(total/100, lakedefaults.VersionLimit),
 		tables: map[string]*delta.Table{}, events: soakRows}
 	s.pg.Exec(b, "postgres", soakSchema)
 	s.start()
@@ -134,7 +135,7 @@ func (s *soak) start() {
 
 // limited sets versions.max for a short run. A full run relies on the mirror's default.
 func (s *soak) limited(config map[string]string) map[string]string {
-	if s.versions < versionLimit {
+	if s.versions < lakedefaults.VersionLimit {
 		config["versions.max"] = strconv.FormatInt(s.versions, 10)
 	}
 	return config

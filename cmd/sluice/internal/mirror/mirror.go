@@ -1,4 +1,7 @@
-package dev
+// Package mirror implements `sluice mirror`: one node that runs a source and a sink for each of its databases. Mirror.Run shows the order
+// of the steps. The mirror saves its connectors and dashboards in the lake (backup.go), so a node that has lost its directory gets them
+// back.
+package mirror
 
 import (
 	"cmp"
@@ -17,7 +20,7 @@ import (
 	"sluice.io/sluice/worker"
 )
 
-// Mirror is a run of `sluice mirror`. Of Options it ignores what concerns the shop. It keeps a broker and a lake that Settings name.
+// Mirror is a run of `sluice mirror`.
 type Mirror struct {
 	Options
 	// Name identifies the mirror in its lake.

@@ -1,20 +1,16 @@
-package dev
+package mirror
 
 import (
 	"os"
 	"path/filepath"
 	"testing"
 
-	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kgo"
-
 	"sluice.io/sluice/cmd/sluice/database"
+	"sluice.io/sluice/cmd/sluice/internal/lakedefaults"
 	"sluice.io/sluice/cmd/sluice/internal/mirrorstate"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/connectors/store/stores"
-	"sluice.io/sluice/internal/devbroker"
-	"sluice.io/sluice/worker"
 )
 
 func openLake(t *testing.T, url string) store.Bucket {
@@ -28,7 +24,7 @@ func openLake(t *testing.T, url string) store.Bucket {
 func TestOnlyANewLakeInADirectoryLimitsVersions(t *testing.T) {
 	expect := func(url string, want int64) {
 		t.Helper()
-		if got, err := defaultVersionsMax(t.Context(), openLake(t, url)); got != want || err != nil {
+		if got, err := lakedefaults.VersionsMax(t.Context(), openLake(t, url)); got != want || err != nil {
 			t.Errorf("%s: got %d, %v; want %d", url, got, err, want)
 		}
 	}
@@ -77,21 +73,6 @@ func TestMirrorKeepsTheUsersVersionLimit(t *testing.T) {
 	}
 }
 
-func TestCustomersStopWhenTheStoreIsFull(t *testing.T) {
-	half := worker.PartitionStats{Committed: shopStoreEvents / 2}
-	topics := []worker.TopicStats{
-		{Connector: connector, Partitions: []worker.PartitionStats{half}},
-		{Connector: storeConnector, Partitions: []worker.PartitionStats{half, {Committed: -1}}},
-	}
-	if storeIsFull(topics) {
-		t.Error("the store is full at half of its limit")
-	}
-	topics[1].Partitions[1] = half
-	if !storeIsFull(topics) {
-		t.Error("the store is not full at its limit")
-	}
-}
-
 func TestDefaultLimitAppliesToConnectorsOfTheLake(t *testing.T) {
 	d := config.Defaults{LakeURL: "file:///lake", VersionsMax: 1000}
 	for _, c := range []struct {
@@ -104,33 +85,6 @@ func TestDefaultLimitAppliesToConnectorsOfTheLake(t *testing.T) {
 		must(t, err)
 		if gold.Versions.Max != c.want {
 			t.Errorf("with %s=%s: got %d, want %d", c.key, c.value, gold.Versions.Max, c.want)
-		}
-	}
-}
-
-func TestTrimKeepsTheLastRecordsAndWhatIsUnread(t *testing.T) {
-	b, err := devbroker.Open(devbroker.Options{})
-	must(t, err)
-	defer b.Close()
-	client, err := kgo.NewClient(kgo.SeedBrokers(b.Addr()), kgo.AllowAutoTopicCreation(), kgo.RecordPartitioner(kgo.ManualPartitioner()))
-	must(t, err)
-	defer client.Close()
-	want := map[string]int64{"alone": 15, "shared": 5, "foreign": 0}
-	for topic := range want {
-		for range 20 {
-			must(t, client.ProduceSync(t.Context(), &kgo.Record{Topic: topic, Value: []byte("v")}).FirstErr())
-		}
-	}
-	read := func(connector, topic string, offset int64) worker.TopicStats {
-		return worker.TopicStats{Connector: connector, Topic: topic, Partitions: []worker.PartitionStats{{Committed: offset}}}
-	}
-	topics := []worker.TopicStats{read("shop", "alone", 20), read("shop", "shared", 20), read("own", "shared", 10), read("own", "foreign", 20)}
-	must(t, trimTopics(b, topics, "shop", 5))
-	for topic, offset := range want {
-		starts, err := kadm.NewClient(client).ListStartOffsets(t.Context(), topic)
-		must(t, err)
-		if got := starts[topic][0].Offset; got != offset {
-			t.Errorf("topic %s starts at %d, want %d", topic, got, offset)
 		}
 	}
 }

@@ -1,4 +1,4 @@
-package dev
+package mirror
 
 import (
 	"context"
@@ -13,6 +13,7 @@ import (
 	"sluice.io/sluice/api/access"
 	"sluice.io/sluice/api/dashboards"
 	"sluice.io/sluice/cmd/sluice/internal/mirrorstate"
+	"sluice.io/sluice/cmd/sluice/internal/nodeclient"
 	"sluice.io/sluice/cmd/sluice/node"
 	"sluice.io/sluice/coordinator"
 	"sluice.io/sluice/internal/devbroker"
@@ -67,7 +68,7 @@ func must(t *testing.T, err error) {
 }
 
 func (n *savingNode) try(method, path, body string) error {
-	_, err := send(n.t.Context(), n.Node, method, path, "application/json", []byte(body))
+	_, err := nodeclient.Send(n.t.Context(), n.Node, method, path, "application/json", []byte(body))
 	return err
 }
 

@@ -1,4 +1,4 @@
-package dev
+package mirror
 
 import (
 	"context"
@@ -14,6 +14,7 @@ import (
 	"strings"
 
 	"sluice.io/sluice/cmd/sluice/internal/mirrorstate"
+	"sluice.io/sluice/cmd/sluice/internal/nodeclient"
 	"sluice.io/sluice/cmd/sluice/node"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/notice"
@@ -72,7 +73,7 @@ func (m *Mirror) apply(ctx context.Context, n *node.Node, d declaration, saved *
 	connectors := n.Connectors()
 	i := slices.IndexFunc(connectors, func(c ownership.Connector) bool { return c.Name == d.name })
 	if i < 0 {
-		if err := m.register(ctx, n, d.name, d.config); err != nil {
+		if err := nodeclient.Register(ctx, n, d.name, d.config); err != nil {
 			return err
 		}
 		return saved.noteDeclared(ctx, d)
@@ -135,7 +136,7 @@ func (d *declaration) keepChangedDefaults(current map[string]string, lastDeclare
 
 func patchConnector(ctx context.Context, n *node.Node, name string, patch map[string]*string) error {
 	body, _ := json.Marshal(patch) // texts cannot fail
-	status, err := send(ctx, n, http.MethodPatch, "/connectors/"+name+"/config", "application/json", body)
+	status, err := nodeclient.Send(ctx, n, http.MethodPatch, "/connectors/"+name+"/config", "application/json", body)
 	switch {
 	case status == http.StatusBadRequest:
 		return fmt.Errorf("connector %s rejects the new properties: %w\nCommands require a running mirror: start it as you did last time, and "+

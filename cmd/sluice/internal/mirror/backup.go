@@ -1,4 +1,4 @@
-package dev
+package mirror
 
 import (
 	"cmp"
@@ -18,6 +18,7 @@ import (
 
 	"sluice.io/sluice/api"
 	"sluice.io/sluice/cmd/sluice/internal/mirrorstate"
+	"sluice.io/sluice/cmd/sluice/internal/nodeclient"
 	"sluice.io/sluice/cmd/sluice/node"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/connectors/store/stores"
@@ -133,7 +134,7 @@ func (b *backup) attach(n *node.Node) {
 
 // restore loads the saved state into the node if necessary, and then allows changes. Secrets that were not saved are taken from declared.
 func (b *backup) restore(ctx context.Context, declared []declaration) error {
-	if err := awaitReady(ctx, b.node); err != nil {
+	if err := nodeclient.AwaitReady(ctx, b.node); err != nil {
 		return err
 	}
 	if b.outdated {

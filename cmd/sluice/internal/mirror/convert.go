@@ -1,4 +1,4 @@
-package dev
+package mirror
 
 import (
 	"context"
@@ -7,6 +7,7 @@ import (
 	"os"
 	"time"
 
+	"sluice.io/sluice/cmd/sluice/internal/nodeclient"
 	"sluice.io/sluice/cmd/sluice/node"
 	"sluice.io/sluice/internal/devbroker"
 	"sluice.io/sluice/internal/notice"
@@ -27,7 +28,7 @@ func (m *Mirror) convert(ctx context.Context, declared []declaration) error {
 		return fmt.Errorf("%w. Delete %s to make the mirror copy the database again", err, broker.Options.Dir)
 	}
 	if err != nil {
-		return m.explain(err)
+		return explainPort(err)
 	}
 	m.Settings.Kafka["bootstrap.servers"] = b.Addr()
 	defer delete(m.Settings.Kafka, "bootstrap.servers")
@@ -127,7 +128,7 @@ func (m *Mirror) endConversion(ctx context.Context, n *node.Node) error {
 	if !m.converted {
 		return nil
 	}
-	if err := awaitReady(ctx, n); err != nil {
+	if err := nodeclient.AwaitReady(ctx, n); err != nil {
 		return err
 	}
 	if err := n.ForgetTopics(ctx); err != nil {

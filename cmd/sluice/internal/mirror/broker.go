@@ -1,4 +1,4 @@
-package dev
+package mirror
 
 import (
 	"cmp"
@@ -31,7 +31,7 @@ func (m *Mirror) brokerOnDemand(broker *devbroker.OnDemand) (func(start bool) (s
 				return "", fmt.Errorf("%w. Delete %s to start without its topics; the mirrored tables do not need it", err, broker.Options.Dir)
 			}
 			if err != nil {
-				return "", m.explain(err)
+				return "", explainPort(err)
 			}
 		}
 		if b == nil {
@@ -77,4 +77,12 @@ func (m *Mirror) drain(n *node.Node) {
 			return
 		}
 	}
+}
+
+// explainPort adds the fix to the error of a broker whose port is taken.
+func explainPort(err error) error {
+	if errors.Is(err, devbroker.ErrPortTaken) {
+		return fmt.Errorf("%w; choose another with --broker-listen", err)
+	}
+	return err
 }
