@@ -5,15 +5,13 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
+	"sluice.io/sluice/cmd/sluice/internal/diff"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/delta/rows"
-	"sluice.io/sluice/worker/silver/evolve"
-	"sluice.io/sluice/worker/silver/table"
 )
 
 func (a *app) tableDiff() *cobra.Command {
@@ -51,7 +49,7 @@ func (a *app) tableDiff() *cobra.Command {
 			if err != nil {
 				return tableError(strings.Join(args, ", "), err)
 			}
-			if err := a.printDiff(sides[0].Version, sides[1].Version, d); err != nil || d.same() {
+			if err := a.printDiff(sides[0].Version, sides[1].Version, d); err != nil || d.Same() {
 				return err
 			}
 			return foundError{errors.New("the tables differ")}
@@ -72,77 +70,16 @@ func nonNil(s []string) []string {
 	return s
 }
 
-// comparison is the difference between two tables in their columns, and in the rows of the columns that both have.
-type comparison struct {
-	*rows.Difference
-	key []string
-	// shapes are the columns that one table lacks, or that have two types.
-	shapes []columnShape
-}
-
-// columnShape has the types of a column in two tables. A table that lacks it has none.
-type columnShape struct {
-	Name  string `json:"name"`
-	Type  string `json:"type,omitempty"`
-	Other string `json:"other_type,omitempty"`
-}
-
-func (d *comparison) same() bool { return d.Equal() && len(d.shapes) == 0 }
-
-// compare compares two tables in the columns of o, or else in all but the ignored ones.
-func (a *app) compare(ctx context.Context, one, two *delta.Snapshot, o rows.DiffOptions, ignored []string) (*comparison, error) {
-	d, named := &comparison{}, o.Columns != nil
-	typeIn := func(s *delta.Snapshot, name string) string {
-		if i := s.Schema().Index(name); i >= 0 {
-			return s.Schema().Fields[i].Type.String()
-		}
-		return ""
-	}
-	var seen []string
-	for _, name := range slices.Concat(columnNames(one.Schema()), columnNames(two.Schema())) {
-		if named || slices.Contains(seen, name) || slices.Contains(ignored, name) {
-			continue
-		}
-		seen = append(seen, name)
-		c := columnShape{name, typeIn(one, name), typeIn(two, name)}
-		if c.Type != c.Other {
-			d.shapes = append(d.shapes, c)
-		}
-		if c.Type != "" && c.Other != "" {
-			o.Columns = append(o.Columns, name)
-		}
-	}
-	if len(o.Columns) == 0 {
-		return nil, errors.New("the tables have no column in common")
-	}
-	for _, s := range []*delta.Snapshot{two, one} {
-		key := keyColumns(s)
-		if o.Key == nil && len(key) > 0 && !slices.ContainsFunc(key, func(k string) bool { return !slices.Contains(o.Columns, k) }) {
-			o.Key = key
-		}
-	}
+// compare is diff.Compare with a progress bar.
+func (a *app) compare(ctx context.Context, one, two *delta.Snapshot, o rows.DiffOptions, ignored []string) (*diff.Comparison, error) {
 	bar := a.progress("comparing rows", countText)
 	defer bar.done()
-	o.Progress, d.key = bar.set, o.Key
-	var err error
-	d.Difference, err = rows.Diff(ctx, one, two, o)
-	return d, two.ExplainExpiry(ctx, one.ExplainExpiry(ctx, err))
+	o.Progress = bar.set
+	return diff.Compare(ctx, one, two, o, ignored)
 }
 
-// keyColumns returns the columns that identify the rows of a silver table, if it has a key.
-func keyColumns(s *delta.Snapshot) (columns []string) {
-	text, _ := s.Property(table.PropKeys)
-	keys, _ := table.DecodeKeys(text) // other tables have none
-	for _, f := range s.Schema().Fields {
-		if slices.Contains(keys, evolve.SourceName(&f)) || len(keys) > 0 && f.Name == evolve.ColStart {
-			columns = append(columns, f.Name)
-		}
-	}
-	return columns
-}
-
-// fields returns the members of the comparison in JSON output.
-func (d *comparison) fields() map[string]any {
+// comparisonFields returns the members of a comparison in JSON output.
+func comparisonFields(d *diff.Comparison) map[string]any {
 	columns := []map[string]any{}
 	for _, c := range d.Columns {
 		var examples []map[string]json.RawMessage
@@ -151,14 +88,14 @@ func (d *comparison) fields() map[string]any {
 		}
 		columns = append(columns, map[string]any{"name": c.Name, "rows": c.Rows, "examples": examples})
 	}
-	return map[string]any{"same": d.same(), "rows": d.RowsA, "other_rows": d.RowsB, "only_in_table": d.OnlyA, "only_in_other": d.OnlyB,
-		"sample": nonNil(d.SampleA), "other_sample": nonNil(d.SampleB), "key": nonNil(d.key), "changed": d.Changed, "columns": columns,
-		"schema": append([]columnShape{}, d.shapes...)}
+	return map[string]any{"same": d.Same(), "rows": d.RowsA, "other_rows": d.RowsB, "only_in_table": d.OnlyA, "only_in_other": d.OnlyB,
+		"sample": nonNil(d.SampleA), "other_sample": nonNil(d.SampleB), "key": nonNil(d.Key), "changed": d.Changed, "columns": columns,
+		"schema": append([]diff.Shape{}, d.Shapes...)}
 }
 
-func (a *app) printDiff(version, other int64, d *comparison) error {
+func (a *app) printDiff(version, other int64, d *diff.Comparison) error {
 	if a.output == "json" {
-		out := d.fields()
+		out := comparisonFields(d)
 		out["version"], out["other_version"] = version, other
 		return a.json(out)
 	}
@@ -172,7 +109,7 @@ func (a *app) printDiff(version, other int64, d *comparison) error {
 	return a.printColumns(d, "the first", "the second")
 }
 
-func (a *app) printSamples(d *comparison) {
+func (a *app) printSamples(d *diff.Comparison) {
 	for _, l := range d.SampleA {
 		fmt.Fprintf(a.Out, "- %s\n", l)
 	}
@@ -182,8 +119,8 @@ func (a *app) printSamples(d *comparison) {
 }
 
 // printColumns prints how the columns of two tables differ. one and two name the tables.
-func (a *app) printColumns(d *comparison, one, two string) error {
-	for _, c := range d.shapes {
+func (a *app) printColumns(d *diff.Comparison, one, two string) error {
+	for _, c := range d.Shapes {
 		switch {
 		case c.Other == "":
 			fmt.Fprintf(a.Out, "column %s (%s) is only in %s\n", c.Name, c.Type, one)
@@ -196,13 +133,13 @@ func (a *app) printColumns(d *comparison, one, two string) error {
 	switch {
 	case d.Equal():
 		return nil
-	case len(d.key) == 0 && d.OnlyA > 0 && d.OnlyB > 0:
+	case len(d.Key) == 0 && d.OnlyA > 0 && d.OnlyB > 0:
 		_, err := fmt.Fprintln(a.Out, "the table has no known key; use sluice table diff --key to see the columns in which rows differ")
 		return err
-	case len(d.key) == 0:
+	case len(d.Key) == 0:
 		return nil
 	}
-	_, err := fmt.Fprintf(a.Out, "by the key (%s): %s changed, %s removed, %s added\n", strings.Join(d.key, ", "), countText(d.Changed),
+	_, err := fmt.Fprintf(a.Out, "by the key (%s): %s changed, %s removed, %s added\n", strings.Join(d.Key, ", "), countText(d.Changed),
 		countText(d.OnlyA-d.Changed), countText(d.OnlyB-d.Changed))
 	var lines [][]string
 	for _, c := range d.Columns {

@@ -1,19 +1,16 @@
 package cli
 
 import (
-	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
+	"sluice.io/sluice/cmd/sluice/internal/fsck"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/delta/rows"
-	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/worker/silver"
 )
 
 func (a *app) tableFsck() *cobra.Command {
@@ -27,66 +24,40 @@ func (a *app) tableFsck() *cobra.Command {
 				return usagef("--drop-rows requires --repair")
 			}
 			ctx := cmd.Context()
-			r := fsckReport{Problems: []fsckProblem{}}
 			lake, path, b, err := openLake(ctx, args[0])
 			if err != nil {
 				return err
 			}
 			defer b.Close()
-			logFound, err := delta.CheckLog(ctx, b, path)
-			if err != nil {
-				return tableError(args[0], err)
-			}
-			r.log(logFound)
-			s, err := v.snapshotIn(ctx, b, path)
-			if err != nil {
-				var damaged *delta.CorruptError
-				if len(r.Problems) == 0 && errors.As(err, &damaged) {
-					r.Problems = append(r.Problems, fsckProblem{"unreadable", damaged.File, err.Error()})
-				}
-				if len(r.Problems) == 0 {
-					return tableError(args[0], err)
-				}
-				r.Table, r.Version = strings.TrimSuffix(lake, "/")+"/"+path, -1
-				if err := a.printFsck(&r); err != nil {
-					return err
-				}
-				return a.advise(fmt.Errorf("the table can't be read: %w", err))
-			}
-			bad := len(r.Problems)
-			r.Table, r.Version, r.Files = s.Table().URL(), s.Version, s.NumFiles()
-			r.Rows, r.RowsExact = s.NumRecords()
 			bar := a.progress("checking", countText)
-			found, err := r.files(ctx, s, rows.FsckOptions{Deep: !quick, Progress: func(done, total int) { bar.set(int64(done), int64(total)) }})
+			o := rows.FsckOptions{Deep: !quick, Progress: func(done, total int) { bar.set(int64(done), int64(total)) }}
+			r, err := fsck.Check(ctx, b, path, func() (*delta.Snapshot, error) { return v.snapshotIn(ctx, b, path) }, o)
 			bar.done()
 			if err != nil {
 				return tableError(args[0], err)
 			}
-			bad += len(found)
-			needsRebuild := silver.IsTable(s) && slices.ContainsFunc(found, losesRows)
-			if needsRebuild && !dropRows {
-				found = nil // the table would be readable, and lack rows
-			}
-			if repair && bad > 0 {
-				done, err := r.repair(ctx, b, path, s, found, logFound)
-				if err != nil {
+			if r.Unreadable != nil {
+				r.Table = strings.TrimSuffix(lake, "/") + "/" + path
+			} else if repair && r.Damaged() {
+				if err := r.Repair(ctx, dropRows); err != nil {
 					return changeError(args[0], err)
 				}
-				bad -= done
 			}
-			if err := a.printFsck(&r); err != nil {
+			if err := a.printFsck(r); err != nil {
 				return err
 			}
 			rebuild := notice.Command("sluice", "table", "rebuild", args[0])
 			switch {
-			case bad > 0 && needsRebuild && repair && !dropRows:
+			case r.Unreadable != nil:
+				return a.advise(fmt.Errorf("the table can't be read: %w", r.Unreadable))
+			case r.Damaged() && r.NeedsRebuild && repair && !dropRows:
 				return a.advise(fmt.Errorf("the table is damaged, and --repair cannot restore its rows: `%s` restores them from bronze. To remove "+
 					"missing data files from the table and accept the loss of their rows, add --drop-rows", rebuild))
-			case bad > 0 && needsRebuild:
+			case r.Damaged() && r.NeedsRebuild:
 				return a.advise(fmt.Errorf("the table is damaged: `%s` restores it from bronze", rebuild))
-			case bad > 0:
+			case r.Damaged():
 				return foundError{errors.New("the table is damaged")}
-			case needsRebuild:
+			case r.NeedsRebuild:
 				fmt.Fprintf(a.Err, "warning: rows are now missing from the table, and it needs attention until `%s` restores them\n", rebuild)
 			}
 			return nil
@@ -106,67 +77,7 @@ func (a *app) advise(advice error) error {
 	return foundError{advice}
 }
 
-// losesRows reports whether a finding means that rows cannot be read.
-func losesRows(f rows.Finding) bool {
-	return f.Trouble == rows.MissingFile || f.Trouble == rows.CorruptFile || f.Trouble == rows.CorruptVector
-}
-
-// fsckReport is the output of fsck.
-type fsckReport struct {
-	Table     string        `json:"table"`
-	Version   int64         `json:"version"` // -1: the table can't be read
-	Files     int           `json:"files"`
-	Rows      int64         `json:"rows"`
-	RowsExact bool          `json:"rows_exact"`
-	Problems  []fsckProblem `json:"problems"`
-	Removed   []string      `json:"removed,omitempty"`
-}
-
-type fsckProblem struct {
-	Kind string `json:"kind"`
-	File string `json:"file"`
-	Text string `json:"text"`
-}
-
-func (r *fsckReport) log(found []delta.LogFinding) {
-	for _, f := range found {
-		r.Problems = append(r.Problems, fsckProblem{string(f.Trouble), f.File, f.Text})
-	}
-}
-
-func (r *fsckReport) files(ctx context.Context, s *delta.Snapshot, o rows.FsckOptions) ([]rows.Finding, error) {
-	var found []rows.Finding
-	for f, err := range rows.Fsck(ctx, s, o) {
-		if err != nil {
-			return nil, err
-		}
-		found = append(found, f)
-		r.Problems = append(r.Problems, fsckProblem{string(f.Trouble), f.File, f.Text})
-	}
-	return found, nil
-}
-
-// repair makes the safe repairs and returns the number of problems that it has solved.
-func (r *fsckReport) repair(ctx context.Context, b store.Bucket, path string, s *delta.Snapshot, found []rows.Finding,
-	logFound []delta.LogFinding) (int, error) {
-	logDone, err := delta.RepairLog(ctx, b, path, logFound)
-	if err != nil {
-		return 0, err
-	}
-	for _, f := range logDone {
-		r.Removed = append(r.Removed, f.File)
-	}
-	out, done := rows.Repair(ctx, s, found)
-	if out.Kind != delta.Committed {
-		return 0, fmt.Errorf("repair: %w", out.Err)
-	}
-	for _, f := range done {
-		r.Removed = append(r.Removed, f.File)
-	}
-	return len(logDone) + len(done), nil
-}
-
-func (a *app) printFsck(r *fsckReport) error {
+func (a *app) printFsck(r *fsck.Report) error {
 	if a.output == "json" {
 		return a.json(r)
 	}

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"sluice.io/sluice/cmd/sluice/internal/diff"
 	"sluice.io/sluice/connectors/cdc/formats"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
@@ -194,9 +195,9 @@ func lettersText(lacks worker.Previewed) string {
 	return strings.Join(append([]string{countText(lacks.Letters) + " records would be dead letters"}, lacks.Reasons...), "\n  ")
 }
 
-func (a *app) printPreview(version int64, d *comparison, lacks worker.Previewed, kept, apply string) error {
+func (a *app) printPreview(version int64, d *diff.Comparison, lacks worker.Previewed, kept, apply string) error {
 	if a.output == "json" {
-		out := d.fields()
+		out := comparisonFields(d)
 		out["version"] = version
 		out["dead_letters"] = lacks.Letters
 		out["reasons"] = nonNil(lacks.Reasons)

@@ -1,4 +1,4 @@
-package cli
+package verify
 
 import "github.com/RoaringBitmap/roaring/v2/roaring64"
 
@@ -17,9 +17,9 @@ func (s *offsetSet) add(offset int64) {
 }
 
 // report compares the offsets with the progress next.
-func (s *offsetSet) report(next int64) partitionReport {
+func (s *offsetSet) report(next int64) Partition {
 	n := int64(s.bits.GetCardinality())
-	p := partitionReport{Next: next, Rows: n + s.doubled, Doubled: s.doubled, Missing: []offsetRange{}, Lost: -1}
+	p := Partition{Next: next, Rows: n + s.doubled, Doubled: s.doubled, Missing: []Range{}, Lost: -1}
 	if n > 0 {
 		p.First = int64(s.bits.Minimum())
 	}
@@ -35,12 +35,12 @@ func (s *offsetSet) report(next int64) partitionReport {
 			break
 		}
 		if o > at {
-			p.Missing = append(p.Missing, offsetRange{at, o})
+			p.Missing = append(p.Missing, Range{at, o})
 		}
 		at = o + 1
 	}
 	if at < next {
-		p.Missing = append(p.Missing, offsetRange{at, next})
+		p.Missing = append(p.Missing, Range{at, next})
 	}
 	return p
 }

@@ -1,0 +1,115 @@
+// Package fsck checks the log and the files of a table, and makes the repairs that are safe.
+package fsck
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/connectors/delta/rows"
+	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/worker/silver"
+)
+
+// Report is the output of fsck.
+type Report struct {
+	Table     string    `json:"table"`
+	Version   int64     `json:"version"` // -1: the table can't be read
+	Files     int       `json:"files"`
+	Rows      int64     `json:"rows"`
+	RowsExact bool      `json:"rows_exact"`
+	Problems  []Problem `json:"problems"`
+	Removed   []string  `json:"removed,omitempty"`
+
+	// Unreadable says why the table cannot be opened. Problems then has what is wrong with its log.
+	Unreadable error `json:"-"`
+	// NeedsRebuild reports whether rows of a silver table are lost, which a rebuild restores from bronze.
+	NeedsRebuild bool `json:"-"`
+
+	snapshot *delta.Snapshot
+	inLog    []delta.LogFinding
+	inFiles  []rows.Finding
+}
+
+// Problem is something that is wrong with a file.
+type Problem struct {
+	Kind string `json:"kind"`
+	File string `json:"file"`
+	Text string `json:"text"`
+}
+
+// Check checks the log of the table at path, and the files of the version that open returns.
+func Check(ctx context.Context, lake store.Bucket, path string, open func() (*delta.Snapshot, error), o rows.FsckOptions) (*Report, error) {
+	inLog, err := delta.CheckLog(ctx, lake, path)
+	if err != nil {
+		return nil, err
+	}
+	r := &Report{Version: -1, Problems: []Problem{}, inLog: inLog}
+	for _, f := range inLog {
+		r.Problems = append(r.Problems, Problem{string(f.Trouble), f.File, f.Text})
+	}
+	r.snapshot, r.Unreadable = open()
+	if r.Unreadable == nil {
+		return r, r.checkFiles(ctx, o)
+	}
+	if len(r.Problems) > 0 {
+		return r, nil
+	}
+	var damaged *delta.CorruptError
+	if !errors.As(r.Unreadable, &damaged) {
+		return nil, r.Unreadable
+	}
+	r.Problems = append(r.Problems, Problem{"unreadable", damaged.File, r.Unreadable.Error()})
+	return r, nil
+}
+
+func (r *Report) checkFiles(ctx context.Context, o rows.FsckOptions) error {
+	s := r.snapshot
+	r.Table = s.Table().URL()
+	r.Version = s.Version
+	r.Files = s.NumFiles()
+	r.Rows, r.RowsExact = s.NumRecords()
+	for f, err := range rows.Fsck(ctx, s, o) {
+		if err != nil {
+			return err
+		}
+		r.inFiles = append(r.inFiles, f)
+		r.Problems = append(r.Problems, Problem{string(f.Trouble), f.File, f.Text})
+	}
+	r.NeedsRebuild = silver.IsTable(s) && slices.ContainsFunc(r.inFiles, losesRows)
+	return nil
+}
+
+// Damaged reports whether there are problems that have not been repaired.
+func (r *Report) Damaged() bool { return len(r.Problems) > len(r.Removed) }
+
+// Repair makes the safe repairs in a table that can be opened. It removes the missing files of a silver table only with dropRows,
+// since the table would then be readable, and lack rows.
+func (r *Report) Repair(ctx context.Context, dropRows bool) error {
+	t := r.snapshot.Table()
+	logDone, err := delta.RepairLog(ctx, t.Bucket(), t.Path(), r.inLog)
+	if err != nil {
+		return err
+	}
+	for _, f := range logDone {
+		r.Removed = append(r.Removed, f.File)
+	}
+	if r.NeedsRebuild && !dropRows {
+		return nil
+	}
+	out, done := rows.Repair(ctx, r.snapshot, r.inFiles)
+	if out.Kind != delta.Committed {
+		return fmt.Errorf("repair: %w", out.Err)
+	}
+	for _, f := range done {
+		r.Removed = append(r.Removed, f.File)
+	}
+	return nil
+}
+
+// losesRows reports whether a finding means that rows cannot be read.
+func losesRows(f rows.Finding) bool {
+	return f.Trouble == rows.MissingFile || f.Trouble == rows.CorruptFile || f.Trouble == rows.CorruptVector
+}
