@@ -140,4 +140,11 @@ func TestRestartWithoutBroker(t *testing.T) {
 	eventually(t, "RUNNING", state(ownership.Running))
 	release()
 	eventually(t, "FAILED", state(ownership.Failed))
+
+	// A restart is all that happens in the cluster now, and that must be enough for the task to get an owner again.
+	eventually(t, "the release", func() bool { return len(n.c.Assignments()) == 3 })
+	if err := n.c.RestartTask(t.Context(), "c", 0); err != nil {
+		t.Fatal(err)
+	}
+	eventually(t, "RUNNING after the restart", state(ownership.Running))
 }

@@ -80,7 +80,10 @@ func (a *applier) revoke(id ownership.TaskID, next string) {
 
 // renew restarts a task on the same node, with a new epoch. A task that is moving to another node starts there.
 func (a *applier) renew(t *task, state ownership.State) {
-	t.parked = false
+	if t.parked {
+		t.parked = false
+		a.emit(Event{Kind: TasksChanged, Connector: t.ID.Connector}) // so that the planner gives it an owner
+	}
 	t.status.State, t.status.Trace = state, ""
 	as, ok := a.assigned[t.ID]
 	if !ok {
