@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	root = "_sluice/states/"
+	root = lakenames.States
 	// Keep is how long an Object is kept after the next one was written.
 	Keep = time.Hour
 )

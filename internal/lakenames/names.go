@@ -1,4 +1,4 @@
-// Package lakenames has the names under which others find what is in a lake: tables in catalogs, and the files for readers of Iceberg.
+// Package lakenames has the names of what is in a lake: Sluice's own objects, tables in catalogs, and the files for readers of Iceberg.
 package lakenames
 
 import (

@@ -14,6 +14,7 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/lakenames"
 )
 
 // Bans recognize the records of erased rows if they arrive late or again. Such a record gets a row that is marked as erased, and goes
@@ -41,7 +42,7 @@ type storedBans struct {
 
 const bansVersion = 1
 
-func bansFolder(topic string) string { return "_sluice/erased/" + topic + "/" }
+func bansFolder(topic string) string { return lakenames.Erased + topic + "/" }
 
 // NewBans returns Bans that ban nothing.
 func NewBans() *Bans { return &Bans{keys: map[uint64][]keyBan{}, events: map[uint64]bool{}} }

@@ -14,6 +14,7 @@ import (
 
 	"sluice.io/sluice/cmd/sluice/settings"
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/internal/lakenames"
 )
 
 var update = flag.Bool("update", false, "rewrite the generated parts of docs/")
@@ -29,6 +30,18 @@ func TestGeneratedDocs(t *testing.T) {
 		replaceBlock(t, filepath.Join(docs, "configuration.md"), name, text)
 	}
 	replaceBlock(t, filepath.Join(docs, "commands.md"), "commands", commandTable())
+	replaceBlock(t, filepath.Join(docs, "lake-layout.md"), "lake", objectTable(lakenames.LakeObjects))
+	replaceBlock(t, filepath.Join(docs, "lake-layout.md"), "table", objectTable(lakenames.TableObjects))
+}
+
+func objectTable(objects []lakenames.Object) string {
+	deletable := map[lakenames.Need]string{lakenames.Required: "no", lakenames.Derived: "yes"}
+	var b strings.Builder
+	b.WriteString("| name | written by | purpose | expires | may be deleted |\n| --- | --- | --- | --- | --- |\n")
+	for _, o := range objects {
+		fmt.Fprintf(&b, "| `%s` | %s | %s | %s | %s |\n", o.Name, o.Writer, o.Content, o.Expiry, deletable[o.Need])
+	}
+	return b.String()
 }
 
 // replaceBlock compares text with the part of a file between <!-- name: begin --> and <!-- name: end -->.

@@ -10,13 +10,14 @@ import (
 
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/lakenames"
 )
 
 const (
 	// ownFolder contains Sluice's files in a table's directory that are not part of any version.
-	ownFolder = "_sluice/"
+	ownFolder = lakenames.Own
 	// usageObject stores the Usage of a table in the format usageFormat.
-	usageObject = ownFolder + "usage.json"
+	usageObject = lakenames.Usage
 	usageFormat = 1
 )
 

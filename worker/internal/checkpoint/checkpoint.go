@@ -80,7 +80,7 @@ type Store struct {
 	Source string
 }
 
-func (s Store) prefix() string { return "_sluice/sources/" + lakenames.Directory(s.Source) + "/" }
+func (s Store) prefix() string { return lakenames.Sources + lakenames.Directory(s.Source) + "/" }
 
 func (s Store) key(number uint64) string { return fmt.Sprintf("%s%020d.json", s.prefix(), number) }
 

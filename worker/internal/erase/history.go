@@ -40,7 +40,7 @@ const (
 func objects(ctx context.Context, t *delta.Table) ([]store.Info, error) {
 	prefix := t.Path() + "/"
 	var all []store.Info
-	foreign := []string{prefix + "_sluice/"}
+	foreign := []string{prefix + lakenames.Own}
 	for info, err := range t.Bucket().List(ctx, prefix, "") {
 		if err != nil {
 			return nil, fmt.Errorf("list %s: %w", t.URL(), err)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/lakenames"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/silver/fold"
 )
@@ -123,9 +124,9 @@ type found struct {
 
 const (
 	formatVersion = 1
-	receiptFolder = "_sluice/erasures/receipts/"
-	orderFolder   = "_sluice/erasures/due/"
-	keysFolder    = "_sluice/erasures/keys/"
+	receiptFolder = lakenames.ErasureReceipts
+	orderFolder   = lakenames.ErasuresDue
+	keysFolder    = lakenames.ErasureKeys
 )
 
 // newID returns an id. Ids sort by time.

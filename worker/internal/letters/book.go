@@ -17,6 +17,7 @@ import (
 
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/lakenames"
 	"sluice.io/sluice/worker/deadletter"
 )
 
@@ -24,7 +25,7 @@ import (
 const appPrefix = "sluice-letters/"
 
 func stateKey(number int64) string {
-	return deadletter.Path + "/_sluice/letters/" + strconv.FormatInt(number, 10) + ".json"
+	return deadletter.Path + "/" + lakenames.Letters + strconv.FormatInt(number, 10) + ".json"
 }
 
 // maxAttempts limits how often a Book starts over because others have changed the table.

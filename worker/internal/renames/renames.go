@@ -9,10 +9,11 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/lakenames"
 )
 
 const (
-	folder  = "_sluice/renames/"
+	folder  = lakenames.Renames
 	version = 1
 )
 

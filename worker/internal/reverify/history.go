@@ -13,6 +13,7 @@ import (
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/capture"
+	"sluice.io/sluice/internal/lakenames"
 )
 
 // historyVersion is the version of the stored object. Members are only added; testdata/history-v1.json has an example of each.
@@ -128,7 +129,7 @@ func (h *history) keepOnly(tables []capture.TableStatus, add bool) {
 // key returns the name of the object. It is a hash, since the names of connectors may contain any character.
 func (h *history) key() string {
 	sum := sha256.Sum256([]byte(h.Source + "\x00" + h.Sink))
-	return fmt.Sprintf("_sluice/verified/%x.json", sum[:8])
+	return fmt.Sprintf("%s%x.json", lakenames.Verified, sum[:8])
 }
 
 // load returns the history of a sink. It reads the lake only the first time.

@@ -11,11 +11,12 @@ import (
 
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/guard"
+	"sluice.io/sluice/internal/lakenames"
 )
 
 const (
-	folder      = "_sluice/"
-	stateFolder = folder + "state/"
+	folder      = lakenames.Own
+	stateFolder = lakenames.MergeState
 	// The folders of segments, below folder.
 	tombFolder    = "tombstones/"
 	pendingFolder = "pending/"
@@ -333,7 +334,7 @@ func (s *Store) Clean(ctx context.Context, m int64) error {
 		}
 	}
 	var old []string
-	for in, newest := range map[string]int64{stateFolder: m - late - 1, folder + tombFolder: m, folder + pendingFolder: m} {
+	for in, newest := range map[string]int64{stateFolder: m - late - 1, lakenames.Tombstones: m, lakenames.Pending: m} {
 		for info, err := range s.bucket.List(ctx, s.root+in, "") {
 			if err != nil {
 				return fmt.Errorf("list %s: %w", s.root+in, err)

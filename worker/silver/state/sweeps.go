@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/lakenames"
 )
 
 // Sweep is the end of a snapshot that lacks so many rows that it waits for an operator's answer.
@@ -53,7 +54,7 @@ type Question struct {
 
 const (
 	// QuestionFolder holds the questions of a table.
-	QuestionFolder  = folder + "sweeps/"
+	QuestionFolder  = lakenames.Sweeps
 	questionVersion = 1
 	// askEveryMs is how often a question without an answer is read again.
 	askEveryMs = 2000

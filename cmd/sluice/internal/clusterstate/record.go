@@ -18,13 +18,14 @@ import (
 
 	"sluice.io/sluice/cmd/sluice/internal/mirrorstate"
 	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/lakenames"
 	"sluice.io/sluice/internal/ownership"
 )
 
 const (
 	// version is the version of the formats. Readers ignore unknown fields, so it only rises for changes that they must not ignore.
 	version   = 1
-	directory = "_sluice/clusters/"
+	directory = lakenames.Clusters
 )
 
 // errUnreadable is in the error for a record that is damaged or too new.

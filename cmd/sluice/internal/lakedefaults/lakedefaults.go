@@ -12,12 +12,13 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/lakenames"
 )
 
 // VersionLimit is the versions.max of a new lake in a directory.
 const VersionLimit = 1000
 
-const lakeDefaultsKey = "_sluice/defaults.json"
+const lakeDefaultsKey = lakenames.Defaults
 
 // lakeDefaults is the content of lakeDefaultsKey. Only a lake that `sluice mirror` or `sluice dev` has begun contains that file, so
 // other lakes keep the seven days of time travel that they have always had. Members are only added.

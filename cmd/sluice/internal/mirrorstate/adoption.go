@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/lakenames"
 )
 
 // adoptionVersion is the version of the format of an Adoption. Fields are only added.
@@ -37,7 +38,7 @@ type Adoption struct {
 	Stage   Stage  `json:"stage"`
 }
 
-func adoptionKey(mirror string) string { return "_sluice/adopted/" + url.PathEscape(mirror) + ".json" }
+func adoptionKey(mirror string) string { return lakenames.Adopted + url.PathEscape(mirror) + ".json" }
 
 // LoadAdoption returns the adoption of a mirror, or nil if none has begun.
 func LoadAdoption(ctx context.Context, lake store.Bucket, mirror string) (*Adoption, error) {

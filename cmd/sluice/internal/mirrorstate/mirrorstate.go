@@ -17,6 +17,7 @@ import (
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/lakenames"
 	"sluice.io/sluice/internal/ownership"
 )
 
@@ -60,7 +61,7 @@ type document struct {
 	State
 }
 
-const directory = "_sluice/mirrors/"
+const directory = lakenames.Mirrors
 
 // Key returns the key of a mirror's object in its lake.
 func Key(mirror string) string { return directory + url.PathEscape(mirror) + ".json" }

@@ -10,6 +10,7 @@ import (
 
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/lakenames"
 	"sluice.io/sluice/internal/memshare"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/worker/commit"
@@ -19,7 +20,7 @@ import (
 )
 
 // aggregatesFolder is a folder in that of the event table. It has what the owners of partitions know of aggregates.
-const aggregatesFolder = "_sluice/aggregates"
+const aggregatesFolder = lakenames.Aggregates
 
 // watchInterval is how often the progress of a partition is examined.
 const watchInterval = 500 * time.Millisecond

@@ -11,6 +11,7 @@ import (
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/lakenames"
 	"sluice.io/sluice/worker/commit"
 	"sluice.io/sluice/worker/internal/class"
 	"sluice.io/sluice/worker/silver"
@@ -52,7 +53,7 @@ func (c *connector) mergeReadModels(ctx context.Context, t *class.Task) error {
 }
 
 // ModelObject is in the folder of a read model, and has the hash of the expressions that its rows are made by.
-const ModelObject = "_sluice/model"
+const ModelObject = lakenames.Model
 
 // renewReadModels rebuilds the tables whose rows were computed by other expressions than those in the current model,
 // since new events on old rows would match neither. The old rows remain readable until the new ones are complete.

@@ -16,6 +16,7 @@ import (
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/kafka"
 	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/lakenames"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/worker/bronze"
@@ -31,8 +32,8 @@ var _ class.Restorer = (*connector)(nil)
 
 // Objects in the folder of the event table.
 const (
-	restoreObject = "_sluice/restore.json"
-	leftOutPrefix = "_sluice/left-out-"
+	restoreObject = lakenames.Restore
+	leftOutPrefix = lakenames.LeftOut
 )
 
 const restoreVersion = 1

@@ -1,0 +1,101 @@
+package lakenames
+
+// Own is the directory for Sluice's own objects, both in a lake and in the directory of a table.
+const Own = "_sluice/"
+
+// These are the names, or the beginnings of the names, of objects relative to the lake.
+const (
+	Clusters        = Own + "clusters/"
+	Mirrors         = Own + "mirrors/"
+	Adopted         = Own + "adopted/"
+	Defaults        = Own + "defaults.json"
+	Sources         = Own + "sources/"
+	Renames         = Own + "renames/"
+	States          = Own + "states/"
+	Verified        = Own + "verified/"
+	Columns         = Own + "columns/"
+	Tables          = Own + "tables/"
+	Erased          = Own + "erased/"
+	ErasureReceipts = Own + "erasures/receipts/"
+	ErasuresDue     = Own + "erasures/due/"
+	ErasureKeys     = Own + "erasures/keys/"
+)
+
+// These are the names, or the beginnings of the names, of objects relative to the directory of a table.
+const (
+	Usage          = Own + "usage.json"
+	MergeState     = Own + "state/"
+	Tombstones     = Own + "tombstones/"
+	Pending        = Own + "pending/"
+	Sweeps         = Own + "sweeps/"
+	Filling        = Own + "filling"
+	RebuildRequest = Own + "again"
+	RebuildCancel  = Own + "abort"
+	Rebuild        = Own + "anew.json"
+	RebuildUndo    = Own + "settings-before-rebuild.json"
+	Abandoned      = Own + "gone.json"
+	Letters        = Own + "letters/"
+	Aggregates     = Own + "aggregates"
+	Model          = Own + "model"
+	Forgotten      = Own + "forgotten.json"
+	Restore        = Own + "restore.json"
+	LeftOut        = Own + "left-out-"
+)
+
+// Need says what follows from losing an object.
+type Need int
+
+const (
+	// Required objects must be backed up, and must not be deleted.
+	Required Need = iota
+	// Derived objects may be deleted while no node runs. Sluice writes new ones.
+	Derived
+)
+
+// Object describes a kind of object for the manual, in Markdown.
+type Object struct {
+	Name    string
+	Need    Need
+	Writer  string
+	Content string
+	Expiry  string
+}
+
+// LakeObjects are the objects that belong to the lake as a whole.
+var LakeObjects = []Object{
+	{Clusters, Required, "each cluster", "its ID and its connectors, without secrets", "never"},
+	{Mirrors, Required, "each mirror", "its connectors and dashboards", "never"},
+	{Adopted, Required, "`cluster adopt`", "how far the adoption of a mirror has come", "never"},
+	{Defaults, Required, "`mirror` and `dev`", "the lake's default for `versions.max`", "never"},
+	{Sources, Required, "each direct source", "its position in the database's log", "when it is replaced"},
+	{Renames, Required, "each source", "the earlier names of tables, for erasures", "never"},
+	{States, Derived, "each sink with whole transactions", "versions of tables that belong together", "an hour after it is replaced"},
+	{Verified, Derived, "verification", "when each table was verified, and the result", "when it is replaced"},
+	{Columns, Derived, "table tasks", "which of the columns that settings name have been seen", "never"},
+	{Tables, Derived, "table tasks", "which tables look alike, to recognize renamed ones", "never"},
+	{Erased, Required, "erasures", "hashes that keep erased records from returning", "never"},
+	{ErasureReceipts, Required, "erasures", "receipts", "never"},
+	{ErasuresDue, Required, "erasures", "the work that remains", "when the erasure is complete"},
+	{ErasureKeys, Required, "erasures", "hashes that recognize a repeated request", "never"},
+}
+
+// TableObjects are the objects that belong to one table.
+var TableObjects = []Object{
+	{Usage, Derived, "vacuum", "the size of the table and of its old versions", "when it is replaced"},
+	{MergeState, Required, "the merge", "what silver remembers besides its rows", "some merges after it is replaced"},
+	{Tombstones, Required, "the merge", "deleted keys", "`silver.tombstone.retention.ms`"},
+	{Pending, Required, "the merge", "changes that wait for other changes", "when no state refers to it"},
+	{Sweeps, Required, "the merge and `connector sweep`", "decisions about rows that a snapshot lacked", "never"},
+	{Filling, Required, "the table task", "marks a table whose first copy is incomplete", "when the copy is complete"},
+	{RebuildRequest, Required, "`table rebuild`", "requests a rebuild", "when the rebuild begins"},
+	{RebuildCancel, Required, "`table rebuild --cancel`", "cancels a rebuild", "when the rebuild is discarded"},
+	{Rebuild, Required, "the table task", "where the replacement of the table is built", "when the rebuild ends"},
+	{RebuildUndo, Required, "`table rebuild`", "the settings that a cancellation restores", "when the rebuild ends"},
+	{Abandoned, Required, "the table task", "marks a migration whose source table was dropped", "when the table is rebuilt"},
+	{Letters, Required, "`connector letters`", "which dead letters were retried or dismissed", "when it is replaced"},
+	{Aggregates, Derived, "an event store", "the current versions of aggregates", "when it is replaced"},
+	{Model, Required, "an event store", "the hash of the expressions of a read model", "when it is replaced"},
+	{Forgotten, Required, "an event store", "how many erased aggregates a history omits", "when it is replaced"},
+	{Restore, Required, "`events restore`", "the progress of a restore", "when it is replaced"},
+	{LeftOut, Required, "`events restore`", "the events that a restore left out", "never"},
+}
