@@ -13,6 +13,8 @@ const (
 	Renames         = Own + "renames/"
 	States          = Own + "states/"
 	Verified        = Own + "verified/"
+	Dismissed       = Own + "dismissed/"
+	Backup          = Own + "backup/"
 	Columns         = Own + "columns/"
 	Tables          = Own + "tables/"
 	Erased          = Own + "erased/"
@@ -67,10 +69,12 @@ var LakeObjects = []Object{
 	{Mirrors, Required, "each mirror", "its connectors and dashboards", "never"},
 	{Adopted, Required, "`cluster adopt`", "how far the adoption of a mirror has come", "never"},
 	{Defaults, Required, "`mirror` and `dev`", "the lake's default for `versions.max`", "never"},
-	{Sources, Required, "each direct source", "its position in the database's log", "when it is replaced"},
+	{Sources, Required, "each direct source", "its position in the database's log", "an hour after it is replaced"},
 	{Renames, Required, "each source", "the earlier names of tables, for erasures", "never"},
 	{States, Derived, "each sink with whole transactions", "versions of tables that belong together", "an hour after it is replaced"},
 	{Verified, Derived, "verification", "when each table was verified, and the result", "when it is replaced"},
+	{Dismissed, Required, "the leader", "which notices of each connector were dismissed", "with the notices"},
+	{Backup, Required, "`backup`, in its destination", "what the backup contains, and the rest of an interrupted run", "at a restore"},
 	{Columns, Derived, "table tasks", "which of the columns that settings name have been seen", "never"},
 	{Tables, Derived, "table tasks", "which tables look alike, to recognize renamed ones", "never"},
 	{Erased, Required, "erasures", "hashes that keep erased records from returning", "never"},
