@@ -14,7 +14,7 @@ import (
 	"sluice.io/sluice/connectors/store/mem"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/worker/internal/class"
-	"sluice.io/sluice/worker/internal/class/sink"
+	"sluice.io/sluice/worker/internal/lifecycle"
 	"sluice.io/sluice/worker/internal/sinktask"
 )
 
@@ -106,8 +106,8 @@ func TestHistoryDoesNotRemember(t *testing.T) {
 			}
 		}
 		_, err := w.lake.Get(t.Context(), path+"/"+sinktask.ForgottenObject)
-		asked, ordered, failed := sink.RebuildState(t.Context(), w.lake, path)
-		return err == nil && failed == nil && !asked && !ordered && len(rows) == sent+1
+		stored, failed := lifecycle.Read(t.Context(), w.lake, path)
+		return err == nil && failed == nil && !stored.Rebuilds() && len(rows) == sent+1
 	})
 	if inMemory() == 0 {
 		t.Error("the test is for changes that stay in memory")

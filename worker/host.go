@@ -18,6 +18,7 @@ import (
 	"sluice.io/sluice/worker/events/keys"
 	"sluice.io/sluice/worker/internal/class"
 	"sluice.io/sluice/worker/internal/classes"
+	"sluice.io/sluice/worker/internal/lifecycle"
 	"sluice.io/sluice/worker/internal/tidy"
 )
 
@@ -67,7 +68,6 @@ func (h host) Lake(ctx context.Context, url string) (store.Bucket, error) {
 func (h host) Decoder(s *config.Sink) (connectors.Decoder, error) {
 	return h.u.rt.sinks.Decoder(s, h.u.notices)
 }
-func (h host) Merge(s *config.Sink) error          { return h.u.rt.sinks.Merge(h.u.forSink(), s) }
 func (h host) Tables() *commit.Tables              { return h.u.rt.tables }
 func (h host) GoldMemory() *spill.Budget           { return h.u.rt.goldMemory }
 func (h host) EventStores() *decisions.Partitions  { return h.u.rt.EventStores() }
@@ -91,6 +91,10 @@ func (h host) Append(s *config.Sink, partitions []int32) error {
 		u.rt.sinks.Begin(u.task) // its figures are those of the partitions
 	}
 	return h.u.rt.sinks.Append(h.u.forSink(), s)
+}
+
+func (h host) Merge(s *config.Sink, policy lifecycle.Policy) error {
+	return h.u.rt.sinks.Merge(h.u.forSink(), s, policy)
 }
 
 func (h host) Watch(lake store.Bucket, paths []string) (<-chan struct{}, func()) {

@@ -11,7 +11,7 @@ import (
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/connectors/store/mem"
 	"sluice.io/sluice/internal/ownership"
-	"sluice.io/sluice/worker/internal/class/sink"
+	"sluice.io/sluice/worker/internal/lifecycle"
 )
 
 // refusesRebuild fails the commit by which a rebuilt table replaces the old one.
@@ -76,10 +76,10 @@ func TestCancelledRebuildLosesNoChange(t *testing.T) {
 		lake.refused.Store(false)
 		run(8, table)
 		until(t, "the next run gets as far", lake.refused.Load)
-		if err := sink.RequestCancel(ctx, w.lake, path); err != nil {
+		if err := lifecycle.Submit(ctx, w.lake, path, lifecycle.Cancel); err != nil {
 			t.Fatal(err)
 		}
-		if err := sink.RepeatRebuild(ctx, w.lake, path); err != nil { // as an erasure does
+		if err := lifecycle.Repeat(ctx, w.lake, path); err != nil { // as an erasure does
 			t.Fatal(err)
 		}
 		run(9, table)

@@ -49,6 +49,7 @@ func (s *EventStore) Sink(own map[string]string, task string, d Defaults) (*Sink
 	sink.KeyConverter = Converter{}
 	sink.ValueConverter = Converter{}
 	sink.ConsumerOverride = s.Kafka
+	sink.OfEventStore = true
 	sink.EventKeys = s.Keys
 	sink.Versions = s.Versions
 	sink.Views = map[string]string{}

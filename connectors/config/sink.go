@@ -35,6 +35,8 @@ type Sink struct {
 
 	LakeURL string
 	Format  string // cdc.format
+	// OfEventStore reports whether an event store has made this configuration for its own tables. Raw then lacks the properties of sinks.
+	OfEventStore bool
 	// EventKeys are the keys of the event store whose events are read, or nil.
 	EventKeys *EventKeys
 	// Views has a hash of the definition of each view of that store, by the path of its table.

@@ -6,7 +6,7 @@ import (
 
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/sql"
-	"sluice.io/sluice/worker/internal/filling"
+	"sluice.io/sluice/worker/internal/lifecycle"
 )
 
 // prepare binds the query to its sources. It returns ErrWaiting while one of them replaces a table that base reflects, and is not complete.
@@ -23,11 +23,11 @@ func (k *Keeper) prepare(ctx context.Context, base *delta.Snapshot, o sql.Option
 			continue
 		}
 		recreated = true
-		marked, err := filling.Marked(ctx, k.Lake, path)
+		stored, err := lifecycle.Read(ctx, k.Lake, path)
 		if err != nil {
 			return nil, err
 		}
-		if marked || awaitsFirstResult(s) {
+		if stored.Incomplete || awaitsFirstResult(s) {
 			return nil, fmt.Errorf("%w: %s is being recreated and does not have all its rows yet", ErrWaiting, path)
 		}
 		// The table may have become complete only after the query was bound to it.

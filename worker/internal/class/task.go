@@ -20,6 +20,7 @@ import (
 	"sluice.io/sluice/worker/commit"
 	decisions "sluice.io/sluice/worker/events"
 	"sluice.io/sluice/worker/events/keys"
+	"sluice.io/sluice/worker/internal/lifecycle"
 	"sluice.io/sluice/worker/internal/round"
 	"sluice.io/sluice/worker/internal/watchdog"
 )
@@ -76,7 +77,7 @@ type Host interface {
 	// Append appends partitions of the task's topic to bronze, until the run ends.
 	Append(s *config.Sink, partitions []int32) error
 	// Merge merges the task's silver tables, until the run ends.
-	Merge(s *config.Sink) error
+	Merge(s *config.Sink, policy lifecycle.Policy) error
 	// Tables returns the tables that are appended to.
 	Tables() *commit.Tables
 	// Watch signals each commit of this node's tasks to some tables, until stop is called. It is a hint, since other nodes commit, too.

@@ -18,7 +18,7 @@ import (
 	"sluice.io/sluice/internal/lakenames"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/worker/deadletter"
-	"sluice.io/sluice/worker/internal/class/sink"
+	"sluice.io/sluice/worker/internal/lifecycle"
 	"sluice.io/sluice/worker/silver"
 )
 
@@ -350,7 +350,7 @@ func TestErasureDiscardsAnUnfinishedRebuild(t *testing.T) {
 		w.deleteObjects("copy/")
 		w.erase("silver/db", "id=7")
 		w.wantNoSecret()
-		if asked, _, err := sink.RebuildState(t.Context(), w.lake, "silver/db"); !asked || err != nil {
+		if s, err := lifecycle.Read(t.Context(), w.lake, "silver/db"); s.Pending != lifecycle.Rebuild || err != nil {
 			t.Errorf("the rebuild does not start again: %v", err)
 		}
 		w.wantRows("silver/db", "id,name", "1,Ann")
@@ -376,7 +376,7 @@ func TestErasureKeepsARebuildThatBeganAfterBronzeWasCleaned(t *testing.T) {
 		if len(w.filesWith("silver/db/anew-", "rebuilt")) != 1 {
 			t.Error("the rebuild has lost its file")
 		}
-		if asked, _, err := sink.RebuildState(t.Context(), w.lake, "silver/db"); asked || err != nil {
+		if s, err := lifecycle.Read(t.Context(), w.lake, "silver/db"); s.Pending == lifecycle.Rebuild || err != nil {
 			t.Errorf("the erasure has requested a rebuild of its own: %v", err)
 		}
 	})

@@ -17,7 +17,7 @@ import (
 	"sluice.io/sluice/internal/lakenames"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/internal/class"
-	"sluice.io/sluice/worker/silver"
+	"sluice.io/sluice/worker/internal/lifecycle"
 	"sluice.io/sluice/worker/silver/admin"
 )
 
@@ -174,12 +174,12 @@ func (j *job) dropHistory(ctx context.Context, t *delta.Table, c *Cleaned) error
 	if err != nil {
 		return err
 	}
-	rebuilding, err := silver.Anew(ctx, j.lake, t.Path()) // it began after bronze was cleaned
+	stored, err := lifecycle.Recover(ctx, j.lake, t.Path())
 	if err != nil {
 		return err
 	}
-	if rebuilding != "" {
-		all = slices.DeleteFunc(all, func(info store.Info) bool { return strings.HasPrefix(info.Key, t.Path()+"/"+rebuilding+"/") })
+	if stored.Dir != "" { // this rebuild began after bronze was cleaned
+		all = slices.DeleteFunc(all, func(info store.Info) bool { return strings.HasPrefix(info.Key, t.Path()+"/"+stored.Dir+"/") })
 	}
 	// A listed file is either in a version from first on when the owner has restarted, or it never will be.
 	first, err := fence(ctx, t, j.id)

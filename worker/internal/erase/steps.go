@@ -15,8 +15,7 @@ import (
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/gold"
 	"sluice.io/sluice/worker/internal/class"
-	"sluice.io/sluice/worker/internal/class/sink"
-	"sluice.io/sluice/worker/silver"
+	"sluice.io/sluice/worker/internal/lifecycle"
 	"sluice.io/sluice/worker/silver/admin"
 	"sluice.io/sluice/worker/silver/fold"
 	"sluice.io/sluice/worker/silver/record"
@@ -206,8 +205,8 @@ func (j *job) eraseRows(ctx context.Context, t *delta.Table) (n int64, err error
 func (j *job) purgeDeleted(ctx context.Context, t *delta.Table) error {
 	j.step("waiting for the rebuild of %s", t.Path())
 	err := j.await(ctx, j.receipt.Connector, t, func() (bool, error) {
-		_, ordered, err := sink.RebuildState(ctx, j.lake, t.Path())
-		return !ordered, err
+		stored, err := lifecycle.Read(ctx, j.lake, t.Path())
+		return !stored.Rebuilds(), err
 	})
 	if err != nil {
 		return err
@@ -222,12 +221,13 @@ func (j *job) purgeDeleted(ctx context.Context, t *delta.Table) error {
 // renewOwner makes sure that the owner of a silver table has nothing that it read before bronze was cleaned: neither in memory, nor in the
 // table that it rebuilds.
 func (j *job) renewOwner(ctx context.Context, t *delta.Table) error {
-	begun, err := silver.Anew(ctx, j.lake, t.Path())
+	stored, err := lifecycle.Recover(ctx, j.lake, t.Path())
 	if err != nil {
 		return err
 	}
+	begun := stored.Dir
 	if begun != "" {
-		if err := sink.RepeatRebuild(ctx, j.lake, t.Path()); err != nil {
+		if err := lifecycle.Repeat(ctx, j.lake, t.Path()); err != nil {
 			return err
 		}
 	}

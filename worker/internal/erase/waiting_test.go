@@ -9,7 +9,7 @@ import (
 
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/ownership"
-	"sluice.io/sluice/worker/internal/class/sink"
+	"sluice.io/sluice/worker/internal/lifecycle"
 )
 
 // wantWaiting waits until an erasure is not finished, and checks its receipt and its notice.
@@ -270,13 +270,13 @@ func TestTidyingWaitsForARebuild(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.sink("a")
 		w.send(w.insert(1, "Ann"))
-		w.must(sink.RequestRebuild(t.Context(), w.lake, "silver/db"))
+		w.must(lifecycle.Submit(t.Context(), w.lake, "silver/db", lifecycle.Rebuild))
 		wantUnchanged := w.freeze("silver/")
 		id := w.requestTidy("silver/db")
 		w.await(id, Running)
 		time.Sleep(10 * time.Second)
 		wantUnchanged()
-		w.deleteObjects("silver/db/" + sink.RebuildNote)
+		w.must(lifecycle.Submit(t.Context(), w.lake, "silver/db", lifecycle.None))
 		w.wantCleaned(w.wantDoneSoon(id), "silver silver/db 0")
 	})
 }

@@ -59,9 +59,9 @@ func (t *tableRun) openBacklog(ctx context.Context, x *follower) error {
 		x.closeBacklog()
 	} else {
 		o.Cursor = t.storedCursor(x.path, newest)
-		if begun := t.mergers.progress(filesFeed(x.path)); begun > o.After {
+		if begun := t.router.progress(filesFeed(x.path)); begun > o.After {
 			o.Upto = begun
-			o.Row = max(0, t.mergers.progress(rowsFeed(x.path, begun)))
+			o.Row = max(0, t.router.progress(rowsFeed(x.path, begun)))
 		}
 	}
 	rows, err := bronze.OpenBacklog(ctx, x.table, x.dec, o)

@@ -20,8 +20,12 @@ type bronzeCheck struct {
 	due time.Time
 }
 
-// checkBronze checks some files of a bronze table whose turn it is. It returns an error only if the table was deleted or replaced.
-func (t *tableRun) checkBronze(ctx context.Context) error {
+// bronzeChecks is the hook that makes these checks.
+type bronzeChecks struct{ t *tableRun }
+
+// afterStep checks some files of a bronze table whose turn it is. It returns an error only if the table was deleted or replaced.
+func (h bronzeChecks) afterStep(ctx context.Context, _ []*table) error {
+	t := h.t
 	now := time.Now()
 	i := slices.IndexFunc(t.feeds, func(x *follower) bool { return !x.check.due.After(now) })
 	if i < 0 {

@@ -63,25 +63,6 @@ func silverAheadText(connector, path string) string {
 		path, notice.Command("sluice", "connector", "restart", connector, "--tasks"))
 }
 
-// findAhead makes the task open the tables that are ahead of a direct source's bronze table, since no change arrives until then.
-func (m *manyTables) findAhead(ctx context.Context, x *follower) error {
-	t := m.t
-	feed := t.u.rt.tables.Opened(t.lake, x.path)
-	if feed == nil || !slices.ContainsFunc(t.u.task.Topics, func(topic string) bool { return isDirect(feed.Cached(), t.cfg.Name, topic) }) {
-		return nil
-	}
-	for _, path := range tablesMadeOf(feed.Cached(), t.cfg.Name, t.u.task.ID.Table) {
-		ahead, err := isAhead(ctx, t.lake, t.cfg.Name, path, feed)
-		if err != nil {
-			return err
-		}
-		if ahead {
-			m.missed[path] = append(m.missed[path], x.path)
-		}
-	}
-	return nil
-}
-
 // isDirect reports whether a bronze table may be continued by a direct source.
 func isDirect(s *delta.Snapshot, connector, topic string) bool {
 	_, err := bronze.ProgressOf(s, connector, topic, pipe.TopicID, 0)

@@ -11,5 +11,5 @@
 // # The journey of a record
 //
 //	kafka.Reader.Next ─▶ bronze.Partition.Add ─▶ (decoder) ─▶ rows ─▶ Appender.cut ─▶ write ─▶ commit
-//	                                                     └─ changes ─▶ feed.Offer ─▶ follower.collect ─▶ Merger.Merge
+//	                                                     └─ changes ─▶ feed.Offer ─▶ tableRun.collect ─▶ tableSet.merge ─▶ Merger.Merge
 package sinktask

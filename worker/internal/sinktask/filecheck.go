@@ -5,7 +5,6 @@ import (
 	"context"
 	"math/rand/v2"
 	"slices"
-	"strings"
 	"time"
 
 	"sluice.io/sluice/connectors/delta"
@@ -25,9 +24,9 @@ const (
 	checkPause = 200 * time.Millisecond
 )
 
-// fileChecks is the state of a task's checks.
+// fileChecks is the hook that makes these checks, of one table at a time.
 type fileChecks struct {
-	tables   map[string]*fileCheck
+	t        *tableRun
 	lookedAt time.Time
 }
 
@@ -44,23 +43,24 @@ func (t *tableRun) checkPace() (every time.Duration, files int) {
 	return cmp.Or(t.u.rt.o.CheckFilesEvery, every), files
 }
 
-// checkFiles checks the table whose turn it is, if any. Its error is that of catching up with other writers.
-func (t *tableRun) checkFiles(ctx context.Context) error {
-	path, c := t.dueCheck()
-	if c == nil {
+// afterStep checks the table whose turn it is, if any. Its error is that of catching up with other writers.
+func (h *fileChecks) afterStep(ctx context.Context, tables []*table) error {
+	tb := h.due(tables)
+	if tb == nil {
 		return nil
 	}
+	t, c := h.t, &tb.check
 	t.u.watchdog.Doing("checking the table's files")
 	every, files := t.checkPace()
-	defer func() { t.scheduleCheck(path, c, every) }()
-	s, err := t.mergers.newest(ctx, path)
+	defer func() { c.schedule(every, tb.merger != nil) }()
+	s, err := tb.newest(ctx)
 	if err != nil || s == nil {
 		return err
 	}
 	missing, whole, err := c.Step(ctx, s, files)
 	switch {
 	case err != nil:
-		t.u.log.Debug("cannot check the files of a table; trying again later", "table", path, "error", err)
+		t.u.log.Debug("cannot check the files of a table; trying again later", "table", tb.path, "error", err)
 	case missing != "":
 		if !c.noticed {
 			t.u.log.Error("a file of the table is missing", "file", missing)
@@ -68,7 +68,7 @@ func (t *tableRun) checkFiles(ctx context.Context) error {
 		t.u.notices.Raise(intact.Notice(s.Table(), t.cfg.Name))
 		c.noticed = true
 	case c.noticed && whole:
-		t.u.notices.Clear(notice.Key{Kind: intact.KindMissing, Table: path})
+		t.u.notices.Clear(notice.Key{Kind: intact.KindMissing, Table: tb.path})
 		c.noticed = false
 	case c.noticed:
 		every = 0 // the notice ends when all files have been found
@@ -76,9 +76,9 @@ func (t *tableRun) checkFiles(ctx context.Context) error {
 	return nil
 }
 
-// scheduleCheck sets the time of a table's next check.
-func (t *tableRun) scheduleCheck(path string, c *fileCheck, every time.Duration) {
-	switch open := t.states.tables[path] != nil; {
+// schedule sets the time of a table's next check.
+func (c *fileCheck) schedule(every time.Duration, open bool) {
+	switch {
 	case c.noticed:
 		every = min(every, damagedCheckEvery)
 	case !open:
@@ -87,87 +87,53 @@ func (t *tableRun) scheduleCheck(path string, c *fileCheck, every time.Duration)
 	c.due = time.Now().Add(every)
 }
 
-// dueCheck returns the table whose check is most overdue, or nil. A table that has got a notice, from a reader or an earlier run, is due at
+// due returns the table whose check is most overdue, or nil. A table that has got a notice, from a reader or an earlier run, is due at
 // once.
-func (t *tableRun) dueCheck() (path string, due *fileCheck) {
+func (h *fileChecks) due(tables []*table) (first *table) {
 	now := time.Now()
-	if now.Sub(t.checks.lookedAt) < checkPause {
-		return "", nil
+	if now.Sub(h.lookedAt) < checkPause {
+		return nil
 	}
-	t.checks.lookedAt = now
-	if t.checks.tables == nil {
-		t.checks.tables = map[string]*fileCheck{}
-	}
-	every, _ := t.checkPace()
-	notices := t.u.notices.Keys(intact.KindMissing)
-	for _, p := range t.mergers.paths() {
-		c := t.checks.tables[p]
-		if c == nil {
-			c = &fileCheck{due: now.Add(every - rand.N(every/2+1))} //nolint:gosec // only so that tables are not all due at once
-			t.checks.tables[p] = c
+	h.lookedAt = now
+	every, _ := h.t.checkPace()
+	notices := h.t.u.notices.Keys(intact.KindMissing)
+	for _, tb := range tables {
+		c := &tb.check
+		if c.due.IsZero() {
+			c.due = now.Add(every - rand.N(every/2+1)) //nolint:gosec // only so that tables are not all due at once
 		}
-		noticed := slices.Contains(notices, notice.Key{Kind: intact.KindMissing, Table: p})
+		noticed := slices.Contains(notices, notice.Key{Kind: intact.KindMissing, Table: tb.path})
 		if noticed && !c.noticed {
 			c.due, c.Found = now, 0
 		}
 		c.noticed = noticed
-		if !c.due.After(now) && (due == nil || c.due.Before(due.due)) {
-			path, due = p, c
+		if !c.due.After(now) && (first == nil || c.due.Before(first.check.due)) {
+			first = tb
 		}
 	}
-	return path, due
+	return first
 }
 
-// paths implements mergers.
-func (o *oneTable) paths() []string { return []string{o.path} }
-
-// newest implements mergers.
-func (o *oneTable) newest(ctx context.Context, _ string) (*delta.Snapshot, error) {
-	if o.rebuildDir != "" {
+// newest returns the newest version of the table, or nil if it does not exist or is being rebuilt. A table that is not open is opened only
+// if another writer has taken rows from it.
+func (tb *table) newest(ctx context.Context) (*delta.Snapshot, error) {
+	if tb.state.Replacing() {
 		return nil, nil
 	}
-	return o.m.Refresh(ctx)
-}
-
-// paths implements mergers.
-func (m *manyTables) paths() (paths []string) {
-	for feed := range m.at {
-		if _, path, ok := strings.Cut(feed, hasFeed("", "")); ok {
-			paths = append(paths, path)
-		}
+	if tb.merger != nil {
+		return tb.merger.Refresh(ctx)
 	}
-	return paths
-}
-
-// newest implements mergers. A table that is not open is opened only if another writer has taken rows from it.
-func (m *manyTables) newest(ctx context.Context, path string) (*delta.Snapshot, error) {
-	if o := m.tables[path]; o != nil {
-		return o.newest(ctx, path)
-	}
-	table, err := delta.Open(ctx, m.t.lake, path)
+	stored, err := delta.Open(ctx, tb.run.lake, tb.path)
 	lost := false
 	if err == nil {
-		lost, err = silver.HasLostRows(ctx, table.Cached())
+		lost, err = silver.HasLostRows(ctx, stored.Cached())
 	}
-	if err != nil { // that is no reason to stop the other tables; confirm notices one that is gone
-		m.t.u.log.Debug("cannot read the log of a table to check it", "table", path, "error", err)
+	if err != nil { // that is no reason to stop the other tables; the router notices one that is gone
+		tb.run.u.log.Debug("cannot read the log of a table to check it", "table", tb.path, "error", err)
 		return nil, nil
 	}
-	if !lost {
-		return table.Cached(), nil
+	if lost {
+		err = tb.open(ctx)
 	}
-	var feeds []string
-	for _, x := range m.t.feeds {
-		if _, known := m.at[hasFeed(x.path, path)]; known {
-			feeds = append(feeds, x.path)
-		}
-	}
-	_, err = m.open(ctx, path, feeds)
-	return table.Cached(), err
-}
-
-// Refresh implements tableMerger.
-func (s *sharedMerger) Refresh(ctx context.Context) (*delta.Snapshot, error) {
-	defer s.take()()
-	return s.tableMerger.Refresh(ctx)
+	return stored.Cached(), err
 }

@@ -13,10 +13,11 @@ import (
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/events"
 	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/lakenames"
 	"sluice.io/sluice/worker/events/keys"
 	"sluice.io/sluice/worker/internal/class"
-	"sluice.io/sluice/worker/internal/class/sink"
 	"sluice.io/sluice/worker/internal/erase"
+	"sluice.io/sluice/worker/internal/lifecycle"
 	"sluice.io/sluice/worker/silver"
 )
 
@@ -30,7 +31,7 @@ var forgetEvery = 24 * time.Hour
 
 // ForgottenObject is in the folder of a history. It has the number of erased aggregates that the history does not
 // contain any more.
-const ForgottenObject = "_sluice/forgotten.json"
+const ForgottenObject = lakenames.Forgotten
 
 type forgotten struct {
 	Version    int       `json:"version"`
@@ -40,9 +41,13 @@ type forgotten struct {
 
 const forgottenVersion = 1
 
+func hasPersonalData(cfg *config.Sink) bool {
+	return cfg.EventKeys != nil && len(cfg.EventKeys.Masters) > 0
+}
+
 // forgetting returns the keys of the personal data that a table would keep forever, as they are now, or nil if it keeps none.
 func (u *run) forgetting(cfg *config.Sink) (*keys.Ring, error) {
-	if cfg.SilverSCDType != 2 || cfg.EventKeys == nil || len(cfg.EventKeys.Masters) == 0 {
+	if cfg.SilverSCDType != 2 || !hasPersonalData(cfg) {
 		return nil, nil
 	}
 	ring := u.rt.host.Keys(cfg.EventKeys)
@@ -68,12 +73,12 @@ func (t *tableRun) outdated(hot hotVersion) bool {
 	return false
 }
 
-// tidyErased has the old rows of a read model removed if merged batches have erased personal data in it. It must be called before the
-// task's progress passes them, so that a crash cannot lose the request.
-func (t *tableRun) tidyErased(ctx context.Context, batches []silver.Batch) error {
-	if t.cfg.SilverSCDType == 2 || t.cfg.EventKeys == nil || len(t.cfg.EventKeys.Masters) == 0 {
-		return nil
-	}
+// erasedRows is the hook that has the old rows of a read model removed if merged batches have erased personal data in it. The task's
+// progress has not passed these batches yet, so a crash cannot lose the request.
+type erasedRows struct{ t *tableRun }
+
+func (h erasedRows) afterMerge(ctx context.Context, batches []silver.Batch) error {
+	t := h.t
 	paths := map[string]bool{}
 	for _, b := range batches {
 		for _, c := range b.Pack.All() {
@@ -106,15 +111,17 @@ func (t *tableRun) requestTidy(ctx context.Context, path string) error {
 	return nil
 }
 
-// forgetful is the task's state for that.
+// forgetful is the hook that has histories rebuilt.
 type forgetful struct {
+	t    *tableRun
 	done int       // number of erased aggregates that the histories do not or will not contain
 	next time.Time // time of the next check
 }
 
-// forget ends the run if histories must be rebuilt, which the next run does.
-func (f *forgetful) forget(ctx context.Context, t *tableRun) error {
-	if t.keys == nil || time.Now().Before(f.next) {
+// whenCaughtUp ends the run if histories must be rebuilt, which the next run does.
+func (f *forgetful) whenCaughtUp(ctx context.Context) error {
+	t := f.t
+	if time.Now().Before(f.next) {
 		return nil
 	}
 	n, err := t.keys.Stones(ctx)
@@ -153,7 +160,7 @@ func (f *forgetful) forget(ctx context.Context, t *tableRun) error {
 		return nil
 	}
 	for _, path := range due {
-		if err := sink.RequestRebuild(ctx, t.lake, path); err != nil {
+		if err := lifecycle.Submit(ctx, t.lake, path, lifecycle.Rebuild); err != nil {
 			return err
 		}
 		if err := t.requestTidy(ctx, path); err != nil {
@@ -168,5 +175,5 @@ func (f *forgetful) forget(ctx context.Context, t *tableRun) error {
 		}
 	}
 	f.done = n // not before: after an error the lake may still lack the request
-	return fmt.Errorf("%w: personal data was erased after it was built", errClosed)
+	return fmt.Errorf("%w: personal data was erased after it was built", errRestart)
 }

@@ -14,7 +14,7 @@ import (
 	"sluice.io/sluice/connectors/store/mem"
 	"sluice.io/sluice/internal/testkit/broker"
 	"sluice.io/sluice/worker/events/keys"
-	"sluice.io/sluice/worker/internal/class/sink"
+	"sluice.io/sluice/worker/internal/lifecycle"
 )
 
 // closedFolder is a lake in which nothing can be written to a folder.
@@ -60,17 +60,17 @@ func TestHistoryIsForgottenAfterTrouble(t *testing.T) {
 	run := &tableRun{u: &run{rt: &Runner{}}, lake: lake, keys: ring,
 		cfg: &config.Sink{Name: "crm", Topics: []string{"events.crm"}, SilverPath: "history/crm.${table}",
 			Raw: map[string]string{"events.model": `{customer: {personal: [name], events: {Named: {set: "{'name': data.name}"}}}}`}}}
-	var f forgetful
+	f := forgetful{t: run}
 	for range 2 {
-		if err := f.forget(ctx, run); err == nil || errors.Is(err, errClosed) {
+		if err := f.whenCaughtUp(ctx); err == nil || errors.Is(err, errRestart) {
 			t.Fatalf("%v, want the error of the lake", err)
 		}
 	}
 	lake.prefix = "none/"
-	if err := f.forget(ctx, run); !errors.Is(err, errClosed) {
+	if err := f.whenCaughtUp(ctx); !errors.Is(err, errRestart) {
 		t.Errorf("%v: the history is not rebuilt", err)
 	}
-	if asked, _, err := sink.RebuildState(ctx, lake, "history/crm.customer"); err != nil || !asked {
+	if s, err := lifecycle.Read(ctx, lake, "history/crm.customer"); err != nil || s.Pending != lifecycle.Rebuild {
 		t.Errorf("nobody was asked to: %v", err)
 	}
 }

@@ -19,7 +19,7 @@ import (
 
 // tracksGaps reports whether a configuration is that of a sink. An event store has a notice of its own for records that Kafka has
 // deleted, and no snapshot could replace them.
-func tracksGaps(cfg *config.Sink) bool { return cfg.Raw["name"] != "" }
+func tracksGaps(cfg *config.Sink) bool { return !cfg.OfEventStore }
 
 func (r *Runner) allConnectors() []ownership.Connector {
 	all, _, _ := r.o.Ownership.Owned()

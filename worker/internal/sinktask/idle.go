@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"time"
 
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/worker/internal/class/sink"
@@ -35,43 +34,4 @@ func (r *Runner) wakeNoticed() {
 			r.polls.Wake(sink.GapTopic(key))
 		}
 	}
-}
-
-// followAndTidy merges and maintains the tables until the run ends.
-func (t *tableRun) followAndTidy() error {
-	names := append([]string{t.u.task.ID.Table}, t.u.task.Topics...)
-	for _, x := range t.feeds {
-		names = append(names, x.path)
-	}
-	return t.u.withPolls(names, func(ctx context.Context) error {
-		t.startTidying(ctx)
-		return t.follow(ctx)
-	})
-}
-
-// pause waits until there may be something to do.
-func (t *tableRun) pause(context.Context) {
-	wait := t.poll
-	if every, ok := t.roundPoll(); ok {
-		wait = min(wait, every)
-	}
-	if !t.restUntil.IsZero() {
-		wait = min(wait, time.Until(t.restUntil))
-	}
-	if !t.atRest() {
-		t.u.polls.Wake()
-	}
-	t.done(t.poll + t.u.rt.polls.Cycle())
-	t.u.polls.Sleep(wait, t.wake)
-	t.u.watchdog.Resume()
-}
-
-// atRest reports whether the task has no unfinished work, and this node will learn of new records without asking the lake. A task with
-// many tables is never at rest: it already polls once for all of them.
-func (t *tableRun) atRest() bool {
-	o, one := t.mergers.(*oneTable)
-	if !one || o.rebuildDir != "" || !o.atRest() || t.states.unsaved {
-		return false
-	}
-	return t.u.rt.paces.alone(t.cfg.Name, t.u.task.Topics)
 }

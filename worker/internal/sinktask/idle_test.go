@@ -23,12 +23,13 @@ func (i idler) Idle(context.Context) error {
 func TestManyIdleTablesTakeTurns(t *testing.T) {
 	t.Parallel()
 	var seen []string
-	m := &manyTables{tables: map[string]*oneTable{}}
-	for _, p := range []string{"b", "c", "a"} {
-		m.tables[p] = &oneTable{m: idler{path: p, seen: &seen}}
+	var hook upkeep
+	tables := []*table{{path: "0, which is not open"}}
+	for _, p := range []string{"a", "b", "c"} {
+		tables = append(tables, &table{path: p, merger: &merger{tableMerger: idler{path: p, seen: &seen}}})
 	}
 	for range 4 {
-		if err := m.idleFor(t.Context(), 0); err != nil {
+		if err := hook.whenIdle(t.Context(), tables); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -36,7 +37,8 @@ func TestManyIdleTablesTakeTurns(t *testing.T) {
 		t.Errorf("looked after %v, want %v", seen, want)
 	}
 	seen = nil
-	if err := m.idleFor(t.Context(), time.Hour); err != nil {
+	hook.span = time.Hour
+	if err := hook.whenIdle(t.Context(), tables); err != nil {
 		t.Fatal(err)
 	}
 	if want := []string{"b", "c", "a"}; !slices.Equal(seen, want) {

@@ -9,9 +9,44 @@ import (
 	"sluice.io/sluice/internal/letter"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/commit"
+	"sluice.io/sluice/worker/deadletter"
 	"sluice.io/sluice/worker/internal/letters"
 	"sluice.io/sluice/worker/internal/packed"
 )
+
+// refused stores the records that the transforms refuse. Whoever appended the records has written the same letters,
+// unless the transforms were different then. Each letter is stored once.
+func (t *tableRun) refused(ctx context.Context, letters []connectors.DeadLetter) error {
+	if len(letters) == 0 {
+		return nil
+	}
+	for i := range letters {
+		letters[i].Connector = t.cfg.Name
+	}
+	return t.letters("")(ctx, letters)
+}
+
+// letters returns the sink of records that cannot be applied to a table.
+func (t *tableRun) letters(table string) func(context.Context, []connectors.DeadLetter) error {
+	var box *deadletter.Box
+	return func(ctx context.Context, ls []connectors.DeadLetter) error {
+		if box == nil {
+			box = t.u.rt.letters.box(t.lake, t.cfg, table, t.u.notices)
+		}
+		if err := t.restoreRecords(ctx, ls); err != nil {
+			return err
+		}
+		retried := t.states.refuse(ls)
+		err := box.Write(ctx, ls, nil)
+		if err == nil {
+			t.lacks.in(table, len(ls))
+		}
+		if err == nil && t.cfg.ErrorsTolerance == "none" && len(ls) > 0 && !retried {
+			err = t.states.stopAt(ctx, ls)
+		}
+		return err
+	}
+}
 
 // restoreRecords gives the letters whose records were stripped by packing their whole records again (D6).
 func (t *tableRun) restoreRecords(ctx context.Context, ls []connectors.DeadLetter) error {

@@ -3,7 +3,6 @@ package sinktask
 import (
 	"cmp"
 	"context"
-	"errors"
 	"maps"
 	"slices"
 	"time"
@@ -34,27 +33,27 @@ type letterRetry struct {
 func lettersFeed(bronze string) string { return bronze + "#letters" }
 
 // findRetry looks for a retry, if a notice says that there is one.
-func (t *tableRun) findRetry(ctx context.Context) error {
-	key := letters.RetryNotice(t.cfg.Name, t.u.task.ID.Table).Key
-	if t.states.retry != nil || !slices.Contains(t.u.notices.Keys(key.Kind), key) {
+func (s *letterStates) findRetry(ctx context.Context) error {
+	key := letters.RetryNotice(s.t.cfg.Name, s.t.u.task.ID.Table).Key
+	if s.retry != nil || !slices.Contains(s.t.u.notices.Keys(key.Kind), key) {
 		return nil
 	}
 	// The configuration may just have been corrected for this retry, which then is for the next run.
-	if _, mine, _ := t.u.rt.o.Ownership.Owned(); !slices.ContainsFunc(mine, func(a ownership.Assignment) bool {
-		return a.Task.ID == t.u.task.ID && a.Epoch == t.u.epoch && !a.Revoked
+	if _, mine, _ := s.t.u.rt.o.Ownership.Owned(); !slices.ContainsFunc(mine, func(a ownership.Assignment) bool {
+		return a.Task.ID == s.t.u.task.ID && a.Epoch == s.t.u.epoch && !a.Revoked
 	}) {
 		return nil
 	}
-	if err := t.readLetters(ctx, time.Now()); err != nil {
+	if err := s.read(ctx, time.Now()); err != nil {
 		return err
 	}
-	asked, ok := t.book().Known(t.cfg.Name).State.Retries[t.u.task.ID.Table]
+	asked, ok := s.book().Known(s.t.cfg.Name).State.Retries[s.t.u.task.ID.Table]
 	if !ok || asked.Outcome != nil {
-		t.u.notices.Clear(key)
+		s.t.u.notices.Clear(key)
 		return nil
 	}
 	r := &letterRetry{Retry: asked, bronze: map[*follower]*delta.Snapshot{}}
-	for _, x := range t.feeds {
+	for _, x := range s.t.feeds {
 		if x.table == nil {
 			continue
 		}
@@ -64,15 +63,14 @@ func (t *tableRun) findRetry(ctx context.Context) error {
 		}
 		r.bronze[x] = s
 	}
-	t.states.retry = r
+	s.retry = r
 	return nil
 }
 
 // doRetry does the retry that was found, unless it has to wait for merges or a rebuild.
-func (t *tableRun) doRetry(ctx context.Context) error {
-	s := &t.states
+func (s *letterStates) doRetry(ctx context.Context) error {
 	r := s.retry
-	if r == nil || slices.ContainsFunc(slices.Collect(maps.Values(s.tables)), func(m *trackedMerger) bool { return m.folder != "" }) {
+	if r == nil || s.t.tables.replacing() != nil {
 		return nil
 	}
 	for x, snapshot := range r.bronze {
@@ -80,40 +78,40 @@ func (t *tableRun) doRetry(ctx context.Context) error {
 			return nil
 		}
 	}
-	t.u.watchdog.Doing("retrying dead letters")
+	s.t.u.watchdog.Doing("retrying dead letters")
 	r.merging = true
 	r.found = letters.Set{}
 	r.changes = letters.Set{}
 	r.held = map[string]letters.Set{}
 	r.why = map[string]string{}
 	defer func() { s.retry = nil }() // after an error it is found again
-	wanted := r.Wanted.Without(t.book().Known(t.cfg.Name).Resolved)
+	wanted := r.Wanted.Without(s.book().Known(s.t.cfg.Name).Resolved)
 	for x, snapshot := range r.bronze {
 		for _, topic := range wanted.Topics() {
-			if err := t.retryTopic(ctx, x, snapshot, topic, wanted.Of(topic)); err != nil {
+			if err := s.retryTopic(ctx, x, snapshot, topic, wanted.Of(topic)); err != nil {
 				return err
 			}
 		}
 	}
-	out := &letter.Outcome{Table: t.u.task.ID.Table, Refused: s.refused.Len(), Missing: wanted.Without(r.found).Len()}
+	out := &letter.Outcome{Table: s.t.u.task.ID.Table, Refused: s.refused.Len(), Missing: wanted.Without(r.found).Len()}
 	if out.Refused > 0 {
 		out.Reason = s.reason
 	}
 	for _, path := range slices.Sorted(maps.Keys(r.held)) {
 		out.Rebuilds = append(out.Rebuilds, letter.Rebuild{Table: path, Count: r.held[path].Len(), Why: r.why[path],
-			Command: notice.Rebuild(t.lake.URL(), path, t.cfg.Name)})
+			Command: notice.Rebuild(s.t.lake.URL(), path, s.t.cfg.Name)})
 		s.refused.AddAll(r.held[path]) // although another of their changes may have been applied
 	}
-	return t.endRetry(ctx, r, out)
+	return s.endRetry(ctx, r, out)
 }
 
 // retryTopic merges the wanted records of a topic that a bronze table has.
-func (t *tableRun) retryTopic(ctx context.Context, x *follower, s *delta.Snapshot, topic string, wanted letters.Set) error {
-	dec, err := t.states.decoders(topic)
+func (s *letterStates) retryTopic(ctx context.Context, x *follower, in *delta.Snapshot, topic string, wanted letters.Set) error {
+	dec, err := s.decoders(topic)
 	if err != nil {
 		return err
 	}
-	r := t.states.retry
+	r := s.retry
 	o := bronze.PickOptions{Topic: topic, Want: func(partition int32, offset int64) bool {
 		p := letter.Place{Topic: topic, Partition: partition, Offset: offset}
 		if !wanted.Has(p) {
@@ -123,26 +121,26 @@ func (t *tableRun) retryTopic(ctx context.Context, x *follower, s *delta.Snapsho
 		return true
 	}}
 	o.From, o.To = wanted.Span()
-	packer := packed.Packer{Unpacked: t.mergesUnpacked()}
+	packer := packed.Packer{Unpacked: s.t.mergesUnpacked()}
 	merge := func() error {
 		packs := packer.Take()
 		if len(packs) == 0 {
 			return nil
 		}
 		feed := lettersFeed(x.path)
-		return t.mergers.merge(ctx, batchesOf(feed, max(time.Now().UnixMicro(), t.mergers.progress(feed)+1), packs))
+		return s.t.tables.merge(ctx, batchesOf(feed, max(time.Now().UnixMicro(), s.t.router.progress(feed)+1), packs))
 	}
-	for found, err := range bronze.Pick(ctx, s, dec, o) {
+	for found, err := range bronze.Pick(ctx, in, dec, o) {
 		if err != nil {
 			return err
 		}
-		t.states.refuse(found.Letters)
+		s.refuse(found.Letters)
 		changes := slices.DeleteFunc(found.Changes, func(c connectors.Change) bool { return c.Kind == connectors.Control })
 		for i := range changes {
 			r.changes.Add(letters.PlaceOf(changes[i].Record))
 		}
 		packer.Add(changes)
-		if packer.Bytes() >= t.budget {
+		if packer.Bytes() >= s.t.budget {
 			if err := merge(); err != nil {
 				return err
 			}
@@ -172,17 +170,13 @@ func (r *letterRetry) admit(m *trackedMerger, batches []silver.Batch) []silver.B
 }
 
 // endRetry stores the outcome of a retry.
-func (t *tableRun) endRetry(ctx context.Context, r *letterRetry, out *letter.Outcome) error {
-	s, table := &t.states, t.u.task.ID.Table
+func (s *letterStates) endRetry(ctx context.Context, r *letterRetry, out *letter.Outcome) error {
+	table := s.t.u.task.ID.Table
 	harmless := r.found.Without(r.changes).Without(s.refused) // they change no table, as a filter drops them, for example
-	var errs []error
-	for _, m := range s.tables {
-		errs = append(errs, m.Flush(ctx))
-	}
-	if err := errors.Join(errs...); err != nil {
+	if err := s.t.tables.flush(ctx); err != nil {
 		return err
 	}
-	_, err := t.book().Update(ctx, t.cfg.Name, func(_ *letters.Letters, state *letters.State) error {
+	_, err := s.book().Update(ctx, s.t.cfg.Name, func(_ *letters.Letters, state *letters.State) error {
 		if len(harmless) > 0 {
 			state.Resolved[table] = state.Resolved[table].With(harmless)
 		}
@@ -190,12 +184,12 @@ func (t *tableRun) endRetry(ctx context.Context, r *letterRetry, out *letter.Out
 	})
 	s.unsaved = true
 	if err == nil {
-		err = t.saveLetters(ctx)
+		err = s.save(ctx)
 	}
 	if err != nil {
 		return err
 	}
-	_, err = t.book().Update(ctx, t.cfg.Name, func(l *letters.Letters, state *letters.State) error {
+	_, err = s.book().Update(ctx, s.t.cfg.Name, func(l *letters.Letters, state *letters.State) error {
 		if state.Retries[table].ID == r.ID { // otherwise a newer retry includes this one
 			out.Resolved = r.Wanted.Among(l.Resolved).Len()
 			state.Retries[table] = letters.Retry{ID: r.ID, Outcome: out, EndedMs: time.Now().UnixMilli()}

@@ -13,8 +13,8 @@ import (
 // With errors.tolerance=none a task stops at each dead letter that is not dismissed.
 
 // stopAt returns the error for the first of some stored letters that is not dismissed, or nil.
-func (t *tableRun) stopAt(ctx context.Context, list []connectors.DeadLetter) error {
-	l, err := t.book().Read(ctx, t.cfg.Name, time.Now())
+func (s *letterStates) stopAt(ctx context.Context, list []connectors.DeadLetter) error {
+	l, err := s.book().Read(ctx, s.t.cfg.Name, time.Now())
 	if err != nil {
 		return err
 	}

@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/worker/silver"
 )
@@ -151,4 +152,10 @@ func (s *sharedMerger) Close(ctx context.Context) error {
 	s.of.mu.Unlock()
 	defer s.take()()
 	return s.tableMerger.Close(ctx)
+}
+
+// Refresh implements tableMerger.
+func (s *sharedMerger) Refresh(ctx context.Context) (*delta.Snapshot, error) {
+	defer s.take()()
+	return s.tableMerger.Refresh(ctx)
 }

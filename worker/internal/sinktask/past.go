@@ -30,15 +30,6 @@ type past struct {
 	feeds   []string // paths of the bronze tables
 }
 
-// past returns what the task's bronze tables have about one of its silver tables.
-func (t *tableRun) past(table string, cfg *config.Sink) *past {
-	p := &past{lake: t.lake, cfg: cfg, table: table, decoder: t.u.decoder}
-	for _, x := range t.feeds {
-		p.feeds = append(p.feeds, x.path)
-	}
-	return p
-}
-
 // Changes implements silver.Past.
 func (p *past) Changes(ctx context.Context, want func(connectors.Row) bool) iter.Seq2[silver.PastPiece, error] {
 	return func(yield func(silver.PastPiece, error) bool) {

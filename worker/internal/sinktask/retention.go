@@ -10,7 +10,7 @@ import (
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/worker/bronze"
-	"sluice.io/sluice/worker/internal/class/sink"
+	"sluice.io/sluice/worker/internal/lifecycle"
 	"sluice.io/sluice/worker/silver"
 	silverprogress "sluice.io/sluice/worker/silver/progress"
 )
@@ -76,11 +76,11 @@ func mergedOffsets(ctx context.Context, cfg *config.Sink, s *delta.Snapshot, top
 
 // progressOf returns how far silver has merged a topic from the bronze table s, or nil if it needs all of it.
 func progressOf(ctx context.Context, cfg *config.Sink, s *delta.Snapshot, topic string) (*silverprogress.Progress, error) {
-	if done := taskProgress(cfg, s, topic); done != nil { // it begins again with a rebuild (manyTables)
+	if done := taskProgress(cfg, s, topic); done != nil { // it begins again with a rebuild (pathRouter)
 		return done, nil
 	}
 	lake, path := s.Table().Bucket(), cfg.SilverTable(topic)
-	if _, rebuilding, err := sink.RebuildState(ctx, lake, path); err != nil || rebuilding {
+	if stored, err := lifecycle.Read(ctx, lake, path); err != nil || stored.Rebuilds() {
 		return nil, err
 	}
 	table, err := delta.Open(ctx, lake, path)
@@ -94,34 +94,6 @@ func progressOf(ctx context.Context, cfg *config.Sink, s *delta.Snapshot, topic 
 		return nil, nil
 	}
 	return silverprogress.Of(table.Cached(), cfg.Name), nil
-}
-
-// noteShortBronze records a gap if a table begins with a bronze table that has lost its oldest records. A rebuild that loses nothing
-// by that has none.
-func (o *oneTable) noteShortBronze(ctx context.Context, x *follower) error {
-	t := o.t
-	feed := t.u.rt.tables.Opened(t.lake, x.path)
-	if feed == nil {
-		return nil
-	}
-	if bronze.DescribeBegins(feed.Cached()) == "" {
-		return nil
-	}
-	if _, err := delta.Open(ctx, t.lake, o.path); err == nil && o.rebuildDir != "" {
-		return nil // checkRebuild has found that it loses nothing
-	} else if err != nil && !errors.Is(err, delta.ErrNotTable) {
-		return err
-	}
-	for _, topic := range bronze.Topics(feed.Cached()) {
-		if !t.topics[topic] {
-			continue
-		}
-		if err := bronze.RecordExpired(ctx, feed, topic, o.path); err != nil {
-			return err
-		}
-		sink.ReportGaps(t.u.notices, t.cfg, feed.Cached(), topic, t.connectors)
-	}
-	return nil
 }
 
 // Begins says where the bronze tables begin, if retention has deleted records.

@@ -227,7 +227,7 @@ func (l *limitedReader) leave() {
 // removeStates deletes the states that a sink without transactions.source has from an earlier configuration. Programs that read the lake
 // without asking a node would otherwise stay at the last one. One task of a node does that for each version of the connector.
 func (u *run) removeStates(ctx context.Context, cfg *config.Sink, lake store.Bucket) {
-	if cfg.TransactionsSource != "" || cfg.Raw["name"] == "" {
+	if cfg.TransactionsSource != "" || cfg.OfEventStore {
 		return
 	}
 	if version, _ := u.rt.rounds.removed.Swap(cfg.Name, u.version); version == u.version {

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/lakestate"
 	"sluice.io/sluice/worker/bronze"
@@ -19,7 +20,7 @@ const (
 	hurriedPoll, hurriedBilledPoll = 25 * time.Millisecond, 200 * time.Millisecond
 )
 
-// tableVersions is the part of a table task in the rounds of its sink.
+// tableVersions is the hook by which a table task takes part in the rounds of its sink.
 type tableVersions struct {
 	rounds           *rounds
 	sink, lake, path string
@@ -84,14 +85,18 @@ func (v *tableVersions) publish(m *mergedVersion) {
 	s.changed = make(chan struct{})
 }
 
-// joinRounds makes the table answer in the rounds of its sink, if that has any, until leave is called.
-func (t *tableRun) joinRounds() (leave func()) {
-	if _, one := t.mergers.(*oneTable); !one || t.cfg.TransactionsSource == "" {
-		return func() {}
+// newTableVersions returns nil unless the task's table takes part in rounds.
+func newTableVersions(t *tableRun) *tableVersions {
+	path := t.u.task.ID.Table
+	if t.cfg.TransactionsSource == "" || config.PathNeedsRow(path) {
+		return nil
 	}
-	rs := t.u.rt.rounds
-	v := &tableVersions{rounds: rs, sink: t.cfg.Name, lake: t.lake.URL(), path: t.u.task.ID.Table, topics: t.u.task.Topics, wake: t.wake}
-	t.versions = v
+	return &tableVersions{rounds: t.u.rt.rounds, sink: t.cfg.Name, lake: t.lake.URL(), path: path, topics: t.u.task.Topics, wake: t.wake}
+}
+
+// join makes the table answer in the rounds of its sink until leave is called.
+func (v *tableVersions) join() (leave func()) {
+	rs := v.rounds
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
 	rs.of(v.sink).tables[v.path] = v
@@ -137,19 +142,16 @@ func (t *tableRun) doubtRows() {
 	}
 }
 
-// noteVersion tells the rounds of the sink which records the newest version of the table is made of, if that is known.
-func (t *tableRun) noteVersion(ctx context.Context) error {
-	v := t.versions
-	if v == nil {
-		return nil
-	}
-	o := t.mergers.(*oneTable)
-	if foreign := o.m.Stats().Foreign; foreign != v.foreign {
+// afterStep tells the rounds of the sink which records the newest version of the table is made of, if that is known.
+func (v *tableVersions) afterStep(ctx context.Context, tables []*table) error {
+	tb := tables[0]
+	t := tb.run
+	if foreign := tb.merger.Stats().Foreign; foreign != v.foreign {
 		v.foreign = foreign
 		t.doubtRows()
 	}
-	s, final := o.final()
-	if !final || o.rebuildDir != "" {
+	s, final := tb.merger.Final()
+	if !final || tb.state.Replacing() {
 		v.publish(nil)
 		return nil
 	}

@@ -11,6 +11,7 @@ import (
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/worker/internal/class"
 	"sluice.io/sluice/worker/internal/idle"
+	"sluice.io/sluice/worker/internal/lifecycle"
 	"sluice.io/sluice/worker/internal/watchdog"
 )
 
@@ -29,7 +30,9 @@ type Run struct {
 func (r *Runner) Append(of Run, cfg *config.Sink) error { return r.newRun(of).partitions(cfg) }
 
 // Merge merges the silver tables of a task, until the run ends.
-func (r *Runner) Merge(of Run, cfg *config.Sink) error { return r.newRun(of).table(cfg) }
+func (r *Runner) Merge(of Run, cfg *config.Sink, policy lifecycle.Policy) error {
+	return r.newRun(of).mergeTables(cfg, policy)
+}
 
 // run is a Run with its Runner.
 type run struct {

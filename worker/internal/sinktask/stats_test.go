@@ -38,7 +38,7 @@ func TestFreshnessOfOddClocksAndIdleTables(t *testing.T) {
 // A slow batch logs what it has waited for, but not every time.
 func TestSlowBatchesExplainThemselves(t *testing.T) {
 	var text bytes.Buffer
-	o := &oneTable{t: &tableRun{cfg: &config.Sink{}, u: &run{log: slog.New(slog.NewTextHandler(&text, nil))}}}
+	o := &merger{run: &tableRun{cfg: &config.Sink{}, u: &run{log: slog.New(slog.NewTextHandler(&text, nil))}}}
 	o.explain(silver.Result{Took: silver.Phases{Commit: 100 * time.Millisecond}}, 1)
 	if text.Len() > 0 {
 		t.Fatal(text.String())

@@ -3,7 +3,6 @@ package sinktask
 import (
 	"cmp"
 	"context"
-	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -17,26 +16,34 @@ import (
 	"sluice.io/sluice/worker/internal/tidy"
 )
 
-// places are the tables that a table task has opened. It is safe for concurrent use.
-type places struct {
+// vacuums is the hook that has the tables of a run vacuumed and their versions expired, whatever their phase. That happens in the
+// background, by one poll for all tables with the same interval, so it also frees a full disk on which every step fails.
+type vacuums struct {
+	start func(tables func() []string, every time.Duration)
+
 	mu    sync.Mutex
-	every map[string]time.Duration // between two vacuums, by path
+	paths map[time.Duration][]string // by the interval between two vacuums
 }
 
-func (p *places) add(path string, every time.Duration) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.every == nil {
-		p.every = map[string]time.Duration{}
+func newVacuums(ctx context.Context, t *tableRun) *vacuums {
+	start := func(tables func() []string, every time.Duration) { t.u.tidy(ctx, t.cfg, t.lake, tables, every) }
+	return &vacuums{start: start, paths: map[time.Duration][]string{}}
+}
+
+func (v *vacuums) tableAdded(tb *table) {
+	every := tb.cfg.SilverVacuumInterval
+	if len(v.tables(every)) == 0 {
+		v.start(func() []string { return v.tables(every) }, every)
 	}
-	p.every[path] = every
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.paths[every] = append(v.paths[every], tb.path)
 }
 
-// due returns the tables that have an interval.
-func (p *places) due(every time.Duration) []string {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return slices.DeleteFunc(slices.Sorted(maps.Keys(p.every)), func(path string) bool { return p.every[path] != every })
+func (v *vacuums) tables(every time.Duration) []string {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return slices.Clip(v.paths[every])
 }
 
 // commitCounts counts the commits of this node to the tables that are being tidied. It is safe for concurrent use.

@@ -24,15 +24,13 @@ func viewsFeed(cfg *config.Sink) string {
 	return fmt.Sprintf("%s%x", viewsPrefix, sum.Sum(nil)[:8])
 }
 
-// routesFeed is viewsFeed for one bronze table. It also identifies the renames of its tables, since a table that gets the changes of a
-// renamed one needs the earlier ones too.
-func (m *manyTables) routesFeed(bronze string) string {
-	for _, x := range m.t.feeds {
-		if renames := m.t.cfg.For(x.topic).Raw[config.TableRenamesKey]; x.path == bronze && renames != "" {
-			return fmt.Sprintf("%s%.8x", viewsPrefix, sha256.Sum256([]byte(renames)))
-		}
+// routesFeed is viewsFeed for the bronze table of a topic. It also identifies the renames of its tables, since a table that gets the
+// changes of a renamed one needs the earlier ones too.
+func routesFeed(cfg *config.Sink, topic string) string {
+	if renames := cfg.For(topic).Raw[config.TableRenamesKey]; renames != "" {
+		return fmt.Sprintf("%s%.8x", viewsPrefix, sha256.Sum256([]byte(renames)))
 	}
-	return viewsFeed(m.t.cfg)
+	return viewsFeed(cfg)
 }
 
 // viewsFirst returns the paths of tables in the order of their commits. Not every event changes a view, so a query that

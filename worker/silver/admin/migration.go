@@ -11,6 +11,7 @@ import (
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/lakenames"
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/table"
 )
@@ -27,7 +28,7 @@ type Migration struct {
 
 // RequestMigration is RequestRebuild for a table whose source has migrated.
 func RequestMigration(ctx context.Context, b store.Bucket, path string, cause Migration) error {
-	_, err := requestRebuild(ctx, b, path, &cause)
+	_, err := BeginRebuild(ctx, b, path, &cause)
 	return err
 }
 
@@ -49,7 +50,7 @@ func MigrationOf(ctx context.Context, b store.Bucket, path string) (*Migration, 
 }
 
 // abandonedObject is in the folder of a table whose source table went before the copy of a migration was complete.
-const abandonedObject = "_sluice/gone.json"
+const abandonedObject = lakenames.Abandoned
 
 // abandonedVersion is the version of the format of an abandonment. Fields are only added.
 const abandonedVersion = 1

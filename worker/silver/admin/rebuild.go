@@ -15,6 +15,7 @@ import (
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/delta/dv"
 	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/lakenames"
 	"sluice.io/sluice/worker/silver/fold"
 	"sluice.io/sluice/worker/silver/progress"
 	"sluice.io/sluice/worker/silver/state"
@@ -27,7 +28,7 @@ import (
 // no work is lost if a node is killed. The commit includes a txn named after the subfolder; if that txn exists, only the
 // cleanup remains.
 const (
-	rebuildObject  = "_sluice/anew.json"
+	rebuildObject  = lakenames.Rebuild
 	rebuildPrefix  = "anew-"
 	rebuildAppID   = "sluice-anew/"
 	rebuildVersion = 1
@@ -43,10 +44,11 @@ type rebuildOrder struct {
 // RequestRebuild requests a rebuild of a silver table and returns the subfolder for it. The owner starts when it next opens
 // the table. An earlier request and its partial result are discarded, so no task of the table may be running.
 func RequestRebuild(ctx context.Context, b store.Bucket, path string) (folder string, err error) {
-	return requestRebuild(ctx, b, path, nil)
+	return BeginRebuild(ctx, b, path, nil)
 }
 
-func requestRebuild(ctx context.Context, b store.Bucket, path string, cause *Migration) (folder string, err error) {
+// BeginRebuild is RequestRebuild if cause is nil, and otherwise RequestMigration.
+func BeginRebuild(ctx context.Context, b store.Bucket, path string, cause *Migration) (folder string, err error) {
 	path = strings.Trim(path, "/")
 	if old, err := Anew(ctx, b, path); err != nil {
 		return "", err
@@ -71,38 +73,50 @@ func OrderAnew(ctx context.Context, b store.Bucket, path string) (folder string,
 	return RequestRebuild(ctx, b, path)
 }
 
-// Anew returns the subfolder in which the table is being rebuilt, or "" if no rebuild is pending.
-func Anew(ctx context.Context, b store.Bucket, path string) (folder string, err error) {
+// ReadRebuild returns the subfolder and the cause of a table's rebuild, also of one that only remains to be cleaned up. The folder is empty
+// if there is none.
+func ReadRebuild(ctx context.Context, b store.Bucket, path string) (folder string, cause *Migration, err error) {
 	path = strings.Trim(path, "/")
 	text, err := b.Get(ctx, path+"/"+rebuildObject)
 	if errors.Is(err, store.ErrNotFound) {
-		return "", nil
+		return "", nil, nil
 	}
 	if err != nil {
-		return "", fmt.Errorf("check for a rebuild of %s: %w", path, err)
+		return "", nil, fmt.Errorf("check for a rebuild of %s: %w", path, err)
 	}
 	var o rebuildOrder
 	if err := json.Unmarshal(text, &o); err != nil || o.Version != rebuildVersion || !strings.HasPrefix(o.Folder, rebuildPrefix) ||
 		strings.Contains(o.Folder, "/") {
-		return "", fmt.Errorf("%s/%s is %q, which this release does not understand; delete it, then run sluice table rebuild again",
+		return "", nil, fmt.Errorf("%s/%s is %q, which this release does not understand; delete it, then run sluice table rebuild again",
 			path, rebuildObject, text)
+	}
+	return o.Folder, o.Migration, nil
+}
+
+// Anew returns the subfolder in which the table is being rebuilt, or "" if no rebuild is pending. It cleans up after a rebuild that has
+// replaced the table.
+func Anew(ctx context.Context, b store.Bucket, path string) (folder string, err error) {
+	path = strings.Trim(path, "/")
+	folder, _, err = ReadRebuild(ctx, b, path)
+	if err != nil || folder == "" {
+		return "", err
 	}
 	t, err := delta.Open(ctx, b, path)
 	if errors.Is(err, delta.ErrNotTable) {
-		return o.Folder, nil
+		return folder, nil
 	}
 	if err != nil {
 		return "", err
 	}
-	if _, done := t.Cached().Txn(rebuildAppID + o.Folder); done {
-		return "", cleanUpRebuild(ctx, b, path, o.Folder)
+	if _, done := t.Cached().Txn(rebuildAppID + folder); done {
+		return "", cleanUpRebuild(ctx, b, path, folder)
 	}
-	return o.Folder, nil
+	return folder, nil
 }
 
 // cleanUpRebuild cleans up after a rebuild: it deletes the log and state in the subfolder, and then the request.
 func cleanUpRebuild(ctx context.Context, b store.Bucket, path, folder string) error {
-	for _, sub := range []string{"/_delta_log/", "/_sluice/"} {
+	for _, sub := range []string{"/_delta_log/", "/" + lakenames.Own} {
 		if err := deleteBelow(ctx, b, path+"/"+folder+sub); err != nil {
 			return err
 		}

@@ -14,6 +14,7 @@ import (
 	"sluice.io/sluice/internal/lakenames"
 	"sluice.io/sluice/worker/commit"
 	"sluice.io/sluice/worker/internal/class"
+	"sluice.io/sluice/worker/internal/lifecycle"
 	"sluice.io/sluice/worker/silver"
 )
 
@@ -49,7 +50,7 @@ func (c *connector) mergeReadModels(ctx context.Context, t *class.Task) error {
 	if err := renewReadModels(ctx, t, c.EventStore, cfg, lake); err != nil {
 		return err
 	}
-	return t.Host.Merge(cfg)
+	return t.Host.Merge(cfg, lifecycle.Automatic)
 }
 
 // ModelObject is in the folder of a read model, and has the hash of the expressions that its rows are made by.

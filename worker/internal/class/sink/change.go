@@ -16,6 +16,7 @@ import (
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/worker/internal/class"
+	"sluice.io/sluice/worker/internal/lifecycle"
 	"sluice.io/sluice/worker/silver"
 )
 
@@ -220,20 +221,16 @@ func (s *connector) tablesFedBy(ctx context.Context, lake store.Bucket, topic, t
 // nextTable returns the table that the next run of a task merges into, which is the new one during a rebuild. It is nil if the run will
 // begin with no table, or if that is not known.
 func nextTable(ctx context.Context, lake store.Bucket, path string) *delta.Snapshot {
-	asked, ordered, err := RebuildState(ctx, lake, path)
-	if err != nil || asked {
+	stored, err := lifecycle.Read(ctx, lake, path)
+	if err != nil || stored.Pending == lifecycle.Rebuild {
 		return nil
 	}
 	t, err := delta.Open(ctx, lake, path)
 	if err != nil || t.Cached().NumFiles() == 0 { // the task rebuilds an empty table that does not fit
 		return nil
 	}
-	if ordered {
-		made, _, err := delta.Find(ctx, lake, path+"/anew-")
-		if err != nil || len(made) == 0 {
-			return nil
-		}
-		t, err = delta.Open(ctx, lake, made[0])
+	if stored.Rebuilds() {
+		t, err = delta.Open(ctx, lake, path+"/"+stored.Dir)
 		if err != nil {
 			return nil
 		}

@@ -14,6 +14,7 @@ import (
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/worker/internal/class"
+	"sluice.io/sluice/worker/internal/lifecycle"
 )
 
 // Limits of a request to rebuild: the time for checking bronze, and the time in which a joined topic must reach the table's task.
@@ -69,19 +70,19 @@ func (p *rebuildPlan) check(ctx context.Context, n class.Node, r rebuild.Request
 // not merge the old table with the new settings.
 func (s *connector) storeSettings(ctx context.Context, n class.Node, p *rebuildPlan, to rebuild.Configurer) error {
 	lake := p.table.Table().Bucket()
-	before, err := ReadNotes(ctx, lake, p.path)
+	before, err := lifecycle.Read(ctx, lake, p.path)
 	if err != nil {
 		return err
 	}
 	if err := saveUndo(ctx, p.table, s.agreed, p.patch); err != nil {
 		return err
 	}
-	if err := RequestRebuild(ctx, lake, p.path); err != nil {
+	if err := lifecycle.Submit(ctx, lake, p.path, lifecycle.Rebuild); err != nil {
 		return err
 	}
 	err = to.Store(ctx, s.Name, p.patch)
-	if err != nil && !before.Asked {
-		return errors.Join(err, lake.Delete(context.WithoutCancel(ctx), p.path+"/"+RebuildNote))
+	if err != nil && before.Pending != lifecycle.Rebuild {
+		return errors.Join(err, lifecycle.Submit(context.WithoutCancel(ctx), lake, p.path, lifecycle.None))
 	}
 	if err != nil {
 		return err
@@ -118,7 +119,7 @@ func (s *connector) awaitJoin(ctx context.Context, n class.Node, p *rebuildPlan)
 // StartRebuild has a connector rebuild a silver table that has passed all checks, and returns a sentence about what will happen.
 func StartRebuild(ctx context.Context, n class.Node, c ownership.Connector, table *delta.Snapshot) (string, error) {
 	path := table.Table().Path()
-	if err := RequestRebuild(ctx, table.Table().Bucket(), path); err != nil {
+	if err := lifecycle.Submit(ctx, table.Table().Bucket(), path, lifecycle.Rebuild); err != nil {
 		return "", err
 	}
 	board := n.Cluster.Board(c.Name, c.Version)
@@ -138,13 +139,13 @@ func StartRebuild(ctx context.Context, n class.Node, c ownership.Connector, tabl
 // CancelRebuild implements class.RebuildCanceller.
 func (s *connector) CancelRebuild(ctx context.Context, n class.Node, table *delta.Snapshot, to rebuild.Configurer) (string, error) {
 	lake, path := table.Table().Bucket(), table.Table().Path()
-	_, ordered, err := RebuildState(ctx, lake, path)
+	stored, err := lifecycle.Read(ctx, lake, path)
 	if err != nil {
 		return "", err
 	}
 	text := "No rebuild of " + path + " is under way."
-	if ordered {
-		if err := RequestCancel(ctx, lake, path); err != nil {
+	if stored.Rebuilds() {
+		if err := lifecycle.Submit(ctx, lake, path, lifecycle.Cancel); err != nil {
 			return "", err
 		}
 		text = "The rebuild of " + path + " is cancelled, and the table keeps its rows."
@@ -159,15 +160,10 @@ func (s *connector) CancelRebuild(ctx context.Context, n class.Node, table *delt
 	board := n.Cluster.Board(s.Name, s.agreed.Version)
 	board.Clear(rebuild.NoticeKey(rebuild.KindAbandoned, path))
 	board.Clear(rebuild.NoticeKey(rebuild.KindRunning, path))
-	if ordered {
+	if stored.Rebuilds() {
 		err = errors.Join(err, restartTable(ctx, n, s.Name, path))
 	}
 	return text, err
-}
-
-// CancelCommand returns the command that cancels the rebuild of the table at a path of a lake.
-func CancelCommand(lake, path, connector string) string {
-	return strings.TrimSuffix(notice.Rebuild(lake, path, connector), "--yes") + "--cancel"
 }
 
 // mayMerge reports whether a task merges the table at a path, or might do so.

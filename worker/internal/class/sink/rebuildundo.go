@@ -11,6 +11,7 @@ import (
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/lakenames"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/worker/silver/admin"
@@ -18,7 +19,7 @@ import (
 
 // undoObject is in the folder of a table that was given settings for a rebuild, so that a cancellation can take them back.
 const (
-	undoObject  = "_sluice/settings-before-rebuild.json"
+	undoObject  = lakenames.RebuildUndo
 	undoVersion = 1
 )
 

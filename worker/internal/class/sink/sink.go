@@ -15,6 +15,7 @@ import (
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/worker/deadletter"
 	"sluice.io/sluice/worker/internal/class"
+	"sluice.io/sluice/worker/internal/lifecycle"
 )
 
 // Class is LakehouseSink.
@@ -156,7 +157,7 @@ func (s *connector) Run(ctx context.Context, t *class.Task) error {
 	case ownership.PartitionTask:
 		return t.Host.Append(s.ForTopics(t.ID.Topic), t.Partitions)
 	case ownership.TableTask:
-		return t.Host.Merge(s.ForTopics(t.Topics...))
+		return t.Host.Merge(s.ForTopics(t.Topics...), lifecycle.Supervised)
 	}
 	return class.ErrKind
 }

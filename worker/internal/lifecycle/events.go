@@ -1,0 +1,87 @@
+package lifecycle
+
+import (
+	"sluice.io/sluice/worker/silver/admin"
+	"sluice.io/sluice/worker/silver/state"
+)
+
+// Event is something that a task has found out about one of its tables.
+type Event interface{ isEvent() }
+
+type (
+	// Started is the first event of a table in each run of its task. The table is not open yet.
+	Started struct{}
+
+	// BronzeIncomplete takes the place of Started if a rebuild would fail or lose rows.
+	BronzeIncomplete struct{ Reason string }
+
+	// Opened reports that the table, or its replacement, is open and fits its settings.
+	Opened struct{}
+
+	// SettingsConflict takes the place of Opened if the table, or its replacement, contradicts a setting.
+	SettingsConflict struct {
+		// Setting is the name of the property. Fact says what the table has instead, such as "has the key (id)".
+		Setting, Fact string
+		// Empty reports whether the table has no row to lose, as after a first try with a wrong key.
+		Empty bool
+	}
+
+	// FirstRows reports that the next merge may create the table, or its replacement.
+	FirstRows struct{}
+
+	// CaughtUp reports that the table has merged the versions that bronze had at some moment of this run. Bronze may have more by now, so
+	// the event also occurs under continuous traffic.
+	CaughtUp struct {
+		// Copy says whether the replacement, if there is one, has the source's complete copy of the table.
+		Copy state.Copy
+	}
+
+	// Replaced reports that the action Replace has ended the rebuild.
+	Replaced struct{}
+
+	// SourceMigrated reports that the columns or the key of the source table have changed, and that the source sends a new copy.
+	SourceMigrated struct{ Migration admin.Migration }
+
+	// MigrationConflict reports a migration that the table cannot follow without losing something that its settings ask for.
+	MigrationConflict struct{ Text, Repair string }
+)
+
+func (Started) isEvent()           {}
+func (BronzeIncomplete) isEvent()  {}
+func (Opened) isEvent()            {}
+func (SettingsConflict) isEvent()  {}
+func (FirstRows) isEvent()         {}
+func (CaughtUp) isEvent()          {}
+func (Replaced) isEvent()          {}
+func (SourceMigrated) isEvent()    {}
+func (MigrationConflict) isEvent() {}
+
+// Action is a step that a task performs for a table. After a crash between or within Actions, the next run arrives at the same result.
+type Action string
+
+// These Actions only change the objects in the table's directory. Store performs them.
+const (
+	MarkFilling    Action = "mark the table as incomplete"
+	ClearFilling   Action = "mark the table as complete"
+	RequestRebuild Action = "request a rebuild"
+	RepeatRebuild  Action = "request that the rebuild starts over"
+	RequestCancel  Action = "cancel the rebuild"
+	DropRequest    Action = "delete the request for a rebuild"
+	BeginRebuild   Action = "begin a rebuild"
+	RecordDropped  Action = "record that the source table is gone"
+	Discard        Action = "discard the replacement"
+)
+
+// These Actions need the task.
+const (
+	// Close closes the table's Merger.
+	Close Action = "close the table"
+	// Rewind makes the task read the table's bronze tables from their beginning.
+	Rewind Action = "read bronze again"
+	// Replace commits the replacement in the place of the old table, and reports Replaced. It has no effect while the old one is newer.
+	Replace Action = "replace the table"
+	// ReportRefusal raises the notice of a BronzeIncomplete.
+	ReportRefusal Action = "report the refusal"
+	// Restart begins a new run of the task, which starts from what is stored.
+	Restart Action = "restart the task"
+)

@@ -1,0 +1,87 @@
+package lifecycle
+
+import (
+	"fmt"
+	"strings"
+
+	"sluice.io/sluice/internal/notice"
+	"sluice.io/sluice/internal/rebuild"
+)
+
+// Table identifies a table in notices and in the commands that they suggest.
+type Table struct {
+	Lake, Path, Connector string
+}
+
+// CancelCommand returns the command that cancels the rebuild of the table.
+func (t Table) CancelCommand() string {
+	return strings.TrimSuffix(t.rebuildCommand(), "--yes") + "--cancel"
+}
+
+func (t Table) rebuildCommand() string { return notice.Rebuild(t.Lake, t.Path, t.Connector) }
+
+func (t Table) standing(kind, text, repair string) notice.Notice {
+	return notice.Notice{Key: rebuild.NoticeKey(kind, t.Path), Standing: true, Text: text, Repair: repair}
+}
+
+// Blocker is the event for which a table waits for an operator: a SettingsConflict or a MigrationConflict.
+type Blocker interface {
+	// Cause returns a clause about the table at a path, for the status of its task.
+	Cause(path string) string
+	notice(t Table) notice.Notice
+}
+
+// Cause implements Blocker.
+func (e SettingsConflict) Cause(path string) string {
+	return fmt.Sprintf("%s %s, which conflicts with %s", path, e.Fact, e.Setting)
+}
+
+func (e SettingsConflict) notice(t Table) notice.Notice {
+	text := fmt.Sprintf("%s, so it is not being updated. Bronze stores its changes in the meantime. Rebuild the table, or restore the "+
+		"previous value of %s.", e.Cause(t.Path), e.Setting)
+	return t.standing(rebuild.KindNeeded, text, t.rebuildCommand())
+}
+
+// Cause implements Blocker.
+func (MigrationConflict) Cause(path string) string {
+	return path + " cannot follow a migration of its source"
+}
+
+func (e MigrationConflict) notice(t Table) notice.Notice {
+	return t.standing(rebuild.KindNeeded, t.Path+" is not being updated. Bronze stores its changes in the meantime. "+e.Text, e.Repair)
+}
+
+// Notice returns the notice of ReportRefusal. It stays open until the next rebuild begins, or an operator cancels this one.
+func (e BronzeIncomplete) Notice(t Table) notice.Notice {
+	return notice.Notice{Key: rebuild.NoticeKey(rebuild.KindAbandoned, t.Path), Reopens: true, Repair: t.CancelCommand(),
+		Text: fmt.Sprintf("%s was not rebuilt and keeps its rows, because %s. The suggested command reverts any properties that were set for "+
+			"the rebuild and clears this notice.", t.Path, e.Reason)}
+}
+
+// Report raises the notice of the table's phase, if that has one, and clears those that the state rules out.
+func (s State) Report(board notice.Board, t Table, p Policy) {
+	switch s.Phase {
+	case Live, Filling:
+	case Rebuilding:
+		repair := ""
+		if p == Supervised {
+			repair = "# To keep the old table instead: " + t.CancelCommand()
+		}
+		board.Raise(t.standing(rebuild.KindRunning, t.Path+" is being rebuilt from bronze. Readers see the old table, without new changes, "+
+			"until the new one replaces it.", repair))
+	case AwaitingCopy:
+		board.Raise(t.standing(rebuild.KindRunning, "The columns or the key of the source table have changed, so "+t.Path+" is being "+
+			"recreated from a new snapshot. Readers see the old table, without new changes, until the new one is complete. No action is "+
+			"needed. The source's status shows the progress.", ""))
+	case Blocked:
+		board.Raise(s.Blocker.notice(t))
+	}
+	if s.Replacing() {
+		board.Clear(rebuild.NoticeKey(rebuild.KindAbandoned, t.Path))
+	} else {
+		board.Clear(rebuild.NoticeKey(rebuild.KindRunning, t.Path))
+	}
+	if s.opened && s.Phase != Blocked { // Until then, the conflict that an earlier run has found may still exist.
+		board.Clear(rebuild.NoticeKey(rebuild.KindNeeded, t.Path))
+	}
+}

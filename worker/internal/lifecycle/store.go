@@ -1,0 +1,123 @@
+package lifecycle
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/lakenames"
+	"sluice.io/sluice/worker/silver/admin"
+)
+
+// The state is stored as objects in the directory of a table, so it goes with the table. Package admin writes the one that names the
+// directory of the replacement. Of the others, only the existence matters.
+const (
+	requestContent = "{}\n"
+	fillingContent = `{"version":1}` + "\n"
+)
+
+func objectKey(path, name string) string { return strings.Trim(path, "/") + "/" + name }
+
+// Read returns the stored state of a table. It never writes, and sends one request unless the table is being rebuilt. A rebuild lasts
+// until its task has cleaned up, so the table may already use the files in Dir.
+func Read(ctx context.Context, lake store.Bucket, path string) (State, error) {
+	found := map[string]bool{}
+	for o, err := range lake.List(ctx, objectKey(path, lakenames.Own), "") {
+		if err != nil {
+			return State{}, fmt.Errorf("check whether %s is being rebuilt: %w", path, err)
+		}
+		name := strings.TrimPrefix(o.Key, objectKey(path, ""))
+		if name > lakenames.Filling { // the last of these objects in a listing
+			break
+		}
+		found[name] = true
+	}
+	s := State{Incomplete: found[lakenames.Filling]}.withoutReplacement()
+	switch {
+	case found[lakenames.RebuildCancel]:
+		s.Pending = Cancel
+		s.overruled = found[lakenames.RebuildRequest]
+	case found[lakenames.RebuildRequest]:
+		s.Pending = Rebuild
+	}
+	if !found[lakenames.Rebuild] {
+		return s, nil
+	}
+	dir, cause, err := admin.ReadRebuild(ctx, lake, path)
+	if err != nil || dir == "" {
+		return s, err
+	}
+	return s.withReplacement(dir, cause), nil
+}
+
+// Recover is like Read, but first cleans up after a rebuild that has already replaced the table.
+func Recover(ctx context.Context, lake store.Bucket, path string) (State, error) {
+	s, err := Read(ctx, lake, path)
+	if err != nil || s.Dir == "" {
+		return s, err
+	}
+	s.Dir, err = admin.Anew(ctx, lake, path)
+	if s.Dir == "" {
+		return s.withoutReplacement(), err
+	}
+	return s, nil
+}
+
+// Submit stores a request in the place of the pending one. None withdraws a request to rebuild. The caller then restarts the table's task;
+// if it fails to, any later run finds the request.
+func Submit(ctx context.Context, lake store.Bucket, path string, r Request) error {
+	actions := [...]Action{None: DropRequest, Rebuild: RequestRebuild, Cancel: RequestCancel}
+	return Store(ctx, lake, path, &State{}, actions[r])
+}
+
+// Repeat is like submitting Rebuild, but leaves a cancellation in force.
+func Repeat(ctx context.Context, lake store.Bucket, path string) error {
+	return Store(ctx, lake, path, &State{}, RepeatRebuild)
+}
+
+// Store performs an Action on the objects of a table. s is the state that Next has returned with it. BeginRebuild sets its Dir.
+func Store(ctx context.Context, lake store.Bucket, path string, s *State, a Action) error {
+	if err := write(ctx, lake, path, s, a); err != nil {
+		return fmt.Errorf("%s: %s: %w", path, a, err)
+	}
+	return nil
+}
+
+func write(ctx context.Context, lake store.Bucket, path string, s *State, a Action) (err error) {
+	put := func(name, content string) error { return lake.Put(ctx, objectKey(path, name), []byte(content)) }
+	remove := func(name string) error { return lake.Delete(ctx, objectKey(path, name)) }
+	switch a {
+	case MarkFilling:
+		return put(lakenames.Filling, fillingContent)
+	case ClearFilling:
+		return remove(lakenames.Filling)
+	case RequestRebuild:
+		if err := remove(lakenames.RebuildCancel); err != nil { // first, since a run that found both objects would drop the request
+			return err
+		}
+		return put(lakenames.RebuildRequest, requestContent)
+	case RepeatRebuild:
+		return put(lakenames.RebuildRequest, requestContent)
+	case RequestCancel:
+		if err := put(lakenames.RebuildCancel, requestContent); err != nil {
+			return err
+		}
+		return remove(lakenames.RebuildRequest)
+	case DropRequest:
+		return remove(lakenames.RebuildRequest)
+	case BeginRebuild:
+		s.Dir, err = admin.BeginRebuild(ctx, lake, path, s.Migration)
+		return err
+	case RecordDropped:
+		return admin.AbandonMigration(ctx, lake, path)
+	case Discard:
+		if err := admin.DiscardRebuild(ctx, lake, path); err != nil {
+			return err
+		}
+		return remove(lakenames.RebuildCancel) // last, so that the next run finishes an attempt that was interrupted
+	default:
+		return errors.ErrUnsupported
+	}
+}

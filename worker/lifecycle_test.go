@@ -1,0 +1,171 @@
+package worker
+
+import (
+	"errors"
+	"testing"
+	"testing/synctest"
+
+	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/connectors/delta/vacuum"
+	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/worker/internal/lifecycle"
+)
+
+// lifeCases begin with a live table of three rows. Each makes the rig crash from the point on at which it calls arm.
+var lifeCases = map[string]func(r *lifeRig){
+	"rebuild": func(r *lifeRig) {
+		r.itemsQuiet.Store(true)
+		r.arm()
+		r.submit(lifecycle.Rebuild)
+		r.awaitLive(3, 1)
+	},
+	"cancel": func(r *lifeRig) {
+		r.frozen.Store(true)
+		r.submit(lifecycle.Rebuild)
+		rows := r.source.insert()
+		r.awaitReplacement(lifecycle.Rebuilding, rows)
+		r.stop()
+		r.frozen.Store(false)
+		r.arm()
+		r.submit(lifecycle.Cancel)
+		r.awaitLive(rows, 0)
+	},
+	"migration": func(r *lifeRig) {
+		r.arm()
+		rows, finish := r.source.migrate()
+		r.awaitReplacement(lifecycle.AwaitingCopy, 1)
+		finish()
+		r.awaitLive(rows, 1)
+		if columns := r.snapshot(itemsPath).Schema(); columns.Fields[columns.Index("note")].Type.String() != "string" {
+			r.t.Errorf("the columns are %v", columns)
+		}
+	},
+	"dropped source table": func(r *lifeRig) {
+		rows, _ := r.source.migrate()
+		r.awaitReplacement(lifecycle.AwaitingCopy, 1)
+		r.arm()
+		r.source.send(func() {
+			r.source.items.dropped = true
+			r.source.items.rows = rows // those that the old table can have
+			r.source.change(r.source.items)
+		})
+		r.awaitLive(rows, 0)
+	},
+	"conflicting setting is taken back": func(r *lifeRig) {
+		r.arm()
+		r.restart("silver.keys", "code")
+		rows := r.awaitBlocked()
+		r.restart()
+		r.awaitLive(rows, 0)
+	},
+	"conflicting migration is followed by a rebuild": func(r *lifeRig) {
+		r.restart("silver.delete.mode", "ignore")
+		_, finish := r.source.migrate()
+		finish()
+		rows := r.awaitBlocked()
+		r.arm()
+		r.submit(lifecycle.Rebuild, "silver.delete.mode", "ignore", config.ColumnTypesKey, "note:string")
+		r.awaitLive(rows, 1)
+	},
+	"deleted table": func(r *lifeRig) {
+		r.quietRestart()
+		r.await("the task has started", func() bool { return true })
+		if !r.many() {
+			r.stop() // a commit that is under way would leave the remains of a log
+		}
+		for o, err := range r.lake.List(r.t.Context(), itemsPath+"/", "") {
+			r.must(errors.Join(err, r.lake.Delete(r.t.Context(), o.Key)))
+		}
+		if !r.many() {
+			r.restart()
+		}
+		r.arm()
+		r.awaitLive(3, 0)
+	},
+	"vacuum": func(r *lifeRig) {
+		r.quietRestart("versions.max", "2", "silver.vacuum.interval.ms", "60000")
+		r.arm()
+		r.await("items has the limit and is vacuumed", func() bool {
+			limit, _ := r.snapshot(itemsPath).Property(delta.PropVersionsMax)
+			usage, err := vacuum.ReadUsage(r.t.Context(), r.snapshot(itemsPath))
+			return limit == "2" && err == nil && usage.VacuumedMs > 0
+		})
+	},
+}
+
+// quietRestart restarts the task so that no change opens items, if it is one of many tables.
+func (r *lifeRig) quietRestart(settings ...string) {
+	r.itemsQuiet.Store(true)
+	r.awaitLive(r.source.insert(), 0)
+	r.awaitOthers()
+	r.restart(settings...)
+}
+
+// runLifeCase runs a case, and then checks that the tables have the rows of the source. It reports whether the node has crashed.
+func runLifeCase(t *testing.T, template string, run func(*lifeRig), traffic bool, crashAfter int64) (crashed bool) {
+	synctest.Test(t, func(t *testing.T) {
+		r := &lifeRig{t: t, template: template, lake: mem.New("lake"), stop: func() {}}
+		defer func() { r.stop() }()
+		r.crashAfter.Store(crashAfter)
+		s := startScriptedSource(t, r.lake)
+		r.source = s
+		s.send(func() {
+			for range 3 {
+				s.change(s.items)
+			}
+		})
+		stopTraffic := func() {}
+		if traffic {
+			r.latency = trafficInterval
+			stopTraffic = r.startTraffic()
+			defer stopTraffic()
+		}
+		r.restart()
+		r.awaitLive(3, 0)
+		run(r)
+		r.armed.Store(false)
+		crashed = r.writes.Load() >= crashAfter
+		stopTraffic()
+		s.insert()
+		r.await("the tables have the rows of the source", func() bool {
+			return r.seenRows == s.items.rows && rowsIn(r.snapshot(busyPath)) == s.busy.rows && r.hasNotices()
+		})
+		if !r.many() {
+			r.await("items is published for states", func() bool { return r.published() == r.seenID })
+		}
+	})
+	return crashed
+}
+
+func eachLifeCase(t *testing.T, test func(t *testing.T, template string, run func(*lifeRig))) {
+	for router, template := range map[string]string{"fixed": itemsPath, "variables": "silver/${table}"} {
+		for name, run := range lifeCases {
+			t.Run(router+"/"+name, func(t *testing.T) {
+				t.Parallel()
+				test(t, template, run)
+			})
+		}
+	}
+}
+
+func TestLifecycleWhileIdle(t *testing.T) {
+	t.Parallel()
+	eachLifeCase(t, func(t *testing.T, template string, run func(*lifeRig)) { runLifeCase(t, template, run, false, 0) })
+}
+
+func TestLifecycleUnderTraffic(t *testing.T) {
+	t.Parallel()
+	eachLifeCase(t, func(t *testing.T, template string, run func(*lifeRig)) { runLifeCase(t, template, run, true, 0) })
+}
+
+func TestLifecycleWithACrashAfterEachWrite(t *testing.T) {
+	t.Parallel()
+	eachLifeCase(t, func(t *testing.T, template string, run func(*lifeRig)) {
+		write := int64(1)
+		defer func() { t.Logf("the last run was to crash after write %d", write) }()
+		for runLifeCase(t, template, run, false, write) {
+			write++
+		}
+	})
+}
