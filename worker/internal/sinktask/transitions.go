@@ -52,7 +52,11 @@ func (tb *table) checkBronze(ctx context.Context) error {
 		return err
 	}
 	topics := sink.TopicsOf(t.cfg, old.Cached(), t.u.task.Topics)
-	return sink.RestoreFrom(old.Cached(), t.cfg, topics, t.u.rt.allConnectors).Check(ctx)
+	restore := sink.RestoreFrom(old.Cached(), t.cfg, topics, t.u.rt.allConnectors)
+	if err := restore.Check(ctx); err != nil {
+		return err
+	}
+	return restore.CheckNewKey(ctx, tb.cfg, t.u.decoder)
 }
 
 // handle moves the table to the state that follows an event. After an error the state is unchanged, so the event can be repeated.

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/cdc/formats"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/internal/notice"
@@ -52,7 +54,7 @@ func (p *rebuildPlan) check(ctx context.Context, n class.Node, r rebuild.Request
 	}
 	limited, cancel := context.WithTimeout(ctx, checkBronzeTimeout)
 	defer cancel()
-	err := RestoreFrom(p.table, p.cfg, p.topics, n.Cluster.Connectors).Check(limited)
+	err := p.checkBronze(limited, n)
 	if IsRefusal(err) {
 		return class.Invalidf("%s: %w", p.path, err)
 	}
@@ -64,6 +66,19 @@ func (p *rebuildPlan) check(ctx context.Context, n class.Node, r rebuild.Request
 		return nil
 	}
 	return r.Config.Validate(ctx, p.cfg.Name, p.patch)
+}
+
+func (p *rebuildPlan) checkBronze(ctx context.Context, n class.Node) error {
+	restore := RestoreFrom(p.table, p.cfg, p.topics, n.Cluster.Connectors)
+	if err := restore.Check(ctx); err != nil {
+		return err
+	}
+	decoder := func(cfg *config.Sink) (connectors.Decoder, error) { return Decoder(formats.Default(), cfg) }
+	// Other errors are left to the table's task, which also knows the formats that a program has added.
+	if err := restore.CheckNewKey(ctx, p.cfg.ForTopics(p.topics...), decoder); IsRefusal(err) {
+		return err
+	}
+	return nil
 }
 
 // storeSettings changes the configuration for a rebuild. It leaves the request first, so that the task, which the change restarts, does
