@@ -3,6 +3,7 @@ package coordinator
 import (
 	"cmp"
 	"context"
+	"log/slog"
 	"maps"
 	"slices"
 	"strings"
@@ -17,6 +18,8 @@ import (
 const (
 	// countInterval is how long a notice may wait that the cluster has already, apart from its count and text.
 	countInterval = 5 * time.Second
+	// expiryInterval is how often the leader looks for information that has expired.
+	expiryInterval = 10 * time.Minute
 	// maxOutgoing limits the notices that wait for a leader (D9). Further ones are dropped.
 	maxOutgoing = 10_000
 	// Limits of a notice, in bytes.
@@ -77,17 +80,29 @@ func (b board) Raise(n notice.Notice) {
 	if newest.Count > 0 && n.Repeats(newest) || n.Standing && b.outdated() {
 		return
 	}
+	worsens := newest.Information && !n.Information
+	if worsens { // it starts as a new notice, since the information may have been dismissed
+		change = noticeChange{cleared: true}
+	}
 	change.raised = change.raised.Add(n)
 	o.set(id, change)
 	if n.Standing { // its text has changed, which is rare
 		o.urgent.broadcast()
 	}
-	if !there || have.Dismissed && n.Reopens {
+	if !there || worsens || have.Dismissed && n.Reopens {
 		if !waits && !onItsWay {
-			b.c.log.Warn(n.Text, "connector", b.connector, "notice", n.Kind, "table", n.Table, "repair", n.Repair)
+			b.log(n)
 		}
 		o.urgent.broadcast()
 	}
+}
+
+func (b board) log(n notice.Notice) {
+	level := slog.LevelInfo
+	if n.NeedsAttention() {
+		level = slog.LevelWarn
+	}
+	b.c.log.Log(context.Background(), level, n.Text, "connector", b.connector, "notice", n.Kind, "table", n.Table, "repair", n.Repair)
 }
 
 // Clear implements notice.Board.
@@ -181,6 +196,8 @@ func (c *Coordinator) takeNotices() (out []*raftv1.NoticeChange) {
 func (c *Coordinator) deliverNotices(ctx context.Context) {
 	tick := time.NewTicker(countInterval)
 	defer tick.Stop()
+	expiry := time.NewTicker(expiryInterval)
+	defer expiry.Stop()
 	for {
 		urgent := c.outgoing.urgent.wait()
 		if changes := c.takeNotices(); len(changes) > 0 {
@@ -202,7 +219,32 @@ func (c *Coordinator) deliverNotices(ctx context.Context) {
 		select {
 		case <-urgent:
 		case <-tick.C:
+		case now := <-expiry.C:
+			c.expireNotices(ctx, now)
 		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// expireNotices dismisses old information if this node is the leader. Clearing it would only make its task raise it again.
+func (c *Coordinator) expireNotices(ctx context.Context, now time.Time) {
+	if !c.LeaderInfo().Self {
+		return
+	}
+	for _, connector := range c.Connectors() {
+		st, _ := c.Status(connector.Name) // it is empty if the connector was deleted meanwhile
+		var expired []notice.Key
+		for _, n := range st.Notices {
+			if n.Expired(now) {
+				expired = append(expired, n.Key)
+			}
+		}
+		if len(expired) == 0 {
+			continue
+		}
+		if err := c.Dismiss(ctx, connector.Name, expired); err != nil {
+			c.log.Debug("cannot expire notices; trying again later", "error", err)
 			return
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/ownership"
@@ -78,4 +79,44 @@ func TestLifeOfNotices(t *testing.T) {
 	if h, _ := st.Health(); h < ownership.HealthAttention || st.Notices[0].FirstMs == 0 || len(st.Notices[0].Text) > 2*maxNoticeText {
 		t.Errorf("health %s, first at %d, %d bytes of text", h, st.Notices[0].FirstMs, len(st.Notices[0].Text))
 	}
+}
+
+func TestInformationExpires(t *testing.T) {
+	t.Parallel()
+	k := newCluster(t, 1, &broker{}, nil)
+	k.startAll()
+	k.voters(1)
+	c := k.nodes[0].c
+	shop, _, err := c.Put(t.Context(), "shop", map[string]string{"k": "v"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	listed := func(want string) {
+		t.Helper()
+		eventually(t, "the open notices are "+want, func() bool {
+			st, _ := c.Status("shop")
+			var got []string
+			for _, n := range st.Notices {
+				if !n.Dismissed {
+					got = append(got, fmt.Sprint(n.Kind, " ", n.NeedsAttention()))
+				}
+			}
+			return strings.Join(got, ", ") == want
+		})
+	}
+	b := c.Board("shop", shop.Version)
+	harmless := notice.Notice{Key: notice.Key{Kind: "a"}, Standing: true, Information: true}
+	b.Raise(harmless)
+	b.Raise(notice.Notice{Key: notice.Key{Kind: "b"}})
+	listed("a false, b true")
+	c.expireNotices(t.Context(), time.Now().Add(notice.InformationLifetime/2))
+	listed("a false, b true")
+	c.expireNotices(t.Context(), time.Now().Add(notice.InformationLifetime))
+	b.Raise(harmless)
+	b.Raise(notice.Notice{Key: notice.Key{Kind: "c"}})
+	listed("b true, c true")
+
+	harmless.Information = false
+	b.Raise(harmless)
+	listed("a true, b true, c true")
 }

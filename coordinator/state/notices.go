@@ -123,6 +123,7 @@ func NoticeToProto(n notice.Notice) *raftv1.Notice {
 	return &raftv1.Notice{
 		Kind: n.Kind, Table: n.Table, Subject: n.Subject, Text: n.Text, Repair: n.Repair, Count: n.Count,
 		FirstUnixMs: n.FirstMs, LastUnixMs: n.LastMs, EndsWithConfig: n.EndsWithConfig, Reopens: n.Reopens, Dismissed: n.Dismissed,
+		Information: n.Information,
 	}
 }
 
@@ -130,6 +131,6 @@ func noticeFromProto(p *raftv1.Notice) notice.Notice {
 	return notice.Notice{
 		Key: notice.Key{Kind: p.GetKind(), Table: p.GetTable(), Subject: p.GetSubject()}, Text: p.GetText(), Repair: p.GetRepair(),
 		Count: p.GetCount(), FirstMs: p.GetFirstUnixMs(), LastMs: p.GetLastUnixMs(),
-		EndsWithConfig: p.GetEndsWithConfig(), Reopens: p.GetReopens(), Dismissed: p.GetDismissed(),
+		EndsWithConfig: p.GetEndsWithConfig(), Reopens: p.GetReopens(), Dismissed: p.GetDismissed(), Information: p.GetInformation(),
 	}
 }

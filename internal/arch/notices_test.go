@@ -3,12 +3,9 @@ package arch
 import (
 	"go/ast"
 	"go/token"
-	"os"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strconv"
-	"strings"
 	"testing"
 
 	"sluice.io/sluice/internal/notice"
@@ -100,25 +97,25 @@ func TestKindsOfNoticesAreRegistered(t *testing.T) {
 			usesNotices[s.pkg] = true
 		}
 	}
+	var registered []string
+	for _, kind := range notice.Kinds() {
+		registered = append(registered, kind.Name)
+	}
+	if !slices.IsSorted(registered) {
+		t.Error("the kinds in internal/notice/kinds.go must be sorted by name.")
+	}
 	used := map[string]bool{}
 	for pkg := range usesNotices {
 		for _, kind := range noticeKinds(files[pkg]) {
 			used[kind] = true
-			if !slices.Contains(notice.Kinds(), kind) && !slices.Contains(notNotices, kind) {
+			if !slices.Contains(registered, kind) && !slices.Contains(notNotices, kind) {
 				t.Errorf("%s has the kind of notice %q: add it to internal/notice/kinds.go.", pkg, kind)
 			}
 		}
 	}
-	page, err := os.ReadFile(filepath.Join(root(t), "docs", "health.md"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, kind := range notice.Kinds() {
+	for _, kind := range registered {
 		if !used[kind] {
 			t.Errorf("no package has a constant for the kind of notice %q: declare one, or remove it from internal/notice/kinds.go.", kind)
-		}
-		if !strings.Contains(string(page), "`"+kind+"`") {
-			t.Errorf("docs/health.md does not describe the notice %s.", kind)
 		}
 	}
 }

@@ -43,8 +43,8 @@ func (c Condition) inherited() Condition {
 // Condition returns the condition of a place, which is the worst of:
 //
 //  1. its connector, if that is paused, stopped or failed, and its own tasks, if they are stalled or failed;
-//  2. the open notices of its connector that are about the place, about one of its inputs, or about the whole connector, unless their
-//     kind says nothing about rows;
+//  2. the open notices of its connector that are about the place, about one of its inputs, or about the whole connector, unless they
+//     say nothing about rows;
 //  3. the conditions of its inputs, but at most attention.
 //
 // A path with variables has the worst condition of the tables that it stands for. A place that no connector writes is healthy as far as
@@ -78,21 +78,37 @@ func (c Condition) beside(inherited Condition) Condition {
 }
 
 // Ended returns the condition of a table whose connector still runs, but gets no more changes: the sources of all its topics no longer
-// read their tables. ok is false for other places. Dismissing the notice of a source makes the connectors healthy again, but the table
-// stays as old as it is, so that makes no difference here.
+// read their tables. ok is false for other places. The condition is not passed on, since dropping a table is no fault of its connectors.
+// A connector that reads such a table gets a notice of its own.
 func (g *Graph) Ended(p Place) (c Condition, ok bool) {
 	for _, w := range g.Writers(p) {
 		for _, topic := range w.Topics() {
-			source := g.Writer(Topic(topic))
-			if source == nil || !source.faults.gone[topic] {
+			if !g.TopicEnded(topic) {
 				return Condition{}, false
 			}
+			source := g.Writer(Topic(topic))
 			c = Condition{Health: ownership.HealthAttention, Connector: source.Connector,
 				Cause: "connector " + source.Connector + " no longer reads the source table of " + p.String() +
 					", which was dropped, renamed or excluded"}
 		}
 	}
 	return c, !c.healthy()
+}
+
+// ConditionOrEnded returns the worse of Condition and Ended, which is what the readers of a table are told.
+func (g *Graph) ConditionOrEnded(p Place) (c Condition, ended bool) {
+	c = g.Condition(p)
+	end, ended := g.Ended(p)
+	if end.Health > c.Health {
+		return end, true
+	}
+	return c, ended
+}
+
+// TopicEnded reports whether a topic belongs to a source that no longer reads its table.
+func (g *Graph) TopicEnded(topic string) bool {
+	source := g.Writer(Topic(topic))
+	return source != nil && source.faults.gone[topic]
 }
 
 // Inherited returns the condition that a connector inherits from another one through its inputs.
@@ -212,7 +228,7 @@ func faultsOf(st ownership.ConnectorStatus) *faults {
 		if n.Kind == KindSourceTableGone {
 			out.gone[n.Table] = true
 		}
-		if _, taken := out.notices[n.Table]; taken || n.Dismissed || !notice.AffectsRows(n.Kind) {
+		if _, taken := out.notices[n.Table]; taken || n.Dismissed || n.Effect() != notice.Rows {
 			continue
 		}
 		out.notices[n.Table] = fault{health: ownership.HealthAttention, predicate: "has the notice " + n.Kind, detail: n.Text}

@@ -1,4 +1,7 @@
 // Package notice defines notices: what an operator must know about a connector although its tasks run.
+//
+// One rule holds for all kinds. A notice lowers health only while rows may be wrong or stale, or while something will break unless a
+// person acts, and whoever raises it clears it when its cause is gone. Every other notice is information.
 package notice
 
 import (
@@ -35,7 +38,10 @@ func (k Key) Compare(o Key) int {
 	return cmp.Or(strings.Compare(k.Table, o.Table), strings.Compare(k.Kind, o.Kind), strings.Compare(k.Subject, o.Subject))
 }
 
-// Notice is one thing that needs an operator's attention.
+// InformationLifetime is how long information is listed after it was last raised. Then the cluster dismisses it.
+const InformationLifetime = 24 * time.Hour
+
+// Notice is one thing that an operator should know.
 type Notice struct {
 	Key
 	// Text says what is wrong and what follows from it. It has no values of rows: every caller who may read the status sees it.
@@ -53,11 +59,29 @@ type Notice struct {
 	// Reopens is for a notice about single events: the next one undoes a dismissal. Other notices stay dismissed until their
 	// cause has ended.
 	Reopens bool
+	// Information marks a harmless case of a kind that otherwise lowers health.
+	Information bool
 
 	// FirstMs and LastMs are when it was raised, in milliseconds since 1970. The Board sets them.
 	FirstMs, LastMs int64
-	// Dismissed reports whether an operator has dismissed it.
+	// Dismissed reports whether an operator has dismissed it, or it has expired.
 	Dismissed bool
+}
+
+// Effect returns whose health the notice lowers while it is open.
+func (n Notice) Effect() Effect {
+	if n.Information {
+		return Information
+	}
+	return effectOf(n.Kind)
+}
+
+// NeedsAttention reports whether the notice lowers the health of its connector.
+func (n Notice) NeedsAttention() bool { return !n.Dismissed && n.Effect() != Information }
+
+// Expired reports whether the notice is information that has been listed for long enough.
+func (n Notice) Expired(now time.Time) bool {
+	return !n.Dismissed && n.Effect() == Information && now.Sub(time.UnixMilli(n.LastMs)) >= InformationLifetime
 }
 
 // Add returns the notice after it was raised again as more. The zero Notice has not been raised.
@@ -72,7 +96,7 @@ func (n Notice) Add(more Notice) Notice {
 
 // Repeats reports whether raising n adds nothing to old.
 func (n Notice) Repeats(old Notice) bool {
-	return n.Standing && n.Text == old.Text && n.Repair == old.Repair
+	return n.Standing && n.Text == old.Text && n.Repair == old.Repair && n.Information == old.Information
 }
 
 // Board takes the notices of one connector. Its methods are safe for concurrent use and never wait. They take a lock, so

@@ -12,9 +12,9 @@ import (
 type Health uint8
 
 const (
-	// HealthOK means that all tasks keep up with their input, and that there is no open notice.
+	// HealthOK means that all tasks keep up with their input, and that no notice needs attention.
 	HealthOK Health = iota
-	// HealthAttention means that a task waits for something or does not run, or that there is an open notice.
+	// HealthAttention means that a task waits for something or does not run, or that a notice needs attention.
 	HealthAttention
 	// HealthStalled means that a task has made no progress for much longer than it usually takes.
 	HealthStalled
@@ -88,7 +88,7 @@ func (s ConnectorStatus) Health() (health Health, reason string) {
 		}
 	}
 	for _, n := range s.Notices {
-		if !n.Dismissed {
+		if n.NeedsAttention() {
 			worse(HealthAttention, n.Text)
 		}
 	}

@@ -91,3 +91,13 @@ func TestRowOfAnEarlierRelease(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestLostRowsNeedAttention(t *testing.T) {
+	t.Parallel()
+	var board notice.List
+	newRelay(Options{Store: "shop", Topic: "outbox", Notices: &board, Logger: slog.New(slog.DiscardHandler)}).lost(3, 8)
+	all := board.All()
+	if len(all) != 1 || !all[0].NeedsAttention() || all[0].Count != 5 || !strings.HasSuffix(all[0].Repair, "--dismiss outbox-rows-lost") {
+		t.Errorf("the notices are %+v, want one about five rows that the operator can end", all)
+	}
+}

@@ -15,6 +15,7 @@ import (
 	"sluice.io/sluice/cmd/sluice/settings"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/lakenames"
+	"sluice.io/sluice/internal/notice"
 )
 
 var update = flag.Bool("update", false, "rewrite the generated parts of docs/")
@@ -32,6 +33,17 @@ func TestGeneratedDocs(t *testing.T) {
 	replaceBlock(t, filepath.Join(docs, "commands.md"), "commands", commandTable())
 	replaceBlock(t, filepath.Join(docs, "lake-layout.md"), "lake", objectTable(lakenames.LakeObjects))
 	replaceBlock(t, filepath.Join(docs, "lake-layout.md"), "table", objectTable(lakenames.TableObjects))
+	replaceBlock(t, filepath.Join(docs, "notices.md"), "notices", noticeTable())
+}
+
+func noticeTable() string {
+	lowers := map[notice.Effect]string{notice.Rows: "tables", notice.Connector: "connector", notice.Information: "nothing"}
+	var b strings.Builder
+	b.WriteString("| kind | affects | opens when | clears when |\n| --- | --- | --- | --- |\n")
+	for _, k := range notice.Kinds() {
+		fmt.Fprintf(&b, "| `%s` | %s | %s | %s |\n", k.Name, lowers[k.Effect], k.Opens, k.Clears)
+	}
+	return b.String()
 }
 
 func objectTable(objects []lakenames.Object) string {

@@ -90,17 +90,10 @@ func playMigrations(t *testing.T, s *sqlServer, db string, steps []migrationStep
 		}
 	}
 	n.verifiedAll(t, db)
-	// The lake keeps the rows of a table that was dropped or renamed, and a notice asks whether that is intended.
-	existing := s.contents(t, db)
+	// Tables that were dropped or renamed need nobody's attention.
 	proc.Eventually(t, waitTimeout, "the mirror is healthy", func() (bool, string) {
 		_, source := n.call(t, "GET", "/sluice/v1/connectors/"+db+"/health", nil)
 		_, sink := n.call(t, "GET", "/sluice/v1/connectors/"+db+"-lake/health", nil)
-		for _, name := range tableNames {
-			table := s.schema(db) + "." + name
-			if _, exists := existing[name]; !exists && strings.Contains(source, table+" was dropped or renamed") {
-				sluice(t, "connector", "notices", db, "--dismiss", "source-table-gone", "--table", db+"."+table, "--url", n.rest)
-			}
-		}
 		return strings.Contains(source, `"health":"ok"`) && strings.Contains(sink, `"health":"ok"`), source + sink
 	})
 }

@@ -275,20 +275,15 @@ func TestEverybodyReadsTheSameHealth(t *testing.T) {
 	p.expect("the source is paused", plain+many+store, "connector shop, which writes the topic .*, is paused")
 	p.call("DELETE", "/connectors/shop", "")
 	p.expect("the source is deleted", plain+many+store, "source-deleted: The connector shop, which wrote the topic .*, is deleted")
-	for _, kind := range []string{"source-table-stale", "source-table-gone"} {
-		shop := createSource()
-		for _, topic := range []string{"shop.a", "shop.b", "shop.outbox"} {
-			coord.Board("shop", shop.Version).Raise(notice.Notice{Key: notice.Key{Kind: kind, Table: topic}, Text: "Rows are missing."})
-		}
-		p.call("PUT", "/connectors/shop/resume", "")
-		reason := "connector shop, which writes the topic .*, has (the notice " + kind + "|a stalled task)"
-		if kind == "source-table-gone" { // gold tables get a notice of their own
-			reason += "|input-abandoned: .* connector shop no longer reads the source table of (silver|many)/"
-		}
-		p.expect("the source has "+kind, plain+many+store, reason)
-		if err := coord.Delete(t.Context(), "shop"); err != nil { // unlike REST, this raises no notice
-			t.Fatal(err)
-		}
+	shop := createSource()
+	for _, topic := range []string{"shop.a", "shop.b", "shop.outbox"} {
+		key := notice.Key{Kind: "source-table-stale", Table: topic}
+		coord.Board("shop", shop.Version).Raise(notice.Notice{Key: key, Text: "Rows are missing."})
+	}
+	p.call("PUT", "/connectors/shop/resume", "")
+	p.expect("the source has a notice", plain+many+store, "connector shop, which writes the topic .*, has (the notice source-|a stalled task)")
+	if err := coord.Delete(t.Context(), "shop"); err != nil { // unlike REST, this raises no notice
+		t.Fatal(err)
 	}
 
 	p.sluice("connector", "pause", "many")

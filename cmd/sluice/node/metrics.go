@@ -19,7 +19,8 @@ var (
 		[]string{"state"}, nil)
 	descHealth = prometheus.NewDesc("sluice_connector_health", "1 for the health that a connector has, and 0 for the other three.",
 		[]string{"connector", "health"}, nil)
-	descNotices = prometheus.NewDesc("sluice_connector_notices", "Open notices of a connector, by kind.", []string{"connector", "kind"}, nil)
+	descNotices = prometheus.NewDesc("sluice_connector_notices", "Notices of a connector that need attention, by kind.",
+		[]string{"connector", "kind"}, nil)
 
 	descBusy    = prometheus.NewDesc("sluice_node_busy_ratio", "Part of its CPU limit that the node used in the last 15 seconds.", nil, nil)
 	descFit     = prometheus.NewDesc("sluice_node_fit", "1 while the node reaches Kafka and the lake of its cluster.", nil, nil)
@@ -89,7 +90,7 @@ func (m clusterMetrics) Collect(out chan<- prometheus.Metric) {
 		}
 		open := map[string]int{}
 		for _, n := range st.Notices {
-			if !n.Dismissed {
+			if n.NeedsAttention() {
 				open[n.Kind]++
 			}
 		}

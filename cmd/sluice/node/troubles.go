@@ -17,7 +17,7 @@ func (n *Node) Troubles() (connectors int, troubles []string) {
 		if st.Trace != "" {
 			troubles = append(troubles, fmt.Sprintf("connector %s: %s", c.Name, st.Trace))
 		}
-		if i := slices.IndexFunc(st.Notices, func(n notice.Notice) bool { return !n.Dismissed }); i >= 0 {
+		if i := slices.IndexFunc(st.Notices, notice.Notice.NeedsAttention); i >= 0 {
 			troubles = append(troubles, fmt.Sprintf("connector %s: %s `%s` shows the fix", c.Name, st.Notices[i].Text,
 				notice.Command("sluice", "connector", "notices", c.Name)))
 		}

@@ -541,8 +541,10 @@ type Notice struct {
 	LastUnixMs     int64 `protobuf:"varint,8,opt,name=last_unix_ms,json=lastUnixMs,proto3" json:"last_unix_ms,omitempty"`
 	EndsWithConfig bool  `protobuf:"varint,9,opt,name=ends_with_config,json=endsWithConfig,proto3" json:"ends_with_config,omitempty"`
 	// Raising it again undoes a dismissal.
-	Reopens       bool `protobuf:"varint,10,opt,name=reopens,proto3" json:"reopens,omitempty"`
-	Dismissed     bool `protobuf:"varint,11,opt,name=dismissed,proto3" json:"dismissed,omitempty"`
+	Reopens   bool `protobuf:"varint,10,opt,name=reopens,proto3" json:"reopens,omitempty"`
+	Dismissed bool `protobuf:"varint,11,opt,name=dismissed,proto3" json:"dismissed,omitempty"`
+	// It lowers no health, whatever its kind. A node that does not know the field treats the notice like others of its kind.
+	Information   bool `protobuf:"varint,12,opt,name=information,proto3" json:"information,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -650,6 +652,13 @@ func (x *Notice) GetReopens() bool {
 func (x *Notice) GetDismissed() bool {
 	if x != nil {
 		return x.Dismissed
+	}
+	return false
+}
+
+func (x *Notice) GetInformation() bool {
+	if x != nil {
+		return x.Information
 	}
 	return false
 }
@@ -770,7 +779,7 @@ const file_raft_v1_types_proto_rawDesc = "" +
 	"\x05state\x18\x04 \x01(\x0e2\x15.sluice.raft.v1.StateR\x05state\x12\x14\n" +
 	"\x05trace\x18\x05 \x01(\tR\x05trace\x12\x16\n" +
 	"\x06deaths\x18\x06 \x01(\rR\x06deaths\x12\x1c\n" +
-	"\tsuspicion\x18\a \x01(\rR\tsuspicion\"\xb6\x02\n" +
+	"\tsuspicion\x18\a \x01(\rR\tsuspicion\"\xd8\x02\n" +
 	"\x06Notice\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x14\n" +
 	"\x05table\x18\x02 \x01(\tR\x05table\x12\x18\n" +
@@ -784,7 +793,8 @@ const file_raft_v1_types_proto_rawDesc = "" +
 	"\x10ends_with_config\x18\t \x01(\bR\x0eendsWithConfig\x12\x18\n" +
 	"\areopens\x18\n" +
 	" \x01(\bR\areopens\x12\x1c\n" +
-	"\tdismissed\x18\v \x01(\bR\tdismissed\"\x8d\x01\n" +
+	"\tdismissed\x18\v \x01(\bR\tdismissed\x12 \n" +
+	"\vinformation\x18\f \x01(\bR\vinformation\"\x8d\x01\n" +
 	"\bVersions\x12\x18\n" +
 	"\acommand\x18\x01 \x01(\rR\acommand\x12\x12\n" +
 	"\x04peer\x18\x02 \x01(\rR\x04peer\x12\x1a\n" +

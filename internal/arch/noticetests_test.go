@@ -1,0 +1,86 @@
+package arch
+
+import (
+	"go/ast"
+	"testing"
+
+	"sluice.io/sluice/internal/notice"
+)
+
+// noticeTests names, for each kind of notice, a test that brings about its cause.
+var noticeTests = map[string]string{
+	"bronze-expired":             "cmd/sluice/node.TestIncidents",
+	"bronze-gap":                 "cmd/sluice/node.TestIncidents",
+	"catalog-incomplete":         "cmd/sluice/node.TestCatalogThatRefusesIsANotice",
+	"column-lost":                "cmd/sluice/node.TestGoldWatchesItsInputs",
+	"column-renamed":             "worker/silver.TestOneCommandJoinsARenamedColumn",
+	"column-unknown":             "worker/internal/sinktask.TestNamesThatMatchNoColumn",
+	"credentials-sent-elsewhere": "cmd/sluice/node.TestCredentialsOfTheNodeStayAtHome",
+	"dead-letters":               "cmd/sluice/node.TestIncidents",
+	"dead-letters-retry":         "worker.TestIdleTablesMissNothing",
+	"disk-nearly-full":           "worker.TestNearlyFullDiskRaisesNotice",
+	"encrypted-fields":           "connectors/registry.TestEncryptedFields",
+	"erasure-waits":              "cmd/sluice/node.TestEraseWaitsForGold",
+	"event-type-unknown":         "connectors/cdc/events.TestNoticesOfModels",
+	"events-lost":                "cmd/sluice/node.TestStartOfTheLogIsDeleted",
+	"events-overwritten":         "worker/silver.TestAppendedEventsInTableWithKey",
+	"file-missing":               "cmd/sluice/node.TestIncidents",
+	"input-abandoned":            "worker/internal/answers.TestATableThatItsSourceNoLongerReadsIsAbandoned",
+	"keys-collide":               "worker/silver.TestCollidingKeys",
+	"large-values-lost":          "worker/silver.TestLargeValuesThatArriveAsNull",
+	"mask-lost":                  "worker/silver.TestLostMaskStaysUntilItIsApplied",
+	"old-versions":               "worker/internal/tidy.TestNoticeOffersTheLimit",
+	"outbox-envelope-unclear":    "connectors/cdc/outbox.TestColumns",
+	"outbox-row-skipped":         "worker/relay.TestRowsBeforeABadOne",
+	"outbox-rows-lost":           "worker/relay.TestLostRowsNeedAttention",
+	"override-unused":            "cmd/sluice/cli.TestSettingsForOneTable",
+	"personal-data-unprotected":  "connectors/cdc/events.TestNoticesOfModels",
+	"query-fails":                "cmd/sluice/node.TestGoldThatFailsOnAValue",
+	"rebuild-abandoned":          "cmd/sluice/node.TestIncidents",
+	"rebuild-needed":             "cmd/sluice/cli.TestTableWaitsForItsRebuild",
+	"rebuild-running":            "cmd/sluice/cli.TestCancelRebuild",
+	"rows-lost":                  "cmd/sluice/node.TestIncidents",
+	"schema-changed":             "worker/silver.TestWhichSchemaChangesNeedAttention",
+	"schemas-missing":            "worker/silver.TestNoticeOfMissingSchemasEnds",
+	"source-copy-blocked":        "worker/internal/source.TestABlockedCopyIsPutOffForTwiceAsLongEachTime",
+	"source-deleted":             "worker/internal/answers.TestReadersLearnThatATopicHasLostItsSource",
+	"source-held-up":             "worker/internal/source.TestSkippedRecordStaysSkippedAfterARestart",
+	"source-log-lost":            "worker/internal/source.TestAGapIsFollowedByCopiesOfAllTables",
+	"source-log-retained":        "worker/internal/source.TestRetainedLogIsANoticeFromAGiBOrHalfTheLimit",
+	"source-no-tables":           "worker/internal/source.TestASourceWithoutTablesSaysSo",
+	"source-table-differs":       "worker/internal/reverify.TestADifferenceThatAUserFindsIsANotice",
+	"source-table-gone":          "worker/internal/source.TestATableThatLeavesTheSelectionIsANoticeUntilItIsBack",
+	"source-table-incomplete":    "worker/internal/source.TestAWarningAboutATableIsANoticeUntilItsCauseEnds",
+	"source-table-skipped":       "worker/internal/source.TestATableWithAProblemIsSkippedUntilItIsFixed",
+	"source-table-stale":         "worker/internal/source.TestAChangeWithoutEventsIsANoticeIfNoCopyIsAllowed",
+	"source-value-changed":       "worker/internal/source.TestAChangedValueIsNoticedUntilACopyLacksIt",
+	"standby-missing":            "cmd/sluice/node.TestInformationAlarmsNobody",
+	"state-lost":                 "worker/internal/class/gold.TestTableWithoutItsStateHasANotice",
+	"sweep-waits":                "worker/silver.TestSweepEndsWithItsCause",
+	"table-has-two-clusters":     "cmd/sluice/internal/clusterstate.TestConflictEndsWithItsCause",
+	"table-has-two-writers":      "worker/internal/answers.TestOverlapThatExists",
+	"table-renamed":              "worker/silver.TestOneCommandJoinsARenamedTable",
+	"topic-gone":                 "worker.TestTopicThatAPatternNoLongerFinds",
+	"transaction-open":           "cmd/sluice/node.TestIncidents",
+	"transactions-behind":        "worker/internal/conductor.TestASourceWithoutMarksIsReported",
+	"type-not-applied":           "worker/silver.TestSchemaChangesAreNoticesAndHistory",
+	"value-rescued":              "worker/silver.TestSchemaChangesAreNoticesAndHistory",
+	"values-readable":            "worker/silver.TestNewMaskOnExistingRows",
+	"versions-expired":           "worker/internal/tidy.TestNearlyFullDisk",
+}
+
+func TestEachKindOfNoticeHasATest(t *testing.T) {
+	exists := map[string]bool{}
+	for _, s := range sources(t) {
+		for _, declaration := range s.file.Decls {
+			if f, ok := declaration.(*ast.FuncDecl); ok && s.test {
+				exists[s.pkg+"."+f.Name.Name] = true
+			}
+		}
+	}
+	for _, kind := range notice.Kinds() {
+		if name := noticeTests[kind.Name]; !exists[name] {
+			t.Errorf("the test %q of the notice %s does not exist: name one in noticeTests that opens and clears it.", name, kind.Name)
+		}
+	}
+}
