@@ -140,6 +140,8 @@ type Declaration struct {
 	// Required reports whether the column cannot be NULL. If so, Default is its constant default, or absent.
 	Required bool
 	Default  Value
+	// NullableDefault reports whether the column can be NULL and has another default. Older rows may have either.
+	NullableDefault bool
 	// Type is the type of the column in a shape without Types, or void.
 	Type schema.Type
 	// Postgres describes a column of PostgreSQL for queries, as the JSON that silver keeps in its metadata. It is empty for others.

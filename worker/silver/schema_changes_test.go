@@ -110,14 +110,14 @@ func TestSchemaChangesAreNoticesAndHistory(t *testing.T) {
 	x.expect("no change", 2)
 	const long, str = `{"field":"n","type":"int64","optional":true}`, `{"field":"n","type":"string","optional":true}`
 	x.play(pg("c", 4, 3, `"n":3,"mail":"a"`, countField, mailField))
-	x.expect("added", 3, "mail was added", "--dismiss schema-changed --table silver/t")
+	x.expect("added", 3, "mail was added")
 	x.play(pg("c", 3, 9, `"n":3`, countField)) // late
 	x.play(pg("c", 5, 4, `"n":4,"mail":"a"`, long, mailField))
 	x.expect("widened", 5, "n changed from integer to long")
 	x.play(pg("c", 6, 5, `"n":5`, long))
 	x.expect("dropped", 6, "mail is missing")
 	x.play(pg("c", 7, 6, `"n":"six"`, str), pg("c", 8, 7, `"n":"seven"`, str))
-	x.expect("rescued", 8, "In the table it is long", "value-rescued", "silver.columns.types=n:string")
+	x.expect("rescued", 8, "The column n is long", "value-rescued", "silver.columns.types=n:string")
 	want := []string{"column mail was added", "column n changed from integer to long", "column mail is missing in newer events",
 		"column n changed from long to string; column n has its first value in _rescued_data"}
 	if got := x.schemaHistory(); !slices.Equal(got, want) {
@@ -125,7 +125,9 @@ func TestSchemaChangesAreNoticesAndHistory(t *testing.T) {
 	}
 
 	for _, k := range x.board.Keys("schema-changed") {
-		x.board.Clear(k)
+		if k.Subject != "n" { // nothing about that column may outlast its rebuild
+			x.board.Clear(k)
+		}
 	}
 	x.set(settingsIn(x.notice("value-rescued").Repair)...)
 	x.open("silver/t")

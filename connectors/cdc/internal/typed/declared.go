@@ -11,10 +11,11 @@ import (
 
 // declare adds to s what the field n, which has the type t, says about its column.
 func (t *Type) declare(s *connectors.Shape, name string, n *node) {
-	if n.Optional && n.Aliases == nil {
+	nullableDefault := n.Optional && n.Default != nil && string(n.Default) != "null"
+	if n.Optional && n.Aliases == nil && !nullableDefault {
 		return
 	}
-	d := connectors.Declaration{Aliases: n.Aliases, Required: !n.Optional}
+	d := connectors.Declaration{Aliases: n.Aliases, Required: !n.Optional, NullableDefault: nullableDefault}
 	if d.Required && n.Default != nil && t.T.Kind < schema.Array {
 		var r js.Reader
 		var v connectors.Value

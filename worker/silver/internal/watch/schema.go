@@ -53,16 +53,15 @@ func (x *Watcher) Changed(w *decide.Work, d Drift, shown bool) (history []string
 			if !c.Filled || x.needsJoin(c.From, c.Column) {
 				note(w, state.Finding{Kind: kindRenamed, Subject: c.From, Values: []string{c.Column, tableOf(w)}})
 			} else if shown {
-				x.board.Raise(notice.Notice{Key: x.changeKey(c.From, false), Reopens: true, Repair: x.dismiss(kindChanged),
+				x.board.Raise(notice.Notice{Key: x.changeKey(c.From), Reopens: true, Information: true,
 					Text: fmt.Sprintf("The source column %s went away when %s appeared, and a snapshot fills %[2]s. The table keeps %[1]s without "+
 						"values, so queries must read %[2]s.", c.From, c.Column)})
 			}
 		default:
-			what, effect, repair := x.explain(c)
-			history = append(history, "column "+what)
+			e := x.explain(c)
+			history = append(history, "column "+e.what)
 			if shown && !c.Filled {
-				x.board.Raise(notice.Notice{Key: x.changeKey(c.Column, c.Kind == drift.Added), Reopens: true,
-					Text: "The source column " + what + ". " + effect, Repair: repair})
+				x.raiseChanged(w, c, e)
 			}
 		}
 	}
@@ -85,6 +84,7 @@ func (x *Watcher) Changed(w *decide.Work, d Drift, shown bool) (history []string
 		for k := range img.Rescue {
 			name := m.Columns.Source[k].Source
 			if _, noted := w.State.Findings.Get(kindRescued, name); !noted && img.At(k).State != connectors.Present {
+				x.board.Clear(x.changeKey(name)) // the finding says more about a new type, and ends with the rebuild that applies it
 				note(w, state.Finding{Kind: kindRescued, Subject: name, Text: likelyUnit(img.Rescue[k]),
 					Values: []string{img.Meta.EventID, tableOf(w)}})
 				history = append(history, fmt.Sprintf("column %s has its first value in %s", name, evolve.ColRescued))
@@ -92,13 +92,6 @@ func (x *Watcher) Changed(w *decide.Work, d Drift, shown bool) (history []string
 		}
 	}
 	return history
-}
-
-func (x *Watcher) changeKey(column string, added bool) notice.Key {
-	if added {
-		column = "+" + column
-	}
-	return notice.Key{Kind: kindChanged, Table: x.path, Subject: column}
 }
 
 // needsJoin reports whether a renamed column must be joined even if a snapshot fills it: it is in the key, or the settings leave out only
@@ -115,8 +108,8 @@ func (x *Watcher) endFilled(w *decide.Work, shape *connectors.Shape, shown bool)
 			w.StateChanged = w.State.Findings.Remove(f.Kind, f.Subject) || w.StateChanged
 		}
 	}
-	for i := 0; shown && i < len(shape.Names); i++ {
-		x.board.Clear(x.changeKey(shape.Names[i], true))
+	if shown {
+		x.clearFilled(w, shape)
 	}
 }
 
@@ -144,75 +137,6 @@ func tableOf(w *decide.Work) string {
 		}
 	}
 	return ""
-}
-
-// explain says what has happened to a column, what follows from it, and what to do.
-func (x *Watcher) explain(c drift.Change) (what, effect, repair string) {
-	m := x.table
-	var col evolve.Column
-	k := m.Columns.BySource(c.Column)
-	if k >= 0 {
-		col = m.Columns.Source[k]
-	}
-	repair = x.dismiss(kindChanged)
-	switch c.Kind {
-	case drift.Dropped:
-		effect = "The table keeps it; newer rows have NULL."
-		if m.Config.EvolveDrop == evolve.Ignore {
-			effect = "Rows keep their values."
-		} else if m.Config.EvolveDrop == evolve.Reject {
-			effect = "Events without it become dead letters because of schema.evolution.drop."
-		} else if col.Backfill != nil && col.Backfill.Always {
-			effect = "Rows without it have its default."
-		}
-		return c.Column + " is missing in newer events", effect + x.keylessWarning(), repair
-	case drift.Renamed:
-		effect = "It stays one column."
-		if k >= 0 {
-			effect = "It remains a single column, which is named " + col.Name + " in the table."
-		}
-		return c.From + " was renamed to " + c.To, effect, repair
-	case drift.Retyped:
-		effect = "The table has the new type."
-		if k >= 0 && col.Type.String() != c.To {
-			effect = fmt.Sprintf("In the table it is %s; values that do not fit go to %s.", col.Type, evolve.ColRescued)
-		}
-		return fmt.Sprintf("%s changed from %s to %s", c.Column, c.From, c.To), effect + x.keylessWarning(), repair
-	}
-	const snapshot = "take a snapshot of the table with the source connector"
-	switch v := c.Declared.Default; {
-	case k < 0 && m.Config.EvolveAdd != "" && m.Config.EvolveAdd != evolve.Evolve:
-		effect = "It is not added to the table because of schema.evolution.add."
-	case c.Again:
-		effect = "A column of that name was dropped before. Older rows still have its values, which the source no longer has."
-		repair = "# To correct them, " + snapshot + ". For an incremental snapshot:\n" + repair
-	case col.Backfill == nil && v.State == connectors.Present:
-		effect = "Older rows have NULL instead of its default, because the events that introduced it are dead letters."
-		repair = "# After you resolve the dead letters, " + snapshot + ". For an incremental snapshot:\n" + repair
-	case col.Backfill != nil && v.State == connectors.Present:
-		effect = "Older rows have its default."
-		if v.Int == 0 && v.Kind != schema.Boolean && (v.Str == "" || v.Str == "{}") || isZero(v) {
-			effect += " The default is zero or empty, which Debezium also reports for a sequence or a function. In that case, " + snapshot + "."
-		}
-	case c.Declared.Required:
-		effect = "It cannot be NULL and has no constant default, so the values of older rows were never sent in an event. In the table they " +
-			"are NULL."
-		repair = "# To get these values, " + snapshot + ". For an incremental snapshot:\n" + repair
-	default:
-		effect = "Older rows have NULL. If the source gave them a value, " + snapshot + "."
-	}
-	return c.Column + " was added", effect, repair
-}
-
-func isZero(v connectors.Value) bool {
-	return v.Kind == schema.Decimal && strings.Trim(v.Str, "\x00") == ""
-}
-
-func (x *Watcher) keylessWarning() string {
-	if x.table.Keyed() {
-		return ""
-	}
-	return " The table has no key, so deletes and updates may miss older rows until the source connector takes a snapshot of it."
 }
 
 func (x *Watcher) dismiss(kind string) string {

@@ -1,0 +1,206 @@
+package watch
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/internal/logpos"
+	"sluice.io/sluice/internal/notice"
+	"sluice.io/sluice/worker/silver/decide"
+	"sluice.io/sluice/worker/silver/evolve"
+	"sluice.io/sluice/worker/silver/gather"
+	"sluice.io/sluice/worker/silver/internal/drift"
+)
+
+// The subject of a notice about a changed column is its name. Those that a snapshot ends have a prefix, so that information about a later
+// change of the column does not replace them.
+const (
+	subjectAdded   = "+"
+	subjectDropped = "-"
+	subjectRetyped = "~"
+)
+
+const takeSnapshot = "take a snapshot of the table with the source connector"
+
+// explanation says what has happened to a column, and what follows from it.
+type explanation struct {
+	what, effect string
+	// outdated reports whether older rows may differ from the source until it sends them again.
+	outdated bool
+}
+
+func (x *Watcher) changeKey(subject string) notice.Key {
+	return notice.Key{Kind: kindChanged, Table: x.path, Subject: subject}
+}
+
+// raiseChanged raises the notice about a changed column. It is information unless somebody has to ask for a snapshot.
+func (x *Watcher) raiseChanged(w *decide.Work, c drift.Change, e explanation) {
+	needsSnapshot := e.outdated && slices.ContainsFunc(w.Sightings(), altersSilently)
+	prefix := ""
+	switch {
+	case c.Kind == drift.Added:
+		prefix = subjectAdded
+	case needsSnapshot && c.Kind == drift.Dropped:
+		prefix = subjectDropped
+	case needsSnapshot:
+		prefix = subjectRetyped
+	}
+	if c.Kind == drift.Dropped { // its older values do not matter any more
+		x.board.Clear(x.changeKey(subjectAdded + c.Column))
+		x.board.Clear(x.changeKey(subjectRetyped + c.Column))
+	}
+	n := notice.Notice{Key: x.changeKey(prefix + c.Column), Reopens: true, Information: !needsSnapshot,
+		Text: "The source column " + e.what + ". " + e.effect}
+	switch {
+	case needsSnapshot && !x.table.Keyed() && !gather.CommitOrdered(w.Sightings()[0].Change.Source):
+		n.Repair = "# A snapshot of this database cannot replace rows without a key. To accept the older rows as they are:\n" +
+			x.dismiss(kindChanged)
+	case needsSnapshot:
+		n.Repair = "# To correct the older rows, " + takeSnapshot + ". After an incremental snapshot, run:\n" + x.dismiss(kindChanged)
+	}
+	x.board.Raise(n)
+}
+
+// altersSilently reports whether rows come from a database whose migrations change rows without events. Sluice's own sources copy such
+// a table again by themselves.
+func altersSilently(s gather.Sighting) bool {
+	return gather.Relational(s.Change.Source) && !logpos.Is(string(s.Change.Position))
+}
+
+// clearFilled ends the notices about the changes of columns that a complete snapshot with a shape already reflects.
+func (x *Watcher) clearFilled(w *decide.Work, shape *connectors.Shape) {
+	notice.ClearIf(x.board, kindChanged, func(k notice.Key) bool {
+		if k.Table != x.path || k.Subject == "" {
+			return false
+		}
+		column := k.Subject[1:]
+		i := x.table.Columns.Spell(shape).Index(column)
+		switch k.Subject[:1] {
+		case subjectAdded:
+			return i >= 0
+		case subjectDropped:
+			return i < 0
+		case subjectRetyped:
+			return i < 0 || shape.Types == nil || shape.Types[i].String() == x.drift.DeclaredType(w.State.Findings, column)
+		}
+		return false
+	})
+}
+
+func (x *Watcher) explain(c drift.Change) explanation {
+	var col *evolve.Column // nil if the table does not have it
+	if k := x.table.Columns.BySource(c.Column); k >= 0 {
+		col = &x.table.Columns.Source[k]
+	}
+	switch c.Kind {
+	case drift.Dropped:
+		return x.warnIfKeyless(x.explainDropped(c, col))
+	case drift.Retyped:
+		return x.explainRetyped(c, col)
+	case drift.Renamed:
+		e := explanation{what: c.From + " was renamed to " + c.To, effect: "It stays one column."}
+		if col != nil {
+			e.effect = "It remains a single column, which is named " + col.Name + " in the table."
+		}
+		return e
+	}
+	return x.explainAdded(c, col)
+}
+
+func (x *Watcher) explainDropped(c drift.Change, col *evolve.Column) explanation {
+	e := explanation{what: c.Column + " is missing in newer events"}
+	switch policy := x.table.Config.EvolveDrop; {
+	case policy == evolve.Ignore:
+		e.effect = "Rows keep their values."
+	case policy == evolve.Reject:
+		e.effect = "Events without it become dead letters because of schema.evolution.drop."
+	case col != nil && col.Backfill != nil && col.Backfill.Always:
+		e.effect = "Rows without it have its default."
+	default:
+		e.effect = "The table keeps it; newer rows have NULL."
+	}
+	return e
+}
+
+func (x *Watcher) explainRetyped(c drift.Change, col *evolve.Column) explanation {
+	e := explanation{what: fmt.Sprintf("%s changed from %s to %s", c.Column, c.From, c.To), effect: "The table has the new type."}
+	if col != nil && col.Type.String() != c.To {
+		e.effect = "If a value does not fit the table's column, the notice " + kindRescued + " reports it."
+	}
+	from, _ := schema.ParsePrimitive(c.From) // a nested type is neither a number nor a time
+	to, _ := schema.ParsePrimitive(c.To)
+	if isInteger(from) && isInteger(to) {
+		return e
+	}
+	if rounds(from, to) {
+		e.effect += " The source may have rounded its values, while older rows in the table keep theirs."
+		e.outdated = true
+	}
+	return x.warnIfKeyless(e)
+}
+
+func isInteger(t schema.Type) bool { return t.Kind >= schema.Byte && t.Kind <= schema.Long }
+
+// rounds reports whether a database rounds the values of a column to change its type.
+func rounds(from, to schema.Type) bool {
+	switch from.Kind {
+	case schema.Decimal:
+		return isInteger(to) && from.Scale > 0 || to.Kind == schema.Decimal && to.Scale < from.Scale
+	case schema.Float, schema.Double:
+		return isInteger(to) || to.Kind == schema.Float
+	case schema.Timestamp, schema.TimestampNTZ:
+		return to.Kind == schema.Date
+	}
+	return false
+}
+
+func (x *Watcher) explainAdded(c drift.Change, col *evolve.Column) explanation {
+	e := explanation{what: c.Column + " was added"}
+	policy := x.table.Config.EvolveAdd
+	hasDefault := c.Declared.Default.State == connectors.Present
+	switch {
+	case col == nil && policy != "" && policy != evolve.Evolve:
+		e.effect = "It is not added to the table because of schema.evolution.add."
+	case c.Again:
+		e.effect = "A column of that name was dropped before. Older rows still have its values, which the source no longer has."
+		e.outdated = true
+	case hasDefault && (col == nil || col.Backfill == nil):
+		e.effect = "Older rows have NULL instead of its default, because the events that introduced it are dead letters. Resolve those first."
+		e.outdated = true
+	case hasDefault:
+		e.effect = "Older rows have its default."
+		if isZero(c.Declared.Default) {
+			e.effect += " The default is zero or empty, which Debezium also reports for a sequence or a function. In that case, " +
+				takeSnapshot + "."
+		}
+	case c.Declared.Required:
+		e.effect = "It cannot be NULL and has no constant default, so the values of older rows were never sent in an event. In the table " +
+			"they are NULL."
+		e.outdated = true
+	case c.Declared.NullableDefault:
+		e.effect = "Older rows have NULL, although the source has probably given them its default."
+		e.outdated = true
+	default:
+		e.effect = "Older rows have NULL. If the source gave them a value, " + takeSnapshot + "."
+	}
+	return e
+}
+
+func isZero(v connectors.Value) bool {
+	if v.Kind == schema.Decimal {
+		return strings.Trim(v.Str, "\x00") == ""
+	}
+	return v.Int == 0 && v.Kind != schema.Boolean && (v.Str == "" || v.Str == "{}")
+}
+
+// warnIfKeyless adds what a change means for a table whose rows are identified by all their values.
+func (x *Watcher) warnIfKeyless(e explanation) explanation {
+	if !x.table.Keyed() {
+		e.effect += " The table has no key, so deletes and updates may miss older rows."
+		e.outdated = true
+	}
+	return e
+}
