@@ -14,6 +14,7 @@ import (
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/internal/testkit/broker"
 	"sluice.io/sluice/worker/internal/answers/answerstest"
+	"sluice.io/sluice/worker/internal/pipe"
 )
 
 // A task whose path has variables writes tables whose names come from the rows, so no configuration names their writer. Any of the
@@ -99,7 +100,7 @@ func TestTopicThatAPatternNoLongerFinds(t *testing.T) {
 	}
 	sink := configured("sink", "LakehouseSink topics.regex=r[0-9]")
 	p.Add(sink)
-	p.Read["sink"] = []ownership.Topic{{Name: "r1"}, {Name: "r2"}, {Name: "r3"}}
+	p.Read["sink"] = []ownership.Topic{{Name: "r1"}, {Name: "r2"}, {Name: "r3"}, {Name: "r4", ID: pipe.TopicID}, {Name: "unselected"}}
 	goneAfterPlan := func() (topics []string) {
 		if _, _, err := p.Answers.Discover(t.Context(), sink); err != nil {
 			t.Fatal(err)
@@ -125,4 +126,9 @@ func TestTopicThatAPatternNoLongerFinds(t *testing.T) {
 	p.Read["sink"] = p.Read["sink"][:1]
 	br.Topic("r2", 1)
 	until(t, "only the notice of the topic that is back ends", func() bool { return slices.Equal(goneAfterPlan(), []string{"r3"}) })
+	sink.Config["topics.regex"] = "r[12]"
+	sink.Version++
+	if gone := goneAfterPlan(); gone != nil {
+		t.Errorf("the connector misses %v, which it does not select", gone)
+	}
 }

@@ -62,7 +62,9 @@ func (cs *Connectors) Discover(ctx context.Context, c ownership.Connector) ([]ow
 	if err != nil {
 		return topics, tasks, err
 	}
-	cs.noteGoneTopics(c, topics)
+	if s, ok := conn.(class.Selector); ok {
+		cs.noteGoneTopics(g, c, s, topics)
+	}
 	cs.noteAbandonedInputs(ctx, g, c)
 	return topics, tasks, inheritedTrace(g, c.Name)
 }

@@ -15,6 +15,7 @@ import (
 	"sluice.io/sluice/worker/deadletter"
 	"sluice.io/sluice/worker/eventtable"
 	"sluice.io/sluice/worker/gold"
+	"sluice.io/sluice/worker/internal/class"
 	"sluice.io/sluice/worker/internal/classes"
 	"sluice.io/sluice/worker/silver"
 )
@@ -50,6 +51,8 @@ type cachedFlows struct {
 	stamp   string
 	tasks   []ownership.TaskID
 	flows   []lineage.Flow
+	// expected is set if the connector knows no topics.
+	expected []lineage.Flow
 }
 
 // Graph returns the lineage of all tables and topics, with the current statuses of their connectors. It uses only the agreed state.
@@ -65,7 +68,11 @@ func (cs *Connectors) Graph() *lineage.Graph {
 			continue // it was deleted meanwhile
 		}
 		current[c.Name] = cs.flowsOf(c, st, cache.flows[c.Name])
-		all = append(all, lineage.Connector{Status: st, Flows: current[c.Name].flows})
+		flows := current[c.Name].flows
+		if len(flows) == 0 && st.State != ownership.Running { // it was restored, for example, and has not looked for its topics yet
+			flows = current[c.Name].expected
+		}
+		all = append(all, lineage.Connector{Status: st, Flows: flows})
 	}
 	cache.flows = current
 	cache.graph = lineage.New(all)
@@ -126,6 +133,9 @@ func (cs *Connectors) flowsOf(c ownership.Connector, st ownership.ConnectorStatu
 	}
 	if conn, _, err := classes.Parse(c, cs.Defaults.ForTasks()); err == nil {
 		now.flows = conn.Flows(cs.topics(c.Name), now.tasks)
+		if s, ok := conn.(class.Selector); ok && len(now.flows) == 0 {
+			now.expected = s.ExpectedFlows()
+		}
 	}
 	return now
 }
@@ -159,6 +169,9 @@ func writerOf(g *lineage.Graph, place lineage.Place, s *delta.Snapshot) *lineage
 		if w.Matches == nil || isFedBy(s, w.Inputs) {
 			return w
 		}
+		if kind, former := originOf(s); len(w.Inputs) == 0 && kind == w.Kind && former == w.Connector { // an expected flow
+			return w
+		}
 	}
 	return nil
 }
@@ -186,11 +199,7 @@ type tableLineage struct {
 // lineageOf describes the table at a place. It is the one answer that lists, pages, tiles and the readers of a table get.
 func (cs *Connectors) lineageOf(g *lineage.Graph, place lineage.Place, s *delta.Snapshot) tableLineage {
 	if w := writerOf(g, place, s); w != nil {
-		condition := g.Condition(place)
-		ended, abandoned := g.Ended(place)
-		if ended.Health > condition.Health {
-			condition = ended
-		}
+		condition, abandoned := g.ConditionOrEnded(place)
 		report := lineage.NewReport(condition, w.Inputs)
 		report.Abandoned = abandoned
 		return tableLineage{w.Kind, w.Connector, report}

@@ -10,6 +10,8 @@ import (
 	"sluice.io/sluice/internal/lineage"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/worker/internal/class"
+	"sluice.io/sluice/worker/internal/pipe"
 )
 
 // A connector whose tasks all keep up still has stale tables if its input has stopped. The leader looks for that when it plans.
@@ -22,14 +24,21 @@ const (
 
 // noteGoneTopics raises a notice for each topic that a pattern has matched so far and that is not among found. Its tasks end with
 // it, so nothing else would show that.
-func (cs *Connectors) noteGoneTopics(c ownership.Connector, found []ownership.Topic) {
+func (cs *Connectors) noteGoneTopics(g *lineage.Graph, c ownership.Connector, conn class.Selector, found []ownership.Topic) {
 	board, there := cs.Cluster.Board(c.Name, c.Version), map[string]bool{}
 	for _, t := range found {
 		there[t.Name] = true
 	}
-	notice.ClearIf(board, kindTopicGone, func(k notice.Key) bool { return there[k.Table] })
+	missed := func(topic string) bool { return !there[topic] && conn.Reads(topic) && !g.TopicEnded(topic) }
+	notice.ClearIf(board, kindTopicGone, func(k notice.Key) bool { return !missed(k.Table) })
 	last, known := cs.planned.Swap(c.Name, c.Version)
-	gone := slices.DeleteFunc(cs.topics(c.Name), func(name string) bool { return there[name] })
+	var gone []string
+	for _, t := range cs.Cluster.Topics(c.Name) {
+		// The topics of a direct source are in no broker. After a kill, the newest ones are unknown until the source finds them again.
+		if t.ID != pipe.TopicID && missed(t.Name) {
+			gone = append(gone, t.Name)
+		}
+	}
 	if len(gone) == 0 {
 		return
 	}

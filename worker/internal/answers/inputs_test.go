@@ -81,7 +81,7 @@ func TestGoldReportsWhatHappensUpstream(t *testing.T) {
 		table                         string   // or topic that is not kept up to date
 		readers                       []string // all name the connector with the cause
 	}{
-		{"shop", "source-table-gone", "shop.orders", "the topic shop.orders", []string{"daily", "weekly", "yearly"}},
+		{"shop", "source-table-stale", "shop.orders", "the topic shop.orders", []string{"daily", "weekly", "yearly"}},
 		{"sink", "value-rescued", "silver/shop.orders", "silver/shop.orders", []string{"daily", "weekly", "yearly"}},
 		{"daily", "column-lost", "silver/shop.orders", "gold/daily", []string{"weekly", "yearly"}},
 	} {
@@ -211,6 +211,10 @@ func TestATableThatItsSourceNoLongerReadsIsAbandoned(t *testing.T) {
 	}
 	source := p.Statuses["shop"]
 	source.Notices = []notice.Notice{{Key: notice.Key{Kind: "source-table-gone", Table: "shop.orders"}}}
+	p.Plan()
+	p.Want("shop")
+	p.Want("sink")
+	p.Want("daily", "silver/shop.orders", "no longer reads")
 	wantAbandoned("the notice is open", "bronze/shop.orders", "silver/shop.orders")
 
 	source.Notices[0].Dismissed = true
@@ -226,4 +230,28 @@ func TestATableThatItsSourceNoLongerReadsIsAbandoned(t *testing.T) {
 	wantAbandoned("the table is back")
 	p.Want("daily")
 	p.Want("weekly")
+}
+
+func TestEffectOfEachKindOfNotice(t *testing.T) {
+	t.Parallel()
+	p := shopPipeline(t)
+	for _, kind := range append(notice.Kinds(), notice.Kind{Name: "from-a-newer-release", Effect: notice.Rows}) {
+		n := notice.Notice{Key: notice.Key{Kind: kind.Name, Table: "silver/shop.orders"}, Text: kind.Name}
+		want := func(connector string, alarmed bool) {
+			t.Helper()
+			if alarmed {
+				p.Want(connector, kind.Name)
+			} else {
+				p.Want(connector)
+			}
+		}
+		for _, n.Information = range []bool{true, false} {
+			p.Boards["sink"].Raise(n)
+			want("sink", kind.Effect != notice.Information && !n.Information)
+			want("yearly", kind.Effect == notice.Rows && !n.Information)
+		}
+		p.Boards["sink"].Clear(n.Key)
+		p.Want("sink")
+		p.Want("yearly")
+	}
 }

@@ -85,6 +85,11 @@ type (
 		Lake() string
 		Standbys(t ownership.Task) int
 	}
+	// Selector may select its topics by a pattern. ExpectedFlows stands in for its flows until it has looked for them.
+	Selector interface {
+		Reads(topic string) bool
+		ExpectedFlows() []lineage.Flow
+	}
 	// OffsetReader returns the progress, sorted.
 	OffsetReader interface {
 		Offsets(ctx context.Context, n Node) ([]Offset, error)
