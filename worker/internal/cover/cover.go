@@ -34,6 +34,8 @@ type Search struct {
 	gaps    []bronze.Gap
 	ends    map[int32]int64 // of the gaps, by partition
 	foundMs int64           // of the newest gap
+	// amidSnapshot means that the gap may have been found while its snapshot was being written, so that later rows prove nothing.
+	amidSnapshot bool
 
 	// boundaries has, by partition, the first record after the gap that cannot be in the middle of a snapshot.
 	boundaries map[int32]place
@@ -207,7 +209,7 @@ func (s *Search) complete(n *snapshot) bool {
 		return false
 	}
 	marked := n.marked != nil && !n.end.before(*n.marked)
-	continuesEarlier := n.early.rows && !n.early.end
+	continuesEarlier := s.amidSnapshot || n.early.rows && !n.early.end
 	if n.late.rows && n.late.end && !continuesEarlier || marked && n.marked.ms > s.foundMs {
 		return true
 	}

@@ -9,6 +9,7 @@
 // of its topics: its State names the former connectors, and starts with their states.
 //
 // A letter is resolved only after the commit that applied its record. A crash between the two leaves it open, never the other way round.
+// A letter is also resolved when silver has merged a complete snapshot that began after it.
 //
 // The package applies no records, and starts no goroutines.
 package letters

@@ -15,7 +15,8 @@ const stateVersion = 1
 type State struct {
 	Version   int `json:"version"`
 	Dismissed Set `json:"dismissed,omitempty"`
-	// Resolved has the letters that each table has applied, by the table's path.
+	// Resolved has the letters that each table has applied, by the table's path. Those that a snapshot has replaced are under the path of
+	// their bronze table.
 	Resolved map[string]Set `json:"resolved,omitempty"`
 	// Rebuilds has those that a rebuild has applied so far. They replace Resolved when the new table replaces the old one.
 	Rebuilds map[string]Rebuild `json:"rebuilds,omitempty"`
