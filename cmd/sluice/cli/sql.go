@@ -23,11 +23,20 @@ import (
 )
 
 func (a *app) sqlCommand() *cobra.Command {
-	var memory, dialect string
+	var memory, dialect, gold string
 	var params []string
 	var spreadsheet, latest bool
 	c := &cobra.Command{
-		Use: "sql QUERY", Short: "Run a SELECT over Delta tables", Args: cobra.ExactArgs(1),
+		Use: "sql QUERY", Short: "Run a SELECT over Delta tables",
+		Args: func(cmd *cobra.Command, args []string) error {
+			if gold == "" {
+				return cobra.ExactArgs(1)(cmd, args)
+			}
+			if len(args) > 0 {
+				return usagef("--gold takes the query from the connector: remove the QUERY")
+			}
+			return nil
+		},
 		Long: "Run a SELECT over Delta tables. Refer to a table by its full name in the lake (silver.\"shop.public.orders\"), by the\n" +
 			"last part of that name (orders), or by its path or URL in double quotes. SHOW TABLES lists the tables, and DESCRIBE\n" +
 			"orders lists the columns of a table.\n\n" +
@@ -44,6 +53,7 @@ func (a *app) sqlCommand() *cobra.Command {
 	c.Flags().StringArrayVar(&params, "param", nil, "value for the next ? in the query, as text; may be repeated")
 	c.Flags().StringVar(&dialect, "dialect", "", "SQL dialect: sluice, or postgres for PostgreSQL-compatible results (default: the node's "+
 		"query.dialect)")
+	c.Flags().StringVar(&gold, "gold", "", "run the query of this gold connector instead of QUERY, to see the value on which it fails")
 	c.Flags().BoolVar(&spreadsheet, "spreadsheet", false, "with -o csv: put ' before any text that a spreadsheet would interpret as a "+
 		"formula")
 	c.Flags().BoolVar(&latest, "latest", false, "read the newest version of each table, even if it contains parts of transactions")
@@ -72,7 +82,7 @@ func (a *app) sqlCommand() *cobra.Command {
 		if !ok || limit < 1<<20 {
 			return usagef("--memory is %q: use a size such as 2Gi, at least 1Mi", memory)
 		}
-		text, err := a.queryText(args[0])
+		text, err := a.chosenQuery(cmd.Context(), gold, args)
 		if err != nil {
 			return err
 		}
@@ -128,6 +138,21 @@ func protectComment(args []string) []string {
 		}
 	}
 	return args
+}
+
+// chosenQuery returns the query of a gold connector if one is named, and otherwise that of the argument.
+func (a *app) chosenQuery(ctx context.Context, gold string, args []string) (string, error) {
+	if gold == "" {
+		return a.queryText(args[0])
+	}
+	var props map[string]string
+	if err := a.get(ctx, connectorPath(gold, "/config"), &props); err != nil {
+		return "", err
+	}
+	if props["gold.query"] == "" {
+		return "", usagef("connector %s has no gold.query: give --gold the name of a gold connector", gold)
+	}
+	return props["gold.query"], nil
 }
 
 // queryText returns the query that an argument is or names.

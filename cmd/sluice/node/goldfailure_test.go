@@ -25,7 +25,7 @@ func TestGoldThatFailsOnAValue(t *testing.T) {
 		n.until("/sluice/v1/tables/gold%2F"+table, "connector total, which writes gold/total, has the notice query-fails")
 	}
 	text := n.call("GET", "/sluice/v1/connectors/total/notices", "", 200)
-	if strings.Contains(text, "98765432") || !strings.Contains(text, "sluice connector status total") {
+	if strings.Contains(text, "98765432") || !strings.Contains(text, "sluice sql --gold total") {
 		t.Errorf("the notice must name a command, and no value: %s", text)
 	}
 

@@ -11,8 +11,8 @@ import (
 const kindQueryFails = "query-fails"
 
 // noteFailure keeps a notice from a step whose query cannot be computed until the next good one. Other errors either pass or fail the task.
-// The text reaches every table that is made of this one, so it leaves the error, which may quote rows, to the status of the task.
-func noteFailure(t *class.Task, k *gold.Keeper, err error) {
+// The text reaches every table that is made of this one, so it leaves the error, which may quote rows, to a command.
+func (g connector) noteFailure(t *class.Task, k *gold.Keeper, err error) {
 	key := notice.Key{Kind: kindQueryFails, Table: k.Path}
 	switch {
 	case err == nil:
@@ -23,9 +23,17 @@ func noteFailure(t *class.Task, k *gold.Keeper, err error) {
 			Text: "A table that the query reads is missing or is being recreated, so " + k.Path + " is not updated until that table has caught " +
 				"up. `" + status + "` shows which table it is."})
 	case errors.Is(err, gold.ErrQuery):
-		status := notice.Command("sluice", "connector", "status", k.Connector)
-		t.Notices.Raise(notice.Notice{Key: key, Standing: true, EndsWithConfig: true, Repair: status,
-			Text: "The query fails on the current contents of its tables, so " + k.Path + " is not being updated. `" + status +
-				"` shows why. Correct the rows, or change gold.query."})
+		t.Notices.Raise(notice.Notice{Key: key, Standing: true, EndsWithConfig: true, Repair: g.queryCommand(k),
+			Text: "The query fails on the current contents of its tables, so " + k.Path + " is not being updated. The suggested command " +
+				"runs the query with your permissions, and shows the error with the value that causes it. Correct the rows, or change gold.query."})
 	}
+}
+
+// queryCommand returns the command that runs the query as the task does.
+func (g connector) queryCommand(k *gold.Keeper) string {
+	words := []string{"sluice", "sql", "--gold", k.Connector, "--dialect", string(gold.DialectFor(k.Table(), k.Dialect, k.NewDialect))}
+	if g.LakeURL != g.defaultLake {
+		words = append(words, "--lake", k.Lake.URL())
+	}
+	return notice.Command(words...)
 }

@@ -47,14 +47,14 @@ func (g connector) Run(ctx context.Context, t *class.Task) error {
 	defer t.Host.Serve(m)()
 	return class.Beside(ctx,
 		func(ctx context.Context) error {
-			return steps(ctx, t, k, m, max(g.Interval, 50*time.Millisecond), news)
+			return g.steps(ctx, t, k, m, max(g.Interval, 50*time.Millisecond), news)
 		},
 		func(ctx context.Context) error { return t.Host.Vacuum(ctx, lake, g.Path, g.Vacuum) })
 }
 
 // steps runs steps until ctx ends: whenever a source has changed, and from time to time, since other nodes may
 // have changed one. While a state is due, it checks more often.
-func steps(ctx context.Context, t *class.Task, k *gold.Keeper, m *metrics, every time.Duration, news <-chan struct{}) error {
+func (g connector) steps(ctx context.Context, t *class.Task, k *gold.Keeper, m *metrics, every time.Duration, news <-chan struct{}) error {
 	var shown atomic.Pointer[delta.Snapshot]
 	t.Status.Measure(func(f *ownership.TaskFigures) {
 		if s := shown.Load(); s != nil {
@@ -86,7 +86,7 @@ func steps(ctx context.Context, t *class.Task, k *gold.Keeper, m *metrics, every
 			why = r.Why
 			t.Log.Info("the gold table was computed from all rows", "reason", why, "rows", r.Rows)
 		}
-		noteFailure(t, k, err)
+		g.noteFailure(t, k, err)
 		switch {
 		case ctx.Err() != nil:
 			return nil
