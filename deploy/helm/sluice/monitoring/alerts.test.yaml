@@ -55,7 +55,7 @@ tests:
       - { series: 'sluice_tasks{job="sluice", instance="a", connector="shop", state="FAILED"}', values: '1x60' }
       - { series: 'sluice_tasks{job="sluice", instance="b", connector="shop", state="FAILED"}', values: '1x60' }
       - { series: 'sluice_connector_health{job="sluice", instance="a", connector="crm", health="attention"}', values: '1x60' }
-      - { series: 'sluice_connector_health{job="sluice", instance="a", connector="revenue", health="stalled"}', values: '1x60' }
+      - { series: 'sluice_connector_health{job="sluice", instance="b", connector="revenue", health="stalled"}', values: '1x60' }
       - { series: 'sluice_connector_health{job="sluice", instance="a", connector="invalid", health="failed"}', values: '1x60' }
       - { series: 'sluice_cluster_leader{job="sluice", instance="a"}', values: '0x60' }
       - { series: 'sluice_cluster_lease{job="sluice", instance="a"}', values: '0x60' }
@@ -70,6 +70,7 @@ tests:
       - { series: 'sluice_silver_freshness_seconds_bucket{job="sluice", connector="shop", table="t", le="+Inf"}', values: '0+100x60' }
       - { series: 'sluice_silver_dead_letters_total{job="sluice", instance="a", connector="shop", table="t"}', values: '0+1x60' }
       - { series: 'sluice_silver_index_mismatches_total{job="sluice", instance="a", connector="shop", table="t"}', values: '0+1x60' }
+      - { series: 'sluice_connector_notices{job="sluice", instance="a", connector="shop", kind="dead-letters"}', values: '1x60' }
       - { series: 'sluice_source_retained_bytes{job="sluice", instance="a", connector="db", running="false"}', values: '2000000000x60' }
       - { series: 'sluice_source_held_bytes{job="sluice", instance="a", connector="db", sink="shop", topic="t"}', values: '0x60' }
       - { series: 'sluice_source_lag_seconds{job="sluice", instance="a", connector="db"}', values: '600x60' }
@@ -86,6 +87,30 @@ tests:
       - expr: sum by (connector) (sluice_tasks{state="FAILED"})
         eval_time: 50m
         exp_samples: [{ labels: '{connector="shop"}', value: 2 }]
+  - name: the only node is killed, starts slowly, and catches up on a backlog that contains dismissed dead letters
+    interval: 1m
+    input_series:
+      - { series: 'sluice_cluster_leader{job="sluice", instance="a"}', values: '1x9 stale 0 0 1x30' }
+      - { series: 'sluice_cluster_lease{job="sluice", instance="a"}', values: '1x9 stale 0 0 1x30' }
+      - { series: 'sluice_connector_health{job="sluice", instance="a", connector="shop", health="stalled"}', values: '0x9 stale 1 1 0x30' }
+      - { series: 'sluice_silver_freshness_seconds_bucket{job="sluice", connector="shop", table="t", le="60"}', values: '0+100x9 stale 0 0 0 0 0 100+100x30' }
+      - { series: 'sluice_silver_freshness_seconds_bucket{job="sluice", connector="shop", table="t", le="300"}', values: '0+100x9 stale 0 0 200 400 600+100x30' }
+      - { series: 'sluice_silver_freshness_seconds_bucket{job="sluice", connector="shop", table="t", le="+Inf"}', values: '0+100x9 stale 0 0 200 400 600+100x30' }
+      - { series: 'sluice_silver_dead_letters_total{job="sluice", instance="a", connector="shop", table="t"}', values: '0x9 stale 0 0 2x30' }
+    promql_expr_test:
+      - expr: count_over_time(ALERTS{alertstate="firing"}[40m])
+        eval_time: 40m
+        exp_samples: []
+  - name: one node of a cluster takes four minutes to rejoin
+    interval: 1m
+    input_series:
+      - { series: 'sluice_cluster_leader{job="sluice", instance="b"}', values: '1x40' }
+      - { series: 'sluice_cluster_lease{job="sluice", instance="a"}', values: '1x9 0x3 1x30' }
+      - { series: 'sluice_connector_health{job="sluice", instance="a", connector="shop", health="stalled"}', values: '0x9 1x3 0x30' }
+    promql_expr_test:
+      - expr: count_over_time(ALERTS{alertstate="firing"}[40m])
+        eval_time: 40m
+        exp_samples: []
   - name: the only node dies
     interval: 1m
     input_series:

@@ -1,5 +1,6 @@
 # Alerts on the metrics of all nodes. Prometheus can read this file directly (rule_files), and the chart installs it with monitoring.alerts.
 # The annotation "do" has the first step. Adapt the thresholds to your own requirements.
+# No rule fires for a notice that is only information, or for a node that is back within two minutes of a restart or a kill.
 groups:
   - name: sluice
     rules:
@@ -21,9 +22,10 @@ groups:
         annotations:
           summary: "{{ $labels.connector }}: {{ $value }} tasks have failed, and the changes that they handle do not reach the tables"
           do: "`sluice connector status {{ $labels.connector }}` shows the reason. Remove the cause (docs/troubleshooting.md), then run `sluice connector restart {{ $labels.connector }} --tasks --failed`"
+      # A node without a lease, such as one that is starting, reports all connectors as stalled. Other rules cover that node.
       - alert: SluiceConnectorStalled
-        expr: max by (job, connector) (sluice_connector_health{health="stalled"}) > 0
-        for: 1m
+        expr: max by (job, connector) (sluice_connector_health{health="stalled"} unless on (job, instance) sluice_cluster_lease == 0) > 0
+        for: 2m
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.connector }} makes no progress, and its tables are stale"
@@ -44,7 +46,7 @@ groups:
           do: "`sluice connector status {{ $labels.connector }}` shows the notices and their repairs"
       - alert: SluiceNoLeader
         expr: max by (job) (sluice_cluster_leader) == 0 unless max by (job) (sluice_cluster_lease) == 1
-        for: 1m
+        for: 2m
         labels: { severity: critical }
         annotations:
           summary: "the cluster has no leader: all tasks have stopped, no table is updated, and connectors cannot be changed"
@@ -95,9 +97,10 @@ groups:
         annotations:
           summary: "{{ $labels.topic }} has {{ $value }} records that are not in bronze, and the number is growing"
           do: "the store or the broker is slow, or there are too few nodes: see docs/sizing.md. Records that Kafka deletes before they are read are lost"
+      # The window is much shorter than "for", so that the backlog after a restart leaves it before the alert fires.
       - alert: SluiceStale
         expr: |
-          histogram_quantile(0.99, sum by (job, connector, table, le) (rate(sluice_silver_freshness_seconds_bucket[10m]))) > 60
+          histogram_quantile(0.99, sum by (job, connector, table, le) (rate(sluice_silver_freshness_seconds_bucket[3m]))) > 60
         for: 10m
         labels: { severity: warning }
         annotations:
@@ -105,8 +108,9 @@ groups:
           do: "`sluice connector status {{ $labels.connector }}`: is there lag? Then read the log messages that begin with `batch`"
       - alert: SluiceDeadLetters
         expr: |
-          sum by (job, connector) (increase(sluice_undecodable_records_total[15m])) > 0
-            or sum by (job, connector) (increase(sluice_silver_dead_letters_total[15m])) > 0
+          (sum by (job, connector) (increase(sluice_undecodable_records_total[15m])) > 0
+            or sum by (job, connector) (increase(sluice_silver_dead_letters_total[15m])) > 0)
+            and on (job, connector) sluice_connector_notices{kind="dead-letters"} > 0
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.connector }} has records that could not be decoded or applied"
