@@ -32,6 +32,8 @@ type shownTable struct {
 	// Health and HealthReason are its condition in the graph. A task that is left from an earlier configuration has its own health.
 	Health       string `json:"health"`
 	HealthReason string `json:"health_reason,omitempty"`
+	// Abandoned reports that its source table was dropped, renamed or excluded.
+	Abandoned bool `json:"abandoned,omitempty"`
 	// Behind is set if the cause is in another connector, and names it in a sentence. Upstream is that connector.
 	Upstream string `json:"upstream,omitempty"`
 	Behind   string `json:"behind,omitempty"`
@@ -218,7 +220,7 @@ func (s *Server) tableEntries(g *lineage.Graph, c ownership.Connector, st owners
 	byPath, byTopic := outputsOf(g, c.Name)
 	open := map[string]int{}
 	for _, n := range st.Notices {
-		if !n.Dismissed && n.Kind != "dead-letters" { // letters have their own count
+		if n.NeedsAttention() && n.Kind != "dead-letters" { // letters have their own count
 			open[n.Table]++
 		}
 	}
@@ -246,7 +248,9 @@ func (s *Server) tableEntries(g *lineage.Graph, c ownership.Connector, st owners
 			place, written = byTopic[x.Topics[0]]
 		}
 		if written {
-			x.setCondition(g.Condition(place))
+			condition, abandoned := g.ConditionOrEnded(place)
+			x.setCondition(condition)
+			x.Abandoned = abandoned
 		}
 		out = append(out, console.Entry{Kind: "table", Key: key, Source: console.Key(x.Source), Value: &x})
 	}

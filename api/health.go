@@ -14,19 +14,67 @@ type health struct {
 	Health string `json:"health"`
 	// Why is the reason unless Health is "ok".
 	Why string `json:"health_reason,omitempty"`
-	// Notices is the number of open notices.
-	Notices int `json:"notices"`
+	// Notices is the number of notices that need attention, and Information that of the other open ones.
+	Notices     int `json:"notices"`
+	Information int `json:"information,omitempty"`
+	// MirrorSink is set for the source of a mirror. It names the connector that writes its tables.
+	MirrorSink string `json:"mirror_sink,omitempty"`
+	// Tables is set on request. It has the worst health of the tables of each topic that the connector writes.
+	Tables map[string]string `json:"tables,omitempty"`
 }
 
-func healthOf(g *lineage.Graph, st ownership.ConnectorStatus) health {
+func (s *Server) healthOf(g *lineage.Graph, st ownership.ConnectorStatus) health {
 	h, why := g.Health(st)
-	out := health{Health: h.String(), Why: sentence(why)}
+	out := health{Health: h.String(), Why: sentence(why), MirrorSink: s.mirrorSink(st.Name)}
 	for _, n := range st.Notices {
-		if !n.Dismissed {
+		if n.NeedsAttention() {
 			out.Notices++
+		} else if !n.Dismissed {
+			out.Information++
 		}
 	}
 	return out
+}
+
+// mirrorSink returns the sink that a mirror has created for a source, or "" if there is none.
+func (s *Server) mirrorSink(source string) string {
+	sink, ok := s.MirrorSinks[source]
+	if !ok {
+		return ""
+	}
+	if _, err := s.Cluster.Status(sink); err != nil {
+		return ""
+	}
+	return sink
+}
+
+// mirrorSource is the inverse of mirrorSink.
+func (s *Server) mirrorSource(sink string) string {
+	for source, name := range s.MirrorSinks {
+		if name == sink {
+			return source
+		}
+	}
+	return ""
+}
+
+// tableHealths returns health.Tables for a source.
+func (s *Server) tableHealths(g *lineage.Graph, source string) map[string]string {
+	worst := map[string]string{}
+	for _, c := range s.Cluster.Connectors() {
+		for _, flow := range g.Flows(c.Name) {
+			h := g.Condition(flow.Output).Health
+			for _, topic := range flow.Topics() {
+				if w := g.Writer(lineage.Topic(topic)); w == nil || w.Connector != source {
+					continue
+				}
+				if worst[topic] == "" || h > ownership.ParseHealth(worst[topic]) {
+					worst[topic] = h.String()
+				}
+			}
+		}
+	}
+	return worst
 }
 
 // shownNotice is one notice of GET /sluice/v1/connectors/{connector}/notices.
@@ -40,10 +88,13 @@ type shownNotice struct {
 	FirstMs   int64  `json:"first_ms"`
 	LastMs    int64  `json:"last_ms"`
 	Dismissed bool   `json:"dismissed"`
+	// Information reports that nobody needs to act.
+	Information bool `json:"information,omitempty"`
 }
 
 func showNotice(n notice.Notice) shownNotice {
-	return shownNotice{n.Kind, n.Table, n.Subject, n.Text, n.Repair, n.Count, n.FirstMs, n.LastMs, n.Dismissed}
+	return shownNotice{n.Kind, n.Table, n.Subject, n.Text, n.Repair, n.Count, n.FirstMs, n.LastMs, n.Dismissed,
+		n.Effect() == notice.Information}
 }
 
 func (s *Server) agreedStatus(r request) (ownership.ConnectorStatus, error) {
@@ -59,7 +110,12 @@ func (s *Server) connectorHealth(r request) (answer, error) {
 	if err != nil {
 		return answer{}, err
 	}
-	return ok(healthOf(s.graph(), st))
+	g := s.graph()
+	out := s.healthOf(g, st)
+	if r.flag("tables", false) {
+		out.Tables = s.tableHealths(g, st.Name)
+	}
+	return ok(out)
 }
 
 // notices lists the open notices of a connector, and with ?all=true also those that were dismissed.

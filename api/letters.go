@@ -139,7 +139,7 @@ func (s *Server) countLetters(ctx context.Context, figures map[ownership.TaskID]
 func (s *Server) summaryFor(ctx context.Context, g *lineage.Graph, c ownership.Connector, st ownership.ConnectorStatus,
 	tasks []ownTask) overview {
 	out := summary(c, st, tasks)
-	out.health = healthOf(g, st)
+	out.health = s.healthOf(g, st)
 	if lake, can := s.Lake.(Letters); can {
 		all, _ := lake.CountLetters(ctx, c)
 		out.DeadLetters = all.Open

@@ -214,6 +214,8 @@ type Options struct {
 	RaiseEpoch func(ctx context.Context, c ownership.Connector, table, source string) ([]RaisedEpoch, error)
 	// Dismiss dismisses notices of a connector; nil: 404.
 	Dismiss func(ctx context.Context, connector string, keys []notice.Key) error
+	// MirrorSinks has the name of the sink for each source of a mirror. Pages and commands show the two as one.
+	MirrorSinks map[string]string
 	// Admin has the verbs of operators on the cluster; nil: 404.
 	Admin Admin
 

@@ -17,6 +17,8 @@ type shownConnector struct {
 	Class string `json:"class"`
 	// Source reports whether it reads a database.
 	Source bool `json:"source,omitempty"`
+	// MirrorSource is set for the sink of a mirror. The page of that source also receives the entry.
+	MirrorSource string `json:"mirror_source,omitempty"`
 	// NewestMs is the time of the newest row in its tables; 0: not known.
 	NewestMs int64 `json:"newest_ms"`
 	// Log is set for a running source. It is as old as the newest point of the history.
@@ -51,9 +53,11 @@ func (s *Server) entries(ctx context.Context) []console.Entry {
 		if c.Target == ownership.TargetStopped {
 			all.State = string(ownership.Stopped)
 		}
+		all.MirrorSource = s.mirrorSource(c.Name)
 		all.Log = s.flow.retainedLog(c.Name)
 		all.Trouble, all.Reason = sentence(all.Trouble), sentence(all.Reason)
-		out = append(out, console.Entry{Kind: "connector", Key: console.Key(c.Name), Value: all, NewestMs: all.NewestMs})
+		out = append(out, console.Entry{Kind: "connector", Key: console.Key(c.Name), Source: console.Key(all.MirrorSource), Value: all,
+			NewestMs: all.NewestMs})
 		out = append(out, s.tableEntries(g, c, st, s.tablesOf(c, tasks, now, &sum), sources)...)
 		for _, t := range tasks {
 			key := console.Key(c.Name, strconv.Itoa(t.ID))

@@ -427,6 +427,10 @@ paths:
       x-permission: reader
       parameters:
         - {$ref: '#/components/parameters/connector'}
+        - name: tables
+          in: query
+          description: Also returns the health of the tables that a source feeds.
+          schema: {type: boolean}
       responses:
         '200':
           description: The health.
@@ -2343,7 +2347,17 @@ components:
         health_reason: {type: string}
         notices:
           type: integer
-          description: The number of open notices.
+          description: The number of notices that need attention.
+        information:
+          type: integer
+          description: The number of open notices that are only information.
+        mirror_sink:
+          type: string
+          description: For the source of a mirror, the connector that writes its tables.
+        tables:
+          type: object
+          description: With `tables=true`, the worst health of the tables of each topic that the connector writes.
+          additionalProperties: {$ref: '#/components/schemas/Health'}
     ConnectorOverview:
       allOf:
         - type: object
@@ -2457,6 +2471,9 @@ components:
         first_ms: {type: integer, format: int64}
         last_ms: {type: integer, format: int64}
         dismissed: {type: boolean}
+        information:
+          type: boolean
+          description: Whether nobody needs to act. Such a notice lowers no health, and expires after a day.
     DeadLetters:
       type: object
       description: The three counts cover the selected topics and records, whichever state is selected.

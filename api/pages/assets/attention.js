@@ -10,9 +10,9 @@ import {notices} from "./notices.js";
 export function attention(most) {
   const list = h("div", {class: "group-list"}), more = h("a", {href: "/console"});
   const element = h("section", {class: "group-list", "aria-label": "Needs attention", hidden: true}, list, more);
-  const put = keyed(list, (/** @type {Connector} */ {name}) => {
+  const put = keyed(list, (/** @type {Connector} */ {name, mirror_source: shown = name}) => {
     const state = h("span"), wrong = problem(name, 2);
-    const card = h("article", {}, h("div", {class: "row"}, h("h3", {}, h("a", {href: at("console", "connectors", name)}, name)), state), wrong.element);
+    const card = h("article", {}, h("div", {class: "row"}, h("h3", {}, h("a", {href: at("console", "connectors", shown)}, shown)), state), wrong.element);
     return {element: card, set(/** @type {Connector} */ c) {
       card.className = "panel problem " + (severity(c) >= 2 ? "bad" : "wait");
       redraw(state, [c.state, c.health], () => condition(c));
@@ -37,6 +37,9 @@ function sequel(/** @type {string} */ name, /** @type {string} */ first) {
   }, (e) => show(place, e.message));
   return place;
 }
+
+/** hasOwnProblem reports whether a connector has a problem that it has not only inherited. @param {Connector} c */
+export const hasOwnProblem = (c) => c.state !== "RUNNING" || c.failed > 0 || c.notices > 0 || c.dead_letters > 0 || c.troubled > 0 && !c.trouble_harmless;
 
 /** problem shows why a connector is not healthy. @param {string} name @param {number} most how many notices it shows */
 export function problem(name, most) {

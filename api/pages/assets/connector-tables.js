@@ -1,7 +1,7 @@
 // @ts-check
 // The tables of a connector, with their figures.
 import {ago, ask, duration, h, number, show} from "./ui.js";
-import {at, condition, count, keyed, matcher, redraw, severity, tableLink, text} from "./kit.js";
+import {at, count, keyed, matcher, redraw, severity, tableCondition, tableLink, text} from "./kit.js";
 import {breakable, byUrgency, compare, fullName, tableNames} from "./names.js";
 import {sorting} from "./sorting.js";
 import {copyProgress} from "./source.js";
@@ -13,7 +13,7 @@ export function tableList(/** @type {HTMLElement} */ section) {
   const body = h("tbody"), none = h("p", {class: "muted"});
   const search = h("input", {type: "search", "aria-label": "Filter tables", placeholder: "Filter tables", oninput: () => draw()});
   const tools = h("div", {class: "tools-row"}, search);
-  const order = sorting([{name: "Table", by: fullName}, {name: "State", by: severity, down: true},
+  const order = sorting([{name: "Table", by: fullName}, {name: "Health", by: severity, down: true},
     {name: "Rows", class: "number", by: (t) => (t.path ? t.rows : t.events)},
     {name: "Events per second", class: "number", by: (t) => t.rate ?? 0},
     {name: "Lag", class: "number", by: (t) => t.lag}, {name: "Freshness", class: "number", by: (t) => t.delay_ms},
@@ -32,7 +32,7 @@ export function tableList(/** @type {HTMLElement} */ section) {
       const copy = t.topics?.map((topic) => copies.get(topic)).find(Boolean);
       const inputs = (t.reads ?? t.topics ?? []).join(", ");
       redraw(link, nameOf(t), () => breakable(nameOf(t)));
-      redraw(state, [t.state, t.health], () => condition(t));
+      redraw(state, [t.abandoned, t.health], () => tableCondition(t));
       redraw(remark, [t.trouble, t.notices, t.dead_letters, t.topics, copy], () => [
         (!t.path || inputs !== fullName(t)) && h("div", {class: "muted clamp"}, t.path ? "from " + inputs : "bronze only"), copy && copyProgress(copy),
         h("div", {class: "error clamp"}, [t.dead_letters && count(t.dead_letters, "dead letter"), t.notices && count(t.notices, "notice"), t.trouble]
@@ -51,7 +51,7 @@ export function tableList(/** @type {HTMLElement} */ section) {
     nameOf = tableNames(tables);
     put(order.sorted(shown));
     [tools.hidden, list.hidden, none.hidden] = [tables.length < 10, shown.length === 0, shown.length > 0];
-    text(none, tables.length ? "No table matches." : "No tables yet. They appear when the connector runs and its topics exist.");
+    text(none, tables.length ? "No table matches." : "No tables yet. They appear when the connector runs and has found its input.");
   }
 
   // The sources of the topics know how far their snapshots are. One that does not answer shows that on its own page.

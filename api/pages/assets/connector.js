@@ -1,11 +1,12 @@
 // One connector: what is wrong with it, its tables, tasks, progress and configuration, and the actions on it.
 import {ask, duration, h, notice, number, show, title, toast} from "./ui.js";
-import {at, board, button, condition, curl, dialog, entries, failed, how, keyed, limits, main, matcher, part, redraw, severity, since, sluice, stat,
-  tableLink, tablePage, text} from "./kit.js";
-import {problem} from "./attention.js";
+import {at, board, button, condition, curl, dialog, entries, failed, how, joinMirrors, keyed, limits, main, matcher, part, redraw, severity, since,
+  sluice, stat, tableLink, tablePage, text} from "./kit.js";
+import {hasOwnProblem, problem} from "./attention.js";
 import {configuration} from "./configuration.js";
 import {tableList} from "./connector-tables.js";
 import {shortener, untiered} from "./names.js";
+import {notices} from "./notices.js";
 import {sorting} from "./sorting.js";
 import {sourceSection} from "./source.js";
 
@@ -14,35 +15,47 @@ title(name);
 
 const state = h("span", {class: "row"}), buttons = h("div", {class: "row"}), commands = h("div"), figures = h("div", {class: "stats plain", hidden: true});
 const section = h("section", {class: "group-list"}), tabs = h("nav", {class: "tabs", "aria-label": name});
-const causes = problem(name, 20), wrong = h("section", {"aria-label": "Needs attention", hidden: true}, causes.element);
+const wrong = h("section", {"aria-label": "Needs attention", hidden: true}), remarks = h("div", {class: "causes"}), heading = h("span", {}, name);
+const information = h("section", {class: "panel group-list", "aria-label": "Information", hidden: true}, h("h2", {}, "Information"), remarks);
+const putProblems = keyed(wrong, (c) => problem(c.name, 20), (c) => c.name);
+const putInformation = keyed(remarks, (c) => {
+  const list = notices(c.name, 20, true);
+  return {element: list.element, set: (now) => list.update(now.information, false)};
+}, (c) => c.name);
 const gone = notice(`There is no connector ${name}. If it was deleted, its tables still exist.`, "wait");
 let connector = null, tasks = [], tables = [], shown = "", close = null;
 gone.hidden = true;
 
 const {live, lost} = board({of: "connector,table,task", connector: name}, (all) => {
-  connector = entries(all, "connector")[0] ?? null;
+  const parts = entries(all, "connector"); // the source of a mirror also gets its sink
+  connector = parts.find((c) => c.name === name) ?? null;
   tasks = entries(all, "task").sort((a, b) => a.id - b.id);
   tables = entries(all, "table");
   gone.hidden = connector !== null;
   for (const e of [state, buttons, commands, tabs, section]) e.hidden = !connector;
   figures.hidden = !connector || !!connector.source;
-  wrong.hidden = !connector || severity(connector) === 0;
+  wrong.hidden = !connector || parts.every((c) => severity(c) === 0);
+  information.hidden = !connector || !parts.some((c) => c.information);
   if (!connector) return;
-  head();
+  head(parts);
   open();
   draw?.();
 });
 
-show(main, h("div", {class: "head"}, h("div", {class: "row"}, h("h1", {}, h("a", {class: "crumb", href: "/console"}, "Connectors"), " / ", name), state), live, buttons),
-  lost, limits("operator"), gone, wrong, figures, tabs, section, commands);
+show(main, h("div", {class: "head"}, h("div", {class: "row"}, h("h1", {}, h("a", {class: "crumb", href: "/console"}, "Connectors"), " / ", heading), state), live, buttons),
+  lost, limits("operator"), gone, wrong, figures, tabs, section, information, commands);
 
 // ---- its state, and the actions on it ----
 
-function head() {
+function head(parts) {
   const c = connector, sum = (of) => tables.reduce((n, t) => n + (of(t) ?? 0), 0), delay = Math.max(0, ...tables.map((t) => t.delay_ms ?? 0));
-  wrong.className = "panel problem " + (severity(c) >= 2 ? "bad" : "wait");
-  causes.set(c);
-  redraw(state, [c.state, c.health, c.class], () => [condition(c), h("span", {class: "tag"}, c.class)]);
+  const [whole] = joinMirrors(parts);
+  wrong.className = "panel problem " + (severity(whole) >= 2 ? "bad" : "wait");
+  putProblems(parts.filter((p) => severity(p) > 0 && (p === c || severity(c) === 0 || hasOwnProblem(p))));
+  putInformation(parts.filter((p) => p.information));
+  redraw(heading, c.mirror_source ?? "", () =>
+    (c.mirror_source ? [h("a", {class: "crumb", href: at("console", "connectors", c.mirror_source)}, c.mirror_source), " / Lake"] : name));
+  redraw(state, [whole.state, whole.health, whole.class], () => [condition(whole), h("span", {class: "tag"}, whole.class)]);
   show(figures, stat("Tables", number(tables.length)), stat("Rows", number(sum((t) => t.rows))),
     stat("Events per second", number(Math.round(sum((t) => t.rate) * 10) / 10)),
     stat("Lag", number(c.state === "RUNNING" ? c.lag : null)), stat("Freshness", delay ? duration(delay) : "–"));
@@ -101,7 +114,9 @@ function open() {
   if (close && close() === false) { history.replaceState(null, "", "#" + shown); return; }
   shown = here;
   draw = null;
-  show(tabs, Object.entries(sections).filter(([id]) => id !== "progress" || !connector.source).map(([id, [t]]) => h("a", {href: "#" + id, "aria-current": id === here && "page"}, t)));
+  show(tabs, Object.entries(sections).filter(([id]) => id !== "progress" || !connector.source && !connector.mirror_source)
+    .map(([id, [t]]) => h("a", {href: "#" + id, "aria-current": id === here && "page"}, t)),
+  connector.mirror_sink && h("a", {href: at("console", "connectors", connector.mirror_sink) + "#configuration"}, "Lake settings"));
   show(section);
   close = sections[here][1]() ?? null;
 }
@@ -109,7 +124,7 @@ addEventListener("hashchange", open);
 
 // taskTable lists the tasks, with everything they wait for.
 function taskTable() {
-  const body = h("tbody"), none = h("p", {class: "muted"}, "No tasks. They are assigned when the connector runs and its topics exist.");
+  const body = h("tbody"), none = h("p", {class: "muted"}, "No tasks. They are assigned when the connector runs and has found its input.");
   const search = h("input", {type: "search", "aria-label": "Filter tasks", placeholder: "Filter: table, state, node", oninput: () => draw()});
   const subject = (t) => untiered(t.table ?? t.topic ?? ""), tools = h("div", {class: "tools-row"}, search);
   const order = sorting([{name: "Task", by: (t) => t.id}, {name: "What it does", by: subject}, {name: "State", by: severity, down: true},
@@ -122,6 +137,7 @@ function taskTable() {
     const state = h("td"), node = h("td"), lag = h("td", {class: "number"}), newest = h("td"), why = h("div");
     const what = t.kind === "source" ? h("a", {href: "#tables"}, "reads the database")
       : t.kind === "table" ? h("a", {href: tableLink({connector: name, path: t.table}), title: t.table}, "merges " + nameOf(t))
+      : connector.mirror_source ? `stores the changes of ${nameOf(t)}`
       : `reads ${nameOf(t)}, ${t.partitions?.length === 1 ? "partition" : "partitions"} ${ranges(t.partitions ?? [])}`;
     const element = h("tr", {}, h("td", {}, t.id), h("td", {}, what, why), state, node, lag, newest, h("td", {}, button("Restart", "operator", async () => {
       await ask(`${rest}/tasks/${t.id}/restart`, {method: "POST"});

@@ -1,6 +1,6 @@
 // The list of connectors, with their state, lag and problems.
 import {duration, empty, h, number, show} from "./ui.js";
-import {at, board, condition, keyed, limits, main, severity, sluice, since, text, trend} from "./kit.js";
+import {at, board, condition, joinMirrors, keyed, limits, main, severity, sluice, since, text, trend} from "./kit.js";
 import {compare} from "./names.js";
 import {sorting} from "./sorting.js";
 
@@ -17,9 +17,11 @@ const none = h("p", {class: "muted", role: "status", hidden: true}, "No connecto
 const trails = new Map();
 let rows = new Map(), all = new Map(), only = "";
 
-const {live, lost} = board({of: "connector"}, (now, ids, news) => {
+const {live, lost} = board({of: "connector"}, (received, changed, news) => {
+  const idOf = new Map([...received].map(([id, c]) => [c.name, id])), rowOf = (id) => idOf.get(received.get(id)?.mirror_source) ?? id;
+  const now = new Map(joinMirrors([...received.values()]).map((c) => [idOf.get(c.name), c])), ids = changed.map(rowOf);
   all = now;
-  for (const [id, t] of Object.entries(news.trails ?? {})) trails.set(id, t);
+  for (const [id, t] of Object.entries(news.trails ?? {})) trails.set(rowOf(id), t);
   if (news.all || order.active() || ids.some((id) => !rows.has(id) || !now.has(id))) arrange();
   else for (const id of ids) rows.get(id).set(); // updates only connectors that have changed; there may be hundreds
   if (now.size === 0) {
@@ -103,7 +105,7 @@ const draw = keyed(body, (id) => {
         said = now;
         show(wrong, trouble && h("div", {class: "clamp"}, trouble),
           c.notices > 0 && h("div", {}, h("a", {href: link.href}, c.notices === 1 ? "1 notice" : `${c.notices} notices`)), c.dead_letters > 0 && h("div", {class: "clamp"},
-          h("a", {href: "/console/dead-letters?connector=" + encodeURIComponent(c.name)}, number(c.dead_letters) + (c.dead_letters === 1 ? " dead letter" : " dead letters")),
+          h("a", {href: "/console/dead-letters?connector=" + encodeURIComponent(c.mirror_sink ?? c.name)}, number(c.dead_letters) + (c.dead_letters === 1 ? " dead letter" : " dead letters")),
           c.dead_letter_reason && !c.trouble?.includes(c.dead_letter_reason) && ": " + c.dead_letter_reason));
       }
     },

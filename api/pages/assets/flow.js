@@ -79,7 +79,7 @@ const words = (...parts) => parts.filter(Boolean).join(" · ");
 // trouble says in a word or two what is wrong with some tables or connectors, or returns false.
 function trouble(list) {
   const ill = list.filter((t) => severity(t) > 0), t = ill[0];
-  if (!t) return false;
+  if (!t) return list.length === 1 && !!list[0].abandoned && "abandoned";
   if (list.length > 1) return `${ill.length} not healthy`;
   if (severity(t) >= 2) return t.health;
   if (t.behind) return "may be stale";
@@ -141,7 +141,7 @@ function layout(connectors, all, dashboards, matches) {
         kind: kindOf([origin]), note: trouble([origin]) || words(origin.class === "EventStore" ? "Event store" : "Kafka", rateOf(siblings))});
     let last = from;
     if (origins.size > 1 || byName.get(t.connector)?.class !== "EventStore") { // an event store has no bronze
-      last = add(`bronze ${t.connector} ${t.path} ${[...topics][0]}`, 1, {name: topics.size === 1 ? nameOf(t, [...topics][0]) : count(topics.size, "topic"),
+      last = add(`bronze ${t.connector} ${t.path} ${[...topics][0]}`, 1, {name: topics.size === 1 ? nameOf(t, [...topics][0]) : count(topics.size, list.every((x) => x.source) ? "table" : "topic"),
         title: topics.size === 1 ? [...topics][0] : undefined,
         href: topics.size === 1 ? "/tables?q=" + encodeURIComponent([...topics][0]) : together(list), kind: topics.size > 1 ? "many" : "",
         note: words(short(sum(list, (x) => x.events), "event"), rateOf(list))});

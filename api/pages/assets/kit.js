@@ -22,12 +22,13 @@ export const tableLink = (/** @type {Table} */ t) => (t.path && !(t.path + t.lak
  * @property {string} name @property {string} class @property {boolean} [source] @property {string} state @property {string} health
  * @property {string} [health_reason] @property {string} [trouble] @property {number} failed @property {number} notices
  * @property {number} dead_letters @property {string} [dead_letter_reason] @property {import("./figure.js").Log} [log]
+ * @property {number} [information] @property {string} [mirror_sink] @property {string} [mirror_source]
  *
  * @typedef {object} Table an entry of the board; a topic that only goes to bronze has no path
  * @property {string} connector @property {string} [path] @property {string} [lake] @property {string[]} [topics] @property {string[]} [reads]
  * @property {string} [source] @property {string} state @property {string} health @property {string} [trouble] @property {number} [notices]
  * @property {number} [dead_letters] @property {number} [rows] @property {number} [events] @property {number} [rate] @property {number} [lag]
- * @property {string} [upstream] the connector that has caused its problem, if that is another one
+ * @property {boolean} [abandoned] @property {string} [upstream] the connector that has caused its problem, if that is another one
  * @property {number} [delay_ms] @property {number} [last_commit_ms] @property {string} [behind] @property {string} [health_reason]
  */
 
@@ -35,7 +36,8 @@ export const tableLink = (/** @type {Table} */ t) => (t.path && !(t.path + t.lak
 export const entries = (all, kind) => [...all].filter(([id]) => id.startsWith(kind + "/")).map(([, value]) => value);
 
 // severity ranks the health of a connector or table, from 0 if it is healthy to 3 if it has failed.
-export const severity = (x) => Math.max(["ok", "attention", "stalled", "failed"].indexOf(x.health), x.dead_letters > 0 ? 1 : 0);
+export const severity = (x) => x.abandoned && x.health === "attention" ? 0
+  : Math.max(["ok", "attention", "stalled", "failed"].indexOf(x.health), x.dead_letters > 0 ? 1 : 0);
 
 // board keeps a page up to date. of lists kinds of entries (connector, table, task, place, node, total), connector restricts them to one connector.
 // changed(all, ids, news) gets a Map from id to value, and the ids that were added, changed or removed. board returns {live, lost}: a badge, and a
@@ -133,6 +135,24 @@ export function copyable(text) {
 export function condition({state, health}) {
   const worse = health === "stalled" || health === "failed" || (health === "attention" && state === "RUNNING");
   return worse ? badge(health.toUpperCase(), health === "attention" ? "wait" : "bad") : badge(state);
+}
+
+// tableCondition shows the one word that every list has for a table: its health, or that it is abandoned.
+export function tableCondition({health, abandoned}) {
+  return abandoned ? badge("abandoned", "idle") : badge(health, {ok: "ok", attention: "wait"}[health] ?? "bad");
+}
+
+/** joinMirrors returns connectors in which the source of each mirror also stands for its sink. @param {Connector[]} connectors */
+export function joinMirrors(connectors) {
+  const byName = new Map(connectors.map((c) => [c.name, c]));
+  return connectors.filter((c) => !byName.has(c.mirror_source)).map((c) => {
+    const sink = byName.get(c.mirror_sink);
+    if (!sink) return c;
+    const {health, health_reason, trouble} = severity(sink) > severity(c) ? sink : c, {lag, newest_ms, dead_letter_reason} = sink;
+    const sums = ["tasks", "running", "failed", "troubled", "notices", "dead_letters"].map((field) => [field, c[field] + sink[field]]);
+    return {...c, ...Object.fromEntries(sums), class: "Mirror", state: c.state === "RUNNING" ? sink.state : c.state,
+      health, health_reason, trouble, lag, newest_ms, dead_letter_reason};
+  });
 }
 
 // dialog opens a window with the result of fill(close), and resolves to the value passed to close. wide is true, or "drawer" for one at the side.

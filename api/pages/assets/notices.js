@@ -15,8 +15,9 @@ function about(n) {
  * page shows the dead letters by itself.
  * @param {string} connector
  * @param {number} most limits what is drawn: a connector with hundreds of tables may have a notice for each
+ * @param {boolean} [information] whether it shows the notices on which nobody needs to act, instead of the others
  */
-export function notices(connector, most) {
+export function notices(connector, most, information = false) {
   const element = h("div", {class: "causes"}), path = "/sluice/v1" + at("connectors", connector, "notices");
   const page = at("console", "connectors", connector);
   let known = "", asked = 0, turn = 0;
@@ -38,7 +39,7 @@ export function notices(connector, most) {
     [known, asked] = [now, Date.now()];
     const mine = ++turn;
     try {
-      const all = open === 0 ? [] : (await ask(path)).filter((n) => !withoutLetters || n.kind !== "dead-letters");
+      const all = open === 0 ? [] : (await ask(path)).filter((n) => !!n.information === information && (!withoutLetters || n.kind !== "dead-letters"));
       if (mine !== turn) return;
       show(element, all.slice(0, most).map(one),
         all.length > most && h("p", {class: "small"}, h("a", {href: page}, count(all.length - most, "more notice"))));

@@ -1,8 +1,8 @@
 // @ts-check
 // The overview: what needs attention, the figures of the last hour, the flow of data, and the nodes.
 import {badge, bytes, compact, duration, h, notice, number, show} from "./ui.js";
-import {board, count, entries, limits, main, redraw, severity, tableLink, text} from "./kit.js";
-import {attention} from "./attention.js";
+import {board, count, entries, joinMirrors, limits, main, redraw, severity, tableLink, text} from "./kit.js";
+import {attention, hasOwnProblem} from "./attention.js";
 import {everyStep, figure, holdup} from "./figure.js";
 import {flow} from "./flow.js";
 import {byUrgency, fullName, late, tableNames} from "./names.js";
@@ -67,10 +67,9 @@ function distinctNames(tables) {
 // causes returns the connectors that are not healthy, without those that have only inherited the problem of another one among them.
 function causes(connectors, tables) {
   const ill = connectors.filter((c) => severity(c) > 0);
-  const own = (c) => c.state !== "RUNNING" || c.failed > 0 || c.notices > 0 || c.dead_letters > 0 || c.troubled > 0 && !c.trouble_harmless;
   const inherited = (c) => {
     const affected = tables.filter((t) => t.connector === c.name && severity(t) > 0);
-    return !own(c) && affected.length > 0 && affected.every((t) => ill.some((other) => other.name === t.upstream && own(other)));
+    return !hasOwnProblem(c) && affected.length > 0 && affected.every((t) => ill.some((other) => other.name === t.upstream && hasOwnProblem(other)));
   };
   return ill.filter((c) => !inherited(c));
 }
@@ -79,7 +78,7 @@ function figures(total, connectors, tables, nameOf) {
   const sources = connectors.filter((c) => c.log), logs = Object.fromEntries(sources.map((c) => [c.name, c.log]));
   const now = {...total, ms: Date.now() - board.ahead, logs: sources.length > 0 ? logs : undefined};
   const points = [...history.filter((t) => t.ms < now.ms), now];
-  const halted = tables.filter((t) => t.state !== "RUNNING" || severity(t) >= 2 || t.behind).length;
+  const halted = tables.filter((t) => t.state !== "RUNNING" || severity(t) >= 2 || t.behind && !t.abandoned).length;
   const without = halted > 0 && `${count(halted, "table")} may be stale`;
   const slowest = total.delay_ms > 0 && tables.find((t) => t.delay_ms === total.delay_ms), busy = tables.filter((t) => t.rate > 0).length;
   rate.set(points, busy > 0 ? "into " + count(busy, "table") : "no table is changing", false);
@@ -128,14 +127,17 @@ function named(tables, nameOf) {
 function judge(ill, connectors, tables, members, nameOf) {
   const worst = Math.max(0, ...connectors.map(severity)), away = members.filter((n) => !n.alive).length;
   const affected = tables.filter((t) => severity(t) > 0).sort(byUrgency), behind = tables.filter(late);
+  const joined = joinMirrors(connectors), mirrors = joined.filter((c) => c.mirror_sink).length, others = joined.length - mirrors;
+  const needy = joinMirrors(ill).length, noun = ill.every((c) => c.mirror_sink || c.mirror_source) ? "mirror" : "connector";
   const [kind, ...words] = doubt ? ["wait", "The state is not known"]
-    : ill.length > 0 ? [worst >= 2 ? "bad" : "wait", `${count(ill.length, "connector")} ${ill.length === 1 ? "needs" : "need"} attention`,
+    : ill.length > 0 ? [worst >= 2 ? "bad" : "wait", `${count(needy, noun)} ${needy === 1 ? "needs" : "need"} attention`,
       affected.length > 0 && [", which affects ", named(affected, nameOf)]]
     : away ? ["wait", `${count(away, "node")} ${away === 1 ? "is" : "are"} away`]
     : behind.length > 0 ? ["wait", named(behind, nameOf), ` ${behind.length === 1 ? "is" : "are"} more than a minute behind`]
-    : ["ok", "All connectors are healthy"];
+    : ["ok", mirrors > 0 ? "Everything is healthy" : "All connectors are healthy"];
   const heading = h("h2", {}, words);
-  const more = [count(connectors.length, "connector"), count(tables.length, "table"), count(members.length, "node")].join(" · ");
+  const more = [mirrors && count(mirrors, "mirror"), others && count(others, "connector"), count(tables.length, "table"), count(members.length, "node")]
+    .filter(Boolean).join(" · ");
   verdict.className = "verdict " + kind;
   main.classList.toggle("unknown", doubt !== "");
   redraw(verdict, [heading.textContent, more], () => [heading, h("span", {}, more)]);

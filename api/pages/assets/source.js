@@ -1,7 +1,7 @@
 // @ts-check
 // A connector that reads a database: the log that the database keeps for it, its tables, and the tools for them.
-import {ask, badge, bytes, confirm, duration, h, number, show, toast} from "./ui.js";
-import {at, board, button, condition, count, keyed, matcher, redraw, severity, stat, tableLink, text} from "./kit.js";
+import {ask, bytes, confirm, duration, h, number, show, toast} from "./ui.js";
+import {at, board, button, count, keyed, matcher, redraw, severity, stat, tableCondition, tableLink, text} from "./kit.js";
 import {chooseTables} from "./database.js";
 import {everyStep, figure, holdup} from "./figure.js";
 import {breakable, byUrgency, commonPrefix, compare, widespread} from "./names.js";
@@ -16,9 +16,8 @@ import {lastVerified, tableQuery, verify} from "./verification.js";
  * @property {Partial<import("./kit.js").Table>} lake the table that it feeds; it is empty if there is none
  */
 
-const kinds = {streaming: "ok", copying: "wait", waiting: "wait", stale: "bad", skipped: "bad", gone: "idle"};
 const phases = {starting: "Starting", copying: "Copying tables", streaming: "Streaming", finished: "Finished"};
-const broken = (/** @type {Row} */ t) => kinds[t.state] === "bad";
+const broken = (/** @type {Row} */ t) => t.state === "stale" || t.state === "skipped";
 const captured = (/** @type {Row} */ t) => t.state !== "skipped" && t.state !== "gone";
 const rank = (/** @type {Row} */ t) => (broken(t) ? 3 : t.state === "gone" ? -1 : severity(t.lake) > 0 ? 2 : t.state === "copying" ? 1 : 0);
 const rowsOf = (/** @type {Row} */ t) => t.lake.rows ?? (captured(t) ? t.rows : null);
@@ -39,10 +38,10 @@ export function sourceSection(section, {name: source, class: kind}) {
   const facts = h("div", {class: "stats plain"}), silent = h("p", {class: "muted"}, "Loading the task status…");
   const log = figure("Retained WAL", (p) => p.logs?.[source]?.retained_bytes, bytes, 1 << 20);
   log.element.hidden = !/postgres/i.test(kind); // the other databases keep their logs for a fixed time
-  const search = h("input", {type: "search", "aria-label": "Filter tables", placeholder: "Filter: name, state", oninput: () => draw()});
+  const search = h("input", {type: "search", "aria-label": "Filter tables", placeholder: "Filter: name, health", oninput: () => draw()});
   const verifyShown = button("Verify all", "operator", () => verify(source, search.value.trim() ? shown.filter(captured).map((t) => t.name) : []),
     {title: "Compare every row with the database"});
-  const order = sorting([{name: "Table", by: (t) => t.label}, {name: "State", by: rank, down: true}, {name: "Rows", class: "number", by: rowsOf},
+  const order = sorting([{name: "Table", by: (t) => t.label}, {name: "Health", by: rank, down: true}, {name: "Rows", class: "number", by: rowsOf},
     {name: "Events per second", class: "number", by: (t) => t.lake.rate ?? 0},
     {name: "Verified", class: "number", by: (t) => t.verification?.verified_ms ?? 0}, {name: "Actions"}], () => draw());
   const body = h("tbody"), none = h("p", {class: "muted", role: "status"});
@@ -67,11 +66,11 @@ export function sourceSection(section, {name: source, class: kind}) {
     return {element: h("tr", {}, label, state, rows, rate, verified, h("td", {class: "number"}, tools)), set(/** @type {Row} */ t) {
       const troubled = t.state === "streaming" && severity(t.lake) > 0, href = t.lake.connector && tableLink(t.lake);
       const remark = troubled ? !terse && (t.lake.health_reason || t.lake.trouble) : t.state !== "streaming" && t.reason;
-      redraw(label, [t.label, href, remark, t.state], () => [h(href ? "a" : "b", {href, title: t.topic ?? name}, breakable(t.label)),
+      redraw(label, [t.label, href, remark, t.state], () => [h(href ? "a" : "b", {href, title: t.lake.path ?? name}, breakable(t.label)),
         remark && h("div", {class: "small clamp " + (broken(t) || troubled ? "error" : "muted")}, remark)]);
-      redraw(state, [t.state, troubled && [t.lake.state, t.lake.health], t.state === "copying" && t.rows], () =>
-        [troubled ? h("span", {title: t.lake.health_reason}, condition(t.lake))
-          : badge(t.state.toUpperCase(), kinds[t.state]), t.state === "copying" && copyProgress(t)]);
+      const now = {health: t.lake.health ?? (broken(t) ? "attention" : "ok"), abandoned: t.state === "gone"};
+      const copying = t.state === "copying" || t.state === "waiting";
+      redraw(state, [now, t.state, copying && t.rows], () => [h("span", {title: t.lake.health_reason}, tableCondition(now)), copying && copyProgress(t)]);
       text(rows, number(rowsOf(t)));
       text(rate, t.lake.rate ? number(t.lake.rate) : "–");
       redraw(verified, [t.verification, t.state], () => captured(t) ? lastVerified(t.verification) : "–");
@@ -82,7 +81,7 @@ export function sourceSection(section, {name: source, class: kind}) {
   function draw() {
     const prefix = commonPrefix((status?.tables ?? []).map((t) => t.name)), matches = matcher(search.value);
     const all = (status?.tables ?? []).map((t) => ({...t, label: t.name.slice(prefix.length), lake: fed.get(t.topic) ?? {}}));
-    shown = order.sorted(all.filter((t) => matches([t.name, t.state, t.lake.health].join(" ")))
+    shown = order.sorted(all.filter((t) => matches([t.name, t.state, t.state === "gone" ? "abandoned" : t.lake.health].join(" ")))
       .sort((a, b) => rank(b) - rank(a) || byUrgency(a.lake, b.lake) || compare(a.name, b.name)));
     terse = widespread(shown.map((t) => t.lake));
     put(shown);

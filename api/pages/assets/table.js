@@ -1,7 +1,7 @@
 // @ts-check
 // One table: its rows, columns, history and place in the lake.
-import {ago, ask, badge, bytes, h, notice, number, show, title} from "./ui.js";
-import {at, board, button, condition, count, entries, failed, how, main, redraw, severity, sh, stat} from "./kit.js";
+import {ago, ask, bytes, h, notice, number, show, title} from "./ui.js";
+import {at, board, button, count, entries, failed, how, main, redraw, severity, sh, stat, tableCondition} from "./kit.js";
 import {remake} from "./anew.js";
 import {breakable, commonPrefix} from "./names.js";
 import {snippets} from "./snippets.js";
@@ -71,8 +71,7 @@ setInterval(() => {
 
 // showHealth shows what the node says about the table, so that stale rows do not look current.
 function showHealth(t) {
-  redraw(state, [t.health, t.abandoned, t.connector], () => t.connector &&
-    (t.abandoned ? badge("Not updated", "wait") : condition({state: "RUNNING", health: t.health})));
+  redraw(state, [t.health, t.abandoned, t.connector], () => t.connector && tableCondition(t));
   redraw(why, t.health_reason, () => t.health_reason && h("p", {class: "notice " + (severity(t) >= 2 ? "bad" : "wait")},
     `This table may be stale or wrong: ${t.health_reason} `, !t.abandoned && h("a", {href: "/"}, "Repair it")));
 }

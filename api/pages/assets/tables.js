@@ -1,6 +1,6 @@
 // The tables of the lakes that connectors write to.
 import {ago, ask, bytes, empty, h, number, show} from "./ui.js";
-import {at, button, condition, failed, how, main, matcher, severity, sh, tablePage} from "./kit.js";
+import {at, button, failed, how, main, matcher, severity, sh, tableCondition, tablePage} from "./kit.js";
 import {breakable, compare, shortener, untiered, widespread} from "./names.js";
 import {sorting} from "./sorting.js";
 
@@ -20,18 +20,19 @@ load();
 
 async function load() {
   try {
-    const all = await ask("/sluice/v1/tables");
+    const [all, connectors] = await Promise.all([ask("/sluice/v1/tables"), ask("/sluice/v1/connectors")]);
+    const mirrors = new Map(connectors.map((c) => [c.mirror_sink, c.name])), writer = (t) => mirrors.get(t.connector) ?? t.connector;
     const order = Object.keys(kinds), lakes = new Set(all.map((t) => t.lake));
     all.sort((a, b) => order.indexOf(a.kind) - order.indexOf(b.kind) || severity(b) - severity(a) || recent(b) - recent(a) || compare(a.path, b.path));
     const nameOf = shortener(all, (t) => untiered(t.path), (t) => t.connector + "\n" + t.kind);
     const terse = widespread(all.filter((t) => t.kind !== "bronze"));
-    list = all.map((t) => ({t, name: nameOf(t), about: `${t.path} ${t.connector} ${t.kind} ${t.health}`.toLowerCase(), element: h("tr", {},
+    list = all.map((t) => ({t, name: nameOf(t), about: `${t.path} ${t.connector} ${t.kind} ${t.abandoned ? "abandoned" : t.health}`.toLowerCase(), element: h("tr", {},
       h("td", {class: "name"}, h("a", {href: tablePage(t.path, t.lake), title: t.path}, breakable(nameOf(t))),
         lakes.size > 1 && h("div", {class: "small muted"}, t.lake),
-        !terse && t.health_reason && h("div", {class: "small clamp error"}, t.health_reason)),
+        !terse && t.health_reason && h("div", {class: "small clamp " + (t.abandoned ? "muted" : "error")}, t.health_reason)),
       h("td", {}, h("span", {class: "tag"}, t.kind)),
-      h("td", {class: "nowrap"}, t.abandoned ? "none" : t.kind !== "dead-letters" && h("a", {href: at("console", "connectors", t.connector)}, t.connector)),
-      h("td", {}, t.health_reason ? h("span", {title: t.health_reason}, condition({state: "RUNNING", health: t.health})) : t.health),
+      h("td", {class: "nowrap"}, t.abandoned ? "none" : t.kind !== "dead-letters" && h("a", {href: at("console", "connectors", writer(t))}, writer(t))),
+      h("td", {}, h("span", {title: t.health_reason}, tableCondition(t))),
       h("td", {class: "number"}, number(t.rows)), h("td", {class: "number"}, number(t.files)),
       h("td", {class: "number"}, bytes(t.bytes), t.stored_bytes > t.bytes && h("div", {class: "small muted"}, `${bytes(t.stored_bytes)} stored`)),
       h("td", {class: "number"}, number(t.version)), h("td", {class: "number"}, t.committed_ms ? ago(t.committed_ms) : "–"))}));

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
+	"slices"
 	"strings"
 	"time"
 
@@ -19,6 +20,8 @@ type health struct {
 	Health  string `json:"health,omitempty"`
 	Why     string `json:"health_reason,omitempty"`
 	Notices int    `json:"notices,omitempty"`
+	// MirrorSink is set for the source of a mirror.
+	MirrorSink string `json:"mirror_sink,omitempty"`
 }
 
 // shownNotice is one notice of GET /sluice/v1/connectors/NAME/notices.
@@ -32,6 +35,8 @@ type shownNotice struct {
 	FirstMs   int64  `json:"first_ms"`
 	LastMs    int64  `json:"last_ms"`
 	Dismissed bool   `json:"dismissed"`
+	// Information reports that nobody needs to act.
+	Information bool `json:"information,omitempty"`
 }
 
 // askOwn gets one of Sluice's own resources of a connector. It leaves into alone if the server does not know the route.
@@ -68,6 +73,9 @@ func noticeLines(all []shownNotice, width int) (out []string) {
 		if n.Count > 1 {
 			times = fmt.Sprintf("%s times, first %s, last at %s", countText(n.Count), times, timeText(time.UnixMilli(n.LastMs)))
 		}
+		if n.Information {
+			times += ", for information"
+		}
 		if n.Dismissed {
 			times += ", dismissed"
 		}
@@ -83,12 +91,14 @@ func noticeLines(all []shownNotice, width int) (out []string) {
 // maxStatusNotices limits the notices in a status. A connector with hundreds of tables may have one for each.
 const maxStatusNotices = 10
 
-// statusNotices prints the open notices of a connector for its status.
+// statusNotices prints the open notices of a connector for its status, with information last.
 func statusNotices(ctx context.Context, r *restClient, name string, width int) ([]string, error) {
 	var all []shownNotice
 	if err := askOwn(ctx, r, name, "/notices", &all); err != nil {
 		return nil, err
 	}
+	all = slices.Concat(filter(all, func(n shownNotice) bool { return !n.Information }),
+		filter(all, func(n shownNotice) bool { return n.Information }))
 	out := noticeLines(all[:min(len(all), maxStatusNotices)], width)
 	if len(all) > maxStatusNotices {
 		out = append(out, "", fmt.Sprintf("`%s` lists all %d notices", notice.Command("sluice", "connector", "notices", name), len(all)))

@@ -53,6 +53,14 @@ type overview struct {
 	health
 }
 
+// command returns the command that shows the status or the notices of the connector.
+func (o overview) command(verb string) string {
+	if o.MirrorSink != "" {
+		return notice.Command("sluice", "status", o.Name)
+	}
+	return notice.Command("sluice", "connector", verb, o.Name)
+}
+
 // unknownPath reports whether the server does not know the routes under /sluice/v1: it is an older node, or Kafka
 // Connect itself.
 func unknownPath(err error) bool {
@@ -152,13 +160,12 @@ func listLines(all []overview, width int) []string {
 		}
 		if text := troubleText(trouble, o.DeadLetters, o.Reason); text != "" {
 			if strings.HasSuffix(text, ":") { // a repair follows
-				text += " see `" + notice.Command("sluice", "connector", "status", o.Name) + "`"
+				text += " see `" + o.command("status") + "`"
 			}
 			out = append(out, live.Wrap("  "+o.Name+": "+text, "    ", width)...)
 		}
 		if o.Notices > 0 {
-			out = append(out, fmt.Sprintf("  %s: open notices: %d; `%s` shows them", o.Name, o.Notices,
-				notice.Command("sluice", "connector", "notices", o.Name)))
+			out = append(out, fmt.Sprintf("  %s: open notices: %d; `%s` shows them", o.Name, o.Notices, o.command("notices")))
 		}
 	}
 	return out
@@ -375,7 +382,8 @@ func statusLines(ctx context.Context, r *restClient, name string, width int) ([]
 			out = append(out, "    "+line)
 		}
 	}
-	return slices.Concat(out, sourceLines(askSource(ctx, r, name, tasks), width), notices), nil
+	source, err := askSourceLines(ctx, r, name, tasks, width)
+	return slices.Concat(out, source, notices), err
 }
 
 // healthText returns the health, with its reason unless other lines of a status have that.

@@ -28,10 +28,7 @@ func askSource(ctx context.Context, r *restClient, name string, tasks []live.Tas
 }
 
 // sourceLines prints how far a source is with its log and with each table. st may be nil.
-func sourceLines(st *capture.Status, width int) []string {
-	if st == nil {
-		return nil
-	}
+func sourceLines(st *capture.Status, h sourceHealth, width int) []string {
 	head := fmt.Sprintf("%s; position %s; %s events since the task started", live.SourceSummary(*st), cmp.Or(st.Position, "-"),
 		countText(st.Events))
 	if st.RetainedBytes > 0 {
@@ -44,14 +41,20 @@ func sourceLines(st *capture.Status, width int) []string {
 	if len(st.Tables) == 0 {
 		return out
 	}
-	rows := [][]string{{"TABLE", "STATE", "COPIED", "TOPIC"}}
+	rows := [][]string{{"TABLE", "HEALTH", "COPIED"}}
+	if h.MirrorSink == "" {
+		rows[0] = append(rows[0], "TOPIC")
+	}
 	verified := slices.ContainsFunc(st.Tables, func(t capture.TableStatus) bool { return t.Verification != nil })
 	if verified {
 		rows[0] = append(rows[0], "VERIFIED")
 	}
 	var reasons []string
 	for _, t := range st.Tables {
-		row := []string{t.Name, t.State, live.Copied(t), t.Topic}
+		row := []string{t.Name, h.of(t), copiedText(t)}
+		if h.MirrorSink == "" {
+			row = append(row, t.Topic)
+		}
 		if verified {
 			row = append(row, verifiedText(t.Verification))
 		}
@@ -64,6 +67,44 @@ func sourceLines(st *capture.Status, width int) []string {
 		}
 	}
 	return slices.Concat(out, aligned(rows), reasons)
+}
+
+// sourceHealth is the health of a source, with that of the tables that it feeds by their topics.
+type sourceHealth struct {
+	health
+	Tables map[string]string `json:"tables"`
+}
+
+// of returns the condition of a table. If no sink reads the table, only the source knows about it.
+func (h sourceHealth) of(t capture.TableStatus) string {
+	own := "ok"
+	if t.State == "skipped" || t.State == "stale" {
+		own = "attention"
+	}
+	return tableCondition(cmp.Or(h.Tables[t.Topic], own), t.State == "gone")
+}
+
+// askSourceLines returns the lines about a source and its tables, or none for another connector.
+func askSourceLines(ctx context.Context, r *restClient, name string, tasks []live.Task, width int) ([]string, error) {
+	st := askSource(ctx, r, name, tasks)
+	if st == nil {
+		return nil, nil
+	}
+	var h sourceHealth
+	if err := askOwn(ctx, r, name, "/health?tables=true", &h); err != nil {
+		return nil, err
+	}
+	return sourceLines(st, h, width), nil
+}
+
+func copiedText(t capture.TableStatus) string {
+	switch t.State {
+	case "waiting", "skipped":
+		return t.State
+	case "copying":
+		return "copying, " + live.Copied(t)
+	}
+	return live.Copied(t)
 }
 
 // verifiedText returns when a table was last compared with silver, or else when it will be. v may be nil.

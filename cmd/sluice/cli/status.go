@@ -34,7 +34,7 @@ func (a *app) statusCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use: "status [NAME…]", Short: "Show whether data is flowing: health, nodes, connectors, and what needs attention",
 		Long: "Show the health of the cluster, its nodes and its connectors. If you give connector names, the command is the same as\n" +
-			"`sluice connector status`.",
+			"`sluice connector status`. A mirror appears as one entry, and its name shows the health and the notices of all its tables.",
 		Example: "  sluice status\n  sluice status --check\n  sluice status shop",
 	}
 	client := a.restFlag(c)
@@ -49,7 +49,7 @@ func (a *app) statusCommand() *cobra.Command {
 		case watch && check:
 			return errWatchAndCheck
 		case len(args) > 0:
-			return a.statusOf(ctx, r, args, watch, check)
+			return a.namedStatus(ctx, r, args, watch, check)
 		}
 		var s *status
 		if a.output == "json" {
@@ -162,5 +162,5 @@ func (s *status) lines(width int) []string {
 	for _, p := range s.Problems {
 		out = append(out, live.Wrap("  "+p, "    ", width)...)
 	}
-	return append(append(out, ""), listLines(s.Connectors, width)...)
+	return append(append(out, ""), listLines(joinMirrors(s.Connectors), width)...)
 }

@@ -30,6 +30,7 @@ type tableRow struct {
 	// Health and HealthReason are known only for the tables of a node.
 	Health       string `json:"health,omitempty"`
 	HealthReason string `json:"health_reason,omitempty"`
+	abandoned    bool
 }
 
 func (a *app) tableList() *cobra.Command {
@@ -107,7 +108,8 @@ func (a *app) listOfNode(ctx context.Context) error {
 	rows := make([]tableRow, len(tables))
 	for i, t := range tables {
 		rows[i] = tableRow{Path: t.Path, Version: t.Version, Files: t.Files, Rows: t.Rows, RowsExact: true, Bytes: t.Bytes,
-			Committed: time.UnixMilli(t.CommittedMs).UTC(), Health: t.Health, HealthReason: t.HealthReason, StoredBytes: t.StoredBytes}
+			Committed: time.UnixMilli(t.CommittedMs).UTC(), Health: t.Health, HealthReason: t.HealthReason, StoredBytes: t.StoredBytes,
+			abandoned: t.Abandoned}
 		if tables[0].Lake != tables[len(tables)-1].Lake { // they are sorted by lake
 			rows[i].Path = t.Lake + "/" + t.Path
 		}
@@ -142,13 +144,21 @@ func (a *app) printList(lake string, rows []tableRow) error {
 			continue
 		}
 		line := []string{orDot(r.Path), strconv.FormatInt(r.Version, 10), rowsText(r.Rows, r.RowsExact),
-			countText(int64(r.Files)), sizeText(r), timeText(r.Committed), r.Health}
+			countText(int64(r.Files)), sizeText(r), timeText(r.Committed), tableCondition(r.Health, r.abandoned)}
 		lines = append(lines, line[:len(header)])
 	}
 	if err := a.columns(header, lines); err != nil {
 		return err
 	}
 	return a.printReasons(rows)
+}
+
+// tableCondition returns the word that every list shows for a table.
+func tableCondition(health string, abandoned bool) string {
+	if abandoned {
+		return "abandoned"
+	}
+	return health
 }
 
 // printReasons prints why tables are not healthy. Tables with the same reason share a line.

@@ -37,7 +37,9 @@ func TestConsoleOfSource(t *testing.T) {
 		"CREATE TABLE lines (text text)")
 	base, database := mirror(t, db, "topic.creation.default.replication.factor=1", "--kafka-bootstrap-servers", broker.Start(t).Servers())
 	p := browser.Start(t).Open(t, base+"/console/connectors/shop", browser.Look{})
-	p.Wait(t, says("table.list tbody", `^lines[^]*REPLICA IDENTITY FULL[^]*Skipped.*ordersStreaming321`))
+	p.Wait(t, says("table.list tbody", `^lines[^]*REPLICA IDENTITY FULL[^]*attention.*ordersok321`))
+	p.Go(t, base+"/console")
+	p.Wait(t, texts("table.connectors td.name")+` === "shopMirror"`)
 
 	p.Go(t, base+"/console/create?class=PostgresSource")
 	p.Wait(t, `document.getElementById("key-database.hostname")?.checkVisibility() === false`)
@@ -106,6 +108,8 @@ func TestConsoleOfManyTables(t *testing.T) {
 	p.Wait(t, `fetch("/connectors/shop/config").then((r) => r.json())
 		.then((c) => c["table.exclude.list"] === "public\\.attribute_assignedproductattributevalue_11" && !c["table.include.list"])`)
 	p.Wait(t, says(".source", "Tables streaming14[^ ]"))
+	p.Wait(t, says("table.list", "abandoned")+" && "+says("[aria-label=Information]", "no longer selected"))
+	p.Wait(t, says(".head .badge", "Running"))
 	click(t, p, "Choose tables…")
 	p.Wait(t, says("dialog[open]", "14 of 15 tables in public"))
 	press(t, p, "dialog [value='public.attribute_assignedproductattributevalue_11']")
@@ -115,7 +119,7 @@ func TestConsoleOfManyTables(t *testing.T) {
 	// The flow leads with the table that is not healthy and the busy one, although both are small and last in the alphabet.
 	db.Exec(t, "postgres", "ALTER TABLE stock DROP CONSTRAINT stock_pkey")
 	p.Go(t, base+"/")
-	p.Wait(t, says(".verdict", "1 connector needs attention, which affects stock")+` && document.querySelectorAll(".problem").length === 1`)
+	p.Wait(t, says(".verdict", "1 mirror needs attention, which affects stock")+` && document.querySelectorAll(".problem").length === 1`)
 	proc.Eventually(t, longest, "the busy table is second", func() (bool, string) {
 		db.Exec(t, "postgres", "INSERT INTO orders (age) SELECT 31 FROM generate_series(1, 20)")
 		var names string
@@ -144,5 +148,6 @@ func TestConsoleOfManyTables(t *testing.T) {
 	db.Exec(t, "postgres", "INSERT INTO orders (age) VALUES (1)")
 	p.Go(t, base+"/console/connectors/shop")
 	p.Wait(t, says(".source section", `^Retained WAL[\d.]+ k?M?Bheld up by \w+ in shop-lake`))
+	p.Wait(t, says("[aria-label='Needs attention']", "It is paused"))
 	inspect("source")
 }

@@ -130,16 +130,16 @@ func (m *Mirror) view(ctx context.Context, n *node.Node, stats worker.Stats, rat
 	return v
 }
 
-// notices returns the lines of the open notices of some connectors.
+// notices returns the lines of those notices of some connectors that need attention.
 func notices(ctx context.Context, n *node.Node, connectors ...string) (lines []string) {
 	for _, name := range connectors {
 		var all []struct {
 			Text, Repair string
-			Dismissed    bool
+			Information  bool
 		}
 		nodeclient.Get(ctx, n, "/sluice/v1/connectors/"+name+"/notices", &all) // otherwise the next look has them
 		for _, x := range all {
-			if x.Dismissed {
+			if x.Information {
 				continue
 			}
 			lines = append(lines, "attention: "+x.Text)
