@@ -100,7 +100,7 @@ func New(o Options) (*Coordinator, error) {
 	if err != nil {
 		return nil, err
 	}
-	c.ln, err = peer.Listen(o.PeerListen, conf, c.log)
+	c.ln, err = peer.ListenWith(o.Listen, o.PeerListen, conf, c.log)
 	if err != nil {
 		return nil, err
 	}

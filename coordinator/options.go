@@ -149,7 +149,8 @@ type Options struct {
 	// Now is the wall clock that other nodes compare with theirs; nil: the machine's. Leases do not depend on it.
 	Now func() time.Time
 
-	// Dial replaces TCP, and Network Raft's streams, in tests.
+	// Listen and Dial replace TCP, and Network Raft's streams, in tests.
+	Listen  func(network, address string) (net.Listener, error)
 	Dial    peer.DialFunc
 	Network *raftnode.Network
 	// SnapshotEvery and Trailing: see raftnode.Options.
@@ -159,6 +160,9 @@ type Options struct {
 func (o *Options) complete() error {
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
+	}
+	if o.Listen == nil {
+		o.Listen = net.Listen
 	}
 	if o.Now == nil {
 		o.Now = time.Now

@@ -74,6 +74,8 @@ type Options struct {
 	AskSource func(ctx context.Context, source ownership.Connector, op string, tables []string) (json.RawMessage, error)
 	// AskNode sends a RoundRequest as JSON to another node, and returns what AnswerRound has returned there; nil: there are no other nodes.
 	AskNode func(ctx context.Context, node string, body []byte) ([]byte, error)
+	// BaseContext returns the context whose values all tasks get. Its end does not stop them; nil: context.Background.
+	BaseContext func() context.Context
 	// Registerer receives the Runtime's metrics; nil: there are none.
 	Registerer prometheus.Registerer
 	// Crash is called at the phases of commits, for the kill test; nil otherwise.
@@ -86,6 +88,9 @@ type Options struct {
 func (o *Options) fill() {
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
+	}
+	if o.BaseContext == nil {
+		o.BaseContext = context.Background
 	}
 	if o.MemoryLimit <= 0 {
 		o.MemoryLimit = 1 << 30

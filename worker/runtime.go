@@ -110,7 +110,7 @@ func New(o Options) (*Runtime, error) {
 		o: o, log: o.Logger, events: make(chan taskEvent, 256), tasks: map[ownership.TaskID]*taskState{},
 		goldMemory: spill.NewBudget(memshare.Gold.Of(o.MemoryLimit)),
 	}
-	r.hard, r.kill = context.WithCancel(context.Background())
+	r.hard, r.kill = context.WithCancel(context.WithoutCancel(o.BaseContext()))
 	if o.MissingFile != nil {
 		r.hard = rows.OnMissing(r.hard, o.MissingFile)
 	}

@@ -18,6 +18,7 @@ import (
 
 	"sluice.io/sluice/connectors/internal/oauth"
 	"sluice.io/sluice/internal/guard"
+	"sluice.io/sluice/internal/standin"
 )
 
 // Options configure a Client in addition to its properties.
@@ -384,7 +385,7 @@ func newDialer(ctx context.Context, timeout time.Duration) *dialer {
 // Dial implements proxy.Dialer.
 func (d *dialer) Dial(network, addr string) (net.Conn, error) {
 	nd := net.Dialer{Timeout: d.timeout, KeepAlive: 30 * time.Second}
-	conn, err := nd.DialContext(d.ctx, network, addr)
+	conn, err := standin.Or(d.ctx, nd.DialContext)(d.ctx, network, addr)
 	if err != nil {
 		return nil, err
 	}

@@ -41,7 +41,13 @@ type Listener struct {
 
 // Listen opens the port. Raft's streams wait until Raft accepts them, and requests are refused until Serve is called.
 func Listen(address string, conf *tls.Config, log *slog.Logger) (*Listener, error) {
-	ln, err := net.Listen("tcp", address)
+	return ListenWith(net.Listen, address, conf, log)
+}
+
+// ListenWith is like Listen, but opens the port with listen.
+func ListenWith(listen func(network, address string) (net.Listener, error), address string, conf *tls.Config,
+	log *slog.Logger) (*Listener, error) {
+	ln, err := listen("tcp", address)
 	if err != nil {
 		return nil, fmt.Errorf("listen for peers on %s (peer.listen): %w", address, err)
 	}

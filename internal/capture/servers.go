@@ -6,6 +6,8 @@ import (
 	"net"
 	"strconv"
 	"strings"
+
+	"sluice.io/sluice/internal/standin"
 )
 
 // Replica is implemented by a Database whose server may be a read-only copy of another one.
@@ -38,6 +40,7 @@ func (o *Options) Servers() []*Options {
 // all that answer are read-only, it opens the first of those. All sessions of the Database go to the selected server.
 func OpenPrimary(open Opener) Opener {
 	return func(ctx context.Context, o *Options) (Database, error) {
+		open := standin.Or(ctx, open)
 		servers := o.Servers()
 		if len(servers) == 1 {
 			return open(ctx, o)

@@ -33,6 +33,7 @@ import (
 	"sluice.io/sluice/coordinator"
 	"sluice.io/sluice/coordinator/raftnode"
 	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/standin"
 	"sluice.io/sluice/internal/trace"
 	"sluice.io/sluice/worker"
 )
@@ -161,7 +162,8 @@ func Start(ctx context.Context, o Options) (_ *Node, err error) {
 	if err != nil {
 		return nil, err
 	}
-	n.ln, err = net.Listen("tcp", s.RESTListen)
+	listen := standin.Or(ctx, net.Listen)
+	n.ln, err = listen("tcp", s.RESTListen)
 	if err != nil {
 		return nil, &ListenError{Setting: "rest.listen", Address: s.RESTListen, Err: err}
 	}
@@ -201,7 +203,7 @@ func Start(ctx context.Context, o Options) (_ *Node, err error) {
 		Join: s.ClusterJoin, TLS: s.PeerTLS, Secret: s.ClusterSecret, PreviousSecret: s.PreviousClusterSecret, Version: o.Version,
 		Discovery: discovery{n}, Zone: s.NodeZone, Fitness: n.fitness, OthersReach: n.noteOthersReach, Recorded: n.recordedClusters,
 		Validate: n.validate, Needs: n.connectors.MinVersion, Unaffected: n.connectors.Unaffected,
-		Logger: n.loggers.Logger("coordinator"), Timing: o.Timing,
+		Logger: n.loggers.Logger("coordinator"), Timing: o.Timing, Listen: listen,
 		Usage: n.usage, Refused: n.refused, Figures: n.figures, Work: n.work, Placement: n.connectors.Placement, Indexes: n.keyIndexes,
 		SetLevel: func(logger string, level slog.Level) { n.loggers.Set(logger, level, time.Now()) },
 	})
@@ -235,6 +237,7 @@ func Start(ctx context.Context, o Options) (_ *Node, err error) {
 		ErasureDue: func() { n.erasures.Wake() }, StallAfter: o.StallAfter, KeepVersionsFor: o.KeepVersionsFor,
 		ActiveTopics: n.coord.ActiveTopics, AskSource: n.askSource, AskNode: n.coord.Ask,
 		CheckFilesEvery: o.CheckFilesEvery, MissingFile: n.missing.Report, Direct: n.clients.direct,
+		BaseContext: func() context.Context { return ctx },
 	})
 	if err != nil {
 		return nil, err

@@ -14,6 +14,7 @@ import (
 	"sluice.io/sluice/connectors/store/file"
 	"sluice.io/sluice/connectors/store/mem"
 	"sluice.io/sluice/connectors/store/retry"
+	"sluice.io/sluice/internal/standin"
 )
 
 var (
@@ -32,6 +33,10 @@ var (
 // Open sends no request, so an error is about the URL or the configuration. Reads of remote stores are repeated after
 // temporary errors, and if they are slow.
 func Open(ctx context.Context, rawURL string) (store.Bucket, error) {
+	return standin.Or(ctx, open)(ctx, rawURL)
+}
+
+func open(ctx context.Context, rawURL string) (store.Bucket, error) {
 	scheme, rest, ok := strings.Cut(rawURL, ":")
 	if !ok || len(scheme) < 2 || strings.ContainsAny(scheme, "/\\.") { // C:\lake has no scheme
 		if rawURL == "" {
