@@ -72,7 +72,7 @@ func script(found []capture.Finding) string {
 
 var (
 	// sqlStart tells statements from the other kinds of fixes: properties, shell commands and lines of a configuration file.
-	sqlStart = regexp.MustCompile(`^(--.*\n)*(ALTER|CALL|COMMENT|CREATE|DROP|GRANT|SELECT|SET) `)
+	sqlStart = regexp.MustCompile(`^(--.*\n)*(ALTER|CALL|COMMENT|CREATE|DO|DROP|GRANT|SELECT|SET) `)
 	// statementLine matches a line of a fix. A line break within quotes belongs to a name, and does not end the line.
 	statementLine = regexp.MustCompile("(?:--.*|'[^']*'|\"[^\"]*\"|`[^`]*`|.)+")
 	lineBreak     = regexp.MustCompile(`\r\n|[\r\n]`)

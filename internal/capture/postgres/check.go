@@ -102,6 +102,32 @@ func (d *database) checkServer(s *server) (findings []capture.Finding) {
 	return findings
 }
 
+// checkStandbys returns a finding if slot.failover has no effect, because no standby copies the slot.
+//
+// The primary cannot read a standby's settings, but it sees the session with which the standby copies slots. That has the same
+// application_name as the standby's WAL sender if primary_conninfo sets one, and otherwise a name of its own.
+func (d *database) checkStandbys(ctx context.Context, s *server) ([]capture.Finding, error) {
+	if !d.options.SlotFailover || d.conn.version < 17 {
+		return nil, nil
+	}
+	found, err := query[struct{ Standbys, Copying int }](ctx, d.conn, `WITH standby AS (SELECT a.application_name, a.usesysid
+		FROM pg_stat_replication JOIN pg_stat_activity a USING (pid)
+		WHERE datid IS NULL AND a.application_name !~ '^(pg_basebackup|pg_receivewal|barman_|walproposer)')
+		SELECT (SELECT count(*) FROM standby) AS standbys, count(*) AS copying FROM pg_stat_activity
+		WHERE datid IS NOT NULL AND (application_name ~ 'slotsync worker$' OR (application_name, usesysid) IN (TABLE standby))`)
+	if err != nil {
+		return nil, err
+	}
+	standbys, copying := found[0].Standbys, found[0].Copying
+	if copying >= standbys {
+		return nil, nil
+	}
+	// If some standbys copy the slot, the others may be replicas that are never promoted.
+	return []capture.Finding{{Warning: true, Urgent: copying == 0, Repair: s.copySlots(), Text: fmt.Sprintf("slot.failover is set, but "+
+		"sync_replication_slots is not in effect on %d of %d standbys. After a failover to such a standby, slot %s is lost and all tables "+
+		"are copied again", standbys-copying, standbys, d.options.Slot)}}, nil
+}
+
 // explain returns the finding that accounts for an error of a replication command, or else the error.
 func (d *database) explain(ctx context.Context, err error) error {
 	s, _ := d.loadServer(ctx)
@@ -121,7 +147,11 @@ func (d *database) Check(ctx context.Context) ([]capture.Finding, error) {
 	if err != nil {
 		return nil, err
 	}
-	findings := d.checkServer(settings)
+	standbys, err := d.checkStandbys(ctx, settings)
+	if err != nil {
+		return nil, err
+	}
+	findings := append(d.checkServer(settings), standbys...)
 	var f *capture.Finding
 	if s, err := d.loadSlot(ctx); errors.As(err, &f) {
 		findings = append(findings, *f)
@@ -140,10 +170,15 @@ func (d *database) Check(ctx context.Context) ([]capture.Finding, error) {
 	if err != nil {
 		return nil, err
 	}
+	owners, err := d.loadOwners(ctx, settings, cat)
+	if err != nil {
+		return nil, err
+	}
 	f, err = d.checkPublication(ctx, cat)
 	if err != nil {
 		return nil, err
 	} else if f != nil {
+		f.Repair = owners.allow(f.Repair, cat.tables...)
 		if settings.Provider != "" && !cat.publication.exists() && d.options.PublicationMode == filtered {
 			f.Repair = allowHandOver(d.options) + f.Repair
 		}
@@ -162,15 +197,17 @@ func (d *database) Check(ctx context.Context) ([]capture.Finding, error) {
 	}
 	for _, t := range cat.tables {
 		if f := cat.problem(t); f != nil {
+			f.Repair = owners.allow(f.Repair, t)
 			if mustCreate && !cat.publication.forAllTables() && !cat.publication.mayAdd(cat.unpublished(t)) {
 				f.Repair = settings.createPublication(cat.publication) + f.Repair
 				mustCreate = false
 			}
 			findings = append(findings, *f)
 		} else if f := cat.harm(t); f != nil {
+			f.Repair = owners.allow(f.Repair, t)
 			f.Warning, f.Table = true, capture.TableID{} // the application's writes fail, but no change is missed
 			findings = append(findings, *f)
 		}
 	}
-	return findings, nil
+	return append(findings, cat.checkGenerated()...), nil
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 
 	"sluice.io/sluice/internal/capture"
@@ -45,10 +46,22 @@ func (s *server) limitSlots() string {
 	switch s.Provider {
 	case "":
 		return "ALTER SYSTEM SET max_slot_wal_keep_size = '50GB'; -- less than the free space of the disk\nSELECT pg_reload_conf();"
+	case capture.Azure:
+		return "# Azure does not let you change this parameter. Create an alert on the server's storage, and drop the slot if you stop\n" +
+			"# the source for long."
 	case capture.Supabase:
 		return s.setting("max_slot_wal_keep_size", "4GB") + " # less than the free space of the disk"
 	}
 	return s.setting("max_slot_wal_keep_size", 51200) + " # in MB, and less than the free space of the disk"
+}
+
+// copySlots returns how to make a standby copy failover slots. It is not SQL, because the script of fixes runs on the primary.
+func (s *server) copySlots() string {
+	if s.Provider != "" {
+		return s.setting("sync_replication_slots", "on") + "\n" + s.setting("hot_standby_feedback", "on")
+	}
+	return "# In postgresql.conf of the standby, which also needs a primary_slot_name, and a dbname in primary_conninfo. Then reload it.\n" +
+		"sync_replication_slots = on\nhot_standby_feedback = on"
 }
 
 // allowReplication returns the statement that lets a user read the log.
@@ -62,6 +75,59 @@ func (s *server) allowReplication(user string) string {
 // allowHandOver returns the statements without which only a superuser can make the source's user the owner of a publication.
 func allowHandOver(o *capture.Options) string {
 	return fmt.Sprintf("GRANT CREATE ON DATABASE %s TO %s;\nGRANT %[2]s TO CURRENT_USER;\n", ident(o.Database), ident(o.User))
+}
+
+// owners has, for the oid of each relation, the roles that own what its fixes change: the relation, its schema and the publication.
+type owners map[uint32][]string
+
+// loadOwners returns nothing unless the database is managed, since a superuser can change everything.
+func (d *database) loadOwners(ctx context.Context, s *server, cat *catalogue) (owners, error) {
+	if s.Provider == "" {
+		return nil, nil
+	}
+	type owner struct {
+		OID  uint32
+		Role string
+	}
+	found, err := query[owner](ctx, d.conn, `SELECT c.oid::int8, rolname AS role
+		FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace JOIN pg_roles r ON r.oid IN (relowner,
+			CASE WHEN NOT has_schema_privilege(n.oid, 'USAGE') THEN nspowner END, (SELECT pubowner FROM pg_publication WHERE oid = %d))
+		WHERE relkind IN ('r', 'p') AND NOT rolsuper AND rolname !~ '^pg_'`, cat.publication.OID)
+	byOID := owners{}
+	for _, o := range found {
+		byOID[o.OID] = append(byOID[o.OID], o.Role)
+	}
+	return byOID, err
+}
+
+// needsOwner matches the statements that only the owner of their object may run.
+var needsOwner = regexp.MustCompile(`(?m)^(ALTER (TABLE|PUBLICATION)|CREATE PUBLICATION|GRANT (SELECT|USAGE)) `)
+
+// allow returns a fix for some tables that begins by making the administrator a member of the roles that own them.
+func (o owners) allow(repair string, tables ...*table) string {
+	if !needsOwner.MatchString(repair) {
+		return repair
+	}
+	var grants []string
+	for _, t := range tables {
+		for _, r := range append([]*relation{t.relation}, t.partitions...) {
+			for _, role := range o[r.OID] {
+				grants = append(grants, joinRole(role))
+			}
+		}
+	}
+	slices.Sort(grants)
+	return strings.Join(slices.Compact(grants), "") + repair
+}
+
+// joinRole returns a statement that gives the administrator a role's privileges. A plain GRANT would fail if the role is their own.
+func joinRole(role string) string {
+	quote := "$$"
+	for strings.Contains(role, quote) {
+		quote = "$q" + quote[1:]
+	}
+	return fmt.Sprintf("DO %sBEGIN IF NOT pg_has_role(%s, 'USAGE') THEN GRANT %s TO CURRENT_USER; END IF; END %[1]s;\n",
+		quote, literal(role), ident(role))
 }
 
 // createPublication returns the statements with which an administrator creates an empty publication for the source.

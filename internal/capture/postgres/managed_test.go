@@ -3,13 +3,16 @@ package postgres
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"sluice.io/sluice/internal/capture"
 	"sluice.io/sluice/internal/testkit/pgserver"
+	"sluice.io/sluice/internal/testkit/proc"
 )
 
 func TestPoolersAreRecognized(t *testing.T) {
@@ -52,6 +55,9 @@ func TestProviders(t *testing.T) {
 		if !strings.Contains(got, want) || strings.Contains(got, "ALTER SYSTEM") {
 			t.Errorf("%s: got %s, want %s", role, got, want)
 		}
+		if strings.Contains(got, "--name max_slot_wal_keep_size") {
+			t.Errorf("the fix sets a parameter that is read-only on Azure: %s", got)
+		}
 		f.sql("DROP ROLE " + role)
 	}
 
@@ -87,4 +93,68 @@ func TestFixesCreateThePublicationThatTheyExtend(t *testing.T) {
 	f.connect()
 	f.applyFixes()
 	f.equal(f.applyFixes(), "")
+}
+
+// The administrator of a managed database is no superuser, and the tables belong to the roles of applications.
+func TestFixesWorkForAnAdministratorWhoOwnsNoTable(t *testing.T) {
+	f := newFixture(t, pgserver.Start(t), nil)
+	f.sql(`CREATE ROLE cloudsqlsuperuser; CREATE ROLE admin CREATEROLE; ALTER DATABASE postgres OWNER TO admin;
+		SET ROLE admin; CREATE ROLE app LOGIN PASSWORD 'x'; CREATE ROLE shop; CREATE ROLE "o'$$dd"; CREATE ROLE late; RESET ROLE;
+		ALTER ROLE app REPLICATION; CREATE SCHEMA other AUTHORIZATION "o'$$dd"`)
+	f.options.User = "app"
+	f.options.Password = "x"
+	f.connect()
+	for _, tables := range []string{
+		`CREATE TABLE a (id int PRIMARY KEY); ALTER TABLE a OWNER TO shop; GRANT SELECT ON a TO app;
+		CREATE TABLE other.b (id int); ALTER TABLE other.b OWNER TO shop; CREATE TABLE own (id int); ALTER TABLE own OWNER TO admin`,
+		"CREATE TABLE c (id int); ALTER TABLE c OWNER TO late",
+	} {
+		f.sql("RESET SESSION AUTHORIZATION", tables, "SET SESSION AUTHORIZATION admin")
+		f.applyFixes()
+		f.equal(f.applyFixes(), "")
+	}
+	f.equal(f.sql("SELECT count(*) FROM pg_publication_rel"), 4)
+}
+
+func TestCheckFindsAStandbyThatDoesNotCopyTheSlot(t *testing.T) {
+	if version := pgserver.Version(t); version < 17 {
+		t.Skipf("PostgreSQL %d has no failover slots", version)
+	}
+	f := newFixture(t, pgserver.Start(t), nil)
+	standby := f.server.Standby(t, "standby", "hot_standby_feedback=on")
+	f.sql("CREATE ROLE app LOGIN REPLICATION PASSWORD 'x'")
+	f.options.User = "app"
+	f.options.Password = "x"
+	f.options.SlotFailover = true
+	f.connect()
+	expectProblem := func(want bool) {
+		t.Helper()
+		proc.Eventually(t, time.Minute, "the check to follow the standby", func() (bool, string) {
+			connected := f.sql("SELECT count(*) FROM pg_stat_replication") == "1"
+			found := must(f.db.Check(t.Context()))
+			got := slices.ContainsFunc(found, func(f capture.Finding) bool { return !f.Ready() && strings.Contains(f.Text, "sync_replication") })
+			return connected && got == want, fmt.Sprint(found)
+		})
+	}
+	expectProblem(true)
+	for _, setting := range []string{
+		"sync_replication_slots = on",
+		"primary_conninfo = " + literal(standby.Exec(t, "postgres", "SHOW primary_conninfo")+" application_name=second"),
+	} {
+		standby.Exec(t, "postgres", "ALTER SYSTEM SET "+setting)
+		standby.Restart(t)
+		expectProblem(false)
+	}
+}
+
+func TestCheckNamesGeneratedColumns(t *testing.T) {
+	columns := []attribute{{Name: "id"}, {Name: "gross", Generated: "s"}, {Name: "tax", Generated: "v"}, {Name: "search", Generated: "s"}}
+	cat := &catalogue{options: &capture.Options{Columns: capture.List{Exclude: patterns("public.lines.search")}},
+		tables: []*table{{relation: &relation{Schema: "public", Name: "lines", Columns: columns}}}}
+	for publishesStored, want := range map[bool]string{false: "public.lines (gross, tax)", true: "public.lines (tax)"} {
+		cat.publication = &publication{Generated: publishesStored}
+		if got := cat.checkGenerated(); len(got) != 1 || !got[0].Ready() || !strings.Contains(got[0].Text, want) {
+			t.Errorf("got %v, want a warning about %s", got, want)
+		}
+	}
 }
