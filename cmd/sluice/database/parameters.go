@@ -31,8 +31,9 @@ const (
 // that asks for security is never ignored.
 type interpreter struct {
 	*Source
-	url *connection
-	tls tlsRequest
+	home string // the user's directory, or empty
+	url  *connection
+	tls  tlsRequest
 	// hosts and ports have an entry for each parameter that names servers.
 	hosts, ports []string
 	passwordFile string

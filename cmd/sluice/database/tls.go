@@ -2,6 +2,8 @@ package database
 
 import (
 	"encoding/json"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -126,6 +128,7 @@ func (r *interpreter) resolveTLS() {
 		r.set(rootCertKey, r.Config[certKey])
 		delete(r.Config, certKey)
 	}
+	hasAuthority := r.Config[rootCertKey] != ""
 	switch {
 	case r.Config[rootCertKey] == "system": // libpq's word for the authorities that the operating system trusts
 		delete(r.Config, rootCertKey)
@@ -143,6 +146,9 @@ func (r *interpreter) resolveTLS() {
 	}
 	mode = max(mode, t.least)
 	r.set(key, words[mode])
+	if r.Kind == config.Postgres && mode >= tlsRequire && !hasAuthority {
+		r.set(rootCertKey, defaultRootCert(r.home))
+	}
 	if _, given := r.value("ssl"); given && t.named == 0 && mode == tlsRequire && r.Config[rootCertKey] == "" {
 		r.remark("the parameter ssl of the URL encrypts the connection, but the server's certificate is not verified: to verify it, " +
 			"add sslmode=verify-full")
@@ -155,4 +161,16 @@ func (r *interpreter) certIsAuthority() bool {
 	_, accept := r.value("sslaccept")
 	_, schema := r.value("schema")
 	return cert && (accept || schema) && r.Config[privateKeyKey] == "" && r.Config[rootCertKey] == ""
+}
+
+// defaultRootCert returns the file in which libpq looks for the authorities of servers' certificates, or "" if there is none.
+func defaultRootCert(home string) string {
+	if home == "" {
+		return ""
+	}
+	path := filepath.Join(home, ".postgresql", "root.crt")
+	if _, err := os.Stat(path); err != nil {
+		return ""
+	}
+	return path
 }

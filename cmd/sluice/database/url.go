@@ -125,7 +125,7 @@ func (s *Source) fromSQL(c *connection, getenv func(string) string) error {
 	s.set(nameKey, unescape(c.path))
 	s.set(userKey, c.user)
 	s.set(passwordKey, c.password)
-	r := &interpreter{Source: s, url: c}
+	r := &interpreter{Source: s, url: c, home: getenv("HOME")}
 	if err := r.interpret(); err != nil {
 		return err
 	}

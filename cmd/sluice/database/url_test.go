@@ -1,8 +1,11 @@
 package database
 
 import (
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
+	"testing/fstest"
 
 	"sluice.io/sluice/connectors/config"
 )
@@ -41,6 +44,31 @@ func TestFromURL(t *testing.T) {
 		_, err := FromURL(text, func(string) string { return "" })
 		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "secret") {
 			t.Errorf("%s: %v", text, err)
+		}
+	}
+}
+
+func TestRootCertificateInTheHomeDirectory(t *testing.T) {
+	home := t.TempDir()
+	if err := os.CopyFS(home, fstest.MapFS{".postgresql/root.crt": {}}); err != nil {
+		t.Fatal(err)
+	}
+	file := filepath.Join(home, ".postgresql", "root.crt")
+	for _, c := range []struct{ url, home, want string }{
+		{"postgres://db/shop?sslmode=verify-full", home, file},
+		{"postgres://db/shop?sslmode=require", home, file},
+		{"postgres://db/shop?sslmode=verify-full", t.TempDir(), ""},
+		{"postgres://db/shop?sslmode=verify-ca&sslrootcert=own.crt", home, "own.crt"},
+		{"postgres://db/shop?sslrootcert=system", home, ""},
+		{"postgres://db/shop", home, ""},
+		{"mysql://db/shop?sslmode=verify-full", home, ""},
+	} {
+		s, err := FromURL(c.url, func(name string) string { return map[string]string{"HOME": c.home}[name] })
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := s.Config[rootCertKey]; got != c.want {
+			t.Errorf("%s uses %q, want %q", c.url, got, c.want)
 		}
 	}
 }
