@@ -300,6 +300,10 @@ func (k *Keeper) begin(ctx context.Context) (Result, error) {
 		o.Star = k.star.note
 	}
 	q, err := k.prepare(ctx, base, o)
+	if err == nil && !containsAll(columnNames(q.Schema()), columnNames(kept)) {
+		k.star.renew(q.Tables())
+		q, err = k.prepare(ctx, base, o)
+	}
 	if err != nil {
 		return nothing, err
 	}
@@ -308,9 +312,6 @@ func (k *Keeper) begin(ctx context.Context) (Result, error) {
 	}
 	if err := k.sources.checkAhead(k.reached(base)); err != nil {
 		return nothing, err
-	}
-	if err := checkColumns(q.Schema(), kept); err != nil {
-		return nothing, queryError{err}
 	}
 	if base == nil {
 		base, err = k.create(ctx, q.Schema())

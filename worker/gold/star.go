@@ -2,7 +2,6 @@ package gold
 
 import (
 	"encoding/json"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -11,7 +10,7 @@ import (
 )
 
 // starred has the columns that * stands for, by the path of their table. They are fixed by the first commit of a query, so that
-// a new column of a source does not change the gold table.
+// a new column of a source does not change the gold table. They are fixed again when the gold table loses a column.
 type starred map[string][]string
 
 // starredOf returns the columns that a table has fixed for a query, or nil. s may be nil.
@@ -50,12 +49,23 @@ func (s starred) note(table *delta.Snapshot, column string) bool {
 	return true
 }
 
-// checkColumns returns an error if a result lacks one of the columns that its table must keep.
-func checkColumns(result, kept schema.Schema) error {
-	for _, f := range kept.Fields {
-		if result.Index(f.Name) < 0 {
-			return fmt.Errorf("the column %q, which * selected before, no longer exists: restore it, or list the columns instead of *", f.Name)
+// renew makes * stand for all present columns of those tables that have lost one of the fixed ones, which may have been renamed.
+func (s starred) renew(tables []*delta.Snapshot) {
+	for _, table := range tables {
+		path, now := table.Table().Path(), columnNames(table.Schema())
+		if !containsAll(now, s[path]) {
+			s[path] = now
 		}
 	}
-	return nil
+}
+
+func columnNames(sc schema.Schema) (names []string) {
+	for _, f := range sc.Fields {
+		names = append(names, f.Name)
+	}
+	return names
+}
+
+func containsAll(names, wanted []string) bool {
+	return !slices.ContainsFunc(wanted, func(name string) bool { return !slices.Contains(names, name) })
 }

@@ -377,8 +377,17 @@ func TestStarIsFixed(t *testing.T) {
 	s.follow(k)
 	s.expect(k, "3 PT ∅, 4 DE Ulm")
 	columns(old[0], city)
-	if _, err := k.Step(t.Context()); !errors.Is(err, ErrQuery) || !strings.Contains(err.Error(), `"country", which * selected`) {
-		t.Errorf("a dropped column: %v", err)
+	step(t, k)
+	s.expect(k, "3 ∅, 4 Ulm")
+	town := city
+	town.Name = "town"
+	columns(old[0], town)
+	step(t, k)
+	columns(old[0], town, city)
+	k = restart(query + " AND true")
+	step(t, k)
+	if got := fmt.Sprint(columnNames(k.Table().Schema())); got != "[id town]" {
+		t.Errorf("after one column was renamed and another one added, the table has %s", got)
 	}
 }
 
