@@ -21,17 +21,18 @@ func (a *app) doctorCommand() *cobra.Command {
 		Use: "doctor", Short: "Check settings, broker, lake and ports, and report what is wrong", Args: cobra.NoArgs,
 		Example: "  sluice doctor\n  sluice doctor --config sluice.yaml",
 		Long: "Check everything that a node needs in order to start: settings, directories, ports, the broker and the lake.\n" +
+			"If the settings describe a mirror, the command also checks its databases, and requires no broker.\n" +
 			"If you give no settings, or if you give --url, the command asks a running node to check itself with its own settings.\n" +
 			"With --health, it only asks whether the node is healthy, which is useful as a container health check.",
 	}
 	client := a.restFlag(c)
-	load := a.settingFlags(c, nil)
+	sources := a.settingSources(c, nil)
 	c.Flags().BoolVar(&health, "health", false, "only ask whether the node at --url is healthy")
 	c.RunE = func(cmd *cobra.Command, _ []string) error {
 		if health {
 			return a.askHealth(cmd.Context(), client)
 		}
-		findings, err := a.diagnose(cmd, client, load)
+		findings, err := a.diagnose(cmd, client, sources)
 		if err != nil {
 			return err
 		}
@@ -68,7 +69,7 @@ func (a *app) doctorCommand() *cobra.Command {
 }
 
 // diagnose checks the settings that were given, or else the running node if there is one.
-func (a *app) diagnose(cmd *cobra.Command, client clientFunc, load func() (*settings.Settings, error)) ([]node.Finding, error) {
+func (a *app) diagnose(cmd *cobra.Command, client clientFunc, sources func() (settings.Sources, error)) ([]node.Finding, error) {
 	ctx, flags := cmd.Context(), cmd.Flags()
 	inFlags, inEnvironment := flags.Changed("config") || flags.Changed("set"), lookup(a.environ, "SLUICE_CONFIG") != ""
 	for _, d := range settings.Definitions() {
@@ -83,9 +84,13 @@ func (a *app) diagnose(cmd *cobra.Command, client clientFunc, load func() (*sett
 		}
 		return askDoctor(ctx, client, "")
 	}
-	s, err := load()
+	given, err := sources()
 	if err != nil {
 		return nil, err
+	}
+	s, err := settings.Load(given)
+	if err != nil {
+		return nil, usageError{err}
 	}
 	// If the node cannot be asked, for want of a password for example, the settings are checked from here.
 	if running := node.HolderOf(s); !inFlags && running != nil && running.URL != "" {
@@ -98,6 +103,9 @@ func (a *app) diagnose(cmd *cobra.Command, client clientFunc, load func() (*sett
 		if err == nil || ok && (no.Status == http.StatusUnauthorized || no.Status == http.StatusForbidden) {
 			return findings, err // the defaults are not its settings
 		}
+	}
+	if s.Mirror.HasDatabases() {
+		return a.diagnoseMirror(cmd, given)
 	}
 	return node.Diagnose(ctx, s), nil
 }

@@ -25,6 +25,15 @@ import (
 	"sluice.io/sluice/internal/guard"
 )
 
+// mirrorDefaults are the settings in which a mirror differs from a node.
+var mirrorDefaults = map[string]string{"rest.listen": "127.0.0.1:8083", "peer.listen": "127.0.0.1:8093", "node.id": "mirror",
+	"log.level": "warn"}
+
+// mirrorData returns the data directory of a mirror, given the value of --data.
+func mirrorData(m *mirror.Mirror, flag string) (string, error) {
+	return filepath.Abs(cmp.Or(flag, m.Settings.Mirror.Data, filepath.Join("data", "mirror-"+m.Name)))
+}
+
 func (a *app) mirrorCommand() *cobra.Command {
 	m := mirror.Mirror{Options: mirror.Options{Program: os.Args[0]}}
 	var data string
@@ -44,8 +53,7 @@ func (a *app) mirrorCommand() *cobra.Command {
 			"  sluice mirror --config mirror.yaml\n" +
 			"  sluice mirror postgres://app@localhost/shop --drop",
 	}
-	load := a.settingFlags(c, map[string]string{"rest.listen": "127.0.0.1:8083", "peer.listen": "127.0.0.1:8093", "node.id": "mirror",
-		"log.level": "warn"}, "data.dir", "cluster.join")
+	load := a.settingFlags(c, mirrorDefaults, "data.dir", "cluster.join")
 	referToServe(c, "rest-listen", "lake-url", "kafka-bootstrap-servers")
 	c.Flags().StringVar(&data, "data", "", "directory that stores all data (default data/mirror-NAME, where NAME is the database name)")
 	c.Flags().BoolVar(&drop, "drop", false, "remove the replication slots and the publications of all sources of the mirror, and exit")
@@ -64,7 +72,7 @@ func (a *app) mirrorCommand() *cobra.Command {
 		if m.Settings.Kafka["bootstrap.servers"] != "" && cmd.Flags().Changed("broker-listen") {
 			return usagef("--broker-listen applies to the embedded broker, so it cannot be combined with --kafka-bootstrap-servers")
 		}
-		m.Data, err = filepath.Abs(cmp.Or(data, m.Settings.Mirror.Data, filepath.Join("data", "mirror-"+m.Name)))
+		m.Data, err = mirrorData(&m, data)
 		if err != nil {
 			return err
 		}

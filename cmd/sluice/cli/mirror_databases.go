@@ -55,7 +55,7 @@ func (a *app) describeMirror(cmd *cobra.Command, m *mirror.Mirror, args []string
 		m.Databases = append(m.Databases, d)
 	}
 	for _, flag := range []string{"config", "data", "lake-url"} {
-		if f := cmd.Flags().Lookup(flag); f.Changed {
+		if f := cmd.Flags().Lookup(flag); f != nil && f.Changed {
 			m.Flags = append(m.Flags, "--"+flag, config.Hide(flag, f.Value.String()))
 		}
 	}

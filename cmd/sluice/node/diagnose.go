@@ -5,9 +5,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"log/slog"
 	"net"
 	"os"
+	"path/filepath"
 	"strings"
 	"syscall"
 
@@ -83,10 +85,13 @@ func diagnose(ctx context.Context, s *settings.Settings, running *Holder, direct
 		add("environment", "", fmt.Errorf("%s", w))
 	}
 	const inUse = ", in use by the running node"
-	var err error
-	if running != nil {
+	mirror := s.Mirror.HasDatabases()
+	switch {
+	case running != nil:
 		add("data.dir", s.DataDir+inUse, nil)
-	} else {
+	case mirror:
+		out = append(out, Finding{What: "mirror.data", Note: s.Mirror.Data, Problem: probeFolder(nearestExisting(s.Mirror.Data))})
+	default:
 		lock, err := LockDir(s.DataDir, "--data-dir (data.dir)")
 		add("data.dir", s.DataDir, err)
 		if lock != nil {
@@ -126,24 +131,8 @@ func diagnose(ctx context.Context, s *settings.Settings, running *Holder, direct
 	base := kafka.Properties(s.Kafka)
 	n.clients = newClients(base, kafka.NewBudget(1<<20), n.log)
 	defer n.clients.close()
-	note := s.Kafka["bootstrap.servers"]
-	checked := base
-	if direct != nil {
-		n.clients.direct = direct
-		note = "not needed, since the sources are direct"
-		checked = base.WithoutBroker()
-	}
-	err = checkProperties(checked)
-	if err == nil {
-		err = n.checkBroker(ctx)
-	}
-	if err == nil {
-		if cl, cerr := n.clients.get(ctx, &config.Sink{}); cerr == nil {
-			if topics, terr := cl.MatchingTopics(ctx, ".*"); terr == nil {
-				note = fmt.Sprintf("%s, %d topics", note, len(topics))
-			}
-		}
-	}
+	n.clients.direct = direct
+	note, err := n.diagnoseBroker(ctx)
 	add("kafka.bootstrap.servers", note, err)
 	for _, k := range base.Unknown() {
 		add("kafka."+k, "", errors.New(unknownProperty(k)))
@@ -152,9 +141,12 @@ func diagnose(ctx context.Context, s *settings.Settings, running *Holder, direct
 	for _, p := range registry.Reach(ctx, &config.Sink{KeyConverter: d.KeyConverter, ValueConverter: d.ValueConverter}) {
 		add(p.Key, "", errors.New(p.Reason))
 	}
-	if s.LakeURL == "" {
+	switch dir, local := localPath(s.LakeURL); {
+	case s.LakeURL == "":
 		add("lake.url", "not set: connectors must name their own", nil)
-	} else {
+	case mirror && local && running == nil:
+		out = append(out, Finding{What: "lake.url", Note: s.LakeURL, Problem: probeFolder(nearestExisting(dir))})
+	default:
 		add("lake.url", config.Hide("lake.url", s.LakeURL), n.checkLake(ctx, s.LakeURL))
 	}
 	if c, _ := catalog.Open(s.Catalog); c != nil { // the settings are checked
@@ -165,4 +157,41 @@ func diagnose(ctx context.Context, s *settings.Settings, running *Holder, direct
 		add("node.id", fmt.Sprintf("%s on %s", s.NodeID, host), nil)
 	}
 	return out
+}
+
+// diagnoseBroker checks the Kafka cluster of the settings, and describes it.
+func (n *Node) diagnoseBroker(ctx context.Context) (note string, err error) {
+	checked := n.clients.base
+	note = checked["bootstrap.servers"]
+	switch {
+	case n.clients.direct != nil:
+		note = "not needed, since the sources are direct"
+		checked = checked.WithoutBroker()
+	case note == "" && n.o.Settings.Mirror.HasDatabases():
+		return "not needed by a mirror", checkProperties(checked.WithoutBroker())
+	}
+	if err := checkProperties(checked); err != nil {
+		return note, err
+	}
+	if err := n.checkBroker(ctx); err != nil {
+		return note, err
+	}
+	if cl, err := n.clients.get(ctx, &config.Sink{}); err == nil {
+		if topics, err := cl.MatchingTopics(ctx, ".*"); err == nil {
+			note = fmt.Sprintf("%s, %d topics", note, len(topics))
+		}
+	}
+	return note, nil
+}
+
+// nearestExisting returns a path, or else the directory in which it would be created. A check must not create the directories of a mirror:
+// they might belong to another user than its service, and the mirror notices by their absence that it is new or has lost its lake.
+func nearestExisting(path string) string {
+	for {
+		_, err := os.Stat(path)
+		if !errors.Is(err, fs.ErrNotExist) || filepath.Dir(path) == path {
+			return path
+		}
+		path = filepath.Dir(path)
+	}
 }
