@@ -145,6 +145,10 @@ func TestAdoptContinuesAfterFailures(t *testing.T) {
 	if err := mirrorstate.CheckNotAdopted(t.Context(), s.bucket, "shop"); !errors.Is(err, mirrorstate.ErrAdopted) {
 		t.Fatalf("the mirror may start: %v", err)
 	}
+	fence, err := s.bucket.Get(t.Context(), checkpointKey("2"))
+	if err != nil || !strings.Contains(string(fence), `"moved":"the cluster `) {
+		t.Fatalf("a running mirror could still store progress: its next checkpoint is %s, %v", fence, err)
+	}
 	s.answers("GET", "/connectors", "", "[]")
 	s.must(os.RemoveAll(damaged))
 

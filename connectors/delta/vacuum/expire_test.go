@@ -367,3 +367,27 @@ func TestUsageFormat(t *testing.T) {
 		t.Errorf("stored %s, read %+v, %v", data, got, err)
 	}
 }
+
+// Each new deletion vector removes a file and adds it again, so expired commits have removed it too.
+func TestExpireKeepsAFileUntilItsLastRemovalExpires(t *testing.T) {
+	t.Parallel()
+	const oldest = 20
+	for _, removedIn := range []int64{oldest - 1, oldest, oldest + 1, 29} {
+		a := newAging(t)
+		a.commit(func(c *delta.Commit) { c.Append(a.write("marked")) })
+		vectors, _, err := dv.Write(t.Context(), a.lake, "t", []*roaring64.Bitmap{roaring64.BitmapOf(1)})
+		a.must(err)
+		a.commit(func(c *delta.Commit) {
+			c.SetDV(a.live("marked"), vectors[0])
+			c.AppendCDC(delta.AddCDC{Path: a.write("_change_data/marked").Path, Size: 4})
+		})
+		a.churn(removedIn - 1)
+		a.commit(func(c *delta.Commit) { c.Remove(a.live("marked")) })
+		a.churn(29)
+		a.expire(delta.VersionLimit{Max: 10})
+		a.wantVersionsFrom(oldest)
+		if removedIn < oldest && (a.exists("marked") || a.count("deletion_vector_") > 0) {
+			t.Errorf("a file that version %d removed, or its deletion vector, is left", removedIn)
+		}
+	}
+}

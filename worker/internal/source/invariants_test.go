@@ -62,7 +62,7 @@ func (r *rig) checkTable(name string, state tableState, from uint64) {
 		case c.table != name:
 		case c.commit >= from:
 			ahead[c.new.id] = true
-			altered = altered || c.kind == capture.Altered
+			altered = altered || c.kind >= capture.Altered
 		case c.commit >= r.db.attached && r.sends(c.kind) && !sent[place{commit: c.commit, ordinal: c.ordinal}]:
 			r.broken("position %d is stored, but the topic lacks the change %d-%d of table %s", from, c.commit, c.ordinal, name)
 		}
@@ -88,7 +88,7 @@ func (r *rig) checkTable(name string, state tableState, from uint64) {
 
 // sends reports whether the source is to send changes of a kind.
 func (r *rig) sends(kind capture.Kind) bool {
-	return kind != capture.Altered && !strings.ContainsRune(r.options.Skipped, rune("cudt"[kind-capture.Insert]))
+	return kind <= capture.Truncate && !strings.ContainsRune(r.options.Skipped, rune("cudt"[kind-capture.Insert]))
 }
 
 // checkOrder checks that a session sends records with keys in the order of their positions (law 3), and that the end of a copy
@@ -104,5 +104,23 @@ func (w *simWriter) checkOrder(topic string, r connectors.Record) {
 	_, last := r.Header(logpos.HeaderFrom)
 	if last && slices.ContainsFunc(w.waiting, func(b *simBatch) bool { return b.partition.topic == topic }) {
 		w.broken("the end of a copy is sent to topic %s before its other rows have arrived", topic)
+	}
+}
+
+// checkGeneration checks that a generation which follows another one is stored before its first record is sent, and that its copy stays
+// ordered until it is complete (law 4). Otherwise the next owner would continue a generation that sinks have left, or let them wait forever.
+func (w *simWriter) checkGeneration(topic string, r connectors.Record) {
+	sent, ok := r.Header(logpos.HeaderGeneration)
+	if !ok || w.ownEpoch != w.epoch {
+		return
+	}
+	for _, state := range w.progress.tables {
+		switch {
+		case state.Topic != topic || state.Generation == "":
+		case state.Generation != string(sent):
+			w.broken("topic %s gets a record of the generation %s, but %s is stored", topic, sent, state.Generation)
+		case state.Incomplete && state.Copy == "" && !state.Gone:
+			w.broken("the generation %s of topic %s is stored without the order to copy it", sent, topic)
+		}
 	}
 }

@@ -180,6 +180,7 @@ func (w *simWriter) Add(_ context.Context, topic string, records ...connectors.R
 	for _, r := range records {
 		if !isProgress(topic) {
 			w.checkOrder(topic, r)
+			w.checkGeneration(topic, r)
 		}
 		b := w.batchFor(partitions[int(crc32.ChecksumIEEE(r.Key)>>1)%len(partitions)])
 		b.records = append(b.records, cloneRecord(r))
