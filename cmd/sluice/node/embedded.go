@@ -14,7 +14,10 @@ import (
 func (n *Node) Client() *http.Client { return &http.Client{Transport: n.api.InProcess()} }
 
 // SaveChanges makes the node acknowledge a change of connectors or dashboards only after b has saved it. It must be called before Run.
-func (n *Node) SaveChanges(b api.Backup) { n.api.SaveChanges(b) }
+func (n *Node) SaveChanges(b api.Backup) {
+	n.restoring.backup = b
+	n.api.SaveChanges(b)
+}
 
 // Connectors returns all connectors, sorted by name.
 func (n *Node) Connectors() []ownership.Connector { return n.coord.Connectors() }
@@ -24,5 +27,6 @@ func (n *Node) Dashboards() []ownership.Dashboard { return n.coord.Dashboards() 
 
 // Seed replaces all connectors and dashboards in one step.
 func (n *Node) Seed(ctx context.Context, connectors []ownership.Connector, dashboards []ownership.Dashboard) error {
+	n.restoring.begin()
 	return n.coord.Seed(ctx, connectors, dashboards)
 }

@@ -83,6 +83,7 @@ type Node struct {
 	missing    *worker.MissingFiles
 	api        *api.Server
 	names      *namedLake
+	restoring  restoring
 	registrar  *registrar
 	ln         net.Listener
 	mysql      *mysqlEndpoint  // nil: there is none
@@ -203,7 +204,7 @@ func Start(ctx context.Context, o Options) (_ *Node, err error) {
 		Join: s.ClusterJoin, TLS: s.PeerTLS, Secret: s.ClusterSecret, PreviousSecret: s.PreviousClusterSecret, Version: o.Version,
 		Discovery: discovery{n}, Zone: s.NodeZone, Fitness: n.fitness, OthersReach: n.noteOthersReach, Recorded: n.recordedClusters,
 		Validate: n.validate, Needs: n.connectors.MinVersion, Unaffected: n.connectors.Unaffected,
-		Logger: n.loggers.Logger("coordinator"), Timing: o.Timing, Listen: listen,
+		Logger: n.loggers.Logger("coordinator"), Timing: o.Timing, Listen: listen, Dial: standin.Or[standin.Dial](ctx, nil),
 		Usage: n.usage, Refused: n.refused, Figures: n.figures, Work: n.work, Placement: n.connectors.Placement, Indexes: n.keyIndexes,
 		SetLevel: func(logger string, level slog.Level) { n.loggers.Set(logger, level, time.Now()) },
 	})
@@ -390,6 +391,7 @@ func (n *Node) Run(ctx context.Context) error {
 	part("erasures", soft, n.runErasures)
 	part("sources", soft, n.idle.Run)
 	part("letters", soft, n.letters.Run)
+	part("dismissals", soft, n.keepDismissals)
 	part("missing files", soft, n.missing.Run)
 	part("history", soft, n.api.Record)
 	part("catalog", soft, n.registrar.run)
@@ -469,6 +471,7 @@ func (n *Node) apiOptions(d config.Defaults) api.Options {
 		Stats: func() any { return n.worker.Stats() }, Figures: n.coord.Metrics,
 
 		Conditions: n.coord.Conditions, BroadcastLevel: n.coord.SetLevels, Dismiss: n.dismiss, Hosts: ownNames(n.o.Settings),
+		MirrorSinks: n.mirrorSinks(),
 	}
 }
 

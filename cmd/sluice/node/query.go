@@ -23,16 +23,17 @@ var errQueriesOff = query.Refuse("reading rows is disabled on this node: query.e
 
 // ownLake is the node's lake, for queries.
 type ownLake struct {
-	tables *sql.Tables
-	url    string
-	closed bool
+	tables    *sql.Tables
+	url       string
+	closed    bool
+	restoring *restoring
 }
 
 // ownLake returns the lake that every query interface reads from.
 func (n *Node) ownLake() ownLake {
 	s := n.o.Settings
 	open := func(ctx context.Context) (store.Bucket, error) { return n.lakes.get(ctx, s.LakeURL) }
-	return ownLake{sql.NewTables(open), s.LakeURL, s.Queries == "false"}
+	return ownLake{sql.NewTables(open), s.LakeURL, s.Queries == "false", &n.restoring}
 }
 
 // listed remembers the paths of the lake's tables: each is opened to find them, and tools ask many questions at once. It keeps them in
@@ -82,6 +83,9 @@ func (l ownLake) Table(ctx context.Context, name []string) (*delta.Table, error)
 	if l.url == "" {
 		return nil, worker.ErrNoLake
 	}
+	if err := l.restoring.await(ctx); err != nil {
+		return nil, err
+	}
 	return l.tables.Table(ctx, name)
 }
 
@@ -116,18 +120,7 @@ func (n *Node) serveQueries() query.Options {
 		if lake.closed {
 			return nil, errQueriesOff
 		}
-		b, err := n.lakes.get(ctx, s.LakeURL)
-		if err != nil {
-			return nil, err
-		}
-		found, err := n.connectors.Tables(ctx)
-		var out []string
-		for _, t := range found {
-			if t.Lake == b.URL() {
-				out = append(out, t.Path)
-			}
-		}
-		return out, err
+		return n.tablePaths(ctx)
 	}
 	o := query.Options{Catalog: lake, Tables: (&listed{of: list}).get, May: anonymousAccess(s), Find: n.newFinder().find,
 		Memory: memshare.Query.Of(s.MemoryLimit), Shared: sql.NewBudget(memshare.Queries.Of(s.MemoryLimit)),

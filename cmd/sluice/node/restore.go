@@ -27,6 +27,7 @@ func (n *Node) restoreFromLake(ctx context.Context, cluster string) (api.Restore
 	if err != nil {
 		return api.Restored{}, err
 	}
+	n.restoring.begin()
 	var refusals []string
 	for _, saved := range record.Connectors {
 		c := saved.Restored(nil)
