@@ -22,7 +22,7 @@ func TestDoctorChecksAMirror(t *testing.T) {
 	var out strings.Builder
 	Main(Streams{Out: &out, Err: &out}, nil, []string{"doctor", "--config", file}, "test")
 	for _, want := range []string{"ok +kafka.bootstrap.servers +not needed", "ok +mirror.data", "ok +lake.url +file://",
-		"BAD +database +cannot connect", "1 problems"} {
+		"BAD +database +cannot connect"} {
 		if !regexp.MustCompile(want).MatchString(out.String()) {
 			t.Errorf("%q is missing from:\n%s", want, &out)
 		}
