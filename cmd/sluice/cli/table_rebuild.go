@@ -144,7 +144,7 @@ func (a *app) rebuild(ctx context.Context, r *restClient, before *tablePage, req
 	}
 	text := fmt.Sprintf("rebuilt from bronze: %s rows. It had %s.", countText(after.Rows), countText(before.Rows))
 	if after.Rows < before.Rows {
-		text += fewerRowsAdvice(ctx, r, answer)
+		text += fmt.Sprintf(" `%s` shows whether records were left out.", notice.Command("sluice", "connector", "letters", answer.Connector))
 	}
 	_, err = fmt.Fprintln(a.Out, text)
 	return err
@@ -192,22 +192,6 @@ func (p *tablePage) refusal(err error, settings map[string]string) error {
 		}
 	}
 	return err
-}
-
-// fewerRowsAdvice says where the rows may be that a rebuilt table no longer has.
-func fewerRowsAdvice(ctx context.Context, r *restClient, answer rebuild.Answer) (text string) {
-	var props map[string]string
-	_, _ = r.do(ctx, "GET", connectorPath(answer.Connector, "/config"), nil, &props) // the table is rebuilt, with or without this advice
-	formerKeys := props[config.FormerKeysKey]
-	for _, topic := range answer.Topics {
-		if value, own := props[config.OverrideKey(topic, config.FormerKeysKey)]; own {
-			formerKeys = value
-		}
-	}
-	if formerKeys != "" {
-		text = " Rows that have not changed since the key changed are missing until the source connector takes a snapshot of the table."
-	}
-	return text + fmt.Sprintf(" `%s` shows whether records were left out.", notice.Command("sluice", "connector", "letters", answer.Connector))
 }
 
 func (a *app) printGoldRestart(page *tablePage, connector string) error {

@@ -41,6 +41,12 @@ func TestKeyDefinitionChanges(t *testing.T) {
 	table := "silver/" + topic
 	n.caughtUp(t, "c", ends{topic: {0: 3}}, feeds{table: {topic}}, time.Minute)
 
+	out, err := exec.Command(proc.Sluice(t), "table", "rebuild", n.at(table), "--yes", "--url", n.rest,
+		"silver.keys.former=id").CombinedOutput()
+	if err == nil || !strings.Contains(string(out), "would lose 2 rows") {
+		t.Fatalf("rebuilt without the events of its rows, and without a snapshot: %s", out)
+	}
+
 	// ALTER TABLE t DROP PRIMARY KEY, ADD PRIMARY KEY (a, b)
 	b.Put(event("u", `{"a":"x","b":2}`, `{"id":1,"a":"x","b":2,"v":3}`, `{"id":1,"a":"x","b":2,"v":4}`),
 		event("d", `{"a":"y","b":2}`, `{"id":2,"a":"y","b":2,"v":2}`, "null"),
