@@ -2,14 +2,18 @@ package worker
 
 import (
 	"errors"
+	"path"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/delta/vacuum"
 	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/internal/lifecycle"
+	"sluice.io/sluice/worker/silver/admin"
 )
 
 // lifeCases begin with a live table of three rows. Each makes the rig crash from the point on at which it calls arm.
@@ -74,9 +78,7 @@ var lifeCases = map[string]func(r *lifeRig){
 		if !r.many() {
 			r.stop() // a commit that is under way would leave the remains of a log
 		}
-		for o, err := range r.lake.List(r.t.Context(), itemsPath+"/", "") {
-			r.must(errors.Join(err, r.lake.Delete(r.t.Context(), o.Key)))
-		}
+		r.deleteItems()
 		if !r.many() {
 			r.restart()
 		}
@@ -92,6 +94,12 @@ var lifeCases = map[string]func(r *lifeRig){
 			return limit == "2" && err == nil && usage.VacuumedMs > 0
 		})
 	},
+}
+
+func (r *lifeRig) deleteItems() {
+	for o, err := range r.lake.List(r.t.Context(), itemsPath+"/", "") {
+		r.must(errors.Join(err, r.lake.Delete(r.t.Context(), o.Key)))
+	}
 }
 
 // quietRestart restarts the task so that no change opens items, if it is one of many tables.
@@ -168,4 +176,53 @@ func TestLifecycleWithACrashAfterEachWrite(t *testing.T) {
 			write++
 		}
 	})
+}
+
+// A table that is far behind reads bronze in several steps, and is complete only after the last of them.
+func TestLifecycleWithABacklog(t *testing.T) {
+	t.Parallel()
+	for _, template := range []string{itemsPath, "silver/${table}"} {
+		runLifeCase(t, template, func(r *lifeRig) {
+			r.stop()
+			var rows int
+			for range 260 {
+				rows = r.source.insert()
+				synctest.Wait()
+			}
+			r.latency = trafficInterval
+			r.submit(lifecycle.Rebuild)
+			r.awaitLive(rows, 1)
+
+			r.stop()
+			r.deleteItems()
+			r.restart()
+			passUntil(r.t, "items is created again", func() bool { return r.snapshot(itemsPath) != nil })
+			r.checkReaders()
+			r.awaitLive(rows, 0)
+		}, false, 0)
+	}
+}
+
+func TestARebuildDoesNotMakeTheTaskForgetATableWhoseChangesHaveExpired(t *testing.T) {
+	t.Parallel()
+	runLifeCase(t, "silver/${table}", func(r *lifeRig) {
+		r.stop()
+		_, err := bronze.Expire(r.t.Context(), r.snapshot("bronze/"+topic), topic, time.Now(), map[int32]int64{0: 3})
+		r.must(err)
+		r.restart()
+		r.awaitOthers()
+		r.must(lifecycle.Submit(r.t.Context(), r.lake, busyPath, lifecycle.Rebuild))
+		for o, err := range r.lake.List(r.t.Context(), "bronze/"+topic+"/part", "") { // as a vacuum does
+			if _, live := r.snapshot("bronze/" + topic).File(path.Base(o.Key)); !live {
+				r.must(errors.Join(err, r.lake.Delete(r.t.Context(), o.Key)))
+			}
+		}
+		r.restart()
+		r.await("the other table is rebuilt", func() bool { return admin.Rebuilds(r.snapshot(busyPath)) == 1 })
+		r.restart("versions.max", "2")
+		r.await("items has the limit", func() bool {
+			_, limited := r.snapshot(itemsPath).VersionLimit()
+			return limited
+		})
+	}, false, 0)
 }

@@ -26,8 +26,8 @@ type (
 		Empty bool
 	}
 
-	// FirstRows reports that the next merge may create the table, or its replacement.
-	FirstRows struct{}
+	// FirstMerge reports that the next merge may create the table, or its replacement.
+	FirstMerge struct{}
 
 	// CaughtUp reports that the table has merged the versions that bronze had at some moment of this run. Bronze may have more by now, so
 	// the event also occurs under continuous traffic.
@@ -50,7 +50,7 @@ func (Started) isEvent()           {}
 func (BronzeIncomplete) isEvent()  {}
 func (Opened) isEvent()            {}
 func (SettingsConflict) isEvent()  {}
-func (FirstRows) isEvent()         {}
+func (FirstMerge) isEvent()        {}
 func (CaughtUp) isEvent()          {}
 func (Replaced) isEvent()          {}
 func (SourceMigrated) isEvent()    {}

@@ -20,7 +20,7 @@ func Next(s State, e Event, p Policy) (State, []Action) {
 		s.opened = true
 	case SettingsConflict:
 		return s.resolve(e, p)
-	case FirstRows:
+	case FirstMerge:
 		if s.Phase == Live {
 			s.Phase = Filling
 			s.Incomplete = true

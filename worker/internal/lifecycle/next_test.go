@@ -61,7 +61,7 @@ func TestEachEventInEachPhase(t *testing.T) {
 		{None, SettingsConflict{}, row{to(Blocked), to(Blocked), to(Rebuilding, repeat...), to(AwaitingCopy, repeat...)}},
 		{None, SettingsConflict{Empty: true},
 			row{to(Live, request...), to(Filling, request...), to(Rebuilding, repeat...), to(AwaitingCopy, repeat...)}},
-		{None, FirstRows{}, row{to(Filling, MarkFilling), filling, rebuilding, awaiting}},
+		{None, FirstMerge{}, row{to(Filling, MarkFilling), filling, rebuilding, awaiting}},
 		{None, CaughtUp{state.CopyMerged}, row{live, complete, to(Rebuilding, Replace), to(AwaitingCopy, Replace)}},
 		{None, CaughtUp{state.CopyAwaited}, row{live, complete, rebuilding, awaiting}},
 		{None, CaughtUp{state.CopyAbandoned}, row{live, complete, to(Rebuilding, drop...), to(AwaitingCopy, drop...)}},

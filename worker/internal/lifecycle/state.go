@@ -11,7 +11,7 @@ import "sluice.io/sluice/worker/silver/admin"
 type Phase int
 
 const (
-	// Live means that changes are merged into the table that readers see. A table that does not exist yet is Live until its first rows.
+	// Live means that changes are merged into the table that readers see. A table that does not exist yet is Live until its first merge.
 	Live Phase = iota
 	// Filling is like Live, but the table has not caught up with bronze since it was created.
 	Filling
