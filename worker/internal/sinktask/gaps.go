@@ -136,4 +136,5 @@ func (u *run) watchGaps(cfg *config.Sink, lake store.Bucket) {
 		Connectors: u.rt.allConnectors, AskSource: u.rt.o.AskSource,
 	}
 	w.Start(u.polls)
+	w.WatchLetters(u.polls, u.rt.letters.books.Of(lake))
 }
