@@ -147,7 +147,7 @@ func (a *app) root() *cobra.Command {
 	group("Run:", a.devCommand(), a.mirrorCommand(), a.serveCommand())
 	group("Explore data:", a.statusCommand(), a.tableCommand(), a.sqlCommand(), a.dashboardCommand())
 	group("Move data:", a.connectorCommand(), a.sourceCommand(), a.eventsCommand())
-	group("Operate:", a.clusterCommand(), a.contextCommand(), a.doctorCommand(), a.authCommand(), a.benchCommand())
+	group("Operate:", a.clusterCommand(), a.backupCommand(), a.contextCommand(), a.doctorCommand(), a.authCommand(), a.benchCommand())
 	root.AddCommand(version)
 	root.AddCommand(a.shortcuts()...)
 	walk(root, checkArguments)

@@ -15,6 +15,9 @@ import (
 // ErrFormat is returned for an object that is not a state, is corrupt, or has a newer format version.
 var ErrFormat = errors.New("not a readable merge state")
 
+// ErrNewer is the ErrFormat of an intact object that a newer release wrote.
+var ErrNewer = fmt.Errorf("%w", ErrFormat)
+
 const (
 	magicState   = "SLUSTATE"
 	magicSegment = "SLUTOMBS"
@@ -309,7 +312,7 @@ func open(data []byte, magic string) (*dec, error) {
 	}
 	d := &dec{b: string(body[len(magic):])}
 	if v := d.u(); d.err == nil && v > Version {
-		return nil, fmt.Errorf("%w: it is of format %d, this release knows %d", ErrFormat, v, Version)
+		return nil, fmt.Errorf("%w: it is of format %d, this release knows %d", ErrNewer, v, Version)
 	}
 	return d, d.err
 }

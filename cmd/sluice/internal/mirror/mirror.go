@@ -66,6 +66,9 @@ func (m *Mirror) Run(ctx context.Context) error {
 	if err := m.claimFolder(ctx, embedded); err != nil {
 		return err
 	}
+	if err := m.restoreLake(ctx); err != nil {
+		return err
+	}
 	if m.folder.needsConversion() {
 		err := m.convert(ctx, declared)
 		if ctx.Err() != nil && errors.Is(err, ctx.Err()) {
@@ -129,6 +132,7 @@ func (m *Mirror) startNode(ctx context.Context, declared []declaration, onDemand
 	}
 	var n *node.Node
 	if err == nil {
+		m.repairLake(ctx, declared, saved)
 		n, err = node.Start(ctx, node.Options{Settings: m.Settings, Version: m.Version, Log: m.Log, EmbeddedBroker: onDemand,
 			Timing: coordinator.Timing{Discover: discoverEvery}, VersionsMax: m.versionsMax, KeepVersionsFor: m.keepVersionsFor})
 	}

@@ -66,7 +66,7 @@ var soakGold = []struct{ name, source, query string }{
 
 // soak is a mirror that runs in this process.
 type soak struct {
-	b        *testing.B
+	b        testing.TB
 	pg       *pgserver.Server
 	data     string
 	rest     string

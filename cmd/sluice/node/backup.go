@@ -1,0 +1,81 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"sluice.io/sluice/cmd/sluice/internal/clusterstate"
+	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/worker"
+)
+
+// runRecord keeps the cluster's record in the lake. If the lake is a backup, it restores that first, since no task runs without the
+// Keeper's admission.
+func (n *Node) runRecord(ctx context.Context) error {
+	var keeping sync.WaitGroup
+	var result error
+	admit := sync.OnceFunc(func() {
+		keeping.Go(func() { result = n.keeper.Load().Run(ctx) })
+	})
+	for pause := time.Second; !n.restoreIfBackup(ctx, admit) && ctx.Err() == nil; pause = min(2*pause, time.Minute) {
+		select {
+		case <-time.After(pause):
+		case <-ctx.Done():
+		}
+	}
+	keeping.Wait()
+	return result
+}
+
+// restoreIfBackup reports whether nothing is left to restore. It calls admit as soon as tasks may run.
+func (n *Node) restoreIfBackup(ctx context.Context, admit func()) (done bool) {
+	asking, cancel := context.WithTimeout(ctx, clusterstate.Interval)
+	defer cancel()
+	isBackup := false
+	lake, err := n.names.bucket(asking)
+	if err == nil {
+		isBackup, err = worker.IsBackup(asking, lake)
+	}
+	if !isBackup {
+		admit() // The probes and tasks report a lake that cannot be reached.
+		return err == nil || errors.Is(err, store.ErrPermission)
+	}
+	err = n.restoreBackup(ctx, lake, admit)
+	if err != nil && ctx.Err() == nil {
+		n.log.Error("the lake is a backup that cannot be restored yet; retrying", "error", err)
+	}
+	return err == nil
+}
+
+// restoreBackup gives a new cluster the connectors and dashboards of the one whose lake was backed up. All nodes may do that at once.
+func (n *Node) restoreBackup(ctx context.Context, lake store.Bucket, admit func()) error {
+	taken, err := worker.BeginRestore(ctx, lake)
+	if err != nil {
+		return err
+	}
+	admit()
+	select {
+	case <-n.coord.Ready():
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	n.log.Info("restoring a backup; repeat the erasures that were made after it", "taken", taken)
+	if err := n.coord.Sync(ctx); err != nil {
+		return err
+	}
+	if len(n.coord.Connectors()) == 0 {
+		restored, err := n.restoreFromLake(ctx, "")
+		switch {
+		case errors.Is(err, ownership.ErrNotFound), errors.Is(err, ownership.ErrConflict), errors.Is(err, ownership.ErrInvalid):
+			n.log.Warn("the backup's connectors were not all restored; `sluice cluster restore --from-lake` tries again", "reason", err)
+		case err != nil:
+			return err
+		default:
+			n.log.Info("restored the backup's connectors", "connectors", restored.Connectors, "remarks", restored.Remarks)
+		}
+	}
+	return worker.EndRestore(ctx, lake)
+}

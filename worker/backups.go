@@ -1,0 +1,46 @@
+package worker
+
+import (
+	"context"
+	"time"
+
+	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/worker/internal/backup"
+	"sluice.io/sluice/worker/internal/salvage"
+)
+
+// Backups are in package backup, and the repair of other copies is in package salvage. These are their names for other packages.
+
+// Types that BackUp takes and returns.
+type (
+	// Backup describes a complete backup.
+	Backup = backup.Result
+	// BackupStep is a part of the work of BackUp, in words for people.
+	BackupStep = backup.Step
+)
+
+// BackupCopyingFiles is the step whose progress is counted in bytes.
+const BackupCopyingFiles = backup.CopyingFiles
+
+// BackUp makes destination a consistent copy of a lake, which may be in use. destination must be empty or an earlier backup of that lake.
+// progress may be nil.
+func BackUp(ctx context.Context, lake, destination store.Bucket, progress func(step BackupStep, done, total int64)) (Backup, error) {
+	return backup.Run(ctx, lake, destination, progress)
+}
+
+// IsBackup reports whether a lake is a backup whose restore has not ended.
+func IsBackup(ctx context.Context, lake store.Bucket) (bool, error) { return backup.Exists(ctx, lake) }
+
+// BeginRestore must be called before tasks run on a backup. It returns when the backup was taken, or the zero time for any other lake.
+func BeginRestore(ctx context.Context, lake store.Bucket) (time.Time, error) {
+	return backup.BeginRestore(ctx, lake)
+}
+
+// EndRestore follows BeginRestore. Afterwards the lake is not recognized as a backup.
+func EndRestore(ctx context.Context, lake store.Bucket) error { return backup.EndRestore(ctx, lake) }
+
+// RepairLake repairs what some connectors of a mirror have in a damaged copy of its lake. It must be called before they run. report gets
+// a sentence about each repair.
+func RepairLake(ctx context.Context, lake store.Bucket, connectors []string, report func(string)) error {
+	return salvage.Repair(ctx, lake, connectors, report)
+}

@@ -1,0 +1,300 @@
+package backup
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/connectors/store/file"
+	"sluice.io/sluice/internal/lakenames"
+	"sluice.io/sluice/worker/internal/lakefiles"
+	"sluice.io/sluice/worker/silver/admin"
+)
+
+// restore starts on a backup, checks that it needs no repair and can be continued, and returns the number of rows that it had.
+func (w *world) restore() int {
+	w.t.Helper()
+	_, err := BeginRestore(w.ctx, w)
+	w.must(err)
+	w.must(EndRestore(w.ctx, w))
+	if report := w.repair(); report != "" {
+		w.t.Fatal("the backup is damaged: ", report)
+	}
+	n := len(w.column(w.open(bronzePath), "offset"))
+	position, err := w.positions().Read(w.ctx)
+	w.must(err)
+	if end := position.Topics["db"][0].End; end > int64(n) {
+		w.t.Fatalf("the source is at %d, and bronze has %d rows", end, n)
+	}
+	w.grow(1).wantRows(n+1, n+1, n+1)
+	return n
+}
+
+// whenRead returns the lake as a bucket that calls f before the first read of a key with a prefix.
+func (w *world) whenRead(prefix string, f func()) store.Bucket {
+	var called atomic.Bool
+	w.t.Cleanup(func() {
+		if !called.Load() {
+			w.t.Errorf("%s was not read", prefix)
+		}
+	})
+	return hooked{Bucket: w, read: func(key string) error {
+		if strings.HasPrefix(key, prefix) && !called.Swap(true) {
+			f()
+		}
+		return nil
+	}}
+}
+
+func TestCopiesWhatIsNewAndRemovesWhatHasExpired(t *testing.T) {
+	inWorld(t, func(t *testing.T, lake, destination *world) {
+		lake.compact(silverPath)
+		lake.publishState()
+		before := lake.contents("")
+		destination.backUp(lake)
+		if again := destination.backUp(lake); again.Counts != (Counts{}) || !maps.Equal(before, lake.contents("")) {
+			t.Errorf("a second run has done %+v, or the lake has changed", again.Counts)
+		}
+		old, err := delta.OpenAt(t.Context(), destination, silverPath, 2)
+		lake.must(err)
+		if ids := destination.column(old, "id"); len(ids) != 2 {
+			t.Errorf("version 2 has the rows %v", ids)
+		}
+		lake.expire()
+		destination.backUp(lake)
+		inLake := lake.contents("")
+		for key, data := range destination.contents("") {
+			if key != manifestKey && inLake[key] != data {
+				t.Errorf("%s is not in the lake", key)
+			}
+		}
+		destination.wantRows(4, 4, 4)
+		destination.restore()
+	})
+}
+
+func TestSilverHasTheVersionOfItsState(t *testing.T) {
+	inWorld(t, func(_ *testing.T, lake, destination *world) {
+		lake.insert()
+		lake.merge()
+		destination.backUp(lake)
+		destination.wantRows(4, 3, 3)
+		destination.clone().restore()
+		lake.compute() // Gold is now ahead of the state.
+		destination.backUp(lake)
+		destination.wantRows(4, 4, 4)
+	})
+}
+
+func TestSilverIsNotBehindTheProgressThatBronzeRecords(t *testing.T) {
+	inWorld(t, func(t *testing.T, lake, destination *world) {
+		lake.remove(lakenames.States)
+		destination.backUp(lake.whenRead(silverPath+"/"+lakenames.MergeState, func() {
+			lake.insert()
+			lake.merge()
+			s := lake.open(bronzePath)
+			c := s.Table().NewCommit(s)
+			c.Progress("sluice/sink/silver/silver/${table}", -1, s.Version)
+			lake.must(c.Do(t.Context()).Err)
+		}))
+		destination.wantRows(4, 4, 3)
+	})
+}
+
+func TestLakeChangesDuringARun(t *testing.T) {
+	inWorld(t, func(t *testing.T, original, _ *world) {
+		for _, prefix := range []string{goldPath, lakenames.States, silverPath + "/_sluice", lakenames.Sources, original.fileOf(silverPath, 1)} {
+			for _, change := range []func(*world){func(w *world) { w.grow(1) }, (*world).expire} {
+				lake, destination := original.clone(), newWorld(t, "destination")
+				destination.backUp(lake.whenRead(prefix, func() { change(lake) }))
+				destination.restore()
+			}
+		}
+	})
+}
+
+func TestBronzeContainsWhatThePositionDescribes(t *testing.T) {
+	inWorld(t, func(t *testing.T, lake, _ *world) {
+		c, err := takeCut(t.Context(), lake)
+		lake.must(err)
+		lake.insert()
+		lake.compact(bronzePath)
+		lake.must(c.choosePositions(t.Context()))
+		if got := c.byPath[bronzePath].Version; got != 4 {
+			t.Errorf("bronze has version %d", got)
+		}
+	})
+}
+
+func TestInterruptionAtAnyWrite(t *testing.T) {
+	inWorld(t, func(t *testing.T, lake, previous *world) {
+		previous.backUp(lake)
+		lake.expire()
+		lake.remove(goldPath)
+		lake.compute()
+		for allowed := int64(0); ; allowed += 2 {
+			destination := previous.clone()
+			var writes atomic.Int64
+			_, err := Run(t.Context(), lake, hooked{Bucket: destination, write: func(string) error {
+				if writes.Add(1) > allowed {
+					return errors.New("killed")
+				}
+				return nil
+			}}, nil)
+			if err == nil {
+				return
+			}
+			lake.wantError(err, "killed")
+			if n := destination.clone().restore(); n != 3 && n != 4 {
+				t.Fatalf("after %d writes the backup has %d rows", allowed, n)
+			}
+			destination.backUp(lake)
+			destination.wantRows(4, 4, 4)
+		}
+	})
+}
+
+func TestAnInterruptedFirstBackupIsNoLake(t *testing.T) {
+	inWorld(t, func(t *testing.T, lake, destination *world) {
+		_, err := Run(t.Context(), lake, hooked{Bucket: destination, write: func(key string) error {
+			if strings.HasPrefix(key, silverPath) {
+				return errors.New("killed")
+			}
+			return nil
+		}}, nil)
+		lake.wantError(err, "killed")
+		_, err = BeginRestore(t.Context(), destination)
+		lake.wantError(err, "was interrupted")
+		destination.backUp(lake)
+		destination.restore()
+	})
+}
+
+func TestRefusals(t *testing.T) {
+	inWorld(t, func(t *testing.T, original, backup *world) {
+		older := original.clone()
+		backup.backUp(original.grow(1))
+		for _, c := range []struct {
+			want    string
+			prepare func(lake, destination *world)
+		}{
+			{"is not a backup", func(l, d *world) { d.replace("", l) }},
+			{"notes.txt, which is not part", func(_, d *world) { d.must(d.Put(d.ctx, silverPath+"/notes.txt", nil)) }},
+			{"something else has written", func(_, d *world) { d.compact(silverPath) }},
+			{"has been started on it", func(_, d *world) { d.restore() }},
+			{"has been started on it", func(_, d *world) { _, _ = BeginRestore(d.ctx, d) }},
+			{"another lake", func(l, _ *world) { l.Bucket = newWorld(t, "lake").grow(1).Bucket }},
+			{"missing from this copy", func(l, _ *world) { l.replace("", older) }},
+			{"is not a lake", func(l, _ *world) { l.remove("") }},
+			{"the lake is damaged", func(l, _ *world) { l.remove(l.fileOf(bronzePath, 1)) }},
+			{"is part of the lake", func(l, d *world) { l.Bucket = d.Bucket }},
+			{"newer release", func(_, d *world) { d.must(d.Put(d.ctx, manifestKey, []byte(`{"version":2}`))) }},
+		} {
+			lake, destination := original.clone(), newWorld(t, "destination").replace("", backup)
+			c.prepare(lake, destination)
+			before := destination.contents("")
+			_, err := Run(t.Context(), lake, destination, nil)
+			lake.wantError(err, c.want)
+			if !maps.Equal(before, destination.contents("")) {
+				t.Errorf("%s: the destination has changed", c.want)
+			}
+		}
+	})
+}
+
+func TestOneRunAtATime(t *testing.T) {
+	inWorld(t, func(t *testing.T, lake, destination *world) {
+		destination.backUp(lake.whenRead(lakenames.Sources, func() {
+			time.Sleep(time.Minute)
+			if _, err := Run(t.Context(), lake, destination, nil); !errors.Is(err, errBusy) {
+				t.Errorf("the second run: %v", err)
+			}
+		}))
+	})
+}
+
+func TestLakeThatHasGoneBack(t *testing.T) {
+	inWorld(t, func(_ *testing.T, lake, destination *world) {
+		older := lake.clone()
+		destination.backUp(lake.grow(2))
+		lake.replace("", older).compact(bronzePath)
+		destination.backUp(lake.grow(1))
+		destination.wantRows(4, 4, 4)
+		destination.restore()
+	})
+}
+
+func TestDamageOfTheBackupIsCopiedAgain(t *testing.T) {
+	inWorld(t, func(t *testing.T, lake, destination *world) {
+		destination.backUp(lake)
+		want := destination.contents("silver/")
+		destination.remove(lakefiles.CommitKey(silverPath, 2))
+		destination.remove(silverPath + "/" + lakenames.MergeState)
+		lake.must(destination.Put(t.Context(), lake.fileOf(silverPath, 1), []byte("PAR1")))
+		destination.backUp(lake)
+		if !maps.Equal(want, destination.contents("silver/")) {
+			t.Error("the backup is still damaged")
+		}
+	})
+}
+
+func TestWhatIsLeftOut(t *testing.T) {
+	inWorld(t, func(t *testing.T, lake, destination *world) {
+		dir, err := admin.RequestRebuild(t.Context(), lake, silverPath)
+		lake.must(err)
+		_, err = delta.Create(t.Context(), lake, silverPath+"/"+dir, delta.CreateOptions{Schema: lake.open(silverPath).Schema()})
+		lake.must(err)
+		lake.must(lake.Put(t.Context(), silverPath+"/"+lakenames.MetadataFile(1), []byte(lake.URL())))
+		lake.must(lake.Put(t.Context(), silverPath+"/uncommitted.parquet", []byte("PAR1")))
+		destination.backUp(lake)
+		for _, name := range []string{dir, lakenames.IcebergFolder, "uncommitted"} {
+			if len(destination.contents(silverPath+"/"+name)) > 0 {
+				t.Errorf("%s was copied", name)
+			}
+		}
+		if got, err := admin.Anew(t.Context(), destination, silverPath); got != dir {
+			t.Errorf("the backup has the rebuild %q: %v", got, err)
+		}
+	})
+}
+
+func TestLargeObject(t *testing.T) {
+	t.Parallel()
+	from, to := newWorld(t, "from"), newWorld(t, "to")
+	data := bytes.Repeat([]byte("0123456"), pieceSize/6)
+	from.must(from.Put(t.Context(), "large", data))
+	if err := copyObject(t.Context(), from, to, "gone", int64(len(data))); !errors.Is(err, store.ErrNotFound) {
+		t.Error(err)
+	}
+	from.must(copyObject(t.Context(), from, to, "large", int64(len(data))))
+	if !maps.Equal(from.contents(""), to.contents("")) {
+		t.Error("the copy differs")
+	}
+}
+
+func TestFormat1(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	w := newWorld(t, "")
+	w.must(os.CopyFS(dir+"/"+lakenames.Backup, os.DirFS("testdata/v1")))
+	bucket, err := file.Open(dir)
+	w.must(err)
+	w.Bucket = bucket
+	w.must(w.Put(w.ctx, "t/old", nil))
+	_, err = BeginRestore(w.ctx, w)
+	w.must(err)
+	m, err := readManifest(w.ctx, w)
+	w.must(err)
+	const want = "map[t/new:text] {1 s3://b/lake 2026-12-28 12:00:00 +0000 UTC map[t:{id 7 c0}] map[t/new:0b] [u] [] true}"
+	if got := fmt.Sprint(w.contents("t/"), *m); got != want {
+		t.Error(got)
+	}
+}

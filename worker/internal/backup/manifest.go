@@ -1,0 +1,80 @@
+package backup
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"time"
+
+	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/lakenames"
+)
+
+const (
+	manifestKey   = lakenames.Backup + "manifest.json"
+	journalPrefix = lakenames.Backup + "journals/"
+	lockPrefix    = lakenames.Backup + "locks/"
+
+	// formatVersion is that of the manifest and its journals. Members are only added; testdata has an example of each.
+	formatVersion = 1
+)
+
+// manifest describes the backup in a destination.
+type manifest struct {
+	Version int `json:"version"`
+	// Lake is the URL from which the backup was taken.
+	Lake string `json:"lake"`
+	// Time is when the versions were chosen. It is zero until the first run has copied everything.
+	Time   time.Time               `json:"time,omitzero"`
+	Tables map[string]tableVersion `json:"tables,omitempty"`
+	// Objects contains the hashes of the small objects besides logs and data files, by key.
+	Objects map[string]string `json:"objects,omitempty"`
+	// Begun lists further tables of which an unfinished run may have copied data files.
+	Begun []string `json:"begun,omitempty"`
+	// Journals must be applied, one group after the other, before the destination matches this manifest.
+	Journals [][]string `json:"journals,omitempty"`
+	// Started means that a node has begun to use the destination as its lake.
+	Started bool `json:"started,omitempty"`
+}
+
+// tableVersion is the newest version of a table in a backup.
+type tableVersion struct {
+	ID      string `json:"id"`
+	Version int64  `json:"version"`
+	// Commit is the hash of the version's commit, which tells two continuations of one table apart.
+	Commit string `json:"commit"`
+}
+
+func hashOf(data []byte) string {
+	sum := sha256.Sum256(data)
+	return hex.EncodeToString(sum[:16])
+}
+
+// readManifest returns the manifest of a bucket, or nil if it has none.
+func readManifest(ctx context.Context, b store.Bucket) (*manifest, error) {
+	text, err := b.Get(ctx, manifestKey)
+	if errors.Is(err, store.ErrNotFound) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, fmt.Errorf("check whether %s is a backup: %w", b.URL(), err)
+	}
+	var m manifest
+	err = json.Unmarshal(text, &m)
+	if m.Version > formatVersion {
+		return nil, fmt.Errorf("a newer release wrote the backup in %s (format %d): use that release", b.URL(), m.Version)
+	}
+	if err != nil || m.Version < 1 {
+		return nil, fmt.Errorf("%s/%s is damaged: take a new backup in an empty location, or delete that file to start on this one",
+			b.URL(), manifestKey)
+	}
+	return &m, nil
+}
+
+func (m *manifest) write(ctx context.Context, b store.Bucket) error {
+	text, _ := json.MarshalIndent(m, "", "  ") // texts and numbers cannot fail
+	return put(ctx, b, manifestKey, append(text, '\n'))
+}

@@ -1,0 +1,104 @@
+package backup
+
+import (
+	"errors"
+	"maps"
+	"strings"
+	"testing"
+	"time"
+
+	"sluice.io/sluice/internal/lakenames"
+	"sluice.io/sluice/worker/internal/lakefiles"
+	"sluice.io/sluice/worker/internal/salvage"
+)
+
+// These tests are about the copies of other tools, which package salvage repairs.
+
+var mirrorConnectors = []string{"source", "sink", "total"}
+
+func (w *world) repair() (report string) {
+	w.t.Helper()
+	w.must(salvage.Repair(w.ctx, w, mirrorConnectors, func(line string) { report += line + "\n" }))
+	return report
+}
+
+func TestRepair(t *testing.T) {
+	inWorld(t, func(t *testing.T, older, _ *world) {
+		lake := older.clone().grow(2)
+		const mergeStates = silverPath + "/" + lakenames.MergeState
+		truncate := func(w *world, key string) { w.must(w.Put(w.ctx, key, []byte(w.contents(key)[key][:20]))) }
+		for _, c := range []struct {
+			report string
+			// These are the rows that remain of five, before the source has copied anything.
+			inBronze, inSilver int
+			copies             bool
+			damage             func(*world)
+		}{
+			{"1 data file with 1 row cannot be read. These records", 4, 5, true, func(w *world) { w.remove(w.fileOf(bronzePath, 2)) }},
+			{"are lost", 4, 5, true, func(w *world) { truncate(w, w.fileOf(bronzePath, 5)) }},
+			{"from which it was made", 5, 5, true, func(w *world) {
+				w.compact(bronzePath)
+				w.remove(w.fileOf(bronzePath, 6))
+			}},
+			{"keeps 3 records", 4, 5, true, func(w *world) { w.remove(lakefiles.CommitKey(bronzePath, 2)) }},
+			{"newer than its bronze", 3, 5, true, func(w *world) { w.replace(bronzePath, older) }},
+			{"continues from that version", 5, 5, true, func(w *world) { w.remove(w.fileOf(silverPath, 5)) }},
+			{"merges bronze again", 5, 5, true, func(w *world) { w.remove(w.fileOf(silverPath, 1)) }},
+			{"versions 4 to 5 are lost", 5, 5, true, func(w *world) { truncate(w, lakefiles.CommitKey(silverPath, 4)) }},
+			{"no version can be read", 5, 5, false, func(w *world) { w.remove(lakefiles.CommitKey(silverPath, 0)) }},
+			{"merge state is missing", 5, 5, true, func(w *world) { w.remove(mergeStates) }},
+			{"merge state is newer", 5, 5, true, func(w *world) {
+				st, err := lakefiles.ReadMergeState(w.ctx, w, silverPath, lakefiles.MergeStateNumber(w.open(silverPath)))
+				w.must(err)
+				w.replace(silverPath, older).remove(mergeStates)
+				for _, data := range st.Objects {
+					w.must(w.Put(w.ctx, mergeStates+"00000000000000000099", data))
+				}
+			}},
+			{"newer than its inputs", 5, 5, false, func(w *world) { w.replace(silverPath, older) }},
+			{"states of sink do not match", 5, 5, false, func(w *world) { w.replace(silverPath, older).replace(goldPath, older) }},
+			{"computed again", 5, 5, false, func(w *world) { w.remove(w.fileOf(goldPath, 5)) }},
+			{"earlier position", 5, 5, false, func(w *world) { truncate(w, lakenames.Sources+"source/00000000000000000005.json") }},
+		} {
+			t.Log(c.report)
+			w := lake.clone()
+			c.damage(w)
+			report := w.repair()
+			position, err := w.positions().Read(w.ctx)
+			w.must(err)
+			if copies := len(position.Topics["db"]) == 0; copies != c.copies || !strings.Contains(report, c.report) {
+				t.Errorf("a copy is ordered: %t; the report:\n%s", copies, report)
+			}
+			w.merge()
+			w.compute()
+			w.wantRows(c.inBronze, c.inSilver, c.inSilver)
+			if again := w.repair(); again != "" {
+				t.Errorf("the second repair: %s", again)
+			}
+		}
+	})
+}
+
+func TestRepairLeavesAlone(t *testing.T) {
+	inWorld(t, func(t *testing.T, lake, _ *world) {
+		lake.remove(lake.fileOf(silverPath, 1))
+		before := lake.contents(silverPath)
+		report := func(line string) { t.Error(line) }
+
+		lake.must(salvage.Repair(t.Context(), lake, []string{"another"}, report))
+
+		failing := hooked{Bucket: lake, read: func(key string) error {
+			if key == silverPath+lakefiles.Hint {
+				return errors.New("unavailable")
+			}
+			return nil
+		}}
+		lake.wantError(salvage.Repair(t.Context(), failing, mirrorConnectors, report), "unavailable")
+
+		time.AfterFunc(time.Second, lake.insert) // A mirror is running.
+		lake.must(salvage.Repair(t.Context(), lake, mirrorConnectors, report))
+		if !maps.Equal(before, lake.contents(silverPath)) {
+			t.Error("the table has changed")
+		}
+	})
+}
