@@ -228,8 +228,8 @@ func TestSweepWaitsForTheLastCut(t *testing.T) {
 			continue
 		}
 		rows := canonicalRows(t, x.b, "silver/t")
-		if n := len(slices.DeleteFunc(rows, func(r string) bool { return strings.Contains(r, `"__END_AT":null`) })); n != 7 {
-			t.Errorf("%d versions have ended, want the first 6 and the update", n)
+		if n := len(slices.DeleteFunc(rows, func(r string) bool { return strings.Contains(r, `"__END_AT":null`) })); n != 2 {
+			t.Errorf("%d versions have ended, want those of the missing row and of the updated one", n)
 		}
 	}
 }

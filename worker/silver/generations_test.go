@@ -383,7 +383,7 @@ func TestHistoryKeepsItsVersionsAndADroppedColumn(t *testing.T) {
 		m.start()
 		m.migrate("*id:int64")
 		m.copy("1")
-		m.expect(`id:long zip:integer ["id"]`, "1,10", "1,null", "2,20")
+		m.expect(`id:long zip:integer ["id"]`, "1,10", "2,20")
 	})
 }
 

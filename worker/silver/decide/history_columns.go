@@ -34,25 +34,28 @@ func agree(a, b *fold.Image, columns []int, partial bool) bool {
 
 // absorbs reports whether e is one of the events that a stored version already stands for. rows are the stored versions in their order.
 func absorbs(rows []fold.Version, e *fold.Event, tracked []int) bool {
-	if tracked == nil || e.Op == connectors.Delete {
+	if e.Op == connectors.Delete {
 		return false
 	}
 	i := slices.IndexFunc(rows, func(v fold.Version) bool { return fold.Compare(v.Image.Stamp, e.Stamp) >= 0 })
 	if i < 0 || i > 0 && rows[i-1].Ended && fold.Compare(e.Stamp, rows[i-1].End) < 0 {
 		return false
 	}
-	return fold.Compare(rows[i].Image.Stamp, e.Stamp) > 0 && e.TsUs >= rows[i].FromUs && agree(e.Image, rows[i].Image, tracked, true)
+	v := rows[i]
+	if fold.Compare(v.Image.Stamp, e.Stamp) == 0 || e.TsUs < v.FromUs {
+		return false
+	}
+	return isCopied(v.Image) && !fold.Differ(e.Image, v.Image) || tracked != nil && agree(e.Image, v.Image, tracked, true)
 }
 
-// joinVersions joins each version with its successor if that has ended it and agrees with it.
-func joinVersions(versions []fold.Version, tracked []int) []fold.Version {
-	if tracked == nil {
-		return versions
+// joinVersions joins each version with its successor if that has ended it and agrees with it, or is an unchanged copy of it.
+func (g *historyKey) joinVersions(versions []fold.Version, tracked []int) []fold.Version {
+	joins := func(old, next *fold.Image) bool {
+		return g.joinCopy(old, next) || tracked != nil && agree(old, next, tracked, false)
 	}
 	out := versions[:0]
 	for _, v := range versions {
-		if n := len(out) - 1; n >= 0 && out[n].Ended && fold.Compare(out[n].End, v.Image.Stamp) == 0 &&
-			agree(out[n].Image, v.Image, tracked, false) {
+		if n := len(out) - 1; n >= 0 && out[n].Ended && fold.Compare(out[n].End, v.Image.Stamp) == 0 && joins(out[n].Image, v.Image) {
 			v.FromUs = min(v.FromUs, out[n].FromUs)
 			if v.Row < 0 {
 				v.Row = out[n].Row

@@ -98,7 +98,7 @@ func (w *Work) settleHistory(g *historyKey, tracked []int) {
 	for i := range g.stored {
 		note(&g.stored[i])
 	}
-	versions := joinVersions(g.versions(back), tracked)
+	versions := g.joinVersions(g.versions(back), tracked)
 	kept := make([]bool, len(g.refs))
 	for i := range versions {
 		v := &versions[i]

@@ -1,0 +1,76 @@
+package decide
+
+import (
+	"bytes"
+	"slices"
+
+	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/worker/silver/evolve"
+	"sluice.io/sluice/worker/silver/fold"
+	"sluice.io/sluice/worker/silver/gather"
+)
+
+// One of Sluice's sources copies a whole table after a migration. A copied row that has not changed is joined with the version before it,
+// as under silver.history.columns. So the version keeps its start and gets the stamp of the copy, whose end then spares it.
+
+// copiedRow is a row of a copy in this merge, with the plan that shows which columns it has.
+type copiedRow struct {
+	stamp fold.Stamp
+	src   []int32
+}
+
+// isCopied reports whether a row is from a copy that one of Sluice's sources has made.
+func isCopied(m *fold.Image) bool {
+	return gather.LetterOp(m.Meta.Op) == connectors.Read && m.Stamp.CommitOrdered()
+}
+
+// dropped returns the columns of the table that the source did not have when it copied a row at a stamp.
+func (g *historyKey) dropped(at fold.Stamp) (columns []int) {
+	for _, c := range g.copied {
+		for i, src := range c.src {
+			if src < 0 && src != evolve.LeftOut && c.stamp == at {
+				columns = append(columns, i)
+			}
+		}
+	}
+	return columns
+}
+
+// sameValue reports whether column i of a equals column k of b, even if the type was widened in between.
+func sameValue(a *fold.Image, i int, b *fold.Image, k int) bool {
+	x, y := a.At(i), b.At(k)
+	return a.Rescue[i] == b.Rescue[k] && (x.Equal(y) || bytes.Equal(fold.AppendCanonical(nil, &x), fold.AppendCanonical(nil, &y)))
+}
+
+// unchanged reports whether a copy has the same values as an older row. A dropped column is no change. Nor is a renamed one, whose value
+// has moved from a dropped column to one that was NULL.
+func unchanged(old, copied *fold.Image, dropped []int) bool {
+	for i := range copied.Vals {
+		if slices.Contains(dropped, i) || sameValue(old, i, copied, i) {
+			continue
+		}
+		renamed := slices.ContainsFunc(dropped, func(k int) bool { return sameValue(old, k, copied, i) })
+		if !renamed || old.At(i).State == connectors.Present {
+			return false
+		}
+	}
+	return true
+}
+
+// joinCopy reports whether next is an unchanged copy of old. If so, it gives next the values of dropped columns, which only old has.
+func (g *historyKey) joinCopy(old, next *fold.Image) bool {
+	if !isCopied(next) {
+		return false
+	}
+	dropped := g.dropped(next.Stamp)
+	if !unchanged(old, next, dropped) {
+		return false
+	}
+	for _, i := range dropped {
+		next.Vals[i] = old.At(i)
+		if raw, rescued := old.Rescue[i]; rescued {
+			next.SetRescue(i, raw)
+		}
+	}
+	return true
+}

@@ -1,0 +1,49 @@
+package silver_test
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+
+	"sluice.io/sluice/internal/logpos"
+)
+
+func TestACopyAddsNoVersionToAnUnchangedRow(t *testing.T) {
+	t.Parallel()
+	for name, test := range map[string]struct {
+		copied   string
+		versions int
+	}{
+		"the same values":  {`{"id":0,"n":2}`, 2},
+		"a new NULL":       {`{"id":0,"n":2,"note":null}`, 2},
+		"a dropped column": {`{"id":0}`, 2},
+		"a renamed column": {`{"id":0,"m":2}`, 2},
+		"another value":    {`{"id":0,"n":3}`, 3},
+		"NULL":             {`{"id":0,"n":null}`, 3},
+		"a new value":      {`{"id":0,"n":2,"m":2}`, 3},
+	} {
+		s := newCutter(t, "postgresql", false)
+		for range 2 {
+			s.ts += 1000
+			s.change(0, false)
+		}
+		for range 2 {
+			s.ts += 1000
+			s.commit += 2
+			s.send("r", "last_in_data_collection", 0, 0, "", test.copied, logpos.HeaderFrom, strconv.Itoa(s.commit))
+		}
+		events := slices.Repeat(s.take(0, 9), 2)
+		for _, size := range []int{1, 3, 8} {
+			x := newCutBench(t, 2)
+			for batch := range slices.Chunk(events, size) {
+				x.merge(batch...)
+			}
+			rows := canonicalRows(t, x.b, "silver/t")
+			text := strings.Join(rows, "\n")
+			if len(rows) != test.versions || strings.Count(text, `"__END_AT":null`) != 1 || !strings.Contains(text, `"n":2`) {
+				t.Errorf("%s, in batches of %d: want %d versions, got\n%s", name, size, test.versions, text)
+			}
+		}
+	}
+}
