@@ -45,6 +45,25 @@ type Database interface {
 	Close()
 }
 
+// SlowCutter is a Database whose cuts may wait long for transactions that have nothing to do with their tables.
+type SlowCutter interface {
+	// CutBeside is like Cut. While it waits, it calls meanwhile on the caller's goroutine with commits that are not above that of the
+	// cut, so that the log can go on up to them. meanwhile may use the Database, and its error ends the wait.
+	CutBeside(ctx context.Context, tables []TableID, readers int, wait time.Duration, meanwhile func(commit uint64) error) (Cut, error)
+}
+
+// Partitioned is a Database whose catalog shows changes of partitions.
+type Partitioned interface {
+	// Repartitioned reports whether two values of Entry.Stamp are those of one table with the same columns, but with other partitions.
+	Repartitioned(old, now string) bool
+}
+
+// Withholder is a Database that can keep committed changes from an open Log.
+type Withholder interface {
+	// Withholding returns why it does that at the moment, or nil if it does not.
+	Withholding(ctx context.Context) (*Finding, error)
+}
+
 // Dialect is what the member source of events has for one kind of database.
 type Dialect struct {
 	// Connector is source.connector: postgresql, mysql, mariadb or mongodb.
@@ -136,6 +155,8 @@ const (
 	Truncate
 	// Altered says that the catalogue may have changed. It has Commit, and perhaps ID and Reason.
 	Altered
+	// Cascaded says that a foreign key may have changed rows of a table without events. It has Commit, ID and Reason.
+	Cascaded
 )
 
 // Event is an entry of the log.
@@ -155,6 +176,8 @@ type Event struct {
 	// Reason, if it is not empty, says why the rows of table ID have changed without events, such as "a partition was dropped".
 	ID     TableID
 	Reason string
+	// OnlyRows means that the table still has the same columns and key.
+	OnlyRows bool
 }
 
 // Origin is the part of the member source that the database's package fills.

@@ -22,6 +22,8 @@ type Finding struct {
 	SlotInUse bool
 	// NeedsNode means that Repair has commands that only work while the source's node is running.
 	NeedsNode bool
+	// Cascades is set on the warning that foreign keys change a table without events, and identifies these keys. It is stored.
+	Cascades string
 }
 
 // Ready reports whether a check may call the database ready despite the finding.

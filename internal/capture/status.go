@@ -49,6 +49,8 @@ type TableStatus struct {
 	EstimatedRows int64 `json:"estimated_rows"`
 	// Reason says why the table is copied, stale or skipped.
 	Reason string `json:"reason,omitempty"`
+	// PendingRepair says why rows may have changed without events, until the source has sent the differences.
+	PendingRepair string `json:"pending_repair,omitempty"`
 	// Verification is nil if the table was never compared with silver, and no comparison is scheduled.
 	Verification *Verification `json:"verification,omitempty"`
 }
@@ -77,6 +79,8 @@ type Verdict struct {
 	OnlyUnfit bool `json:"only_unfit,omitempty"`
 	// MissingColumns names the columns of the database that silver does not have, although the sink does not leave them out.
 	MissingColumns []string `json:"missing_columns,omitempty"`
+	// GeneratedColumns names the generated columns that are left out of the lake, and so were not compared.
+	GeneratedColumns []string `json:"generated_columns,omitempty"`
 	// SharedKeys means that rows of the database are equal in the columns by which silver identifies rows. No snapshot mends that.
 	SharedKeys bool `json:"shared_keys,omitempty"`
 	// MayBeErased means that rows are missing from a table in which rows were erased. A snapshot would bring such rows back.

@@ -32,6 +32,8 @@ type Table struct {
 	Parameters []string
 	// Identity is that of the table's Entry, or empty if it is not known.
 	Identity string
+	// Generated names the generated columns that are left out, because the log does not have them. Only a Scan sets it.
+	Generated []string
 }
 
 // Needs reports whether events hold the values of column i. A Row may have null for the others.

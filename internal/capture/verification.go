@@ -1,6 +1,9 @@
 package capture
 
-import "context"
+import (
+	"context"
+	"time"
+)
 
 // Outcome is the result of the last comparison of a table with silver. Its values are stored.
 type Outcome string
@@ -8,8 +11,8 @@ type Outcome string
 // The outcomes of a comparison.
 const (
 	OutcomeEqual     Outcome = "equal"
-	OutcomeRepairing Outcome = "repairing" // the table differed, and is being copied again
-	OutcomeRepaired  Outcome = "repaired"  // the table differed, and is equal since it was copied again
+	OutcomeRepairing Outcome = "repairing" // the table differed, and is being repaired
+	OutcomeRepaired  Outcome = "repaired"  // the table differed, and was repaired
 	OutcomeDiffers   Outcome = "differs"
 )
 
@@ -24,6 +27,18 @@ type Verification struct {
 	Error string `json:"error,omitempty"`
 	// NextMs is when background verification is due, or 0 if that is turned off.
 	NextMs int64 `json:"next_ms,omitempty"`
+}
+
+// Repair is the result of sending the rows in which silver differs from a table.
+type Repair struct {
+	// Found counts the rows that differed.
+	Found Verdict
+	// Sent counts the events, and Erased the missing rows that were left out because of erasures.
+	Sent, Erased int64
+	// Obstacle, if it is not empty, says why only a copy can complete the repair.
+	Obstacle string
+	// Busy is how long the database was used.
+	Busy time.Duration
 }
 
 // LockingCut is a Cut that keeps a lock on each table that it has read, which blocks migrations until the Cut is closed.

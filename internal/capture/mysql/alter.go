@@ -18,6 +18,7 @@ func alterEffects(x *lexer) (out []effect) {
 	x.accept("IF", "EXISTS")
 	id := x.table()
 	rewrite := func(id capture.TableID, reason string) { out = append(out, effect{rewrites, id, reason}) }
+	move := func(id capture.TableID, reason string) { out = append(out, effect{movesRows, id, reason}) }
 	column := func(kind effectKind, name string) { out = append(out, effect{kind, id, name}) }
 	if ignores {
 		rewrite(id, "ALTER IGNORE may have deleted rows")
@@ -25,9 +26,9 @@ func alterEffects(x *lexer) (out []effect) {
 	for !x.done() {
 		switch t := x.next(); {
 		case t.is("TRUNCATE", "DROP", "EXCHANGE", "DISCARD", "IMPORT", "CONVERT") && x.cur.is("PARTITION", "TABLESPACE"):
-			rewrite(id, "it was altered by "+strings.ToUpper(t.text+" "+x.cur.text))
+			move(id, "it was altered by "+strings.ToUpper(t.text+" "+x.cur.text))
 		case t.is("TABLE"): // whose rows are exchanged with those of a partition
-			rewrite(id, "one of its partitions became a table, or a table became one of its partitions")
+			move(id, "one of its partitions became a table, or a table became one of its partitions")
 			rewrite(x.table(), "it became a partition of another table, or was created from one")
 		case t.is("CONVERT") && x.cur.is("TO"):
 			column(redefinesColumn, "")

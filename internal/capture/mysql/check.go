@@ -3,14 +3,13 @@ package mysql
 import (
 	"context"
 	"fmt"
-	"regexp"
+	"reflect"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"sluice.io/sluice/internal/capture"
-	"sluice.io/sluice/internal/notice"
 )
 
 // minRetention is the age of the log below which Check warns.
@@ -22,6 +21,8 @@ type checker struct {
 	variables map[string]string
 	provider  capture.Provider
 	findings  []capture.Finding
+	keys      *foreignKeys
+	children  map[string][]capture.TableID // the tables with foreign keys, by database
 }
 
 // Check implements capture.Database.
@@ -38,7 +39,7 @@ func (d *database) Check(ctx context.Context) ([]capture.Finding, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read the server's settings: %w", err)
 	}
-	c := &checker{database: d, variables: map[string]string{}}
+	c := &checker{database: d, variables: map[string]string{}, keys: newForeignKeys(), children: map[string][]capture.TableID{}}
 	for _, row := range rows {
 		c.variables[row[0]] = row[1]
 	}
@@ -61,6 +62,9 @@ func (d *database) Check(ctx context.Context) ([]capture.Finding, error) {
 		if err := step(ctx); err != nil {
 			return nil, err
 		}
+	}
+	if !reflect.DeepEqual(c.keys, d.foreignKeys.Load()) { // otherwise the log can keep its shapes
+		d.foreignKeys.Store(c.keys)
 	}
 	return c.findings, nil
 }
@@ -209,37 +213,4 @@ func (c *checker) nothingSelected(ctx context.Context) error {
 			"grant SELECT and LOCK TABLES on the one that is missing", c.account, schemas), "")
 	}
 	return err
-}
-
-var cascade = regexp.MustCompile(`(?m)^\s*CONSTRAINT .* FOREIGN KEY .* (ON (?:DELETE|UPDATE) (?:CASCADE|SET NULL))`)
-
-// cascades warns of foreign keys that change rows within the engine, where the log does not see it. MySQL logs them from 9.6 on.
-func (c *checker) cascades(ctx context.Context, schema string) error {
-	if c.variables["innodb_native_foreign_keys"] == "OFF" {
-		return nil
-	}
-	rows, err := c.conn.texts(ctx, "SELECT DISTINCT TABLE_NAME FROM information_schema.KEY_COLUMN_USAGE WHERE TABLE_SCHEMA = "+
-		quoteText(schema)+" AND REFERENCED_TABLE_NAME IS NOT NULL ORDER BY 1")
-	if err != nil {
-		return err
-	}
-	for _, row := range rows {
-		id := capture.TableID{Schema: schema, Name: row[0]}
-		if !c.wants(id) {
-			continue
-		}
-		// REFERENTIAL_CONSTRAINTS is empty for a user who may only read.
-		created, err := c.conn.one(ctx, "SHOW CREATE TABLE "+quoteTable(id))
-		if isError(err, errTableDenied, errNoTable, errLockTimeout) {
-			continue
-		} else if err != nil {
-			return err
-		}
-		if found := cascade.FindStringSubmatch(created[1]); found != nil {
-			c.findings = append(c.findings, capture.Finding{Table: id, Warning: true, Text: fmt.Sprintf("table %s has a foreign key with %s, and "+
-				"this server does not log cascaded changes: after deleting a parent row or changing its key, copy the table again",
-				id, found[1]), Repair: notice.Command("sluice", "source", "snapshot", c.o.Name, id.String())})
-		}
-	}
-	return nil
 }

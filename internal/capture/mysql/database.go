@@ -36,6 +36,8 @@ type database struct {
 	polled atomic.Pointer[poll]
 	// published has the captured tables. The log reads it.
 	published atomic.Pointer[[]capture.TableID]
+	// foreignKeys is the result of the last call of Check. The log reads it.
+	foreignKeys atomic.Pointer[foreignKeys]
 }
 
 // Open implements capture.Opener.
@@ -54,6 +56,7 @@ func Open(ctx context.Context, o *capture.Options) (capture.Database, error) {
 		writeWaits: map[capture.TableID]time.Duration{},
 		account:    quoteText(row[1][:at]) + "@" + quoteText(strings.TrimPrefix(row[1][at:], "@"))}
 	d.published.Store(new([]capture.TableID))
+	d.foreignKeys.Store(newForeignKeys())
 	return d, nil
 }
 

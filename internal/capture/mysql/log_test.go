@@ -64,7 +64,7 @@ func TestEffects(t *testing.T) {
 		"CREATE TRIGGER g AFTER INSERT ON a FOR EACH ROW DELETE FROM b":       "",
 		"ALTER TABLE a RENAME INDEX i TO j, DROP KEY k, CHANGE x x bigint":    "redefines d.a",
 		"ALTER TABLE a COMMENT 'it\\'s DROP PARTITION', RENAME AS b":          "rewrites d.a, rewrites d.b",
-		"ALTER TABLE a EXCHANGE PARTITION p WITH TABLE b":                     "rewrites d.a, rewrites d.a, rewrites d.b",
+		"ALTER TABLE a EXCHANGE PARTITION p WITH TABLE b":                     "moves d.a, moves d.a, rewrites d.b",
 		"ALTER IGNORE TABLE a ADD UNIQUE (x)":                                 "rewrites d.a",
 		"ALTER TABLE a RENAME COLUMN x TO y, DROP COLUMN IF EXISTS z":         "drops d.a, adds d.a, drops d.a",
 		"insert ignore into s.a(x) select x from b":                           "writes s.a",
@@ -80,8 +80,8 @@ func TestEffects(t *testing.T) {
 		"CREATE TABLE a (x int)":                                              "",
 		"ALTER VIEW a RENAME TO b":                                            "",
 		"ALTER ONLINE TABLE IF EXISTS a RENAME TO s.b":                        "rewrites d.a, rewrites s.b",
-		"ALTER TABLE a DISCARD TABLESPACE, IMPORT TABLESPACE":                 "rewrites d.a, rewrites d.a",
-		"ALTER TABLE a CONVERT PARTITION p TO TABLE b":                        "rewrites d.a, rewrites d.a, rewrites d.b",
+		"ALTER TABLE a DISCARD TABLESPACE, IMPORT TABLESPACE":                 "moves d.a, moves d.a",
+		"ALTER TABLE a CONVERT PARTITION p TO TABLE b":                        "moves d.a, moves d.a, rewrites d.b",
 		"ALTER TABLE a CONVERT TO CHARACTER SET latin1, RENAME KEY i TO j":    "redefines d.a",
 		"ALTER TABLE a DROP INDEX i, DROP FOREIGN KEY f, DROP PRIMARY KEY":    "",
 		"ALTER TABLE a DROP CONSTRAINT c, DROP CHECK d, ALTER x DROP DEFAULT": "",
@@ -95,7 +95,7 @@ func TestEffects(t *testing.T) {
 	} {
 		var got []string
 		for _, e := range effects(statement, "d") {
-			got = append(got, []string{"empties", "rewrites", "drops", "writes", "adds", "redefines"}[e.kind]+" "+e.id.String())
+			got = append(got, []string{"empties", "rewrites", "drops", "writes", "adds", "redefines", "moves"}[e.kind]+" "+e.id.String())
 		}
 		if strings.Join(got, ", ") != want {
 			t.Errorf("%s: got %q, want %q", statement, got, want)

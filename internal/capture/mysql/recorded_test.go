@@ -25,7 +25,7 @@ var scenarios = []func(*fixture){
 	compressedEvents, withoutChecksums, incompleteLogs, incidents, statements, schemaEvents, ordinalsIgnoreLists, lagBehindDDL,
 	unreadableTables, oldTimeFormat, valuesThatDoNotFit,
 	consistentCut, voidCuts, rangesOfAllKeys, cursors, lockedTables, schemaChanges, undoneChanges, unloggedTables, scratchTables,
-	catalog, cascades, checkFixes, refusedSessions, failuresAreReported, takeOver, takeOverInLaterFile,
+	catalog, cascades, cascadeChains, checkFixes, refusedSessions, failuresAreReported, takeOver, takeOverInLaterFile,
 	takeOverBetweenFiles, failOver, gaps,
 }
 

@@ -1,7 +1,9 @@
 package mysql
 
 import (
+	"bytes"
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -47,11 +49,17 @@ type output struct {
 	queue []capture.Event
 	rows  rows
 
-	// shapes has the table maps by their bytes, as far as they were read with this list of published tables. mapped has those of the
-	// transaction by their numbers.
-	shapes    map[string]*shape
-	published *[]capture.TableID
-	mapped    map[uint64]*shape
+	// shapes has the table maps by their bytes, as far as they were read with these published tables and foreign keys. mapped has those
+	// of the transaction by their numbers.
+	shapes      map[string]*shape
+	published   *[]capture.TableID
+	foreignKeys *foreignKeys
+	mapped      map[uint64]*shape
+
+	// cascaded has the tables for which the transaction has an event of that kind. referenced has the referenced values of the current
+	// row's images.
+	cascaded   []capture.TableID
+	referenced []byte
 
 	before, after   capture.Row
 	members         []byte
@@ -81,12 +89,15 @@ func (l *log) finish() {
 	if len(l.id) == 0 {
 		l.id = strconv.AppendUint(append(append(append(l.id, "file="...), tx.start.File...), ",pos="...), tx.start.Offset, 10)
 	}
-	if now := l.db.published.Load(); now != l.published || len(l.shapes) > maxShapes { // rights may have changed
-		l.published = now
+	published, keys := l.db.published.Load(), l.db.foreignKeys.Load()
+	if published != l.published || keys != l.foreignKeys || len(l.shapes) > maxShapes { // rights may have changed
+		l.published = published
+		l.foreignKeys = keys
 		l.shapes = map[string]*shape{}
 		l.mapped = map[uint64]*shape{}
 	}
 	clear(l.mapped)
+	l.cascaded = l.cascaded[:0]
 }
 
 // pass takes one step through the transaction, and reports whether l.event is to be returned.
@@ -194,10 +205,16 @@ func (l *log) startRows(typ replication.EventType, body []byte) (err error) {
 			return err
 		}
 	}
+	if r.kind == capture.Delete {
+		l.cascade(s.id, s.onDelete)
+	}
 	partial := typ == replication.PARTIAL_UPDATE_ROWS_EVENT
 	if s.table == nil {
 		if partial || slices.ContainsFunc(s.fields, func(f field) bool { return f.unreadable }) {
 			l.ordinal++
+			if r.kind == capture.Update {
+				l.cascade(s.id, s.onUpdate)
+			}
 			return nil
 		}
 		l.rows = r
@@ -233,13 +250,18 @@ func (l *log) nextRow(ctx context.Context) (bool, error) {
 	l.ordinal++
 	var before, after *capture.Row
 	var err error
+	l.referenced = l.referenced[:0]
 	if r.kind != capture.Insert {
 		before = &l.before
 		err = l.readImage(ctx, before, r.old)
 	}
+	old := len(l.referenced)
 	if r.kind != capture.Delete && err == nil {
 		after = &l.after
 		err = l.readImage(ctx, after, r.new)
+	}
+	if r.kind == capture.Update && !bytes.Equal(l.referenced[:old], l.referenced[old:]) {
+		l.cascade(r.shape.id, r.shape.onUpdate)
 	}
 	if err != nil || r.shape.table == nil {
 		return false, err
@@ -270,6 +292,9 @@ func (l *log) readImage(ctx context.Context, row *capture.Row, present []byte) e
 		var raw []byte
 		if !null {
 			raw = f.take(r)
+		}
+		if f.referenced && !null {
+			l.referenced = append(binary.AppendUvarint(binary.AppendUvarint(l.referenced, uint64(i)), uint64(len(raw))), raw...)
 		}
 		switch {
 		case r.short:

@@ -72,6 +72,7 @@ const (
 	writes          // the statement was logged in place of its rows
 	addsColumn      // existing rows have NULL in it, or the values of a column that was renamed
 	redefinesColumn // without a name it means all columns of text
+	movesRows       // like rewrites, but the table keeps its columns and its key
 )
 
 // effects recognizes which tables a statement names. It knows no more of the grammar than that.
@@ -230,6 +231,6 @@ func (l *log) apply(ctx context.Context, e effect, id capture.TableID) error {
 		l.queue = append(l.queue, l.change(capture.Truncate, table, appendMembers(nil, id.Name, l.tx.serverID, l.gtid, l.tx.start)))
 		return nil
 	}
-	l.queue = append(l.queue, capture.Event{Kind: capture.Altered, Commit: l.commit, ID: id, Reason: reason})
+	l.queue = append(l.queue, capture.Event{Kind: capture.Altered, Commit: l.commit, ID: id, Reason: reason, OnlyRows: e.kind == movesRows})
 	return nil
 }

@@ -44,6 +44,8 @@ type field struct {
 	// index is its place in the capture.Table, or -1 for a column that the server keeps to itself. needed reports whether events hold it.
 	index  int
 	needed bool
+	// referenced means that a foreign key acts when the value changes.
+	referenced bool
 }
 
 // shape is a table as a table map describes it.
@@ -53,6 +55,8 @@ type shape struct {
 	// table is nil if the rows are only counted.
 	table   *capture.Table
 	appends []capture.Append
+	// onDelete and onUpdate are the tables that may change without events if a row is deleted, or a referenced value changes.
+	onDelete, onUpdate []capture.TableID
 }
 
 // internalColumn matches the columns that hold the values of an index.
@@ -164,6 +168,7 @@ func (l *log) readShape(ctx context.Context, data []byte) (*shape, error) {
 		s.fields[i].readStorage(typ, meta)
 		s.fields[i].nullable = nulls[i/8]>>(i%8)&1 != 0
 	}
+	l.watchAsParent(s, *r)
 	if !l.db.wants(s.id) {
 		return s, nil
 	}

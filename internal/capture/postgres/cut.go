@@ -23,7 +23,13 @@ type cut struct {
 	tables    map[capture.TableID]*table
 }
 
-func (d *database) Cut(ctx context.Context, ids []capture.TableID, readers int, wait time.Duration) (_ capture.Cut, err error) {
+func (d *database) Cut(ctx context.Context, ids []capture.TableID, readers int, wait time.Duration) (capture.Cut, error) {
+	return d.CutBeside(ctx, ids, readers, wait, nil)
+}
+
+// CutBeside implements capture.SlowCutter.
+func (d *database) CutBeside(ctx context.Context, ids []capture.TableID, readers int, wait time.Duration,
+	meanwhile func(uint64) error) (_ capture.Cut, err error) {
 	c := &cut{options: d.options, tables: map[capture.TableID]*table{}}
 	defer func() {
 		if err != nil {
@@ -44,7 +50,7 @@ func (d *database) Cut(ctx context.Context, ids []capture.TableID, readers int, 
 	defer replication.close()
 	name := "sluice_cut_" + strings.ToLower(rand.Text())
 	var snapshot string
-	c.commit, snapshot, err = d.createSlot(ctx, replication, name, "TEMPORARY LOGICAL pgoutput EXPORT_SNAPSHOT", wait)
+	c.commit, snapshot, err = d.createSlot(ctx, replication, name, "TEMPORARY LOGICAL pgoutput EXPORT_SNAPSHOT", wait, meanwhile)
 	if err != nil {
 		return nil, err
 	}
@@ -117,6 +123,7 @@ func (c *cut) Scan(ctx context.Context, reader int, id capture.TableID, from str
 		return nil, err
 	}
 	shape.table.Identity = fmt.Sprint(t.OID)
+	shape.table.Generated = c.catalogue.unloggedGenerated(t)
 	s := &scan{cut: c, table: t, shape: shape, origin: c.originOf(shape), filter: "true", sizes: map[uint32]uint32{}, at: cursor{table: t.OID}}
 	names := make([]string, len(columns))
 	for i, a := range columns {

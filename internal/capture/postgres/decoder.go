@@ -147,6 +147,7 @@ func (d *decoder) nextTruncate(ctx context.Context) (*capture.Event, error) {
 	}
 	event := d.emit(capture.Altered)
 	event.ID, event.Reason = r.shape.table.ID, "a partition was truncated"
+	event.OnlyRows = true
 	return event, nil
 }
 

@@ -53,6 +53,8 @@ var scenarios = []scenario{
 	{name: "cuts under load", run: testCutsUnderLoad, live: true},
 	{name: "commit waits for a standby", run: testWaitingCommit, live: true},
 	{name: "transaction open while publishing", run: testOpenTransaction},
+	{name: "cut that waits", run: testWaitingCut, live: true},
+	{name: "standby that is down", run: testWithholding, live: true, ownServer: true},
 	{name: "snapshot", run: testSnapshot},
 	{name: "cursors", run: testCursors},
 	{name: "failures of a copy", run: testCopyFailures},

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/jackc/pgx/v5/pgconn"
+
 	"sluice.io/sluice/internal/capture"
 )
 
@@ -117,15 +119,26 @@ func (d *database) idleSlot(ctx context.Context) (*slot, error) {
 func dropSlot(name string) string { return "SELECT pg_drop_replication_slot(" + literal(name) + ");" }
 
 // createSlot returns the slot's first position and the name of its snapshot. The server waits for all transactions that have written.
-func (d *database) createSlot(ctx context.Context, replication *conn, name, how string, wait time.Duration) (uint64, string, error) {
+// meanwhile is as for whileBlocked.
+func (d *database) createSlot(ctx context.Context, replication *conn, name, how string, wait time.Duration,
+	meanwhile func(uint64) error) (uint64, string, error) {
 	if _, err := replication.exec(ctx, fmt.Sprintf("SET lock_timeout = %d", max(wait.Milliseconds(), 1))); err != nil {
 		return 0, "", err
 	}
-	limited, cancel := context.WithTimeout(ctx, 2*wait+connectTimeout) // lock_timeout counts for each transaction anew
-	defer cancel()
-	results, err := replication.pg.Exec(limited, "CREATE_REPLICATION_SLOT "+ident(name)+" "+how).ReadAll()
+	var results []*pgconn.Result
+	var err error
+	expired := false
+	create := func(ctx context.Context) {
+		limited, cancel := context.WithTimeout(ctx, 2*wait+connectTimeout) // lock_timeout counts for each transaction anew
+		defer cancel()
+		results, err = replication.pg.Exec(limited, "CREATE_REPLICATION_SLOT "+ident(name)+" "+how).ReadAll()
+		expired = limited.Err() != nil && ctx.Err() == nil
+	}
+	if err := d.whileBlocked(ctx, name, create, meanwhile); err != nil {
+		return 0, "", err
+	}
 	if err != nil {
-		if hasCode(err, codeLockNotObtained) || limited.Err() != nil && ctx.Err() == nil {
+		if hasCode(err, codeLockNotObtained) || expired {
 			return 0, "", d.busy(ctx, "PostgreSQL cannot take a snapshot for the source", writers)
 		}
 		return 0, "", d.explain(ctx, fmt.Errorf("creating slot %s: %w", name, err))
@@ -154,7 +167,7 @@ func (d *database) Attach(ctx context.Context) (capture.Position, error) {
 	if d.options.SlotFailover && d.conn.version >= 17 {
 		how = "LOGICAL pgoutput (SNAPSHOT 'nothing', FAILOVER)"
 	}
-	lsn, _, err := d.createSlot(ctx, replication, d.options.Slot, how, attachWait)
+	lsn, _, err := d.createSlot(ctx, replication, d.options.Slot, how, attachWait, nil)
 	return l.at(lsn), err
 }
 

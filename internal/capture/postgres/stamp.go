@@ -9,6 +9,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"sluice.io/sluice/internal/capture"
 )
 
 // stamp is what shows that a table's rows have changed without events. It is stored as Entry.Stamp, so members are only added. A member
@@ -198,6 +200,22 @@ func (d *database) Changed(old, now string) string {
 		return b.Conflict.Reason
 	}
 	return ""
+}
+
+var _ capture.Partitioned = (*database)(nil)
+
+// Repartitioned implements capture.Partitioned.
+func (d *database) Repartitioned(old, now string) bool {
+	var a, b stamp
+	if json.Unmarshal([]byte(old), &a) != nil || json.Unmarshal([]byte(now), &b) != nil {
+		return false
+	}
+	sameColumn := func(x, y columnStamp) bool {
+		x.Filled = y.Filled // it comes and goes with the partitions
+		return x == y
+	}
+	sameTable := a.Table == b.Table && a.Named == b.Named && slices.EqualFunc(a.Columns, b.Columns, sameColumn)
+	return sameTable && (!slices.Equal(a.Leaves, b.Leaves) || len(b.Leaves) > 0 && a.Conflict != b.Conflict)
 }
 
 func changedColumn(old, now *stamp, c columnStamp) string {
