@@ -48,7 +48,8 @@ func VerificationOf(props map[string]string) Verification {
 func (k *sourceKeys) verification() {
 	k.start("Verification")
 	k.add(VerifyIntervalKey, Long, Low, "0", "Background verification", "How often each table is compared with its silver table, in "+
-		"milliseconds. A table that differs is copied again. Set 0\n"+
+		"milliseconds. Rows that differ are repaired, also soon after a dropped partition or a cascade "+
+		"that the database does not log. Set 0\n"+
 		"to disable this. sluice mirror sets it to one week.", between(0, maxVerifyMs))
 	k.add(verifyPercentKey, Int, Low, strconv.Itoa(defaultVerifyPercent), "Verification time "+
 		"percentage", "Maximum percentage of time that background "+

@@ -3,6 +3,8 @@ package bronze
 import (
 	"context"
 
+	"github.com/zeebo/xxh3"
+
 	"sluice.io/sluice/connectors/store"
 )
 
@@ -12,4 +14,24 @@ func HasErasures(ctx context.Context, lake store.Bucket, topic string) (bool, er
 		return err == nil, err
 	}
 	return false, nil
+}
+
+// LoadBans returns the bans of a topic, or nil if none of its rows were erased.
+func LoadBans(ctx context.Context, lake store.Bucket, topic string) (*Bans, error) {
+	return new(banCache).load(ctx, lake, topic)
+}
+
+// HasKeys reports whether any record key is banned.
+func (b *Bans) HasKeys() bool { return len(b.keys) > 0 }
+
+// Until returns the time up to which the changes with a record key are banned, in milliseconds since 1970. b may be nil.
+func (b *Bans) Until(key []byte) (ms int64, banned bool) {
+	if b == nil {
+		return 0, false
+	}
+	bans := b.keys[xxh3.Hash(key)]
+	for _, k := range bans {
+		ms = max(ms, k.UntilMs)
+	}
+	return ms, len(bans) > 0
 }

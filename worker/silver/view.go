@@ -68,6 +68,8 @@ type ViewRow struct {
 	Values []connectors.Value
 	// Rescued has the JSON of the values that do not fit their columns, by the index of the column. It may be nil.
 	Rescued map[int]string
+	// EventID names the record that has produced a stored row.
+	EventID string
 }
 
 // Supplied returns the index of the column that has a name at the source. It returns -1 unless a row of ExpectedRow has supplied it.
@@ -152,7 +154,8 @@ func (v *View) Scan(ctx context.Context, each func(row ViewRow, topic string)) e
 					row[i], _ = evolve.Convert(at(c.At), v.m.Columns.Source[i].Type)
 				}
 			}
-			each(ViewRow{Values: row, Rescued: v.parseRescued(at(rescued).Str)}, record.EventTopic(at(event).Str))
+			id := at(event).Str
+			each(ViewRow{Values: row, Rescued: v.parseRescued(at(rescued).Str), EventID: id}, record.EventTopic(id))
 		}
 	}
 	return nil

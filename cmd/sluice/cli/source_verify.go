@@ -63,6 +63,7 @@ func (a *app) printVerdict(v capture.Verdict) {
 		return
 	case v.Equal():
 		fmt.Fprintf(a.Out, "%s: equal, %s rows in version %d of %s\n", v.Table, countText(v.Rows), v.Version, v.Path)
+		a.printGenerated(v)
 		return
 	}
 	least := ""
@@ -81,6 +82,7 @@ func (a *app) printVerdict(v capture.Verdict) {
 	if len(v.MissingColumns) > 0 {
 		fmt.Fprintf(a.Out, "  columns that silver does not have: %s\n", strings.Join(v.MissingColumns, ", "))
 	}
+	a.printGenerated(v)
 	if v.Unfit > 0 {
 		fmt.Fprintf(a.Out, "  rows with a value that silver cannot store exactly in its column (%s): %s\n",
 			strings.Join(v.UnfitColumns, ", "), countText(v.Unfit))
@@ -93,6 +95,13 @@ func (a *app) printVerdict(v capture.Verdict) {
 			"Delete them in the database first, and then erase them again")
 	}
 	fmt.Fprintf(a.Out, "  to repair it: %s\n", v.Repair)
+}
+
+func (a *app) printGenerated(v capture.Verdict) {
+	if len(v.GeneratedColumns) > 0 {
+		fmt.Fprintf(a.Out, "  generated columns that are left out, because the database does not publish them: %s\n",
+			strings.Join(v.GeneratedColumns, ", "))
+	}
 }
 
 // outcome returns an error unless all tables are equal.

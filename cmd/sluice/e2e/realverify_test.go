@@ -60,16 +60,16 @@ func TestAMirrorRepairsCascadingDeletesByItself(t *testing.T) {
 	}
 
 	s.exec(t, db, "DELETE FROM items WHERE id = 1")
-	n.awaitAnswer(t, "PATCH", "/connectors/"+db+"/config", map[string]string{"verify.interval.ms": "2000", "verify.time.percent": "100"}, "")
 	n.awaitRows(t, path, []string{"3|2|c"})
-	cured := func(v capture.Verification) bool {
-		return v.Outcome == capture.OutcomeRepaired || v.Outcome == capture.OutcomeEqual
+	before := n.awaitVerification(t, db, table, func(v capture.Verification) bool { return v.Outcome == capture.OutcomeRepaired })
+	const operations = `SELECT count(*) AS n FROM bronze."shop.shop.lines_of_items" WHERE operation IN ('r', 'd')`
+	if out, _ := sluice(t, "sql", "-o", "json", operations, "--url", n.rest); !strings.Contains(out, `{"n":5}`) {
+		t.Errorf("bronze should have 3 copied rows and 2 deletes: %s", out)
 	}
-	n.awaitVerification(t, db, table, cured)
-
-	n.reconfigure(t, db, "verify.interval.ms", fmt.Sprint(weekMs))
-	before := n.awaitVerification(t, db, table, func(v capture.Verification) bool {
-		return cured(v) && v.NextMs > time.Now().UnixMilli()+weekMs/2
+	proc.Eventually(t, waitTimeout, "the stored outcome", func() (bool, string) {
+		files, _ := filepath.Glob(filepath.Join(n.lake, "_sluice/verified/*.json"))
+		stored, _ := os.ReadFile(strings.Join(files, ""))
+		return strings.Contains(string(stored), fmt.Sprint(before.VerifiedMs)), string(stored)
 	})
 	n.Kill()
 	if err := errors.Join(os.RemoveAll(filepath.Join(n.dir, "node")), os.Remove(filepath.Join(n.dir, "mirror.json"))); err != nil {

@@ -43,6 +43,8 @@ type record struct {
 	// Unrepaired is the reason why a difference stays, and Remains the fingerprint of the one that the last copy has left.
 	Unrepaired string `json:"unrepaired,omitempty"`
 	Remains    string `json:"remains,omitempty"`
+	// Patched means that the repair in progress has sent only the rows that differed, so that a copy is still worth trying.
+	Patched bool `json:"patched,omitempty"`
 	// Failures counts the attempts that have failed in a row. The last one failed at FailedMs, with Error.
 	Failures int    `json:"failures,omitempty"`
 	FailedMs int64  `json:"failed_ms,omitempty"`
@@ -67,6 +69,7 @@ func (r *record) setOutcome(outcome capture.Outcome, detail string) {
 	r.VerifiedMs = time.Now().UnixMilli()
 	r.Outcome = outcome
 	r.Detail = detail
+	r.Patched = false
 	r.Failures = 0
 	r.FailedMs = 0
 	r.Error = ""

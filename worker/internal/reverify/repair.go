@@ -1,6 +1,7 @@
 package reverify
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -13,27 +14,59 @@ import (
 
 const kindDiffers = "source-table-differs"
 
-// judge records a verdict, and orders a copy if that can repair the table.
+// judge records a verdict, and repairs the table: by difference, or else by a copy.
 func (s *Schedule) judge(ctx context.Context, t target, v capture.Verdict) error {
 	name := t.table.Name
 	if v.Equal() {
 		s.update(func() { t.history.change(name, (*record).setEqual) })
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
+	if IsPending(s.Source.Status(), name) { // that may explain the difference, so the table is compared again afterwards
+		return nil
+	}
 	var last record
 	s.update(func() { last = t.history.Tables[name] })
+	confirming := last.Outcome == capture.OutcomeRepairing
 	remains := last.Remains
-	if last.Outcome == capture.OutcomeRepairing {
+	if confirming && !last.Patched {
 		remains = fingerprint(v)
 	}
+	if !confirming && !v.OnlyUnfit && remains != fingerprint(v) && t.table.State != "stale" {
+		if patched, err := s.patch(ctx, t, v); patched || err != nil {
+			return err
+		}
+	}
+	_, err := s.copyOrReport(ctx, t, v, remains)
+	return err
+}
+
+// patch repairs a table by difference, and reports whether that was possible. If so, the table is compared again at once.
+func (s *Schedule) patch(ctx context.Context, t target, v capture.Verdict) (bool, error) {
+	result, err := s.repairRows(ctx, t)
+	if err != nil || result.Obstacle != "" {
+		return false, err
+	}
+	s.update(func() {
+		t.history.change(t.table.Name, func(r *record) {
+			r.setOutcome(capture.OutcomeRepairing, describe(v))
+			r.SinceMs = r.VerifiedMs
+			r.Patched = true
+		})
+	})
+	return true, nil
+}
+
+// copyOrReport orders a copy of a table that differs, or records why there is none. remains is as for whyNoCopy.
+func (s *Schedule) copyOrReport(ctx context.Context, t target, v capture.Verdict, remains string) (ordered bool, err error) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	name := t.table.Name
 	reason := s.whyNoCopy(t, v, remains)
 	outcome := capture.OutcomeDiffers
 	if reason == "" {
 		// The order is stored first. After a crash in between, the table is compared again once the copy is complete.
 		if err := s.Source.Repair(ctx, name); err != nil {
-			return err
+			return false, err
 		}
 		s.Log.Warn("silver differs from the database, so the table is copied again", "table", name, "difference", describe(v))
 		outcome = capture.OutcomeRepairing
@@ -46,7 +79,7 @@ func (s *Schedule) judge(ctx context.Context, t target, v capture.Verdict) error
 			r.Unrepaired = reason
 		})
 	})
-	return nil
+	return reason == "", nil
 }
 
 // whyNoCopy returns why a table that differs is not copied, or "" if it is. remains is the difference that the last copy has left.
@@ -103,7 +136,7 @@ func describe(v capture.Verdict) string {
 	if v.Unfit > 0 {
 		parts = append(parts, "values that silver cannot store exactly ("+strings.Join(v.UnfitColumns, ", ")+")")
 	}
-	return strings.Join(parts, ", ")
+	return cmp.Or(strings.Join(parts, ", "), "an unknown number of rows")
 }
 
 func noticeKey(t capture.TableStatus, sink *config.Sink) notice.Key {

@@ -1,4 +1,4 @@
-// Package reverify compares the tables of a source with silver in the background, and repairs those that differ by copying them again.
+// Package reverify compares the tables of a source with silver in the background, and repairs those that differ.
 // It finds changes that the database's log never shows. DESIGN.md has its rules.
 package reverify
 
@@ -38,6 +38,8 @@ type Source interface {
 	Lake(ctx context.Context, url string) (store.Bucket, error)
 	// Compare compares a table with its silver table in a sink. busy is how long it has used the database, even if it fails.
 	Compare(ctx context.Context, t capture.TableStatus, sink *config.Sink) (v capture.Verdict, busy time.Duration, err error)
+	// RepairRows sends the rows in which the silver tables of a table differ. The result has Busy even if it fails.
+	RepairRows(ctx context.Context, t capture.TableStatus) (capture.Repair, error)
 	// Repair orders that a table is copied again, and returns once that is stored.
 	Repair(ctx context.Context, table string) error
 	// Requested reports whether a user's comparison waits or runs. It takes precedence.
@@ -52,6 +54,10 @@ type Schedule struct {
 	Notices notice.Board
 	Log     *slog.Logger
 
+	// Only Run uses these. repairedLast means that a pending repair had the last turn.
+	pending      map[string]pendingState
+	repairedLast bool
+
 	// storing is held while a history is read from its lake or written to it.
 	storing sync.Mutex
 
@@ -65,6 +71,8 @@ type target struct {
 	sink    *config.Sink
 	history *history
 }
+
+func (t target) copied() bool { return t.table.State == "streaming" || t.table.State == "stale" }
 
 // Merges reports whether a sink merges the changes of a table into silver.
 func Merges(sink *config.Sink, t capture.TableStatus) bool {
@@ -91,8 +99,8 @@ func (s *Schedule) Run(ctx context.Context) error {
 		if complete && s.Config.Interval == 0 {
 			return nil
 		}
-		if t, ok := s.next(targets); ok && st.Phase != "finished" && !s.Source.Requested() {
-			s.verify(ctx, t)
+		s.reviewPending(targets)
+		if s.Config.Interval > 0 && st.Phase != "finished" && !s.Source.Requested() && s.takeTurn(ctx, targets) {
 			s.saveAll(ctx)
 			pause = minTick
 		}
@@ -158,38 +166,67 @@ func (s *Schedule) restsUntil() (ms int64) {
 	return ms
 }
 
-// next returns the table that has been due for longest. A table that was just copied for a repair does not wait for the pause, since
-// it could differ again by then. The pause after it is that much longer.
-func (s *Schedule) next(targets []target) (next target, ok bool) {
-	if s.Config.Interval == 0 {
-		return target{}, false
+// takeTurn repairs or verifies one table, and reports whether it did. Pending repairs and scheduled comparisons take turns, so that
+// neither can use up all of the time.
+func (s *Schedule) takeTurn(ctx context.Context, targets []target) bool {
+	scheduled, due, ready := s.next(targets)
+	if t, ok := s.nextPending(targets); ok && (!due || !s.repairedLast) {
+		s.repairedLast = true
+		s.repairPending(ctx, t)
+		return true
 	}
+	if ready {
+		s.repairedLast = false
+		s.verify(ctx, scheduled)
+	}
+	return ready
+}
+
+// next returns the table that has been due for longest, and whether it is ready to be compared. A table that was just repaired does not
+// wait for the pause, since it could differ again by then. The pause after it is that much longer.
+func (s *Schedule) next(targets []target) (next target, due, ready bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := time.Now().UnixMilli()
-	resting := now < s.restsUntil()
 	earliest := now + 1
 	for _, t := range targets {
 		r := t.history.Tables[t.table.Name]
-		copied := t.table.State == "streaming" || t.table.State == "stale"
-		confirms := r.Outcome == capture.OutcomeRepairing && r.Failures == 0
-		if due := r.due(s.Config.Interval); copied && due < earliest && (confirms || !resting) {
+		if at := r.due(s.Config.Interval); t.copied() && t.table.PendingRepair == "" && at < earliest {
 			next = t
-			earliest = due
+			earliest = at
+			ready = now >= s.restsUntil() || r.Outcome == capture.OutcomeRepairing && r.Failures == 0
 		}
 	}
-	return next, earliest <= now
+	return next, earliest <= now, ready
 }
 
 // verify compares a table, acts on the verdict, and starts the pause.
 func (s *Schedule) verify(ctx context.Context, t target) {
 	var verdict capture.Verdict
 	var busy time.Duration
-	errPreempted := errors.New("a user's comparison takes precedence")
-	err := class.Beside(ctx, func(ctx context.Context) (err error) {
+	err := s.unlessRequested(ctx, func(ctx context.Context) (err error) {
 		verdict, busy, err = s.Source.Compare(ctx, t.table, t.sink)
 		return err
-	}, func(ctx context.Context) error {
+	})
+	s.charge(t, busy)
+	if err == nil {
+		err = s.judge(ctx, t, verdict)
+	}
+	if isFailure(ctx, err) {
+		s.Log.Warn("a table could not be verified", "table", t.table.Name, "sink", t.sink.Name, "error", err)
+		s.update(func() { t.history.change(t.table.Name, func(r *record) { r.fail(err) }) })
+	}
+}
+
+var errPreempted = errors.New("a user's comparison takes precedence")
+
+func isFailure(ctx context.Context, err error) bool {
+	return err != nil && ctx.Err() == nil && !errors.Is(err, errPreempted)
+}
+
+// unlessRequested calls work, and cancels it if a user asks for a comparison.
+func (s *Schedule) unlessRequested(ctx context.Context, work func(context.Context) error) error {
+	return class.Beside(ctx, work, func(ctx context.Context) error {
 		for class.Sleep(ctx, minTick) {
 			if s.Source.Requested() {
 				return errPreempted
@@ -197,21 +234,18 @@ func (s *Schedule) verify(ctx context.Context, t target) {
 		}
 		return nil
 	})
-	if busy > 0 {
-		s.update(func() {
-			pause := busy.Milliseconds() * (100 - s.Config.Percent) / s.Config.Percent
-			t.history.RestUntilMs = max(s.restsUntil()+busy.Milliseconds(), time.Now().UnixMilli()) + pause
-			t.history.unsaved = true
-		})
-	}
-	if err == nil {
-		err = s.judge(ctx, t, verdict)
-	}
-	if err == nil || ctx.Err() != nil || errors.Is(err, errPreempted) {
+}
+
+// charge starts or extends the pause, after the database has been busy for some time.
+func (s *Schedule) charge(t target, busy time.Duration) {
+	if busy == 0 {
 		return
 	}
-	s.Log.Warn("a table could not be verified", "table", t.table.Name, "sink", t.sink.Name, "error", err)
-	s.update(func() { t.history.change(t.table.Name, func(r *record) { r.fail(err) }) })
+	s.update(func() {
+		pause := busy.Milliseconds() * (100 - s.Config.Percent) / s.Config.Percent
+		t.history.RestUntilMs = max(s.restsUntil()+busy.Milliseconds(), time.Now().UnixMilli()) + pause
+		t.history.unsaved = true
+	})
 }
 
 // Record remembers the verdict of a comparison that a user has asked for. Only an equal table counts as verified for the schedule.
@@ -221,11 +255,12 @@ func (s *Schedule) Record(ctx context.Context, sink *config.Sink, t capture.Tabl
 		s.warn(ctx, "the times of the last verifications cannot be read", "sink", sink.Name, "error", err)
 		return
 	}
+	pending := IsPending(s.Source.Status(), t.Name)
 	s.update(func() {
 		h.change(t.Name, func(r *record) {
 			if v.Equal() {
 				r.setEqual()
-			} else if r.Outcome != capture.OutcomeRepairing {
+			} else if r.Outcome != capture.OutcomeRepairing && !pending {
 				r.setOutcome(capture.OutcomeDiffers, describe(v))
 				r.Unrepaired = cmp.Or(r.Unrepaired, "The difference was found by `sluice source verify`, which does not repair it")
 			}

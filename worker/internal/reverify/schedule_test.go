@@ -48,6 +48,7 @@ type rig struct {
 	compared  []string
 	copies    int
 	busy      time.Duration
+	patching
 }
 
 type countingLake struct {
@@ -150,6 +151,7 @@ func (r *rig) Status() capture.Status {
 		}
 		st.Tables = append(st.Tables, t)
 	}
+	st.Tables[0].PendingRepair = r.pending
 	return st
 }
 

@@ -61,6 +61,7 @@ func (r *session) markAbsent(t *table) {
 	t.Gone = true
 	t.Absence = why
 	t.Stale = ""
+	t.Suspect = suspicion{}
 }
 
 // forgetUnread forgets the tables that have left the selection before anything of them was sent. Only the topic can tell, since the

@@ -38,7 +38,7 @@ func TestATableThatLeavesTheSelectionIsANoticeUntilItIsBack(t *testing.T) {
 			r.start()
 			n := r.awaitNotice(kindGone)
 			r.expect("the notice after a restart", []string{n.Table, n.Subject, n.Repair},
-				[]string{"db.public.b", "public.b", "sluice connector notices shop --dismiss source-table-gone --table db.public.b"})
+				[]string{"db.public.b", "public.b", ""})
 			r.expectText(n.Text, "public.b is no longer selected")
 			r.db.insert("b", 1)
 			r.settle()

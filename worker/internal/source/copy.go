@@ -52,14 +52,52 @@ func (r *session) nextTables() (tables []*table) {
 	return tables[:min(len(tables), limit)]
 }
 
-// cut makes a cut and sends the log up to it. The caller must close it.
-func (r *session) cut(ctx context.Context, ids []capture.TableID, readers int, wait time.Duration) (capture.Cut, error) {
+// makeCut asks the database for a cut. If that has to wait for a transaction, the log goes on meanwhile, or else catches up afterwards.
+func (r *session) makeCut(ctx context.Context, ids []capture.TableID, readers int, wait time.Duration) (cut capture.Cut, err error) {
 	r.Watch.Done(wait)
 	cutCtx, cancel := context.WithTimeout(ctx, wait+requestTimeout)
-	cut, err := r.db.Cut(cutCtx, ids, readers, wait)
-	cancel()
+	defer cancel()
+	var logErr error
+	if db, ok := r.db.(capture.SlowCutter); ok {
+		cut, err = db.CutBeside(cutCtx, ids, readers, wait, func(commit uint64) error {
+			logErr = r.advanceBriefly(ctx, commit)
+			return logErr
+		})
+	} else {
+		cut, err = r.db.Cut(cutCtx, ids, readers, wait)
+		if _, busy := errors.AsType[*capture.BusyError](err); busy { // one transaction may block many tables, each in its own cut
+			r.cutAfter, logErr = timed(ctx, r.db.End)
+			r.log.Expect(r.cutAfter)
+		}
+	}
 	if err != nil {
-		return nil, cutError{err}
+		return nil, cmp.Or(logErr, error(cutError{err}))
+	}
+	return cut, nil
+}
+
+// advanceBriefly sends the log towards a commit, but returns in time for a cut that has become ready.
+func (r *session) advanceBriefly(ctx context.Context, commit uint64) error {
+	r.log.Expect(commit)
+	for deadline := time.Now().Add(r.pace.checkpoint); ; {
+		if err := r.advance(ctx, commit); err != nil { // at least once, since it also makes the checkpoints and marks that are due
+			return err
+		}
+		if r.reached >= commit || time.Now().After(deadline) {
+			break
+		}
+	}
+	if r.within {
+		return nil
+	}
+	return r.drain(ctx)
+}
+
+// cut makes a cut and sends the log up to it. The caller must close it.
+func (r *session) cut(ctx context.Context, ids []capture.TableID, readers int, wait time.Duration) (capture.Cut, error) {
+	cut, err := r.makeCut(ctx, ids, readers, wait)
+	if err != nil {
+		return nil, err
 	}
 	commit := cut.Commit()
 	if commit < r.sentTo { // its rows would follow newer changes

@@ -74,6 +74,7 @@ type tableState struct {
 	Gone    bool    `json:"gone,omitempty"`
 	Absence absence `json:"absence,omitempty"`
 	generationState
+	repairState
 	ancestry
 }
 

@@ -64,8 +64,7 @@ func (r *session) showTables() {
 			if t.Absence == absentDeselected {
 				deselected++
 			}
-			raise(kindGone, t.Topic, name, sentence+". Tables in the lake keep its last rows; if that is intended, dismiss this notice",
-				notice.Command("sluice", "connector", "notices", r.Options.Name, "--dismiss", kindGone, "--table", t.Topic))
+			raise(kindGone, t.Topic, name, sentence+". Its tables in the lake keep their last rows, and are listed as abandoned", "")
 		case t.Copy != "":
 			phase = "copying"
 			st.State = "waiting"
@@ -85,7 +84,16 @@ func (r *session) showTables() {
 			raise(kindStale, t.Topic, name, fmt.Sprintf("the topic of table %s is missing changes to its rows: %s", name, t.Stale),
 				notice.Command("sluice", "source", "snapshot", r.Options.Name, name))
 		}
+		if t.Suspect.Reason != "" && t.Copy == "" && r.repairable(t) {
+			st.PendingRepair = t.Suspect.Reason
+			if text := t.overdueText(); text != "" && t.Stale == "" {
+				raise(kindStale, t.Topic, name, text, notice.Command("sluice", "source", "snapshot", r.Options.Name, name))
+			}
+		}
 		for _, l := range t.Losses {
+			if t.Gone { // no copy could clear the notice
+				break
+			}
 			raise(kindLoss, t.Topic, name+"."+l.Column, fmt.Sprintf("column %s of table %s contained %s. This notice is cleared when a new "+
 				"snapshot of the table contains no such value. If the difference is acceptable, dismiss the notice", l.Column, name, l.Text),
 				notice.Command("sluice", "connector", "notices", r.Options.Name, "--dismiss", kindLoss, "--table", t.Topic))
@@ -94,7 +102,9 @@ func (r *session) showTables() {
 	}
 	for i, w := range r.warnings {
 		if i == 0 || w.Table != r.warnings[i-1].Table {
-			raise(kindWarning, r.Options.Topic(w.Table), w.Table.String(), w.Text, w.Repair)
+			n := r.warningNotice(w)
+			open[n.Key] = true
+			r.Notices.Raise(n)
 		}
 	}
 	for expr, text := range r.unmatched {
@@ -123,6 +133,16 @@ func (r *session) showTables() {
 	})
 }
 
+// warningNotice returns the notice for a warning about one table. Cascades need nobody's attention if they are repaired.
+func (r *session) warningNotice(w capture.Finding) notice.Notice {
+	key := notice.Key{Kind: kindWarning, Table: r.Options.Topic(w.Table), Subject: w.Table.String()}
+	if t := r.tables[w.Table]; w.Cascades != "" && t != nil && r.repairable(t) {
+		return notice.Notice{Key: key, Standing: true, Information: true, Text: fmt.Sprintf("the database does not log the changes that "+
+			"foreign keys make to table %s, so they reach the lake later than others, when the source has compared the table", w.Table)}
+	}
+	return notice.Notice{Key: key, Standing: true, Text: w.Text, Repair: w.Repair}
+}
+
 // showRows adds the rows of a cut to a table's status, without waiting for the checkpoint.
 func (r *session) showRows(t *table) {
 	r.show(func(st *capture.Status) {
@@ -135,10 +155,13 @@ func (r *session) showRows(t *table) {
 
 func (r *session) measure(ctx context.Context) error {
 	kept, err := r.measureIn(ctx, r.db, r.position)
-	if err == nil && kept.Rewound { // the next session finds the gap
-		err = fmt.Errorf("the database's log ends before position %s, so it was reset", r.position.Text)
+	if err != nil {
+		return err
 	}
-	return err
+	if kept.Rewound { // the next session finds the gap
+		return fmt.Errorf("the database's log ends before position %s, so it was reset", r.position.Text)
+	}
+	return r.watchServer(ctx, kept)
 }
 
 func (s *Source) connectAndMeasure(ctx context.Context, at capture.Position) (capture.Retention, error) {

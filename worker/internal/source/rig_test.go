@@ -112,7 +112,7 @@ func (r *rig) config() Config { return r.configOf(&process{world: r.world}) }
 func (r *rig) configOf(p *process) Config {
 	options := r.options
 	c := Config{Options: &options, Open: r.db.opener(p), Kafka: simClient{r.kafka, p}, Topics: r.topics, Notices: &r.notices,
-		Watch: &r.watch, Sinks: func() []*config.Sink { return locked(r.world, func() []*config.Sink { return r.sinks }) }}
+		Verified: true, Watch: &r.watch, Sinks: func() []*config.Sink { return locked(r.world, func() []*config.Sink { return r.sinks }) }}
 	if r.real != nil {
 		c.Kafka = realClient{BrokerOf(r.real), p}
 	}

@@ -2,7 +2,6 @@ package source
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"reflect"
@@ -51,6 +50,8 @@ type session struct {
 	checkpointed time.Time
 	cutAfter     uint64        // no cut is made until the log has reached it
 	cutTimeout   time.Duration // how long a cut waits for the log
+	repair       *repairCut    // of the last repair by difference, unless that is complete
+	still        standstill
 
 	// Only a direct source uses these.
 	direct      *directWriter            // the same as writer
@@ -74,6 +75,7 @@ func (s *Source) runSession(ctx context.Context) (err error) {
 	if err := r.begin(ctx); err != nil {
 		return err
 	}
+	s.Notices.Clear(notStarted)
 	for !r.head.Finished {
 		if err := r.step(ctx); err != nil {
 			return err
@@ -170,6 +172,7 @@ func (r *session) startAt(commit uint64) {
 	r.start = commit
 	r.reached = commit
 	r.sentTo = 0
+	r.still = standstill{reached: commit}
 }
 
 func (r *session) openLog(ctx context.Context) (err error) {
@@ -311,7 +314,7 @@ func (r *session) advance(ctx context.Context, limit uint64) (err error) {
 	switch {
 	case ev.Kind == capture.Idle:
 		if !r.within {
-			r.lagMs.Store(0)
+			r.lagMs.Store(r.still.lagMs(now, r.reached))
 		}
 	case ev.Kind == capture.Boundary:
 		r.within = false
@@ -322,6 +325,8 @@ func (r *session) advance(ctx context.Context, limit uint64) (err error) {
 		r.reached = max(r.reached, ev.Commit)
 	case ev.Kind == capture.Altered:
 		r.altered(ev)
+	case ev.Kind == capture.Cascaded:
+		r.cascaded(ev)
 	default:
 		r.recordChange(ev, now)
 		if err := r.send(ctx, ev); err != nil {
@@ -385,6 +390,9 @@ func (r *session) send(ctx context.Context, ev *capture.Event) error {
 	messages, err := r.out.encoder.Change(t.Topic, ev)
 	if err != nil {
 		return permanentIfFinding(err)
+	}
+	if r.repair != nil && r.repair.table == t {
+		r.repair.note(ev)
 	}
 	if ev.Kind == capture.Truncate && strings.Contains(r.Options.Skipped, "t") {
 		r.outdated(t, "it was truncated, and skipped.operations skips truncates", false)
@@ -503,13 +511,9 @@ func (r *session) explain(err error) error {
 			row = "a row of table " + t.id.String()
 		}
 	}
-	var key struct{ Payload json.RawMessage }
-	if !r.Options.KeySchemas || json.Unmarshal(large.Key, &key) != nil {
-		key.Payload = large.Key
-	}
 	subject := errors.New(row)
-	if len(key.Payload) > 0 {
-		subject = redact.Errorf("%s with the key %.200s", row, redact.Value(key.Payload))
+	if key := keyPayload(large.Key, r.Options); len(key) > 0 {
+		subject = redact.Errorf("%s with the key %.200s", row, redact.Value(key))
 	}
 	limit := fmt.Sprintf("max.message.bytes=%d", (2*large.Size>>20+1)<<20)
 	return permanentError{fmt.Errorf("%w takes %d bytes, which is more than max.message.bytes of topic %s. Raise that limit, then restart "+

@@ -29,7 +29,11 @@ func (d *simDB) opener(p *process) capture.Opener {
 			return nil, err
 		}
 		d.do(func() { d.open["connection"]++ })
-		return &simConn{simDB: d, process: p, options: o}, nil
+		c := &simConn{simDB: d, process: p, options: o}
+		if d.stubborn {
+			return stubbornConn{c}, nil
+		}
+		return c, nil
 	}
 }
 
@@ -234,8 +238,8 @@ func (l *simLog) Next(ctx context.Context) (*capture.Event, error) {
 }
 
 func (l *simLog) event(c simChange) capture.Event {
-	if c.kind == capture.Altered {
-		return capture.Event{Kind: c.kind, Commit: c.commit, ID: simID(c.table), Reason: c.reason}
+	if c.kind == capture.Altered || c.kind == capture.Cascaded {
+		return capture.Event{Kind: c.kind, Commit: c.commit, ID: simID(c.table), Reason: c.reason, OnlyRows: c.onlyRows}
 	}
 	ev := capture.Event{Kind: c.kind, Table: l.shape(c.table, c.bigName, c.key), Commit: c.commit, Ordinal: c.ordinal,
 		Origin: simOrigin(c.table, c.at)}

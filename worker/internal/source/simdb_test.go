@@ -34,6 +34,7 @@ type simDB struct {
 	stallAt     uint64        // the log is idle before changes with this ordinal
 	withoutRefs bool          // rows have no Ref
 	cutLag      uint64        // cuts claim a commit that is lower by so much
+	stubborn    bool          // connections are of the type stubbornConn
 	findings    []capture.Finding
 	retention   capture.Retention
 
@@ -110,6 +111,7 @@ type simChange struct {
 	key             []string
 	old, new        simRow
 	reason          string
+	onlyRows        bool
 	bigName         string
 }
 

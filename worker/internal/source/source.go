@@ -38,6 +38,8 @@ type Config struct {
 	Log     *slog.Logger
 	// Sinks returns the sinks of the cluster. It may be nil.
 	Sinks func() []*config.Sink
+	// Verified means that background verification runs, and calls RepairRows for the tables that have a PendingRepair.
+	Verified bool
 	// OpenLake opens the lake of a sink. It may be nil.
 	OpenLake func(ctx context.Context, url string) (store.Bucket, error)
 	// LastRound, if it is not nil, is called when a direct source has stopped reading. The source answers requests for marks until it
@@ -85,14 +87,15 @@ const (
 // Source is a source connector's task. Its methods are safe for concurrent use.
 type Source struct {
 	Config
-	pace     pace
-	requests chan request
-	marks    chan markRequest
-	stopped  chan struct{} // closed when Run has returned
-	asked    atomic.Int32  // callers that wait to hand over a request
-	sessions atomic.Int64  // counts those that have ended
-	events   atomic.Int64
-	lagMs    atomic.Int64
+	pace      pace
+	requests  chan request
+	marks     chan markRequest
+	repairing chan struct{} // holds a token during RepairRows
+	stopped   chan struct{} // closed when Run has returned
+	asked     atomic.Int32  // callers that wait to hand over a request
+	sessions  atomic.Int64  // counts those that have ended
+	events    atomic.Int64
+	lagMs     atomic.Int64
 
 	// Only Run uses these.
 	started  bool // a session has got as far as the log
@@ -123,7 +126,7 @@ func New(c Config) *Source {
 		c.Log = slog.New(slog.DiscardHandler)
 	}
 	return &Source{Config: c, pace: usualPace, requests: make(chan request), marks: make(chan markRequest), stopped: make(chan struct{}),
-		status: capture.Status{Phase: "starting", Tables: []capture.TableStatus{}}}
+		repairing: make(chan struct{}, 1), status: capture.Status{Phase: "starting", Tables: []capture.TableStatus{}}}
 }
 
 // permanentError is an error that comes again until an operator has acted.
@@ -170,6 +173,9 @@ func (s *Source) Run(ctx context.Context) error {
 		if s.endedBySinks(err) {
 			s.Log.Info("the source will restart when its sinks are running", "cause", err)
 		} else {
+			if !s.started {
+				s.showFailedStart(err)
+			}
 			s.Watch.Fail(redact.Text(err))
 			s.Log.Warn("restarting the source", "error", err, "after", pause)
 		}

@@ -26,8 +26,8 @@ type table struct {
 
 	// refs has the rows that the next cut must read, because an event has omitted one of their values during the copy.
 	refs map[string]struct{}
-	// orders counts the calls of copyAgain.
-	orders int
+	// orders counts the calls of copyAgain, and suspicions those of suspect.
+	orders, suspicions int
 	// hold, if it is not nil, keeps the table's records back until it is closed.
 	hold <-chan struct{}
 	// sent counts the rows of the current cut.
@@ -66,6 +66,7 @@ func (t *table) restartCopy(why string) {
 	t.Rows = 0
 	t.Stale = ""
 	t.Losses = nil
+	t.Suspect = suspicion{}
 }
 
 // recordFailure counts a failed attempt to publish or copy the table.
@@ -143,7 +144,8 @@ func (r *session) refresh(ctx context.Context) error {
 			return err
 		}
 	}
-	if changed && r.head.Position != nil {
+	r.reviewSuspicions()
+	if len(r.dirty) > 0 && r.head.Position != nil {
 		if err := r.checkpoint(ctx); err != nil {
 			return err
 		}
@@ -268,6 +270,10 @@ func (r *session) update(e capture.Entry, otherFormat bool) {
 	}
 	topic, mayCopy := r.topicFor(e.ID, t.Topic), r.Options.SnapshotMode != capture.NoData
 	onChange := mayCopy && r.Options.CopyOnSchemaChange
+	outdated := r.outdated
+	if e.Stamp != t.Stamp && !otherFormat && r.repartitioned(t, e) {
+		outdated = r.rowsChanged
+	}
 	switch {
 	case isNew && !mayCopy && (r.withheld[e.ID] || t.Absence == absentSkipped):
 		r.outdated(t, "its first changes were left out, since they might have revealed hidden values", false)
@@ -281,14 +287,14 @@ func (r *session) update(e capture.Entry, otherFormat bool) {
 	case topic != t.Topic:
 		r.outdated(t, "its topic has changed", mayCopy)
 	case e.Unpublished && !t.unpublished:
-		r.outdated(t, "it was not in the publication", mayCopy)
+		outdated(t, "it was not in the publication", mayCopy)
 	case !slices.Equal(e.Key, t.Key):
 		r.outdated(t, "its key has changed", onChange)
 	case otherFormat:
 		r.outdated(t, "the column lists or handling modes have changed", onChange)
 	case e.Stamp != t.Stamp:
 		if why := r.db.Changed(t.Stamp, e.Stamp); why != "" {
-			r.outdated(t, why, onChange)
+			outdated(t, why, onChange)
 		}
 	}
 	if isNew || t.Gone || topic != t.Topic || e.Stamp != t.Stamp || !slices.Equal(e.Key, t.Key) {
@@ -335,7 +341,11 @@ func (r *session) altered(ev *capture.Event) {
 		r.refreshNext()
 	}
 	if t := r.tables[ev.ID]; t != nil && ev.Reason != "" && !t.Gone && !t.unlisted {
-		r.outdated(t, ev.Reason, r.Options.CopyOnSchemaChange && r.Options.SnapshotMode != capture.NoData)
+		outdated := r.outdated
+		if ev.OnlyRows {
+			outdated = r.rowsChanged
+		}
+		outdated(t, ev.Reason, r.Options.CopyOnSchemaChange && r.Options.SnapshotMode != capture.NoData)
 		r.refreshNext() // it may be gone
 	}
 }

@@ -414,7 +414,7 @@ func TestARenamedTableIsGoneUnderOneNameAndNewUnderTheOther(t *testing.T) {
 		r.expect("its operations", r.ops("a"), "rrrrr")
 		n := r.awaitNotice(kindGone)
 		r.expect("the notice", []string{n.Table, n.Subject, n.Repair},
-			[]string{"db.public.a", "public.a", "sluice connector notices shop --dismiss source-table-gone --table db.public.a"})
+			[]string{"db.public.a", "public.a", ""})
 	})
 }
 

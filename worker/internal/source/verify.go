@@ -1,12 +1,10 @@
 package source
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"maps"
-	"slices"
 	"strings"
 	"time"
 
@@ -17,7 +15,6 @@ import (
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/capture"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/internal/redact"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/internal/class"
 	"sluice.io/sluice/worker/silver"
@@ -30,7 +27,7 @@ const (
 	maxSilence = 90 * time.Second
 	// verifyAttempts is how many cuts a comparison may need.
 	verifyAttempts = 5
-	// backgroundAttempts is lower, since the log stands still while a cut waits for the application's transactions.
+	// backgroundAttempts is lower, since the schedule tries again later.
 	backgroundAttempts = 2
 )
 
@@ -49,6 +46,8 @@ type verification struct {
 	id                capture.TableID
 	dialect           capture.Dialect
 	ancestry          ancestry
+	generated         []string // the capture.Table.Generated of the last scan
+	patch             *patch   // nil unless the differences are to be sent
 
 	attempts    int
 	readTimeout time.Duration // 0: none
@@ -94,7 +93,7 @@ func (v *verification) run(ctx context.Context) (capture.Verdict, error) {
 		return capture.Verdict{}, err
 	}
 	v.path = v.Sink.SilverTable(v.topic)
-	if v.path == "" || strings.Contains(v.path, "${") {
+	if !isOneTable(v.path) {
 		return capture.Verdict{}, fmt.Errorf("connector %s has no single silver table for topic %s, so there is nothing to compare with",
 			v.Sink.Name, v.topic)
 	}
@@ -104,6 +103,7 @@ func (v *verification) run(ctx context.Context) (capture.Verdict, error) {
 		again := busy || errors.Is(err, errMoved) || errors.Is(err, errBehind) || errors.Is(err, capture.ErrVoid)
 		if !again || attempt+1 == v.attempts {
 			verdict.Table, verdict.Path = v.id.String(), v.path
+			verdict.GeneratedColumns = v.generated
 			verdict.Repair = v.repairCommand(verdict)
 			if err == nil && (verdict.Missing > 0 || verdict.Partial) {
 				verdict.MayBeErased, err = bronze.HasErasures(ctx, v.Lake, v.topic)
@@ -115,6 +115,9 @@ func (v *verification) run(ctx context.Context) (capture.Verdict, error) {
 		}
 	}
 }
+
+// isOneTable reports whether the silver path of a topic names a table, and not none or one for each value of a variable.
+func isOneTable(path string) bool { return path != "" && !strings.Contains(path, "${") }
 
 // repairCommand returns the command that makes the tables equal, or "" if they are.
 func (v *verification) repairCommand(verdict capture.Verdict) string {
@@ -176,6 +179,9 @@ func (v *verification) awaitCopy(ctx context.Context) error {
 func (v *verification) attempt(ctx context.Context, wait time.Duration) (capture.Verdict, error) {
 	// Without schema.follow, silver gets no table for a source table that never had rows.
 	if _, err := delta.Open(ctx, v.Lake, v.path); errors.Is(err, delta.ErrNotTable) && !v.Options.Follow {
+		if v.patch != nil {
+			return capture.Verdict{}, needsCopyError("it has no silver table yet")
+		}
 		if empty, err := v.isEmpty(ctx, wait); empty || err != nil {
 			return capture.Verdict{}, err
 		}
@@ -236,6 +242,10 @@ func (v *verification) compareAt(ctx context.Context, cut capture.Cut, view *sil
 		}
 		return err
 	}
+	if v.patch != nil {
+		err := v.patch.prepare(ctx, cut, view)
+		return v.patch.found, explain(err)
+	}
 	return compare(view, func(each func(comparedRow)) error { return explain(v.databaseRows(ctx, cut, view, each)) },
 		func(each func(comparedRow)) error { return explain(v.silverRows(ctx, view, each)) })
 }
@@ -258,10 +268,16 @@ func (v *verification) cut(ctx context.Context, wait time.Duration, release <-ch
 		} else if err != nil {
 			return err
 		}
-		if t := r.tables[v.id]; t == nil || t.needsCut() {
+		switch t := r.tables[v.id]; {
+		case t == nil || t.needsCut():
 			err = errMoved
-		} else {
+		case v.patch == nil:
 			t.hold = release
+		case r.repairable(t):
+			t.hold = release
+			v.patch.at = r.beginRepair(t, cut)
+		default:
+			err = needsCopyError("the settings of the source or of a sink let silver differ from the database")
 		}
 		return r.checkpoint(ctx)
 	})
@@ -378,113 +394,13 @@ func (v *verification) isEmpty(ctx context.Context, wait time.Duration) (bool, e
 		return false, err
 	}
 	defer cut.Close()
-	_, err = v.scan(ctx, cut, func(capture.Scan, *capture.Row) error { return errHasRows })
+	scan, err := v.openScan(ctx, cut)
+	if err != nil {
+		return false, err
+	}
+	err = readAll(ctx, scan, func(*capture.Row) error { return errHasRows })
 	if errors.Is(err, errHasRows) {
 		return false, nil
 	}
 	return err == nil, err
-}
-
-// scan passes on all rows of the table. It returns the Scan, which describes the table even if that is empty.
-func (v *verification) scan(ctx context.Context, cut capture.Cut, each func(capture.Scan, *capture.Row) error) (capture.Scan, error) {
-	scan, err := timed(ctx, func(ctx context.Context) (capture.Scan, error) { return cut.Scan(ctx, 0, v.id, "") })
-	if err == nil {
-		scan, err = v.ancestry.screenScan(scan)
-	}
-	for err == nil {
-		var part capture.Range
-		part, err = timed(ctx, func(ctx context.Context) (capture.Range, error) { return scan.Next(ctx, 0) })
-		if err != nil || part == nil {
-			break
-		}
-		err = scan.Read(ctx, 0, part, func(row *capture.Row) error { return each(scan, row) })
-	}
-	return scan, err
-}
-
-// databaseRows passes on the rows of the cut as silver would store them: they take the way of all rows, except for Kafka.
-func (v *verification) databaseRows(ctx context.Context, cut capture.Cut, view *silver.View, each func(comparedRow)) error {
-	encoder := capture.NewEncoder(v.Options, v.dialect, 1)
-	var changes []connectors.Change
-	convert := func(scan capture.Scan, row *capture.Row, each func(comparedRow)) error {
-		messages, err := encoder.Copy(v.topic, &capture.Copied{Table: scan.Table(), Row: row, Origin: scan.Origin(), Commit: cut.Commit() - 1})
-		if err != nil {
-			return err
-		}
-		m := messages[0] // the decoder may keep the bytes
-		record := &connectors.Record{Topic: v.topic, Key: bytes.Clone(m.Key), Value: bytes.Clone(m.Value)}
-		for _, h := range m.Headers {
-			record.Headers = append(record.Headers, connectors.Header{Key: h.Key, Value: bytes.Clone(h.Value)})
-		}
-		changes, err = v.Decoder.Decode(changes[:0], record)
-		if err != nil {
-			return redact.Errorf("connector %s cannot decode a row of the database: %w", v.Sink.Name, redact.Value(err))
-		}
-		for i := range changes {
-			if c := &changes[i]; c.Kind == connectors.RowChange && c.Op != connectors.Delete { // otherwise a filter has dropped it
-				expected, err := view.ExpectedRow(c)
-				if err != nil {
-					return redact.Errorf("the table rejects a row from the database: %w", redact.Value(err))
-				}
-				each(comparedRow{ViewRow: expected, unfit: unfitColumns(view, expected, row.Losses)})
-			}
-		}
-		return nil
-	}
-	empty := true
-	scan, err := v.scan(ctx, cut, func(scan capture.Scan, row *capture.Row) error {
-		empty = false
-		return convert(scan, row, each)
-	})
-	if err == nil && empty && !scan.Table().Document {
-		// A made-up row shows the view which columns silver should have. A transform may refuse it, which says nothing about the table.
-		_ = convert(scan, placeholderRow(scan.Table()), func(comparedRow) {})
-	}
-	return err
-}
-
-// placeholderRow returns a row with NULL in all columns, except for zero values in the key.
-func placeholderRow(t *capture.Table) *capture.Row {
-	row := &capture.Row{}
-	for i, c := range t.Columns {
-		value := "0"
-		switch {
-		case !slices.Contains(t.Key, i):
-			value = "null"
-		case c.Type.Base == "boolean":
-			value = "false"
-		case c.Type.Base == "string", c.Type.Base == "bytes":
-			value = `"AA=="`
-		}
-		row.Add(append(row.Buf(), value...))
-	}
-	return row
-}
-
-// unfitColumns returns the columns of a row of the database whose values silver rescues, or the source has changed.
-func unfitColumns(view *silver.View, row silver.ViewRow, losses []capture.Loss) (columns []int) {
-	for i := range row.Rescued {
-		columns = append(columns, i)
-	}
-	for _, l := range losses {
-		if i := view.Supplied(l.Column); i >= 0 {
-			columns = append(columns, i)
-		}
-	}
-	return columns
-}
-
-// silverRows passes on the rows of silver, except for those of other topics that feed it.
-func (v *verification) silverRows(ctx context.Context, view *silver.View, each func(comparedRow)) error {
-	others := map[string]bool{v.topic: false}
-	return view.Scan(ctx, func(row silver.ViewRow, topic string) {
-		other, known := others[topic]
-		if !known {
-			other = v.Sink.Reads(topic) && v.Sink.SilverTable(topic) == v.path
-			others[strings.Clone(topic)] = other
-		}
-		if !other {
-			each(comparedRow{ViewRow: row})
-		}
-	})
 }

@@ -39,6 +39,22 @@ func (b background) Repair(ctx context.Context, table string) error {
 	return b.public(b.loop.Repair(ctx, table))
 }
 
+func (b background) RepairRows(ctx context.Context, t capture.TableStatus) (capture.Repair, error) {
+	var all []source.Silver
+	for _, sink := range b.Sinks() {
+		if !reverify.Merges(sink, t) {
+			continue
+		}
+		to, err := b.silver(ctx, t, sink)
+		if err != nil {
+			return capture.Repair{}, b.public(err)
+		}
+		all = append(all, to)
+	}
+	result, err := b.loop.RepairRows(ctx, t.Name, all, b.schedule.Config.Timeout)
+	return result, b.public(err)
+}
+
 func (b background) Compare(ctx context.Context, t capture.TableStatus, sink *config.Sink) (capture.Verdict, time.Duration, error) {
 	to, err := b.silver(ctx, t, sink)
 	if err != nil {

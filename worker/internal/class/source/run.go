@@ -48,8 +48,9 @@ func (c *connector) Run(ctx context.Context, t *class.Task) error {
 	cfg.LastRound = r.rounds.lastRound
 	cfg.Sinks = background{r}.Sinks
 	cfg.OpenLake = t.Host.Lake
-	r.loop = source.New(cfg)
 	r.schedule = r.newSchedule()
+	cfg.Verified = r.schedule.Config.Interval > 0
+	r.loop = source.New(cfg)
 	t.Status.Measure(func(f *ownership.TaskFigures) { f.Records = r.loop.Status().Events })
 	defer t.Host.Serve(r)()
 	verify := func(ctx context.Context) error { return class.Beside(ctx, r.verifyAll, r.schedule.Run) }
@@ -80,6 +81,7 @@ func (r *run) Answer(ctx context.Context, q class.Request, connectors []ownershi
 		st.Waiting, st.LastGap = r.Scrub(st.Waiting), r.Scrub(st.LastGap)
 		for i := range st.Tables {
 			st.Tables[i].Reason = r.Scrub(st.Tables[i].Reason)
+			st.Tables[i].PendingRepair = r.Scrub(st.Tables[i].PendingRepair)
 			st.Tables[i].Verification = r.schedule.Of(st.Tables[i].Name)
 		}
 		if st.Tables == nil {

@@ -191,11 +191,19 @@ func (r *run) verifyTable(ctx context.Context, t capture.TableStatus, sinks []*c
 	return out
 }
 
-// compare compares a table with its silver table in one sink.
+// compare compares a table with its silver table in one sink. It waits for a pending repair as it does for a copy.
 func (r *run) compare(ctx context.Context, t capture.TableStatus, s *config.Sink) (capture.Verdict, error) {
 	to, err := r.silver(ctx, t, s)
 	if err != nil {
 		return capture.Verdict{}, err
+	}
+	verdict, err := r.loop.Verify(ctx, t.Name, to)
+	if err != nil || verdict.Equal() || !reverify.IsPending(r.loop.Status(), t.Name) {
+		return verdict, err
+	}
+	result, err := background{r}.RepairRows(ctx, t)
+	if err != nil || result.Obstacle != "" {
+		return verdict, err
 	}
 	return r.loop.Verify(ctx, t.Name, to)
 }

@@ -1,0 +1,138 @@
+package source
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/internal/capture"
+)
+
+// overdueAfter is how long a table may wait for a repair before that is worth a notice.
+const overdueAfter = 15 * time.Minute
+
+// suspicion records that rows of a table may have changed without events, so that it needs a repair by difference. It is stored.
+type suspicion struct {
+	// Reason is empty if there is no suspicion.
+	Reason  string `json:"reason"`
+	SinceMs int64  `json:"since_ms"`
+	// Certain means that the table must be copied if it cannot be repaired by difference.
+	Certain bool `json:"certain,omitempty"`
+}
+
+// repairState is the part of a table's progress that repairs by difference need.
+type repairState struct {
+	Suspect suspicion `json:"suspect,omitzero"`
+	// Cascades is the last capture.Finding.Cascades of the table.
+	Cascades string `json:"cascades,omitempty"`
+	// Repaired is the number of ordinals that repairs have reserved for their events.
+	Repaired uint64 `json:"repaired,omitempty"`
+}
+
+// suspect orders a repair by difference. Like the order to copy, it is stored together with its evidence (law 4).
+func (r *session) suspect(t *table, why string, certain bool) {
+	t.suspicions++
+	if t.Suspect.Reason == "" || certain && !t.Suspect.Certain {
+		t.Suspect = suspicion{Reason: why, SinceMs: cmp.Or(t.Suspect.SinceMs, time.Now().UnixMilli()), Certain: certain}
+		r.dirty[t.id] = true
+		r.unsaved = true
+	}
+}
+
+// rowsChanged is like outdated, for a table that still has the same columns and key. A repair cannot see the rows that a filter keeps
+// from silver, and bronze needs their deletes for a rebuild with another filter.
+func (r *session) rowsChanged(t *table, why string, mayCopy bool) {
+	if mayCopy && t.Copy == "" && r.repairable(t) && slices.ContainsFunc(r.sinks, t.isMergedWhole) {
+		r.suspect(t, why, true)
+	} else {
+		r.outdated(t, why, mayCopy)
+	}
+}
+
+// repartitioned reports whether the catalog shows that a table has other partitions, but the same columns and key.
+func (r *session) repartitioned(t *table, e capture.Entry) bool {
+	db, ok := r.db.(capture.Partitioned)
+	return ok && slices.Equal(e.Key, t.Key) && db.Repartitioned(t.Stamp, e.Stamp)
+}
+
+// cascaded handles the change of a parent row.
+func (r *session) cascaded(ev *capture.Event) {
+	if t := r.tables[ev.ID]; t != nil && !t.Gone && !t.unlisted {
+		r.suspect(t, ev.Reason, false)
+	}
+}
+
+// reviewSuspicions runs after each poll of the catalog. The log is read with the foreign keys of the last check, so it may have missed a
+// cascade of one that has been added or dropped.
+func (r *session) reviewSuspicions() {
+	cascades := map[capture.TableID]string{}
+	for _, w := range r.warnings {
+		cascades[w.Table] += w.Cascades
+	}
+	for id, t := range r.tables {
+		if t.Gone || t.unlisted {
+			continue
+		}
+		if t.Cascades != cascades[id] {
+			t.Cascades = cascades[id]
+			r.dirty[id] = true
+			if t.Copy == "" || t.Cursor != "" {
+				r.suspect(t, "its foreign keys have changed", false)
+			}
+		}
+		if why := t.Suspect.Reason; t.Suspect.Certain && !r.repairable(t) { // the settings have changed since
+			t.Suspect = suspicion{}
+			r.outdated(t, why, r.Options.SnapshotMode != capture.NoData)
+		}
+	}
+}
+
+// repairable reports whether background verification can repair a table by difference. All sinks get the events, so all silver tables
+// must be meant to equal the database.
+func (r *session) repairable(t *table) bool {
+	if !r.Verified || r.Options.Skipped != "" || r.Options.SnapshotMode == capture.NoData || r.Options.SnapshotMode == capture.InitialOnly {
+		return false
+	}
+	merged := false
+	for _, sink := range r.sinks {
+		if !t.isMerged(sink) {
+			continue
+		}
+		path := sink.SilverTable(t.Topic)
+		if !isOneTable(path) || !equalsSource(sink.ForTable(path, sink.BronzeTable(t.Topic))) {
+			return false
+		}
+		merged = true
+	}
+	return merged
+}
+
+func (t *table) isMerged(by *config.Sink) bool {
+	return by.Reads(t.Topic) && by.SilverTable(t.Topic) != ""
+}
+
+// isMergedWhole reports whether a sink merges the table without a filter.
+func (t *table) isMergedWhole(by *config.Sink) bool {
+	c := by.For(t.Topic)
+	filters := func(x config.Transform) bool { return strings.HasSuffix(x.Class, "Filter") }
+	return t.isMerged(by) && c.SilverFilter == "" && !slices.ContainsFunc(c.Transforms, filters)
+}
+
+// equalsSource reports whether a silver table with these settings applies all changes as the database did.
+func equalsSource(c *config.Sink) bool {
+	keepsRows := c.SilverDeleteMode == "ignore" || c.SilverTruncateMode != "apply" || !c.SilverSnapshotSweep
+	return !keepsRows && len(c.SilverSequenceBy) == 0 && !c.SilverIgnoreNullUpdates
+}
+
+// overdueText returns the text of the notice about a repair that has waited for too long, or "" if it has not.
+func (t *table) overdueText() string {
+	if time.Since(time.UnixMilli(t.Suspect.SinceMs)) < overdueAfter {
+		return ""
+	}
+	return fmt.Sprintf("table %s may be out of date because %s, and its repair has been pending for more than %.0f minutes. Unless the "+
+		"connector's status shows an error, the repair needs more of the database's time: raise verify.time.percent, or copy the table now",
+		t.id, t.Suspect.Reason, overdueAfter.Minutes())
+}
