@@ -20,8 +20,9 @@ func (s *SourceLineage) restarted(p *PartLineage, c *connectors.Change) bool {
 		return false
 	}
 	known := s.Cur > p.Epoch && ts >= s.FromTs // another partition has seen the restart
-	// A complete snapshot is taken at the end of the log and changes resume from there, so neither can be merely late.
-	return known || c.Op == connectors.Read || p.atSnapshot() || !p.lateAfterClockStep(pos, ts)
+	// A complete snapshot is taken at the end of the log and changes resume from there, so neither can be merely late. Nor can the first
+	// transaction of a connector that has started afresh, whose position PlaceFirst may have moved close to those of the old log.
+	return known || c.Op == connectors.Read || p.atSnapshot() || c.Position.First() || !p.lateAfterClockStep(pos, ts)
 }
 
 // lateAfterClockStep reports whether a change is slightly later than all before it, at a slightly lower position.
