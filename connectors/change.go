@@ -167,7 +167,7 @@ type Change struct {
 	// Omitted says what columns mean that After does not have.
 	Omitted Omitted
 	// Filtered reports whether this Delete replaces a change whose row no longer matches silver.filter; After is that
-	// row. Such a delete is applied whatever silver.delete.mode says.
+	// row. Such a delete is applied whatever silver.delete.mode says. On a Control, it marks a change that a filter has dropped.
 	Filtered bool
 	// SourceTsDigits is the number of digits below the second that the source provides: 0, 3, 6 or 9.
 	SourceTsDigits int8

@@ -3,6 +3,7 @@ package kafka
 import (
 	"context"
 	"errors"
+	"strings"
 )
 
 // BeginsAtLatest reports whether Begin returns the end of a partition, as auto.offset.reset=latest asks for.
@@ -16,4 +17,11 @@ func (c *Client) OnlyCompacted(ctx context.Context, topic string) (bool, error) 
 		return false, nil
 	}
 	return settings["cleanup.policy"] == "compact", err
+}
+
+// Compacted reports whether compaction removes records from a topic. The error is an ErrAuthorization if the user may not read the
+// topic's settings.
+func (c *Client) Compacted(ctx context.Context, topic string) (bool, error) {
+	_, settings, err := c.describeTopic(ctx, topic)
+	return strings.Contains(settings["cleanup.policy"], "compact"), err
 }

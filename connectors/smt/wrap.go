@@ -54,6 +54,7 @@ func (d *decoder) Decode(dst []connectors.Change, rec *connectors.Record) ([]con
 			return out, err
 		}
 		if !keep {
+			made[i].Filtered = made[i].Kind == connectors.RowChange || made[i].Kind == connectors.TruncateTable
 			silence(&made[i])
 		}
 	}

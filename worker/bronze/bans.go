@@ -182,3 +182,12 @@ func (p *Partition) banned(r *connectors.Record, made []connectors.Change, poiso
 	p.lastBanned = banned && c != nil && c.After.IsZero()
 	return banned
 }
+
+// MayBeErased reports whether records of a topic with a record key may have been erased from a lake. The empty key stands for any.
+func MayBeErased(ctx context.Context, lake store.Bucket, topic, key string) (bool, error) {
+	bans, err := new(banCache).load(ctx, lake, topic)
+	if bans == nil {
+		return false, err
+	}
+	return key == "" || len(bans.events) > 0 || len(bans.keys[xxh3.HashString(key)]) > 0, nil
+}

@@ -112,6 +112,16 @@ func OpenGaps(s *delta.Snapshot, topic string) (gaps []Gap) {
 	return gaps
 }
 
+// LastGapMs returns when the newest gap of a topic was found, whether it is open or not. It returns 0 if there never was one.
+func LastGapMs(s *delta.Snapshot, topic string) (ms int64) {
+	for x := range s.Txns() {
+		if rest, ok := strings.CutPrefix(x.AppID, beginPrefix+topic+"/"); ok && strings.Contains(rest, "/"+gapFound) {
+			ms = max(ms, x.Version)
+		}
+	}
+	return ms
+}
+
 // BeginAfterGap is Begin for a partition whose earlier records are missing. It commits the offset together with the gap, and creates the
 // table if necessary. The pump must then call Reseek.
 func (p *Partition) BeginAfterGap(ctx context.Context, offset int64) error {

@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/worker/silver/admin"
+	"sluice.io/sluice/worker/silver/internal/audit"
 	"sluice.io/sluice/worker/silver/internal/watch"
 	"sluice.io/sluice/worker/silver/progress"
 	"sluice.io/sluice/worker/silver/table"
@@ -38,7 +40,7 @@ func (m *Merger) Refresh(ctx context.Context) (*delta.Snapshot, error) {
 
 // HasLostRows reports whether the log of a silver table shows a loss of rows that its Merger may not have recorded yet.
 func HasLostRows(ctx context.Context, s *delta.Snapshot) (bool, error) {
-	found, err := findLoss(ctx, s, -1)
+	found, err := findLoss(ctx, s, -1, func() {})
 	return found.cause != "", err
 }
 
@@ -54,8 +56,8 @@ type loss struct {
 
 // findLoss returns a loss after version known. A negative known stands for the last version that a Merger has certainly examined. The
 // table's progress outlasts such a commit (D1), so the rows would never be merged again. A DELETE is no loss, since its author means these
-// very rows.
-func findLoss(ctx context.Context, s *delta.Snapshot, known int64) (loss, error) {
+// very rows. edited is called for such commits.
+func findLoss(ctx context.Context, s *delta.Snapshot, known int64, edited func()) (loss, error) {
 	done := progress.Of(s, "")
 	own := 0
 	then, restored := s.Version, int64(0) // the RESTORE at version restored undid the versions after then
@@ -81,6 +83,8 @@ func findLoss(ctx context.Context, s *delta.Snapshot, known int64) (loss, error)
 			case v > then: // it is undone
 			case operation == "FSCK" && len(e.Removes) > 0:
 				return loss{cause: fmt.Sprintf("FSCK has removed missing files in version %d", v)}, nil
+			case slices.Contains([]string{"DELETE", "UPDATE", "MERGE", "TRUNCATE", "WRITE"}, operation) && !admin.ErasesRows(e):
+				edited()
 			case operation == "RESTORE":
 				restored = v
 				then, err = strconv.ParseInt(strings.Trim(e.CommitInfo.OperationParameters["version"], `"`), 10, 64)
@@ -103,7 +107,7 @@ func (m *Merger) examineLog(ctx context.Context, snap *delta.Snapshot) error {
 	if m.follows || known >= snap.Version {
 		return nil
 	}
-	found, err := findLoss(ctx, snap, known)
+	found, err := findLoss(ctx, snap, known, func() { m.edited = true })
 	if err != nil || found.cause == "" {
 		return err
 	}
@@ -130,8 +134,12 @@ func (e *SetBackError) Error() string {
 // Unwrap returns ErrSetBack.
 func (e *SetBackError) Unwrap() error { return ErrSetBack }
 
-// noteLoss adds the loss of rows, if there is one, to the state that the next commit stores.
+// noteLoss adds what other writers have done to the rows to the state that the next commit stores.
 func (m *Merger) noteLoss() {
+	if m.edited {
+		audit.NoteEdit(&m.Table, m.now())
+		m.edited = false
+	}
 	if m.Loss != "" && m.State.Findings.Put(watch.LostRows(m.Loss)) {
 		m.Unsaved = true
 	}

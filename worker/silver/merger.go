@@ -19,6 +19,7 @@ import (
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/fold"
 	"sluice.io/sluice/worker/silver/index"
+	"sluice.io/sluice/worker/silver/internal/audit"
 	"sluice.io/sluice/worker/silver/internal/drift"
 	"sluice.io/sluice/worker/silver/internal/kept"
 	"sluice.io/sluice/worker/silver/internal/watch"
@@ -44,6 +45,9 @@ type Merger struct {
 	scratch scratch
 	drift   drift.Tracker
 	watcher *watch.Watcher // nil: no notices
+	auditor *audit.Auditor // nil: no audit
+	// edited reports whether another writer has changed rows, and the state has yet to record that.
+	edited bool
 	// lateDeletes holds the deletes of a commit that followed another writer's. Their tombstones enter the index once it has caught up.
 	lateDeletes []decide.Deletion
 	// basis is what the index was made from, or nil if the index must not outlive the Merger.

@@ -6,7 +6,9 @@ import (
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/internal/notice"
+	"sluice.io/sluice/worker/internal/upstream"
 	"sluice.io/sluice/worker/silver/admin"
+	"sluice.io/sluice/worker/silver/internal/audit"
 	"sluice.io/sluice/worker/silver/internal/watch"
 	"sluice.io/sluice/worker/silver/progress"
 	"sluice.io/sluice/worker/silver/state"
@@ -16,6 +18,9 @@ import (
 func (m *Merger) Notify(board notice.Board) {
 	m.watcher = watch.New(&m.Table, board, m.opt.Bucket, admin.Home(m.opt.Path), m.now)
 }
+
+// Audit makes the Merger look for evidence that the table lacks changes of its source, and raise notices on the board of Notify.
+func (m *Merger) Audit(topics upstream.Topics) { m.auditor = audit.New(&m.Table, topics, m.now) }
 
 // Hides reports whether a configuration masks or excludes columns. Existing tables must then be opened, even without changes, so that
 // readable values raise their notice.
@@ -28,13 +33,14 @@ func (m *Merger) rebuilding() bool { return admin.Home(m.opt.Path) != m.opt.Path
 func (m *Merger) inspect(ctx context.Context) {
 	if m.watcher != nil && m.ready {
 		m.watcher.Inspect(ctx)
+		m.auditor.Confirm(ctx, m.opt.Behind)
 	}
 }
 
 // report brings the notices up to date.
 func (m *Merger) report() {
 	if m.watcher != nil && m.ready && !m.rebuilding() {
-		m.watcher.Report()
+		m.watcher.Report(m.auditor.Notices())
 	}
 }
 

@@ -18,6 +18,8 @@ const (
 	mergeBytes = 128
 	// recentTemplates is the number of templates that are tried before the map.
 	recentTemplates = 4
+	// maxSamples is the number of updates with a before image whose records a Packer does not strip.
+	maxSamples = 16
 
 	slotBytes  = int64(unsafe.Sizeof(Slot{}))
 	valueBytes = int64(unsafe.Sizeof(connectors.Value{}))
@@ -30,8 +32,9 @@ type Packer struct {
 	// Unpacked means that a merge keeps all of these changes unpacked, and so needs more memory for them.
 	Unpacked bool
 
-	packs []*Pack
-	bytes int64
+	packs   []*Pack
+	bytes   int64
+	samples int
 	// The templates of the last pack that other changes may use: their indexes, and the newest index for each kind.
 	shared []uint32
 	byKind map[kind]uint32
@@ -68,6 +71,7 @@ func (w *Packer) Take() []*Pack {
 	packs := w.packs
 	w.packs = nil
 	w.bytes = 0
+	w.samples = 0
 	return packs
 }
 
@@ -95,7 +99,7 @@ func (w *Packer) Add(changes []connectors.Change) {
 func (w *Packer) addRecord(changes []connectors.Change) {
 	p := w.current()
 	before := p.size()
-	strip := w.Strip && len(changes) == 1 && isEnvelope(&changes[0])
+	strip := w.Strip && len(changes) == 1 && isEnvelope(&changes[0]) && !w.takeSample(&changes[0])
 	var record storedRecord
 	for i := range changes {
 		c := &changes[i]
@@ -116,6 +120,16 @@ func (w *Packer) addRecord(changes []connectors.Change) {
 		}
 	}
 	w.bytes += int64(p.size() - before)
+}
+
+// takeSample reports whether a change is one of the first updates with a before image. Decoders skip those images, so silver needs the
+// whole records to compare some of them with its rows.
+func (w *Packer) takeSample(c *connectors.Change) bool {
+	if w.samples == maxSamples || c.Op != connectors.Update || c.BeforeQuality < connectors.BeforePartial {
+		return false
+	}
+	w.samples++
+	return true
 }
 
 // isFolded reports whether a merge is likely to combine a change with other rows, for which it keeps all its values unpacked.

@@ -120,6 +120,7 @@ func (w *Gatherer) RetentionStart(atMs int64) int64 { return max(atMs, w.NowMs) 
 // sawSnapshot records the end of a complete snapshot. Incremental and unpositioned snapshots imply nothing about the rows they lack. Nor
 // does any snapshot under silver.sequence.by, which defines no order between keys.
 func (w *Gatherer) sawSnapshot(c *connectors.Change, st fold.Stamp) {
+	w.mark(c, st)
 	conf := w.Table.Config
 	if c.Snapshot != connectors.SnapshotLast && c.Snapshot != connectors.SnapshotLastInCollection ||
 		c.Op != connectors.Read && !c.Filtered || st.Pos == "" ||

@@ -18,6 +18,7 @@ import (
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/worker/silver/decide"
 	"sluice.io/sluice/worker/silver/gather"
+	"sluice.io/sluice/worker/silver/internal/audit"
 	"sluice.io/sluice/worker/silver/known"
 	"sluice.io/sluice/worker/silver/record"
 	"sluice.io/sluice/worker/silver/state"
@@ -107,9 +108,9 @@ func (x *Watcher) Inspect(ctx context.Context) {
 }
 
 // Report brings the notices up to date with the committed state. It is for the table that readers see, not for one that is being
-// rebuilt beside it.
-func (x *Watcher) Report() {
-	x.reportFindings()
+// rebuilt beside it. audited has the open notices of package audit.
+func (x *Watcher) Report(audited []notice.Notice) {
+	x.reportFindings(audited)
 	if !x.table.Unsaved {
 		x.reportSweeps()
 	}
@@ -139,12 +140,17 @@ func retract(w *decide.Work, kind string) {
 	w.StateChanged = w.State.Findings.Remove(kind, "") || w.StateChanged
 }
 
-func (x *Watcher) reportFindings() {
+func (x *Watcher) reportFindings(audited []notice.Notice) {
 	open := x.typeNotices()
 	for _, f := range x.table.State.Findings {
 		if text, repair := x.describe(f); text != "" {
 			open = append(open, notice.Notice{Key: notice.Key{Kind: f.Kind, Table: x.path, Subject: f.Subject}, Text: text, Repair: repair,
 				Standing: true, Reopens: f.Kind == kindLostRows}) // another loss has another text
+		}
+	}
+	for _, n := range audited {
+		if !slices.ContainsFunc(open, func(o notice.Notice) bool { return explains(o, n) }) {
+			open = append(open, n)
 		}
 	}
 	if x.mirrored && slices.Equal(open, x.shown) {
@@ -155,11 +161,16 @@ func (x *Watcher) reportFindings() {
 		x.board.Raise(n)
 	}
 	for _, kind := range []string{kindCollide, kindUnmasked, kindReadable, kindNulled, kindEncoded, kindOverwritten, kindRenamed,
-		kindRescued, kindType, kindTableRenamed, kindLostRows} {
+		kindRescued, kindType, kindTableRenamed, kindLostRows, audit.KindIncomplete} {
 		notice.ClearIf(x.board, kind, func(k notice.Key) bool {
 			return k.Table == x.path && !slices.ContainsFunc(open, func(n notice.Notice) bool { return n.Key == k })
 		})
 	}
+}
+
+// explains reports whether a notice names the cause of what an audit has found, and so has the better advice.
+func explains(n, audited notice.Notice) bool {
+	return n.Key == audited.Key || audited.Kind == audit.KindIncomplete && (n.Kind == kindTableRenamed || n.Kind == kindLostRows)
 }
 
 // describe returns the notice of a finding, with the repair that remains under the current configuration. The text is empty if the

@@ -1,0 +1,39 @@
+// Package upstream is how the audit of a silver table asks about the records that lead up to it. Package evidence has the answers.
+package upstream
+
+import (
+	"context"
+
+	"sluice.io/sluice/connectors"
+)
+
+// Topics are the topics of one table. They belong to the goroutine that merges it.
+type Topics interface {
+	// Decode returns the change of a record together with its before image, or nil if the record has not exactly one.
+	Decode(*connectors.Record) *connectors.Change
+	// Explain looks for a known reason why a change has not reached the table.
+	Explain(context.Context, Missing) (Explanation, error)
+}
+
+// Missing is a change that should have preceded a record.
+type Missing struct {
+	Topic     string
+	Partition int32
+	Offset    int64
+	// AnyKey means that the change need not have the key of the record.
+	AnyKey bool
+	// SinceMs is a time that precedes the change, or 0 if it may be older than the table.
+	SinceMs int64
+}
+
+// Explanation says whether a missing change is intended or has been reported in another way.
+type Explanation int
+
+const (
+	// Unexplained means that the change never reached Kafka.
+	Unexplained Explanation = iota
+	// NormalForKey means that a record with this key was erased or is a dead letter.
+	NormalForKey
+	// NormalForTopic means that records of any key may be missing.
+	NormalForTopic
+)

@@ -1,0 +1,335 @@
+package silver_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/cdc"
+	"sluice.io/sluice/connectors/cdc/debezium"
+	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/connectors/smt"
+	"sluice.io/sluice/internal/notice"
+	"sluice.io/sluice/internal/testkit/streams"
+	"sluice.io/sluice/worker/internal/upstream"
+)
+
+// audited is a watched table with an audit. It is its own upstream.Topics.
+type audited struct {
+	*watched
+	connector   string
+	lsn         int
+	bronze      []*connectors.Record
+	explanation upstream.Explanation
+	failure     error
+}
+
+func newAudited(t *testing.T, settings ...string) *audited {
+	x := &audited{watched: newWatched(t, settings...), connector: "postgresql"}
+	x.m.Audit(x)
+	return x
+}
+
+func (x *audited) Decode(r *connectors.Record) *connectors.Change {
+	d, err := debezium.New(cdc.Options{Before: cdc.BeforeAlways})
+	x.must(err)
+	chain, err := x.conf.Chain()
+	x.must(err)
+	changes, err := smt.Wrap(d, chain).Decode(nil, r)
+	if err != nil {
+		return nil
+	}
+	return &changes[0]
+}
+
+func (x *audited) Explain(context.Context, upstream.Missing) (upstream.Explanation, error) {
+	return x.explanation, x.failure
+}
+
+// restart opens the table again with an empty board.
+func (x *audited) restart() {
+	x.board = notice.List{}
+	x.open("silver/t")
+	x.m.Audit(x)
+}
+
+func (x *audited) event(op, marker string, id int, before, after string) []connectors.Change {
+	image := func(v string) string {
+		if v == "" {
+			return ""
+		}
+		return fmt.Sprintf(`{"id":%d,"v":%s}`, id, v)
+	}
+	source := fmt.Sprintf(`"snapshot":%q,"sequence":"[\"%d\",\"%[2]d\"]","lsn":%[2]d,"scn":"%[2]d"`, marker, x.lsn)
+	changes := x.w.event(x.connector, op, source, fmt.Sprintf(`{"id":%d}`, id), image(before), image(after))
+	x.bronze = append(x.bronze, changes[0].Record)
+	return changes
+}
+
+// change returns the next change of a row. before and after are the JSON of its column v.
+func (x *audited) change(op string, id int, before, after string) []connectors.Change {
+	x.lsn += 100
+	return x.event(op, "false", id, before, after)
+}
+
+// read returns the rows from 1 on with some snapshot markers. v is "r1", "r2" and so on.
+func (x *audited) read(markers ...string) (out []connectors.Change) {
+	x.lsn += 100
+	for i, marker := range markers {
+		out = append(out, x.event("r", marker, i+1, "", fmt.Sprintf(`"r%d"`, i+1))...)
+	}
+	return out
+}
+
+func (x *audited) readAll() []connectors.Change { return x.read("first", "true", "last") }
+
+// rebuildWith decodes all records again with some settings, and rebuilds the table from them.
+func (x *audited) rebuildWith(settings ...string) {
+	x.set(settings...)
+	var changes []connectors.Change
+	for _, r := range x.bronze {
+		var err error
+		changes, err = x.w.dec.Decode(changes, r)
+		x.must(err)
+	}
+	x.rebuild(changes)
+	x.m.Audit(x)
+}
+
+// inEveryMode runs a test for each kind of table, with all changes in one merge and with one merge for each.
+func inEveryMode(t *testing.T, name string, settings []string, test func(x *audited, merge func([]connectors.Change))) {
+	for _, mode := range []string{"silver.scd.type=1", "silver.scd.type=2", "silver.delete.mode=soft"} {
+		for _, size := range []int{1, 100} {
+			t.Run(fmt.Sprintf("%s/%s/%d", name, mode, size), func(t *testing.T) {
+				x := newAudited(t, append([]string{mode}, settings...)...)
+				test(x, func(changes []connectors.Change) {
+					for batch := range slices.Chunk(changes, size) {
+						x.now = x.now.Add(time.Second)
+						x.merge(batch...)
+					}
+				})
+			})
+		}
+	}
+}
+
+// Each loss is reported, also after a restart and a replay, until a complete snapshot arrives.
+func TestAuditReportsMissingChanges(t *testing.T) {
+	t.Parallel()
+	const signal = `{"type": "blocking", "data-collections": ["p.t"]}`
+	for _, c := range []struct {
+		name     string
+		settings []string
+		changes  func(*audited) []connectors.Change
+		rows     int
+		says     []string
+	}{
+		{"no snapshot", nil, func(x *audited) []connectors.Change { return x.change("u", 2, "", `"a"`) },
+			1, []string{"source-table-incomplete", "without a snapshot", signal}},
+		{"a skipped insert", nil, func(x *audited) []connectors.Change {
+			return all(x.read("first", "last"), x.change("u", 3, "", `"a"`), x.change("u", 3, "", `"b"`))
+		}, 3, []string{"never had", "replication slot", signal}},
+		{"a skipped update", nil, func(x *audited) []connectors.Change { return all(x.readAll(), x.change("u", 1, `"lost"`, `"a"`)) },
+			3, []string{"differs from the table's row in the column v", signal}},
+		{"a snapshot that breaks off", nil, func(x *audited) []connectors.Change {
+			return all(x.read("first", "true"), x.change("u", 1, "", `"a"`))
+		}, 2, []string{"broke off", signal}},
+		{"Oracle omits a text", nil, func(x *audited) []connectors.Change {
+			x.connector = "oracle"
+			return all(x.readAll(), x.change("u", 1, `""`, `""`))
+		}, 3, []string{"ALTER TABLE p.t ADD SUPPLEMENTAL LOG DATA (ALL) COLUMNS", `["d.p.t"]`}},
+		{"Oracle omits an optional value", nil, func(x *audited) []connectors.Change {
+			x.connector = "oracle"
+			return all(x.readAll(), x.change("u", 1, "null", "null"))
+		}, 3, []string{"SUPPLEMENTAL"}},
+		{"an insert takes a key", []string{"silver.keys=v"}, func(x *audited) []connectors.Change {
+			return all(x.readAll(), x.change("c", 4, "", `"r1"`))
+		}, 3, []string{"keys-collide", "silver.keys=id"}},
+		{"an update takes a key", []string{"silver.keys=v"}, func(x *audited) []connectors.Change {
+			return all(x.readAll(), x.change("u", 2, `"r2"`, `"r1"`))
+		}, 2, []string{"keys-collide"}},
+		{"an update without a before image takes a key", []string{"silver.keys=v"}, func(x *audited) []connectors.Change {
+			return all(x.readAll(), x.change("u", 2, "", `"r1"`))
+		}, 3, []string{"keys-collide"}},
+		{"a snapshot has a key twice", []string{"silver.keys=v"}, func(x *audited) []connectors.Change {
+			return all(x.read("first", "true"), x.event("r", "last", 3, "", `"r1"`))
+		}, 2, []string{"keys-collide"}},
+	} {
+		inEveryMode(t, c.name, c.settings, func(x *audited, merge func([]connectors.Change)) {
+			changes := c.changes(x)
+			merge(changes)
+			x.restart()
+			x.expect("after the incident", c.rows, c.says...)
+			x.restart()
+			merge(changes)
+			x.expect("after a replay", c.rows, c.says...)
+			merge(x.readAll())
+			x.expect("after a snapshot", 3)
+		})
+	}
+}
+
+func TestAuditAcceptsNormalStreams(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		name     string
+		settings []string
+		rows     int
+		changes  func(*audited) []connectors.Change
+	}{
+		{"a late insert", nil, 1, func(x *audited) []connectors.Change {
+			late := x.change("c", 1, "", `"a"`)
+			return all(x.change("u", 1, `"a"`, `"b"`), late)
+		}},
+		{"a late update", nil, 3, func(x *audited) []connectors.Change {
+			snapshot, late := x.readAll(), x.change("u", 1, `"r1"`, `"a"`)
+			return all(snapshot, x.change("u", 1, `"a"`, `"b"`), late)
+		}},
+		{"a replay", nil, 2, func(x *audited) []connectors.Change {
+			snapshot := x.readAll()
+			changes := all(x.change("u", 1, `"r1"`, `"a"`), x.change("u", 1, `"a"`, `"b"`), x.change("d", 1, `"b"`, ""))
+			return all(snapshot, changes, changes)
+		}},
+		{"an incremental snapshot of a new table", nil, 2, func(x *audited) []connectors.Change {
+			return all(x.change("u", 2, "", `"a"`), x.read("incremental", "incremental"))
+		}},
+		{"a first table with one row", nil, 1, func(x *audited) []connectors.Change {
+			return all(x.read("first"), x.change("u", 1, "", `"a"`))
+		}},
+		{"a snapshot that starts again", nil, 3, func(x *audited) []connectors.Change {
+			return all(x.read("first", "true"), x.readAll(), x.change("u", 1, "", `"a"`))
+		}},
+		{"the end of a snapshot in a slower partition", nil, 3, func(x *audited) []connectors.Change {
+			snapshot := x.readAll()
+			return append(all(snapshot[:2], x.change("u", 1, "", `"a"`)), at(snapshot[2], 1))
+		}},
+		{"a change that the snapshot already contains", nil, 3, func(x *audited) []connectors.Change {
+			return all(x.readAll(), x.change("u", 1, `"older"`, `"r1"`))
+		}},
+		{"placeholders in a before image", nil, 3, func(x *audited) []connectors.Change {
+			return all(x.readAll(), x.change("u", 1, `""`, `"a"`))
+		}},
+		{"another spelling", nil, 1, func(x *audited) []connectors.Change {
+			return all(x.change("c", 1, "", `"6.5"`), x.change("u", 1, `"6.500"`, `"7.000"`))
+		}},
+		{"Oracle sets a value to NULL", nil, 3, func(x *audited) []connectors.Change {
+			x.connector = "oracle"
+			return all(x.readAll(), x.change("u", 1, `"r1"`, "null"), x.change("u", 1, "null", "null"))
+		}},
+		{"a filter", []string{"silver.filter=after.v != 'r3'"}, 4, func(x *audited) []connectors.Change {
+			return all(x.readAll(), x.change("u", 3, `"r3"`, `"a"`), x.change("u", 9, `"r3"`, `"a"`))
+		}},
+		{"a key that passes to another row", []string{"silver.keys=v"}, 3, func(x *audited) []connectors.Change {
+			snapshot, late := x.readAll(), x.change("d", 1, `"r1"`, "")
+			return all(snapshot, x.change("c", 4, "", `"r1"`), late)
+		}},
+	} {
+		inEveryMode(t, c.name, c.settings, func(x *audited, merge func([]connectors.Change)) {
+			for batch := range slices.Chunk(c.changes(x), 4) {
+				merge(batch)
+				x.must(x.m.Idle(t.Context()))
+				if open := x.board.All(); len(open) > 0 {
+					x.t.Fatal(open)
+				}
+			}
+			x.expect("in the end", c.rows)
+		})
+	}
+}
+
+func TestAuditAsksForAnExplanation(t *testing.T) {
+	t.Parallel()
+	x := newAudited(t)
+	x.merge(all(x.readAll(), x.change("u", 4, "", `"a"`))...)
+	x.failure = errors.New("the broker is down")
+	x.expect("without an answer", 4)
+	x.failure = nil
+	x.explanation = upstream.NormalForKey
+	x.expect("an erased row", 4)
+	x.explanation = upstream.Unexplained
+	x.expect("which is settled", 4)
+	x.merge(x.change("u", 5, "", `"a"`)...)
+	x.expect("another row", 5, "never had")
+	x.merge(x.read("incremental")...)
+	x.expect("an incremental snapshot deletes no rows", 5, "never had")
+}
+
+func TestAuditAcceptsAnotherWritersDelete(t *testing.T) {
+	t.Parallel()
+	x := newAudited(t)
+	x.merge(x.readAll()...)
+	table, err := delta.Open(t.Context(), x.b, "silver/t")
+	x.must(err)
+	c := table.NewCommit(table.Cached())
+	for f := range table.Cached().Files() {
+		c.Remove(f)
+	}
+	c.Info(delta.CommitInfo{Operation: "DELETE"})
+	x.must(c.Do(t.Context()).Err)
+	x.restart()
+	x.merge(x.change("u", 1, "", `"a"`)...)
+	x.expect("the row returns", 1)
+}
+
+func TestAuditReportsAFilterThatWasTakenBack(t *testing.T) {
+	t.Parallel()
+	for name, settings := range map[string][]string{
+		"silver.filter": {"silver.filter=after.id < 3"},
+		"a transform":   {"transforms=f", "transforms.f.type=org.apache.kafka.connect.transforms.Filter"},
+	} {
+		for fixName, fix := range map[string]func(*audited){
+			"rebuild":  func(x *audited) { x.rebuildWith() },
+			"snapshot": func(x *audited) { x.merge(x.readAll()...) },
+		} {
+			t.Run(name+"/"+fixName, func(t *testing.T) {
+				x := newAudited(t)
+				configure := func(settings ...string) {
+					x.set(settings...)
+					x.restart()
+				}
+				configure("silver.filter=after.id > 0")
+				x.merge(x.read("first", "last")...)
+				configure(settings...)
+				x.merge(x.change("c", 3, "", `"a"`)...)
+				x.expect("the former filter has dropped nothing", 2)
+				configure(append(settings, "silver.filter=after.v != 'a && b' && after.id<3")...)
+				x.expect("with a further condition", 2)
+				configure("silver.filter=after.id < 3 && true || after.id == 3")
+				x.expect("with an alternative", 2, "rows-lost")
+				configure()
+				x.expect("without the filter", 2, "rows-lost", "sluice table rebuild")
+				fix(x)
+				x.expect("after the fix", 3)
+			})
+		}
+	}
+}
+
+// No captured stream leaves a notice of the audit, in whichever order its partitions arrive, and although a part is sent again.
+func TestAuditOfStreams(t *testing.T) {
+	t.Parallel()
+	for _, name := range streams.Names {
+		s := streams.Load(t, name)
+		for table, want := range s.Tables {
+			t.Run(name+"/"+table, func(t *testing.T) {
+				rng := rand.New(rand.NewPCG(1, 7))
+				changes := repeated(rng, interleave(rng, decodeStream(t, s, want.Topics)))
+				x := newAudited(t)
+				for batch := range slices.Chunk(changes, 1+len(changes)/12) {
+					x.now = x.now.Add(5 * time.Second)
+					x.merge(batch...)
+				}
+				x.rest()
+				if said := fmt.Sprint(x.board.All()); strings.Contains(said, "source-table-incomplete") {
+					t.Error(said)
+				}
+			})
+		}
+	}
+}
