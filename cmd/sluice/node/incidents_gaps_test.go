@@ -237,8 +237,12 @@ func (s *gapScene) change(id int, value string) {
 		s.put("d", "false", id, "")
 		return
 	}
+	op := "u"
+	if s.source[id] == "" {
+		op = "c"
+	}
 	s.source[id] = value
-	s.put("u", "false", id, value)
+	s.put(op, "false", id, value)
 }
 
 // snapshot sends all rows of the source table, as Debezium does after the signal execute-snapshot.

@@ -199,6 +199,19 @@ var incidents = []incident{
 			s.run(0, "connector", "letters", "shop", "--dismiss")
 		}},
 
+	{name: "a wrong filter is taken back", notice: "rows-lost", rows: []int{1, 2, 3},
+		before: func(s *scene) {
+			s.create("shop", "silver.filter=after.id!=2")
+			s.awaitLastMerged()
+		},
+		happen: func(s *scene) { s.run(0, "connector", "put", "shop", "--patch", "silver.filter=") }},
+	{name: "silver.keys is not unique in the source", notice: "keys-collide", teams: true, rows: []int{1, 2, 3},
+		before: func(s *scene) {
+			s.create("shop", "silver.keys=team")
+			s.awaitLastMerged()
+		},
+		happen: (*scene).sendSnapshot},
+
 	{name: "a producer leaves its transaction open", options: node.Options{StallAfter: 2 * time.Second}, notice: "transaction-open",
 		rows: []int{1, 2, 3, 4, 5},
 		happen: func(s *scene) {
