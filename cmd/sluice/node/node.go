@@ -398,8 +398,8 @@ func (n *Node) Run(ctx context.Context) error {
 	workerHard, stopWorker := context.WithCancel(hard)
 	defer stopWorker()
 	part("probes", workerHard, n.runProbes)
-	if keeper := n.keeper.Load(); keeper != nil {
-		part("record", workerHard, keeper.Run)
+	if n.keeper.Load() != nil {
+		part("record", workerHard, n.runRecord)
 	}
 	workerDone := part("worker", workerHard, n.worker.Run)
 	n.log.Info("node is up", "node", n.o.Settings.NodeID, "rest", n.URL(), "peer", n.coord.PeerAddress(), "version", n.o.Version,
