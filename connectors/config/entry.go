@@ -23,6 +23,7 @@ func (e *evaluation) defs(set defs, prefix string) {
 			}
 		}
 	}
+	e.report.Entries = slices.Grow(e.report.Entries, len(set))
 	for i := range set {
 		d := set[i]
 		entry := e.one(&d, strings.TrimPrefix(d.Name, prefix))

@@ -94,7 +94,10 @@ func (p *Plugin) aliases() []string {
 	return out
 }
 
-func (p *Plugin) is(name string) bool { return name == p.Class || slices.Contains(p.aliases(), name) }
+func (p *Plugin) is(name string) bool {
+	mayBeAlias := strings.Contains(p.Class, name) || slices.Contains(p.Names, name) // listing the aliases allocates
+	return name == p.Class || mayBeAlias && slices.Contains(p.aliases(), name)
+}
 
 // isOf returns a function that reports whether a configuration is for a plugin. It makes the plugin once, since commands
 // to event stores ask as well.

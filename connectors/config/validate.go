@@ -201,7 +201,7 @@ type evaluation struct {
 func evaluate(p *Plugin, props map[string]*string, d Defaults) *evaluation {
 	e := &evaluation{
 		plugin: p, defaults: d, registry: d.registry(), props: props,
-		resolved: make(map[string]*string, len(props)), bad: map[string]string{}, secrets: map[string]string{}, values: map[string]value{},
+		resolved: make(map[string]*string, len(props)), bad: map[string]string{}, secrets: map[string]string{},
 	}
 	for k, v := range props {
 		e.resolved[k] = v
@@ -219,6 +219,7 @@ func evaluate(p *Plugin, props map[string]*string, d Defaults) *evaluation {
 
 	framework := e.registry.framework(p, d)
 	own := p.keys(d)
+	e.values = make(map[string]value, len(framework)+len(own))
 	e.defs(framework, "")
 	e.stages()
 	e.defs(own, "")
