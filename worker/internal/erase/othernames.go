@@ -20,6 +20,7 @@ import (
 type otherName struct {
 	bronze *delta.Table
 	silver []*delta.Table
+	topics []string
 	// followed means that it certainly is an earlier name, so that the tables are in the scope.
 	followed bool
 }
@@ -55,7 +56,7 @@ func findOtherNames(ctx context.Context, lake store.Bucket, all map[string]*delt
 		if _, isGold := gold.Writer(all[path].Cached()); isGold || overlap(topics, ours) || !overlap(topics, related) {
 			continue
 		}
-		name := otherName{bronze: all[path], followed: isSubset(topics, certain)}
+		name := otherName{bronze: all[path], topics: topics, followed: isSubset(topics, certain)}
 		for _, other := range paths {
 			if slices.Contains(feedsOf(all[other]), path) {
 				name.silver = append(name.silver, all[other])
@@ -64,6 +65,11 @@ func findOtherNames(ctx context.Context, lake store.Bucket, all map[string]*delt
 		names = append(names, name)
 	}
 	return names, nil
+}
+
+// isFormerTopic reports whether a topic certainly has the erasure's table under an earlier name, and no other table.
+func (sc *scope) isFormerTopic(topic string) bool {
+	return slices.ContainsFunc(sc.otherNames, func(name otherName) bool { return name.followed && slices.Contains(name.topics, topic) })
 }
 
 // inOtherNames notes the tables with other names in which the rows may remain.

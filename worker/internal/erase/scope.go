@@ -25,8 +25,6 @@ type scope struct {
 	gold    []*delta.Table // each after its sources
 	// otherNames are the tables that may have the same rows, because the source table was renamed.
 	otherNames []otherName
-	// formerTopics certainly have the table under an earlier name, and no other table.
-	formerTopics []string
 	// unread are the tables that the erasure cannot open or cannot clean completely, with the reasons.
 	unread []string
 }
@@ -103,7 +101,6 @@ func (sc *scope) addFed(ctx context.Context, j *job, all map[string]*delta.Table
 	for _, name := range sc.otherNames {
 		if name.followed {
 			feeds[name.bronze.Path()] = 0
-			sc.formerTopics = append(sc.formerTopics, bronze.Topics(name.bronze.Cached())...)
 		}
 	}
 	var numbers []int64

@@ -288,7 +288,7 @@ func (x *search) decodeKey(r *connectors.Record) connectors.Row {
 
 // elsewhere reports whether a change is for another table than the erasure's, or does not say for which.
 func (x *search) elsewhere(c *connectors.Change) bool {
-	if slices.Contains(x.sc.formerTopics, c.Record.Topic) {
+	if x.sc.isFormerTopic(c.Record.Topic) {
 		return false
 	}
 	if x.sources != nil {

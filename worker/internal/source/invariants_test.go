@@ -42,7 +42,7 @@ func (r *rig) checkProgress() {
 		if t == nil || !t.published || t.stamp() != state.Stamp || !slices.Equal(t.key, state.Key) || state.Gone || state.Reset {
 			continue // the catalog shows the next owner that the table needs a copy
 		}
-		if state.Stale == "" {
+		if state.Stale == "" && state.Suspect.Reason == "" {
 			r.checkTable(id.Name, state, at.Commit)
 		}
 	}
@@ -108,7 +108,7 @@ func (w *simWriter) checkOrder(topic string, r connectors.Record) {
 }
 
 // checkGeneration checks that a generation which follows another one is stored before its first record is sent, and that its copy stays
-// ordered until it is complete (law 4). Otherwise the next owner would continue a generation that sinks have left, or let them wait forever.
+// ordered until it is complete (law 4). Otherwise the next owner would continue a generation that sinks have left, or leave them waiting.
 func (w *simWriter) checkGeneration(topic string, r connectors.Record) {
 	sent, ok := r.Header(logpos.HeaderGeneration)
 	if !ok || w.ownEpoch != w.epoch {
