@@ -212,7 +212,7 @@ func TestARebuildDoesNotMakeTheTaskForgetATableWhoseChangesHaveExpired(t *testin
 		r.restart()
 		r.awaitOthers()
 		r.must(lifecycle.Submit(r.t.Context(), r.lake, busyPath, lifecycle.Rebuild))
-		for o, err := range r.lake.List(r.t.Context(), "bronze/"+topic+"/part", "") { // as a vacuum does
+		for o, err := range r.lake.List(r.t.Context(), "bronze/"+topic+"/bronze-", "") { // as a vacuum does
 			if _, live := r.snapshot("bronze/" + topic).File(path.Base(o.Key)); !live {
 				r.must(errors.Join(err, r.lake.Delete(r.t.Context(), o.Key)))
 			}
