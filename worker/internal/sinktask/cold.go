@@ -77,6 +77,9 @@ type coldShare struct {
 // firstRatio is the assumed ratio of changes to file size before a table has read any file.
 const firstRatio = 10
 
+// share returns a share that holds nothing yet.
+func (c *coldRoom) share() coldShare { return coldShare{room: c, ratio: firstRatio} }
+
 // admit waits for room for the changes in files of the given size. If hold is set the task already has other changes,
 // and admit returns false instead of waiting.
 func (s *coldShare) admit(ctx context.Context, bytes int64, hold bool) (bool, error) {

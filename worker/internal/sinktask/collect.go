@@ -44,7 +44,7 @@ func (t *tableRun) collect(ctx context.Context, x *follower, version int64, more
 	packer := t.newPacker()
 	refused, err := bronze.PackVersion(ctx, x.table, version, x.dec, packer, bronze.PackOptions{
 		ReadOptions: read,
-		Slots:       t.cold.room.decoding,
+		Slots:       t.u.rt.coldRoom.decoding,
 		NewDecoder:  func() (connectors.Decoder, error) { return t.u.decoder(x.cfg) },
 	})
 	if err != nil {

@@ -10,7 +10,7 @@ import (
 func TestFeedDelaysVersionsOfABusyTable(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		f, x := newFeeds(1<<40).get("lake", "bronze/t", 1), &follower{}
+		f, x := newFeeds(1<<40).get("lake", "bronze/t", 1), &Subscriber{}
 		f.follow(x)
 		offer := func(version, bytes int64, want time.Duration) {
 			t.Helper()
@@ -32,7 +32,7 @@ func TestFeedDelaysVersionsOfABusyTable(t *testing.T) {
 func TestFeedHidesAnExpectedVersion(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		f, x := newFeeds(1<<40).get("lake", "bronze/t", 1), &follower{wake: make(chan struct{}, 1)}
+		f, x := newFeeds(1<<40).get("lake", "bronze/t", 1), &Subscriber{wake: make(chan struct{}, 1)}
 		f.follow(x)
 		done := f.Expect("id", 5, time.Second)
 		if mine, other := f.known("id", 6), f.known("other", 6); mine != 4 || other != 6 {

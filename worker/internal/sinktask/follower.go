@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"sluice.io/sluice/connectors"
@@ -16,6 +15,7 @@ import (
 
 // follower follows the versions of one bronze table.
 type follower struct {
+	Subscriber
 	topic  string // empty if several topics share the table
 	path   string
 	feed   *feed
@@ -27,8 +27,6 @@ type follower struct {
 	taken  int64        // newest version that the current step takes
 	polled time.Time    // when newer ones were last looked for
 	asked  time.Time    // when the store was last asked for versions
-	at     atomic.Int64 // merged up to here
-	wake   chan struct{}
 	// torn reports whether the next version cannot be read by itself. backlog is the alternative that is in progress,
 	// or nil.
 	torn    bool
@@ -44,13 +42,6 @@ type follower struct {
 	// If hasFloor is set, the table has no rows from versions after floor unless it has merged them completely.
 	floor    int64
 	hasFloor bool
-}
-
-func (x *follower) poke() {
-	select {
-	case x.wake <- struct{}{}:
-	default:
-	}
 }
 
 // setGoal makes the newest version the goal, unless there is one already.

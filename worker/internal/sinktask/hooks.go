@@ -18,7 +18,7 @@ func newHooks(ctx context.Context, t *tableRun) (hooks, error) {
 	}
 	var all hooks
 	if t.versions != nil {
-		all = append(all, t.versions)
+		all = append(all, &publisher{versions: t.versions})
 	}
 	if t.keys != nil {
 		all = append(all, &forgetful{t: t})
@@ -55,7 +55,7 @@ var (
 	_ tableHook    = (*vacuums)(nil)
 	_              = []mergeHook{erasedRows{}, (*columnNames)(nil)}
 	_ caughtUpHook = (*forgetful)(nil)
-	_              = []stepHook{(*tableVersions)(nil), (*letterStates)(nil), (*fileChecks)(nil), bronzeChecks{}}
+	_              = []stepHook{(*publisher)(nil), (*letterStates)(nil), (*fileChecks)(nil), bronzeChecks{}}
 	_              = []idleHook{(*columnNames)(nil), (*pathRouter)(nil), (*upkeep)(nil)}
 )
 

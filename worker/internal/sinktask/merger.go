@@ -60,7 +60,8 @@ func (tb *table) open(ctx context.Context) error {
 	if tb.state.Replacing() {
 		t.u.log.Info("rebuilding the table from bronze; the old one stays readable until then", "table", tb.path, "in", tb.state.Dir)
 	}
-	index, err := t.u.rt.indexes.take(ctx, indexKey{t.u.task.ID, t.cfg.LakeURL, tb.path}, true, t.u.watchdog.Moved)
+	key := indexKey{task: t.u.task.ID, lake: t.cfg.LakeURL, path: tb.path}
+	index, err := t.u.rt.indexes.take(ctx, key, true, t.u.watchdog.Moved)
 	if err != nil {
 		return err
 	}

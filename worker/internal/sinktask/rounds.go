@@ -179,8 +179,12 @@ func (p *pump) obeyLimits(reader *kafka.Reader, offset int64) *limitedReader {
 	if p.cfg.TransactionsSource == "" {
 		return nil
 	}
-	rs := p.u.rt.rounds
-	l := &limitedReader{rounds: rs, sink: p.cfg.Name, topic: p.topic.Name, partition: p.id, reader: reader, flush: p.g.appender.Flush,
+	return p.u.rt.rounds.addReader(p.cfg.Name, p.topic.Name, p.id, reader, offset, p.g.appender.Flush)
+}
+
+// addReader applies the limits of a sink to a Reader that starts at an offset. flush makes its Appender commit.
+func (rs *rounds) addReader(sink, topic string, partition int32, reader *kafka.Reader, offset int64, flush func()) *limitedReader {
+	l := &limitedReader{rounds: rs, sink: sink, topic: topic, partition: partition, reader: reader, flush: flush,
 		next: offset, emptyFrom: offset}
 	rs.mu.Lock()
 	defer rs.mu.Unlock()

@@ -5,9 +5,9 @@ import (
 	"slices"
 	"time"
 
-	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/lakestate"
+	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/internal/class"
 	"sluice.io/sluice/worker/internal/round"
@@ -20,7 +20,7 @@ const (
 	hurriedPoll, hurriedBilledPoll = 25 * time.Millisecond, 200 * time.Millisecond
 )
 
-// tableVersions is the hook by which a table task takes part in the rounds of its sink.
+// tableVersions is the part of a table task in the rounds of its sink.
 type tableVersions struct {
 	rounds           *rounds
 	sink, lake, path string
@@ -31,9 +31,6 @@ type tableVersions struct {
 	recent     []mergedVersion // the oldest first
 	unsettled  bool
 	expectedAt time.Time // when the limits of its topics last moved
-
-	// Only the task uses these.
-	foreign int // the Merger's count of commits by others
 }
 
 // mergedVersion is a version of a silver table whose rows are made of exactly the records before some offsets.
@@ -85,13 +82,9 @@ func (v *tableVersions) publish(m *mergedVersion) {
 	s.changed = make(chan struct{})
 }
 
-// newTableVersions returns nil unless the task's table takes part in rounds.
-func newTableVersions(t *tableRun) *tableVersions {
-	path := t.u.task.ID.Table
-	if t.cfg.TransactionsSource == "" || config.PathNeedsRow(path) {
-		return nil
-	}
-	return &tableVersions{rounds: t.u.rt.rounds, sink: t.cfg.Name, lake: t.lake.URL(), path: path, topics: t.u.task.Topics, wake: t.wake}
+// table returns the part of a task with one table. It signals on wake when a round waits for the table.
+func (rs *rounds) table(task ownership.Task, lake string, wake chan<- struct{}) *tableVersions {
+	return &tableVersions{rounds: rs, sink: task.ID.Connector, lake: lake, path: task.ID.Table, topics: task.Topics, wake: wake}
 }
 
 // join makes the table answer in the rounds of its sink until leave is called.
@@ -142,17 +135,23 @@ func (t *tableRun) doubtRows() {
 	}
 }
 
+// publisher is the hook by which a table takes part in the rounds of its sink.
+type publisher struct {
+	versions *tableVersions
+	foreign  int // the Merger's count of commits by others
+}
+
 // afterStep tells the rounds of the sink which records the newest version of the table is made of, if that is known.
-func (v *tableVersions) afterStep(ctx context.Context, tables []*table) error {
+func (h *publisher) afterStep(ctx context.Context, tables []*table) error {
 	tb := tables[0]
 	t := tb.run
-	if foreign := tb.merger.Stats().Foreign; foreign != v.foreign {
-		v.foreign = foreign
+	if foreign := tb.merger.Stats().Foreign; foreign != h.foreign {
+		h.foreign = foreign
 		t.doubtRows()
 	}
 	s, final := tb.merger.Final()
 	if !final || tb.state.Replacing() {
-		v.publish(nil)
+		h.versions.publish(nil)
 		return nil
 	}
 	offsets, err := t.mergedOffsets(ctx)
@@ -163,7 +162,7 @@ func (v *tableVersions) afterStep(ctx context.Context, tables []*table) error {
 	if s != nil {
 		m.table = lakestate.Table{ID: s.Metadata.ID, Version: s.Version}
 	}
-	v.publish(m)
+	h.versions.publish(m)
 	return nil
 }
 
@@ -201,15 +200,20 @@ func (t *tableRun) mergedOffsets(ctx context.Context) (round.Offsets, error) {
 // roundPoll returns how often the task asks the lake for new versions of bronze because of the rounds of its sink. ok is false if they make
 // no difference. Bronze gets rows only after the limits have moved, but then the other tables wait for this one.
 func (t *tableRun) roundPoll() (every time.Duration, ok bool) {
-	v := t.versions
-	if v == nil || t.u.rt.paces.alone(t.cfg.Name, v.topics) {
+	if t.versions == nil || t.u.rt.paces.alone(t.cfg.Name, t.u.task.Topics) {
 		return 0, false
 	}
+	return t.versions.poll(t.cfg.TransactionsWait)
+}
+
+// poll returns how often the table's task should look for the commits of other nodes to bronze, if a round waits at most maxWait for it.
+// ok is false if the rounds make no difference.
+func (v *tableVersions) poll(maxWait time.Duration) (every time.Duration, ok bool) {
 	v.rounds.mu.Lock()
 	defer v.rounds.mu.Unlock()
 	s := v.rounds.of(v.sink)
 	progress := v.answer(s.limits, s.empty).Progress
-	hurried := progress == round.Behind && time.Since(v.expectedAt) < t.cfg.TransactionsWait
+	hurried := progress == round.Behind && time.Since(v.expectedAt) < maxWait
 	billed := class.Costs(v.lake)
 	switch {
 	case hurried && billed:

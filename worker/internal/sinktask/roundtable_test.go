@@ -55,8 +55,10 @@ func TestATableAnswersOnlyForWhatItHasMergedCompletely(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	x := &follower{topic: "orders", path: "bronze/orders", table: table, of: bronzeTable{id: table.Cached().Metadata.ID}, feed: &feed{}}
-	r := &tableRun{u: &run{task: ownership.Task{Topics: []string{"orders"}}}, cfg: &config.Sink{Name: "lake"}, feeds: []*follower{x}}
+	x := &follower{topic: "orders", path: "bronze/orders", table: table, of: bronzeTable{id: table.Cached().Metadata.ID},
+		feed: &feed{}}
+	r := &tableRun{u: &run{task: ownership.Task{Topics: []string{"orders"}}}, cfg: &config.Sink{Name: "lake"},
+		feeds: []*follower{x}}
 	end := int64(-1)
 	appendUpTo := func(offset int64) *delta.Snapshot {
 		c := table.NewCommit(table.Cached())

@@ -22,10 +22,10 @@ func TestFreshnessOfOddClocksAndIdleTables(t *testing.T) {
 		Topics: []string{"t"}})
 	s.partition("c", "t", 0).follow(func() int64 { return 5 }, func() int64 { return 5 })
 	at := time.UnixMilli(1_000_000)
-	tab.merged(silver.Stats{}, silver.Result{Committed: true}, batchesOf("", 0, packed.Of([]connectors.Change{
+	tab.merged(silver.Stats{}, silver.Result{Committed: true}, []silver.Batch{{Pack: packed.Of([]connectors.Change{
 		{Record: &connectors.Record{Topic: "t", Offset: 3, TimestampMs: 1_000_900}},
 		{Record: &connectors.Record{Topic: "t", Offset: 4, TimestampMs: 1_003_000}},
-	})), at)
+	})[0]}}, at)
 	if p := tab.total.quantile(0.99); p != 0 || tab.total.sum != 0 || tab.total.n != 2 {
 		t.Errorf("p99 %v, sum %d ms of %d records, want 0", p, tab.total.sum, tab.total.n)
 	}

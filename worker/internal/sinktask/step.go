@@ -22,7 +22,7 @@ const (
 // step merges what there is, up to the budget.
 func (t *tableRun) step(ctx context.Context) (found stepResult, err error) {
 	began := time.Now()
-	if t.rests(began) {
+	if t.rests(began, t.u.rt.paces.roundOf(t.cfg.Name, t.u.task.Topics)) {
 		return foundNothing, nil
 	}
 	t.restUntil = time.Time{}

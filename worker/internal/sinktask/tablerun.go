@@ -74,13 +74,15 @@ func (u *run) newTableRun(cfg *config.Sink, policy lifecycle.Policy) (*tableRun,
 		u: u, cfg: cfg, policy: policy, lake: lake, topics: map[string]bool{}, wake: make(chan struct{}, 1),
 		poll:   max(cfg.CommitInterval/2, 250*time.Millisecond),
 		budget: memshare.Merge.Of(u.rt.o.MemoryLimit),
-		cold:   coldShare{room: u.rt.coldRoom, ratio: firstRatio},
+		cold:   u.rt.coldRoom.share(),
 		lacks:  rebuildLacks{board: u.notices, connector: cfg.Name, topics: u.task.Topics},
 	}
 	t.tables.run = t
 	t.router = newRouter(t)
 	t.states = newLetterStates(t)
-	t.versions = newTableVersions(t)
+	if cfg.TransactionsSource != "" && !config.PathNeedsRow(u.task.ID.Table) {
+		t.versions = u.rt.rounds.table(u.task, lake.URL(), t.wake)
+	}
 	if class.Costs(lake.URL()) {
 		u.rt.bills.of(cfg.Name).billed.Store(true)
 	}
@@ -100,8 +102,9 @@ func (u *run) newTableRun(cfg *config.Sink, policy lifecycle.Policy) (*tableRun,
 		if err != nil {
 			return nil, err
 		}
-		t.feeds = append(t.feeds, &follower{topic: topic, path: path, feed: u.rt.feeds.get(lake.URL(), path, u.digest(cfg, topic)), dec: dec,
-			cfg: cfg.For(topic), newest: -1, wake: t.wake})
+		hot := u.rt.feeds.get(lake.URL(), path, u.digest(cfg, topic))
+		t.feeds = append(t.feeds, &follower{topic: topic, path: path, feed: hot, dec: dec,
+			cfg: cfg.For(topic), newest: -1, Subscriber: Subscriber{wake: t.wake}})
 	}
 	return t, nil
 }
@@ -175,8 +178,8 @@ func beginsAgain(err error) bool {
 func (t *tableRun) follow(ctx context.Context) error {
 	for _, x := range t.feeds {
 		x.at.Store(t.router.progress(x.path))
-		x.feed.follow(x)
-		defer x.feed.unfollow(x)
+		x.feed.follow(&x.Subscriber)
+		defer x.feed.unfollow(&x.Subscriber)
 		defer x.closeBacklog()
 	}
 	if t.versions != nil {
