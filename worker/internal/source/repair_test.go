@@ -24,7 +24,7 @@ func newRepairRig(t *testing.T, keyed bool, keys map[string]string) repairRig {
 	r, to := mirrorTo(t, keyed, 0, keys)
 	r.do(func() { r.sinks = []*config.Sink{to.Sink} })
 	r.db.insert("a", 12)
-	r.settle()
+	r.verify(to) // it waits for silver
 	return repairRig{r, to}
 }
 
@@ -198,7 +198,6 @@ func TestARowThatSilverHasUnderAnotherKeyIsNotDeleted(t *testing.T) {
 
 func TestRowsWhoseEventsHaveExpiredNeedACopy(t *testing.T) {
 	r := newRepairRig(t, true, nil)
-	r.verify(r.to)
 	feed, err := delta.Open(r.ctx(), r.to.Lake, r.to.Sink.BronzeTable("s1.public.a"))
 	r.must(err)
 	snapshot, err := feed.Snapshot(r.ctx())

@@ -64,7 +64,9 @@ type converter struct {
 }
 
 func (v *verification) newConverter(cut capture.Cut, view *silver.View) *converter {
-	return &converter{verification: v, view: view, encoder: capture.NewEncoder(v.Options, v.dialect, 1), commit: cut.Commit() - 1}
+	encoder := capture.NewEncoder(v.Options, v.dialect, 1)
+	_, encoder.SharePrefix = v.Decoder.(connectors.PrefixDecoder)
+	return &converter{verification: v, view: view, encoder: encoder, commit: cut.Commit() - 1}
 }
 
 // convert passes on a row unless a filter drops it, and returns the key of its record.
@@ -74,7 +76,7 @@ func (v *converter) convert(scan capture.Scan, row *capture.Row, each func(compa
 		return nil, err
 	}
 	m := messages[0] // the decoder may keep the bytes
-	record := &connectors.Record{Topic: v.topic, Key: bytes.Clone(m.Key), Value: bytes.Clone(m.Value)}
+	record := &connectors.Record{Topic: v.topic, Key: bytes.Clone(m.Key), ValuePrefix: m.ValuePrefix, Value: bytes.Clone(m.Value)}
 	for _, h := range m.Headers {
 		record.Headers = append(record.Headers, connectors.Header{Key: h.Key, Value: bytes.Clone(h.Value)})
 	}
