@@ -118,6 +118,7 @@ func (tb *table) connect(ctx context.Context, resumed *silver.Merger) error {
 	m.seen = t.u.rt.stats.table(tb.path, t.u.task)
 	m.measure(silver.Result{}, nil, time.Time{})
 	resumed.Notify(t.u.notices)
+	resumed.Audit(t.u.upstream(tb.cfg, t.lake))
 	t.lacks.watch(tb.path, tb.state.Replacing())
 	if !tb.state.Replacing() { // otherwise readers see another table in its place
 		m.tableMerger = t.u.rt.open.share(resumed, t.lake.URL(), tb.path)

@@ -25,6 +25,7 @@ func (u *run) runPumps(cfg *config.Sink, g *group, client *kafka.Client, topic k
 		u.watch(g, pumps)
 		if pipe.For(client, topic) == nil {
 			u.renewOffsets(client, cfg.GroupID)
+			u.watchHeartbeats(cfg, g.lake, client)
 		}
 		work.Go(func() error { u.keep(ctx, cfg, g.lake); return nil })
 		return work.Wait()
