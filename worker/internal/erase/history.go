@@ -126,7 +126,7 @@ func (j *job) deleteAll(ctx context.Context, all []store.Info) error {
 // dropOldFiles deletes the files that an append-only table no longer has. Its log stays: the statistics have no values of rows, and
 // readers that are behind need it.
 //
-// Anybody may be appending, so a young file that no version has had is deleted only if it has the content of an erased record. Such a
+// Anybody may be appending, so a young file that no version has had is deleted only if it is obsolete. Such a
 // file cannot be committed any more: the progress is past the record, and the files that a compaction has read it from are gone.
 func (j *job) dropOldFiles(ctx context.Context, t *delta.Table, e *bronze.Eraser) (deleted int, err error) {
 	before, err := t.Snapshot(ctx)
@@ -152,11 +152,10 @@ func (j *job) dropOldFiles(ctx context.Context, t *delta.Table, e *bronze.Eraser
 		if !gone && !used[info.Key] && strings.HasSuffix(rel, ".parquet") && !strings.HasPrefix(rel, logFolder) {
 			gone = removed[info.Key] || time.Since(info.ModTime) > underWay
 			if !gone {
-				n, err := e.Count(ctx, before, &delta.Add{Path: rows.EncodePath(rel), Size: info.Size})
+				gone, err = e.Obsolete(ctx, before, &delta.Add{Path: rows.EncodePath(rel), Size: info.Size})
 				if err != nil && !errors.Is(err, store.ErrNotFound) {
 					return 0, err
 				}
-				gone = n > 0
 			}
 		}
 		if gone {
