@@ -62,6 +62,9 @@ func sourceLines(st *capture.Status, h sourceHealth, width int) []string {
 		if note := verificationNote(t.Verification); note != "" {
 			reasons = append(reasons, live.Wrap("  "+t.Name+": "+note, "    ", width)...)
 		}
+		if t.PendingRepair != "" {
+			reasons = append(reasons, live.Wrap("  "+t.Name+": a repair is pending, because "+t.PendingRepair, "    ", width)...)
+		}
 		if t.Reason != "" && t.State != "streaming" && t.State != "skipped" { // a notice has that of a skipped one
 			reasons = append(reasons, live.Wrap("  "+t.Name+": "+t.Reason, "    ", width)...)
 		}

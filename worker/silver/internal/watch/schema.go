@@ -54,8 +54,8 @@ func (x *Watcher) Changed(w *decide.Work, d Drift, shown bool) (history []string
 				note(w, state.Finding{Kind: kindRenamed, Subject: c.From, Values: []string{c.Column, tableOf(w)}})
 			} else if shown {
 				x.board.Raise(notice.Notice{Key: x.changeKey(c.From), Reopens: true, Information: true,
-					Text: fmt.Sprintf("The source column %s went away when %s appeared, and a snapshot fills %[2]s. The table keeps %[1]s without "+
-						"values, so queries must read %[2]s.", c.From, c.Column)})
+					Text: fmt.Sprintf("The source column %s went away when %s appeared, and a snapshot fills %[2]s. The table keeps %[1]s, but does "+
+						"not update it, so queries must read %[2]s.", c.From, c.Column)})
 			}
 		default:
 			e := x.explain(c)
