@@ -35,6 +35,7 @@ type keyHistory struct {
 	sampled map[string]int
 	// images has rows from the events that were taken.
 	images map[imageSlot][]digest
+	seen   sightings
 	// shape and id are the last argument and result of layoutID.
 	shape *connectors.Shape
 	id    string
@@ -56,7 +57,8 @@ const sampleSize = 1000
 const layoutSamples = 8
 
 func newKeyHistory() *keyHistory {
-	return &keyHistory{layouts: map[string]*keyLayout{}, sampled: map[string]int{}, images: map[imageSlot][]digest{}}
+	seen := sightings{first: map[fold.Hash]likeness{}, last: map[fold.Hash]likeness{}, arrivals: map[string]*arrival{}}
+	return &keyHistory{layouts: map[string]*keyLayout{}, sampled: map[string]int{}, images: map[imageSlot][]digest{}, seen: seen}
 }
 
 // typedNames returns the columns of a row in a form that also differs if their values cannot be compared.
@@ -152,6 +154,7 @@ func (x *search) noteKey(c *connectors.Change, h fold.Hash) {
 			k.images[at] = k.images[at][:1]
 		}
 		k.images[at] = append(k.images[at], digestOf(c.After))
+		x.noteValues(c, h)
 	}
 }
 
@@ -168,7 +171,8 @@ func (x *search) presentLayout() (present string) {
 
 func (x *search) hasPresentNames(l *keyLayout) bool { return slices.Equal(l.names, x.table.Columns()) }
 
-// underEarlierKeys takes the records that the rows had under other key columns, and notes those that it cannot attribute.
+// underEarlierKeys takes the records that the rows had under other key columns, and notes those that it cannot attribute, or that
+// only have the same values.
 func (x *search) underEarlierKeys(ctx context.Context) error {
 	present := x.presentLayout()
 	ids := slices.Sorted(maps.Keys(x.history.layouts))
@@ -199,7 +203,10 @@ func (x *search) underEarlierKeys(ctx context.Context) error {
 		}
 	}
 	x.found.Records.Sort()
-	return nil
+	if err := x.inRenumberedKeys(ctx); err != nil {
+		return err
+	}
+	return x.inLookalikes(ctx)
 }
 
 // underLayout takes the records of the rows whose keys have an earlier layout, and reports whether it could attribute them for all rows.

@@ -25,6 +25,8 @@ type scope struct {
 	gold    []*delta.Table // each after its sources
 	// otherNames are the tables that may have the same rows, because the source table was renamed.
 	otherNames []otherName
+	// lookalikes are the tables for which only their rows can show that.
+	lookalikes []otherName
 	// unread are the tables that the erasure cannot open or cannot clean completely, with the reasons.
 	unread []string
 }
@@ -138,6 +140,9 @@ func (sc *scope) addFed(ctx context.Context, j *job, all map[string]*delta.Table
 		if all[path] == own || slices.ContainsFunc(slices.Collect(maps.Keys(from)), func(f string) bool { return fed[f] || has(feeds, f) }) {
 			sc.silver = append(sc.silver, all[path])
 		}
+	}
+	if own != nil {
+		sc.lookalikes = sc.findLookalikes(all, own)
 	}
 	sc.letters = all[deadletter.Path]
 	return sc.dropUnrelated(ctx, j.Node, own)

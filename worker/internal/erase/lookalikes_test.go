@@ -1,0 +1,68 @@
+package erase
+
+import (
+	"testing"
+	"time"
+)
+
+// sendSnapshot sends a snapshot whose rows have the ids first, first+2 and so on, which are all in one partition.
+func (w *world) sendSnapshot(first int, names ...string) {
+	time.Sleep(time.Second)
+	for i, name := range names {
+		mark := "true"
+		if i == len(names)-1 {
+			mark = "last"
+		}
+		w.produce(edited(w.person("r", first+2*i, "", name), `"row":0`, `"row":0,"snapshot":"`+mark+`"`))
+	}
+	w.settle()
+}
+
+func TestErasureNamesTheEventsOfARenumberedKey(t *testing.T) {
+	for name, fill := range map[string]func(*world){
+		"copied":   func(w *world) { w.sendSnapshot(1, "Ann", secret) },
+		"inserted": func(w *world) { w.send(w.insert(1, "Ann"), w.insert(3, secret)) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, func(_ *testing.T, w *world) {
+				w.sink("a")
+				fill(w)
+				w.sendSnapshot(101, "Ann", secret)
+				w.wantNotReached(w.await(w.request("silver/db", "id=103"), Incomplete), "1 in all; see event_id db-1-1)")
+				w.erase("silver/db", "id=3")
+				w.wantNoSecret()
+			})
+		})
+	}
+}
+
+func TestErasureNoticesKeysThatWereExchanged(t *testing.T) {
+	inWorld(t, func(_ *testing.T, w *world) {
+		w.sink("a")
+		w.sendSnapshot(1, "Ann", secret)
+		w.sendSnapshot(1, secret, "Ann")
+		w.wantNotReached(w.await(w.request("silver/db", "id=1"), Incomplete), "event_id db-1-1)")
+	})
+}
+
+func TestNamesakesAreNoRenumbering(t *testing.T) {
+	inWorld(t, func(_ *testing.T, w *world) {
+		w.sink("a")
+		w.sendSnapshot(1, "Ann", "Ann", "Ann")
+		w.send(w.delete(1, "Ann")...)
+		w.sendSnapshot(3, "Ann", "Ann", "Ann")
+		w.wantNotReached(w.erase("silver/db", "id=7"))
+		w.wantNotReached(w.erase("silver/db", "id=5"))
+	})
+}
+
+func TestErasureNamesATableFromBeforeAnUntrackedRename(t *testing.T) {
+	inWorld(t, func(_ *testing.T, w *world) {
+		w.sink("b", "topics=other")
+		w.send(ofTable(w.insert(7, "Bob"), "other", "other"))
+		w.copyUnderNewName()
+		w.wantNotReached(w.await(w.request("silver/new", "id=7"), Incomplete), "erase the rows from silver/old")
+		w.erase("silver/old", "id=7")
+		w.wantNoSecret()
+	})
+}
