@@ -9,6 +9,7 @@ import (
 
 	"sluice.io/sluice/internal/lakenames"
 	"sluice.io/sluice/worker/internal/lakefiles"
+	"sluice.io/sluice/worker/internal/lifecycle"
 	"sluice.io/sluice/worker/internal/salvage"
 )
 
@@ -74,6 +75,25 @@ func TestRepair(t *testing.T) {
 			w.wantRows(c.inBronze, c.inSilver, c.inSilver)
 			if again := w.repair(); again != "" {
 				t.Errorf("the second repair: %s", again)
+			}
+		}
+	})
+}
+
+func TestHistoryIsRebuiltOnlyFromCompleteBronze(t *testing.T) {
+	inWorld(t, func(t *testing.T, _, lake *world) {
+		lake.history = true
+		lake.grow(3).remove(lake.fileOf(silverPath, 1))
+		for _, complete := range []bool{true, false} {
+			w := lake.clone()
+			if !complete {
+				w.remove(w.fileOf(bronzePath, 2))
+			}
+			report := w.repair()
+			state, err := lifecycle.Read(w.ctx, w, silverPath)
+			w.must(err)
+			if state.Rebuilds() != complete || strings.Contains(report, "versions of its rows may be lost") == complete {
+				t.Errorf("the table is %+v after:\n%s", state, report)
 			}
 		}
 	})

@@ -45,6 +45,8 @@ type world struct {
 	store.Bucket
 	t   *testing.T
 	ctx context.Context
+	// history makes silver a history table.
+	history bool
 }
 
 // inWorld runs a test with a lake that has three rows, and an empty destination, on a simulated clock.
@@ -69,6 +71,9 @@ func (w *world) config() *config.Sink {
 	cfg, err := config.Parse(map[string]string{"name": "sink", "connector.class": config.LakehouseClass, "topics": "db"},
 		config.Defaults{LakeURL: w.URL()}.ForTasks())
 	w.must(err)
+	if w.history {
+		cfg.SilverSCDType = 2
+	}
 	return cfg
 }
 

@@ -11,6 +11,8 @@ import (
 	"sluice.io/sluice/internal/lakenames"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/internal/lakefiles"
+	"sluice.io/sluice/worker/internal/lifecycle"
+	"sluice.io/sluice/worker/silver/admin"
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/progress"
 )
@@ -53,6 +55,15 @@ func (r *repair) repairSilver(ctx context.Context, t *table) error {
 	if len(causes) == 0 {
 		return nil
 	}
+	what := strings.Join(causes, ", and ") + ", so it merges bronze again and is copied from the database"
+	// A merge does not fill the holes between the versions of a row that remain, but a rebuild does.
+	if t.isHistory() && (len(t.lost) > 0 || t.stateLost) {
+		if !r.bronzeHasAll(t) {
+			what += ". Some earlier versions of its rows may be lost"
+		} else if err := lifecycle.Submit(ctx, r.lake, admin.Home(t.path), lifecycle.Rebuild); err != nil {
+			return err
+		}
+	}
 	for _, f := range t.lost {
 		c.Remove(f)
 	}
@@ -60,7 +71,26 @@ func (r *repair) repairSilver(ctx context.Context, t *table) error {
 		merged.Turn(feed.path, feed.Metadata.ID, bronze.TopicNumbers(feed.Snapshot), -1)
 	}
 	merged.Put(c, nil)
-	return r.commit(ctx, t, c, strings.Join(causes, ", and ")+", so it merges bronze again and is copied from the database")
+	return r.commit(ctx, t, c, what)
+}
+
+func (t *table) isHistory() bool { return t.Schema().Index(evolve.ColEnd) >= 0 }
+
+// bronzeHasAll reports whether bronze certainly contains every record that a silver table has merged.
+func (r *repair) bronzeHasAll(t *table) bool {
+	merged := progress.Of(t.Snapshot, "")
+	feeds := r.feeds(t)
+	for _, feed := range feeds {
+		offsets := int64(0)
+		for _, topic := range bronze.Topics(feed.Snapshot) {
+			offsets += bronze.Offsets(feed.Snapshot, "", topic)[0]
+		}
+		rows, _ := feed.NumRecords()
+		if rows != offsets || r.damaged(feed) || merged.Restarted(feed.path) || !merged.Follows(feed.path, feed.Metadata.ID) {
+			return false
+		}
+	}
+	return len(feeds) == len(merged.Bronze()) && !r.ahead(t)
 }
 
 // rollBack makes the last complete version of a table its newest, if there is one.
@@ -127,12 +157,7 @@ func (r *repair) laterMergeState(ctx context.Context, t *table) (int64, error) {
 
 // recreate discards a table that has no merge state, unless it has a history that exists nowhere else.
 func (r *repair) recreate(ctx context.Context, t *table) error {
-	merged := progress.Of(t.Snapshot, "")
-	feeds := r.feeds(t)
-	shortened := func(feed *table) bool {
-		return bronze.DescribeBegins(feed.Snapshot) != "" || merged.Restarted(feed.path)
-	}
-	if t.Schema().Index(evolve.ColEnd) >= 0 && (len(feeds) == 0 || slices.ContainsFunc(feeds, shortened)) {
+	if t.isHistory() && !r.bronzeHasAll(t) {
 		r.say("%s cannot be continued, because its directory %s is incomplete, and bronze does not have its whole history. Move the table "+
 			"out of the lake to keep that history, and restart the mirror, which then begins a new one.", t.path, lakenames.MergeState)
 		return nil
