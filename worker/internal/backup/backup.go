@@ -262,7 +262,7 @@ func (t *table) group() int {
 	switch {
 	case t.isSilver():
 		return silverGroup
-	case t.isGold():
+	case t.isGoldTable():
 		return goldGroup
 	}
 	return inputGroup

@@ -140,7 +140,7 @@ func TestInterruptionAtAnyWrite(t *testing.T) {
 		lake.expire()
 		lake.remove(goldPath)
 		lake.compute()
-		for allowed := int64(0); ; allowed += 2 {
+		for allowed := int64(0); ; allowed++ {
 			destination := previous.clone()
 			var writes atomic.Int64
 			_, err := Run(t.Context(), lake, hooked{Bucket: destination, write: func(string) error {
@@ -153,9 +153,11 @@ func TestInterruptionAtAnyWrite(t *testing.T) {
 				return
 			}
 			lake.wantError(err, "killed")
-			if n := destination.clone().restore(); n != 3 && n != 4 {
-				t.Fatalf("after %d writes the backup has %d rows", allowed, n)
-			}
+			restored := destination.clone()
+			_, err = BeginRestore(t.Context(), restored)
+			lake.must(err)
+			n := max(3, restored.clone().restore())
+			restored.wantRows(n, n, n) // All tables are those of the previous backup, or all are new.
 			destination.backUp(lake)
 			destination.wantRows(4, 4, 4)
 		}

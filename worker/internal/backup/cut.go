@@ -374,7 +374,7 @@ func (c *cut) erasuresDue() map[string][]byte {
 func (c *cut) awaitGold(ctx context.Context) error {
 	for {
 		settled := true
-		for _, t := range c.where((*table).isGold) {
+		for _, t := range c.where((*table).isGoldTable) {
 			final, err := c.advanceGold(ctx, t)
 			if err != nil {
 				return err

@@ -33,7 +33,7 @@ type table struct {
 func (t *table) isSilver() bool { return silver.IsTable(t.Snapshot) }
 func (t *table) isBronze() bool { return len(bronze.Topics(t.Snapshot)) > 0 }
 
-func (t *table) isGold() bool {
+func (t *table) isGoldTable() bool {
 	_, ok := gold.Writer(t.Snapshot)
 	return ok
 }

@@ -18,7 +18,7 @@ const maxUndo = 2000
 
 // repairBronze leaves a bronze table, or that of the dead letters, with exactly the records that can still be read.
 func (r *repair) repairBronze(ctx context.Context, t *table) error {
-	if t.Snapshot == nil || t.isSilver() || t.isGold() {
+	if t.Snapshot == nil || t.isSilver() || t.isGoldTable() {
 		return nil
 	}
 	if err := r.undoCompactions(ctx, t); err != nil && !isDamage(err) {

@@ -59,7 +59,7 @@ func (r *repair) run(ctx context.Context) error {
 	steps := []struct {
 		tables []*table
 		do     func(context.Context, *table) error
-	}{{damaged, r.repairLog}, {damaged, r.repairSilver}, {damaged, r.repairBronze}, {r.where((*table).isGold), r.repairGold}}
+	}{{damaged, r.repairLog}, {damaged, r.repairSilver}, {damaged, r.repairBronze}, {r.where((*table).isGoldTable), r.repairGold}}
 	for _, step := range steps {
 		for _, t := range step.tables {
 			if err := step.do(ctx, t); err != nil {

@@ -52,7 +52,7 @@ func (t *table) version() int64 {
 func (t *table) logBroken() bool { return t.version() < t.logEnd }
 func (t *table) isSilver() bool  { return t.Snapshot != nil && silver.IsTable(t.Snapshot) }
 
-func (t *table) isGold() bool {
+func (t *table) isGoldTable() bool {
 	if t.Snapshot == nil {
 		return false
 	}
@@ -301,7 +301,7 @@ func (s *survey) ahead(t *table) bool {
 			return merged.Follows(feed.path, feed.Metadata.ID) && merged.At(feed.path) > feed.Version
 		})
 	}
-	if t.isGold() {
+	if t.isGoldTable() {
 		for path := range gold.Sources(t.Snapshot) {
 			if input := s.tables[path]; input != nil && input.Snapshot != nil && gold.IsAhead(t.Snapshot, input.Snapshot) {
 				return true
