@@ -129,7 +129,9 @@ func (w *world) states() lakestate.Store     { return lakestate.Store{Lake: w, C
 
 func (w *world) merge() {
 	m, err := silver.Open(w.ctx, silver.Options{Bucket: w, Path: silverPath, Connector: "sink", Config: w.config(), Epoch: 1,
-		DeadLetters: func(_ context.Context, letters []connectors.DeadLetter) error { return fmt.Errorf("dead letters: %v", letters) }})
+		DeadLetters: func(_ context.Context, letters []connectors.DeadLetter) error {
+			return fmt.Errorf("dead letters: %v", letters)
+		}})
 	w.must(err)
 	defer func() { w.must(m.Close(w.ctx)) }()
 	feed := w.open(bronzePath)
