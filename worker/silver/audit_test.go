@@ -16,6 +16,7 @@ import (
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/internal/notice"
+	"sluice.io/sluice/internal/shop"
 	"sluice.io/sluice/internal/testkit/streams"
 	"sluice.io/sluice/worker/internal/upstream"
 )
@@ -330,6 +331,47 @@ func TestAuditOfStreams(t *testing.T) {
 					t.Error(said)
 				}
 			})
+		}
+	}
+}
+
+func TestAuditComparesColumnsWithADefault(t *testing.T) {
+	t.Parallel()
+	x := newAudited(t)
+	x.merge(x.w.declared(1, `{"type":"int32","default":1}`, "5")...)
+	x.merge(x.change("u", 1, "6", "7")...)
+	x.expect("after a skipped update", 1, "in the column v")
+}
+
+// The shop of sluice dev has truncates, key changes, repeats, and late events in other partitions. None of them raises a notice.
+func TestAuditOfTheShop(t *testing.T) {
+	t.Parallel()
+	mishaps := shop.Rough
+	mishaps.Malformed = 0
+	s := shop.New(shop.Options{Seed: 1, Schemas: true, Unavailable: true, Mishaps: mishaps})
+	tables := map[string]*audited{}
+	for range 100 {
+		changes := map[string][]connectors.Change{}
+		for range 20 {
+			for _, r := range s.Next() {
+				if tables[r.Topic] == nil {
+					tables[r.Topic] = newAudited(t)
+				}
+				record := &connectors.Record{Topic: r.Topic, Partition: r.Partition, Offset: r.Offset, Key: r.Key, Value: r.Value}
+				for _, h := range r.Headers {
+					record.Headers = append(record.Headers, connectors.Header(h))
+				}
+				var err error
+				changes[r.Topic], err = tables[r.Topic].w.dec.Decode(changes[r.Topic], record)
+				tables[r.Topic].must(err)
+			}
+		}
+		for topic, x := range tables {
+			x.now = x.now.Add(2 * time.Second)
+			x.merge(changes[topic]...)
+			if len(x.board.Keys("source-table-incomplete")) > 0 {
+				t.Fatal(x.board.All())
+			}
 		}
 	}
 }

@@ -38,7 +38,7 @@ func (x *check) findContradiction(e *gather.Event, row, next *fold.Image) {
 	before := x.w.Image(c, typed, c.Key)
 	differing := ""
 	for col, column := range x.table.Columns.Source {
-		if _, carried := row.From[col]; carried || before.Rescue[col] != "" || !x.isComparable(col, c.Before.Shape) {
+		if before.Rescue[col] != "" || !x.isComparable(row, col, c.Before.Shape) {
 			continue
 		}
 		stored, old, now := row.At(col), before.At(col), next.At(col)
@@ -69,11 +69,14 @@ func follows(e *gather.Event, row, next *fold.Image) bool {
 	return n == 0 || row.Meta.Op == 'r' || !strings.HasPrefix(row.Stamp.Pos, e.Stamp.Pos[:n])
 }
 
-// isComparable reports whether a shape has a column, and the table stores that as the source sends it.
-func (x *check) isComparable(col int, shape *connectors.Shape) bool {
+// isComparable reports whether a shape has a column, and a row has the value that its own event had in it.
+func (x *check) isComparable(row *fold.Image, col int, shape *connectors.Shape) bool {
 	m := x.table
 	c := &m.Columns.Source[col]
-	return shape.Index(c.Source) >= 0 && c.Backfill == nil && !c.Default && c.Names == nil && m.Columns.Wants(c.Source, shape) &&
+	if _, carried := row.From[col]; carried || c.Backfill != nil && gather.Backfills(c.Backfill, row.Stamp, row.Meta.TsUs) {
+		return false
+	}
+	return shape.Index(c.Source) >= 0 && !c.Default && c.Names == nil && m.Columns.Wants(c.Source, shape) &&
 		!slices.Contains(m.Inserted, c.Source) && !m.Columns.Calls(m.Config.SilverColumnsMask, c.Source, shape)
 }
 

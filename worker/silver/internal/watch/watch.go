@@ -168,9 +168,10 @@ func (x *Watcher) reportFindings(audited []notice.Notice) {
 	}
 }
 
-// explains reports whether a notice names the cause of what an audit has found, and so has the better advice.
+// explains reports whether a notice names the cause of what an audit has found, and so has the better advice. A renamed table is only a
+// guess, and dismissing that must not hide the missing rows.
 func explains(n, audited notice.Notice) bool {
-	return n.Key == audited.Key || audited.Kind == audit.KindIncomplete && (n.Kind == kindTableRenamed || n.Kind == kindLostRows)
+	return n.Key == audited.Key || audited.Kind == audit.KindIncomplete && n.Kind == kindLostRows
 }
 
 // describe returns the notice of a finding, with the repair that remains under the current configuration. The text is empty if the
