@@ -338,7 +338,8 @@ func TestAuditOfStreams(t *testing.T) {
 func TestAuditComparesColumnsWithADefault(t *testing.T) {
 	t.Parallel()
 	x := newAudited(t)
-	x.merge(x.w.declared(1, `{"type":"int32","default":1}`, "5")...)
+	r := x.w.declared(1, `{"type":"int32","default":1}`, "5")[0].Record
+	x.merge(x.w.record(string(r.Key), strings.ReplaceAll(string(r.Value), `true,"field":"v"`, `false,"field":"v"`))...)
 	x.merge(x.change("u", 1, "6", "7")...)
 	x.expect("after a skipped update", 1, "in the column v")
 }

@@ -44,9 +44,11 @@ func TestChangesMissingFromKafka(t *testing.T) {
 	s := startScene(t, incident{})
 	event := func(topic, op, marker string, id int, before, after string) *kgo.Record {
 		s.lsn += 10
-		return broker.Rec(topic, 0, fmt.Sprintf(`{"id":%d}`, id), fmt.Sprintf(`{"before":{"id":%d,"v":%q},"after":{"id":%[1]d,"v":%[3]q},`+
-			`"source":{"connector":"mysql","name":"db","db":%q,"table":"t","ts_ms":%d,"snapshot":%q,"file":"b.000001","pos":%d,"row":0},"op":%q}`,
-			id, before, after, topic, time.Now().UnixMilli(), marker, s.lsn, op))
+		row := func(v string) string { return fmt.Sprintf(`{"id":%d,"v":%q}`, id, v) }
+		source := fmt.Sprintf(`{"connector":"mysql","name":"db","db":"d","table":%q,"ts_ms":%d,"snapshot":%q,"file":"b.000001","pos":%d}`,
+			topic, time.Now().UnixMilli(), marker, s.lsn)
+		return broker.Rec(topic, 0, fmt.Sprintf(`{"id":%d}`, id),
+			fmt.Sprintf(`{"before":%s,"after":%s,"source":%s,"op":%q}`, row(before), row(after), source, op))
 	}
 	update := func(topic string, id int, before string) *kgo.Record {
 		return event(topic, "u", "false", id, before, "new")
@@ -61,10 +63,11 @@ func TestChangesMissingFromKafka(t *testing.T) {
 	}
 	s.must(s.broker.DeleteRecords("gap", 0, 1))
 	s.broker.Put(broker.Rec("letter", 0, `{"id":3}`, "no event"), broker.Rec("added", 0, `{"id":4}`, "no event"))
-	s.run(0, "connector", "create", "db", "topics=compacted,erased,letter,gap,added,skipped", "commit.interval.ms=50")
-	s.run(0, "connector", "create", "late", "topics=latest", "commit.interval.ms=50", "consumer.override.auto.offset.reset=latest")
+	s.run(0, "connector", "create", "db", "topics=erased", "commit.interval.ms=50")
 	awaitRow("erased", 2)
-	s.run(0, "table", "erase", "silver/erased", "--key", "id=1", "--yes")
+	s.run(0, "table", "erase", "silver/erased", "--key", "id=1", "--yes") // before the others exist, which look like it under another name
+	s.run(0, "connector", "put", "db", "--patch", "topics=compacted,erased,letter,gap,added,skipped")
+	s.run(0, "connector", "create", "late", "topics=latest", "commit.interval.ms=50", "consumer.override.auto.offset.reset=latest")
 	s.Until("/sluice/v1/connectors/db/notices", "bronze-gap")
 	s.run(0, "connector", "notices", "db", "--dismiss", "bronze-gap", "--table", "gap")
 	for topic, id := range map[string]int{"compacted": 1, "erased": 1, "letter": 3, "latest": 1, "gap": 1} {
