@@ -212,7 +212,6 @@ func TestRowsWhoseEventsHaveExpiredNeedACopy(t *testing.T) {
 // runWithSink is like run, with a sink that is only configured.
 func (r *rig) runWithSink(settings ...string) {
 	r.sinks = []*config.Sink{r.idleSink(settings...).Sink}
-	r.incomplete = true
 	r.run()
 }
 
