@@ -134,6 +134,8 @@ func (t *table) omission() round.Omission {
 		return round.Omission{Reason: "it is being copied"}
 	case t.Stale != "":
 		return round.Omission{Reason: "it is stale, and no copy is scheduled", Lasting: true}
+	case t.Suspect.Certain:
+		return round.Omission{Reason: "it waits for the repair of rows that changed without events"}
 	}
 	return round.Omission{}
 }

@@ -209,6 +209,20 @@ func TestRowsWhoseEventsHaveExpiredNeedACopy(t *testing.T) {
 	r.expect("the pending repair", r.status("a").PendingRepair, "a partition was dropped")
 }
 
+func TestAMarkLeavesOutATableUntilItsPartitionIsRepaired(t *testing.T) {
+	r := newRepairRig(t, true, nil)
+	leftOut := func() string {
+		m, err := r.owner.Mark(r.ctx(), r.to.Sink.Name, false)
+		r.must(err)
+		return m.LeftOut["s1.public.a"].Reason
+	}
+	r.db.dropPartition()
+	r.awaitPosition()
+	r.expectText(leftOut(), "waits for the repair")
+	r.expectRepair(1)
+	r.expect("the reason after the repair", leftOut(), "")
+}
+
 // runWithSink is like run, with a sink that is only configured.
 func (r *rig) runWithSink(settings ...string) {
 	r.sinks = []*config.Sink{r.idleSink(settings...).Sink}
