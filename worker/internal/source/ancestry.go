@@ -43,6 +43,13 @@ type formerName struct {
 	Released bool `json:"released,omitempty"`
 }
 
+// noteColumns adds a change of the table's columns to Went and Came.
+func (f *formerName) noteColumns(old, now []string) {
+	went, came := without(old, now), without(now, old)
+	f.Went = append(without(f.Went, went), went...)
+	f.Came = append(without(f.Came, came), came...)
+}
+
 // maxFormerNames limits the names that a table remembers.
 const maxFormerNames = 64
 
@@ -96,6 +103,9 @@ func (r *session) trace(e capture.Entry, listed map[capture.TableID]bool) ancest
 	if own != nil {
 		for _, f := range own.Former {
 			f.Certain = f.Certain && own.Identity == e.Identity
+			if r.skipsHeir(e.ID) { // no sink has seen its columns, so none would notice that a masked one is renamed
+				f.noteColumns(own.names(), a.names())
+			}
 			a.Former = append(a.Former, f)
 		}
 		a.inheritExclusions(own, true, r.Options.Columns)
@@ -191,14 +201,13 @@ func (a *ancestry) inheritExclusions(from *table, certain bool, lists capture.Li
 
 // inheritNames adds the name of a table, and its former ones.
 func (a *ancestry) inheritNames(from *table, lookalike bool) {
-	went, came := without(from.names(), a.names()), without(a.names(), from.names())
+	went := without(from.names(), a.names())
 	// A database that was restored from a dump may have given the identity to another table.
 	certain := a.Identity != "" && (len(went) == 0 || 2*len(went) < len(from.Columns))
 	for _, f := range append(slices.Clone(from.Former), formerName{Topic: from.Topic, Certain: true}) {
 		f.Certain = f.Certain && certain
 		f.Lookalike = f.Lookalike || lookalike
-		f.Went = append(without(f.Went, went), went...)
-		f.Came = append(without(f.Came, came), came...)
+		f.noteColumns(from.names(), a.names())
 		a.Former = append(slices.DeleteFunc(a.Former, func(o formerName) bool { return o.Topic == f.Topic }), f)
 	}
 	a.Former = a.Former[max(0, len(a.Former)-maxFormerNames):]

@@ -66,8 +66,9 @@ func (w *Gatherer) conflicts(c *connectors.Change) bool {
 		w.Conflict = w.lostColumn(c.After)
 	}
 	if w.Conflict == nil {
-		w.Conflict = cmp.Or(w.revealed(c.After, "silver.columns.mask", m.Config.SilverColumnsMask),
-			w.revealed(c.After, "silver.columns.exclude", m.Config.SilverColumnsExclude))
+		common := m.Config.For("")
+		w.Conflict = cmp.Or(w.revealed(c.After, "silver.columns.mask", m.Config.SilverColumnsMask, common.SilverColumnsMask),
+			w.revealed(c.After, "silver.columns.exclude", m.Config.SilverColumnsExclude, common.SilverColumnsExclude))
 	}
 	if keeps && w.Conflict == nil && m.Decided {
 		w.Conflict = w.keyConflict(c.Key)
@@ -106,14 +107,17 @@ func (w *Gatherer) lostColumn(row connectors.Row) *Conflict {
 }
 
 // revealed returns a conflict if a migration may have renamed a column that a setting hides, so that the copy would show its values.
-func (w *Gatherer) revealed(row connectors.Row, setting string, hidden []string) *Conflict {
+// hidden is the value of the setting for this table, and common is that for tables without an override.
+func (w *Gatherer) revealed(row connectors.Row, setting string, hidden, common []string) *Conflict {
 	m := w.Table
 	if row.IsZero() || row.Shape.Types == nil {
 		return nil
 	}
-	went := func(name string) bool {
-		return near.Index(m.FormerColumns, name) >= 0 && near.Index(row.Shape.Names, name) < 0
-	}
+	lacks := func(name string) bool { return near.Index(row.Shape.Names, name) < 0 }
+	// If the column is renamed again before the table is replaced, the setting has a name that the old table never had. A setting of the
+	// whole connector shows no such thing, since it also names the columns of other tables.
+	mayBeInterim := !slices.Equal(hidden, common) && slices.ContainsFunc(m.FormerColumns, lacks)
+	went := func(name string) bool { return lacks(name) && (mayBeInterim || near.Index(m.FormerColumns, name) >= 0) }
 	i := slices.IndexFunc(hidden, went)
 	came := slices.DeleteFunc(slices.Clone(row.Shape.Names), func(name string) bool {
 		return slices.Contains(m.FormerColumns, name) || m.Columns.Calls(hidden, name, row.Shape) || !m.Columns.Wants(name, row.Shape)
