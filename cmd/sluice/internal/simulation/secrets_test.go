@@ -1,0 +1,80 @@
+package simulation
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/apache/arrow/go/v17/parquet/file"
+)
+
+// All values of the masked column and of the excluded one contain these words.
+const (
+	maskedWord   = "MASKED@"
+	excludedWord = "EXCLUDED#"
+)
+
+// checkHidden returns an error if an object has an excluded value, or has a masked one outside bronze.
+func checkHidden(key string, data []byte) (err error) {
+	if strings.Contains(key, string(masked)) || strings.Contains(key, "_dead_letters") {
+		data, err = unpack(data)
+	}
+	switch {
+	case bytes.Contains(data, []byte(excludedWord)):
+		return errors.New("it has a value of the excluded column")
+	case bytes.Contains(data, []byte(maskedWord)) && !strings.HasPrefix(key, "bronze/"):
+		return errors.New("it has a readable value of the masked column")
+	}
+	return err
+}
+
+// checkErased searches the whole lake for the rows that were erased.
+func (w *world) checkErased() {
+	if len(w.erased) == 0 {
+		return
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for info, err := range w.lake.List(w.t.Context(), "", "") {
+		w.must(err)
+		data, err := w.lake.Get(w.t.Context(), info.Key)
+		w.must(err)
+		data, err = unpack(data)
+		w.must(err)
+		for _, note := range w.erased {
+			if bytes.Contains(data, []byte(note)) {
+				w.fatal("%s was erased, but is in %s, which was written at %v", note, info.Key, info.ModTime.Sub(w.began))
+			}
+		}
+	}
+}
+
+// unpack returns an object followed, if it is a Parquet file, by its decompressed pages. These include dictionaries and deleted rows.
+func unpack(data []byte) ([]byte, error) {
+	if !bytes.HasPrefix(data, []byte("PAR1")) {
+		return data, nil
+	}
+	f, err := file.NewParquetReader(bytes.NewReader(data))
+	if err != nil {
+		return nil, err
+	}
+	out := slices.Clone(data)
+	for g := range f.NumRowGroups() {
+		group := f.RowGroup(g)
+		for c := range group.NumColumns() {
+			pages, err := group.GetColumnPageReader(c)
+			if err != nil {
+				return nil, err
+			}
+			for pages.Next() {
+				out = append(out, pages.Page().Data()...)
+			}
+			if err := pages.Err(); err != nil {
+				return nil, fmt.Errorf("column %d: %w", c, err)
+			}
+		}
+	}
+	return out, nil
+}

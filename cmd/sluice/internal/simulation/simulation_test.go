@@ -1,0 +1,169 @@
+package simulation
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"runtime/debug"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/kafka"
+	"sluice.io/sluice/connectors/store/faultstore"
+	"sluice.io/sluice/internal/devbroker"
+)
+
+func TestMain(m *testing.M) {
+	if err := errors.Join(os.Setenv(saltVariable, salt), readFromKafka(context.Background())); err != nil {
+		panic(err)
+	}
+	debug.SetGCPercent(800) // the heap is small, and frequent collections would take a sixth of the time
+	m.Run()
+}
+
+// readFromKafka makes package kafka create its shared decompressor. That has a channel, which would otherwise belong to the first
+// simulation that reads a record, and could not be used in the others.
+func readFromKafka(ctx context.Context) error {
+	broker, err := devbroker.Open(devbroker.Options{})
+	if err != nil {
+		return err
+	}
+	defer broker.Close()
+	client, err := kafka.Dial(ctx, kafka.Properties{"bootstrap.servers": broker.Addr()}, kafka.Options{})
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	w, err := client.Writer(ctx, "first")
+	if err != nil {
+		return err
+	}
+	defer w.Close()
+	if err := w.Open(ctx, "t", kafka.TopicSpec{Partitions: 1, Replicas: 1}); err != nil {
+		return err
+	}
+	if err := errors.Join(w.Add(ctx, "t", connectors.Record{Value: make([]byte, 100)}), w.Flush(ctx)); err != nil {
+		return err
+	}
+	return client.Scan(ctx, "t", 0, 0, 1, func([]connectors.Record) error { return nil })
+}
+
+const stepsPerSeed = 5
+
+func TestSeeds(t *testing.T) {
+	var first, count uint64
+	if _, err := fmt.Sscanf(cmp.Or(os.Getenv("SLUICE_SEEDS"), "1,6"), "%d,%d", &first, &count); err != nil {
+		t.Fatalf("SLUICE_SEEDS must be FIRST,COUNT: %v", err)
+	}
+	for seed := first; seed < first+count; seed++ {
+		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) {
+			r := rand.New(rand.NewPCG(seed, 2))
+			simulate(t, seed, randomSetup(r), func(w *world) {
+				if r.IntN(4) > 0 { // otherwise the steps meet the first copy
+					w.settle()
+				} else {
+					w.awaitSource()
+				}
+				for range stepsPerSeed {
+					k := pick(r, w.kinds[0], pick(r, w.kinds...)) // most steps meet in one table
+					w.take(randomStep(r, k), k)
+					w.wait(time.Duration(r.IntN(pick(r, 100, 1000, 3000))) * time.Millisecond)
+				}
+			})
+		})
+	}
+}
+
+func pick[T any](r *rand.Rand, choices ...T) T { return choices[r.IntN(len(choices))] }
+
+func randomSetup(r *rand.Rand) setup {
+	const ms = time.Millisecond
+	kinds := []kind{plain, history, keyless, masked, quiet}
+	r.Shuffle(len(kinds), func(i, j int) { kinds[i], kinds[j] = kinds[j], kinds[i] })
+	return setup{kinds: kinds[:2], variablePath: r.IntN(2) == 0, rowTime: pick(r, ms, 50*ms, 400*ms), uploadTime: pick(r, ms, 200*ms, 1100*ms),
+		sink: pick(r, nil, nil, map[string]string{"silver.change.data.feed": "true"}, map[string]string{"silver.merge.mode": "copy-on-write"})}
+}
+
+func randomStep(r *rand.Rand, k kind) string {
+	var names []string
+	for _, s := range steps {
+		if s.kinds == nil || slices.Contains(s.kinds, k) {
+			names = append(names, slices.Repeat([]string{s.name}, s.weight)...)
+		}
+	}
+	return pick(r, names...)
+}
+
+// TestStories takes the steps that a few random seeds might miss. Copies and merges are slow, so that each phase of a table lasts.
+func TestStories(t *testing.T) {
+	for _, story := range []struct {
+		kinds []kind // the steps happen to the first
+		steps string
+	}{
+		{[]kind{plain}, "drop a column, settle, rebuild, settle, cancel, change the key, crash"},
+		{[]kind{keyless}, "retype a column, rename the table, store faults"},
+		{[]kind{masked}, "rename the excluded column, rename the masked column, settle, rename the table, erase"},
+		{[]kind{history, quiet}, "add a column, rebuild, expire, lose the data directory"},
+		{[]kind{plain}, "adopt while it runs, rename a column, erase, crash"},
+		{[]kind{plain}, "table outage"},
+	} {
+		for _, variablePath := range []bool{false, true} {
+			t.Run(fmt.Sprintf("%s, variable path %t", story.steps, variablePath), func(t *testing.T) {
+				s := setup{kinds: story.kinds, variablePath: variablePath, rowTime: 600 * time.Millisecond, uploadTime: 1100 * time.Millisecond}
+				simulate(t, 1, s, func(w *world) {
+					w.settle()
+					for name := range strings.SplitSeq(story.steps, ", ") {
+						w.take(name, story.kinds[0])
+						w.wait(2 * time.Second)
+					}
+				})
+			})
+		}
+	}
+}
+
+func TestARestoringMirrorDeniesNoTable(t *testing.T) {
+	simulate(t, 1, setup{kinds: []kind{plain}}, func(w *world) {
+		w.settle()
+		w.take("lose the data directory", plain)
+		w.db.locked(func() { w.db.down = true })
+		for _, pause := range []time.Duration{time.Millisecond, 100 * time.Millisecond, time.Second, time.Minute} {
+			time.Sleep(pause)
+			w.must(w.try("GET", "/sluice/v1/sql?sql=SELECT+id+FROM+plain", nil, nil))
+		}
+		w.db.locked(func() { w.db.down = false })
+	})
+}
+
+func TestAMaskOutlastsOverlappingRenames(t *testing.T) {
+	for _, first := range []string{"rename the masked column", "rename the table"} {
+		t.Run(first, func(t *testing.T) {
+			simulate(t, 1, setup{kinds: []kind{masked}, rowTime: time.Second}, func(w *world) {
+				w.settle()
+				w.take(first, masked)
+				w.await(func() error {
+					if len(w.fixes) == 0 {
+						return errors.New("no notice advises another mask")
+					}
+					return nil
+				})
+				w.take("rename the masked column", masked)
+			})
+		})
+	}
+}
+
+func TestAMaskOutlastsARenameWhileTheOldTableCannotBeRead(t *testing.T) {
+	simulate(t, 1, setup{kinds: []kind{masked}}, func(w *world) {
+		w.settle()
+		w.disturb(fmt.Sprintf("%s/_delta_log/%020d.json", w.path(masked), 0), 5*time.Second, faultstore.Options{Truncated: 1})
+		w.take("rename the masked column", masked)
+	})
+}
