@@ -26,6 +26,8 @@ type column struct {
 	ExcludedAs string `json:"excluded_as,omitempty"`
 	// Guessed means that ExcludedAs may be the name of another column, and that the list has never matched this one.
 	Guessed bool `json:"guessed,omitempty"`
+	// Former has the names that the column had, or may have had. A mask may still have one of them when the table is renamed.
+	Former []string `json:"former,omitempty"`
 }
 
 func (c column) excluded() bool { return c.ExcludedAs != "" }
@@ -43,14 +45,7 @@ type formerName struct {
 	Released bool `json:"released,omitempty"`
 }
 
-// noteColumns adds a change of the table's columns to Went and Came.
-func (f *formerName) noteColumns(old, now []string) {
-	went, came := without(old, now), without(now, old)
-	f.Went = append(without(f.Went, went), went...)
-	f.Came = append(without(f.Came, came), came...)
-}
-
-// maxFormerNames limits the names that a table remembers.
+// maxFormerNames limits the names that a table or a column remembers.
 const maxFormerNames = 64
 
 func (a *ancestry) names() []string {
@@ -103,15 +98,14 @@ func (r *session) trace(e capture.Entry, listed map[capture.TableID]bool) ancest
 	if own != nil {
 		for _, f := range own.Former {
 			f.Certain = f.Certain && own.Identity == e.Identity
-			if r.skipsHeir(e.ID) { // no sink has seen its columns, so none would notice that a masked one is renamed
-				f.noteColumns(own.names(), a.names())
-			}
 			a.Former = append(a.Former, f)
 		}
+		a.inheritColumnNames(own)
 		a.inheritExclusions(own, true, r.Options.Columns)
 	}
 	for _, t := range r.predecessors(own, &a, listed) {
 		a.inheritExclusions(t, a.Identity != "", r.Options.Columns)
+		a.inheritColumnNames(t)
 		a.inheritNames(t, a.Identity == "" && listed[t.id])
 	}
 	for i, c := range a.Columns {
@@ -199,15 +193,37 @@ func (a *ancestry) inheritExclusions(from *table, certain bool, lists capture.Li
 	}
 }
 
+// inheritColumnNames gives each column the names that it had in a table, or may have had.
+func (a *ancestry) inheritColumnNames(from *table) {
+	was, now := from.names(), a.names()
+	numbered := a.Identity != "" && a.Identity == from.Identity
+	renamed := !slices.Equal(was, now)
+	for i, old := range from.Columns {
+		if !renamed && len(old.Former) == 0 {
+			continue
+		}
+		candidates := append([]string{old.Name}, aliases(was, now, i)...)
+		for k := range a.Columns {
+			c := &a.Columns[k]
+			if numbered && c.Number == old.Number || !numbered && slices.Contains(candidates, c.Name) {
+				names := without(append(slices.Clone(old.Former), old.Name), []string{c.Name})
+				c.Former = append(without(c.Former, names), names...)
+				c.Former = c.Former[max(0, len(c.Former)-maxFormerNames):]
+			}
+		}
+	}
+}
+
 // inheritNames adds the name of a table, and its former ones.
 func (a *ancestry) inheritNames(from *table, lookalike bool) {
-	went := without(from.names(), a.names())
+	went, came := without(from.names(), a.names()), without(a.names(), from.names())
 	// A database that was restored from a dump may have given the identity to another table.
 	certain := a.Identity != "" && (len(went) == 0 || 2*len(went) < len(from.Columns))
 	for _, f := range append(slices.Clone(from.Former), formerName{Topic: from.Topic, Certain: true}) {
 		f.Certain = f.Certain && certain
 		f.Lookalike = f.Lookalike || lookalike
-		f.noteColumns(from.names(), a.names())
+		f.Went = append(without(f.Went, went), went...)
+		f.Came = append(without(f.Came, came), came...)
 		a.Former = append(slices.DeleteFunc(a.Former, func(o formerName) bool { return o.Topic == f.Topic }), f)
 	}
 	a.Former = a.Former[max(0, len(a.Former)-maxFormerNames):]

@@ -99,7 +99,7 @@ func (r *session) noteProtected(id capture.TableID, topic string, a *ancestry) {
 			return false
 		}
 		s := sink.For(topic)
-		return len(s.SilverColumnsInclude) > 0 || slices.ContainsFunc(slices.Concat(s.SilverColumnsMask, s.SilverColumnsExclude), a.mayHave)
+		return len(s.SilverColumnsInclude) > 0 || slices.ContainsFunc(slices.Concat(s.SilverColumnsMask, s.SilverColumnsExclude), a.mayHaveHad)
 	}
 	if slices.ContainsFunc(a.Columns, column.excluded) || slices.ContainsFunc(r.sinks, hides) || r.skipsHeir(id) {
 		r.protected[id] = true
@@ -115,6 +115,11 @@ func (r *session) skipsHeir(id capture.TableID) bool {
 // mayHave reports whether a name in a sink's setting may be a column of the table. Documents may have any field.
 func (a *ancestry) mayHave(name string) bool {
 	return len(a.Columns) == 0 || slices.ContainsFunc(a.Columns, func(c column) bool { return strings.EqualFold(c.Name, name) })
+}
+
+// mayHaveHad is like mayHave, and also counts the former names of the columns.
+func (a *ancestry) mayHaveHad(name string) bool {
+	return a.mayHave(name) || slices.ContainsFunc(a.Columns, func(c column) bool { return near.Index(c.Former, name) >= 0 })
 }
 
 // exposure returns why a table must wait for an operator, or nil.
@@ -183,6 +188,12 @@ func (t *table) lostMasks(sink *config.Sink, f formerName) (settings []string) {
 func (t *table) shown(hidden []string, f formerName, now *config.Sink) []string {
 	if slices.ContainsFunc(f.Went, func(name string) bool { return near.Lists(hidden, name, f.Went) }) {
 		hidden = slices.Concat(hidden, without(f.Came, hidden))
+	}
+	for _, c := range t.Columns {
+		wasHidden := slices.ContainsFunc(c.Former, func(name string) bool { return near.Lists(hidden, name, c.Former) })
+		if wasHidden && !slices.Contains(hidden, c.Name) {
+			hidden = append(slices.Clip(hidden), c.Name)
+		}
 	}
 	names := t.names()
 	return slices.DeleteFunc(slices.Clone(near.Spell(names, hidden)), func(name string) bool {

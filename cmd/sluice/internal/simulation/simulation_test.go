@@ -143,18 +143,20 @@ func TestARestoringMirrorDeniesNoTable(t *testing.T) {
 }
 
 func TestAMaskOutlastsOverlappingRenames(t *testing.T) {
-	for _, first := range []string{"rename the masked column", "rename the table"} {
-		t.Run(first, func(t *testing.T) {
+	const column, table = "rename the masked column", "rename the table"
+	for _, c := range []struct {
+		first, second string
+		advised       bool // the operator acts between the two
+	}{{column, column, true}, {column, table, false}, {table, column, false}} {
+		t.Run(c.first+", "+c.second, func(t *testing.T) {
 			simulate(t, 1, setup{kinds: []kind{masked}, rowTime: time.Second}, func(w *world) {
 				w.settle()
-				w.take(first, masked)
-				w.await(func() error {
-					if len(w.fixes) == 0 {
-						return errors.New("no notice advises another mask")
-					}
-					return nil
-				})
-				w.take("rename the masked column", masked)
+				w.take(c.first, masked)
+				time.Sleep(3 * time.Second)
+				if c.advised {
+					w.followAdvice()
+				}
+				w.take(c.second, masked)
 			})
 		})
 	}
@@ -163,7 +165,7 @@ func TestAMaskOutlastsOverlappingRenames(t *testing.T) {
 func TestAMaskOutlastsARenameWhileTheOldTableCannotBeRead(t *testing.T) {
 	simulate(t, 1, setup{kinds: []kind{masked}}, func(w *world) {
 		w.settle()
-		w.disturb(fmt.Sprintf("%s/_delta_log/%020d.json", w.path(masked), 0), 5*time.Second, faultstore.Options{Truncated: 1})
+		w.disturb(w.path(masked)+"/_sluice/state/", 5*time.Second, faultstore.Options{Truncated: 1})
 		w.take("rename the masked column", masked)
 	})
 }
