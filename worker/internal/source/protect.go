@@ -118,8 +118,10 @@ func (a *ancestry) mayHave(name string) bool {
 }
 
 // mayHaveHad is like mayHave, and also counts the former names of the columns.
-func (a *ancestry) mayHaveHad(name string) bool {
-	return a.mayHave(name) || slices.ContainsFunc(a.Columns, func(c column) bool { return near.Index(c.Former, name) >= 0 })
+func (a *ancestry) mayHaveHad(name string) bool { return a.mayHave(name) || a.renamedFrom(name) }
+
+func (a *ancestry) renamedFrom(name string) bool {
+	return slices.ContainsFunc(a.Columns, func(c column) bool { return near.Index(c.Former, name) >= 0 })
 }
 
 // exposure returns why a table must wait for an operator, or nil.
@@ -186,7 +188,8 @@ func (t *table) lostMasks(sink *config.Sink, f formerName) (settings []string) {
 
 // shown returns the columns that a sink shows, although they may be among those that it hid under a former name of the table.
 func (t *table) shown(hidden []string, f formerName, now *config.Sink) []string {
-	if slices.ContainsFunc(f.Went, func(name string) bool { return near.Lists(hidden, name, f.Went) }) {
+	untraced := func(name string) bool { return near.Lists(hidden, name, f.Went) && !t.renamedFrom(name) }
+	if slices.ContainsFunc(f.Went, untraced) {
 		hidden = slices.Concat(hidden, without(f.Came, hidden))
 	}
 	for _, c := range t.Columns {
