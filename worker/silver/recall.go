@@ -193,7 +193,9 @@ func (m *Merger) finishSearch(ctx context.Context, s *search) error {
 	}
 	w := m.begin()
 	defer w.finish()
+	present := map[fold.Hash]bool{}
 	if err := m.readRows(ctx, s.keys, func(h fold.Hash, e index.Entry, now *fold.Image) {
+		present[h] = true
 		if img := s.corrected(h, now); img != nil {
 			w.UpsertImage(h, img, e, true)
 		}
@@ -211,6 +213,9 @@ func (m *Merger) finishSearch(ctx context.Context, s *search) error {
 		d := r.doubts[h]
 		for d.tries < len(recallAfter) && recallAfter[d.tries] <= s.began.Sub(d.since) {
 			d.tries++
+		}
+		if !present[h] { // nothing is left to correct, and the doubt would keep the table out of all states
+			d.tries = len(recallAfter)
 		}
 		r.doubts[h] = d
 	}
