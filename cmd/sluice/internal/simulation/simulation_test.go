@@ -169,3 +169,11 @@ func TestAMaskOutlastsARenameWhileTheOldTableCannotBeRead(t *testing.T) {
 		w.take("rename the masked column", masked)
 	})
 }
+
+// In this seed, the truncate removes a row whose large value is in doubt, because the copy has not reached it.
+func TestStatesFollowATruncateDuringTheFirstCopy(t *testing.T) {
+	simulate(t, 132, setup{kinds: []kind{plain, masked}, rowTime: 400 * time.Millisecond, uploadTime: time.Millisecond}, func(w *world) {
+		w.awaitSource()
+		w.take("truncate", plain)
+	})
+}
