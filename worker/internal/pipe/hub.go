@@ -112,9 +112,6 @@ func (h *Hub) connectors() map[string]connector {
 }
 
 func (h *Hub) parse(props map[string]string) (connector, bool) {
-	if config.IsGold(props) || config.IsEventStore(props) { // failures are not remembered, and each takes milliseconds
-		return connector{}, false
-	}
 	if s, err := config.Parse(props, h.o.Defaults); err == nil {
 		return connector{config: props, sink: s}, s.ConsumerOverride["bootstrap.servers"] == ""
 	}

@@ -151,7 +151,8 @@ func TestStoredAncestry(t *testing.T) {
 	const want = `{"topic":"t","identity":"7","columns":[{"name":"c","number":2,"excluded_as":"s.t.b","guessed":true,` +
 		`"former":["m"]}],` +
 		`"lost_excluded":true,"former":[{"topic":"u","certain":true,"lookalike":true,"went":["b"],"came":["c"],"released":true}]}`
-	a := ancestry{"7", []column{{EntryColumn: capture.EntryColumn{Name: "c", Number: 2}, ExcludedAs: "s.t.b", Guessed: true, Former: []string{"m"}}}, true,
+	a := ancestry{"7", []column{{EntryColumn: capture.EntryColumn{Name: "c", Number: 2}, ExcludedAs: "s.t.b", Guessed: true,
+		Former: []string{"m"}}}, true,
 		[]formerName{{"u", true, true, []string{"b"}, []string{"c"}, true}}}
 	if got := marshal(tableState{Topic: "t", ancestry: a}); string(got) != want {
 		t.Errorf("got %s", got)

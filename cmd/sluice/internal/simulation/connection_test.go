@@ -328,7 +328,8 @@ func (s *scan) Read(ctx context.Context, _ int, rows capture.Range, each func(*c
 }
 
 func (s *scan) ReadRefs(ctx context.Context, reader int, refs []string, each func(*capture.Row) error) error {
-	return s.Read(ctx, reader, slices.DeleteFunc(slices.Clone(s.table.rows), func(r row) bool { return !slices.Contains(refs, r["id"]) }), each)
+	rows := slices.DeleteFunc(slices.Clone(s.table.rows), func(r row) bool { return !slices.Contains(refs, r["id"]) })
+	return s.Read(ctx, reader, rows, each)
 }
 
 func sleep(ctx context.Context, d time.Duration) error {
