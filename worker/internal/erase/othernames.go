@@ -14,6 +14,8 @@ import (
 	"sluice.io/sluice/worker/internal/renames"
 	"sluice.io/sluice/worker/silver/admin"
 	"sluice.io/sluice/worker/silver/fold"
+	"sluice.io/sluice/worker/silver/progress"
+	"sluice.io/sluice/worker/silver/state"
 )
 
 // otherName is a bronze table that may have the erasure's source table under an earlier or later name, with the tables that it feeds.
@@ -25,17 +27,24 @@ type otherName struct {
 	followed bool
 }
 
-// findOtherNames returns the tables that a source has recorded as other names of the one in some bronze tables.
-func findOtherNames(ctx context.Context, lake store.Bucket, all map[string]*delta.Table, feeds map[string]int64) ([]otherName, error) {
+// findOtherNames returns the tables that a source has recorded as other names of the one in a silver table, which may be nil.
+func findOtherNames(ctx context.Context, lake store.Bucket, all map[string]*delta.Table, own *delta.Table) ([]otherName, error) {
 	recorded, err := renames.Load(ctx, lake)
-	if err != nil {
+	if err != nil || own == nil || len(recorded) == 0 {
 		return nil, err
 	}
 	var ours, certain, related []string
-	for path := range feeds {
+	for _, path := range feedsOf(own) {
 		if t := all[path]; t != nil {
 			ours = append(ours, bronze.Topics(t.Cached())...)
 		}
+	}
+	made, err := madeOf(ctx, own)
+	if err != nil {
+		return nil, err
+	}
+	if len(made) > 0 && isSubset(made, ours) {
+		ours = made
 	}
 	for topic, former := range recorded {
 		for _, f := range former {
@@ -58,13 +67,46 @@ func findOtherNames(ctx context.Context, lake store.Bucket, all map[string]*delt
 		}
 		name := otherName{bronze: all[path], topics: topics, followed: isSubset(topics, certain)}
 		for _, other := range paths {
-			if slices.Contains(feedsOf(all[other]), path) {
+			if !slices.Contains(feedsOf(all[other]), path) {
+				continue
+			}
+			made, err := madeOf(ctx, all[other])
+			if err != nil {
+				return nil, err
+			}
+			if len(made) == 0 || overlap(made, topics) {
 				name.silver = append(name.silver, all[other])
 			}
 		}
 		names = append(names, name)
 	}
 	return names, nil
+}
+
+// madeOf returns the topics whose changes a silver table has merged, or nil if they are not known. Its feeds do not tell: with variables
+// in its path, a table may have progress in all topics of its task.
+func madeOf(ctx context.Context, t *delta.Table) (topics []string, err error) {
+	s, err := t.Snapshot(ctx)
+	if err != nil {
+		return nil, err
+	}
+	at, ok := s.Txn(progress.Of(s, "").StateID())
+	if !ok {
+		return nil, nil
+	}
+	st, err := state.NewStore(t.Bucket(), t.Path()).Peek(ctx, at)
+	if err != nil {
+		return nil, err
+	}
+	for _, topic := range st.Topics {
+		topics = append(topics, topic.Name)
+	}
+	return topics, nil
+}
+
+// isFormerTable reports whether a silver table certainly has the erasure's table under an earlier name.
+func (sc *scope) isFormerTable(t *delta.Table) bool {
+	return slices.ContainsFunc(sc.otherNames, func(name otherName) bool { return name.followed && slices.Contains(name.silver, t) })
 }
 
 // isFormerTopic reports whether a topic certainly has the erasure's table under an earlier name, and no other table.

@@ -32,7 +32,7 @@ func (sc *scope) dropUnrelated(ctx context.Context, node Node, own *delta.Table)
 		}
 		joins := func(setting string) bool { return overlap(presentNames(ours, setting), presentNames(theirs, setting)) }
 		switch {
-		case theirs == nil || overlap(ours, theirs) || !sc.splitsTopic(t):
+		case theirs == nil || overlap(ours, theirs) || !sc.splitsTopic(t) || sc.isFormerTable(t):
 			related = append(related, t)
 		case slices.ContainsFunc(renames, joins):
 			related = append(related, t)

@@ -95,7 +95,7 @@ func (sc *scope) addFed(ctx context.Context, j *job, all map[string]*delta.Table
 		_, feeds, _ = silver.Feeds(own.Cached())
 	}
 	var err error
-	sc.otherNames, err = findOtherNames(ctx, j.lake, all, feeds)
+	sc.otherNames, err = findOtherNames(ctx, j.lake, all, own)
 	if err != nil {
 		return err
 	}
