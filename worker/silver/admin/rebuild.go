@@ -50,12 +50,9 @@ func RequestRebuild(ctx context.Context, b store.Bucket, path string) (folder st
 // BeginRebuild is RequestRebuild if cause is nil, and otherwise RequestMigration.
 func BeginRebuild(ctx context.Context, b store.Bucket, path string, cause *Migration) (folder string, err error) {
 	path = strings.Trim(path, "/")
-	if old, err := Anew(ctx, b, path); err != nil {
+	old, err := Anew(ctx, b, path)
+	if err != nil {
 		return "", err
-	} else if old != "" {
-		if err := deleteBelow(ctx, b, path+"/"+old+"/"); err != nil {
-			return "", err
-		}
 	}
 	folder = rebuildPrefix + uuid.NewString()[:8]
 	text, err := json.Marshal(rebuildOrder{Version: rebuildVersion, Folder: folder, Migration: cause})
@@ -65,7 +62,11 @@ func BeginRebuild(ctx context.Context, b store.Bucket, path string, cause *Migra
 	if err := b.Put(ctx, path+"/"+rebuildObject, text); err != nil {
 		return "", fmt.Errorf("request a rebuild of %s: %w", path, err)
 	}
-	return folder, nil
+	if old == "" {
+		return folder, nil
+	}
+	// This comes last, because no owner could resume in a folder that is partly deleted.
+	return folder, deleteBelow(ctx, b, path+"/"+old+"/")
 }
 
 // OrderAnew is another name for RequestRebuild.
