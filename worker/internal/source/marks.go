@@ -121,7 +121,7 @@ func (r *session) mark(ctx context.Context, req markRequest) (m round.Mark, err 
 	if err := r.findHorizon(ctx); err != nil {
 		return m, err
 	}
-	m.Whole = !r.within && r.reached >= r.horizon
+	m.Whole = !r.within && !r.alteredSincePoll && r.reached >= r.horizon
 	return m, nil
 }
 

@@ -82,6 +82,9 @@ func (t *table) clearFailures() {
 
 // catalogue is what a session knows from its last look at the database's catalogue.
 type catalogue struct {
+	// alteredSincePoll means that the log has shown a migration. Only the next poll tells whether it has changed rows without events.
+	alteredSincePoll bool
+
 	nextRefresh time.Time
 	skipped     map[capture.TableID]*capture.Finding
 	published   []capture.TableID // nil: Publish has not succeeded yet
@@ -134,6 +137,7 @@ func (r *session) refresh(ctx context.Context) error {
 		return err
 	}
 	r.nextRefresh = time.Now().Add(r.pace.catalogue)
+	r.alteredSincePoll = false
 	r.forgetUnread(ctx)
 	ids, publish := r.reconcile(entries)
 	r.recordRenames(ctx)
@@ -334,6 +338,7 @@ func (r *session) openTopic(ctx context.Context, t *table) error {
 // altered handles a statement in the log.
 func (r *session) altered(ev *capture.Event) {
 	r.recheck = true
+	r.alteredSincePoll = true
 	if soon := time.Now().Add(r.pace.catalogue / 100); r.nextRefresh.After(soon) { // a migration has many statements
 		r.nextRefresh = soon
 	}
