@@ -10,8 +10,8 @@ import (
 	"github.com/IBM/sarama"
 )
 
-// pingNextAfter is how long Ping waits for a broker before it also asks the next one.
-const pingNextAfter = 500 * time.Millisecond
+// pingAllWithin is the time after which Ping has asked all brokers, one after the other, if none has answered.
+const pingAllWithin = 1500 * time.Millisecond
 
 // Ping returns nil if any broker answers. It usually costs one small request, which needs no permissions.
 func (c *Client) Ping(ctx context.Context) error {
@@ -31,7 +31,7 @@ func (c *Client) Ping(ctx context.Context) error {
 				stop()
 			}
 		})
-		if !sleep(pending, pingNextAfter) {
+		if !sleep(pending, pingAllWithin/time.Duration(max(3, len(addresses)))) {
 			break
 		}
 	}
