@@ -15,7 +15,7 @@ import (
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/worker/internal/class"
 	"sluice.io/sluice/worker/internal/lifecycle"
-	"sluice.io/sluice/worker/internal/sinktask"
+	"sluice.io/sluice/worker/internal/tabletask"
 )
 
 // closedFolder is a lake in which nothing can be written to a folder.
@@ -105,7 +105,7 @@ func TestHistoryDoesNotRemember(t *testing.T) {
 				t.Fatalf("the history has %v", rows)
 			}
 		}
-		_, err := w.lake.Get(t.Context(), path+"/"+sinktask.ForgottenObject)
+		_, err := w.lake.Get(t.Context(), path+"/"+tabletask.ForgottenObject)
 		stored, failed := lifecycle.Read(t.Context(), w.lake, path)
 		return err == nil && failed == nil && !stored.Rebuilds() && len(rows) == sent+1
 	})

@@ -19,6 +19,8 @@ import (
 	"sluice.io/sluice/worker/internal/class"
 	"sluice.io/sluice/worker/internal/classes"
 	"sluice.io/sluice/worker/internal/lifecycle"
+	"sluice.io/sluice/worker/internal/partitiontask"
+	"sluice.io/sluice/worker/internal/tabletask"
 	"sluice.io/sluice/worker/internal/tidy"
 )
 
@@ -90,11 +92,11 @@ func (h host) Append(s *config.Sink, partitions []int32) error {
 		u.task.Partitions = partitions
 		u.rt.sinks.Begin(u.task) // its figures are those of the partitions
 	}
-	return h.u.rt.sinks.Append(h.u.forSink(), s)
+	return partitiontask.Run(h.u.forSink(), s)
 }
 
 func (h host) Merge(s *config.Sink, policy lifecycle.Policy) error {
-	return h.u.rt.sinks.Merge(h.u.forSink(), s, policy)
+	return tabletask.Run(h.u.forSink(), s, policy)
 }
 
 func (h host) Watch(lake store.Bucket, paths []string) (<-chan struct{}, func()) {

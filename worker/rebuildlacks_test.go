@@ -10,7 +10,7 @@ import (
 	"sluice.io/sluice/connectors/store/mem"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/ownership"
-	"sluice.io/sluice/worker/internal/sinktask"
+	"sluice.io/sluice/worker/internal/tabletask"
 )
 
 // A rebuild says how many records it has left out, although they are stored as dead letters already. The next one ends that notice.
@@ -37,7 +37,7 @@ func TestRebuildTellsOfDeadLetters(t *testing.T) {
 			return rows == nil && err == nil
 		})
 		all := w.notices.All()
-		if i := slices.IndexFunc(all, func(n notice.Notice) bool { return n.Key == sinktask.LacksKey(path) }); i >= 0 {
+		if i := slices.IndexFunc(all, func(n notice.Notice) bool { return n.Key == tabletask.LacksKey(path) }); i >= 0 {
 			return all[i].Count
 		}
 		return 0

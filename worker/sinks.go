@@ -12,10 +12,12 @@ import (
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/worker/events/keys"
 	"sluice.io/sluice/worker/internal/sinktask"
+	"sluice.io/sluice/worker/internal/tabletask"
 	"sluice.io/sluice/worker/silver"
 )
 
-// The tasks of sinks are in package sinktask. This file connects them to the runtime, and has their names for other packages.
+// The tasks of sinks are in the packages sinktask, partitiontask and tabletask. This file connects them to the runtime,
+// and has their names for other packages.
 
 // sinkHost implements sinktask.Host.
 type sinkHost struct{ rt *Runtime }
@@ -37,10 +39,10 @@ func (h sinkHost) Keys(k *config.EventKeys) *keys.Ring { return h.rt.Keys(k) }
 func (h sinkHost) HasTask(id ownership.TaskID) bool    { return h.rt.tasks[id] != nil }
 
 // forSink returns the run as the tasks of a sink see it.
-func (u *run) forSink() sinktask.Run {
-	return sinktask.Run{
+func (u *run) forSink() *sinktask.TaskRun {
+	return u.rt.sinks.NewRun(sinktask.Run{
 		Task: u.forClass(), Epoch: u.epoch, Version: u.connector.Version, Began: u.began, Watchdog: u.watchdog, Finish: u.ctx, Hard: u.hard,
-	}
+	})
 }
 
 // Stats describes what a node is doing.
@@ -70,22 +72,22 @@ type Requests = sinktask.Requests
 var ErrNotHere = sinktask.ErrNotHere
 
 // WhyOptions locate a silver table and have the configuration for reading its events.
-type WhyOptions = sinktask.WhyOptions
+type WhyOptions = tabletask.WhyOptions
 
 // Why returns the history of a row in a silver table, event by event, from bronze.
 func Why(ctx context.Context, o WhyOptions, q silver.Question) (*silver.Story, error) {
-	return sinktask.Why(ctx, o, q)
+	return tabletask.Why(ctx, o, q)
 }
 
 // PreviewOptions describe a silver table that is built for comparison, outside of any task.
-type PreviewOptions = sinktask.PreviewOptions
+type PreviewOptions = tabletask.PreviewOptions
 
 // Previewed says which records a preview lacks.
-type Previewed = sinktask.Previewed
+type Previewed = tabletask.Previewed
 
 // Preview builds a silver table from bronze as a rebuild would. It writes nothing outside of o.Into.
 func Preview(ctx context.Context, o PreviewOptions) (Previewed, error) {
-	return sinktask.Preview(ctx, o)
+	return tabletask.Preview(ctx, o)
 }
 
 // InFlight returns the bytes of the rows and changes that are on their way to bronze and silver.

@@ -12,7 +12,7 @@ import (
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/connectors/store/mem"
 	"sluice.io/sluice/internal/ownership"
-	"sluice.io/sluice/worker/internal/sinktask"
+	"sluice.io/sluice/worker/internal/tabletask"
 )
 
 // slowStore delays writes below a prefix when a test asks for it.
@@ -105,12 +105,12 @@ func TestSlowStoreIsNamedByTheStepThatWaits(t *testing.T) {
 			w.produce(0, 0, 10)
 			until(t, "the first rows are in bronze", func() bool { return w.rows() == 10 })
 			if x.name == "read" { // by a table task that starts later
-				lake.slow(x.slow, sinktask.SlowBatch*11/10)
+				lake.slow(x.slow, tabletask.SlowBatch*11/10)
 			}
 			w.c.set(func() { w.c.mine = own(1, partitionTask(0, 0), tableTask()) })
 			if x.name != "read" {
 				until(t, "the first rows are in silver", func() bool { return w.tableRows("silver/"+topic) == 10 })
-				lake.slow(x.slow, sinktask.SlowBatch*11/10)
+				lake.slow(x.slow, tabletask.SlowBatch*11/10)
 				w.produce(0, 10, 10)
 			}
 			until(t, "the log says what is slow", func() bool { return log.has(x.what, x.why, topic) })

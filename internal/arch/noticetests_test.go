@@ -14,7 +14,7 @@ var noticeTests = map[string]string{
 	"catalog-incomplete":         "cmd/sluice/node.TestCatalogThatRefusesIsANotice",
 	"column-lost":                "cmd/sluice/node.TestGoldWatchesItsInputs",
 	"column-renamed":             "worker/silver.TestOneCommandJoinsARenamedColumn",
-	"column-unknown":             "worker/internal/sinktask.TestNamesThatMatchNoColumn",
+	"column-unknown":             "worker/internal/tabletask.TestNamesThatMatchNoColumn",
 	"credentials-sent-elsewhere": "cmd/sluice/node.TestCredentialsOfTheNodeStayAtHome",
 	"dead-letters":               "cmd/sluice/node.TestIncidents",
 	"dead-letters-retry":         "worker.TestIdleTablesMissNothing",

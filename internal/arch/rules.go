@@ -39,6 +39,10 @@ type ban struct {
 var bans = []ban{
 	{in: "worker/internal/answers", of: "worker/internal/sinktask", why: "any node answers for a connector, also one that runs no task"},
 	{in: "worker/internal/sinktask", of: "worker/internal/answers", why: "a task knows its own connector; others are the runtime's question"},
+	{in: "worker/internal/tabletask", of: "worker/internal/answers", why: "a task knows only its own connector"},
+	{in: "worker/internal/tabletask", of: "worker/internal/partitiontask", why: "the two tasks may run on different nodes"},
+	{in: "worker/internal/partitiontask", of: "worker/internal/answers", why: "a task knows only its own connector"},
+	{in: "worker/internal/partitiontask", of: "worker/internal/tabletask", why: "the two tasks may run on different nodes"},
 	{in: "coordinator", of: "connectors/kafka", why: "the coordinator agrees on owners; it knows no Kafka"},
 	{in: "coordinator", of: "connectors/columnar", why: "the coordinator agrees on owners; it knows no Parquet"},
 	{in: "coordinator", of: "connectors/delta", why: "the coordinator agrees on owners; it knows no Delta"},

@@ -2,7 +2,7 @@
 // and when it must wait for an operator.
 //
 // Next has all decisions, and does no I/O. The table's task reports an Event to it and performs the Actions that it returns. Everybody
-// else calls Read to learn the State of a table, and Submit to leave a Request for its task. ../sinktask/DESIGN.md has the diagram.
+// else calls Read to learn the State of a table, and Submit to leave a Request for its task. ../tabletask/DESIGN.md has the diagram.
 package lifecycle
 
 import "sluice.io/sluice/worker/silver/admin"

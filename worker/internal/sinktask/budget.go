@@ -23,15 +23,15 @@ type survey struct {
 // Budget updates once a second what commits cost, which part of each connector's partitions this node reads, and with whom it shares
 // topics. It wakes the idle tasks that are affected, or that have a notice. started are the tasks of this node that have a run.
 func (r *Runner) Budget(started []ownership.Task) {
-	r.paces.measure(r.stats.commits())
-	r.bills.measure(time.Now())
+	r.Paces.measure(r.Statistics.commits())
+	r.Bills.measure(time.Now())
 	r.wakeNoticed()
 	r.survey.fresh = r.surveyDue()
 	if r.survey.fresh {
 		r.takeSurvey(started)
 	}
 	for connector, part := range r.survey.parts {
-		r.bills.of(connector).here(part, r.survey.split[connector])
+		r.Bills.Of(connector).here(part, r.survey.split[connector])
 	}
 }
 
@@ -44,16 +44,16 @@ func (r *Runner) surveyDue() bool {
 	default:
 	}
 	if s.changed == nil {
-		_, _, s.changed = r.o.Ownership.Owned()
+		_, _, s.changed = r.Options.Ownership.Owned()
 		s.changedAt = time.Now()
 	}
-	return time.Since(s.changedAt) < idle.After || time.Since(s.takenAt) >= r.polls.Cycle() || s.billed != r.bills.anyBilled()
+	return time.Since(s.changedAt) < idle.After || time.Since(s.takenAt) >= r.Polls.Cycle() || s.billed != r.Bills.anyBilled()
 }
 
 func (r *Runner) takeSurvey(started []ownership.Task) {
 	s := &r.survey
 	s.takenAt = time.Now()
-	s.billed = r.bills.anyBilled()
+	s.billed = r.Bills.anyBilled()
 	mine := map[topicKey]int{}
 	connectors := map[string]bool{}
 	for _, t := range started {
@@ -67,7 +67,7 @@ func (r *Runner) takeSurvey(started []ownership.Task) {
 			r.boards.Delete(connector)
 		}
 	}
-	cluster, ok := r.o.Ownership.(interface {
+	cluster, ok := r.Options.Ownership.(interface {
 		Topics(connector string) []ownership.Topic
 	})
 	if !ok {
@@ -89,16 +89,16 @@ func (r *Runner) takeSurvey(started []ownership.Task) {
 	}
 	l := r.layout()
 	s.split = l.split
-	for _, topic := range r.paces.places(whole, l.writers) {
-		r.polls.Wake(topic)
+	for _, topic := range r.Paces.places(whole, l.writers) {
+		r.Polls.Wake(topic)
 	}
 }
 
 // layout returns where the tasks of the cluster are. It is empty unless this node uses an object store.
 func (r *Runner) layout() layout {
-	cluster, ok := r.o.Ownership.(interface{ Assignments() []ownership.Assignment })
-	if !ok || !r.bills.anyBilled() {
+	cluster, ok := r.Options.Ownership.(interface{ Assignments() []ownership.Assignment })
+	if !ok || !r.Bills.anyBilled() {
 		return layout{}
 	}
-	return layoutOf(r.o.Node, cluster.Assignments())
+	return layoutOf(r.Options.Node, cluster.Assignments())
 }

@@ -19,12 +19,12 @@ type coldRoom struct {
 	budget *kafka.Budget
 	turn   chan struct{} // its holder is admitted next, so that small requests do not overtake a large one forever
 	queue  sync.Map      // of the *watchdog.Watch of those who wait
-	// decoding limits the goroutines that help table tasks to decode their versions.
-	decoding chan struct{}
+	// Decoding limits the goroutines that help table tasks to decode their versions.
+	Decoding chan struct{}
 }
 
 func newColdRoom(limit int64) *coldRoom {
-	return &coldRoom{budget: kafka.NewBudget(limit), turn: make(chan struct{}, 1), decoding: make(chan struct{}, cores.Count()-1)}
+	return &coldRoom{budget: kafka.NewBudget(limit), turn: make(chan struct{}, 1), Decoding: make(chan struct{}, cores.Count()-1)}
 }
 
 // take waits until n bytes are free.
@@ -67,8 +67,8 @@ func (c *coldRoom) more(n int64) bool {
 	return true
 }
 
-// coldShare is the part of the room that a table task has.
-type coldShare struct {
+// ColdShare is the part of the room that a table task has.
+type ColdShare struct {
 	room  *coldRoom
 	held  int64
 	ratio float64 // decoded bytes for one of a file, as seen last
@@ -77,12 +77,12 @@ type coldShare struct {
 // firstRatio is the assumed ratio of changes to file size before a table has read any file.
 const firstRatio = 10
 
-// share returns a share that holds nothing yet.
-func (c *coldRoom) share() coldShare { return coldShare{room: c, ratio: firstRatio} }
+// Share returns a share that holds nothing yet.
+func (c *coldRoom) Share() ColdShare { return ColdShare{room: c, ratio: firstRatio} }
 
-// admit waits for room for the changes in files of the given size. If hold is set the task already has other changes,
+// Admit waits for room for the changes in files of the given size. If hold is set the task already has other changes,
 // and admit returns false instead of waiting.
-func (s *coldShare) admit(ctx context.Context, bytes int64, hold bool) (bool, error) {
+func (s *ColdShare) Admit(ctx context.Context, bytes int64, hold bool) (bool, error) {
 	n := int64(float64(bytes) * s.ratio)
 	if hold || s.held > 0 {
 		if !s.room.more(n) {
@@ -95,8 +95,8 @@ func (s *coldShare) admit(ctx context.Context, bytes int64, hold bool) (bool, er
 	return true, nil
 }
 
-// correct adjusts the ratio after files of one size resulted in changes of another.
-func (s *coldShare) correct(files, changes int64) {
+// Correct adjusts the ratio after files of one size resulted in changes of another.
+func (s *ColdShare) Correct(files, changes int64) {
 	if files <= 0 {
 		return
 	}
@@ -106,8 +106,8 @@ func (s *coldShare) correct(files, changes int64) {
 	s.ratio = float64(changes) / float64(files)
 }
 
-// release frees everything.
-func (s *coldShare) release() {
+// Release frees everything.
+func (s *ColdShare) Release() {
 	s.room.budget.Add(-s.held)
 	s.held = 0
 }

@@ -11,10 +11,10 @@ import (
 func TestColdRoom(t *testing.T) {
 	ctx := context.Background()
 	room := newColdRoom(100)
-	share := func() *coldShare { return &coldShare{room: room, ratio: 1} }
-	enter := func(s *coldShare, bytes int64, hold, want bool) {
+	share := func() *ColdShare { return &ColdShare{room: room, ratio: 1} }
+	enter := func(s *ColdShare, bytes int64, hold, want bool) {
 		t.Helper()
-		if ok, err := s.admit(ctx, bytes, hold); err != nil || ok != want {
+		if ok, err := s.Admit(ctx, bytes, hold); err != nil || ok != want {
 			t.Fatalf("%d bytes: %v %v", bytes, ok, err)
 		}
 	}
@@ -25,7 +25,7 @@ func TestColdRoom(t *testing.T) {
 	in := make(chan error)
 	waiting, stop := context.WithCancel(ctx)
 	go func() {
-		_, err := large.admit(waiting, 1000, false)
+		_, err := large.Admit(waiting, 1000, false)
 		in <- err
 	}()
 	until(t, "the large one waits", func() bool { return len(room.turn) == 1 })
@@ -35,21 +35,21 @@ func TestColdRoom(t *testing.T) {
 		t.Fatalf("waiting ended with %v", err)
 	}
 	go func() {
-		_, err := large.admit(ctx, 1000, false)
+		_, err := large.Admit(ctx, 1000, false)
 		in <- err
 	}()
-	first.release()
+	first.Release()
 	if err := <-in; err != nil {
 		t.Fatal(err)
 	}
 	enter(small, 1, true, false)
-	large.correct(1000, 40) // it was less than feared
+	large.Correct(1000, 40) // it was less than feared
 	enter(small, 1, true, true)
 	if large.ratio != 0.04 || room.budget.Used() != 41 {
 		t.Errorf("ratio %v, %d bytes are out", large.ratio, room.budget.Used())
 	}
-	large.release()
-	small.release()
+	large.Release()
+	small.Release()
 	if n := room.budget.Used(); n != 0 {
 		t.Errorf("%d bytes were not given back", n)
 	}

@@ -11,7 +11,7 @@ import (
 const (
 	phaseSilverBeforeUpload = "silver-before-upload"
 	phaseSilverBeforeCommit = "silver-before-commit"
-	phaseSilverAfterCommit  = "silver-after-commit"
+	PhaseSilverAfterCommit  = "silver-after-commit"
 )
 
 // crashBucket calls the hook of the kill test before each write of silver. It is used only if there is a hook.

@@ -1,17 +1,20 @@
 package sinktask
 
 import (
+	"fmt"
+
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/cdc"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/internal/notice"
+	"sluice.io/sluice/worker/commit"
 	"sluice.io/sluice/worker/internal/class/sink"
 )
 
-// decoder returns a decoder for the connector's format, followed by its transforms.
-func (u *run) decoder(cfg *config.Sink) (connectors.Decoder, error) {
-	return u.rt.Decoder(cfg, u.notices)
+// Decoder returns a decoder for the connector's format, followed by its transforms.
+func (u *TaskRun) Decoder(cfg *config.Sink) (connectors.Decoder, error) {
+	return u.Runner.Decoder(cfg, u.Notices)
 }
 
 // Decoder returns such a decoder for a run that raises its notices on a board.
@@ -20,19 +23,44 @@ func (r *Runner) Decoder(cfg *config.Sink, board notice.Board) (connectors.Decod
 	if err != nil {
 		return nil, err
 	}
-	return r.decoderWith(cfg, chain, board)
+	return r.DecoderWith(cfg, chain, board)
 }
 
-func (r *Runner) decoderWith(cfg *config.Sink, chain *smt.Chain, board notice.Board) (connectors.Decoder, error) {
+// DecoderWith is like Decoder, with a chain of transforms that the caller has made.
+func (r *Runner) DecoderWith(cfg *config.Sink, chain *smt.Chain, board notice.Board) (connectors.Decoder, error) {
 	o := cdc.OptionsOf(cfg)
 	o.Notices = board
 	if cfg.EventKeys != nil {
-		o.Keys = r.host.Keys(cfg.EventKeys)
+		o.Keys = r.Host.Keys(cfg.EventKeys)
 	}
-	return sink.DecoderWith(r.o.Formats, cfg, chain, o)
+	return sink.DecoderWith(r.Options.Formats, cfg, chain, o)
 }
 
-// decoderOf returns the counterpart of run.decoder for use outside of tasks.
-func decoderOf(formats *cdc.Registry) func(*config.Sink) (connectors.Decoder, error) {
-	return func(cfg *config.Sink) (connectors.Decoder, error) { return sink.Decoder(formats, cfg) }
+// MergesUnpacked reports whether a merge keeps every change unpacked, because it stores all of them or gives each another key.
+func MergesUnpacked(cfg *config.Sink) bool {
+	return cfg.SilverSCDType == 2 || len(cfg.SilverShards) > 0 || len(cfg.SilverKeys) > 0
+}
+
+// Digest identifies the settings by which the records of a topic are appended and transformed. Runs with the same digest share
+// Appenders and feeds, whichever version of the configuration they began with.
+func (u *TaskRun) Digest(cfg *config.Sink, topic string) uint64 {
+	if cfg.OfEventStore { // its properties are not in cfg
+		return u.version
+	}
+	return cfg.Digest(topic)
+}
+
+// Decoders returns a function that provides the decoder for a topic. Topics with the same settings share one.
+func (u *TaskRun) Decoders(cfg *config.Sink) func(topic string) (connectors.Decoder, error) {
+	made := map[*config.Sink]connectors.Decoder{}
+	return func(topic string) (d connectors.Decoder, err error) {
+		own := cfg.For(topic)
+		if made[own] == nil {
+			made[own], err = u.Decoder(own)
+			if err != nil {
+				return nil, commit.Permanent(fmt.Errorf("topic %s: %w", topic, err))
+			}
+		}
+		return made[own], nil
+	}
 }

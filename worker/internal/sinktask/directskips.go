@@ -3,7 +3,6 @@ package sinktask
 import (
 	"context"
 	"sync"
-	"time"
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/store"
@@ -11,19 +10,6 @@ import (
 	"sluice.io/sluice/worker/deadletter"
 	"sluice.io/sluice/worker/internal/letters"
 )
-
-// Dead letters are known by their offsets, but a record of a direct source gets a new offset whenever it is sent again.
-
-// lettersEnd returns the offset after the last dead letter of the pump's topic. It is beyond bronze's end if the table has stopped at a
-// record, or was deleted or restored. A new letter at such an offset would be taken for the old one, and not be stored.
-func (p *pump) lettersEnd(ctx context.Context, lake store.Bucket) (int64, error) {
-	l, err := p.u.rt.letters.books.Of(lake).Read(ctx, p.cfg.Name, time.Now())
-	if err != nil && !isUnusable(err) { // a damaged table of letters must not keep good records back
-		return 0, err
-	}
-	_, end := l.All.Of(p.topic.Name).Span()
-	return end, nil
-}
 
 // skippedRecords recognizes the records of one topic whose dead letters are dismissed. It is safe for concurrent use.
 type skippedRecords struct {

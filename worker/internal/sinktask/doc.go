@@ -1,12 +1,8 @@
-// Package sinktask runs the tasks of sinks. An event store uses them, too, for its bronze table and its read models.
+// Package sinktask has what the tasks of sinks share on a node. An event store uses them, too, for its bronze table and its read models.
 //
-// A partition task reads its partitions (connectors/kafka) and appends them to the topic's bronze table (package bronze); all partition
-// tasks of a topic share one Appender. A table task follows the versions of the bronze tables that feed it and merges them
-// (package silver). It gets what was appended on this node from memory, through a feed, and everything else from the bronze
-// files. Bronze never waits for silver. The run that reads a topic's first partition also maintains the bronze table (keep).
-//
-// A Runner has what these tasks share on a node, including its figures. It reaches the runtime only through Host, and a run only through
-// Run. Why and Preview read bronze as a table task does, without a Runner.
+// The tasks themselves are in the packages partitiontask and tabletask, which do not import each other. They meet in a Runner, which has
+// the Appenders of topics, the feeds that pass changes from bronze to silver in memory, the key indexes, the pace of commits, the rounds
+// for states, and the node's figures. It reaches the runtime only through Host, and a run only through Run.
 //
 // # The journey of a record
 //

@@ -188,7 +188,7 @@ func (s *statistics) merger(connector, table string) ownership.TaskID {
 // counters returns how many records a task has processed, and how many of them were bad, for as long as the node has
 // counted.
 func (r *Runner) counters(id ownership.TaskID) (records, bad int64) {
-	s := r.stats
+	s := r.Statistics
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if id.Kind == ownership.PartitionTask {
@@ -198,7 +198,7 @@ func (r *Runner) counters(id ownership.TaskID) (records, bad int64) {
 		}
 		return 0, 0
 	}
-	add := func(t *tableFigures) {
+	add := func(t *TableFigures) {
 		if t != nil && t.task == id {
 			t.mu.Lock()
 			records, bad = records+t.events, bad+t.bad
@@ -218,13 +218,13 @@ func (r *Runner) counters(id ownership.TaskID) (records, bad int64) {
 // Figures returns the measurements of a connector's tasks on this node, or of all tasks if connector is empty.
 func (r *Runner) Figures(connector string) []ownership.TaskFigures {
 	stats := r.Stats()
-	tables := r.stats.byTask(stats.Tables)
-	r.letters.health.mu.Lock()
-	defer r.letters.health.mu.Unlock()
+	tables := r.Statistics.byTask(stats.Tables)
+	r.Letters.health.mu.Lock()
+	defer r.Letters.health.mu.Unlock()
 	out := []ownership.TaskFigures{}
 	counted := map[string]bool{}
 	for _, t := range stats.Tasks {
-		h := r.letters.health.tasks[t.Task]
+		h := r.Letters.health.tasks[t.Task]
 		if h == nil || connector != "" && t.Task.Connector != connector {
 			continue
 		}

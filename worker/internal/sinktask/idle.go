@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"time"
 
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/worker/internal/class/sink"
@@ -11,14 +12,14 @@ import (
 	"sluice.io/sluice/worker/internal/letters"
 )
 
-// withPolls calls work while u.polls is open. Events for some topics and tables wake it. The context of work ends if a poll panics.
-func (u *run) withPolls(names []string, work func(context.Context) error) (err error) {
+// WithPolls calls work while u.Polls is open. Events for some topics and tables wake it. The context of work ends if a poll panics.
+func (u *TaskRun) WithPolls(names []string, work func(context.Context) error) (err error) {
 	for _, name := range names { // The reason why this task starts may concern the other tasks of its topics.
-		u.rt.polls.Wake(name)
+		u.Runner.Polls.Wake(name)
 	}
-	u.rt.boards.Store(u.task.ID.Connector, u.notices)
-	polls, ctx := u.rt.polls.NewGroup(u.ctx, names...)
-	u.polls = polls
+	u.Runner.boards.Store(u.Task.ID.Connector, u.Notices)
+	polls, ctx := u.Runner.Polls.NewGroup(u.Ctx, names...)
+	u.Polls = polls
 	defer func() { err = cmp.Or(polls.Close(), err) }()
 	return work(ctx)
 }
@@ -28,10 +29,14 @@ func (r *Runner) wakeNoticed() {
 	for _, value := range r.boards.Range {
 		board := value.(notice.Board)
 		for _, key := range slices.Concat(board.Keys(letters.KindRetry), board.Keys(intact.KindMissing)) {
-			r.polls.Wake(key.Table)
+			r.Polls.Wake(key.Table)
 		}
 		for _, key := range sink.GapNotices(board) {
-			r.polls.Wake(sink.GapTopic(key))
+			r.Polls.Wake(sink.GapTopic(key))
 		}
 	}
 }
+
+// RestingPoll is how often the store is asked for versions of other writers if there should be none. It is less than idle.After, so
+// that a table finds the last commit of a former owner before it becomes idle.
+const RestingPoll = 10 * time.Second

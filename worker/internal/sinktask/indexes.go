@@ -27,22 +27,22 @@ const (
 type indexes struct {
 	dir string // has a folder of saved indexes for each task; empty: none are saved
 	log *slog.Logger
-	// merging is the memory of the indexes that runs have open.
-	merging atomic.Int64
+	// Merging is the memory of the indexes that runs have open.
+	Merging atomic.Int64
 
 	mu    sync.Mutex
-	m     map[indexKey]*keptIndex
+	m     map[IndexKey]*KeptIndex
 	saved map[string]bool // names of the folders in dir
 }
 
-// indexKey names an index. One in memory has its table open, so it belongs to a lake. A saved one also fits a copy of the table.
-type indexKey struct {
-	task       ownership.TaskID
-	lake, path string
+// IndexKey names an index. One in memory has its table open, so it belongs to a lake. A saved one also fits a copy of the table.
+type IndexKey struct {
+	Task       ownership.TaskID
+	Lake, Path string
 }
 
-// keptIndex is the place of an index. Its fields are guarded by indexes.mu.
-type keptIndex struct {
+// KeptIndex is the place of an index. Its fields are guarded by indexes.mu.
+type KeptIndex struct {
 	*silver.Kept
 	// busy is closed when the background job that uses Kept has ended; nil: there is none. moves counts the job's progress.
 	busy  chan struct{}
@@ -53,7 +53,7 @@ type keptIndex struct {
 }
 
 func newIndexes(dataDir string, log *slog.Logger) *indexes {
-	xs := &indexes{log: log, m: map[indexKey]*keptIndex{}}
+	xs := &indexes{log: log, m: map[IndexKey]*KeptIndex{}}
 	if dataDir != "" {
 		xs.dir = filepath.Join(dataDir, "index", "saved")
 	}
@@ -65,21 +65,21 @@ func fileName(of string) string {
 	return hex.EncodeToString(sum[:12])
 }
 
-func (xs *indexes) file(k indexKey) string {
+func (xs *indexes) file(k IndexKey) string {
 	if xs.dir == "" {
 		return ""
 	}
-	return filepath.Join(xs.dir, fileName(k.task.String()), fileName(k.path))
+	return filepath.Join(xs.dir, fileName(k.Task.String()), fileName(k.Path))
 }
 
-// take returns the place of an index, for a run or else for a background job, until give is called. It waits for the job that has it,
+// Take returns the place of an index, for a run or else for a background job, until give is called. It waits for the job that has it,
 // since that builds what the caller needs, and calls moved while the job makes progress. A job gets nil if a run has the index.
-func (xs *indexes) take(ctx context.Context, k indexKey, run bool, moved func()) (*keptIndex, error) {
+func (xs *indexes) Take(ctx context.Context, k IndexKey, run bool, moved func()) (*KeptIndex, error) {
 	for {
 		xs.mu.Lock()
 		x := xs.m[k]
 		if x == nil || x.run && run { // a run that was left behind keeps what it has
-			x = &keptIndex{Kept: &silver.Kept{File: xs.file(k)}}
+			x = &KeptIndex{Kept: &silver.Kept{File: xs.file(k)}}
 			xs.m[k] = x
 		}
 		busy, moves := x.busy, x.moves.Load()
@@ -107,8 +107,8 @@ func (xs *indexes) take(ctx context.Context, k indexKey, run bool, moved func())
 	}
 }
 
-// give ends what take has begun.
-func (xs *indexes) give(x *keptIndex) {
+// Give ends what take has begun.
+func (xs *indexes) Give(x *KeptIndex) {
 	large := x.Large()
 	xs.mu.Lock()
 	defer xs.mu.Unlock()
@@ -126,7 +126,7 @@ func (xs *indexes) isBusy(id ownership.TaskID) bool {
 	xs.mu.Lock()
 	defer xs.mu.Unlock()
 	for k, x := range xs.m {
-		if k.task == id && x.busy != nil {
+		if k.Task == id && x.busy != nil {
 			return true
 		}
 	}
@@ -139,7 +139,7 @@ func (xs *indexes) has() func(ownership.TaskID) bool {
 	defer xs.mu.Unlock()
 	inMemory, saved := map[ownership.TaskID]bool{}, xs.saved
 	for k, x := range xs.m {
-		inMemory[k.task] = inMemory[k.task] || x.large
+		inMemory[k.Task] = inMemory[k.Task] || x.large
 	}
 	return func(id ownership.TaskID) bool { return inMemory[id] || len(saved) > 0 && saved[fileName(id.String())] }
 }
@@ -171,23 +171,23 @@ func (xs *indexes) evict(ctx context.Context, unused time.Duration) {
 		err := guard.Do(func() error { return x.Save(ctx) })
 		switch {
 		case err != nil && ctx.Err() != nil && unused > 0: // the node stops, and tries again
-			xs.give(x)
+			xs.Give(x)
 			return
 		case err != nil:
-			xs.log.Warn("the key index is not saved, so it will be built again", "table", k.path, "error", err)
+			xs.log.Warn("the key index is not saved, so it will be built again", "table", k.Path, "error", err)
 		case x.Large():
-			xs.log.Info("key index saved", "table", k.path, "took", time.Since(began).Round(time.Millisecond))
+			xs.log.Info("key index saved", "table", k.Path, "took", time.Since(began).Round(time.Millisecond))
 		}
 		x.Release()
 		xs.mu.Lock()
 		delete(xs.m, k)
 		xs.mu.Unlock()
-		xs.give(x)
+		xs.Give(x)
 	}
 }
 
 // idle takes an index that has not been used for some time, or returns nil.
-func (xs *indexes) idle(unused time.Duration) (indexKey, *keptIndex) {
+func (xs *indexes) idle(unused time.Duration) (IndexKey, *KeptIndex) {
 	xs.mu.Lock()
 	defer xs.mu.Unlock()
 	for k, x := range xs.m {
@@ -196,7 +196,7 @@ func (xs *indexes) idle(unused time.Duration) (indexKey, *keptIndex) {
 			return k, x
 		}
 	}
-	return indexKey{}, nil
+	return IndexKey{}, nil
 }
 
 // list notes which tasks have saved indexes, and deletes unused files that are unfinished or older than savedFor.

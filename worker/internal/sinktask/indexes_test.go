@@ -15,8 +15,8 @@ import (
 	"sluice.io/sluice/worker/silver"
 )
 
-func indexOf(table string) indexKey {
-	return indexKey{ownership.TaskID{Connector: "c", Kind: ownership.TableTask, Table: table}, "mem://lake", table}
+func indexOf(table string) IndexKey {
+	return IndexKey{ownership.TaskID{Connector: "c", Kind: ownership.TableTask, Table: table}, "mem://lake", table}
 }
 
 // An index has one user at a time. A run waits for a follower, but not for a run that was left behind.
@@ -24,21 +24,21 @@ func TestIndexHasOneUser(t *testing.T) {
 	xs := newIndexes("", slog.New(slog.DiscardHandler))
 	k := indexOf("t")
 	nothing := func() {}
-	followed, _ := xs.take(t.Context(), k, false, nothing)
+	followed, _ := xs.Take(t.Context(), k, false, nothing)
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()
-	if x, err := xs.take(ended, k, true, nothing); x != nil || !errors.Is(err, context.Canceled) {
+	if x, err := xs.Take(ended, k, true, nothing); x != nil || !errors.Is(err, context.Canceled) {
 		t.Fatalf("a run got the index of a follower: %v", err)
 	}
-	xs.give(followed)
-	if x, _ := xs.take(t.Context(), k, true, nothing); x != followed {
+	xs.Give(followed)
+	if x, _ := xs.Take(t.Context(), k, true, nothing); x != followed {
 		t.Fatal("the run did not get what the follower has left")
 	}
 	xs.evict(t.Context(), 0)
-	if x, err := xs.take(t.Context(), k, false, nothing); x != nil || err != nil {
+	if x, err := xs.Take(t.Context(), k, false, nothing); x != nil || err != nil {
 		t.Fatalf("a follower got the index of a run: %v", err)
 	}
-	if x, _ := xs.take(t.Context(), k, true, nothing); x == nil || x == followed {
+	if x, _ := xs.Take(t.Context(), k, true, nothing); x == nil || x == followed {
 		t.Fatal("two runs share an index")
 	}
 }
@@ -47,10 +47,10 @@ func TestIndexHasOneUser(t *testing.T) {
 func TestWaitingRunSeesTheProgressOfTheJob(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		xs, k := newIndexes("", slog.New(slog.DiscardHandler)), indexOf("t")
-		followed, _ := xs.take(t.Context(), k, false, func() {})
-		defer xs.give(followed)
+		followed, _ := xs.Take(t.Context(), k, false, func() {})
+		defer xs.Give(followed)
 		var moves atomic.Int32
-		go func() { _, _ = xs.take(t.Context(), k, true, func() { moves.Add(1) }) }()
+		go func() { _, _ = xs.Take(t.Context(), k, true, func() { moves.Add(1) }) }()
 		pass(time.Minute)
 		followed.moves.Add(1)
 		pass(time.Minute)
@@ -62,7 +62,7 @@ func TestWaitingRunSeesTheProgressOfTheJob(t *testing.T) {
 
 func TestSavedIndexesAreTidied(t *testing.T) {
 	xs := newIndexes(t.TempDir(), slog.New(slog.DiscardHandler))
-	if _, err := xs.take(t.Context(), indexOf("old, in use"), true, func() {}); err != nil {
+	if _, err := xs.Take(t.Context(), indexOf("old, in use"), true, func() {}); err != nil {
 		t.Fatal(err)
 	}
 	for _, tc := range []struct {
@@ -81,8 +81,8 @@ func TestSavedIndexesAreTidied(t *testing.T) {
 			t.Fatal(err)
 		}
 		xs.list()
-		if _, err := os.Stat(file); (err == nil) != tc.stays || xs.has()(k.task) != tc.stays {
-			t.Errorf("%s: the file: %v; reported: %t", tc.table, err, xs.has()(k.task))
+		if _, err := os.Stat(file); (err == nil) != tc.stays || xs.has()(k.Task) != tc.stays {
+			t.Errorf("%s: the file: %v; reported: %t", tc.table, err, xs.has()(k.Task))
 		}
 	}
 }

@@ -1,7 +1,7 @@
 package sinktask
 
-// unread returns the number of offsets of some topics that are not in bronze yet. It counts only partitions that this node reads.
-func (s *statistics) unread(connector string, topics []string) (offsets int64) {
+// Unread returns the number of offsets of some topics that are not in bronze yet. It counts only partitions that this node reads.
+func (s *statistics) Unread(connector string, topics []string) (offsets int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, topic := range topics {

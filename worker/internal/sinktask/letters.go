@@ -13,6 +13,7 @@ import (
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/deadletter"
 	"sluice.io/sluice/worker/internal/letters"
 )
@@ -21,20 +22,20 @@ import (
 type letterBoxes struct {
 	rt     *Runner
 	health *healths
-	books  letters.Books
+	Books  letters.Books
 }
 
 func newLetterBoxes(rt *Runner) *letterBoxes { return &letterBoxes{rt: rt, health: newHealths()} }
 
-// box returns the box for records that cannot be applied to a table. If table is empty, it is the one for records that
+// Box returns the box for records that cannot be applied to a table. If table is empty, it is the one for records that
 // cannot be decoded.
-func (l *letterBoxes) box(lake store.Bucket, cfg *config.Sink, table string, board notice.Board) *deadletter.Box {
+func (l *letterBoxes) Box(lake store.Bucket, cfg *config.Sink, table string, board notice.Board) *deadletter.Box {
 	return deadletter.New(deadletter.Options{
 		Kept: func(kept []connectors.DeadLetter) {
-			l.health.kept(l.rt.stats.merger(cfg.Name, table), kept)
+			l.health.kept(l.rt.Statistics.merger(cfg.Name, table), kept)
 			raiseLetters(board, cfg, table, kept)
 		},
-		Connector: cfg.Name, Scope: table, Bucket: lake, Tables: l.rt.tables, Topic: cfg.DLQTopic, Headers: cfg.DLQHeaders,
+		Connector: cfg.Name, Scope: table, Bucket: lake, Tables: l.rt.Tables, Topic: cfg.DLQTopic, Headers: cfg.DLQHeaders,
 		Producer: &dlqProducer{rt: l.rt, cfg: cfg}, Log: cfg.ErrorsLog, LogPlace: cfg.ErrorsLogDetails, Logger: l.rt.log,
 		KafkaOffset: func(r *connectors.Record) int64 { return l.rt.kafkaOffset(lake, cfg, r) },
 	})
@@ -62,14 +63,14 @@ func raiseLetters(board notice.Board, cfg *config.Sink, table string, kept []con
 // Begin starts counting the letters of a run at zero.
 func (r *Runner) Begin(t ownership.Task) {
 	records, bad := r.counters(t.ID)
-	r.letters.health.begin(t, records, bad)
+	r.Letters.health.begin(t, records, bad)
 }
 
 // MeasureWith makes a run provide its measurements itself.
 func (r *Runner) MeasureWith(id ownership.TaskID, measure func(*ownership.TaskFigures)) {
-	r.letters.health.mu.Lock()
-	defer r.letters.health.mu.Unlock()
-	if h := r.letters.health.tasks[id]; h != nil {
+	r.Letters.health.mu.Lock()
+	defer r.Letters.health.mu.Unlock()
+	if h := r.Letters.health.tasks[id]; h != nil {
 		h.measure = measure
 	}
 }
@@ -77,7 +78,7 @@ func (r *Runner) MeasureWith(id ownership.TaskID, measure func(*ownership.TaskFi
 // Assess returns the text for a run whose records become dead letters, and logs it once.
 func (r *Runner) Assess(id ownership.TaskID, log *slog.Logger) string {
 	records, bad := r.counters(id)
-	text, fresh := r.letters.health.assess(id, records, bad)
+	text, fresh := r.Letters.health.assess(id, records, bad)
 	if fresh {
 		log.Warn(text)
 	}
@@ -99,7 +100,7 @@ func (p *dlqProducer) Produce(ctx context.Context, records []connectors.Record) 
 	if err := p.makeTopic(ctx); err != nil {
 		return err
 	}
-	client, release, err := p.rt.host.Kafka(ctx, p.cfg.ProducerOverride)
+	client, release, err := p.rt.Host.Kafka(ctx, p.cfg.ProducerOverride)
 	if err != nil {
 		return err
 	}
@@ -112,7 +113,7 @@ func (p *dlqProducer) makeTopic(ctx context.Context) error {
 	if p.made {
 		return nil
 	}
-	admin, release, err := p.rt.host.Kafka(ctx, p.cfg.AdminOverride)
+	admin, release, err := p.rt.Host.Kafka(ctx, p.cfg.AdminOverride)
 	if err != nil {
 		return err
 	}
@@ -129,4 +130,13 @@ func (p *dlqProducer) makeTopic(ctx context.Context) error {
 	}
 	p.made = true
 	return nil
+}
+
+// kafkaOffset returns the offset that a record has in Kafka. Whoever has read the record has opened its bronze table, if there is one.
+func (r *Runner) kafkaOffset(lake store.Bucket, cfg *config.Sink, rec *connectors.Record) int64 {
+	t := r.Tables.Opened(lake, cfg.BronzeTable(rec.Topic))
+	if t == nil {
+		return rec.Offset
+	}
+	return rec.Offset - bronze.BaseAt(bronze.Generations(t.Cached(), rec.Topic), rec.Offset)
 }

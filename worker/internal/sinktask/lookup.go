@@ -3,12 +3,16 @@ package sinktask
 import (
 	"context"
 	"errors"
+	"path/filepath"
 	"sync"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/delta/rows"
+	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/worker/silver"
+	"sluice.io/sluice/worker/silver/state"
 )
 
 // ErrNotHere reports that no task of this node merges a table.
@@ -32,9 +36,9 @@ func newOpenTables() *openTables {
 // Find returns the place of the row with this key, in a table that this node merges. The error is ErrNotHere if it does
 // not, and silver.ErrNoPlace if the index does not know the place.
 func (r *Runner) Find(ctx context.Context, lake, path string, key []connectors.Value) (rows.Place, error) {
-	r.open.mu.Lock()
-	m := r.open.merged[tableAt{lake, path}]
-	r.open.mu.Unlock()
+	r.OpenTables.mu.Lock()
+	m := r.OpenTables.merged[tableAt{lake, path}]
+	r.OpenTables.mu.Unlock()
 	if m == nil {
 		return rows.Place{}, ErrNotHere
 	}
@@ -89,16 +93,16 @@ func (t *openTables) committed(at tableAt) {
 
 // sharedMerger guards a Merger, which only one goroutine may use at a time.
 type sharedMerger struct {
-	tableMerger
+	TableMerger
 	at   tableAt
 	of   *openTables
 	find func(key []connectors.Value) (rows.Place, error)
 	turn chan struct{}
 }
 
-// share allows others to look up rows in a table that a task has opened, until the task closes it.
-func (t *openTables) share(m *silver.Merger, lake, path string) tableMerger {
-	s := &sharedMerger{tableMerger: m, at: tableAt{lake, path}, of: t, find: m.Find, turn: make(chan struct{}, 1)}
+// Share allows others to look up rows in a table that a task has opened, until the task closes it.
+func (t *openTables) Share(m *silver.Merger, lake, path string) TableMerger {
+	s := &sharedMerger{TableMerger: m, at: tableAt{lake, path}, of: t, find: m.Find, turn: make(chan struct{}, 1)}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.merged[s.at] = s
@@ -110,40 +114,40 @@ func (s *sharedMerger) take() func() {
 	return func() { <-s.turn }
 }
 
-// Merge implements tableMerger.
+// Merge implements TableMerger.
 func (s *sharedMerger) Merge(ctx context.Context, batches []silver.Batch) (silver.Result, error) {
 	defer s.take()()
-	return s.tableMerger.Merge(silver.WithLender(ctx, func() func() {
+	return s.TableMerger.Merge(silver.WithLender(ctx, func() func() {
 		<-s.turn
 		return func() { s.turn <- struct{}{} }
 	}), batches)
 }
 
-// Follow implements tableMerger.
+// Follow implements TableMerger.
 func (s *sharedMerger) Follow(ctx context.Context, feed, table string, topics []int64, newest int64) error {
 	defer s.take()()
-	return s.tableMerger.Follow(ctx, feed, table, topics, newest)
+	return s.TableMerger.Follow(ctx, feed, table, topics, newest)
 }
 
-// Stats implements tableMerger.
+// Stats implements TableMerger.
 func (s *sharedMerger) Stats() silver.Stats {
 	defer s.take()()
-	return s.tableMerger.Stats()
+	return s.TableMerger.Stats()
 }
 
-// Flush implements tableMerger.
+// Flush implements TableMerger.
 func (s *sharedMerger) Flush(ctx context.Context) error {
 	defer s.take()()
-	return s.tableMerger.Flush(ctx)
+	return s.TableMerger.Flush(ctx)
 }
 
-// Idle implements tableMerger.
+// Idle implements TableMerger.
 func (s *sharedMerger) Idle(ctx context.Context) error {
 	defer s.take()()
-	return s.tableMerger.Idle(ctx)
+	return s.TableMerger.Idle(ctx)
 }
 
-// Close implements tableMerger.
+// Close implements TableMerger.
 func (s *sharedMerger) Close(ctx context.Context) error {
 	s.of.mu.Lock()
 	if s.of.merged[s.at] == s {
@@ -151,11 +155,38 @@ func (s *sharedMerger) Close(ctx context.Context) error {
 	}
 	s.of.mu.Unlock()
 	defer s.take()()
-	return s.tableMerger.Close(ctx)
+	return s.TableMerger.Close(ctx)
 }
 
-// Refresh implements tableMerger.
+// Refresh implements TableMerger.
 func (s *sharedMerger) Refresh(ctx context.Context) (*delta.Snapshot, error) {
 	defer s.take()()
-	return s.tableMerger.Refresh(ctx)
+	return s.TableMerger.Refresh(ctx)
+}
+
+// TableMerger is the part of silver.Merger that a table task needs.
+type TableMerger interface {
+	Progress(feed string) int64
+	Follow(ctx context.Context, feed, table string, topics []int64, newest int64) error
+	Merge(ctx context.Context, batches []silver.Batch) (silver.Result, error)
+	Stats() silver.Stats
+	Copy() state.Copy
+	Final() (*delta.Snapshot, bool)
+	AtRest() bool
+	Flush(ctx context.Context) error
+	Refresh(ctx context.Context) (*delta.Snapshot, error)
+	Idle(ctx context.Context) error
+	Close(ctx context.Context) error
+}
+
+// SilverOptions returns the options that merging a table and following it have in common.
+func (r *Runner) SilverOptions(lake store.Bucket, path string, cfg *config.Sink) silver.Options {
+	o := silver.Options{Bucket: lake, Path: path, Connector: cfg.Name, Config: cfg, Spares: r.spares, Memory: r.storedRows, Logger: r.log}
+	if r.Crashes {
+		o.Bucket = &crashBucket{Bucket: lake, crash: r.Options.Crash}
+	}
+	if r.Options.DataDir != "" {
+		o.DataDir = filepath.Join(r.Options.DataDir, "index")
+	}
+	return o
 }

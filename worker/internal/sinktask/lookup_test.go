@@ -13,7 +13,7 @@ import (
 
 // busyMerger merges until it is told to stop.
 type busyMerger struct {
-	tableMerger
+	TableMerger
 	began, end chan struct{}
 }
 
@@ -29,12 +29,12 @@ func (m *busyMerger) Close(context.Context) error { return nil }
 // an error, and that a watcher that has stopped is forgotten.
 func TestLookUpsTakeTurns(t *testing.T) {
 	t.Parallel()
-	r := &Runner{open: newOpenTables()}
+	r := &Runner{OpenTables: newOpenTables()}
 	m := &busyMerger{began: make(chan struct{}), end: make(chan struct{})}
-	s := &sharedMerger{tableMerger: m, at: tableAt{"lake", "silver/a"}, of: r.open, turn: make(chan struct{}, 1),
+	s := &sharedMerger{TableMerger: m, at: tableAt{"lake", "silver/a"}, of: r.OpenTables, turn: make(chan struct{}, 1),
 		find: func([]connectors.Value) (rows.Place, error) { return rows.Place{Row: 7}, nil }}
-	r.open.merged[s.at] = s
-	news, stop := r.open.watch("lake", []string{"silver/a", "silver/b"})
+	r.OpenTables.merged[s.at] = s
+	news, stop := r.OpenTables.watch("lake", []string{"silver/a", "silver/b"})
 	if p, err := r.Find(t.Context(), "lake", "silver/a", nil); err != nil || p.Row != 7 {
 		t.Errorf("%+v, %v", p, err)
 	}
@@ -57,8 +57,8 @@ func TestLookUpsTakeTurns(t *testing.T) {
 		t.Errorf("after the merge: %v", err)
 	}
 	stop()
-	r.open.committed(s.at)
-	if err := s.Close(t.Context()); err != nil || len(r.open.merged)+len(r.open.watchers) != 0 || len(news) != 0 {
-		t.Errorf("%v, %d tables, %d watchers", err, len(r.open.merged), len(r.open.watchers))
+	r.OpenTables.committed(s.at)
+	if err := s.Close(t.Context()); err != nil || len(r.OpenTables.merged)+len(r.OpenTables.watchers) != 0 || len(news) != 0 {
+		t.Errorf("%v, %d tables, %d watchers", err, len(r.OpenTables.merged), len(r.OpenTables.watchers))
 	}
 }

@@ -99,9 +99,9 @@ func (s *statistics) Collect(out chan<- prometheus.Metric) {
 		}
 	}
 	s.collectFreshness(out)
-	total(descCold, s.cold.Load())
+	total(descCold, s.Cold.Load())
 	total(descRefused, s.refusedBronze.Load(), "bronze")
-	total(descRefused, s.refusedSilver.Load(), "silver")
+	total(descRefused, s.RefusedSilver.Load(), "silver")
 	total(descConflicts, s.conflicts.Load())
 	gauge(descMemory, float64(st.Memory.Fetched), "fetched")
 	gauge(descMemory, float64(st.Memory.Rows), "rows")
@@ -137,7 +137,7 @@ func (s *statistics) collectFreshness(out chan<- prometheus.Metric) {
 
 // histogram returns the number of changes, the sum of their freshness in seconds, and the number of changes within each
 // bound.
-func (t *tableFigures) histogram() (count uint64, seconds float64, buckets map[float64]uint64) {
+func (t *TableFigures) histogram() (count uint64, seconds float64, buckets map[float64]uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	buckets = make(map[float64]uint64, len(freshnessBounds))

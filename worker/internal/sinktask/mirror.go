@@ -35,7 +35,8 @@ func newMirror(log *slog.Logger) *mirror {
 		said: map[mirrorKey]time.Time{}}
 }
 
-func (m *mirror) set(c *kafka.Client, group, topic string, next map[int32]int64) {
+// Set notes the offsets that a consumer group should get.
+func (m *mirror) Set(c *kafka.Client, group, topic string, next map[int32]int64) {
 	m.mu.Lock()
 	k := mirrorKey{c, group}
 	if m.due[k] == nil {
@@ -72,8 +73,8 @@ func (m *mirror) run(ctx context.Context) {
 	}
 }
 
-// flush writes the pending offsets of a client that is about to be released, and forgets the client.
-func (m *mirror) flush(ctx context.Context, c *kafka.Client) {
+// Flush writes the pending offsets of a client that is about to be released, and forgets the client.
+func (m *mirror) Flush(ctx context.Context, c *kafka.Client) {
 	m.write(ctx, c)
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -114,8 +115,8 @@ const (
 	renewTimeout  = 10 * time.Second
 )
 
-// keepAlive calls renew regularly, since Kafka drops the group offsets of a partition that is idle for seven days.
-func (m *mirror) keepAlive(polls *idle.Group, renew func(context.Context) error) {
+// KeepAlive calls renew regularly, since Kafka drops the group offsets of a partition that is idle for seven days.
+func (m *mirror) KeepAlive(polls *idle.Group, renew func(context.Context) error) {
 	polls.Repeat(renewFirst, func(ctx context.Context) (time.Duration, error) {
 		if err := m.betweenWrites(ctx, renew); err != nil {
 			m.log.Debug("group offsets were not renewed; retrying later", "error", err)
@@ -136,13 +137,6 @@ func (m *mirror) betweenWrites(ctx context.Context, do func(context.Context) err
 	ctx, cancel := context.WithTimeout(ctx, renewTimeout)
 	defer cancel()
 	return do(ctx)
-}
-
-// renewOffsets keeps the group offsets of a partition task from expiring.
-func (u *run) renewOffsets(client *kafka.Client, group string) {
-	u.rt.mirror.keepAlive(u.polls, func(ctx context.Context) error {
-		return client.RenewOffsets(ctx, group, u.task.ID.Topic, u.task.Partitions...)
-	})
 }
 
 // say reports whether it is time to log another error about a group.

@@ -18,7 +18,7 @@ func TestGroupOffsetsAreRenewedDaily(t *testing.T) {
 		polls, _ := new(idle.Scheduler).NewGroup(t.Context())
 		start := time.Now()
 		var calls []string
-		newMirror(slog.New(slog.DiscardHandler)).keepAlive(polls, func(context.Context) error {
+		newMirror(slog.New(slog.DiscardHandler)).KeepAlive(polls, func(context.Context) error {
 			calls = append(calls, time.Since(start).String())
 			if len(calls) == 1 {
 				return errors.New("the broker is away")

@@ -107,9 +107,9 @@ func (p *paces) places(whole map[topicKey]bool, all map[topicKey]writers) (share
 	return shared
 }
 
-// alone reports whether only this node appends records of the topics, so that it knows every version of their bronze
+// Alone reports whether only this node appends records of the topics, so that it knows every version of their bronze
 // tables.
-func (p *paces) alone(connector string, topics []string) bool {
+func (p *paces) Alone(connector string, topics []string) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, t := range topics {
@@ -143,13 +143,13 @@ type schedule struct {
 }
 
 func (r *Runner) schedule(cfg *config.Sink, lake store.Bucket, topic, path string) *schedule {
-	s := &schedule{paces: r.paces, cfg: cfg, topic: topic, path: path, now: time.Now,
-		table: func() *delta.Table { return r.tables.Opened(lake, path) }}
+	s := &schedule{paces: r.Paces, cfg: cfg, topic: topic, path: path, now: time.Now,
+		table: func() *delta.Table { return r.Tables.Opened(lake, path) }}
 	if cfg.TransactionsSource != "" {
-		s.inRounds = func() bool { return r.rounds.paces(cfg.Name, topic) }
+		s.inRounds = func() bool { return r.Rounds.paces(cfg.Name, topic) }
 	}
 	if class.Costs(lake.URL()) {
-		s.bill = r.bills.of(cfg.Name)
+		s.bill = r.Bills.Of(cfg.Name)
 	}
 	return s
 }

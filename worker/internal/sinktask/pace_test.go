@@ -96,7 +96,7 @@ func TestWhoseCommitsAreSpaced(t *testing.T) {
 	} {
 		a := &account{part: 1}
 		a.early.Store(c.early)
-		if got := a.limited(c.cfg, nil); got != c.want || a.spaced() != c.want {
+		if got := a.limited(c.cfg, nil); got != c.want || a.Spaced() != c.want {
 			t.Errorf("limit %d (given: %t), an older connector: %t: spaced %t, want %t", c.cfg.CommitCostLimit, c.cfg.CommitCostGiven, c.early,
 				got, c.want)
 		}
@@ -148,7 +148,7 @@ func TestRequestsADay(t *testing.T) {
 	if r.WritesADay != 144_000 || r.ReadsADay != 1_440_000 || r.DollarsADay != 0 {
 		t.Errorf("on a disk: %+v", r)
 	}
-	a.billed.Store(true)
+	a.Billed.Store(true)
 	if r := a.total(now); r.DollarsADay < 1.29 || r.DollarsADay > 1.30 {
 		t.Errorf("on an object store: %+v", r)
 	}

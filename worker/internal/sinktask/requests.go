@@ -35,7 +35,7 @@ const day = 24 * time.Hour
 type account struct {
 	writes, reads atomic.Int64
 	turns         atomic.Int64 // commits to bronze
-	billed        atomic.Bool  // the lake takes money
+	Billed        atomic.Bool  // the lake takes money
 	early         atomic.Bool  // a table of the connector is of a release before commits were spaced
 	pacer         pacer
 
@@ -73,7 +73,7 @@ const splitWrites = firstWrites + 1
 // release without this feature keeps its pace until its configuration sets a limit. table is its bronze table, or nil
 // if there is none yet.
 func (a *account) limited(cfg *config.Sink, table *delta.Table) bool {
-	a.billed.Store(true)
+	a.Billed.Store(true)
 	if cfg.CommitCostLimit <= 0 {
 		a.turns.Add(1) // a topic with its own interval must not raise the price of the others' commits
 		return false
@@ -95,8 +95,8 @@ func (a *account) limited(cfg *config.Sink, table *delta.Table) bool {
 	return true
 }
 
-// spaced reports whether the connector's commits are.
-func (a *account) spaced() bool {
+// Spaced reports whether the connector's commits are.
+func (a *account) Spaced() bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.perDay > 0
@@ -150,7 +150,7 @@ func (a *account) total(now time.Time) Requests {
 	first := a.samples[0]
 	times := float64(day) / float64(now.Sub(first.at))
 	r.WritesADay, r.ReadsADay = int64(float64(r.Writes-first.writes)*times), int64(float64(r.Reads-first.reads)*times)
-	if a.billed.Load() {
+	if a.Billed.Load() {
 		r.DollarsADay = (float64(r.WritesADay)*writesPrice + float64(r.ReadsADay)*readsPrice) / 1e6
 	}
 	return r
@@ -164,7 +164,8 @@ type accounts struct {
 
 func newAccounts() *accounts { return &accounts{m: map[string]*account{}} }
 
-func (as *accounts) of(connector string) *account {
+// Of returns the account of a connector.
+func (as *accounts) Of(connector string) *account {
 	as.mu.Lock()
 	defer as.mu.Unlock()
 	a := as.m[connector]
@@ -198,7 +199,7 @@ func (as *accounts) anyBilled() bool {
 	as.mu.Lock()
 	defer as.mu.Unlock()
 	for _, a := range as.m {
-		if a.billed.Load() {
+		if a.Billed.Load() {
 			return true
 		}
 	}
@@ -209,12 +210,12 @@ type payerKey struct{}
 
 // pays attributes the requests made with the returned context to a connector.
 func (as *accounts) pays(ctx context.Context, connector string) context.Context {
-	return context.WithValue(ctx, payerKey{}, as.of(connector))
+	return context.WithValue(ctx, payerKey{}, as.Of(connector))
 }
 
 // count counts the requests to the lakes that open returns.
 func (as *accounts) count(open func(context.Context, string) (store.Bucket, error)) func(context.Context, string) (store.Bucket, error) {
-	nobody := as.of("")
+	nobody := as.Of("")
 	return func(ctx context.Context, url string) (store.Bucket, error) {
 		b, err := open(ctx, url)
 		if err != nil {

@@ -30,8 +30,8 @@ type sinkRound struct {
 	empty   round.Ends // the ranges without records before the limits, on all nodes
 	expires time.Time
 	expiry  *time.Timer
-	readers map[string][]*limitedReader // by topic
-	tables  map[string]*tableVersions   // by path
+	readers map[string][]*LimitedReader // by topic
+	tables  map[string]*TableVersions   // by path
 	changed chan struct{}               // closed and replaced when a table has a new answer
 }
 
@@ -40,7 +40,7 @@ func newRounds() *rounds { return &rounds{sinks: map[string]*sinkRound{}} }
 // of returns the round of a sink. The caller holds rs.mu.
 func (rs *rounds) of(sink string) *sinkRound {
 	if rs.sinks[sink] == nil {
-		rs.sinks[sink] = &sinkRound{readers: map[string][]*limitedReader{}, tables: map[string]*tableVersions{}, changed: make(chan struct{})}
+		rs.sinks[sink] = &sinkRound{readers: map[string][]*LimitedReader{}, tables: map[string]*TableVersions{}, changed: make(chan struct{})}
 	}
 	return rs.sinks[sink]
 }
@@ -54,7 +54,7 @@ func (rs *rounds) tidy(sink string) {
 
 // Round applies the limits of a conductor, waits for the tables that it names, and reports on all tables of its sink on this node.
 func (r *Runner) Round(ctx context.Context, q round.Request) round.Report {
-	rs := r.rounds
+	rs := r.Rounds
 	ctx, cancel := context.WithTimeout(ctx, q.Wait)
 	defer cancel()
 	rs.mu.Lock()
@@ -63,7 +63,7 @@ func (r *Runner) Round(ctx context.Context, q round.Request) round.Report {
 	s.empty = q.Empty
 	for _, path := range q.Published {
 		if t := s.tables[path]; t != nil {
-			r.open.committed(tableAt{t.lake, path})
+			r.OpenTables.committed(tableAt{t.lake, path})
 		}
 	}
 	behind := func(path string) bool {
@@ -91,7 +91,7 @@ func (s *sinkRound) report(limits, empty round.Ends) round.Report {
 		report.Tables[path] = t.answer(limits, empty)
 	}
 	for topic, readers := range s.readers {
-		if slices.ContainsFunc(readers, func(l *limitedReader) bool { return l.reader.HighWater() > limits.Limit(topic, l.partition) }) {
+		if slices.ContainsFunc(readers, func(l *LimitedReader) bool { return l.reader.HighWater() > limits.Limit(topic, l.partition) }) {
 			report.Ahead = append(report.Ahead, topic)
 		}
 		for _, l := range readers {
@@ -147,7 +147,7 @@ func (s *sinkRound) setLimits(limits round.Ends) {
 // commitIfThere makes the Appender of a topic commit at once if all its partitions on this node have reached their limits.
 func (s *sinkRound) commitIfThere(topic string) {
 	readers := s.readers[topic]
-	if slices.ContainsFunc(readers, func(l *limitedReader) bool { return l.next < s.limits.Limit(topic, l.partition) }) {
+	if slices.ContainsFunc(readers, func(l *LimitedReader) bool { return l.next < s.limits.Limit(topic, l.partition) }) {
 		return
 	}
 	for _, l := range readers {
@@ -163,8 +163,8 @@ func (rs *rounds) paces(sink, topic string) bool {
 	return s != nil && s.limits[topic] != nil
 }
 
-// limitedReader is the Reader of a pump that obeys limits. A nil one does nothing.
-type limitedReader struct {
+// LimitedReader is the Reader of a pump that obeys limits. A nil one does nothing.
+type LimitedReader struct {
 	rounds      *rounds
 	sink, topic string
 	partition   int32
@@ -174,17 +174,9 @@ type limitedReader struct {
 	emptyFrom   int64  // there are no records from this offset up to next
 }
 
-// obeyLimits makes the Reader of a pump, which starts at an offset, obey the limits of its sink until leave is called.
-func (p *pump) obeyLimits(reader *kafka.Reader, offset int64) *limitedReader {
-	if p.cfg.TransactionsSource == "" {
-		return nil
-	}
-	return p.u.rt.rounds.addReader(p.cfg.Name, p.topic.Name, p.id, reader, offset, p.g.appender.Flush)
-}
-
-// addReader applies the limits of a sink to a Reader that starts at an offset. flush makes its Appender commit.
-func (rs *rounds) addReader(sink, topic string, partition int32, reader *kafka.Reader, offset int64, flush func()) *limitedReader {
-	l := &limitedReader{rounds: rs, sink: sink, topic: topic, partition: partition, reader: reader, flush: flush,
+// AddReader applies the limits of a sink to a Reader that starts at an offset. flush makes its Appender commit.
+func (rs *rounds) AddReader(sink, topic string, partition int32, reader *kafka.Reader, offset int64, flush func()) *LimitedReader {
+	l := &LimitedReader{rounds: rs, sink: sink, topic: topic, partition: partition, reader: reader, flush: flush,
 		next: offset, emptyFrom: offset}
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
@@ -194,16 +186,16 @@ func (rs *rounds) addReader(sink, topic string, partition int32, reader *kafka.R
 	return l
 }
 
-// recordsEnd returns the offset after the last record of a batch, or 0 if it has none.
-func recordsEnd(b kafka.Batch) int64 {
+// RecordsEnd returns the offset after the last record of a batch, or 0 if it has none.
+func RecordsEnd(b kafka.Batch) int64 {
 	if len(b.Records) == 0 {
 		return 0
 	}
 	return b.Records[len(b.Records)-1].Offset + 1
 }
 
-// added reports that the Appender has a batch, given its recordsEnd and the offset that follows it.
-func (l *limitedReader) added(end, next int64) {
+// Added reports that the Appender has a batch, given its recordsEnd and the offset that follows it.
+func (l *LimitedReader) Added(end, next int64) {
 	if l == nil {
 		return
 	}
@@ -214,32 +206,33 @@ func (l *limitedReader) added(end, next int64) {
 	l.rounds.of(l.sink).commitIfThere(l.topic)
 }
 
-func (l *limitedReader) leave() {
+// Leave removes the Reader from the rounds of its sink.
+func (l *LimitedReader) Leave() {
 	if l == nil {
 		return
 	}
 	l.rounds.mu.Lock()
 	defer l.rounds.mu.Unlock()
 	s := l.rounds.of(l.sink)
-	s.readers[l.topic] = slices.DeleteFunc(s.readers[l.topic], func(other *limitedReader) bool { return other == l })
+	s.readers[l.topic] = slices.DeleteFunc(s.readers[l.topic], func(other *LimitedReader) bool { return other == l })
 	if len(s.readers[l.topic]) == 0 {
 		delete(s.readers, l.topic)
 	}
 	l.rounds.tidy(l.sink)
 }
 
-// removeStates deletes the states that a sink without transactions.source has from an earlier configuration. Programs that read the lake
+// RemoveStates deletes the states that a sink without transactions.source has from an earlier configuration. Programs that read the lake
 // without asking a node would otherwise stay at the last one. One task of a node does that for each version of the connector.
-func (u *run) removeStates(ctx context.Context, cfg *config.Sink, lake store.Bucket) {
+func (u *TaskRun) RemoveStates(ctx context.Context, cfg *config.Sink, lake store.Bucket) {
 	if cfg.TransactionsSource != "" || cfg.OfEventStore {
 		return
 	}
-	if version, _ := u.rt.rounds.removed.Swap(cfg.Name, u.version); version == u.version {
+	if version, _ := u.Runner.Rounds.removed.Swap(cfg.Name, u.version); version == u.version {
 		return
 	}
-	context.AfterFunc(ctx, func() { u.rt.rounds.removed.CompareAndDelete(cfg.Name, u.version) })
+	context.AfterFunc(ctx, func() { u.Runner.Rounds.removed.CompareAndDelete(cfg.Name, u.version) })
 	if err := (lakestate.Store{Lake: lake, Connector: cfg.Name}).Remove(ctx); err != nil {
-		u.rt.rounds.removed.Delete(cfg.Name)
-		u.log.Debug("cannot delete the states of an earlier configuration", "error", err)
+		u.Runner.Rounds.removed.Delete(cfg.Name)
+		u.Log.Debug("cannot delete the states of an earlier configuration", "error", err)
 	}
 }

@@ -15,14 +15,14 @@ import (
 
 func TestANodeForgetsASinkWhoseTasksHaveEnded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		u := &run{rt: &Runner{rounds: newRounds()}, version: 1}
+		u := &TaskRun{Runner: &Runner{Rounds: newRounds()}, version: 1}
 		remembered := func() bool {
 			synctest.Wait()
-			_, ok := u.rt.rounds.removed.Load("lake")
+			_, ok := u.Runner.Rounds.removed.Load("lake")
 			return ok
 		}
 		ctx, stop := context.WithCancel(t.Context())
-		u.removeStates(ctx, &config.Sink{Name: "lake", Raw: map[string]string{"name": "lake"}}, mem.New("lake"))
+		u.RemoveStates(ctx, &config.Sink{Name: "lake", Raw: map[string]string{"name": "lake"}}, mem.New("lake"))
 		if !remembered() {
 			t.Error("each task of the sink would list its states again")
 		}
@@ -36,12 +36,12 @@ func TestANodeForgetsASinkWhoseTasksHaveEnded(t *testing.T) {
 func TestATableArrivesAlthoughItsTopicEndsWithTransactionMarkers(t *testing.T) {
 	rs := newRounds()
 	s := rs.of("lake")
-	l := &limitedReader{rounds: rs, sink: "lake", topic: "orders", reader: &kafka.Reader{}, flush: func() {}}
-	s.readers["orders"] = []*limitedReader{l}
-	v := &tableVersions{rounds: rs, sink: "lake", topics: []string{"orders"}}
-	read := func(b kafka.Batch) { l.added(recordsEnd(b), b.Next) }
+	l := &LimitedReader{rounds: rs, sink: "lake", topic: "orders", reader: &kafka.Reader{}, flush: func() {}}
+	s.readers["orders"] = []*LimitedReader{l}
+	v := &TableVersions{rounds: rs, sink: "lake", topics: []string{"orders"}}
+	read := func(b kafka.Batch) { l.Added(RecordsEnd(b), b.Next) }
 	merge := func(next int64) {
-		v.publish(&mergedVersion{lakestate.Table{ID: "id"}, round.Offsets{"orders": {0: next}}})
+		v.Publish(&MergedVersion{lakestate.Table{ID: "id"}, round.Offsets{"orders": {0: next}}})
 	}
 	expect := func(when string, limit int64, want round.Progress) {
 		t.Helper()

@@ -11,7 +11,6 @@ import (
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/worker/internal/class"
 	"sluice.io/sluice/worker/internal/idle"
-	"sluice.io/sluice/worker/internal/lifecycle"
 	"sluice.io/sluice/worker/internal/watchdog"
 )
 
@@ -26,42 +25,45 @@ type Run struct {
 	Hard     context.Context // ends when the run must drop what it has
 }
 
-// Append appends the partitions of a task to bronze, until the run ends.
-func (r *Runner) Append(of Run, cfg *config.Sink) error { return r.newRun(of).partitions(cfg) }
-
-// Merge merges the silver tables of a task, until the run ends.
-func (r *Runner) Merge(of Run, cfg *config.Sink, policy lifecycle.Policy) error {
-	return r.newRun(of).mergeTables(cfg, policy)
-}
-
-// run is a Run with its Runner.
-type run struct {
-	rt         *Runner
-	task       ownership.Task
-	epoch      uint64
+// TaskRun is a Run with its Runner.
+type TaskRun struct {
+	Runner     *Runner
+	Task       ownership.Task
+	Epoch      uint64
 	version    uint64
-	began      time.Time
-	log        *slog.Logger
-	status     class.Status
-	watchdog   *watchdog.Watch
-	notices    notice.Board
-	awaitTopic func(c *kafka.Client, name string, partitions []int32) (kafka.Topic, error)
-	ctx, hard  context.Context
-	polls      *idle.Group // set by withPolls
+	Began      time.Time
+	Log        *slog.Logger
+	Status     class.Status
+	Watchdog   *watchdog.Watch
+	Notices    notice.Board
+	AwaitTopic func(c *kafka.Client, name string, partitions []int32) (kafka.Topic, error)
+	Ctx, Hard  context.Context
+	Polls      *idle.Group // set by WithPolls
 }
 
-func (r *Runner) newRun(of Run) *run {
-	return &run{
-		rt: r, task: of.Task.Task, epoch: of.Epoch, version: of.Version, began: of.Began, log: of.Log, status: of.Status,
-		watchdog: of.Watchdog, notices: of.Notices, awaitTopic: of.Host.AwaitTopic, ctx: of.Finish, hard: of.Hard,
+// NewRun returns what packages partitiontask and tabletask need for a run.
+func (r *Runner) NewRun(of Run) *TaskRun {
+	return &TaskRun{
+		Runner: r, Task: of.Task.Task, Epoch: of.Epoch, version: of.Version, Began: of.Began, Log: of.Log, Status: of.Status,
+		Watchdog: of.Watchdog, Notices: of.Notices, AwaitTopic: of.Host.AwaitTopic, Ctx: of.Finish, Hard: of.Hard,
 	}
 }
 
-// wait sets the text that says what the run waits for, or clears it.
-func (u *run) wait(text string) { u.status.Waiting(text) }
+// Wait sets the text that says what the run waits for, or clears it.
+func (u *TaskRun) Wait(text string) { u.Status.Waiting(text) }
 
-// fail reports that an attempt has failed, and that the run will try again.
-func (u *run) fail(text string) {
-	u.status.Fail(text)
-	u.polls.Alert()
+// Fail reports that an attempt has failed, and that the run will try again.
+func (u *TaskRun) Fail(text string) {
+	u.Status.Fail(text)
+	u.Polls.Alert()
+}
+
+// TracksGaps reports whether a configuration is that of a sink. An event store has a notice of its own for records that Kafka has
+// deleted, and no snapshot could replace them.
+func TracksGaps(cfg *config.Sink) bool { return !cfg.OfEventStore }
+
+// AllConnectors returns the connectors of the cluster.
+func (r *Runner) AllConnectors() []ownership.Connector {
+	all, _, _ := r.Options.Ownership.Owned()
+	return all
 }

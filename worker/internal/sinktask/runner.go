@@ -70,42 +70,42 @@ type Options struct {
 
 // Runner runs the partition tasks and table tasks of a node, and has what they share.
 type Runner struct {
-	o       Options
-	host    Host
+	Options Options
+	Host    Host
 	log     *slog.Logger
 	hard    context.Context // ends when runs must drop everything
-	crashes bool            // a crash hook is set
-	writer  string          // bronze.Options.Writer
+	Crashes bool            // a crash hook is set
+	Writer  string          // bronze.Options.Writer
 
-	bills   *accounts
-	paces   *paces
-	rounds  *rounds
-	tables  *commit.Tables
-	groups  *groups
-	feeds   *feeds
-	mirror  *mirror
-	letters *letterBoxes
-	stats   *statistics
+	Bills      *accounts
+	Paces      *paces
+	Rounds     *rounds
+	Tables     *commit.Tables
+	Groups     *groups
+	Feeds      *feeds
+	Mirror     *mirror
+	Letters    *letterBoxes
+	Statistics *statistics
 
-	polls  idle.Scheduler
+	Polls  idle.Scheduler
 	boards sync.Map // a notice.Board for each connector that has tasks here, by its name
 	survey survey
 
 	memory     *kafka.Budget
 	spares     *columnar.Spares
-	coldRoom   *coldRoom
+	ColdRoom   *coldRoom
 	storedRows *memshare.Pool // silver.Options.Memory
 
 	encoders    chan struct{} // bronze.Options.Encoders
 	vacuums     chan struct{} // one table of the node is vacuumed at a time
-	searches    chan struct{} // one table of the node searches bronze at a time
-	compactions chan struct{} // one bronze table of the node is compacted at a time
+	Searches    chan struct{} // one table of the node searches bronze at a time
+	Compactions chan struct{} // one bronze table of the node is compacted at a time
 
-	merging  atomic.Int64 // silver tables that are open
-	commits  commitCounts
-	open     *openTables
-	indexes  *indexes
-	standbys *standbys
+	Merging    atomic.Int64 // silver tables that are open
+	commits    commitCounts
+	OpenTables *openTables
+	Indexes    *indexes
+	standbys   *standbys
 }
 
 // New returns a Runner. Its Appenders and followers end with hard at the latest.
@@ -114,36 +114,36 @@ func New(hard context.Context, host Host, o Options) *Runner {
 	if !crashes {
 		o.Crash = func(string) {}
 	}
-	r := &Runner{o: o, host: host, log: o.Logger, hard: hard, crashes: crashes, tables: o.Tables, writer: rand.Text()}
+	r := &Runner{Options: o, Host: host, log: o.Logger, hard: hard, Crashes: crashes, Tables: o.Tables, Writer: rand.Text()}
 	r.memory = kafka.NewBudget(memshare.Chunks.Of(o.MemoryLimit))
-	r.bills, r.paces = newAccounts(), newPaces()
-	r.rounds = newRounds()
-	r.open = newOpenTables()
-	r.indexes, r.standbys = newIndexes(o.DataDir, o.Logger), newStandbys(r)
-	r.groups = newGroups(r)
-	r.feeds = newFeeds(memshare.Hot.Of(o.MemoryLimit))
+	r.Bills, r.Paces = newAccounts(), newPaces()
+	r.Rounds = newRounds()
+	r.OpenTables = newOpenTables()
+	r.Indexes, r.standbys = newIndexes(o.DataDir, o.Logger), newStandbys(r)
+	r.Groups = newGroups(r)
+	r.Feeds = newFeeds(memshare.Hot.Of(o.MemoryLimit))
 	r.spares = columnar.NewSpares(memshare.SparePages.Of(o.MemoryLimit))
 	r.encoders = make(chan struct{}, cores.Count())
-	r.coldRoom = newColdRoom(memshare.Merge.Of(o.MemoryLimit))
+	r.ColdRoom = newColdRoom(memshare.Merge.Of(o.MemoryLimit))
 	r.storedRows = memshare.NewPool(memshare.Merge.Of(o.MemoryLimit))
 	r.vacuums = make(chan struct{}, 1)
-	r.compactions = make(chan struct{}, 1)
-	r.searches = make(chan struct{}, 1)
-	r.mirror = newMirror(o.Logger)
-	r.letters = newLetterBoxes(r)
-	r.stats = newStatistics(r)
-	r.tables.OnRefused(func() { r.stats.refusedBronze.Add(1) })
+	r.Compactions = make(chan struct{}, 1)
+	r.Searches = make(chan struct{}, 1)
+	r.Mirror = newMirror(o.Logger)
+	r.Letters = newLetterBoxes(r)
+	r.Statistics = newStatistics(r)
+	r.Tables.OnRefused(func() { r.Statistics.refusedBronze.Add(1) })
 	return r
 }
 
 // MirrorOffsets copies progress to group offsets until ctx ends.
-func (r *Runner) MirrorOffsets(ctx context.Context) { r.mirror.run(ctx) }
+func (r *Runner) MirrorOffsets(ctx context.Context) { r.Mirror.run(ctx) }
 
 // TidyIndexes saves and frees unused key indexes until ctx ends.
-func (r *Runner) TidyIndexes(ctx context.Context) { r.indexes.run(ctx) }
+func (r *Runner) TidyIndexes(ctx context.Context) { r.Indexes.run(ctx) }
 
 // SaveIndexes saves and frees all key indexes that nobody uses.
-func (r *Runner) SaveIndexes(ctx context.Context) { r.indexes.evict(ctx, 0) }
+func (r *Runner) SaveIndexes(ctx context.Context) { r.Indexes.evict(ctx, 0) }
 
 // Follow starts and stops the followers of other nodes' tables. One goroutine calls it, NoteLeftIndexes and StopFollowing.
 func (r *Runner) Follow(conns []ownership.Connector) { r.standbys.reconcile(conns) }
@@ -160,5 +160,9 @@ func (r *Runner) StopFollowing() { r.standbys.stop() }
 
 // IndexMemory returns how much memory the key index of a table may use at the moment.
 func (r *Runner) IndexMemory() int64 {
-	return max(memshare.Indexes.Of(r.o.MemoryLimit)/max(r.merging.Load(), 1), r.o.MinIndex)
+	return max(memshare.Indexes.Of(r.Options.MemoryLimit)/max(r.Merging.Load(), 1), r.Options.MinIndex)
 }
+
+// HoldLimit returns how long a transaction may hold records back without a notice. It is usually a minute, after which Kafka aborts the
+// transactions of producers with default settings.
+func (o *Options) HoldLimit() time.Duration { return 2 * o.StallAfter }

@@ -12,51 +12,51 @@ import (
 // The tasks of all classes share the node's figures, its signal for commits and its turns at upkeep with the tasks of sinks.
 
 // Metrics returns the collector of the figures.
-func (r *Runner) Metrics() prometheus.Collector { return r.stats }
+func (r *Runner) Metrics() prometheus.Collector { return r.Statistics }
 
 // CountRequests counts the requests to the lakes that open returns, and reports them to the watchdog of their task.
 func (r *Runner) CountRequests(open func(context.Context, string) (store.Bucket, error),
 ) func(context.Context, string) (store.Bucket, error) {
-	return r.bills.count(open)
+	return r.Bills.count(open)
 }
 
 // Pays attributes the requests made with the returned context to a connector.
 func (r *Runner) Pays(ctx context.Context, connector string) context.Context {
-	return r.bills.pays(ctx, connector)
+	return r.Bills.pays(ctx, connector)
 }
 
 // NoteConflict counts a commit that has found its version taken.
-func (r *Runner) NoteConflict() { r.stats.conflicts.Add(1) }
+func (r *Runner) NoteConflict() { r.Statistics.conflicts.Add(1) }
 
 // NoteCommit notifies those who watch a table.
 func (r *Runner) NoteCommit(lake, path string) {
-	r.open.committed(tableAt{lake, path})
+	r.OpenTables.committed(tableAt{lake, path})
 	r.commits.add(tableAt{lake, path})
-	r.polls.Wake(path)
+	r.Polls.Wake(path)
 }
 
 // Watch signals each commit by this node to some tables of a lake, until stop is called.
 func (r *Runner) Watch(lake string, paths []string) (news <-chan struct{}, stop func()) {
-	return r.open.watch(lake, paths)
+	return r.OpenTables.watch(lake, paths)
 }
 
 // NoteState records the state of a task, and the error of one that has failed.
 func (r *Runner) NoteState(id ownership.TaskID, state ownership.State, trace string, err error) {
-	r.stats.state(id, state, trace, err)
+	r.Statistics.state(id, state, trace, err)
 }
 
 // Forget drops the figures of a task that is no longer here.
 func (r *Runner) Forget(id ownership.TaskID) {
-	r.stats.forget(id)
-	r.letters.health.forget(id)
+	r.Statistics.forget(id)
+	r.Letters.health.forget(id)
 }
 
 // Ends returns the ends of the partitions of a topic that a connector appends on this node.
 func (r *Runner) Ends(connector, topic string) map[int32]int64 {
 	out := map[int32]int64{}
-	r.stats.mu.Lock()
-	defer r.stats.mu.Unlock()
-	for id, p := range r.stats.partitions[topicKey{connector, topic}] {
+	r.Statistics.mu.Lock()
+	defer r.Statistics.mu.Unlock()
+	for id, p := range r.Statistics.partitions[topicKey{connector, topic}] {
 		if end, _ := p.get(); end >= 0 {
 			out[id] = end
 		}
@@ -67,8 +67,8 @@ func (r *Runner) Ends(connector, topic string) map[int32]int64 {
 // TryCompact calls compact, unless another table of the node has its turn.
 func (r *Runner) TryCompact(compact func()) {
 	select {
-	case r.compactions <- struct{}{}:
-		defer func() { <-r.compactions }()
+	case r.Compactions <- struct{}{}:
+		defer func() { <-r.Compactions }()
 		compact()
 	default:
 	}

@@ -90,7 +90,7 @@ func (r *Runner) KeyIndexes() []ownership.KeyIndex {
 
 // reconcile starts and stops followers. One whose task has come to this node finishes its step, which the run waits for.
 func (s *standbys) reconcile(conns []ownership.Connector) {
-	port, ok := s.rt.o.Ownership.(StandbyPort)
+	port, ok := s.rt.Options.Ownership.(StandbyPort)
 	if !ok {
 		return
 	}
@@ -98,7 +98,7 @@ func (s *standbys) reconcile(conns []ownership.Connector) {
 	for _, want := range port.Standbys() {
 		id := want.Task.ID
 		at := slices.IndexFunc(conns, func(c ownership.Connector) bool { return c.Name == id.Connector })
-		if at < 0 || s.rt.host.HasTask(id) {
+		if at < 0 || s.rt.Host.HasTask(id) {
 			continue
 		}
 		f := s.tasks[id]
@@ -114,11 +114,11 @@ func (s *standbys) reconcile(conns []ownership.Connector) {
 		}
 	}
 	for id, f := range s.tasks {
-		mine := s.rt.host.HasTask(id)
+		mine := s.rt.Host.HasTask(id)
 		if !f.wanted.Equal(now) {
 			f.order.Store(nil)
 		}
-		if mine && !s.rt.indexes.isBusy(id) || !mine && now.Sub(f.wanted) > UnwantedFor {
+		if mine && !s.rt.Indexes.isBusy(id) || !mine && now.Sub(f.wanted) > UnwantedFor {
 			f.cancel()
 			delete(s.tasks, id)
 			s.mu.Lock()
@@ -130,14 +130,14 @@ func (s *standbys) reconcile(conns []ownership.Connector) {
 
 // noteLeft finds the tasks of other nodes whose indexes are left here, for placement to prefer this node.
 func (s *standbys) noteLeft() {
-	port, ok := s.rt.o.Ownership.(StandbyPort)
+	port, ok := s.rt.Options.Ownership.(StandbyPort)
 	if !ok {
 		return
 	}
 	var left []ownership.KeyIndex
-	has := s.rt.indexes.has()
+	has := s.rt.Indexes.has()
 	for _, a := range port.Assignments() {
-		if id := a.Task.ID; id.Kind == ownership.TableTask && !s.rt.host.HasTask(id) && has(id) {
+		if id := a.Task.ID; id.Kind == ownership.TableTask && !s.rt.Host.HasTask(id) && has(id) {
 			left = append(left, ownership.KeyIndex{Task: id})
 		}
 	}
@@ -161,7 +161,7 @@ func (s *standbys) stop() {
 }
 
 func (s *standbys) start(id ownership.TaskID) *standby {
-	ctx, cancel := context.WithCancel(s.rt.bills.pays(s.rt.hard, id.Connector))
+	ctx, cancel := context.WithCancel(s.rt.Bills.pays(s.rt.hard, id.Connector))
 	f := &standby{cancel: cancel, wake: make(chan struct{}, 1)}
 	s.tasks[id] = f
 	report := func(change func(*ownership.KeyIndex)) {
@@ -258,7 +258,7 @@ type warmer struct {
 // step brings the indexes of a task's tables up to date.
 func (w *warmer) step(ctx context.Context, o *standbyOrder) error {
 	if o.connector.Version != w.version {
-		conn, _, err := classes.Parse(o.connector, w.rt.o.Defaults)
+		conn, _, err := classes.Parse(o.connector, w.rt.Options.Defaults)
 		w.cfg = nil
 		if err != nil {
 			return err
@@ -274,7 +274,7 @@ func (w *warmer) step(ctx context.Context, o *standbyOrder) error {
 	if w.cfg == nil || o.Next && o.connector.Target != ownership.TargetRunning { // nobody would notice the move
 		return nil
 	}
-	lake, err := w.rt.host.Lake(ctx, w.cfg.LakeURL)
+	lake, err := w.rt.Host.Lake(ctx, w.cfg.LakeURL)
 	if err != nil {
 		return err
 	}
@@ -285,11 +285,11 @@ func (w *warmer) step(ctx context.Context, o *standbyOrder) error {
 	w.rt.standbys.count.Add(int64(len(tables)) - w.tables)
 	w.tables = int64(len(tables))
 	for i, path := range slices.Sorted(maps.Keys(tables)) {
-		x, err := w.rt.indexes.take(ctx, indexKey{o.Task.ID, w.cfg.LakeURL, path}, false, func() {})
+		x, err := w.rt.Indexes.Take(ctx, IndexKey{o.Task.ID, w.cfg.LakeURL, path}, false, func() {})
 		if x == nil {
 			return err
 		}
-		opts := w.rt.silverOptions(lake, path, w.cfg.ForTopics(tables[path]...))
+		opts := w.rt.SilverOptions(lake, path, w.cfg.ForTopics(tables[path]...))
 		opts.IndexMemory = w.rt.StandbyMemory
 		x.Progress = func(share float64) {
 			x.moves.Add(1)
@@ -298,7 +298,7 @@ func (w *warmer) step(ctx context.Context, o *standbyOrder) error {
 			}
 		}
 		err = guard.Do(func() error { return silver.Warm(ctx, opts, x.Kept) })
-		w.rt.indexes.give(x)
+		w.rt.Indexes.Give(x)
 		if err != nil {
 			return err
 		}
@@ -317,14 +317,14 @@ func (w *warmer) find(ctx context.Context, lake store.Bucket, o *standbyOrder) (
 		}
 	}
 	for _, topic := range o.Task.Topics {
-		t, err := w.rt.tables.Open(ctx, lake, w.cfg.BronzeTable(topic))
+		t, err := w.rt.Tables.Open(ctx, lake, w.cfg.BronzeTable(topic))
 		if errors.Is(err, delta.ErrNotTable) {
 			continue
 		} else if err != nil {
 			return nil, err
 		}
 		for txn := range t.Cached().Txns() {
-			rest, ours := strings.CutPrefix(txn.AppID, manyApp(w.cfg.Name, o.Task.ID.Table))
+			rest, ours := strings.CutPrefix(txn.AppID, LedgerApp(w.cfg.Name, o.Task.ID.Table))
 			if _, path, ok := strings.Cut(rest, sink.TableMark); many && ours && ok && !slices.Contains(tables[path], topic) {
 				tables[path] = append(tables[path], topic)
 			}
@@ -335,5 +335,5 @@ func (w *warmer) find(ctx context.Context, lake store.Bucket, o *standbyOrder) (
 
 // StandbyMemory returns how much memory the index of a table that is only followed may use: its part of what the others leave.
 func (r *Runner) StandbyMemory() int64 {
-	return max((memshare.Indexes.Of(r.o.MemoryLimit)-r.indexes.merging.Load())/max(r.standbys.count.Load(), 1), r.o.MinIndex)
+	return max((memshare.Indexes.Of(r.Options.MemoryLimit)-r.Indexes.Merging.Load())/max(r.standbys.count.Load(), 1), r.Options.MinIndex)
 }

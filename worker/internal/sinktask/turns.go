@@ -67,24 +67,10 @@ func layoutOf(node string, all []ownership.Assignment) layout {
 	return l
 }
 
-// roundOf returns the number of commits in which each node has had one turn at each of some topics.
-func (p *paces) roundOf(connector string, topics []string) (commits int) {
+// RoundOf returns the number of commits in which each node has had one turn at each of some topics.
+func (p *paces) RoundOf(connector string, topics []string) (commits int) {
 	for _, topic := range topics {
 		commits += p.writersOf(connector, topic).nodes
 	}
 	return commits
-}
-
-// rests reports whether the run waits for more versions before it merges again. Where several nodes take turns at a bronze table in an
-// object store, one merge in an interval takes the commits of all. More versions than one round of turns mean that chunks are full, and
-// those do not wait. round is the number of commits in a round.
-func (t *tableRun) rests(now time.Time, round int) bool {
-	if !now.Before(t.restUntil) {
-		return false
-	}
-	waiting := int64(0)
-	for _, x := range t.feeds {
-		waiting += max(0, max(x.newest, x.feed.newestVersion(x.of.id))-x.at.Load())
-	}
-	return round > len(t.u.task.Topics) && waiting <= int64(round)
 }

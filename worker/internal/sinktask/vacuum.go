@@ -3,7 +3,6 @@ package sinktask
 import (
 	"cmp"
 	"context"
-	"slices"
 	"sync"
 	"time"
 
@@ -15,36 +14,6 @@ import (
 	"sluice.io/sluice/worker/internal/idle"
 	"sluice.io/sluice/worker/internal/tidy"
 )
-
-// vacuums is the hook that has the tables of a run vacuumed and their versions expired, whatever their phase. That happens in the
-// background, by one poll for all tables with the same interval, so it also frees a full disk on which every step fails.
-type vacuums struct {
-	start func(tables func() []string, every time.Duration)
-
-	mu    sync.Mutex
-	paths map[time.Duration][]string // by the interval between two vacuums
-}
-
-func newVacuums(ctx context.Context, t *tableRun) *vacuums {
-	start := func(tables func() []string, every time.Duration) { t.u.tidy(ctx, t.cfg, t.lake, tables, every) }
-	return &vacuums{start: start, paths: map[time.Duration][]string{}}
-}
-
-func (v *vacuums) tableAdded(tb *table) {
-	every := tb.cfg.SilverVacuumInterval
-	if len(v.tables(every)) == 0 {
-		v.start(func() []string { return v.tables(every) }, every)
-	}
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	v.paths[every] = append(v.paths[every], tb.path)
-}
-
-func (v *vacuums) tables(every time.Duration) []string {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	return slices.Clip(v.paths[every])
-}
 
 // commitCounts counts the commits of this node to the tables that are being tidied. It is safe for concurrent use.
 type commitCounts struct {
@@ -82,7 +51,7 @@ func (c *commitCounts) forget(lake string, paths []string) {
 
 // Tidy vacuums tables and expires their old versions until ctx ends.
 func (r *Runner) Tidy(ctx context.Context, o tidy.Options) error {
-	polls, ctx := r.polls.NewGroup(ctx, o.Tables()...)
+	polls, ctx := r.Polls.NewGroup(ctx, o.Tables()...)
 	r.startTidying(ctx, polls, o)
 	<-ctx.Done()
 	return polls.Close()
@@ -91,11 +60,11 @@ func (r *Runner) Tidy(ctx context.Context, o tidy.Options) error {
 // startTidying calls tidy.Start with the options that belong to the node. ctx must end with polls.
 func (r *Runner) startTidying(ctx context.Context, polls *idle.Group, o tidy.Options) {
 	url := o.Lake.URL()
-	o.MinAge = cmp.Or(r.o.KeepVersionsFor, delta.MinVersionAge)
+	o.MinAge = cmp.Or(r.Options.KeepVersionsFor, delta.MinVersionAge)
 	o.Turn = r.vacuums
 	o.Shared = deadletter.Path
 	o.Commits = func(path string) int64 {
-		if t := r.tables.Opened(o.Lake, path); t != nil { // Other nodes append to it as well.
+		if t := r.Tables.Opened(o.Lake, path); t != nil { // Other nodes append to it as well.
 			return t.Cached().Version
 		}
 		return r.commits.get(tableAt{url, path})
@@ -108,9 +77,9 @@ func (r *Runner) startTidying(ctx context.Context, polls *idle.Group, o tidy.Opt
 	tidy.Start(polls, o)
 }
 
-// tidy starts to tidy tables of the run's connector.
-func (u *run) tidy(ctx context.Context, cfg *config.Sink, lake store.Bucket, tables func() []string, every time.Duration) {
-	u.rt.startTidying(ctx, u.polls, tidy.Options{
-		Connector: cfg.Name, Versions: cfg.Versions, VacuumEvery: every, Lake: lake, Tables: tables, Notices: u.notices, Log: u.log,
+// Tidy starts to tidy tables of the run's connector.
+func (u *TaskRun) Tidy(ctx context.Context, cfg *config.Sink, lake store.Bucket, tables func() []string, every time.Duration) {
+	u.Runner.startTidying(ctx, u.Polls, tidy.Options{
+		Connector: cfg.Name, Versions: cfg.Versions, VacuumEvery: every, Lake: lake, Tables: tables, Notices: u.Notices, Log: u.Log,
 	})
 }

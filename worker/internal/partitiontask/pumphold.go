@@ -1,0 +1,54 @@
+package partitiontask
+
+import (
+	"fmt"
+	"strconv"
+	"time"
+
+	"sluice.io/sluice/internal/notice"
+)
+
+const kindTransactionOpen = "transaction-open"
+
+// holdWatch is what a pump's watcher knows of open transactions.
+type holdWatch struct {
+	offset   int64 // of the last one
+	met      bool  // there has been one in this run
+	noNotice bool  // the partition is known to have no notice
+}
+
+// watchHold keeps a notice while a producer's open transaction holds the partition back. The task itself is well, so it does not stall.
+func (p *pump) watchHold() {
+	reader := p.reader.Load()
+	if reader == nil || reader.HighWater() < 0 { // the broker has not answered yet
+		return
+	}
+	hold, w := reader.Hold(), &p.hold
+	partition := strconv.Itoa(int(p.id))
+	key := notice.Key{Kind: kindTransactionOpen, Table: p.topic.Name, Subject: partition}
+	// The first transaction of a run may be the one about which an earlier run has raised the notice.
+	ended := hold.Since.IsZero() || w.met && w.offset != hold.Offset
+	if ended && !w.noNotice {
+		p.u.Notices.Clear(key)
+		w.noNotice = true
+	}
+	if hold.Since.IsZero() {
+		return
+	}
+	w.offset, w.met = hold.Offset, true
+	limit := p.u.Runner.Options.HoldLimit()
+	if time.Since(hold.Since) < limit {
+		return
+	}
+	w.noNotice = false
+	tool := func(words ...string) string {
+		return "# " + notice.Command(append([]string{"kafka-transactions.sh", "--bootstrap-server", "BROKER"}, words...)...)
+	}
+	p.u.Notices.Raise(notice.Notice{Key: key, Standing: true, EndsWithConfig: true,
+		Text: fmt.Sprintf("A producer's transaction at offset %d of %s-%d has been open for more than %g seconds. Kafka holds back all later "+
+			"records of the partition until it ends, so its tables are not being updated. Commit or abort the transaction, or restart the producer.",
+			hold.Offset, p.topic.Name, p.id, limit.Seconds()),
+		Repair: "# To find the producer:\n" + tool("describe-producers", "--topic", p.topic.Name, "--partition", partition) +
+			"\n# If the producer no longer exists, this command discards the transaction's records:\n" +
+			tool("abort", "--topic", p.topic.Name, "--partition", partition, "--start-offset", strconv.FormatInt(hold.Offset, 10))})
+}

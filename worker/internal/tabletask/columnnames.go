@@ -1,0 +1,375 @@
+package tabletask
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/connectors/smt"
+	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/lakenames"
+	"sluice.io/sluice/internal/near"
+	"sluice.io/sluice/internal/notice"
+	"sluice.io/sluice/worker/silver"
+)
+
+// A name in a setting need only match a column of one of the connector's tables, and any node may merge that table. So a task that finds
+// the column leaves an empty object in the lake, and one that finds neither the column nor the object raises a notice. It also
+// leaves the columns that it has instead, so that the notice is about all tables, whichever task raises it.
+const (
+	foundFolder      = lakenames.Columns
+	kindUnknownName  = "column-unknown"
+	otherTablesGrace = 3 * time.Second  // how long other tables may take to show the column
+	foundPoll        = 30 * time.Second // how often the object is looked for while the notice stands
+)
+
+// columnNames is the hook that finds the names in a connector's settings that match no column.
+// It costs nothing once each has matched.
+type columnNames struct {
+	t     *tableRun
+	board notice.Board
+	open  []*columnName
+	// table and topic are those of the change that is being checked.
+	table, topic string
+	// probe decodes a record again to show what the transforms see. It is nil if they name no column.
+	probe  connectors.Decoder
+	shapes map[topicShapes]bool // of the rows and keys that were looked at
+}
+
+type topicShapes struct {
+	topic    string
+	row, key *connectors.Shape
+}
+
+type columnName struct {
+	smt.Named
+	transform bool
+	// cfg has the setting, which name is the key of. They are those of a topic if that has its own value.
+	cfg  *config.Sink
+	name string
+	// topics are those of the task that it applies to.
+	topics  []string
+	found   bool
+	foundIn string // a topic
+	// among holds, by table, the columns among which it was missed, until they are in the lake.
+	among  map[string][]string
+	missed bool      // in this run or an earlier one
+	due    time.Time // when to look for the object
+	raised int
+}
+
+func (t *tableRun) columnNames() (*columnNames, error) {
+	n := &columnNames{t: t, board: notice.Or(t.u.Notices), shapes: map[topicShapes]bool{}}
+	chain, err := t.cfg.Chain()
+	if err != nil {
+		return nil, err
+	}
+	for _, named := range chain.Watch(n.see) {
+		n.open = append(n.open, &columnName{Named: named, transform: true, cfg: t.cfg, name: named.Setting, topics: t.u.Task.Topics})
+	}
+	if len(n.open) > 0 {
+		n.probe, err = t.u.Runner.DecoderWith(t.cfg, chain, nil)
+		if err != nil {
+			return nil, err
+		}
+	}
+	if !config.PathNeedsRow(t.u.Task.ID.Table) || len(t.cfg.Overridden()) == 0 {
+		n.add(t.cfg, t.u.Task.Topics...)
+	} else {
+		for _, topic := range t.u.Task.Topics {
+			n.add(t.cfg.ForTopics(topic), topic)
+		}
+	}
+	n.resume()
+	return n, nil
+}
+
+func (n *columnNames) afterMerge(ctx context.Context, batches []silver.Batch) error {
+	n.inspect(ctx, batches)
+	return nil
+}
+
+func (n *columnNames) whenIdle(ctx context.Context, _ []*table) error {
+	n.report(ctx)
+	return nil
+}
+
+// columnSettings returns the columns that the keys of silver name.
+func columnSettings(c *config.Sink) map[string][]string {
+	return map[string][]string{
+		"silver.keys": c.SilverKeys, "silver.sequence.by": c.SilverSequenceBy, "silver.columns.mask": c.SilverColumnsMask,
+		"silver.columns.include": c.SilverColumnsInclude, "silver.columns.exclude": c.SilverColumnsExclude,
+		"silver.columns.keep.on.null": c.SilverColumnsKeepOnNull, config.HistoryColumnsKey: c.HistoryColumns(),
+	}
+}
+
+// add looks for the names in the settings of some topics.
+func (n *columnNames) add(c *config.Sink, topics ...string) {
+	for setting, columns := range columnSettings(c) {
+		if c.Raw[setting] == "" || c.EventKeys != nil || len(c.Views) > 0 { // an event store sets them itself
+			continue
+		}
+		for _, column := range columns {
+			x := &columnName{Named: smt.Named{Setting: setting, Column: column}, cfg: c, name: c.KeyName(setting)}
+			if i := slices.IndexFunc(n.open, func(o *columnName) bool { return o.key() == x.key() }); i >= 0 {
+				x = n.open[i]
+			} else {
+				n.open = append(n.open, x)
+			}
+			x.topics = append(x.topics, topics...)
+		}
+	}
+}
+
+// resume takes over the notices of earlier runs, and ends those about names that the configuration does not have.
+func (n *columnNames) resume() {
+	notice.ClearIf(n.board, kindUnknownName, func(k notice.Key) bool {
+		if i := slices.IndexFunc(n.open, func(x *columnName) bool { return x.key() == k }); i >= 0 {
+			n.open[i].missed = true
+			return false
+		}
+		name, column, _ := strings.Cut(k.Subject, "=") // it may be for the tables of other tasks
+		topic, _, _ := config.SplitOverride(name)
+		c, setting := n.t.cfg.ForTopics(topic), config.PlainKey(name)
+		return c.KeyName(setting) != name || !slices.Contains(columnSettings(c)[setting], column)
+	})
+}
+
+func (x *columnName) key() notice.Key {
+	return notice.Key{Kind: kindUnknownName, Subject: x.name + "=" + x.Column}
+}
+
+// see notes whether a shape has a named column.
+func (n *columnNames) see(named smt.Named, s *connectors.Shape) {
+	for _, x := range n.open {
+		if x.Named != named || len(x.topics) > 0 && !slices.Contains(x.topics, n.topic) {
+			continue
+		}
+		if near.Index(s.Names, x.Column) >= 0 {
+			x.found, x.foundIn, x.due = true, n.topic, time.Time{}
+		} else if x.among[n.table] == nil && !x.found {
+			if x.among == nil {
+				x.among = map[string][]string{}
+			}
+			x.among[n.table] = append([]string{}, s.Names...)
+			x.missed = true
+			x.raised = 0
+			x.due = time.Time{}
+			if c := n.t.cfg; len(c.Topics) != 1 && x.name == x.Setting || config.PathNeedsRow(c.SilverPath) {
+				x.due = time.Now().Add(otherTablesGrace)
+			}
+		}
+	}
+}
+
+// inspect checks one change of each new shape.
+func (n *columnNames) inspect(ctx context.Context, batches []silver.Batch) {
+	if len(n.open) == 0 {
+		return
+	}
+	var last topicShapes
+	for _, b := range batches {
+		for c := range b.Pack.Templates() {
+			shapes := topicShapes{c.Record.Topic, c.After.Shape, c.Key.Shape}
+			if shapes == last || c.After.IsZero() {
+				continue
+			}
+			last = shapes
+			if n.shapes[shapes] {
+				continue
+			}
+			if len(n.shapes) > 4096 {
+				clear(n.shapes)
+			}
+			n.shapes[shapes] = true
+			n.check(c)
+		}
+	}
+	n.report(ctx)
+}
+
+func (n *columnNames) check(c *connectors.Change) {
+	probed := false
+	n.topic = c.Record.Topic
+	n.table = n.t.u.Task.ID.Table
+	if config.PathNeedsRow(n.table) && c.Source != nil {
+		n.table = config.ResolvePath(n.t.cfg.For(n.topic).SilverPath, c.Topic(), c.Source, n.t.cfg.Name)
+	}
+	for _, x := range n.open {
+		switch {
+		case x.found:
+		case x.transform && !probed:
+			_, _ = n.probe.Decode(nil, c.Record.Clone()) // a record that fails is a dead letter already
+			probed = true
+		case !x.transform && c.Kind == connectors.RowChange:
+			n.see(x.Named, c.After.Shape)
+			if !c.Key.IsZero() {
+				n.see(x.Named, c.Key.Shape)
+			}
+		}
+	}
+}
+
+// report raises and clears the notices. If the store fails, it tries again later.
+func (n *columnNames) report(ctx context.Context) {
+	n.open = slices.DeleteFunc(n.open, func(x *columnName) bool {
+		if !x.found && !x.missed || time.Now().Before(x.due) {
+			return false
+		}
+		x.due = time.Now().Add(foundPoll)
+		var err error
+		if x.found {
+			err = n.t.lake.Put(ctx, n.foundPrefix(x)+x.foundIn, nil)
+		} else {
+			err = n.foundElsewhere(ctx, x)
+		}
+		missing := errors.Is(err, store.ErrNotFound)
+		if err == nil {
+			n.board.Clear(x.key())
+		} else if missing && !x.found && x.raised < 2 && n.raise(ctx, x) == nil { // twice: another task may have raised it at the same time
+			x.raised++
+		}
+		return err == nil
+	})
+}
+
+// foundElsewhere returns store.ErrNotFound unless a name has matched in a topic that it still applies to.
+func (n *columnNames) foundElsewhere(ctx context.Context, x *columnName) error {
+	for o, err := range n.t.lake.List(ctx, n.foundPrefix(x), "") {
+		if err != nil {
+			return err
+		}
+		topic := strings.TrimPrefix(o.Key, n.foundPrefix(x))
+		if x.cfg.Reads(topic) && (x.name != x.Setting || x.cfg.ForTopics(topic).KeyName(x.Setting) == x.name) {
+			return nil
+		}
+	}
+	_, err := n.t.lake.Get(ctx, n.object(x)) // where a65f80c4 has noted it
+	return err
+}
+
+// foundPrefix is followed by a topic in the key of the object that shows that a name has matched there. It does not depend on the
+// connector's topics, since a task runs on when others are added.
+func (n *columnNames) foundPrefix(x *columnName) string {
+	c := x.cfg.For("")
+	sum := sha256.Sum256(fmt.Appendf(nil, "%q %v", []string{c.Name, x.name, x.Column, c.Format, c.SilverColumnsComputed},
+		[]any{c.Transforms, c.Predicates, c.SilverMongoFlatten}))
+	return fmt.Sprintf("%s%x.in.", foundFolder, sum[:12])
+}
+
+// object returns the prefix of the objects about tables that lack a name. It depends on all that decides which columns there are.
+func (n *columnNames) object(x *columnName) string {
+	c := x.cfg.For("")
+	sum := sha256.Sum256(fmt.Appendf(nil, "%q %v", []string{c.Name, x.name, x.Column, c.Raw["topics"], c.TopicsRegex, c.Format,
+		c.SilverColumnsComputed}, []any{c.Transforms, c.Predicates, c.SilverMongoFlatten}))
+	return fmt.Sprintf("%s%x", foundFolder, sum[:12])
+}
+
+// missedIn is the object about a table that lacks a name.
+type missedIn struct {
+	Version int      `json:"version"`
+	Table   string   `json:"table"`
+	Columns []string `json:"columns"`
+}
+
+// tablesWithout stores what this run has seen of the tables that lack a name, and returns what all runs have seen.
+func (n *columnNames) tablesWithout(ctx context.Context, x *columnName) (all []missedIn, err error) {
+	prefix := n.object(x) + "-"
+	for table, columns := range x.among {
+		text, err := json.Marshal(missedIn{1, table, columns})
+		if err == nil {
+			err = n.t.lake.Put(ctx, fmt.Sprintf("%s%.8x", prefix, sha256.Sum256([]byte(table))), text)
+		}
+		if err != nil {
+			return nil, err
+		}
+		delete(x.among, table)
+	}
+	for o, err := range n.t.lake.List(ctx, prefix, "") {
+		if err != nil {
+			return nil, err
+		}
+		text, err := n.t.lake.Get(ctx, o.Key)
+		if err != nil {
+			return nil, err
+		}
+		var m missedIn
+		if json.Unmarshal(text, &m) == nil && m.Version == 1 {
+			all = append(all, m)
+		}
+	}
+	return all, nil
+}
+
+func (n *columnNames) raise(ctx context.Context, x *columnName) error {
+	tables, err := n.tablesWithout(ctx, x)
+	if len(tables) == 0 {
+		return err // a notice from before other topics or transforms were configured stays as it is
+	}
+	var among []string
+	for _, t := range tables {
+		among = append(among, t.Columns...)
+	}
+	among = slices.Compact(slices.Sorted(slices.Values(among)))
+	of, effect := "connector", "that name has no effect"
+	if x.name != x.Setting {
+		of = "topic"
+	}
+	if x.Setting == "silver.columns.mask" || strings.HasSuffix(x.Setting, ".fields") {
+		effect = "nothing is masked for that name"
+	}
+	text := fmt.Sprintf("%s refers to the column %q, which has not appeared in any table of the %s so far, so %s.",
+		x.name, x.Column, of, effect)
+	meant := slices.DeleteFunc(slices.Clone(among), func(c string) bool { return !strings.EqualFold(c, x.Column) })
+	if len(meant) > 1 {
+		text = fmt.Sprintf("%s refers to the column %q, which is ambiguous: it may mean %s.", x.name, x.Column, strings.Join(meant, " or "))
+	} else {
+		text += " The columns include " + strings.Join(among[:min(len(among), 60)], ", ") + "."
+		meant = nil
+		if near.Nearest(x.Column, among, 2) != "" {
+			meant = []string{near.Nearest(x.Column, among, 2)}
+		}
+	}
+	n.board.Raise(notice.Notice{Key: x.key(), Standing: true, Repair: n.repair(x, meant, tables),
+		Text: text + " Correct the name, then rebuild the tables that have the column to apply the setting to their existing rows."})
+	return nil
+}
+
+// maxRebuilds limits the tables that one repair names.
+const maxRebuilds = 10
+
+// repair returns the commands that replace a name by those that it probably means, and rebuild the tables that have them. Without a
+// guess the commands are comments.
+func (n *columnNames) repair(x *columnName, meant []string, tables []missedIn) string {
+	name := cmp.Or(strings.Join(meant, ","), "COLUMN")
+	values := strings.Split(x.cfg.Raw[x.Setting], ",")
+	for i, v := range values {
+		if from, to, renames := strings.Cut(strings.TrimSpace(v), ":"); strings.TrimSpace(v) == x.Column {
+			values[i] = name
+		} else if renames && from == x.Column {
+			values[i] = name + ":" + to
+		}
+	}
+	lines := []string{notice.Command("sluice", "connector", "put", n.t.cfg.Name, "--patch", x.Setting+"="+strings.Join(values, ","))}
+	if x.name != x.Setting {
+		lines[0] = x.cfg.SetCommand(x.Setting, strings.Join(values, ","))
+	}
+	for _, t := range tables {
+		has := slices.ContainsFunc(meant, func(c string) bool { return slices.Contains(t.Columns, c) })
+		if (has || len(meant) == 0) && len(lines) <= maxRebuilds {
+			lines = append(lines, notice.Rebuild(n.t.lake.URL(), t.Table, n.t.cfg.Name))
+		}
+	}
+	if len(meant) == 0 {
+		return "# Replace COLUMN with the correct name, and rebuild the table that has it:\n# " + strings.Join(lines, "\n# ")
+	}
+	return strings.Join(lines, "\n")
+}

@@ -1,0 +1,96 @@
+package tabletask
+
+import (
+	"context"
+
+	"sluice.io/sluice/worker/silver"
+)
+
+// hooks is the work of a table task besides merging. Each hook has its own fields, and implements some of the interfaces below. Hooks are
+// called in their order, on the task's goroutine. An error fails the step, which is then repeated.
+type hooks []any
+
+// newHooks decides which optional work a run does.
+func newHooks(ctx context.Context, t *tableRun) (hooks, error) {
+	names, err := t.columnNames()
+	if err != nil {
+		return nil, err
+	}
+	var all hooks
+	if t.versions != nil {
+		all = append(all, &publisher{versions: t.versions})
+	}
+	if t.keys != nil {
+		all = append(all, &forgetful{t: t})
+	} else if hasPersonalData(t.cfg) {
+		all = append(all, erasedRows{t})
+	}
+	return append(all, t.states, &fileChecks{t: t}, bronzeChecks{t}, newVacuums(ctx, t), names, t.router, &upkeep{span: upkeepSpan}), nil
+}
+
+type (
+	// tableHook learns of each table of the run, also of one that is never opened.
+	tableHook interface {
+		tableAdded(tb *table)
+	}
+	// mergeHook sees batches after the tables have merged them, and before the router's progress passes them.
+	mergeHook interface {
+		afterMerge(ctx context.Context, batches []silver.Batch) error
+	}
+	// caughtUpHook is called after the tables have got lifecycle.CaughtUp.
+	caughtUpHook interface {
+		whenCaughtUp(ctx context.Context) error
+	}
+	// stepHook is called after each merge or poll, with all tables in any phase. It must pace its requests itself.
+	stepHook interface {
+		afterStep(ctx context.Context, tables []*table) error
+	}
+	// idleHook is called with the tables that get no changes: after each poll of an idle task, and now and then by a busy one.
+	idleHook interface {
+		whenIdle(ctx context.Context, quiet []*table) error
+	}
+)
+
+var (
+	_ tableHook    = (*vacuums)(nil)
+	_              = []mergeHook{erasedRows{}, (*columnNames)(nil)}
+	_ caughtUpHook = (*forgetful)(nil)
+	_              = []stepHook{(*publisher)(nil), (*letterStates)(nil), (*fileChecks)(nil), bronzeChecks{}}
+	_              = []idleHook{(*columnNames)(nil), (*pathRouter)(nil), (*upkeep)(nil)}
+)
+
+// callHooks calls the hooks that implement H, until one fails.
+func callHooks[H any](all hooks, call func(H) error) error {
+	for _, hook := range all {
+		if h, ok := hook.(H); ok {
+			if err := call(h); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func (all hooks) tableAdded(tb *table) {
+	for _, hook := range all {
+		if h, ok := hook.(tableHook); ok {
+			h.tableAdded(tb)
+		}
+	}
+}
+
+func (all hooks) afterMerge(ctx context.Context, batches []silver.Batch) error {
+	return callHooks(all, func(h mergeHook) error { return h.afterMerge(ctx, batches) })
+}
+
+func (all hooks) whenCaughtUp(ctx context.Context) error {
+	return callHooks(all, func(h caughtUpHook) error { return h.whenCaughtUp(ctx) })
+}
+
+func (all hooks) afterStep(ctx context.Context, tables []*table) error {
+	return callHooks(all, func(h stepHook) error { return h.afterStep(ctx, tables) })
+}
+
+func (all hooks) whenIdle(ctx context.Context, quiet []*table) error {
+	return callHooks(all, func(h idleHook) error { return h.whenIdle(ctx, quiet) })
+}

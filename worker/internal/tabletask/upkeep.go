@@ -1,0 +1,35 @@
+package tabletask
+
+import (
+	"context"
+	"time"
+)
+
+// upkeepSpan is about how long tables are maintained before the task looks for changes again.
+const upkeepSpan = 300 * time.Millisecond
+
+// upkeep is the hook that lets open tables write their progress, end snapshots and compact (silver.Merger.Idle).
+type upkeep struct {
+	span time.Duration
+	last string // the table that had the last turn
+}
+
+// whenIdle maintains one table after the other until the span is over. It continues where the last call stopped.
+func (h *upkeep) whenIdle(ctx context.Context, quiet []*table) error {
+	began := time.Now()
+	next, found := searchTables(quiet, h.last)
+	if found {
+		next++
+	}
+	for i := range quiet {
+		tb := quiet[(next+i)%len(quiet)]
+		if tb.merger == nil {
+			continue
+		}
+		h.last = tb.path
+		if err := tb.merger.Idle(ctx); err != nil || time.Since(began) >= h.span {
+			return err
+		}
+	}
+	return nil
+}

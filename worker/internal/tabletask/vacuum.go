@@ -1,0 +1,38 @@
+package tabletask
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+)
+
+// vacuums is the hook that has the tables of a run vacuumed and their versions expired, whatever their phase. That happens in the
+// background, by one poll for all tables with the same interval, so it also frees a full disk on which every step fails.
+type vacuums struct {
+	start func(tables func() []string, every time.Duration)
+
+	mu    sync.Mutex
+	paths map[time.Duration][]string // by the interval between two vacuums
+}
+
+func newVacuums(ctx context.Context, t *tableRun) *vacuums {
+	start := func(tables func() []string, every time.Duration) { t.u.Tidy(ctx, t.cfg, t.lake, tables, every) }
+	return &vacuums{start: start, paths: map[time.Duration][]string{}}
+}
+
+func (v *vacuums) tableAdded(tb *table) {
+	every := tb.cfg.SilverVacuumInterval
+	if len(v.tables(every)) == 0 {
+		v.start(func() []string { return v.tables(every) }, every)
+	}
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.paths[every] = append(v.paths[every], tb.path)
+}
+
+func (v *vacuums) tables(every time.Duration) []string {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return slices.Clip(v.paths[every])
+}
