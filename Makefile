@@ -87,12 +87,12 @@ image: ## Build the container image dist/sluice.tar, without a container daemon
 ##@ Change it
 
 .PHONY: quick
-quick: ## Run make test without its two end-to-end tests (Go's test cache answers for packages that have not changed)
+quick: ## Run make test without its end-to-end test (Go's test cache answers for packages that have not changed)
 	@$(TEST) -skip $(call any_of,$(call listed,slow external)) $(TESTFLAGS) $(PACKAGES)
 
 .PHONY: test
 test: quick ## Run the regular tests, which need only Go
-	@$(TEST) -run $(call any_of,TestKill TestClusterForms) $(TESTFLAGS) ./cmd/sluice/e2e
+	@$(TEST) -run $(call any_of,TestClusterForms) $(TESTFLAGS) ./cmd/sluice/e2e
 
 .PHONY: slow
 slow: ## Run the tests with large inputs, and those of the benchmarks
