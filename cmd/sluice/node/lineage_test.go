@@ -326,7 +326,7 @@ func TestTablesThatNobodyWrites(t *testing.T) {
 			}
 		}
 		p.Until("/sluice/v1/tables/"+url.PathEscape(c.table), `"inputs":[],"abandoned":true`)
-		if list, _ := p.sluice("table", "list"); !regexp.MustCompile(`(?m)^`+c.table+` .* attention$`).MatchString(list) ||
+		if list, _ := p.sluice("table", "list"); !regexp.MustCompile(`(?m)^`+c.table+` .* abandoned$`).MatchString(list) ||
 			!strings.Contains(list, reason) {
 			t.Errorf("table list prints %s", list)
 		}
