@@ -17,10 +17,11 @@ func TestKeyChangesTwice(t *testing.T) {
 	o, br := newOperator(t)
 	br.Topic("t", 1)
 	lsn, table := 0, filepath.Join(o.dir, "lake/silver/t")
+	op, snapshot := "c", "false"
 	send := func(key, row string) {
 		lsn += 10
-		br.Put(broker.Rec("t", 0, key, fmt.Sprintf(`{"op":"c","before":null,"after":%s,"source":{"connector":"postgresql","name":"s",`+
-			`"db":"d","schema":"p","table":"t","ts_ms":%[2]d,"lsn":%[2]d}}`, row, lsn)))
+		br.Put(broker.Rec("t", 0, key, fmt.Sprintf(`{"op":%q,"before":null,"after":%s,"source":{"connector":"postgresql","name":"s",`+
+			`"db":"d","schema":"p","table":"t","snapshot":%q,"ts_ms":%[4]d,"lsn":%[4]d}}`, op, row, snapshot, lsn)))
 	}
 	send(`{"id":1}`, `{"id":1,"a":1}`)
 	o.run(0, "connector create t commit.interval.ms=50 topics=t")
@@ -29,6 +30,7 @@ func TestKeyChangesTwice(t *testing.T) {
 	o.until("connector letters t", "1 open")
 	o.run(0, o.advisedRebuild("t"), "2 rows. It had 1")
 	o.until("connector letters t", "0 open")
+	op, snapshot = "r", "incremental" // The old rows lack the next key, so they must arrive again.
 	for tenant := range 3 {
 		row := fmt.Sprintf(`{"id":1,"a":2,"tenant":%d}`, tenant)
 		send(row, row)
