@@ -226,3 +226,23 @@ func TestARebuildDoesNotMakeTheTaskForgetATableWhoseChangesHaveExpired(t *testin
 		})
 	}, false, 0)
 }
+
+func TestSomebodyElsesTableAtASilverPathKeepsItsVersions(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r := &lifeRig{t: t, template: "silver/${table}", lake: mem.New("lake"), stop: func() {}}
+		defer func() { r.stop() }()
+		r.source = startScriptedSource(t, r.lake)
+		r.restart("versions.max", "2")
+		r.awaitOthers()
+		_, err := delta.Create(t.Context(), r.lake, itemsPath, delta.CreateOptions{Schema: r.snapshot(busyPath).Schema()})
+		r.must(err)
+		r.source.insert()
+		pass(time.Minute)
+		for path, want := range map[string]bool{busyPath: true, itemsPath: false} {
+			if _, limited := r.snapshot(path).VersionLimit(); limited != want {
+				t.Errorf("%s has a limit on its versions: %t, want %t", path, limited, want)
+			}
+		}
+	})
+}

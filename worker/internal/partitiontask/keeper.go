@@ -24,7 +24,7 @@ func keep(ctx context.Context, u *sinktask.TaskRun, cfg *config.Sink, lake store
 	}
 	k := keeper{u: u, lake: lake, paths: []string{config.ResolvePath(cfg.BronzePath, u.Task.ID.Topic, nil, cfg.Name), deadletter.Path},
 		every: compactInterval * cfg.CommitInterval}
-	u.Tidy(ctx, cfg, lake, k.used, cfg.BronzeVacuumInterval)
+	u.Tidy(ctx, cfg, lake, k.used, cfg.BronzeVacuumInterval, nil)
 	u.Polls.Repeat(k.every, k.poll)
 	expire(u, cfg, lake, k.paths[0])
 	watchGaps(u, cfg, lake)

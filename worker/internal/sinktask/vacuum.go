@@ -77,9 +77,11 @@ func (r *Runner) startTidying(ctx context.Context, polls *idle.Group, o tidy.Opt
 	tidy.Start(polls, o)
 }
 
-// Tidy starts to tidy tables of the run's connector.
-func (u *TaskRun) Tidy(ctx context.Context, cfg *config.Sink, lake store.Bucket, tables func() []string, every time.Duration) {
+// Tidy starts to tidy tables of the run's connector. foreign is tidy.Options.Foreign, and may be nil.
+func (u *TaskRun) Tidy(ctx context.Context, cfg *config.Sink, lake store.Bucket, tables func() []string, every time.Duration,
+	foreign func(*delta.Snapshot) bool) {
 	u.Runner.startTidying(ctx, u.Polls, tidy.Options{
 		Connector: cfg.Name, Versions: cfg.Versions, VacuumEvery: every, Lake: lake, Tables: tables, Notices: u.Notices, Log: u.Log,
+		Foreign: foreign,
 	})
 }

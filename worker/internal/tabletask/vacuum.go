@@ -5,6 +5,9 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"sluice.io/sluice/connectors/delta"
+	silvertable "sluice.io/sluice/worker/silver/table"
 )
 
 // vacuums is the hook that has the tables of a run vacuumed and their versions expired, whatever their phase. That happens in the
@@ -17,8 +20,16 @@ type vacuums struct {
 }
 
 func newVacuums(ctx context.Context, t *tableRun) *vacuums {
-	start := func(tables func() []string, every time.Duration) { t.u.Tidy(ctx, t.cfg, t.lake, tables, every) }
+	start := func(tables func() []string, every time.Duration) {
+		t.u.Tidy(ctx, t.cfg, t.lake, tables, every, isForeign)
+	}
 	return &vacuums{start: start, paths: map[time.Duration][]string{}}
+}
+
+// isForeign reports whether a table is not a silver table. A run adds a path before a Merger has checked what is there.
+func isForeign(s *delta.Snapshot) bool {
+	_, ok := s.Property(silvertable.PropKeys)
+	return !ok
 }
 
 func (v *vacuums) tableAdded(tb *table) {
