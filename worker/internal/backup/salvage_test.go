@@ -1,16 +1,20 @@
 package backup
 
 import (
+	"context"
 	"errors"
 	"maps"
 	"strings"
 	"testing"
 	"time"
 
+	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/lakenames"
 	"sluice.io/sluice/worker/internal/lakefiles"
 	"sluice.io/sluice/worker/internal/lifecycle"
 	"sluice.io/sluice/worker/internal/salvage"
+	"sluice.io/sluice/worker/silver/admin"
 )
 
 // These tests are about the copies of other tools, which package salvage repairs.
@@ -121,4 +125,86 @@ func TestRepairLeavesAlone(t *testing.T) {
 			t.Error("the table has changed")
 		}
 	})
+}
+
+func TestRepairIgnoresPartlyDeletedRebuilds(t *testing.T) {
+	inWorld(t, func(t *testing.T, lake, _ *world) {
+		dir, err := admin.RequestRebuild(lake.ctx, lake, silverPath)
+		lake.must(err)
+		for key, data := range lake.contents(silverPath + lakefiles.Log) {
+			lake.must(lake.Put(lake.ctx, strings.Replace(key, silverPath, silverPath+"/"+dir, 1), []byte(data)))
+		}
+		for name, end := range map[string]func(*world){
+			"abandoned": func(w *world) { w.remove(silverPath + "/" + lakenames.Rebuild) },
+			"repeated":  func(w *world) { w.must(lifecycle.Repeat(w.ctx, w, silverPath)) },
+			"finished": func(w *world) {
+				s := w.open(silverPath)
+				c := s.Table().NewCommit(s)
+				c.Progress("sluice-anew/"+dir, -1, 1)
+				w.must(c.Do(w.ctx).Err)
+			},
+		} {
+			w := lake.clone()
+			end(w)
+			before := w.contents("")
+			if report := w.repair(); !maps.Equal(before, w.contents("")) {
+				t.Errorf("%s: the lake has changed: %s", name, report)
+			}
+		}
+		if lake.repair() == "" {
+			t.Error("a rebuild that will be continued was not repaired")
+		}
+	})
+}
+
+func TestRepairLeavesAloneWhileFilesArrive(t *testing.T) {
+	inWorld(t, func(t *testing.T, lake, _ *world) {
+		w := lake.clone()
+		late := w.fileOf(bronzePath, 1)
+		w.remove(late)
+		w.remove(w.fileOf(bronzePath, 2))
+		time.AfterFunc(time.Second, func() { w.replace(late, lake) })
+		if report := w.repair(); report != "" {
+			t.Error(report)
+		}
+	})
+}
+
+func TestRepairDeletesNothingAfterAFailedRead(t *testing.T) {
+	inWorld(t, func(t *testing.T, lake, _ *world) {
+		s := lake.open(bronzePath)
+		_, err := s.Table().Checkpoint(lake.ctx, s, delta.CheckpointOptions{})
+		lake.must(err)
+		lake.remove(lakefiles.CommitKey(bronzePath, 0))
+		lake.grow(1).compact(bronzePath)
+		s = lake.open(bronzePath)
+		_, err = s.Table().Checkpoint(lake.ctx, s, delta.CheckpointOptions{})
+		lake.must(err)
+		lake.remove(lake.fileOf(bronzePath, s.Version))
+		// Only the earlier checkpoint shows which files were compacted.
+		failing := unreadable{lake, lakefiles.VersionPrefix(bronzePath, 3) + ".checkpoint."}
+		lake.wantError(salvage.Repair(lake.ctx, failing, mirrorConnectors, func(string) {}), "unavailable")
+		lake.repair()
+		lake.wantRows(4, 4, 4)
+	})
+}
+
+// unreadable fails to read the objects with a prefix.
+type unreadable struct {
+	store.Bucket
+	prefix string
+}
+
+func (u unreadable) Get(ctx context.Context, key string) ([]byte, error) {
+	if strings.HasPrefix(key, u.prefix) {
+		return nil, errors.New("unavailable")
+	}
+	return u.Bucket.Get(ctx, key)
+}
+
+func (u unreadable) ReadRange(ctx context.Context, key string, offset, length int64) ([]byte, error) {
+	if strings.HasPrefix(key, u.prefix) {
+		return nil, errors.New("unavailable")
+	}
+	return u.Bucket.ReadRange(ctx, key, offset, length)
 }

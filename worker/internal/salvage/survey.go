@@ -18,8 +18,10 @@ import (
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/gold"
 	"sluice.io/sluice/worker/internal/lakefiles"
+	"sluice.io/sluice/worker/internal/lifecycle"
 	"sluice.io/sluice/worker/internal/pipe"
 	"sluice.io/sluice/worker/silver"
+	"sluice.io/sluice/worker/silver/admin"
 	"sluice.io/sluice/worker/silver/progress"
 )
 
@@ -97,6 +99,9 @@ func inspect(ctx context.Context, lake store.Bucket, connectors []string) (*surv
 	if err := lakefiles.Each(ctx, slices.Collect(maps.Values(s.tables)), s.inspectTable); err != nil {
 		return nil, err
 	}
+	if err := s.omitLeftovers(ctx); err != nil {
+		return nil, err
+	}
 	if fault := watched.fault.Load(); fault != nil {
 		return nil, *fault
 	}
@@ -106,6 +111,23 @@ func inspect(ctx context.Context, lake store.Bucket, connectors []string) (*surv
 		}
 	}
 	return s, nil
+}
+
+// omitLeftovers leaves out previews, and rebuilds that will not be continued. A crash while they are deleted makes them look damaged.
+func (s *survey) omitLeftovers(ctx context.Context) error {
+	for _, t := range s.where(func(t *table) bool { return t.own && admin.Home(t.path) != t.path }) {
+		home := admin.Home(t.path)
+		stored, err := lifecycle.Read(ctx, s.lake, home)
+		if err != nil {
+			return err
+		}
+		old := s.tables[home]
+		finished := old != nil && old.Snapshot != nil && admin.WasReplacedBy(old.Snapshot, stored.Dir)
+		if t.path != home+"/"+stored.Dir || stored.Pending == lifecycle.Rebuild || finished {
+			delete(s.tables, t.path)
+		}
+	}
+	return nil
 }
 
 // readState returns the newest state of a sink, or nil. States that cannot be read or continued are added to badStates.
@@ -333,7 +355,7 @@ func (s *survey) sound() bool {
 func (s *survey) unchangedSince(earlier *survey) bool {
 	moved := func(t *table) bool {
 		was := earlier.tables[t.path]
-		return t.own && (was == nil || was.version() != t.version() || was.logEnd != t.logEnd)
+		return t.own && (was == nil || was.version() != t.version() || was.logEnd != t.logEnd || len(was.lost) != len(t.lost))
 	}
 	return maps.Equal(s.positions, earlier.positions) && len(s.where(moved)) == 0
 }
@@ -362,4 +384,12 @@ func (f *faultRecorder) Get(ctx context.Context, key string) ([]byte, error) {
 func (f *faultRecorder) ReadRange(ctx context.Context, key string, offset, length int64) ([]byte, error) {
 	data, err := f.Bucket.ReadRange(ctx, key, offset, length)
 	return data, f.record(err)
+}
+
+// Delete implements store.Bucket. It refuses once a read has failed.
+func (f *faultRecorder) Delete(ctx context.Context, key string) error {
+	if fault := f.fault.Load(); fault != nil {
+		return *fault
+	}
+	return f.Bucket.Delete(ctx, key)
 }

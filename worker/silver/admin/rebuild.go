@@ -109,10 +109,16 @@ func Anew(ctx context.Context, b store.Bucket, path string) (folder string, err 
 	if err != nil {
 		return "", err
 	}
-	if _, done := t.Cached().Txn(rebuildAppID + folder); done {
+	if WasReplacedBy(t.Cached(), folder) {
 		return "", cleanUpRebuild(ctx, b, path, folder)
 	}
 	return folder, nil
+}
+
+// WasReplacedBy reports whether the table that was rebuilt in a subfolder has replaced the rows of s.
+func WasReplacedBy(s *delta.Snapshot, folder string) bool {
+	_, done := s.Txn(rebuildAppID + folder)
+	return done
 }
 
 // cleanUpRebuild cleans up after a rebuild: it deletes the log and state in the subfolder, and then the request.
