@@ -376,3 +376,15 @@ func TestAuditOfTheShop(t *testing.T) {
 		}
 	}
 }
+
+// The commit that gives older rows the default of a new column is an UPDATE, but not another writer's.
+func TestAuditContinuesAfterABackfill(t *testing.T) {
+	t.Parallel()
+	x := newAudited(t)
+	x.merge(x.decode(pg("c", 1, 1, ""))...)
+	x.merge(x.decode(pg("c", 2, 2, `"plan":"paid"`, planField))...)
+	x.rest()
+	x.restart()
+	x.merge(x.decode(pg("u", 3, 3, `"plan":"paid"`, planField))...)
+	x.expect("after a skipped insert", 3, "never had")
+}
