@@ -36,7 +36,7 @@ type formerName struct {
 	Topic string `json:"topic"`
 	// Certain means that the database has identified the table, and that no other table has taken the topic since.
 	Certain bool `json:"certain,omitempty"`
-	// Lookalike means that a table with that name still existed, and that only the columns suggest a rename.
+	// Lookalike means that a table with that name still existed or had another identity, and that only the columns suggest a rename.
 	Lookalike bool `json:"lookalike,omitempty"`
 	// Went and Came are the columns that the table lost and gained along with the name.
 	Went []string `json:"went,omitempty"`
@@ -104,9 +104,10 @@ func (r *session) trace(e capture.Entry, listed map[capture.TableID]bool) ancest
 		a.inheritExclusions(own, true, r.Options.Columns)
 	}
 	for _, t := range r.predecessors(own, &a, listed) {
-		a.inheritExclusions(t, a.Identity != "", r.Options.Columns)
+		identified := a.Identity != "" && a.Identity == t.Identity
+		a.inheritExclusions(t, identified, r.Options.Columns)
 		a.inheritColumnNames(t)
-		a.inheritNames(t, a.Identity == "" && listed[t.id])
+		a.inheritNames(t, !identified && (a.Identity != "" || listed[t.id]))
 	}
 	for i, c := range a.Columns {
 		if name := fullName(e.ID, c.Name); r.Options.Columns.Excludes(name) {
@@ -144,6 +145,13 @@ func (r *session) predecessors(own *table, a *ancestry, listed map[capture.Table
 		}
 		if related {
 			found = append(found, t)
+		}
+	}
+	if len(found) == 0 && !known && a.Identity != "" { // since the last poll, it may have replaced a table and then been renamed
+		for _, t := range r.vanished {
+			if r.protected[t.id] && len(t.Columns) > 0 && len(without(t.names(), names)) == 0 {
+				found = append(found, t)
+			}
 		}
 	}
 	slices.SortFunc(found, func(a, b *table) int { return a.id.Compare(b.id) })
@@ -218,7 +226,7 @@ func (a *ancestry) inheritColumnNames(from *table) {
 func (a *ancestry) inheritNames(from *table, lookalike bool) {
 	went, came := without(from.names(), a.names()), without(a.names(), from.names())
 	// A database that was restored from a dump may have given the identity to another table.
-	certain := a.Identity != "" && (len(went) == 0 || 2*len(went) < len(from.Columns))
+	certain := a.Identity != "" && a.Identity == from.Identity && (len(went) == 0 || 2*len(went) < len(from.Columns))
 	for _, f := range append(slices.Clone(from.Former), formerName{Topic: from.Topic, Certain: true}) {
 		f.Certain = f.Certain && certain
 		f.Lookalike = f.Lookalike || lookalike

@@ -114,6 +114,23 @@ func TestTableWaitsIfAColumnMayBeAnExcludedOne(t *testing.T) {
 	}
 }
 
+func TestTableWaitsIfItMayHaveReplacedOneWithAnExclusion(t *testing.T) {
+	simulateCase(t, "postgresql", func(r *rig) {
+		r.runWithoutBig("postgresql")
+		r.owner.kill()
+		r.db.drop("a")
+		r.db.create("a", true, 1)
+		r.db.rename("a", "b")
+		r.start()
+		r.expectText(r.awaitNotice(kindSkipped).Repair, `public\.b\.big`)
+		r.killAndStart()
+		r.awaitState("b", "skipped")
+		r.reconfigure(func(o *capture.Options) { o.Columns.Exclude = patterns("public.[ab].big") })
+		r.awaitState("b", "streaming")
+		r.expect("revealed", r.sentBig("b"), false)
+	})
+}
+
 func TestRenamedTableWaitsForItsMask(t *testing.T) {
 	const mask, next = "topic.override.db.public.a.silver.columns.mask=big", "topic.override.db.public.b.silver.columns.mask=big"
 	for _, connector := range []string{"postgresql", "mysql"} {

@@ -79,13 +79,15 @@ func (w *world) followAdvice() {
 		_ = w.try("GET", "/sluice/v1/connectors/"+connector+"/notices", nil, &notices) // the next sample asks again
 		for _, n := range notices {
 			if n.Kind == "source-table-skipped" || n.Kind == "rebuild-needed" {
-				w.note("the operator runs %s: %v", n.Repair, w.runCommand(n.Table, n.Repair))
+				for command := range strings.SplitSeq(n.Repair, " && ") {
+					w.note("the operator runs %s: %v", command, w.runCommand(n.Table, command))
+				}
 			}
 		}
 	}
 }
 
-// runCommand sends the request of a command that changes the properties of the sink, or rebuilds a table with other ones.
+// runCommand sends the request of a command that changes the properties of a connector, or rebuilds a table with other ones.
 func (w *world) runCommand(path, command string) error {
 	pairs := map[string]string{}
 	for word := range strings.FieldsSeq(strings.ReplaceAll(command, "'", "")) {
@@ -99,6 +101,8 @@ func (w *world) runCommand(path, command string) error {
 	switch {
 	case strings.HasPrefix(command, "sluice connector put "+sinkName+" --patch "):
 		return w.configure(pairs)
+	case strings.HasPrefix(command, "sluice connector put "+sourceName+" --patch "):
+		return w.try("PATCH", "/connectors/"+sourceName+"/config", pairs, nil)
 	case strings.HasPrefix(command, "sluice table rebuild "):
 		maps.Copy(w.fixes, pairs)
 		return w.try("POST", tableRoute(path, "rebuild"), map[string]any{"settings": pairs}, nil)
