@@ -223,7 +223,7 @@ type refusal struct{ error }
 func (j *job) attempt(ctx context.Context) bool {
 	var err error
 	problem := j.receipt.Problem
-	if j.receipt.State != Done && j.receipt.State != Refused && j.receipt.State != Incomplete {
+	if !j.receipt.ended() {
 		err = class.Beside(ctx, j.run, j.report)
 		if ctx.Err() != nil {
 			return false
@@ -307,10 +307,16 @@ func (j *job) progress(done, total int64) {
 	})
 }
 
-// save writes the receipt.
+func (r *Receipt) ended() bool { return r.State == Done || r.State == Refused || r.State == Incomplete }
+
+// save writes the receipt, unless another process has ended the erasure. That deletes the order, so nobody would end it again. A mirror and
+// the node that adopts it both work on an erasure if they have the same ID.
 func (j *job) save(ctx context.Context) error {
 	j.saving.Lock()
 	defer j.saving.Unlock()
+	if stored, err := get[Receipt](ctx, j.lake, receiptFolder, j.id); err == nil && stored.ended() {
+		return nil
+	}
 	var now Receipt
 	j.update(func(r *Receipt) {
 		r.Node, r.Updated = j.NodeID, time.Now().UTC()

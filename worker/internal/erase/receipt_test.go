@@ -49,3 +49,16 @@ func TestStoredOrder(t *testing.T) {
 		t.Errorf("an order of version 2: %v", err)
 	}
 }
+
+func TestALateReportDoesNotReopenAnErasure(t *testing.T) {
+	lake := mem.New(t.Name())
+	for _, state := range []string{Running, Done, Running} {
+		j := &job{Eraser: New(Options{NodeID: "n"}), lake: lake, id: "1", receipt: Receipt{Version: formatVersion, State: state}}
+		if err := j.save(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if r, err := get[Receipt](t.Context(), lake, receiptFolder, "1"); err != nil || r.State != Done {
+		t.Errorf("the receipt is %+v, %v", r, err)
+	}
+}
