@@ -43,14 +43,6 @@ func searchTables(tables []*table, path string) (int, bool) {
 	return slices.BinarySearchFunc(tables, path, func(tb *table, path string) int { return strings.Compare(tb.path, path) })
 }
 
-// get returns the table at a path, or nil if the run does not know it.
-func (s *tableSet) get(path string) *table {
-	if i, found := searchTables(s.all, path); found {
-		return s.all[i]
-	}
-	return nil
-}
-
 // add returns the table at a path, which some bronze tables feed. If it is new to the run, its lifecycle starts.
 func (s *tableSet) add(ctx context.Context, path string, feeds []string) (*table, error) {
 	i, known := searchTables(s.all, path)
