@@ -72,7 +72,7 @@ type Requests = sinktask.Requests
 var ErrNotHere = sinktask.ErrNotHere
 
 // WhyOptions locate a silver table and have the configuration for reading its events.
-type WhyOptions = tabletask.WhyOptions
+type WhyOptions = sinktask.WhyOptions
 
 // Why returns the history of a row in a silver table, event by event, from bronze.
 func Why(ctx context.Context, o WhyOptions, q silver.Question) (*silver.Story, error) {
@@ -80,10 +80,10 @@ func Why(ctx context.Context, o WhyOptions, q silver.Question) (*silver.Story, e
 }
 
 // PreviewOptions describe a silver table that is built for comparison, outside of any task.
-type PreviewOptions = tabletask.PreviewOptions
+type PreviewOptions = sinktask.PreviewOptions
 
 // Previewed says which records a preview lacks.
-type Previewed = tabletask.Previewed
+type Previewed = sinktask.Previewed
 
 // Preview builds a silver table from bronze as a rebuild would. It writes nothing outside of o.Into.
 func Preview(ctx context.Context, o PreviewOptions) (Previewed, error) {

@@ -123,19 +123,8 @@ func (p *past) storedOffsets(ctx context.Context, s *delta.Snapshot, topic strin
 	return done.Offsets(s.Table().Path(), topic)
 }
 
-// WhyOptions locate a silver table and have the configuration for reading its events.
-type WhyOptions struct {
-	Lake    store.Bucket
-	Table   string // path in the lake
-	Config  *config.Sink
-	Formats *cdc.Registry
-	// Anywhere is set if Config does not belong to the connector that writes the table, so that SilverPath does not
-	// select its changes.
-	Anywhere bool
-}
-
 // Why returns the history of a row in a silver table, event by event, from bronze.
-func Why(ctx context.Context, o WhyOptions, q silver.Question) (*silver.Story, error) {
+func Why(ctx context.Context, o sinktask.WhyOptions, q silver.Question) (*silver.Story, error) {
 	t, err := delta.Open(ctx, o.Lake, o.Table)
 	if err != nil {
 		return nil, err

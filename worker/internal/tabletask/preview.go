@@ -9,48 +9,22 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/cdc"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/internal/packed"
+	"sluice.io/sluice/worker/internal/sinktask"
 	"sluice.io/sluice/worker/silver"
 )
-
-// PreviewOptions describe a silver table that is built for comparison, outside of any task.
-type PreviewOptions struct {
-	Lake store.Bucket
-	// Table is the path of the present table, and Present one of its versions. The preview gets the records that this version has merged,
-	// so that changes which arrive meanwhile do not show as differences.
-	Table   string
-	Present *delta.Snapshot
-	// Into is the path of the preview (admin.NewPreview).
-	Into string
-	// Config is that of the connector, with the settings to try. Topics are those that feed the table.
-	Config  *config.Sink
-	Topics  []string
-	Formats *cdc.Registry
-	// DataDir takes the part of the key index that does not fit in memory.
-	DataDir string
-	// Progress, if not nil, is called with the number of bronze rows that were read, and their total.
-	Progress func(done, total int64)
-}
-
-// Previewed says which records a preview lacks.
-type Previewed struct {
-	// Letters counts the records that would be dead letters, and Reasons are some of their reasons.
-	Letters int64
-	Reasons []string
-}
 
 // Limits of a preview: the bytes of changes in a merge and of its key index, and the reasons that it returns.
 const previewBatch, previewIndex, previewReasons = 64 << 20, 256 << 20, 3
 
 // previewRun builds a preview.
 type previewRun struct {
-	PreviewOptions
-	Previewed
+	sinktask.PreviewOptions
+	sinktask.Previewed
 	merger      *silver.Merger
 	past        *past
 	merged      func(*connectors.Record) bool
@@ -58,10 +32,10 @@ type previewRun struct {
 }
 
 // Preview builds a silver table from bronze as a rebuild would. It writes nothing outside of o.Into.
-func Preview(ctx context.Context, o PreviewOptions) (_ Previewed, err error) {
+func Preview(ctx context.Context, o sinktask.PreviewOptions) (_ sinktask.Previewed, err error) {
 	_, versions, err := silver.Feeds(o.Present)
 	if err != nil {
-		return Previewed{}, err
+		return sinktask.Previewed{}, err
 	}
 	o.Config = o.Config.ForTopics(o.Topics...)
 	p := &previewRun{PreviewOptions: o, past: &past{lake: o.Lake, cfg: o.Config, decoder: decoderOf(o.Formats)}}
@@ -75,7 +49,7 @@ func Preview(ctx context.Context, o PreviewOptions) (_ Previewed, err error) {
 			continue
 		}
 		if err != nil {
-			return Previewed{}, err
+			return sinktask.Previewed{}, err
 		}
 		rows, _ := t.Cached().NumRecords()
 		inputs = append(inputs, t.Cached())
@@ -83,7 +57,7 @@ func Preview(ctx context.Context, o PreviewOptions) (_ Previewed, err error) {
 		p.total = p.total + rows
 	}
 	if len(inputs) == 0 {
-		return Previewed{}, fmt.Errorf("there is no bronze table of %s to build it from", strings.Join(o.Topics, ", "))
+		return sinktask.Previewed{}, fmt.Errorf("there is no bronze table of %s to build it from", strings.Join(o.Topics, ", "))
 	}
 	p.merged = p.past.Merged(ctx, versions)
 	p.merger, err = silver.Open(ctx, silver.Options{
@@ -92,12 +66,12 @@ func Preview(ctx context.Context, o PreviewOptions) (_ Previewed, err error) {
 		DeadLetters: func(_ context.Context, letters []connectors.DeadLetter) error { p.count(letters); return nil },
 	})
 	if err != nil {
-		return Previewed{}, err
+		return sinktask.Previewed{}, err
 	}
 	defer func() { err = errors.Join(err, p.merger.Close(ctx)) }()
 	for _, s := range inputs {
 		if err := p.merge(ctx, s); err != nil {
-			return Previewed{}, err
+			return sinktask.Previewed{}, err
 		}
 	}
 	return p.Previewed, nil
