@@ -121,21 +121,14 @@ func race(t *testing.T, b store.Bucket, o Options) {
 		for r := range o.Racers {
 			wg.Go(func() {
 				data := bytes.Repeat([]byte{byte('a' + r)}, 1000+r)
-				// A store may answer that it cannot decide now.
-				for {
-					err := b.PutIfAbsent(ctx, key, data)
-					if err != nil && !errors.Is(err, store.ErrExists) && !errors.Is(err, store.ErrUnknownOutcome) && ctx.Err() == nil {
-						continue
-					}
-					if err != nil && !errors.Is(err, store.ErrExists) {
-						t.Error(err)
-					}
-					if err == nil {
-						mu.Lock()
-						winners = append(winners, string(data))
-						mu.Unlock()
-					}
-					return
+				won, err := compete(ctx, b, key, data)
+				if err != nil {
+					t.Error(err)
+				}
+				if won {
+					mu.Lock()
+					winners = append(winners, string(data))
+					mu.Unlock()
 				}
 			})
 		}
@@ -146,6 +139,26 @@ func race(t *testing.T, b store.Bucket, o Options) {
 			t.Fatalf("%s: %d winners", key, len(winners))
 		}
 	}
+}
+
+// compete repeats PutIfAbsent until the store has decided. A store may close a connection at any time, as MinIO does in a race, so after
+// an unknown outcome it reads the object, like any caller (D3).
+func compete(ctx context.Context, b store.Bucket, key string, data []byte) (won bool, err error) {
+	unsure := false
+	for ctx.Err() == nil {
+		switch err := b.PutIfAbsent(ctx, key, data); {
+		case err == nil:
+			return true, nil
+		case errors.Is(err, store.ErrExists) && unsure:
+			stored, err := b.Get(ctx, key)
+			return bytes.Equal(stored, data), err
+		case errors.Is(err, store.ErrExists):
+			return false, nil
+		case errors.Is(err, store.ErrUnknownOutcome):
+			unsure = true
+		}
+	}
+	return false, ctx.Err()
 }
 
 func listOrder(t *testing.T, b store.Bucket, _ Options) {
