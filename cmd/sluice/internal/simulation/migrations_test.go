@@ -69,7 +69,7 @@ func (w *world) renameTable(k kind) {
 	w.defineGold()
 }
 
-// swapTable replaces a table with another one of its name, as a job does that loads it anew.
+// swapTable replaces a table with another one of its name, as a job does that reloads it.
 func (w *world) swapTable(k kind) {
 	w.releaseGold()
 	w.db.migrate(k, func(t *table) {
