@@ -39,6 +39,9 @@ RACE ?= ./api ./api/console ./api/dashboards ./api/mysql ./cmd/sluice/internal/.
 	./worker/internal/sinktask ./worker/internal/tabletask ./worker/internal/source
 # The laws and captured streams take minutes with the race detector, and the other tests of silver start the same goroutines.
 RACE_SKIP ?= Test.*Laws TestStreams
+# The findings in golangci-lint's cache have absolute paths. In a shared cache they may point into another clone, and once that is deleted,
+# the linter cannot read their //nolint comments and reports them.
+LINT_CACHE ?= $(CURDIR)/.cache/golangci-lint
 
 # No C: a static binary, nothing but Go needed, and one build cache for binary and tests. Only the race detector needs C.
 export CGO_ENABLED = 0
@@ -134,7 +137,7 @@ deploy: ## Check the files in deploy/: chart, compose file, unit, image (install
 .PHONY: lint
 lint: ## Run gofmt and golangci-lint, which includes go vet and staticcheck; check module, generated files and Go API
 	@test -z "$$(gofmt -l $$(git ls-files '*.go'))" || { echo "gofmt -w these:"; gofmt -l $$(git ls-files '*.go'); exit 1; }
-	golangci=$$(.ci/stack/install golangci-lint | tail -n 1) && "$$golangci" run
+	golangci=$$(.ci/stack/install golangci-lint | tail -n 1) && GOLANGCI_LINT_CACHE='$(LINT_CACHE)' "$$golangci" run
 	$(GO) mod verify >/dev/null
 	$(GO) mod tidy -diff
 	$(GO) run ./internal/tools/protogen -check
