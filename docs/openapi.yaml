@@ -23,11 +23,11 @@ tags:
     description: Nodes, leadership and cluster snapshots. See operations.md.
   - name: Connectors
     description: >-
-      What Sluice adds to Kafka Connect's view of a connector. To create, change and delete connectors, see connectors-rest.md.
+      What Sluice adds to Kafka Connect's view of a connector. To create, change and delete connectors, see first-sink.md.
   - name: Dead letters
-    description: Records that a connector could not process. See dead-letters.md.
+    description: Records that a connector could not process. See troubleshooting.md#dead-letters.
   - name: Database sources
-    description: Connectors that read a database. Other connectors get status 400. See sources.md.
+    description: Connectors that read a database. Other connectors get status 400. See databases.md.
   - name: Setup
     description: Look at a broker or a database before you create a connector.
   - name: Tables
@@ -37,9 +37,9 @@ tags:
   - name: SQL
     description: Query the lake. See sql.md and reading-tables.md.
   - name: Dashboards
-    description: Dashboards that the cluster stores. See dashboards.md.
+    description: Dashboards that the cluster stores. See console.md#dashboards.
   - name: Event stores
-    description: Commands, events and aggregates. See event-sourcing.md and event-backup.md.
+    description: Commands, events and aggregates. See event-sourcing.md.
   - name: Console
     description: Data for the web console. The structure of these responses is internal to it.
 
@@ -423,7 +423,7 @@ paths:
       operationId: getConnectorHealth
       tags: [Connectors]
       summary: Get a connector's health
-      description: Returns the worst health of any part of the connector. See health.md. Requires the reader role.
+      description: Returns the worst health of any part of the connector. See monitoring.md#health. Requires the reader role.
       x-permission: reader
       parameters:
         - {$ref: '#/components/parameters/connector'}
@@ -563,7 +563,7 @@ paths:
       summary: List the table versions that contain only whole transactions
       description: >-
         Returns the newest state of a sink that sets transactions.source. It lists only the tables that the caller may read. See
-        whole-transactions.md.
+        how-it-works.md#whole-transactions.
       x-permission: data
       parameters:
         - {$ref: '#/components/parameters/connector'}
@@ -620,7 +620,7 @@ paths:
       tags: [Connectors]
       summary: Continue on recreated topics
       description: >-
-        Lets a stopped sink keep its tables and continue at the start of each topic that was recreated. See changing-kafka.md.
+        Lets a stopped sink keep its tables and continue at the start of each topic that was recreated. See operations.md.
         Requires the operator role.
       x-permission: operator
       parameters:
@@ -796,7 +796,7 @@ paths:
       tags: [Database sources]
       summary: Copy tables again
       description: >-
-        Starts a new snapshot of some tables while the connector runs. See snapshots.md. Requires the operator role.
+        Starts a new snapshot of some tables while the connector runs. See troubleshooting.md. Requires the operator role.
       x-permission: operator
       parameters:
         - {$ref: '#/components/parameters/connector'}
@@ -820,7 +820,7 @@ paths:
       tags: [Database sources]
       summary: Compare silver with the database
       description: >-
-        Starts a comparison that finds the keys whose rows differ. See verification.md. Requires the operator role.
+        Starts a comparison that finds the keys whose rows differ. See troubleshooting.md. Requires the operator role.
       x-permission: operator
       parameters:
         - {$ref: '#/components/parameters/connector'}
@@ -867,7 +867,7 @@ paths:
       summary: Plan gold tables for the database's views
       description: >-
         Returns a connector configuration for each view, in the order in which they can be created. It creates nothing. See
-        source-views.md. Requires the operator role.
+        gold.md#keep-postgresql-views-as-gold-tables. Requires the operator role.
       x-permission: operator
       parameters:
         - {$ref: '#/components/parameters/connector'}
@@ -940,7 +940,7 @@ paths:
       tags: [Setup]
       summary: Turn a database URL into a configuration
       description: >-
-        Returns the configuration of a source without contacting the database. See database-urls.md. Requires the operator role.
+        Returns the configuration of a source without contacting the database. See databases.md#database-urls. Requires the operator role.
       x-permission: operator
       requestBody:
         required: true
@@ -1126,7 +1126,7 @@ paths:
       tags: [Tables]
       summary: Rebuild a table
       description: >-
-        Stores any new settings for this table and requests a rebuild. Unknown parameters and fields are rejected. See rebuilding.md.
+        Stores any new settings for this table and requests a rebuild. Unknown parameters and fields are rejected. See troubleshooting.md.
         Requires the operator role.
       x-permission: operator
       parameters:
@@ -1394,7 +1394,7 @@ paths:
       operationId: getDialects
       tags: [SQL]
       summary: Get the default SQL dialect
-      description: Returns what a client needs to choose a dialect. See postgresql-dialect.md. Requires no role.
+      description: Returns what a client needs to choose a dialect. See sql.md#the-postgresql-dialect. Requires no role.
       x-permission: data
       responses:
         '200':
@@ -2054,7 +2054,7 @@ components:
       name: kind
       in: path
       required: true
-      description: The kind of notice, as listed in health.md.
+      description: The kind of notice, as listed in notices.md.
       schema: {type: string}
     erasure:
       name: erasure
@@ -2132,7 +2132,7 @@ components:
     latest:
       name: latest
       in: query
-      description: Read the newest version of each table instead of a state. See whole-transactions.md.
+      description: Read the newest version of each table instead of a state. See how-it-works.md#whole-transactions.
       schema: {type: boolean, default: false}
     cached:
       name: If-None-Match
@@ -2548,7 +2548,9 @@ components:
         tables:
           type: [array, 'null']
           items: {type: object}
-          description: The status of each table.
+          description: >-
+            The status of each table. Its member `verification` has `verified_ms`, `next_ms`, `detail`, `error`, and `outcome`, which is
+            `equal`, `repairing`, `repaired` or `differs`.
     Finding:
       type: object
       required: [text, warning]
@@ -2790,7 +2792,7 @@ components:
           items: {$ref: '#/components/schemas/Tile'}
     Tile:
       type: object
-      description: See dashboards.md for the charts and the fields that each needs.
+      description: See console.md#dashboards for the charts and the fields that each needs.
       properties:
         title: {type: string}
         chart: {type: string}

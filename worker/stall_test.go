@@ -98,8 +98,8 @@ func (s *scriptedTask) want(when string, health ownership.Health, trace string) 
 	s.wantHealth(s.task.ID, when, health, trace)
 }
 
-// The times are those of docs/health.md: a task is stalled after 30 seconds. It is restarted after twice that time if it hangs, and after
-// ten times if it keeps retrying.
+// The times are those of docs/monitoring.md: a task is stalled after 30 seconds. It is restarted after twice that time if it hangs, and
+// after ten times if it keeps retrying.
 func TestHealthOfATask(t *testing.T) {
 	t.Parallel()
 	const ok, attention, stalled = ownership.HealthOK, ownership.HealthAttention, ownership.HealthStalled

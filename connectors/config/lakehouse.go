@@ -100,7 +100,7 @@ func lakehouseDefs(d Defaults) defs {
 	add("unavailable.value.placeholder", String, Low, text(DefaultUnavailable), "Unavailable placeholder",
 		"Text that the source sends instead of a value that did not change.", notBlank)
 	add(mapping.Key, String, Low, nil, "Mapping",
-		"For cdc.format=generic: a JSON object with the paths of the parts of an event (docs/json.md).",
+		"For cdc.format=generic: a JSON object with the paths of the parts of an event (docs/cdc-formats.md).",
 		genericMapping)
 	add("format.flat.prefix", String, Low, text("__"), "Prefix of flattened metadata",
 		"For cdc.format=debezium-flat: the transform's add.fields.prefix and add.headers.prefix.", notBlank)
@@ -388,7 +388,8 @@ func acrossKeys(get func(string) value, shown func(string) string, fail func(key
 		}
 	}
 	if m := get(mapping.Key); get("cdc.format").text == "generic" && (m.null || m.text == "") {
-		fail(mapping.Key, "required with cdc.format=generic: it locates the operation, table, row and order in an event (docs/json.md)")
+		fail(mapping.Key,
+			"required with cdc.format=generic: it locates the operation, table, row and order in an event (docs/cdc-formats.md)")
 	}
 	if get("silver.scd.type").num == 2 && get("silver.delete.mode").text == "soft" {
 		fail("silver.delete.mode", "a table with history (silver.scd.type=2) always keeps deleted rows; use hard or ignore")

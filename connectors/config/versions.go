@@ -34,7 +34,7 @@ func versionDefs() defs {
 		DisplayName: "Versions to keep", check: optional(atLeast(0)),
 		Doc: "Number of versions that each table keeps for time travel, such as 1000. Older versions and their files are deleted, but " +
 			"versions from the last 30 minutes are always kept. By default, there is no limit until a local disk is nearly full. Set 0 for " +
-			"no limit even then (docs/upkeep.md).",
+			"no limit even then (docs/sizing.md#old-versions).",
 	}, {
 		Name: VersionsRetentionKey, Type: Long, Importance: Low, Group: "Versions", Order: 2, Width: WidthMedium,
 		DisplayName: "Retention of versions", check: optional(between(1, maxRetentionMs)),

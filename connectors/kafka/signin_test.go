@@ -213,7 +213,7 @@ func TestRefusedTopicsNameAllRights(t *testing.T) {
 	t.Parallel()
 	refusal := sarama.ErrTopicAuthorizationFailed
 	for _, err := range []error{denied(refusal, "Describe", "a"), needs("Write", refusal), unknownTopic(refusal)} {
-		refusedWith(t, err, "permission on", "Read, Write, DescribeConfigs and Create", "docs/kafka-rights.md")
+		refusedWith(t, err, "permission on", "Read, Write, DescribeConfigs and Create", "docs/kafka-authentication.md#acls")
 	}
 }
 

@@ -18,7 +18,7 @@ import (
 
 const filterKey = "silver.filter"
 
-// filterVariables are the variables for silver.filter (docs/transforms.md).
+// filterVariables are the variables for silver.filter (docs/silver.md#filter).
 var filterVariables = sync.OnceValues(func() (*cel.Env, error) {
 	row := cel.MapType(cel.StringType, cel.DynType)
 	return cel.NewEnv(

@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -15,30 +16,15 @@ var (
 	link    = regexp.MustCompile(`\]\(([^()\s]+)\)`)
 	heading = regexp.MustCompile(`^#+ +(.+)$`)
 	quoted  = regexp.MustCompile("`[^`]*`")
-	page    = regexp.MustCompile(`\bdocs/[a-z-]+\.md\b`)
+
+	pageFromTop = regexp.MustCompile(`\b(docs|deploy/runbooks)/[a-z-]+\.md\b(#[\w-]+)?`)
+	pageBeside  = regexp.MustCompile(`\b[a-z-]+\.md\b(#[\w-]+)?`)
 )
 
 // TestLinksResolve checks that links to pages, headings and files have a target.
 func TestLinksResolve(t *testing.T) {
 	top := root(t)
-	pages := map[string]string{}
-	err := filepath.WalkDir(top, func(path string, d fs.DirEntry, err error) error {
-		if err != nil {
-			return err
-		}
-		if n := d.Name(); d.IsDir() && path != top && (strings.HasPrefix(n, ".") || n == "testdata" || n == "data" || n == "node_modules") {
-			return filepath.SkipDir
-		}
-		if filepath.Ext(path) != ".md" {
-			return nil
-		}
-		text, err := os.ReadFile(path)
-		pages[path] = string(text)
-		return err
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	pages := readFiles(t, ".md")
 	n := 0
 	for path, text := range pages {
 		name, _ := filepath.Rel(top, path)
@@ -83,20 +69,57 @@ func TestIndexHasAllPages(t *testing.T) {
 	}
 }
 
-// TestCommentsNamePages checks that the pages of docs/ that comments and messages name exist.
-func TestCommentsNamePages(t *testing.T) {
+// TestNamedPagesExist checks the pages and headings that are named outside of Markdown: in comments, messages, alerts, the console
+// and the description of the API.
+func TestNamedPagesExist(t *testing.T) {
 	top := root(t)
-	for _, s := range sources(t) {
-		text, err := os.ReadFile(filepath.Join(top, s.path))
-		if err != nil {
-			t.Fatal(err)
+	n := 0
+	for path, text := range readFiles(t, ".go", ".yaml", ".json", ".js", ".html", ".tpl", ".txt", ".service") {
+		name, _ := filepath.Rel(top, path)
+		pattern, base := pageFromTop, top
+		if filepath.Dir(name) == "docs" {
+			pattern, base = pageBeside, filepath.Dir(path)
 		}
-		for _, name := range page.FindAllString(string(text), -1) {
-			if _, err := os.Stat(filepath.Join(top, name)); err != nil {
-				t.Errorf("%s names %s, which is not there", s.path, name)
+		for _, target := range pattern.FindAllString(text, -1) {
+			n++
+			file, anchor, _ := strings.Cut(target, "#")
+			page, err := os.ReadFile(filepath.Join(base, filepath.FromSlash(file)))
+			if err != nil {
+				t.Errorf("%s names %s, which is not there", name, target)
+			} else if anchor != "" && !anchors(string(page))[anchor] {
+				t.Errorf("%s names %s, and the page has no such heading", name, target)
 			}
 		}
 	}
+	if n < 50 {
+		t.Errorf("only %d names of pages were found", n)
+	}
+}
+
+// readFiles returns the contents of the repository's files that have one of the extensions, by their paths.
+func readFiles(t *testing.T, extensions ...string) map[string]string {
+	t.Helper()
+	top := root(t)
+	skipped := []string{"testdata", "data", "dist", "node_modules"}
+	files := map[string]string{}
+	err := filepath.WalkDir(top, func(path string, d fs.DirEntry, err error) error {
+		if err != nil {
+			return err
+		}
+		if d.IsDir() && path != top && (strings.HasPrefix(d.Name(), ".") || slices.Contains(skipped, d.Name())) {
+			return filepath.SkipDir
+		}
+		if d.IsDir() || !slices.Contains(extensions, filepath.Ext(path)) {
+			return nil
+		}
+		text, err := os.ReadFile(path)
+		files[path] = string(text)
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return files
 }
 
 // links returns the targets of a page's links that are in this repository.

@@ -277,7 +277,7 @@ func TestKeylessLaws(t *testing.T) {
 
 // TestKeylessSourcesLaws checks the same for several source tables, from one log or two, in one topic or one topic each. For
 // current rows, truncates arrive in order with the removals that follow them, because the index does not record the source
-// table of a removal's tombstone (docs/formats.md).
+// table of a removal's tombstone (docs/cdc-formats.md).
 func TestKeylessSourcesLaws(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

@@ -311,7 +311,7 @@ func TestLaws(t *testing.T) {
 				// Replay: everything once more, as another feed would bring it.
 				if !tableThere(r.b) || mode.window {
 					// Either no row has defined the partition columns yet, or intermediate large values were not all sent
-					// (docs/formats.md).
+					// (docs/cdc-formats.md).
 					return
 				}
 				all := liveRows(t, r.b)

@@ -17,7 +17,7 @@ func historyModes() map[string]simMode {
 	return m
 }
 
-// modes are the kinds of sources. gaps marks those in which a value may be unknown in the end: docs/exactly-once.md.
+// modes are the kinds of sources. gaps marks those in which a value may be unknown in the end: docs/cdc-formats.md.
 func modes() map[string]simMode {
 	return map[string]simMode{
 		"placeholders":       {tombs: true, keyChange: true, parts: 3, keys: 8},

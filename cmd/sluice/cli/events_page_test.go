@@ -14,9 +14,7 @@ import (
 	"time"
 )
 
-func TestEventSourcingPage(t *testing.T) { runPage(t, "event-sourcing.md", 12) }
-
-func TestReadModelsPage(t *testing.T) { runPage(t, "read-models.md", 8) }
+func TestEventSourcingPage(t *testing.T) { runPage(t, "event-sourcing.md", 20) }
 
 // runPage executes the commands of a page one after the other, and compares the output with that of the page, where …
 // matches any text.

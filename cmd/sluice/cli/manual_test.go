@@ -81,14 +81,14 @@ func TestTableExamplesRun(t *testing.T) {
 					`"name":"shop","db":"shop","schema":"public","table":%q,"ts_ms":1,"lsn":%d}}`, id, "m@"+table, table, i+1)))
 		}
 	}
-	o.run(0, "connector create shop topics.regex=shop.* commit.interval.ms=20")
+	o.run(0, "connector create shop-lake topics.regex=shop.* commit.interval.ms=20")
 	for _, table := range []string{"orders", "customers", "users"} {
 		s.awaitRows("silver/shop.public."+table, 2)
 	}
-	// These need a history, a second lake or dead letters.
-	elsewhere := regexp.MustCompile(`--version|s3://|_dead_letters|--record|--retry`)
+	// These need a history, a second lake, dead letters, a source, Kafka settings or an open notice.
+	elsewhere := regexp.MustCompile(`--version|s3://|_dead_letters|--record|--retry|^source |^doctor|^connector sweep|--dismiss`)
 	n := 0
-	for _, page := range []string{"reading-tables.md", "upkeep.md", "dead-letters.md", "erasure.md", "table-settings.md", "rebuilding.md"} {
+	for _, page := range []string{"reading-tables.md", "sizing.md", "erasure.md", "silver.md", "troubleshooting.md"} {
 		for _, words := range exampleCommands(t, filepath.Join(docs, page)) {
 			line := strings.Join(words, " ")
 			if elsewhere.MatchString(line) {
@@ -109,7 +109,7 @@ func TestTableExamplesRun(t *testing.T) {
 // TestJSONPage sends the records of the page to their topics, and runs its commands.
 func TestJSONPage(t *testing.T) {
 	t.Parallel()
-	path := filepath.Join(docs, "json.md")
+	path := filepath.Join(docs, "cdc-formats.md")
 	page, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)

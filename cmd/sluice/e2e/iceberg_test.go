@@ -109,10 +109,12 @@ func (n *node) readIceberg(t *testing.T, e *engines.Engine, path string, store m
 	sameRows(t, fmt.Sprintf("%s at one of the versions %d to %d", path, before, after), got, want)
 }
 
-// runCatalogSnippets runs the examples of docs/catalogs.md, which print the number of orders.
+// runCatalogSnippets runs the examples of docs/reading-tables.md#the-iceberg-catalog, which print the number of orders.
 func (n *node) runCatalogSnippets(t *testing.T, readers []*engines.Engine, orders string) {
-	page, err := os.ReadFile(filepath.Join(proc.Root(t), "docs", "catalogs.md"))
-	snippets := regexp.MustCompile("(?s)```(python|sql)\n(.*?)```").FindAllStringSubmatch(string(page), -1)
+	page, err := os.ReadFile(filepath.Join(proc.Root(t), "docs", "reading-tables.md"))
+	_, section, _ := strings.Cut(string(page), "\n## The Iceberg catalog\n")
+	section, _, _ = strings.Cut(section, "\n## ")
+	snippets := regexp.MustCompile("(?s)```(python|sql)\n(.*?)```").FindAllStringSubmatch(section, -1)
 	if len(snippets) != 4 {
 		t.Fatalf("%d snippets, %v", len(snippets), err)
 	}

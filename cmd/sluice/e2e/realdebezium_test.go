@@ -14,11 +14,11 @@ import (
 	"sluice.io/sluice/internal/testkit/proc"
 )
 
-// gettingStarted has Debezium run the configuration of docs/getting-started.md against what its defaults get wrong. Then the node takes
-// over from it with the same configuration, as docs/databases.md says.
-func (n *node) gettingStarted(t *testing.T, db *postgres, connect string) {
+// firstSink has Debezium run the configuration of docs/first-sink.md against what its defaults get wrong. Then the node takes
+// over from it with the same configuration, as docs/migrating.md says.
+func (n *node) firstSink(t *testing.T, db *postgres, connect string) {
 	t.Helper()
-	page, err := os.ReadFile(filepath.Join(proc.Root(t), "docs", "getting-started.md"))
+	page, err := os.ReadFile(filepath.Join(proc.Root(t), "docs", "first-sink.md"))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -133,7 +133,7 @@ func (s *story) addGoldAndDashboard(n *node) {
 	s.expect(n, "dashboard apply "+file)
 }
 
-// changeKafka follows docs/changing-kafka.md.
+// changeKafka follows docs/operations.md#move-to-another-kafka-cluster.
 func (s *story) changeKafka(c *cluster, kafka string) {
 	t, n := s.t, c.nodes[0]
 	s.expect(n, "connector stop shop")

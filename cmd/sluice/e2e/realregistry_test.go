@@ -245,5 +245,5 @@ insert into orders select i, i % 7, 'new', i * 1.25, i % 2 = 0, timestamptz '202
 	}
 	t.Logf("FIGURE real registry: %d rows as the database has them, by both APIs", len(want.Rows))
 	n.mariaDB(t, connect, url, k.Addr, confluent)
-	n.gettingStarted(t, db, connect)
+	n.firstSink(t, db, connect)
 }

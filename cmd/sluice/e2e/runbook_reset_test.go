@@ -49,7 +49,7 @@ func (n *node) follow(t *testing.T, servers, commands string) {
 }
 
 // TestRunbookCommands runs the commands of reset-a-connector.md and move-a-lake.md exactly as written, one after the
-// other, under load. Those of upgrade.md and lost-majority.md need several nodes: see TestClusterRoll and
+// other, under load. Those of docs/upgrading.md and lost-majority.md need several nodes: see TestClusterRoll and
 // TestClusterRecover.
 func TestRunbookCommands(t *testing.T) {
 	t.Parallel()

@@ -16,7 +16,7 @@ import (
 )
 
 // TestRunbooks follows deploy/runbooks/move-a-lake.md under load, and the parts of reset-a-connector.md about deleted
-// connectors and smaller offsets. TestClusterRecover covers lost-majority.md, and TestClusterRoll upgrade.md.
+// connectors and smaller offsets. TestClusterRecover covers lost-majority.md, and TestClusterRoll docs/upgrading.md.
 func TestRunbooks(t *testing.T) {
 	t.Parallel()
 	br := broker.Start(t, kfake.ClusterID("the-brokers-own-id"))

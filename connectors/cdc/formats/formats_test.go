@@ -206,10 +206,10 @@ func TestValues(t *testing.T) {
 	}
 }
 
-// TestDocumentedMapping decodes the example in docs/formats.md by the mapping that is given there.
+// TestDocumentedMapping decodes the example in docs/cdc-formats.md by the mapping that is given there.
 func TestDocumentedMapping(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile("../../../docs/json.md")
+	page, err := os.ReadFile("../../../docs/cdc-formats.md")
 	if err != nil {
 		t.Fatal(err)
 	}

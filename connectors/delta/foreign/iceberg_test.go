@@ -91,7 +91,7 @@ func TestIcebergReaders(t *testing.T) {
 					t.Errorf("%s %s: %.400v", r.table.name, r.q.Where, err)
 				case name == "pyiceberg" && r.table.name == "mapped-structs-in-a-map":
 					if slices.Equal(got, r.want) {
-						t.Error("docs/catalogs.md says that it reads these members as NULL, and it is right")
+						t.Error("api/internal/iceberg/DESIGN.md says that it reads these members as NULL, and it is right")
 					}
 				case !slices.Equal(got, r.want):
 					t.Errorf("%s %s: %d rows, want %d\n%s", r.table.name, r.q.Where, len(got), len(r.want), firstDifferences(got, r.want))

@@ -20,7 +20,7 @@ import (
 	"sluice.io/sluice/internal/testkit/proc"
 )
 
-// The examples of docs/whole-transactions-readers.md run in the tests that have started their engines anyway.
+// The examples of docs/reading-tables.md#join-tables-at-one-state run in the tests that have started their engines anyway.
 
 // The state of writeShop has these numbers of orders and of joined rows. The newest version of either table changes the latter.
 const (
@@ -28,7 +28,7 @@ const (
 	joinedAtState = "4"
 )
 
-// writeShop writes the orders and their lines, state 42 of the sink shop, and then a further version of both tables.
+// writeShop writes the orders and their lines, state 42 of the sink shop-lake, and then a further version of both tables.
 func writeShop(t *testing.T, b store.Bucket) *lakestate.Object {
 	orders := newKit(t, b, "silver/shop.public.orders", schemaOf(), nil, withDVs())
 	lines := newKit(t, b, "silver/shop.public.order_lines", schemaOf(col("order_id", of(schema.Long))), nil, withDVs())
@@ -39,9 +39,9 @@ func writeShop(t *testing.T, b store.Bucket) *lakestate.Object {
 	for _, k := range []*kit{orders, lines} {
 		state.Tables[k.tab.Path()] = lakestate.Table{ID: k.s.Metadata.ID, Version: k.s.Version}
 	}
-	before := &lakestate.Object{Connector: "shop", State: lakestate.State{Number: 41}}
+	before := &lakestate.Object{Connector: "shop-lake", State: lakestate.State{Number: 41}}
 	object := before.Next(state, nil)
-	orders.must(lakestate.Store{Lake: b, Connector: "shop"}.Write(t.Context(), object))
+	orders.must(lakestate.Store{Lake: b, Connector: "shop-lake"}.Write(t.Context(), object))
 	orders.del(4, 1, 1)
 	lines.add(4)
 	return object
@@ -49,7 +49,7 @@ func writeShop(t *testing.T, b store.Bucket) *lakestate.Object {
 
 // example returns the code below a heading of the page, for a node and a lake.
 func example(t *testing.T, heading, node, lake string) string {
-	page, err := os.ReadFile(filepath.Join(proc.Root(t), "docs", "whole-transactions-readers.md"))
+	page, err := os.ReadFile(filepath.Join(proc.Root(t), "docs", "reading-tables.md"))
 	match := regexp.MustCompile("(?s)### " + heading + "\n.*?```\\w+\n(.*?)```").FindSubmatch(page)
 	if match == nil {
 		t.Fatalf("the page has no example %q: %v", heading, err)
@@ -74,7 +74,7 @@ func runDeltaExample(t *testing.T, e *engines.Engine, heading string) {
 	}
 	state := writeShop(t, b)
 	routes := http.NewServeMux()
-	routes.HandleFunc("GET /sluice/v1/connectors/shop/state", func(w http.ResponseWriter, _ *http.Request) {
+	routes.HandleFunc("GET /sluice/v1/connectors/shop-lake/state", func(w http.ResponseWriter, _ *http.Request) {
 		_ = json.NewEncoder(w).Encode(state)
 	})
 	node := httptest.NewServer(routes)
@@ -84,8 +84,8 @@ func runDeltaExample(t *testing.T, e *engines.Engine, heading string) {
 
 // createShopSink makes a node look for the states of writeShop. The sink is stopped, so that it writes none of its own.
 func createShopSink(t *testing.T, node string) {
-	const sink = `{"name": "shop", "initial_state": "STOPPED", "config": {"connector.class": "LakehouseSink",
-		"topics": "shop.public.orders,shop.public.order_lines", "transactions.source": "shop-source"}}`
+	const sink = `{"name": "shop-lake", "initial_state": "STOPPED", "config": {"connector.class": "LakehouseSink",
+		"topics": "shop.public.orders,shop.public.order_lines", "transactions.source": "shop"}}`
 	proc.Eventually(t, time.Minute, "the sink is created", func() (bool, string) {
 		resp, err := http.Post(node+"/connectors", "application/json", strings.NewReader(sink))
 		if err != nil {
@@ -107,11 +107,11 @@ func readIcebergStates(t *testing.T, e *engines.Engine, node string) {
 	if heading, ok := map[string]string{"duckdb": "DuckDB with Iceberg", "spark": "Spark with Iceberg"}[e.Name]; ok {
 		wantJoinAtState(t, e, engines.Request{Do: "run", SQL: example(t, heading, node, "")})
 	}
-	read.Path = node + "/iceberg/at/shop/41"
-	if _, err := e.Ask(read); err == nil || !strings.Contains(err.Error(), "sluice connector state shop") {
+	read.Path = node + "/iceberg/at/shop-lake/41"
+	if _, err := e.Ask(read); err == nil || !strings.Contains(err.Error(), "sluice connector state shop-lake") {
 		t.Errorf("an expired state is not refused with the fix: %v", err)
 	}
-	read.Path = node + "/iceberg/at/shop/42"
+	read.Path = node + "/iceberg/at/shop-lake/42"
 	read.Name = "default.emptied"
 	if _, err := e.Ask(read); err == nil || !strings.Contains(err.Error(), "is not in state 42") {
 		t.Errorf("a table outside the state is not refused with the reason: %v", err)

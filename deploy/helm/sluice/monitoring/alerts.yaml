@@ -134,7 +134,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.connector }} waits for table {{ $labels.topic }} of {{ $labels.sink }}, and its database keeps {{ $value | humanize1024 }}B of log"
-          do: "`sluice connector status {{ $labels.sink }}`: resume, fix or delete the sink: docs/mirror-without-broker.md"
+          do: "`sluice connector status {{ $labels.sink }}`: resume, fix or delete the sink: docs/how-it-works.md#a-mirror-needs-no-broker"
       - alert: SluiceSourceLag
         expr: max by (job, connector) (sluice_source_lag_seconds) > 300
         for: 10m
