@@ -118,9 +118,12 @@ func TestLettersCommand(t *testing.T) {
 	t.Parallel()
 	o, br := newOperator(t)
 	br.Topic("a", 1)
-	br.Put(broker.Rec("a", 0, `{"id":1}`, `{"id":1}`), broker.Rec("a", 0, `{"id":2}`, "no JSON"))
+	br.Put(broker.Rec("a", 0, `{"id":1}`, `{"id":1}`), broker.Rec("a", 0, `{"id":2}`, "no JSON"),
+		broker.Rec("a", 0, `{"id":3}`, `{"op":"c","after":{"id":3},"source":{"connector":"postgresql","table":"a","lsn":1,"ts_ms":1}}`))
 	o.run(0, "connector create a topics=a cdc.format=debezium")
 	o.until("connector letters a", "2 open, 0 resolved")
+	// A table task that has not passed the letters yet would apply the first one with the new format, before the retry.
+	o.awaitRows(filepath.Join(o.dir, "lake/silver/a"), 1)
 	o.run(0, "connector letters a --topic a", "records: a/0@0", "sluice connector letters a --topic a --retry")
 	o.run(0, "connector put a --patch cdc.format=auto")
 	o.run(3, "connector letters a --retry", "silver/a: 1 resolved", "1 refused again")
