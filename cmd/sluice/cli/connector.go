@@ -54,7 +54,7 @@ func (a *app) connectorCreate(client clientFunc) *cobra.Command {
 		Use: "create NAME [key=value …]", Short: "Create a connector",
 		Long: "Create a connector from key=value arguments, a file, or both. You can omit NAME if the file contains the name.\n" +
 			"Use key=@FILE to read a value from a file.",
-		Example: "  sluice connector create shop topics.regex='shop\\.public\\..*'\n  sluice connector create --file shop.yaml\n" +
+		Example: "  sluice connector create shop-lake topics.regex='shop\\.public\\..*'\n  sluice connector create --file shop-lake.yaml\n" +
 			"  sluice connector create revenue connector.class=LakehouseGold gold.query=@revenue.sql",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			r, err := client()
@@ -104,7 +104,7 @@ func (a *app) connectorGet(client clientFunc) *cobra.Command {
 		Use: "get NAME", Short: "Print a connector's configuration as submitted", Args: cobra.ExactArgs(1),
 		Long: "Print a connector's configuration as submitted. `sluice apply` reads each format back unchanged.\n" +
 			"The text format is that of a Java properties file, in which a backslash is doubled.",
-		Example: "  sluice connector get shop\n  sluice connector get shop -o yaml > shop.yaml",
+		Example: "  sluice connector get shop-lake\n  sluice connector get shop-lake -o yaml > shop-lake.yaml",
 		PersistentPreRunE: func(*cobra.Command, []string) error {
 			if configFormats[a.output] == nil {
 				return usagef("--output is %q: use text, json or yaml", a.output)
@@ -134,7 +134,7 @@ func (a *app) connectorPut(client clientFunc) *cobra.Command {
 	c := &cobra.Command{
 		Use: "put NAME [key=value …]", Short: "Replace a connector's configuration, or update part of it with --patch",
 		Args:    cobra.MinimumNArgs(1),
-		Example: "  sluice connector put shop --patch commit.interval.ms=5s\n  sluice connector put shop -f shop.yaml",
+		Example: "  sluice connector put shop-lake --patch commit.interval.ms=5s\n  sluice connector put shop-lake -f shop-lake.yaml",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			r, err := client()
 			if err != nil {
@@ -209,7 +209,7 @@ func (a *app) eachName(names []string, done, message string, do func(name string
 
 func (a *app) connectorVerb(client clientFunc, verb, method, tail, short string) *cobra.Command {
 	return &cobra.Command{
-		Use: verb + " NAME…", Short: short, Args: cobra.MinimumNArgs(1), Example: "  sluice connector " + verb + " shop",
+		Use: verb + " NAME…", Short: short, Args: cobra.MinimumNArgs(1), Example: "  sluice connector " + verb + " shop-lake",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			r, err := client()
 			if err != nil {
@@ -235,7 +235,7 @@ func (a *app) connectorRestart(client clientFunc) *cobra.Command {
 	var task int
 	c := &cobra.Command{
 		Use: "restart NAME…", Short: "Restart a connector, its tasks, or one task", Args: cobra.MinimumNArgs(1),
-		Example: "  sluice connector restart shop --tasks --failed",
+		Example: "  sluice connector restart shop-lake --tasks --failed",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			r, err := client()
 			if err != nil {
@@ -261,7 +261,7 @@ func (a *app) connectorValidate(client clientFunc) *cobra.Command {
 	var file string
 	c := &cobra.Command{
 		Use: "validate [key=value …]", Short: "Check a configuration without creating anything",
-		Example: "  sluice connector validate -f shop.yaml",
+		Example: "  sluice connector validate -f shop-lake.yaml",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			r, err := client()
 			if err != nil {

@@ -17,7 +17,7 @@ func (a *app) connectorDescribe(client clientFunc) *cobra.Command {
 	return &cobra.Command{
 		Use: "describe NAME…", Short: "Show a connector's tasks, progress, tables and configuration",
 		Args:    cobra.MinimumNArgs(1),
-		Example: "  sluice connector describe shop",
+		Example: "  sluice connector describe shop-lake",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			r, err := client()
 			if err != nil {

@@ -70,8 +70,8 @@ func (a *app) connectorLetters(client clientFunc) *cobra.Command {
 			"dismiss it.\n" +
 			"--retry applies dead letters with the connector's current configuration, and reports when a rebuild is required\n" +
 			"instead.",
-		Example: "  sluice connector letters shop\n  sluice connector letters shop --topic shop.public.orders --retry\n" +
-			"  sluice connector letters shop --record shop.public.orders/0@17 --dismiss",
+		Example: "  sluice connector letters shop-lake\n  sluice connector letters shop-lake --topic shop.public.orders --retry\n" +
+			"  sluice connector letters shop-lake --record shop.public.orders/0@17 --dismiss",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if retry && dismiss {
 				return usagef("use either --retry, which applies the dead letters, or --dismiss, which skips them")

@@ -111,8 +111,9 @@ func (a *app) connectorNotices(client clientFunc) *cobra.Command {
 	var kind, table, subject string
 	c := &cobra.Command{
 		Use: "notices NAME", Short: "List or dismiss a connector's notices (warnings and their fixes)", Args: cobra.ExactArgs(1),
-		Example: "  sluice connector notices shop\n  sluice connector notices shop --dismiss dead-letters --table shop.public.orders\n" +
-			"  sluice connector notices shop --dismiss schema-changed --table silver/shop.public.orders",
+		Example: "  sluice connector notices shop-lake\n" +
+			"  sluice connector notices shop-lake --dismiss dead-letters --table shop.public.orders\n" +
+			"  sluice connector notices shop-lake --dismiss schema-changed --table silver/shop.public.orders",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			r, err := client()
 			if err != nil {

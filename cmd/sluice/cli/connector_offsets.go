@@ -30,7 +30,7 @@ func (a *app) connectorOffsets(client clientFunc) *cobra.Command {
 	c.AddCommand(
 		&cobra.Command{
 			Use: "get NAME", Short: "Print the next offset of each partition", Args: cobra.ExactArgs(1),
-			Example: "  sluice connector offsets get shop",
+			Example: "  sluice connector offsets get shop-lake",
 			RunE: func(cmd *cobra.Command, args []string) error {
 				r, err := client()
 				if err != nil {
@@ -106,8 +106,9 @@ func (a *app) offsetsSet(client clientFunc) *cobra.Command {
 			"Offsets can only move forward, because bronze already contains the earlier records and would store them twice.\n\n" +
 			"With --file, the command reads offsets in the format that `offsets get --output json` prints. You can also set the\n" +
 			"position of a source this way.",
-		Example: "  sluice connector stop shop\n  sluice connector offsets set shop shop.public.orders/0=1200 shop.public.orders/1=1350\n  " +
-			"sluice connector resume shop",
+		Example: "  sluice connector stop shop-lake\n" +
+			"  sluice connector offsets set shop-lake shop.public.orders/0=1200 shop.public.orders/1=1350\n" +
+			"  sluice connector resume shop-lake",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			r, err := client()
 			if err != nil {
@@ -179,7 +180,7 @@ func (a *app) offsetsReset(client clientFunc) *cobra.Command {
 	return &cobra.Command{
 		Use: "reset NAME", Short: "Reset the offsets of a stopped source, or of a stopped sink whose tables are still empty",
 		Args:    cobra.ExactArgs(1),
-		Example: "  sluice connector offsets reset shop",
+		Example: "  sluice connector offsets reset shop-lake",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			r, err := client()
 			if err != nil {

@@ -190,7 +190,7 @@ func (a *app) connectorStatus(client clientFunc) *cobra.Command {
 	c := &cobra.Command{
 		Use: "status NAME…", Short: "Show a connector's health, its notices and the activity of each task",
 		Args:    cobra.MinimumNArgs(1),
-		Example: "  sluice connector status shop\n  sluice connector status shop --check",
+		Example: "  sluice connector status shop-lake\n  sluice connector status shop-lake --check",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			r, err := client()
 			if err != nil {

@@ -15,7 +15,7 @@ func (a *app) connectorSweep(client clientFunc) *cobra.Command {
 		Long: "If most rows of a table are missing from a snapshot, the snapshot may have been filtered. Sluice therefore keeps those\n" +
 			"rows until you confirm or reject the deletion.\n" +
 			"TABLE is the table's path in the lake. The connector's notices list the tables that are waiting for a decision.",
-		Example: "  sluice connector sweep shop silver/shop.public.orders --reject",
+		Example: "  sluice connector sweep shop-lake silver/shop.public.orders --reject",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if confirm == reject {
 				return usagef("give either --confirm, which deletes the rows, or --reject, which keeps them")

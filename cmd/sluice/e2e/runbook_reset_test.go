@@ -81,7 +81,7 @@ func TestRunbookCommands(t *testing.T) {
 				return strings.Count(string(out), "\n")
 			}
 			got := fmt.Sprintf("bronze %d, silver %d", count("bronze"), count("silver"))
-			return got == want, got + n.failedTasks(t, "shop")
+			return got == want, got + n.failedTasks(t, "shop-lake")
 		})
 	}
 	goesOn := func(what string) {
@@ -92,7 +92,7 @@ func TestRunbookCommands(t *testing.T) {
 	}
 	reset := commandsOf(t, "reset-a-connector.md")
 
-	n.put(t, "shop", map[string]string{"connector.class": "LakehouseSink", "topics": topic})
+	n.put(t, "shop-lake", map[string]string{"connector.class": "LakehouseSink", "topics": topic})
 	put()
 	goesOn("the connector runs")
 	n.follow(t, br.Servers(), reset["Rebuild silver"])
@@ -108,7 +108,7 @@ func TestRunbookCommands(t *testing.T) {
 	beforeTopic := pos // these records stay in the tables
 	put()
 	proc.Eventually(t, time.Minute, "the task has failed and says that the topic is another one", func() (bool, string) {
-		trace := n.failedTasks(t, "shop")
+		trace := n.failedTasks(t, "shop-lake")
 		return strings.Contains(trace, "deleted and created again"), trace
 	})
 	n.follow(t, br.Servers(), reset["The topic was deleted and created again"])
@@ -130,9 +130,9 @@ func TestRunbookCommands(t *testing.T) {
 	lake = n.lake
 	n.follow(t, br.Servers(), reset["Rename a connector"])
 	goesOn("under another name")
-	n.follow(t, br.Servers(), "sluice connector pause shop2")
+	n.follow(t, br.Servers(), "sluice connector pause shop-lake2")
 	proc.Eventually(t, time.Minute, "nothing is read", func() (bool, string) {
-		_, text := n.call(t, "GET", "/connectors/shop2/status", nil)
+		_, text := n.call(t, "GET", "/connectors/shop-lake2/status", nil)
 		return !strings.Contains(text, "RUNNING"), text
 	})
 	put()

@@ -127,7 +127,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "the database keeps {{ $value | humanize1024 }}B of log for {{ $labels.connector }}, which may fill its disk"
-          do: "`sluice connector status {{ $labels.connector }}`: resume or mend the source, or drop its slot: docs/databases.md"
+          do: "`sluice connector status {{ $labels.connector }}`: resume or fix the source, or drop its slot: docs/databases.md"
       - alert: SluiceSourceHeldUp
         expr: max by (job, connector, sink, topic) (sluice_source_held_bytes)
         for: 5m
