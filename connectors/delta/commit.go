@@ -1,6 +1,7 @@
 package delta
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -190,6 +191,19 @@ func (c *Commit) Isolate(i Isolation) { c.isolation = i }
 
 // Base returns the snapshot that the commit continues, which is a newer one after a rebase.
 func (c *Commit) Base() *Snapshot { return c.base }
+
+// Metadata returns the metadata that the table has after the commit. The caller must not change it.
+func (c *Commit) Metadata() *Metadata { return cmp.Or(c.metadata, c.base.Metadata) }
+
+// Preview returns the actions that the commit has so far, and the version that they would create on its base. It stores nothing.
+func (c *Commit) Preview() (*Actions, *Snapshot, error) {
+	acts, err := c.build("")
+	if err != nil {
+		return nil, nil, err
+	}
+	next, err := c.base.next(c.base.Version+1, acts, time.Time{})
+	return acts, next, err
+}
 
 // blind reports whether the commit only adds rows and depends on none.
 func (c *Commit) blind() bool {

@@ -129,6 +129,11 @@ func (c *Commit) mergeDV(ctx context.Context, d *dvChange, now *Add) error {
 		return fmt.Errorf("%w: rows of %s that this commit deletes were deleted", ErrConcurrentRemove, d.base.Path)
 	}
 	merged := roaring64.Or(theirs, mine) // not ours: rows that the winner restored must not be deleted again
+	records, _ := now.NumRecords()
+	if int64(merged.GetCardinality()) == records && len(c.cdc) == 0 && c.base.PropertyIs(PropEnableCDF) {
+		// The commit would remove a file with a vector, and needs change files for that (see cdf.Complete).
+		return fmt.Errorf("%w: all other rows of %s were deleted", ErrConcurrentRemove, d.base.Path)
+	}
 	ds, _, err := dv.Write(ctx, c.t.bucket, c.t.path, []*roaring64.Bitmap{merged})
 	if err != nil {
 		return err

@@ -46,7 +46,7 @@ func (d *difference) noteChanges(b *expr.Batch, sign int64) {
 	}
 }
 
-// writeChanges adds a change file to a commit. One that only adds or only deletes rows needs none.
+// writeChanges adds a change file to a commit. One that only adds or only deletes rows is left to cdf.Complete.
 func (d *difference) writeChanges(ctx context.Context, c *delta.Commit) error {
 	if d.feed == nil || d.added == 0 || d.deleted == 0 {
 		return nil

@@ -9,6 +9,7 @@ import (
 	"github.com/RoaringBitmap/roaring/v2/roaring64"
 
 	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/connectors/delta/cdf"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/sql"
 	"sluice.io/sluice/internal/pgcolumn"
@@ -44,6 +45,9 @@ func (k *Keeper) commit(ctx context.Context, next []*delta.Snapshot, first bool)
 		delete(f.files, d.file)
 		k.seen = at
 		return r, nil // the versions are written down with the next change, or by idle
+	}
+	if err := cdf.Complete(ctx, c); err != nil {
+		return nothing, err
 	}
 	k.progress(c, f.snap, at)
 	c.Info(delta.CommitInfo{Operation: "WRITE"})

@@ -8,7 +8,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/RoaringBitmap/roaring/v2/roaring64"
 	"github.com/apache/arrow/go/v17/arrow"
 	"github.com/apache/arrow/go/v17/arrow/array"
 
@@ -264,7 +263,23 @@ func (r *reader) commit(ctx context.Context, c delta.CommitEntry, emit func(Batc
 	if emptyMerge(c.CommitInfo) {
 		return
 	}
-	r.derive(ctx, c, emit)
+	touched, err := touchedFiles(ctx, r.shape, c.Version, c.Adds, c.Removes)
+	if err != nil {
+		emit(Batch{}, err)
+		return
+	}
+	for _, file := range touched {
+		changes, err := file.changes(ctx, r.table)
+		if err != nil {
+			emit(Batch{}, err)
+			return
+		}
+		for _, f := range changes {
+			if !r.file(ctx, c, f.Single, f.changeType, emit) {
+				return
+			}
+		}
+	}
 }
 
 // emptyMerge reports whether Spark considers a commit to be without changes: a MERGE whose metrics say that it changed
@@ -279,100 +294,6 @@ func emptyMerge(i *delta.CommitInfo) bool {
 		}
 	}
 	return true
-}
-
-// derive yields the changes of a commit without change files.
-func (r *reader) derive(ctx context.Context, c delta.CommitEntry, emit func(Batch, error) bool) {
-	removed := map[string]*delta.Remove{}
-	for _, x := range c.Removes {
-		if x.DataChange {
-			removed[x.Path] = x
-		}
-	}
-	added := map[string]bool{}
-	for _, a := range c.Adds {
-		if !a.DataChange {
-			continue
-		}
-		added[a.Path] = true
-		now, err := r.vector(ctx, a)
-		if err != nil {
-			emit(Batch{}, err)
-			return
-		}
-		x := removed[a.Path]
-		if x == nil { // a new file
-			if !r.file(ctx, c, rows.Single{File: a, Drop: now}, Insert, emit) {
-				return
-			}
-			continue
-		}
-		before, err := r.vector(ctx, &delta.Add{Path: x.Path, DeletionVector: x.DeletionVector})
-		if err != nil {
-			emit(Batch{}, err)
-			return
-		}
-		if d := minus(now, before); d != nil && !r.file(ctx, c, rows.Single{File: a, Only: d}, Delete, emit) {
-			return
-		}
-		if d := minus(before, now); d != nil && !r.file(ctx, c, rows.Single{File: a, Only: d}, Insert, emit) {
-			return
-		}
-	}
-	for _, x := range c.Removes {
-		if !x.DataChange || added[x.Path] {
-			continue
-		}
-		a, err := r.removedFile(ctx, c.Version, x)
-		if err != nil {
-			emit(Batch{}, err)
-			return
-		}
-		gone, err := r.vector(ctx, a)
-		if err != nil {
-			emit(Batch{}, err)
-			return
-		}
-		if !r.file(ctx, c, rows.Single{File: a, Drop: gone}, Delete, emit) {
-			return
-		}
-	}
-}
-
-// minus returns the rows in a that are not in b, or nil if there are none.
-func minus(a, b *roaring64.Bitmap) *roaring64.Bitmap {
-	if a == nil || a.IsEmpty() {
-		return nil
-	}
-	if b == nil {
-		return a
-	}
-	d := roaring64.AndNot(a, b)
-	if d.IsEmpty() {
-		return nil
-	}
-	return d
-}
-
-func (r *reader) vector(ctx context.Context, a *delta.Add) (*roaring64.Bitmap, error) {
-	return rows.DeletedRows(ctx, r.table, a)
-}
-
-// removedFile returns a removed file as an Add. Old writers omit optional members of a remove; then the previous
-// version has them.
-func (r *reader) removedFile(ctx context.Context, version int64, x *delta.Remove) (*delta.Add, error) {
-	if x.Size >= 0 && (x.PartitionValues.Len() > 0 || len(r.shape.Metadata.PartitionColumns) == 0) {
-		return &delta.Add{Path: x.Path, PartitionValues: x.PartitionValues, Size: x.Size, DeletionVector: x.DeletionVector}, nil
-	}
-	s, err := r.table.SnapshotAt(ctx, version-1)
-	if err != nil {
-		return nil, fmt.Errorf("version %d removes %s without partition values: %w", version, x.Path, err)
-	}
-	a, ok := s.File(x.Path)
-	if !ok {
-		return nil, fmt.Errorf("version %d removes %s, which version %d does not have", version, x.Path, version-1)
-	}
-	return a, nil
 }
 
 // file yields the rows of a file as changes of a type. If changeType is "" the file itself has the types.

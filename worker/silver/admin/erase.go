@@ -11,6 +11,7 @@ import (
 
 	"sluice.io/sluice/connectors/columnar"
 	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/connectors/delta/cdf"
 	"sluice.io/sluice/connectors/delta/dv"
 	"sluice.io/sluice/connectors/delta/optimize"
 	"sluice.io/sluice/connectors/delta/rows"
@@ -178,6 +179,10 @@ func deleteRows(ctx context.Context, s *delta.Snapshot, found map[string]*roarin
 				return 0, err
 			}
 		}
+	}
+	// Change files contain the erased values. They are deleted with the old versions, like the data files.
+	if err := cdf.Complete(ctx, c); err != nil {
+		return 0, err
 	}
 	c.Info(delta.CommitInfo{Operation: "DELETE", UserMetadata: erasureMetadata,
 		OperationMetrics: map[string]string{"numDeletedRows": strconv.FormatInt(n, 10)}})

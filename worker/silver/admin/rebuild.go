@@ -13,6 +13,7 @@ import (
 	"github.com/google/uuid"
 
 	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/connectors/delta/cdf"
 	"sluice.io/sluice/connectors/delta/dv"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/lakenames"
@@ -184,6 +185,9 @@ func TakePlace(ctx context.Context, b store.Bucket, path, folder, connector stri
 		c.Append(below(folder, f))
 	}
 	c.SetMetadata(metadataOf(next, now))
+	if err := cdf.Complete(ctx, c); err != nil {
+		return fail(err)
+	}
 	to.Put(c, nil)
 	to.Hold(c)
 	if err := moveState(ctx, b, path, folder, c, next, now, from.StateID(), to.StateID()); err != nil {

@@ -39,9 +39,9 @@ type place struct {
 }
 
 // newFeed starts the feed of a commit. It returns nil if the feed is disabled or readers can derive the changes without it:
-// when the commit only adds rows, or only removes rows without rewriting files.
+// when the commit only adds rows, or only removes rows without rewriting a file or removing one that has a deletion vector.
 func (d *Draft) newFeed(ctx context.Context) (*feed, error) {
-	if !d.Feed || len(d.Gone) == 0 || d.Rows == 0 && !d.CopyOnWrite {
+	if !d.Feed || len(d.Gone) == 0 || d.Rows == 0 && !d.CopyOnWrite && !d.removesVector() {
 		return nil, nil
 	}
 	f := &feed{d: d, ctx: ctx, sch: d.write.Columns.Schema, replaced: map[place]bool{}, files: map[string]*table.Writer{}}
@@ -52,6 +52,18 @@ func (d *Draft) newFeed(ctx context.Context) (*feed, error) {
 		}
 	}
 	return f, nil
+}
+
+// removesVector reports whether a file with a deletion vector loses its last rows. delta-rs derives wrong deletes from such a commit. The
+// draft writes its change files itself, because it reads single rows faster than cdf.Complete does.
+func (d *Draft) removesVector() bool {
+	for o, gone := range d.Gone {
+		f := d.Keys.Index.File(o)
+		if f.Deleted != nil && int64(f.Deleted.OrCardinality(gone)) >= f.Rows {
+			return true
+		}
+	}
+	return false
 }
 
 // file returns the feed's file of a partition.

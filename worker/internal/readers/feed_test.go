@@ -1,0 +1,423 @@
+package readers
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"log/slog"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+
+	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/cdc"
+	"sluice.io/sluice/connectors/cdc/debezium"
+	"sluice.io/sluice/connectors/columnar"
+	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/connectors/delta/cdf"
+	"sluice.io/sluice/connectors/delta/rows"
+	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/connectors/smt"
+	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/worker/gold"
+	"sluice.io/sluice/worker/silver"
+	"sluice.io/sluice/worker/silver/admin"
+)
+
+const silverPath = "silver/t"
+
+// goldQueries are the gold tables of a pipeline by path. Only the first has a key, by which gold can pair old and new rows.
+var goldQueries = map[string]string{
+	"gold/groups": "SELECT site, count(*) AS n, max(id) AS last FROM silver.t GROUP BY site",
+	"gold/rows":   "SELECT id, price FROM silver.t WHERE id > 1",
+}
+
+// pipeline runs the real writers of a silver table and two gold tables, all with a change data feed.
+type pipeline struct {
+	t        *testing.T
+	lake     store.Bucket
+	settings map[string]string
+	merger   *silver.Merger
+	keepers  []*gold.Keeper
+
+	bronze  [][]*connectors.Record // by version
+	offset  int64
+	live    map[int]bool // the keys that the source has
+	hasNote bool         // whether the source has added the column note, which has a default
+}
+
+func newPipeline(t *testing.T, lake store.Bucket, settings ...string) *pipeline {
+	p := &pipeline{t: t, lake: lake, live: map[int]bool{}, settings: map[string]string{"name": "c", "topics": "t", "lake.url": "mem://lake",
+		"connector.class": config.LakehouseClass, "silver.change.data.feed": "true"}}
+	p.set(settings...)
+	p.open(silverPath)
+	for _, path := range slices.Sorted(maps.Keys(goldQueries)) {
+		k, err := gold.New(gold.Options{Connector: path, Lake: lake, Path: path, Query: goldQueries[path], Feed: true})
+		p.must(err)
+		p.keepers = append(p.keepers, k)
+		t.Cleanup(k.Close)
+	}
+	t.Cleanup(func() { p.must(p.merger.Close(context.Background())) })
+	return p
+}
+
+func (p *pipeline) must(err error) {
+	p.t.Helper()
+	if err != nil {
+		p.t.Fatal(err)
+	}
+}
+
+func (p *pipeline) set(settings ...string) {
+	for _, s := range settings {
+		key, value, _ := strings.Cut(s, "=")
+		p.settings[key] = value
+	}
+}
+
+func (p *pipeline) config() *config.Sink {
+	cfg, err := config.Parse(p.settings, config.Defaults{})
+	p.must(err)
+	return cfg
+}
+
+func (p *pipeline) open(path string) {
+	var err error
+	p.merger, err = silver.Open(p.t.Context(), silver.Options{Bucket: p.lake, Path: path, Connector: "c", Config: p.config(),
+		Upkeep: silver.Upkeep{SmallFiles: 6, DeadShare: 100}}) // files keep their vectors until they are empty, or small ones are joined
+	p.must(err)
+	p.must(p.merger.Follow(p.t.Context(), "bronze/t", "bronze", nil, int64(len(p.bronze))-1))
+}
+
+// event returns Debezium's record for an operation on a key. The site and the price of a row change with every event.
+func (p *pipeline) event(op string, id int) *connectors.Record {
+	p.offset++
+	fields := `{"field":"id","type":"int64"},{"field":"site","type":"string","optional":true},{"field":"price","type":"string","optional":true}`
+	row := fmt.Sprintf(`"id":%d,"site":"s%d","price":"%d.5"`, id, p.offset%3, p.offset)
+	if p.hasNote {
+		fields += `,{"field":"note","type":"string","optional":false,"default":"none"}`
+		row += `,"note":"new"`
+	}
+	before, after := "null", "{"+row+"}"
+	key := fmt.Appendf(nil, `{"id":%d}`, id)
+	switch op {
+	case "d":
+		before, after = string(key), "null"
+		delete(p.live, id)
+	case "t":
+		key, after = nil, "null"
+		clear(p.live)
+	default:
+		p.live[id] = true
+	}
+	value := fmt.Sprintf(`{"schema":{"type":"struct","fields":[{"field":"before","type":"struct","optional":true,"fields":[%[1]s]},`+
+		`{"field":"after","type":"struct","optional":true,"fields":[%[1]s]}]},"payload":{"op":%[2]q,"before":%[3]s,"after":%[4]s,`+
+		`"source":{"connector":"postgresql","name":"s","db":"d","schema":"p","table":"t","ts_ms":%[5]d,"snapshot":"false",`+
+		`"sequence":"[\"%[5]d\",\"%[5]d\"]","lsn":%[5]d}}}`, fields, op, before, after, 1e12+p.offset)
+	return &connectors.Record{Topic: "t", Offset: p.offset, TimestampMs: 1e12 + p.offset, Key: key, Value: []byte(value)}
+}
+
+func (p *pipeline) upsert(id int) *connectors.Record {
+	if p.live[id] {
+		return p.event("u", id)
+	}
+	return p.event("c", id)
+}
+
+// send merges records as one version of bronze, and updates gold.
+func (p *pipeline) send(records ...*connectors.Record) {
+	p.bronze = append(p.bronze, records)
+	p.merge(len(p.bronze) - 1)
+	p.updateGold()
+}
+
+func (p *pipeline) merge(version int) {
+	chain, err := p.config().Chain()
+	p.must(err)
+	envelopes, err := debezium.New(cdc.Options{})
+	p.must(err)
+	decoder := smt.Wrap(envelopes, chain)
+	var changes []connectors.Change
+	for _, r := range p.bronze[version] {
+		changes, err = decoder.Decode(changes, r)
+		p.must(err)
+	}
+	_, err = p.merger.Merge(p.t.Context(), []silver.Batch{{Feed: "bronze/t", Version: int64(version), Changes: changes}})
+	p.must(err)
+}
+
+func (p *pipeline) updateGold() {
+	for _, k := range p.keepers {
+		_, err := k.Step(p.t.Context())
+		p.must(err)
+	}
+}
+
+// rebuild replaces the silver table by one that is merged with further settings.
+func (p *pipeline) rebuild(settings ...string) {
+	ctx := p.t.Context()
+	p.must(p.merger.Close(ctx))
+	p.set(settings...)
+	folder, err := silver.RequestRebuild(ctx, p.lake, silverPath)
+	p.must(err)
+	p.open(silverPath + "/" + folder)
+	for version := range p.bronze {
+		p.merge(version)
+	}
+	p.must(p.merger.Close(ctx))
+	done, err := silver.TakePlace(ctx, p.lake, silverPath, folder, "c", slog.New(slog.DiscardHandler))
+	if !done || err != nil {
+		p.t.Fatalf("the rebuilt table has not replaced the old one: %v", err)
+	}
+	p.open(silverPath)
+	p.updateGold()
+}
+
+// erase deletes the rows of some events, as an erasure does before it drops the old versions.
+func (p *pipeline) erase(erased func(offset int64) bool) {
+	_, err := admin.EraseRows(p.t.Context(), p.snapshot(silverPath).Table(), func(o admin.Origin) bool {
+		return erased(o.Us/1000 - 1e12)
+	}, nil)
+	p.must(err)
+	p.updateGold()
+}
+
+func (p *pipeline) snapshot(path string) *delta.Snapshot {
+	table, err := delta.Open(p.t.Context(), p.lake, path)
+	p.must(err)
+	return table.Cached()
+}
+
+// feedLayouts are the settings under which histories run.
+var feedLayouts = [][]string{nil, {"silver.partition.by=site"}, {"silver.scd.type=2"}, nil, {"silver.merge.mode=copy-on-write"}}
+
+// randomHistory returns a pipeline after random changes of a few keys, so that files often lose their last rows.
+func randomHistory(t *testing.T, lake store.Bucket, seed uint64) *pipeline {
+	const keys, steps = 8, 30
+	r := rand.New(rand.NewPCG(seed, 0))
+	p := newPipeline(t, lake, feedLayouts[seed%uint64(len(feedLayouts))]...)
+	p.send(p.upsert(1), p.upsert(2), p.upsert(3))
+	for range steps {
+		var records []*connectors.Record
+		switch step := r.IntN(20); {
+		case step == 0:
+			p.send(p.event("t", 0))
+		case step == 1:
+			p.rebuild()
+		case step == 2:
+			remainder := r.Int64N(2)
+			p.erase(func(offset int64) bool { return offset%2 == remainder })
+		case step == 3:
+			p.hasNote = true
+			p.send(p.upsert(r.IntN(keys)))
+		default:
+			deletes, upserts := step < 14, step >= 9
+			for _, id := range r.Perm(keys)[:1+r.IntN(4)] {
+				if deletes && p.live[id] && (!upserts || r.IntN(2) == 0) {
+					records = append(records, p.event("d", id))
+				} else if upserts {
+					records = append(records, p.upsert(id))
+				}
+			}
+			p.send(records...)
+		}
+	}
+	return p
+}
+
+// eachWriterHistory returns a pipeline in which each writer has removed a file that has a deletion vector.
+func eachWriterHistory(t *testing.T, lake store.Bucket) *pipeline {
+	p := newPipeline(t, lake)
+	leaveVector := func(first, second int) {
+		p.send(p.upsert(first), p.upsert(second))
+		p.send(p.upsert(first))
+	}
+	leaveVector(2, 3)
+	p.send(p.event("d", 3))
+	leaveVector(4, 5)
+	p.send(p.event("t", 0))
+	leaveVector(6, 7)
+	p.rebuild()
+	leaveVector(8, 9)
+	second := p.offset - 1
+	p.erase(func(offset int64) bool { return offset == second })
+	leaveVector(10, 11)
+	p.hasNote = true
+	p.send(p.upsert(12))
+	return p
+}
+
+// feedReader returns the changes in a range of versions of a table, as canonical JSON.
+type feedReader func(p *pipeline, path string, from, to int64) []string
+
+func readOwnFeed(p *pipeline, path string, from, to int64) (lines []string) {
+	table, o := p.snapshot(path).Table(), cdf.Options{From: from, To: to}
+	shape, err := cdf.Shape(p.t.Context(), table, o)
+	p.must(err)
+	sc, err := cdf.Schema(shape, o)
+	p.must(err)
+	for b, err := range cdf.Read(p.t.Context(), table, o) {
+		p.must(err)
+		for i := range int(b.Record.NumRows()) {
+			line, err := columnar.AppendCanonicalJSON(nil, b.Record, sc, i)
+			p.must(err)
+			lines = append(lines, string(line))
+		}
+	}
+	return lines
+}
+
+// change is a row of a change data feed.
+type change struct {
+	version int64
+	sign    int // -1 if the row leaves the table, and 1 if it enters
+	row     string
+}
+
+func (p *pipeline) parseChange(line string) change {
+	var meta struct {
+		Type    string `json:"_change_type"`
+		Version int64  `json:"_commit_version"`
+	}
+	p.must(json.Unmarshal([]byte(line), &meta))
+	c := change{version: meta.Version, sign: 1, row: p.withoutFeedColumns(line)}
+	if meta.Type == cdf.Delete || meta.Type == cdf.PreUpdate {
+		c.sign = -1
+	}
+	return c
+}
+
+func (p *pipeline) withoutFeedColumns(line string) string {
+	var row map[string]json.RawMessage
+	p.must(json.Unmarshal([]byte(line), &row))
+	delete(row, cdf.ColumnType)
+	delete(row, cdf.ColumnVersion)
+	delete(row, cdf.ColumnTimestamp)
+	text, err := json.Marshal(row)
+	p.must(err)
+	return string(text)
+}
+
+// checkFeeds replays the feed of each table, deletes first within a version, and compares the result with the table.
+func (p *pipeline) checkFeeds(read feedReader) {
+	for _, path := range append([]string{silverPath}, slices.Sorted(maps.Keys(goldQueries))...) {
+		s, first := p.snapshot(path), int64(1) // gold enables its feed in version 1, and version 0 of silver has no rows
+		var changes []change
+		for _, line := range read(p, path, first, s.Version) {
+			changes = append(changes, p.parseChange(line))
+		}
+		slices.SortFunc(changes, func(a, b change) int { return int(a.version-b.version)*4 + a.sign - b.sign })
+		replayed := map[string]int{}
+		for _, c := range changes {
+			replayed[c.row] += c.sign
+			if replayed[c.row] < 0 {
+				p.t.Fatalf("version %d of %s deletes a row that the table does not have: %s", c.version, path, c.row)
+			}
+		}
+		for b, err := range rows.Scan(p.t.Context(), s, rows.Options{}) {
+			p.must(err)
+			for i := range int(b.Record.NumRows()) {
+				line, err := columnar.AppendCanonicalJSON(nil, b.Record, s.Schema(), i)
+				p.must(err)
+				replayed[p.withoutFeedColumns(string(line))]--
+			}
+		}
+		for row, surplus := range replayed {
+			if surplus != 0 {
+				p.t.Errorf("the feed of %s has this row %+d times as often as the table: %s", path, surplus, row)
+			}
+		}
+	}
+}
+
+// vectorRemovals returns the operations of the commits that delete a whole file with a deletion vector, all of which need change files.
+func (p *pipeline) vectorRemovals(path string) (operations []string) {
+	for e, err := range p.snapshot(path).Table().Commits(p.t.Context(), 0, -1) {
+		p.must(err)
+		removesVector := slices.ContainsFunc(e.Removes, func(x *delta.Remove) bool {
+			return x.DataChange && x.DeletionVector != nil && !slices.ContainsFunc(e.Adds, func(a *delta.Add) bool { return a.Path == x.Path })
+		})
+		if !removesVector {
+			continue
+		}
+		operations = append(operations, e.CommitInfo.Operation)
+		if len(e.CDC) == 0 {
+			p.t.Errorf("version %d of %s (%s) removes a file with a deletion vector, and has no change file", e.Version, path,
+				e.CommitInfo.Operation)
+		}
+	}
+	return operations
+}
+
+func TestEachWriterThatRemovesAVectorWritesChangeFiles(t *testing.T) {
+	p := eachWriterHistory(t, mem.New("lake"))
+	p.checkFeeds(readOwnFeed)
+	want := []string{"STREAMING UPDATE", "STREAMING UPDATE", "REBUILD", "DELETE", "UPDATE"}
+	if got := p.vectorRemovals(silverPath); !slices.Equal(got, want) {
+		t.Errorf("the commits that remove a vector are %q, want %q", got, want)
+	}
+	for path := range goldQueries {
+		if len(p.vectorRemovals(path)) == 0 {
+			t.Errorf("no commit of %s removes a vector", path)
+		}
+	}
+}
+
+func TestFeedsOfRandomHistories(t *testing.T) {
+	for seed := range uint64(len(feedLayouts)) {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			p := randomHistory(t, mem.New("lake"), seed)
+			p.checkFeeds(readOwnFeed)
+			p.vectorRemovals(silverPath)
+			for path := range goldQueries {
+				p.vectorRemovals(path)
+			}
+		})
+	}
+}
+
+// checkRebuildWithOtherColumns checks that the deleted rows of a rebuild have the types and the partitions of the new table.
+func checkRebuildWithOtherColumns(t *testing.T, lake store.Bucket, read feedReader) {
+	p := newPipeline(t, lake)
+	p.send(p.upsert(1), p.upsert(2))
+	p.rebuild("silver.columns.types=price:decimal(10,2)", "silver.partition.by=site")
+	s := p.snapshot(silverPath)
+	if price := s.Schema().Fields[s.Schema().Index("price")]; price.Type.Kind != schema.Decimal {
+		t.Fatalf("the price is %s", price.Type)
+	}
+	var got []string
+	for _, line := range read(p, silverPath, s.Version, s.Version) {
+		var row struct {
+			Type        string `json:"_change_type"`
+			Site, Price string
+		}
+		p.must(json.Unmarshal([]byte(line), &row))
+		got = append(got, row.Type+" "+row.Site+" "+row.Price)
+	}
+	slices.Sort(got)
+	if want := []string{"delete s1 1.50", "delete s2 2.50", "insert s1 1.50", "insert s2 2.50"}; !slices.Equal(got, want) {
+		t.Errorf("the changes are %q, want %q", got, want)
+	}
+}
+
+func TestFeedOfARebuildWithOtherColumns(t *testing.T) {
+	checkRebuildWithOtherColumns(t, mem.New("lake"), readOwnFeed)
+}
+
+// A rebuild is the fix for a table that has lost a file, so it must not depend on reading the old rows.
+func TestRebuildWithAFeedReplacesMissingFiles(t *testing.T) {
+	p := newPipeline(t, mem.New("lake"))
+	p.send(p.upsert(1), p.upsert(2))
+	p.send(p.upsert(1))
+	for f := range p.snapshot(silverPath).Files() {
+		p.must(p.lake.Delete(t.Context(), silverPath+"/"+f.Path))
+	}
+	p.rebuild()
+	if n, _ := p.snapshot(silverPath).NumRecords(); n != 2 {
+		t.Errorf("the table has %d rows", n)
+	}
+}
