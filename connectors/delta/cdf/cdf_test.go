@@ -200,3 +200,33 @@ func TestWidens(t *testing.T) {
 		}
 	}
 }
+
+// Rebased on the other deletion, a commit would remove a file that has a vector, without the change file that this needs.
+func TestDeletionsThatEmptyAFileTogetherConflict(t *testing.T) {
+	ctx := t.Context()
+	plain := schema.Schema{Fields: sc.Fields[:2]}
+	tab, err := delta.Create(ctx, mem.New("lake"), "t", delta.CreateOptions{Schema: plain,
+		Configuration: map[string]string{delta.PropEnableCDF: "true", delta.PropEnableDVs: "true"}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	file, err := rows.WriteFile(ctx, tab.Cached(), "a", plain, one(data(1, 2, 3)), rows.WriteOptions{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	c := tab.NewCommit(tab.Cached())
+	c.Append(file)
+	base := c.Do(ctx).Snapshot
+	for row, want := range []error{nil, nil, delta.ErrConcurrentRemove} {
+		vectors, _, err := dv.Write(ctx, tab.Bucket(), "t", []*roaring64.Bitmap{roaring64.BitmapOf(uint64(row))})
+		if err != nil {
+			t.Fatal(err)
+		}
+		a, _ := base.File("a")
+		c := tab.NewCommit(base)
+		c.SetDV(a, vectors[0])
+		if err := c.Do(ctx).Err; !errors.Is(err, want) {
+			t.Errorf("deleting row %d: got %v, want %v", row, err, want)
+		}
+	}
+}
