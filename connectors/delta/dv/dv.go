@@ -2,6 +2,7 @@ package dv
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -16,6 +17,7 @@ import (
 	"github.com/google/uuid"
 
 	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/guard"
 )
 
 var (
@@ -31,6 +33,10 @@ const (
 	// MaxSize limits a vector, in bytes. One with 2^32 scattered rows takes half a gigabyte.
 	MaxSize = 1 << 29
 	maxFile = math.MaxInt32
+	// targetFileSize limits a file of vectors, as in Spark. DuckDB and delta-rs read the whole file for each data file that refers to it.
+	targetFileSize = 2 << 20
+	// parallelPuts is the number of files that Write stores at once.
+	parallelPuts = 8
 	// uuidChars is the length of a UUID in Z85.
 	uuidChars = 20
 )
@@ -85,18 +91,49 @@ func checkBuckets(b []byte) error {
 	return nil
 }
 
-// Write writes vectors to a new file of a table. It returns their descriptors, in order, and the key of the file.
+// Write writes vectors to new files of a table, each of at most targetFileSize unless a single vector is larger. It returns their
+// descriptors, in order, and the key of the first file.
 func Write(ctx context.Context, bucket store.Bucket, tablePath string, vectors []*roaring64.Bitmap) ([]Descriptor, string, error) {
-	id := uuid.New()
-	data, out, err := Pack(id, vectors)
-	if err != nil {
+	puts, ctx := guard.WithContext(ctx)
+	puts.SetLimit(parallelPuts)
+	var all []Descriptor
+	var firstKey string
+	for _, group := range splitBySize(vectors) {
+		id := uuid.New()
+		data, descriptors, err := Pack(id, group)
+		if err != nil {
+			return nil, "", errors.Join(err, puts.Wait())
+		}
+		key := join(tablePath, fileName(id))
+		puts.Go(func() error {
+			if err := bucket.Put(ctx, key, data); err != nil {
+				return fmt.Errorf("write deletion vectors %s: %w", key, err)
+			}
+			return nil
+		})
+		all = append(all, descriptors...)
+		firstKey = cmp.Or(firstKey, key)
+	}
+	if err := puts.Wait(); err != nil {
 		return nil, "", err
 	}
-	key := join(tablePath, fileName(id))
-	if err := bucket.Put(ctx, key, data); err != nil {
-		return nil, "", fmt.Errorf("write deletion vectors %s: %w", key, err)
+	return all, firstKey, nil
+}
+
+// splitBySize returns the vectors of each file, in order.
+func splitBySize(vectors []*roaring64.Bitmap) (groups [][]*roaring64.Bitmap) {
+	const header, framing = 1, 12 // the version of a file; the length, magic number and checksum of a vector
+	start, fileSize := 0, uint64(header)
+	for i, v := range vectors {
+		v.RunOptimize()
+		size := v.GetSerializedSizeInBytes() + framing
+		if i > start && fileSize+size > targetFileSize {
+			groups = append(groups, vectors[start:i])
+			start, fileSize = i, header
+		}
+		fileSize += size
 	}
-	return out, key, nil
+	return append(groups, vectors[start:])
 }
 
 // Pack returns the content of a file of vectors with this UUID, and their descriptors. Every vector must delete at

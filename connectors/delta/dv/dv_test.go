@@ -7,7 +7,9 @@ import (
 	"io"
 	"iter"
 	"reflect"
+	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/RoaringBitmap/roaring/v2/roaring64"
@@ -20,11 +22,14 @@ import (
 type mem struct {
 	store.Bucket
 	objects map[string][]byte
+	puts    sync.Mutex
 }
 
 func (m *mem) URL() string { return "s3://lake/root" }
 
 func (m *mem) Put(_ context.Context, key string, data []byte) error {
+	m.puts.Lock()
+	defer m.puts.Unlock()
 	m.objects[key] = data
 	return nil
 }
@@ -211,4 +216,37 @@ func FuzzZ85(f *testing.F) {
 			t.Fatalf("%q becomes %q", s, EncodeZ85(b))
 		}
 	})
+}
+
+// Some engines read a whole file for each of its vectors, so files must be small however many vectors a commit has.
+func TestWriteLimitsTheSizeOfFiles(t *testing.T) {
+	everyOtherRow := func(rows uint64) *roaring64.Bitmap { // it takes one bit for each row
+		v := roaring64.New()
+		for row := uint64(0); row < rows; row += 2 {
+			v.Add(row)
+		}
+		return v
+	}
+	small, large := everyOtherRow(8*600<<10), everyOtherRow(8*2100<<10)
+	in := []*roaring64.Bitmap{small, small, small, small, large, roaring64.BitmapOf(7), small}
+	b := &mem{objects: map[string][]byte{}}
+	descriptors, _, err := Write(t.Context(), b, "t", in)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var keys []string
+	var perFile []int
+	for i, d := range descriptors {
+		if got, err := Read(t.Context(), b, "t", d); err != nil || !got.Equals(in[i]) {
+			t.Fatalf("vector %d differs: %v", i, err)
+		}
+		key, _ := Key(b.URL(), "t", d)
+		if !slices.Contains(keys, key) {
+			keys, perFile = append(keys, key), append(perFile, 0)
+		}
+		perFile[len(perFile)-1]++
+	}
+	if want := []int{3, 1, 1, 2}; !slices.Equal(perFile, want) {
+		t.Errorf("the files have %v vectors, want %v", perFile, want)
+	}
 }

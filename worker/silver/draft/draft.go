@@ -194,7 +194,7 @@ func (d *Draft) sortGone() (toRewrite []uint32, err error) {
 	return toRewrite, nil
 }
 
-// writeVectors writes the deletion vectors of the files that stay, all into one file.
+// writeVectors writes the deletion vectors of the files that stay.
 func (d *Draft) writeVectors(ctx context.Context) error {
 	vectors := make([]*roaring64.Bitmap, len(d.changed))
 	for i := range d.changed {
