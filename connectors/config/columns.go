@@ -23,8 +23,10 @@ const NoKey = "none"
 // columnDefs defines these keys by add.
 func columnDefs(add func(name string, t Type, imp Importance, dflt *string, display, doc string, c check, recommend ...string)) {
 	add(ColumnTypesKey, String, Low, text(""), "Types of columns",
-		"Types for columns whose values arrive as plain numbers or text, such as price:decimal(10,2),born:date,at:timestamp "+
-			"(docs/types.md). Existing columns get them with sluice table rebuild.", nil)
+		"Types for columns whose values arrive as plain numbers or text, such as price:decimal(10,2),born:date,at:timestamp. "+
+			"An entry such as type(numeric):decimal(38,9) or type(timestamp_ntz):timestamp maps a whole type in all tables whose events "+
+			"have schemas. A value that does not fit is kept in _rescued_data (docs/types.md). Existing columns get their types with "+
+			"sluice table rebuild.", nil)
 	add(ColumnRenamesKey, List, Low, text(""), "Renamed columns",
 		"Columns that were renamed in the source, as old:new pairs (docs/schema-changes.md).", nil)
 	add(TableRenamesKey, List, Low, text(""), "Renamed tables",
@@ -52,6 +54,9 @@ func formerKeys(v value) string {
 
 // FormerKeys returns the entries of silver.keys.former.
 func (s *Sink) FormerKeys() []string { return s.rawList(FormerKeysKey) }
+
+// MapsNumbers reports whether silver.columns.types chooses a type for all numbers that would be stored as text.
+func (s *Sink) MapsNumbers() bool { return smt.TypeMapOf(s.Raw[ColumnTypesKey]).HasNumeric() }
 
 // HistoryColumns returns the names in silver.history.columns.
 func (s *Sink) HistoryColumns() []string { return s.rawList(HistoryColumnsKey) }

@@ -22,6 +22,7 @@ type Chain struct {
 	computed func(*connectors.Change) error
 	filter   *filter
 	mask     editor
+	typeMap  func(*connectors.Change) error
 	keep     func(*connectors.Change)
 	watch    func(Named, *connectors.Shape)
 }
@@ -179,7 +180,7 @@ func (c *Chain) add(alias string, s settings, predicates map[string]predicate) e
 // Empty reports whether the chain changes nothing.
 func (c *Chain) Empty() bool {
 	return c == nil || len(c.steps) == 0 && c.computed == nil && c.filter == nil && c.mask == nil && c.keep == nil &&
-		c.tables == nil && c.columns == nil && c.periods == nil
+		c.tables == nil && c.columns == nil && c.periods == nil && c.typeMap == nil
 }
 
 // NeedsBefore reports whether silver.filter uses before images, which decoders otherwise leave out if a merge needs
@@ -249,6 +250,11 @@ func (c *Chain) Apply(change *connectors.Change) (keep bool, err error) {
 	if c.mask != nil {
 		if err := editAll(change, c.mask); err != nil {
 			return false, refused(maskKey, err)
+		}
+	}
+	if c.typeMap != nil {
+		if err := c.typeMap(change); err != nil {
+			return false, refused(TypesKey, err)
 		}
 	}
 	return true, nil

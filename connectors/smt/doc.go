@@ -4,7 +4,8 @@
 //
 // A chain runs in this order: silver.table.renames, the transforms, silver.columns.renames, silver.columns.types,
 // silver.columns.keep.on.null, silver.columns.computed (a CEL map from column to expression), the periods of
-// silver.partition.by, silver.filter (an expression over the row), and the masks of silver.columns.mask.
+// silver.partition.by, silver.filter (an expression over the row), the masks of silver.columns.mask, and the entries of
+// silver.columns.types that map whole types.
 //
 // Names of columns match without regard to case, unless a column has exactly that name.
 //

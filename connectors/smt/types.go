@@ -22,7 +22,9 @@ const TypesKey = "silver.columns.types"
 // ColumnType is an entry of silver.columns.types.
 type ColumnType struct {
 	Column string
-	Type   schema.Type
+	// From is set if the entry maps a whole type, as type(numeric):decimal(38,9) does. Column is then type(From).
+	From string
+	Type schema.Type
 	// Text is the entry as it was written.
 	Text string
 	unit time.Duration // of numbers that are times; 0: their size decides
@@ -62,6 +64,9 @@ func ParseTypes(text string) (out []ColumnType, err error) {
 				"decimal(precision,scale) up to 38 digits, string, binary, date, timestamp and timestamp_ntz, the last two also with the unit "+
 				"of numbers: timestamp(s), (ms), (us) or (ns)", entry)
 		}
+		if err := x.parseFrom(); err != nil {
+			return nil, err
+		}
 		if slices.ContainsFunc(out, func(o ColumnType) bool { return o.Column == x.Column }) {
 			return nil, wrong(TypesKey, "column %s is listed twice", x.Column)
 		}
@@ -73,20 +78,35 @@ func ParseTypes(text string) (out []ColumnType, err error) {
 // addTypes compiles silver.columns.types. A value that its type cannot hold exactly is rescued (D6).
 func (c *Chain) addTypes(config map[string]string) error {
 	types, err := ParseTypes(config[TypesKey])
-	if len(types) == 0 {
+	c.addTypeMap(config[TypesKey], types)
+	if !slices.ContainsFunc(types, func(t ColumnType) bool { return t.From == "" }) {
 		return err
 	}
+	mapsNumbers := TypeMapOf(config[TypesKey]).HasNumeric()
 	c.columns = append(c.columns, byTable(config[TypesKey], func(table string) editor {
 		return converting(func(s *connectors.Shape, i int) (*conversion, error) {
-			for _, t := range slices.Backward(types) {
-				if means(inTable(t.Column, table), s, i) {
-					return t.conversion(typeAt(s, i)), nil
-				}
+			t, declared := entryOfColumn(types, table, s, i)
+			if !declared {
+				return nil, nil
 			}
-			return nil, nil
+			isNumeric := s.Types != nil && ColumnType{From: anyNumeric}.matches(s.Types[i], formAt(s, i))
+			if mapsNumbers && isNumeric && t.Type.Kind == schema.String {
+				return nil, nil // The entry only exempts the column from the map, so queries still treat its values as numbers.
+			}
+			return t.conversion(typeAt(s, i)), nil
 		})
 	}))
 	return nil
+}
+
+// entryOfColumn returns the last entry that names a column of a source table.
+func entryOfColumn(types []ColumnType, table string, s *connectors.Shape, i int) (ColumnType, bool) {
+	for _, t := range slices.Backward(types) {
+		if t.From == "" && means(inTable(t.Column, table), s, i) {
+			return t, true
+		}
+	}
+	return ColumnType{}, false
 }
 
 var errUnfit = errors.New("the value does not fit")

@@ -58,6 +58,12 @@ type Partitioned interface {
 	Repartitioned(old, now string) bool
 }
 
+// NumberLister is a Database whose columns can have numbers that no decimal type holds.
+type NumberLister interface {
+	// TextNumbers returns the selected columns whose Type is a TextNumber, by table.
+	TextNumbers(ctx context.Context) (map[TableID][]string, error)
+}
+
 // Withholder is a Database that can keep committed changes from an open Log.
 type Withholder interface {
 	// Withholding returns why it does that at the moment, or nil if it does not.

@@ -20,6 +20,8 @@ type Finding struct {
 	Urgent bool
 	// SlotInUse means that a process reads the source's replication slot.
 	SlotInUse bool
+	// TextNumbers marks the warning about numeric columns that silver stores as text.
+	TextNumbers bool `json:",omitempty"`
 	// NeedsNode means that Repair has commands that only work while the source's node is running.
 	NeedsNode bool
 	// Cascades is set on the warning that foreign keys change a table without events, and identifies these keys. It is stored.

@@ -119,7 +119,21 @@ func (m Modes) BinaryOf() (Type, func(dst, raw []byte) []byte) {
 	return Bytes, AppendBase64
 }
 
-const variableDecimal = "io.debezium.data.VariableScaleDecimal"
+const (
+	decimal         = "org.apache.kafka.connect.data.Decimal"
+	variableDecimal = "io.debezium.data.VariableScaleDecimal"
+)
+
+// IsTextNumber reports whether silver stores the numbers of a type as text: their scale varies, or they have more than 38 digits.
+func (t Type) IsTextNumber() bool {
+	const maxDigits = 38
+	for i := 0; t.Name == decimal && i+1 < len(t.Parameters); i += 2 { // the scale and the precision
+		if digits, _ := strconv.Atoi(t.Parameters[i+1]); digits > maxDigits {
+			return true
+		}
+	}
+	return t.Name == variableDecimal
+}
 
 var errDecimal = errors.New("the value is not a decimal number of the column's scale")
 
@@ -132,7 +146,7 @@ func (m Modes) DecimalOf(precision, scale int) (Type, Append) {
 	if t, f := m.looseDecimal(); f != nil {
 		return t, f
 	}
-	t := Named("bytes", "org.apache.kafka.connect.data.Decimal", "scale", strconv.Itoa(scale))
+	t := Named("bytes", decimal, "scale", strconv.Itoa(scale))
 	if precision > 0 {
 		t.Parameters = append(t.Parameters, "connect.decimal.precision", strconv.Itoa(precision))
 	}

@@ -85,3 +85,19 @@ func TestExplainHintsAtTheDialect(t *testing.T) {
 		}
 	}
 }
+
+func TestExplainNamesNumbersThatAreStoredAsText(t *testing.T) {
+	t.Parallel()
+	b := mem.New("lake")
+	newSource(t, b, "silver/orders", orders)
+	for query, want := range map[string]bool{
+		"SELECT avg(id) AS mean, count(*) AS n FROM silver.orders":                        true,
+		"SELECT CAST(avg(id) AS decimal(38,2)) AS mean, count(*) AS n FROM silver.orders": false,
+	} {
+		said, err := ExplainIn(t.Context(), b, query, sql.Postgres, nil)
+		warns := slices.ContainsFunc(said, func(s string) bool { return strings.Contains(s, "as text, and sort 9.5 after 100: mean. ") })
+		if err != nil || warns != want {
+			t.Errorf("%s: %q, %v", query, said, err)
+		}
+	}
+}

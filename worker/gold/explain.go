@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/sql"
 	"sluice.io/sluice/connectors/sql/syntax"
 	"sluice.io/sluice/connectors/store"
@@ -47,6 +48,9 @@ func ExplainIn(ctx context.Context, lake store.Bucket, query string, dialect sql
 			strings.Join(costs, " ")
 	}
 	sentences := []string{fmt.Sprintf("The table gets the columns %s.", strings.Join(columns, ", ")), cost}
+	if warning := warnOfTextNumbers(q.Schema()); warning != "" {
+		sentences = append(sentences, warning)
+	}
 	if dialect != sql.Postgres && divides(query) {
 		sentences = append(sentences, "Unlike in PostgreSQL, / keeps the fraction of two integers: 1999 / 100 is 19.99, and 1999 // 100 is 19.")
 	}
@@ -54,6 +58,21 @@ func ExplainIn(ctx context.Context, lake store.Bucket, query string, dialect sql
 		sentences = append(sentences, strings.Replace(hint, "select the dialect postgres", "set gold.dialect=postgres", 1))
 	}
 	return sentences, nil
+}
+
+// warnOfTextNumbers returns sentences about the numeric columns of a result that the table stores as text, or "" if there are none.
+func warnOfTextNumbers(sc schema.Schema) string {
+	var names []string
+	for _, f := range sc.Fields {
+		if sql.HasNumbers(f) {
+			names = append(names, f.Name)
+		}
+	}
+	if len(names) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("Other engines will see these numeric columns as text, and sort 9.5 after 100: %s. To store one as a decimal, round "+
+		"it in gold.query to the digits that you need: CAST(expression AS decimal(38,2)) AS %s.", strings.Join(names, ", "), names[0])
 }
 
 // checkCasts refuses a cast to a decimal without digits, unless the table has the query already. In gold tables it is decimal(10,0),

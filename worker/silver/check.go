@@ -71,7 +71,28 @@ func (m *Merger) adopt(snap *delta.Snapshot) error {
 	if err := m.checkColumns(snap); err != nil {
 		return err
 	}
+	if err := m.checkTypeMap(snap); err != nil {
+		return err
+	}
 	return m.checkPartition(snap)
+}
+
+// checkTypeMap refuses a table in which a column that identifies the rows has another type than the configured map of types gives it,
+// because its rows would not be found.
+func (m *Merger) checkTypeMap(snap *delta.Snapshot) error {
+	for i := range m.Columns.Source {
+		col := &m.Columns.Source[i]
+		if m.Keyed() && !slices.Contains(m.Keys, col.Source) {
+			continue
+		}
+		if _, differs := m.MappedType(snap, col); differs || m.LostMapping(snap, col) {
+			fact := fmt.Sprintf("identifies its rows by the column %s of type %s", col.Name, col.Type)
+			return &Misfit{config.ColumnTypesKey, fact,
+				fmt.Errorf("%w: %s %s, and was created with other type(…) entries in %[4]s: existing rows would not be found. Set %[4]s back, "+
+					"or rebuild the table from bronze (sluice table rebuild)", ErrConfig, m.Delta.URL(), fact, config.ColumnTypesKey)}
+		}
+	}
+	return nil
 }
 
 // lostColumnAdvice is the remedy for a column that the table has lost.

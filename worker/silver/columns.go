@@ -88,6 +88,9 @@ func (m *Merger) create(ctx context.Context, by []string) error {
 	if seq := m.Config.SilverSequenceBy; len(seq) > 0 {
 		conf[table.PropSequence] = strings.Join(seq, ",")
 	}
+	if types := m.TypeMap(); len(types) > 0 {
+		conf[table.PropTypeMap] = types.String()
+	}
 	t, err := delta.Create(ctx, m.opt.Bucket, m.opt.Path,
 		delta.CreateOptions{Schema: m.Columns.Schema, PartitionColumns: by, Configuration: conf}, delta.WithLogger(m.Log))
 	if errors.Is(err, delta.ErrTableExists) {

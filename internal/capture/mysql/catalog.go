@@ -236,6 +236,26 @@ func (d *database) selected(ctx context.Context, exists map[capture.TableID]bool
 	}), nil
 }
 
+var _ capture.NumberLister = (*database)(nil)
+
+// TextNumbers implements capture.NumberLister.
+func (d *database) TextNumbers(ctx context.Context) (map[capture.TableID][]string, error) {
+	tables, err := d.selected(ctx, map[capture.TableID]bool{})
+	if err != nil {
+		return nil, err
+	}
+	columns := map[capture.TableID][]string{}
+	for _, t := range tables {
+		for _, c := range t.columns {
+			sent, _ := c.encoding(d.o.Modes)
+			if sent.IsTextNumber() && d.o.Columns.Matches(t.id.String()+"."+c.name) {
+				columns[t.id] = append(columns[t.id], c.name)
+			}
+		}
+	}
+	return columns, nil
+}
+
 // Tables implements capture.Database.
 func (d *database) Tables(ctx context.Context) ([]capture.Entry, error) {
 	clock, err := d.conn.one(ctx, "SELECT UNIX_TIMESTAMP()")

@@ -211,3 +211,25 @@ func (d *database) Check(ctx context.Context) ([]capture.Finding, error) {
 	}
 	return append(findings, cat.checkGenerated()...), nil
 }
+
+var _ capture.NumberLister = (*database)(nil)
+
+func (d *database) TextNumbers(ctx context.Context) (map[capture.TableID][]string, error) {
+	cat, err := loadCatalogue(ctx, d.conn, d.options)
+	if err != nil {
+		return nil, err
+	}
+	columns := map[capture.TableID][]string{}
+	for _, t := range cat.tables {
+		for _, a := range cat.logged(t) {
+			sent, _, err := d.conn.typeOf(ctx, d.options.Modes, a.Type, a.Modifier)
+			if err != nil {
+				return nil, err
+			}
+			if sent.IsTextNumber() && d.options.Columns.Matches(t.id().String()+"."+a.Name) {
+				columns[t.id()] = append(columns[t.id()], a.Name)
+			}
+		}
+	}
+	return columns, nil
+}

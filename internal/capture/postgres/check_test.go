@@ -179,3 +179,11 @@ func testTakeOver(f *fixture) {
 	_, err = f.db.FromDebezium(f.Context(), map[string]any{"file": "binlog.000001"})
 	fails[*capture.Finding](f, err, `"lsn"`)
 }
+
+func testTextNumbers(f *fixture) {
+	f.sql(`CREATE DOMAIN amount AS numeric; CREATE DOMAIN cents AS numeric(10,2);
+		CREATE TABLE t (id int PRIMARY KEY, plain numeric, fits numeric(38,2), wide numeric(39,2), a amount, c cents, v text);
+		CREATE TABLE other (id int PRIMARY KEY)`)
+	lister := f.connect().(capture.NumberLister)
+	f.equal(must(lister.TextNumbers(f.Context())), "map[public.t:[plain wide a]]")
+}

@@ -39,6 +39,7 @@ var scenarios = []scenario{
 	{name: "failures of the log", run: testLogFailures},
 	{name: "types", run: testTypes},
 	{name: "built-in types", run: testBuiltInTypes},
+	{name: "numbers as text", run: testTextNumbers},
 	{name: "SQL_ASCII", run: testAnyBytes},
 	{name: "like Debezium", run: testLikeDebezium, live: true},
 	{name: "generated columns", run: testGenerated, since18: true},

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/connectors/sql"
 	"sluice.io/sluice/internal/claim"
 	"sluice.io/sluice/internal/ownership"
@@ -80,6 +81,11 @@ func (cs *Connectors) MinVersion(props map[string]string) uint32 {
 		props[config.GoldDialectKey] = cs.Defaults.Dialect
 	}
 	version := of.MinVersion(props)
+	for key, value := range props {
+		if config.PlainKey(key) == config.ColumnTypesKey && len(smt.TypeMapOf(value)) > 0 {
+			version = max(version, class.TypeMapVersion)
+		}
+	}
 	if props[config.VersionsMaxKey] != "" || props[config.VersionsRetentionKey] != "" {
 		return max(version, class.ExpiryVersion)
 	}

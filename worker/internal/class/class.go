@@ -46,6 +46,9 @@ const (
 	FollowVersion = 8
 	// ExpiryVersion is needed for the settings versions.*. Older nodes cannot catch up once the log of bronze has expired.
 	ExpiryVersion = 8
+
+	// TypeMapVersion is needed for the entries type(…) of silver.columns.types. Older nodes would take them for names of columns.
+	TypeMapVersion = 9
 )
 
 // Connector is a connector with a valid configuration.

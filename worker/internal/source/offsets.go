@@ -113,6 +113,7 @@ func Check(ctx context.Context, c Config) (findings []capture.Finding) {
 		blocks := func(f capture.Finding) bool { return !f.Warning && f.Table == capture.TableID{} }
 		if err == nil && !slices.ContainsFunc(findings, blocks) {
 			findings = append(findings, c.checkHiding(ctx, db)...)
+			findings = append(findings, c.checkNumbers(ctx, db)...)
 		}
 		db.Close()
 	}

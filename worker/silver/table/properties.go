@@ -14,6 +14,8 @@ const (
 	PropMask = "sluice.keys.mask"
 	// PropSequence names the columns of silver.sequence.by.
 	PropSequence = "sluice.sequence.by"
+	// PropTypeMap holds the entries of silver.columns.types that mapped whole types when the table was created, if there were any.
+	PropTypeMap = "sluice.types"
 )
 
 // EncodeKeys returns the value of PropKeys for keys.

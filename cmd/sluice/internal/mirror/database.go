@@ -12,6 +12,7 @@ import (
 	"sluice.io/sluice/cmd/sluice/database"
 	"sluice.io/sluice/cmd/sluice/internal/mirrorstate"
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/internal/capture"
 )
 
@@ -35,6 +36,18 @@ func (d *Database) password() string { return d.Source.Config[d.Source.PasswordK
 
 // Blocked reports whether the check has found a problem that keeps the source from running.
 func (d *Database) Blocked() bool { return slices.ContainsFunc(d.Findings, database.Blocks) }
+
+// dropSolvedFindings removes the warning about numbers that are stored as text if the sink keeps a type for them that was set while it
+// was running. The check knows only the properties of this start. saved is nil at the first one.
+func (d *Database) dropSolvedFindings(saved *mirrorstate.State) {
+	sink := saved.Connector(d.sinkName())
+	if sink == nil || slices.Contains(sink.Declared, config.ColumnTypesKey) || d.Sink[config.ColumnTypesKey] != "" {
+		return
+	}
+	if smt.TypeMapOf(sink.Config[config.ColumnTypesKey]).HasNumeric() {
+		d.Findings = slices.DeleteFunc(d.Findings, func(f capture.Finding) bool { return f.TextNumbers })
+	}
+}
 
 // database returns the database whose source has a name, or nil.
 func (m *Mirror) database(source string) *Database {

@@ -100,6 +100,7 @@ func (m *Mirror) mirror(ctx context.Context, began time.Time, declared []declara
 	m.say("Watch the mirror: %s", n.URL())
 	m.sayVersions()
 	for _, d := range m.Databases {
+		d.dropSolvedFindings(saved.loaded)
 		if len(m.Databases) > 1 && len(d.Findings) > 0 {
 			m.say("%s:", d.Source.Shown)
 		}

@@ -155,6 +155,7 @@ func (c *connector) Inspect(ctx context.Context, n class.Node, planned ...owners
 	}
 	cfg := c.config(cl)
 	cfg.Sinks = func() []*config.Sink { return c.sinksOf(others) }
+	cfg.SinksRun = n.Cluster != nil
 	for _, f := range source.Check(ctx, cfg) {
 		f.Text, f.Repair = c.Scrub(f.Text), c.Scrub(f.Repair)
 		found = append(found, f)

@@ -271,6 +271,8 @@ func (x *Watcher) typeNotices() []notice.Notice {
 	for k, col := range m.Columns.Source {
 		if t, differs := x.configuredType(k); differs {
 			others = append(others, fmt.Sprintf("%s is %s, not %s", col.Name, col.Type, t.Type))
+		} else if to, differs := m.MappedType(m.Snap, &col); differs {
+			others = append(others, fmt.Sprintf("%s is %s, not %s", col.Name, col.Type, to))
 		}
 	}
 	if others == nil {

@@ -40,6 +40,9 @@ func InheritTypes(t *known.Table, old state.Findings) error {
 		if t.Columns.Lists(t.Config.SilverColumnsMask, field.Name, nil) {
 			field.Type, form = schema.Of(schema.String), ""
 		}
+		if !t.HasOwnType(field.Name) {
+			field.Type = t.TypeMap().Map(field.Type, form)
+		}
 		row.Shape.Names, row.Shape.Types = append(row.Shape.Names, field.Name), append(row.Shape.Types, field.Type)
 		row.Shape.Forms, row.Values = append(row.Shape.Forms, form), append(row.Values, connectors.NullValue())
 	}
