@@ -96,6 +96,8 @@ func textOf(key string, raw json.RawMessage) (text string, whole bool, err error
 		text = b.String()
 	case isKey(key, ColumnTypesKey, ColumnRenamesKey, TableRenamesKey):
 		text, err = pairsOf(key, raw, "%s:%s", ",")
+	case isKey(key, TablePropertiesKey):
+		text, err = pairsOf(key, raw, "%s=%s", ",")
 	case isKey(key, "silver.columns.computed"):
 		text, err = pairsOf(key, raw, "%q: %s", ", ")
 		text = "{" + text + "}"

@@ -23,6 +23,8 @@ type Gold struct {
 	Versions      Versions
 	// Dialect is gold.dialect. If it is empty the table keeps its dialect, and a new one gets NodeDialect.
 	Dialect, NodeDialect sql.Dialect
+
+	tableProperties string
 }
 
 // GoldDialectKey is the setting with the dialect of gold.query.
@@ -68,6 +70,7 @@ func goldDefs(d Defaults) defs {
 		"Maximum number of rows in the result. The task fails if there are more.", between(1, 1<<40))
 	add("gold.change.data.feed", Boolean, Low, text("false"), "Change data feed",
 		"Whether the table records its row changes for readers of Delta's change data feed.", nil)
+	add(TablePropertiesKey, String, Low, text(""), "Table properties", tablePropertiesDoc("the table"), tableProperties)
 	add("gold.vacuum.interval.ms", Long, Low, text("86400000"), "Vacuum interval",
 		"How often to vacuum the table, in milliseconds. Vacuuming deletes files that no version within the retention period needs. Set 0 to "+
 			"disable it.", atLeast(0))
@@ -116,6 +119,7 @@ func ParseGold(props map[string]string, d Defaults) (*Gold, error) {
 		Path:     strings.Trim(strings.ReplaceAll(get("gold.path").text, "${connector}", name), "/"),
 		Interval: ms("gold.interval.ms"), MaxGroups: get("gold.groups.max").num, Vacuum: ms("gold.vacuum.interval.ms"),
 		Feed: get("gold.change.data.feed").num == 1, Versions: e.versions(), Dialect: dialect, NodeDialect: sql.Dialect(d.Dialect),
+		tableProperties: get(TablePropertiesKey).text,
 	}, nil
 }
 

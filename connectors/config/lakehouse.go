@@ -205,6 +205,7 @@ func lakehouseDefs(d Defaults) defs {
 			"after.total > 10.", nil)
 	add("silver.change.data.feed", Boolean, Low, text("false"), "Change data feed",
 		"Whether the table records its row changes for readers of Delta's change data feed.", nil)
+	add(TablePropertiesKey, String, Low, text(""), "Table properties", tablePropertiesDoc("the silver tables"), tableProperties)
 	add("silver.mongo.flatten", Boolean, Low, text("false"), "Flatten MongoDB documents",
 		"Whether members of nested documents become columns (address.city becomes address_city) instead of extended JSON text. Arrays stay text.",
 		nil)

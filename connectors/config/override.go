@@ -17,7 +17,7 @@ import (
 const overridePrefix = "topic.override."
 
 // tableNamespaces are the prefixes of the keys that shape or pace a table.
-var tableNamespaces = []string{"silver.", "bronze.", "schema.", "commit.", "cdc.", "format.", "unavailable."}
+var tableNamespaces = []string{"silver.", "bronze.", "schema.", "commit.", "cdc.", "format.", "unavailable.", TablePropertiesKey}
 
 // DecidesTables reports whether a key, with or without a topic, has a part in which tables a connector's topics feed.
 func DecidesTables(key string) bool {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/smt"
+	"sluice.io/sluice/internal/tableprop"
 )
 
 // ParseError lists everything that is wrong with a configuration. Each message names the key and the value, and the way
@@ -119,6 +120,7 @@ func (e *evaluation) parsed() *Sink {
 	if e.props["commit.interval.ms"] != nil && !s.CommitCostGiven {
 		s.CommitCostLimit = 0 // the interval applies as it is
 	}
+	s.TableProperties, _ = tableprop.Parse(get(TablePropertiesKey).text) // it has been checked
 	s.GroupID = s.ConsumerOverride["group.id"]
 	if s.GroupID == "" {
 		s.GroupID = "connect-" + s.Name

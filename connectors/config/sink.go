@@ -77,13 +77,14 @@ type Sink struct {
 	SilverVacuumInterval     time.Duration // 0: never
 	SilverCompatibility      string        // widest, full
 	SilverPartitionBy        []string
-	SilverCDF                bool     // silver.change.data.feed
-	SilverMongoFlatten       bool     // silver.mongo.flatten
-	SilverMongoNative        bool     // silver.mongo.types is native
-	SilverFilter             string   // silver.filter
-	SilverColumnsComputed    string   // silver.columns.computed
-	SilverColumnsKeepOnNull  []string // silver.columns.keep.on.null
-	SilverShards             []string // silver.shards
+	SilverCDF                bool              // silver.change.data.feed
+	TableProperties          map[string]string // table.properties
+	SilverMongoFlatten       bool              // silver.mongo.flatten
+	SilverMongoNative        bool              // silver.mongo.types is native
+	SilverFilter             string            // silver.filter
+	SilverColumnsComputed    string            // silver.columns.computed
+	SilverColumnsKeepOnNull  []string          // silver.columns.keep.on.null
+	SilverShards             []string          // silver.shards
 	// SilverStandbys is silver.standby.replicas.
 	SilverStandbys int
 	// SilverSweepSpares is 100 minus silver.snapshot.sweep.max.percent: the percentage of rows that a sweep must leave, or else it waits.

@@ -18,6 +18,7 @@ import (
 	"sluice.io/sluice/connectors/sql"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/spill"
+	"sluice.io/sluice/internal/tableprop"
 )
 
 var (
@@ -70,6 +71,8 @@ type Options struct {
 	Spill string
 	// Feed adds a change data feed to the table.
 	Feed bool
+	// Properties are the entries of table.properties.
+	Properties map[string]string
 	// States chooses the versions of the sources that show whole transactions; nil: each step reads the newest versions.
 	States *sql.States
 	Logger *slog.Logger
@@ -319,6 +322,10 @@ func (k *Keeper) begin(ctx context.Context) (Result, error) {
 			return nothing, err
 		}
 	}
+	base, err = k.applyProperties(ctx, base)
+	if err != nil {
+		return nothing, err
+	}
 	f := newFollower(q, spill.NewSpace(cmp.Or(k.Budget, spill.NewBudget(memory)), cmp.Or(k.Spill, os.TempDir())), k.lean, base)
 	k.follower, k.bound, k.clocked = f, q, q.Clocked()
 	if base.Schema().Equal(q.Schema()) {
@@ -390,8 +397,8 @@ func (k *Keeper) open(ctx context.Context) (*delta.Snapshot, error) {
 
 // create creates the table.
 func (k *Keeper) create(ctx context.Context, sc schema.Schema) (*delta.Snapshot, error) {
-	t, err := delta.Create(ctx, k.Lake, k.Path, delta.CreateOptions{Schema: sc,
-		Configuration: map[string]string{delta.PropEnableDVs: "true", propPath: k.Path}}, delta.WithLogger(k.Logger))
+	conf, _ := tableprop.Apply(map[string]string{delta.PropEnableDVs: "true", propPath: k.Path}, k.Properties)
+	t, err := delta.Create(ctx, k.Lake, k.Path, delta.CreateOptions{Schema: sc, Configuration: conf}, delta.WithLogger(k.Logger))
 	switch {
 	case errors.Is(err, delta.ErrTableExists):
 		return nil, fmt.Errorf("%w: another writer has created the gold table %s", delta.ErrConflict, k.Path)
@@ -400,6 +407,22 @@ func (k *Keeper) create(ctx context.Context, sc schema.Schema) (*delta.Snapshot,
 	}
 	k.table = t
 	return t.Snapshot(ctx)
+}
+
+// applyProperties returns a version of the table that has Options.Properties. They get a commit of their own, because files are written
+// as the version before them says.
+func (k *Keeper) applyProperties(ctx context.Context, s *delta.Snapshot) (*delta.Snapshot, error) {
+	conf, changed := tableprop.Apply(s.Metadata.Configuration, k.Properties)
+	if !changed {
+		return s, nil
+	}
+	m := s.Metadata.Clone()
+	m.Configuration = conf
+	c := k.table.NewCommit(s)
+	c.SetMetadata(m)
+	c.Info(delta.CommitInfo{Operation: "SET TBLPROPERTIES"})
+	out := c.Do(ctx)
+	return out.Snapshot, out.Err
 }
 
 // MayReplace returns an error that wraps ErrForeign unless a table is a gold table or has never been used. A gold table gets its

@@ -13,6 +13,8 @@ import (
 	"sluice.io/sluice/connectors/columnar"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/internal/tableprop"
+	"sluice.io/sluice/worker/silver/admin"
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/known"
 	"sluice.io/sluice/worker/silver/table"
@@ -77,7 +79,7 @@ func (m *Merger) ensureOwn() {
 
 // create creates the table, partitioned by the given columns.
 func (m *Merger) create(ctx context.Context, by []string) error {
-	conf := map[string]string{}
+	conf := m.firstProperties(ctx)
 	m.Describe(conf)
 	for _, name := range m.requiredProperties() {
 		conf[name] = "true"
@@ -112,6 +114,34 @@ func (m *Merger) create(ctx context.Context, by []string) error {
 	m.Loaded = true
 	m.Born, err = table.BirthOf(ctx, m.Snap)
 	return err
+}
+
+// firstProperties returns the properties that a new table gets from table.properties, and from the table that it is a rebuild of.
+func (m *Merger) firstProperties(ctx context.Context) map[string]string {
+	conf := map[string]string{}
+	if m.rebuilding() {
+		// A table that cannot be read has nothing to pass on, and that may be the reason for the rebuild.
+		if old, err := delta.Open(ctx, m.opt.Bucket, admin.Home(m.opt.Path)); err == nil {
+			tableprop.Inherit(conf, old.Cached().Metadata.Configuration)
+		}
+	}
+	conf, _ = tableprop.Apply(conf, m.Config.TableProperties)
+	return conf
+}
+
+// applyProperties commits table.properties, unless the table has them. That is a commit of its own, because files are written as the
+// version before them says.
+func (m *Merger) applyProperties(ctx context.Context) error {
+	if m.Delta == nil || !m.ready {
+		return nil
+	}
+	conf, changed := tableprop.Apply(m.Snap.Metadata.Configuration, m.Config.TableProperties)
+	if !changed {
+		return nil
+	}
+	meta := m.Snap.Metadata.Clone()
+	meta.Configuration = conf
+	return m.alter(ctx, meta, "SET TBLPROPERTIES")
 }
 
 // requiredProperties returns the table properties that the configuration needs enabled. None is ever disabled.

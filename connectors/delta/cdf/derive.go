@@ -23,7 +23,8 @@ type changedRows struct {
 }
 
 // touchedFiles returns the files whose rows the actions of a version change. s is any version of the table.
-func touchedFiles(ctx context.Context, s *delta.Snapshot, version int64, adds []*delta.Add, removes []*delta.Remove) ([]touchedFile, error) {
+func touchedFiles(ctx context.Context, s *delta.Snapshot, version int64, adds []*delta.Add,
+	removes []*delta.Remove) ([]touchedFile, error) {
 	removed := map[string]*delta.Remove{}
 	for _, x := range removes {
 		if x.DataChange {

@@ -66,7 +66,7 @@ func ReadSingle(ctx context.Context, s *delta.Snapshot, f Single, o Options) ite
 // the table's schema, since it is for files other than data files; use WriteFile for those.
 func WriteRaw(ctx context.Context, s *delta.Snapshot, name string, fields schema.Schema, recs iter.Seq2[arrow.Record, error],
 	o WriteOptions) (size int64, stats columnar.FileStats, err error) {
-	w, err := writerOptions(s, o)
+	w, err := writerOptions(s, fields, o)
 	if err != nil {
 		return 0, stats, err
 	}

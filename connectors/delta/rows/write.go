@@ -1,14 +1,13 @@
 package rows
 
 import (
+	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"io"
 	"iter"
 	"net/url"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -38,72 +37,13 @@ type WriteOptions struct {
 }
 
 // writerOptions combines the options with the table's properties.
-func writerOptions(s *delta.Snapshot, o WriteOptions) (columnar.WriterOptions, error) {
-	w := columnar.WriterOptions{Compression: o.Compression, RowGroupRows: o.RowGroupRows, RowGroupBytes: o.RowGroupBytes,
-		NoDictionary: o.NoDictionary,
-		NoPacking:    s.PlainIntegers(), Parallel: cores.Count()}
-	if w.Compression == "" {
-		w.Compression, _ = s.Property(delta.PropCompressionCodec)
-		w.Compression = strings.ToLower(w.Compression)
-	}
-	var err error
-	w.Mapping, err = MappingOf(s.Metadata)
-	if err != nil {
-		return w, err
-	}
-	if v, ok := s.Property(delta.PropStatsColumns); ok {
-		n, err := strconv.Atoi(v)
-		if err != nil {
-			return w, fmt.Errorf("property %s is %q, not a number", delta.PropStatsColumns, v)
-		}
-		w.StatsColumns = n
-		if n == 0 {
-			w.StatsNames = []string{}
-		}
-	}
-	if v, ok := s.Property(delta.PropStatsColumnNames); ok {
-		w.StatsNames = splitNames(v)
-	}
-	w.StatsAlways, err = clusteringColumns(s)
+func writerOptions(s *delta.Snapshot, columns schema.Schema, o WriteOptions) (columnar.WriterOptions, error) {
+	w, err := FileOptions(s, columns)
+	w.Compression = cmp.Or(o.Compression, w.Compression)
+	w.RowGroupRows, w.RowGroupBytes = o.RowGroupRows, o.RowGroupBytes
+	w.NoDictionary = o.NoDictionary
+	w.Parallel = cores.Count()
 	return w, err
-}
-
-// clusteringColumns returns the physical paths of the columns that a table is clustered by, for which files must have
-// statistics (PROTOCOL.md, "Clustered Table").
-func clusteringColumns(s *delta.Snapshot) ([][]string, error) {
-	text, ok := s.Domain("delta.clustering")
-	if !ok {
-		return nil, nil
-	}
-	var c struct {
-		Columns [][]string `json:"clusteringColumns"`
-	}
-	if err := json.Unmarshal([]byte(text), &c); err != nil {
-		return nil, fmt.Errorf("domain delta.clustering of table %s: %w", s.Table().URL(), err)
-	}
-	return c.Columns, nil
-}
-
-// splitNames splits a comma-separated list of column names, which may be in backticks.
-func splitNames(s string) []string {
-	out := []string{}
-	var b strings.Builder
-	quoted := false
-	for _, r := range s {
-		switch {
-		case r == '`':
-			quoted = !quoted
-		case r == ',' && !quoted:
-			out = append(out, strings.TrimSpace(b.String()))
-			b.Reset()
-		default:
-			b.WriteRune(r)
-		}
-	}
-	if b.Len() > 0 {
-		out = append(out, strings.TrimSpace(b.String()))
-	}
-	return out
 }
 
 // tableFields returns the table's own fields for the columns of a file: with their metadata and nullability.
@@ -143,7 +83,7 @@ func WriteFile(ctx context.Context, s *delta.Snapshot, name string, sc schema.Sc
 	if err != nil {
 		return delta.Add{}, err
 	}
-	w, err := writerOptions(s, o)
+	w, err := writerOptions(s, fields, o)
 	if err != nil {
 		return delta.Add{}, err
 	}

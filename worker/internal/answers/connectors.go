@@ -85,6 +85,9 @@ func (cs *Connectors) MinVersion(props map[string]string) uint32 {
 		if config.PlainKey(key) == config.ColumnTypesKey && len(smt.TypeMapOf(value)) > 0 {
 			version = max(version, class.TypeMapVersion)
 		}
+		if config.PlainKey(key) == config.TablePropertiesKey && value != "" {
+			version = max(version, class.TablePropertiesVersion)
+		}
 	}
 	if props[config.VersionsMaxKey] != "" || props[config.VersionsRetentionKey] != "" {
 		return max(version, class.ExpiryVersion)

@@ -49,6 +49,8 @@ const (
 
 	// TypeMapVersion is needed for the entries type(…) of silver.columns.types. Older nodes would take them for names of columns.
 	TypeMapVersion = 9
+	// TablePropertiesVersion is needed for table.properties, which older nodes would ignore.
+	TablePropertiesVersion = 9
 )
 
 // Connector is a connector with a valid configuration.

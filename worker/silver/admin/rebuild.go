@@ -17,6 +17,7 @@ import (
 	"sluice.io/sluice/connectors/delta/dv"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/lakenames"
+	"sluice.io/sluice/internal/tableprop"
 	"sluice.io/sluice/worker/silver/fold"
 	"sluice.io/sluice/worker/silver/progress"
 	"sluice.io/sluice/worker/silver/state"
@@ -235,7 +236,8 @@ func metadataOf(next, now *delta.Snapshot) *delta.Metadata {
 		// Readers take any change of PropHistoryDropped for an erasure, after which they avoid earlier versions.
 		describesHistory := strings.HasPrefix(k, "sluice.versions.") || k == delta.PropHistoryDropped
 		describesRows := strings.HasPrefix(k, "sluice.") && !describesHistory
-		if _, ok := m.Configuration[k]; !ok && !describesRows && !strings.HasPrefix(k, "delta.columnMapping.") {
+		fromConnector := tableprop.Managed(now.Metadata.Configuration, k) // next has those that the connector still sets
+		if _, ok := m.Configuration[k]; !ok && !describesRows && !fromConnector && !strings.HasPrefix(k, "delta.columnMapping.") {
 			m.Configuration[k] = v
 		}
 	}

@@ -1,0 +1,107 @@
+package rows
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"sluice.io/sluice/connectors/columnar"
+	"sluice.io/sluice/connectors/columnar/parquet"
+	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/internal/colname"
+)
+
+// FileOptions returns the options that the properties of a table give a file with some columns: compression, encodings and statistics.
+// A value that another engine has set and that cannot be honored leaves the default, so that it does not stop the table's writer.
+func FileOptions(s *delta.Snapshot, columns schema.Schema) (columnar.WriterOptions, error) {
+	mapping, err := MappingOf(s.Metadata)
+	if err != nil {
+		return columnar.WriterOptions{}, err
+	}
+	w := columnar.WriterOptions{Mapping: mapping, NoPacking: s.PlainIntegers()}
+	codec := strings.ToLower(s.Metadata.Configuration[delta.PropCompressionCodec])
+	if _, err := parquet.ParseCodec(codec); err == nil {
+		w.Compression = codec
+	}
+	if n, err := strconv.Atoi(s.Metadata.Configuration[delta.PropStatsColumns]); err == nil {
+		w.StatsColumns = n
+		if n == 0 {
+			w.StatsNames = []string{}
+		}
+	}
+	if v, ok := s.Property(delta.PropStatsColumnNames); ok {
+		w.StatsNames = splitNames(v)
+	}
+	clustering, err := clusteringColumns(s)
+	w.StatsAlways = append(clustering, keyAndTimeColumns(s, columns, mapping)...)
+	return w, err
+}
+
+// These are the names under which a silver table describes itself. Any writer of such a table needs them, also one that only compacts it.
+const (
+	propKeys        = "sluice.keys"
+	metaSourceName  = "sluice.name"
+	columnEventTime = "_cdc_timestamp"
+)
+
+// keyAndTimeColumns returns the physical paths of the key and of the time of a change, if the table is a silver table. Queries skip files
+// by them, so they always have statistics.
+func keyAndTimeColumns(s *delta.Snapshot, columns schema.Schema, mapping columnar.Mapping) (paths [][]string) {
+	var keys []string
+	if text, ok := s.Property(propKeys); !ok || json.Unmarshal([]byte(text), &keys) != nil {
+		return nil
+	}
+	for i := range columns.Fields {
+		f := &columns.Fields[i]
+		physical := columnar.PhysicalName(f, mapping)
+		var source string
+		if json.Unmarshal(f.Metadata[metaSourceName], &source) != nil {
+			source = colname.Unescape(physical)
+		}
+		if f.Name == columnEventTime || slices.Contains(keys, source) {
+			paths = append(paths, []string{physical})
+		}
+	}
+	return paths
+}
+
+// clusteringColumns returns the physical paths of the columns that a table is clustered by, for which files must have
+// statistics (PROTOCOL.md, "Clustered Table").
+func clusteringColumns(s *delta.Snapshot) ([][]string, error) {
+	text, ok := s.Domain("delta.clustering")
+	if !ok {
+		return nil, nil
+	}
+	var c struct {
+		Columns [][]string `json:"clusteringColumns"`
+	}
+	if err := json.Unmarshal([]byte(text), &c); err != nil {
+		return nil, fmt.Errorf("domain delta.clustering of table %s: %w", s.Table().URL(), err)
+	}
+	return c.Columns, nil
+}
+
+// splitNames splits a comma-separated list of column names, which may be in backticks.
+func splitNames(s string) []string {
+	out := []string{}
+	var b strings.Builder
+	quoted := false
+	for _, r := range s {
+		switch {
+		case r == '`':
+			quoted = !quoted
+		case r == ',' && !quoted:
+			out = append(out, strings.TrimSpace(b.String()))
+			b.Reset()
+		default:
+			b.WriteRune(r)
+		}
+	}
+	if b.Len() > 0 {
+		out = append(out, strings.TrimSpace(b.String()))
+	}
+	return out
+}
