@@ -45,6 +45,12 @@ func TestSourceWithoutItsDatabase(t *testing.T) {
 		t.Errorf("a source needs version %d of commands, which must be one that no release without sources has", v)
 	}
 
+	for key, value := range map[string]string{"table.properties": "owner=ann", "topic.override.t.silver.columns.types": "type(int):long"} {
+		if v := n.connectors.MinVersion(map[string]string{"connector.class": "LakehouseSink", key: value}); v != 9 {
+			t.Errorf("%s needs version %d of commands, which must be one that no release without it has", key, v)
+		}
+	}
+
 	if _, err := n.coord.Create(t.Context(), "shop", props, ownership.TargetRunning); err != nil {
 		t.Fatal(err)
 	}

@@ -103,6 +103,24 @@ func TestErasureReachesEveryTableAndKeepsOtherRows(t *testing.T) {
 	})
 }
 
+// The erased row is the last one of a file that has a deletion vector, so the commit that deletes it writes it to a change file.
+func TestErasureDeletesItsOwnChangeFiles(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.sink("a", "silver.change.data.feed=true")
+		others := []int{1, 3, 5, 9, 11, 13, 15, 17, 19, 21}
+		for _, id := range others { // so many rows that the deleted one causes no compaction
+			w.send(w.insert(id, "Ann"), w.insert(id+100, "Ann"), w.insert(id+200, "Ann"))
+		}
+		w.send(w.insert(7, secret), w.insert(23, "Bob"))
+		w.send(w.update(23, "Bob", "Rob"))
+		if w.snapshot("silver/db").NumDeletionVectors() != 1 {
+			t.Fatal("the file of the row has no deletion vector")
+		}
+		w.erase("silver/db", "id=7")
+		w.wantNoSecret()
+	})
+}
+
 // wantRecordsKept checks that an append-only table still has a row for each record, and that only the erased ones differ.
 func (w *world) wantRecordsKept(path string, before []tableRow, erased []string) {
 	w.t.Helper()
