@@ -2,8 +2,11 @@ package upkeep
 
 import (
 	"cmp"
+	"maps"
+	"math"
 	"slices"
 
+	"sluice.io/sluice/worker/silver/follow"
 	"sluice.io/sluice/worker/silver/index"
 	"sluice.io/sluice/worker/silver/table"
 )
@@ -12,49 +15,41 @@ import (
 // and the share of live rows at which a file is rewritten is divided by it.
 const backlogFactor = 8
 
-// Choose returns the files for the next compaction, or nil if none is due. If there are many small files it picks the smallest.
-// Otherwise it picks the file with the highest share of deleted rows, if that share or the table's is high. A table that is
-// behind, with changes waiting to be merged, is compacted only when it is urgent.
+// Plan describes a compaction.
+type Plan struct {
+	// Files are the index ordinals of the files to rewrite, in the order of their rows. There are none if no compaction is due.
+	Files []uint32
+	// Layout says which rows go to which new file.
+	Layout Layout
+}
+
+// Planner plans the compactions of one table. The zero value is ready to use.
+type Planner struct {
+	// known holds the bounds that the last call read without finding anything to do, because the next call is likely to need them again.
+	known boundsCache
+}
+
+// Plan returns the next compaction. If the small files are many, or suffice for a full file, it joins some of them. Otherwise it
+// rewrites the files with the highest share of deleted rows, if that share or the table's is high. A table that is behind, with
+// changes waiting to be merged, is compacted only when it is urgent. ../DESIGN.md explains the policy under "The layout of files".
 //
 // The thresholds come from DuckDB's time to read ten million rows (../FIGURES.md): a deleted row costs as much as a live one,
 // and 25 files cost no more than five.
+func (p *Planner) Plan(o *Options, keys *follow.Keys, behind bool) Plan {
+	reader := boundsReader{keys: keys, earlier: p.known}
+	c := choice{Options: o, files: describe(keys), partitioned: len(keys.Files.Snap.Metadata.PartitionColumns) > 0, behind: behind,
+		maxRows: o.maxJoinedRows(keys.Index), readBounds: reader.read}
+	plan := c.plan()
+	p.known = reader.cache
+	if len(plan.Files) > 0 {
+		p.known = boundsCache{}
+	}
+	return plan
+}
+
+// Choose returns the files of the next compaction of a table whose key is not known, or nil if none is due.
 func (o *Options) Choose(files *table.Files, x *index.Index, behind bool) []uint32 {
-	if o.SmallFiles < 0 {
-		return nil
-	}
-	fewest, dead := o.SmallFiles, o.DeadShare
-	if behind {
-		fewest, dead = backlogFactor*fewest, 1-(1-dead)/backlogFactor
-	}
-	var small []uint32
-	maxRows := o.maxJoinedRows(x)
-	worst, share := uint32(0), 0.0
-	rows, live := int64(0), int64(0)
-	x.Ordinals(func(i uint32, f *index.File) {
-		n := f.Live()
-		rows, live = rows+f.Rows, live+n
-		if o.small(f, maxRows) {
-			small = append(small, i)
-		}
-		gone := float64(f.Rows-n) / float64(max(1, f.Rows))
-		if gone > share && f.Rows > 1024 && f.Size <= 2*o.TargetBytes && f.Rows <= 2*o.TargetRows {
-			worst, share = i, gone
-		}
-	})
-	if len(files.Snap.Metadata.PartitionColumns) > 0 {
-		// A commit has a file for each partition that it touches.
-		small, fewest = onePartition(files, x, small), max(2, fewest/4)
-	}
-	if len(small) >= fewest {
-		if out := o.join(x, small); len(out) > 1 {
-			return out
-		}
-	}
-	total := float64(rows-live) / float64(max(1, rows))
-	if share >= dead || !behind && share > 0 && total >= o.DeadShare/4 {
-		return []uint32{worst}
-	}
-	return nil
+	return new(Planner).Plan(o, &follow.Keys{Files: files, Index: x}, behind).Files
 }
 
 // maxJoinedRows returns the most rows that one compaction of small files takes. They are fewer if the index is on disk, because a standby
@@ -66,68 +61,203 @@ func (o *Options) maxJoinedRows(x *index.Index) int64 {
 	return o.TargetRows / 2
 }
 
-// small reports whether a file is small enough to be joined with others. At least four such files fit into a compaction of maxRows.
-func (o *Options) small(f *index.File, maxRows int64) bool {
-	return f.Size < o.TargetBytes/8 && f.Live() < maxRows/4
+const (
+	// fileCostBytes is about how much data a reader processes in the time that it needs to open one more file.
+	fileCostBytes = 512 << 10
+	// minFullBytes is the size of a full file in a small table.
+	minFullBytes = 4 << 20
+	// tinyBytes is the size up to which a file is so cheap to read and to rewrite that it is joined with files of any size and range.
+	tinyBytes = 256 << 10
+)
+
+// fullBytes returns the size that compaction aims at for the files of a table. A lookup reads a whole file, and a scan pays for opening
+// each file. The geometric mean of the table's size and that price makes the two costs equal.
+func (o *Options) fullBytes(tableBytes int64) int64 {
+	balanced := int64(math.Sqrt(float64(tableBytes) * fileCostBytes))
+	return min(max(balanced, minFullBytes), o.StepBytes, o.TargetBytes/2)
 }
 
-// join selects the small files to combine, smallest first.
-//
-// If they fill a compaction, or suffice for a file that is well above the limit for small files, it takes as many as fit, because their
-// rows are then never joined again. Otherwise it takes only files of similar size.
-func (o *Options) join(x *index.Index, small []uint32) []uint32 {
-	size := func(i uint32) int64 { return x.File(i).Size }
-	slices.SortFunc(small, func(a, b uint32) int { return cmp.Or(cmp.Compare(size(a), size(b)), cmp.Compare(a, b)) })
-	maxRows := o.maxJoinedRows(x)
-	var fitting []uint32
-	var bytes, rows int64
-	for _, i := range small {
-		f := x.File(i)
-		if bytes+f.Size > o.StepBytes || rows+f.Live() > maxRows {
-			break
+// choice is the work of choosing one compaction.
+type choice struct {
+	*Options
+	files               []*file
+	partitioned, behind bool
+	maxRows             int64
+	// readBounds sets the bounds of files. That is slow, so it is called only when a join may be due.
+	readBounds func([]*file)
+
+	full int64 // the size of a full file
+}
+
+func (c *choice) plan() Plan {
+	if c.SmallFiles < 0 {
+		return Plan{}
+	}
+	c.full = c.fullBytes(bytesOf(c.files))
+	if plan := c.joinSmall(); len(plan.Files) > 1 {
+		return plan
+	}
+	return c.dropDeleted()
+}
+
+// small reports whether a file is small enough to be joined with others. At least four such files fit into a full one.
+func (c *choice) small(f *file) bool { return f.size < c.full/4 && f.live < c.maxRows/4 }
+
+// fill returns which part of a full file the files would fill.
+func (c *choice) fill(files []*file) float64 {
+	_, live := rowsOf(files)
+	return max(float64(bytesOf(files))/float64(c.full), float64(live)/float64(c.maxRows))
+}
+
+// joinSmall plans a join of small files, if one is due. Files of different partitions cannot be joined.
+func (c *choice) joinSmall() Plan {
+	fewest := c.SmallFiles
+	if c.behind {
+		fewest *= backlogFactor
+	}
+	if c.partitioned {
+		fewest = max(2, fewest/4) // a commit has a file for each partition that it touches
+	}
+	for _, small := range byPartition(filter(c.files, c.small)) {
+		if len(small) < fewest && !c.suffice(small) {
+			continue
 		}
-		fitting = append(fitting, i)
-		bytes += f.Size
-		rows += f.Live()
+		partition := filter(c.files, func(f *file) bool { return f.partition == small[0].partition })
+		if plan := c.joinNeighbors(partition, fewest); len(plan.Files) > 1 {
+			return plan
+		}
 	}
-	if len(fitting) < len(small) || bytes >= o.TargetBytes/4 {
-		return fitting
-	}
-	return similar(x, fitting)
+	return Plan{}
 }
 
-// tinyBytes is the size up to which a file is so cheap to rewrite that it is joined with files of any size.
-const tinyBytes = 256 << 10
+// suffice reports whether some small files are joined however few they are, because they fill a file.
+func (c *choice) suffice(small []*file) bool { return !c.behind && c.fill(small) >= 1 }
 
-// similar returns the leading files of a list that is sorted by size. It ends the selection where the combined size is the highest
-// multiple of the largest selected file. Each rewrite thus moves a row into a file that is several times larger, and the number of
-// its rewrites grows only with the logarithm of the table's size.
-func similar(x *index.Index, sorted []uint32) []uint32 {
-	count := 0
-	total := int64(0)
+// joinNeighbors plans a join in one partition, if a group of neighbors fills a file or if the partition has at least fewest small files.
+// A file that has no small neighbor does not count.
+func (c *choice) joinNeighbors(partition []*file, fewest int) Plan {
+	c.readBounds(partition)
+	keys := bestAxis(partition)
+	groups := c.neighbors(partition, keys)
+	count := 1
+	for _, group := range groups {
+		count += len(group) - 1
+	}
+	var chosen []*file
+	if i := slices.IndexFunc(groups, c.suffice); i >= 0 {
+		chosen = groups[i]
+	} else if count >= max(2, fewest) {
+		chosen = slices.MaxFunc(groups, func(a, b []*file) int { return cmp.Compare(len(a), len(b)) })
+	}
+	// Files that fill half of a file are all taken, because their rows are then not joined again until the table is several times larger.
+	if c.fill(chosen) < 1.0/2 {
+		chosen = similar(chosen)
+	}
+	chosen = c.fitting(chosen)
+
+	plan := Plan{Files: ordinals(chosen)}
+	// A small result is split when it is joined again. Splitting the rows of two files would not lower the number of files.
+	if c.fill(chosen) >= 1.0/4 && len(chosen) > 2 && len(chosen) < len(partition) && keys.column != "" {
+		others := filter(partition, func(f *file) bool { return !slices.Contains(chosen, f) })
+		plan.Layout.split = newAxis(others, keys.column)
+	}
+	return plan
+}
+
+// neighbors returns the groups of small files that may be joined. The scattered and the tiny files are one group, in the order of their
+// arrival. The others are in the order of their keys, and a large file between them ends a group, because their join would cover it.
+func (c *choice) neighbors(partition []*file, keys *axis) (groups [][]*file) {
+	var scattered, narrow []*file
+	for _, f := range partition {
+		if f.size > tinyBytes && !keys.scattered(f) {
+			narrow = append(narrow, f)
+		} else if c.small(f) {
+			scattered = append(scattered, f)
+		}
+	}
+	slices.SortFunc(scattered, byArrival)
+	slices.SortFunc(narrow, keys.byRange)
+	groups = [][]*file{scattered, nil}
+	for _, f := range narrow {
+		if last := len(groups) - 1; c.small(f) {
+			groups[last] = append(groups[last], f)
+		} else {
+			groups = append(groups, nil)
+		}
+	}
+	return slices.DeleteFunc(groups, func(group []*file) bool { return len(group) == 0 })
+}
+
+// fitting returns the leading files that fit into a full one.
+func (c *choice) fitting(files []*file) []*file {
+	bytes, rows := int64(0), int64(0)
+	for n, f := range files {
+		bytes += f.size
+		rows += f.live
+		if bytes > c.full || rows > c.maxRows {
+			return files[:n]
+		}
+	}
+	return files
+}
+
+// similar returns the smallest files, in their given order. It ends the selection where the combined size is the highest multiple of the
+// largest selected file. Each rewrite thus moves a row into a file that is several times larger, and the number of its rewrites grows only
+// with the logarithm of the table's size.
+func similar(files []*file) []*file {
+	sorted := slices.SortedFunc(slices.Values(files), func(a, b *file) int { return cmp.Compare(a.size, b.size) })
+	var total, largest int64
 	bestGrowth := 0.0
-	for n, i := range sorted {
-		size := x.File(i).Size
-		total += size
-		growth := float64(total) / float64(max(1, size))
-		if growth >= bestGrowth || size <= tinyBytes {
-			count = n + 1
+	for _, f := range sorted {
+		total += f.size
+		growth := float64(total) / float64(max(1, f.size))
+		if growth >= bestGrowth || f.size <= tinyBytes {
+			largest = f.size
 		}
 		bestGrowth = max(bestGrowth, growth)
 	}
-	return sorted[:count]
+	return filter(files, func(f *file) bool { return f.size <= largest })
 }
 
-// onePartition returns the files of the partition that has the most. Files of different partitions cannot be combined.
-func onePartition(files *table.Files, x *index.Index, of []uint32) []uint32 {
-	by := map[string][]uint32{}
-	best := ""
-	for _, i := range of {
-		key := files.PartitionOf(x.File(i).Path).Key()
-		by[key] = append(by[key], i)
-		if n, most := len(by[key]), len(by[best]); n > most || n == most && key < best {
-			best = key
-		}
+// byPartition groups files by their partitions. The largest group comes first.
+func byPartition(files []*file) [][]*file {
+	by := map[string][]*file{}
+	for _, f := range files {
+		by[f.partition] = append(by[f.partition], f)
 	}
-	return by[best]
+	return slices.SortedFunc(maps.Values(by), func(a, b []*file) int {
+		return cmp.Or(cmp.Compare(len(b), len(a)), cmp.Compare(a[0].partition, b[0].partition))
+	})
+}
+
+// dropDeleted plans a rewrite of the files with the highest share of deleted rows, if one is due. It takes as many as one piece of a
+// compaction can read, because each compaction costs a commit. The files stay apart, so that their ranges stay as they are.
+func (c *choice) dropDeleted() Plan {
+	candidates := filter(c.files, func(f *file) bool {
+		return f.live < f.rows && f.rows > 1024 && f.size <= 2*c.TargetBytes && f.rows <= 2*c.TargetRows
+	})
+	limit := c.DeadShare
+	surplus := int64(0) // the deleted rows to drop for the sake of the whole table
+	if c.behind {
+		limit = 1 - (1-limit)/backlogFactor
+	} else if rows, live := rowsOf(c.files); deletedShare(c.files...) >= c.DeadShare/4 {
+		// Going a little below the threshold keeps the next merge from reaching it again.
+		surplus = rows - live - int64(float64(rows)*c.DeadShare/4*15/16)
+	}
+	slices.SortStableFunc(candidates, func(a, b *file) int { return cmp.Compare(deletedShare(b), deletedShare(a)) })
+	var plan Plan
+	bytes, rows := int64(0), int64(0)
+	for _, f := range candidates {
+		bytes += f.size
+		rows += f.live
+		due := surplus > 0 || deletedShare(f) >= limit
+		fits := bytes <= c.PieceBytes && rows <= c.maxRows
+		if !due || !fits && len(plan.Files) > 0 {
+			break
+		}
+		surplus -= f.rows - f.live
+		plan.Files = append(plan.Files, f.ordinal)
+	}
+	plan.Layout = Layout{Apart: true, pieceBytes: c.full}
+	return plan
 }

@@ -37,7 +37,7 @@ func TestSpilledIndexLimitsTheRowsOfACompaction(t *testing.T) {
 	o := Options{}.WithDefaults()
 	x := index.New(0)
 	for i := range 30 {
-		x.AddFile(index.File{Path: fmt.Sprint(i), Rows: 100_000, Size: 1 << 20})
+		x.AddFile(index.File{Path: fmt.Sprint(i), Rows: 100_000, Size: 100 << 10})
 	}
 	if chosen := o.Choose(files, x, false); len(chosen) != 20 {
 		t.Errorf("chose %d files with the index in memory, want 20", len(chosen))
@@ -67,6 +67,8 @@ func TestChoose(t *testing.T) {
 		return files
 	}
 	many := func(n int, f file) []file { return slices.Repeat([]file{f}, n) }
+	// In a table of 10 GiB a full file has 64 MiB.
+	inLarge := func(files ...[]file) []file { return append(slices.Concat(files...), many(100, file{100 * mib, 100_000, 0})...) }
 	for _, c := range []struct {
 		name   string
 		files  []file
@@ -77,20 +79,24 @@ func TestChoose(t *testing.T) {
 		{"few small ones", many(23, file{100 * kib, 100, 0}), false, nil},
 		{"many small ones", many(24, file{100 * kib, 100, 0}), false, first(24)},
 		{"many small ones of a table that is behind", many(24, file{100 * kib, 100, 0}), true, nil},
-		{"small ones of different sizes", slices.Concat(many(16, file{100 * kib, 100, 0}), many(8, file{2 * mib, 100, 0})), false, first(16)},
-		{"small ones that suffice for a large one", many(24, file{6 * mib, 100, 0}), false, first(10)},
+		{"small ones of different sizes", inLarge(many(16, file{100 * kib, 100, 0}), many(8, file{2 * mib, 100, 0})), false, first(16)},
+		{"small ones that suffice for a large one", inLarge(many(24, file{6 * mib, 100, 0})), false, first(10)},
+		{"few that suffice for a large one", inLarge(many(11, file{6 * mib, 100, 0})), false, first(10)},
+		{"few that suffice in a table that is behind", inLarge(many(11, file{6 * mib, 100, 0})), true, nil},
+		{"the same size is not small in a small table", many(24, file{6 * mib, 100, 0}), false, nil},
 		{"large ones", many(30, file{100 * mib, 100_000, 0}), false, nil},
 		{"a file with many deleted rows", slices.Concat(many(3, file{100 * mib, 100_000, 0}),
 			many(1, file{100 * mib, 100_000, 31_000})), false, []uint32{3}},
 		{"a table with some deleted rows", many(3, file{100 * mib, 100_000, 8_000}), false, first(1)},
 		{"the same when it is behind", many(3, file{100 * mib, 100_000, 8_000}), true, nil},
+		{"several files with many deleted rows", many(5, file{5 * mib, 100_000, 31_000}), false, first(3)},
 		{"a table with few deleted rows", many(3, file{100 * mib, 100_000, 7_000}), false, nil},
 	} {
 		x := index.New(0)
 		for i, f := range c.files {
 			dead := roaring64.New()
 			dead.AddRange(0, uint64(f.dead))
-			x.AddFile(index.File{Path: fmt.Sprint(i), Rows: f.rows, Size: f.size, Deleted: dead})
+			x.AddFile(index.File{Path: fmt.Sprintf("%03d", i), Rows: f.rows, Size: f.size, Deleted: dead})
 		}
 		o := Options{}.WithDefaults()
 		if got := o.Choose(files, x, c.behind); !slices.Equal(got, c.want) {

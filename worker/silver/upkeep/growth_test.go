@@ -2,7 +2,6 @@ package upkeep
 
 import (
 	"fmt"
-	"strconv"
 	"testing"
 
 	"sluice.io/sluice/worker/silver/index"
@@ -16,9 +15,9 @@ type growingTable struct {
 	index    *index.Index
 	rowBytes int64
 
-	created     int // The number of files so far, which also names the next one.
-	count       int // The number of files in the table.
-	smallCount  int // The number of those that are small.
+	created     int   // The number of files so far, which also names the next one.
+	count       int   // The number of files in the table.
+	bytes       int64 // Their size.
 	rewritten   int64
 	compactions int
 	largestJoin int64 // The most rows that one compaction has moved.
@@ -30,13 +29,22 @@ func newGrowingTable(t *testing.T, rowBytes int64) *growingTable {
 
 func (g *growingTable) add(rows int64) {
 	const footerBytes = 3000
-	file := index.File{Path: strconv.Itoa(g.created), Rows: rows, Size: footerBytes + rows*g.rowBytes}
+	file := index.File{Path: fmt.Sprintf("%09d", g.created), Rows: rows, Size: footerBytes + rows*g.rowBytes}
 	g.index.AddFile(file)
 	g.created++
 	g.count++
-	if g.options.small(&file, g.options.maxJoinedRows(g.index)) {
-		g.smallCount++
-	}
+	g.bytes += file.Size
+}
+
+// smallCount returns the number of files that are small for a table of this size.
+func (g *growingTable) smallCount() (n int) {
+	p := choice{full: g.options.fullBytes(g.bytes), maxRows: g.options.maxJoinedRows(g.index)}
+	g.index.Ordinals(func(_ uint32, f *index.File) {
+		if p.small(&file{size: f.Size, live: f.Rows}) {
+			n++
+		}
+	})
+	return n
 }
 
 // compact performs the compaction that is due, and reports whether there was one.
@@ -48,10 +56,10 @@ func (g *growingTable) compact(behind bool) bool {
 	rows := int64(0)
 	for _, file := range chosen {
 		rows += g.index.File(file).Rows
+		g.bytes -= g.index.File(file).Size
 		g.index.DropFile(file)
 	}
 	g.count -= len(chosen)
-	g.smallCount -= len(chosen)
 	g.add(rows)
 	g.rewritten += rows
 	g.compactions++
@@ -69,12 +77,12 @@ func TestRowsAreRewrittenFewTimes(t *testing.T) {
 		maxFiles                        int
 	}{
 		{1400, 1e8, 36, true, 2, 120},
-		{3000, 1e8, 36, true, 1, 180},
-		{9000, 1e8, 36, true, 1, 70},
-		{1400, 1e8, 36, false, 3, 120},
-		{3000, 1e8, 36, false, 2, 150},
-		{9000, 1e8, 36, false, 2, 120},
-		{20, 200_000, 100, false, 8, 23}, // A table that receives a trickle of changes.
+		{3000, 1e8, 36, true, 1.1, 180},
+		{9000, 1e8, 36, true, 1.1, 140},
+		{1400, 2e7, 36, false, 3, 130},
+		{3000, 1e8, 36, false, 2.1, 220},
+		{9000, 1e8, 36, false, 2, 150},
+		{20, 200_000, 100, false, 8, 35}, // A table that receives a trickle of changes.
 		{100_000, 1e8, 4, true, 1, 70},   // The rows are so narrow that their number limits a compaction, not their size.
 	} {
 		t.Run(fmt.Sprintf("%d rows a commit, behind=%t", c.commitRows, c.behind), func(t *testing.T) {
@@ -86,21 +94,23 @@ func TestRowsAreRewrittenFewTimes(t *testing.T) {
 			rows := int64(0)
 			for ; rows < c.tableRows; rows += c.commitRows {
 				g.add(c.commitRows)
-				if g.smallCount >= smallLimit { // Nothing is due earlier, and asking after each commit would make the test slow.
+				// While the table is behind nothing is due earlier, and asking after each commit would make the test slow.
+				if !c.behind || g.count >= smallLimit && g.created%8 == 0 {
 					g.compact(c.behind)
 				}
-				if g.smallCount >= smallLimit {
-					t.Fatalf("%d small files at %d rows", g.smallCount, rows)
+				// All other files have at least a quarter of the full size.
+				if g.count > smallLimit+8+int(4*g.bytes/g.options.fullBytes(g.bytes)) {
+					t.Fatalf("%d files at %d rows", g.count, rows)
 				}
 			}
 			for g.compact(false) {
 			}
 			t.Logf("%d rows were rewritten, and %d files are left", g.rewritten, g.count)
 			if rewrites := float64(g.rewritten) / float64(rows); rewrites > c.maxRewrites {
-				t.Errorf("each row was rewritten %.2f times, want at most %.0f", rewrites, c.maxRewrites)
+				t.Errorf("each row was rewritten %.2f times, want at most %.1f", rewrites, c.maxRewrites)
 			}
-			if g.smallCount >= g.options.SmallFiles || g.count > c.maxFiles {
-				t.Errorf("the idle table has %d files, of which %d are small", g.count, g.smallCount)
+			if g.smallCount() >= g.options.SmallFiles || g.count > c.maxFiles {
+				t.Errorf("the idle table has %d files, of which %d are small", g.count, g.smallCount())
 			}
 			if g.largestJoin > g.options.TargetRows/2 {
 				t.Errorf("one compaction moved %d rows", g.largestJoin)

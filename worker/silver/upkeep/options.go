@@ -12,7 +12,8 @@ type Options struct {
 	// TargetRows bounds the rows of a compacted file: default 4 Mi. One compaction of small files combines at most half as many, or a
 	// quarter if the key index is on disk.
 	TargetRows int64
-	// TargetBytes bounds the bytes of a compacted file: default 128 MiB.
+	// TargetBytes bounds the bytes of a rewritten file: default 128 MiB. Compaction aims at half of that in a table of 8 GiB, and at
+	// smaller files in a smaller table.
 	TargetBytes int64
 	// StepBytes bounds the total size of the small files that one compaction combines: default 64 MiB.
 	StepBytes int64
