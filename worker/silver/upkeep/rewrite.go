@@ -41,6 +41,8 @@ type Job struct {
 	Operation string
 	// TargetRows and TargetBytes bound a new file.
 	TargetRows, TargetBytes int64
+	// Layout says which rows go to which new file.
+	Layout Layout
 }
 
 // Rewrite copies the live rows of files to new files, in order and in steps. The table may change between steps; the Rewrite
@@ -54,11 +56,15 @@ type Rewrite struct {
 	as   schema.Schema // To, with the column types of the old files
 	from []source
 	live int64 // rows to write
-	at   int   // index in from of the file being read
+	at   int   // index in passes of the file being read
 	next func() (columnar.Batch, error, bool)
 	stop func()
 	out  *table.Writer
 	rows int64 // rows written to out
+
+	passes   []pass
+	survey   *survey // if not nil, it must end before the first pass
+	fileRows int64   // the number of rows after which out ends
 }
 
 // source is a file as it was when the rewrite began.
@@ -94,6 +100,7 @@ func New(ctx context.Context, j Job) *Rewrite {
 		w.live += s.Live()
 	}
 	slices.SortStableFunc(w.from, func(a, b source) int { return strings.Compare(a.part.Key(), b.part.Key()) })
+	w.passes, w.survey = j.Layout.passes(w.from), newSurvey(j.Layout.split)
 	w.Moved.moves = make([]index.Move, 0, w.live)
 	return w
 }
@@ -116,17 +123,30 @@ func (w *Rewrite) Step(ctx context.Context, bytes int64, enough func() bool) (do
 		if err := ctx.Err(); err != nil {
 			return false, err
 		}
+		if w.survey != nil {
+			if err := w.surveyNext(); err != nil {
+				return false, err
+			}
+			some = true
+			continue
+		}
 		if w.next == nil {
-			if w.at == len(w.from) {
+			if w.at == len(w.passes) {
 				return true, w.finish()
 			}
-			src, err := w.Keys.Files.Open(w.ctx, w.from[w.at].Path)
+			if rows := w.passes[w.at].fileRows; rows > 0 {
+				if err := w.finish(); err != nil {
+					return false, err
+				}
+				w.fileRows = min(rows, w.TargetRows)
+			}
+			src, err := w.Keys.Files.Open(w.ctx, w.passes[w.at].Path)
 			if err != nil {
 				return false, err
 			}
 			w.next, w.stop = iter.Pull2(src.Read(w.ctx, columnar.ReadOptions{Target: &w.as}))
 		}
-		f := &w.from[w.at]
+		f := &w.passes[w.at]
 		b, err, ok := w.next()
 		if !ok {
 			w.stop()
@@ -147,8 +167,8 @@ func (w *Rewrite) Step(ctx context.Context, bytes int64, enough func() bool) (do
 }
 
 // add writes the live rows of a batch.
-func (w *Rewrite) add(b columnar.Batch, f *source) error {
-	rec, kept, err := liveRows(b, f.Deleted)
+func (w *Rewrite) add(b columnar.Batch, f *pass) error {
+	rec, kept, err := liveRows(b, f.skip)
 	if err != nil || len(kept) == 0 {
 		return err
 	}
@@ -160,7 +180,7 @@ func (w *Rewrite) add(b columnar.Batch, f *source) error {
 	files := w.Keys.Files
 	if w.out == nil {
 		name := files.Name(w.Kind, w.Input, len(w.Moved.Files)+1)
-		w.out, err = files.Create(w.ctx, name, w.To, f.part, min(w.live, w.TargetRows))
+		w.out, err = files.Create(w.ctx, name, w.To, f.part, w.fileRows)
 		if err != nil {
 			return err
 		}
@@ -186,7 +206,7 @@ func (w *Rewrite) add(b columnar.Batch, f *source) error {
 		return err
 	}
 	w.rows += int64(len(kept))
-	if w.rows >= w.TargetRows || w.out.Size() >= w.TargetBytes {
+	if w.rows >= w.fileRows || w.out.Size() >= w.TargetBytes {
 		return w.finish()
 	}
 	return nil
