@@ -154,7 +154,7 @@ func (d *Draft) WriteRest(ctx context.Context) error {
 	if len(toRewrite) > 0 {
 		w := upkeep.New(d.ctx, upkeep.Job{Keys: d.Keys, Kind: "cow", Input: d.Input, Files: toRewrite, Deleted: d.Next,
 			To:         d.write.Columns.Schema,
-			TargetRows: d.Upkeep.TargetRows, TargetBytes: d.Upkeep.TargetBytes})
+			TargetRows: d.Upkeep.TargetRows, TargetBytes: d.Upkeep.TargetBytes, Layout: upkeep.Layout{Apart: true}})
 		if err := w.All(d.ctx); err != nil {
 			return cmp.Or(d.Wait(), err) // prefer the error of a background write that cancelled the rewrite
 		}
