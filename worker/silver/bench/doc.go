@@ -9,4 +9,7 @@
 //
 // CPU seconds are the user and system time of the process during a step; on a shared machine they are more reliable than wall
 // time. delta-rs is taken from READERS_HOME (.ci/stack/install readers); without it, only Sluice is measured.
+//
+// `make bench-read` ages a table of orders with the Merger and its maintenance, and calculates from the statistics of its files and row
+// groups how many bytes queries must read, beside the same rows sorted by delta-rs (read.go).
 package bench

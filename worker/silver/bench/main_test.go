@@ -82,6 +82,29 @@ func TestSkew(t *testing.T) {
 	}
 }
 
+// TestRead ages a table of a fifth of the benchmark's size. Lookups must skip most of it, and with READERS_HOME the table is compared with
+// one that delta-rs has sorted.
+func TestRead(t *testing.T) {
+	o := ReadOptions{Orders: 400_000, Days: 60, Commits: 1, CopyRows: 50_000, Work: t.TempDir(), Readers: os.Getenv("READERS_HOME")}
+	r, err := o.measure(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	figures(t, "read", r.String())
+	if lookup := mean(r.aged.keys); lookup > r.aged.size/3 {
+		t.Errorf("a lookup reads %.1f of %.1f MB", lookup, r.aged.size)
+	}
+	if o.Readers == "" {
+		return
+	}
+	if mean(r.aged.keys) > 4*mean(r.fresh.keys) || mean(r.aged.pastDays) > 4*mean(r.fresh.pastDays) {
+		t.Error("selective queries read more than four times as much as in the sorted table")
+	}
+	if r.aged.sum > 1.25*r.fresh.sum || r.aged.size > 1.25*r.fresh.size {
+		t.Error("the table or a full scan is more than 1.25 times as large as in the sorted table")
+	}
+}
+
 // figures prints a report as the gate collects it.
 func figures(t *testing.T, what, report string) {
 	t.Helper()
