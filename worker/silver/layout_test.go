@@ -207,6 +207,22 @@ func TestCompactionKeepsKeyRangesNarrow(t *testing.T) {
 	}
 }
 
+// The commits of a backlog are too large to be joined, so each is split on its own.
+func TestCompactionSplitsLargeCommits(t *testing.T) {
+	t.Parallel()
+	x := newOrders(t, nil, smallLayout)
+	x.commit(1000, 0)
+	for range 9 {
+		x.commit(1000, 20)
+	}
+	before := x.readShare("id")
+	x.maintain(allSteps)
+	x.check(false)
+	if after, compactions := x.readShare("id"), x.m.Stats().Compactions; before < 0.5 || after > 0.15 || compactions > 9 {
+		t.Errorf("a lookup read %.2f of the table, and %.2f after %d compactions", before, after, compactions)
+	}
+}
+
 // Rows with random keys stay in the order of their arrival, so that queries by time skip files.
 func TestCompactionKeepsTheOrderOfArrival(t *testing.T) {
 	t.Parallel()

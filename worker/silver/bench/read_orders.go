@@ -50,7 +50,8 @@ func (s *shop) change(op connectors.Op, id, now int64, status string) connectors
 	position := binary.BigEndian.AppendUint64(nil, uint64(s.events*64))
 	order := rand.New(rand.NewPCG(uint64(id), 3))
 	cents := binary.BigEndian.AppendUint32(nil, order.Uint32N(50_000))
-	details := fmt.Sprintf(`{"cart":"%012x","channel":%q,"items":[{"sku":"SKU-%05d","quantity":%d}],"shipping":{"country":%q,"postcode":"%05d"}}`,
+	details := fmt.Sprintf(`{"cart":"%012x","channel":%q,"items":[{"sku":"SKU-%05d","quantity":%d}],`+
+		`"shipping":{"country":%q,"postcode":"%05d"}}`,
 		order.Uint64N(1<<48), []string{"web", "app", "store"}[order.IntN(3)], order.IntN(20_000), 1+order.IntN(4),
 		[]string{"DE", "FR", "US", "JP"}[order.IntN(4)], order.IntN(100_000))
 	nowUs := s.createdUs(now)

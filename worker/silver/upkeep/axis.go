@@ -3,6 +3,7 @@ package upkeep
 import (
 	"cmp"
 	"maps"
+	"math"
 	"slices"
 	"strings"
 
@@ -112,6 +113,27 @@ func (a *axis) scattered(f *file) bool { return 2*a.overlap(a.spanOf(f)) > a.ove
 func (a *axis) byRange(x, y *file) int {
 	s, t := a.spanOf(x), a.spanOf(y)
 	return cmp.Or(cmp.Compare(s.first, t.first), cmp.Compare(s.last, t.last), byArrival(x, y))
+}
+
+// advancing returns the files that have a higher key than all older ones, or those that have a lower one, if they hold most of the data.
+// That is so for keys that follow the time. For other keys it returns nil.
+func (a *axis) advancing(files []*file) map[*file]bool {
+	inOrder := slices.SortedFunc(slices.Values(files), byArrival)
+	for _, reach := range []func(span) int{func(s span) int { return s.last }, func(s span) int { return -s.first }} {
+		found := map[*file]bool{}
+		bytes, farthest := int64(0), math.MinInt
+		for _, f := range inOrder {
+			if r := reach(a.spanOf(f)); r > farthest {
+				found[f] = true
+				bytes += f.size
+				farthest = r
+			}
+		}
+		if 2*bytes > bytesOf(files) {
+			return found
+		}
+	}
+	return nil
 }
 
 // minExcess is by how much the share of the new rows in a range must exceed its share of the data to give the range a file of its own.

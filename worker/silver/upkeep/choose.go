@@ -27,18 +27,28 @@ type Plan struct {
 type Planner struct {
 	// known holds the bounds that the last call read without finding anything to do, because the next call is likely to need them again.
 	known boundsCache
+	// examined holds the paths of the large files of merges that need no split.
+	examined map[string]bool
 }
 
 // Plan returns the next compaction. If the small files are many, or suffice for a full file, it joins some of them. Otherwise it
-// rewrites the files with the highest share of deleted rows, if that share or the table's is high. A table that is behind, with
-// changes waiting to be merged, is compacted only when it is urgent. ../DESIGN.md explains the policy under "The layout of files".
+// splits a large file that mixes new and old keys, or rewrites the files with the highest share of deleted rows, if that share or the
+// table's is high. A table that is behind, with changes waiting to be merged, is compacted only when it is urgent. ../DESIGN.md explains
+// the policy under "The layout of files".
 //
 // The thresholds come from DuckDB's time to read ten million rows (../FIGURES.md): a deleted row costs as much as a live one,
 // and 25 files cost no more than five.
 func (p *Planner) Plan(o *Options, keys *follow.Keys, behind bool) Plan {
+	if p.examined == nil {
+		p.examined = map[string]bool{}
+	}
+	maps.DeleteFunc(p.examined, func(path string, _ bool) bool {
+		_, exists := keys.Files.Snap.File(path)
+		return !exists
+	})
 	reader := boundsReader{keys: keys, earlier: p.known}
 	c := choice{Options: o, files: describe(keys), partitioned: len(keys.Files.Snap.Metadata.PartitionColumns) > 0, behind: behind,
-		maxRows: o.maxJoinedRows(keys.Index), readBounds: reader.read}
+		maxRows: o.maxJoinedRows(keys.Index), readBounds: reader.read, examined: p.examined}
 	plan := c.plan()
 	p.known = reader.cache
 	if len(plan.Files) > 0 {
@@ -83,8 +93,9 @@ type choice struct {
 	files               []*file
 	partitioned, behind bool
 	maxRows             int64
-	// readBounds sets the bounds of files. That is slow, so it is called only when a join may be due.
+	// readBounds sets the bounds of files. That is slow, so it is called only when a join or a split may be due.
 	readBounds func([]*file)
+	examined   map[string]bool // as in Planner
 
 	full int64 // the size of a full file
 }
@@ -95,6 +106,9 @@ func (c *choice) plan() Plan {
 	}
 	c.full = c.fullBytes(bytesOf(c.files))
 	if plan := c.joinSmall(); len(plan.Files) > 1 {
+		return plan
+	}
+	if plan := c.splitLarge(); len(plan.Files) > 0 {
 		return plan
 	}
 	return c.dropDeleted()
@@ -122,12 +136,16 @@ func (c *choice) joinSmall() Plan {
 		if len(small) < fewest && !c.suffice(small) {
 			continue
 		}
-		partition := filter(c.files, func(f *file) bool { return f.partition == small[0].partition })
-		if plan := c.joinNeighbors(partition, fewest); len(plan.Files) > 1 {
+		if plan := c.joinNeighbors(c.partitionOf(small[0]), fewest); len(plan.Files) > 1 {
 			return plan
 		}
 	}
 	return Plan{}
+}
+
+// partitionOf returns all files in the partition of a file.
+func (c *choice) partitionOf(f *file) []*file {
+	return filter(c.files, func(other *file) bool { return other.partition == f.partition })
 }
 
 // suffice reports whether some small files are joined however few they are, because they fill a file.
@@ -149,19 +167,65 @@ func (c *choice) joinNeighbors(partition []*file, fewest int) Plan {
 	} else if count >= max(2, fewest) {
 		chosen = slices.MaxFunc(groups, func(a, b []*file) int { return cmp.Compare(len(a), len(b)) })
 	}
-	// Files that fill half of a file are all taken, because their rows are then not joined again until the table is several times larger.
-	if c.fill(chosen) < 1.0/2 {
-		chosen = similar(chosen)
-	}
-	chosen = c.fitting(chosen)
+	chosen = c.take(chosen, fewest)
 
 	plan := Plan{Files: ordinals(chosen)}
 	// A small result is split when it is joined again. Splitting the rows of two files would not lower the number of files.
-	if c.fill(chosen) >= 1.0/4 && len(chosen) > 2 && len(chosen) < len(partition) && keys.column != "" {
-		others := filter(partition, func(f *file) bool { return !slices.Contains(chosen, f) })
-		plan.Layout.split = newAxis(others, keys.column)
+	if c.fill(chosen) >= 1.0/4 && len(chosen) > 2 {
+		plan.Layout.split = splitAxis(chosen, partition, keys)
 	}
 	return plan
+}
+
+// take returns the files of a group that one compaction joins. If the group fills half of a file, those are the leading ones, because
+// their rows are then not joined again until the table is several times larger. But the smallest come first if fewest of them are waiting
+// behind the leading ones, or they would pile up while a growing table joins files that have just become small.
+func (c *choice) take(group []*file, fewest int) []*file {
+	leading, smallest := c.fitting(group), c.fitting(similar(group))
+	if c.fill(group) < 1.0/2 || len(smallest) >= len(leading)+fewest {
+		return smallest
+	}
+	return leading
+}
+
+// splitAxis returns the axis by which the rows of the chosen files are split, or nil if there is nothing to compare them with. It leaves
+// out newer scattered files, which cover the range of these rows only until they are split themselves.
+func splitAxis(chosen, partition []*file, keys *axis) *axis {
+	newest := slices.MaxFunc(chosen, byArrival)
+	others := filter(partition, func(f *file) bool {
+		return !slices.Contains(chosen, f) && (byArrival(f, newest) < 0 || !keys.scattered(f))
+	})
+	if len(others) == 0 || keys.column == "" {
+		return nil
+	}
+	return newAxis(others, keys.column)
+}
+
+// splitLarge plans the split of a scattered file that a merge has written, and that is too large to be joined. Such files come from a
+// backlog or a rebuild. Each is rewritten at most once, and only if it has the newest keys of a table whose keys follow the time.
+func (c *choice) splitLarge() Plan {
+	if c.behind {
+		return Plan{}
+	}
+	unexamined := filter(c.files, func(f *file) bool {
+		return f.merged() && !c.small(f) && f.size <= c.TargetBytes && f.live <= c.maxRows && !c.examined[f.path]
+	})
+	for _, large := range byPartition(unexamined) {
+		partition := c.partitionOf(large[0])
+		c.readBounds(partition)
+		keys := bestAxis(partition)
+		advancing := keys.advancing(partition)
+		for _, f := range large {
+			// A file that is most of a small partition is scattered without covering much else.
+			if advancing[f] && keys.scattered(f) && keys.overlap(keys.spanOf(f)) > 2*f.size {
+				if split := splitAxis([]*file{f}, partition, keys); split != nil {
+					return Plan{Files: []uint32{f.ordinal}, Layout: Layout{split: split}}
+				}
+			}
+			c.examined[f.path] = true
+		}
+	}
+	return Plan{}
 }
 
 // neighbors returns the groups of small files that may be joined. The scattered and the tiny files are one group, in the order of their

@@ -68,7 +68,9 @@ func TestChoose(t *testing.T) {
 	}
 	many := func(n int, f file) []file { return slices.Repeat([]file{f}, n) }
 	// In a table of 10 GiB a full file has 64 MiB.
-	inLarge := func(files ...[]file) []file { return append(slices.Concat(files...), many(100, file{100 * mib, 100_000, 0})...) }
+	inLarge := func(files ...[]file) []file {
+		return append(slices.Concat(files...), many(100, file{100 * mib, 100_000, 0})...)
+	}
 	for _, c := range []struct {
 		name   string
 		files  []file

@@ -4,5 +4,6 @@
 //
 // It knows nothing of merges. Rows deleted during a rewrite stay deleted: their positions are translated to the new files.
 //
-// Key types: Options (when and how much), Rewrite (a rewrite in progress), Moved (the new locations of the rows).
+// Key types: Options (when and how much), Planner (which files), Layout (which rows go to which new file), Rewrite (a rewrite in
+// progress), Moved (the new locations of the rows).
 package upkeep

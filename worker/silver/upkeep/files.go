@@ -2,6 +2,7 @@ package upkeep
 
 import (
 	"cmp"
+	"strings"
 	"sync"
 
 	"sluice.io/sluice/connectors"
@@ -20,6 +21,9 @@ type file struct {
 	rows, live      int64
 	bounds          // set by boundsReader
 }
+
+// merged reports whether the file is as a merge wrote it, and not the result of a rewrite.
+func (f *file) merged() bool { return strings.HasPrefix(f.path, "part-") }
 
 // bounds is what the statistics in the log say about the rows of a file.
 type bounds struct {

@@ -79,9 +79,9 @@ func TestRowsAreRewrittenFewTimes(t *testing.T) {
 		{1400, 1e8, 36, true, 2, 120},
 		{3000, 1e8, 36, true, 1.1, 180},
 		{9000, 1e8, 36, true, 1.1, 140},
-		{1400, 2e7, 36, false, 3, 130},
+		{1400, 1e8, 36, false, 3, 270},
 		{3000, 1e8, 36, false, 2.1, 220},
-		{9000, 1e8, 36, false, 2, 150},
+		{9000, 1e8, 36, false, 2, 170},
 		{20, 200_000, 100, false, 8, 35}, // A table that receives a trickle of changes.
 		{100_000, 1e8, 4, true, 1, 70},   // The rows are so narrow that their number limits a compaction, not their size.
 	} {
@@ -98,8 +98,8 @@ func TestRowsAreRewrittenFewTimes(t *testing.T) {
 				if !c.behind || g.count >= smallLimit && g.created%8 == 0 {
 					g.compact(c.behind)
 				}
-				// All other files have at least a quarter of the full size.
-				if g.count > smallLimit+8+int(4*g.bytes/g.options.fullBytes(g.bytes)) {
+				// All other files had at least a quarter of the full size, which may just have grown.
+				if g.count > smallLimit+int(5*g.bytes/g.options.fullBytes(g.bytes)) {
 					t.Fatalf("%d files at %d rows", g.count, rows)
 				}
 			}

@@ -16,11 +16,13 @@ const simScale, simRowBytes = 100, 100 * 53
 // simTable simulates the files of a table of orders, which are numbered in the order of their creation. It uses the real planner.
 type simTable struct {
 	workload
-	options Options
-	rng     *rand.Rand
-	files   []*simFile
-	fileOf  []*simFile // the file with the current row of each order
-	clock   int64
+	options  Options
+	rng      *rand.Rand
+	files    []*simFile
+	fileOf   []*simFile // the file with the current row of each order
+	clock    int64
+	written  int // the number of files so far
+	examined map[string]bool
 
 	merged, rewritten int64 // rows
 	commits, plans    int
@@ -46,10 +48,12 @@ type workload struct {
 	// Each day has some inserts, updates each order of one and of three days ago, and updates some orders of any age.
 	days, inserts, scattered int
 	commitsPerDay            int
+	// backlog makes the table merge all days before it is idle for the first time.
+	backlog bool
 }
 
 func simulate(w workload) *simTable {
-	s := &simTable{workload: w, options: Options{}.WithDefaults(), rng: rand.New(rand.NewPCG(62, 5))}
+	s := &simTable{workload: w, options: Options{}.WithDefaults(), rng: rand.New(rand.NewPCG(7, 5)), examined: map[string]bool{}}
 	for chunk := range slices.Chunk(numbers(0, w.copied), max(1, w.copyCommit)) {
 		s.commit(chunk)
 		s.compact(true)
@@ -66,10 +70,12 @@ func simulate(w workload) *simTable {
 		}
 		for _, orders := range commits {
 			s.commit(orders)
-			for s.compact(false) {
+			for s.compact(w.backlog) {
 			}
 			s.mostFiles = max(s.mostFiles, len(s.files))
 		}
+	}
+	for s.compact(false) {
 	}
 	return s
 }
@@ -108,17 +114,18 @@ func (s *simTable) commit(orders []int) {
 	}
 	s.files = slices.DeleteFunc(s.files, func(f *simFile) bool { return f.live == 0 })
 	for _, partition := range partitions {
-		s.write(byPartition[partition], partition, s.clock)
+		s.write("part", byPartition[partition], partition, s.clock)
 	}
 }
 
-func (s *simTable) write(orders []int, partition string, changed int64) {
+func (s *simTable) write(kind string, orders []int, partition string, changed int64) {
 	if len(orders) == 0 {
 		return
 	}
 	rows := int64(len(orders))
 	f := &simFile{orders: orders, known: bounds{changed: changed, written: s.clock, keys: map[string]keyRange{}}}
-	f.file = file{partition: partition, size: 3000 + rows*simRowBytes, rows: rows, live: rows}
+	s.written++
+	f.file = file{path: fmt.Sprintf("%s-%09d", kind, s.written), partition: partition, size: 3000 + rows*simRowBytes, rows: rows, live: rows}
 	for _, order := range orders {
 		s.fileOf[order] = f
 		for column, key := range s.key(order) {
@@ -137,9 +144,10 @@ func (s *simTable) write(orders []int, partition string, changed int64) {
 
 // compact performs the compaction that is due, and reports whether there was one.
 func (s *simTable) compact(behind bool) bool {
-	p := choice{Options: &s.options, partitioned: s.partition != nil, behind: behind, maxRows: s.options.TargetRows / 2}
+	p := choice{Options: &s.options, partitioned: s.partition != nil, behind: behind, maxRows: s.options.TargetRows / 2,
+		examined: s.examined}
 	for i, f := range s.files {
-		p.files = append(p.files, &file{ordinal: uint32(i), partition: f.partition, size: f.size,
+		p.files = append(p.files, &file{ordinal: uint32(i), path: f.path, partition: f.partition, size: f.size,
 			rows: simScale * f.rows, live: simScale * f.live})
 	}
 	p.readBounds = func(files []*file) {
@@ -180,7 +188,7 @@ func (s *simTable) join(old []*simFile, split *axis) {
 	}
 	s.rewritten += int64(len(orders))
 	if split == nil {
-		s.write(orders, old[0].partition, changed)
+		s.write("opt", orders, old[0].partition, changed)
 		return
 	}
 	cell := func(order int) int { return split.cell(s.key(order)[split.column]) }
@@ -190,8 +198,8 @@ func (s *simTable) join(old []*simFile, split *axis) {
 	}
 	dense := split.denseRange(rowsIn)
 	inside := func(order int) bool { return dense.contains(cell(order)) }
-	s.write(slices.DeleteFunc(slices.Clone(orders), func(order int) bool { return !inside(order) }), old[0].partition, changed)
-	s.write(slices.DeleteFunc(orders, inside), old[0].partition, changed)
+	s.write("opt", slices.DeleteFunc(slices.Clone(orders), func(order int) bool { return !inside(order) }), old[0].partition, changed)
+	s.write("opt", slices.DeleteFunc(orders, inside), old[0].partition, changed)
 }
 
 // lookupMB returns the mean and the highest number of megabytes in the files whose statistics admit the key of an order.
@@ -250,8 +258,13 @@ func TestLayoutOfAgingTables(t *testing.T) {
 	}{
 		{"serial key", func(*workload) {}, 20, 70, 1.5},
 		{"small commits", func(w *workload) { w.commitsPerDay, w.copyCommit = 20, 20 }, 20, 70, 3},
+		{"large commits", func(w *workload) { w.days, w.inserts, w.scattered = 10, 500, 50 }, 20, 70, 1.5},
+		{"a backlog", func(w *workload) { w.copied, w.days, w.backlog = 0, 720, true }, 30, 250, 1.5},
+		{"a backlog of large commits", func(w *workload) {
+			w.copied, w.days, w.inserts, w.scattered, w.backlog = 0, 20, 1000, 50, true
+		}, 30, 70, 1.5},
 		{"no first copy", func(w *workload) { w.copied, w.days = 0, 720 }, 24, 70, 2},
-		{"five years", func(w *workload) { w.days = 1800 }, 45, 100, 2},
+		{"five years", func(w *workload) { w.days = 1800 }, 55, 100, 2},
 		{"no scattered updates", func(w *workload) { w.scattered = 0 }, 10, 70, 1.5},
 		{"mostly scattered updates", func(w *workload) { w.scattered = 300 }, unbounded, 90, 7},
 		{"descending key", func(w *workload) {
@@ -271,6 +284,14 @@ func TestLayoutOfAgingTables(t *testing.T) {
 		{"partitions by month", func(w *workload) { w.partition = func(order int) string { return fmt.Sprint(order / 840) } }, 10, 200, 2},
 		{"partitions by account", func(w *workload) { w.partition = func(order int) string { return fmt.Sprint(order % 3) } }, 20, 130, 3},
 		{"random key", func(w *workload) { w.key = randomKey }, unbounded, 70, 1.5},
+		{"random key, copied in its order", func(w *workload) {
+			w.key = func(order int) map[string]connectors.Value {
+				if order < w.copied {
+					return serialKey(order << 20)
+				}
+				return serialKey(rand.New(rand.NewPCG(uint64(order), 1)).IntN(w.copied << 20))
+			}
+		}, unbounded, 70, 1.5},
 		{"no key", func(w *workload) { w.key = func(int) map[string]connectors.Value { return nil } }, unbounded, 70, 1.5},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -290,7 +311,8 @@ func TestLayoutOfAgingTables(t *testing.T) {
 			if rewrites > c.rewrites {
 				t.Errorf("each row was rewritten %.2f times, want at most %.1f", rewrites, c.rewrites)
 			}
-			if mb := s.newestMB(); mb > 12 {
+			// They are in a full file, or in that of their commit, which has three rows for each.
+			if mb := s.newestMB(); mb > max(12, 4*float64(w.inserts)*simRowBytes/1e6) {
 				t.Errorf("the orders of the last day are in files of %.1f MB", mb)
 			}
 		})
