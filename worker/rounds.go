@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"slices"
 	"sync"
+	"time"
 
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/ownership"
@@ -23,6 +24,10 @@ func (r *Runtime) AnswerRound(ctx context.Context, q RoundRequest) RoundReport {
 }
 
 func (h host) Board(c ownership.Connector) notice.Board { return h.u.rt.o.Notices(c.Name, c.Version) }
+
+func (h host) VectorWrites(sink string, since time.Time) int {
+	return h.u.rt.sinks.Bills.Of(sink).VectorWrites(since)
+}
 
 func (h host) AskRound(ctx context.Context, q round.Request) []round.Report {
 	r := h.u.rt

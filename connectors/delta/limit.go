@@ -47,6 +47,23 @@ func (s *Snapshot) VersionLimit() (limit VersionLimit, ok bool) {
 	return limit, true
 }
 
+// FileRetention returns the limits after which the files that a commit has replaced may be deleted, whether or not versions expire.
+func (s *Snapshot) FileRetention() VersionLimit {
+	if limit, ok := s.VersionLimit(); ok {
+		return limit
+	}
+	return VersionLimit{MaxAge: s.retention(PropDeletedFileRetention, defaultDeletedFileRetention), MinAge: MinVersionAge}
+}
+
+// KeptFor returns how long a replaced version is kept in a table that commits at an interval. MaxAge must be set.
+func (l VersionLimit) KeptFor(interval time.Duration) time.Duration {
+	kept := l.MaxAge
+	if l.Max > 0 && interval < l.MaxAge/time.Duration(l.Max) {
+		kept = interval * time.Duration(l.Max)
+	}
+	return max(kept, l.MinAge)
+}
+
 func (s *Snapshot) keepsLog() bool {
 	v, _ := s.Property(PropEnableLogCleanup)
 	return strings.EqualFold(v, "false")

@@ -18,9 +18,9 @@ type TaskFigures struct {
 	P50Ms, P99Ms int64
 	// LastCommitMs is the time of the last commit in milliseconds since 1970, or 0.
 	LastCommitMs int64
-	// WritesADay is the number of write requests to the lake's store, and DollarsADay the price of all requests, both
-	// extrapolated to a day. They cover all tasks of the connector on the node, and are reported with the first of
-	// them.
+	// WritesADay is the number of write requests to the lake's store, and DollarsADay the price of all requests and of
+	// keeping old deletion vectors, both extrapolated to a day. They cover all tasks of the connector on the node, and are
+	// reported with the first of them.
 	WritesADay  int64
 	DollarsADay float64
 }

@@ -317,3 +317,29 @@ func TestCompactionGivesWayAfterItsTime(t *testing.T) {
 		t.Errorf("with no time it took %d steps", n)
 	}
 }
+
+// A merge reports the size of the deletion vectors that it wrote, which include the rows that earlier merges deleted.
+func TestMergeReportsItsVectors(t *testing.T) {
+	t.Parallel()
+	x := newBench(t, nil)
+	var in []connectors.Change
+	for id := range int64(1000) {
+		in = append(in, rec(cOp, id+1, id))
+	}
+	if res := x.merge(in...); res.VectorBytes != 0 {
+		t.Errorf("inserts wrote %d bytes of vectors", res.VectorBytes)
+	}
+	in = nil
+	for id := range int64(100) {
+		in = append(in, rec(dOp, 2000+id, 7*id))
+	}
+	x.merge(in...)
+	res := x.merge(rec(dOp, 3000, 1))
+	stored := slices.Collect(x.snapshot().Files())[0].DeletionVector.SizeInBytes
+	if res.VectorBytes != int64(stored) || stored < 200 {
+		t.Errorf("the merge reports %d bytes, and the vector has %d", res.VectorBytes, stored)
+	}
+	if kept := res.Retention.KeptFor(time.Second); kept != 7*24*time.Hour {
+		t.Errorf("vectors are kept for %s", kept)
+	}
+}

@@ -474,7 +474,7 @@ func (a *app) watched(ctx context.Context, again bool, lines func(context.Contex
 	}
 }
 
-// costText returns the price of a connector's requests to an object store, or "" for a disk.
+// costText returns what a connector's commits cost in an object store, or "" for a disk.
 func costText(tasks []live.Task) string {
 	writes, dollars := int64(0), 0.0
 	for _, t := range tasks {
@@ -485,6 +485,6 @@ func costText(tasks []live.Task) string {
 	if dollars == 0 {
 		return ""
 	}
-	return fmt.Sprintf("object storage requests at the current rate: %s writes a day, %.2f dollars a day in total",
+	return fmt.Sprintf("object storage requests at the current rate: %s writes a day, %.2f dollars a day in total, with old deletion vectors",
 		countText(writes), dollars)
 }

@@ -96,6 +96,9 @@ type Host interface {
 
 	// AskRound sends a request to all nodes that have tasks of a sink, and returns the reports of those that answer before ctx ends.
 	AskRound(ctx context.Context, q round.Request) []round.Report
+	// VectorWrites returns what keeping deletion vectors costs, as a number of writes, for the last merge of each table of a sink that this
+	// node has merged since some time.
+	VectorWrites(sink string, since time.Time) int
 	// Board returns the board for the notices of another connector.
 	Board(c ownership.Connector) notice.Board
 

@@ -233,5 +233,5 @@ func (c *Conductor) spacing(changed int) time.Duration {
 		return max(c.Sink.CommitInterval/2, 10*time.Millisecond)
 	}
 	// The first rounds come early, since a new sink has many tables that change at once, and somebody is waiting to see them.
-	return max(c.Sink.CommitInterval, min(round.BilledSpacing(c.Sink, changed), time.Since(c.began)))
+	return max(c.Sink.CommitInterval, min(round.BilledSpacing(c.Sink, changed, c.tally.vectorWrites()), time.Since(c.began)))
 }

@@ -46,6 +46,7 @@ type model struct {
 	doubts   int
 	marks    int
 	ahead    []string
+	vectors  float64 // what the deletion vectors of each merge cost, in writes
 	// With faults, nodes ignore limits, answers are lost, and marks are old or within transactions.
 	faults bool
 }
@@ -140,6 +141,7 @@ func (m *model) ask(_ context.Context, q round.Request) []round.Report {
 			}
 			merged := round.Offsets{topic: {0: m.merged[topic]}}
 			a := round.Answer{Progress: merged.Compare(q.Limits), Merged: merged, Table: lakestate.Table{ID: topic, Version: m.merged[topic]}}
+			a.VectorWrites = m.vectors
 			waits = waits || m.stuck[topic] && a.Progress == round.Behind && slices.Contains(q.Await, "silver/"+topic)
 			if !m.down[topic] && !m.sometimes() {
 				reports = append(reports, round.Report{Tables: map[string]round.Answer{"silver/" + topic: a}, Ahead: m.ahead})
@@ -398,6 +400,13 @@ func TestRoundsInAnObjectStoreFitTheCostLimit(t *testing.T) {
 		m.write(10 * time.Minute)
 		if rounds := m.newest().Number - before; rounds < 9 || rounds > 11 {
 			t.Errorf("there were %d rounds in ten minutes", rounds)
+		}
+		m.do(func() { m.vectors = 19 }) // each of the three tables adds a minute
+		m.write(5 * time.Minute)
+		before = m.newest().Number
+		m.write(20 * time.Minute)
+		if rounds := m.newest().Number - before; rounds < 4 || rounds > 6 {
+			t.Errorf("there were %d rounds in 20 minutes with large deletion vectors", rounds)
 		}
 		c.Finish(t.Context())
 		m.expectBehind("abc", 0, 0)

@@ -2,6 +2,7 @@ package conductor
 
 import (
 	"maps"
+	"math"
 	"slices"
 
 	"sluice.io/sluice/connectors/lakestate"
@@ -27,6 +28,7 @@ type tally struct {
 type table struct {
 	ends    round.Ends // of its topics
 	leftOut round.Omission
+	changed bool // it has new records in this round
 
 	// answer is the last one for these ends, or nil if no node has given one.
 	answer *round.Answer
@@ -58,7 +60,8 @@ func (y *tally) begin(m round.Mark) (changed int) {
 			continue
 		}
 		t.missed = before.missed
-		if !t.ends.Equal(before.ends) {
+		t.changed = !t.ends.Equal(before.ends)
+		if t.changed {
 			changed++
 		} else if before.arrived() { // an idle table keeps its version, even if its task is down
 			t.answer = before.answer
@@ -85,6 +88,17 @@ func (y *tally) tablesOf(m round.Mark) map[string]*table {
 	}
 	delete(tables, "")
 	return tables
+}
+
+// vectorWrites returns what keeping the deletion vectors of this round costs, as a number of writes.
+func (y *tally) vectorWrites() int {
+	writes := 0.0
+	for _, t := range y.tables {
+		if t.changed && t.answer != nil {
+			writes += t.answer.VectorWrites
+		}
+	}
+	return int(math.Round(writes))
 }
 
 func (t *table) arrived() bool { return t.answer != nil && t.answer.Progress == round.Arrived }

@@ -23,11 +23,13 @@ const (
 )
 
 // BilledSpacing returns the time in which a sink's commit.cost.limit pays for a commit to some tables and for one more object.
-func BilledSpacing(sink *config.Sink, tables int) time.Duration {
+// vectorWrites is what keeping the deletion vectors of these commits costs, as a number of writes.
+func BilledSpacing(sink *config.Sink, tables, vectorWrites int) time.Duration {
 	if sink.CommitCostLimit <= 0 {
 		return 0
 	}
-	return min(24*time.Hour/time.Duration(sink.CommitCostLimit)*time.Duration(tables*writesPerCommit+1), MaxSpacing)
+	writes := tables*writesPerCommit + 1 + vectorWrites
+	return time.Duration(min(float64(24*time.Hour)/float64(sink.CommitCostLimit)*float64(writes), float64(MaxSpacing)))
 }
 
 // Ends has the offsets of partitions, by topic, as Kafka counts them.
@@ -110,6 +112,8 @@ type Answer struct {
 	Table lakestate.Table `json:"table,omitzero"`
 	// Merged has the offsets that a table has merged while it is Behind.
 	Merged Offsets `json:"merged,omitempty"`
+	// VectorWrites is what keeping the deletion vectors of the table's last merge costs, as a number of writes.
+	VectorWrites float64 `json:"vector_writes,omitempty"`
 }
 
 // Offsets has the next offsets of partitions, by topic. A partition without records may be missing.

@@ -46,8 +46,8 @@ var (
 		"Storage requests since the start, by kind: write (PUT, LIST) or read.", []string{"connector", "kind"}, nil)
 	descADay = prometheus.NewDesc("sluice_store_requests_per_day", "The same requests per day, at the rate of the last ten minutes.",
 		[]string{"connector", "kind"}, nil)
-	descDollars = prometheus.NewDesc("sluice_store_dollars_per_day", "Daily cost of those requests at the list price of S3; 0 on a disk.",
-		[]string{"connector"}, nil)
+	descDollars = prometheus.NewDesc("sluice_store_dollars_per_day",
+		"Daily cost of those requests and of keeping old deletion vectors, at the list price of S3; 0 on a disk.", []string{"connector"}, nil)
 	descTasks = prometheus.NewDesc("sluice_tasks", "Tasks of this node, by state.", []string{"connector", "state"}, nil)
 )
 

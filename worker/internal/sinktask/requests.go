@@ -20,7 +20,7 @@ import (
 type Requests struct {
 	Writes, Reads int64 // since the start
 	// WritesADay and ReadsADay are the requests of a day at the rate of the last ten minutes, and DollarsADay is their
-	// price, which is 0 for a disk.
+	// price, plus that of keeping the deletion vectors of such a day. It is 0 for a disk.
 	WritesADay, ReadsADay int64
 	DollarsADay           float64
 }
@@ -47,6 +47,10 @@ type account struct {
 	// is what was counted in all, at the last call of here.
 	split     bool
 	own, seen spending
+
+	vectors       map[string]vectorCost // by the path of the table
+	vectorDollars float64               // for all deletion vectors since the start
+	surcharge     float64               // the writes that the current commit pays for deletion vectors
 }
 
 // spending is a number of commits to bronze, and the writes of the same time.
@@ -55,6 +59,7 @@ type spending struct{ turns, writes int64 }
 type sample struct {
 	at            time.Time
 	writes, reads int64
+	vectorDollars float64
 }
 
 // The requests of a day are estimated from samples in intervals of sampleInterval, over the last sampleCount intervals.
@@ -90,6 +95,7 @@ func (a *account) limited(cfg *config.Sink, table *delta.Table) bool {
 	a.turns.Add(1)
 	a.mu.Lock()
 	a.perDay = cfg.CommitCostLimit
+	a.surcharge = a.takeUnpaidVectors()
 	a.price()
 	a.mu.Unlock()
 	return true
@@ -114,6 +120,7 @@ func (a *account) price() {
 	if a.split {
 		each = max(each, splitWrites)
 	}
+	each += a.surcharge
 	a.pacer.set(time.Duration(each/(float64(a.perDay)*a.part)*float64(day)), day/savedOfDay)
 }
 
@@ -136,7 +143,8 @@ func (a *account) measure(now time.Time) {
 	if k := len(a.samples); k > 0 && now.Sub(a.samples[k-1].at) < sampleInterval {
 		return
 	}
-	a.samples = append(a.samples, sample{now, a.writes.Load(), a.reads.Load()})
+	a.expireVectors(now)
+	a.samples = append(a.samples, sample{now, a.writes.Load(), a.reads.Load(), a.vectorDollars})
 	a.samples = a.samples[max(0, len(a.samples)-sampleCount-1):]
 }
 
@@ -152,6 +160,7 @@ func (a *account) total(now time.Time) Requests {
 	r.WritesADay, r.ReadsADay = int64(float64(r.Writes-first.writes)*times), int64(float64(r.Reads-first.reads)*times)
 	if a.Billed.Load() {
 		r.DollarsADay = (float64(r.WritesADay)*writesPrice + float64(r.ReadsADay)*readsPrice) / 1e6
+		r.DollarsADay += (a.vectorDollars - first.vectorDollars) * times
 	}
 	return r
 }

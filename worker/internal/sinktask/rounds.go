@@ -82,7 +82,13 @@ func (r *Runner) Round(ctx context.Context, q round.Request) round.Report {
 		}
 		rs.mu.Lock()
 	}
-	return s.report(q.Limits, q.Empty)
+	report := s.report(q.Limits, q.Empty)
+	bill := r.Bills.Of(q.Sink)
+	for path, answer := range report.Tables {
+		answer.VectorWrites = bill.vectorWritesOf(path)
+		report.Tables[path] = answer
+	}
+	return report
 }
 
 func (s *sinkRound) report(limits, empty round.Ends) round.Report {

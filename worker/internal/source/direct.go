@@ -201,6 +201,7 @@ func (r *session) sync(ctx context.Context) error {
 		return err
 	}
 	r.spacing = r.spacingAfter(r.direct.tables, time.Since(began))
+	r.synced = began
 	return nil
 }
 

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -167,6 +168,8 @@ func TestCheckpointsInAnObjectStoreFitTheCostLimit(t *testing.T) {
 		c := r.config()
 		c.Kafka = nil
 		c.Direct = hub
+		var vectorWrites atomic.Int64
+		c.VectorWrites = func(string, time.Time) int { return int(vectorWrites.Load()) }
 		ctx, cancel := context.WithCancel(context.Background())
 		stopped := make(chan error, 1)
 		go func() { stopped <- New(c).Run(ctx) }()
@@ -196,7 +199,12 @@ func TestCheckpointsInAnObjectStoreFitTheCostLimit(t *testing.T) {
 		if n := checkpointsIn(300, true); n < 4 || n > 5 {
 			t.Errorf("%d checkpoints in five busy minutes", n)
 		}
-		checkpointsIn(70, false)
+		vectorWrites.Store(7)
+		checkpointsIn(60, true)
+		if n := checkpointsIn(360, true); n < 2 || n > 3 {
+			t.Errorf("%d checkpoints in six minutes, when deletion vectors double their cost", n)
+		}
+		checkpointsIn(130, false)
 		r.expect("the checkpoints of an idle source", checkpointsIn(300, false), 0)
 	})
 }

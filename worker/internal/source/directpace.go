@@ -35,7 +35,11 @@ func (r *session) spacingAfter(tables pipe.Tables, took time.Duration) time.Dura
 		if commits[name] == 0 || !class.Costs(sink.LakeURL) {
 			continue
 		}
-		spacing = max(spacing, sink.CommitInterval, round.BilledSpacing(sink, commits[name]))
+		vectorWrites := 0
+		if r.VectorWrites != nil {
+			vectorWrites = r.VectorWrites(name, r.synced) // silver has merged the previous checkpoint since
+		}
+		spacing = max(spacing, sink.CommitInterval, round.BilledSpacing(sink, commits[name], vectorWrites))
 	}
 	// The first checkpoints come early, or a source that keeps crashing would never advance.
 	return min(spacing, round.MaxSpacing, max(r.pace.idle, time.Since(r.began)))

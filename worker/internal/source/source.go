@@ -42,6 +42,8 @@ type Config struct {
 	Verified bool
 	// OpenLake opens the lake of a sink. It may be nil.
 	OpenLake func(ctx context.Context, url string) (store.Bucket, error)
+	// VectorWrites returns what keeping the deletion vectors of a sink's latest merges costs (class.Host). It may be nil.
+	VectorWrites func(sink string, since time.Time) int
 	// LastRound, if it is not nil, is called when a direct source has stopped reading. The source answers requests for marks until it
 	// returns.
 	LastRound func(context.Context)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/worker/commit"
+	"sluice.io/sluice/worker/internal/class"
 	"sluice.io/sluice/worker/internal/lifecycle"
 	"sluice.io/sluice/worker/internal/sinktask"
 	"sluice.io/sluice/worker/silver"
@@ -24,6 +25,7 @@ type merger struct {
 	seen       *sinktask.TableFigures
 	// explainedAt is the time at which a slow batch was last explained.
 	explainedAt time.Time
+	committedAt time.Time // of the last merge that made a version
 }
 
 // mergePath returns the path of the table that gets the changes, which is the replacement during a rebuild.
@@ -137,7 +139,7 @@ func (tb *table) merge(ctx context.Context, batches []silver.Batch) error {
 			return err
 		}
 	}
-	err := tb.merger.merge(ctx, batches)
+	err := tb.merger.merge(ctx, tb.path, batches)
 	tb.mergedAt = time.Now()
 	if event := eventOf(err); event != nil {
 		return tb.handle(ctx, event)
@@ -158,7 +160,7 @@ func (tb *table) close(ctx context.Context) error {
 }
 
 // merge is Merge with its measurements.
-func (m *merger) merge(ctx context.Context, batches []silver.Batch) error {
+func (m *merger) merge(ctx context.Context, table string, batches []silver.Batch) error {
 	rt := m.run.u.Runner
 	watched, fence := commit.Watch(ctx)
 	res, err := m.Merge(watched, batches)
@@ -173,7 +175,19 @@ func (m *merger) merge(ctx context.Context, batches []silver.Batch) error {
 	}
 	m.measure(res, batches, time.Now())
 	m.explain(res, len(batches))
+	m.charge(table, res, time.Now())
 	return nil
+}
+
+// charge adds the deletion vectors of a merge to the costs of the connector.
+func (m *merger) charge(table string, res silver.Result, now time.Time) {
+	t := m.run
+	if !res.Committed || !class.Costs(t.lake.URL()) {
+		return
+	}
+	kept := res.Retention.KeptFor(now.Sub(m.committedAt))
+	m.committedAt = now
+	t.u.Runner.Bills.Of(t.cfg.Name).KeepVectors(table, res.VectorBytes, kept, t.cfg.CommitCostLimit > 0, now)
 }
 
 // measure records the size of the table, and the result of a merge unless mergedAt is zero.

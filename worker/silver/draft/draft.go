@@ -211,6 +211,14 @@ func (d *Draft) writeVectors(ctx context.Context) error {
 	return nil
 }
 
+// VectorBytes returns the size of the deletion vectors that were written. It is valid after Wait.
+func (d *Draft) VectorBytes() (bytes int64) {
+	for i := range d.changed {
+		bytes += int64(d.changed[i].desc.SizeInBytes)
+	}
+	return bytes
+}
+
 // Commit returns the commit of what was written.
 func (d *Draft) Commit() *delta.Commit {
 	snap := d.Keys.Files.Snap

@@ -48,6 +48,7 @@ func (c *connector) Run(ctx context.Context, t *class.Task) error {
 	cfg.LastRound = r.rounds.lastRound
 	cfg.Sinks = background{r}.Sinks
 	cfg.OpenLake = t.Host.Lake
+	cfg.VectorWrites = t.Host.VectorWrites
 	r.schedule = r.newSchedule()
 	cfg.Verified = r.schedule.Config.Interval > 0
 	r.loop = source.New(cfg)
