@@ -129,7 +129,8 @@ func lakehouseDefs(d Defaults) defs {
 			"between two commits. If you do not set it, commit.cost.limit may lengthen that interval.", between(1, 24*3600*1000))
 	add("commit.cost.limit", Long, Medium, text("200000"), "Requests per day",
 		"Maximum number of PUT and LIST requests per day on object storage. Sluice commits less often to stay below this limit. The default "+
-			"costs about one dollar per day. Set 0 for no limit.", between(0, 1e12))
+			"costs about one dollar per day. Keeping old deletion vectors counts as the number of requests that have the same price. Set 0 for "+
+			"no limit.", between(0, 1e12))
 	add("commit.max.bytes", Long, Medium, text("67108864"), "Commit size",
 		"Sluice commits before the interval has passed if this many bytes are waiting.", between(1024, 1<<40))
 	add(TransactionsSourceKey, String, Medium, text(""), "Source of transactions",
