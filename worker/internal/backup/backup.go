@@ -32,7 +32,7 @@ var errChanged = errors.New("the lake has changed")
 
 // Result describes a complete backup.
 type Result struct {
-	// Time is when the versions were chosen.
+	// Time is when the versions were chosen. The copy of a backup has the time of that backup.
 	Time   time.Time `json:"time"`
 	Tables []Table   `json:"tables"`
 	Counts
@@ -54,6 +54,8 @@ type run struct {
 	lake, destination store.Bucket
 	meter             *meter
 	previous          *manifest
+	// taken is the time of the lake's content if the lake is itself a backup. Otherwise it is zero.
+	taken time.Time
 	// stored contains the sizes of the destination's objects when the attempt began, and storedLogs the sorted keys of each table's log.
 	stored     map[string]int64
 	storedLogs map[string][]string
@@ -83,6 +85,9 @@ func (r *run) admit(ctx context.Context) error {
 	}
 	if m != nil && len(m.Journals) > 0 {
 		return fmt.Errorf("%s is itself a backup whose last run has not finished: run that backup again, or start Sluice on it", r.lake.URL())
+	}
+	if m != nil && !m.Started {
+		r.taken = m.Time
 	}
 	return r.readDestination(ctx)
 }
@@ -166,6 +171,9 @@ func (r *run) stage(ctx context.Context, whole bool) (*staged, error) {
 	}
 	if err := r.checkSameLake(c); err != nil {
 		return nil, err
+	}
+	if !r.taken.IsZero() {
+		c.time = r.taken
 	}
 	if whole && !c.whole() {
 		return nil, fmt.Errorf("%w: a table cannot continue from the newest state", errChanged)

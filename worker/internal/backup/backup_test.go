@@ -81,6 +81,21 @@ func TestCopiesWhatIsNewAndRemovesWhatHasExpired(t *testing.T) {
 	})
 }
 
+// The time tells an operator which erasures to repeat after a restore.
+func TestACopyOfABackupKeepsItsTime(t *testing.T) {
+	inWorld(t, func(t *testing.T, lake, destination *world) {
+		restored := destination.clone()
+		taken := destination.backUp(lake).Time
+		time.Sleep(time.Hour)
+		copied := restored.backUp(destination).Time
+		begun, err := BeginRestore(t.Context(), restored)
+		lake.must(err)
+		if !copied.Equal(taken) || !begun.Equal(taken) {
+			t.Errorf("the backup is of %v, but its copy is of %v, and the restore reports %v", taken, copied, begun)
+		}
+	})
+}
+
 func TestSilverHasTheVersionOfItsState(t *testing.T) {
 	inWorld(t, func(_ *testing.T, lake, destination *world) {
 		lake.insert()
