@@ -471,9 +471,10 @@ func (m *Merger) stored(ctx context.Context, key []connectors.Value) (row []conn
 // compare records in s whether the table has the row that the events produce.
 func (t *explainer) compare(s *Story, row, there []connectors.Value, event string) {
 	agrees := (row == nil) == (there == nil)
+	dropped := t.droppedBeforeCopy()
 	for i := range min(len(row), len(there)) {
 		a, b := row[i], there[i]
-		if a.State != connectors.Present && b.State != connectors.Present || a.Equal(b) {
+		if a.State != connectors.Present && b.State != connectors.Present || a.Equal(b) || slices.Contains(dropped, i) {
 			continue
 		}
 		if s.Differs == nil {
@@ -500,6 +501,23 @@ func (t *explainer) compare(s *Story, row, there []connectors.Value, event strin
 	default:
 		s.Note = "sluice table rebuild restores the table from all events"
 	}
+}
+
+// droppedBeforeCopy returns the columns that the current row of a history lacks because it was copied after the source had dropped them.
+// The table has their last values if the copy found the row unchanged, since it then continues the previous version.
+func (t *explainer) droppedBeforeCopy() (columns []int) {
+	for _, r := range t.rows {
+		c := t.of[r.By]
+		if !t.m.History() || r.Key != t.h || r.EndBy != nil || c == nil || c.OpText != "r" {
+			continue
+		}
+		for column, src := range t.m.Columns.Plan(c.After).Src {
+			if src < 0 && src != evolve.LeftOut {
+				columns = append(columns, column)
+			}
+		}
+	}
+	return columns
 }
 
 // lacksValues reports whether the row that the events produce differs from the table's only by values that none of them supplies.

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"sluice.io/sluice/internal/logpos"
+	"sluice.io/sluice/worker/silver"
 )
 
 func TestACopyAddsNoVersionToAnUnchangedRow(t *testing.T) {
@@ -43,6 +44,13 @@ func TestACopyAddsNoVersionToAnUnchangedRow(t *testing.T) {
 			text := strings.Join(rows, "\n")
 			if len(rows) != test.versions || strings.Count(text, `"__END_AT":null`) != 1 || !strings.Contains(text, `"n":2`) {
 				t.Errorf("%s, in batches of %d: want %d versions, got\n%s", name, size, test.versions, text)
+			}
+			conf := sinkConfig()
+			conf.SilverSCDType = 2
+			options := silver.Options{Bucket: x.b, Path: "silver/t", Connector: "c", Config: conf}
+			story, err := silver.Explain(t.Context(), options, simPast{&simRun{bronze: events}}, silver.Question{Key: map[string]string{"id": "0"}})
+			if err != nil || !*story.Agrees {
+				t.Errorf("%s, in batches of %d: the explanation is %+v, %v", name, size, story, err)
 			}
 		}
 	}
