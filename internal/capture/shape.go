@@ -23,6 +23,14 @@ func (o *Options) Topic(id TableID) string {
 	return name[:min(len(name), maxTopic)]
 }
 
+// Namespace returns the database and the schema that the events of a table name. Only PostgreSQL has schemas.
+func (o *Options) Namespace(d Dialect, id TableID) (database, schema string) {
+	if d.Connector == "postgresql" {
+		return o.Database, id.Schema
+	}
+	return id.Schema, ""
+}
+
 // shape holds the texts that all events of a Table share.
 type shape struct {
 	table *Table
@@ -44,10 +52,7 @@ func newShape(o *Options, d Dialect, t *Table, topic string) *shape {
 	s := &shape{table: t, topic: topic}
 	s.source = quote(append(quote([]byte(`,"source":{"version":"sluice","connector":`), d.Connector), `,"name":`...), o.TopicPrefix)
 	s.source = append(s.source, `,"ts_ms":`...)
-	db := t.ID.Schema
-	if d.Connector == "postgresql" {
-		db = o.Database
-	}
+	db, _ := o.Namespace(d, t.ID)
 	s.db = append(quote([]byte(`","db":`), db), `,"sequence":`...)
 
 	row, key := Type{Base: "struct", Name: topic + ".Value", Parameters: t.Parameters}, Type{Base: "struct", Name: topic + ".Key"}

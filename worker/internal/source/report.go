@@ -50,7 +50,11 @@ func (r *session) showTables() {
 	for _, id := range slices.Compact(ids) {
 		name, t := id.String(), r.tables[id]
 		if problem := r.skipped[id]; problem != nil {
-			raise(kindSkipped, r.Options.Topic(id), name, fmt.Sprintf("table %s is not captured: %s", name, problem.Text), problem.Repair)
+			text := fmt.Sprintf("table %s is not captured: %s", name, problem.Text)
+			if problem.Repair != "" { // A problem without a repair says what to do in its text.
+				text += ". If you do not need the table, drop it or add it to the source's exclude list instead"
+			}
+			raise(kindSkipped, r.Options.Topic(id), name, text, problem.Repair)
 			tables, rows = append(tables, capture.TableStatus{Name: name, State: "skipped", Reason: problem.Error()}), append(rows, nil)
 			continue
 		}

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/capture"
 	"sluice.io/sluice/internal/redact"
 	"sluice.io/sluice/worker/silver"
@@ -141,7 +142,7 @@ func (v *verification) silverRows(ctx context.Context, view *silver.View, each f
 	return view.Scan(ctx, func(row silver.ViewRow, topic string) {
 		other, known := others[topic]
 		if !known {
-			other = v.Sink.Reads(topic) && v.Sink.SilverTable(topic) == v.path
+			other = v.Sink.Reads(topic) && config.PathMatches(v.Sink.SilverTable(topic), v.path)
 			others[strings.Clone(topic)] = other
 		}
 		if !other {

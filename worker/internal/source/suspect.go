@@ -102,7 +102,7 @@ func (r *session) repairable(t *table) bool {
 			continue
 		}
 		path := sink.SilverTable(t.Topic)
-		if !isOneTable(path) || !equalsSource(sink.ForTable(path, sink.BronzeTable(t.Topic))) {
+		if config.PathNeedsRow(path) || !equalsSource(sink.ForTable(path, sink.BronzeTable(t.Topic))) {
 			return false
 		}
 		merged = true

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"strings"
 	"time"
 
 	"sluice.io/sluice/connectors"
@@ -92,11 +91,13 @@ func (v *verification) run(ctx context.Context) (capture.Verdict, error) {
 	if err := v.awaitCopy(ctx); err != nil {
 		return capture.Verdict{}, err
 	}
-	v.path = v.Sink.SilverTable(v.topic)
-	if !isOneTable(v.path) {
-		return capture.Verdict{}, fmt.Errorf("connector %s has no single silver table for topic %s, so there is nothing to compare with",
+	if v.Sink.SilverTable(v.topic) == "" {
+		return capture.Verdict{}, fmt.Errorf("connector %s has no silver table for topic %s, so there is nothing to compare with",
 			v.Sink.Name, v.topic)
 	}
+	database, schema := v.Options.Namespace(v.dialect, v.id)
+	origin := connectors.Source{DB: database, Schema: schema, Table: v.id.Name}
+	v.path = config.ResolvePath(v.Sink.For(v.topic).SilverPath, v.Sink.SilverTopic(v.topic), &origin, v.Sink.Name)
 	for attempt := 0; ; attempt++ {
 		verdict, err := v.attempt(ctx, v.pace.cut<<attempt)
 		_, busy := errors.AsType[*capture.BusyError](err)
@@ -115,9 +116,6 @@ func (v *verification) run(ctx context.Context) (capture.Verdict, error) {
 		}
 	}
 }
-
-// isOneTable reports whether the silver path of a topic names a table, and not none or one for each value of a variable.
-func isOneTable(path string) bool { return path != "" && !strings.Contains(path, "${") }
 
 // repairCommand returns the command that makes the tables equal, or "" if they are.
 func (v *verification) repairCommand(verdict capture.Verdict) string {

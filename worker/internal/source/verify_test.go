@@ -52,6 +52,7 @@ func TestSilverEqualsTheDatabaseWhileBothAreWritten(t *testing.T) {
 		"without key":  nil,
 		"history":      {"silver.scd.type": "2"},
 		"soft deletes": {"silver.delete.mode": "soft"},
+		"variables":    {"silver.path": "silver/${schema}/${table}"},
 		"some columns": {"silver.columns.exclude": "big", "silver.filter": "after.id % 2 == 0"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -293,7 +294,7 @@ func TestVerifySaysWhyItCannotCompare(t *testing.T) {
 	})
 	simulateCase(t, "there is no silver table", func(r *rig) {
 		r.run()
-		r.expectText(verify(r, r.idleSink("silver.enabled", "false")), "connector lake has no single silver table for topic db.public.a")
+		r.expectText(verify(r, r.idleSink("silver.enabled", "false")), "connector lake has no silver table for topic db.public.a")
 	})
 	simulateCase(t, "silver does not catch up", func(r *rig) {
 		r.run()
