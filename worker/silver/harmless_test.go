@@ -3,6 +3,7 @@ package silver_test
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 
 	"sluice.io/sluice/connectors"
@@ -56,6 +57,11 @@ func TestWhichSchemaChangesNeedAttention(t *testing.T) {
 				x.merge(all(snapshot(1, c.before), x.decode(event("c", 2, 3, c.after)))...) // an earlier snapshot clears nothing
 				x.notice("schema-changed")
 				x.wantAttention("after the change", c.attention)
+				for _, n := range x.board.All() {
+					if !c.keyless && n.NeedsAttention() && (!strings.Contains(n.Repair, "execute-snapshot") || strings.Contains(n.Repair, "\nsluice")) {
+						t.Errorf("the repair must ask for a snapshot, and pasting it must not dismiss the notice:\n%s", n.Repair)
+					}
+				}
 				x.open("silver/t")
 				x.merge(snapshot(300, c.after)...)
 				x.wantAttention("after a snapshot", c.attention && c.keyless) // without a key, a snapshot of PostgreSQL replaces no rows

@@ -35,6 +35,7 @@ tests:
       - { eval_time: 50m, alertname: SluiceConnectorStalled }
       - { eval_time: 50m, alertname: SluiceConnectorFailed }
       - { eval_time: 50m, alertname: SluiceConnectorNeedsAttention }
+      - { eval_time: 50m, alertname: SluiceHeartbeatsStopped }
       - { eval_time: 50m, alertname: SluiceNoLeader }
       - { eval_time: 50m, alertname: SluiceNodeAway }
       - { eval_time: 50m, alertname: SluiceNodeUnfit }
@@ -71,6 +72,7 @@ tests:
       - { series: 'sluice_silver_dead_letters_total{job="sluice", instance="a", connector="shop", table="t"}', values: '0+1x60' }
       - { series: 'sluice_silver_index_mismatches_total{job="sluice", instance="a", connector="shop", table="t"}', values: '0+1x60' }
       - { series: 'sluice_connector_notices{job="sluice", instance="a", connector="shop", kind="dead-letters"}', values: '1x60' }
+      - { series: 'sluice_connector_notices{job="sluice", instance="a", connector="crm", kind="heartbeats-stopped"}', values: '1x60' }
       - { series: 'sluice_source_retained_bytes{job="sluice", instance="a", connector="db", running="false"}', values: '2000000000x60' }
       - { series: 'sluice_source_held_bytes{job="sluice", instance="a", connector="db", sink="shop", topic="t"}', values: '0x60' }
       - { series: 'sluice_source_lag_seconds{job="sluice", instance="a", connector="db"}', values: '600x60' }
@@ -83,7 +85,7 @@ tests:
       # The number of alerts that fire. Their texts are not compared, so they can change without a change here.
       - expr: count(count by (alertname) (ALERTS{alertstate="firing"}))
         eval_time: 50m
-        exp_samples: [{ labels: '{}', value: 21 }]
+        exp_samples: [{ labels: '{}', value: 22 }]
       - expr: sum by (connector) (sluice_tasks{state="FAILED"})
         eval_time: 50m
         exp_samples: [{ labels: '{connector="shop"}', value: 2 }]

@@ -44,6 +44,13 @@ groups:
         annotations:
           summary: "{{ $labels.connector }} needs attention: its tables may be stale or wrong"
           do: "`sluice connector status {{ $labels.connector }}` shows the notices and their repairs"
+      - alert: SluiceHeartbeatsStopped
+        expr: max by (job, connector) (sluice_connector_notices{kind="heartbeats-stopped"}) > 0
+        for: 3m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.connector }} gets no heartbeats from Debezium, so all its tables may be stale"
+          do: "check Debezium's connector in Kafka Connect, and restart it if it has failed. The tables catch up by themselves"
       - alert: SluiceNoLeader
         expr: max by (job) (sluice_cluster_leader) == 0 unless max by (job) (sluice_cluster_lease) == 1
         for: 2m
@@ -148,7 +155,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }}: {{ $value | humanizePercentage }} of the disk of data.dir is free"
-          do: "the disk has key indexes and spill files: use a larger disk, or more memory, which reduces them: docs/sizing.md"
+          do: "the disk has copies of key indexes, and spill files: use a larger disk (docs/sizing.md)"
       - alert: SluiceDiskNearlyFull
         expr: sluice_directory_nearly_full == 1
         for: 1m

@@ -79,9 +79,14 @@ func (s *suspect) table() string {
 	return strings.Join(parts[max(0, len(parts)-2):], ".")
 }
 
-func (s *suspect) snapshotAdvice() string {
+func (s *suspect) snapshotAdvice() string { return signalAdvice(s.Collection) }
+
+// SnapshotAdvice returns the comment lines of a repair that say how to make Debezium send a source table again.
+func SnapshotAdvice(s *connectors.Source) string { return signalAdvice(collectionOf(s)) }
+
+func signalAdvice(collection string) string {
 	return fmt.Sprintf("# Send Debezium an execute-snapshot signal, through its signal table or its signal topic, with this data:\n"+
-		`# {"type": "blocking", "data-collections": [%q]}`, s.Collection)
+		`# {"type": "blocking", "data-collections": [%q]}`, collection)
 }
 
 // collectionOf returns the name of a source table in Debezium's signals.

@@ -12,6 +12,7 @@ import (
 	"sluice.io/sluice/worker/silver/decide"
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/gather"
+	"sluice.io/sluice/worker/silver/internal/audit"
 	"sluice.io/sluice/worker/silver/internal/drift"
 )
 
@@ -59,7 +60,10 @@ func (x *Watcher) raiseChanged(w *decide.Work, c drift.Change, e explanation) {
 		n.Repair = "# A snapshot of this database cannot replace rows without a key. To accept the older rows as they are:\n" +
 			x.dismiss(kindChanged)
 	case needsSnapshot:
-		n.Repair = "# To correct the older rows, " + takeSnapshot + ". After an incremental snapshot, run:\n" + x.dismiss(kindChanged)
+		altered := w.Sightings()[slices.IndexFunc(w.Sightings(), altersSilently)]
+		// The dismissal is a comment, so that pasting the repair does not hide the wrong rows.
+		n.Repair = audit.SnapshotAdvice(altered.Change.Source) +
+			"\n# That snapshot clears this notice. If you correct the older rows in another way, run afterwards:\n# " + x.dismiss(kindChanged)
 	}
 	x.board.Raise(n)
 }
