@@ -124,7 +124,7 @@ func (w *diskWatch) notice(d directory, u diskspace.Usage) notice.Notice {
 	advice := "Enlarge the disk or delete other files on it, or set a lower versions.max on the connector. The versions of " +
 		"the last 30 minutes always stay, and a longer commit.interval.ms creates fewer of them."
 	if d.setting == "data.dir" {
-		advice = "Enlarge the disk or delete other files on it, or raise memory.limit so that fewer key indexes are kept in files."
+		advice = "Enlarge the disk or delete other files on it. It holds a copy of the key index of each large table."
 	}
 	repair := notice.Command("df", inspect, d.path)
 	if d.reference != "" {

@@ -137,8 +137,7 @@ func New(o Options) (*Runtime, error) {
 	return r, nil
 }
 
-// Run runs tasks until ctx ends; then all of them finish their batches, within Options.Grace. Saving the key indexes may take
-// as long again.
+// Run runs tasks until ctx ends; then all of them finish their batches, within Options.Grace.
 func (r *Runtime) Run(ctx context.Context) error {
 	background, stop := context.WithCancel(context.WithoutCancel(ctx))
 	var helpers sync.WaitGroup
@@ -174,9 +173,7 @@ func (r *Runtime) Run(ctx context.Context) error {
 	r.sinks.StopFollowing()
 	stop()
 	helpers.Wait()
-	saving, cancel := context.WithTimeout(r.hard, r.o.Grace)
-	r.sinks.SaveIndexes(saving)
-	cancel()
+	r.sinks.FreeIndexes()
 	r.rings.close()
 	r.clients.closeAll()
 	r.tables.Wait()

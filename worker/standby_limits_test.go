@@ -86,7 +86,7 @@ func TestFollowersShareTheMemoryThatOwnersLeave(t *testing.T) {
 		want("with two followers", (quarter-owned)/2)
 		n.follow(standbys...)
 		want("with very many followers", 16<<20)
-		if got := n.rt.sinks.IndexMemory(); got != quarter {
+		if got := n.rt.sinks.IndexMemory(owned); got != quarter {
 			t.Errorf("beside followers the only owner may use %d bytes, want %d", got, quarter)
 		}
 		n.follow(standbys[:2]...)
@@ -120,17 +120,17 @@ func TestFollowerKeepsOnDiskWhatExceedsItsMemory(t *testing.T) {
 		p.follower.start()
 		p.standBy()
 		p.wantReport("with little memory", reportsReady)
-		if !p.follower.log.has("key index built") || p.follower.log.has("key index built", `"on disk"=0`) {
+		if !p.follower.log.has("key index built") || p.follower.log.has("key index built", `"in runs"=0`) {
 			t.Error("the follower keeps the whole index in memory")
 		}
 	})
 }
 
-// The life of a large index, in a task with two tables: it is built, left behind, saved, found by the next process and used by a run.
+// The life of a large index, in a task with two tables: it is built, left behind and freed. The next process finds its runs.
 func TestLargeIndexOutlivesItsFollower(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		const template, rows = "silver/${schema}/${table}", 100_000
+		const template, rows = "silver/${schema}/${table}", 140_000
 		task := tableTask()
 		task.ID.Table = template
 		p := newPair(t, sinkEverySecond("silver.path", template), task)
@@ -158,31 +158,18 @@ func TestLargeIndexOutlivesItsFollower(t *testing.T) {
 		p.follower.follow()
 		pass(2 * sinktask.UnwantedFor)
 		p.wantReport("with the index in memory", ownership.KeyIndex{})
-		if p.follower.log.has("key index saved") {
-			t.Error("the index was saved although it may be needed again soon")
-		}
 		pass(2 * sinktask.Linger)
-		p.wantReport("with the index in a file", ownership.KeyIndex{})
-		if !p.follower.log.has("key index saved", "silver/public/b") {
-			t.Error("the unused index was not saved")
-		}
+		p.wantNoReport("after it has freed the index")
 
 		p.follower.stop()
 		p.follower.start()
-		pass(2 * time.Second)
-		p.wantReport("after a restart", ownership.KeyIndex{})
 		p.handOver()
 		appendToBronze(t, p.lake, routed("b", 'd', 1, 1_000_000))
 		awaitRows(t, p.lake, "silver/public/b", rows-1)
 		pass(2 * time.Second)
 		p.wantNoReport("as the owner")
-		if p.follower.log.has("key index built", "silver/public/b") {
-			t.Error("the new owner has built the index although it had saved it")
-		}
-
-		p.follower.stop()
-		if !p.follower.log.has("key index saved", "silver/public/b") {
-			t.Error("a node that stops has not saved the index of its table")
+		if !p.follower.log.has("key index built", "silver/public/b", `"keys read"=0`) {
+			t.Error("the new owner has read keys although the table has runs")
 		}
 	})
 }

@@ -29,6 +29,7 @@ const (
 	MergeState     = Own + "state/"
 	Tombstones     = Own + "tombstones/"
 	Pending        = Own + "pending/"
+	Index          = Own + "index/"
 	Sweeps         = Own + "sweeps/"
 	Filling        = Own + "filling"
 	RebuildRequest = Own + "again"
@@ -89,6 +90,7 @@ var TableObjects = []Object{
 	{MergeState, Required, "the merge", "what silver remembers besides its rows", "some merges after it is replaced"},
 	{Tombstones, Required, "the merge", "deleted keys", "`silver.tombstone.retention.ms`"},
 	{Pending, Required, "the merge", "changes that wait for other changes", "when no state refers to it"},
+	{Index, Derived, "the merge", "the key index of a large table", "an hour after it is written, once it is replaced"},
 	{Sweeps, Required, "the merge and `connector sweep`", "decisions about rows that a snapshot lacked", "never"},
 	{Filling, Required, "the table task", "marks a table whose first copy is incomplete", "when the copy is complete"},
 	{RebuildRequest, Required, "`table rebuild`", "requests a rebuild", "when the rebuild begins"},

@@ -31,6 +31,10 @@ const (
 	Cache Share = 5
 )
 
+// IndexLimit returns the bytes of memory that the key index of a table may use at the moment. Tests give tables a tiny one with package
+// standin, so that their indexes consist of many runs.
+type IndexLimit func() int64
+
 // Query is the part of Queries that a single query may use.
 const Query Share = 5
 

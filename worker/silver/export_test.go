@@ -59,8 +59,8 @@ func (m *Merger) Mix() {
 	m.Unsaved = true
 }
 
-// Indexes of any size are saved, and followed as long as they locate a row.
-func init() { kept.SaveFrom, kept.BuildFactor = 0, 1<<20 }
+// Indexes of any size count as large, and are followed as long as they locate a row.
+func init() { kept.LargeFrom, kept.BuildFactor = 0, 1<<20 }
 
 // Abandon ends the Merger like a run that cannot reach the store any more.
 func (m *Merger) Abandon() { m.release() }

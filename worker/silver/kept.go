@@ -14,16 +14,18 @@ import (
 // Kept holds the key index of a table while no Merger has it. It must always be used with the same bucket and path.
 type Kept = kept.Index
 
-// Unfinished ends the name of Kept.File while it is written.
+// Unfinished ends the name of Kept.File while an earlier release writes it.
+//
+// Deprecated: Indexes are not saved to files, since large ones are in the lake.
 const Unfinished = kept.Unfinished
 
 // Resume is like Open, but goes on with the index in k if that fits, and Close leaves the index there. k may be nil.
 func Resume(ctx context.Context, o Options, k *Kept) (*Merger, error) { return open(ctx, o, k, false) }
 
-// Warm brings the index in k to the newest version of the table, or builds it. It writes nothing to the lake, so it may run while
-// another node merges.
+// Warm brings the index in k to the newest version of the table, or builds it, and copies some of its runs to the local disk. It writes
+// nothing to the lake, so it may run while another node merges.
 func Warm(ctx context.Context, o Options, k *Kept) error {
-	current, err := k.Current(ctx, func(whole bool) index.Spill { return spillOf(&o, whole, o.Config.SilverSCDType == 2) })
+	current, err := k.Current(ctx, func(bool) index.Spill { return index.Spill{Limit: indexLimit(&o)} })
 	if current || err != nil && !replaced(err) {
 		return err
 	}
@@ -32,11 +34,21 @@ func Warm(ctx context.Context, o Options, k *Kept) error {
 		return err
 	}
 	defer m.release()
-	if k.Tend(&m.Table, m.now(), scrubEvery) {
+	if m.Snap == nil {
+		return nil
+	}
+	scrub := k.Tend(&m.Table, m.now(), scrubEvery)
+	if err := m.indexFailed(m.Runs.Rest(ctx, downloadStep)); err != nil {
+		return err
+	}
+	if scrub {
 		return m.Scrub(ctx, scrubRows)
 	}
 	return nil
 }
+
+// downloadStep is how long one call of Warm downloads runs. A takeover waits for the call, and can do without them.
+const downloadStep = 2 * time.Second
 
 // replaced reports whether err means that the table at a path is not the one that was opened.
 func replaced(err error) bool {
@@ -72,7 +84,7 @@ func (m *Merger) loadIndex(ctx context.Context) error {
 		m.basis, m.lateDeletes = nil, nil
 	}
 	start := m.now()
-	from, err := m.kept.Resume(ctx, &m.Table, m.spill())
+	from, err := m.kept.Resume(ctx, &m.Table, index.Spill{})
 	if err == nil && from < 0 {
 		return m.buildIndex(ctx)
 	}
@@ -81,9 +93,4 @@ func (m *Merger) loadIndex(ctx context.Context) error {
 			"took", m.now().Sub(start).Round(time.Millisecond), "reading the log took", m.LogTook.Round(time.Millisecond))
 	}
 	return err
-}
-
-// saveIndex saves the index if that is due, and reports whether it has tried.
-func (m *Merger) saveIndex(ctx context.Context) bool {
-	return (m.opt.Behind == nil || !m.opt.Behind()) && m.kept.SaveIfDue(ctx, &m.Table, m.basis, m.now)
 }

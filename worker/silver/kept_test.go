@@ -1,18 +1,13 @@
 package silver_test
 
 import (
-	"bytes"
 	"cmp"
 	"context"
-	"encoding/hex"
 	"fmt"
 	"math"
-	"os"
-	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/config"
@@ -45,7 +40,7 @@ func (b *readLog) Get(ctx context.Context, key string) ([]byte, error) {
 }
 
 func newKeeper(t *testing.T, b *mem.Bucket, change func(*config.Sink)) *keeper {
-	k := &keeper{bench: &bench{t: t, b: b}, conf: sinkConfig(), kept: &silver.Kept{File: filepath.Join(t.TempDir(), "index")},
+	k := &keeper{bench: &bench{t: t, b: b}, conf: sinkConfig(), kept: &silver.Kept{},
 		read: &readLog{Bucket: b, first: "part-00000000000000000001"}}
 	if change != nil {
 		change(k.conf)
@@ -81,15 +76,6 @@ func (k *keeper) close() {
 	}
 }
 
-// restart leaves only the file.
-func (k *keeper) restart() {
-	k.t.Helper()
-	if err := k.kept.Save(k.t.Context()); err != nil {
-		k.t.Fatal(err)
-	}
-	k.kept = &silver.Kept{File: k.kept.File}
-}
-
 func (k *keeper) load(rows int64) {
 	k.open()
 	var all []connectors.Change
@@ -100,11 +86,11 @@ func (k *keeper) load(rows int64) {
 	k.close()
 }
 
-// An index that is kept, saved or warmed up takes over another owner's updates and deletes without reading the old rows.
+// An index that is kept or warmed up takes over another owner's updates and deletes without reading the old rows.
 func TestIndexFollowsAnotherOwner(t *testing.T) {
 	t.Parallel()
 	for _, scd := range []int{1, 2} {
-		for _, way := range []string{"kept", "saved", "warmed"} {
+		for _, way := range []string{"kept", "warmed"} {
 			t.Run(fmt.Sprint(way, scd), func(t *testing.T) {
 				b, change := mem.New("lake"), func(c *config.Sink) { c.SilverSCDType = scd }
 				a, other := newKeeper(t, b, change), newKeeper(t, b, change)
@@ -115,9 +101,6 @@ func TestIndexFollowsAnotherOwner(t *testing.T) {
 					}
 				} else {
 					a.load(100)
-					if way == "saved" {
-						a.restart()
-					}
 				}
 				other.open()
 				other.merge(rec(uOp, 201, 1, "a", long(-1)), rec(dOp, 202, 2), rec(cOp, 203, 500, "a", long(5)))
@@ -165,87 +148,11 @@ func TestKeptIndexKeepsPositions(t *testing.T) {
 	}
 }
 
-// A saved index is used only for the table, the key and the log that it was made from.
-func TestSavedIndexIsChecked(t *testing.T) {
-	t.Parallel()
-	wipe := func(k *keeper, prefix, after string) {
-		for info := range k.b.List(t.Context(), prefix, after) {
-			if err := k.b.Delete(t.Context(), info.Key); err != nil {
-				t.Fatal(err)
-			}
-		}
-	}
-	edit := func(f func([]byte) []byte) func(*keeper) {
-		return func(k *keeper) {
-			data, err := os.ReadFile(k.kept.File)
-			if err != nil || os.WriteFile(k.kept.File, f(data), 0o600) != nil {
-				t.Fatal(err)
-			}
-		}
-	}
-	for name, spoil := range map[string]func(*keeper){
-		"a bit":     edit(func(b []byte) []byte { b[len(b)/2] ^= 1; return b }),
-		"cut short": edit(func(b []byte) []byte { return b[:len(b)-9] }),
-		"empty":     edit(func([]byte) []byte { return nil }),
-		"another table": func(k *keeper) {
-			wipe(k, "silver/", "")
-			newKeeper(t, k.b, nil).load(100)
-		},
-		"an older copy that went another way": func(k *keeper) {
-			wipe(k, "silver/t/_delta_log/", "silver/t/_delta_log/00000000000000000001.json")
-			other := newKeeper(t, k.b, nil)
-			other.open()
-			other.merge(rec(uOp, 300, 9, "a", long(0)))
-		},
-	} {
-		k := newKeeper(t, mem.New("lake"), nil)
-		k.load(100)
-		k.open()
-		k.merge(rec(dOp, 200, 5))
-		k.close()
-		k.restart()
-		spoil(k)
-		if !k.open() {
-			t.Errorf("%s: the saved index was trusted", name)
-		}
-		if _, err := os.Stat(k.kept.File); err == nil {
-			t.Errorf("%s: the file is still there", name)
-		}
-	}
-}
-
-// A running Merger saves its index after a minute, for a process that is killed.
-func TestIndexIsSavedWhileMerging(t *testing.T) {
-	t.Parallel()
-	k, now := newKeeper(t, mem.New("lake"), nil), time.Now()
-	k.load(100)
-	o := k.options()
-	o.Now = func() time.Time { return now }
-	m, err := silver.Resume(t.Context(), o, k.kept)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, due := range []bool{false, true} {
-		if err := m.Idle(t.Context()); err != nil {
-			t.Fatal(err)
-		}
-		if _, err := os.Stat(k.kept.File); (err == nil) != due {
-			t.Fatalf("due: %t; the file: %v", due, err)
-		}
-		now = now.Add(2 * time.Minute)
-	}
-	k.kept = (&silver.Kept{File: k.kept.File})
-	if k.open() {
-		t.Error("the next process has built the index")
-	}
-}
-
-// An index that was found to be wrong outlives neither its Merger nor its process.
+// An index that was found to be wrong does not outlive its Merger.
 func TestWrongIndexIsNotKept(t *testing.T) {
 	t.Parallel()
 	k := newKeeper(t, mem.New("lake"), nil)
 	k.load(100)
-	k.restart()
 	k.open()
 	k.m.KeyIndex().File(0).Rows--
 	if err := k.m.Scrub(t.Context(), math.MaxInt); err == nil {
@@ -275,29 +182,6 @@ func TestFindDuringMerge(t *testing.T) {
 	}
 	if after, _ := x.m.Find(key); err != nil || asked == 0 || after == before {
 		t.Errorf("%v; lent %d times; the row is at %v", err, asked, after)
-	}
-}
-
-// A change of these bytes needs another version in the first line of the file.
-func TestSavedIndexBytes(t *testing.T) {
-	t.Parallel()
-	k := newKeeper(t, mem.New("lake"), nil)
-	k.load(1)
-	k.open()
-	k.merge(rec(dOp, 2, 7))
-	k.close()
-	k.restart()
-	data, err := os.ReadFile(k.kept.File)
-	if err != nil {
-		t.Fatal(err)
-	}
-	parts := bytes.SplitN(data[:len(data)-4], []byte("\n"), 3)
-	_, entries, _ := bytes.Cut(parts[2], []byte(".parquet"))
-	got := string(parts[0]) + " " + strings.ReplaceAll(hex.EncodeToString(entries[3:]), "00000000", "") // after rows and size
-	const want = "sluice key index 1 9c8080c09d8080883800000202428516d12156e7b63e3cd4691c080000ec00000ea9975e4500000202d8197fcc417a9adfb8" +
-		"2b9d9e1c080000f018000d581c5fecffffffff40a01f0101000419000000080000018800000400"
-	if got != want {
-		t.Errorf("got\n%s", got)
 	}
 }
 

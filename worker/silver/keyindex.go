@@ -8,41 +8,62 @@ import (
 	"log/slog"
 	"time"
 
-	"sluice.io/sluice/worker/silver/follow"
-	"sluice.io/sluice/worker/silver/index"
 	"sluice.io/sluice/worker/silver/internal/kept"
+	"sluice.io/sluice/worker/silver/internal/keyindex"
+	"sluice.io/sluice/worker/silver/internal/runs"
 )
 
 // ErrIndex reports that the key index disagrees with the table even after a rebuild. The Merger then stops merging (D8). Opening a new
 // Merger builds a new index.
 var ErrIndex = errors.New("the key index does not agree with the silver table")
 
-// buildIndex builds the index of the current version, with the tombstones of the state.
+// newIndex returns an empty key index.
+func (m *Merger) newIndex() *keyindex.Index {
+	return keyindex.New(keyindex.Options{Table: kept.Indexed{Table: &m.Table}, Limit: indexLimit(&m.opt), Follower: m.follows,
+		Folder:   runs.Folder{Bucket: m.opt.Bucket, Table: m.opt.Path, Dir: m.opt.DataDir},
+		Progress: m.reportBuild, Log: m.Log, Now: m.now})
+}
+
+// indexLimit returns the function that limits the memory of the key index, or nil.
+func indexLimit(o *Options) func() int64 {
+	if o.DataDir == "" {
+		return nil
+	}
+	return o.IndexMemory
+}
+
+// resetIndex empties the key index.
+func (m *Merger) resetIndex() {
+	m.dropJob()
+	m.Runs.Reset()
+	m.SetIndex(m.Runs)
+}
+
+// buildIndex builds the index of the current version and state from the runs in the lake, and from the files that they do not cover.
 func (m *Merger) buildIndex(ctx context.Context) error {
-	start := time.Now()
+	start, loaded := time.Now(), m.Loaded
 	m.Twice, m.lateDeletes, m.basis = nil, nil, nil
-	k, newest, err := follow.Build(follow.WithProgress(ctx, m.reportBuild), m.Files(), m.Identity(), m.spill())
+	m.Loaded = false // until all is done
+	m.resetIndex()
+	found, err := m.Runs.Build(ctx)
 	if err != nil {
 		return err
 	}
-	m.Twice = k.Twice
-	if err := kept.LoadTombs(ctx, &m.Table, k.Index); err != nil {
-		return err
-	}
+	k := m.TableKeys()
 	if !m.Sequenced() { // otherwise rows do not store log positions
-		if err := k.Observe(ctx, newest, m.State.Lineages); err != nil {
+		if err := k.Observe(ctx, &found.Newest, m.State.Lineages); err != nil {
 			return err
 		}
 	}
-	m.Index, m.Ended = k.Index, k.Past
+	m.Loaded = loaded
 	m.stats.Rebuilds++
 	level := slog.LevelInfo
 	if m.follows && time.Since(start) < 5*time.Second { // a small table is built again after each compaction
 		level = slog.LevelDebug
 	}
 	m.Log.Log(ctx, level, "key index built", "version", m.Index.Version, "rows", k.Rows(), "tombstones", m.Index.Tombstones(),
-		"files", m.Current().NumFiles(), "keys twice", len(m.Twice),
-		"bytes", m.Index.MemoryBytes()+m.Ended.MemoryBytes(), "on disk", m.Index.Spilled()+m.Ended.Spilled(),
+		"files", m.Current().NumFiles(), "keys read", found.Read, "keys twice", len(m.Twice),
+		"bytes", m.Runs.MemoryBytes(), "in runs", m.Index.Spilled(),
 		"took", time.Since(start).Round(time.Millisecond), "reading the log took", m.LogTook.Round(time.Millisecond))
 	return nil
 }
@@ -62,15 +83,14 @@ func (m *Merger) catchUp(ctx context.Context) error {
 	}
 	start := time.Now()
 	m.Loaded, m.basis = false, nil // until all is done
-	k := m.TableKeys()
-	did, err := k.Follow(ctx)
+	k, twice := m.TableKeys(), len(m.Twice)
+	did, err := m.Runs.Follow(ctx, keyindex.Since{Foreign: true})
 	if err != nil {
 		return err
 	}
-	m.Twice = append(m.Twice, k.Twice...)
 	m.stats.Foreign++
 	m.Log.Info("caught up with changes by other writers", "version", snap.Version, "new files", did.New, "gone files", did.Gone,
-		"keys twice", len(k.Twice), "took", time.Since(start).Round(time.Millisecond))
+		"keys twice", len(m.Twice)-twice, "took", time.Since(start).Round(time.Millisecond))
 	if !k.Agrees() {
 		n, _ := snap.NumRecords()
 		m.Log.Error("the key index does not agree with the table: rebuilding it", "rows", n, "index", k.Rows(), "version", snap.Version)
@@ -86,6 +106,9 @@ func (m *Merger) catchUp(ctx context.Context) error {
 // checkCount compares the row counts of the index and the table. If they differ, the index is not used again (D8). before is as for
 // kept.BasisOf.
 func (m *Merger) checkCount(before *kept.Basis) error {
+	if !m.Loaded {
+		return nil
+	}
 	k := m.TableKeys()
 	if k.Agrees() {
 		m.noteBasis(before)
@@ -105,7 +128,14 @@ func (m *Merger) Scrub(ctx context.Context, rows int) error {
 		return nil
 	}
 	m.stats.Scrubs++
+	defer m.Runs.Use(ctx)()
 	why, err := m.TableKeys().Compare(ctx, rows)
+	if failed := m.Index.Err(); failed != nil {
+		if err := m.tendIndex(ctx); err != nil || !errors.Is(failed, runs.ErrDamaged) {
+			return cmp.Or(err, failed)
+		}
+		return m.Scrub(ctx, rows) // without the damaged run
+	}
 	if err != nil || why == "" {
 		return err
 	}
@@ -115,7 +145,7 @@ func (m *Merger) Scrub(ctx context.Context, rows int) error {
 // mismatch invalidates an index that was found to be wrong, and returns an ErrIndex.
 func (m *Merger) mismatch(why string) error {
 	m.ready, m.Loaded, m.basis = false, false, nil
-	m.kept.Remove()
+	m.Runs.Distrust()
 	m.stats.Mismatches++
 	err := fmt.Errorf("%w: %s, version %d", ErrIndex, why, m.Snap.Version)
 	if m.stats.Mismatches > 1 {
@@ -144,47 +174,39 @@ func (m *Merger) verifyRebuilt(ctx context.Context) error {
 	return nil
 }
 
-// spill returns the settings for moving the key index to disk. Keyless tables and histories need whole entries. A history splits the
-// memory between its two indexes.
-func (m *Merger) spill() index.Spill { return spillOf(&m.opt, !m.Keyed() || m.History(), m.History()) }
-
-func spillOf(o *Options, whole, history bool) index.Spill {
-	s := index.Spill{Dir: o.DataDir, Limit: o.IndexMemory, Whole: whole}
-	if limit := o.IndexMemory; history && limit != nil {
-		s.Limit = func() int64 { return limit() / 2 }
+// tendIndex does the upkeep of the key index (keyindex.Index.Tend). If that fails, the next merge builds the index again.
+func (m *Merger) tendIndex(ctx context.Context) error {
+	if !m.ready || m.Snap == nil {
+		return nil
 	}
-	return s
+	return m.indexFailed(m.Runs.Tend(ctx))
 }
 
-// shrink moves the index to disk if it exceeds its memory limit. If the index cannot be read or written, the next merge rebuilds it.
-func (m *Merger) shrink() {
-	if m.Index.Spilled() == 0 {
-		m.Index.WithSpill(m.spill())
+// indexFailed gives the index up if err, which it returns, has interrupted a change of it.
+func (m *Merger) indexFailed(err error) error {
+	if err != nil {
+		m.ready, m.Loaded, m.basis = false, false, nil
 	}
-	if m.Ended.Spilled() == 0 {
-		m.Ended.WithSpill(m.spill())
-	}
-	over := cmp.Or(m.Index.Err(), m.Ended.Err()) == nil && (m.Index.Over() || m.Ended.Over())
-	if over {
-		start, before := m.now(), m.Index.MemoryBytes()+m.Ended.MemoryBytes()
-		_, err := m.Index.Shrink()
-		if err == nil {
-			err = m.Ended.Shrink()
-		}
-		if err != nil {
-			m.Log.Warn("the key index stays in memory, beyond its share", "memory", before, "error", err)
-		} else {
-			m.Log.Info("moved the key index from memory to disk", "memory", before, "now", m.Index.MemoryBytes()+m.Ended.MemoryBytes(),
-				"disk", m.Index.Spilled()+m.Ended.Spilled(), "took", m.now().Sub(start).Round(time.Millisecond))
-		}
-	}
-	m.checkIndexFiles()
+	return err
 }
 
-// checkIndexFiles makes the next merge rebuild the index if its part on disk has failed.
-func (m *Merger) checkIndexFiles() {
-	if err := cmp.Or(m.Index.Err(), m.Ended.Err()); err != nil {
-		m.Log.Error("the key index could not be kept on disk; rebuilding it", "error", err)
-		m.ready, m.Loaded = false, false
+// followCommit completes the index after a commit of this Merger. reread means that rows have moved out of cold files. The commit has
+// succeeded, so a failure only makes the next merge build the index again.
+func (m *Merger) followCommit(ctx context.Context, reread bool) {
+	var err error
+	if reread && m.Loaded {
+		_, err = m.Runs.Follow(ctx, keyindex.Since{Snapshot: m.Snap})
+	}
+	if m.indexFailed(err) == nil {
+		err = m.tendIndex(ctx)
+	}
+	if err != nil && ctx.Err() == nil {
+		m.Log.Warn("the key index could not be updated; building it again", "error", err)
 	}
 }
+
+// maxLostRuns limits how often one Merge starts over because a run of the key index is missing or damaged.
+const maxLostRuns = 64
+
+// lostRun reports whether a lookup has failed in a way that tendIndex repairs.
+func (m *Merger) lostRun() bool { return errors.Is(m.Index.Err(), runs.ErrDamaged) }

@@ -18,7 +18,6 @@ import (
 	"sluice.io/sluice/worker/silver/decide"
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/fold"
-	"sluice.io/sluice/worker/silver/index"
 	"sluice.io/sluice/worker/silver/internal/audit"
 	"sluice.io/sluice/worker/silver/internal/drift"
 	"sluice.io/sluice/worker/silver/internal/kept"
@@ -56,16 +55,16 @@ type Merger struct {
 	follows bool  // the Merger only serves Warm
 }
 
-// Open returns a Merger for a table, which need not exist. It reads the table's keys to build the index.
+// Open returns a Merger for a table, which need not exist. It reads the keys of the files that no run of the index covers.
 func Open(ctx context.Context, o Options) (*Merger, error) { return open(ctx, o, nil, false) }
 
 func open(ctx context.Context, o Options, k *Kept, follows bool) (*Merger, error) {
 	m := newMerger(o)
 	m.kept = k
 	m.follows = follows
+	m.SetIndex(m.newIndex())
 	if k != nil {
 		m.Delta, m.Born = k.Table, k.Born
-		k.Postpone(m.now())
 	}
 	if err := m.load(ctx); err != nil {
 		m.release()
@@ -145,8 +144,7 @@ func (m *Merger) load(ctx context.Context) error {
 // loadNone initializes the Merger for a table that does not exist yet.
 func (m *Merger) loadNone(ctx context.Context) error {
 	m.Columns = evolve.New(schema.Schema{}, m.policy())
-	m.Index = index.New(-1)
-	m.Ended = index.NewPast(index.Spill{})
+	m.resetIndex()
 	m.StateNumber = -1
 	if m.State == nil {
 		m.State = state.New()
@@ -154,7 +152,7 @@ func (m *Merger) loadNone(ctx context.Context) error {
 	if len(m.State.Tombs) == 0 && len(m.State.Segments) == 0 { // tombstones are valid only with the key that they were hashed by
 		m.Decided, m.Keys = false, nil
 	}
-	if err := kept.LoadTombs(ctx, &m.Table, m.Index); err != nil {
+	if err := (kept.Indexed{Table: &m.Table}).LoadTombs(ctx, m.Index, m.State); err != nil {
 		return err
 	}
 	if m.rebuilding() {
@@ -235,7 +233,7 @@ func (m *Merger) Stats() Stats {
 	s.Rows = m.TableKeys().Rows()
 	s.Tombstones = int64(m.Index.Tombstones())
 	s.Version = m.Index.Version
-	s.IndexBytes, s.IndexDisk = m.Index.MemoryBytes()+m.Ended.MemoryBytes(), m.Index.Spilled()+m.Ended.Spilled()
+	s.IndexBytes, s.IndexDisk = m.Runs.MemoryBytes(), m.Runs.DiskBytes()
 	if m.Snap != nil {
 		s.Files = m.Snap.NumFiles()
 	}
@@ -253,6 +251,9 @@ func (m *Merger) Close(ctx context.Context) error {
 		if err := m.Flush(ctx); err != nil && !errors.Is(err, ErrFenced) {
 			return err
 		}
+	}
+	if m.ready && m.Snap != nil && !m.Runs.Finish(ctx) {
+		m.basis = nil
 	}
 	return nil
 }

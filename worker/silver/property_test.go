@@ -1,6 +1,7 @@
 package silver_test
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"flag"
@@ -33,7 +34,7 @@ import (
 //	replay        merging everything once more changes nothing, _event_id included; it may fill in values that were unknown. After a
 //	              failover it covers only events that the new server can send or that name their log, and a row's epoch may change
 //	lateness      an event that comes late inside its partition changes nothing in the end
-//	memory        an index that is spilled to disk entirely produces the same rows
+//	memory        an index that is in runs, partly or entirely, produces the same rows, even if they are lost or damaged
 //	layout        a table that is partitioned, by whatever column, has the same rows
 //	columns       TestColumnLaws: names, features and types of columns, and who changes them, change nothing
 //	no key        TestKeylessLaws, TestKeylessOrderLaws, TestKeylessSourcesLaws: equal rows, rows that change, and truncates,
@@ -64,8 +65,10 @@ type simRun struct {
 	conf *config.Sink
 	// foreign lets another Merger rearrange the table now and then.
 	restarts, foreign bool
-	// spill is a folder into which the index goes after each commit, "" for memory.
+	// spill is a folder for the runs of an index that has no memory. If it is empty, runs decides.
 	spill string
+	// runs is the choice whether the index has so little memory, most of the time, that the table has many runs; nil until it is drawn.
+	runs *bool
 	// waits lets ends of snapshots wait for all partitions; past is how far the clock is ahead.
 	waits bool
 	past  time.Duration
@@ -97,18 +100,18 @@ func (r *simRun) openKept(kept *silver.Kept) *silver.Merger {
 	return m
 }
 
-// move goes on with the index of one of some nodes, which it may have kept, saved or warmed up, and compares it with the table.
+// move goes on with the index of one of some nodes, which it may have kept or warmed up, and compares it with the table.
 func (r *simRun) move(m *silver.Merger, nodes []*silver.Kept) *silver.Merger {
 	ctx := context.Background()
 	m.Abandon()
+	if rapid.IntRange(0, 3).Draw(r.t, "damage") == 0 {
+		damageIndex(r.t, r.b, rand.New(rand.NewPCG(rapid.Uint64().Draw(r.t, "damage seed"), 0)))
+	}
 	var err error
 	switch k := nodes[r.rng.IntN(len(nodes))]; r.rng.IntN(4) {
 	case 0:
 		err = silver.Warm(ctx, r.options(), k)
-	case 1:
-		err = k.Save(ctx)
-		k.Release()
-	case 2:
+	case 1, 2:
 		k.Release()
 	}
 	if err == nil {
@@ -121,6 +124,21 @@ func (r *simRun) move(m *silver.Merger, nodes []*silver.Kept) *silver.Merger {
 	return m
 }
 
+// indexMemory returns the limit of the index for the next Merger.
+func (r *simRun) indexMemory() func() int64 {
+	if r.runs == nil {
+		runs := rapid.Bool().Draw(r.t, "runs") || os.Getenv("FORCE") != ""
+		r.runs = &runs
+	}
+	limit := int64(1 << 30)
+	if r.spill != "" {
+		limit = 0
+	} else if *r.runs {
+		limit = rapid.SampledFrom([]int64{0, 320, 1600, limit}).Draw(r.t, "index memory")
+	}
+	return func() int64 { return limit }
+}
+
 func (r *simRun) options() silver.Options {
 	wait := time.Duration(1)
 	if r.waits {
@@ -131,7 +149,7 @@ func (r *simRun) options() silver.Options {
 		past = simPast{r}
 	}
 	return silver.Options{Bucket: r.b, Path: "silver/t", Connector: r.conf.Name, Config: r.conf,
-		Past: past, DataDir: r.spill, IndexMemory: func() int64 { return 0 },
+		Past: past, DataDir: cmp.Or(r.spill, os.TempDir()), IndexMemory: r.indexMemory(),
 		Upkeep: silver.Upkeep{SmallFiles: 6, StepBytes: 1 << 20, PieceBytes: 1, Checkpoint: 7, SnapshotWait: wait}, // compactions of many steps
 		Now:    func() time.Time { return time.Now().Add(r.past) },
 		DeadLetters: func(_ context.Context, l []connectors.DeadLetter) error {
@@ -150,14 +168,8 @@ func (r *simRun) merge(feed string, in []connectors.Change) {
 		i += n
 	}
 	nodes := []*silver.Kept{{}, {}}
-	if r.restarts {
-		dir, err := os.MkdirTemp("", "kept")
-		if err != nil {
-			r.t.Fatalf("%v", err)
-		}
-		defer os.RemoveAll(dir)
-		nodes[0].File, nodes[1].File = dir+"/0", dir+"/1"
-	}
+	defer nodes[0].Release()
+	defer nodes[1].Release()
 	m := r.openKept(nodes[0])
 	for at := 0; at < len(batches); {
 		k := min(len(batches)-at, 1+r.rng.IntN(2))

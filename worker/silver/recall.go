@@ -241,11 +241,17 @@ func (m *Merger) readRows(ctx context.Context, keys []fold.Hash, use func(fold.H
 		key   fold.Hash
 		entry index.Entry
 	}
+	if err := m.Runs.Prefetch(ctx, slices.Clone(keys)); err != nil {
+		return err
+	}
 	var rows []row
 	for _, h := range keys {
 		if e, ok, more := m.Index.Get(h); ok && !more && e.File != index.Dead {
 			rows = append(rows, row{h, e})
 		}
+	}
+	if err := m.Index.Err(); err != nil {
+		return err
 	}
 	locate := func(r row) (uint32, int64) { return r.entry.File, r.entry.Position() }
 	return gather.ReadEach(ctx, &m.Table, nil, rows, locate, func(r row, from *record.ImageReader, i int) error {

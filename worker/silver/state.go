@@ -30,6 +30,7 @@ func (m *Merger) advance(w *merge) {
 }
 
 // keepTomb returns a function that reports whether a tombstone is still needed: it has not expired, and the index has it or w adds it.
+// It reads no runs, so if there are any in use it keeps all tombstones but those that memory shows to have a row again.
 func (m *Merger) keepTomb(w *decide.Work) func(*state.Tomb) bool {
 	added, revived := map[fold.Seq]bool{}, map[fold.Hash]bool{}
 	if w != nil {
@@ -42,7 +43,7 @@ func (m *Merger) keepTomb(w *decide.Work) func(*state.Tomb) bool {
 			}
 		}
 	}
-	limit := m.Expiry()
+	limit, cold := m.Expiry(), m.Runs.HasCold()
 	return func(t *state.Tomb) bool {
 		if t.AtMs < limit {
 			return false
@@ -51,10 +52,14 @@ func (m *Merger) keepTomb(w *decide.Work) func(*state.Tomb) bool {
 			return true
 		}
 		if !m.Keyed() {
-			return bag.Knows(m.Index, t.Hash, t.Seq)
+			return cold || bag.Knows(m.Index, t.Hash, t.Seq)
 		}
 		if revived[t.Hash] {
 			return false
+		}
+		if cold {
+			e, ok, _ := m.Index.Table.Get(t.Hash)
+			return !ok || e.Gone()
 		}
 		found := false
 		m.Index.Each(t.Hash, func(e index.Entry) bool {

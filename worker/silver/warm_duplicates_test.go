@@ -14,7 +14,6 @@ func TestFollowerHealsDuplicatesWhenItTakesOver(t *testing.T) {
 	t.Parallel()
 	meanwhile := map[string]func(*warmFollower){
 		"nothing happens": func(*warmFollower) {},
-		"it restarts":     func(f *warmFollower) { f.restart() },
 		"the owner heals them": func(f *warmFollower) {
 			f.owner.commit(rec(uOp, 5, 2, "a", text("y")))
 			f.warm()

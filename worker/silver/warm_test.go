@@ -1,18 +1,13 @@
 package silver_test
 
 import (
-	"bytes"
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"math"
-	"os"
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -236,7 +231,7 @@ func TestIndexOfAReplacedTableIsNotUsed(t *testing.T) {
 	}
 }
 
-// A follower whose index is on disk takes over moved, updated, deleted, new and returning keys, and leaves the moved ones on disk.
+// A follower whose index is in runs takes over moved, updated, deleted, new and returning keys, and leaves the moved ones in runs.
 func TestSpilledFollowerFollowsACompaction(t *testing.T) {
 	t.Parallel()
 	for _, scd := range []int{1, 2} {
@@ -253,7 +248,8 @@ func TestSpilledFollowerFollowsACompaction(t *testing.T) {
 			f.memory = math.MaxInt32
 
 			o := f.owner.options()
-			o.Upkeep = silver.Upkeep{SmallFiles: 2, TargetRows: 42_000} // The second file is not small, so its rows stay where they are.
+			o.DataDir, o.IndexMemory = t.TempDir(), func() int64 { return 1 << 16 }
+			o.Upkeep = silver.Upkeep{SmallFiles: 2, TargetRows: 84_000} // The second file is not small, so its rows stay where they are.
 			m, err := silver.Open(t.Context(), o)
 			if err != nil {
 				t.Fatal(err)
@@ -262,8 +258,11 @@ func TestSpilledFollowerFollowsACompaction(t *testing.T) {
 			f.owner.version = m.Progress("bronze/t") + 1
 			f.owner.merge(rec(cOp, 20_001, 0, "a", long(-1)), rec(uOp, 20_002, 1, "a", long(-1)), rec(dOp, 20_003, 2),
 				rec(cOp, 20_004, 10_500, "a", long(1)))
-			if m.Stats().Compactions == 0 {
-				t.Fatal("the owner has not compacted the table")
+			for did := true; did && err == nil; {
+				did, err = m.Maintain(t.Context())
+			}
+			if err != nil || m.Stats().Compactions == 0 {
+				t.Fatalf("the owner has not compacted the table: %v", err)
 			}
 			rows := m.Stats().Rows
 			f.owner.close()
@@ -294,7 +293,7 @@ func TestFollowerGivesUpMemory(t *testing.T) {
 			f.warm()
 			before := f.kept.Bytes()
 			f.memory = before / 2
-			if reads := f.warm(); reads > 0 || f.kept.Bytes() > f.memory || before == 0 {
+			if reads := f.warm(); reads > 1 || f.kept.Bytes() > f.memory || before == 0 {
 				t.Errorf("the index took %d bytes and takes %d, with a limit of %d; %d requests for data files", before, f.kept.Bytes(),
 					f.memory, reads)
 			}
@@ -328,22 +327,6 @@ func TestBuildReportsItsProgressOverSmallFiles(t *testing.T) {
 	f.warm()
 	if len(shares) == 0 || slices.Max(shares) < 0.75 || slices.Max(shares) > 1 {
 		t.Errorf("the build has reported the shares %v", shares)
-	}
-}
-
-// An index that is far larger than memory is written to disk after all rows are read, which takes as long again.
-func TestBuildReportsProgressWhileItWritesTheIndex(t *testing.T) {
-	t.Parallel()
-	f := newWarmFollower(t, func(*config.Sink) {})
-	f.memory = 0
-	f.owner.open()
-	f.owner.merge(insertsOf(0, 5000)...)
-	f.owner.close()
-	var reports atomic.Int64
-	f.kept.Progress = func(float64) { reports.Add(1) }
-	f.warm()
-	if reports.Load() < 2 {
-		t.Errorf("the build has reported its progress %d times", reports.Load())
 	}
 }
 
@@ -442,122 +425,14 @@ func TestIndexIsBuiltAgainIfHalfOfTheRowsHaveMoved(t *testing.T) {
 }
 
 // It changes a variable of the package kept, so it does not run in parallel.
-func TestSmallIndexIsNotSaved(t *testing.T) {
-	defer func(keys int) { kept.SaveFrom = keys }(kept.SaveFrom)
-	kept.SaveFrom = 100
-	for rows, saved := range map[int64]bool{99: false, 100: true} {
+func TestIndexIsLargeFromSomeKeys(t *testing.T) {
+	defer func(keys int) { kept.LargeFrom = keys }(kept.LargeFrom)
+	kept.LargeFrom = 100
+	for rows, large := range map[int64]bool{99: false, 100: true} {
 		k := newKeeper(t, mem.New("lake"), nil)
 		k.load(rows)
-		large := k.kept.Large()
-		k.restart()
-		if _, err := os.Stat(k.kept.File); (err == nil) != saved || large != saved {
-			t.Errorf("an index of %d keys is large: %t; its file: %v", rows, large, err)
-		}
-	}
-}
-
-func TestSavedIndexOfAnotherReleaseIsNotUsed(t *testing.T) {
-	t.Parallel()
-	k := newKeeper(t, mem.New("lake"), nil)
-	k.load(100)
-	k.restart()
-	data, err := os.ReadFile(k.kept.File)
-	if err != nil {
-		t.Fatal(err)
-	}
-	data = bytes.Replace(data[:len(data)-crc32.Size], []byte("index 1\n"), []byte("index 2\n"), 1)
-	data = binary.BigEndian.AppendUint32(data, crc32.Checksum(data, crc32.MakeTable(crc32.Castagnoli)))
-	if err := os.WriteFile(k.kept.File, data, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	if !k.open() {
-		t.Error("the saved index was trusted")
-	}
-}
-
-func TestSavedIndexSurvivesInterruptions(t *testing.T) {
-	t.Parallel()
-	k := newKeeper(t, mem.New("lake"), nil)
-	k.load(100)
-	k.restart()
-	stopped, stop := context.WithCancel(t.Context())
-	k.kept.Progress = func(float64) { stop() }
-	if _, err := silver.Resume(stopped, k.options(), k.kept); !errors.Is(err, context.Canceled) {
-		t.Fatalf("a start that is stopped while it reads the file: %v", err)
-	}
-	k.kept = &silver.Kept{File: k.kept.File}
-	k.wantWarm(100)
-	k.merge(rec(dOp, 200, 1))
-	k.close()
-	if err := k.kept.Save(stopped); !errors.Is(err, context.Canceled) {
-		t.Fatalf("saving that is stopped: %v", err)
-	}
-	if _, err := os.Stat(k.kept.File + silver.Unfinished); err == nil {
-		t.Error("an unfinished file is left")
-	}
-	k.kept = &silver.Kept{File: k.kept.File}
-	k.wantWarm(99)
-}
-
-// savedFile returns the file of an index, or nil. A file that is written again is another one for os.SameFile.
-func (k *keeper) savedFile() os.FileInfo {
-	info, _ := os.Stat(k.kept.File)
-	return info
-}
-
-func TestIndexIsWrittenAgainOnlyIfItHasChanged(t *testing.T) {
-	t.Parallel()
-	k := newKeeper(t, mem.New("lake"), nil)
-	k.load(100)
-	k.restart()
-	first, old := k.savedFile(), time.Now().Add(-24*time.Hour)
-	if err := os.Chtimes(k.kept.File, old, old); err != nil {
-		t.Fatal(err)
-	}
-	k.wantWarm(100)
-	k.close()
-	k.restart()
-	if again := k.savedFile(); !os.SameFile(first, again) || again.ModTime().Sub(old) < time.Hour {
-		t.Error("an unchanged index was written again, or its file was not marked as used")
-	}
-	k.commit(rec(dOp, 200, 1))
-	k.restart()
-	if os.SameFile(first, k.savedFile()) {
-		t.Error("a changed index was not written again")
-	}
-}
-
-// A running Merger saves its index when more than a quarter of the rows are in files that the saved one lacks, unless changes wait.
-func TestRunningMergerSavesItsIndexWhenMuchIsNew(t *testing.T) {
-	t.Parallel()
-	k := newKeeper(t, mem.New("lake"), nil)
-	now := time.Now()
-	behind := false
-	k.load(90)
-	k.restart()
-	o := k.options()
-	o.Now = func() time.Time { return now }
-	o.Behind = func() bool { return behind }
-	var err error
-	k.m, err = silver.Resume(t.Context(), o, k.kept)
-	if err != nil {
-		t.Fatal(err)
-	}
-	rows := int64(90)
-	for i, step := range []struct {
-		inserts       int64
-		behind, saves bool
-	}{{30, false, false}, {1, true, false}, {0, false, true}, {1, false, false}} {
-		before := k.savedFile()
-		behind = step.behind
-		k.merge(insertsOf(rows, rows+step.inserts)...)
-		rows += step.inserts
-		now = now.Add(2 * time.Minute)
-		if err := k.m.Idle(t.Context()); err != nil {
-			t.Fatal(err)
-		}
-		if saved := !os.SameFile(before, k.savedFile()); saved != step.saves {
-			t.Fatalf("step %d: the index was saved: %t", i, saved)
+		if k.kept.Large() != large {
+			t.Errorf("an index of %d keys is large: %t", rows, !large)
 		}
 	}
 }

@@ -3,12 +3,16 @@
 package cli
 
 import (
+	"context"
 	"fmt"
 	"strconv"
 	"strings"
 	"sync"
 	"syscall"
 	"time"
+
+	"sluice.io/sluice/internal/memshare"
+	"sluice.io/sluice/internal/standin"
 )
 
 // crashHook returns the hook that the kill tests ask for, or nil. SLUICE_CRASH_AT=phase:n kills the process with
@@ -21,6 +25,15 @@ func crashHook(environ []string) (func(phase string), error) {
 		return crashAt(spec, syscall.SIGSTOP)
 	}
 	return nil, nil
+}
+
+// withTestLimits returns a context in which each key index has the bytes of memory that SLUICE_INDEX_BYTES names, if it is set.
+func withTestLimits(ctx context.Context, environ []string) context.Context {
+	bytes, err := strconv.ParseInt(lookup(environ, "SLUICE_INDEX_BYTES"), 10, 64)
+	if err != nil {
+		return ctx
+	}
+	return standin.With[memshare.IndexLimit](ctx, func() int64 { return bytes })
 }
 
 // crashAt returns a hook that sends a signal to this process when a commit reaches a phase for the n-th time.

@@ -155,7 +155,7 @@ func (a *app) serveCommand() *cobra.Command {
 			return err
 		}
 		defer done()
-		n, err := node.Start(cmd.Context(), node.Options{Settings: s, Version: a.version, Log: log, Crash: crash})
+		n, err := node.Start(withTestLimits(cmd.Context(), a.environ), node.Options{Settings: s, Version: a.version, Log: log, Crash: crash})
 		if err != nil {
 			return err
 		}

@@ -123,6 +123,9 @@ func runChaos(t *testing.T, count int, on stack) {
 	t.Logf("seed %d, %d faults (reproduce with SLUICE_CHAOS_SEED=%d SLUICE_CHAOS_FAULTS=%d)", seed, count, seed, count)
 	c := &chaos{cluster: prepare(t, 3, on), rnd: rand.New(rand.NewPCG(seed, 23)), done: map[string]int{}}
 	c.faults = faultsOf(c.cluster)
+	for _, n := range c.nodes[1:] { // Tables also move to and from a node that keeps the whole index in memory.
+		n.manyRuns = true
+	}
 	c.startAll(t, []int{0, 1, 2})
 	c.shop(t, seed, map[string]string{"silver.standby.replicas": "1"})
 	c.load.run(c.client, 60)

@@ -202,6 +202,7 @@ func TestKill(t *testing.T) {
 		br.Topic(topic, load.Partitions())
 	}
 	n := newNode(t, br.Servers())
+	n.manyRuns = true
 	n.start(t)
 	n.ready(t)
 	n.put(t, "shop", shopConfig(load.Shop))

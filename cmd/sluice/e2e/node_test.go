@@ -32,6 +32,7 @@ type node struct {
 	frozen    bool         // stopped by SIGSTOP
 	bin       string       // a binary other than the one under test
 	client    *http.Client // for TLS and credentials; nil: the default client
+	manyRuns  bool         // its key indexes have so little memory that every 40 rows get a run
 	env       []string
 	args      []string
 }
@@ -66,7 +67,11 @@ func (n *node) start(tb testing.TB) {
 	if n.Process != nil {
 		n.Quiet() // only the last life's output is printed
 	}
-	n.Process = proc.Start(tb, strings.TrimSpace("sluice serve "+n.id), n.env, bin, n.args...)
+	env := n.env
+	if n.manyRuns {
+		env = append([]string{"SLUICE_INDEX_BYTES=3200"}, env...)
+	}
+	n.Process = proc.Start(tb, strings.TrimSpace("sluice serve "+n.id), env, bin, n.args...)
 	n.pid.Store(int64(n.Pid()))
 }
 

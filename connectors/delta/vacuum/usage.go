@@ -34,6 +34,8 @@ type Usage struct {
 	// LiveBytes is the size of the newest version's data files. OldBytes is the size of the log and of all other data files.
 	LiveBytes int64 `json:"live_bytes"`
 	OldBytes  int64 `json:"old_bytes"`
+	// IndexBytes is the size of a silver table's key index.
+	IndexBytes int64 `json:"index_bytes,omitempty"`
 	// MeasuredMs is the time of the measurement, and VacuumedMs that of the last scheduled vacuum or 0, in Unix milliseconds.
 	MeasuredMs int64 `json:"measured_ms"`
 	VacuumedMs int64 `json:"vacuumed_ms"`
@@ -70,6 +72,7 @@ func Measure(ctx context.Context, s *delta.Snapshot, now time.Time) (Usage, erro
 			u.OldBytes += sum.bytes
 		}
 	}
+	u.IndexBytes = folders[lakenames.Index].bytes
 	u.OldBytes = max(u.OldBytes-u.LiveBytes, 0)
 	return u, nil
 }

@@ -42,6 +42,8 @@ type ErasureOptions struct {
 	// Require returns an error unless all nodes, present and future, know a version of commands.
 	Require func(ctx context.Context, version uint32) error
 	Logger  *slog.Logger
+	// DataDir is a folder for temporary files. It may be empty.
+	DataDir string
 	// Crash is called between the steps, for the kill test. It may be nil.
 	Crash func(phase string)
 }
@@ -55,7 +57,8 @@ type Erasures struct {
 // NewErasures returns the Erasures of a node.
 func NewErasures(o ErasureOptions) *Erasures {
 	n := erasingNode{o}
-	return &Erasures{n, erase.New(erase.Options{Node: n, NodeID: o.Node, Cluster: o.Connectors.Cluster, Log: o.Logger, Crash: o.Crash})}
+	return &Erasures{n, erase.New(erase.Options{Node: n, NodeID: o.Node, Cluster: o.Connectors.Cluster, Log: o.Logger, TempDir: o.DataDir,
+		Crash: o.Crash})}
 }
 
 // Run carries out erasures until ctx ends.

@@ -256,8 +256,9 @@ func TestWhatIsLeftOut(t *testing.T) {
 		lake.must(err)
 		lake.must(lake.Put(t.Context(), silverPath+"/"+lakenames.MetadataFile(1), []byte(lake.URL())))
 		lake.must(lake.Put(t.Context(), silverPath+"/uncommitted.parquet", []byte("PAR1")))
+		lake.must(lake.Put(t.Context(), silverPath+"/"+lakenames.Index+"manifest", []byte("derived")))
 		destination.backUp(lake)
-		for _, name := range []string{dir, lakenames.IcebergFolder, "uncommitted"} {
+		for _, name := range []string{dir, lakenames.IcebergFolder, "uncommitted", lakenames.Index} {
 			if len(destination.contents(silverPath+"/"+name)) > 0 {
 				t.Errorf("%s was copied", name)
 			}

@@ -38,6 +38,8 @@ type Options struct {
 	NodeID  string
 	Cluster class.Cluster
 	Log     *slog.Logger
+	// TempDir is a directory for copies of key indexes while they are rewritten. It may be empty.
+	TempDir string
 	// Crash is called between the steps, for the kill test. It may be nil.
 	Crash func(phase string)
 }

@@ -161,7 +161,7 @@ func (j *job) cleanRecords(ctx context.Context, t *delta.Table, e *bronze.Eraser
 	return err
 }
 
-// cleanSilver deletes the rows from a silver table and its state, and drops its history.
+// cleanSilver deletes the rows from a silver table, its state and its key index, and drops its history.
 func (j *job) cleanSilver(ctx context.Context, t *delta.Table, c *Cleaned) error {
 	var err error
 	if j.order.Found == nil {
@@ -173,6 +173,9 @@ func (j *job) cleanSilver(ctx context.Context, t *delta.Table, c *Cleaned) error
 		return err
 	}
 	if err := j.dropHistory(ctx, t, c); err != nil {
+		return err
+	}
+	if err := admin.PurgeIndex(ctx, t, j.TempDir); err != nil {
 		return err
 	}
 	return admin.PurgeStates(ctx, t)

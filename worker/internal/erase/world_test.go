@@ -44,6 +44,8 @@ type world struct {
 
 	eraser     *Eraser
 	stopEraser func()
+	// manyRuns gives each merge a run of the key index.
+	manyRuns bool
 }
 
 // inWorld runs a test in a world with an empty lake in memory.

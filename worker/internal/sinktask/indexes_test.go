@@ -3,16 +3,12 @@ package sinktask
 import (
 	"context"
 	"errors"
-	"log/slog"
-	"os"
-	"path/filepath"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"sluice.io/sluice/internal/ownership"
-	"sluice.io/sluice/worker/silver"
 )
 
 func indexOf(table string) IndexKey {
@@ -21,7 +17,7 @@ func indexOf(table string) IndexKey {
 
 // An index has one user at a time. A run waits for a follower, but not for a run that was left behind.
 func TestIndexHasOneUser(t *testing.T) {
-	xs := newIndexes("", slog.New(slog.DiscardHandler))
+	xs := newIndexes()
 	k := indexOf("t")
 	nothing := func() {}
 	followed, _ := xs.Take(t.Context(), k, false, nothing)
@@ -34,7 +30,7 @@ func TestIndexHasOneUser(t *testing.T) {
 	if x, _ := xs.Take(t.Context(), k, true, nothing); x != followed {
 		t.Fatal("the run did not get what the follower has left")
 	}
-	xs.evict(t.Context(), 0)
+	xs.evict(0)
 	if x, err := xs.Take(t.Context(), k, false, nothing); x != nil || err != nil {
 		t.Fatalf("a follower got the index of a run: %v", err)
 	}
@@ -46,7 +42,7 @@ func TestIndexHasOneUser(t *testing.T) {
 // A run that waits for an index is not stalled as long as the job that has it makes progress, and only that long.
 func TestWaitingRunSeesTheProgressOfTheJob(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		xs, k := newIndexes("", slog.New(slog.DiscardHandler)), indexOf("t")
+		xs, k := newIndexes(), indexOf("t")
 		followed, _ := xs.Take(t.Context(), k, false, func() {})
 		defer xs.Give(followed)
 		var moves atomic.Int32
@@ -60,29 +56,19 @@ func TestWaitingRunSeesTheProgressOfTheJob(t *testing.T) {
 	})
 }
 
-func TestSavedIndexesAreTidied(t *testing.T) {
-	xs := newIndexes(t.TempDir(), slog.New(slog.DiscardHandler))
-	if _, err := xs.Take(t.Context(), indexOf("old, in use"), true, func() {}); err != nil {
-		t.Fatal(err)
-	}
-	for _, tc := range []struct {
-		table, suffix string
-		age           time.Duration
-		stays         bool
-	}{
-		{"recent", "", time.Hour, true},
-		{"old", "", 2 * savedFor, false},
-		{"old, in use", "", 2 * savedFor, true},
-		{"left by a kill", silver.Unfinished, 0, false},
+func TestIndexMemoryIsDividedByNeed(t *testing.T) {
+	const mib = 1 << 20
+	r := &Runner{Options: Options{MemoryLimit: 1024 * mib, MinIndex: mib}, Indexes: newIndexes()}
+	for _, c := range []struct{ tables, own, others, want int64 }{
+		{tables: 31, own: 100, others: 6, want: 250},
+		{tables: 2, own: 10, others: 240, want: 128},
+		{tables: 2, own: 240, others: 100, want: 156},
+		{tables: 1000, own: 0, others: 300, want: 1},
 	} {
-		k := indexOf(tc.table)
-		file, at := xs.file(k)+tc.suffix, time.Now().Add(-tc.age)
-		if err := errors.Join(os.MkdirAll(filepath.Dir(file), 0o700), os.WriteFile(file, nil, 0o600), os.Chtimes(file, at, at)); err != nil {
-			t.Fatal(err)
-		}
-		xs.list()
-		if _, err := os.Stat(file); (err == nil) != tc.stays || xs.has()(k.Task) != tc.stays {
-			t.Errorf("%s: the file: %v; reported: %t", tc.table, err, xs.has()(k.Task))
+		r.Merging.Store(c.tables)
+		r.Indexes.Merging.Store((c.own + c.others) * mib)
+		if got := r.IndexMemory(c.own * mib); got != c.want*mib {
+			t.Errorf("%+v: %d MiB", c, got/mib)
 		}
 	}
 }

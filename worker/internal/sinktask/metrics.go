@@ -30,7 +30,7 @@ var (
 	descSilverLast = prometheus.NewDesc("sluice_silver_last_commit_timestamp_seconds", "Time of the last silver commit.", perTable, nil)
 	descIndexBytes = prometheus.NewDesc("sluice_silver_index_bytes", "Bytes of memory of the table's key index.", perTable, nil)
 	descIndexDisk  = prometheus.NewDesc("sluice_silver_index_disk_bytes",
-		"Bytes of the table's key index that are in a file, because memory is short.", perTable, nil)
+		"Bytes of the table's key index that are in files on this node.", perTable, nil)
 	descIndexLies = prometheus.NewDesc("sluice_silver_index_mismatches_total",
 		"Times that the key index did not agree with the table since the start: it was rebuilt, or the task stopped.", perTable, nil)
 	descFresh = prometheus.NewDesc("sluice_silver_freshness_seconds", "Time from the record in Kafka to the silver commit that shows it.",

@@ -5,6 +5,8 @@ import (
 	"crypto/rand"
 	"encoding/json"
 	"log/slog"
+	"os"
+	"path/filepath"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -119,7 +121,7 @@ func New(hard context.Context, host Host, o Options) *Runner {
 	r.Bills, r.Paces = newAccounts(), newPaces()
 	r.Rounds = newRounds()
 	r.OpenTables = newOpenTables()
-	r.Indexes, r.standbys = newIndexes(o.DataDir, o.Logger), newStandbys(r)
+	r.Indexes, r.standbys = newIndexes(), newStandbys(r)
 	r.Groups = newGroups(r)
 	r.Feeds = newFeeds(memshare.Hot.Of(o.MemoryLimit))
 	r.spares = columnar.NewSpares(memshare.SparePages.Of(o.MemoryLimit))
@@ -139,11 +141,18 @@ func New(hard context.Context, host Host, o Options) *Runner {
 // MirrorOffsets copies progress to group offsets until ctx ends.
 func (r *Runner) MirrorOffsets(ctx context.Context) { r.Mirror.run(ctx) }
 
-// TidyIndexes saves and frees unused key indexes until ctx ends.
-func (r *Runner) TidyIndexes(ctx context.Context) { r.Indexes.run(ctx) }
+// TidyIndexes frees unused key indexes until ctx ends. It first deletes those that an earlier release has saved.
+func (r *Runner) TidyIndexes(ctx context.Context) {
+	if dir := r.Options.DataDir; dir != "" {
+		if err := os.RemoveAll(filepath.Join(dir, "index", "saved")); err != nil {
+			r.log.Warn("cannot delete the key indexes that an earlier release has saved; nothing reads them", "error", err)
+		}
+	}
+	r.Indexes.run(ctx)
+}
 
-// SaveIndexes saves and frees all key indexes that nobody uses.
-func (r *Runner) SaveIndexes(ctx context.Context) { r.Indexes.evict(ctx, 0) }
+// FreeIndexes frees all key indexes that nobody uses.
+func (r *Runner) FreeIndexes() { r.Indexes.evict(0) }
 
 // Follow starts and stops the followers of other nodes' tables. One goroutine calls it, NoteLeftIndexes and StopFollowing.
 func (r *Runner) Follow(conns []ownership.Connector) { r.standbys.reconcile(conns) }
@@ -158,9 +167,12 @@ func (r *Runner) NoteLeftIndexes() {
 // StopFollowing ends all followers, and waits for them.
 func (r *Runner) StopFollowing() { r.standbys.stop() }
 
-// IndexMemory returns how much memory the key index of a table may use at the moment.
-func (r *Runner) IndexMemory() int64 {
-	return max(memshare.Indexes.Of(r.Options.MemoryLimit)/max(r.Merging.Load(), 1), r.Options.MinIndex)
+// IndexMemory returns how much memory the key index of a table may use at the moment, given the bytes with which Indexes.Merging counts it.
+// That is what the other tables leave, and at least an equal share. So a table that has more gives it up when the others grow.
+func (r *Runner) IndexMemory(counted int64) int64 {
+	all := memshare.Indexes.Of(r.Options.MemoryLimit)
+	others := r.Indexes.Merging.Load() - counted
+	return max(all-others, all/max(r.Merging.Load(), 1), r.Options.MinIndex)
 }
 
 // HoldLimit returns how long a transaction may hold records back without a notice. It is usually a minute, after which Kafka aborts the

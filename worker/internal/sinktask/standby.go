@@ -16,6 +16,7 @@ import (
 	"sluice.io/sluice/internal/guard"
 	"sluice.io/sluice/internal/memshare"
 	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/standin"
 	"sluice.io/sluice/worker/internal/class"
 	"sluice.io/sluice/worker/internal/class/sink"
 	"sluice.io/sluice/worker/internal/classes"
@@ -290,7 +291,7 @@ func (w *warmer) step(ctx context.Context, o *standbyOrder) error {
 			return err
 		}
 		opts := w.rt.SilverOptions(lake, path, w.cfg.ForTopics(tables[path]...))
-		opts.IndexMemory = w.rt.StandbyMemory
+		opts.IndexMemory = standin.Or[memshare.IndexLimit](ctx, w.rt.StandbyMemory)
 		x.Progress = func(share float64) {
 			x.moves.Add(1)
 			if share > 0 {

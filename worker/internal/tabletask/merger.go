@@ -8,6 +8,8 @@ import (
 	"slices"
 	"time"
 
+	"sluice.io/sluice/internal/memshare"
+	"sluice.io/sluice/internal/standin"
 	"sluice.io/sluice/worker/commit"
 	"sluice.io/sluice/worker/internal/lifecycle"
 	"sluice.io/sluice/worker/internal/sinktask"
@@ -48,7 +50,7 @@ func (tb *table) open(ctx context.Context) error {
 	}
 	t.u.Runner.Merging.Add(1)
 	m := &merger{run: t, index: index}
-	resumed, err := tb.resume(ctx, index.Kept)
+	resumed, err := tb.resume(ctx, index.Kept, m.indexMemory)
 	if err != nil {
 		m.release()
 		return tb.handleMisfit(ctx, err)
@@ -62,7 +64,7 @@ func (tb *table) open(ctx context.Context) error {
 }
 
 // resume opens the silver.Merger, with the key index that the node has kept.
-func (tb *table) resume(ctx context.Context, kept *silver.Kept) (*silver.Merger, error) {
+func (tb *table) resume(ctx context.Context, kept *silver.Kept, indexMemory memshare.IndexLimit) (*silver.Merger, error) {
 	t := tb.run
 	kept.Progress = func(float64) { t.u.Watchdog.Moved() }
 	if tb.state.Replacing() {
@@ -71,7 +73,7 @@ func (tb *table) resume(ctx context.Context, kept *silver.Kept) (*silver.Merger,
 	}
 	opts := t.u.Runner.SilverOptions(t.lake, tb.mergePath(), tb.cfg)
 	opts.Epoch = t.u.Epoch
-	opts.IndexMemory = t.u.Runner.IndexMemory
+	opts.IndexMemory = standin.Or(ctx, indexMemory)
 	opts.Writer = t.u.Runner.Writer
 	opts.DeadLetters = t.letters(tb.path)
 	opts.Behind = t.behind
@@ -211,6 +213,8 @@ func (m *merger) release() {
 	m.run.u.Runner.Merging.Add(-1)
 	m.run.u.Runner.Indexes.Give(m.index)
 }
+
+func (m *merger) indexMemory() int64 { return m.run.u.Runner.IndexMemory(m.indexBytes) }
 
 func (m *merger) countIndex(bytes int64) {
 	m.run.u.Runner.Indexes.Merging.Add(bytes - m.indexBytes)

@@ -8,6 +8,7 @@ import (
 
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/delta/vacuum"
+	"sluice.io/sluice/worker/silver/admin"
 )
 
 const (
@@ -115,9 +116,15 @@ func (o *Options) vacuumAndMeasure(ctx context.Context, x *table, s *delta.Snaps
 	// Measuring lists every file, so a table that only grows is measured whenever its log has doubled.
 	measureAt := func() int64 { return usage.Version + max(usage.Commits, measureCommits) }
 	if x.shrunk || vacuumed != usage.VacuumedMs || s.Version >= measureAt() {
+		justVacuumed := vacuumed != usage.VacuumedMs
 		usage, err = vacuum.Measure(ctx, s, now)
 		if err != nil {
 			return err
+		}
+		if justVacuumed && usage.IndexBytes > 0 {
+			if err := admin.VacuumIndex(ctx, s, now); err != nil {
+				return err
+			}
 		}
 		usage.VacuumedMs = vacuumed
 		if err := vacuum.WriteUsage(ctx, s.Table(), usage); err != nil {

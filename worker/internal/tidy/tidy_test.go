@@ -18,6 +18,7 @@ import (
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/lakenames"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/worker/internal/idle"
 )
@@ -201,6 +202,19 @@ func TestVacuumKeepsTheFilesOfTheLog(t *testing.T) {
 		s.runFor(time.Minute, s.options(config.Versions{Retention: time.Hour}))
 		if s.versions(); !s.exists("part-1") {
 			s.Error("a file that a commit in the log has removed was deleted")
+		}
+	})
+}
+
+func TestVacuumDeletesWhatIsLeftOfAKeyIndex(t *testing.T) {
+	t.Parallel()
+	simulate(t, nil, func(s *scene) {
+		s.put(lakenames.Index + "run-0")
+		s.churn(1, 2*day)
+		s.put(lakenames.Index + "unfinished-0")
+		s.runFor(30*time.Minute, s.options(config.Versions{}))
+		if s.exists(lakenames.Index+"run-0") || !s.exists(lakenames.Index+"unfinished-0") {
+			s.Error("an old object that no manifest lists is left, or a new one is not")
 		}
 	})
 }

@@ -198,6 +198,9 @@ func TakePlace(ctx context.Context, b store.Bucket, path, folder, connector stri
 	if out := c.Do(ctx); out.Kind != delta.Committed {
 		return fail(out.Err)
 	}
+	if err := deleteBelow(ctx, b, path+"/"+lakenames.Index); err != nil { // Its runs cover only files that are gone.
+		log.Warn("the key index of the replaced rows stays until the table is vacuumed", "table", path, "error", err)
+	}
 	return true, cleanUpRebuild(ctx, b, path, folder)
 }
 

@@ -17,6 +17,8 @@ import (
 )
 
 // Build builds the key index of a table, reading its files in parallel.
+//
+// Deprecated: A silver.Merger builds and updates its index from the runs in the lake.
 func Build(ctx context.Context, files *table.Files, id record.Identity, spill index.Spill) (*Keys, *Newest, error) {
 	k, newest, err := build(ctx, files, id, spill)
 	if err != nil {
@@ -29,6 +31,8 @@ type progressKey struct{}
 
 // WithProgress returns a context with which Build reports the share of the rows that it has read, and a Catchup 0 as it proceeds.
 // f is called concurrently.
+//
+// Deprecated: A silver.Merger builds and updates its index from the runs in the lake.
 func WithProgress(ctx context.Context, f func(share float64)) context.Context {
 	return context.WithValue(ctx, progressKey{}, f)
 }

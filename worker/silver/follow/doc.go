@@ -1,7 +1,7 @@
-// Package follow keeps the key index of a silver table in step with the table (D8): it builds the index from the keys in the table's files,
-// follows what other writers changed since, and compares the two.
+// Package follow pairs a version of a silver table with its key index, and compares the two (D8).
 //
-// The index itself is in package index. Tombstones are not stored in the table, so this package does not load them.
+// The index itself is in package index. Build and Catchup, which fill one from the table's files alone, remain for programs that use
+// them. Sluice does not.
 //
 // Key types: Keys (a table version with its index), Newest (how far each partition was merged, according to the rows).
 package follow

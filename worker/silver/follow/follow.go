@@ -15,10 +15,14 @@ import (
 )
 
 // Changes counts the files that other writers added and removed.
+//
+// Deprecated: A silver.Merger builds and updates its index from the runs in the lake.
 type Changes struct{ New, Gone int }
 
 // Follow updates the index from another version to the version of k.Files. After an error the index matches no version and must be
 // discarded.
+//
+// Deprecated: A silver.Merger builds and updates its index from the runs in the lake.
 func (k *Keys) Follow(ctx context.Context) (Changes, error) {
 	c, err := k.Begin(ctx, nil)
 	if err == nil {
@@ -37,6 +41,8 @@ func (k *Keys) Follow(ctx context.Context) (Changes, error) {
 //
 // Reading the keys of scattered rows costs as much as reading their files. So the entries of removed rows are found by the keys of the
 // rows and tombstones that replace them, and only the rest is read.
+//
+// Deprecated: A silver.Merger builds and updates its index from the runs in the lake.
 type Catchup struct {
 	*Keys
 	// Newest is about the rows of the new files.
@@ -53,6 +59,8 @@ type Catchup struct {
 }
 
 // Begin finds out what has changed, and leaves the index as it is. from is the version of the index, or nil if it is not at hand.
+//
+// Deprecated: A silver.Merger builds and updates its index from the runs in the lake.
 func (k *Keys) Begin(ctx context.Context, from *delta.Snapshot) (*Catchup, error) {
 	c := &Catchup{Keys: k, reader: k.reader(), gone: map[uint32]bool{}, vectors: map[string]*roaring64.Bitmap{},
 		removed: map[uint32]*roaring64.Bitmap{}}

@@ -53,6 +53,9 @@ func (x *Newest) see(st *fold.Stamp, file uint32, row int64, ended bool) {
 	}
 }
 
+// Add records a sequence and the row that starts at it or, if ended is set, ends at it.
+func (x *Newest) Add(st fold.Stamp, file uint32, row int64, ended bool) { x.see(&st, file, row, ended) }
+
 // join merges o into x.
 func (x *Newest) join(o *Newest) {
 	for _, r := range o.at {

@@ -13,6 +13,8 @@ import (
 //
 // Entries are buffered in arrival order, in the slot memory of their shard. Done inserts them shard by shard, grouped by
 // neighbouring slots. That keeps the slots in the CPU cache, whereas random order would cost a cache miss per entry.
+//
+// Deprecated: The product keeps a large index as runs in the lake (see Lake).
 type Bulk struct {
 	t       *Table
 	waiting [shards]struct {
@@ -22,6 +24,8 @@ type Bulk struct {
 }
 
 // Bulk starts a bulk load of t.
+//
+// Deprecated: The product keeps a large index as runs in the lake (see Lake).
 func (t *Table) Bulk() *Bulk { return &Bulk{t: t} }
 
 // Add buffers es. sorted is scratch space of at least the same size.

@@ -59,7 +59,8 @@ type Index struct {
 	graves  []graveyard // by shard; nil until there is a tombstone
 	spill   Spill
 	disk    disk
-	dead    int   // number of tombstones, including those on disk
+	lake    Lake  // nil if all entries are in the index itself
+	dead    int   // number of tombstones, except those of lake
 	expired int64 // tombstones older than this time, in ms, can be dropped
 }
 
@@ -68,11 +69,17 @@ func New(version int64) *Index {
 	return &Index{Version: version, byPath: map[string]uint32{}, expired: math.MinInt64}
 }
 
-// LiveRows returns the number of indexed rows.
-func (x *Index) LiveRows() int64 { return int64(x.Len() - x.dead) }
+// LiveRows returns the number of indexed rows. It includes the ended versions that a Lake has.
+func (x *Index) LiveRows() int64 { return int64(x.Len() - x.Tombstones()) }
 
-// Tombstones returns the number of deleted keys.
-func (x *Index) Tombstones() int { return x.dead }
+// Tombstones returns the number of deleted keys. Those of a Lake count until their segment expires, even if the key has a row again.
+func (x *Index) Tombstones() int {
+	if x.lake == nil {
+		return x.dead
+	}
+	_, tombstones := x.lake.Count()
+	return x.dead + int(tombstones)
+}
 
 // MemoryBytes returns the approximate memory use of the index.
 func (x *Index) MemoryBytes() int64 {
@@ -135,8 +142,11 @@ func (x *Index) Ordinals(f func(o uint32, file *File)) {
 	}
 }
 
-// DropFile forgets a file. No entry may point to it any more.
+// DropFile forgets a file. No entry in memory may point to it any more.
 func (x *Index) DropFile(o uint32) {
+	if x.lake != nil {
+		x.lake.DropFile(o)
+	}
 	delete(x.byPath, x.files[o].Path)
 	x.files[o] = File{}
 	x.freeF = append(x.freeF, o)
@@ -146,6 +156,10 @@ func (x *Index) DropFile(o uint32) {
 func (x *Index) Grave(e Entry) *Grave {
 	if e.Row&onDisk == 0 {
 		return &x.graves[shardOf(e.Hash)].graves[e.Row]
+	}
+	if x.lake != nil {
+		g := x.lake.Grave(e)
+		return &g
 	}
 	g, err := x.disk.runs[shardOf(e.Hash)].yard.grave(e.Row, false)
 	if err != nil {
@@ -201,6 +215,9 @@ func (x *Index) Rebury(e Entry, g Grave) {
 
 // Raise frees the tombstone of e. The caller replaces or removes the entry itself, before or after.
 func (x *Index) Raise(e Entry) {
+	if x.lake != nil && e.Row&onDisk != 0 {
+		return
+	}
 	x.dead--
 	if e.Row&onDisk != 0 {
 		return

@@ -37,12 +37,16 @@ func (x *Index) MoveAll(moves []Move) bool {
 }
 
 // MoveSome makes queued moves until enough returns true, and reports whether there were any.
+//
+// Deprecated: The product keeps a large index as runs in the lake (see Lake).
 func (x *Index) MoveSome(enough func() bool) bool { return x.disk.moveSome(enough) }
 
 // MoveAll is like Index.MoveAll. Spot.Entry returns the old place of a version.
 func (p *Past) MoveAll(moves []Move) bool { return moveAll(&p.mem, &p.disk, moves) }
 
 // MoveSome is like Index.MoveSome.
+//
+// Deprecated: The product keeps a large index as runs in the lake (see Lake).
 func (p *Past) MoveSome(enough func() bool) bool { return p.disk.moveSome(enough) }
 
 func moveAll(memory *Table, d *disk, moves []Move) bool {

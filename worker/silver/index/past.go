@@ -13,6 +13,7 @@ type Past struct {
 	mem   Table
 	spill Spill
 	disk  disk
+	lake  Lake // nil if all versions are in the Past itself
 }
 
 // Spot holds the location of an ended version and the mark of its start. The spots of a key are ordered by mark, those without
@@ -34,6 +35,8 @@ func NewPast(s Spill) *Past {
 }
 
 // WithSpill configures spilling.
+//
+// Deprecated: The product keeps a large index as runs in the lake (see Lake).
 func (p *Past) WithSpill(s Spill) {
 	s.Whole = true
 	p.spill = s
@@ -64,7 +67,8 @@ func (x Spot) Entry(h fold.Hash) Entry {
 	return e
 }
 
-func spotOf(e Entry) Spot {
+// SpotOf is the reverse of Spot.Entry.
+func SpotOf(e Entry) Spot {
 	x := Spot{prefix: e.Prefix, seqHash: e.SeqHash, File: e.File, row: e.row()}
 	if e.Unpositioned() {
 		x.row |= spotBare
@@ -72,7 +76,7 @@ func spotOf(e Entry) Spot {
 	return x
 }
 
-// Len returns the number of ended versions.
+// Len returns the number of ended versions, except those of a Lake.
 func (p *Past) Len() int64 { return int64(p.mem.Len() + p.disk.len()) }
 
 func (p *Past) ofShard(s int) int { return p.mem.shards[s].len() }
@@ -81,6 +85,8 @@ func (p *Past) ofShard(s int) int { return p.mem.shards[s].len() }
 func (p *Past) MemoryBytes() int64 { return p.mem.Bytes() + p.disk.bytes() }
 
 // Spilled returns how many bytes are on disk.
+//
+// Deprecated: The product keeps a large index as runs in the lake (see Lake).
 func (p *Past) Spilled() int64 { return p.disk.size() }
 
 // Err returns the first disk error. After an error, the spots cannot be trusted (D8).
@@ -116,14 +122,26 @@ func (p *Past) Since(h fold.Hash, mark uint64, back int) (l []Spot, all bool) {
 }
 
 func (p *Past) since(from Entry) (l []Spot) {
-	both(from, func(e Entry) bool {
-		l = append(l, spotOf(e))
+	p.from(from, func(e Entry) bool {
+		l = append(l, SpotOf(e))
 		return true
-	}, 1, p.mem.From, p.disk.from, p.disk.len() > 0)
+	})
 	return l
 }
 
+func (p *Past) from(e Entry, f func(Entry) bool) {
+	if p.lake != nil {
+		both(e, f, 1, p.mem.From, p.lake.EndedFrom, true)
+		return
+	}
+	both(e, f, 1, p.mem.From, p.disk.from, p.disk.len() > 0)
+}
+
 func (p *Past) below(e Entry, f func(Entry) bool) {
+	if p.lake != nil {
+		both(e, f, -1, p.mem.Below, p.lake.EndedBelow, true)
+		return
+	}
 	both(e, f, -1, p.mem.Below, p.disk.below, p.disk.len() > 0)
 }
 
@@ -134,22 +152,22 @@ func (p *Past) Marked(h fold.Hash, s fold.Stamp, wide bool) (l []Spot) {
 	if wide {
 		from.SeqHash = 0
 	}
-	both(from, func(e Entry) bool {
+	p.from(from, func(e Entry) bool {
 		ok := e.SameMark(from) || wide && e.Prefix == from.Prefix
 		if ok {
-			l = append(l, spotOf(e))
+			l = append(l, SpotOf(e))
 		}
 		return ok
-	}, 1, p.mem.From, p.disk.from, p.disk.len() > 0)
+	})
 	return l
 }
 
 // Has reports whether a key has ended versions, and whether one began with an event without position.
 func (p *Past) Has(h fold.Hash) (has, bare bool) {
-	both(first(h), func(e Entry) bool {
+	p.from(first(h), func(e Entry) bool {
 		has, bare = true, e.Unpositioned()
 		return false
-	}, 1, p.mem.From, p.disk.from, p.disk.len() > 0)
+	})
 	return has, bare
 }
 
@@ -170,10 +188,10 @@ func (p *Past) Began(h fold.Hash, x Spot, gone map[uint32]bool) (twice bool) {
 func (p *Past) Knows(h fold.Hash, x Spot) bool {
 	e := x.Entry(h)
 	known := false
-	both(e, func(c Entry) bool {
+	p.from(e, func(c Entry) bool {
 		known = known || c.File == e.File && c.Row == e.Row
 		return !known && c.SameMark(e)
-	}, 1, p.mem.From, p.disk.from, p.disk.len() > 0)
+	})
 	return known
 }
 
@@ -190,6 +208,8 @@ func (p *Past) Move(h fold.Hash, x Spot, file, row uint32) bool {
 }
 
 // DropFiles removes the versions stored in the given files.
+//
+// Deprecated: The product keeps a large index as runs in the lake (see Lake).
 func (p *Past) DropFiles(gone map[uint32]bool) error {
 	var lost []Entry
 	p.mem.All(func(e *Entry) bool {
@@ -208,11 +228,15 @@ func (p *Past) DropFiles(gone map[uint32]bool) error {
 }
 
 // Over reports whether p exceeds its memory limit or wastes disk space. If so, call Shrink.
+//
+// Deprecated: The product keeps a large index as runs in the lake (see Lake).
 func (p *Past) Over() bool {
 	return p.mem.Len() > 0 && p.spill.over(p.mem.Bytes()) || p.disk.wasteful(p.ofShard) != nil
 }
 
 // Shrink spills or rewrites one range of shards at a time until Over is false.
+//
+// Deprecated: The product keeps a large index as runs in the lake (see Lake).
 func (p *Past) Shrink() (err error) {
 	all := pastMover{p, func(Entry) bool { return true }}
 	for err == nil && p.Over() {
@@ -226,6 +250,8 @@ func (p *Past) Shrink() (err error) {
 }
 
 // Compact moves all that is in memory to disk.
+//
+// Deprecated: The product keeps a large index as runs in the lake (see Lake).
 func (p *Past) Compact() error { return p.compact(func(Entry) bool { return true }) }
 
 // compact rewrites all runs, dropping the entries for which keep returns false.

@@ -14,6 +14,8 @@ import (
 )
 
 // Save writes an index and the ended versions that go with it. The bytes have neither a version nor a checksum: the caller adds both.
+//
+// Deprecated: The product keeps a large index as runs in the lake (see Lake).
 func Save(w *bufio.Writer, x *Index, p *Past) error {
 	x.disk.flush()
 	p.disk.flush()
@@ -34,6 +36,8 @@ func Save(w *bufio.Writer, x *Index, p *Past) error {
 }
 
 // Load reads what Save has written, which the caller must have checked. What exceeds the limits of spill goes to disk.
+//
+// Deprecated: The product keeps a large index as runs in the lake (see Lake).
 func Load(r *bufio.Reader, spill Spill) (*Index, *Past, error) {
 	l := &loader{r: r, dir: spill.Dir}
 	x, p := New(l.int()), NewPast(spill)
@@ -59,6 +63,8 @@ func Load(r *bufio.Reader, spill Spill) (*Index, *Past, error) {
 }
 
 // Release frees the disk space of indexes that are not used any more, which would otherwise wait for the garbage collector.
+//
+// Deprecated: The product keeps a large index as runs in the lake (see Lake).
 func Release(x *Index, p *Past) {
 	for _, d := range []*disk{&x.disk, &p.disk} {
 		d.all(func(r *run) bool { r.close(); return true })

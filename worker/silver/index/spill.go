@@ -10,18 +10,34 @@ import (
 )
 
 // WithSpill configures spilling. s.Whole must not change once entries are on disk.
+//
+// Deprecated: The product keeps a large index as runs in the lake (see Lake).
 func (x *Index) WithSpill(s Spill) { x.spill = s }
 
 // Whole returns Spill.Whole.
+//
+// Deprecated: The product keeps a large index as runs in the lake (see Lake).
 func (x *Index) Whole() bool { return x.spill.Whole }
 
-// Spilled returns the number of bytes that the index has on disk.
-func (x *Index) Spilled() int64 { return x.disk.size() }
+// Spilled returns the number of bytes that the index has on disk or in a Lake.
+func (x *Index) Spilled() int64 {
+	if x.lake != nil {
+		return x.lake.Bytes()
+	}
+	return x.disk.size()
+}
 
-// Err returns the first disk error. After an error, the index cannot be trusted (D8).
-func (x *Index) Err() error { return x.disk.err }
+// Err returns the first error of the disk or the Lake. After an error, lookups cannot be trusted (D8).
+func (x *Index) Err() error {
+	if x.lake != nil {
+		return x.lake.Err()
+	}
+	return x.disk.err
+}
 
 // Over reports whether the index exceeds its memory limit or wastes disk space. If so, call Shrink.
+//
+// Deprecated: The product keeps a large index as runs in the lake (see Lake).
 func (x *Index) Over() bool {
 	return x.Table.n > 0 && x.spill.over(x.held()) || x.disk.wasteful(x.inMemory) != nil
 }
@@ -32,6 +48,8 @@ func (x *Index) inMemory(s int) int { return x.shards[s].len() }
 const minRoom = 1 << 10
 
 // Room returns how many of n entries fit in memory.
+//
+// Deprecated: The product keeps a large index as runs in the lake (see Lake).
 func (x *Index) Room(n int) int {
 	if x.spill.Dir == "" || x.spill.Limit == nil {
 		return n
@@ -41,6 +59,8 @@ func (x *Index) Room(n int) int {
 
 // Shrink spills or rewrites one range of shards at a time until Over is false. It returns the hashes that turned out to have
 // several entries on disk.
+//
+// Deprecated: The product keeps a large index as runs in the lake (see Lake).
 func (x *Index) Shrink() (twice []fold.Hash, err error) {
 	m := mover{x: x}
 	for err == nil && x.Over() {
@@ -54,6 +74,8 @@ func (x *Index) Shrink() (twice []fold.Hash, err error) {
 }
 
 // Compact moves all that is in memory to disk.
+//
+// Deprecated: The product keeps a large index as runs in the lake (see Lake).
 func (x *Index) Compact() (twice []fold.Hash, err error) {
 	m := mover{x: x}
 	err = m.parts(0, shards)
@@ -162,10 +184,19 @@ func (x *Index) bound(e Entry) Entry {
 }
 
 // Len returns the number of entries, including Dead ones.
-func (x *Index) Len() int { return x.Table.n + x.disk.len() }
+func (x *Index) Len() int {
+	if x.lake != nil {
+		rows, tombstones := x.lake.Count()
+		return x.Table.n + int(rows+tombstones)
+	}
+	return x.Table.n + x.disk.len()
+}
 
 // Get returns the entry of a key. If there are several, it returns one of them and sets more.
 func (x *Index) Get(h fold.Hash) (e Entry, ok, more bool) {
+	if x.lake != nil {
+		return x.getWithLake(h)
+	}
 	e, ok, more = x.Table.Get(h)
 	if ok {
 		e = x.bound(e)
@@ -183,8 +214,23 @@ func (x *Index) Get(h fold.Hash) (e Entry, ok, more bool) {
 	return e, ok, more
 }
 
+func (x *Index) getWithLake(h fold.Hash) (e Entry, ok, more bool) {
+	x.lake.Each(h, func(c Entry) bool {
+		more = ok
+		if !ok {
+			e, ok = c, true
+		}
+		return !more
+	})
+	return e, ok, more
+}
+
 // Each calls f for each entry of the hash until f returns false.
 func (x *Index) Each(h fold.Hash, f func(Entry) bool) {
+	if x.lake != nil {
+		x.lake.Each(h, f)
+		return
+	}
 	goOn := true
 	x.Table.Each(h, func(e Entry) bool {
 		goOn = f(x.bound(e))
@@ -198,11 +244,19 @@ func (x *Index) Each(h fold.Hash, f func(Entry) bool) {
 // From calls f for each entry of e's hash that is not below e, in order (Entry.cmp), until f returns false. It requires
 // Spill.Whole, and f must not use the index.
 func (x *Index) From(e Entry, f func(Entry) bool) {
+	if x.lake != nil {
+		x.lake.From(e, f)
+		return
+	}
 	both(e, f, 1, x.Table.From, x.disk.from, x.disk.len() > 0)
 }
 
 // Below calls f for each entry of e's hash that is below e, the highest first, until f returns false. See From.
 func (x *Index) Below(e Entry, f func(Entry) bool) {
+	if x.lake != nil {
+		x.lake.Below(e, f)
+		return
+	}
 	both(e, f, -1, x.Table.Below, x.disk.below, x.disk.len() > 0)
 }
 
@@ -270,6 +324,8 @@ func (x *Index) Replace(old, e Entry) bool {
 
 // Overwrite is like Replace, but an entry that is on disk stays there, so that it need not be spilled again. Neither entry may be a
 // tombstone. It returns false, and keeps old, if that is on disk with a sequence other than e's.
+//
+// Deprecated: The product keeps a large index as runs in the lake (see Lake).
 func (x *Index) Overwrite(old, e Entry) bool {
 	x.see(e)
 	return x.Table.Replace(old, e) || x.disk.overwrite(old, e)
@@ -293,9 +349,11 @@ func (x *Index) joinBounds(from, to uint32) {
 func (x *Index) Remove(e Entry) bool { return x.Table.Remove(e) || x.disk.take(e) }
 
 // RemoveIf removes the entries that lost accepts, with their tombstones. It scans the whole index.
+//
+// Deprecated: The product keeps a large index as runs in the lake (see Lake).
 func (x *Index) RemoveIf(lost func(*Entry) bool) {
 	var all []Entry
-	x.All(func(e *Entry) bool {
+	x.Removable(func(e *Entry) bool {
 		if lost(e) {
 			all = append(all, *e)
 		}
@@ -309,13 +367,31 @@ func (x *Index) RemoveIf(lost func(*Entry) bool) {
 }
 
 // Knows reports whether there is an entry that points to e's file and row, with its mark.
+//
+// Deprecated: The product keeps a large index as runs in the lake (see Lake).
 func (x *Index) Knows(e Entry) bool {
 	return x.Table.Knows(e) || x.disk.locate(e, func(*run, uint32, Entry) {})
 }
 
-// All calls f for each entry until f returns false. The index must not be modified meanwhile. Entries on disk have truncated
+// All calls f for each entry until f returns false. The index must not be modified meanwhile. Spilled entries have truncated
 // hashes, which are only good for passing to Remove.
 func (x *Index) All(f func(*Entry) bool) {
+	if x.lake == nil {
+		x.Removable(f)
+		return
+	}
+	goOn := true
+	x.Removable(func(e *Entry) bool {
+		goOn = f(e)
+		return goOn
+	})
+	if goOn {
+		x.lake.All(f)
+	}
+}
+
+// Removable is like All, but leaves out the entries of a Lake.
+func (x *Index) Removable(f func(*Entry) bool) {
 	goOn := true
 	x.Table.All(func(e *Entry) bool {
 		if e.Bound() {

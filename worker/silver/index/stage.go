@@ -14,6 +14,8 @@ import (
 // Stage buffers the entries while an index far larger than memory is built. They go to one file per range of shards and are
 // loaded file by file, so that each run is written once. Spilling whenever memory is full would rewrite all runs each time, at
 // quadratic cost.
+//
+// Deprecated: The product keeps a large index as runs in the lake (see Lake).
 type Stage struct {
 	// Progress, if set, is called regularly by Fill, which takes minutes for a very large table.
 	Progress func()
@@ -36,6 +38,8 @@ const (
 )
 
 // Stage returns a Stage for n entries, or nil if at least half of them fit in memory.
+//
+// Deprecated: The product keeps a large index as runs in the lake (see Lake).
 func (x *Index) Stage(n int) (*Stage, error) {
 	room := x.Room(n)
 	if n <= 2*room {

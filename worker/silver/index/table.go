@@ -2,11 +2,12 @@
 // enough of the image's sequence that nearly every comparison is decided without a read.
 //
 // The index caches the table at one version, Index.Version, and can be rebuilt from the table at any time. It is not
-// shared: an Index belongs to the goroutine that merges or follows the table. Save and Load bring it to the next process.
+// shared: an Index belongs to the goroutine that merges or follows the table.
 //
 // Key types: Table (the hash table, 32 bytes per slot), Entry (the location of a key), Index (a Table, the files its entries
-// point to, and the version). An index that exceeds its memory limit spills to files at 15 bytes per key, with tombstones in
-// separate files (see Spill).
+// point to, and the version), Lake (the entries that are not in memory).
+//
+// Spilling to local files, staged builds and saved indexes remain for programs that use them. Sluice does not.
 package index
 
 import (

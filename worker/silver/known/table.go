@@ -14,6 +14,7 @@ import (
 	"sluice.io/sluice/worker/silver/fold"
 	"sluice.io/sluice/worker/silver/follow"
 	"sluice.io/sluice/worker/silver/index"
+	"sluice.io/sluice/worker/silver/internal/keyindex"
 	"sluice.io/sluice/worker/silver/record"
 	"sluice.io/sluice/worker/silver/state"
 	"sluice.io/sluice/worker/silver/table"
@@ -101,6 +102,8 @@ type Version struct {
 type Indexes struct {
 	Index *index.Index
 	Ended *index.Past // the ended versions of a history
+	// Runs owns Index and Ended, and keeps them in the lake. It may be nil if they are only in memory.
+	Runs *keyindex.Index
 	// Loaded reports whether the index and the state match the version that merges build on.
 	Loaded bool
 	// Twice holds the keys that the table has more than once.
@@ -162,6 +165,9 @@ func (m *Table) Identity() record.Identity {
 func (m *Table) TableKeys() *follow.Keys {
 	return &follow.Keys{Files: m.Files(), Identity: m.Identity(), Index: m.Index, Past: m.Ended}
 }
+
+// SetIndex makes k, as it is at the moment, the key index.
+func (x *Indexes) SetIndex(k *keyindex.Index) { x.Runs, x.Index, x.Ended = k, k.Rows, k.Ended }
 
 // PutEntry adds e to the index, in place of old if replaces is set.
 func (x *Indexes) PutEntry(e, old index.Entry, replaces bool) {

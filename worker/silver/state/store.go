@@ -46,6 +46,7 @@ type Store struct {
 	bucket store.Bucket
 	root   string  // the table's folder with a slash, or ""
 	saved  []int64 // states that this Store has written and not deleted
+	inline int     // how many tombstones a state object may hold
 }
 
 // NewStore returns the Store of the table at path.
@@ -54,8 +55,11 @@ func NewStore(b store.Bucket, path string) *Store {
 	if path != "" {
 		path += "/"
 	}
-	return &Store{bucket: b, root: path}
+	return &Store{bucket: b, root: path, inline: inlineTombs}
 }
+
+// LimitInline makes Save move tombstones to a segment as soon as there are more than n, if that is sooner than usual.
+func (s *Store) LimitInline(n int64) { s.inline = int(min(n, inlineTombs)) }
 
 func name(m int64) string { return fmt.Sprintf("%s%020d", stateFolder, m) }
 
@@ -239,11 +243,11 @@ func (s *Store) savePending(ctx context.Context, m int64, p *Pending) error {
 // whose tombstones have all expired.
 func (s *Store) compact(ctx context.Context, m int64, st *State, keep func(*Tomb) bool, expired int64) error {
 	st.Segments = slices.DeleteFunc(st.Segments, func(g Segment) bool { return g.NewestMs < expired })
-	if len(st.Tombs) <= inlineTombs {
+	if len(st.Tombs) <= s.inline {
 		return nil
 	}
 	tombs := filter(slices.Clone(st.Tombs), keep)
-	if len(tombs) <= inlineTombs/2 {
+	if len(tombs) <= s.inline/2 {
 		st.Tombs = tombs
 		return nil
 	}

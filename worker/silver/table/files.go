@@ -47,6 +47,10 @@ func (f *Files) Open(ctx context.Context, path string) (*File, error) {
 	if !ok {
 		return nil, fmt.Errorf("version %d of %s does not have the file %s", f.Snap.Version, f.Snap.Table().URL(), path)
 	}
+	return f.open(ctx, a)
+}
+
+func (f *Files) open(ctx context.Context, a *delta.Add) (*File, error) {
 	file, err := rows.OpenFile(ctx, f.Snap.Table(), a)
 	if err != nil {
 		return nil, err
@@ -94,6 +98,19 @@ func (f *Files) Keys(ctx context.Context, r *record.KeyReader, path string, want
 	if err != nil {
 		return err
 	}
+	return eachKey(ctx, file, r, path, want, do)
+}
+
+// AllKeys is like Keys for all rows of a file, which need not be committed yet.
+func (f *Files) AllKeys(ctx context.Context, r *record.KeyReader, a *delta.Add, do func(*record.Key) error) error {
+	file, err := f.open(ctx, a)
+	if err != nil {
+		return err
+	}
+	return eachKey(ctx, file, r, a.Path, nil, do)
+}
+
+func eachKey(ctx context.Context, file *File, r *record.KeyReader, path string, want func(int64) bool, do func(*record.Key) error) error {
 	for b, err := range file.Read(ctx, columnar.ReadOptions{Columns: r.Columns, Target: &r.Schema}) {
 		if err != nil {
 			return fmt.Errorf("read %s: %w", path, err)

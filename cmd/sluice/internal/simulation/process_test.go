@@ -23,6 +23,7 @@ import (
 	"sluice.io/sluice/cmd/sluice/settings"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/memshare"
 	"sluice.io/sluice/internal/standin"
 )
 
@@ -72,6 +73,9 @@ func (c brokerConn) Write(data []byte) (int, error) {
 func (w *world) surroundings(p *process) context.Context {
 	ctx := standin.With(context.Background(), w.db.opener(p))
 	ctx = standin.With(ctx, func(context.Context, string) (store.Bucket, error) { return processLake{w, p}, nil })
+	if w.manyRuns {
+		ctx = standin.With[memshare.IndexLimit](ctx, func() int64 { return 800 })
+	}
 	ctx = standin.With[standin.Listen](ctx, p.network.Listen)
 	return standin.With[standin.Dial](ctx, func(ctx context.Context, network, address string) (net.Conn, error) {
 		conn, err := w.network.DialContext(ctx, network, address)

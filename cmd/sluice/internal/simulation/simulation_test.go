@@ -65,7 +65,9 @@ func TestSeeds(t *testing.T) {
 	for seed := first; seed < first+count; seed++ {
 		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) {
 			r := rand.New(rand.NewPCG(seed, 2))
-			simulate(t, seed, randomSetup(r), func(w *world) {
+			s := randomSetup(r)
+			s.manyRuns = seed%3 > 0
+			simulate(t, seed, s, func(w *world) {
 				if r.IntN(4) > 0 { // otherwise the steps meet the first copy
 					w.settle()
 				} else {
@@ -117,6 +119,7 @@ func TestStories(t *testing.T) {
 		for _, variablePath := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%s, variable path %t", story.steps, variablePath), func(t *testing.T) {
 				s := setup{kinds: story.kinds, variablePath: variablePath, rowTime: 600 * time.Millisecond, uploadTime: 1100 * time.Millisecond}
+				s.manyRuns = !variablePath
 				simulate(t, 1, s, func(w *world) {
 					w.settle()
 					for name := range strings.SplitSeq(story.steps, ", ") {

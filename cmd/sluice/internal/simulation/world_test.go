@@ -50,6 +50,8 @@ type setup struct {
 	variablePath bool
 	// rowTime is how long the database takes to read a row, and uploadTime how long the lake takes for a data file of silver.
 	rowTime, uploadTime time.Duration
+	// manyRuns leaves the key indexes so little memory that every ten rows get a run.
+	manyRuns bool
 	// sink has further properties of the sink.
 	sink map[string]string
 }
@@ -115,7 +117,8 @@ func simulate(t *testing.T, seed uint64, s setup, steps func(*world)) {
 		w := &world{setup: s, t: t, rand: rand.New(rand.NewPCG(seed, 1)), db: newModel(seed, s.kinds, s.rowTime), lake: mem.New("lake"),
 			port: port, began: time.Now(), fixes: map[string]string{}, trusted: map[kind]time.Time{}, opened: map[string]*delta.Table{},
 			contents: map[string]*content{}, replaced: map[string]int{}, owed: newOwed()}
-		w.note("seed %d: tables %v in %s, %v for a row, %v for an upload, %v", seed, s.kinds, s.pathOf("NAME"), s.rowTime, s.uploadTime, s.sink)
+		w.note("seed %d: tables %v in %s, %v for a row, %v for an upload, %v, many runs: %t", seed, s.kinds, s.pathOf("NAME"), s.rowTime,
+			s.uploadTime, s.sink, s.manyRuns)
 		w.startWriting()
 		defer w.close()
 		w.start(t.TempDir())

@@ -1,9 +1,8 @@
-// Package kept lets the key index of a silver table outlive its Merger, and in a file its process. An index that is taken up again is
-// checked, and brought to the table's version at a cost that follows the changes since (D8).
+// Package kept lets the key index of a silver table outlive its Merger. An index that is taken up again is checked, and brought to the
+// table's version at a cost that follows the changes since (D8).
 package kept
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -12,31 +11,32 @@ import (
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/worker/silver/fold"
 	"sluice.io/sluice/worker/silver/index"
+	"sluice.io/sluice/worker/silver/internal/keyindex"
 	"sluice.io/sluice/worker/silver/known"
 	"sluice.io/sluice/worker/silver/table"
 )
 
 // Index holds the key index of a table while no Merger has it. The zero value is empty. It is not safe for concurrent use.
 type Index struct {
-	// File is where the index of a large table is saved, for the next process; empty: nowhere.
+	// File is where earlier releases saved the index.
+	//
+	// Deprecated: See Save.
 	File string
 	// Progress, if not nil, is called during long work on the index, with the share of the rows that a build has read, or 0. It may be
 	// called concurrently.
 	Progress func(share float64)
-	// Table is the table as it was open; nil if the index comes from File.
+	// Table is the table as it was open, or nil.
 	Table *delta.Table
 	Born  table.Birth
 
-	index *index.Index // nil if there is none in memory
-	ended *index.Past
-	basis Basis
-	saved savedIndex
+	keys  *keyindex.Index // nil if there is none
+	basis *Basis          // nil if only the runs of keys are of use
 
 	scrubbedAt time.Time
 	expired    int64
 }
 
-// Basis is what an index was made from, as of a commit. Its exported fields are saved.
+// Basis is what an index was made from, as of a commit.
 type Basis struct {
 	// Version and Checksum identify the commit, and Identity is what the hashes of the rows depend on.
 	Version  int64
@@ -49,27 +49,34 @@ type Basis struct {
 
 	// lineages are those of the state, advanced by the rows that were merged after it was written.
 	lineages *fold.Lineages
-	snap     *delta.Snapshot // nil if the index comes from a file
+	snap     *delta.Snapshot
 }
 
 // Bytes returns the memory that the index takes.
 func (k *Index) Bytes() int64 {
-	if k.index == nil {
+	if k.keys == nil {
 		return 0
 	}
-	return k.index.MemoryBytes() + k.ended.MemoryBytes()
+	return k.keys.MemoryBytes()
 }
 
-// Release drops the index, and leaves File as it is.
+// LargeFrom is the number of keys from which it is worth taking a table to a node that has its index. Tests lower it.
+var LargeFrom = 100_000
+
+// Large reports whether there is an index with many keys.
+func (k *Index) Large() bool {
+	return k.basis != nil && k.keys.Rows.Len()+int(k.keys.Ended.Len()) >= LargeFrom
+}
+
+// Release drops the index, and its local copies of runs.
 func (k *Index) Release() {
-	if k.index != nil {
-		index.Release(k.index, k.ended)
+	if k.keys != nil {
+		k.keys.Close()
 	}
 	k.Table = nil
 	k.Born = table.Birth{}
-	k.index = nil
-	k.ended = nil
-	k.basis = Basis{}
+	k.keys = nil
+	k.basis = nil
 }
 
 // Report calls Progress. k may be nil.
@@ -79,15 +86,14 @@ func (k *Index) Report(share float64) {
 	}
 }
 
-// Current reports whether the index describes the newest version of its table, and is within the limits that spill returns for it.
+// Current reports whether the index describes the newest version of its table, has its runs on the local disk, and is within the
+// limit that spill returns.
 func (k *Index) Current(ctx context.Context, spill func(whole bool) index.Spill) (bool, error) {
-	if k.Table == nil || k.index == nil {
+	if k.Table == nil || k.basis == nil {
 		return false, nil
 	}
-	k.index.WithSpill(spill(k.index.Whole()))
-	k.ended.WithSpill(spill(true))
 	s, err := k.Table.Snapshot(ctx)
-	return err == nil && s.Version == k.basis.Version && !k.index.Over() && !k.ended.Over(), err
+	return err == nil && s.Version == k.basis.Version && k.keys.Ready(spill(true).Limit), err
 }
 
 // Tend does for an index that is only followed what an owner's upkeep does: it drops old tombstones, and reports whether it is time to
@@ -141,16 +147,20 @@ func BasisOf(m *known.Table, lazy bool, before *Basis) *Basis {
 	return b
 }
 
-// Take takes the index away from m. It releases it instead if k is nil, or if it may be wrong, which a nil basis means.
+// Take takes the index away from m, and releases it if k is nil. A nil basis means that it may be wrong, so that only its runs are kept.
 func (k *Index) Take(m *known.Table, b *Basis) {
-	if k != nil && b != nil && cmp.Or(m.Index.Err(), m.Ended.Err()) == nil {
-		k.Table = m.Delta
-		k.Born = m.Born
-		k.index = m.Index
-		k.ended = m.Ended
-		k.basis = *b
-	} else if m.Index != nil {
-		index.Release(m.Index, m.Ended)
+	keys := m.Runs
+	m.SetIndex(keyindex.New(keys.Options()))
+	if k == nil || k.keys != nil && b == nil { // In the second case, m has not come as far as Resume.
+		keys.Close()
+		return
 	}
-	m.Index, m.Ended = index.New(-1), index.NewPast(index.Spill{})
+	k.Release()
+	keys.Stop()
+	k.keys, k.basis = keys, b
+	if b == nil {
+		keys.Reset()
+	} else {
+		k.Table, k.Born = m.Delta, m.Born
+	}
 }

@@ -11,13 +11,17 @@ import (
 	"sluice.io/sluice/worker/silver/state"
 )
 
-// LoadTombs adds the stored tombstones of m to x, except for keys that have a row again.
-func LoadTombs(ctx context.Context, m *known.Table, x *index.Index) error {
-	return loadTombs(ctx, m, x, m.State, nil)
-}
+// Indexed is a known.Table as its key index sees it.
+type Indexed struct{ *known.Table }
 
-// loadTombs is LoadTombs for the tombstones of st. If first is not nil, it is called with each key before.
-func loadTombs(ctx context.Context, m *known.Table, x *index.Index, st *state.State, first func(fold.Hash)) error {
+// MergeState implements keyindex.Table.
+func (m Indexed) MergeState() (*state.State, *state.Store) { return m.State, m.Store }
+
+// Duplicates implements keyindex.Table.
+func (m Indexed) Duplicates() *[]fold.Hash { return &m.Twice }
+
+// LoadTombs adds the tombstones of st to x, except for keys that have a row again.
+func (m Indexed) LoadTombs(ctx context.Context, x *index.Index, st *state.State) error {
 	l := bag.NewLoader(x, st)
 	err := m.Store.Tombs(ctx, st, func(tombs []state.Tomb) error {
 		for i := range tombs {
@@ -32,25 +36,14 @@ func loadTombs(ctx context.Context, m *known.Table, x *index.Index, st *state.St
 				}
 				continue
 			}
-			if first != nil {
-				first(t.Hash)
-			}
 			PutTombstone(x, t.Hash, g)
 		}
-		more, err := x.Shrink()
-		if m.Keyed() {
-			m.Twice = append(m.Twice, more...)
-		}
-		return err
+		return nil
 	})
 	if err != nil || m.Keyed() {
 		return err
 	}
-	if err := l.Done(); err != nil {
-		return err
-	}
-	_, err = x.Shrink()
-	return err
+	return l.Done()
 }
 
 // parseGrave converts a stored tombstone for the index.
@@ -63,9 +56,9 @@ func parseGrave(t *state.Tomb) (g index.Grave, err error) {
 	return g, err
 }
 
-// PutTombstone adds a tombstone to the index, unless the key has a row or a tombstone that is at least as new.
+// PutTombstone adds a tombstone to the index, unless memory has a row of the key or a tombstone that is at least as new.
 func PutTombstone(x *index.Index, h fold.Hash, g index.Grave) {
-	switch e, ok, _ := x.Get(h); {
+	switch e, ok, _ := x.Table.Get(h); {
 	case !ok:
 		x.Insert(x.Bury(h, g))
 	case e.File == index.Dead && fold.Compare(x.Grave(e).Stamp, g.Stamp) < 0:

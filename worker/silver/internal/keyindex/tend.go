@@ -1,0 +1,323 @@
+package keyindex
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"time"
+
+	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/worker/silver/index"
+	"sluice.io/sluice/worker/silver/internal/runs"
+)
+
+// Tend takes up the results of background jobs, starts those that are due, replaces lost runs and keeps the memory within its limit. It
+// waits for jobs only if they have fallen behind. The Index must be at the table's version. After an error it must be reset.
+func (k *Index) Tend(ctx context.Context) error {
+	defer k.Use(ctx)()
+	k.lake.err = nil
+	k.lake.forgetLookups()
+	if k.mayStart() {
+		k.retryAt = time.Time{}
+	}
+	if err := k.settle(ctx, k.harvest()); err != nil {
+		return err
+	}
+	if err := k.coverIfDue(ctx); err != nil {
+		return err
+	}
+	if err := k.arrangeMemory(ctx); err != nil {
+		return err
+	}
+	k.forgetChecked()
+	changed := k.joinIfDue() || k.dirty || len(k.runs) > mostRuns
+	if err := k.limitRuns(ctx); err != nil {
+		return err
+	}
+	k.tryToPublish(ctx)
+	if err := k.settle(ctx, changed); err != nil {
+		return err
+	}
+	k.downloadIfDue()
+	k.sweepIfDue()
+	return nil
+}
+
+// settle makes lookups use the runs as they are, if they have changed, and reads what they do not cover any more.
+func (k *Index) settle(ctx context.Context, changed bool) error {
+	if k.dropUnusable() || changed {
+		if !k.bind() {
+			_, err := k.Follow(ctx, Since{Snapshot: k.opt.Table.Files().Snap, Away: true})
+			return err
+		}
+	}
+	return nil
+}
+
+// coverIfDue starts a run for the uncovered sources if they are many, and waits for it if they are too many.
+func (k *Index) coverIfDue(ctx context.Context) error {
+	for k.mayStart() {
+		sources := k.uncovered()
+		n := entriesOf(sources)
+		if n > 0 && k.over() && k.evictable() {
+			if err := k.evict(ctx); err != nil {
+				return err
+			}
+		}
+		urgent := n > k.mostUncovered() || n > k.Threshold()/8 && k.over()
+		if !urgent && (n < k.Threshold() || k.opt.Follower) {
+			return nil
+		}
+		j := k.running(coverTask)
+		if j == nil {
+			j = k.startCover(coverTask, firstGroup(sources), nil)
+		}
+		if !urgent {
+			return nil
+		}
+		if err := k.await(ctx, j); err != nil {
+			return err
+		}
+		if err := k.settle(ctx, k.harvest()); err != nil || j.output == nil {
+			return err
+		}
+	}
+	return nil
+}
+
+const (
+	// mostLoaded limits the entries that are loaded from runs into memory, since merges wait for that.
+	mostLoaded = 1 << 24
+	// reloadAfter is the time after an eviction during which nothing is loaded, in case the limit keeps changing.
+	reloadAfter = time.Minute
+	// emptyBytes is the memory of an index with a few entries in each shard.
+	emptyBytes = 256 << 10
+)
+
+// arrangeMemory loads everything into memory if it fits, and otherwise leaves there only what is uncovered.
+func (k *Index) arrangeMemory(ctx context.Context) error {
+	maps.DeleteFunc(k.lake.segments, func(id runs.SourceID, _ bool) bool { return id.NewestMs < k.Rows.Expired() })
+	if !k.lake.attached && !k.opt.Follower && !k.over() {
+		return nil
+	}
+	if k.opt.Follower || k.over() || !k.fits() {
+		if k.evictable() {
+			return k.evict(ctx)
+		}
+		return nil
+	}
+	if k.local() && k.opt.Now().Sub(k.evictedAt) >= reloadAfter {
+		return k.load(ctx)
+	}
+	return nil
+}
+
+// fits reports whether all entries would leave a quarter of the memory free.
+func (k *Index) fits() bool {
+	rows, tombstones := k.Rows.LiveRows()+k.Ended.Len(), int64(k.Rows.Tombstones())
+	return rows+tombstones <= mostLoaded && emptyBytes+rows*rowBytes+tombstones*tombstoneBytes <= k.limit()/4*3
+}
+
+// local reports whether lookups need no requests.
+func (k *Index) local() bool {
+	return !slices.ContainsFunc(k.lake.serving, func(s serving) bool { return !s.run.Local() })
+}
+
+// evictable reports whether memory has entries that runs have too.
+func (k *Index) evictable() (found bool) {
+	if len(k.runs) == 0 {
+		return false
+	}
+	k.Rows.Ordinals(func(o uint32, f *index.File) { found = found || !k.Cold(o) && k.covers(fileID(f)) })
+	return found || k.evictableSegments()
+}
+
+func (k *Index) evictableSegments() bool {
+	for _, g := range k.segments() {
+		if id := segmentID(g); k.covers(id) && !k.lake.segments[id] && id.NewestMs >= k.Rows.Expired() {
+			return true
+		}
+	}
+	return false
+}
+
+// evict makes everything cold that is covered.
+func (k *Index) evict(ctx context.Context) error {
+	if !k.lake.attached && !k.opt.Follower {
+		k.evictedAt = k.opt.Now()
+		k.opt.Log.Info("the key index has outgrown its memory; looking keys up in its runs", "memory", k.MemoryBytes(), "limit", k.limit())
+	}
+	k.Rows.Ordinals(func(o uint32, f *index.File) {
+		if k.covers(fileID(f)) {
+			k.lake.files[o] = true
+		}
+	})
+	k.retainRows(func(e *index.Entry) bool { return !k.Cold(e.File) })
+	if k.evictableSegments() {
+		k.dropTombstones()
+		if err := k.enterTombstones(ctx, k.segments(), k.covers); err != nil {
+			return err
+		}
+	}
+	return k.settle(ctx, true)
+}
+
+// load puts the entries of all cold files and segments into memory.
+func (k *Index) load(ctx context.Context) error {
+	l := k.lake
+	ended := 0
+	if k.opt.Table.History() {
+		l.everything(func(e *runs.Entry) bool {
+			if e.Class >= runs.BareEnded {
+				ended++
+			}
+			return true
+		})
+	}
+	cold, _ := l.Count()
+	// The entries come in the order of their slots, which would crowd one end of a table that has to grow.
+	k.Rows.Reserve(k.Rows.Table.Len() + int(cold) - ended)
+	if ended > 0 {
+		k.Ended.Reserve(ended)
+	}
+	l.everything(func(e *runs.Entry) bool {
+		if !e.Class.Tombstone() {
+			k.enter(e, l.keyed)
+		}
+		return true
+	})
+	if err := l.err; err != nil {
+		k.retainRows(func(e *index.Entry) bool { return !k.Cold(e.File) })
+		if !errors.Is(err, runs.ErrDamaged) {
+			return err
+		}
+		// enter may have removed tombstones, but only those that rows hide.
+		return k.settle(ctx, true)
+	}
+	clear(l.files)
+	k.dropTombstones()
+	if err := k.enterTombstones(ctx, k.segments(), func(runs.SourceID) bool { return false }); err != nil {
+		return err
+	}
+	return k.settle(ctx, true)
+}
+
+// downloadIfDue starts copying the runs that lookups need to the local disk, the smallest first.
+func (k *Index) downloadIfDue() {
+	if k.local() || k.running(downloadTask) != nil || !k.mayStart() {
+		return
+	}
+	list := slices.Clone(k.lake.serving)
+	k.start(&job{task: downloadTask}, func(ctx context.Context, _ runs.Folder) error {
+		for _, s := range slices.Backward(list) {
+			if err := s.run.Download(ctx, func() {}); err != nil && !errors.Is(err, runs.ErrClosed) {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+// sweepIfDue starts deleting the objects of runs that were replaced or never finished.
+func (k *Index) sweepIfDue() {
+	now := k.opt.Now()
+	if k.opt.Follower || k.sweepAt.IsZero() || now.Before(k.sweepAt) || k.dirty || len(k.jobs) > 0 {
+		return
+	}
+	k.sweepAt = time.Time{}
+	j := &job{task: sweepTask}
+	k.start(j, func(ctx context.Context, folder runs.Folder) error {
+		spared, err := folder.Vacuum(ctx, now)
+		j.again = err != nil || spared > 0
+		return err
+	})
+}
+
+// Ready reports whether a follower's Index has nothing left to do for its version, with the given limit of its memory, which may be nil.
+func (k *Index) Ready(limit func() int64) bool {
+	return k.local() && (limit == nil || k.MemoryBytes() <= max(limit(), k.leastBytes))
+}
+
+// Rest waits until the jobs that a follower needs have ended, but for downloads only as long as patience. After an error the Index must
+// be reset.
+func (k *Index) Rest(ctx context.Context, patience time.Duration) error {
+	defer func() {
+		k.leastBytes = 0
+		if k.over() {
+			k.leastBytes = k.MemoryBytes()
+		}
+	}()
+	downloads, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	for {
+		if err := k.Tend(ctx); err != nil {
+			return err
+		}
+		if len(k.jobs) == 0 {
+			return nil
+		}
+		j, until := k.jobs[0], ctx
+		if j.task == downloadTask {
+			until = downloads
+		}
+		if k.await(until, j) != nil {
+			return ctx.Err()
+		}
+	}
+}
+
+// Finish waits for the run that is being written for new files, if there is one, and lists it for the next owner. Only Stop or Close may
+// follow if it returns false.
+func (k *Index) Finish(ctx context.Context) bool {
+	if j := k.running(coverTask); j != nil && k.await(ctx, j) != nil {
+		return true
+	}
+	if !k.harvest() && !k.dirty {
+		return true
+	}
+	k.tryToPublish(ctx)
+	return k.bind()
+}
+
+// Output is a file that a compaction has written.
+type Output struct {
+	Add  delta.Add
+	Rows int64
+}
+
+// Expect covers the files of a compaction before it commits, if they are large, so that neither this owner nor the next has to wait for
+// that afterwards. It waits for at most patience, and reports whether the compaction may commit. Call it until it does, and Unexpect when
+// the compaction has ended. After an error the Index must be reset.
+func (k *Index) Expect(ctx context.Context, files []Output, patience time.Duration) (ready bool, err error) {
+	if k.expected == nil {
+		var sources []source
+		k.expected = map[runs.SourceID]bool{}
+		for _, f := range files {
+			id := runs.SourceID{Name: f.Add.Path, Size: f.Add.Size, Count: f.Rows}
+			sources = append(sources, source{SourceID: id, add: &f.Add})
+			k.expected[id] = true
+		}
+		if entriesOf(sources) >= k.Threshold() && k.mayStart() {
+			k.startCover(expectTask, sources, nil)
+		}
+	}
+	j := k.running(expectTask)
+	if j == nil {
+		return true, nil
+	}
+	waiting, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	if k.await(waiting, j) != nil {
+		return false, nil
+	}
+	return true, k.Tend(ctx)
+}
+
+// Unexpect ends what Expect has begun.
+func (k *Index) Unexpect() {
+	if j := k.running(expectTask); j != nil {
+		k.cancelJob(j)
+	}
+	k.expected = nil
+}

@@ -1,0 +1,190 @@
+package runs
+
+import (
+	"context"
+	"sort"
+)
+
+// Cursor is a position in a run. It keeps the blocks that it is in, so that seeking to ascending keys reads each block once.
+type Cursor struct {
+	// Entry is the entry at the position, if the last move has returned true.
+	Entry Entry
+
+	ctx context.Context
+	run *Run
+	err error
+	// The position is an index on each level. at may be just outside its leaf.
+	part, branchAt, leafAt, at int
+	root                       block
+	branch, leaf               held
+}
+
+// held is a block, and where it is from.
+type held struct {
+	block
+	part   *part
+	offset int64
+}
+
+// Reset makes c a cursor of r, which reads with ctx. It must seek next.
+func (c *Cursor) Reset(ctx context.Context, r *Run) {
+	c.ctx, c.run, c.err = ctx, r, nil
+}
+
+// Err returns the error that has made a move return false, if there was one.
+func (c *Cursor) Err() error { return c.err }
+
+// Seek moves to the first entry that is not below k, and reports whether there is one.
+func (c *Cursor) Seek(k *Key) bool { return c.descend(k) && c.move(0) }
+
+// SeekBelow moves to the last entry that is below k, and reports whether there is one.
+func (c *Cursor) SeekBelow(k *Key) bool { return c.descend(k) && c.move(-1) }
+
+// Next moves to the next entry, and reports whether there is one.
+func (c *Cursor) Next() bool { return c.move(1) }
+
+// Previous moves to the previous entry, and reports whether there is one.
+func (c *Cursor) Previous() bool { return c.move(-1) }
+
+// descend moves to the position just after the entries that are below k.
+func (c *Cursor) descend(k *Key) bool {
+	parts := c.run.parts
+	if len(parts) == 0 || c.err != nil {
+		return false
+	}
+	below := sort.Search(len(parts), func(i int) bool { return parts[i].first.Compare(k) >= 0 })
+	if !c.enterPart(max(below-1, 0)) || !c.enterBranch(max(c.root.below(k)-1, 0)) || !c.enterLeaf(max(c.branch.below(k)-1, 0)) {
+		return false
+	}
+	c.at = c.leaf.below(k)
+	return true
+}
+
+// move moves by -1, 0 or 1 entries.
+func (c *Cursor) move(by int) bool {
+	c.at += by
+	if c.at < 0 && !c.previousLeaf() || c.at >= c.leaf.count() && !c.nextLeaf() {
+		return false
+	}
+	c.leaf.entry(c.at, &c.Entry)
+	return true
+}
+
+func (c *Cursor) nextLeaf() bool {
+	c.at = 0
+	switch {
+	case c.leafAt+1 < c.branch.count():
+		return c.enterLeaf(c.leafAt + 1)
+	case c.branchAt+1 < c.root.count():
+		return c.enterBranch(c.branchAt+1) && c.enterLeaf(0)
+	}
+	return c.part+1 < len(c.run.parts) && c.enterPart(c.part+1) && c.enterBranch(0) && c.enterLeaf(0)
+}
+
+func (c *Cursor) previousLeaf() (ok bool) {
+	switch {
+	case c.leafAt > 0:
+		ok = c.enterLeaf(c.leafAt - 1)
+	case c.branchAt > 0:
+		ok = c.enterBranch(c.branchAt-1) && c.enterLeaf(c.branch.count()-1)
+	case c.part > 0:
+		ok = c.enterPart(c.part-1) && c.enterBranch(c.root.count()-1) && c.enterLeaf(c.branch.count()-1)
+	}
+	if ok {
+		c.at = c.leaf.count() - 1
+	}
+	return ok
+}
+
+func (c *Cursor) enterPart(i int) bool {
+	c.part = i
+	c.root, c.err = c.run.rootOf(c.ctx, &c.run.parts[i])
+	return c.err == nil
+}
+
+func (c *Cursor) enterBranch(i int) bool {
+	c.branchAt = i
+	return c.load(&c.branch, c.root.child(i))
+}
+
+func (c *Cursor) enterLeaf(i int) bool {
+	c.leafAt = i
+	return c.load(&c.leaf, c.branch.child(i))
+}
+
+// load makes h a block of the current part.
+func (c *Cursor) load(h *held, at Extent) bool {
+	p := &c.run.parts[c.part]
+	if h.part == p && h.offset == at.Offset {
+		return true
+	}
+	h.part = nil
+	h.block, c.err = c.run.read(c.ctx, p, at, h.block)
+	if c.err != nil {
+		return false
+	}
+	h.part, h.offset = p, at.Offset
+	return true
+}
+
+// Walk calls f with the entries of several cursors in order, until f returns false. It begins with the first that is not below from or,
+// if down is set, goes down from the last that is below it. f gets the index of the cursor, and must not keep the entry.
+func Walk(cursors []Cursor, from *Key, down bool, f func(cursor int, e *Entry) bool) error {
+	seek, step := (*Cursor).Seek, (*Cursor).Next
+	q := queue{cursors: cursors, sign: 1, order: make([]int, 0, len(cursors))}
+	if down {
+		seek, step = (*Cursor).SeekBelow, (*Cursor).Previous
+		q.sign = -1
+	}
+	for i := range cursors {
+		if seek(&cursors[i], from) {
+			q.order = append(q.order, i)
+		} else if err := cursors[i].err; err != nil {
+			return err
+		}
+	}
+	for i := len(q.order)/2 - 1; i >= 0; i-- {
+		q.sink(i)
+	}
+	for len(q.order) > 0 {
+		c := &cursors[q.order[0]]
+		if !f(q.order[0], &c.Entry) {
+			return nil
+		}
+		if !step(c) {
+			if c.err != nil {
+				return c.err
+			}
+			last := len(q.order) - 1
+			q.order[0] = q.order[last]
+			q.order = q.order[:last]
+		}
+		q.sink(0)
+	}
+	return nil
+}
+
+// queue is a binary heap of cursors, with the one whose entry comes next on top.
+type queue struct {
+	cursors []Cursor
+	order   []int
+	sign    int
+}
+
+func (q *queue) before(a, b int) bool {
+	return q.cursors[q.order[a]].Entry.Compare(&q.cursors[q.order[b]].Entry.Key)*q.sign < 0
+}
+
+func (q *queue) sink(i int) {
+	for {
+		child := 2*i + 1
+		if child+1 < len(q.order) && q.before(child+1, child) {
+			child++
+		}
+		if child >= len(q.order) || !q.before(child, i) {
+			return
+		}
+		q.order[i], q.order[child] = q.order[child], q.order[i]
+		i = child
+	}
+}

@@ -1,0 +1,462 @@
+package silver_test
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"math"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/lakenames"
+	"sluice.io/sluice/worker/silver"
+)
+
+const indexFolder = "silver/t/" + lakenames.Index
+
+// indexObjects returns the objects of the table's key index.
+func indexObjects(t interface{ Fatalf(string, ...any) }, b store.Bucket) map[string][]byte {
+	objects := map[string][]byte{}
+	for info, err := range b.List(context.Background(), indexFolder, "") {
+		if err != nil {
+			t.Fatalf("%v", err)
+		}
+		if data, err := b.Get(context.Background(), info.Key); err == nil { // A background job may have deleted it.
+			objects[info.Key] = data
+		}
+	}
+	return objects
+}
+
+// damageIndex deletes, shortens, changes or mixes up some objects of the table's key index.
+func damageIndex(t interface{ Fatalf(string, ...any) }, b store.Bucket, rng *rand.Rand) {
+	ctx, objects := context.Background(), indexObjects(t, b)
+	keys := slices.Sorted(maps.Keys(objects))
+	for _, key := range keys {
+		data := slices.Clone(objects[key])
+		var err error
+		switch choice := rng.IntN(12); {
+		case choice == 0:
+			err = b.Delete(ctx, key)
+		case choice == 1:
+			err = b.Put(ctx, key, data[:len(data)/2])
+		case choice == 2 && len(data) > 0:
+			data[rng.IntN(len(data))] ^= 1 << rng.IntN(8)
+			err = b.Put(ctx, key, data)
+		case choice == 3:
+			err = b.Put(ctx, key, objects[keys[rng.IntN(len(keys))]])
+		}
+		if err != nil {
+			t.Fatalf("%v", err)
+		}
+	}
+}
+
+// meteredLake counts the bytes that are read, and the requests for objects of the key index.
+type meteredLake struct {
+	store.Bucket
+	mu            sync.Mutex
+	bytes         int
+	indexRequests int
+}
+
+func (b *meteredLake) count(key string, bytes int) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.bytes += bytes
+	if strings.Contains(key, lakenames.Index) {
+		b.indexRequests++
+	}
+}
+
+func (b *meteredLake) Get(ctx context.Context, key string) ([]byte, error) {
+	data, err := b.Bucket.Get(ctx, key)
+	b.count(key, len(data))
+	return data, err
+}
+
+func (b *meteredLake) ReadRange(ctx context.Context, key string, offset, length int64) ([]byte, error) {
+	data, err := b.Bucket.ReadRange(ctx, key, offset, length)
+	b.count(key, len(data))
+	return data, err
+}
+
+func (b *meteredLake) Put(ctx context.Context, key string, data []byte) error {
+	b.count(key, 0)
+	return b.Bucket.Put(ctx, key, data)
+}
+
+// untilCommit is a lake that notes how much was read before the first commit.
+type untilCommit struct {
+	*meteredLake
+	read int
+}
+
+func (b *untilCommit) PutIfAbsent(ctx context.Context, key string, data []byte) error {
+	if strings.Contains(key, "/_delta_log/") {
+		b.mu.Lock()
+		if b.read == 0 {
+			b.read = b.bytes
+		}
+		b.mu.Unlock()
+	}
+	return b.Bucket.PutIfAbsent(ctx, key, data)
+}
+
+// runTable is a table whose owners change.
+type runTable struct {
+	*bench
+	conf    *config.Sink
+	memory  int64
+	upkeep  silver.Upkeep
+	keyless bool
+	offset  int64
+	now     time.Time
+}
+
+func newRunTable(t *testing.T, shape string, memory int64) *runTable {
+	x := &runTable{bench: &bench{t: t, b: mem.New("lake")}, conf: sinkConfig(), memory: memory, keyless: strings.Contains(shape, "keyless"),
+		now: time.Now()}
+	if strings.Contains(shape, "history") {
+		x.conf.SilverSCDType = 2
+	}
+	x.takeOver(x.b)
+	t.Cleanup(func() { x.m.Abandon() })
+	return x
+}
+
+// takeOver kills the owner, and opens the table on a node that has nothing of it.
+func (x *runTable) takeOver(lake store.Bucket) {
+	x.t.Helper()
+	if x.m != nil {
+		x.m.Abandon()
+	}
+	memory, now := x.memory, x.now
+	m, err := silver.Open(x.t.Context(), silver.Options{Bucket: lake, Path: "silver/t", Connector: "c", Config: x.conf, Upkeep: x.upkeep,
+		DataDir: x.t.TempDir(), IndexMemory: func() int64 { return memory }, Now: func() time.Time { return now }})
+	if err != nil {
+		x.t.Fatal(err)
+	}
+	x.m, x.version = m, m.Progress("bronze/t")+1
+}
+
+// change returns the insert, update or delete of a key.
+func (x *runTable) change(op connectors.Op, key, value int64) connectors.Change {
+	x.offset++
+	c := rec(cOp, x.offset, key, "a", long(value))
+	c.Op = op
+	if x.keyless {
+		c.Key = connectors.Row{}
+	}
+	if op == dOp {
+		c.Before, c.BeforeQuality, c.After = c.After, connectors.BeforeFull, connectors.Row{}
+	}
+	return c
+}
+
+func (x *runTable) changeAll(op connectors.Op, from, to int64) {
+	var changes []connectors.Change
+	for key := from; key < to; key++ {
+		changes = append(changes, x.change(op, key, key))
+	}
+	x.merge(changes...)
+}
+
+func (x *runTable) close() {
+	x.t.Helper()
+	if err := x.m.Close(x.t.Context()); err != nil {
+		x.t.Fatal(err)
+	}
+}
+
+func (x *runTable) scrub() {
+	x.t.Helper()
+	if err := x.m.Scrub(x.t.Context(), math.MaxInt); err != nil {
+		x.t.Fatal(err)
+	}
+}
+
+// current returns the values of the current rows, by key.
+func (x *runTable) current() map[int64]int64 {
+	rows := map[int64]int64{}
+	for _, line := range canonicalRows(x.t, x.b, "silver/t") {
+		if x.conf.SilverSCDType == 2 && !strings.Contains(line, `"__END_AT":null`) {
+			continue
+		}
+		var key, value int64
+		if _, err := fmt.Sscanf(dataOnly(x.t, line), `{"a":%d,"id":%d}`, &value, &key); err != nil {
+			x.t.Fatalf("%s: %v", line, err)
+		}
+		if _, twice := rows[key]; twice {
+			x.t.Fatalf("the table has key %d twice", key)
+		}
+		rows[key] = value
+	}
+	return rows
+}
+
+var runShapes = []string{"current rows", "history", "keyless", "keyless history"}
+
+// D8: a run that is missing, damaged or out of date costs time, and never a wrong row. Old changes are sent again all the time, so that a
+// lost row or tombstone would show.
+func TestRunsAgreeWithAModel(t *testing.T) {
+	t.Parallel()
+	for i, shape := range runShapes {
+		t.Run(shape, func(t *testing.T) {
+			t.Parallel()
+			rng := rand.New(rand.NewPCG(uint64(i), 61))
+			x := newRunTable(t, shape, 0)
+			x.upkeep = silver.Upkeep{SmallFiles: 5}
+			model, cold := map[int64]int64{}, 0
+			var sent []connectors.Change
+			var outdated map[string][]byte
+			for step := range 120 {
+				changes := x.randomChanges(rng, model)
+				sent = append(sent, changes...)
+				for range 4 {
+					changes = append(changes, sent[rng.IntN(len(sent))])
+				}
+				x.merge(changes...)
+				if x.m.Runs.HasCold() {
+					cold++
+				}
+				switch rng.IntN(8) {
+				case 0:
+					damageIndex(t, x.b, rng)
+				case 1:
+					for key, data := range outdated {
+						if err := x.b.Put(t.Context(), key, data); err != nil {
+							t.Fatal(err)
+						}
+					}
+				case 2:
+					outdated = indexObjects(t, x.b)
+				}
+				if rng.IntN(3) == 0 {
+					x.memory = []int64{0, 400, 2000, 1 << 30}[rng.IntN(4)]
+					x.takeOver(x.b)
+				}
+				if step%10 == 9 {
+					x.scrub()
+					if got := x.current(); !maps.Equal(got, model) {
+						t.Fatalf("step %d: the table has\n%v, want\n%v", step, got, model)
+					}
+				}
+				if s := x.m.Stats(); s.Mismatches > 0 {
+					t.Fatalf("step %d: %+v", step, s)
+				}
+			}
+			if cold < 40 {
+				t.Errorf("only %d merges have used runs", cold)
+			}
+		})
+	}
+}
+
+// randomChanges changes some rows of a model.
+func (x *runTable) randomChanges(rng *rand.Rand, model map[int64]int64) (changes []connectors.Change) {
+	for range 1 + rng.IntN(12) {
+		key, value := rng.Int64N(80), rng.Int64N(3)
+		old, exists := model[key]
+		switch {
+		case !exists:
+			changes, model[key] = append(changes, x.change(cOp, key, value)), value
+		case x.keyless || rng.IntN(2) == 0:
+			changes = append(changes, x.change(dOp, key, old))
+			delete(model, key)
+		default:
+			changes, model[key] = append(changes, x.change(uOp, key, value)), value
+		}
+	}
+	return changes
+}
+
+// takeoverBytes fills a table, and returns the bytes that its next owner reads before it commits a few changes.
+func takeoverBytes(t *testing.T, shape string, rows, memory int64) int {
+	x := newRunTable(t, shape, memory)
+	const fileRows = 3000 // A merge may read stored rows, and gets a small file in one piece.
+	for from := int64(0); from < rows; from += fileRows {
+		x.changeAll(cOp, from, from+fileRows)
+		if shape == "queue" {
+			x.changeAll(dOp, from, from+fileRows)
+		}
+		synctest.Wait() // for joins, so that the number of runs is always the same
+	}
+	lake := &untilCommit{meteredLake: &meteredLake{Bucket: x.b}}
+	x.takeOver(lake)
+	var changes []connectors.Change
+	for key := range int64(5) {
+		changes = append(changes, x.change(cOp, rows+key, 0), x.change(dOp, key, key))
+	}
+	if res := x.merge(changes...); res.Upserted < 5 || shape == "current rows" && res.Deleted != 5 {
+		t.Fatalf("%+v", res)
+	}
+	return lake.read
+}
+
+func TestTakeoverReadsNoMoreOfALargerTable(t *testing.T) {
+	t.Parallel()
+	for _, shape := range []string{"current rows", "queue", "history", "keyless"} {
+		t.Run(shape, func(t *testing.T) {
+			t.Parallel()
+			const rows, memory, most = 6000, 16 << 10, 400 << 10 // The larger table has 1 MB, and its index 2 MB or more.
+			var small, large int
+			synctest.Test(t, func(t *testing.T) { small = takeoverBytes(t, shape, rows, memory) })
+			synctest.Test(t, func(t *testing.T) { large = takeoverBytes(t, shape, 10*rows, memory) })
+			t.Logf("%d bytes for %d rows, and %d for ten times as many", small, rows, large)
+			if small == 0 || large > most || large > 2*small {
+				t.Error("that is too much")
+			}
+		})
+	}
+}
+
+func TestSmallTablesAndOrdinaryCommitsDoNotTouchRuns(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, smallTablesAndOrdinaryCommitsDoNotTouchRuns)
+}
+
+func smallTablesAndOrdinaryCommitsDoNotTouchRuns(t *testing.T) {
+	x := newRunTable(t, "current rows", 2<<20) // 26,214 rows get a run
+	lake := &meteredLake{Bucket: x.b}
+	x.takeOver(lake)
+	x.changeAll(cOp, 0, 26_000)
+	x.close()
+	x.takeOver(lake)
+	x.changeAll(uOp, 0, 10)
+	if lake.indexRequests > 0 {
+		t.Fatalf("a small table has made %d requests for its index", lake.indexRequests)
+	}
+	x.changeAll(cOp, 26_000, 27_000)
+	x.close()
+	x.takeOver(lake)
+	for _, cold := range []bool{true, true, false} { // It is downloaded in the background, and then loaded, since it fits.
+		synctest.Wait()
+		if x.m.Runs.HasCold() != cold {
+			t.Fatalf("the index is in memory: %t", cold)
+		}
+		if err := x.m.Idle(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	before := lake.indexRequests
+	for key := range int64(10) {
+		x.changeAll(uOp, key, key+1)
+	}
+	x.scrub()
+	if before == 0 || lake.indexRequests > before {
+		t.Errorf("%d requests for the index until it was loaded, and %d for ordinary commits", before, lake.indexRequests-before)
+	}
+}
+
+// The files of a compaction are covered before it commits, so a kill at any moment leaves the next owner little to read.
+func TestTakeoverDuringACompactionReadsNoKeys(t *testing.T) {
+	t.Parallel()
+	x := newRunTable(t, "current rows", 16<<10)
+	x.upkeep = silver.Upkeep{SmallFiles: 2, PieceBytes: 1, Manual: true}
+	x.takeOver(x.b)
+	for from := int64(0); from < 4000; from += 1000 {
+		x.changeAll(cOp, from, from+1000)
+	}
+	for did := true; did; {
+		var err error
+		did, err = x.m.Maintain(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		next := *x
+		next.bench = &bench{t: t, b: x.b}
+		next.takeOver(&followerLake{Bucket: x.b, t: t, following: true}) // It would write a run for what it has read.
+		s := next.m.Stats()
+		next.m.Abandon()
+		if s.Rows != 4000 || s.IndexBytes > 0 {
+			t.Fatalf("the next owner has read keys into memory: %+v", s)
+		}
+	}
+	if s := x.m.Stats(); s.Files != 1 {
+		t.Errorf("%+v", s)
+	}
+	x.scrub()
+}
+
+// A run has the deleted rows too, so it stays true if another writer brings them back.
+func TestRowsThatComeBackAreFoundInRuns(t *testing.T) {
+	t.Parallel()
+	for _, away := range []bool{false, true} {
+		x := newRunTable(t, "current rows", 1<<30)
+		x.changeAll(cOp, 0, 10)
+		x.changeAll(uOp, 0, 3)
+		x.memory = 0
+		x.takeOver(x.b)
+		c := x.m.Delta.NewCommit(x.m.Snap)
+		for a := range x.m.Snap.Files() {
+			c.Remove(a)
+			if whole := *a; a.DeletionVector != nil {
+				whole.DeletionVector = nil
+				c.Append(whole)
+			}
+		}
+		if out := c.Do(t.Context()); out.Kind != delta.Committed {
+			t.Fatal(out.Err)
+		}
+		if away {
+			x.takeOver(x.b)
+		}
+		x.merge(x.change(uOp, 0, 100), x.change(dOp, 1, 0))
+		x.merge(x.change(uOp, 2, 200))
+		x.scrub()
+		if got := x.current(); len(got) != 9 || got[0] != 100 || got[2] != 200 {
+			t.Errorf("away: %t; the table has %v", away, got)
+		}
+	}
+}
+
+// The keys of a foreign file are compared with those in runs, even if its first reader is killed before it has removed the duplicates.
+func TestDuplicatesOfRowsInRunsAreHealed(t *testing.T) {
+	t.Parallel()
+	for _, shape := range []string{"current rows", "history"} {
+		for takeovers := range 3 {
+			x := newRunTable(t, shape, 0)
+			x.changeAll(cOp, 0, 10)
+			x.changeAll(uOp, 0, 5)
+			rows := x.m.Stats().Rows
+			x.copies(func(*delta.Commit, *delta.Add, *delta.Add) {})
+			for range takeovers {
+				x.takeOver(x.b)
+			}
+			x.changeAll(cOp, 10, 11)
+			x.changeAll(cOp, 11, 12)
+			if got := x.m.Stats().Rows; got != rows+2 || len(x.current()) != 12 {
+				t.Errorf("%s, %d takeovers: %d rows, want %d", shape, takeovers, got, rows+2)
+			}
+		}
+	}
+}
+
+// The newest positions of the rows tell a log that starts over from one that repeats, so runs must have them.
+func TestRunsKeepTheNewestPositions(t *testing.T) {
+	t.Parallel()
+	x := newRunTable(t, "current rows", 0)
+	x.changeAll(cOp, 0, 10)
+	last := x.change(uOp, 1, 0)
+	x.merge(last)
+	x.takeOver(x.b)
+	if len(x.m.State.Lineages.Parts) != 1 || !x.m.Runs.HasCold() {
+		t.Fatal("the partition is unknown, or the index is in memory")
+	}
+	for _, p := range x.m.State.Lineages.Parts {
+		if p.MaxPos != string(last.Position) {
+			t.Errorf("the partition is at %x instead of %x", p.MaxPos, last.Position)
+		}
+	}
+}
