@@ -40,9 +40,9 @@ type job struct {
 // retryAfter is the time between a failure and the next job.
 const retryAfter = 10 * time.Second
 
-// start runs work in the background. Its folder reports progress to the job.
+// start runs work in the background. Its context has the values of the one in use, and its folder reports progress to the job.
 func (k *Index) start(j *job, work func(context.Context, runs.Folder) error) *job {
-	ctx, cancel := context.WithCancel(context.Background())
+	ctx, cancel := context.WithCancel(context.WithoutCancel(k.lake.ctx))
 	j.cancel, j.done = cancel, make(chan struct{})
 	folder := k.opt.Folder
 	folder.Progress = func() { j.moves.Add(1) }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"math"
 	"slices"
 	"time"
 
@@ -39,7 +40,9 @@ func (k *Index) Tend(ctx context.Context) error {
 	if err := k.settle(ctx, changed); err != nil {
 		return err
 	}
-	k.downloadIfDue()
+	if !k.opt.Follower {
+		k.downloadIfDue(math.MaxInt64)
+	}
 	k.sweepIfDue()
 	return nil
 }
@@ -203,16 +206,23 @@ func (k *Index) load(ctx context.Context) error {
 	return k.settle(ctx, true)
 }
 
-// downloadIfDue starts copying the runs that lookups need to the local disk, the smallest first.
-func (k *Index) downloadIfDue() {
+// downloadIfDue starts copying the runs that lookups need to the local disk, the smallest first. The job begins no further part once it
+// has taken some time.
+func (k *Index) downloadIfDue(most time.Duration) {
 	if k.local() || k.running(downloadTask) != nil || !k.mayStart() {
 		return
 	}
-	list := slices.Clone(k.lake.serving)
-	k.start(&job{task: downloadTask}, func(ctx context.Context, _ runs.Folder) error {
+	list, began := slices.Clone(k.lake.serving), time.Now()
+	j := &job{task: downloadTask}
+	k.start(j, func(ctx context.Context, _ runs.Folder) error {
 		for _, s := range slices.Backward(list) {
-			if err := s.run.Download(ctx, func() {}); err != nil && !errors.Is(err, runs.ErrClosed) {
-				return err
+			for !s.run.Local() && (j.moves.Load() == 0 || time.Since(began) < most) {
+				if err := s.run.DownloadPart(ctx); errors.Is(err, runs.ErrClosed) {
+					break
+				} else if err != nil {
+					return err
+				}
+				j.moves.Add(1)
 			}
 		}
 		return nil
@@ -239,32 +249,30 @@ func (k *Index) Ready(limit func() int64) bool {
 	return k.local() && (limit == nil || k.MemoryBytes() <= max(limit(), k.leastBytes))
 }
 
-// Rest waits until the jobs that a follower needs have ended, but for downloads only as long as patience. After an error the Index must
-// be reset.
+// Rest does what a follower has to do besides Follow, and waits for its jobs. It downloads runs for about as long as patience. After an
+// error the Index must be reset.
 func (k *Index) Rest(ctx context.Context, patience time.Duration) error {
-	defer func() {
-		k.leastBytes = 0
-		if k.over() {
-			k.leastBytes = k.MemoryBytes()
-		}
-	}()
-	downloads, cancel := context.WithTimeout(ctx, patience)
-	defer cancel()
-	for {
+	defer k.Use(ctx)()
+	for downloaded := false; ; {
 		if err := k.Tend(ctx); err != nil {
 			return err
 		}
+		if len(k.jobs) == 0 && !downloaded {
+			downloaded = true
+			k.downloadIfDue(patience)
+		}
 		if len(k.jobs) == 0 {
-			return nil
+			break
 		}
-		j, until := k.jobs[0], ctx
-		if j.task == downloadTask {
-			until = downloads
-		}
-		if k.await(until, j) != nil {
-			return ctx.Err()
+		if err := k.await(ctx, k.jobs[0]); err != nil {
+			return err
 		}
 	}
+	k.leastBytes = 0
+	if k.over() {
+		k.leastBytes = k.MemoryBytes()
+	}
+	return nil
 }
 
 // Finish waits for the run that is being written for new files, if there is one, and lists it for the next owner. Only Stop or Close may
@@ -290,6 +298,7 @@ type Output struct {
 // that afterwards. It waits for at most patience, and reports whether the compaction may commit. Call it until it does, and Unexpect when
 // the compaction has ended. After an error the Index must be reset.
 func (k *Index) Expect(ctx context.Context, files []Output, patience time.Duration) (ready bool, err error) {
+	defer k.Use(ctx)()
 	if k.expected == nil {
 		var sources []source
 		k.expected = map[runs.SourceID]bool{}
@@ -308,7 +317,7 @@ func (k *Index) Expect(ctx context.Context, files []Output, patience time.Durati
 	}
 	waiting, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	if k.await(waiting, j) != nil {
+	if !j.ended() && k.await(waiting, j) != nil {
 		return false, nil
 	}
 	return true, k.Tend(ctx)

@@ -3,6 +3,7 @@ package runs
 import (
 	"cmp"
 	"context"
+	"math/bits"
 	"slices"
 )
 
@@ -72,30 +73,51 @@ func (f Folder) merge(ctx context.Context, inputs []*Run, sources []Source, edit
 
 // Sort sorts entries and writes them as a run without sources, which is a piece for Concat.
 func (f Folder) Sort(entries []Entry) (*Run, error) {
-	// Sorting these pairs is several times faster than sorting the entries.
-	type ref struct {
-		lo uint64
-		at int
-	}
-	order := make([]ref, len(entries))
-	for i := range entries {
-		order[i] = ref{entries[i].Hash.Lo, i}
-	}
-	slices.SortFunc(order, func(a, b ref) int {
-		if a.lo != b.lo {
-			return cmp.Compare(a.lo, b.lo)
-		}
-		return cmp.Or(entries[a.at].Compare(&entries[b.at].Key), cmp.Compare(a.at, b.at))
-	})
 	w, err := f.NewWriter(nil)
 	if err != nil {
 		return nil, err
 	}
-	for _, r := range order {
+	for _, r := range sorted(entries) {
 		if err := w.Add(&entries[r.at]); err != nil {
 			w.Abort()
 			return nil, err
 		}
 	}
 	return w.Finish()
+}
+
+// ref is the beginning of an entry's hash, and its index. Sorting these is several times faster than sorting entries.
+type ref struct {
+	lo uint64
+	at int
+}
+
+// sorted returns the order of some entries. Hashes are uniform, so a pass that groups them by their first bits leaves little to compare.
+func sorted(entries []Entry) []ref {
+	shift := 64 - bits.Len(uint(len(entries)/4))
+	next := make([]int32, 1<<(64-shift)+1) // where the next entry of each group goes
+	for i := range entries {
+		next[entries[i].Hash.Lo>>shift+1]++
+	}
+	for i := 1; i < len(next); i++ {
+		next[i] += next[i-1]
+	}
+	order := make([]ref, len(entries))
+	for i := range entries {
+		lo := entries[i].Hash.Lo
+		order[next[lo>>shift]] = ref{lo, i}
+		next[lo>>shift]++
+	}
+	compare := func(a, b ref) int {
+		if a.lo != b.lo {
+			return cmp.Compare(a.lo, b.lo)
+		}
+		return cmp.Or(entries[a.at].Compare(&entries[b.at].Key), cmp.Compare(a.at, b.at))
+	}
+	begin := int32(0)
+	for _, end := range next {
+		slices.SortFunc(order[begin:end], compare)
+		begin = end
+	}
+	return order
 }

@@ -157,7 +157,7 @@ func (r *Run) rootOf(ctx context.Context, p *part) (_ block, err error) {
 // Download copies the run to the local disk, and calls progress after each part.
 func (r *Run) Download(ctx context.Context, progress func()) error {
 	for !r.Local() {
-		if err := r.downloadPart(ctx); err != nil {
+		if err := r.DownloadPart(ctx); err != nil {
 			return err
 		}
 		progress()
@@ -165,8 +165,8 @@ func (r *Run) Download(ctx context.Context, progress func()) error {
 	return nil
 }
 
-// downloadPart copies the next part, if there is one. Its blocks are checked when they are read.
-func (r *Run) downloadPart(ctx context.Context) error {
+// DownloadPart copies the next part, if there is one. Its blocks are checked when they are read.
+func (r *Run) DownloadPart(ctx context.Context) error {
 	next := r.downloaded.Load()
 	if next == int64(len(r.parts)) {
 		return nil

@@ -123,6 +123,24 @@ func TestCursorsAgreeWithASortedList(t *testing.T) {
 	}
 }
 
+func TestSortOrdersAllEntries(t *testing.T) {
+	f, rng := newFolder(t), rand.New(rand.NewPCG(8, 1))
+	for _, n := range []int{0, 1, 3, 4, 5, 9000} {
+		entries := randomEntries(rng, n, 1)
+		for i := 0; i < n; i += 2 {
+			entries[i].Hash.Lo = rng.Uint64()
+		}
+		r, err := f.Sort(entries)
+		must(t, err)
+		got, err := walk(t, r, Key{}, false)
+		r.Close()
+		slices.SortStableFunc(entries, func(a, b Entry) int { return a.Compare(&b.Key) })
+		if err != nil || !slices.Equal(got, entries) {
+			t.Errorf("%d of %d entries, %v", len(got), n, err)
+		}
+	}
+}
+
 func TestEveryChangedByteIsNoticed(t *testing.T) {
 	f, entries := newFolder(t), randomEntries(rand.New(rand.NewPCG(2, 1)), 8, 1)
 	d, key := upload(t, f, "run", nil, entries), f.prefix()+"run-0"
