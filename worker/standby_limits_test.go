@@ -130,7 +130,7 @@ func TestFollowerKeepsOnDiskWhatExceedsItsMemory(t *testing.T) {
 func TestLargeIndexOutlivesItsFollower(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		const template, rows = "silver/${schema}/${table}", 140_000
+		const template, rows = "silver/${schema}/${table}", 100_000
 		task := tableTask()
 		task.ID.Table = template
 		p := newPair(t, sinkEverySecond("silver.path", template), task)
@@ -161,11 +161,15 @@ func TestLargeIndexOutlivesItsFollower(t *testing.T) {
 		pass(2 * sinktask.Linger)
 		p.wantNoReport("after it has freed the index")
 
+		const more = 40_000 // Together they are enough for a run.
+		appendToBronze(t, p.lake, inserts("b", rows+1, rows+more)...)
+		awaitRows(t, p.lake, "silver/public/b", rows+more)
+		pass(5 * time.Second) // The idle owner lists the run.
 		p.follower.stop()
 		p.follower.start()
 		p.handOver()
 		appendToBronze(t, p.lake, routed("b", 'd', 1, 1_000_000))
-		awaitRows(t, p.lake, "silver/public/b", rows-1)
+		awaitRows(t, p.lake, "silver/public/b", rows+more-1)
 		pass(2 * time.Second)
 		p.wantNoReport("as the owner")
 		if !p.follower.log.has("key index built", "silver/public/b", `"keys read"=0`) {

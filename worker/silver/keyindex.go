@@ -190,9 +190,9 @@ func (m *Merger) indexFailed(err error) error {
 	return err
 }
 
-// followCommit completes the index after a commit of this Merger. reread means that rows have moved out of cold files. The commit has
-// succeeded, so a failure only makes the next merge build the index again.
-func (m *Merger) followCommit(ctx context.Context, reread bool) {
+// keepIndex is tendIndex for callers whose own work has succeeded, so it only logs a failure. reread means that a commit of this Merger has
+// rewritten cold files, whose replacements the index lacks.
+func (m *Merger) keepIndex(ctx context.Context, reread bool) {
 	var err error
 	if reread && m.Loaded {
 		_, err = m.Runs.Follow(ctx, keyindex.Since{Snapshot: m.Snap})

@@ -317,9 +317,11 @@ func (c *catchup) coverIfMany(ctx context.Context, segments []state.Segment) err
 	return nil
 }
 
-// count reports the progress of reading.
+// count reports the progress of reading, once for every countEvery rows, however small the files are.
 func (c *catchup) count(rows int64) {
-	c.opt.Progress(min(float64(c.done.Add(rows))/float64(max(c.total, 1)), 1))
+	if done := c.done.Add(rows); done/countEvery > (done-rows)/countEvery {
+		c.opt.Progress(min(float64(done)/float64(c.total), 1))
+	}
 }
 
 // enterFiles makes the missing files cold if they are covered, and reads the others into memory.

@@ -178,6 +178,7 @@ func (l *lake) scan(from *runs.Key, down bool, within func(*runs.Key) bool, f fu
 	}
 	for i := range cursors {
 		cursors[i].Reset(l.ctx, l.serving[i].run)
+		cursors[i].Dense = from.Hash.IsZero() // No key has this hash, so the scan is one of everything.
 	}
 	err := runs.Walk(cursors, from, down, func(i int, e *runs.Entry) bool {
 		return within(&e.Key) && (!l.resolve(&l.serving[i], e) || f(e))

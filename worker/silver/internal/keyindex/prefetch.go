@@ -58,7 +58,7 @@ func (k *Index) Prefetch(ctx context.Context, hashes []fold.Hash) error {
 			readers, shares = remoteReaders, remoteReaders
 		}
 		for share := range slices.Chunk(hashes, len(hashes)/shares+1) {
-			searches = append(searches, &search{in: s, hashes: share})
+			searches = append(searches, &search{in: s, hashes: share, dense: 4*int64(len(hashes)) > s.run.Leaves()})
 		}
 	}
 	if l.err != nil {
@@ -79,6 +79,7 @@ func (k *Index) Prefetch(ctx context.Context, hashes []fold.Hash) error {
 type search struct {
 	in      *serving
 	hashes  []fold.Hash
+	dense   bool // see runs.Cursor
 	found   []runs.Entry
 	crowded []fold.Hash // have too many entries
 }
@@ -89,6 +90,7 @@ const reportEvery = 256
 func (s *search) run(ctx context.Context, l *lake) error {
 	var c runs.Cursor
 	c.Reset(ctx, s.in.run)
+	c.Dense = s.dense
 	for i, h := range s.hashes {
 		from, before, passed := first(h), len(s.found), 0
 		for ok := c.Seek(&from); ok && c.Entry.Hash == h; ok = c.Next() {

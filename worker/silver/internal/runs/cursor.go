@@ -9,6 +9,8 @@ import (
 type Cursor struct {
 	// Entry is the entry at the position, if the last move has returned true.
 	Entry Entry
+	// Dense means that the cursor will visit a good part of the leaves in ascending order, so it reads the local ones in larger pieces.
+	Dense bool
 
 	ctx context.Context
 	run *Run
@@ -17,6 +19,7 @@ type Cursor struct {
 	part, branchAt, leafAt, at int
 	root                       block
 	branch, leaf               held
+	ahead                      held // the leaves of the branch from one on, unchecked
 }
 
 // held is a block, and where it is from.
@@ -29,6 +32,7 @@ type held struct {
 // Reset makes c a cursor of r, which reads with ctx. It must seek next.
 func (c *Cursor) Reset(ctx context.Context, r *Run) {
 	c.ctx, c.run, c.err = ctx, r, nil
+	c.Dense = false
 }
 
 // Err returns the error that has made a move return false, if there was one.
@@ -109,7 +113,29 @@ func (c *Cursor) enterBranch(i int) bool {
 
 func (c *Cursor) enterLeaf(i int) bool {
 	c.leafAt = i
-	return c.load(&c.leaf, c.branch.child(i))
+	at := c.branch.child(i)
+	return c.Dense && c.loadAhead(at) || c.load(&c.leaf, at)
+}
+
+// loadAhead is a shortcut of load for a leaf. It reads the rest of the branch's leaves with it, which lie just before the branch.
+func (c *Cursor) loadAhead(at Extent) bool {
+	p, ahead := &c.run.parts[c.part], &c.ahead
+	if c.leaf.part == p && c.leaf.offset == at.Offset || !c.run.Local() {
+		return false
+	}
+	if ahead.part != p || at.Offset < ahead.offset || at.Offset+at.Length > ahead.offset+int64(len(ahead.block)) {
+		ahead.part, ahead.offset = p, at.Offset
+		ahead.block = c.run.readLocal(p, Extent{at.Offset, c.branch.offset - at.Offset}, ahead.block)
+		if len(ahead.block) == 0 {
+			return false
+		}
+	}
+	leaf := ahead.block[at.Offset-ahead.offset:][:at.Length]
+	if !leaf.intact(p.seed, at.Offset) {
+		return false
+	}
+	c.leaf = held{append(c.leaf.block[:0], leaf...), p, at.Offset}
+	return true
 }
 
 // load makes h a block of the current part.

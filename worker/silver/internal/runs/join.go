@@ -50,6 +50,7 @@ func (f Folder) merge(ctx context.Context, inputs []*Run, sources []Source, edit
 	cursors := make([]Cursor, len(inputs))
 	for i, r := range inputs {
 		cursors[i].Reset(ctx, r)
+		cursors[i].Dense = true
 	}
 	seen := 0
 	var stopped error

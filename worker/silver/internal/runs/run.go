@@ -100,14 +100,24 @@ func (r *Run) local() (_ *os.File, err error) {
 	return r.file, err
 }
 
+// readLocal returns bytes of a part as they are in the local file, or none if it fails. It may use the memory of buf.
+func (r *Run) readLocal(p *part, at Extent, buf []byte) []byte {
+	file, err := r.local()
+	if err != nil {
+		return buf[:0]
+	}
+	buf = slices.Grow(buf[:0], int(at.Length))[:at.Length]
+	if _, err := file.ReadAt(buf, p.base+at.Offset); err != nil {
+		return buf[:0]
+	}
+	return buf
+}
+
 // read returns a block from the local file, or else from the lake. It may use the memory of buf.
 func (r *Run) read(ctx context.Context, p *part, at Extent, buf block) (block, error) {
-	file, _ := r.local() // Without it, the lake serves every read. Download reports the error.
-	if file != nil {
-		buf = slices.Grow(buf[:0], int(at.Length))[:at.Length]
-		if _, err := file.ReadAt(buf, p.base+at.Offset); err == nil && buf.intact(p.seed, at.Offset) {
-			return buf, nil
-		}
+	buf = r.readLocal(p, at, buf)
+	if buf.intact(p.seed, at.Offset) {
+		return buf, nil
 	}
 	data, err := r.fetch(ctx, p, at)
 	if err != nil {
@@ -116,7 +126,7 @@ func (r *Run) read(ctx context.Context, p *part, at Extent, buf block) (block, e
 	if !block(data).intact(p.seed, at.Offset) {
 		return nil, r.damage(p, fmt.Sprintf("has a wrong checksum at byte %d", at.Offset))
 	}
-	if file != nil {
+	if file, err := r.local(); err == nil { // Download reports a disk that fails.
 		_, _ = file.WriteAt(data, p.base+at.Offset) // If that fails, the block is fetched again.
 	}
 	return append(buf[:0], data...), nil

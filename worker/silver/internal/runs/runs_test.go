@@ -88,6 +88,7 @@ func open(t *testing.T, f Folder, d Descriptor) *Run {
 func walk(t *testing.T, r *Run, from Key, down bool) (got []Entry, err error) {
 	cursors := make([]Cursor, 1)
 	cursors[0].Reset(t.Context(), r)
+	cursors[0].Dense = !down
 	err = Walk(cursors, &from, down, func(_ int, e *Entry) bool {
 		got = append(got, *e)
 		return true
@@ -108,7 +109,10 @@ func TestCursorsAgreeWithASortedList(t *testing.T) {
 	for _, n := range []int{0, 1, 3, 6, 17, 18, 19, 36, 200} {
 		f, entries := newFolder(t), randomEntries(rng, n, 5)
 		r := open(t, f, upload(t, f, "run", nil, entries))
-		for range 100 {
+		for i := range 100 {
+			if i == 50 {
+				must(t, r.Download(t.Context(), func() {}))
+			}
 			from := randomKey(rng)
 			at := sort.Search(n, func(i int) bool { return entries[i].Compare(&from) >= 0 })
 			above, err := walk(t, r, from, false)

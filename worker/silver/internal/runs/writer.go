@@ -13,8 +13,8 @@ import (
 // shape is the number of records in the blocks of each level. Readers do not depend on it.
 type shape struct{ leaf, branch, root int }
 
-// usual gives blocks of 2 KB below the root, and parts of 17 MB.
-var usual = shape{leaf: 64, branch: 64, root: 128}
+// usual gives blocks of 2 KB, and parts of 8.5 MB.
+var usual = shape{leaf: 64, branch: 64, root: 64}
 
 // Writer writes a run to a local file. Run.Upload copies it to the lake.
 type Writer struct {
