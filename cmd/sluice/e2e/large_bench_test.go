@@ -130,8 +130,6 @@ func startLarge(b *testing.B, r *report, rows int, onS3 bool) *large {
 	b.Setenv("SLUICE_MEMORY_LIMIT", cmp.Or(os.Getenv("SLUICE_BENCH_MEMORY"), "25%"))
 	if onS3 {
 		l.useS3()
-	} else {
-		b.Setenv("SLUICE_SHUTDOWN_TIMEOUT", largeLimit.String()) // a next owner needs minutes for 10^8 keys
 	}
 	l.wide = newWide(b, l.cluster, 1, 4, rows)
 	began := time.Now()

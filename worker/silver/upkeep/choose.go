@@ -62,8 +62,8 @@ func (o *Options) Choose(files *table.Files, x *index.Index, behind bool) []uint
 	return new(Planner).Plan(o, &follow.Keys{Files: files, Index: x}, behind).Files
 }
 
-// maxJoinedRows returns the most rows that one compaction of small files takes. They are fewer if the index is on disk, because a standby
-// then needs several times as long to follow them.
+// maxJoinedRows returns the most rows that one compaction of small files takes. They are fewer if the index does not fit in memory,
+// because a compaction holds an entry for each row.
 func (o *Options) maxJoinedRows(x *index.Index) int64 {
 	if x.Spilled() > 0 {
 		return o.TargetRows / 4
