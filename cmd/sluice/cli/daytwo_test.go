@@ -119,7 +119,7 @@ func TestLettersCommand(t *testing.T) {
 	o, br := newOperator(t)
 	br.Topic("a", 1)
 	br.Put(broker.Rec("a", 0, `{"id":1}`, `{"id":1}`), broker.Rec("a", 0, `{"id":2}`, "no JSON"),
-		broker.Rec("a", 0, `{"id":3}`, `{"op":"c","after":{"id":3},"source":{"connector":"postgresql","table":"a","lsn":1,"ts_ms":1}}`))
+		broker.Rec("a", 0, `{"id":3}`, `{"op":"c","after":{"id":3},"source":{"table":"a"}}`))
 	o.run(0, "connector create a topics=a cdc.format=debezium")
 	o.until("connector letters a", "2 open, 0 resolved")
 	// A table task that has not passed the letters yet would apply the first one with the new format, before the retry.

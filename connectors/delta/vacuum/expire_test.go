@@ -360,7 +360,8 @@ func TestUsageFormat(t *testing.T) {
 	s := a.table.Cached()
 	golden := `{"format":1,"table_id":"` + s.Metadata.ID + `","version":7,"commits":6,"files":5,"bytes":4,"live_bytes":3,"old_bytes":2,` +
 		`"measured_ms":9,"vacuumed_ms":8}`
-	want := Usage{1, s.Metadata.ID, 7, 6, 5, 4, 3, 2, 9, 8}
+	want := Usage{Format: 1, TableID: s.Metadata.ID, Version: 7, Commits: 6, Files: 5, Bytes: 4, LiveBytes: 3, OldBytes: 2, MeasuredMs: 9,
+		VacuumedMs: 8}
 	a.must(WriteUsage(t.Context(), a.table, want))
 	data, _ := a.lake.Get(t.Context(), "t/_sluice/usage.json")
 	if got, err := ReadUsage(t.Context(), s); string(data) != golden || got != want {
