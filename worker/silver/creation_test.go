@@ -10,8 +10,9 @@ import (
 	"sluice.io/sluice/worker/silver"
 )
 
-// A task may find bronze between its creation and its first commit. Silver's first columns must not depend on that (D7).
-func TestCreationOfBronzeCreatesNoTable(t *testing.T) {
+// A task may find bronze between its creation and its first commit, or so far ahead that it begins by noting which files it reads.
+// Silver's first columns and their order must not depend on that (D7).
+func TestNoTableIsCreatedBeforeTheFirstRecords(t *testing.T) {
 	lake := mem.New("lake")
 	props := map[string]string{"name": "c", "connector.class": config.LakehouseClass, "topics": "t"}
 	conf, err := config.Parse(props, config.Defaults{LakeURL: lake.URL()})
@@ -22,10 +23,12 @@ func TestCreationOfBronzeCreatesNoTable(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := m.Merge(t.Context(), []silver.Batch{{Feed: "bronze/t", Version: 0}}); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := delta.Open(t.Context(), lake, "silver/t"); !errors.Is(err, delta.ErrNotTable) {
-		t.Errorf("want no table yet, got the error %v", err)
+	for _, batch := range []silver.Batch{{Feed: "bronze/t", Version: 0}, {Feed: "bronze/t#files", Version: 300}} {
+		if _, err := m.Merge(t.Context(), []silver.Batch{batch}); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := delta.Open(t.Context(), lake, "silver/t"); !errors.Is(err, delta.ErrNotTable) {
+			t.Fatalf("after %s: want no table yet, got the error %v", batch.Feed, err)
+		}
 	}
 }

@@ -135,8 +135,8 @@ func (tb *table) merge(ctx context.Context, batches []silver.Batch) error {
 		tb.merger.measure(silver.Result{}, nil, time.Time{}) // a merge that reported an error may have committed them
 		return nil
 	}
-	creates := func(b silver.Batch) bool { return b.Version > 0 || b.Pack.Len() > 0 } // the first step of a backlog has no rows
-	if !tb.merger.exists && slices.ContainsFunc(batches, creates) {
+	mayCreate := func(b silver.Batch) bool { return b.Version > 0 || b.Pack.Len() > 0 } // a version may have no rows for this table
+	if !tb.merger.exists && slices.ContainsFunc(batches, mayCreate) {
 		if err := tb.handle(ctx, lifecycle.FirstMerge{}); err != nil {
 			return err
 		}
