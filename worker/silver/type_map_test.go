@@ -47,10 +47,18 @@ func TestTypeMapNeverRounds(t *testing.T) {
 			t.Errorf("as %s the value is not rescued", to)
 		}
 
-		x.set(settingsIn(x.notice("value-rescued").Repair)...)
+		rescued := x.notice("value-rescued")
+		x.set(settingsIn(rescued.Repair)...)
 		x.rebuild(x.decode(events...))
-		x.want(`{"id":1,"price":"9.5"}`, `{"id":2,"price":"0.1234567890123456789"}`)
 		x.expect("after the fix", 2)
+		if strings.HasPrefix(to, "decimal") { // The user has chosen a decimal so that other engines see numbers.
+			x.want(`{"id":1,"price":"9.50000000000000000000"}`, `{"id":2,"price":"0.12345678901234567890"}`)
+			continue
+		}
+		x.want(`{"id":1,"price":"9.5"}`, `{"id":2,"price":"0.1234567890123456789"}`)
+		if !strings.Contains(rescued.Text, "as text") {
+			t.Errorf("the notice does not warn of text: %s", rescued.Text)
+		}
 		if sc := x.bench.snapshot().Schema(); !sql.HasNumbers(sc.Fields[sc.Index("price")]) {
 			t.Error("after the fix, queries do not treat the column as numbers")
 		}

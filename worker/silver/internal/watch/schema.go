@@ -2,6 +2,7 @@ package watch
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -85,7 +86,7 @@ func (x *Watcher) Changed(w *decide.Work, d Drift, shown bool) (history []string
 			name := m.Columns.Source[k].Source
 			if _, noted := w.State.Findings.Get(kindRescued, name); !noted && img.At(k).State != connectors.Present {
 				x.board.Clear(x.changeKey(name)) // the finding says more about a new type, and ends with the rebuild that applies it
-				note(w, state.Finding{Kind: kindRescued, Subject: name, Text: likelyUnit(img.Rescue[k]),
+				note(w, state.Finding{Kind: kindRescued, Subject: name, Text: hint(m.Columns.Source[k].Type, img.Rescue[k]),
 					Values: []string{img.Meta.EventID, tableOf(w)}})
 				history = append(history, fmt.Sprintf("column %s has its first value in %s", name, evolve.ColRescued))
 			}
@@ -111,6 +112,32 @@ func (x *Watcher) endFilled(w *decide.Work, shape *connectors.Shape, shown bool)
 	if shown {
 		x.clearFilled(w, shape)
 	}
+}
+
+// hint returns what a rescued value shows about the type that its column needs, without giving the value away.
+func hint(column schema.Type, rescued string) string {
+	if column.Kind == schema.Decimal {
+		return widerDecimal(column, rescued)
+	}
+	return likelyUnit(rescued)
+}
+
+var plainNumber = regexp.MustCompile(`^"?-?(\d+)\.(\d+)"?$`)
+
+// widerDecimal returns a decimal type for a number that has more digits after the point than its column, or "" if there is no useful one.
+func widerDecimal(column schema.Type, rescued string) string {
+	// PostgreSQL's quotients usually have up to 20 digits after the point. Beyond 28, too few would be left in front of it.
+	const digits, usualScale, mostScale = 38, 20, 28
+	parts := plainNumber.FindStringSubmatch(rescued)
+	if parts == nil {
+		return ""
+	}
+	needed := len(strings.TrimRight(parts[2], "0"))
+	scale := max(needed, usualScale)
+	if needed <= int(column.Scale) || scale > mostScale || len(parts[1])+scale > digits {
+		return ""
+	}
+	return fmt.Sprintf("decimal(%d,%d)", digits, scale)
 }
 
 // likelyUnit returns the unit in which a rescued value is a time within a few years of 1970, or "" if it is no integer. Only for such
@@ -212,9 +239,11 @@ func (x *Watcher) describeRescued(f state.Finding) (text, repair string) {
 		text += " The value is a number too close to 1970 to detect its unit. If the source uses a different unit than the suggested fix, " +
 			"change it to s, ms, us or ns."
 	}
-	return text + " The suggested fix changes the column to " + to + ", which can store these values. To keep the current type, dismiss " +
-			"this notice.",
-		m.Rebuild(config.ColumnTypesKey, strings.Join(entries, ","))
+	text += " The suggested fix changes the column to " + to + ", which can store these values."
+	if to == "string" && (col.Type.Kind == schema.Decimal || col.Type.Kind == schema.Double || col.Type.Kind == schema.Float) {
+		text += " Other engines then compare its values as text, and sort 9.5 after 100."
+	}
+	return text + " To keep the current type, dismiss this notice.", m.Rebuild(config.ColumnTypesKey, strings.Join(entries, ","))
 }
 
 // holdingType returns a type that holds the old and the rescued values of a column, or "" if another type would not help.
@@ -227,6 +256,8 @@ func (x *Watcher) holdingType(k int) string {
 		return t.Text[strings.LastIndexByte(t.Text, ':')+1:]
 	case f.Text != "" && (t.Type.Kind == schema.Timestamp || t.Type.Kind == schema.TimestampNTZ) && !strings.HasSuffix(t.Text, f.Text+")"):
 		return t.Type.String() + "(" + f.Text + ")"
+	case col.Type.Kind == schema.Decimal && strings.HasPrefix(f.Text, "decimal("):
+		return f.Text
 	}
 	if t, err := schema.ParsePrimitive(x.drift.DeclaredType(m.State.Findings, col.Source)); err == nil {
 		if to, change := evolve.Unify(col.Type, t); change == evolve.Wider {
