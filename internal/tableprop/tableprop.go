@@ -43,8 +43,10 @@ func oneOf(values ...string) func(string) (string, string) {
 	}
 }
 
-// refused has the reasons why a connector may not set other well-known properties of Delta.
+// refused has the reasons why a connector may not set other well-known properties.
 var refused = map[string]string{
+	"compression":                           "it would have no effect; use delta.parquet.compression.codec",
+	"parquet.compression":                   "it would have no effect; use delta.parquet.compression.codec",
 	"delta.appendOnly":                      "Sluice must update and delete rows",
 	"delta.setTransactionRetentionDuration": "it lets writers discard the progress that Sluice records, so rows would be duplicated",
 	"delta.enableRowTracking":               "Sluice cannot keep the IDs of rows that it updates",
@@ -117,6 +119,26 @@ func check(name, value string) (string, error) {
 			strings.Join(names, ", "))
 	}
 	return value, nil
+}
+
+var plainColumn = regexp.MustCompile(`^\w+$`)
+
+// AddColumns returns a comma-separated list of columns with those of names that it lacks.
+func AddColumns(list string, names []string) string {
+	var listed []string
+	for name := range strings.SplitSeq(list, ",") {
+		listed = append(listed, strings.Trim(name, " `"))
+	}
+	for _, name := range names {
+		switch {
+		case slices.Contains(listed, name):
+		case plainColumn.MatchString(name):
+			list += "," + name
+		default:
+			list += ",`" + strings.ReplaceAll(name, "`", "``") + "`"
+		}
+	}
+	return list
 }
 
 // Managed reports whether the connector has set a property in the configuration of a table.

@@ -125,8 +125,26 @@ func (m *Merger) firstProperties(ctx context.Context) map[string]string {
 			tableprop.Inherit(conf, old.Cached().Metadata.Configuration)
 		}
 	}
-	conf, _ = tableprop.Apply(conf, m.Config.TableProperties)
+	conf, _ = tableprop.Apply(conf, m.configuredProperties())
 	return conf
+}
+
+// configuredProperties returns table.properties. A list of the columns with statistics also gets the key, because delta-rs and Polars
+// use no statistics of other columns.
+func (m *Merger) configuredProperties() map[string]string {
+	list, ok := m.Config.TableProperties[delta.PropStatsColumnNames]
+	if !ok {
+		return m.Config.TableProperties
+	}
+	var keys []string
+	for i := range m.Keys {
+		if k := m.KeyCol(i); k >= 0 {
+			keys = append(keys, m.Columns.Source[k].Name)
+		}
+	}
+	props := maps.Clone(m.Config.TableProperties)
+	props[delta.PropStatsColumnNames] = tableprop.AddColumns(list, keys)
+	return props
 }
 
 // applyProperties commits table.properties, unless the table has them. That is a commit of its own, because files are written as the
@@ -135,7 +153,7 @@ func (m *Merger) applyProperties(ctx context.Context) error {
 	if m.Delta == nil || !m.ready {
 		return nil
 	}
-	conf, changed := tableprop.Apply(m.Snap.Metadata.Configuration, m.Config.TableProperties)
+	conf, changed := tableprop.Apply(m.Snap.Metadata.Configuration, m.configuredProperties())
 	if !changed {
 		return nil
 	}

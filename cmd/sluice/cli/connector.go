@@ -164,7 +164,9 @@ func (a *app) connectorPut(client clientFunc) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if !patch {
+			if patch {
+				a.warnAboutPatch(cmd.Context(), r, info, config)
+			} else {
 				config["name"] = args[0]
 				a.warnAbout(cmd.Context(), r, config)
 			}
@@ -362,6 +364,28 @@ func (a *app) warn(report configReport) {
 func (a *app) warnAbout(ctx context.Context, r *restClient, config map[string]string) {
 	if report, err := validate(ctx, r, config, fmt.Sprintf("&reach=%t", config["topics"]+config["gold.query"] != "")); err == nil {
 		a.warn(report)
+	}
+}
+
+// warnAboutPatch prints the warnings about the properties that a patch has set. info is the answer to the patch, with the whole
+// configuration. If the patch sets a gold table's query, it also prints what the node says about the table.
+func (a *app) warnAboutPatch(ctx context.Context, r *restClient, info json.RawMessage, patch map[string]string) {
+	var connector struct{ Config map[string]string }
+	if json.Unmarshal(info, &connector) != nil {
+		return
+	}
+	if patch["gold.query"] != "" {
+		a.warnAbout(ctx, r, connector.Config)
+		return
+	}
+	report, err := validate(ctx, r, connector.Config, "&reach=false")
+	if err != nil {
+		return
+	}
+	for _, warning := range report.Warnings {
+		if subject, _, _ := strings.Cut(warning, " "); patch[subject] != "" {
+			fmt.Fprintln(a.Err, "warning:", warning)
+		}
 	}
 }
 

@@ -135,6 +135,16 @@ func TestLettersCommand(t *testing.T) {
 	o.until("connector list", `a +RUNNING .* 0 +ok\n`)
 }
 
+func TestAPatchWarnsOfItsIgnoredProperties(t *testing.T) {
+	t.Parallel()
+	o, br := newOperator(t)
+	br.Topic("a", 1)
+	o.run(0, "connector create a topics=a")
+	o.run(0, "connector put a --patch delta.parquet.compression.codec=zstd", "delta.parquet.compression.codec .*is ignored")
+	o.run(0, "connector put a --patch commit.interval.ms=500", "!is ignored")
+	o.run(1, "connector put a --patch table.properties=compression=zstd", "use delta.parquet.compression.codec")
+}
+
 // What a running node uses is no problem, but a port that another program has is.
 func TestDoctorOfARunningNode(t *testing.T) {
 	t.Parallel()

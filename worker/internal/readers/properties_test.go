@@ -97,6 +97,9 @@ func TestEveryWriterOfSilverHonorsTableProperties(t *testing.T) {
 
 			key := p.snapshot(silverPath).Schema().Fields[0].Name
 			operations := p.checkFiles(silverPath, 0, "zstd", key+" price _cdc_timestamp")
+			if listed, _ := p.snapshot(silverPath).Property(delta.PropStatsColumnNames); listed != "price,missing,"+key {
+				t.Errorf("engines that use only the listed statistics cannot skip by the key %s: the list is %s", key, listed)
+			}
 			erasure := operations["REORG"] || operations["DELETE"]
 			if !erasure || !operations["STREAMING UPDATE"] || !operations["OPTIMIZE"] || !operations["UPDATE"] || !operations["REBUILD"] {
 				t.Errorf("only these operations have added files: %q", slices.Sorted(maps.Keys(operations)))
