@@ -98,7 +98,10 @@ func (c *Coordinator) beatOnce(ctx context.Context, usage *usageSent) (refused b
 		}
 		c.checkReady()
 	case codeRemoved:
-		c.stop(removedError(c.opts.NodeID))
+		// A node that is still starting was removed while it was away, and has heard from the leader before it could join again.
+		if c.isReady() {
+			c.stop(removedError(c.opts.NodeID))
+		}
 	case codeDuplicate, codeWrongCluster:
 		c.stop(state.FromCode("conflict", resp.GetMessage()))
 	}
