@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/binary"
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -78,8 +79,10 @@ func wantEach(t *rapid.T, conf *config.Sink, batches []silver.Batch, column stri
 	conf.SilverMergeMode = rapid.SampledFrom([]string{"deletion-vectors", "copy-on-write"}).Draw(t, "mode")
 	conf.SilverSCDType = rapid.SampledFrom([]int{1, 2}).Draw(t, "scd")
 	b := mem.New("lake")
+	memory := rapid.SampledFrom([]int64{0, 320, 1 << 30}).Draw(t, "index memory")
 	open := func() *silver.Merger {
 		m, err := silver.Open(context.Background(), silver.Options{Bucket: b, Path: "silver/t", Connector: "c", Config: conf,
+			DataDir: os.TempDir(), IndexMemory: func() int64 { return memory },
 			DeadLetters: func(_ context.Context, l []connectors.DeadLetter) error {
 				t.Fatalf("dead letter: %s", l[0].Reason)
 				return nil

@@ -127,7 +127,7 @@ func (r *simRun) move(m *silver.Merger, nodes []*silver.Kept) *silver.Merger {
 // indexMemory returns the limit of the index for the next Merger.
 func (r *simRun) indexMemory() func() int64 {
 	if r.runs == nil {
-		runs := rapid.Bool().Draw(r.t, "runs") || os.Getenv("FORCE") != ""
+		runs := rapid.Bool().Draw(r.t, "runs")
 		r.runs = &runs
 	}
 	limit := int64(1 << 30)

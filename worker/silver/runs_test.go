@@ -460,3 +460,47 @@ func TestRunsKeepTheNewestPositions(t *testing.T) {
 		}
 	}
 }
+
+// The hash of a row without key depends on the table's columns.
+func TestRunsOfOtherColumnsAreNotUsed(t *testing.T) {
+	t.Parallel()
+	x := newRunTable(t, "keyless", 0)
+	x.changeAll(cOp, 1, 10)
+	sch := x.m.Snap.Schema()
+	sch.Fields = slices.Delete(slices.Clone(sch.Fields), sch.Index("a"), sch.Index("a")+1)
+	c, meta := x.m.Delta.NewCommit(x.m.Snap), x.m.Snap.Metadata.Clone()
+	meta.SchemaString = sch.String()
+	c.SetMetadata(meta)
+	if out := c.Do(t.Context()); out.Kind != delta.Committed {
+		t.Fatal(out.Err)
+	}
+	x.takeOver(x.b)
+	x.scrub()
+}
+
+// Without a key, a removal changes when its row arrives, or when a truncate takes that row. Runs keep its earlier tombstones.
+func TestRemovalsInRunsChange(t *testing.T) {
+	t.Parallel()
+	for _, s := range []story{"AARR", "ATAR", "ATAAR"} {
+		for scd, shape := range map[int]string{1: "keyless", 2: "keyless history"} {
+			t.Run(fmt.Sprint(s, ", ", shape), func(t *testing.T) {
+				t.Parallel()
+				events, want := s.events(), fmt.Sprint(s.rows(scd))
+				rng := rand.New(rand.NewPCG(1, 61))
+				permutations(len(events), func(order []int) {
+					x := newRunTable(t, shape, 0)
+					for _, k := range order {
+						x.merge(events[k])
+						if rng.IntN(3) == 0 {
+							x.takeOver(x.b)
+						}
+					}
+					x.m.Abandon()
+					if got := fmt.Sprint(x.lifetimes(scd)); got != want {
+						t.Errorf("order %v: got %s, want %s", order, got, want)
+					}
+				})
+			})
+		}
+	}
+}

@@ -215,7 +215,7 @@ func (x *Index) Rebury(e Entry, g Grave) {
 
 // Raise frees the tombstone of e. The caller replaces or removes the entry itself, before or after.
 func (x *Index) Raise(e Entry) {
-	if x.lake != nil && e.Row&onDisk != 0 {
+	if x.lake != nil && e.InLake() {
 		return
 	}
 	x.dead--

@@ -49,6 +49,9 @@ func (e Entry) LakeTombstone(digest uint32) Entry {
 	return e
 }
 
+// InLake reports whether a tombstone of an index with a Lake is from there.
+func (e Entry) InLake() bool { return e.Row&onDisk != 0 }
+
 // Expired returns the time, in ms, before which tombstones have expired.
 func (x *Index) Expired() int64 { return x.expired }
 

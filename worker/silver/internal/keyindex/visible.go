@@ -76,31 +76,52 @@ func (l *lake) both(e index.Entry, down bool, f func(index.Entry) bool) {
 	}
 }
 
-// visible returns a function that passes the ordered entries of one hash on to f, except hidden and repeated tombstones.
+// visible returns a function that passes the ordered entries of one hash on to f, except hidden tombstones.
 func (l *lake) visible(f func(index.Entry) bool) func(index.Entry) bool {
-	var previous index.Entry
-	var seen []fold.Seq // of the tombstones with the mark of previous
-	var pending map[fold.Seq]bool
-	return func(e index.Entry) bool {
-		if !e.Gone() {
-			return f(e)
-		}
-		if !e.SameMark(previous) {
-			previous, seen = e, seen[:0]
-		}
-		seq := l.rows.Grave(e).Stamp.Seq()
-		if slices.Contains(seen, seq) {
-			return true
-		}
-		seen = append(seen, seq)
-		if pending == nil {
-			pending = l.pendingOf(e.Hash)
-		}
-		if e.File == index.Dead && pending[seq] || e.File == index.Waiting && !pending[seq] && l.matched(e, seq) {
-			return true
-		}
-		return f(e)
+	v := &removals{lake: l}
+	return func(e index.Entry) bool { return v.hidden(e) || f(e) }
+}
+
+// removals decides which removals of one hash are hidden. It must see them in order.
+type removals struct {
+	*lake
+	pending  map[fold.Seq]bool // nil until it is needed
+	previous index.Entry
+	seen     []fold.Seq // of the tombstones in runs that have the mark of previous
+}
+
+// hidden reports whether an entry is an outdated record of a removal. Entries in memory never hide each other, since merges keep them up
+// to date, and since the equal rows of one message have equal sequences. For that reason each Undone entry counts, too.
+func (v *removals) hidden(e index.Entry) bool {
+	if e.File != index.Waiting && (e.File != index.Dead || !e.InLake()) {
+		return false
 	}
+	if v.pending == nil {
+		v.pending = v.pendingOf(e.Hash)
+	}
+	seq, dead := v.rows.Grave(e).Stamp.Seq(), e
+	dead.File = index.Dead
+	switch {
+	case !e.InLake():
+		return !v.pending[seq] && v.inRuns(dead, seq)
+	case v.repeated(e, seq) || v.inMemory(e, seq):
+		return true
+	case e.File == index.Dead:
+		return v.pending[seq]
+	}
+	return !v.pending[seq] && (v.inMemory(dead, seq) || v.inRuns(dead, seq))
+}
+
+// repeated reports whether a run has had a tombstone of the same kind and sequence before.
+func (v *removals) repeated(e index.Entry, seq fold.Seq) bool {
+	if !e.SameMark(v.previous) {
+		v.previous, v.seen = e, v.seen[:0]
+	}
+	if slices.Contains(v.seen, seq) {
+		return true
+	}
+	v.seen = append(v.seen, seq)
+	return false
 }
 
 // pendingOf returns the sequences of the pending events of a hash.
@@ -113,13 +134,22 @@ func (l *lake) pendingOf(h fold.Hash) map[fold.Seq]bool {
 	return pending
 }
 
-// matched reports whether a Waiting removal has a Dead tombstone too.
-func (l *lake) matched(waiting index.Entry, seq fold.Seq) (found bool) {
-	dead := waiting
-	dead.File = index.Dead
-	l.both(dead, false, func(e index.Entry) bool {
-		found = e.SameMark(dead) && l.rows.Grave(e).Stamp.Seq() == seq
-		return e.SameMark(dead) && !found
-	})
+// inMemory reports whether memory has a tombstone with a sequence, and with the kind and the mark of like.
+func (l *lake) inMemory(like index.Entry, seq fold.Seq) (found bool) {
+	l.rows.Table.From(like, l.seek(like, seq, &found))
 	return found
+}
+
+// inRuns is like inMemory for the runs.
+func (l *lake) inRuns(like index.Entry, seq fold.Seq) (found bool) {
+	l.walk(keyOf(like), false, runs.Dead, l.seek(like, seq, &found))
+	return found
+}
+
+// seek returns a function that looks through the tombstones with the kind and the mark of like, and sets found if one has a sequence.
+func (l *lake) seek(like index.Entry, seq fold.Seq, found *bool) func(index.Entry) bool {
+	return func(e index.Entry) bool {
+		*found = e.SameMark(like) && l.rows.Grave(e).Stamp.Seq() == seq
+		return e.SameMark(like) && !*found
+	}
 }
