@@ -43,6 +43,8 @@ type bench struct {
 	m       *silver.Merger
 	version int64
 	letters []connectors.DeadLetter
+	// runsIn, if set, is a folder for runs, in which reopen has the whole index kept.
+	runsIn string
 }
 
 func newBench(t *testing.T, change func(*config.Sink)) *bench {

@@ -27,7 +27,7 @@ func (x *bench) reopen(change func(*config.Sink)) {
 		change(conf)
 	}
 	m, err := silver.Open(context.Background(), silver.Options{Bucket: x.b, Path: "silver/t", Connector: "c", Config: conf,
-		Upkeep: silver.Upkeep{SnapshotWait: 1},
+		Upkeep: silver.Upkeep{SnapshotWait: 1}, DataDir: x.runsIn, IndexMemory: func() int64 { return 0 },
 		DeadLetters: func(_ context.Context, l []connectors.DeadLetter) error {
 			x.letters = append(x.letters, l...)
 			return nil

@@ -184,11 +184,15 @@ func TestColumnsWithoutKeyGrowLater(t *testing.T) {
 		}
 		return c
 	}
-	for _, compatibility := range []string{"widest", "full"} {
-		t.Run(compatibility, func(t *testing.T) {
+	for _, name := range []string{"widest", "full", "widest in runs", "full in runs"} {
+		t.Run(name, func(t *testing.T) {
+			compatibility, inRuns := strings.CutSuffix(name, " in runs")
 			x := newBench(t, func(k *config.Sink) { k.EvolveWiden = "ignore" })
 			x.merge(event(cOp, 1, 1, connectors.Int(schema.Integer, 1), integer), event(cOp, 2, 2, long(1<<40), long8),
 				event(cOp, 3, 3, long(1<<41), long8), event(cOp, 4, 4, long(1<<42), long8))
+			if inRuns {
+				x.runsIn = t.TempDir()
+			}
 			set := func(k *config.Sink) { k.SilverCompatibility = compatibility }
 			x.reopen(set)
 			x.merge(event(cOp, 5, 5, long(1<<43), long8), event(dOp, 6, 2, long(1<<40), long8))

@@ -142,19 +142,30 @@ func (k *Index) define() runs.Definition {
 	snap, id := k.opt.Table.Files().Snap, k.opt.Table.Identity()
 	sch := snap.Schema()
 	columns := evolve.New(sch, evolve.Policy{})
-	// A new column of a table without key is NULL in the old rows, which changes no hash, unless it has rescued values.
-	d := runs.Definition{Table: snap.Metadata.ID, History: k.opt.Table.History(), Keys: id.Keys,
-		Closed: id.Keyed() || sch.Index(evolve.ColRescued) >= 0}
+	d := runs.Definition{Table: snap.Metadata.ID, History: k.opt.Table.History(), Keys: id.Keys, Rescues: sch.Index(evolve.ColRescued) >= 0}
+	hashed := func(c *evolve.Column) {
+		physical := delta.PhysicalName(&sch.Fields[sch.Index(c.Name)])
+		d.Columns = append(d.Columns, fmt.Sprintf("%q %q %s", c.Source, physical, hashedAs(c.Type)))
+	}
+	if id.Keyed() {
+		for _, key := range id.Keys {
+			if i := columns.BySource(key); i >= 0 {
+				hashed(&columns.Source[i])
+			} else {
+				d.Columns = append(d.Columns, "")
+			}
+		}
+		return d
+	}
+	d.Inserted = id.Inserted
 	for i := range columns.Source {
-		c := &columns.Source[i]
-		if slices.Contains(id.Keys, c.Source) || !id.Keyed() && !slices.Contains(id.Inserted, c.Source) {
-			d.Columns = append(d.Columns, fmt.Sprintf("%q %q %s", c.Source, delta.PhysicalName(&sch.Fields[sch.Index(c.Name)]), hashedAs(c.Type)))
+		if c := &columns.Source[i]; !slices.Contains(id.Inserted, c.Source) {
+			hashed(c)
+			d.Types = append(d.Types, fmt.Sprintf("%q %s", c.Name, c.Type))
 		}
 	}
-	if !id.Keyed() {
-		for _, t := range id.Topics {
-			d.Topics = append(d.Topics, fmt.Sprintf("%q %q %t", t.Name, t.Table, t.Apart))
-		}
+	for _, t := range id.Topics {
+		d.Topics = append(d.Topics, fmt.Sprintf("%q %q %t", t.Name, t.Table, t.Apart))
 	}
 	return d
 }

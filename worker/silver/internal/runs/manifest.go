@@ -31,16 +31,20 @@ type Definition struct {
 	// Columns describes the columns that are hashed, and Topics the source tables that are hashed with them.
 	Columns []string `json:"columns"`
 	Topics  []string `json:"topics,omitempty"`
-	// Closed reports whether a further column may change the hash of an existing row.
-	Closed bool `json:"closed,omitempty"`
+	// Inserted are the columns of a table without key that are not hashed.
+	Inserted []string `json:"inserted,omitempty"`
+	// Types has the names and the exact types of Columns. They matter only if rows may have rescued values, which Rescues reports.
+	Types   []string `json:"types,omitempty"`
+	Rescues bool     `json:"rescues,omitempty"`
 }
 
-// Holds reports whether entries that were made under d are the same under now.
+// Holds reports whether entries that were made under d are the same under now. A further column is NULL in the old rows, which changes no
+// hash, and neither does a wider integer. But either may change how a rescued value is hashed.
 func (d *Definition) Holds(now *Definition) bool {
-	if now.Closed && len(d.Columns) != len(now.Columns) {
+	if now.Rescues && !slices.Equal(d.Types, now.Types) || d.Rescues && !now.Rescues {
 		return false
 	}
-	return d.Table == now.Table && d.History == now.History && slices.Equal(d.Keys, now.Keys) &&
+	return d.Table == now.Table && d.History == now.History && slices.Equal(d.Keys, now.Keys) && slices.Equal(d.Inserted, now.Inserted) &&
 		hasPrefix(now.Columns, d.Columns) && hasPrefix(now.Topics, d.Topics)
 }
 

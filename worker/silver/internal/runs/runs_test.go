@@ -267,20 +267,23 @@ func TestVacuumDeletesWhatIsOldAndUnused(t *testing.T) {
 }
 
 func TestDefinitionHolds(t *testing.T) {
-	was := Definition{Table: "id", Columns: []string{"a", "b"}, Topics: []string{"t"}}
+	was := Definition{Table: "id", Columns: []string{"a", "b"}, Topics: []string{"t"}, Inserted: []string{"c"}, Types: []string{"integer"}}
 	for name, c := range map[string]struct {
 		change func(*Definition)
 		holds  bool
 	}{
-		"a new column":                     {func(d *Definition) { d.Columns = []string{"a", "b", "c"} }, true},
-		"a new topic":                      {func(d *Definition) { d.Topics = []string{"t", "u"} }, true},
-		"a new column with rescued values": {func(d *Definition) { d.Columns, d.Closed = []string{"a", "b", "c"}, true }, false},
-		"a dropped column":                 {func(d *Definition) { d.Columns = []string{"a"} }, false},
-		"another column":                   {func(d *Definition) { d.Columns = []string{"a", "c"} }, false},
-		"another topic":                    {func(d *Definition) { d.Topics = []string{"u"} }, false},
-		"another table":                    {func(d *Definition) { d.Table = "other" }, false},
-		"a key":                            {func(d *Definition) { d.Keys = []string{"a"} }, false},
-		"a history":                        {func(d *Definition) { d.History = true }, false},
+		"a new column":                        {func(d *Definition) { d.Columns = []string{"a", "b", "c"} }, true},
+		"a new topic":                         {func(d *Definition) { d.Topics = []string{"t", "u"} }, true},
+		"a wider integer":                     {func(d *Definition) { d.Types = []string{"long"} }, true},
+		"rescued values":                      {func(d *Definition) { d.Rescues = true }, true},
+		"a wider integer with rescued values": {func(d *Definition) { d.Types, d.Rescues = []string{"long"}, true }, false},
+		"a column that is hashed again":       {func(d *Definition) { d.Columns, d.Inserted = []string{"a", "b", "c"}, nil }, false},
+		"a dropped column":                    {func(d *Definition) { d.Columns = []string{"a"} }, false},
+		"another column":                      {func(d *Definition) { d.Columns = []string{"a", "c"} }, false},
+		"another topic":                       {func(d *Definition) { d.Topics = []string{"u"} }, false},
+		"another table":                       {func(d *Definition) { d.Table = "other" }, false},
+		"a key":                               {func(d *Definition) { d.Keys = []string{"a"} }, false},
+		"a history":                           {func(d *Definition) { d.History = true }, false},
 	} {
 		now := was
 		c.change(&now)
@@ -308,7 +311,8 @@ func TestFormat1(t *testing.T) {
 		{SourceID{Name: "tombstones/1-0", Size: 90, Count: 9, Segment: true, NewestMs: 5}, nil}}, entries)
 	d.WrittenMs = 1_700_000_000_000
 	m := &Manifest{ID: "m", Runs: []Descriptor{d}, Unchecked: []string{"foreign.parquet"},
-		Definition: Definition{Table: "id", History: true, Keys: []string{"k"}, Columns: []string{"c"}, Topics: []string{"t"}, Closed: true}}
+		Definition: Definition{Table: "id", History: true, Keys: []string{"k"}, Columns: []string{"c"}, Topics: []string{"t"},
+			Inserted: []string{"i"}, Types: []string{"long"}, Rescues: true}}
 	must(t, f.WriteManifest(t.Context(), m))
 	stored := newFolder(t)
 	for _, name := range objects(t, f) {
