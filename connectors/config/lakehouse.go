@@ -100,7 +100,7 @@ func lakehouseDefs(d Defaults) defs {
 	add("unavailable.value.placeholder", String, Low, text(DefaultUnavailable), "Unavailable placeholder",
 		"Text that the source sends instead of a value that did not change.", notBlank)
 	add(mapping.Key, String, Low, nil, "Mapping",
-		"For cdc.format=generic: a JSON object with the paths of the parts of an event (docs/json.md).",
+		"For cdc.format=generic: a JSON object with the paths of the parts of an event (docs/cdc-formats.md).",
 		genericMapping)
 	add("format.flat.prefix", String, Low, text("__"), "Prefix of flattened metadata",
 		"For cdc.format=debezium-flat: the transform's add.fields.prefix and add.headers.prefix.", notBlank)
@@ -129,7 +129,8 @@ func lakehouseDefs(d Defaults) defs {
 			"between two commits. If you do not set it, commit.cost.limit may lengthen that interval.", between(1, 24*3600*1000))
 	add("commit.cost.limit", Long, Medium, text("200000"), "Requests per day",
 		"Maximum number of PUT and LIST requests per day on object storage. Sluice commits less often to stay below this limit. The default "+
-			"costs about one dollar per day. Set 0 for no limit.", between(0, 1e12))
+			"costs about one dollar per day. Keeping old deletion vectors counts as the number of requests that have the same price. Set 0 for "+
+			"no limit.", between(0, 1e12))
 	add("commit.max.bytes", Long, Medium, text("67108864"), "Commit size",
 		"Sluice commits before the interval has passed if this many bytes are waiting.", between(1024, 1<<40))
 	add(TransactionsSourceKey, String, Medium, text(""), "Source of transactions",
@@ -205,6 +206,7 @@ func lakehouseDefs(d Defaults) defs {
 			"after.total > 10.", nil)
 	add("silver.change.data.feed", Boolean, Low, text("false"), "Change data feed",
 		"Whether the table records its row changes for readers of Delta's change data feed.", nil)
+	add(TablePropertiesKey, String, Low, text(""), "Table properties", tablePropertiesDoc("the silver tables"), tableProperties)
 	add("silver.mongo.flatten", Boolean, Low, text("false"), "Flatten MongoDB documents",
 		"Whether members of nested documents become columns (address.city becomes address_city) instead of extended JSON text. Arrays stay text.",
 		nil)
@@ -388,7 +390,8 @@ func acrossKeys(get func(string) value, shown func(string) string, fail func(key
 		}
 	}
 	if m := get(mapping.Key); get("cdc.format").text == "generic" && (m.null || m.text == "") {
-		fail(mapping.Key, "required with cdc.format=generic: it locates the operation, table, row and order in an event (docs/json.md)")
+		fail(mapping.Key,
+			"required with cdc.format=generic: it locates the operation, table, row and order in an event (docs/cdc-formats.md)")
 	}
 	if get("silver.scd.type").num == 2 && get("silver.delete.mode").text == "soft" {
 		fail("silver.delete.mode", "a table with history (silver.scd.type=2) always keeps deleted rows; use hard or ignore")

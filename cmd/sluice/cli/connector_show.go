@@ -190,7 +190,7 @@ func (a *app) connectorStatus(client clientFunc) *cobra.Command {
 	c := &cobra.Command{
 		Use: "status NAME…", Short: "Show a connector's health, its notices and the activity of each task",
 		Args:    cobra.MinimumNArgs(1),
-		Example: "  sluice connector status shop\n  sluice connector status shop --check",
+		Example: "  sluice connector status shop-lake\n  sluice connector status shop-lake --check",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			r, err := client()
 			if err != nil {
@@ -474,7 +474,7 @@ func (a *app) watched(ctx context.Context, again bool, lines func(context.Contex
 	}
 }
 
-// costText returns the price of a connector's requests to an object store, or "" for a disk.
+// costText returns what a connector's commits cost in an object store, or "" for a disk.
 func costText(tasks []live.Task) string {
 	writes, dollars := int64(0), 0.0
 	for _, t := range tasks {
@@ -485,6 +485,6 @@ func costText(tasks []live.Task) string {
 	if dollars == 0 {
 		return ""
 	}
-	return fmt.Sprintf("object storage requests at the current rate: %s writes a day, %.2f dollars a day in total",
+	return fmt.Sprintf("object storage requests at the current rate: %s writes a day, %.2f dollars a day in total, with old deletion vectors",
 		countText(writes), dollars)
 }

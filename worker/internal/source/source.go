@@ -38,10 +38,14 @@ type Config struct {
 	Log     *slog.Logger
 	// Sinks returns the sinks of the cluster. It may be nil.
 	Sinks func() []*config.Sink
+	// SinksRun means that these are connectors of a cluster, which commands can change. Otherwise they are only planned.
+	SinksRun bool
 	// Verified means that background verification runs, and calls RepairRows for the tables that have a PendingRepair.
 	Verified bool
 	// OpenLake opens the lake of a sink. It may be nil.
 	OpenLake func(ctx context.Context, url string) (store.Bucket, error)
+	// VectorWrites returns what keeping the deletion vectors of a sink's latest merges costs (class.Host). It may be nil.
+	VectorWrites func(sink string, since time.Time) int
 	// LastRound, if it is not nil, is called when a direct source has stopped reading. The source answers requests for marks until it
 	// returns.
 	LastRound func(context.Context)

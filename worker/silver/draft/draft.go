@@ -154,7 +154,7 @@ func (d *Draft) WriteRest(ctx context.Context) error {
 	if len(toRewrite) > 0 {
 		w := upkeep.New(d.ctx, upkeep.Job{Keys: d.Keys, Kind: "cow", Input: d.Input, Files: toRewrite, Deleted: d.Next,
 			To:         d.write.Columns.Schema,
-			TargetRows: d.Upkeep.TargetRows, TargetBytes: d.Upkeep.TargetBytes})
+			TargetRows: d.Upkeep.TargetRows, TargetBytes: d.Upkeep.TargetBytes, Layout: upkeep.Layout{Apart: true}})
 		if err := w.All(d.ctx); err != nil {
 			return cmp.Or(d.Wait(), err) // prefer the error of a background write that cancelled the rewrite
 		}
@@ -194,7 +194,7 @@ func (d *Draft) sortGone() (toRewrite []uint32, err error) {
 	return toRewrite, nil
 }
 
-// writeVectors writes the deletion vectors of the files that stay, all into one file.
+// writeVectors writes the deletion vectors of the files that stay.
 func (d *Draft) writeVectors(ctx context.Context) error {
 	vectors := make([]*roaring64.Bitmap, len(d.changed))
 	for i := range d.changed {
@@ -209,6 +209,14 @@ func (d *Draft) writeVectors(ctx context.Context) error {
 		d.changed[i].desc = descs[i]
 	}
 	return nil
+}
+
+// VectorBytes returns the size of the deletion vectors that were written. It is valid after Wait.
+func (d *Draft) VectorBytes() (bytes int64) {
+	for i := range d.changed {
+		bytes += int64(d.changed[i].desc.SizeInBytes)
+	}
+	return bytes
 }
 
 // Commit returns the commit of what was written.

@@ -44,6 +44,13 @@ groups:
         annotations:
           summary: "{{ $labels.connector }} needs attention: its tables may be stale or wrong"
           do: "`sluice connector status {{ $labels.connector }}` shows the notices and their repairs"
+      - alert: SluiceHeartbeatsStopped
+        expr: max by (job, connector) (sluice_connector_notices{kind="heartbeats-stopped"}) > 0
+        for: 3m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.connector }} gets no heartbeats from Debezium, so all its tables may be stale"
+          do: "check Debezium's connector in Kafka Connect, and restart it if it has failed. The tables catch up by themselves"
       - alert: SluiceNoLeader
         expr: max by (job) (sluice_cluster_leader) == 0 unless max by (job) (sluice_cluster_lease) == 1
         for: 2m
@@ -127,14 +134,14 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "the database keeps {{ $value | humanize1024 }}B of log for {{ $labels.connector }}, which may fill its disk"
-          do: "`sluice connector status {{ $labels.connector }}`: resume or mend the source, or drop its slot: docs/databases.md"
+          do: "`sluice connector status {{ $labels.connector }}`: resume or fix the source, or drop its slot: docs/databases.md"
       - alert: SluiceSourceHeldUp
         expr: max by (job, connector, sink, topic) (sluice_source_held_bytes)
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.connector }} waits for table {{ $labels.topic }} of {{ $labels.sink }}, and its database keeps {{ $value | humanize1024 }}B of log"
-          do: "`sluice connector status {{ $labels.sink }}`: resume, fix or delete the sink: docs/mirror-without-broker.md"
+          do: "`sluice connector status {{ $labels.sink }}`: resume, fix or delete the sink: docs/how-it-works.md#a-mirror-needs-no-broker"
       - alert: SluiceSourceLag
         expr: max by (job, connector) (sluice_source_lag_seconds) > 300
         for: 10m
@@ -148,7 +155,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }}: {{ $value | humanizePercentage }} of the disk of data.dir is free"
-          do: "the disk has key indexes and spill files: use a larger disk, or more memory, which reduces them: docs/sizing.md"
+          do: "the disk has copies of key indexes, and spill files: use a larger disk (docs/sizing.md)"
       - alert: SluiceDiskNearlyFull
         expr: sluice_directory_nearly_full == 1
         for: 1m
