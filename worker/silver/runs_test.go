@@ -287,10 +287,11 @@ func takeoverBytes(t *testing.T, shape string, rows, memory int64) int {
 	const fileRows = 3000 // A merge may read stored rows, and gets a small file in one piece.
 	for from := int64(0); from < rows; from += fileRows {
 		x.changeAll(cOp, from, from+fileRows)
+		synctest.Wait() // for joins, so that the number of runs is always the same
 		if shape == "queue" {
 			x.changeAll(dOp, from, from+fileRows)
+			synctest.Wait()
 		}
-		synctest.Wait() // for joins, so that the number of runs is always the same
 	}
 	lake := &untilCommit{meteredLake: &meteredLake{Bucket: x.b}}
 	x.takeOver(lake)

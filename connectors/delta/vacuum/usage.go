@@ -34,8 +34,6 @@ type Usage struct {
 	// LiveBytes is the size of the newest version's data files. OldBytes is the size of the log and of all other data files.
 	LiveBytes int64 `json:"live_bytes"`
 	OldBytes  int64 `json:"old_bytes"`
-	// IndexBytes is the size of a silver table's key index.
-	IndexBytes int64 `json:"index_bytes,omitempty"`
 	// MeasuredMs is the time of the measurement, and VacuumedMs that of the last scheduled vacuum or 0, in Unix milliseconds.
 	MeasuredMs int64 `json:"measured_ms"`
 	VacuumedMs int64 `json:"vacuumed_ms"`
@@ -43,6 +41,12 @@ type Usage struct {
 
 // Measure lists the files of a table and returns its Usage.
 func Measure(ctx context.Context, s *delta.Snapshot, now time.Time) (Usage, error) {
+	u, _, err := Survey(ctx, s, now)
+	return u, err
+}
+
+// Survey is like Measure, and also reports whether the table has objects of a key index.
+func Survey(ctx context.Context, s *delta.Snapshot, now time.Time) (_ Usage, indexed bool, _ error) {
 	t := s.Table()
 	u := Usage{Format: usageFormat, TableID: s.Metadata.ID, Version: s.Version, LiveBytes: s.SizeBytes(), MeasuredMs: now.UnixMilli()}
 	type size struct{ files, bytes int64 }
@@ -50,7 +54,7 @@ func Measure(ctx context.Context, s *delta.Snapshot, now time.Time) (Usage, erro
 	var foreign []string
 	for info, err := range t.Bucket().List(ctx, folderOf(t), "") {
 		if err != nil {
-			return Usage{}, fmt.Errorf("measure the size of %s: %w", t.URL(), err)
+			return Usage{}, false, fmt.Errorf("measure the size of %s: %w", t.URL(), err)
 		}
 		rel := strings.TrimPrefix(info.Key, folderOf(t))
 		if root, _, nested := strings.Cut(rel, "/_delta_log/"); nested && !below(foreign, rel) {
@@ -72,9 +76,8 @@ func Measure(ctx context.Context, s *delta.Snapshot, now time.Time) (Usage, erro
 			u.OldBytes += sum.bytes
 		}
 	}
-	u.IndexBytes = folders[lakenames.Index].bytes
 	u.OldBytes = max(u.OldBytes-u.LiveBytes, 0)
-	return u, nil
+	return u, folders[lakenames.Index].files > 0, nil
 }
 
 // WriteUsage stores the Usage of a table.

@@ -117,11 +117,12 @@ func (o *Options) vacuumAndMeasure(ctx context.Context, x *table, s *delta.Snaps
 	measureAt := func() int64 { return usage.Version + max(usage.Commits, measureCommits) }
 	if x.shrunk || vacuumed != usage.VacuumedMs || s.Version >= measureAt() {
 		justVacuumed := vacuumed != usage.VacuumedMs
-		usage, err = vacuum.Measure(ctx, s, now)
+		var indexed bool
+		usage, indexed, err = vacuum.Survey(ctx, s, now)
 		if err != nil {
 			return err
 		}
-		if justVacuumed && usage.IndexBytes > 0 {
+		if justVacuumed && indexed {
 			if err := admin.VacuumIndex(ctx, s, now); err != nil {
 				return err
 			}
