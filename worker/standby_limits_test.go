@@ -200,4 +200,10 @@ func TestPlacementNeeds(t *testing.T) {
 			t.Errorf("%s: %+v and %d standbys, want %+v", words, needs, standbys, want)
 		}
 	}
+	cs, _ := connectorsOf(mem.New("lake"))
+	source := configured("c", "PostgresSource database.hostname=db database.user=app database.dbname=shop topic.prefix=shop")
+	delete(source.Config, "lake.url")
+	if !cs.Placement(source).Stays || cs.Placement(configured("c", "LakehouseSink topics="+topic)).Stays {
+		t.Error("a source should stay on its node, and a sink need not")
+	}
 }

@@ -88,6 +88,28 @@ func (w *traffic) imbalance() float64 {
 	return slices.Max(slices.Collect(maps.Values(used))) * float64(len(w.in.Nodes)) / sum
 }
 
+func TestBalancingMovesASourceOnlyAwayFromAnother(t *testing.T) {
+	for _, test := range []struct {
+		connectors []string // of the tasks on the busy node, each of which would be worth moving
+		moved      string
+	}{
+		{[]string{"db", "sink", "sink"}, "sink"},
+		{[]string{"db", "db2", "db3"}, "db2"},
+	} {
+		in := Input{Nodes: []Node{{ID: "a"}, {ID: "b"}}, Rebalance: true, Loads: map[ownership.TaskID]int64{},
+			Needs: map[string]ownership.Needs{"db": {Stays: true}, "db2": {Stays: true}, "db3": {Stays: true}}}
+		for i, name := range test.connectors {
+			task := ownership.Task{ID: ownership.TaskID{Connector: name, Kind: ownership.PartitionTask, Topic: fmt.Sprint(i)}}
+			in.Tasks = append(in.Tasks, task)
+			in.Current = append(in.Current, ownership.Assignment{Task: task, Node: "a", Epoch: uint64(1 + i)})
+			in.Loads[task.ID] = ownership.Core / 5
+		}
+		if moves := Plan(in); len(moves) != 1 || moves[0].Task.Connector != test.moved {
+			t.Errorf("of %q, want a task of %s to move, got %+v", test.connectors, test.moved, moves)
+		}
+	}
+}
+
 func TestLoadSpreadsWithinAMinuteAndThenStays(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(3) {

@@ -138,8 +138,19 @@ func newPlanner(in Input) *planner {
 	for _, u := range p.units {
 		p.put(u, u.origin)
 	}
+	p.pinStaying()
 	p.placeHomeless()
 	return p
+}
+
+// pinStaying keeps one task that should stay on each node. The load of such a task rises during the very work that a move would interrupt.
+func (p *planner) pinStaying() {
+	for _, n := range p.takers {
+		units := p.nodes[n].units
+		if i := slices.IndexFunc(units, func(u *unit) bool { return p.in.Needs[u.head.task.ID.Connector].Stays }); i >= 0 {
+			units[i].pinned = true
+		}
+	}
 }
 
 // homeless reports whether the tasks on a node need another one.

@@ -9,6 +9,9 @@ type Needs struct {
 	Together bool
 	// Billed reports whether the lake charges for requests. Then a derived table also stays with its input, so that it need not poll.
 	Billed bool
+	// Stays reports whether a move would interrupt long work, as a copy or a comparison of a database is. Balancing then moves a task only
+	// away from another one of this kind.
+	Stays bool
 	// Standbys returns the number of nodes that follow the tables of a task beside its owner; nil: none.
 	Standbys func(Task) int
 }

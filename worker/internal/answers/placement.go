@@ -9,7 +9,8 @@ import (
 func (cs *Connectors) Placement(c ownership.Connector) ownership.Needs {
 	conn, err := able[class.Placer](cs, c, "placement")
 	if err != nil {
-		return ownership.Needs{}
+		_, err := able[class.DatabaseReader](cs, c, "placement")
+		return ownership.Needs{Stays: err == nil}
 	}
 	return ownership.Needs{Together: true, Billed: class.Costs(conn.Lake()), Standbys: conn.Standbys}
 }
