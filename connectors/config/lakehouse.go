@@ -177,8 +177,8 @@ func lakehouseDefs(d Defaults) defs {
 		"If a snapshot would delete more than this percentage of a table's rows, and more than 20 rows, the deletion waits until you confirm "+
 			"it with sluice connector sweep. Set 100 to never wait.", between(0, 100))
 	add(StandbyKey, Int, Low, text("0"), "Standbys",
-		"Number of standby nodes, up to 4, that keep a current copy of each table's key index so that one can take over immediately if the "+
-			"owner fails. Each standby needs memory or disk space for the index.", between(0, 4))
+		"Number of standby nodes, up to 4, that keep a current copy of each table's key index so that one can take over at full speed if "+
+			"the owner fails. Each standby needs disk space for the index.", between(0, 4))
 	add("silver.ignore.null.updates", Boolean, Low, text("false"), "Ignore null updates",
 		"Whether a NULL in an update leaves the column as it was.", nil)
 	add("silver.columns.keep.on.null", List, Low, text(""), "Columns that NULL leaves unchanged",

@@ -351,6 +351,9 @@ func (t *explainer) event(c *connectors.Change) StoryEvent {
 	if !c.After.IsZero() && c.Op != connectors.Delete {
 		x.Values = jsonRow(t.shown(c.After))
 	}
+	if c.Filtered {
+		x.Reason = "filtered out by silver.filter"
+	}
 	return x
 }
 

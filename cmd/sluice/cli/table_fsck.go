@@ -46,7 +46,7 @@ func (a *app) tableFsck() *cobra.Command {
 			if err := a.printFsck(r); err != nil {
 				return err
 			}
-			rebuild := notice.Command("sluice", "table", "rebuild", args[0])
+			rebuild := notice.Command("sluice", "table", "rebuild", args[0], "--yes")
 			switch {
 			case r.Unreadable != nil:
 				return a.advise(fmt.Errorf("the table can't be read: %w", r.Unreadable))

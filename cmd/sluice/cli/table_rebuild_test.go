@@ -216,6 +216,7 @@ func TestRebuildFromAnotherMachine(t *testing.T) {
 	node, oldNode := s.remote(false), s.remote(true)
 	s.run(1, "table info shop.a"+node, "cannot be read from this machine")
 	s.run(0, "table rebuild shop.a --yes silver.filter=after.id>1"+node, "2 rows. It had 3")
+	s.run(0, "table why "+s.table("silver/shop.a")+" --key id=1", "filtered out by silver.filter")
 	s.run(0, "table rebuild file:///of/another/machine/silver/shop.a --connector shop --yes silver.filter="+node, "3 rows. It had 2")
 
 	s.run(1, "table rebuild shop.a --yes silver.keys=code"+oldNode, "earlier release")

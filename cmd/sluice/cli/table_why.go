@@ -198,6 +198,9 @@ func didText(e silver.StoryEvent) string {
 		silver.DidNothing: "found no row", silver.DidRepeat: "repeats " + e.By, silver.DidLeave: "left out by a transform",
 		silver.DidRefuse: "dead letter: " + e.Reason, silver.DidWait: "not merged yet",
 	}[e.Did]
+	if e.Reason != "" && e.Did != silver.DidRefuse {
+		text = e.Reason + "; " + text
+	}
 	if len(e.FromKey) > 0 {
 		text += "; came from key " + string(e.FromKey)
 	}
