@@ -27,6 +27,8 @@ type wide struct {
 	first  int // the first row that fill inserts
 	rnd    *rand.Rand
 
+	randomKeys bool // the keys have no order, so the statistics of files cannot narrow down a search
+
 	mu   sync.Mutex
 	next int64
 	ends ends
@@ -44,15 +46,23 @@ func newWide(tb testing.TB, c *cluster, topics int, parts int32, rows int) *wide
 	return w
 }
 
+// key returns the key of a row. Multiplying by an odd number scatters the rows, and gives no two of them the same key.
+func (w *wide) key(id int) int64 {
+	if w.randomKeys {
+		return int64(id) * 0x5851f42d4c957f2d
+	}
+	return int64(id)
+}
+
 func (w *wide) event(topic string, id int, op byte) *kgo.Record {
 	w.next++
 	p := int32(id) % w.parts
 	w.ends[topic][p]++
-	return &kgo.Record{Topic: topic, Partition: p, Key: fmt.Appendf(nil, `{"id":%d}`, id), Value: fmt.Appendf(nil,
+	return &kgo.Record{Topic: topic, Partition: p, Key: fmt.Appendf(nil, `{"id":%d}`, w.key(id)), Value: fmt.Appendf(nil,
 		`{"before":null,"after":{"id":%d,"customer":%d,"status":"%s","total":%d.5,"note":"seen %d times"},"source":{"connector":"postgresql",`+
 			`"name":"bench",`+
 			`"ts_ms":%d,"db":"shop","schema":"public","table":"%s","lsn":%d,"txId":%d,"snapshot":"false"},"op":"%c","ts_ms":%d}`,
-		id, id%5000, [...]string{"placed", "paid", "sent"}[w.next%3], w.next%1000, w.next, 1_790_000_000_000+w.next,
+		w.key(id), id%5000, [...]string{"placed", "paid", "sent"}[w.next%3], w.next%1000, w.next, 1_790_000_000_000+w.next,
 		topic[strings.LastIndexByte(topic, '.')+1:],
 		1_000_000+w.next*100, w.next/5, op, 1_790_000_000_000+w.next)}
 }

@@ -28,8 +28,9 @@ import (
 	"sluice.io/sluice/worker/silver"
 )
 
-// BenchmarkLargeTable prints what moves, requests and queries cost on three nodes with one table of four partitions, an interval of a
-// second, and 1 000 changes a second. A pause is the longest time without a commit of silver, and the worst of all rounds is printed.
+// BenchmarkLargeTable prints what moves, requests and queries cost on three nodes with one table of four partitions and random keys,
+// an interval of a second, and 1 000 changes a second. A pause is the longest time without a commit of silver, and the worst of all rounds
+// is printed.
 //
 //	SLUICE_BENCH_S3_ROWS    sizes of the table in an object store with the delays of S3 (1000000,10000000); 0: none
 //	SLUICE_BENCH_DISK_ROWS  sizes on a disk, for the pauses of one round (100000000); 0: none
@@ -132,6 +133,7 @@ func startLarge(b *testing.B, r *report, rows int, onS3 bool) *large {
 		l.useS3()
 	}
 	l.wide = newWide(b, l.cluster, 1, 4, rows)
+	l.wide.randomKeys = true
 	began := time.Now()
 	l.wide.first = max(0, rows-throughKafka)
 	if l.wide.first > 0 {
@@ -203,7 +205,7 @@ func (l *large) preload() {
 			c := models[i%len(models)]
 			row := values[i*width : (i+1)*width]
 			copy(row, c.After.Values)
-			row[0] = connectors.Int(schema.Long, int64(id))
+			row[0] = connectors.Int(schema.Long, l.wide.key(id))
 			records[i] = connectors.Record{Topic: largeTopic, Partition: int32(id) % l.wide.parts}
 			c.Position, c.SourceTsNs = models[0].Position, models[0].SourceTsNs // positions that go back would begin an epoch
 			c.Record, c.Key.Values, c.After.Values = &records[i], row[:1], row
@@ -280,7 +282,7 @@ func (l *large) queries() {
 	var byKey, count []time.Duration
 	for i := range times {
 		began := time.Now()
-		l.sql(l.nodes[i%3], "SELECT * FROM %s WHERE id = "+strconv.Itoa(l.wide.rows/times*i))
+		l.sql(l.nodes[i%3], "SELECT * FROM %s WHERE id = "+strconv.FormatInt(l.wide.key(l.wide.rows/times*i), 10))
 		between := time.Now()
 		l.sql(l.nodes[i%3], "SELECT count(*) FROM %s")
 		byKey, count = append(byKey, between.Sub(began)), append(count, time.Since(between))
