@@ -50,7 +50,10 @@ func (s *shop) table(path string) string { return filepath.Join(s.dir, "lake", p
 // awaitRows waits until a table has a number of rows.
 func (s *shop) awaitRows(path string, n int) {
 	s.t.Helper()
-	s.until("table list "+s.dir+" --output json", regexp.QuoteMeta(path+`"`))
+	proc.Eventually(s.t, time.Minute, path+" exists", func() (bool, string) {
+		_, err := os.Stat(filepath.Join(s.table(path), "_delta_log", "00000000000000000000.json"))
+		return err == nil, fmt.Sprint(err)
+	})
 	s.until("table info "+s.table(path), fmt.Sprintf(`rows +%d\n`, n))
 }
 

@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"fmt"
+	"path"
 	"slices"
 	"strconv"
 	"strings"
@@ -12,6 +13,7 @@ import (
 
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/delta/vacuum"
+	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/connectors/store/stores"
 )
 
@@ -63,23 +65,12 @@ func (a *app) tableList() *cobra.Command {
 			}
 			failed := len(closed)
 			for _, p := range paths {
-				row := tableRow{Path: p}
-				t, err := delta.Open(ctx, b, p)
-				var s *delta.Snapshot
-				if err == nil {
-					s, err = t.Snapshot(ctx)
+				row, exists := readTableRow(ctx, b, p)
+				if !exists {
+					continue
 				}
-				if err != nil {
-					row.Error = err.Error()
+				if row.Error != "" {
 					failed++
-				} else {
-					row.Version = s.Version
-					row.Files = s.NumFiles()
-					row.Bytes = s.SizeBytes()
-					usage, _ := vacuum.ReadUsage(ctx, s) // The table is listed even if its size is not known.
-					row.StoredBytes = usage.Bytes
-					row.Committed = s.Timestamp
-					row.Rows, row.RowsExact = s.NumRecords()
 				}
 				rows = append(rows, row)
 			}
@@ -93,6 +84,37 @@ func (a *app) tableList() *cobra.Command {
 			return nil
 		},
 	}
+}
+
+// readTableRow describes a table that a listing has found. The table may no longer exist: a rebuild, for example, deletes its scratch
+// table when it ends.
+func readTableRow(ctx context.Context, b store.Bucket, tablePath string) (row tableRow, exists bool) {
+	row.Path = tablePath
+	t, err := delta.Open(ctx, b, tablePath)
+	var s *delta.Snapshot
+	if err == nil {
+		s, err = t.Snapshot(ctx)
+	}
+	if err != nil {
+		row.Error = err.Error()
+		return row, !logIsGone(ctx, b, tablePath)
+	}
+	row.Version = s.Version
+	row.Files = s.NumFiles()
+	row.Bytes = s.SizeBytes()
+	usage, _ := vacuum.ReadUsage(ctx, s) // The table is listed even if its size is not known.
+	row.StoredBytes = usage.Bytes
+	row.Committed = s.Timestamp
+	row.Rows, row.RowsExact = s.NumRecords()
+	return row, true
+}
+
+// logIsGone reports whether a table's log is known to have no files.
+func logIsGone(ctx context.Context, b store.Bucket, tablePath string) bool {
+	for range b.List(ctx, path.Join(tablePath, "_delta_log")+"/", "") {
+		return false
+	}
+	return true
 }
 
 // listOfNode prints the tables that the connectors of the cluster write.
