@@ -39,6 +39,8 @@ RACE ?= ./api ./api/console ./api/dashboards ./api/mysql ./cmd/sluice/internal/.
 	./worker/internal/sinktask ./worker/internal/tabletask ./worker/internal/source
 # The laws and captured streams take minutes with the race detector, and the other tests of silver start the same goroutines.
 RACE_SKIP ?= Test.*Laws TestStreams
+# hashicorp/raft 1.7.3 reads a follower's ID without a lock while it stores the same ID with a new address. The detector may report that.
+RACE_IN_RAFT := TestAllNodesReturnWithOtherAddresses
 # The findings in golangci-lint's cache have absolute paths. In a shared cache they may point into another clone, and once that is deleted,
 # the linter cannot read their //nolint comments and reports them.
 LINT_CACHE ?= $(CURDIR)/.cache/golangci-lint
@@ -112,7 +114,8 @@ external: ## Run the tests that need data from outside the repository (SLUICE_SH
 
 .PHONY: race
 race: ## Run the tests of the concurrent packages with the race detector, with fewer random rounds
-	@CGO_ENABLED=1 $(TEST) -race -short -p 2 -parallel 2 -skip $(call any_of,$(call listed,slow external) $(RACE_SKIP)) $(TESTFLAGS) $(RACE)
+	@CGO_ENABLED=1 $(TEST) -race -short -p 2 -parallel 2 -skip $(call any_of,$(call listed,slow external) $(RACE_SKIP) $(RACE_IN_RAFT)) \
+		$(TESTFLAGS) $(RACE)
 
 .PHONY: long
 long: ## Run all tests with new seeds, and with many more rounds and kills
