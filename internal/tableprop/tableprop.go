@@ -36,7 +36,8 @@ var honored = map[string]func(value string) (spelled, allowed string){
 
 func oneOf(values ...string) func(string) (string, string) {
 	return func(value string) (string, string) {
-		if value = strings.ToLower(value); slices.Contains(values, value) {
+		value = strings.ToLower(value)
+		if slices.Contains(values, value) {
 			return value, ""
 		}
 		return "", "one of " + strings.Join(values, ", ")

@@ -261,7 +261,11 @@ func TestLayoutOfAgingTables(t *testing.T) {
 		{"large commits", func(w *workload) { w.days, w.inserts, w.scattered = 10, 500, 50 }, 20, 70, 1.5},
 		{"a backlog", func(w *workload) { w.copied, w.days, w.backlog = 0, 720, true }, 30, 250, 1.5},
 		{"a backlog of large commits", func(w *workload) {
-			w.copied, w.days, w.inserts, w.scattered, w.backlog = 0, 20, 1000, 50, true
+			w.copied = 0
+			w.days = 20
+			w.inserts = 1000
+			w.scattered = 50
+			w.backlog = true
 		}, 30, 70, 1.5},
 		{"no first copy", func(w *workload) { w.copied, w.days = 0, 720 }, 24, 70, 2},
 		{"five years", func(w *workload) { w.days = 1800 }, 55, 100, 2},
