@@ -402,17 +402,85 @@ func TestConfiguredKeysAndTypesOutlastAMigration(t *testing.T) {
 	})
 }
 
+// hideZipAndPostcode expects that the table waits with the advice to exclude both names, and follows it.
+func (m *migrated) hideZipAndPostcode() {
+	m.t.Helper()
+	const setting = "silver.columns.exclude=zip,postcode"
+	if conflict := m.merge(); conflict == nil || !strings.Contains(conflict.Repair, setting) {
+		m.t.Fatalf("the conflict is %v", conflict)
+	}
+	m.has(`id:integer ["id"]`, "1", "2")
+	m.rebuild(setting)
+}
+
 func TestRenamingAHiddenColumnDoesNotShowItsValues(t *testing.T) {
 	eachBatching(t, map[string]string{"silver.columns.exclude": "zip"}, func(m *migrated) {
 		m.start()
 		m.migrate("*id:int64", "postcode:int32")
 		m.copy("1,10")
-		if conflict := m.merge(); conflict == nil || !strings.Contains(conflict.Repair, "silver.columns.exclude=postcode") {
-			m.t.Fatalf("the conflict is %v", conflict)
-		}
-		m.has(`id:integer ["id"]`, "1", "2")
-		m.rebuild("silver.columns.exclude=postcode")
+		m.hideZipAndPostcode()
 		m.expect(`id:long ["id"]`, "1")
+	})
+}
+
+func TestTheOldNameOfAHiddenColumnMayStayInTheList(t *testing.T) {
+	eachBatching(t, map[string]string{"silver.columns.exclude": "zip,postcode"}, func(m *migrated) {
+		m.migrate("*id:int32", "postcode:int32", "a:int32")
+		m.copy("1,10,5")
+		m.expect(`id:integer a:integer ["id"]`, "1,5")
+		m.migrate("*id:int32", "postcode:int32", "b:int32")
+		m.copy("1,10,6")
+		m.expect(`id:integer b:integer ["id"]`, "1,6")
+	})
+}
+
+func TestTableThatIsNotReplacedWaitsAtARenamedHiddenColumn(t *testing.T) {
+	for _, setting := range []string{"silver.scd.type=2", "silver.delete.mode=soft", "schema.evolution.widen=ignore"} {
+		key, value, _ := strings.Cut(setting, "=")
+		eachBatching(t, map[string]string{key: value, "silver.columns.exclude": "zip"}, func(m *migrated) {
+			m.start()
+			m.migrate("*id:int32", "postcode:int32")
+			m.copy("1,10", "2,20")
+			m.hideZipAndPostcode()
+			m.expect(`id:integer ["id"]`, "1", "2")
+			m.alter("*id:int32", "postcode:int32", "a:int32")
+			m.insert("3,30,5")
+			m.expect(`id:integer a:integer ["id"]`, "1,null", "2,null", "3,5")
+			m.rebuild()
+			m.expect(`id:integer a:integer ["id"]`, "1,null", "2,null", "3,5")
+		})
+	}
+}
+
+func TestAColumnThatWasTakenForAHiddenOneCanBeShownAfterwards(t *testing.T) {
+	for _, mode := range []string{"hard", "soft"} {
+		eachBatching(t, map[string]string{"silver.delete.mode": mode, "silver.columns.exclude": "zip"}, func(m *migrated) {
+			m.start()
+			m.migrate("*id:int32", "postcode:int32")
+			m.copy("1,10", "2,20")
+			m.hideZipAndPostcode()
+			m.expect(`id:integer ["id"]`, "1", "2")
+			m.rebuild("silver.columns.exclude=zip")
+			m.expect(`id:integer postcode:integer ["id"]`, "1,10", "2,20")
+		})
+	}
+}
+
+func TestTheAdvisedRebuildHidesTheOldNameIfTheMigrationIsAbandoned(t *testing.T) {
+	eachBatching(t, map[string]string{"silver.columns.exclude": "zip"}, func(m *migrated) {
+		m.start()
+		m.insert("3,30")
+		m.migrate("*id:int32", "postcode:int32")
+		m.insert("4,40")
+		m.add(m.encoder.Describe("items", &capture.Table{ID: m.table.ID}, m.origin(), m.commit, logpos.Description{Gone: true}, nil))
+		conflict := m.merge()
+		if conflict == nil {
+			m.t.Fatal("the table does not wait")
+		}
+		_, list, _ := strings.Cut(conflict.Repair, "silver.columns.exclude=")
+		list, _, _ = strings.Cut(list, " ")
+		m.rebuild("silver.columns.exclude=" + list)
+		m.expect(`id:integer ["id"]`, "1", "2", "3")
 	})
 }
 

@@ -171,19 +171,26 @@ func (t *table) lostMasks(sink *config.Sink, f formerName) (settings []string) {
 		settings = append(settings, config.OverrideKey(t.Topic, key)+"="+strings.Join(values, ","))
 	}
 	if lost := t.shown(was.SilverColumnsMask, f, now); len(lost) > 0 {
-		set("silver.columns.mask", slices.Concat(now.SilverColumnsMask, lost)...)
+		set("silver.columns.mask", slices.Concat(t.stillNeeded(now.SilverColumnsMask, f), lost)...)
 		const saltKey = "silver.columns.mask.salt"
 		if salt := was.Raw[saltKey]; now.Raw[saltKey] == "" && config.HasReference(salt) { // a notice must not show the salt itself
 			set(saltKey, salt)
 		}
 	}
 	if lost := t.shown(was.SilverColumnsExclude, f, now); len(lost) > 0 {
-		set("silver.columns.exclude", slices.Concat(now.SilverColumnsExclude, lost)...)
+		set("silver.columns.exclude", slices.Concat(t.stillNeeded(now.SilverColumnsExclude, f), lost)...)
 	}
 	if len(was.SilverColumnsInclude) > 0 && len(now.SilverColumnsInclude) == 0 {
 		set("silver.columns.include", was.SilverColumnsInclude...)
 	}
 	return settings
+}
+
+// stillNeeded returns a list of hidden columns without their former names, if the topic has no records that could have those.
+func (t *table) stillNeeded(hidden []string, f formerName) []string {
+	return slices.DeleteFunc(slices.Clone(hidden), func(name string) bool {
+		return t.Unsent && !t.mayHave(name) && (t.renamedFrom(name) || near.Index(f.Went, name) >= 0)
+	})
 }
 
 // shown returns the columns that a sink shows, although they may be among those that it hid under a former name of the table.

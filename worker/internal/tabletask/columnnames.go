@@ -111,6 +111,19 @@ func columnSettings(c *config.Sink) map[string][]string {
 	}
 }
 
+func listsColumn(c *config.Sink, setting, column string) bool {
+	return slices.Contains(columnSettings(c)[setting], column)
+}
+
+// originOf returns the configuration in which a name of c is checked. An override that extends the connector's list repeats names that
+// are meant for other tables, so these are checked in the connector's.
+func originOf(c *config.Sink, setting, column string) *config.Sink {
+	if common := c.For(""); c.KeyName(setting) != setting && listsColumn(common, setting, column) {
+		return common
+	}
+	return c
+}
+
 // add looks for the names in the settings of some topics.
 func (n *columnNames) add(c *config.Sink, topics ...string) {
 	for setting, columns := range columnSettings(c) {
@@ -118,7 +131,8 @@ func (n *columnNames) add(c *config.Sink, topics ...string) {
 			continue
 		}
 		for _, column := range columns {
-			x := &columnName{Named: smt.Named{Setting: setting, Column: column}, cfg: c, name: c.KeyName(setting)}
+			origin := originOf(c, setting, column)
+			x := &columnName{Named: smt.Named{Setting: setting, Column: column}, cfg: origin, name: origin.KeyName(setting)}
 			if i := slices.IndexFunc(n.open, func(o *columnName) bool { return o.key() == x.key() }); i >= 0 {
 				x = n.open[i]
 			} else {
@@ -139,7 +153,7 @@ func (n *columnNames) resume() {
 		name, column, _ := strings.Cut(k.Subject, "=") // it may be for the tables of other tasks
 		topic, _, _ := config.SplitOverride(name)
 		c, setting := n.t.cfg.ForTopics(topic), config.PlainKey(name)
-		return c.KeyName(setting) != name || !slices.Contains(columnSettings(c)[setting], column)
+		return originOf(c, setting, column).KeyName(setting) != name || !listsColumn(c, setting, column)
 	})
 }
 
@@ -248,7 +262,9 @@ func (n *columnNames) foundElsewhere(ctx context.Context, x *columnName) error {
 			return err
 		}
 		topic := strings.TrimPrefix(o.Key, n.foundPrefix(x))
-		if x.cfg.Reads(topic) && (x.name != x.Setting || x.cfg.ForTopics(topic).KeyName(x.Setting) == x.name) {
+		own := x.cfg.ForTopics(topic)
+		applies := x.name != x.Setting || own.KeyName(x.Setting) == x.name || listsColumn(own, x.Setting, x.Column)
+		if x.cfg.Reads(topic) && applies {
 			return nil
 		}
 	}

@@ -9,11 +9,42 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/cdc/formats"
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/connectors/store/mem"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/worker/internal/packed"
 	"sluice.io/sluice/worker/internal/sinktask"
 )
+
+// checkNames runs the check of a task whose topic has one row, or is quiet if that is "{}".
+func checkNames(t *testing.T, cfg *config.Sink, lake store.Bucket, board notice.Board, topic, table, row string) {
+	t.Helper()
+	runner := &sinktask.Runner{Options: sinktask.Options{Formats: formats.Default()}}
+	run := &tableRun{u: &sinktask.TaskRun{Runner: runner, Log: slog.New(slog.DiscardHandler)}, cfg: cfg, lake: lake}
+	run.u.Task.ID.Table = table
+	names, err := run.columnNames()
+	if err != nil {
+		t.Fatal(err)
+	}
+	names.board = board
+	names.resume()
+	dec, err := run.u.Decoder(cfg)
+	if err != nil {
+		t.Fatal(err)
+	}
+	changes, err := dec.Decode(nil, &connectors.Record{Topic: topic, Key: []byte(`{"id":1}`), Value: []byte(`{"before":null,"after":` + row +
+		`,"op":"c","source":{"connector":"postgresql","name":"s","db":"d","schema":"p","table":"t","ts_ms":1,"lsn":1}}`)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if row != "{}" {
+		names.inspect(t.Context(), batchesOf("", 0, packed.Of(changes)))
+	}
+	for _, x := range names.open {
+		x.due = time.Time{} // the other tables have had their time
+	}
+	names.report(t.Context())
+}
 
 // A name that no table of the connector has is a notice. It ends when any task finds the column, and stays away after that.
 func TestNamesThatMatchNoColumn(t *testing.T) {
@@ -25,35 +56,8 @@ func TestNamesThatMatchNoColumn(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	rt := &sinktask.Runner{Options: sinktask.Options{Formats: formats.Default()}}
-	lake := mem.New("lake")
-	board := &notice.List{}
-	task := func(table, row string) {
-		run := &tableRun{u: &sinktask.TaskRun{Runner: rt, Log: slog.New(slog.DiscardHandler)}, cfg: cfg, lake: lake}
-		run.u.Task.ID.Table = table
-		names, err := run.columnNames()
-		if err != nil {
-			t.Fatal(err)
-		}
-		names.board = board
-		names.resume()
-		dec, err := run.u.Decoder(cfg)
-		if err != nil {
-			t.Fatal(err)
-		}
-		changes, err := dec.Decode(nil, &connectors.Record{Topic: "a", Key: []byte(`{"id":1}`), Value: []byte(`{"before":null,"after":` + row +
-			`,"op":"c","source":{"connector":"postgresql","name":"s","db":"d","schema":"p","table":"t","ts_ms":1,"lsn":1}}`)})
-		if err != nil {
-			t.Fatal(err)
-		}
-		if row != "{}" { // otherwise the topic is quiet
-			names.inspect(t.Context(), batchesOf("", 0, packed.Of(changes)))
-		}
-		for _, x := range names.open {
-			x.due = time.Time{} // the other tables have had their time
-		}
-		names.report(t.Context())
-	}
+	lake, board := mem.New("lake"), &notice.List{}
+	task := func(table, row string) { checkNames(t, cfg, lake, board, "a", table, row) }
 	want := func(subjects string) {
 		t.Helper()
 		var got []string
@@ -91,5 +95,22 @@ func TestNamesThatMatchNoColumn(t *testing.T) {
 		if step[1] != "" && !strings.Contains(board.All()[0].Repair, "mask=email\n") {
 			t.Errorf("the repair undoes the new configuration: %s", board.All()[0].Repair)
 		}
+	}
+}
+
+// The advice after a renamed column gives one table the connector's list with a further name.
+func TestAnOverrideMayRepeatTheNamesOfOtherTables(t *testing.T) {
+	t.Parallel()
+	c := connector("c", "name", "c", "topics", "a,b", "silver.columns.exclude", "email,card",
+		"topic.override.a.silver.columns.exclude", "email,card,mail,phnoe")
+	cfg, err := config.Parse(c.Config, config.Defaults{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	lake, board := mem.New("lake"), &notice.List{}
+	checkNames(t, cfg.ForTopics("a"), lake, board, "a", "silver/a", `{"id":1,"email":"x","mail":"y"}`)
+	checkNames(t, cfg.ForTopics("b"), lake, board, "b", "silver/b", `{"id":1,"card":"x"}`)
+	if all := board.All(); len(all) != 1 || all[0].Subject != "topic.override.a.silver.columns.exclude=phnoe" {
+		t.Errorf("the notices are %v", all)
 	}
 }

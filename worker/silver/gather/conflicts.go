@@ -56,7 +56,8 @@ func (w *Gatherer) conflicts(c *connectors.Change) bool {
 	if w.Merged || shapes == w.fitted || c.Kind != connectors.RowChange && c.ControlKind != connectors.Description {
 		return false
 	}
-	if _, marked := c.Record.Header(logpos.HeaderGeneration); !marked || c.Kind == connectors.Control && c.After.IsZero() {
+	generation, marked := c.Record.Header(logpos.HeaderGeneration)
+	if !marked || c.Kind == connectors.Control && c.After.IsZero() {
 		return false
 	}
 	w.fitted = shapes
@@ -65,10 +66,10 @@ func (w *Gatherer) conflicts(c *connectors.Change) bool {
 	if keeps || w.held.Copy != state.CopyMerged {
 		w.Conflict = w.lostColumn(c.After)
 	}
-	if w.Conflict == nil {
-		common := m.Config.For("")
-		w.Conflict = cmp.Or(w.revealed(c.After, "silver.columns.mask", m.Config.SilverColumnsMask, common.SilverColumnsMask),
-			w.revealed(c.After, "silver.columns.exclude", m.Config.SilverColumnsExclude, common.SilverColumnsExclude))
+	migrated := m.Migrating || string(generation) != w.heldText // no column is renamed within a generation
+	if migrated && w.Conflict == nil {
+		w.Conflict = cmp.Or(w.revealed(c.After, "silver.columns.mask", m.Config.SilverColumnsMask),
+			w.revealed(c.After, "silver.columns.exclude", m.Config.SilverColumnsExclude))
 	}
 	if keeps && w.Conflict == nil && m.Decided {
 		w.Conflict = w.keyConflict(c.Key)
@@ -106,30 +107,27 @@ func (w *Gatherer) lostColumn(row connectors.Row) *Conflict {
 			"table without that property. You can also set it to other columns.", strings.Join(row.Shape.Names, ", "), setting)}
 }
 
-// revealed returns a conflict if a migration may have renamed a column that a setting hides, so that the copy would show its values.
-// hidden is the value of the setting for this table, and common is that for tables without an override.
-func (w *Gatherer) revealed(row connectors.Row, setting string, hidden, common []string) *Conflict {
+// revealed returns a conflict if a migration may have renamed a column that a setting hides, so that the table would show its values.
+// hidden is the value of the setting. The repair keeps the old name in it, because a rebuild may read records from before the migration.
+func (w *Gatherer) revealed(row connectors.Row, setting string, hidden []string) *Conflict {
 	m := w.Table
-	if row.IsZero() || row.Shape.Types == nil {
+	if row.IsZero() || row.Shape.Types == nil || len(hidden) == 0 {
 		return nil
 	}
-	lacks := func(name string) bool { return near.Index(row.Shape.Names, name) < 0 }
-	// If the column is renamed again before the table is replaced, the setting has a name that the old table never had. A setting of the
-	// whole connector shows no such thing, since it also names the columns of other tables.
-	mayBeInterim := !slices.Equal(hidden, common) && slices.ContainsFunc(m.FormerColumns, lacks)
-	went := func(name string) bool { return lacks(name) && (mayBeInterim || near.Index(m.FormerColumns, name) >= 0) }
+	spelled := m.Columns.Spell(row.Shape)
+	went := func(name string) bool { return near.Index(m.FormerColumns, name) >= 0 && near.Index(spelled.Names, name) < 0 }
 	i := slices.IndexFunc(hidden, went)
-	came := slices.DeleteFunc(slices.Clone(row.Shape.Names), func(name string) bool {
-		return slices.Contains(m.FormerColumns, name) || m.Columns.Calls(hidden, name, row.Shape) || !m.Columns.Wants(name, row.Shape)
+	came := slices.DeleteFunc(slices.Clone(spelled.Names), func(name string) bool {
+		seen := slices.Contains(m.FormerColumns, name) || slices.Contains(m.DroppedColumns, name)
+		return seen || m.Columns.Calls(hidden, name, spelled) || !m.Columns.Wants(name, spelled)
 	})
 	if i < 0 || len(came) == 0 {
 		return nil
 	}
-	next := append(slices.DeleteFunc(slices.Clone(hidden), went), came...)
-	return &Conflict{Repair: m.Rebuild(setting, strings.Join(next, ",")),
-		Text: fmt.Sprintf("The source column %s, which is listed in %s, went away when %s appeared. If it was renamed, a new snapshot would "+
-			"expose its values. The suggested fix hides the new columns instead. Remove from the command any columns that may be visible.",
-			hidden[i], setting, strings.Join(came, ", "))}
+	return &Conflict{Repair: m.Rebuild(setting, strings.Join(slices.Concat(hidden, came), ",")),
+		Text: fmt.Sprintf("The source column %s, which is listed in %s, went away when %s appeared. If it was renamed, the table would "+
+			"expose its values. The suggested fix hides the new columns too. If one of them may be visible, remove it from the list after "+
+			"that rebuild has finished, and rebuild the table again.", hidden[i], setting, strings.Join(came, ", "))}
 }
 
 func (w *Gatherer) keyConflict(key connectors.Row) *Conflict {

@@ -75,8 +75,9 @@ type Migrations struct {
 	Migrating bool
 	// SeveralTopics and ReplacesRows report whether the table that is rebuilt has more than one topic, and whether it has rows.
 	SeveralTopics, ReplacesRows bool
-	// FormerColumns has the source's columns before a migration, while the table is rebuilt for that.
-	FormerColumns []string
+	// FormerColumns has the source's columns as the table that readers see has last merged them, and DroppedColumns those that the source
+	// had before that. They are only known for a table that hides columns, or is being rebuilt.
+	FormerColumns, DroppedColumns []string
 	// Abandoned is the newest generation whose copy will not come. The table ignores those between its own and this one.
 	Abandoned logpos.Place
 }
