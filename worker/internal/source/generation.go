@@ -129,6 +129,10 @@ func (c *copier) followScan(ctx context.Context, t *table, scan capture.Scan) er
 	if layout != t.Layout && layout != t.layouts.replaced {
 		t.layouts.logged = nil
 	}
+	// Without a key, the rows of a copy cannot replace earlier ones one by one, so readers would see both until the copy ends.
+	if t.Copy != "" && len(t.Key) == 0 {
+		t.Generation = ""
+	}
 	c.logErr = c.follow(ctx, t, layout, logpos.Place{Log: c.head.Log, Commit: c.commit})
 	return c.logErr
 }

@@ -54,6 +54,24 @@ func (w *world) checkObject(key string, data []byte) error {
 	case strings.HasPrefix(path, "silver/") && bytes.Contains(data, []byte(`"operation":"REBUILD"`)):
 		w.replaced[path]++
 		return w.checkReplacement(path, version)
+	case strings.HasPrefix(path, w.pathOf(string(keyless))):
+		return w.checkNoRowTwice(path, version)
+	}
+	return nil
+}
+
+// checkNoRowTwice checks that a table without a key does not show two copies at once. The application never duplicates a lasting row.
+func (w *world) checkNoRowTwice(path string, version int64) error {
+	c, err := w.read(path, version)
+	if err != nil {
+		return err
+	}
+	seen := map[string]bool{}
+	for _, r := range c.rows {
+		if r.lasting() && seen[r["note"]] {
+			return fmt.Errorf("it has the row %s twice:%s", r["note"], show(c.rows, loggedColumns))
+		}
+		seen[r["note"]] = true
 	}
 	return nil
 }

@@ -110,7 +110,7 @@ func TestStories(t *testing.T) {
 		steps string
 	}{
 		{[]kind{plain}, "drop a column, settle, rebuild, settle, cancel, change the key, crash"},
-		{[]kind{keyless}, "retype a column, rename the table, store faults"},
+		{[]kind{keyless}, "snapshot, settle, retype a column, rename the table, store faults"},
 		{[]kind{masked}, "rename the excluded column, rename the masked column, settle, rename the table, erase"},
 		{[]kind{history, quiet}, "add a column, rebuild, expire, lose the data directory"},
 		{[]kind{plain}, "adopt while it runs, rename a column, erase, crash"},
