@@ -17,7 +17,8 @@ func (a *app) tableFsck() *cobra.Command {
 	var v versionFlags
 	var quick, repair, dropRows bool
 	c := &cobra.Command{
-		Use: "fsck TABLE", Short: "Check the integrity of a table: log, files, deletion vectors, statistics", Args: cobra.ExactArgs(1),
+		Use: "fsck TABLE", Short: "Check the integrity of a table: log, files, deletion vectors, statistics, key index",
+		Args:    cobra.ExactArgs(1),
 		Example: "  sluice table fsck orders --quick",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if dropRows && !repair {
@@ -65,8 +66,8 @@ func (a *app) tableFsck() *cobra.Command {
 	}
 	v.add(c)
 	c.Flags().BoolVar(&quick, "quick", false, "check only files and footers, without reading the rows")
-	c.Flags().BoolVar(&repair, "repair", false, "delete checkpoints, hints and checksums that are wrong, and remove missing files from the "+
-		"table: their rows are lost, and readers work again. A silver table needs a rebuild instead")
+	c.Flags().BoolVar(&repair, "repair", false, "delete checkpoints, hints, checksums and parts of the key index that are wrong, and remove "+
+		"missing files from the table: their rows are lost, and readers work again. A silver table needs a rebuild instead")
 	c.Flags().BoolVar(&dropRows, "drop-rows", false, "with --repair, remove missing files from a silver table, too")
 	return c
 }

@@ -48,6 +48,30 @@ func VacuumIndex(ctx context.Context, s *delta.Snapshot, now time.Time) error {
 	return nil
 }
 
+// IndexDamage is an object of a key index that is missing or damaged. That costs time, but no rows.
+type IndexDamage = runs.Damage
+
+// CheckIndex checks the objects of a table's key index, if it has one in the lake. Unless deep is set, it only compares their sizes.
+func CheckIndex(ctx context.Context, t *delta.Table, deep bool) ([]IndexDamage, error) {
+	found, err := runs.Folder{Bucket: t.Bucket(), Table: t.Path()}.Check(ctx, deep)
+	if err != nil {
+		return nil, fmt.Errorf("check the key index of %s: %w", t.URL(), err)
+	}
+	return found, nil
+}
+
+// RepairIndex takes what CheckIndex has found out of the key index. An owner of the table then indexes the affected files again.
+func RepairIndex(ctx context.Context, t *delta.Table, found []IndexDamage) error {
+	if len(found) == 0 {
+		return nil
+	}
+	folder := runs.Folder{Bucket: t.Bucket(), Table: t.Path()}
+	if err := folder.DropDamaged(ctx, found); err != nil {
+		return fmt.Errorf("repair the key index of %s: %w", t.URL(), err)
+	}
+	return nil
+}
+
 // inTable returns a function that reports whether a version with a state has a source of runs. Without a state, it accepts all segments.
 func inTable(s *delta.Snapshot, st *state.State) func(runs.SourceID) bool {
 	segments := map[string]bool{}

@@ -1,4 +1,4 @@
-// Package fsck checks the log and the files of a table, and makes the repairs that are safe.
+// Package fsck checks the log, the files and the key index of a table, and makes the repairs that are safe.
 package fsck
 
 import (
@@ -11,6 +11,7 @@ import (
 	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/worker/silver"
+	"sluice.io/sluice/worker/silver/admin"
 )
 
 // Report is the output of fsck.
@@ -31,6 +32,7 @@ type Report struct {
 	snapshot *delta.Snapshot
 	inLog    []delta.LogFinding
 	inFiles  []rows.Finding
+	inIndex  []admin.IndexDamage
 }
 
 // Problem is something that is wrong with a file.
@@ -40,7 +42,7 @@ type Problem struct {
 	Text string `json:"text"`
 }
 
-// Check checks the log of the table at path, and the files of the version that open returns.
+// Check checks the log and the key index of the table at path, and the files of the version that open returns.
 func Check(ctx context.Context, lake store.Bucket, path string, open func() (*delta.Snapshot, error), o rows.FsckOptions) (*Report, error) {
 	inLog, err := delta.CheckLog(ctx, lake, path)
 	if err != nil {
@@ -52,7 +54,10 @@ func Check(ctx context.Context, lake store.Bucket, path string, open func() (*de
 	}
 	r.snapshot, r.Unreadable = open()
 	if r.Unreadable == nil {
-		return r, r.checkFiles(ctx, o)
+		if err := r.checkFiles(ctx, o); err != nil {
+			return nil, err
+		}
+		return r, r.checkIndex(ctx, o.Deep)
 	}
 	if len(r.Problems) > 0 {
 		return r, nil
@@ -82,6 +87,15 @@ func (r *Report) checkFiles(ctx context.Context, o rows.FsckOptions) error {
 	return nil
 }
 
+func (r *Report) checkIndex(ctx context.Context, deep bool) (err error) {
+	r.inIndex, err = admin.CheckIndex(ctx, r.snapshot.Table(), deep)
+	for _, d := range r.inIndex {
+		r.Problems = append(r.Problems, Problem{"damaged-index", d.Object,
+			"this part of the key index " + d.Text + ". No rows are affected, and --repair removes it so that Sluice builds it again"})
+	}
+	return err
+}
+
 // Damaged reports whether there are problems that have not been repaired.
 func (r *Report) Damaged() bool { return len(r.Problems) > len(r.Removed) }
 
@@ -95,6 +109,12 @@ func (r *Report) Repair(ctx context.Context, dropRows bool) error {
 	}
 	for _, f := range logDone {
 		r.Removed = append(r.Removed, f.File)
+	}
+	if err := admin.RepairIndex(ctx, t, r.inIndex); err != nil {
+		return err
+	}
+	for _, d := range r.inIndex {
+		r.Removed = append(r.Removed, d.Object)
 	}
 	if r.NeedsRebuild && !dropRows {
 		return nil

@@ -165,6 +165,40 @@ func TestEveryChangedByteIsNoticed(t *testing.T) {
 	}
 }
 
+func TestCheckFindsAnyChangedByte(t *testing.T) {
+	ctx, f, rng := t.Context(), newFolder(t), rand.New(rand.NewPCG(5, 1))
+	good, bad := upload(t, f, "good", nil, randomEntries(rng, 40, 1)), upload(t, f, "bad", nil, randomEntries(rng, 40, 1))
+	must(t, f.WriteManifest(ctx, &Manifest{ID: "first", Runs: []Descriptor{good, bad}}))
+	expect := func(deep bool, want ...Damage) {
+		t.Helper()
+		if got, err := f.Check(ctx, deep); err != nil || !slices.Equal(got, want) {
+			t.Fatalf("the damage is %v (%v), want %v", got, err, want)
+		}
+	}
+	damage := func(text string) Damage { return Damage{Run: "bad", Object: "_sluice/index/bad-1", Text: text} }
+	expect(true)
+	key := f.prefix() + "bad-1"
+	data, err := f.Bucket.Get(ctx, key)
+	must(t, err)
+	for i := range data {
+		changed := slices.Clone(data)
+		changed[i] ^= 1
+		must(t, f.Bucket.Put(ctx, key, changed))
+		expect(true, damage("has a wrong checksum"))
+	}
+	expect(false)
+	must(t, f.Bucket.Put(ctx, key, data[:7]))
+	expect(false, damage(fmt.Sprint("has 7 bytes instead of ", len(data))))
+	must(t, f.Bucket.Delete(ctx, key))
+	expect(false, damage("does not exist"))
+
+	must(t, f.DropDamaged(ctx, []Damage{damage("does not exist")}))
+	expect(true)
+	if m, err := f.ReadManifest(ctx); err != nil || len(m.Runs) != 1 || m.Runs[0].ID != "good" || m.ID == "first" {
+		t.Errorf("the manifest is %+v (%v)", m, err)
+	}
+}
+
 func TestADamagedLocalCopyIsReadFromTheLake(t *testing.T) {
 	f, entries := newFolder(t), randomEntries(rand.New(rand.NewPCG(3, 1)), 50, 1)
 	r := open(t, f, upload(t, f, "run", nil, entries))
