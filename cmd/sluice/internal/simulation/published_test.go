@@ -68,10 +68,11 @@ func (w *world) checkNoRowTwice(path string, version int64) error {
 	}
 	seen := map[string]bool{}
 	for _, r := range c.rows {
-		if r.lasting() && seen[r["note"]] {
-			return fmt.Errorf("it has the row %s twice:%s", r["note"], show(c.rows, loggedColumns))
+		values := show([]row{r}, loggedColumns)
+		if r.lasting() && seen[values] {
+			return fmt.Errorf("it has the row%s twice:%s", values, show(c.rows, loggedColumns))
 		}
-		seen[r["note"]] = true
+		seen[values] = true
 	}
 	return nil
 }
