@@ -1,6 +1,7 @@
 package simulation
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"fmt"
@@ -71,7 +72,7 @@ func (w *world) read(path string, version int64) (*content, error) {
 			r := row{}
 			for col, name := range c.columns {
 				if values := b.Record.Column(col); !values.IsNull(i) {
-					r[stem(name)] = strings.Clone(values.ValueStr(i))
+					r[stem(name)] = w.unmask(stem(name), strings.Clone(values.ValueStr(i)))
 				}
 			}
 			if c.isHistory() && !b.Record.Column(len(c.columns)).IsNull(i) {
@@ -83,6 +84,24 @@ func (w *world) read(path string, version int64) (*content, error) {
 	}
 	w.contents[path] = c
 	return c, nil
+}
+
+func mask(value string) string { return fmt.Sprintf("%x", sha256.Sum256([]byte(salt+value))) }
+
+// unmask returns the database's value for one in the lake. The advice after a rename masks all columns that may be the renamed one, which
+// the checks of the other columns must see through. The caller holds w.mu.
+func (w *world) unmask(column, value string) string {
+	if column == "email" || len(value) != 2*sha256.Size {
+		return value
+	}
+	if _, ok := w.unmasked[value]; !ok {
+		for _, x := range w.db.all() {
+			for _, r := range x.tables[masked].rows {
+				w.unmasked[mask(r[column])] = r[column]
+			}
+		}
+	}
+	return cmp.Or(w.unmasked[value], value)
 }
 
 func (w *world) readNewest(path string) (*content, error) {
@@ -121,7 +140,7 @@ func (c *content) compare(t *table) error {
 	expected := slices.Clone(t.rows)
 	for i, r := range expected {
 		if email, ok := r["email"]; ok {
-			expected[i] = r.with("email", fmt.Sprintf("%x", sha256.Sum256([]byte(salt+email))))
+			expected[i] = r.with("email", mask(email))
 		}
 	}
 	if got, want := show(c.rows, columns), show(expected, columns); got != want {

@@ -92,10 +92,6 @@ func (w *world) runCommand(path, command string) error {
 	pairs := map[string]string{}
 	for word := range strings.FieldsSeq(strings.ReplaceAll(command, "'", "")) {
 		if key, value, ok := strings.Cut(word, "="); ok {
-			if strings.HasSuffix(key, ".mask") && strings.Contains(value, "email") { // of the candidates, the operator keeps the right ones
-				isOther := func(name string) bool { return stem(name) != "email" }
-				value = strings.Join(slices.DeleteFunc(strings.Split(value, ","), isOther), ",")
-			}
 			pairs[key] = value
 		}
 	}

@@ -99,6 +99,7 @@ type world struct {
 	opened   map[string]*delta.Table
 	contents map[string]*content // of the version of each table that was read last
 	replaced map[string]int      // how often each table was replaced
+	unmasked map[string]string   // values by their masks
 	// wholeGold means that nothing has happened since the last settle that allows gold to read without a state.
 	wholeGold bool
 	erasing   bool
@@ -116,7 +117,7 @@ func simulate(t *testing.T, seed uint64, s setup, steps func(*world)) {
 	synctest.Test(t, func(t *testing.T) {
 		w := &world{setup: s, t: t, rand: rand.New(rand.NewPCG(seed, 1)), db: newModel(seed, s.kinds, s.rowTime), lake: mem.New("lake"),
 			port: port, began: time.Now(), fixes: map[string]string{}, trusted: map[kind]time.Time{}, opened: map[string]*delta.Table{},
-			contents: map[string]*content{}, replaced: map[string]int{}, owed: newOwed()}
+			contents: map[string]*content{}, replaced: map[string]int{}, unmasked: map[string]string{}, owed: newOwed()}
 		w.note("seed %d: tables %v in %s, %v for a row, %v for an upload, %v, many runs: %t", seed, s.kinds, s.pathOf("NAME"), s.rowTime,
 			s.uploadTime, s.sink, s.manyRuns)
 		w.startWriting()
