@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"sync"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/schema"
@@ -33,6 +35,27 @@ func appendOf(name string, from, to int64) Append {
 		Files: []delta.Add{{Path: name, Size: 1, Written: &delta.Written{Size: 1, Rows: 1}, DataChange: true, Stats: `{"numRecords":1}`}},
 		Steps: []Step{{App: "app", From: from, To: to}},
 	}
+}
+
+// hangingBucket lets its conditional writes wait until they are cancelled.
+type hangingBucket struct{ store.Bucket }
+
+func (hangingBucket) PutIfAbsent(ctx context.Context, _ string, _ []byte) error {
+	<-ctx.Done()
+	return ctx.Err()
+}
+
+func TestOpenEndsWithItsContextWhileAnotherTaskCreatesTheTable(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b, ts := hangingBucket{mem.New("lake")}, NewTables(nil)
+		go func() { _, _ = ts.OpenOrCreate(t.Context(), b, "t", options) }()
+		synctest.Wait()
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		if _, err := ts.Open(ctx, b, "t"); !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("the error is %v", err)
+		}
+	})
 }
 
 func TestProgressIsComparedAndSet(t *testing.T) {

@@ -29,7 +29,7 @@ type tableKey struct {
 
 // entry is a table. Its lock is held during a commit, so that the writers of a node do not race each other.
 type entry struct {
-	open  sync.Mutex
+	open  chan struct{} // held while opening
 	table atomic.Pointer[delta.Table]
 	turn  chan struct{} // held while committing
 	// Guarded by turn: the version of the last commit from here, and whether others committed between it and the
@@ -68,7 +68,7 @@ func (t *Tables) entry(b store.Bucket, path string) *entry {
 	k := tableKey{b, path}
 	e := t.m[k]
 	if e == nil {
-		e = &entry{turn: make(chan struct{}, 1)}
+		e = &entry{open: make(chan struct{}, 1), turn: make(chan struct{}, 1)}
 		t.m[k] = e
 	}
 	return e
@@ -101,8 +101,12 @@ func (t *Tables) get(ctx context.Context, b store.Bucket, path string, create *d
 	if table := e.table.Load(); table != nil {
 		return table, nil
 	}
-	e.open.Lock()
-	defer e.open.Unlock()
+	select {
+	case e.open <- struct{}{}:
+		defer func() { <-e.open }()
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
 	if table := e.table.Load(); table != nil {
 		return table, nil
 	}
