@@ -54,7 +54,7 @@ type backup struct {
 	restored chan struct{} // closed when the node's state may be changed and saved
 
 	lock     chan struct{}                    // a mutex for what follows, which a request can stop waiting for
-	declared map[string]mirrorstate.Connector // only Declared and Defaults are used
+	declared map[string]mirrorstate.Connector // only Declared, Defaults and Hidden are used
 	saved    *mirrorstate.State               // what the lake is known to have, before the secrets were removed
 }
 
@@ -202,7 +202,7 @@ func (b *backup) Save(ctx context.Context) error { return b.update(ctx, func() {
 // noteDeclared saves which properties the mirror has given a connector.
 func (b *backup) noteDeclared(ctx context.Context, d declaration) error {
 	err := b.update(ctx, func() {
-		b.declared[d.name] = mirrorstate.Connector{Declared: slices.Sorted(maps.Keys(d.config)), Defaults: d.defaults}
+		b.declared[d.name] = mirrorstate.Connector{Declared: slices.Sorted(maps.Keys(d.config)), Defaults: d.defaults, Hidden: d.hidden}
 	})
 	return unlessDiskFull(err)
 }
@@ -248,7 +248,7 @@ func (b *backup) state() *mirrorstate.State {
 	for _, c := range b.node.Connectors() {
 		d := b.declared[c.Name]
 		s.Connectors = append(s.Connectors, mirrorstate.Connector{Name: c.Name, Target: c.Target, Config: c.Config,
-			Declared: d.Declared, Defaults: d.Defaults})
+			Declared: d.Declared, Defaults: d.Defaults, Hidden: d.Hidden})
 	}
 	for _, d := range b.node.Dashboards() {
 		s.Dashboards = append(s.Dashboards, mirrorstate.Dashboard{Name: d.Name, Spec: d.Spec})

@@ -137,6 +137,8 @@ type declaration struct {
 	config map[string]string
 	// defaults are the entries of config that suit a single process, and that the user has not asked for.
 	defaults map[string]string
+	// hidden has the lists of hidden columns as the user has given them. Those in config may get further names.
+	hidden map[string]string
 	// blocked is set for a source whose database is not ready.
 	blocked bool
 }

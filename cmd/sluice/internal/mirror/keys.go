@@ -70,6 +70,7 @@ func (m *Mirror) apply(ctx context.Context, n *node.Node, d declaration, saved *
 	if err != nil {
 		return err
 	}
+	d.hidden = hiddenLists(d.config)
 	connectors := n.Connectors()
 	i := slices.IndexFunc(connectors, func(c ownership.Connector) bool { return c.Name == d.name })
 	if i < 0 {
@@ -80,6 +81,7 @@ func (m *Mirror) apply(ctx context.Context, n *node.Node, d declaration, saved *
 	}
 	old := connectors[i].Named().Config
 	d.keepChangedDefaults(old, last, saved.loaded.Connector(d.name))
+	m.keepHidden(d, old, saved.loaded.Connector(d.name))
 	patch := map[string]*string{}
 	for _, key := range last {
 		patch[key] = nil

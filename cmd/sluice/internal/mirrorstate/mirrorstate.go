@@ -47,6 +47,8 @@ type Connector struct {
 	Declared []string `json:"declared,omitempty"`
 	// Defaults are the properties that the mirror chose because it is a single process, with their values.
 	Defaults map[string]string `json:"defaults,omitempty"`
+	// Hidden has the values of those declared properties that list hidden columns.
+	Hidden map[string]string `json:"hidden,omitempty"`
 }
 
 // Dashboard is a saved dashboard.

@@ -1,0 +1,35 @@
+package mirror
+
+import (
+	"path/filepath"
+	"testing"
+
+	"sluice.io/sluice/internal/devbroker"
+)
+
+func TestARestartKeepsTheColumnsHiddenThatAFixHasAdded(t *testing.T) {
+	broker, err := devbroker.Open(devbroker.Options{})
+	must(t, err)
+	t.Cleanup(broker.Close)
+	const key = "topic.override.a.silver.columns.exclude"
+	lake, data := t.TempDir(), t.TempDir()
+	start := func(data, given, want string) *savingNode {
+		t.Helper()
+		n := startSavingNode(t, data, lake, broker.Addr())
+		o, _ := options(t, data)
+		d := declaration{name: "a", config: map[string]string{"name": "a", "connector.class": "LakehouseSink", "topics": "a", key: given}}
+		must(t, (&Mirror{Options: o}).apply(t.Context(), n.Node, d, n.saved))
+		if got := n.Connectors()[0].Config[key]; got != want {
+			t.Fatalf("after a start with %q, the list is %q, want %q", given, got, want)
+		}
+		return n
+	}
+	n := start(data, "iban, note", "iban, note")
+	n.change("PATCH", "/connectors/a/config", `{"`+key+`": "iban,note,account"}`, "account")
+	n.stop()
+	start(data, "iban, note", "iban,note,account").stop()
+	data = filepath.Join(t.TempDir(), "lost")
+	start(data, "iban", "iban,account").stop()
+	start(data, "iban,account", "iban,account").stop()
+	start(data, "iban", "iban").stop()
+}
