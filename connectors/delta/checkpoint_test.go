@@ -2,7 +2,9 @@ package delta
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"slices"
 	"strings"
@@ -183,6 +185,30 @@ func TestCheckpointDropsExpiredTombstones(t *testing.T) {
 	again, err := Open(ctx, b, "t")
 	if err != nil || again.Cached().NumTombstones() != 0 {
 		t.Errorf("%v, %d tombstones", err, again.Cached().NumTombstones())
+	}
+}
+
+// cutOffCheckpoints breaks off each request for a checkpoint.
+type cutOffCheckpoints struct{ store.Bucket }
+
+func (b cutOffCheckpoints) Get(ctx context.Context, key string) ([]byte, error) {
+	if strings.HasSuffix(key, ".checkpoint.parquet") {
+		return nil, io.ErrUnexpectedEOF
+	}
+	return b.Bucket.Get(ctx, key)
+}
+
+func TestAFailedRequestDoesNotMakeACheckpointCorrupt(t *testing.T) {
+	t.Parallel()
+	b := mem.New("cp")
+	tab := busyTable(t, b)
+	_, err := tab.Checkpoint(t.Context(), tab.Cached(), CheckpointOptions{})
+	if err := errors.Join(err, b.Delete(t.Context(), tab.key(logDir+versionName(0)+".json"))); err != nil {
+		t.Fatal(err)
+	}
+	_, err = Open(t.Context(), cutOffCheckpoints{b}, "t")
+	if _, corrupt := errors.AsType[*CorruptError](err); corrupt || !errors.Is(err, io.ErrUnexpectedEOF) {
+		t.Errorf("the error is %v", err)
 	}
 }
 

@@ -56,7 +56,8 @@ func (o *objectFile) ReadAt(p []byte, off int64) (int, error) {
 }
 
 func (o *objectFile) ReadRange(off, n int64) ([]byte, error) {
-	return o.b.ReadRange(o.ctx, o.key, off, n)
+	data, err := o.b.ReadRange(o.ctx, o.key, off, n)
+	return data, ofRequest(err)
 }
 
 // cursor iterates over the levels of a leaf column in a row group. A nil cursor stands for a column that the file

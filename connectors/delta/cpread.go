@@ -43,7 +43,7 @@ func (t *Table) readCheckpoint(ctx context.Context, r *replay, c checkpointSet) 
 			err = t.readSidecar(ctx, r, s)
 		}
 		if err != nil {
-			if ctx.Err() != nil || errors.Is(err, store.ErrPermission) {
+			if _, unread := errors.AsType[requestError](err); unread || ctx.Err() != nil {
 				return fmt.Errorf("read checkpoint %s: %w", name, err)
 			}
 			return corrupt(t.URL(), c.version, name, err)
@@ -56,10 +56,23 @@ func (t *Table) readCheckpoint(ctx context.Context, r *replay, c checkpointSet) 
 	return nil
 }
 
+// requestError is the failure of a request for a checkpoint, which says nothing about its content.
+type requestError struct{ error }
+
+func (e requestError) Unwrap() error { return e.error }
+
+// ofRequest marks the error of a request, unless there is none or it says that the object is missing.
+func ofRequest(err error) error {
+	if err == nil || errors.Is(err, store.ErrNotFound) {
+		return err
+	}
+	return requestError{err}
+}
+
 func (t *Table) readJSONCheckpoint(ctx context.Context, r *replay, key string, side *Actions) error {
 	data, err := t.bucket.Get(ctx, key)
 	if err != nil {
-		return err
+		return ofRequest(err)
 	}
 	var p parser
 	a, err := p.commit(data)
@@ -81,7 +94,7 @@ func (t *Table) readSidecar(ctx context.Context, r *replay, s *Sidecar) error {
 	}
 	info, err := t.bucket.Stat(ctx, key)
 	if err != nil {
-		return fmt.Errorf("sidecar: %w", err)
+		return fmt.Errorf("sidecar: %w", ofRequest(err))
 	}
 	err = t.readParquetActions(ctx, info, func(a *Actions) error {
 		r.apply(&Actions{Adds: a.Adds, Removes: a.Removes})
@@ -115,7 +128,7 @@ func (t *Table) readParquetActions(ctx context.Context, info store.Info, visit f
 	if size <= wholeCheckpoint {
 		data, err := t.bucket.Get(ctx, info.Key)
 		if err != nil {
-			return err
+			return ofRequest(err)
 		}
 		size, block = int64(len(data)), len(data)
 		src = heldFile(data)
