@@ -22,6 +22,7 @@ type merger struct {
 	sinktask.TableMerger
 	run        *tableRun
 	exists     bool // the Merger has a table
+	rebuilding bool // that table is a replacement
 	index      *sinktask.KeptIndex
 	indexBytes int64 // as counted in indexes.merging
 	seen       *sinktask.TableFigures
@@ -51,7 +52,7 @@ func (tb *table) open(ctx context.Context) error {
 		return err
 	}
 	t.u.Runner.Merging.Add(1)
-	m := &merger{run: t, index: index}
+	m := &merger{run: t, index: index, rebuilding: tb.state.Replacing()}
 	resumed, err := tb.resume(ctx, index.Kept, m.indexMemory)
 	if err != nil {
 		m.release()
@@ -197,7 +198,7 @@ func (m *merger) measure(res silver.Result, batches []silver.Batch, mergedAt tim
 	stats := m.Stats()
 	m.exists = stats.Version >= 0
 	m.countIndex(stats.IndexBytes)
-	m.seen.Merged(stats, res, batches, mergedAt)
+	m.seen.Merged(stats, res, batches, mergedAt, m.rebuilding)
 }
 
 // A batch that takes longer than SlowBatch is explained in the log, but at most once every slowInterval.
