@@ -10,6 +10,7 @@ import (
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/sql"
 	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/lineage"
 	"sluice.io/sluice/internal/near"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/worker/gold"
@@ -51,6 +52,20 @@ func noteLostColumns(ctx context.Context, t *class.Task, k *gold.Keeper, checked
 	}
 }
 
+const wholeNameAdvice = "A short name works only if its table exists when the query is set, so write the whole name in gold.query, such " +
+	"as silver.shop.public.orders."
+
+// isBare reports whether the name of an input has no directory. It was probably meant as a short name.
+func isBare(input lineage.Place) bool { return !strings.Contains(input.Path, "/") }
+
+// waitReason returns the status of a task that waits for one of its inputs.
+func (g connector) waitReason(err error) string {
+	if errors.Is(err, delta.ErrNotTable) && slices.ContainsFunc(g.flow().Inputs, isBare) {
+		return err.Error() + ". " + wholeNameAdvice
+	}
+	return err.Error()
+}
+
 // missing returns a sentence for each table of the query that does not exist.
 func (g connector) missing(ctx context.Context, lake store.Bucket) (sentences []string) {
 	var known []string
@@ -68,10 +83,13 @@ func (g connector) missing(ctx context.Context, lake store.Bucket) (sentences []
 			}
 		}
 		text := "The table " + sql.NameOf(source.Path) + " does not exist yet, so the connector waits for it"
-		if meant == "" {
-			sentences = append(sentences, text+".")
-		} else {
+		switch {
+		case meant != "":
 			sentences = append(sentences, text+"; did you mean "+sql.NameOf(meant)+"?")
+		case isBare(source):
+			sentences = append(sentences, text+". "+wholeNameAdvice)
+		default:
+			sentences = append(sentences, text+".")
 		}
 	}
 	return sentences

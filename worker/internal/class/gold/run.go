@@ -99,7 +99,7 @@ func (g connector) steps(ctx context.Context, t *class.Task, k *gold.Keeper, m *
 		case errors.Is(err, gold.ErrWaiting):
 			pause = min(2*pause, 5*time.Second)
 			t.Status.Alive(max(pause, every))
-			t.Status.Waiting(err.Error())
+			t.Status.Waiting(g.waitReason(err))
 		case errors.Is(err, gold.ErrAhead):
 			reportProgress(t.Status, k.Choice(), m.currentAt(), every)
 			pause = poll.next(k.Choice(), every)

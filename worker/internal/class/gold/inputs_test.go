@@ -1,0 +1,23 @@
+package gold
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/worker/gold"
+)
+
+func TestAShortNameOfAMissingTableIsExplained(t *testing.T) {
+	for table, short := range map[string]bool{"cargo": true, "silver.ferry.public.cargo": false} {
+		g := connector{Gold: &config.Gold{Query: "SELECT count(*) AS n FROM " + table}}
+		note := strings.Join(g.missing(t.Context(), mem.New("lake")), " ")
+		status := g.waitReason(fmt.Errorf("%w: %w", gold.ErrWaiting, delta.ErrNotTable))
+		if strings.Contains(note, "whole name") != short || strings.Contains(status, "whole name") != short {
+			t.Errorf("for %s, the note is %q, and the status %q", table, note, status)
+		}
+	}
+}
