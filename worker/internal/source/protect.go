@@ -2,6 +2,7 @@ package source
 
 import (
 	"fmt"
+	"maps"
 	"reflect"
 	"regexp"
 	"slices"
@@ -144,7 +145,11 @@ func (r *session) exposure(t *table) *capture.Finding {
 			if settings := t.lostMasks(sink, f); len(settings) > 0 {
 				causes = append(causes, fmt.Sprintf("it appears to be %s under a new name, and connector %s would show columns that it hides there",
 					f.Topic, sink.Name))
-				repairs = append(repairs, setCommand(sink.Name, settings...))
+				if hasSecretSalt(sink, f.Topic, t.Topic) {
+					causes = append(causes, fmt.Sprintf("to keep its masked values the same, also set %s to the salt of the old name",
+						config.OverrideKey(t.Topic, saltKey)))
+				}
+				repairs = append(repairs, setCommand(sink.Name, append(settings, lostOverrides(sink, f.Topic, t.Topic)...)...))
 				break
 			}
 		}
@@ -172,16 +177,35 @@ func (t *table) lostMasks(sink *config.Sink, f formerName) (settings []string) {
 	}
 	if lost := t.shown(was.SilverColumnsMask, f, now); len(lost) > 0 {
 		set("silver.columns.mask", slices.Concat(t.stillNeeded(now.SilverColumnsMask, f), lost)...)
-		const saltKey = "silver.columns.mask.salt"
-		if salt := was.Raw[saltKey]; now.Raw[saltKey] == "" && config.HasReference(salt) { // a notice must not show the salt itself
-			set(saltKey, salt)
-		}
 	}
 	if lost := t.shown(was.SilverColumnsExclude, f, now); len(lost) > 0 {
 		set("silver.columns.exclude", slices.Concat(t.stillNeeded(now.SilverColumnsExclude, f), lost)...)
 	}
 	if len(was.SilverColumnsInclude) > 0 && len(now.SilverColumnsInclude) == 0 {
 		set("silver.columns.include", was.SilverColumnsInclude...)
+	}
+	return settings
+}
+
+const saltKey = "silver.columns.mask.salt"
+
+// hasSecretSalt reports whether a table has lost a salt of its own with its former topic, and a notice must not show that.
+func hasSecretSalt(sink *config.Sink, former, topic string) bool {
+	salt := sink.Raw[config.OverrideKey(former, saltKey)]
+	return salt != "" && !config.HasReference(salt) && sink.Raw[config.OverrideKey(topic, saltKey)] == ""
+}
+
+// lostOverrides returns the other settings that a table had under its former topic alone, such as that of a history. Its paths stay behind.
+func lostOverrides(sink *config.Sink, former, topic string) (settings []string) {
+	handled := []string{"silver.columns.mask", "silver.columns.exclude", "silver.columns.include", "silver.path", "bronze.path"}
+	for _, key := range slices.Sorted(maps.Keys(sink.Raw)) {
+		plain, value := config.PlainKey(key), sink.Raw[key]
+		if key != config.OverrideKey(former, plain) || slices.Contains(handled, plain) || sink.Raw[config.OverrideKey(topic, plain)] != "" {
+			continue
+		}
+		if config.HasReference(value) || config.Hide(plain, value) == value {
+			settings = append(settings, config.OverrideKey(topic, plain)+"="+value)
+		}
 	}
 	return settings
 }

@@ -153,6 +153,21 @@ func TestRenamedTableWaitsForItsMask(t *testing.T) {
 	}
 }
 
+func TestTheAdviceForARenamedTableRepeatsItsOtherSettings(t *testing.T) {
+	const old, next = "topic.override.db.public.a.silver.", "topic.override.db.public.b.silver."
+	simulateCase(t, "history", func(r *rig) {
+		r.incomplete = true
+		r.setSink(old+"columns.mask=big", old+"columns.mask.salt=a-literal-salt", old+"scd.type=2", old+"path=silver/first")
+		r.run()
+		r.db.rename("a", "b")
+		n := r.awaitNotice(kindSkipped)
+		_, settings, _ := strings.Cut(n.Repair, "--patch ")
+		r.expect("the settings", settings, next+"columns.mask=big "+next+"scd.type=2")
+		r.expectText(n.Text, next+"columns.mask.salt")
+		r.expect("the salt is shown", strings.Contains(n.Text, "a-literal-salt"), false)
+	})
+}
+
 func TestAliasesOfAColumn(t *testing.T) {
 	for now, want := range map[string]string{
 		"id secret a b c": "", "c id secret a b": "", "secret b": "", "id a b": "", "id secret c b": "",
