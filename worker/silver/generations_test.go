@@ -24,6 +24,7 @@ import (
 	"sluice.io/sluice/connectors/store/mem"
 	"sluice.io/sluice/internal/capture"
 	"sluice.io/sluice/internal/logpos"
+	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/worker/silver"
 	"sluice.io/sluice/worker/silver/admin"
 	"sluice.io/sluice/worker/silver/evolve"
@@ -42,6 +43,7 @@ type migrated struct {
 	commit     uint64
 	generation string
 	records    []connectors.Record
+	board      notice.List
 	// step is the number of records in a merge. Each merge has a Merger of its own if that has committed.
 	step int
 }
@@ -163,6 +165,7 @@ func (m *migrated) run() error {
 	merger, err := silver.Open(ctx, silver.Options{Bucket: m.lake, Path: migratedPath + "/" + folder, Connector: "lake", Config: cfg,
 		DeadLetters: func(_ context.Context, letters []connectors.DeadLetter) error { return errors.New(letters[0].Reason) }})
 	m.must(err)
+	merger.Notify(&m.board)
 	for chunk := range slices.Chunk(m.records[merger.Progress("bronze")+1:], m.step) {
 		batch := silver.Batch{Feed: "bronze", Version: chunk[len(chunk)-1].Offset}
 		for i := range chunk {
@@ -464,6 +467,26 @@ func TestAColumnThatWasTakenForAHiddenOneCanBeShownAfterwards(t *testing.T) {
 			m.expect(`id:integer postcode:integer ["id"]`, "1,10", "2,20")
 		})
 	}
+}
+
+func TestAColumnThatIsShownAfterTheAdvisedRebuildRaisesNoNotice(t *testing.T) {
+	settings := map[string]string{"silver.scd.type": "2", "silver.columns.mask": "zip", "silver.columns.mask.salt": "pepper"}
+	eachBatching(t, settings, func(m *migrated) {
+		m.start()
+		m.migrate("*id:int32", "color:int32")
+		m.copy("1,7", "2,7")
+		if m.merge() == nil {
+			m.t.Fatal("the table does not wait")
+		}
+		for _, mask := range []string{"zip,color", "zip"} {
+			m.rebuild("silver.columns.mask=" + mask)
+			conflict := m.merge()
+			m.insert("3,7")
+			if conflict != nil || m.merge() != nil || m.board.Keys("mask-lost") != nil {
+				m.t.Fatalf("with the mask %s, the conflict is %v, and the notices are %v", mask, conflict, m.board.All())
+			}
+		}
+	})
 }
 
 func TestTheAdvisedRebuildHidesTheOldNameIfTheMigrationIsAbandoned(t *testing.T) {
