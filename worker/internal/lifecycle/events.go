@@ -39,7 +39,7 @@ type (
 	// Replaced reports that the action Replace has ended the rebuild.
 	Replaced struct{}
 
-	// SourceMigrated reports that the columns or the key of the source table have changed, and that the source sends a new copy.
+	// SourceMigrated reports that the source sends a new copy that replaces the table, usually because its columns or key have changed.
 	SourceMigrated struct{ Migration admin.Migration }
 
 	// MigrationConflict reports a migration that the table cannot follow without losing something that its settings ask for.

@@ -70,9 +70,9 @@ func (s State) Report(board notice.Board, t Table, p Policy) {
 		board.Raise(t.standing(rebuild.KindRunning, t.Path+" is being rebuilt from bronze. Readers see the old table, without new changes, "+
 			"until the new one replaces it.", repair))
 	case AwaitingCopy:
-		board.Raise(t.standing(rebuild.KindRunning, "The columns or the key of the source table have changed, so "+t.Path+" is being "+
-			"recreated from a new snapshot. Readers see the old table, without new changes, until the new one is complete. No action is "+
-			"needed. The source's status shows the progress.", ""))
+		board.Raise(t.standing(rebuild.KindRunning, t.Path+" is being recreated from a new snapshot, because the columns or the key of its "+
+			"source table have changed, or because that has no key. Readers see the old table, without new changes, until the new one is "+
+			"complete. No action is needed. The source's status shows the progress.", ""))
 	case Blocked:
 		board.Raise(s.Blocker.notice(t))
 	}

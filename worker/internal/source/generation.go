@@ -36,6 +36,8 @@ type layoutCache struct {
 	replaced capture.Layout
 	// toldGone means that the topic says that the generation gets no copy.
 	toldGone bool
+	// tainted means that the generation has records which a copy cannot correct, so that the next copy must begin another one.
+	tainted bool
 }
 
 // needsCut reports whether a table belongs in the queue.
@@ -130,8 +132,9 @@ func (c *copier) followScan(ctx context.Context, t *table, scan capture.Scan) er
 		t.layouts.logged = nil
 	}
 	// Without a key, the rows of a copy cannot replace earlier ones one by one, so readers would see both until the copy ends.
-	if t.Copy != "" && len(t.Key) == 0 {
+	if t.Copy != "" && (len(t.Key) == 0 || t.layouts.tainted) {
 		t.Generation = ""
+		t.layouts.tainted = false
 	}
 	c.logErr = c.follow(ctx, t, layout, logpos.Place{Log: c.head.Log, Commit: c.commit})
 	return c.logErr

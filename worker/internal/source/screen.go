@@ -81,6 +81,7 @@ func (r *session) screenChange(t *table, ev *capture.Event) *capture.Event {
 		t.screened = screenedShape{ev.Table, sent}
 		if unsure && !t.Gone {
 			r.outdated(t, "a column was left out while it could not be told from an excluded one", r.Options.SnapshotMode != capture.NoData)
+			t.layouts.tainted = true // if this change is a repeat, it has been sent with that column before
 			r.refreshNext()
 		}
 	}

@@ -111,7 +111,7 @@ func (tb *table) logRestart(event lifecycle.Event) {
 	log := tb.run.u.Log.With("table", tb.path)
 	switch e := event.(type) {
 	case lifecycle.SourceMigrated:
-		log.Info("the source table's columns or key have changed, so the table is recreated from a new snapshot", "since", e.Migration.Since)
+		log.Info("the source sends a new snapshot, from which the table is recreated", "since", e.Migration.Since)
 	case lifecycle.CaughtUp:
 		log.Info("the source no longer has the table, so the old one is kept")
 	case lifecycle.SettingsConflict:

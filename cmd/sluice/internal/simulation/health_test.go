@@ -13,8 +13,9 @@ const (
 	sampleEvery = 3 * time.Second
 	// staleAfter is how long a table may be called ok while it is wrong or behind. It covers a poll of the catalog and a copy.
 	staleAfter = 25 * time.Second
-	// stalledAfter replaces staleAfter around an outage, which a task may retry for 30 seconds before it counts as stalled.
-	stalledAfter = 45 * time.Second
+	// stalledAfter replaces staleAfter around an outage, since a task counts as stalled only when its failures span 30 seconds. It covers
+	// the first failed attempt, the longest pause between two attempts, and the last attempt.
+	stalledAfter = 55 * time.Second
 )
 
 type health struct {

@@ -63,24 +63,26 @@ func TestSeeds(t *testing.T) {
 		t.Fatalf("SLUICE_SEEDS must be FIRST,COUNT: %v", err)
 	}
 	for seed := first; seed < first+count; seed++ {
-		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) {
-			r := rand.New(rand.NewPCG(seed, 2))
-			s := randomSetup(r)
-			s.manyRuns = seed%3 > 0
-			simulate(t, seed, s, func(w *world) {
-				if r.IntN(4) > 0 { // otherwise the steps meet the first copy
-					w.settle()
-				} else {
-					w.awaitSource()
-				}
-				for range stepsPerSeed {
-					k := pick(r, w.kinds[0], pick(r, w.kinds...)) // most steps meet in one table
-					w.take(randomStep(r, k), k)
-					w.wait(time.Duration(r.IntN(pick(r, 100, 1000, 3000))) * time.Millisecond)
-				}
-			})
-		})
+		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) { runSeed(t, seed) })
 	}
+}
+
+func runSeed(t *testing.T, seed uint64) {
+	r := rand.New(rand.NewPCG(seed, 2))
+	s := randomSetup(r)
+	s.manyRuns = seed%3 > 0
+	simulate(t, seed, s, func(w *world) {
+		if r.IntN(4) > 0 { // otherwise the steps meet the first copy
+			w.settle()
+		} else {
+			w.awaitSource()
+		}
+		for range stepsPerSeed {
+			k := pick(r, w.kinds[0], pick(r, w.kinds...)) // most steps meet in one table
+			w.take(randomStep(r, k), k)
+			w.wait(time.Duration(r.IntN(pick(r, 100, 1000, 3000))) * time.Millisecond)
+		}
+	})
 }
 
 func pick[T any](r *rand.Rand, choices ...T) T { return choices[r.IntN(len(choices))] }
@@ -180,3 +182,6 @@ func TestStatesFollowATruncateDuringTheFirstCopy(t *testing.T) {
 		w.take("truncate", plain)
 	})
 }
+
+// In this seed, a new session repeats changes from before an excluded column was renamed and its neighbor dropped.
+func TestADroppedColumnGoesAlthoughItsChangesAreRepeated(t *testing.T) { runSeed(t, 733) }
