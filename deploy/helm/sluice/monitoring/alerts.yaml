@@ -127,7 +127,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.table }}: a key index did not agree with its table"
-          do: "it was rebuilt, or the task has failed: the log shows the difference. `sluice table verify` compares the table with bronze"
+          do: "it was rebuilt, or the task has failed: the log shows the difference. `sluice table fsck` checks its files"
       - alert: SluiceSourceRetainsLog
         expr: max by (job, connector) (sluice_source_retained_bytes) > 1073741824
         for: 10m
