@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -66,6 +67,17 @@ func (c *cluster) coresDuring(tb testing.TB, period time.Duration) (busiest, tot
 	return busiest, total
 }
 
+// logPlacements shows when and why the leaders have moved tasks.
+func (c *cluster) logPlacements(tb testing.TB) {
+	for _, n := range c.nodes {
+		for line := range strings.Lines(n.Output()) {
+			if strings.Contains(line, "placing tasks") {
+				tb.Log(strings.TrimSpace(line))
+			}
+		}
+	}
+}
+
 // BenchmarkClusterScaleOut grows a cluster with 30 tables and uneven traffic from one node to three and five. From a minute after each
 // change it measures the balance, the CPU time per event without idle use, and the tasks that still move. SLUICE_BENCH_RATE is the
 // number of events a second (3000), and SLUICE_BENCH_SECONDS the steady phase on five nodes (600); the others last a minute at most.
@@ -102,6 +114,9 @@ func BenchmarkClusterScaleOut(b *testing.B) {
 			moved := slices.DeleteFunc(after, func(t ownedTask) bool {
 				return slices.ContainsFunc(before, func(was ownedTask) bool { return was.Name == t.Name && was.Epoch == t.Epoch })
 			})
+			if len(moved) > 0 {
+				c.logPlacements(b)
+			}
 			stop()
 			first.caughtUp(b, "shop", w.ends, w.feeds(), 10*time.Minute)
 			idle := total
