@@ -115,7 +115,9 @@ func (w *Gatherer) revealed(row connectors.Row, setting string, hidden []string)
 		return nil
 	}
 	spelled := m.Columns.Spell(row.Shape)
-	went := func(name string) bool { return near.Index(m.FormerColumns, name) >= 0 && near.Index(spelled.Names, name) < 0 }
+	went := func(name string) bool {
+		return near.Index(m.FormerColumns, name) >= 0 && near.Index(spelled.Names, name) < 0
+	}
 	i := slices.IndexFunc(hidden, went)
 	came := slices.DeleteFunc(slices.Clone(spelled.Names), func(name string) bool {
 		seen := slices.Contains(m.FormerColumns, name) || slices.Contains(m.DroppedColumns, name)

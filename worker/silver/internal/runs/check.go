@@ -51,7 +51,9 @@ func (f Folder) Check(ctx context.Context, deep bool) ([]Damage, error) {
 	if err != nil {
 		return nil, err
 	}
-	replaced := func(x Damage) bool { return !slices.ContainsFunc(m.Runs, func(d Descriptor) bool { return d.ID == x.Run }) }
+	replaced := func(x Damage) bool {
+		return !slices.ContainsFunc(m.Runs, func(d Descriptor) bool { return d.ID == x.Run })
+	}
 	return slices.DeleteFunc(found, replaced), nil
 }
 
