@@ -146,8 +146,8 @@ func (r *session) exposure(t *table) *capture.Finding {
 				causes = append(causes, fmt.Sprintf("it appears to be %s under a new name, and connector %s would show columns that it hides there",
 					f.Topic, sink.Name))
 				if hasSecretSalt(sink, f.Topic, t.Topic) {
-					causes = append(causes, fmt.Sprintf("to keep its masked values the same, also set %s to the salt of the old name",
-						config.OverrideKey(t.Topic, saltKey)))
+					causes = append(causes, "it had a salt of its own, which you must write in place of "+saltPlaceholder)
+					settings = append(settings, config.OverrideKey(t.Topic, saltKey)+"="+saltPlaceholder)
 				}
 				repairs = append(repairs, setCommand(sink.Name, append(settings, lostOverrides(sink, f.Topic, t.Topic)...)...))
 				break
@@ -187,7 +187,11 @@ func (t *table) lostMasks(sink *config.Sink, f formerName) (settings []string) {
 	return settings
 }
 
-const saltKey = "silver.columns.mask.salt"
+const (
+	saltKey = "silver.columns.mask.salt"
+	// saltPlaceholder makes a command fail until it is replaced, so that no table gets another salt by mistake.
+	saltPlaceholder = "${env:THE_OLD_SALT}"
+)
 
 // hasSecretSalt reports whether a table has lost a salt of its own with its former topic, and a notice must not show that.
 func hasSecretSalt(sink *config.Sink, former, topic string) bool {

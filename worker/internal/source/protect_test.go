@@ -162,8 +162,8 @@ func TestTheAdviceForARenamedTableRepeatsItsOtherSettings(t *testing.T) {
 		r.db.rename("a", "b")
 		n := r.awaitNotice(kindSkipped)
 		_, settings, _ := strings.Cut(n.Repair, "--patch ")
-		r.expect("the settings", settings, next+"columns.mask=big "+next+"scd.type=2")
-		r.expectText(n.Text, next+"columns.mask.salt")
+		r.expect("the settings", settings, next+"columns.mask=big '"+next+"columns.mask.salt="+saltPlaceholder+"' "+next+"scd.type=2")
+		r.expectText(n.Text, saltPlaceholder)
 		r.expect("the salt is shown", strings.Contains(n.Text, "a-literal-salt"), false)
 	})
 }

@@ -98,7 +98,8 @@ func unmatchedMasks(o *capture.Options, entries []capture.Entry, sink *config.Si
 		default:
 			for _, name := range names {
 				if !slices.ContainsFunc(columns[topic], func(c string) bool { return strings.EqualFold(c, name) }) {
-					texts = append(texts, fmt.Sprintf("%s in %s matches no column%s", name, key, suggest(name, columns[topic])))
+					texts = append(texts, fmt.Sprintf("%s in %s matches no column%s. If a column had that name earlier, keep it in the list, "+
+						"or a rebuild will show its old values", name, key, suggest(name, columns[topic])))
 				}
 			}
 		}
