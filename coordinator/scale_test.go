@@ -114,6 +114,11 @@ func TestScaleToZeroAndBack(t *testing.T) {
 	k.expect(k.nodes[2])
 	k.stop(k.nodes[2])
 	k.nodes[0].start()
+	defer func() {
+		if c := k.nodes[0].c; t.Failed() {
+			t.Logf("n1 is at the stage %q, and knows the servers %v", c.Stage(), c.node.Servers())
+		}
+	}()
 	eventually(t, "n1 to name the missing node", func() bool { return strings.Contains(k.nodes[0].c.Stage(), "n3 does not answer") })
 	k.expect(k.nodes...)
 }
