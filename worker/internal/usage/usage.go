@@ -26,6 +26,8 @@ const (
 	window = 15
 	// The first skipped samples of a task are ignored, since it catches up after a move. It is reported after enough more.
 	skipped, enough = 3, 5
+	// remembered is the number of samples over which the usual scale is found. A burst must fill half of them to count as load.
+	remembered = 120
 )
 
 // Estimate returns the approximate CPU time that a task needs for a batch.
@@ -66,17 +68,22 @@ func (s *series) cores() float64 {
 type Meter struct {
 	measured, estimated series
 	tasks               map[ownership.TaskID]*series
+	// unchanged counts the samples since a task has come or gone. scales has the recent scales whose windows lie within these.
+	unchanged int
+	scales    []float64
 }
 
 // Add takes a sample: the time since the last one, the CPU time of the process in it, and the estimates of all tasks on the node.
 func (m *Meter) Add(elapsed, cpu time.Duration, estimates map[ownership.TaskID]time.Duration) {
 	before := m.tasks
 	m.tasks = make(map[ownership.TaskID]*series, len(estimates))
+	changed := len(estimates) != len(before)
 	var sum time.Duration
 	for id, estimate := range estimates {
 		s := before[id]
 		if s == nil {
 			s = &series{count: -skipped}
+			changed = true
 		}
 		s.add(estimate, elapsed)
 		m.tasks[id] = s
@@ -84,13 +91,44 @@ func (m *Meter) Add(elapsed, cpu time.Duration, estimates map[ownership.TaskID]t
 	}
 	m.measured.add(cpu, elapsed)
 	m.estimated.add(sum, elapsed)
+	m.remember(changed)
+}
+
+// remember records the scale after a sample. changed reports whether a task has come or gone, which makes earlier scales useless.
+func (m *Meter) remember(changed bool) {
+	if changed {
+		m.unchanged = 0
+		m.scales = nil
+	}
+	m.unchanged++
+	if m.unchanged < window {
+		return
+	}
+	m.scales = append(m.scales, m.scale())
+	if len(m.scales) > remembered {
+		m.scales = slices.Delete(m.scales, 0, 1)
+	}
+}
+
+// scale returns the CPU that the process has used in the window for each estimated core.
+func (m *Meter) scale() float64 {
+	return m.measured.cores() * ownership.Core / (m.estimated.cores() + ownShare)
+}
+
+// usualScale is scale without bursts of work that the traffic does not explain, such as a compaction. Tasks would otherwise move away
+// during each burst, and back after it.
+func (m *Meter) usualScale() float64 {
+	if len(m.scales) == 0 {
+		return m.scale()
+	}
+	sorted := slices.Sorted(slices.Values(m.scales))
+	return min(m.scale(), sorted[len(sorted)/2])
 }
 
 // Read returns the CPU of the node and of its tasks, in the order of the tasks.
 func (m *Meter) Read() ownership.Usage {
-	cpu := m.measured.cores() * ownership.Core
-	scale := cpu / (m.estimated.cores() + ownShare)
-	out := ownership.Usage{CPU: int64(cpu)}
+	scale := m.usualScale()
+	out := ownership.Usage{CPU: int64(m.measured.cores() * ownership.Core)}
 	for _, id := range slices.SortedFunc(maps.Keys(m.tasks), ownership.TaskID.Compare) {
 		if s := m.tasks[id]; s.count >= enough {
 			out.Tasks = append(out.Tasks, ownership.TaskUsage{Task: id, CPU: int64(s.cores() * scale)})

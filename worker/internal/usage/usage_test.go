@@ -25,6 +25,39 @@ func TestMeasuredTimeIsDividedByTheEstimates(t *testing.T) {
 	}
 }
 
+func TestABurstWithoutMoreTrafficIsNoLoadOfTheTasks(t *testing.T) {
+	const ms = time.Millisecond
+	var m Meter
+	for _, phase := range []struct {
+		name          string
+		seconds       int
+		cpu, estimate time.Duration
+		tables        []string
+		want          int64 // millicores of the first table
+	}{
+		{"idle", 120, 30 * ms, 0, []string{"a"}, 0},
+		{"traffic begins", window, 200 * ms, 95 * ms, []string{"a"}, 190},
+		{"steady", 120, 200 * ms, 95 * ms, []string{"a"}, 190},
+		{"a compaction", 30, 1000 * ms, 95 * ms, []string{"a"}, 190},
+		{"after it", 120, 200 * ms, 95 * ms, []string{"a"}, 190},
+		{"more traffic", window, 400 * ms, 195 * ms, []string{"a"}, 390},
+		{"lasting work", 80, 800 * ms, 195 * ms, []string{"a"}, 780},
+		{"a costly table arrives", window, 1580 * ms, 195 * ms, []string{"a", "b"}, 780},
+	} {
+		estimates := map[ownership.TaskID]time.Duration{}
+		for _, table := range phase.tables {
+			estimates[ownership.TaskID{Table: table}] = phase.estimate
+		}
+		for range phase.seconds {
+			m.Add(time.Second, phase.cpu, estimates)
+		}
+		u := m.Read()
+		if got := (u.Tasks[0].CPU + 500) / 1000; got != phase.want || (u.CPU+500)/1000 != phase.cpu.Milliseconds() {
+			t.Errorf("%s: the table has %d millicores instead of %d, and the node %d microcores", phase.name, got, phase.want, u.CPU)
+		}
+	}
+}
+
 func TestQuotaOfAContainerLowersTheLimit(t *testing.T) {
 	const machine = 2 * ownership.Core
 	for text, want := range map[string]int64{"": machine, "max 100000\n": machine, "900000 100000\n": machine, "50000 100000\n": 500_000} {
