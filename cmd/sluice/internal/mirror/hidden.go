@@ -32,7 +32,8 @@ var listEntry = regexp.MustCompile(`(?:\\.|[^,])+`)
 
 func entries(list string) (all []string) {
 	for _, entry := range listEntry.FindAllString(list, -1) {
-		if entry = strings.TrimSpace(entry); entry != "" {
+		entry = strings.TrimSpace(entry)
+		if entry != "" {
 			all = append(all, entry)
 		}
 	}
