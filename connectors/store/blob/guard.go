@@ -48,13 +48,23 @@ func (g *guarded) check(ctx context.Context) error {
 	return err
 }
 
+// probeAttempts is how often Probe sends its conditional write if the answer is lost. MinIO closes the connection when it refuses a write,
+// and the client may notice that before it has read the refusal.
+const probeAttempts = 3
+
 // Probe checks whether a store honours conditional writes: it writes key twice, and the store must refuse the second
 // write. Otherwise the error wraps store.ErrOverwrites.
 func Probe(ctx context.Context, b store.Bucket, key string) error {
 	if err := b.Put(ctx, key, []byte("probe")); err != nil {
 		return fmt.Errorf("probe %s: %w", b.URL(), err)
 	}
-	err := b.PutIfAbsent(ctx, key, []byte("probe"))
+	var err error
+	for range probeAttempts {
+		err = b.PutIfAbsent(ctx, key, []byte("probe"))
+		if !errors.Is(err, store.ErrUnknownOutcome) {
+			break
+		}
+	}
 	_ = b.Delete(ctx, key) // not every writer may delete
 	switch {
 	case errors.Is(err, store.ErrExists):

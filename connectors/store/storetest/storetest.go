@@ -78,8 +78,8 @@ func putGet(t *testing.T, b store.Bucket, _ Options) {
 	}
 	must(t, b.PutIfAbsent(ctx, "x", []byte("first")))
 	for _, key := range []string{"x", "a/b/c"} {
-		if err := b.PutIfAbsent(ctx, key, []byte("second")); !errors.Is(err, store.ErrExists) {
-			t.Errorf("put of the taken key %s: %v", key, err)
+		if won, err := compete(ctx, b, key, []byte("second")); won || err != nil {
+			t.Errorf("put of the taken key %s: won %t, %v", key, won, err)
 		}
 	}
 	if got, err := b.Get(ctx, "x"); err != nil || string(got) != "first" {
@@ -87,7 +87,9 @@ func putGet(t *testing.T, b store.Bucket, _ Options) {
 	}
 	must(t, b.Delete(ctx, "x"))
 	must(t, b.Delete(ctx, "x"))
-	must(t, b.PutIfAbsent(ctx, "x", []byte("third")))
+	if won, err := compete(ctx, b, "x", []byte("third")); !won || err != nil {
+		t.Errorf("put of a deleted key: won %t, %v", won, err)
+	}
 }
 
 func notFound(t *testing.T, b store.Bucket, _ Options) {
@@ -141,10 +143,11 @@ func race(t *testing.T, b store.Bucket, o Options) {
 	}
 }
 
-// compete repeats PutIfAbsent until the store has decided. A store may close a connection at any time, as MinIO does in a race, so after
-// an unknown outcome it reads the object, like any caller (D3).
+// compete repeats PutIfAbsent until the store has decided. A store may close a connection at any time, as MinIO does when it refuses a
+// write, so after an unknown outcome it reads the object, like any caller (D3).
 func compete(ctx context.Context, b store.Bucket, key string, data []byte) (won bool, err error) {
-	unsure := false
+	const maxFailures = 100 // S3 fails a write that meets another one
+	unsure, failures := false, 0
 	for ctx.Err() == nil {
 		switch err := b.PutIfAbsent(ctx, key, data); {
 		case err == nil:
@@ -156,6 +159,11 @@ func compete(ctx context.Context, b store.Bucket, key string, data []byte) (won 
 			return false, nil
 		case errors.Is(err, store.ErrUnknownOutcome):
 			unsure = true
+		default:
+			failures++
+			if failures == maxFailures {
+				return false, err
+			}
 		}
 	}
 	return false, ctx.Err()

@@ -74,6 +74,21 @@ func (c careless) PutIfAbsent(ctx context.Context, key string, data []byte) erro
 	return c.Put(ctx, key, data)
 }
 
+// hangingUp loses the answer to its first conditional write.
+type hangingUp struct {
+	store.Bucket
+	done bool
+}
+
+func (h *hangingUp) PutIfAbsent(ctx context.Context, key string, data []byte) error {
+	err := h.Bucket.PutIfAbsent(ctx, key, data)
+	if h.done {
+		return err
+	}
+	h.done = true
+	return store.ErrUnknownOutcome
+}
+
 // TestProbe: the probe detects a store that would lose commits, and leaves nothing behind.
 func TestProbe(t *testing.T) {
 	t.Parallel()
@@ -81,6 +96,9 @@ func TestProbe(t *testing.T) {
 	b := mem.New("t")
 	if err := blob.Probe(ctx, b, "probe"); err != nil {
 		t.Error(err)
+	}
+	if err := blob.Probe(ctx, &hangingUp{Bucket: b}, "probe"); err != nil {
+		t.Errorf("a store that has closed a connection: %v", err)
 	}
 	if err := blob.Probe(ctx, careless{b}, "probe"); err == nil ||
 		!strings.Contains(err.Error(), "overwrites objects although If-None-Match was sent") {
