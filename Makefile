@@ -221,7 +221,7 @@ bench-lineitem: bin/bench-merge ## 0.6 M mixed upserts into lineitem of 60 M row
 	SLUICE_BENCH_MERGE=1 ./bin/bench-merge lineitem $(ARGS)
 bench-sustained: bin/bench-merge ## 20 000 changes/s over 10^7 keys for ten minutes: freshness, memory, later reads (READERS_HOME)
 	SLUICE_BENCH_MERGE=1 ./bin/bench-merge sustained $(ARGS)
-bench-skew: bin/bench-merge ## Equal keyless rows, many versions of a key, a truncate: CPU, memory (ARGS=-rows=1000000 -only=equal)
+bench-skew: bin/bench-merge ## Equal keyless rows, many versions of a key, truncates, takeovers: CPU, memory (ARGS=-rows=1000000 -only=equal)
 	SLUICE_BENCH_MERGE=1 ./bin/bench-merge skew $(ARGS)
 bench-read: bin/bench-merge ## Age two million orders by 180 days: MB that queries read vs. a table sorted by delta-rs (installs it; ARGS=-orders=400000)
 	READERS_HOME=$${READERS_HOME-$$(.ci/stack/install readers | tail -n 1)} SLUICE_BENCH_MERGE=1 ./bin/bench-merge read $(ARGS)

@@ -29,9 +29,10 @@ type wide struct {
 
 	randomKeys bool // the keys have no order, so the statistics of files cannot narrow down a search
 
-	mu   sync.Mutex
-	next int64
-	ends ends
+	mu     sync.Mutex
+	next   int64
+	ends   ends
+	spared int // the rows before it are not updated
 }
 
 func newWide(tb testing.TB, c *cluster, topics int, parts int32, rows int) *wide {
@@ -102,6 +103,7 @@ func (w *wide) update(rate int) (stop func()) {
 			w.mu.Lock()
 			for i := range max(1, rate/50) {
 				id := w.rnd.IntN(w.rows/int(w.parts))*int(w.parts) + i%int(w.parts)
+				id = max(id, w.spared+i%int(w.parts))
 				out = append(out, w.event(w.topics[(i/int(w.parts))%len(w.topics)], min(id, w.rows-1), 'u'))
 			}
 			w.mu.Unlock()

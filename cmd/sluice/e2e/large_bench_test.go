@@ -103,12 +103,13 @@ func (r *report) print() error {
 // large is a cluster with one large table.
 type large struct {
 	*cluster
-	b      *testing.B
-	report *report
-	wide   *wide
-	slow   *s3.Slow // nil on a disk
-	props  map[string]string
-	peak   int // the most memory that a node has had, in KiB
+	b       *testing.B
+	report  *report
+	wide    *wide
+	slow    *s3.Slow // nil on a disk
+	props   map[string]string
+	peak    int // the most memory that a node has had, in KiB
+	deleted int // rows
 
 	mu      sync.Mutex
 	commits []time.Time // of silver, since the last pause was measured
@@ -235,6 +236,9 @@ func (l *large) measure() {
 		l.nodes[0].put(b, "shop", l.props)
 	})
 	l.pause("pause after SIGKILL of the owner", rounds, l.calm, (*node).Kill)
+	if l.slow == nil {
+		l.killDuringCompaction()
+	}
 	_, keys := l.nodes[0].call(b, "GET", "/connector-plugins/LakehouseSink/config", nil)
 	if strings.Contains(keys, "silver.standby.replicas") { // older binaries lack it
 		l.props["silver.standby.replicas"] = "1"
@@ -257,7 +261,7 @@ func (l *large) verify() {
 	l.check(l.client.ProduceSync(l.b.Context(), l.wide.event(largeTopic, 0, 'u')).FirstErr())
 	l.nodes[0].caughtUp(l.b, "shop", l.wide.ends, l.wide.feeds(), largeLimit)
 	for query, want := range map[string]string{
-		"SELECT count(*) AS n FROM %s":     fmt.Sprintf(`"n":%d}`, l.wide.rows),
+		"SELECT count(*) AS n FROM %s":     fmt.Sprintf(`"n":%d}`, l.wide.rows-l.deleted),
 		"SELECT note FROM %s WHERE id = 0": fmt.Sprintf("seen %d times", l.wide.next),
 	} {
 		proc.Eventually(l.b, time.Minute, query, func() (bool, string) {

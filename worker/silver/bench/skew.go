@@ -13,6 +13,8 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/connectors/store/file"
 	"sluice.io/sluice/worker/silver"
 )
 
@@ -52,6 +54,10 @@ var skewCases = []skewCase{
 	{"truncate", 1, "deletion-vectors", false, truncateAll},
 	{"truncate", 2, "deletion-vectors", false, truncateAll},
 	{"truncate", 2, "deletion-vectors", true, truncateAll},
+	{"takeover", 1, "deletion-vectors", true, takeOverRows},
+	{"takeover", 2, "deletion-vectors", true, takeOverRows},
+	{"takeover of a queue", 1, "deletion-vectors", true, takeOverQueue},
+	{"takeover without key", 1, "deletion-vectors", true, takeOverKeyless},
 }
 
 // skewBatches is the number of merges that a key's versions are spread over. skewRows is the number of keyless rows per merge.
@@ -64,6 +70,7 @@ const (
 type skewRun struct {
 	c       *skewCase
 	dir     string
+	lake    store.Bucket
 	memory  int
 	m       *silver.Merger
 	version int64
@@ -77,6 +84,8 @@ type SkewResult struct {
 	RSS                 float64
 	IndexMB, OnDiskMB   float64
 	LiveRows, WantsRows int64
+	// Note has figures that only some cases have.
+	Note string
 }
 
 func (s *skewRun) open(ctx context.Context) error {
@@ -85,7 +94,7 @@ func (s *skewRun) open(ctx context.Context) error {
 			return err
 		}
 	}
-	m, _, err := openAs(ctx, s.dir, silver.Upkeep{}, func(c *config.Sink) { c.SilverSCDType, c.SilverMergeMode = s.c.scd, s.c.mode })
+	m, _, err := openAs(ctx, s.lake, s.dir, silver.Upkeep{}, func(c *config.Sink) { c.SilverSCDType, c.SilverMergeMode = s.c.scd, s.c.mode })
 	s.m = m
 	return err
 }
@@ -248,7 +257,11 @@ func skewStep(ctx context.Context, dir string, nums [3]int, profile string) (out
 		return out, err
 	}
 	defer stop()
-	s := &skewRun{c: &skewCases[nums[0]], dir: dir, memory: nums[2]}
+	lake, err := file.Open(dir)
+	if err != nil {
+		return out, err
+	}
+	s := &skewRun{c: &skewCases[nums[0]], dir: dir, lake: lake, memory: nums[2]}
 	if err := s.open(ctx); err != nil {
 		return out, err
 	}
@@ -338,6 +351,9 @@ func (o *SkewOptions) Measure(ctx context.Context, profile string) (string, erro
 			}
 			if c.spilled {
 				fmt.Fprintf(&b, " on disk %.0f MB", r.OnDiskMB)
+			}
+			if r.Note != "" {
+				b.WriteString("; " + r.Note)
 			}
 			b.WriteByte('\n')
 		}

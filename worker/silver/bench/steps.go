@@ -101,14 +101,15 @@ func open(ctx context.Context, dir string) (*silver.Merger, *counted, error) {
 }
 
 func openWith(ctx context.Context, dir string, maintenance silver.Upkeep) (*silver.Merger, *counted, error) {
-	return openAs(ctx, dir, maintenance, func(*config.Sink) {})
-}
-
-func openAs(ctx context.Context, dir string, maintenance silver.Upkeep, set func(*config.Sink)) (*silver.Merger, *counted, error) {
 	b, err := file.Open(dir)
 	if err != nil {
 		return nil, nil, err
 	}
+	return openAs(ctx, b, dir, maintenance, func(*config.Sink) {})
+}
+
+func openAs(ctx context.Context, b store.Bucket, dir string, maintenance silver.Upkeep,
+	set func(*config.Sink)) (*silver.Merger, *counted, error) {
 	c := &counted{Bucket: b}
 	conf := &config.Sink{Name: "bench", Format: "debezium", SilverMergeMode: "deletion-vectors", SilverSCDType: 1, SilverDeleteMode: "hard",
 		SilverTruncateMode: "apply", SilverCompatibility: "widest", SilverTombstoneRetention: 7 * 24 * time.Hour,
