@@ -37,8 +37,8 @@ RACE ?= ./api ./api/console ./api/dashboards ./api/mysql ./cmd/sluice/internal/.
 	./connectors/store/cache ./coordinator ./coordinator/peer ./coordinator/raftnode ./worker ./worker/bronze ./worker/commit \
 	./worker/events ./worker/relay ./worker/silver ./worker/internal/class/... ./worker/internal/erase ./worker/internal/pipe \
 	./worker/internal/sinktask ./worker/internal/tabletask ./worker/internal/source
-# The laws and captured streams take minutes with the race detector, and the other tests of silver start the same goroutines.
-RACE_SKIP ?= Test.*Laws TestStreams
+# These take minutes with the race detector, and other tests of their packages start the same goroutines.
+RACE_SKIP ?= Test.*Laws TestStreams TestAuditOfStreams TestCompactionKeepsKeyRangesNarrow TestCompactionCutsLargeFiles TestStories
 # hashicorp/raft 1.7.3 reads a follower's ID without a lock while it stores the same ID with a new address. The detector may report that.
 RACE_IN_RAFT := TestAllNodesReturnWithOtherAddresses
 # The findings in golangci-lint's cache have absolute paths. In a shared cache they may point into another clone, and once that is deleted,

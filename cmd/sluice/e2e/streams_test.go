@@ -63,14 +63,14 @@ func TestStreams(t *testing.T) {
 // variant is a kind of silver table: the values of silver.scd.type and silver.merge.mode.
 type variant struct{ scd, mode string }
 
-// variants returns the kinds of tables for a stream, with the default first: all four in the real-systems suite, and
+// variants returns the kinds of tables for a stream, with the default first: all four in the full gate, and
 // otherwise also the history of two streams.
 func variants(stream string) []variant {
 	all := []variant{{"1", "deletion-vectors"}, {"2", "deletion-vectors"}, {"1", "copy-on-write"}, {"2", "copy-on-write"}}
 	switch {
 	case !slices.Contains(mustPass, stream):
 		return all[:1]
-	case os.Getenv("SLUICE_REAL") != "":
+	case os.Getenv("SLUICE_FULL") != "":
 		return all
 	case stream == "maria-orders":
 		return []variant{all[0], all[1]}
