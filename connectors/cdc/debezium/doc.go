@@ -6,6 +6,7 @@
 //
 // Decode finds the schema member by comparing it with those seen before (a prefix of equal bytes needs no parsing),
 // then scans the envelope once: spans of before, source, transaction are kept, the after image becomes a Row at once.
+// What follows the images is not scanned if it differs from the last event only in digits (stencil.go).
 // Then the source block gives table, position and times; the record's key and headers give the keys.
 //
 // # Decisions
