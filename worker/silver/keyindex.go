@@ -20,8 +20,8 @@ var ErrIndex = errors.New("the key index does not agree with the silver table")
 // newIndex returns an empty key index.
 func (m *Merger) newIndex() *keyindex.Index {
 	return keyindex.New(keyindex.Options{Table: kept.Indexed{Table: &m.Table}, Limit: indexLimit(&m.opt), Follower: m.follows,
-		Folder:   runs.Folder{Bucket: m.opt.Bucket, Table: m.opt.Path, Dir: m.opt.DataDir},
-		Progress: m.reportBuild, Log: m.Log, Now: m.now})
+		Folder:     runs.Folder{Bucket: m.opt.Bucket, Table: m.opt.Path, Dir: m.opt.DataDir},
+		CatchingUp: func() bool { return m.inBacklog }, Progress: m.reportBuild, Log: m.Log, Now: m.now})
 }
 
 // indexLimit returns the function that limits the memory of the key index, or nil.

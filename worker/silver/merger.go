@@ -45,6 +45,8 @@ type Merger struct {
 	drift   drift.Tracker
 	watcher *watch.Watcher // nil: no notices
 	auditor *audit.Auditor // nil: no audit
+	// inBacklog reports whether a Merge is running that many more are likely to follow at once.
+	inBacklog bool
 	// edited reports whether another writer has changed rows, and the state has yet to record that.
 	edited bool
 	// lateDeletes holds the deletes of a commit that followed another writer's. Their tombstones enter the index once it has caught up.

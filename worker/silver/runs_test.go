@@ -20,6 +20,7 @@ import (
 	"sluice.io/sluice/connectors/store/mem"
 	"sluice.io/sluice/internal/lakenames"
 	"sluice.io/sluice/worker/silver"
+	"sluice.io/sluice/worker/silver/internal/runs"
 )
 
 const indexFolder = "silver/t/" + lakenames.Index
@@ -358,6 +359,64 @@ func smallTablesAndOrdinaryCommitsDoNotTouchRuns(t *testing.T) {
 	if before == 0 || lake.indexRequests > before {
 		t.Errorf("%d requests for the index until it was loaded, and %d for ordinary commits", before, lake.indexRequests-before)
 	}
+}
+
+// listedRuns returns the runs of a table's manifest, once its jobs have ended.
+func (x *runTable) listedRuns() *runs.Manifest {
+	for range 3 { // A run is written, then joined, and then its predecessors are deleted.
+		synctest.Wait()
+		if err := x.m.Runs.Tend(x.t.Context()); err != nil {
+			x.t.Fatal(err)
+		}
+	}
+	synctest.Wait()
+	m, err := runs.Folder{Bucket: x.b, Table: "silver/t"}.ReadManifest(x.t.Context())
+	if err != nil {
+		x.t.Fatal(err)
+	}
+	return m
+}
+
+func TestReplacedRunsLeaveTheLakeAtOnce(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		const files = 20
+		x := newRunTable(t, "current rows", 16<<10)
+		for file := range int64(files) {
+			x.changeAll(cOp, file*1000, (file+1)*1000)
+		}
+		listed := x.listedRuns().Runs
+		want := 1 // the manifest
+		for _, d := range listed {
+			want += len(d.Parts)
+		}
+		if got := len(indexObjects(t, x.b)); got != want || len(listed) == 0 || len(listed) > files/2 {
+			t.Errorf("the index has %d objects, and its %d runs need %d", got, len(listed), want)
+		}
+	})
+}
+
+func TestABacklogIsCoveredLater(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		x := newRunTable(t, "current rows", 2<<20) // 26,214 rows get a run, or 39,321 in a backlog
+		lake := &meteredLake{Bucket: x.b}
+		x.takeOver(lake)
+		var changes []connectors.Change
+		for key := range int64(27_000) {
+			changes = append(changes, x.change(cOp, key, key))
+		}
+		if _, err := x.m.Merge(t.Context(), []silver.Batch{{Feed: "backlog", Changes: changes, Lag: 1_000_000}}); err != nil {
+			t.Fatal(err)
+		}
+		synctest.Wait()
+		if lake.indexRequests > 0 {
+			t.Errorf("%d requests for the index during the backlog", lake.indexRequests)
+		}
+		if len(x.listedRuns().Runs) == 0 {
+			t.Error("the table has no run after the backlog")
+		}
+	})
 }
 
 // The files of a compaction are covered before it commits, so a kill at any moment leaves the next owner little to read.

@@ -129,9 +129,12 @@ func (k *Index) dropUnusable() bool {
 		return k.dropRuns(func(*run) bool { return true })
 	}
 	for _, r := range k.runs {
-		if r.Damaged() {
+		if !r.Damaged() {
+			continue
+		}
+		k.rejected[r.ID] = true
+		if !k.opt.Follower { // For a follower, this usually means that the owner has replaced the run.
 			k.opt.Log.Warn("a run of the key index is missing or damaged; reading its files again", "run", r.ID, "entries", r.Entries)
-			k.rejected[r.ID] = true
 		}
 	}
 	return k.dropRuns(func(r *run) bool { return k.rejected[r.ID] })
@@ -262,6 +265,7 @@ func (k *Index) publish(ctx context.Context) error {
 	if len(m.Runs) == 0 {
 		k.seen = ""
 	}
+	k.deleteReplaced(stored, m)
 	k.scheduleSweep()
 	return nil
 }

@@ -69,7 +69,7 @@ func (k *Index) coverIfDue(ctx context.Context) error {
 			}
 		}
 		urgent := n > k.mostUncovered() || n > k.Threshold()/8 && k.over()
-		if !urgent && (n < k.Threshold() || k.opt.Follower) {
+		if !urgent && (n < k.coverFrom() || k.opt.Follower) {
 			return nil
 		}
 		j := k.running(coverTask)
@@ -241,6 +241,21 @@ func (k *Index) sweepIfDue() {
 		spared, err := folder.Vacuum(ctx, now)
 		j.again = err != nil || spared > 0
 		return err
+	})
+}
+
+// deleteReplaced starts deleting the runs that one manifest has and its successor lacks. It leaves failures to the sweep.
+func (k *Index) deleteReplaced(before, after *runs.Manifest) {
+	replaced := slices.DeleteFunc(slices.Clone(before.Runs), func(d runs.Descriptor) bool { return after.Lists(d.ID) })
+	if len(replaced) == 0 {
+		return
+	}
+	log := k.opt.Log
+	k.start(&job{task: sweepTask}, func(ctx context.Context, folder runs.Folder) error {
+		if err := folder.Delete(ctx, replaced); err != nil && ctx.Err() == nil {
+			log.Debug("replaced runs of the key index could not be deleted", "error", err)
+		}
+		return nil
 	})
 }
 

@@ -51,10 +51,7 @@ func (f Folder) Check(ctx context.Context, deep bool) ([]Damage, error) {
 	if err != nil {
 		return nil, err
 	}
-	replaced := func(x Damage) bool {
-		return !slices.ContainsFunc(m.Runs, func(d Descriptor) bool { return d.ID == x.Run })
-	}
-	return slices.DeleteFunc(found, replaced), nil
+	return slices.DeleteFunc(found, func(x Damage) bool { return !m.Lists(x.Run) }), nil
 }
 
 func (f Folder) relative(key string) string { return strings.TrimPrefix(key, f.Table+"/") }

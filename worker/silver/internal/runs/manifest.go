@@ -22,6 +22,11 @@ type Manifest struct {
 	Unchecked []string `json:"unchecked,omitempty"`
 }
 
+// Lists reports whether the manifest has the run with an ID.
+func (m *Manifest) Lists(id string) bool {
+	return slices.ContainsFunc(m.Runs, func(d Descriptor) bool { return d.ID == id })
+}
+
 // Definition is everything that the entries of a source depend on, besides its content.
 type Definition struct {
 	// Table is the ID of the Delta table.

@@ -22,6 +22,18 @@ func (f Folder) Vacuum(ctx context.Context, now time.Time) (spared int, err erro
 	return f.sweep(ctx, m, func(written time.Time) bool { return now.Sub(written) >= Grace })
 }
 
+// Delete deletes the objects of runs that the manifest no longer lists.
+func (f Folder) Delete(ctx context.Context, list []Descriptor) error {
+	for _, d := range list {
+		for i := range d.Parts {
+			if err := f.delete(ctx, f.prefix()+partName(d.ID, i)); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
 // StaleAfter is the age from which an owner rewrites a run if the table has lost any of its sources. It bounds how long the hashes of
 // erased keys stay if the erasure was made by a release that does not know runs.
 const StaleAfter = 24 * time.Hour
