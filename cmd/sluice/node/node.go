@@ -137,6 +137,9 @@ func Start(ctx context.Context, o Options) (_ *Node, err error) {
 	for _, w := range s.Warnings {
 		n.log.Warn(w)
 	}
+	if w := s.MemoryWarning(); w != "" {
+		n.log.Warn(w)
+	}
 	defer func() {
 		if err != nil {
 			n.release()

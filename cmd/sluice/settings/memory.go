@@ -2,6 +2,7 @@ package settings
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"strconv"
 	"strings"
@@ -9,8 +10,27 @@ import (
 	"sluice.io/sluice/internal/textfile"
 )
 
-// minMemory is the least that a node needs.
-const minMemory = 64 << 20
+const (
+	// minMemory is the least that a node needs.
+	minMemory = 64 << 20
+	// ampleMemory is the least limit that is known to hold under load. The part of a node's memory that no share limits does not shrink.
+	ampleMemory = 256 << 20
+)
+
+// MemoryWarning explains why the node may not stay within MemoryLimit or within the memory that it has, or returns "".
+func (s *Settings) MemoryWarning() string { return memoryWarning(s.MemoryLimit, available()) }
+
+func memoryWarning(limit, available int64) string {
+	switch {
+	case limit > available:
+		return fmt.Sprintf("memory.limit is %d MiB, but this machine or container has only %d MiB, so a backlog may get the node killed; "+
+			"set memory.limit to 75%%", limit>>20, available>>20)
+	case limit < ampleMemory:
+		return fmt.Sprintf("memory.limit is only %d MiB, which a backlog may exceed; give the node more memory, and set memory.limit "+
+			"to at least %dMiB", limit>>20, ampleMemory>>20)
+	}
+	return ""
+}
 
 // size parses a memory size: bytes, a number with a unit, or a percentage of the available memory.
 func size(text string) (int64, error) {
@@ -27,7 +47,7 @@ func size(text string) (int64, error) {
 		return 0, form
 	}
 	if n < minMemory {
-		return 0, errors.New("a node needs at least 64MiB")
+		return 0, errors.New("a node needs at least 64MiB, and 256MiB under load; a number without a unit counts bytes")
 	}
 	return n, nil
 }

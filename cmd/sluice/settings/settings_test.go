@@ -109,6 +109,15 @@ func TestSizes(t *testing.T) {
 	}
 }
 
+func TestMemoryWarning(t *testing.T) {
+	const machine = 1 << 30
+	for limit, want := range map[int64]string{64 << 20: "at least 256MiB", 256 << 20: "", machine: "", 384 << 30: "has only 1024 MiB"} {
+		if got := memoryWarning(limit, machine); !strings.Contains(got, want) || want == "" && got != "" {
+			t.Errorf("the warning for %d bytes is %q", limit, got)
+		}
+	}
+}
+
 func TestNamesAreOneName(t *testing.T) {
 	seen := map[string]bool{}
 	for _, d := range Definitions() {
