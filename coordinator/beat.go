@@ -21,7 +21,7 @@ func (c *Coordinator) beat(ctx context.Context) {
 		if refused {
 			pause /= 4
 		}
-		if !c.isReady() || !c.holdsLease() {
+		if !c.isReady() || !c.HoldsLease() {
 			pause = min(pause, 20*time.Millisecond)
 		}
 		timer := time.NewTimer(pause)

@@ -21,7 +21,7 @@ const conditionTimeout = 2 * time.Second
 // Condition returns the condition of this node, without asking others.
 func (c *Coordinator) Condition() ownership.Condition {
 	out := ownership.Condition{
-		Node: c.opts.NodeID, AppliedIndex: c.node.AppliedIndex(), Term: c.node.Term(), HoldsLease: c.holdsLease(),
+		Node: c.opts.NodeID, AppliedIndex: c.node.AppliedIndex(), Term: c.node.Term(), HoldsLease: c.HoldsLease(),
 		Binary: c.opts.Version, CommandVersion: state.CommandVersion, PeerVersion: peer.Version, SnapshotFormat: state.SnapshotFormat,
 		Indexes: c.indexes(), Zone: c.opts.Zone, Fitness: fitnessOf(c.vitals()), Usage: usageFromProto(c.usage()),
 	}

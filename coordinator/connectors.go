@@ -32,7 +32,7 @@ func (c *Coordinator) Status(name string) (ownership.ConnectorStatus, error) {
 	if !ok {
 		return out, fmt.Errorf("connector %s: %w", name, ownership.ErrNotFound)
 	}
-	out.CutOff = !c.holdsLease()
+	out.CutOff = !c.HoldsLease()
 	return out, nil
 }
 

@@ -14,7 +14,7 @@ import (
 // nothing. A task that is no longer listed must be stopped at once, without a release.
 func (c *Coordinator) Owned() ([]ownership.Connector, []ownership.Assignment, <-chan struct{}) {
 	changed := c.m.changed.wait()
-	held := c.holdsLease()
+	held := c.HoldsLease()
 	c.m.mu.RLock()
 	defer c.m.mu.RUnlock()
 	var mine []ownership.Assignment
@@ -118,8 +118,8 @@ func (c *Coordinator) undelivered() []ownership.TaskStatus {
 	return due
 }
 
-// holdsLease reports whether this node may run its tasks.
-func (c *Coordinator) holdsLease() bool {
+// HoldsLease reports whether this node may run its tasks.
+func (c *Coordinator) HoldsLease() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.mu.forever || time.Now().Before(c.mu.lease)

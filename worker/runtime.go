@@ -145,7 +145,8 @@ func (r *Runtime) Run(ctx context.Context) error {
 		helpers.Add(1)
 		go func() { defer helpers.Done(); f(background) }()
 	}
-	tick := time.NewTicker(r.o.tickInterval())
+	interval := r.o.tickInterval(0)
+	tick := time.NewTicker(interval)
 	defer tick.Stop()
 	for ctx.Err() == nil {
 		conns, mine, changed := r.o.Ownership.Owned()
@@ -164,6 +165,10 @@ func (r *Runtime) Run(ctx context.Context) error {
 				r.tick()
 				r.sinks.Follow(conns)
 				r.sinks.NoteLeftIndexes()
+				if due := r.o.tickInterval(len(r.tasks)); due != interval {
+					interval = due
+					tick.Reset(interval)
+				}
 			case <-ctx.Done():
 				break events
 			}
@@ -334,7 +339,7 @@ func (u *run) waiting() string {
 	return u.text
 }
 
-// tick examines all runs once a second: whether they make progress, what they wait for, and how much they do.
+// tick examines all runs: whether they make progress, what they wait for, and how much they do.
 func (r *Runtime) tick() {
 	r.sinks.Budget(r.started())
 	r.sampleUsage()

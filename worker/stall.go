@@ -14,8 +14,14 @@ import (
 	"sluice.io/sluice/worker/task"
 )
 
-// tickInterval returns how often runs are examined. That is once a second, unless StallAfter is too short for it.
-func (o *Options) tickInterval() time.Duration { return min(time.Second, o.StallAfter/10) }
+// tickPerTask keeps the share of a core that ticks take from growing with the number of tasks.
+const tickPerTask = time.Millisecond
+
+// tickInterval returns how often the runs of some tasks are examined. That is once a second, unless there are thousands of them, or
+// StallAfter is too short for it.
+func (o *Options) tickInterval(tasks int) time.Duration {
+	return min(max(time.Second, time.Duration(tasks)*tickPerTask), o.StallAfter/10)
+}
 
 // abandonAfter returns how long a run that must drop everything may take to end.
 func (o *Options) abandonAfter() time.Duration { return o.StallAfter / 6 }

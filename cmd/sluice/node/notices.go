@@ -32,7 +32,7 @@ func (n *Node) keepDismissals(ctx context.Context) error {
 }
 
 func (n *Node) dismissals() *dismissals.Keeper {
-	leads := func() bool { return n.coord.LeaderInfo().Self && n.coord.Condition().HoldsLease }
+	leads := func() bool { return n.coord.LeaderInfo().Self && n.coord.HoldsLease() }
 	return &dismissals.Keeper{Cluster: n.coord, Leads: leads, Lake: n.names.bucket, Log: n.log}
 }
 

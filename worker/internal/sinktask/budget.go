@@ -20,7 +20,7 @@ type survey struct {
 	split map[string]bool    // as in layout
 }
 
-// Budget updates once a second what commits cost, which part of each connector's partitions this node reads, and with whom it shares
+// Budget updates with each tick what commits cost, which part of each connector's partitions this node reads, and with whom it shares
 // topics. It wakes the idle tasks that are affected, or that have a notice. started are the tasks of this node that have a run.
 func (r *Runner) Budget(started []ownership.Task) {
 	r.Paces.measure(r.Statistics.commits())

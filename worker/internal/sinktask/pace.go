@@ -81,7 +81,7 @@ func (p *paces) price() {
 	p.work.set(time.Duration(max(p.each, minWork.Seconds())/(busyShare*float64(cores.Count()))*float64(time.Second)), 0)
 }
 
-// measure measures the cost of a commit once a second. commits is the number of commits since the start.
+// measure measures the cost of a commit with each tick. commits is the number of commits since the start.
 func (p *paces) measure(commits int64) {
 	now := usage.ProcessTime()
 	p.mu.Lock()

@@ -144,7 +144,7 @@ func (c *testCluster) tables() map[string][]string {
 }
 
 func (c *testCluster) ClusterID() string                 { return c.id }
-func (c *testCluster) Condition() ownership.Condition    { return ownership.Condition{HoldsLease: true} }
+func (c *testCluster) HoldsLease() bool                  { return true }
 func (c *testCluster) Dashboards() []ownership.Dashboard { return nil }
 func (c *testCluster) Board(string, uint64) notice.Board { return &c.notices }
 func (c *testCluster) Sync(context.Context) error        { return nil }

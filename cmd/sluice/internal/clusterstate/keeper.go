@@ -27,7 +27,7 @@ const (
 type Cluster interface {
 	Ready() <-chan struct{}
 	ClusterID() string
-	Condition() ownership.Condition
+	HoldsLease() bool
 	Members() []ownership.Member
 	Connectors() []ownership.Connector
 	Dashboards() []ownership.Dashboard

@@ -123,7 +123,7 @@ func (k *Keeper) askPeers(ctx context.Context) map[string]report {
 
 // chooseWriter selects the leader if it is eligible, and otherwise the first member that is.
 func (k *Keeper) chooseWriter(current bool, peers map[string]report) {
-	eligible := current && k.Cluster.Condition().HoldsLease
+	eligible := current && k.Cluster.HoldsLease()
 	writer := ""
 	for _, m := range k.Cluster.Members() {
 		r, answered := peers[m.ID]

@@ -40,7 +40,7 @@ func (k *Keeper) unlock() { <-k.turn }
 
 // save writes the record and the heartbeat, if this node is the writer and the record has changed or the heartbeat is due.
 func (k *Keeper) save(ctx context.Context, renew bool) {
-	if writer, _ := k.view(); writer != k.Self.ID || !k.Cluster.Condition().HoldsLease || k.lock(ctx) != nil {
+	if writer, _ := k.view(); writer != k.Self.ID || !k.Cluster.HoldsLease() || k.lock(ctx) != nil {
 		return
 	}
 	defer k.unlock()
