@@ -63,13 +63,13 @@ func (l *large) thin() {
 	l.check(l.client.ProduceSync(l.b.Context(), deletes...).FirstErr())
 }
 
-// unfinishedFile returns a data file that is being written and is too large for the updates of one commit, or "".
+// unfinishedFile returns a data file that is being written and is too large to hold only the updates of some commits, or "".
 func (l *large) unfinishedFile() string {
 	lake := strings.TrimPrefix(l.lake.bucket.URL(), "file://")
 	files, err := filepath.Glob(filepath.Join(lake, largeTable, ".sluice-tmp-*"))
 	l.check(err)
 	for _, file := range files {
-		if info, err := os.Stat(file); err == nil && info.Size() > 1<<20 && time.Since(info.ModTime()) < time.Second {
+		if info, err := os.Stat(file); err == nil && info.Size() > 2<<20 && time.Since(info.ModTime()) < time.Second {
 			return file
 		}
 	}

@@ -22,6 +22,7 @@ type readsUntilCommit struct {
 	store.Bucket
 	committed      atomic.Bool
 	all, dataFiles atomic.Int64
+	cpuAtCommit    float64 // seconds of the process
 }
 
 func (b *readsUntilCommit) count(key string, data []byte) {
@@ -47,8 +48,8 @@ func (b *readsUntilCommit) ReadRange(ctx context.Context, key string, offset, le
 }
 
 func (b *readsUntilCommit) PutIfAbsent(ctx context.Context, key string, data []byte) error {
-	if strings.Contains(key, "/_delta_log/") {
-		b.committed.Store(true)
+	if strings.Contains(key, "/_delta_log/") && !b.committed.Swap(true) {
+		b.cpuAtCommit, _ = usage()
 	}
 	return b.Bucket.PutIfAbsent(ctx, key, data)
 }
@@ -72,6 +73,7 @@ func (s *skewRun) takeOver(ctx context.Context, changes []connectors.Change) err
 	_ = s.m.Close(ended) // It can finish nothing, and may say so.
 	lake := &readsUntilCommit{Bucket: s.lake}
 	s.lake = lake
+	cpuBefore, _ := usage()
 	err := s.phase("takeover", func() error {
 		if err := s.open(ctx); err != nil {
 			return err
@@ -79,7 +81,8 @@ func (s *skewRun) takeOver(ctx context.Context, changes []connectors.Change) err
 		return s.merge(ctx, changes)
 	})
 	const mib = 1 << 20
-	s.out.Note = fmt.Sprintf("read %.1f MiB, of data files %.1f", float64(lake.all.Load())/mib, float64(lake.dataFiles.Load())/mib)
+	s.out.Note = fmt.Sprintf("until the commit: %.2f CPU s, %.1f MiB read, of data files %.1f",
+		lake.cpuAtCommit-cpuBefore, float64(lake.all.Load())/mib, float64(lake.dataFiles.Load())/mib)
 	return err
 }
 
