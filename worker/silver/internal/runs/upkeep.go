@@ -22,7 +22,7 @@ func (f Folder) Vacuum(ctx context.Context, now time.Time) (spared int, err erro
 	return f.sweep(ctx, m, func(written time.Time) bool { return now.Sub(written) >= Grace })
 }
 
-// Delete deletes the objects of runs that the manifest no longer lists.
+// Delete deletes the objects of some runs. The manifest must not list them.
 func (f Folder) Delete(ctx context.Context, list []Descriptor) error {
 	for _, d := range list {
 		for i := range d.Parts {
