@@ -105,8 +105,12 @@ customer:
 
 	const history = "history/crm.customer"
 	for _, table := range []string{"bronze/events.crm", "events/crm", "silver/crm.customer", history} {
-		text := n.rowsOf(table)
-		if strings.Contains(text, "Marietta") || !strings.Contains(text, "Oslo") {
+		var text string
+		proc.Eventually(t, time.Minute, table+" has both customers", func() (bool, string) { // the event table follows at its own pace
+			text = n.rowsOf(table)
+			return strings.Contains(text, "Ghent") && strings.Contains(text, "Oslo"), text
+		})
+		if strings.Contains(text, "Marietta") {
 			t.Errorf("%s has %.2000s", table, text)
 		}
 	}
