@@ -190,6 +190,7 @@ func (d *converting) Decode(dst []connectors.Change, rec *connectors.Record) ([]
 
 // Recycle implements connectors.Recycler.
 func (d *converting) Recycle() bool {
+	d.rec = connectors.Record{}
 	if !connectors.Recycle(d.inner) {
 		return false // it may refer to converted texts
 	}

@@ -75,6 +75,9 @@ func Of(m *mapping.Mapping, o cdc.Options) (*Decoder, error) {
 	return &Decoder{Reader: e, m: m, keys: keys}, nil
 }
 
+// Recycle implements connectors.Recycler.
+func (d *Decoder) Recycle() bool { return d.Reader.Recycle() && d.keys.Recycle() }
+
 // looksInside reports whether a mapping needs members that a value of only schema and payload can have only in its payload. keys are
 // the columns of silver.keys.
 func looksInside(m *mapping.Mapping, keys []string) bool {

@@ -81,4 +81,7 @@ func isEvent(s, id string) bool {
 }
 
 // Recycle implements connectors.Recycler.
-func (d *Decoder) Recycle() bool { return d.events.Recycle() && d.documents.Recycle() }
+func (d *Decoder) Recycle() bool {
+	d.r.Recycle()
+	return d.events.Recycle() && d.documents.Recycle()
+}

@@ -48,6 +48,8 @@ func New(o cdc.Options) (*Reader, error) {
 // Recycle implements connectors.Recycler.
 func (e *Reader) Recycle() bool {
 	e.R.Recycle()
+	e.Whole = ""
+	e.Schema = ""
 	return true
 }
 
