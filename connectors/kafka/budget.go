@@ -71,6 +71,13 @@ func (b *Budget) Add(n int64) {
 	b.mu.Unlock()
 }
 
+// Freed returns a channel that is closed when bytes are returned the next time.
+func (b *Budget) Freed() <-chan struct{} {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.freed
+}
+
 // Used returns the number of bytes taken.
 func (b *Budget) Used() int64 {
 	b.mu.Lock()

@@ -34,9 +34,8 @@ var errNoRoom = errors.New("it does not fit into its buffer")
 var (
 	lz4Readers  = sync.Pool{New: func() any { return lz4.NewReader(nil) }}
 	gzipReaders = sync.Pool{New: func() any { return new(gzip.Reader) }}
-	zstdReader  = sync.OnceValues(func() (*zstd.Decoder, error) {
-		return zstd.NewReader(nil, zstd.WithDecoderConcurrency(0), zstd.WithDecoderMaxMemory(maxUnpacked), zstd.WithDecodeAllCapLimit(true))
-	})
+	// zstdReaders keep their last output in memory, so they must not outlast their use for long.
+	zstdReaders sync.Pool
 )
 
 // decompress writes the content of src to dst, and returns its size. The error is errNoRoom if dst may be too small. Not all codecs can
@@ -122,10 +121,15 @@ func (c compression) window(src []byte) (size int) {
 }
 
 func decompressZstd(dst, src []byte) (int, error) {
-	r, err := zstdReader()
-	if err != nil {
-		return 0, err
+	r, ok := zstdReaders.Get().(*zstd.Decoder)
+	if !ok {
+		var err error
+		r, err = zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxMemory(maxUnpacked), zstd.WithDecodeAllCapLimit(true))
+		if err != nil {
+			return 0, err
+		}
 	}
+	defer zstdReaders.Put(r)
 	out, err := r.DecodeAll(src, dst[:0:len(dst)])
 	if err != nil || len(out) > len(dst) {
 		return 0, errNoRoom

@@ -17,6 +17,8 @@ const (
 	// Merge is for the changes of one merge, and also for those of all merges that were read from bronze.
 	// The stored rows that all merges read have a pool of the same size, which the sum below does not include.
 	Merge Share = 8
+	// Compactions is for the large rows that the compactions of silver tables hold.
+	Compactions Share = 2
 	// SparePages is for buffers of files that wait for their next use.
 	SparePages Share = 2
 	// Indexes is for the key indexes of all tables. The rest of them is in files.
@@ -45,7 +47,7 @@ const Record Share = 10
 const Heap Share = 90
 
 // unshared is left for everything else even if all shares are exhausted. It does not compile if they exceed Heap.
-const unshared = uint(Heap - Fetch - Decompressed - Chunks - Hot - Merge - SparePages -
+const unshared = uint(Heap - Fetch - Decompressed - Chunks - Hot - Merge - Compactions - SparePages -
 	Indexes - Gold - Aggregates - Queries - Cache)
 
 var _ = unshared

@@ -38,6 +38,18 @@ func (p *Pool) Reserve(ctx context.Context, n int64) (Grant, error) {
 	return Grant{pool: p, bytes: n}, nil
 }
 
+// TryReserve is like Reserve, but returns false instead of waiting.
+func (p *Pool) TryReserve(n int64) (Grant, bool) {
+	if p == nil {
+		return Grant{}, true
+	}
+	n = min(n, p.size)
+	if !p.free.TryAcquire(n) {
+		return Grant{}, false
+	}
+	return Grant{pool: p, bytes: n}, true
+}
+
 // Grant is a reserved part of a Pool. The zero Grant is empty.
 type Grant struct {
 	pool  *Pool

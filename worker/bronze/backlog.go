@@ -11,6 +11,7 @@ import (
 	"github.com/apache/arrow/go/v17/arrow"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/columnar"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/delta/optimize"
 	deltarows "sluice.io/sluice/connectors/delta/rows"
@@ -31,7 +32,8 @@ var backlogRows = windowRows
 type Backlog struct {
 	upto  *delta.Snapshot
 	files []*delta.Add
-	sizes []int64 // rows of each file
+	sizes []int64                           // rows of each file
+	rest  iter.Seq2[deltarows.Batch, error] // the rows from row on
 	next  func() (deltarows.Batch, error, bool)
 	stop  func()
 	r     reader
@@ -40,6 +42,9 @@ type Backlog struct {
 	cursor  *Cursor // may be nil
 	expired bool    // the log no longer has the version After
 	reading string  // the path of the file that is being read
+
+	measured   *delta.Add // the file of pieceBytes
+	pieceBytes int64
 }
 
 // BacklogOptions select what a Backlog returns.
@@ -117,7 +122,9 @@ func between(ctx context.Context, before, upto *delta.Snapshot, dec connectors.D
 			return nil, fmt.Errorf("read the offsets in version %d of %s: %w", o.Upto, upto.Table().URL(), err)
 		}
 	}
-	b.next, b.stop = iter.Pull2(b.batches(ctx, o.Row))
+	b.row = o.Row
+	b.rest = b.batches(ctx)
+	b.next, b.stop = iter.Pull2(b.rest)
 	return b, nil
 }
 
@@ -158,46 +165,43 @@ func knownAt(s *delta.Snapshot) func(connector, topic string, partition int32, o
 	}
 }
 
-// batches returns the rows of all files, starting at row.
-func (b *Backlog) batches(ctx context.Context, row int64) iter.Seq2[deltarows.Batch, error] {
+// batches returns the rows of all files, starting at the value that b.row has when they are iterated.
+func (b *Backlog) batches(ctx context.Context) iter.Seq2[deltarows.Batch, error] {
 	wanted := append(slices.Clone(readColumns), connectorColumn)
 	if b.upto.Schema().Index(keySchemaColumn) >= 0 {
 		wanted = append(wanted, keySchemaColumn)
 	}
 	return func(yield func(deltarows.Batch, error) bool) {
+		first := int64(0) // the number of the file's first row
 		for i, f := range b.files {
-			if row >= b.row+b.sizes[i] || b.cursor != nil && b.cursor.has(f) {
-				b.row += b.sizes[i]
-				continue
-			}
-			first := b.row
-			b.reading = f.Path
-			for batch, err := range deltarows.Scan(ctx, b.upto,
-				deltarows.Options{Columns: wanted, Files: []*delta.Add{f}, Parallel: 1, BatchRows: backlogRows, Positions: true}) {
-				if err != nil {
-					yield(deltarows.Batch{}, err)
-					return
+			end := first + b.sizes[i]
+			if b.row < end && (b.cursor == nil || !b.cursor.has(f)) {
+				b.reading = f.Path
+				o := deltarows.Options{Columns: wanted, Files: []*delta.Add{f}, From: b.row - first, Parallel: 1, BatchRows: backlogRows,
+					Positions: true}
+				for batch, err := range deltarows.Scan(ctx, b.upto, o) {
+					if n := len(batch.Positions); n > 0 {
+						b.row = first + batch.Positions[n-1] + 1
+					}
+					if !yield(batch, err) || err != nil {
+						return
+					}
 				}
-				n := len(batch.Positions)
-				if n == 0 {
-					continue
-				}
-				skip, _ := slices.BinarySearch(batch.Positions, row-first)
-				b.row = first + batch.Positions[n-1] + 1
-				if skip == n {
-					continue
-				}
-				batch.Record = batch.Record.NewSlice(int64(skip), int64(n))
-				if !yield(batch, nil) {
-					return
+				if b.cursor != nil {
+					b.cursor.finished[f.Path] = true
 				}
 			}
-			b.row = first + b.sizes[i]
-			if b.cursor != nil {
-				b.cursor.finished[f.Path] = true
-			}
+			b.row = max(b.row, end)
+			first = end
 		}
 	}
+}
+
+// Pause frees the memory of the file that is being read. Next opens it again.
+func (b *Backlog) Pause() {
+	b.stop()
+	b.r.slab = nil
+	b.next, b.stop = iter.Pull2(b.rest)
 }
 
 // Upto is the version that is reached at the end.
@@ -211,14 +215,41 @@ func (b *Backlog) File() string { return b.reading }
 
 // Ahead returns approximately how many bytes of files the next piece takes.
 func (b *Backlog) Ahead() int64 {
+	f, rows := b.fileAhead()
+	if f == nil {
+		return 0
+	}
+	return f.Size * min(rows, int64(backlogRows)) / rows
+}
+
+// DecodedAhead returns approximately how much memory it takes to read the next piece. It is 0 if the file is unreadable, as Next will say.
+func (b *Backlog) DecodedAhead(ctx context.Context) int64 {
+	f, rows := b.fileAhead()
+	if f == nil {
+		return 0
+	}
+	if f != b.measured {
+		file, err := deltarows.OpenFile(ctx, b.upto.Table(), f)
+		if err != nil {
+			return 0
+		}
+		_, row := decodedSizes(file.Meta())
+		b.measured = f
+		b.pieceBytes = min(row*min(rows, int64(backlogRows)), max(columnar.BatchBytes, row)) + rowCopies*row
+	}
+	return b.pieceBytes
+}
+
+// fileAhead returns the file of the next piece with its number of rows, or nil at the end.
+func (b *Backlog) fileAhead() (f *delta.Add, rows int64) {
 	at := int64(0)
 	for i, n := range b.sizes {
 		at += n
 		if b.row < at && n > 0 && (b.cursor == nil || !b.cursor.has(b.files[i])) {
-			return b.files[i].Size * min(n, int64(backlogRows)) / n
+			return b.files[i], n
 		}
 	}
-	return 0
+	return nil, 0
 }
 
 // Next returns the next changes, and the records that the transforms refuse, like ReadVersion. row is the position

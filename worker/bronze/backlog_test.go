@@ -84,6 +84,9 @@ func TestBacklogIsWhatTheVersionsBrought(t *testing.T) {
 				t.Fatal(err)
 			}
 			for on && (row == 0 || rapid.IntRange(0, 3).Draw(t, "break off") > 0) {
+				if rapid.Bool().Draw(t, "pause") {
+					b.Pause()
+				}
 				var cs []connectors.Change
 				cs, _, row, err = b.Next()
 				on = !errors.Is(err, io.EOF)

@@ -146,6 +146,21 @@ func TestVersionIsAdmittedBeforeItIsRead(t *testing.T) {
 	})
 }
 
+func TestVersionThatCompressesWellIsAdmittedByItsRows(t *testing.T) {
+	simulate(t, func(t *testing.T, lake store.Bucket) {
+		startNode(t, lake).commit(largeRecords(1).Records...)
+		s := snapshotOf(t, lake)
+		var asked int64
+		o := ReadOptions{AdmitDecoded: func(bytes int64) error {
+			asked = bytes
+			return ErrNoRoom
+		}}
+		if _, _, err := ReadVersion(t.Context(), s.Table(), 1, &textDecoder{}, o); !errors.Is(err, ErrNoRoom) || asked < 2<<20 {
+			t.Errorf("room was asked for %d bytes, to decode a row of a megabyte: %v", asked, err)
+		}
+	})
+}
+
 func TestReadersSelectTopicsOfASharedTable(t *testing.T) {
 	simulate(t, func(t *testing.T, lake store.Bucket) {
 		startNode(t, lake, func(o *Options) { o.Topic = "shop.other" }).commit(record(0, 1, "v"))

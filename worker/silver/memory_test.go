@@ -95,6 +95,48 @@ func TestMergesShareTheMemoryForStoredRows(t *testing.T) {
 	})
 }
 
+func TestTablesTakeTurnsToCompactLargeRows(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		value string
+		waits bool
+	}{
+		"ordinary rows": {largeValue, false},
+		"large rows":    {strings.Repeat("x", 300_000), true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			pool := memshare.NewPool(1 << 20)
+			other, _ := pool.TryReserve(pool.Size())
+			x := newBench(t, nil)
+			var err error
+			x.m, err = silver.Open(t.Context(), silver.Options{Bucket: x.b, Path: "silver/t", Connector: "c", Config: sinkConfig(),
+				Compactions: pool, Upkeep: silver.Upkeep{SmallFiles: 4}})
+			if err != nil {
+				t.Fatal(err)
+			}
+			rest := func() {
+				for range 20 {
+					if err := x.m.Idle(t.Context()); err != nil {
+						t.Fatal(err)
+					}
+				}
+			}
+			for id := range int64(10) {
+				x.merge(rec(cOp, id, id, "big", text(c.value)))
+			}
+			rest()
+			if n := x.m.Stats().Compactions; (n == 0) != c.waits {
+				t.Errorf("%d compactions began while another table had the memory", n)
+			}
+			other.Release()
+			rest()
+			if _, free := pool.TryReserve(pool.Size()); !free || x.m.Snap.NumFiles() >= 10 {
+				t.Errorf("the table has %d files; the memory is free again: %t", x.m.Snap.NumFiles(), free)
+			}
+		})
+	}
+}
+
 // A delete that precedes all versions of its key writes no row, but must end the version of an insert that arrives later (D7).
 func TestAPartThatWritesNoRowKeepsItsState(t *testing.T) {
 	t.Parallel()

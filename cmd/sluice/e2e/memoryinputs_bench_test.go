@@ -4,10 +4,12 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net/http"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"sluice.io/sluice/internal/testkit/broker"
@@ -58,6 +60,40 @@ func BenchmarkBacklogMemory(b *testing.B) {
 			})
 		})
 	}
+}
+
+// BenchmarkLargeRowsMemory merges rows of 14 MB that wait in many partitions of many tables, and then replace each other.
+func BenchmarkLargeRowsMemory(b *testing.B) {
+	const tables, partitions, rowBytes = 10, 4, 14_000_000
+	const limitMiB = 256 + 25*rowBytes>>20 // as docs/sizing.md advises
+	kafka := broker.Start(b, kfake.BrokerConfigs(map[string]string{"message.max.bytes": strconv.Itoa(2 * rowBytes)}))
+	producer, err := kgo.NewClient(kgo.SeedBrokers(kafka.ListenAddrs()...), kgo.RecordPartitioner(kgo.ManualPartitioner()),
+		kgo.ProducerBatchCompression(kgo.ZstdCompression()), kgo.ProducerBatchMaxBytes(2*rowBytes))
+	if err != nil {
+		b.Fatal(err)
+	}
+	defer producer.Close()
+	for table := range tables {
+		topic := fmt.Sprint("items", table)
+		kafka.Topic(topic, partitions)
+		for i := range 2 * partitions {
+			id := i % partitions
+			event := insertEvent(id, fmt.Sprintf(`,"body_%d":"%s"`, table, strings.Repeat(fmt.Sprintf("row %05d ", i), rowBytes/10)))
+			if i >= partitions {
+				event = strings.NewReplacer(`"n":1`, `"n":2`, `"op":"c"`, `"op":"u"`, `"lsn":`, `"lsn":9`).Replace(event)
+			}
+			if err := producer.ProduceSync(b.Context(), broker.Rec(topic, int32(id), fmt.Sprintf(`{"id":%d}`, id), event)).FirstErr(); err != nil {
+				b.Fatal(err)
+			}
+		}
+	}
+	n := newNode(b, kafka.Servers())
+	n.runWithin(b, limitMiB, func() {
+		n.put(b, "lake", map[string]string{"connector.class": "LakehouseSink", "topics.regex": "items.*"})
+		for table := range tables {
+			n.awaitSum(b, fmt.Sprint("silver.items", table), 2*partitions)
+		}
+	})
 }
 
 // insertEvent returns a Debezium event whose row has an id, the column n with the value 1, and more members.

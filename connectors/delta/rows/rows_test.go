@@ -209,6 +209,10 @@ func TestScanWithVectorsPartitionsAndPositions(t *testing.T) {
 			if !slices.Equal(got, want) {
 				t.Fatalf("%s, parallel %d: %d rows, want %d: %v", mode, parallel, len(got), len(want), got[:5])
 			}
+			got = lines(t, s, Options{Files: []*delta.Add{a, b}, Columns: []string{"p", "id"}, Positions: true, Parallel: parallel, From: 150})
+			if want = want[150-5 : 250-6]; !slices.Equal(got, want) {
+				t.Fatalf("%s, parallel %d: from position 150 there are the rows %v", mode, parallel, got)
+			}
 		}
 		all := lines(t, s, Options{Files: []*delta.Add{b}})
 		if want := `{"id":1001,"name":null,"p":3,"s":{"at":"1970-01-01T00:16:41.003003Z","l":[500.5,null]}}`; all[1] != want {

@@ -31,6 +31,8 @@ type Options struct {
 	Where Predicate
 	// Files restricts the scan to these files of the snapshot. nil: all.
 	Files []*delta.Add
+	// From leaves out the rows of each file that precede this position. They are not decoded.
+	From int64
 	// Parallel limits the number of files or row groups decoded concurrently. 0: the number of processors.
 	Parallel int
 	// BatchRows limits the rows of a batch. The default is 20 000. Batches of large rows are shorter.

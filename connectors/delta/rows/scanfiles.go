@@ -3,6 +3,9 @@ package rows
 import (
 	"context"
 	"iter"
+	"slices"
+
+	"github.com/RoaringBitmap/roaring/v2/roaring64"
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/delta"
@@ -61,6 +64,27 @@ func (sc *scanner) open(ctx context.Context, f wantedFile) *opened {
 	o.deleted, o.err = withDeleted(sc.table, f.vector, func() (err error) { o.file, err = OpenFile(ctx, sc.table, f.add); return err })
 	if o.err == nil {
 		o.groups = newSkipper(sc.opts.Where, sc.asked, sc.layout).keepGroups(o.file)
+		o.skipTo(sc.opts.From)
 	}
 	return o
+}
+
+// skipTo leaves out the rows before a position, as if they were deleted.
+func (o *opened) skipTo(position int64) {
+	if position <= 0 {
+		return
+	}
+	skipped := roaring64.New()
+	skipped.AddRange(0, uint64(position))
+	if o.deleted != nil {
+		skipped.Or(o.deleted)
+	}
+	o.deleted = skipped
+	groups := []int{}
+	for i, g := range o.file.Meta().RowGroups {
+		if g.FirstRow+g.NumRows > position && (o.groups == nil || slices.Contains(o.groups, i)) {
+			groups = append(groups, i)
+		}
+	}
+	o.groups = groups
 }

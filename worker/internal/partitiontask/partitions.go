@@ -93,6 +93,7 @@ func (p *pump) run(ctx context.Context) error {
 				p.u.Log.Info("a partition was released with uncommitted records", "partition", p.id, "error", err)
 			}
 			return nil
+		case errors.Is(err, bronze.ErrNoRoom): // there is room now, and the batch is read again
 		case errors.Is(err, bronze.ErrReseek):
 			p.hadProgress = p.hadProgress || part.Committed() > part.Base()
 			if err := part.Reseek(ctx); err != nil {
@@ -137,8 +138,11 @@ func (p *pump) read(ctx context.Context, part *bronze.Partition) error {
 		p.resume()
 		end := sinktask.RecordsEnd(b) // before withBase changes the offsets
 		if err == nil {
-			err = part.Add(ctx, withBase(b, base))
+			err = part.AddOrReturn(ctx, withBase(b, base))
 			b.Release()
+		}
+		if errors.Is(err, bronze.ErrNoRoom) {
+			err = cmp.Or(part.AwaitRoom(ctx), err)
 		}
 		if err != nil {
 			if cause := context.Cause(ctx); cause != nil {

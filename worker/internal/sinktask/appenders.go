@@ -119,7 +119,7 @@ func (gs *groups) Join(u *TaskRun, cfg *config.Sink, client *kafka.Client, topic
 		},
 		Mirror:  mirror,
 		Refused: func() { gs.rt.Statistics.refusedBronze.Add(1) },
-		Memory:  gs.rt.memory, Spares: gs.rt.spares, Encoders: gs.rt.encoders,
+		Memory:  gs.rt.memory, Spares: gs.rt.spares, Encoders: gs.rt.encoders, Overdraft: gs.rt.overdraft(lake.URL()),
 		Logger: gs.rt.log, Crash: gs.rt.Options.Crash,
 	})
 	gs.rt.Statistics.appender(cfg.Name, topic.Name, path, g.Appender)

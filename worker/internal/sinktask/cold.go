@@ -71,6 +71,7 @@ func (c *coldRoom) more(n int64) bool {
 type ColdShare struct {
 	room  *coldRoom
 	held  int64
+	last  int64   // the part of held that is an estimate for the files that are being read
 	ratio float64 // decoded bytes for one of a file, as seen last
 }
 
@@ -83,7 +84,23 @@ func (c *coldRoom) Share() ColdShare { return ColdShare{room: c, ratio: firstRat
 // Admit waits for room for the changes in files of the given size. If hold is set the task already has other changes,
 // and admit returns false instead of waiting.
 func (s *ColdShare) Admit(ctx context.Context, bytes int64, hold bool) (bool, error) {
-	n := int64(float64(bytes) * s.ratio)
+	return s.Reserve(ctx, s.Estimate(bytes), hold)
+}
+
+// Estimate returns how much memory the changes in files of the given size are likely to take.
+func (s *ColdShare) Estimate(bytes int64) int64 { return int64(float64(bytes) * s.ratio) }
+
+// Raise is like Reserve, but replaces the last estimate if that was less.
+func (s *ColdShare) Raise(ctx context.Context, n int64, hold bool) (bool, error) {
+	if n <= s.last {
+		return true, nil
+	}
+	s.settle(0) // waiting with a part of the room could deadlock
+	return s.Reserve(ctx, n, hold)
+}
+
+// Reserve is like Admit, for n bytes of memory.
+func (s *ColdShare) Reserve(ctx context.Context, n int64, hold bool) (bool, error) {
 	if hold || s.held > 0 {
 		if !s.room.more(n) {
 			return false, nil
@@ -92,22 +109,28 @@ func (s *ColdShare) Admit(ctx context.Context, bytes int64, hold bool) (bool, er
 		return false, err
 	}
 	s.held += n
+	s.last = n
 	return true, nil
+}
+
+// settle replaces the last estimate with the bytes that are really used.
+func (s *ColdShare) settle(used int64) {
+	s.room.budget.Add(used - s.last)
+	s.held += used - s.last
+	s.last = 0
 }
 
 // Correct adjusts the ratio after files of one size resulted in changes of another.
 func (s *ColdShare) Correct(files, changes int64) {
-	if files <= 0 {
-		return
+	s.settle(changes)
+	if files > 0 {
+		s.ratio = float64(changes) / float64(files)
 	}
-	grown := changes - int64(float64(files)*s.ratio)
-	s.room.budget.Add(grown)
-	s.held += grown
-	s.ratio = float64(changes) / float64(files)
 }
 
 // Release frees everything.
 func (s *ColdShare) Release() {
 	s.room.budget.Add(-s.held)
 	s.held = 0
+	s.last = 0
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"testing"
+	"testing/synctest"
 )
 
 // Batches larger than the room enter alone, and smaller ones do not overtake them. A task that has some room does not
@@ -53,4 +54,39 @@ func TestColdRoom(t *testing.T) {
 	if n := room.budget.Used(); n != 0 {
 		t.Errorf("%d bytes were not given back", n)
 	}
+}
+
+// Two tables whose files turn out to be large must not wait for each other's first estimate.
+func TestColdSharesRaiseTheirEstimatesInTurn(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		room := newColdRoom(100)
+		shares := []ColdShare{room.Share(), room.Share()}
+		for i := range shares {
+			if ok, err := shares[i].Admit(t.Context(), 1, false); !ok || err != nil {
+				t.Fatal(ok, err)
+			}
+		}
+		raised := make(chan *ColdShare, len(shares))
+		for i := range shares {
+			go func() {
+				if ok, err := shares[i].Raise(t.Context(), 1000, false); !ok || err != nil {
+					t.Error(ok, err)
+				}
+				raised <- &shares[i]
+			}()
+		}
+		for range shares {
+			synctest.Wait()
+			if len(raised) != 1 {
+				t.Fatalf("%d tables read at once", len(raised))
+			}
+			s := <-raised
+			s.Correct(1, 900)
+			if used := room.budget.Used(); used != 900 {
+				t.Errorf("changes of 900 bytes count as %d", used)
+			}
+			s.Release()
+		}
+	})
 }

@@ -97,8 +97,10 @@ type Runner struct {
 	spares     *columnar.Spares
 	ColdRoom   *coldRoom
 	storedRows *memshare.Pool // silver.Options.Memory
+	largeRows  *memshare.Pool // silver.Options.Compactions
 
 	encoders    chan struct{} // bronze.Options.Encoders
+	overdrafts  sync.Map      // bronze.Options.Overdraft by the URL of the lake
 	vacuums     chan struct{} // one table of the node is vacuumed at a time
 	Searches    chan struct{} // one table of the node searches bronze at a time
 	Compactions chan struct{} // one bronze table of the node is compacted at a time
@@ -128,6 +130,7 @@ func New(hard context.Context, host Host, o Options) *Runner {
 	r.encoders = make(chan struct{}, cores.Count())
 	r.ColdRoom = newColdRoom(memshare.Merge.Of(o.MemoryLimit))
 	r.storedRows = memshare.NewPool(memshare.Merge.Of(o.MemoryLimit))
+	r.largeRows = memshare.NewPool(memshare.Compactions.Of(o.MemoryLimit))
 	r.vacuums = make(chan struct{}, 1)
 	r.Compactions = make(chan struct{}, 1)
 	r.Searches = make(chan struct{}, 1)
@@ -136,6 +139,12 @@ func New(hard context.Context, host Host, o Options) *Runner {
 	r.Statistics = newStatistics(r)
 	r.Tables.OnRefused(func() { r.Statistics.refusedBronze.Add(1) })
 	return r
+}
+
+// overdraft returns bronze.Options.Overdraft for a lake. Each lake has its own, so that an outage of one does not stop the others.
+func (r *Runner) overdraft(lake string) chan struct{} {
+	c, _ := r.overdrafts.LoadOrStore(lake, make(chan struct{}, 1))
+	return c.(chan struct{})
 }
 
 // MirrorOffsets copies progress to group offsets until ctx ends.

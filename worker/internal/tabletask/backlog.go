@@ -116,7 +116,7 @@ func (t *tableRun) readBacklog(ctx context.Context, x *follower, budget int64, m
 	packer := t.newPacker()
 	for bytes < budget {
 		files := b.rows.Ahead()
-		if ok, err := t.cold.Admit(ctx, files, more || len(out) > 0); err != nil || !ok {
+		if ok, err := t.admitPiece(ctx, b.rows, more || len(out) > 0); err != nil || !ok {
 			return out, bytes, err
 		}
 		refused, row, err := b.rows.PackNext(packer)
@@ -148,6 +148,22 @@ func (t *tableRun) readBacklog(ctx context.Context, x *follower, budget int64, m
 		out = append(out, batchesOf(b.feed, row, packs)...)
 	}
 	return out, bytes, nil
+}
+
+// largePiece is the size from which a table that waits for room closes the file that it is reading.
+const largePiece = 2 << 20
+
+// admitPiece waits for room for the next piece of a backlog. If more is set, it returns false instead of waiting.
+func (t *tableRun) admitPiece(ctx context.Context, rows *bronze.Backlog, more bool) (bool, error) {
+	decoded := rows.DecodedAhead(ctx)
+	need := max(t.cold.Estimate(rows.Ahead()), decoded)
+	if ok, err := t.cold.Reserve(ctx, need, true); ok || err != nil {
+		return ok, err
+	}
+	if decoded >= largePiece { // every table that catches up would hold one
+		rows.Pause()
+	}
+	return t.cold.Reserve(ctx, need, more)
 }
 
 // outdate makes the next step continue in the newest version, after a file was not found. It returns cause if that version needs the file

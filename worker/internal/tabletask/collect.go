@@ -34,12 +34,9 @@ func (t *tableRun) collect(ctx context.Context, x *follower, version int64, more
 		Omitted: t.lacks.inAll,
 		Admit: func(bytes int64) error {
 			files = bytes
-			ok, err := t.cold.Admit(ctx, bytes, more)
-			if err == nil && !ok {
-				err = errNoRoom
-			}
-			return err
+			return admitted(t.cold.Admit(ctx, bytes, more))
 		},
+		AdmitDecoded: func(bytes int64) error { return admitted(t.cold.Raise(ctx, bytes, more)) },
 	}
 	packer := t.newPacker()
 	refused, err := bronze.PackVersion(ctx, x.table, version, x.dec, packer, bronze.PackOptions{
@@ -59,6 +56,14 @@ func (t *tableRun) collect(ctx context.Context, x *follower, version int64, more
 	bytes := packer.Bytes()
 	t.cold.Correct(files, bytes)
 	return batchesOf(x.path, version, packer.Take()), bytes, nil
+}
+
+// admitted returns the error for an answer of a ColdShare.
+func admitted(ok bool, err error) error {
+	if err == nil && !ok {
+		return errNoRoom
+	}
+	return err
 }
 
 // newPacker returns a Packer for changes that are read from bronze.

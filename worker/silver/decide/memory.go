@@ -3,12 +3,10 @@ package decide
 import (
 	"cmp"
 	"context"
-	"maps"
 	"slices"
 	"unsafe"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/internal/guard"
 	"sluice.io/sluice/internal/memshare"
 	"sluice.io/sluice/worker/silver/fold"
 	"sluice.io/sluice/worker/silver/index"
@@ -23,7 +21,7 @@ const (
 	defaultMendBytes = 256 << 20
 	// unreserved is the size of the rows up to which a merge does not wait for those of other tables.
 	unreserved = 256 << 10
-	// concurrentReads is the number of footers or row groups that are read at a time.
+	// concurrentReads is the number of row groups that are read at a time.
 	concurrentReads = 8
 )
 
@@ -94,37 +92,11 @@ func (w *Work) rowSizes(k storedKey) table.RowSizes {
 func (w *Work) loadRowSizes(ctx context.Context, keys []storedKey) error {
 	var paths []string
 	for i, k := range keys {
-		if (i == 0 || k.entry.File != keys[i-1].entry.File) && w.rowSizes(k) == nil {
+		if i == 0 || k.entry.File != keys[i-1].entry.File {
 			paths = append(paths, w.Table.Index.File(k.entry.File).Path)
 		}
 	}
-	if len(paths) == 0 {
-		return nil
-	}
-	files := w.Table.Files()
-	sizes := make([]table.RowSizes, len(paths))
-	g, ctx := guard.WithContext(ctx)
-	g.SetLimit(concurrentReads)
-	for i, path := range paths {
-		g.Go(func() (err error) {
-			sizes[i], err = files.RowSizes(ctx, path)
-			return err
-		})
-	}
-	if err := g.Wait(); err != nil {
-		return err
-	}
-	if w.Table.RowSizes == nil {
-		w.Table.RowSizes = map[string]table.RowSizes{}
-	}
-	maps.DeleteFunc(w.Table.RowSizes, func(path string, _ table.RowSizes) bool {
-		_, live := files.Snap.File(path)
-		return !live
-	})
-	for i, path := range paths {
-		w.Table.RowSizes[path] = sizes[i]
-	}
-	return nil
+	return w.Table.LoadRowSizes(ctx, paths)
 }
 
 // firstGroups returns how many of some sorted keys are in the first concurrentReads row groups.

@@ -40,3 +40,14 @@ func (s RowSizes) Of(row int64) int64 {
 	}
 	return 0
 }
+
+// LargeRow is the size from which it matters how many tables read a row at the same time.
+const LargeRow = 256 << 10
+
+// Largest returns the estimated size of the largest row.
+func (s RowSizes) Largest() (bytes int64) {
+	for _, g := range s {
+		bytes = max(bytes, g.rowBytes)
+	}
+	return bytes
+}
