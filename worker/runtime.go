@@ -12,6 +12,7 @@ import (
 
 	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/kafka"
+	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/diskspace"
 	"sluice.io/sluice/internal/memshare"
 	"sluice.io/sluice/internal/notice"
@@ -310,6 +311,10 @@ func (r *Runtime) start(t *taskState, epoch uint64) {
 				u.log.Warn("task ended with unfinished work; the next owner will redo it", "error", err)
 			}
 			err = nil
+		}
+		if errors.Is(err, store.ErrPermission) && !commit.Transient(err) {
+			restart := notice.Command("sluice", "connector", "restart", t.id.Connector, "--tasks", "--failed")
+			err = fmt.Errorf("%w. Give the node access, then run: %s", err, restart)
 		}
 		if err == nil {
 			u.log.Info("task ended")

@@ -154,6 +154,9 @@ func (f *fetcher) end(err error) {
 	}
 }
 
+// leastResponse is the part of the budget that must be free for a request.
+const leastResponse = 256 << 10
+
 // round sends a request and distributes the answer. more is false if there are no readers left.
 func (f *fetcher) round(ctx context.Context, l *link) (more bool, err error) {
 	f.mu.Lock()
@@ -205,8 +208,8 @@ func (f *fetcher) round(ctx context.Context, l *link) (more bool, err error) {
 		req.Topics = append(req.Topics, t)
 	}
 	// A response takes only a small part of the budget, so that a long poll leaves room for the other fetchers.
-	most := max(f.c.budget.Limit()/8, 256<<10)
-	reserved, err := f.c.budget.Acquire(ctx, min(want, int64(f.c.s.fetchMaxBytes), most), min(want, 256<<10))
+	most := max(f.c.budget.Limit()/8, leastResponse)
+	reserved, err := f.c.budget.Acquire(ctx, min(want, int64(f.c.s.fetchMaxBytes), most), min(want, leastResponse))
 	if err != nil {
 		return false, nil
 	}

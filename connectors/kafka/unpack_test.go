@@ -129,6 +129,9 @@ func TestReadersWaitForMemoryBeforeTheyDecompress(t *testing.T) {
 		if err := errors.Join(<-firstResult, <-smallResult); err != nil || len(secondResult)+len(thirdResult) > 0 {
 			t.Fatalf("%d readers did not wait: %v", len(secondResult)+len(thirdResult), err)
 		}
+		if !second.LacksMemory() || first.LacksMemory() {
+			t.Error("only a reader that waits for memory should say so")
+		}
 		second.Close()
 		if err := <-secondResult; !errors.Is(err, ErrClosed) {
 			t.Fatalf("a closed reader: %v", err)
@@ -151,10 +154,10 @@ func TestARecordThatCannotFitEndsTheReaderAndIsNotLost(t *testing.T) {
 	r := fetched(t, NewFetchBudget(64<<20), log, 0)
 	read(t, r, 1)
 	_, err := r.Next(context10(t))
-	if text := fmt.Sprint(err); !strings.Contains(text, "a-0 at offset 1") || !strings.Contains(text, "memory.limit to at least 71MiB") {
+	if text := fmt.Sprint(err); !strings.Contains(text, "a-0 at offset 1") || !strings.Contains(text, "memory.limit to at least 432MiB") {
 		t.Fatalf("got %v", err)
 	}
-	if got := read(t, fetched(t, NewFetchBudget(71<<20), log, 1), 3); len(got) != 2 || len(got[0].Value) != 7<<19 {
+	if got := read(t, fetched(t, NewFetchBudget(432<<20), log, 1), 3); len(got) != 2 || len(got[0].Value) != 7<<19 {
 		t.Errorf("%d records with the limit that the error suggests", len(got))
 	}
 	if got := read(t, fetched(t, NewFetchBudget(64<<20), log, 2), 3); len(got) != 1 || string(got[0].Value) != "after" {

@@ -19,6 +19,7 @@ import (
 	"sluice.io/sluice/connectors/registry"
 	"sluice.io/sluice/coordinator/peer"
 	"sluice.io/sluice/internal/catalog"
+	"sluice.io/sluice/internal/memshare"
 )
 
 // Finding is one line of a diagnosis. Problem is empty when all is well.
@@ -152,11 +153,22 @@ func diagnose(ctx context.Context, s *settings.Settings, running *Holder, direct
 	if c, _ := catalog.Open(s.Catalog); c != nil { // the settings are checked
 		add("catalog.url", s.Catalog.URL, c.Check(ctx))
 	}
-	add("memory.limit", fmt.Sprintf("%d MiB", s.MemoryLimit>>20), nil)
+	out = append(out, diagnoseMemory(s))
 	if host, err := os.Hostname(); err == nil {
 		add("node.id", fmt.Sprintf("%s on %s", s.NodeID, host), nil)
 	}
 	return out
+}
+
+// diagnoseMemory describes memory.limit. A small one is enough for little traffic, so its warning is only a note.
+func diagnoseMemory(s *settings.Settings) Finding {
+	f := Finding{What: "memory.limit", Note: fmt.Sprintf("%d MiB", s.MemoryLimit>>20)}
+	if s.MemoryLimit < memshare.Ample {
+		f.Note = s.MemoryWarning()
+	} else {
+		f.Problem = s.MemoryWarning()
+	}
+	return f
 }
 
 // diagnoseBroker checks the Kafka cluster of the settings, and describes it.

@@ -198,6 +198,9 @@ func (c faultCase) play(fault string, faults *sync.Map, never <-chan struct{}, l
 
 	faults.Delete(prefix) // a request that hangs still does not return
 	if health == "failed" {
+		if trace := c.task(c.kind.task).Trace; !strings.Contains(trace, "sluice connector restart "+c.name+" --tasks --failed") {
+			c.tb.Errorf("the trace does not say how to go on: %s", trace)
+		}
 		c.call("POST", "/connectors/"+c.name+"/restart?includeTasks=true&onlyFailed=true", "", 202)
 	}
 	c.awaitRows(2)

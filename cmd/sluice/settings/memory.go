@@ -7,15 +7,12 @@ import (
 	"strconv"
 	"strings"
 
+	"sluice.io/sluice/internal/memshare"
 	"sluice.io/sluice/internal/textfile"
 )
 
-const (
-	// minMemory is the least that a node needs.
-	minMemory = 64 << 20
-	// ampleMemory is the least limit that is known to hold under load. The part of a node's memory that no share limits does not shrink.
-	ampleMemory = 256 << 20
-)
+// minMemory is the least that a node needs.
+const minMemory = 64 << 20
 
 // MemoryWarning explains why the node may not stay within MemoryLimit or within the memory that it has, or returns "".
 func (s *Settings) MemoryWarning() string { return memoryWarning(s.MemoryLimit, available()) }
@@ -25,9 +22,9 @@ func memoryWarning(limit, available int64) string {
 	case limit > available:
 		return fmt.Sprintf("memory.limit is %d MiB, but this machine or container has only %d MiB, so a backlog may get the node killed; "+
 			"set memory.limit to 75%%", limit>>20, available>>20)
-	case limit < ampleMemory:
+	case limit < memshare.Ample:
 		return fmt.Sprintf("memory.limit is only %d MiB, which a backlog may exceed; give the node more memory, and set memory.limit "+
-			"to at least %dMiB", limit>>20, ampleMemory>>20)
+			"to at least %dMiB", limit>>20, memshare.Ample>>20)
 	}
 	return ""
 }

@@ -48,6 +48,32 @@ func (p *pumpProgress) keepsUp(due time.Time) bool {
 	return p.idle.Load() && (reader == nil || reader.Current())
 }
 
+// activity is what a pump does. A task reports the highest one of its pumps that have not advanced.
+type activity int
+
+const (
+	reading activity = iota
+	awaitingMemory
+	appending
+)
+
+var activityTexts = [...]string{
+	reading:        "reading from the broker",
+	awaitingMemory: "waiting for memory that other tasks hold until the lake has stored their records",
+	appending:      "appending to bronze",
+}
+
+func (p *pumpProgress) activity() activity {
+	part, reader := p.part.Load(), p.reader.Load()
+	switch {
+	case part == nil || part.Pending() || !p.idle.Load():
+		return appending
+	case reader != nil && reader.LacksMemory():
+		return awaitingMemory
+	}
+	return reading
+}
+
 // unseen is the offset of a pump that has not been examined yet.
 const unseen = -2
 
@@ -58,7 +84,7 @@ func watch(u *sinktask.TaskRun, g *sinktask.AppenderGroup, pumps []*pump) {
 		g.Appender.Notice()
 		text := cmp.Or(g.Appender.Trouble(), g.Requests.Unanswered())
 		all := true
-		doing := "reading from the broker"
+		doing := reading
 		for _, p := range pumps {
 			p.advanced = p.keepsUp(time.Unix(0, g.Due.Load())) || p.advanced
 			all = all && p.advanced
@@ -69,11 +95,11 @@ func watch(u *sinktask.TaskRun, g *sinktask.AppenderGroup, pumps []*pump) {
 			if awaited := p.awaited.Load(); awaited != nil && text == "" {
 				text = *awaited
 			}
-			if part := p.part.Load(); !p.advanced && (part == nil || part.Pending() || !p.idle.Load()) {
-				doing = "appending to bronze"
+			if !p.advanced {
+				doing = max(doing, p.activity())
 			}
 		}
-		u.Watchdog.Doing(doing)
+		u.Watchdog.Doing(activityTexts[doing])
 		if all {
 			u.Watchdog.Done(watchInterval + u.Runner.Polls.Cycle())
 			g.Requests.Done(0)

@@ -3,6 +3,7 @@ package gold
 import (
 	"errors"
 
+	"sluice.io/sluice/connectors/sql"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/worker/gold"
 	"sluice.io/sluice/worker/internal/class"
@@ -14,14 +15,18 @@ const kindQueryFails = "query-fails"
 // The text reaches every table that is made of this one, so it leaves the error, which may quote rows, to a command.
 func (g connector) noteFailure(t *class.Task, k *gold.Keeper, err error) {
 	key := notice.Key{Kind: kindQueryFails, Table: k.Path}
+	status := notice.Command("sluice", "connector", "status", k.Connector)
 	switch {
 	case err == nil:
 		t.Notices.Clear(key)
 	case errors.Is(err, gold.ErrWaiting) && k.Table() != nil:
-		status := notice.Command("sluice", "connector", "status", k.Connector)
 		t.Notices.Raise(notice.Notice{Key: key, Standing: true, EndsWithConfig: true, Repair: status,
 			Text: "A table that the query reads is missing or is being recreated, so " + k.Path + " is not updated until that table has caught " +
 				"up. `" + status + "` shows which table it is."})
+	case errors.Is(err, gold.ErrQuery) && errors.Is(err, sql.ErrMemory): // the command of a user has another limit, and may succeed
+		t.Notices.Raise(notice.Notice{Key: key, Standing: true, EndsWithConfig: true, Repair: status,
+			Text: "The query needs more memory than it may use, so " + k.Path + " is not being updated. `" + status + "` shows which part " +
+				"of it is too large. Change gold.query, or raise memory.limit."})
 	case errors.Is(err, gold.ErrQuery):
 		t.Notices.Raise(notice.Notice{Key: key, Standing: true, EndsWithConfig: true, Repair: g.queryCommand(k),
 			Text: "The query fails on the current contents of its tables, so " + k.Path + " is not being updated. The suggested command " +
