@@ -16,6 +16,12 @@ import (
 
 var hidingKeys = []string{"silver.columns.mask", "silver.columns.exclude", "column.exclude.list"}
 
+// protectsValues reports whether values could become readable without a property. A start that lacks such a property does not remove it.
+func protectsValues(key string) bool {
+	plain := config.PlainKey(key)
+	return slices.Contains(hidingKeys, plain) || plain == "silver.columns.mask.salt" || plain == "silver.columns.include"
+}
+
 // hiddenLists returns those of some properties that list hidden columns.
 func hiddenLists(props map[string]string) map[string]string {
 	lists := map[string]string{}

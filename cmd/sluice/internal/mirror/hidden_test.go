@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"maps"
 	"path/filepath"
 	"testing"
 
@@ -32,4 +33,36 @@ func TestARestartKeepsTheColumnsHiddenThatAFixHasAdded(t *testing.T) {
 	start(data, "iban", "iban,account").stop()
 	start(data, "iban,account", "iban,account").stop()
 	start(data, "iban", "iban").stop()
+}
+
+// Who forgets an argument, as is likely after a restore, must not get readable values.
+func TestAStartWithoutTheMasksKeepsThem(t *testing.T) {
+	broker, err := devbroker.Open(devbroker.Options{})
+	must(t, err)
+	t.Cleanup(broker.Close)
+	const mask, salt, other = "silver.columns.mask", "silver.columns.mask.salt", "commit.interval.ms"
+	t.Setenv("SALT", "the salt of this test")
+	lake := t.TempDir()
+	start := func(given map[string]string) map[string]string {
+		t.Helper()
+		data := filepath.Join(t.TempDir(), "restored")
+		n := startSavingNode(t, data, lake, broker.Addr())
+		defer n.stop()
+		o, _ := options(t, data)
+		d := declaration{name: "a", config: map[string]string{"name": "a", "connector.class": "LakehouseSink", "topics": "a"}}
+		maps.Copy(d.config, given)
+		must(t, (&Mirror{Options: o}).apply(t.Context(), n.Node, d, n.saved))
+		return n.Connectors()[0].Config
+	}
+	all := map[string]string{mask: "mail", salt: "${env:SALT}", other: "500"}
+	start(all)
+	for range 2 {
+		if got := start(nil); got[mask] != all[mask] || got[salt] != all[salt] || got[other] != "" {
+			t.Fatalf("after a start without arguments, the properties are %v", got)
+		}
+	}
+	start(all)
+	if got := start(map[string]string{mask: ""}); got[mask] != "" {
+		t.Errorf("an empty list has not removed the mask: %v", got)
+	}
 }

@@ -64,7 +64,7 @@ func (d *declaration) keepTransactionsWhole(source string, existing []ownership.
 }
 
 // apply gives a connector the properties of this run, and removes those that only the last run had. Properties that were set through the
-// node stay, since fixes set them.
+// node stay, since fixes set them. So do those that hide columns.
 func (m *Mirror) apply(ctx context.Context, n *node.Node, d declaration, saved *backup) error {
 	last, err := m.lastDeclared(d.name, saved.loaded)
 	if err != nil {
@@ -84,7 +84,9 @@ func (m *Mirror) apply(ctx context.Context, n *node.Node, d declaration, saved *
 	m.keepHidden(d, old, saved.loaded.Connector(d.name))
 	patch := map[string]*string{}
 	for _, key := range last {
-		patch[key] = nil
+		if !protectsValues(key) {
+			patch[key] = nil
+		}
 	}
 	for key, value := range d.config {
 		patch[key] = &value
@@ -111,7 +113,7 @@ func (m *Mirror) apply(ctx context.Context, n *node.Node, d declaration, saved *
 			"them, start the mirror with them again.", d.name, strings.Join(removed, ", "))
 	}
 	if len(kept) > 0 {
-		m.say("%s keeps the properties that were set while it was running: %s. To remove one, run `%s KEY=`.", d.name,
+		m.say("%s keeps the properties that hide columns or were set while it was running: %s. To remove one, run `%s KEY=`.", d.name,
 			strings.Join(slices.Sorted(maps.Keys(kept)), ", "), notice.Command(m.Program, "connector", "put", d.name, "--patch"))
 	}
 	return saved.noteDeclared(ctx, d)
