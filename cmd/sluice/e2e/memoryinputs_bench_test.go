@@ -12,7 +12,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"sluice.io/sluice/internal/memshare"
 	"sluice.io/sluice/internal/testkit/broker"
 	"sluice.io/sluice/internal/testkit/pgserver"
 	"sluice.io/sluice/internal/testkit/ports"
@@ -65,7 +64,7 @@ func BenchmarkBacklogMemory(b *testing.B) {
 
 // BenchmarkLargeRowsMemory merges rows of 14 MB that wait in many partitions of many tables, and then replace each other.
 func BenchmarkLargeRowsMemory(b *testing.B) {
-	const tables, partitions, rowBytes = 10, 4, 14_000_000
+	const tables, partitions, rowBytes, limitMiB = 5, 8, 14_000_000, 384
 	kafka := broker.Start(b, kfake.BrokerConfigs(map[string]string{"message.max.bytes": strconv.Itoa(2 * rowBytes)}))
 	producer, err := kgo.NewClient(kgo.SeedBrokers(kafka.ListenAddrs()...), kgo.RecordPartitioner(kgo.ManualPartitioner()),
 		kgo.ProducerBatchCompression(kgo.ZstdCompression()), kgo.ProducerBatchMaxBytes(2*rowBytes))
@@ -88,7 +87,7 @@ func BenchmarkLargeRowsMemory(b *testing.B) {
 		}
 	}
 	n := newNode(b, kafka.Servers())
-	n.runWithin(b, int(memshare.LimitFor(rowBytes)>>20), func() {
+	n.runWithin(b, limitMiB, func() {
 		n.put(b, "lake", map[string]string{"connector.class": "LakehouseSink", "topics.regex": "items.*"})
 		for table := range tables {
 			n.awaitSum(b, fmt.Sprint("silver.items", table), 2*partitions)
