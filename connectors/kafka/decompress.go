@@ -12,6 +12,8 @@ import (
 	"github.com/klauspost/compress/s2"
 	"github.com/klauspost/compress/zstd"
 	"github.com/pierrec/lz4/v4"
+
+	"sluice.io/sluice/internal/cores"
 )
 
 // compression is the codec in the attributes of a batch.
@@ -28,14 +30,19 @@ const (
 // maxUnpacked limits what is decompressed in one piece, however much memory there is.
 const maxUnpacked = 1 << 30
 
+// maxZstdDecoders limits the batches that zstd decompresses at the same time. Each decoder keeps its last output in memory.
+const maxZstdDecoders = 8
+
 // errNoRoom means that decompressed data does not fit into its buffer.
 var errNoRoom = errors.New("it does not fit into its buffer")
 
 var (
 	lz4Readers  = sync.Pool{New: func() any { return lz4.NewReader(nil) }}
 	gzipReaders = sync.Pool{New: func() any { return new(gzip.Reader) }}
-	// zstdReaders keep their last output in memory, so they must not outlast their use for long.
-	zstdReaders sync.Pool
+	zstdReader  = sync.OnceValues(func() (*zstd.Decoder, error) {
+		return zstd.NewReader(nil, zstd.WithDecoderConcurrency(min(cores.Count(), maxZstdDecoders)), zstd.WithDecoderMaxMemory(maxUnpacked),
+			zstd.WithDecodeAllCapLimit(true))
+	})
 )
 
 // decompress writes the content of src to dst, and returns its size. The error is errNoRoom if dst may be too small. Not all codecs can
@@ -121,15 +128,10 @@ func (c compression) window(src []byte) (size int) {
 }
 
 func decompressZstd(dst, src []byte) (int, error) {
-	r, ok := zstdReaders.Get().(*zstd.Decoder)
-	if !ok {
-		var err error
-		r, err = zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxMemory(maxUnpacked), zstd.WithDecodeAllCapLimit(true))
-		if err != nil {
-			return 0, err
-		}
+	r, err := zstdReader()
+	if err != nil {
+		return 0, err
 	}
-	defer zstdReaders.Put(r)
 	out, err := r.DecodeAll(src, dst[:0:len(dst)])
 	if err != nil || len(out) > len(dst) {
 		return 0, errNoRoom
