@@ -94,6 +94,10 @@ func (s *storm) run(t *testing.T, check func(id int, a *ask.Answer)) []porcupine
 				case err == nil:
 					op.Output = outcome{}
 					known[id] = int(a.Version)
+				// A client may also give up after the decision, while earlier events are read for its answer.
+				case no != nil && no.Reason == ask.Doubt, no == nil && errors.Is(err, context.Canceled):
+					op.Output, op.Return = outcome{unknown: true}, 1<<62
+					thread += clients
 				case no == nil:
 					t.Error(err)
 					return
@@ -102,9 +106,6 @@ func (s *storm) run(t *testing.T, check func(id int, a *ask.Answer)) []porcupine
 					known[id] = int(no.Version)
 				case no.Reason == ask.Rule:
 					op.Output = outcome{forgotten: true}
-				case no.Reason == ask.Doubt:
-					op.Output, op.Return = outcome{unknown: true}, 1<<62
-					thread += clients
 				default:
 					time.Sleep(time.Millisecond)
 					continue // nothing was written
