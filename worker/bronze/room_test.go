@@ -46,9 +46,9 @@ func TestOneLargeRecordAtATimeExceedsTheMemory(t *testing.T) {
 		end  func(first *node)
 		rows int64 // that the first Appender has in the end
 	}{
-		"until it is committed":      {func(first *node) { first.lake.intercept(nil) }, 1},
-		"until its Appender ends":    {func(first *node) { _ = first.stop() }, 0},
-		"until there is memory anew": {func(first *node) { first.memory.Add(-first.memory.Limit()) }, 0},
+		"until it is committed":   {func(first *node) { first.lake.intercept(nil) }, 1},
+		"until its Appender ends": {func(first *node) { _ = first.stop() }, 0},
+		"until memory is freed":   {func(first *node) { first.memory.Add(-first.memory.Limit()) }, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

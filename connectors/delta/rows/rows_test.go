@@ -210,7 +210,8 @@ func TestScanWithVectorsPartitionsAndPositions(t *testing.T) {
 				t.Fatalf("%s, parallel %d: %d rows, want %d: %v", mode, parallel, len(got), len(want), got[:5])
 			}
 			got = lines(t, s, Options{Files: []*delta.Add{a, b}, Columns: []string{"p", "id"}, Positions: true, Parallel: parallel, From: 150})
-			if want = want[150-5 : 250-6]; !slices.Equal(got, want) {
+			from := slices.Index(want, `{"id":150,"p":null} a.parquet:150`)
+			if !slices.Equal(got, want[from:from+99]) { // the last row of a.parquet is deleted, and the other file is shorter
 				t.Fatalf("%s, parallel %d: from position 150 there are the rows %v", mode, parallel, got)
 			}
 		}
