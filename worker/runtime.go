@@ -153,10 +153,13 @@ func (r *Runtime) Run(ctx context.Context) error {
 		conns, mine, changed := r.o.Ownership.Owned()
 		r.reconcile(conns, mine)
 		r.sinks.Follow(conns)
+		again := time.After(r.o.reconcileInterval())
 	events:
 		for {
 			select {
 			case <-changed:
+				break events
+			case <-again:
 				break events
 			case e := <-r.events:
 				r.step(e.id, e.e)

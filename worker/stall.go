@@ -23,6 +23,9 @@ func (o *Options) tickInterval(tasks int) time.Duration {
 	return min(max(time.Second, time.Duration(tasks)*tickPerTask), o.StallAfter/10)
 }
 
+// reconcileInterval returns how often the tasks that the node owns are compared with those that it runs, even if no change was signalled.
+func (o *Options) reconcileInterval() time.Duration { return o.StallAfter / 6 }
+
 // abandonAfter returns how long a run that must drop everything may take to end.
 func (o *Options) abandonAfter() time.Duration { return o.StallAfter / 6 }
 

@@ -98,6 +98,36 @@ func (s *scriptedTask) want(when string, health ownership.Health, trace string) 
 	s.wantHealth(s.task.ID, when, health, trace)
 }
 
+func TestTaskThatReturnsWhileItStopsRunsAgain(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := startScript(t, func(ctx context.Context, _ *class.Task) error {
+			<-ctx.Done()
+			time.Sleep(time.Second)
+			return nil
+		})
+		s.cured.Store(true)
+		s.own(1)
+		s.own(1, s.task)
+		pass(time.Second)
+		if runs := s.runs.Load(); runs != 2 {
+			t.Fatalf("the task has had %d runs, want a second one as soon as the first has ended", runs)
+		}
+	})
+}
+
+func TestTaskStartsAlthoughItsAssignmentWasNotSignalled(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := startScript(t, everySecond(func(s class.Status) { s.Done(0) }))
+		s.own(1)
+		s.c.mu.Lock()
+		s.c.mine = own(2, s.task)
+		s.c.mu.Unlock()
+		passUntil(t, "a second run", func() bool { return s.runs.Load() == 2 })
+	})
+}
+
 // The times are those of docs/monitoring.md: a task is stalled after 30 seconds. It is restarted after twice that time if it hangs, and
 // after ten times if it keeps retrying.
 func TestHealthOfATask(t *testing.T) {

@@ -224,7 +224,7 @@ func (t Task) assigned(e Assigned) (Task, []Effect) {
 		switch {
 		case e.Paused:
 			t.next = thenPause
-		case fresh || t.next == thenPause:
+		case fresh || t.next != thenRelease: // it was resumed, or it has come back with the node's lease
 			t.next = thenStart
 		}
 		return t, nil

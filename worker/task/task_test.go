@@ -122,6 +122,12 @@ func TestLife(t *testing.T) {
 			{Gone{}, "kill(5)"},
 			{Ended{Epoch: 5, Err: boom}, "forget"},
 		}},
+		{"taken away, and back before its run has ended", []step{
+			{Assigned{Epoch: 5}, "start(5) running(5)"},
+			{Gone{}, "kill(5)"},
+			{Assigned{Epoch: 5}, ""},
+			{Ended{Epoch: 5}, "start(5) running(5)"},
+		}},
 		{"born paused", []step{
 			{Assigned{Epoch: 5, Paused: true}, "paused(5)"},
 			{Drain{}, "forget"},
