@@ -31,6 +31,7 @@ func TestReleasesOpen(t *testing.T) {
 		{firstRelease, nil},
 		{secondRelease, map[string]string{"/sluice/v1/dashboards": `"name":"shop"`}},
 		{thirdRelease, recent},
+		{fourthRelease, recent},
 		{lastRelease, recent},
 	} {
 		t.Run(c.release, func(t *testing.T) {

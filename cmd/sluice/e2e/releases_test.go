@@ -17,7 +17,8 @@ const (
 	firstRelease  = "421c4f5"
 	secondRelease = "a65f80c4"
 	thirdRelease  = "43d0d747"
-	lastRelease   = "dfa60885"
+	fourthRelease = "dfa60885"
+	lastRelease   = "62faff77"
 )
 
 // releasedBinary builds the binary of a release from the history of the repository, and fails if the clone does not
