@@ -92,10 +92,12 @@ func (h host) Append(s *config.Sink, partitions []int32) error {
 		u.task.Partitions = partitions
 		u.rt.sinks.Begin(u.task) // its figures are those of the partitions
 	}
+	h.u.pace.Store(int64(s.CommitInterval))
 	return partitiontask.Run(h.u.forSink(), s)
 }
 
 func (h host) Merge(s *config.Sink, policy lifecycle.Policy) error {
+	h.u.pace.Store(int64(s.CommitInterval))
 	return tabletask.Run(h.u.forSink(), s, policy)
 }
 

@@ -12,7 +12,6 @@ import (
 
 	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/kafka"
-	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/diskspace"
 	"sluice.io/sluice/internal/memshare"
 	"sluice.io/sluice/internal/notice"
@@ -88,6 +87,7 @@ type run struct {
 	kill   context.CancelCauseFunc
 	bytes  atomic.Int64 // work done
 	effort atomic.Int64 // estimated CPU time since the last sample, in nanoseconds
+	pace   atomic.Int64 // its commit interval in nanoseconds, if it has one
 	passed int64        // bytes when they were looked at last; the loop's
 	began  time.Time    // in the future while the start is delayed
 
@@ -315,16 +315,18 @@ func (r *Runtime) start(t *taskState, epoch uint64) {
 			}
 			err = nil
 		}
-		if errors.Is(err, store.ErrPermission) && !commit.Transient(err) {
+		denied := isDenied(err)
+		if denied {
 			restart := notice.Command("sluice", "connector", "restart", t.id.Connector, "--tasks", "--failed")
-			err = fmt.Errorf("%w. Give the node access, then run: %s", err, restart)
+			err = fmt.Errorf("%w. %s. To try at once, run: %s", err, ownership.TraceRetried, restart)
 		}
 		if err == nil {
 			u.log.Info("task ended")
 		} else {
 			u.log.Error("task ended", "error", err, "transient", commit.Transient(err))
 		}
-		r.post(t.id, task.Ended{Epoch: epoch, Err: err, Transient: commit.Transient(err), Lasted: time.Since(u.began) > time.Minute})
+		lasted := time.Since(u.began) > time.Minute
+		r.post(t.id, task.Ended{Epoch: epoch, Err: err, Transient: commit.Transient(err), Denied: denied, Lasted: lasted})
 	}()
 }
 
@@ -361,6 +363,9 @@ func (r *Runtime) tick() {
 		}
 		if suspended {
 			t.watchdog.Moved()
+		}
+		if t.life.Denied() && t.run.hasRecovered() {
+			r.step(id, task.Recovered{Epoch: t.run.epoch})
 		}
 		r.checkProgress(t, stacks)
 		text := cmp.Or(t.run.waiting(), t.watchdog.Failure(), t.watchdog.Unanswered(), r.sinks.Assess(id, t.run.log))

@@ -42,7 +42,17 @@ const (
 	TraceStalled = "stalled: "
 	// TraceNoInput begins the trace of a task that has never had any input, which is no fault.
 	TraceNoInput = "nothing was appended to "
+	// TraceRetried is in the trace of a failed task that its owner keeps trying.
+	TraceRetried = "The task is retried until it has access"
 )
+
+// MayRun reports whether the task's owner may be running it.
+func (t TaskStatus) MayRun() bool {
+	if t.State == Failed {
+		return strings.Contains(t.Trace, TraceRetried)
+	}
+	return t.Node != "" && t.State != Paused
+}
 
 // HasNoInput reports whether the task waits for its first input.
 func (t TaskStatus) HasNoInput() bool { return strings.HasPrefix(t.Trace, TraceNoInput) }

@@ -25,6 +25,7 @@ const (
 	// Paused: an operator has paused the task.
 	Paused
 	// Failed: the last run ended with an error that needs an operator. Only a newer epoch starts the task again.
+	// A task that was denied access is reported as failed, too, but it alternates between Backoff and Running.
 	Failed
 	// Stopping: a run was asked to end and has not yet.
 	Stopping
@@ -61,7 +62,12 @@ type Task struct {
 	tries int    // runs in a row that ended in transient errors
 	trace string
 	next  then
+	// denied is set from a refusal of access until a run has recovered. The task is reported as failed meanwhile.
+	denied bool
 }
+
+// Denied reports whether the task was denied access, and has not recovered since.
+func (t Task) Denied() bool { return t.denied }
 
 // Trace returns the current trace for the status.
 func (t Task) Trace() string { return t.trace }
@@ -89,23 +95,28 @@ type (
 		Epoch     uint64
 		Err       error
 		Transient bool
+		// Denied reports that the storage or Kafka has refused access, which an operator may grant at any time.
+		Denied bool
 		// Lasted reports whether the run had worked for a while before the error, so that the pauses between attempts
 		// start short again.
 		Lasted bool
 	}
+	// Recovered: the run of a task that was denied access is working.
+	Recovered struct{ Epoch uint64 }
 	// RetryDue: the pause of Backoff is over.
 	RetryDue struct{ Epoch uint64 }
 	// Drain: the process is about to end.
 	Drain struct{}
 )
 
-func (Assigned) event() {}
-func (Revoked) event()  {}
-func (Gone) event()     {}
-func (Trouble) event()  {}
-func (Ended) event()    {}
-func (RetryDue) event() {}
-func (Drain) event()    {}
+func (Assigned) event()  {}
+func (Revoked) event()   {}
+func (Gone) event()      {}
+func (Trouble) event()   {}
+func (Ended) event()     {}
+func (Recovered) event() {}
+func (RetryDue) event()  {}
+func (Drain) event()     {}
 
 // Effect is something that the runtime has to do.
 type Effect interface{ effect() }
@@ -167,13 +178,20 @@ func (t Task) Step(e Event) (Task, []Effect) {
 	case Gone:
 		return t.gone()
 	case Trouble:
-		if t.Phase != Running || e.Epoch != t.run || e.Text == t.trace {
+		if t.Phase != Running || e.Epoch != t.run || e.Text == t.trace || t.denied {
 			return t, nil
 		}
 		t.trace = e.Text
 		return t, []Effect{Report{t.run, ownership.Running, t.trace}}
 	case Ended:
 		return t.ended(e)
+	case Recovered:
+		if t.Phase != Running || e.Epoch != t.run || !t.denied {
+			return t, nil
+		}
+		t.denied = false
+		t.trace = ""
+		return t, []Effect{Report{t.run, ownership.Running, ""}}
 	case RetryDue:
 		if t.Phase != Backoff || e.Epoch != t.Epoch {
 			return t, nil
@@ -187,14 +205,20 @@ func (t Task) Step(e Event) (Task, []Effect) {
 
 func (t Task) start() (Task, []Effect) {
 	t.Phase, t.run, t.next = Running, t.Epoch, thenNothing
+	if t.denied {
+		return t, []Effect{Start{t.Epoch}}
+	}
 	return t, []Effect{Start{t.Epoch}, Report{t.Epoch, ownership.Running, t.trace}}
 }
 
 func (t Task) pause() (Task, []Effect) {
 	t.Phase = Paused
-	t.trace = ""
 	t.tries = 0
 	t.next = thenNothing
+	if t.denied { // like any failed task, it stays failed while it is paused
+		return t, nil
+	}
+	t.trace = ""
 	return t, []Effect{Report{t.Epoch, ownership.Paused, ""}}
 }
 
@@ -210,6 +234,7 @@ func (t Task) assigned(e Assigned) (Task, []Effect) {
 	fresh := e.Epoch > t.Epoch
 	if fresh {
 		t.Epoch, t.tries, t.trace = e.Epoch, 0, ""
+		t.denied = false
 	}
 	switch t.Phase {
 	case Running:
@@ -313,14 +338,28 @@ func (t Task) ended(e Ended) (Task, []Effect) {
 	switch {
 	case e.Err == nil:
 		return t.start() // it had no reason to end
-	case e.Transient:
-		if e.Lasted {
-			t.tries = 0
-		}
-		t.tries++
-		t.Phase, t.trace = Backoff, redact.Text(e.Err)
-		return t, []Effect{Report{t.Epoch, ownership.Running, "waiting to retry: " + t.trace}, Retry{t.Epoch, Pause(t.tries)}}
+	case e.Transient, e.Denied:
+		return t.backOff(e)
 	}
+	t.denied = false
 	t.Phase, t.trace = Failed, redact.Text(e.Err)
 	return t, []Effect{Report{t.Epoch, ownership.Failed, t.trace}}
+}
+
+func (t Task) backOff(e Ended) (Task, []Effect) {
+	if e.Lasted {
+		t.tries = 0
+	}
+	t.tries++
+	t.Phase = Backoff
+	retry := Retry{t.Epoch, Pause(t.tries)}
+	if e.Denied && t.denied { // the text of a refusal differs each time, and the whole cluster agrees on each change
+		return t, []Effect{retry}
+	}
+	t.denied = e.Denied
+	t.trace = redact.Text(e.Err)
+	if t.denied {
+		return t, []Effect{Report{t.Epoch, ownership.Failed, t.trace}, retry}
+	}
+	return t, []Effect{Report{t.Epoch, ownership.Running, "waiting to retry: " + t.trace}, retry}
 }

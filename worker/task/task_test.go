@@ -99,6 +99,18 @@ func TestLife(t *testing.T) {
 			{Assigned{Epoch: 5, Paused: true}, ""},
 			{Assigned{Epoch: 8}, "start(8) running(8)"},
 		}},
+		{"a task that is denied access is retried, and stays failed until it has recovered", []step{
+			{Assigned{Epoch: 5}, "start(5) running(5)"},
+			{Ended{Epoch: 5, Err: boom, Denied: true}, "failed(5){boom} retry(500ms)"},
+			{RetryDue{5}, "start(5)"},
+			{Trouble{5, ""}, ""},
+			{Ended{Epoch: 5, Err: boom, Denied: true}, "retry(1s)"},
+			{Assigned{Epoch: 5, Paused: true}, ""},
+			{RetryDue{5}, ""},
+			{Assigned{Epoch: 5}, "start(5)"},
+			{Recovered{5}, "running(5)"},
+			{Recovered{5}, ""},
+		}},
 		{"hand-over", []step{
 			{Assigned{Epoch: 5}, "start(5) running(5)"},
 			{Revoked{5}, "stop(5)"},

@@ -70,7 +70,8 @@ func (j *job) restart(ctx context.Context, selected func(ownership.Task) bool) e
 	for _, was := range old {
 		for {
 			st, runs := j.runOf(was.ID)
-			if !runs || st.Epoch > was.Epoch && st.State == ownership.Running {
+			reported := st.State == ownership.Running || st.State == ownership.Failed
+			if !runs || st.Epoch > was.Epoch && reported {
 				break
 			}
 			if time.Now().After(deadline) {
@@ -90,7 +91,7 @@ func (j *job) runOf(id ownership.TaskID) (ownership.TaskStatus, bool) {
 	all, _ := j.Cluster.Status(id.Connector) // a connector that is gone has no tasks
 	for _, st := range all.Tasks {
 		if st.ID == id {
-			return st, st.Node != "" && st.State != ownership.Paused && st.State != ownership.Failed
+			return st, st.MayRun()
 		}
 	}
 	return ownership.TaskStatus{}, false

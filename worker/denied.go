@@ -1,0 +1,26 @@
+package worker
+
+import (
+	"errors"
+	"time"
+
+	"sluice.io/sluice/connectors/kafka"
+	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/worker/commit"
+)
+
+// firstCommitTime is how long a run may take for its first commit, once that is due.
+const firstCommitTime = 5 * time.Second
+
+// isDenied reports whether a run has failed because the storage or Kafka refuses access.
+func isDenied(err error) bool {
+	refused := errors.Is(err, store.ErrPermission) || errors.Is(err, kafka.ErrAuthorization)
+	return refused && !commit.Transient(err)
+}
+
+// hasRecovered reports whether a run that follows a refusal of access is working. A run that may read but not write also completes steps
+// until its first commit, so it must have outlasted that.
+func (u *run) hasRecovered() bool {
+	completed, _ := u.watchdog.Steps()
+	return completed && time.Since(u.began) > time.Duration(u.pace.Load())+firstCommitTime
+}

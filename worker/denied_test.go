@@ -1,0 +1,44 @@
+package worker
+
+import (
+	"context"
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"sluice.io/sluice/connectors/kafka"
+	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/worker/internal/class"
+)
+
+func TestTaskThatWasDeniedAccessRecoversByItself(t *testing.T) {
+	t.Parallel()
+	for name, refusal := range map[string]error{
+		"storage": fmt.Errorf("put a file: %w", store.ErrPermission),
+		"Kafka":   class.BrokerError(kafka.ErrAuthorization),
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				s := startScript(t, func(ctx context.Context, task *class.Task) error {
+					class.Sleep(ctx, time.Second)
+					task.Status.Done(0) // it may read
+					class.Sleep(ctx, time.Second)
+					return refusal
+				})
+				pass(2 * time.Second)
+				for range 1200 {
+					s.want("while access is denied", ownership.HealthFailed, "retried")
+					pass(250 * time.Millisecond)
+				}
+				if runs := s.runs.Load(); runs < 10 || runs > 20 {
+					t.Fatalf("the task has had %d runs in five minutes, want about one in 30 seconds", runs)
+				}
+				s.cured.Store(true)
+				pass(40 * time.Second)
+				s.want("after access was granted", ownership.HealthOK, "")
+			})
+		})
+	}
+}
