@@ -249,6 +249,6 @@ func Recover(o Options) error {
 		return err
 	}
 	return raftnode.Recover(raftnode.Options{
-		ID: o.NodeID, Address: o.PeerAdvertised, Dir: dir, Machine: newMachine(nil), Logger: o.Logger,
+		ID: o.NodeID, Address: o.PeerAdvertised, Dir: dir, Machine: newMachine("", nil), Logger: o.Logger,
 	})
 }

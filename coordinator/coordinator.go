@@ -55,7 +55,7 @@ type Coordinator struct {
 
 	mu struct {
 		sync.Mutex
-		lease    time.Time // until when this node may run its tasks
+		lease    time.Time // until when this node may start tasks
 		forever  bool      // a cluster of one needs no lease
 		granted  bool      // the worker may have seen a lease, and has not been told that it ran out
 		lost     uint64    // leases that ran out
@@ -90,7 +90,7 @@ func New(o Options) (*Coordinator, error) {
 	}
 	c := &Coordinator{
 		opts: o, timing: o.Timing, log: o.Logger.With("node", o.NodeID), incarnation: randomID(),
-		m: newMachine(o.Observe), ready: make(chan struct{}), fatal: make(chan error, 1),
+		m: newMachine(o.NodeID, o.Observe), ready: make(chan struct{}), fatal: make(chan error, 1),
 	}
 	c.mu.reported = map[ownership.TaskID]ownership.TaskStatus{}
 	c.mu.stage = "starting"

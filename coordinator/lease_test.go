@@ -3,9 +3,14 @@ package coordinator
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	raftv1 "sluice.io/sluice/proto/raft/v1"
 )
 
 // On a starved machine a lease can begin and end between two looks of its watcher. The worker has started its tasks by then.
@@ -28,6 +33,53 @@ func TestWorkerLearnsOfALeaseThatEndedUnwatched(t *testing.T) {
 		case <-changed:
 		default:
 			t.Fatal("the worker was not woken, so it would run its tasks without a lease")
+		}
+	})
+}
+
+func TestNodeContinuesWithoutALeaseOnlyIfAllMembersFence(t *testing.T) {
+	t.Parallel()
+	for name, tc := range map[string]struct {
+		version               uint32
+		undisputed, continues bool
+	}{
+		"nothing speaks against it":     {continuationVersion, true, true},
+		"the lake shows another leader": {continuationVersion, false, false},
+		"a member is not upgraded":      {continuationVersion - 1, true, false},
+	} {
+		c := &Coordinator{m: newMachine("n1", nil), opts: Options{Undisputed: func() bool { return tc.undisputed }}}
+		entry, err := proto.Marshal(&raftv1.Command{Body: &raftv1.Command_RegisterMember{
+			RegisterMember: &raftv1.RegisterMember{Id: "n2", Versions: &raftv1.Versions{Command: tc.version}},
+		}})
+		if err == nil {
+			_, err = c.m.Apply(5, entry)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := c.MayContinue(); got != tc.continues {
+			t.Errorf("%s: the node continues: %v, want %v", name, got, tc.continues)
+		}
+		if at := c.MembersChangedAt(); at != 5 {
+			t.Errorf("%s: the members have changed at %d, want 5", name, at)
+		}
+	}
+}
+
+func TestWorkerLearnsWhenItMayNoLongerContinue(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		var disputed atomic.Bool
+		c := &Coordinator{log: testLogger(t), m: newMachine("n1", nil), opts: Options{Undisputed: func() bool { return !disputed.Load() }}}
+		c.renewLease(time.Now(), time.Second, false)
+		go c.watchLease(t.Context())
+		time.Sleep(time.Minute)
+		changed := c.m.changed.wait()
+		disputed.Store(true)
+		select {
+		case <-changed:
+		case <-time.After(time.Second):
+			t.Fatal("the worker was not woken, so it would keep running tasks that have moved")
 		}
 	})
 }

@@ -51,10 +51,13 @@ type machine struct {
 	// changes counts them, so that pollers know whether to look.
 	changes atomic.Uint64
 	observe func(Event)
+
+	self             string        // this node's id
+	membersChangedAt atomic.Uint64 // see Coordinator.MembersChangedAt
 }
 
-func newMachine(observe func(Event)) *machine {
-	return &machine{st: state.New(), observe: observe}
+func newMachine(self string, observe func(Event)) *machine {
+	return &machine{st: state.New(), observe: observe, self: self}
 }
 
 // Apply implements raftnode.Machine.
@@ -69,6 +72,9 @@ func (m *machine) Apply(index uint64, data []byte) (any, error) {
 	wake := false
 	for _, e := range events {
 		wake = wake || e.Kind != state.StatusChanged
+		if e.Kind == state.MemberChanged && e.Node != m.self {
+			m.membersChangedAt.Store(index)
+		}
 		if m.observe != nil {
 			m.observe(e)
 		}
@@ -110,6 +116,9 @@ func (m *machine) Restore(r io.Reader) error {
 	st, err := state.Load(r)
 	if err != nil {
 		return err
+	}
+	if len(st.Members()) > 1 { // a snapshot does not say when they changed
+		m.membersChangedAt.Store(st.Index())
 	}
 	m.mu.Lock()
 	m.st = st

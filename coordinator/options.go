@@ -42,10 +42,10 @@ type ValidateFunc func(ctx context.Context, c ownership.Connector, others []owne
 type Timing struct {
 	// Heartbeat is the time between two heartbeats of a node to the leader (200 ms).
 	Heartbeat time.Duration
-	// Lease is how long a node may continue its tasks after sending the last heartbeat that the leader answered (1 s).
+	// Lease is how long a node may start tasks and delete files after sending the last heartbeat that the leader answered (1 s).
 	Lease time.Duration
 	// Dead is how long the leader waits for a heartbeat before it gives a node's tasks away (1.3 s). It is longer than
-	// Lease, so that the owner has stopped by then.
+	// Lease, so that the owner no longer displaces its successor by then.
 	Dead time.Duration
 	// Raft tunes elections.
 	Raft raftnode.Timing
@@ -131,6 +131,9 @@ type Options struct {
 	Usage func() ownership.Usage
 	// Recorded returns the clusters that the lake knows; nil: none.
 	Recorded func(context.Context) ([]RecordedCluster, error)
+	// Undisputed reports whether the lake has just shown that no leader is at work without this node. It must not block; nil: the node
+	// stops its tasks when its lease ends.
+	Undisputed func() bool
 	// Observe is called for every change of the agreed state, in order, on every node. It must not block.
 	Observe func(Event)
 	// Refused returns the number of commits that tables have refused since the start of this process, for Conditions;

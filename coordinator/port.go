@@ -10,11 +10,11 @@ import (
 )
 
 // Owned returns all connectors, the assignments of this node, and a channel that is closed when any of these may have
-// changed. Revoked assignments are included, since the node must release them. Without a valid lease the node owns
-// nothing. A task that is no longer listed must be stopped at once, without a release.
+// changed. Revoked assignments are included, since the node must release them. Unless MayContinue is true, the node owns
+// nothing. A task that is no longer listed must be stopped at once, without a release. None may be started without a lease.
 func (c *Coordinator) Owned() ([]ownership.Connector, []ownership.Assignment, <-chan struct{}) {
 	changed := c.m.changed.wait()
-	held := c.HoldsLease()
+	held := c.MayContinue()
 	c.m.mu.RLock()
 	defer c.m.mu.RUnlock()
 	var mine []ownership.Assignment
@@ -116,67 +116,4 @@ func (c *Coordinator) undelivered() []ownership.TaskStatus {
 		}
 	}
 	return due
-}
-
-// HoldsLease reports whether this node may run its tasks.
-func (c *Coordinator) HoldsLease() bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.mu.forever || time.Now().Before(c.mu.lease)
-}
-
-// renewLease extends the lease to d after sent, when the question was asked.
-func (c *Coordinator) renewLease(sent time.Time, d time.Duration, forever bool) {
-	c.mu.Lock()
-	had := c.mu.forever || time.Now().Before(c.mu.lease)
-	if until := sent.Add(d); until.After(c.mu.lease) {
-		c.mu.lease = until
-	}
-	c.mu.forever = forever
-	has := c.mu.forever || time.Now().Before(c.mu.lease)
-	if has {
-		c.mu.granted = true
-	}
-	c.mu.Unlock()
-	if has != had {
-		c.m.changed.broadcast()
-	}
-	c.owned.broadcast()
-}
-
-// watchLease wakes the worker when the lease runs out.
-func (c *Coordinator) watchLease(ctx context.Context) {
-	for {
-		renewed := c.owned.wait()
-		c.mu.Lock()
-		left, forever := time.Until(c.mu.lease), c.mu.forever
-		lost := c.mu.granted && !forever && left <= 0
-		if lost {
-			c.mu.granted = false
-			c.mu.lost++
-			c.mu.lostAt = time.Now()
-		}
-		c.mu.Unlock()
-		if lost {
-			c.log.Warn("lost contact with the leader for longer than the lease: this node stops its tasks until contact is restored")
-			c.m.changed.broadcast()
-		}
-		var expiry <-chan time.Time
-		var timer *time.Timer
-		if left > 0 && !forever {
-			timer = time.NewTimer(left)
-			expiry = timer.C
-		}
-		select {
-		case <-expiry:
-		case <-renewed:
-		case <-ctx.Done():
-		}
-		if timer != nil {
-			timer.Stop()
-		}
-		if ctx.Err() != nil {
-			return
-		}
-	}
 }

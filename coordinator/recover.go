@@ -11,7 +11,7 @@ import (
 // checkLeaderless returns an error if a seed has a leader, or may have one. Recovering a node beside a working cluster would create a
 // second one with the same ID, whose log later replaces that of the first.
 func checkLeaderless(o Options) error {
-	c := &Coordinator{opts: o, log: o.Logger, m: newMachine(nil)}
+	c := &Coordinator{opts: o, log: o.Logger, m: newMachine("", nil)}
 	conf, err := c.tls()
 	if err != nil {
 		return err

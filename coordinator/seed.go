@@ -50,7 +50,7 @@ func (c *Coordinator) Seed(ctx context.Context, connectors []ownership.Connector
 
 // StoredConnectors returns the connectors in the Raft log of a stopped node, which must be the only one of its cluster.
 func StoredConnectors(dataDir string) ([]ownership.Connector, error) {
-	m := newMachine(nil)
+	m := newMachine("", nil)
 	if err := raftnode.Replay(filepath.Join(dataDir, "raft"), m); err != nil {
 		return nil, err
 	}

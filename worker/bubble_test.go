@@ -152,6 +152,7 @@ func (l *watchedLake) Delete(ctx context.Context, key string) error {
 // standbyCluster is a cluster that also names standbys, and knows the tasks of other nodes.
 type standbyCluster struct {
 	*cluster
+	testLease
 	standbys []ownership.Standby
 	others   []ownership.Assignment
 	// suspension is how long the next call of Owned takes.

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -40,6 +41,7 @@ type Runtime struct {
 	status     *reporter
 	disks      *diskWatch
 	usage      usageMeter
+	tenure     *tenure
 
 	events chan taskEvent
 	tasks  map[ownership.TaskID]*taskState // the loop's
@@ -109,9 +111,9 @@ func New(o Options) (*Runtime, error) {
 	}
 	r := &Runtime{
 		o: o, log: o.Logger, events: make(chan taskEvent, 256), tasks: map[ownership.TaskID]*taskState{},
-		goldMemory: spill.NewBudget(memshare.Gold.Of(o.MemoryLimit)),
+		goldMemory: spill.NewBudget(memshare.Gold.Of(o.MemoryLimit)), tenure: newTenure(o.Ownership),
 	}
-	r.hard, r.kill = context.WithCancel(context.WithoutCancel(o.BaseContext()))
+	r.hard, r.kill = context.WithCancel(r.tenure.guard(context.WithoutCancel(o.BaseContext())))
 	if o.MissingFile != nil {
 		r.hard = rows.OnMissing(r.hard, o.MissingFile)
 	}
@@ -127,6 +129,7 @@ func New(o Options) (*Runtime, error) {
 	})
 	r.lakes = newLakes(r.sinks.CountRequests(o.OpenLake), r.sinks.NoteConflict, r.sinks.NoteCommit)
 	r.lakes.cache = o.Cache
+	r.lakes.lease = r.tenure.Lease
 	r.status = newReporter(o)
 	r.disks = &diskWatch{o: &r.o, lakes: r.localLakes, usage: diskspace.Of}
 	if o.Registerer != nil {
@@ -150,8 +153,11 @@ func (r *Runtime) Run(ctx context.Context) error {
 	tick := time.NewTicker(interval)
 	defer tick.Stop()
 	for ctx.Err() == nil {
+		index := r.tenure.StateIndex()
 		conns, mine, changed := r.o.Ownership.Owned()
 		r.reconcile(conns, mine)
+		r.tenure.reconciled = index
+		r.settle()
 		r.sinks.Follow(conns)
 		again := time.After(r.o.reconcileInterval())
 	events:
@@ -243,6 +249,9 @@ func (r *Runtime) step(id ownership.TaskID, e task.Event) {
 	}
 	var effects []task.Effect
 	t.life, effects = t.life.Step(e)
+	if slices.ContainsFunc(effects, isStart) && !r.tenure.mayStart() {
+		effects = []task.Effect{task.Forget{}} // it is assigned again when the node may start it
+	}
 	for _, f := range effects {
 		switch f := f.(type) {
 		case task.Start:
@@ -267,6 +276,11 @@ func (r *Runtime) step(id ownership.TaskID, e task.Event) {
 			r.sinks.Forget(id)
 		}
 	}
+}
+
+func isStart(e task.Effect) bool {
+	_, ok := e.(task.Start)
+	return ok
 }
 
 // post hands an event to the loop; after the end of the Runtime it is dropped.
@@ -351,6 +365,7 @@ func (u *run) waiting() string {
 
 // tick examines all runs: whether they make progress, what they wait for, and how much they do.
 func (r *Runtime) tick() {
+	r.checkTenure()
 	r.sinks.Budget(r.started())
 	r.sampleUsage()
 	r.judge()

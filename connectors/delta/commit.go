@@ -243,6 +243,9 @@ func (c *Commit) Do(ctx context.Context) Outcome {
 		if err := ctx.Err(); err != nil {
 			return fail(err)
 		}
+		if err := checkPrecondition(ctx, c.base); err != nil {
+			return fail(err)
+		}
 		acts, err := c.build(out.TxnID)
 		if err != nil {
 			return fail(err)

@@ -160,7 +160,7 @@ type Condition struct {
 	Problem      string `json:"problem,omitempty"`
 	AppliedIndex uint64 `json:"applied_index"`
 	Term         uint64 `json:"term"`
-	// HoldsLease reports whether the node may run its tasks now. LeasesLost is how often it has lost its lease since it
+	// HoldsLease reports whether the node may start tasks now. LeasesLost is how often it has lost its lease since it
 	// started, because it had no contact with the leader. LeaseLostMs is the last time, in milliseconds since 1970; 0:
 	// never.
 	HoldsLease  bool   `json:"holds_lease"`

@@ -19,6 +19,7 @@ import (
 	"sluice.io/sluice/internal/redact"
 	"sluice.io/sluice/worker/events/keys"
 	"sluice.io/sluice/worker/events/shelf"
+	"sluice.io/sluice/worker/internal/lease"
 )
 
 // Options configure a Partition.
@@ -285,6 +286,9 @@ func (p *Partition) takeOver(ctx context.Context) error {
 			return err
 		}
 		p.owed = nil
+	}
+	if err := lease.Await(ctx, p.o.Trouble); err != nil { // the barrier would displace a successor
+		return err
 	}
 	barrier, err := p.log.TakeOver(ctx)
 	if err != nil {

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -17,6 +18,7 @@ import (
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/testkit/broker"
 	"sluice.io/sluice/worker/events/shelf"
+	"sluice.io/sluice/worker/internal/lease"
 )
 
 // TestNextOwnerResumesFromShelf checks that rows, versions and earlier states equal those of the log, even if the
@@ -189,6 +191,48 @@ func TestTwoTakeOvers(t *testing.T) {
 	if a, err := p.Do(t.Context(), add("C1", 1, "", 0)); err != nil || a.Version != 1 {
 		t.Errorf("%+v, %v; the owner ends with %v", a, err, stop())
 	}
+}
+
+func TestOwnerWithoutALeaseContinuesButDoesNotDisplaceItsSuccessor(t *testing.T) {
+	c := start(t)
+	var lost atomic.Bool
+	waiting := make(chan struct{})
+	o := c.options("t")
+	announce := sync.OnceFunc(func() { close(waiting) })
+	o.Trouble = func(text string) {
+		if text == lease.ErrMissing.Error() {
+			announce()
+		}
+	}
+	former := New(o)
+	ctx, cancel := context.WithCancel(lease.With(t.Context(), func() bool { return !lost.Load() }))
+	var running sync.WaitGroup
+	defer running.Wait()
+	defer cancel()
+	running.Go(func() { _ = former.Run(ctx) })
+	write := func(p *Partition, version int64) {
+		t.Helper()
+		if a, err := p.Do(t.Context(), add("C1", 1, "", version)); err != nil || a.Version != version+1 {
+			t.Fatalf("the answer is %+v, %v; want version %d", a, err, version+1)
+		}
+	}
+	write(former, 0)
+	lost.Store(true)
+	write(former, 1)
+
+	successor, _ := c.run(c.options("t"))
+	write(successor, 2)
+	answered := make(chan error, 1)
+	running.Go(func() {
+		_, err := former.Do(ctx, add("C2", 1, "", 0))
+		answered <- err
+	})
+	select {
+	case <-waiting:
+	case err := <-answered:
+		t.Fatalf("the former owner has decided a command: %v", err)
+	}
+	write(successor, 3)
 }
 
 // TestShelfThatCannotGrow checks that a shelf with a missing object is rebuilt, even if nobody reads it.

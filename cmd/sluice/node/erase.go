@@ -11,7 +11,8 @@ import (
 // serveErasures takes requests to erase rows. runErasures carries them out.
 func (n *Node) serveErasures() {
 	n.erasures = worker.NewErasures(worker.ErasureOptions{Connectors: n.connectors, Formats: formats.Default(), Node: n.o.Settings.NodeID,
-		Sync: n.coord.Sync, Require: n.coord.Require, Logger: n.loggers.Logger("worker"), DataDir: n.o.Settings.DataDir, Crash: n.o.Crash})
+		Sync: n.coord.Sync, Require: n.coord.Require, Logger: n.loggers.Logger("worker"), DataDir: n.o.Settings.DataDir, Crash: n.o.Crash,
+		FormerOwners: n.formerOwners})
 	n.api.Erase(api.Eraser{
 		Erase: func(ctx context.Context, e api.Erasure) (any, error) {
 			return n.erasures.Request(ctx, worker.ErasureRequest(e))

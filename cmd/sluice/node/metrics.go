@@ -12,7 +12,7 @@ var (
 	descLeader = prometheus.NewDesc("sluice_cluster_leader", "1 on the node that leads the cluster.", nil, nil)
 	descLease  = prometheus.NewDesc("sluice_cluster_lease", "1 while the node has contact with the leader and may run its tasks.", nil, nil)
 	descLost   = prometheus.NewDesc("sluice_cluster_leases_lost_total",
-		"Times that the node lost contact with the leader for longer than its lease and stopped its tasks.", nil, nil)
+		"Times that the node lost contact with the leader for longer than its lease.", nil, nil)
 	descIndex  = prometheus.NewDesc("sluice_raft_applied_index", "Index of the last Raft entry that the node has applied.", nil, nil)
 	descTerm   = prometheus.NewDesc("sluice_raft_term", "Term of Raft, which increases with each election.", nil, nil)
 	descPeople = prometheus.NewDesc("sluice_cluster_members", "Members of the cluster as this node knows them, by state.",

@@ -19,6 +19,6 @@ func leaderContact(c ownership.Condition) error {
 	if without < electionGrace {
 		return nil
 	}
-	return fmt.Errorf("node %s has had no contact with a leader for %s, so it runs no tasks and accepts no changes: "+
+	return fmt.Errorf("node %s has had no contact with a leader for %s, so it starts no tasks and accepts no changes: "+
 		"`sluice cluster status` shows which nodes are missing", c.Node, without.Round(time.Second))
 }

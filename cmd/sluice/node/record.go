@@ -61,6 +61,21 @@ func (n *Node) createKeeper() (worker.Ownership, error) {
 	return admittedOwnership{n.coord, keeper}, n.metrics.Register(problems)
 }
 
+// undisputed implements coordinator.Options.Undisputed.
+func (n *Node) undisputed() bool {
+	keeper := n.keeper.Load()
+	return keeper != nil && keeper.Undisputed()
+}
+
+// formerOwners implements worker.ErasureOptions.FormerOwners.
+func (n *Node) formerOwners(ctx context.Context) (fence ownership.Fence, err error) {
+	fence = ownership.Fence{Cluster: n.coord.ClusterID(), Index: n.coord.MembersChangedAt()}
+	if keeper := n.keeper.Load(); keeper != nil { // without a record, no node continues after its lease
+		fence.Index, err = keeper.AwaitFormerOwners(ctx)
+	}
+	return fence, err
+}
+
 // serveRecord makes the REST API save its changes in the record, and restore from the records of other clusters.
 func (n *Node) serveRecord() {
 	if keeper := n.keeper.Load(); keeper != nil {
@@ -88,6 +103,8 @@ type admittedOwnership struct {
 	*coordinator.Coordinator
 	keeper *clusterstate.Keeper
 }
+
+var _ worker.Lease = admittedOwnership{}
 
 // Owned implements worker.Ownership.
 func (o admittedOwnership) Owned() ([]ownership.Connector, []ownership.Assignment, <-chan struct{}) {

@@ -41,7 +41,10 @@ type ErasureOptions struct {
 	Sync func(context.Context) error
 	// Require returns an error unless all nodes, present and future, know a version of commands.
 	Require func(ctx context.Context, version uint32) error
-	Logger  *slog.Logger
+	// FormerOwners waits until nodes that are cut off from the cluster have stopped their tasks, and returns the fence that keeps them
+	// from committing if they were suspended instead; nil: there are no other nodes.
+	FormerOwners func(context.Context) (ownership.Fence, error)
+	Logger       *slog.Logger
 	// DataDir is a folder for temporary files. It may be empty.
 	DataDir string
 	// Crash is called between the steps, for the kill test. It may be nil.
@@ -58,7 +61,7 @@ type Erasures struct {
 func NewErasures(o ErasureOptions) *Erasures {
 	n := erasingNode{o}
 	return &Erasures{n, erase.New(erase.Options{Node: n, NodeID: o.Node, Cluster: o.Connectors.Cluster, Log: o.Logger, TempDir: o.DataDir,
-		Crash: o.Crash})}
+		FormerOwners: o.FormerOwners, Crash: o.Crash})}
 }
 
 // Run carries out erasures until ctx ends.

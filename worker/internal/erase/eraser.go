@@ -38,6 +38,8 @@ type Options struct {
 	NodeID  string
 	Cluster class.Cluster
 	Log     *slog.Logger
+	// FormerOwners waits until nodes that are cut off have stopped their tasks, and returns the fence against them. It may be nil.
+	FormerOwners func(context.Context) (ownership.Fence, error)
 	// TempDir is a directory for copies of key indexes while they are rewritten. It may be empty.
 	TempDir string
 	// Crash is called between the steps, for the kill test. It may be nil.
@@ -212,6 +214,8 @@ type job struct {
 	lake  store.Bucket
 	id    string
 	order *order
+	// letters is the table of dead letters, to which any task may write. It is nil if there is none.
+	letters *delta.Table
 
 	mu      sync.Mutex
 	receipt Receipt

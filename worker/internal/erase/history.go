@@ -189,7 +189,7 @@ func (j *job) dropHistory(ctx context.Context, t *delta.Table, c *Cleaned) error
 	if _, err := t.Checkpoint(ctx, first, delta.CheckpointOptions{NoTombstones: true}); err != nil {
 		return err
 	}
-	if err := j.restart(ctx, writes(t)); err != nil {
+	if err := j.restartWriters(ctx, t); err != nil {
 		return err
 	}
 	j.Crash("erase-fenced")

@@ -114,7 +114,7 @@ func (j *job) search(ctx context.Context, sc *scope) (*found, error) {
 				return nil, err
 			}
 		}
-		if err := j.restart(ctx, appends(sc.topics)); err != nil {
+		if err := j.restartAppenders(ctx, sc); err != nil {
 			return nil, err
 		}
 		if round == maxSearches { // the source goes on changing the rows: the rest is newer than the erasure

@@ -36,6 +36,7 @@ func (j *job) run(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
+	j.letters = sc.letters
 	if len(j.order.Keys) > 0 && j.order.Found == nil {
 		j.order.Found, err = j.search(ctx, sc)
 		if err != nil {
@@ -200,7 +201,7 @@ func (j *job) eraseRows(ctx context.Context, t *delta.Table) (n int64, err error
 	if err := admin.EraseState(ctx, t, erased); err != nil {
 		return 0, fmt.Errorf("erase rows from the state of %s: %w", t.URL(), err)
 	}
-	return n, j.restart(ctx, writes(t)) // a compaction that has read the rows before they were deleted may still write a file
+	return n, j.restartWriters(ctx, t) // a compaction that has read the rows before they were deleted may still write a file
 }
 
 // purgeDeleted rewrites the files of a silver table that have deleted rows. An event store forgets by rebuilding a history, so it waits
@@ -215,7 +216,7 @@ func (j *job) purgeDeleted(ctx context.Context, t *delta.Table) error {
 		return err
 	}
 	j.step("rewriting %s", t.Path())
-	if err := j.restart(ctx, writes(t)); err != nil { // a compaction may have read the rows before they were deleted
+	if err := j.restartWriters(ctx, t); err != nil { // a compaction may have read the rows before they were deleted
 		return err
 	}
 	return admin.PurgeDeleted(ctx, t, j.progress)
@@ -234,7 +235,7 @@ func (j *job) renewOwner(ctx context.Context, t *delta.Table) error {
 			return err
 		}
 	}
-	if err := j.restart(ctx, writes(t)); err != nil || begun == "" {
+	if err := j.restartWriters(ctx, t); err != nil || begun == "" {
 		return err
 	}
 	// A task that does not run would delete its first attempt only when it does.
@@ -301,7 +302,7 @@ func (j *job) cleanGold(ctx context.Context, t *delta.Table, c *Cleaned) error {
 		wanted[path] = min(j.receipt.firstVersion(path), source.Cached().Version)
 	}
 	// A new run computes all rows, and so notices the erasure in bronze, too, which does not count as a change.
-	if err := j.restart(ctx, writes(t)); err != nil {
+	if err := j.restartWriters(ctx, t); err != nil {
 		return err
 	}
 	err := j.await(ctx, writer, t, func() (bool, error) {

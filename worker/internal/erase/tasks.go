@@ -41,8 +41,23 @@ func writes(tables ...*delta.Table) func(ownership.Task) bool {
 	}
 }
 
-// restart ends the runs of some tasks of the lake, and waits until they have ended. What they had in memory or were about to commit is
-// gone then. Tasks that do not run stay as they are.
+// restartWriters ends every run that may write a silver or gold table. What they had in memory or were about to commit is gone then.
+func (j *job) restartWriters(ctx context.Context, t *delta.Table) error {
+	if err := j.restart(ctx, writes(t)); err != nil {
+		return err
+	}
+	return j.fenceFormerOwners(ctx, t)
+}
+
+// restartAppenders is like restartWriters for the bronze tables of a scope.
+func (j *job) restartAppenders(ctx context.Context, sc *scope) error {
+	if err := j.restart(ctx, appends(sc.topics)); err != nil {
+		return err
+	}
+	return j.fenceFormerOwners(ctx, sc.bronze...)
+}
+
+// restart ends the runs that the cluster knows of some tasks, and waits until they have ended. Tasks that do not run stay as they are.
 func (j *job) restart(ctx context.Context, selected func(ownership.Task) bool) error {
 	writers, err := j.Node.Writers(ctx, j.lake)
 	if err != nil {

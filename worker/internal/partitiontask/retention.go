@@ -9,6 +9,7 @@ import (
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/worker/bronze"
+	"sluice.io/sluice/worker/internal/lease"
 	"sluice.io/sluice/worker/internal/sinktask"
 )
 
@@ -44,7 +45,7 @@ func expireOnce(ctx context.Context, cfg *config.Sink, t *delta.Table, topic str
 	for f := range t.Cached().Files() {
 		due = due || f.ModificationTime < before.UnixMilli()
 	}
-	if !due {
+	if !due || !lease.Held(ctx) {
 		return 0, nil
 	}
 	s, err := t.Snapshot(ctx)

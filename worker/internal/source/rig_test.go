@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -17,6 +18,7 @@ import (
 	"sluice.io/sluice/internal/capture"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/testkit/broker"
+	"sluice.io/sluice/worker/internal/lease"
 )
 
 // tb is what testing.T and rapid.T share.
@@ -134,6 +136,7 @@ func (c realClient) AllOffsets(ctx context.Context, topic string) (map[int32]kaf
 
 // owner is a node that runs the source.
 type owner struct {
+	lostLease atomic.Bool
 	*Source
 	process *process
 	cancel  context.CancelFunc
@@ -145,6 +148,7 @@ type owner struct {
 func (r *rig) start() {
 	ctx, cancel := context.WithCancel(context.Background())
 	o := &owner{process: &process{world: r.world}, cancel: cancel, ended: make(chan struct{})}
+	ctx = lease.With(ctx, func() bool { return !o.lostLease.Load() })
 	o.Source = New(r.configOf(o.process))
 	o.pace = r.pace
 	go func() {

@@ -16,6 +16,7 @@ import (
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/internal/redact"
+	"sluice.io/sluice/worker/internal/lease"
 	"sluice.io/sluice/worker/internal/round"
 )
 
@@ -118,6 +119,9 @@ func (r *session) begin(ctx context.Context) (err error) {
 	}
 	r.connector = r.db.Dialect().Connector
 	if err := r.check(ctx, true); err != nil {
+		return err
+	}
+	if err := lease.Await(ctx, r.showWaiting); err != nil { // taking over would displace a successor
 		return err
 	}
 	r.Watch.Doing("reading the progress")

@@ -217,6 +217,8 @@ func (s *Source) Status() capture.Status {
 	return st
 }
 
+func (s *Source) showWaiting(reason string) { s.show(func(st *capture.Status) { st.Waiting = reason }) }
+
 func (s *Source) show(change func(*capture.Status)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -145,6 +145,26 @@ func TestAFormerOwnerCannotStoreProgress(t *testing.T) {
 	})
 }
 
+func TestAnOwnerWithoutALeaseContinuesButDoesNotDisplaceItsSuccessor(t *testing.T) {
+	simulate(t, func(r *rig) {
+		r.run()
+		former := r.owner
+		former.lostLease.Store(true)
+		r.db.insert("a", 2)
+		r.expectEqual()
+
+		r.start()
+		r.db.insert("a", 2)
+		r.expectEqual()
+		writers := r.count("Writer")
+		r.db.insert("a", 2)
+		r.sleep(3 * maxRetryPause)
+		r.expectEqual()
+		r.expect("the times that it was taken over", r.count("Writer"), writers)
+		r.expectText(former.Status().Waiting, "no contact with the leader")
+	})
+}
+
 func TestAnOwnerThatIsOvertakenWhileItTakesOverDoesNotRead(t *testing.T) {
 	simulate(t, func(r *rig) {
 		r.before("Offsets", 2, func() { _ = ClearOffsets(context.Background(), r.config()) })

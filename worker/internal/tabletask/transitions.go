@@ -8,6 +8,7 @@ import (
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/worker/internal/class/sink"
+	"sluice.io/sluice/worker/internal/lease"
 	"sluice.io/sluice/worker/internal/lifecycle"
 	"sluice.io/sluice/worker/silver"
 )
@@ -64,6 +65,9 @@ func (tb *table) handle(ctx context.Context, event lifecycle.Event) error {
 	before := tb.state
 	wasOpen := tb.merger != nil
 	next, actions := lifecycle.Next(before, event, tb.run.policy)
+	if len(actions) > 0 && !lease.Held(ctx) { // another owner may be rebuilding the table
+		return lease.ErrMissing
+	}
 	tb.state = next
 	for _, action := range actions {
 		err := tb.perform(ctx, action, event)

@@ -17,6 +17,7 @@ import (
 	"sluice.io/sluice/internal/guard"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/worker/internal/idle"
+	"sluice.io/sluice/worker/internal/lease"
 )
 
 // Options configure Start.
@@ -99,6 +100,9 @@ func Start(polls *idle.Group, o Options) {
 	o.Notices = notice.Or(o.Notices)
 	tables := map[string]*table{}
 	polls.Repeat(o.poll(), func(ctx context.Context) (time.Duration, error) {
+		if !lease.Held(ctx) {
+			return o.poll(), nil
+		}
 		diskFull := o.DiskFull()
 		for _, path := range o.Tables() {
 			x := tables[path]

@@ -17,6 +17,7 @@ import (
 	"sluice.io/sluice/connectors/delta/dv"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/lakenames"
+	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/internal/tableprop"
 	"sluice.io/sluice/worker/silver/fold"
 	"sluice.io/sluice/worker/silver/progress"
@@ -237,7 +238,7 @@ func metadataOf(next, now *delta.Snapshot) *delta.Metadata {
 	}
 	for k, v := range now.Metadata.Configuration {
 		// Readers take any change of PropHistoryDropped for an erasure, after which they avoid earlier versions.
-		describesHistory := strings.HasPrefix(k, "sluice.versions.") || k == delta.PropHistoryDropped
+		describesHistory := strings.HasPrefix(k, "sluice.versions.") || k == delta.PropHistoryDropped || k == ownership.FenceProperty
 		describesRows := strings.HasPrefix(k, "sluice.") && !describesHistory
 		fromConnector := tableprop.Managed(now.Metadata.Configuration, k) // next has those that the connector still sets
 		if _, ok := m.Configuration[k]; !ok && !describesRows && !fromConnector && !strings.HasPrefix(k, "delta.columnMapping.") {

@@ -26,6 +26,10 @@ type testCluster struct {
 	notices notice.List
 	dirs    map[string]string
 	stops   map[string]func()
+	// index is the end of the Raft log, and membersChangedAt the last change of members in it.
+	index, membersChangedAt atomic.Uint64
+	// cutOff has the index that each node without a lease had applied when it lost contact.
+	cutOff sync.Map
 
 	mu         sync.Mutex
 	leader     string
@@ -37,6 +41,7 @@ type testCluster struct {
 func startCluster(t *testing.T, id, hosts string, lakes ...store.Bucket) *testCluster {
 	c := &testCluster{t: t, id: id, hosts: hosts, leader: "n1", dirs: map[string]string{}, stops: map[string]func(){},
 		nodes: map[string]*Keeper{}, connectors: map[string]ownership.Connector{}}
+	c.index.Store(1)
 	t.Cleanup(c.stopAll)
 	for i, lake := range lakes {
 		c.start("n"+string(rune('1'+i)), lake)
@@ -63,7 +68,7 @@ func (c *testCluster) start(node string, lake store.Bucket) {
 	} else {
 		c.stop(node)
 	}
-	k := New(Options{Self: Node{ID: node, Host: c.hosts + node, DataDir: c.dirs[node]}, Cluster: c, Tables: c.tables,
+	k := New(Options{Self: Node{ID: node, Host: c.hosts + node, DataDir: c.dirs[node]}, Cluster: testMember{c, node}, Tables: c.tables,
 		Lake: func(context.Context) (store.Bucket, error) { return lake, nil }, Log: slog.New(slog.DiscardHandler)})
 	c.locked(func() { c.nodes[node] = k })
 	ctx, cancel := context.WithCancel(context.Background())
@@ -144,10 +149,29 @@ func (c *testCluster) tables() map[string][]string {
 }
 
 func (c *testCluster) ClusterID() string                 { return c.id }
-func (c *testCluster) HoldsLease() bool                  { return true }
 func (c *testCluster) Dashboards() []ownership.Dashboard { return nil }
 func (c *testCluster) Board(string, uint64) notice.Board { return &c.notices }
 func (c *testCluster) Sync(context.Context) error        { return nil }
+
+// testMember is the cluster as one node sees it.
+type testMember struct {
+	*testCluster
+	node string
+}
+
+func (m testMember) MembersChangedAt() uint64 { return m.membersChangedAt.Load() }
+
+func (m testMember) HoldsLease() bool {
+	_, cut := m.cutOff.Load(m.node)
+	return !cut
+}
+
+func (m testMember) StateIndex() uint64 {
+	if applied, cut := m.cutOff.Load(m.node); cut {
+		return applied.(uint64)
+	}
+	return m.index.Load()
+}
 
 func (c *testCluster) Ready() <-chan struct{} {
 	ready := make(chan struct{})

@@ -28,6 +28,8 @@ type Cluster interface {
 	Ready() <-chan struct{}
 	ClusterID() string
 	HoldsLease() bool
+	StateIndex() uint64
+	MembersChangedAt() uint64
 	Members() []ownership.Member
 	Connectors() []ownership.Connector
 	Dashboards() []ownership.Dashboard
@@ -63,11 +65,14 @@ type Keeper struct {
 	peers   map[string]report // of the nodes that answered in the last round
 	writer  string
 	roundAt time.Time // when the last round began
+	sight   sighting
+	silence silence
 
-	turn    chan struct{} // a mutex for what follows, which a request can stop waiting for
-	saved   Record
-	savedAt time.Time
-	others  neighbors
+	turn       chan struct{} // a mutex for what follows, which a request can stop waiting for
+	saved      Record
+	savedAt    time.Time
+	savedIndex uint64 // that of the last heartbeat
+	others     neighbors
 	// failingSince is when saving began to fail, or zero.
 	failingSince time.Time
 }
@@ -127,7 +132,11 @@ func (k *Keeper) round(ctx context.Context) {
 
 // Probe reads the cluster's heartbeat, which also shows whether the node reaches the lake.
 func (k *Keeper) Probe(ctx context.Context) error {
-	_, err := k.readHeartbeat(ctx)
+	began := time.Now()
+	h, err := k.readHeartbeat(ctx)
+	if err == nil {
+		k.noteSighting(ctx, h, began)
+	}
 	return err
 }
 

@@ -1,5 +1,6 @@
 // Package clusterstate keeps a cluster's ID, connectors and dashboards in its lake, under _sluice/clusters. From these objects, nodes
 // learn whether they share one lake, whether their cluster replaces one that was lost, and whether another cluster writes their tables.
+// A node that has lost contact with the leader also learns whether the cluster has gone on without it.
 //
 // Each cluster has two objects. ID.json is its Record, which changes with its connectors. ID.heartbeat is small and is rewritten every few
 // seconds, which tells a running cluster from a lost one, and the lake from a copy of it.
@@ -89,6 +90,8 @@ type heartbeat struct {
 	UnixMs int64 `json:"unix_ms"`
 	// Writing reports whether a running connector has tables in this lake.
 	Writing bool `json:"writing"`
+	// Index is how far the writer had applied the Raft log. Earlier releases omit it.
+	Index uint64 `json:"index,omitempty"`
 }
 
 func (h heartbeat) exists() bool { return h.UnixMs != 0 }

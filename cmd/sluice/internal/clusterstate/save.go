@@ -48,7 +48,9 @@ func (k *Keeper) save(ctx context.Context, renew bool) {
 	if err != nil {
 		return // the probes report it
 	}
-	if !renew && time.Since(k.savedAt) < heartbeatInterval(lake) && reflect.DeepEqual(k.current(k.saved), k.saved) {
+	// A node that was declared dead while it is only cut off learns that from the heartbeat.
+	due := renew || time.Since(k.savedAt) >= heartbeatInterval(lake) || k.savedIndex < k.Cluster.MembersChangedAt()
+	if !due && reflect.DeepEqual(k.current(k.saved), k.saved) {
 		return
 	}
 	err = k.write(ctx, lake)
@@ -109,7 +111,7 @@ func (k *Keeper) write(ctx context.Context, lake store.Bucket) error {
 			return err
 		}
 	}
-	next := heartbeat{Version: version, UnixMs: max(time.Now().UnixMilli(), last.UnixMs+1)}
+	next := heartbeat{Version: version, UnixMs: max(time.Now().UnixMilli(), last.UnixMs+1), Index: k.Cluster.StateIndex()}
 	next.Writing = slices.ContainsFunc(record.Connectors, Connector.writes)
 	if err := lake.Put(ctx, heartbeatKey(id), encode(next)); err != nil {
 		return err
@@ -117,6 +119,7 @@ func (k *Keeper) write(ctx context.Context, lake store.Bucket) error {
 	k.update(func(own *report) { own.Heartbeat = next })
 	k.saved = record
 	k.savedAt = time.Now()
+	k.savedIndex = next.Index
 	if err := k.others.expire(ctx, lake, record); err != nil {
 		k.Log.Debug("cannot delete the record of a replaced cluster", "error", err)
 	}

@@ -17,7 +17,7 @@ import (
 func keeperOf(tb testing.TB, lake store.Bucket, props map[string]string, tables []string) *Keeper {
 	c := &testCluster{id: "c", nodes: map[string]*Keeper{"n1": nil},
 		connectors: map[string]ownership.Connector{"shop": {Name: "shop", Target: ownership.TargetRunning, Config: props}}}
-	return New(Options{Self: Node{ID: "n1", DataDir: tb.TempDir()}, Cluster: c, Log: slog.New(slog.DiscardHandler),
+	return New(Options{Self: Node{ID: "n1", DataDir: tb.TempDir()}, Cluster: testMember{c, "n1"}, Log: slog.New(slog.DiscardHandler),
 		Lake:   func(context.Context) (store.Bucket, error) { return lake, nil },
 		Tables: func() map[string][]string { return map[string][]string{"shop": tables} }})
 }

@@ -1,0 +1,67 @@
+package erase
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/internal/notice"
+	"sluice.io/sluice/internal/ownership"
+)
+
+// fenceFormerOwners ends the runs that the cluster has lost sight of. A node that is cut off does not learn of a restart, and one that is
+// suspended may commit at any later time, so neither a new epoch nor a time limit proves that its run has ended. The wait keeps such a
+// node from uploading more files, and the fence keeps it from committing.
+func (j *job) fenceFormerOwners(ctx context.Context, tables ...*delta.Table) error {
+	if j.FormerOwners == nil {
+		return nil
+	}
+	waiting, cancel := context.WithTimeout(ctx, maxRestart)
+	defer cancel()
+	fence, err := j.FormerOwners(waiting)
+	if err != nil && ctx.Err() == nil {
+		return blocked{"the cluster has not saved its members in the lake, so a node that is cut off may still be running tasks",
+			notice.Command("sluice", "status")}
+	}
+	if err != nil || fence.Index == 0 {
+		return err
+	}
+	if j.letters != nil {
+		tables = append(slices.Clone(tables), j.letters)
+	}
+	for _, t := range tables {
+		if err := raiseFence(ctx, t, fence, j.id); err != nil {
+			return fmt.Errorf("fence the former owners of %s: %w", t.URL(), err)
+		}
+	}
+	return nil
+}
+
+// raiseFence stores a fence in a table, unless that already has one that is as new.
+func raiseFence(ctx context.Context, t *delta.Table, fence ownership.Fence, id string) error {
+	for attempt := 1; ; attempt++ {
+		s, err := t.Snapshot(ctx)
+		if err != nil {
+			return err
+		}
+		stored := ownership.ParseFence(s.Metadata.Configuration[ownership.FenceProperty])
+		if stored.Cluster == fence.Cluster && stored.Index >= fence.Index {
+			return nil
+		}
+		m := s.Metadata.Clone()
+		if m.Configuration == nil {
+			m.Configuration = map[string]string{}
+		}
+		m.Configuration[ownership.FenceProperty] = fence.String()
+		c := t.NewCommit(s)
+		c.SetMetadata(m)
+		c.Rearrange() // so that appends and merges do not conflict with it
+		c.Info(delta.CommitInfo{Operation: "SET TBLPROPERTIES", OperationParameters: map[string]string{"erasure": id}})
+		out := c.Do(ctx)
+		if out.Kind != delta.Conflict || !errors.Is(out.Err, delta.ErrConflict) || attempt == maxAttempts {
+			return out.Err
+		}
+	}
+}

@@ -1,0 +1,148 @@
+package worker
+
+import (
+	"context"
+	"errors"
+	"io"
+	"strings"
+	"sync/atomic"
+
+	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/worker/internal/lease"
+	"sluice.io/sluice/worker/task"
+)
+
+// This file has the rules for a node that may have lost its tasks without knowing it. DESIGN.md explains them.
+
+// Lease is implemented by an Ownership whose node can lose contact with its cluster.
+type Lease interface {
+	// HoldsLease reports whether the node may start tasks and delete files.
+	HoldsLease() bool
+	// MayContinue reports whether it may continue the tasks that it runs.
+	MayContinue() bool
+	// ClusterID and StateIndex say how much of which Raft log the next result of Owned reflects at least.
+	ClusterID() string
+	StateIndex() uint64
+}
+
+// standalone is the Lease of a node without a cluster.
+type standalone struct{}
+
+func (standalone) HoldsLease() bool   { return true }
+func (standalone) MayContinue() bool  { return true }
+func (standalone) ClusterID() string  { return "" }
+func (standalone) StateIndex() uint64 { return 0 }
+
+var errFenced = errors.New("an erasure has fenced the table against tasks that began before this node last lost contact with the leader")
+
+// tenure is what the Runtime knows about its right to run its tasks.
+type tenure struct {
+	Lease
+	// settled is the index of the Raft log up to which every run that had to end has ended.
+	settled atomic.Uint64
+	// fence is the index of the newest fence that has refused a commit.
+	fence atomic.Uint64
+
+	// These belong to the loop.
+	reconciled uint64 // the index up to which runs were told to end
+	obeyed     uint64 // the fence for which all runs were last dropped
+	refused    int64  // the number of refused commits when the node was last seen with a lease
+}
+
+func newTenure(o Ownership) *tenure {
+	if l, ok := o.(Lease); ok {
+		return &tenure{Lease: l}
+	}
+	return &tenure{Lease: standalone{}}
+}
+
+// guard returns a context for the work of tasks, which knows the lease and whose commits respect fences.
+func (t *tenure) guard(ctx context.Context) context.Context {
+	return delta.WithPrecondition(lease.With(ctx, t.HoldsLease), t.checkFence)
+}
+
+// checkFence needs no clock, so it also stops a process that was suspended and believes that it still has a lease.
+func (t *tenure) checkFence(base *delta.Snapshot) error {
+	fence := ownership.ParseFence(base.Metadata.Configuration[ownership.FenceProperty])
+	if fence.Index <= t.settled.Load() || fence.Cluster != t.ClusterID() {
+		return nil
+	}
+	t.fence.Store(fence.Index)
+	return errFenced
+}
+
+// mayStart reports whether a run may start. After a fence, all old runs must end first, since runs share what they have in memory.
+func (t *tenure) mayStart() bool { return t.HoldsLease() && t.obeyed <= t.settled.Load() }
+
+// checkTenure drops all runs if a table has shown that the cluster has gone on without this node.
+func (r *Runtime) checkTenure() {
+	t := r.tenure
+	refused := r.RefusedCommits()
+	displaced := refused > t.refused && !t.HoldsLease()
+	t.refused = refused
+	fence := t.fence.Load()
+	fenced := fence > max(t.obeyed, t.settled.Load())
+	if fenced {
+		t.obeyed = fence
+	}
+	if displaced || fenced {
+		r.log.Warn("another node has taken over a table of this node: all tasks stop until the cluster confirms their owners")
+		for id := range r.tasks {
+			r.step(id, task.Gone{})
+		}
+	}
+	r.settle()
+}
+
+// settle lets commits pass the fences that the Runtime has acted on, unless an old run may still be at work.
+func (r *Runtime) settle() {
+	for _, t := range r.tasks {
+		if t.life.Phase == task.Stopping {
+			return
+		}
+	}
+	// A fence counts even if the log has not reached it, since a cluster that was recovered may have a shorter log.
+	r.tenure.settled.Store(max(r.tenure.reconciled, r.tenure.obeyed))
+}
+
+// leasedLake is a lake that refuses deletions without a lease, and all writes once the node's tasks must stop. A process that has just
+// been resumed would otherwise write before it gets around to stopping them.
+type leasedLake struct {
+	store.Bucket
+	lease Lease
+}
+
+// Put implements store.Bucket.
+func (b leasedLake) Put(ctx context.Context, key string, data []byte) error {
+	if !b.lease.MayContinue() {
+		return lease.ErrMissing
+	}
+	return b.Bucket.Put(ctx, key, data)
+}
+
+// PutIfAbsent implements store.Bucket.
+func (b leasedLake) PutIfAbsent(ctx context.Context, key string, data []byte) error {
+	if !b.lease.MayContinue() {
+		return lease.ErrMissing
+	}
+	return b.Bucket.PutIfAbsent(ctx, key, data)
+}
+
+// Create implements store.Bucket.
+func (b leasedLake) Create(ctx context.Context, key string) (io.WriteCloser, error) {
+	if !b.lease.MayContinue() {
+		return nil, lease.ErrMissing
+	}
+	return b.Bucket.Create(ctx, key)
+}
+
+// Delete implements store.Bucket.
+func (b leasedLake) Delete(ctx context.Context, key string) error {
+	checksum := strings.HasSuffix(key, ".crc") // each checkpoint deletes Hadoop's checksum of the hint that it has replaced
+	if !checksum && !b.lease.HoldsLease() {
+		return lease.ErrMissing
+	}
+	return b.Bucket.Delete(ctx, key)
+}

@@ -1,0 +1,185 @@
+package worker
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/worker/internal/class"
+	"sluice.io/sluice/worker/internal/lease"
+)
+
+// testLease is the Lease of a simNode. The node continues without a lease unless it is disputed.
+type testLease struct {
+	lost, disputed atomic.Bool
+	index          atomic.Uint64
+}
+
+func (l *testLease) HoldsLease() bool   { return !l.lost.Load() }
+func (l *testLease) MayContinue() bool  { return l.HoldsLease() || !l.disputed.Load() }
+func (l *testLease) ClusterID() string  { return "ours" }
+func (l *testLease) StateIndex() uint64 { return l.index.Load() }
+
+func (n *simNode) loseLease()   { n.change(func() { n.c.lost.Store(true) }) }
+func (n *simNode) regainLease() { n.change(func() { n.c.lost.Store(false) }) }
+
+const silverPath = "silver/" + topic
+
+// startMerging returns a node that has merged ten rows.
+func startMerging(t *testing.T, lake store.Bucket) *simNode {
+	appendToBronze(t, lake, inserts("orders", 1, 10)...)
+	n := startSimNode(t, lake, connector("c"))
+	n.own(1, tableTask())
+	awaitRows(t, lake, silverPath, 10)
+	return n
+}
+
+func TestNodeWithoutALeaseKeepsMergingAndDeletesNothing(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		lake := mem.New("lake")
+		n := startMerging(t, lake)
+		n.loseLease()
+		keys := map[string]bool{}
+		for id := 11; id <= 200; id++ {
+			appendToBronze(t, lake, inserts("orders", id, id)...)
+			awaitRows(t, lake, silverPath, int64(id))
+			for info, err := range lake.List(t.Context(), silverPath, "") {
+				if err != nil {
+					t.Fatal(err)
+				}
+				keys[info.Key] = true
+			}
+		}
+		pass(2 * time.Hour)
+		for key := range keys {
+			if _, err := lake.Stat(t.Context(), key); err != nil {
+				t.Errorf("%s was deleted without a lease: %v", key, err)
+			}
+		}
+		n.wantHealth(tableTask().ID, "without a lease", ownership.HealthOK, "")
+		if starts := n.log.count("task starts"); starts != 1 {
+			t.Errorf("the task has started %d times, want once", starts)
+		}
+	})
+}
+
+func TestNodeWithoutALeaseStartsNothing(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := startScript(t, everySecond(func(s class.Status) { s.Done(0) }))
+		s.loseLease()
+		s.own(2, s.task)
+		pass(time.Minute)
+		if runs := s.runs.Load(); runs != 1 {
+			t.Fatalf("the task has had %d runs, want no second one without a lease", runs)
+		}
+		s.regainLease()
+		if runs := s.runs.Load(); runs != 2 {
+			t.Fatalf("the task has had %d runs, want a second one with the new lease", runs)
+		}
+	})
+}
+
+func TestWhatATaskMayDoToItsLakeWithoutALease(t *testing.T) {
+	t.Parallel()
+	l := &testLease{}
+	lake := leasedLake{mem.New("lake"), l}
+	ctx := t.Context()
+	l.lost.Store(true)
+	if err := lake.Put(ctx, "file", nil); err != nil {
+		t.Fatalf("a node that continues cannot write: %v", err)
+	}
+	refusals := []error{lake.Delete(ctx, "file")}
+	l.disputed.Store(true)
+	_, err := lake.Create(ctx, "other")
+	refusals = append(refusals, err, lake.Put(ctx, "other", nil), lake.PutIfAbsent(ctx, "other", nil))
+	for i, err := range refusals {
+		if !errors.Is(err, lease.ErrMissing) {
+			t.Errorf("request %d returned %v, want a refusal", i, err)
+		}
+	}
+}
+
+func TestNodeWithoutALeaseYieldsToAnotherWriter(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		lake := mem.New("lake")
+		former := startMerging(t, lake)
+		former.loseLease()
+		release := former.lake.block(func(r lakeRequest) bool { return r.write })
+		appendToBronze(t, lake, inserts("orders", 11, 20)...)
+		pass(5 * time.Second)
+		startSimNode(t, lake, connector("c")).own(2, tableTask())
+		awaitRows(t, lake, silverPath, 20)
+		release()
+		pass(5 * time.Second)
+		former.lake.takeRequests()
+		appendToBronze(t, lake, inserts("orders", 21, 30)...)
+		pass(time.Minute)
+		if requests := former.lake.takeRequests(); len(requests) > 0 {
+			t.Fatalf("the former owner is still at work: %v", requests)
+		}
+	})
+}
+
+func setFence(t *testing.T, lake store.Bucket, fence ownership.Fence) {
+	t.Helper()
+	table, err := delta.Open(t.Context(), lake, silverPath)
+	if err != nil {
+		t.Fatal(err)
+	}
+	m := table.Cached().Metadata.Clone()
+	m.Configuration[ownership.FenceProperty] = fence.String()
+	c := table.NewCommit(table.Cached())
+	c.SetMetadata(m)
+	if out := c.Do(t.Context()); out.Err != nil {
+		t.Fatal(out.Err)
+	}
+}
+
+func TestFenceEndsTheRunsThatBeganBeforeIt(t *testing.T) {
+	t.Parallel()
+	for name, tc := range map[string]struct {
+		fence     ownership.Fence
+		loseLease bool
+		rows      int64
+		starts    int
+	}{
+		"the node has applied that entry":    {fence: ownership.Fence{Cluster: "ours", Index: 7}, rows: 20, starts: 1},
+		"it is the fence of another cluster": {fence: ownership.Fence{Cluster: "theirs", Index: 8}, rows: 20, starts: 1},
+		"the node is cut off":                {fence: ownership.Fence{Cluster: "ours", Index: 8}, loseLease: true, rows: 10, starts: 1},
+		"the log has become shorter":         {fence: ownership.Fence{Cluster: "ours", Index: 8}, rows: 20, starts: 2},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				lake := mem.New("lake")
+				n := startMerging(t, lake)
+				n.change(func() { n.c.index.Store(7) })
+				if tc.loseLease {
+					n.loseLease()
+				}
+				n.lake.intercept(func(_ context.Context, r lakeRequest) error {
+					if r.write { // the rows are in memory, and about to be committed
+						n.lake.intercept(nil)
+						setFence(t, lake, tc.fence)
+					}
+					return nil
+				})
+				appendToBronze(t, lake, inserts("orders", 11, 20)...)
+				pass(time.Minute)
+				w := world{t: t, lake: lake}
+				if rows, starts := w.tableRows(silverPath), n.log.count("task starts"); rows != tc.rows || starts != tc.starts {
+					t.Fatalf("the table has %d rows after %d starts, want %d after %d", rows, starts, tc.rows, tc.starts)
+				}
+			})
+		})
+	}
+}
