@@ -60,7 +60,7 @@ export function board({of, connector}, changed, doubt) {
       changed(all, [...Object.keys(n.set), ...gone].filter((id) => wanted.includes(id.split("/")[0])), n);
       const led = [...nodes.values()].some((node) => node.leader);
       if (led && leaderless) { clearTimeout(leaderless); leaderless = null; warn(""); }
-      if (!led) leaderless ??= setTimeout(() => warn("The cluster has no leader. Tasks stop, and nothing can be changed, until a majority of its nodes is running. This page shows the last known state."), 3000);
+      if (!led) leaderless ??= setTimeout(() => warn("The cluster has no leader. No task can start or move, and nothing can be changed, until a majority of its nodes is running. This page shows the last known state."), 3000);
     },
     state(connected, why) {
       live.className = "badge " + (connected ? "ok" : "wait");

@@ -114,12 +114,10 @@ func (c condition) remarks(now time.Time) []string {
 		out = append(out, c.Fitness.Problem())
 	}
 	if !c.HoldsLease {
-		out = append(out, "has no contact with the leader and runs no tasks")
+		out = append(out, "has no contact with the leader and starts no tasks")
 	}
 	if c.LeasesLost > 0 {
-		out = append(out, fmt.Sprintf("has lost contact with the leader %d times since it started, most recently %s ago; its tasks stopped "+
-			"each time",
-			c.LeasesLost,
+		out = append(out, fmt.Sprintf("has lost contact with the leader %d times since it started, most recently %s ago", c.LeasesLost,
 			now.Sub(time.UnixMilli(c.LeaseLostMs)).Round(time.Second)))
 	}
 	if c.RefusedCommits > 0 {

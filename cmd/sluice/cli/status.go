@@ -105,7 +105,7 @@ func (a *app) askCluster(ctx context.Context, r *restClient) (*status, error) {
 	}
 	s.Lake = config.Hide("lake.url", s.Lake)
 	if cluster.Leader == "" {
-		s.Problems = append(s.Problems, "the cluster has no leader, so tasks stop: start a majority of its nodes")
+		s.Problems = append(s.Problems, "the cluster has no leader, so no task can start or move: start a majority of its nodes")
 		s.worsen(ownership.HealthStalled)
 	}
 	for _, problem := range cluster.Problems {

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
+	"strings"
 	"testing"
 	"time"
 
@@ -46,15 +47,14 @@ func TestClusterWithoutMajority(t *testing.T) {
 	c.spread(t, time.Minute, 0, 1, 2)
 	c.fresh(t, time.Now(), c.load.sofar(), time.Minute)
 	survivor := c.nodes[0]
+	tasks, problem := survivor.tasks(t)
 	c.nodes[1].Kill()
 	c.nodes[2].Kill()
 	proc.Eventually(t, time.Minute, "the survivor has given up on a leader", func() (bool, string) {
-		status, body := survivor.call(t, "GET", "/health", nil)
-		return status == 503, body
+		_, body := survivor.call(t, "GET", "/health", nil)
+		return strings.Contains(body, "no contact with a leader"), body
 	})
-	// On a busy machine, tasks may have moved to the survivor too late for it to start them.
 	running := map[string]bool{}
-	tasks, problem := survivor.tasks(t)
 	for _, task := range tasks {
 		running[task.Name] = task.Node == survivor.id && task.State == "RUNNING"
 	}

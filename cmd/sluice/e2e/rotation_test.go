@@ -52,7 +52,7 @@ func TestRollAuthenticates(t *testing.T) {
 	}
 }
 
-// TestTwoSecretsBesideLastRelease pairs a node that has both secrets with a node of the last release that has either one. Neither
+// TestTwoSecretsBesideLastRelease pairs a node that has both secrets with a node of the last release that has one or both. Neither
 // becomes ready, or accepts a write, unless connections work in both directions.
 func TestTwoSecretsBesideLastRelease(t *testing.T) {
 	if os.Getenv("SLUICE_REAL") == "" {
@@ -70,7 +70,7 @@ func TestTwoSecretsBesideLastRelease(t *testing.T) {
 	present.bin = ""
 	for _, n := range []*node{present, released} {
 		n.Kill()
-		n.env = []string{"SLUICE_CLUSTER_SECRET=" + after, "SLUICE_CLUSTER_SECRET_PREVIOUS=" + before} // the release ignores the second
+		n.env = []string{"SLUICE_CLUSTER_SECRET=" + after, "SLUICE_CLUSTER_SECRET_PREVIOUS=" + before}
 		n.start(t)
 		n.ready(t)
 		n.put(t, n.id, map[string]string{"connector.class": "LakehouseSink", "topics": n.id})

@@ -15,7 +15,7 @@ import (
 	"sluice.io/sluice/internal/testkit/proc"
 )
 
-// A node without a leader runs no tasks and accepts no changes, so it is not ready until the quorum is back.
+// A node without a leader starts no tasks and accepts no changes, so it is not ready until the quorum is back.
 func TestNotReadyWithoutQuorum(t *testing.T) {
 	t.Parallel()
 	brokers := broker.Start(t).Servers()

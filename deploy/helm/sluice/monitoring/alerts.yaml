@@ -56,7 +56,7 @@ groups:
         for: 2m
         labels: { severity: critical }
         annotations:
-          summary: "the cluster has no leader: all tasks have stopped, no table is updated, and connectors cannot be changed"
+          summary: "the cluster has no leader: the tables of the missing nodes are not updated, and connectors cannot be changed"
           do: "`sluice cluster status`, with --url of a running node, shows which nodes do not answer: start them, and the tasks resume. If a majority is lost for good, follow deploy/runbooks/lost-majority.md"
       - alert: SluiceNodeAway
         expr: max by (job) (sluice_cluster_members{state="dead"}) > 0
@@ -84,7 +84,7 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} has lost contact with the leader, and runs no tasks"
+          summary: "{{ $labels.instance }} has lost contact with the leader, and starts no tasks"
           do: "read its log, and check that it can reach peer.listen of the other nodes"
       - alert: SluiceLagGrows
         expr: |
