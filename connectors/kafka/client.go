@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -44,21 +45,25 @@ type Client struct {
 	// release frees what signing in needs. It may be nil.
 	release func()
 
+	leaders      newestLeaders
+	metadataTurn atomic.Uint64 // selects the brokers that are asked next
+	attaching    sync.Mutex    // held while a reader is attached to a fetcher
+	checkedAt    time.Time     // when the router last checked the attached readers
+
 	ctx    context.Context
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
 
 	mu        sync.Mutex
 	closed    bool
-	clusterID string                    // empty if the brokers do not have one
-	brokers   map[int32]string          // addresses by broker id, from the newest metadata
-	conns     map[string]*sarama.Broker // control connections by address
+	clusterID string           // empty if the brokers do not have one
+	brokers   map[int32]string // addresses by broker id, from the newest metadata
+	peers     map[endpoint]*peer
 	fetchers  map[lane]*fetcher
 	readers   map[*Reader]struct{}
 	parked    map[*Reader]struct{} // readers that need a leader
 	kick      chan struct{}        // wakes the router
 	groups    map[string]string    // coordinator's address by group
-	producer  sarama.SyncProducer
 }
 
 var nilMetrics = sync.OnceFunc(func() { metrics.UseNilMetrics = true })
@@ -89,7 +94,7 @@ func Dial(ctx context.Context, p Properties, o Options) (*Client, error) {
 	}
 	c := &Client{
 		s: s, log: o.Logger, budget: o.Budget, direct: o.Direct,
-		brokers: map[int32]string{}, conns: map[string]*sarama.Broker{}, fetchers: map[lane]*fetcher{},
+		brokers: map[int32]string{}, peers: map[endpoint]*peer{}, fetchers: map[lane]*fetcher{},
 		readers: map[*Reader]struct{}{}, parked: map[*Reader]struct{}{}, groups: map[string]string{},
 		kick: make(chan struct{}, 1),
 	}
@@ -171,24 +176,18 @@ func (c *Client) Close() {
 	}
 	c.closed = true
 	readers := keys(c.readers)
-	producer := c.producer
-	c.producer = nil
 	c.mu.Unlock()
 	for _, r := range readers {
 		r.Close()
-	}
-	if producer != nil {
-		_ = producer.Close()
 	}
 	c.cancel()
 	c.dialer.closeAll()
 	c.wg.Wait()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, b := range c.conns {
-		_ = b.Close()
+	for _, p := range c.peers {
+		p.close()
 	}
-	c.conns = map[string]*sarama.Broker{}
 	if c.release != nil {
 		c.release()
 	}
@@ -231,69 +230,6 @@ func do[T any](ctx context.Context, c *Client, call func() (T, error)) (T, error
 	}
 }
 
-// conn returns the control connection to an address, and reports whether it was there already.
-func (c *Client) conn(addr string) (b *sarama.Broker, used bool, err error) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.closed {
-		return nil, false, ErrClosed
-	}
-	if b := c.conns[addr]; b != nil {
-		return b, true, nil
-	}
-	b = sarama.NewBroker(addr)
-	if err := b.Open(c.s.conf); err != nil {
-		return nil, false, fmt.Errorf("connect to broker %s: %w", addr, err)
-	}
-	c.conns[addr] = b
-	return b, false, nil
-}
-
-// drop removes a control connection that has failed.
-func (c *Client) drop(addr string, b *sarama.Broker) {
-	c.mu.Lock()
-	if c.conns[addr] == b {
-		delete(c.conns, addr)
-	}
-	c.mu.Unlock()
-	_ = b.Close()
-}
-
-// ask sends a request to the broker at addr. Brokers and proxies close idle connections. So if a connection that was
-// used before turns out to be closed or signed out, ask opens a new one and sends the request again.
-func ask[T any](ctx context.Context, c *Client, addr string, call func(*sarama.Broker) (T, error)) (T, error) {
-	return do(ctx, c, func() (T, error) {
-		for try := 0; ; try++ {
-			var zero T
-			b, used, err := c.conn(addr)
-			if err != nil {
-				return zero, err
-			}
-			used = used && try < 3
-			if _, err := b.Connected(); err != nil { // waits until Open has connected
-				c.drop(addr, b)
-				if used && hungUp(err) {
-					continue
-				}
-				return zero, fmt.Errorf("connect to broker %s: %w", addr, c.s.login.explain(err))
-			}
-			v, err := call(b)
-			err = c.s.login.explain(err)
-			_, signedOut := errors.AsType[*loginError](err) // the session could not be renewed
-			signedOut = signedOut || errors.Is(err, sarama.ErrIllegalSASLState)
-			var k sarama.KError
-			if err == nil || errors.As(err, &k) && !signedOut {
-				return v, err
-			}
-			c.drop(addr, b)
-			if used && (signedOut || hungUp(err)) {
-				continue
-			}
-			return zero, fmt.Errorf("broker %s: %w", addr, err)
-		}
-	})
-}
-
 // hungUp reports whether the other side has closed the connection. A missing answer is another kind of error.
 func hungUp(err error) bool {
 	return slices.ContainsFunc([]error{
@@ -306,68 +242,6 @@ func (c *Client) ClusterID() string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.clusterID
-}
-
-// addresses returns the addresses of all known brokers: those in the newest metadata, followed by the bootstrap ones.
-func (c *Client) addresses() []string {
-	bootstrap, _ := c.bootstrap() // metadata reports the error
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	ids := keys(c.brokers)
-	slices.Sort(ids)
-	var out []string
-	for _, id := range ids {
-		out = append(out, c.brokers[id])
-	}
-	for _, a := range bootstrap {
-		if !slices.Contains(out, a) {
-			out = append(out, a)
-		}
-	}
-	return out
-}
-
-// metadata asks any broker. nil means all topics; an empty list means none, only the brokers.
-func (c *Client) metadata(ctx context.Context, topics []string) (*sarama.MetadataResponse, error) {
-	req := sarama.NewMetadataRequest(c.s.conf.Version, topics)
-	if topics != nil && len(topics) == 0 {
-		// Sarama cannot express "no topics", so ask for a name that cannot exist.
-		req.Topics = []string{"__sluice_no_such_topic"}
-	}
-	if _, err := c.bootstrap(); err != nil {
-		return nil, err
-	}
-	var errs []error
-	for _, addr := range c.addresses() {
-		resp, err := ask(ctx, c, addr, func(b *sarama.Broker) (*sarama.MetadataResponse, error) {
-			r := *req
-			return b.GetMetadata(&r)
-		})
-		if err == nil && len(resp.Brokers) == 0 {
-			err = fmt.Errorf("broker %s knows no brokers yet", addr)
-		}
-		if err != nil {
-			if ctx.Err() != nil && len(errs) > 0 {
-				break
-			}
-			errs = append(errs, err)
-			if authorization(err) {
-				break
-			}
-			continue
-		}
-		c.mu.Lock()
-		clear(c.brokers)
-		for _, b := range resp.Brokers {
-			c.brokers[b.ID()] = b.Addr()
-		}
-		if resp.ClusterID != nil {
-			c.clusterID = *resp.ClusterID
-		}
-		c.mu.Unlock()
-		return resp, nil
-	}
-	return nil, errors.Join(errs...)
 }
 
 // dialer opens connections that the Client can close at any time, even while a request is waiting.

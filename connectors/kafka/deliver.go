@@ -127,7 +127,7 @@ func (w *Writer) findLeaders(ctx context.Context, partitions []*writePartition) 
 // produce sends one request on l, or on a new connection if l is nil. It returns the connection if that can be used again.
 func (w *Writer) produce(ctx context.Context, leader string, l *link, partitions []*writePartition) (_ *link, err error) {
 	if l == nil {
-		l, err = do(ctx, w.c, func() (*link, error) { return w.c.link(leader) })
+		l, err = w.c.linkToLeader(ctx, leader, keysOf(partitions))
 	}
 	var answer kmsg.Response
 	if err == nil {
@@ -188,7 +188,15 @@ func (w *Writer) request(ctx context.Context, l *link, partitions []*writePartit
 		req.Topics[i].Partitions = append(req.Topics[i].Partitions,
 			kmsg.ProduceRequestTopicPartition{Partition: p.number, Records: p.queue[0].packed})
 	}
-	return l.until(ctx, req, 0)
+	return w.c.askLeader(ctx, l, keysOf(partitions), req, 0)
+}
+
+func keysOf(partitions []*writePartition) []partitionKey {
+	out := make([]partitionKey, len(partitions))
+	for i, p := range partitions {
+		out[i] = partitionKey{p.topic, p.number}
+	}
+	return out
 }
 
 // isStored reports whether the broker's answer to a batch means that it has the batch.

@@ -54,7 +54,7 @@ func (w *Writer) scheduleRenewal(after time.Duration) { w.renewAt = time.Now().A
 func (w *Writer) renew(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, renewalTimeout)
 	defer cancel()
-	coordinator, err := w.c.transactionCoordinator(ctx, w.id)
+	coordinator, err := w.c.findCoordinator(ctx, sarama.CoordinatorTransaction, w.id)
 	if err != nil {
 		return err
 	}

@@ -46,6 +46,8 @@ type fetcher struct {
 	at   lane
 	addr string
 	poke chan struct{}
+	// stop makes the fetcher return its readers to the router, even while it waits for the broker.
+	stop context.CancelFunc
 
 	mu      sync.Mutex
 	readers map[*Reader]struct{} // all of different partitions
@@ -93,21 +95,24 @@ func (f *fetcher) detach(r *Reader) {
 // run sends requests until the connection breaks or there are no readers left, and then returns the readers to the
 // router. If the connection has delivered records before it breaks, it is opened again at once, since brokers close
 // idle connections (connections.max.idle.ms).
-func (f *fetcher) run() {
+func (f *fetcher) run(ctx context.Context) {
 	defer f.c.wg.Done()
-	ctx := f.c.ctx
-	l, err := f.c.link(f.addr)
+	defer f.stop()
+	l, err := f.c.linkUntil(ctx, f.addr)
 	for served := false; err == nil && ctx.Err() == nil; {
 		var more bool
+		conn := l.conn
+		keep := context.AfterFunc(ctx, func() { _ = conn.Close() })
 		err = guard.Do(func() (err error) {
 			more, err = f.round(ctx, l)
 			return err
 		})
+		keep()
 		var cut brokenError
 		if served && errors.As(err, &cut) && ctx.Err() == nil {
 			l.close()
 			served = false
-			l, err = f.c.link(f.addr)
+			l, err = f.c.linkUntil(ctx, f.addr)
 			continue
 		}
 		served = err == nil
@@ -117,6 +122,9 @@ func (f *fetcher) run() {
 	}
 	if l != nil {
 		l.close()
+	}
+	if _, defect := errors.AsType[*guard.PanicError](err); ctx.Err() != nil && !defect {
+		err = nil
 	}
 	f.end(err)
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/IBM/sarama"
 )
@@ -13,11 +14,30 @@ import (
 // releases and other programs write the epoch 0 if they do not know it.
 const mirrored = "sluice"
 
+// mirrorTimeout limits how long MirrorOffsets waits for a coordinator, since its caller has the offsets of other groups to write.
+const mirrorTimeout = 10 * time.Second
+
 // MirrorOffsets writes next offsets, by topic and partition, to a consumer group, so that tools for consumer groups
 // show the lag. Recall reads the epochs from it. The progress of tables is never read from a group (D1), but that of an
 // outbox is (GroupOffset). It fails for a group that has members.
 func (c *Client) MirrorOffsets(ctx context.Context, group string, next map[string]map[int32]int64) error {
+	ctx, cancel := context.WithTimeout(ctx, mirrorTimeout)
+	defer cancel()
+	addr, err := c.coordinator(ctx, group)
+	if err == nil && c.hangs(addr, mirrorTimeout) {
+		c.forgetCoordinator(group)
+		addr, err = c.coordinator(ctx, group)
+	}
+	if err == nil && c.hangs(addr, mirrorTimeout) {
+		return fmt.Errorf("mirror offsets to group %s: its coordinator, the broker %s, does not answer", group, addr)
+	}
 	return c.commitOffsets(ctx, group, next, mirrored)
+}
+
+func (c *Client) forgetCoordinator(group string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	delete(c.groups, group)
 }
 
 func (c *Client) commitOffsets(ctx context.Context, group string, next map[string]map[int32]int64, metadata string) error {
@@ -56,13 +76,11 @@ func askGroup[T any](ctx context.Context, c *Client, group string, call func(*sa
 		var v T
 		addr, err := c.coordinator(ctx, group)
 		if err == nil {
-			v, err = ask(ctx, c, addr, call)
+			v, err = askCoordinator(ctx, c, addr, sarama.CoordinatorGroup, group, call)
 			if err == nil {
 				return v, nil
 			}
-			c.mu.Lock()
-			delete(c.groups, group)
-			c.mu.Unlock()
+			c.forgetCoordinator(group)
 			var k sarama.KError
 			if !errors.As(err, &k) { // the coordinator is gone, and another one takes its place
 				err = fmt.Errorf("%w: %w", sarama.ErrConsumerCoordinatorNotAvailable, err)
@@ -93,26 +111,12 @@ func (c *Client) coordinator(ctx context.Context, group string) (string, error) 
 	if addr != "" {
 		return addr, nil
 	}
-	var errs []error
-	for _, a := range c.addresses() {
-		resp, err := ask(ctx, c, a, func(b *sarama.Broker) (*sarama.FindCoordinatorResponse, error) {
-			return b.FindCoordinator(&sarama.FindCoordinatorRequest{Version: 2, CoordinatorKey: group, CoordinatorType: sarama.CoordinatorGroup})
-		})
-		if err == nil && !errors.Is(resp.Err, sarama.ErrNoError) {
-			err = resp.Err
-		}
-		if err != nil {
-			errs = append(errs, err)
-			continue
-		}
-		if resp.Coordinator == nil || resp.Coordinator.Addr() == "" {
-			errs = append(errs, sarama.ErrConsumerCoordinatorNotAvailable)
-			continue
-		}
-		c.mu.Lock()
-		c.groups[group] = resp.Coordinator.Addr()
-		c.mu.Unlock()
-		return resp.Coordinator.Addr(), nil
+	addr, err := c.findCoordinator(ctx, sarama.CoordinatorGroup, group)
+	if err != nil {
+		return "", fmt.Errorf("find its coordinator: %w", err)
 	}
-	return "", fmt.Errorf("find its coordinator: %w", errors.Join(errs...))
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.groups[group] = addr
+	return addr, nil
 }

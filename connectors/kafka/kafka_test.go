@@ -370,7 +370,7 @@ func TestProducerProperties(t *testing.T) {
 		t.Fatal(err)
 	}
 	if p := s.conf.Producer; p.RequiredAcks != sarama.WaitForLocal || p.Compression != sarama.CompressionZSTD ||
-		p.Flush.Frequency != 20*time.Millisecond || p.MaxMessageBytes != 1000 {
+		p.MaxMessageBytes != 1000 {
 		t.Errorf("%+v", p)
 	}
 	for _, bad := range [][2]string{{"acks", "2"}, {"compression.type", "rar"}, {"linger.ms", "-1"}, {"max.request.size", "0"}} {

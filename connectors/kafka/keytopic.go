@@ -9,8 +9,6 @@ import (
 	"time"
 
 	"github.com/IBM/sarama"
-
-	"sluice.io/sluice/connectors"
 )
 
 // keyedSettings are the settings of a topic that keeps the last record of each key, and removes deleted ones completely
@@ -46,7 +44,7 @@ func (c *Client) CompactionLag(ctx context.Context, topic string) (time.Duration
 	if err != nil {
 		return fail(err)
 	}
-	resp, err := ask(ctx, c, at.addr, func(b *sarama.Broker) (*sarama.DescribeConfigsResponse, error) {
+	resp, err := askAny(ctx, c, at.addr, func(b *sarama.Broker) (*sarama.DescribeConfigsResponse, error) {
 		return b.DescribeConfigs(&sarama.DescribeConfigsRequest{Version: 1,
 			Resources: []*sarama.ConfigResource{{Type: sarama.TopicResource, Name: topic, ConfigNames: []string{name}}}})
 	})
@@ -88,41 +86,4 @@ func (c *Client) allPartitions(ctx context.Context, topic string) ([]int32, erro
 		partitions[p] = int32(p)
 	}
 	return partitions, nil
-}
-
-// ProduceEverywhere writes the keys and values of records of one topic to each of its partitions. It opens its own connections, so
-// it is for rare uses.
-func (c *Client) ProduceEverywhere(ctx context.Context, records []connectors.Record) error {
-	if len(records) == 0 {
-		return nil
-	}
-	topic := records[0].Topic
-	partitions, err := c.allPartitions(ctx, topic)
-	if err != nil {
-		return err
-	}
-	var msgs []*sarama.ProducerMessage
-	for _, p := range partitions {
-		for i := range records {
-			m := &sarama.ProducerMessage{Topic: topic, Partition: p, Key: sarama.ByteEncoder(records[i].Key)}
-			if v := records[i].Value; v != nil {
-				m.Value = sarama.ByteEncoder(v)
-			}
-			msgs = append(msgs, m)
-		}
-	}
-	_, err = do(ctx, c, func() (none struct{}, err error) {
-		conf := *c.s.conf
-		conf.Producer.Partitioner = sarama.NewManualPartitioner
-		producer, err := sarama.NewSyncProducer(c.addresses(), &conf)
-		if err != nil {
-			return none, err
-		}
-		return none, errors.Join(producer.SendMessages(msgs), producer.Close())
-	})
-	if err != nil {
-		err = denied(c.s.login.explain(cause(err)), "Write", topic)
-		return fmt.Errorf("produce %d records to each partition of %s: %w", len(records), topic, err)
-	}
-	return nil
 }

@@ -4,23 +4,59 @@ import (
 	"context"
 	"fmt"
 	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // leaderLink opens a connection to the leader of a partition.
 func (c *Client) leaderLink(ctx context.Context, topic string, partition int32) (*link, error) {
-	resp, err := c.metadata(ctx, []string{topic})
-	if err != nil {
-		return nil, err
+	return followLeader(func() (*link, error) {
+		resp, err := c.metadata(ctx, []string{topic})
+		if err != nil {
+			return nil, err
+		}
+		to, err := leaderOf(resp, topic, partition)
+		if err != nil {
+			return nil, unknownTopic(err)
+		}
+		l, err := c.linkToLeader(ctx, to.addr, []partitionKey{{topic, partition}})
+		if err != nil {
+			return nil, fmt.Errorf("connect to broker %s: %w", to.addr, err)
+		}
+		return l, nil
+	})
+}
+
+// linkToLeader opens a connection to addr, and gives up if one of the partitions gets another leader meanwhile.
+func (c *Client) linkToLeader(ctx context.Context, addr string, partitions []partitionKey) (*link, error) {
+	return whileLeader(ctx, c, addr, partitions, func(ctx context.Context) (*link, error) { return c.linkUntil(ctx, addr) })
+}
+
+// linkUntil is like link, but returns when ctx ends. A connection that is opened too late is closed.
+func (c *Client) linkUntil(ctx context.Context, addr string) (*link, error) {
+	var keep func() bool
+	l, err := do(ctx, c, func() (*link, error) {
+		l, err := c.link(addr)
+		if err == nil {
+			keep = context.AfterFunc(ctx, l.close)
+		}
+		return l, err
+	})
+	if err == nil && !keep() {
+		return nil, ctx.Err()
 	}
-	to, err := leaderOf(resp, topic, partition)
-	if err != nil {
-		return nil, unknownTopic(err)
-	}
-	l, err := do(ctx, c, func() (*link, error) { return c.link(to.addr) })
-	if err != nil {
-		return nil, fmt.Errorf("connect to broker %s: %w", to.addr, err)
-	}
-	return l, nil
+	return l, err
+}
+
+// askLeader sends a request on a link, and gives up if one of the partitions gets another leader meanwhile. The link cannot be used after
+// an error.
+func (c *Client) askLeader(
+	ctx context.Context, l *link, partitions []partitionKey, req kmsg.Request, wait time.Duration,
+) (kmsg.Response, error) {
+	return whileLeader(ctx, c, l.broker.Addr(), partitions, func(ctx context.Context) (kmsg.Response, error) {
+		return l.until(ctx, req, wait)
+	})
 }
 
 // ahead is a connection to a partition's leader that is opened in advance.

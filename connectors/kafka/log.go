@@ -171,45 +171,19 @@ func (c *Client) noTransactions() error {
 const transactionTimeout = time.Minute
 
 func (l *Log) register(ctx context.Context) (*sarama.InitProducerIDResponse, error) {
-	coordinator, err := l.c.transactionCoordinator(ctx, l.id)
+	coordinator, err := l.c.findCoordinator(ctx, sarama.CoordinatorTransaction, l.id)
 	if err != nil {
 		return nil, err
 	}
-	resp, err := ask(ctx, l.c, coordinator, func(b *sarama.Broker) (*sarama.InitProducerIDResponse, error) {
-		return b.InitProducerID(&sarama.InitProducerIDRequest{
-			Version: 1, TransactionalID: &l.id, TransactionTimeout: transactionTimeout, ProducerID: -1, ProducerEpoch: -1,
-		})
-	})
+	req := &sarama.InitProducerIDRequest{
+		Version: 1, TransactionalID: &l.id, TransactionTimeout: transactionTimeout, ProducerID: -1, ProducerEpoch: -1,
+	}
+	send := func(b *sarama.Broker) (*sarama.InitProducerIDResponse, error) { return b.InitProducerID(req) }
+	resp, err := askCoordinator(ctx, l.c, coordinator, sarama.CoordinatorTransaction, l.id, send)
 	if err == nil && !errors.Is(resp.Err, sarama.ErrNoError) {
 		err = resp.Err
 	}
 	return resp, err
-}
-
-// transactionCoordinator returns the address of the broker that manages a transactional id.
-func (c *Client) transactionCoordinator(ctx context.Context, id string) (string, error) {
-	addrs := c.addresses()
-	if len(addrs) == 0 {
-		return "", ErrUnreachable
-	}
-	var errs []error
-	for _, a := range addrs {
-		at, err := ask(ctx, c, a, func(b *sarama.Broker) (*sarama.FindCoordinatorResponse, error) {
-			return b.FindCoordinator(&sarama.FindCoordinatorRequest{Version: 2, CoordinatorKey: id,
-				CoordinatorType: sarama.CoordinatorTransaction})
-		})
-		if err == nil && !errors.Is(at.Err, sarama.ErrNoError) {
-			err = at.Err
-		}
-		if err == nil && (at.Coordinator == nil || at.Coordinator.Addr() == "") {
-			err = sarama.ErrConsumerCoordinatorNotAvailable
-		}
-		if err == nil {
-			return at.Coordinator.Addr(), nil
-		}
-		errs = append(errs, err)
-	}
-	return "", errors.Join(errs...)
 }
 
 // Append writes records as one batch, all or none. The batch must be at next, which is the offset after everything that
@@ -257,7 +231,7 @@ func (l *Log) produce(ctx context.Context, records []connectors.Record) (base in
 	req.SetVersion(version)
 	req.Acks, req.TimeoutMillis = -1, int32(l.link.timeout.Milliseconds())
 	req.Topics = []kmsg.ProduceRequestTopic{t}
-	answer, err := l.link.until(ctx, req, 0)
+	answer, err := l.c.askLeader(ctx, l.link, []partitionKey{{l.topic, l.partition}}, req, 0)
 	if err != nil {
 		return 0, err
 	}
@@ -352,7 +326,7 @@ func (l *Log) end(ctx context.Context) (int64, error) {
 	req.SetVersion(version)
 	req.ReplicaID = -1
 	req.Topics = []kmsg.ListOffsetsRequestTopic{t}
-	answer, err := l.link.until(ctx, req, 0)
+	answer, err := l.c.askLeader(ctx, l.link, []partitionKey{{l.topic, l.partition}}, req, 0)
 	if err != nil {
 		return 0, err
 	}

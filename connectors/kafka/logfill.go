@@ -27,27 +27,22 @@ func (c *Client) DeleteTopic(ctx context.Context, name string) error {
 	if err != nil {
 		return fmt.Errorf("delete topic %s: %w", name, err)
 	}
-	addrs := c.addresses()
-	if controller := addressOf(meta, meta.ControllerID); controller != "" { // only the controller may do this
-		addrs = append([]string{controller}, addrs...)
-	}
-	err = ErrUnreachable
-	for _, addr := range addrs {
-		var resp *sarama.DeleteTopicsResponse
-		resp, err = ask(ctx, c, addr, func(b *sarama.Broker) (*sarama.DeleteTopicsResponse, error) {
-			return b.DeleteTopics(&sarama.DeleteTopicsRequest{Version: 3, Topics: []string{name}, Timeout: c.s.requestTimeout})
-		})
+	code, err := askController(ctx, c, meta, func(b *sarama.Broker) (sarama.KError, error) {
+		resp, err := b.DeleteTopics(&sarama.DeleteTopicsRequest{Version: 3, Topics: []string{name}, Timeout: c.s.requestTimeout})
 		if err != nil {
-			continue
+			return 0, err
 		}
-		switch e := resp.TopicErrorCodes[name]; {
-		case errors.Is(e, sarama.ErrNoError), errors.Is(e, sarama.ErrUnknownTopicOrPartition):
-			return nil
-		case errors.Is(e, sarama.ErrNotController):
-			err = e
-		default:
-			return fmt.Errorf("delete topic %s: %w", name, needs("Delete", e))
+		code := resp.TopicErrorCodes[name]
+		if errors.Is(code, sarama.ErrNotController) {
+			return 0, code
 		}
+		return code, nil
+	})
+	switch {
+	case err != nil:
+		return fmt.Errorf("delete topic %s: %w", name, err)
+	case errors.Is(code, sarama.ErrNoError), errors.Is(code, sarama.ErrUnknownTopicOrPartition):
+		return nil
 	}
-	return fmt.Errorf("delete topic %s: %w", name, err)
+	return fmt.Errorf("delete topic %s: %w", name, needs("Delete", code))
 }

@@ -44,6 +44,11 @@ func (p *Past) Close() {
 		p.first.drop()
 		p.first = nil
 	}
+	p.closeIdle()
+}
+
+// closeIdle closes the connections that are not in use. The caller holds p.mu.
+func (p *Past) closeIdle() {
 	for _, l := range p.idle {
 		l.close()
 	}
@@ -105,9 +110,13 @@ func (p *Past) ask(ctx context.Context, from int64, size int32) (Batch, error) {
 	b, err := p.fetch(ctx, l, from, size)
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if err != nil || p.closed || len(p.idle) >= mostIdle {
+	switch {
+	case err != nil || b.Next <= from && b.HighWater <= from: // the connections may lead to a former leader that lacks the records
 		l.close()
-	} else {
+		p.closeIdle()
+	case p.closed || len(p.idle) >= mostIdle:
+		l.close()
+	default:
 		p.idle = append(p.idle, l)
 	}
 	return b, err
@@ -150,7 +159,7 @@ func (p *Past) fetch(ctx context.Context, l *link, from int64, size int32) (Batc
 	req.MaxBytes = size
 	req.MaxWaitMillis = 100
 	req.Topics = []kmsg.FetchRequestTopic{t}
-	answer, err := l.until(ctx, req, 100*time.Millisecond)
+	answer, err := p.c.askLeader(ctx, l, []partitionKey{{p.topic, p.partition}}, req, 100*time.Millisecond)
 	if err != nil {
 		return Batch{}, err
 	}

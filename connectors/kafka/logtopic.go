@@ -126,7 +126,7 @@ func (c *Client) describeTopic(ctx context.Context, name string) (*sarama.Metada
 	if err != nil {
 		return nil, nil, fmt.Errorf("describe topic %s: %w", name, unknownTopic(err))
 	}
-	resp, err := ask(ctx, c, at.addr, func(b *sarama.Broker) (*sarama.DescribeConfigsResponse, error) {
+	resp, err := askAny(ctx, c, at.addr, func(b *sarama.Broker) (*sarama.DescribeConfigsResponse, error) {
 		return b.DescribeConfigs(&sarama.DescribeConfigsRequest{Version: 1,
 			Resources: []*sarama.ConfigResource{{Type: sarama.TopicResource, Name: name}}})
 	})

@@ -1,43 +1,74 @@
 package kafka
 
 import (
-	"cmp"
 	"context"
+	"fmt"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/IBM/sarama"
 )
 
-// pingAllWithin is the time after which Ping has asked all brokers, one after the other, if none has answered.
-const pingAllWithin = 1500 * time.Millisecond
+// ping sends a small request that needs no permissions.
+func ping(b *sarama.Broker) (*sarama.ApiVersionsResponse, error) {
+	return b.ApiVersions(&sarama.ApiVersionsRequest{})
+}
 
 // Ping returns nil if any broker answers. It usually costs one small request, which needs no permissions.
 func (c *Client) Ping(ctx context.Context) error {
-	pending, stop := context.WithCancel(ctx)
-	defer stop()
-	addresses := c.addresses()
-	errs := make([]error, len(addresses))
-	var answered atomic.Bool
+	_, err := askAny(ctx, c, "", ping)
+	return err
+}
+
+// Unreachable returns the addresses of the cluster's brokers that do not answer within a time, each with the cause. Brokers that the
+// cluster itself considers down are not among them. It sends nothing to a cluster of one broker, for which Ping gives the answer.
+func (c *Client) Unreachable(ctx context.Context, within time.Duration) (map[string]error, error) {
+	addrs := c.listed()
+	if len(addrs) < 2 {
+		return nil, nil
+	}
+	limited, cancel := context.WithTimeout(ctx, within)
+	defer cancel()
+	errs := make([]error, len(addrs))
 	var wg sync.WaitGroup
-	for i, addr := range addresses {
-		wg.Go(func() {
-			_, errs[i] = ask(pending, c, addr, func(b *sarama.Broker) (*sarama.ApiVersionsResponse, error) {
-				return b.ApiVersions(&sarama.ApiVersionsRequest{})
-			})
-			if errs[i] == nil {
-				answered.Store(true)
-				stop()
-			}
-		})
-		if !sleep(pending, pingAllWithin/time.Duration(max(3, len(addresses)))) {
-			break
-		}
+	for i, addr := range addrs {
+		wg.Go(func() { _, errs[i] = ask(limited, c, addr, ping) })
 	}
 	wg.Wait()
-	if answered.Load() {
-		return nil
+	resp, err := c.metadata(ctx, []string{})
+	if err != nil {
+		return nil, fmt.Errorf("list the brokers: %w", err)
 	}
-	return cmp.Or(errs...)
+	unreachable := map[string]error{}
+	for i, addr := range addrs {
+		if errs[i] != nil && lists(resp, addr) {
+			unreachable[addr] = errs[i]
+		}
+	}
+	return unreachable, nil
+}
+
+// Leaders returns the address of each partition's leader, by topic. It omits unknown topics, and partitions that have no leader.
+func (c *Client) Leaders(ctx context.Context, topics ...string) (map[string]map[int32]string, error) {
+	if len(topics) == 0 {
+		return nil, nil
+	}
+	resp, err := c.metadata(ctx, topics)
+	if err != nil {
+		return nil, fmt.Errorf("find the leaders of partitions: %w", err)
+	}
+	leaders := make(map[string]map[int32]string, len(resp.Topics))
+	for _, t := range resp.Topics {
+		for _, p := range t.Partitions {
+			addr := addressOf(resp, p.Leader)
+			if addr == "" {
+				continue
+			}
+			if leaders[t.Name] == nil {
+				leaders[t.Name] = map[int32]string{}
+			}
+			leaders[t.Name][p.ID] = addr
+		}
+	}
+	return leaders, nil
 }

@@ -252,17 +252,8 @@ func (p Properties) parse() (*settings, error) {
 	c.Net.ReadTimeout = s.requestTimeout
 	c.Net.WriteTimeout = s.requestTimeout
 	c.Net.MaxOpenRequests = 5
-	c.Metadata.Full = false
-	c.Metadata.AllowAutoTopicCreation = false
-	c.Metadata.RefreshFrequency = s.metadataMaxAge
-	c.Metadata.Retry.Max = 1
-	c.Metadata.Retry.Backoff = 100 * time.Millisecond
 	c.Consumer.IsolationLevel = s.isolation
 	r.producer(c)
-	c.Producer.Return.Successes = true
-	c.Producer.Return.Errors = true
-	c.Producer.Retry.Max = 5
-	c.Producer.Partitioner = sarama.NewHashPartitioner
 	r.security(c, s)
 	s.unusedSASL = s.login == nil && slices.ContainsFunc(keys(p), func(k string) bool { return strings.HasPrefix(k, "sasl.") })
 	if len(r.errs) > 0 {
@@ -285,7 +276,7 @@ func (r *propertyReader) producer(c *sarama.Config) {
 		"none": sarama.CompressionNone, "gzip": sarama.CompressionGZIP, "snappy": sarama.CompressionSnappy, "lz4": sarama.CompressionLZ4,
 		"zstd": sarama.CompressionZSTD,
 	}[r.oneOf("compression.type", "none", "none", "gzip", "snappy", "lz4", "zstd")]
-	c.Producer.Flush.Frequency = time.Duration(r.number("linger.ms", 0, 0, 60_000)) * time.Millisecond
+	r.number("linger.ms", 0, 0, 60_000) // Produce is given whole batches, so it never needs to wait that long
 	// A dead letter is as large as its record, so the limit of the broker decides.
 	c.Producer.MaxMessageBytes = int(r.number("max.request.size", 64<<20, 1, 1<<30))
 }

@@ -28,11 +28,3 @@ func denied(err error, operation, name string) error {
 	}
 	return err
 }
-
-// cause returns the first of a producer's errors, whose own text says only how many they are.
-func cause(err error) error {
-	if failed, ok := errors.AsType[sarama.ProducerErrors](err); ok && len(failed) > 0 {
-		return failed[0].Err
-	}
-	return err
-}

@@ -45,7 +45,7 @@ func (c *Client) park(r *Reader, failed bool) {
 	c.kickRouter()
 }
 
-// route finds leaders for readers without one and checks topic ids, until the Client is closed.
+// route finds leaders for readers without one and checks the others, until the Client is closed.
 func (c *Client) route() {
 	defer c.wg.Done()
 	for {
@@ -72,19 +72,30 @@ func (c *Client) failParked(err error) {
 	clear(c.parked)
 	c.mu.Unlock()
 	for _, r := range parked {
-		r.mu.Lock()
-		r.fail(err)
-		r.mu.Unlock()
+		r.end(err)
 	}
+}
+
+// checkInterval returns the time between two checks of the attached readers. A single broker cannot be replaced.
+func (c *Client) checkInterval() time.Duration {
+	if len(c.listed()) > 1 {
+		return leaderCheck
+	}
+	return idCheck
 }
 
 // routeOnce handles the readers that are due and returns the time until the next one.
 func (c *Client) routeOnce(ctx context.Context) time.Duration {
 	now := time.Now()
+	interval := c.checkInterval()
+	checks := now.Sub(c.checkedAt) >= interval
+	if checks {
+		c.checkedAt = now
+	}
+	next := c.checkedAt.Add(interval).Sub(now)
 	c.mu.Lock()
 	parked, all := keys(c.parked), keys(c.readers)
 	c.mu.Unlock()
-	next := idCheck
 	var due []*Reader
 	topics := map[string]struct{}{}
 	for _, r := range parked {
@@ -98,12 +109,11 @@ func (c *Client) routeOnce(ctx context.Context) time.Duration {
 		due = append(due, r)
 		topics[r.topic] = struct{}{}
 	}
-	var check []*Reader
+	attached := map[*Reader]*fetcher{}
 	for _, r := range all {
 		r.mu.Lock()
-		if r.fetcher != nil && now.Sub(r.checked) >= idCheck {
-			r.checked = now
-			check = append(check, r)
+		if checks && r.fetcher != nil {
+			attached[r] = r.fetcher
 			topics[r.topic] = struct{}{}
 		}
 		r.mu.Unlock()
@@ -116,25 +126,70 @@ func (c *Client) routeOnce(ctx context.Context) time.Duration {
 	ask, cancel := context.WithTimeout(ctx, c.s.requestTimeout)
 	defer cancel()
 	resp, err := c.metadata(ask, names)
-	for _, r := range check {
-		if err == nil {
-			if at, e := leaderOf(resp, r.topic, r.partition); e == nil {
-				r.sameTopic(at.topicID)
-			}
+	if err != nil {
+		for _, r := range due {
+			c.placeOrPark(r, nil, limits{err: err})
 		}
+		return next
 	}
-	ends := c.ends(ask, due, resp, err)
+	for r, f := range attached {
+		r.check(f, resp)
+	}
+	c.dispatch(ctx, due, resp)
+	return next
+}
+
+// check compares an attached reader with new metadata. If the reader should use another broker, check stops its fetcher, since a broker
+// that hangs or is cut off from its controller would never send the reader away.
+func (r *Reader) check(f *fetcher, resp *sarama.MetadataResponse) {
+	to, err := leaderOf(resp, r.topic, r.partition)
+	if err == nil && !r.sameTopic(to.topicID) {
+		return
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.fetcher != f || r.err != nil {
+		return
+	}
+	elected := to.epoch > r.leaderEpoch || to.epoch == r.leaderEpoch && !r.near.there && to.addr != f.addr
+	if err == nil && elected || !lists(resp, f.addr) {
+		f.stop()
+	}
+}
+
+// dispatch places the readers of each leader in a separate goroutine, so that a leader that hangs delays only its own readers.
+func (c *Client) dispatch(ctx context.Context, due []*Reader, resp *sarama.MetadataResponse) {
+	byLeader := map[string][]*Reader{}
 	for _, r := range due {
-		if c.place(r, resp, ends[r], err) {
+		to, err := leaderOf(resp, r.topic, r.partition)
+		if err != nil {
+			c.placeOrPark(r, resp, limits{err: err})
 			continue
 		}
-		r.mu.Lock()
-		r.backoff = min(max(r.backoff*2, leastBackoff), maxBackoff)
-		r.retryAt = time.Now().Add(r.backoff)
-		next = min(next, r.backoff)
-		r.mu.Unlock()
+		c.unpark(r)
+		byLeader[to.addr] = append(byLeader[to.addr], r)
 	}
-	return next
+	for addr, readers := range byLeader {
+		c.wg.Go(func() {
+			var ends map[*Reader]limits
+			defect := guard.Do(func() error { ends = c.ends(ctx, addr, readers); return nil })
+			for _, r := range readers {
+				if defect != nil {
+					r.end(defect)
+					continue
+				}
+				r.guarded(func() { c.placeOrPark(r, resp, ends[r]) })
+			}
+		})
+	}
+}
+
+// placeOrPark attaches a reader to a fetcher, or else has the router try again after a pause. resp may be nil if ends has an error.
+func (c *Client) placeOrPark(r *Reader, resp *sarama.MetadataResponse, ends limits) {
+	c.unpark(r)
+	if !c.place(r, resp, ends) {
+		c.park(r, true)
+	}
 }
 
 // sameTopic ends the reader if the id of its topic has changed.
@@ -155,14 +210,13 @@ func (r *Reader) sameTopic(id string) bool {
 	return true
 }
 
-// place attaches a parked reader to the fetcher of its leader. It reports whether the router is done with the reader.
-func (c *Client) place(r *Reader, resp *sarama.MetadataResponse, ends limits, err error) bool {
-	var to leader
-	if err == nil {
+// place attaches a reader to the fetcher of its leader. It reports whether the router is done with the reader.
+func (c *Client) place(r *Reader, resp *sarama.MetadataResponse, ends limits) bool {
+	to, err := leader{}, ends.err
+	if resp != nil {
 		to, err = leaderOf(resp, r.topic, r.partition)
 	}
 	if err == nil && !r.sameTopic(to.topicID) {
-		c.unpark(r)
 		return true
 	}
 	if err == nil {
@@ -171,7 +225,6 @@ func (c *Client) place(r *Reader, resp *sarama.MetadataResponse, ends limits, er
 	r.mu.Lock()
 	if r.closed || r.err != nil {
 		r.mu.Unlock()
-		c.unpark(r)
 		return true
 	}
 	if err != nil {
@@ -181,12 +234,8 @@ func (c *Client) place(r *Reader, resp *sarama.MetadataResponse, ends limits, er
 		r.trouble = fmt.Sprintf("no leader of %s-%d is available: %v", r.topic, r.partition, err)
 		over := r.err != nil
 		r.mu.Unlock()
-		if over {
-			c.unpark(r)
-		}
 		return over
 	}
-	r.checked = time.Now()
 	id, addr := to.id, to.addr
 	if at := addressOf(resp, r.near.replica); at != "" {
 		id, addr, r.near.there = r.near.replica, at, true
@@ -198,6 +247,8 @@ func (c *Client) place(r *Reader, resp *sarama.MetadataResponse, ends limits, er
 	r.near.replica = noReplica
 	anonymous := r.near.refused
 	r.mu.Unlock()
+	c.attaching.Lock()
+	defer c.attaching.Unlock()
 	for {
 		c.mu.Lock()
 		if c.closed {
@@ -206,17 +257,18 @@ func (c *Client) place(r *Reader, resp *sarama.MetadataResponse, ends limits, er
 		}
 		at := lane{broker: id, anonymous: anonymous}
 		f := c.fetchers[at]
-		for f != nil && f.addr == addr && f.busy(r) { // only the router attaches readers, so this stays true
+		for f != nil && f.addr == addr && f.busy(r) { // this stays true while c.attaching is held
 			at.n++
 			f = c.fetchers[at]
 		}
 		fresh := f == nil || f.addr != addr
+		var running context.Context
 		if fresh {
 			f = &fetcher{c: c, at: at, addr: addr, poke: make(chan struct{}, 1), readers: map[*Reader]struct{}{}}
+			running, f.stop = context.WithCancel(c.ctx)
 			c.fetchers[at] = f
 			c.wg.Add(1)
 		}
-		delete(c.parked, r)
 		c.mu.Unlock()
 		r.mu.Lock()
 		r.fetcher = f
@@ -229,7 +281,7 @@ func (c *Client) place(r *Reader, resp *sarama.MetadataResponse, ends limits, er
 			f.detach(r)
 		}
 		if fresh {
-			go f.run() // not earlier: run returns the readers that it has
+			go f.run(running) // not earlier: run returns the readers that it has
 		}
 		if attached || closed {
 			return true
@@ -254,29 +306,27 @@ type limits struct {
 	err        error
 }
 
-// ends asks the leaders for the limits of all partitions that need a leader, with two requests for each leader and
-// topic.
-func (c *Client) ends(ctx context.Context, due []*Reader, resp *sarama.MetadataResponse, err error) map[*Reader]limits {
-	type place struct{ addr, topic string }
-	by := map[place][]*Reader{}
-	for _, r := range due {
-		if err != nil {
-			break
-		}
-		if to, e := leaderOf(resp, r.topic, r.partition); e == nil {
-			by[place{to.addr, r.topic}] = append(by[place{to.addr, r.topic}], r)
-		}
+// ends asks a leader for the limits of the readers' partitions, with two requests for each topic.
+func (c *Client) ends(ctx context.Context, addr string, readers []*Reader) map[*Reader]limits {
+	ctx, cancel := context.WithTimeout(ctx, c.s.requestTimeout)
+	defer cancel()
+	byTopic := map[string][]*Reader{}
+	for _, r := range readers {
+		byTopic[r.topic] = append(byTopic[r.topic], r)
 	}
-	out := make(map[*Reader]limits, len(due))
-	for at, readers := range by {
+	out := make(map[*Reader]limits, len(readers))
+	var err error
+	for topic, readers := range byTopic {
 		partitions := make([]int32, len(readers))
 		for i, r := range readers {
 			partitions[i] = r.partition
 		}
-		starts, err := c.listOffsets(ctx, at.addr, at.topic, partitions, sarama.OffsetOldest, sarama.ReadUncommitted)
-		var ends map[int32]int64
+		var starts, ends map[int32]int64
+		if !errors.Is(err, errReplaced) { // otherwise the remaining topics need new metadata, too
+			starts, err = c.listOffsets(ctx, addr, topic, partitions, sarama.OffsetOldest, sarama.ReadUncommitted)
+		}
 		if err == nil {
-			ends, err = c.listOffsets(ctx, at.addr, at.topic, partitions, sarama.OffsetNewest, sarama.ReadUncommitted)
+			ends, err = c.listOffsets(ctx, addr, topic, partitions, sarama.OffsetNewest, sarama.ReadUncommitted)
 		}
 		for _, r := range readers {
 			out[r] = limits{starts[r.partition], ends[r.partition], err}

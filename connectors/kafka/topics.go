@@ -111,7 +111,7 @@ func leaderOf(resp *sarama.MetadataResponse, topic string, partition int32) (lea
 				return out, sarama.ErrLeaderNotAvailable
 			}
 			out.id = p.Leader
-			if resp.Version >= 7 {
+			if resp.Version >= leastEpochMetadata {
 				out.epoch = p.LeaderEpoch
 			}
 			return out, nil
@@ -140,6 +140,10 @@ func (c *Client) Offsets(ctx context.Context, topic string, partitions ...int32)
 	if err := c.refuseDirect(ctx, topic); err != nil {
 		return nil, err
 	}
+	return followLeader(func() (map[int32]Offsets, error) { return c.offsets(ctx, topic, partitions) })
+}
+
+func (c *Client) offsets(ctx context.Context, topic string, partitions []int32) (map[int32]Offsets, error) {
 	resp, err := c.metadata(ctx, []string{topic})
 	if err != nil {
 		return nil, fmt.Errorf("offsets of %s: %w", topic, err)
@@ -187,6 +191,10 @@ func (c *Client) Begin(ctx context.Context, topic string, partition int32) (int6
 	if c.s.reset == resetNone {
 		return 0, &PartitionError{Topic: topic, Partition: partition, Offset: -1, Start: -1, End: -1, Err: ErrNoOffset}
 	}
+	return followLeader(func() (int64, error) { return c.begin(ctx, topic, partition) })
+}
+
+func (c *Client) begin(ctx context.Context, topic string, partition int32) (int64, error) {
 	resp, err := c.metadata(ctx, []string{topic})
 	if err != nil {
 		return 0, fmt.Errorf("offsets of %s: %w", topic, err)
@@ -208,13 +216,15 @@ func (c *Client) Begin(ctx context.Context, topic string, partition int32) (int6
 func (c *Client) listOffsets(
 	ctx context.Context, addr, topic string, partitions []int32, when int64, isolation sarama.IsolationLevel,
 ) (map[int32]int64, error) {
-	resp, err := ask(ctx, c, addr, func(b *sarama.Broker) (*sarama.OffsetResponse, error) {
-		req := sarama.NewOffsetRequest(c.s.conf.Version)
-		req.IsolationLevel = isolation
-		for _, p := range partitions {
-			req.AddBlock(topic, p, when, 1)
-		}
-		return b.GetAvailableOffsets(req)
+	req := sarama.NewOffsetRequest(c.s.conf.Version)
+	req.IsolationLevel = isolation
+	var led []partitionKey
+	for _, p := range partitions {
+		req.AddBlock(topic, p, when, 1)
+		led = append(led, partitionKey{topic, p})
+	}
+	resp, err := whileLeader(ctx, c, addr, led, func(ctx context.Context) (*sarama.OffsetResponse, error) {
+		return ask(ctx, c, addr, func(b *sarama.Broker) (*sarama.OffsetResponse, error) { return b.GetAvailableOffsets(req) })
 	})
 	if err != nil {
 		return nil, fmt.Errorf("offsets of %s: %w", topic, err)
@@ -266,16 +276,12 @@ func (c *Client) createTopic(ctx context.Context, name string, partitions int32,
 	if err != nil {
 		return fmt.Errorf("create topic %s: %w", name, err)
 	}
-	addrs := c.addresses()
-	if controller := addressOf(resp, resp.ControllerID); controller != "" { // only the controller may do this
-		addrs = append([]string{controller}, addrs...)
-	}
 	for replicas = max(replicas, least); ; replicas-- {
 		detail := &sarama.TopicDetail{NumPartitions: partitions, ReplicationFactor: replicas}
 		if settings != nil {
 			detail.ConfigEntries = settings(replicas)
 		}
-		err := c.sendCreate(ctx, addrs, name, detail)
+		err := c.sendCreate(ctx, resp, name, detail)
 		switch {
 		case err == nil:
 			c.awaitLeaders(ctx, name)
@@ -300,33 +306,31 @@ func (c *Client) awaitLeaders(ctx context.Context, topic string) {
 	}
 }
 
-// sendCreate asks the first of the brokers that is the controller to create a topic.
-func (c *Client) sendCreate(ctx context.Context, addrs []string, name string, detail *sarama.TopicDetail) error {
-	var last error
-	for _, addr := range addrs {
-		r, err := ask(ctx, c, addr, func(b *sarama.Broker) (*sarama.CreateTopicsResponse, error) {
-			return b.CreateTopics(&sarama.CreateTopicsRequest{
-				Version: 4, Timeout: c.s.requestTimeout,
-				TopicDetails: map[string]*sarama.TopicDetail{name: detail},
-			})
+// sendCreate asks the controller to create a topic.
+func (c *Client) sendCreate(ctx context.Context, meta *sarama.MetadataResponse, name string, detail *sarama.TopicDetail) error {
+	e, err := askController(ctx, c, meta, func(b *sarama.Broker) (*sarama.TopicError, error) {
+		resp, err := b.CreateTopics(&sarama.CreateTopicsRequest{
+			Version: 4, Timeout: c.s.requestTimeout,
+			TopicDetails: map[string]*sarama.TopicDetail{name: detail},
 		})
 		if err != nil {
-			last = err
-			continue
+			return nil, err
 		}
-		e := r.TopicErrors[name]
-		switch {
-		case e == nil || errors.Is(e.Err, sarama.ErrNoError):
-			return nil
-		case errors.Is(e.Err, sarama.ErrTopicAlreadyExists):
-			return ErrTopicExists
-		case errors.Is(e.Err, sarama.ErrNotController):
-			last = e.Err
-			continue
-		case authorization(e.Err):
-			return fmt.Errorf("create topic %s: %w: the user needs the Create permission on it: %w%s", name, ErrAuthorization, e.Err, requiredACLs)
+		e := resp.TopicErrors[name]
+		if e != nil && errors.Is(e.Err, sarama.ErrNotController) {
+			return nil, e.Err
 		}
-		return fmt.Errorf("create topic %s: %w", name, e)
+		return e, nil
+	})
+	switch {
+	case err != nil:
+		return fmt.Errorf("create topic %s: %w", name, err)
+	case e == nil || errors.Is(e.Err, sarama.ErrNoError):
+		return nil
+	case errors.Is(e.Err, sarama.ErrTopicAlreadyExists):
+		return ErrTopicExists
+	case authorization(e.Err):
+		return fmt.Errorf("create topic %s: %w: the user needs the Create permission on it: %w%s", name, ErrAuthorization, e.Err, requiredACLs)
 	}
-	return fmt.Errorf("create topic %s: %w", name, last)
+	return fmt.Errorf("create topic %s: %w", name, e)
 }

@@ -128,21 +128,13 @@ func (c *Client) writer(ctx context.Context, id string, renewEvery time.Duration
 
 // CheckWriter returns the error that Writer would, as far as that can be known without fencing the Writer that has the id.
 func (c *Client) CheckWriter(ctx context.Context, id string) error {
-	addrs := c.addresses()
-	if len(addrs) == 0 {
-		return ErrUnreachable
+	_, err := c.findCoordinator(ctx, sarama.CoordinatorTransaction, id)
+	if errors.Is(err, sarama.ErrTransactionalIDAuthorizationFailed) {
+		return fmt.Errorf("%w: the user needs the right to write to the transactional id %s: %w", ErrAuthorization, id,
+			sarama.ErrTransactionalIDAuthorizationFailed)
 	}
-	var err error
-	for _, addr := range addrs {
-		var at *sarama.FindCoordinatorResponse
-		at, err = ask(ctx, c, addr, func(b *sarama.Broker) (*sarama.FindCoordinatorResponse, error) {
-			return b.FindCoordinator(&sarama.FindCoordinatorRequest{Version: 2, CoordinatorKey: id, CoordinatorType: sarama.CoordinatorTransaction})
-		})
-		if err == nil && errors.Is(at.Err, sarama.ErrTransactionalIDAuthorizationFailed) {
-			return fmt.Errorf("%w: the user needs the right to write to the transactional id %s: %w", ErrAuthorization, id, at.Err)
-		} else if err == nil {
-			break
-		}
+	if _, answered := errors.AsType[sarama.KError](err); answered && !authorization(err) { // the coordinator may not exist yet
+		return nil
 	}
 	return err
 }
