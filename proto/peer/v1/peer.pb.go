@@ -1156,10 +1156,12 @@ func (x *TaskUsage) GetIndexBytes() int64 {
 type Vitals struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Zone  string                 `protobuf:"bytes,1,opt,name=zone,proto3" json:"zone,omitempty"`
-	// Empty if the node reaches it; otherwise "not_probed", "unreachable" or, for the lake, "different".
-	Kafka         string `protobuf:"bytes,2,opt,name=kafka,proto3" json:"kafka,omitempty"`
-	Lake          string `protobuf:"bytes,3,opt,name=lake,proto3" json:"lake,omitempty"`
-	Reason        string `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`
+	// Empty if the node reaches it; otherwise "not_probed", "unreachable", for Kafka "partial", or for the lake "different".
+	Kafka  string `protobuf:"bytes,2,opt,name=kafka,proto3" json:"kafka,omitempty"`
+	Lake   string `protobuf:"bytes,3,opt,name=lake,proto3" json:"lake,omitempty"`
+	Reason string `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`
+	// The tasks of any node that need a Kafka broker which this node does not reach.
+	Blocked       []*v1.TaskID `protobuf:"bytes,20,rep,name=blocked,proto3" json:"blocked,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1220,6 +1222,13 @@ func (x *Vitals) GetReason() string {
 		return x.Reason
 	}
 	return ""
+}
+
+func (x *Vitals) GetBlocked() []*v1.TaskID {
+	if x != nil {
+		return x.Blocked
+	}
+	return nil
 }
 
 // KeyIndex is the key index that a node has for a task of another node.
@@ -2708,12 +2717,13 @@ const file_peer_v1_peer_proto_rawDesc = "" +
 	"\x04task\x18\x01 \x01(\v2\x16.sluice.raft.v1.TaskIDR\x04task\x12\x10\n" +
 	"\x03cpu\x18\x02 \x01(\x03R\x03cpu\x12\x1f\n" +
 	"\vindex_bytes\x18\x03 \x01(\x03R\n" +
-	"indexBytes\"^\n" +
+	"indexBytes\"\x90\x01\n" +
 	"\x06Vitals\x12\x12\n" +
 	"\x04zone\x18\x01 \x01(\tR\x04zone\x12\x14\n" +
 	"\x05kafka\x18\x02 \x01(\tR\x05kafka\x12\x12\n" +
 	"\x04lake\x18\x03 \x01(\tR\x04lake\x12\x16\n" +
-	"\x06reason\x18\x04 \x01(\tR\x06reason\"\x9e\x01\n" +
+	"\x06reason\x18\x04 \x01(\tR\x06reason\x120\n" +
+	"\ablocked\x18\x14 \x03(\v2\x16.sluice.raft.v1.TaskIDR\ablocked\"\x9e\x01\n" +
 	"\bKeyIndex\x12*\n" +
 	"\x04task\x18\x01 \x01(\v2\x16.sluice.raft.v1.TaskIDR\x04task\x12\x1c\n" +
 	"\tfollowing\x18\x02 \x01(\bR\tfollowing\x12\x14\n" +
@@ -2889,27 +2899,28 @@ var file_peer_v1_peer_proto_depIdxs = []int32{
 	7,  // 28: sluice.peer.v1.HeartbeatRequest.usage:type_name -> sluice.peer.v1.Usage
 	8,  // 29: sluice.peer.v1.Usage.tasks:type_name -> sluice.peer.v1.TaskUsage
 	34, // 30: sluice.peer.v1.TaskUsage.task:type_name -> sluice.raft.v1.TaskID
-	34, // 31: sluice.peer.v1.KeyIndex.task:type_name -> sluice.raft.v1.TaskID
-	34, // 32: sluice.peer.v1.Standby.task:type_name -> sluice.raft.v1.TaskID
-	34, // 33: sluice.peer.v1.TaskLoad.task:type_name -> sluice.raft.v1.TaskID
-	11, // 34: sluice.peer.v1.HeartbeatResponse.standbys:type_name -> sluice.peer.v1.Standby
-	35, // 35: sluice.peer.v1.ForwardRequest.command:type_name -> sluice.raft.v1.Command
-	15, // 36: sluice.peer.v1.ForwardRequest.patch:type_name -> sluice.peer.v1.PatchConnector
-	16, // 37: sluice.peer.v1.ForwardRequest.read:type_name -> sluice.peer.v1.ReadConnector
-	33, // 38: sluice.peer.v1.PatchConnector.set:type_name -> sluice.raft.v1.KeyValue
-	34, // 39: sluice.peer.v1.ForwardResponse.restarted_tasks:type_name -> sluice.raft.v1.TaskID
-	18, // 40: sluice.peer.v1.ForwardResponse.connector:type_name -> sluice.peer.v1.Connector
-	33, // 41: sluice.peer.v1.Connector.config:type_name -> sluice.raft.v1.KeyValue
-	36, // 42: sluice.peer.v1.Connector.target:type_name -> sluice.raft.v1.TargetState
-	22, // 43: sluice.peer.v1.AdminRequest.transfer_leader:type_name -> sluice.peer.v1.TransferLeader
-	23, // 44: sluice.peer.v1.AdminRequest.snapshot:type_name -> sluice.peer.v1.TakeSnapshot
-	31, // 45: sluice.peer.v1.FiguresResponse.tasks:type_name -> sluice.peer.v1.TaskFigures
-	34, // 46: sluice.peer.v1.TaskFigures.task:type_name -> sluice.raft.v1.TaskID
-	47, // [47:47] is the sub-list for method output_type
-	47, // [47:47] is the sub-list for method input_type
-	47, // [47:47] is the sub-list for extension type_name
-	47, // [47:47] is the sub-list for extension extendee
-	0,  // [0:47] is the sub-list for field type_name
+	34, // 31: sluice.peer.v1.Vitals.blocked:type_name -> sluice.raft.v1.TaskID
+	34, // 32: sluice.peer.v1.KeyIndex.task:type_name -> sluice.raft.v1.TaskID
+	34, // 33: sluice.peer.v1.Standby.task:type_name -> sluice.raft.v1.TaskID
+	34, // 34: sluice.peer.v1.TaskLoad.task:type_name -> sluice.raft.v1.TaskID
+	11, // 35: sluice.peer.v1.HeartbeatResponse.standbys:type_name -> sluice.peer.v1.Standby
+	35, // 36: sluice.peer.v1.ForwardRequest.command:type_name -> sluice.raft.v1.Command
+	15, // 37: sluice.peer.v1.ForwardRequest.patch:type_name -> sluice.peer.v1.PatchConnector
+	16, // 38: sluice.peer.v1.ForwardRequest.read:type_name -> sluice.peer.v1.ReadConnector
+	33, // 39: sluice.peer.v1.PatchConnector.set:type_name -> sluice.raft.v1.KeyValue
+	34, // 40: sluice.peer.v1.ForwardResponse.restarted_tasks:type_name -> sluice.raft.v1.TaskID
+	18, // 41: sluice.peer.v1.ForwardResponse.connector:type_name -> sluice.peer.v1.Connector
+	33, // 42: sluice.peer.v1.Connector.config:type_name -> sluice.raft.v1.KeyValue
+	36, // 43: sluice.peer.v1.Connector.target:type_name -> sluice.raft.v1.TargetState
+	22, // 44: sluice.peer.v1.AdminRequest.transfer_leader:type_name -> sluice.peer.v1.TransferLeader
+	23, // 45: sluice.peer.v1.AdminRequest.snapshot:type_name -> sluice.peer.v1.TakeSnapshot
+	31, // 46: sluice.peer.v1.FiguresResponse.tasks:type_name -> sluice.peer.v1.TaskFigures
+	34, // 47: sluice.peer.v1.TaskFigures.task:type_name -> sluice.raft.v1.TaskID
+	48, // [48:48] is the sub-list for method output_type
+	48, // [48:48] is the sub-list for method input_type
+	48, // [48:48] is the sub-list for extension type_name
+	48, // [48:48] is the sub-list for extension extendee
+	0,  // [0:48] is the sub-list for field type_name
 }
 
 func init() { file_peer_v1_peer_proto_init() }
