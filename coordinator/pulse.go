@@ -34,6 +34,7 @@ type pulse struct {
 	// condemned while the entry that declares the node dead is on its way: no heartbeat is answered with a lease
 	// meanwhile, so no lease outlives the decision.
 	condemned bool
+	blockages map[ownership.TaskID]blockage
 }
 
 // pulses is the leader's failure detector.

@@ -41,9 +41,10 @@ func (p *pulses) addVitals(in *placement.Input, now time.Time) (outage bool) {
 			report.Hurries = true // its tables are not being updated, so waiting for a warm successor gains nothing
 			in.Reports[n.ID] = report
 		}
-		outage = outage || !n.Draining && !fitnessOf(b.request.GetVitals()).Fit()
+		outage = outage || !n.Draining && reachOf(b.request) != ownership.Reached{Kafka: true, Lake: true}
 	}
-	return outage
+	stuck := p.addBars(in, now)
+	return outage || stuck
 }
 
 func (b *pulse) seesDifferentLake() bool {

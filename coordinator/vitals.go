@@ -3,6 +3,7 @@ package coordinator
 import (
 	"time"
 
+	"sluice.io/sluice/coordinator/state"
 	"sluice.io/sluice/internal/ownership"
 	peerv1 "sluice.io/sluice/proto/peer/v1"
 )
@@ -15,6 +16,9 @@ func (c *Coordinator) vitals() *peerv1.Vitals {
 		v.Kafka = string(f.Kafka)
 		v.Lake = string(f.Lake)
 		v.Reason = clip(f.Reason, maxNoticeText)
+		for _, id := range f.Blocked {
+			v.Blocked = append(v.Blocked, state.TaskIDToProto(id))
+		}
 	}
 	return v
 }
@@ -23,10 +27,10 @@ func fitnessOf(v *peerv1.Vitals) ownership.Fitness {
 	return ownership.Fitness{Kafka: ownership.Reach(v.GetKafka()), Lake: ownership.Reach(v.GetLake()), Reason: v.GetReason()}
 }
 
-// reachOf returns what the sender of a heartbeat reaches.
+// reachOf returns what the sender of a heartbeat reaches. Single brokers that it misses are a matter for addBars.
 func reachOf(req *peerv1.HeartbeatRequest) ownership.Reached {
 	f := fitnessOf(req.GetVitals())
-	return ownership.Reached{Kafka: f.Kafka == ownership.Reachable, Lake: f.Lake == ownership.Reachable}
+	return ownership.Reached{Kafka: f.Kafka == ownership.Reachable || f.Kafka == ownership.Partial, Lake: f.Lake == ownership.Reachable}
 }
 
 // zone returns the zone of a member, or "" if it has none or has not sent a heartbeat in this term.

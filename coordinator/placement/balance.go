@@ -49,7 +49,7 @@ func (p *planner) gather() {
 		if u.pinned || len(u.items) > 1 || p.left <= 0 || !p.nodes[u.node].takes() {
 			continue
 		}
-		for _, n := range p.takers {
+		for _, n := range u.takers {
 			from, to := &p.nodes[u.node], &p.nodes[n]
 			if n != u.node && to.kin[u.family] >= from.kin[u.family] && to.burden(u) <= from.relief(u)+rounding {
 				p.left--
@@ -112,7 +112,7 @@ func (p *planner) exchange(node int) []step {
 	units := p.movable(node)
 	slices.SortStableFunc(units, func(a, b *unit) int { return cmp.Compare(a.head.epoch, b.head.epoch) })
 	for _, u := range units {
-		for _, other := range p.takers {
+		for _, other := range u.takers {
 			if back := p.trade(u, other); back != nil {
 				return append(back, step{u, other})
 			}
@@ -127,7 +127,7 @@ func (p *planner) trade(u *unit, other int) (back []step) {
 	strain := func(cpu, memory float64) float64 { return here.strain(-cpu, -memory) + there.strain(cpu, memory) }
 	cpu, memory := u.cpu, u.memory // what changes hands on balance
 	for _, small := range p.movable(other) {
-		if strain(cpu-small.cpu, memory-small.memory) < strain(cpu, memory) {
+		if slices.Contains(small.takers, u.node) && strain(cpu-small.cpu, memory-small.memory) < strain(cpu, memory) {
 			back = append(back, step{small, u.node})
 			cpu -= small.cpu
 			memory -= small.memory

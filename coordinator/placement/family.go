@@ -22,6 +22,7 @@ type item struct {
 	epoch   uint64
 	node    int // for a revoked task, its next owner
 	revoked bool
+	evicted bool // it must leave its node, although that keeps other tasks
 	derived bool // it is a table that is made of another table
 }
 
@@ -32,6 +33,7 @@ type unit struct {
 	items  []*item
 	head   *item // the most expensive one to move, which the others join
 	family int
+	takers []int // the nodes that may get it
 	// After planner.share, cpu and memory are in shares of an average node.
 	cpu, memory  float64
 	origin, node int  // now, and in the draft
@@ -71,6 +73,7 @@ func (p *planner) items() []*item {
 			}
 			it.epoch = a.Epoch
 			it.revoked = a.Revoked || !alive
+			it.evicted = p.evicted(it)
 		}
 		items = append(items, it)
 	}
@@ -140,7 +143,7 @@ func (p *planner) addFamily(number int, family []*item) {
 			loose = append(loose, it)
 		}
 	}
-	if len(together) > 0 && p.fitOneNode(together) {
+	if len(together) > 0 && p.fitOneNode(together) && p.mayShareANode(together) {
 		p.addUnit(number, p.head(together), together)
 	} else {
 		loose = family
@@ -156,6 +159,7 @@ func (p *planner) addFamily(number int, family []*item) {
 
 func (p *planner) addUnit(family int, head *item, items []*item) *unit {
 	u := &unit{items: items, head: head, family: family, origin: head.node, node: nowhere}
+	u.takers, _ = p.takersFor(items)
 	for _, it := range items {
 		u.cpu += float64(it.load)
 		u.memory += float64(max(p.in.Memory[it.task.ID]-smallIndex, 0))
@@ -189,7 +193,9 @@ func (p *planner) fitOneNode(items []*item) bool {
 // head returns the task of a family that is most expensive to move: a silver table, unless no node has anything of it.
 func (p *planner) head(family []*item) *item {
 	for _, is := range []func(*item) bool{
-		func(it *item) bool { return it.isSilver() && (it.node != nowhere || p.warmest(it.task.ID) != nowhere) },
+		func(it *item) bool {
+			return it.isSilver() && (it.node != nowhere || p.warmest(it.task.ID, p.takers) != nowhere)
+		},
 		func(it *item) bool { return it.node != nowhere },
 		(*item).isSilver,
 	} {

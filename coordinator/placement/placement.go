@@ -4,7 +4,7 @@
 //
 // Its aims, the most important first:
 //
-//  1. every task has an owner that is alive and not draining;
+//  1. every task has an owner that is alive, is not draining, and can run it;
 //  2. healthy tasks stay where they are, since each move is a pause;
 //  3. a table and the partitions that feed it, its family, run on one node unless that node is short of CPU;
 //  4. no node has much more than its share of the memory that tasks need, or of the CPU that they use.
@@ -56,6 +56,8 @@ type Input struct {
 	Reports map[string]Report
 	// Needs are those of the connectors, by name.
 	Needs map[string]ownership.Needs
+	// Bars keep single tasks away from nodes that cannot run them.
+	Bars map[Seat]Bar
 }
 
 // Report is what a node says about key indexes.
@@ -160,13 +162,13 @@ func (p *planner) homeless(node int) bool { return node == nowhere || p.nodes[no
 func (p *planner) placeHomeless() {
 	var units []*unit
 	for _, u := range p.units {
-		if p.homeless(u.node) && slices.ContainsFunc(u.items, func(it *item) bool { return !it.revoked }) {
+		if (p.homeless(u.node) || u.head.evicted) && slices.ContainsFunc(u.items, func(it *item) bool { return !it.revoked }) {
 			units = append(units, u)
 		}
 	}
 	slices.SortStableFunc(units, func(a, b *unit) int { return cmp.Compare(max(b.cpu, b.memory), max(a.cpu, a.memory)) })
 	for _, u := range units { // those that have no choice go first, so that the others can make up for them
-		p.put(u, p.warmest(u.head.task.ID))
+		p.put(u, p.warmest(u.head.task.ID, u.takers))
 		u.pinned = true
 	}
 	for _, u := range units {
@@ -176,10 +178,10 @@ func (p *planner) placeHomeless() {
 	}
 }
 
-// warmest returns the node that has most of the key index of a task, or nowhere.
-func (p *planner) warmest(id ownership.TaskID) int {
+// warmest returns the one of some nodes that has most of the key index of a task, or nowhere.
+func (p *planner) warmest(id ownership.TaskID, nodes []int) int {
 	best, most := nowhere, 0
-	for _, n := range p.takers {
+	for _, n := range nodes {
 		w := p.warmth(n, id)
 		if w > most || w > 0 && w == most && p.nodes[n].busy() < p.nodes[best].busy() {
 			best, most = n, w
@@ -195,7 +197,7 @@ func (p *planner) warmth(node int, id ownership.TaskID) int {
 // home returns the node that has most of the unit's family and room for more, or else the one that it burdens least.
 func (p *planner) home(u *unit) int {
 	best, most := nowhere, 0
-	for _, n := range p.takers {
+	for _, n := range u.takers {
 		if h := &p.nodes[n]; h.kin[u.family] > most && h.hasRoom(u) {
 			best, most = n, h.kin[u.family]
 		}
@@ -208,7 +210,7 @@ func (p *planner) home(u *unit) int {
 
 // lightest returns the node that the unit would burden least; among equals, the one with most of its family.
 func (p *planner) lightest(u *unit) int {
-	return slices.MinFunc(p.takers, func(a, b int) int {
+	return slices.MinFunc(u.takers, func(a, b int) int {
 		x, y := &p.nodes[a], &p.nodes[b]
 		if order := cmp.Compare(x.burden(u), y.burden(u)); order != 0 {
 			return order
@@ -243,7 +245,7 @@ func (p *planner) moves() []Move {
 				mv.Why = "drain"
 			}
 			switch {
-			case p.homeless(it.node):
+			case p.homeless(it.node) || it.evicted:
 				if !to.takes() {
 					mv.To = p.nodes[p.lightest(u)].ID
 				}

@@ -31,7 +31,7 @@ func (s *Scheduler) Plan(in Input) (now []Move, standbys map[string][]ownership.
 		current[in.Current[i].Task.ID] = &in.Current[i]
 	}
 	groups := slices.DeleteFunc(s.held, func(group []Move) bool {
-		return slices.ContainsFunc(group, func(mv Move) bool {
+		return slices.ContainsFunc(group, in.obstructs) || slices.ContainsFunc(group, func(mv Move) bool {
 			a := current[mv.Task]
 			return a == nil || a.Revoked || a.Epoch != mv.Epoch || !takes[mv.To] || closed[mv.To] || mv.Why == "drain" && takes[mv.From]
 		})

@@ -11,6 +11,8 @@ const (
 	Reachable   Reach = ""
 	NotProbed   Reach = "not_probed"
 	Unreachable Reach = "unreachable"
+	// Partial means that the node reaches some brokers of Kafka, but not all that are running.
+	Partial Reach = "partial"
 	// DifferentLake means that the node reaches a lake, but not the one that its cluster uses.
 	DifferentLake Reach = "different"
 )
@@ -21,6 +23,8 @@ type Fitness struct {
 	Lake  Reach `json:"lake,omitempty"`
 	// Reason tells people what is wrong and how to fix it. It contains no secrets.
 	Reason string `json:"reason,omitempty"`
+	// Blocked lists the tasks of the cluster that need a broker which the node does not reach. Only the leader is told.
+	Blocked []TaskID `json:"-"`
 }
 
 // Fit reports whether the node reaches both Kafka and the lake of its cluster.

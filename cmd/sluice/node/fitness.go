@@ -43,6 +43,7 @@ func (n *Node) runProbes(ctx context.Context) error {
 	var wg sync.WaitGroup
 	wg.Go(func() { n.kafkaProbe.run(ctx, n.log) })
 	wg.Go(func() { n.lakeProbe.run(ctx, n.log) })
+	wg.Go(func() { n.watchBrokers(ctx) })
 	wg.Wait()
 	return nil
 }
@@ -57,6 +58,11 @@ func (n *Node) fitness() ownership.Fitness {
 	kafka, kafkaErr := n.kafkaProbe.result()
 	lake, lakeErr := n.lakeProbe.result()
 	f := ownership.Fitness{Kafka: kafka, Lake: lake}
+	missing := n.kafkaProbe.missing.Load()
+	if kafka == ownership.Reachable && missing != nil {
+		f.Kafka = ownership.Partial
+		f.Blocked = missing.blocked
+	}
 	if keeper := n.keeper.Load(); keeper != nil {
 		if verdict, reason := keeper.Verdict(); lake == ownership.Reachable || verdict == ownership.DifferentLake {
 			f.Lake = verdict
@@ -69,6 +75,8 @@ func (n *Node) fitness() ownership.Fitness {
 		f.Reason = fmt.Sprintf("it cannot reach Kafka, so check kafka.bootstrap.servers, the brokers and the network: %.500v", kafkaErr)
 	case lakeErr != nil:
 		f.Reason = fmt.Sprintf("it cannot reach the lake, so check lake.url, the credentials and the network: %.500v", lakeErr)
+	case f.Kafka == ownership.Partial:
+		f.Reason = missing.reason()
 	case kafka == ownership.NotProbed:
 		f.Reason = "it is still connecting to Kafka"
 	case lake == ownership.NotProbed:

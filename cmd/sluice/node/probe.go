@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"sluice.io/sluice/cmd/sluice/internal/clusterstate"
@@ -30,6 +31,8 @@ type probe struct {
 	service string
 	// contact is the thorough check that must succeed once, and check is the cheap one that follows.
 	contact, check func(context.Context) error
+	// missing is set while the node reaches only some brokers of Kafka.
+	missing atomic.Pointer[missingBrokers]
 
 	mu        sync.Mutex
 	contacted bool

@@ -1,0 +1,143 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/connectors/kafka"
+	"sluice.io/sluice/internal/ownership"
+)
+
+// brokerTimeout is how long each broker may take to answer a probe.
+const brokerTimeout = 4 * time.Second
+
+// missingBrokers describes the brokers that the cluster of Kafka lists as running, but that this node does not reach.
+type missingBrokers struct {
+	addresses string
+	cause     error
+	blocked   []ownership.TaskID // the tasks that need one of them, whichever node owns them
+}
+
+func (m *missingBrokers) reason() string {
+	return fmt.Sprintf("it cannot reach the Kafka broker %s, so check that broker, its advertised.listeners and the network: %.500v",
+		m.addresses, m.cause)
+}
+
+// watchBrokers probes each broker until ctx ends. The probe of Kafka as a whole is content with any of them.
+func (n *Node) watchBrokers(ctx context.Context) {
+	for {
+		select {
+		case <-time.After(probeInterval):
+		case <-ctx.Done():
+			return
+		}
+		if reach, _ := n.kafkaProbe.result(); reach != ownership.Reachable {
+			continue
+		}
+		missing, err := n.findMissingBrokers(ctx)
+		if err != nil { // the probe of Kafka reports a failure that lasts
+			continue
+		}
+		switch before := n.kafkaProbe.missing.Swap(missing); {
+		case missing != nil && (before == nil || before.addresses != missing.addresses):
+			n.log.Warn("this node cannot reach a Kafka broker; the tasks that need it wait, or move to nodes that can",
+				"broker", missing.addresses, "error", missing.cause)
+		case missing == nil && before != nil:
+			n.log.Info("this node reaches all running Kafka brokers again")
+		}
+	}
+}
+
+// findMissingBrokers returns nil if all brokers answer.
+func (n *Node) findMissingBrokers(ctx context.Context) (*missingBrokers, error) {
+	if n.isMirror() { // no other node could take over, and its broker may not be started yet
+		return nil, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, brokerTimeout+probeTimeout)
+	defer cancel()
+	client, err := n.clients.with(ctx, nil)
+	if err != nil {
+		return nil, err
+	}
+	unreachable, err := client.Unreachable(ctx, brokerTimeout)
+	if err != nil || len(unreachable) == 0 {
+		return nil, err
+	}
+	needs := n.brokerNeeds()
+	leaders, err := client.Leaders(ctx, topicsOf(needs)...)
+	if err != nil {
+		return nil, err
+	}
+	addresses := slices.Sorted(maps.Keys(unreachable))
+	missing := &missingBrokers{addresses: strings.Join(addresses, " and "), cause: unreachable[addresses[0]]}
+	for _, need := range needs {
+		if need.includes(addresses, leaders) {
+			missing.blocked = append(missing.blocked, need.task.ID)
+		}
+	}
+	return missing, nil
+}
+
+// silentBrokers returns a remark for the doctor about each broker that does not answer. The node can work with the others.
+func silentBrokers(ctx context.Context, client *kafka.Client) (remarks string) {
+	unreachable, _ := client.Unreachable(ctx, brokerTimeout) // the caller has just checked Kafka as a whole
+	for _, address := range slices.Sorted(maps.Keys(unreachable)) {
+		remarks += fmt.Sprintf("; the broker %s does not answer, so its partitions cannot be used from here", address)
+	}
+	return remarks
+}
+
+// brokerNeed says which brokers a task needs, in addition to the leaders of its own partitions.
+type brokerNeed struct {
+	task ownership.Task
+	// all is set for the tasks of sources and event stores. They use several topics and a coordinator, which may be on any broker.
+	all bool
+	// deadLetters is the topic to which the task writes failed records, or "".
+	deadLetters string
+}
+
+// brokerNeeds returns the needs of all tasks in the cluster.
+func (n *Node) brokerNeeds() []brokerNeed {
+	var needs []brokerNeed
+	defaults := n.connectors.Defaults.ForTasks()
+	for _, c := range n.coord.Connectors() {
+		tasks, err := n.coord.Tasks(c.Name)
+		if err != nil { // it was deleted meanwhile
+			continue
+		}
+		writes := config.IsEventStore(c.Config) || config.IsSource(c.Config, defaults)
+		var deadLetters string
+		if sink, err := config.Parse(c.Named().Config, defaults); err == nil {
+			deadLetters = sink.DLQTopic
+		}
+		for _, t := range tasks {
+			needs = append(needs, brokerNeed{task: t, all: writes && t.ID.Kind == ownership.PartitionTask, deadLetters: deadLetters})
+		}
+	}
+	return needs
+}
+
+// topicsOf returns the topics whose leaders decide which brokers the tasks need.
+func topicsOf(needs []brokerNeed) []string {
+	topics := map[string]bool{}
+	for _, need := range needs {
+		topics[need.task.ID.Topic] = true
+		topics[need.deadLetters] = true
+	}
+	delete(topics, "")
+	return slices.Sorted(maps.Keys(topics))
+}
+
+// includes reports whether the task needs one of the brokers at some addresses, given the leaders of partitions by topic.
+func (need brokerNeed) includes(addresses []string, leaders map[string]map[int32]string) bool {
+	used := slices.Collect(maps.Values(leaders[need.deadLetters]))
+	for _, p := range need.task.Partitions {
+		used = append(used, leaders[need.task.ID.Topic][p])
+	}
+	return need.all || slices.ContainsFunc(used, func(address string) bool { return slices.Contains(addresses, address) })
+}
