@@ -192,6 +192,7 @@ func (n *Node) diagnoseBroker(ctx context.Context) (note string, err error) {
 		if topics, err := cl.MatchingTopics(ctx, ".*"); err == nil {
 			note = fmt.Sprintf("%s, %d topics", note, len(topics))
 		}
+		note += silentBrokers(ctx, cl)
 	}
 	return note, nil
 }
