@@ -26,7 +26,8 @@ func TestProduceDividesWhatIsTooLargeForOneBatch(t *testing.T) {
 		c := dial(t, b, properties...)
 		var records []connectors.Record
 		for i := range 20 {
-			records = append(records, connectors.Record{Topic: "a", Key: fmt.Append(nil, i), Value: make([]byte, 500), TimestampMs: int64(99 - i)})
+			r := connectors.Record{Topic: "a", Key: fmt.Append(nil, i), Value: make([]byte, 500), TimestampMs: int64(99 - i)}
+			records = append(records, r)
 		}
 		records[19].Value = nil
 		if err := c.Produce(context10(t), records); err != nil {

@@ -307,7 +307,8 @@ func TestAnswersOfBrokersAreMerged(t *testing.T) {
 	}{
 		{"a fenced broker knows a deleted topic", []answer{from("a", "abc", 1, 1), from("b", "bc", 0, 0)}, "[b c], id 0, 0 partitions"},
 		{"a fenced broker knows an old topic", []answer{from("a", "abc", 1, 2), from("b", "bc", 2, 1)}, "[b c], id 2, 1 partitions"},
-		{"most know a new topic", []answer{from("a", "abc", 1, 2), from("b", "abc", 2, 1), from("c", "abc", 2, 1)}, "[a b c], id 2, 1 partitions"},
+		{"most know a new topic", []answer{from("a", "abc", 1, 2), from("b", "abc", 2, 1), from("c", "abc", 2, 1)},
+			"[a b c], id 2, 1 partitions"},
 		{"one knows new partitions", []answer{from("a", "ab", 1, 1), from("b", "ab", 1, 3)}, "[a b], id 1, 3 partitions"},
 		{"a bootstrap address is no broker's", []answer{from("x", "ab", 1, 3), from("b", "ab", 1, 1)}, "[a b], id 1, 3 partitions"},
 	} {
