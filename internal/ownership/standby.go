@@ -12,6 +12,8 @@ type Needs struct {
 	// Stays reports whether a move would interrupt long work, as a copy or a comparison of a database is. Balancing then moves a task only
 	// away from another one of this kind.
 	Stays bool
+	// AllBrokers reports whether a partition task uses other topics than its own, or a coordinator, so that it may need any broker.
+	AllBrokers bool
 	// Standbys returns the number of nodes that follow the tables of a task beside its owner; nil: none.
 	Standbys func(Task) int
 }

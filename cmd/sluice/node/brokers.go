@@ -110,13 +110,13 @@ func (n *Node) brokerNeeds() []brokerNeed {
 		if err != nil { // it was deleted meanwhile
 			continue
 		}
-		writes := config.IsEventStore(c.Config) || config.IsSource(c.Config, defaults)
+		all := n.connectors.Placement(c).AllBrokers
 		var deadLetters string
 		if sink, err := config.Parse(c.Named().Config, defaults); err == nil {
 			deadLetters = sink.DLQTopic
 		}
 		for _, t := range tasks {
-			needs = append(needs, brokerNeed{task: t, all: writes && t.ID.Kind == ownership.PartitionTask, deadLetters: deadLetters})
+			needs = append(needs, brokerNeed{task: t, all: all && t.ID.Kind == ownership.PartitionTask, deadLetters: deadLetters})
 		}
 	}
 	return needs
