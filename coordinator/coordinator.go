@@ -118,7 +118,7 @@ func New(o Options) (*Coordinator, error) {
 	}
 	c.node, err = raftnode.Open(raftnode.Options{
 		ID: o.NodeID, Address: c.opts.PeerAdvertised, Dir: dir, Abstain: c.empty, Listener: c.ln.Raft(), DialServer: c.dialRaft,
-		Network: o.Network,
+		Network: o.Network, BeforeWrite: o.BeforeWrite,
 		Machine: c.m, Timing: o.Timing.Raft, SnapshotEvery: o.SnapshotEvery, Trailing: o.Trailing, Logger: c.log,
 	})
 	if err != nil {

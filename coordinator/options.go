@@ -156,6 +156,8 @@ type Options struct {
 	Listen  func(network, address string) (net.Listener, error)
 	Dial    peer.DialFunc
 	Network *raftnode.Network
+	// BeforeWrite lets a test make the writes of Raft fail or hang: see raftnode.Options.
+	BeforeWrite func(ctx context.Context, path string) error
 	// SnapshotEvery and Trailing: see raftnode.Options.
 	SnapshotEvery, Trailing uint64
 }

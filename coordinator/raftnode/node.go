@@ -54,8 +54,10 @@ type Options struct {
 	DialServer func(id, address string, timeout time.Duration) (net.Conn, error)
 	// Network replaces them in tests.
 	Network *Network
-	Machine Machine
-	Timing  Timing
+	// BeforeWrite lets a test make the writes to Dir fail or hang, as standin.Disk describes. It may be nil.
+	BeforeWrite func(ctx context.Context, path string) error
+	Machine     Machine
+	Timing      Timing
 	// SnapshotEvery is the number of entries after which a snapshot is taken and the log is trimmed. Trailing is the
 	// number of entries that are kept for slow followers. The defaults are 8192 and 4096.
 	SnapshotEvery, Trailing uint64
@@ -74,6 +76,7 @@ type Node struct {
 	raft   *raft.Raft
 	fsm    *fsm
 	stores *stores
+	disk   *disk
 	trans  *nudged
 	config *raft.Config
 	asked  futures
@@ -118,6 +121,8 @@ func Open(o Options) (*Node, error) {
 			return nil, err
 		}
 	}
+	n.disk = newDisk(o)
+	n.stores.watch(n.disk)
 	had, err := n.Formed()
 	if err != nil {
 		return nil, errors.Join(err, n.stores.close())
@@ -359,6 +364,7 @@ func (n *Node) configured(ctx context.Context, do func() error) error {
 // Close stops the node and closes its files. It first waits for the answers to open calls, which takes a leader without
 // majority as long as its lease.
 func (n *Node) Close() error {
+	n.disk.cancel()
 	n.asked.close(4 * n.config.LeaderLeaseTimeout)
 	return errors.Join(n.raft.Shutdown().Error(), n.trans.Close(), n.stores.close())
 }
@@ -400,7 +406,7 @@ func Recover(o Options) error {
 // skipTerms moves a recovered node past all terms that the lost nodes can have reached. If one of them returns, it cannot win an
 // election, and its entries are not mistaken for those of the recovered cluster.
 func skipTerms(store raft.StableStore) error {
-	key := []byte("CurrentTerm") // as raft stores it
+	key := []byte(termKey)
 	term, err := store.GetUint64(key)
 	if err != nil {
 		return fmt.Errorf("read the term: %w", err)

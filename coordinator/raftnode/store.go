@@ -17,6 +17,7 @@ import (
 // Names on disk. Changing them would lose clusters.
 const (
 	dbFile      = "raft.db"
+	probeFile   = "probe"     // exists only for a moment
 	snapshotDir = "snapshots" // made by raft.FileSnapshotStore
 )
 

@@ -209,8 +209,9 @@ func Start(ctx context.Context, o Options) (_ *Node, err error) {
 		Validate: n.validate, Needs: n.connectors.MinVersion, Unaffected: n.connectors.Unaffected,
 		Logger: n.loggers.Logger("coordinator"), Timing: o.Timing, Listen: listen, Dial: standin.Or[standin.Dial](ctx, nil),
 		Usage: n.usage, Refused: n.refused, Figures: n.figures, Work: n.work, Placement: n.connectors.Placement, Indexes: n.keyIndexes,
-		Undisputed: n.undisputed,
-		SetLevel:   func(logger string, level slog.Level) { n.loggers.Set(logger, level, time.Now()) },
+		Undisputed:  n.undisputed,
+		BeforeWrite: standin.Or[standin.Disk](ctx, nil),
+		SetLevel:    func(logger string, level slog.Level) { n.loggers.Set(logger, level, time.Now()) },
 	})
 	if err != nil {
 		return nil, explainCoordinator(err, s)
