@@ -181,6 +181,8 @@ type Condition struct {
 	Zone    string     `json:"zone,omitempty"`
 	Fitness Fitness    `json:"fitness,omitzero"`
 	Usage   Usage      `json:"usage,omitzero"`
+	// DiskProblem says that the disk of its data.dir is full or hangs, or is "".
+	DiskProblem string `json:"disk_problem,omitempty"`
 }
 
 // SortAssignments orders assignments by task.

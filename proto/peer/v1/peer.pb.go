@@ -540,7 +540,11 @@ type StatusResponse struct {
 	Vitals         *Vitals     `protobuf:"bytes,18,opt,name=vitals,proto3" json:"vitals,omitempty"`
 	Usage          *Usage      `protobuf:"bytes,19,opt,name=usage,proto3" json:"usage,omitempty"`
 	// Where this node has found other nodes, by node.id.
-	Addresses     []*v1.KeyValue `protobuf:"bytes,20,rep,name=addresses,proto3" json:"addresses,omitempty"`
+	Addresses []*v1.KeyValue `protobuf:"bytes,20,rep,name=addresses,proto3" json:"addresses,omitempty"`
+	// As in HeartbeatRequest.
+	DiskProblem string `protobuf:"bytes,25,opt,name=disk_problem,json=diskProblem,proto3" json:"disk_problem,omitempty"`
+	// The term of the last entry that the node has.
+	LastEntryTerm uint64 `protobuf:"varint,26,opt,name=last_entry_term,json=lastEntryTerm,proto3" json:"last_entry_term,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -713,6 +717,20 @@ func (x *StatusResponse) GetAddresses() []*v1.KeyValue {
 		return x.Addresses
 	}
 	return nil
+}
+
+func (x *StatusResponse) GetDiskProblem() string {
+	if x != nil {
+		return x.DiskProblem
+	}
+	return ""
+}
+
+func (x *StatusResponse) GetLastEntryTerm() uint64 {
+	if x != nil {
+		return x.LastEntryTerm
+	}
+	return 0
 }
 
 // JoinRequest asks the leader to enter a node.
@@ -889,7 +907,9 @@ type HeartbeatRequest struct {
 	Hurries bool    `protobuf:"varint,11,opt,name=hurries,proto3" json:"hurries,omitempty"`
 	Vitals  *Vitals `protobuf:"bytes,12,opt,name=vitals,proto3" json:"vitals,omitempty"`
 	// Sent to a new leader, and then every few seconds.
-	Usage         *Usage `protobuf:"bytes,13,opt,name=usage,proto3" json:"usage,omitempty"`
+	Usage *Usage `protobuf:"bytes,13,opt,name=usage,proto3" json:"usage,omitempty"`
+	// Why the node cannot write to its data.dir; empty if it can.
+	DiskProblem   string `protobuf:"bytes,25,opt,name=disk_problem,json=diskProblem,proto3" json:"disk_problem,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1013,6 +1033,13 @@ func (x *HeartbeatRequest) GetUsage() *Usage {
 		return x.Usage
 	}
 	return nil
+}
+
+func (x *HeartbeatRequest) GetDiskProblem() string {
+	if x != nil {
+		return x.DiskProblem
+	}
+	return ""
 }
 
 // Usage is how busy a node is. CPU is in microseconds per second, and memory in bytes.
@@ -2643,7 +2670,7 @@ const file_peer_v1_peer_proto_rawDesc = "" +
 	"\afigures\x18\x17 \x01(\v2\x1f.sluice.peer.v1.FiguresResponseH\x00R\afigures\x122\n" +
 	"\x04work\x18\x18 \x01(\v2\x1c.sluice.peer.v1.WorkResponseH\x00R\x04workB\x06\n" +
 	"\x04body\"\x0f\n" +
-	"\rStatusRequest\"\xe8\x05\n" +
+	"\rStatusRequest\"\xb3\x06\n" +
 	"\x0eStatusResponse\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\tR\vincarnation\x12\x1d\n" +
@@ -2668,7 +2695,9 @@ const file_peer_v1_peer_proto_rawDesc = "" +
 	"\aindexes\x18\x11 \x03(\v2\x18.sluice.peer.v1.KeyIndexR\aindexes\x12.\n" +
 	"\x06vitals\x18\x12 \x01(\v2\x16.sluice.peer.v1.VitalsR\x06vitals\x12+\n" +
 	"\x05usage\x18\x13 \x01(\v2\x15.sluice.peer.v1.UsageR\x05usage\x126\n" +
-	"\taddresses\x18\x14 \x03(\v2\x18.sluice.raft.v1.KeyValueR\taddresses\"\x92\x02\n" +
+	"\taddresses\x18\x14 \x03(\v2\x18.sluice.raft.v1.KeyValueR\taddresses\x12!\n" +
+	"\fdisk_problem\x18\x19 \x01(\tR\vdiskProblem\x12&\n" +
+	"\x0flast_entry_term\x18\x1a \x01(\x04R\rlastEntryTerm\"\x92\x02\n" +
 	"\vJoinRequest\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\tR\vincarnation\x12!\n" +
@@ -2682,7 +2711,7 @@ const file_peer_v1_peer_proto_rawDesc = "" +
 	"\fJoinResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x14\n" +
-	"\x05index\x18\x02 \x01(\x04R\x05index\"\xfc\x03\n" +
+	"\x05index\x18\x02 \x01(\x04R\x05index\"\x9f\x04\n" +
 	"\x10HeartbeatRequest\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\tR\vincarnation\x12#\n" +
@@ -2697,7 +2726,8 @@ const file_peer_v1_peer_proto_rawDesc = "" +
 	" \x03(\v2\x18.sluice.peer.v1.KeyIndexR\aindexes\x12\x18\n" +
 	"\ahurries\x18\v \x01(\bR\ahurries\x12.\n" +
 	"\x06vitals\x18\f \x01(\v2\x16.sluice.peer.v1.VitalsR\x06vitals\x12+\n" +
-	"\x05usage\x18\r \x01(\v2\x15.sluice.peer.v1.UsageR\x05usage\"\xa2\x01\n" +
+	"\x05usage\x18\r \x01(\v2\x15.sluice.peer.v1.UsageR\x05usage\x12!\n" +
+	"\fdisk_problem\x18\x19 \x01(\tR\vdiskProblem\"\xa2\x01\n" +
 	"\x05Usage\x12\x10\n" +
 	"\x03cpu\x18\x01 \x01(\x03R\x03cpu\x12\x1b\n" +
 	"\tcpu_limit\x18\x02 \x01(\x03R\bcpuLimit\x12\x16\n" +
