@@ -128,6 +128,10 @@ var definitions = []Definition{
 	{Name: "cluster.join", Kind: List, DefaultText: "empty: a single-node cluster",
 		Help: "other nodes to join, as a comma-separated list of host:port; the list may include this node",
 		set:  as(peers, func(s *Settings) *[]string { return &s.ClusterJoin })},
+	{Name: "cluster.failure.timeout", Kind: Duration, Default: "1s",
+		Help: "roughly how long a node may be silent before its tasks move or a new leader is elected, from 1s to 10s; raise it for slow " +
+			"networks and throttled containers",
+		set: as(failureTimeout, func(s *Settings) *time.Duration { return &s.FailureTimeout })},
 	{Name: "peer.tls.ca", Kind: Text, DefaultText: "empty: no TLS",
 		Help: "PEM file with the CA certificates for all nodes, which is reloaded when it changes; set it with peer.tls.cert and " +
 			"peer.tls.key to enable mutual TLS between nodes",

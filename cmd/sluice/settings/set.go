@@ -112,6 +112,14 @@ func duration(text string) (time.Duration, error) {
 	return d, nil
 }
 
+func failureTimeout(text string) (time.Duration, error) {
+	d, err := duration(text)
+	if err != nil || d < time.Second || d > 10*time.Second {
+		return 0, errors.New("use a duration from 1s to 10s")
+	}
+	return d, nil
+}
+
 func boolean(text string) (bool, error) {
 	on, err := strconv.ParseBool(text)
 	if err != nil {

@@ -50,6 +50,8 @@ type Settings struct {
 	ClusterJoin    []string
 	// PeerTLS has the files for mutual TLS between nodes: all of them, or none.
 	PeerTLS peer.TLSFiles
+	// FailureTimeout scales the failure detector and the time-outs of Raft, whose defaults are for one second.
+	FailureTimeout time.Duration
 	// ClusterSecret is required of joining nodes; empty: none.
 	ClusterSecret string
 	// PreviousClusterSecret is valid beside ClusterSecret while the secret is being changed.

@@ -68,6 +68,8 @@ func TestErrorsNameTheFix(t *testing.T) {
 		{"join", "cluster.join: a:1,b", `"b" is not a host:port`},
 		{"join without a host", "cluster.join: a:1,:8093", `":8093" is not a host:port`},
 		{"join with a port out of range", "cluster.join: a:99999", "from 1 to 65535"},
+		{"failure timeout too short", "cluster.failure.timeout: 200ms", "from 1s to 10s"},
+		{"failure timeout too long", "cluster.failure.timeout: 1m", "from 1s to 10s"},
 		{"duration", "shutdown.timeout: 5", "a number with a unit"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
