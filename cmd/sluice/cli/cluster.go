@@ -48,6 +48,8 @@ type condition struct {
 	Zone    string            `json:"zone,omitempty"`
 	Fitness ownership.Fitness `json:"fitness,omitzero"`
 	Usage   ownership.Usage   `json:"usage,omitzero"`
+
+	DiskProblem string `json:"disk_problem,omitempty"`
 }
 
 // keyIndex is the index that a node has for a task of another.
@@ -110,6 +112,9 @@ func (c condition) remarks(now time.Time) []string {
 		return []string{"does not answer: " + c.Problem}
 	}
 	var out []string
+	if c.DiskProblem != "" {
+		out = append(out, c.DiskProblem)
+	}
 	if !c.Fitness.Fit() {
 		out = append(out, c.Fitness.Problem())
 	}
@@ -193,12 +198,14 @@ func (a *app) clusterStatus(client clientFunc) *cobra.Command {
 				Conditions []condition  `json:"conditions"`
 				Remark     string       `json:"remark,omitempty"`
 				Problems   []string     `json:"problems,omitempty"`
+				MayFail    int          `json:"may_fail"`
 				outage
 			}
 			if _, err := r.do(cmd.Context(), "GET", "/sluice/v1/cluster", nil, &st); err != nil {
 				return err
 			}
 			st.outage = outageOf(st.Node, st.Leader, st.Members, st.Conditions)
+			st.MayFail = spareVoters(st.Members, st.Conditions)
 			if a.output == "json" {
 				return a.json(st)
 			}
@@ -221,7 +228,7 @@ func (a *app) clusterStatus(client clientFunc) *cobra.Command {
 			}
 			rows := [][]string{
 				{"cluster", st.ClusterID}, {"leader", leader}, {"asked", st.Node},
-				{"nodes", nodes},
+				{"nodes", nodes}, {"may fail", describeSpare(st.MayFail, len(st.Members))},
 				{"connectors", strconv.Itoa(st.Connectors)},
 			}
 			if st.Problem != "" {

@@ -55,6 +55,34 @@ func outageOf(node, leader string, members []memberInfo, conditions []condition)
 	return o
 }
 
+// spareVoters returns how many more nodes may fail at once, whichever they are, before the cluster cannot elect a leader.
+func spareVoters(members []memberInfo, conditions []condition) int {
+	voters, working := 0, 0
+	for _, m := range members {
+		if !m.Voter {
+			continue
+		}
+		voters++
+		faulty := slices.ContainsFunc(conditions, func(c condition) bool { return c.Node == m.ID && (c.Problem != "" || c.DiskProblem != "") })
+		if m.Alive && !faulty {
+			working++
+		}
+	}
+	return max(working-(voters/2+1), 0)
+}
+
+func describeSpare(spare, nodes int) string {
+	switch {
+	case spare == 1:
+		return "1 node"
+	case spare > 1:
+		return fmt.Sprintf("%d nodes", spare)
+	case nodes < 3:
+		return "none; it takes three nodes to keep a leader when one fails"
+	}
+	return "none"
+}
+
 // stateAmong returns the state of a member, which is unknown while none of the members leads.
 func (m memberInfo) stateAmong(members []memberInfo) string {
 	if !slices.ContainsFunc(members, func(other memberInfo) bool { return other.Leader }) {

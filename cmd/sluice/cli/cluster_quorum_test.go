@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"encoding/json"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -38,5 +39,30 @@ func TestStatusWithoutLeader(t *testing.T) {
 				o.run(0, "cluster members", "n2 +voter +unknown")
 			}
 		})
+	}
+}
+
+func TestStatusSaysHowManyNodesMayFail(t *testing.T) {
+	// A node is a voter (v), a follower without a vote (f), or a voter that is dead (d), does not answer (s) or has a full disk (x).
+	for nodes, want := range map[string]int{"v": 0, "vv": 0, "vvv": 1, "vvvf": 1, "vvvvv": 2, "vvd": 0, "vvs": 0, "vvvvx": 1, "vss": 0} {
+		var members []memberInfo
+		var conditions []condition
+		for i, kind := range nodes {
+			id := fmt.Sprintf("n%d", i+1)
+			members = append(members, memberInfo{ID: id, Voter: kind != 'f', Alive: kind != 'd' && kind != 'x'})
+			conditions = append(conditions, condition{
+				Node: id, HoldsLease: true, Problem: map[rune]string{'s': "refused"}[kind], DiskProblem: map[rune]string{'x': "disk is full"}[kind],
+			})
+		}
+		node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			_ = json.NewEncoder(w).Encode(map[string]any{"node": "n1", "leader": "n1", "members": members, "conditions": conditions})
+		}))
+		defer node.Close()
+		o := &operator{t: t, env: []string{"SLUICE_URL=" + node.URL}}
+		o.run(0, "cluster status", "may fail +"+[]string{"none", "1 node", "2 nodes"}[want])
+		o.run(0, "cluster status -o json", fmt.Sprintf(`"may_fail": %d`, want))
+		if nodes == "vvvvx" {
+			o.run(0, "cluster status", "node n5 +disk is full")
+		}
 	}
 }

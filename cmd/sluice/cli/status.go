@@ -115,7 +115,7 @@ func (a *app) askCluster(ctx context.Context, r *restClient) (*status, error) {
 	for _, m := range s.Nodes {
 		at := slices.IndexFunc(cluster.Conditions, func(c condition) bool { return c.Node == m.ID && c.needsAttention() })
 		switch {
-		case !m.Alive:
+		case !m.Alive && (at < 0 || cluster.Conditions[at].DiskProblem == ""):
 			s.Problems = append(s.Problems, fmt.Sprintf("node %s is dead: start it, or run `sluice cluster remove %s`", m.ID, m.ID))
 		case at >= 0:
 			remark := cluster.Conditions[at].remarks(time.Now())[0]
@@ -134,7 +134,7 @@ func (a *app) askCluster(ctx context.Context, r *restClient) (*status, error) {
 // needsAttention reports whether a live node cannot run tasks. Its first remark is then the reason.
 func (c condition) needsAttention() bool {
 	failed := func(r ownership.Reach) bool { return r != ownership.Reachable && r != ownership.NotProbed }
-	return c.Problem != "" || !c.HoldsLease || failed(c.Fitness.Kafka) || failed(c.Fitness.Lake)
+	return c.Problem != "" || c.DiskProblem != "" || !c.HoldsLease || failed(c.Fitness.Kafka) || failed(c.Fitness.Lake)
 }
 
 func (s *status) lines(width int) []string {
