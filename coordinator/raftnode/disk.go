@@ -104,6 +104,20 @@ func (n *Node) DiskFault() error {
 	return nil
 }
 
+// probeDisk probes the disk until the node closes. A node that is alone has nobody to give its work to, so it leaves a healthy disk idle.
+func (n *Node) probeDisk() {
+	for {
+		select {
+		case <-time.After(n.disk.hangAfter):
+		case <-n.disk.ctx.Done():
+			return
+		}
+		if len(n.Servers()) > 1 || n.DiskFault() != nil {
+			n.disk.probe()
+		}
+	}
+}
+
 // probe writes a small file and removes it, so that a fault is noticed while the log is idle.
 func (d *disk) probe() {
 	_ = d.write(probeFile, func() error { // write records the error

@@ -15,6 +15,8 @@ var (
 	ErrClosed = errors.New("raft node is closed")
 	// ErrDamaged means that the files on disk cannot be used. The error that wraps it names the file and the way out.
 	ErrDamaged = errors.New("raft files are damaged")
+	// ErrDiskFull means that the files cannot be opened for lack of space. They are intact.
+	ErrDiskFull = errors.New("the disk of data.dir is full")
 	// ErrInUse: another process has the files open.
 	ErrInUse = errors.New("raft files are in use by another process")
 )

@@ -25,7 +25,8 @@ func (g *logger) level(l hclog.Level, msg string) slog.Level {
 	switch l {
 	case hclog.Error:
 		for _, ordinary := range []string{"failed to heartbeat to", "failed to appendEntries to", "failed to make requestVote",
-			"failed to pipeline appendEntries", "failed to decode incoming command", "failed to flush response", "peer has newer term"} {
+			"failed to pipeline appendEntries", "failed to decode incoming command", "failed to flush response", "peer has newer term",
+			"failed to append to logs"} {
 			if strings.Contains(msg, ordinary) {
 				return slog.LevelDebug
 			}

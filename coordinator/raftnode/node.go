@@ -9,6 +9,8 @@ import (
 	"log/slog"
 	"net"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -38,11 +40,23 @@ func (t Timing) withDefaults() Timing {
 	return t
 }
 
+// Scaled returns the time-outs multiplied by factor.
+func (t Timing) Scaled(factor float64) Timing {
+	t = t.withDefaults()
+	for _, d := range []*time.Duration{&t.Heartbeat, &t.Election, &t.LeaderLease} {
+		*d = time.Duration(float64(*d) * factor)
+	}
+	return t
+}
+
 // Options of a node.
 type Options struct {
 	// Abstain keeps the node out of elections until Vote is called. It is for nodes without Raft state, which may have
 	// lost the votes that they gave and the entries that they acknowledged.
 	Abstain bool
+	// HoldSoleVote does the same for a node whose files give it the only vote. They may be an old copy, and no other node could keep it
+	// from electing itself.
+	HoldSoleVote bool
 	// ID never changes. Address is where the other nodes reach this one.
 	ID, Address string
 	// Dir is data.dir/raft. If it is empty, everything is kept in memory, for tests.
@@ -80,6 +94,12 @@ type Node struct {
 	trans  *nudged
 	config *raft.Config
 	asked  futures
+	office *office
+
+	held        atomic.Bool
+	handingOver atomic.Bool
+	formed      atomic.Bool
+	probing     sync.WaitGroup
 }
 
 // Open starts a node with the state on disk. A new node belongs to no cluster until it is bootstrapped or added by a
@@ -121,22 +141,37 @@ func Open(o Options) (*Node, error) {
 			return nil, err
 		}
 	}
+	n.office = &office{resigns: make(chan struct{}), followers: map[raft.ServerID]follower{}}
 	n.disk = newDisk(o)
-	n.stores.watch(n.disk)
+	db := n.stores.watch(n.disk)
 	had, err := n.Formed()
+	if err == nil {
+		err = db.coverNewest(n.stores.snaps)
+	}
+	if err == nil && had && o.HoldSoleVote {
+		var stored []Server
+		stored, err = n.storedServers()
+		n.held.Store(isSoleVoter(stored, o.ID))
+	}
 	if err != nil {
-		return nil, errors.Join(err, n.stores.close())
+		return nil, errors.Join(fmt.Errorf("start raft from %s: %w", o.Dir, err), n.stores.close())
 	}
 	var tr transport
 	if o.Network != nil {
 		tr = o.Network.attach(o.Address, t.Heartbeat)
 	} else {
 		tr = routed{raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
-			Stream: streams{o.Listener, o}, MaxPool: 3, Timeout: 5 * time.Second, Logger: log, MsgpackUseNewTimeFormat: true,
+			Stream: streams{o.Listener, o}, MaxPool: 3, Timeout: max(5*time.Second, 2*t.Heartbeat), Logger: log,
+			MsgpackUseNewTimeFormat: true,
 		})}
 	}
-	n.trans = newNudged(tr, o.Abstain || !had)
-	n.raft, err = raft.NewRaft(conf, n.fsm, n.stores.log, n.stores.stable, n.stores.snaps, n.trans)
+	n.trans = newNudged(tr, n, db, o.Abstain || !had || n.Held())
+	initial := *conf
+	if n.Held() {
+		initial.HeartbeatTimeout = never
+		initial.ElectionTimeout = never
+	}
+	n.raft, err = raft.NewRaft(&initial, n.fsm, n.stores.log, n.stores.stable, n.stores.snaps, n.trans)
 	if err != nil {
 		if n.fsm.err != nil {
 			err = n.fsm.err
@@ -144,7 +179,9 @@ func Open(o Options) (*Node, error) {
 		return nil, errors.Join(fmt.Errorf("start raft from %s: %w", o.Dir, err), n.trans.Close(), n.stores.close())
 	}
 	n.trans.node.Store(n)
-	if servers := n.Servers(); len(servers) == 1 && servers[0].ID == o.ID {
+	db.raft.Store(n.raft)
+	n.probing.Go(n.probeDisk)
+	if servers := n.Servers(); len(servers) == 1 && servers[0].ID == o.ID && !n.Held() {
 		n.elect()
 	}
 	return n, nil
@@ -152,27 +189,38 @@ func Open(o Options) (*Node, error) {
 
 // Elect makes this voter stand for election at once, as if the leader had asked it to. It saves the wait for the
 // time-out if the leader is known to be gone. A wrong call costs an election, but is safe.
-func (n *Node) Elect() { n.elect() }
+func (n *Node) Elect() {
+	if n.trans.mayStand() == nil {
+		n.elect()
+	}
+}
 
 // elect makes a cluster of one lead at once. If it fails, the ordinary election takes place.
 func (n *Node) elect() {
-	if err := n.trans.elect(n.opts.ID, n.opts.Address, n.config.HeartbeatTimeout); err != nil {
+	if err := n.trans.tell(&raft.TimeoutNowRequest{RPCHeader: n.trans.header}, n.config.HeartbeatTimeout); err != nil {
 		n.opts.Logger.Debug("raft: early election", "error", err)
 	}
 }
 
 // Formed reports whether the node has Raft state, because it was bootstrapped or added, now or by an earlier process.
 func (n *Node) Formed() (bool, error) {
+	if n.formed.Load() { // A node must be able to answer without its disk.
+		return true, nil
+	}
 	ok, err := raft.HasExistingState(n.stores.log, n.stores.stable, n.stores.snaps)
 	if err != nil {
 		return false, fmt.Errorf("look for raft state: %w", err)
 	}
+	n.formed.CompareAndSwap(false, ok)
 	return ok, nil
 }
 
 // Vote ends the abstention. A leader has admitted this node without a vote, so no vote counts that it might have given
-// before.
-func (n *Node) Vote() { n.trans.abstains.Store(false) }
+// before. For a held node it may also mean that its files are current.
+func (n *Node) Vote() {
+	n.trans.abstains.Store(false)
+	n.release()
+}
 
 // Abstains reports whether the node stays out of elections. Unlike Formed, that does not change when a leader sends
 // its log.
@@ -201,8 +249,12 @@ func (n *Node) Apply(ctx context.Context, data []byte) (uint64, any, error) {
 			return 0, nil, errors.Join(ErrNotLeader, context.DeadlineExceeded)
 		}
 	}
-	f := n.raft.Apply(data, timeout)
-	if err := n.wait(ctx, f); err != nil {
+	var f raft.ApplyFuture
+	err := n.propose(ctx, func() raft.Future {
+		f = n.raft.Apply(data, timeout)
+		return f
+	})
+	if err != nil {
 		return 0, nil, err
 	}
 	if err, ok := f.Response().(error); ok {
@@ -216,6 +268,7 @@ func (n *Node) wait(ctx context.Context, f raft.Future) error {
 	if !n.asked.begin() {
 		return translate(raft.ErrRaftShutdown)
 	}
+	resigns := n.office.nextResignation()
 	done := make(chan error, 1)
 	go func() {
 		defer n.asked.end()
@@ -224,23 +277,37 @@ func (n *Node) wait(ctx context.Context, f raft.Future) error {
 	select {
 	case err := <-done:
 		return translate(err)
+	case <-resigns:
+		return errors.Join(ErrUnknown, errResigned)
 	case <-ctx.Done():
 		return errors.Join(ErrUnknown, ctx.Err())
 	}
 }
 
 // Barrier waits until all earlier entries have been applied on this node. An error means that it does not lead.
-func (n *Node) Barrier(ctx context.Context) error { return n.wait(ctx, n.raft.Barrier(0)) }
+func (n *Node) Barrier(ctx context.Context) error {
+	return n.propose(ctx, func() raft.Future { return n.raft.Barrier(configTimeout) })
+}
 
 // Verify checks with a majority that this node still leads.
-func (n *Node) Verify(ctx context.Context) error { return n.wait(ctx, n.raft.VerifyLeader()) }
+func (n *Node) Verify(ctx context.Context) error {
+	if n.office.hasResigned(n.Term()) {
+		return errors.Join(ErrNotLeader, errResigned)
+	}
+	return n.wait(ctx, n.raft.VerifyLeader())
+}
 
 // IsLeader reports whether this node believes that it leads.
-func (n *Node) IsLeader() bool { return n.raft.State() == raft.Leader }
+func (n *Node) IsLeader() bool {
+	return n.raft.State() == raft.Leader && !n.office.hasResigned(n.Term())
+}
 
 // Leader returns the leader's id and address, which are empty if there is none.
 func (n *Node) Leader() (id, address string) {
 	a, i := n.raft.LeaderWithID()
+	if string(i) == n.opts.ID && n.office.hasResigned(n.Term()) {
+		return "", ""
+	}
 	// A leader of an older release sends the address on which it listens.
 	if host, _, _ := net.SplitHostPort(string(a)); net.ParseIP(host).IsUnspecified() {
 		for _, s := range n.Servers() {
@@ -279,8 +346,12 @@ func (n *Node) Servers() []Server {
 	if f.Error() != nil {
 		return nil
 	}
+	return serversOf(f.Configuration())
+}
+
+func serversOf(c raft.Configuration) []Server {
 	var out []Server
-	for _, s := range f.Configuration().Servers {
+	for _, s := range c.Servers {
 		out = append(out, Server{ID: string(s.ID), Address: string(s.Address), Voter: s.Suffrage == raft.Voter})
 	}
 	return out
@@ -291,30 +362,30 @@ const configTimeout = 5 * time.Second
 
 // AddNonvoter adds a server that follows without a vote, or changes its address.
 func (n *Node) AddNonvoter(ctx context.Context, id, address string) error {
-	return n.wait(ctx, n.raft.AddNonvoter(raft.ServerID(id), raft.ServerAddress(address), 0, configTimeout))
+	return n.propose(ctx, func() raft.Future {
+		return n.raft.AddNonvoter(raft.ServerID(id), raft.ServerAddress(address), 0, configTimeout)
+	})
 }
 
 // AddVoter adds a server with a vote, gives a follower a vote, or changes a voter's address.
 func (n *Node) AddVoter(ctx context.Context, id, address string) error {
-	return n.wait(ctx, n.raft.AddVoter(raft.ServerID(id), raft.ServerAddress(address), 0, configTimeout))
+	return n.propose(ctx, func() raft.Future {
+		return n.raft.AddVoter(raft.ServerID(id), raft.ServerAddress(address), 0, configTimeout)
+	})
 }
 
 // Demote removes the vote of a server.
 func (n *Node) Demote(ctx context.Context, id string) error {
-	return n.wait(ctx, n.raft.DemoteVoter(raft.ServerID(id), 0, configTimeout))
+	return n.propose(ctx, func() raft.Future {
+		return n.raft.DemoteVoter(raft.ServerID(id), 0, configTimeout)
+	})
 }
 
 // Remove removes a server from the configuration.
 func (n *Node) Remove(ctx context.Context, id string) error {
-	return n.wait(ctx, n.raft.RemoveServer(raft.ServerID(id), 0, configTimeout))
-}
-
-// Transfer hands leadership to another voter. If id is empty, raft picks the most up-to-date one.
-func (n *Node) Transfer(ctx context.Context, id, address string) error {
-	if id == "" {
-		return n.wait(ctx, n.raft.LeadershipTransfer())
-	}
-	return n.wait(ctx, n.raft.LeadershipTransferToServer(raft.ServerID(id), raft.ServerAddress(address)))
+	return n.propose(ctx, func() raft.Future {
+		return n.raft.RemoveServer(raft.ServerID(id), 0, configTimeout)
+	})
 }
 
 // Snapshot takes a snapshot and trims the log.
@@ -362,11 +433,26 @@ func (n *Node) configured(ctx context.Context, do func() error) error {
 }
 
 // Close stops the node and closes its files. It first waits for the answers to open calls, which takes a leader without
-// majority as long as its lease.
+// majority as long as its lease. It does not wait for a disk that hangs, since nothing can interrupt such a write.
 func (n *Node) Close() error {
 	n.disk.cancel()
 	n.asked.close(4 * n.config.LeaderLeaseTimeout)
-	return errors.Join(n.raft.Shutdown().Error(), n.trans.Close(), n.stores.close())
+	closed := make(chan error, 1)
+	go func() {
+		err := errors.Join(n.raft.Shutdown().Error(), n.trans.Close(), n.stores.close())
+		n.probing.Wait()
+		closed <- err
+	}()
+	for {
+		select {
+		case err := <-closed:
+			return err
+		case <-time.After(n.disk.hangAfter):
+			if n.disk.hangs() {
+				return errors.Join(n.DiskFault(), n.trans.Close())
+			}
+		}
+	}
 }
 
 // Recover makes the node whose files are in o.Dir the only member of its cluster, with everything that it knows. It is

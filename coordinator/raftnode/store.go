@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime/debug"
+	"syscall"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -94,6 +95,8 @@ func openBolt(path string, covered uint64) (store *raftboltdb.BoltStore, err err
 	switch {
 	case errors.Is(err, bolterrors.ErrTimeout):
 		return nil, fmt.Errorf("%w: %s is locked. Is another sluice running with this data.dir?", ErrInUse, path)
+	case errors.Is(err, syscall.ENOSPC):
+		return nil, fmt.Errorf("%w: free some space in %s and start the node again (%w)", ErrDiskFull, filepath.Dir(path), err)
 	case errors.Is(err, os.ErrPermission):
 		return nil, fmt.Errorf("open raft log %s: %w", path, err)
 	case err != nil:

@@ -16,43 +16,61 @@ type transport interface {
 	raft.WithClose
 }
 
-// nudged forwards the requests of a transport, except those for votes while the node abstains. It also lets the node
-// send TimeoutNow to itself, which makes a cluster of one elect itself at once instead of waiting for a time-out. It
-// does not support pipelines.
+// nudged stands between raft and its transport. It keeps the node out of elections while it abstains or is unfit to lead, silences a leader
+// that has resigned, and lets the node send requests to itself. It does not support pipelines.
 type nudged struct {
 	transport
+	header   raft.RPCHeader // of this node's own messages
+	office   *office
+	db       *watchedDB
 	abstains atomic.Bool
 	node     atomic.Pointer[Node] // nil until raft has started
 	out      chan raft.RPC
+	beats    chan raft.RPC // a heartbeat that has been answered, and that raft has yet to see
 	done     chan struct{}
 	once     sync.Once
 	wg       sync.WaitGroup
 }
 
-func newNudged(t transport, abstains bool) *nudged {
-	n := &nudged{transport: t, out: make(chan raft.RPC), done: make(chan struct{})}
+func newNudged(t transport, node *Node, db *watchedDB, abstains bool) *nudged {
+	n := &nudged{
+		transport: t, office: node.office, db: db, out: make(chan raft.RPC), beats: make(chan raft.RPC, 1), done: make(chan struct{}),
+		header: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(node.opts.ID), Addr: []byte(node.opts.Address)},
+	}
 	n.abstains.Store(abstains)
 	in := t.Consumer()
 	n.wg.Go(func() {
 		for {
 			select {
 			case rpc := <-in:
-				if n.abstains.Load() && refuseVote(rpc) {
-					continue
-				}
-				rpc.Command = n.vouch(rpc.Command)
-				select {
-				case n.out <- rpc:
-				case <-n.done:
-					rpc.Respond(nil, raft.ErrTransportShutdown)
-					return
-				}
+				n.receive(rpc)
+			case rpc := <-n.beats:
+				n.deliver(rpc)
 			case <-n.done:
 				return
 			}
 		}
 	})
 	return n
+}
+
+// receive refuses a request of another node, or passes it on to raft.
+func (n *nudged) receive(rpc raft.RPC) {
+	if n.abstains.Load() && refuseVote(rpc) {
+		return
+	}
+	switch req := rpc.Command.(type) {
+	case *raft.TimeoutNowRequest:
+		if err := n.mayStand(); err != nil {
+			rpc.Respond(nil, err)
+			return
+		}
+	case *raft.AppendEntriesRequest:
+		rpc.Command = n.db.afterSnapshot(req)
+	default:
+		rpc.Command = n.vouch(req)
+	}
+	n.deliver(rpc)
 }
 
 // vouch presents every candidate to raft under the id of a known voter, since raft refuses the others. A node that was away while the
@@ -100,11 +118,36 @@ func refuseVote(rpc raft.RPC) bool {
 
 var errAbstains = errors.New("this node cannot be elected until a leader has added it again")
 
+// mayStand returns an error if this node must not stand for election now.
+func (n *nudged) mayStand() error {
+	switch {
+	case n.abstains.Load():
+		return errAbstains
+	case n.office.standsAside():
+		return errResigned
+	default: // Raft steps down if it cannot write its log. The others get some time to elect one of themselves.
+		return n.db.disk.failedWithin(dbFile, n.db.disk.hangAfter)
+	}
+}
+
+// AppendEntries implements raft.Transport.
+func (n *nudged) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest,
+	resp *raft.AppendEntriesResponse) error {
+	if n.office.hasResigned(args.Term) {
+		return errResigned
+	}
+	err := n.transport.AppendEntries(id, target, args, resp)
+	if err == nil {
+		n.office.noteAnswer(id, args, resp)
+	}
+	return err
+}
+
 // RequestVote implements raft.Transport.
 func (n *nudged) RequestVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestVoteRequest,
 	resp *raft.RequestVoteResponse) error {
-	if n.abstains.Load() {
-		return errAbstains
+	if err := n.mayStand(); err != nil {
+		return err
 	}
 	return n.transport.RequestVote(id, target, args, resp)
 }
@@ -112,8 +155,8 @@ func (n *nudged) RequestVote(id raft.ServerID, target raft.ServerAddress, args *
 // RequestPreVote implements raft.WithPreVote.
 func (n *nudged) RequestPreVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestPreVoteRequest,
 	resp *raft.RequestPreVoteResponse) error {
-	if n.abstains.Load() {
-		return errAbstains
+	if err := n.mayStand(); err != nil {
+		return err
 	}
 	return n.transport.RequestPreVote(id, target, args, resp)
 }
@@ -134,15 +177,10 @@ func (n *nudged) Close() error {
 	return err
 }
 
-// elect makes this node stand for election at once.
-func (n *nudged) elect(id, address string, timeout time.Duration) error {
+// tell sends a request to this node's own raft.
+func (n *nudged) tell(command any, timeout time.Duration) error {
 	answer := make(chan raft.RPCResponse, 1)
-	rpc := raft.RPC{
-		Command: &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{
-			ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(id), Addr: []byte(address),
-		}},
-		RespChan: answer,
-	}
+	rpc := raft.RPC{Command: command, RespChan: answer}
 	timer := time.NewTimer(timeout)
 	defer timer.Stop()
 	select {

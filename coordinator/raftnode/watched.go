@@ -1,7 +1,10 @@
 package raftnode
 
 import (
+	"errors"
 	"sync"
+	"sync/atomic"
+	"time"
 
 	"github.com/hashicorp/raft"
 )
@@ -10,11 +13,12 @@ import (
 const termKey = "CurrentTerm"
 
 // watch makes all writes of the stores pass through d.
-func (s *stores) watch(d *disk) {
+func (s *stores) watch(d *disk) *watchedDB {
 	db := &watchedDB{LogStore: s.log, StableStore: s.stable, disk: d}
 	s.log = db
 	s.stable = db
 	s.snaps = watchedSnapshots{s.snaps, db}
+	return db
 }
 
 // watchedDB is the log and the stable store of a node.
@@ -25,7 +29,9 @@ func (s *stores) watch(d *disk) {
 type watchedDB struct {
 	raft.LogStore
 	raft.StableStore
-	disk *disk
+	disk     *disk
+	raft     atomic.Pointer[raft.Raft] // nil until it has started
+	snapshot atomic.Pointer[position]  // the end of the newest snapshot, or nil
 
 	mu      sync.Mutex
 	unsaved uint64 // the term that is not on disk yet, or 0
@@ -76,7 +82,27 @@ func (w *watchedDB) Set(key, value []byte) error {
 func (w *watchedDB) StoreLog(l *raft.Log) error { return w.StoreLogs([]*raft.Log{l}) }
 
 func (w *watchedDB) StoreLogs(logs []*raft.Log) error {
-	return w.write(dbFile, func() error { return w.LogStore.StoreLogs(logs) })
+	for {
+		err := w.write(dbFile, func() error { return w.LogStore.StoreLogs(logs) })
+		if err == nil {
+			return nil
+		}
+		r := w.raft.Load()
+		if r == nil || r.State() != raft.Leader {
+			return err
+		}
+		// A leader steps down after this error, and its proposals must be repeated at the next one.
+		err = errors.Join(ErrUnknown, err)
+		if logs[0].Type != raft.LogConfiguration {
+			return err
+		}
+		// Raft would use the new configuration although no log has it. So this write hangs instead of failing.
+		select {
+		case <-time.After(100 * time.Millisecond):
+		case <-w.disk.ctx.Done():
+			return err
+		}
+	}
 }
 
 func (w *watchedDB) DeleteRange(first, last uint64) error {
@@ -98,16 +124,17 @@ func (w watchedSnapshots) Create(version raft.SnapshotVersion, index, term uint6
 	if err != nil {
 		return nil, err
 	}
-	return watchedSink{sink, w.db.disk}, nil
+	return watchedSink{sink, w.db, position{index, term}}, nil
 }
 
 type watchedSink struct {
 	raft.SnapshotSink
-	disk *disk
+	db   *watchedDB
+	last position
 }
 
 func (w watchedSink) Write(p []byte) (n int, err error) {
-	err = w.disk.write(snapshotDir, func() (err error) {
+	err = w.db.disk.write(snapshotDir, func() (err error) {
 		n, err = w.SnapshotSink.Write(p)
 		return err
 	})
@@ -115,9 +142,9 @@ func (w watchedSink) Write(p []byte) (n int, err error) {
 }
 
 func (w watchedSink) Close() error {
-	err := w.disk.write(snapshotDir, w.SnapshotSink.Close)
+	err := w.db.disk.write(snapshotDir, w.SnapshotSink.Close)
 	if err != nil {
-		_ = w.Cancel() // there is another error already
+		return errors.Join(err, w.Cancel())
 	}
-	return err
+	return w.db.cover(w.last)
 }
