@@ -24,6 +24,7 @@ func (c *Coordinator) Condition() ownership.Condition {
 		Node: c.opts.NodeID, AppliedIndex: c.node.AppliedIndex(), Term: c.node.Term(), HoldsLease: c.HoldsLease(),
 		Binary: c.opts.Version, CommandVersion: state.CommandVersion, PeerVersion: peer.Version, SnapshotFormat: state.SnapshotFormat,
 		Indexes: c.indexes(), Zone: c.opts.Zone, Fitness: fitnessOf(c.vitals()), Usage: usageFromProto(c.usage()),
+		DiskProblem: c.diskProblem(),
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -77,6 +78,7 @@ func (c *Coordinator) conditionOf(ctx context.Context, m state.Member) ownership
 		Binary: st.GetVersions().GetBinary(), CommandVersion: st.GetVersions().GetCommand(), PeerVersion: st.GetVersions().GetPeer(),
 		SnapshotFormat: st.GetVersions().GetSnapshot(), Indexes: indexesFromProto(st.GetIndexes()),
 		Zone: st.GetVitals().GetZone(), Fitness: fitnessOf(st.GetVitals()), Usage: usageFromProto(st.GetUsage()),
+		DiskProblem: st.GetDiskProblem(),
 	}
 }
 

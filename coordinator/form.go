@@ -24,25 +24,17 @@ func (c *Coordinator) form(ctx context.Context) error {
 	if !c.node.Abstains() {
 		return c.rejoin(ctx)
 	}
-	if err := c.joining.begin(); err != nil {
-		return err
+	enter := c.joinOrFound
+	if c.node.Held() {
+		enter = c.confirmSoleVote
 	}
-	for {
-		done, wait, err := c.formStep(ctx)
-		if err != nil {
-			return err
-		}
-		if done {
-			break
-		}
-		c.waitFor(wait)
-		if !sleep(ctx, max(c.timing.Heartbeat/2, 10*time.Millisecond)) {
-			return nil
-		}
+	if err := enter(ctx); err != nil || ctx.Err() != nil {
+		return err
 	}
 	if err := c.joining.end(); err != nil {
 		return err
 	}
+	c.awaited.Store(nil)
 	c.node.Vote()
 	select {
 	case <-c.ready:
@@ -51,6 +43,23 @@ func (c *Coordinator) form(ctx context.Context) error {
 		return nil
 	}
 	return c.rejoin(ctx)
+}
+
+// joinOrFound returns once a node without data has been admitted to a cluster or has formed one, or when ctx ends.
+func (c *Coordinator) joinOrFound(ctx context.Context) error {
+	if err := c.joining.begin(); err != nil {
+		return err
+	}
+	for {
+		done, wait, err := c.formStep(ctx)
+		if done || err != nil {
+			return err
+		}
+		c.waitFor(wait)
+		if !sleep(ctx, max(c.timing.Heartbeat/2, 10*time.Millisecond)) {
+			return nil
+		}
+	}
 }
 
 // askTimeout limits a question to a seed or to the lake.
@@ -66,9 +75,6 @@ type seed struct {
 
 // formStep asks the seeds once and takes the next step.
 func (c *Coordinator) formStep(ctx context.Context) (done bool, wait string, err error) {
-	if c.node.IsLeader() { // as the only voter: it has formed or recovered its cluster, and was stopped before it noted that
-		return true, "", nil
-	}
 	seeds := c.askSeeds(ctx, c.opts.Join)
 	var silent, empty []string
 	var cluster string

@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"sluice.io/sluice/coordinator/peer"
 	"sluice.io/sluice/coordinator/raftnode"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/internal/testkit/ports"
@@ -260,9 +261,10 @@ func single(t testing.TB, b *broker) *testNode {
 
 // network lets tests cut nodes off from one another.
 type network struct {
-	mu    sync.Mutex
-	cut   map[[2]string]bool
-	conns map[*cutConn]bool
+	mu      sync.Mutex
+	cut     map[[2]string]bool
+	conns   map[*cutConn]bool
+	connect peer.DialFunc
 }
 
 type cutConn struct {
@@ -279,7 +281,7 @@ func (c *cutConn) Close() error {
 }
 
 func newNetwork() *network {
-	return &network{cut: map[[2]string]bool{}, conns: map[*cutConn]bool{}}
+	return &network{cut: map[[2]string]bool{}, conns: map[*cutConn]bool{}, connect: new(net.Dialer).DialContext}
 }
 
 func (w *network) dial(from string) func(ctx context.Context, network, addr string) (net.Conn, error) {
@@ -295,8 +297,7 @@ func (w *network) dial(from string) func(ctx context.Context, network, addr stri
 			}
 			return nil, fmt.Errorf("dial %s: no route", addr)
 		}
-		var d net.Dialer
-		conn, err := d.DialContext(ctx, network, addr)
+		conn, err := w.connect(ctx, network, addr)
 		if err != nil {
 			return nil, err
 		}
@@ -315,8 +316,14 @@ func (w *network) dial(from string) func(ctx context.Context, network, addr stri
 
 // set cuts or heals the way between two addresses, in both directions.
 func (w *network) set(a, b string, cut bool) {
+	w.setOneWay(a, b, cut)
+	w.setOneWay(b, a, cut)
+}
+
+// setOneWay cuts or heals the connections that one address opens to another.
+func (w *network) setOneWay(from, to string, cut bool) {
 	w.mu.Lock()
-	w.cut[[2]string{a, b}], w.cut[[2]string{b, a}] = cut, cut
+	w.cut[[2]string{from, to}] = cut
 	var dead []*cutConn
 	for c := range w.conns {
 		if w.cut[[2]string{c.from, c.to}] {

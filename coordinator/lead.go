@@ -52,6 +52,9 @@ func (c *Coordinator) leading() *leadership {
 // campaign leads whenever this node is elected. It waits for everything that a term has started before it leads again
 // or returns.
 func (c *Coordinator) campaign(ctx context.Context) {
+	var watching sync.WaitGroup
+	defer watching.Wait()
+	watching.Go(func() { c.watchDisk(ctx) })
 	for {
 		if c.node.IsLeader() {
 			c.leadOnce(ctx)
@@ -59,6 +62,7 @@ func (c *Coordinator) campaign(ctx context.Context) {
 		if !c.node.IsLeader() {
 			select {
 			case <-c.node.LeaderCh():
+			case <-time.After(c.timing.Lease):
 			case <-ctx.Done():
 				return
 			}

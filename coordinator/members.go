@@ -1,6 +1,7 @@
 package coordinator
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -32,10 +33,13 @@ func (l *leadership) members(ctx context.Context) error {
 			if v.alive {
 				l.c.log.Info("a node is back", "member", m.ID)
 			} else {
+				if l.resignIfUnreachable() {
+					return raftnode.ErrNotLeader
+				}
 				if !l.pulses.condemn(m.ID) {
 					continue
 				}
-				l.c.log.Warn("a node is gone; reassigning its tasks", "member", m.ID, "silent", v.silent.Round(time.Millisecond))
+				l.logDeath(m, v)
 			}
 			err := l.propose(ctx, &raftv1.Command{Body: &raftv1.Command_MarkMember{MarkMember: &raftv1.MarkMember{
 				Id: m.ID, Incarnation: m.Incarnation, Alive: v.alive,
@@ -52,6 +56,15 @@ func (l *leadership) members(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+func (l *leadership) logDeath(m state.Member, v verdict) {
+	if v.stuck {
+		cause := cmp.Or(v.request.GetDiskProblem(), "it does not apply the Raft log")
+		l.c.log.Warn("a node is stuck; reassigning its tasks", "member", m.ID, "cause", cause)
+		return
+	}
+	l.c.log.Warn("a node is gone; reassigning its tasks", "member", m.ID, "silent", v.silent.Round(time.Millisecond))
 }
 
 func differs(m state.Member, r *peerv1.HeartbeatRequest) bool {

@@ -88,6 +88,20 @@ func (t Timing) withDefaults() Timing {
 	return t
 }
 
+// Scaled returns t with the time-outs of the failure detector and of Raft multiplied by factor, if that is above 1. Heartbeats are sent as
+// often as before, so nodes with different factors work together.
+func (t Timing) Scaled(factor float64) Timing {
+	if factor <= 1 {
+		return t
+	}
+	t = t.withDefaults()
+	for _, d := range []*time.Duration{&t.Lease, &t.Dead, &t.DeadVoter} {
+		*d = time.Duration(float64(*d) * factor)
+	}
+	t.Raft = t.Raft.Scaled(factor)
+	return t
+}
+
 // Options of a Coordinator.
 type Options struct {
 	// NodeID is this node's name for all time; unique in the cluster. Default: the host's name.

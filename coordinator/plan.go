@@ -52,6 +52,7 @@ func (l *leadership) plan(ctx context.Context) error {
 		return nil // a new leader does not know yet who has which index
 	}
 	outage := l.pulses.addVitals(&in, now)
+	l.pulses.closeFaultyDisks(in.Nodes)
 	l.pulses.addLoads(&in)
 	in.Needs = l.connectorNeeds()
 	// Balance soon after a node has joined or left, but not immediately: more nodes may follow.

@@ -20,17 +20,18 @@ import (
 
 // pulse is what the leader knows of a node beyond the log.
 type pulse struct {
-	last    time.Time // of the last heartbeat; when leading began, before the first
-	well    time.Time // since when without a gap
-	life    string
-	retired map[string]bool
-	request *peerv1.HeartbeatRequest // nil before the first heartbeat of this term
-	usage   ownership.Usage
-	report  placement.Report // replaced, never changed
-	outdone time.Time        // since when another node reaches more of Kafka and the lake; zero if none does
-	probing bool
-	refused int // consecutive probes that found nobody listening
-	gone    bool
+	last     time.Time // of the last heartbeat; when leading began, before the first
+	well     time.Time // since when without a gap
+	life     string
+	retired  map[string]bool
+	request  *peerv1.HeartbeatRequest // nil before the first heartbeat of this term
+	usage    ownership.Usage
+	report   placement.Report // replaced, never changed
+	outdone  time.Time        // since when another node reaches more of Kafka and the lake; zero if none does
+	progress progress
+	probing  bool
+	refused  int // consecutive probes that found nobody listening
+	gone     bool
 	// condemned while the entry that declares the node dead is on its way: no heartbeat is answered with a lease
 	// meanwhile, so no lease outlives the decision.
 	condemned bool
@@ -96,6 +97,14 @@ func (p *pulses) heard(req *peerv1.HeartbeatRequest) (bool, error) {
 	if now.Sub(b.last) > p.c.timing.Dead {
 		b.well = now
 	}
+	if fresh {
+		b.progress = progress{}
+	}
+	wasCurrent := b.progress.current
+	b.progress.note(req, p.c.node.CommitIndex(), now)
+	if b.progress.current && !wasCurrent {
+		p.wake()
+	}
 	b.last = now
 	b.life = life
 	b.refused = 0
@@ -126,12 +135,32 @@ type verdict struct {
 	// the last heartbeat in this term, or nil
 	request *peerv1.HeartbeatRequest
 	well    time.Time
-	silent  time.Duration
+	silent  time.Duration // or, if it is stuck, for how long
+	stuck   bool          // it is not alive although it sends heartbeats
 }
 
-// judge decides whether a member is alive. If it has been silent for a while, its port is probed. If nobody listens
-// there, twice, the process is gone and there is no need to wait longer.
+// judge decides whether a member is alive: it must send heartbeats, and apply the log. A node that is stuck keeps its tasks if the cluster
+// cannot commit anything without it, since they could not move.
 func (p *pulses) judge(ctx context.Context, m state.Member) verdict {
+	v, progress := p.judgeSilence(ctx, m)
+	if !v.alive || v.request == nil || m.ID == p.c.opts.NodeID {
+		return v
+	}
+	if m.Alive {
+		v.stuck = progress.stuckFor() >= p.c.timing.stuckAfter() && p.c.canDoWithout(m.ID)
+	} else {
+		v.stuck = !progress.current
+	}
+	if v.stuck {
+		v.alive = false
+		v.silent = max(v.silent, progress.stuckFor())
+	}
+	return v
+}
+
+// judgeSilence decides whether a member's process runs. If it has been silent for a while, its port is probed. If nobody listens
+// there, twice, the process is gone and there is no need to wait longer.
+func (p *pulses) judgeSilence(ctx context.Context, m state.Member) (verdict, progress) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	b := p.byID[m.ID]
@@ -150,7 +179,7 @@ func (p *pulses) judge(ctx context.Context, m state.Member) verdict {
 		b.probing = true
 		p.wg.Go(func() { p.probe(ctx, m) })
 	}
-	return v
+	return v, b.progress
 }
 
 func (p *pulses) probe(ctx context.Context, m state.Member) {
@@ -181,12 +210,12 @@ func (p *pulses) probe(ctx context.Context, m state.Member) {
 	}
 }
 
-// condemn marks a member as dead until acquit, unless a heartbeat has arrived since it was judged.
+// condemn marks a member as dead until acquit, unless a heartbeat has cleared it since it was judged.
 func (p *pulses) condemn(id string) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	b := p.byID[id]
-	if b == nil || (time.Since(b.last) < p.c.timing.Dead && !b.gone) {
+	if b == nil || (time.Since(b.last) < p.c.timing.Dead && !b.gone && b.progress.stuckFor() < p.c.timing.stuckAfter()) {
 		return false
 	}
 	b.condemned = true

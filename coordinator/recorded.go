@@ -12,6 +12,8 @@ type RecordedCluster struct {
 	ID string
 	// Nodes has the peer addresses of its members, by node.id.
 	Nodes map[string]string
+	// Term is that of the last leader that has written to the lake, or 0 if that is not known.
+	Term uint64
 }
 
 func (r RecordedCluster) addresses() []string { return slices.Collect(maps.Values(r.Nodes)) }

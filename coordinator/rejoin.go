@@ -28,20 +28,10 @@ func (c *Coordinator) rejoin(ctx context.Context) error {
 }
 
 func (c *Coordinator) rejoinStep(ctx context.Context) error {
-	var peers []seed
 	answers := c.askAround(ctx)
-	for _, s := range answers {
-		switch {
-		case s.err != nil || s.status.GetNodeId() == c.opts.NodeID:
-		case !c.isForeign(s.status.GetClusterId()):
-			c.addresses.note(s.status.GetNodeId(), s.address)
-			peers = append(peers, s)
-		case !c.isReady() && slices.Contains(c.opts.Join, s.address):
-			return ownership.Errorf(ownership.ErrConflict,
-				"data.dir of this node belongs to cluster %s, but the seed %s belongs to cluster %s: correct cluster.join. If that cluster has "+
-					"replaced this one, keep this data.dir, which may be the only copy: run `sluice cluster restore --from-lake` there, and "+
-					"give this node a second directory as data.dir", c.ClusterID(), s.address, s.status.GetClusterId())
-		}
+	peers, err := c.peersAmong(answers)
+	if err != nil {
+		return err
 	}
 	for _, s := range peers {
 		if c.skewed(s.status.GetUnixMs()) {
@@ -66,9 +56,28 @@ func (c *Coordinator) rejoinStep(ctx context.Context) error {
 	return nil
 }
 
-// askAround asks the seeds, the servers that this node knows, and those that they have found.
-func (c *Coordinator) askAround(ctx context.Context) []seed {
-	known := slices.Clone(c.opts.Join)
+// peersAmong returns the other nodes of this cluster that have answered, and notes their addresses. It is an error if a node that is
+// starting has a seed in another cluster.
+func (c *Coordinator) peersAmong(answers []seed) (peers []seed, err error) {
+	for _, s := range answers {
+		switch {
+		case s.err != nil || s.status.GetNodeId() == c.opts.NodeID:
+		case !c.isForeign(s.status.GetClusterId()):
+			c.addresses.note(s.status.GetNodeId(), s.address)
+			peers = append(peers, s)
+		case !c.isReady() && slices.Contains(c.opts.Join, s.address):
+			return nil, ownership.Errorf(ownership.ErrConflict,
+				"data.dir of this node belongs to cluster %s, but the seed %s belongs to cluster %s: correct cluster.join. If that cluster has "+
+					"replaced this one, keep this data.dir, which may be the only copy: run `sluice cluster restore --from-lake` there, and "+
+					"give this node a second directory as data.dir", c.ClusterID(), s.address, s.status.GetClusterId())
+		}
+	}
+	return peers, nil
+}
+
+// askAround asks the seeds, the servers that this node knows, any further addresses, and the nodes that all these have found.
+func (c *Coordinator) askAround(ctx context.Context, further ...string) []seed {
+	known := slices.Concat(c.opts.Join, further)
 	for _, s := range c.node.Servers() {
 		known = append(known, s.Address)
 	}

@@ -81,12 +81,13 @@ func (c *Coordinator) serveStatus() *peerv1.Response {
 	}
 	id, addr := c.node.Leader()
 	own := c.Condition()
+	_, lastEntryTerm := c.node.LastEntry()
 	return &peerv1.Response{Body: &peerv1.Response_Status{Status: &peerv1.StatusResponse{
 		HoldsLease: own.HoldsLease, LeasesLost: own.LeasesLost, LeaseLostUnixMs: own.LeaseLostMs, RefusedCommits: own.RefusedCommits,
 		NodeId: c.opts.NodeID, Incarnation: c.incarnation, ClusterId: c.ClusterID(), Formed: formed, LeaderId: id, LeaderAddress: addr,
 		UnixMs: c.opts.Now().UnixMilli(), Versions: c.versions(), AppliedIndex: c.node.AppliedIndex(), RestAddress: c.opts.RESTAdvertised,
 		Term: c.node.Term(), State: c.Stage(), Indexes: indexesToProto(own.Indexes), Vitals: c.vitals(), Usage: c.usage(),
-		Addresses: state.ConfigToProto(c.addresses.all()),
+		Addresses: state.ConfigToProto(c.addresses.all()), DiskProblem: own.DiskProblem, LastEntryTerm: lastEntryTerm,
 	}}}
 }
 
@@ -163,7 +164,7 @@ func (p *pulses) collides(ctx context.Context, req *peerv1.JoinRequest) error {
 	if !ok || m.Incarnation == req.GetIncarnation() || m.PeerAddress == req.GetPeerAddress() {
 		return nil
 	}
-	if p.judge(ctx, m).alive {
+	if v := p.judge(ctx, m); v.alive || v.stuck {
 		pctx, cancel := context.WithTimeout(ctx, 2*p.c.timing.Heartbeat)
 		defer cancel()
 		resp, err := p.c.call(pctx, m.PeerAddress, &peerv1.Request{Body: &peerv1.Request_Status{Status: &peerv1.StatusRequest{}}})
