@@ -142,6 +142,7 @@ func (c *Coordinator) heartbeat() *peerv1.HeartbeatRequest {
 		NodeId: c.opts.NodeID, Incarnation: c.incarnation, AppliedIndex: c.node.AppliedIndex(), UnixMs: c.opts.Now().UnixMilli(),
 		PeerAddress: c.opts.PeerAdvertised, RestAddress: c.opts.RESTAdvertised, Versions: c.versions(),
 		Follows: c.opts.Indexes != nil, Indexes: indexesToProto(c.indexes()), Hurries: c.hurries(), Vitals: c.vitals(),
+		DiskProblem: c.diskProblem(),
 	}
 }
 

@@ -45,7 +45,8 @@ type Coordinator struct {
 
 	outgoing  outgoingNotices
 	addresses addressBook
-	awaited   atomic.Pointer[string] // see Awaited
+	awaited   atomic.Pointer[string]    // see Awaited
+	resigned  atomic.Pointer[time.Time] // when this node resigned, unless it has seen another leader since
 
 	vote    ballot
 	cluster identity
@@ -118,7 +119,7 @@ func New(o Options) (*Coordinator, error) {
 	}
 	c.node, err = raftnode.Open(raftnode.Options{
 		ID: o.NodeID, Address: c.opts.PeerAdvertised, Dir: dir, Abstain: c.empty, Listener: c.ln.Raft(), DialServer: c.dialRaft,
-		Network: o.Network, BeforeWrite: o.BeforeWrite,
+		Network: o.Network, BeforeWrite: o.BeforeWrite, HoldSoleVote: true,
 		Machine: c.m, Timing: o.Timing.Raft, SnapshotEvery: o.SnapshotEvery, Trailing: o.Trailing, Logger: c.log,
 	})
 	if err != nil {

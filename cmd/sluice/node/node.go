@@ -207,11 +207,11 @@ func Start(ctx context.Context, o Options) (_ *Node, err error) {
 		Join: s.ClusterJoin, TLS: s.PeerTLS, Secret: s.ClusterSecret, PreviousSecret: s.PreviousClusterSecret, Version: o.Version,
 		Discovery: discovery{n}, Zone: s.NodeZone, Fitness: n.fitness, OthersReach: n.noteOthersReach, Recorded: n.recordedClusters,
 		Validate: n.validate, Needs: n.connectors.MinVersion, Unaffected: n.connectors.Unaffected,
-		Logger: n.loggers.Logger("coordinator"), Timing: o.Timing, Listen: listen, Dial: standin.Or[standin.Dial](ctx, nil),
+		Logger: n.loggers.Logger("coordinator"), Listen: listen, Dial: standin.Or[standin.Dial](ctx, nil),
 		Usage: n.usage, Refused: n.refused, Figures: n.figures, Work: n.work, Placement: n.connectors.Placement, Indexes: n.keyIndexes,
 		Undisputed:  n.undisputed,
-		BeforeWrite: standin.Or[standin.Disk](ctx, nil),
-		SetLevel:    func(logger string, level slog.Level) { n.loggers.Set(logger, level, time.Now()) },
+		BeforeWrite: standin.Or[standin.Disk](ctx, nil), Timing: o.Timing.Scaled(s.FailureTimeout.Seconds()),
+		SetLevel: func(logger string, level slog.Level) { n.loggers.Set(logger, level, time.Now()) },
 	})
 	if err != nil {
 		return nil, explainCoordinator(err, s)
@@ -519,7 +519,8 @@ func explainCoordinator(err error, s *settings.Settings) error {
 		return &ListenError{Setting: "peer.listen", Address: s.PeerListen, Err: op}
 	}
 	open, inFolder := errors.AsType[*coordinator.OpenError](err)
-	if _, another := errors.AsType[*coordinator.FolderError](err); !inFolder || another || errors.Is(err, raftnode.ErrDamaged) {
+	_, another := errors.AsType[*coordinator.FolderError](err)
+	if !inFolder || another || errors.Is(err, raftnode.ErrDamaged) || errors.Is(err, raftnode.ErrDiskFull) {
 		return err // it says all
 	}
 	return fmt.Errorf("the Raft log in %s cannot be opened: %w. Connectors and assignments are kept there; the tables and their progress "+
