@@ -18,6 +18,7 @@ import (
 	"sluice.io/sluice/coordinator/raftnode"
 	"sluice.io/sluice/coordinator/state"
 	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/standin"
 	raftv1 "sluice.io/sluice/proto/raft/v1"
 )
 
@@ -37,7 +38,7 @@ type Coordinator struct {
 	readyOnce sync.Once
 	fatal     chan error // ends Run; buffered, the first error counts
 
-	configs sync.Mutex // held by the leader while it validates and writes a configuration
+	configs standin.Mutex // held by the leader while it validates and writes a configuration
 
 	// Used only by the goroutine that sends heartbeats: consecutive heartbeats that the leader's port refused.
 	refusals  int

@@ -11,6 +11,7 @@ import (
 	"sluice.io/sluice/coordinator/raftnode"
 	"sluice.io/sluice/coordinator/state"
 	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/standin"
 	raftv1 "sluice.io/sluice/proto/raft/v1"
 )
 
@@ -22,8 +23,8 @@ type leadership struct {
 	poke  chan struct{} // holds at most one wake-up
 
 	pulses     *pulses
-	entering   sync.Mutex // held while members or votes change
-	departed   sync.Map   // the incarnations that have said farewell, by node
+	entering   standin.Mutex // held while members or votes change
+	departed   sync.Map      // the incarnations that have said farewell, by node
 	finder     *finder
 	revoked    map[ownership.TaskID]revocation
 	balanced   time.Time

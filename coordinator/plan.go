@@ -8,6 +8,7 @@ import (
 	"sluice.io/sluice/coordinator/placement"
 	"sluice.io/sluice/coordinator/state"
 	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/standin"
 	raftv1 "sluice.io/sluice/proto/raft/v1"
 )
 
@@ -26,7 +27,7 @@ func (l *leadership) plan(ctx context.Context) error {
 	if l.planned == changes+1 && (!due || alone) {
 		return nil // nothing has changed since the last plan was executed
 	}
-	in := placement.Input{MaxMoves: movesAtOnce}
+	in := placement.Input{MaxMoves: int(standin.Or[standin.MovesAtOnce](ctx, movesAtOnce))}
 	busy := false
 	takers := []string{}
 	view(l.c.m, func(s *state.State) bool {

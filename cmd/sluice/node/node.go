@@ -212,6 +212,8 @@ func Start(ctx context.Context, o Options) (_ *Node, err error) {
 		Undisputed:  n.undisputed,
 		BeforeWrite: standin.Or[standin.Disk](ctx, nil), Timing: o.Timing.Scaled(s.FailureTimeout.Seconds()),
 		SetLevel: func(logger string, level slog.Level) { n.loggers.Set(logger, level, time.Now()) },
+
+		SnapshotEvery: uint64(standin.Or[standin.LogEntries](ctx, 0)), Trailing: uint64(standin.Or[standin.LogEntries](ctx, 0)),
 	})
 	if err != nil {
 		return nil, explainCoordinator(err, s)
