@@ -23,6 +23,9 @@ func (r RecordedCluster) has(id, address string) bool {
 	return named || slices.Contains(r.addresses(), address)
 }
 
+// Term returns this node's term of Raft, which the lake keeps for RecordedCluster.Term.
+func (c *Coordinator) Term() uint64 { return c.node.Term() }
+
 func (c *Coordinator) recorded(ctx context.Context) ([]RecordedCluster, error) {
 	if c.opts.Recorded == nil {
 		return nil, nil

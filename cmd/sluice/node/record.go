@@ -31,13 +31,22 @@ func (n *Node) recordedClusters(ctx context.Context) ([]coordinator.RecordedClus
 		return nil, err
 	}
 	records, err := clusterstate.Records(ctx, lake)
-	return convert(records, func(r clusterstate.Record) coordinator.RecordedCluster {
+	if err != nil {
+		return nil, err
+	}
+	var clusters []coordinator.RecordedCluster
+	for _, r := range records {
+		term, err := clusterstate.LastTerm(ctx, lake, r.Cluster)
+		if err != nil {
+			return nil, err
+		}
 		nodes := map[string]string{}
 		for _, node := range r.Nodes {
 			nodes[node.ID] = node.PeerAddress
 		}
-		return coordinator.RecordedCluster{ID: r.Cluster, Nodes: nodes}
-	}), err
+		clusters = append(clusters, coordinator.RecordedCluster{ID: r.Cluster, Nodes: nodes, Term: term})
+	}
+	return clusters, nil
 }
 
 // createKeeper prepares the cluster's record in the lake, if the node keeps one. It returns the coordinator as the worker must see it.

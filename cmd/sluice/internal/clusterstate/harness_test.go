@@ -161,6 +161,8 @@ type testMember struct {
 
 func (m testMember) MembersChangedAt() uint64 { return m.membersChangedAt.Load() }
 
+func (m testMember) Term() uint64 { return 7 }
+
 func (m testMember) HoldsLease() bool {
 	_, cut := m.cutOff.Load(m.node)
 	return !cut

@@ -29,6 +29,7 @@ type Cluster interface {
 	ClusterID() string
 	HoldsLease() bool
 	StateIndex() uint64
+	Term() uint64
 	MembersChangedAt() uint64
 	Members() []ownership.Member
 	Connectors() []ownership.Connector

@@ -92,6 +92,8 @@ type heartbeat struct {
 	Writing bool `json:"writing"`
 	// Index is how far the writer had applied the Raft log. Earlier releases omit it.
 	Index uint64 `json:"index,omitempty"`
+	// Term is the writer's term of Raft, by which a node recognizes that its data.dir is an old copy. Earlier releases omit it.
+	Term uint64 `json:"term,omitempty"`
 }
 
 func (h heartbeat) exists() bool { return h.UnixMs != 0 }
@@ -114,6 +116,12 @@ func loadHeartbeat(ctx context.Context, lake store.Bucket, cluster string) (hear
 	var h heartbeat
 	_ = json.Unmarshal(text, &h)
 	return h, nil
+}
+
+// LastTerm returns the term of Raft in which a cluster has last written its heartbeat, or 0 if that is not known.
+func LastTerm(ctx context.Context, lake store.Bucket, cluster string) (uint64, error) {
+	h, err := loadHeartbeat(ctx, lake, cluster)
+	return h.Term, err
 }
 
 // loadRecord returns the record of a cluster. The error wraps store.ErrNotFound if the lake has none.

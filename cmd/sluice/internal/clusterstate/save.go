@@ -112,6 +112,7 @@ func (k *Keeper) write(ctx context.Context, lake store.Bucket) error {
 		}
 	}
 	next := heartbeat{Version: version, UnixMs: max(time.Now().UnixMilli(), last.UnixMs+1), Index: k.Cluster.StateIndex()}
+	next.Term = k.Cluster.Term()
 	next.Writing = slices.ContainsFunc(record.Connectors, Connector.writes)
 	if err := lake.Put(ctx, heartbeatKey(id), encode(next)); err != nil {
 		return err

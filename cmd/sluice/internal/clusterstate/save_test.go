@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/store"
@@ -60,4 +61,14 @@ func BenchmarkHeartbeat(b *testing.B) {
 	for b.Loop() {
 		k.save(b.Context(), true)
 	}
+}
+
+func TestHeartbeatHasTheTerm(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		lake := mem.New("lake")
+		c := startCluster(t, "c", "host-", lake)
+		if term, err := LastTerm(t.Context(), lake, "c"); err != nil || term != c.node("n1").Cluster.Term() {
+			t.Errorf("got term %d, error %v", term, err)
+		}
+	})
 }
