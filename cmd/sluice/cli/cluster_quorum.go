@@ -43,7 +43,7 @@ func outageOf(node, leader string, members []memberInfo, conditions []condition)
 	if lost {
 		o.Problem = fmt.Sprintf("the quorum is lost: %s reaches %d of %d voters, and a leader needs %d", node, answeringVoters, voters, majority)
 	}
-	o.Problem += "; nodes without a leader run no tasks, so they update no tables, and they accept no changes"
+	o.Problem += "; nodes without a leader start no tasks and accept no changes, and the tables of missing nodes are not updated"
 	o.Fix = "check that the nodes can reach each other at peer.listen"
 	if len(silent) > 0 {
 		o.Fix = "start " + strings.Join(silent, ", ") + ", or " + o.Fix
@@ -77,7 +77,7 @@ func describeSpare(spare, nodes int) string {
 		return "1 node"
 	case spare > 1:
 		return fmt.Sprintf("%d nodes", spare)
-	case nodes < 3:
+	case nodes == 1 || nodes == 2: // A node that has not applied its log yet lists none.
 		return "none; it takes three nodes to keep a leader when one fails"
 	}
 	return "none"
