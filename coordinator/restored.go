@@ -84,8 +84,8 @@ func (c *Coordinator) doubtSoleVote(record RecordedCluster, peers, answers []see
 			return ""
 		}
 		slices.Sort(absent)
-		return fmt.Sprintf("%s, since the lake shows that the cluster has reached term %d, and this data.dir ends in term %d. Start them, or fix "+
-			"the connection. Only if their data is lost for good, stop this node and run `sluice cluster recover` on it",
+		return fmt.Sprintf("%s, since the lake shows that the cluster has reached term %d, and this data.dir ends in term %d. Start them, or "+
+			"fix the connection. Only if their data is lost for good, stop this node and run `sluice cluster recover` on it",
 			strings.Join(absent, ", "), record.Term, term)
 	}
 	var silent []string
