@@ -18,6 +18,7 @@ import (
 	"sluice.io/sluice/coordinator/raftnode"
 	"sluice.io/sluice/coordinator/state"
 	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/standin"
 	raftv1 "sluice.io/sluice/proto/raft/v1"
 )
 
@@ -37,7 +38,7 @@ type Coordinator struct {
 	readyOnce sync.Once
 	fatal     chan error // ends Run; buffered, the first error counts
 
-	configs sync.Mutex // held by the leader while it validates and writes a configuration
+	configs standin.Mutex // held by the leader while it validates and writes a configuration
 
 	// Used only by the goroutine that sends heartbeats: consecutive heartbeats that the leader's port refused.
 	refusals  int
@@ -45,7 +46,8 @@ type Coordinator struct {
 
 	outgoing  outgoingNotices
 	addresses addressBook
-	awaited   atomic.Pointer[string] // see Awaited
+	awaited   atomic.Pointer[string]    // see Awaited
+	resigned  atomic.Pointer[time.Time] // when this node resigned, unless it has seen another leader since
 
 	vote    ballot
 	cluster identity
@@ -118,7 +120,7 @@ func New(o Options) (*Coordinator, error) {
 	}
 	c.node, err = raftnode.Open(raftnode.Options{
 		ID: o.NodeID, Address: c.opts.PeerAdvertised, Dir: dir, Abstain: c.empty, Listener: c.ln.Raft(), DialServer: c.dialRaft,
-		Network: o.Network,
+		Network: o.Network, BeforeWrite: o.BeforeWrite, HoldSoleVote: true,
 		Machine: c.m, Timing: o.Timing.Raft, SnapshotEvery: o.SnapshotEvery, Trailing: o.Trailing, Logger: c.log,
 	})
 	if err != nil {

@@ -11,6 +11,7 @@ import (
 	"sluice.io/sluice/coordinator/raftnode"
 	"sluice.io/sluice/coordinator/state"
 	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/standin"
 	raftv1 "sluice.io/sluice/proto/raft/v1"
 )
 
@@ -22,8 +23,8 @@ type leadership struct {
 	poke  chan struct{} // holds at most one wake-up
 
 	pulses     *pulses
-	entering   sync.Mutex // held while members or votes change
-	departed   sync.Map   // the incarnations that have said farewell, by node
+	entering   standin.Mutex // held while members or votes change
+	departed   sync.Map      // the incarnations that have said farewell, by node
 	finder     *finder
 	revoked    map[ownership.TaskID]revocation
 	balanced   time.Time
@@ -52,6 +53,9 @@ func (c *Coordinator) leading() *leadership {
 // campaign leads whenever this node is elected. It waits for everything that a term has started before it leads again
 // or returns.
 func (c *Coordinator) campaign(ctx context.Context) {
+	var watching sync.WaitGroup
+	defer watching.Wait()
+	watching.Go(func() { c.watchDisk(ctx) })
 	for {
 		if c.node.IsLeader() {
 			c.leadOnce(ctx)
@@ -59,6 +63,7 @@ func (c *Coordinator) campaign(ctx context.Context) {
 		if !c.node.IsLeader() {
 			select {
 			case <-c.node.LeaderCh():
+			case <-time.After(c.timing.Lease):
 			case <-ctx.Done():
 				return
 			}

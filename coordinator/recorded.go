@@ -12,6 +12,8 @@ type RecordedCluster struct {
 	ID string
 	// Nodes has the peer addresses of its members, by node.id.
 	Nodes map[string]string
+	// Term is that of the last leader that has written to the lake, or 0 if that is not known.
+	Term uint64
 }
 
 func (r RecordedCluster) addresses() []string { return slices.Collect(maps.Values(r.Nodes)) }
@@ -20,6 +22,9 @@ func (r RecordedCluster) has(id, address string) bool {
 	_, named := r.Nodes[id]
 	return named || slices.Contains(r.addresses(), address)
 }
+
+// Term returns this node's term of Raft, which the lake keeps for RecordedCluster.Term.
+func (c *Coordinator) Term() uint64 { return c.node.Term() }
 
 func (c *Coordinator) recorded(ctx context.Context) ([]RecordedCluster, error) {
 	if c.opts.Recorded == nil {

@@ -43,7 +43,7 @@ func outageOf(node, leader string, members []memberInfo, conditions []condition)
 	if lost {
 		o.Problem = fmt.Sprintf("the quorum is lost: %s reaches %d of %d voters, and a leader needs %d", node, answeringVoters, voters, majority)
 	}
-	o.Problem += "; nodes without a leader run no tasks, so they update no tables, and they accept no changes"
+	o.Problem += "; nodes without a leader start no tasks and accept no changes, and the tables of missing nodes are not updated"
 	o.Fix = "check that the nodes can reach each other at peer.listen"
 	if len(silent) > 0 {
 		o.Fix = "start " + strings.Join(silent, ", ") + ", or " + o.Fix
@@ -53,6 +53,34 @@ func outageOf(node, leader string, members []memberInfo, conditions []condition)
 	}
 	o.Fix += "; if a majority has permanently lost its data.dir, follow " + lostMajorityRunbook
 	return o
+}
+
+// spareVoters returns how many more nodes may fail at once, whichever they are, before the cluster cannot elect a leader.
+func spareVoters(members []memberInfo, conditions []condition) int {
+	voters, working := 0, 0
+	for _, m := range members {
+		if !m.Voter {
+			continue
+		}
+		voters++
+		faulty := slices.ContainsFunc(conditions, func(c condition) bool { return c.Node == m.ID && (c.Problem != "" || c.DiskProblem != "") })
+		if m.Alive && !faulty {
+			working++
+		}
+	}
+	return max(working-(voters/2+1), 0)
+}
+
+func describeSpare(spare, nodes int) string {
+	switch {
+	case spare == 1:
+		return "1 node"
+	case spare > 1:
+		return fmt.Sprintf("%d nodes", spare)
+	case nodes == 1 || nodes == 2: // A node that has not applied its log yet lists none.
+		return "none; it takes three nodes to keep a leader when one fails"
+	}
+	return "none"
 }
 
 // stateAmong returns the state of a member, which is unknown while none of the members leads.
