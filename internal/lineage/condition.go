@@ -42,7 +42,7 @@ func (c Condition) inherited() Condition {
 
 // Condition returns the condition of a place, which is the worst of:
 //
-//  1. its connector, if that is paused, stopped or failed, and its own tasks, if they are stalled or failed;
+//  1. its connector, if that is paused, stopped or failed, and its own tasks, if they are overdue, stalled or failed;
 //  2. the open notices of its connector that are about the place, about one of its inputs, or about the whole connector, unless they
 //     say nothing about rows;
 //  3. the conditions of its inputs, but at most attention.
@@ -222,6 +222,8 @@ func faultsOf(st ownership.ConnectorStatus) *faults {
 	for _, t := range st.Tasks {
 		if health := t.Health(); health >= ownership.HealthStalled {
 			out.tasks[t.ID] = fault{health: health, predicate: "has a " + health.String() + " task", detail: next()}
+		} else if t.Overdue {
+			out.tasks[t.ID] = fault{health: ownership.HealthAttention, predicate: "has a task that is not known to advance", detail: next()}
 		}
 	}
 	for _, n := range st.Notices {

@@ -1,5 +1,8 @@
 package ownership
 
+// LagUnmeasured is the lag of a task for which records may be waiting, but cannot be counted. The lag of its connector is then unknown too.
+const LagUnmeasured = -2
+
 // TaskFigures are the measurements that the node of a task has. They are requested on demand and are not part of the
 // replicated state.
 type TaskFigures struct {
@@ -9,7 +12,7 @@ type TaskFigures struct {
 	// DeadLetters of the present run, and the most frequent Reason of them.
 	DeadLetters int64
 	Reason      string
-	// Lag is the number of offsets in Kafka that the task's table does not show yet, or -1 if this node does not know.
+	// Lag is the number of offsets in Kafka that the task's table does not show yet, or negative if this node does not know.
 	Lag int64
 	// Rows is the number of rows in the task's table, or -1 if there is no table yet.
 	Rows int64

@@ -79,8 +79,8 @@ func (s ConnectorStatus) Health() (health Health, reason string) {
 		}
 	}
 	if s.CutOff {
-		worse(HealthStalled, "this node is still starting or has lost contact with its cluster, so it cannot run tasks; "+
-			"if this continues, run `sluice cluster status`")
+		worse(HealthStalled, "this node is still starting or has lost contact with its cluster, so it cannot tell whether the tables are "+
+			"being updated; if this continues, run `sluice cluster status`")
 	}
 	switch {
 	case s.State == Failed:

@@ -130,6 +130,9 @@ type TaskStatus struct {
 	Trace string
 	// Deaths is carried over from one owner to the next.
 	Deaths Deaths
+	// Overdue reports that the task may not be stalled, but that its table has not been seen to advance for too long. The node that is asked
+	// sets it. It is neither reported nor agreed.
+	Overdue bool
 }
 
 // Topic describes a topic that a connector reads.
