@@ -137,8 +137,9 @@ func (s *Server) countLetters(ctx context.Context, figures map[ownership.TaskID]
 
 // summaryFor is summary with the health of the connector and its open letters, which it also has while no task runs.
 func (s *Server) summaryFor(ctx context.Context, g *lineage.Graph, c ownership.Connector, st ownership.ConnectorStatus,
-	tasks []ownTask) overview {
+	tasks []ownTask, lags map[string]*int64) overview {
 	out := summary(c, st, tasks)
+	out.Lag = lags[c.Name]
 	out.health = s.healthOf(g, st)
 	if lake, can := s.Lake.(Letters); can {
 		all, _ := lake.CountLetters(ctx, c)

@@ -3,6 +3,7 @@ package api
 import (
 	"cmp"
 	"context"
+	"maps"
 	"net/http"
 
 	"sluice.io/sluice/internal/ownership"
@@ -39,6 +40,8 @@ type taskFigures struct {
 	// Of all tasks of the connector on the node, with the first of them.
 	WritesADay  int64   `json:"store_writes_a_day"`
 	DollarsADay float64 `json:"store_dollars_a_day"`
+
+	unmeasured bool // its lag is ownership.LagUnmeasured
 }
 
 func known(n int64) *int64 {
@@ -64,7 +67,7 @@ func (s *Server) measured(ctx context.Context, connector string) map[ownership.T
 	doing(ctx, "collecting task activity from the nodes")
 	for _, f := range s.Figures(ctx, connector) {
 		out[f.ID] = &taskFigures{f.Records, known(f.Lag), known(f.Rows), f.DeadLetters, f.Reason, f.P50Ms, f.P99Ms, f.LastCommitMs,
-			f.WritesADay, f.DollarsADay}
+			f.WritesADay, f.DollarsADay, f.Lag == ownership.LagUnmeasured}
 	}
 	return out
 }
@@ -79,10 +82,13 @@ func (s *Server) ownTasks(r request) (answer, error) {
 
 func (s *Server) describe(c ownership.Connector, figures map[ownership.TaskID]*taskFigures) []ownTask {
 	statuses := map[ownership.TaskID]ownership.TaskStatus{}
-	if st, err := s.Cluster.Status(c.Name); err == nil { // otherwise it was deleted in the meantime
-		for _, t := range st.Tasks {
-			statuses[t.ID] = t
-		}
+	agreed, _ := s.Cluster.Status(c.Name) // it is empty if the connector was deleted in the meantime
+	for _, t := range agreed.Tasks {
+		statuses[t.ID] = t
+	}
+	least := ownership.HealthOK
+	if agreed.CutOff {
+		least = ownership.HealthStalled
 	}
 	out := []ownTask{}
 	for i, t := range s.tasksOf(c) {
@@ -90,7 +96,7 @@ func (s *Server) describe(c ownership.Connector, figures map[ownership.TaskID]*t
 		o := ownTask{
 			ID: i, Name: t.ID.String(), Kind: "partitions", Topic: t.ID.Topic, Partitions: t.Partitions, Table: t.ID.Table, Topics: t.Topics,
 			Node: st.Node, Epoch: st.Epoch, State: cmp.Or(string(st.State), string(ownership.Unassigned)), Trace: st.Trace, Figures: figures[t.ID],
-			Health: st.Health().String(),
+			Health: max(st.Health(), least).String(),
 		}
 		if t.ID.Kind == ownership.TableTask {
 			o.Kind = "table"
@@ -109,8 +115,8 @@ type overview struct {
 	Tasks   int    `json:"tasks"`
 	Running int    `json:"running"`
 	Failed  int    `json:"failed"`
-	// Lag is the number of offsets in Kafka that at least one of the connector's tables lacks, or null if no node
-	// knows.
+	// Lag is the number of offsets in Kafka that at least one of the connector's tables lacks, or null if it is
+	// unknown.
 	Lag         *int64 `json:"lag"`
 	DeadLetters int64  `json:"dead_letters"`
 	Reason      string `json:"dead_letter_reason,omitempty"`
@@ -129,13 +135,14 @@ func (s *Server) ownConnectors(r request) (answer, error) {
 	}
 	figures := s.figures(r.Context(), "")
 	g := s.graph()
+	lags := connectorLags(figures)
 	out := []overview{}
 	for _, c := range s.Cluster.Connectors() {
 		st, err := s.statusFor(r.Context(), c)
 		if err != nil {
 			continue // it was deleted meanwhile
 		}
-		out = append(out, s.summaryFor(r.Context(), g, c, st, s.tasksFor(r.Context(), c, figures)))
+		out = append(out, s.summaryFor(r.Context(), g, c, st, s.tasksFor(r.Context(), c, figures), lags))
 	}
 	return answer{status: http.StatusOK, body: out}, nil
 }
@@ -143,8 +150,8 @@ func (s *Server) ownConnectors(r request) (answer, error) {
 // summary combines the tasks of a connector. A failure has priority over a task that is only waiting.
 func summary(c ownership.Connector, st ownership.ConnectorStatus, tasks []ownTask) overview {
 	out := overview{Name: c.Name, State: string(st.State), Trouble: st.Trace, Tasks: len(tasks)}
-	var read, merged, most int64
-	knows, failed := false, false
+	var most int64
+	failed := false
 	for _, t := range tasks {
 		switch ownership.State(t.State) {
 		case ownership.Running:
@@ -167,18 +174,36 @@ func summary(c ownership.Connector, st ownership.ConnectorStatus, tasks []ownTas
 		if f.DeadLetters > most {
 			out.Reason, most = f.Reason, f.DeadLetters
 		}
+	}
+	return out
+}
+
+// connectorLags returns overview.Lag by connector. It uses the figures and not the tasks, since a stopped connector has only the former.
+func connectorLags(figures map[ownership.TaskID]*taskFigures) map[string]*int64 {
+	read, merged := map[string]int64{}, map[string]int64{}
+	unmeasured := map[string]bool{}
+	out := map[string]*int64{}
+	for id, f := range figures {
+		name := id.Connector
+		unmeasured[name] = unmeasured[name] || f.unmeasured
 		if f.Lag == nil {
 			continue
 		}
-		knows = true
-		if t.Kind == "table" {
-			merged += *f.Lag
+		if id.Kind == ownership.TableTask {
+			merged[name] += *f.Lag
 		} else {
-			read += *f.Lag
+			read[name] += *f.Lag
 		}
+		out[name] = known(max(read[name], merged[name]))
 	}
-	if knows {
-		out.Lag = known(max(read, merged))
-	}
+	maps.DeleteFunc(out, func(name string, _ *int64) bool { return unmeasured[name] })
 	return out
+}
+
+// totalLag returns the sum of the lags that are known.
+func totalLag(lags map[string]*int64) (sum int64) {
+	for _, lag := range lags {
+		sum += *lag
+	}
+	return sum
 }

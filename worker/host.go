@@ -27,6 +27,7 @@ import (
 // work does the work of the task. A panic fails the task, with a trace, while the others keep running. Goroutines of
 // the run pass their panics on to it (package guard).
 func (u *run) work() error {
+	defer u.rt.sinks.Runs.Enter(u.task.ID, u.watchdog)()
 	conn, _, err := classes.Parse(u.connector, u.rt.o.Defaults)
 	if err != nil {
 		return commit.Permanent(err)

@@ -21,6 +21,7 @@ type lakes struct {
 	committed func(lake, path string)
 	cache     *cache.Cache // nil: none
 	lease     Lease
+	versions  lastVersions
 	mu        sync.Mutex
 	m         map[string]store.Bucket
 }
@@ -39,7 +40,7 @@ func (l *lakes) get(ctx context.Context, url string) (store.Bucket, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open lake.url %s: %w", url, err)
 	}
-	b = l.cache.Wrap(&signalling{commit.Fenced(leasedLake{b, l.lease}, l.taken), l.committed})
+	b = l.cache.Wrap(&signalling{commit.Fenced(leasedLake{b, l.lease}, l.taken), l.committed, &l.versions})
 	l.m[url] = b
 	return b, nil
 }
@@ -59,6 +60,7 @@ func (l *lakes) close() error {
 type signalling struct {
 	store.Bucket
 	committed func(lake, path string)
+	versions  *lastVersions
 }
 
 // PutIfAbsent implements store.Bucket.
@@ -67,6 +69,7 @@ func (b *signalling) PutIfAbsent(ctx context.Context, key string, data []byte) e
 	path, name, inLog := strings.Cut(key, "/_delta_log/")
 	if inLog && strings.HasSuffix(name, ".json") && (err == nil || errors.Is(err, store.ErrUnknownOutcome)) {
 		b.committed(b.URL(), path)
+		b.versions.note(b.URL(), path, name)
 	}
 	return err
 }

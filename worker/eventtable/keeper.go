@@ -39,6 +39,8 @@ type Keeper struct {
 	before *delta.Snapshot
 	at     map[int32]int64
 	seen   map[int32]int64
+	// version is that of the bronze table which the last Step has read.
+	version int64
 }
 
 // New returns a Keeper.
@@ -74,6 +76,7 @@ func (k *Keeper) Step(ctx context.Context) (appended int64, err error) {
 	if err != nil {
 		return 0, err
 	}
+	k.version = upto.Version
 	t, err := k.o.Tables.Open(ctx, k.o.Bucket, k.o.Path)
 	if errors.Is(err, delta.ErrNotTable) {
 		t, err = k.o.Tables.OpenOrCreate(ctx, k.o.Bucket, k.o.Path, createOptions(k.o.Connector))
@@ -123,6 +126,9 @@ func (k *Keeper) Step(ctx context.Context) (appended int64, err error) {
 
 // Seen returns the offsets below which the event table had all events after the last Step.
 func (k *Keeper) Seen() map[int32]int64 { return k.seen }
+
+// SeenVersion returns the version of the bronze table whose events the event table has after a Step without an error.
+func (k *Keeper) SeenVersion() int64 { return k.version }
 
 // lost returns nil if err means that another node was faster, and otherwise err.
 func lost(k *Keeper, err error) error {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"strconv"
 	"sync/atomic"
 	"time"
 
@@ -89,6 +90,7 @@ func watch(u *sinktask.TaskRun, g *sinktask.AppenderGroup, pumps []*pump) {
 			p.advanced = p.keepsUp(time.Unix(0, g.Due.Load())) || p.advanced
 			all = all && p.advanced
 			p.watchHold()
+			p.reportPosition()
 			if r := p.reader.Load(); r != nil && text == "" {
 				text = r.Trouble()
 			}
@@ -121,4 +123,23 @@ func watch(u *sinktask.TaskRun, g *sinktask.AppenderGroup, pumps []*pump) {
 func (p *pump) unfinished() bool {
 	part, reader := p.part.Load(), p.reader.Load()
 	return part != nil && part.Pending() || reader != nil && !reader.Hold().Since.IsZero()
+}
+
+// reportPosition tells the observers how far the partition is in bronze, and until when its records wait on purpose.
+func (p *pump) reportPosition() {
+	part := p.part.Load()
+	if part == nil {
+		return
+	}
+	input := strconv.Itoa(int(p.id))
+	next := part.Next() // unlike the committed offset, it moves past transaction markers
+	if part.Pending() {
+		next = part.Committed()
+		p.u.Watchdog.Hold(input, time.Unix(0, p.g.Due.Load()))
+	} else if p.cfg.TransactionsSource != "" && p.u.Runner.Rounds.Paces(p.cfg.Name, p.topic.Name) {
+		p.u.Watchdog.Hold(input, time.Now()) // the conductor decides when it reads on, and its limits expire if it fails
+	}
+	if next >= 0 {
+		p.u.Watchdog.Reach(input, next-part.Base())
+	}
 }

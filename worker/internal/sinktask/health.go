@@ -217,7 +217,12 @@ func (r *Runner) counters(id ownership.TaskID) (records, bad int64) {
 
 // Figures returns the measurements of a connector's tasks on this node, or of all tasks if connector is empty.
 func (r *Runner) Figures(connector string) []ownership.TaskFigures {
-	stats := r.Stats()
+	stats := r.ownStats()
+	return r.figures(&stats, connector)
+}
+
+// figures returns Figures from the result of ownStats.
+func (r *Runner) figures(stats *Stats, connector string) []ownership.TaskFigures {
 	tables := r.Statistics.byTask(stats.Tables)
 	r.Letters.health.mu.Lock()
 	defer r.Letters.health.mu.Unlock()
@@ -235,6 +240,9 @@ func (r *Runner) Figures(connector string) []ownership.TaskFigures {
 			stats.ofPartitions(&f, h.task)
 		} else {
 			stats.ofTables(&f, tables[t.Task])
+		}
+		if !r.Runs.has(t.Task) { // nothing updates its number
+			f.Lag = -1
 		}
 		if asked := stats.Requests[t.Task.Connector]; !counted[t.Task.Connector] {
 			counted[t.Task.Connector] = true

@@ -81,7 +81,9 @@ func (s *statistics) Collect(out chan<- prometheus.Metric) {
 		}
 		for _, p := range t.Partitions {
 			id := strconv.Itoa(int(p.Partition))
-			gauge(descEnd, float64(p.End), t.Connector, t.Topic, id)
+			if p.End >= 0 {
+				gauge(descEnd, float64(p.End), t.Connector, t.Topic, id)
+			}
 			gauge(descCommitted, float64(p.Committed), t.Connector, t.Topic, id)
 		}
 	}
@@ -90,7 +92,9 @@ func (s *statistics) Collect(out chan<- prometheus.Metric) {
 		total(descEvents, t.Events, t.Connector, t.Table)
 		total(descMerges, t.Merges, t.Connector, t.Table)
 		total(descRejected, t.DeadLetters, t.Connector, t.Table)
-		gauge(descLag, float64(t.Lag), t.Connector, t.Table)
+		if t.Lag >= 0 {
+			gauge(descLag, float64(t.Lag), t.Connector, t.Table)
+		}
 		gauge(descIndexBytes, float64(t.IndexBytes), t.Connector, t.Table)
 		gauge(descIndexDisk, float64(t.IndexDisk), t.Connector, t.Table)
 		total(descIndexLies, t.IndexMismatches, t.Connector, t.Table)

@@ -146,7 +146,7 @@ func (r *Runner) schedule(cfg *config.Sink, lake store.Bucket, topic, path strin
 	s := &schedule{paces: r.Paces, cfg: cfg, topic: topic, path: path, now: time.Now,
 		table: func() *delta.Table { return r.Tables.Opened(lake, path) }}
 	if cfg.TransactionsSource != "" {
-		s.inRounds = func() bool { return r.Rounds.paces(cfg.Name, topic) }
+		s.inRounds = func() bool { return r.Rounds.Paces(cfg.Name, topic) }
 	}
 	if class.Costs(lake.URL()) {
 		s.bill = r.Bills.Of(cfg.Name)

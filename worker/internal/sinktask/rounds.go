@@ -161,8 +161,8 @@ func (s *sinkRound) commitIfThere(topic string) {
 	}
 }
 
-// paces reports whether the rounds of a sink decide when a topic is committed.
-func (rs *rounds) paces(sink, topic string) bool {
+// Paces reports whether the rounds of a sink decide when a topic is committed.
+func (rs *rounds) Paces(sink, topic string) bool {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
 	s := rs.sinks[sink]

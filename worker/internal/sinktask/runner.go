@@ -89,6 +89,10 @@ type Runner struct {
 	Letters    *letterBoxes
 	Statistics *statistics
 
+	Runs runs
+	// Correct is observer.Observer.CorrectLags, or nil. It is set before the Runner is used.
+	Correct func(connector string, figures []ownership.TaskFigures) []ownership.TaskFigures
+
 	Polls  idle.Scheduler
 	boards sync.Map // a notice.Board for each connector that has tasks here, by its name
 	survey survey

@@ -52,6 +52,9 @@ func (t *tableRun) atRest() bool {
 // done reports that the run has merged something or has nothing to merge, and that it may now rest for a time.
 func (t *tableRun) done(rest time.Duration) {
 	t.u.Watchdog.Done(rest)
+	for _, x := range t.feeds {
+		t.u.Watchdog.Reach(x.path, x.At.Load())
+	}
 	switch {
 	case t.halted():
 		only := t.router.only()

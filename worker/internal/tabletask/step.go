@@ -68,6 +68,7 @@ func (t *tableRun) mergeNext(ctx context.Context) (found stepResult, err error) 
 		return found, err
 	}
 	t.done(0)
+	t.u.Watchdog.Due(time.Now()) // it takes many merges of a backlog to reach a version
 	t.u.Status.Worked(bytes)
 	for _, x := range t.feeds {
 		x.pass(batches)

@@ -46,6 +46,10 @@ type Watch struct {
 	doing           string
 	requests        map[*request]struct{} // that have no answer yet
 	seen            map[uint64]struct{}   // requests that were answered since done
+
+	reached map[string]int64     // Progress.Reached
+	due     time.Time            // as reported to Due
+	held    map[string]time.Time // as reported to Hold
 }
 
 type request struct {
@@ -77,6 +81,8 @@ func (w *Watch) Begin() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.began, w.doing = time.Now(), "starting"
+	w.reached, w.held = nil, nil
+	w.due = time.Time{}
 	clear(w.requests)
 	clear(w.seen)
 }

@@ -43,6 +43,7 @@ var (
 	_ class.OffsetReader = connector{}
 	_ class.OffsetMover  = connector{}
 	_ class.Rebuilder    = connector{}
+	_ class.Stager       = connector{}
 )
 
 func parse(c ownership.Connector, d config.Defaults) (class.Connector, error) {
@@ -68,6 +69,13 @@ func (g connector) flow() lineage.Flow {
 		f.Inputs = append(f.Inputs, lineage.Place{Lake: g.LakeURL, Path: path})
 	}
 	return f
+}
+
+// Stages implements class.Stager.
+func (g connector) Stages([]ownership.Topic) []class.Stage {
+	paths, _ := sql.Reads(g.Query) // Plan reports the error
+	id := ownership.TaskID{Connector: g.Name, Kind: ownership.TableTask, Table: g.Path}
+	return []class.Stage{{Task: id, Kind: claim.Gold, Lake: g.LakeURL, Path: g.Path, Tables: paths, Interval: g.Interval}}
 }
 
 // Plan implements class.Connector.

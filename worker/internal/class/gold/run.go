@@ -15,6 +15,7 @@ import (
 	"sluice.io/sluice/worker/commit"
 	"sluice.io/sluice/worker/gold"
 	"sluice.io/sluice/worker/internal/class"
+	"sluice.io/sluice/worker/internal/watchdog"
 )
 
 // restFactor is how many times as long as it has worked a table waits if it has to compute all rows again and again.
@@ -87,6 +88,7 @@ func (g connector) steps(ctx context.Context, t *class.Task, k *gold.Keeper, m *
 			t.Log.Info("the gold table was computed from all rows", "reason", why, "rows", r.Rows)
 		}
 		g.noteFailure(t, k, err)
+		reportPositions(watchdog.From(ctx), k, err, later(due, m.currentAt()))
 		switch {
 		case ctx.Err() != nil:
 			return nil
@@ -131,4 +133,22 @@ func (g connector) steps(ctx context.Context, t *class.Task, k *gold.Keeper, m *
 		}
 		wait.Stop()
 	}
+}
+
+// reportPositions tells the observers which versions of its sources the table reflects after a step, and until when they may wait.
+func reportPositions(w *watchdog.Watch, k *gold.Keeper, err error, due time.Time) {
+	w.Due(due)
+	if err != nil || !k.Choice().BehindSince.IsZero() {
+		return
+	}
+	for _, s := range k.Inputs() {
+		w.Reach(s.Table().Path(), s.Version)
+	}
+}
+
+func later(a, b time.Time) time.Time {
+	if b.After(a) {
+		return b
+	}
+	return a
 }

@@ -1,0 +1,49 @@
+package sink
+
+import (
+	"slices"
+
+	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/internal/claim"
+	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/worker/internal/class"
+)
+
+var _ class.Stager = (*connector)(nil)
+
+// Stages implements class.Stager.
+func (s *connector) Stages(topics []ownership.Topic) (stages []class.Stage) {
+	topics = slices.DeleteFunc(slices.Clone(topics), func(t ownership.Topic) bool { return !s.Reads(t.Name) })
+	byName := make(map[string]ownership.Topic, len(topics))
+	for _, t := range topics {
+		byName[t.Name] = t
+	}
+	for _, task := range tasksOf(s.Sink, topics) {
+		if task.ID.Kind == ownership.PartitionTask {
+			stages = append(stages, BronzeStage(s.Sink, task.ID, byName[task.ID.Topic], task.Partitions))
+			continue
+		}
+		var read []ownership.Topic
+		for _, name := range task.Topics {
+			read = append(read, byName[name])
+		}
+		stages = append(stages, SilverStage(s.Sink, task.ID, read...))
+	}
+	return stages
+}
+
+// BronzeStage returns the stage of a task that appends partitions to bronze.
+func BronzeStage(s *config.Sink, id ownership.TaskID, topic ownership.Topic, partitions []int32) class.Stage {
+	return class.Stage{Task: id, Kind: claim.Bronze, Lake: s.LakeURL, Path: s.BronzeTable(topic.Name), Topics: []ownership.Topic{topic},
+		Partitions: partitions, Sink: s, Interval: s.For(topic.Name).CommitInterval}
+}
+
+// SilverStage returns the stage of a task that merges topics.
+func SilverStage(s *config.Sink, id ownership.TaskID, topics ...ownership.Topic) class.Stage {
+	stage := class.Stage{Task: id, Kind: claim.Silver, Lake: s.LakeURL, Path: id.Table, Topics: topics, Sink: s}
+	for _, t := range topics {
+		stage.Tables = append(stage.Tables, s.BronzeTable(t.Name))
+		stage.Interval = max(stage.Interval, s.For(t.Name).CommitInterval)
+	}
+	return stage
+}

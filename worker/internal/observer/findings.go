@@ -1,0 +1,97 @@
+package observer
+
+import (
+	"slices"
+	"time"
+
+	"sluice.io/sluice/internal/ownership"
+)
+
+// findings are the results of a round. They do not change once they are published.
+type findings struct {
+	at       time.Time
+	verdicts map[ownership.TaskID]Verdict
+	lags     map[ownership.TaskID]measuredLag
+	tables   map[topicOf][]ownership.TaskID // the table tasks that show each topic
+}
+
+// topicOf is a topic of a connector.
+type topicOf struct{ connector, topic string }
+
+// publish replaces the findings with those of the watches.
+func (ob *Observer) publish() {
+	f := &findings{at: time.Now(), verdicts: map[ownership.TaskID]Verdict{}, lags: map[ownership.TaskID]measuredLag{},
+		tables: map[topicOf][]ownership.TaskID{}}
+	for id, w := range ob.watches {
+		if w.verdict != (Verdict{}) {
+			f.verdicts[id] = w.verdict
+		}
+		if lag, ok := w.measureLag(); ok {
+			f.lags[id] = lag
+		}
+		if id.Kind == ownership.TableTask && w.stage != nil {
+			for _, t := range w.stage.Topics {
+				key := topicOf{id.Connector, t.Name}
+				f.tables[key] = append(f.tables[key], id)
+			}
+		}
+	}
+	ob.mu.Lock()
+	defer ob.mu.Unlock()
+	ob.findings = f
+}
+
+// found returns the last findings. blind reports that they are too old, because a round hangs.
+func (ob *Observer) found() (f *findings, blind bool) {
+	ob.mu.Lock()
+	defer ob.mu.Unlock()
+	if ob.findings == nil {
+		return &findings{}, false
+	}
+	return ob.findings, time.Since(ob.findings.at) > max(blindAfter, ob.o.StallAfter)
+}
+
+// Verdicts returns Report.Verdicts.
+func (ob *Observer) Verdicts() map[string]Verdict {
+	f, _ := ob.found()
+	out := map[string]Verdict{}
+	for id, v := range f.verdicts {
+		out[id.String()] = v
+	}
+	return out
+}
+
+// CorrectStatus returns an agreed status with what the Observer has found. It never makes a task healthier.
+func (ob *Observer) CorrectStatus(st ownership.ConnectorStatus) ownership.ConnectorStatus {
+	f, blind := ob.found()
+	if len(f.verdicts) == 0 && !blind || st.State == ownership.Paused || st.State == ownership.Stopped {
+		return st
+	}
+	st.Tasks = slices.Clone(st.Tasks)
+	for i := range st.Tasks {
+		t := &st.Tasks[i]
+		v, found := f.verdicts[t.ID]
+		if blind && !found {
+			v.Reason = "this node cannot examine the progress of tables at the moment; ask another node"
+		}
+		switch health := t.Health(); {
+		case v.Reason == "", health >= ownership.HealthStalled:
+		case v.Stalled:
+			t.Trace = stalledTrace(v, t.Trace)
+		case health == ownership.HealthOK:
+			t.Overdue, t.Trace = true, v.Reason
+		default:
+			t.Overdue = true
+		}
+	}
+	return st
+}
+
+// stalledTrace returns the trace of a stalled task whose owner has last reported another one.
+func stalledTrace(v Verdict, reported string) string {
+	trace := ownership.TraceStalled + "no progress since " + v.Since.UTC().Format(time.RFC3339) + ": " + v.Reason
+	if reported != "" {
+		trace += ". The task last reported: " + reported
+	}
+	return trace
+}

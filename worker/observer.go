@@ -1,0 +1,74 @@
+package worker
+
+import (
+	"context"
+	"maps"
+	"strconv"
+	"strings"
+	"sync"
+
+	"sluice.io/sluice/worker/internal/class"
+	"sluice.io/sluice/worker/internal/observer"
+	"sluice.io/sluice/worker/internal/watchdog"
+)
+
+// Observer examines the progress of all tables of the cluster from outside their tasks, and corrects the statuses and lags that a node
+// shows. It is safe for concurrent use.
+type Observer = observer.Observer
+
+// ProgressReport is what a node tells the Observers of all nodes. It is sent as JSON.
+type ProgressReport = observer.Report
+
+// ErrNoProgressReports means that a node has a release without Observers.
+var ErrNoProgressReports = observer.ErrUnsupported
+
+// NewObserver returns the Observer of the Runtime's node, which then also corrects the lags in Stats. It must be called at most once,
+// before the Runtime is used. node has the agreed state without corrections, and ask returns the result of Progress on any node.
+func (r *Runtime) NewObserver(node class.Node, ask func(ctx context.Context, node string) (ProgressReport, error)) *Observer {
+	ob := observer.New(observer.Options{Node: node, Defaults: r.o.Defaults, Ask: ask, StallAfter: r.o.StallAfter, Logger: r.log})
+	r.sinks.Correct = ob.CorrectLags
+	return ob
+}
+
+// Progress returns the progress of the runs on this node. It works even if Run hangs.
+func (r *Runtime) Progress() ProgressReport {
+	report := ProgressReport{Versions: r.lakes.versions.all(), Runs: map[string]watchdog.Progress{}}
+	for id, progress := range r.sinks.Runs.Progress() {
+		report.Runs[id.String()] = progress
+	}
+	return report
+}
+
+// lastVersions has the version that this node has last committed to each table. The zero value is ready to use.
+type lastVersions struct {
+	mu     sync.Mutex
+	byLake map[string]map[string]int64
+}
+
+// note notes that a file was added to the log of a table.
+func (v *lastVersions) note(lake, path, file string) {
+	version, err := strconv.ParseInt(strings.TrimSuffix(file, ".json"), 10, 64)
+	if err != nil {
+		return // it is no commit
+	}
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if v.byLake == nil {
+		v.byLake = map[string]map[string]int64{}
+	}
+	if v.byLake[lake] == nil {
+		v.byLake[lake] = map[string]int64{}
+	}
+	v.byLake[lake][path] = version
+}
+
+// all returns a copy of the versions, by the URL of the bucket and by path.
+func (v *lastVersions) all() map[string]map[string]int64 {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	out := make(map[string]map[string]int64, len(v.byLake))
+	for lake, versions := range v.byLake {
+		out[lake] = maps.Clone(versions)
+	}
+	return out
+}
