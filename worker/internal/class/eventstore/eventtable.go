@@ -13,6 +13,7 @@ import (
 	"sluice.io/sluice/worker/commit"
 	"sluice.io/sluice/worker/eventtable"
 	"sluice.io/sluice/worker/internal/class"
+	"sluice.io/sluice/worker/internal/watchdog"
 )
 
 // TableInterval is the time between commits to the event table while events keep coming, since its log is kept long and read models
@@ -63,6 +64,9 @@ func eventSteps(ctx context.Context, t *class.Task, k *eventtable.Keeper, lake s
 		polled = time.Now()
 		n, err := k.Step(ctx)
 		f.step(n, k.Seen())
+		if err == nil {
+			watchdog.From(ctx).Reach(source, k.SeenVersion())
+		}
 		if err == nil && n > 0 {
 			appended = polled
 			t.Status.Worked(n)
