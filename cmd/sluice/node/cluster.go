@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"sluice.io/sluice/api"
-	"sluice.io/sluice/coordinator"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/worker"
 )
@@ -12,7 +11,7 @@ import (
 // clusterPort is the coordinator as REST uses it. Changes that can take the writer away from a topic pass through
 // worker.Connectors.Change, which tells the readers of the topic.
 type clusterPort struct {
-	*coordinator.Coordinator
+	observedCluster
 	connectors *worker.Connectors
 }
 

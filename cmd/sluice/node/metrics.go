@@ -3,7 +3,6 @@ package node
 import (
 	"github.com/prometheus/client_golang/prometheus"
 
-	"sluice.io/sluice/coordinator"
 	"sluice.io/sluice/internal/lineage"
 	"sluice.io/sluice/internal/ownership"
 )
@@ -30,7 +29,7 @@ var (
 
 // clusterMetrics are the figures of this node's part in the cluster.
 type clusterMetrics struct {
-	c     *coordinator.Coordinator
+	c     observedCluster
 	graph func() *lineage.Graph
 }
 

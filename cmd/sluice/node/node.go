@@ -81,6 +81,7 @@ type Node struct {
 	idle       *worker.IdleSources
 	letters    *worker.DeadLetters
 	missing    *worker.MissingFiles
+	observer   atomic.Pointer[worker.Observer]
 	api        *api.Server
 	names      *namedLake
 	restoring  restoring
@@ -215,7 +216,7 @@ func Start(ctx context.Context, o Options) (_ *Node, err error) {
 	if err != nil {
 		return nil, explainCoordinator(err, s)
 	}
-	n.connectors.Cluster = n.coord
+	n.connectors.Cluster = n.observed()
 	owner, err := n.createKeeper()
 	if err != nil {
 		return nil, err
@@ -247,8 +248,9 @@ func Start(ctx context.Context, o Options) (_ *Node, err error) {
 	if err != nil {
 		return nil, err
 	}
+	n.createObserver()
 	n.running.Store(n.worker)
-	err = errors.Join(n.metrics.Register(clusterMetrics{n.coord, n.connectors.Graph}), n.metrics.Register(hostMetrics{s}),
+	err = errors.Join(n.metrics.Register(clusterMetrics{n.observed(), n.connectors.Graph}), n.metrics.Register(hostMetrics{s}),
 		n.metrics.Register(newCertificateMetrics(s, n.coord.Connectors, defaults.Secrets)))
 	if err != nil {
 		return nil, fmt.Errorf("register metrics of the cluster: %w", err)
@@ -397,6 +399,7 @@ func (n *Node) Run(ctx context.Context) error {
 	part("letters", soft, n.letters.Run)
 	part("dismissals", soft, n.keepDismissals)
 	part("missing files", soft, n.missing.Run)
+	part("observer", soft, n.runObserver)
 	part("history", soft, n.api.Record)
 	part("catalog", soft, n.registrar.run)
 	workerHard, stopWorker := context.WithCancel(hard)
@@ -464,7 +467,7 @@ func (n *Node) defaults() config.Defaults {
 func (n *Node) apiOptions(d config.Defaults) api.Options {
 	lake := lakePort{n.connectors, n.letters, n.missing, n.names}
 	return api.Options{
-		Cluster: clusterPort{n.coord, n.connectors}, Graph: n.connectors.Graph,
+		Cluster: clusterPort{n.observed(), n.connectors}, Graph: n.connectors.Graph,
 		Lake: lake, Registry: d.Registry, Defaults: d, Reach: n.reach,
 		KafkaClusterID: n.clients.clusterID, Health: n.health, Problems: n.problems, Loggers: n.loggers, Logger: n.loggers.Logger("rest"),
 		Node: n.o.Settings.NodeID, Version: n.o.Version,
@@ -472,7 +475,7 @@ func (n *Node) apiOptions(d config.Defaults) api.Options {
 		Drain:   n.drainMember, RaiseEpoch: lake.raiseEpoch,
 		Leave: n.coord.DrainUntilRestart,
 		Admin: n.coord, AllowOrigin: n.o.Settings.AllowOrigin, AllowMethods: n.o.Settings.AllowMethods,
-		Stats: func() any { return n.worker.Stats() }, Figures: n.coord.Metrics,
+		Stats: func() any { return n.worker.Stats() }, Figures: n.observedFigures,
 
 		Conditions: n.coord.Conditions, BroadcastLevel: n.coord.SetLevels, Dismiss: n.dismiss, Hosts: ownNames(n.o.Settings),
 		MirrorSinks: n.mirrorSinks(),

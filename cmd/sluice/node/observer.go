@@ -1,0 +1,96 @@
+package node
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"strings"
+
+	"sluice.io/sluice/coordinator"
+	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/worker"
+)
+
+// progressRequest asks a node for its worker.ProgressReport.
+var progressRequest = []byte(`{"progress":{}}`)
+
+// unknownRequest is in the error with which earlier releases refuse a progressRequest.
+const unknownRequest = "the request cannot be read"
+
+// observedCluster is the coordinator with the statuses that the node shows, which include what its observer has found.
+type observedCluster struct {
+	*coordinator.Coordinator
+	n *Node
+}
+
+var _ worker.VersionRequirer = observedCluster{}
+
+func (n *Node) observed() observedCluster { return observedCluster{n.coord, n} }
+
+// Status returns the corrected status of a connector.
+func (c observedCluster) Status(name string) (ownership.ConnectorStatus, error) {
+	st, err := c.Coordinator.Status(name)
+	if ob := c.n.observer.Load(); ob != nil && err == nil {
+		st = ob.CorrectStatus(st)
+	}
+	return st, err
+}
+
+// observedFigures returns the figures of tasks from all nodes, with the lags that the observer has measured.
+func (n *Node) observedFigures(ctx context.Context, connector string) []ownership.TaskFigures {
+	return n.observer.Load().CorrectLags(connector, n.coord.Metrics(ctx, connector))
+}
+
+// createObserver creates the observer, once the worker exists.
+func (n *Node) createObserver() {
+	agreed := n.connectors.Node
+	agreed.Cluster = n.coord
+	n.observer.Store(n.worker.NewObserver(agreed, n.askProgress))
+}
+
+// runObserver runs the observer until ctx ends.
+func (n *Node) runObserver(ctx context.Context) error {
+	select {
+	case <-n.coord.Ready():
+		return n.observer.Load().Run(ctx)
+	case <-ctx.Done():
+		return nil
+	}
+}
+
+// progress returns the report of this node. It has no runs while it is starting.
+func (n *Node) progress() (report worker.ProgressReport) {
+	if w := n.running.Load(); w != nil {
+		report = w.Progress()
+		report.Verdicts = n.observer.Load().Verdicts()
+	}
+	return report
+}
+
+// askProgress returns the report of any node.
+func (n *Node) askProgress(ctx context.Context, node string) (report worker.ProgressReport, err error) {
+	if node == n.o.Settings.NodeID {
+		return n.progress(), nil
+	}
+	body, err := n.coord.Ask(ctx, node, progressRequest)
+	if err != nil && strings.Contains(err.Error(), unknownRequest) {
+		return report, worker.ErrNoProgressReports
+	}
+	if err != nil {
+		return report, err
+	}
+	if err := json.Unmarshal(body, &report); err != nil {
+		return report, fmt.Errorf("read the answer of node %s: %w", node, err)
+	}
+	return report, nil
+}
+
+// answerObserver answers the observer of another node. mine is false for other requests.
+func (n *Node) answerObserver(body []byte) (out []byte, mine bool, err error) {
+	if !bytes.HasPrefix(body, progressRequest[:len(`{"progress":`)]) {
+		return nil, false, nil
+	}
+	out, err = json.Marshal(n.progress())
+	return out, true, err
+}
