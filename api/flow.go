@@ -90,8 +90,7 @@ func (s *Server) Record(ctx context.Context) error {
 func (s *Server) record(ctx context.Context, now time.Time) {
 	ctx, cancel := context.WithTimeout(ctx, historyStep)
 	defer cancel()
-	figures := s.measured(ctx, "")
-	sum := totals{Ms: now.UnixMilli(), Lag: totalLag(connectorLags(figures))}
+	figures, sum := s.measured(ctx, ""), totals{Ms: now.UnixMilli()}
 	connectors := s.Cluster.Connectors()
 	for _, c := range connectors {
 		s.tablesOf(c, s.describe(c, figures), now, &sum)
@@ -109,7 +108,7 @@ func (s *Server) history(request) (answer, error) {
 	return ok(append([]point{}, s.flow.history...))
 }
 
-// tablesOf returns the tables of a connector, and adds its figures except the lag to sum.
+// tablesOf returns the tables of a connector, and adds its figures to sum.
 func (s *Server) tablesOf(c ownership.Connector, tasks []ownTask, now time.Time, sum *totals) []shownTable {
 	topics, names := s.topicsOf(c, tasks, now)
 	var out []shownTable
@@ -157,6 +156,9 @@ func (s *Server) tablesOf(c ownership.Connector, tasks []ownTask, now time.Time,
 	}
 	for _, x := range out {
 		sum.DelayMs = max(sum.DelayMs, x.DelayMs)
+	}
+	if lag := summary(c, ownership.ConnectorStatus{}, tasks).Lag; lag != nil {
+		sum.Lag += *lag
 	}
 	return out
 }

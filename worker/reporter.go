@@ -80,15 +80,18 @@ func (p *reporter) forget(id ownership.TaskID) {
 	p.mu.Unlock()
 }
 
+// reportRecheck is how often the reporter looks for unsent reports without a signal.
+const reportRecheck = 10 * time.Second
+
 func (p *reporter) run(ctx context.Context) {
 	for {
-		var retry <-chan time.Time
+		pause := reportRecheck
 		if !p.send(ctx, false) {
-			retry = time.After(time.Second)
+			pause = time.Second
 		}
 		select {
 		case <-p.poke:
-		case <-retry:
+		case <-time.After(pause):
 		case <-ctx.Done():
 			// The final statuses of the tasks, if a leader accepts them within a short time.
 			last, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)

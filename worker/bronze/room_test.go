@@ -4,6 +4,7 @@ import (
 	"errors"
 	"runtime"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -144,5 +145,38 @@ func TestAPartitionDoesNotKeepItsLastBatchInMemory(t *testing.T) {
 			t.Errorf("the table has %d rows; the record is in memory: %t", n.TableRows(), value.Value() != nil)
 		}
 		runtime.KeepAlive(p)
+	})
+}
+
+// The cutter is woken because memory is short, but it is free again by the time that the cutter looks.
+func TestAPartitionContinuesIfMemoryIsFreedWithoutACut(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		var gate sync.Mutex
+		looks := make(chan struct{})
+		close(looks)
+		n := startNode(t, mem.New("lake"), func(o *Options) {
+			o.Due = func(first time.Time) time.Time {
+				gate.Lock()
+				wait := looks
+				gate.Unlock()
+				<-wait
+				return first.Add(time.Hour)
+			}
+		})
+		p := n.join(0)
+		n.add(p, records(0, 0, 1)...)
+		gate.Lock()
+		looks = make(chan struct{})
+		gate.Unlock()
+		n.memory.Add(n.memory.Limit())
+		go func() { _ = p.Add(t.Context(), batchOf(records(0, 1, 2)...)) }() // Next shows whether it has succeeded
+		synctest.Wait()
+		n.memory.Add(-n.memory.Limit())
+		close(looks)
+		pass(time.Minute)
+		if p.Next() < 2 {
+			t.Error("the partition still waits for room, although there is enough")
+		}
 	})
 }

@@ -2,6 +2,7 @@ package sinktask
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"maps"
 	"sync"
@@ -12,7 +13,8 @@ import (
 )
 
 // mirror copies progress to group offsets after commits (D1), for tools that show the lag. A newer offset replaces one
-// that has not been written yet. If a broker refuses, the only consequence is a line in the log.
+// that has not been written yet. If a broker refuses, the offsets are sent again later, since an idle partition gets no
+// newer ones.
 type mirror struct {
 	log  *slog.Logger
 	mu   sync.Mutex
@@ -29,6 +31,9 @@ type mirrorKey struct {
 
 // mirrorInterval is the shortest time between two offset commits of a group.
 const mirrorInterval = time.Second
+
+// mirrorRetry is the longest time for which offsets remain unwritten without another attempt.
+const mirrorRetry = 30 * time.Second
 
 func newMirror(log *slog.Logger) *mirror {
 	return &mirror{log: log, due: map[mirrorKey]map[string]map[int32]int64{}, poke: make(chan struct{}, 1), busy: make(chan struct{}, 1),
@@ -57,6 +62,7 @@ func (m *mirror) run(ctx context.Context) {
 	for {
 		select {
 		case <-m.poke:
+		case <-time.After(mirrorRetry):
 		case <-ctx.Done():
 			last, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
 			m.write(last, nil)
@@ -100,11 +106,27 @@ func (m *mirror) write(ctx context.Context, only *kafka.Client) {
 	m.mu.Unlock()
 	for k, next := range due {
 		err := k.client.MirrorOffsets(ctx, k.group, next)
+		if err != nil && only == nil && !errors.Is(err, kafka.ErrClosed) { // after a Flush, the next owner may write newer ones
+			m.restore(k, next)
+		}
 		if err != nil && m.say(k) {
 			m.log.Info("consumer group offsets were not updated; they are informational only, because the tables store the progress",
 				"group", k.group, "error", err)
 		}
 	}
+}
+
+// restore makes offsets pending again, unless there are newer ones.
+func (m *mirror) restore(k mirrorKey, unwritten map[string]map[int32]int64) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for topic, newer := range m.due[k] {
+		if unwritten[topic] == nil {
+			unwritten[topic] = map[int32]int64{}
+		}
+		maps.Copy(unwritten[topic], newer)
+	}
+	m.due[k] = unwritten
 }
 
 // A task renews its group offsets renewFirst after its start, so that it happens on a node that restarts daily too, and then every
