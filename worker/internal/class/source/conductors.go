@@ -90,21 +90,24 @@ func (cs *conductors) reconcile(ctx context.Context) error {
 		}
 	}
 	for name, c := range wanted {
-		if _, current := cs.checked[name]; !current {
-			cs.checked[name] = c.Version
-			cs.start(ctx, c)
+		if _, current := cs.checked[name]; current {
+			continue
+		}
+		sink, err := config.Parse(c.Named().Config, cs.run.defaults)
+		if err != nil {
+			continue // It is examined again, since a secret may be unreadable only for a moment. Its own tasks report the error.
+		}
+		cs.checked[name] = c.Version
+		if sink.TransactionsSource == cs.run.Options.Name {
+			cs.start(ctx, c, sink)
 		}
 	}
 	return nil
 }
 
-// start starts the Conductor of a connector, if that is a valid sink which names this source.
-func (cs *conductors) start(ctx context.Context, c ownership.Connector) {
+// start starts the Conductor of a sink.
+func (cs *conductors) start(ctx context.Context, c ownership.Connector, sink *config.Sink) {
 	r := cs.run
-	sink, err := config.Parse(c.Named().Config, r.defaults)
-	if err != nil || sink.TransactionsSource != r.Options.Name {
-		return
-	}
 	a := &activeConductor{done: guard.New()}
 	a.Conductor = conductor.New(conductor.Options{
 		Sink: sink, Source: r.loop, Ask: r.task.Host.AskRound, Notices: r.task.Host.Board(c), Log: r.task.Log,
