@@ -132,24 +132,26 @@ func TestTableWaitsIfItMayHaveReplacedOneWithAnExclusion(t *testing.T) {
 }
 
 func TestRenamedTableWaitsForItsMask(t *testing.T) {
-	const mask, next = "topic.override.db.public.a.silver.columns.mask=big", "topic.override.db.public.b.silver.columns.mask=big"
-	for _, connector := range []string{"postgresql", "mysql"} {
-		simulateCase(t, connector, func(r *rig) {
-			r.incomplete = true
-			r.db.connector = connector
-			r.setSink(mask)
-			r.run()
-			r.db.rename("a", "b")
-			r.db.create("a", true, 1)
-			r.db.insert("b", 1)
-			r.expectText(r.awaitNotice(kindSkipped).Repair, next)
-			r.killAndStart()
-			r.awaitState("b", "skipped")
-			r.expect("the events", r.ops("b"), "")
-			r.setSink(mask, next)
-			r.awaitState("b", "streaming")
-			r.expect("the copies", r.copies("b"), 1)
-		})
+	for _, hiding := range []string{"mask=big", "exclude=big", "include=id,n"} {
+		mask, next := "topic.override.db.public.a.silver.columns."+hiding, "topic.override.db.public.b.silver.columns."+hiding
+		for _, connector := range []string{"postgresql", "mysql"} {
+			simulateCase(t, connector+" "+hiding, func(r *rig) {
+				r.incomplete = true
+				r.db.connector = connector
+				r.setSink(mask)
+				r.run()
+				r.db.rename("a", "b")
+				r.db.create("a", true, 1)
+				r.db.insert("b", 1)
+				r.expectText(r.awaitNotice(kindSkipped).Repair, next)
+				r.killAndStart()
+				r.awaitState("b", "skipped")
+				r.expect("the events", r.ops("b"), "")
+				r.setSink(mask, next)
+				r.awaitState("b", "streaming")
+				r.expect("the copies", r.copies("b"), 1)
+			})
+		}
 	}
 }
 
