@@ -68,7 +68,13 @@ func (g *growingTable) compact(behind bool) bool {
 }
 
 // However small the commits are, a row is rewritten only a few times, and the table ends up with few files.
-func TestRowsAreRewrittenFewTimes(t *testing.T) {
+func TestRowsAreRewrittenFewTimes(t *testing.T) { checkRewrites(t, true) }
+
+// This has the cases that are fast enough for every change.
+func TestRewritesOverFewCommits(t *testing.T) { checkRewrites(t, false) }
+
+// checkRewrites runs either the cases with many commits, or the others.
+func checkRewrites(t *testing.T, manyCommits bool) {
 	t.Parallel()
 	for _, c := range []struct {
 		commitRows, tableRows, rowBytes int64
@@ -85,6 +91,9 @@ func TestRowsAreRewrittenFewTimes(t *testing.T) {
 		{20, 200_000, 100, false, 8, 35}, // A table that receives a trickle of changes.
 		{100_000, 1e8, 4, true, 1, 70},   // The rows are so narrow that their number limits a compaction, not their size.
 	} {
+		if many := c.tableRows/c.commitRows > 12_000; many != manyCommits {
+			continue
+		}
 		t.Run(fmt.Sprintf("%d rows a commit, behind=%t", c.commitRows, c.behind), func(t *testing.T) {
 			g := newGrowingTable(t, c.rowBytes)
 			smallLimit := g.options.SmallFiles

@@ -245,7 +245,15 @@ func randomKey(order int) map[string]connectors.Value {
 }
 
 // As a table ages, lookups of ordered keys read little, and for all keys the files and the rewritten rows stay few.
-func TestLayoutOfAgingTables(t *testing.T) {
+func TestLayoutOfAgingTables(t *testing.T) { checkLayouts(t, false) }
+
+// This has the cases that are fast enough for every change.
+func TestLayoutOfCommonTables(t *testing.T) { checkLayouts(t, true) }
+
+var commonTables = []string{"serial key", "large commits", "no scattered updates", "history", "partitions by month", "random key", "no key"}
+
+// checkLayouts runs either the cases in commonTables, or the others.
+func checkLayouts(t *testing.T, common bool) {
 	t.Parallel()
 	const unbounded = 1e9
 	for _, c := range []struct {
@@ -298,6 +306,9 @@ func TestLayoutOfAgingTables(t *testing.T) {
 		}, unbounded, 70, 1.5},
 		{"no key", func(w *workload) { w.key = func(int) map[string]connectors.Value { return nil } }, unbounded, 70, 1.5},
 	} {
+		if slices.Contains(commonTables, c.name) != common {
+			continue
+		}
 		t.Run(c.name, func(t *testing.T) {
 			w := workload{key: serialKey, copied: 15_000, copyCommit: 500, days: 180, inserts: 28, scattered: 3, commitsPerDay: 1}
 			c.change(&w)
