@@ -52,7 +52,7 @@ func TestACommitReadsOnlyTheStoredRowsThatFit(t *testing.T) {
 				s.SilverSCDType = c.scd
 				s.SilverDeleteMode = c.deletes
 			})
-			x.m.RowMemory = memshare.NewPool(2 * 55_000) // five rows for each commit
+			x.m.RowMemory = checkedPool(t, 2*55_000) // five rows for each commit
 			x.merge(eachLargeRow(insertLarge)...)
 			changes := eachLargeRow(c.change)
 			x.merge(changes[:10]...) // as if the node had been killed after two commits
@@ -150,5 +150,85 @@ func TestAPartThatWritesNoRowKeepsItsState(t *testing.T) {
 	}
 	if d := diff(history(1), history(0)); d != "" {
 		t.Error(d)
+	}
+}
+
+// checkedPool returns a pool that must be free when the test ends.
+func checkedPool(t *testing.T, size int64) *memshare.Pool {
+	pool := memshare.NewPool(size)
+	t.Cleanup(func() {
+		if !isFree(pool) {
+			t.Error("a Merger has not returned its memory")
+		}
+	})
+	return pool
+}
+
+func isFree(pool *memshare.Pool) bool {
+	all, free := pool.TryReserve(pool.Size())
+	all.Release()
+	return free
+}
+
+func TestAnAbortedCompactionReturnsItsMemory(t *testing.T) {
+	t.Parallel()
+	for name, abort := range map[string]func(x *bench){
+		"the Merger is closed": func(x *bench) { _ = x.m.Close(x.t.Context()) }, // only the memory matters here
+		"its context ends": func(x *bench) {
+			ended, cancel := context.WithCancel(x.t.Context())
+			cancel()
+			x.maintainUntilError(ended)
+		},
+		"its files are missing": func(x *bench) {
+			for f := range x.m.Snap.Files() {
+				if err := x.b.Delete(x.t.Context(), "silver/t/"+f.Path); err != nil {
+					x.t.Fatal(err)
+				}
+			}
+			x.maintainUntilError(x.t.Context())
+		},
+		"a column is added": func(x *bench) {
+			x.merge(rec(cOp, 99, 99, "big", text("x"), "more", text("y")))
+			for did := true; did; {
+				var err error
+				if did, err = x.m.Maintain(x.t.Context()); err != nil {
+					x.t.Fatal(err)
+				}
+			}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			pool := checkedPool(t, 1<<30)
+			x := newBench(t, nil)
+			var err error
+			x.m, err = silver.Open(t.Context(), silver.Options{Bucket: x.b, Path: "silver/t", Connector: "c", Config: sinkConfig(),
+				Compactions: pool, Upkeep: silver.Upkeep{SmallFiles: 4, PieceBytes: 1, Manual: true}})
+			if err != nil {
+				t.Fatal(err)
+			}
+			for id := range int64(10) {
+				x.merge(rec(cOp, id, id, "big", text(strings.Repeat("x", 300_000))))
+			}
+			for isFree(pool) {
+				if did, err := x.m.Maintain(t.Context()); !did || err != nil {
+					t.Fatalf("no compaction holds memory between two steps: %v", err)
+				}
+			}
+			abort(x)
+		})
+	}
+}
+
+// maintainUntilError fails unless maintenance does.
+func (x *bench) maintainUntilError(ctx context.Context) {
+	x.t.Helper()
+	for {
+		did, err := x.m.Maintain(ctx)
+		if err != nil {
+			return
+		}
+		if !did {
+			x.t.Fatal("the compaction has succeeded")
+		}
 	}
 }

@@ -55,6 +55,7 @@ func newBench(t *testing.T, change func(*config.Sink)) *bench {
 		change(conf)
 	}
 	m, err := silver.Open(context.Background(), silver.Options{Bucket: x.b, Path: "silver/t", Connector: "c", Config: conf,
+		Memory: checkedPool(t, 1<<30),
 		Upkeep: silver.Upkeep{SnapshotWait: 1}, // partitions are read as the test says
 		DeadLetters: func(_ context.Context, l []connectors.DeadLetter) error {
 			x.letters = append(x.letters, l...)
