@@ -225,6 +225,7 @@ func (n *simNode) start() {
 		if err := <-ended; err != nil {
 			n.t.Error(err)
 		}
+		wantNothingReserved(n.t, rt)
 	})
 	n.t.Cleanup(n.stop)
 	synctest.Wait()

@@ -169,12 +169,41 @@ func TestLifecycleUnderTraffic(t *testing.T) {
 
 func TestLifecycleWithACrashAfterEachWrite(t *testing.T) {
 	t.Parallel()
-	eachLifeCase(t, func(t *testing.T, template string, run func(*lifeRig)) {
-		write := int64(1)
-		defer func() { t.Logf("the last run was to crash after write %d", write) }()
-		for runLifeCase(t, template, run, false, write) {
-			write++
+	eachLifeCase(t, crashAfterEachWrite)
+}
+
+func TestLifecycleWithAFailureOfEachWrite(t *testing.T) {
+	t.Parallel()
+	eachLifeCase(t, failEachWrite)
+}
+
+// This is the part of the two tests above that is fast enough for every change.
+func TestReplacementsWithAFaultAtEachWrite(t *testing.T) {
+	t.Parallel()
+	for fault, test := range map[string]func(*testing.T, string, func(*lifeRig)){"crash": crashAfterEachWrite, "failure": failEachWrite} {
+		for _, name := range []string{"rebuild", "cancel", "migration"} {
+			t.Run(fault+"/"+name, func(t *testing.T) {
+				t.Parallel()
+				test(t, itemsPath, lifeCases[name])
+			})
 		}
+	}
+}
+
+// crashAfterEachWrite runs a case once for each of its writes.
+func crashAfterEachWrite(t *testing.T, template string, run func(*lifeRig)) {
+	write := int64(1)
+	defer func() { t.Logf("the last run was to have its fault at write %d", write) }()
+	for runLifeCase(t, template, run, false, write) {
+		write++
+	}
+}
+
+// failEachWrite is like crashAfterEachWrite, but the write fails and the node goes on.
+func failEachWrite(t *testing.T, template string, run func(*lifeRig)) {
+	crashAfterEachWrite(t, template, func(r *lifeRig) {
+		r.survives.Store(true)
+		run(r)
 	})
 }
 

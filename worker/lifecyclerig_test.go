@@ -199,6 +199,8 @@ type lifeRig struct {
 	// crashAfter is the number of the write after which the node dies, or 0. writes counts them from the call of arm on.
 	crashAfter, writes atomic.Int64
 	armed, dead        atomic.Bool
+	// survives makes that write fail instead, and the node go on.
+	survives atomic.Bool
 	// frozen makes the commits to itemsPath fail, so that a rebuild cannot end.
 	frozen atomic.Bool
 	// itemsQuiet keeps the traffic away from items, if there is another table.
@@ -226,6 +228,9 @@ func (r *lifeRig) request(_ context.Context, q lakeRequest) error {
 		return errors.New("the lake cannot be reached")
 	}
 	if q.write && r.armed.Load() && r.writes.Add(1) == r.crashAfter.Load() {
+		if r.survives.Load() {
+			return errors.New("the lake has refused a write")
+		}
 		r.dead.Store(true)
 	}
 	return nil
@@ -264,6 +269,7 @@ func (r *lifeRig) restart(settings ...string) {
 	r.stop = func() {
 		cancel()
 		running.Wait()
+		wantNothingReserved(r.t, rt)
 	}
 }
 

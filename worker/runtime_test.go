@@ -165,6 +165,15 @@ func (w *world) end() {
 		w.t.Error("run: ", err)
 	}
 	w.done = nil
+	wantNothingReserved(w.t, w.rt)
+}
+
+// wantNothingReserved fails if a Runtime that has ended still holds memory or turns.
+func wantNothingReserved(t testing.TB, rt *Runtime) {
+	t.Helper()
+	if names := rt.sinks.Reserved(); len(names) > 0 {
+		t.Errorf("the worker has ended without releasing: %v", names)
+	}
 }
 
 func connector(name string, extra ...string) ownership.Connector {

@@ -2,10 +2,12 @@ package sinktask
 
 import (
 	"context"
+	"slices"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/memshare"
 	"sluice.io/sluice/internal/ownership"
 )
 
@@ -72,4 +74,31 @@ func (r *Runner) TryCompact(compact func()) {
 		compact()
 	default:
 	}
+}
+
+// Reserved returns the names of the shares of memory and of the turns that are in use. There are none once all runs have ended.
+func (r *Runner) Reserved() (names []string) {
+	isFree := func(p *memshare.Pool) bool {
+		all, free := p.TryReserve(p.Size())
+		all.Release()
+		return free
+	}
+	for name, free := range map[string]bool{
+		"fetched records": r.Host.Fetched() == 0, "chunks": r.memory.Used() == 0, "feeds": r.Feeds.bytes() == 0,
+		"changes from bronze": r.ColdRoom.budget.Used() == 0, "stored rows": isFree(r.storedRows), "large rows": isFree(r.largeRows),
+		"key indexes": r.Indexes.Merging.Load() == 0, "open tables": r.Merging.Load() == 0,
+		"encoders": len(r.encoders) == 0, "decoders": len(r.ColdRoom.Decoding) == 0, "vacuums": len(r.vacuums) == 0,
+		"searches": len(r.Searches) == 0, "compactions": len(r.Compactions) == 0,
+	} {
+		if !free {
+			names = append(names, name)
+		}
+	}
+	for _, overdraft := range r.overdrafts.Range {
+		if len(overdraft.(chan struct{})) > 0 {
+			names = append(names, "overdraft")
+		}
+	}
+	slices.Sort(names)
+	return names
 }
