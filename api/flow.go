@@ -113,7 +113,9 @@ func (s *Server) tablesOf(c ownership.Connector, tasks []ownTask, now time.Time,
 	topics, names := s.topicsOf(c, tasks, now)
 	var out []shownTable
 	merged := map[string]bool{}
+	var lags lagSum
 	for _, t := range tasks {
+		lags = lags.with(t.Figures, t.Kind == "table")
 		if f := t.Figures; f != nil {
 			sum.WritesADay += f.WritesADay
 			sum.DollarsADay += f.DollarsADay
@@ -157,7 +159,7 @@ func (s *Server) tablesOf(c ownership.Connector, tasks []ownTask, now time.Time,
 	for _, x := range out {
 		sum.DelayMs = max(sum.DelayMs, x.DelayMs)
 	}
-	if lag := summary(c, ownership.ConnectorStatus{}, tasks).Lag; lag != nil {
+	if lag := lags.lag(); lag != nil {
 		sum.Lag += *lag
 	}
 	return out

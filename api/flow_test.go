@@ -105,3 +105,13 @@ func TestSampleNeedsTheRightToRows(t *testing.T) {
 		t.Errorf("an operator without the right to bronze: %d %s", w.Code, w.Body)
 	}
 }
+
+func TestTheLagOfAConnectorIsUnknownIfAPartCannotBeMeasured(t *testing.T) {
+	counted := lagSum{}.with(&taskFigures{Lag: known(5)}, false)
+	if lag := counted.with(&taskFigures{}, true).lag(); lag == nil || *lag != 5 {
+		t.Errorf("with a table that does not see its partitions the lag is %v, want 5", lag)
+	}
+	if lag := counted.with(&taskFigures{unmeasured: true}, false).lag(); lag != nil {
+		t.Errorf("with a partition that cannot be measured the lag is %d, want it to be unknown", *lag)
+	}
+}

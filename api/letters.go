@@ -137,9 +137,9 @@ func (s *Server) countLetters(ctx context.Context, figures map[ownership.TaskID]
 
 // summaryFor is summary with the health of the connector and its open letters, which it also has while no task runs.
 func (s *Server) summaryFor(ctx context.Context, g *lineage.Graph, c ownership.Connector, st ownership.ConnectorStatus,
-	tasks []ownTask, lags map[string]*int64) overview {
+	tasks []ownTask, lags lagSum) overview {
 	out := summary(c, st, tasks)
-	out.Lag = lags[c.Name]
+	out.Lag = lags.lag()
 	out.health = s.healthOf(g, st)
 	if lake, can := s.Lake.(Letters); can {
 		all, _ := lake.CountLetters(ctx, c)

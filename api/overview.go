@@ -3,7 +3,6 @@ package api
 import (
 	"cmp"
 	"context"
-	"maps"
 	"net/http"
 
 	"sluice.io/sluice/internal/ownership"
@@ -142,7 +141,7 @@ func (s *Server) ownConnectors(r request) (answer, error) {
 		if err != nil {
 			continue // it was deleted meanwhile
 		}
-		out = append(out, s.summaryFor(r.Context(), g, c, st, s.tasksFor(r.Context(), c, figures), lags))
+		out = append(out, s.summaryFor(r.Context(), g, c, st, s.tasksFor(r.Context(), c, figures), lags[c.Name]))
 	}
 	return answer{status: http.StatusOK, body: out}, nil
 }
@@ -178,32 +177,39 @@ func summary(c ownership.Connector, st ownership.ConnectorStatus, tasks []ownTas
 	return out
 }
 
-// connectorLags returns overview.Lag by connector. It uses the figures and not the tasks, since a stopped connector has only the former.
-func connectorLags(figures map[ownership.TaskID]*taskFigures) map[string]*int64 {
-	read, merged := map[string]int64{}, map[string]int64{}
-	unmeasured := map[string]bool{}
-	out := map[string]*int64{}
-	for id, f := range figures {
-		name := id.Connector
-		unmeasured[name] = unmeasured[name] || f.unmeasured
-		if f.Lag == nil {
-			continue
-		}
-		if id.Kind == ownership.TableTask {
-			merged[name] += *f.Lag
-		} else {
-			read[name] += *f.Lag
-		}
-		out[name] = known(max(read[name], merged[name]))
-	}
-	maps.DeleteFunc(out, func(name string, _ *int64) bool { return unmeasured[name] })
-	return out
+// lagSum adds up the lags of a connector's tasks. The zero value is unknown.
+type lagSum struct {
+	read, merged    int64
+	known, hasHoles bool
 }
 
-// totalLag returns the sum of the lags that are known.
-func totalLag(lags map[string]*int64) (sum int64) {
-	for _, lag := range lags {
-		sum += *lag
+// with returns the sum with the figures of another task, which may be nil.
+func (s lagSum) with(f *taskFigures, isTable bool) lagSum {
+	switch {
+	case f == nil:
+	case f.Lag == nil:
+		s.hasHoles = s.hasHoles || f.unmeasured
+	case isTable:
+		s.known, s.merged = true, s.merged+*f.Lag
+	default:
+		s.known, s.read = true, s.read+*f.Lag
 	}
-	return sum
+	return s
+}
+
+// lag returns overview.Lag.
+func (s lagSum) lag() *int64 {
+	if !s.known || s.hasHoles {
+		return nil
+	}
+	return known(max(s.read, s.merged))
+}
+
+// connectorLags returns the sums by connector. It uses the figures and not the tasks, since a stopped connector has only the former.
+func connectorLags(figures map[ownership.TaskID]*taskFigures) map[string]lagSum {
+	out := map[string]lagSum{}
+	for id, f := range figures {
+		out[id.Connector] = out[id.Connector].with(f, id.Kind == ownership.TableTask)
+	}
+	return out
 }

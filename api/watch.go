@@ -40,14 +40,15 @@ func (s *Server) entries(ctx context.Context) []console.Entry {
 	sources := s.databaseReaders(connectors)
 	g := s.graph()
 	lags := connectorLags(figures)
-	sum := totals{Lag: totalLag(lags)}
+	var sum totals
 	for _, c := range connectors {
 		st, err := s.statusFor(ctx, c)
 		if err != nil {
 			continue // it was deleted meanwhile
 		}
 		tasks := s.tasksFor(ctx, c, figures)
-		all := shownConnector{overview: s.summaryFor(ctx, g, c, st, tasks, lags), NewestMs: newest(tasks), Class: c.Config["connector.class"]}
+		all := shownConnector{overview: s.summaryFor(ctx, g, c, st, tasks, lags[c.Name]), NewestMs: newest(tasks),
+			Class: c.Config["connector.class"]}
 		if p := s.plugin(c); p != nil {
 			all.Class, all.Source = p.Class, p.ReadsDatabase()
 		}

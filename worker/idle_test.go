@@ -31,6 +31,8 @@ type idleNode struct {
 	lake    *watchedLake
 	notices notice.List
 	source  *pipe.Writer
+	hub     *pipe.Hub
+	rt      *Runtime
 }
 
 func (n *idleNode) Topics(string) []ownership.Topic { return n.topics }
@@ -62,6 +64,7 @@ func startIdleNode(t *testing.T, tables int) *idleNode {
 		Notices:  func(string, uint64) notice.Board { return &n.notices },
 	})
 	n.must(err)
+	n.hub, n.rt = hub, rt
 	var running sync.WaitGroup
 	running.Go(func() { _ = rt.Run(t.Context()) }) // its error is that of closing the lake
 	t.Cleanup(running.Wait)

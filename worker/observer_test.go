@@ -27,6 +27,7 @@ import (
 	"sluice.io/sluice/worker/internal/answers/answerstest"
 	"sluice.io/sluice/worker/internal/class"
 	"sluice.io/sluice/worker/internal/observer"
+	"sluice.io/sluice/worker/internal/pipe"
 	"sluice.io/sluice/worker/internal/watchdog"
 )
 
@@ -97,7 +98,10 @@ func startObservedNode(t *testing.T, lake store.Bucket, settings ...string) *obs
 	var running sync.WaitGroup
 	running.Go(func() { _ = n.rt.Run(n.ctx) }) // its error is that of closing the lake
 	running.Go(func() { _ = first.Run(n.ctx) })
-	t.Cleanup(running.Wait)
+	t.Cleanup(func() {
+		running.Wait()
+		wantNothingReserved(t, n.rt)
+	})
 	return n
 }
 
@@ -471,5 +475,54 @@ func TestARunningTableHasTheLagOfAReaderThatDoesNotRun(t *testing.T) {
 		n.insert(7)
 		pass(20 * time.Second)
 		n.wantLags("with records", 7, 7)
+	})
+}
+
+// mirrorState is the agreed state of an idleNode, which does not change when the node drops tasks.
+type mirrorState struct {
+	class.Cluster
+	connectors []ownership.Connector
+	topics     []ownership.Topic
+	status     ownership.ConnectorStatus
+}
+
+func (s mirrorState) Connectors() []ownership.Connector                { return s.connectors }
+func (s mirrorState) Topics(string) []ownership.Topic                  { return s.topics }
+func (s mirrorState) Status(string) (ownership.ConnectorStatus, error) { return s.status, nil }
+
+func TestTheIdleTablesOfAMirrorAreObservedWithoutRequests(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		n := startIdleNode(t, 50)
+		state := mirrorState{connectors: n.conns, status: ownership.ConnectorStatus{State: ownership.Running}}
+		for _, t := range n.topics {
+			state.topics = append(state.topics, ownership.Topic{Name: t.Name, ID: pipe.TopicID, Partitions: 1})
+		}
+		for _, a := range n.mine {
+			state.status.Tasks = append(state.status.Tasks, ownership.TaskStatus{ID: a.Task.ID, Node: "n1", State: ownership.Running})
+		}
+		client, err := kafka.Dial(t.Context(), nil, kafka.Options{Direct: n.hub})
+		n.must(err)
+		defer client.Close()
+		seen := &watchedLake{Bucket: n.lake.Bucket}
+		ob := observer.New(observer.Options{StallAfter: n.rt.o.StallAfter, Defaults: n.rt.o.Defaults,
+			Ask: func(context.Context, string) (ProgressReport, error) { return n.rt.Progress(), nil },
+			Node: class.Node{Cluster: state,
+				Lake:  func(context.Context, string) (store.Bucket, error) { return seen, nil },
+				Kafka: func(context.Context, map[string]string) (*kafka.Client, error) { return client, nil },
+			}})
+		go func() { _ = ob.Run(t.Context()) }() // it returns nil, and synctest waits for it
+		n.insert(2)
+		pass(15 * time.Second)
+		if verdicts, requests := ob.Verdicts(), seen.takeRequests(); len(verdicts) > 0 || len(requests) > 0 {
+			t.Fatalf("healthy tables have the verdicts %v, and have cost the requests %v", verdicts, requests)
+		}
+
+		n.set(func() { n.mine = slices.Delete(slices.Clone(n.mine), 1, 2) })
+		n.insert(3)
+		pass(10 * time.Second)
+		if verdicts := ob.Verdicts(); len(verdicts) != 1 || !verdicts[tableTask().ID.String()].Stalled {
+			t.Errorf("only the table without a run should be stalled, but the verdicts are %v", verdicts)
+		}
 	})
 }

@@ -2,6 +2,7 @@ package node
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -42,6 +43,35 @@ func TestLagOfASinkThatDoesNotRun(t *testing.T) {
 			c.call("DELETE", "/connectors/"+state, "", 204)
 		})
 	}
+}
+
+func TestTheTablesOfAnEventStoreAreObserved(t *testing.T) {
+	t.Parallel()
+	br := broker.Start(t)
+	br.Topic("crm.event.item", 1)
+	n := startNodeWith(t, Options{StallAfter: shortStall}, br.Servers())
+	c := faultCase{testNode: n, broker: br, kind: taskKind{class: "store", table: "events/NAME"}, name: "crm"}
+	c.feed(1)
+	c.create()
+	c.awaitRows(1)
+	c.await("every table has reached the last version of bronze", func() bool {
+		report, tables := n.worker.Progress(), 0
+		for _, versions := range report.Versions {
+			for _, run := range report.Runs {
+				if reached, ok := run.Reached["bronze/events.crm"]; ok && reached == versions["bronze/events.crm"] {
+					tables++
+				}
+			}
+		}
+		return tables == 2
+	})
+	c.awaitHealth("ok")
+
+	c.call("PUT", "/connectors/crm/pause", "", 202)
+	c.await("the runs end", func() bool { return len(n.worker.Progress().Runs) == 0 })
+	c.await("the lag of bronze, the event table and the read models is 0", func() bool {
+		return strings.Count(c.call("GET", "/sluice/v1/connectors/crm/tasks", "", 200), `"lag":0`) == 3
+	})
 }
 
 // The task believes that it has read everything, but the broker tells the observer of more records.

@@ -51,8 +51,8 @@ func (w *watch) measureLag() (m measuredLag, ok bool) {
 	return measuredLag{lag: lag}, known || w.resting || w.stage.Kind == claim.Bronze
 }
 
-// CorrectLags replaces the lags that tasks have reported where the Observer knows better, and adds figures for the tasks of a connector that
-// have reported none. An empty connector stands for all.
+// CorrectLags replaces the lags that tasks have reported where the Observer knows better, and adds figures for the tasks of a connector
+// that have reported none. An empty connector stands for all.
 func (ob *Observer) CorrectLags(connector string, figures []ownership.TaskFigures) []ownership.TaskFigures {
 	f, blind := ob.found()
 	if len(f.lags) == 0 {

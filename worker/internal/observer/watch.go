@@ -214,6 +214,8 @@ func (w *watch) judge(now time.Time, limit time.Duration) {
 		w.verdict = Verdict{Since: w.since, Reason: "this node cannot tell whether the task makes progress, because " + w.culprit()}
 	case unknown:
 		w.verdict = Verdict{Stalled: true, Since: w.since, Reason: w.culprit()}
+	case !w.running && !w.verdict.Stalled: // so many tasks stand still that it still waits for its examination
+		w.verdict = Verdict{Since: w.since, Reason: w.culprit()}
 	}
 }
 
