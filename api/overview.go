@@ -39,6 +39,8 @@ type taskFigures struct {
 	// Of all tasks of the connector on the node, with the first of them.
 	WritesADay  int64   `json:"store_writes_a_day"`
 	DollarsADay float64 `json:"store_dollars_a_day"`
+
+	unmeasured bool // its lag is ownership.LagUnmeasured
 }
 
 func known(n int64) *int64 {
@@ -64,7 +66,7 @@ func (s *Server) measured(ctx context.Context, connector string) map[ownership.T
 	doing(ctx, "collecting task activity from the nodes")
 	for _, f := range s.Figures(ctx, connector) {
 		out[f.ID] = &taskFigures{f.Records, known(f.Lag), known(f.Rows), f.DeadLetters, f.Reason, f.P50Ms, f.P99Ms, f.LastCommitMs,
-			f.WritesADay, f.DollarsADay}
+			f.WritesADay, f.DollarsADay, f.Lag == ownership.LagUnmeasured}
 	}
 	return out
 }
@@ -79,10 +81,13 @@ func (s *Server) ownTasks(r request) (answer, error) {
 
 func (s *Server) describe(c ownership.Connector, figures map[ownership.TaskID]*taskFigures) []ownTask {
 	statuses := map[ownership.TaskID]ownership.TaskStatus{}
-	if st, err := s.Cluster.Status(c.Name); err == nil { // otherwise it was deleted in the meantime
-		for _, t := range st.Tasks {
-			statuses[t.ID] = t
-		}
+	agreed, _ := s.Cluster.Status(c.Name) // it is empty if the connector was deleted in the meantime
+	for _, t := range agreed.Tasks {
+		statuses[t.ID] = t
+	}
+	least := ownership.HealthOK
+	if agreed.CutOff {
+		least = ownership.HealthStalled
 	}
 	out := []ownTask{}
 	for i, t := range s.tasksOf(c) {
@@ -90,7 +95,7 @@ func (s *Server) describe(c ownership.Connector, figures map[ownership.TaskID]*t
 		o := ownTask{
 			ID: i, Name: t.ID.String(), Kind: "partitions", Topic: t.ID.Topic, Partitions: t.Partitions, Table: t.ID.Table, Topics: t.Topics,
 			Node: st.Node, Epoch: st.Epoch, State: cmp.Or(string(st.State), string(ownership.Unassigned)), Trace: st.Trace, Figures: figures[t.ID],
-			Health: st.Health().String(),
+			Health: max(st.Health(), least).String(),
 		}
 		if t.ID.Kind == ownership.TableTask {
 			o.Kind = "table"
@@ -109,8 +114,8 @@ type overview struct {
 	Tasks   int    `json:"tasks"`
 	Running int    `json:"running"`
 	Failed  int    `json:"failed"`
-	// Lag is the number of offsets in Kafka that at least one of the connector's tables lacks, or null if no node
-	// knows.
+	// Lag is the number of offsets in Kafka that at least one of the connector's tables lacks, or null if it is
+	// unknown.
 	Lag         *int64 `json:"lag"`
 	DeadLetters int64  `json:"dead_letters"`
 	Reason      string `json:"dead_letter_reason,omitempty"`
@@ -129,13 +134,14 @@ func (s *Server) ownConnectors(r request) (answer, error) {
 	}
 	figures := s.figures(r.Context(), "")
 	g := s.graph()
+	lags := connectorLags(figures)
 	out := []overview{}
 	for _, c := range s.Cluster.Connectors() {
 		st, err := s.statusFor(r.Context(), c)
 		if err != nil {
 			continue // it was deleted meanwhile
 		}
-		out = append(out, s.summaryFor(r.Context(), g, c, st, s.tasksFor(r.Context(), c, figures)))
+		out = append(out, s.summaryFor(r.Context(), g, c, st, s.tasksFor(r.Context(), c, figures), lags[c.Name]))
 	}
 	return answer{status: http.StatusOK, body: out}, nil
 }
@@ -143,8 +149,8 @@ func (s *Server) ownConnectors(r request) (answer, error) {
 // summary combines the tasks of a connector. A failure has priority over a task that is only waiting.
 func summary(c ownership.Connector, st ownership.ConnectorStatus, tasks []ownTask) overview {
 	out := overview{Name: c.Name, State: string(st.State), Trouble: st.Trace, Tasks: len(tasks)}
-	var read, merged, most int64
-	knows, failed := false, false
+	var most int64
+	failed := false
 	for _, t := range tasks {
 		switch ownership.State(t.State) {
 		case ownership.Running:
@@ -167,18 +173,43 @@ func summary(c ownership.Connector, st ownership.ConnectorStatus, tasks []ownTas
 		if f.DeadLetters > most {
 			out.Reason, most = f.Reason, f.DeadLetters
 		}
-		if f.Lag == nil {
-			continue
-		}
-		knows = true
-		if t.Kind == "table" {
-			merged += *f.Lag
-		} else {
-			read += *f.Lag
-		}
 	}
-	if knows {
-		out.Lag = known(max(read, merged))
+	return out
+}
+
+// lagSum adds up the lags of a connector's tasks. The zero value is unknown.
+type lagSum struct {
+	read, merged    int64
+	known, hasHoles bool
+}
+
+// with returns the sum with the figures of another task, which may be nil.
+func (s lagSum) with(f *taskFigures, isTable bool) lagSum {
+	switch {
+	case f == nil:
+	case f.Lag == nil:
+		s.hasHoles = s.hasHoles || f.unmeasured
+	case isTable:
+		s.known, s.merged = true, s.merged+*f.Lag
+	default:
+		s.known, s.read = true, s.read+*f.Lag
+	}
+	return s
+}
+
+// lag returns overview.Lag.
+func (s lagSum) lag() *int64 {
+	if !s.known || s.hasHoles {
+		return nil
+	}
+	return known(max(s.read, s.merged))
+}
+
+// connectorLags returns the sums by connector. It uses the figures and not the tasks, since a stopped connector has only the former.
+func connectorLags(figures map[ownership.TaskID]*taskFigures) map[string]lagSum {
+	out := map[string]lagSum{}
+	for id, f := range figures {
+		out[id.Connector] = out[id.Connector].with(f, id.Kind == ownership.TableTask)
 	}
 	return out
 }

@@ -39,6 +39,7 @@ func (s *Server) entries(ctx context.Context) []console.Entry {
 	connectors, now := s.Cluster.Connectors(), time.Now()
 	sources := s.databaseReaders(connectors)
 	g := s.graph()
+	lags := connectorLags(figures)
 	var sum totals
 	for _, c := range connectors {
 		st, err := s.statusFor(ctx, c)
@@ -46,7 +47,8 @@ func (s *Server) entries(ctx context.Context) []console.Entry {
 			continue // it was deleted meanwhile
 		}
 		tasks := s.tasksFor(ctx, c, figures)
-		all := shownConnector{overview: s.summaryFor(ctx, g, c, st, tasks), NewestMs: newest(tasks), Class: c.Config["connector.class"]}
+		all := shownConnector{overview: s.summaryFor(ctx, g, c, st, tasks, lags[c.Name]), NewestMs: newest(tasks),
+			Class: c.Config["connector.class"]}
 		if p := s.plugin(c); p != nil {
 			all.Class, all.Source = p.Class, p.ReadsDatabase()
 		}
