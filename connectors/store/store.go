@@ -56,8 +56,9 @@ type Bucket interface {
 	// Create streams a large object. The object exists once Close has returned nil, and does not exist if the writer is
 	// closed after a failed Write or a cancelled ctx.
 	Create(ctx context.Context, key string) (io.WriteCloser, error)
-	// List returns the objects whose keys begin with prefix and are greater than after, in ascending byte order. It
-	// omits hidden and temporary objects of the implementation.
+	// List returns the objects whose keys begin with prefix and follow after, in the store's Order, which callers must not assume. It may
+	// also return keys that follow after only in the other Order. after must not be the name of a directory. List omits hidden and
+	// temporary objects of the implementation.
 	List(ctx context.Context, prefix, after string) iter.Seq2[Info, error]
 	// Delete removes an object. It is not an error if the object does not exist.
 	Delete(ctx context.Context, key string) error

@@ -21,8 +21,10 @@ type Bucket struct {
 	name string
 	now  func() time.Time
 
-	mu      sync.RWMutex
-	objects map[string]object
+	mu       sync.RWMutex
+	objects  map[string]object
+	order    store.Order
+	pageSize int
 }
 
 type object struct {
@@ -42,6 +44,15 @@ func (b *Bucket) SetClock(now func() time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.now = now
+}
+
+// SetListing sets the order of listings, and the number of objects on each of their pages. As in object storage, a later page shows the
+// changes that were made since the previous one. By default, a listing is in byte order and has one page, for which pageSize is 0.
+func (b *Bucket) SetListing(order store.Order, pageSize int) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.order = order
+	b.pageSize = pageSize
 }
 
 // URL returns mem://name.
@@ -156,28 +167,41 @@ func (w *writer) Close() error {
 	return w.b.Put(w.ctx, w.key, w.buf.Bytes())
 }
 
-// List returns objects in the order of their keys.
+// List returns objects in the order that SetListing has set.
 func (b *Bucket) List(ctx context.Context, prefix, after string) iter.Seq2[store.Info, error] {
 	return func(yield func(store.Info, error) bool) {
-		b.mu.RLock()
-		var found []store.Info
-		for k, o := range b.objects {
-			if strings.HasPrefix(k, prefix) && k > after {
-				found = append(found, store.Info{Key: k, Size: int64(len(o.data)), ModTime: o.at})
-			}
-		}
-		b.mu.RUnlock()
-		slices.SortFunc(found, func(x, y store.Info) int { return strings.Compare(x.Key, y.Key) })
-		for _, i := range found {
-			if err := ctx.Err(); err != nil {
-				yield(store.Info{}, fmt.Errorf("list %s: %w", prefix, err))
-				return
-			}
-			if !yield(i, nil) {
-				return
+		for last, more := after, true; more; {
+			var page []store.Info
+			page, more = b.page(prefix, last)
+			for _, info := range page {
+				if err := ctx.Err(); err != nil {
+					yield(store.Info{}, fmt.Errorf("list %s: %w", prefix, err))
+					return
+				}
+				if !yield(info, nil) {
+					return
+				}
+				last = info.Key
 			}
 		}
 	}
+}
+
+// page returns one page of a listing, and reports whether another one follows.
+func (b *Bucket) page(prefix, after string) (found []store.Info, more bool) {
+	b.mu.RLock()
+	order, pageSize := b.order, b.pageSize
+	for key, o := range b.objects {
+		if strings.HasPrefix(key, prefix) && order.Compare(key, after) > 0 {
+			found = append(found, store.Info{Key: key, Size: int64(len(o.data)), ModTime: o.at})
+		}
+	}
+	b.mu.RUnlock()
+	slices.SortFunc(found, func(x, y store.Info) int { return order.Compare(x.Key, y.Key) })
+	if pageSize > 0 && len(found) > pageSize {
+		return found[:pageSize], true
+	}
+	return found, false
 }
 
 // Delete removes an object.

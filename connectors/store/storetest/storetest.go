@@ -9,6 +9,7 @@ import (
 	"io"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -192,20 +193,21 @@ func listOrder(t *testing.T, b store.Bucket, _ Options) {
 		}
 		return out
 	}
-	expect := func(prefix, after string) []string {
-		var out []string
-		for _, k := range want {
-			if len(k) >= len(prefix) && k[:len(prefix)] == prefix && k > after {
-				out = append(out, k)
-			}
-		}
-		return out
+	order := store.ByteOrder
+	if !slices.IsSorted(list("", "")) {
+		order = store.DirectoryOrder
 	}
+	slices.SortFunc(want, order.Compare)
 	for _, prefix := range []string{"", "a", "a/", "a-", "log/", "log/0", "log/00000000000000000001", "b/0", "ä", "zzz"} {
-		for _, after := range append([]string{"", "a/", "a-b/c", "a/b", "log/00000000000000000001", "log/00000000000000000001.json",
-			"log/_", "zzz", "b"}, want...) {
-			if got, want := list(prefix, after), expect(prefix, after); !slices.Equal(got, want) {
-				t.Errorf("List(%q, %q) = %q, want %q", prefix, after, got, want)
+		for _, after := range append([]string{"", "a/", "a/~", "a-b/~", "log/00000000000000000001", "log/_", "zzz"}, want...) {
+			expected := slices.DeleteFunc(slices.Clone(want), func(k string) bool {
+				return !strings.HasPrefix(k, prefix) || order.Compare(k, after) <= 0
+			})
+			got := slices.DeleteFunc(list(prefix, after), func(k string) bool { // These may be listed or not.
+				return strings.HasPrefix(k, prefix) && order.Compare(k, after) <= 0 && store.MayFollow(k, after)
+			})
+			if !slices.Equal(got, expected) {
+				t.Errorf("List(%q, %q) = %q, want %q", prefix, after, got, expected)
 			}
 		}
 	}
@@ -367,5 +369,13 @@ func keys(t *testing.T, b store.Bucket, _ Options) {
 			t.Errorf("%q is not listed", key)
 		}
 		must(t, b.Delete(ctx, key))
+	}
+}
+
+// InBothOrders runs a test once for each order in which stores list keys.
+func InBothOrders(t *testing.T, test func(t *testing.T, order store.Order)) {
+	t.Helper()
+	for _, order := range []store.Order{store.ByteOrder, store.DirectoryOrder} {
+		t.Run(order.String(), func(t *testing.T) { test(t, order) })
 	}
 }

@@ -36,6 +36,17 @@ func TestMem(t *testing.T) {
 	storetest.Run(t, func(*testing.T) store.Bucket { return mem.New("t") }, storetest.Options{Large: 1 << 20})
 }
 
+func TestMemWithTinyPages(t *testing.T) {
+	t.Parallel()
+	storetest.InBothOrders(t, func(t *testing.T, order store.Order) {
+		storetest.Run(t, func(*testing.T) store.Bucket {
+			b := mem.New("t")
+			b.SetListing(order, 2)
+			return b
+		}, storetest.Options{Large: 1 << 20})
+	})
+}
+
 func TestCDK(t *testing.T) {
 	t.Parallel()
 	storetest.Run(t, func(*testing.T) store.Bucket {
