@@ -23,7 +23,7 @@ func SkimLogs(ctx context.Context) context.Context {
 // Find returns the tables whose path begins with prefix, and the local folders that cannot be read. It skips the log of
 // each table that it finds instead of listing it, and most of its data files.
 func Find(ctx context.Context, b store.Bucket, prefix string) (found, closed []string, err error) {
-	return find(store.WithSkim(ctx, store.Skim{Leaf: logFolder}), b, prefix, "_delta_log0")
+	return find(store.WithSkim(ctx, store.Skim{Leaf: logFolder}), b, prefix, logFolder+"/~") // '~' follows the names in a log
 }
 
 // FindOutermost returns the tables of a bucket that are not in the folder of another one. It lists no files of a table that follow its log,
@@ -42,9 +42,12 @@ func FindOutermost(ctx context.Context, b store.Bucket) ([]string, error) {
 }
 
 // find goes on after the name resume in the folder of each table that it finds.
+//
+// It only skips to a key in a directory that it is listing. Anything else would depend on the store's order: "orders0" follows "orders/a"
+// in both orders, but "orders-eu/a" lies between them in one of them.
 func find(ctx context.Context, b store.Bucket, prefix, resume string) (found, closed []string, err error) {
-	const marker = "_delta_log/"
 	after := ""
+	skipped := map[string]bool{} // A listing may repeat keys that follow its start only in the other order. They cause no second skip.
 	for {
 		skipTo := ""
 		var run fileRun
@@ -54,7 +57,7 @@ func find(ctx context.Context, b store.Bucket, prefix, resume string) (found, cl
 				if !ok {
 					return nil, nil, err
 				}
-				skipTo = folder + "0" // '0' follows '/', so this skips everything in the folder
+				skipTo = folder + "0" // A local directory is listed in byte order, in which '0' follows '/'.
 				if table, isLog := strings.CutSuffix("/"+folder, "/_delta_log"); isLog {
 					folder = strings.TrimPrefix(table, "/")
 				}
@@ -63,27 +66,22 @@ func find(ctx context.Context, b store.Bucket, prefix, resume string) (found, cl
 				}
 				break
 			}
-			i := strings.Index(info.Key, marker)
-			if i > 0 && info.Key[i-1] != '/' {
-				i = -1
+			next := ""
+			if i := strings.Index("/"+info.Key, "/"+logFolder+"/"); i >= 0 {
+				found = append(found, strings.TrimSuffix(info.Key[:i], "/"))
+				next = info.Key[:i] + resume
+			} else {
+				next = run.add(info.Key)
 			}
-			if i < 0 {
-				skipTo = run.add(info.Key)
-				if skipTo != "" {
-					break
-				}
-				continue
+			if next != "" && !skipped[next] {
+				skipped[next] = true
+				skipTo = next
+				break
 			}
-			path := strings.TrimSuffix(info.Key[:i], "/")
-			if !slices.Contains(found, path) {
-				found = append(found, path)
-			}
-			skipTo = info.Key[:i] + resume
-			break
 		}
 		if skipTo == "" {
 			slices.Sort(found)
-			return found, closed, nil
+			return slices.Compact(found), closed, nil
 		}
 		after = skipTo
 	}

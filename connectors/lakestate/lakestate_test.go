@@ -10,7 +10,9 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/connectors/store/storetest"
 )
 
 func must(t *testing.T, err error) {
@@ -131,7 +133,12 @@ func TestReaderFollowsTheNewestObject(t *testing.T) {
 }
 
 func TestFindReturnsTheSinksThatHaveStates(t *testing.T) {
+	storetest.InBothOrders(t, findTheSinks)
+}
+
+func findTheSinks(t *testing.T, order store.Order) {
 	lake := mem.New("lake")
+	lake.SetListing(order, 1)
 	names := []string{"gone", "shop", "shop-lake", "shop/2", strings.Repeat("long", 60)}
 	for _, name := range names {
 		first := next(&Object{Connector: name}, "a", "")

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"path"
 	"strconv"
 	"strings"
 	"time"
@@ -132,12 +133,14 @@ func (s Store) Remove(ctx context.Context) error {
 // Find returns a Store for each sink that has states in a lake. It is meant for programs that cannot ask a node which sinks there are.
 func Find(ctx context.Context, lake store.Bucket) ([]Store, error) {
 	var found []Store
+	seen := map[string]bool{} // the keys and directories that need no second look
 	for after := ""; ; {
-		key, err := firstKey(ctx, lake, after)
+		key, err := firstKey(ctx, lake, after, seen)
 		if err != nil || key == "" {
 			return found, err
 		}
 		after = key
+		seen[key] = true
 		text, err := lake.Get(ctx, key)
 		if errors.Is(err, store.ErrNotFound) { // it has just expired
 			continue
@@ -149,17 +152,21 @@ func Find(ctx context.Context, lake store.Bucket) ([]Store, error) {
 		_ = json.Unmarshal(text, &o) // a file that is not an Object names no connector, and is skipped
 		if s := (Store{Lake: lake, Connector: o.Connector}); strings.HasPrefix(key, s.prefix()) {
 			found = append(found, s)
+			seen[s.Directory()] = true
 			after = s.prefix() + "~"
 		}
 	}
 }
 
-func firstKey(ctx context.Context, lake store.Bucket, after string) (string, error) {
+// firstKey returns the first key after another one that has not been seen. A listing may repeat some (see store.Bucket).
+func firstKey(ctx context.Context, lake store.Bucket, after string, seen map[string]bool) (string, error) {
 	for info, err := range lake.List(ctx, root, after) {
 		if err != nil {
 			return "", fmt.Errorf("list the states in %s: %w", lake.URL(), err)
 		}
-		return info.Key, nil
+		if !seen[info.Key] && !seen[path.Dir(info.Key)] {
+			return info.Key, nil
+		}
 	}
 	return "", nil
 }

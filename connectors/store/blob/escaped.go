@@ -154,8 +154,10 @@ func (e escaped) remove(ctx context.Context, name string) error {
 func (e escaped) list(ctx context.Context, prefix, after string) iter.Seq2[store.Info, error] {
 	return func(yield func(store.Info, error) bool) {
 		var page []store.Info
+		// Callers continue a listing after a key, so the other names must stay in the service's order. It shows once the orders differ.
+		order := store.DirectoryOrder
 		flush := func() bool {
-			slices.SortStableFunc(page, func(a, b store.Info) int { return strings.Compare(a.Key, b.Key) })
+			slices.SortStableFunc(page, func(a, b store.Info) int { return order.Compare(a.Key, b.Key) })
 			for _, info := range slices.CompactFunc(page, func(a, b store.Info) bool { return a.Key == b.Key }) {
 				if !yield(info, nil) {
 					return false
@@ -170,12 +172,16 @@ func (e escaped) list(ctx context.Context, prefix, after string) iter.Seq2[store
 			if rest, ok := strings.CutPrefix(after, prefix); ok {
 				from = p + rest
 			}
-			seen := 0
+			seen, previous := 0, ""
 			for info, err := range e.service.list(ctx, p, from) {
 				if err != nil {
 					yield(store.Info{}, err)
 					return
 				}
+				if order.Compare(previous, info.Key) > 0 {
+					order = store.ByteOrder
+				}
+				previous = info.Key
 				info.Key = e.unescape(info.Key)
 				if strings.HasPrefix(info.Key, prefix) {
 					page = append(page, info)

@@ -129,7 +129,7 @@ func lostFiles(ctx context.Context, s *delta.Snapshot) ([]string, error) {
 	}
 	// The log has many more objects than the table has files, so the listing leaves it out.
 	log := folder + "_delta_log/"
-	for _, after := range []string{"", folder + "_delta_log0"} {
+	for _, after := range []string{"", log + "~"} {
 		for info, err := range t.Bucket().List(ctx, folder, after) {
 			if err != nil {
 				return nil, fmt.Errorf("list the files of %s: %w", t.URL(), err)
