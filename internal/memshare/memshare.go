@@ -30,7 +30,9 @@ const (
 	// Queries is for all running queries.
 	Queries Share = 15
 	// Cache is for parts of files in object storage.
-	Cache Share = 5
+	Cache Share = 3
+	// Uploads is for the parts of large files that are on their way to object storage. An upload that finds it exhausted holds one part.
+	Uploads Share = 2
 )
 
 // IndexLimit returns the bytes of memory that the key index of a table may use at the moment. Tests give tables a tiny one with package
@@ -48,7 +50,7 @@ const Heap Share = 90
 
 // unshared is left for everything else even if all shares are exhausted. It does not compile if they exceed Heap.
 const unshared = uint(Heap - Fetch - Decompressed - Chunks - Hot - Merge - Compactions - SparePages -
-	Indexes - Gold - Aggregates - Queries - Cache)
+	Indexes - Gold - Aggregates - Queries - Cache - Uploads)
 
 var _ = unshared
 

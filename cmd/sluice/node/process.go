@@ -17,6 +17,9 @@ import (
 // Threads that wait for the disk do not delay others.
 func Prepare(memory int64) {
 	cores.Spare()
+	if memory > 0 {
+		memshare.LimitUploads(memory)
+	}
 	if os.Getenv("GOMEMLIMIT") != "" || memory <= 0 {
 		return
 	}

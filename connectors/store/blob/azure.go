@@ -136,8 +136,19 @@ func (s azureService) stat(ctx context.Context, name string) (store.Info, error)
 }
 
 func (s azureService) upload(ctx context.Context, name string, r io.Reader) error {
-	_, err := s.client.NewBlockBlobClient(name).UploadStream(ctx, r,
-		&blockblob.UploadStreamOptions{BlockSize: 8 << 20, Concurrency: 5, HTTPHeaders: azureHeaders})
+	first, err := nextPart(r, nil)
+	if err != nil {
+		return err
+	}
+	client := s.client.NewBlockBlobClient(name)
+	if first.last() {
+		_, err = client.Upload(ctx, streaming.NopCloser(first), &blockblob.UploadOptions{HTTPHeaders: azureHeaders})
+		return err
+	}
+	parts, release := reserveParts(maxParts)
+	defer release()
+	_, err = client.UploadStream(ctx, io.MultiReader(first, r),
+		&blockblob.UploadStreamOptions{BlockSize: partSize, Concurrency: parts, HTTPHeaders: azureHeaders})
 	return err
 }
 

@@ -20,6 +20,7 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
+	"time"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/azcore"
 	awshttp "github.com/aws/aws-sdk-go-v2/aws/transport/http"
@@ -48,7 +49,7 @@ type service interface {
 	upload(ctx context.Context, name string, r io.Reader) error
 	// putIfAbsent sends one conditional write, and does not repeat it unless the store has refused it.
 	putIfAbsent(ctx context.Context, name string, data []byte) error
-	// list returns objects in the order of their names. It may return some that are not greater than after.
+	// list returns objects in the store's order. It may return some that do not follow after.
 	list(ctx context.Context, prefix, after string) iter.Seq2[store.Info, error]
 	remove(ctx context.Context, name string) error
 	close() error
@@ -113,6 +114,10 @@ func plain(err error) error {
 	switch {
 	case expired(err):
 		return tooOld(err)
+	case inOtherRegion(err):
+		return explainRegion(err)
+	case throttled(err):
+		return throttledError{err}
 	case refused(err):
 		return fmt.Errorf("%w: %w", store.ErrPermission, err)
 	case gcerrors.Code(err) == gcerrors.NotFound, httpStatus(err) == http.StatusNotFound:
@@ -127,6 +132,20 @@ func tooOld(err error) error {
 	return fmt.Errorf("the credentials have expired, and no newer ones were found (AWS_* variables are read only at startup, so use the "+
 		"shared credentials file or a role for credentials that change): %w", err)
 }
+
+// throttlePause is how long to wait after the status 429. Google Cloud Storage and Cloudflare R2 allow one write to a name per second.
+const throttlePause = 1100 * time.Millisecond
+
+// throttled reports whether the store has rejected a request because it came too soon.
+func throttled(err error) bool { return httpStatus(err) == http.StatusTooManyRequests }
+
+// throttledError is the error of such a request.
+type throttledError struct{ error }
+
+func (e throttledError) Unwrap() error { return e.error }
+
+// RetryAfter tells package retry how long to wait at least.
+func (throttledError) RetryAfter() time.Duration { return throttlePause }
 
 // refused reports whether the store denies access or rejects the request.
 func refused(err error) bool {
@@ -169,6 +188,8 @@ func plainPut(err error) error {
 		return store.ErrExists
 	case expired(err):
 		return tooOld(err)
+	case inOtherRegion(err):
+		return explainRegion(err)
 	case refused(err):
 		return fmt.Errorf("%w: %w", store.ErrPermission, err)
 	case code >= 400 && code < 500 && code != http.StatusRequestTimeout:
@@ -295,7 +316,7 @@ func (b *Bucket) Create(ctx context.Context, key string) (io.WriteCloser, error)
 	return newPiped(ctx, key, func(ctx context.Context, r io.Reader) error { return b.objects.upload(ctx, b.prefix+key, r) }), nil
 }
 
-// List returns objects in the order of their keys.
+// List returns objects in the store's order.
 func (b *Bucket) List(ctx context.Context, prefix, after string) iter.Seq2[store.Info, error] {
 	return func(yield func(store.Info, error) bool) {
 		if err := ctx.Err(); err != nil {
@@ -313,7 +334,7 @@ func (b *Bucket) List(ctx context.Context, prefix, after string) iter.Seq2[store
 			}
 			// Some stores and tools mark a folder by a name that ends with a slash.
 			info.Key = strings.TrimPrefix(info.Key, b.prefix)
-			if info.Key > after && !strings.HasSuffix(info.Key, "/") && !yield(info, nil) {
+			if store.MayFollow(info.Key, after) && !strings.HasSuffix(info.Key, "/") && !yield(info, nil) {
 				return
 			}
 		}

@@ -29,9 +29,14 @@ type fakeS3 struct {
 	careless bool                      // ignores If-None-Match
 	refuse   func(key string) string   // returns the error code for an access key, or "" to accept it
 	sees     func(r *http.Request) int // returns the status for a request to refuse, or 0
+	instead  http.Handler              // answers all requests if it is not nil
 }
 
 func (f *fakeS3) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if f.instead != nil {
+		f.instead.ServeHTTP(w, r)
+		return
+	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	fail := func(status int, code string) {

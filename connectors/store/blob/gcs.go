@@ -203,9 +203,11 @@ func (b *GCS) PutIfAbsent(ctx context.Context, key string, data []byte) error {
 // Create streams an object, in parts where it is large. Each part is sent again where that may help.
 func (b *GCS) Create(ctx context.Context, key string) (io.WriteCloser, error) {
 	return newPiped(ctx, key, func(ctx context.Context, r io.Reader) error {
+		_, release := reserveParts(1) // The parts of a resumable upload are sent one after the other.
+		defer release()
 		o := &storage.Object{Name: b.prefix + key, ContentType: contentType}
 		_, err := b.objects.Insert(b.bucket, o).Context(ctx).Fields("name").WithRetry(nil, nil).
-			Media(r, googleapi.ContentType(contentType), googleapi.EnableAutoChecksum()).Do()
+			Media(r, googleapi.ContentType(contentType), googleapi.ChunkSize(partSize), googleapi.EnableAutoChecksum()).Do()
 		return err
 	}), nil
 }
@@ -225,7 +227,7 @@ func (b *GCS) List(ctx context.Context, prefix, after string) iter.Seq2[store.In
 			}
 			for _, o := range page.Items {
 				key := strings.TrimPrefix(o.Name, b.prefix)
-				if key > after && !strings.HasSuffix(key, "/") && !yield(b.info(o, key), nil) {
+				if store.MayFollow(key, after) && !strings.HasSuffix(key, "/") && !yield(b.info(o, key), nil) {
 					return
 				}
 			}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/google/uuid"
 
@@ -48,24 +49,35 @@ func (g *guarded) check(ctx context.Context) error {
 	return err
 }
 
-// probeAttempts is how often Probe sends its conditional write if the answer is lost. MinIO closes the connection when it refuses a write,
-// and the client may notice that before it has read the refusal.
+// probeAttempts is how often Probe sends a request that is throttled, or a conditional write whose answer is lost. MinIO closes the
+// connection when it refuses a write, and the client may notice that before it has read the refusal.
 const probeAttempts = 3
 
 // Probe checks whether a store honours conditional writes: it writes key twice, and the store must refuse the second
-// write. Otherwise the error wraps store.ErrOverwrites.
+// write. Otherwise the error wraps store.ErrOverwrites. It deletes key again, even if ctx ends.
 func Probe(ctx context.Context, b store.Bucket, key string) error {
-	if err := b.Put(ctx, key, []byte("probe")); err != nil {
+	if err := ctx.Err(); err != nil {
 		return fmt.Errorf("probe %s: %w", b.URL(), err)
 	}
+	remove := func() {
+		ctx, cancel := withCleanupTime(ctx)
+		defer cancel()
+		_ = whenAllowed(ctx, func() error { return b.Delete(ctx, key) }) // not every writer may delete
+	}
+	if err := whenAllowed(ctx, func() error { return b.Put(ctx, key, []byte("probe")) }); err != nil {
+		if errors.Is(err, context.Canceled) { // The store may have received it. After a timeout, it would not answer this either.
+			remove()
+		}
+		return fmt.Errorf("probe %s: %w", b.URL(), err)
+	}
+	defer remove()
 	var err error
 	for range probeAttempts {
-		err = b.PutIfAbsent(ctx, key, []byte("probe"))
+		err = whenAllowed(ctx, func() error { return b.PutIfAbsent(ctx, key, []byte("probe")) })
 		if !errors.Is(err, store.ErrUnknownOutcome) {
 			break
 		}
 	}
-	_ = b.Delete(ctx, key) // not every writer may delete
 	switch {
 	case errors.Is(err, store.ErrExists):
 		return nil
@@ -73,4 +85,19 @@ func Probe(ctx context.Context, b store.Bucket, key string) error {
 		return fmt.Errorf("%s: %w", b.URL(), store.ErrOverwrites)
 	}
 	return fmt.Errorf("probe %s: %w", b.URL(), err)
+}
+
+// whenAllowed sends a request, and repeats it after a pause if the store has throttled it.
+func whenAllowed(ctx context.Context, request func() error) error {
+	for attempt := 1; ; attempt++ {
+		err := request()
+		if !throttled(err) || attempt == probeAttempts {
+			return err
+		}
+		select {
+		case <-time.After(time.Duration(attempt) * throttlePause):
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
 }

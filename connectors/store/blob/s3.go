@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"net/url"
 	"os"
+	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -18,8 +19,9 @@ import (
 	awshttp "github.com/aws/aws-sdk-go-v2/aws/transport/http"
 	"github.com/aws/aws-sdk-go-v2/config"
 	"github.com/aws/aws-sdk-go-v2/credentials/endpointcreds"
-	"github.com/aws/aws-sdk-go-v2/feature/s3/transfermanager"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
+	"github.com/aws/aws-sdk-go-v2/service/s3/types"
+	"github.com/aws/smithy-go"
 
 	"sluice.io/sluice/connectors/store"
 )
@@ -152,8 +154,10 @@ func OpenS3(ctx context.Context, u *url.URL) (*Bucket, error) {
 	client := s3.NewFromConfig(cfg, style, renew)
 	// The caller must see whether a failed write may have taken effect (D3), so the SDK must not retry.
 	once := s3.NewFromConfig(cfg, style, func(o *s3.Options) { o.Retryer = aws.NopRetryer{} }, renew)
-	parts := transfermanager.New(client, func(o *transfermanager.Options) { o.RequestChecksumCalculation = cfg.RequestChecksumCalculation })
-	s := s3Service{bucket: aws.String(u.Host), client: client, once: once, parts: parts}
+	s := s3Service{bucket: aws.String(u.Host), client: client, once: once}
+	if cfg.RequestChecksumCalculation != aws.RequestChecksumCalculationWhenRequired {
+		s.checksum = types.ChecksumAlgorithmCrc32
+	}
 	return &Bucket{url: "s3://" + u.Host + strings.TrimSuffix(u.Path, "/"), objects: escaped{service: s}, prefix: folderOf(u.Path)}, nil
 }
 
@@ -161,7 +165,7 @@ func OpenS3(ctx context.Context, u *url.URL) (*Bucket, error) {
 type s3Service struct {
 	bucket       *string
 	client, once *s3.Client
-	parts        *transfermanager.Client
+	checksum     types.ChecksumAlgorithm // of the parts of an upload, or ""
 }
 
 func (s s3Service) read(ctx context.Context, name string, offset, length int64) (io.ReadCloser, error) {
@@ -172,6 +176,10 @@ func (s s3Service) read(ctx context.Context, name string, offset, length int64) 
 	o, err := s.client.GetObject(ctx, in)
 	if err != nil {
 		return nil, err
+	}
+	if valueOf(o.ETag) == `""` && valueOf(o.ContentLength) == 0 { // This is how SeaweedFS answers for a directory.
+		_ = o.Body.Close()
+		return nil, store.ErrNotFound
 	}
 	return o.Body, nil
 }
@@ -193,12 +201,6 @@ func (s s3Service) stat(ctx context.Context, name string) (store.Info, error) {
 	return store.Info{Size: valueOf(o.ContentLength), ModTime: valueOf(o.LastModified)}, nil
 }
 
-func (s s3Service) upload(ctx context.Context, name string, r io.Reader) error {
-	_, err := s.parts.UploadObject(ctx, &transfermanager.UploadObjectInput{Bucket: s.bucket, Key: &name, Body: r,
-		ContentType: aws.String(contentType)})
-	return err
-}
-
 func (s s3Service) putIfAbsent(ctx context.Context, name string, data []byte) error {
 	_, err := s.once.PutObject(ctx, &s3.PutObjectInput{Bucket: s.bucket, Key: &name, Body: bytes.NewReader(data),
 		IfNoneMatch: aws.String("*"), ContentType: aws.String(contentType), ContentLength: aws.Int64(int64(len(data)))})
@@ -207,21 +209,27 @@ func (s s3Service) putIfAbsent(ctx context.Context, name string, data []byte) er
 
 func (s s3Service) list(ctx context.Context, prefix, after string) iter.Seq2[store.Info, error] {
 	return func(yield func(store.Info, error) bool) {
-		in := &s3.ListObjectsV2Input{Bucket: s.bucket, MaxKeys: aws.Int32(pageSize)}
-		if prefix != "" {
-			in.Prefix = &prefix
-		}
-		if after != "" {
-			in.StartAfter = &after
-		}
-		for {
+		in := &s3.ListObjectsV2Input{Bucket: s.bucket, MaxKeys: aws.Int32(pageSize), Prefix: optional(prefix), StartAfter: optional(after)}
+		parent := prefix[:strings.LastIndexByte(prefix, '/')+1]
+		for last := after; ; {
+			// If a prefix ends within a name and the listing continues in a subdirectory, SeaweedFS omits what follows that subdirectory. So
+			// the parent is listed instead, up to the first key without the prefix.
+			if rest, ok := strings.CutPrefix(last, prefix); ok && valueOf(in.Prefix) != parent && strings.Contains(rest, "/") {
+				in.Prefix = optional(parent)
+				in.StartAfter = optional(last)
+				in.ContinuationToken = nil
+			}
 			page, err := s.client.ListObjectsV2(ctx, in)
 			if err != nil {
 				yield(store.Info{}, err)
 				return
 			}
 			for _, o := range page.Contents {
-				if !yield(store.Info{Key: valueOf(o.Key), Size: valueOf(o.Size), ModTime: valueOf(o.LastModified)}, nil) {
+				last = valueOf(o.Key)
+				if valueOf(in.Prefix) != prefix && !strings.HasPrefix(last, prefix) {
+					return
+				}
+				if !yield(store.Info{Key: last, Size: valueOf(o.Size), ModTime: valueOf(o.LastModified)}, nil) {
 					return
 				}
 			}
@@ -233,9 +241,46 @@ func (s s3Service) list(ctx context.Context, prefix, after string) iter.Seq2[sto
 	}
 }
 
+// optional returns a parameter of a request that is left out if it is empty.
+func optional(value string) *string {
+	if value == "" {
+		return nil
+	}
+	return &value
+}
+
 func (s s3Service) remove(ctx context.Context, name string) error {
 	_, err := s.client.DeleteObject(ctx, &s3.DeleteObjectInput{Bucket: s.bucket, Key: &name})
 	return err
 }
 
 func (s3Service) close() error { return nil }
+
+// inOtherRegion reports whether S3 has rejected a request because it was meant for a region that is not the bucket's.
+func inOtherRegion(err error) bool {
+	if api, ok := errors.AsType[smithy.APIError](err); ok {
+		if code := api.ErrorCode(); code == "IllegalLocationConstraintException" || expectedRegion.MatchString(api.ErrorMessage()) {
+			return true
+		}
+	}
+	response, ok := errors.AsType[*awshttp.ResponseError](err)
+	return ok && response.HTTPStatusCode() == http.StatusMovedPermanently
+}
+
+// expectedRegion matches the message of AuthorizationHeaderMalformed for a wrong region.
+var expectedRegion = regexp.MustCompile(`region .*is wrong; expecting '([\w-]+)'`)
+
+// explainRegion adds the bucket's region, and how to set it, to such an error.
+func explainRegion(err error) error {
+	region := ""
+	if response, ok := errors.AsType[*awshttp.ResponseError](err); ok {
+		region = response.Response.Header.Get("X-Amz-Bucket-Region")
+	}
+	if m := expectedRegion.FindStringSubmatch(err.Error()); region == "" && m != nil {
+		region = m[1]
+	}
+	if region == "" {
+		return fmt.Errorf("the bucket is in another region, so add the parameter region to its URL, as in ?region=eu-central-1: %w", err)
+	}
+	return fmt.Errorf("the bucket is in the region %s, so add the parameter region=%[1]s to its URL: %w", region, err)
+}

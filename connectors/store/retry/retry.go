@@ -68,7 +68,11 @@ func (b *bucket) do(ctx context.Context, f func() error) error {
 		if try == b.o.Tries || timeouts == maxTimeouts {
 			return fmt.Errorf("%w (tried %d times)", err, try)
 		}
-		timer := time.NewTimer(pause/2 + rand.N(pause/2+1))
+		wait := pause/2 + rand.N(pause/2+1)
+		if early := (interface{ RetryAfter() time.Duration })(nil); errors.As(err, &early) {
+			wait += early.RetryAfter()
+		}
+		timer := time.NewTimer(wait)
 		select {
 		case <-timer.C:
 		case <-ctx.Done():
