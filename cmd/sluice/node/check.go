@@ -22,6 +22,7 @@ import (
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/connectors/store/blob"
 	"sluice.io/sluice/connectors/store/cache"
+	"sluice.io/sluice/connectors/store/file"
 	"sluice.io/sluice/connectors/store/stores"
 	"sluice.io/sluice/coordinator/peer"
 )
@@ -210,6 +211,14 @@ func (l *lakes) probe(ctx context.Context, url string) string {
 	// lose commits.
 	if err := blob.Probe(ctx, b, "_sluice_probe-"+uuid.NewString()); err != nil {
 		return err.Error()
+	}
+	return ""
+}
+
+// mountWarning returns a sentence if a lake is a directory in which this node would see the commits of other machines late.
+func mountWarning(url string) string {
+	if dir, ok := localPath(url); ok && dir != "" {
+		return file.MountWarning(dir)
 	}
 	return ""
 }

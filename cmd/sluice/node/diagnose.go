@@ -150,6 +150,9 @@ func diagnose(ctx context.Context, s *settings.Settings, running *Holder, direct
 	default:
 		add("lake.url", config.Hide("lake.url", s.LakeURL), n.checkLake(ctx, s.LakeURL))
 	}
+	if w := mountWarning(s.LakeURL); w != "" && !mirror { // A mirror is the only writer of its lake.
+		out = append(out, Finding{What: "lake.url", Problem: w})
+	}
 	if c, _ := catalog.Open(s.Catalog); c != nil { // the settings are checked
 		add("catalog.url", s.Catalog.URL, c.Check(ctx))
 	}
