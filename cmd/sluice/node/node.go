@@ -141,6 +141,9 @@ func Start(ctx context.Context, o Options) (_ *Node, err error) {
 	if w := s.MemoryWarning(); w != "" {
 		n.log.Warn(w)
 	}
+	if w := mountWarning(s.LakeURL); w != "" && !n.isMirror() {
+		n.log.Warn(w)
+	}
 	defer func() {
 		if err != nil {
 			n.release()
