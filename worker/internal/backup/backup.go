@@ -38,6 +38,8 @@ type Result struct {
 	Counts
 	// ErasuresRunning counts the erasures that had not ended, whose rows the backup may still contain.
 	ErasuresRunning int `json:"erasures_running"`
+	// Warning is set if more users may be able to read the backup than the lake.
+	Warning string `json:"warning,omitempty"`
 }
 
 // Table is a table in a backup.
@@ -51,11 +53,12 @@ type Table struct {
 
 // run is one call of Run.
 type run struct {
-	lake, destination store.Bucket
-	meter             *meter
-	previous          *manifest
-	// taken is the time of the lake's content if the lake is itself a backup. Otherwise it is zero.
-	taken time.Time
+	// source is what the run copies. lake is the same bucket, unless source is a backup with an unfinished run (see view).
+	source, lake, destination store.Bucket
+	meter                     *meter
+	previous                  *manifest
+	// original is the manifest of the source if that is itself a backup. Otherwise it is nil.
+	original *manifest
 	// stored contains the sizes of the destination's objects when the attempt began, and storedLogs the sorted keys of each table's log.
 	stored     map[string]int64
 	storedLogs map[string][]string
@@ -63,14 +66,19 @@ type run struct {
 
 // Run makes destination a backup of lake, and checks it. destination must be empty or an earlier backup of that lake. progress may be nil.
 func Run(ctx context.Context, lake, destination store.Bucket, progress Progress) (result Result, err error) {
-	r := &run{lake: lake, destination: destination, meter: &meter{report: progress}}
+	r := &run{source: lake, lake: lake, destination: destination, meter: &meter{report: progress}}
 	if err := r.admit(ctx); err != nil { // Not even the lock is written to a destination that is refused here.
 		return Result{}, err
 	}
+	unrestricted := restrictAccess(lake, destination)
 	err = locked(ctx, destination, func(ctx context.Context, l *lock) (err error) {
 		result, err = r.update(ctx, l)
 		return err
 	})
+	if err == nil && unrestricted != nil {
+		result.Warning = fmt.Sprintf("users who cannot read the lake may be able to read the backup (%v): change the permissions of its "+
+			"directory, or choose one that you own", unrestricted)
+	}
 	return result, err
 }
 
@@ -79,17 +87,46 @@ func (r *run) admit(ctx context.Context) error {
 	if err := r.checkSeparate(ctx); err != nil {
 		return err
 	}
-	m, err := readManifest(ctx, r.lake)
+	if _, err := readBackup(ctx, r.source); err != nil {
+		return err
+	}
+	return r.readDestination(ctx)
+}
+
+// openSource sets lake and original for one attempt.
+func (r *run) openSource(ctx context.Context) (err error) {
+	r.lake = r.source
+	r.original, err = readBackup(ctx, r.source)
+	if err != nil || r.original == nil {
+		return err
+	}
+	lake, err := r.original.open(ctx, r.source)
 	if err != nil {
 		return err
 	}
-	if m != nil && len(m.Journals) > 0 {
-		return fmt.Errorf("%s is itself a backup whose last run has not finished: run that backup again, or start Sluice on it", r.lake.URL())
+	r.lake = lake
+	return nil
+}
+
+// checkOriginal returns an error if the source is a backup, and what was copied is not exactly that backup.
+func (r *run) checkOriginal(ctx context.Context, c *cut) error {
+	if r.original == nil {
+		return nil
 	}
-	if m != nil && !m.Started {
-		r.taken = m.Time
+	now, err := readManifest(ctx, r.source)
+	if err != nil {
+		return err
 	}
-	return r.readDestination(ctx)
+	if now == nil || !now.Time.Equal(r.original.Time) {
+		return fmt.Errorf("%w: the backup in %s was updated", errChanged, r.source.URL())
+	}
+	for _, path := range slices.Sorted(maps.Keys(r.original.Tables)) {
+		if c.byPath[path] == nil {
+			return fmt.Errorf("the backup in %s is damaged, because its table %s is missing. To restore the other tables, delete its file %s",
+				r.source.URL(), path, manifestKey)
+		}
+	}
+	return nil
 }
 
 // update does the work of Run under the lock.
@@ -165,15 +202,18 @@ func (r *run) stage(ctx context.Context, whole bool) (*staged, error) {
 	if err := r.takeInventory(ctx); err != nil {
 		return nil, err
 	}
-	c, err := takeCut(ctx, r.lake)
+	if err := r.openSource(ctx); err != nil {
+		return nil, err
+	}
+	c, err := takeCut(ctx, r.lake, r.previous.Tables)
 	if err != nil {
 		return nil, err
 	}
 	if err := r.checkSameLake(c); err != nil {
 		return nil, err
 	}
-	if !r.taken.IsZero() {
-		c.time = r.taken
+	if r.original != nil {
+		c.time = r.original.Time
 	}
 	if whole && !c.whole() {
 		return nil, fmt.Errorf("%w: a table cannot continue from the newest state", errChanged)
@@ -186,6 +226,9 @@ func (r *run) stage(ctx context.Context, whole bool) (*staged, error) {
 		return nil, err
 	}
 	if err := r.copyFiles(ctx, plans); err != nil {
+		return nil, err
+	}
+	if err := r.checkOriginal(ctx, c); err != nil {
 		return nil, err
 	}
 	return r.finishJournals(ctx, c, plans)
@@ -255,7 +298,7 @@ func (r *run) changed(objects map[string][]byte) (changes []change) {
 	return changes
 }
 
-// The groups of journals. In this order, readers of a backup that is being updated find nothing that refers to a missing version or file.
+// The groups of journals. In this order, no table of a backup that is being updated is ahead of its inputs, or refers to a missing file.
 const (
 	inputGroup = iota
 	silverGroup
@@ -318,7 +361,7 @@ func (s *staged) addJournal(group int, name string, changes []change) {
 	s.changes += int64(len(changes))
 }
 
-// deletionJournals divides obsolete objects among journals, by group. Each log is deleted from its beginning, which leaves no gap.
+// deletionJournals divides obsolete objects among journals, by group. Old logs are deleted before the files that they refer to.
 func (r *run) deletionJournals(obsolete map[string]int64) map[int][][]change {
 	journals := map[int][][]change{}
 	for _, log := range r.storedLogs {

@@ -6,12 +6,15 @@ import (
 	"fmt"
 	"maps"
 	"os"
+	"path/filepath"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/connectors/lakestate"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/connectors/store/file"
 	"sluice.io/sluice/internal/lakenames"
@@ -138,7 +141,7 @@ func TestLakeChangesDuringARun(t *testing.T) {
 
 func TestBronzeContainsWhatThePositionDescribes(t *testing.T) {
 	inWorld(t, func(t *testing.T, lake, _ *world) {
-		c, err := takeCut(t.Context(), lake)
+		c, err := takeCut(t.Context(), lake, nil)
 		lake.must(err)
 		lake.insert()
 		lake.compact(bronzePath)
@@ -173,10 +176,145 @@ func TestInterruptionAtAnyWrite(t *testing.T) {
 			lake.must(err)
 			n := max(3, restored.clone().restore())
 			restored.wantRows(n, n, n) // All tables are those of the previous backup, or all are new.
+			copied := newWorld(t, "copy")
+			copied.backUp(destination.readOnly())
+			copied.wantRows(n, n, n)
+			copied.restore()
 			destination.backUp(lake)
 			destination.wantRows(4, 4, 4)
 		}
 	})
+}
+
+func TestCommitsAreWrittenConcurrently(t *testing.T) {
+	inWorld(t, func(t *testing.T, lake, destination *world) {
+		lake.grow(10)
+		var mu sync.Mutex
+		writing, most := 0, 0
+		_, err := Run(t.Context(), lake, hooked{Bucket: destination, write: func(key string) error {
+			if _, isCommit := lakefiles.LogVersion(silverPath, key); !isCommit {
+				return nil
+			}
+			if len(destination.contents(silverPath+"/"+lakenames.MergeState)) == 0 {
+				t.Errorf("%s is written before the merge state", key)
+			}
+			mu.Lock()
+			writing++
+			most = max(most, writing)
+			mu.Unlock()
+			time.Sleep(30 * time.Millisecond)
+			mu.Lock()
+			defer mu.Unlock()
+			writing--
+			return nil
+		}}, nil)
+		lake.must(err)
+		if most < 10 {
+			t.Errorf("at most %d commits of one table were written at a time", most)
+		}
+		destination.wantRows(13, 13, 13)
+	})
+}
+
+func TestTablesWhoseNamesArePrefixesOfEachOther(t *testing.T) {
+	inWorld(t, func(t *testing.T, lake, destination *world) {
+		paths := []string{"other/orders", "other/orders-eu", "other/orders-eu.v2", "other/orders.v2", "other/orders0", "other-b/orders"}
+		for _, path := range paths {
+			lake.create(path)
+		}
+		for range 2 {
+			destination.backUp(lake)
+			for _, path := range paths {
+				destination.open(path)
+			}
+		}
+	})
+}
+
+func TestATableThatTheListingOmitsStopsTheRun(t *testing.T) {
+	inWorld(t, func(t *testing.T, original, _ *world) {
+		const path = "gold/other"
+		original.create(path)
+		for name, remember := range map[string]func(lake, destination *world){
+			"the previous backup": func(lake, destination *world) { destination.backUp(lake) },
+			"a cluster's record": func(lake, _ *world) {
+				lake.must(lake.Put(lake.ctx, lakenames.Clusters+"c.json", []byte(`{"connectors":[{"tables":["gold/other"]}]}`)))
+			},
+			"a mirror's record": func(lake, _ *world) {
+				lake.must(lake.Put(lake.ctx, lakenames.Mirrors+"m.json",
+					[]byte(`{"connectors":[{"name":"other","config":{"connector.class":"LakehouseGold","gold.query":"SELECT 1 FROM silver.db"}}]}`)))
+			},
+			"a state": func(lake, _ *world) {
+				state := lakestate.State{Tables: map[string]lakestate.Table{path: {}}}
+				lake.must(lakestate.Store{Lake: lake, Connector: "sink-2"}.Write(lake.ctx, (&lakestate.Object{Connector: "sink-2"}).Next(state, nil)))
+			},
+		} {
+			t.Log(name)
+			lake, destination := original.clone(), newWorld(t, "destination")
+			remember(lake, destination)
+			before := destination.contents("")
+			unlisted := func(_, key string) bool { return strings.HasPrefix(key, path) }
+			_, err := Run(t.Context(), hooked{Bucket: lake, unlisted: unlisted}, destination, nil)
+			lake.wantError(err, "the table gold/other has files in its _delta_log")
+			if !maps.Equal(before, destination.contents("")) {
+				t.Error("the destination has changed")
+			}
+			lake.remove(path)
+			if destination.backUp(lake); len(destination.contents(path)) > 0 {
+				t.Error("the table stays in the backup although it is gone")
+			}
+		}
+	})
+}
+
+func TestATableThatIsCreatedDuringTheListingIsCopied(t *testing.T) {
+	inWorld(t, func(_ *testing.T, lake, destination *world) {
+		lake.must(lake.Put(lake.ctx, lakenames.Clusters+"c.json", []byte(`{"connectors":[{"tables":["a/late"]}]}`)))
+		destination.backUp(lake.whenRead(goldPath, func() { lake.create("a/late") }))
+		destination.open("a/late")
+	})
+}
+
+func TestTheCopyOfABackupHasAllItsTables(t *testing.T) {
+	inWorld(t, func(t *testing.T, lake, destination *world) {
+		destination.backUp(lake)
+		copied := newWorld(t, "copy")
+		copied.backUp(destination.whenRead(destination.fileOf(bronzePath, 1), func() {
+			time.Sleep(time.Second)
+			destination.backUp(lake.grow(1))
+		}))
+		copied.wantRows(4, 4, 4)
+		destination.remove(goldPath)
+		_, err := Run(t.Context(), destination, newWorld(t, "copy"), nil)
+		lake.wantError(err, "its table gold/total is missing")
+	})
+}
+
+func TestTheBackupIsNoMoreReadableThanTheLake(t *testing.T) {
+	t.Parallel()
+	content := newWorld(t, "lake").grow(1)
+	for _, c := range []struct {
+		private    string
+		mode, want os.FileMode
+	}{{"data/lake", 0o755, 0o755}, {"data/lake", 0o700, 0o700}, {"data/lake", 0o750, 0o750}, {"data", 0o700, 0o700},
+		{"data/lake/silver", 0o700, 0o700}} {
+		dir := t.TempDir()
+		open := func(name string) *world {
+			bucket, err := file.Open(filepath.Join(dir, name))
+			content.must(err)
+			return &world{Bucket: bucket, t: t, ctx: t.Context()}
+		}
+		lake, destination := open("data/lake").replace("", content), open("backup")
+		content.must(os.Mkdir(filepath.Join(dir, "backup"), 0o755))
+		content.must(filepath.WalkDir(dir, func(path string, _ os.DirEntry, _ error) error { return os.Chmod(path, 0o755) })) // for any umask
+		content.must(os.Chmod(filepath.Join(dir, c.private), c.mode))
+		destination.backUp(lake)
+		info, err := os.Stat(filepath.Join(dir, "backup"))
+		content.must(err)
+		if info.Mode().Perm() != c.want {
+			t.Errorf("%s has the mode %o, and the backup %o", c.private, c.mode, info.Mode().Perm())
+		}
+	}
 }
 
 func TestAnInterruptedFirstBackupIsNoLake(t *testing.T) {
@@ -189,6 +327,8 @@ func TestAnInterruptedFirstBackupIsNoLake(t *testing.T) {
 		}}, nil)
 		lake.wantError(err, "killed")
 		_, err = BeginRestore(t.Context(), destination)
+		lake.wantError(err, "was interrupted")
+		_, err = Run(t.Context(), destination, newWorld(t, "copy"), nil)
 		lake.wantError(err, "was interrupted")
 		destination.backUp(lake)
 		destination.restore()

@@ -9,6 +9,7 @@ import (
 	"maps"
 	"path"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -46,12 +47,14 @@ type cut struct {
 	byPath map[string]*table
 	// objects are the objects that belong to the lake as a whole, by key.
 	objects map[string][]byte
+	// previous are the tables of the backup that the cut replaces, by path.
+	previous map[string]tableVersion
 }
 
 // takeCut chooses what to copy.
-func takeCut(ctx context.Context, lake store.Bucket) (*cut, error) {
-	c := &cut{lake: lake, byPath: map[string]*table{}}
-	steps := []func(context.Context) error{c.openTables, c.readObjects, c.chooseGold, c.chooseSilver, c.chooseBronze, c.chooseLetters,
+func takeCut(ctx context.Context, lake store.Bucket, previous map[string]tableVersion) (*cut, error) {
+	c := &cut{lake: lake, byPath: map[string]*table{}, previous: previous}
+	steps := []func(context.Context) error{c.findTables, c.readObjects, c.chooseGold, c.chooseSilver, c.chooseBronze, c.chooseLetters,
 		c.checkInputs, c.checkErasures, c.awaitGold}
 	for _, step := range steps {
 		if err := step(ctx); err != nil {
@@ -74,7 +77,8 @@ func chooseNewest(ctx context.Context, tables []*table) error {
 	return lakefiles.Each(ctx, tables, func(ctx context.Context, t *table) error { return t.chooseNewest(ctx) })
 }
 
-// openTables finds the tables. It leaves out previews, and the partial result of a rebuild, which starts over after a restore.
+// openTables lists the lake, and adds the tables that the cut does not have yet. It leaves out previews, and the partial result of a
+// rebuild, which starts over after a restore.
 func (c *cut) openTables(ctx context.Context) error {
 	paths, closed, err := delta.Find(ctx, c.lake, "")
 	if err != nil {
@@ -89,11 +93,13 @@ func (c *cut) openTables(ctx context.Context) error {
 		if p == "" {
 			return fmt.Errorf("%s is a table: specify the whole lake, as in lake.url", c.lake.URL())
 		}
-		if admin.Home(p) == p {
+		if admin.Home(p) == p && c.byPath[p] == nil {
 			c.tables = append(c.tables, &table{path: p})
 		}
 	}
-	err = lakefiles.Each(ctx, c.tables, func(ctx context.Context, t *table) error {
+	slices.SortFunc(c.tables, func(a, b *table) int { return strings.Compare(a.path, b.path) })
+	unopened := c.where(func(t *table) bool { return t.Snapshot == nil })
+	err = lakefiles.Each(ctx, unopened, func(ctx context.Context, t *table) error {
 		opened, err := delta.Open(ctx, c.lake, t.path)
 		if errors.Is(err, delta.ErrNotTable) {
 			return nil

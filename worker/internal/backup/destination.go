@@ -21,12 +21,12 @@ const lostAndFound = "lost+found"
 
 const useEmptyLocation = "choose an empty location as the destination"
 
-// walk calls visit for the objects of the destination, except those of the backup's own bookkeeping.
-func (r *run) walk(ctx context.Context, visit func(store.Info) error) error {
+// walk calls visit for the objects of a backup, except those of its own bookkeeping.
+func walk(ctx context.Context, b store.Bucket, visit func(store.Info) error) error {
 	list := func(after string) error {
-		for info, err := range r.destination.List(ctx, "", after) {
+		for info, err := range b.List(ctx, "", after) {
 			if err != nil {
-				return fmt.Errorf("list %s: %w", r.destination.URL(), err)
+				return fmt.Errorf("list %s: %w", b.URL(), err)
 			}
 			if hasPrefix(info.Key, lakenames.Backup, "_sluice_probe-") {
 				continue
@@ -39,7 +39,7 @@ func (r *run) walk(ctx context.Context, visit func(store.Info) error) error {
 	}
 	err := list("")
 	if at, ok := errors.AsType[*fs.PathError](err); ok && path.Base(at.Path) == lostAndFound {
-		return list(lostAndFound + "0") // '0' follows '/'
+		return list(lostAndFound + "0") // A local directory is listed in byte order, in which '0' follows '/'.
 	}
 	return err
 }
@@ -52,7 +52,7 @@ func (r *run) readDestination(ctx context.Context) (err error) {
 		return err
 	case r.previous == nil:
 		r.previous = &manifest{Version: formatVersion, Lake: r.lake.URL()}
-		return r.walk(ctx, func(info store.Info) error {
+		return walk(ctx, r.destination, func(info store.Info) error {
 			return fmt.Errorf("%s contains %s, and is not a backup, or Sluice has been started on it: %s", r.destination.URL(), info.Key,
 				useEmptyLocation)
 		})
@@ -82,7 +82,7 @@ func (r *run) checkSeparate(ctx context.Context) error {
 func (r *run) takeInventory(ctx context.Context) error {
 	r.stored = map[string]int64{}
 	r.storedLogs = map[string][]string{}
-	return r.walk(ctx, func(info store.Info) error {
+	return walk(ctx, r.destination, func(info store.Info) error {
 		if !r.previous.explains(info.Key) {
 			return fmt.Errorf("%s contains %s, which is not part of the backup, so something else has written there: %s", r.destination.URL(),
 				info.Key, useEmptyLocation)

@@ -2,6 +2,7 @@ package backup
 
 import (
 	"archive/tar"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -12,6 +13,8 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/guard"
+	"sluice.io/sluice/internal/memshare"
 	"sluice.io/sluice/worker/internal/lakefiles"
 )
 
@@ -80,13 +83,14 @@ func (r *run) writeEntries(ctx context.Context, archive *tar.Writer, batch []cha
 	return nil
 }
 
-// applyJournal makes the changes of a journal in their order.
-func applyJournal(ctx context.Context, b store.Bucket, name string, meter *meter) error {
+// readJournal calls visit for each change of a journal, without its data. content says where that is, and archive reads it.
+func readJournal(ctx context.Context, b store.Bucket, name string, visit func(c change, content location, archive *tar.Reader) error) error {
 	info, err := b.Stat(ctx, journalPrefix+name)
 	if err != nil {
 		return err
 	}
-	archive := tar.NewReader(&objectReader{ctx: ctx, bucket: b, key: info.Key, size: info.Size})
+	object := &objectReader{ctx: ctx, bucket: b, key: info.Key, size: info.Size}
+	archive := tar.NewReader(object)
 	for {
 		header, err := archive.Next()
 		if errors.Is(err, io.EOF) {
@@ -95,32 +99,93 @@ func applyJournal(ctx context.Context, b store.Bucket, name string, meter *meter
 		if err != nil {
 			return fmt.Errorf("read %s: %w", info.Key, err)
 		}
-		data, err := io.ReadAll(archive)
-		if err != nil {
-			return fmt.Errorf("read %s: %w", info.Key, err)
+		verb, key, _ := strings.Cut(header.Name, "/")
+		if action(verb) != putObject && action(verb) != deleteObject || !fs.ValidPath(key) {
+			return fmt.Errorf("%s is damaged: it contains the entry %q", info.Key, header.Name)
 		}
-		switch verb, key, _ := strings.Cut(header.Name, "/"); {
-		case action(verb) == putObject && fs.ValidPath(key):
-			err = put(ctx, b, key, data)
-			meter.copied(header.Size)
-		case action(verb) == deleteObject && fs.ValidPath(key):
-			err = retryWrite(ctx, func() error { return b.Delete(ctx, key) })
-			meter.removed()
-		default:
-			err = fmt.Errorf("%s is damaged: it contains the entry %q", info.Key, header.Name)
+		content := location{Info: store.Info{Key: key, Size: header.Size, ModTime: info.ModTime}, journal: info.Key, offset: object.position()}
+		if err := visit(change{action: action(verb), key: key}, content, archive); err != nil {
+			return err
 		}
+	}
+}
+
+const (
+	// maxWrites and maxWriteBytes limit the changes of all journals that are being made at the same time.
+	maxWrites     = 64
+	maxWriteBytes = 32 << 20
+)
+
+// publisher applies journals to a destination.
+type publisher struct {
+	bucket store.Bucket
+	meter  *meter
+	// room enforces both limits, since each change takes at least its share of the bytes.
+	room *memshare.Pool
+}
+
+// mayOverlap reports whether a change may be made together with the previous one. The others must wait: a name may be deleted and then put
+// again, a commit follows its files, and the pointer to a checkpoint follows that checkpoint.
+func (c change) mayOverlap(previous change) bool {
+	return c.action == previous.action && c.isVersion() == previous.isVersion()
+}
+
+// isVersion reports whether the change is that of a commit or a checkpoint.
+func (c change) isVersion() bool {
+	table, _, _ := strings.Cut(c.key, lakefiles.Log)
+	_, ok := lakefiles.LogVersion(table, c.key)
+	return ok
+}
+
+// apply makes the changes of a journal, concurrently where their order does not matter.
+func (p *publisher) apply(ctx context.Context, name string) error {
+	g, running := guard.WithContext(ctx)
+	var previous change
+	err := readJournal(ctx, p.bucket, name, func(c change, content location, archive *tar.Reader) error {
+		if !c.mayOverlap(previous) {
+			if err := g.Wait(); err != nil {
+				return err
+			}
+			g, running = guard.WithContext(ctx) //nolint:fatcontext // each group's context is made from ctx, so they do not nest
+		}
+		previous = c
+		grant, err := p.room.Reserve(running, max(content.Size, maxWriteBytes/maxWrites))
 		if err != nil {
 			return err
 		}
-		meter.advance(1)
+		c.data, err = io.ReadAll(archive)
+		if err != nil {
+			grant.Release()
+			return fmt.Errorf("read %s: %w", content.journal, err)
+		}
+		g.Go(func() error {
+			defer grant.Release()
+			return p.make(running, c)
+		})
+		return nil
+	})
+	return cmp.Or(g.Wait(), err)
+}
+
+func (p *publisher) make(ctx context.Context, c change) (err error) {
+	if c.action == putObject {
+		err = put(ctx, p.bucket, c.key, c.data)
+		p.meter.copied(int64(len(c.data)))
+	} else {
+		err = retryWrite(ctx, func() error { return p.bucket.Delete(ctx, c.key) })
+		p.meter.removed()
 	}
+	if err == nil {
+		p.meter.advance(1)
+	}
+	return err
 }
 
 // publish applies the journals of a manifest, and deletes all journals. The caller holds the lock.
 func publish(ctx context.Context, b store.Bucket, m *manifest, meter *meter) error {
+	p := &publisher{bucket: b, meter: meter, room: memshare.NewPool(maxWriteBytes)}
 	for _, group := range m.Journals {
-		err := lakefiles.Each(ctx, group, func(ctx context.Context, name string) error { return applyJournal(ctx, b, name, meter) })
-		if err != nil {
+		if err := lakefiles.Each(ctx, group, p.apply); err != nil {
 			return fmt.Errorf("complete the backup in %s: %w", b.URL(), err)
 		}
 	}
@@ -130,5 +195,9 @@ func publish(ctx context.Context, b store.Bucket, m *manifest, meter *meter) err
 			return err
 		}
 	}
-	return lakefiles.DeleteAll(ctx, b, journalPrefix, "")
+	journals, err := lakefiles.List(ctx, b, journalPrefix, "")
+	if err != nil {
+		return err
+	}
+	return lakefiles.Each(ctx, journals, func(ctx context.Context, journal store.Info) error { return b.Delete(ctx, journal.Key) })
 }

@@ -78,3 +78,12 @@ func (m *manifest) write(ctx context.Context, b store.Bucket) error {
 	text, _ := json.MarshalIndent(m, "", "  ") // texts and numbers cannot fail
 	return put(ctx, b, manifestKey, append(text, '\n'))
 }
+
+// checkTaken returns an error if no run has got as far as the commit point.
+func (m *manifest) checkTaken(b store.Bucket) error {
+	if !m.Time.IsZero() {
+		return nil
+	}
+	return fmt.Errorf("the first backup of %s to %s was interrupted, so it contains no tables: run `sluice backup` again, or use another lake",
+		m.Lake, b.URL())
+}

@@ -48,9 +48,8 @@ func markStarted(ctx context.Context, lake store.Bucket) error {
 	if err != nil || m == nil || m.Started {
 		return err
 	}
-	if m.Time.IsZero() {
-		return fmt.Errorf("the first backup of %s to %s was interrupted, so it contains no tables: run `sluice backup` again, or use "+
-			"another lake", m.Lake, lake.URL())
+	if err := m.checkTaken(lake); err != nil {
+		return err
 	}
 	if err := publish(ctx, lake, m, &meter{}); err != nil {
 		return err

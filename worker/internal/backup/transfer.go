@@ -81,6 +81,9 @@ type objectReader struct {
 	piece        []byte
 }
 
+// position returns the offset of the next byte that Read returns.
+func (r *objectReader) position() int64 { return r.offset - int64(len(r.piece)) }
+
 // Read implements io.Reader.
 func (r *objectReader) Read(p []byte) (int, error) {
 	if len(r.piece) == 0 {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"iter"
 	"slices"
 	"strings"
 	"sync"
@@ -24,6 +25,7 @@ import (
 	"sluice.io/sluice/connectors/lakestate"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/connectors/store/storetest"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/commit"
 	"sluice.io/sluice/worker/deadletter"
@@ -49,15 +51,26 @@ type world struct {
 	history bool
 }
 
-// inWorld runs a test with a lake that has three rows, and an empty destination, on a simulated clock.
+// inWorld runs a test with a lake that has three rows, and an empty destination, on a simulated clock. It does so once for each
+// order of listings.
 func inWorld(t *testing.T, test func(t *testing.T, lake, destination *world)) {
 	t.Helper()
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) { test(t, newWorld(t, "lake").grow(3), newWorld(t, "destination")) })
+	storetest.InBothOrders(t, func(t *testing.T, _ store.Order) {
+		t.Parallel()
+		synctest.Test(t, func(t *testing.T) { test(t, newWorld(t, "lake").grow(3), newWorld(t, "destination")) })
+	})
 }
 
+// newWorld returns an empty lake with tiny pages. It lists in the order after which its test is named.
 func newWorld(t *testing.T, name string) *world {
-	return &world{Bucket: mem.New(name), t: t, ctx: t.Context()}
+	order := store.ByteOrder
+	if strings.HasSuffix(t.Name(), "/"+store.DirectoryOrder.String()) {
+		order = store.DirectoryOrder
+	}
+	lake := mem.New(name)
+	lake.SetListing(order, 3)
+	return &world{Bucket: lake, t: t, ctx: t.Context()}
 }
 
 func (w *world) must(err error) {
@@ -274,6 +287,8 @@ func (w *world) wantError(err error, text string) {
 type hooked struct {
 	store.Bucket
 	read, write func(key string) error
+	// unlisted reports whether a listing with a prefix omits a key. It may be nil.
+	unlisted func(prefix, key string) bool
 }
 
 func after(hook func(string) error, key string, request func() error) error {
@@ -299,4 +314,40 @@ func (h hooked) Put(ctx context.Context, key string, data []byte) error {
 
 func (h hooked) Delete(ctx context.Context, key string) error {
 	return after(h.write, key, func() error { return h.Bucket.Delete(ctx, key) })
+}
+
+func (h hooked) PutIfAbsent(ctx context.Context, key string, data []byte) error {
+	return after(h.write, key, func() error { return h.Bucket.PutIfAbsent(ctx, key, data) })
+}
+
+func (h hooked) Create(ctx context.Context, key string) (w io.WriteCloser, err error) {
+	err = after(h.write, key, func() (err error) {
+		w, err = h.Bucket.Create(ctx, key)
+		return err
+	})
+	return w, err
+}
+
+func (h hooked) List(ctx context.Context, prefix, after string) iter.Seq2[store.Info, error] {
+	return func(yield func(store.Info, error) bool) {
+		for info, err := range h.Bucket.List(ctx, prefix, after) {
+			if (h.unlisted == nil || !h.unlisted(prefix, info.Key)) && !yield(info, err) {
+				return
+			}
+		}
+	}
+}
+
+// readOnly returns the lake as a bucket that fails the test if it is written to.
+func (w *world) readOnly() store.Bucket {
+	return hooked{Bucket: w, write: func(key string) error {
+		w.t.Errorf("%s of %s was written", key, w.URL())
+		return store.ErrPermission
+	}}
+}
+
+// create adds an empty table of another program.
+func (w *world) create(path string) {
+	_, err := delta.Create(w.ctx, w, path, delta.CreateOptions{Schema: w.open(goldPath).Schema()})
+	w.must(err)
 }
