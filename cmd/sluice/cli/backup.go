@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"sluice.io/sluice/cmd/sluice/internal/restorenote"
 	"sluice.io/sluice/connectors/store/stores"
 	"sluice.io/sluice/worker"
 )
@@ -19,7 +20,7 @@ func (a *app) backupCommand() *cobra.Command {
 		Long: "Copy matching versions of all tables, with their history, the connectors and the positions of a mirror's sources, and\n" +
 			"check the result. LAKE and DESTINATION are directories or URLs, as in lake.url. The lake is only read.\n\n" +
 			"DESTINATION must be empty or an earlier backup of this lake. A later run copies only what is new, and removes what has\n" +
-			"expired or been erased. If a run is interrupted, the backup stays usable.\n\n" +
+			"expired or been erased. If a run is interrupted, the backup can still be restored.\n\n" +
 			"To restore, stop the original, and start a mirror or a cluster with --lake-url DESTINATION and a new data directory.\n" +
 			"DESTINATION is then a live lake. To keep the backup, first copy it with this command, and start on the copy.",
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -34,11 +35,16 @@ func (a *app) backupCommand() *cobra.Command {
 				return err
 			}
 			defer destination.Close()
+			// The backup reports a source that cannot be read.
+			if content, taken, err := worker.OpenBackup(ctx, lake); err == nil && !taken.IsZero() {
+				fmt.Fprintf(a.Err, "%s is the backup of %s. If you start Sluice on the copy, %s\n", lake.URL(), taken.Format(time.RFC3339),
+					restorenote.Of(ctx, content))
+			}
 			shown := backupProgress{app: a}
 			result, err := worker.BackUp(ctx, lake, destination, shown.set)
 			shown.bar.done()
 			if err != nil && ctx.Err() != nil {
-				return errors.New("the backup was interrupted. An earlier one is still usable, and the next run reuses the copied files")
+				return errors.New("the backup was interrupted. An earlier one can still be restored, and the next run reuses the copied files")
 			}
 			if err != nil {
 				return err
@@ -96,6 +102,9 @@ func (a *app) printBackup(result worker.Backup, destination string) error {
 	}
 	if err := a.columns([]string{"TABLE", "VERSION", "ROWS", "NOTE"}, rows); err != nil {
 		return err
+	}
+	if result.Warning != "" {
+		fmt.Fprintln(a.Err, "warning:", result.Warning)
 	}
 	if result.ErasuresRunning > 0 {
 		fmt.Fprintln(a.Err, "warning: an erasure is in progress, so the backup may contain its rows until a run after its end")

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/cmd/sluice/internal/clusterstate"
+	"sluice.io/sluice/cmd/sluice/internal/restorenote"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/worker"
@@ -56,6 +57,7 @@ func (n *Node) restoreBackup(ctx context.Context, lake store.Bucket, admit func(
 	if err != nil {
 		return err
 	}
+	n.log.Warn(restorenote.Of(ctx, lake))
 	admit()
 	select {
 	case <-n.coord.Ready():

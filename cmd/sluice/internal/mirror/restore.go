@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"sluice.io/sluice/cmd/sluice/internal/restorenote"
 	"sluice.io/sluice/connectors/store/stores"
 	"sluice.io/sluice/worker"
 )
@@ -37,6 +38,7 @@ func (m *Mirror) restoreLake(ctx context.Context) error {
 	}
 	m.say("Restoring the backup of %s. If a database's log does not reach back to that time, its tables are copied again. Repeat the "+
 		"erasures that you have made since.", taken.Format(time.RFC3339))
+	m.say("warning: %s", restorenote.Of(ctx, lake))
 	return worker.EndRestore(ctx, lake)
 }
 
