@@ -160,13 +160,13 @@ func below(roots []string, rel string) bool {
 }
 
 // hidden reports whether vacuum must ignore a path: a file or folder whose name begins with _ or ., except change data
-// files and the folders of a partition column with such a name.
+// files, the folders of a partition column with such a name, and those in which the table was rebuilt.
 func hidden(rel string) bool {
 	for seg := range strings.SplitSeq(rel, "/") {
 		if !strings.HasPrefix(seg, "_") && !strings.HasPrefix(seg, ".") {
 			continue
 		}
-		if seg == "_change_data" || strings.HasPrefix(seg, "_") && strings.Contains(seg, "=") {
+		if seg == "_change_data" || strings.HasPrefix(seg, "_") && strings.Contains(seg, "=") || strings.HasPrefix(seg, lakenames.HiddenRebuild) {
 			continue
 		}
 		return true

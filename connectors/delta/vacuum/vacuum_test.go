@@ -13,15 +13,22 @@ import (
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/delta/dv"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/connectors/store/storetest"
 )
 
 func TestVacuum(t *testing.T) {
 	t.Parallel()
+	storetest.InBothOrders(t, testVacuum)
+}
+
+func testVacuum(t *testing.T, order store.Order) {
 	ctx := context.Background()
 	now := time.Now()
 	clock := func() time.Time { return now }
 	b := mem.New("x")
+	b.SetListing(order, 2)
 	b.SetClock(clock)
 	put := func(keys ...string) {
 		t.Helper()
@@ -67,7 +74,9 @@ func TestVacuum(t *testing.T) {
 	put("lake/t/live.parquet", "lake/t/k=a b/live.parquet", "lake/t/old.parquet", "lake/t/recent.parquet", "lake/t/orphan.parquet",
 		"lake/t/_k=1/orphan.parquet", "lake/t/_change_data/cdc-1.parquet", "lake/t/_our_index/x", "lake/t/.hidden", "lake/t/_SUCCESS",
 		"lake/t/protected.parquet", "lake/t2/other.parquet", "lake/t/inner/_delta_log/00000000000000000000.json",
-		"lake/t/inner/part.parquet", "lake/t/a/inner2/part.parquet", "lake/t/a/inner2/_delta_log/x")
+		"lake/t/inner/part.parquet", "lake/t/a/inner2/part.parquet", "lake/t/a/inner2/_delta_log/x", "lake/t/inner-2/_delta_log/x",
+		"lake/t/inner-2/part.parquet", "lake/t/_rebuild-running1/_delta_log/x", "lake/t/_rebuild-running1/part.parquet",
+		"lake/t/_rebuild-finished/replaced.parquet")
 	first := vector(1)
 	commit(func(c *delta.Commit) { c.SetDV(live("live.parquet"), first) })
 	commit(func(c *delta.Commit) { c.Remove(live("old.parquet")) })
@@ -88,8 +97,9 @@ func TestVacuum(t *testing.T) {
 		got = append(got, f.Key)
 	}
 	// The first vector is needed by a tombstone of three days ago.
-	want := []string{"lake/t/_change_data/cdc-1.parquet", "lake/t/_k=1/orphan.parquet", "lake/t/old.parquet", "lake/t/orphan.parquet"}
-	if !slices.Equal(got, want) || plan.Young != 1 || plan.Bytes != 16 {
+	want := []string{"lake/t/_change_data/cdc-1.parquet", "lake/t/_k=1/orphan.parquet", "lake/t/_rebuild-finished/replaced.parquet",
+		"lake/t/old.parquet", "lake/t/orphan.parquet"}
+	if !slices.Equal(got, want) || plan.Young != 1 || plan.Bytes != 20 {
 		t.Errorf("plan %q, %+v\nwant %q", got, plan, want)
 	}
 	if _, err := Make(ctx, tab.Cached(), Options{Now: clock, Retention: time.Hour}); !errors.Is(err, ErrRetention) {
@@ -100,7 +110,7 @@ func TestVacuum(t *testing.T) {
 		c.Append(delta.Add{Path: "old.parquet", Size: 4, Written: &delta.Written{Size: 4, Rows: 9}, Stats: `{"numRecords":9}`})
 	})
 	res, err := Execute(ctx, tab, plan, o)
-	if err != nil || res.Deleted != 3 || res.Kept != 1 {
+	if err != nil || res.Deleted != 4 || res.Kept != 1 {
 		t.Errorf("%+v, %v", res, err)
 	}
 	now = now.Add(8 * 24 * time.Hour)

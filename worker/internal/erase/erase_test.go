@@ -15,6 +15,8 @@ import (
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/connectors/store/file"
+	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/connectors/store/storetest"
 	"sluice.io/sluice/internal/lakenames"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/worker/deadletter"
@@ -253,12 +255,30 @@ func TestErasureReachesPendingEvents(t *testing.T) {
 	})
 }
 
+func TestErasureReachesTablesWhoseNamesArePrefixesOfEachOther(t *testing.T) {
+	t.Parallel()
+	storetest.InBothOrders(t, func(t *testing.T, order store.Order) {
+		synctest.Test(t, func(t *testing.T) {
+			lake := mem.New("lake")
+			lake.SetListing(order, 2)
+			w := newWorld(t, lake)
+			w.sink("b", "bronze.path=bronze/db-2", "silver.path=silver/db.v2")
+			w.gold("names-2", namesQuery)
+			w.gold("names.v2", namesQuery)
+			ids := w.smallLake()
+			w.erase("silver/db.v2", "id=7")
+			w.wantSmallLakeErased(ids)
+		})
+	})
+}
+
 func TestErasureDeletesFilesThatNoVersionNeeds(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.smallLake()
 		w.copyObjects("silver/db/", "copy/")
 		w.copyObjects("copy/", "silver/db/preview-1/")
 		w.copyObjects("copy/", "silver/db/anew-abandoned/")
+		w.copyObjects("copy/", "silver/db/_rebuild-abandoned/")
 		w.deleteObjects("copy/")
 		for _, key := range w.filesWith("", secret) {
 			if dir, name := filepath.Split(key); strings.HasSuffix(name, ".parquet") {

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/internal/lakenames"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/deadletter"
 	"sluice.io/sluice/worker/gold"
@@ -81,7 +82,8 @@ func (sc *scope) open(ctx context.Context, j *job) (map[string]*delta.Table, err
 
 // isBeside reports whether a folder in that of a silver table is for a rebuild or a preview.
 func isBeside(folder string) bool {
-	return strings.HasPrefix(folder, "anew-") || strings.HasPrefix(folder, "preview-")
+	_, isRebuild := lakenames.RebuildID(folder)
+	return isRebuild || strings.HasPrefix(folder, "preview-")
 }
 
 // addFed adds the bronze tables of the topics of the job's table, the dead letters, and the silver tables that they feed.

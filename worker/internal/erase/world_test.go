@@ -52,7 +52,9 @@ type world struct {
 func inWorld(t *testing.T, test func(t *testing.T, w *world)) {
 	t.Helper()
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) { test(t, newWorld(t, mem.New("lake"))) })
+	lake := mem.New("lake")
+	lake.SetListing(store.DirectoryOrder, 20) // The worlds that tests make themselves list in byte order.
+	synctest.Test(t, func(t *testing.T) { test(t, newWorld(t, lake)) })
 }
 
 func newWorld(t *testing.T, lake store.Bucket) *world {

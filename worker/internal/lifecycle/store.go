@@ -85,6 +85,15 @@ func Store(ctx context.Context, lake store.Bucket, path string, s *State, a Acti
 	return nil
 }
 
+// BeginHidden performs BeginRebuild in a directory that is hidden from other programs. All nodes must know such directories.
+func BeginHidden(ctx context.Context, lake store.Bucket, path string, s *State) (err error) {
+	s.Dir, err = admin.BeginHiddenRebuild(ctx, lake, path, s.Migration)
+	if err != nil {
+		return fmt.Errorf("%s: %s: %w", path, BeginRebuild, err)
+	}
+	return nil
+}
+
 func write(ctx context.Context, lake store.Bucket, path string, s *State, a Action) (err error) {
 	put := func(name, content string) error { return lake.Put(ctx, objectKey(path, name), []byte(content)) }
 	remove := func(name string) error { return lake.Delete(ctx, objectKey(path, name)) }

@@ -32,7 +32,6 @@ import (
 // cleanup remains.
 const (
 	rebuildObject  = lakenames.Rebuild
-	rebuildPrefix  = "anew-"
 	rebuildAppID   = "sluice-anew/"
 	rebuildVersion = 1
 )
@@ -52,12 +51,22 @@ func RequestRebuild(ctx context.Context, b store.Bucket, path string) (folder st
 
 // BeginRebuild is RequestRebuild if cause is nil, and otherwise RequestMigration.
 func BeginRebuild(ctx context.Context, b store.Bucket, path string, cause *Migration) (folder string, err error) {
+	return beginRebuild(ctx, b, path, lakenames.VisibleRebuild, cause)
+}
+
+// BeginHiddenRebuild is like BeginRebuild, but uses a subfolder that the VACUUM of other programs ignores. Earlier releases cannot continue
+// that rebuild or erase from it, so none of them may use the lake.
+func BeginHiddenRebuild(ctx context.Context, b store.Bucket, path string, cause *Migration) (folder string, err error) {
+	return beginRebuild(ctx, b, path, lakenames.HiddenRebuild, cause)
+}
+
+func beginRebuild(ctx context.Context, b store.Bucket, path, prefix string, cause *Migration) (folder string, err error) {
 	path = strings.Trim(path, "/")
 	old, err := Anew(ctx, b, path)
 	if err != nil {
 		return "", err
 	}
-	folder = rebuildPrefix + uuid.NewString()[:8]
+	folder = prefix + uuid.NewString()[:8]
 	text, err := json.Marshal(rebuildOrder{Version: rebuildVersion, Folder: folder, Migration: cause})
 	if err != nil {
 		return "", err
@@ -89,8 +98,8 @@ func ReadRebuild(ctx context.Context, b store.Bucket, path string) (folder strin
 		return "", nil, fmt.Errorf("check for a rebuild of %s: %w", path, err)
 	}
 	var o rebuildOrder
-	if err := json.Unmarshal(text, &o); err != nil || o.Version != rebuildVersion || !strings.HasPrefix(o.Folder, rebuildPrefix) ||
-		strings.Contains(o.Folder, "/") {
+	err = json.Unmarshal(text, &o)
+	if _, known := lakenames.RebuildID(o.Folder); err != nil || o.Version != rebuildVersion || !known || strings.Contains(o.Folder, "/") {
 		return "", nil, fmt.Errorf("%s/%s is %q, which this release does not understand; delete it, then run sluice table rebuild again",
 			path, rebuildObject, text)
 	}

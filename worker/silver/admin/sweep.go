@@ -7,6 +7,7 @@ import (
 
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/lakenames"
 	"sluice.io/sluice/worker/silver/progress"
 	"sluice.io/sluice/worker/silver/state"
 )
@@ -15,7 +16,7 @@ import (
 // table it returns p.
 func Home(p string) string {
 	dir, last := path.Split(p)
-	if strings.HasPrefix(last, rebuildPrefix) && len(last) == len(rebuildPrefix)+8 || isPreview(last) {
+	if id, ok := lakenames.RebuildID(last); ok && len(id) == 8 || isPreview(last) {
 		return strings.TrimSuffix(dir, "/")
 	}
 	return p
