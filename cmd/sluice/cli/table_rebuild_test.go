@@ -283,7 +283,7 @@ func TestRebuildAfterBronzeWasDeleted(t *testing.T) {
 	s.run(0, "table rebuild silver/shop.short --yes", "5 rows. It had 5")
 
 	// Rows whose files are lost do not prevent their repair.
-	s.remove(s.dataFiles("silver/shop.short/anew-*")...)
+	s.remove(s.dataFiles("silver/shop.short/_rebuild-*")...)
 	s.run(0, "table rebuild silver/shop.short --yes", "5 rows")
 	s.run(0, "table cat silver/shop.short", "m1@example.com")
 }

@@ -14,8 +14,8 @@ import (
 	"sluice.io/sluice/internal/testkit/proc"
 )
 
-// TestReleasesFinishEachOthersRebuilds kills a node whose rebuilt tables are about to replace the old ones, and starts it with the other
-// binary: first as an upgrade, and then as a rollback.
+// TestReleasesFinishEachOthersRebuilds kills a node whose rebuilt tables are about to replace the old ones, and starts it with the new
+// binary: first as an upgrade, and then with a rebuild of its own, whose directory is hidden.
 func TestReleasesFinishEachOthersRebuilds(t *testing.T) {
 	if os.Getenv("SLUICE_REAL") == "" && os.Getenv("SLUICE_EARLIER") == "" {
 		t.Skip("tests with the last release belong to the real-systems suite (SLUICE_REAL=1)")
@@ -28,8 +28,7 @@ func TestReleasesFinishEachOthersRebuilds(t *testing.T) {
 	}
 	b := broker.Start(t)
 	n := newNode(t, b.Servers())
-	old := releasedBinary(t, lastRelease)
-	n.bin = old
+	n.bin = releasedBinary(t, lastRelease)
 	n.start(t)
 	n.ready(t)
 	templates := map[string]string{"fixed": "silver/fixed", "routed": "silver/${table}/rows"}
@@ -67,7 +66,7 @@ func TestReleasesFinishEachOthersRebuilds(t *testing.T) {
 	insert()
 	awaitRows("")
 
-	for _, next := range []string{proc.Sluice(t), old} {
+	for _, pattern := range []string{"/anew-*", "/_rebuild-*"} {
 		n.Kill()
 		for _, path := range tables { // A file in the place of this directory makes only the last step of a rebuild fail.
 			state := n.at(path) + "/_sluice/state"
@@ -75,14 +74,14 @@ func TestReleasesFinishEachOthersRebuilds(t *testing.T) {
 			must(os.WriteFile(n.at(path)+"/_sluice/again", []byte("{}\n"), 0o600))
 		}
 		n.start(t)
-		begun := awaitRows("/anew-*")
+		begun := awaitRows(pattern)
 		n.Kill()
 		for _, path := range tables {
 			state := n.at(path) + "/_sluice/state"
 			must(os.Remove(state), os.Rename(state+".away", state))
 		}
 		insert()
-		n.bin = next
+		n.bin = proc.Sluice(t)
 		n.start(t)
 		awaitRows("")
 		for _, dir := range begun {

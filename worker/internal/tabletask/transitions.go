@@ -7,6 +7,7 @@ import (
 
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/internal/notice"
+	"sluice.io/sluice/worker/internal/class"
 	"sluice.io/sluice/worker/internal/class/sink"
 	"sluice.io/sluice/worker/internal/lease"
 	"sluice.io/sluice/worker/internal/lifecycle"
@@ -105,6 +106,9 @@ func (tb *table) perform(ctx context.Context, action lifecycle.Action, event lif
 		return errRestart
 	case lifecycle.BeginRebuild, lifecycle.Discard:
 		t.lacks.forget(tb.path)
+		if action == lifecycle.BeginRebuild && class.MayHideRebuilds(ctx, t.u.Runner.Options.Ownership) {
+			return lifecycle.BeginHidden(ctx, t.lake, tb.path, &tb.state)
+		}
 		fallthrough
 	default:
 		return lifecycle.Store(ctx, t.lake, tb.path, &tb.state, action)

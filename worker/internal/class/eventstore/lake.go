@@ -16,6 +16,7 @@ import (
 	"sluice.io/sluice/worker/internal/class"
 	"sluice.io/sluice/worker/internal/lifecycle"
 	"sluice.io/sluice/worker/silver"
+	"sluice.io/sluice/worker/silver/admin"
 )
 
 // appendBronze appends all partitions to bronze, like those of any topic.
@@ -76,7 +77,11 @@ func renewReadModels(ctx context.Context, t *class.Task, s *config.EventStore, c
 			if err := mayReplace(table, s.Name, len(made) > 0); err != nil {
 				return commit.Permanent(fmt.Errorf("%w and restart the event store", err))
 			}
-			if _, err := silver.RequestRebuild(ctx, lake, path); err != nil {
+			begin := admin.BeginRebuild
+			if class.MayHideRebuilds(ctx, t.Cluster) {
+				begin = admin.BeginHiddenRebuild
+			}
+			if _, err := begin(ctx, lake, path, nil); err != nil {
 				return err
 			}
 			t.Log.Info("the model has changed: rebuilding the read model", "table", path)
