@@ -280,9 +280,9 @@ func (c sourceClass) rules(e *evaluation) {
 	if e.get("mongodb.password").text != "" && e.get("mongodb.user").text == "" {
 		e.fail("mongodb.password", "it requires mongodb.user, which is not set: set that property too")
 	}
-	for _, name := range []string{"compression.type", "acks", "linger.ms", "max.request.size"} {
+	for _, name := range []string{"acks", "linger.ms", "max.request.size"} {
 		if key := "producer.override." + name; e.props[key] != nil {
-			e.report.Warnings = append(e.report.Warnings, key+" is ignored: a source always compresses with zstd and waits for all replicas")
+			e.report.Warnings = append(e.report.Warnings, key+" is ignored: a source forms its own batches and waits for all replicas")
 		}
 	}
 	if cause := e.forbidsCopies(); cause != "" && e.get(FollowKey).num == 1 {

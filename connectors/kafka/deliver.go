@@ -19,6 +19,8 @@ const (
 	deliveryTimeout = 20 * time.Second
 	// leastZstdVersion is the first version of Produce that allows zstd.
 	leastZstdVersion = 7
+	// useGzip is the fix for a broker that refuses a compression. Azure Event Hubs accepts only gzip, or none.
+	useGzip = "set producer.override.compression.type=gzip"
 )
 
 // finalError is an error of a Writer that another attempt does not end.
@@ -172,8 +174,11 @@ func (w *Writer) produce(ctx context.Context, leader string, l *link, partitions
 
 func (w *Writer) request(ctx context.Context, l *link, partitions []*writePartition) (kmsg.Response, error) {
 	version, ok := l.speaks(produceKey, mostProduceVersion)
-	if !ok || version < leastZstdVersion {
-		return nil, finalError{errors.New("the broker does not accept zstd: use Kafka 2.1 or later")}
+	if !ok || version < leastProduceVersion {
+		return nil, finalError{errors.New("the broker does not accept idempotent writes: use Kafka 2.1 or later")}
+	}
+	if version < leastZstdVersion && w.c.s.writerCompression == compressionZstd {
+		return nil, finalError{errors.New("the broker does not accept zstd: " + useGzip)}
 	}
 	req := kmsg.NewPtrProduceRequest()
 	req.SetVersion(version)
@@ -232,6 +237,8 @@ func (p *writePartition) settle(code sarama.KError) error {
 		return unknownTopic(code)
 	case sarama.ErrClusterAuthorizationFailed: // before Kafka 2.8
 		return finalError{fmt.Errorf("%w: the user needs the IdempotentWrite permission on the cluster: %w", ErrAuthorization, code)}
+	case sarama.ErrUnsupportedCompressionType:
+		return finalError{fmt.Errorf("%w: %s", code, useGzip)}
 	case sarama.ErrInvalidRecord:
 		return finalError{fmt.Errorf("%w; truncates and rows of tables without a key have no key, so the topic needs cleanup.policy=delete",
 			code)}

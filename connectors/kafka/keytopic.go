@@ -11,11 +11,14 @@ import (
 	"github.com/IBM/sarama"
 )
 
+// compactionLag is the setting that limits how long a deleted record stays. A managed service such as MSK Serverless may not allow it.
+const compactionLag = "max.compaction.lag.ms"
+
 // keyedSettings are the settings of a topic that keeps the last record of each key, and removes deleted ones completely
 // after a day.
 var keyedSettings = []setting{
 	{"cleanup.policy", "compact", "the last record of each key must be kept"},
-	{"max.compaction.lag.ms", "86400000", "deleted records must be removed within a day"},
+	{compactionLag, "86400000", "deleted records must be removed within a day"},
 	{"unclean.leader.election.enable", "false", "an unclean election discards acknowledged records"},
 }
 
@@ -32,7 +35,7 @@ func (c *Client) CheckKeyed(ctx context.Context, name string) ([]string, error) 
 
 // CompactionLag returns max.compaction.lag.ms of a topic, or the longest duration if the broker has no such setting.
 func (c *Client) CompactionLag(ctx context.Context, topic string) (time.Duration, error) {
-	const name = "max.compaction.lag.ms"
+	const name = compactionLag
 	fail := func(err error) (time.Duration, error) {
 		return 0, fmt.Errorf("read %s of topic %s: %w", name, topic, unknownTopic(err))
 	}

@@ -71,12 +71,19 @@ func (c *Client) createSafe(ctx context.Context, name string, partitions int32, 
 // be created without them, because the checks of topics report an unsafe value afterwards.
 var providerSettings = []string{"segment.ms", "min.insync.replicas", "unclean.leader.election.enable"}
 
+// settingRefusals are the errors with which a broker refuses a setting.
+var settingRefusals = []sarama.KError{sarama.ErrInvalidConfig, sarama.ErrPolicyViolation, sarama.ErrInvalidRequest}
+
 // refusedSettings returns the settings to leave out of the next attempt to create a topic. If the error names none of those that were
-// sent, these are all that the provider may choose.
+// sent, these are all that the provider may choose. The compaction lag protects erasures, so it is given up only if nothing else helps.
 func refusedSettings(err error, sent map[string]*string) []string {
 	e, ok := errors.AsType[*sarama.TopicError](err)
-	if !ok || !slices.Contains([]sarama.KError{sarama.ErrInvalidConfig, sarama.ErrPolicyViolation, sarama.ErrInvalidRequest}, e.Err) {
+	if !ok || !slices.Contains(settingRefusals, e.Err) {
 		return nil
+	}
+	sentLag := sent[compactionLag] != nil
+	if sentLag && strings.Contains(e.Error(), compactionLag) {
+		return []string{compactionLag}
 	}
 	var all, named []string
 	for _, name := range providerSettings {
@@ -90,6 +97,9 @@ func refusedSettings(err error, sent map[string]*string) []string {
 	}
 	if len(named) > 0 {
 		return named
+	}
+	if len(all) == 0 && sentLag {
+		return []string{compactionLag}
 	}
 	return all
 }
@@ -152,7 +162,7 @@ func (c *Client) checkTopic(ctx context.Context, name string, settings []setting
 	}
 	var out []string
 	for _, s := range settings {
-		if v, ok := have[s.name]; ok && !s.holds(v) {
+		if v, ok := have[s.name]; ok && !s.holds(v) && !(s.name == compactionLag && c.refusesSetting(ctx, meta, name, s)) {
 			out = append(out, fmt.Sprintf("topic %s has %s=%s, and %s: set it to %s", name, s.name, v, s.why, s.value))
 		}
 	}
@@ -161,6 +171,20 @@ func (c *Client) checkTopic(ctx context.Context, name string, settings []setting
 			name, n))
 	}
 	return out, nil
+}
+
+// refusesSetting reports whether the broker says that a topic cannot have a setting. It changes nothing.
+func (c *Client) refusesSetting(ctx context.Context, meta *sarama.MetadataResponse, topic string, s setting) bool {
+	at, err := leaderOf(meta, topic, 0)
+	if err != nil {
+		return false
+	}
+	resp, err := ask(ctx, c, at.addr, func(b *sarama.Broker) (*sarama.IncrementalAlterConfigsResponse, error) {
+		set := map[string]sarama.IncrementalAlterConfigsEntry{s.name: {Operation: sarama.IncrementalAlterConfigsOperationSet, Value: &s.value}}
+		return b.IncrementalAlterConfigs(&sarama.IncrementalAlterConfigsRequest{ValidateOnly: true,
+			Resources: []*sarama.IncrementalAlterConfigsResource{{Type: sarama.TopicResource, Name: topic, ConfigEntries: set}}})
+	})
+	return err == nil && len(resp.Resources) == 1 && slices.Contains(settingRefusals, sarama.KError(resp.Resources[0].ErrorCode))
 }
 
 func replicasOf(resp *sarama.MetadataResponse, topic string) int {

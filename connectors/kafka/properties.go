@@ -35,6 +35,7 @@ type settings struct {
 	isolation         sarama.IsolationLevel
 	reset             string // where to start a partition that was never read
 	rack              string
+	writerCompression compression // of a Writer, whose default differs from that of other producers
 
 	conf  *sarama.Config
 	tls   *reload.Value[*tls.Config] // nil without TLS
@@ -254,6 +255,10 @@ func (p Properties) parse() (*settings, error) {
 	c.Net.MaxOpenRequests = 5
 	c.Consumer.IsolationLevel = s.isolation
 	r.producer(c)
+	s.writerCompression = compressionZstd
+	if name, _ := r.first("compression.type"); name != "" {
+		s.writerCompression = compressions[strings.ToLower(name)] // producer has checked it
+	}
 	r.security(c, s)
 	s.unusedSASL = s.login == nil && slices.ContainsFunc(keys(p), func(k string) bool { return strings.HasPrefix(k, "sasl.") })
 	if len(r.errs) > 0 {

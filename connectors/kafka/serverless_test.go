@@ -57,3 +57,60 @@ func TestSettingsThatTheProviderChooses(t *testing.T) {
 		}
 	}
 }
+
+// The documentation of MSK Serverless does not list max.compaction.lag.ms among the settings that a topic may have.
+func TestKeyTopicWithoutACompactionLag(t *testing.T) {
+	t.Parallel()
+	for _, test := range []struct {
+		refused, message string
+		wantLag          bool
+	}{{compactionLag, "cannot set " + compactionLag, false}, {compactionLag, "", false}, {"min.insync.replicas", "", true}} {
+		b := broker.Start(t)
+		var hasLag atomic.Bool
+		b.ControlKey(kmsg.CreateTopics.Int16(), func(r kmsg.Request) (kmsg.Response, error, bool) {
+			b.KeepControl()
+			configs := r.(*kmsg.CreateTopicsRequest).Topics[0].Configs
+			has := func(name string) bool {
+				return slices.ContainsFunc(configs, func(c kmsg.CreateTopicsRequestTopicConfig) bool { return c.Name == name })
+			}
+			hasLag.Store(has(compactionLag))
+			resp := r.ResponseKind().(*kmsg.CreateTopicsResponse)
+			resp.Topics = []kmsg.CreateTopicsResponseTopic{{Topic: "keys", ErrorCode: kerr.InvalidConfig.Code, ErrorMessage: &test.message}}
+			if has(test.refused) {
+				return resp, nil, true
+			}
+			return nil, nil, false
+		})
+		c := dial(t, b)
+		if err := c.CreateKeyed(t.Context(), "keys"); err != nil || hasLag.Load() != test.wantLag {
+			t.Errorf("%+v: the topic has the lag: %t, %v", test, hasLag.Load(), err)
+		}
+	}
+}
+
+func TestALongCompactionLagIsAFaultOnlyIfItCanBeChanged(t *testing.T) {
+	t.Parallel()
+	b := broker.Start(t)
+	b.Topic("keys", 1)
+	b.ControlKey(kmsg.DescribeConfigs.Int16(), func(r kmsg.Request) (kmsg.Response, error, bool) {
+		b.KeepControl()
+		resp := r.ResponseKind().(*kmsg.DescribeConfigsResponse)
+		resp.Resources = []kmsg.DescribeConfigsResponseResource{{Configs: []kmsg.DescribeConfigsResponseResourceConfig{
+			{Name: compactionLag, Value: kmsg.StringPtr("9223372036854775807")}}}}
+		return resp, nil, true
+	})
+	c := dial(t, b)
+	for answer, want := range map[int16]int{0: 1, kerr.TopicAuthorizationFailed.Code: 1, kerr.PolicyViolation.Code: 0} {
+		b.ControlKey(kmsg.IncrementalAlterConfigs.Int16(), func(r kmsg.Request) (kmsg.Response, error, bool) {
+			if !r.(*kmsg.IncrementalAlterConfigsRequest).ValidateOnly {
+				t.Error("the check changes the topic")
+			}
+			resp := r.ResponseKind().(*kmsg.IncrementalAlterConfigsResponse)
+			resp.Resources = []kmsg.IncrementalAlterConfigsResponseResource{{ErrorCode: answer}}
+			return resp, nil, true
+		})
+		if faults, err := c.CheckKeyed(t.Context(), "keys"); err != nil || len(faults) != want {
+			t.Errorf("the broker answers %d: %q, %v", answer, faults, err)
+		}
+	}
+}

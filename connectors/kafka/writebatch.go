@@ -96,14 +96,14 @@ func (b *writeBatch) split() (halves [2]writeBatch) {
 
 // pack returns the first batch in a partition's queue as the broker takes it.
 func (w *Writer) pack(p *writePartition) []byte {
-	const zstdCodec = 4
 	b := &p.queue[0]
 	if b.packed == nil {
 		header := kmsg.RecordBatch{
-			PartitionLeaderEpoch: -1, Magic: 2, Attributes: zstdCodec, LastOffsetDelta: int32(b.count - 1), FirstTimestamp: b.millis,
-			MaxTimestamp: b.millis, ProducerID: w.producer, ProducerEpoch: w.epoch, FirstSequence: p.sequence, NumRecords: int32(b.count),
+			PartitionLeaderEpoch: -1, Magic: 2, Attributes: int16(w.c.s.writerCompression), LastOffsetDelta: int32(b.count - 1),
+			FirstTimestamp: b.millis, MaxTimestamp: b.millis, ProducerID: w.producer, ProducerEpoch: w.epoch, FirstSequence: p.sequence,
+			NumRecords: int32(b.count),
 		}
-		b.packed = w.encoder.EncodeAll(b.records, header.AppendTo(make([]byte, 0, 256+len(b.records)/32)))
+		b.packed = w.compress(header.AppendTo(make([]byte, 0, 256+len(b.records)/32)), b.records)
 		binary.BigEndian.PutUint32(b.packed[8:], uint32(len(b.packed)-12))
 		binary.BigEndian.PutUint32(b.packed[17:], crc32.Checksum(b.packed[21:], castagnoli))
 	}

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/IBM/sarama"
-	"github.com/klauspost/compress/zstd"
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/internal/guard"
@@ -22,8 +21,9 @@ const (
 	linger = 10 * time.Millisecond
 )
 
-// Writer writes records to many partitions, in order and without repeats, in batches that are compressed with zstd. Of all Writers
-// with one id the newest counts: once it has written to a partition, the broker refuses the others there with ErrFenced.
+// Writer writes records to many partitions, in order and without repeats, in batches that are compressed with zstd unless the client
+// has a compression.type. Of all Writers with one id the newest counts: once it has written to a partition, the broker refuses the others
+// there with ErrFenced.
 //
 // After an error each partition has a prefix of its records, and all calls return that error. A Writer is safe for concurrent use.
 type Writer struct {
@@ -49,7 +49,7 @@ type Writer struct {
 	epoch    int16
 	renewAt  time.Time
 	links    map[string]*link
-	encoder  *zstd.Encoder
+	compress compressor
 }
 
 // writePartition is a partition that a Writer writes to.
@@ -102,13 +102,12 @@ func (c *Client) writer(ctx context.Context, id string, renewEvery time.Duration
 	if err := identity.identify(ctx); err != nil {
 		return nil, err
 	}
-	encoder, err := zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1),
-		zstd.WithWindowSize(1<<20), zstd.WithEncoderCRC(false))
+	compress, err := c.s.writerCompression.compressor()
 	if err != nil {
 		return nil, err
 	}
 	w := &Writer{c: c, id: id, renewEvery: renewEvery, producer: identity.producer, epoch: identity.epoch, sender: guard.New(),
-		encoder: encoder, wake: make(chan struct{}, 1), hurry: make(chan struct{}, 1), changed: make(chan struct{}),
+		compress: compress, wake: make(chan struct{}, 1), hurry: make(chan struct{}, 1), changed: make(chan struct{}),
 		topics: map[string][]*writePartition{}, links: map[string]*link{}}
 	w.scheduleRenewal(renewEvery)
 	ctx, w.stop = context.WithCancel(c.ctx)

@@ -1,13 +1,16 @@
 package kafka
 
 import (
+	"bytes"
 	"crypto/rand"
 	"errors"
 	"path"
 	"strconv"
+	"strings"
 	"sync/atomic"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -142,5 +145,50 @@ func writerIsFenced(t *testing.T, c *Client) {
 	}
 	if got := written(t, c); len(got) != 2 || string(got[1].Value) != "new" {
 		t.Errorf("the topic has %d records", len(got))
+	}
+}
+
+// Azure Event Hubs accepts only gzip or no compression, according to its documentation of Apache Kafka support.
+func TestWriterHonorsCompressionType(t *testing.T) {
+	t.Parallel()
+	b := broker.Start(t)
+	var eventHubs atomic.Bool
+	var sent atomic.Int32
+	b.ControlKey(kmsg.Produce.Int16(), func(r kmsg.Request) (kmsg.Response, error, bool) {
+		b.KeepControl()
+		topic := r.(*kmsg.ProduceRequest).Topics[0]
+		var batch kmsg.RecordBatch
+		if err := batch.ReadFrom(topic.Partitions[0].Records); err != nil {
+			t.Error(err)
+		}
+		codec := compression(batch.Attributes & attrCodec)
+		sent.Store(int32(codec))
+		if !eventHubs.Load() || codec == compressionNone || codec == compressionGzip {
+			return nil, nil, false
+		}
+		resp := r.ResponseKind().(*kmsg.ProduceResponse)
+		resp.Topics = []kmsg.ProduceResponseTopic{{Topic: topic.Topic, TopicID: topic.TopicID,
+			Partitions: []kmsg.ProduceResponseTopicPartition{{ErrorCode: kerr.UnsupportedCompressionType.Code}}}}
+		return resp, nil, true
+	})
+	value := bytes.Repeat([]byte("compressible "), 20_000)
+	write := func(name string) (*Client, error) {
+		c := dial(t, b, "compression.type", name)
+		return c, flushed(t, openWriter(t, c, TopicSpec{Partitions: 1}), connectors.Record{Key: []byte(name), Value: value})
+	}
+	for name, want := range map[string]compression{"": compressionZstd, "none": compressionNone, "GZIP": compressionGzip,
+		"snappy": compressionSnappy, "lz4": compressionLZ4, "zstd": compressionZstd} {
+		eventHubs.Store(want == compressionNone || want == compressionGzip)
+		c, err := write(name)
+		if err != nil || compression(sent.Load()) != want {
+			t.Fatalf("%q: the codec is %d: %v", name, sent.Load(), err)
+		}
+		if all := written(t, c); string(all[len(all)-1].Key) != name || !bytes.Equal(all[len(all)-1].Value, value) {
+			t.Errorf("%q: the record differs", name)
+		}
+	}
+	eventHubs.Store(true)
+	if _, err := write(""); err == nil || !strings.Contains(err.Error(), "compression.type=gzip") {
+		t.Errorf("a broker that refuses zstd: %v", err)
 	}
 }
