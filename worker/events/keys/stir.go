@@ -51,6 +51,10 @@ func (r *Ring) stir(ctx context.Context, last *time.Time) (time.Duration, error)
 	if err != nil {
 		return settingsPollInterval, err
 	}
+	if last.IsZero() && lag > 24*time.Hour {
+		r.o.Logger.Warn("max.compaction.lag.ms of the topic with the keys of personal data is more than a day, so Kafka may keep erased keys "+
+			"longer: ask your provider when it compacts topics", "topic", r.o.Topic)
+	}
 	if time.Since(*last) >= stirEvery(lag) {
 		if err := client.ProduceEverywhere(ctx, []connectors.Record{{Topic: r.o.Topic, Key: []byte(stirKey)}}); err != nil {
 			return settingsPollInterval, err
