@@ -151,7 +151,7 @@ func (s *Server) did(w *recorder, r *http.Request) {
 		hurry(w)
 	}
 	c := access.Caller{Name: w.caller}
-	if w.creates.Load() != nil { // r is from before the recorder
+	if w.creates.Load() != nil || w.store.Load() != nil { // r is from before the recorder
 		r = r.WithContext(context.WithValue(r.Context(), recorderKey{}, w))
 	}
 	switch {
@@ -172,6 +172,9 @@ func about(r *http.Request, c access.Caller) []any {
 	if rec, ok := r.Context().Value(recorderKey{}).(*recorder); ok {
 		if name := rec.creates.Load(); name != nil {
 			attrs = append(attrs, "connector", fmt.Sprintf("%.256s", *name))
+		}
+		if name := rec.store.Load(); name != nil {
+			attrs = append(attrs, "store", fmt.Sprintf("%.256s", *name))
 		}
 	}
 	return attrs

@@ -37,7 +37,8 @@ func protected(t *testing.T, audit *strings.Builder) *Server {
 	}
 	g, err := access.New(access.Config{
 		Tokens: file("tokens", tokens.String()),
-		Rules:  file("rules", "roles: {reader: [looks], operator: [works], admin: [rules]}\ncommands: {crm: [webshop]}\n"),
+		Rules: file("rules", "roles: {reader: [looks], operator: [works], admin: [rules]}\ncommands: {crm: [webshop]}\n"+
+			"data: {events/shop*: [webshop]}\n"),
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -1,6 +1,8 @@
 package api
 
 import (
+	"context"
+	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -8,6 +10,7 @@ import (
 
 	"sluice.io/sluice/api/events"
 	"sluice.io/sluice/api/events/rpc"
+	"sluice.io/sluice/connectors/events/ask"
 )
 
 // TestCallsHaveTheRightsOfREST checks that gRPC refuses what REST refuses, with the reason in a form that gRPC clients
@@ -16,7 +19,7 @@ func TestCallsHaveTheRightsOfREST(t *testing.T) {
 	t.Parallel()
 	var audit strings.Builder
 	s := protected(t, &audit)
-	s.Events(events.Options{Store: takes{}})
+	s.Events(events.Options{Store: withTables{tables: map[string]string{"bank": "events/bank"}}})
 	call := func(who, name, kind, body string) *httptest.ResponseRecorder {
 		r := httptest.NewRequest(http.MethodPost, rpc.Prefix+name, strings.NewReader(body))
 		r.Header.Set("Content-Type", kind)
@@ -47,6 +50,12 @@ func TestCallsHaveTheRightsOfREST(t *testing.T) {
 	if text := audit.String(); strings.Count(text, "may not send commands to the event store bank") != 1 {
 		t.Errorf("a command that was refused is not noted: %s", text)
 	}
+	call("webshop", "Get", "application/json", `{"aggregateType": "customer", "aggregateId": "C1", "store": "bank"}`)
+	for _, want := range []string{"Execute store=crm status=200", "Execute store=bank needs=", "Get store=bank needs="} {
+		if !strings.Contains(audit.String(), want) {
+			t.Errorf("the audit log lacks %q:\n%s", want, audit.String())
+		}
+	}
 	if w := call("", "Execute", "application/grpc", ""); w.Result().Header.Get("Grpc-Status") != "16" &&
 		w.Result().Trailer.Get("Grpc-Status") != "16" {
 		t.Errorf("an unknown caller by gRPC: %d %v %v", w.Code, w.Result().Header, w.Result().Trailer)
@@ -75,5 +84,54 @@ func TestCrossOriginPagesMaySendHeaders(t *testing.T) {
 		if got := w.Header().Get("Access-Control-Allow-Headers"); got != want {
 			t.Errorf("%s allows %q, want %q", path, got, want)
 		}
+	}
+}
+
+// withTables has the event stores whose tables it lists.
+type withTables struct {
+	takes
+	tables map[string]string
+}
+
+func (s withTables) Table(_ context.Context, store string) (string, error) {
+	if table, ok := s.tables[store]; ok {
+		return table, nil
+	}
+	return "", ask.Faultf(ask.Unknown, "there is no event store %s", store)
+}
+
+func TestOnlyReadersLearnWhichStoresExist(t *testing.T) {
+	t.Parallel()
+	answers := func(who, store, table string) (all string) {
+		s := protected(t, &strings.Builder{})
+		tables := map[string]string{}
+		if table != "" {
+			tables[store] = table
+		}
+		s.Events(events.Options{Store: withTables{tables: tables}})
+		for _, r := range []*http.Request{
+			httptest.NewRequest(http.MethodGet, events.Prefix+store+"/customer/C1", nil),
+			httptest.NewRequest(http.MethodGet, events.Prefix+store+"/events", nil),
+			httptest.NewRequest(http.MethodPost, rpc.Prefix+"Get",
+				strings.NewReader(`{"aggregateType": "customer", "aggregateId": "C1", "store": "`+store+`"}`)),
+		} {
+			r.Header.Set("Content-Type", "application/json")
+			r.Header.Set("Authorization", "Bearer "+who)
+			w := httptest.NewRecorder()
+			s.ServeHTTP(w, r)
+			all += fmt.Sprintln(w.Code, w.Body)
+		}
+		return all
+	}
+	for _, c := range []struct{ store, table, status string }{
+		{"bank", "events/bank", "403"}, {"bank", "private/bank", "403"}, {"shop", "private/shop", "404"},
+	} {
+		existing, missing := answers("webshop", c.store, c.table), answers("webshop", c.store, "")
+		if existing != missing || !strings.HasPrefix(missing, c.status) {
+			t.Errorf("with the table %s:\n%swithout the store:\n%s", c.table, existing, missing)
+		}
+	}
+	if got := answers("looks", "bank", ""); !strings.HasPrefix(got, "404") {
+		t.Errorf("a reader asks for a missing store: %s", got)
 	}
 }

@@ -18,6 +18,7 @@ func (s *Server) Events(o events.Options) {
 	if o.Off != nil {
 		o.May = func(r *http.Request, _ string) error { return forbid(r.Context(), "%s", o.Off) }
 	}
+	o.MayList = func(r *http.Request) bool { return s.access.Can(callerOf(r.Context()), access.Read) == nil }
 	o.Who = func(r *http.Request) string { return callerOf(r.Context()).Name }
 	s.router.Use(s.ownWrites(o.Store))
 	s.backupRoutes(o.Store)
@@ -44,7 +45,14 @@ func (s *Server) Events(o events.Options) {
 		}
 		return err
 	}
-	s.calls(rpc.New(rpc.Options{Options: o, MayWrite: s.mayCommand}))
+	s.calls(rpc.New(rpc.Options{Options: o, MayWrite: s.mayCommand, Named: noteStore}))
+}
+
+// noteStore keeps the event store of a call for the audit log.
+func noteStore(r *http.Request, store string) {
+	if rec, ok := r.Context().Value(recorderKey{}).(*recorder); ok {
+		rec.store.Store(&store)
+	}
 }
 
 // mayCommand reports by an error that the sender of a request may not send commands to an event store, and notes it.

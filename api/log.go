@@ -33,6 +33,7 @@ type recorder struct {
 	granted sync.Map               // the tables that the caller was allowed to read
 	denied  atomic.Pointer[string] // the last reason why it was denied something
 	creates atomic.Pointer[string] // the connector that its body names
+	store   atomic.Pointer[string] // the event store that its body names
 }
 
 // WriteHeader implements http.ResponseWriter.

@@ -58,6 +58,8 @@ type Options struct {
 	Store Store
 	// May reports by an error that the sender of a request may not read a table.
 	May func(r *http.Request, table string) error
+	// MayList reports whether the sender of a request may know which stores exist. If it is nil, all may.
+	MayList func(r *http.Request) bool
 	// Off is the reason why nobody may read, whatever the rules for access say, or nil.
 	Off error
 	// Who returns the name of the sender of a request, which is recorded with erasures. If it is nil no names are
@@ -426,16 +428,7 @@ func head(w http.ResponseWriter, store string, a *ask.Answer) {
 }
 
 // may reports by an error that the caller may not read the events of a store.
-func (h *Handler) may(c *call) error {
-	table, err := h.o.Store.Table(c.Context(), c.at["store"])
-	if err != nil {
-		return err
-	}
-	if err := h.o.May(c.Request, table); err != nil {
-		return &refusal{http.StatusForbidden, err.Error()}
-	}
-	return nil
-}
+func (h *Handler) may(c *call) error { return h.o.MayRead(c.Request, c.at["store"]) }
 
 func (h *Handler) state(w http.ResponseWriter, c *call) error {
 	q, err := c.request()

@@ -24,6 +24,8 @@ type Options struct {
 	events.Options
 	// MayWrite reports by an error that the sender of a request may not write to a store; nil: all may.
 	MayWrite func(r *http.Request, store string) error
+	// Named is called with the store of each call, which is not part of its path. It may be nil.
+	Named func(r *http.Request, store string)
 }
 
 // Handler answers calls under Prefix.
@@ -59,6 +61,7 @@ func New(o Options) *Handler {
 func unary[Q, A any](h *Handler, name string, right access.Right, f func(context.Context, *Q) (*A, error), o ...connect.HandlerOption) {
 	h.calls[Prefix+name] = call{Handler: connect.NewUnaryHandler(Prefix+name, func(ctx context.Context,
 		q *connect.Request[Q]) (*connect.Response[A], error) {
+		h.note(ctx, q.Msg)
 		a, err := f(ctx, q.Msg)
 		if err != nil {
 			return nil, failure(err)
@@ -70,6 +73,7 @@ func unary[Q, A any](h *Handler, name string, right access.Right, f func(context
 func stream[Q, A any](h *Handler, name string, f func(context.Context, *Q, *connect.ServerStream[A]) error, o ...connect.HandlerOption) {
 	h.calls[Prefix+name] = call{Handler: connect.NewServerStreamHandler(Prefix+name, func(ctx context.Context, q *connect.Request[Q],
 		s *connect.ServerStream[A]) error {
+		h.note(ctx, q.Msg)
 		if err := f(ctx, q.Msg, s); err != nil {
 			return failure(err)
 		}
@@ -184,14 +188,14 @@ func (h *Handler) do(ctx context.Context, q *ask.Request) (*ask.Answer, error) {
 
 // may reports by an error that the caller may not read the events of a store.
 func (h *Handler) may(ctx context.Context, store string) error {
-	table, err := h.o.Store.Table(ctx, store)
-	if err != nil {
-		return err
+	return h.o.MayRead(ctx.Value(requestKey{}).(request).WithContext(ctx), store)
+}
+
+// note passes the store that a message names to Options.Named.
+func (h *Handler) note(ctx context.Context, message any) {
+	if m, ok := message.(interface{ GetStore() string }); ok && h.o.Named != nil {
+		h.o.Named(ctx.Value(requestKey{}).(request).Request, m.GetStore())
 	}
-	if err := h.o.May(ctx.Value(requestKey{}).(request).Request, table); err != nil {
-		return connect.NewError(connect.CodePermissionDenied, err)
-	}
-	return nil
 }
 
 func (h *Handler) execute(ctx context.Context, m *eventsv1.ExecuteRequest) (*eventsv1.Appended, error) {
