@@ -74,13 +74,17 @@ func TestContract(t *testing.T) {
 	for _, kind := range kinds {
 		t.Run(kind, func(t *testing.T) {
 			s := server(t, kind)
+			var o storetest.Options
+			if kind == "seaweedfs" { // A write that finds its key locked waits for a second.
+				o = storetest.Options{Racers: 3, Rounds: 2}
+			}
 			storetest.Run(t, func(t *testing.T) store.Bucket {
 				b := open(t, s.URL(uuid.NewString()))
 				if err := blob.Probe(context.Background(), b, "probe"); err != nil {
 					t.Fatal(err)
 				}
 				return b
-			}, storetest.Options{})
+			}, o)
 		})
 	}
 }

@@ -1,4 +1,4 @@
-// Package s3 runs servers that speak S3 for tests: MinIO and versitygw, as processes over a folder of the test.
+// Package s3 runs servers that speak S3 for tests: MinIO, versitygw and SeaweedFS, as processes over a folder of the test.
 package s3
 
 import (
@@ -13,10 +13,10 @@ import (
 )
 
 // Kinds are the servers that Start supports.
-var Kinds = []string{"minio", "versitygw"}
+var Kinds = []string{"minio", "versitygw", "seaweedfs"}
 
 // binaries are the variables that name their programs; .ci/stack/install builds them and .ci/real sets the variables.
-var binaries = map[string]string{"minio": "SLUICE_MINIO", "versitygw": "SLUICE_VERSITYGW"}
+var binaries = map[string]string{"minio": "SLUICE_MINIO", "versitygw": "SLUICE_VERSITYGW", "seaweedfs": "SLUICE_SEAWEEDFS"}
 
 // Bucket is the name of the only bucket.
 const Bucket = "lake"
@@ -45,7 +45,7 @@ func Start(tb testing.TB, kind string) *Server {
 		tb.Skipf("SKIPPED: %s names no program; `.ci/stack/install %s` builds it, .ci/real sets it", binaries[kind], kind)
 	}
 	dir := tb.TempDir()
-	// A folder below the root is a bucket to both.
+	// A folder below the root is a bucket to MinIO and versitygw.
 	if err := os.Mkdir(filepath.Join(dir, Bucket), 0o755); err != nil {
 		tb.Fatal(err)
 	}
@@ -59,6 +59,8 @@ func Start(tb testing.TB, kind string) *Server {
 	case "versitygw":
 		s.Process = proc.Start(tb, kind, []string{"ROOT_ACCESS_KEY=" + user, "ROOT_SECRET_KEY=" + secret}, bin, "--port", addr, "--quiet",
 			"posix", dir)
+	case "seaweedfs":
+		s.Process = startSeaweedFS(tb, bin, dir, addr)
 	default:
 		tb.Fatalf("no server %q", kind)
 	}

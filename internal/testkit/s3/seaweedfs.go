@@ -1,0 +1,54 @@
+package s3
+
+import (
+	"fmt"
+	"net"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"sluice.io/sluice/internal/testkit/ports"
+	"sluice.io/sluice/internal/testkit/proc"
+)
+
+// startSeaweedFS runs all parts of SeaweedFS in one process, and waits until its bucket takes objects.
+func startSeaweedFS(tb testing.TB, bin, dir, addr string) *proc.Process {
+	tb.Helper()
+	host, s3Port, _ := net.SplitHostPort(addr) // it is valid
+	args := []string{"server", "-dir=" + dir, "-ip=" + host, "-ip.bind=" + host, "-master.telemetry=false", "-master.peers=none",
+		"-master.volumeSizeLimitMB=256", "-volume.max=20", "-volume.minFreeSpace=0", "-s3", "-s3.port.iceberg=0"}
+	portOf := map[string]string{"s3.port": s3Port}
+	for _, flag := range strings.Fields("master.port master.port.grpc volume.port volume.port.grpc filer.port filer.port.grpc s3.port.grpc") {
+		portOf[flag] = fmt.Sprint(ports.Free(tb))
+	}
+	for flag, port := range portOf {
+		args = append(args, "-"+flag+"="+port)
+		tb.Cleanup(func() {
+			sockets, _ := filepath.Glob("/tmp/seaweedfs-*-" + port + ".sock") // No flag moves all of them.
+			for _, socket := range sockets {
+				_ = os.Remove(socket)
+			}
+		})
+	}
+	p := proc.Start(tb, "seaweedfs", []string{"AWS_ACCESS_KEY_ID=" + user, "AWS_SECRET_ACCESS_KEY=" + secret}, bin, args...)
+	// A directory below /buckets of the filer is a bucket, and the first object creates it.
+	object := "http://" + net.JoinHostPort(host, portOf["filer.port"]) + "/buckets/" + Bucket + "/ready"
+	for _, method := range []string{http.MethodPut, http.MethodDelete} {
+		proc.Eventually(tb, time.Minute, "seaweedfs answers "+method, func() (bool, string) {
+			request, err := http.NewRequestWithContext(tb.Context(), method, object, strings.NewReader("ready"))
+			if err != nil {
+				tb.Fatal(err)
+			}
+			response, err := http.DefaultClient.Do(request)
+			if err != nil {
+				return false, err.Error()
+			}
+			defer response.Body.Close()
+			return response.StatusCode < http.StatusMultipleChoices, response.Status
+		})
+	}
+	return p
+}
