@@ -44,11 +44,11 @@ func TestLakeOnSeaweedFS(t *testing.T) {
 	const secret = "Zq7xK2vW9"
 	n := serve(server.URL("lake"))
 	var tables []string
-	for _, topic := range []string{"orders", "orders-eu"} {
+	for topic, column := range map[string]string{"orders": "name", "orders-eu": "city"} { // Equal tables would look like one that was renamed.
 		br.Topic(topic, 1)
-		for id, name := range []string{"Ann", secret} {
-			br.Put(broker.Rec(topic, 0, fmt.Sprintf(`{"id":%d}`, id), fmt.Sprintf(`{"before":null,"after":{"id":%d,"name":%q},"op":"c","source":`+
-				`{"connector":"postgresql","name":"shop","db":"d","schema":"public","table":%q,"ts_ms":1,"lsn":%d}}`, id, name, topic, id+1)))
+		for id, value := range []string{topic, secret} {
+			br.Put(broker.Rec(topic, 0, fmt.Sprintf(`{"id":%d}`, id), fmt.Sprintf(`{"before":null,"after":{"id":%d,%q:%q},"op":"c","source":`+
+				`{"connector":"postgresql","name":"shop","db":"d","schema":"public","table":%q,"ts_ms":1,"lsn":%d}}`, id, column, value, topic, id+1)))
 		}
 		tables = append(tables, "bronze/"+topic, "silver/"+topic)
 	}

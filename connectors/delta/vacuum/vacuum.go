@@ -166,7 +166,8 @@ func hidden(rel string) bool {
 		if !strings.HasPrefix(seg, "_") && !strings.HasPrefix(seg, ".") {
 			continue
 		}
-		if seg == "_change_data" || strings.HasPrefix(seg, "_") && strings.Contains(seg, "=") || strings.HasPrefix(seg, lakenames.HiddenRebuild) {
+		isPartition := strings.HasPrefix(seg, "_") && strings.Contains(seg, "=")
+		if seg == "_change_data" || isPartition || strings.HasPrefix(seg, lakenames.HiddenRebuild) {
 			continue
 		}
 		return true

@@ -34,11 +34,15 @@ func startSeaweedFS(tb testing.TB, bin, dir, addr string) *proc.Process {
 		})
 	}
 	p := proc.Start(tb, "seaweedfs", []string{"AWS_ACCESS_KEY_ID=" + user, "AWS_SECRET_ACCESS_KEY=" + secret}, bin, args...)
-	// A directory below /buckets of the filer is a bucket, and the first object creates it.
-	object := "http://" + net.JoinHostPort(host, portOf["filer.port"]) + "/buckets/" + Bucket + "/ready"
-	for _, method := range []string{http.MethodPut, http.MethodDelete} {
-		proc.Eventually(tb, time.Minute, "seaweedfs answers "+method, func() (bool, string) {
-			request, err := http.NewRequestWithContext(tb.Context(), method, object, strings.NewReader("ready"))
+	at := func(part, path string) string { return "http://" + net.JoinHostPort(host, portOf[part+".port"]) + path }
+	// The master would create the first volumes by itself only after more than ten seconds. A directory in /buckets is a bucket, and the
+	// first object creates it.
+	object := at("filer", "/buckets/"+Bucket+"/ready")
+	for _, step := range []struct{ method, url string }{
+		{http.MethodPost, at("master", "/vol/grow?count=2&collection="+Bucket)}, {http.MethodPut, object}, {http.MethodDelete, object},
+	} {
+		proc.Eventually(tb, time.Minute, "seaweedfs answers "+step.method+" "+step.url, func() (bool, string) {
+			request, err := http.NewRequestWithContext(tb.Context(), step.method, step.url, strings.NewReader("ready"))
 			if err != nil {
 				tb.Fatal(err)
 			}

@@ -246,7 +246,8 @@ func TestATableThatTheListingOmitsStopsTheRun(t *testing.T) {
 			},
 			"a state": func(lake, _ *world) {
 				state := lakestate.State{Tables: map[string]lakestate.Table{path: {}}}
-				lake.must(lakestate.Store{Lake: lake, Connector: "sink-2"}.Write(lake.ctx, (&lakestate.Object{Connector: "sink-2"}).Next(state, nil)))
+				first := (&lakestate.Object{Connector: "sink-2"}).Next(state, nil)
+				lake.must(lakestate.Store{Lake: lake, Connector: "sink-2"}.Write(lake.ctx, first))
 			},
 		} {
 			t.Log(name)

@@ -83,8 +83,8 @@ func (r *run) writeEntries(ctx context.Context, archive *tar.Writer, batch []cha
 	return nil
 }
 
-// readJournal calls visit for each change of a journal, without its data. content says where that is, and archive reads it.
-func readJournal(ctx context.Context, b store.Bucket, name string, visit func(c change, content location, archive *tar.Reader) error) error {
+// readJournal calls visit for each change of a journal, without its data. content says where that is, and data reads it.
+func readJournal(ctx context.Context, b store.Bucket, name string, visit func(c change, content location, data io.Reader) error) error {
 	info, err := b.Stat(ctx, journalPrefix+name)
 	if err != nil {
 		return err
@@ -141,7 +141,7 @@ func (c change) isVersion() bool {
 func (p *publisher) apply(ctx context.Context, name string) error {
 	g, running := guard.WithContext(ctx)
 	var previous change
-	err := readJournal(ctx, p.bucket, name, func(c change, content location, archive *tar.Reader) error {
+	err := readJournal(ctx, p.bucket, name, func(c change, content location, data io.Reader) error {
 		if !c.mayOverlap(previous) {
 			if err := g.Wait(); err != nil {
 				return err
@@ -153,21 +153,21 @@ func (p *publisher) apply(ctx context.Context, name string) error {
 		if err != nil {
 			return err
 		}
-		c.data, err = io.ReadAll(archive)
+		c.data, err = io.ReadAll(data)
 		if err != nil {
 			grant.Release()
 			return fmt.Errorf("read %s: %w", content.journal, err)
 		}
 		g.Go(func() error {
 			defer grant.Release()
-			return p.make(running, c)
+			return p.write(running, c)
 		})
 		return nil
 	})
 	return cmp.Or(g.Wait(), err)
 }
 
-func (p *publisher) make(ctx context.Context, c change) (err error) {
+func (p *publisher) write(ctx context.Context, c change) (err error) {
 	if c.action == putObject {
 		err = put(ctx, p.bucket, c.key, c.data)
 		p.meter.copied(int64(len(c.data)))

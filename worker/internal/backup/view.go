@@ -1,7 +1,6 @@
 package backup
 
 import (
-	"archive/tar"
 	"context"
 	"errors"
 	"fmt"
@@ -95,7 +94,7 @@ type journalIndex struct {
 
 func (j *journalIndex) read(ctx context.Context, b store.Bucket) error {
 	j.outcome = map[string]*location{}
-	return readJournal(ctx, b, j.name, func(c change, content location, _ *tar.Reader) error {
+	return readJournal(ctx, b, j.name, func(c change, content location, _ io.Reader) error {
 		j.outcome[c.key] = nil
 		if c.action == putObject {
 			j.outcome[c.key] = &content
