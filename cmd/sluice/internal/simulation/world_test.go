@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 
 	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/connectors/store/mem"
 	"sluice.io/sluice/internal/testkit/ports"
 )
@@ -120,6 +121,9 @@ func simulate(t *testing.T, seed uint64, s setup, steps func(*world)) {
 			contents: map[string]*content{}, replaced: map[string]int{}, unmasked: map[string]string{}, owed: newOwed()}
 		w.note("seed %d: tables %v in %s, %v for a row, %v for an upload, %v, many runs: %t", seed, s.kinds, s.pathOf("NAME"), s.rowTime,
 			s.uploadTime, s.sink, s.manyRuns)
+		if seed%2 == 1 {
+			w.lake.SetListing(store.DirectoryOrder, 20)
+		}
 		w.startWriting()
 		defer w.close()
 		w.start(t.TempDir())
