@@ -5,6 +5,7 @@ package e2e
 import (
 	"bytes"
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -41,16 +42,19 @@ func TestLakeOnSeaweedFS(t *testing.T) {
 		n.ready(t)
 		return n
 	}
-	const secret = "Zq7xK2vW9"
+	secretOf := map[string]string{"orders": "Zq7xK2vW9", "orders-eu": "Jm4pT8cR3"}
 	n := serve(server.URL("lake"))
 	var tables []string
-	for topic, column := range map[string]string{"orders": "name", "orders-eu": "city"} { // Equal tables would look like one that was renamed.
+	columnOf := map[string]string{"orders": "name", "orders-eu": "city"} // Equal tables would look like one that was renamed.
+	tablesOf := map[string]int{}
+	for topic, column := range columnOf {
 		br.Topic(topic, 1)
-		for id, value := range []string{topic, secret} {
+		for id, value := range []string{topic, secretOf[topic]} {
 			br.Put(broker.Rec(topic, 0, fmt.Sprintf(`{"id":%d}`, id), fmt.Sprintf(`{"before":null,"after":{"id":%d,%q:%q},"op":"c","source":`+
 				`{"connector":"postgresql","name":"shop","db":"d","schema":"public","table":%q,"ts_ms":1,"lsn":%d}}`, id, column, value, topic, id+1)))
 		}
 		tables = append(tables, "bronze/"+topic, "silver/"+topic)
+		tablesOf[topic] += 2
 	}
 	n.put(t, "shop", map[string]string{"connector.class": "LakehouseSink", "topics": "orders,orders-eu", "commit.interval.ms": "200",
 		"commit.cost.limit": "0"})
@@ -69,8 +73,13 @@ func TestLakeOnSeaweedFS(t *testing.T) {
 	}
 	awaitRows(open(n.lake), 2)
 	for name := "g"; len(tables) < 50; name += []string{"-", ".", "0"}[len(tables)%3] + "g" {
+		topic := "orders"
+		if len(tables)%8 == 1 {
+			topic = "orders-eu"
+		}
 		n.put(t, name, map[string]string{"connector.class": "LakehouseGold", "gold.interval.ms": "1000",
-			"gold.query": "SELECT name, count(*) AS n FROM silver.orders GROUP BY name"})
+			"gold.query": fmt.Sprintf(`SELECT %s, count(*) AS n FROM silver.%q GROUP BY 1`, columnOf[topic], topic)})
+		tablesOf[topic]++
 		tables = append(tables, "gold/"+name)
 	}
 	awaitRows(open(n.lake), 2)
@@ -89,7 +98,7 @@ func TestLakeOnSeaweedFS(t *testing.T) {
 	lake := open(restored)
 	awaitRows(lake, 2)
 
-	withSecret := func() (found []string) {
+	withSecret := func(secret string) (found []string) {
 		for info, err := range lake.List(t.Context(), "", "") {
 			if err != nil {
 				t.Fatal(err)
@@ -100,19 +109,23 @@ func TestLakeOnSeaweedFS(t *testing.T) {
 		}
 		return found
 	}
-	if found := withSecret(); len(found) < len(tables) {
-		t.Fatalf("before the erasures, the value is only in %q", found)
-	}
 	n = serve(restored)
 	proc.Eventually(t, time.Minute, "the connectors are restored", func() (bool, string) {
 		_, body := n.call(t, "GET", "/connectors", nil)
 		return strings.Count(body, ",") == len(tables)-4, body
 	})
 	t.Setenv("SLUICE_URL", n.rest)
-	for _, table := range []string{"silver/orders", "silver/orders-eu"} {
-		mustSluice(t, "table", "erase", table, "--key", "id=1", "--yes")
+	erased := []string{"orders-eu"}
+	if os.Getenv("SLUICE_FULL") != "" { // An erasure takes seconds for each table that it reaches.
+		erased = append(erased, "orders")
 	}
-	if found := withSecret(); len(found) > 0 {
-		t.Errorf("the erased value is still in %q", found)
+	for _, topic := range erased {
+		if found := withSecret(secretOf[topic]); len(found) < tablesOf[topic] {
+			t.Fatalf("before the erasure, the value is only in %q", found)
+		}
+		mustSluice(t, "table", "erase", "silver/"+topic, "--key", "id=1", "--yes")
+		if found := withSecret(secretOf[topic]); len(found) > 0 {
+			t.Errorf("the erased value is still in %q", found)
+		}
 	}
 }

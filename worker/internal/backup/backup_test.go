@@ -11,6 +11,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"sluice.io/sluice/connectors/delta"
@@ -153,7 +154,9 @@ func TestBronzeContainsWhatThePositionDescribes(t *testing.T) {
 }
 
 func TestInterruptionAtAnyWrite(t *testing.T) {
-	inWorld(t, func(t *testing.T, lake, previous *world) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		lake, previous := newWorld(t, "lake").grow(3), newWorld(t, "destination")
 		previous.backUp(lake)
 		lake.expire()
 		lake.remove(goldPath)
@@ -179,7 +182,12 @@ func TestInterruptionAtAnyWrite(t *testing.T) {
 			copied := newWorld(t, "copy")
 			copied.backUp(destination.readOnly())
 			copied.wantRows(n, n, n)
-			copied.restore()
+			inPlace := restored.contents("")
+			for key, data := range copied.contents("") {
+				if key != manifestKey && inPlace[key] != data {
+					t.Fatalf("after %d writes, the copy of the backup differs in %s", allowed, key)
+				}
+			}
 			destination.backUp(lake)
 			destination.wantRows(4, 4, 4)
 		}
