@@ -63,7 +63,6 @@ func TestSparkAndRebuilds(t *testing.T) {
 	table.do(c, "WRITE")
 	got, err := e.Ask(engines.Request{Do: "read", Path: at})
 	table.must(err)
-	slices.Sort(got)
 	if want := ours(t, b, "t", table.s.Version, ""); len(want) != 15 || !slices.Equal(got, want) {
 		t.Errorf("Spark reads %q, want %q", got, want)
 	}

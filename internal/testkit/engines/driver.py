@@ -223,7 +223,8 @@ def answer(q):
 
 
 def main():
-    out = sys.stdout.buffer
+    out = os.fdopen(os.dup(1), "wb")
+    os.dup2(2, 1)  # Spark prints the result of VACUUM, which must not be taken for an answer.
     for line in sys.stdin.buffer:
         try:
             a = {"lines": [x.decode() if isinstance(x, bytes) else x for x in answer(json.loads(line))]}

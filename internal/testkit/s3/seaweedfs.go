@@ -35,8 +35,8 @@ func startSeaweedFS(tb testing.TB, bin, dir, addr string) *proc.Process {
 	}
 	p := proc.Start(tb, "seaweedfs", []string{"AWS_ACCESS_KEY_ID=" + user, "AWS_SECRET_ACCESS_KEY=" + secret}, bin, args...)
 	at := func(part, path string) string { return "http://" + net.JoinHostPort(host, portOf[part+".port"]) + path }
-	// The master would create the first volumes by itself only after more than ten seconds. A directory in /buckets is a bucket, and the
-	// first object creates it.
+	// Creating the first volumes may take over ten seconds, which no write of a test should have to wait for. A directory in /buckets is a
+	// bucket, and the first object creates it.
 	object := at("filer", "/buckets/"+Bucket+"/ready")
 	for _, step := range []struct{ method, url string }{
 		{http.MethodPost, at("master", "/vol/grow?count=2&collection="+Bucket)}, {http.MethodPut, object}, {http.MethodDelete, object},

@@ -15,6 +15,8 @@ import (
 	"sluice.io/sluice/connectors/lakestate"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/lakenames"
+	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/worker/internal/classes"
 	"sluice.io/sluice/worker/internal/lakefiles"
 )
 
@@ -26,7 +28,7 @@ type savedConnectors struct {
 	Connectors []struct {
 		Name   string            `json:"name"`
 		Config map[string]string `json:"config"`
-		Tables []string          `json:"tables"` // only of a cluster
+		Tables []string          `json:"tables"`
 	} `json:"connectors"`
 }
 
@@ -69,12 +71,15 @@ func tablesOfConnectors(record []byte, lake string) (paths []string) {
 	_ = json.Unmarshal(record, &saved)
 	for _, connector := range saved.Connectors {
 		paths = append(paths, connector.Tables...)
-		if !config.IsGold(connector.Config) {
+		// The record of a mirror has no tables, but some follow from the configuration.
+		parsed, _, err := classes.Parse(ownership.Connector{Name: connector.Name, Config: connector.Config}, config.Defaults{LakeURL: lake})
+		if err != nil {
 			continue
 		}
-		connector.Config["name"] = connector.Name
-		if gold, err := config.ParseGold(connector.Config, config.Defaults{LakeURL: lake}); err == nil {
-			paths = append(paths, gold.Path)
+		for _, claim := range parsed.Claims(nil) {
+			if claim.IsTable() {
+				paths = append(paths, claim.Path)
+			}
 		}
 	}
 	return paths
