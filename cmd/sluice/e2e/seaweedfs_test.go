@@ -51,7 +51,8 @@ func TestLakeOnSeaweedFS(t *testing.T) {
 		br.Topic(topic, 1)
 		for id, value := range []string{topic, secretOf[topic]} {
 			br.Put(broker.Rec(topic, 0, fmt.Sprintf(`{"id":%d}`, id), fmt.Sprintf(`{"before":null,"after":{"id":%d,%q:%q},"op":"c","source":`+
-				`{"connector":"postgresql","name":"shop","db":"d","schema":"public","table":%q,"ts_ms":1,"lsn":%d}}`, id, column, value, topic, id+1)))
+				`{"connector":"postgresql","name":"shop","db":"d","schema":"public","table":%q,"ts_ms":1,"lsn":%d}}`,
+				id, column, value, topic, id+1)))
 		}
 		tables = append(tables, "bronze/"+topic, "silver/"+topic)
 		tablesOf[topic] += 2
