@@ -57,10 +57,10 @@ func (s *Server) kind(c ownership.Connector) string {
 }
 
 // current ensures that this node knows what the cluster has agreed on, before it answers from its own copy. A node that
-// has joined is up to date except for changes in flight. A node that is still starting may know nothing, or an old
-// state, so it asks the leader.
+// has joined is up to date except for changes in flight, and once it has lost the leader, its copy is the best answer
+// there is. A node that is still starting may know nothing, or an old state, so it asks the leader.
 func (s *Server) current(ctx context.Context) error {
-	if s.Health == nil || s.Health(ctx) == nil {
+	if s.Health == nil || !errors.Is(s.Health(ctx), ErrStarting) {
 		return nil
 	}
 	doing(ctx, "waiting for the cluster to admit this node")

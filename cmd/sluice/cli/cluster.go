@@ -205,7 +205,9 @@ func (a *app) clusterStatus(client clientFunc) *cobra.Command {
 				return err
 			}
 			st.outage = outageOf(st.Node, st.Leader, st.Members, st.Conditions)
-			st.MayFail = spareVoters(st.Members, st.Conditions)
+			if st.Problem == "" {
+				st.MayFail = spareVoters(st.Members, st.Conditions)
+			}
 			if a.output == "json" {
 				return a.json(st)
 			}

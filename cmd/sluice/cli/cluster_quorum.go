@@ -39,6 +39,12 @@ func outageOf(node, leader string, members []memberInfo, conditions []condition)
 		return outage{}
 	}
 	o.answering = len(members) - len(silent)
+	othersHaveLeader := slices.ContainsFunc(conditions, func(c condition) bool { return c.Node != node && c.HoldsLease })
+	if othersHaveLeader && leaseEnded {
+		o.Problem = node + " has no contact with the leader that other nodes have, so what it reports may be out of date"
+		o.Fix = "ask another node with --url, and check that the others can connect to " + node + " at its peer.advertised"
+		return o
+	}
 	o.Problem = "there is no leader"
 	if lost {
 		o.Problem = fmt.Sprintf("the quorum is lost: %s reaches %d of %d voters, and a leader needs %d", node, answeringVoters, voters, majority)

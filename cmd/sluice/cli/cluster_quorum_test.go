@@ -20,6 +20,8 @@ func TestStatusWithoutLeader(t *testing.T) {
 			[]string{"!3 of 3", "1 of 3 answer", "quorum is lost", "a leader needs 2", "start n2, n3", "lost-majority.md"}},
 		{"the lost leader is still remembered", "n2", `{"node":"n1"},{"node":"n2","problem":"refused"},{"node":"n3","problem":"refused"}`,
 			[]string{"!3 of 3", "quorum is lost"}},
+		{"only this node is cut off", "", `{"node":"n1"},{"node":"n2","holds_lease":true},{"node":"n3","holds_lease":true}`,
+			[]string{"n1 has no contact with the leader that other nodes have", "!there is no leader", "!1 node"}},
 		{"election", "", `{"node":"n1"},{"node":"n2"},{"node":"n3","problem":"refused"}`,
 			[]string{"2 of 3 answer", "!quorum is lost", "no leader", "start n3"}},
 	} {

@@ -82,6 +82,7 @@ func (a *app) statusCommand() *cobra.Command {
 // askCluster collects the status.
 func (a *app) askCluster(ctx context.Context, r *restClient) (*status, error) {
 	var cluster struct {
+		Node       string       `json:"node"`
 		Leader     string       `json:"leader"`
 		Members    []memberInfo `json:"members"`
 		Conditions []condition  `json:"conditions"`
@@ -104,8 +105,8 @@ func (a *app) askCluster(ctx context.Context, r *restClient) (*status, error) {
 		return nil, err
 	}
 	s.Lake = config.Hide("lake.url", s.Lake)
-	if cluster.Leader == "" {
-		s.Problems = append(s.Problems, "the cluster has no leader, so no task can start or move: start a majority of its nodes")
+	if o := outageOf(cluster.Node, cluster.Leader, cluster.Members, cluster.Conditions); o.Problem != "" {
+		s.Problems = append(s.Problems, o.Problem+": "+o.Fix)
 		s.worsen(ownership.HealthStalled)
 	}
 	for _, problem := range cluster.Problems {
@@ -116,7 +117,8 @@ func (a *app) askCluster(ctx context.Context, r *restClient) (*status, error) {
 		at := slices.IndexFunc(cluster.Conditions, func(c condition) bool { return c.Node == m.ID && c.needsAttention() })
 		switch {
 		case !m.Alive && (at < 0 || cluster.Conditions[at].DiskProblem == ""):
-			s.Problems = append(s.Problems, fmt.Sprintf("node %s is dead: start it, or run `sluice cluster remove %s`", m.ID, m.ID))
+			s.Problems = append(s.Problems, fmt.Sprintf("node %s is dead or cut off: start it, or check that the nodes can connect to each "+
+				"other. If it is gone for good, run `sluice cluster remove %s`", m.ID, m.ID))
 		case at >= 0:
 			remark := cluster.Conditions[at].remarks(time.Now())[0]
 			s.Problems = append(s.Problems, "node "+m.ID+" "+strings.TrimPrefix(remark, "it "))

@@ -19,6 +19,9 @@ func leaderContact(c ownership.Condition) error {
 	if without < electionGrace {
 		return nil
 	}
+	if c.DiskProblem != "" {
+		return fmt.Errorf("node %s %s", c.Node, c.DiskProblem)
+	}
 	return fmt.Errorf("node %s has had no contact with a leader for %s, so it starts no tasks and accepts no changes: "+
 		"`sluice cluster status` shows which nodes are missing", c.Node, without.Round(time.Second))
 }

@@ -67,6 +67,8 @@ func TestNotReadyWithoutQuorum(t *testing.T) {
 	stopThird()
 	await("/readyz", http.StatusServiceUnavailable, "sluice cluster status")
 	await("/sluice/v1/cluster", http.StatusOK, "n2 does not answer (connection refused)")
+	first.call("GET", "/connectors", "", http.StatusOK) // from its own copy of the state
+	first.call("GET", "/sluice/v1/connectors", "", http.StatusOK)
 	first.call("GET", "/healthz", "", http.StatusOK) // A restart would not help.
 
 	start("n2")

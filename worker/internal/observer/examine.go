@@ -1,15 +1,19 @@
 package observer
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"sluice.io/sluice/connectors/kafka"
 	"sluice.io/sluice/internal/claim"
 	"sluice.io/sluice/internal/guard"
 	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/worker/internal/class"
 	"sluice.io/sluice/worker/internal/pipe"
 )
 
@@ -59,16 +63,20 @@ func (ob *Observer) examineDue(ctx context.Context, now time.Time) error {
 			due = append(due, w)
 		}
 	}
-	slices.SortFunc(due, func(a, b *watch) int { return a.stored.examined.Compare(b.stored.examined) })
+	// The tasks of a topic follow each other, so that they share the reading of its bronze table.
+	slices.SortFunc(due, func(a, b *watch) int {
+		return cmp.Or(a.stored.examined.Compare(b.stored.examined), strings.Compare(firstInput(a.stage), firstInput(b.stage)))
+	})
 	ctx, cancel := context.WithTimeout(ctx, lakeTimeout)
 	defer cancel()
 	began := time.Now()
+	tables := &openTables{}
 	g := guard.New()
 	g.SetLimit(examinedAtOnce)
 	for _, w := range due[:min(len(due), examinedPerRound)] {
 		g.Go(func() error {
-			if time.Since(began) < lakeTimeout/2 { // otherwise it waits for the next round, and does not fail for lack of time
-				ob.examine(ctx, w, now)
+			if time.Since(began) < examineFor { // otherwise it waits for the next round, and does not fail for lack of time
+				ob.examine(ctx, w, tables, now)
 			}
 			return nil
 		})
@@ -76,14 +84,25 @@ func (ob *Observer) examineDue(ctx context.Context, now time.Time) error {
 	return g.Wait()
 }
 
+// firstInput returns the first table that a stage reads, or for bronze its own.
+func firstInput(s *class.Stage) string {
+	if len(s.Tables) == 0 {
+		return s.Path
+	}
+	return s.Tables[0]
+}
+
 // examine reads the progress of a task from its table, and notes whether it has advanced.
-func (ob *Observer) examine(ctx context.Context, w *watch, now time.Time) {
+func (ob *Observer) examine(ctx context.Context, w *watch, tables *openTables, now time.Time) {
 	s := &w.stored
 	s.examined = now
 	s.confirmed = false
-	s.err = guard.Do(func() error { return ob.refresh(ctx, w) })
+	failedBefore := s.err != nil
+	s.err = guard.Do(func() error { return ob.refresh(ctx, w, tables) })
 	if s.err != nil {
-		ob.o.Logger.Debug("cannot read the progress of a task from the lake", "task", w.status.ID.String(), "error", s.err)
+		if !failedBefore && !errors.Is(s.err, context.Canceled) {
+			ob.o.Logger.Warn("cannot read the progress of a task from the lake, so its lag is unknown", "task", w.status.ID.String(), "error", s.err)
+		}
 		return
 	}
 	if w.resting || w.stage.Kind == claim.Bronze && w.ends == nil {
@@ -107,7 +126,7 @@ func (ob *Observer) examine(ctx context.Context, w *watch, now time.Time) {
 }
 
 // refresh reads the tables of a task, unless they are unchanged.
-func (ob *Observer) refresh(ctx context.Context, w *watch) error {
+func (ob *Observer) refresh(ctx context.Context, w *watch, tables *openTables) error {
 	lake, err := ob.o.Lake(ctx, w.stage.Lake)
 	if err != nil {
 		return err
@@ -117,7 +136,7 @@ func (ob *Observer) refresh(ctx context.Context, w *watch) error {
 			return err
 		}
 	}
-	w.stored.reading, err = read(ctx, lake, w.stage)
+	w.stored.reading, err = read(ctx, lake, tables, w.stage)
 	return err
 }
 

@@ -33,7 +33,9 @@ const (
 	manyTasks      = 1000
 	// askTimeout limits the wait for nodes and brokers in a round, and lakeTimeout that for the lake.
 	askTimeout  = 3 * time.Second
-	lakeTimeout = 10 * time.Second
+	lakeTimeout = 25 * time.Second
+	// examineFor is how long a round begins further examinations. Each of them then has most of lakeTimeout, even on slow storage.
+	examineFor = 5 * time.Second
 	// blindAfter is the time without a complete round after which the results are no longer trusted.
 	blindAfter = 40 * time.Second
 	// parseEvery is how often the stages of a connector are computed again, since its secrets may change.

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 
+	"golang.org/x/sync/singleflight"
+
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/kafka"
@@ -50,17 +52,26 @@ func (r *reading) outdated(ctx context.Context, lake store.Bucket, onlyProgress 
 	return false, nil
 }
 
+// openTables lets concurrent examinations share the reading of a log. It keeps no table afterwards, since a round may examine hundreds.
+type openTables struct{ opening singleflight.Group }
+
+func (o *openTables) open(ctx context.Context, lake store.Bucket, path string) (*delta.Table, error) {
+	t, err, _ := o.opening.Do(lake.URL()+"/"+path, func() (any, error) { return delta.Open(ctx, lake, path) })
+	return t.(*delta.Table), err
+}
+
 // reader reads the tables of one stage.
 type reader struct {
 	*reading
 	lake      store.Bucket
+	tables    *openTables
 	stage     *class.Stage
 	snapshots map[string]*delta.Snapshot // by path; nil for a table that does not exist
 }
 
 // read returns the progress of a stage.
-func read(ctx context.Context, lake store.Bucket, stage *class.Stage) (*reading, error) {
-	r := reader{lake: lake, stage: stage, snapshots: map[string]*delta.Snapshot{}, reading: &reading{
+func read(ctx context.Context, lake store.Bucket, tables *openTables, stage *class.Stage) (*reading, error) {
+	r := reader{lake: lake, tables: tables, stage: stage, snapshots: map[string]*delta.Snapshot{}, reading: &reading{
 		versions: map[string]int64{}, progressIn: stage.Path, next: map[partition]int64{}, hasRecords: map[partition]bool{},
 	}}
 	if config.PathNeedsRow(stage.Path) && stage.Kind == claim.Silver {
@@ -93,7 +104,7 @@ func (r reader) open(ctx context.Context, path string) error {
 	if _, known := r.versions[path]; known {
 		return nil
 	}
-	t, err := delta.Open(ctx, r.lake, path)
+	t, err := r.tables.open(ctx, r.lake, path)
 	if errors.Is(err, delta.ErrNotTable) {
 		r.versions[path] = -1
 		return nil
