@@ -466,6 +466,25 @@ func TestLagIsMeasuredWithoutARun(t *testing.T) {
 	}
 }
 
+func TestLagOfAPausedSinkIsMeasuredOnSlowStorage(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		n := startObservedNode(t, mem.New("lake"))
+		n.catchUp()
+		n.seen.intercept(func(ctx context.Context, _ lakeRequest) error {
+			class.Sleep(ctx, 3*time.Second)
+			return ctx.Err()
+		})
+		n.set(func() {
+			n.conns = slices.Clone(n.conns)
+			n.conns[0].Target = ownership.TargetPaused
+		})
+		n.insert(50)
+		pass(time.Minute)
+		n.wantLags("with records", 50, 50)
+	})
+}
+
 func TestARunningTableHasTheLagOfAReaderThatDoesNotRun(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
