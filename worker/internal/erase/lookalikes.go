@@ -11,6 +11,7 @@ import (
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/worker/bronze"
+	"sluice.io/sluice/worker/internal/succession"
 	"sluice.io/sluice/worker/silver/admin"
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/fold"
@@ -261,11 +262,17 @@ func (sc *scope) findLookalikes(all map[string]*delta.Table, own *delta.Table) (
 }
 
 func similarTables(a, b *delta.Snapshot) bool {
-	columns := func(s *delta.Snapshot) []schema.Field {
-		return slices.DeleteFunc(slices.Clone(s.Schema().Fields), func(f schema.Field) bool { return evolve.Reserved(f.Name) })
+	columns := func(s *delta.Snapshot) (t succession.Table) {
+		for _, f := range s.Schema().Fields {
+			if !evolve.Reserved(f.Name) {
+				t.Columns = append(t.Columns, succession.Column{Name: f.Name})
+			}
+		}
+		return t
 	}
-	common := slices.DeleteFunc(columns(a), func(f schema.Field) bool { return b.Schema().Index(f.Name) < 0 })
-	return admin.KeyDefinition(a) == admin.KeyDefinition(b) && 2*len(common) > min(len(columns(a)), len(columns(b)))
+	// Either table may be the older one.
+	likelihood := max(succession.SameTable(columns(a), columns(b)), succession.SameTable(columns(b), columns(a)))
+	return admin.KeyDefinition(a) == admin.KeyDefinition(b) && likelihood >= succession.MostColumns
 }
 
 // precedes reports whether a bronze table got its last records before a newer one was created.
