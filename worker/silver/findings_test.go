@@ -45,10 +45,10 @@ func TestLostMaskStaysUntilItIsApplied(t *testing.T) {
 	events := func() []connectors.Change {
 		return all(x.w.pg("c", 1, 1, 1, `{"id":1,"mail":"a"}`), x.w.pg("c", 3, 3, 3, `{"id":3,"address":"c"}`))
 	}
-	x.merge(events()...)
-	x.expect("in one merge", 2, "mask-lost")
-	x.rebuild(events())
-	x.expect("rebuilt with the cause", 2, "mask-lost", "mask=mail,address")
+	inOrder := events()
+	x.merge(inOrder[1])
+	x.merge(inOrder[0])
+	x.expect("the older row arrives last", 2, "mask-lost", "mask=mail,address")
 	x.set("silver.columns.mask=mail,address", "silver.columns.mask.salt=s")
 	x.open("silver/t")
 	x.expect("only configured", 2, "mask-lost")

@@ -406,8 +406,10 @@ func TestMaskedColumnIsRenamed(t *testing.T) {
 	if x.board.Keys("mask-lost") != nil {
 		t.Errorf("no masked column is lost: %v", x.board.All())
 	}
-	x.merge(x.w.pg("c", 3, 3, 3, `{"id":3,"address":"c","age":1}`)...)
-	x.expect("a rename", 3, "masked column MAIL", "--yes silver.columns.mask=mail,address")
+	conflict := x.conflictOf(x.w.pg("c", 3, 3, 3, `{"id":3,"address":"c","age":1}`))
+	if conflict == nil || conflict.Repair != "sluice connector put c --patch silver.columns.mask=mail,address" {
+		t.Errorf("the conflict is %v", conflict)
+	}
 }
 
 func TestNamesInSettingsIgnoreCase(t *testing.T) {

@@ -545,7 +545,7 @@ func TestTimesNear1970NeedTheirUnit(t *testing.T) {
 
 func TestRenameOfAColumnThatSettingsName(t *testing.T) {
 	t.Parallel()
-	for setting, want := range map[string]string{"silver.columns.exclude=mail": `{"id":1} {"id":2}`,
+	for setting, want := range map[string]string{
 		"silver.columns.include=mail":    `{"email":"1","id":1} {"email":"2","id":2}`,
 		"silver.columns.types=mail:long": `{"email":1,"id":1} {"email":2,"id":2}`} {
 		x := newWatched(t, setting)

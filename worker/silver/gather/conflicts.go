@@ -12,6 +12,7 @@ import (
 	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/internal/logpos"
 	"sluice.io/sluice/internal/near"
+	"sluice.io/sluice/worker/internal/succession"
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/state"
 )
@@ -68,8 +69,8 @@ func (w *Gatherer) conflicts(c *connectors.Change) bool {
 	}
 	migrated := m.Migrating || string(generation) != w.heldText // no column is renamed within a generation
 	if migrated && w.Conflict == nil {
-		w.Conflict = cmp.Or(w.revealed(c.After, "silver.columns.mask", m.Config.SilverColumnsMask),
-			w.revealed(c.After, "silver.columns.exclude", m.Config.SilverColumnsExclude))
+		lists := w.hidingLists()
+		w.Conflict = cmp.Or(w.revealed(c.After, lists[0]), w.revealed(c.After, lists[1]))
 	}
 	if keeps && w.Conflict == nil && m.Decided {
 		w.Conflict = w.keyConflict(c.Key)
@@ -108,28 +109,23 @@ func (w *Gatherer) lostColumn(row connectors.Row) *Conflict {
 }
 
 // revealed returns a conflict if a migration may have renamed a column that a setting hides, so that the table would show its values.
-// hidden is the value of the setting. The repair keeps the old name in it, because a rebuild may read records from before the migration.
-func (w *Gatherer) revealed(row connectors.Row, setting string, hidden []string) *Conflict {
+// The repair keeps the old name in the list, because a rebuild may read records from before the migration.
+func (w *Gatherer) revealed(row connectors.Row, list hidingList) *Conflict {
 	m := w.Table
-	if row.IsZero() || row.Shape.Types == nil || len(hidden) == 0 {
+	if row.IsZero() || row.Shape.Types == nil || len(list.names) == 0 {
 		return nil
 	}
 	spelled := m.Columns.Spell(row.Shape)
-	went := func(name string) bool {
-		return near.Index(m.FormerColumns, name) >= 0 && near.Index(spelled.Names, name) < 0
-	}
-	i := slices.IndexFunc(hidden, went)
-	came := slices.DeleteFunc(slices.Clone(spelled.Names), func(name string) bool {
-		seen := slices.Contains(m.FormerColumns, name) || slices.Contains(m.DroppedColumns, name)
-		return seen || m.Columns.Calls(hidden, name, spelled) || !m.Columns.Wants(name, spelled)
-	})
-	if i < 0 || len(came) == 0 {
+	mapping := succession.Columns(spelledLike(succession.Named(m.FormerColumns), spelled), succession.Named(spelled.Names))
+	isNew := func(name string) bool { return !slices.Contains(m.DroppedColumns, name) }
+	came, went := mapping.Exposed(w.policyOf(list, spelled, isNew))
+	if len(came) == 0 {
 		return nil
 	}
-	return &Conflict{Repair: m.Rebuild(setting, strings.Join(slices.Concat(hidden, came), ",")),
+	return &Conflict{Repair: m.Rebuild(list.setting, strings.Join(slices.Concat(list.names, came), ",")),
 		Text: fmt.Sprintf("The source column %s, which is listed in %s, went away when %s appeared. If it was renamed, the table would "+
 			"expose its values. The suggested fix hides the new columns too. If one of them may be visible, remove it from the list after "+
-			"that rebuild has finished, and rebuild the table again.", hidden[i], setting, strings.Join(came, ", "))}
+			"that rebuild has finished, and rebuild the table again.", went[0], list.setting, strings.Join(came, ", "))}
 }
 
 func (w *Gatherer) keyConflict(key connectors.Row) *Conflict {

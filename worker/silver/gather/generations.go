@@ -21,6 +21,8 @@ type generations struct {
 	Conflict *Conflict
 	// fitted has the shapes of the last row and key that were found free of conflicts.
 	fitted [2]*connectors.Shape
+	// runs has the shapes of the rows without a generation, in the order of their arrival, if the table hides columns.
+	runs []shapeRun
 }
 
 func placeIn(r *connectors.Record, header string) logpos.Place {

@@ -3,7 +3,8 @@
 //
 // The rows of a database or of a schema have all columns, so one that is missing was dropped. Documents may lack any field: there only a
 // field that all documents had so far can have been renamed. MongoDB has no renames to find, since each document keeps its own fields
-// until an event changes them. Shapes are ordered by the time of their events, because a partition that lags brings old ones late.
+// until an event changes them. Neither have the events of an application, whose types have different fields.
+// Shapes are ordered by the time of their events, because a partition that lags brings old ones late.
 package drift
 
 import (
@@ -18,6 +19,7 @@ import (
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/internal/logpos"
+	"sluice.io/sluice/worker/internal/succession"
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/gather"
 	"sluice.io/sluice/worker/silver/state"
@@ -318,18 +320,20 @@ func (f *follower) explain(x gather.Sighting, shape *connectors.Shape, came, wen
 	for _, k := range went {
 		f.Columns[k].Gone, f.Columns[k].Lost = newer || !isWhole, newer && isWhole && !f.several
 	}
+	var renames map[string]string
+	if mayRename(x.Change) && len(went) > 0 {
+		renames = succession.Columns(f.table(went), f.table(came)).LikelyRenames(func(old, now string) bool {
+			o, c := f.column(old), f.column(now)
+			return f.sameType(o, c) && (isWhole || newer && c.typ() != "" && !f.seenAfter(old, x.FirstUs))
+		})
+	}
 	for _, k := range came {
 		c := &f.Columns[k]
-		i := slices.IndexFunc(went, func(old int) bool {
-			o := &f.Columns[old]
-			return (o.typ() == c.typ() || o.Stored == c.Stored && o.Stored != "" || c.typ() == "" || o.typ() == "" || f.converted(o.Name)) &&
-				(isWhole || newer && c.typ() != "" && !f.seenAfter(o.Name, x.FirstUs))
-		})
 		switch {
 		case quiet:
-		case i >= 0 && !gather.FromMongoDB(x.Change):
-			from, to := f.Columns[went[i]].Name, c.Name
-			went = slices.Delete(went, i, i+1)
+		case renames[c.Name] != "":
+			from, to := renames[c.Name], c.Name
+			went = slices.DeleteFunc(went, func(old int) bool { return f.Columns[old].Name == from })
 			if !newer {
 				from, to = to, from
 			}
@@ -346,6 +350,30 @@ func (f *follower) explain(x gather.Sighting, shape *connectors.Shape, came, wen
 			f.report(Change{Kind: Dropped, Column: f.Columns[k].Name})
 		}
 	}
+}
+
+// mayRename reports whether a field that takes the place of another in the row of c is evidence of a rename. It is not if the topic may
+// carry events of several types: those of an outbox, and records that have no schema and show no sign of a database.
+func mayRename(c *connectors.Change) bool {
+	if c.Source == nil {
+		return whole(c)
+	}
+	fromDatabase := c.Source.DB != "" || c.Source.Schema != "" || c.Position != ""
+	return (whole(c) || fromDatabase) && c.Source.Connector != "outbox" && !gather.FromMongoDB(c)
+}
+
+// table returns the columns with some indexes.
+func (f *follower) table(indexes []int) (t succession.Table) {
+	for _, k := range indexes {
+		t.Columns = append(t.Columns, succession.Column{Name: f.Columns[k].Name})
+	}
+	return t
+}
+
+// sameType reports whether the types of two columns allow that one was renamed to the other.
+func (f *follower) sameType(old, now *column) bool {
+	unknown := old.typ() == "" || now.typ() == "" || f.converted(old.Name)
+	return unknown || old.typ() == now.typ() || old.Stored == now.Stored && old.Stored != ""
 }
 
 // seenAfter reports whether a row of the merge that is newer than us has a column.

@@ -23,7 +23,11 @@ import (
 // A mask or an exclusion applies to later merges only. When a run begins with a new one, all rows are older than it, so a sample shows
 // whether the table has the values that it should hide.
 
-const kindReadable = "values-readable"
+const (
+	kindReadable = "values-readable"
+	// subjectKey is the subject of the finding about excluded columns of the key.
+	subjectKey = "key"
+)
 
 // The sample has the first rows of some files.
 const sampleFiles, rowsOfFile = 8, 2048
@@ -110,6 +114,22 @@ func coverOf(m *known.Table, column string) cover {
 		return nil
 	}
 	return found
+}
+
+// findExcludedKey notes the columns of the key that the configuration excludes. The table has them nevertheless.
+func (x *Watcher) findExcludedKey() {
+	m := x.table
+	stored := slices.DeleteFunc(slices.Clone(m.Keys), func(name string) bool {
+		return !m.Columns.Calls(m.Config.SilverColumnsExclude, name, nil) || m.Columns.Calls(m.Config.SilverColumnsMask, name, nil)
+	})
+	if len(stored) == 0 || !Hides(m.Config) {
+		m.Unsaved = m.State.Findings.Remove(kindReadable, subjectKey) || m.Unsaved
+		return
+	}
+	m.Unsaved = m.State.Findings.Put(state.Finding{Kind: kindReadable, Subject: subjectKey, Values: stored,
+		Text: fmt.Sprintf("silver.columns.exclude lists %s, but the table stores the values, because they are part of its key. The suggested "+
+			"fix masks them, which requires silver.columns.mask.salt. You can also rebuild the table with other silver.keys.",
+			strings.Join(stored, ", "))}) || m.Unsaved
 }
 
 // findReadable notes the hidden columns that have readable values. A column stays noted until it is not hidden any more.

@@ -51,6 +51,7 @@ func (x *Watcher) Changed(w *decide.Work, d Drift, shown bool) (history []string
 			w.StateChanged = w.State.Findings.Remove(kindRenamed, c.Column) || w.StateChanged
 		case drift.Replaced:
 			history = append(history, fmt.Sprintf("column %s went and %s came", c.From, c.Column))
+			x.noteUnmasked(w, c)
 			if !c.Filled || x.needsJoin(c.From, c.Column) {
 				note(w, state.Finding{Kind: kindRenamed, Subject: c.From, Values: []string{c.Column, tableOf(w)}})
 			} else if shown {

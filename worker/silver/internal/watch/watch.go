@@ -69,7 +69,6 @@ func New(t *known.Table, board notice.Board, lake store.Bucket, path string, now
 
 // Look checks a merge that is decided and not yet committed. A check that cannot read the table is skipped.
 func (x *Watcher) Look(ctx context.Context, w *decide.Work) {
-	x.findUnmasked(w)
 	if len(w.Events) == 0 {
 		return
 	}
@@ -99,6 +98,7 @@ func (x *Watcher) Inspect(ctx context.Context) {
 		return
 	}
 	x.recheckAppends()
+	x.findExcludedKey()
 	if err := x.findPast(ctx); err != nil {
 		x.table.Log.Debug("cannot compare the table with others of its columns", "error", err)
 	}
@@ -198,7 +198,12 @@ func (x *Watcher) describe(f state.Finding) (text, repair string) {
 		return x.describeTableRenamed(f)
 	case kindEncoded:
 		return x.describeEncoded(f)
-	case kindReadable, kindOverwritten, kindLostRows:
+	case kindReadable:
+		if f.Subject == subjectKey {
+			return f.Text, x.setAndRebuild("silver.columns.mask", c.SilverColumnsMask, f.Values)
+		}
+		return f.Text, x.rebuild()
+	case kindOverwritten, kindLostRows:
 		return f.Text, x.rebuild()
 	}
 	return "", ""
