@@ -74,7 +74,21 @@ func (m *Merger) adopt(snap *delta.Snapshot) error {
 	if err := m.checkTypeMap(snap); err != nil {
 		return err
 	}
+	if err := m.checkSalt(snap); err != nil {
+		return err
+	}
 	return m.checkPartition(snap)
+}
+
+// checkSalt refuses a table whose columns were masked with another salt, because equal values would get different hashes.
+func (m *Merger) checkSalt(snap *delta.Snapshot) error {
+	was, known := snap.Property(table.PropSalt)
+	if now := m.SaltFingerprint(); !known || now == "" || now == was {
+		return nil
+	}
+	const key, fact = "silver.columns.mask.salt", "has columns that were masked with another salt"
+	return &Misfit{key, fact, fmt.Errorf("%w: %s %s, so equal values would get different hashes. Set %s back, or rebuild the table from "+
+		"bronze (sluice table rebuild)", ErrConfig, m.Delta.URL(), fact, key)}
 }
 
 // checkTypeMap refuses a table in which a column that identifies the rows has another type than the configured map of types gives it,

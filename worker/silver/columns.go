@@ -154,6 +154,11 @@ func (m *Merger) applyProperties(ctx context.Context) error {
 		return nil
 	}
 	conf, changed := tableprop.Apply(m.Snap.Metadata.Configuration, m.configuredProperties())
+	if _, known := conf[table.PropSalt]; !known && m.SaltFingerprint() != "" { // the mask is new, or an earlier release made the table
+		conf = maps.Clone(conf)
+		conf[table.PropSalt] = m.SaltFingerprint()
+		changed = true
+	}
 	if !changed {
 		return nil
 	}

@@ -78,9 +78,22 @@ func (m *Rows) OtherKey(key connectors.Row) string {
 		strings.Join(key.Shape.Names, ", "), has, m.Rebuild("silver.keys", strings.Join(key.Shape.Names, ",")))
 }
 
-// Describe adds the key and its mask to the table properties.
+// SaltFingerprint returns the value of table.PropSalt. It is empty if the table has no masked column.
+func (m *Rows) SaltFingerprint() string {
+	masks := m.Config.SilverColumnsMask
+	masked := func(c evolve.Column) bool { return m.Columns.Calls(masks, c.Source, nil) }
+	if len(masks) == 0 || !slices.ContainsFunc(m.Columns.Source, masked) {
+		return ""
+	}
+	return m.Config.SaltFingerprint()
+}
+
+// Describe adds the key, its mask and the fingerprint of the salt to the table properties.
 func (m *Rows) Describe(properties map[string]string) {
 	properties[table.PropKeys], properties[table.PropMask] = m.KeysText(), m.KeyMask()
+	if salt := m.SaltFingerprint(); salt != "" {
+		properties[table.PropSalt] = salt
+	}
 }
 
 // KeysText returns the value of table.PropKeys.

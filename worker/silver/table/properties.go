@@ -12,6 +12,8 @@ const (
 	PropKeys = "sluice.keys"
 	// PropMask records how the identifying columns are masked. A table without this property is accepted as it is.
 	PropMask = "sluice.keys.mask"
+	// PropSalt holds the fingerprint of the salt of the table's masked columns. A table without this property is accepted as it is.
+	PropSalt = "sluice.mask.fingerprint"
 	// PropSequence names the columns of silver.sequence.by.
 	PropSequence = "sluice.sequence.by"
 	// PropTypeMap holds the entries of silver.columns.types that mapped whole types when the table was created, if there were any.
