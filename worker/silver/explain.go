@@ -189,12 +189,9 @@ func (m *Merger) parseKey(texts map[string]string) (h fold.Hash, key []connector
 		if k := m.KeyCol(i); k >= 0 {
 			typ = m.Columns.Source[k].Type
 		}
-		v := connectors.Text(text)
-		if typ.Kind != schema.String {
-			v, err = rows.ParsePartitionValue(text, typ, nil)
-			if err != nil {
-				return h, nil, badQuestion("%q is not a valid value for the key column %q, which is %s", text, name, typ)
-			}
+		v, ok := parseKeyValue(text, typ)
+		if !ok {
+			return h, nil, badQuestion("%q is not a valid value for the key column %q, which is %s", text, name, typ)
 		}
 		key = append(key, v)
 		b = fold.AppendCanonical(b, &v)
