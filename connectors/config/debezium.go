@@ -70,6 +70,7 @@ var debeziumKeys = []debeziumKey{
 		"column.blacklist collection.whitelist collection.blacklist", wayOut: "use include.list instead of whitelist, and exclude.list instead " +
 		"of blacklist"},
 	{names: "schema.include.list schema.exclude.list", wayOut: "this database has no schemas: use database.include.list"},
+	{names: "column.include.list column.exclude.list", wayOut: "documents have no columns: leave fields out with field.exclude.list"},
 	{names: "database.dbname", wayOut: "the source reads all databases of the server: select them with database.include.list"},
 	{names: "database.include.list database.exclude.list", wayOut: "the source reads only database.dbname: remove the property"},
 	{names: "database.ssl.truststore database.ssl.truststore. database.ssl.keystore database.ssl.keystore. database.sslfactory",

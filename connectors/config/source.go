@@ -175,7 +175,8 @@ func (e *evaluation) captureOptions() *capture.Options {
 	}
 	o.Follow = yes(FollowKey) && e.forbidsCopies() == ""
 	o.CopyOnSchemaChange = o.CopyOnSchemaChange || o.Follow
-	o.KeyColumns, _ = keyColumns(text("message.key.columns")) // checked already
+	o.ExcludedFields, _ = capture.ParseFields(text(ExcludedFieldsKey)) // checked already
+	o.KeyColumns, _ = keyColumns(text("message.key.columns"))          // checked already
 	if e.plugin.source.kind == Postgres {
 		o.Slot, o.Publication = cmp.Or(text("slot.name"), defaultSlot(name)), cmp.Or(text("publication.name"), defaultSlot(name))
 	}

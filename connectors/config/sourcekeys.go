@@ -7,7 +7,12 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"sluice.io/sluice/internal/capture"
 )
+
+// ExcludedFieldsKey is the property that leaves fields out of the documents of MongoDB.
+const ExcludedFieldsKey = "field.exclude.list"
 
 // sourceKeys collects the definitions of a source.
 type sourceKeys struct {
@@ -165,6 +170,12 @@ func (k *sourceKeys) tables() {
 	}
 	if k.kind == MongoDB {
 		k.lists("collection", "DATABASE.COLLECTION", Medium)
+		k.add(ExcludedFieldsKey, String, Low, "", "Fields to leave out", "Fields that are removed from documents, as "+
+			"DATABASE.COLLECTION.FIELD with commas between them. A field may be a path, and * stands for any database or collection.",
+			func(v value) string {
+				_, err := capture.ParseFields(v.text)
+				return reasonOf(err)
+			})
 		return
 	}
 	table := map[DatabaseKind]string{Postgres: "SCHEMA.TABLE", MySQL: "DATABASE.TABLE"}[k.kind]

@@ -83,6 +83,8 @@ type Entry struct {
 	ID TableID
 	// Identity stays the same when the table is renamed. It is empty if the database has no such thing. It is stored.
 	Identity string
+	// Partitions has the identities of the partitions whose rows belong to the table. It is stored.
+	Partitions []string
 	// Columns are in the table's order. A collection has none.
 	Columns []EntryColumn
 	// Key is the result of Options.KeyOf. It is empty for a table without a key.

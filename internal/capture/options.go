@@ -38,6 +38,8 @@ type Options struct {
 	// Schemas matches the schemas of PostgreSQL, and the databases of MySQL and MongoDB. Tables matches SCHEMA.TABLE, and Columns
 	// SCHEMA.TABLE.COLUMN.
 	Schemas, Tables, Columns List
+	// ExcludedFields has the entries of MongoDB's field.exclude.list.
+	ExcludedFields []string
 	// KeyColumns is message.key.columns.
 	KeyColumns []KeyColumns
 

@@ -85,7 +85,7 @@ func (c *cut) Scan(ctx context.Context, _ int, id capture.TableID, cursor string
 	if err != nil {
 		return nil, err
 	}
-	if len(found) == 0 {
+	if len(found) == 0 || !selects(c.db.options, id) {
 		return nil, fmt.Errorf("collection %s is gone: %w", id, capture.ErrVoid)
 	}
 	s := &scan{cut: c, table: newTable(id), uuid: found[0].uuid}
@@ -158,8 +158,9 @@ func (s *scan) Next(ctx context.Context, _ int) (capture.Range, error) {
 
 func (s *scan) Read(ctx context.Context, _ int, r capture.Range, each func(*capture.Row) error) error {
 	var row document
+	excluded := s.cut.db.options.ExcludedFieldsOf(s.table.ID)
 	return s.find(ctx, r.(bounds), nil, func(whole bson.Raw) error {
-		if err := row.fill(whole.Lookup("_id"), whole); err != nil {
+		if err := row.fill(whole.Lookup("_id"), withoutFields(whole, excluded)); err != nil {
 			return err
 		}
 		return each(&row.Row)

@@ -57,6 +57,8 @@ type database struct {
 	// server names the hosts, without the credentials of the connection string.
 	server           string
 	sharded, replica bool
+	// excluded has the collections that the exclude list has left out of the last call of collections.
+	excluded []capture.Excluded
 }
 
 // Open is a capture.Opener.
@@ -231,7 +233,7 @@ func (d *database) list(ctx context.Context, client *driver.Client, name string,
 			c.uuid = fmt.Sprintf("%x", s.UUID.Data)
 		}
 		c.postImages, _ = s.Options.Lookup("changeStreamPreAndPostImages", "enabled").BooleanOK()
-		if s.Type != "view" && selects(d.options, c.id) {
+		if s.Type != "view" {
 			found = append(found, c)
 		}
 	}
@@ -243,16 +245,28 @@ func (d *database) collections(ctx context.Context) (all []collection, err error
 	if err != nil {
 		return nil, err
 	}
+	d.excluded = nil
 	for _, name := range names {
 		some, err := d.list(ctx, d.client, name, bson.D{})
 		if err != nil {
 			return nil, err
 		}
-		all = append(all, some...)
+		for _, c := range some {
+			if selects(d.options, c.id) {
+				all = append(all, c)
+			} else if d.options.Excludes(c.id) {
+				d.excluded = append(d.excluded, capture.Excluded{ID: c.id, As: c.id, Identity: c.uuid})
+			}
+		}
 	}
 	slices.SortFunc(all, func(a, b collection) int { return a.id.Compare(b.id) })
 	return all, nil
 }
+
+var _ capture.ExclusionLister = (*database)(nil)
+
+// Excluded implements capture.ExclusionLister. It leaves out excluded databases, since a collection loses its identity when it is moved.
+func (d *database) Excluded() []capture.Excluded { return d.excluded }
 
 func (c *collection) problem() *capture.Finding {
 	if !c.timeSeries {

@@ -272,9 +272,13 @@ func (l *log) decode(ctx context.Context, change bson.Raw) (*capture.Event, erro
 			e.Before, e.After = nil, &l.row.Row
 		}
 	}
-	e.Table, e.Description = table, l.describe(change)
+	e.Table = table
+	excluded := l.db.options.ExcludedFieldsOf(id)
+	if len(excluded) == 0 { // the description repeats the changed values, under paths of its own
+		e.Description = l.describe(change)
+	}
 	l.origin(e, change)
-	return e, l.row.fill(change.Lookup("documentKey", "_id"), whole)
+	return e, l.row.fill(change.Lookup("documentKey", "_id"), withoutFields(whole, excluded))
 }
 
 func (l *log) origin(e *capture.Event, change bson.Raw) {

@@ -37,6 +37,7 @@ var scenarios = []struct {
 	{"resume", testResume},
 	{"filters", testFilters},
 	{"exclusion", testExclusionInTheServer},
+	{"fields", testExcludedFields},
 	{"restore", testRestore},
 	{"ranges", testRanges},
 	{"cursors", testCursors},

@@ -212,29 +212,40 @@ func (d *database) schemas(ctx context.Context) (names []string, err error) {
 	return names, err
 }
 
-// selected returns the tables that the lists select, and adds all tables of the selected databases to exists.
+// selected returns the tables that the lists select, and adds all tables of the databases that it reads to exists.
 func (d *database) selected(ctx context.Context, exists map[capture.TableID]bool) (all []*tableInfo, err error) {
 	schemas, err := d.schemas(ctx)
 	if err != nil {
 		return nil, err
 	}
+	d.excluded = nil
 	for _, schema := range schemas {
-		if !d.o.Schemas.Matches(schema) {
+		if !d.o.Schemas.Matches(schema) && !d.o.Schemas.Excludes(schema) {
 			continue
 		}
 		tables, err := readTables(ctx, d.conn, schema, "", func(id capture.TableID) bool {
 			exists[id] = true
-			return d.o.Wants(id)
+			return d.o.Wants(id) || d.o.Excludes(id)
 		})
 		if err != nil {
 			return nil, err
 		}
 		all = append(all, tables...)
 	}
+	for _, t := range all {
+		if d.o.Excludes(t.id) && !isScratch(t.id, exists) {
+			d.excluded = append(d.excluded, capture.Excluded{ID: t.id, As: t.id, Columns: t.names()})
+		}
+	}
 	return slices.DeleteFunc(all, func(t *tableInfo) bool {
 		return t.tableType == "SEQUENCE" || t.tableType == "TEMPORARY" || !d.wantsAmong(t.id, exists)
 	}), nil
 }
+
+var _ capture.ExclusionLister = (*database)(nil)
+
+// Excluded implements capture.ExclusionLister.
+func (d *database) Excluded() []capture.Excluded { return d.excluded }
 
 var _ capture.NumberLister = (*database)(nil)
 
@@ -302,7 +313,7 @@ func (d *database) judge(t *tableInfo) ([]string, *capture.Finding) {
 	switch {
 	case err != nil:
 		return nil, &capture.Finding{Table: t.id, Text: err.Error()}
-	case slices.ContainsFunc(t.columns, func(c columnInfo) bool { return !c.readable }):
+	case t.lacksPrivilege(d.o):
 		return problem("cannot be read, because the SELECT privilege is missing for user "+d.account, "GRANT SELECT ON "+quoteTable(t.id)+" TO "+
 			d.account+";")
 	case t.tableType == "SYSTEM VERSIONED":

@@ -23,7 +23,7 @@ var scenarios = []func(*fixture){
 	typedValues, valuesAgree, likeDebezium, floats, characterSets, handlingModes, hiddenColumns,
 	rowChanges, keysOfEvents, origins, resumeAtEachBoundary, idleLog, rolledBackRows, xaTransactions, interleavedXA, largeTransactions,
 	compressedEvents, withoutChecksums, incompleteLogs, incidents, statements, schemaEvents, ordinalsIgnoreLists, lagBehindDDL,
-	unreadableTables, oldTimeFormat, valuesThatDoNotFit,
+	unreadableTables, columnGrants, excludedTables, oldTimeFormat, valuesThatDoNotFit,
 	consistentCut, voidCuts, rangesOfAllKeys, cursors, lockedTables, schemaChanges, undoneChanges, unloggedTables, scratchTables,
 	catalog, cascades, cascadeChains, checkFixes, refusedSessions, failuresAreReported, takeOver, takeOverInLaterFile,
 	takeOverBetweenFiles, failOver, gaps,

@@ -201,6 +201,9 @@ func (l *log) readShape(ctx context.Context, data []byte) (*shape, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := l.hideUngranted(ctx, s, listed); err != nil || s.table == nil {
+		return s, err
+	}
 	for i := range s.fields {
 		f := &s.fields[i]
 		f.needed = f.index >= 0 && s.table.Needs(f.index)

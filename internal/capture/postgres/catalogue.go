@@ -101,6 +101,8 @@ type table struct {
 	*relation
 	// partitions has those of all levels, and leaves the relations that hold the rows. Both are in the order of their oids.
 	partitions, leaves []*relation
+	// byColumns means that the user may not select the whole table, but all columns that are needed.
+	byColumns bool
 }
 
 // loadTables returns those of the tables that exist.
@@ -188,7 +190,10 @@ func loadCatalogue(ctx context.Context, c *conn, o *capture.Options, ids ...capt
 		}
 	}
 	cat.tables, err = loadTables(ctx, c, wanted)
-	return cat, err
+	if err != nil {
+		return nil, err
+	}
+	return cat, cat.loadColumnGrants(ctx, c)
 }
 
 // membership returns the entry by which the publication has a relation, or nil.
@@ -301,7 +306,7 @@ func (c *catalogue) defects(t *table) (all []*capture.Finding) {
 		add(fmt.Sprintf("GRANT USAGE ON SCHEMA %s TO %s;", ident(t.Schema), user), "user %s has no USAGE privilege on the schema of table %s",
 			user, t.id())
 	}
-	if !t.Readable {
+	if !t.Readable && !t.byColumns {
 		add(fmt.Sprintf("GRANT SELECT ON %s TO %s;", qualified(t.id()), user), "user %s has no SELECT privilege on table %s", user, t.id())
 	}
 	if policed {
@@ -344,12 +349,16 @@ func (d *database) Tables(ctx context.Context) ([]capture.Entry, error) {
 	if err := d.measureAttached(ctx, cat); err != nil {
 		return nil, err
 	}
+	d.excluded = cat.excluded()
 	conflicts := d.sightings.judge(pending, cat)
 	entries := make([]capture.Entry, len(cat.tables))
 	for i, t := range cat.tables {
 		e := capture.Entry{ID: t.id(), Unpublished: len(cat.unpublished(t)) > 0, Problem: cat.problem(t)}
 		e.Stamp = cat.stamp(t, d.wasEmpty, conflicts[t.OID])
 		e.Identity = fmt.Sprint(t.OID)
+		for _, p := range t.partitions {
+			e.Partitions = append(e.Partitions, fmt.Sprint(p.OID))
+		}
 		for _, a := range t.Columns {
 			e.Columns = append(e.Columns, capture.EntryColumn{Name: a.Name, Number: a.Number})
 		}

@@ -194,6 +194,10 @@ func (c *cut) originOf(shape *shape) capture.Origin {
 const rowsPerPage = 100
 
 func (s *scan) Next(context.Context, int) (capture.Range, error) {
+	if s.table.byColumns && s.at.leaf != afterAllLeaves {
+		s.at = cursor{table: s.table.OID, leaf: afterAllLeaves}
+		return wholeTable{}, nil
+	}
 	for _, leaf := range s.table.leaves {
 		if leaf.OID > s.at.leaf {
 			s.at = cursor{table: s.table.OID, leaf: leaf.OID, file: leaf.File, end: s.sizes[leaf.OID]}
@@ -214,7 +218,10 @@ func (s *scan) Next(context.Context, int) (capture.Range, error) {
 }
 
 func (s *scan) Read(ctx context.Context, reader int, r capture.Range, each func(*capture.Row) error) error {
-	p := r.(pages)
+	p, inPages := r.(pages)
+	if !inPages {
+		return s.rows(ctx, reader, s.table.relation, s.table.leaves, "true", each)
+	}
 	from, where := p.leaf, fmt.Sprintf("ctid >= '(%d,0)' AND ctid < '(%d,0)'", p.from, p.to)
 	if !from.Readable || !from.Usable { // the right to read a table covers its partitions only when they are read through it
 		from, where = s.table.relation, fmt.Sprintf("%s AND tableoid = %d", where, p.leaf.OID)
@@ -253,10 +260,10 @@ func (s *scan) query(ctx context.Context, c *conn, from *relation, leaves []*rel
 	for _, leaf := range leaves {
 		oids, files = append(oids, leaf.OID), append(files, leaf.File)
 	}
-	same, err := c.exec(ctx, fmt.Sprintf(`LOCK TABLE %s IN ACCESS SHARE MODE; SELECT %s::regclass::oid = %d AND NOT EXISTS (
+	same, err := c.exec(ctx, fmt.Sprintf(`%s; SELECT %s::regclass::oid = %d AND NOT EXISTS (
 		SELECT FROM unnest(%s, %s) l(oid, file) WHERE pg_relation_filenode(oid) IS DISTINCT FROM file
 		OR oid <> %[3]d AND %[3]d NOT IN (SELECT relid::oid FROM pg_partition_ancestors(oid)))`,
-		only(from), literal(qualified(from.id())), from.OID, oidArray(oids), oidArray(files)))
+		s.lock(from), literal(qualified(from.id())), from.OID, oidArray(oids), oidArray(files)))
 	if err == nil && same[0][0] != "t" {
 		err = capture.ErrVoid
 	}

@@ -19,6 +19,7 @@ type database struct {
 	// wasEmpty says of each attached partition whether it had no pages when it was first seen.
 	wasEmpty  map[attachment]bool
 	sightings sightings
+	excluded  []capture.Excluded // as of the last call of Tables
 	// releaseWait is how long a session that is ending may go on holding the slot.
 	releaseWait time.Duration
 }

@@ -34,6 +34,8 @@ var scenarios = []scenario{
 	{name: "keys while lagging", run: testKeysWhileLagging},
 	{name: "DDL while lagging", run: testLagging},
 	{name: "omitted values", run: testOmitted},
+	{name: "column grants", run: testColumnGrants},
+	{name: "excluded tables", run: testExcludedTables},
 	{name: "old rows", run: testOldRows},
 	{name: "COPY", run: testCopy},
 	{name: "failures of the log", run: testLogFailures},

@@ -51,6 +51,9 @@ const (
 	TypeMapVersion = 9
 	// TablePropertiesVersion is needed for table.properties, which older nodes would ignore.
 	TablePropertiesVersion = 9
+
+	// ExcludedFieldsVersion is needed for field.exclude.list, which older nodes refuse.
+	ExcludedFieldsVersion = 10
 )
 
 // Connector is a connector with a valid configuration.

@@ -91,6 +91,7 @@ func Import(ctx context.Context, c Config, from checkpoint.Checkpoint) error {
 		for id, state := range ours.tables {
 			records = append(records, tableRecord(id, &state))
 		}
+		records = append(records, ours.excluded.changesSince(inKafka.excluded)...)
 		return save(ctx, w, c.Options.Name, append(records, headRecord(ours.head))...)
 	})
 }

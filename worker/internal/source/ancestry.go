@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"sluice.io/sluice/internal/capture"
+	"sluice.io/sluice/worker/internal/succession"
 )
 
 // ancestry is the part of a table's progress by which the table and its columns are recognized under other names. Its slices are replaced,
@@ -16,6 +17,8 @@ type ancestry struct {
 	Columns  []column `json:"columns,omitempty"`
 	// LostExcluded means that an excluded column was dropped. The log may still have its values, under any name.
 	LostExcluded bool `json:"lost_excluded,omitempty"`
+	// Partitions is that of the table's last capture.Entry. A partition that is detached has the table's rows.
+	Partitions []string `json:"partitions,omitempty"`
 	// Former has the names that the table had, or may have had.
 	Former []formerName `json:"former,omitempty"`
 }
@@ -43,6 +46,10 @@ type formerName struct {
 	Came []string `json:"came,omitempty"`
 	// Released means that the table does not need the masks of that topic.
 	Released bool `json:"released,omitempty"`
+	// Table is the name in the database. Earlier releases did not store it.
+	Table capture.TableID `json:"table,omitzero"`
+	// Excluded means that an exclude list left the table out while it had that name.
+	Excluded bool `json:"excluded,omitempty"`
 }
 
 // maxFormerNames limits the names that a table or a column remembers.
@@ -68,29 +75,18 @@ func without(names, others []string) (rest []string) {
 	return rest
 }
 
-// aliases returns the other names in now that column i of old may have, as far as names and their order tell.
-func aliases(old, now []string, i int) []string {
-	came, went := without(now, old), without(old, now)
-	at := slices.Index(now, old[i])
-	if at < 0 {
-		if len(came) == 0 && i < len(now) && slices.Index(old, now[i]) > i+len(went) { // it has replaced a later column
-			return now[i : i+1]
-		}
-		return came
+// evidence returns what is known about the table for comparisons.
+func (a *ancestry) evidence() succession.Table {
+	t := succession.Table{Identity: a.Identity, Columns: make([]succession.Column, len(a.Columns)), Ordered: true}
+	for i, c := range a.Columns {
+		t.Columns[i] = succession.Column{Name: c.Name, Number: c.Number}
 	}
-	keptOld, keptNow := without(old, went), without(now, came)
-	if inPlace := keptNow[slices.Index(keptOld, old[i])]; inPlace != old[i] {
-		return append(came, inPlace)
-	}
-	if at > i && slices.Contains(came, now[i]) { // a new column may have taken its name
-		return now[i : i+1]
-	}
-	return nil
+	return t
 }
 
-// trace returns the ancestry of an entry. listed has all tables of the catalog.
-func (r *session) trace(e capture.Entry, listed map[capture.TableID]bool) ancestry {
-	a := ancestry{Identity: e.Identity}
+// trace returns the ancestry of an entry. listed has all selected tables of the catalog, and excluded those that the lists exclude.
+func (r *session) trace(e capture.Entry, listed map[capture.TableID]bool, excluded excludedTables) ancestry {
+	a := ancestry{Identity: e.Identity, Partitions: e.Partitions}
 	for _, c := range e.Columns {
 		a.Columns = append(a.Columns, column{EntryColumn: c})
 	}
@@ -105,9 +101,12 @@ func (r *session) trace(e capture.Entry, listed map[capture.TableID]bool) ancest
 	}
 	for _, t := range r.predecessors(own, &a, listed) {
 		identified := a.Identity != "" && a.Identity == t.Identity
-		a.inheritExclusions(t, identified, r.Options.Columns)
+		a.inheritExclusions(t, identified || slices.Contains(t.Partitions, a.Identity), r.Options.Columns)
 		a.inheritColumnNames(t)
 		a.inheritNames(t, !identified && (a.Identity != "" || listed[t.id]))
+	}
+	for _, id := range r.excludedPredecessors(e.ID, &a, excluded) {
+		a.addFormer(formerName{Topic: r.Options.Topic(id), Table: id, Excluded: true, Lookalike: true})
 	}
 	for i, c := range a.Columns {
 		if name := fullName(e.ID, c.Name); r.Options.Columns.Excludes(name) {
@@ -118,41 +117,47 @@ func (r *session) trace(e capture.Entry, listed map[capture.TableID]bool) ancest
 	return a
 }
 
-// predecessors returns the tables that may have been renamed to the one that a describes. own is the table that had its name, or nil.
+// isKnown reports whether the last poll of the catalog has found a table, which may be nil.
+func (t *table) isKnown() bool { return t != nil && !t.unlisted && t.wasListed() }
+
+// predecessors returns the tables whose rows the one that a describes may have. own is the table that had its name, or nil.
 func (r *session) predecessors(own *table, a *ancestry, listed map[capture.TableID]bool) (found []*table) {
-	known := own != nil && !own.unlisted && own.wasListed()
+	known := own.isKnown()
 	if known && a.Identity != "" && own.Identity == a.Identity {
 		return nil
 	}
-	names := a.names()
+	now := a.evidence()
 	candidates := r.vanished
 	if !known || a.Identity != "" {
 		candidates = slices.Collect(maps.Values(r.tables))
 	}
+	var lookalikes []*table
 	for _, t := range candidates {
+		likelihood, vanished := succession.SameTable(t.evidence(), now), slices.Contains(r.vanished, t)
 		var related bool
 		switch {
 		case t == own:
 		case a.Identity != "":
-			related = t.Identity == a.Identity
-		case len(t.Columns) == 0:
+			related = likelihood == succession.Identical || r.protected[t.id] && slices.Contains(t.Partitions, a.Identity)
+			// It may be a copy, or a partition that is not attached. Or it has replaced the table and then been renamed, between two polls.
+			resembles := likelihood == succession.SameColumns || vanished && likelihood == succession.AllColumns
+			if !known && r.protected[t.id] && resembles {
+				lookalikes = append(lookalikes, t)
+			}
+		case known && !r.Options.Wants(t.id): // it has only left the selection
 		case known: // it may have replaced this table
-			related = slices.Equal(t.names(), names) && (r.protected[t.id] || !slices.Equal(own.names(), names))
-		case slices.Contains(r.vanished, t):
-			related = 2*len(without(t.names(), names)) <= len(t.Columns)
+			related = likelihood == succession.SameColumns && (r.protected[t.id] || !slices.Equal(own.names(), a.names()))
+		case vanished:
+			related = likelihood >= succession.HalfOfColumns
 		case r.protected[t.id] || !listed[t.id]: // another table may have taken its name, or it had a name that is not selected
-			related = len(without(t.names(), names)) == 0
+			related = likelihood >= succession.AllColumns
 		}
 		if related {
 			found = append(found, t)
 		}
 	}
-	if len(found) == 0 && !known && a.Identity != "" { // since the last poll, it may have replaced a table and then been renamed
-		for _, t := range r.vanished {
-			if r.protected[t.id] && len(t.Columns) > 0 && len(without(t.names(), names)) == 0 {
-				found = append(found, t)
-			}
-		}
+	if len(found) == 0 {
+		found = lookalikes
 	}
 	slices.SortFunc(found, func(a, b *table) int { return a.id.Compare(b.id) })
 	return found
@@ -175,7 +180,7 @@ func (t *table) wasListed() bool { return !t.Gone || t.Absence == absentSkipped 
 // inheritExclusions excludes the columns that were excluded in a table, or may have been. certain means that it is the same table.
 func (a *ancestry) inheritExclusions(from *table, certain bool, lists capture.List) {
 	a.LostExcluded = a.LostExcluded || from.LostExcluded
-	numbered := a.Identity != "" && a.Identity == from.Identity
+	var successors succession.Mapping
 	for i, old := range from.Columns {
 		if !old.excluded() || !lists.Excludes(old.ExcludedAs) {
 			old = column{EntryColumn: old.EntryColumn, ExcludedAs: fullName(from.id, old.Name)}
@@ -183,37 +188,35 @@ func (a *ancestry) inheritExclusions(from *table, certain bool, lists capture.Li
 		if !lists.Excludes(old.ExcludedAs) {
 			continue
 		}
-		var others []string
-		if !numbered {
-			others = aliases(from.names(), a.names(), i)
+		if successors == nil {
+			successors = succession.Columns(from.evidence(), a.evidence())
 		}
-		kept := false
+		s := successors[i]
 		for k := range a.Columns {
 			c := &a.Columns[k]
-			same := numbered && c.Number == old.Number || !numbered && c.Name == old.Name
-			kept = kept || same
-			if (same || slices.Contains(others, c.Name)) && (!c.excluded() || c.Guessed) {
+			if s.MayBe(c.Name) && (!c.excluded() || c.Guessed) {
 				c.ExcludedAs = old.ExcludedAs
-				c.Guessed = old.Guessed || !same || !certain
+				c.Guessed = old.Guessed || c.Name != s.Now || !certain
 			}
 		}
-		a.LostExcluded = a.LostExcluded || !kept
+		a.LostExcluded = a.LostExcluded || s.Now == ""
 	}
 }
 
 // inheritColumnNames gives each column the names that it had in a table, or may have had.
 func (a *ancestry) inheritColumnNames(from *table) {
-	was, now := from.names(), a.names()
-	numbered := a.Identity != "" && a.Identity == from.Identity
-	renamed := !slices.Equal(was, now)
+	renamed := !slices.Equal(from.names(), a.names())
+	var successors succession.Mapping
 	for i, old := range from.Columns {
 		if !renamed && len(old.Former) == 0 {
 			continue
 		}
-		candidates := append([]string{old.Name}, aliases(was, now, i)...)
+		if successors == nil {
+			successors = succession.Columns(from.evidence(), a.evidence())
+		}
 		for k := range a.Columns {
 			c := &a.Columns[k]
-			if numbered && c.Number == old.Number || !numbered && slices.Contains(candidates, c.Name) {
+			if successors[i].MayBe(c.Name) {
 				names := without(append(slices.Clone(old.Former), old.Name), []string{c.Name})
 				c.Former = append(without(c.Former, names), names...)
 				c.Former = c.Former[max(0, len(c.Former)-maxFormerNames):]
@@ -227,12 +230,16 @@ func (a *ancestry) inheritNames(from *table, lookalike bool) {
 	went, came := without(from.names(), a.names()), without(a.names(), from.names())
 	// A database that was restored from a dump may have given the identity to another table.
 	certain := a.Identity != "" && a.Identity == from.Identity && (len(went) == 0 || 2*len(went) < len(from.Columns))
-	for _, f := range append(slices.Clone(from.Former), formerName{Topic: from.Topic, Certain: true}) {
+	for _, f := range append(slices.Clone(from.Former), formerName{Topic: from.Topic, Table: from.id, Certain: true}) {
 		f.Certain = f.Certain && certain
 		f.Lookalike = f.Lookalike || lookalike
 		f.Went = append(without(f.Went, went), went...)
 		f.Came = append(without(f.Came, came), came...)
-		a.Former = append(slices.DeleteFunc(a.Former, func(o formerName) bool { return o.Topic == f.Topic }), f)
+		a.addFormer(f)
 	}
+}
+
+func (a *ancestry) addFormer(f formerName) {
+	a.Former = append(slices.DeleteFunc(a.Former, func(o formerName) bool { return o.Topic == f.Topic }), f)
 	a.Former = a.Former[max(0, len(a.Former)-maxFormerNames):]
 }

@@ -386,7 +386,7 @@ func (c *copier) scan(ctx context.Context, t *table, cursor string) (capture.Sca
 	if err != nil {
 		return nil, err
 	}
-	if (len(scan.Table().Key) == 0) != (len(t.Key) == 0) || c.withholds(scan.Table()) {
+	if (len(scan.Table().Key) == 0) != (len(t.Key) == 0) || c.withholds(scan.Table()) || c.excludesKey(t, scan.Table()) {
 		return nil, capture.ErrVoid
 	}
 	return t.screenScan(scan)

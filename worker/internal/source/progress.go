@@ -16,14 +16,15 @@ import (
 	"sluice.io/sluice/internal/capture"
 )
 
-// progressVersion is the version of the records in the topic of progress. Their keys are "owner", "progress", and "table " followed by
-// a JSON array of a table's schema and name. Members are only added; testdata/progress-v1.txt has an example of each.
+// progressVersion is the version of the records in the topic of progress. Their keys are "owner", "progress", and "table " or "excluded "
+// followed by a JSON array of a table's schema and name. Members are only added; testdata/progress-v1.txt has examples.
 const progressVersion = 1
 
 const (
-	ownerKey    = "owner"
-	headKey     = "progress"
-	tablePrefix = "table "
+	ownerKey       = "owner"
+	headKey        = "progress"
+	tablePrefix    = "table "
+	excludedPrefix = "excluded "
 )
 
 // head is the part of the progress that belongs to no table.
@@ -80,9 +81,10 @@ type tableState struct {
 
 // progress is all that a source has stored.
 type progress struct {
-	head   head
-	tables map[capture.TableID]tableState
-	owner  string
+	head     head
+	tables   map[capture.TableID]tableState
+	excluded excludedTables
+	owner    string
 }
 
 var notInTopics = regexp.MustCompile(`[^A-Za-z0-9._-]`)
@@ -114,9 +116,19 @@ func headRecord(h head) connectors.Record {
 	return connectors.Record{Key: []byte(headKey), Value: marshal(h)}
 }
 
+func tableKey(prefix string, id capture.TableID) []byte {
+	return append([]byte(prefix), marshal([2]string{id.Schema, id.Name})...)
+}
+
+func parseTableKey(name string) (capture.TableID, error) {
+	var parts [2]string
+	err := json.Unmarshal([]byte(name), &parts)
+	return capture.TableID{Schema: parts[0], Name: parts[1]}, err
+}
+
 // tableRecord returns the record for a table's state. With nil it removes the state.
 func tableRecord(id capture.TableID, state *tableState) connectors.Record {
-	r := connectors.Record{Key: append([]byte(tablePrefix), marshal([2]string{id.Schema, id.Name})...)}
+	r := connectors.Record{Key: tableKey(tablePrefix, id)}
 	if state != nil {
 		r.Value = marshal(state)
 	}
@@ -134,12 +146,14 @@ func (p *progress) apply(key, value []byte) error {
 		if err := json.Unmarshal(value, &p.head); value != nil && p.head.Version <= progressVersion {
 			return err
 		}
+	case strings.HasPrefix(string(key), excludedPrefix):
+		return p.applyExcluded(string(key[len(excludedPrefix):]), value)
 	case isTable:
-		var parts [2]string
-		if err := json.Unmarshal([]byte(name), &parts); err != nil {
+		id, err := parseTableKey(name)
+		if err != nil {
 			return err
 		}
-		id, state := capture.TableID{Schema: parts[0], Name: parts[1]}, tableState{}
+		var state tableState
 		delete(p.tables, id)
 		if value == nil {
 			return nil
@@ -149,6 +163,23 @@ func (p *progress) apply(key, value []byte) error {
 		}
 		p.tables[id] = state
 	}
+	return nil
+}
+
+func (p *progress) applyExcluded(name string, value []byte) error {
+	id, err := parseTableKey(name)
+	if err != nil || value == nil {
+		delete(p.excluded, id)
+		return err
+	}
+	var x capture.Excluded
+	if err := json.Unmarshal(value, &x); err != nil {
+		return err
+	}
+	if p.excluded == nil {
+		p.excluded = excludedTables{}
+	}
+	p.excluded[id] = x
 	return nil
 }
 

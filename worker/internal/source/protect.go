@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"maps"
 	"reflect"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -23,6 +22,11 @@ type protection struct {
 	vanished  []*table                 // the poll before it has found them
 	protected map[capture.TableID]bool // tables with excluded or masked columns
 	unmatched map[string]string        // the result of unmatchedExclusions
+	excluded  excludedTables
+
+	// storedExcluded is what the progress has of excluded. excludedChanged means that the two differ.
+	storedExcluded  excludedTables
+	excludedChanged bool
 
 	// withheld has the names under which changes were left out.
 	withheld map[capture.TableID]bool
@@ -56,9 +60,12 @@ func (r *session) protect(entries []capture.Entry) {
 		}
 	}
 	r.traced = map[capture.TableID]ancestry{}
+	excluded := r.pollExcluded()
 	for _, e := range entries { // before any is applied, since tables may have swapped their names
-		r.traced[e.ID] = r.trace(e, listed)
+		r.traced[e.ID] = r.trace(e, listed, excluded)
 	}
+	r.excluded = excluded
+	r.excludedChanged = len(excluded.changesSince(r.storedExcluded)) > 0
 	r.unmatched = unmatchedExclusions(r.Options, entries, r.traced)
 	for i := range entries {
 		r.protectEntry(&entries[i])
@@ -70,6 +77,9 @@ func (r *session) protect(entries []capture.Entry) {
 
 func (r *session) protectEntry(e *capture.Entry) {
 	a, t := r.traced[e.ID], r.tables[e.ID]
+	if e.Problem == nil {
+		e.Problem = a.excludedKey(e)
+	}
 	switch { // what a table has inherited must be stored even if it is skipped
 	case len(a.Former) == 0:
 	case t == nil:
@@ -94,6 +104,17 @@ func (r *session) protectEntry(e *capture.Entry) {
 	}
 }
 
+// excludedKey returns a finding if a column of an entry's key is excluded, or nil. Every record needs its key.
+func (a *ancestry) excludedKey(e *capture.Entry) *capture.Finding {
+	i := slices.IndexFunc(a.Columns, func(c column) bool { return c.excluded() && !c.Guessed && slices.Contains(e.Key, c.Name) })
+	if i < 0 {
+		return nil
+	}
+	return &capture.Finding{Table: e.ID, Text: fmt.Sprintf("its column %s is part of its key, which is stored with every row, but "+
+		"column.exclude.list matches %s. Choose another key in message.key.columns, or exclude the whole table. To hide the column only "+
+		"in silver, remove it from the list and mask it", a.Columns[i].Name, a.Columns[i].ExcludedAs)}
+}
+
 func (r *session) noteProtected(id capture.TableID, topic string, a *ancestry) {
 	hides := func(sink *config.Sink) bool {
 		if !sink.Reads(topic) {
@@ -102,7 +123,8 @@ func (r *session) noteProtected(id capture.TableID, topic string, a *ancestry) {
 		s := sink.For(topic)
 		return len(s.SilverColumnsInclude) > 0 || slices.ContainsFunc(slices.Concat(s.SilverColumnsMask, s.SilverColumnsExclude), a.mayHaveHad)
 	}
-	if slices.ContainsFunc(a.Columns, column.excluded) || slices.ContainsFunc(r.sinks, hides) || r.skipsHeir(id) {
+	excludes := slices.ContainsFunc(a.Columns, column.excluded) || len(r.Options.ExcludedFieldsOf(id)) > 0
+	if excludes || slices.ContainsFunc(r.sinks, hides) || r.skipsHeir(id) {
 		r.protected[id] = true
 	}
 }
@@ -127,24 +149,30 @@ func (a *ancestry) renamedFrom(name string) bool {
 
 // exposure returns why a table must wait for an operator, or nil.
 func (r *session) exposure(t *table) *capture.Finding {
-	var causes, repairs, list []string
-	for _, p := range r.Options.Columns.Exclude {
-		list = append(list, capture.Expression(p))
-	}
+	var causes, repairs []string
+	list := expressions(r.Options.Columns.Exclude)
 	for _, c := range t.Columns {
 		if c.Guessed {
 			causes = append(causes, fmt.Sprintf("its column %s may be the excluded column %s under a new name", c.Name, c.ExcludedAs))
-			list = append(list, strings.ReplaceAll(regexp.QuoteMeta(fullName(t.id, c.Name)), ",", `\,`))
+			list = append(list, literalPattern(fullName(t.id, c.Name)))
 		}
 	}
 	if len(causes) > 0 {
 		repairs = append(repairs, setCommand(r.Options.Name, "column.exclude.list="+strings.Join(list, ",")))
 	}
+	for _, lost := range []func(*table) (string, string){r.lostExclusion, r.lostFields} {
+		cause, repair := lost(t)
+		if cause != "" {
+			causes = append(causes, cause)
+		}
+		if repair != "" {
+			repairs = append(repairs, repair)
+		}
+	}
 	for _, sink := range r.sinks {
 		for _, f := range slices.Backward(t.Former) {
 			if settings := t.lostMasks(sink, f); len(settings) > 0 {
-				causes = append(causes, fmt.Sprintf("it appears to be %s under a new name, and connector %s would show columns that it hides there",
-					f.Topic, sink.Name))
+				causes = append(causes, fmt.Sprintf("%s, and connector %s would show columns that it hides there", f.relation(), sink.Name))
 				if hasSecretSalt(sink, f.Topic, t.Topic) {
 					causes = append(causes, "it had a salt of its own, which you must write in place of "+saltPlaceholder)
 					settings = append(settings, config.OverrideKey(t.Topic, saltKey)+"="+saltPlaceholder)
@@ -160,6 +188,14 @@ func (r *session) exposure(t *table) *capture.Finding {
 	return &capture.Finding{Table: t.id, Repair: strings.Join(repairs, " && "), Text: fmt.Sprintf("%s. The suggested fix keeps the values "+
 		"hidden. If they may be visible, run `%s` instead", strings.Join(causes, "; "),
 		notice.Command("sluice", "source", "snapshot", r.Options.Name, t.id.String()))}
+}
+
+// relation returns a clause about what a table has to do with a former name.
+func (f formerName) relation() string {
+	if f.Lookalike {
+		return "it may contain rows of " + f.Topic
+	}
+	return "it appears to be " + f.Topic + " under a new name"
 }
 
 func setCommand(connector string, settings ...string) string {

@@ -16,6 +16,7 @@ func (d *simDB) identify(e *capture.Entry, t *simTable) {
 		e.Columns = append(e.Columns, capture.EntryColumn{Name: name})
 		if d.connector != "mysql" {
 			e.Identity = t.identity
+			e.Partitions = t.partitions
 			e.Columns[i].Number = i + 1
 		}
 	}
@@ -170,24 +171,15 @@ func TestTheAdviceForARenamedTableRepeatsItsOtherSettings(t *testing.T) {
 	})
 }
 
-func TestAliasesOfAColumn(t *testing.T) {
-	for now, want := range map[string]string{
-		"id secret a b c": "", "c id secret a b": "", "secret b": "", "id a b": "", "id secret c b": "",
-		"id c a b": "c", "id a secret b": "a", "id c a b secret": "c a", "id c secret a b": "c", "id b a": "b",
-	} {
-		if got := strings.Join(aliases([]string{"id", "secret", "a", "b"}, strings.Fields(now), 1), " "); got != want {
-			t.Errorf("among %s: got %q, want %q", now, got, want)
-		}
-	}
-}
-
 func TestStoredAncestry(t *testing.T) {
 	const want = `{"topic":"t","identity":"7","columns":[{"name":"c","number":2,"excluded_as":"s.t.b","guessed":true,` +
-		`"former":["m"]}],` +
-		`"lost_excluded":true,"former":[{"topic":"u","certain":true,"lookalike":true,"went":["b"],"came":["c"],"released":true}]}`
+		`"former":["m"]}],"lost_excluded":true,"partitions":["8"],` +
+		`"former":[{"topic":"u","certain":true,"lookalike":true,"went":["b"],"came":["c"],"released":true},` +
+		`{"topic":"v","table":{"Schema":"s","Name":"v"},"excluded":true}]}`
 	a := ancestry{"7", []column{{EntryColumn: capture.EntryColumn{Name: "c", Number: 2}, ExcludedAs: "s.t.b", Guessed: true,
-		Former: []string{"m"}}}, true,
-		[]formerName{{"u", true, true, []string{"b"}, []string{"c"}, true}}}
+		Former: []string{"m"}}}, true, []string{"8"},
+		[]formerName{{"u", true, true, []string{"b"}, []string{"c"}, true, capture.TableID{}, false},
+			{Topic: "v", Table: capture.TableID{Schema: "s", Name: "v"}, Excluded: true}}}
 	if got := marshal(tableState{Topic: "t", ancestry: a}); string(got) != want {
 		t.Errorf("got %s", got)
 	}

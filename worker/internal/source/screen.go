@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"sluice.io/sluice/internal/capture"
+	"sluice.io/sluice/worker/internal/succession"
 )
 
 // The log and the cuts may be ahead of the last poll of the catalog, or behind it. What they show under other names than the catalog is
@@ -11,13 +12,15 @@ import (
 
 // withholds reports whether rows may be those of a protected table, under a name that the catalog has not shown for it.
 func (r *session) withholds(shape *capture.Table) bool {
-	if len(r.protected) == 0 {
+	if len(r.protected)+len(r.excluded) == 0 {
 		return false
 	}
 	if t := r.tables[shape.ID]; t != nil && !t.unlisted {
-		if shape.Identity == "" || shape.Identity == t.Identity || !r.protects(shape.Identity) {
+		if shape.Identity == "" || shape.Identity == t.Identity || !r.protects(shape.Identity) && !r.mayBeExcluded(shape) {
 			return false
 		}
+	} else if len(r.protected) == 0 && !r.mayBeExcluded(shape) {
+		return false
 	}
 	if r.withheld == nil || len(r.withheld) >= maxWithheld {
 		r.withheld = map[capture.TableID]bool{}
@@ -40,15 +43,12 @@ func (r *session) protects(identity string) bool {
 
 // screen returns a shape in which the excluded columns are hidden. unsure means that it also hides some that only may be excluded.
 func (a *ancestry) screen(shape *capture.Table) (screened *capture.Table, unsure bool) {
-	var names, excluded, suspects []string
-	for _, c := range shape.Columns {
-		names = append(names, c.Name)
-	}
-	known := a.names()
-	for i, c := range a.Columns {
-		if c.excluded() {
-			excluded = append(excluded, c.Name)
-			suspects = append(suspects, aliases(known, names, i)...)
+	var excluded, suspects []string
+	names, known := columnNamesOf(shape), a.names()
+	for i, s := range succession.Columns(succession.InOrder(known), succession.InOrder(names)) {
+		if a.Columns[i].excluded() {
+			excluded = append(excluded, s.Old)
+			suspects = append(suspects, s.Candidates...)
 		}
 	}
 	if a.LostExcluded {
@@ -71,19 +71,43 @@ func (a *ancestry) screen(shape *capture.Table) (screened *capture.Table, unsure
 	return screened, unsure
 }
 
-// screenedShape is the last shape of a table in the log, and the one that is sent for it.
+func columnNamesOf(shape *capture.Table) (names []string) {
+	for _, c := range shape.Columns {
+		names = append(names, c.Name)
+	}
+	return names
+}
+
+// excludesKey reports whether the key of a shape has a column that is excluded, or may be. No record can be sent without its key.
+func (r *session) excludesKey(t *table, shape *capture.Table) bool {
+	screened, _ := t.screen(shape)
+	return slices.ContainsFunc(shape.Key, func(i int) bool {
+		c := shape.Columns[i]
+		return screened.Columns[i].Hidden && !c.Hidden || r.Options.Columns.Excludes(fullName(shape.ID, c.Name))
+	})
+}
+
+// screenedShape is the last shape of a table in the log, and the one that is sent for it. That is nil if nothing may be sent.
 type screenedShape struct{ logged, sent *capture.Table }
 
-// screenChange returns a change without the values of excluded columns.
+// screenChange returns a change without the values of excluded columns, or nil if its key has one.
 func (r *session) screenChange(t *table, ev *capture.Event) *capture.Event {
 	if t.screened.logged != ev.Table {
 		sent, unsure := t.screen(ev.Table)
+		why := "a column was left out while it could not be told from an excluded one"
+		if r.excludesKey(t, ev.Table) {
+			sent = nil
+			why = "changes were left out while their key had an excluded column"
+		}
 		t.screened = screenedShape{ev.Table, sent}
-		if unsure && !t.Gone {
-			r.outdated(t, "a column was left out while it could not be told from an excluded one", r.Options.SnapshotMode != capture.NoData)
+		if (unsure || sent == nil) && !t.Gone {
+			r.outdated(t, why, r.Options.SnapshotMode != capture.NoData)
 			t.layouts.tainted = true // if this change is a repeat, it has been sent with that column before
 			r.refreshNext()
 		}
+	}
+	if t.screened.sent == nil {
+		return nil
 	}
 	if t.screened.sent == ev.Table {
 		return ev

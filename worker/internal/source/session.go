@@ -164,6 +164,8 @@ func (r *session) begin(ctx context.Context) (err error) {
 func (r *session) restore(p *progress) {
 	r.head = p.head
 	r.stored = p.head
+	r.excluded = p.excluded
+	r.storedExcluded = p.excluded
 	for id, state := range p.tables {
 		r.tables[id] = &table{id: id, tableState: state}
 		if r.tables[id].needsCut() {
@@ -388,6 +390,9 @@ func (r *session) send(ctx context.Context, ev *capture.Event) error {
 		return err
 	}
 	ev = r.screenChange(t, ev)
+	if ev == nil {
+		return nil
+	}
 	at := logpos.Place{Log: r.head.Log, Commit: ev.Commit, Ordinal: ev.Ordinal}
 	if err := r.followChange(ctx, t, ev, at); err != nil {
 		return err
@@ -430,6 +435,9 @@ func (r *session) checkpoint(ctx context.Context) error {
 			records = append(records, tableRecord(id, &t.tableState))
 		}
 	}
+	if r.excludedChanged { // after the tables, which may have inherited from a record that is removed
+		records = append(records, r.excluded.changesSince(r.storedExcluded)...)
+	}
 	if len(records) > 0 || !reflect.DeepEqual(r.head, r.stored) || r.direct != nil && len(r.direct.tables) > 0 {
 		if err := save(ctx, r.writer, r.Options.Name, append(records, headRecord(r.head))...); err != nil {
 			return err
@@ -463,6 +471,8 @@ func (r *session) reportProgress() {
 // markStored records that Kafka has the head and all events before it.
 func (r *session) markStored() {
 	r.stored = r.head
+	r.storedExcluded = r.excluded
+	r.excludedChanged = false
 	r.position = *r.head.Position
 	r.unsaved = false
 	r.checkpointed = time.Now()

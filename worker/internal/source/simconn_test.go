@@ -21,6 +21,8 @@ type simConn struct {
 	options *capture.Options
 	// added means that Publish has added a table since the last call of Tables.
 	added bool
+	// excluded is the result of the last call of Tables.
+	excluded []capture.Excluded
 }
 
 func (d *simDB) opener(p *process) capture.Opener {
@@ -90,6 +92,7 @@ func (c *simConn) Tables(ctx context.Context) (out []capture.Entry, err error) {
 	}
 	c.added = false
 	err = c.process.call(ctx, call, func() error {
+		c.excluded = c.excludedBy(c.options)
 		for name, t := range c.tables {
 			if c.options.Wants(simID(name)) {
 				out = append(out, capture.Entry{ID: simID(name), Key: t.key, Stamp: t.stamp(), Rows: int64(len(t.slots)),

@@ -65,16 +65,17 @@ type simRow struct {
 func (r simRow) String() string { return strconv.Itoa(r.id) + " " + strconv.Itoa(r.n) + " " + r.big }
 
 type simTable struct {
-	key       []string
-	bag       bool // it gets equal rows
-	published bool
-	slots     []*simRow
-	file      int // it is another after each rewrite
-	version   int // it is another after each change without events
-	comments  int // it counts changes of the catalog that leave the rows alone
-	problem   *capture.Finding
-	identity  string
-	bigName   string // of the column big, if it was renamed
+	key        []string
+	bag        bool // it gets equal rows
+	published  bool
+	slots      []*simRow
+	file       int // it is another after each rewrite
+	version    int // it is another after each change without events
+	comments   int // it counts changes of the catalog that leave the rows alone
+	problem    *capture.Finding
+	identity   string
+	partitions []string
+	bigName    string // of the column big, if it was renamed
 }
 
 func (t *simTable) keyed() bool   { return len(t.key) > 0 }

@@ -149,7 +149,7 @@ func (r *session) refresh(ctx context.Context) error {
 		}
 	}
 	r.reviewSuspicions()
-	if len(r.dirty) > 0 && r.head.Position != nil {
+	if (len(r.dirty) > 0 || r.excludedChanged) && r.head.Position != nil {
 		if err := r.checkpoint(ctx); err != nil {
 			return err
 		}
@@ -342,7 +342,7 @@ func (r *session) altered(ev *capture.Event) {
 	if soon := time.Now().Add(r.pace.catalogue / 100); r.nextRefresh.After(soon) { // a migration has many statements
 		r.nextRefresh = soon
 	}
-	if len(r.protected) > 0 { // a protected table may have taken the name of another
+	if len(r.protected)+len(r.excluded) > 0 { // a protected or excluded table may have taken the name of another
 		r.refreshNext()
 	}
 	if t := r.tables[ev.ID]; t != nil && ev.Reason != "" && !t.Gone && !t.unlisted {

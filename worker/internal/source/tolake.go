@@ -47,6 +47,9 @@ func CopyToLake(ctx context.Context, b Broker, s checkpoint.Store, complete func
 		return err
 	}
 	c.Records = map[string]json.RawMessage{headKey: headRecord(p.head).Value}
+	for _, r := range p.excluded.changesSince(nil) {
+		c.Records[string(r.Key)] = r.Value
+	}
 	clear(c.Topics)
 	for id, t := range p.tables {
 		r := tableRecord(id, &t)

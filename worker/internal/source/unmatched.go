@@ -15,7 +15,7 @@ import (
 // checkHiding returns a warning for each exclusion and mask that matches nothing in the database.
 func (c *Config) checkHiding(ctx context.Context, db capture.Database) (findings []capture.Finding) {
 	sinks := c.currentSinks()
-	if len(c.Options.Columns.Exclude) == 0 && len(sinks) == 0 {
+	if len(c.Options.Columns.Exclude)+len(c.Options.ExcludedFields)+len(sinks) == 0 {
 		return nil
 	}
 	entries, err := timed(ctx, db.Tables)
@@ -31,6 +31,7 @@ func (c *Config) checkHiding(ctx context.Context, db capture.Database) (findings
 		}
 	}
 	texts := slices.Sorted(maps.Values(unmatchedExclusions(c.Options, entries, traced)))
+	texts = append(texts, unmatchedFields(c.Options, entries)...)
 	for _, sink := range sinks {
 		texts = append(texts, unmatchedMasks(c.Options, entries, sink)...)
 	}
@@ -64,6 +65,20 @@ func unmatchedExclusions(o *capture.Options, entries []capture.Entry, traced map
 		expr := capture.Expression(p)
 		texts[expr] = fmt.Sprintf("%s in column.exclude.list matches no column of the selected tables%s. Write the column's present name as "+
 			"SCHEMA.TABLE.COLUMN", expr, suggest(strings.NewReplacer(`.*\.`, "", `\`, "").Replace(expr), names))
+	}
+	return texts
+}
+
+// unmatchedFields returns a message for each entry of field.exclude.list that applies to no collection.
+func unmatchedFields(o *capture.Options, entries []capture.Entry) (texts []string) {
+	for _, field := range o.ExcludedFields {
+		applies := func(e capture.Entry) bool {
+			_, ok := capture.FieldIn(e.ID, field)
+			return ok
+		}
+		if !slices.ContainsFunc(entries, applies) {
+			texts = append(texts, field+" in field.exclude.list matches no selected collection. Write it as DATABASE.COLLECTION.FIELD")
+		}
 	}
 	return texts
 }

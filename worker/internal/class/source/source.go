@@ -33,6 +33,9 @@ func Classes() (out []class.Class) {
 
 // minVersion keeps a connector away from nodes that would ignore its security settings, or would take several hosts for one name.
 func minVersion(props map[string]string) uint32 {
+	if strings.TrimSpace(props[config.ExcludedFieldsKey]) != "" {
+		return class.ExcludedFieldsVersion
+	}
 	if follow := strings.TrimSpace(props[config.FollowKey]); follow != "" && !strings.EqualFold(follow, "false") {
 		return class.FollowVersion
 	}

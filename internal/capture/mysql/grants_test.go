@@ -1,0 +1,41 @@
+package mysql
+
+import (
+	"regexp"
+
+	"sluice.io/sluice/internal/capture"
+)
+
+// columnGrants checks that the log leaves out the columns that the user may not select, but not those that were dropped since.
+func columnGrants(f *fixture) {
+	const account = "columns@'127.0.0.1'"
+	f.exec("CREATE TABLE staff (id int PRIMARY KEY, n int, salary int)", "CREATE TABLE tokens (token int PRIMARY KEY, n int)",
+		"CREATE TABLE whole (id int PRIMARY KEY, old int)", "CREATE USER "+account+" IDENTIFIED BY 'secret-1'",
+		"GRANT REPLICATION SLAVE, REPLICATION CLIENT ON *.* TO "+account, "GRANT SELECT (id, n) ON staff TO "+account,
+		"GRANT SELECT (n) ON tokens TO "+account, "GRANT SELECT ON whole TO "+account)
+	o := *f.o
+	o.User = "columns"
+	o.Password = "secret-1"
+	f.db = f.connect(&o)
+	f.attach()
+	f.ok(f.db.Publish(f.ctx, []capture.TableID{f.id("staff"), f.id("tokens"), f.id("whole")}))
+	f.exec("INSERT INTO staff VALUES (1, 2, 3)", "INSERT INTO tokens VALUES (4, 5)", "INSERT INTO whole VALUES (6, 7)",
+		"ALTER TABLE whole DROP old")
+	var got []string
+	f.ok(f.drain(func(e *capture.Event) {
+		for i := 0; e.Kind == capture.Insert && i < len(e.Table.Columns); i++ {
+			got = append(got, string(e.After.Value(i)))
+		}
+	}))
+	f.equal(got, []string{"1", "2", "null", "6", "7"})
+}
+
+func excludedTables(f *fixture) {
+	f.exec("CREATE TABLE secrets (id int, token int)", "CREATE TABLE t (id int)")
+	o := *f.o
+	o.Tables.Exclude = []*regexp.Regexp{must(capture.Pattern(`.*\.secrets`))(f)}
+	db := f.connect(&o)
+	f.equal(len(must(db.Tables(f.ctx))(f)), 1)
+	want := capture.Excluded{ID: f.id("secrets"), As: f.id("secrets"), Columns: []string{"id", "token"}}
+	f.equal(db.(capture.ExclusionLister).Excluded(), []capture.Excluded{want})
+}

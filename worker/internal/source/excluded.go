@@ -1,0 +1,140 @@
+package source
+
+import (
+	"fmt"
+	"maps"
+	"reflect"
+	"regexp"
+	"slices"
+	"strings"
+
+	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/internal/capture"
+	"sluice.io/sluice/worker/internal/succession"
+)
+
+// An excluded table that is renamed or moved leaves its exclude list. So the progress has a record for each excluded table, by which a new
+// table is recognized, and then waits for an operator.
+
+// excludedTables are the tables that the exclude lists left out at some poll of the catalog.
+type excludedTables map[capture.TableID]capture.Excluded
+
+// pollExcluded returns the excluded tables that the last poll has found.
+func (r *session) pollExcluded() excludedTables {
+	now := excludedTables{}
+	if lister, ok := r.db.(capture.ExclusionLister); ok {
+		for _, x := range lister.Excluded() {
+			now[x.ID] = x
+		}
+	}
+	return now
+}
+
+// changesSince returns the records of progress that turn the stored tables into these.
+func (all excludedTables) changesSince(stored excludedTables) (records []connectors.Record) {
+	for id := range stored {
+		if _, kept := all[id]; !kept {
+			records = append(records, connectors.Record{Key: tableKey(excludedPrefix, id)})
+		}
+	}
+	for id, x := range all {
+		if !reflect.DeepEqual(x, stored[id]) {
+			records = append(records, connectors.Record{Key: tableKey(excludedPrefix, id), Value: marshal(x)})
+		}
+	}
+	return records
+}
+
+func evidenceOf(x capture.Excluded) succession.Table {
+	t := succession.Named(x.Columns)
+	t.Identity = x.Identity
+	return t
+}
+
+// excludedPredecessors returns the names under which the lists may have excluded a table at the previous poll. now has the tables that
+// they exclude at this one.
+func (r *session) excludedPredecessors(name capture.TableID, a *ancestry, now excludedTables) (found []capture.TableID) {
+	if r.excluded[name].As == name { // an operator has changed the lists
+		return nil
+	}
+	// Online migrations build a table's replacement under a name that is often excluded, and it has the same rows.
+	if own := r.tables[name]; own.isKnown() && succession.SameTable(own.evidence(), a.evidence()) >= succession.MostColumns {
+		return nil
+	}
+	for _, id := range slices.SortedFunc(maps.Keys(r.excluded), capture.TableID.Compare) {
+		x := r.excluded[id]
+		needed := succession.MostColumns
+		if _, stays := now[id]; stays { // another table may have taken its name
+			needed = succession.SameColumns
+		}
+		if r.Options.Excludes(x.As) && succession.SameTable(evidenceOf(x), a.evidence()) >= needed {
+			found = append(found, x.As)
+		}
+	}
+	return found
+}
+
+// mayBeExcluded reports whether rows of a table that the catalog has not shown may be those of an excluded one.
+func (r *session) mayBeExcluded(shape *capture.Table) bool {
+	if len(r.excluded) == 0 {
+		return false
+	}
+	table := succession.Named(columnNamesOf(shape))
+	table.Identity = shape.Identity
+	for _, x := range r.excluded {
+		if succession.SameTable(evidenceOf(x), table) >= succession.MostColumns {
+			return true
+		}
+	}
+	return shape.Document && shape.Identity == "" // nothing tells its collection from another
+}
+
+// lostExclusion returns why a table may have the rows of an excluded one, and the command that excludes it too. Both may be empty.
+func (r *session) lostExclusion(t *table) (cause, repair string) {
+	i := slices.IndexFunc(t.Former, func(f formerName) bool { return f.Excluded && !f.Released && r.Options.Excludes(f.Table) })
+	if i < 0 {
+		return "", ""
+	}
+	cause = fmt.Sprintf("it may contain the rows of %s, which is excluded", t.Former[i].Table)
+	key := "table"
+	if r.db.Dialect().Connector == "mongodb" {
+		key = "collection"
+	}
+	if len(r.Options.Tables.Include) > 0 { // a source cannot have both lists
+		return cause + ", so remove it from " + key + ".include.list", ""
+	}
+	list := append(expressions(r.Options.Tables.Exclude), literalPattern(t.id.String()))
+	return cause, setCommand(r.Options.Name, key+".exclude.list="+strings.Join(list, ","))
+}
+
+// lostFields returns why a renamed collection would show excluded fields, and the command that excludes them again. Both may be empty.
+func (r *session) lostFields(t *table) (cause, repair string) {
+	var lost []string
+	for _, f := range t.Former {
+		if !f.Released && f.Table != (capture.TableID{}) {
+			lost = append(lost, without(r.Options.ExcludedFieldsOf(f.Table), r.Options.ExcludedFieldsOf(t.id))...)
+		}
+	}
+	if len(lost) == 0 {
+		return "", ""
+	}
+	lost = distinct(lost)
+	list := slices.Clone(r.Options.ExcludedFields)
+	for _, path := range lost {
+		list = append(list, fullName(t.id, path))
+	}
+	return fmt.Sprintf("%s was excluded from its documents under its former name", strings.Join(lost, ", ")),
+		setCommand(r.Options.Name, config.ExcludedFieldsKey+"="+strings.Join(list, ","))
+}
+
+// expressions returns patterns as the entries of a list.
+func expressions(patterns []*regexp.Regexp) (list []string) {
+	for _, p := range patterns {
+		list = append(list, capture.Expression(p))
+	}
+	return list
+}
+
+// literalPattern returns the entry of a list that matches only a name.
+func literalPattern(name string) string { return strings.ReplaceAll(regexp.QuoteMeta(name), ",", `\,`) }

@@ -1,0 +1,148 @@
+package source
+
+import (
+	"testing"
+
+	"sluice.io/sluice/internal/capture"
+)
+
+func (c *simConn) Excluded() []capture.Excluded { return c.excluded }
+
+func (d *simDB) excludedBy(o *capture.Options) (all []capture.Excluded) {
+	for name, t := range d.tables {
+		if !o.Excludes(simID(name)) {
+			continue
+		}
+		var e capture.Entry
+		d.identify(&e, t)
+		x := capture.Excluded{ID: simID(name), As: simID(name), Identity: e.Identity}
+		for _, c := range e.Columns {
+			if e.Identity == "" {
+				x.Columns = append(x.Columns, c.Name)
+			}
+		}
+		all = append(all, x)
+	}
+	return all
+}
+
+// runWithoutSecrets starts a source that excludes the table secrets.
+func (r *rig) runWithoutSecrets(connector string) {
+	r.incomplete = true
+	r.db.connector = connector
+	r.db.create("secrets", true, 2)
+	if connector == "mysql" { // only columns tell its tables apart
+		r.db.renameBig("secrets", "secret")
+	}
+	r.options.Tables.Exclude = patterns("public.secrets")
+	r.run()
+}
+
+func TestRenamedExcludedTableWaits(t *testing.T) {
+	for _, connector := range []string{"postgresql", "mysql"} {
+		for _, answer := range []string{"hide", "show"} {
+			simulateCase(t, connector+" "+answer, func(r *rig) {
+				r.runWithoutSecrets(connector)
+				r.owner.kill()
+				r.db.rename("secrets", "tokens")
+				r.start()
+				r.expectText(r.awaitNotice(kindSkipped).Repair, `table.exclude.list=^public.secrets$,public\.tokens`)
+				r.db.rename("tokens", "keys")
+				r.awaitState("keys", "skipped")
+				r.killAndStart()
+				r.awaitState("keys", "skipped")
+				r.expect("the events", r.ops("tokens")+r.ops("keys"), "")
+				if answer == "show" {
+					r.snapshot("keys")
+					r.awaitState("keys", "streaming")
+					return
+				}
+				r.reconfigure(func(o *capture.Options) { o.Tables.Exclude = patterns("public.(secrets|keys)") })
+				r.awaitNoNotice()
+				r.expect("the events", r.ops("keys"), "")
+			})
+		}
+	}
+}
+
+func TestTablesThatAnExclusionDoesNotHoldBack(t *testing.T) {
+	simulateCase(t, "a new table", func(r *rig) {
+		r.runWithoutSecrets("postgresql")
+		r.db.drop("secrets")
+		r.db.create("b", true, 1)
+		r.awaitState("b", "streaming")
+	})
+	simulateCase(t, "the list has changed", func(r *rig) {
+		r.runWithoutSecrets("mysql")
+		r.reconfigure(func(o *capture.Options) { o.Tables.Exclude = nil })
+		r.awaitState("secrets", "streaming")
+	})
+	simulateCase(t, "an online migration", func(r *rig) {
+		r.runWithoutSecrets("postgresql")
+		r.db.rename("secrets", "a")
+		r.await("the table is copied again", func() bool { return r.copies("a") == 2 })
+	})
+}
+
+func TestDetachedPartitionKeepsItsExclusions(t *testing.T) {
+	simulateCase(t, "renamed too", func(r *rig) {
+		r.runWithoutBig("postgresql")
+		r.db.alter("a", func(t *simTable) { t.partitions = []string{"partition"} })
+		r.await("the partition is stored", func() bool { return len(r.storedTables()[simID("a")].Partitions) > 0 })
+		r.owner.kill()
+		r.db.create("a_1", true, 2)
+		r.db.alter("a_1", func(t *simTable) { t.identity = "partition" })
+		r.db.renameBig("a_1", "large")
+		r.start()
+		r.expectText(r.awaitNotice(kindSkipped).Repair, `public\.a_1\.large`)
+		r.expect("revealed", r.sentBig("a_1"), false)
+	})
+}
+
+func TestNewTableWaitsOnlyIfItHasTheColumnsOfAProtectedOne(t *testing.T) {
+	simulateCase(t, "a mask", func(r *rig) {
+		r.incomplete = true
+		r.setSink("topic.override.db.public.a.silver.columns.mask=big")
+		r.run()
+		r.owner.kill()
+		r.db.create("staged", true, 2)
+		r.db.create("other", true, 2)
+		r.db.renameBig("other", "note")
+		r.start()
+		r.expectText(r.awaitNotice(kindSkipped).Repair, "topic.override.db.public.staged.silver.columns.mask=big")
+		r.awaitState("other", "streaming")
+		r.expect("the events", r.ops("staged"), "")
+	})
+}
+
+func TestTableWaitsIfItsKeyIsExcluded(t *testing.T) {
+	simulateCase(t, "from the start", func(r *rig) {
+		r.incomplete = true
+		r.db.create("a", true, 1)
+		r.options.Columns.Exclude = patterns("public.a.id")
+		r.start()
+		r.expectText(r.awaitNotice(kindSkipped).Text, "column id is part of its key")
+		r.expect("the events", r.ops("a"), "")
+	})
+	simulateCase(t, "between two polls", func(r *rig) {
+		r.runWithoutBig("postgresql")
+		before := len(r.events("a"))
+		r.db.alter("a", func(t *simTable) { t.key = []string{"id", "big"} })
+		r.db.insert("a", 1)
+		r.awaitState("a", "skipped")
+		r.expect("the events", len(r.events("a")), before)
+	})
+}
+
+func TestRenamedTableWaitsForItsExcludedFields(t *testing.T) {
+	simulateCase(t, "a field", func(r *rig) {
+		r.incomplete = true
+		r.options.ExcludedFields = []string{"public.a.login.password"}
+		r.run()
+		r.db.rename("a", "b")
+		r.expectText(r.awaitNotice(kindSkipped).Repair, "field.exclude.list=public.a.login.password,public.b.login.password")
+		r.expect("the events", r.ops("b"), "")
+		r.reconfigure(func(o *capture.Options) { o.ExcludedFields = []string{"public.a.login.password", "*.b.login.password"} })
+		r.awaitState("b", "streaming")
+	})
+}
