@@ -139,6 +139,7 @@ func (a *app) sourceOfURL(url string, pairs []string) (source *database.Source, 
 			source.Config[key] = value
 		}
 	}
+	source.Given = slices.Sorted(maps.Keys(given.Config))
 	if _, given := given.Config["topic.prefix"]; !given {
 		source.Config["topic.prefix"] = source.Config["name"]
 	}

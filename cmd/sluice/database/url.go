@@ -19,6 +19,8 @@ type Source struct {
 	// selects all databases.
 	Database, Shown string
 	Config          map[string]string
+	// Given names the properties that the user has given beside the URL.
+	Given []string
 	// Remarks are sentences for the user about the parts of the URL that are ignored.
 	Remarks []string
 

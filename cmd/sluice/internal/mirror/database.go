@@ -37,11 +37,11 @@ func (d *Database) password() string { return d.Source.Config[d.Source.PasswordK
 // Blocked reports whether the check has found a problem that keeps the source from running.
 func (d *Database) Blocked() bool { return slices.ContainsFunc(d.Findings, database.Blocks) }
 
-// dropSolvedFindings removes the warning about numbers that are stored as text if the sink keeps a type for them that was set while it
-// was running. The check knows only the properties of this start. saved is nil at the first one.
+// dropSolvedFindings removes the warning about numbers that are stored as text if the sink keeps a type for them from an earlier
+// run. The check knows only the properties of this start. saved is nil at the first one.
 func (d *Database) dropSolvedFindings(saved *mirrorstate.State) {
 	sink := saved.Connector(d.sinkName())
-	if sink == nil || slices.Contains(sink.Declared, config.ColumnTypesKey) || d.Sink[config.ColumnTypesKey] != "" {
+	if sink == nil || d.Sink[config.ColumnTypesKey] != "" {
 		return
 	}
 	if smt.TypeMapOf(sink.Config[config.ColumnTypesKey]).HasNumeric() {
@@ -180,11 +180,11 @@ func (d *Database) source(embedded bool) declaration {
 
 func (d *Database) sink(lakeURL string) (declaration, error) {
 	sink := declaration{name: d.sinkName(), defaults: map[string]string{}, config: map[string]string{
-		"name": d.sinkName(), "connector.class": config.LakehouseClass, "cdc.format": "debezium",
-		"silver.snapshot.sweep.max.percent": "100", // a source's snapshots have no filter
+		"name": d.sinkName(), "connector.class": config.LakehouseClass,
 	}}
+	maps.Copy(sink.config, sinkPresets)
 	if d.Sink["topics"] == "" {
-		sink.config["topics.regex"] = regexp.QuoteMeta(d.Source.Config["topic.prefix"]) + `\..+\..+`
+		sink.config["topics.regex"] = regexp.QuoteMeta(d.Source.Config["topic.prefix"]) + allTables
 	}
 	maps.Copy(sink.config, d.Sink)
 	if strings.HasPrefix(lakeURL, "file:") { // in an object store commits cost money, and the sink paces them

@@ -11,18 +11,13 @@ import (
 	"sluice.io/sluice/internal/notice"
 )
 
-// The fix for a renamed column adds its new name to a list of hidden columns. The command line or the settings still have the old list, and
-// must not reveal the column at the next start.
+// The fix for a renamed column or table adds its new name to a list of hidden ones. The command line or the settings still have the old
+// list, and must not reveal it at the next start.
 
-var hidingKeys = []string{"silver.columns.mask", "silver.columns.exclude", "column.exclude.list"}
+var hidingKeys = []string{"silver.columns.mask", "silver.columns.exclude", "column.exclude.list", "table.exclude.list",
+	"collection.exclude.list", config.ExcludedFieldsKey}
 
-// protectsValues reports whether values could become readable without a property. A start that lacks such a property does not remove it.
-func protectsValues(key string) bool {
-	plain := config.PlainKey(key)
-	return slices.Contains(hidingKeys, plain) || plain == "silver.columns.mask.salt" || plain == "silver.columns.include"
-}
-
-// hiddenLists returns those of some properties that list hidden columns.
+// hiddenLists returns those of some properties that list hidden columns or tables.
 func hiddenLists(props map[string]string) map[string]string {
 	lists := map[string]string{}
 	for key, value := range props {

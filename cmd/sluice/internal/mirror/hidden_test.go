@@ -57,7 +57,7 @@ func TestAStartWithoutTheMasksKeepsThem(t *testing.T) {
 	all := map[string]string{mask: "mail", salt: "${env:SALT}", other: "500"}
 	start(all)
 	for range 2 {
-		if got := start(nil); got[mask] != all[mask] || got[salt] != all[salt] || got[other] != "" {
+		if got := start(nil); got[mask] != all[mask] || got[salt] != all[salt] || got[other] != all[other] {
 			t.Fatalf("after a start without arguments, the properties are %v", got)
 		}
 	}

@@ -63,8 +63,7 @@ func (d *declaration) keepTransactionsWhole(source string, existing []ownership.
 	}
 }
 
-// apply gives a connector the properties of this run, and removes those that only the last run had. Properties that were set through the
-// node stay, since fixes set them. So do those that hide columns.
+// apply gives a connector the properties of this run. Its other properties stay, since any of them may keep values out of the lake.
 func (m *Mirror) apply(ctx context.Context, n *node.Node, d declaration, saved *backup) error {
 	last, err := m.lastDeclared(d.name, saved.loaded)
 	if err != nil {
@@ -80,13 +79,12 @@ func (m *Mirror) apply(ctx context.Context, n *node.Node, d declaration, saved *
 		return saved.noteDeclared(ctx, d)
 	}
 	old := connectors[i].Named().Config
-	d.keepChangedDefaults(old, last, saved.loaded.Connector(d.name))
-	m.keepHidden(d, old, saved.loaded.Connector(d.name))
+	was := saved.loaded.Connector(d.name)
+	m.keepStored(d, old)
+	m.keepHidden(d, old, was)
 	patch := map[string]*string{}
-	for _, key := range last {
-		if !protectsValues(key) {
-			patch[key] = nil
-		}
+	for _, key := range d.obsolete(old, last, was) {
+		patch[key] = nil
 	}
 	for key, value := range d.config {
 		patch[key] = &value
@@ -108,34 +106,11 @@ func (m *Mirror) apply(ctx context.Context, n *node.Node, d declaration, saved *
 			return err
 		}
 	}
-	if removed := missingKeys(old, next); len(removed) > 0 {
-		m.say("warning: %s no longer has these properties, because they were given at the previous start but not at this one: %s. To keep "+
-			"them, start the mirror with them again.", d.name, strings.Join(removed, ", "))
-	}
 	if len(kept) > 0 {
-		m.say("%s keeps the properties that hide columns or were set while it was running: %s. To remove one, run `%s KEY=`.", d.name,
+		m.say("%s keeps these stored properties: %s. To remove one, run `%s KEY=`.", d.name,
 			strings.Join(slices.Sorted(maps.Keys(kept)), ", "), notice.Command(m.Program, "connector", "put", d.name, "--patch"))
 	}
 	return saved.noteDeclared(ctx, d)
-}
-
-// missingKeys returns the sorted keys of old that next lacks.
-func missingKeys(old, next map[string]string) []string {
-	return slices.DeleteFunc(slices.Sorted(maps.Keys(old)), func(key string) bool {
-		_, has := next[key]
-		return has
-	})
-}
-
-// keepChangedDefaults replaces the mirror's defaults with the values that the connector has, since the user may have set them through the
-// node. A value that the last run got from its command line or settings is not kept. was is the saved connector, and may be nil.
-func (d *declaration) keepChangedDefaults(current map[string]string, lastDeclared []string, was *mirrorstate.Connector) {
-	for key := range d.defaults {
-		wasDefault := was != nil && was.Defaults[key] != ""
-		if current[key] != "" && (wasDefault || !slices.Contains(lastDeclared, key)) {
-			d.config[key] = current[key]
-		}
-	}
 }
 
 func patchConnector(ctx context.Context, n *node.Node, name string, patch map[string]*string) error {

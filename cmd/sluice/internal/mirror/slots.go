@@ -54,15 +54,15 @@ func (m *Mirror) declares(s sourceConfig) bool {
 	return slices.ContainsFunc(m.Databases, func(d *Database) bool { return s.same(d.Source.Config) })
 }
 
-// inheritKeys adds the keys that were set through the node to a database's source, as the next start would. lastDeclared are the keys
-// that the last run got from its command line or settings, which a start does not keep.
+// inheritKeys adds the stored properties to a database's source, as the next start would. lastDeclared are those that the last run got
+// from its command line or settings.
 func (d *Database) inheritKeys(connectors []ownership.Connector, lastDeclared []string) {
 	i := slices.IndexFunc(connectors, func(c ownership.Connector) bool { return c.Name == d.name() })
 	if i < 0 || connectors[i].Config["connector.class"] != d.Source.Config["connector.class"] {
 		return
 	}
 	effective := maps.Clone(connectors[i].Config)
-	for _, key := range slices.Concat(lastDeclared, mirrorstate.Missing(effective)) {
+	for _, key := range slices.Concat(fromURL(lastDeclared), mirrorstate.Missing(effective)) {
 		delete(effective, key)
 	}
 	maps.Copy(effective, d.Source.Config)

@@ -89,7 +89,7 @@ func TestDropChoosesTheSlotThatAStartWould(t *testing.T) {
 	}{
 		"set through the node":     {want: "second"},
 		"given by the command too": {given: "third", want: "third"},
-		"given by the last run":    {lastDeclared: []string{"slot.name"}, want: "sluice_shop"},
+		"given by the last run":    {lastDeclared: []string{"slot.name"}, want: "second"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			o, _ := options(t, t.TempDir())

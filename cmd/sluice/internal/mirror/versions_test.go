@@ -56,7 +56,7 @@ func TestMirrorKeepsTheUsersVersionLimit(t *testing.T) {
 		"first start":                   {want: "1000"},
 		"on the command line":           {given: "0", want: "0"},
 		"set through the node":          {last: last("0", []string{key}, map[string]string{key: "1000"}), want: "0"},
-		"removed from the command line": {last: last("50", []string{key}, nil), want: "1000"},
+		"removed from the command line": {last: last("50", []string{key}, nil), want: "50"},
 	} {
 		m := &Mirror{Databases: []*Database{{Source: &database.Source{Config: map[string]string{"name": "shop"}}}}}
 		declared := []declaration{
@@ -65,7 +65,7 @@ func TestMirrorKeepsTheUsersVersionLimit(t *testing.T) {
 		}
 		must(t, m.limitVersions(t.Context(), declared, &backup{lake: openLake(t, "file://"+t.TempDir()), loaded: c.last}))
 		if was := c.last.Connector("shop-lake"); was != nil {
-			declared[1].keepChangedDefaults(was.Config, was.Declared, was)
+			m.keepStored(declared[1], was.Config)
 		}
 		if got := declared[1].config[key]; got != c.want || len(declared[0].config) > 0 {
 			t.Errorf("%s: the sink has %q, want %q; the source has %v", name, got, c.want, declared[0].config)

@@ -1,0 +1,97 @@
+package mirror
+
+import (
+	"slices"
+	"strings"
+
+	"sluice.io/sluice/cmd/sluice/internal/mirrorstate"
+	"sluice.io/sluice/internal/capture"
+)
+
+// A start changes only the properties that the user gives. This file has what follows from that for the properties that the mirror derives.
+
+// sinkPresets are the properties that the sink of a database has unless the user gives others.
+var sinkPresets = map[string]string{
+	"cdc.format":                        "debezium",
+	"silver.snapshot.sweep.max.percent": "100", // a source's snapshots have no filter
+}
+
+// allTables follows the topic prefix in the topics.regex that the mirror derives.
+const allTables = `\..+\..+`
+
+// urlKeys are the parts of a URL that may be left out. Every start has a URL, so a missing part has its default.
+var urlKeys = []string{"database.port", "database.user", "database.password", "mongodb.user", "mongodb.password"}
+
+// fromURL returns those of some properties that are urlKeys.
+func fromURL(keys []string) []string {
+	return slices.DeleteFunc(slices.Clone(keys), func(key string) bool { return !slices.Contains(urlKeys, key) })
+}
+
+// keepStored replaces the values that the mirror has chosen for a connector with the stored ones, which the user may have set.
+func (m *Mirror) keepStored(d declaration, stored map[string]string) {
+	keep := func(key string) {
+		if value, ok := stored[key]; ok {
+			d.config[key] = value
+		}
+	}
+	for key := range d.defaults {
+		keep(key)
+	}
+	if db := m.database(d.name); db != nil {
+		if !slices.Contains(db.Source.Given, "topic.prefix") {
+			keep("topic.prefix")
+		}
+		const databases = "database.include.list"
+		if !slices.Contains(db.Source.Given, databases) && selects(stored[databases], db.Source.Database) {
+			keep(databases)
+		}
+	}
+	db := m.database(m.sourceOfSink(d.name))
+	if db == nil {
+		return
+	}
+	for key := range sinkPresets {
+		if _, given := db.Sink[key]; !given {
+			keep(key)
+		}
+	}
+	_, namesTopics := db.Sink["topics"]
+	_, namesRegex := db.Sink["topics.regex"]
+	followsPrefix := slices.Contains(db.Source.Given, "topic.prefix") && strings.HasSuffix(stored["topics.regex"], allTables)
+	switch {
+	case namesTopics, namesRegex, followsPrefix:
+	case stored["topics"] != "":
+		delete(d.config, "topics.regex")
+	default:
+		keep("topics.regex")
+	}
+}
+
+// selects reports whether an include list matches a name.
+func selects(list, name string) bool {
+	return slices.ContainsFunc(entries(list), func(entry string) bool {
+		pattern, err := capture.Pattern(entry)
+		return err == nil && pattern.MatchString(name)
+	})
+}
+
+// obsolete returns the stored properties that a start removes unless it declares them again. lastDeclared are those of the last start. was
+// is the saved connector, and may be nil.
+func (d *declaration) obsolete(stored map[string]string, lastDeclared []string, was *mirrorstate.Connector) []string {
+	keys := fromURL(lastDeclared)
+	if d.config["topics"] != "" {
+		keys = append(keys, "topics.regex")
+	}
+	if d.config["topics.regex"] != "" {
+		keys = append(keys, "topics")
+	}
+	if was == nil {
+		return keys
+	}
+	for key, value := range was.Defaults { // one may not fit the properties of this start
+		if stored[key] == value {
+			keys = append(keys, key)
+		}
+	}
+	return keys
+}
