@@ -74,3 +74,15 @@ func TestACopyAtALaterPositionKeepsTheLogID(t *testing.T) {
 		r.expect("the log id", r.storedHead().Log, log)
 	})
 }
+
+func TestKeylessTableIsReportedWhileItIsCopiedAgain(t *testing.T) {
+	simulateCase(t, "without schema.follow", func(r *rig) {
+		r.db.create("b", false, 3)
+		r.run()
+		r.do(func() { r.db.busy = 3 })
+		r.snapshot("b")
+		r.expect("the table", r.awaitNotice(kindDoubled).Subject, "public.b")
+		r.awaitNoNotice()
+		r.expect("the copies", r.copies("b"), 2)
+	})
+}

@@ -24,6 +24,7 @@ const (
 	kindGap       = "source-log-lost"
 	kindRetained  = "source-log-retained"
 	kindNoTables  = "source-no-tables"
+	kindDoubled   = "snapshot-running"
 	kindUnmatched = "column-unknown"
 )
 
@@ -76,6 +77,10 @@ func (r *session) showTables() {
 			if t.Cursor != "" {
 				st.State = "copying"
 			}
+			if copiedBefore := t.To != 0; copiedBefore && len(t.Key) == 0 && !r.Options.Follow {
+				raise(kindDoubled, t.Topic, name, fmt.Sprintf("table %s has no key and is being copied again, so silver may contain both its "+
+					"older rows and the new ones until the copy is complete. With schema.follow=true, readers see only one of the two", name), "")
+			}
 			if t.obstacle != nil {
 				text := fmt.Sprintf("table %s cannot be copied yet: %s", name, t.obstacle.Text)
 				waiting = cmp.Or(waiting, text)
@@ -122,7 +127,8 @@ func (r *session) showTables() {
 		raise(kindNoTables, "", "", "the include and exclude lists select no table in the database; their patterns must match whole names, "+
 			"such as SCHEMA.TABLE", notice.Command("sluice", "source", "check", r.Options.Name))
 	}
-	for _, kind := range []string{kindSkipped, kindStale, kindGone, kindWarning, kindLoss, kindBlocked, kindGap, kindNoTables, kindUnmatched} {
+	for _, kind := range []string{kindSkipped, kindStale, kindGone, kindWarning, kindLoss, kindBlocked, kindGap, kindNoTables, kindUnmatched,
+		kindDoubled} {
 		notice.ClearIf(r.Notices, kind, func(k notice.Key) bool { return !open[k] })
 	}
 	r.show(func(st *capture.Status) {

@@ -69,6 +69,7 @@ func New(t *known.Table, board notice.Board, lake store.Bucket, path string, now
 
 // Look checks a merge that is decided and not yet committed. A check that cannot read the table is skipped.
 func (x *Watcher) Look(ctx context.Context, w *decide.Work) {
+	x.checkCopy(w)
 	if len(w.Events) == 0 {
 		return
 	}
@@ -161,7 +162,7 @@ func (x *Watcher) reportFindings(audited []notice.Notice) {
 		x.board.Raise(n)
 	}
 	for _, kind := range []string{kindCollide, kindUnmasked, kindReadable, kindNulled, kindEncoded, kindOverwritten, kindRenamed,
-		kindRescued, kindType, kindTableRenamed, kindLostRows, audit.KindIncomplete} {
+		kindRescued, kindType, kindTableRenamed, kindLostRows, kindDoubled, audit.KindIncomplete} {
 		notice.ClearIf(x.board, kind, func(k notice.Key) bool {
 			return k.Table == x.path && !slices.ContainsFunc(open, func(n notice.Notice) bool { return n.Key == k })
 		})
@@ -196,6 +197,8 @@ func (x *Watcher) describe(f state.Finding) (text, repair string) {
 		return x.describeRescued(f)
 	case kindTableRenamed:
 		return x.describeTableRenamed(f)
+	case kindDoubled:
+		return f.Text, ""
 	case kindEncoded:
 		return x.describeEncoded(f)
 	case kindReadable:

@@ -1,0 +1,70 @@
+package watch
+
+import (
+	"strconv"
+
+	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/internal/logpos"
+	"sluice.io/sluice/worker/silver/decide"
+	"sluice.io/sluice/worker/silver/fold"
+	"sluice.io/sluice/worker/silver/gather"
+	"sluice.io/sluice/worker/silver/state"
+)
+
+// Without a key, the rows of a snapshot cannot replace older ones one by one. Those are removed at its end, and the table has both until
+// then. The source reports that while it sends the rows, and the table until it has merged them. With schema.follow, another table is
+// built instead.
+
+const (
+	kindDoubled = "snapshot-running"
+	// copyFinding has as its text the time of the snapshot that is being merged. It is no notice.
+	copyFinding = "snapshot-merging"
+)
+
+// checkCopy notes whether a table without a key has rows of an unfinished snapshot of one of Sluice's sources beside older ones.
+func (x *Watcher) checkCopy(w *decide.Work) {
+	m := x.table
+	if m.Keyed() {
+		return
+	}
+	if len(w.Truncates) > 0 || gather.Keeps(m.Config) != "" { // the end of a snapshot is among the truncates
+		retract(w, copyFinding)
+		retract(w, kindDoubled)
+		return
+	}
+	c := lastCopied(w)
+	if c == nil {
+		return
+	}
+	at := strconv.FormatInt(gather.Micros(c), 10) // all rows of such a table are read at one time
+	if f, _ := w.State.Findings.Get(copyFinding, ""); f.Text == at {
+		return
+	}
+	note(w, state.Finding{Kind: copyFinding, Text: at})
+	if m.Snap != nil && m.Snap.NumFiles() > 0 {
+		note(w, state.Finding{Kind: kindDoubled, Text: "The table has no key, so it contains both its older rows and those of a new snapshot " +
+			"until that is complete. With schema.follow=true on the source, readers see only one of the two."})
+	}
+}
+
+// lastCopied returns the last row of a merge that one of Sluice's sources has copied without a generation, or nil. The repeated rows of a
+// snapshot that has ended do not count.
+func lastCopied(w *decide.Work) *connectors.Change {
+	for i := len(w.Events) - 1; i >= 0; i-- {
+		e := &w.Events[i]
+		if e.Op != connectors.Read {
+			continue
+		}
+		c := e.Unpack()
+		if _, follows := c.Record.Header(logpos.HeaderGeneration); follows || !logpos.Is(string(c.Position)) {
+			return nil
+		}
+		for _, t := range w.State.Truncates {
+			if t.Has(e.Stamp) || fold.Compare(e.Stamp, t.Stamp) < 0 {
+				return nil
+			}
+		}
+		return c
+	}
+	return nil
+}
