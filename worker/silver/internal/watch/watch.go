@@ -69,7 +69,7 @@ func New(t *known.Table, board notice.Board, lake store.Bucket, path string, now
 
 // Look checks a merge that is decided and not yet committed. A check that cannot read the table is skipped.
 func (x *Watcher) Look(ctx context.Context, w *decide.Work) {
-	x.findUnmasked(w)
+	x.checkCopy(w)
 	if len(w.Events) == 0 {
 		return
 	}
@@ -99,6 +99,7 @@ func (x *Watcher) Inspect(ctx context.Context) {
 		return
 	}
 	x.recheckAppends()
+	x.findExcludedKey()
 	if err := x.findPast(ctx); err != nil {
 		x.table.Log.Debug("cannot compare the table with others of its columns", "error", err)
 	}
@@ -161,7 +162,7 @@ func (x *Watcher) reportFindings(audited []notice.Notice) {
 		x.board.Raise(n)
 	}
 	for _, kind := range []string{kindCollide, kindUnmasked, kindReadable, kindNulled, kindEncoded, kindOverwritten, kindRenamed,
-		kindRescued, kindType, kindTableRenamed, kindLostRows, audit.KindIncomplete} {
+		kindRescued, kindType, kindTableRenamed, kindLostRows, kindDoubled, audit.KindIncomplete} {
 		notice.ClearIf(x.board, kind, func(k notice.Key) bool {
 			return k.Table == x.path && !slices.ContainsFunc(open, func(n notice.Notice) bool { return n.Key == k })
 		})
@@ -196,9 +197,16 @@ func (x *Watcher) describe(f state.Finding) (text, repair string) {
 		return x.describeRescued(f)
 	case kindTableRenamed:
 		return x.describeTableRenamed(f)
+	case kindDoubled:
+		return f.Text, ""
 	case kindEncoded:
 		return x.describeEncoded(f)
-	case kindReadable, kindOverwritten, kindLostRows:
+	case kindReadable:
+		if f.Subject == subjectKey {
+			return f.Text, x.setAndRebuild("silver.columns.mask", c.SilverColumnsMask, f.Values)
+		}
+		return f.Text, x.rebuild()
+	case kindOverwritten, kindLostRows:
 		return f.Text, x.rebuild()
 	}
 	return "", ""
