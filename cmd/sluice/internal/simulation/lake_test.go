@@ -54,22 +54,42 @@ func (l processLake) to(key string) store.Bucket {
 	return watchedLake{l.world.lake, l.world}
 }
 
+// reach applies the faults of the process's machine to a request.
+func (l processLake) reach(key string, writes bool) error {
+	if l.process.machine == nil {
+		return nil
+	}
+	return l.process.machine.reachLake(key, writes)
+}
+
 func (l processLake) URL() string { return l.world.lake.URL() }
 func (processLake) Close() error  { return nil }
 
 func (l processLake) Get(ctx context.Context, key string) ([]byte, error) {
+	if err := l.reach(key, false); err != nil {
+		return nil, err
+	}
 	return l.to(key).Get(ctx, key)
 }
 
 func (l processLake) Stat(ctx context.Context, key string) (store.Info, error) {
+	if err := l.reach(key, false); err != nil {
+		return store.Info{}, err
+	}
 	return l.to(key).Stat(ctx, key)
 }
 
 func (l processLake) ReadRange(ctx context.Context, key string, offset, length int64) ([]byte, error) {
+	if err := l.reach(key, false); err != nil {
+		return nil, err
+	}
 	return l.to(key).ReadRange(ctx, key, offset, length)
 }
 
 func (l processLake) List(ctx context.Context, prefix, after string) iter.Seq2[store.Info, error] {
+	if err := l.reach(prefix, false); err != nil {
+		return func(yield func(store.Info, error) bool) { yield(store.Info{}, err) }
+	}
 	return l.to(prefix).List(ctx, prefix, after)
 }
 
@@ -88,6 +108,9 @@ func (l processLake) PutIfAbsent(ctx context.Context, key string, data []byte) e
 }
 
 func (l processLake) Delete(ctx context.Context, key string) error {
+	if err := l.reach(key, true); err != nil {
+		return err
+	}
 	if !l.process.survivesWrite() {
 		return errDead
 	}
@@ -101,6 +124,9 @@ func (l processLake) beforeWrite(ctx context.Context, key string) error {
 		if err := sleep(ctx, l.world.uploadTime); err != nil {
 			return err
 		}
+	}
+	if err := l.reach(key, true); err != nil {
+		return err
 	}
 	if !l.process.survivesWrite() {
 		return errDead

@@ -7,12 +7,11 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"maps"
 	"net"
 	"net/http"
-	"os"
 	"path/filepath"
 	"sync/atomic"
-	"testing/synctest"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kfake"
@@ -32,10 +31,13 @@ const restAddress = "127.0.0.1:8083"
 
 // process is a run of `sluice mirror` or, after the adoption, of `sluice serve`.
 type process struct {
-	dir     string
-	network kfake.VirtualNetwork
-	client  *http.Client
-	stop    context.CancelFunc
+	dir string
+	// machine and endpoint are nil unless it is one of several nodes.
+	machine  *machine
+	endpoint *endpoint
+	network  kfake.VirtualNetwork
+	client   *http.Client
+	stop     context.CancelFunc
 	// err is set before ended.
 	err   error
 	ended atomic.Bool
@@ -47,6 +49,9 @@ type process struct {
 
 func (p *process) kill() {
 	p.dead.Store(true)
+	if p.endpoint != nil {
+		p.endpoint.kill()
+	}
 }
 
 func (p *process) survivesWrite() bool {
@@ -89,20 +94,27 @@ func (w *world) surroundings(p *process) context.Context {
 // start starts a process with a data directory, and leaves the former one as it is.
 func (w *world) start(dir string) {
 	p := &process{dir: dir}
-	p.client = &http.Client{Transport: &http.Transport{DialContext: p.network.DialContext}, Timeout: 2 * time.Minute}
-	flags := map[string]string{"node.id": "n", "rest.listen": restAddress, "peer.listen": "127.0.0.1:8093",
-		"memory.limit": "256MiB", "shutdown.timeout": "4s", "data.dir": filepath.Join(dir, "node")}
+	flags := map[string]string{"node.id": "n", "peer.listen": "127.0.0.1:8093", "shutdown.timeout": "4s"}
 	run := w.runMirror
 	if w.broker != nil {
 		flags["kafka.bootstrap.servers"] = w.broker.ListenAddrs()[0]
 		run = w.runNode
 	}
+	w.launch(w.surroundings(p), p, run, flags)
+	w.process = p
+}
+
+// program is the command that a process runs.
+type program func(ctx context.Context, p *process, s *settings.Settings, source, sink map[string]string) error
+
+// launch runs a process with some flags, to which it adds those that all processes have.
+func (w *world) launch(ctx context.Context, p *process, run program, flags map[string]string) {
+	p.client = &http.Client{Transport: &http.Transport{DialContext: p.network.DialContext}, Timeout: 2 * time.Minute}
+	maps.Copy(flags, map[string]string{"rest.listen": restAddress, "memory.limit": "256MiB", "data.dir": filepath.Join(p.dir, "node")})
 	s, err := settings.Load(settings.Sources{Flags: flags})
 	w.must(err)
 	s.LakeURL = w.lake.URL()
-	ctx, stop := context.WithCancel(w.surroundings(p))
-	p.stop = stop
-	w.process = p
+	ctx, p.stop = context.WithCancel(ctx)
 	w.processes = append(w.processes, p)
 	source, sink := w.sourceProperties(), w.sinkProperties()
 	w.running.Go(func() {
@@ -140,9 +152,17 @@ func (l processLog) Write(line []byte) (int, error) {
 	routine := bytes.Contains(line, []byte("level=INFO")) || bytes.Contains(line, []byte("a connector is not complete"))
 	if !l.process.dead.Load() && (verbose || !routine) {
 		_, message, _ := bytes.Cut(bytes.TrimSpace(line), []byte("level="))
-		l.world.note("    %s", message)
+		l.world.note("    %s%s", l.process.prefix(), message)
 	}
 	return len(line), nil
+}
+
+// prefix precedes the messages of a process that is one of several.
+func (p *process) prefix() string {
+	if p.machine == nil {
+		return ""
+	}
+	return p.machine.name + " "
 }
 
 func (w *world) logOf(p *process) slog.Handler { return slog.NewTextHandler(processLog{w, p}, nil) }
@@ -160,9 +180,7 @@ func (w *world) stop() {
 // bury kills the process, and returns a copy of its data directory as a crash would have left it.
 func (w *world) bury() (dir string) {
 	w.process.kill()
-	synctest.Wait()
-	dir = w.t.TempDir()
-	w.must(os.CopyFS(dir, os.DirFS(w.process.dir)))
+	dir = w.copyOf(w.process.dir)
 	w.process.stop()
 	return dir
 }
@@ -182,16 +200,23 @@ func (w *world) supervise() {
 	}
 }
 
-// try sends a request to the process, and decodes the answer into out unless that is nil.
+// try sends a request to the present process.
 func (w *world) try(method, path string, body, out any) error {
+	return w.process.request(method, path, body, out)
+}
+
+// request sends a request to a process, and decodes the answer into out unless that is nil.
+func (p *process) request(method, path string, body, out any) error {
 	var text []byte
 	if body != nil {
 		text, _ = json.Marshal(body) // the bodies are maps of texts and numbers
 	}
-	req, err := http.NewRequestWithContext(w.t.Context(), method, "http://"+restAddress+path, bytes.NewReader(text))
-	w.must(err)
+	req, err := http.NewRequest(method, "http://"+restAddress+path, bytes.NewReader(text))
+	if err != nil {
+		return err
+	}
 	req.Header.Set("Content-Type", "application/json")
-	resp, err := w.process.client.Do(req)
+	resp, err := p.client.Do(req)
 	if err != nil {
 		return err
 	}
@@ -200,7 +225,7 @@ func (w *world) try(method, path string, body, out any) error {
 	switch {
 	case err != nil:
 		return err
-	case w.process.dead.Load():
+	case p.dead.Load():
 		return errDead
 	case resp.StatusCode >= 300:
 		return fmt.Errorf("%s %s: %s", method, path, text)

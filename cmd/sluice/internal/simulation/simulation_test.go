@@ -57,12 +57,20 @@ func readFromKafka(ctx context.Context) error {
 
 const stepsPerSeed = 5
 
-func TestSeeds(t *testing.T) {
+// seeds returns the seeds that SLUICE_SEEDS selects, or else the first few.
+func seeds(t *testing.T, few int) (seeds []uint64) {
 	var first, count uint64
-	if _, err := fmt.Sscanf(cmp.Or(os.Getenv("SLUICE_SEEDS"), "1,6"), "%d,%d", &first, &count); err != nil {
+	if _, err := fmt.Sscanf(cmp.Or(os.Getenv("SLUICE_SEEDS"), fmt.Sprint("1,", few)), "%d,%d", &first, &count); err != nil {
 		t.Fatalf("SLUICE_SEEDS must be FIRST,COUNT: %v", err)
 	}
-	for seed := first; seed < first+count; seed++ {
+	for i := range count {
+		seeds = append(seeds, first+i)
+	}
+	return seeds
+}
+
+func TestSeeds(t *testing.T) {
+	for _, seed := range seeds(t, 6) {
 		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) { runSeed(t, seed) })
 	}
 }

@@ -170,13 +170,17 @@ func (w *world) adoptRunning(kind) {
 	w.awaitTakenOver(former)
 }
 
-func (w *world) startCluster() {
+func (w *world) startBroker(options ...kfake.Opt) {
 	// Compaction would leave a decompressor whose finalizer runs outside the simulation, which testing/synctest forbids.
 	noCompaction := kfake.BrokerConfigs(map[string]string{"log.cleaner.backoff.ms": "1000000000"})
 	var err error
-	w.broker, err = kfake.NewCluster(kfake.Ports(w.port), kfake.ListenFn(w.network.Listen), kfake.DefaultNumPartitions(2), noCompaction)
+	w.broker, err = kfake.NewCluster(append(options, kfake.DefaultNumPartitions(2), noCompaction)...)
 	w.must(err)
-	w.start(w.t.TempDir())
+}
+
+func (w *world) startCluster() {
+	w.startBroker(kfake.Ports(w.port), kfake.ListenFn(w.network.Listen))
+	w.start(w.tempDir())
 	w.call("POST", "/sluice/v1/cluster/adopt/"+sourceName, nil, nil)
 }
 
@@ -186,7 +190,7 @@ func (w *world) takeOver(kind) {
 	}
 	w.awaitSource()
 	former := w.process
-	w.start(w.t.TempDir())
+	w.start(w.tempDir())
 	w.awaitTakenOver(former)
 }
 
@@ -231,7 +235,7 @@ func (w *world) loseDirectory(kind) {
 		w.settle()
 	}
 	w.bury()
-	w.start(w.t.TempDir())
+	w.start(w.tempDir())
 	if w.broker != nil {
 		w.call("POST", "/sluice/v1/cluster/restore", nil, nil)
 	}

@@ -81,6 +81,9 @@ type world struct {
 	// port is that of the database and the broker. It is reserved on the real machine, in case a connection bypasses the models.
 	port int
 
+	// everyTick supervises the processes, and checks them.
+	everyTick func()
+
 	process     *process
 	processes   []*process
 	running     sync.WaitGroup
@@ -114,7 +117,21 @@ type world struct {
 
 // simulate runs a mirror until it has copied the tables, calls steps, and waits until all is well again.
 func simulate(t *testing.T, seed uint64, s setup, steps func(*world)) {
-	port := ports.Free(t)
+	inWorld(t, ports.Free(t), seed, s, func(w *world) {
+		w.everyTick = func() {
+			w.supervise()
+			w.watchHealth()
+		}
+		w.start(w.tempDir())
+		w.defineGold()
+		steps(w)
+		w.settle()
+		w.checkVersions()
+	})
+}
+
+// inWorld calls run in simulated time, with a world that has no process yet.
+func inWorld(t *testing.T, port int, seed uint64, s setup, run func(*world)) {
 	synctest.Test(t, func(t *testing.T) {
 		w := &world{setup: s, t: t, rand: rand.New(rand.NewPCG(seed, 1)), db: newModel(seed, s.kinds, s.rowTime), lake: mem.New("lake"),
 			port: port, began: time.Now(), fixes: map[string]string{}, trusted: map[kind]time.Time{}, opened: map[string]*delta.Table{},
@@ -126,12 +143,26 @@ func simulate(t *testing.T, seed uint64, s setup, steps func(*world)) {
 		}
 		w.startWriting()
 		defer w.close()
-		w.start(t.TempDir())
-		w.defineGold()
-		steps(w)
-		w.settle()
-		w.checkVersions()
+		run(w)
 	})
+}
+
+// tempDir returns an empty directory. It is in memory if the system allows that, since the nodes would otherwise wait for the disk.
+func (w *world) tempDir() string {
+	dir, err := os.MkdirTemp("/dev/shm", "sluice-simulation-")
+	if err != nil {
+		return w.t.TempDir()
+	}
+	w.t.Cleanup(func() { _ = os.RemoveAll(dir) })
+	return dir
+}
+
+// copyOf returns a copy of a data directory.
+func (w *world) copyOf(dir string) string {
+	synctest.Wait()
+	copied := w.tempDir()
+	w.must(os.CopyFS(copied, os.DirFS(dir)))
+	return copied
 }
 
 func (w *world) close() {
@@ -236,8 +267,7 @@ func (w *world) wait(d time.Duration) {
 		if w.outage.Load() != nil {
 			w.disturbed = time.Now()
 		}
-		w.supervise()
-		w.watchHealth()
+		w.everyTick()
 	}
 }
 

@@ -1,0 +1,150 @@
+package simulation
+
+import (
+	"math/rand/v2"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"sluice.io/sluice/internal/testkit/ports"
+)
+
+// clusterStep is something that happens to a cluster.
+type clusterStep struct {
+	name   string
+	weight int
+	do     func(*cluster, kind)
+}
+
+// incidents happen to nodes.
+var incidents = []clusterStep{
+	{"stall", 8, (*cluster).stall},
+	{"freeze", 3, (*cluster).freeze},
+	{"cut off", 4, (*cluster).cutOff},
+	{"cut off without the lake", 2, (*cluster).cutOffWithoutLake},
+	{"block inbound", 2, (*cluster).blockInbound},
+	{"block outbound", 2, (*cluster).blockOutbound},
+	{"cut a link", 1, (*cluster).cutLink},
+	{"split", 2, (*cluster).split},
+	{"cut all links", 2, (*cluster).cutAll},
+	{"kill", 3, (*cluster).killNode},
+	{"crash", 3, (*cluster).crashNode},
+	{"power off", 2, (*cluster).powerOff},
+	{"kill the majority", 3, (*cluster).killMajority},
+	{"lose the lake", 1, suffering(lakeLost)},
+	{"hanging lake", 1, suffering(lakeHangs)},
+	{"lose a broker", 2, (*cluster).loseBroker},
+	{"lose Kafka", 1, (*cluster).loseKafka},
+
+	{"add a node", 3, (*cluster).addNode},
+	{"scale in", 4, (*cluster).scaleIn},
+	{"scale to zero", 1, (*cluster).scaleToZero},
+	{"restart", 2, (*cluster).restartNode},
+	{"restart in turn", 2, (*cluster).restartInTurn},
+	{"lose a volume", 2, (*cluster).loseVolume},
+	{"restore a volume", 2, (*cluster).restoreVolume},
+	{"erase behind the owner", 3, keyed((*cluster).eraseBehindOwner)},
+}
+
+// operations happen to connectors and tables.
+var operations = []clusterStep{
+	{"create a connector", 5, (*cluster).createConnector},
+	{"reconfigure", 3, (*cluster).reconfigure},
+	{"pause", 2, (*cluster).pause},
+	{"rebuild", 4, (*cluster).rebuild},
+	{"cancel", 1, (*cluster).cancel},
+	{"snapshot", 1, (*cluster).copyAgain},
+	{"erase", 4, keyed((*cluster).erase)},
+	{"add a column", 1, (*cluster).addColumn},
+	{"drop a column", 1, (*cluster).dropColumn},
+	{"store faults", 1, (*cluster).storeFaults},
+}
+
+// keyed returns a step that does nothing to a table without a key.
+func keyed(do func(*cluster, kind)) func(*cluster, kind) {
+	return func(c *cluster, k kind) {
+		if k != keyless {
+			do(c, k)
+		}
+	}
+}
+
+// skipped has the names of steps to leave out, which helps to find the step that a failure needs.
+var skipped = strings.Split(os.Getenv("SLUICE_SKIP_STEPS"), ",")
+
+// take takes the step with a name.
+func (c *cluster) take(name string, k kind) {
+	if slices.Contains(skipped, name) {
+		return
+	}
+	c.note("%s (%s)", strings.ToUpper(name), k)
+	all := slices.Concat(incidents, operations)
+	all[slices.IndexFunc(all, func(s clusterStep) bool { return s.name == name })].do(c, k)
+	c.chooseNode()
+}
+
+func randomClusterStep(r *rand.Rand, steps []clusterStep) string {
+	var names []string
+	for _, s := range steps {
+		names = append(names, slices.Repeat([]string{s.name}, s.weight)...)
+	}
+	return pick(r, names...)
+}
+
+const roundsPerSeed = 2
+
+func TestClusterSeeds(t *testing.T) {
+	port := ports.Consecutive(t, clusterPorts)
+	for _, seed := range seeds(t, 4) {
+		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) { runClusterSeed(t, port, seed) })
+	}
+}
+
+// runClusterSeed takes an incident and up to two further steps in each round. The cluster must then recover by itself, because the
+// next step might wake a task that would otherwise have slept forever.
+func runClusterSeed(t *testing.T, port int, seed uint64) {
+	const ms = time.Millisecond
+	r := rand.New(rand.NewPCG(seed, 3))
+	s := clusterSetup{setup: randomSetup(r), founders: pick(r, 1, 2, 3, 3, 3, 3, 4, 5), latency: pick(r, 0, 2*ms, 20*ms),
+		tinyLimits: r.IntN(2) == 0}
+	s.rowTime = ms
+	s.manyRuns = r.IntN(3) == 0
+	simulateCluster(t, port, seed, s, func(c *cluster) {
+		for round := range roundsPerSeed {
+			if round > 0 {
+				c.recover()
+			}
+			k := pick(r, c.kinds...)
+			names := []string{randomClusterStep(r, incidents)}
+			for range r.IntN(3) {
+				names = append(names, randomClusterStep(r, pick(r, incidents, operations, operations)))
+			}
+			r.Shuffle(len(names), func(i, j int) { names[i], names[j] = names[j], names[i] })
+			for _, name := range names {
+				c.take(name, k)
+				c.wait(time.Duration(r.IntN(pick(r, 100, 1000, 3000))) * ms)
+			}
+		}
+	})
+}
+
+// TestClusterStories takes the steps that a few random seeds might miss.
+func TestClusterStories(t *testing.T) {
+	port := ports.Consecutive(t, clusterPorts)
+	for _, steps := range []string{
+		"erase behind the owner",
+		"restore a volume",
+	} {
+		t.Run(steps, func(t *testing.T) {
+			s := clusterSetup{setup: setup{kinds: []kind{plain}, uploadTime: 200 * time.Millisecond}, founders: 3, latency: 2 * time.Millisecond}
+			simulateCluster(t, port, 1, s, func(c *cluster) {
+				for name := range strings.SplitSeq(steps, ", ") {
+					c.take(name, plain)
+				}
+			})
+		})
+	}
+}

@@ -1,0 +1,209 @@
+package simulation
+
+import (
+	"slices"
+	"time"
+)
+
+// The steps in this file start faults of a cluster. Each fault ends by itself, so the next step meets it.
+
+// victim picks the leader, the owner of a table, or any node.
+func (c *cluster) victim(k kind) *machine {
+	anyNode := pick(c.rand, c.enabled()...)
+	m := pick(c.rand, c.leader(), c.owner(k), anyNode)
+	if m == nil || !m.enabled {
+		return anyNode
+	}
+	return m
+}
+
+// owner returns the machine that merges a silver table, or nil.
+func (c *cluster) owner(k kind) *machine {
+	tasks, _ := c.assignments(sinkName) // a node that does not answer knows no owner
+	if i := slices.IndexFunc(tasks, func(t assignment) bool { return t.Table == c.path(k) }); i >= 0 {
+		return c.machine(tasks[i].Node)
+	}
+	return nil
+}
+
+// shuffled returns the machines of the cluster in random order.
+func (c *cluster) shuffled() []*machine {
+	machines := c.enabled()
+	c.rand.Shuffle(len(machines), func(i, j int) { machines[i], machines[j] = machines[j], machines[i] })
+	return machines
+}
+
+// faultLength picks how long a fault lasts. The lengths lie between those at which a node loses its tasks, its vote, and the health ok.
+func (c *cluster) faultLength() time.Duration {
+	base := pick(c.rand, 2*time.Second, 2*time.Second, 6*time.Second, 6*time.Second, 13*time.Second, okWhileStill+2*sampleEvery)
+	return base + time.Duration(c.rand.IntN(1000))*time.Millisecond
+}
+
+// afflict gives a machine some faults for a while, and returns when they end.
+func (c *cluster) afflict(m *machine, d time.Duration, faults ...fault) time.Time {
+	c.note("    on %s for %v", m, d)
+	until := time.Now().Add(d)
+	for _, f := range faults {
+		m.suffer(f, until)
+	}
+	return until
+}
+
+// isolate drops all packets between a machine and the other nodes.
+func (c *cluster) isolate(m *machine, until time.Time) {
+	for _, other := range c.machines {
+		if other != m {
+			c.links.drop(link{m.name, other.name}, until)
+			c.links.drop(link{other.name, m.name}, until)
+		}
+	}
+}
+
+// freezeAtNextWrite stops a node's traffic with the other nodes and the lake, in the middle of a write to a table. A test cannot stop
+// goroutines, so this is how the others see a frozen process. The lake answers a little later than the nodes, so that the node may get its
+// lease back while a task is still stopping.
+func (c *cluster) freezeAtNextWrite(m *machine, d time.Duration) {
+	lakeDelay := time.Duration(100+c.rand.IntN(500)) * time.Millisecond
+	m.swapAtNextWrite(func() {
+		until := c.afflict(m, d, partitioned)
+		c.isolate(m, until)
+		m.suffer(lakeHangs, until.Add(lakeDelay))
+	})
+	for end := time.Now().Add(3 * time.Second); m.sound() && time.Now().Before(end); {
+		c.wait(tick)
+	}
+	if freeze := m.swapAtNextWrite(nil); freeze != nil { // the node has no table
+		freeze()
+	}
+}
+
+// stall freezes a node for 0.5 to 3 seconds. Half of the stalls outlast the lease, but end before the leader gives the tasks away.
+func (c *cluster) stall(k kind) {
+	d := pick(c.rand, 1020*time.Millisecond, time.Duration(500+c.rand.IntN(2500))*time.Millisecond)
+	c.freezeAtNextWrite(c.victim(k), d)
+}
+
+func (c *cluster) freeze(k kind) { c.freezeAtNextWrite(c.victim(k), c.faultLength()) }
+
+// cutOff separates a node from the others. It still reaches Kafka, the database and the lake.
+func (c *cluster) cutOff(k kind) {
+	m := c.victim(k)
+	c.isolate(m, c.afflict(m, c.faultLength(), partitioned))
+}
+
+func (c *cluster) cutOffWithoutLake(k kind) {
+	m := c.victim(k)
+	c.isolate(m, c.afflict(m, c.faultLength(), partitioned, pick(c.rand, lakeLost, lakeHangs)))
+}
+
+// blockInbound lets nobody connect to a node, whose own connections work. A firewall may drop the packets, or reject them.
+func (c *cluster) blockInbound(k kind) {
+	m := c.victim(k)
+	block := pick(c.rand, c.links.drop, c.links.refuse)
+	until := c.afflict(m, c.faultLength(), partitioned)
+	for _, other := range c.machines {
+		if other != m {
+			block(link{other.name, m.name}, until)
+		}
+	}
+}
+
+// blockOutbound lets a node connect to no other one, although they can connect to it.
+func (c *cluster) blockOutbound(k kind) {
+	m := c.victim(k)
+	block := pick(c.rand, c.links.drop, c.links.refuse)
+	until := c.afflict(m, c.faultLength(), partitioned)
+	for _, other := range c.machines {
+		if other != m {
+			block(link{m.name, other.name}, until)
+		}
+	}
+}
+
+// cutLink separates two nodes, which both still reach the rest.
+func (c *cluster) cutLink(k kind) {
+	a, b := c.victim(k), pick(c.rand, c.enabled()...)
+	if a != b {
+		until := c.afflict(a, c.faultLength(), partitioned)
+		c.afflict(b, time.Until(until), partitioned)
+		c.links.drop(link{a.name, b.name}, until)
+		c.links.drop(link{b.name, a.name}, until)
+	}
+}
+
+// split separates the leader and up to half of the nodes from the rest.
+func (c *cluster) split(k kind) {
+	first := c.victim(k)
+	rest := slices.DeleteFunc(c.shuffled(), func(m *machine) bool { return m == first })
+	side := append(rest[:max(len(rest)-1, 0)/2], first)
+	d := c.faultLength()
+	for _, m := range side {
+		until := c.afflict(m, d, partitioned)
+		for _, other := range c.where(func(m *machine) bool { return !slices.Contains(side, m) }) {
+			c.links.drop(link{m.name, other.name}, until)
+			c.links.drop(link{other.name, m.name}, until)
+		}
+	}
+}
+
+// cutAll separates all nodes from each other, so that there is no leader.
+func (c *cluster) cutAll(kind) {
+	d := c.faultLength()
+	for _, m := range c.enabled() {
+		c.isolate(m, c.afflict(m, d, partitioned))
+	}
+}
+
+func (c *cluster) killNode(k kind) {
+	c.kill(c.victim(k), pick(c.rand, 0, c.faultLength()))
+}
+
+// crashNode kills a node at one of its next writes to the lake.
+func (c *cluster) crashNode(k kind) {
+	if m := c.victim(k); m.running() {
+		m.downTime = pick(c.rand, 0, c.faultLength())
+		m.process.fuse.Store(1 + c.rand.Int64N(10))
+		c.wait(2 * time.Second)
+	}
+}
+
+// powerOff kills a node together with its machine, so that not even its port answers.
+func (c *cluster) powerOff(k kind) {
+	m := c.victim(k)
+	d := c.faultLength()
+	c.isolate(m, c.afflict(m, d, partitioned))
+	c.kill(m, d)
+}
+
+// killMajority kills at least half of the nodes, and perhaps all.
+func (c *cluster) killMajority(kind) {
+	machines := c.shuffled()
+	d := c.faultLength()
+	for _, m := range machines[c.rand.IntN(len(machines)/2+1):] {
+		c.kill(m, d+time.Duration(c.rand.IntN(2000))*time.Millisecond)
+	}
+}
+
+// suffering returns the step that gives one node a fault that needs nothing else.
+func suffering(f fault) func(*cluster, kind) {
+	return func(c *cluster, k kind) { c.afflict(c.victim(k), c.faultLength(), f) }
+}
+
+// loseBroker makes one broker refuse the connections of one node, or of all. A broker that hangs cannot be simulated, because the Kafka
+// client waits for it under a sync.Mutex.
+func (c *cluster) loseBroker(k kind) {
+	broker := brokerName(c.rand.IntN(brokers))
+	d := c.faultLength()
+	for _, m := range pick(c.rand, []*machine{c.victim(k)}, c.enabled()) {
+		c.links.refuse(link{m.name, broker}, c.afflict(m, d, brokerLost))
+	}
+}
+
+// loseKafka makes all brokers refuse the connections of a node.
+func (c *cluster) loseKafka(k kind) {
+	m := c.victim(k)
+	until := c.afflict(m, c.faultLength(), brokerLost)
+	for i := range brokers {
+		c.links.refuse(link{m.name, brokerName(i)}, until)
+	}
+}

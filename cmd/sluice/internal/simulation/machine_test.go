@@ -1,0 +1,195 @@
+package simulation
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"sluice.io/sluice/connectors/store/faultstore"
+	"sluice.io/sluice/internal/standin"
+)
+
+// shutdownTimeout is shorter than the default, because a killed process uses all of it to end.
+const shutdownTimeout = 10 * time.Second
+
+// fault is something that a machine can suffer from for a while.
+type fault int
+
+const (
+	// partitioned is a machine with a link to another node that does not work.
+	partitioned fault = iota
+	lakeLost
+	// lakeHangs makes requests wait until the fault ends, even if they are canceled. They then take effect.
+	lakeHangs
+	brokerLost
+	diskSlow
+	diskFull
+	diskHangs
+)
+
+// machine is the place of a node. It keeps its name, its address and its data directory when the process ends.
+type machine struct {
+	name, address string
+
+	// These belong to the goroutine that takes the steps.
+	process *process // nil while none runs
+	dir     string
+	// enabled means that the service manager starts a process if there is none, but not before startAt.
+	enabled bool
+	startAt time.Time
+	// downTime is how long the service manager waits after the present process has ended.
+	downTime time.Duration
+	// stopping is when the process got SIGTERM, or zero.
+	stopping time.Time
+
+	mu    sync.Mutex
+	until map[fault]time.Time
+	// atNextWrite, unless it is nil, is called once, when the node writes to a table.
+	atNextWrite func()
+}
+
+func (m *machine) String() string { return m.name }
+
+func (m *machine) suffer(f fault, until time.Time) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.until[f] = later(m.until[f], until)
+}
+
+// remaining returns how long a fault will last. The result is not positive if the machine does not have it.
+func (m *machine) remaining(f fault) time.Duration {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return time.Until(m.until[f])
+}
+
+// faultsEnd returns when the last of its faults ends, or has ended.
+func (m *machine) faultsEnd() (end time.Time) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for until := range maps.Values(m.until) {
+		end = later(end, until)
+	}
+	return end
+}
+
+func (m *machine) running() bool {
+	return m.process != nil && m.stopping.IsZero() && !m.process.dead.Load()
+}
+
+// sound reports whether the node runs and has no fault.
+func (m *machine) sound() bool { return m.running() && !time.Now().Before(m.faultsEnd()) }
+
+// swapAtNextWrite sets atNextWrite, and returns its former value.
+func (m *machine) swapAtNextWrite(f func()) (former func()) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	former, m.atNextWrite = m.atNextWrite, f
+	return former
+}
+
+// reachLake precedes each request of the node to the lake.
+func (m *machine) reachLake(key string, writes bool) error {
+	if writes && !strings.HasPrefix(key, "_sluice/") {
+		if f := m.swapAtNextWrite(nil); f != nil {
+			f()
+		}
+	}
+	for m.remaining(lakeHangs) > 0 {
+		time.Sleep(m.remaining(lakeHangs))
+	}
+	if m.remaining(lakeLost) > 0 {
+		return fmt.Errorf("%s: %w", key, faultstore.ErrUnavailable)
+	}
+	return nil
+}
+
+// start starts the node of a machine.
+func (c *cluster) start(m *machine) {
+	p := &process{dir: m.dir, machine: m, endpoint: &endpoint{network: c.links, machine: m.name, latency: c.latency}}
+	ctx := standin.With[standin.Listen](c.surroundings(p), func(network, address string) (net.Listener, error) {
+		if address == restAddress {
+			return p.network.Listen(network, address)
+		}
+		return p.endpoint.listen(network, address)
+	})
+	ctx = standin.With[standin.Dial](ctx, func(ctx context.Context, _, address string) (net.Conn, error) {
+		return p.endpoint.dial(ctx, c.names[address], address)
+	})
+	if c.tinyLimits {
+		ctx = standin.With[standin.MovesAtOnce](ctx, 1)
+		ctx = standin.With[standin.LogEntries](ctx, 4)
+	}
+	seeds := make([]string, c.founders)
+	for i := range seeds {
+		seeds[i] = c.machines[i].address
+	}
+	if !slices.Contains(seeds, m.address) { // the founders may all have left
+		for _, other := range c.machines[c.founders:] {
+			seeds = append(seeds, other.address)
+		}
+	}
+	m.process = p
+	m.enabled = true
+	m.stopping = time.Time{}
+	m.downTime = 0
+	c.launch(ctx, p, c.runNode, map[string]string{"node.id": m.name, "peer.listen": m.address, "cluster.join": strings.Join(seeds, ","),
+		"kafka.bootstrap.servers": strings.Join(c.broker.ListenAddrs(), ","), "shutdown.timeout": shutdownTimeout.String()})
+	c.running.Go(func() { c.watchProgress(p) })
+}
+
+// stop sends SIGTERM to the node of a machine.
+func (c *cluster) stop(m *machine) {
+	if m.running() {
+		m.stopping = time.Now()
+		m.process.stop()
+	}
+}
+
+// kill kills the node of a machine, which starts again after some time.
+func (c *cluster) kill(m *machine, downTime time.Duration) {
+	if m.process != nil {
+		m.downTime = downTime
+		m.process.kill()
+		c.superviseMachine(m)
+	}
+}
+
+// superviseMachine does the work of a service manager.
+func (c *cluster) superviseMachine(m *machine) {
+	switch p := m.process; {
+	case p == nil:
+	case p.dead.Load():
+		c.note("%s has died", m)
+		m.dir = c.copyOf(p.dir) // the goroutines of the process go on writing to the original
+		p.stop()
+		m.vacate()
+	case p.ended.Load():
+		c.note("%s has ended: %v", m, p.err)
+		if m.stopping.IsZero() && time.Since(m.faultsEnd()) > 5*time.Second && time.Since(c.outageEnd) > 5*time.Second {
+			c.fatal("%s has ended without a cause: %v", m, p.err)
+		}
+		if p.err != nil && !errors.Is(p.err, context.Canceled) {
+			m.downTime = max(m.downTime, time.Second)
+		}
+		p.kill()
+		m.vacate()
+	case !m.stopping.IsZero() && time.Since(later(m.stopping, m.faultsEnd())) > 2*shutdownTimeout:
+		c.fatal("%s has not stopped within twice its shutdown.timeout", m)
+	}
+	if m.process == nil && m.enabled && !time.Now().Before(m.startAt) {
+		c.note("%s starts", m)
+		c.start(m)
+	}
+}
+
+func (m *machine) vacate() {
+	m.process = nil
+	m.startAt = time.Now().Add(m.downTime)
+}

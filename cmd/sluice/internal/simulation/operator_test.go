@@ -1,0 +1,187 @@
+package simulation
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"time"
+)
+
+// The steps in this file are what an operator does with a cluster. Where the manual says to wait for all nodes first, they do.
+
+func (c *cluster) addNode(kind) {
+	if spare := c.where(func(m *machine) bool { return !m.enabled && m.process == nil }); len(spare) > 0 {
+		c.awaitNodes() // an empty node that reaches no other one might found a cluster
+		m := pick(c.rand, spare...)
+		c.note("%s is added", m)
+		c.start(m)
+	}
+}
+
+// scaleIn stops some nodes for good, at about the same time. Sometimes another node has just been killed, and will return.
+func (c *cluster) scaleIn(kind) {
+	c.awaitNodes()
+	machines := c.shuffled()
+	if len(machines) == 1 {
+		return
+	}
+	leaving := machines[:1+c.rand.IntN(len(machines)-1)]
+	for _, m := range leaving {
+		c.note("%s leaves", m)
+		m.enabled = false
+		c.stop(m)
+		c.wait(pick(c.rand, 0, 0, 20*time.Millisecond, 300*time.Millisecond))
+	}
+	c.awaitStopped(leaving...)
+}
+
+func (c *cluster) awaitStopped(machines ...*machine) {
+	c.await(func() error {
+		if i := slices.IndexFunc(machines, func(m *machine) bool { return m.process != nil && !m.stopping.IsZero() }); i >= 0 {
+			return fmt.Errorf("%s is still stopping", machines[i])
+		}
+		return nil
+	})
+}
+
+// stopAll stops all nodes at once, and returns their machines. The first one keeps the only vote.
+func (c *cluster) stopAll() []*machine {
+	c.awaitNodes()
+	machines := c.enabled()
+	for _, m := range machines {
+		m.enabled = false
+		c.stop(m)
+	}
+	c.awaitStopped(machines...)
+	return machines
+}
+
+// startSoon lets the service manager start some nodes, in any order.
+func (c *cluster) startSoon(machines []*machine) {
+	for _, m := range machines {
+		m.enabled = true
+		m.startAt = time.Now().Add(time.Duration(c.rand.IntN(2000)) * time.Millisecond)
+	}
+}
+
+// scaleToZero stops all nodes, and starts some of them again, as a StatefulSet would.
+func (c *cluster) scaleToZero(kind) {
+	machines := c.stopAll()
+	c.startSoon(machines[:1+c.rand.IntN(len(machines))])
+}
+
+// restartNode stops a node whatever else is happening, and starts it again.
+func (c *cluster) restartNode(k kind) {
+	m := c.victim(k)
+	m.downTime = pick(c.rand, 0, c.faultLength())
+	c.note("%s stops for %v", m, m.downTime)
+	c.stop(m)
+}
+
+// restartInTurn restarts each node as soon as the previous one is ready.
+func (c *cluster) restartInTurn(kind) {
+	for _, m := range c.shuffled() {
+		c.stop(m)
+		c.awaitStopped(m)
+		c.await(func() error { return m.ask("/readyz", nil) })
+	}
+}
+
+// loseVolume kills a node and empties its data directory, if the others have a majority without it.
+func (c *cluster) loseVolume(k kind) {
+	c.awaitNodes()
+	if len(c.enabled()) < 3 {
+		return
+	}
+	c.awaitVoters()
+	m := c.victim(k)
+	c.kill(m, tick)
+	m.dir = c.tempDir()
+	c.awaitNodes()
+}
+
+// awaitVoters waits until the nodes that run have taken over the votes.
+func (c *cluster) awaitVoters() {
+	c.await(func() error {
+		members := c.process.machine.members()
+		voters := slices.DeleteFunc(slices.Clone(members), func(m member) bool { return !m.Voter || !c.machine(m.ID).sound() })
+		if len(voters) < 3 {
+			return fmt.Errorf("fewer than three of the nodes vote: %+v", members)
+		}
+		return nil
+	})
+}
+
+// restoreVolume takes a backup of the stopped cluster, lets the cluster go on, and then restores the volume of the node that had the only
+// vote. The other nodes reach it five seconds late.
+func (c *cluster) restoreVolume(k kind) {
+	if len(c.enabled()) < 3 {
+		return
+	}
+	machines := c.stopAll()
+	m := machines[0]
+	backup := c.copyOf(m.dir)
+	c.startSoon(machines)
+	c.awaitNodes()
+	c.awaitVoters()
+	c.createConnector(k)
+	c.requests.Wait()
+	c.kill(m, tick)
+	m.dir = backup
+	c.isolate(m, c.afflict(m, 5*time.Second, partitioned))
+	c.wait(2 * time.Second)
+	c.createConnectorOn(m)
+	c.awaitNodes()
+}
+
+// createConnector asks any node for a change, even one that has a fault.
+func (c *cluster) createConnector(k kind) { c.createConnectorOn(c.victim(k)) }
+
+// createConnectorOn asks a node once to create a connector that does nothing, and does not wait for the answer.
+func (c *cluster) createConnectorOn(m *machine) {
+	p := m.process
+	if p == nil {
+		return
+	}
+	c.serial++
+	name := fmt.Sprint("spare", c.serial)
+	body := map[string]any{"name": name, "initial_state": "STOPPED",
+		"config": map[string]string{"connector.class": "LakehouseSink", "topics": name}}
+	c.requests.Go(func() {
+		err := p.request("POST", "/connectors", body, nil)
+		c.note("%s answers the creation of %s: %v", m, name, err)
+		if err == nil {
+			c.locked(func() { c.acknowledged = append(c.acknowledged, name) })
+		}
+	})
+}
+
+// reconfigure gives the sink's tasks a new configuration, and so new epochs.
+func (c *cluster) reconfigure(kind) {
+	c.serial++
+	c.await(func() error {
+		return c.configure(map[string]string{"commit.interval.ms": strconv.Itoa(2000 + c.serial)})
+	})
+}
+
+func (c *cluster) pause(kind) {
+	connector := "/connectors/" + pick(c.rand, sourceName, sinkName)
+	c.call("PUT", connector+pick(c.rand, "/pause", "/stop"), nil, nil)
+	c.wait(c.faultLength())
+	c.call("PUT", connector+"/resume", nil, nil)
+}
+
+// eraseBehindOwner erases a person while the table's owner, which may have the person's row in memory, is frozen or cut off.
+func (c *cluster) eraseBehindOwner(k kind) {
+	c.awaitTable(k, c.db.all()[0])
+	if m := c.owner(k); m != nil {
+		d := time.Duration(10+c.rand.IntN(15)) * time.Second
+		if c.rand.IntN(2) == 0 {
+			c.freezeAtNextWrite(m, d)
+		} else {
+			c.isolate(m, c.afflict(m, d, partitioned))
+		}
+		c.chooseNode()
+	}
+	c.erase(k)
+}

@@ -1,0 +1,60 @@
+package simulation
+
+import (
+	"slices"
+	"time"
+)
+
+// okWhileStill is how long a node may call a table ok that is not being updated. The manual says 30 seconds. The rest covers the interval
+// of commits, the moment in which the verdict travels, and the interval of the samples.
+const okWhileStill = 30*time.Second + 3*sampleEvery
+
+// progress is what a watcher remembers of a table.
+type progress struct {
+	// shown is the newest transaction that the table has shown, and advanced is when that was noticed.
+	shown    uint64
+	advanced time.Time
+	// ok is for how long the node has called the table ok since then. Interruptions do not reset it.
+	ok time.Duration
+}
+
+// watchProgress fails the run if a node calls a table ok that is wrong or is not being updated, although the application keeps writing.
+// Each node has its own watcher, since one that is cut off must not say ok either. It returns when the process is dead.
+func (c *cluster) watchProgress(p *process) {
+	seen := map[string]progress{}
+	for {
+		time.Sleep(sampleEvery)
+		if p.dead.Load() {
+			return
+		}
+		var tables []health
+		_ = p.request("GET", "/sluice/v1/tables", nil, &tables) // a node that does not answer calls no table ok
+		for path, shows := range c.busyTables() {
+			s := seen[path]
+			x, err := shows()
+			switch {
+			case err == nil && x.commit > s.shown:
+				s = progress{shown: x.commit, advanced: time.Now()}
+			case slices.Contains(tables, health{Path: path, Health: "ok"}):
+				s.ok += sampleEvery
+			}
+			if s.ok > okWhileStill {
+				c.fail("%s has called %s ok for %v, but it has not advanced since %v (%v)", p.machine, path, s.ok, s.advanced.Sub(c.began), err)
+			}
+			seen[path] = s
+		}
+	}
+}
+
+// busyTables returns, by path, functions that return the transaction that a table shows.
+func (c *cluster) busyTables() map[string]func() (*transaction, error) {
+	tables := map[string]func() (*transaction, error){goldPath: func() (*transaction, error) {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		return c.goldShows()
+	}}
+	for _, k := range c.busy() {
+		tables[c.path(k)] = func() (*transaction, error) { return c.shows(k) }
+	}
+	return tables
+}
