@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kfake"
+
+	"sluice.io/sluice/connectors/config"
 )
 
 const (
@@ -98,16 +100,19 @@ func (c *cluster) startBrokers() {
 	c.startBroker(kfake.Ports(ports...), kfake.ListenFn(kafka.listen))
 }
 
+// createConnectors gives the cluster the connectors that a mirror would have.
 func (c *cluster) createConnectors() {
+	source := c.sourceProperties()
+	source[config.FollowKey] = "true"
 	sink := c.sinkProperties()
 	sink["connector.class"] = "LakehouseSink"
 	sink["cdc.format"] = "debezium"
-	sink["silver.snapshot.sweep.max.percent"] = "100" // as in a mirror
+	sink["silver.snapshot.sweep.max.percent"] = "100"
 	sink["topics.regex"] = regexp.QuoteMeta(topicPrefix) + ".+"
 	if !c.variablePath {
 		sink["transactions.source"] = sourceName
 	}
-	c.call("PUT", "/connectors/"+sourceName+"/config", c.sourceProperties(), nil)
+	c.call("PUT", "/connectors/"+sourceName+"/config", source, nil)
 	c.call("PUT", "/connectors/"+sinkName+"/config", sink, nil)
 	c.defineGold()
 }

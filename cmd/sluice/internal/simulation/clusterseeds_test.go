@@ -36,6 +36,9 @@ var incidents = []clusterStep{
 	{"kill the majority", 3, (*cluster).killMajority},
 	{"lose the lake", 1, suffering(lakeLost)},
 	{"hanging lake", 1, suffering(lakeHangs)},
+	{"slow disk", 2, suffering(diskSlow)},
+	{"full disk", 2, suffering(diskFull)},
+	{"hanging disk", 2, suffering(diskHangs)},
 	{"lose a broker", 2, (*cluster).loseBroker},
 	{"lose Kafka", 1, (*cluster).loseKafka},
 

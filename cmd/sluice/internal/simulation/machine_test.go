@@ -4,19 +4,25 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"maps"
 	"net"
 	"slices"
 	"strings"
 	"sync"
+	"syscall"
 	"time"
 
 	"sluice.io/sluice/connectors/store/faultstore"
 	"sluice.io/sluice/internal/standin"
 )
 
-// shutdownTimeout is shorter than the default, because a killed process uses all of it to end.
-const shutdownTimeout = 10 * time.Second
+const (
+	// shutdownTimeout is shorter than the default, because a killed process uses all of it to end.
+	shutdownTimeout = 10 * time.Second
+	// slowWrite is how long a slow disk takes for a write.
+	slowWrite = 350 * time.Millisecond
+)
 
 // fault is something that a machine can suffer from for a while.
 type fault int
@@ -110,6 +116,19 @@ func (m *machine) reachLake(key string, writes bool) error {
 	return nil
 }
 
+// reachDisk precedes each write of Raft to the data directory.
+func (m *machine) reachDisk(ctx context.Context, path string) error {
+	switch {
+	case m.remaining(diskFull) > 0:
+		return &fs.PathError{Op: "write", Path: path, Err: syscall.ENOSPC}
+	case m.remaining(diskHangs) > 0:
+		return sleep(ctx, m.remaining(diskHangs))
+	case m.remaining(diskSlow) > 0:
+		return sleep(ctx, slowWrite)
+	}
+	return nil
+}
+
 // start starts the node of a machine.
 func (c *cluster) start(m *machine) {
 	p := &process{dir: m.dir, machine: m, endpoint: &endpoint{network: c.links, machine: m.name, latency: c.latency}}
@@ -122,6 +141,7 @@ func (c *cluster) start(m *machine) {
 	ctx = standin.With[standin.Dial](ctx, func(ctx context.Context, _, address string) (net.Conn, error) {
 		return p.endpoint.dial(ctx, c.names[address], address)
 	})
+	ctx = standin.With[standin.Disk](ctx, m.reachDisk)
 	if c.tinyLimits {
 		ctx = standin.With[standin.MovesAtOnce](ctx, 1)
 		ctx = standin.With[standin.LogEntries](ctx, 4)
