@@ -11,6 +11,7 @@ import (
 	"sluice.io/sluice/connectors/kafka"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/connectors/store/cache"
+	"sluice.io/sluice/internal/standin"
 	"sluice.io/sluice/worker/commit"
 )
 
@@ -84,7 +85,7 @@ type clients struct {
 }
 
 type sharedClient struct {
-	mu   sync.Mutex // held while dialing
+	mu   standin.Mutex // held while dialing
 	c    *kafka.Client
 	refs int // under clients.mu
 }
