@@ -45,6 +45,8 @@ type cluster struct {
 	links    *network
 	machines []*machine
 	names    map[string]string // of the machines of nodes and brokers, by address
+	// faultsLast makes the faults that begin now last until they are repaired.
+	faultsLast bool
 	// turn rotates the operator's requests over the nodes.
 	turn int
 	// outageEnd is the last time at which the lake had faults for all nodes.

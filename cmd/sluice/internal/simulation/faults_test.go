@@ -35,6 +35,9 @@ func (c *cluster) shuffled() []*machine {
 
 // faultLength picks how long a fault lasts. The lengths lie between those at which a node loses its tasks, its vote, and the health ok.
 func (c *cluster) faultLength() time.Duration {
+	if c.faultsLast {
+		return 2 * finishWithin
+	}
 	base := pick(c.rand, 2*time.Second, 2*time.Second, 6*time.Second, 6*time.Second, 13*time.Second, okWhileStill+2*sampleEvery)
 	return base + time.Duration(c.rand.IntN(1000))*time.Millisecond
 }
@@ -189,12 +192,18 @@ func suffering(f fault) func(*cluster, kind) {
 	return func(c *cluster, k kind) { c.afflict(c.victim(k), c.faultLength(), f) }
 }
 
-// loseBroker makes one broker refuse the connections of one node, or of all. A broker that hangs cannot be simulated, because the Kafka
-// client waits for it under a sync.Mutex.
+// loseBroker makes one broker refuse the connections of a node. A broker that hangs cannot be simulated, because the Kafka client waits
+// for it under a sync.Mutex.
 func (c *cluster) loseBroker(k kind) {
+	m := c.victim(k)
+	c.links.refuse(link{m.name, brokerName(c.rand.IntN(brokers))}, c.afflict(m, c.faultLength(), brokerLost))
+}
+
+// stopBroker makes one broker refuse all connections. Its partitions get no other leader.
+func (c *cluster) stopBroker(kind) {
 	broker := brokerName(c.rand.IntN(brokers))
 	d := c.faultLength()
-	for _, m := range pick(c.rand, []*machine{c.victim(k)}, c.enabled()) {
+	for _, m := range c.enabled() {
 		c.links.refuse(link{m.name, broker}, c.afflict(m, d, brokerLost))
 	}
 }
@@ -205,5 +214,45 @@ func (c *cluster) loseKafka(k kind) {
 	until := c.afflict(m, c.faultLength(), brokerLost)
 	for i := range brokers {
 		c.links.refuse(link{m.name, brokerName(i)}, until)
+	}
+}
+
+// sickDisk returns the step that gives the disk of a node a fault, and then gives the node something to write.
+func sickDisk(f fault) func(*cluster, kind) {
+	return func(c *cluster, k kind) {
+		c.afflict(c.victim(k), c.faultLength(), f)
+		c.createConnector(k)
+	}
+}
+
+// healWithin is how long a cluster may take to work around a sick node. The manual says about half a minute for the slowest case, to which
+// a task that does not stop adds the 30 seconds that it has for its release.
+const healWithin = 75 * time.Second
+
+// lasting returns a step that starts the fault of one node, and ends it only when the others have taken over: all tables are fresh, and
+// the cluster accepts changes.
+func lasting(start func(*cluster, kind)) func(*cluster, kind) {
+	return func(c *cluster, k kind) {
+		c.awaitNodes()
+		if len(c.enabled()) < 3 {
+			return
+		}
+		c.awaitVoters()
+		began := time.Now()
+		c.faultsLast = true
+		start(c, k)
+		c.faultsLast = false
+		c.wait(3 * time.Second)
+		c.catchUp()
+		c.reconfigure(k)
+		c.catchUp()
+		if took := time.Since(began); took > healWithin {
+			c.fatal("the other nodes have needed %v to take over", took)
+		}
+		c.note("the fault ends")
+		c.links.repair()
+		for _, m := range c.machines {
+			m.repair()
+		}
 	}
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"maps"
 	"net"
 	"slices"
 	"strings"
@@ -75,11 +74,32 @@ func (m *machine) remaining(f fault) time.Duration {
 	return time.Until(m.until[f])
 }
 
+// outlast waits until a fault has ended.
+func (m *machine) outlast(ctx context.Context, f fault) error {
+	for m.remaining(f) > 0 {
+		if err := sleep(ctx, min(m.remaining(f), tick)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// repair ends all faults of the machine.
+func (m *machine) repair() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for f, until := range m.until {
+		if time.Now().Before(until) {
+			m.until[f] = time.Now()
+		}
+	}
+}
+
 // faultsEnd returns when the last of its faults ends, or has ended.
 func (m *machine) faultsEnd() (end time.Time) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	for until := range maps.Values(m.until) {
+	for _, until := range m.until {
 		end = later(end, until)
 	}
 	return end
@@ -107,9 +127,7 @@ func (m *machine) reachLake(key string, writes bool) error {
 			f()
 		}
 	}
-	for m.remaining(lakeHangs) > 0 {
-		time.Sleep(m.remaining(lakeHangs))
-	}
+	_ = m.outlast(context.Background(), lakeHangs) // that context never ends
 	if m.remaining(lakeLost) > 0 {
 		return fmt.Errorf("%s: %w", key, faultstore.ErrUnavailable)
 	}
@@ -122,7 +140,7 @@ func (m *machine) reachDisk(ctx context.Context, path string) error {
 	case m.remaining(diskFull) > 0:
 		return &fs.PathError{Op: "write", Path: path, Err: syscall.ENOSPC}
 	case m.remaining(diskHangs) > 0:
-		return sleep(ctx, m.remaining(diskHangs))
+		return m.outlast(ctx, diskHangs)
 	case m.remaining(diskSlow) > 0:
 		return sleep(ctx, slowWrite)
 	}

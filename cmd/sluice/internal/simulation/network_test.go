@@ -64,6 +64,17 @@ func (n *network) refuse(l link, until time.Time) {
 	}
 }
 
+// repair makes all links work.
+func (n *network) repair() {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	clear(n.dropsUntil)
+	clear(n.refusesUntil)
+	for c := range n.conns {
+		c.wake()
+	}
+}
+
 // kill closes the ports and connections of a process, as the operating system does.
 func (e *endpoint) kill() {
 	e.network.mu.Lock()
@@ -105,7 +116,7 @@ func (e *endpoint) dial(ctx context.Context, to, address string) (net.Conn, erro
 		case c != nil:
 			return c, nil
 		}
-		if err := sleep(ctx, wait); err != nil {
+		if err := sleep(ctx, min(wait, time.Second)); err != nil {
 			return nil, &net.OpError{Op: "dial", Net: "tcp", Err: err}
 		}
 	}

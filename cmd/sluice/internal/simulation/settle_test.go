@@ -29,12 +29,7 @@ func newOwed() owed {
 // settle waits, while the writes go on, until all work is finished, all tables have caught up with the present, and health is ok.
 func (w *world) settle() {
 	w.await(w.finished)
-	now := w.db.newest()
-	for _, k := range w.kinds {
-		w.awaitTable(k, now)
-	}
-	w.await(func() error { return w.stateReaches(now) })
-	w.await(func() error { return w.goldReaches(now) })
+	w.catchUp()
 	w.await(w.healthy)
 	w.checkErased()
 	w.locked(func() {
@@ -42,6 +37,16 @@ func (w *world) settle() {
 		w.wholeGold = !w.variablePath
 	})
 	w.note("all is well")
+}
+
+// catchUp waits until all tables show the present, or a later time.
+func (w *world) catchUp() {
+	now := w.db.newest()
+	for _, k := range w.kinds {
+		w.awaitTable(k, now)
+	}
+	w.await(func() error { return w.stateReaches(now) })
+	w.await(func() error { return w.goldReaches(now) })
 }
 
 // awaitTable waits until a silver table shows a transaction, or a later one.

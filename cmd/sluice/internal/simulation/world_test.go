@@ -170,6 +170,9 @@ func (w *world) close() {
 	for _, p := range w.processes {
 		p.kill()
 		p.stop()
+		if p.machine != nil {
+			p.machine.repair()
+		}
 	}
 	w.running.Wait()
 	if w.broker != nil {
