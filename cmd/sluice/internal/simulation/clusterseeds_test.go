@@ -21,7 +21,8 @@ type clusterStep struct {
 
 // incidents happen to nodes.
 var incidents = []clusterStep{
-	{"stall", 8, (*cluster).stall},
+	{"stall", 5, (*cluster).stall},
+	{"stall the owner", 3, (*cluster).stallOwner},
 	{"freeze", 3, (*cluster).freeze},
 	{"cut off", 4, (*cluster).cutOff},
 	{"cut off without the lake", 2, (*cluster).cutOffWithoutLake},
@@ -53,8 +54,10 @@ var incidents = []clusterStep{
 	{"keep a hanging disk", 1, lasting(sickDisk(diskHangs))},
 
 	{"add a node", 3, (*cluster).addNode},
-	{"scale in", 4, (*cluster).scaleIn},
-	{"scale to zero", 1, (*cluster).scaleToZero},
+	{"scale in", 3, (*cluster).scaleIn},
+	{"scale to one", 1, (*cluster).scaleToOne},
+	{"leave a silent node", 1, (*cluster).leaveSilentNode},
+	{"scale to zero", 2, (*cluster).scaleToZero},
 	{"restart", 2, (*cluster).restartNode},
 	{"restart in turn", 2, (*cluster).restartInTurn},
 	{"lose a volume", 2, (*cluster).loseVolume},
@@ -147,14 +150,20 @@ func runClusterSeed(t *testing.T, port int, seed uint64) {
 // TestClusterStories takes the steps that a few random seeds might miss.
 func TestClusterStories(t *testing.T) {
 	port := ports.Consecutive(t, clusterPorts)
-	for _, steps := range []string{
-		"erase behind the owner",
-		"restore a volume",
+	for _, story := range []struct {
+		nodes int
+		steps string
+	}{
+		{3, "stall the owner"},
+		{3, "leave a silent node"},
+		{3, "erase behind the owner"},
+		{3, "restore a volume"},
 	} {
-		t.Run(steps, func(t *testing.T) {
-			s := clusterSetup{setup: setup{kinds: []kind{plain}, uploadTime: 200 * time.Millisecond}, founders: 3, latency: 2 * time.Millisecond}
+		t.Run(story.steps, func(t *testing.T) {
+			s := clusterSetup{setup: setup{kinds: []kind{plain}, uploadTime: 200 * time.Millisecond}, founders: story.nodes,
+				latency: 20 * time.Millisecond}
 			simulateCluster(t, port, 1, s, func(c *cluster) {
-				for name := range strings.SplitSeq(steps, ", ") {
+				for name := range strings.SplitSeq(story.steps, ", ") {
 					c.take(name, plain)
 				}
 			})

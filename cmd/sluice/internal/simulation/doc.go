@@ -9,10 +9,13 @@
 //  3. no masked, excluded or erased value is stored where it must not be (secrets_test.go);
 //  4. a table that is wrong or stale is not ok, and health returns to ok by itself (health_test.go).
 //
-// To run other seeds than the usual ones:
+// TestClusterSeeds runs the same tables on up to five nodes, with Kafka between the source and the sink. Its steps (clusterseeds_test.go)
+// add scaling, kills, stalls, partitions, and faults of disks and brokers. It also checks that:
 //
-//	SLUICE_SEEDS=FIRST,COUNT go test ./cmd/sluice/internal/simulation -run TestSeeds
+//  5. after the faults, all tables catch up without a command (cluster_test.go);
+//  6. no node calls a table ok that has not been updated for longer than the manual says (progress_test.go);
+//  7. a majority has a leader, every acknowledged change is on every node, and each task comes to rest on one node (agreement_test.go);
+//  8. the other nodes take over while the fault of one node lasts (lasting in faults_test.go).
 //
-// A failure prints its seed, its steps and the nodes' warnings; SLUICE_TEST_LOG=1 adds their other messages and all commits. A seed fixes
-// the tables, the settings and the choice of steps. It does not fix the order in which goroutines run, so a race may need -count to recur.
+// CONTRIBUTING.md says how to run other seeds, and how to read a failure.
 package simulation

@@ -80,10 +80,23 @@ func (c *cluster) freezeAtNextWrite(m *machine, d time.Duration) {
 	}
 }
 
-// stall freezes a node for 0.5 to 3 seconds. Half of the stalls outlast the lease, but end before the leader gives the tasks away.
+// stall freezes a node for 0.5 to 3 seconds.
 func (c *cluster) stall(k kind) {
-	d := pick(c.rand, 1020*time.Millisecond, time.Duration(500+c.rand.IntN(2500))*time.Millisecond)
-	c.freezeAtNextWrite(c.victim(k), d)
+	c.freezeAtNextWrite(c.victim(k), time.Duration(500+c.rand.IntN(2500))*time.Millisecond)
+}
+
+// stallOwner freezes the owner of a table for longer than its lease, but not so long that the leader gives its tasks away. The owner is
+// a follower, since an election would change the Raft state, which wakes all nodes.
+func (c *cluster) stallOwner(k kind) {
+	m := c.owner(k)
+	if m == nil {
+		return
+	}
+	if m == c.leader() {
+		c.note("leadership moves: %v", c.try("PUT", "/sluice/v1/cluster/leader", nil, nil))
+		c.wait(2 * time.Second)
+	}
+	c.freezeAtNextWrite(m, 1020*time.Millisecond)
 }
 
 func (c *cluster) freeze(k kind) { c.freezeAtNextWrite(c.victim(k), c.faultLength()) }

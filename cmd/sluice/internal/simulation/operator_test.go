@@ -18,21 +18,40 @@ func (c *cluster) addNode(kind) {
 	}
 }
 
-// scaleIn stops some nodes for good, at about the same time. Sometimes another node has just been killed, and will return.
+// scaleIn stops some nodes for good, at about the same time.
 func (c *cluster) scaleIn(kind) {
 	c.awaitNodes()
 	machines := c.shuffled()
-	if len(machines) == 1 {
+	c.remove(machines[1+c.rand.IntN(max(len(machines)-1, 1)):], pick(c.rand, 0, 20*time.Millisecond, 300*time.Millisecond))
+}
+
+// scaleToOne stops all nodes but one at the same time, which needs the most changes of votes.
+func (c *cluster) scaleToOne(kind) {
+	c.awaitNodes()
+	c.remove(c.shuffled()[1:], 0)
+}
+
+// leaveSilentNode stops all nodes but one, which is silent for three seconds. The last of them must wait, and give it the vote.
+func (c *cluster) leaveSilentNode(kind) {
+	c.awaitNodes()
+	if len(c.enabled()) < 3 {
 		return
 	}
-	leaving := machines[:1+c.rand.IntN(len(machines)-1)]
-	for _, m := range leaving {
+	c.awaitVoters()
+	machines := c.shuffled()
+	c.isolate(machines[0], c.afflict(machines[0], 3*time.Second, partitioned))
+	c.remove(machines[1:], 0)
+}
+
+// remove stops nodes for good, with a pause between two of them.
+func (c *cluster) remove(machines []*machine, pause time.Duration) {
+	for _, m := range machines {
 		c.note("%s leaves", m)
 		m.enabled = false
 		c.stop(m)
-		c.wait(pick(c.rand, 0, 0, 20*time.Millisecond, 300*time.Millisecond))
+		c.wait(pause)
 	}
-	c.awaitStopped(leaving...)
+	c.awaitStopped(machines...)
 }
 
 func (c *cluster) awaitStopped(machines ...*machine) {
@@ -48,11 +67,7 @@ func (c *cluster) awaitStopped(machines ...*machine) {
 func (c *cluster) stopAll() []*machine {
 	c.awaitNodes()
 	machines := c.enabled()
-	for _, m := range machines {
-		m.enabled = false
-		c.stop(m)
-	}
-	c.awaitStopped(machines...)
+	c.remove(machines, 0)
 	return machines
 }
 
@@ -67,7 +82,7 @@ func (c *cluster) startSoon(machines []*machine) {
 // scaleToZero stops all nodes, and starts some of them again, as a StatefulSet would.
 func (c *cluster) scaleToZero(kind) {
 	machines := c.stopAll()
-	c.startSoon(machines[:1+c.rand.IntN(len(machines))])
+	c.startSoon(machines[:pick(c.rand, 1, 1+c.rand.IntN(len(machines)))])
 }
 
 // restartNode stops a node whatever else is happening, and starts it again.

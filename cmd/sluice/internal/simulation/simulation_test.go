@@ -1,7 +1,6 @@
 package simulation
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -57,11 +56,23 @@ func readFromKafka(ctx context.Context) error {
 
 const stepsPerSeed = 5
 
-// seeds returns the seeds that SLUICE_SEEDS selects, or else the first few.
-func seeds(t *testing.T, few int) (seeds []uint64) {
-	var first, count uint64
-	if _, err := fmt.Sscanf(cmp.Or(os.Getenv("SLUICE_SEEDS"), fmt.Sprint("1,", few)), "%d,%d", &first, &count); err != nil {
-		t.Fatalf("SLUICE_SEEDS must be FIRST,COUNT: %v", err)
+// seedsPerRun is the number of seeds for each value of SLUICE_SEED.
+const seedsPerRun = 100
+
+// seeds returns the seeds that SLUICE_SEEDS lists. Without it, each value of SLUICE_SEED selects seeds of its own. The default is the
+// first few.
+func seeds(t *testing.T, few uint64) (seeds []uint64) {
+	first, count := uint64(1), few
+	if text := os.Getenv("SLUICE_SEEDS"); text != "" {
+		if _, err := fmt.Sscanf(text, "%d,%d", &first, &count); err != nil {
+			t.Fatalf("SLUICE_SEEDS must be FIRST,COUNT: %v", err)
+		}
+	} else if text := os.Getenv("SLUICE_SEED"); text != "" {
+		run, err := strconv.ParseUint(text, 10, 64)
+		if err != nil {
+			t.Fatalf("SLUICE_SEED must be a number: %v", err)
+		}
+		first, count = run*seedsPerRun, seedsPerRun
 	}
 	for i := range count {
 		seeds = append(seeds, first+i)
