@@ -44,6 +44,7 @@ var incidents = []clusterStep{
 	{"stop a broker", 1, (*cluster).stopBroker},
 	{"lose Kafka", 1, (*cluster).loseKafka},
 
+	{"stay without a leader", 1, (*cluster).stayWithoutLeader},
 	{"stay frozen", 1, lasting((*cluster).freeze)},
 	{"stay cut off", 1, lasting((*cluster).cutOff)},
 	{"keep inbound blocked", 1, lasting((*cluster).blockInbound)},

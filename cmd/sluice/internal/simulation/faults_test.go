@@ -72,7 +72,7 @@ func (c *cluster) freezeAtNextWrite(m *machine, d time.Duration) {
 		c.isolate(m, until)
 		m.suffer(lakeHangs, until.Add(lakeDelay))
 	})
-	for end := time.Now().Add(3 * time.Second); m.sound() && time.Now().Before(end); {
+	for end := time.Now().Add(3 * time.Second); m.remaining(lakeHangs) <= 0 && time.Now().Before(end); {
 		c.wait(tick)
 	}
 	if freeze := m.swapAtNextWrite(nil); freeze != nil { // the node has no table
@@ -86,7 +86,8 @@ func (c *cluster) stall(k kind) {
 }
 
 // stallOwner freezes the owner of a table for longer than its lease, but not so long that the leader gives its tasks away. The owner is
-// a follower, since an election would change the Raft state, which wakes all nodes.
+// a follower, since an election would change the Raft state, which wakes all nodes. It has not read the cluster's record for a while, so
+// it stops its tasks.
 func (c *cluster) stallOwner(k kind) {
 	m := c.owner(k)
 	if m == nil {
@@ -94,8 +95,9 @@ func (c *cluster) stallOwner(k kind) {
 	}
 	if m == c.leader() {
 		c.note("leadership moves: %v", c.try("PUT", "/sluice/v1/cluster/leader", nil, nil))
-		c.wait(2 * time.Second)
 	}
+	c.afflict(m, 15*time.Second, recordLost)
+	c.wait(10 * time.Second)
 	c.freezeAtNextWrite(m, 1020*time.Millisecond)
 }
 
@@ -262,10 +264,30 @@ func lasting(start func(*cluster, kind)) func(*cluster, kind) {
 		if took := time.Since(began); took > healWithin {
 			c.fatal("the other nodes have needed %v to take over", took)
 		}
-		c.note("the fault ends")
-		c.links.repair()
-		for _, m := range c.machines {
-			m.repair()
-		}
+		c.repair()
+	}
+}
+
+// stayWithoutLeader separates all nodes of a cluster at rest, and expects the silver tables to stay fresh.
+func (c *cluster) stayWithoutLeader(k kind) {
+	c.recover()
+	c.awaitRest()
+	c.faultsLast = true
+	c.cutAll(k)
+	c.faultsLast = false
+	c.wait(15 * time.Second) // a node that could not continue has stopped by now
+	now := c.db.newest()
+	for _, k := range c.kinds {
+		c.awaitTable(k, now)
+	}
+	c.repair()
+}
+
+// repair ends all faults of machines and links.
+func (c *cluster) repair() {
+	c.note("the faults end")
+	c.links.repair()
+	for _, m := range c.machines {
+		m.repair()
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/store/faultstore"
+	"sluice.io/sluice/internal/lakenames"
 	"sluice.io/sluice/internal/standin"
 )
 
@@ -30,6 +31,8 @@ const (
 	// partitioned is a machine with a link to another node that does not work.
 	partitioned fault = iota
 	lakeLost
+	// recordLost is lakeLost for the cluster's record only. A node that cannot read it stops its tasks together with its lease.
+	recordLost
 	// lakeHangs makes requests wait until the fault ends, even if they are canceled. They then take effect.
 	lakeHangs
 	brokerLost
@@ -122,13 +125,13 @@ func (m *machine) swapAtNextWrite(f func()) (former func()) {
 
 // reachLake precedes each request of the node to the lake.
 func (m *machine) reachLake(key string, writes bool) error {
-	if writes && !strings.HasPrefix(key, "_sluice/") {
+	if writes && !strings.HasPrefix(key, lakenames.Own) {
 		if f := m.swapAtNextWrite(nil); f != nil {
 			f()
 		}
 	}
 	_ = m.outlast(context.Background(), lakeHangs) // that context never ends
-	if m.remaining(lakeLost) > 0 {
+	if m.remaining(lakeLost) > 0 || m.remaining(recordLost) > 0 && strings.HasPrefix(key, lakenames.Clusters) {
 		return fmt.Errorf("%s: %w", key, faultstore.ErrUnavailable)
 	}
 	return nil
