@@ -63,7 +63,8 @@ var incidents = []clusterStep{
 	{"restart in turn", 2, (*cluster).restartInTurn},
 	{"lose a volume", 2, (*cluster).loseVolume},
 	{"restore a volume", 2, (*cluster).restoreVolume},
-	{"erase behind the owner", 3, keyed((*cluster).eraseBehindOwner)},
+	{"erase while the owner is cut off", 2, eraseBehind((*cluster).cutOffFor)},
+	{"erase while the owner is frozen", 2, eraseBehind((*cluster).freezeAtNextWrite)},
 }
 
 // operations happen to connectors and tables.
@@ -74,19 +75,10 @@ var operations = []clusterStep{
 	{"rebuild", 4, (*cluster).rebuild},
 	{"cancel", 1, (*cluster).cancel},
 	{"snapshot", 1, (*cluster).copyAgain},
-	{"erase", 4, keyed((*cluster).erase)},
+	{"erase", 4, (*cluster).eraseIfKeyed},
 	{"add a column", 1, (*cluster).addColumn},
 	{"drop a column", 1, (*cluster).dropColumn},
 	{"store faults", 1, (*cluster).storeFaults},
-}
-
-// keyed returns a step that does nothing to a table without a key.
-func keyed(do func(*cluster, kind)) func(*cluster, kind) {
-	return func(c *cluster, k kind) {
-		if k != keyless {
-			do(c, k)
-		}
-	}
 }
 
 // skipped has the names of steps to leave out, which helps to find the step that a failure needs.
@@ -157,7 +149,8 @@ func TestClusterStories(t *testing.T) {
 	}{
 		{3, "stall the owner"},
 		{3, "leave a silent node"},
-		{3, "erase behind the owner"},
+		{3, "erase while the owner is cut off"},
+		{3, "erase while the owner is frozen"},
 		{3, "restore a volume"},
 	} {
 		t.Run(story.steps, func(t *testing.T) {

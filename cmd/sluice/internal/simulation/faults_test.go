@@ -33,10 +33,13 @@ func (c *cluster) shuffled() []*machine {
 	return machines
 }
 
+// untilRepaired is the length of a fault that outlasts every wait of a step.
+const untilRepaired = 30 * time.Minute
+
 // faultLength picks how long a fault lasts. The lengths lie between those at which a node loses its tasks, its vote, and the health ok.
 func (c *cluster) faultLength() time.Duration {
 	if c.faultsLast {
-		return 2 * finishWithin
+		return untilRepaired
 	}
 	base := pick(c.rand, 2*time.Second, 2*time.Second, 6*time.Second, 6*time.Second, 13*time.Second, okWhileStill+2*sampleEvery)
 	return base + time.Duration(c.rand.IntN(1000))*time.Millisecond
@@ -104,10 +107,9 @@ func (c *cluster) stallOwner(k kind) {
 func (c *cluster) freeze(k kind) { c.freezeAtNextWrite(c.victim(k), c.faultLength()) }
 
 // cutOff separates a node from the others. It still reaches Kafka, the database and the lake.
-func (c *cluster) cutOff(k kind) {
-	m := c.victim(k)
-	c.isolate(m, c.afflict(m, c.faultLength(), partitioned))
-}
+func (c *cluster) cutOff(k kind) { c.cutOffFor(c.victim(k), c.faultLength()) }
+
+func (c *cluster) cutOffFor(m *machine, d time.Duration) { c.isolate(m, c.afflict(m, d, partitioned)) }
 
 func (c *cluster) cutOffWithoutLake(k kind) {
 	m := c.victim(k)
@@ -168,7 +170,7 @@ func (c *cluster) split(k kind) {
 func (c *cluster) cutAll(kind) {
 	d := c.faultLength()
 	for _, m := range c.enabled() {
-		c.isolate(m, c.afflict(m, d, partitioned))
+		c.cutOffFor(m, d)
 	}
 }
 
@@ -189,7 +191,7 @@ func (c *cluster) crashNode(k kind) {
 func (c *cluster) powerOff(k kind) {
 	m := c.victim(k)
 	d := c.faultLength()
-	c.isolate(m, c.afflict(m, d, partitioned))
+	c.cutOffFor(m, d)
 	c.kill(m, d)
 }
 

@@ -42,7 +42,7 @@ func (c *cluster) leaveSilentNode(kind) {
 	if machines[0] == c.leader() { // an election would use up the time
 		slices.Reverse(machines)
 	}
-	c.isolate(machines[0], c.afflict(machines[0], 3*time.Second, partitioned))
+	c.cutOffFor(machines[0], 3*time.Second)
 	c.remove(machines[1:], 0)
 }
 
@@ -146,7 +146,7 @@ func (c *cluster) restoreVolume(k kind) {
 	c.requests.Wait()
 	c.kill(m, tick)
 	m.dir = backup
-	c.isolate(m, c.afflict(m, 5*time.Second, partitioned))
+	c.cutOffFor(m, 5*time.Second)
 	c.wait(2 * time.Second)
 	c.createConnectorOn(m)
 	c.awaitNodes()
@@ -189,17 +189,39 @@ func (c *cluster) pause(kind) {
 	c.call("PUT", connector+"/resume", nil, nil)
 }
 
-// eraseBehindOwner erases a person while the table's owner, which may have the person's row in memory, is frozen or cut off.
-func (c *cluster) eraseBehindOwner(k kind) {
-	c.awaitTable(k, c.db.all()[0])
-	if m := c.owner(k); m != nil {
-		d := time.Duration(10+c.rand.IntN(15)) * time.Second
-		if c.rand.IntN(2) == 0 {
-			c.freezeAtNextWrite(m, d)
-		} else {
-			c.isolate(m, c.afflict(m, d, partitioned))
-		}
-		c.chooseNode()
+func (c *cluster) eraseIfKeyed(k kind) {
+	if k != keyless {
+		c.erase(k)
 	}
-	c.erase(k)
+}
+
+// eraseBehind returns the step that erases a person while a table's owner has a fault, and ends the fault when the erasure is done. The
+// person's row has just changed several times, so the owner has it in memory.
+func eraseBehind(start func(*cluster, *machine, time.Duration)) func(*cluster, kind) {
+	return func(c *cluster, k kind) {
+		c.awaitNodes()
+		if k == keyless || len(c.enabled()) < 3 {
+			return
+		}
+		c.awaitVoters()
+		c.awaitTable(k, c.db.newest())
+		for range 5 + c.rand.IntN(4) { // for longer than the interval of commits
+			c.db.commit(func(x *transaction) {
+				t := x.edit(k)
+				if i := slices.IndexFunc(t.rows, row.erasable); i >= 0 {
+					x.update(t, i, t.rows[i].with("n", c.db.next()))
+				}
+			})
+			c.wait(tick)
+		}
+		m := c.owner(k)
+		if m == nil {
+			return
+		}
+		start(c, m, untilRepaired)
+		c.chooseNode()
+		c.erase(k)
+		c.await(c.finished)
+		c.repair()
+	}
 }

@@ -3,6 +3,7 @@ package simulation
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"regexp"
 	"slices"
@@ -32,7 +33,7 @@ func (w *world) observe(key string, data []byte, write func() error) error {
 }
 
 func (w *world) checkObject(key string, data []byte) error {
-	if err := checkHidden(key, data); err != nil {
+	if err := errors.Join(checkHidden(key, data), w.checkStaysErased(data)); err != nil {
 		return err
 	}
 	if strings.HasPrefix(key, "_sluice/states/") {

@@ -30,6 +30,20 @@ func checkHidden(key string, data []byte) (err error) {
 	return err
 }
 
+// checkStaysErased returns an error if a new object has a row whose erasure is done. The caller holds w.mu.
+func (w *world) checkStaysErased(data []byte) error {
+	if len(w.erased) == 0 {
+		return nil
+	}
+	data, err := unpack(data)
+	for _, note := range w.erased {
+		if bytes.Contains(data, []byte(note)) {
+			return fmt.Errorf("it brings back %s, which was erased", note)
+		}
+	}
+	return err
+}
+
 // checkErased searches the whole lake for the rows that were erased.
 func (w *world) checkErased() {
 	if len(w.erased) == 0 {

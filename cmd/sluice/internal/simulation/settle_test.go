@@ -95,7 +95,7 @@ func (w *world) finished() error {
 		}
 		switch {
 		case receipt.State == worker.ErasureDone:
-			w.erased = append(w.erased, e.note)
+			w.locked(func() { w.erased = append(w.erased, e.note) })
 		case w.db.table(e.kind).rekeyed && (receipt.State == worker.ErasureIncomplete || receipt.State == worker.ErasureRefused):
 		default:
 			return fmt.Errorf("the erasure of %s is %s: %s %s %q", e.note, receipt.State, receipt.Step, receipt.Problem, receipt.NotReached)
