@@ -164,3 +164,16 @@ func TestClusterStories(t *testing.T) {
 		})
 	}
 }
+
+// The owner replaces the file with the current rows more often than an erasure can copy all files that have the person.
+func TestAnErasureFinishesInABusyTableWithoutDeletionVectors(t *testing.T) {
+	s := clusterSetup{founders: 1, setup: setup{kinds: []kind{history}, uploadTime: 1100 * time.Millisecond,
+		sink: map[string]string{"silver.merge.mode": "copy-on-write"}}}
+	simulateCluster(t, ports.Consecutive(t, clusterPorts), 1, s, func(c *cluster) {
+		for range 3 {
+			c.updatePerson(history, 10)
+			c.take("restart in turn", history)
+		}
+		c.erase(history)
+	})
+}

@@ -195,6 +195,19 @@ func (c *cluster) eraseIfKeyed(k kind) {
 	}
 }
 
+// updatePerson changes the row that will be erased next, once in each of some ticks.
+func (c *cluster) updatePerson(k kind, ticks int) {
+	for range ticks {
+		c.db.commit(func(x *transaction) {
+			t := x.edit(k)
+			if i := slices.IndexFunc(t.rows, row.erasable); i >= 0 {
+				x.update(t, i, t.rows[i].with("n", c.db.next()))
+			}
+		})
+		c.wait(tick)
+	}
+}
+
 // eraseBehind returns the step that erases a person while a table's owner has a fault, and ends the fault when the erasure is done. The
 // person's row has just changed several times, so the owner has it in memory.
 func eraseBehind(start func(*cluster, *machine, time.Duration)) func(*cluster, kind) {
@@ -205,15 +218,7 @@ func eraseBehind(start func(*cluster, *machine, time.Duration)) func(*cluster, k
 		}
 		c.awaitVoters()
 		c.awaitTable(k, c.db.newest())
-		for range 5 + c.rand.IntN(4) { // for longer than the interval of commits
-			c.db.commit(func(x *transaction) {
-				t := x.edit(k)
-				if i := slices.IndexFunc(t.rows, row.erasable); i >= 0 {
-					x.update(t, i, t.rows[i].with("n", c.db.next()))
-				}
-			})
-			c.wait(tick)
-		}
+		c.updatePerson(k, 5+c.rand.IntN(4)) // for longer than the interval of commits
 		m := c.owner(k)
 		if m == nil {
 			return
