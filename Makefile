@@ -38,7 +38,8 @@ RACE ?= ./api ./api/console ./api/dashboards ./api/mysql ./cmd/sluice/internal/.
 	./worker/events ./worker/relay ./worker/silver ./worker/internal/class/... ./worker/internal/erase ./worker/internal/pipe \
 	./worker/internal/sinktask ./worker/internal/tabletask ./worker/internal/source ./worker/internal/backup ./worker/internal/idle
 # These take minutes with the race detector, and other tests of their packages start the same goroutines.
-RACE_SKIP ?= Test.*Laws TestStreams TestAuditOfStreams TestCompactionKeepsKeyRangesNarrow TestCompactionCutsLargeFiles TestStories
+RACE_SKIP ?= Test.*Laws TestStreams TestAuditOfStreams TestCompactionKeepsKeyRangesNarrow TestCompactionCutsLargeFiles TestStories \
+	TestClusterStories
 # hashicorp/raft 1.7.3 reads a follower's ID without a lock while it stores the same ID with a new address. The detector may report that.
 RACE_IN_RAFT := TestAllNodesReturnWithOtherAddresses
 # The findings in golangci-lint's cache have absolute paths. In a shared cache they may point into another clone, and once that is deleted,
