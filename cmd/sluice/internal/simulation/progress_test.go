@@ -5,8 +5,9 @@ import (
 	"time"
 )
 
-// okWhileStill is how long a node may call a table ok that is not being updated. The manual says 30 seconds. The rest covers the interval
-// of commits, the moment in which the verdict travels, and the interval of the samples.
+// okWhileStill is how long a node may call a table ok that is not being updated. The manual gives a task 30 seconds to
+// notice a fault. Its longer limit is for tasks that notice nothing, which no fault of the simulation should cause. The rest covers the
+// interval of commits, the moment in which the verdict travels, and the interval of the samples.
 const okWhileStill = 30*time.Second + 3*sampleEvery
 
 // progress is what a watcher remembers of a table.
