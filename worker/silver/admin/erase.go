@@ -91,6 +91,7 @@ const purgeSize = 128 << 20
 // more. The old files are left to the caller. progress is called with the bytes that are rewritten and their total.
 func EraseRows(ctx context.Context, t *delta.Table, erased func(Origin) bool, progress func(done, total int64)) (deleted int64, err error) {
 	clean := map[string]bool{}
+	deleteFound := deleteRows
 	for range maxPasses {
 		s, err := t.Snapshot(ctx)
 		if err != nil {
@@ -117,13 +118,15 @@ func EraseRows(ctx context.Context, t *delta.Table, erased func(Origin) bool, pr
 		if err != nil || len(found) == 0 {
 			return deleted, err
 		}
-		n, err := deleteRows(ctx, s, found)
+		n, err := deleteFound(ctx, s, found)
 		deleted += n
 		if err == nil {
 			_, err = optimize.Purge(ctx, t, optimize.Options{Keep: func(f *delta.Add) bool { return found[f.Path] != nil },
 				TargetSize: purgeSize, Progress: progress})
 		}
-		if err != nil && !errors.Is(err, delta.ErrConflict) {
+		if errors.Is(err, delta.ErrConflict) {
+			deleteFound = deleteFileByFile
+		} else if err != nil {
 			return deleted, err
 		}
 	}
@@ -139,6 +142,21 @@ const erasureMetadata = "erasure"
 // ErasesRows reports whether EraseRows has made a commit.
 func ErasesRows(e delta.CommitEntry) bool {
 	return e.CommitInfo != nil && e.CommitInfo.UserMetadata == erasureMetadata
+}
+
+// deleteFileByFile is like deleteRows, with a commit for each file. Without deletion vectors, the owner of a busy table replaces one of
+// the files before all are copied, so a single commit might never succeed. It continues after a conflict, and then returns that.
+func deleteFileByFile(ctx context.Context, s *delta.Snapshot, found map[string]*roaring64.Bitmap) (deleted int64, conflict error) {
+	for path, at := range found {
+		n, err := deleteRows(ctx, s, map[string]*roaring64.Bitmap{path: at})
+		deleted += n
+		if errors.Is(err, delta.ErrConflict) {
+			conflict = err
+		} else if err != nil {
+			return deleted, err
+		}
+	}
+	return deleted, conflict
 }
 
 // deleteRows deletes rows by their positions, unless they are deleted already, and returns their number. Where the table has deletion
