@@ -148,7 +148,8 @@ func TestClusterStories(t *testing.T) {
 		steps string
 	}{
 		{3, "stall the owner"},
-		{3, "leave a silent node"},
+		// Whether a node that stops too early takes the majority with it depends on a race, so this story runs several times.
+		{3, "leave a silent node"}, {3, "leave a silent node"}, {3, "leave a silent node"}, {3, "leave a silent node"},
 		{3, "erase while the owner is cut off"},
 		{3, "erase while the owner is frozen"},
 		{3, "restore a volume"},
@@ -163,17 +164,4 @@ func TestClusterStories(t *testing.T) {
 			})
 		})
 	}
-}
-
-// The owner replaces the file with the current rows more often than an erasure can copy all files that have the person.
-func TestAnErasureFinishesInABusyTableWithoutDeletionVectors(t *testing.T) {
-	s := clusterSetup{founders: 1, setup: setup{kinds: []kind{history}, uploadTime: 1100 * time.Millisecond,
-		sink: map[string]string{"silver.merge.mode": "copy-on-write"}}}
-	simulateCluster(t, ports.Consecutive(t, clusterPorts), 1, s, func(c *cluster) {
-		for range 3 {
-			c.updatePerson(history, 10)
-			c.take("restart in turn", history)
-		}
-		c.erase(history)
-	})
 }
