@@ -2,6 +2,7 @@ package worker
 
 import (
 	"slices"
+	"time"
 
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/worker/internal/convert"
@@ -25,6 +26,9 @@ func (r *Runtime) Withhold(held func(ownership.TaskID) bool) {
 	r.o.Ownership = withholding{r.o.Ownership, held}
 }
 
+// withheldPoll is how often the Runtime asks again while a task is withheld, since nothing signals its release.
+const withheldPoll = 100 * time.Millisecond
+
 type withholding struct {
 	Ownership
 	held func(ownership.TaskID) bool
@@ -33,5 +37,11 @@ type withholding struct {
 // Owned implements Ownership.
 func (w withholding) Owned() ([]ownership.Connector, []ownership.Assignment, <-chan struct{}) {
 	connectors, mine, changed := w.Ownership.Owned()
-	return connectors, slices.DeleteFunc(slices.Clone(mine), func(a ownership.Assignment) bool { return w.held(a.Task.ID) }), changed
+	free := slices.DeleteFunc(slices.Clone(mine), func(a ownership.Assignment) bool { return w.held(a.Task.ID) })
+	if len(free) == len(mine) {
+		return connectors, free, changed
+	}
+	again := make(chan struct{})
+	time.AfterFunc(withheldPoll, func() { close(again) })
+	return connectors, free, again
 }

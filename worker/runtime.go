@@ -21,6 +21,7 @@ import (
 	"sluice.io/sluice/internal/spill"
 	"sluice.io/sluice/worker/commit"
 	decisions "sluice.io/sluice/worker/events"
+	"sluice.io/sluice/worker/internal/class"
 	"sluice.io/sluice/worker/internal/sinktask"
 	"sluice.io/sluice/worker/internal/watchdog"
 	"sluice.io/sluice/worker/task"
@@ -42,6 +43,7 @@ type Runtime struct {
 	disks      *diskWatch
 	usage      usageMeter
 	tenure     *tenure
+	versions   class.VersionRequirer // may be nil
 
 	events chan taskEvent
 	tasks  map[ownership.TaskID]*taskState // the loop's
@@ -113,6 +115,7 @@ func New(o Options) (*Runtime, error) {
 		o: o, log: o.Logger, events: make(chan taskEvent, 256), tasks: map[ownership.TaskID]*taskState{},
 		goldMemory: spill.NewBudget(memshare.Gold.Of(o.MemoryLimit)), tenure: newTenure(o.Ownership),
 	}
+	r.versions, _ = o.Ownership.(class.VersionRequirer)
 	r.hard, r.kill = context.WithCancel(r.tenure.guard(context.WithoutCancel(o.BaseContext())))
 	if o.MissingFile != nil {
 		r.hard = rows.OnMissing(r.hard, o.MissingFile)

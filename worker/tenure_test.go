@@ -88,6 +88,22 @@ func TestNodeWithoutALeaseStartsNothing(t *testing.T) {
 	})
 }
 
+func TestWithheldTaskStartsWhenItIsReleased(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster()
+		c.mine = own(1, tableTask())
+		var released atomic.Bool
+		w := withholding{c, func(ownership.TaskID) bool { return !released.Load() }}
+		_, mine, changed := w.Owned()
+		released.Store(true)
+		<-changed
+		if _, later, _ := w.Owned(); len(mine) != 0 || len(later) != 1 {
+			t.Fatalf("the node owns %v and then %v, want nothing and then its task", mine, later)
+		}
+	})
+}
+
 func TestWhatATaskMayDoToItsLakeWithoutALease(t *testing.T) {
 	t.Parallel()
 	l := &testLease{}

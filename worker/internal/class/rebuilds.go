@@ -9,10 +9,9 @@ import (
 const HiddenRebuildVersion = 10
 
 // MayHideRebuilds reports whether all nodes of a cluster know hidden rebuilds, and if so keeps older nodes out from then on. It reports
-// false if cluster is no VersionRequirer or does not answer, since a visible directory works with all releases.
-func MayHideRebuilds(ctx context.Context, cluster any) bool {
-	requirer, ok := cluster.(VersionRequirer)
+// false if cluster is nil or does not answer, since a visible directory works with all releases.
+func MayHideRebuilds(ctx context.Context, cluster VersionRequirer) bool {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
-	return ok && requirer.Require(ctx, HiddenRebuildVersion) == nil
+	return cluster != nil && cluster.Require(ctx, HiddenRebuildVersion) == nil
 }

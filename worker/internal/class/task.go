@@ -35,8 +35,8 @@ type Task struct {
 
 	// Connectors returns all connectors that the cluster has now.
 	Connectors func() []ownership.Connector
-	// Cluster is the argument of MayHideRebuilds.
-	Cluster any
+	// Versions is nil if the node has no cluster that could keep out earlier releases.
+	Versions VersionRequirer
 
 	MemoryLimit int64              // of the node
 	DataDir     string             // for caches; it may be empty

@@ -36,6 +36,7 @@ type TaskRun struct {
 	Status     class.Status
 	Watchdog   *watchdog.Watch
 	Notices    notice.Board
+	Versions   class.VersionRequirer
 	AwaitTopic func(c *kafka.Client, name string, partitions []int32) (kafka.Topic, error)
 	Ctx, Hard  context.Context
 	Polls      *idle.Group // set by WithPolls
@@ -46,6 +47,7 @@ func (r *Runner) NewRun(of Run) *TaskRun {
 	return &TaskRun{
 		Runner: r, Task: of.Task.Task, Epoch: of.Epoch, version: of.Version, Began: of.Began, Log: of.Log, Status: of.Status,
 		Watchdog: of.Watchdog, Notices: of.Notices, AwaitTopic: of.Host.AwaitTopic, Ctx: of.Finish, Hard: of.Hard,
+		Versions: of.Versions,
 	}
 }
 

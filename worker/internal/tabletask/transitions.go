@@ -106,7 +106,7 @@ func (tb *table) perform(ctx context.Context, action lifecycle.Action, event lif
 		return errRestart
 	case lifecycle.BeginRebuild, lifecycle.Discard:
 		t.lacks.forget(tb.path)
-		if action == lifecycle.BeginRebuild && class.MayHideRebuilds(ctx, t.u.Runner.Options.Ownership) {
+		if action == lifecycle.BeginRebuild && class.MayHideRebuilds(ctx, t.u.Versions) {
 			return lifecycle.BeginHidden(ctx, t.lake, tb.path, &tb.state)
 		}
 		fallthrough

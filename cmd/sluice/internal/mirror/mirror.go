@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -17,6 +18,7 @@ import (
 	"sluice.io/sluice/cmd/sluice/database"
 	"sluice.io/sluice/cmd/sluice/node"
 	"sluice.io/sluice/coordinator"
+	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/worker"
 )
 
@@ -161,6 +163,10 @@ func (m *Mirror) serve(ctx context.Context, n *node.Node, declared []declaration
 	defer stopNode()
 	life, stopLife := context.WithCancel(ctx)
 	defer stopLife()
+	var configured atomic.Bool
+	if saved.outdated { // The restored connectors lack the masks and exclusions of this start, and may begin by copying whole tables.
+		n.Withhold(func(ownership.TaskID) bool { return !configured.Load() })
+	}
 	var g errgroup.Group
 	g.Go(func() error {
 		defer stopLife() // a node that fails ends the run
@@ -178,6 +184,7 @@ func (m *Mirror) serve(ctx context.Context, n *node.Node, declared []declaration
 		err = m.configure(life, n, declared, saved)
 	}
 	if err == nil {
+		configured.Store(true)
 		err = work(life)
 	}
 	if life.Err() != nil && errors.Is(err, life.Err()) {

@@ -78,7 +78,7 @@ func renewReadModels(ctx context.Context, t *class.Task, s *config.EventStore, c
 				return commit.Permanent(fmt.Errorf("%w and restart the event store", err))
 			}
 			begin := admin.BeginRebuild
-			if class.MayHideRebuilds(ctx, t.Cluster) {
+			if class.MayHideRebuilds(ctx, t.Versions) {
 				begin = admin.BeginHiddenRebuild
 			}
 			if _, err := begin(ctx, lake, path, nil); err != nil {
