@@ -31,7 +31,7 @@ func (c *cluster) scaleToOne(kind) {
 	c.remove(c.shuffled()[1:], 0)
 }
 
-// leaveSilentNode stops all nodes but one follower, which is silent for three seconds. The last of them must wait, and give it the vote.
+// leaveSilentNode stops all nodes but one, which is silent for three seconds. The last of them must wait, and give it the vote.
 func (c *cluster) leaveSilentNode(kind) {
 	c.awaitNodes()
 	if len(c.enabled()) < 3 {
@@ -39,9 +39,6 @@ func (c *cluster) leaveSilentNode(kind) {
 	}
 	c.awaitVoters()
 	machines := c.shuffled()
-	if machines[0] == c.leader() { // an election would use up the time
-		slices.Reverse(machines)
-	}
 	c.cutOffFor(machines[0], 3*time.Second)
 	c.remove(machines[1:], 0)
 }
