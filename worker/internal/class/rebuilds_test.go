@@ -19,7 +19,7 @@ func (k knowing) Require(_ context.Context, version uint32) error {
 
 func TestRebuildsAreHiddenOnlyIfAllNodesKnowThat(t *testing.T) {
 	t.Parallel()
-	for cluster, want := range map[any]bool{knowing(9): false, knowing(10): true, nil: false} {
+	for cluster, want := range map[VersionRequirer]bool{knowing(9): false, knowing(10): true, nil: false} {
 		if got := MayHideRebuilds(t.Context(), cluster); got != want {
 			t.Errorf("%v: %t", cluster, got)
 		}

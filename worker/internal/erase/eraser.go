@@ -52,6 +52,8 @@ type Eraser struct {
 	wake chan struct{}
 	// tidied is when tables were last tidied, by their URLs. It belongs to Run.
 	tidied map[string]time.Time
+	// waiting has the erasures about which this node has raised a notice, by their ids. It belongs to Run.
+	waiting map[string]*job
 }
 
 // New returns an Eraser.
@@ -59,7 +61,7 @@ func New(o Options) *Eraser {
 	if o.Crash == nil {
 		o.Crash = func(string) {}
 	}
-	return &Eraser{Options: o, wake: make(chan struct{}, 1), tidied: map[string]time.Time{}}
+	return &Eraser{Options: o, wake: make(chan struct{}, 1), tidied: map[string]time.Time{}, waiting: map[string]*job{}}
 }
 
 const (
@@ -179,6 +181,7 @@ func (e *Eraser) runDue(ctx context.Context, lake store.Bucket) (left bool, err 
 	if err != nil {
 		return false, err
 	}
+	e.clearEnded(lake, due)
 	var jobs []*job
 	for _, id := range due {
 		r, err := get[Receipt](ctx, lake, receiptFolder, id)
@@ -206,6 +209,15 @@ func (e *Eraser) runDue(ctx context.Context, lake store.Bucket) (left bool, err 
 		}
 	}
 	return left, nil
+}
+
+// clearEnded clears the notices that this node has raised about erasures which another node has ended since.
+func (e *Eraser) clearEnded(lake store.Bucket, due []string) {
+	for id, j := range e.waiting {
+		if j.lake.URL() == lake.URL() && !slices.Contains(due, id) {
+			j.notify(nil)
+		}
+	}
 }
 
 // job is one attempt at an erasure.
@@ -275,6 +287,10 @@ func (b blocked) Error() string { return b.text + ": " + b.repair }
 
 // notify raises the notice of an erasure that waits, or clears it.
 func (j *job) notify(problem error) {
+	delete(j.waiting, j.id)
+	if problem != nil {
+		j.waiting[j.id] = j
+	}
 	c, err := j.Cluster.Connector(j.receipt.Connector)
 	if err != nil {
 		return // the receipt is all that is left

@@ -66,6 +66,17 @@ func TestErasureWaitsForAPausedGoldConnector(t *testing.T) {
 	})
 }
 
+func TestNoticeEndsWithAnErasureThatAnotherNodeFinishes(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.smallLake()
+		w.setTarget("names", ownership.TargetPaused)
+		id := w.request("silver/db", "id=7")
+		w.wantWaiting(id, "its connector is not running", "sluice connector resume names")
+		w.must(w.lake.Delete(t.Context(), orderFolder+id+".json"))
+		w.eventually("the notice is gone", func() bool { return len(w.notices.All()) == 0 })
+	})
+}
+
 func TestErasureWaitsForAFailedGoldTask(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		ids := w.smallLake()
