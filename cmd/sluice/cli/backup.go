@@ -21,8 +21,9 @@ func (a *app) backupCommand() *cobra.Command {
 			"check the result. LAKE and DESTINATION are directories or URLs, as in lake.url. The lake is only read.\n\n" +
 			"DESTINATION must be empty or an earlier backup of this lake. A later run copies only what is new, and removes what has\n" +
 			"expired or been erased. If a run is interrupted, the backup can still be restored.\n\n" +
-			"To restore, stop the original, and start a mirror or a cluster with --lake-url DESTINATION and a new data directory.\n" +
-			"DESTINATION is then a live lake. To keep the backup, first copy it with this command, and start on the copy.",
+			"To restore, stop the original, and start a mirror or a cluster with a new data directory, and with the URL of\n" +
+			"DESTINATION as --lake-url, such as file:///mnt/backup/lake. DESTINATION is then a live lake. To keep the backup, first\n" +
+			"copy it with this command, and start on the copy.",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx := cmd.Context()
 			lake, err := stores.Open(ctx, args[0])

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -23,6 +24,9 @@ const (
 	// wholeAttempts is the number of attempts that insist on the versions in the states.
 	wholeAttempts = 3
 	retryPause    = 250 * time.Millisecond
+	// stateWait is how long a run waits for the first state after an erasure, and statePoll how often it looks for it.
+	stateWait = 30 * time.Second
+	statePoll = time.Second
 	// deletesPerJournal divides the deletions among journals, which are applied concurrently.
 	deletesPerJournal = 500
 )
@@ -38,8 +42,15 @@ type Result struct {
 	Counts
 	// ErasuresRunning counts the erasures that had not ended, whose rows the backup may still contain.
 	ErasuresRunning int `json:"erasures_running"`
-	// Warning is set if more users may be able to read the backup than the lake.
+	// Warning is set if more users may be able to read the backup than the lake, or if an erasure has left no state to copy.
 	Warning string `json:"warning,omitempty"`
+}
+
+func (r *Result) warn(format string, args ...any) {
+	if r.Warning != "" {
+		r.Warning += "; "
+	}
+	r.Warning += fmt.Sprintf(format, args...)
 }
 
 // Table is a table in a backup.
@@ -62,6 +73,8 @@ type run struct {
 	// stored contains the sizes of the destination's objects when the attempt began, and storedLogs the sorted keys of each table's log.
 	stored     map[string]int64
 	storedLogs map[string][]string
+	// stateDeadline is when the run stops waiting for the first state after an erasure. It is zero until it has to wait.
+	stateDeadline time.Time
 }
 
 // Run makes destination a backup of lake, and checks it. destination must be empty or an earlier backup of that lake. progress may be nil.
@@ -76,8 +89,8 @@ func Run(ctx context.Context, lake, destination store.Bucket, progress Progress)
 		return err
 	})
 	if err == nil && unrestricted != nil {
-		result.Warning = fmt.Sprintf("users who cannot read the lake may be able to read the backup (%v): change the permissions of its "+
-			"directory, or choose one that you own", unrestricted)
+		result.warn("users who cannot read the lake may be able to read the backup (%v): change the permissions of its directory, or "+
+			"choose one that you own", unrestricted)
 	}
 	return result, err
 }
@@ -86,6 +99,10 @@ func Run(ctx context.Context, lake, destination store.Bucket, progress Progress)
 func (r *run) admit(ctx context.Context) error {
 	if err := r.checkSeparate(ctx); err != nil {
 		return err
+	}
+	// Only a listing tells a missing bucket from a missing object, which a later attempt could find.
+	if _, err := lakefiles.List(ctx, r.source, lockPrefix, ""); errors.Is(err, store.ErrNotFound) {
+		return fmt.Errorf("the bucket of the lake %s does not exist: specify the location in lake.url", r.source.URL())
 	}
 	if _, err := readBackup(ctx, r.source); err != nil {
 		return err
@@ -205,7 +222,7 @@ func (r *run) stage(ctx context.Context, whole bool) (*staged, error) {
 	if err := r.openSource(ctx); err != nil {
 		return nil, err
 	}
-	c, err := takeCut(ctx, r.lake, r.previous.Tables)
+	c, err := r.awaitCut(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -232,6 +249,22 @@ func (r *run) stage(ctx context.Context, whole bool) (*staged, error) {
 		return nil, err
 	}
 	return r.finishJournals(ctx, c, plans)
+}
+
+// awaitCut takes a cut. An erasure restarts tasks, so the first state after it may take a while. A backup gets no new states.
+func (r *run) awaitCut(ctx context.Context) (*cut, error) {
+	for {
+		c, err := takeCut(ctx, r.lake, r.previous.Tables)
+		if err != nil || r.original != nil || len(c.erasedFromState()) == 0 {
+			return c, err
+		}
+		if r.stateDeadline.IsZero() {
+			r.stateDeadline = time.Now().Add(stateWait)
+		}
+		if !time.Now().Before(r.stateDeadline) || !class.Sleep(ctx, statePoll) {
+			return c, ctx.Err()
+		}
+	}
 }
 
 func (r *run) copyLogs(ctx context.Context, c *cut) ([]*plan, error) {
@@ -417,6 +450,10 @@ func (r *run) result(c *cut) Result {
 	for _, t := range c.tables {
 		rows, _ := t.NumRecords()
 		result.Tables = append(result.Tables, Table{Path: t.path, Version: t.Version, Rows: rows, Whole: t.whole})
+	}
+	if paths := c.erasedFromState(); len(paths) > 0 && r.original == nil {
+		result.warn("%s may contain part of a transaction, because no state has been published since an erasure: run the command again "+
+			"while the sink and its source are running", strings.Join(paths, ", "))
 	}
 	return result
 }

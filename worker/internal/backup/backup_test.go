@@ -2,11 +2,14 @@ package backup
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -111,6 +114,57 @@ func TestSilverHasTheVersionOfItsState(t *testing.T) {
 		destination.backUp(lake)
 		destination.wantRows(4, 4, 4)
 	})
+}
+
+// dropHistory commits what an erasure commits to silver at its end. No rows have changed since the version first.
+func (w *world) dropHistory(first int64) {
+	s := w.open(silverPath)
+	m := s.Metadata.Clone()
+	m.Configuration[delta.PropErasedVersions] = delta.ErasedVersions{First: first, Successor: s.Version + 1}.String()
+	m.Configuration[delta.PropHistoryDropped] = fmt.Sprint("after version ", s.Version)
+	c := s.Table().NewCommit(s)
+	c.SetMetadata(m)
+	c.Info(delta.CommitInfo{Operation: "ERASE"})
+	w.must(c.Do(w.ctx).Err)
+}
+
+func TestBackupAfterAnErasureHasWholeTransactionsOrAWarning(t *testing.T) {
+	for _, c := range []struct {
+		name                      string
+		ahead, publishes, isWhole bool
+	}{
+		{name: "the table is at its state", isWhole: true},
+		{name: "the next state is late", ahead: true, publishes: true, isWhole: true},
+		{name: "no state follows", ahead: true},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			inWorld(t, func(t *testing.T, lake, destination *world) {
+				if c.ahead {
+					lake.insert()
+					lake.merge()
+				}
+				lake.dropHistory(lake.open(silverPath).Version)
+				if c.publishes {
+					defer time.AfterFunc(10*time.Second, lake.publishState).Stop()
+				}
+				result := destination.backUp(lake)
+				isWhole := slices.ContainsFunc(result.Tables, func(t Table) bool { return t.Path == silverPath && t.Whole })
+				if isWhole != c.isWhole || strings.Contains(result.Warning, silverPath) == c.isWhole {
+					t.Errorf("the result is %+v", result)
+				}
+				destination.restore()
+			})
+		})
+	}
+}
+
+// missingBucket answers as object storage does for a bucket that does not exist.
+type missingBucket struct{ store.Bucket }
+
+func (missingBucket) List(context.Context, string, string) iter.Seq2[store.Info, error] {
+	return func(yield func(store.Info, error) bool) {
+		yield(store.Info{}, fmt.Errorf("there is no such bucket: %w", store.ErrNotFound))
+	}
 }
 
 func TestSilverIsNotBehindTheProgressThatBronzeRecords(t *testing.T) {
@@ -359,6 +413,7 @@ func TestRefusals(t *testing.T) {
 			{"has been started on it", func(_, d *world) { _, _ = BeginRestore(d.ctx, d) }},
 			{"another lake", func(l, _ *world) { l.Bucket = newWorld(t, "lake").grow(1).Bucket }},
 			{"missing from this copy", func(l, _ *world) { l.replace("", older) }},
+			{"does not exist: specify the location", func(l, _ *world) { l.Bucket = missingBucket{l.Bucket} }},
 			{"is not a lake", func(l, _ *world) { l.remove("") }},
 			{"the lake is damaged", func(l, _ *world) { l.remove(l.fileOf(bronzePath, 1)) }},
 			{"is part of the lake", func(l, d *world) { l.Bucket = d.Bucket }},

@@ -73,6 +73,14 @@ func (c *cut) whole() bool {
 	return !slices.ContainsFunc(c.tables, func(t *table) bool { return t.listed && !t.whole })
 }
 
+// erasedFromState returns the paths of the tables whose version in the newest state an erasure has dropped.
+func (c *cut) erasedFromState() (paths []string) {
+	for _, t := range c.where(func(t *table) bool { return t.stateErased }) {
+		paths = append(paths, t.path)
+	}
+	return paths
+}
+
 func chooseNewest(ctx context.Context, tables []*table) error {
 	return lakefiles.Each(ctx, tables, func(ctx context.Context, t *table) error { return t.chooseNewest(ctx) })
 }
@@ -221,9 +229,17 @@ func (c *cut) chooseSilver(ctx context.Context) error {
 		maps.Copy(listed, state.Tables)
 	}
 	return lakefiles.Each(ctx, c.where((*table).isSilver), func(ctx context.Context, t *table) error {
-		_, t.listed = listed[t.path]
-		if t.listed && listed[t.path].Version >= needed[t.path] {
-			if err := t.chooseListed(ctx, listed[t.path]); err != nil || t.whole {
+		var inState lakestate.Table
+		inState, t.listed = listed[t.path]
+		if t.listed && inState.ID == t.Metadata.ID {
+			erased := t.ErasedVersions()
+			if erased.Contains(inState.Version) {
+				inState.Version = erased.Successor // It differs only by the erased rows.
+			}
+			t.stateErased = inState.Version < erased.Successor
+		}
+		if t.listed && inState.Version >= needed[t.path] {
+			if err := t.chooseListed(ctx, inState); err != nil || t.whole {
 				return err
 			}
 		}

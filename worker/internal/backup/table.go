@@ -28,6 +28,8 @@ type table struct {
 	merge   lakefiles.MergeState
 	// listed reports whether the newest state of a sink lists the table, and whole whether the table has the version in that state.
 	listed, whole bool
+	// stateErased reports whether an erasure has dropped the version in that state, so that only a later state can be used.
+	stateErased bool
 }
 
 func (t *table) isSilver() bool { return silver.IsTable(t.Snapshot) }
