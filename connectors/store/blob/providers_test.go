@@ -105,7 +105,8 @@ func openS3At(t *testing.T, h http.Handler) store.Bucket {
 	return b
 }
 
-// S3 answers a request to the wrong regional endpoint with 301, and one that is signed for the wrong region with 400.
+// S3 answers a request to the wrong regional endpoint with 301, and one that is signed for the wrong region with 400. See PermanentRedirect
+// and AuthorizationHeaderMalformed in https://docs.aws.amazon.com/AmazonS3/latest/API/ErrorResponses.html.
 func TestBucketInAnotherRegion(t *testing.T) {
 	for status, answer := range map[int]string{
 		http.StatusMovedPermanently: "<Code>PermanentRedirect</Code><Message>Use the specified endpoint.</Message>",
@@ -179,6 +180,8 @@ func stream(ctx context.Context, b store.Bucket, data []byte) error {
 	return errors.Join(err, w.Close())
 }
 
+// S3 keeps the parts of an upload, and charges for them, until it is completed or aborted:
+// https://docs.aws.amazon.com/AmazonS3/latest/userguide/mpuoverview.html.
 func TestACancelledUploadIsAborted(t *testing.T) {
 	data := make([]byte, 2*partSize+1)
 	for cancelAt := range 3 { // 0 is while the upload begins

@@ -146,7 +146,7 @@ func (p *publisher) apply(ctx context.Context, name string) error {
 			if err := g.Wait(); err != nil {
 				return err
 			}
-			g, running = guard.WithContext(ctx) //nolint:fatcontext // each group's context is made from ctx, so they do not nest
+			g, running = guard.WithContext(ctx)
 		}
 		previous = c
 		grant, err := p.room.Reserve(running, max(content.Size, maxWriteBytes/maxWrites))
