@@ -39,7 +39,6 @@ func (l *leadership) members(ctx context.Context) error {
 				if !l.pulses.condemn(m.ID) {
 					continue
 				}
-				l.logDeath(m, v)
 			}
 			err := l.propose(ctx, &raftv1.Command{Body: &raftv1.Command_MarkMember{MarkMember: &raftv1.MarkMember{
 				Id: m.ID, Incarnation: m.Incarnation, Alive: v.alive,
@@ -52,6 +51,10 @@ func (l *leadership) members(ctx context.Context) error {
 			l.pulses.acquit(m.ID)
 			if err != nil {
 				return err
+			}
+			// Only now is it a fact. A leader that was frozen finds every node silent, and cannot commit that.
+			if !v.alive {
+				l.logDeath(m, v)
 			}
 		}
 	}

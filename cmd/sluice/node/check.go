@@ -92,10 +92,14 @@ func (n *Node) checkLake(ctx context.Context, url string) error {
 	if url == "" {
 		return nil
 	}
-	if p := n.lakes.probe(ctx, url); p != "" {
-		return fmt.Errorf("lake.url is %q: %s", url, p)
+	problem := n.lakes.probe(ctx, url)
+	switch {
+	case problem == "":
+		return nil
+	case errors.Is(ctx.Err(), context.Canceled):
+		return fmt.Errorf("stopped while connecting to the lake: %w", ctx.Err())
 	}
-	return nil
+	return fmt.Errorf("lake.url is %q: %s", url, problem)
 }
 
 // reach checks the services that a connector's configuration names, for validation.
