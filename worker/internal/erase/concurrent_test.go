@@ -224,6 +224,36 @@ func TestWritersGoOnDuringTheErasure(t *testing.T) {
 	}
 }
 
+// The owner replaces one of the files in the time that the erasure needs to copy two.
+func TestErasureEndsInABusyTableWithoutDeletionVectors(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.sink("a", "silver.merge.mode=copy-on-write")
+		w.send(append(w.crowd(), w.insert(7, secret))...)
+		w.send(w.insert(9, secret), w.insert(3, "Bob"))
+		var copied, changes atomic.Int64
+		w.watched.watch(func(op, key string) error {
+			switch {
+			case op != "write":
+			case strings.HasPrefix(key, "silver/db/_delta_log/0"):
+				copied.Store(0)
+			case strings.HasPrefix(key, "silver/db/part-") && copied.Add(1)%2 == 0:
+				w.produce(w.update(99+2*int(changes.Add(1)), "Other", "Changed")) // the next row of the crowd
+				_ = w.tick(t.Context()) // a task whose commit conflicts starts again
+			}
+			return nil
+		})
+		w.erase("silver/db", "id=7", "id=9")
+		w.settle()
+		w.wantNoSecret()
+		if n := changes.Load(); n != 1 {
+			t.Errorf("the owner has overtaken the erasure %d times, want once", n)
+		}
+		if n := len(w.scan(w.snapshot("silver/db"))); n != len(w.crowd())+1 {
+			t.Errorf("the table has %d rows", n)
+		}
+	})
+}
+
 func TestCompactionOfBronzeDuringTheErasure(t *testing.T) {
 	for _, before := range []string{"bronze/db/part-", "bronze/db/_delta_log/"} {
 		t.Run(before, func(t *testing.T) {
