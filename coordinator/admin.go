@@ -202,7 +202,11 @@ func (l *leadership) transfer(ctx context.Context, node string) error {
 			if !s.Voter {
 				return ownership.Errorf(ownership.ErrConflict, "node %s is not a voting member, so it cannot become the leader", node)
 			}
-			return c.abdicate(ctx, s.ID, s.Address)
+			if err := c.abdicate(ctx, s.ID, s.Address); err != nil {
+				return err
+			}
+			// Another node may win the election. So the caller asks the next leader, which confirms the request or tries again.
+			return raftnode.ErrNotLeader
 		}
 	}
 	return fmt.Errorf("node %s: %w", node, ownership.ErrNotFound)

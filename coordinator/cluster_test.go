@@ -144,7 +144,9 @@ func TestLeaveDrainRemoveAndTransfer(t *testing.T) {
 	if err := k.nodes[0].c.TransferLeader(ctx, to.opts.NodeID); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the other to lead", func() bool { return to.c.leading() != nil })
+	if to.c.leading() == nil {
+		t.Fatal("the transfer has succeeded, but the other node does not lead")
+	}
 	if err := k.nodes[0].c.TransferLeader(ctx, "nobody"); !errors.Is(err, ownership.ErrNotFound) {
 		t.Fatal(err)
 	}
