@@ -99,7 +99,7 @@ func testMirror(t *testing.T, s server) {
 	n.start(t)
 	n.ready(t)
 	proc.Eventually(t, waitTimeout, "the mirror names the key that it keeps", func() (bool, string) {
-		return strings.Contains(n.Output(), "set while it was running: skipped.operations."), n.Output()
+		return strings.Contains(n.Output(), "keeps these stored properties: skipped.operations."), n.Output()
 	})
 	n.awaitAnswer(t, "GET", "/sluice/v1/connectors/"+db+"/source", nil, `"phase":"streaming"`)
 	mustSluice(t, "source", "snapshot", db, table, "--url", n.rest)
