@@ -238,7 +238,7 @@ func TestErasureEndsInABusyTableWithoutDeletionVectors(t *testing.T) {
 				copied.Store(0)
 			case strings.HasPrefix(key, "silver/db/part-") && copied.Add(1)%2 == 0:
 				w.produce(w.update(99+2*int(changes.Add(1)), "Other", "Changed")) // the next row of the crowd
-				_ = w.tick(t.Context()) // a task whose commit conflicts starts again
+				_ = w.tick(t.Context())                                           // a task whose commit conflicts starts again
 			}
 			return nil
 		})
