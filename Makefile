@@ -36,7 +36,8 @@ PACKAGES = $$($(GO) list ./... | grep -v -e /cmd/sluice/e2e -e /delta/foreign -e
 RACE ?= ./api ./api/console ./api/dashboards ./api/mysql ./cmd/sluice/internal/... ./connectors/delta ./connectors/kafka \
 	./connectors/store/cache ./coordinator ./coordinator/peer ./coordinator/raftnode ./worker ./worker/bronze ./worker/commit \
 	./worker/events ./worker/relay ./worker/silver ./worker/internal/class/... ./worker/internal/erase ./worker/internal/pipe \
-	./worker/internal/sinktask ./worker/internal/tabletask ./worker/internal/source ./worker/internal/backup ./worker/internal/idle
+	./worker/internal/sinktask ./worker/internal/tabletask ./worker/internal/source ./worker/internal/backup ./worker/internal/idle \
+	./connectors/store/blob
 # These take minutes with the race detector, and other tests of their packages start the same goroutines.
 RACE_SKIP ?= Test.*Laws TestStreams TestAuditOfStreams TestCompactionKeepsKeyRangesNarrow TestCompactionCutsLargeFiles TestStories \
 	TestClusterStories
