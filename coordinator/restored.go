@@ -42,7 +42,10 @@ func (c *Coordinator) confirmSoleVote(ctx context.Context) error {
 			}
 			wait = "a leader, since other nodes have newer data than this data.dir. Start all nodes. If they find no leader, stop them and run " +
 				"`sluice cluster recover` on the one with the newest data"
-		} else if wait = c.doubtSoleVote(record, peers, answers, time.Since(began)); wait == "" && ctx.Err() == nil {
+		} else {
+			wait = c.doubtSoleVote(record, peers, answers, time.Since(began))
+		}
+		if wait == "" && ctx.Err() == nil {
 			return c.node.SkipTo(record.Term)
 		}
 		c.awaited.Store(&wait)

@@ -49,7 +49,7 @@ type watch struct {
 }
 
 // awaited has the positions in those inputs that were waiting when a task last advanced. The task advances again when it has moved in each
-// of them, so a busy partition cannot hide one that stands still.
+// of them, so a busy partition cannot hide one that does not advance.
 type awaited map[string]int64
 
 // advance takes the positions in the inputs that are waiting now, and reports whether the task has advanced.
@@ -219,7 +219,7 @@ func (w *watch) judge(now time.Time, limit time.Duration) {
 	}
 }
 
-// culprit says why the task stands still, and what to do.
+// culprit says why the task makes no progress, and what to do.
 func (w *watch) culprit() string {
 	restart := "`sluice connector restart " + w.status.ID.Connector + " --tasks` starts the task again"
 	switch node := w.status.Node; {

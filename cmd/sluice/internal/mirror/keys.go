@@ -63,7 +63,7 @@ func (d *declaration) keepTransactionsWhole(source string, existing []ownership.
 	}
 }
 
-// apply gives a connector the properties of this run. Its other properties stay, since any of them may keep values out of the lake.
+// apply sets the properties of this run on a connector. Its other properties stay, since any of them may keep values out of the lake.
 func (m *Mirror) apply(ctx context.Context, n *node.Node, d declaration, saved *backup) error {
 	last, err := m.lastDeclared(d.name, saved.loaded)
 	if err != nil {

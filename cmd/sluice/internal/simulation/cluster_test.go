@@ -102,7 +102,7 @@ func (c *cluster) startBrokers() {
 	c.startBroker(kfake.Ports(ports...), kfake.ListenFn(kafka.listen))
 }
 
-// createConnectors gives the cluster the connectors that a mirror would have.
+// createConnectors creates the connectors that a mirror would have.
 func (c *cluster) createConnectors() {
 	source := c.sourceProperties()
 	source[config.FollowKey] = "true"

@@ -45,7 +45,7 @@ func (c *cluster) faultLength() time.Duration {
 	return base + time.Duration(c.rand.IntN(1000))*time.Millisecond
 }
 
-// afflict gives a machine some faults for a while, and returns when they end.
+// afflict injects some faults into a machine for a while, and returns the time at which they end.
 func (c *cluster) afflict(m *machine, d time.Duration, faults ...fault) time.Time {
 	c.note("    on %s for %v", m, d)
 	until := time.Now().Add(d)
@@ -234,7 +234,7 @@ func (c *cluster) loseKafka(k kind) {
 	}
 }
 
-// sickDisk returns the step that gives the disk of a node a fault, and then gives the node something to write.
+// sickDisk returns the step that injects a fault into the disk of a node, and then makes the node write to it.
 func sickDisk(f fault) func(*cluster, kind) {
 	return func(c *cluster, k kind) {
 		c.afflict(c.victim(k), c.faultLength(), f)

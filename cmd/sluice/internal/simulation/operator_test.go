@@ -171,7 +171,7 @@ func (c *cluster) createConnectorOn(m *machine) {
 	})
 }
 
-// reconfigure gives the sink's tasks a new configuration, and so new epochs.
+// reconfigure changes the sink's configuration, so that its tasks get new epochs.
 func (c *cluster) reconfigure(kind) {
 	c.serial++
 	c.await(func() error {
