@@ -174,6 +174,9 @@ func wantNothingReserved(t testing.TB, rt *Runtime) {
 	if names := rt.sinks.Reserved(); len(names) > 0 {
 		t.Errorf("the worker has ended without releasing: %v", names)
 	}
+	if used := rt.goldMemory.Used(); used != 0 {
+		t.Errorf("the worker has ended with %d bytes of gold's memory in use", used)
+	}
 }
 
 func connector(name string, extra ...string) ownership.Connector {

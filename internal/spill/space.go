@@ -26,6 +26,9 @@ func NewBudget(size int64) *Budget { return &Budget{size: size} }
 // Size returns the bytes of the whole budget.
 func (b *Budget) Size() int64 { return b.size }
 
+// Used returns the bytes that all Spaces have taken from the budget.
+func (b *Budget) Used() int64 { return b.held.Load() }
+
 // leastMapped is the size from which a block may be in the file. It is a multiple of the page size of all systems.
 const leastMapped = 64 << 10
 
