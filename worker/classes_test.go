@@ -30,7 +30,7 @@ import (
 type tally struct{ name, path string }
 
 func init() {
-	classes.All = append(classes.All, class.Class{Name: "Tally", MinVersion: func(map[string]string) uint32 { return 9 },
+	classes.All = append(classes.All, class.Class{Name: "Tally",
 		Parse: func(c ownership.Connector, _ config.Defaults) (class.Connector, error) {
 			return tally{c.Name, c.Config["path"]}, nil
 		}})
@@ -83,8 +83,8 @@ func TestClassOfOnesOwn(t *testing.T) {
 	c := configured("t", "Tally path=counts/a")
 	cs, _ := connectorsOf(w.lake, c)
 	_, tasks, err := cs.Discover(ctx, c)
-	if err != nil || len(tasks) != 1 || cs.MinVersion(c.Config) != 9 {
-		t.Fatalf("%v, %v, version %d", tasks, err, cs.MinVersion(c.Config))
+	if err != nil || len(tasks) != 1 {
+		t.Fatalf("%v, %v", tasks, err)
 	}
 	w.start()
 	w.c.set(func() { w.c.conns, w.c.mine = []ownership.Connector{c}, own(1, tasks...) })

@@ -20,24 +20,32 @@ const (
 // NoKey is the entry of silver.keys.former for events without a key.
 const NoKey = "none"
 
-// columnDefs defines these keys by add.
-func columnDefs(add func(name string, t Type, imp Importance, dflt *string, display, doc string, c check, recommend ...string)) {
+// addFunc appends a definition to the current group of a class.
+type addFunc func(name string, t Type, imp Importance, dflt *string, display, doc string, c check, recommend ...string)
+
+// columnDefs defines these keys by add, which appends to out.
+func columnDefs(add addFunc, out *defs) {
 	add(ColumnTypesKey, String, Low, text(""), "Types of columns",
 		"Types for columns whose values arrive as plain numbers or text, such as price:decimal(10,2),born:date,at:timestamp. "+
 			"An entry such as type(numeric):decimal(38,9) or type(timestamp_ntz):timestamp maps a whole type in all tables whose events "+
 			"have schemas. A value that does not fit is kept in _rescued_data (docs/types.md). Existing columns get their types with "+
 			"sluice table rebuild.", nil)
+	out.needs(anyValue(overridesVersion), someValues(typeMapVersion, func(v string) bool { return len(smt.TypeMapOf(v)) > 0 }))
 	add(ColumnRenamesKey, List, Low, text(""), "Renamed columns",
 		"Columns that were renamed in the source, as old:new pairs (docs/schema-changes.md).", nil)
+	out.needs(anyValue(overridesVersion))
 	add(TableRenamesKey, List, Low, text(""), "Renamed tables",
 		"Topics or source tables that were renamed, as old:new pairs. Changes under both names are applied to the table with the new name "+
 			"(docs/schema-changes.md).", nil)
+	out.needs(anyValue(overridesVersion))
 	add(HistoryColumnsKey, List, Low, text(""), "Columns that make a version",
 		"With silver.scd.type=2, only a change to these columns creates a new version of a row. Other changes update the current "+
 			"version.", names)
+	out.needs(anyValue(overridesVersion))
 	add(FormerKeysKey, List, Low, text(""), "Former keys",
 		"Primary keys that the source table used to have, such as id, order+line, id:number or none. A rebuild ignores events with these "+
 			"keys, so it requires a snapshot (docs/schema-changes.md).", formerKeys)
+	out.needs(anyValue(overridesVersion))
 }
 
 func formerKeys(v value) string {
@@ -106,6 +114,8 @@ func (e *evaluation) checkTableRenames() {
 }
 
 // ShapesColumns reports whether a key has a value that releases without these keys and transforms would ignore or refuse.
+//
+// Deprecated: Use Registry.MinVersion, which knows all properties.
 func ShapesColumns(key, value string) bool {
 	switch key {
 	case TableRenamesKey, ColumnRenamesKey, ColumnTypesKey, HistoryColumnsKey, FormerKeysKey:

@@ -84,6 +84,8 @@ type Definition struct {
 	recommend []string
 	// resolve reports whether the class of a CLASS value exists; nil: accept any text.
 	resolve func(string) bool
+	// since says which values must wait for a rolling upgrade.
+	since []since
 }
 
 // check examines a value with valid syntax. null reports whether there is no value: a parse error, a JSON null or a

@@ -45,7 +45,7 @@ func eventStorePlugin(version string) Plugin {
 		Class: EventStoreClass, Kind: KindSource, Version: cmp.Or(version, "0.0.0"),
 		Names:       []string{"EventStoreConnector", "io.sluice.EventStoreConnector", "io.sluice.EventStore"},
 		Definitions: eventStoreDefs(Defaults{}), TaskClass: "io.sluice.EventStoreTask", own: eventStoreDefs,
-		rules: (*evaluation).personal,
+		rules: (*evaluation).personal, since: storeVersion,
 	}
 }
 
@@ -58,6 +58,7 @@ func eventStoreDefs(d Defaults) defs {
 	}
 	add("events.model", String, High, nil, "Model", "Commands, rules, events and their effect on the rows of read models, as YAML or JSON. "+
 		"Without a model the store accepts any event, and has no commands and no read models.", eventModel)
+	out.needs(modelVersion)
 	out[0].Width = WidthLong
 	lake := (*string)(nil)
 	if d.LakeURL != "" {
@@ -75,6 +76,7 @@ func eventStoreDefs(d Defaults) defs {
 	add("events.route", String, Low, nil, "Route", "Expression over type and id that returns the string from which an aggregate's "+
 		"partition is computed: id.split('/')[0] puts acme/order-7 and acme/invoice-9 in one partition, so that one request changes both or "+
 		"neither. By default each aggregate is routed on its own. It can't be changed once there are events.", eventRoute)
+	out.needs(anyValue(outboxVersion))
 	add("events.path", String, Medium, text("events/${connector}"), "Path",
 		"Path of the event table. ${connector} stands for the connector's name.", notBlank)
 	add("events.history", Boolean, Medium, text("false"), "History", "Whether read models also keep the earlier rows of an aggregate.", nil)
@@ -82,16 +84,31 @@ func eventStoreDefs(d Defaults) defs {
 		"expression that must match the whole name, such as outbox\\.event\\..*. Each row becomes an event, once and in order. "+
 		"A group (?<type>…) marks the aggregate type in the name, for rows that do not have one. key.converter and value.converter "+
 		"apply to these topics.", wholeName)
+	out.needs(anyValue(outboxVersion))
 	add(OutboxEnvelope, String, Low, nil, "Outbox envelopes", "Whether values in the topics of the outbox are envelopes of payload "+
 		"and more columns (table.fields.additional.placement with envelope). Default: as their schema says, and without a schema those "+
 		"whose payload is text.", optionalOneOf("true", "false"))
+	out.needs(anyValue(overridesVersion))
 	add(OutboxSkip, List, Low, text(""), "Skipped outbox rows", "Outbox rows to skip if they cannot be converted to events, each as "+
 		"TOPIC/PARTITION@OFFSET. sluice connector skip adds a row to this list.", outboxRows)
 	add("events.personal.secret", Password, Medium, nil, "Master key",
 		"Master key that encrypts the keys of personal data: a random string of at least 32 characters, as a reference such as "+
 			"${env:CRM_KEY}. Required if the model declares personal data. To rotate it, set NEW,OLD; the old key can be removed once the "+
 			"tasks are running.", masterKeys)
+	out.needs(anyValue(personalVersion))
 	return append(out, versionDefs()...)
+}
+
+// modelVersion is the since of events.model.
+func modelVersion(text string) uint32 {
+	model, _ := events.Parse([]byte(text)) // validation reports its mistakes
+	switch {
+	case model.HasPersonalPaths():
+		return overridesVersion
+	case len(model.Views()) > 0:
+		return personalVersion
+	}
+	return 0
 }
 
 func wholeName(v value) string {

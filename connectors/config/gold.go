@@ -41,7 +41,7 @@ func goldPlugin(version string) Plugin {
 	return Plugin{
 		Class: GoldClass, Kind: KindSource, Version: cmp.Or(version, "0.0.0"),
 		Names:       []string{"LakehouseGoldConnector", "io.sluice.LakehouseGoldConnector", "io.sluice.LakehouseGold"},
-		Definitions: goldDefs(Defaults{}), TaskClass: "io.sluice.LakehouseGoldTask", own: goldDefs,
+		Definitions: goldDefs(Defaults{}), TaskClass: "io.sluice.LakehouseGoldTask", own: goldDefs, since: goldVersion,
 		rules: func(*evaluation) {}, // it has no topics
 		reads: func(props map[string]string) ([]string, error) { return sql.Reads(props["gold.query"]) },
 	}
@@ -71,11 +71,13 @@ func goldDefs(d Defaults) defs {
 	add("gold.change.data.feed", Boolean, Low, text("false"), "Change data feed",
 		"Whether the table records its row changes for readers of Delta's change data feed.", nil)
 	add(TablePropertiesKey, String, Low, text(""), "Table properties", tablePropertiesDoc("the table"), tableProperties)
+	out.needs(anyValue(typeMapVersion))
 	add("gold.vacuum.interval.ms", Long, Low, text("86400000"), "Vacuum interval",
 		"How often to vacuum the table, in milliseconds. Vacuuming deletes files that no version within the retention period needs. Set 0 to "+
 			"disable it.", atLeast(0))
 	add(GoldDialectKey, String, Medium, nil, "Dialect", "The SQL dialect of the query: sluice or postgres. Default: the dialect that the "+
 		"table was created with, and for a new table the node's query.dialect.", knownDialect)
+	out.needs(anyValue(followVersion))
 	return append(out, versionDefs()...)
 }
 

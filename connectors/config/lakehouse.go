@@ -89,6 +89,7 @@ func lakehouseDefs(d Defaults) defs {
 	add("bronze.retention.ms", Long, Low, text("-1"), "Bronze retention",
 		"How long bronze keeps records that have been merged into silver, in milliseconds. After records are deleted, a rebuild requires a "+
 			"new snapshot (docs/erasure.md). Set -1 to keep them forever.", retention)
+	out.needs(anyValue(overridesVersion))
 
 	start("Change Events")
 	enum("cdc.format", High, "auto", "Format",
@@ -122,6 +123,7 @@ func lakehouseDefs(d Defaults) defs {
 	add("topics.exclude", List, Medium, text(""), "Topics to exclude",
 		"Regular expressions for topics to skip even though topics or topics.regex selects them. An expression must match the whole topic "+
 			"name.", validExclusions)
+	out.needs(anyValue(overridesVersion))
 
 	start("Commits")
 	add("commit.interval.ms", Long, Medium, text("1000"), "Commit interval",
@@ -136,6 +138,7 @@ func lakehouseDefs(d Defaults) defs {
 	add(TransactionsSourceKey, String, Medium, text(""), "Source of transactions",
 		"Name of the source connector in this cluster that writes the topics. If it is set, queries and gold tables see only whole "+
 			"transactions of the database, across all tables of this sink. sluice mirror sets it.", nil)
+	out.needs(anyValue(followVersion))
 	add(TransactionsWaitKey, Long, Low, text("5000"), "Wait for a table",
 		"Maximum time in milliseconds for which one slow table may delay the others if transactions.source is set.", between(100, 600_000))
 
@@ -160,6 +163,7 @@ func lakehouseDefs(d Defaults) defs {
 	add("silver.shards", List, Low, text(""), "Tables of shards",
 		"Paths of silver tables, such as silver/orders, that combine source tables in which different rows can have the same primary key. "+
 			"The _shard column identifies the source table of each row and is part of the primary key.", noEmptyMembers)
+	out.needs(anyValue(overridesVersion))
 	add("silver.sequence.by", List, Low, text(""), "Sequence columns",
 		"Columns that decide which of two changes is newer, instead of the position in the source's log.", names)
 	enum("silver.delete.mode", Medium, "hard", "Deletes",
@@ -176,14 +180,17 @@ func lakehouseDefs(d Defaults) defs {
 	add("silver.snapshot.sweep.max.percent", Int, Low, text("50"), "Largest sweep",
 		"If a snapshot would delete more than this percentage of a table's rows, and more than 20 rows, the deletion waits until you confirm "+
 			"it with sluice connector sweep. Set 100 to never wait.", between(0, 100))
+	out.needs(anyValue(overridesVersion))
 	add(StandbyKey, Int, Low, text("0"), "Standbys",
 		"Number of standby nodes, up to 4, that keep a current copy of each table's key index so that one can take over at full speed if "+
 			"the owner fails. Each standby needs disk space for the index.", between(0, 4))
+	out.needs(anyValue(overridesVersion))
 	add("silver.ignore.null.updates", Boolean, Low, text("false"), "Ignore null updates",
 		"Whether a NULL in an update leaves the column as it was.", nil)
 	add("silver.columns.keep.on.null", List, Low, text(""), "Columns that NULL leaves unchanged",
 		"Columns that keep their value when an update without a before image sets them to NULL. Debezium sends PostgreSQL's unchanged large "+
 			"vectors, geometries and some arrays this way.", names)
+	out.needs(anyValue(overridesVersion))
 	add("silver.columns.include", List, Low, text(""), "Columns to keep",
 		"Columns to include in silver. Primary key columns and the columns in silver.partition.by are always included.", names)
 	add("silver.columns.exclude", List, Low, text(""), "Columns to exclude",
@@ -197,16 +204,18 @@ func lakehouseDefs(d Defaults) defs {
 	add("silver.columns.computed", String, Low, text(""), "Computed columns",
 		"Map from column to CEL expression, such as {'total_eur': after.total * 0.92, 'day': string(after.placed_at).substring(0, 10)}.",
 		nil)
-	columnDefs(add)
+	columnDefs(add, &out)
 	add("silver.partition.by", List, Low, text(""), "Partition columns",
 		"Columns by which the table is partitioned. Changing them requires a rebuild. Binary and nested columns are not supported. year(ts), "+
 			"month(ts), day(ts) and hour(ts) add a column, such as ts_day, and partition by it.", names)
+	out.needs(someValues(overridesVersion, func(v string) bool { return strings.Contains(v, "(") }))
 	add("silver.filter", String, Low, text(""), "Row filter",
 		"CEL expression that filters rows. Silver contains only the rows for which it is true. Example: after.status == 'paid' && "+
 			"after.total > 10.", nil)
 	add("silver.change.data.feed", Boolean, Low, text("false"), "Change data feed",
 		"Whether the table records its row changes for readers of Delta's change data feed.", nil)
 	add(TablePropertiesKey, String, Low, text(""), "Table properties", tablePropertiesDoc("the silver tables"), tableProperties)
+	out.needs(anyValue(typeMapVersion))
 	add("silver.mongo.flatten", Boolean, Low, text("false"), "Flatten MongoDB documents",
 		"Whether members of nested documents become columns (address.city becomes address_city) instead of extended JSON text. Arrays stay text.",
 		nil)
@@ -214,6 +223,7 @@ func lakehouseDefs(d Defaults) defs {
 		"How MongoDB types are mapped. With native, a text _id has no quotes in new tables, Decimal128 is a number in queries, and a field "+
 			"with values of several types becomes text. With strict, the _id keeps its quotes, Decimal128 is text, and values of a different "+
 			"type are rescued.", "strict", "native")
+	out.needs(anyValue(followVersion))
 	add("silver.tombstone.retention.ms", Long, Low, text("604800000"), "Tombstone retention",
 		"How long Sluice remembers a deleted row so that late events do not restore it, in milliseconds.", atLeast(0))
 	add("silver.vacuum.interval.ms", Long, Low, text("86400000"), "Vacuum interval",

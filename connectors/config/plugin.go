@@ -58,6 +58,8 @@ type Plugin struct {
 	reads func(props map[string]string) ([]string, error)
 	// source is set for a connector that reads a database.
 	source *sourceClass
+	// since is the version of commands from which all nodes have the plugin.
+	since uint32
 	// tasksByPartitions means that tasks.max has no default.
 	tasksByPartitions bool
 	// own returns the plugin's own keys if they depend on the settings of the node; nil: use Definitions.

@@ -64,7 +64,7 @@ func (p *Plugin) ReadsDatabase() bool { return p != nil && p.source != nil }
 
 func (c sourceClass) plugin(version string) Plugin {
 	p := Plugin{Class: c.name, Kind: KindSource, Version: cmp.Or(version, "0.0.0"), Definitions: c.defs(Defaults{}),
-		TaskClass: "io.sluice.SourceTask", own: c.defs, rules: c.rules, source: &c}
+		TaskClass: "io.sluice.SourceTask", own: c.defs, rules: c.rules, source: &c, since: overridesVersion}
 	if !c.debezium {
 		p.Names = []string{c.name + "Connector", "io.sluice." + c.name + "Connector", "io.sluice." + c.name}
 	}

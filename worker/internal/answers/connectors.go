@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/connectors/sql"
 	"sluice.io/sluice/internal/claim"
 	"sluice.io/sluice/internal/ownership"
@@ -72,27 +71,15 @@ func (cs *Connectors) Discover(ctx context.Context, c ownership.Connector) ([]ow
 
 // MinVersion returns the version of commands that every node must know before a connector with this configuration may exist.
 func (cs *Connectors) MinVersion(props map[string]string) uint32 {
-	of, err := classes.Of(props, cs.Defaults)
-	if err != nil {
-		return class.FirstVersion // validation refuses it
-	}
 	if cs.Defaults.Dialect == string(sql.Postgres) { // a gold table may get that dialect without naming it
 		props = maps.Clone(props)
 		props[config.GoldDialectKey] = cs.Defaults.Dialect
 	}
-	version := of.MinVersion(props)
-	for key, value := range props {
-		if config.PlainKey(key) == config.ColumnTypesKey && len(smt.TypeMapOf(value)) > 0 {
-			version = max(version, class.TypeMapVersion)
-		}
-		if config.PlainKey(key) == config.TablePropertiesKey && value != "" {
-			version = max(version, class.TablePropertiesVersion)
-		}
+	plugins := cs.Defaults.Registry
+	if plugins == nil {
+		plugins = config.NewRegistry("")
 	}
-	if props[config.VersionsMaxKey] != "" || props[config.VersionsRetentionKey] != "" {
-		return max(version, class.ExpiryVersion)
-	}
-	return version
+	return plugins.MinVersion(props)
 }
 
 // Validate is the final check before a configuration is agreed on: it must be valid, and no other connector may write one of its tables.

@@ -96,7 +96,7 @@ func (e *Erasures) Request(ctx context.Context, r ErasureRequest) (*Receipt, err
 			r.Table,
 			writer, writer)
 	}
-	if err := e.node.Require(ctx, class.PathsVersion); err != nil { // older nodes would take erased rows for damaged ones
+	if err := e.node.Require(ctx, class.ErasureVersion); err != nil {
 		return nil, err
 	}
 	return e.eraser.Request(ctx, s, r.Keys, r.By)

@@ -23,37 +23,14 @@ type Class struct {
 	Name string
 	// Parse returns the connector that a configuration describes. c.Config has the key name.
 	Parse func(c ownership.Connector, d config.Defaults) (Connector, error)
-	// MinVersion returns the version of commands that every node must know before such a connector may exist (D10). It takes the
-	// keys as they are, since the answer must not depend on whether this node can resolve their references.
-	MinVersion func(props map[string]string) uint32
 }
 
-// Versions of commands from which all nodes know a class or some of its keys. Older nodes would run such a connector differently.
+// Versions of commands that all nodes must know before an operation begins. Properties declare theirs in connectors/config.
 const (
-	FirstVersion     = 1
-	GoldVersion      = 2
-	StoreVersion     = 3
-	StoreKeysVersion = 4 // outbox and route
-	PersonalVersion  = 5 // and views
-	PathsVersion     = 6 // personal members of inner objects, a store's envelope, and some keys of silver
-	HoistVersion     = 7 // the transform HoistField
-
+	// ErasureVersion is needed for an erasure. Older nodes would take erased rows for damaged ones.
+	ErasureVersion = 6
 	// GenerationVersion is needed for generations in bronze. Older nodes would take their offsets for Kafka's.
 	GenerationVersion = 8
-	// ConnectionVersion is needed for a source with several hosts, channel binding or required authentication methods.
-	ConnectionVersion = 8
-	// FollowVersion is needed for schema.follow. The sinks of older nodes would merge all generations into one table.
-	FollowVersion = 8
-	// ExpiryVersion is needed for the settings versions.*. Older nodes cannot catch up once the log of bronze has expired.
-	ExpiryVersion = 8
-
-	// TypeMapVersion is needed for the entries type(…) of silver.columns.types. Older nodes would take them for names of columns.
-	TypeMapVersion = 9
-	// TablePropertiesVersion is needed for table.properties, which older nodes would ignore.
-	TablePropertiesVersion = 9
-
-	// ExcludedFieldsVersion is needed for field.exclude.list, which older nodes refuse.
-	ExcludedFieldsVersion = 10
 )
 
 // Connector is a connector with a valid configuration.

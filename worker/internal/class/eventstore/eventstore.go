@@ -8,7 +8,6 @@ import (
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/events"
 	"sluice.io/sluice/connectors/kafka"
 	"sluice.io/sluice/internal/claim"
 	"sluice.io/sluice/internal/ownership"
@@ -19,7 +18,7 @@ import (
 )
 
 // Class is EventStore.
-var Class = class.Class{Name: config.EventStoreClass, Parse: parse, MinVersion: minVersion}
+var Class = class.Class{Name: config.EventStoreClass, Parse: parse}
 
 type connector struct {
 	*config.EventStore
@@ -36,19 +35,6 @@ var (
 func parse(c ownership.Connector, d config.Defaults) (class.Connector, error) {
 	s, err := config.ParseEventStore(c.Config, d)
 	return &connector{s, c, d}, err
-}
-
-func minVersion(props map[string]string) uint32 {
-	model, _ := events.Parse([]byte(props["events.model"])) // validation reports its mistakes
-	switch {
-	case props[config.OutboxEnvelope] != "" || model.HasPersonalPaths():
-		return class.PathsVersion
-	case props["events.personal.secret"] != "" || len(model.Views()) > 0:
-		return class.PersonalVersion
-	case props[config.OutboxTopics] != "" || props["events.route"] != "":
-		return class.StoreKeysVersion
-	}
-	return class.StoreVersion
 }
 
 // Claims implements class.Connector.

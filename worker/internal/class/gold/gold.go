@@ -20,17 +20,7 @@ import (
 )
 
 // Class is LakehouseGold.
-var Class = class.Class{Name: config.GoldClass, Parse: parse, MinVersion: minVersion}
-
-// dialectVersion is needed for gold.dialect. Older nodes would compute the table in the default dialect.
-const dialectVersion = 8
-
-func minVersion(props map[string]string) uint32 {
-	if props[config.GoldDialectKey] != "" {
-		return dialectVersion
-	}
-	return class.GoldVersion
-}
+var Class = class.Class{Name: config.GoldClass, Parse: parse}
 
 type connector struct {
 	*config.Gold

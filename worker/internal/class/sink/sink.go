@@ -19,7 +19,7 @@ import (
 )
 
 // Class is LakehouseSink.
-var Class = class.Class{Name: config.LakehouseClass, Parse: parse, MinVersion: minVersion}
+var Class = class.Class{Name: config.LakehouseClass, Parse: parse}
 
 type connector struct {
 	*config.Sink
@@ -45,39 +45,6 @@ var (
 func parse(c ownership.Connector, d config.Defaults) (class.Connector, error) {
 	s, err := config.Parse(c.Config, d)
 	return &connector{s, c, d}, err
-}
-
-// newKeys are those that nodes before class.PathsVersion do not know.
-var newKeys = []string{"bronze.retention.ms",
-	"silver.shards", "silver.columns.keep.on.null", "silver.snapshot.sweep.max.percent", "topics.exclude", config.StandbyKey}
-
-// mongoTypesVersion is needed for silver.mongo.types. An older node would add a second row for each document with a text _id.
-const mongoTypesVersion = 8
-
-// transactionsVersion is needed for transactions.source. An older node would read beyond the limits, and answer queries without states.
-const transactionsVersion = 8
-
-func minVersion(props map[string]string) uint32 {
-	if props[config.TransactionsSourceKey] != "" {
-		return transactionsVersion
-	}
-	for key, value := range props {
-		if strings.HasSuffix(key, config.MongoTypesKey) && value != "" { // also for one topic
-			return mongoTypesVersion
-		}
-	}
-	for key, value := range props {
-		if strings.Contains(key, "transforms.") && strings.HasSuffix(key, ".type") && strings.Contains(value, "HoistField$") {
-			return class.HoistVersion
-		}
-	}
-	for key, value := range props {
-		if _, _, overrides := config.SplitOverride(key); overrides || value != "" && slices.Contains(newKeys, key) ||
-			config.ShapesColumns(key, value) {
-			return class.PathsVersion
-		}
-	}
-	return class.FirstVersion
 }
 
 // Claims implements class.Connector.

@@ -14,9 +14,6 @@ import (
 	"sluice.io/sluice/worker/internal/source"
 )
 
-// verifyVersion is the version of commands from which all nodes know verify.interval.ms. Older nodes would ignore it.
-const verifyVersion = 8
-
 // background is a run as its schedule of verifications sees it.
 type background struct{ *run }
 

@@ -13,7 +13,6 @@ func TestTheSettingsOfBackgroundVerification(t *testing.T) {
 	expect(t, "the defaults", config.VerificationOf(plain), config.Verification{Percent: 5, Timeout: 30 * time.Minute})
 	set := shop(t, "verify.interval.ms=60000", "verify.time.percent=50", "verify.timeout.ms=1000").props
 	expect(t, "the settings", config.VerificationOf(set), config.Verification{Interval: time.Minute, Percent: 50, Timeout: time.Second})
-	expect(t, "the versions that nodes need", []uint32{minVersion(plain), minVersion(set)}, []uint32{6, 8})
 
 	for _, wrong := range []string{"verify.interval.ms=-1", "verify.interval.ms=weekly", "verify.time.percent=0", "verify.time.percent=101"} {
 		_, err := parse(ownership.Connector{Name: "shop", Config: props("shop", config.PostgresSourceClass, wrong)}, config.Defaults{})

@@ -26,27 +26,9 @@ import (
 // Classes returns the classes.
 func Classes() (out []class.Class) {
 	for _, name := range config.SourceClasses() {
-		out = append(out, class.Class{Name: name, Parse: parse, MinVersion: minVersion})
+		out = append(out, class.Class{Name: name, Parse: parse})
 	}
 	return out
-}
-
-// minVersion keeps a connector away from nodes that would ignore its security settings, or would take several hosts for one name.
-func minVersion(props map[string]string) uint32 {
-	if strings.TrimSpace(props[config.ExcludedFieldsKey]) != "" {
-		return class.ExcludedFieldsVersion
-	}
-	if follow := strings.TrimSpace(props[config.FollowKey]); follow != "" && !strings.EqualFold(follow, "false") {
-		return class.FollowVersion
-	}
-	severalHosts := strings.Contains(props["database.hostname"], ",")
-	if severalHosts || strings.EqualFold(props["database.channelBinding"], "require") || props["database.requireAuth"] != "" {
-		return class.ConnectionVersion
-	}
-	if config.VerificationOf(props).Interval > 0 {
-		return verifyVersion
-	}
-	return class.PathsVersion
 }
 
 var openers = map[config.DatabaseKind]capture.Opener{config.Postgres: postgres.Open, config.MySQL: mysql.Open, config.MongoDB: mongo.Open}

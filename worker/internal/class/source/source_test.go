@@ -17,12 +17,6 @@ func TestEachClassOfSourcesIsOffered(t *testing.T) {
 	var names []string
 	for _, c := range Classes() {
 		names = append(names, c.Name)
-		expect(t, "the version that "+c.Name+" needs", c.MinVersion(nil), 6)
-		for key, value := range map[string]string{
-			"database.hostname": "a:5432,b:5432", "database.channelBinding": "require", "database.requireAuth": "scram-sha-256",
-		} {
-			expect(t, "the version that "+key+" needs", c.MinVersion(map[string]string{key: value}), 8)
-		}
 		if _, err := c.Parse(ownership.Connector{Config: map[string]string{"name": "x", "connector.class": c.Name}},
 			config.Defaults{}); err == nil {
 			t.Errorf("%s accepts a configuration without a database", c.Name)
