@@ -104,10 +104,15 @@ func (r *run) admit(ctx context.Context) error {
 	if _, err := lakefiles.List(ctx, r.source, lockPrefix, ""); errors.Is(err, store.ErrNotFound) {
 		return fmt.Errorf("the bucket of the lake %s does not exist: specify the location in lake.url", r.source.URL())
 	}
-	if _, err := readBackup(ctx, r.source); err != nil {
+	original, err := readBackup(ctx, r.source)
+	if err != nil {
 		return err
 	}
-	return r.readDestination(ctx)
+	err = r.readDestination(ctx)
+	if original != nil && errors.Is(err, errNoBackup) {
+		return fmt.Errorf("%w. To update the backup in %s instead, swap the two arguments", err, r.source.URL())
+	}
+	return err
 }
 
 // openSource sets lake and original for one attempt.
@@ -138,10 +143,14 @@ func (r *run) checkOriginal(ctx context.Context, c *cut) error {
 		return fmt.Errorf("%w: the backup in %s was updated", errChanged, r.source.URL())
 	}
 	for _, path := range slices.Sorted(maps.Keys(r.original.Tables)) {
-		if c.byPath[path] == nil {
-			return fmt.Errorf("the backup in %s is damaged, because its table %s is missing. To restore the other tables, delete its file %s",
-				r.source.URL(), path, manifestKey)
+		if c.byPath[path] != nil {
+			continue
 		}
+		advice := "To restore the other tables, delete its file " + manifestKey
+		if len(r.original.Journals) > 0 { // Without the manifest, the other tables would lack the commits that are still in journals.
+			advice = "Its last update was interrupted. Run that update again, or restore from another backup"
+		}
+		return fmt.Errorf("the backup in %s is damaged, because its table %s is missing. %s", r.source.URL(), path, advice)
 	}
 	return nil
 }

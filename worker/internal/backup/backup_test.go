@@ -407,6 +407,7 @@ func TestRefusals(t *testing.T) {
 			prepare func(lake, destination *world)
 		}{
 			{"is not a backup", func(l, d *world) { d.replace("", l) }},
+			{"swap the two arguments", func(l, d *world) { l.Bucket, d.Bucket = d.Bucket, l.Bucket }},
 			{"notes.txt, which is not part", func(_, d *world) { d.must(d.Put(d.ctx, silverPath+"/notes.txt", nil)) }},
 			{"something else has written", func(_, d *world) { d.compact(silverPath) }},
 			{"has been started on it", func(_, d *world) { d.restore() }},
@@ -439,6 +440,16 @@ func TestOneRunAtATime(t *testing.T) {
 				t.Errorf("the second run: %v", err)
 			}
 		}))
+	})
+}
+
+func TestASuspendedRunSaysThatItWasTakenOver(t *testing.T) {
+	inWorld(t, func(t *testing.T, _, destination *world) {
+		err := locked(t.Context(), destination, func(context.Context, *lock) error {
+			destination.remove(lockPrefix) // as another run does that takes over and finishes
+			return store.ErrNotFound
+		})
+		destination.wantError(err, "while this one was suspended")
 	})
 }
 

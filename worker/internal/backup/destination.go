@@ -21,6 +21,9 @@ const lostAndFound = "lost+found"
 
 const useEmptyLocation = "choose an empty location as the destination"
 
+// errNoBackup completes a sentence about a destination.
+var errNoBackup = errors.New("is not a backup")
+
 // walk calls visit for the objects of a backup, except those of its own bookkeeping.
 func walk(ctx context.Context, b store.Bucket, visit func(store.Info) error) error {
 	list := func(after string) error {
@@ -53,7 +56,7 @@ func (r *run) readDestination(ctx context.Context) (err error) {
 	case r.previous == nil:
 		r.previous = &manifest{Version: formatVersion, Lake: r.lake.URL()}
 		return walk(ctx, r.destination, func(info store.Info) error {
-			return fmt.Errorf("%s contains %s, and is not a backup, or Sluice has been started on it: %s", r.destination.URL(), info.Key,
+			return fmt.Errorf("%s contains %s, and %w, or Sluice has been started on it: %s", r.destination.URL(), info.Key, errNoBackup,
 				useEmptyLocation)
 		})
 	case r.previous.Started:

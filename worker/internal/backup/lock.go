@@ -45,7 +45,17 @@ func locked(ctx context.Context, b store.Bucket, work func(context.Context, *loc
 		defer close(done)
 		return work(holding, l)
 	})
-	return g.Wait()
+	err := g.Wait()
+	// The process that took over has deleted the files of this one, so work may fail in any way.
+	if err != nil && errors.Is(l.check(ctx), errBusy) {
+		return l.lost()
+	}
+	return err
+}
+
+func (l *lock) lost() error {
+	return fmt.Errorf("%w in %s, or has written it while this one was suspended: run the command again when it has finished", errBusy,
+		l.bucket.URL())
 }
 
 func (l *lock) busy() error {
