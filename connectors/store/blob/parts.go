@@ -52,7 +52,7 @@ func nextPart(r io.Reader, buffer []byte) (part, error) {
 		_, err := all.Seek(size, io.SeekCurrent)
 		return part{SectionReader: io.NewSectionReader(all, offset, size)}, err
 	}
-	// Most streams are small, so the buffer gets its full size only when a small one has filled up.
+	// Most streams are small, and many may be open at once, so the buffer grows with the data.
 	const small = 256 << 10
 	if buffer == nil {
 		buffer = make([]byte, small)
@@ -60,7 +60,8 @@ func nextPart(r io.Reader, buffer []byte) (part, error) {
 	filled := 0
 	for filled < partSize {
 		if filled == len(buffer) {
-			buffer = append(make([]byte, 0, partSize), buffer...)[:partSize]
+			size := min(2*filled, partSize)
+			buffer = append(make([]byte, 0, size), buffer...)[:size]
 		}
 		n, err := r.Read(buffer[filled:])
 		filled += n

@@ -202,6 +202,17 @@ func TestACancelledUploadIsAborted(t *testing.T) {
 	}
 }
 
+func TestASmallUploadHasASmallBuffer(t *testing.T) {
+	for _, size := range []int{300 << 10, 3 << 20} {
+		p, err := nextPart(strings.NewReader(strings.Repeat("x", size)), nil)
+		if err != nil || p.Size() != int64(size) || cap(p.buffer) > 2*size {
+			t.Errorf("a stream of %d bytes has a part of %d bytes in a buffer of %d: %v", size, p.Size(), cap(p.buffer), err)
+		}
+	}
+}
+
+// All parts but the last must have at least 5 MiB, so each one that is being sent takes that much memory ("Amazon S3 multipart upload
+// limits" in the Amazon S3 User Guide).
 func TestUploadsStayWithinTheirShareOfMemory(t *testing.T) {
 	t.Cleanup(func() { memshare.LimitUploads(4 << 30) })
 	data := bytes.Repeat([]byte("0123456"), partSize/2)
