@@ -1,0 +1,70 @@
+package arch
+
+import (
+	"go/ast"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// racedBy names, for a package that `make race` omits, one of its packages whose tests run the goroutines of the first.
+var racedBy = map[string]string{
+	"api/events":                    "api",
+	"api/internal/iceberg/export":   "api",
+	"cmd/sluice/node":               "cmd/sluice/internal/simulation",
+	"connectors/columnar":           "worker/silver",
+	"connectors/delta/dv":           "worker/silver",
+	"connectors/delta/rows":         "worker/silver",
+	"connectors/delta/vacuum":       "worker",
+	"worker/internal/answers":       "cmd/sluice/internal/simulation",
+	"worker/internal/intact":        "worker",
+	"worker/internal/lakefiles":     "worker/internal/backup",
+	"worker/internal/observer":      "cmd/sluice/internal/simulation",
+	"worker/internal/partitiontask": "worker",
+}
+
+// withoutRace are the folders of commands and tools whose goroutines only `.ci/run full` checks.
+var withoutRace = []string{"cmd/sluice/bench", "cmd/sluice/cli", "cmd/sluice/dev", "connectors/store/faultstore",
+	"connectors/store/storetest", "internal/testkit"}
+
+func startsGoroutine(n ast.Node) bool {
+	switch n := n.(type) {
+	case *ast.GoStmt:
+		return true
+	case *ast.CallExpr:
+		method, ok := n.Fun.(*ast.SelectorExpr)
+		return ok && method.Sel.Name == "Go"
+	}
+	return false
+}
+
+func TestTheRaceDetectorSeesEveryPackageWithGoroutines(t *testing.T) {
+	makefile, err := os.ReadFile(filepath.Join(root(t), "Makefile"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	patterns := strings.Fields(regexp.MustCompile(`(?m)^RACE \?=(.*\\\n)*.*`).FindString(string(makefile)))
+	within := func(pkg, folder string) bool { return strings.HasPrefix(pkg+"/", folder+"/") }
+	raced := func(pkg string) bool {
+		return slices.ContainsFunc(patterns, func(pattern string) bool {
+			folder, all := strings.CutSuffix(strings.TrimPrefix(pattern, "./"), "/...")
+			return pkg == folder || all && within(pkg, folder)
+		})
+	}
+	for _, s := range sources(t) {
+		partOfSilver := within(s.pkg, "worker/silver") // The tests of silver's subpackages are those of the Merger.
+		exempt := slices.ContainsFunc(withoutRace, func(folder string) bool { return within(s.pkg, folder) })
+		if s.test || partOfSilver || exempt || raced(s.pkg) || raced(racedBy[s.pkg]) {
+			continue
+		}
+		for n := range ast.Preorder(s.file) {
+			if startsGoroutine(n) {
+				t.Errorf("%s starts a goroutine: add ./%s to RACE in the Makefile", s.path, s.pkg)
+				break
+			}
+		}
+	}
+}
