@@ -58,7 +58,8 @@ func TestSettingsThatTheProviderChooses(t *testing.T) {
 	}
 }
 
-// The documentation of MSK Serverless does not list max.compaction.lag.ms among the settings that a topic may have.
+// max.compaction.lag.ms is not among the settings that a topic may have ("Configuration properties for MSK Serverless clusters" in the
+// Amazon MSK Developer Guide).
 func TestKeyTopicWithoutACompactionLag(t *testing.T) {
 	t.Parallel()
 	for _, test := range []struct {

@@ -148,7 +148,7 @@ func writerIsFenced(t *testing.T, c *Client) {
 	}
 }
 
-// Azure Event Hubs accepts only gzip or no compression, according to its documentation of Apache Kafka support.
+// Azure Event Hubs accepts only gzip or no compression ("Azure Event Hubs for Apache Kafka" on Microsoft Learn, under Compression).
 func TestWriterHonorsCompressionType(t *testing.T) {
 	t.Parallel()
 	b := broker.Start(t)

@@ -30,7 +30,8 @@ func TestSpark(t *testing.T) {
 }
 
 // TestSparkAndRebuilds checks that Spark's VACUUM spares a rebuild only in a hidden directory, and that Spark reads the files there once
-// they are the table's own.
+// they are the table's own. VACUUM skips directories whose names begin with an underscore ("Table utility commands" in Delta Lake's
+// documentation).
 func TestSparkAndRebuilds(t *testing.T) {
 	engines.Home(t)
 	dir := t.TempDir()
