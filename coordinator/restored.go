@@ -20,8 +20,11 @@ func (t Timing) silentPeersWait() time.Duration { return 50 * t.Heartbeat }
 func (c *Coordinator) confirmSoleVote(ctx context.Context) error {
 	began := time.Now()
 	outdated := false
+	var record RecordedCluster
 	for ctx.Err() == nil {
-		record := c.ownRecord(ctx)
+		if read, ok := c.ownRecord(ctx); ok { // A lake that has shown a higher term once must not be overruled by a failed read.
+			record = read
+		}
 		answers := c.askAround(ctx, record.addresses()...)
 		peers, err := c.peersAmong(answers)
 		if err != nil {
@@ -55,15 +58,15 @@ func (c *Coordinator) confirmSoleVote(ctx context.Context) error {
 	return nil
 }
 
-// ownRecord returns what the lake knows of this node's cluster, or the zero value if it knows nothing or does not answer.
-func (c *Coordinator) ownRecord(ctx context.Context) RecordedCluster {
+// ownRecord returns what the lake knows of this node's cluster. ok is false if it knows nothing or does not answer.
+func (c *Coordinator) ownRecord(ctx context.Context) (record RecordedCluster, ok bool) {
 	records, _ := c.recorded(ctx)
 	for _, r := range records {
 		if r.ID == c.ClusterID() {
-			return r
+			return r, true
 		}
 	}
-	return RecordedCluster{}
+	return RecordedCluster{}, false
 }
 
 // isBehind reports whether a peer has entries that cannot exist unless this node has given up the only vote, or has written them itself.

@@ -48,6 +48,17 @@ func (k simulated) recordInLake(term uint64) {
 	k.nodes[0].opts.Recorded = func(context.Context) ([]RecordedCluster, error) { return []RecordedCluster{record}, nil }
 }
 
+// failAfter returns a lake that stops answering after some time.
+func failAfter(d time.Duration, lake func(context.Context) ([]RecordedCluster, error)) func(context.Context) ([]RecordedCluster, error) {
+	end := time.Now().Add(d)
+	return func(ctx context.Context) ([]RecordedCluster, error) {
+		if time.Now().After(end) {
+			return nil, context.DeadlineExceeded
+		}
+		return lake(ctx)
+	}
+}
+
 func TestRestoredSoleVoterJoinsItsCluster(t *testing.T) {
 	for _, c := range []struct {
 		name string
@@ -61,6 +72,7 @@ func TestRestoredSoleVoterJoinsItsCluster(t *testing.T) {
 				if c.lake {
 					k.recordInLake(k.leader().c.node.Term())
 					restored.opts.Join = nil
+					restored.opts.Recorded = failAfter(15*time.Second, restored.opts.Recorded)
 				}
 				cut := func(cut bool) {
 					k.net.set(k.addrs[0], k.addrs[1], cut)
