@@ -44,6 +44,8 @@ type probe struct {
 
 func (p *probe) run(ctx context.Context, log *slog.Logger) {
 	for reported := false; ; {
+		// The interval includes the attempt. One that times out is thus repeated before a node without a lease must stop its tasks.
+		next := time.After(probeInterval)
 		p.attempt(ctx)
 		switch reach, err := p.result(); {
 		case ctx.Err() != nil:
@@ -56,7 +58,7 @@ func (p *probe) run(ctx context.Context, log *slog.Logger) {
 			reported = false
 		}
 		select {
-		case <-time.After(probeInterval):
+		case <-next:
 		case <-ctx.Done():
 			return
 		}
