@@ -21,6 +21,15 @@ func isDenied(err error) bool {
 // hasRecovered reports whether a run that follows a refusal of access is working. A run that may read but not write also completes steps
 // until its first commit, so it must have outlasted that.
 func (u *run) hasRecovered() bool {
+	// commit.cost.limit may put that commit off for much longer than the interval.
+	if u.firstCommit.IsZero() {
+		for _, left := range u.watchdog.Progress().Held {
+			if left > 0 {
+				u.firstCommit = time.Now().Add(left)
+			}
+		}
+	}
 	completed, _ := u.watchdog.Steps()
-	return completed && time.Since(u.began) > time.Duration(u.pace.Load())+firstCommitTime
+	outlastedInterval := time.Since(u.began) > time.Duration(u.pace.Load())+firstCommitTime
+	return completed && outlastedInterval && time.Since(u.firstCommit) > firstCommitTime
 }

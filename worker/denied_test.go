@@ -11,6 +11,7 @@ import (
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/worker/internal/class"
+	"sluice.io/sluice/worker/internal/watchdog"
 )
 
 func TestTaskThatWasDeniedAccessRecoversByItself(t *testing.T) {
@@ -41,4 +42,23 @@ func TestTaskThatWasDeniedAccessRecoversByItself(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestDeniedTaskStaysFailedUntilItsPacedCommit(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := startScript(t, func(ctx context.Context, task *class.Task) error {
+			watchdog.From(ctx).Hold("0", time.Now().Add(20*time.Second))
+			for range 20 {
+				class.Sleep(ctx, time.Second)
+				task.Status.Done(0)
+			}
+			return fmt.Errorf("put a file: %w", store.ErrPermission)
+		})
+		pass(21 * time.Second)
+		for range 120 {
+			s.want("while access is denied", ownership.HealthFailed, "retried")
+			pass(time.Second)
+		}
+	})
 }

@@ -94,6 +94,8 @@ type run struct {
 	pace   atomic.Int64 // its commit interval in nanoseconds, if it has one
 	passed int64        // bytes when they were looked at last; the loop's
 	began  time.Time    // in the future while the start is delayed
+	// firstCommit is when the first records that it has held back are due, or zero; the loop's.
+	firstCommit time.Time
 
 	mu   sync.Mutex
 	text string // what it waits for
