@@ -275,6 +275,32 @@ func TestATableThatStandsStillIsStalled(t *testing.T) {
 	}
 }
 
+func TestAStallOutlastsTheReportThatShowedIt(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		n := startObservedNode(t, mem.New("lake"))
+		n.catchUp()
+		silver := n.tasks[1]
+		last := n.rt.Progress().Runs[silver.ID.String()]
+		n.run(silver)
+		var restarted atomic.Bool // The node that has committed to bronze forgets that version.
+		n.answerWith(func(r ProgressReport) (ProgressReport, error) {
+			r.Runs[silver.ID.String()] = watchdog.Progress{Reached: maps.Clone(last.Reached), Due: -time.Hour}
+			if restarted.Load() {
+				r.Versions = nil
+			}
+			return r, nil
+		})
+		n.insert(1)
+		pass(stalledWithin)
+		restarted.Store(true)
+		for range 10 {
+			n.wantStalled(silver, "does not process")
+			pass(10 * time.Second)
+		}
+	})
+}
+
 func TestATaskThatOnlyStartsAgainStaysStalled(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -1,6 +1,7 @@
 package observer
 
 import (
+	"maps"
 	"math"
 	"strconv"
 	"time"
@@ -67,6 +68,18 @@ func (a *awaited) advance(waiting map[string]int64) bool {
 	}
 	*a = waiting
 	return true
+}
+
+// addUnmoved adds to waiting the awaited inputs in which a run has not moved. Their ends may have become unknown, which is no progress.
+func (a *awaited) addUnmoved(waiting, reached map[string]int64) map[string]int64 {
+	all := map[string]int64{}
+	for input, was := range *a {
+		if now, known := reached[input]; known && now == was {
+			all[input] = was
+		}
+	}
+	maps.Copy(all, waiting)
+	return all
 }
 
 // firstDue returns the time from now until which a run has explained the wait of all awaited inputs.
@@ -137,6 +150,9 @@ func (w *watch) noteReport(now time.Time, rs reports, newest versions) {
 		w.running = true
 		w.slack = run.Slack
 		waiting := w.waiting(run.Reached, newest)
+		if w.verdict.Stalled {
+			waiting = w.awaited.addUnmoved(waiting, run.Reached)
+		}
 		if !wasRunning && len(waiting) > 0 { // a start is no progress
 			w.awaited = waiting
 		} else if w.awaited.advance(waiting) {
