@@ -19,6 +19,8 @@ type Document struct {
 	Name    string            `json:"name"` // empty if the text does not name it
 	Config  map[string]string `json:"config"`
 	Initial string            `json:"initial_state,omitempty"` // empty for none
+	// State is RUNNING, PAUSED or STOPPED if the text sets a state that an existing connector shall have, too. Initial then has it as well.
+	State string `json:"state,omitempty"`
 
 	literal map[string]bool
 }
@@ -38,8 +40,8 @@ func literalKeys(object json.RawMessage) map[string]bool {
 }
 
 // Documents parses connectors in all forms in which people store them. As JSON or YAML: the body of POST /connectors (name, config,
-// initial_state), the answer of GET /connectors/{c}, only the configuration, Strimzi's KafkaConnector, a list of these, and the
-// answer of GET /connectors?expand=info. And the properties files of Kafka Connect.
+// initial_state), the answer of GET /connectors/{c}, only the configuration, Strimzi's KafkaConnector, an array or a Kubernetes List
+// of these, and the answer of GET /connectors?expand=info. And the properties files of Kafka Connect.
 //
 // Arrays, objects and units become the strings that their keys take.
 func Documents(text string) ([]Document, error) { return FileDocuments("", text) }
@@ -143,6 +145,9 @@ func parseObject(raw json.RawMessage) ([]Document, error) {
 	if err := json.Unmarshal(raw, &doc); err != nil {
 		return nil, errors.New("a connector must be an object of properties and values")
 	}
+	if isResourceList(doc) {
+		return jsonDocuments(string(doc["items"]))
+	}
 	if isObject(doc["spec"]) && doc["kind"] != nil {
 		return resourceDocument(raw)
 	}
@@ -162,6 +167,7 @@ func parseObject(raw json.RawMessage) ([]Document, error) {
 				return nil, err
 			}
 		}
+		_ = d.setState("state", doc["state"]) // other tools store their own values there, such as present
 		d.Name = strings.TrimSpace(d.Name)
 		if d.Name == "" {
 			d.Name = d.Config["name"]
@@ -205,33 +211,17 @@ func configOf(object json.RawMessage) (map[string]string, error) {
 	return config, flatten(config, object)
 }
 
-// resourceDocument parses a KafkaConnector of Strimzi.
-func resourceDocument(raw json.RawMessage) ([]Document, error) {
-	var r struct {
-		Kind     string
-		Metadata struct{ Name string }
-		Spec     struct {
-			Class, State string
-			TasksMax     json.Number
-			Pause        bool
-			Config       json.RawMessage
-		}
+// setState sets the state to the value of a member, which may be missing.
+func (d *Document) setState(member string, raw json.RawMessage) error {
+	text, err := scalarOf(member, raw)
+	if err != nil || text == "" {
+		return err
 	}
-	if err := json.Unmarshal(raw, &r); err != nil || r.Kind != "KafkaConnector" || !isObject(r.Spec.Config) {
-		return nil, errors.New("a Kubernetes resource is not a KafkaConnector with spec.config: leave it out of the file")
+	state := strings.ToUpper(text)
+	if !slices.Contains([]string{"RUNNING", "PAUSED", "STOPPED"}, state) {
+		return fmt.Errorf("%s is %q: use running, paused or stopped", member, text)
 	}
-	config, err := configOf(r.Spec.Config)
-	if err != nil {
-		return nil, err
-	}
-	for k, v := range map[string]string{"name": r.Metadata.Name, "connector.class": r.Spec.Class, "tasks.max": r.Spec.TasksMax.String()} {
-		if v != "" {
-			config[k] = v
-		}
-	}
-	if r.Spec.Pause && r.Spec.State == "" {
-		r.Spec.State = "paused"
-	}
-	return []Document{{Name: config["name"], Config: config, Initial: strings.ToUpper(r.Spec.State),
-		literal: literalKeys(r.Spec.Config)}}, nil
+	d.State = state
+	d.Initial = state
+	return nil
 }

@@ -16,7 +16,7 @@ import (
 )
 
 var (
-	yamlLine     = regexp.MustCompile(`^(---|%YAML|-(\s|$)|("[^"]*"|'[^']*'|[^\s=:]+) *:(\s|$))`)
+	yamlLine     = regexp.MustCompile(`^(---|%YAML|\[\s*\]|-(\s|$)|("[^"]*"|'[^']*'|[^\s=:]+) *:(\s|$))`)
 	propertyLine = regexp.MustCompile(`^[\w.-]+\s*=`)
 )
 
