@@ -40,6 +40,8 @@ type Defaults struct {
 	CanRun func(PluginKind, string) bool
 	// Registry has the plugins. The default is NewRegistry("").
 	Registry *Registry
+	// Current is the configuration that the checked one replaces, or nil. Its values may keep their references to unknown providers.
+	Current map[string]string
 
 	accepted bool // see ForTasks
 }
@@ -138,6 +140,7 @@ func Validate(props map[string]string) Report {
 // last, only if there are no other errors, and with ReachTimeout.
 func Check(ctx context.Context, p *Plugin, props map[string]*string, d Defaults, reach Reach) Report {
 	e := evaluate(p, props, d)
+	e.refuseUnknownReferences()
 	if p.reached != nil && reach != nil && e.report.ErrorCount == 0 {
 		s, err := p.reached(e)
 		if err != nil {
@@ -204,6 +207,9 @@ func evaluate(p *Plugin, props map[string]*string, d Defaults) *evaluation {
 		resolved: make(map[string]*string, len(props)), bad: map[string]string{}, secrets: map[string]string{},
 	}
 	for k, v := range props {
+		if v != nil {
+			v = new(unescapeReferences(*v))
+		}
 		e.resolved[k] = v
 		if v != nil && HasReference(*v) && d.mayRefer(k) {
 			r, err := e.resolve(k, *v)
