@@ -115,6 +115,19 @@ func (c *Coordinator) Put(ctx context.Context, name string, config map[string]st
 	return c.written(name, resp, config), resp.GetCreated(), nil
 }
 
+// PutFromFile writes a connector together with its origin. It creates the connector if k.Version is 0, and otherwise replaces that
+// version. An empty k.Target leaves the target as it is. The error is ErrExists, ErrNotFound or ErrConflict if the connector has changed.
+func (c *Coordinator) PutFromFile(ctx context.Context, k ownership.Connector) error {
+	put := &raftv1.PutConnector{Name: k.Name, Config: state.ConfigToProto(k.Config), Mode: raftv1.PutConnector_MODE_REPLACE,
+		IfVersion: k.Version, Initial: state.TargetToProto(k.Target), Origin: state.OriginToProto(k.Origin)}
+	if k.Version == 0 {
+		put.Mode = raftv1.PutConnector_MODE_CREATE
+	}
+	_, err := c.command(ctx, &raftv1.Command{RequestId: randomID(), MinVersion: state.OriginVersion,
+		Body: &raftv1.Command_PutConnector{PutConnector: put}})
+	return err
+}
+
 // Patch merges patch into a configuration, on the leader. A nil value removes the key. The error is ErrNotFound if
 // there is no such connector.
 func (c *Coordinator) Patch(ctx context.Context, name string, patch map[string]*string) (ownership.Connector, error) {

@@ -20,8 +20,12 @@ func (c *Coordinator) Seed(ctx context.Context, connectors []ownership.Connector
 	var commands []*raftv1.Command
 	for _, k := range connectors {
 		version = max(version, c.needs(k))
+		if k.Origin.File != "" {
+			version = max(version, state.OriginVersion)
+		}
 		commands = append(commands, &raftv1.Command{Body: &raftv1.Command_PutConnector{PutConnector: &raftv1.PutConnector{
 			Name: k.Name, Config: state.ConfigToProto(k.Config), Mode: raftv1.PutConnector_MODE_CREATE, Initial: state.TargetToProto(k.Target),
+			Origin: state.OriginToProto(k.Origin),
 		}}})
 	}
 	for _, d := range dashboards {

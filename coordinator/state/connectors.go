@@ -15,6 +15,9 @@ const KeepVersion = 6
 // GenerationVersion is the version of commands from which the tables of a stopped connector may be moved on to recreated topics.
 const GenerationVersion = 8
 
+// OriginVersion is the version of commands from which a connector can be marked as coming from a file.
+const OriginVersion = 10
+
 // forgetTopicIDs leaves it to the tasks to find out whether their topics are those of their tables, as for a new connector.
 func (c *connector) forgetTopicIDs() {
 	for name, t := range c.topics { // the order does not matter, since the entries are independent
@@ -49,6 +52,7 @@ func (a *applier) putConnector(p *raftv1.PutConnector) Result {
 		c := &connector{
 			Connector: ownership.Connector{
 				Name: name, Config: config, Target: TargetFromProto(p.GetInitial()), Version: a.index, Generation: a.index,
+				Origin: originFromProto(p.GetOrigin()),
 			},
 			run:    a.index,
 			topics: map[string]ownership.Topic{},
@@ -62,16 +66,28 @@ func (a *applier) putConnector(p *raftv1.PutConnector) Result {
 		out := c.Connector
 		return Result{Created: true, Connector: &out}
 	}
-	if maps.Equal(old.Config, config) {
-		out := old.Connector
-		return Result{Connector: &out}
+	changed := !maps.Equal(old.Config, config)
+	if changed {
+		a.configure(old, config, p.GetKeep())
 	}
+	if changed || p.GetOrigin() != nil {
+		old.Origin = originFromProto(p.GetOrigin())
+	}
+	if p.GetOrigin() != nil && p.GetInitial() != raftv1.TargetState_TARGET_STATE_UNSPECIFIED {
+		a.setTarget(&raftv1.SetTarget{Name: name, Target: p.GetInitial()})
+	}
+	out := old.Connector
+	return Result{Connector: &out}
+}
+
+// configure gives a connector a different configuration, and restarts its tasks except for the unaffected ones.
+func (a *applier) configure(old *connector, config map[string]string, unaffected []*raftv1.Task) {
 	old.Config = config
 	old.Version = a.index
 	old.endNoticesOfConfig()
 	old.start(a.index)
 	keep := map[ownership.TaskID][]string{}
-	for _, k := range p.GetKeep() {
+	for _, k := range unaffected {
 		t := TaskFromProto(k)
 		keep[t.ID] = t.Topics
 	}
@@ -80,9 +96,7 @@ func (a *applier) putConnector(p *raftv1.PutConnector) Result {
 			a.renew(t, ownership.Unassigned)
 		}
 	}
-	a.emit(Event{Kind: ConnectorChanged, Connector: name, Text: "configured"})
-	out := old.Connector
-	return Result{Connector: &out}
+	a.emit(Event{Kind: ConnectorChanged, Connector: old.Name, Text: "configured"})
 }
 
 // FailedTasks returns how many tasks of the connector have failed.

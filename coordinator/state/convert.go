@@ -132,3 +132,19 @@ func TargetFromProto(t raftv1.TargetState) ownership.TargetState {
 		return ownership.TargetRunning
 	}
 }
+
+// OriginToProto converts an origin. It returns nil for a connector that does not come from a file.
+func OriginToProto(o ownership.Origin) *raftv1.Origin {
+	if o.File == "" {
+		return nil
+	}
+	return &raftv1.Origin{File: o.File, State: TargetToProto(o.State)}
+}
+
+func originFromProto(o *raftv1.Origin) ownership.Origin {
+	out := ownership.Origin{File: o.GetFile()}
+	if o.GetState() != raftv1.TargetState_TARGET_STATE_UNSPECIFIED {
+		out.State = TargetFromProto(o.GetState())
+	}
+	return out
+}

@@ -99,7 +99,7 @@ func (s *State) Save(out io.Writer) error {
 func (c *connector) record() *snapshotv1.Connector {
 	r := &snapshotv1.Connector{
 		Name: c.Name, Config: ConfigToProto(c.Config), Target: TargetToProto(c.Target), Version: c.Version, Generation: c.Generation,
-		Run: c.run, State: StateToProto(c.state), Node: c.node, Trace: c.trace,
+		Run: c.run, State: StateToProto(c.state), Node: c.node, Trace: c.trace, Origin: OriginToProto(c.Origin),
 	}
 	for _, t := range sorted(c.topics) {
 		r.Topics = append(r.Topics, TopicToProto(t))
@@ -212,7 +212,7 @@ func (s *State) loadConnector(r *snapshotv1.Connector) {
 	c := &connector{
 		Connector: ownership.Connector{
 			Name: r.GetName(), Config: ConfigFromProto(r.GetConfig()), Target: TargetFromProto(r.GetTarget()),
-			Version: r.GetVersion(), Generation: r.GetGeneration(),
+			Version: r.GetVersion(), Generation: r.GetGeneration(), Origin: originFromProto(r.GetOrigin()),
 		},
 		run: r.GetRun(), state: StateFromProto(r.GetState()), node: r.GetNode(), trace: r.GetTrace(),
 		topics: map[string]ownership.Topic{}, gone: map[string]string{}, tasks: map[ownership.TaskID]*task{}, active: map[string]struct{}{},

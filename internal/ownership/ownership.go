@@ -46,6 +46,16 @@ type Connector struct {
 	// Generation is the Raft index of the last restart of the connector and all its tasks. Tasks that must start again
 	// get a new epoch, whatever the reason is, so a worker has to watch only epochs.
 	Generation uint64
+	// Origin is the zero value unless the connector comes from a file in connectors.dir.
+	Origin Origin
+}
+
+// Origin says from which file in connectors.dir a connector comes.
+type Origin struct {
+	// File is the name of the file in that directory.
+	File string `json:"file"`
+	// State is the state that the file had when it was last applied, or "". It tells a changed file from an operator's pause.
+	State TargetState `json:"state,omitempty"`
 }
 
 // Named returns the connector with a copy of its configuration that has the key name, as parsers need it.

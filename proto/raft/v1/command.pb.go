@@ -630,7 +630,10 @@ type PutConnector struct {
 	// Of a connector that is created; running where unspecified.
 	Initial TargetState `protobuf:"varint,5,opt,name=initial,proto3,enum=sluice.raft.v1.TargetState" json:"initial,omitempty"`
 	// Tasks that the change does not concern. They run on, unless they have failed or have other topics by now. From version 6.
-	Keep          []*Task `protobuf:"bytes,6,rep,name=keep,proto3" json:"keep,omitempty"`
+	Keep []*Task `protobuf:"bytes,6,rep,name=keep,proto3" json:"keep,omitempty"`
+	// Replaces the connector's origin. With it, initial also applies to a connector that exists, unless it is unspecified. Without it, a
+	// different configuration removes the origin. From version 10.
+	Origin        *Origin `protobuf:"bytes,7,opt,name=origin,proto3" json:"origin,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -703,6 +706,13 @@ func (x *PutConnector) GetInitial() TargetState {
 func (x *PutConnector) GetKeep() []*Task {
 	if x != nil {
 		return x.Keep
+	}
+	return nil
+}
+
+func (x *PutConnector) GetOrigin() *Origin {
+	if x != nil {
+		return x.Origin
 	}
 	return nil
 }
@@ -1872,7 +1882,7 @@ const file_raft_v1_command_proto_rawDesc = "" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12#\n" +
 	"\rfirst_version\x18\x02 \x01(\rR\ffirstVersion\"*\n" +
 	"\x0eRatchetVersion\x12\x18\n" +
-	"\aversion\x18\x01 \x01(\rR\aversion\"\xdd\x02\n" +
+	"\aversion\x18\x01 \x01(\rR\aversion\"\x8d\x03\n" +
 	"\fPutConnector\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x120\n" +
 	"\x06config\x18\x02 \x03(\v2\x18.sluice.raft.v1.KeyValueR\x06config\x125\n" +
@@ -1880,7 +1890,8 @@ const file_raft_v1_command_proto_rawDesc = "" +
 	"\n" +
 	"if_version\x18\x04 \x01(\x04R\tifVersion\x125\n" +
 	"\ainitial\x18\x05 \x01(\x0e2\x1b.sluice.raft.v1.TargetStateR\ainitial\x12(\n" +
-	"\x04keep\x18\x06 \x03(\v2\x14.sluice.raft.v1.TaskR\x04keep\"P\n" +
+	"\x04keep\x18\x06 \x03(\v2\x14.sluice.raft.v1.TaskR\x04keep\x12.\n" +
+	"\x06origin\x18\a \x01(\v2\x16.sluice.raft.v1.OriginR\x06origin\"P\n" +
 	"\x04Mode\x12\x14\n" +
 	"\x10MODE_UNSPECIFIED\x10\x00\x12\x0f\n" +
 	"\vMODE_CREATE\x10\x01\x12\x0f\n" +
@@ -2009,12 +2020,13 @@ var file_raft_v1_command_proto_goTypes = []any{
 	(*KeyValue)(nil),           // 26: sluice.raft.v1.KeyValue
 	(TargetState)(0),           // 27: sluice.raft.v1.TargetState
 	(*Task)(nil),               // 28: sluice.raft.v1.Task
-	(*TaskID)(nil),             // 29: sluice.raft.v1.TaskID
-	(*Versions)(nil),           // 30: sluice.raft.v1.Versions
-	(*Topic)(nil),              // 31: sluice.raft.v1.Topic
-	(State)(0),                 // 32: sluice.raft.v1.State
-	(*TaskStatus)(nil),         // 33: sluice.raft.v1.TaskStatus
-	(*Notice)(nil),             // 34: sluice.raft.v1.Notice
+	(*Origin)(nil),             // 29: sluice.raft.v1.Origin
+	(*TaskID)(nil),             // 30: sluice.raft.v1.TaskID
+	(*Versions)(nil),           // 31: sluice.raft.v1.Versions
+	(*Topic)(nil),              // 32: sluice.raft.v1.Topic
+	(State)(0),                 // 33: sluice.raft.v1.State
+	(*TaskStatus)(nil),         // 34: sluice.raft.v1.TaskStatus
+	(*Notice)(nil),             // 35: sluice.raft.v1.Notice
 }
 var file_raft_v1_command_proto_depIdxs = []int32{
 	3,  // 0: sluice.raft.v1.Command.init_cluster:type_name -> sluice.raft.v1.InitCluster
@@ -2041,25 +2053,26 @@ var file_raft_v1_command_proto_depIdxs = []int32{
 	0,  // 21: sluice.raft.v1.PutConnector.mode:type_name -> sluice.raft.v1.PutConnector.Mode
 	27, // 22: sluice.raft.v1.PutConnector.initial:type_name -> sluice.raft.v1.TargetState
 	28, // 23: sluice.raft.v1.PutConnector.keep:type_name -> sluice.raft.v1.Task
-	27, // 24: sluice.raft.v1.SetTarget.target:type_name -> sluice.raft.v1.TargetState
-	29, // 25: sluice.raft.v1.RestartTask.task:type_name -> sluice.raft.v1.TaskID
-	30, // 26: sluice.raft.v1.RegisterMember.versions:type_name -> sluice.raft.v1.Versions
-	31, // 27: sluice.raft.v1.SetTasks.topics:type_name -> sluice.raft.v1.Topic
-	28, // 28: sluice.raft.v1.SetTasks.tasks:type_name -> sluice.raft.v1.Task
-	32, // 29: sluice.raft.v1.SetConnectorStatus.state:type_name -> sluice.raft.v1.State
-	24, // 30: sluice.raft.v1.Place.moves:type_name -> sluice.raft.v1.Place.Move
-	25, // 31: sluice.raft.v1.Release.items:type_name -> sluice.raft.v1.Release.Item
-	33, // 32: sluice.raft.v1.ReportTasks.statuses:type_name -> sluice.raft.v1.TaskStatus
-	19, // 33: sluice.raft.v1.ReportTasks.notices:type_name -> sluice.raft.v1.NoticeChange
-	1,  // 34: sluice.raft.v1.NoticeChange.op:type_name -> sluice.raft.v1.NoticeChange.Op
-	34, // 35: sluice.raft.v1.NoticeChange.notice:type_name -> sluice.raft.v1.Notice
-	29, // 36: sluice.raft.v1.Place.Move.task:type_name -> sluice.raft.v1.TaskID
-	29, // 37: sluice.raft.v1.Release.Item.task:type_name -> sluice.raft.v1.TaskID
-	38, // [38:38] is the sub-list for method output_type
-	38, // [38:38] is the sub-list for method input_type
-	38, // [38:38] is the sub-list for extension type_name
-	38, // [38:38] is the sub-list for extension extendee
-	0,  // [0:38] is the sub-list for field type_name
+	29, // 24: sluice.raft.v1.PutConnector.origin:type_name -> sluice.raft.v1.Origin
+	27, // 25: sluice.raft.v1.SetTarget.target:type_name -> sluice.raft.v1.TargetState
+	30, // 26: sluice.raft.v1.RestartTask.task:type_name -> sluice.raft.v1.TaskID
+	31, // 27: sluice.raft.v1.RegisterMember.versions:type_name -> sluice.raft.v1.Versions
+	32, // 28: sluice.raft.v1.SetTasks.topics:type_name -> sluice.raft.v1.Topic
+	28, // 29: sluice.raft.v1.SetTasks.tasks:type_name -> sluice.raft.v1.Task
+	33, // 30: sluice.raft.v1.SetConnectorStatus.state:type_name -> sluice.raft.v1.State
+	24, // 31: sluice.raft.v1.Place.moves:type_name -> sluice.raft.v1.Place.Move
+	25, // 32: sluice.raft.v1.Release.items:type_name -> sluice.raft.v1.Release.Item
+	34, // 33: sluice.raft.v1.ReportTasks.statuses:type_name -> sluice.raft.v1.TaskStatus
+	19, // 34: sluice.raft.v1.ReportTasks.notices:type_name -> sluice.raft.v1.NoticeChange
+	1,  // 35: sluice.raft.v1.NoticeChange.op:type_name -> sluice.raft.v1.NoticeChange.Op
+	35, // 36: sluice.raft.v1.NoticeChange.notice:type_name -> sluice.raft.v1.Notice
+	30, // 37: sluice.raft.v1.Place.Move.task:type_name -> sluice.raft.v1.TaskID
+	30, // 38: sluice.raft.v1.Release.Item.task:type_name -> sluice.raft.v1.TaskID
+	39, // [39:39] is the sub-list for method output_type
+	39, // [39:39] is the sub-list for method input_type
+	39, // [39:39] is the sub-list for extension type_name
+	39, // [39:39] is the sub-list for extension extendee
+	0,  // [0:39] is the sub-list for field type_name
 }
 
 func init() { file_raft_v1_command_proto_init() }

@@ -235,6 +235,61 @@ func (x *KeyValue) GetValue() string {
 	return ""
 }
 
+// Origin marks a connector that comes from a file in connectors.dir.
+type Origin struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The name of the file in that directory.
+	File string `protobuf:"bytes,1,opt,name=file,proto3" json:"file,omitempty"`
+	// The state that the file had when it was last applied; unspecified if it had none.
+	State         TargetState `protobuf:"varint,2,opt,name=state,proto3,enum=sluice.raft.v1.TargetState" json:"state,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Origin) Reset() {
+	*x = Origin{}
+	mi := &file_raft_v1_types_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Origin) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Origin) ProtoMessage() {}
+
+func (x *Origin) ProtoReflect() protoreflect.Message {
+	mi := &file_raft_v1_types_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Origin.ProtoReflect.Descriptor instead.
+func (*Origin) Descriptor() ([]byte, []int) {
+	return file_raft_v1_types_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *Origin) GetFile() string {
+	if x != nil {
+		return x.File
+	}
+	return ""
+}
+
+func (x *Origin) GetState() TargetState {
+	if x != nil {
+		return x.State
+	}
+	return TargetState_TARGET_STATE_UNSPECIFIED
+}
+
 type TaskID struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Connector string                 `protobuf:"bytes,1,opt,name=connector,proto3" json:"connector,omitempty"`
@@ -250,7 +305,7 @@ type TaskID struct {
 
 func (x *TaskID) Reset() {
 	*x = TaskID{}
-	mi := &file_raft_v1_types_proto_msgTypes[1]
+	mi := &file_raft_v1_types_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -262,7 +317,7 @@ func (x *TaskID) String() string {
 func (*TaskID) ProtoMessage() {}
 
 func (x *TaskID) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_types_proto_msgTypes[1]
+	mi := &file_raft_v1_types_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -275,7 +330,7 @@ func (x *TaskID) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskID.ProtoReflect.Descriptor instead.
 func (*TaskID) Descriptor() ([]byte, []int) {
-	return file_raft_v1_types_proto_rawDescGZIP(), []int{1}
+	return file_raft_v1_types_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *TaskID) GetConnector() string {
@@ -324,7 +379,7 @@ type Task struct {
 
 func (x *Task) Reset() {
 	*x = Task{}
-	mi := &file_raft_v1_types_proto_msgTypes[2]
+	mi := &file_raft_v1_types_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -336,7 +391,7 @@ func (x *Task) String() string {
 func (*Task) ProtoMessage() {}
 
 func (x *Task) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_types_proto_msgTypes[2]
+	mi := &file_raft_v1_types_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -349,7 +404,7 @@ func (x *Task) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Task.ProtoReflect.Descriptor instead.
 func (*Task) Descriptor() ([]byte, []int) {
-	return file_raft_v1_types_proto_rawDescGZIP(), []int{2}
+	return file_raft_v1_types_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *Task) GetId() *TaskID {
@@ -385,7 +440,7 @@ type Topic struct {
 
 func (x *Topic) Reset() {
 	*x = Topic{}
-	mi := &file_raft_v1_types_proto_msgTypes[3]
+	mi := &file_raft_v1_types_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -397,7 +452,7 @@ func (x *Topic) String() string {
 func (*Topic) ProtoMessage() {}
 
 func (x *Topic) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_types_proto_msgTypes[3]
+	mi := &file_raft_v1_types_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -410,7 +465,7 @@ func (x *Topic) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Topic.ProtoReflect.Descriptor instead.
 func (*Topic) Descriptor() ([]byte, []int) {
-	return file_raft_v1_types_proto_rawDescGZIP(), []int{3}
+	return file_raft_v1_types_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Topic) GetName() string {
@@ -450,7 +505,7 @@ type TaskStatus struct {
 
 func (x *TaskStatus) Reset() {
 	*x = TaskStatus{}
-	mi := &file_raft_v1_types_proto_msgTypes[4]
+	mi := &file_raft_v1_types_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -462,7 +517,7 @@ func (x *TaskStatus) String() string {
 func (*TaskStatus) ProtoMessage() {}
 
 func (x *TaskStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_types_proto_msgTypes[4]
+	mi := &file_raft_v1_types_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -475,7 +530,7 @@ func (x *TaskStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskStatus.ProtoReflect.Descriptor instead.
 func (*TaskStatus) Descriptor() ([]byte, []int) {
-	return file_raft_v1_types_proto_rawDescGZIP(), []int{4}
+	return file_raft_v1_types_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *TaskStatus) GetId() *TaskID {
@@ -551,7 +606,7 @@ type Notice struct {
 
 func (x *Notice) Reset() {
 	*x = Notice{}
-	mi := &file_raft_v1_types_proto_msgTypes[5]
+	mi := &file_raft_v1_types_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -563,7 +618,7 @@ func (x *Notice) String() string {
 func (*Notice) ProtoMessage() {}
 
 func (x *Notice) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_types_proto_msgTypes[5]
+	mi := &file_raft_v1_types_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -576,7 +631,7 @@ func (x *Notice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Notice.ProtoReflect.Descriptor instead.
 func (*Notice) Descriptor() ([]byte, []int) {
-	return file_raft_v1_types_proto_rawDescGZIP(), []int{5}
+	return file_raft_v1_types_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Notice) GetKind() string {
@@ -682,7 +737,7 @@ type Versions struct {
 
 func (x *Versions) Reset() {
 	*x = Versions{}
-	mi := &file_raft_v1_types_proto_msgTypes[6]
+	mi := &file_raft_v1_types_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -694,7 +749,7 @@ func (x *Versions) String() string {
 func (*Versions) ProtoMessage() {}
 
 func (x *Versions) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_types_proto_msgTypes[6]
+	mi := &file_raft_v1_types_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -707,7 +762,7 @@ func (x *Versions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Versions.ProtoReflect.Descriptor instead.
 func (*Versions) Descriptor() ([]byte, []int) {
-	return file_raft_v1_types_proto_rawDescGZIP(), []int{6}
+	return file_raft_v1_types_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Versions) GetCommand() uint32 {
@@ -752,7 +807,10 @@ const file_raft_v1_types_proto_rawDesc = "" +
 	"\x13raft/v1/types.proto\x12\x0esluice.raft.v1\"2\n" +
 	"\bKeyValue\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value\"\x96\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value\"O\n" +
+	"\x06Origin\x12\x12\n" +
+	"\x04file\x18\x01 \x01(\tR\x04file\x121\n" +
+	"\x05state\x18\x02 \x01(\x0e2\x1b.sluice.raft.v1.TargetStateR\x05state\"\x96\x01\n" +
 	"\x06TaskID\x12\x1c\n" +
 	"\tconnector\x18\x01 \x01(\tR\tconnector\x12,\n" +
 	"\x04kind\x18\x02 \x01(\x0e2\x18.sluice.raft.v1.TaskKindR\x04kind\x12\x14\n" +
@@ -834,29 +892,31 @@ func file_raft_v1_types_proto_rawDescGZIP() []byte {
 }
 
 var file_raft_v1_types_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_raft_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
+var file_raft_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
 var file_raft_v1_types_proto_goTypes = []any{
 	(TargetState)(0),   // 0: sluice.raft.v1.TargetState
 	(State)(0),         // 1: sluice.raft.v1.State
 	(TaskKind)(0),      // 2: sluice.raft.v1.TaskKind
 	(*KeyValue)(nil),   // 3: sluice.raft.v1.KeyValue
-	(*TaskID)(nil),     // 4: sluice.raft.v1.TaskID
-	(*Task)(nil),       // 5: sluice.raft.v1.Task
-	(*Topic)(nil),      // 6: sluice.raft.v1.Topic
-	(*TaskStatus)(nil), // 7: sluice.raft.v1.TaskStatus
-	(*Notice)(nil),     // 8: sluice.raft.v1.Notice
-	(*Versions)(nil),   // 9: sluice.raft.v1.Versions
+	(*Origin)(nil),     // 4: sluice.raft.v1.Origin
+	(*TaskID)(nil),     // 5: sluice.raft.v1.TaskID
+	(*Task)(nil),       // 6: sluice.raft.v1.Task
+	(*Topic)(nil),      // 7: sluice.raft.v1.Topic
+	(*TaskStatus)(nil), // 8: sluice.raft.v1.TaskStatus
+	(*Notice)(nil),     // 9: sluice.raft.v1.Notice
+	(*Versions)(nil),   // 10: sluice.raft.v1.Versions
 }
 var file_raft_v1_types_proto_depIdxs = []int32{
-	2, // 0: sluice.raft.v1.TaskID.kind:type_name -> sluice.raft.v1.TaskKind
-	4, // 1: sluice.raft.v1.Task.id:type_name -> sluice.raft.v1.TaskID
-	4, // 2: sluice.raft.v1.TaskStatus.id:type_name -> sluice.raft.v1.TaskID
-	1, // 3: sluice.raft.v1.TaskStatus.state:type_name -> sluice.raft.v1.State
-	4, // [4:4] is the sub-list for method output_type
-	4, // [4:4] is the sub-list for method input_type
-	4, // [4:4] is the sub-list for extension type_name
-	4, // [4:4] is the sub-list for extension extendee
-	0, // [0:4] is the sub-list for field type_name
+	0, // 0: sluice.raft.v1.Origin.state:type_name -> sluice.raft.v1.TargetState
+	2, // 1: sluice.raft.v1.TaskID.kind:type_name -> sluice.raft.v1.TaskKind
+	5, // 2: sluice.raft.v1.Task.id:type_name -> sluice.raft.v1.TaskID
+	5, // 3: sluice.raft.v1.TaskStatus.id:type_name -> sluice.raft.v1.TaskID
+	1, // 4: sluice.raft.v1.TaskStatus.state:type_name -> sluice.raft.v1.State
+	5, // [5:5] is the sub-list for method output_type
+	5, // [5:5] is the sub-list for method input_type
+	5, // [5:5] is the sub-list for extension type_name
+	5, // [5:5] is the sub-list for extension extendee
+	0, // [0:5] is the sub-list for field type_name
 }
 
 func init() { file_raft_v1_types_proto_init() }
@@ -870,7 +930,7 @@ func file_raft_v1_types_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_raft_v1_types_proto_rawDesc), len(file_raft_v1_types_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   7,
+			NumMessages:   8,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -384,6 +384,7 @@ type Connector struct {
 	// Topics that the broker had once and has not now, by their ids of then: one that comes back is another one.
 	GoneTopics    []*v1.Topic  `protobuf:"bytes,13,rep,name=gone_topics,json=goneTopics,proto3" json:"gone_topics,omitempty"`
 	Notices       []*v1.Notice `protobuf:"bytes,14,rep,name=notices,proto3" json:"notices,omitempty"`
+	Origin        *v1.Origin   `protobuf:"bytes,15,opt,name=origin,proto3" json:"origin,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -512,6 +513,13 @@ func (x *Connector) GetGoneTopics() []*v1.Topic {
 func (x *Connector) GetNotices() []*v1.Notice {
 	if x != nil {
 		return x.Notices
+	}
+	return nil
+}
+
+func (x *Connector) GetOrigin() *v1.Origin {
+	if x != nil {
+		return x.Origin
 	}
 	return nil
 }
@@ -876,7 +884,7 @@ const file_snapshot_v1_snapshot_proto_rawDesc = "" +
 	"\bversions\x18\x05 \x01(\v2\x18.sluice.raft.v1.VersionsR\bversions\x12\x14\n" +
 	"\x05alive\x18\x06 \x01(\bR\x05alive\x12\x1a\n" +
 	"\bdraining\x18\a \x01(\bR\bdraining\x12\x18\n" +
-	"\aleaving\x18\b \x01(\bR\aleaving\"\x97\x04\n" +
+	"\aleaving\x18\b \x01(\bR\aleaving\"\xc7\x04\n" +
 	"\tConnector\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x120\n" +
 	"\x06config\x18\x02 \x03(\v2\x18.sluice.raft.v1.KeyValueR\x06config\x123\n" +
@@ -895,7 +903,8 @@ const file_snapshot_v1_snapshot_proto_rawDesc = "" +
 	"\ractive_topics\x18\f \x03(\tR\factiveTopics\x126\n" +
 	"\vgone_topics\x18\r \x03(\v2\x15.sluice.raft.v1.TopicR\n" +
 	"goneTopics\x120\n" +
-	"\anotices\x18\x0e \x03(\v2\x16.sluice.raft.v1.NoticeR\anotices\"|\n" +
+	"\anotices\x18\x0e \x03(\v2\x16.sluice.raft.v1.NoticeR\anotices\x12.\n" +
+	"\x06origin\x18\x0f \x01(\v2\x16.sluice.raft.v1.OriginR\x06origin\"|\n" +
 	"\x04Task\x12(\n" +
 	"\x04task\x18\x01 \x01(\v2\x14.sluice.raft.v1.TaskR\x04task\x122\n" +
 	"\x06status\x18\x02 \x01(\v2\x1a.sluice.raft.v1.TaskStatusR\x06status\x12\x16\n" +
@@ -951,8 +960,9 @@ var file_snapshot_v1_snapshot_proto_goTypes = []any{
 	(v1.State)(0),         // 12: sluice.raft.v1.State
 	(*v1.Topic)(nil),      // 13: sluice.raft.v1.Topic
 	(*v1.Notice)(nil),     // 14: sluice.raft.v1.Notice
-	(*v1.Task)(nil),       // 15: sluice.raft.v1.Task
-	(*v1.TaskStatus)(nil), // 16: sluice.raft.v1.TaskStatus
+	(*v1.Origin)(nil),     // 15: sluice.raft.v1.Origin
+	(*v1.Task)(nil),       // 16: sluice.raft.v1.Task
+	(*v1.TaskStatus)(nil), // 17: sluice.raft.v1.TaskStatus
 }
 var file_snapshot_v1_snapshot_proto_depIdxs = []int32{
 	1,  // 0: sluice.snapshot.v1.Record.header:type_name -> sluice.snapshot.v1.Header
@@ -970,14 +980,15 @@ var file_snapshot_v1_snapshot_proto_depIdxs = []int32{
 	4,  // 12: sluice.snapshot.v1.Connector.tasks:type_name -> sluice.snapshot.v1.Task
 	13, // 13: sluice.snapshot.v1.Connector.gone_topics:type_name -> sluice.raft.v1.Topic
 	14, // 14: sluice.snapshot.v1.Connector.notices:type_name -> sluice.raft.v1.Notice
-	15, // 15: sluice.snapshot.v1.Task.task:type_name -> sluice.raft.v1.Task
-	16, // 16: sluice.snapshot.v1.Task.status:type_name -> sluice.raft.v1.TaskStatus
-	15, // 17: sluice.snapshot.v1.Assignment.task:type_name -> sluice.raft.v1.Task
-	18, // [18:18] is the sub-list for method output_type
-	18, // [18:18] is the sub-list for method input_type
-	18, // [18:18] is the sub-list for extension type_name
-	18, // [18:18] is the sub-list for extension extendee
-	0,  // [0:18] is the sub-list for field type_name
+	15, // 15: sluice.snapshot.v1.Connector.origin:type_name -> sluice.raft.v1.Origin
+	16, // 16: sluice.snapshot.v1.Task.task:type_name -> sluice.raft.v1.Task
+	17, // 17: sluice.snapshot.v1.Task.status:type_name -> sluice.raft.v1.TaskStatus
+	16, // 18: sluice.snapshot.v1.Assignment.task:type_name -> sluice.raft.v1.Task
+	19, // [19:19] is the sub-list for method output_type
+	19, // [19:19] is the sub-list for method input_type
+	19, // [19:19] is the sub-list for extension type_name
+	19, // [19:19] is the sub-list for extension extendee
+	0,  // [0:19] is the sub-list for field type_name
 }
 
 func init() { file_snapshot_v1_snapshot_proto_init() }

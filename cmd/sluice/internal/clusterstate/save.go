@@ -156,7 +156,7 @@ func (k *Keeper) current(old Record) Record {
 	}
 	tables := k.Tables()
 	for _, c := range k.Cluster.Connectors() {
-		saved := mirrorstate.Connector{Name: c.Name, Target: c.Target, Config: mirrorstate.WithoutSecrets(c.Config)}
+		saved := mirrorstate.Connector{Name: c.Name, Target: c.Target, Config: mirrorstate.WithoutSecrets(c.Config), Origin: c.Origin}
 		r.Connectors = append(r.Connectors, Connector{Connector: saved, Tables: tables[c.Name]})
 	}
 	for _, d := range k.Cluster.Dashboards() {

@@ -248,7 +248,7 @@ func (b *backup) state() *mirrorstate.State {
 	for _, c := range b.node.Connectors() {
 		d := b.declared[c.Name]
 		s.Connectors = append(s.Connectors, mirrorstate.Connector{Name: c.Name, Target: c.Target, Config: c.Config,
-			Declared: d.Declared, Defaults: d.Defaults, Hidden: d.Hidden})
+			Declared: d.Declared, Defaults: d.Defaults, Hidden: d.Hidden, Origin: c.Origin})
 	}
 	for _, d := range b.node.Dashboards() {
 		s.Dashboards = append(s.Dashboards, mirrorstate.Dashboard{Name: d.Name, Spec: d.Spec})

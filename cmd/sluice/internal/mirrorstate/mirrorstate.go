@@ -49,6 +49,8 @@ type Connector struct {
 	Defaults map[string]string `json:"defaults,omitempty"`
 	// Hidden has the values of those declared properties that list hidden columns.
 	Hidden map[string]string `json:"hidden,omitempty"`
+	// Origin is set if it comes from a file in connectors.dir. Earlier releases omit it.
+	Origin ownership.Origin `json:"origin,omitzero"`
 }
 
 // Dashboard is a saved dashboard.
@@ -170,7 +172,7 @@ func (s *State) Connector(name string) *Connector {
 // Restored returns the connector to create. Secrets that were not saved are taken from known, which may be nil. If one is still missing,
 // the connector is stopped.
 func (c Connector) Restored(known map[string]string) ownership.Connector {
-	out := ownership.Connector{Name: c.Name, Target: c.Target, Config: maps.Clone(c.Config)}
+	out := ownership.Connector{Name: c.Name, Target: c.Target, Config: maps.Clone(c.Config), Origin: c.Origin}
 	for _, key := range Missing(c.Config) {
 		value, ok := known[key]
 		if !ok {
