@@ -43,6 +43,7 @@ var noticeTests = map[string]string{
 	"rows-lost":                  "cmd/sluice/node.TestIncidents",
 	"schema-changed":             "worker/silver.TestWhichSchemaChangesNeedAttention",
 	"schemas-missing":            "worker/silver.TestNoticeOfMissingSchemasEnds",
+	"secret-provider-unknown":    "cmd/sluice/node.TestUnknownProviders",
 	"snapshot-running":           "worker/silver.TestKeylessTableReportsTheRowsOfTwoSnapshots",
 	"source-copy-blocked":        "worker/internal/source.TestABlockedCopyIsPutOffForTwiceAsLongEachTime",
 	"source-deleted":             "worker/internal/answers.TestReadersLearnThatATopicHasLostItsSource",
