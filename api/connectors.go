@@ -231,6 +231,9 @@ func (s *Server) putConfig(r request) (answer, error) {
 	if err := s.qualifyGold(r, props, old.Config); err != nil {
 		return answer{}, err
 	}
+	if err := s.refuseIfFromFile(old, props); err != nil {
+		return answer{}, err
+	}
 	accepted, err := s.acceptable(r.Context(), props, missing != nil || pointsElsewhere(old.Config, props))
 	if err != nil {
 		return answer{}, err
@@ -320,17 +323,24 @@ func (s *Server) checkPatch(ctx context.Context, old ownership.Connector, patch 
 	if err != nil {
 		return err
 	}
+	if err := s.refuseIfFromFile(old, props); err != nil {
+		return err
+	}
 	doing(ctx, "validating the configuration of connector %s", old.Name)
 	_, err = s.acceptable(ctx, props, pointsElsewhere(old.Config, props))
 	return err
 }
 
 func (s *Server) deleteConnector(r request) (answer, error) {
-	if _, err := s.found(r, notFound); err != nil {
+	c, err := s.found(r, notFound)
+	if err != nil {
+		return answer{}, err
+	}
+	if err := s.refuseIfFromFile(c, nil); err != nil {
 		return answer{}, err
 	}
 	doing(r.Context(), "waiting for the cluster to agree that connector %s is deleted", r.connector())
-	err := s.Cluster.Delete(r.Context(), r.connector())
+	err = s.Cluster.Delete(r.Context(), r.connector())
 	if errors.Is(err, ownership.ErrNotFound) {
 		return answer{}, fail(http.StatusNotFound, notFound, r.connector())
 	}

@@ -173,6 +173,11 @@ func (s *Server) samePlugin(included, requested string) bool {
 
 // check validates a configuration. The error is for one without a known connector class.
 func (s *Server) check(ctx context.Context, props map[string]*string, reach bool) (config.Report, error) {
+	return s.checkWith(ctx, props, reach, nil)
+}
+
+// checkWith is check with a replacement for the Look of the connector's class, unless look is nil.
+func (s *Server) checkWith(ctx context.Context, props map[string]*string, reach bool, look Look) (config.Report, error) {
 	class := props["connector.class"]
 	if class == nil || strings.TrimSpace(*class) == "" {
 		return config.Report{}, fail(http.StatusBadRequest, "Connector config %s contains no connector type", printConfig(props))
@@ -196,7 +201,16 @@ func (s *Server) check(ctx context.Context, props map[string]*string, reach bool
 	if reach {
 		ctx = config.WithConnections(ctx)
 	}
-	return config.Check(ctx, p, props, s.Defaults, func(ctx context.Context, sink *config.Sink) []config.Problem {
+	if look != nil {
+		p = new(*p)
+		p.Look = look
+	}
+	defaults := s.Defaults
+	if name := props["name"]; name != nil {
+		current, _ := s.Cluster.Connector(*name) // a new connector has no configuration yet
+		defaults.Current = current.Config
+	}
+	return config.Check(ctx, p, props, defaults, func(ctx context.Context, sink *config.Sink) []config.Problem {
 		problems := unknownSecrets(props)
 		if p.Look == nil { // a node's Look compares the tables of all classes
 			problems = append(problems, s.taken(sink)...)

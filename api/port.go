@@ -216,6 +216,8 @@ type Options struct {
 	Dismiss func(ctx context.Context, connector string, keys []notice.Key) error
 	// MirrorSinks has the name of the sink for each source of a mirror. Pages and commands show the two as one.
 	MirrorSinks map[string]string
+	// Files is the node's connectors.dir; nil: it has none, and all connectors can be changed.
+	Files Files
 	// Admin has the verbs of operators on the cluster; nil: 404.
 	Admin Admin
 

@@ -106,6 +106,7 @@ func (s *Server) routes() {
 	on("/admin/loggers", get(access.Read, s.listLoggers))
 	on("/admin/loggers/{logger}", get(access.Read, s.getLogger), reads(http.MethodPut, access.Administer, s.putLogger))
 	s.ownRoutes(on)
+	s.fileRoutes(on)
 	// Pages contain no data of the cluster. They request it with the rights of the viewer.
 	for _, p := range pages.All {
 		page := s.guarded(access.Public, pages.Handler(p))

@@ -327,6 +327,47 @@ paths:
                     items: {type: string}
                     description: What the operator still has to do or know.
         default: {$ref: '#/components/responses/Error'}
+  /sluice/v1/connector-files:
+    get:
+      operationId: getConnectorFiles
+      tags: [Cluster]
+      summary: Get the status of connectors.dir
+      description: Returns 404 if the node does not have that setting.
+      x-permission: reader
+      responses:
+        '200':
+          description: What the leader has last done with the directory.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [state, needs_attention, connectors]
+                properties:
+                  state: {type: string, enum: [applied, empty, waiting, invalid, unconfirmed, failed]}
+                  version: {type: string}
+                  detail: {type: string}
+                  needs_attention: {type: boolean}
+                  connectors:
+                    type: object
+                    additionalProperties: {type: string}
+                    description: The file of each connector that comes from one.
+        default: {$ref: '#/components/responses/Error'}
+  /sluice/v1/connector-files/confirm:
+    post:
+      operationId: confirmConnectorFiles
+      tags: [Cluster]
+      summary: Confirm a version of connectors.dir that removes a mask or an exclusion
+      x-permission: operator
+      parameters:
+        - name: version
+          in: query
+          required: true
+          description: The version that is waiting for a confirmation.
+          schema: {type: string}
+      responses:
+        '202':
+          description: The leader will apply the version.
+        default: {$ref: '#/components/responses/Error'}
   /sluice/v1/cluster/restore:
     post:
       operationId: restoreFromLake

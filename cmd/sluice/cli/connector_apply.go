@@ -8,14 +8,13 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
+	"sluice.io/sluice/cmd/sluice/internal/connectorfile"
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/internal/textfile"
 )
 
 // change is what apply does with a connector.
@@ -23,7 +22,11 @@ type change struct {
 	Name   string   `json:"name"`
 	Action string   `json:"action"` // create, change, delete, none
 	Lines  []string `json:"changes,omitempty"`
-	want   definition
+	// State is the state that an existing connector gets, or "".
+	State string `json:"state,omitempty"`
+	want  definition
+	// configures reports whether the configuration changes.
+	configures bool
 }
 
 func (a *app) applyCommand(client clientFunc) *cobra.Command {
@@ -82,13 +85,12 @@ func (a *app) wanted(files []string) ([]definition, error) {
 		if err != nil {
 			return nil, err
 		}
-		entries, err := os.ReadDir(f)
+		names, err := connectorfile.List(f)
 		if err != nil {
 			return nil, err
 		}
-		for _, e := range entries {
-			path := filepath.Join(f, e.Name())
-			if !e.IsDir() && !strings.HasPrefix(e.Name(), ".") && isConnectorFile(path) && !a.otherYAML(path) {
+		for _, name := range names {
+			if path := filepath.Join(f, name); !a.otherYAML(path) {
 				paths = append(paths, path)
 			}
 		}
@@ -99,19 +101,9 @@ func (a *app) wanted(files []string) ([]definition, error) {
 		if err != nil {
 			return nil, err
 		}
-		for _, d := range all {
-			if d.Name == "" && len(all) == 1 && path != "-" {
-				d.Name = strings.TrimSuffix(filepath.Base(path), filepath.Ext(path))
-			}
-			if d.Name == "" {
-				return nil, fmt.Errorf("%s: a connector has no name", path)
-			}
-			if i := slices.IndexFunc(out, func(o definition) bool { return o.Name == d.Name }); i >= 0 {
-				return nil, fmt.Errorf("connector %s is in %s and in %s; keep one of them", d.Name, out[i].from, path)
-			}
-			d.Config["name"] = cmp.Or(d.Config["name"], d.Name)
-			d.Config["connector.class"] = cmp.Or(d.Config["connector.class"], "LakehouseSink")
-			out = append(out, d)
+		out, err = connectorfile.Append(out, all)
+		if err != nil {
+			return nil, err
 		}
 	}
 	if len(out) == 0 {
@@ -120,20 +112,9 @@ func (a *app) wanted(files []string) ([]definition, error) {
 	return out, nil
 }
 
-// isConnectorFile reports whether a name has the extension of a file with connectors.
-func isConnectorFile(name string) bool {
-	return slices.Contains([]string{".json", ".properties", ".yaml", ".yml"}, strings.ToLower(filepath.Ext(name)))
-}
-
-// connectorKey finds a key of which every connector has one.
-var connectorKey = regexp.MustCompile(`(?m)(^|[\s{,])["']?(connector(\.class)?|topics(\.regex)?|kind: *["']?KafkaConnector)["']?\s*(:|=|$)`)
-
 // otherYAML reports whether a file in a folder is YAML without a connector, such as a model, a dashboard or a compose file, and says so.
 func (a *app) otherYAML(path string) bool {
-	if !strings.HasPrefix(strings.ToLower(filepath.Ext(path)), ".y") {
-		return false
-	}
-	if text, err := textfile.Read(path); err != nil || connectorKey.MatchString(text) {
+	if raw, err := os.ReadFile(path); err != nil || !connectorfile.IsOtherYAML(path, raw) {
 		return false
 	}
 	fmt.Fprintf(a.Err, "%s is skipped: it has neither topics nor connector.class\n", path)
@@ -146,8 +127,17 @@ func planOf(ctx context.Context, r *restClient, want []definition, prune bool) (
 		Info struct {
 			Config map[string]string `json:"config"`
 		} `json:"info"`
+		Status struct {
+			Connector struct {
+				State string `json:"state"`
+			} `json:"connector"`
+		} `json:"status"`
 	}
-	if _, err := r.do(ctx, "GET", "/connectors?expand=info", nil, &have); err != nil {
+	if _, err := r.do(ctx, "GET", "/connectors?expand=info&expand=status", nil, &have); err != nil {
+		return nil, err
+	}
+	files, err := askFiles(ctx, r)
+	if err != nil {
 		return nil, err
 	}
 	var out []change
@@ -157,7 +147,12 @@ func planOf(ctx context.Context, r *restClient, want []definition, prune bool) (
 		c := change{Name: d.Name, want: d, Action: "create"}
 		old, there := have[d.Name]
 		c.Lines = diffOf(old.Info.Config, d.Config)
+		c.configures = len(c.Lines) > 0
+		if file := files.fileOf(d.Name); file != "" && c.configures {
+			return nil, fmt.Errorf("connector %s is defined by the file %s in the nodes' connectors.dir: change it there", d.Name, file)
+		}
 		if there {
+			c.planState(old.Status.Connector.State)
 			c.Action = "change"
 			if len(c.Lines) == 0 {
 				c.Action = "none"
@@ -166,12 +161,24 @@ func planOf(ctx context.Context, r *restClient, want []definition, prune bool) (
 		out = append(out, c)
 	}
 	for name := range have {
-		if prune && !wanted[name] {
+		if prune && !wanted[name] && files.fileOf(name) == "" {
 			out = append(out, change{Name: name, Action: "delete"})
 		}
 	}
 	slices.SortFunc(out, func(a, b change) int { return cmp.Compare(a.Name, b.Name) })
 	return out, nil
+}
+
+// planState adds the state that the file sets, unless the connector has it. FAILED hides whether a connector is paused, so a failed one
+// always gets the state.
+func (c *change) planState(current string) {
+	if current == "UNASSIGNED" || current == "RESTARTING" {
+		current = "RUNNING"
+	}
+	if c.want.State != "" && c.want.State != current {
+		c.State = c.want.State
+		c.Lines = append(c.Lines, "state: "+strings.ToLower(current)+" -> "+strings.ToLower(c.State))
+	}
 }
 
 // diffOf lists the keys that differ, without the values of secrets.
@@ -204,23 +211,23 @@ func (a *app) checkPlan(ctx context.Context, r *restClient, plan []change) error
 	deletes := slices.ContainsFunc(plan, func(c change) bool { return c.Action == "delete" })
 	var errs []error
 	for _, c := range plan {
-		if c.Action != "create" && c.Action != "change" {
+		if !c.configures {
 			continue
 		}
 		report, err := validate(ctx, r, c.want.Config, "")
 		if err != nil {
-			errs = append(errs, fmt.Errorf("%s (%s): %w", c.Name, c.want.from, err))
+			errs = append(errs, fmt.Errorf("%s (%s): %w", c.Name, c.want.From, err))
 			continue
 		}
 		for _, w := range report.Warnings {
-			fmt.Fprintf(a.Err, "warning: %s (%s): %s\n", c.Name, c.want.from, w)
+			fmt.Fprintf(a.Err, "warning: %s (%s): %s\n", c.Name, c.want.From, w)
 		}
 		for _, n := range report.notes() {
 			fmt.Fprintf(a.Err, "%s: %s\n", c.Name, n)
 		}
 		for _, e := range report.problems() {
 			if !deletes || !strings.Contains(e, "a table has one writer") {
-				errs = append(errs, fmt.Errorf("%s (%s): %s", c.Name, c.want.from, e))
+				errs = append(errs, fmt.Errorf("%s (%s): %s", c.Name, c.want.From, e))
 			}
 		}
 	}
@@ -239,7 +246,7 @@ func carryOut(ctx context.Context, r *restClient, plan []change) error {
 			case "delete":
 				_, err = r.do(ctx, "DELETE", connectorPath(c.Name, ""), nil, nil)
 			case "change":
-				_, err = r.do(ctx, "PUT", connectorPath(c.Name, "/config"), c.want.Config, nil)
+				err = c.update(ctx, r)
 			case "create":
 				body := map[string]any{"name": c.Name, "config": c.want.Config}
 				if c.want.Initial != "" {
@@ -253,6 +260,28 @@ func carryOut(ctx context.Context, r *restClient, plan []change) error {
 		}
 	}
 	return nil
+}
+
+// update changes an existing connector. It pauses first and resumes last, so that only a configuration that is meant to run does so.
+func (c change) update(ctx context.Context, r *restClient) error {
+	put := func(resource string, body any) error {
+		_, err := r.do(ctx, "PUT", connectorPath(c.Name, resource), body, nil)
+		return err
+	}
+	var err error
+	switch c.State {
+	case "PAUSED":
+		err = put("/pause", nil)
+	case "STOPPED":
+		err = put("/stop", nil)
+	}
+	if err == nil && c.configures {
+		err = put("/config", c.want.Config)
+	}
+	if err == nil && c.State == "RUNNING" {
+		err = put("/resume", nil)
+	}
+	return err
 }
 
 func (a *app) printPlan(plan []change, dry bool) error {

@@ -28,16 +28,20 @@ type operator struct {
 	url string
 }
 
-// newOperator runs a node with a broker, and saves its address as a context.
-func newOperator(t *testing.T) (*operator, *broker.Broker) {
+// newOperator runs a node with a broker, and saves its address as a context. more are further settings, each with its value.
+func newOperator(t *testing.T, more ...string) (*operator, *broker.Broker) {
 	t.Helper()
 	br := broker.Start(t)
 	dir := t.TempDir()
-	s, err := settings.Load(settings.Sources{Flags: map[string]string{
+	flags := map[string]string{
 		"node.id": "n1", "data.dir": filepath.Join(dir, "data"), "lake.url": "file://" + filepath.Join(dir, "lake"),
 		"kafka.bootstrap.servers": br.Servers(),
 		"rest.listen":             "127.0.0.1:0", "peer.listen": "127.0.0.1:0", "memory.limit": "512MiB",
-	}})
+	}
+	for i := 0; i+1 < len(more); i += 2 {
+		flags[more[i]] = more[i+1]
+	}
+	s, err := settings.Load(settings.Sources{Flags: flags})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"sluice.io/sluice/cmd/sluice/database"
+	"sluice.io/sluice/cmd/sluice/internal/connectorfile"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/capture"
 )
@@ -115,7 +116,7 @@ func namesFile(arg string) bool {
 	if err != nil && database.IsURL(arg) {
 		return false
 	}
-	return err == nil && !info.IsDir() || arg == "-" || strings.ContainsRune(arg, os.PathSeparator) || isConnectorFile(arg)
+	return err == nil && !info.IsDir() || arg == "-" || strings.ContainsRune(arg, os.PathSeparator) || connectorfile.HasExtension(arg)
 }
 
 // checkFile checks a configuration that Debezium or Sluice may run.

@@ -23,6 +23,8 @@ type status struct {
 	Nodes      []memberInfo `json:"nodes"`
 	Problems   []string     `json:"problems"` // of the nodes, and of the cluster as a whole
 	Connectors []overview   `json:"connectors"`
+	// Files is nil without connectors.dir.
+	Files *filesStatus `json:"files,omitempty"`
 }
 
 func (s *status) worsen(health ownership.Health) {
@@ -100,6 +102,10 @@ func (a *app) askCluster(ctx context.Context, r *restClient) (*status, error) {
 	if err != nil {
 		return nil, err
 	}
+	s.Files, err = askFiles(ctx, r)
+	if err != nil {
+		return nil, err
+	}
 	s.Lake, err = a.nodeLake(ctx)
 	if err != nil {
 		return nil, err
@@ -159,6 +165,9 @@ func (s *status) lines(width int) []string {
 		{"nodes", fmt.Sprintf("%d of %d alive, version %s", len(alive), len(s.Nodes), strings.Join(slices.Compact(versions), " and "))}}
 	if s.Lake != "" {
 		rows = append(rows, []string{"lake", s.Lake})
+	}
+	if s.Files != nil {
+		rows = append(rows, []string{"files", s.Files.summary()})
 	}
 	out := aligned(rows)
 	for _, p := range s.Problems {

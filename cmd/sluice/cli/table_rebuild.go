@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"sluice.io/sluice/cmd/sluice/internal/connectorfile"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/rebuild"
@@ -89,7 +90,7 @@ func parseSettings(words []string) (map[string]string, error) {
 			return nil, usagef("%q is not a setting: use key=value", w)
 		}
 		var err error
-		settings[key], err = expand(key, value, "")
+		settings[key], err = connectorfile.Expand(key, value)
 		if err != nil {
 			return nil, err
 		}

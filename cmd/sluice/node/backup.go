@@ -27,6 +27,7 @@ func (n *Node) runRecord(ctx context.Context) error {
 		case <-ctx.Done():
 		}
 	}
+	n.backupChecked.Store(true)
 	keeping.Wait()
 	return result
 }

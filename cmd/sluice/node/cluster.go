@@ -31,6 +31,11 @@ func (p clusterPort) Put(ctx context.Context, name string, config map[string]str
 	return c, created, err
 }
 
+// PutFromFile implements connectordir.Cluster.
+func (p clusterPort) PutFromFile(ctx context.Context, c ownership.Connector) error {
+	return p.connectors.Change(c.Name, func() error { return p.Coordinator.PutFromFile(ctx, c) })
+}
+
 // Patch implements api.Cluster.
 func (p clusterPort) Patch(ctx context.Context, name string, patch map[string]*string) (c ownership.Connector, err error) {
 	err = p.connectors.Change(name, func() (err error) {

@@ -29,6 +29,7 @@ type discovery struct{ n *Node }
 // Discover implements coordinator.Discovery.
 func (d discovery) Discover(ctx context.Context, c ownership.Connector) ([]ownership.Topic, []ownership.Task, error) {
 	d.n.noteStrays(c, d.n.connectors.Defaults.ForTasks())
+	d.n.noteUnknownReferences(c)
 	return d.n.connectors.Discover(ctx, c)
 }
 

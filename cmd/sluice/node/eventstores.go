@@ -36,6 +36,9 @@ func (n *Node) work(ctx context.Context, body []byte) ([]byte, error) {
 	if out, mine, err := n.answerObserver(body); mine {
 		return out, err
 	}
+	if out, mine, err := n.files.Load().Answer(body); mine {
+		return out, err
+	}
 	if keeper := n.keeper.Load(); keeper != nil {
 		if out, mine, err := keeper.Answer(ctx, body); mine {
 			return out, err

@@ -23,6 +23,7 @@ import (
 	"sluice.io/sluice/api"
 	"sluice.io/sluice/api/loggers"
 	"sluice.io/sluice/cmd/sluice/internal/clusterstate"
+	"sluice.io/sluice/cmd/sluice/internal/connectordir"
 	"sluice.io/sluice/cmd/sluice/settings"
 	"sluice.io/sluice/connectors/cdc/formats"
 	"sluice.io/sluice/connectors/config"
@@ -95,6 +96,10 @@ type Node struct {
 	lakeProbe  *probe
 	keeper     atomic.Pointer[clusterstate.Keeper] // nil: the node keeps no record in a lake, or not yet
 	running    atomic.Pointer[worker.Runtime]      // the worker, once it exists: other nodes may send requests before
+
+	files atomic.Pointer[connectordir.Syncer] // nil: the node has no connectors.dir
+	// backupChecked reports whether the lake is known not to be a backup that waits to be restored.
+	backupChecked atomic.Bool
 }
 
 // ListenError is the error for an address that cannot be listened on. It names the setting.
@@ -278,6 +283,9 @@ func Start(ctx context.Context, o Options) (_ *Node, err error) {
 	n.serveExplorer()
 	n.serveErasures()
 	n.serveRecord()
+	if err = n.serveFiles(audit); err != nil {
+		return nil, err
+	}
 	if err = n.serveSources(); err != nil {
 		return nil, err
 	}
@@ -408,6 +416,10 @@ func (n *Node) Run(ctx context.Context) error {
 	part("observer", soft, n.runObserver)
 	part("history", soft, n.api.Record)
 	part("catalog", soft, n.registrar.run)
+	part("restarts", soft, n.restartFailed)
+	if n.files.Load() != nil {
+		part("connector files", soft, n.runFiles)
+	}
 	workerHard, stopWorker := context.WithCancel(hard)
 	defer stopWorker()
 	part("probes", workerHard, n.runProbes)

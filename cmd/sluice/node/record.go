@@ -100,10 +100,10 @@ func (n *Node) problems(ctx context.Context) []string {
 	}
 	keeper := n.keeper.Load()
 	if keeper == nil {
-		return nil
+		return n.fileProblems()
 	}
 	keeper.AwaitStart(ctx)
-	return keeper.Problems()
+	return slices.Concat(keeper.Problems(), n.fileProblems())
 }
 
 // admittedOwnership hides a node's tasks until it has compared its lake with those of the other nodes. A node that has restarted with a

@@ -31,7 +31,7 @@ func (n *Node) restoreFromLake(ctx context.Context, cluster string) (api.Restore
 	var refusals []string
 	for _, saved := range record.Connectors {
 		c := saved.Restored(nil)
-		switch _, err := n.coord.Create(ctx, c.Name, c.Config, c.Target); {
+		switch err := n.recreate(ctx, c); {
 		case errors.Is(err, ownership.ErrExists):
 			done.Remarks = append(done.Remarks, c.Name+" already exists, and has not been changed.")
 		case errors.Is(err, ownership.ErrInvalid):
@@ -40,7 +40,12 @@ func (n *Node) restoreFromLake(ctx context.Context, cluster string) (api.Restore
 			return api.Restored{}, fmt.Errorf("create the connector %s: %w", c.Name, err)
 		default:
 			done.Connectors = append(done.Connectors, c.Name)
-			if missing := mirrorstate.Missing(c.Config); len(missing) > 0 {
+			switch missing := mirrorstate.Missing(c.Config); {
+			case len(missing) == 0:
+			case c.Origin.File != "" && n.files.Load() != nil:
+				done.Remarks = append(done.Remarks, fmt.Sprintf("%s is stopped until it has its secrets from %s again. Then resume it:\n    %s",
+					c.Name, c.Origin.File, notice.Command("sluice", "connector", "resume", c.Name)))
+			default:
 				done.Remarks = append(done.Remarks, stoppedRemark(c.Name, "secrets", missing))
 			}
 		}
@@ -50,6 +55,15 @@ func (n *Node) restoreFromLake(ctx context.Context, cluster string) (api.Restore
 			"environment variables of the earlier cluster, and run the command again", strings.Join(append(refusals, done.Remarks...), "\n"))
 	}
 	return done, nil
+}
+
+// recreate creates a restored connector, with its origin if it has one.
+func (n *Node) recreate(ctx context.Context, c ownership.Connector) error {
+	if c.Origin.File != "" {
+		return n.coord.PutFromFile(ctx, c)
+	}
+	_, err := n.coord.Create(ctx, c.Name, c.Config, c.Target)
+	return err
 }
 
 func (n *Node) lostRecord(ctx context.Context, cluster string) (clusterstate.Record, error) {

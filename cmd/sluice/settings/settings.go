@@ -70,6 +70,8 @@ type Settings struct {
 	AllowOrigin, AllowMethods string
 	// LakeAllowed are beginnings of URLs to which connectors may write; empty: the folders of LakeURL, and any store.
 	LakeAllowed []string
+	// ConnectorsDir is the directory of connector files, or "".
+	ConnectorsDir string
 	// EventHandlers are the hosts that may decide on commands of event stores.
 	EventHandlers []string
 	// SecretPaths and SecretNames limit what connectors' references may read; empty: no limit.

@@ -28,7 +28,7 @@ type savingNode struct {
 	stop  func()
 }
 
-func startSavingNode(t *testing.T, data, lake, broker string) *savingNode {
+func startSavingNode(t *testing.T, data, lake, broker string, changes ...func(*Options)) *savingNode {
 	t.Helper()
 	o, _ := options(t, data)
 	o.Settings.LakeURL = "file://" + lake
@@ -36,6 +36,9 @@ func startSavingNode(t *testing.T, data, lake, broker string) *savingNode {
 	o.Settings.Access.Tokens = filepath.Join(t.TempDir(), "tokens")
 	if err := os.WriteFile(o.Settings.Access.Tokens, []byte("ana:"+access.HashToken("unused")+"\n"), 0o600); err != nil {
 		t.Fatal(err)
+	}
+	for _, change := range changes {
+		change(&o)
 	}
 	m := &Mirror{Options: o, Name: "shop"}
 	must(t, m.prepare())

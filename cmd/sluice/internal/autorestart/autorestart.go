@@ -1,0 +1,119 @@
+// Package autorestart restarts the failed connectors and tasks that have errors.restart.enable. Only the leader does that, and it counts
+// the restarts in memory, so a new leader starts again with the shortest delay.
+package autorestart
+
+import (
+	"context"
+	"log/slog"
+	"time"
+
+	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/internal/ownership"
+)
+
+const (
+	interval   = time.Second
+	firstDelay = 5 * time.Second
+	maxDelay   = time.Hour
+	// forgetAfter is how long a connector must run without a failure before its restarts are forgotten.
+	forgetAfter = 10 * time.Minute
+	// restartTimeout limits the wait for the cluster.
+	restartTimeout = 30 * time.Second
+)
+
+// Cluster is what Run needs of the coordinator.
+type Cluster interface {
+	LeaderInfo() ownership.LeaderInfo
+	Connectors() []ownership.Connector
+	Status(name string) (ownership.ConnectorStatus, error)
+	Restart(ctx context.Context, name string, o ownership.RestartOptions) (ownership.ConnectorStatus, error)
+}
+
+// series is the record of a connector that keeps failing with one configuration.
+type series struct {
+	version  uint64
+	restarts int
+	delay    time.Duration
+	// failedSince is when the present failure was first seen, or zero. lastFailed is when any failure was last seen.
+	failedSince, lastFailed time.Time
+}
+
+// Run restarts what has failed until ctx ends.
+func Run(ctx context.Context, cluster Cluster, log *slog.Logger) error {
+	tick := time.NewTicker(interval)
+	defer tick.Stop()
+	var all map[string]*series
+	for {
+		select {
+		case <-tick.C:
+			all = round(ctx, cluster, log, all)
+		case <-ctx.Done():
+			return nil
+		}
+	}
+}
+
+// round makes the restarts that are due, and returns the records that are still needed.
+func round(ctx context.Context, cluster Cluster, log *slog.Logger, before map[string]*series) map[string]*series {
+	if !cluster.LeaderInfo().Self {
+		return nil
+	}
+	after := map[string]*series{}
+	for _, c := range cluster.Connectors() {
+		limit := config.MaxRestarts(c.Config)
+		if limit == 0 || c.Target != ownership.TargetRunning {
+			continue
+		}
+		s := before[c.Name]
+		if s == nil || s.version != c.Version || time.Since(s.lastFailed) > forgetAfter {
+			s = &series{version: c.Version, delay: firstDelay}
+		}
+		after[c.Name] = s
+		status, _ := cluster.Status(c.Name) // it is empty if the connector was deleted meanwhile
+		s.observe(mayRestart(status))
+		if !s.failedSince.IsZero() && time.Since(s.failedSince) >= s.delay && s.restarts < limit {
+			s.restart(ctx, cluster, log, c.Name)
+		}
+	}
+	return after
+}
+
+func (s *series) observe(failed bool) {
+	if !failed {
+		s.failedSince = time.Time{}
+		return
+	}
+	s.lastFailed = time.Now()
+	if s.failedSince.IsZero() {
+		s.failedSince = s.lastFailed
+	}
+}
+
+func (s *series) restart(ctx context.Context, cluster Cluster, log *slog.Logger, name string) {
+	ctx, cancel := context.WithTimeout(ctx, restartTimeout)
+	defer cancel()
+	s.failedSince = time.Time{}
+	if _, err := cluster.Restart(ctx, name, ownership.RestartOptions{IncludeTasks: true, OnlyFailed: true}); err != nil {
+		log.Warn("cannot restart a failed connector; trying again later", "connector", name, "error", err)
+		return
+	}
+	s.restarts++
+	s.delay = min(2*s.delay, maxDelay)
+	log.Info("restarted a failed connector automatically", "connector", name, "restarts", s.restarts)
+}
+
+// mayRestart reports whether something has failed, and nothing of it needs an operator's decision. That is needed for a task that has
+// brought nodes down, and for one that the cluster has taken from its owner because its topic was recreated.
+func mayRestart(status ownership.ConnectorStatus) bool {
+	failed := status.State == ownership.Failed
+	for _, t := range status.Tasks {
+		if t.State != ownership.Failed {
+			continue
+		}
+		if t.Deaths.Count > 0 || t.Node == "" {
+			return false
+		}
+		failed = true
+	}
+	return failed
+}

@@ -1,0 +1,70 @@
+package autorestart
+
+import (
+	"context"
+	"log/slog"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"sluice.io/sluice/internal/ownership"
+)
+
+// failing is a cluster with one connector whose task fails again some time after each restart.
+type failing struct {
+	connector ownership.Connector
+	task      ownership.TaskStatus
+	follower  bool
+	runsFor   time.Duration
+	failsAt   time.Time
+	// delays has the time from each failure to its restart.
+	delays []time.Duration
+}
+
+func (f *failing) LeaderInfo() ownership.LeaderInfo  { return ownership.LeaderInfo{Self: !f.follower} }
+func (f *failing) Connectors() []ownership.Connector { return []ownership.Connector{f.connector} }
+
+func (f *failing) Status(string) (ownership.ConnectorStatus, error) {
+	if time.Now().Before(f.failsAt) {
+		return ownership.ConnectorStatus{}, nil
+	}
+	return ownership.ConnectorStatus{Tasks: []ownership.TaskStatus{f.task}}, nil
+}
+
+func (f *failing) Restart(context.Context, string, ownership.RestartOptions) (ownership.ConnectorStatus, error) {
+	f.delays = append(f.delays, time.Since(f.failsAt))
+	f.failsAt = time.Now().Add(f.runsFor)
+	return ownership.ConnectorStatus{}, nil
+}
+
+func TestRestarts(t *testing.T) {
+	for name, c := range map[string]struct {
+		change func(*failing)
+		want   []time.Duration // in seconds
+	}{
+		"the delay grows to an hour": {func(*failing) {}, []time.Duration{5, 10, 20, 40, 80, 160, 320, 640, 1280, 2560, 3600}},
+		"a limit":                    {func(f *failing) { f.connector.Config["errors.restart.max"] = "2" }, []time.Duration{5, 10}},
+		"a long run resets it":       {func(f *failing) { f.runsFor = time.Hour }, []time.Duration{5, 5, 5}},
+		"not enabled":                {func(f *failing) { clear(f.connector.Config) }, nil},
+		"paused":                     {func(f *failing) { f.connector.Target = ownership.TargetPaused }, nil},
+		"not the leader":             {func(f *failing) { f.follower = true }, nil},
+		"it kills nodes":             {func(f *failing) { f.task.Deaths.Count = 3 }, nil},
+		"its topic was recreated":    {func(f *failing) { f.task.Node = "" }, nil},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				f := &failing{task: ownership.TaskStatus{State: ownership.Failed, Node: "n1"}, runsFor: interval, failsAt: time.Now().Add(interval)}
+				f.connector = ownership.Connector{Name: "a", Target: ownership.TargetRunning}
+				f.connector.Config = map[string]string{"errors.restart.enable": "true"}
+				c.change(f)
+				ctx, cancel := context.WithTimeout(t.Context(), 3*time.Hour)
+				defer cancel()
+				_ = Run(ctx, f, slog.New(slog.DiscardHandler))
+				if !slices.EqualFunc(f.delays, c.want, func(got, want time.Duration) bool { return got == want*time.Second }) {
+					t.Errorf("the delays are %v", f.delays)
+				}
+			})
+		})
+	}
+}

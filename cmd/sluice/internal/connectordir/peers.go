@@ -1,0 +1,137 @@
+package connectordir
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"sluice.io/sluice/internal/ownership"
+)
+
+// askTimeout limits the wait for another node.
+const askTimeout = 3 * time.Second
+
+// request asks a node for its report. Fields of requests and reports are only added.
+type request struct {
+	// Confirm is a version that an operator has confirmed, or "".
+	Confirm string `json:"connector_files"`
+}
+
+// requestBegins distinguishes a request from other requests between nodes.
+var requestBegins = []byte(`{"connector_files":`)
+
+// unknownRequest is in the error with which earlier releases refuse a request.
+const unknownRequest = "the request cannot be read"
+
+// report is what a node knows about its directory.
+type report struct {
+	Digest  string `json:"digest,omitempty"`
+	Version string `json:"version,omitempty"`
+	// Problem says why there is no digest. It follows the name of the node in a sentence.
+	Problem string `json:"problem,omitempty"`
+	// Status is nil if the node does not have the setting.
+	Status *ownership.FilesStatus `json:"status,omitempty"`
+	// Confirmed reports whether the node has accepted the confirmation in the request.
+	Confirmed bool `json:"confirmed,omitempty"`
+}
+
+// Answer answers the Syncer of another node. mine is false for other requests. s is nil on a node without connectors.dir.
+func (s *Syncer) Answer(body []byte) (out []byte, mine bool, err error) {
+	if !bytes.HasPrefix(body, requestBegins) {
+		return nil, false, nil
+	}
+	var q request
+	if err := json.Unmarshal(body, &q); err != nil {
+		return nil, true, fmt.Errorf("read a request about connectors.dir: %w", err)
+	}
+	r := report{Problem: "does not have the setting connectors.dir"}
+	if s != nil {
+		r = s.report(q)
+	}
+	out, err = json.Marshal(r)
+	return out, true, err
+}
+
+func (s *Syncer) report(q request) report {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	r := report{Status: new(s.status)}
+	switch {
+	case time.Since(s.readAt) > staleAfter: // its file system may hang
+		r.Problem = "has not read the directory recently"
+	case s.latest.err != nil:
+		r.Problem = fmt.Sprintf("cannot use the directory (%v)", s.latest.err)
+	default:
+		r.Digest = s.latest.digest
+		r.Version = s.latest.version
+	}
+	if s.awaited != "" && s.awaited == s.latest.digest && q.Confirm == s.latest.version {
+		s.confirmed = s.awaited
+		r.Confirmed = true
+	}
+	return r
+}
+
+// ask returns the report of a node. If the node does not answer, the report's Problem says so.
+func (s *Syncer) ask(ctx context.Context, node string, q request) (r report) {
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	body, _ := json.Marshal(q) // a text cannot fail
+	answer, err := s.Cluster.Ask(ctx, node, body)
+	if err == nil {
+		err = json.Unmarshal(answer, &r)
+	}
+	switch {
+	case err == nil:
+		return r
+	case strings.Contains(err.Error(), unknownRequest):
+		return report{Problem: "runs an older release"}
+	}
+	return report{Problem: "does not answer"}
+}
+
+// dissent returns how the other live nodes differ from this one, or "" if all of them have the same contents.
+func (s *Syncer) dissent(ctx context.Context, own contents) string {
+	members := s.Cluster.Members()
+	reasons := make([]string, len(members))
+	var wg sync.WaitGroup
+	for i, m := range members {
+		if !m.Alive || m.ID == s.Cluster.NodeID() {
+			continue
+		}
+		wg.Go(func() {
+			switch r := s.ask(ctx, m.ID, request{}); {
+			case r.Digest == own.digest:
+			case r.Problem != "":
+				reasons[i] = "node " + m.ID + " " + r.Problem
+			case r.Version == own.version:
+				reasons[i] = "node " + m.ID + " has different secrets in its files"
+			default:
+				reasons[i] = "node " + m.ID + " has version " + r.Version
+			}
+		})
+	}
+	wg.Wait()
+	return strings.Join(slices.DeleteFunc(reasons, func(reason string) bool { return reason == "" }), ", ")
+}
+
+// Confirm implements api.Files. Only the leader remembers a confirmation, and only until it has applied that version.
+func (s *Syncer) Confirm(ctx context.Context, version string) error {
+	leader := s.Cluster.LeaderInfo().ID
+	if leader == "" {
+		return ownership.ErrNoLeader
+	}
+	switch r := s.ask(ctx, leader, request{Confirm: version}); {
+	case r.Confirmed:
+		return nil
+	case r.Status == nil:
+		return ownership.Errorf(ownership.ErrConflict, "the leader %s %s: check `sluice status`, and try again", leader, r.Problem)
+	}
+	return ownership.Errorf(ownership.ErrInvalid, "version %q of connectors.dir is not waiting for a confirmation: `sluice status` shows the "+
+		"current version", version)
+}

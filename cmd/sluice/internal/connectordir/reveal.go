@@ -1,0 +1,207 @@
+package connectordir
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+
+	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/internal/ownership"
+)
+
+// This file finds the changes that would let hidden values into the lake. Where it cannot tell, as for a changed filter, it assumes that
+// they would. Selecting further topics or tables is an everyday change, and does not count.
+
+// revelations returns a phrase for each mask or exclusion that a plan removes. It also compares a connector with those whose work it takes
+// over, so that renaming one does not get around the confirmation.
+func (s *Syncer) revelations(ctx context.Context, p plan) (all []string) {
+	compare := func(old ownership.Connector, deleted bool) {
+		if len(revealed(old.Config, nil)) == 0 {
+			return // it hides nothing
+		}
+		for _, next := range p.puts {
+			found := revealed(old.Config, next.Config)
+			continues := old.Name == next.Name || deleted && sameInput(old.Config, next.Config)
+			if len(found) == 0 || !continues && !s.Rules.ShareTables(ctx, old, next) {
+				continue
+			}
+			for _, what := range found {
+				all = append(all, fmt.Sprintf("%s: connector %s %s", next.Origin.File, next.Name, what))
+			}
+		}
+	}
+	for _, old := range p.deletes {
+		compare(old, true)
+	}
+	for _, next := range p.puts {
+		compare(p.current[next.Name], false)
+	}
+	slices.Sort(all)
+	return slices.Compact(all)
+}
+
+// sameInput reports whether two connectors name the same topics or the same database.
+func sameInput(a, b map[string]string) bool {
+	same := func(key string) bool { return a[key] != "" && a[key] == b[key] }
+	sharesTopic := slices.ContainsFunc(entries(a["topics"]), func(t string) bool { return slices.Contains(entries(b["topics"]), t) })
+	return sharesTopic || same("topics.regex") || same("topic.prefix")
+}
+
+// revealed returns a phrase for everything that old hides and next does not.
+func revealed(old, next map[string]string) []string {
+	found := revealedBy(withTransforms(old), withTransforms(next))
+	for _, topic := range overriddenTopics(old, next) {
+		for _, what := range revealedBy(forTopic(old, topic), forTopic(next, topic)) {
+			if !slices.Contains(found, what) {
+				found = append(found, what+" for the topic "+topic)
+			}
+		}
+	}
+	return found
+}
+
+func revealedBy(old, next map[string]string) (found []string) {
+	for _, key := range slices.Sorted(maps.Keys(old)) {
+		before, after := entries(old[key]), entries(next[key])
+		if len(before) == 0 || config.PlainKey(key) != key {
+			continue
+		}
+		switch hidingOf(key) {
+		case hidesListed:
+			if key == "silver.columns.mask" { // an exclusion hides even more
+				after = append(after, entries(next["silver.columns.exclude"])...)
+			}
+			if gone := without(before, after); gone != "" {
+				found = append(found, "removes "+gone+" from "+key)
+			}
+		case hidesOtherColumns:
+			if added := without(after, before); added != "" {
+				found = append(found, "adds "+added+" to "+key)
+			}
+			fallthrough
+		case hidesOtherTables:
+			if len(after) == 0 {
+				found = append(found, "removes "+key)
+			}
+		case hidesRows:
+			if strings.TrimSpace(next[key]) != strings.TrimSpace(old[key]) {
+				found = append(found, "changes or removes "+key)
+			}
+		case hidesNothing:
+		}
+	}
+	return found
+}
+
+// hiding is the way in which a property keeps values out of the lake.
+type hiding int
+
+const (
+	hidesNothing hiding = iota
+	hidesListed
+	hidesOtherColumns
+	hidesOtherTables
+	hidesRows
+)
+
+func hidingOf(key string) hiding {
+	ofTransform := strings.HasPrefix(key, "the transform ")
+	switch {
+	case key == "silver.filter":
+		return hidesRows
+	case key == "silver.columns.include", key == "column.include.list", ofTransform && strings.HasSuffix(key, "(include)"):
+		return hidesOtherColumns
+	case key == "silver.columns.mask", key == "silver.columns.exclude", key == "topics.exclude", ofTransform,
+		strings.HasSuffix(key, ".exclude.list"):
+		return hidesListed
+	case strings.HasSuffix(key, ".include.list"):
+		return hidesOtherTables
+	}
+	return hidesNothing
+}
+
+// hidingOptions has the options of transforms that list fields, with their current names.
+var hidingOptions = map[string]map[string]string{
+	"MaskField":    {"fields": "fields"},
+	"ReplaceField": {"exclude": "exclude", "blacklist": "exclude", "include": "include", "whitelist": "include"},
+}
+
+// withTransforms returns a configuration with a further key for each list of fields in its active transforms. That key does not depend on
+// the transform's alias, but contains its predicate, since another predicate may leave records out.
+func withTransforms(props map[string]string) map[string]string {
+	out := map[string]string{}
+	maps.Copy(out, props)
+	for _, alias := range entries(props["transforms"]) {
+		prefix := "transforms." + alias + "."
+		class := strings.TrimSpace(props[prefix+"type"])
+		class = class[strings.LastIndexByte(class, '.')+1:]
+		kind, _, _ := strings.Cut(class, "$")
+		for option, current := range hidingOptions[kind] {
+			key := fmt.Sprintf("the transform %s%s (%s)", class, predicateOf(props, prefix), current)
+			out[key] += "," + props[prefix+option]
+		}
+	}
+	return out
+}
+
+// predicateOf describes the predicate of a transform, if it has one.
+func predicateOf(props map[string]string, transform string) string {
+	alias := strings.TrimSpace(props[transform+"predicate"])
+	if alias == "" {
+		return ""
+	}
+	text := " if"
+	if strings.EqualFold(strings.TrimSpace(props[transform+"negate"]), "true") {
+		text = " unless"
+	}
+	for _, option := range []string{"type", "pattern", "name"} {
+		if value := props["predicates."+alias+"."+option]; value != "" {
+			text += " " + value
+		}
+	}
+	return text
+}
+
+// overriddenTopics returns the sorted topics that have their own properties in any of some configurations.
+func overriddenTopics(configs ...map[string]string) (topics []string) {
+	for _, props := range configs {
+		for name := range props {
+			if topic, _, ok := config.SplitOverride(name); ok {
+				topics = append(topics, topic)
+			}
+		}
+	}
+	slices.Sort(topics)
+	return slices.Compact(topics)
+}
+
+// forTopic returns the properties that apply to a topic.
+func forTopic(props map[string]string, topic string) map[string]string {
+	out := maps.Clone(props)
+	for name, value := range props {
+		if of, key, ok := config.SplitOverride(name); ok && of == topic {
+			out[key] = value
+		}
+	}
+	return out
+}
+
+// listEntry matches an entry of a list, in which a backslash may protect a comma.
+var listEntry = regexp.MustCompile(`(?:\\.|[^,])+`)
+
+func entries(list string) (all []string) {
+	for _, entry := range listEntry.FindAllString(list, -1) {
+		if trimmed := strings.TrimSpace(entry); trimmed != "" {
+			all = append(all, trimmed)
+		}
+	}
+	return all
+}
+
+// without lists the entries of a that b does not have.
+func without(a, b []string) string {
+	return strings.Join(slices.DeleteFunc(slices.Clone(a), func(entry string) bool { return slices.Contains(b, entry) }), ", ")
+}

@@ -1,0 +1,52 @@
+package connectordir
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestRevealed(t *testing.T) {
+	t.Parallel()
+	props := func(text string) map[string]string {
+		out := map[string]string{}
+		for pair := range strings.FieldsSeq(text) {
+			key, value, _ := strings.Cut(pair, "=")
+			out[key] = value
+		}
+		return out
+	}
+	const (
+		mask      = "transforms.m.type=org.apache.kafka.connect.transforms.MaskField$Value transforms.m.fields=ssn "
+		replace   = "transforms=r transforms.r.type=ReplaceField$Value "
+		ofOrders  = "topic.override.orders.silver.columns.mask="
+		predicate = "transforms.m.predicate=p predicates.p.pattern=a"
+	)
+	for _, c := range []struct{ old, next, want string }{
+		{"silver.columns.mask=a,b", "silver.columns.mask=b", "removes a from silver.columns.mask"},
+		{"silver.columns.mask=a,b", "silver.columns.mask=b,c,a", ""},
+		{"silver.columns.mask=a", "silver.columns.exclude=a", ""},
+		{"silver.columns.exclude=a", "silver.columns.mask=a", "removes a from silver.columns.exclude"},
+		{"silver.columns.include=a", "silver.columns.include=a,b", "adds b to silver.columns.include"},
+		{"silver.columns.include=a,b", "silver.columns.include=a", ""},
+		{"column.include.list=a", "", "removes column.include.list"},
+		{"", "silver.columns.include=a", ""},
+		{`column.exclude.list=a{1\,2},b`, "column.exclude.list=b", `removes a{1\,2} from column.exclude.list`},
+		{"field.exclude.list=a", "", "removes a from field.exclude.list"},
+		{"topics.exclude=a", "", "removes a from topics.exclude"},
+		{"table.include.list=a", "table.include.list=a,b", ""},
+		{"table.include.list=a", "", "removes table.include.list"},
+		{"silver.filter=a", "silver.filter=b", "changes or removes silver.filter"},
+		{ofOrders + "a", "", "removes a from silver.columns.mask for the topic orders"},
+		{ofOrders + "a", "silver.columns.mask=a", ""},
+		{"silver.columns.mask=a", "silver.columns.mask=a " + ofOrders, "removes a from silver.columns.mask for the topic orders"},
+		{mask + "transforms=m", mask, "removes ssn from the transform MaskField$Value (fields)"},
+		{mask + "transforms=m", mask + "transforms=m " + predicate, "removes ssn from the transform MaskField$Value (fields)"},
+		{mask + "transforms=m", "transforms=x transforms.x.type=MaskField$Value transforms.x.fields=ssn", ""},
+		{replace + "transforms.r.blacklist=a", replace + "transforms.r.exclude=a", ""},
+		{replace + "transforms.r.include=a", replace, "removes the transform ReplaceField$Value (include)"},
+	} {
+		if got := strings.Join(revealed(props(c.old), props(c.next)), "; "); got != c.want {
+			t.Errorf("from %s to %s: %q, want %q", c.old, c.next, got, c.want)
+		}
+	}
+}

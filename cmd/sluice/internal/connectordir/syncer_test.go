@@ -1,0 +1,58 @@
+package connectordir
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"sluice.io/sluice/internal/ownership"
+)
+
+// pair is a cluster that n1 leads, and in which n2 never agrees. A write would panic. Package node tests real clusters.
+type pair struct {
+	Cluster
+	answer func(body []byte) ([]byte, error)
+}
+
+func (pair) NodeID() string                   { return "n1" }
+func (pair) HoldsLease() bool                 { return true }
+func (pair) LeaderInfo() ownership.LeaderInfo { return ownership.LeaderInfo{ID: "n1", Self: true} }
+
+func (pair) Members() []ownership.Member {
+	return []ownership.Member{{ID: "n1", Alive: true}, {ID: "n2", Alive: true}, {ID: "dead"}}
+}
+
+func (p pair) Ask(_ context.Context, _ string, body []byte) ([]byte, error) { return p.answer(body) }
+
+func TestALongWaitNeedsAttention(t *testing.T) {
+	answerOf := func(s *Syncer) func([]byte) ([]byte, error) {
+		return func(body []byte) ([]byte, error) {
+			out, _, err := s.Answer(body)
+			return out, err
+		}
+	}
+	for want, answer := range map[string]func([]byte) ([]byte, error){
+		"node n2 runs an older release":               func([]byte) ([]byte, error) { return nil, errors.New(unknownRequest) },
+		"node n2 does not answer":                     func([]byte) ([]byte, error) { return nil, context.DeadlineExceeded },
+		"node n2 does not have the setting":           answerOf(nil),
+		"node n2 has not read the directory recently": answerOf(New(Options{})),
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			s := New(Options{Dir: fill(t, t.TempDir(), "a.yaml", "topics: a"), Cluster: pair{answer: answer},
+				Blocker: func() string { return "" }, Log: slog.New(slog.DiscardHandler)})
+			go func() { _ = s.Run(t.Context()) }()
+			for _, late := range []bool{false, true} {
+				time.Sleep(2 * time.Minute)
+				got := s.Status()
+				named := strings.Contains(got.Detail, want) && !strings.Contains(got.Detail, "dead")
+				if got.State != ownership.FilesWaiting || got.NeedsAttention != late || !named {
+					t.Errorf("%+v, want %s", got, want)
+				}
+			}
+		})
+	}
+}

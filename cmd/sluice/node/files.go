@@ -1,0 +1,109 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"sluice.io/sluice/api"
+	"sluice.io/sluice/cmd/sluice/internal/autorestart"
+	"sluice.io/sluice/cmd/sluice/internal/connectordir"
+	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/worker"
+)
+
+// serveFiles prepares the node for connectors.dir, if it has that setting.
+func (n *Node) serveFiles(audit *slog.Logger) error {
+	dir := n.o.Settings.ConnectorsDir
+	if dir == "" {
+		return nil
+	}
+	files := connectordir.New(connectordir.Options{Dir: dir, Cluster: clusterPort{n.observed(), n.connectors}, Rules: fileRules{n},
+		Blocker: n.filesBlocker, Log: n.log, Audit: audit})
+	n.files.Store(files)
+	n.api.Files = files
+	return n.metrics.Register(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+		Name: "sluice_connector_files_blocked", Help: "1 if connectors.dir is not applied and needs attention, otherwise 0.",
+	}, func() float64 { return float64(len(n.fileProblems())) }))
+}
+
+// filesBlocker implements connectordir.Options.Blocker. A backup's connectors are only restored into a cluster that has none.
+func (n *Node) filesBlocker() string {
+	if n.keepsRecord() && !n.backupChecked.Load() && len(n.coord.Connectors()) == 0 {
+		return "node " + n.coord.NodeID() + " has not finished checking the lake for a backup to restore"
+	}
+	return ""
+}
+
+// runFiles applies connectors.dir until ctx ends. A mirror first restores its connectors, which replaces all others.
+func (n *Node) runFiles(ctx context.Context) error {
+	if err := n.restoring.await(ctx); err != nil {
+		return err
+	}
+	return n.files.Load().Run(ctx)
+}
+
+// fileProblems returns the problem of connectors.dir, if there is one.
+func (n *Node) fileProblems() []string {
+	files := n.files.Load()
+	if files == nil {
+		return nil
+	}
+	if status := files.Status(); status.NeedsAttention {
+		return []string{status.Detail}
+	}
+	return nil
+}
+
+// restartFailed restarts the failed connectors that ask for it, until ctx ends.
+func (n *Node) restartFailed(ctx context.Context) error { return autorestart.Run(ctx, n.coord, n.log) }
+
+// fileRules validates the connectors of files as REST does.
+type fileRules struct{ n *Node }
+
+var (
+	_ connectordir.Rules = fileRules{}
+	_ api.Files          = (*connectordir.Syncer)(nil)
+)
+
+// Complete implements connectordir.Rules.
+func (r fileRules) Complete(ctx context.Context, props, current map[string]string) (map[string]string, error) {
+	return r.n.api.CompleteFile(ctx, props, current)
+}
+
+// Checker implements connectordir.Rules.
+func (r fileRules) Checker(planned []ownership.Connector) func(context.Context, ownership.Connector) error {
+	connectors := r.among(planned)
+	return func(ctx context.Context, c ownership.Connector) error {
+		for source, sink := range r.n.mirrorSinks() {
+			if c.Name == source || c.Name == sink {
+				return errors.New("the mirror configures this connector itself: choose another name, or use mirror.properties")
+			}
+		}
+		return r.n.api.CheckFile(ctx, c, connectors.Check)
+	}
+}
+
+// ShareTables implements connectordir.Rules. Since next is valid, only an overlap makes its validation fail.
+func (r fileRules) ShareTables(ctx context.Context, stored, next ownership.Connector) bool {
+	others := []ownership.Connector{stored}
+	return r.among(others).Validate(ctx, next, others) != nil
+}
+
+// among returns the node's classes for a cluster with other connectors. They share no caches with those of the real cluster.
+func (r fileRules) among(connectors []ownership.Connector) *worker.Connectors {
+	out := &worker.Connectors{Node: r.n.connectors.Node, Defaults: r.n.connectors.Defaults}
+	out.Cluster = plannedCluster{r.n.observed(), connectors}
+	return out
+}
+
+// plannedCluster lists the connectors that a cluster will have.
+type plannedCluster struct {
+	observedCluster
+	planned []ownership.Connector
+}
+
+// Connectors returns the planned connectors.
+func (c plannedCluster) Connectors() []ownership.Connector { return c.planned }
