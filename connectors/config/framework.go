@@ -108,7 +108,7 @@ func (r *Registry) framework(p *Plugin, d Defaults) defs {
 		errorsKey("errors.deadletterqueue.context.headers.enable", Boolean, 8, WidthMedium, "Enable Error Context Headers",
 			"Whether to add headers __connect.errors.… that describe the error.", text("false"), nil),
 	}
-	return slices.DeleteFunc(append(all, restartKeys()...), func(x Definition) bool {
+	return slices.DeleteFunc(slices.Concat(all, restartKeys(), defs{literalProvidersDefinition()}), func(x Definition) bool {
 		return p.ReadsDatabase() && (strings.HasPrefix(x.Name, "topics") || strings.HasPrefix(x.Name, "errors.deadletterqueue."))
 	})
 }

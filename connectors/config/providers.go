@@ -5,38 +5,40 @@ import (
 	"maps"
 	"regexp"
 	"slices"
-	"strings"
 )
 
 // Kafka Connect has further providers of secrets, such as Strimzi's ${secrets:…}. Sluice would use such a reference as plain text, so that
-// a salt or a password would be the text in the file. A new value must therefore mark that text as literal with a second dollar sign.
+// a salt or a password would be the text in the file. A new value is therefore refused, unless a property says that the text is meant.
+// There is no escape sequence, since any such sequence may already be part of a stored password or salt.
 
-// anyReference matches a reference to any provider, with the dollar sign that may escape it.
-var anyReference = regexp.MustCompile(`(\$?)\$\{([A-Za-z][\w.-]*):[^}]*\}`)
+const literalProvidersKey = "config.literal.providers"
+
+// anyReference matches a reference to any provider.
+var anyReference = regexp.MustCompile(`\$\{([A-Za-z][\w.-]*):[^}]*\}`)
 
 func isBuiltInProvider(name string) bool {
 	return name == "env" || name == "file" || name == "directory"
 }
 
-// unescapeReferences replaces $${provider:…} by ${provider:…}. Before a built-in provider, a dollar sign is ordinary text.
-func unescapeReferences(value string) string {
-	if !strings.Contains(value, "$${") {
-		return value
-	}
-	return anyReference.ReplaceAllStringFunc(value, func(ref string) string {
-		m := anyReference.FindStringSubmatch(ref)
-		if isBuiltInProvider(m[2]) {
-			return ref
+// literalProvidersDefinition returns the definition of literalProvidersKey, which connectors of all classes have.
+func literalProvidersDefinition() Definition {
+	d := Definition{Name: literalProvidersKey, Type: List, Group: groupCommon, Order: 15, Width: WidthMedium, Importance: Low,
+		DisplayName: "Literal Providers", Doc: "Names for which ${name:…} in a value is meant as plain text.", Default: text("")}
+	d.check = func(v value) string {
+		if slices.ContainsFunc(v.list, isBuiltInProvider) {
+			return "references to env, file and directory are always resolved: remove these names"
 		}
-		return ref[len(m[1]):]
-	})
+		return ""
+	}
+	d.needs(anyValue(nextVersion))
+	return d
 }
 
-// unknownProvider returns the first provider in a value that is neither built in nor escaped, or "".
-func unknownProvider(value string) string {
+// unknownProvider returns the first provider in a value that is neither built in nor among the literal ones, or "".
+func unknownProvider(value string, literal []string) string {
 	for _, m := range anyReference.FindAllStringSubmatch(value, -1) {
-		if m[1] == "" && !isBuiltInProvider(m[2]) {
-			return m[2]
+		if !isBuiltInProvider(m[1]) && !slices.Contains(literal, m[1]) {
+			return m[1]
 		}
 	}
 	return ""
@@ -47,7 +49,7 @@ type UnknownReference struct{ Key, Provider string }
 
 // WayOut returns a sentence that names the alternatives.
 func (u UnknownReference) WayOut() string {
-	literal := fmt.Sprintf("write $${%s:…} with two dollar signs if you mean the text itself", u.Provider)
+	literal := fmt.Sprintf("add %s to %s if you mean the text itself", u.Provider, literalProvidersKey)
 	if !MayRefer(u.Key) {
 		return "This property cannot refer to a secret: enter its value directly, or " + literal + "."
 	}
@@ -60,7 +62,7 @@ func UnknownReferences(props map[string]string, d Defaults) []UnknownReference {
 	pointers := make(map[string]*string, len(props))
 	for k, v := range props {
 		pointers[k] = &v
-		suspect = suspect || unknownProvider(v) != ""
+		suspect = suspect || unknownProvider(v, nil) != ""
 	}
 	p := d.registry().Connector(props["connector.class"])
 	if p == nil || !suspect {
@@ -76,7 +78,7 @@ func (e *evaluation) unknownReferences() (all []UnknownReference) {
 		if e.props[key] == nil || !used {
 			continue
 		}
-		if provider := unknownProvider(*e.props[key]); provider != "" {
+		if provider := unknownProvider(*e.props[key], e.get(literalProvidersKey).list); provider != "" {
 			all = append(all, UnknownReference{Key: key, Provider: provider})
 		}
 	}

@@ -16,12 +16,13 @@ func TestReferencesToUnknownProviders(t *testing.T) {
 	}
 	for _, c := range []struct{ key, value, current, want string }{
 		{salt, reference, "", "${directory:PATH:KEY}"},
-		{salt, "pepper" + reference, reference, "$${secrets:…}"},
+		{salt, "pepper" + reference, reference, "add secrets to config.literal.providers"},
 		{"consumer.override.sasl.jaas.config", `x required password="${vault:a:b}";`, "", "${vault:…}"},
 		{"value.converter.basic.auth.user.info", "me:${configmaps:a/b:c}", "", "no such provider"},
 		{"silver.filter", "after.note != '${a:b}'", "", "enter its value directly"},
 		{salt, reference, reference, ""},
-		{salt, "$" + reference, "", ""},
+		{salt, "$" + reference, "", "no such provider"},
+		{literalProvidersKey, "env", "", "always resolved"},
 		{salt, "${env:SALT}", "", ""},
 		{"silver.path", "silver/${topic}", "", ""},
 		{"note", reference, "", ""},
@@ -36,14 +37,22 @@ func TestReferencesToUnknownProviders(t *testing.T) {
 			t.Errorf("%s=%s: %q, want %q", c.key, c.value, got, c.want)
 		}
 	}
-	for value, want := range map[string]string{reference: reference, "$" + reference: reference, "$${env:SALT}": "$" + reference} {
+	for value, want := range map[string]string{reference: reference, "$" + reference: "$" + reference, "$${env:SALT}": "$" + reference} {
 		s, err := Parse(with(salt, value), d.ForTasks())
 		if err != nil || s.stages[salt] != want {
 			t.Fatalf("the salt %s is not %s: %v", value, want, err)
 		}
 	}
-	if r.MinVersion(with(salt, "$"+reference)) != nextVersion || r.MinVersion(with(salt, reference)) == nextVersion {
-		t.Error("only the escape must wait for older nodes")
+	if r.MinVersion(with(literalProvidersKey, "secrets")) != nextVersion || r.MinVersion(with(salt, "$"+reference)) == nextVersion {
+		t.Error("only the new property must wait for older nodes")
+	}
+	for literal, wantErrors := range map[string]int{"vault, secrets": 0, "vault": 1} {
+		props := with(salt, reference)
+		props[literalProvidersKey] = literal
+		props["lake.url"] = d.LakeURL
+		if report := Validate(props); report.ErrorCount != wantErrors || len(UnknownReferences(props, d)) != wantErrors {
+			t.Errorf("with the literal providers %s: %v", literal, report.Errors())
+		}
 	}
 }
 

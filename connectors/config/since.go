@@ -71,14 +71,11 @@ func (r *Registry) MinVersion(props map[string]string) uint32 {
 		return firstVersion // validation refuses it
 	}
 	version := max(firstVersion, connector.since)
-	keys := slices.Concat(connector.keys(Defaults{}), restartKeys())
+	keys := slices.Concat(connector.keys(Defaults{}), restartKeys(), defs{literalProvidersDefinition()})
 	for name, value := range props {
 		key := PlainKey(name)
 		if key != name {
 			version = max(version, overridesVersion)
-		}
-		if unescapeReferences(value) != value {
-			version = max(version, nextVersion)
 		}
 		version = max(version, keys.find(key).minVersion(value), r.stageVersion(props, name))
 	}

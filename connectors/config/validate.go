@@ -207,9 +207,6 @@ func evaluate(p *Plugin, props map[string]*string, d Defaults) *evaluation {
 		resolved: make(map[string]*string, len(props)), bad: map[string]string{}, secrets: map[string]string{},
 	}
 	for k, v := range props {
-		if v != nil {
-			v = new(unescapeReferences(*v))
-		}
 		e.resolved[k] = v
 		if v != nil && HasReference(*v) && d.mayRefer(k) {
 			r, err := e.resolve(k, *v)

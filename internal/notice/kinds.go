@@ -150,7 +150,7 @@ var kinds = []Kind{
 		"The table is rebuilt with schemas or declared types."},
 	{"secret-provider-unknown", Connector,
 		"A property refers to a provider that Sluice does not have, such as `${secrets:…}`, so the reference is used as plain text.",
-		"The reference is replaced or escaped."},
+		"The reference is replaced or declared literal."},
 	{"snapshot-running", Rows,
 		"A table without a key is being copied again, so it may contain its rows twice.",
 		"The copy is complete."},

@@ -47,7 +47,7 @@ func TestApplyStrimziResources(t *testing.T) {
 	apply(1, "state: sleeping", "spec.state")
 	apply(0, "state: running\n    autoRestart: {maxRestarts: 3}", "stopped -> running", `\+ errors.restart.enable=true`, `restart.max=3`)
 	o.until("connector status shop", "RUNNING")
-	apply(1, "  silver.columns.mask.salt: ${secrets:shop/lake:salt}", `no such provider`, `\$\{directory:PATH:KEY\}`, `\$\$\{secrets:`)
+	apply(1, "  silver.columns.mask.salt: ${secrets:shop/lake:salt}", `no such provider`, `\$\{directory:PATH:KEY\}`, `literal.providers`)
 }
 
 func TestCommandsWithConnectorsDir(t *testing.T) {

@@ -304,7 +304,7 @@ func TestUnknownProviders(t *testing.T) {
 	h.flows(n)
 	n.until("/sluice/v1/connectors/shop/health", "no such provider")
 	n.call("PATCH", "/connectors/shop/config", object(salt, "${secrets:shop/lake:other}"), http.StatusBadRequest)
-	n.call("PATCH", "/connectors/shop/config", object(salt, "$"+reference), http.StatusOK)
+	n.call("PATCH", "/connectors/shop/config", object("config.literal.providers", "secrets"), http.StatusOK)
 	n.until("/sluice/v1/connectors/shop/health", `"ok"`)
 }
 
