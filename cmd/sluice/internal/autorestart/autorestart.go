@@ -102,15 +102,15 @@ func (s *series) restart(ctx context.Context, cluster Cluster, log *slog.Logger,
 	log.Info("restarted a failed connector automatically", "connector", name, "restarts", s.restarts)
 }
 
-// mayRestart reports whether something has failed, and nothing of it needs an operator's decision. That is needed for a task that has
-// brought nodes down, and for one that the cluster has taken from its owner because its topic was recreated.
+// mayRestart reports whether something has failed, and nothing of it needs an operator's decision. That is needed for a task that the
+// cluster has taken from its owner because its topic was recreated. A task that kills its nodes never fails: it is delayed instead.
 func mayRestart(status ownership.ConnectorStatus) bool {
 	failed := status.State == ownership.Failed
 	for _, t := range status.Tasks {
 		if t.State != ownership.Failed {
 			continue
 		}
-		if t.Deaths.Count > 0 || t.Node == "" {
+		if t.Node == "" {
 			return false
 		}
 		failed = true

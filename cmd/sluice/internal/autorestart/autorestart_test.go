@@ -49,7 +49,8 @@ func TestRestarts(t *testing.T) {
 		"not enabled":                {func(f *failing) { clear(f.connector.Config) }, nil},
 		"paused":                     {func(f *failing) { f.connector.Target = ownership.TargetPaused }, nil},
 		"not the leader":             {func(f *failing) { f.follower = true }, nil},
-		"it kills nodes":             {func(f *failing) { f.task.Deaths.Count = 3 }, nil},
+		"a node has died before":     {func(f *failing) { f.task.Deaths.Count, f.runsFor = 1, time.Hour }, []time.Duration{5, 5, 5}},
+		"it is delayed after deaths": {func(f *failing) { f.task.Deaths.Count, f.task.State = 3, ownership.Running }, nil},
 		"its topic was recreated":    {func(f *failing) { f.task.Node = "" }, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
