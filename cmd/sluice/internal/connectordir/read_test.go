@@ -53,7 +53,8 @@ func TestFilesAsPeopleSaveThem(t *testing.T) {
 
 func TestEmptyAndInvalidDirectories(t *testing.T) {
 	t.Parallel()
-	for _, dir := range []string{filepath.Join(t.TempDir(), "missing"), t.TempDir(), fill(t, t.TempDir(), "a.yaml", "", "b.yaml", "# soon")} {
+	placeholders := fill(t, t.TempDir(), "a.yaml", "", "b.yaml", "# soon", "c.yaml", "---\n# [later]\n")
+	for _, dir := range []string{filepath.Join(t.TempDir(), "missing"), t.TempDir(), placeholders} {
 		if c := read(dir); !errors.Is(c.err, errNoFiles) {
 			t.Errorf("%s: %+v", dir, c)
 		}

@@ -100,6 +100,9 @@ func List(dir string) (names []string, err error) {
 // connectorKey finds a key of which every connector has one.
 var connectorKey = regexp.MustCompile(`(?m)(^|[\s{,])["']?(connector(\.class)?|topics(\.regex)?|kind: *["']?KafkaConnector)["']?\s*(:|=|$)`)
 
+// listBegins finds a bracket outside comments.
+var listBegins = regexp.MustCompile(`(?m)^[^#\n]*\[`)
+
 // IsOtherYAML reports whether a file is YAML that is not about connectors, such as a model, a dashboard or a Compose file.
 func IsOtherYAML(name string, raw []byte) bool {
 	text, err := textfile.Decode(name, raw)
@@ -107,6 +110,6 @@ func IsOtherYAML(name string, raw []byte) bool {
 		return false
 	}
 	documents, err := config.FileDocuments(name, text)
-	isEmptyList := err == nil && len(documents) == 0 && strings.Contains(text, "[")
+	isEmptyList := err == nil && len(documents) == 0 && listBegins.MatchString(text)
 	return !isEmptyList
 }
