@@ -205,6 +205,9 @@ func TestStatesOfFiles(t *testing.T) {
 	apply("", ownership.TargetRunning)
 	n.call("PUT", "/connectors/shop/pause", "", http.StatusAccepted)
 	apply("", ownership.TargetPaused)
+	apply("state: running\n", ownership.TargetRunning)
+	n.call("PUT", "/connectors/shop/pause", "", http.StatusAccepted)
+	apply("", ownership.TargetPaused)
 }
 
 func TestFilesThatAreNotApplied(t *testing.T) {

@@ -67,6 +67,7 @@ func (s *Syncer) successor(ctx context.Context, d connectorfile.Definition, old 
 		next.Target = state
 	case old.Origin.File == "": // An adopted connector is past its initial state.
 		next.Target = ownership.TargetState(d.State)
+	case state == "" && old.Origin.State == ownership.TargetRunning: // That must not end an operator's pause.
 	case state != old.Origin.State: // Taking a pause out of the file ends it.
 		next.Target = cmp.Or(state, ownership.TargetRunning)
 	}
