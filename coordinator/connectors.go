@@ -158,6 +158,19 @@ func (c *Coordinator) Delete(ctx context.Context, name string) error {
 	return err
 }
 
+// DeleteFromFile is Delete for a connector from a file. Unless remember is empty, DeletedConnectors then returns it as the configuration.
+func (c *Coordinator) DeleteFromFile(ctx context.Context, name string, remember map[string]string) error {
+	deletion := &raftv1.DeleteConnector{Name: name, Remember: state.ConfigToProto(remember)}
+	_, err := c.command(ctx, &raftv1.Command{RequestId: randomID(), MinVersion: state.OriginVersion,
+		Body: &raftv1.Command_DeleteConnector{DeleteConnector: deletion}})
+	return err
+}
+
+// DeletedConnectors returns what DeleteFromFile has most recently asked to remember, except for names that were used again.
+func (c *Coordinator) DeletedConnectors() []ownership.Connector {
+	return view(c.m, (*state.State).DeletedConnectors)
+}
+
 // SetTarget pauses, resumes (TargetRunning) or stops a connector. Repeating it has no effect.
 func (c *Coordinator) SetTarget(ctx context.Context, name string, target ownership.TargetState) error {
 	_, err := c.command(ctx, &raftv1.Command{RequestId: randomID(), Body: &raftv1.Command_SetTarget{

@@ -62,6 +62,7 @@ func (a *applier) putConnector(p *raftv1.PutConnector) Result {
 		}
 		c.state = idle(c.Target)
 		a.connectors[name] = c
+		a.forgetDeleted(name)
 		a.emit(Event{Kind: ConnectorChanged, Connector: name, Text: "created"})
 		out := c.Connector
 		return Result{Created: true, Connector: &out}
@@ -139,6 +140,9 @@ func (a *applier) deleteConnector(d *raftv1.DeleteConnector) Result {
 		a.revoke(t.ID, "")
 	}
 	delete(a.connectors, c.Name)
+	if len(d.GetRemember()) > 0 {
+		a.rememberDeleted(c.Name, ConfigFromProto(d.GetRemember()))
+	}
 	a.emit(Event{Kind: ConnectorChanged, Connector: c.Name, Text: "deleted"})
 	return Result{}
 }

@@ -71,6 +71,13 @@ func (s *State) Save(out io.Writer) error {
 			return err
 		}
 	}
+	for _, c := range s.deleted {
+		if err := w.write(&snapshotv1.Record{Body: &snapshotv1.Record_DeletedConnector{DeletedConnector: &snapshotv1.Connector{
+			Name: c.Name, Config: ConfigToProto(c.Config),
+		}}}); err != nil {
+			return err
+		}
+	}
 	for _, d := range s.Dashboards() {
 		if err := w.write(&snapshotv1.Record{Body: &snapshotv1.Record_Dashboard{Dashboard: &snapshotv1.Dashboard{
 			Name: d.Name, Spec: d.Spec, Version: d.Version,
@@ -190,6 +197,8 @@ func (s *State) load(rec *snapshotv1.Record) error {
 		}
 	case *snapshotv1.Record_Connector:
 		s.loadConnector(b.Connector)
+	case *snapshotv1.Record_DeletedConnector:
+		s.rememberDeleted(b.DeletedConnector.GetName(), ConfigFromProto(b.DeletedConnector.GetConfig()))
 	case *snapshotv1.Record_Assignment:
 		a := b.Assignment
 		s.enter(&ownership.Assignment{

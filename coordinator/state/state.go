@@ -35,6 +35,8 @@ type State struct {
 	requests   map[string]Outcome
 	order      []string // request ids, oldest first
 	dashboards map[string]ownership.Dashboard
+	// deleted has the deleted connectors that are remembered, the oldest first.
+	deleted []ownership.Connector
 }
 
 // Member is a node with everything that the coordinator needs to know of it.

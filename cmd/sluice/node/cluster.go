@@ -36,6 +36,11 @@ func (p clusterPort) PutFromFile(ctx context.Context, c ownership.Connector) err
 	return p.connectors.Change(c.Name, func() error { return p.Coordinator.PutFromFile(ctx, c) })
 }
 
+// DeleteFromFile implements connectordir.Cluster.
+func (p clusterPort) DeleteFromFile(ctx context.Context, name string, remember map[string]string) error {
+	return p.connectors.Change(name, func() error { return p.Coordinator.DeleteFromFile(ctx, name, remember) })
+}
+
 // Patch implements api.Cluster.
 func (p clusterPort) Patch(ctx context.Context, name string, patch map[string]*string) (c ownership.Connector, err error) {
 	err = p.connectors.Change(name, func() (err error) {

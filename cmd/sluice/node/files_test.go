@@ -245,6 +245,28 @@ func TestFilesThatAreNotApplied(t *testing.T) {
 	n.until("/metrics", "sluice_connector_files_blocked 0")
 }
 
+func TestADeletedConnectorDoesNotReturnWithoutItsMask(t *testing.T) {
+	t.Parallel()
+	_, v, n := startWithFiles(t)
+	v.set("shop.yaml", maskedFile)
+	n.until("/connectors", `["shop"]`)
+	v.set("none.yaml", "[]")
+	n.until("/connectors", "[]")
+	if kept := fmt.Sprint(n.coord.DeletedConnectors()); strings.Contains(kept, "a-literal-salt") {
+		t.Errorf("a secret was kept: %s", kept)
+	}
+	v.set("shop.yaml", shopFile)
+	n.awaitFiles(ownership.FilesUnconfirmed, "connector shop removes email")
+	v.set("renamed.yaml", "topics.regex: orders")
+	version := n.awaitFiles(ownership.FilesUnconfirmed, "connector renamed removes email")
+	n.call("POST", filesPath+"/confirm?version="+version, "", http.StatusAccepted)
+	n.until("/connectors", `["renamed"]`)
+
+	// Later changes of the successor need no further confirmation.
+	v.set("renamed.yaml", "topics.regex: orders\nnote: changed")
+	n.until("/connectors/renamed/config", "changed")
+}
+
 // A new cluster gets a gold table together with the table that it reads.
 func TestGoldTableFromAFile(t *testing.T) {
 	t.Parallel()

@@ -718,8 +718,10 @@ func (x *PutConnector) GetOrigin() *Origin {
 }
 
 type DeleteConnector struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// A configuration without secrets that the state keeps until the name is used again. From version 10.
+	Remember      []*KeyValue `protobuf:"bytes,2,rep,name=remember,proto3" json:"remember,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -759,6 +761,13 @@ func (x *DeleteConnector) GetName() string {
 		return x.Name
 	}
 	return ""
+}
+
+func (x *DeleteConnector) GetRemember() []*KeyValue {
+	if x != nil {
+		return x.Remember
+	}
+	return nil
 }
 
 type SetTarget struct {
@@ -1896,9 +1905,10 @@ const file_raft_v1_command_proto_rawDesc = "" +
 	"\x10MODE_UNSPECIFIED\x10\x00\x12\x0f\n" +
 	"\vMODE_CREATE\x10\x01\x12\x0f\n" +
 	"\vMODE_UPSERT\x10\x02\x12\x10\n" +
-	"\fMODE_REPLACE\x10\x03\"%\n" +
+	"\fMODE_REPLACE\x10\x03\"[\n" +
 	"\x0fDeleteConnector\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\"T\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x124\n" +
+	"\bremember\x18\x02 \x03(\v2\x18.sluice.raft.v1.KeyValueR\bremember\"T\n" +
 	"\tSetTarget\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x123\n" +
 	"\x06target\x18\x02 \x01(\x0e2\x1b.sluice.raft.v1.TargetStateR\x06target\"c\n" +
@@ -2054,25 +2064,26 @@ var file_raft_v1_command_proto_depIdxs = []int32{
 	27, // 22: sluice.raft.v1.PutConnector.initial:type_name -> sluice.raft.v1.TargetState
 	28, // 23: sluice.raft.v1.PutConnector.keep:type_name -> sluice.raft.v1.Task
 	29, // 24: sluice.raft.v1.PutConnector.origin:type_name -> sluice.raft.v1.Origin
-	27, // 25: sluice.raft.v1.SetTarget.target:type_name -> sluice.raft.v1.TargetState
-	30, // 26: sluice.raft.v1.RestartTask.task:type_name -> sluice.raft.v1.TaskID
-	31, // 27: sluice.raft.v1.RegisterMember.versions:type_name -> sluice.raft.v1.Versions
-	32, // 28: sluice.raft.v1.SetTasks.topics:type_name -> sluice.raft.v1.Topic
-	28, // 29: sluice.raft.v1.SetTasks.tasks:type_name -> sluice.raft.v1.Task
-	33, // 30: sluice.raft.v1.SetConnectorStatus.state:type_name -> sluice.raft.v1.State
-	24, // 31: sluice.raft.v1.Place.moves:type_name -> sluice.raft.v1.Place.Move
-	25, // 32: sluice.raft.v1.Release.items:type_name -> sluice.raft.v1.Release.Item
-	34, // 33: sluice.raft.v1.ReportTasks.statuses:type_name -> sluice.raft.v1.TaskStatus
-	19, // 34: sluice.raft.v1.ReportTasks.notices:type_name -> sluice.raft.v1.NoticeChange
-	1,  // 35: sluice.raft.v1.NoticeChange.op:type_name -> sluice.raft.v1.NoticeChange.Op
-	35, // 36: sluice.raft.v1.NoticeChange.notice:type_name -> sluice.raft.v1.Notice
-	30, // 37: sluice.raft.v1.Place.Move.task:type_name -> sluice.raft.v1.TaskID
-	30, // 38: sluice.raft.v1.Release.Item.task:type_name -> sluice.raft.v1.TaskID
-	39, // [39:39] is the sub-list for method output_type
-	39, // [39:39] is the sub-list for method input_type
-	39, // [39:39] is the sub-list for extension type_name
-	39, // [39:39] is the sub-list for extension extendee
-	0,  // [0:39] is the sub-list for field type_name
+	26, // 25: sluice.raft.v1.DeleteConnector.remember:type_name -> sluice.raft.v1.KeyValue
+	27, // 26: sluice.raft.v1.SetTarget.target:type_name -> sluice.raft.v1.TargetState
+	30, // 27: sluice.raft.v1.RestartTask.task:type_name -> sluice.raft.v1.TaskID
+	31, // 28: sluice.raft.v1.RegisterMember.versions:type_name -> sluice.raft.v1.Versions
+	32, // 29: sluice.raft.v1.SetTasks.topics:type_name -> sluice.raft.v1.Topic
+	28, // 30: sluice.raft.v1.SetTasks.tasks:type_name -> sluice.raft.v1.Task
+	33, // 31: sluice.raft.v1.SetConnectorStatus.state:type_name -> sluice.raft.v1.State
+	24, // 32: sluice.raft.v1.Place.moves:type_name -> sluice.raft.v1.Place.Move
+	25, // 33: sluice.raft.v1.Release.items:type_name -> sluice.raft.v1.Release.Item
+	34, // 34: sluice.raft.v1.ReportTasks.statuses:type_name -> sluice.raft.v1.TaskStatus
+	19, // 35: sluice.raft.v1.ReportTasks.notices:type_name -> sluice.raft.v1.NoticeChange
+	1,  // 36: sluice.raft.v1.NoticeChange.op:type_name -> sluice.raft.v1.NoticeChange.Op
+	35, // 37: sluice.raft.v1.NoticeChange.notice:type_name -> sluice.raft.v1.Notice
+	30, // 38: sluice.raft.v1.Place.Move.task:type_name -> sluice.raft.v1.TaskID
+	30, // 39: sluice.raft.v1.Release.Item.task:type_name -> sluice.raft.v1.TaskID
+	40, // [40:40] is the sub-list for method output_type
+	40, // [40:40] is the sub-list for method input_type
+	40, // [40:40] is the sub-list for extension type_name
+	40, // [40:40] is the sub-list for extension extendee
+	0,  // [0:40] is the sub-list for field type_name
 }
 
 func init() { file_raft_v1_command_proto_init() }

@@ -34,6 +34,7 @@ type Record struct {
 	//	*Record_Assignment
 	//	*Record_Request
 	//	*Record_Dashboard
+	//	*Record_DeletedConnector
 	//	*Record_End
 	Body          isRecord_Body `protobuf_oneof:"body"`
 	unknownFields protoimpl.UnknownFields
@@ -131,6 +132,15 @@ func (x *Record) GetDashboard() *Dashboard {
 	return nil
 }
 
+func (x *Record) GetDeletedConnector() *Connector {
+	if x != nil {
+		if x, ok := x.Body.(*Record_DeletedConnector); ok {
+			return x.DeletedConnector
+		}
+	}
+	return nil
+}
+
 func (x *Record) GetEnd() *End {
 	if x != nil {
 		if x, ok := x.Body.(*Record_End); ok {
@@ -168,6 +178,11 @@ type Record_Dashboard struct {
 	Dashboard *Dashboard `protobuf:"bytes,6,opt,name=dashboard,proto3,oneof"`
 }
 
+type Record_DeletedConnector struct {
+	// Has only a name and a configuration. The oldest comes first.
+	DeletedConnector *Connector `protobuf:"bytes,7,opt,name=deleted_connector,json=deletedConnector,proto3,oneof"`
+}
+
 type Record_End struct {
 	End *End `protobuf:"bytes,15,opt,name=end,proto3,oneof"`
 }
@@ -183,6 +198,8 @@ func (*Record_Assignment) isRecord_Body() {}
 func (*Record_Request) isRecord_Body() {}
 
 func (*Record_Dashboard) isRecord_Body() {}
+
+func (*Record_DeletedConnector) isRecord_Body() {}
 
 func (*Record_End) isRecord_Body() {}
 
@@ -857,7 +874,7 @@ var File_snapshot_v1_snapshot_proto protoreflect.FileDescriptor
 
 const file_snapshot_v1_snapshot_proto_rawDesc = "" +
 	"\n" +
-	"\x1asnapshot/v1/snapshot.proto\x12\x12sluice.snapshot.v1\x1a\x13raft/v1/types.proto\"\xa2\x03\n" +
+	"\x1asnapshot/v1/snapshot.proto\x12\x12sluice.snapshot.v1\x1a\x13raft/v1/types.proto\"\xf0\x03\n" +
 	"\x06Record\x124\n" +
 	"\x06header\x18\x01 \x01(\v2\x1a.sluice.snapshot.v1.HeaderH\x00R\x06header\x124\n" +
 	"\x06member\x18\x02 \x01(\v2\x1a.sluice.snapshot.v1.MemberH\x00R\x06member\x12=\n" +
@@ -866,7 +883,8 @@ const file_snapshot_v1_snapshot_proto_rawDesc = "" +
 	"assignment\x18\x04 \x01(\v2\x1e.sluice.snapshot.v1.AssignmentH\x00R\n" +
 	"assignment\x127\n" +
 	"\arequest\x18\x05 \x01(\v2\x1b.sluice.snapshot.v1.RequestH\x00R\arequest\x12=\n" +
-	"\tdashboard\x18\x06 \x01(\v2\x1d.sluice.snapshot.v1.DashboardH\x00R\tdashboard\x12+\n" +
+	"\tdashboard\x18\x06 \x01(\v2\x1d.sluice.snapshot.v1.DashboardH\x00R\tdashboard\x12L\n" +
+	"\x11deleted_connector\x18\a \x01(\v2\x1d.sluice.snapshot.v1.ConnectorH\x00R\x10deletedConnector\x12+\n" +
 	"\x03end\x18\x0f \x01(\v2\x17.sluice.snapshot.v1.EndH\x00R\x03endB\x06\n" +
 	"\x04body\"\xa3\x01\n" +
 	"\x06Header\x12\x16\n" +
@@ -971,24 +989,25 @@ var file_snapshot_v1_snapshot_proto_depIdxs = []int32{
 	5,  // 3: sluice.snapshot.v1.Record.assignment:type_name -> sluice.snapshot.v1.Assignment
 	6,  // 4: sluice.snapshot.v1.Record.request:type_name -> sluice.snapshot.v1.Request
 	7,  // 5: sluice.snapshot.v1.Record.dashboard:type_name -> sluice.snapshot.v1.Dashboard
-	8,  // 6: sluice.snapshot.v1.Record.end:type_name -> sluice.snapshot.v1.End
-	9,  // 7: sluice.snapshot.v1.Member.versions:type_name -> sluice.raft.v1.Versions
-	10, // 8: sluice.snapshot.v1.Connector.config:type_name -> sluice.raft.v1.KeyValue
-	11, // 9: sluice.snapshot.v1.Connector.target:type_name -> sluice.raft.v1.TargetState
-	12, // 10: sluice.snapshot.v1.Connector.state:type_name -> sluice.raft.v1.State
-	13, // 11: sluice.snapshot.v1.Connector.topics:type_name -> sluice.raft.v1.Topic
-	4,  // 12: sluice.snapshot.v1.Connector.tasks:type_name -> sluice.snapshot.v1.Task
-	13, // 13: sluice.snapshot.v1.Connector.gone_topics:type_name -> sluice.raft.v1.Topic
-	14, // 14: sluice.snapshot.v1.Connector.notices:type_name -> sluice.raft.v1.Notice
-	15, // 15: sluice.snapshot.v1.Connector.origin:type_name -> sluice.raft.v1.Origin
-	16, // 16: sluice.snapshot.v1.Task.task:type_name -> sluice.raft.v1.Task
-	17, // 17: sluice.snapshot.v1.Task.status:type_name -> sluice.raft.v1.TaskStatus
-	16, // 18: sluice.snapshot.v1.Assignment.task:type_name -> sluice.raft.v1.Task
-	19, // [19:19] is the sub-list for method output_type
-	19, // [19:19] is the sub-list for method input_type
-	19, // [19:19] is the sub-list for extension type_name
-	19, // [19:19] is the sub-list for extension extendee
-	0,  // [0:19] is the sub-list for field type_name
+	3,  // 6: sluice.snapshot.v1.Record.deleted_connector:type_name -> sluice.snapshot.v1.Connector
+	8,  // 7: sluice.snapshot.v1.Record.end:type_name -> sluice.snapshot.v1.End
+	9,  // 8: sluice.snapshot.v1.Member.versions:type_name -> sluice.raft.v1.Versions
+	10, // 9: sluice.snapshot.v1.Connector.config:type_name -> sluice.raft.v1.KeyValue
+	11, // 10: sluice.snapshot.v1.Connector.target:type_name -> sluice.raft.v1.TargetState
+	12, // 11: sluice.snapshot.v1.Connector.state:type_name -> sluice.raft.v1.State
+	13, // 12: sluice.snapshot.v1.Connector.topics:type_name -> sluice.raft.v1.Topic
+	4,  // 13: sluice.snapshot.v1.Connector.tasks:type_name -> sluice.snapshot.v1.Task
+	13, // 14: sluice.snapshot.v1.Connector.gone_topics:type_name -> sluice.raft.v1.Topic
+	14, // 15: sluice.snapshot.v1.Connector.notices:type_name -> sluice.raft.v1.Notice
+	15, // 16: sluice.snapshot.v1.Connector.origin:type_name -> sluice.raft.v1.Origin
+	16, // 17: sluice.snapshot.v1.Task.task:type_name -> sluice.raft.v1.Task
+	17, // 18: sluice.snapshot.v1.Task.status:type_name -> sluice.raft.v1.TaskStatus
+	16, // 19: sluice.snapshot.v1.Assignment.task:type_name -> sluice.raft.v1.Task
+	20, // [20:20] is the sub-list for method output_type
+	20, // [20:20] is the sub-list for method input_type
+	20, // [20:20] is the sub-list for extension type_name
+	20, // [20:20] is the sub-list for extension extendee
+	0,  // [0:20] is the sub-list for field type_name
 }
 
 func init() { file_snapshot_v1_snapshot_proto_init() }
@@ -1003,6 +1022,7 @@ func file_snapshot_v1_snapshot_proto_init() {
 		(*Record_Assignment)(nil),
 		(*Record_Request)(nil),
 		(*Record_Dashboard)(nil),
+		(*Record_DeletedConnector)(nil),
 		(*Record_End)(nil),
 	}
 	type x struct{}

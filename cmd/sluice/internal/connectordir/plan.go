@@ -118,7 +118,8 @@ func describe(k ownership.Connector, err error) error {
 // over tables that another one gives up.
 func (s *Syncer) carryOut(ctx context.Context, p plan, version string) error {
 	for _, k := range p.deletes {
-		if err := s.write(k, "deleted", version, func() error { return s.Cluster.Delete(ctx, k.Name) }); err != nil {
+		remove := func() error { return s.Cluster.DeleteFromFile(ctx, k.Name, toRemember(k.Config)) }
+		if err := s.write(k, "deleted", version, remove); err != nil {
 			return err
 		}
 	}

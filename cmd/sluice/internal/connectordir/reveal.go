@@ -16,16 +16,15 @@ import (
 // they would. Selecting further topics or tables is an everyday change, and does not count.
 
 // revelations returns a phrase for each mask or exclusion that a plan removes. It also compares a connector with those whose work it takes
-// over, so that renaming one does not get around the confirmation.
+// over, so that neither renaming one nor deleting it first gets around the confirmation.
 func (s *Syncer) revelations(ctx context.Context, p plan) (all []string) {
-	compare := func(old ownership.Connector, deleted bool) {
-		if len(revealed(old.Config, nil)) == 0 {
-			return // it hides nothing
+	compare := func(old ownership.Connector, continuedBy func(next ownership.Connector) bool) {
+		if !hides(old.Config) {
+			return
 		}
 		for _, next := range p.puts {
 			found := revealed(old.Config, next.Config)
-			continues := old.Name == next.Name || deleted && sameInput(old.Config, next.Config)
-			if len(found) == 0 || !continues && !s.Rules.ShareTables(ctx, old, next) {
+			if len(found) == 0 || old.Name != next.Name && !continuedBy(next) {
 				continue
 			}
 			for _, what := range found {
@@ -33,14 +32,40 @@ func (s *Syncer) revelations(ctx context.Context, p plan) (all []string) {
 			}
 		}
 	}
-	for _, old := range p.deletes {
-		compare(old, true)
+	takesOver := func(old, next ownership.Connector) bool {
+		return sameInput(old.Config, next.Config) || s.Rules.ShareTables(ctx, old, next)
 	}
-	for _, next := range p.puts {
-		compare(p.current[next.Name], false)
+	for _, old := range p.deletes {
+		compare(old, func(next ownership.Connector) bool { return takesOver(old, next) })
+	}
+	for _, old := range s.Cluster.DeletedConnectors() {
+		compare(old, func(next ownership.Connector) bool {
+			current, exists := p.current[next.Name]
+			tookOverEarlier := exists && takesOver(old, current)
+			return !tookOverEarlier && takesOver(old, next)
+		})
+	}
+	for _, put := range p.puts {
+		old := p.current[put.Name]
+		compare(old, func(next ownership.Connector) bool { return s.Rules.ShareTables(ctx, old, next) })
 	}
 	slices.Sort(all)
 	return slices.Compact(all)
+}
+
+// hides reports whether a configuration has a mask or an exclusion.
+func hides(props map[string]string) bool { return len(revealed(props, nil)) > 0 }
+
+// toRemember returns what the cluster must keep of a deleted connector's configuration: nothing unless it hides data, and no secret.
+func toRemember(props map[string]string) map[string]string {
+	if !hides(props) {
+		return nil
+	}
+	out := make(map[string]string, len(props))
+	for key, value := range props {
+		out[key] = config.Hide(key, value)
+	}
+	return out
 }
 
 // sameInput reports whether two connectors name the same topics or the same database.

@@ -46,7 +46,8 @@ type Cluster interface {
 	// Ask passes a request to Syncer.Answer on any node.
 	Ask(ctx context.Context, node string, body []byte) ([]byte, error)
 	PutFromFile(ctx context.Context, c ownership.Connector) error
-	Delete(ctx context.Context, name string) error
+	DeleteFromFile(ctx context.Context, name string, remember map[string]string) error
+	DeletedConnectors() []ownership.Connector
 }
 
 // Rules is what a Syncer needs to know about configurations.
