@@ -114,6 +114,10 @@ func unknown(reason, detail string) error {
 // Who returns the caller of a request, or a *Refusal.
 func (g *Guard) Who(r *http.Request) (Caller, error) {
 	if name, password, ok := r.BasicAuth(); ok {
+		// Browsers and many Kafka Connect clients can send only a name and a password. The token's own name counts.
+		if c, ok := g.byStaticToken(strings.TrimSpace(password)); ok {
+			return c, nil
+		}
 		return g.byPassword(r, name, password)
 	}
 	if kind, token, ok := strings.Cut(r.Header.Get("Authorization"), " "); ok && strings.EqualFold(kind, "Bearer") {
@@ -133,7 +137,9 @@ func (g *Guard) asks() string {
 	if g.users != nil {
 		ways = append(ways, "a name and a password (basic authentication)")
 	}
-	if g.tokens != nil || g.oidc != nil {
+	if g.tokens != nil {
+		ways = append(ways, "a bearer token (also as the password, with any name)")
+	} else if g.oidc != nil {
 		ways = append(ways, "a bearer token")
 	}
 	if g.c.Certificates {
@@ -147,6 +153,9 @@ const nobodysHash = "$2a$10$j2/QfSceakVvLcEpIK1n3.ISEf3juyv6t2RlpVN52STdDfvv2m1m
 
 func (g *Guard) byPassword(r *http.Request, name, password string) (Caller, error) {
 	wrong := unknown("the name or the password is wrong", "user "+name)
+	if g.users == nil && g.tokens != nil {
+		return Caller{}, unknown("the password is not a known token; this node accepts "+g.asks(), "user "+name)
+	}
 	if g.users == nil {
 		return Caller{}, unknown("this node does not accept passwords; use "+g.asks(), "user "+name)
 	}
@@ -196,11 +205,19 @@ func (g *Guard) wasRight(name, hash, password string) bool {
 	return hmac.Equal([]byte(g.proven[name]), []byte(sum))
 }
 
+// byStaticToken looks a token up in the file of tokens.
+func (g *Guard) byStaticToken(token string) (Caller, bool) {
+	if g.tokens == nil {
+		return Caller{}, false
+	}
+	hash := HashToken(token)
+	name, ok := g.tokens.current()[hash]
+	return Caller{Name: name, By: "token", proof: hash}, ok
+}
+
 func (g *Guard) byToken(ctx context.Context, token string) (Caller, error) {
-	if g.tokens != nil {
-		if name, ok := g.tokens.current()[HashToken(token)]; ok {
-			return Caller{Name: name, By: "token", proof: HashToken(token)}, nil
-		}
+	if c, ok := g.byStaticToken(token); ok {
+		return c, nil
 	}
 	if g.oidc == nil || strings.Count(token, ".") != 2 {
 		return Caller{}, unknown("the token is unknown", "")
