@@ -98,18 +98,18 @@ func New(o Options) (*Coordinator, error) {
 	c.mu.stage = "starting"
 
 	var err error
-	conf, err := c.tls()
+	security, err := c.security()
 	if err != nil {
 		return nil, err
 	}
-	c.ln, err = peer.ListenWith(o.Listen, o.PeerListen, conf, c.log)
+	c.ln, err = security.Listen(o.Listen, o.PeerListen, c.log)
 	if err != nil {
 		return nil, err
 	}
 	if err := c.opts.advertise(c.ln.Addr()); err != nil {
 		return nil, errors.Join(err, c.ln.Close())
 	}
-	c.client = peer.NewClient(o.Dial, conf)
+	c.client = security.NewClient(o.Dial)
 	dir := ""
 	if o.DataDir != "" {
 		dir = filepath.Join(o.DataDir, "raft")

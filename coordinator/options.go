@@ -120,8 +120,10 @@ type Options struct {
 	TLS peer.TLSFiles
 	// Secret secures the traffic without files. A node with another secret, or with none, is refused.
 	Secret string
-	// PreviousSecret is valid beside Secret, so that the secret can be changed one node at a time.
+	// PreviousSecret is valid beside Secret or TLS, so that the secret can be replaced one node at a time.
 	PreviousSecret string
+	// TLSOptional permits connections with nodes that have neither TLS nor Secret, so that those can be set one node at a time.
+	TLSOptional bool
 	// Version of the binary, for people.
 	Version string
 

@@ -12,11 +12,11 @@ import (
 // second one with the same ID, whose log later replaces that of the first.
 func checkLeaderless(o Options) error {
 	c := &Coordinator{opts: o, log: o.Logger, m: newMachine("", nil)}
-	conf, err := c.tls()
+	security, err := c.security()
 	if err != nil {
 		return err
 	}
-	c.client = peer.NewClient(o.Dial, conf)
+	c.client = security.NewClient(o.Dial)
 	defer c.client.Close()
 	for _, address := range slices.DeleteFunc(slices.Clone(o.Join), func(a string) bool { return a == o.PeerAdvertised }) {
 		status, err := c.askStatus(context.Background(), address)

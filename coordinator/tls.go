@@ -1,20 +1,21 @@
 package coordinator
 
-import (
-	"crypto/tls"
+import "sluice.io/sluice/coordinator/peer"
 
-	"sluice.io/sluice/coordinator/peer"
-)
-
-// tls returns the configuration by which nodes recognise each other: with certificates, with a secret, or nil.
-func (c *Coordinator) tls() (*tls.Config, error) {
+// security returns how nodes recognise each other: by certificates, by a secret, or not at all.
+func (c *Coordinator) security() (peer.Security, error) {
+	s := peer.Security{Optional: c.opts.TLSOptional}
+	var err error
 	switch {
 	case c.opts.TLS != (peer.TLSFiles{}):
-		return c.opts.TLS.Reloading(c.log)
+		s.TLS, err = c.opts.TLS.Reloading(c.log)
+		if err == nil && c.opts.PreviousSecret != "" {
+			s.Previous, err = peer.SecretTLS(c.opts.PreviousSecret)
+		}
 	case c.opts.PreviousSecret != "":
-		return peer.SecretsTLS(c.opts.Secret, c.opts.PreviousSecret)
+		s.TLS, err = peer.SecretsTLS(c.opts.Secret, c.opts.PreviousSecret)
 	case c.opts.Secret != "":
-		return peer.SecretTLS(c.opts.Secret)
+		s.TLS, err = peer.SecretTLS(c.opts.Secret)
 	}
-	return nil, nil
+	return s, err
 }

@@ -3,7 +3,6 @@ package peer
 import (
 	"context"
 	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"fmt"
 	"io"
@@ -24,8 +23,8 @@ type DialFunc func(ctx context.Context, network, address string) (net.Conn, erro
 
 // Client sends requests. Its methods may be called by any goroutine.
 type Client struct {
-	dial DialFunc
-	tls  *tls.Config
+	dial     DialFunc
+	security Security
 
 	mu struct {
 		sync.Mutex
@@ -35,35 +34,23 @@ type Client struct {
 }
 
 // NewClient returns a client. A nil dial means TCP, and a nil conf no TLS.
-func NewClient(dial DialFunc, conf *tls.Config) *Client {
+func NewClient(dial DialFunc, conf *tls.Config) *Client { return Security{TLS: conf}.NewClient(dial) }
+
+// NewClient returns a client with this protection. A nil dial means TCP.
+func (s Security) NewClient(dial DialFunc) *Client {
 	if dial == nil {
 		d := &net.Dialer{Timeout: 5 * time.Second, KeepAlive: 15 * time.Second}
 		dial = d.DialContext
 	}
-	c := &Client{dial: dial, tls: conf}
+	c := &Client{dial: dial, security: s}
 	c.mu.idle = map[string][]net.Conn{}
 	return c
 }
 
 func (c *Client) connect(ctx context.Context, address string, kind byte) (net.Conn, error) {
-	raw, err := c.dial(ctx, "tcp", address)
+	conn, err := c.security.dial(ctx, c.dial, address)
 	if err != nil {
 		return nil, err
-	}
-	conn := raw
-	if c.tls != nil {
-		tc := tls.Client(raw, dialConfig(c.tls, address))
-		if err := tc.HandshakeContext(ctx); err != nil {
-			_ = raw.Close()
-			switch unknown := (x509.UnknownAuthorityError{}); {
-			case hungUp(err):
-				err = errNoTLS
-			case errors.As(err, &unknown):
-				err = errStranger
-			}
-			return nil, fmt.Errorf("TLS with peer %s: %w", address, err)
-		}
-		conn = tc
 	}
 	if d, ok := ctx.Deadline(); ok {
 		_ = conn.SetWriteDeadline(d)
@@ -102,7 +89,7 @@ func (c *Client) Call(ctx context.Context, address string, req *peerv1.Request) 
 		return nil, fmt.Errorf("reach peer %s: %w", address, err)
 	}
 	resp, err := c.exchange(ctx, address, conn, req)
-	if c.tls == nil && hungUp(err) {
+	if c.security.TLS == nil && hungUp(err) {
 		err = fmt.Errorf("ask peer %s: %w", address, errHungUp)
 	}
 	return resp, err
@@ -110,7 +97,8 @@ func (c *Client) Call(ctx context.Context, address string, req *peerv1.Request) 
 
 // Where one node has TLS and the other has not, both only see that the connection ends.
 var (
-	errNoTLS    = errors.New("it closed the connection during the TLS handshake; is cluster.secret (or peer.tls) set on that node, too?")
+	errNoTLS = errors.New("it closed the connection during the TLS handshake; is cluster.secret (or peer.tls) set on that node, too? " +
+		"To turn TLS on one node at a time, set peer.tls.optional")
 	errStranger = errors.New("its certificate is signed by unknown authority: cluster.secret, or the authority in peer.tls.ca, must be the " +
 		"same on all nodes; while you change the secret, keep the old one in cluster.secret.previous")
 	errHungUp = errors.New("it closed the connection without a response; is cluster.secret (or peer.tls) set on that node, and not on " +

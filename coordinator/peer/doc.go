@@ -7,6 +7,7 @@
 // sent again over a new one, and every request that must not take effect twice has an id.
 //
 // With a TLS configuration both sides present certificates of the same authority. Without one the network is trusted.
+// Security describes how a running cluster changes from one to the other.
 //
 // One goroutine accepts connections, and each connection has its own. Listener.Close stops and waits for all of them.
 package peer

@@ -24,13 +24,13 @@ const idle = 2 * time.Minute
 
 // Listener is the one port.
 type Listener struct {
-	ln     net.Listener
-	tls    *tls.Config
-	log    *slog.Logger
-	raft   *queue
-	ctx    context.Context // ends with Close; the owner's own cancel
-	cancel context.CancelFunc
-	wg     sync.WaitGroup
+	ln       net.Listener
+	security Security
+	log      *slog.Logger
+	raft     *queue
+	ctx      context.Context // ends with Close; the owner's own cancel
+	cancel   context.CancelFunc
+	wg       sync.WaitGroup
 
 	mu struct {
 		sync.Mutex
@@ -47,11 +47,16 @@ func Listen(address string, conf *tls.Config, log *slog.Logger) (*Listener, erro
 // ListenWith is like Listen, but opens the port with listen.
 func ListenWith(listen func(network, address string) (net.Listener, error), address string, conf *tls.Config,
 	log *slog.Logger) (*Listener, error) {
+	return Security{TLS: conf}.Listen(listen, address, log)
+}
+
+// Listen is like ListenWith, for a port with this protection.
+func (s Security) Listen(listen func(network, address string) (net.Listener, error), address string, log *slog.Logger) (*Listener, error) {
 	ln, err := listen("tcp", address)
 	if err != nil {
 		return nil, fmt.Errorf("listen for peers on %s (peer.listen): %w", address, err)
 	}
-	l := &Listener{ln: ln, tls: conf, log: log}
+	l := &Listener{ln: ln, security: s, log: log}
 	l.ctx, l.cancel = context.WithCancel(context.Background())
 	l.mu.conns = map[net.Conn]struct{}{}
 	l.raft = &queue{addr: ln.Addr(), conns: make(chan net.Conn), done: l.ctx.Done()}
@@ -133,14 +138,14 @@ func (l *Listener) leave(c net.Conn) {
 }
 
 func (l *Listener) serve(raw net.Conn) {
-	conn := raw
-	if l.tls != nil {
-		conn = tls.Server(raw, l.tls)
-	}
-	_ = conn.SetDeadline(time.Now().Add(handshake))
+	_ = raw.SetDeadline(time.Now().Add(handshake))
 	var first [1]byte
-	if _, err := conn.Read(first[:]); err != nil {
-		if l.tls != nil {
+	conn, err := l.security.accept(raw)
+	if err == nil {
+		_, err = conn.Read(first[:])
+	}
+	if err != nil {
+		if l.security.TLS != nil {
 			l.log.Warn("refused peer connection: nodes need the same cluster.secret, or a certificate signed by the authority in peer.tls.ca",
 				"from", raw.RemoteAddr().String(), "error", err)
 		}

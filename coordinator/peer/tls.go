@@ -93,15 +93,20 @@ func mutualTLS(cert tls.Certificate, authorities *x509.CertPool) *tls.Config {
 	}
 }
 
-// dialConfig returns the configuration for a connection to address. Package tls lets only servers replace their configuration for
+// currentConfig returns conf with the present content of its files. Package tls lets only servers replace their configuration for
 // each connection. Since both sides have the same one, the client uses that hook as well.
-func dialConfig(conf *tls.Config, address string) *tls.Config {
+func currentConfig(conf *tls.Config) *tls.Config {
 	if conf.GetConfigForClient != nil {
 		if current, err := conf.GetConfigForClient(&tls.ClientHelloInfo{}); err == nil && current != nil {
-			conf = current
+			return current
 		}
 	}
-	conf = conf.Clone()
+	return conf
+}
+
+// dialConfig returns the configuration for a connection to address.
+func dialConfig(conf *tls.Config, address string) *tls.Config {
+	conf = currentConfig(conf).Clone()
 	if conf.ServerName == "" {
 		conf.ServerName, _, _ = net.SplitHostPort(address)
 	}

@@ -3,6 +3,7 @@ package e2e
 import (
 	"crypto/x509"
 	"fmt"
+	"os"
 	"strings"
 	"testing"
 	"time"
@@ -54,4 +55,42 @@ func TestClusterInMutualTLS(t *testing.T) {
 	if members := c.nodes[0].members(t); len(members) != 3 {
 		t.Errorf("somebody got in: %+v", members)
 	}
+}
+
+// TestTLSInRollingRestarts takes a cluster from no TLS to a secret, and from there to certificates. With SLUICE_REAL, the nodes that have
+// no TLS, and those that have only the secret, are of the last release.
+func TestTLSInRollingRestarts(t *testing.T) {
+	t.Parallel()
+	const secret = "the secret of the cluster"
+	earlier := ""
+	if os.Getenv("SLUICE_REAL") != "" {
+		earlier = releasedBinary(t, lastRelease)
+	}
+	c := newCluster(t, 3)
+	for _, n := range c.nodes {
+		n.bin = earlier
+	}
+	c.startAll(t, []int{0, 1, 2})
+	c.shop(t, 7, nil)
+	c.load.run(c.client, 100)
+	roll := func(bin string, env ...string) {
+		for _, n := range c.nodes {
+			if err := n.Stop(time.Minute); err != nil {
+				t.Errorf("SIGTERM of %s: %v", n.id, err)
+			}
+			n.bin = bin
+			n.env = env
+			n.start(t)
+			n.ready(t)
+			c.whole(t)
+			n.put(t, "shop", c.config(nil))
+		}
+	}
+	roll("", "SLUICE_CLUSTER_SECRET="+secret, "SLUICE_PEER_TLS_OPTIONAL=true")
+	roll(earlier, "SLUICE_CLUSTER_SECRET="+secret)
+	ca, cert, key := proc.NewAuthority(t, "an authority").Issue(t, "nodes", nil)
+	files := []string{"SLUICE_PEER_TLS_CA=" + ca, "SLUICE_PEER_TLS_CERT=" + cert, "SLUICE_PEER_TLS_KEY=" + key}
+	roll("", append(files, "SLUICE_CLUSTER_SECRET_PREVIOUS="+secret)...)
+	roll("", files...)
+	c.finish(t)
 }

@@ -21,6 +21,10 @@ import (
 // Openness returns a warning about what unidentified callers may do with a node that has these settings, and how to
 // prevent it, or "". Loopback addresses can be reached only from this machine and count as closed.
 func Openness(s *settings.Settings) string {
+	if closedToCallers(s) && !closedToPeers(s) && s.PeerTLSOptional {
+		return "anyone who can reach peer.listen " + s.PeerListen + " may join the cluster while peer.tls.optional is set. Remove that " +
+			"setting when all nodes use TLS, and leave access.required off until then"
+	}
 	var open []string
 	if !closedToCallers(s) {
 		open = append(open, "anyone who can reach rest.listen "+s.RESTListen+" may change connectors and the cluster")
@@ -41,7 +45,7 @@ func closedText(s *settings.Settings) string {
 	if !asksCallers(s) {
 		callers, nodes = "only this machine reaches rest.listen", "joining nodes are authenticated"
 	}
-	if s.ClusterSecret == "" && s.PeerTLS == (peer.TLSFiles{}) {
+	if !asksPeers(s) {
 		nodes = "only this machine reaches peer.listen"
 	}
 	if s.AccessRequired && !asksCallers(s) {
@@ -69,8 +73,10 @@ func asksCallers(s *settings.Settings) bool {
 	return s.Access.Users != "" || s.Access.Tokens != "" || s.Access.OIDC.Issuer != "" || s.Access.Certificates
 }
 
-func closedToPeers(s *settings.Settings) bool {
-	return s.ClusterSecret != "" || s.PeerTLS != (peer.TLSFiles{}) || loopback(s.PeerListen)
+func closedToPeers(s *settings.Settings) bool { return asksPeers(s) || loopback(s.PeerListen) }
+
+func asksPeers(s *settings.Settings) bool {
+	return !s.PeerTLSOptional && (s.ClusterSecret != "" || s.PeerTLS != (peer.TLSFiles{}))
 }
 
 func loopback(address string) bool {

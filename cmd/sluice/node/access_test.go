@@ -83,6 +83,9 @@ func TestOpenness(t *testing.T) {
 			"cluster.secret", "access.required"}},
 		{settings.Settings{RESTListen: "127.0.0.1:8083", PeerListen: "[::1]:8093"}, nil},
 		{settings.Settings{RESTListen: "localhost:8083", PeerListen: ":8093"}, []string{"may join"}},
+		{settings.Settings{RESTListen: "localhost:8083", PeerListen: ":8093", ClusterSecret: "s"}, nil},
+		{settings.Settings{RESTListen: "localhost:8083", PeerListen: ":8093", ClusterSecret: "s", PeerTLSOptional: true},
+			[]string{"may join", "peer.tls.optional"}},
 	} {
 		got := Openness(&c.s)
 		if (got == "") != (c.want == nil) {

@@ -216,7 +216,7 @@ func Start(ctx context.Context, o Options) (_ *Node, err error) {
 		Join: s.ClusterJoin, TLS: s.PeerTLS, Secret: s.ClusterSecret, PreviousSecret: s.PreviousClusterSecret, Version: o.Version,
 		Discovery: discovery{n}, Zone: s.NodeZone, Fitness: n.fitness, OthersReach: n.noteOthersReach, Recorded: n.recordedClusters,
 		Validate: n.validate, Needs: n.connectors.MinVersion, Unaffected: n.connectors.Unaffected,
-		Logger: n.loggers.Logger("coordinator"), Listen: listen, Dial: standin.Or[standin.Dial](ctx, nil),
+		Logger: n.loggers.Logger("coordinator"), Listen: listen, Dial: standin.Or[standin.Dial](ctx, nil), TLSOptional: s.PeerTLSOptional,
 		Usage: n.usage, Refused: n.refused, Figures: n.figures, Work: n.work, Placement: n.connectors.Placement, Indexes: n.keyIndexes,
 		Undisputed:  n.undisputed,
 		BeforeWrite: standin.Or[standin.Disk](ctx, nil), Timing: o.Timing.Scaled(s.FailureTimeout.Seconds()),

@@ -50,11 +50,13 @@ type Settings struct {
 	ClusterJoin    []string
 	// PeerTLS has the files for mutual TLS between nodes: all of them, or none.
 	PeerTLS peer.TLSFiles
+	// PeerTLSOptional permits connections with nodes that have neither PeerTLS nor ClusterSecret.
+	PeerTLSOptional bool
 	// FailureTimeout scales the failure detector and the time-outs of Raft, whose defaults are for one second.
 	FailureTimeout time.Duration
 	// ClusterSecret is required of joining nodes; empty: none.
 	ClusterSecret string
-	// PreviousClusterSecret is valid beside ClusterSecret while the secret is being changed.
+	// PreviousClusterSecret is valid beside ClusterSecret or PeerTLS while the secret is being replaced.
 	PreviousClusterSecret string
 	// RESTTLS names the files of TLS for REST; the zero value is plain HTTP.
 	RESTTLS RESTTLS
@@ -139,10 +141,15 @@ func (s *Settings) complete() error {
 		return errors.New("TLS for REST needs both rest.tls.cert and rest.tls.key; rest.tls.client.ca requires them, too")
 	}
 	if s.ClusterSecret != "" && s.PeerTLS != (peer.TLSFiles{}) {
-		return errors.New("cluster.secret and peer.tls cannot be combined; set one of them")
+		return errors.New("cluster.secret and peer.tls cannot be combined; set one of them. While certificates replace the secret, " +
+			"put it into cluster.secret.previous")
 	}
-	if s.PreviousClusterSecret != "" && s.ClusterSecret == "" {
+	hasPeerTLS := s.ClusterSecret != "" || s.PeerTLS != (peer.TLSFiles{})
+	if s.PreviousClusterSecret != "" && !hasPeerTLS {
 		return errors.New("cluster.secret.previous is set, but cluster.secret is not; set cluster.secret to the new secret")
+	}
+	if s.PeerTLSOptional && !hasPeerTLS {
+		return errors.New("peer.tls.optional is set, but this node has no TLS between nodes; set cluster.secret, or remove peer.tls.optional")
 	}
 	if _, err := catalog.Open(s.Catalog); err != nil {
 		return err
