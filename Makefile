@@ -136,7 +136,7 @@ seeds: ## Run the simulation, chaos tests and the rolling upgrade five times wit
 	.ci/seeds $(ARGS)
 
 .PHONY: deploy
-deploy: ## Check the files in deploy/: chart, compose file, unit, image (installs helm and kubeconform)
+deploy: ## Check the files in deploy/: chart, compose file, unit, image (installs Helm, a Kubernetes API server and kubeconform)
 	.ci/deploy
 
 .PHONY: lint

@@ -123,7 +123,7 @@ func newKubelet(t *testing.T, nodes []*node, values string) *kubelet {
 		p.labels = map[string]string{"topology.kubernetes.io/zone": fmt.Sprintf("zone-%d", i%3)}
 		proxy := httptest.NewServer(&httputil.ReverseProxy{Transport: k.client.Transport, Rewrite: func(r *httputil.ProxyRequest) {
 			r.SetURL(&url.URL{Scheme: p.scheme("readinessProbe"), Host: p.restAddress})
-			r.Out.Header.Set("Authorization", "Bearer "+k.token())
+			r.Out.SetBasicAuth("admin", k.token()) // as a browser does
 		}})
 		t.Cleanup(proxy.Close)
 		n.rest = proxy.URL
@@ -245,7 +245,7 @@ func (k *kubelet) launch(p *pod, owner manifest) {
 		k.check(os.MkdirAll(volumes[name], 0o700))
 	}
 	for _, v := range spec.at("volumes").items() {
-		volumes[v.at("name").String()] = k.volume(v, local)
+		volumes[v.at("name").String()] = k.volume(v, owner.at("spec.template"), local)
 	}
 	for _, m := range p.container.at("volumeMounts").items() {
 		path := root + m.at("mountPath").String()
@@ -264,24 +264,41 @@ func (k *kubelet) launch(p *pod, owner manifest) {
 	}
 	p.args = nil
 	for _, arg := range p.container.at("args").items() {
-		p.args = append(p.args, local.Replace(arg.String()))
+		p.args = append(p.args, local.Replace(strings.NewReplacer(references...).Replace(arg.String())))
 	}
 	p.start(k.t)
 }
 
 // volume returns a directory with the content of a volume.
-func (k *kubelet) volume(v manifest, local *strings.Replacer) string {
+func (k *kubelet) volume(v, template manifest, local *strings.Replacer) string {
 	if claim := v.at("persistentVolumeClaim.claimName").String(); claim != "" {
 		return filepath.Join(k.claims, claim)
 	}
 	dir := k.t.TempDir()
-	for name, text := range k.objects["ConfigMap/"+v.at("configMap.name").String()].at("data").fields() {
+	for name, text := range volumeFiles(v, template, k.configMap) {
 		k.check(os.WriteFile(filepath.Join(dir, name), []byte(local.Replace(text.(string))), 0o600))
 	}
 	for name, text := range k.secrets[v.at("secret.secretName").String()] {
 		k.check(os.WriteFile(filepath.Join(dir, name), []byte(text.(string)), 0o600))
 	}
 	return dir
+}
+
+func (k *kubelet) configMap(name string) map[string]any {
+	return k.objects["ConfigMap/"+name].at("data").fields()
+}
+
+// volumeFiles returns the files of a volume that shows a ConfigMap, or annotations of the pod.
+func volumeFiles(v, pod manifest, configMap func(name string) map[string]any) map[string]any {
+	if name := v.at("configMap.name").String(); name != "" {
+		return configMap(name)
+	}
+	files := map[string]any{}
+	for _, item := range v.at("downwardAPI.items").items() {
+		annotation := strings.TrimPrefix(item.at("fieldRef.fieldPath").String(), "metadata.annotations")
+		files[item.at("path").String()] = pod.at("metadata.annotations").fields()[strings.Trim(annotation, "[']")]
+	}
+	return files
 }
 
 func (k *kubelet) variable(p *pod, v manifest) string {
@@ -296,6 +313,9 @@ func (k *kubelet) variable(p *pod, v manifest) string {
 	secret := v.at("valueFrom.secretKeyRef")
 	if secret.value != nil {
 		value = k.secrets[secret.at("name").String()][secret.at("key").String()]
+	}
+	if ref := v.at("valueFrom.configMapKeyRef"); ref.value != nil {
+		value = k.configMap(ref.at("name").String())[ref.at("key").String()]
 	}
 	text, ok := value.(string)
 	if !ok && secret.at("optional").value != true {

@@ -39,6 +39,9 @@ extraVolumeMounts: [{ name: own, mountPath: /etc/own }]`)
 	})
 	k.addTLSSecret("own", ca, cert, key)
 	k.upgrade("replicas=1")
+	if status, body := c.nodes[0].call(t, "GET", "/console", nil); status != 200 {
+		t.Fatalf("the console does not open with the chart's token as the password: %d %s", status, body)
+	}
 	c.shop(t, 5, nil)
 	c.load.run(c.client, 100)
 	k.upgrade("replicas=3")
@@ -122,15 +125,15 @@ settings:
   rest.hosts: [a, b]
   kafka: { client.id: "a: \"b\" & #c\nd", fetch: { min.bytes: 0 }, check.crcs: false }`
 	objects := renderChart(t, values)
+	template := objects["StatefulSet/sluice"].at("spec.template")
 	file := filepath.Join(t.TempDir(), "sluice.yaml")
-	if err := os.WriteFile(file, []byte(objects["ConfigMap/sluice"].at("data").fields()["sluice.yaml"].(string)), 0o600); err != nil {
+	if err := os.WriteFile(file, []byte(template.at("metadata.annotations").fields()["sluice.io/settings"].(string)), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	s, err := settings.Load(settings.Sources{File: file})
 	if err != nil {
 		t.Fatal(err)
 	}
-	template := objects["StatefulSet/sluice"].at("spec.template")
 	container := template.at("spec.containers").items()[0]
 	for _, pair := range [][2]any{
 		{s.LogFormat, "text"}, {s.MemoryLimit, int64(16 << 30)}, {s.NodeZone, "007"}, {strings.Join(s.RESTHosts, " "), "a b"},
@@ -151,6 +154,7 @@ settings:
 	for set, restarts := range map[string]bool{
 		"replicas=0": false, "replicas=1": false, "replicas=7": false, "autoscaling.enabled=true": false,
 		"recovery.step=rejoin,recovery.pods={1}": false, "settings.log.level=debug": true, "mysql.enabled=true": true,
+		"connectors[0].name=a": false, "connectors[0].metadata.name=a": false, "service.type=NodePort": false,
 	} {
 		if changed := renderChart(t, values, set)["StatefulSet/sluice"].at("spec.template").String() != template.String(); changed != restarts {
 			t.Errorf("%s restarts the pods: %t, want %t", set, changed, restarts)
@@ -160,6 +164,9 @@ settings:
 		"replicaCount=3": "replicaCount", "replicas=-1": "replicas", "lake.uri=s3://a": "uri", "autoscaling.minReplicas=1": "minReplicas",
 		"autoscaling.enabled=true,autoscaling.maxReplicas=2": "maxReplicas",
 		"recovery.step=recover":                              "recovery.pods", "recovery.step=recover,recovery.pods={0,1}": "several clusters",
+		"ingress.enabled=true": "ingress.hosts", "connectors[0].topics=a": "name", "peerTLS.alsoAccept=secret": "peerTLS.secretName",
+		"connectors[0].name=a,settings.connectors.dir=/own": "connectors.dir",
+		"peerTLS.alsoAccept=plain,access.enabled=false":     "there is no TLS",
 	} {
 		if out, err := helmTemplate(t, "", set).CombinedOutput(); err == nil || !strings.Contains(string(out), want) {
 			t.Errorf("%s is not rejected with %q: %.300s", set, want, out)

@@ -6,11 +6,14 @@ image:
 # Secrets for a private registry, such as [{ name: registry }].
 imagePullSecrets: []
 
+# The name of the StatefulSet and the service, which is NAME below. The default is that of the release. It cannot be changed later.
+fullnameOverride: ""
+
 # The single-node mode: one pod runs `sluice mirror`, which needs no Kafka. It does not use replicas, kafka and drainSeconds.
 # If lake.url is a bucket, the pod's volume is only a cache. To keep the tables on the volume, set lake.url to file:///var/lib/sluice/lake.
 mirror:
   enabled: false
-  # The database, without its password: this value is stored in a ConfigMap.
+  # The database, without its password: this value is visible in the pod's annotations.
   url: ""
   # The secret that has the password.
   password: { secretName: "", key: password }
@@ -19,13 +22,13 @@ mirror:
   # Further databases, as NAME: { url: …, properties: {} }. Put SLUICE_MIRROR_DATABASES_NAME_PASSWORD into a secret of envFromSecrets.
   databases: {}
 
-# Changing the number of pods does not restart the others.
+# Changing the number of pods does not restart the others. An upgrade keeps the result of `kubectl scale` until this value changes.
 replicas: 3
 
 # A HorizontalPodAutoscaler, which replaces `replicas`.
 autoscaling:
   enabled: false
-  minReplicas: 3     # at least 2
+  minReplicas: 3     # 2 is accepted, but two nodes cannot replace a lost one
   maxReplicas: 9
   # cpu is the share of resources.requests.cpu in use. busy is sluice_node_busy_ratio, which needs an adapter for custom metrics.
   metric: cpu
@@ -43,8 +46,14 @@ kafka:
 lake:
   url: s3://lake/prefix
 
-# Other settings of sluice.yaml, nested or by their dotted names. They are stored in a ConfigMap, so keep passwords out of them.
+# Other settings of sluice.yaml, nested or by their dotted names. They are visible in the pods' annotations, so keep passwords out of them.
 settings: {}
+
+# A list of connectors, in the forms that `sluice connector apply` reads. Changing it restarts no pod. A connector that you remove from the
+# list is deleted, and [] deletes the last one. Without the value, nothing is deleted. Refer to passwords as ${env:VARIABLE}. For example:
+#   - name: shop-lake
+#     config: { connector.class: LakehouseSink, topics: shop.public.orders }
+connectors:
 
 # Environment variables in the syntax of a container, such as [{ name: AWS_REGION, value: eu-central-1 }].
 env: []
@@ -55,7 +64,7 @@ envFromSecrets: []
 # an existing one. Without either, the pods use the namespace's default.
 serviceAccount:
   create: false
-  name: ""           # default, if it is created: the name of the release
+  name: ""           # default, if it is created: NAME
   annotations: {}
 # Further labels of the pods, such as azure.workload.identity/use: "true".
 podLabels: {}
@@ -65,6 +74,18 @@ podAnnotations: {}
 extraVolumes: []
 extraVolumeMounts: []
 
+# On OpenShift, set runAsUser and fsGroup to null, so that it assigns them. The image runs as any user.
+podSecurityContext:
+  runAsNonRoot: true
+  runAsUser: 65532
+  fsGroup: 65532
+  seccompProfile: { type: RuntimeDefault }
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities: { drop: [ALL] }
+
+priorityClassName: ""
 nodeSelector: {}
 tolerations: []
 # Unless this contains a podAntiAffinity, the pods prefer different machines.
@@ -79,6 +100,7 @@ resources:
   requests: { cpu: "1", memory: 2Gi }
   limits: { memory: 2Gi }
 
+# If you raise the size later, `helm upgrade` stops and prints the commands that enlarge the existing volumes.
 storage:
   size: 20Gi
   className: ""
@@ -89,23 +111,36 @@ drainSeconds: 45
 terminationGracePeriodSeconds: 90
 
 # Mutual TLS between the nodes. The secret has ca.crt, tls.crt and tls.key, as cert-manager writes them. The certificate must be valid for
-# *.RELEASE-peers.NAMESPACE.svc, both for servers and for clients. To turn TLS on or off, scale to 0 first: nodes with and
-# without it cannot connect to each other.
+# *.NAME-peers.NAMESPACE.svc, both for servers and for clients. Without it, the cluster secret of `access` provides TLS.
 peerTLS:
   secretName: ""
+  # To change a running release, set this to what its pods use now: plain (no TLS) or secret. Once all pods are replaced, remove it.
+  alsoAccept: ""
+
+# The service for the REST API and the console, on port 8083.
+service:
+  type: ClusterIP
+  annotations: {}
+
+ingress:
+  enabled: false
+  className: ""
+  annotations: {}    # with restTLS, tell your controller here that the pods use HTTPS
+  hosts: []          # such as [{ host: sluice.example.org }]; `paths` defaults to [{ path: /, pathType: Prefix }]
+  tls: []            # such as [{ hosts: [sluice.example.org], secretName: sluice-tls }]
 
 # TLS for the REST API. The secret has tls.crt and tls.key. Probes, the preStop hook and the PodMonitor then use HTTPS.
 restTLS:
   secretName: ""
 
 # Callers and joining nodes must identify themselves. The chart creates a secret for that, with a token that has all rights:
-#   kubectl get secret RELEASE-access -o jsonpath='{.data.token}' | base64 -d
+#   kubectl get secret NAME-access -o jsonpath='{.data.token}' | base64 -d
 # Further users, an OpenID provider and rules are settings (access.users, access.oidc.issuer, access.rules …). A release that was installed without
-# access remains open until it is installed again, because nodes with and without the secret cannot connect to each other.
+# access remains open until you upgrade it with peerTLS.alsoAccept=plain.
 access:
   enabled: true
   # Your own secret instead, with the keys token, tokens (lines of `sluice auth token`) and cluster-secret. It is required if the chart is rendered
-  # without access to the cluster (helm template, Argo CD), since each rendering would create another secret. Scale to 0 before you add one to an open release.
+  # without access to the cluster (helm template, Argo CD), since each rendering would create another secret. To add one to an open release, use peerTLS.alsoAccept.
   secretName: ""
 
 # The MySQL protocol on port 3306 of the service, for Superset, Metabase, Grafana and similar tools.
@@ -119,7 +154,7 @@ monitoring:
   labels: {}         # labels that the operator selects, such as release: prometheus
   # The token for reading /metrics. The default is that of access, which has all rights; the role reader is sufficient.
   token: { secretName: "", key: token }
-  # How Prometheus verifies a REST API with TLS. The default expects the name RELEASE.NAMESPACE.svc, and ca.crt in the secret of restTLS.
+  # How Prometheus verifies a REST API with TLS. The default expects the name NAME.NAMESPACE.svc, and ca.crt in the secret of restTLS.
   tlsConfig: {}
 
 networkPolicy:

@@ -1,3 +1,8 @@
+{{/* The name of the StatefulSet and the service, with which the names of all other objects begin. */}}
+{{- define "sluice.name" -}}
+{{- .Values.fullnameOverride | default .Release.Name -}}
+{{- end -}}
+
 {{- define "sluice.labels" -}}
 app.kubernetes.io/name: sluice
 app.kubernetes.io/instance: {{ .Release.Name }}
@@ -8,27 +13,16 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 {{- if kindIs "float64" . }}{{ toJson . | quote }}{{ else }}{{ quote . }}{{ end -}}
 {{- end -}}
 
+{{/* A map of scalars, with each value as a string. */}}
+{{- define "sluice.strings" -}}
+{{- $lines := list -}}
+{{- range $key, $value := . }}{{ $lines = append $lines (printf "%s: %s" $key (include "sluice.quote" $value)) }}{{ end -}}
+{{- join "\n" $lines -}}
+{{- end -}}
+
 {{/* The number of pods, or the lowest number if the autoscaler chooses it. */}}
 {{- define "sluice.size" -}}
 {{- if (.Values.autoscaling).enabled }}{{ .Values.autoscaling.minReplicas }}{{ else }}{{ .Values.replicas }}{{ end -}}
-{{- end -}}
-
-{{/* The replicas of the StatefulSet, or nothing to leave them to the autoscaler. */}}
-{{- define "sluice.replicas" -}}
-{{- $size := include "sluice.size" . -}}
-{{- $step := include "sluice.recoveryStep" . -}}
-{{- if include "sluice.mirror" . -}}
-1
-{{- else if eq $step "rejoin" -}}
-{{- max $size (add1 (first .Values.recovery.pods)) -}}
-{{- else if $step -}}
-0
-{{- else if (.Values.autoscaling).enabled -}}
-{{- /* Removing the field from a running StatefulSet would scale it to one pod. */ -}}
-{{- with lookup "apps/v1" "StatefulSet" .Release.Namespace .Release.Name }}{{ max $size .spec.replicas }}{{ end -}}
-{{- else -}}
-{{- $size -}}
-{{- end -}}
 {{- end -}}
 
 {{/*
@@ -36,6 +30,7 @@ The seeds are the pods that always exist, since a majority of them must run to f
 recovered pod is the only seed, so that the empty ones cannot form a second cluster.
 */}}
 {{- define "sluice.join" -}}
+{{- $name := include "sluice.name" . -}}
 {{- $pods := include "sluice.size" . | max 3 | int | until -}}
 {{- if include "sluice.recoveryStep" . -}}
 {{- $pods = .Values.recovery.pods -}}
@@ -43,7 +38,7 @@ recovered pod is the only seed, so that the empty ones cannot form a second clus
 {{- $pods = list 0 -}}
 {{- end -}}
 {{- range $i, $pod := $pods -}}
-{{- if $i }},{{ end }}{{ $.Release.Name }}-{{ $pod }}.{{ $.Release.Name }}-peers.{{ $.Release.Namespace }}.svc:8093
+{{- if $i }},{{ end }}{{ $name }}-{{ $pod }}.{{ $name }}-peers.{{ $.Release.Namespace }}.svc:8093
 {{- end -}}
 {{- end -}}
 
@@ -60,15 +55,34 @@ recovered pod is the only seed, so that the empty ones cannot form a second clus
 {{- end -}}
 
 {{- define "sluice.accessSecret" -}}
-{{- .Values.access.secretName | default (printf "%s-access" .Release.Name) -}}
+{{- .Values.access.secretName | default (printf "%s-access" (include "sluice.name" .)) -}}
 {{- end -}}
 
-{{/* Whether the nodes ask callers and each other who they are: in new releases, and in those that were installed so. */}}
+{{/*
+Whether the nodes ask callers and each other who they are. A release that was installed without access remains open until the operator
+starts the change with peerTLS.alsoAccept, because its pods could not reach those that have a secret.
+*/}}
 {{- define "sluice.closed" -}}
 {{- if .Values.access.enabled -}}
-{{- if or .Values.access.secretName .Release.IsInstall (lookup "v1" "Secret" .Release.Namespace (printf "%s-access" .Release.Name)) -}}
+{{- $closing := eq (include "sluice.alsoAccept" .) "plain" -}}
+{{- $secret := lookup "v1" "Secret" .Release.Namespace (include "sluice.accessSecret" .) -}}
+{{- if or .Values.access.secretName .Release.IsInstall $closing $secret -}}
 yes
 {{- end -}}
+{{- end -}}
+{{- end -}}
+
+{{/* The other kind of node with which the pods communicate during a change of TLS: plain, secret, or nothing. */}}
+{{- define "sluice.alsoAccept" -}}
+{{- with .Values.peerTLS.alsoAccept -}}
+{{- $certificates := include "sluice.setting" (list $ "peer.tls.cert") -}}
+{{- if and (eq . "secret") (not (and $certificates $.Values.access.enabled)) -}}
+{{- fail "peerTLS.alsoAccept=secret is for changing between the cluster secret and certificates: set peerTLS.secretName and access.enabled" -}}
+{{- end -}}
+{{- if not (or $certificates $.Values.access.enabled) -}}
+{{- fail "peerTLS.alsoAccept=plain is for turning TLS on or off, but there is no TLS: set access.enabled or peerTLS.secretName" -}}
+{{- end -}}
+{{- . -}}
 {{- end -}}
 {{- end -}}
 
@@ -78,8 +92,8 @@ yes
 {{- if not (or .Values.mirror.url .Values.mirror.databases) -}}
 {{- fail "mirror.enabled needs a database: set mirror.url, such as postgres://sluice@db/shop" -}}
 {{- end -}}
-{{- if .Values.peerTLS.secretName -}}
-{{- fail "a mirror has no peers: remove peerTLS.secretName" -}}
+{{- if or .Values.peerTLS.secretName .Values.peerTLS.alsoAccept -}}
+{{- fail "a mirror has no peers: remove the values under peerTLS" -}}
 {{- else if or (.Values.autoscaling).enabled (.Values.recovery).step -}}
 {{- fail "a mirror is a single pod: remove autoscaling.enabled and recovery.step" -}}
 {{- end -}}
@@ -92,6 +106,6 @@ yes
 {{/* The name of the pods' service account, or nothing for the namespace's default. */}}
 {{- define "sluice.serviceAccount" -}}
 {{- with .Values.serviceAccount -}}
-{{- if .name }}{{ .name }}{{ else if .create }}{{ $.Release.Name }}{{ end -}}
+{{- if .name }}{{ .name }}{{ else if .create }}{{ include "sluice.name" $ }}{{ end -}}
 {{- end -}}
 {{- end -}}

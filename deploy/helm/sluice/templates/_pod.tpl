@@ -1,11 +1,28 @@
 {{/* The parts that the pods of the StatefulSet share with those of the recovery jobs. */}}
 
+{{/*
+Each pod has its own copy of sluice.yaml in an annotation. If a mistake stops a rollout, the other pods still restart with the settings
+that worked.
+*/}}
+{{- define "sluice.settingsAnnotation" -}}
+sluice.io/settings: |
+  {{- include "sluice.settings" . | trim | nindent 2 }}
+{{- end -}}
+
+{{/* Takes a map. Returns it without its nulls, which remove defaults. */}}
+{{- define "sluice.withoutNulls" -}}
+{{- $fields := dict -}}
+{{- range $key, $value := . }}{{ if not (kindIs "invalid" $value) }}{{ $_ := set $fields $key $value }}{{ end }}{{ end -}}
+{{- toJson $fields -}}
+{{- end -}}
+
 {{- define "sluice.pod" -}}
-securityContext:
-  runAsNonRoot: true
-  runAsUser: 65532
-  fsGroup: 65532
-  seccompProfile: { type: RuntimeDefault }
+{{- /* `helm upgrade --reuse-values` hides the defaults that the installed chart did not have. */ -}}
+{{- $default := dict "runAsNonRoot" true "runAsUser" 65532 "fsGroup" 65532 "seccompProfile" (dict "type" "RuntimeDefault") -}}
+securityContext: {{ include "sluice.withoutNulls" (.Values.podSecurityContext | default $default) }}
+{{- with .Values.priorityClassName }}
+priorityClassName: {{ quote . }}
+{{- end }}
 {{- with include "sluice.serviceAccount" . }}
 serviceAccountName: {{ . }}
 {{- end }}
@@ -22,7 +39,14 @@ tolerations: {{- toYaml . | nindent 2 }}
 
 {{- define "sluice.volumes" -}}
 - name: config
-  configMap: { name: {{ .Release.Name }} }
+  downwardAPI:
+    items: [{ path: sluice.yaml, fieldRef: { fieldPath: "metadata.annotations['sluice.io/settings']" } }]
+- name: sluice-shared
+  configMap: { name: {{ include "sluice.name" . }} }
+{{- if include "sluice.setsConnectorsDir" . }}
+- name: sluice-connectors
+  configMap: { name: {{ include "sluice.name" . }}-connectors, optional: true }
+{{- end }}
 - name: tmp
   emptyDir: {}
 {{- if include "sluice.closed" . }}
@@ -52,14 +76,16 @@ envFrom:
   {{- end }}
 {{- end }}
 resources: {{- toYaml .Values.resources | nindent 2 }}
-securityContext:
-  allowPrivilegeEscalation: false
-  readOnlyRootFilesystem: true
-  capabilities: { drop: [ALL] }
+{{- $default := dict "allowPrivilegeEscalation" false "readOnlyRootFilesystem" true "capabilities" (dict "drop" (list "ALL")) }}
+securityContext: {{ include "sluice.withoutNulls" (.Values.securityContext | default $default) }}
 volumeMounts:
   - { name: data, mountPath: /var/lib/sluice }
   - { name: config, mountPath: /etc/sluice, readOnly: true }
+  - { name: sluice-shared, mountPath: /etc/sluice-shared, readOnly: true }
   - { name: tmp, mountPath: /tmp }
+  {{- if include "sluice.setsConnectorsDir" . }}
+  - { name: sluice-connectors, mountPath: /etc/sluice-chart-connectors, readOnly: true }
+  {{- end }}
   {{- if include "sluice.closed" . }}
   - { name: access, mountPath: /etc/sluice-access, readOnly: true }
   {{- end }}
@@ -103,13 +129,28 @@ volumeMounts:
 - name: SLUICE_NODE_ID
   value: "$(POD_NAME)"
 - name: SLUICE_REST_ADVERTISED
-  value: "$(POD_NAME).{{ .Release.Name }}-peers.{{ .Release.Namespace }}.svc:8083"
+  value: "$(POD_NAME).{{ include "sluice.name" . }}-peers.{{ .Release.Namespace }}.svc:8083"
 - name: SLUICE_PEER_ADVERTISED
-  value: "$(POD_NAME).{{ .Release.Name }}-peers.{{ .Release.Namespace }}.svc:8093"
+  value: "$(POD_NAME).{{ include "sluice.name" . }}-peers.{{ .Release.Namespace }}.svc:8093"
 {{- if and .Values.zoneLabel (not (include "sluice.setting" (list . "node.zone"))) }}
 - name: SLUICE_NODE_ZONE
   valueFrom: { fieldRef: { fieldPath: "metadata.labels['{{ .Values.zoneLabel }}']" } }
 {{- end }}
+{{- end }}
+{{- if include "sluice.setsJoin" . }}
+# The seeds depend on the number of pods, whose change must not restart them.
+- name: SLUICE_CLUSTER_JOIN
+  valueFrom: { configMapKeyRef: { name: {{ include "sluice.name" . }}, key: cluster.join } }
+{{- end }}
+{{- if include "sluice.setsConnectorsDir" . }}
+# An older image ignores a variable that it does not know, but would reject such a line in sluice.yaml.
+- name: SLUICE_CONNECTORS_DIR
+  value: /etc/sluice-chart-connectors
+{{- end }}
+{{- $alsoAccept := include "sluice.alsoAccept" . }}
+{{- if eq $alsoAccept "plain" }}
+- name: SLUICE_PEER_TLS_OPTIONAL
+  value: "true"
 {{- end }}
 {{- with include "sluice.setting" (list . "rest.tls.cert") }}
 # Commands in the pod, such as the preStop hook, recognize their node by its certificate, whichever names that has.
@@ -120,7 +161,7 @@ volumeMounts:
 {{- end }}
 {{- if include "sluice.closed" . }}
 - name: SLUICE_ACCESS_REQUIRED
-  value: "true"
+  value: {{ ne $alsoAccept "plain" | quote }}
 - name: SLUICE_ACCESS_TOKENS
   value: /etc/sluice-access/tokens
 - name: SLUICE_TOKEN
@@ -130,6 +171,9 @@ volumeMounts:
   valueFrom: { secretKeyRef: { name: {{ include "sluice.accessSecret" . }}, key: cluster-secret } }
 - name: SLUICE_CLUSTER_SECRET_PREVIOUS
   valueFrom: { secretKeyRef: { name: {{ include "sluice.accessSecret" . }}, key: cluster-secret-previous, optional: true } }
+{{- else if eq $alsoAccept "secret" }}
+- name: SLUICE_CLUSTER_SECRET_PREVIOUS
+  valueFrom: { secretKeyRef: { name: {{ include "sluice.accessSecret" . }}, key: cluster-secret } }
 {{- end }}
 {{- end }}
 {{- end -}}

@@ -58,3 +58,13 @@ rest.tls.key: /etc/sluice-rest-tls/tls.key
 {{- end -}}
 {{- $value -}}
 {{- end -}}
+
+{{/* Whether the chart chooses the seeds. */}}
+{{- define "sluice.setsJoin" -}}
+{{- if not (or (include "sluice.mirror" .) (include "sluice.setting" (list . "cluster.join"))) }}yes{{ end -}}
+{{- end -}}
+
+{{/* Whether the chart provides the directory of connector files. */}}
+{{- define "sluice.setsConnectorsDir" -}}
+{{- if not (include "sluice.setting" (list . "connectors.dir")) }}yes{{ end -}}
+{{- end -}}

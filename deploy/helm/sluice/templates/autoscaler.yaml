@@ -6,10 +6,10 @@
 apiVersion: autoscaling/v2
 kind: HorizontalPodAutoscaler
 metadata:
-  name: {{ $.Release.Name }}
+  name: {{ include "sluice.name" $ }}
   labels: {{- include "sluice.labels" $ | nindent 4 }}
 spec:
-  scaleTargetRef: { apiVersion: apps/v1, kind: StatefulSet, name: {{ $.Release.Name }} }
+  scaleTargetRef: { apiVersion: apps/v1, kind: StatefulSet, name: {{ include "sluice.name" $ }} }
   minReplicas: {{ .minReplicas }}
   maxReplicas: {{ .maxReplicas }}
   metrics:

@@ -2,7 +2,7 @@
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ include "sluice.name" . }}
   labels:
     {{- include "sluice.labels" . | nindent 4 }}
     {{- with .Values.monitoring.labels }}
@@ -14,7 +14,7 @@ spec:
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ include "sluice.name" . }}
   labels:
     {{- include "sluice.labels" . | nindent 4 }}
     {{- with .Values.monitoring.labels }}
@@ -32,7 +32,7 @@ spec:
         {{- with .Values.monitoring.tlsConfig }}
         {{- toYaml . | nindent 8 }}
         {{- else }}
-        serverName: {{ .Release.Name }}.{{ .Release.Namespace }}.svc
+        serverName: {{ include "sluice.name" . }}.{{ .Release.Namespace }}.svc
         {{- with (.Values.restTLS).secretName }}
         ca: { secret: { name: {{ . }}, key: ca.crt } }
         {{- end }}
@@ -41,7 +41,7 @@ spec:
       {{- if .Values.access.enabled }}
       authorization:
         credentials:
-          name: {{ .Values.monitoring.token.secretName | default .Values.access.secretName | default (printf "%s-access" .Release.Name) }}
+          name: {{ .Values.monitoring.token.secretName | default (include "sluice.accessSecret" .) }}
           key: {{ .Values.monitoring.token.key }}
       {{- end }}
 {{- end }}
@@ -51,7 +51,7 @@ spec:
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: {{ .Release.Name }}-dashboards
+  name: {{ include "sluice.name" . }}-dashboards
   labels:
     {{- include "sluice.labels" . | nindent 4 }}
     grafana_dashboard: "1"

@@ -2,21 +2,28 @@
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ include "sluice.name" . }}
   labels: {{- include "sluice.labels" . | nindent 4 }}
 data:
+  {{- if not $mirror }}
+  cluster.join: {{ include "sluice.join" . | quote }}
+  {{- end }}
+  settings-file: {{ include "sluice.settingsFile" . }}
   sluice.yaml: |
-    {{- include "sluice.settings" . | trim | nindent 4 }}
-    {{- if not (or $mirror (include "sluice.setting" (list . "cluster.join"))) }}
-    cluster.join: {{ include "sluice.join" . | quote }}
-    {{- end }}
+    {{- include "sluice.sharedSettings" . | trim | nindent 4 }}
 ---
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ include "sluice.name" . }}
   labels: {{- include "sluice.labels" . | nindent 4 }}
+  {{- with (.Values.service).annotations }}
+  annotations: {{- include "sluice.strings" . | nindent 4 }}
+  {{- end }}
 spec:
+  {{- with (.Values.service).type }}
+  type: {{ . }}
+  {{- end }}
   selector: {{- include "sluice.labels" . | nindent 4 }}
   ports:
     - { name: rest, port: 8083, targetPort: rest }
@@ -28,7 +35,7 @@ spec:
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ .Release.Name }}-peers
+  name: {{ include "sluice.name" . }}-peers
   labels: {{- include "sluice.labels" . | nindent 4 }}
 spec:
   clusterIP: None
@@ -44,7 +51,7 @@ spec:
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ include "sluice.name" . }}
   labels: {{- include "sluice.labels" . | nindent 4 }}
 spec:
   maxUnavailable: 1
@@ -56,7 +63,7 @@ spec:
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ include "sluice.name" . }}
   labels: {{- include "sluice.labels" . | nindent 4 }}
 spec:
   podSelector:

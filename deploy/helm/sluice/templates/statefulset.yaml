@@ -1,17 +1,23 @@
+{{- include "sluice.checkName" . -}}
+{{- include "sluice.checkStorage" . -}}
 {{- $mirror := include "sluice.mirror" . -}}
 {{- $scheme := include "sluice.setting" (list . "rest.tls.cert") | empty | ternary "HTTP" "HTTPS" -}}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ include "sluice.name" . }}
   labels: {{- include "sluice.labels" . | nindent 4 }}
+  annotations:
+    sluice.io/replicas: {{ include "sluice.requestedReplicas" . | quote }}
 spec:
-  serviceName: {{ .Release.Name }}-peers
+  serviceName: {{ include "sluice.name" . }}-peers
   {{- with include "sluice.replicas" . }}
   replicas: {{ . }}
   {{- end }}
   # Nodes find each other in any order; rolling replacement goes one by one and waits for readiness.
   podManagementPolicy: Parallel
+  # Without a partition, Kubernetes recreates the first pods from the previous template while a rollout has not reached them.
+  updateStrategy: { type: RollingUpdate }
   selector:
     matchLabels: {{- include "sluice.labels" . | nindent 6 }}
   template:
@@ -22,7 +28,7 @@ spec:
         {{- end }}
       # Nodes read their settings when they start, so other settings roll the pods. Another number of replicas does not.
       annotations:
-        checksum/settings: {{ include "sluice.settings" . | sha256sum }}
+        {{- include "sluice.settingsAnnotation" . | nindent 8 }}
         {{- range $key, $value := .Values.podAnnotations }}
         {{ $key }}: {{ include "sluice.quote" $value }}
         {{- end }}
@@ -60,13 +66,15 @@ spec:
         - name: sluice
           {{- include "sluice.container" . | nindent 10 }}
           {{- if $mirror }}
-          args: ["mirror", "--config", "/etc/sluice/sluice.yaml", "--every", "1m"]
+          args: ["mirror", "--config", "$(SETTINGS_FILE)", "--every", "1m"]
           {{- else }}
-          args: ["serve", "--config", "/etc/sluice/sluice.yaml"]
+          args: ["serve", "--config", "$(SETTINGS_FILE)"]
           {{- end }}
           env:
             - name: POD_NAME
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
+            - name: SETTINGS_FILE
+              valueFrom: { configMapKeyRef: { name: {{ include "sluice.name" . }}, key: settings-file } }
             {{- include "sluice.env" . | trim | nindent 12 }}
           ports:
             - { name: rest, containerPort: 8083 }
