@@ -82,9 +82,9 @@ func TestTLSInRollingRestarts(t *testing.T) {
 			n.env = env
 			n.start(t)
 			n.ready(t)
-			c.whole(t)
 			n.put(t, "shop", c.config(nil))
 		}
+		c.whole(t)
 	}
 	roll("", "SLUICE_CLUSTER_SECRET="+secret, "SLUICE_PEER_TLS_OPTIONAL=true")
 	roll(earlier, "SLUICE_CLUSTER_SECRET="+secret)
