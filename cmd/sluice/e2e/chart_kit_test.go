@@ -111,6 +111,7 @@ type pod struct {
 	restAddress, peerAddress string
 	labels                   map[string]string
 	container                manifest // as it was when the pod started
+	updateVolumes            func()   // shows the present ConfigMaps in its volumes
 }
 
 func newKubelet(t *testing.T, nodes []*node, values string) *kubelet {
@@ -144,6 +145,11 @@ func (k *kubelet) upgrade(sets ...string) {
 	k.objects = renderChart(k.t, k.values, sets...)
 	if k.secrets["sluice-access"] == nil { // in a real upgrade, the chart looks up the existing secret
 		k.secrets["sluice-access"] = k.objects["Secret/sluice-access"].at("stringData").fields()
+	}
+	for _, p := range k.pods {
+		if p.running() {
+			p.updateVolumes()
+		}
 	}
 	replicas, ok := k.objects["StatefulSet/sluice"].at("spec.replicas").value.(int)
 	if !ok {
@@ -247,10 +253,22 @@ func (k *kubelet) launch(p *pod, owner manifest) {
 	for _, v := range spec.at("volumes").items() {
 		volumes[v.at("name").String()] = k.volume(v, owner.at("spec.template"), local)
 	}
-	for _, m := range p.container.at("volumeMounts").items() {
+	mount := func(m manifest, dir string) {
 		path := root + m.at("mountPath").String()
 		k.check(os.MkdirAll(filepath.Dir(path), 0o700))
-		k.check(os.Symlink(volumes[m.at("name").String()], path))
+		k.check(os.Symlink(dir, path+".new"))
+		k.check(os.Rename(path+".new", path))
+	}
+	for _, m := range p.container.at("volumeMounts").items() {
+		mount(m, volumes[m.at("name").String()])
+	}
+	p.updateVolumes = func() {
+		for _, m := range p.container.at("volumeMounts").items() {
+			v := spec.at("volumes").find("name", m.at("name").String())
+			if v.at("configMap").value != nil && m.at("subPath").value == nil {
+				mount(m, k.volume(v, owner.at("spec.template"), local))
+			}
+		}
 	}
 
 	// These replace defaults, since the pods share one network.

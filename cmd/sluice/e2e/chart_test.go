@@ -110,6 +110,28 @@ restTLS: { secretName: tls }`)
 	c.finish(t)
 }
 
+// TestChartConnectors follows the manual: it adds a connector to the values of running pods, changes it, goes back, and deletes it.
+func TestChartConnectors(t *testing.T) {
+	t.Parallel()
+	c, k := chartCluster(t, 3, "")
+	k.upgrade()
+	values := k.values
+	const shop = `connectors: [{ name: shop-lake, config: { connector.class: LakehouseSink, topics.regex: 'shop\.public\..*' %s } }]`
+	for _, step := range []struct{ connectors, want string }{
+		{fmt.Sprintf(shop, ""), `"topics.regex":"shop\\.public\\..*"`},
+		{fmt.Sprintf(shop, ", commit.interval.ms: 5000"), `"commit.interval.ms":"5000"`},
+		{fmt.Sprintf(shop, ""), `{"connector.class":`}, // the properties are sorted, so the interval would come first
+		{"connectors: []", `"error_code":404`},
+	} {
+		k.values = values + step.connectors
+		k.upgrade()
+		proc.Eventually(t, time.Minute, "the cluster applies "+step.connectors, func() (bool, string) {
+			_, body := c.nodes[0].call(t, "GET", "/connectors/shop-lake/config", nil)
+			return strings.Contains(body, step.want), body
+		})
+	}
+}
+
 // TestChartValues checks what the chart renders, without starting it.
 func TestChartValues(t *testing.T) {
 	t.Parallel()
