@@ -16,6 +16,7 @@ tests:
       - { series: 'sluice_cluster_members{job="sluice", instance="a", state="dead"}', values: '0x60' }
       - { series: 'sluice_node_fit{job="sluice", instance="a"}', values: '1x60' }
       - { series: 'sluice_cluster_problems{job="sluice", instance="a"}', values: '0x60' }
+      - { series: 'sluice_connector_files_blocked{job="sluice", instance="a"}', values: '0x60' }
       - { series: 'sluice_silver_lag_records{job="sluice", instance="a", connector="shop", table="t"}', values: '50000-500x60' }
       - { series: 'sluice_partition_end_offset{job="sluice", instance="a", connector="shop", topic="t", partition="0"}', values: '1000000+1000x60' }
       - { series: 'sluice_partition_committed_offset{job="sluice", instance="a", connector="shop", topic="t", partition="0"}', values: '999000+1000x60' }
@@ -40,6 +41,7 @@ tests:
       - { eval_time: 50m, alertname: SluiceNodeAway }
       - { eval_time: 50m, alertname: SluiceNodeUnfit }
       - { eval_time: 50m, alertname: SluiceClusterProblem }
+      - { eval_time: 50m, alertname: SluiceConnectorFilesBlocked }
       - { eval_time: 50m, alertname: SluiceNodeCutOff }
       - { eval_time: 50m, alertname: SluiceLagGrows }
       - { eval_time: 50m, alertname: SluiceReadingFallsBehind }
@@ -135,6 +137,16 @@ tests:
       - expr: count by (alertname, job) (ALERTS{alertstate="firing"})
         eval_time: 20m
         exp_samples: [{ labels: '{alertname="SluiceDown", job="small"}', value: 1 }]
+  - name: connector files are blocked briefly in one cluster, and for good in another
+    interval: 1m
+    input_series:
+      - { series: 'sluice_connector_files_blocked{job="brief", instance="a"}', values: '0x7 1x2 0x10' }
+      - { series: 'sluice_connector_files_blocked{job="lasting", instance="b"}', values: '1x20' }
+      - { series: 'sluice_connector_files_blocked{job="lasting", instance="c"}', values: '1x20' }
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="SluiceConnectorFilesBlocked", alertstate="firing"})
+        eval_time: 10m
+        exp_samples: [{ labels: '{job="lasting"}', value: 1 }]
   - name: the leader works, but Prometheus cannot reach it
     interval: 1m
     input_series:

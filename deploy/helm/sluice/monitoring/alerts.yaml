@@ -72,6 +72,13 @@ groups:
         annotations:
           summary: "the cluster has lost connectors, or cannot save them in the lake"
           do: "`sluice status` shows the cause and the fix"
+      - alert: SluiceConnectorFilesBlocked
+        expr: max by (job) (sluice_connector_files_blocked) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "the files in connectors.dir are not applied, so the connectors may differ from them"
+          do: "`sluice status` shows the cause and the fix: docs/connectors-from-git.md"
       - alert: SluiceNodeUnfit
         expr: sluice_node_fit == 0
         for: 5m
