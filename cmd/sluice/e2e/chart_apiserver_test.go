@@ -24,6 +24,7 @@ func TestChartOnKubernetes(t *testing.T) {
 		"connectors":            mountsConnectors,
 		"TLS between nodes":     changesPeerTLS,
 		"last release":          upgradesLastRelease,
+		"recovery":              stopsScaledPodsForRecovery,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -74,6 +75,12 @@ func keepsScale(r *release) {
 	r.rolledOut(5)
 	r.expectText(r.run("helm upgrade sluice $CHART --set replicas=2 --force-conflicts"), "Two nodes cannot replace a lost one")
 	r.rolledOut(2)
+}
+
+func stopsScaledPodsForRecovery(r *release) {
+	r.run("helm install sluice $RELEASED; kubectl scale statefulset sluice --replicas 5")
+	r.run("helm upgrade sluice $CHART --set 'recovery.step=inspect,recovery.pods={0}' --force-conflicts")
+	r.expect("the replicas", r.statefulSet().at("spec.replicas"), 0)
 }
 
 func keepsAutoscaledPods(r *release) {
@@ -133,7 +140,8 @@ func correctsMistypedInstallation(r *release) {
 func enlargesVolumes(r *release) {
 	r.must("POST", "/apis/storage.k8s.io/v1/storageclasses",
 		`{"metadata": {"name": "growing"}, "provisioner": "example.org/none", "allowVolumeExpansion": true}`)
-	r.run("helm install sluice $CHART --set storage.className=growing,storage.size=1.5Gi")
+	r.run("helm install sluice $CHART --set storage.className=growing,storage.size=1.5Gi,replicas=2")
+	r.run("kubectl scale statefulset sluice --replicas 3")
 	r.rolledOut(3)
 	for i := range 3 {
 		r.must("PATCH", r.path(fmt.Sprintf("persistentvolumeclaims/data-sluice-%d/status", i)), `{"status": {"phase": "Bound"}}`)

@@ -34,7 +34,11 @@ that it finds, unless the values ask for a new one.
 {{- $live := include "sluice.live" . | fromJson -}}
 {{- if eq $requested "auto" -}}
 {{- include "sluice.autoscaledReplicas" . -}}
-{{- else if and $live (include "sluice.keepsScale" (list $live $requested)) -}}
+{{- else if include "sluice.recoveryStep" . -}}
+{{- $requested -}}
+{{- else if not $live -}}
+{{- max $requested (include "sluice.orphanedPods" . | default 0) -}}
+{{- else if include "sluice.keepsScale" (list $live $requested) -}}
 {{- int $live.spec.replicas -}}
 {{- else -}}
 {{- $requested -}}
@@ -64,11 +68,18 @@ yes
 {{- if $live -}}
 {{- /* An autoscaler does not start a StatefulSet that has no pods. */ -}}
 {{- $live.spec.replicas | default .Values.autoscaling.minReplicas | int -}}
-{{- else if .Release.IsUpgrade -}}
-{{- /* The StatefulSet was deleted to enlarge its volumes, and the new one adopts its pods. */ -}}
+{{- else -}}
+{{- include "sluice.orphanedPods" . -}}
+{{- end -}}
+{{- end -}}
+
+{{/* The number of pods of a StatefulSet that was deleted to enlarge its volumes, or nothing. The new StatefulSet adopts them. */}}
+{{- define "sluice.orphanedPods" -}}
+{{- if .Release.IsUpgrade -}}
 {{- $pods := 0 -}}
-{{- range until (int .Values.autoscaling.maxReplicas) -}}
-{{- if lookup "v1" "Pod" $.Release.Namespace (printf "%s-%d" (include "sluice.name" $) .) }}{{ $pods = add1 . }}{{ end -}}
+{{- range (lookup "v1" "Pod" .Release.Namespace "").items -}}
+{{- $ordinal := regexFind "[0-9]+$" .metadata.name -}}
+{{- if eq .metadata.name (printf "%s-%s" (include "sluice.name" $) $ordinal) }}{{ $pods = atoi $ordinal | add1 | max $pods }}{{ end -}}
 {{- end -}}
 {{- with $pods }}{{ . }}{{ end -}}
 {{- end -}}
