@@ -19,6 +19,7 @@ func TestChartOnKubernetes(t *testing.T) {
 		"rotated secret":        keepsRotatedSecret,
 		"mistyped setting":      survivesMistypedSetting,
 		"mistyped installation": correctsMistypedInstallation,
+		"password in settings":  hidesPassword,
 		"larger volumes":        enlargesVolumes,
 		"usual values":          acceptsUsualValues,
 		"connectors":            mountsConnectors,
@@ -134,6 +135,16 @@ func correctsMistypedInstallation(r *release) {
 	r.rolledOut(3)
 	r.run("helm upgrade sluice $CHART --set settings.log.levle=debug")
 	r.await(3, 2, 1)
+	r.expect("log.level", r.firstPodSettings().LogLevel, "DEBUG")
+}
+
+func hidesPassword(r *release) {
+	r.run("helm install sluice $CHART")
+	r.rolledOut(3)
+	notes := r.run("helm upgrade sluice $CHART --set settings.kafka.sasl.password=hunter2,settings.log.level=debug")
+	r.expectText(notes, "envFromSecrets")
+	r.rolledOut(3)
+	r.expect("a pod shows the password", strings.Contains(r.get("pods").String(), "hunter2"), false)
 	r.expect("log.level", r.firstPodSettings().LogLevel, "DEBUG")
 }
 

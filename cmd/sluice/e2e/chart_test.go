@@ -132,6 +132,24 @@ func TestChartConnectors(t *testing.T) {
 	}
 }
 
+// TestChartKeepsCredentialsOutOfPods checks that no annotation shows a credential, and that other settings still get a copy in each pod.
+func TestChartKeepsCredentialsOutOfPods(t *testing.T) {
+	t.Parallel()
+	for values, visible := range map[string]bool{
+		`settings: { cluster.secret: hunter2 }`:                                            false,
+		`settings: { kafka: { sasl.jaas.config: hunter2 } }`:                               false,
+		`lake: { url: "az://lake/a?sv=1&sig=hunter2" }`:                                    false,
+		`mirror: { enabled: true, url: "postgres://sluice:hunter2@db/shop" }`:              false,
+		`mirror: { enabled: true, url: "postgres://db/shop?password=hunter2" }`:            false,
+		`mirror: { enabled: true, url: "postgres://hunter2@db:5432/shop" }`:                true,
+		`{ settings: { access.tokens: /hunter2 }, peerTLS: { secretName: certificates } }`: true,
+	} {
+		if got := strings.Contains(renderChart(t, values)["StatefulSet/sluice"].String(), "hunter2"); got != visible {
+			t.Errorf("the pods show %s: %t, want %t", values, got, visible)
+		}
+	}
+}
+
 // TestChartValues checks what the chart renders, without starting it.
 func TestChartValues(t *testing.T) {
 	t.Parallel()

@@ -13,7 +13,7 @@ fullnameOverride: ""
 # If lake.url is a bucket, the pod's volume is only a cache. To keep the tables on the volume, set lake.url to file:///var/lib/sluice/lake.
 mirror:
   enabled: false
-  # The database, without its password: this value is visible in the pod's annotations.
+  # The database, without its password: this value is not secret.
   url: ""
   # The secret that has the password.
   password: { secretName: "", key: password }
@@ -46,7 +46,7 @@ kafka:
 lake:
   url: s3://lake/prefix
 
-# Other settings of sluice.yaml, nested or by their dotted names. They are visible in the pods' annotations, so keep passwords out of them.
+# Other settings of sluice.yaml, nested or by their dotted names. They are not secret, so put passwords into envFromSecrets.
 settings: {}
 
 # A list of connectors, in the forms that `sluice connector apply` reads. Changing it restarts no pod. A connector that you remove from the

@@ -139,13 +139,17 @@ installation, a rollout cannot proceed: the first new pod waits for a majority. 
 {{- end -}}
 {{- end -}}
 
-{{/* The shared sluice.yaml. Pods of version 0.1 of the chart have no copy of their own, so it stays as it is while they may be working. */}}
+{{/*
+The shared sluice.yaml. Pods of version 0.1 of the chart, and those with credentials in their settings, have no copy of their own. So the
+file stays as it is while they may be working, unless the new pods need it, too.
+*/}}
 {{- define "sluice.sharedSettings" -}}
 {{- $live := include "sluice.live" . | fromJson -}}
 {{- $file := lookup "v1" "ConfigMap" .Release.Namespace (include "sluice.name" .) | dig "data" "sluice.yaml" "" -}}
 {{- $converted := dig "spec" "template" "metadata" "annotations" "sluice.io/settings" "" $live -}}
 {{- $rolling := ne (dig "status" "currentRevision" "" $live) (dig "status" "updateRevision" "" $live) -}}
-{{- if and ($live.status).readyReplicas $file (or $rolling (not $converted)) -}}
+{{- $inUse := and ($live.status).readyReplicas $file (or $rolling (not $converted)) -}}
+{{- if and $inUse (not (include "sluice.hasCredentials" .)) -}}
 {{- $file -}}
 {{- else -}}
 {{- include "sluice.settings" . -}}

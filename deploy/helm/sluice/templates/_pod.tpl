@@ -2,11 +2,15 @@
 
 {{/*
 Each pod has its own copy of sluice.yaml in an annotation. If a mistake stops a rollout, the other pods still restart with the settings
-that worked.
+that worked. Log collectors copy annotations into their records, so settings with a credential stay in the shared ConfigMap.
 */}}
 {{- define "sluice.settingsAnnotation" -}}
+{{- if include "sluice.hasCredentials" . -}}
+checksum/settings: {{ include "sluice.settings" . | sha256sum }}
+{{- else -}}
 sluice.io/settings: |
   {{- include "sluice.settings" . | trim | nindent 2 }}
+{{- end -}}
 {{- end -}}
 
 {{/* Takes a map. Returns it without its nulls, which remove defaults. */}}
@@ -39,8 +43,12 @@ tolerations: {{- toYaml . | nindent 2 }}
 
 {{- define "sluice.volumes" -}}
 - name: config
+  {{- if include "sluice.hasCredentials" . }}
+  configMap: { name: {{ include "sluice.name" . }} }
+  {{- else }}
   downwardAPI:
     items: [{ path: sluice.yaml, fieldRef: { fieldPath: "metadata.annotations['sluice.io/settings']" } }]
+  {{- end }}
 - name: sluice-shared
   configMap: { name: {{ include "sluice.name" . }} }
 {{- if include "sluice.setsConnectorsDir" . }}

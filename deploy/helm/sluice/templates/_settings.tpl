@@ -59,6 +59,15 @@ rest.tls.key: /etc/sluice-rest-tls/tls.key
 {{- $value -}}
 {{- end -}}
 
+{{/* Whether sluice.yaml seems to contain a credential, by the name of a setting or as part of a URL. */}}
+{{- define "sluice.hasCredentials" -}}
+{{- $names := `password|passwd|passphrase|secret|credential|token\b|salt|jaas|user\.?info|(keystore|private|access|account|api)[._-]?key` -}}
+{{- $setting := printf `^[^:\n]*(%s)[^:\n]*: ` $names -}}
+{{- $parameter := printf `(%s|\bsig)\w*=` $names -}}
+{{- $pattern := printf `(?im)%s|%s|://[^/@\s]*:[^@\s]*@` $setting $parameter -}}
+{{- if include "sluice.settings" . | regexMatch $pattern }}yes{{ end -}}
+{{- end -}}
+
 {{/* Whether the chart chooses the seeds. */}}
 {{- define "sluice.setsJoin" -}}
 {{- if not (or (include "sluice.mirror" .) (include "sluice.setting" (list . "cluster.join"))) }}yes{{ end -}}
