@@ -150,6 +150,19 @@ func TestChartKeepsCredentialsOutOfPods(t *testing.T) {
 	}
 }
 
+// TestChartSecretWithoutCluster checks the rendering that Argo CD gets, which recreates hooks at each sync.
+func TestChartSecretWithoutCluster(t *testing.T) {
+	t.Parallel()
+	secret := renderChart(t, "")["Secret/sluice-access"]
+	if secret.value == nil || secret.at("metadata.annotations").fields()["helm.sh/hook"] != nil {
+		t.Errorf("the secret is missing, or is a hook: %s", secret.at("metadata"))
+	}
+	const own = "access.secretName=sluice-access"
+	if first, second := fmt.Sprint(renderChart(t, "", own)), fmt.Sprint(renderChart(t, "", own)); first != second {
+		t.Errorf("two renderings with %s differ:\n%s\n%s", own, first, second)
+	}
+}
+
 // TestChartValues checks what the chart renders, without starting it.
 func TestChartValues(t *testing.T) {
 	t.Parallel()

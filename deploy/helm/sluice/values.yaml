@@ -139,8 +139,9 @@ restTLS:
 # access remains open until you upgrade it with peerTLS.alsoAccept=plain.
 access:
   enabled: true
-  # Your own secret instead, with the keys token, tokens (lines of `sluice auth token`) and cluster-secret. It is required if the chart is rendered
-  # without access to the cluster (helm template, Argo CD), since each rendering would create another secret. To add one to an open release, use peerTLS.alsoAccept.
+  # Your own secret instead, with the keys token, tokens (lines of `sluice auth token`) and cluster-secret. It is required if the chart
+  # is rendered without access to the cluster (helm template, Argo CD), since each rendering would create another secret. To add one to an
+  # open release, use peerTLS.alsoAccept.
   secretName: ""
 
 # The MySQL protocol on port 3306 of the service, for Superset, Metabase, Grafana and similar tools.
