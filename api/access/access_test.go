@@ -111,6 +111,7 @@ func TestPasswordsAndTokens(t *testing.T) {
 		{"token", func(r *http.Request) { r.Header.Set("Authorization", "bearer slc_1") }, "ci", ""},
 		{"token as a password", func(r *http.Request) { r.SetBasicAuth("", "slc_1") }, "ci", ""},
 		{"token under a user's name", func(r *http.Request) { r.SetBasicAuth("ana", "slc_1") }, "ci", ""},
+		{"token as a name", func(r *http.Request) { r.SetBasicAuth("slc_1", "") }, "", "send the token as the password"},
 		{"unknown token as a password", func(r *http.Request) { r.SetBasicAuth("ci", "slc_2") }, "", "the name or the password is wrong"},
 		{"unknown token", func(r *http.Request) { r.Header.Set("Authorization", "Bearer a.b.c") }, "", "the token is unknown"},
 		{"nobody", func(*http.Request) {}, "", "authentication required"},

@@ -118,6 +118,10 @@ func (g *Guard) Who(r *http.Request) (Caller, error) {
 		if c, ok := g.byStaticToken(strings.TrimSpace(password)); ok {
 			return c, nil
 		}
+		// The name of a refused caller is logged.
+		if _, ok := g.byStaticToken(name); ok {
+			return Caller{}, unknown("send the token as the password, not as the name", "a token as the name")
+		}
 		return g.byPassword(r, name, password)
 	}
 	if kind, token, ok := strings.Cut(r.Header.Get("Authorization"), " "); ok && strings.EqualFold(kind, "Bearer") {
