@@ -19,7 +19,8 @@ func Recover(s *settings.Settings, dry bool) (raftnode.Extent, error) {
 	}
 	defer lock.Close()
 	o := coordinator.Options{NodeID: s.NodeID, DataDir: s.DataDir, PeerListen: s.PeerListen, PeerAdvertised: s.PeerAdvertised,
-		Join: s.ClusterJoin, TLS: s.PeerTLS, Secret: s.ClusterSecret, PreviousSecret: s.PreviousClusterSecret, TLSOptional: s.PeerTLSOptional}
+		Join: s.ClusterJoin, TLS: s.PeerTLS, Secret: s.ClusterSecret, PreviousSecret: s.PreviousClusterSecret,
+		TLSOptional: s.PeerTLSOptional}
 	x, err := coordinator.Inspect(o)
 	if err != nil || dry {
 		return x, err

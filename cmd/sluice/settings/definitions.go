@@ -146,15 +146,15 @@ var definitions = []Definition{
 	{Name: "peer.tls.key", Kind: Text, DefaultText: "empty", Help: "PEM file with the private key of the certificate",
 		set: asText(func(s *Settings) *string { return &s.PeerTLS.Key })},
 	{Name: "peer.tls.optional", Kind: Switch, Default: "false",
-		Help: "also communicate with nodes that have no TLS, so that cluster.secret or certificates can be added or removed one node at a " +
-			"time; anyone who can reach peer.listen may join while it is set",
+		Help: "also communicate with nodes that have no TLS, so that cluster.secret or certificates can be added or removed one node " +
+			"at a time; anyone who can reach peer.listen may join while it is set",
 		set: as(boolean, func(s *Settings) *bool { return &s.PeerTLSOptional })},
 	{Name: "cluster.secret", Kind: Text, DefaultText: "empty: anyone who can reach peer.listen may join",
 		Help: "shared secret of at least 16 characters; when it is set, nodes communicate over TLS and cannot join without it",
 		set:  as(clusterSecret, func(s *Settings) *string { return &s.ClusterSecret }), secret: true},
 	{Name: "cluster.secret.previous", Kind: Text, DefaultText: "empty",
-		Help: "the secret that cluster.secret or peer.tls.cert replaces; while it is set, this node also communicates with nodes that have " +
-			"only that secret",
+		Help: "the secret that cluster.secret or peer.tls.cert replaces; while it is set, this node also communicates with nodes that " +
+			"have only that secret",
 		set: as(clusterSecret, func(s *Settings) *string { return &s.PreviousClusterSecret }), secret: true},
 	{Name: "rest.tls.cert", Kind: Text, DefaultText: "empty: plain HTTP",
 		Help: "PEM file with the TLS certificate of the REST API; it is reloaded when it changes",

@@ -149,7 +149,8 @@ func (s *Settings) complete() error {
 		return errors.New("cluster.secret.previous is set, but cluster.secret is not; set cluster.secret to the new secret")
 	}
 	if s.PeerTLSOptional && !hasPeerTLS {
-		return errors.New("peer.tls.optional is set, but this node has no TLS between nodes; set cluster.secret, or remove peer.tls.optional")
+		return errors.New("peer.tls.optional is set, but this node has no TLS between nodes; set cluster.secret, or remove " +
+			"peer.tls.optional")
 	}
 	if _, err := catalog.Open(s.Catalog); err != nil {
 		return err

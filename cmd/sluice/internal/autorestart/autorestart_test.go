@@ -55,7 +55,8 @@ func TestRestarts(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				f := &failing{task: ownership.TaskStatus{State: ownership.Failed, Node: "n1"}, runsFor: interval, failsAt: time.Now().Add(interval)}
+				f := &failing{runsFor: interval, failsAt: time.Now().Add(interval)}
+				f.task = ownership.TaskStatus{State: ownership.Failed, Node: "n1"}
 				f.connector = ownership.Connector{Name: "a", Target: ownership.TargetRunning}
 				f.connector.Config = map[string]string{"errors.restart.enable": "true"}
 				c.change(f)

@@ -77,7 +77,7 @@ yes
 {{- with .Values.peerTLS.alsoAccept -}}
 {{- $certificates := include "sluice.setting" (list $ "peer.tls.cert") -}}
 {{- if and (eq . "secret") (not (and $certificates $.Values.access.enabled)) -}}
-{{- fail "peerTLS.alsoAccept=secret is for changing between the cluster secret and certificates: set peerTLS.secretName and access.enabled" -}}
+{{- fail "peerTLS.alsoAccept=secret is for changing between the secret and certificates: set peerTLS.secretName and access.enabled" -}}
 {{- end -}}
 {{- if not (or $certificates $.Values.access.enabled) -}}
 {{- fail "peerTLS.alsoAccept=plain is for turning TLS on or off, but there is no TLS: set access.enabled or peerTLS.secretName" -}}
