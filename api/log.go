@@ -72,7 +72,8 @@ func (s *Server) logRequest(w *recorder, r *http.Request, began time.Time) {
 		return
 	}
 	user := w.caller
-	if u, _, ok := r.BasicAuth(); user == "" && ok {
+	// Some clients send a token as the name.
+	if u, _, ok := r.BasicAuth(); user == "" && ok && !strings.HasPrefix(u, "slc_") {
 		user = u
 	}
 	user = orDash(user)

@@ -2,6 +2,7 @@ package api
 
 import (
 	"bytes"
+	"encoding/base64"
 	"log/slog"
 	"strings"
 	"testing"
@@ -18,6 +19,18 @@ func TestRequestLogHasNoValues(t *testing.T) {
 	}
 	if text := out.String(); strings.Contains(text, "PERSON") || !strings.Contains(text, "/rest/v1/t?mail=*") ||
 		!strings.Contains(text, "expand=status") {
+		t.Error(text)
+	}
+}
+
+func TestRequestLogHasNoTokens(t *testing.T) {
+	t.Parallel()
+	var out bytes.Buffer
+	w := newWorld(t, func(o *Options) { o.Logger = slog.New(slog.NewTextHandler(&out, nil)) })
+	for _, credentials := range []string{"slc_TOKEN:", "ana:slc_TOKEN"} {
+		w.send("GET", "/connectors", "", "Authorization: Basic "+base64.StdEncoding.EncodeToString([]byte(credentials)))
+	}
+	if text := out.String(); strings.Contains(text, "TOKEN") || !strings.Contains(text, " ana ") {
 		t.Error(text)
 	}
 }
