@@ -131,11 +131,13 @@ type Shape struct {
 	Forms []string
 	// Declared holds, by name, what else is declared about columns. It may be nil.
 	Declared map[string]Declaration
+	// Record is the name of the row's type in its schema, or empty if that is not known.
+	Record string
 }
 
 // Declaration is what a schema or the configuration says about a column besides Shape.Types.
 type Declaration struct {
-	// Aliases are former names of the column.
+	// Aliases are former names of the column, and the identifier that a Protobuf field keeps when it is renamed.
 	Aliases []string
 	// Required reports whether the column cannot be NULL. If so, Default is its constant default, or absent.
 	Required bool
@@ -146,6 +148,18 @@ type Declaration struct {
 	Type schema.Type
 	// Postgres describes a column of PostgreSQL for queries, as the JSON that silver keeps in its metadata. It is empty for others.
 	Postgres string
+	// Lifted reports whether the column is a copy of the nested member whose dotted path is its name.
+	Lifted bool
+	// Members are the members of the column that masks, exclusions and include lists have found in it.
+	Members []Member
+}
+
+// Member is a nested member that a property names.
+type Member struct {
+	// Path is the dotted path in the property.
+	Path string
+	// ID identifies the member within its column even if it is renamed. It is empty unless the schema numbers its fields.
+	ID string
 }
 
 // Encodings of values without a schema.

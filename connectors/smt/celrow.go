@@ -21,6 +21,7 @@ type rowMap struct {
 	// absentIsNull makes columns NULL that the row does not have.
 	absentIsNull bool
 	large        *converted
+	opens        opening
 }
 
 // converted has the values with parts that one evaluation has used, so that a loop does not convert them in each round.
@@ -57,6 +58,10 @@ func (r rowMap) Find(key ref.Val) (ref.Val, bool) {
 	case connectors.Unavailable:
 		return nil, false
 	default:
+		opens := r.opens == opensAny || r.opens == opensUntyped && r.row.Shape.Types == nil
+		if opens && v.State == connectors.Present && v.Kind == schema.String {
+			return r.large.opened(v), true
+		}
 		return r.large.of(v, typeAt(r.row.Shape, i)), true
 	}
 }

@@ -16,11 +16,12 @@ const classPrefix = "org.apache.kafka.connect.transforms."
 type Chain struct {
 	tables   func(*connectors.Change)
 	steps    []step
-	columns  []func(*connectors.Change) error // renames and types
+	columns  []func(*connectors.Change) error // renames, lifted members and types
 	periods  editor
 	router   Router
 	computed func(*connectors.Change) error
 	filter   *filter
+	members  []editor // hide nested members
 	mask     editor
 	typeMap  func(*connectors.Change) error
 	keep     func(*connectors.Change)
@@ -94,7 +95,8 @@ func New(config map[string]string) (*Chain, error) {
 		predicates[alias] = p
 	}
 	c := &Chain{}
-	for _, add := range []func(map[string]string) error{c.addTableRenames, c.addRenames, c.addTypes, c.addPeriods} {
+	for _, add := range []func(map[string]string) error{c.addTableRenames, c.addRenames, c.addLifts, c.addTypes, c.addPeriods,
+		c.addHiddenMembers} {
 		if err := add(config); err != nil {
 			fail("", err)
 		}
@@ -180,7 +182,7 @@ func (c *Chain) add(alias string, s settings, predicates map[string]predicate) e
 // Empty reports whether the chain changes nothing.
 func (c *Chain) Empty() bool {
 	return c == nil || len(c.steps) == 0 && c.computed == nil && c.filter == nil && c.mask == nil && c.keep == nil &&
-		c.tables == nil && c.columns == nil && c.periods == nil && c.typeMap == nil
+		c.tables == nil && c.columns == nil && c.periods == nil && c.typeMap == nil && c.members == nil
 }
 
 // NeedsBefore reports whether silver.filter uses before images, which decoders otherwise leave out if a merge needs
@@ -245,6 +247,11 @@ func (c *Chain) Apply(change *connectors.Change) (keep bool, err error) {
 		}
 		if !keep {
 			return false, nil
+		}
+	}
+	for _, hide := range c.members {
+		if err := editAll(change, hide); err != nil {
+			return false, refused("silver.columns", err)
 		}
 	}
 	if c.mask != nil {

@@ -68,6 +68,7 @@ func newComputed(text string, hasKeys bool) (func(*connectors.Change) error, err
 	if src.Expr().Kind() != celast.MapKind {
 		return nil, wrong(computedKey, "line 1, column 1: expected a map from column to expression, such as {'total_eur': after.total * 0.92}")
 	}
+	openJSON(src)
 	var cols []computed
 	for _, entry := range src.Expr().AsMap().Entries() {
 		e := entry.AsMapEntry()

@@ -2,6 +2,7 @@ package smt
 
 import (
 	"fmt"
+	"strings"
 	"sync"
 	"time"
 	"unicode/utf8"
@@ -52,6 +53,7 @@ func newFilter(text string, hasKeys bool) (*filter, error) {
 	if t := ast.OutputType(); !t.IsExactType(cel.BoolType) && !t.IsExactType(cel.DynType) {
 		return nil, wrong(filterKey, "line 1, column 1: the expression returns %s, but must return true or false", t)
 	}
+	openJSON(ast.NativeRep())
 	prg, err := celcost.Plan(env, ast.NativeRep())
 	if err != nil {
 		return nil, wrong(filterKey, "%w", err)
@@ -111,14 +113,17 @@ func (*filterVars) Parent() cel.Activation { return nil }
 
 // ResolveName implements cel.Activation.
 func (v *filterVars) ResolveName(name string) (any, bool) {
-	c := v.c
+	c, opens := v.c, opensNothing
+	if at := strings.IndexByte(name, '@'); at >= 0 {
+		name, opens = name[:at], opening(name[at:])
+	}
 	switch name {
 	case "after":
-		return rowMap{row: c.After, large: &v.large, absentIsNull: c.Omitted == connectors.OmittedNull}, true
+		return rowMap{row: c.After, large: &v.large, opens: opens, absentIsNull: c.Omitted == connectors.OmittedNull}, true
 	case "before":
-		return rowMap{row: c.Before, large: &v.large}, true
+		return rowMap{row: c.Before, large: &v.large, opens: opens}, true
 	case "key":
-		return rowMap{row: c.Key, large: &v.large}, true
+		return rowMap{row: c.Key, large: &v.large, opens: opens}, true
 	case "headers":
 		return headersOf(c.Record), true
 	case "op":

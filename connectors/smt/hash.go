@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/internal/derived"
 	"sluice.io/sluice/connectors/schema"
 )
 
@@ -42,7 +43,7 @@ func newHash(columns []string, salt string) (editor, error) {
 		return p, nil
 	}
 	var known plans[plan]
-	var buf []byte
+	hash := &hasher{salt: salt}
 	return func(_ *connectors.Change, r connectors.Row) (connectors.Row, error) {
 		p, err := known.get(r.Shape, derive)
 		if err != nil || len(p.at) == 0 {
@@ -58,21 +59,52 @@ func newHash(columns []string, salt string) (editor, error) {
 			}
 		}
 		for _, i := range p.at {
-			buf = append(buf[:0], salt...)
 			if text, ok := rescued[i]; ok {
-				buf = append(buf, text...)
-			} else if v := &r.Values[i]; v.Str != "" && (v.Kind == schema.Long || v.Kind == schema.Double) { // a key's own characters
-				buf = append(buf, v.Str...)
-			} else if v.State == connectors.Present {
-				buf = appendText(buf, v)
-			} else {
-				continue
+				out.Values[i] = hash.value(connectors.Text(text))
+			} else if r.Values[i].State == connectors.Present {
+				out.Values[i] = hash.value(r.Values[i])
 			}
-			sum := sha256.Sum256(buf)
-			out.Values[i] = connectors.Text(hex.EncodeToString(sum[:]))
 		}
 		return out, nil
 	}, nil
+}
+
+// hasher masks values.
+type hasher struct {
+	salt string
+	buf  []byte
+}
+
+// value returns the mask of a present value.
+func (h *hasher) value(v connectors.Value) connectors.Value {
+	h.buf = append(h.buf[:0], h.salt...)
+	if v.Str != "" && (v.Kind == schema.Long || v.Kind == schema.Double) { // a key's own characters
+		h.buf = append(h.buf, v.Str...)
+	} else {
+		h.buf = appendText(h.buf, &v)
+	}
+	sum := sha256.Sum256(h.buf)
+	return connectors.Text(hex.EncodeToString(sum[:]))
+}
+
+// member returns the mask that a member would have as a column.
+func (h *hasher) member(m member) connectors.Value {
+	if m.inexact != "" {
+		return h.value(connectors.Text(m.inexact))
+	}
+	return h.value(m.value)
+}
+
+// addHiddenMembers compiles the paths in the lists of columns to include, exclude and mask.
+func (c *Chain) addHiddenMembers(config map[string]string) error {
+	for _, e := range []*memberEditor{newMemberEditor(including, list(config[includeKey])),
+		newMemberEditor(excluding, list(config[excludeKey])), newMemberEditor(masking, list(config[maskKey]))} {
+		if len(e.paths) > 0 {
+			e.delimiters, e.keys, e.hash = derived.Delimiters(config), list(config[keysKey]), &hasher{salt: config[saltKey]}
+			c.members = append(c.members, e.edit)
+		}
+	}
+	return nil
 }
 
 // appendText appends a value in the notation of SQL. The lengths of nested values separate their parts.

@@ -13,7 +13,7 @@ import (
 // copyShape returns a copy of s, to be changed.
 func copyShape(s *connectors.Shape) *connectors.Shape {
 	return &connectors.Shape{Names: slices.Clone(s.Names), Types: slices.Clone(s.Types), Forms: slices.Clone(s.Forms),
-		Declared: maps.Clone(s.Declared)}
+		Declared: maps.Clone(s.Declared), Record: s.Record}
 }
 
 // take appends column i of another shape to s, under a name.
@@ -64,7 +64,7 @@ func put(s *connectors.Shape, name string, t schema.Type) int {
 		return at
 	}
 	if d, ok := s.Declared[name]; ok {
-		s.Declared[name] = connectors.Declaration{Aliases: d.Aliases, Required: d.Required}
+		s.Declared[name] = connectors.Declaration{Aliases: d.Aliases, Required: d.Required, Lifted: d.Lifted, Members: d.Members}
 	}
 	if s.Types != nil {
 		s.Types[at] = t

@@ -96,7 +96,19 @@ func (c *Chain) addTypes(config map[string]string) error {
 			return t.conversion(typeAt(s, i)), nil
 		})
 	}))
+	if strings.Contains(config[TypesKey], ".") {
+		c.columns = append(c.columns, byTable(config[TypesKey], func(table string) editor { return retypingMembers(types, table) }))
+	}
 	return nil
+}
+
+// retypingMembers returns the editor that gives the members of structs their declared types.
+func retypingMembers(types []ColumnType, table string) editor {
+	e := newMemberEditor(retyping, typedPaths(types, table))
+	for _, path := range e.paths {
+		e.types = append(e.types, types[slices.IndexFunc(types, func(t ColumnType) bool { return inTable(t.Column, table) == path })])
+	}
+	return e.edit
 }
 
 // entryOfColumn returns the last entry that names a column of a source table.
@@ -266,10 +278,6 @@ func plainText(v connectors.Value, t *schema.Type) string {
 }
 
 func appendJSON(dst []byte, v connectors.Value, t *schema.Type) []byte {
-	quote := func(s string) {
-		b, _ := json.Marshal(s) // a string cannot fail
-		dst = append(dst, b...)
-	}
 	if v.State != connectors.Present {
 		return append(dst, "null"...)
 	}
@@ -277,7 +285,7 @@ func appendJSON(dst []byte, v connectors.Value, t *schema.Type) []byte {
 		if s := plainText(v, t); v.Kind < schema.String && json.Valid([]byte(s)) {
 			dst = append(dst, s...)
 		} else {
-			quote(s)
+			dst = append(dst, quote(s)...)
 		}
 		return dst
 	}
@@ -294,10 +302,10 @@ func appendJSON(dst []byte, v connectors.Value, t *schema.Type) []byte {
 		}
 		inner := elem(t)
 		if v.Kind == schema.Map {
-			quote(plainText(kids[i], nil))
+			dst = append(dst, quote(plainText(kids[i], nil))...)
 			dst = append(dst, ':')
 		} else if brackets == "{}" {
-			quote(t.Fields[i].Name)
+			dst = append(dst, quote(t.Fields[i].Name)...)
 			dst, inner = append(dst, ':'), &t.Fields[i].Type
 		}
 		dst = appendJSON(dst, kids[i+step-1], inner)
