@@ -2,6 +2,7 @@ package config
 
 import (
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -83,6 +84,35 @@ func (s *Sink) rawList(key string) (out []string) {
 func acrossColumnKeys(get func(string) value, fail func(key, reason string)) {
 	if len(get(HistoryColumnsKey).list) > 0 && get("silver.scd.type").num != 2 {
 		fail(HistoryColumnsKey, "only a history has versions: set silver.scd.type=2, or remove this property")
+	}
+}
+
+// otherFunction matches the partition transforms of other sinks and engines, which silver.partition.by does not have. Any other entry with
+// parentheses may be the name of a column.
+var otherFunction = regexp.MustCompile(`(?i)^(bucket|truncate|identity|void|hash|date|weeks?|quarters?|minutes?)\s*[(\[]|^\w+\s*\([^)]*$`)
+
+// checkPartitionFunctions refuses a function in silver.partition.by that would be taken for the name of a column.
+func (e *evaluation) checkPartitionFunctions() {
+	const key = "silver.partition.by"
+	if !e.defaults.accepted && slices.ContainsFunc(e.get(key).list, otherFunction.MatchString) {
+		e.fail(key, "the only functions are year, month, day and hour, each of one column. For buckets, partition by a computed column, "+
+			"such as silver.columns.computed={'bucket': int(after.id) % 16}")
+	}
+}
+
+// checkLiftedMembers refuses a column for a nested member that would show a part of a masked column.
+func (e *evaluation) checkLiftedMembers() {
+	if e.defaults.accepted {
+		return
+	}
+	masks := e.get("silver.columns.mask").list
+	for _, key := range []string{"silver.keys", "silver.sequence.by", "silver.partition.by", HistoryColumnsKey} {
+		for _, path := range smt.PartitionSources(e.get(key).list) {
+			if smt.Unmasks(masks, path) {
+				e.fail(key, path+" would reveal a part of a column that silver.columns.mask hides: mask single members instead of that column")
+				break
+			}
+		}
 	}
 }
 

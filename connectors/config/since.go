@@ -1,8 +1,11 @@
 package config
 
 import (
+	"maps"
 	"slices"
 	"strings"
+
+	"sluice.io/sluice/connectors/smt"
 )
 
 // Versions of the cluster's commands. A connector that needs one is refused until every node knows it, because an older node would ignore
@@ -78,8 +81,39 @@ func (r *Registry) MinVersion(props map[string]string) uint32 {
 			version = max(version, overridesVersion)
 		}
 		version = max(version, keys.find(key).minVersion(value), r.stageVersion(props, name))
+		if mayHavePath(key, value) {
+			version = max(version, nextVersion)
+		}
 	}
 	return version
+}
+
+// mayHavePath reports whether a property may name a nested member, which older nodes would take for a column that does not exist.
+func mayHavePath(key, value string) bool {
+	if !slices.Contains(smt.PathProperties(), key) {
+		return false
+	}
+	return strings.Contains(reference.ReplaceAllString(value, ""), ".") // the dots of a reference are not those of a path
+}
+
+// Introduced returns a copy of a new configuration for MinVersion. It lacks the dots of the names that the stored configuration has in the
+// same property: older nodes have accepted these as the names of columns, so the connector can still be changed during an upgrade.
+func Introduced(stored, props map[string]string) map[string]string {
+	out := maps.Clone(props)
+	for name, value := range props {
+		if !mayHavePath(PlainKey(name), value) {
+			continue
+		}
+		entries := strings.Split(value, ",")
+		for i, entry := range entries {
+			isEntry := func(old string) bool { return strings.TrimSpace(old) == strings.TrimSpace(entry) }
+			if slices.ContainsFunc(strings.Split(stored[name], ","), isEntry) {
+				entries[i] = strings.ReplaceAll(entry, ".", "_")
+			}
+		}
+		out[name] = strings.Join(entries, ",")
+	}
+	return out
 }
 
 // stageVersion returns the version of commands that a property of a converter, transform or predicate needs, or 0.

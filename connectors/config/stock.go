@@ -1,6 +1,10 @@
 package config
 
-import "strings"
+import (
+	"encoding/json"
+	"slices"
+	"strings"
+)
 
 // Plugins that ship with Kafka Connect, since configurations name them, and their keys.
 const (
@@ -13,6 +17,26 @@ const (
 	ConvertersPackage = "org.apache.kafka.connect.converters."
 	transformsPackage = "org.apache.kafka.connect.transforms."
 )
+
+// SchemaContent is the property of JsonConverter that has the Connect schema of all records.
+const SchemaContent = "schema.content"
+
+// checkSchemaContent refuses a schema.content that JsonConverter could not use.
+func (e *evaluation) checkSchemaContent() {
+	for _, name := range []string{"key.converter." + SchemaContent, "value.converter." + SchemaContent} {
+		content := e.resolved[name]
+		if e.defaults.accepted || content == nil || strings.TrimSpace(*content) == "" {
+			continue
+		}
+		var schema struct{ Type string }
+		if json.Unmarshal([]byte(*content), &schema) != nil || !slices.Contains(connectTypes, schema.Type) {
+			e.message(name, `it is not a schema of Kafka Connect, such as {"type":"struct","fields":[{"field":"id","type":"int64"}]}`)
+		}
+	}
+}
+
+var connectTypes = []string{"boolean", "int8", "int16", "int32", "int64", "float", "float32", "double", "float64", "string", "bytes",
+	"array", "map", "struct"}
 
 func key(name string, t Type, imp Importance, doc string) Definition {
 	return Definition{Name: name, Type: t, Importance: imp, Doc: doc, Required: true}
@@ -38,15 +62,16 @@ func stockPlugins() []Plugin {
 
 func stockConverters() []Plugin {
 	kind := key("converter.type", String, Low, "How this converter will be used.").checked(oneOf("key", "value", "header"))
+	content := optional(SchemaContent, String, High, nil, "A schema for all messages; schemas embedded in messages are then ignored.").in(
+		"Schemas", 2, "Schema Content")
+	content.needs(anyValue(nextVersion))
 	json := []Definition{
 		kind,
 		optional("schemas.enable", Boolean, High, text("true"), "Whether each key or value is an object of schema and payload.").in("Schemas", 0,
 			"Enable Schemas"),
 		optional("schemas.cache.size", Int, High, text("1000"), "Maximum number of cached schemas.").in("Schemas", 1,
 			"Schema Cache Size").checked(atLeast(0)),
-		optional("schema.content", String, High, nil, "A schema for all messages; schemas embedded in messages "+
-			"are then ignored.").in("Schemas", 2,
-			"Schema Content"),
+		content,
 		optional("decimal.format", String, Low, text("BASE64"), "How decimals are written: BASE64 or NUMERIC.").in("Serialization", 0,
 			"Decimal Format").checked(oneOfAnyCase("BASE64", "NUMERIC")),
 		optional("replace.null.with.default", Boolean, Low, text("true"), "Whether a null of a field that has a default becomes the default.").in(
