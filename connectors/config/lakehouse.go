@@ -42,6 +42,9 @@ func lakehousePlugin(version string) Plugin {
 			}
 			acrossKeys(e.get, e.shown, e.fail)
 			acrossColumnKeys(e.get, e.fail)
+			e.checkPartitionFunctions()
+			e.checkLiftedMembers()
+			e.checkSchemaContent()
 			e.topicOverrides()
 			e.transactions()
 		},
