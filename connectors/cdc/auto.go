@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/internal/derived"
 	"sluice.io/sluice/internal/recordkey"
 )
 
@@ -47,6 +48,7 @@ func NewAuto(reg *Registry, main string, o Options) (*Auto, error) {
 	if err != nil {
 		return nil, err
 	}
+	o.derived = derived.Of(o.Config)
 	return &Auto{reg: reg, opts: o, main: d, subs: map[string]connectors.Decoder{main: d}, found: map[foundKey]*Found{}}, nil
 }
 
@@ -75,7 +77,8 @@ func (a *Auto) Decode(dst []connectors.Change, rec *connectors.Record) ([]connec
 // other decodes a record that the main format refused with err.
 func (a *Auto) other(dst []connectors.Change, rec *connectors.Record, err error) ([]connectors.Change, error) {
 	f := Detect(rec)
-	if f.Format == "" && isRow(rec, a.opts) {
+	resemblesControl := f.Why == controlEvent && len(a.opts.KeyColumns()) > 0 // the main format has found that it is none
+	if (f.Format == "" || resemblesControl) && isRow(rec, a.opts) {
 		f.Format, f.Why = "debezium-flat", "it is a row, and the columns of its key are known"
 	}
 	if f.Format == "" {

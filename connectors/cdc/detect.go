@@ -75,6 +75,9 @@ const (
 	ifRows    = " If each record is a row, set silver.keys and rebuild."
 )
 
+// controlEvent is the Finding.Why of transaction boundaries, schema changes, heartbeats and notifications.
+const controlEvent = "it has the members of a Debezium control event"
+
 // flatHeader is the header in which ExtractNewRecordState names the operation, if add.headers asks for it.
 const flatHeader = "__op"
 
@@ -143,8 +146,9 @@ func Detect(rec *connectors.Record) Finding {
 		f.Format, f.Why = "cloudevents", "specversion and iodebeziumop are present"
 	case has(mOp) && object(mSource) && strings.Contains(texts[mSource], `"connector"`):
 		f.Format, f.Why = "debezium", "op and source.connector are present"
-	case has(mTableChanges), has(mStatus, mID, mEventCount), n == 1 && has(mTsMs), has(mAggregateType, mID, mType, mAdditionalData):
-		f.Format, f.Why = "debezium", "it has the members of a Debezium control event"
+	case has(mTableChanges) && object(mSource), n == 1 && has(mTsMs), has(mAggregateType, mID, mType, mAdditionalData),
+		has(mID, mEventCount) && (texts[mStatus] == `"BEGIN"` || texts[mStatus] == `"END"`):
+		f.Format, f.Why = "debezium", controlEvent
 	case has(mOpType, mSCN, mRowID) && !has(mPos):
 		f.Format, f.Why = "debezium-flat", "op_type, scn and row_id are present, as Confluent's Oracle CDC source writes them"
 	case has(mOpType, mTable) && (has(mPos) || has(mOpTs) || slices.Contains([]string{`"I"`, `"U"`, `"D"`, `"T"`}, texts[mOpType])):

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/internal/derived"
 	"sluice.io/sluice/internal/near"
 	"sluice.io/sluice/internal/recordkey"
 )
@@ -16,13 +17,14 @@ type keyNeed struct {
 	// always reports whether every record needs its key.
 	always  bool
 	columns []string // silver.keys
+	derived *derived.Columns
 }
 
 // keyNeedOf returns the need of a format. Rows have their own key under silver.keys, and a mapping's decoder refuses a record itself if
 // it needs the key. The key of an outbox record is data.
 func keyNeedOf(format string, o Options) keyNeed {
 	columns := o.KeyColumns()
-	return keyNeed{columns: columns, always: format == "outbox" || format != "generic" && len(columns) == 0}
+	return keyNeed{columns: columns, derived: derived.Of(o.Config), always: format == "outbox" || format != "generic" && len(columns) == 0}
 }
 
 // spares reports whether changes that were decoded with unreadKey are all that their record means.
@@ -36,7 +38,7 @@ func (n keyNeed) spares(changes []connectors.Change, key []byte) bool {
 			row = c.Before
 		}
 		return c.Kind == connectors.RowChange && slices.ContainsFunc(n.columns, func(name string) bool {
-			return row.IsZero() || near.Index(row.Shape.Names, name) < 0
+			return row.IsZero() || near.Index(row.Shape.Names, name) < 0 && !n.derived.MayAdd(row.Shape.Names, name)
 		})
 	})
 }

@@ -6,6 +6,7 @@ import (
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/events"
+	"sluice.io/sluice/connectors/internal/derived"
 	"sluice.io/sluice/internal/notice"
 )
 
@@ -52,6 +53,8 @@ type Options struct {
 	Keys events.Keys
 	// Notices takes what the operator must know about records that decode without an error. It may be nil.
 	Notices notice.Board
+
+	derived *derived.Columns // those of Config; NewAuto sets it
 }
 
 // KeyColumns returns the columns that silver.keys names.

@@ -26,6 +26,9 @@ func isRow(rec *connectors.Record, o Options) bool {
 	keys, n := o.KeyColumns(), 0
 	for i, k := range keys {
 		t := column(value, k)
+		if t == "" && o.derived.MayAdd(memberNames(value), k) {
+			t = k // its value is not known yet
+		}
 		if t == "" {
 			t = keyPart(key, keys, i)
 			if t == "" || hides(value, k) {
@@ -73,6 +76,13 @@ func column(object, name string) string {
 		return texts[i]
 	}
 	return ""
+}
+
+func memberNames(object string) (names []string) {
+	for name := range js.Members(object) {
+		names = append(names, name)
+	}
+	return names
 }
 
 // keyText returns the record's key without its schema.
@@ -125,7 +135,7 @@ func hides(value, column string) bool {
 func lacksKey(rec *connectors.Record, o Options) string {
 	value := payload(valueText(rec))
 	for _, k := range o.KeyColumns() {
-		if strings.HasPrefix(value, "{") && column(value, k) == "" {
+		if strings.HasPrefix(value, "{") && column(value, k) == "" && !o.derived.MayAdd(memberNames(value), k) {
 			return k
 		}
 	}

@@ -18,7 +18,7 @@ import (
 // stock returns the converters that ship with Kafka Connect and need no other service.
 func stock() map[string]NewConverter {
 	m := map[string]NewConverter{
-		config.JSONConverter:      func(config.Converter, bool) (Converter, error) { return nil, nil },
+		config.JSONConverter:      newJSON,
 		config.StringConverter:    newText,
 		config.ByteArrayConverter: newBytes,
 	}

@@ -19,12 +19,14 @@ func (d *Decoder) control(c *connectors.Change, rec *connectors.Record, sch *com
 		name = sch.root.Name
 	}
 	onlyTime := e.members == 1 && e.text[envTsMs] != ""
+	// A row may have an id and a status too, and with silver.keys even one that has a count of events is expected to be a row.
+	counted := e.has(envEventCount) && (d.table == nil || e.has(envDataCollections))
 	switch {
 	case strings.HasSuffix(name, ".Heartbeat"), onlyTime && strings.HasPrefix(rec.Topic, heartbeatPrefix), onlyTime && serverKey(rec):
 		c.ControlKind = connectors.Heartbeat
 	case strings.HasSuffix(name, ".TransactionMetadataValue"), isTxStatus(e.text[envStatus]) && strings.HasPrefix(e.text[envID], `"`) &&
 		e.only(envStatus, envID, envEventCount, envDataCollections, envTsMs) &&
-		(e.has(envEventCount) || strings.HasSuffix(rec.Topic, ".transaction")): // a row may have an id and a status, too
+		(counted || strings.HasSuffix(rec.Topic, ".transaction")):
 		if !isTxStatus(e.text[envStatus]) {
 			return connectors.Poison(connectors.ClassUnknown, "a transaction's status is %s", e.text[envStatus])
 		}

@@ -20,6 +20,7 @@ import (
 	"sluice.io/sluice/connectors/cdc/debezium"
 	"sluice.io/sluice/connectors/cdc/internal/event"
 	"sluice.io/sluice/connectors/cdc/internal/js"
+	"sluice.io/sluice/connectors/internal/derived"
 	"sluice.io/sluice/connectors/schema"
 )
 
@@ -81,6 +82,7 @@ type Decoder struct {
 	prefix    string
 	connector string
 	plans     map[planKey]*plan
+	derived   *derived.Columns
 	added     map[addedColumn]*connectors.Shape
 }
 
@@ -101,7 +103,7 @@ func New(o cdc.Options) (*Decoder, error) {
 		return nil, err
 	}
 	return &Decoder{Reader: e, inner: inner, prefix: e.Setting("format.flat.prefix", "__"), connector: e.Setting("format.flat.connector", ""),
-		plans: map[planKey]*plan{}}, nil
+		plans: map[planKey]*plan{}, derived: derived.Of(o.Config)}, nil
 }
 
 // Decode implements connectors.Decoder.
@@ -207,7 +209,7 @@ func (d *Decoder) split(full connectors.Row, meta map[string]connectors.Value, m
 		if len(d.plans) > 512 {
 			clear(d.plans)
 		}
-		p = &plan{meta: make([]string, len(full.Shape.Names)), out: &connectors.Shape{Declared: full.Shape.Declared}}
+		p = &plan{meta: make([]string, len(full.Shape.Names)), out: &connectors.Shape{Declared: full.Shape.Declared, Record: full.Shape.Record}}
 		oracle, flattened := ofOracleCDC(full.Shape), key.marked || d.flattened(full.Shape)
 		for i, n := range full.Shape.Names {
 			if oracle && oracleCDC[n] != "" {

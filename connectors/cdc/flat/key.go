@@ -25,7 +25,7 @@ func (d *Decoder) withKey(row, key connectors.Row, sent string) connectors.Row {
 		return row
 	}
 	for _, name := range d.Keys {
-		if near.Index(row.Shape.Names, name) >= 0 {
+		if near.Index(row.Shape.Names, name) >= 0 || d.derived.MayAdd(row.Shape.Names, name) {
 			continue
 		}
 		if i := near.Index(key.Shape.Names, name); i >= 0 {
@@ -61,7 +61,7 @@ func (d *Decoder) shapeWith(s *connectors.Shape, name string, v connectors.Value
 		return out
 	}
 	k.name = strings.Clone(name)
-	out := &connectors.Shape{Names: append(slices.Clip(s.Names), k.name), Declared: s.Declared}
+	out := &connectors.Shape{Names: append(slices.Clip(s.Names), k.name), Declared: s.Declared, Record: s.Record}
 	if s.Types != nil {
 		out.Types = append(slices.Clip(s.Types), t)
 	}

@@ -12,6 +12,7 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/cdc/registry"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/internal/fieldid"
 	"sluice.io/sluice/internal/pgcolumn"
 )
 
@@ -278,7 +279,7 @@ func (t *Type) binary(n *node) error {
 func (t *Type) structure(n *node, depth int, left *int) error {
 	t.Fields = make([]Field, len(n.Fields))
 	t.index = make(map[string]int, len(n.Fields))
-	t.Shape = &connectors.Shape{Names: make([]string, len(n.Fields)), Types: make([]schema.Type, len(n.Fields))}
+	t.Shape = &connectors.Shape{Names: make([]string, len(n.Fields)), Types: make([]schema.Type, len(n.Fields)), Record: n.Name}
 	fields := make([]schema.Field, len(n.Fields))
 	for i := range n.Fields {
 		f := &n.Fields[i]
@@ -300,7 +301,7 @@ func (t *Type) structure(n *node, depth int, left *int) error {
 			}
 			t.Shape.Forms[i] = form
 		}
-		fields[i] = schema.Field{Name: name, Type: ft.T, Nullable: ft.Optional}
+		fields[i] = schema.Field{Name: name, Type: ft.T, Nullable: ft.Optional, Metadata: fieldid.Metadata(f.Aliases)}
 		// before and after have the same type, so their rows share a shape
 		if i > 0 && ft.IsStruct() {
 			if prev := t.Fields[i-1].Type; prev.IsStruct() && prev.Name == ft.Name && prev.T.Equal(ft.T) {

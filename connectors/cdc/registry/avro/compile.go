@@ -44,6 +44,7 @@ const (
 	opAsText   // the JSON of the type inside, as a string
 	opPlain    // the type inside, within such JSON, where no schema explains it
 	opAgain    // a record within itself
+	opPresent  // a nested record without fields
 )
 
 // node is a step of a program.
@@ -231,6 +232,10 @@ func (c *compiler) record(m *made, d *definition) error {
 	n.op, n.min, s.Type = opRecord, 0, "struct"
 	if s.Name == "" && !strings.HasPrefix(d.name, confluent+"ConnectDefault") {
 		s.Name = d.name
+	}
+	// Kafka Connect's converter names its records. Its empty ones are documents of MongoDB, which become columns when they get fields.
+	if len(d.fields) == 0 && c.text != nil && len(c.open) > 1 && d.prop("connect.name") == "" {
+		n.op, s.Fields = opPresent, connect.PresentFields()
 	}
 	for i, f := range d.fields {
 		x, err := c.compile(f.def)

@@ -129,6 +129,8 @@ func (r *run) value(n *node) bool {
 		return ok
 	case opRecord:
 		return r.record(n)
+	case opPresent:
+		r.out = append(r.out, connect.Present...)
 	case opNull:
 		r.out = append(r.out, "null"...)
 	case opBoolean:

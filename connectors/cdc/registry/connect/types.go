@@ -19,3 +19,12 @@ const (
 	// Unsigned has 64 bits without sign.
 	Unsigned = "sluice.Unsigned"
 )
+
+// Present is the value of a nested record or message without fields. Parquet cannot store an empty struct, so it gets a member that is
+// always true. Fields that a later schema adds become further members.
+const Present = `{"_present":true}`
+
+// PresentFields returns the fields of the struct whose value is Present.
+func PresentFields() []*Schema {
+	return []*Schema{{Type: "boolean", Optional: true, Field: "_present"}}
+}

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"sluice.io/sluice/connectors/cdc/registry/connect"
+	"sluice.io/sluice/internal/fieldid"
 )
 
 // op is the way in which a value is read.
@@ -49,6 +50,7 @@ type node struct {
 	wire   protowire.Type
 	zero   string // text of a missing value that has no presence
 	scale  int    // of opDecimal
+	empty  string // the text of opEmptyStruct
 	fields []field
 	// merges reports whether several values of a field that is not repeated are one.
 	merges bool
@@ -106,6 +108,7 @@ func Compile(text string, imports map[string]string, message string) (*Program, 
 	if isEnvelope(m) {
 		c.timestamp = connect.MicroTimestamp
 	}
+	c.converted = isConverted(m)
 	x, err := c.message(m, nil)
 	if err != nil {
 		return nil, fmt.Errorf("the Protobuf schema: %w", err)
@@ -126,6 +129,7 @@ type compiler struct {
 	timestamp string // the Connect type of google.protobuf.Timestamp
 	done      map[protoreflect.FullName]*made
 	open      map[protoreflect.FullName]*made // being compiled
+	converted bool                            // see isConverted
 	// text compiles the values that a column holds as JSON text. It has no such compiler itself.
 	text *compiler
 }
@@ -141,6 +145,24 @@ func isEnvelope(m protoreflect.MessageDescriptor) bool {
 	has := func(name protoreflect.Name) bool { return m.Fields().ByName(name) != nil }
 	return m.Name() == "Envelope" && has("before") && has("after") && has("source") && has("op")
 }
+
+// isConverted reports whether Kafka Connect's converter has derived m from the columns of a table. It numbers them by their position, so
+// a number does not identify a field.
+func isConverted(m protoreflect.MessageDescriptor) bool {
+	return isEnvelope(m) || m.Name() == "Value" || m.Name() == "Key" || strings.HasPrefix(string(m.Name()), "ConnectDefault")
+}
+
+// member returns s as a field of a message, with the identifier that the field keeps when it is renamed.
+func (c *compiler) member(s *connect.Schema, name string, m protoreflect.MessageDescriptor, number, encoding int) *connect.Schema {
+	s = s.As(name)
+	if !c.converted {
+		s.Aliases = []string{fieldid.New(string(m.FullName()), number, encoding)}
+	}
+	return s
+}
+
+// oneofEncoding is the encoding in the identifier of a oneof, which has the number of its first field. It is not one of Protobuf's.
+const oneofEncoding = 7
 
 func scalar(o op, wire protowire.Type, zero, typ string) *made {
 	return &made{&node{op: o, wire: wire, zero: zero}, &connect.Schema{Type: typ}}
@@ -202,7 +224,10 @@ func (c *compiler) message(m protoreflect.MessageDescriptor, params map[string]s
 func (c *compiler) members(x *made, m protoreflect.MessageDescriptor) error {
 	fields := m.Fields()
 	if fields.Len() == 0 {
-		x.node.op = opEmptyStruct
+		x.node.op, x.node.empty = opEmptyStruct, "{}"
+		if c.text != nil && len(c.open) > 1 && !c.converted { // it is stored as a struct
+			x.node.empty, x.schema.Fields = connect.Present, connect.PresentFields()
+		}
 		return nil
 	}
 	if fields.Len() > 5000 {
@@ -225,20 +250,20 @@ func (c *compiler) members(x *made, m protoreflect.MessageDescriptor) error {
 		o := d.ContainingOneof()
 		if o == nil || o.IsSynthetic() {
 			x.node.shown = append(x.node.shown, member{text: between(len(x.node.shown)) + connect.Quote(f.name) + ":", field: i})
-			x.schema.Fields = append(x.schema.Fields, s.As(f.name))
+			x.schema.Fields = append(x.schema.Fields, c.member(s, f.name, m, int(f.number), int(f.node.wire)))
 			continue
 		}
 		group := oneofs[o.FullName()]
 		if group == nil { // at the place of its first member
 			name := string(o.Name()) + "_" + strconv.Itoa(o.Index())
-			group = (&connect.Schema{Type: "struct", Optional: true}).As(name)
+			group = c.member(&connect.Schema{Type: "struct", Optional: true}, name, m, int(f.number), oneofEncoding)
 			oneofs[o.FullName()], places[o.FullName()] = group, len(x.node.shown)
 			x.node.shown = append(x.node.shown, member{text: between(len(x.node.shown)) + connect.Quote(name) + ":", field: -1})
 			x.schema.Fields = append(x.schema.Fields, group)
 		}
 		at := &x.node.shown[places[o.FullName()]]
 		at.oneof = append(at.oneof, member{text: between(len(at.oneof)) + connect.Quote(f.name) + ":", field: i})
-		group.Fields = append(group.Fields, s.OrNull().As(f.name))
+		group.Fields = append(group.Fields, c.member(s.OrNull(), f.name, m, int(f.number), int(f.node.wire)))
 	}
 	return nil
 }
@@ -269,7 +294,7 @@ func (c *compiler) field(d protoreflect.FieldDescriptor) (field, *connect.Schema
 		s.Fields[0].Field == "key" && s.Fields[1].Field == "value" { // Confluent's converter writes maps as such lists
 		key, value := s.Fields[0].As(""), s.Fields[1].As("")
 		f.entry, f.pairs = x.node, key.Type != "string"
-		key.Optional = false
+		key.Optional, key.Aliases, value.Aliases = false, nil, nil
 		return f, &connect.Schema{Type: "map", Keys: key, Values: value}, nil
 	}
 	return f, &connect.Schema{Type: "array", Items: s}, nil

@@ -82,7 +82,7 @@ func (r *run) message(n *node, in []byte) bool {
 	switch n.op {
 	case opMessage:
 	case opEmptyStruct:
-		r.out = append(r.out, "{}"...)
+		r.out = append(r.out, n.empty...)
 		return true
 	case opAsText, opPlain:
 		from := len(r.out)
