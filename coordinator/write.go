@@ -238,7 +238,7 @@ func (c *Coordinator) putOnLeader(ctx context.Context, cmd *raftv1.Command, put 
 			return state.Result{}, err
 		}
 	}
-	cmd.MinVersion = max(cmd.MinVersion, c.needs(candidate))
+	cmd.MinVersion = max(cmd.MinVersion, c.needsAfter(old, candidate))
 	if exists {
 		c.keepUnaffected(cmd, old, candidate)
 	}
@@ -266,6 +266,14 @@ func (c *Coordinator) needs(k ownership.Connector) uint32 {
 		return 1
 	}
 	return c.opts.Needs(k.Config)
+}
+
+// needsAfter is like needs for a connector that replaces another, which may be the zero Connector.
+func (c *Coordinator) needsAfter(old, next ownership.Connector) uint32 {
+	if c.opts.Introduced != nil {
+		next.Config = c.opts.Introduced(old.Config, next.Config)
+	}
+	return c.needs(next)
 }
 
 func (c *Coordinator) validate(ctx context.Context, candidate ownership.Connector) error {
@@ -303,7 +311,7 @@ func (c *Coordinator) patchOnLeader(ctx context.Context, p *peerv1.PatchConnecto
 	if err := c.validate(ctx, next); err != nil {
 		return state.Result{}, err
 	}
-	cmd := &raftv1.Command{RequestId: p.GetRequestId(), MinVersion: c.needs(next),
+	cmd := &raftv1.Command{RequestId: p.GetRequestId(), MinVersion: c.needsAfter(old, next),
 		Body: &raftv1.Command_PutConnector{PutConnector: &raftv1.PutConnector{
 			Name: p.GetName(), Config: state.ConfigToProto(next.Config), Mode: raftv1.PutConnector_MODE_REPLACE, IfVersion: old.Version,
 		}}}

@@ -210,7 +210,7 @@ func Start(ctx context.Context, o Options) (_ *Node, err error) {
 		NodeID: s.NodeID, DataDir: s.DataDir, PeerListen: s.PeerListen, PeerAdvertised: s.PeerAdvertised, RESTAdvertised: rest,
 		Join: s.ClusterJoin, TLS: s.PeerTLS, Secret: s.ClusterSecret, PreviousSecret: s.PreviousClusterSecret, Version: o.Version,
 		Discovery: discovery{n}, Zone: s.NodeZone, Fitness: n.fitness, OthersReach: n.noteOthersReach, Recorded: n.recordedClusters,
-		Validate: n.validate, Needs: n.connectors.MinVersion, Unaffected: n.connectors.Unaffected,
+		Validate: n.validate, Needs: n.connectors.MinVersion, Introduced: config.Introduced, Unaffected: n.connectors.Unaffected,
 		Logger: n.loggers.Logger("coordinator"), Listen: listen, Dial: standin.Or[standin.Dial](ctx, nil),
 		Usage: n.usage, Refused: n.refused, Figures: n.figures, Work: n.work, Placement: n.connectors.Placement, Indexes: n.keyIndexes,
 		Undisputed:  n.undisputed,
