@@ -38,7 +38,7 @@ func (m *Merger) policy() evolve.Policy {
 		include = slices.Concat(include, c.SilverPartitionBy) // files are laid out by their values
 	}
 	p := evolve.Policy{Add: c.EvolveAdd, Widen: c.EvolveWiden, Drop: c.EvolveDrop, Type: c.EvolveType,
-		Include: include, Exclude: c.SilverColumnsExclude, Partition: c.SilverPartitionBy,
+		Include: include, IncludedMembers: c.SilverColumnsInclude, Exclude: c.SilverColumnsExclude, Partition: c.SilverPartitionBy,
 		Named:       slices.Concat(c.SilverKeys, c.SilverSequenceBy, c.SilverPartitionBy),
 		Identity:    func(source string) bool { return !m.Keyed() || slices.Contains(m.Keys, source) },
 		CarryAbsent: c.CDCAbsent == "unchanged" || c.CDCAbsent == "" && c.Format == "goldengate", MayWiden: m.mayWiden}

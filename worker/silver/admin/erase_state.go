@@ -41,7 +41,7 @@ func originsOf(st *state.State, key fold.Hash, e *state.Event) (out []Origin) {
 		return out
 	}
 	for _, t := range st.Topics {
-		r := connectors.Record{Topic: t.Name, Partition: int32(e.Stamp.Part & fold.PartitionMask), Offset: e.Stamp.Off}
+		r := connectors.Record{Topic: t.Name, Partition: e.Stamp.Partition(), Offset: e.Stamp.Off}
 		out = append(out, Origin{Key: key, Event: r.EventID(), Us: e.TsUs})
 	}
 	return out

@@ -132,7 +132,7 @@ func hasCarried(text string, own Event, has func(Event) bool) bool {
 		if err != nil || stamp == (fold.Stamp{}) {
 			continue
 		}
-		e := Event{Topic: own.Topic, Partition: int32(stamp.Part & fold.PartitionMask), Offset: stamp.Off}
+		e := Event{Topic: own.Topic, Partition: stamp.Partition(), Offset: stamp.Off}
 		later := e.Partition == own.Partition && e.Offset > own.Offset
 		if !later && !has(e) {
 			return false

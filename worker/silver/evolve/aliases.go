@@ -68,7 +68,8 @@ func (c *Columns) Spell(sh *connectors.Shape) *connectors.Shape {
 			continue
 		}
 		if out == sh {
-			out = &connectors.Shape{Names: slices.Clone(sh.Names), Types: sh.Types, Forms: sh.Forms, Declared: maps.Clone(sh.Declared)}
+			out = &connectors.Shape{Names: slices.Clone(sh.Names), Types: sh.Types, Forms: sh.Forms, Declared: maps.Clone(sh.Declared),
+				Record: sh.Record}
 		}
 		out.Names[i] = source
 		if declared {
@@ -190,4 +191,16 @@ func (c *Columns) Calls(names []string, source string, sh *connectors.Shape) boo
 // Wants reports whether the policy lets a column of sh into the table.
 func (c *Columns) Wants(source string, sh *connectors.Shape) bool {
 	return !c.leftOut(source, false, sh)
+}
+
+// Parents returns the names of the columns that may contain the nested members in a list.
+func Parents(names []string) (parents []string) {
+	for _, name := range names {
+		for i := range len(name) {
+			if name[i] == '.' {
+				parents = append(parents, name[:i])
+			}
+		}
+	}
+	return parents
 }

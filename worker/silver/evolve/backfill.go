@@ -21,6 +21,8 @@ type Backfill struct {
 	Us       int64  `json:"us"`
 	// Always reports whether newer events without the column get the value too: they are from writers that lag behind.
 	Always bool `json:"always,omitempty"`
+	// Record is the name of the record type that declares the default, if newer events of other types must not get it.
+	Record string `json:"record,omitempty"`
 	// Pending reports whether stored rows still lack the value.
 	Pending bool `json:"pending,omitempty"`
 }

@@ -40,6 +40,8 @@ type Policy struct {
 	Type string
 	// Include and Exclude name source columns; an empty Include means all.
 	Include, Exclude []string
+	// IncludedMembers has those of Include that may be paths of nested members.
+	IncludedMembers []string
 	// Identity, if set, reports whether a column identifies rows. Such columns are always kept.
 	Identity func(source string) bool
 	// Partition lists the source columns that the table is partitioned by.
@@ -250,10 +252,16 @@ func (c *Columns) wanted(name string, key bool, sh *connectors.Shape) bool {
 	if key {
 		return true
 	}
-	if len(c.policy.Include) > 0 && !c.Calls(c.policy.Include, name, sh) {
+	if len(c.policy.Include) > 0 && !c.Calls(c.policy.Include, name, sh) && !c.hasIncludedMember(name, sh) {
 		return false
 	}
 	return len(c.policy.Exclude) == 0 || !c.Calls(c.policy.Exclude, name, sh)
+}
+
+// hasIncludedMember reports whether a column of sh, which may be nil, was reduced to the nested members that the policy includes.
+func (c *Columns) hasIncludedMember(name string, sh *connectors.Shape) bool {
+	included := func(m connectors.Member) bool { return slices.Contains(c.policy.IncludedMembers, m.Path) }
+	return sh != nil && slices.ContainsFunc(sh.Declared[name].Members, included)
 }
 
 // leftOut reports whether a column's values are dropped. The table may still have the column, if it was excluded later. Columns

@@ -10,6 +10,7 @@ import (
 	"sluice.io/sluice/connectors/columnar"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/internal/colname"
+	"sluice.io/sluice/internal/fieldid"
 )
 
 // The columns that silver adds to those of the source.
@@ -98,7 +99,7 @@ func remember(f *schema.Field, source string) {
 }
 
 // members returns, for each member of the source struct, the index of the matching table member, or -1. Exact names match
-// first; the remaining members are matched ignoring case.
+// first; the remaining members are matched by their Protobuf numbers, and then ignoring case.
 func members(table, source []schema.Field) []int {
 	out := make([]int, len(source))
 	taken := make([]bool, len(table))
@@ -106,10 +107,10 @@ func members(table, source []schema.Field) []int {
 	for k := range table {
 		names[k] = SourceName(&table[k])
 	}
-	find := func(equal func(a, b string) bool) {
+	find := func(matches func(k, i int) bool) {
 		for i := range source {
 			for k := 0; k < len(table) && out[i] < 0; k++ {
-				if !taken[k] && equal(names[k], source[i].Name) {
+				if !taken[k] && matches(k, i) {
 					out[i], taken[k] = k, true
 				}
 			}
@@ -118,8 +119,12 @@ func members(table, source []schema.Field) []int {
 	for i := range out {
 		out[i] = -1
 	}
-	find(func(a, b string) bool { return a == b })
-	find(strings.EqualFold)
+	find(func(k, i int) bool { return names[k] == source[i].Name })
+	find(func(k, i int) bool {
+		id := fieldid.Of(source[i].Metadata)
+		return id != "" && id == fieldid.Of(table[k].Metadata)
+	})
+	find(func(k, i int) bool { return strings.EqualFold(names[k], source[i].Name) })
 	return out
 }
 

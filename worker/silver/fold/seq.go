@@ -13,7 +13,7 @@ import (
 
 // Seq is the sequence of a change as stored in column _cdc_sequence:
 //
-//	epoch u32 | Position | generation and partition u32 | offset u64
+//	epoch u32 | Position | generation and stream u32 | offset u64
 //
 // All fields are big-endian, so bytes.Compare orders the changes of one source. The generation is the upper 12 bits of the third field:
 //
@@ -26,9 +26,9 @@ type Seq string
 const (
 	seqEpoch = 4
 	seqTail  = 12
-	// PartitionBits is the number of low bits in the third field of a Seq that hold the Kafka partition.
+	// PartitionBits is the number of low bits in the third field of a Seq that hold the stream.
 	PartitionBits = 20
-	// PartitionMask extracts the Kafka partition from the third field.
+	// PartitionMask extracts the stream from the third field.
 	PartitionMask = 1<<PartitionBits - 1
 	// MaxGeneration is the highest generation that a Seq can hold. The generation saturates there.
 	MaxGeneration = 1<<(32-PartitionBits) - 1
@@ -44,14 +44,15 @@ type Stamp struct {
 	Pos   string
 	Off   int64
 	Epoch uint32
-	// Part is generation<<PartitionBits | partition.
+	// Part is generation<<PartitionBits | stream. See Stream.
 	Part uint32
 	// Exact reports whether an equal position means the same event.
 	Exact bool
 	// Lifted reports whether Pos is borrowed from the preceding change (see Lift). The stamp sorts directly after that change, and Pos
 	// does not identify its transaction.
 	Lifted bool
-	// Ts is the time of a change without a position, in µs, or 0 if unknown. It is stored in _cdc_timestamp, not in the Seq.
+	// Ts is the time of the change in µs, or 0 if unknown. It matters only if one of two changes has no position. It is stored in
+	// _cdc_timestamp, not in the Seq.
 	Ts int64
 }
 
@@ -120,7 +121,7 @@ func be32(s string) uint32 {
 //   - If both have a position, it decides, and a lifted change follows the one it borrows from. Unless one is exact, ties go by
 //     generation, partition and offset (D5).
 //   - If neither has one, the offset decides within a partition. Across partitions (a key moves when their number changes) a recreated
-//     topic follows the former one (package generation). Otherwise the time decides, then generation and partition.
+//     topic follows the former one (package generation). Otherwise, and across topics, the time decides, then generation and stream.
 //   - If only one has, a snapshot row without a position is the older. Other changes compare as if neither had one.
 func Compare(a, b Stamp) int {
 	if a.Epoch != b.Epoch {
@@ -157,17 +158,20 @@ func Compare(a, b Stamp) int {
 
 // compareOffsets orders two stamps without their positions, as described at Compare (D5).
 func compareOffsets(a, b Stamp) int {
-	if a.Part&PartitionMask != b.Part&PartitionMask {
-		if order := cmp.Compare(generation.Floor(a.Off), generation.Floor(b.Off)); order != 0 {
-			return order
-		}
-		if a.Ts != b.Ts && a.Ts != 0 && b.Ts != 0 && !a.Unranked() && !b.Unranked() {
-			return cmp.Compare(a.Ts, b.Ts)
-		}
-		return cmp.Compare(a.Part, b.Part)
+	if a.Stream() == b.Stream() {
+		return cmp.Compare(a.Off, b.Off)
 	}
-	return cmp.Compare(a.Off, b.Off)
+	if order := cmp.Compare(generation.Floor(a.Off), generation.Floor(b.Off)); order != 0 && a.topic() == b.topic() {
+		return order
+	}
+	timed := a.Ts != 0 && b.Ts != 0 && !a.Unranked() && !b.Unranked()
+	if timed && a.Ts != b.Ts && !(a.hasOwnPosition() && b.hasOwnPosition()) {
+		return cmp.Compare(a.Ts, b.Ts)
+	}
+	return cmp.Compare(a.Part, b.Part)
 }
+
+func (s Stamp) hasOwnPosition() bool { return s.Pos != "" && !s.Lifted }
 
 // Lift returns s with the position of prev, the preceding change of its key. This keeps the order total: the result sorts
 // directly after prev, and a repeat of an older positioned event stays older. Lift returns s unchanged if it has a position, is unranked

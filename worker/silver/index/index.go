@@ -40,6 +40,16 @@ type Grave struct {
 	AtMs int64
 }
 
+// TimedStamp returns the stamp of the delete. If that has no position, it gets the Kafka time, by which it is ordered among the changes
+// of other partitions and topics.
+func (g *Grave) TimedStamp() fold.Stamp {
+	st := g.Stamp
+	if st.Pos == "" {
+		st.Ts = max(g.AtMs, 0) * 1000
+	}
+	return st
+}
+
 // graveyard holds the in-memory tombstones of a shard.
 type graveyard struct {
 	graves []Grave

@@ -80,7 +80,7 @@ func (m *Rows) OtherKey(key connectors.Row) string {
 
 // SaltFingerprint returns the value of table.PropSalt. It is empty if the table has no masked column.
 func (m *Rows) SaltFingerprint() string {
-	masks := m.Config.SilverColumnsMask
+	masks := slices.Concat(m.Config.SilverColumnsMask, evolve.Parents(m.Config.SilverColumnsMask))
 	masked := func(c evolve.Column) bool { return m.Columns.Calls(masks, c.Source, nil) }
 	if len(masks) == 0 || !slices.ContainsFunc(m.Columns.Source, masked) {
 		return ""

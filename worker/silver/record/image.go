@@ -121,6 +121,9 @@ func (r *ImageReader) Version(row int) (v fold.Version, err error) {
 		if err != nil {
 			return v, fmt.Errorf("%s: %w", evolve.ColEndSequence, err)
 		}
+		if v.End.Pos == "" {
+			v.End.Ts = v.EndUs
+		}
 	}
 	return v, nil
 }

@@ -61,7 +61,7 @@ func PutTombstone(x *index.Index, h fold.Hash, g index.Grave) {
 	switch e, ok, _ := x.Table.Get(h); {
 	case !ok:
 		x.Insert(x.Bury(h, g))
-	case e.File == index.Dead && fold.Compare(x.Grave(e).Stamp, g.Stamp) < 0:
+	case e.File == index.Dead && fold.Compare(x.Grave(e).TimedStamp(), g.TimedStamp()) < 0:
 		x.Rebury(e, g)
 	}
 }

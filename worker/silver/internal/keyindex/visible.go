@@ -27,8 +27,8 @@ func (l *lake) Each(h fold.Hash, f func(index.Entry) bool) {
 		if !e.Gone() {
 			hasRow, goOn = true, f(e)
 		} else if !hasRow {
-			if g := l.rows.Grave(e); !newest.Gone() || fold.Compare(stamp, g.Stamp) < 0 {
-				newest, stamp = e, g.Stamp
+			if g := l.rows.Grave(e); !newest.Gone() || fold.Compare(stamp, g.TimedStamp()) < 0 {
+				newest, stamp = e, g.TimedStamp()
 			}
 		}
 		return goOn

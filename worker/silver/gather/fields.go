@@ -1,0 +1,149 @@
+package gather
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/internal/fieldid"
+	"sluice.io/sluice/internal/notice"
+	"sluice.io/sluice/worker/internal/succession"
+	"sluice.io/sluice/worker/silver/state"
+)
+
+// A renamed Protobuf field continues its column, but masks and exclusions go by names. So a table remembers the identifiers of the fields
+// that it hides, and waits if one of them arrives under a name that is not listed.
+
+// hiddenFieldsFinding has the hidden fields as pairs of an identifier and the listed name. Its subject is the property. It is no notice.
+const hiddenFieldsFinding = "hidden-fields"
+
+// numberedShapes has the shapes of a merge whose fields have identifiers, if the table hides columns.
+type numberedShapes struct {
+	numbered   []*connectors.Shape
+	lastFields *connectors.Shape
+}
+
+// field is a column or a nested member. id has the identifiers of the field and of those that contain it.
+type field struct{ id, path string }
+
+// noteFields records the shape of a change, which must still have the names of its own schema.
+func (w *Gatherer) noteFields(c *connectors.Change) {
+	conf, shape := w.Table.Config, c.After.Shape
+	if shape == w.lastFields || shape == nil || w.Merged || len(conf.SilverColumnsMask)+len(conf.SilverColumnsExclude) == 0 {
+		return
+	}
+	w.lastFields = shape
+	hasID := func(name string) bool { return fieldid.Among(shape.Declared[name].Aliases) != "" }
+	if slices.ContainsFunc(shape.Names, hasID) && !slices.Contains(w.numbered, shape) {
+		w.numbered = append(w.numbered, shape)
+	}
+}
+
+// CheckRenamedFields sets w.Conflict if a hidden field has got a visible name. Call it after the last Add.
+func (w *Gatherer) CheckRenamedFields() {
+	if len(w.numbered) > 0 {
+		w.checkFields("silver.columns.mask", w.Table.Config.SilverColumnsMask)
+		w.checkFields("silver.columns.exclude", w.Table.Config.SilverColumnsExclude)
+	}
+}
+
+func (w *Gatherer) checkFields(setting string, names []string) {
+	if len(names) == 0 || w.Conflict != nil {
+		return
+	}
+	var hidden []field
+	stored, _ := w.State.Findings.Get(hiddenFieldsFinding, setting)
+	for pair := range slices.Chunk(stored.Values, 2) {
+		if len(pair) == 2 && slices.Contains(names, pair[1]) { // otherwise the operator has decided to show it
+			hidden = append(hidden, field{pair[0], pair[1]})
+		}
+	}
+	for _, shape := range w.numbered {
+		for _, f := range hiddenFields(shape, names) {
+			if !slices.Contains(hidden, f) {
+				hidden = append(hidden, f)
+			}
+		}
+	}
+	for _, shape := range w.numbered {
+		exposed, from := exposedFields(hidden, shape, names)
+		if len(exposed) > 0 {
+			settings := w.Table.Config.Settings(setting, strings.Join(slices.Concat(names, exposed), ","))
+			command := append([]string{"sluice", "connector", "put", w.Table.Connector, "--patch"}, settings...)
+			w.Conflict = &Conflict{Repair: notice.Command(command...),
+				Text: fmt.Sprintf("The field %s, which is listed in %s, is named %s in another version of its schema, so the table would expose "+
+					"its values. The suggested fix hides both names.", strings.Join(from, ", "), setting, strings.Join(exposed, ", "))}
+			return
+		}
+	}
+	finding := state.Finding{Kind: hiddenFieldsFinding, Subject: setting}
+	for _, f := range hidden {
+		finding.Values = append(finding.Values, f.id, f.path)
+	}
+	w.StateChanged = len(hidden) > 0 && w.State.Findings.Put(finding) || w.StateChanged
+}
+
+// hiddenFields returns the fields of a shape that a list hides, under their names in the list.
+func hiddenFields(shape *connectors.Shape, names []string) (hidden []field) {
+	for _, column := range shape.Names {
+		d := shape.Declared[column]
+		id := fieldid.Among(d.Aliases)
+		if id == "" {
+			continue
+		}
+		for _, name := range names {
+			isName := func(other string) bool { return strings.EqualFold(name, other) }
+			if isName(column) || slices.ContainsFunc(d.Aliases, isName) {
+				hidden = append(hidden, field{id, name})
+			}
+		}
+		for _, m := range d.Members {
+			if m.ID != "" && slices.Contains(names, m.Path) {
+				hidden = append(hidden, field{id + m.ID, m.Path})
+			}
+		}
+	}
+	return hidden
+}
+
+// exposedFields returns the paths under which a shape shows hidden fields, and the names under which these were hidden.
+func exposedFields(hidden []field, shape *connectors.Shape, names []string) (exposed, from []string) {
+	const identity = "numbered" // Identifiers mean the same in all versions of a schema.
+	number := func(id string) int { return slices.IndexFunc(hidden, func(f field) bool { return f.id == id }) }
+	old, now := succession.Table{Identity: identity}, succession.Table{Identity: identity}
+	for _, f := range hidden {
+		old.Columns = append(old.Columns, succession.Column{Name: f.path, Number: number(f.id)})
+	}
+	covered := hiddenFields(shape, names)
+	for _, f := range fieldsOf(shape) {
+		if !slices.ContainsFunc(covered, func(c field) bool { return strings.HasPrefix(f.id, c.id) }) {
+			now.Columns = append(now.Columns, succession.Column{Name: f.path, Number: number(f.id)})
+		}
+	}
+	all := func(string) bool { return true }
+	return succession.Columns(old, now).Exposed(succession.Policy{Hid: all, Shows: all})
+}
+
+// fieldsOf returns the columns and nested members of a shape that have identifiers.
+func fieldsOf(shape *connectors.Shape) (fields []field) {
+	var add func(f field, t schema.Type)
+	add = func(f field, t schema.Type) {
+		fields = append(fields, f)
+		for t.Kind == schema.Array {
+			t = *t.Elem
+		}
+		for _, member := range t.Fields {
+			if id := fieldid.Of(member.Metadata); id != "" {
+				add(field{f.id + id, f.path + "." + member.Name}, member.Type)
+			}
+		}
+	}
+	for i, name := range shape.Names {
+		if id := fieldid.Among(shape.Declared[name].Aliases); id != "" && shape.Types != nil {
+			add(field{id, name}, shape.Types[i])
+		}
+	}
+	return fields
+}

@@ -1,0 +1,89 @@
+package gather
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/connectors/smt"
+	"sluice.io/sluice/worker/silver/evolve"
+)
+
+// This file words the dead letters of keys that their columns cannot hold.
+
+// mayHaveSnapshots reports whether the source of a change is a database that can send all of its rows again.
+func mayHaveSnapshots(c *connectors.Change) bool {
+	s := c.Source
+	return c.Position != "" || c.Snapshot != connectors.NotSnapshot || Relational(s) || FromMongoDB(c) ||
+		s != nil && (s.DB != "" || s.Schema != "")
+}
+
+// retypedKey returns the reason for refusing v as the value of the i-th key column. A database may have converted its keys to any values,
+// so only a snapshot brings its rows back. The rows of other producers exist only in bronze, and keep their keys as text.
+func (w *Gatherer) retypedKey(key connectors.Row, i int, v connectors.Value) string {
+	col := &w.Table.Columns.Source[w.Table.KeyCol(i)]
+	text := fmt.Sprintf("key column %q is %s, and the event's value %s does not fit; ", col.Name, col.Type, evolve.AppendJSON(nil, v))
+	if w.snapshots {
+		return text + "changing the type of a key column requires a new table: " + takeSnapshot + ", and then run: " + w.newLife(key, i)
+	}
+	return text + "to store old and new keys as text, run: " + w.rebuildAs(col.Source, "string")
+}
+
+// beyondCalendar matches the rescued dates that identify a row although no column can hold them.
+var beyondCalendar = regexp.MustCompile(`^(-?infinity$|([-+]\d{4,}|\d{5,}|0000)-\d\d-\d\d)`)
+
+// nulledKey returns the reason for refusing a NULL in the i-th key column, which is value at of key, or "". A NULL is refused if it stands
+// for a value that does not fit the type in silver.columns.types, or if it is the whole key of such a type.
+func (w *Gatherer) nulledKey(key connectors.Row, i, at int) string {
+	name := w.Table.Keys[i]
+	rescued := slices.IndexFunc(key.Rescued(), func(r connectors.Rescued) bool { return r.Column == at })
+	if rescued < 0 && len(w.Table.Keys) > 1 {
+		return ""
+	}
+	entries := w.declaredTypes()
+	k := slices.IndexFunc(entries, func(t smt.ColumnType) bool { return namesColumn(t, name) })
+	if k < 0 {
+		return ""
+	}
+	declared := entries[k].Type
+	if rescued < 0 {
+		return fmt.Sprintf("key column %q is NULL or empty, so the row cannot be identified", name)
+	}
+	text := key.Rescued()[rescued].Text
+	isTime := declared.Kind >= schema.Date && declared.Kind <= schema.TimestampNTZ
+	if isTime && beyondCalendar.MatchString(text) {
+		return ""
+	}
+	wider := "string"
+	if _, err := strconv.ParseInt(text, 10, 64); err == nil && declared.Kind >= schema.Byte && declared.Kind < schema.Long {
+		wider = "long"
+	}
+	return fmt.Sprintf("key column %q is %s according to %s, and the event's value %s does not fit; to store the key as %s, run: %s",
+		name, declared, config.ColumnTypesKey, evolve.TextJSON(text), wider, w.rebuildAs(name, wider))
+}
+
+func (w *Gatherer) declaredTypes() []smt.ColumnType {
+	entries, _ := smt.ParseTypes(w.Table.Config.Raw[config.ColumnTypesKey]) // the configuration is valid
+	return entries
+}
+
+// namesColumn reports whether an entry of silver.columns.types is about a column, in any source table.
+func namesColumn(t smt.ColumnType, column string) bool {
+	return strings.EqualFold(t.Column[strings.LastIndexByte(t.Column, '/')+1:], column)
+}
+
+// rebuildAs returns the command that rebuilds the table with another type for a column.
+func (w *Gatherer) rebuildAs(column, typ string) string {
+	var entries []string
+	for _, t := range w.declaredTypes() {
+		if !namesColumn(t, column) {
+			entries = append(entries, t.Text)
+		}
+	}
+	return w.Table.Rebuild(config.ColumnTypesKey, strings.Join(append(entries, column+":"+typ), ","))
+}
