@@ -112,7 +112,7 @@ func unmatchedMasks(o *capture.Options, entries []capture.Entry, sink *config.Si
 		case len(columns[topic]) == 0 || len(s.Transforms) > 0 || s.SilverColumnsComputed != "": // only events show the columns
 		default:
 			for _, name := range names {
-				if !slices.ContainsFunc(columns[topic], func(c string) bool { return strings.EqualFold(c, name) }) {
+				if !slices.ContainsFunc(columns[topic], func(c string) bool { return namesColumnOrMember(name, c) }) {
 					texts = append(texts, fmt.Sprintf("%s in %s matches no column%s. If a column had that name earlier, keep it in the list, "+
 						"or a rebuild will show its old values", name, key, suggest(name, columns[topic])))
 				}
@@ -120,6 +120,11 @@ func unmatchedMasks(o *capture.Options, entries []capture.Entry, sink *config.Si
 		}
 	}
 	return texts
+}
+
+// namesColumnOrMember reports whether a name in a setting is that of a column, or the path of a member within it.
+func namesColumnOrMember(name, column string) bool {
+	return strings.HasPrefix(strings.ToLower(name)+".", strings.ToLower(column)+".")
 }
 
 // suggest returns a clause with the known name that is nearest to name, or "" if none is known. Of two names it compares as many of the

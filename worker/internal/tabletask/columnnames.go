@@ -167,7 +167,7 @@ func (n *columnNames) see(named smt.Named, s *connectors.Shape) {
 		if x.Named != named || len(x.topics) > 0 && !slices.Contains(x.topics, n.topic) {
 			continue
 		}
-		if near.Index(s.Names, x.Column) >= 0 {
+		if near.Index(s.Names, x.Column) >= 0 || hasMember(s, x.Column) {
 			x.found, x.foundIn, x.due = true, n.topic, time.Time{}
 		} else if x.among[n.table] == nil && !x.found {
 			if x.among == nil {
@@ -182,6 +182,13 @@ func (n *columnNames) see(named smt.Named, s *connectors.Shape) {
 			}
 		}
 	}
+}
+
+// hasMember reports whether a path in a list of columns has matched a nested member in rows of a shape.
+func hasMember(s *connectors.Shape, path string) bool {
+	return slices.ContainsFunc(s.Names, func(column string) bool {
+		return slices.ContainsFunc(s.Declared[column].Members, func(m connectors.Member) bool { return m.Path == path })
+	})
 }
 
 // inspect checks one change of each new shape.

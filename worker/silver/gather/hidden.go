@@ -12,6 +12,7 @@ import (
 	"sluice.io/sluice/internal/near"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/worker/internal/succession"
+	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/state"
 )
 
@@ -163,6 +164,7 @@ func (w *Gatherer) compareHidden(last succession.Table, run shapeRun, known func
 // policyOf returns what a list hides in rows of a shape. Only the columns for which undecided holds count as shown.
 func (w *Gatherer) policyOf(list hidingList, shape *connectors.Shape, undecided func(string) bool) succession.Policy {
 	cols := w.Table.Columns
+	list.names = slices.Concat(list.names, evolve.Parents(list.names)) // A column takes its hidden members to its new name.
 	return succession.Policy{
 		Hid: func(name string) bool { return cols.Calls(list.names, name, nil) },
 		Shows: func(name string) bool {

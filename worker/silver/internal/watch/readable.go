@@ -101,7 +101,7 @@ func coverOf(m *known.Table, column string) cover {
 	case slices.Contains(m.Keys, column): // the record's key supplies it
 		return nil
 	}
-	var found cover
+	found := coverOfMembers(m, column)
 	others := c.Raw["silver.columns.computed"] // these may make a column of the same name
 	for _, t := range c.Transforms {
 		if names, how := hiddenBy(t); m.Columns.Lists(names, column, nil) {
