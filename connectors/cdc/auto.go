@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/recordkey"
 )
 
@@ -92,7 +93,7 @@ func (a *Auto) other(dst []connectors.Change, rec *connectors.Record, err error)
 				f.Why = "This JSON is not a whole change event: " + e.Reason + "." + ifRows
 			}
 			if strings.Contains(f.Why, "silver.keys") {
-				f.Why = strings.TrimSuffix(f.Why, ".") + ". To set it for this topic: " + a.opts.SetCommand(rec.Topic, "silver.keys", "COLUMNS")
+				f.Why = a.withCommands(f.Why, rec.Topic)
 				err = nil // why it is not Debezium's would only hide the way out
 			}
 			return dst, &connectors.DecodeError{Class: connectors.ClassUnknown, Reason: f.Why, Err: err}
@@ -113,6 +114,15 @@ func (a *Auto) other(dst []connectors.Change, rec *connectors.Record, err error)
 		a.others = append(a.others, d)
 	}
 	return d.Decode(dst, rec)
+}
+
+// withCommands adds the commands for the properties that some advice names.
+func (a *Auto) withCommands(advice, topic string) string {
+	advice = strings.TrimSuffix(advice, ".")
+	if strings.Contains(advice, "cdc.format=append") {
+		advice += ". To append this topic: " + a.opts.SetCommand(topic, "cdc.format", config.AppendFormat)
+	}
+	return advice + ". To set the key for this topic: " + a.opts.SetCommand(topic, "silver.keys", "COLUMNS")
 }
 
 // note counts a record of the main format without parsing it again.

@@ -72,7 +72,7 @@ var detectNames = []string{"metadata", "specversion", "op", "source", "op_type",
 // The cause and the way out for JSON of no known format.
 const (
 	plainJSON = "This is plain JSON, not a change event."
-	ifRows    = " If each record is a row, set silver.keys and rebuild."
+	ifRows    = " If each record is a row, set silver.keys and rebuild. To keep every record as an event, set cdc.format=append instead."
 )
 
 // flatHeader is the header in which ExtractNewRecordState names the operation, if add.headers asks for it.

@@ -44,6 +44,8 @@ type Options struct {
 	TextKeys bool
 	// NumberKeys reports whether keys are the binary numbers or booleans of Kafka's serializers, and so never text. Registry.New sets it.
 	NumberKeys bool
+	// ValueClass is the class of ValueConverter, which says what a value means that is not JSON. Registry.New sets it.
+	ValueClass string
 	// Config is the connector's whole configuration, for settings of a single format.
 	Config map[string]string
 	// OnlyTopic is the topic whose own settings Config has, or empty.

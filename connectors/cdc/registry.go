@@ -74,6 +74,7 @@ func (r *Registry) New(name string, o Options) (connectors.Decoder, error) {
 	}
 	inner := o
 	inner.KeyConverter, inner.ValueConverter = config.Converter{}, config.Converter{}
+	inner.ValueClass = o.ValueConverter.Class
 	inner.TextKeys = o.KeyConverter.Class == config.StringConverter
 	inner.NumberKeys = strings.HasPrefix(o.KeyConverter.Class, config.ConvertersPackage) && o.KeyConverter.Class != config.ByteArrayConverter
 	d, err := f.New(inner)

@@ -16,7 +16,7 @@ const LakehouseClass = "LakehouseSink"
 
 // The formats of cdc.format.
 var formats = []string{"auto", "debezium", "debezium-flat", "cloudevents", "dms", "goldengate", "maxwell", "canal", "mongodb",
-	"outbox", "generic"}
+	"outbox", "generic", AppendFormat}
 
 // lakeSchemes are the schemes that lake.url accepts.
 var lakeSchemes = []string{"file", "s3", "gs", "azblob", "mem"}
@@ -42,6 +42,7 @@ func lakehousePlugin(version string) Plugin {
 			}
 			acrossKeys(e.get, e.shown, e.fail)
 			acrossColumnKeys(e.get, e.fail)
+			e.appendRules()
 			e.topicOverrides()
 			e.transactions()
 		},
@@ -93,7 +94,10 @@ func lakehouseDefs(d Defaults) defs {
 
 	start("Change Events")
 	enum("cdc.format", High, "auto", "Format",
-		"Format of the change events. With auto, the format is detected for each record.", formats...)
+		"Format of the change events. With auto, the format is detected for each record. For plain events, such as clicks, set append: each "+
+			"one then becomes a row (docs/event-topics.md).", formats...)
+	out.needs(theValues(nextVersion, AppendFormat))
+	appendDefs(add, &out)
 	add("cdc.absent", String, Low, nil, "Absent columns",
 		"How to interpret a column that an event omits: null or unchanged. The default depends on the format: null for DMS and unchanged for "+
 			"GoldenGate.",
@@ -159,7 +163,7 @@ func lakehouseDefs(d Defaults) defs {
 			return ""
 		}, "1", "2")
 	add("silver.keys", List, Medium, text(""), "Keys",
-		"Columns to use as the primary key instead of the event's key.", names)
+		"Columns to use as the primary key instead of the event's key. With cdc.format=append, only the first event of each key is kept.", names)
 	add("silver.shards", List, Low, text(""), "Tables of shards",
 		"Paths of silver tables, such as silver/orders, that combine source tables in which different rows can have the same primary key. "+
 			"The _shard column identifies the source table of each row and is part of the primary key.", noEmptyMembers)
@@ -209,6 +213,7 @@ func lakehouseDefs(d Defaults) defs {
 		"Columns by which the table is partitioned. Changing them requires a rebuild. Binary and nested columns are not supported. year(ts), "+
 			"month(ts), day(ts) and hour(ts) add a column, such as ts_day, and partition by it.", names)
 	out.needs(someValues(overridesVersion, func(v string) bool { return strings.Contains(v, "(") }))
+	retentionDefs(add, &out)
 	add("silver.filter", String, Low, text(""), "Row filter",
 		"CEL expression that filters rows. Silver contains only the rows for which it is true. Example: after.status == 'paid' && "+
 			"after.total > 10.", nil)

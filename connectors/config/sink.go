@@ -85,6 +85,10 @@ type Sink struct {
 	SilverColumnsComputed    string            // silver.columns.computed
 	SilverColumnsKeepOnNull  []string          // silver.columns.keep.on.null
 	SilverShards             []string          // silver.shards
+	// SilverRetention is not positive if rows never expire. Their age counts from SilverRetentionColumn or, if that is empty, from the
+	// timestamp of their record.
+	SilverRetention       time.Duration
+	SilverRetentionColumn string
 	// SilverStandbys is silver.standby.replicas.
 	SilverStandbys int
 	// SilverSweepSpares is 100 minus silver.snapshot.sweep.max.percent: the percentage of rows that a sweep must leave, or else it waits.

@@ -134,13 +134,16 @@ var zoneSuffix = regexp.MustCompile(`^(.*(?::\d\d|T\d{6})(?:[.,]\d+)?(?: [AP]M)?
 
 // parseTime reads a date or a time. Without a zone it is in UTC.
 func parseTime(s string) (time.Time, bool) {
-	for _, layout := range []string{time.RFC3339, time.DateTime, time.DateOnly} {
+	for _, layout := range []string{time.RFC3339, "2006-01-02T15:04:05", time.DateTime, time.DateOnly} {
 		if t, err := time.Parse(layout, s); err == nil {
 			return t, true
 		}
 	}
 	if len(s) > 80 {
 		return time.Time{}, false
+	}
+	if len(s) > len(time.DateOnly) && s[len(time.DateOnly)] == 't' { // RFC 3339 allows t and z
+		s = strings.ToUpper(s)
 	}
 	zone := time.UTC
 	if m := zoneSuffix.FindStringSubmatch(s); m != nil {
@@ -190,6 +193,28 @@ func PartitionColumns(entries []string) []string {
 		}
 	}
 	return out
+}
+
+// PeriodColumn returns the column of the first entry of silver.partition.by that is a period, such as ts for day(ts), or "".
+func PeriodColumn(entries []string) string {
+	for _, entry := range entries {
+		if function, of := parsePeriod(entry); function != "" {
+			return of
+		}
+	}
+	return ""
+}
+
+// TimeOf returns a time, a date, a number or a text as microseconds since 1970, and reports whether the value is a time.
+func TimeOf(v connectors.Value) (us int64, ok bool) {
+	if v.State != connectors.Present {
+		return 0, false
+	}
+	if us, ok := asTime(v, 0); ok {
+		return us, true
+	}
+	days, ok := asDate(v)
+	return days * dayUs, ok
 }
 
 // addPeriods compiles the functions in silver.partition.by. Each adds a column to the rows that have its argument.
@@ -246,13 +271,9 @@ func periodOf(function string, v connectors.Value) connectors.Value {
 	if v.State != connectors.Present {
 		return connectors.Value{State: v.State}
 	}
-	us, ok := asTime(v, 0)
+	us, ok := TimeOf(v)
 	if !ok {
-		days, isDate := asDate(v)
-		us = days * dayUs
-		if !isDate {
-			return connectors.NullValue()
-		}
+		return connectors.NullValue()
 	}
 	switch p, t := periods[function], time.UnixMicro(us).UTC(); p.kind {
 	case schema.Integer:

@@ -63,6 +63,9 @@ func (m *Merger) adopt(snap *delta.Snapshot) error {
 		return err
 	}
 	m.Keys, m.Decided, m.Shapes = keys, keys != nil, nil
+	if err := m.checkAppends(snap); err != nil {
+		return err
+	}
 	if err := m.checkKeys(snap); err != nil {
 		return err
 	}
@@ -96,7 +99,7 @@ func (m *Merger) checkSalt(snap *delta.Snapshot) error {
 func (m *Merger) checkTypeMap(snap *delta.Snapshot) error {
 	for i := range m.Columns.Source {
 		col := &m.Columns.Source[i]
-		if m.Keyed() && !slices.Contains(m.Keys, col.Source) {
+		if !m.Bag() && !slices.Contains(m.Keys, col.Source) {
 			continue
 		}
 		if _, differs := m.MappedType(snap, col); differs || m.LostMapping(snap, col) {
@@ -130,6 +133,20 @@ func (m *Merger) checkHistory(snap *delta.Snapshot) error {
 			"from bronze (sluice table rebuild)", ErrConfig, m.Delta.URL(), what)}
 }
 
+// checkAppends refuses to append to a table whose rows were merged, and the reverse.
+func (m *Merger) checkAppends(snap *delta.Snapshot) error {
+	appended := snap.PropertyIs(table.PropAppend)
+	if !m.Decided || appended == m.Config.Appends() {
+		return nil
+	}
+	fact := "was not written with cdc.format=append"
+	if appended {
+		fact = "was written with cdc.format=append"
+	}
+	return &Misfit{"cdc.format", fact, fmt.Errorf("%w: %s %s: set cdc.format back, choose another silver.path, or rebuild the table from "+
+		"bronze (sluice table rebuild)", ErrConfig, m.Delta.URL(), fact)}
+}
+
 // checkKeys refuses a table whose key differs from silver.keys or is masked differently, because its rows would not be found.
 func (m *Merger) checkKeys(snap *delta.Snapshot) error {
 	if is, ok := snap.Property(table.PropMask); ok && m.Decided && is != m.KeyMask() {
@@ -144,7 +161,8 @@ func (m *Merger) checkKeys(snap *delta.Snapshot) error {
 				ErrConfig, m.Delta.URL(), strings.Join(m.Keys, ", "))}
 	}
 	want := slices.Sorted(slices.Values(near.Spell(m.Keys, m.ConfiguredKeys())))
-	if len(want) == 0 || !m.Decided || slices.Equal(want, slices.Sorted(slices.Values(m.Keys))) {
+	eventsHaveKey := len(want) == 0 && !m.Config.Appends()
+	if eventsHaveKey || !m.Decided || slices.Equal(want, slices.Sorted(slices.Values(m.Keys))) {
 		return nil
 	}
 	has := "has the key (" + strings.Join(m.Keys, ", ") + ")"

@@ -36,11 +36,14 @@ func (m *Merger) policy() evolve.Policy {
 	include := c.SilverColumnsInclude
 	if len(include) > 0 {
 		include = slices.Concat(include, c.SilverPartitionBy) // files are laid out by their values
+		if c.SilverRetentionColumn != "" {
+			include = append(include, c.SilverRetentionColumn)
+		}
 	}
 	p := evolve.Policy{Add: c.EvolveAdd, Widen: c.EvolveWiden, Drop: c.EvolveDrop, Type: c.EvolveType,
 		Include: include, Exclude: c.SilverColumnsExclude, Partition: c.SilverPartitionBy,
 		Named:       slices.Concat(c.SilverKeys, c.SilverSequenceBy, c.SilverPartitionBy),
-		Identity:    func(source string) bool { return !m.Keyed() || slices.Contains(m.Keys, source) },
+		Identity:    func(source string) bool { return m.Bag() || slices.Contains(m.Keys, source) },
 		CarryAbsent: c.CDCAbsent == "unchanged" || c.CDCAbsent == "" && c.Format == "goldengate", MayWiden: m.mayWiden}
 	s := m.Current()
 	if s == nil { // the table does not exist yet
@@ -293,7 +296,7 @@ func (m *Merger) widenInPlace(ctx context.Context) (done bool, err error) {
 	meta := m.metadataWith(to)
 	meta.Configuration[delta.PropEnableTypeWidening] = "true"
 	m.Columns.Widened = nil
-	if err := m.alter(ctx, meta, "CHANGE COLUMN"); err != nil || m.Keyed() || to.Index(evolve.ColRescued) < 0 {
+	if err := m.alter(ctx, meta, "CHANGE COLUMN"); err != nil || !m.Bag() || to.Index(evolve.ColRescued) < 0 {
 		return true, err
 	}
 	// The hashes of keyless rows include rescued values, which may now fit their columns.

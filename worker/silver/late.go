@@ -16,6 +16,12 @@ func (m *Merger) WhyNotLate(c *connectors.Change) string {
 	if c.Kind == connectors.Control || !m.Decided { // no row has been merged
 		return ""
 	}
+	if m.Unindexed() && m.Config.SplitsRecords() {
+		return "the table may have some of the events of a record already"
+	}
+	if m.Config.Appends() { // no event depends on another
+		return ""
+	}
 	newestMs := int64(0)
 	for _, ms := range m.Watermarks {
 		newestMs = max(newestMs, ms)

@@ -12,6 +12,7 @@ import (
 	"sluice.io/sluice/connectors/cdc/flat"
 	"sluice.io/sluice/connectors/cdc/generic"
 	"sluice.io/sluice/connectors/cdc/goldengate"
+	"sluice.io/sluice/connectors/cdc/internal/appends"
 	"sluice.io/sluice/connectors/cdc/maxwell"
 	"sluice.io/sluice/connectors/cdc/mongodb"
 	"sluice.io/sluice/connectors/cdc/outbox"
@@ -21,7 +22,7 @@ import (
 func Default() *cdc.Registry {
 	r := cdc.NewRegistry()
 	all := []cdc.Format{
-		debezium.Format(), flat.Format(), cloudevents.Format(), dms.Format(), goldengate.Format(), maxwell.Format(), canal.Format(),
+		debezium.Format(), flat.Format(), cloudevents.Format(), appends.Format(), dms.Format(), goldengate.Format(), maxwell.Format(), canal.Format(),
 		mongodb.Format(), outbox.Format(), generic.Format(), events.Format(),
 	}
 	all = append(all, cdc.Format{

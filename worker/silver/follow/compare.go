@@ -18,6 +18,9 @@ func (k *Keys) Compare(ctx context.Context, rows int) (difference string, err er
 		n, _ := k.Files.Snap.NumRecords()
 		return fmt.Sprintf("the table has %d rows, the index %d", n, k.Rows()), nil
 	}
+	if k.Identity.Unindexed {
+		return "", nil
+	}
 	if why := k.compareEntries(rows); why != "" {
 		return why, nil
 	}

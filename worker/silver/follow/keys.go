@@ -25,7 +25,13 @@ type Keys struct {
 }
 
 // Rows returns the number of indexed rows, including ended versions.
-func (k *Keys) Rows() int64 { return k.Index.LiveRows() + k.Past.Len() }
+func (k *Keys) Rows() (n int64) {
+	if !k.Identity.Unindexed {
+		return k.Index.LiveRows() + k.Past.Len()
+	}
+	k.Index.Ordinals(func(_ uint32, f *index.File) { n += f.Live() })
+	return n
+}
 
 // Agrees reports whether the index has as many rows as the table. It returns true if the log has no exact count.
 func (k *Keys) Agrees() bool {

@@ -21,7 +21,7 @@ type KeyPlan struct {
 
 // KeyMask describes how the columns that identify rows are masked.
 func (m *Rows) KeyMask() string {
-	if m.Decided && !m.Keyed() {
+	if m.Decided && m.Bag() {
 		return m.Config.KeyMask(m.Config.SilverColumnsMask) // all columns identify a row
 	}
 	return m.Config.KeyMask(m.Keys)
@@ -29,6 +29,12 @@ func (m *Rows) KeyMask() string {
 
 // Keyed reports whether the table has a key.
 func (x *Rows) Keyed() bool { return len(x.Keys) > 0 }
+
+// Bag reports whether all columns together identify a row, because rows may change and have no key.
+func (m *Rows) Bag() bool { return !m.Keyed() && !m.Config.Appends() }
+
+// Unindexed reports whether nothing identifies a row, because rows are appended and have no key.
+func (m *Rows) Unindexed() bool { return !m.Keyed() && m.Config.Appends() }
 
 // SettleKey decides from the first row which key columns the table has, if any.
 func (m *Rows) SettleKey(key connectors.Row, override bool) {
@@ -88,9 +94,12 @@ func (m *Rows) SaltFingerprint() string {
 	return m.Config.SaltFingerprint()
 }
 
-// Describe adds the key, its mask and the fingerprint of the salt to the table properties.
+// Describe adds the key, its mask, the fingerprint of the salt and whether rows are appended to the table properties.
 func (m *Rows) Describe(properties map[string]string) {
 	properties[table.PropKeys], properties[table.PropMask] = m.KeysText(), m.KeyMask()
+	if m.Decided && m.Config.Appends() {
+		properties[table.PropAppend] = "true"
+	}
 	if salt := m.SaltFingerprint(); salt != "" {
 		properties[table.PropSalt] = salt
 	}

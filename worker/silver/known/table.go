@@ -155,7 +155,7 @@ func (m *Rows) Sequenced() bool {
 
 // Identity returns what identifies a row of the table.
 func (m *Table) Identity() record.Identity {
-	id := record.Identity{Keys: m.Keys, Inserted: m.Inserted}
+	id := record.Identity{Keys: m.Keys, Inserted: m.Inserted, Unindexed: m.Unindexed()}
 	if m.State != nil {
 		id.Topics = m.State.Topics
 	}

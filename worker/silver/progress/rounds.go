@@ -79,6 +79,7 @@ func (p *Progress) TakeOver(from *Progress) bool {
 		p.Merged[feed] = max(from.At(feed), p.At(feed))
 		p.takeOffsets(from, feed)
 	}
+	p.takeAppended(from)
 	return true
 }
 

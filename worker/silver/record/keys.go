@@ -21,6 +21,8 @@ type Identity struct {
 	// Inserted are the columns that describe the Kafka record of a row. They are not part of a keyless row's identity.
 	Inserted []string
 	Topics   Topics
+	// Unindexed reports whether rows are never looked up, because they are appended and have no key. The index then lists only the files.
+	Unindexed bool
 }
 
 // Keyed reports whether the table has a key.

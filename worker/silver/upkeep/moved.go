@@ -66,6 +66,9 @@ func (w *Rewrite) follow() bool {
 	if len(died) == 0 {
 		return true
 	}
+	if w.Keys.Identity.Unindexed { // the new places of the rows were not recorded
+		return false
+	}
 	gone := func(m index.Move) bool {
 		d := died[m.Was.File]
 		if d == nil || !d.Contains(uint64(m.Was.Position())) {

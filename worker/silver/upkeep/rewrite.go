@@ -101,7 +101,9 @@ func New(ctx context.Context, j Job) *Rewrite {
 	}
 	slices.SortStableFunc(w.from, func(a, b source) int { return strings.Compare(a.part.Key(), b.part.Key()) })
 	w.passes, w.survey = j.Layout.passes(w.from), newSurvey(j.Layout.split)
-	w.Moved.moves = make([]index.Move, 0, w.live)
+	if !j.Keys.Identity.Unindexed {
+		w.Moved.moves = make([]index.Move, 0, w.live)
+	}
 	return w
 }
 
@@ -215,6 +217,9 @@ func (w *Rewrite) add(b columnar.Batch, f *pass) error {
 // note records the new locations of the rows of rec; were holds their positions in the old file. No index lookup is needed:
 // rows keep their order, and the hashes are computed from rec.
 func (w *Rewrite) note(rec arrow.Record, were []int64, file uint32) error {
+	if w.Keys.Identity.Unindexed {
+		return nil
+	}
 	for i, old := range were {
 		k, err := w.keys.Key(columnar.Batch{Record: rec}, i)
 		if err != nil {

@@ -58,6 +58,9 @@ func (k *Index) Follow(ctx context.Context, since Since) (*Changes, error) {
 	if err := c.compareFiles(ctx); err != nil {
 		return nil, fmt.Errorf("update the key index: %w", err)
 	}
+	if k.listsOnlyFiles() {
+		return &c.Changes, nil
+	}
 	for {
 		err := c.complete(ctx)
 		if err == nil {

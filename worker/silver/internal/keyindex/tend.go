@@ -16,6 +16,9 @@ import (
 // Tend takes up the results of background jobs, starts those that are due, replaces lost runs and keeps the memory within its limit. It
 // waits for jobs only if they have fallen behind. The Index must be at the table's version. After an error it must be reset.
 func (k *Index) Tend(ctx context.Context) error {
+	if k.listsOnlyFiles() {
+		return nil
+	}
 	defer k.Use(ctx)()
 	k.lake.err = nil
 	k.lake.forgetLookups()
@@ -313,6 +316,9 @@ type Output struct {
 // that afterwards. It waits for at most patience, and reports whether the compaction may commit. Call it until it does, and Unexpect when
 // the compaction has ended. After an error the Index must be reset.
 func (k *Index) Expect(ctx context.Context, files []Output, patience time.Duration) (ready bool, err error) {
+	if k.listsOnlyFiles() {
+		return true, nil
+	}
 	defer k.Use(ctx)()
 	if k.expected == nil {
 		var sources []source

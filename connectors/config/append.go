@@ -1,0 +1,145 @@
+package config
+
+import (
+	"slices"
+	"strings"
+
+	"sluice.io/sluice/connectors/internal/recordmeta"
+	"sluice.io/sluice/connectors/smt"
+	"sluice.io/sluice/internal/near"
+)
+
+// AppendFormat is the value of cdc.format for topics of plain events.
+const AppendFormat = "append"
+
+// The properties that only apply to AppendFormat.
+const (
+	AppendMetadataKey  = "format.append.metadata"
+	AppendSplitKey     = "format.append.split"
+	RetentionKey       = "silver.retention.ms"
+	RetentionColumnKey = "silver.retention.column"
+)
+
+// Appends reports whether each event becomes a row that is never updated.
+func (s *Sink) Appends() bool { return s.Format == AppendFormat }
+
+// SplitsRecords reports whether a record may have several events.
+func (s *Sink) SplitsRecords() bool {
+	split := strings.TrimSpace(s.Raw[AppendSplitKey])
+	return split != "" && split != "none"
+}
+
+// appendDefs defines the properties of the format by add, which appends to out.
+func appendDefs(add addFunc, out *defs) {
+	add(AppendMetadataKey, List, Low, text(""), "Metadata as columns",
+		"For cdc.format=append: metadata to add as columns, from key, header.NAME, timestamp, topic, partition, offset, type and index. "+
+			"The column of key is _kafka_key, unless you name it as in key:user_id (docs/event-topics.md).", metadataColumns)
+	out.needs(anyValue(nextVersion))
+	splits := []string{"none", "array", "lines"}
+	add(AppendSplitKey, String, Low, text("none"), "Events in a record",
+		"For cdc.format=append: how a record holds several events. With array, each element of an array is an event. With lines, each "+
+			"line is one.", oneOf(splits...), splits...)
+	out.needs(anyValue(nextVersion))
+}
+
+// retentionDefs is like appendDefs, for the expiry of rows.
+func retentionDefs(add addFunc, out *defs) {
+	add(RetentionKey, Long, Low, text("-1"), "Silver retention",
+		"For cdc.format=append: the age in milliseconds at which rows are deleted from silver. Set -1 to keep them forever.",
+		func(v value) string {
+			if v.num > maxRetentionMs {
+				return between(1, maxRetentionMs)(v)
+			}
+			return retention(v)
+		})
+	out.needs(anyValue(nextVersion))
+	add(RetentionColumnKey, String, Low, text(""), "Time column for retention",
+		"Column with the time from which silver.retention.ms counts. Default: the time column in silver.partition.by, such as ts in "+
+			"day(ts), or else the timestamp of the record.", nil)
+	out.needs(anyValue(nextVersion))
+}
+
+func metadataColumns(v value) string {
+	if _, err := recordmeta.Parse(strings.Join(v.list, ",")); err != nil {
+		return err.Error()
+	}
+	return ""
+}
+
+// retentionColumn returns Sink.SilverRetentionColumn.
+func (e *evaluation) retentionColumn() string {
+	if e.get(RetentionKey).num <= 0 {
+		return ""
+	}
+	if column := e.get(RetentionColumnKey).text; column != "" {
+		return column
+	}
+	return smt.PeriodColumn(e.get("silver.partition.by").list)
+}
+
+// isSet reports whether a property has another value than its default.
+func (e *evaluation) isSet(key string) bool {
+	if e.props[key] == nil {
+		return false
+	}
+	definition := e.plugin.keys(e.defaults).find(key)
+	return e.get(key).canonical() != "" && (definition.Default == nil || e.get(key).canonical() != *definition.Default)
+}
+
+// appendRules refuses the properties that would have no effect with the configured format.
+func (e *evaluation) appendRules() {
+	if e.get("cdc.format").text == AppendFormat {
+		e.refuseChangeSettings()
+		e.checkRetentionColumn()
+		return
+	}
+	for _, key := range []string{AppendMetadataKey, AppendSplitKey, RetentionKey, RetentionColumnKey} {
+		if e.isSet(key) {
+			e.fail(key, "it applies only to events that are appended: set cdc.format=append, or remove this property")
+		}
+	}
+}
+
+// changeSettings are the properties for rows that change, with the reasons why appended events have no use for them.
+var changeSettings = []struct {
+	reason string
+	keys   []string
+}{
+	{"rows are never updated", []string{"silver.scd.type", "silver.sequence.by", "silver.ignore.null.updates",
+		"silver.columns.keep.on.null"}},
+	{"events never delete rows", []string{"silver.delete.mode", "silver.truncate.mode", "silver.snapshot.sweep",
+		"silver.snapshot.sweep.max.percent", "silver.tombstone.retention.ms"}},
+	{"events do not come from tables of a database", []string{"silver.shards", FormerKeysKey, TransactionsSourceKey, "silver.mongo.flatten",
+		MongoTypesKey, "unavailable.value.placeholder"}},
+	{"a column that an event lacks is always NULL", []string{"cdc.absent", "schema.evolution.drop"}},
+}
+
+func (e *evaluation) refuseChangeSettings() {
+	for _, group := range changeSettings {
+		for _, key := range group.keys {
+			if e.isSet(key) {
+				e.fail(key, "with cdc.format=append, "+group.reason+": remove this property, or use another format")
+			}
+		}
+	}
+	makesKey := func(alias string) bool {
+		return strings.HasSuffix(e.get("transforms."+alias+".type").text, "ValueToKey")
+	}
+	if len(e.get("silver.keys").list) == 0 && slices.ContainsFunc(e.get("transforms").list, makesKey) {
+		e.fail("transforms", "with cdc.format=append, the key of a record does not identify a row: remove ValueToKey, or set silver.keys "+
+			"to drop repeated events")
+	}
+}
+
+// checkRetentionColumn refuses a column whose times silver would not store.
+func (e *evaluation) checkRetentionColumn() {
+	if e.isSet(RetentionColumnKey) && !e.isSet(RetentionKey) {
+		e.fail(RetentionColumnKey, "rows do not expire: also set "+RetentionKey+", or remove this property")
+	}
+	column := e.retentionColumn()
+	for _, key := range []string{"silver.columns.mask", "silver.columns.exclude"} {
+		if column != "" && near.Lists(e.get(key).list, column, []string{column}) {
+			e.fail(key, "it lists column "+column+", from which "+RetentionKey+" counts: remove it from the list, or set "+RetentionColumnKey)
+		}
+	}
+}

@@ -1,0 +1,208 @@
+package decide
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/RoaringBitmap/roaring/v2/roaring64"
+
+	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/columnar"
+	"sluice.io/sluice/connectors/delta/rows"
+	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/worker/silver/evolve"
+	"sluice.io/sluice/worker/silver/fold"
+	"sluice.io/sluice/worker/silver/gather"
+	"sluice.io/sluice/worker/silver/progress"
+	"sluice.io/sluice/worker/silver/record"
+)
+
+// DecideAppends is Decide for cdc.format=append. It only adds rows. merged returns the progress of a feed.
+func (w *Work) DecideAppends(ctx context.Context, merged func(feed string) int64) error {
+	w.dropUnwanted()
+	var err error
+	if w.Table.Keyed() {
+		err = w.dropKnownKeys(ctx)
+	} else {
+		err = w.dropRepeatedRecords(ctx, merged)
+	}
+	if err != nil {
+		return err
+	}
+	w.Winners = slices.Grow(w.Winners, len(w.Events))
+	for i := range w.Events {
+		e := &w.Events[i]
+		switch {
+		case e.Drop:
+		case w.Whole(e):
+			w.Upsert(Winner{Hash: e.Hash, Event: int32(i), Stamp: e.Stamp})
+		default:
+			c := w.Peek(e)
+			img := w.Image(c, c.After, c.Key)
+			img.Stamp = e.Stamp
+			w.Upsert(Winner{Hash: e.Hash, Event: -1, Image: img, Stamp: e.Stamp})
+		}
+	}
+	return nil
+}
+
+// dropUnwanted drops the events that fail silver.filter, which arrive as deletes, and those that have expired already. So a rebuild does
+// not bring expired rows back.
+func (w *Work) dropUnwanted() {
+	retention := w.Table.Retention(w.NowMs)
+	for i := range w.Events {
+		e := &w.Events[i]
+		e.Drop = e.Op != connectors.Insert || retention.Enabled() && retention.ExpiresChange(w.Peek(e))
+	}
+}
+
+// dropKnownKeys drops all events of a key but the first, and that too if the table has the key (D5).
+func (w *Work) dropKnownKeys(ctx context.Context) error {
+	w.collect()
+	w.Counts.Stale = 0 // collect has counted the events that were dropped before
+	if err := w.prefetch(ctx); err != nil {
+		return err
+	}
+	for i := range w.Groups {
+		g := &w.Groups[i]
+		first := w.Events[g.head].Next
+		if entry, known, _ := w.entry(g.h); known && !entry.Gone() {
+			first = g.head
+		}
+		for k := first; k >= 0; k = w.Events[k].Next {
+			w.Events[k].Drop = true
+			w.Counts.Duplicates++
+		}
+	}
+	return w.Table.Index.Err() // D8
+}
+
+// recordID identifies a record. Its time, in µs, tells it from one with the same offset in a topic that was created again.
+type recordID struct {
+	fold.PartKey
+	offset, us int64
+}
+
+func (w *Work) recordOf(e *gather.Event) recordID {
+	r := e.Template().Record
+	return recordID{fold.PartKey{Topic: r.Topic, Partition: r.Partition}, e.Stamp.Off, e.TimestampMs() * 1000}
+}
+
+// dropRepeatedRecords drops the events that have become rows before (D5).
+//
+// Progress alone does not rule those out: bronze is read again when it is replaced, when versions expire during a backlog, or when another
+// table of the same topic is rebuilt. A record above the highest appended offset of its partition is new. A lower one is either repeated
+// or late, like a retried dead letter, and only the table can tell which.
+func (w *Work) dropRepeatedRecords(ctx context.Context, merged func(feed string) int64) error {
+	doubtful := w.advanceOffsets(merged)
+	if len(doubtful) == 0 {
+		return nil
+	}
+	if err := w.markStored(ctx, doubtful); err != nil {
+		return fmt.Errorf("look for the rows of repeated records: %w", err)
+	}
+	type eventID struct {
+		recordID
+		sub int32
+	}
+	inMerge := map[eventID]bool{}
+	for i := range w.Events {
+		e := &w.Events[i]
+		id := w.recordOf(e)
+		stored, isDoubtful := doubtful[id]
+		if e.Drop || !isDoubtful {
+			continue
+		}
+		event := eventID{id, w.Peek(e).Sub}
+		if stored || inMerge[event] {
+			e.Drop = true
+			w.Counts.Duplicates++
+		}
+		inMerge[event] = true
+	}
+	return nil
+}
+
+// advanceOffsets adds the highest offset of each partition to the progress of the merge. It returns the records that are not above all
+// earlier ones, each mapped to false.
+func (w *Work) advanceOffsets(merged func(feed string) int64) (doubtful map[recordID]bool) {
+	doubtful = map[recordID]bool{}
+	nextOffsets := map[fold.PartKey]*int64{}
+	var next *int64
+	var previous *gather.Event
+	var previousID recordID
+	for i := range w.Events {
+		e := &w.Events[i]
+		if e.Drop {
+			continue
+		}
+		id := w.recordOf(e)
+		if previous == nil || id.PartKey != previousID.PartKey {
+			if nextOffsets[id.PartKey] == nil {
+				nextOffsets[id.PartKey] = new(merged(progress.AppendedFeed(id.Topic, id.Partition)))
+			}
+			next = nextOffsets[id.PartKey]
+		}
+		switch {
+		case id.offset >= *next:
+			*next = id.offset + 1
+		case previous == nil || id != previousID || !w.follows(e, previous):
+			doubtful[id] = false
+		}
+		previous, previousID = e, id
+	}
+	for partition, next := range nextOffsets {
+		if feed := progress.AppendedFeed(partition.Topic, partition.Partition); *next > merged(feed) {
+			w.Feeds[feed] = *next
+		}
+	}
+	return doubtful
+}
+
+// follows reports whether an event comes after another one within their record.
+func (w *Work) follows(e, previous *gather.Event) bool {
+	earlier := w.Peek(previous).Sub
+	return w.Peek(e).Sub > earlier
+}
+
+// markStored maps those of some records to true that have a row. It reads only the parts of the table that have rows of their times.
+func (w *Work) markStored(ctx context.Context, records map[recordID]bool) error {
+	snap := w.Table.Snap
+	if snap == nil {
+		return nil
+	}
+	from, to := int64(math.MaxInt64), int64(math.MinInt64)
+	for id := range records {
+		from = min(from, id.us)
+		to = max(to, id.us)
+	}
+	inRange := rows.And{
+		rows.Term{Column: evolve.ColTimestamp, Op: rows.Ge, Value: connectors.Int(schema.Timestamp, from)},
+		rows.Term{Column: evolve.ColTimestamp, Op: rows.Le, Value: connectors.Int(schema.Timestamp, to)},
+	}
+	o := rows.Options{Columns: []string{evolve.ColEventID, evolve.ColTimestamp}, Where: inRange, IncludeDeleted: true, Parallel: 1}
+	for batch, err := range rows.Scan(ctx, snap, o) {
+		if err != nil {
+			return err
+		}
+		for i := range int(batch.Record.NumRows()) {
+			topic, partition, offset, ok := record.ParseEventID(columnar.ValueAt(batch.Record.Column(0), schema.Of(schema.String), i).Str)
+			us := columnar.ValueAt(batch.Record.Column(1), schema.Of(schema.Timestamp), i).Int
+			id := recordID{fold.PartKey{Topic: topic, Partition: partition}, offset, us}
+			if _, wanted := records[id]; ok && wanted {
+				id.Topic = strings.Clone(topic) // the map must not keep the batch in memory
+				records[id] = true
+			}
+		}
+	}
+	return nil
+}
+
+// Remove marks stored rows for removal, by the ordinals of their files.
+func (w *Work) Remove(byFile map[uint32]*roaring64.Bitmap) {
+	w.truncatedRows = byFile
+	w.removeTruncated()
+}

@@ -1,0 +1,58 @@
+package known
+
+import (
+	"time"
+
+	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/connectors/smt"
+	"sluice.io/sluice/internal/near"
+)
+
+// Retention decides which rows have expired at one moment (silver.retention.ms). The zero value expires none.
+type Retention struct {
+	// Column is the name of the time column in the settings. If it is empty, the timestamp of the record counts.
+	Column string
+	// BeforeUs is the time before which rows have expired.
+	BeforeUs int64
+
+	enabled bool
+	shape   *connectors.Shape // of the last change
+	at      int               // the index of Column in shape
+}
+
+// Retention returns the Retention at a time.
+func (m *Rows) Retention(nowMs int64) Retention {
+	keep := m.Config.SilverRetention
+	return Retention{Column: m.Config.SilverRetentionColumn, BeforeUs: (nowMs - keep.Milliseconds()) * 1000, enabled: keep > 0}
+}
+
+// Enabled reports whether rows expire at all.
+func (r *Retention) Enabled() bool { return r.enabled }
+
+// ExpiresChange reports whether the row of a change has expired.
+func (r *Retention) ExpiresChange(c *connectors.Change) bool {
+	v := connectors.Int(schema.Timestamp, c.Record.TimestampMs*1000)
+	if r.Column != "" {
+		if c.After.Shape != r.shape {
+			r.shape = c.After.Shape
+			r.at = near.Index(r.shape.Names, r.Column)
+		}
+		if r.at < 0 {
+			return false
+		}
+		v = c.After.Values[r.at]
+	}
+	us, known := r.TimeOf(v)
+	return known && us < r.BeforeUs
+}
+
+// TimeOf returns the time from which the age of a row counts, given its value in the time column. A row without a time never expires.
+func (r *Retention) TimeOf(v connectors.Value) (us int64, known bool) {
+	us, known = smt.TimeOf(v)
+	if v.Kind == schema.Date { // the event may be from the end of that day
+		us += (24 * time.Hour).Microseconds()
+	}
+	lacksTimestamp := r.Column == "" && us < 0
+	return us, known && !lacksTimestamp
+}
