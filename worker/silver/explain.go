@@ -135,17 +135,17 @@ func Explain(ctx context.Context, o Options, past Past, q Question) (*Story, err
 	}
 	s := &Story{Table: m.opt.Path, Version: m.Snap.Version, Key: jsonRow(m.Keys, key), Events: []StoryEvent{}, At: q.At}
 	t := &explainer{m: m, c: c, h: h, silverOnly: q.SilverOnly, merged: past.Merged(ctx, m.done.Bronze())}
-	t.play()
+	there, event, err := m.stored(ctx, key)
+	if err != nil {
+		return nil, err
+	}
+	t.play(event)
 	s.Events = t.events()
 	row, err := t.rowAt(q.At)
 	if err != nil {
 		return nil, err
 	}
 	s.Row = m.jsonOf(row)
-	there, event, err := m.stored(ctx, key)
-	if err != nil {
-		return nil, err
-	}
 	if short, ok := past.(shortPast); ok {
 		s.Begins, err = short.Begins(ctx)
 		if err != nil {
@@ -213,10 +213,15 @@ type explainer struct {
 	names map[fold.Seq]string // event names by sequence
 }
 
-func (t *explainer) play() {
+// play replays the events. stored is the ID of the event that the row in the table comes from, if there is one.
+func (t *explainer) play(stored string) {
 	t.of, t.names = map[*replay.Event]*connectors.Change{}, map[fold.Seq]string{}
 	var events []*replay.Event
-	events, t.rows = t.c.replay(t.merged)
+	if t.m.Config.Appends() {
+		events, t.rows = t.c.replayAppends(t.merged, stored, t.m.Retention(t.m.now().UnixMilli()))
+	} else {
+		events, t.rows = t.c.replay(t.merged)
+	}
 	for _, e := range events {
 		if !e.Snapshot {
 			t.of[e] = &t.c.changes[e.Ref]

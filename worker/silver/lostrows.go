@@ -84,6 +84,7 @@ func findLoss(ctx context.Context, s *delta.Snapshot, known int64, edited func()
 			case operation == "FSCK" && len(e.Removes) > 0:
 				return loss{cause: fmt.Sprintf("FSCK has removed missing files in version %d", v)}, nil
 			case operation == "UPDATE" && e.CommitInfo.OperationParameters["reason"] == reasonBackfill: // a Merger's own
+			case operation == "DELETE" && e.CommitInfo.OperationParameters["reason"] == reasonRetention: // likewise
 			case slices.Contains([]string{"DELETE", "UPDATE", "MERGE", "TRUNCATE", "WRITE"}, operation) && !admin.ErasesRows(e):
 				edited()
 			case operation == "RESTORE":

@@ -108,6 +108,7 @@ func columnSettings(c *config.Sink) map[string][]string {
 		"silver.keys": c.SilverKeys, "silver.sequence.by": c.SilverSequenceBy, "silver.columns.mask": c.SilverColumnsMask,
 		"silver.columns.include": c.SilverColumnsInclude, "silver.columns.exclude": c.SilverColumnsExclude,
 		"silver.columns.keep.on.null": c.SilverColumnsKeepOnNull, config.HistoryColumnsKey: c.HistoryColumns(),
+		config.RetentionColumnKey: {c.SilverRetentionColumn},
 	}
 }
 

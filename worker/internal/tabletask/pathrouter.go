@@ -82,7 +82,7 @@ func (r *pathRouter) start(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		tb.wanted = slices.Contains(gone, path) || silver.Hides(tb.cfg) || tb.mayMisfit(ctx)
+		tb.wanted = slices.Contains(gone, path) || silver.Hides(tb.cfg) || tb.cfg.SilverRetention > 0 || tb.mayMisfit(ctx)
 		if tb.wanted {
 			continue
 		}
@@ -124,7 +124,7 @@ func (tb *table) mayMisfit(ctx context.Context) bool {
 	}
 	kept := []string{"silver.keys", "silver.scd.type", "silver.sequence.by", "silver.partition.by", "silver.shards"}
 	set := func(key string) bool { _, ok := tb.cfg.Raw[key]; return ok }
-	if !slices.ContainsFunc(kept, set) {
+	if !slices.ContainsFunc(kept, set) && !tb.cfg.Appends() {
 		return false
 	}
 	stored, err := delta.Open(ctx, tb.run.lake, tb.path)
