@@ -92,7 +92,7 @@ func Reveals(m *known.Table, column string, v connectors.Value) bool {
 // coverOf returns how the configuration hides a column, or nil.
 func coverOf(m *known.Table, column string) cover {
 	c := m.Config
-	identifies := !m.Keyed() || slices.Contains(m.Keys, column)
+	identifies := m.Bag() || slices.Contains(m.Keys, column)
 	switch {
 	case !identifies && m.Columns.Lists(c.SilverColumnsExclude, column, nil):
 		return dropped

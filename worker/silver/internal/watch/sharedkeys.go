@@ -31,7 +31,7 @@ func InheritKeys(ctx context.Context, t *known.Table, old *delta.Snapshot, findi
 	keys := t.Config.SilverKeys
 	text, _ := old.Property(table.PropKeys)
 	former, err := table.DecodeKeys(text)
-	if err != nil || len(keys) == 0 {
+	if err != nil || len(keys) == 0 || t.Config.Appends() { // there, equal keys are what silver.keys is for
 		return err
 	}
 	f, found := findings.Get(kindCollide, subjectSharedKeys)

@@ -75,7 +75,7 @@ func (x *Watcher) Look(ctx context.Context, w *decide.Work) {
 	}
 	x.checkAppends(w)
 	x.checkEncoded(w)
-	if !x.table.Keyed() {
+	if !x.table.Keyed() || x.table.Config.Appends() {
 		return
 	}
 	start := x.now()
