@@ -90,6 +90,7 @@ func (e *evaluation) isSet(key string) bool {
 func (e *evaluation) appendRules() {
 	if e.get("cdc.format").text == AppendFormat {
 		e.refuseChangeSettings()
+		e.refuseTransforms()
 		e.checkRetentionColumn()
 		return
 	}
@@ -122,12 +123,26 @@ func (e *evaluation) refuseChangeSettings() {
 			}
 		}
 	}
-	makesKey := func(alias string) bool {
-		return strings.HasSuffix(e.get("transforms."+alias+".type").text, "ValueToKey")
+}
+
+// refuseTransforms refuses the transforms that would undo the format or one of its properties.
+func (e *evaluation) refuseTransforms() {
+	uses := func(class string) bool {
+		return slices.ContainsFunc(e.get("transforms").list, func(alias string) bool {
+			return strings.HasSuffix(e.get("transforms."+alias+".type").text, class)
+		})
 	}
-	if len(e.get("silver.keys").list) == 0 && slices.ContainsFunc(e.get("transforms").list, makesKey) {
+	if uses("ValueToKey") && !e.isSet("silver.keys") {
 		e.fail("transforms", "with cdc.format=append, the key of a record does not identify a row: remove ValueToKey, or set silver.keys "+
 			"to drop repeated events")
+	}
+	if e.isSet(AppendMetadataKey) && (uses("HoistField$Value") || uses("ExtractField$Value")) {
+		e.fail(AppendMetadataKey, "HoistField$Value and ExtractField$Value replace the whole row, including these columns: remove the "+
+			"transform, or add the columns after it with InsertField$Value")
+	}
+	if e.isSet(AppendSplitKey) && uses("HoistField$Value") {
+		e.fail(AppendSplitKey, "HoistField$Value takes the whole value as one event: remove the transform, since an event that is not an "+
+			"object gets the column value anyway")
 	}
 }
 

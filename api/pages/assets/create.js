@@ -6,7 +6,7 @@ import {databasePicker, obstacles} from "./database.js";
 import {pattern, topicPicker} from "./pick.js";
 
 const told = {
-  LakehouseSink: ["Kafka topics", "Change events or rows become bronze and silver tables."],
+  LakehouseSink: ["Kafka topics", "Change events, rows or plain events become bronze and silver tables."],
   PostgresSource: ["PostgreSQL", "Copies its tables, and then follows their changes."],
   MySQLSource: ["MySQL or MariaDB", "Copies its tables, and then follows their changes."],
   MongoSource: ["MongoDB", "Copies its collections, and then follows their changes."],

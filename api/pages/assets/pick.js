@@ -61,7 +61,7 @@ export function topicPicker(/** @type {Draft} */ draft) {
     if (!now) { show(preview, h("p", {class: "muted"}, topic ? "Correct the settings below to see the table." : "Pick a topic to see a record, and the columns that it would become.")); return; }
     try {
       const s = await ask("/sluice/v1" + at("topics", topic, "sample"), {method: "POST", body: config});
-      if (now === shown) show(preview, sample(topic, s));
+      if (now === shown) show(preview, sample(topic, s, draft));
     } catch (e) {
       if (now === shown) failed(preview, e);
     }
@@ -70,11 +70,26 @@ export function topicPicker(/** @type {Draft} */ draft) {
   return {element: h("section", {class: "panel group-list"}, h("h2", {}, "Topics"), h("div", {class: "picker"}, place, preview)), update};
 }
 
-function sample(topic, s) {
+// suggestions returns the settings that a sample calls for, each with a button that puts it into the form.
+function suggestions(s, /** @type {Draft} */ draft) {
+  const config = draft.config(), appends = config["cdc.format"] === "append";
+  const offer = (text, label, key, value) => h("div", {class: "row"}, h("span", {}, text),
+    h("button", {type: "button", onclick: () => draft.set(key, value)}, label));
+  const plain = !appends && /cdc\.format=append/.test(s.dead_letter_reason ?? "");
+  const typed = (column) => [config["silver.columns.types"], column + ":timestamp"].filter(Boolean).join(",");
+  return [
+    plain && offer("If each record is an event, such as a click, append it. If it is the latest state of a row, set silver.keys below.",
+      "Set cdc.format=append", "cdc.format", "append"),
+    !appends && s.columns && !s.key?.length && notice("These records have no key. If some columns identify a row, name them in silver.keys.", "wait"),
+    (s.timestamps ?? []).map((column) =>
+      offer(`The column ${column} contains times as text.`, `Make ${column} a timestamp`, "silver.columns.types", typed(column)))];
+}
+
+function sample(topic, s, /** @type {Draft} */ draft) {
   if (!s.record) return h("p", {class: "muted"}, `${topic} has no records with a value yet. Its table gets its columns from the first ones.`);
   const columns = (s.columns ?? []).filter((c) => !ownColumn(c.name)), key = s.key ?? [];
   return [s.dead_letters > 0 && notice(`${number(s.dead_letters)} of the newest ${count(s.records, "record")} would be dead letters: ${s.dead_letter_reason}`, "wait"),
-    columns.length > 0 && key.length === 0 && notice("These records have no key. If some columns identify a row, name them in silver.keys.", "wait"),
+    suggestions(s, draft),
     h("div", {class: "halves"}, h("div", {class: "letter"}, h("h3", {}, `A record of ${topic}`), payload("Value", s.record.value), s.record.key && payload("Key", s.record.key)),
       columns.length > 0 && h("div", {class: "letter"}, h("h3", {}, "becomes a row of " + s.table),
         h("div", {class: "scroll", tabindex: "0", role: "region", "aria-label": "Columns"}, h("table", {},

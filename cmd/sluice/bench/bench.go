@@ -44,7 +44,7 @@ func Child(ctx context.Context, args []string, in io.Reader, out io.Writer) (boo
 
 // Options select the measurements.
 type Options struct {
-	// Figures are "bronze", "backlog" and "fresh", and also "many" and "events", which are measured only if they are
+	// Figures are "bronze", "backlog" and "fresh", and also "append", "many" and "events", which are measured only if they are
 	// named.
 	Figures []string
 	// Runs is the number of runs, of which the median is printed; 0: 3.
@@ -112,6 +112,8 @@ func Run(ctx context.Context, o Options) error {
 			measure = func() error { return backlogIn(ctx, o) }
 		}
 		switch f {
+		case "append":
+			measure = func() error { return appendFigure(ctx, o) }
 		case "many":
 			measure = func() error { return many(ctx, o) }
 		case "events":
@@ -152,7 +154,7 @@ func figure(ctx context.Context, o Options, what, format string) error {
 		events = 10_000
 	case "backlog":
 	default:
-		return fmt.Errorf("unknown figure %q; use bronze, backlog, fresh, many or events", what)
+		return fmt.Errorf("unknown figure %q; use bronze, backlog, append, fresh, many or events", what)
 	}
 	broker, err := spawn(ctx, nil, "bench", "broker-process", what, strconv.Itoa(events), strconv.Itoa(partitions), format)
 	if err != nil {
@@ -296,7 +298,7 @@ func print(out io.Writer, what, name string, r result) {
 		"%5.2f CPU s, %d bronze commits",
 		name, r.Events, r.Seconds, float64(r.Events)/r.Seconds, r.CPU, float64(r.Events)/r.CPU, r.peak>>20, r.brokerCPU, r.Commits)
 	switch what {
-	case "backlog":
+	case "backlog", "append":
 		line += fmt.Sprintf(", %d merges, %d rows", r.Merges, r.Rows)
 	case "fresh":
 		line = fmt.Sprintf("%-16s %9d events in %6.2f s: p50 %.0f ms, p99 %.0f ms, p99.9 %.0f ms, %.3f cores, peak %d MB, broker %.3f "+

@@ -73,7 +73,7 @@ func brokerMain(ctx context.Context, args []string, in io.Reader, out io.Writer)
 func createTopics(ctx context.Context, cl *kgo.Client, partitions int32) error {
 	req := kmsg.NewCreateTopicsRequest()
 	req.TimeoutMillis = 10_000
-	for _, name := range []string{smallTopic, ordersTopic} {
+	for _, name := range []string{smallTopic, ordersTopic, clicksTopic} {
 		t := kmsg.NewCreateTopicsRequestTopic()
 		t.Topic, t.NumPartitions, t.ReplicationFactor = name, partitions, 1
 		req.Topics = append(req.Topics, t)
@@ -86,10 +86,13 @@ func fill(ctx context.Context, cl *kgo.Client, what string, events int, partitio
 	var failed error
 	for i := range events {
 		var r *kgo.Record
-		if what == "bronze" {
+		switch what {
+		case "append":
+			r = &kgo.Record{Topic: clicksTopic, Partition: int32(i) % partitions, Value: click(int64(i), gen.rnd)}
+		case "bronze":
 			r = &kgo.Record{Topic: smallTopic, Partition: int32(i) % partitions, Key: strconv.AppendInt(nil, int64(i), 10),
 				Value: smallEvent(int64(i))}
-		} else {
+		default:
 			var err error
 			r, err = enc.encode(gen.next())
 			if err != nil {

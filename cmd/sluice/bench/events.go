@@ -4,11 +4,21 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"strconv"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-const smallTopic, ordersTopic = "bench.public.small", "bench.public.orders"
+const smallTopic, ordersTopic, clicksTopic = "bench.public.small", "bench.public.orders", "bench.clicks"
+
+// click is the ith plain event of an application. It has about 200 bytes, with a time as text and a nested object.
+func click(i int64, rnd *rand.Rand) []byte {
+	at := time.UnixMilli(1_790_000_000_000 + i*50).UTC().Format("2006-01-02T15:04:05.000Z")
+	user := rnd.IntN(200_000)
+	return fmt.Appendf(nil, `{"id":"%016x%016x","at":"%s","page":"/products/%d","action":"%s","millis":%d,`+
+		`"user":{"id":%d,"country":"%s","plan":"free"}}`, rnd.Uint64(), rnd.Uint64(), at, rnd.IntN(5000),
+		[...]string{"view", "scroll", "add_to_cart", "buy"}[rnd.IntN(4)], rnd.IntN(3000), user, [...]string{"DE", "US", "BR"}[user%3])
+}
 
 // smallEvent is a JSON change event of 142 bytes.
 func smallEvent(i int64) []byte {

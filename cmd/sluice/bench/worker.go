@@ -14,6 +14,7 @@ import (
 
 	"sluice.io/sluice/cmd/sluice/node"
 	"sluice.io/sluice/connectors/cdc/formats"
+	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/kafka"
 	"sluice.io/sluice/connectors/store/stores"
 	"sluice.io/sluice/internal/ownership"
@@ -47,7 +48,7 @@ func (s *static) AddActiveTopics(context.Context, string, ...string) error { ret
 
 // job is the job of a worker's process.
 type job struct {
-	What       string // bronze, backlog, fresh
+	What       string // bronze, backlog, append, fresh
 	Broker     string
 	Lake       string
 	Events     int64
@@ -57,15 +58,22 @@ type job struct {
 	Interval int64
 	MaxBytes int64
 	Format   string // of backlog's events
-	Profile  string // file for a CPU profile; a heap profile is written beside it
+	// BronzeOnly turns silver off, as the figure "bronze" does anyway.
+	BronzeOnly bool
+	Profile    string // file for a CPU profile; a heap profile is written beside it
 }
 
 func (j job) topic() string {
-	if j.What == "bronze" {
+	switch j.What {
+	case "bronze":
 		return smallTopic
+	case "append":
+		return clicksTopic
 	}
 	return ordersTopic
 }
+
+func (j job) hasSilver() bool { return j.What != "bronze" && !j.BronzeOnly }
 
 // workerMain is the process of one run. It prints "up", runs until all events are in the lake (or until its input ends,
 // for "fresh"), and prints the measurements.
@@ -80,7 +88,10 @@ func workerMain(ctx context.Context, args []string, in io.Reader, out io.Writer)
 	node.Prepare(j.Memory) // as sluice serve does
 	conf := map[string]string{
 		"connector.class": "LakehouseSink", "topics": j.topic(), "lake.url": "file://" + j.Lake,
-		"silver.enabled": strconv.FormatBool(j.What != "bronze"),
+		"silver.enabled": strconv.FormatBool(j.hasSilver()),
+	}
+	if j.What == "append" {
+		conf["cdc.format"] = config.AppendFormat
 	}
 	if j.Interval > 0 {
 		conf["commit.interval.ms"] = strconv.FormatInt(j.Interval, 10)
@@ -103,7 +114,7 @@ func workerMain(ctx context.Context, args []string, in io.Reader, out io.Writer)
 			ID: ownership.TaskID{Connector: "bench", Kind: ownership.PartitionTask, Topic: j.topic(), Group: p}, Partitions: []int32{p}}})
 	}
 	table := "silver/" + j.topic()
-	if j.What != "bronze" {
+	if j.hasSilver() {
 		own.mine = append(own.mine, ownership.Assignment{Epoch: 1, Task: ownership.Task{
 			ID: ownership.TaskID{Connector: "bench", Kind: ownership.TableTask, Table: table}, Topics: []string{j.topic()}}})
 	}
@@ -198,7 +209,7 @@ func untilCaughtUp(ctx context.Context, rt *worker.Runtime, j job) error {
 			}
 		}
 		if len(st.Topics) == 1 && st.Topics[0].Appended >= j.Events {
-			if j.What == "bronze" || len(st.Tables) == 1 && st.Tables[0].Events >= j.Events {
+			if !j.hasSilver() || len(st.Tables) == 1 && st.Tables[0].Events >= j.Events {
 				return nil
 			}
 		}

@@ -14,25 +14,27 @@ func (a *app) benchCommand() *cobra.Command {
 	var events int
 	var memory int64
 	c := &cobra.Command{
-		Use: "bench [all | bronze | backlog | fresh | many | events …]", Short: "Run benchmarks on this machine",
+		Use: "bench [all | bronze | backlog | append | fresh | many | events …]", Short: "Run benchmarks on this machine",
 		Example: "  sluice bench fresh",
 		Long: "Measure this binary on this machine. Broker and worker run in separate processes, so that their CPU and memory are measured\n" +
 			"separately. Every figure is the median of several runs, and is printed with the size of the machine.\n\n" +
 			"  bronze   small JSON events into bronze\n" +
 			"  backlog  Debezium events over 200 000 keys into bronze and silver. If READERS_HOME is the folder of delta-rs and\n" +
 			"           Polars, they take turns with Sluice on the same events\n" +
+			"  append   plain events with cdc.format=append, compared with bronze alone. It is not part of all\n" +
 			"  fresh    5 000 events a second: from the append in Kafka to the commit in silver\n" +
 			"  many     a node with its defaults over hundreds of topics of one event a second each: freshness, cores, memory, requests " +
 			"to the store.\n" +
 			"           It is not part of all, and is measured once\n" +
 			"  events   appends to an event store, each on an expected version: to the owner of a partition, through REST, and, for\n" +
 			"           comparison, to a table in PostgreSQL that makes the same checks. It is not part of all, and is measured once",
-		ValidArgs: []string{"all", "bronze", "backlog", "fresh", "many", "events"},
+		ValidArgs: []string{"all", "bronze", "backlog", "append", "fresh", "many", "events"},
 		Args:      cobra.OnlyValidArgs,
 	}
 	f := c.Flags()
 	f.IntVar(&o.Runs, "runs", 3, "number of runs for each figure")
-	f.IntVar(&events, "events", 0, "number of events for bronze (default 4 million), and for backlog and the rebuild in events (1 million)")
+	f.IntVar(&events, "events", 0, "number of events for bronze (default 4 million), and for backlog, append and the rebuild in "+
+		"events (1 million)")
 	f.IntVar(&o.FreshSeconds, "seconds", 30, "duration of fresh, many and events, in seconds")
 	f.IntVar(&o.Tables, "tables", 300, "number of tables for many")
 	f.BoolVar(&o.Idle, "idle", false, "for many: measure tables that get no events, and compare them with a tenth as many")

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"regexp"
 	"slices"
 	"time"
 
@@ -12,12 +13,14 @@ import (
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/kafka"
+	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/connectors/store/mem"
 	"sluice.io/sluice/internal/capture"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/worker/internal/class/sink"
 	"sluice.io/sluice/worker/internal/pipe"
 	"sluice.io/sluice/worker/silver"
+	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/table"
 )
 
@@ -33,6 +36,8 @@ type Sample struct {
 	Table   string         `json:"table,omitempty"`
 	Key     []string       `json:"key,omitempty"`
 	Columns []delta.Column `json:"columns,omitempty"`
+	// Timestamps names the columns of text in which every value is a time, so that silver.columns.types can make them timestamps.
+	Timestamps []string `json:"timestamps,omitempty"`
 }
 
 // SampleRecord is a record of a Sample.
@@ -98,7 +103,31 @@ func (cs *Connectors) Sample(ctx context.Context, formats *cdc.Registry, cfg *co
 	if err := s.merge(ctx, cfg, changes); err != nil {
 		return nil, ownership.Errorf(ownership.ErrInvalid, "%w", err)
 	}
+	s.Timestamps = textTimestamps(s.Columns, changes)
 	return s, nil
+}
+
+// isoTimestamp matches the start of a date with a time in ISO 8601.
+var isoTimestamp = regexp.MustCompile(`^\d{4}-\d\d-\d\d[Tt ]\d\d:\d\d`)
+
+// textTimestamps returns Sample.Timestamps, with the names that the events have.
+func textTimestamps(columns []delta.Column, changes []connectors.Change) (names []string) {
+	for _, column := range columns {
+		name := evolve.UnescapeName(column.Name)
+		times, others := 0, 0
+		for i := range changes {
+			v := changes[i].After.Get(name)
+			if _, isTime := smt.TimeOf(v); isTime && isoTimestamp.MatchString(v.Str) {
+				times++
+			} else if v.State == connectors.Present {
+				others++
+			}
+		}
+		if times > 0 && others == 0 {
+			names = append(names, name)
+		}
+	}
+	return names
 }
 
 func (s *Sample) refuse(letters ...connectors.DeadLetter) {

@@ -1,0 +1,150 @@
+package formats
+
+import (
+	"strings"
+	"testing"
+
+	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/cdc"
+	"sluice.io/sluice/connectors/config"
+)
+
+const (
+	clickSchema = `{"type":"struct","name":"shop.web.Click","fields":[{"field":"n","type":"int32"},{"field":"s","type":"string"}]}`
+	viewSchema  = `{"type":"struct","name":"shop.web.View","fields":[{"field":"n","type":"int32"}]`
+	unionSchema = `{"type":"struct","name":"io.confluent.connect.avro.Union","fields":[{"field":"Other","type":"string"},` +
+		viewSchema + `,"field":"View"}]}`
+)
+
+func withSchema(schema, payload string) string {
+	return `{"schema":` + schema + `,"payload":` + payload + `}`
+}
+
+// appended returns the events of a record as text, separated by semicolons.
+func appended(t *testing.T, o cdc.Options, rec connectors.Record, describe func(*connectors.Change) string) string {
+	t.Helper()
+	d, err := Default().New("append", o)
+	if err != nil {
+		t.Fatal(err)
+	}
+	rec.Topic = "t"
+	changes, err := d.Decode(nil, &rec)
+	if err != nil {
+		return "dead: " + err.Error()
+	}
+	var events []string
+	for i := range changes {
+		c := &changes[i]
+		if c.Kind == connectors.Control {
+			continue
+		}
+		if c.Op != connectors.Insert || !c.Key.IsZero() || int(c.Sub) != i {
+			t.Errorf("%s: event %d is %+v", rec.Value, i, c)
+		}
+		events = append(events, describe(c))
+	}
+	return strings.Join(events, "; ")
+}
+
+func rowOf(c *connectors.Change) string { return show(c.After) }
+
+func TestAppendDecodesAnyValue(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct{ converter, split, value, want string }{
+		{"", "", `{"op":"d","before":{"id":1}}`, `op="d" before="{\"id\":1}"`},
+		{"", "", ` {"s":"__debezium_unavailable_value"} `, `s="__debezium_unavailable_value"`},
+		{"", "", `{"schema":"v1","payload":1}`, `schema="v1" payload=1`},
+		{"", "", `{"schema":null,"payload":1,"id":2}`, `schema=null payload=1 id=2`},
+		{"", "", withSchema(clickSchema, `{"n":1}`), `n=1 s=null`},
+		{"", "", withSchema(unionSchema, `{"Other":null,"View":{"n":2}}`), `n=2`},
+		{"", "", withSchema(`{"type":"string"}`, `"a"`), `value="a"`},
+		{"", "", withSchema(`{"type":"string"}`, `"{\"n\":1}"`), `n=1`},
+		{"", "", withSchema(clickSchema, `{"n":"x"}`), `dead: bad-value: column n`},
+		{"", "", `17`, `value=17`},
+		{"", "", `[1, 2]`, `value="[1,2]"`},
+		{"", "", `null`, ``},
+		{"", "", ``, ``},
+		{"", "", `GET /`, `dead: malformed: the value is not JSON`},
+		{"", "", "{\"n\":1}\n{\"n\":2}", `dead: malformed: the value is not JSON`},
+		{config.StringConverter, "", `GET /`, `value="GET /"`},
+		{config.StringConverter, "", `17`, `value="17"`},
+		{config.StringConverter, "", `{"n":1}`, `n=1`},
+		{config.ConvertersPackage + "IntegerConverter", "", "\x00\x00\x01\x00", `value=256`},
+		{"", "array", `[{"n":1}, null, {"m":2}]`, `n=1; m=2`},
+		{"", "array", `{"n":1}`, `n=1`},
+		{"", "array", `[]`, ``},
+		{"", "array", `[{"n":1}] x`, `dead: malformed`},
+		{"", "array", withSchema(`{"type":"array","items":`+clickSchema+`}`, `[{"n":1,"s":"a"},{"n":2,"s":"b"}]`), `n=1 s="a"; n=2 s="b"`},
+		{"", "lines", "{\"n\":1}\r\n\n{\"n\":2}\n", `n=1; n=2`},
+		{"", "lines", "{\n  \"n\": 1\n}\n", `n=1`},
+		{"", "lines", "{\"n\":1}\n{\"n\":", `dead: malformed`},
+		{config.StringConverter, "lines", "a b\nc", `value="a b"; value="c"`},
+	} {
+		o := cdc.Options{ValueConverter: config.Converter{Class: c.converter}, Config: map[string]string{config.AppendSplitKey: c.split}}
+		got := appended(t, o, connectors.Record{Key: []byte{0xff}, Value: []byte(c.value)}, rowOf)
+		if got != c.want && !(strings.HasPrefix(c.want, "dead") && strings.HasPrefix(got, c.want)) {
+			t.Errorf("%q with %q and split %q:\n%s\nwant\n%s", c.value, c.converter, c.split, got, c.want)
+		}
+	}
+}
+
+func TestAppendAddsMetadata(t *testing.T) {
+	t.Parallel()
+	rec := connectors.Record{Partition: 3, Offset: 9, TimestampMs: -1, Value: []byte(withSchema(clickSchema, `{"n":1,"s":"a"}`)),
+		Headers: []connectors.Header{{Key: "trace-id", Value: []byte("x7")}, {Key: "raw", Value: []byte{0, 1}}}}
+	for _, c := range []struct{ metadata, key, want string }{
+		{"topic, partition, offset, timestamp, index", "", `_kafka_topic="t" _kafka_partition=3 _kafka_offset=9 _kafka_timestamp=null _kafka_index=0`},
+		{"header.trace-id, header.raw:r, header.none:x, type:kind", "", `_kafka_header_trace_id="x7" r="AAE=" x=null kind="shop.web.Click"`},
+		{"key:k", "u-1", `k="u-1"`},
+		{"key:k", `"u\"1"`, `k="u\"1"`},
+		{"key:k", "1.10", `k="1.10"`},
+		{"key:k", withSchema(clickSchema, `{"n":1}`), `k="{\"n\":1}"`},
+		{"key:k", "\x00\x00\x00\x07", "the record's key is needed and cannot be read"},
+		{"key:n", "u-1", `the event has a member "n"`},
+	} {
+		rec.Key = []byte(c.key)
+		if got := appended(t, cdc.Options{Config: map[string]string{config.AppendMetadataKey: c.metadata}}, rec, rowOf); !strings.Contains(got, c.want) {
+			t.Errorf("%s with key %q:\n%s\nwant\n%s", c.metadata, c.key, got, c.want)
+		}
+	}
+}
+
+func TestAppendRoutesByType(t *testing.T) {
+	t.Parallel()
+	const template = "silver/${schema}/${table}"
+	path := func(c *connectors.Change) string { return config.ResolvePath(template, "t", c.Source, "c") }
+	for value, want := range map[string]string{
+		withSchema(clickSchema, `{"n":1}`):                       "silver/shop.web/Click",
+		withSchema(unionSchema, `{"Other":null,"View":{"n":2}}`): "silver/shop.web/View",
+		`{"n":1}`: "silver/t",
+	} {
+		o := cdc.Options{Config: map[string]string{"silver.path": template}}
+		if got := appended(t, o, connectors.Record{Value: []byte(value)}, path); got != want {
+			t.Errorf("%s goes to %s, want %s", value, got, want)
+		}
+	}
+}
+
+func FuzzAppend(f *testing.F) {
+	for _, value := range []string{`[{"n":1},2]`, "{\"n\":1}\n\"a\"", withSchema(unionSchema, `{"View":{"n":2}}`), `{"schema":`, `{"schema":null,`,
+		`{"payload":1,"schema":null}`, `"[1]"`, `{`} {
+		f.Add([]byte(value), []byte(value))
+	}
+	var decoders []connectors.Decoder
+	for _, split := range []string{"none", "array", "lines"} {
+		d, err := Default().New("append", cdc.Options{Config: map[string]string{config.AppendSplitKey: split,
+			config.AppendMetadataKey: "key,header.h,type"}})
+		if err != nil {
+			f.Fatal(err)
+		}
+		decoders = append(decoders, d)
+	}
+	f.Fuzz(func(t *testing.T, key, value []byte) {
+		for _, d := range decoders {
+			changes, err := d.Decode(nil, &connectors.Record{Topic: "t", Key: key, Value: value, Headers: []connectors.Header{{Key: "h", Value: key}}})
+			if _, poison := connectors.IsPoison(err); !poison && (err != nil || len(changes) == 0) {
+				t.Fatalf("%d changes and %v", len(changes), err)
+			}
+		}
+	})
+}

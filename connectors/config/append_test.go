@@ -1,0 +1,42 @@
+package config
+
+import (
+	"strings"
+	"testing"
+)
+
+func parseSettings(settings string) (*Sink, error) {
+	props := map[string]string{"name": "c", "connector.class": LakehouseClass, "topics": "t,u", "lake.url": "mem://lake"}
+	for setting := range strings.FieldsSeq(settings) {
+		key, value, _ := strings.Cut(setting, "=")
+		props[key] = value
+	}
+	return Parse(props, Defaults{})
+}
+
+func TestAppendRefusesSettingsWithoutEffect(t *testing.T) {
+	t.Parallel()
+	const appends = "cdc.format=append "
+	for settings, want := range map[string]string{
+		appends + "silver.scd.type=1 silver.delete.mode=hard silver.keys=id":                  "",
+		"topic.override.t.cdc.format=append topic.override.t.silver.retention.ms=1":           "",
+		appends + "silver.scd.type=2":                                                         "rows are never updated",
+		appends + "silver.sequence.by=at":                                                     "rows are never updated",
+		appends + "silver.delete.mode=soft":                                                   "events never delete rows",
+		"silver.delete.mode=soft topic.override.t.cdc.format=append":                          "events never delete rows",
+		appends + "cdc.absent=unchanged":                                                      "always NULL",
+		appends + "transforms=k transforms.k.type=ValueToKey transforms.k.fields=id":          "remove ValueToKey",
+		appends + "format.append.metadata=key,size":                                           "size is unknown",
+		appends + "format.append.metadata=key:a,topic:A":                                      "listed twice",
+		appends + "silver.retention.column=at":                                                "also set silver.retention.ms",
+		appends + "silver.retention.ms=1 silver.retention.column=at silver.columns.mask=at":   "from which silver.retention.ms counts",
+		appends + "silver.retention.ms=1 silver.partition.by=day(a) silver.columns.exclude=a": "from which silver.retention.ms counts",
+		"silver.retention.ms=1000":                                                            "set cdc.format=append",
+		"format.append.split=lines":                                                           "set cdc.format=append",
+	} {
+		_, err := parseSettings(settings)
+		if want == "" && err != nil || want != "" && (err == nil || !strings.Contains(err.Error(), want)) {
+			t.Errorf("%s: %v, want %q", settings, err, want)
+		}
+	}
+}

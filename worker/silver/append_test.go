@@ -1,0 +1,256 @@
+package silver_test
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/cdc"
+	"sluice.io/sluice/connectors/cdc/formats"
+	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/connectors/smt"
+	"sluice.io/sluice/worker/silver"
+)
+
+func newAppended(t *testing.T, settings ...string) *watched {
+	t.Helper()
+	x := newWatched(t)
+	x.appends(settings...)
+	return x
+}
+
+// appends opens the table with cdc.format=append and further settings.
+func (x *watched) appends(settings ...string) {
+	x.t.Helper()
+	x.set(append(settings, "cdc.format=append")...)
+	decoder, err := formats.Default().New(x.conf.Format, cdc.OptionsOf(x.conf))
+	x.must(err)
+	chain, err := x.conf.Chain()
+	x.must(err)
+	x.w.dec = smt.Wrap(decoder, chain)
+	x.open("silver/t")
+}
+
+// eventAt returns the changes of the record at a place, which has the same time whenever it is read.
+func (x *watched) eventAt(partition int32, offset int64, value string) []connectors.Change {
+	x.t.Helper()
+	changes, err := x.w.dec.Decode(nil, &connectors.Record{Topic: "t", Partition: partition, Offset: offset,
+		TimestampMs: 1_760_000_000_000 + offset%7*1000, Value: []byte(value)})
+	x.must(err)
+	return changes
+}
+
+func (x *watched) newest() *delta.Snapshot {
+	x.t.Helper()
+	table, err := delta.Open(context.Background(), x.b, "silver/t")
+	x.must(err)
+	return table.Cached()
+}
+
+// wantOnlyAppends checks what Spark requires of a streaming source: no commit that changes data removes a file.
+func (x *watched) wantOnlyAppends() (compactions int) {
+	x.t.Helper()
+	s := x.newest()
+	for e, err := range s.Table().Commits(context.Background(), 0, s.Version) {
+		x.must(err)
+		for _, r := range e.Removes {
+			if r.DataChange {
+				x.t.Fatalf("a commit removes %s as a change of data", r.Path)
+			}
+		}
+		compactions += min(len(e.Removes), 1)
+	}
+	return compactions
+}
+
+func TestAppendKeepsEqualEventsWithoutAnIndex(t *testing.T) {
+	t.Parallel()
+	x := newAppended(t)
+	emptyIndex := x.m.Stats().IndexBytes
+	for range 60 {
+		var changes []connectors.Change
+		for range 50 {
+			changes = append(changes, x.w.record(`"same"`, `{"n":1}`)...)
+		}
+		x.merge(changes...)
+	}
+	x.expect("equal events", 3000)
+	if x.wantOnlyAppends() == 0 {
+		t.Error("the table was never compacted")
+	}
+	x.must(x.m.Scrub(context.Background(), 100))
+
+	// The next owner reads no data file, so it does not miss them.
+	for f := range x.newest().Files() {
+		x.must(x.b.Delete(context.Background(), "silver/t/"+f.Path))
+	}
+	x.open("silver/t")
+	x.merge(x.w.record("", `{"n":2}`)...)
+	if stats := x.m.Stats(); stats.Rows != 3001 || stats.IndexBytes != emptyIndex {
+		t.Errorf("%d rows and an index of %d bytes, want 3001 and %d", stats.Rows, stats.IndexBytes, emptyIndex)
+	}
+}
+
+// However often and in whatever order bronze delivers records, each of their events is one row (D5, D7).
+func TestAppendStoresEachRecordOnce(t *testing.T) {
+	t.Parallel()
+	for seed := range uint64(8) {
+		rng := rand.New(rand.NewPCG(seed, 0))
+		x := newAppended(t, "format.append.split=array")
+		want := map[string]bool{}
+		for range 12 {
+			var changes []connectors.Change
+			for range rng.IntN(8) {
+				partition, offset := rng.Int32N(2), rng.Int64N(15)
+				var events []string
+				for i := range 1 + offset%3 {
+					events = append(events, fmt.Sprintf(`{"id":"%d-%d-%d"}`, partition, offset, i))
+					want[events[i]] = true
+				}
+				changes = append(changes, x.eventAt(partition, offset, "["+strings.Join(events, ",")+"]")...)
+			}
+			x.merge(changes...)
+			if rng.IntN(3) == 0 {
+				x.open("silver/t")
+			}
+		}
+		x.want(slices.Sorted(maps.Keys(want))...)
+		x.wantOnlyAppends()
+	}
+}
+
+func TestAppendKnowsRepeatsAfterRebuild(t *testing.T) {
+	t.Parallel()
+	x := newAppended(t)
+	first, second := x.eventAt(0, 0, `{"n":0}`), x.eventAt(0, 1, `{"n":1}`)
+	x.merge(first...)
+	x.rebuild(slices.Concat(first, second))
+	x.merge(second...)
+	x.want(`{"n":0}`, `{"n":1}`)
+
+	// A topic that was created again has other records at the same offsets.
+	again := x.eventAt(0, 1, `{"n":2}`)
+	again[0].Record.TimestampMs++
+	x.merge(again...)
+	x.want(`{"n":0}`, `{"n":1}`, `{"n":2}`)
+}
+
+func TestAppendWithKeysKeepsTheFirstEvent(t *testing.T) {
+	t.Parallel()
+	values := []string{`{"id":1,"n":-1}`, `{"id":1,"n":1}`, `{"id":2,"n":2}`, `{"id":1,"n":3}`, `{"id":2,"n":-4}`, `{"id":3,"n":5}`,
+		`{"id":2,"n":6}`}
+	for size := 1; size <= len(values); size++ {
+		x := newAppended(t, "silver.keys=id", "silver.filter=after.n > 0")
+		var all []connectors.Change
+		for i, value := range values {
+			all = append(all, x.eventAt(int32(i%2), int64(i), value)...)
+		}
+		for batch := range slices.Chunk(all, size) {
+			x.merge(batch...)
+			x.open("silver/t")
+		}
+		x.want(`{"id":1,"n":1}`, `{"id":2,"n":2}`, `{"id":3,"n":5}`)
+		x.wantOnlyAppends()
+		x.expect("no notice", 3)
+	}
+}
+
+func TestAppendFollowsColumns(t *testing.T) {
+	t.Parallel()
+	x := newAppended(t)
+	x.merge(x.w.record("", `{"n":1,"secret":"a"}`)...)
+	x.appends("silver.columns.exclude=secret")
+	x.merge(slices.Concat(x.w.record("", `{"n":1.5,"secret":"b"}`), x.w.record("", `{"n":"2","more":true}`))...)
+	x.want(`{"more":null,"n":1,"secret":"a"}`, `{"more":null,"n":1.5,"secret":null}`, `{"more":true,"n":2,"secret":null}`)
+	x.wantOnlyAppends()
+}
+
+func TestAppendNeedsRebuildOfOtherTables(t *testing.T) {
+	t.Parallel()
+	merged := newWatched(t)
+	merged.reads(appending("")...)
+	merged.merge(merged.visits()...)
+	merged.set("cdc.format=append")
+	if misfit := silver.Fits(merged.newest(), "silver/t", merged.conf); misfit == nil || misfit.Key != "cdc.format" {
+		t.Errorf("appending to a merged table: %v", misfit)
+	}
+	x := newAppended(t, "silver.keys=n")
+	x.merge(x.visits()...)
+	for setting, key := range map[string]string{"silver.keys=n": "cdc.format", "cdc.format=append": "silver.keys"} {
+		x.set(setting)
+		if misfit := silver.Fits(x.newest(), "silver/t", x.conf); misfit == nil || misfit.Key != key {
+			t.Errorf("with only %s: %v, want a conflict of %s", setting, misfit, key)
+		}
+	}
+}
+
+const day = 24 * time.Hour
+
+// aged returns an event with a number, whose time is some time ago.
+func (x *watched) aged(n int, age time.Duration) []connectors.Change {
+	at := x.now.Add(-age).In(time.FixedZone("", -5*3600)).Format(time.RFC3339Nano)
+	return x.w.record("", fmt.Sprintf(`{"n":%d,"at":%q}`, n, at))
+}
+
+func (x *watched) pass(d time.Duration) {
+	x.now = x.now.Add(d)
+	x.rest()
+}
+
+func TestRetentionDropsWholeDays(t *testing.T) {
+	t.Parallel()
+	x := newAppended(t, "silver.partition.by=day(at)", fmt.Sprint("silver.retention.ms=", (10*day).Milliseconds()))
+	x.now = time.Date(2026, 3, 20, 12, 0, 0, 0, time.UTC)
+	all := slices.Concat(x.aged(1, 11*day), x.aged(2, 9*day+6*time.Hour), x.aged(3, 9*day-6*time.Hour), x.aged(4, 0))
+	x.merge(all...)
+	x.expect("an expired event is not stored", 3)
+	x.pass(day)
+	x.expect("a row waits for the rest of its day", 3)
+	x.pass(7 * time.Hour)
+	x.expect("the day has expired", 1)
+	for f := range x.newest().Files() {
+		if f.DeletionVector != nil || x.newest().NumFiles() != 1 {
+			t.Errorf("%s is left of %d files, with the vector %v", f.Path, x.newest().NumFiles(), f.DeletionVector)
+		}
+	}
+	x.rebuild(all)
+	x.expect("rebuilt", 1)
+	x.pass(10 * day)
+	x.rebuild(all)
+	x.expect("everything has expired", 0)
+}
+
+func TestRetentionDeletesRowsOfMixedFiles(t *testing.T) {
+	t.Parallel()
+	for _, setting := range []string{"silver.columns.types=at:timestamp", "silver.keys=n", "silver.merge.mode=copy-on-write",
+		"silver.change.data.feed=true"} {
+		x := newAppended(t, setting)
+		x.merge(slices.Concat(x.aged(1, 31*day), x.aged(2, 29*day), x.aged(3, 0), x.w.record("", `{"n":4}`))...)
+		x.appends(setting, "silver.retention.column=at", fmt.Sprint("silver.retention.ms=", (30*day).Milliseconds()))
+		x.expect(setting, 3)
+		x.pass(2 * day)
+		x.expect(setting, 2)
+		x.merge(x.aged(5, 0)...)
+		x.must(x.m.Scrub(context.Background(), 100))
+		x.pass(100 * day)
+		x.want(`{"at":null,"n":4}`)
+	}
+}
+
+func TestRetentionCountsFromTheRecordByDefault(t *testing.T) {
+	t.Parallel()
+	x := newAppended(t, "silver.retention.ms=3600000")
+	x.w.ts = x.now.UnixMilli()
+	timeless := x.w.record("", `{"n":2}`)
+	timeless[0].Record.TimestampMs = -1
+	x.merge(append(x.w.record("", `{"n":1}`), timeless...)...)
+	x.expect("new", 2)
+	x.pass(time.Hour)
+	x.want(`{"n":2}`)
+}
