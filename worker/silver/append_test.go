@@ -3,6 +3,7 @@ package silver_test
 import (
 	"context"
 	"fmt"
+	"iter"
 	"maps"
 	"math/rand/v2"
 	"slices"
@@ -161,6 +162,25 @@ func TestAppendWithKeysKeepsTheFirstEvent(t *testing.T) {
 	}
 }
 
+func TestAppendRefusesEventsWithoutTheirKey(t *testing.T) {
+	t.Parallel()
+	x := newAppended(t, "silver.keys=id")
+	var letters []connectors.DeadLetter
+	var err error
+	x.m, err = silver.Open(t.Context(), silver.Options{Bucket: x.b, Path: "silver/t", Connector: "c", Config: x.conf,
+		DeadLetters: func(_ context.Context, more []connectors.DeadLetter) error {
+			letters = append(letters, more...)
+			return nil
+		}})
+	x.must(err)
+	x.merge(slices.Concat(x.w.record("", `{"id":null,"n":1}`), x.w.record("", `{"id":1,"n":2}`), x.w.record("", `{"id":null,"n":3}`),
+		x.w.record("", `{"n":4}`))...)
+	x.want(`{"id":1,"n":2}`)
+	if len(letters) != 3 {
+		t.Errorf("%d dead letters, want 3", len(letters))
+	}
+}
+
 func TestAppendFollowsColumns(t *testing.T) {
 	t.Parallel()
 	x := newAppended(t)
@@ -253,4 +273,28 @@ func TestRetentionCountsFromTheRecordByDefault(t *testing.T) {
 	x.expect("new", 2)
 	x.pass(time.Hour)
 	x.want(`{"n":2}`)
+}
+
+// recordedPast is a bronze table with some changes, all of which are merged.
+type recordedPast []connectors.Change
+
+func (p recordedPast) Changes(context.Context, func(connectors.Row) bool) iter.Seq2[silver.PastPiece, error] {
+	return func(yield func(silver.PastPiece, error) bool) { yield(silver.PastPiece{Changes: p}, nil) }
+}
+
+func (recordedPast) Merged(context.Context, map[string]int64) func(*connectors.Record) bool {
+	return func(*connectors.Record) bool { return true }
+}
+
+func TestWhyOfAppendedKey(t *testing.T) {
+	t.Parallel()
+	x := newAppended(t, "silver.keys=id")
+	all := slices.Concat(x.eventAt(0, 0, `{"id":1,"n":1}`), x.eventAt(0, 1, `{"id":1,"n":2}`))
+	x.merge(all...)
+	story, err := silver.Explain(t.Context(), silver.Options{Bucket: x.b, Path: "silver/t", Connector: "c", Config: x.conf},
+		recordedPast(all), silver.Question{Key: map[string]string{"id": "1"}})
+	x.must(err)
+	if len(story.Events) != 2 || story.Events[0].Did != silver.DidApply || story.Events[1].Did != silver.DidRepeat || !*story.Agrees {
+		t.Errorf("%+v", story)
+	}
 }

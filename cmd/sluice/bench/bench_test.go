@@ -92,6 +92,17 @@ func TestRun(t *testing.T) {
 	t.Log("\n" + out.String())
 }
 
+func TestAppendFigure(t *testing.T) {
+	var out bytes.Buffer
+	if err := Run(t.Context(), Options{Figures: []string{"append"}, Runs: 1, BacklogEvents: 2000, Interval: 50, Dir: t.TempDir(),
+		Out: &out}); err != nil {
+		t.Fatalf("%v\n%s", err, out.String())
+	}
+	if text := out.String(); !strings.Contains(text, " 2000 rows") || !strings.Contains(text, "times the CPU time of bronze alone") {
+		t.Error(text)
+	}
+}
+
 func TestEventStore(t *testing.T) {
 	var out bytes.Buffer
 	o := Options{Figures: []string{"events"}, FreshSeconds: 1, BacklogEvents: 2000, Dir: t.TempDir(), Out: &out}

@@ -1,4 +1,4 @@
-// Package bench measures the figures in docs/figures.md: bronze alone, a backlog into bronze and silver, and freshness.
+// Package bench measures the figures in docs/figures.md: bronze alone, a backlog into bronze and silver, appends, and freshness.
 //
 // Three processes take part, so that their CPU times are separate: the parent, which starts the others and prints; a
 // broker (kfake, filled with the events beforehand); and a new worker for each run, whose CPU time and peak memory are

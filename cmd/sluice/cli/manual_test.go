@@ -106,24 +106,30 @@ func TestTableExamplesRun(t *testing.T) {
 	}
 }
 
-// TestJSONPage sends the records of the page to their topics, and runs its commands.
+// TestJSONPage sends the records of a page to their topic, and runs its commands.
 func TestJSONPage(t *testing.T) {
 	t.Parallel()
-	path := filepath.Join(docs, "cdc-formats.md")
+	for page, topic := range map[string]string{"cdc-formats.md": "items", "event-topics.md": "clicks"} {
+		t.Run(page, func(t *testing.T) {
+			t.Parallel()
+			runJSONPage(t, filepath.Join(docs, page), topic)
+		})
+	}
+}
+
+func runJSONPage(t *testing.T, path, topic string) {
 	page, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
 	}
 	o, br := newOperator(t)
 	records := regexp.MustCompile("(?s)\n```\n(\\{.*?)```").FindAllStringSubmatch(string(page), -1)
-	if len(records) != 2 {
+	if len(records) != 1 {
 		t.Fatalf("the page has records for %d topics", len(records))
 	}
-	for i, topic := range []string{"items", "clicks"} {
-		br.Topic(topic, 1)
-		for line := range strings.Lines(records[i][1]) {
-			br.Put(broker.Rec(topic, 0, "", strings.TrimSpace(line)))
-		}
+	br.Topic(topic, 1)
+	for line := range strings.Lines(records[0][1]) {
+		br.Put(broker.Rec(topic, 0, "", strings.TrimSpace(line)))
 	}
 	last := map[string][]string{}
 	for _, words := range exampleCommands(t, path) {
@@ -132,11 +138,11 @@ func TestJSONPage(t *testing.T) {
 			o.page(last[words[0]])
 		}
 	}
-	_, shown, _ := strings.Cut(string(page), "ORDER BY id'\n")
+	_, shown, _ := strings.Cut(string(page), "$ sluice sql ")
+	_, shown, _ = strings.Cut(shown, "\n")
 	shown, _, _ = strings.Cut(shown, "```")
 	proc.Eventually(t, time.Minute, "the query has the rows of the page", func() (bool, string) {
 		got := o.page(last["sql"])
 		return shown != "" && got == shown, got
 	})
-	(&shop{operator: o}).awaitRows("silver/clicks", 1)
 }

@@ -15,6 +15,9 @@ func TestExploreTopics(t *testing.T) {
 	br.Topic("orders", 2)
 	br.Topic("quiet", 1)
 	br.Put(broker.Rec("orders", 1, `{"id":1}`, `{"op":"c","before":null,"after":{"id":1,"who":"ana"},"source":{"ts_ms":1,"table":"orders"}}`))
+	br.Topic("visits", 1)
+	br.Put(broker.Rec("visits", 0, "", `{"at":"2026-03-14T09:26:53Z","code":"20260314","note":"2026-03-14T09:26:53Z"}`))
+	br.Put(broker.Rec("visits", 0, "", `{"at":"2026-03-14T10:26:53.5+01:00","note":"none"}`))
 	n := startNode(t, br.Servers(), nil)
 	const validate, sample = "/connector-plugins/LakehouseSink/config/validate?warnings=true", "/sluice/v1/topics/orders/sample"
 	const fromURL = "/sluice/v1/database/config"
@@ -30,7 +33,9 @@ func TestExploreTopics(t *testing.T) {
 		status             int
 		want               string
 	}{
-		{"GET", "/sluice/v1/topics", "", 200, `[{"name":"orders","partitions":2},{"name":"quiet","partitions":1}]`},
+		{"GET", "/sluice/v1/topics", "", 200, `[{"name":"orders","partitions":2},{"name":"quiet","partitions":1},`},
+		{"POST", "/sluice/v1/topics/visits/sample", sink("cdc.format", "auto"), 200, "set cdc.format=append"},
+		{"POST", "/sluice/v1/topics/visits/sample", sink("cdc.format", "append"), 200, `"timestamps":["at"]`},
 		{"POST", sample, sink(), 200, `"table":"silver/orders","key":["id"],"columns":[{"name":"id","type":"long"`},
 		{"POST", sample, sink("silver.path", "silver/${table}_x"), 200, `"table":"silver/orders_x","key":["id"]`},
 		{"POST", sample, sink("silver.keys", "number"), 200, `"records":1,"dead_letters":1,"dead_letter_reason":"`},

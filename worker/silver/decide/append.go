@@ -55,7 +55,9 @@ func (w *Work) dropUnwanted() {
 	retention := w.Table.Retention(w.NowMs)
 	for i := range w.Events {
 		e := &w.Events[i]
-		e.Drop = e.Op != connectors.Insert || retention.Enabled() && retention.ExpiresChange(w.Peek(e))
+		if e.Op != connectors.Insert || retention.Enabled() && retention.ExpiresChange(w.Peek(e)) {
+			e.Drop = true
+		}
 	}
 }
 

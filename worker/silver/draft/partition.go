@@ -3,9 +3,10 @@ package draft
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
-	"strings"
 
+	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/columnar"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/delta/rows"
@@ -41,35 +42,48 @@ func (d *Draft) spans() ([]span, error) {
 		}
 		physical[k] = columnar.PhysicalName(&cols.Schema.Fields[cols.Source[at[k]].At], d.Keys.Files.Mapping())
 	}
-	parts := make([]delta.Partition, d.Rows)
-	seen := map[string]delta.Partition{}
-	d.order = make([]int, d.Rows)
-	for i := range parts {
-		var r record.Row
+	byKey := map[string]*partitionRows{}
+	var current *partitionRows
+	cells := make([]connectors.Value, len(names)) // of the previous row, whose partition the next one usually shares
+	var r record.Row
+	for i := range d.Rows {
+		r = record.Row{}
 		d.Row(i, &r)
-		vals := make([]delta.PartitionValue, len(names))
+		same := current != nil
 		for k, c := range at {
-			text, null, err := rows.FormatPartitionValue(*d.write.Cell(&r, c), cols.Source[c].Type)
-			if err != nil {
-				return nil, fmt.Errorf("column %q: %w", names[k], err)
+			cell := *d.write.Cell(&r, c)
+			same = same && cell.Equal(cells[k])
+			cells[k] = cell
+		}
+		if !same {
+			values := make([]delta.PartitionValue, len(names))
+			for k, c := range at {
+				text, null, err := rows.FormatPartitionValue(cells[k], cols.Source[c].Type)
+				if err != nil {
+					return nil, fmt.Errorf("column %q: %w", names[k], err)
+				}
+				values[k] = delta.PartitionValue{Name: physical[k], Value: text, Null: null}
 			}
-			vals[k] = delta.PartitionValue{Name: physical[k], Value: text, Null: null}
+			p := delta.NewPartition(values...)
+			if byKey[p.Key()] == nil {
+				byKey[p.Key()] = &partitionRows{part: p}
+			}
+			current = byKey[p.Key()]
 		}
-		p := delta.NewPartition(vals...)
-		if same, ok := seen[p.Key()]; ok {
-			p = same // share one copy between the rows
-		} else {
-			seen[p.Key()] = p
-		}
-		parts[i], d.order[i] = p, i
+		current.rows = append(current.rows, i)
 	}
-	slices.SortStableFunc(d.order, func(a, b int) int { return strings.Compare(parts[a].Key(), parts[b].Key()) })
+	d.order = make([]int, 0, d.Rows)
 	var out []span
-	for i, row := range d.order {
-		if i == 0 || !parts[row].Equal(out[len(out)-1].part) {
-			out = append(out, span{part: parts[row], from: i})
-		}
-		out[len(out)-1].to = i + 1
+	for _, key := range slices.Sorted(maps.Keys(byKey)) {
+		p := byKey[key]
+		out = append(out, span{part: p.part, from: len(d.order), to: len(d.order) + len(p.rows)})
+		d.order = append(d.order, p.rows...)
 	}
 	return out, nil
+}
+
+// partitionRows holds the indexes of the new rows of one partition.
+type partitionRows struct {
+	part delta.Partition
+	rows []int
 }

@@ -62,6 +62,10 @@ func (m *Rows) ConfiguredKeys() []string {
 
 // missingKeyColumn returns the message for an event that lacks a column of silver.keys.
 func (m *Rows) missingKeyColumn(key connectors.Row, column string) string {
+	if m.Config.Appends() {
+		return fmt.Sprintf("the event has (%s) but not %s, a column of silver.keys, so its repeats cannot be recognized. To keep every event, "+
+			"run: %s", strings.Join(key.Shape.Names, ", "), column, m.Rebuild("silver.keys", ""))
+	}
 	return fmt.Sprintf("the event has (%s) but not %s, a column of silver.keys (%s), so its row cannot be identified. If the column is "+
 		"missing only from deletes, the source must send complete before images (REPLICA IDENTITY FULL in PostgreSQL), and a new snapshot into "+
 		"another silver.path corrects the missed deletes. Otherwise replace COLUMNS with columns that every event contains, and run: %s",
