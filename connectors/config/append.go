@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors/internal/recordmeta"
+	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/internal/near"
 )
@@ -28,6 +29,9 @@ func (s *Sink) SplitsRecords() bool {
 	split := strings.TrimSpace(s.Raw[AppendSplitKey])
 	return split != "" && split != "none"
 }
+
+// PartitionEntries returns silver.partition.by as it is written, with periods such as day(ts).
+func (s *Sink) PartitionEntries() []string { return s.rawList("silver.partition.by") }
 
 // appendDefs defines the properties of the format by add, which appends to out.
 func appendDefs(add addFunc, out *defs) {
@@ -74,7 +78,12 @@ func (e *evaluation) retentionColumn() string {
 	if column := e.get(RetentionColumnKey).text; column != "" {
 		return column
 	}
-	return smt.PeriodColumn(e.get("silver.partition.by").list)
+	for _, entry := range e.get("silver.partition.by").list {
+		if column, period := smt.PartitionSource(entry); period.Kind != schema.Void {
+			return column
+		}
+	}
+	return ""
 }
 
 // isSet reports whether a property has another value than its default.

@@ -163,7 +163,8 @@ func lakehouseDefs(d Defaults) defs {
 			return ""
 		}, "1", "2")
 	add("silver.keys", List, Medium, text(""), "Keys",
-		"Columns to use as the primary key instead of the event's key. With cdc.format=append, only the first event of each key is kept.", names)
+		"Columns to use as the primary key instead of the event's key. With cdc.format=append, only the first event of each key is kept.",
+		names)
 	add("silver.shards", List, Low, text(""), "Tables of shards",
 		"Paths of silver tables, such as silver/orders, that combine source tables in which different rows can have the same primary key. "+
 			"The _shard column identifies the source table of each row and is part of the primary key.", noEmptyMembers)

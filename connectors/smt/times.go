@@ -195,14 +195,11 @@ func PartitionColumns(entries []string) []string {
 	return out
 }
 
-// PeriodColumn returns the column of the first entry of silver.partition.by that is a period, such as ts for day(ts), or "".
-func PeriodColumn(entries []string) string {
-	for _, entry := range entries {
-		if function, of := parsePeriod(entry); function != "" {
-			return of
-		}
-	}
-	return ""
+// PartitionSource returns the column that an entry of silver.partition.by needs, and the type of the partition column. That is void
+// unless the entry is a period.
+func PartitionSource(entry string) (column string, t schema.Type) {
+	function, of := parsePeriod(entry)
+	return of, schema.Of(periods[function].kind)
 }
 
 // TimeOf returns a time, a date, a number or a text as microseconds since 1970, and reports whether the value is a time.

@@ -181,6 +181,15 @@ func TestAppendRefusesEventsWithoutTheirKey(t *testing.T) {
 	}
 }
 
+func TestAppendPartitionsEventsThatLackTheirTime(t *testing.T) {
+	t.Parallel()
+	x := newAppended(t, "silver.partition.by=day(at)")
+	x.merge(x.w.record("", `{"n":1}`)...)
+	x.merge(slices.Concat(x.w.record("", `{"n":2,"at":"2026-03-14t23:30:00z"}`), x.w.record("", `{"n":3,"at":"2026-03-15T00:00:00.5"}`))...)
+	x.want(`{"at":"2026-03-14t23:30:00z","at_day":"2026-03-14","n":2}`, `{"at":"2026-03-15T00:00:00.5","at_day":"2026-03-15","n":3}`,
+		`{"at":null,"at_day":null,"n":1}`)
+}
+
 func TestAppendFollowsColumns(t *testing.T) {
 	t.Parallel()
 	x := newAppended(t)

@@ -38,6 +38,7 @@ func appendFigure(ctx context.Context, o Options) error {
 		print(o.Out, what, fmt.Sprintf("  run %d", i+1), r)
 	}
 	print(o.Out, what, "median append", median(withSilver))
-	fmt.Fprintf(o.Out, "Appending to silver takes %.1f times the CPU time of bronze alone\n", median(withSilver).CPU/median(withoutSilver).CPU)
+	ratio := median(withSilver).CPU / median(withoutSilver).CPU
+	fmt.Fprintf(o.Out, "Appending to silver takes %.1f times the CPU time of bronze alone\n", ratio)
 	return nil
 }

@@ -80,6 +80,8 @@ func TestAppendedTypes(t *testing.T) {
 	for name, rows := range types {
 		s.awaitRows("types/"+name, rows)
 	}
+	s.run(0, "connector create typo bronze.path=bronze/typo silver.path=typo/web"+strings.Replace(common, "day(at)", "day(et)", 1))
+	s.until("connector notices typo", `(?s)column-unknown.*silver.partition.by`)
 	s.until("connector status one", `health: ok`)
 	s.until("connector status each", `health: ok`)
 }

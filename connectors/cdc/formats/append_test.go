@@ -93,7 +93,8 @@ func TestAppendAddsMetadata(t *testing.T) {
 	rec := connectors.Record{Partition: 3, Offset: 9, TimestampMs: -1, Value: []byte(withSchema(clickSchema, `{"n":1,"s":"a"}`)),
 		Headers: []connectors.Header{{Key: "trace-id", Value: []byte("x7")}, {Key: "raw", Value: []byte{0, 1}}}}
 	for _, c := range []struct{ metadata, key, want string }{
-		{"topic, partition, offset, timestamp, index", "", `_kafka_topic="t" _kafka_partition=3 _kafka_offset=9 _kafka_timestamp=null _kafka_index=0`},
+		{"topic, partition, offset, timestamp, index", "",
+			`_kafka_topic="t" _kafka_partition=3 _kafka_offset=9 _kafka_timestamp=null _kafka_index=0`},
 		{"header.trace-id, header.raw:r, header.none:x, type:kind", "", `_kafka_header_trace_id="x7" r="AAE=" x=null kind="shop.web.Click"`},
 		{"key:k", "u-1", `k="u-1"`},
 		{"key:k", `"u\"1"`, `k="u\"1"`},
@@ -103,7 +104,8 @@ func TestAppendAddsMetadata(t *testing.T) {
 		{"key:n", "u-1", `the event has a member "n"`},
 	} {
 		rec.Key = []byte(c.key)
-		if got := appended(t, cdc.Options{Config: map[string]string{config.AppendMetadataKey: c.metadata}}, rec, rowOf); !strings.Contains(got, c.want) {
+		o := cdc.Options{Config: map[string]string{config.AppendMetadataKey: c.metadata}}
+		if got := appended(t, o, rec, rowOf); !strings.Contains(got, c.want) {
 			t.Errorf("%s with key %q:\n%s\nwant\n%s", c.metadata, c.key, got, c.want)
 		}
 	}
@@ -126,8 +128,8 @@ func TestAppendRoutesByType(t *testing.T) {
 }
 
 func FuzzAppend(f *testing.F) {
-	for _, value := range []string{`[{"n":1},2]`, "{\"n\":1}\n\"a\"", withSchema(unionSchema, `{"View":{"n":2}}`), `{"schema":`, `{"schema":null,`,
-		`{"payload":1,"schema":null}`, `"[1]"`, `{`} {
+	for _, value := range []string{`[{"n":1},2]`, "{\"n\":1}\n\"a\"", withSchema(unionSchema, `{"View":{"n":2}}`), `{"schema":`,
+		`{"schema":null,`, `{"payload":1,"schema":null}`, `"[1]"`, `{`} {
 		f.Add([]byte(value), []byte(value))
 	}
 	var decoders []connectors.Decoder
@@ -141,7 +143,8 @@ func FuzzAppend(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, key, value []byte) {
 		for _, d := range decoders {
-			changes, err := d.Decode(nil, &connectors.Record{Topic: "t", Key: key, Value: value, Headers: []connectors.Header{{Key: "h", Value: key}}})
+			headers := []connectors.Header{{Key: "h", Value: key}}
+			changes, err := d.Decode(nil, &connectors.Record{Topic: "t", Key: key, Value: value, Headers: headers})
 			if _, poison := connectors.IsPoison(err); !poison && (err != nil || len(changes) == 0) {
 				t.Fatalf("%d changes and %v", len(changes), err)
 			}

@@ -22,8 +22,8 @@ import (
 func Default() *cdc.Registry {
 	r := cdc.NewRegistry()
 	all := []cdc.Format{
-		debezium.Format(), flat.Format(), cloudevents.Format(), appends.Format(), dms.Format(), goldengate.Format(), maxwell.Format(), canal.Format(),
-		mongodb.Format(), outbox.Format(), generic.Format(), events.Format(),
+		debezium.Format(), flat.Format(), cloudevents.Format(), dms.Format(), goldengate.Format(), maxwell.Format(), canal.Format(),
+		mongodb.Format(), outbox.Format(), generic.Format(), events.Format(), appends.Format(),
 	}
 	all = append(all, cdc.Format{
 		Name: cdc.AutoName,

@@ -108,8 +108,20 @@ func columnSettings(c *config.Sink) map[string][]string {
 		"silver.keys": c.SilverKeys, "silver.sequence.by": c.SilverSequenceBy, "silver.columns.mask": c.SilverColumnsMask,
 		"silver.columns.include": c.SilverColumnsInclude, "silver.columns.exclude": c.SilverColumnsExclude,
 		"silver.columns.keep.on.null": c.SilverColumnsKeepOnNull, config.HistoryColumnsKey: c.HistoryColumns(),
-		config.RetentionColumnKey: {c.SilverRetentionColumn},
+		config.RetentionColumnKey: {c.SilverRetentionColumn}, "silver.partition.by": optionalPartitionColumns(c),
 	}
+}
+
+// optionalPartitionColumns returns the columns that silver.partition.by needs if the table is created even without them.
+func optionalPartitionColumns(c *config.Sink) (columns []string) {
+	if !c.Appends() {
+		return nil
+	}
+	for _, entry := range c.PartitionEntries() {
+		column, _ := smt.PartitionSource(entry)
+		columns = append(columns, column)
+	}
+	return columns
 }
 
 func listsColumn(c *config.Sink, setting, column string) bool {

@@ -59,7 +59,8 @@ func (s *schemas) compile(text string) (compiled, error) {
 		var err error
 		c.typ, err = typed.Compile(c.text)
 		if err != nil {
-			return c, &connectors.DecodeError{Class: connectors.ClassMalformed, Reason: "the schema sent with the record cannot be read", Err: err}
+			return c, &connectors.DecodeError{Class: connectors.ClassMalformed, Reason: "the schema sent with the record cannot be read",
+				Err: err}
 		}
 	}
 	if s.byText == nil || len(s.byText) >= maxCached {
