@@ -3,6 +3,7 @@ package smt
 import (
 	"slices"
 	"strings"
+	"unicode/utf8"
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/schema"
@@ -10,7 +11,8 @@ import (
 )
 
 // This file masks, excludes, selects and converts nested members in place. A path passes through arrays, and matches names in any case.
-// Hiding fails closed: text that should contain a member, but is not a JSON object or array, is hidden as a whole.
+// Hiding fails closed: text that may contain an object, but is not valid JSON, is hidden as a whole. And a member is hidden even if a
+// column has the name of its path.
 
 // action is what a property does to the members that it names.
 type action uint8
@@ -210,11 +212,11 @@ func (e *memberEditor) editMap(v connectors.Value, elem schema.Type, selectors [
 
 // editScalar edits a value that has no parts of its own, but may be a text with JSON.
 func (e *memberEditor) editScalar(v connectors.Value, selectors []selector, depth int) connectors.Value {
-	if v.Kind != schema.String {
-		if v.Kind == schema.Binary || v.Kind >= schema.Array || e.action == including {
-			return connectors.NullValue()
-		}
+	if e.action != including && !mayHaveMembers(v) {
 		return v
+	}
+	if v.Kind != schema.String {
+		return connectors.NullValue()
 	}
 	if container, ok := jsonContainer(v.Str); ok && depth < maxNesting {
 		return connectors.Text(string(e.appendContainer(make([]byte, 0, len(container)), container, selectors, depth+1)))
@@ -223,6 +225,15 @@ func (e *memberEditor) editScalar(v connectors.Value, selectors []selector, dept
 		return e.hash.value(v)
 	}
 	return connectors.NullValue()
+}
+
+// mayHaveMembers reports whether a value has parts, or may contain the JSON of an object.
+func mayHaveMembers(v connectors.Value) bool {
+	if v.Kind != schema.String && v.Kind != schema.Binary {
+		return v.Kind >= schema.Array
+	}
+	hasBrace := strings.Contains(v.Str, "{") || strings.Contains(v.Str, `\u007`) // JSON within JSON may escape it
+	return hasBrace && (v.Kind == schema.String || utf8.ValidString(v.Str))
 }
 
 // appendContainer appends a JSON object or array with its members edited.
@@ -275,10 +286,11 @@ func (e *memberEditor) selectorsOf(s *connectors.Shape, i int) (whole int, inner
 	whole = noSelector
 	name, declared := s.Names[i], s.Declared[s.Names[i]]
 	for k, path := range e.paths {
-		if s.Index(path) >= 0 && !s.Declared[path].Lifted {
-			continue // the name is that of a column
+		namesColumn := s.Index(path) >= 0 && !s.Declared[path].Lifted
+		if namesColumn && (e.action == including || e.action == retyping) {
+			continue
 		}
-		if !declared.Lifted && e.flattensTo(path, name) {
+		if !namesColumn && !declared.Lifted && e.flattensTo(path, name) {
 			whole = k
 		}
 		for head, rest := range splits(path) {

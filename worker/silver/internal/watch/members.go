@@ -19,7 +19,7 @@ func coverOfMembers(m *known.Table, column string) cover {
 		return nil
 	}
 	paths := slices.DeleteFunc(slices.Concat(m.Config.SilverColumnsMask, m.Config.SilverColumnsExclude), func(path string) bool {
-		return m.Columns.BySource(path) >= 0 || !m.Columns.Lists(evolve.Parents([]string{path}), column, nil)
+		return !m.Columns.Lists(evolve.Parents([]string{path}), column, nil)
 	})
 	// An include list of these paths reduces a value to the members that should be hidden.
 	reduce, err := smt.New(map[string]string{"silver.columns.include": strings.Join(paths, ",")})
