@@ -21,9 +21,14 @@ type opening string
 const (
 	opensNothing opening = ""
 	opensAny     opening = "@any"
-	// opensUntyped is for size(), which text has too. A column that its schema declares as text stays text.
+	// opensUntyped is for size(), which text has too. The columns of schemas and databases stay text.
 	opensUntyped opening = "@untyped"
 )
+
+// hasTextColumns reports whether a source is a table of a database. JSON in its rows is usually the content of a text column.
+func hasTextColumns(s *connectors.Source) bool {
+	return s != nil && s.Connector != "mongodb" && (s.DB != "" || s.Schema != "")
+}
 
 // openJSON makes a checked expression decode the columns that it uses as maps or lists.
 func openJSON(a *celast.AST) {

@@ -117,6 +117,9 @@ func (v *filterVars) ResolveName(name string) (any, bool) {
 	if at := strings.IndexByte(name, '@'); at >= 0 {
 		name, opens = name[:at], opening(name[at:])
 	}
+	if opens == opensUntyped && hasTextColumns(c.Source) {
+		opens = opensNothing
+	}
 	switch name {
 	case "after":
 		return rowMap{row: c.After, large: &v.large, opens: opens, absentIsNull: c.Omitted == connectors.OmittedNull}, true

@@ -145,3 +145,12 @@ func TestExpressionsLookIntoJSON(t *testing.T) {
 		}
 	}
 }
+
+func TestSizeOfATextColumnCountsCharacters(t *testing.T) {
+	t.Parallel()
+	c := &connectors.Change{Record: &connectors.Record{}, Op: connectors.Insert, After: plainRow(t, `{"body":"{\"a\":1}"}`),
+		Source: &connectors.Source{Connector: "postgresql", DB: "shop", Table: "notes"}}
+	if keep, err := chain(t, map[string]string{filterKey: "size(after.body) == 7 && after.body.a == 1"}).Apply(c); !keep || err != nil {
+		t.Errorf("kept %t, %v", keep, err)
+	}
+}
