@@ -143,6 +143,17 @@ func TestTombstoneIsReadBeforeTheFirstRow(t *testing.T) {
 	x.want(`{"id":2}`)
 }
 
+func TestTopicOfTombstonesIsMergedFirst(t *testing.T) {
+	t.Parallel()
+	x := newSink(t, "topics=rows,deletes", "silver.path=silver/t", "silver.keys=id")
+	x.merge(x.send("deletes", 5, "1", "")...)
+	x.merge(slices.Concat(x.send("deletes", 6, "2", ""), x.send("deletes", 7, "3", ""))...)
+	x.merge(slices.Concat(x.send("rows", 1, "1", `{"id":1}`), x.send("rows", 2, "4", `{"id":4}`))...)
+	x.restart()
+	x.merge(slices.Concat(x.send("rows", 3, "2", `{"id":2}`), x.send("rows", 8, "3", `{"id":3}`))...)
+	x.want(`{"id":3}`, `{"id":4}`)
+}
+
 func (x *sink) current() string {
 	var rows []string
 	for _, line := range canonicalRows(x.t, x.b, "silver/t") {

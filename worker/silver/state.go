@@ -26,6 +26,9 @@ func (m *Merger) watermarksAfter(w *decide.Work) map[fold.PartKey]int64 {
 func (m *Merger) advance(w *merge) {
 	m.State, m.Watermarks = w.State, m.watermarksAfter(&w.Work)
 	maps.Copy(m.done.Merged, w.Feeds)
+	if !w.Partial {
+		w.KeepEarlyTombstones()
+	}
 	m.stats.Merges++
 }
 

@@ -84,8 +84,11 @@ func (w *Gatherer) GraveStamp(g *index.Grave, e *Event) fold.Stamp {
 // AddEarlyTombstones adds the tombstone records that came before the first row told the table its key. They may delete rows of another
 // topic, which is read later. Call it after the last Add.
 func (w *Gatherer) AddEarlyTombstones() {
-	for _, c := range w.early {
-		if !w.Table.Keyed() || w.positionedTopics()[c.Record.Topic] {
+	if !w.Table.Keyed() {
+		return
+	}
+	for _, c := range slices.Concat(w.Table.Early, w.early) {
+		if w.positionedTopics()[c.Record.Topic] {
 			continue
 		}
 		c = w.typed(w.keyed(c))
@@ -93,4 +96,17 @@ func (w *Gatherer) AddEarlyTombstones() {
 			w.keyedTombstone(c)
 		}
 	}
+}
+
+// maxEarly is the number of tombstone records that may wait for the first row from one merge to the next (D9).
+const maxEarly = 100_000
+
+// KeepEarlyTombstones leaves the tombstone records that still wait for the first row to the next merge.
+func (w *Gatherer) KeepEarlyTombstones() {
+	m := w.Table
+	if m.Decided {
+		m.Early = nil
+		return
+	}
+	m.Early = append(m.Early, w.early[:min(len(w.early), maxEarly-len(m.Early))]...)
 }

@@ -123,6 +123,8 @@ type Memory struct {
 	// Unsaved reports whether the state has unwritten changes. Lazy counts the merges since progress was last written.
 	Unsaved bool
 	Lazy    int
+	// Early has the tombstone records of earlier merges that wait for the first row, since only a row tells the table its key.
+	Early []*connectors.Change
 	// Watermarks are the highest Kafka times merged, in ms.
 	Watermarks map[fold.PartKey]int64
 	// Loss says how another writer has taken rows from the table, or is empty. It outlasts a State that is dropped before it is stored.
