@@ -139,9 +139,10 @@ type Shape struct {
 type Declaration struct {
 	// Aliases are former names of the column, and the identifier that a Protobuf field keeps when it is renamed.
 	Aliases []string
-	// Required reports whether the column cannot be NULL. If so, Default is its constant default, or absent.
+	// Required reports whether the column cannot be NULL.
 	Required bool
-	Default  Value
+	// Default is the constant value of the column in rows that predate it, or absent.
+	Default Value
 	// NullableDefault reports whether the column can be NULL and has another default. Older rows may have either.
 	NullableDefault bool
 	// Type is the type of the column in a shape without Types, or void.

@@ -216,6 +216,18 @@ func TestOldProducersGetTheDefaultOfANewField(t *testing.T) {
 	}
 }
 
+func TestNullableFieldWithADefault(t *testing.T) {
+	t.Parallel()
+	const record = `{"type":"record","name":"Click","fields":[{"name":"n","type":"long"}%s]}`
+	old, now := fmt.Sprintf(record, ""), fmt.Sprintf(record, `,{"name":"via","type":["string","null"],"default":"web"}`)
+	x := newSink(t)
+	for _, step := range [][2]string{{old, "02"}, {now, "0402"}, {old, "06"}} {
+		x.writes("v.avsc", step[0], "silver.keys=n")
+		x.merge(x.binary(step[1])...)
+	}
+	x.want(`{"n":1,"via":"web"}`, `{"n":2,"via":null}`, `{"n":3,"via":"web"}`)
+}
+
 func TestMembersWithoutFields(t *testing.T) {
 	t.Parallel()
 	x := newSink(t)

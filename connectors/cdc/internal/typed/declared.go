@@ -12,15 +12,19 @@ import (
 // declare adds to s what the field n, which has the type t, says about its column.
 func (t *Type) declare(s *connectors.Shape, name string, n *node) {
 	nullableDefault := n.Optional && n.Default != nil && string(n.Default) != "null"
-	if n.Optional && n.Aliases == nil && !nullableDefault {
+	ifMissing := n.Default
+	if n.Optional {
+		ifMissing = n.IfMissing
+	}
+	if n.Optional && n.Aliases == nil && !nullableDefault && ifMissing == nil {
 		return
 	}
 	d := connectors.Declaration{Aliases: n.Aliases, Required: !n.Optional, NullableDefault: nullableDefault}
-	if d.Required && n.Default != nil && t.T.Kind < schema.Array {
+	if ifMissing != nil && t.T.Kind < schema.Array {
 		var r js.Reader
 		var v connectors.Value
 		r.StartRow()
-		if t.Value(&r, string(n.Default), 0, &v, 0) >= 0 && r.EndRow() == nil && v.State == connectors.Present && !t.generated(v) {
+		if t.Value(&r, string(ifMissing), 0, &v, 0) >= 0 && r.EndRow() == nil && v.State == connectors.Present && !t.generated(v) {
 			d.Default = v
 		}
 	}

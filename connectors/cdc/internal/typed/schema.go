@@ -110,6 +110,7 @@ type node struct {
 	Keys       *node             `json:"keys"`
 	Values     *node             `json:"values"`
 	Default    json.RawMessage   `json:"default"`
+	IfMissing  json.RawMessage   `json:"sluice.missing"`
 	Aliases    []string          `json:"sluice.aliases"`
 }
 

@@ -244,6 +244,9 @@ func (c *compiler) record(m *made, d *definition) error {
 		}
 		fs := x.schema.As(f.name)
 		fs.Aliases, fs.Default = f.aliases(), f.requiredDefault()
+		if d.prop("connect.name") == "" { // A database may have set the default of a nullable column after it added the column.
+			fs.IfMissing = f.nullableDefault()
+		}
 		if more := parameters(f.props); more != nil {
 			fs.Parameters = maps.Clone(more)
 			maps.Copy(fs.Parameters, x.schema.Parameters)

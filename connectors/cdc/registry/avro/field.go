@@ -1,6 +1,9 @@
 package avro
 
-import "encoding/json"
+import (
+	"encoding/json"
+	"slices"
+)
 
 // aliases returns the former names of a field.
 func (f *field) aliases() (out []string) {
@@ -36,4 +39,15 @@ func (f *field) requiredDefault() json.RawMessage {
 		return nil
 	}
 	return text
+}
+
+// nullableDefault is like requiredDefault for a union of a scalar type and null.
+func (f *field) nullableDefault() json.RawMessage {
+	branches := f.def.branches
+	null := slices.IndexFunc(branches, func(d *definition) bool { return d.kind == "null" })
+	if len(branches) != 2 || null < 0 {
+		return nil
+	}
+	required := field{def: branches[1-null], props: f.props}
+	return required.requiredDefault()
 }

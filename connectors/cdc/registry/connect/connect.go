@@ -27,6 +27,8 @@ type Schema struct {
 	Keys       *Schema           `json:"keys,omitempty"`
 	Values     *Schema           `json:"values,omitempty"`
 	Default    json.RawMessage   `json:"default,omitempty"`
+	// IfMissing is the value of an optional field in the records of schemas that lack it. Unlike Default, it never replaces a null.
+	IfMissing json.RawMessage `json:"sluice.missing,omitempty"`
 	// Aliases are former names of a field. Kafka Connect has none.
 	Aliases []string `json:"sluice.aliases,omitempty"`
 
