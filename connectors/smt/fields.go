@@ -55,7 +55,7 @@ func newReplace(s settings) (editor, error) {
 		renames[from] = to
 	}
 	derive := func(old *connectors.Shape) (replacePlan, error) {
-		p, renamed := replacePlan{shape: &connectors.Shape{}}, map[int]string{}
+		p, renamed := replacePlan{shape: &connectors.Shape{Record: old.Record}}, map[int]string{}
 		for _, from := range slices.Sorted(maps.Keys(renames)) {
 			if i := near.Index(old.Names, from); i >= 0 && (renamed[i] == "" || old.Names[i] == from) {
 				renamed[i] = renames[from]

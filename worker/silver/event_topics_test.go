@@ -19,6 +19,8 @@ import (
 	"sluice.io/sluice/worker/silver"
 )
 
+const appendFormat = "cdc.format=append"
+
 // sink is a table with the whole decoder of a connector, which keeps its dead letters.
 type sink struct {
 	*watched
@@ -196,7 +198,7 @@ func TestOldProducersGetTheDefaultOfANewField(t *testing.T) {
 	t.Parallel()
 	const record, n = `{"type":"record","name":%q,"fields":[%s]}`, `{"name":"n","type":"long"}`
 	old, now := fmt.Sprintf(record, "Click", n), fmt.Sprintf(record, "Click", n+`,{"name":"via","type":"string","default":"web"}`)
-	for _, settings := range [][]string{appending(""), {"silver.keys=n"}} {
+	for _, settings := range [][]string{appending(""), {"silver.keys=n"}, {appendFormat}, {appendFormat, "silver.keys=n"}} {
 		for _, versions := range [][]string{{old, now, old}, {now, old, old}} {
 			x := newSink(t)
 			var want []string
@@ -214,6 +216,18 @@ func TestOldProducersGetTheDefaultOfANewField(t *testing.T) {
 			x.want(append(want, `{"n":7,"via":null}`)...)
 		}
 	}
+}
+
+func TestAppendedEventsGetNoDefaultOfAnotherType(t *testing.T) {
+	t.Parallel()
+	const record = `{"type":"record","name":%q,"fields":[{"name":"n","type":"long"}%s]}`
+	click, order := fmt.Sprintf(record, "Click", ""), fmt.Sprintf(record, "Order", `,{"name":"unit","type":"string","default":"kg"}`)
+	x := newSink(t)
+	for _, step := range [][2]string{{click, "02"}, {order, "040267"}, {click, "06"}, {fmt.Sprintf(record, "Order", ""), "08"}} {
+		x.writes("v.avsc", step[0], appendFormat, "format.append.metadata=index:i")
+		x.merge(x.binary(step[1])...)
+	}
+	x.want(`{"i":0,"n":1,"unit":null}`, `{"i":0,"n":2,"unit":"g"}`, `{"i":0,"n":3,"unit":null}`, `{"i":0,"n":4,"unit":"kg"}`)
 }
 
 func TestNullableFieldWithADefault(t *testing.T) {

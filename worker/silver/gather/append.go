@@ -1,10 +1,12 @@
 package gather
 
 import (
+	"slices"
 	"strings"
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/worker/silver/fold"
+	"sluice.io/sluice/worker/silver/state"
 )
 
 // RejectNullKeys makes dead letters of the appended events whose whole key is NULL, since all of them would count as repeats of the first.
@@ -26,4 +28,32 @@ func (w *Gatherer) RejectNullKeys() {
 				"keep every event, run: %s", strings.Join(m.Keys, ", "), m.Rebuild("silver.keys", ""))
 		}
 	}
+}
+
+// recordTypesFinding has the names of the first two types of an appended table's events. It is no notice.
+const recordTypesFinding = "record-types"
+
+// NoteRecordTypes records the types of appended events for StoresOtherTypes. Call it after the last Add.
+func (w *Gatherer) NoteRecordTypes() {
+	if !w.Table.Config.Appends() {
+		return
+	}
+	known, _ := w.State.Findings.Get(recordTypesFinding, "")
+	names := slices.Clip(known.Values)
+	for i := 0; i < len(w.Events) && len(names) < 2; i++ {
+		if shape := w.Events[i].Template().After.Shape; shape != nil && !slices.Contains(names, shape.Record) {
+			names = append(names, shape.Record)
+		}
+	}
+	if len(names) > len(known.Values) {
+		w.State.Findings.Put(state.Finding{Kind: recordTypesFinding, Values: names})
+		w.StateChanged = true
+	}
+}
+
+// StoresOtherTypes reports whether earlier merges have appended events of another type. Stored rows do not show their type, so none of
+// them can then get the default that this type declares.
+func (w *Gatherer) StoresOtherTypes(record string) bool {
+	known, _ := w.Table.State.Findings.Get(recordTypesFinding, "")
+	return slices.ContainsFunc(known.Values, func(name string) bool { return name != record })
 }

@@ -54,7 +54,7 @@ func (w *Gatherer) reshape(s *connectors.Shape, key bool) *connectors.Shape {
 	if out := m.Shapes[from]; out != nil {
 		return out
 	}
-	out := &connectors.Shape{Names: s.Names, Types: s.Types, Forms: s.Forms, Declared: s.Declared}
+	out := &connectors.Shape{Names: s.Names, Types: s.Types, Forms: s.Forms, Declared: s.Declared, Record: s.Record}
 	if from.Key {
 		out.Names = slices.Clone(s.Names)
 		for _, k := range m.Keys {

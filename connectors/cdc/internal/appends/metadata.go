@@ -60,7 +60,7 @@ func (m *metadata) shapeFor(from *connectors.Shape) (*connectors.Shape, error) {
 		return shape, nil
 	}
 	shape := &connectors.Shape{Names: slices.Clone(from.Names), Types: slices.Clone(from.Types), Forms: slices.Clone(from.Forms),
-		Declared: map[string]connectors.Declaration{}}
+		Declared: map[string]connectors.Declaration{}, Record: from.Record}
 	maps.Copy(shape.Declared, from.Declared)
 	for _, column := range m.columns {
 		if from.Index(column.Name) >= 0 {
