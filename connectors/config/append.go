@@ -166,4 +166,7 @@ func (e *evaluation) checkRetentionColumn() {
 			e.fail(key, "it lists column "+column+", from which "+RetentionKey+" counts: remove it from the list, or set "+RetentionColumnKey)
 		}
 	}
+	if e.isSet(RetentionColumnKey) && smt.Unmasks(e.get("silver.columns.mask").list, column) {
+		e.fail(RetentionColumnKey, column+" is part of a column that silver.columns.mask hides: mask single members instead of that column")
+	}
 }

@@ -19,13 +19,14 @@ const (
 	keysKey     = "silver.keys"
 	sequenceKey = "silver.sequence.by"
 	historyKey  = "silver.history.columns"
+	expiryKey   = "silver.retention.column"
 	includeKey  = "silver.columns.include"
 	excludeKey  = "silver.columns.exclude"
 )
 
 // PathProperties returns the properties in which a dotted path names a nested member.
 func PathProperties() []string {
-	return []string{keysKey, sequenceKey, partitionKey, historyKey, TypesKey, maskKey, excludeKey, includeKey}
+	return []string{keysKey, sequenceKey, partitionKey, historyKey, expiryKey, TypesKey, maskKey, excludeKey, includeKey}
 }
 
 // dotted returns the names that may be paths.
@@ -66,7 +67,7 @@ func Unmasks(masks []string, path string) bool {
 // PartitionSources returns the columns or paths from which the entries of silver.partition.by take their values.
 func PartitionSources(entries []string) (names []string) {
 	for _, entry := range entries {
-		_, of := parsePeriod(entry)
+		of, _ := PartitionSource(entry)
 		names = append(names, of)
 	}
 	return names
@@ -75,7 +76,8 @@ func PartitionSources(entries []string) (names []string) {
 // addLifts compiles the paths that need columns of their own.
 func (c *Chain) addLifts(config map[string]string) error {
 	keys, masks, excluded := list(config[keysKey]), list(config[maskKey]), list(config[excludeKey])
-	needed := dotted(slices.Concat(keys, list(config[sequenceKey]), list(config[historyKey]), PartitionSources(list(config[partitionKey]))))
+	needed := dotted(slices.Concat(keys, list(config[sequenceKey]), list(config[historyKey]), list(config[expiryKey]),
+		PartitionSources(list(config[partitionKey]))))
 	types, _ := ParseTypes(config[TypesKey]) // addTypes reports the error
 	if len(needed) == 0 && !strings.Contains(config[TypesKey], ".") {
 		return nil
