@@ -153,7 +153,7 @@ func newFlatten(s settings) editor {
 		}
 	}
 	flat := func(r connectors.Row) (connectors.Row, error) {
-		out := connectors.Row{Shape: &connectors.Shape{}}
+		out := connectors.Row{Shape: &connectors.Shape{Record: r.Shape.Record}}
 		add(&out, r, "", 0)
 		for i, name := range out.Shape.Names {
 			if out.Shape.Index(name) != i {
