@@ -92,6 +92,9 @@ func (r *Registry) converted(d connectors.Decoder, format string, o Options) (co
 			return nil, err
 		}
 	}
+	if format == config.AppendFormat && strings.TrimSpace(o.Config[config.AppendSplitKey]) == "lines" {
+		value = forLines(value)
+	}
 	hoists := hoist.TakesValue(o.Config)
 	if key == nil && value == nil && !hoists {
 		return d, nil

@@ -1,6 +1,7 @@
 package cdc
 
 import (
+	"bytes"
 	"strings"
 
 	"sluice.io/sluice/connectors"
@@ -31,4 +32,32 @@ func (w withSchema) Convert(_ *connectors.Record, data []byte) ([]byte, error) {
 	value = payload(value)
 	out := make([]byte, 0, len(w.head)+len(value)+1)
 	return append(append(append(out, w.head...), value...), '}'), nil
+}
+
+// eachLine is withSchema for records that have one event on each line.
+type eachLine struct{ withSchema }
+
+// forLines returns a converter for the values of format.append.split=lines.
+func forLines(c Converter) Converter {
+	w, ok := c.(withSchema)
+	if !ok {
+		return c
+	}
+	return eachLine{withSchema{head: strings.ReplaceAll(w.head, "\n", " ")}}
+}
+
+// Convert implements Converter. A single event may be indented.
+func (e eachLine) Convert(rec *connectors.Record, data []byte) ([]byte, error) {
+	if isJSON(strings.TrimSpace(js.Text(data))) {
+		return e.withSchema.Convert(rec, data)
+	}
+	var out []byte
+	for line := range bytes.Lines(data) {
+		event, err := e.withSchema.Convert(rec, bytes.TrimSpace(line))
+		if err != nil {
+			return nil, err
+		}
+		out = append(append(out, event...), '\n')
+	}
+	return out, nil
 }

@@ -140,8 +140,11 @@ func (d *decoder) addValue(value string) error {
 	if inner := trim(d.Str(payload)); payload[0] == '"' && d.isDocument(inner) { // JSON that was sent as a string
 		payload, t = inner, nil
 	}
-	if payload[0] != '[' || t != nil && t.Elem() == nil {
+	if payload[0] != '[' || t != nil && t.Elem() == nil && !t.IsStruct() {
 		return d.addEvent(payload, t)
+	}
+	if !t.IsStruct() { // schema.content may be that of the array or that of one event
+		t = t.Elem()
 	}
 	if js.Skip(payload, 0) != len(payload) {
 		return notJSON(payload)
@@ -151,7 +154,7 @@ func (d *decoder) addValue(value string) error {
 		return err
 	}
 	for _, element := range elements {
-		if err := d.addEvent(element, t.Elem()); err != nil {
+		if err := d.addEvent(element, t); err != nil {
 			return err
 		}
 	}
