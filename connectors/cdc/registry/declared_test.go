@@ -20,6 +20,7 @@ func TestAvroAliasesAndDefaults(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := map[string]connectors.Declaration{"email": {Aliases: []string{"mail"}}, "at": {Required: true},
+		"note": {Default: connectors.Text("x")},
 		"plan": {Required: true, Default: connectors.Text("free")}, "fee": {Required: true, Default: connectors.Dec("\x01\xf4", 2)}}
 	if !reflect.DeepEqual(row.Shape.Declared, want) {
 		t.Errorf("%+v", row.Shape.Declared)
