@@ -163,7 +163,7 @@ proto: ## Generate the code in proto/
 
 .PHONY: pgo
 pgo: build ## Renew the profile with which make install, packages and the image are optimized
-	READERS_HOME= ./bin/sluice bench backlog append --memory 0 --runs 2 --profile bin/pgo-json
+	READERS_HOME= ./bin/sluice bench backlog --memory 0 --runs 2 --profile bin/pgo-json
 	./bin/sluice bench backlog --memory 0 --runs 1 --format json-schema --events 400000 --profile bin/pgo-schema
 	$(GO) tool pprof -proto -taghide=. -output cmd/sluice/cpu.pgo bin/pgo-*.prof
 	rm bin/pgo-*
@@ -177,7 +177,7 @@ bench-bronze: build ## Small JSON events into bronze
 	./bin/sluice bench bronze $(ARGS)
 bench-backlog: ## Debezium events into bronze and silver with default settings, vs. delta-rs with Polars (installs them); then appends
 	$(BUILD) $(PACKAGEFLAGS) -o bin/sluice ./cmd/sluice
-	READERS_HOME=$${READERS_HOME-$$(.ci/stack/install readers | tail -n 1)} ./bin/sluice bench backlog --memory 0 $(ARGS)
+	READERS_HOME=$${READERS_HOME-$$(.ci/stack/install readers | tail -n 1)} ./bin/sluice bench backlog append --memory 0 $(ARGS)
 bench-stages: ## CPU time of each stage of bench-backlog, beside a lower bound for the same bytes
 	CGO_ENABLED=0 $(GO) test -run '^$$' -bench Stages -benchtime 5x ./cmd/sluice/bench
 bench-fresh: build ## From the append in Kafka to the commit in silver
