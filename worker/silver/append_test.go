@@ -307,3 +307,26 @@ func TestWhyOfAppendedKey(t *testing.T) {
 		t.Errorf("%+v", story)
 	}
 }
+
+// Some clocks of producers are wrong, so statistics may rule out no file. A rewind must not read the whole table for each of its merges.
+func TestRewindReadsOnlyFilesWithItsOffsets(t *testing.T) {
+	t.Parallel()
+	x := newAppended(t)
+	batch := func(first int64) (changes []connectors.Change) {
+		for offset := first; offset < first+7; offset++ {
+			changes = append(changes, x.eventAt(0, offset, `{"n":1}`)...)
+		}
+		return changes
+	}
+	x.merge(batch(0)...)
+	passed := x.newest()
+	x.merge(batch(7)...)
+	x.merge(batch(0)...)
+	for f := range passed.Files() {
+		x.must(x.b.Delete(t.Context(), "silver/t/"+f.Path))
+	}
+	x.merge(batch(7)...)
+	if rows := x.m.Stats().Rows; rows != 14 {
+		t.Errorf("%d rows, want 14", rows)
+	}
+}

@@ -3,21 +3,14 @@ package decide
 import (
 	"context"
 	"fmt"
-	"math"
 	"slices"
-	"strings"
 
 	"github.com/RoaringBitmap/roaring/v2/roaring64"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/columnar"
-	"sluice.io/sluice/connectors/delta/rows"
-	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/fold"
 	"sluice.io/sluice/worker/silver/gather"
 	"sluice.io/sluice/worker/silver/progress"
-	"sluice.io/sluice/worker/silver/record"
 )
 
 // DecideAppends is Decide for cdc.format=append. It only adds rows. merged returns the progress of a feed.
@@ -101,6 +94,7 @@ func (w *Work) recordOf(e *gather.Event) recordID {
 func (w *Work) dropRepeatedRecords(ctx context.Context, merged func(feed string) int64) error {
 	doubtful := w.advanceOffsets(merged)
 	if len(doubtful) == 0 {
+		w.forgetFileOffsets()
 		return nil
 	}
 	if err := w.markStored(ctx, doubtful); err != nil {
@@ -168,39 +162,6 @@ func (w *Work) advanceOffsets(merged func(feed string) int64) (doubtful map[reco
 func (w *Work) follows(e, previous *gather.Event) bool {
 	earlier := w.Peek(previous).Sub
 	return w.Peek(e).Sub > earlier
-}
-
-// markStored maps those of some records to true that have a row. It reads only the parts of the table that have rows of their times.
-func (w *Work) markStored(ctx context.Context, records map[recordID]bool) error {
-	snap := w.Table.Snap
-	if snap == nil {
-		return nil
-	}
-	from, to := int64(math.MaxInt64), int64(math.MinInt64)
-	for id := range records {
-		from = min(from, id.us)
-		to = max(to, id.us)
-	}
-	inRange := rows.And{
-		rows.Term{Column: evolve.ColTimestamp, Op: rows.Ge, Value: connectors.Int(schema.Timestamp, from)},
-		rows.Term{Column: evolve.ColTimestamp, Op: rows.Le, Value: connectors.Int(schema.Timestamp, to)},
-	}
-	o := rows.Options{Columns: []string{evolve.ColEventID, evolve.ColTimestamp}, Where: inRange, IncludeDeleted: true, Parallel: 1}
-	for batch, err := range rows.Scan(ctx, snap, o) {
-		if err != nil {
-			return err
-		}
-		for i := range int(batch.Record.NumRows()) {
-			topic, partition, offset, ok := record.ParseEventID(columnar.ValueAt(batch.Record.Column(0), schema.Of(schema.String), i).Str)
-			us := columnar.ValueAt(batch.Record.Column(1), schema.Of(schema.Timestamp), i).Int
-			id := recordID{fold.PartKey{Topic: topic, Partition: partition}, offset, us}
-			if _, wanted := records[id]; ok && wanted {
-				id.Topic = strings.Clone(topic) // the map must not keep the batch in memory
-				records[id] = true
-			}
-		}
-	}
-	return nil
 }
 
 // Remove marks stored rows for removal, by the ordinals of their files.

@@ -39,6 +39,8 @@ type Table struct {
 	RowMemory *memshare.Pool
 	// RowSizes caches the sizes of stored rows, by the path of their file.
 	RowSizes map[string]table.RowSizes
+	// FileOffsets is only used if rows are appended and have no key.
+	FileOffsets FileOffsets
 	// SnapshotWait is how long the end of a complete snapshot waits for partitions that have not reached it.
 	SnapshotWait time.Duration
 	Recalls      bool   // whether doubtful values may be looked up in bronze
