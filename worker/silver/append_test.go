@@ -330,3 +330,32 @@ func TestRewindReadsOnlyFilesWithItsOffsets(t *testing.T) {
 		t.Errorf("%d rows, want 14", rows)
 	}
 }
+
+// Further rows expire while a pass takes its steps. It must end all the same, or it would commit forever and no compaction would start.
+func TestRetentionPassEndsWhileRowsKeepExpiring(t *testing.T) {
+	t.Parallel()
+	x := newAppended(t, "silver.retention.column=at", fmt.Sprint("silver.retention.ms=", (30*day).Milliseconds()))
+	for range 2 {
+		changes := x.aged(0, 0)
+		for minute := range 100 {
+			changes = append(changes, x.aged(1, 30*day-time.Duration(minute)*time.Minute)...)
+		}
+		x.merge(changes...)
+	}
+	var err error
+	x.m, err = silver.Open(t.Context(), silver.Options{Bucket: x.b, Path: "silver/t", Connector: "c", Config: x.conf,
+		Now: func() time.Time { return x.now }, Upkeep: silver.Upkeep{PieceBytes: 1, Manual: true}})
+	x.must(err)
+	x.merge(x.aged(0, 0)...)
+	for range 10 {
+		x.now = x.now.Add(time.Minute)
+		did, err := x.m.Maintain(t.Context())
+		x.must(err)
+		if !did {
+			break
+		}
+	}
+	if rows := x.m.Stats().Rows; rows != 201 {
+		t.Errorf("%d rows, want 201, since one row of each large file had expired when the pass began", rows)
+	}
+}

@@ -23,12 +23,14 @@ import (
 // reasonRetention marks the commits that delete expired rows.
 const reasonRetention = "retention"
 
-// expiryRows is about the most rows that one step of a pass reads.
-const expiryRows = 2 << 20
+// timeBytes is what the time of one row counts towards Upkeep.PieceBytes, which limits a step of a pass.
+const timeBytes = 8
 
 // expiryState is what the Merger remembers between passes.
 type expiryState struct {
 	nextPass time.Time
+	// began is the moment of the unfinished pass, or zero. If its steps used the present, they would always find further rows.
+	began time.Time
 	// spans has the times of the files that were read and left as they are, by path.
 	spans map[string]timeSpan
 }
@@ -44,9 +46,13 @@ func (m *Merger) expiryDue() bool {
 // expireRows does one step of a pass, and reports whether it has read or deleted rows.
 func (m *Merger) expireRows(ctx context.Context) (bool, error) {
 	keep := m.Config.SilverRetention
-	pass := expiryPass{m: m, Retention: m.Retention(m.now().UnixMilli()), graceUs: min(keep/4, 24*time.Hour).Microseconds()}
+	if m.expiry.began.IsZero() {
+		m.expiry.began = m.now()
+	}
+	pass := expiryPass{m: m, Retention: m.Retention(m.expiry.began.UnixMilli()), graceUs: min(keep/4, 24*time.Hour).Microseconds()}
 	expired, complete, err := pass.find(ctx)
 	if complete || err != nil {
+		m.expiry.began = time.Time{}
 		m.expiry.nextPass = m.now().Add(min(max(keep/10, time.Second), time.Hour))
 	}
 	if err != nil || len(expired) == 0 {
@@ -101,7 +107,7 @@ func (p *expiryPass) find(ctx context.Context) (expired map[uint32]*roaring64.Bi
 		if wasRead && !p.isDue(span) || !wasRead && !p.mayHaveExpired(boundsOf(file)[at].Min) {
 			continue
 		}
-		if read >= expiryRows {
+		if read*timeBytes >= m.opt.Upkeep.PieceBytes {
 			return expired, false, nil
 		}
 		positions, span, err := p.read(ctx, file, m.Snap.Schema().Fields[at])
