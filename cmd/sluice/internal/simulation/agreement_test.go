@@ -131,7 +131,7 @@ func (c *cluster) owners() (map[string]assignment, error) {
 		}
 	}
 	owners := map[string]assignment{}
-	for _, connector := range []string{sourceName, sinkName, goldName} {
+	for _, connector := range append([]string{sourceName, sinkName, goldName}, c.moreConnectors...) {
 		tasks, err := c.assignments(connector)
 		if err != nil {
 			return nil, err

@@ -47,6 +47,8 @@ type cluster struct {
 	names    map[string]string // of the machines of nodes and brokers, by address
 	// faultsLast makes the faults that begin now last until they are repaired.
 	faultsLast bool
+	// moreConnectors run beside the source, the sink and the gold table.
+	moreConnectors []string
 	// turn rotates the operator's requests over the nodes.
 	turn int
 	// outageEnd is the last time at which the lake had faults for all nodes.

@@ -122,21 +122,24 @@ func runClusterSeed(t *testing.T, port int, seed uint64) {
 	s.rowTime = ms
 	s.manyRuns = r.IntN(3) == 0
 	simulateCluster(t, port, seed, s, func(c *cluster) {
-		for round := range roundsPerSeed {
-			if round > 0 {
-				c.recover()
+		c.withEvents(seed, func(a *application) {
+			for round := range roundsPerSeed {
+				if round > 0 {
+					c.recover()
+				}
+				a.perhapsRebuild()
+				k := pick(r, c.kinds...)
+				names := []string{randomClusterStep(r, incidents)}
+				for range r.IntN(3) {
+					names = append(names, randomClusterStep(r, pick(r, incidents, operations, operations)))
+				}
+				r.Shuffle(len(names), func(i, j int) { names[i], names[j] = names[j], names[i] })
+				for _, name := range names {
+					c.take(name, k)
+					c.wait(time.Duration(r.IntN(pick(r, 100, 1000, 3000))) * ms)
+				}
 			}
-			k := pick(r, c.kinds...)
-			names := []string{randomClusterStep(r, incidents)}
-			for range r.IntN(3) {
-				names = append(names, randomClusterStep(r, pick(r, incidents, operations, operations)))
-			}
-			r.Shuffle(len(names), func(i, j int) { names[i], names[j] = names[j], names[i] })
-			for _, name := range names {
-				c.take(name, k)
-				c.wait(time.Duration(r.IntN(pick(r, 100, 1000, 3000))) * ms)
-			}
-		}
+		})
 	})
 }
 

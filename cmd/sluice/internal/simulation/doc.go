@@ -15,7 +15,8 @@
 //  5. after the faults, all tables catch up without a command (cluster_test.go);
 //  6. no node calls a table ok that has not been updated for longer than the manual says (progress_test.go);
 //  7. a majority has a leader, every acknowledged change is on every node, and each task comes to rest on one node (agreement_test.go);
-//  8. the other nodes take over while the fault of one node lasts (lasting in faults_test.go).
+//  8. the other nodes take over while the fault of one node lasts (lasting in faults_test.go);
+//  9. each event that an application sends to an appended topic becomes exactly one row (events_test.go).
 //
 // CONTRIBUTING.md says how to run other seeds, and how to read a failure.
 package simulation
