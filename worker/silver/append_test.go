@@ -307,3 +307,55 @@ func TestWhyOfAppendedKey(t *testing.T) {
 		t.Errorf("%+v", story)
 	}
 }
+
+// Some clocks of producers are wrong, so statistics may rule out no file. A rewind must not read the whole table for each of its merges.
+func TestRewindReadsOnlyFilesWithItsOffsets(t *testing.T) {
+	t.Parallel()
+	x := newAppended(t)
+	batch := func(first int64) (changes []connectors.Change) {
+		for offset := first; offset < first+7; offset++ {
+			changes = append(changes, x.eventAt(0, offset, `{"n":1}`)...)
+		}
+		return changes
+	}
+	x.merge(batch(0)...)
+	passed := x.newest()
+	x.merge(batch(7)...)
+	x.merge(batch(0)...)
+	for f := range passed.Files() {
+		x.must(x.b.Delete(t.Context(), "silver/t/"+f.Path))
+	}
+	x.merge(batch(7)...)
+	if rows := x.m.Stats().Rows; rows != 14 {
+		t.Errorf("%d rows, want 14", rows)
+	}
+}
+
+// Further rows expire while a pass takes its steps. It must end all the same, or it would commit forever and no compaction would start.
+func TestRetentionPassEndsWhileRowsKeepExpiring(t *testing.T) {
+	t.Parallel()
+	x := newAppended(t, "silver.retention.column=at", fmt.Sprint("silver.retention.ms=", (30*day).Milliseconds()))
+	for range 2 {
+		changes := x.aged(0, 0)
+		for minute := range 100 {
+			changes = append(changes, x.aged(1, 30*day-time.Duration(minute)*time.Minute)...)
+		}
+		x.merge(changes...)
+	}
+	var err error
+	x.m, err = silver.Open(t.Context(), silver.Options{Bucket: x.b, Path: "silver/t", Connector: "c", Config: x.conf,
+		Now: func() time.Time { return x.now }, Upkeep: silver.Upkeep{PieceBytes: 1, Manual: true}})
+	x.must(err)
+	x.merge(x.aged(0, 0)...)
+	for range 10 {
+		x.now = x.now.Add(time.Minute)
+		did, err := x.m.Maintain(t.Context())
+		x.must(err)
+		if !did {
+			break
+		}
+	}
+	if rows := x.m.Stats().Rows; rows != 201 {
+		t.Errorf("%d rows, want 201, since one row of each large file had expired when the pass began", rows)
+	}
+}
