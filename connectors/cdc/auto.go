@@ -7,6 +7,8 @@ import (
 	"sync"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/connectors/internal/derived"
 	"sluice.io/sluice/internal/recordkey"
 )
 
@@ -47,6 +49,7 @@ func NewAuto(reg *Registry, main string, o Options) (*Auto, error) {
 	if err != nil {
 		return nil, err
 	}
+	o.derived = derived.Of(o.Config)
 	return &Auto{reg: reg, opts: o, main: d, subs: map[string]connectors.Decoder{main: d}, found: map[foundKey]*Found{}}, nil
 }
 
@@ -75,7 +78,8 @@ func (a *Auto) Decode(dst []connectors.Change, rec *connectors.Record) ([]connec
 // other decodes a record that the main format refused with err.
 func (a *Auto) other(dst []connectors.Change, rec *connectors.Record, err error) ([]connectors.Change, error) {
 	f := Detect(rec)
-	if f.Format == "" && isRow(rec, a.opts) {
+	resemblesControl := f.Why == controlEvent && len(a.opts.KeyColumns()) > 0 // the main format has found that it is none
+	if (f.Format == "" || resemblesControl) && isRow(rec, a.opts) {
 		f.Format, f.Why = "debezium-flat", "it is a row, and the columns of its key are known"
 	}
 	if f.Format == "" {
@@ -92,7 +96,7 @@ func (a *Auto) other(dst []connectors.Change, rec *connectors.Record, err error)
 				f.Why = "This JSON is not a whole change event: " + e.Reason + "." + ifRows
 			}
 			if strings.Contains(f.Why, "silver.keys") {
-				f.Why = strings.TrimSuffix(f.Why, ".") + ". To set it for this topic: " + a.opts.SetCommand(rec.Topic, "silver.keys", "COLUMNS")
+				f.Why = a.withCommands(f.Why, rec.Topic)
 				err = nil // why it is not Debezium's would only hide the way out
 			}
 			return dst, &connectors.DecodeError{Class: connectors.ClassUnknown, Reason: f.Why, Err: err}
@@ -113,6 +117,15 @@ func (a *Auto) other(dst []connectors.Change, rec *connectors.Record, err error)
 		a.others = append(a.others, d)
 	}
 	return d.Decode(dst, rec)
+}
+
+// withCommands adds the commands for the properties that some advice names.
+func (a *Auto) withCommands(advice, topic string) string {
+	advice = strings.TrimSuffix(advice, ".")
+	if strings.Contains(advice, "cdc.format=append") {
+		advice += ". To append this topic: " + a.opts.SetCommand(topic, "cdc.format", config.AppendFormat)
+	}
+	return advice + ". To set the key for this topic: " + a.opts.SetCommand(topic, "silver.keys", "COLUMNS")
 }
 
 // note counts a record of the main format without parsing it again.

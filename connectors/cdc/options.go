@@ -6,6 +6,7 @@ import (
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/events"
+	"sluice.io/sluice/connectors/internal/derived"
 	"sluice.io/sluice/internal/notice"
 )
 
@@ -44,6 +45,8 @@ type Options struct {
 	TextKeys bool
 	// NumberKeys reports whether keys are the binary numbers or booleans of Kafka's serializers, and so never text. Registry.New sets it.
 	NumberKeys bool
+	// ValueClass is the class of ValueConverter, which says what a value means that is not JSON. Registry.New sets it.
+	ValueClass string
 	// Config is the connector's whole configuration, for settings of a single format.
 	Config map[string]string
 	// OnlyTopic is the topic whose own settings Config has, or empty.
@@ -52,6 +55,8 @@ type Options struct {
 	Keys events.Keys
 	// Notices takes what the operator must know about records that decode without an error. It may be nil.
 	Notices notice.Board
+
+	derived *derived.Columns // those of Config; NewAuto sets it
 }
 
 // KeyColumns returns the columns that silver.keys names.

@@ -108,7 +108,20 @@ func columnSettings(c *config.Sink) map[string][]string {
 		"silver.keys": c.SilverKeys, "silver.sequence.by": c.SilverSequenceBy, "silver.columns.mask": c.SilverColumnsMask,
 		"silver.columns.include": c.SilverColumnsInclude, "silver.columns.exclude": c.SilverColumnsExclude,
 		"silver.columns.keep.on.null": c.SilverColumnsKeepOnNull, config.HistoryColumnsKey: c.HistoryColumns(),
+		config.RetentionColumnKey: {c.SilverRetentionColumn}, "silver.partition.by": optionalPartitionColumns(c),
 	}
+}
+
+// optionalPartitionColumns returns the columns that silver.partition.by needs if the table is created even without them.
+func optionalPartitionColumns(c *config.Sink) (columns []string) {
+	if !c.Appends() {
+		return nil
+	}
+	for _, entry := range c.PartitionEntries() {
+		column, _ := smt.PartitionSource(entry)
+		columns = append(columns, column)
+	}
+	return columns
 }
 
 func listsColumn(c *config.Sink, setting, column string) bool {
@@ -167,7 +180,7 @@ func (n *columnNames) see(named smt.Named, s *connectors.Shape) {
 		if x.Named != named || len(x.topics) > 0 && !slices.Contains(x.topics, n.topic) {
 			continue
 		}
-		if near.Index(s.Names, x.Column) >= 0 {
+		if near.Index(s.Names, x.Column) >= 0 || hasMember(s, x.Column) {
 			x.found, x.foundIn, x.due = true, n.topic, time.Time{}
 		} else if x.among[n.table] == nil && !x.found {
 			if x.among == nil {
@@ -182,6 +195,13 @@ func (n *columnNames) see(named smt.Named, s *connectors.Shape) {
 			}
 		}
 	}
+}
+
+// hasMember reports whether a path in a list of columns has matched a nested member in rows of a shape.
+func hasMember(s *connectors.Shape, path string) bool {
+	return slices.ContainsFunc(s.Names, func(column string) bool {
+		return slices.ContainsFunc(s.Declared[column].Members, func(m connectors.Member) bool { return m.Path == path })
+	})
 }
 
 // inspect checks one change of each new shape.

@@ -39,6 +39,8 @@ type Table struct {
 	RowMemory *memshare.Pool
 	// RowSizes caches the sizes of stored rows, by the path of their file.
 	RowSizes map[string]table.RowSizes
+	// FileOffsets is only used if rows are appended and have no key.
+	FileOffsets FileOffsets
 	// SnapshotWait is how long the end of a complete snapshot waits for partitions that have not reached it.
 	SnapshotWait time.Duration
 	Recalls      bool   // whether doubtful values may be looked up in bronze
@@ -123,6 +125,8 @@ type Memory struct {
 	// Unsaved reports whether the state has unwritten changes. Lazy counts the merges since progress was last written.
 	Unsaved bool
 	Lazy    int
+	// Early has the tombstone records of earlier merges that wait for the first row, since only a row tells the table its key.
+	Early []*connectors.Change
 	// Watermarks are the highest Kafka times merged, in ms.
 	Watermarks map[fold.PartKey]int64
 	// Loss says how another writer has taken rows from the table, or is empty. It outlasts a State that is dropped before it is stored.
@@ -155,7 +159,7 @@ func (m *Rows) Sequenced() bool {
 
 // Identity returns what identifies a row of the table.
 func (m *Table) Identity() record.Identity {
-	id := record.Identity{Keys: m.Keys, Inserted: m.Inserted}
+	id := record.Identity{Keys: m.Keys, Inserted: m.Inserted, Unindexed: m.Unindexed()}
 	if m.State != nil {
 		id.Topics = m.State.Topics
 	}

@@ -44,6 +44,7 @@ const (
 	opAsText   // the JSON of the type inside, as a string
 	opPlain    // the type inside, within such JSON, where no schema explains it
 	opAgain    // a record within itself
+	opPresent  // a nested record without fields
 )
 
 // node is a step of a program.
@@ -232,6 +233,10 @@ func (c *compiler) record(m *made, d *definition) error {
 	if s.Name == "" && !strings.HasPrefix(d.name, confluent+"ConnectDefault") {
 		s.Name = d.name
 	}
+	// Kafka Connect's converter names its records. Its empty ones are documents of MongoDB, which become columns when they get fields.
+	if len(d.fields) == 0 && c.text != nil && len(c.open) > 1 && d.prop("connect.name") == "" {
+		n.op, s.Fields = opPresent, connect.PresentFields()
+	}
 	for i, f := range d.fields {
 		x, err := c.compile(f.def)
 		if err != nil {
@@ -239,6 +244,9 @@ func (c *compiler) record(m *made, d *definition) error {
 		}
 		fs := x.schema.As(f.name)
 		fs.Aliases, fs.Default = f.aliases(), f.requiredDefault()
+		if d.prop("connect.name") == "" { // A database may have set the default of a nullable column after it added the column.
+			fs.IfMissing = f.nullableDefault()
+		}
 		if more := parameters(f.props); more != nil {
 			fs.Parameters = maps.Clone(more)
 			maps.Copy(fs.Parameters, x.schema.Parameters)
