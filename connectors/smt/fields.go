@@ -62,7 +62,11 @@ func newReplace(s settings) (editor, error) {
 			}
 		}
 		for i, n := range old.Names {
-			if lists(exclude, old, i) || len(include) > 0 && !lists(include, old, i) {
+			if lists(exclude, old, i) {
+				declare(p.shape, n, connectors.Declaration{}) // so that silver notices when the source renames it
+				continue
+			}
+			if len(include) > 0 && !lists(include, old, i) {
 				continue
 			}
 			to, renames := renamed[i]
