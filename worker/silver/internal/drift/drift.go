@@ -66,6 +66,9 @@ type source struct {
 	// Us is the time of the first event with these columns.
 	Us      int64    `json:"us"`
 	Columns []column `json:"columns"`
+	// EventType is the name of the records' type in a schema registry. SeveralTypes means that the topic has had another one too.
+	EventType    string `json:"event_type,omitempty"`
+	SeveralTypes bool   `json:"several_types,omitempty"`
 }
 
 type column struct {
@@ -175,14 +178,15 @@ func (t *Tracker) Follow(w *gather.Gatherer) (changes []Change, fresh bool) {
 		}
 	}
 	f := follower{source: &s, cols: m.Columns, config: m.Config, all: sightings, creates: len(s.Columns) == 0, several: w.SeveralSources()}
-	before := slices.Clone(s.Columns)
+	before, knownType := slices.Clone(s.Columns), s.EventType
+	s.noteEventTypes(sightings)
 	for _, x := range sightings {
 		f.compare(x)
 	}
 	f.compareStored()
 	if s.Settings != settings { // the user knows about these
 		f.changes = slices.DeleteFunc(f.changes, func(c Change) bool { return c.Kind != Replaced })
-	} else if known && slices.Equal(before, s.Columns) {
+	} else if known && slices.Equal(before, s.Columns) && s.EventType == knownType {
 		return f.changes, false
 	}
 	s.Settings = settings
@@ -231,6 +235,9 @@ type follower struct {
 	changes []Change
 }
 
+// whole reports whether the row of c has all columns that the table's source has.
+func (f *follower) whole(c *connectors.Change) bool { return whole(c) && !f.SeveralTypes }
+
 // own reports whether a column is a period of silver.partition.by, and so not one of the source.
 func (f *follower) own(name string) bool {
 	return slices.Contains(f.config.SilverPartitionBy, name) && !strings.Contains(f.config.Raw["silver.partition.by"], name)
@@ -252,7 +259,7 @@ func (f *follower) report(c Change) {
 }
 
 func (f *follower) compare(x gather.Sighting) {
-	raw, isWhole := x.Change.After.Shape, whole(x.Change)
+	raw, isWhole := x.Change.After.Shape, f.whole(x.Change)
 	shape := f.cols.Spell(raw)
 	first := len(f.Columns) == 0
 	newer := x.FirstUs >= f.Us
@@ -315,13 +322,13 @@ func (f *follower) compare(x gather.Sighting) {
 
 // explain reports the columns that a shape has brought, and those that it lacks.
 func (f *follower) explain(x gather.Sighting, shape *connectors.Shape, came, went []int) {
-	isWhole, newer := whole(x.Change), x.FirstUs >= f.Us
+	isWhole, newer := f.whole(x.Change), x.FirstUs >= f.Us
 	quiet := !isWhole && (f.creates || x.Change.Op == connectors.Read) // documents are still showing which fields there are
 	for _, k := range went {
 		f.Columns[k].Gone, f.Columns[k].Lost = newer || !isWhole, newer && isWhole && !f.several
 	}
 	var renames map[string]string
-	if mayRename(x.Change) && len(went) > 0 {
+	if !f.SeveralTypes && mayRename(x.Change) && len(went) > 0 {
 		renames = succession.Columns(f.table(went), f.table(came)).LikelyRenames(func(old, now string) bool {
 			o, c := f.column(old), f.column(now)
 			return f.sameType(o, c) && (isWhole || newer && c.typ() != "" && !f.seenAfter(old, x.FirstUs))
