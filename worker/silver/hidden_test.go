@@ -11,6 +11,12 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/cdc"
 	"sluice.io/sluice/connectors/cdc/flat"
+	"sluice.io/sluice/connectors/cdc/formats"
+	"sluice.io/sluice/connectors/cdc/registry"
+	"sluice.io/sluice/connectors/config"
+	registries "sluice.io/sluice/connectors/registry"
+	"sluice.io/sluice/internal/testkit/migrations"
+	"sluice.io/sluice/internal/testkit/streams"
 	"sluice.io/sluice/worker/silver"
 )
 
@@ -37,17 +43,65 @@ func rowOf(id int, columns string) pgEvent {
 	return pg("c", id, id, strings.Join(values, ","), fields...)
 }
 
+// rowWith returns an insert with some columns of package migrations.
+func rowWith(id int, columns []migrations.Column) pgEvent {
+	var names []string
+	for _, c := range columns {
+		if c.Number == migrations.Hidden.Number {
+			c.Name = "*" + c.Name
+		}
+		names = append(names, c.Name)
+	}
+	e := rowOf(id, strings.Join(names, " "))
+	for i, c := range columns {
+		if c.Retyped {
+			e.fields[i] = strings.Replace(e.fields[i], `"type":"string"`, `"type":"string","name":"io.debezium.data.Xml"`, 1)
+		}
+	}
+	return e
+}
+
 func TestHiddenColumnsThroughTheMigrationsOfDebezium(t *testing.T) {
+	t.Parallel()
+	for _, m := range migrations.All {
+		for way, settings := range map[string][]string{
+			"mask":         {"silver.columns.mask=secret", "silver.columns.mask.salt=s"},
+			"exclude":      {"silver.columns.exclude=secret"},
+			"include":      {"silver.columns.include=id,a,b"},
+			"MaskField":    {"transforms=t", "transforms.t.type=MaskField$Value", "transforms.t.fields=secret"},
+			"ReplaceField": {"transforms=t", "transforms.t.type=ReplaceField$Value", "transforms.t.exclude=secret"},
+		} {
+			swaps := m.Suspect == "b"
+			if swaps && way == "ReplaceField" { // the rows are the same as before
+				continue
+			}
+			t.Run(m.Name+", "+way, func(t *testing.T) {
+				x := newWatched(t, settings...)
+				x.play(rowWith(1, migrations.Before))
+				conflict := x.conflictOf(x.decode(rowWith(2, m.After)))
+				if waits := m.Suspect != "" && (way != "include" || swaps); (conflict != nil) != waits {
+					t.Fatalf("the conflict is %v", conflict)
+				}
+				if conflict != nil {
+					x.set(append(settings, settingsIn(conflict.Repair)...)...)
+					x.open("silver/t")
+					x.merge(x.decode(rowWith(2, m.After))...)
+				}
+				if rows := x.rows(); strings.Contains(rows, "hidden") || strings.Count(rows, `"id"`) != 2 {
+					t.Errorf("the rows are %s", rows)
+				}
+			})
+		}
+	}
+}
+
+func TestHiddenColumnsThroughSeriesOfShapes(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ migration, shapes, list string }{ // list is the advised one, if the table waits
 		{"rename", "a *secret b, a *new b", "secret,new"},
-		{"swap", "a *secret b, a *b secret", "secret,b"},
-		{"drop and add", "a *secret b, a b new", "secret,new"},
 		{"the name is used again", "a *secret, a *old secret", "secret,old"},
 		{"rename to a dropped name", "a *secret b, a *secret, a *b", "secret,b"},
-		{"add", "a *secret, a *secret new", ""},
 		{"drop, and add later", "a *secret, a, a new", ""},
-		{"another column is renamed", "a *secret, new *secret", ""},
 		{"a copy replaces another column", "a *secret, a *secret copy, *secret a", ""},
 	} {
 		for _, setting := range []string{"silver.columns.mask=", "silver.columns.exclude="} {
@@ -122,6 +176,50 @@ func TestEventsOfSeveralTypesAreNoRename(t *testing.T) {
 	x.expect("another type", 2, "query was added")
 	if x.board.Keys("column-renamed") != nil {
 		t.Error(x.board.All())
+	}
+}
+
+func TestOnlyAFieldOfTheSameRegisteredTypeIsARename(t *testing.T) {
+	t.Parallel()
+	// Each record has the id and one text, which is "x".
+	for language, encode := range map[string]func(name, field string, id byte) (registry.Document, []byte){
+		registry.Avro: func(name, field string, id byte) (registry.Document, []byte) {
+			const schema = `{"type":"record","name":%q,"fields":[{"name":"id","type":"int"},{"name":%q,"type":"string"}]}`
+			return registry.Document{Type: registry.Avro, Schema: fmt.Sprintf(schema, name, field)}, []byte{2 * id, 2, 'x'}
+		},
+		registry.Protobuf: func(name, field string, id byte) (registry.Document, []byte) {
+			schema := fmt.Sprintf(`syntax = "proto3"; message %s { int32 id = 1; string %s = 2; }`, name, field)
+			return registry.Document{Type: registry.Protobuf, Schema: schema, Message: name}, []byte{8, id, 18, 1, 'x'}
+		},
+	} {
+		for events, renamed := range map[string]bool{"Viewed.page Viewed.path": true, "Viewed.page Searched.query": false,
+			"Viewed.page Searched.query Viewed.page Bought.sku": false} {
+			t.Run(language+" "+events, func(t *testing.T) {
+				x := newWatched(t, "silver.keys=id")
+				all := formats.Default()
+				x.must(registries.New().Register(all))
+				options := cdc.OptionsOf(x.conf)
+				options.ValueConverter = config.Converter{Class: config.AvroConverter,
+					Options: map[string]string{"schema.registry.url": streams.Registry(t, "pg-avro")}}
+				decoder, err := all.New(flat.Name, options)
+				x.must(err)
+				for i, event := range strings.Fields(events) {
+					name, field, _ := strings.Cut(event, ".")
+					document, value := encode(name, field, byte(i+1))
+					record := x.w.next("", string(value))
+					record.Key = nil
+					record.Schemas = &connectors.Schemas{Value: document.Text()}
+					changes, err := decoder.Decode(nil, record)
+					x.must(err)
+					x.open("silver/t")
+					x.merge(changes...)
+				}
+				x.rest()
+				if got := x.board.Keys("column-renamed") != nil; got != renamed {
+					t.Error(x.board.All())
+				}
+			})
+		}
 	}
 }
 

@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"sluice.io/sluice/internal/testkit/migrations"
 )
 
 // hiding returns the policy of a list of hidden names.
@@ -38,6 +40,24 @@ func TestExposedColumns(t *testing.T) {
 		inOrder, _ := Columns(InOrder(old), InOrder(now)).Exposed(hiding("secret"))
 		if strings.Join(byNames, " ") != c.byNames || strings.Join(inOrder, " ") != c.inOrder {
 			t.Errorf("%s: got %q by names and %q in order, want %q and %q", c.migration, byNames, inOrder, c.byNames, c.inOrder)
+		}
+	}
+}
+
+func TestTheMigrationsThatAllCallersRun(t *testing.T) {
+	table := func(identity string, columns []migrations.Column) Table {
+		t := Table{Identity: identity, Ordered: true}
+		for _, c := range columns {
+			t.Columns = append(t.Columns, Column{c.Name, c.Number})
+		}
+		return t
+	}
+	for _, m := range migrations.All {
+		for identity, want := range map[string]string{"7": m.Exposed, "": m.Suspect} {
+			got, _ := Columns(table(identity, migrations.Before), table(identity, m.After)).Exposed(hiding(migrations.Hidden.Name))
+			if strings.Join(got, " ") != want {
+				t.Errorf("%s, with the identity %q: got %q, want %q", m.Name, identity, got, want)
+			}
 		}
 	}
 }

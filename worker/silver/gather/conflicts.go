@@ -69,7 +69,7 @@ func (w *Gatherer) conflicts(c *connectors.Change) bool {
 	}
 	migrated := m.Migrating || string(generation) != w.heldText // no column is renamed within a generation
 	if migrated && w.Conflict == nil {
-		lists := w.hidingLists()
+		lists := w.columnLists()
 		w.Conflict = cmp.Or(w.revealed(c.After, lists[0]), w.revealed(c.After, lists[1]))
 	}
 	if keeps && w.Conflict == nil && m.Decided {

@@ -21,8 +21,10 @@ type generations struct {
 	Conflict *Conflict
 	// fitted has the shapes of the last row and key that were found free of conflicts.
 	fitted [2]*connectors.Shape
-	// runs has the shapes of the rows without a generation, in the order of their arrival, if the table hides columns.
+	// runs has the shapes of the rows, in the order of their arrival, if the table hides columns.
 	runs []shapeRun
+	// hides caches hidesColumns, if hidingKnown is set.
+	hides, hidingKnown bool
 }
 
 func placeIn(r *connectors.Record, header string) logpos.Place {

@@ -3,21 +3,22 @@ package gather
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/internal/logpos"
+	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/near"
 	"sluice.io/sluice/internal/notice"
+	"sluice.io/sluice/worker/internal/hiding"
 	"sluice.io/sluice/worker/internal/succession"
 	"sluice.io/sluice/worker/silver/state"
 )
 
-// The events of Debezium and similar tools do not announce a migration. So a table that hides columns compares each shape of a database's
-// rows with the one before it, and waits if a hidden column may have got a visible name. Sources that follow migrations mark them
-// instead (conflicts.go).
+// A table that hides columns compares each shape of a database's rows with the one before it, and waits if a hidden column may have got a
+// visible name. The table that replaces another after a migration begins with the last shape of that one.
 
 // These findings are no notices.
 const (
@@ -33,17 +34,49 @@ type shapeRun struct {
 	shape   *connectors.Shape
 	us      int64
 	ordered bool
+	// transformed has the columns that transforms hide in the rows' topic.
+	transformed []string
+	// unmerged means that the table gets none of the rows. They matter only to a table that knows no columns yet.
+	unmerged bool
+}
+
+// namesIn returns the columns of the run's shape, followed by those that a transform has removed from it.
+func (r shapeRun) namesIn(spelled *connectors.Shape) []string {
+	names := slices.Clip(spelled.Names)
+	if len(r.transformed) == 0 {
+		return names
+	}
+	for _, name := range slices.Sorted(maps.Keys(spelled.Declared)) {
+		if !slices.Contains(names, name) && near.Index(r.transformed, name) >= 0 {
+			names = append(names, name)
+		}
+	}
+	return names
 }
 
 // hidingList is a setting that hides columns, with its value.
 type hidingList struct {
 	setting string
 	names   []string
+	// includes means that the setting hides all columns except for names.
+	includes bool
 }
 
-func (w *Gatherer) hidingLists() [2]hidingList {
+const maskKey = "silver.columns.mask"
+
+// columnLists returns the settings of silver.columns that name hidden columns.
+func (w *Gatherer) columnLists() []hidingList {
 	c := w.Table.Config
-	return [2]hidingList{{"silver.columns.mask", c.SilverColumnsMask}, {"silver.columns.exclude", c.SilverColumnsExclude}}
+	return []hidingList{{setting: maskKey, names: c.SilverColumnsMask}, {setting: hiding.ExcludeKey, names: c.SilverColumnsExclude}}
+}
+
+// hidingLists returns all settings that hide columns in the rows of a run.
+func (w *Gatherer) hidingLists(run shapeRun) []hidingList {
+	lists := append(w.columnLists(), hidingList{setting: "a transform", names: run.transformed})
+	if included := w.Table.Config.SilverColumnsInclude; len(included) > 0 {
+		lists = append(lists, hidingList{setting: hiding.IncludeKey, names: included, includes: true})
+	}
+	return lists
 }
 
 // Reviewed reports whether an operator has decided about a column that may have the values of a hidden one.
@@ -58,32 +91,52 @@ func InheritReviewed(l *state.Findings, old state.Findings) bool {
 	return addReviewed(l, f.Values)
 }
 
+// InheritLastColumns lets a table that is built after a migration compare its first rows with the last ones of the old table. It reports
+// whether that is a change.
+func InheritLastColumns(l *state.Findings, old state.Findings) bool {
+	_, hasOwn := l.Get(lastColumnsFinding, "")
+	f, known := old.Get(lastColumnsFinding, "")
+	return known && !hasOwn && l.Put(f)
+}
+
 func addReviewed(l *state.Findings, columns []string) bool {
 	f, _ := l.Get(reviewedFinding, "")
 	all := slices.Compact(slices.Sorted(slices.Values(slices.Concat(f.Values, columns))))
 	return len(all) > 0 && l.Put(state.Finding{Kind: reviewedFinding, Values: all})
 }
 
-// noteRun records a change that begins a shapeRun.
-func (w *Gatherer) noteRun(c *connectors.Change) {
+// hidesColumns reports whether the table's settings may hide columns.
+func (w *Gatherer) hidesColumns() bool {
+	if !w.hidingKnown {
+		w.hides = hiding.Any(w.Table.Config)
+		w.hidingKnown = true
+	}
+	return w.hides
+}
+
+// noteRun records a change that begins a shapeRun. superseded means that the table leaves it out.
+func (w *Gatherer) noteRun(c *connectors.Change, superseded bool) {
 	conf := w.Table.Config
-	if w.Merged || c.Kind != connectors.RowChange || len(conf.SilverColumnsMask)+len(conf.SilverColumnsExclude) == 0 {
+	describes := c.ControlKind == connectors.Description
+	if w.Merged || c.Kind != connectors.RowChange && !describes || !w.hidesColumns() {
 		return
 	}
 	shape := c.After.Shape
 	if shape == nil && c.BeforeQuality == connectors.BeforeFull { // soft deletes and histories may store it
 		shape = c.Before.Shape
 	}
-	if shape == nil || len(w.runs) > 0 && w.runs[len(w.runs)-1].shape == shape {
+	unmerged := superseded || describes
+	if n := len(w.runs); shape == nil || n > 0 && w.runs[n-1].shape == shape && w.runs[n-1].unmerged == unmerged {
 		return
 	}
-	if _, marked := c.Record.Header(logpos.HeaderGeneration); marked || c.Omitted != connectors.OmittedGone || !Relational(c.Source) {
+	if c.Omitted != connectors.OmittedGone && !describes || !Relational(c.Source) {
 		return
 	}
 	// Only PostgreSQL cannot move a column. Producers without a schema may sort the names, and transforms add columns at the end.
-	reshaped := len(conf.Transforms) > 0 || conf.SilverColumnsComputed != ""
+	reshapes := func(t config.Transform) bool { return !strings.Contains(t.Class, "MaskField") }
+	reshaped := slices.ContainsFunc(conf.Transforms, reshapes) || conf.SilverColumnsComputed != ""
 	ordered := c.Source.Connector == "postgresql" && shape.Types != nil && !reshaped
-	w.runs = append(w.runs, shapeRun{shape, Micros(c), ordered})
+	w.runs = append(w.runs, shapeRun{shape, Micros(c), ordered, hiding.ByTransforms(conf, c.Record.Topic), unmerged})
 }
 
 // CheckHidden sets w.Conflict if the gathered rows may have hidden values under visible names. Call it after the last Add. present and
@@ -98,9 +151,16 @@ func (w *Gatherer) CheckHidden(present, gone []string) {
 		last = succession.InOrder(f.Values)
 		lastUs, _ = strconv.ParseInt(f.Text, 10, 64) // a damaged time makes no row late
 	}
+	if len(last.Columns) > 0 {
+		w.runs = slices.DeleteFunc(w.runs, func(r shapeRun) bool { return r.unmerged })
+	}
 	seen := slices.Concat(present, gone)
+	if w.Table.Migrating {
+		seen = append(seen, w.Table.FormerColumns...)
+	}
 	var candidates []string
 	var newest *connectors.Shape
+	var newestNames []string
 	type step struct {
 		from, to *connectors.Shape
 		late     bool
@@ -113,7 +173,7 @@ func (w *Gatherer) CheckHidden(present, gone []string) {
 			compared[s] = true
 			// The rows of a partition that lags, or of another source table, bring known columns back without any rename.
 			known := func(name string) bool { return (late || w.SeveralSources()) && slices.Contains(seen, name) }
-			candidates = append(candidates, w.compareHidden(last, run, known)...)
+			candidates = append(candidates, w.compareHidden(last, run, seen, known)...)
 			if w.Conflict != nil {
 				return
 			}
@@ -123,50 +183,74 @@ func (w *Gatherer) CheckHidden(present, gone []string) {
 			continue
 		}
 		newest = shape
-		if now := succession.InOrder(shape.Names); !last.Ordered || !slices.Equal(last.Columns, now.Columns) {
+		newestNames = run.namesIn(shape)
+		if now := succession.InOrder(newestNames); !last.Ordered || !slices.Equal(last.Columns, now.Columns) {
 			last, lastUs = now, run.us
 		}
 	}
-	if newest != nil {
-		f := state.Finding{Kind: lastColumnsFinding, Text: strconv.FormatInt(lastUs, 10), Values: cloneAll(newest.Names)}
-		w.StateChanged = w.State.Findings.Put(f) || w.StateChanged
+	changed := recordColumns(&w.State.Findings, newestNames, lastUs, candidates)
+	if slices.ContainsFunc(w.runs, func(r shapeRun) bool { return !r.unmerged }) {
+		w.StateChanged = w.StateChanged || changed
+	} else if changed { // the next commit stores it, since that is no reason to create the table
+		w.Table.Unsaved = recordColumns(&w.Table.State.Findings, newestNames, lastUs, candidates) || w.Table.Unsaved
 	}
-	w.StateChanged = addReviewed(&w.State.Findings, cloneAll(candidates)) || w.StateChanged
+}
+
+// recordColumns stores the source's last columns, if there are any, and those that are reviewed. It reports whether that is a change.
+func recordColumns(l *state.Findings, last []string, us int64, reviewed []string) bool {
+	changed := len(last) > 0 && l.Put(state.Finding{Kind: lastColumnsFinding, Text: strconv.FormatInt(us, 10), Values: cloneAll(last)})
+	return addReviewed(l, cloneAll(reviewed)) || changed
 }
 
 // compareHidden returns the columns of a run that may have the values of hidden ones, except for the known. It sets w.Conflict if the
-// table would show one of them.
-func (w *Gatherer) compareHidden(last succession.Table, run shapeRun, known func(string) bool) (candidates []string) {
+// table would show one of them. seen has the names that the source has had so far.
+func (w *Gatherer) compareHidden(last succession.Table, run shapeRun, seen []string, known func(string) bool) (candidates []string) {
 	m := w.Table
 	shape := m.Columns.Spell(run.shape)
-	now := succession.Named(shape.Names)
+	names := run.namesIn(shape)
+	now := succession.Named(names)
 	// A column also moves to the end when a converted copy replaces it, but then the table has fewer columns than just before.
 	now.Ordered = run.ordered && !w.SeveralSources() && len(now.Columns) >= len(last.Columns)
-	mapping := succession.Columns(spelledLike(last, shape), now)
-	for _, list := range w.hidingLists() {
-		undecided := func(name string) bool { return !known(name) && !Reviewed(w.State.Findings, name) }
-		exposed, from := mapping.Exposed(w.policyOf(list, shape, undecided))
-		if len(exposed) > 0 {
-			settings := m.Config.Settings(list.setting, strings.Join(slices.Concat(list.names, exposed), ","))
-			w.Conflict = &Conflict{Repair: notice.Command(append([]string{"sluice", "connector", "put", m.Connector, "--patch"}, settings...)...),
-				Text: fmt.Sprintf("The source column %s, which is listed in %s, may have been renamed to %s, so the table would expose its "+
-					"values. The suggested fix hides the new names too. If one of them may be visible, remove it from the list once the table "+
-					"has caught up, and rebuild the table.", strings.Join(from, ", "), list.setting, strings.Join(exposed, " or "))}
+	mapping := succession.Columns(spelledLike(last, &connectors.Shape{Names: names}), now)
+	for _, list := range w.hidingLists(run) {
+		undecided := func(name string) bool {
+			chosen := list.includes && !slices.Contains(seen, name) // whoever has put a new name on an include list wants to see it
+			return !chosen && !known(name) && !Reviewed(w.State.Findings, name)
+		}
+		visible := func(name string) bool { return undecided(name) && near.Index(run.transformed, name) < 0 }
+		policy := w.policyOf(list, shape, visible)
+		if exposed, from := mapping.Exposed(policy); len(exposed) > 0 {
+			w.Conflict = w.exposure(list, exposed, from)
 			return nil
 		}
-		all, _ := mapping.Exposed(succession.Policy{Hid: w.policyOf(list, shape, undecided).Hid, Shows: undecided})
+		all, _ := mapping.Exposed(succession.Policy{Hid: policy.Hid, Shows: undecided})
 		candidates = append(candidates, all...)
 	}
 	return candidates
 }
 
+// exposure returns the conflict of columns that may have the values of others, which a list hides.
+func (w *Gatherer) exposure(list hidingList, exposed, from []string) *Conflict {
+	m := w.Table
+	key, names := hiding.LeaveOut(m.Config, exposed)
+	if list.setting == maskKey {
+		key, names = maskKey, slices.Concat(list.names, exposed)
+	}
+	command := append([]string{"sluice", "connector", "put", m.Connector, "--patch"}, m.Config.Settings(key, strings.Join(names, ","))...)
+	return &Conflict{Repair: notice.Command(command...),
+		Text: fmt.Sprintf("The source column %s, which is hidden by %s, may have been renamed to %s, so the table would expose its values. "+
+			"The suggested fix hides the new names too. If one of them may be visible, undo the fix for it once the table has caught up, and "+
+			"rebuild the table.", strings.Join(from, ", "), list.setting, strings.Join(exposed, " or "))}
+}
+
 // policyOf returns what a list hides in rows of a shape. Only the columns for which undecided holds count as shown.
 func (w *Gatherer) policyOf(list hidingList, shape *connectors.Shape, undecided func(string) bool) succession.Policy {
 	cols := w.Table.Columns
+	hides := func(name string, in *connectors.Shape) bool { return cols.Calls(list.names, name, in) != list.includes }
 	return succession.Policy{
-		Hid: func(name string) bool { return cols.Calls(list.names, name, nil) },
+		Hid: func(name string) bool { return hides(name, nil) },
 		Shows: func(name string) bool {
-			return undecided(name) && !cols.Calls(list.names, name, shape) && cols.Wants(name, shape)
+			return undecided(name) && shape.Index(name) >= 0 && !hides(name, shape) && cols.Wants(name, shape)
 		},
 	}
 }

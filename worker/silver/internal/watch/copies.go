@@ -43,7 +43,8 @@ func (x *Watcher) checkCopy(w *decide.Work) {
 	note(w, state.Finding{Kind: copyFinding, Text: at})
 	if m.Snap != nil && m.Snap.NumFiles() > 0 {
 		note(w, state.Finding{Kind: kindDoubled, Text: "The table has no key, so it contains both its older rows and those of a new snapshot " +
-			"until that is complete. With schema.follow=true on the source, readers see only one of the two."})
+			"until that is complete. Wait for that, and the older rows are removed. To let readers see only one of the two in future, set " +
+			"schema.follow=true on the source."})
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/worker/internal/hiding"
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/fold"
 	"sluice.io/sluice/worker/silver/gather"
@@ -67,15 +68,12 @@ func Hides(c *config.Sink) bool {
 
 // hiddenBy returns the columns that a transform hides in all rows.
 func hiddenBy(t config.Transform) ([]string, cover) {
-	list := func(text string) []string {
-		return slices.DeleteFunc(regexp.MustCompile(`\s*,\s*`).Split(strings.TrimSpace(text), -1), func(s string) bool { return s == "" })
-	}
 	switch {
 	case t.Predicate != "":
 	case strings.HasSuffix(t.Class, "MaskField$Value"):
-		return list(t.Options["fields"]), blanked(t.Options["replacement"])
+		return hiding.ByTransform(t), blanked(t.Options["replacement"])
 	case strings.HasSuffix(t.Class, "ReplaceField$Value"):
-		return list(t.Options["exclude"] + "," + t.Options["blacklist"]), dropped
+		return hiding.ByTransform(t), dropped
 	}
 	return nil, nil
 }

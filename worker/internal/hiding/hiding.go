@@ -1,0 +1,87 @@
+// Package hiding tells which columns the transforms of a sink hide, and how to hide further ones. Package succession decides which
+// those should be.
+package hiding
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+
+	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/internal/near"
+)
+
+// The settings that select columns. A sink has at most one of them.
+const (
+	IncludeKey = "silver.columns.include"
+	ExcludeKey = "silver.columns.exclude"
+)
+
+// noColumn keeps an include list from becoming empty, which would select all columns.
+const noColumn = "_none"
+
+// ByTransform returns the columns that a transform blanks or removes in the rows to which it applies.
+func ByTransform(t config.Transform) []string {
+	list := ""
+	switch {
+	case strings.HasSuffix(t.Class, "MaskField$Value"):
+		list = t.Options["fields"]
+	case strings.HasSuffix(t.Class, "ReplaceField$Value"):
+		list = t.Options["exclude"] + "," + t.Options["blacklist"]
+	}
+	var names []string
+	for name := range strings.SplitSeq(list, ",") {
+		name = strings.TrimSpace(name)
+		if name != "" {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// ByTransforms returns the columns that the transforms of a sink hide in some or all rows of a topic.
+func ByTransforms(sink *config.Sink, topic string) (names []string) {
+	routed := false // later predicates see another name
+	for _, t := range sink.Transforms {
+		routed = routed || strings.HasSuffix(t.Class, "RegexRouter")
+		hidden := ByTransform(t)
+		if len(hidden) > 0 && (routed || mayApply(sink, t, topic)) {
+			names = append(names, hidden...)
+		}
+	}
+	return names
+}
+
+// mayApply reports whether a transform's predicate can hold for a record of a topic.
+func mayApply(sink *config.Sink, t config.Transform, topic string) bool {
+	for _, p := range sink.Predicates {
+		if p.Alias == t.Predicate && strings.HasSuffix(p.Class, "TopicNameMatches") {
+			return matches(p.Options["pattern"], topic) != t.Negate
+		}
+	}
+	return true
+}
+
+func matches(pattern, topic string) bool {
+	matched, _ := regexp.MatchString(`^(?:`+strings.TrimSpace(pattern)+`)$`, topic) // the configuration is valid
+	return matched
+}
+
+// Any reports whether a sink may hide columns.
+func Any(sink *config.Sink) bool {
+	hides := func(t config.Transform) bool { return len(ByTransform(t)) > 0 }
+	lists := len(sink.SilverColumnsMask) + len(sink.SilverColumnsExclude) + len(sink.SilverColumnsInclude)
+	return lists > 0 || slices.ContainsFunc(sink.Transforms, hides)
+}
+
+// LeaveOut returns the setting with which a table also leaves out some columns.
+func LeaveOut(sink *config.Sink, columns []string) (key string, list []string) {
+	if len(sink.SilverColumnsInclude) == 0 {
+		return ExcludeKey, slices.Concat(sink.SilverColumnsExclude, columns)
+	}
+	list = slices.DeleteFunc(slices.Clone(sink.SilverColumnsInclude), func(name string) bool { return near.Index(columns, name) >= 0 })
+	if len(list) == 0 {
+		list = []string{noColumn}
+	}
+	return IncludeKey, list
+}
