@@ -25,15 +25,20 @@ type ancestry struct {
 
 type column struct {
 	capture.EntryColumn
-	// ExcludedAs is the present or former SCHEMA.TABLE.COLUMN by which column.exclude.list matches the column, or empty.
+	// ExcludedAs is the present or former SCHEMA.TABLE.COLUMN by which the column lists hide the column, or empty.
 	ExcludedAs string `json:"excluded_as,omitempty"`
 	// Guessed means that ExcludedAs may be the name of another column, and that the list has never matched this one.
 	Guessed bool `json:"guessed,omitempty"`
 	// Former has the names that the column had, or may have had. A mask may still have one of them when the table is renamed.
 	Former []string `json:"former,omitempty"`
+	// Omitted means that column.include.list leaves the column out. If it gets a name that the list matches, that name is Guessed.
+	Omitted bool `json:"omitted,omitempty"`
 }
 
 func (c column) excluded() bool { return c.ExcludedAs != "" }
+
+// hidden reports whether one of the column lists keeps the column out of the lake.
+func (c column) hidden() bool { return c.excluded() || c.Omitted }
 
 type formerName struct {
 	Topic string `json:"topic"`
@@ -105,16 +110,53 @@ func (r *session) trace(e capture.Entry, listed map[capture.TableID]bool, exclud
 		a.inheritColumnNames(t)
 		a.inheritNames(t, !identified && (a.Identity != "" || listed[t.id]))
 	}
-	for _, id := range r.excludedPredecessors(e.ID, &a, excluded) {
+	for _, id := range r.excludedPredecessors(e.ID, &a, listed, excluded) {
 		a.addFormer(formerName{Topic: r.Options.Topic(id), Table: id, Excluded: true, Lookalike: true})
 	}
+	a.applyLists(e, r.Options.Columns)
+	return a
+}
+
+// applyLists marks the columns that the lists hide under their present names.
+func (a *ancestry) applyLists(e capture.Entry, lists capture.List) {
+	// An include list that has no column of a table says nothing about it, like one that omits the table.
+	selective := slices.ContainsFunc(a.Columns, func(c column) bool { return lists.Matches(fullName(e.ID, c.Name)) })
 	for i, c := range a.Columns {
-		if name := fullName(e.ID, c.Name); r.Options.Columns.Excludes(name) {
+		switch name := fullName(e.ID, c.Name); {
+		case lists.Excludes(name):
 			a.Columns[i].ExcludedAs = cmp.Or(c.ExcludedAs, name)
 			a.Columns[i].Guessed = false
+		case !lists.Matches(name): // a key is stored all the same
+			a.Columns[i] = column{EntryColumn: c.EntryColumn, Former: c.Former, Omitted: selective && !slices.Contains(e.Key, c.Name)}
 		}
 	}
-	return a
+}
+
+// traceCopies relates the new tables without a past to the protected ones that have the same columns now. trace knows only the columns
+// of the previous poll, and a migration may have come between that and the copy.
+func (r *session) traceCopies(entries []capture.Entry) {
+	var originals []*table
+	for _, e := range entries {
+		a := r.traced[e.ID]
+		if r.protected[e.ID] || slices.ContainsFunc(a.Former, func(f formerName) bool { return r.protected[f.Table] }) {
+			originals = append(originals, &table{id: e.ID, tableState: tableState{Topic: r.Options.Topic(e.ID), ancestry: a}})
+		}
+	}
+	for _, e := range entries {
+		a := r.traced[e.ID]
+		if r.tables[e.ID].isKnown() || len(a.Former) > 0 {
+			continue
+		}
+		for _, t := range originals {
+			if t.id != e.ID && succession.SameTable(t.evidence(), a.evidence()) == succession.SameColumns {
+				a.inheritExclusions(t, false, r.Options.Columns)
+				a.inheritColumnNames(t)
+				a.inheritNames(t, true)
+			}
+		}
+		a.applyLists(e, r.Options.Columns)
+		r.traced[e.ID] = a
+	}
 }
 
 // isKnown reports whether the last poll of the catalog has found a table, which may be nil.
@@ -182,10 +224,12 @@ func (a *ancestry) inheritExclusions(from *table, certain bool, lists capture.Li
 	a.LostExcluded = a.LostExcluded || from.LostExcluded
 	var successors succession.Mapping
 	for i, old := range from.Columns {
-		if !old.excluded() || !lists.Excludes(old.ExcludedAs) {
-			old = column{EntryColumn: old.EntryColumn, ExcludedAs: fullName(from.id, old.Name)}
+		if !old.excluded() || lists.Matches(old.ExcludedAs) {
+			old = column{EntryColumn: old.EntryColumn, ExcludedAs: fullName(from.id, old.Name), Omitted: old.Omitted}
 		}
-		if !lists.Excludes(old.ExcludedAs) {
+		// Only a person can say whether an include list that matches a new name is meant to show the old values.
+		omitted := !lists.Excludes(old.ExcludedAs)
+		if lists.Matches(old.ExcludedAs) || omitted && !old.Omitted && !old.Guessed {
 			continue
 		}
 		if successors == nil {
@@ -196,7 +240,7 @@ func (a *ancestry) inheritExclusions(from *table, certain bool, lists capture.Li
 			c := &a.Columns[k]
 			if s.MayBe(c.Name) && (!c.excluded() || c.Guessed) {
 				c.ExcludedAs = old.ExcludedAs
-				c.Guessed = old.Guessed || c.Name != s.Now || !certain
+				c.Guessed = omitted || old.Guessed || c.Name != s.Now || !certain
 			}
 		}
 		a.LostExcluded = a.LostExcluded || s.Now == ""

@@ -52,9 +52,10 @@ func evidenceOf(x capture.Excluded) succession.Table {
 	return t
 }
 
-// excludedPredecessors returns the names under which the lists may have excluded a table at the previous poll. now has the tables that
-// they exclude at this one.
-func (r *session) excludedPredecessors(name capture.TableID, a *ancestry, now excludedTables) (found []capture.TableID) {
+// excludedPredecessors returns the names under which the lists may have excluded a table at the previous poll. listed and now have the
+// tables that they select and exclude at this one.
+func (r *session) excludedPredecessors(name capture.TableID, a *ancestry, listed map[capture.TableID]bool,
+	now excludedTables) (found []capture.TableID) {
 	if r.excluded[name].As == name { // an operator has changed the lists
 		return nil
 	}
@@ -68,11 +69,17 @@ func (r *session) excludedPredecessors(name capture.TableID, a *ancestry, now ex
 		if _, stays := now[id]; stays { // another table may have taken its name
 			needed = succession.SameColumns
 		}
-		if r.Options.Excludes(x.As) && succession.SameTable(evidenceOf(x), a.evidence()) >= needed {
+		if r.staysExcluded(x.As, listed[x.As]) && succession.SameTable(evidenceOf(x), a.evidence()) >= needed {
 			found = append(found, x.As)
 		}
 	}
 	return found
+}
+
+// staysExcluded reports whether the rows that an exclude list has left out under a name must still be kept out. Removing the name from
+// the list shows them only if it is still that of a table. Otherwise the operator may just have tidied up after a rename.
+func (r *session) staysExcluded(id capture.TableID, listed bool) bool {
+	return r.Options.Excludes(id) || r.Options.Wants(id) && !listed
 }
 
 // mayBeExcluded reports whether rows of a table that the catalog has not shown may be those of an excluded one.
@@ -92,11 +99,14 @@ func (r *session) mayBeExcluded(shape *capture.Table) bool {
 
 // lostExclusion returns why a table may have the rows of an excluded one, and the command that excludes it too. Both may be empty.
 func (r *session) lostExclusion(t *table) (cause, repair string) {
-	i := slices.IndexFunc(t.Former, func(f formerName) bool { return f.Excluded && !f.Released && r.Options.Excludes(f.Table) })
+	i := slices.IndexFunc(t.Former, func(f formerName) bool {
+		_, listed := r.traced[f.Table]
+		return f.Excluded && !f.Released && r.staysExcluded(f.Table, listed)
+	})
 	if i < 0 {
 		return "", ""
 	}
-	cause = fmt.Sprintf("it may contain the rows of %s, which is excluded", t.Former[i].Table)
+	cause = fmt.Sprintf("it may contain the rows of the excluded table %s", t.Former[i].Table)
 	key := "table"
 	if r.db.Dialect().Connector == "mongodb" {
 		key = "collection"

@@ -65,6 +65,24 @@ func TestRenamedExcludedTableWaits(t *testing.T) {
 	}
 }
 
+func TestRemovingTheFormerNameOfAnExcludedTableShowsNothing(t *testing.T) {
+	for _, connector := range []string{"postgresql", "mysql"} {
+		simulateCase(t, connector, func(r *rig) {
+			r.runWithoutSecrets(connector)
+			r.owner.kill()
+			r.db.rename("secrets", "tokens")
+			r.options.Tables.Exclude = nil
+			r.start()
+			r.expectText(r.awaitNotice(kindSkipped).Repair, `table.exclude.list=public\.tokens`)
+			r.killAndStart()
+			r.awaitState("tokens", "skipped")
+			r.expect("the events", r.ops("tokens"), "")
+			r.snapshot("tokens")
+			r.awaitState("tokens", "streaming")
+		})
+	}
+}
+
 func TestTablesThatAnExclusionDoesNotHoldBack(t *testing.T) {
 	simulateCase(t, "a new table", func(r *rig) {
 		r.runWithoutSecrets("postgresql")
@@ -112,6 +130,19 @@ func TestNewTableWaitsOnlyIfItHasTheColumnsOfAProtectedOne(t *testing.T) {
 		r.expectText(r.awaitNotice(kindSkipped).Repair, "topic.override.db.public.staged.silver.columns.mask=big")
 		r.awaitState("other", "streaming")
 		r.expect("the events", r.ops("staged"), "")
+	})
+}
+
+func TestACopyWaitsAlthoughTheExcludedColumnWasRenamedJustBefore(t *testing.T) {
+	simulateCase(t, "between two polls", func(r *rig) {
+		r.runWithoutBig("postgresql")
+		r.owner.kill()
+		r.db.renameBig("a", "large")
+		r.db.create("staged", true, 2)
+		r.db.renameBig("staged", "large")
+		r.start()
+		r.expectText(r.awaitNotice(kindSkipped).Repair, `public\.staged\.large`)
+		r.expect("revealed", r.sentBig("staged"), false)
 	})
 }
 

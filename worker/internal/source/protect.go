@@ -11,6 +11,7 @@ import (
 	"sluice.io/sluice/internal/capture"
 	"sluice.io/sluice/internal/near"
 	"sluice.io/sluice/internal/notice"
+	"sluice.io/sluice/worker/internal/hiding"
 	"sluice.io/sluice/worker/internal/renames"
 )
 
@@ -64,6 +65,7 @@ func (r *session) protect(entries []capture.Entry) {
 	for _, e := range entries { // before any is applied, since tables may have swapped their names
 		r.traced[e.ID] = r.trace(e, listed, excluded)
 	}
+	r.traceCopies(entries)
 	r.excluded = excluded
 	r.excludedChanged = len(excluded.changesSince(r.storedExcluded)) > 0
 	r.unmatched = unmatchedExclusions(r.Options, entries, r.traced)
@@ -117,16 +119,21 @@ func (a *ancestry) excludedKey(e *capture.Entry) *capture.Finding {
 
 func (r *session) noteProtected(id capture.TableID, topic string, a *ancestry) {
 	hides := func(sink *config.Sink) bool {
-		if !sink.Reads(topic) {
-			return false
-		}
-		s := sink.For(topic)
-		return len(s.SilverColumnsInclude) > 0 || slices.ContainsFunc(slices.Concat(s.SilverColumnsMask, s.SilverColumnsExclude), a.mayHaveHad)
+		return sink.Reads(topic) && len(sink.For(topic).SilverColumnsInclude) > 0 || slices.ContainsFunc(hiddenBy(sink, topic), a.mayHaveHad)
 	}
-	excludes := slices.ContainsFunc(a.Columns, column.excluded) || len(r.Options.ExcludedFieldsOf(id)) > 0
+	excludes := slices.ContainsFunc(a.Columns, column.hidden) || len(r.Options.ExcludedFieldsOf(id)) > 0
 	if excludes || slices.ContainsFunc(r.sinks, hides) || r.skipsHeir(id) {
 		r.protected[id] = true
 	}
+}
+
+// hiddenBy returns the columns that a sink hides by name in the table of a topic.
+func hiddenBy(sink *config.Sink, topic string) []string {
+	if !sink.Reads(topic) {
+		return nil
+	}
+	s := sink.For(topic)
+	return slices.Concat(s.SilverColumnsMask, s.SilverColumnsExclude, hiding.ByTransforms(sink, topic))
 }
 
 // skipsHeir reports whether a renamed table is skipped, as it is while it lacks its masks.
@@ -152,12 +159,17 @@ func (r *session) exposure(t *table) *capture.Finding {
 	var causes, repairs []string
 	list := expressions(r.Options.Columns.Exclude)
 	for _, c := range t.Columns {
-		if c.Guessed {
-			causes = append(causes, fmt.Sprintf("its column %s may be the excluded column %s under a new name", c.Name, c.ExcludedAs))
-			list = append(list, literalPattern(fullName(t.id, c.Name)))
+		if !c.Guessed {
+			continue
 		}
+		cause := fmt.Sprintf("its column %s may be the excluded column %s under a new name", c.Name, c.ExcludedAs)
+		if len(r.Options.Columns.Include) > 0 { // a source cannot have both lists
+			cause += ", so remove it from column.include.list"
+		}
+		causes = append(causes, cause)
+		list = append(list, literalPattern(fullName(t.id, c.Name)))
 	}
-	if len(causes) > 0 {
+	if len(causes) > 0 && len(r.Options.Columns.Include) == 0 {
 		repairs = append(repairs, setCommand(r.Options.Name, "column.exclude.list="+strings.Join(list, ",")))
 	}
 	for _, lost := range []func(*table) (string, string){r.lostExclusion, r.lostFields} {
@@ -185,9 +197,12 @@ func (r *session) exposure(t *table) *capture.Finding {
 	if len(causes) == 0 {
 		return nil
 	}
-	return &capture.Finding{Table: t.id, Repair: strings.Join(repairs, " && "), Text: fmt.Sprintf("%s. The suggested fix keeps the values "+
-		"hidden. If they may be visible, run `%s` instead", strings.Join(causes, "; "),
-		notice.Command("sluice", "source", "snapshot", r.Options.Name, t.id.String()))}
+	text := strings.Join(causes, "; ")
+	if len(repairs) > 0 {
+		text += ". The suggested fix keeps the values hidden"
+	}
+	return &capture.Finding{Table: t.id, Repair: strings.Join(repairs, " && "), Text: fmt.Sprintf("%s. If the values may be visible, run `%s` "+
+		"instead", text, notice.Command("sluice", "source", "snapshot", r.Options.Name, t.id.String()))}
 }
 
 // relation returns a clause about what a table has to do with a former name.
@@ -214,13 +229,35 @@ func (t *table) lostMasks(sink *config.Sink, f formerName) (settings []string) {
 	if lost := t.shown(was.SilverColumnsMask, f, now); len(lost) > 0 {
 		set("silver.columns.mask", slices.Concat(t.stillNeeded(now.SilverColumnsMask, f), lost)...)
 	}
-	if lost := t.shown(was.SilverColumnsExclude, f, now); len(lost) > 0 {
-		set("silver.columns.exclude", slices.Concat(t.stillNeeded(now.SilverColumnsExclude, f), lost)...)
+	leftOut := slices.Concat(was.SilverColumnsExclude, hiding.ByTransforms(sink, f.Topic))
+	needsList := t.lostIncludeList(sink, f)
+	if needsList && len(now.SilverColumnsExclude) > 0 { // a table cannot have both lists
+		needsList = false
+		leftOut = append(leftOut, without(t.names(), near.Spell(t.names(), was.SilverColumnsInclude))...)
 	}
-	if len(was.SilverColumnsInclude) > 0 && len(now.SilverColumnsInclude) == 0 {
-		set("silver.columns.include", was.SilverColumnsInclude...)
+	lost := t.shown(leftOut, f, now)
+	switch {
+	case needsList:
+		key, list := hiding.LeaveOut(was, lost)
+		set(key, list...)
+	case len(lost) == 0:
+	case len(now.SilverColumnsInclude) > 0:
+		key, list := hiding.LeaveOut(now, lost)
+		set(key, list...)
+	default:
+		set(hiding.ExcludeKey, slices.Concat(t.stillNeeded(now.SilverColumnsExclude, f), lost)...)
 	}
 	return settings
+}
+
+// lostIncludeList reports whether a sink would show columns that its include list for a former name omits. A list that an operator has
+// written for the present name is a decision.
+func (t *table) lostIncludeList(sink *config.Sink, f formerName) bool {
+	was, now := sink.For(f.Topic).SilverColumnsInclude, sink.For(t.Topic).SilverColumnsInclude
+	if len(was) == 0 || sink.Raw[config.OverrideKey(t.Topic, hiding.IncludeKey)] != "" {
+		return false
+	}
+	return len(now) == 0 || slices.ContainsFunc(now, func(name string) bool { return t.mayHave(name) && near.Index(was, name) < 0 })
 }
 
 const (
@@ -270,10 +307,11 @@ func (t *table) shown(hidden []string, f formerName, now *config.Sink) []string 
 		}
 	}
 	names := t.names()
+	stillHidden := hiddenBy(now, t.Topic)
 	return slices.DeleteFunc(slices.Clone(near.Spell(names, hidden)), func(name string) bool {
 		lists := func(list []string) bool { return near.Lists(list, name, names) }
 		included := len(now.SilverColumnsInclude) == 0 || lists(now.SilverColumnsInclude)
-		return !t.mayHave(name) || !included || lists(now.SilverColumnsMask) || lists(now.SilverColumnsExclude)
+		return !t.mayHave(name) || !included || lists(stillHidden)
 	})
 }
 

@@ -156,6 +156,67 @@ func TestRenamedTableWaitsForItsMask(t *testing.T) {
 	}
 }
 
+func TestTheAdviceForANewTableKeepsEveryWayOfHiding(t *testing.T) {
+	const old, next = "topic.override.db.public.a.silver.columns.", "topic.override.db.public.b.silver.columns."
+	transform := func(class, key string) []string {
+		return []string{"transforms=t", "transforms.t.type=" + class, "transforms.t." + key + "=big", "transforms.t.predicate=p", "predicates=p",
+			"predicates.p.type=TopicNameMatches", "predicates.p.pattern=db.public.a"}
+	}
+	for way, c := range map[string]struct {
+		settings []string
+		advice   string
+	}{
+		"mask":                       {[]string{old + "mask=big"}, next + "mask=big"},
+		"exclude":                    {[]string{old + "exclude=big"}, next + "exclude=big"},
+		"include":                    {[]string{old + "include=id,n"}, next + "include=id,n"},
+		"include beside a wider one": {[]string{old + "include=id,n", "silver.columns.include=id,n,big"}, next + "include=id,n"},
+		"include beside an exclude": {[]string{old + "include=id,n", old + "exclude=", "silver.columns.exclude=other"},
+			next + "exclude=other,big"},
+		"exclude beside an include": {[]string{old + "exclude=big", old + "include=", "silver.columns.include=id,n,big"}, next + "include=id,n"},
+		"MaskField":                 {transform("MaskField$Value", "fields"), next + "exclude=big"},
+		"ReplaceField":              {transform("ReplaceField$Value", "exclude"), next + "exclude=big"},
+	} {
+		for event, happen := range map[string]func(*simDB){
+			"renamed": func(d *simDB) { d.rename("a", "b") },
+			"copied":  func(d *simDB) { d.create("b", true, 1) },
+		} {
+			for _, connector := range []string{"postgresql", "mysql"} {
+				simulateCase(t, way+", "+event+", "+connector, func(r *rig) {
+					r.incomplete = true
+					r.db.connector = connector
+					r.setSink(c.settings...)
+					r.run()
+					happen(r.db)
+					r.db.insert("b", 1)
+					_, advice, _ := strings.Cut(r.awaitNotice(kindSkipped).Repair, "--patch ")
+					r.expect("the advice", advice, c.advice)
+					r.expect("the events", r.ops("b"), "")
+					r.setSink(slices.Concat(c.settings, strings.Fields(advice))...)
+					r.awaitState("b", "streaming")
+				})
+			}
+		}
+	}
+}
+
+func TestTableWaitsIfAnOmittedColumnGetsAnIncludedName(t *testing.T) {
+	for _, connector := range []string{"postgresql", "mysql"} {
+		simulateCase(t, connector, func(r *rig) {
+			r.incomplete = true
+			r.db.connector = connector
+			r.options.Columns.Include = patterns("public.a.(id|n|large)")
+			r.run()
+			r.db.renameBig("a", "large")
+			r.expectText(r.awaitNotice(kindSkipped).Text, "remove it from column.include.list")
+			r.killAndStart()
+			r.awaitState("a", "skipped")
+			r.expect("revealed", r.sentBig("a"), false)
+			r.snapshot("a")
+			r.await("the column is copied", func() bool { return r.sentBig("a") })
+		})
+	}
+}
+
 func TestTheAdviceForARenamedTableRepeatsItsOtherSettings(t *testing.T) {
 	const old, next = "topic.override.db.public.a.silver.", "topic.override.db.public.b.silver."
 	simulateCase(t, "history", func(r *rig) {
@@ -173,11 +234,11 @@ func TestTheAdviceForARenamedTableRepeatsItsOtherSettings(t *testing.T) {
 
 func TestStoredAncestry(t *testing.T) {
 	const want = `{"topic":"t","identity":"7","columns":[{"name":"c","number":2,"excluded_as":"s.t.b","guessed":true,` +
-		`"former":["m"]}],"lost_excluded":true,"partitions":["8"],` +
+		`"former":["m"],"omitted":true}],"lost_excluded":true,"partitions":["8"],` +
 		`"former":[{"topic":"u","certain":true,"lookalike":true,"went":["b"],"came":["c"],"released":true},` +
 		`{"topic":"v","table":{"Schema":"s","Name":"v"},"excluded":true}]}`
 	a := ancestry{"7", []column{{EntryColumn: capture.EntryColumn{Name: "c", Number: 2}, ExcludedAs: "s.t.b", Guessed: true,
-		Former: []string{"m"}}}, true, []string{"8"},
+		Former: []string{"m"}, Omitted: true}}, true, []string{"8"},
 		[]formerName{{"u", true, true, []string{"b"}, []string{"c"}, true, capture.TableID{}, false},
 			{Topic: "v", Table: capture.TableID{Schema: "s", Name: "v"}, Excluded: true}}}
 	if got := marshal(tableState{Topic: "t", ancestry: a}); string(got) != want {

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sync/atomic"
 
+	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/capture"
 	"sluice.io/sluice/internal/lineage"
 	"sluice.io/sluice/internal/notice"
@@ -79,7 +80,8 @@ func (r *session) showTables() {
 			}
 			if copiedBefore := t.To != 0; copiedBefore && len(t.Key) == 0 && !r.Options.Follow {
 				raise(kindDoubled, t.Topic, name, fmt.Sprintf("table %s has no key and is being copied again, so silver may contain both its "+
-					"older rows and the new ones until the copy is complete. With schema.follow=true, readers see only one of the two", name), "")
+					"older rows and the new ones until the copy is complete. Wait for that, and the older rows are removed. To let readers see only "+
+					"one of the two in future, run `%s`", name, setCommand(r.Options.Name, config.FollowKey+"=true")), "")
 			}
 			if t.obstacle != nil {
 				text := fmt.Sprintf("table %s cannot be copied yet: %s", name, t.obstacle.Text)

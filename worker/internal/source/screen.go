@@ -3,7 +3,9 @@ package source
 import (
 	"slices"
 
+	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/capture"
+	"sluice.io/sluice/internal/near"
 	"sluice.io/sluice/worker/internal/succession"
 )
 
@@ -48,6 +50,8 @@ func (a *ancestry) screen(shape *capture.Table) (screened *capture.Table, unsure
 	for i, s := range succession.Columns(succession.InOrder(known), succession.InOrder(names)) {
 		if a.Columns[i].excluded() {
 			excluded = append(excluded, s.Old)
+		}
+		if a.Columns[i].hidden() {
 			suspects = append(suspects, s.Candidates...)
 		}
 	}
@@ -87,6 +91,19 @@ func (r *session) excludesKey(t *table, shape *capture.Table) bool {
 	})
 }
 
+// lacksHiddenColumn reports whether a shape leaves out a column that a sink hides. That sink would take the column for dropped, and would
+// show it when it returns under a new name.
+func (r *session) lacksHiddenColumn(t *table, shape *capture.Table) bool {
+	return slices.ContainsFunc(t.Columns, func(c column) bool {
+		names := append(slices.Clip(c.Former), c.Name)
+		sent := slices.ContainsFunc(shape.Columns, func(s capture.Column) bool { return !s.Hidden && slices.Contains(names, s.Name) })
+		hides := func(sink *config.Sink) bool {
+			return slices.ContainsFunc(hiddenBy(sink, t.Topic), func(name string) bool { return near.Index(names, name) >= 0 })
+		}
+		return !sent && !c.hidden() && slices.ContainsFunc(r.sinks, hides)
+	})
+}
+
 // screenedShape is the last shape of a table in the log, and the one that is sent for it. That is nil if nothing may be sent.
 type screenedShape struct{ logged, sent *capture.Table }
 
@@ -98,6 +115,9 @@ func (r *session) screenChange(t *table, ev *capture.Event) *capture.Event {
 		if r.excludesKey(t, ev.Table) {
 			sent = nil
 			why = "changes were left out while their key had an excluded column"
+		} else if unsure && r.lacksHiddenColumn(t, sent) {
+			sent = nil
+			why = "changes were left out while a masked column could not be told from an excluded one"
 		}
 		t.screened = screenedShape{ev.Table, sent}
 		if (unsure || sent == nil) && !t.Gone {
