@@ -31,8 +31,11 @@ func (a *app) diagnoseMirror(cmd *cobra.Command, given settings.Sources) ([]node
 	s.DataDir = filepath.Join(s.Mirror.Data, "node")
 	s.LakeURL = cmp.Or(s.LakeURL, "file://"+filepath.ToSlash(filepath.Join(s.Mirror.Data, "lake")))
 	findings := node.Diagnose(cmd.Context(), s)
+	m.Data = s.Mirror.Data
+	m.LoadStored(cmd.Context())
 	for _, d := range m.Databases {
-		found, err := database.CheckMirror(cmd.Context(), d.Source.Config, d.Sink)
+		source, sink := d.Checked()
+		found, err := database.CheckMirror(cmd.Context(), source, sink)
 		if err != nil {
 			return nil, err
 		}

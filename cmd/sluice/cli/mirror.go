@@ -77,8 +77,9 @@ func (a *app) mirrorCommand() *cobra.Command {
 			return err
 		}
 		m.Version, m.Out = a.version, a.Out
+		m.LoadStored(cmd.Context())
 		for _, d := range m.Databases {
-			d.Findings, err = a.checkDatabase(cmd.Context(), d.Source, d.Sink)
+			d.Findings, err = a.checkMirrored(cmd.Context(), d)
 			if err != nil {
 				return err
 			}
@@ -163,6 +164,20 @@ func (a *app) sourceOfURL(url string, pairs []string) (source *database.Source, 
 		}
 	}
 	return source, sink, nil
+}
+
+// checkMirrored is checkDatabase with the properties that a mirror keeps from earlier starts.
+func (a *app) checkMirrored(ctx context.Context, d *mirror.Database) ([]capture.Finding, error) {
+	source := *d.Source
+	var sink map[string]string
+	source.Config, sink = d.Checked()
+	key := source.PasswordKey()
+	before := source.Config[key]
+	found, err := a.checkDatabase(ctx, &source, sink)
+	if typed := source.Config[key]; typed != before {
+		d.Source.Config[key] = typed
+	}
+	return found, err
 }
 
 // checkDatabase checks a source. If the database wants a password that was not given, it asks for it on a terminal.

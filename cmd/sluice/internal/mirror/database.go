@@ -12,7 +12,6 @@ import (
 	"sluice.io/sluice/cmd/sluice/database"
 	"sluice.io/sluice/cmd/sluice/internal/mirrorstate"
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/internal/capture"
 )
 
@@ -28,6 +27,9 @@ type Database struct {
 	PasswordVariable string
 	// InSettings reports whether the settings name the database. Otherwise the command line does.
 	InSettings bool
+
+	// storedSource and storedSink are the properties from earlier starts. LoadStored sets them.
+	storedSource, storedSink map[string]string
 }
 
 func (d *Database) name() string     { return d.Source.Config["name"] }
@@ -36,18 +38,6 @@ func (d *Database) password() string { return d.Source.Config[d.Source.PasswordK
 
 // Blocked reports whether the check has found a problem that keeps the source from running.
 func (d *Database) Blocked() bool { return slices.ContainsFunc(d.Findings, database.Blocks) }
-
-// dropSolvedFindings removes the warning about numbers that are stored as text if the sink keeps a type for them from an earlier
-// run. The check knows only the properties of this start. saved is nil at the first one.
-func (d *Database) dropSolvedFindings(saved *mirrorstate.State) {
-	sink := saved.Connector(d.sinkName())
-	if sink == nil || d.Sink[config.ColumnTypesKey] != "" {
-		return
-	}
-	if smt.TypeMapOf(sink.Config[config.ColumnTypesKey]).HasNumeric() {
-		d.Findings = slices.DeleteFunc(d.Findings, func(f capture.Finding) bool { return f.TextNumbers })
-	}
-}
 
 // database returns the database whose source has a name, or nil.
 func (m *Mirror) database(source string) *Database {
@@ -191,5 +181,8 @@ func (d *Database) sink(lakeURL string) (declaration, error) {
 		sink.setDefault("commit.interval.ms", "250")
 	}
 	_, err := config.Parse(sink.config, config.Defaults{LakeURL: lakeURL})
+	if err != nil && d.storedSink != nil { // a mask may rely on the stored salt, for example
+		_, err = config.Parse(overlay(d.keptBySink(), sink.config), config.Defaults{LakeURL: lakeURL})
+	}
 	return sink, err
 }

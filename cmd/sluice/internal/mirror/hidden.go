@@ -17,11 +17,14 @@ import (
 var hidingKeys = []string{"silver.columns.mask", "silver.columns.exclude", "column.exclude.list", "table.exclude.list",
 	"collection.exclude.list", config.ExcludedFieldsKey}
 
-// hiddenLists returns those of some properties that list hidden columns or tables.
+// showingKeys are the lists from which such a fix removes the new name.
+var showingKeys = []string{"silver.columns.include", "column.include.list"}
+
+// hiddenLists returns those of some properties that list hidden columns or tables, or the only visible ones.
 func hiddenLists(props map[string]string) map[string]string {
 	lists := map[string]string{}
 	for key, value := range props {
-		if slices.Contains(hidingKeys, config.PlainKey(key)) {
+		if slices.Contains(hidingKeys, config.PlainKey(key)) || slices.Contains(showingKeys, config.PlainKey(key)) {
 			lists[key] = value
 		}
 	}
@@ -41,7 +44,12 @@ func entries(list string) (all []string) {
 	return all
 }
 
-// keepHidden adds the names that were hidden while the mirror was running to the lists of a declaration. current is the connector's
+// without returns the names that others lacks.
+func without(names, others []string) []string {
+	return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return slices.Contains(others, name) })
+}
+
+// keepHidden makes the lists of a declaration hide the names that were hidden while the mirror was running. current is the connector's
 // configuration. was is the saved connector, and may be nil.
 func (m *Mirror) keepHidden(d declaration, current map[string]string, was *mirrorstate.Connector) {
 	for _, key := range slices.Sorted(maps.Keys(d.hidden)) {
@@ -50,14 +58,21 @@ func (m *Mirror) keepHidden(d declaration, current map[string]string, was *mirro
 		if was != nil {
 			givenBefore = entries(was.Hidden[key])
 		}
-		added := slices.DeleteFunc(entries(current[key]), func(name string) bool {
-			return slices.Contains(given, name) || slices.Contains(givenBefore, name)
-		})
-		if len(added) == 0 {
+		stored := entries(current[key])
+		hidden := without(stored, slices.Concat(given, givenBefore))
+		list := slices.Concat(given, hidden)
+		if slices.Contains(showingKeys, config.PlainKey(key)) {
+			list = without(given, without(givenBefore, stored))
+			hidden = without(given, list)
+			if len(list) == 0 { // an empty list shows everything
+				list = stored
+			}
+		}
+		if len(hidden) == 0 || len(stored) == 0 {
 			continue
 		}
-		d.config[key] = strings.Join(slices.Concat(given, added), ",")
-		m.say("%s keeps hiding %s, which its %s had before this start. To show that, run `%s`.", d.name, strings.Join(added, ", "), key,
+		d.config[key] = strings.Join(list, ",")
+		m.say("%s keeps hiding %s, as its %s did before this start. To show that, run `%s`.", d.name, strings.Join(hidden, ", "), key,
 			notice.Command(m.Program, "connector", "put", d.name, "--patch", key+"="+d.hidden[key]))
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"sluice.io/sluice/cmd/sluice/internal/mirrorstate"
 	"sluice.io/sluice/internal/devbroker"
 )
 
@@ -64,5 +65,18 @@ func TestAStartWithoutTheMasksKeepsThem(t *testing.T) {
 	start(all)
 	if got := start(map[string]string{mask: ""}); got[mask] != "" {
 		t.Errorf("an empty list has not removed the mask: %v", got)
+	}
+}
+
+func TestARestartDoesNotPutAColumnBackOnAnIncludeList(t *testing.T) {
+	const key = "silver.columns.include"
+	o, _ := options(t, t.TempDir())
+	was := &mirrorstate.Connector{Hidden: map[string]string{key: "id,a,b"}}
+	for given, want := range map[string]string{"id,a,b": "id,a", "id,b,c": "id,c", "b": "id,a"} {
+		d := declaration{name: "a", config: map[string]string{key: given}, hidden: map[string]string{key: given}}
+		(&Mirror{Options: o}).keepHidden(d, map[string]string{key: "id,a"}, was)
+		if d.config[key] != want {
+			t.Errorf("after a start with %q, the list is %q, want %q", given, d.config[key], want)
+		}
 	}
 }

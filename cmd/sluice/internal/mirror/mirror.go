@@ -102,7 +102,6 @@ func (m *Mirror) mirror(ctx context.Context, began time.Time, declared []declara
 	m.say("Watch the mirror: %s", n.URL())
 	m.sayVersions()
 	for _, d := range m.Databases {
-		d.dropSolvedFindings(saved.loaded)
 		if len(m.Databases) > 1 && len(d.Findings) > 0 {
 			m.say("%s:", d.Source.Shown)
 		}
@@ -149,12 +148,16 @@ func (m *Mirror) startNode(ctx context.Context, declared []declaration, onDemand
 
 // prepare sets the defaults, and puts the passwords where the sources find them.
 func (m *Mirror) prepare() error {
+	m.setDefaults()
+	return m.exportPasswords()
+}
+
+func (m *Mirror) setDefaults() {
 	m.Program = cmp.Or(m.Program, "sluice")
 	m.Every = cmp.Or(m.Every, 5*time.Second)
 	m.Settle = cmp.Or(m.Settle, 5*time.Second)
 	m.Settings.DataDir = filepath.Join(m.Data, "node")
 	m.Settings.LakeURL = cmp.Or(m.Settings.LakeURL, "file://"+filepath.ToSlash(filepath.Join(m.Data, "lake")))
-	return m.exportPasswords()
 }
 
 // serve runs the node with the mirror's connectors until work returns. The context of work ends with ctx, or when the node has failed.

@@ -1,10 +1,13 @@
 package mirror
 
 import (
+	"context"
+	"maps"
 	"slices"
 	"strings"
 
 	"sluice.io/sluice/cmd/sluice/internal/mirrorstate"
+	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/capture"
 )
 
@@ -94,4 +97,65 @@ func (d *declaration) obsolete(stored map[string]string, lastDeclared []string, 
 		}
 	}
 	return keys
+}
+
+// LoadStored reads the properties that the databases have from earlier starts, so that Checked includes them. If the lake cannot be read,
+// they have none, and Run reports that.
+func (m *Mirror) LoadStored(ctx context.Context) {
+	m.setDefaults()
+	saved, _, _ := m.stateInLake(ctx)
+	for _, d := range m.Databases {
+		source := saved.Connector(d.name())
+		if source != nil && source.Config["connector.class"] == d.Source.Config["connector.class"] {
+			d.storedSource = keptOf(source)
+			d.storedSink = keptOf(saved.Connector(d.sinkName()))
+		}
+	}
+}
+
+// keptOf returns the properties of a saved connector that a start keeps unless it gives others. The connector may be nil.
+func keptOf(c *mirrorstate.Connector) map[string]string {
+	if c == nil {
+		return nil
+	}
+	kept := maps.Clone(c.Config)
+	for _, key := range slices.Concat(fromURL(c.Declared), slices.Collect(maps.Keys(c.Defaults))) {
+		if value, isDefault := c.Defaults[key]; !isDefault || kept[key] == value {
+			delete(kept, key)
+		}
+	}
+	for _, key := range mirrorstate.Missing(kept) {
+		if config.PlainKey(key) != saltKey { // a check needs a salt, but not the right one
+			delete(kept, key)
+		}
+	}
+	return kept
+}
+
+const saltKey = "silver.columns.mask.salt"
+
+// Checked returns the properties that a check of the database must use: the given ones, and the stored ones that this start keeps.
+func (d *Database) Checked() (source, sink map[string]string) {
+	source = overlay(d.storedSource, d.Source.Config)
+	if prefix := d.storedSource["topic.prefix"]; prefix != "" && !slices.Contains(d.Source.Given, "topic.prefix") {
+		source["topic.prefix"] = prefix
+	}
+	return source, overlay(d.keptBySink(), d.Sink)
+}
+
+// keptBySink returns the stored properties of the sink, except for those that the mirror derives at each start.
+func (d *Database) keptBySink() map[string]string {
+	kept := maps.Clone(d.storedSink)
+	for _, key := range []string{"name", "connector.class", "topics", "topics.regex"} {
+		delete(kept, key)
+	}
+	return kept
+}
+
+// overlay returns the stored properties with the given ones in their place.
+func overlay(stored, given map[string]string) map[string]string {
+	all := map[string]string{}
+	maps.Copy(all, stored)
+	maps.Copy(all, given)
+	return all
 }

@@ -3,6 +3,10 @@ package mirror
 import (
 	"maps"
 	"testing"
+
+	"sluice.io/sluice/cmd/sluice/internal/mirrorstate"
+	"sluice.io/sluice/connectors/store/stores"
+	"sluice.io/sluice/internal/ownership"
 )
 
 func TestAStartKeepsWhatTheUserHasSetInPlaceOfDerivedValues(t *testing.T) {
@@ -47,4 +51,35 @@ func TestAStartKeepsWhatTheUserHasSetInPlaceOfDerivedValues(t *testing.T) {
 	expect(start(sink(), map[string]string{"topics.regex": `own\..+\..+`}), map[string]string{"topics.regex": `shop\..+\..+`})
 	db.Sink = map[string]string{"topics": "shop.shop.b"}
 	expect(start(sink(), map[string]string{"topics.regex": ".*"}), map[string]string{"topics": "shop.shop.b", "topics.regex": ""})
+}
+
+func TestTheCheckBeforeAStartSeesTheStoredProperties(t *testing.T) {
+	const mask = "silver.columns.mask"
+	db := testDatabase(t, "postgres://app@db/shop")
+	db.Sink = map[string]string{mask: "mail,phone"}
+	o, _ := options(t, t.TempDir())
+	o.Settings.LakeURL = "file://" + t.TempDir()
+	m := &Mirror{Options: o, Name: "shop", Databases: []*Database{db}}
+	lake, err := stores.Open(t.Context(), o.Settings.LakeURL)
+	must(t, err)
+	defer lake.Close()
+	stored := overlay(db.Source.Config, map[string]string{"publication.name": "own", "topic.prefix": "own", "database.password": "${env:OLD}"})
+	must(t, mirrorstate.Save(t.Context(), lake, "shop", mirrorstate.State{Connectors: []mirrorstate.Connector{
+		{Name: "shop", Target: ownership.TargetRunning, Config: stored, Declared: []string{"database.password"}},
+		{Name: db.sinkName(), Target: ownership.TargetRunning,
+			Config: map[string]string{"connector.class": "LakehouseSink", mask: "mail", saltKey: "a literal salt"}}}}))
+
+	m.LoadStored(t.Context())
+	source, sink := db.Checked()
+	if source["publication.name"] != "own" || source["topic.prefix"] != "own" || source["database.password"] != "" {
+		t.Errorf("the source is checked with %v", source)
+	}
+	if sink[mask] != "mail,phone" || sink[saltKey] == "" {
+		t.Errorf("the sink is checked with %v", sink)
+	}
+	declared, err := db.sink(o.Settings.LakeURL)
+	must(t, err)
+	if salt, given := declared.config[saltKey]; given {
+		t.Errorf("the start replaces the stored salt with %q", salt)
+	}
 }
