@@ -1,6 +1,7 @@
 package simulation
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,6 +18,8 @@ type connection struct {
 	db      *model
 	process *process
 	options *capture.Options
+	// excluded is from the last call of Tables.
+	excluded []capture.Excluded
 }
 
 var _ capture.Database = (*connection)(nil)
@@ -40,7 +43,9 @@ func (c *connection) broken() error {
 	return nil
 }
 
-func idOf(t *table) capture.TableID { return capture.TableID{Schema: "public", Name: t.name} }
+func idOf(t *table) capture.TableID {
+	return capture.TableID{Schema: cmp.Or(t.schema, "public"), Name: t.name}
+}
 
 func position(commit uint64) capture.Position {
 	return capture.Position{Commit: commit, Text: fmt.Sprint("0/", commit)}
@@ -56,6 +61,9 @@ func (c *connection) shape(t *table) (*capture.Table, error) {
 		of := capture.Int32
 		if col.text {
 			of = capture.String
+		}
+		if col.retyped {
+			of = capture.Named("string", "io.debezium.data.Xml")
 		}
 		columns = append(columns, capture.Column{Name: col.name, Type: of})
 	}
@@ -104,10 +112,22 @@ func (*connection) FromDebezium(context.Context, map[string]any) (capture.Positi
 	return capture.Position{}, errors.ErrUnsupported
 }
 
+func (c *connection) Excluded() []capture.Excluded { return c.excluded }
+
 func (c *connection) Tables(context.Context) (entries []capture.Entry, err error) {
+	c.excluded = nil
 	for _, t := range c.db.newest().tables {
+		if c.options.Excludes(idOf(t)) {
+			c.excluded = append(c.excluded, capture.Excluded{ID: idOf(t), As: idOf(t), Identity: strconv.Itoa(t.identity)})
+		}
+		if !c.options.Wants(idOf(t)) {
+			continue
+		}
 		e := capture.Entry{ID: idOf(t), Identity: strconv.Itoa(t.identity), Key: t.keyNames(), Rows: int64(len(t.rows)),
 			Stamp: fmt.Sprint(t.rewrites, "/", t.migrations), Unpublished: !t.published}
+		if t.partition != 0 {
+			e.Partitions = []string{strconv.Itoa(t.partition)}
+		}
 		for _, col := range t.columns {
 			e.Columns = append(e.Columns, capture.EntryColumn{Name: col.name, Number: col.number})
 		}
@@ -273,7 +293,7 @@ func (c *cut) Commit() uint64 { return c.last.commit + commitGap }
 
 func (c *cut) Scan(_ context.Context, _ int, id capture.TableID, cursor string) (capture.Scan, error) {
 	t := c.last.tables[kind(stem(id.Name))]
-	if t.name != id.Name || !t.published {
+	if t == nil || t.name != id.Name || !t.published {
 		return nil, capture.ErrVoid
 	}
 	shape, err := c.shape(t)

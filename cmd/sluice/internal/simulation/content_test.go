@@ -19,6 +19,8 @@ type content struct {
 	columns []string
 	// ended has the former versions of a history's rows.
 	rows, ended []row
+	// salts are those of its masks. The rows have the values of the database in their place.
+	salts []string
 }
 
 const (
@@ -72,7 +74,7 @@ func (w *world) read(path string, version int64) (*content, error) {
 			r := row{}
 			for col, name := range c.columns {
 				if values := b.Record.Column(col); !values.IsNull(i) {
-					r[stem(name)] = w.unmask(stem(name), strings.Clone(values.ValueStr(i)))
+					r[stem(name)] = w.unmask(c, stem(name), strings.Clone(values.ValueStr(i)))
 				}
 			}
 			if c.isHistory() && !b.Record.Column(len(c.columns)).IsNull(i) {
@@ -86,22 +88,45 @@ func (w *world) read(path string, version int64) (*content, error) {
 	return c, nil
 }
 
-func mask(value string) string { return fmt.Sprintf("%x", sha256.Sum256([]byte(salt+value))) }
+// unmasked is what a mask was made of.
+type unmasked struct{ salt, value string }
 
-// unmask returns the database's value for one in the lake. The advice after a rename masks all columns that may be the renamed one, which
-// the checks of the other columns must see through. The caller holds w.mu.
-func (w *world) unmask(column, value string) string {
-	if column == "email" || len(value) != 2*sha256.Size {
+// salt returns the present salt.
+func (w *world) salt() string { return w.salts[len(w.salts)-1] }
+
+// unmask returns the database's value for one in the lake, and notes its salt. The advice after a rename masks all columns that may be the
+// renamed one, which the checks must see through. The caller holds w.mu.
+func (w *world) unmask(c *content, column, value string) string {
+	if len(value) != 2*sha256.Size {
 		return value
 	}
 	if _, ok := w.unmasked[value]; !ok {
-		for _, x := range w.db.all() {
-			for _, r := range x.tables[masked].rows {
-				w.unmasked[mask(r[column])] = r[column]
+		w.learnMasks(column)
+	}
+	u, ok := w.unmasked[value]
+	if !ok {
+		return value
+	}
+	if !slices.Contains(c.salts, u.salt) {
+		c.salts = append(c.salts, u.salt)
+	}
+	return u.value
+}
+
+// learnMasks records the masks of all values that a column has had.
+func (w *world) learnMasks(column string) {
+	for _, x := range w.db.all() {
+		for _, t := range []*table{x.tables[masked], cmp.Or(x.tables[part], &table{})} {
+			for _, r := range t.rows {
+				for _, salt := range w.salts {
+					if u := (unmasked{salt, r[column]}); !w.hashed[u] {
+						w.hashed[u] = true
+						w.unmasked[fmt.Sprintf("%x", sha256.Sum256([]byte(salt+u.value)))] = u
+					}
+				}
 			}
 		}
 	}
-	return cmp.Or(w.unmasked[value], value)
 }
 
 func (w *world) readNewest(path string) (*content, error) {
@@ -126,24 +151,19 @@ func show(rows []row, columns []string) string {
 }
 
 // compare returns an error unless a silver table has exactly the columns and the values that it should have for a table.
-func (c *content) compare(t *table) error {
-	var columns []string
-	for _, col := range t.columns {
-		if stem(col.name) != "ssn" {
-			columns = append(columns, col.name)
-		}
+func (w *world) compare(c *content, t *table) error {
+	columns, all := w.comparedColumns(t)
+	if w.onlyLogged {
+		columns, all = loggedColumns, false
 	}
 	missing := slices.ContainsFunc(columns, func(name string) bool { return !slices.Contains(c.columns, name) })
-	if missing || len(c.columns) > len(columns) && !c.isHistory() { // a history keeps dropped columns
+	if missing || all && len(c.columns) > len(columns) && !c.isHistory() { // a history keeps dropped columns
 		return fmt.Errorf("it has the columns %v instead of %v", c.columns, columns)
 	}
-	expected := slices.Clone(t.rows)
-	for i, r := range expected {
-		if email, ok := r["email"]; ok {
-			expected[i] = r.with("email", mask(email))
-		}
+	if len(c.salts) > 0 && c.salts[0] != w.salt() {
+		return fmt.Errorf("it has masks with the former salt %s", c.salts[0])
 	}
-	if got, want := show(c.rows, columns), show(expected, columns); got != want {
+	if got, want := show(c.rows, columns), show(t.rows, columns); got != want {
 		return fmt.Errorf("it has the rows\n%s\ninstead of\n%s", got, want)
 	}
 	return nil
@@ -162,7 +182,7 @@ func (w *world) shows(k kind) (*transaction, error) {
 		if sum(x.tables[k].rows) != total {
 			continue
 		}
-		err = c.compare(x.tables[k])
+		err = w.compare(c, x.tables[k])
 		if err == nil {
 			return x, nil
 		}

@@ -24,6 +24,12 @@ const (
 	masked kind = "masked"
 	// quiet is a plain table that the application does not write.
 	quiet kind = "quiet"
+
+	// The application does not write the remaining kinds either (hiding_test.go). secret is left out by the source, part has the columns
+	// of masked, and fresh has nothing to hide.
+	secret kind = "secret"
+	part   kind = "part"
+	fresh  kind = "fresh"
 )
 
 // stem returns the first name of a table or a column. Each rename keeps it, and appends another suffix.
@@ -56,12 +62,18 @@ type column struct {
 	name   string
 	number int
 	text   bool
+	// retyped gives a text column a logical type.
+	retyped bool
+	// word begins all values of a hidden column, whatever its name is.
+	word string
 }
 
 // table is a version of a table. It does not change once it is committed.
 type table struct {
 	name      string
+	schema    string // empty for public
 	identity  int
+	partition int // the identity of its partition, or 0
 	columns   []column
 	key       []string // stems
 	rows      []row
@@ -164,7 +176,8 @@ func newModel(seed uint64, kinds []kind, rowTime time.Duration) *model {
 			names = append(names, "email", "ssn")
 		}
 		for _, name := range names {
-			t.columns = append(t.columns, column{name: name, number: m.next(), text: name == "note" || name == "email" || name == "ssn"})
+			word := map[string]string{"email": maskedWord, "ssn": excludedWord}[name]
+			t.columns = append(t.columns, column{name: name, number: m.next(), text: name == "note" || word != "", word: word})
 		}
 		if k != keyless {
 			t.key = []string{"id"}
@@ -187,13 +200,9 @@ func (m *model) newRow(t *table, who string) row {
 	serial := strconv.Itoa(m.next())
 	r := row{}
 	for _, c := range t.columns {
-		r[stem(c.name)] = serial
+		r[stem(c.name)] = c.word + serial
 	}
 	r["note"] = who + "(" + serial + ")"
-	if t.kind() == masked {
-		r["email"] = maskedWord + serial
-		r["ssn"] = excludedWord + serial
-	}
 	return r
 }
 
@@ -272,7 +281,7 @@ func (m *model) changeRows(x *transaction, t *table) {
 // that is not published yet, keeps its last rows, since only a poll of the catalog can show that.
 func (m *model) tableBefore(commit uint64, name string) *table {
 	for _, x := range slices.Backward(m.all()) {
-		if t := x.tables[kind(stem(name))]; x.commit < commit && t.name == name && t.published {
+		if t := x.tables[kind(stem(name))]; x.commit < commit && t != nil && t.name == name && t.published {
 			return t
 		}
 	}

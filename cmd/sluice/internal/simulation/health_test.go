@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"net/url"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -70,22 +71,64 @@ func (w *world) healthy() error {
 	return nil
 }
 
-// followAdvice runs the fixes for the one thing that needs a person: a masked column, or its table, has another name. It dismisses nothing.
+// followAdvice runs the fixes for the only things that need a person: hidden values may have another name, or the salt has changed.
 func (w *world) followAdvice() {
-	if t := w.db.table(masked); t == nil || t.name == string(masked) && t.column("email").name == "email" {
+	t := w.db.table(masked)
+	if t == nil || w.hiding == (hiding{}) && t.name == string(masked) && t.column("email").name == "email" {
 		return
 	}
 	for _, connector := range []string{sourceName, sinkName} {
-		var notices []struct{ Kind, Table, Repair string }
+		var notices []struct{ Kind, Table, Subject, Text, Repair string }
 		_ = w.try("GET", "/sluice/v1/connectors/"+connector+"/notices", nil, &notices) // the next sample asks again
 		for _, n := range notices {
-			if n.Kind == "source-table-skipped" || n.Kind == "rebuild-needed" {
-				for command := range strings.SplitSeq(n.Repair, " && ") {
+			w.tidyUp(n.Kind, n.Subject, n.Text, n.Repair)
+			if !slices.Contains([]string{"source-table-skipped", "rebuild-needed", "values-readable"}, n.Kind) {
+				continue
+			}
+			if !mayWait(n.Table) {
+				w.fatal("%s has nothing to hide, but waits: %s", n.Table, n.Text)
+			}
+			if unlisted := unlistAdvice.FindStringSubmatch(n.Text); unlisted != nil {
+				w.unlist(unlisted[1])
+			}
+			for command := range strings.SplitSeq(n.Repair, " && ") {
+				if command != "" {
 					w.note("the operator runs %s: %v", command, w.runCommand(n.Table, command))
 				}
 			}
 		}
 	}
+}
+
+var overriddenTopic = regexp.MustCompile(`^topic\.override\.(` + regexp.QuoteMeta(topicPrefix) + `\w+)`)
+
+// tidyUp answers a notice about the settings for a table that was renamed again, or dropped, before they took effect.
+func (w *world) tidyUp(kind, subject, text, repair string) {
+	topic := overriddenTopic.FindStringSubmatch(text)
+	switch {
+	case kind == "override-unused" && w.isFormerTopic(subject):
+		w.note("the operator runs %s: %v", repair, w.runCommand("", repair))
+	case kind == "column-unknown" && topic != nil && w.isFormerTopic(topic[1]):
+		route := "/sluice/v1/connectors/" + sinkName + "/notices/" + kind + "?subject=" + url.QueryEscape(subject)
+		w.note("the operator dismisses the notice about %s: %v", subject, w.try("DELETE", route, nil, nil))
+	}
+}
+
+// isFormerTopic reports whether the database has renamed or dropped the table of a topic.
+func (w *world) isFormerTopic(topic string) bool {
+	name := strings.TrimPrefix(topic, topicPrefix)
+	return w.db.table(kind(stem(name))).name != name
+}
+
+var unlistAdvice = regexp.MustCompile(`its column (\w+) may be .* remove it from column.include.list`)
+
+// unlist replaces the source's include list with the names that it matches, except for one column.
+func (w *world) unlist(name string) {
+	w.advised[name] = true
+	list := slices.DeleteFunc([]string{"id", "shard", "n", "note", "email", "x", "xb", "xnew"},
+		func(other string) bool { return other == name })
+	patch := map[string]string{"column.include.list": `.*\.(` + strings.Join(list, "|") + ")"}
+	w.note("the operator sets %v: %v", patch, w.try("PATCH", "/connectors/"+sourceName+"/config", patch, nil))
 }
 
 // runCommand sends the request of a command that changes the properties of a connector, or rebuilds a table with other ones.
@@ -94,6 +137,9 @@ func (w *world) runCommand(path, command string) error {
 	for word := range strings.FieldsSeq(strings.ReplaceAll(command, "'", "")) {
 		if key, value, ok := strings.Cut(word, "="); ok {
 			pairs[key] = value
+			for name := range strings.SplitSeq(value, ",") {
+				w.advised[name[strings.LastIndexByte(name, '.')+1:]] = true
+			}
 		}
 	}
 	switch {
@@ -108,9 +154,17 @@ func (w *world) runCommand(path, command string) error {
 	return fmt.Errorf("the simulation does not know the command %q", command)
 }
 
+// configure sets properties of the sink. An empty value removes one.
 func (w *world) configure(props map[string]string) error {
-	maps.Copy(w.fixes, props)
-	return w.try("PATCH", "/connectors/"+sinkName+"/config", props, nil)
+	patch := map[string]*string{}
+	for key, value := range props {
+		w.fixes[key] = value
+		patch[key] = &value
+		if value == "" {
+			patch[key] = nil
+		}
+	}
+	return w.try("PATCH", "/connectors/"+sinkName+"/config", patch, nil)
 }
 
 func tableRoute(path, action string) string {

@@ -48,6 +48,11 @@ func (w *world) checkObject(key string, data []byte) error {
 	if verbose {
 		w.note("        %s %d %s", path, version, operation.Find(data))
 	}
+	if len(w.salts) > 1 && strings.HasPrefix(path, "silver/") && mayWait(path) {
+		if c, err := w.read(path, version); err == nil && len(c.salts) > 1 { // otherwise an erasure has removed the version
+			return fmt.Errorf("it has masks with the salts %v", c.salts)
+		}
+	}
 	switch {
 	case path == goldPath && w.wholeGold:
 		_, err := w.goldShows()
@@ -55,7 +60,7 @@ func (w *world) checkObject(key string, data []byte) error {
 	case strings.HasPrefix(path, "silver/") && bytes.Contains(data, []byte(`"operation":"REBUILD"`)):
 		w.replaced[path]++
 		return w.checkReplacement(path, version)
-	case strings.HasPrefix(path, w.pathOf(string(keyless))):
+	case strings.HasPrefix(path, w.pathOf(string(keyless))) && !w.withoutFollow:
 		return w.checkNoRowTwice(path, version)
 	}
 	return nil

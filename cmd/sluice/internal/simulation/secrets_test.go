@@ -18,7 +18,8 @@ const (
 
 // checkHidden returns an error if an object has an excluded value, or has a masked one outside bronze.
 func checkHidden(key string, data []byte) (err error) {
-	if strings.Contains(key, string(masked)) || strings.Contains(key, "_dead_letters") {
+	mayHaveThem := func(name kind) bool { return strings.Contains(key, string(name)) }
+	if slices.ContainsFunc([]kind{masked, part, secret, "gold/", "_dead_letters"}, mayHaveThem) {
 		data, err = unpack(data)
 	}
 	switch {

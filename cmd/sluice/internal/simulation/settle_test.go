@@ -30,6 +30,7 @@ func newOwed() owed {
 func (w *world) settle() {
 	w.await(w.finished)
 	w.catchUp()
+	w.await(w.newTablesArrive)
 	w.await(w.healthy)
 	w.checkErased()
 	w.locked(func() {

@@ -20,7 +20,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	if err := errors.Join(os.Setenv(saltVariable, salt), readFromKafka(context.Background())); err != nil {
+	if err := errors.Join(os.Setenv(passwordVariable, "password"), readFromKafka(context.Background())); err != nil {
 		panic(err)
 	}
 	debug.SetGCPercent(800) // the heap is small, and frequent collections would take a sixth of the time
@@ -86,10 +86,16 @@ func TestSeeds(t *testing.T) {
 	}
 }
 
+// runSeed takes random steps. Half of the seeds concentrate on hidden values.
 func runSeed(t *testing.T, seed uint64) {
 	r := rand.New(rand.NewPCG(seed, 2))
 	s := randomSetup(r)
 	s.manyRuns = seed%3 > 0
+	aboutHiding := seed/2%2 == 1
+	if aboutHiding {
+		s.kinds = slices.Compact([]kind{masked, s.kinds[0]})
+		s.hiding = randomHiding(r)
+	}
 	simulate(t, seed, s, func(w *world) {
 		if r.IntN(4) > 0 { // otherwise the steps meet the first copy
 			w.settle()
@@ -98,7 +104,11 @@ func runSeed(t *testing.T, seed uint64) {
 		}
 		for range stepsPerSeed {
 			k := pick(r, w.kinds[0], pick(r, w.kinds...)) // most steps meet in one table
-			w.take(randomStep(r, k), k)
+			if aboutHiding && k == masked {
+				w.take(s.hiding.randomStep(r), k)
+			} else {
+				w.take(randomStep(r, k), k)
+			}
 			w.wait(time.Duration(r.IntN(pick(r, 100, 1000, 3000))) * time.Millisecond)
 		}
 	})
@@ -114,7 +124,10 @@ func randomSetup(r *rand.Rand) setup {
 		sink: pick(r, nil, nil, map[string]string{"silver.change.data.feed": "true"}, map[string]string{"silver.merge.mode": "copy-on-write"})}
 }
 
-func randomStep(r *rand.Rand, k kind) string {
+func randomStep(r *rand.Rand, k kind) string { return weighted(r, steps, k) }
+
+// weighted returns the name of one of those steps that can happen to a table.
+func weighted(r *rand.Rand, steps []step, k kind) string {
 	var names []string
 	for _, s := range steps {
 		if s.kinds == nil || slices.Contains(s.kinds, k) {

@@ -62,7 +62,8 @@ var steps = []step{
 // take takes the step with a name.
 func (w *world) take(name string, k kind) {
 	w.note("%s (%s)", strings.ToUpper(name), k)
-	steps[slices.IndexFunc(steps, func(s step) bool { return s.name == name })].do(w, k)
+	all := slices.Concat(steps, hidingSteps)
+	all[slices.IndexFunc(all, func(s step) bool { return s.name == name })].do(w, k)
 }
 
 // releaseGold precedes the steps after which gold may read the newest versions, since no state has its tables.

@@ -31,8 +31,9 @@ const (
 	// topicPrefix precedes the name of a table in its topic.
 	topicPrefix = "shop.public."
 
-	saltVariable = "SIMULATION_SALT"
-	salt         = "pepper"
+	passwordVariable = "SIMULATION_PASSWORD"
+	saltVariable     = "SIMULATION_SALT"
+	firstSalt        = "pepper"
 
 	// writeEvery is less than any interval of commits, so that a busy table always has changes on their way.
 	writeEvery = 430 * time.Millisecond
@@ -55,6 +56,10 @@ type setup struct {
 	manyRuns bool
 	// sink has further properties of the sink.
 	sink map[string]string
+	// hiding applies if there is a masked table.
+	hiding hiding
+	// withoutFollow turns schema.follow off.
+	withoutFollow bool
 }
 
 func (s setup) busy() []kind {
@@ -90,6 +95,12 @@ type world struct {
 	stopWriting context.CancelFunc
 	// fixes has the properties of the sink that the operator has changed, and keeps in the mirror's settings.
 	fixes map[string]string
+	// advised has the names that the operator's fixes have hidden.
+	advised map[string]bool
+	// withoutArguments means that the mirror starts with nothing but its URL.
+	withoutArguments bool
+	// onlyLogged limits the comparison of tables to loggedColumns.
+	onlyLogged bool
 	// disturbed is the last time at which the lake or the database had an outage.
 	disturbed time.Time
 	owed      owed
@@ -103,7 +114,9 @@ type world struct {
 	opened   map[string]*delta.Table
 	contents map[string]*content // of the version of each table that was read last
 	replaced map[string]int      // how often each table was replaced
-	unmasked map[string]string   // values by their masks
+	salts    []string            // the last one is the present one
+	unmasked map[string]unmasked // by mask
+	hashed   map[unmasked]bool   // the values of unmasked
 	// wholeGold means that nothing has happened since the last settle that allows gold to read without a state.
 	wholeGold bool
 	erasing   bool
@@ -135,9 +148,12 @@ func inWorld(t *testing.T, port int, seed uint64, s setup, run func(*world)) {
 	synctest.Test(t, func(t *testing.T) {
 		w := &world{setup: s, t: t, rand: rand.New(rand.NewPCG(seed, 1)), db: newModel(seed, s.kinds, s.rowTime), lake: mem.New("lake"),
 			port: port, began: time.Now(), fixes: map[string]string{}, trusted: map[kind]time.Time{}, opened: map[string]*delta.Table{},
-			contents: map[string]*content{}, replaced: map[string]int{}, unmasked: map[string]string{}, owed: newOwed()}
-		w.note("seed %d: tables %v in %s, %v for a row, %v for an upload, %v, many runs: %t", seed, s.kinds, s.pathOf("NAME"), s.rowTime,
-			s.uploadTime, s.sink, s.manyRuns)
+			contents: map[string]*content{}, replaced: map[string]int{}, owed: newOwed(), advised: map[string]bool{},
+			salts: []string{firstSalt}, unmasked: map[string]unmasked{}, hashed: map[unmasked]bool{}}
+		w.must(os.Setenv(saltVariable, firstSalt))
+		s.hiding.prepare(w.db)
+		w.note("seed %d: tables %v in %s, %v for a row, %v for an upload, %v, many runs: %t, hiding: %+v", seed, s.kinds,
+			s.pathOf("NAME"), s.rowTime, s.uploadTime, s.sink, s.manyRuns, s.hiding)
 		if seed%2 == 1 {
 			w.lake.SetListing(store.DirectoryOrder, 20)
 		}
@@ -200,15 +216,24 @@ func (w *world) startWriting() {
 func (w *world) sourceProperties() map[string]string {
 	props := map[string]string{"name": sourceName, "connector.class": "PostgresSource", "topic.prefix": sourceName,
 		"database.hostname": "127.0.0.1", "database.port": strconv.Itoa(w.port), "database.user": "app", "database.dbname": sourceName,
-		"database.password": "${env:" + saltVariable + "}", "incremental.snapshot.chunk.size": "3", "snapshot.hold.ms": "1000",
-		"snapshot.max.threads": "1"}
+		"database.password": "${env:" + passwordVariable + "}"}
+	if w.withoutArguments {
+		return props
+	}
+	maps.Copy(props, map[string]string{"incremental.snapshot.chunk.size": "3", "snapshot.hold.ms": "1000", "snapshot.max.threads": "1"})
+	if w.withoutFollow {
+		props["schema.follow"] = "false"
+	}
 	if slices.Contains(w.kinds, masked) {
-		props["column.exclude.list"] = "public.masked.ssn"
+		w.hiding.addToSource(props)
 	}
 	return props
 }
 
 func (w *world) sinkProperties() map[string]string {
+	if w.withoutArguments {
+		return nil
+	}
 	const override = "topic.override." + topicPrefix
 	props := map[string]string{"commit.interval.ms": "2000"}
 	if w.variablePath {
@@ -218,11 +243,11 @@ func (w *world) sinkProperties() map[string]string {
 		props[override+"history.silver.scd.type"] = "2"
 	}
 	if slices.Contains(w.kinds, masked) {
-		props[override+"masked.silver.columns.mask"] = "email"
-		props[override+"masked.silver.columns.mask.salt"] = "${env:" + saltVariable + "}"
+		w.hiding.addToSink(props)
 	}
 	maps.Copy(props, w.sink)
 	maps.Copy(props, w.fixes)
+	maps.DeleteFunc(props, func(_, value string) bool { return value == "" })
 	return props
 }
 

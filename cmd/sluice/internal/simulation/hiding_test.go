@@ -1,0 +1,246 @@
+package simulation
+
+import (
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"sluice.io/sluice/internal/capture"
+)
+
+// hiding says by which settings values are hidden. With the zero value, a mask hides email, column.exclude.list hides ssn, and the
+// database has no hidden table.
+type hiding struct {
+	// email is hidden by the sink, and ssn by the source.
+	email, ssn string
+	// table hides the table secret, if it is not empty.
+	table string
+}
+
+// The values of hiding's fields, apart from the empty ones.
+const (
+	byExclude      = "exclude list"
+	byInclude      = "include list"
+	byMaskField    = "MaskField"
+	byReplaceField = "ReplaceField"
+	bySchema       = "schema"
+)
+
+var (
+	waysOfSinks   = []string{"", byExclude, byInclude, byMaskField, byReplaceField}
+	waysOfSources = []string{"", byInclude}
+	waysOfTables  = []string{byExclude, byInclude, bySchema}
+)
+
+const (
+	// hiddenSchema is the schema that a source may exclude.
+	hiddenSchema = "vault"
+	// includedColumns is the list of a sink that hides email by omitting it.
+	includedColumns = "id,shard,n,note,x,xb"
+)
+
+func randomHiding(r *rand.Rand) hiding {
+	return hiding{email: pick(r, "", pick(r, waysOfSinks...), pick(r, waysOfSinks...)), ssn: pick(r, waysOfSources...),
+		table: pick(r, waysOfTables...)}
+}
+
+func (h hiding) addToSource(props map[string]string) {
+	if h.ssn == byInclude {
+		props["column.include.list"] = `.*\.(id|shard|n|note|email|x[a-z\d]*)(_\d+)?`
+	} else {
+		props["column.exclude.list"] = "public.masked.ssn"
+	}
+	switch h.table {
+	case byExclude:
+		props["table.exclude.list"] = "public.secret"
+	case byInclude:
+		props["table.include.list"] = `public\.(plain|history|keyless|masked|quiet|part|fresh).*`
+	case bySchema:
+		props["schema.exclude.list"] = hiddenSchema
+	}
+}
+
+func (h hiding) addToSink(props map[string]string) {
+	const columns = "topic.override." + topicPrefix + "masked.silver.columns."
+	switch h.email {
+	case "":
+		props[columns+"mask"] = "email"
+		props[columns+"mask.salt"] = "${env:" + saltVariable + "}"
+		return
+	case byExclude:
+		props[columns+"exclude"] = "email"
+		return
+	case byInclude:
+		props[columns+"include"] = includedColumns
+		return
+	case byMaskField:
+		props["transforms.hide.fields"] = "email"
+	case byReplaceField:
+		props["transforms.hide.exclude"] = "email"
+	}
+	maps.Copy(props, map[string]string{"transforms": "hide", "transforms.hide.type": h.email + "$Value", "transforms.hide.predicate": "its",
+		"predicates": "its", "predicates.its.type": "TopicNameMatches", "predicates.its.pattern": topicPrefix + "masked"})
+}
+
+// prepare gives a new database what the ways of hiding need: the table secret, a partition of the masked table, and a text column after
+// the hidden ones.
+func (h hiding) prepare(m *model) {
+	if h == (hiding{}) {
+		return
+	}
+	tables := m.transactions[0].tables
+	t := tables[masked]
+	t.partition = m.next()
+	t.columns = append(t.columns, column{name: "xb", number: m.next(), text: true})
+	if h.table == "" {
+		return
+	}
+	tables[secret] = m.newTable(string(secret), column{name: "token", text: true, word: excludedWord})
+	if h.table == bySchema {
+		tables[secret].schema = hiddenSchema
+	}
+}
+
+// newTable returns a table with a few rows that has some columns besides those that the checks need. The caller holds the lock.
+func (m *model) newTable(name string, more ...column) *table {
+	t := &table{name: name, identity: m.next(), key: []string{"id"}}
+	for _, c := range append([]column{{name: "id"}, {name: "n"}, {name: "note", text: true}}, more...) {
+		c.number = m.next()
+		t.columns = append(t.columns, c)
+	}
+	t.rows = []row{m.newRow(t, "lasting"), m.newRow(t, "lasting")}
+	return t
+}
+
+// hidingSteps happen only if setup.hiding is not zero.
+var hidingSteps = []step{
+	{"detach a partition", 3, nil, (*world).detachPartition},
+	{"load a partition", 2, nil, (*world).loadPartition},
+	{"move the hidden table", 3, nil, (*world).moveHiddenTable},
+	{"create a table", 3, nil, (*world).createTable},
+	{"change the salt", 3, nil, (*world).changeSalt},
+	{"restart without arguments", 4, nil, (*world).forgetArguments},
+	{"migrate while it is down", 2, nil, (*world).migrateWhileDown},
+}
+
+// exposingSteps are the other steps that might reveal a value.
+var exposingSteps = []string{"rename the masked column", "rename the excluded column", "rename the table"}
+
+// randomStep returns a step for the masked table. Most of them concern hidden values.
+func (h hiding) randomStep(r *rand.Rand) string {
+	for {
+		name := pick(r, randomStep(r, masked), weighted(r, hidingSteps, masked), pick(r, exposingSteps...))
+		if r.IntN(4) == 0 {
+			name = weighted(r, hidingSteps, masked)
+		}
+		// The advice after a rename hides all columns that may be the renamed one. The checks can see through a mask only.
+		needsMask := slices.Contains([]string{"rename a column", "rename the key", "change the salt"}, name)
+		if h.email == "" || !needsMask {
+			return name
+		}
+	}
+}
+
+// detachPartition moves some rows of the masked table into a table of their own, which replaces the previous such table.
+func (w *world) detachPartition(kind) {
+	w.db.commit(func(x *transaction) {
+		t := x.edit(masked)
+		x.tables[part] = w.db.tableLike(t, t.partition)
+		t.partition = w.db.next()
+		t.rows = slices.DeleteFunc(t.rows, func(r row) bool { return !r.lasting() && !r.erasable() })
+		x.log(change{kind: capture.Altered, table: t})
+	})
+}
+
+// loadPartition fills a table that is meant to become a partition of the masked one.
+func (w *world) loadPartition(kind) {
+	w.db.commit(func(x *transaction) { x.tables[part] = w.db.tableLike(x.tables[masked], w.db.next()) })
+}
+
+// tableLike returns a table of the kind part that has the columns of another one. The caller holds the lock.
+func (m *model) tableLike(other *table, identity int) *table {
+	t := &table{name: fmt.Sprint(part, "_", m.next()), identity: identity, columns: other.columns, key: other.key}
+	t.rows = []row{m.newRow(t, "lasting"), m.newRow(t, "lasting")}
+	return t
+}
+
+// moveHiddenTable renames the hidden table, and takes it out of its schema.
+func (w *world) moveHiddenTable(kind) {
+	w.db.migrate(secret, func(t *table) {
+		t.name = fmt.Sprint(secret, "_", w.db.next())
+		t.schema = ""
+	})
+}
+
+// createTable creates a table that has nothing to do with a hidden one, although they share some columns. It replaces the previous one.
+func (w *world) createTable(kind) {
+	w.db.commit(func(x *transaction) {
+		x.tables[fresh] = w.db.newTable(fmt.Sprint(fresh, "_", w.db.next()), column{name: "shard"}, column{name: "xcolor"})
+	})
+}
+
+// changeSalt restarts the process with another value in the salt's variable.
+func (w *world) changeSalt(kind) {
+	w.stop()
+	w.locked(func() { w.salts = append(w.salts, fmt.Sprint(firstSalt, len(w.salts))) })
+	w.must(os.Setenv(saltVariable, w.salt()))
+	w.start(w.process.dir)
+}
+
+// forgetArguments restarts the mirror with nothing but its URL, as all later starts will.
+func (w *world) forgetArguments(k kind) {
+	w.call("GET", "/connectors/"+sinkName+"/config", nil, nil)
+	w.withoutArguments = true
+	pick(w.rand, w.restart, w.loseDirectory)(k)
+}
+
+// migrateWhileDown takes two steps that the source sees only together.
+func (w *world) migrateWhileDown(k kind) {
+	w.stop()
+	for range 2 {
+		pick(w.rand, renameColumn("email"), renameColumn("ssn"), (*world).detachPartition, (*world).moveHiddenTable)(w, k)
+		time.Sleep(writeEvery)
+	}
+	w.start(w.process.dir)
+}
+
+// mayWait reports whether a notice may hold back a table, which is given by its topic or its path.
+func mayWait(table string) bool {
+	name := table[strings.LastIndexAny(table, "./")+1:]
+	return slices.Contains([]kind{masked, part, secret}, kind(stem(name)))
+}
+
+// newTablesArrive returns an error until silver has the rows of the tables that the steps have created.
+func (w *world) newTablesArrive() error {
+	for _, k := range []kind{part, fresh} {
+		t := w.db.table(k)
+		if t == nil {
+			continue
+		}
+		c, err := w.readNewest(w.path(k))
+		if err != nil {
+			return err
+		}
+		if got, want := show(c.rows, loggedColumns), show(t.rows, loggedColumns); got != want {
+			return fmt.Errorf("%s has the rows%s instead of%s", w.path(k), got, want)
+		}
+	}
+	return nil
+}
+
+// comparedColumns returns the columns of a table that silver must have with all their values. all reports whether it must have no others.
+func (w *world) comparedColumns(t *table) (names []string, all bool) {
+	all = t.kind() != masked || w.hiding.email == "" // the checks see through a mask
+	for _, c := range t.columns {
+		listed := slices.Contains(strings.Split(includedColumns, ","), c.name)
+		mayBeHidden := c.word != "" || w.advised[c.name] || w.hiding.email == byInclude && !listed
+		if c.word != excludedWord && (all || !mayBeHidden || slices.Contains(loggedColumns, c.name)) {
+			names = append(names, c.name)
+		}
+	}
+	return names, all
+}
