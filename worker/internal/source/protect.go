@@ -201,8 +201,9 @@ func (r *session) exposure(t *table) *capture.Finding {
 	if len(repairs) > 0 {
 		text += ". The suggested fix keeps the values hidden"
 	}
-	return &capture.Finding{Table: t.id, Repair: strings.Join(repairs, " && "), Text: fmt.Sprintf("%s. If the values may be visible, run `%s` "+
-		"instead", text, notice.Command("sluice", "source", "snapshot", r.Options.Name, t.id.String()))}
+	release := notice.Command("sluice", "source", "snapshot", r.Options.Name, t.id.String())
+	text += fmt.Sprintf(". If the values may be visible, run `%s` instead", release)
+	return &capture.Finding{Table: t.id, Repair: strings.Join(repairs, " && "), Text: text}
 }
 
 // relation returns a clause about what a table has to do with a former name.

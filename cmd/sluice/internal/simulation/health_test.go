@@ -109,8 +109,8 @@ func (w *world) tidyUp(kind, subject, text, repair string) {
 	case kind == "override-unused" && w.isFormerTopic(subject):
 		w.note("the operator runs %s: %v", repair, w.runCommand("", repair))
 	case kind == "column-unknown" && topic != nil && w.isFormerTopic(topic[1]):
-		route := "/sluice/v1/connectors/" + sinkName + "/notices/" + kind + "?subject=" + url.QueryEscape(subject)
-		w.note("the operator dismisses the notice about %s: %v", subject, w.try("DELETE", route, nil, nil))
+		route := "/sluice/v1/connectors/" + sinkName + "/notices/" + kind + "/dismiss?subject=" + url.QueryEscape(subject)
+		w.note("the operator dismisses the notice about %s: %v", subject, w.try("POST", route, nil, nil))
 	}
 }
 
