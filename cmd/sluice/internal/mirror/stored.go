@@ -125,8 +125,9 @@ func keptOf(c *mirrorstate.Connector) map[string]string {
 		}
 	}
 	for _, key := range mirrorstate.Missing(kept) {
-		if config.PlainKey(key) != saltKey { // a check needs a salt, but not the right one
-			delete(kept, key)
+		delete(kept, key)
+		if config.PlainKey(key) == saltKey {
+			kept[key] = "a check needs a salt, but not the right one"
 		}
 	}
 	return kept
