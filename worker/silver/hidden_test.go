@@ -249,3 +249,14 @@ func TestExcludedColumnOfTheKeyIsReported(t *testing.T) {
 		t.Error(x.rows())
 	}
 }
+
+func TestAReleasedNameDoesNotShowAnotherHiddenColumn(t *testing.T) {
+	t.Parallel()
+	x := newWatched(t, "silver.columns.exclude=secret,ssn,color")
+	x.play(rowOf(1, "secret *ssn"), rowOf(2, "*ssn color"), rowOf(3, "*ssn"))
+	x.set("silver.columns.exclude=secret,ssn")
+	x.open("silver/t")
+	if x.conflictOf(x.decode(rowOf(4, "*color"))) == nil {
+		t.Errorf("the table does not wait, and has the rows %s", x.rows())
+	}
+}

@@ -24,8 +24,8 @@ import (
 const (
 	// lastColumnsFinding has the source's columns in their order, and as its text the time of the first event that had them.
 	lastColumnsFinding = "last-columns"
-	// reviewedFinding has the columns that may have hidden values, and that an operator has hidden once. Who removes one from the list
-	// afterwards has decided to show it.
+	// reviewedFinding has the possible renames of hidden columns whose new names an operator has hidden once. Who removes such a name from
+	// the list afterwards has decided to show it, but not to show another hidden column that gets the name later.
 	reviewedFinding = "reviewed-columns"
 )
 
@@ -79,11 +79,14 @@ func (w *Gatherer) hidingLists(run shapeRun) []hidingList {
 	return lists
 }
 
-// Reviewed reports whether an operator has decided about a column that may have the values of a hidden one.
-func Reviewed(l state.Findings, column string) bool {
+// Reviewed reports whether an operator has decided about a column that may have the values of a certain hidden one.
+func Reviewed(l state.Findings, hidden, column string) bool {
 	f, _ := l.Get(reviewedFinding, "")
-	return slices.Contains(f.Values, column)
+	return slices.Contains(f.Values, renameText(hidden, column))
 }
+
+// renameText returns a value of reviewedFinding.
+func renameText(from, to string) string { return strings.ToLower(fmt.Sprintf("%q to %q", from, to)) }
 
 // InheritReviewed passes the decisions of operators on to a table that is rebuilt. It reports whether that is a change.
 func InheritReviewed(l *state.Findings, old state.Findings) bool {
@@ -99,9 +102,9 @@ func InheritLastColumns(l *state.Findings, old state.Findings) bool {
 	return known && !hasOwn && l.Put(f)
 }
 
-func addReviewed(l *state.Findings, columns []string) bool {
+func addReviewed(l *state.Findings, renames []string) bool {
 	f, _ := l.Get(reviewedFinding, "")
-	all := slices.Compact(slices.Sorted(slices.Values(slices.Concat(f.Values, columns))))
+	all := slices.Compact(slices.Sorted(slices.Values(slices.Concat(f.Values, renames))))
 	return len(all) > 0 && l.Put(state.Finding{Kind: reviewedFinding, Values: all})
 }
 
@@ -196,13 +199,13 @@ func (w *Gatherer) CheckHidden(present, gone []string) {
 	}
 }
 
-// recordColumns stores the source's last columns, if there are any, and those that are reviewed. It reports whether that is a change.
+// recordColumns stores the source's last columns, if there are any, and the reviewed renames. It reports whether that is a change.
 func recordColumns(l *state.Findings, last []string, us int64, reviewed []string) bool {
 	changed := len(last) > 0 && l.Put(state.Finding{Kind: lastColumnsFinding, Text: strconv.FormatInt(us, 10), Values: cloneAll(last)})
-	return addReviewed(l, cloneAll(reviewed)) || changed
+	return addReviewed(l, reviewed) || changed
 }
 
-// compareHidden returns the columns of a run that may have the values of hidden ones, except for the known. It sets w.Conflict if the
+// compareHidden returns the possible renames of hidden columns to those of a run, except for the known. It sets w.Conflict if the
 // table would show one of them. seen has the names that the source has had so far.
 func (w *Gatherer) compareHidden(last succession.Table, run shapeRun, seen []string, known func(string) bool) (candidates []string) {
 	m := w.Table
@@ -212,21 +215,45 @@ func (w *Gatherer) compareHidden(last succession.Table, run shapeRun, seen []str
 	// A column also moves to the end when a converted copy replaces it, but then the table has fewer columns than just before.
 	now.Ordered = run.ordered && !w.SeveralSources() && len(now.Columns) >= len(last.Columns)
 	mapping := succession.Columns(spelledLike(last, &connectors.Shape{Names: names}), now)
+	return w.checkMapping(mapping, run, seen, known)
+}
+
+// checkMapping is compareHidden for a caller that knows what may have become of each column.
+func (w *Gatherer) checkMapping(mapping succession.Mapping, run shapeRun, seen []string, known func(string) bool) (candidates []string) {
+	shape := w.Table.Columns.Spell(run.shape)
 	for _, list := range w.hidingLists(run) {
-		undecided := func(name string) bool {
-			chosen := list.includes && !slices.Contains(seen, name) // whoever has put a new name on an include list wants to see it
-			return !chosen && !known(name) && !Reviewed(w.State.Findings, name)
+		var exposed, from []string
+		for _, s := range mapping {
+			undecided := func(name string) bool {
+				chosen := list.includes && !slices.Contains(seen, name) // whoever has put a new name on an include list wants to see it
+				return !chosen && !known(name) && !Reviewed(w.State.Findings, s.Old, name)
+			}
+			policy := w.policyOf(list, shape, func(name string) bool { return near.Index(run.transformed, name) < 0 })
+			successors, _ := succession.Mapping{s}.Exposed(succession.Policy{Hid: policy.Hid, Shows: undecided})
+			for _, name := range successors {
+				candidates = append(candidates, renameText(s.Old, name))
+				if policy.Shows(name) {
+					exposed = appendNew(exposed, name)
+					from = appendNew(from, s.Old)
+				}
+			}
 		}
-		visible := func(name string) bool { return undecided(name) && near.Index(run.transformed, name) < 0 }
-		policy := w.policyOf(list, shape, visible)
-		if exposed, from := mapping.Exposed(policy); len(exposed) > 0 {
+		if len(exposed) > 0 {
 			w.Conflict = w.exposure(list, exposed, from)
 			return nil
 		}
-		all, _ := mapping.Exposed(succession.Policy{Hid: policy.Hid, Shows: undecided})
-		candidates = append(candidates, all...)
 	}
 	return candidates
+}
+
+// appendNew appends the names that a list lacks.
+func appendNew(list []string, names ...string) []string {
+	for _, name := range names {
+		if !slices.Contains(list, name) {
+			list = append(list, name)
+		}
+	}
+	return list
 }
 
 // exposure returns the conflict of columns that may have the values of others, which a list hides.
