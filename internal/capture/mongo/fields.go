@@ -9,7 +9,7 @@ import (
 )
 
 // withoutFields returns a document without the fields at some paths. As in MongoDB's queries, a path that leads through an array applies
-// to each of its elements.
+// to each of its elements, or to the one whose index it has. An excluded element becomes null, so that the others keep their indexes.
 func withoutFields(whole bson.Raw, paths []string) bson.Raw {
 	if whole == nil || len(paths) == 0 {
 		return whole
@@ -23,12 +23,15 @@ func appendWithout(b, raw []byte, paths []string, isArray bool) []byte {
 	elements, _ := bsoncore.Document(raw).Elements() // what cannot be read is left out
 	for _, element := range elements {
 		name, value := element.Key(), element.Value()
-		inner := paths
-		if !isArray {
-			if slices.Contains(paths, name) {
-				continue
+		if slices.Contains(paths, name) {
+			if isArray {
+				b = bsoncore.AppendNullElement(b, name)
 			}
-			inner = pathsBelow(name, paths)
+			continue
+		}
+		inner := pathsBelow(name, paths)
+		if isArray {
+			inner = append(inner, paths...)
 		}
 		isNested := value.Type == bsoncore.TypeEmbeddedDocument || value.Type == bsoncore.TypeArray
 		if !isNested || len(inner) == 0 {
