@@ -177,3 +177,13 @@ func TestRenamedTableWaitsForItsExcludedFields(t *testing.T) {
 		r.awaitState("b", "streaming")
 	})
 }
+
+func TestChangingTheExcludedFieldsCopiesAgain(t *testing.T) {
+	simulateCase(t, "added and removed", func(r *rig) {
+		r.run()
+		r.reconfigure(func(o *capture.Options) { o.ExcludedFields = []string{"public.a.password"} })
+		r.await("the table is copied without the field", func() bool { return r.copies("a") == 2 })
+		r.reconfigure(func(o *capture.Options) { o.ExcludedFields = nil })
+		r.await("the table is copied with the field", func() bool { return r.copies("a") == 3 })
+	})
+}

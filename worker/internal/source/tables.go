@@ -220,8 +220,12 @@ func (r *session) restamp(ctx context.Context, before []capture.Entry) error {
 // format returns head.Format for the options.
 func format(o *capture.Options) string {
 	m := o.Modes
-	return fmt.Sprintf("%08x", crc32.ChecksumIEEE(fmt.Append(nil, o.Columns.Include, o.Columns.Exclude,
-		[]string{m.Decimal, m.Binary, m.Time, m.Interval, m.Hstore, m.UnsignedBigint})))
+	text := fmt.Append(nil, o.Columns.Include, o.Columns.Exclude,
+		[]string{m.Decimal, m.Binary, m.Time, m.Interval, m.Hstore, m.UnsignedBigint})
+	if len(o.ExcludedFields) > 0 { // without any, the hashes that earlier releases have stored stay valid
+		text = fmt.Append(text, slices.Sorted(slices.Values(o.ExcludedFields)))
+	}
+	return fmt.Sprintf("%08x", crc32.ChecksumIEEE(text))
 }
 
 // reconcile brings the tables in line with the catalogue. It returns those that are captured, and whether one is unpublished.
