@@ -349,7 +349,10 @@ func (d *database) Tables(ctx context.Context) ([]capture.Entry, error) {
 	if err := d.measureAttached(ctx, cat); err != nil {
 		return nil, err
 	}
-	d.excluded = cat.excluded()
+	d.excluded, err = d.excludedIn(ctx, cat)
+	if err != nil {
+		return nil, err
+	}
 	conflicts := d.sightings.judge(pending, cat)
 	entries := make([]capture.Entry, len(cat.tables))
 	for i, t := range cat.tables {

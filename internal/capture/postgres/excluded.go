@@ -1,7 +1,9 @@
 package postgres
 
 import (
+	"context"
 	"fmt"
+	"slices"
 
 	"sluice.io/sluice/internal/capture"
 )
@@ -13,17 +15,38 @@ func (d *database) Excluded() []capture.Excluded { return d.excluded }
 
 func (n name) id() capture.TableID { return capture.TableID{Schema: n.Schema, Name: n.Name} }
 
-// excluded returns the tables that the exclude lists leave out. A partition counts if its rows would be sent as those of such a table.
-func (c *catalogue) excluded() (all []capture.Excluded) {
+// excludedIn returns the tables that the exclude lists leave out. A partition counts if its rows would be sent as those of such a table.
+// That table has its columns too, since nothing else identifies a partition before it is attached.
+func (d *database) excludedIn(ctx context.Context, c *catalogue) (all []capture.Excluded, err error) {
 	viaRoot := c.options.ViaPartitionRoot || c.publication.ViaRoot
+	var partitioned []uint32
+	indexes := map[uint32]int{}
 	for _, n := range c.names {
 		root := n
 		for viaRoot && c.names[root.Parent].OID != 0 {
 			root = c.names[root.Parent]
 		}
-		if c.options.Excludes(root.id()) {
-			all = append(all, capture.Excluded{ID: n.id(), As: root.id(), Identity: fmt.Sprint(n.OID)})
+		if !c.options.Excludes(root.id()) {
+			continue
 		}
+		if viaRoot && n == root && n.Partitioned {
+			partitioned = append(partitioned, n.OID)
+			indexes[n.OID] = len(all)
+		}
+		all = append(all, capture.Excluded{ID: n.id(), As: root.id(), Identity: fmt.Sprint(n.OID)})
 	}
-	return all
+	if len(partitioned) == 0 {
+		return all, nil
+	}
+	type columns struct {
+		OID   uint32
+		Names []string
+	}
+	slices.Sort(partitioned)
+	found, err := query[columns](ctx, d.conn, `SELECT attrelid::int8 AS oid, json_agg(attname ORDER BY attnum) AS names FROM pg_attribute
+		WHERE attrelid = ANY(%s) AND attnum > 0 AND NOT attisdropped GROUP BY attrelid`, oidArray(partitioned))
+	for _, table := range found {
+		all[indexes[table.OID]].Columns = table.Names
+	}
+	return all, err
 }

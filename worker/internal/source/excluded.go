@@ -46,10 +46,17 @@ func (all excludedTables) changesSince(stored excludedTables) (records []connect
 	return records
 }
 
-func evidenceOf(x capture.Excluded) succession.Table {
-	t := succession.Named(x.Columns)
-	t.Identity = x.Identity
-	return t
+// mayHaveRowsOf reports whether a table may have the rows of an excluded one. needed is the evidence that suffices without identities.
+func mayHaveRowsOf(x capture.Excluded, name capture.TableID, table succession.Table, needed succession.Likelihood) bool {
+	old := succession.Named(x.Columns)
+	old.Identity = x.Identity
+	likelihood := succession.SameTable(old, table)
+	if x.Identity == "" {
+		return likelihood >= needed
+	}
+	// A partition that is loaded before it is attached has its own identity, but exactly the columns of its table.
+	telling := old.Distinctive() || strings.Contains(name.Name, x.As.Name)
+	return likelihood == succession.Identical || likelihood == succession.SameColumns && telling
 }
 
 // excludedPredecessors returns the names under which the lists may have excluded a table at the previous poll. listed and now have the
@@ -69,7 +76,7 @@ func (r *session) excludedPredecessors(name capture.TableID, a *ancestry, listed
 		if _, stays := now[id]; stays { // another table may have taken its name
 			needed = succession.SameColumns
 		}
-		if r.staysExcluded(x.As, listed[x.As]) && succession.SameTable(evidenceOf(x), a.evidence()) >= needed {
+		if r.staysExcluded(x.As, listed[x.As]) && mayHaveRowsOf(x, name, a.evidence(), needed) {
 			found = append(found, x.As)
 		}
 	}
@@ -90,7 +97,7 @@ func (r *session) mayBeExcluded(shape *capture.Table) bool {
 	table := succession.Named(columnNamesOf(shape))
 	table.Identity = shape.Identity
 	for _, x := range r.excluded {
-		if succession.SameTable(evidenceOf(x), table) >= succession.MostColumns {
+		if mayHaveRowsOf(x, shape.ID, table, succession.MostColumns) {
 			return true
 		}
 	}

@@ -17,7 +17,7 @@ func (d *simDB) excludedBy(o *capture.Options) (all []capture.Excluded) {
 		d.identify(&e, t)
 		x := capture.Excluded{ID: simID(name), As: simID(name), Identity: e.Identity}
 		for _, c := range e.Columns {
-			if e.Identity == "" {
+			if e.Identity == "" || len(e.Partitions) > 0 {
 				x.Columns = append(x.Columns, c.Name)
 			}
 		}
@@ -186,4 +186,26 @@ func TestChangingTheExcludedFieldsCopiesAgain(t *testing.T) {
 		r.reconfigure(func(o *capture.Options) { o.ExcludedFields = nil })
 		r.await("the table is copied with the field", func() bool { return r.copies("a") == 3 })
 	})
+}
+
+func TestAPartitionThatIsLoadedForAnExcludedTableWaits(t *testing.T) {
+	for _, c := range []struct{ table, column, state string }{
+		{"staged", "token", "skipped"}, {"secrets_2", "value", "skipped"}, {"colors", "value", "streaming"},
+	} {
+		simulateCase(t, c.table, func(r *rig) {
+			r.incomplete = true
+			r.db.connector = "postgresql"
+			r.db.create("secrets", true, 2)
+			r.db.renameBig("secrets", c.column)
+			r.db.alter("secrets", func(t *simTable) { t.partitions = []string{"partition"} })
+			r.options.Tables.Exclude = patterns("public.secrets")
+			r.run()
+			r.owner.kill()
+			r.db.create(c.table, true, 2)
+			r.db.renameBig(c.table, c.column)
+			r.start()
+			r.awaitState(c.table, c.state)
+			r.expect("nothing is sent", r.ops(c.table) == "", c.state == "skipped")
+		})
+	}
 }

@@ -2,6 +2,7 @@ package succession
 
 import (
 	"regexp"
+	"slices"
 	"strings"
 )
 
@@ -41,6 +42,15 @@ func SameTable(old, now Table) Likelihood {
 		return HalfOfColumns
 	}
 	return Unrelated
+}
+
+// commonplace matches the names of columns that tables of all kinds have.
+var commonplace = regexp.MustCompile(`(?i)^(.|id|uuid|key|name|title|label|code|type|kind|status|val(ue)?|data|payload|body|note|` +
+	`description|ts|at|day|date|time(stamp)?|(created|updated|modified|deleted)(_?(at|on))?)$`)
+
+// Distinctive reports whether a table has a column that an unrelated table is unlikely to have by chance.
+func (t Table) Distinctive() bool {
+	return slices.ContainsFunc(t.Columns, func(c Column) bool { return !commonplace.MatchString(c.Name) })
 }
 
 var (
