@@ -34,6 +34,8 @@ type Table struct {
 	Identity string
 	// Generated names the generated columns that are left out, because the log does not have them. Only a Scan sets it.
 	Generated []string
+	// Restricted means that the user may select only some of the columns, and that the catalog no longer says which. Only a Log sets it.
+	Restricted bool
 }
 
 // Needs reports whether events hold the values of column i. A Row may have null for the others.

@@ -21,19 +21,22 @@ func (t *tableInfo) lacksPrivilege(o *capture.Options) bool {
 }
 
 // hideUngranted hides the columns of a shape that the user may not select. If one is in the key, the rows are only counted. listed is the
-// table as the catalog has it, and may be nil.
+// table as the catalog has it. If that is nil, the shape is marked instead, since only the caller remembers which columns were listed.
 func (l *log) hideUngranted(ctx context.Context, s *shape, listed *tableInfo) error {
 	unlisted := func(c capture.Column) bool { return listed.column(c.Name) == nil }
-	if listed == nil || !slices.ContainsFunc(s.table.Columns, unlisted) {
+	if !slices.ContainsFunc(s.table.Columns, unlisted) {
 		return nil
 	}
 	// The column may also have been dropped or renamed since. Only a user without any privilege on the whole table is denied this statement.
 	_, err := l.side.texts(ctx, "SHOW CREATE TABLE "+quoteTable(s.id))
 	switch {
-	case err == nil, isError(err, errNoTable):
+	case err == nil, isError(err, errNoTable, errNoDatabase), listed == nil && isError(err, errLockTimeout):
 		return nil
-	case !isError(err, errTableDenied):
+	case !isError(err, errTableDenied, errDatabaseDenied):
 		return fmt.Errorf("check the privileges on table %s: %w", s.id, err)
+	case listed == nil:
+		s.table.Restricted = true
+		return nil
 	}
 	for i, c := range s.table.Columns {
 		if unlisted(c) {

@@ -28,6 +28,16 @@ func columnGrants(f *fixture) {
 		}
 	}))
 	f.equal(got, []string{"1", "2", "null", "6", "7"})
+
+	f.exec("INSERT INTO staff VALUES (2, 2, 3)", "INSERT INTO whole VALUES (7)", "RENAME TABLE staff TO former", "DROP TABLE whole")
+	f.ok(f.db.Publish(f.ctx, []capture.TableID{f.id("staff"), f.id("whole")})) // the log forgets the shapes
+	restricted := map[string]bool{}
+	f.ok(f.drain(func(e *capture.Event) {
+		if e.Kind == capture.Insert {
+			restricted[e.Table.ID.Name] = e.Table.Restricted
+		}
+	}))
+	f.equal(restricted, map[string]bool{"staff": true, "whole": false})
 }
 
 func excludedTables(f *fixture) {

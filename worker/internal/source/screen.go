@@ -55,7 +55,7 @@ func (a *ancestry) screen(shape *capture.Table) (screened *capture.Table, unsure
 			suspects = append(suspects, s.Candidates...)
 		}
 	}
-	if a.LostExcluded {
+	if a.LostExcluded || shape.Restricted {
 		suspects = append(suspects, without(names, known)...)
 	}
 	screened = shape
