@@ -62,7 +62,7 @@ func (d *Database) inheritKeys(connectors []ownership.Connector, lastDeclared []
 		return
 	}
 	effective := maps.Clone(connectors[i].Config)
-	for _, key := range slices.Concat(fromURL(lastDeclared), mirrorstate.Missing(effective)) {
+	for _, key := range slices.Concat(fromURL(lastDeclared, effective), mirrorstate.Missing(effective)) {
 		delete(effective, key)
 	}
 	maps.Copy(effective, d.Source.Config)

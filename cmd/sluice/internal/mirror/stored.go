@@ -25,9 +25,16 @@ const allTables = `\..+\..+`
 // urlKeys are the parts of a URL that may be left out. Every start has a URL, so a missing part has its default.
 var urlKeys = []string{"database.port", "database.user", "database.password", "mongodb.user", "mongodb.password"}
 
-// fromURL returns those of some properties that are urlKeys.
-func fromURL(keys []string) []string {
-	return slices.DeleteFunc(slices.Clone(keys), func(key string) bool { return !slices.Contains(urlKeys, key) })
+// weakValues has the values with which the parameters of a URL make a connection less secure than it is by default.
+var weakValues = map[string][]string{
+	"database.sslmode": {"disable", "allow"}, "database.ssl.mode": {"disable", "disabled"}, "database.channelBinding": {"disable"},
+}
+
+// fromURL returns those of the last start's properties that go with its URL: the urlKeys, and those whose stored values are weak.
+func fromURL(declared []string, stored map[string]string) []string {
+	return slices.DeleteFunc(slices.Clone(declared), func(key string) bool {
+		return !slices.Contains(urlKeys, key) && !slices.Contains(weakValues[key], strings.ToLower(stored[key]))
+	})
 }
 
 // keepStored replaces the values that the mirror has chosen for a connector with the stored ones, which the user may have set.
@@ -81,7 +88,7 @@ func selects(list, name string) bool {
 // obsolete returns the stored properties that a start removes unless it declares them again. lastDeclared are those of the last start. was
 // is the saved connector, and may be nil.
 func (d *declaration) obsolete(stored map[string]string, lastDeclared []string, was *mirrorstate.Connector) []string {
-	keys := fromURL(lastDeclared)
+	keys := fromURL(lastDeclared, stored)
 	if d.config["topics"] != "" {
 		keys = append(keys, "topics.regex")
 	}
@@ -119,7 +126,7 @@ func keptOf(c *mirrorstate.Connector) map[string]string {
 		return nil
 	}
 	kept := maps.Clone(c.Config)
-	for _, key := range slices.Concat(fromURL(c.Declared), slices.Collect(maps.Keys(c.Defaults))) {
+	for _, key := range slices.Concat(fromURL(c.Declared, c.Config), slices.Collect(maps.Keys(c.Defaults))) {
 		if value, isDefault := c.Defaults[key]; !isDefault || kept[key] == value {
 			delete(kept, key)
 		}

@@ -2,6 +2,8 @@ package mirror
 
 import (
 	"maps"
+	"slices"
+	"strings"
 	"testing"
 
 	"sluice.io/sluice/cmd/sluice/internal/mirrorstate"
@@ -81,5 +83,22 @@ func TestTheCheckBeforeAStartSeesTheStoredProperties(t *testing.T) {
 	must(t, err)
 	if salt, given := declared.config[saltKey]; given {
 		t.Errorf("the start replaces the stored salt with %q", salt)
+	}
+}
+
+func TestOnlyAStrictTLSModeOutlivesItsURL(t *testing.T) {
+	for url, stays := range map[string]bool{
+		"postgres://app@db/shop?sslmode=disable": false, "postgres://app@db/shop?sslmode=allow": false,
+		"postgres://app@db/shop?channel_binding=disable": false, "mysql://app@db/shop?ssl-mode=DISABLED": false,
+		"postgres://app@db/shop?sslmode=verify-full": true, "mysql://app@db/shop?ssl-mode=REQUIRED": true,
+	} {
+		stored := testDatabase(t, url).Source.Config
+		plain, _, _ := strings.Cut(url, "?")
+		d := testDatabase(t, plain).source(true)
+		declared := slices.Collect(maps.Keys(stored))
+		parameters := without(declared, slices.Collect(maps.Keys(d.config)))
+		if kept := without(parameters, d.obsolete(stored, declared, nil)); len(parameters) == 0 || (len(kept) > 0) != stays {
+			t.Errorf("of the properties %q of %s, a start without them keeps %q", parameters, url, kept)
+		}
 	}
 }
