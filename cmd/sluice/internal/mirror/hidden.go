@@ -31,6 +31,15 @@ func hiddenLists(props map[string]string) map[string]string {
 	return lists
 }
 
+// aboutHiding matches the properties that can keep values out of the lake.
+var aboutHiding = regexp.MustCompile(`\.(in|ex)clude(\.list)?$|\.mask$|^(transforms|predicates|topics)\b`)
+
+// hidesOtherValues reports whether two configurations of a connector may differ in what they keep out of the lake.
+func hidesOtherValues(old, next map[string]string) bool {
+	differs := func(key string) bool { return old[key] != next[key] && aboutHiding.MatchString(config.PlainKey(key)) }
+	return slices.ContainsFunc(slices.Collect(maps.Keys(next)), differs)
+}
+
 // listEntry matches an entry of a list, in which a backslash may protect a comma.
 var listEntry = regexp.MustCompile(`(?:\\.|[^,])+`)
 
@@ -64,6 +73,8 @@ func (m *Mirror) keepHidden(d declaration, current map[string]string, was *mirro
 		if slices.Contains(showingKeys, config.PlainKey(key)) {
 			list = without(given, without(givenBefore, stored))
 			hidden = without(given, list)
+			// A narrower pattern may have replaced an entry.
+			list = append(list, without(stored, slices.Concat(given, givenBefore))...)
 			if len(list) == 0 { // an empty list shows everything
 				list = stored
 			}

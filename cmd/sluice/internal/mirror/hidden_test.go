@@ -80,3 +80,13 @@ func TestARestartDoesNotPutAColumnBackOnAnIncludeList(t *testing.T) {
 		}
 	}
 }
+
+func TestARestartKeepsThePatternThatHasReplacedAWiderOne(t *testing.T) {
+	const key, given = "column.include.list", "s.a.(id|ssn),s.b.id"
+	o, _ := options(t, t.TempDir())
+	d := declaration{name: "a", config: map[string]string{key: given}, hidden: map[string]string{key: given}}
+	(&Mirror{Options: o}).keepHidden(d, map[string]string{key: "s.a.id,s.b.id"}, &mirrorstate.Connector{Hidden: d.hidden})
+	if want := "s.b.id,s.a.id"; d.config[key] != want {
+		t.Errorf("the list is %q, want %q", d.config[key], want)
+	}
+}

@@ -99,6 +99,11 @@ func (m *Mirror) apply(ctx context.Context, n *node.Node, d declaration, saved *
 	switch {
 	case maps.Equal(old, next):
 	case d.blocked || len(mirrorstate.Missing(kept)) > 0: // the node would refuse the change
+		if hidesOtherValues(old, next) {
+			m.heldBack = append(m.heldBack, d.name)
+			m.say("%s does not run, because it cannot be given its new masks or lists yet. Solve its problems, and restart the mirror.", d.name)
+			return nil
+		}
 		m.say("%s keeps its previous properties until it can run. Restart the mirror then.", d.name)
 		return nil
 	default:

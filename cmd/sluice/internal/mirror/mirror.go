@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -36,6 +37,8 @@ type Mirror struct {
 	folder folder
 	// converted reports whether this run has done all steps of a conversion but the last.
 	converted bool
+	// heldBack has the connectors that must not run, because they could not be told what this start hides. Only configure changes it.
+	heldBack []string
 }
 
 // discoverEvery is how often the sink looks for new topics.
@@ -167,9 +170,8 @@ func (m *Mirror) serve(ctx context.Context, n *node.Node, declared []declaration
 	life, stopLife := context.WithCancel(ctx)
 	defer stopLife()
 	var configured atomic.Bool
-	if saved.outdated { // The restored connectors lack the masks and exclusions of this start, and may begin by copying whole tables.
-		n.Withhold(func(ownership.TaskID) bool { return !configured.Load() })
-	}
+	// The stored connectors lack the masks and exclusions of this start, and may begin by copying whole tables.
+	n.Withhold(func(id ownership.TaskID) bool { return !configured.Load() || slices.Contains(m.heldBack, id.Connector) })
 	var g errgroup.Group
 	g.Go(func() error {
 		defer stopLife() // a node that fails ends the run
