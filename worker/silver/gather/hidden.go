@@ -145,6 +145,9 @@ func (w *Gatherer) noteRun(c *connectors.Change, superseded bool) {
 // CheckHidden sets w.Conflict if the gathered rows may have hidden values under visible names. Call it after the last Add. present and
 // gone are the columns that the table's source had last, and those that it had only before.
 func (w *Gatherer) CheckHidden(present, gone []string) {
+	if w.Conflict == nil {
+		w.checkSparse()
+	}
 	if w.Conflict != nil || len(w.runs) == 0 {
 		return
 	}

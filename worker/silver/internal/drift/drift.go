@@ -30,12 +30,12 @@ type Kind uint8
 
 // The kinds. From and To are those of Change.
 const (
-	Added    Kind = iota
-	Dropped       // newer rows lack the column
-	Retyped       // from the type From to To
-	Renamed       // from the name From to To, by an alias or in case only
-	Replaced      // the column From went as this one came, with the same type
-	Returned      // a field is back, so it was not replaced
+	Added    Kind = iota // in the place of From, if there is weak evidence of that
+	Dropped              // newer rows lack the column
+	Retyped              // from the type From to To
+	Renamed              // from the name From to To, by an alias or in case only
+	Replaced             // the column From went as this one came, with the same type
+	Returned             // a field is back, so it was not replaced
 )
 
 // Change is a change of one column.
@@ -328,7 +328,10 @@ func (f *follower) explain(x gather.Sighting, shape *connectors.Shape, came, wen
 		f.Columns[k].Gone, f.Columns[k].Lost = newer || !isWhole, newer && isWhole && !f.several
 	}
 	var renames map[string]string
-	if !f.SeveralTypes && mayRename(x.Change) && len(went) > 0 {
+	advises := mayRename(x.Change)
+	// Without a sign of a database, the evidence is too weak to advise joining two columns, but it is enough to warn about a mask.
+	warns := !advises && len(came) == len(went) && x.Change.Source != nil && x.Change.Source.Connector == "unknown"
+	if !f.SeveralTypes && (advises || warns) && len(went) > 0 {
 		renames = succession.Columns(f.table(went), f.table(came)).LikelyRenames(func(old, now string) bool {
 			o, c := f.column(old), f.column(now)
 			return f.sameType(o, c) && (isWhole || newer && c.typ() != "" && !f.seenAfter(old, x.FirstUs))
@@ -338,7 +341,7 @@ func (f *follower) explain(x gather.Sighting, shape *connectors.Shape, came, wen
 		c := &f.Columns[k]
 		switch {
 		case quiet:
-		case renames[c.Name] != "":
+		case advises && renames[c.Name] != "":
 			from, to := renames[c.Name], c.Name
 			went = slices.DeleteFunc(went, func(old int) bool { return f.Columns[old].Name == from })
 			if !newer {
@@ -347,7 +350,7 @@ func (f *follower) explain(x gather.Sighting, shape *connectors.Shape, came, wen
 			f.report(Change{Kind: Replaced, Column: to, From: from,
 				Filled: filled(x.Change) && (newer || logpos.Is(string(x.Change.Position)))})
 		case newer || !isWhole:
-			f.report(Change{Kind: Added, Column: c.Name, Declared: shape.Declared[c.Name], Filled: filled(x.Change)})
+			f.report(Change{Kind: Added, Column: c.Name, From: renames[c.Name], Declared: shape.Declared[c.Name], Filled: filled(x.Change)})
 		default:
 			f.report(Change{Kind: Dropped, Column: c.Name})
 		}

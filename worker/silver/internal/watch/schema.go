@@ -46,6 +46,9 @@ type Drift struct {
 func (x *Watcher) Changed(w *decide.Work, d Drift, shown bool) (history []string) {
 	m := x.table
 	for _, c := range d.Changes {
+		if c.Kind == drift.Added && c.From != "" {
+			x.noteUnmasked(w, c)
+		}
 		switch c.Kind {
 		case drift.Returned:
 			w.StateChanged = w.State.Findings.Remove(kindRenamed, c.Column) || w.StateChanged

@@ -1,0 +1,93 @@
+package gather
+
+import (
+	"slices"
+
+	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/worker/internal/hiding"
+	"sluice.io/sluice/worker/internal/succession"
+	"sluice.io/sluice/worker/silver/state"
+)
+
+// Some producers leave columns out of a database's rows: DMS those that are NULL, and GoldenGate those that are unchanged. Flattened events
+// may do so too. A missing column proves nothing there, so a table waits only if a row brings a name that no row has had, and a hidden
+// column is neither in that row nor in a later one.
+
+// sparseFinding is no notice. Under the subject seenSubject it has all names that such rows have had, and under recentSubject those that
+// they have had since the last new one.
+const sparseFinding, seenSubject, recentSubject = "sparse-columns", "seen", "recent"
+
+// maxSparseColumns limits the names that are remembered. No relational database allows more columns.
+const maxSparseColumns = 4096
+
+// isSparse reports whether a change is a row of a database's table, although Relational does not hold.
+func isSparse(c *connectors.Change) bool {
+	s := c.Source
+	switch {
+	case s == nil:
+		return false
+	case s.Connector == "unknown": // a flattened event, unless it lacks all metadata
+		hasMetadata := s.DB != "" || s.Schema != "" || s.Table != c.Record.Topic || c.SourceTsNs != 0 || c.CaptureTsNs != 0
+		return hasMetadata && c.After.Shape.Index("_id") < 0 && !FromMongoDB(c)
+	}
+	return s.Connector == "dms" || s.Connector == "goldengate"
+}
+
+// checkSparse is CheckHidden for the rows for which isSparse holds.
+func (w *Gatherer) checkSparse() {
+	sightings := slices.DeleteFunc(w.Sightings(), func(x Sighting) bool { return !isSparse(x.Change) })
+	if len(sightings) == 0 {
+		return
+	}
+	cols := w.Table.Columns
+	seen, recent := w.sparseNames(seenSubject), w.sparseNames(recentSubject)
+	var reviewed []string
+	for _, x := range sightings {
+		names := cols.Spell(x.Change.After.Shape).Names
+		known := func(name string) bool { return slices.Contains(seen, name) }
+		bringsName := slices.ContainsFunc(names, func(name string) bool { return !known(name) })
+		loads := x.Change.Source.Connector == "dms" && x.Change.Op == connectors.Read // its rows are still showing which columns there are
+		if bringsName && !loads {
+			kept := slices.DeleteFunc(slices.Clone(recent), func(name string) bool { return !w.sightedSince(sightings, name, x.FirstUs) })
+			mapping := succession.Columns(succession.Named(recent), succession.Named(appendNew(slices.Clone(kept), names...)))
+			run := shapeRun{shape: x.Change.After.Shape, transformed: hiding.ByTransforms(w.Table.Config, x.Change.Record.Topic)}
+			reviewed = append(reviewed, w.checkMapping(mapping, run, seen, known)...)
+			if w.Conflict != nil {
+				return
+			}
+			recent = kept
+		}
+		seen = appendNew(seen, names...)
+		recent = appendNew(recent, names...)
+	}
+	w.putSparseNames(seenSubject, seen)
+	w.putSparseNames(recentSubject, recent)
+	w.StateChanged = addReviewed(&w.State.Findings, reviewed) || w.StateChanged
+}
+
+// sightedSince reports whether a row that is newer than us has a column.
+func (w *Gatherer) sightedSince(sightings []Sighting, name string, us int64) bool {
+	return slices.ContainsFunc(sightings, func(x Sighting) bool {
+		return x.LastUs > us && w.Table.Columns.Spell(x.Change.After.Shape).Index(name) >= 0
+	})
+}
+
+// sparseNames returns the names of a subject of sparseFinding. A table that has not recorded any begins with its own columns.
+func (w *Gatherer) sparseNames(subject string) (names []string) {
+	if f, ok := w.State.Findings.Get(sparseFinding, subject); ok {
+		return slices.Clone(f.Values)
+	}
+	m := w.Table
+	for _, c := range m.Columns.Source {
+		if m.Snap != nil && c.At < len(m.Snap.Schema().Fields) {
+			names = append(names, c.Source)
+		}
+	}
+	return names
+}
+
+func (w *Gatherer) putSparseNames(subject string, names []string) {
+	names = cloneAll(names[:min(len(names), maxSparseColumns)])
+	slices.Sort(names)
+	w.StateChanged = w.State.Findings.Put(state.Finding{Kind: sparseFinding, Subject: subject, Values: names}) || w.StateChanged
+}
