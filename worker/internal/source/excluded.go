@@ -46,15 +46,23 @@ func (all excludedTables) changesSince(stored excludedTables) (records []connect
 	return records
 }
 
-func evidenceOf(x capture.Excluded) succession.Table {
-	t := succession.Named(x.Columns)
-	t.Identity = x.Identity
-	return t
+// mayHaveRowsOf reports whether a table may have the rows of an excluded one. needed is the evidence that suffices without identities.
+func mayHaveRowsOf(x capture.Excluded, name capture.TableID, table succession.Table, needed succession.Likelihood) bool {
+	old := succession.Named(x.Columns)
+	old.Identity = x.Identity
+	likelihood := succession.SameTable(old, table)
+	if x.Identity == "" {
+		return likelihood >= needed
+	}
+	// A partition that is loaded before it is attached has its own identity, but exactly the columns of its table.
+	telling := old.Distinctive() || strings.Contains(name.Name, x.As.Name)
+	return likelihood == succession.Identical || likelihood == succession.SameColumns && telling
 }
 
-// excludedPredecessors returns the names under which the lists may have excluded a table at the previous poll. now has the tables that
-// they exclude at this one.
-func (r *session) excludedPredecessors(name capture.TableID, a *ancestry, now excludedTables) (found []capture.TableID) {
+// excludedPredecessors returns the names under which the lists may have excluded a table at the previous poll. listed and now have the
+// tables that they select and exclude at this one.
+func (r *session) excludedPredecessors(name capture.TableID, a *ancestry, listed map[capture.TableID]bool,
+	now excludedTables) (found []capture.TableID) {
 	if r.excluded[name].As == name { // an operator has changed the lists
 		return nil
 	}
@@ -68,11 +76,17 @@ func (r *session) excludedPredecessors(name capture.TableID, a *ancestry, now ex
 		if _, stays := now[id]; stays { // another table may have taken its name
 			needed = succession.SameColumns
 		}
-		if r.Options.Excludes(x.As) && succession.SameTable(evidenceOf(x), a.evidence()) >= needed {
+		if r.staysExcluded(x.As, listed[x.As]) && mayHaveRowsOf(x, name, a.evidence(), needed) {
 			found = append(found, x.As)
 		}
 	}
 	return found
+}
+
+// staysExcluded reports whether the rows that an exclude list has left out under a name must still be kept out. Removing the name from
+// the list shows them only if it is still that of a table. Otherwise the operator may just have tidied up after a rename.
+func (r *session) staysExcluded(id capture.TableID, listed bool) bool {
+	return r.Options.Excludes(id) || r.Options.Wants(id) && !listed
 }
 
 // mayBeExcluded reports whether rows of a table that the catalog has not shown may be those of an excluded one.
@@ -83,7 +97,7 @@ func (r *session) mayBeExcluded(shape *capture.Table) bool {
 	table := succession.Named(columnNamesOf(shape))
 	table.Identity = shape.Identity
 	for _, x := range r.excluded {
-		if succession.SameTable(evidenceOf(x), table) >= succession.MostColumns {
+		if mayHaveRowsOf(x, shape.ID, table, succession.MostColumns) {
 			return true
 		}
 	}
@@ -92,11 +106,14 @@ func (r *session) mayBeExcluded(shape *capture.Table) bool {
 
 // lostExclusion returns why a table may have the rows of an excluded one, and the command that excludes it too. Both may be empty.
 func (r *session) lostExclusion(t *table) (cause, repair string) {
-	i := slices.IndexFunc(t.Former, func(f formerName) bool { return f.Excluded && !f.Released && r.Options.Excludes(f.Table) })
+	i := slices.IndexFunc(t.Former, func(f formerName) bool {
+		_, listed := r.traced[f.Table]
+		return f.Excluded && !f.Released && r.staysExcluded(f.Table, listed)
+	})
 	if i < 0 {
 		return "", ""
 	}
-	cause = fmt.Sprintf("it may contain the rows of %s, which is excluded", t.Former[i].Table)
+	cause = fmt.Sprintf("it may contain the rows of the excluded table %s", t.Former[i].Table)
 	key := "table"
 	if r.db.Dialect().Connector == "mongodb" {
 		key = "collection"

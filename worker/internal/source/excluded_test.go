@@ -17,7 +17,7 @@ func (d *simDB) excludedBy(o *capture.Options) (all []capture.Excluded) {
 		d.identify(&e, t)
 		x := capture.Excluded{ID: simID(name), As: simID(name), Identity: e.Identity}
 		for _, c := range e.Columns {
-			if e.Identity == "" {
+			if e.Identity == "" || len(e.Partitions) > 0 {
 				x.Columns = append(x.Columns, c.Name)
 			}
 		}
@@ -62,6 +62,24 @@ func TestRenamedExcludedTableWaits(t *testing.T) {
 				r.expect("the events", r.ops("keys"), "")
 			})
 		}
+	}
+}
+
+func TestRemovingTheFormerNameOfAnExcludedTableShowsNothing(t *testing.T) {
+	for _, connector := range []string{"postgresql", "mysql"} {
+		simulateCase(t, connector, func(r *rig) {
+			r.runWithoutSecrets(connector)
+			r.owner.kill()
+			r.db.rename("secrets", "tokens")
+			r.options.Tables.Exclude = nil
+			r.start()
+			r.expectText(r.awaitNotice(kindSkipped).Repair, `table.exclude.list=public\.tokens`)
+			r.killAndStart()
+			r.awaitState("tokens", "skipped")
+			r.expect("the events", r.ops("tokens"), "")
+			r.snapshot("tokens")
+			r.awaitState("tokens", "streaming")
+		})
 	}
 }
 
@@ -115,6 +133,19 @@ func TestNewTableWaitsOnlyIfItHasTheColumnsOfAProtectedOne(t *testing.T) {
 	})
 }
 
+func TestACopyWaitsAlthoughTheExcludedColumnWasRenamedJustBefore(t *testing.T) {
+	simulateCase(t, "between two polls", func(r *rig) {
+		r.runWithoutBig("postgresql")
+		r.owner.kill()
+		r.db.renameBig("a", "large")
+		r.db.create("staged", true, 2)
+		r.db.renameBig("staged", "large")
+		r.start()
+		r.expectText(r.awaitNotice(kindSkipped).Repair, `public\.staged\.large`)
+		r.expect("revealed", r.sentBig("staged"), false)
+	})
+}
+
 func TestTableWaitsIfItsKeyIsExcluded(t *testing.T) {
 	simulateCase(t, "from the start", func(r *rig) {
 		r.incomplete = true
@@ -145,4 +176,36 @@ func TestRenamedTableWaitsForItsExcludedFields(t *testing.T) {
 		r.reconfigure(func(o *capture.Options) { o.ExcludedFields = []string{"public.a.login.password", "*.b.login.password"} })
 		r.awaitState("b", "streaming")
 	})
+}
+
+func TestChangingTheExcludedFieldsCopiesAgain(t *testing.T) {
+	simulateCase(t, "added and removed", func(r *rig) {
+		r.run()
+		r.reconfigure(func(o *capture.Options) { o.ExcludedFields = []string{"public.a.password"} })
+		r.await("the table is copied without the field", func() bool { return r.copies("a") == 2 })
+		r.reconfigure(func(o *capture.Options) { o.ExcludedFields = nil })
+		r.await("the table is copied with the field", func() bool { return r.copies("a") == 3 })
+	})
+}
+
+func TestAPartitionThatIsLoadedForAnExcludedTableWaits(t *testing.T) {
+	for _, c := range []struct{ table, column, state string }{
+		{"staged", "token", "skipped"}, {"secrets_2", "value", "skipped"}, {"colors", "value", "streaming"},
+	} {
+		simulateCase(t, c.table, func(r *rig) {
+			r.incomplete = true
+			r.db.connector = "postgresql"
+			r.db.create("secrets", true, 2)
+			r.db.renameBig("secrets", c.column)
+			r.db.alter("secrets", func(t *simTable) { t.partitions = []string{"partition"} })
+			r.options.Tables.Exclude = patterns("public.secrets")
+			r.run()
+			r.owner.kill()
+			r.db.create(c.table, true, 2)
+			r.db.renameBig(c.table, c.column)
+			r.start()
+			r.awaitState(c.table, c.state)
+			r.expect("nothing is sent", r.ops(c.table) == "", c.state == "skipped")
+		})
+	}
 }

@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -36,6 +37,8 @@ type Mirror struct {
 	folder folder
 	// converted reports whether this run has done all steps of a conversion but the last.
 	converted bool
+	// heldBack has the connectors that must not run, because they could not be told what this start hides. Only configure changes it.
+	heldBack []string
 }
 
 // discoverEvery is how often the sink looks for new topics.
@@ -102,7 +105,6 @@ func (m *Mirror) mirror(ctx context.Context, began time.Time, declared []declara
 	m.say("Watch the mirror: %s", n.URL())
 	m.sayVersions()
 	for _, d := range m.Databases {
-		d.dropSolvedFindings(saved.loaded)
 		if len(m.Databases) > 1 && len(d.Findings) > 0 {
 			m.say("%s:", d.Source.Shown)
 		}
@@ -149,12 +151,16 @@ func (m *Mirror) startNode(ctx context.Context, declared []declaration, onDemand
 
 // prepare sets the defaults, and puts the passwords where the sources find them.
 func (m *Mirror) prepare() error {
+	m.setDefaults()
+	return m.exportPasswords()
+}
+
+func (m *Mirror) setDefaults() {
 	m.Program = cmp.Or(m.Program, "sluice")
 	m.Every = cmp.Or(m.Every, 5*time.Second)
 	m.Settle = cmp.Or(m.Settle, 5*time.Second)
 	m.Settings.DataDir = filepath.Join(m.Data, "node")
 	m.Settings.LakeURL = cmp.Or(m.Settings.LakeURL, "file://"+filepath.ToSlash(filepath.Join(m.Data, "lake")))
-	return m.exportPasswords()
 }
 
 // serve runs the node with the mirror's connectors until work returns. The context of work ends with ctx, or when the node has failed.
@@ -164,9 +170,8 @@ func (m *Mirror) serve(ctx context.Context, n *node.Node, declared []declaration
 	life, stopLife := context.WithCancel(ctx)
 	defer stopLife()
 	var configured atomic.Bool
-	if saved.outdated { // The restored connectors lack the masks and exclusions of this start, and may begin by copying whole tables.
-		n.Withhold(func(ownership.TaskID) bool { return !configured.Load() })
-	}
+	// The stored connectors lack the masks and exclusions of this start, and may begin by copying whole tables.
+	n.Withhold(func(id ownership.TaskID) bool { return !configured.Load() || slices.Contains(m.heldBack, id.Connector) })
 	var g errgroup.Group
 	g.Go(func() error {
 		defer stopLife() // a node that fails ends the run
