@@ -4,13 +4,12 @@ import (
 	"context"
 
 	"sluice.io/sluice/api"
-	"sluice.io/sluice/connectors/cdc/formats"
 	"sluice.io/sluice/worker"
 )
 
 // serveErasures takes requests to erase rows. runErasures carries them out.
 func (n *Node) serveErasures() {
-	n.erasures = worker.NewErasures(worker.ErasureOptions{Connectors: n.connectors, Formats: formats.Default(), Node: n.o.Settings.NodeID,
+	n.erasures = worker.NewErasures(worker.ErasureOptions{Connectors: n.connectors, Formats: n.formats, Node: n.o.Settings.NodeID,
 		Sync: n.coord.Sync, Require: n.coord.Require, Logger: n.loggers.Logger("worker"), DataDir: n.o.Settings.DataDir, Crash: n.o.Crash,
 		FormerOwners: n.formerOwners})
 	n.api.Erase(api.Eraser{

@@ -24,6 +24,7 @@ import (
 	"sluice.io/sluice/api/loggers"
 	"sluice.io/sluice/cmd/sluice/internal/clusterstate"
 	"sluice.io/sluice/cmd/sluice/settings"
+	"sluice.io/sluice/connectors/cdc"
 	"sluice.io/sluice/connectors/cdc/formats"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta/rows"
@@ -78,6 +79,7 @@ type Node struct {
 	direct     *worker.DirectSources // nil: sources write to Kafka
 	connectors *worker.Connectors
 	erasures   *worker.Erasures
+	formats    *cdc.Registry // the worker adds the converters of schema registries
 	idle       *worker.IdleSources
 	letters    *worker.DeadLetters
 	missing    *worker.MissingFiles
@@ -235,6 +237,7 @@ func Start(ctx context.Context, o Options) (_ *Node, err error) {
 	if err != nil {
 		return nil, fmt.Errorf("register metrics: %w", err)
 	}
+	n.formats = formats.Default()
 	openLake := o.OpenLake
 	if openLake == nil {
 		openLake = stores.Open
@@ -243,7 +246,7 @@ func Start(ctx context.Context, o Options) (_ *Node, err error) {
 		openLake = openInFlight(openLake, o.Crash, n.log)
 	}
 	n.worker, err = worker.New(worker.Options{
-		Node: s.NodeID, Ownership: owner, Kafka: base, OpenLake: openLake, Formats: formats.Default(), Defaults: defaults.ForTasks(),
+		Node: s.NodeID, Ownership: owner, Kafka: base, OpenLake: openLake, Formats: n.formats, Defaults: defaults.ForTasks(),
 		DataDir: s.DataDir, MemoryLimit: s.MemoryLimit, Cache: n.lakes.cache, Grace: s.ShutdownTimeout / 2,
 		Logger: n.loggers.Logger("worker"), Registerer: n.metrics, Crash: o.Crash, Notices: n.coord.Board,
 		ErasureDue: func() { n.erasures.Wake() }, StallAfter: o.StallAfter, KeepVersionsFor: o.KeepVersionsFor,
