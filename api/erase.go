@@ -10,12 +10,14 @@ import (
 	"sluice.io/sluice/api/access"
 )
 
-// Erasure names rows to erase.
+// Erasure names rows or a column to erase.
 type Erasure struct {
 	// Table is the path of a silver table. Lake and TableID may be empty.
 	Table, Lake, TableID string
 	// Keys have the text of each key column.
 	Keys []map[string]string
+	// Column is the column whose values are erased, in place of Keys.
+	Column string
 	// By is the name of the caller, if it is known.
 	By string
 }
@@ -60,14 +62,17 @@ func erasureOf(r request) (Erasure, error) {
 	}
 	var body struct {
 		Keys    []map[string]any `json:"keys"`
+		Column  string           `json:"column"`
 		TableID string           `json:"table_id"`
 	}
 	dec := json.NewDecoder(bytes.NewReader(text))
 	dec.UseNumber()
 	dec.DisallowUnknownFields()
-	if err := dec.Decode(&body); err != nil || len(body.Keys) == 0 {
-		return e, fail(http.StatusBadRequest, `the body must list the keys of the rows, as in {"keys": [{"id": 7}, {"id": 8}]}`)
+	if err := dec.Decode(&body); err != nil || (len(body.Keys) == 0) == (body.Column == "") {
+		return e, fail(http.StatusBadRequest, `the body must list the keys of the rows, as in {"keys": [{"id": 7}, {"id": 8}]}, or name `+
+			`a column instead, as in {"column": "password"}`)
 	}
+	e.Column = body.Column
 	e.TableID = body.TableID
 	for i, key := range body.Keys {
 		texts := map[string]string{}

@@ -1225,9 +1225,9 @@ paths:
     post:
       operationId: eraseRows
       tags: [Erasure]
-      summary: Erase rows
+      summary: Erase rows or a column
       description: >-
-        Starts to erase rows of a silver table by key. The erasure continues after the request ends. Requires the admin role.
+        Starts to erase rows of a silver table by key, or a column. The erasure continues after the request ends. Requires the admin role.
       x-permission: admin
       parameters:
         - {$ref: '#/components/parameters/table'}
@@ -1241,8 +1241,10 @@ paths:
           application/json:
             schema:
               type: object
-              required: [keys]
               properties:
+                column:
+                  type: string
+                  description: The column whose values to erase, instead of `keys`.
                 keys:
                   type: array
                   minItems: 1
@@ -2762,6 +2764,7 @@ components:
         node: {type: string}
         updated_at: {type: string, format: date-time}
         keys: {type: integer}
+        column: {type: string}
         keys_not_found: {type: integer}
         keys_not_found_at:
           type: array

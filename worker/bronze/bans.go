@@ -23,6 +23,8 @@ import (
 type Bans struct {
 	keys   map[uint64][]keyBan
 	events map[uint64]bool
+	// columns do not keep records out, but some of their values.
+	columns []*ColumnBan
 }
 
 // keyBan bans the changes of a record key up to a time.
@@ -36,8 +38,10 @@ type keyBan struct {
 // storedBans is the object that an erasure leaves for a topic.
 type storedBans struct {
 	Version int      `json:"version"`
-	Keys    []keyBan `json:"keys"`
-	Events  []uint64 `json:"events"`
+	Keys    []keyBan `json:"keys,omitzero"`
+	Events  []uint64 `json:"events,omitzero"`
+	// Column is set in columnBanVersion, and the others are not.
+	Column *ColumnBan `json:"column,omitempty"`
 }
 
 const bansVersion = 1
@@ -152,7 +156,13 @@ func (c *banCache) load(ctx context.Context, lake store.Bucket, topic string) (*
 			return nil, fmt.Errorf("read what was erased from %s: %w", topic, err)
 		}
 		var s storedBans
-		if err := json.Unmarshal(data, &s); err != nil || s.Version != bansVersion {
+		err = json.Unmarshal(data, &s)
+		if err == nil && s.Version == columnBanVersion && s.Column != nil {
+			s.Column.object = info.Key
+			bans.columns = append(bans.columns, s.Column)
+			continue
+		}
+		if err != nil || s.Version != bansVersion {
 			return nil, fmt.Errorf("%s is damaged or of a later release, and without it erased rows could return: restore it or upgrade "+
 				"this node", info.Key)
 		}
@@ -186,7 +196,7 @@ func (p *Partition) banned(r *connectors.Record, made []connectors.Change, poiso
 // MayBeErased reports whether records of a topic with a record key may have been erased from a lake. The empty key stands for any.
 func MayBeErased(ctx context.Context, lake store.Bucket, topic, key string) (bool, error) {
 	bans, err := new(banCache).load(ctx, lake, topic)
-	if bans == nil {
+	if bans == nil || bans.Len() == 0 && len(bans.columns) > 0 {
 		return false, err
 	}
 	return key == "" || len(bans.events) > 0 || len(bans.keys[xxh3.HashString(key)]) > 0, nil

@@ -28,6 +28,8 @@ type Eraser struct {
 	// Clear are the columns that become NULL, and Mark is the one that becomes OpErased.
 	Clear []string
 	Mark  string
+	// Edit, if set, chooses the rows and their new values in place of Records. It gets all columns, and must not change its own results.
+	Edit func(batch arrow.Record) (Edits, error)
 	// Progress, if set, is called after each file with the bytes that are done and their total.
 	Progress func(done, total int64)
 }
@@ -78,6 +80,9 @@ func (e *Eraser) Erase(ctx context.Context, t *delta.Table) (erased int64, err e
 
 // Count returns the number of rows in a file that have the content of one of the records. The table need not have the file.
 func (e *Eraser) Count(ctx context.Context, s *delta.Snapshot, f *delta.Add) (n int64, err error) {
+	if e.Edit != nil {
+		return e.countEdits(ctx, s, f, false)
+	}
 	o := deltarows.Options{Columns: []string{"topic", "partition", "offset", e.Mark}, Files: []*delta.Add{f},
 		IncludeDeleted: true, Reuse: true}
 	for b, err := range deltarows.Scan(ctx, s, o) {
@@ -117,12 +122,17 @@ func (e *Eraser) rowsIn(rec arrow.Record) (at []int, err error) {
 
 // file replaces a file if necessary. It returns the number of erased rows, and the path of the file that has the rows now.
 func (e *Eraser) file(ctx context.Context, s *delta.Snapshot, f *delta.Add) (n int64, path string, err error) {
-	n, err = e.Count(ctx, s, f)
+	if e.Edit != nil {
+		n, err = e.countEdits(ctx, s, f, true)
+	} else {
+		n, err = e.Count(ctx, s, f)
+	}
 	if err != nil || n == 0 {
 		return 0, f.Path, err
 	}
+	n = 0
 	t, name := s.Table(), "part-"+uuid.NewString()+".parquet"
-	out, err := deltarows.WriteFile(ctx, s, name, s.Schema(), e.rows(ctx, s, f), deltarows.WriteOptions{})
+	out, err := deltarows.WriteFile(ctx, s, name, s.Schema(), e.rows(ctx, s, f, &n), deltarows.WriteOptions{})
 	if err != nil {
 		return 0, "", err
 	}
@@ -147,12 +157,13 @@ func (e *Eraser) file(ctx context.Context, s *delta.Snapshot, f *delta.Add) (n i
 }
 
 // rows yields the rows of a file as they are after the erasure. They are copied: a NULL over the old bytes would leave those to the writer.
-func (e *Eraser) rows(ctx context.Context, s *delta.Snapshot, f *delta.Add) iter.Seq2[arrow.Record, error] {
+// It adds the number of changed rows to changed.
+func (e *Eraser) rows(ctx context.Context, s *delta.Snapshot, f *delta.Add, changed *int64) iter.Seq2[arrow.Record, error] {
 	return func(yield func(arrow.Record, error) bool) {
 		for b, err := range deltarows.Scan(ctx, s, deltarows.Options{Files: []*delta.Add{f}, Parallel: 1, BatchRows: windowRows}) {
 			rec := b.Record
 			if err == nil {
-				rec, err = e.batch(rec)
+				rec, err = e.batch(rec, s.Schema(), changed)
 			}
 			if !yield(rec, err) || err != nil {
 				return
@@ -161,8 +172,17 @@ func (e *Eraser) rows(ctx context.Context, s *delta.Snapshot, f *delta.Add) iter
 	}
 }
 
-func (e *Eraser) batch(rec arrow.Record) (arrow.Record, error) {
+func (e *Eraser) batch(rec arrow.Record, s schema.Schema, changed *int64) (arrow.Record, error) {
+	if e.Edit != nil {
+		edits, err := e.Edit(rec)
+		if err != nil {
+			return nil, err
+		}
+		*changed += int64(len(edits))
+		return edits.apply(rec, s)
+	}
 	at, err := e.rowsIn(rec)
+	*changed += int64(len(at))
 	if err != nil || len(at) == 0 {
 		return rec, err
 	}

@@ -2,6 +2,7 @@ package bronze
 
 import (
 	"context"
+	"strings"
 
 	"github.com/zeebo/xxh3"
 
@@ -10,13 +11,15 @@ import (
 
 // HasErasures reports whether rows of a topic were ever erased from a lake.
 func HasErasures(ctx context.Context, lake store.Bucket, topic string) (bool, error) {
-	for _, err := range lake.List(ctx, bansFolder(topic), "") {
-		return err == nil, err
+	for info, err := range lake.List(ctx, bansFolder(topic), "") {
+		if err != nil || !strings.HasSuffix(info.Key, columnBanSuffix) {
+			return err == nil, err
+		}
 	}
 	return false, nil
 }
 
-// LoadBans returns the bans of a topic, or nil if none of its rows were erased.
+// LoadBans returns the bans of a topic, or nil if nothing was erased from it.
 func LoadBans(ctx context.Context, lake store.Bucket, topic string) (*Bans, error) {
 	return new(banCache).load(ctx, lake, topic)
 }

@@ -20,31 +20,60 @@ import (
 	"sluice.io/sluice/worker/silver"
 )
 
-// erasureCosts is what a user must know before an erasure.
-const erasureCosts = "Delete the rows in the source first: a later change or snapshot brings a row back.\nTime travel and change data " +
-	"feeds of these tables end before the erasure, and queries that run during it may fail.\nStreaming readers of bronze skip its commits, " +
-	"and keep what they have read; those of silver and gold must start again.\nKafka, backups and copies keep the values."
+// These texts are what a user must know before an erasure: rowCosts for rows, columnCosts for a column, and erasureCosts for both.
+const (
+	rowCosts     = "Delete the rows in the source first: a later change or snapshot brings a row back."
+	columnCosts  = "The column, or its mask, will then be NULL in every row, also after a rebuild and in all later changes."
+	erasureCosts = "Time travel and change data feeds of these tables end before the erasure, and queries that run during it may fail.\n" +
+		"Streaming readers of bronze skip its commits, and keep what they have read; those of silver and gold must start again.\n" +
+		"Kafka, backups and copies keep the values."
+)
+
+// eraseFlags say what to erase.
+type eraseFlags struct {
+	pairs, columns []string
+	file           string
+}
+
+// erasure is a request to erase something, and its description for the confirmation.
+type erasure struct {
+	body        map[string]any
+	what, costs string
+}
+
+// erasureOf returns the erasure that the flags of a command describe.
+func (a *app) erasureOf(cmd *cobra.Command, table string, f eraseFlags) (erasure, error) {
+	if len(f.columns) > 0 {
+		if len(f.columns) > 1 || f.columns[0] == "" || len(f.pairs) > 0 || f.file != "" {
+			return erasure{}, usagef("--column erases one column from all rows: give it once, with a name, and without --key or --keys")
+		}
+		return erasure{map[string]any{"column": f.columns[0]}, "all values of the column " + f.columns[0], columnCosts}, nil
+	}
+	reader := keyReader{columns: func() []string { return a.erasureColumns(cmd.Context(), table) }, warnings: a.Err}
+	keys, err := reader.read(f.pairs, f.file, cmd.InOrStdin())
+	return erasure{map[string]any{"keys": keys}, "the rows of " + plural(len(keys), "key"), rowCosts}, err
+}
 
 func (a *app) tableErase() *cobra.Command {
-	var pairs []string
-	var file string
+	var flags eraseFlags
 	var yes bool
 	c := &cobra.Command{
 		Use: "erase TABLE", Args: cobra.ExactArgs(1),
-		Short: "Permanently erase rows of a silver table from every file in the lake",
+		Short: "Permanently erase rows or a column of a silver table from every file in the lake",
 		Long: "Erase rows from a silver table and from everywhere else they are stored in the lake: the bronze tables and dead\n" +
 			"letters of its topics, other silver and history tables built from the same events, gold tables, and all old versions.\n" +
 			"Bronze keeps an empty row for each offset. Neither a rebuild nor a redelivered event restores an erased " +
-			"row.\n\n" + erasureCosts + "\n\n" +
+			"row.\n" + rowCosts + "\n\nWith --column, the values of one column are erased from the same places.\n" + columnCosts + "\n\n" +
+			erasureCosts + "\n\n" +
 			"The command shows its progress and prints a receipt. If you interrupt it, the cluster continues, even after a crash.",
 		Example: "  sluice table erase customers --key id=7 --yes\n" +
-			"  sluice table erase customers --keys people.csv --yes",
+			"  sluice table erase customers --keys people.csv --yes\n" +
+			"  sluice table erase customers --column password --yes",
 	}
 	client := a.client
 	c.RunE = func(cmd *cobra.Command, args []string) error {
 		ctx := cmd.Context()
-		reader := keyReader{columns: func() []string { return a.erasureColumns(ctx, args[0]) }, warnings: a.Err}
-		keys, err := reader.read(pairs, file, cmd.InOrStdin())
+		e, err := a.erasureOf(cmd, args[0], flags)
 		if err != nil {
 			return err
 		}
@@ -53,16 +82,16 @@ func (a *app) tableErase() *cobra.Command {
 			return err
 		}
 		if !yes {
-			return usagef("this permanently erases the rows of %s from %s, from bronze, and from the tables that are derived from them.\n%s\nAdd "+
-				"--yes to confirm", plural(len(keys), "key"), args[0], erasureCosts)
+			return usagef("this permanently erases %s from %s, from bronze, and from the tables that are derived from them.\n%s\n%s\nAdd "+
+				"--yes to confirm", e.what, args[0], e.costs, erasureCosts)
 		}
 		r, err := client()
 		if err != nil {
 			return err
 		}
 		receipt := &worker.Receipt{}
-		body := map[string]any{"keys": keys, "table_id": id}
-		if _, err := r.do(ctx, "POST", "/sluice/v1/tables/"+url.PathEscape(path)+"/erase", body, receipt); err != nil {
+		e.body["table_id"] = id
+		if _, err := r.do(ctx, "POST", "/sluice/v1/tables/"+url.PathEscape(path)+"/erase", e.body, receipt); err != nil {
 			return err
 		}
 		receipt, err = a.awaitErasure(ctx, r, receipt)
@@ -74,10 +103,11 @@ func (a *app) tableErase() *cobra.Command {
 		}
 		return errors.New("the erasure is incomplete: the receipt lists what it has not reached")
 	}
-	c.Flags().StringArrayVar(&pairs, "key", nil, "primary key of a row, as column=value; repeat for each key column and for each "+
+	c.Flags().StringArrayVar(&flags.pairs, "key", nil, "primary key of a row, as column=value; repeat for each key column and for each "+
 		"additional row")
-	c.Flags().StringVar(&file, "keys", "", "file with one key per line: CSV with a header, column=value, or JSON objects; - reads standard "+
+	c.Flags().StringVar(&flags.file, "keys", "", "file with one key per line: CSV with a header, column=value, or JSON objects; - reads standard "+
 		"input")
+	c.Flags().StringArrayVar(&flags.columns, "column", nil, "column whose values to erase from all rows; a dotted path names a nested member")
 	c.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
 	return c
 }
@@ -180,6 +210,9 @@ func (a *app) printReceipt(r *worker.Receipt) error {
 	if r.Keys > 0 {
 		fmt.Fprintf(a.Out, "; %s, %s", plural(r.Keys, "key"), plural(r.Records, "record"))
 	}
+	if r.Column != "" {
+		fmt.Fprintf(a.Out, "; column %s, %s", r.Column, plural(r.Records, "record"))
+	}
 	fmt.Fprintln(a.Out)
 	if text := cmp.Or(r.Problem, r.Step); text != "" {
 		fmt.Fprintln(a.Out, text)
@@ -236,9 +269,9 @@ func (a *app) tableErasures() *cobra.Command {
 		}
 		var rows [][]string
 		for _, x := range all {
-			rows = append(rows, []string{x.ID, x.Table, timeText(x.Requested), x.By, strconv.Itoa(x.Keys), x.State})
+			rows = append(rows, []string{x.ID, x.Table, timeText(x.Requested), x.By, strconv.Itoa(x.Keys), x.State, x.Column})
 		}
-		return a.columns([]string{"ERASURE", "TABLE", "REQUESTED", "BY", "KEYS", "STATE"}, rows)
+		return a.columns([]string{"ERASURE", "TABLE", "REQUESTED", "BY", "KEYS", "STATE", "COLUMN"}, rows)
 	}
 	return c
 }

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/apache/arrow/go/v17/arrow"
+
 	"sluice.io/sluice/connectors/delta"
 )
 
@@ -30,6 +32,9 @@ type Options struct {
 	Progress func(done, total int64)
 	// UserMetadata is stored in the commits.
 	UserMetadata string
+	// Edit, if set, returns a batch of rows with other values. The commit still declares no change of data, so it is only for erasures,
+	// which drop the table's history afterwards.
+	Edit func(arrow.Record) (arrow.Record, error)
 }
 
 func (o Options) withDefaults() Options {

@@ -161,6 +161,9 @@ func Rewrite(ctx context.Context, s *delta.Snapshot, b Bin, o Options) (*Rewritt
 	if tracking {
 		recs, write.RowIDs = trackedRows(ctx, s, b, cols, ids, &wrote), ids
 	}
+	if o.Edit != nil {
+		recs = edited(recs, o.Edit)
+	}
 	w.out, err = rows.WriteFile(ctx, s, name, sc, recs, write)
 	if err != nil {
 		return nil, err
@@ -201,6 +204,19 @@ func liveRows(ctx context.Context, s *delta.Snapshot, b Bin, cols []string, para
 			}
 			*n += batch.Record.NumRows()
 			if !yield(batch.Record, nil) {
+				return
+			}
+		}
+	}
+}
+
+func edited(recs iter.Seq2[arrow.Record, error], edit func(arrow.Record) (arrow.Record, error)) iter.Seq2[arrow.Record, error] {
+	return func(yield func(arrow.Record, error) bool) {
+		for rec, err := range recs {
+			if err == nil {
+				rec, err = edit(rec)
+			}
+			if !yield(rec, err) || err != nil {
 				return
 			}
 		}

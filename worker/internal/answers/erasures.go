@@ -61,7 +61,7 @@ type Erasures struct {
 func NewErasures(o ErasureOptions) *Erasures {
 	n := erasingNode{o}
 	return &Erasures{n, erase.New(erase.Options{Node: n, NodeID: o.Node, Cluster: o.Connectors.Cluster, Log: o.Logger, TempDir: o.DataDir,
-		FormerOwners: o.FormerOwners, Crash: o.Crash})}
+		Formats: o.Formats, FormerOwners: o.FormerOwners, Crash: o.Crash})}
 }
 
 // Run carries out erasures until ctx ends.
@@ -70,12 +70,14 @@ func (e *Erasures) Run(ctx context.Context) { e.eraser.Run(ctx) }
 // Wake makes Run look for erasures now.
 func (e *Erasures) Wake() { e.eraser.Wake() }
 
-// ErasureRequest names rows to erase.
+// ErasureRequest names rows or a column to erase.
 type ErasureRequest struct {
 	// Table is the path of a silver table. Lake, a URL, and TableID may be empty if only one lake has such a table.
 	Table, Lake, TableID string
 	// Keys have the text of each key column.
 	Keys []map[string]string
+	// Column is the column whose values are erased, in place of Keys.
+	Column string
 	// By names the caller, for the receipt.
 	By string
 }
@@ -95,6 +97,12 @@ func (e *Erasures) Request(ctx context.Context, r ErasureRequest) (*Receipt, err
 		return nil, class.Invalidf("%s is a read model of the event store %s, which would keep the events: use `sluice events erase %s TYPE ID`",
 			r.Table,
 			writer, writer)
+	}
+	if r.Column != "" {
+		if err := e.node.Require(ctx, class.UnkeyedErasureVersion); err != nil {
+			return nil, err
+		}
+		return e.eraser.RequestColumn(ctx, s, r.Column, r.By)
 	}
 	if err := e.node.Require(ctx, class.ErasureVersion); err != nil {
 		return nil, err

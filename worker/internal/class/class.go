@@ -31,6 +31,8 @@ const (
 	ErasureVersion = 6
 	// GenerationVersion is needed for generations in bronze. Older nodes would take their offsets for Kafka's.
 	GenerationVersion = 8
+	// UnkeyedErasureVersion is needed for an erasure that is not by key. Older nodes cannot apply its bans.
+	UnkeyedErasureVersion = 10
 )
 
 // Connector is a connector with a valid configuration.

@@ -12,6 +12,7 @@ import (
 	"sluice.io/sluice/connectors/cdc/formats"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/connectors/registry"
 	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/notice"
@@ -145,12 +146,21 @@ func (c *cluster) Reading(s *delta.Snapshot) (*config.Sink, connectors.Decoder, 
 	return cfg, dec, err
 }
 
+// testFormats are those of a node, with the converters of schema registries.
+var testFormats = func() *cdc.Registry {
+	all := formats.Default()
+	if err := registry.New().Register(all); err != nil {
+		panic(err)
+	}
+	return all
+}()
+
 func decoderOf(cfg *config.Sink) (connectors.Decoder, error) {
 	chain, err := cfg.Chain()
 	if err != nil {
 		return nil, err
 	}
-	dec, err := formats.Default().New(cfg.Format, cdc.OptionsOf(cfg))
+	dec, err := testFormats.New(cfg.Format, cdc.OptionsOf(cfg))
 	if err != nil {
 		return nil, err
 	}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/cdc"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/store"
@@ -38,6 +39,8 @@ type Options struct {
 	NodeID  string
 	Cluster class.Cluster
 	Log     *slog.Logger
+	// Formats has the decoders with which records are edited.
+	Formats *cdc.Registry
 	// FormerOwners waits until nodes that are cut off have stopped their tasks, and returns the fence against them. It may be nil.
 	FormerOwners func(context.Context) (ownership.Fence, error)
 	// TempDir is a directory for copies of key indexes while they are rewritten. It may be empty.
@@ -117,7 +120,7 @@ func RequestTidy(ctx context.Context, lake store.Bucket, connector, table string
 		return err
 	}
 	for _, id := range due {
-		if r, err := get[Receipt](ctx, lake, receiptFolder, id); err == nil && r.Table == table && r.Keys == 0 && r.Node == "" {
+		if r, err := get[Receipt](ctx, lake, receiptFolder, id); err == nil && r.Table == table && r.tidies() && r.Node == "" {
 			return nil
 		}
 	}
@@ -129,6 +132,9 @@ func RequestTidy(ctx context.Context, lake store.Bucket, connector, table string
 func (o *order) place(ctx context.Context, lake store.Bucket) error {
 	now, r := time.Now().UTC(), &o.Receipt
 	o.Version = formatVersion
+	if r.Keys == 0 && !r.tidies() {
+		o.Version = unkeyedVersion
+	}
 	r.Version = formatVersion
 	r.ID = newID(now)
 	r.State = Running
@@ -201,7 +207,7 @@ func (e *Eraser) runDue(ctx context.Context, lake store.Bucket) (left bool, err 
 		jobs = append(jobs, &job{Eraser: e, lake: lake, id: id, receipt: *r})
 	}
 	for _, j := range jobs {
-		tidies, table := j.receipt.Keys == 0, lake.URL()+"/"+j.receipt.Table
+		tidies, table := j.receipt.tidies(), lake.URL()+"/"+j.receipt.Table
 		if tidies && time.Since(e.tidied[table]) < tidyEvery || !j.attempt(ctx) {
 			left = true
 		} else if tidies {
@@ -228,6 +234,7 @@ type job struct {
 	order *order
 	// letters is the table of dead letters, to which any task may write. It is nil if there is none.
 	letters *delta.Table
+	scope   *scope
 
 	mu      sync.Mutex
 	receipt Receipt
@@ -260,7 +267,7 @@ func (j *job) attempt(ctx context.Context) bool {
 				r.State, r.Problem = Waiting, err.Error()
 			} else if f := j.order.Found; f != nil && len(f.Missed) > 0 {
 				r.State = Incomplete
-				r.Problem = "the rows may remain in " + strings.Join(f.Missed, "; and in ")
+				r.Problem = "the " + j.receipt.subject() + " may remain in " + strings.Join(f.Missed, "; and in ")
 			}
 		})
 		err = errors.Join(err, j.save(ctx))
@@ -327,6 +334,14 @@ func (j *job) progress(done, total int64) {
 		r.State = Running
 		r.Problem = ""
 	})
+}
+
+// subject returns the word for what is erased.
+func (r *Receipt) subject() string {
+	if r.Column != "" {
+		return "values"
+	}
+	return "rows"
 }
 
 func (r *Receipt) ended() bool { return r.State == Done || r.State == Refused || r.State == Incomplete }

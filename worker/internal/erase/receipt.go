@@ -13,6 +13,7 @@ import (
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/lakenames"
 	"sluice.io/sluice/worker/bronze"
+	"sluice.io/sluice/worker/internal/scrub"
 	"sluice.io/sluice/worker/silver/fold"
 )
 
@@ -45,6 +46,8 @@ type Receipt struct {
 	Node    string    `json:"node,omitempty"`
 	Updated time.Time `json:"updated_at"`
 
+	// Column is the column whose values are erased. It is empty if rows are erased.
+	Column string `json:"column,omitempty"`
 	// Keys counts the keys that were given, and NotFound those without a row or an event. Records counts the Kafka records of the rows.
 	Keys     int `json:"keys"`
 	NotFound int `json:"keys_not_found"`
@@ -70,6 +73,9 @@ type Cleaned struct {
 	FirstVersion int64 `json:"first_version"`
 }
 
+// tidies reports whether the erasure only removes rows that are deleted already.
+func (r *Receipt) tidies() bool { return r.Keys == 0 && r.Column == "" }
+
 func (r *Receipt) finished(path string) bool {
 	return slices.ContainsFunc(r.Tables, func(c Cleaned) bool { return c.Path == path })
 }
@@ -89,8 +95,7 @@ type order struct {
 	Version int `json:"version"`
 	// Receipt is the first one.
 	Receipt Receipt `json:"receipt"`
-	// Keys are those of the rows to erase from Receipt.Table, as they were given. Without any, the table is tidied: it loses the rows that
-	// are deleted already.
+	// Keys are those of the rows to erase from Receipt.Table, as they were given. Without any, the Receipt says what to erase.
 	Keys []fold.Hash `json:"keys,omitempty"`
 	// Found is the result of the search. It is stored before anything is changed, since it cannot be found again.
 	Found *found `json:"found,omitempty"`
@@ -120,10 +125,19 @@ type found struct {
 	Missed []string `json:"missed,omitempty"`
 	// Repeat reports that earlier erasures have left nothing to do. Nodes that do not know this field go through all steps again.
 	Repeat bool `json:"repeat,omitempty"`
+
+	// Column is what the erasure of a column removes, and Edited the number of records that have it.
+	Column *scrub.Column `json:"column,omitempty"`
+	Edited int           `json:"edited,omitempty"`
+	// Rebuild are the silver tables that lose the column by a rebuild.
+	Rebuild []string `json:"rebuild,omitempty"`
 }
 
 const (
 	formatVersion = 1
+	// unkeyedVersion is that of an order that is not by key, which earlier releases would take for one that tidies a table.
+	unkeyedVersion = 2
+
 	receiptFolder = lakenames.ErasureReceipts
 	orderFolder   = lakenames.ErasuresDue
 	keysFolder    = lakenames.ErasureKeys
@@ -152,7 +166,7 @@ func get[T any](ctx context.Context, lake store.Bucket, folder, id string) (*T, 
 	}
 	var head struct{ Version int }
 	v := new(T)
-	if json.Unmarshal(data, &head) != nil || head.Version != formatVersion || json.Unmarshal(data, v) != nil {
+	if json.Unmarshal(data, &head) != nil || head.Version < formatVersion || head.Version > unkeyedVersion || json.Unmarshal(data, v) != nil {
 		return nil, fmt.Errorf("%s%s.json is damaged or was written by a newer release", folder, id)
 	}
 	return v, nil

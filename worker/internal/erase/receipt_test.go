@@ -42,11 +42,11 @@ func TestStoredOrder(t *testing.T) {
 	if text, err := json.Marshal(o); string(text) != stored || !o.Found.hasEvent("t-0-5") || o.Found.hasEvent("t-0-6") {
 		t.Errorf("%s, %v", text, err)
 	}
-	if err := lake.Put(t.Context(), "_sluice/erasures/due/2.json", []byte(`{"version":2}`)); err != nil {
+	if err := lake.Put(t.Context(), "_sluice/erasures/due/2.json", []byte(`{"version":3}`)); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := get[order](t.Context(), lake, orderFolder, "2"); err == nil || !strings.Contains(err.Error(), "newer release") {
-		t.Errorf("an order of version 2: %v", err)
+		t.Errorf("an order of version 3: %v", err)
 	}
 }
 

@@ -39,12 +39,17 @@ func (j *job) findScope(ctx context.Context) (*scope, error) {
 	if err != nil {
 		return nil, err
 	}
-	if len(j.order.Keys) > 0 {
-		if err := sc.addFed(ctx, j, all); err != nil {
-			return nil, err
-		}
-	} else if t := all[j.receipt.Table]; t != nil {
-		sc.silver = append(sc.silver, t)
+	own := all[j.receipt.Table]
+	if !j.receipt.tidies() {
+		err = sc.addFed(ctx, j, all)
+	} else if own != nil {
+		sc.silver = append(sc.silver, own)
+	}
+	if err == nil && j.receipt.Column != "" {
+		err = sc.keepOwnTopics(ctx, j.Node, own)
+	}
+	if err != nil {
+		return nil, err
 	}
 	sc.addGold(all)
 	return sc, nil
@@ -185,4 +190,38 @@ func overlap[T comparable](a, b []T) bool {
 func has[K comparable, V any](m map[K]V, k K) bool {
 	_, ok := m[k]
 	return ok
+}
+
+// keepOwnTopics leaves out the topics that only share a bronze table or a task with those of a silver table, and the tables that are
+// made of them. Their events may have columns with the same names.
+func (sc *scope) keepOwnTopics(ctx context.Context, node Node, own *delta.Table) error {
+	if own == nil {
+		return nil
+	}
+	all := sc.topics
+	ours, err := madeOf(ctx, own)
+	if err != nil || len(ours) == 0 || !isSubset(ours, all) {
+		return err
+	}
+	cfg, _, err := node.Reading(own.Cached())
+	if err != nil {
+		return err
+	}
+	sc.topics = slices.DeleteFunc(slices.Clone(all), func(topic string) bool {
+		willFeed := cfg.Reads(topic) && cfg.SilverTable(topic) == own.Path()
+		return !slices.Contains(ours, topic) && !sc.isFormerTopic(topic) && !willFeed
+	})
+	sc.bronze = slices.DeleteFunc(sc.bronze, func(t *delta.Table) bool { return !overlap(bronze.Topics(t.Cached()), sc.topics) })
+	var related []*delta.Table
+	for _, t := range sc.silver {
+		theirs, err := madeOf(ctx, t)
+		if err != nil {
+			return err
+		}
+		if len(theirs) == 0 || overlap(theirs, sc.topics) {
+			related = append(related, t)
+		}
+	}
+	sc.silver = related
+	return nil
 }

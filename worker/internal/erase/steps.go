@@ -37,8 +37,13 @@ func (j *job) run(ctx context.Context) (err error) {
 		return err
 	}
 	j.letters = sc.letters
-	if len(j.order.Keys) > 0 && j.order.Found == nil {
-		j.order.Found, err = j.search(ctx, sc)
+	j.scope = sc
+	if !j.receipt.tidies() && j.order.Found == nil {
+		search := j.search
+		if j.receipt.Column != "" {
+			search = j.searchColumn
+		}
+		j.order.Found, err = search(ctx, sc)
 		if err != nil {
 			return err
 		}
@@ -50,6 +55,11 @@ func (j *job) run(ctx context.Context) (err error) {
 	j.describe(sc)
 	if j.order.Found != nil && j.order.Found.Repeat {
 		return nil
+	}
+	if j.receipt.Column != "" {
+		if err := j.banColumn(ctx, sc); err != nil {
+			return err
+		}
 	}
 	steps := []struct {
 		kind   string
@@ -80,7 +90,10 @@ func (j *job) run(ctx context.Context) (err error) {
 			j.Crash("erase-" + step.kind)
 		}
 	}
-	return j.removeLeftovers(began)
+	if err := j.removeLeftovers(began); err != nil || j.receipt.Column == "" {
+		return err
+	}
+	return j.saveColumnBans(ctx, sc, true)
 }
 
 // removeLeftovers removes, on a disk, the half-written files that killed processes have left in the tables before a time.
@@ -104,7 +117,7 @@ func (j *job) describe(sc *scope) {
 	j.update(func(r *Receipt) { r.NotReached = []string{} })
 	if f := j.order.Found; f != nil {
 		j.update(func(r *Receipt) {
-			r.Records = f.Records.Len()
+			r.Records = f.Records.Len() + f.Edited
 			r.NotFound = f.NotFound
 			r.NotFoundAt = f.NotFoundAt
 			r.Live = f.Live
@@ -119,15 +132,30 @@ func (j *job) describe(sc *scope) {
 		if f.Moved > 0 {
 			j.cannotReach("the later events of %d rows whose key was changed, which still contain the old key: erase the newest key, too", f.Moved)
 		}
-		j.cannotReach("the source database, where you must delete the rows yourself. If their changes passed through Kafka (%s, and any "+
-			"dead-letter topic), it keeps them until retention or compaction removes them", strings.Join(sc.topics, ", "))
-		if f.Unknown > 0 {
-			j.cannotReach("%d dead letters of these topics whose key cannot be read, and which may contain the rows", f.Unknown)
-		}
+		j.describeSources(sc, f)
 	}
 	j.cannotReach("backups, copies and other lakes, and deleted objects in a bucket with versioning")
 	for _, table := range sc.unread {
 		j.cannotReach("%s", table)
+	}
+}
+
+// describeSources notes what the erasure cannot reach in front of bronze, or cannot read there.
+func (j *job) describeSources(sc *scope, f *found) {
+	topics := strings.Join(sc.topics, ", ")
+	if f.Column != nil {
+		j.cannotReach("the source database, and Kafka if the values passed through it (%s, and any dead-letter topic)", topics)
+		j.cannotReach("copies of the values in other columns, including those that were computed from them")
+	} else {
+		j.cannotReach("the source database, where you must delete the rows yourself. If their changes passed through Kafka (%s, and any "+
+			"dead-letter topic), it keeps them until retention or compaction removes them", topics)
+	}
+	switch {
+	case f.Unknown == 0:
+	case j.receipt.Keys > 0:
+		j.cannotReach("%d dead letters of these topics whose key cannot be read, and which may contain the rows", f.Unknown)
+	default:
+		j.cannotReach("%d records in bronze that cannot be decoded, and which may contain the %s", f.Unknown, j.receipt.subject())
 	}
 }
 
@@ -136,17 +164,34 @@ func (j *job) cannotReach(format string, args ...any) {
 }
 
 func (j *job) cleanBronze(ctx context.Context, t *delta.Table, c *Cleaned) error {
-	return j.cleanRecords(ctx, t, bronze.NewEraser(j.order.Found.Records), c)
+	if j.receipt.Keys > 0 {
+		return j.cleanRecords(ctx, t, bronze.NewEraser(j.order.Found.Records), c)
+	}
+	s, err := j.newScrubber(ctx, j.scope)
+	if err != nil {
+		return err
+	}
+	return j.cleanRecords(ctx, t, bronze.NewEditor(s, j.scope.topics, j.withoutColumn(s)), c)
 }
 
 func (j *job) cleanLetters(ctx context.Context, t *delta.Table, c *Cleaned) error {
-	return j.cleanRecords(ctx, t, &bronze.Eraser{Records: j.order.Found.Records, Mark: "error_class",
-		Clear: []string{"kafka_key", "kafka_value", "headers", "reason"}}, c)
+	if j.receipt.Keys > 0 {
+		return j.cleanRecords(ctx, t, lettersEraser(j.order.Found.Records), c)
+	}
+	s, err := j.newScrubber(ctx, j.scope)
+	if err != nil {
+		return err
+	}
+	return j.cleanRecords(ctx, t, editLetters(j.scope.topics, j.letterWithoutColumn(s)), c)
+}
+
+func lettersEraser(records bronze.Records) *bronze.Eraser {
+	return &bronze.Eraser{Records: records, Mark: "error_class", Clear: []string{"kafka_key", "kafka_value", "headers", "reason"}}
 }
 
 // cleanRecords erases the records in an append-only table.
 func (j *job) cleanRecords(ctx context.Context, t *delta.Table, e *bronze.Eraser, c *Cleaned) (err error) {
-	if e.Records.Len() == 0 && !j.order.Found.Expired { // files that have expired may have the rows' events
+	if e.Edit == nil && e.Records.Len() == 0 && !j.order.Found.Expired { // files that have expired may have the rows' events
 		return nil
 	}
 	j.step("rewriting %s", t.Path())
@@ -165,9 +210,12 @@ func (j *job) cleanRecords(ctx context.Context, t *delta.Table, e *bronze.Eraser
 // cleanSilver deletes the rows from a silver table, its state and its key index, and drops its history.
 func (j *job) cleanSilver(ctx context.Context, t *delta.Table, c *Cleaned) error {
 	var err error
-	if j.order.Found == nil {
+	switch {
+	case j.receipt.tidies():
 		err = j.purgeDeleted(ctx, t)
-	} else {
+	case j.receipt.Column != "":
+		c.Rows, err = j.eraseColumn(ctx, t)
+	default:
 		c.Rows, err = j.eraseRows(ctx, t)
 	}
 	if err != nil {
@@ -207,12 +255,7 @@ func (j *job) eraseRows(ctx context.Context, t *delta.Table) (n int64, err error
 // purgeDeleted rewrites the files of a silver table that have deleted rows. An event store forgets by rebuilding a history, so it waits
 // for that.
 func (j *job) purgeDeleted(ctx context.Context, t *delta.Table) error {
-	j.step("waiting for the rebuild of %s", t.Path())
-	err := j.await(ctx, j.receipt.Connector, t, func() (bool, error) {
-		stored, err := lifecycle.Read(ctx, j.lake, t.Path())
-		return !stored.Rebuilds(), err
-	})
-	if err != nil {
+	if err := j.awaitRebuild(ctx, j.receipt.Connector, t); err != nil {
 		return err
 	}
 	j.step("rewriting %s", t.Path())
@@ -220,6 +263,14 @@ func (j *job) purgeDeleted(ctx context.Context, t *delta.Table) error {
 		return err
 	}
 	return admin.PurgeDeleted(ctx, t, j.progress)
+}
+
+func (j *job) awaitRebuild(ctx context.Context, connector string, t *delta.Table) error {
+	j.step("waiting for the rebuild of %s", t.Path())
+	return j.await(ctx, connector, t, func() (bool, error) {
+		stored, err := lifecycle.Read(ctx, j.lake, t.Path())
+		return !stored.Rebuilds(), err
+	})
 }
 
 // renewOwner makes sure that the owner of a silver table has nothing that it read before bronze was cleaned: neither in memory, nor in the

@@ -16,6 +16,7 @@ import (
 	"sluice.io/sluice/worker/commit"
 	"sluice.io/sluice/worker/deadletter"
 	"sluice.io/sluice/worker/gold"
+	"sluice.io/sluice/worker/internal/scrub"
 	"sluice.io/sluice/worker/silver"
 )
 
@@ -35,6 +36,7 @@ func (w *world) startAppending(ctx context.Context, cfg *config.Sink, topic, top
 		MaxBytes: 1 << 20, Bucket: w.lake, Path: cfg.BronzeTable(topic), Tables: tables,
 		Due:         func(first time.Time) time.Time { return first },
 		NewDecoder:  func() (connectors.Decoder, error) { return decoderOf(cfg.For(topic)) },
+		NewScrubber: func() (*scrub.Scrubber, error) { return scrub.New(testFormats, cfg.For(topic)) },
 		DeadLetters: deadletter.New(deadletter.Options{Connector: cfg.Name, Bucket: w.lake, Tables: tables}),
 		Mirror:      func(_ string, next map[int32]int64) { r.committed <- next }})
 	ctx, cancel := context.WithCancel(ctx)

@@ -17,6 +17,7 @@ import (
 	"sluice.io/sluice/worker/commit"
 	"sluice.io/sluice/worker/internal/letters"
 	"sluice.io/sluice/worker/internal/pipe"
+	"sluice.io/sluice/worker/internal/scrub"
 	"sluice.io/sluice/worker/internal/watchdog"
 )
 
@@ -96,6 +97,7 @@ func (gs *groups) Join(u *TaskRun, cfg *config.Sink, client *kafka.Client, topic
 		Connector: cfg.Name, Topic: topic.Name, TopicID: topic.ID, Interval: cfg.CommitInterval, MaxBytes: cfg.CommitMaxBytes,
 		Bucket: lake, Path: path, Tables: gs.rt.Tables, Process: process, Writer: gs.rt.Writer,
 		NewDecoder:   func() (connectors.Decoder, error) { return u.Decoder(cfg) },
+		NewScrubber:  func() (*scrub.Scrubber, error) { return scrub.New(gs.rt.Options.Formats, cfg) },
 		FailOnPoison: cfg.ErrorsTolerance == "none",
 		Skips: func(ctx context.Context, r *connectors.Record) (bool, error) {
 			l, err := gs.rt.Letters.Books.Of(lake).Read(ctx, cfg.Name, time.Now())

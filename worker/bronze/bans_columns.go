@@ -1,0 +1,90 @@
+package bronze
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strings"
+
+	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/worker/commit"
+	"sluice.io/sluice/worker/internal/scrub"
+)
+
+// ColumnBan keeps the values of an erased column out of the records of a topic.
+type ColumnBan struct {
+	scrub.Column
+	// Finished reports whether the erasure has also removed the values that were stored before.
+	Finished bool `json:"finished,omitempty"`
+	// object is the key under which it is stored.
+	object string
+}
+
+const (
+	// columnBanVersion is that of a storedBans with a column. Earlier releases refuse it, and so cannot store the values again.
+	columnBanVersion = 2
+	columnBanSuffix  = ".column.json"
+)
+
+// Save stores the ban of an erasure for a topic. Partitions that join an Appender afterwards apply it.
+func (b *ColumnBan) Save(ctx context.Context, lake store.Bucket, topic, name string) error {
+	data, err := json.Marshal(storedBans{Version: columnBanVersion, Column: b})
+	if err == nil {
+		err = lake.Put(ctx, bansFolder(topic)+name+columnBanSuffix, data)
+	}
+	if err != nil {
+		return fmt.Errorf("record the column that was erased from %s: %w", topic, err)
+	}
+	return nil
+}
+
+// Columns returns the bans of columns, oldest first. b may be nil.
+func (b *Bans) Columns() []*ColumnBan {
+	if b == nil {
+		return nil
+	}
+	return b.columns
+}
+
+// newScrubber returns what a partition needs to apply some bans, or nil if they have no columns.
+func (a *Appender) newScrubber(bans *Bans) (*scrub.Scrubber, error) {
+	if len(bans.Columns()) == 0 {
+		return nil, nil
+	}
+	if a.o.NewScrubber == nil {
+		return nil, commit.Permanent(fmt.Errorf("a column of %s was erased, and this writer cannot keep it out of bronze", a.o.Topic))
+	}
+	return a.o.NewScrubber()
+}
+
+// withoutErasedColumns returns a record as it may be stored. A banned record is returned in the form in which its ban recognizes it,
+// which has the columns that were erased after that ban.
+func (p *Partition) withoutErasedColumns(rec *connectors.Record) (*connectors.Record, error) {
+	for _, ban := range p.bans.Columns() {
+		clean, err := p.scrubber.Without(rec, &ban.Column)
+		switch {
+		case errors.Is(err, scrub.ErrKey):
+			return nil, commit.Permanent(fmt.Errorf("the key of %s contains the column %s, which was erased: change the key in the source, or "+
+				"delete %s from the lake to store the column again, and restart the task", rec.EventID(), strings.Join(ban.Names, " or "), ban.object))
+		case errors.Is(err, scrub.ErrNeeded):
+			clean = scrub.Removed(rec)
+		case err != nil:
+			return nil, commit.Retry(fmt.Errorf("decode %s: %w", rec.EventID(), err))
+		}
+		if clean != rec && len(p.bans.events) > 0 && p.isBanned(rec) {
+			break
+		}
+		rec = clean
+	}
+	return rec, nil
+}
+
+// isBanned is like banned for a record that is not decoded yet.
+func (p *Partition) isBanned(rec *connectors.Record) bool {
+	rec.JoinValue()
+	changes, err := p.dec.Decode(nil, rec)
+	poison, isPoison := connectors.IsPoison(err)
+	return (err == nil || isPoison) && p.banned(rec, changes, poison)
+}

@@ -1,0 +1,261 @@
+package erase
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/worker/bronze"
+	"sluice.io/sluice/worker/deadletter"
+	"sluice.io/sluice/worker/internal/class"
+	"sluice.io/sluice/worker/internal/lifecycle"
+	"sluice.io/sluice/worker/internal/scrub"
+	"sluice.io/sluice/worker/silver"
+	"sluice.io/sluice/worker/silver/admin"
+	"sluice.io/sluice/worker/silver/evolve"
+	"sluice.io/sluice/worker/silver/table"
+)
+
+// RequestColumn stores the order to erase the values of a column of a silver table, which Run then carries out. It is like Request.
+func (e *Eraser) RequestColumn(ctx context.Context, s *delta.Snapshot, column, by string) (*Receipt, error) {
+	t := s.Table()
+	if evolve.Reserved(column) && s.Schema().Index(evolve.EscapeName(column)) < 0 {
+		return nil, class.Invalidf("%s is maintained by Sluice and cannot be erased: specify a column of the source", column)
+	}
+	cfg, _, err := e.Node.Reading(s)
+	if err != nil {
+		return nil, err
+	}
+	if err := checkUnused(s, cfg, &scrub.Column{Names: []string{column}}); err != nil {
+		return nil, class.Invalidf("%w", err)
+	}
+	writer, _, err := silver.Feeds(s)
+	if err != nil {
+		return nil, err
+	}
+	o := &order{Receipt: Receipt{Table: t.Path(), Connector: writer, By: by, Column: column}}
+	if err := o.place(ctx, t.Bucket()); err != nil {
+		return nil, err
+	}
+	e.Wake()
+	return &o.Receipt, nil
+}
+
+func keysOf(s *delta.Snapshot) []string {
+	text, _ := s.Property(table.PropKeys)
+	keys, _ := table.DecodeKeys(text) // a table without the property has no key
+	return keys
+}
+
+// checkUnused returns an error if a silver table or its configuration needs the values of a column.
+func checkUnused(s *delta.Snapshot, cfg *config.Sink, c *scrub.Column) error {
+	path, keys := s.Table().Path(), keysOf(s)
+	if i := slices.IndexFunc(keys, func(key string) bool { return c.Touches(key, nil) }); i >= 0 {
+		return fmt.Errorf("%s is part of the key of %s, so its rows could not be told apart without it; nothing was erased. Erase the rows "+
+			"with --key, or give the table another key with silver.keys and rebuild it first", keys[i], path)
+	}
+	uses := [][2]string{
+		{"silver.partition.by", strings.Join(slices.Concat(cfg.SilverPartitionBy, s.Metadata.PartitionColumns), ",")},
+		{"silver.keys", strings.Join(cfg.SilverKeys, ",")},
+		{"silver.sequence.by", strings.Join(cfg.SilverSequenceBy, ",")},
+		{"silver.retention.column", cfg.Raw["silver.retention.column"]},
+		{"silver.filter", cfg.SilverFilter},
+		{"silver.columns.computed", cfg.SilverColumnsComputed},
+	}
+	for _, name := range c.Names {
+		last := name[strings.LastIndexByte(name, '.')+1:]
+		word := regexp.MustCompile(`(?i)(^|[^\pL\d_])` + regexp.QuoteMeta(strings.ToValidUTF8(last, "")) + `($|[^\pL\d_])`)
+		for _, use := range uses {
+			if word.MatchString(use[1]) {
+				return fmt.Errorf("%s of %s uses %s, which would be NULL; nothing was erased. Change that property of the connector %s and "+
+					"rebuild the table first", use[0], path, name, cfg.Name)
+			}
+		}
+	}
+	return nil
+}
+
+// banColumn keeps the column out of new records. When it returns, no appender can commit a value any more.
+func (j *job) banColumn(ctx context.Context, sc *scope) error {
+	if len(j.receipt.Tables) > 0 {
+		return nil
+	}
+	j.step("keeping %s out of new records", j.receipt.Column)
+	if err := j.saveColumnBans(ctx, sc, false); err != nil {
+		return err
+	}
+	j.Crash("erase-banned")
+	return j.restartAppenders(ctx, sc)
+}
+
+func (j *job) saveColumnBans(ctx context.Context, sc *scope, finished bool) error {
+	ban := bronze.ColumnBan{Column: *j.order.Found.Column, Finished: finished}
+	for _, topic := range sc.topics {
+		if err := ban.Save(ctx, j.lake, topic, j.id); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// newScrubber returns the Scrubber for the records of a scope.
+func (j *job) newScrubber(ctx context.Context, sc *scope) (*scrub.Scrubber, error) {
+	if len(sc.silver) == 0 {
+		return nil, fmt.Errorf("there is no longer a table %s, whose connector says how to read its records: create the connector again",
+			j.receipt.Table)
+	}
+	own := max(0, slices.IndexFunc(sc.silver, func(t *delta.Table) bool { return t.Path() == j.receipt.Table }))
+	cfg, _, err := j.Node.Reading(sc.silver[own].Cached())
+	if err != nil {
+		return nil, err
+	}
+	s, err := scrub.New(j.Formats, cfg)
+	if err != nil {
+		return nil, err
+	}
+	s.AwaitSchemas(ctx)
+	return s, nil
+}
+
+// withoutColumn returns the edit that removes the column from records.
+func (j *job) withoutColumn(s *scrub.Scrubber) bronze.RecordEdit {
+	return func(r *connectors.Record, _ bool) (*connectors.Record, error) {
+		out, err := s.Without(r, j.order.Found.Column)
+		if errors.Is(err, scrub.ErrKey) || errors.Is(err, scrub.ErrNeeded) { // it has arrived since the search, and stays in Kafka
+			return scrub.Removed(r), nil
+		}
+		return out, err
+	}
+}
+
+// removedReason replaces the reason of a dead letter, which may quote the values.
+const removedReason = "the reason was removed, because it may have quoted erased values"
+
+// editLetters returns an Eraser for the dead letters that passes the records of some topics to edit.
+func editLetters(topics []string, edit bronze.RecordEdit) *bronze.Eraser {
+	e := lettersEraser(nil)
+	e.EditRows(deadletter.Schema(), func(at func(string) connectors.Value) (map[string]connectors.Value, error) {
+		if !slices.Contains(topics, at("topic").Str) || at("kafka_value").State != connectors.Present {
+			return nil, nil
+		}
+		old := letterRecord(at)
+		now, err := edit(old, false)
+		switch {
+		case err != nil || now == old:
+			return nil, err
+		case now == nil:
+			return e.Erased(), nil
+		}
+		return letterValues(now), nil
+	})
+	return e
+}
+
+// letterRecord returns the record of a dead letter, given a function that returns its columns.
+func letterRecord(at func(column string) connectors.Value) *connectors.Record {
+	r := &connectors.Record{Topic: strings.Clone(at("topic").Str), Partition: int32(at("partition").Int), Offset: at("offset").Int,
+		TimestampMs: at("kafka_timestamp").Int / 1000, Value: []byte(at("kafka_value").Str)}
+	if key := at("kafka_key"); key.State == connectors.Present {
+		r.Key = []byte(key.Str)
+	}
+	for _, h := range at("headers").Kids() {
+		header := connectors.Header{Key: h.Kids()[0].Str}
+		if value := h.Kids()[1]; value.State == connectors.Present {
+			header.Value = []byte(value.Str)
+		}
+		r.Headers = append(r.Headers, header)
+	}
+	return r
+}
+
+// letterValues returns the columns of a dead letter whose record was edited.
+func letterValues(r *connectors.Record) map[string]connectors.Value {
+	var headers []connectors.Value
+	for _, h := range r.Headers {
+		value := connectors.NullValue()
+		if h.Value != nil {
+			value = connectors.Bytes(string(h.Value))
+		}
+		headers = append(headers, connectors.Nested(schema.Struct, []connectors.Value{connectors.Text(h.Key), value}))
+	}
+	return map[string]connectors.Value{"kafka_value": connectors.Bytes(string(r.Value)), "reason": connectors.Text(removedReason),
+		"headers": connectors.Nested(schema.Array, headers)}
+}
+
+// letterWithoutColumn is withoutColumn for dead letters. They are stored without their schemas, so binary data that the registry does not
+// explain any more is removed. Bronze has the record too.
+func (j *job) letterWithoutColumn(s *scrub.Scrubber) bronze.RecordEdit {
+	edit := j.withoutColumn(s)
+	return func(r *connectors.Record, _ bool) (*connectors.Record, error) {
+		changes, err := s.Decode(r)
+		if err != nil {
+			return nil, err
+		}
+		if len(changes) == 0 && scrub.IsOpaque(r) {
+			return scrub.Removed(r), nil
+		}
+		return edit(r, false)
+	}
+}
+
+// maxRounds limits how often a table is searched again because its owner has moved values between rows and pending events.
+const maxRounds = 10
+
+// eraseColumn removes the column's values from a silver table and its state, and returns the number of rows that had one.
+func (j *job) eraseColumn(ctx context.Context, t *delta.Table) (erased int64, err error) {
+	if err := j.renewOwner(ctx, t); err != nil {
+		return 0, err
+	}
+	if slices.Contains(j.order.Found.Rebuild, t.Path()) {
+		if err := j.rebuild(ctx, t); err != nil {
+			return 0, err
+		}
+	}
+	j.step("rewriting %s", t.Path())
+	e := admin.ColumnEraser{Table: t, Column: j.order.Found.Column, Progress: j.progress}
+	for round := range maxRounds {
+		n, err := e.Rows(ctx)
+		erased += n
+		if err != nil {
+			return erased, fmt.Errorf("erase the column from %s: %w", t.URL(), err)
+		}
+		inState, err := e.State(ctx)
+		if err != nil {
+			return erased, fmt.Errorf("erase the column from the state of %s: %w", t.URL(), err)
+		}
+		if round > 0 && n == 0 && !inState {
+			return erased, nil
+		}
+		if err := j.restartWriters(ctx, t); err != nil { // it may have values in memory, or in a compaction
+			return erased, err
+		}
+	}
+	return erased, fmt.Errorf("the owner of %s has stored values of the column again %d times in a row", t.URL(), maxRounds)
+}
+
+// rebuild has a table rebuilt from bronze, unless no connector writes it.
+func (j *job) rebuild(ctx context.Context, t *delta.Table) error {
+	cfg, _, err := j.Node.Reading(t.Cached())
+	if err != nil {
+		return err
+	}
+	if err := j.checkWriter(ctx, cfg.Name, t); errors.Is(err, errNoWriter) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	if err := lifecycle.Submit(ctx, j.lake, t.Path(), lifecycle.Rebuild); err != nil {
+		return err
+	}
+	if err := j.restartWriters(ctx, t); err != nil {
+		return err
+	}
+	return j.awaitRebuild(ctx, cfg.Name, t)
+}

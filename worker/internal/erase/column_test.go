@@ -1,0 +1,326 @@
+package erase
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/connectors/store/faultstore"
+	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/worker/bronze"
+)
+
+// row returns the event for a change of a row with an id and some more members. Its statement quotes the row.
+func (w *world) row(op string, id int, before, after string) connectors.Record {
+	image := func(members string) string {
+		if members == "" {
+			return "null"
+		}
+		return fmt.Sprintf(`{"id":%d,%s}`, id, members)
+	}
+	r := w.change(op, fmt.Sprintf(`{"id":%d}`, id), image(before), image(after))
+	r.Partition = int32(id % partitions)
+	r.Headers = nil
+	return edited(r, fmt.Sprintf(`"transaction":{"id":%q}`, image(before)+image(after)), `"transaction":null`)
+}
+
+// user returns the members of a row whose column pin has the secret.
+func user(name string) string { return fmt.Sprintf(`"name":%q,"pin":"%s-%s"`, name, secret, name) }
+
+func (w *world) requestColumn(table, column string) string {
+	w.t.Helper()
+	time.Sleep(time.Second)
+	r, err := w.eraser.RequestColumn(w.t.Context(), w.snapshot(table), column, "ann")
+	w.must(err)
+	return r.ID
+}
+
+func (w *world) eraseColumn(table, column string) *Receipt {
+	w.t.Helper()
+	return w.await(w.requestColumn(table, column), Done)
+}
+
+// wantProblem checks that an erasure ends in a state, with a text in its problem.
+func (w *world) wantProblem(id, state, text string) {
+	w.t.Helper()
+	if r := w.await(id, state); !strings.Contains(r.Problem, text) {
+		w.t.Errorf("the problem is %q, want %q", r.Problem, text)
+	}
+}
+
+// rebuilt merges the bronze table of the topic db into a new table, and returns its path.
+func (w *world) rebuilt(settings ...string) string {
+	w.addMergers(w.configure("again", append(settings, "silver.path=again/db")...))
+	w.settle()
+	return "again/db"
+}
+
+const pinsQuery = "SELECT pin, count(*) AS n FROM silver.db GROUP BY pin"
+
+func TestColumnIsErasedFromEveryTable(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.sink("a", "silver.change.data.feed=true")
+		w.history("silver.merge.mode=copy-on-write", "silver.columns.renames=pin:code")
+		w.sink("m", "bronze.path=m/${topic}", "silver.path=masked/${topic}", "silver.columns.mask=pin", "silver.columns.mask.salt=s")
+		w.sink("r", "bronze.path=r/${topic}", "silver.path=rescued/${topic}", "silver.columns.types=pin:long")
+		w.gold("pins", pinsQuery)
+		w.gold("raw", "SELECT after, count(*) AS n FROM bronze.db GROUP BY after")
+		w.send(w.row("c", 1, "", user("Ann")), w.row("c", 2, "", user("Bob")), w.row("c", 3, "", user("Eve")))
+		w.send(w.row("u", 1, user("Ann"), user("Anna")), w.row("d", 2, user("Bob"), ""), w.row("d", 9, user("Unmatched"), ""))
+		cut := w.row("c", 4, "", user("Cut"))
+		cut.Value = cut.Value[:80]
+		w.send(cut, w.row("?", 5, "", user("Odd")))
+		s := w.snapshot("silver/db")
+		_, err := s.Table().Checkpoint(t.Context(), s, delta.CheckpointOptions{})
+		w.must(err)
+		w.wantSecretIn("bronze/db/", "raw/db/", "bronze/_dead_letters/", "silver/db/_delta_log/", "silver/db/_change_data/",
+			"history/db/_sluice/state/", "rescued/db/", "gold/pins/", "gold/raw/")
+
+		r := w.eraseColumn("silver/db", "PIN")
+
+		w.wantNoSecret()
+		if r.Column != "PIN" || r.Records != 4*8 || len(r.Tables) != 11 {
+			t.Errorf("the receipt is %+v", r)
+		}
+		w.wantErased("bronze/db")
+		w.wantRows("silver/db", "id,name,pin", "1,Anna,", "3,Eve,")
+		w.wantRows("masked/db", "id,name,pin", "1,Anna,", "3,Eve,")
+		w.wantRows("rescued/db", "id,pin,_rescued_data", "1,,", "3,,")
+		w.wantRows("history/db", "id,name,code", "1,Ann,", "1,Anna,", "2,Bob,", "3,Eve,")
+		w.wantRows("gold/pins", "pin,n", ",2")
+
+		w.send(w.row("u", 3, user("Eve"), user("Eva")), w.row("c", 6, "", user("Joe")), w.row("?", 7, "", user("Odd")))
+		w.wantNoSecret()
+		for _, path := range []string{"silver/db", w.rebuilt()} {
+			w.wantRows(path, "id,name,pin", "1,Anna,", "3,Eva,", "6,Joe,")
+		}
+		if erased, err := bronze.HasErasures(t.Context(), w.lake, "db"); erased || err != nil {
+			t.Errorf("the column counts as erased rows: %v", err)
+		}
+		if r := w.eraseColumn("silver/db", "pin"); r.Records != 0 {
+			t.Errorf("the receipt of a repetition is %+v", r)
+		}
+	})
+}
+
+// lakeWithPins fills bronze, a history with a pending event, the dead letters and gold, and returns the id of the column's erasure.
+func (w *world) lakeWithPins() string {
+	w.sink("a", "silver.scd.type=2")
+	w.gold("pins", pinsQuery)
+	w.send(w.row("c", 1, "", user("Ann")), w.row("d", 9, user("Unmatched"), ""), w.row("?", 3, "", user("Odd")))
+	return w.requestColumn("silver/db", "pin")
+}
+
+func (w *world) wantPinsErased(id string) {
+	w.t.Helper()
+	w.await(id, Done)
+	w.send(w.row("c", 2, "", user("Bob")))
+	w.wantNoSecret()
+	w.wantRows("silver/db", "id,name,pin", "1,Ann,", "2,Bob,")
+	bans, err := bronze.LoadBans(w.t.Context(), w.lake, "db")
+	if all := bans.Columns(); err != nil || len(all) != 1 || !all[0].Finished {
+		w.t.Errorf("the bans are %+v, %v", all, err)
+	}
+}
+
+func TestColumnErasureResumesAfterAFailureOfAnyWrite(t *testing.T) {
+	failEachWrite(t, (*world).lakeWithPins, (*world).wantPinsErased)
+}
+
+// failEachWrite runs an erasure once for each of its writes and deletes, and makes that operation fail.
+func failEachWrite(t *testing.T, prepare func(*world) string, check func(w *world, id string)) {
+	t.Parallel()
+	run := func(w *world, seen *operations, failing string) {
+		id := prepare(w)
+		w.watched.watch(func(op, key string) error {
+			if (op == "write" || op == "delete") && seen.name(op, key) == failing {
+				return fmt.Errorf("%w: %w", faultstore.ErrUnavailable, store.ErrPermission) // which no layer below retries
+			}
+			return nil
+		})
+		check(w, id)
+	}
+	var all operations
+	synctest.Test(t, func(t *testing.T) { run(newWorld(t, mem.New("lake")), &all, "") })
+	for _, failing := range all.names {
+		t.Run(failing, func(t *testing.T) {
+			inWorld(t, func(_ *testing.T, w *world) { run(w, &operations{}, failing) })
+		})
+	}
+}
+
+func TestAnotherNodeFinishesTheErasureOfAColumn(t *testing.T) {
+	for _, phase := range append(slices.Clone(phases), "erase-banned") {
+		t.Run(phase, func(t *testing.T) {
+			inWorld(t, func(_ *testing.T, w *world) {
+				id := w.lakeWithPins()
+				stopped := make(chan struct{})
+				w.at(phase, func() {
+					w.watched.watch(func(string, string) error { return store.ErrPermission })
+					close(stopped)
+				})
+				stop := w.start(w.eraser)
+				<-stopped
+				stop()
+				time.Sleep(5 * time.Second)
+				w.watched.watch(nil)
+				w.eraser = w.newEraser("n2")
+				w.wantPinsErased(id)
+			})
+		})
+	}
+}
+
+// Before each write of the erasure, a row changes and keeps its stored value of the column.
+func TestColumnIsErasedUnderTraffic(t *testing.T) {
+	for _, mode := range []string{"deletion-vectors", "copy-on-write"} {
+		t.Run(mode, func(t *testing.T) {
+			inWorld(t, func(_ *testing.T, w *world) {
+				w.sink("a", "silver.merge.mode="+mode, "silver.columns.keep.on.null=pin")
+				w.send(w.row("c", 1, "", user("Ann")), w.row("c", 2, "", user("Bob")), w.row("c", 4, "", user("Eve")))
+				id := w.requestColumn("silver/db", "pin")
+				const changes = 12
+				var sent operations
+				last := "Ann"
+				w.watched.watch(func(op, key string) error {
+					if op != "write" || strings.HasPrefix(key, receiptFolder) {
+						return nil
+					}
+					if name := sent.name("name", ""); len(sent.names) <= changes {
+						last = name
+						w.produce(w.row("u", 1, "", user(name)), w.row("u", 2, "", `"name":"Bob","pin":null`))
+						w.settle()
+					}
+					return nil
+				})
+				w.await(id, Done)
+				w.wantNoSecret()
+				w.wantRows("silver/db", "id,name,pin", "1,"+last+",", "2,Bob,", "4,Eve,")
+			})
+		})
+	}
+}
+
+func TestImpossibleErasuresOfColumnsAreRefused(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.sink("a", "silver.filter=after.age > 1", "transforms=x", "transforms.x.type=org.apache.kafka.connect.transforms.InsertField$Value",
+			"transforms.x.static.field=made", "transforms.x.static.value=v")
+		w.sink("b", "bronze.path=b/${topic}", "silver.path=other/${topic}", "silver.keys=name")
+		w.send(w.row("c", 1, "", user("Ann")+`,"age":3`))
+		wantUnchanged := w.freeze("bronze/", "silver/", "other/")
+		for column, want := range map[string]string{"id": "part of the key", "age": "silver.filter", "_event_id": "maintained by Sluice"} {
+			_, err := w.eraser.RequestColumn(t.Context(), w.snapshot("silver/db"), column, "")
+			if !errors.Is(err, ownership.ErrInvalid) || !strings.Contains(err.Error(), want) {
+				t.Errorf("the error for %s is %v, want %q", column, err, want)
+			}
+		}
+		for column, want := range map[string]string{"pim": "Did you mean pin?", "name": "key of other/db", "made": "would return"} {
+			w.wantProblem(w.requestColumn("silver/db", column), Refused, want)
+			w.eraser.Wake()
+		}
+		wantUnchanged()
+		wantSet(w, "the bans", w.list("_sluice/erased/"))
+	})
+}
+
+func TestColumnOfAnotherTableInTheTopicStays(t *testing.T) {
+	inWorld(t, func(_ *testing.T, w *world) {
+		w.sink("a", "silver.path=silver/${table}")
+		other := func(id int) connectors.Record { return ofTable(w.row("c", id, "", `"pin":"kept"`), "db", "u") }
+		w.send(w.row("c", 1, "", user("Ann")), other(1))
+		w.eraseColumn("silver/t", "pin")
+		w.send(w.row("c", 2, "", user("Bob")), other(2))
+		w.wantNoSecret()
+		w.wantRows("silver/u", "id,pin", "1,kept", "2,kept")
+	})
+}
+
+func TestFormerNamesOfAColumn(t *testing.T) {
+	old := `"name":"Ann","code":"` + secret + `"`
+	t.Run("declared", func(t *testing.T) {
+		inWorld(t, func(_ *testing.T, w *world) {
+			w.sink("a", "silver.columns.renames=code:pin")
+			w.send(w.row("c", 1, "", old))
+			w.send(w.row("c", 2, "", user("Bob")))
+			w.eraseColumn("silver/db", "pin")
+			w.wantNoSecret()
+		})
+	})
+	t.Run("guessed", func(t *testing.T) {
+		inWorld(t, func(_ *testing.T, w *world) {
+			w.sink("a")
+			w.send(w.row("c", 1, "", old))
+			w.send(w.row("c", 2, "", user("Bob")))
+			w.wantProblem(w.requestColumn("silver/db", "pin"), Incomplete, "sluice table erase silver/db --column code")
+			w.wantRows("silver/db", "id,code,pin", "1,"+secret+",", "2,,")
+			w.eraseColumn("silver/db", "code")
+			w.wantNoSecret()
+		})
+	})
+}
+
+func TestErasedRowStaysBannedAfterAColumnIsErased(t *testing.T) {
+	inWorld(t, func(_ *testing.T, w *world) {
+		w.sink("a", "silver.keys=id")
+		first, second := unkeyed(w.row("c", 1, "", user("Ann"))), unkeyed(w.row("c", 2, "", user("Bob")))
+		w.send(first, second, unkeyed(w.row("c", 3, "", user("Eve"))))
+		w.erase("silver/db", "id=1")
+		w.eraseColumn("silver/db", "pin")
+		w.erase("silver/db", "id=2")
+		w.send(resent(first), resent(second))
+		w.wantNoSecret()
+		w.wantRows("silver/db", "id,name", "3,Eve")
+	})
+}
+
+const appendsEvents = `format.generic.mapping={"op": {"default": "insert"}, "table": {"const": "t"}, "after": ""}`
+
+func TestNestedMemberOfAvroIsErased(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "t.avsc")
+	err := os.WriteFile(file, []byte(`{"type":"record","name":"T","fields":[{"name":"n","type":"int"},{"name":"user","type":`+
+		`{"type":"record","name":"U","fields":[{"name":"name","type":"string"},{"name":"pin","type":"string"}]}}]}`), 0o600)
+	if err != nil {
+		t.Fatal(err)
+	}
+	settings := []string{"cdc.format=generic", appendsEvents, "value.converter=" + config.AvroConverter, "value.converter.schema.file=" + file}
+	event := func(n byte) connectors.Record {
+		return connectors.Record{Topic: "db", TimestampMs: 1, Value: append([]byte{2 * n}, "\x06Ann\x0c"+secret...)}
+	}
+	inWorld(t, func(_ *testing.T, w *world) {
+		w.sink("a", settings...)
+		w.send(event(1))
+		w.wantSecretIn("bronze/db/", "silver/db/")
+		w.eraseColumn("silver/db", "user.pin")
+		w.send(event(2))
+		w.wantNoSecret()
+		for _, path := range []string{"silver/db", w.rebuilt(settings...)} {
+			w.wantRows(path, "n,user", `1,{"name":"Ann","pin":null}`, `2,{"name":"Ann","pin":null}`)
+		}
+	})
+}
+
+// These bytes are in lakes, so they must stay readable.
+func TestStoredBanOfAColumn(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		const stored = `{"version":2,"column":{"names":["pin"],"finished":true}}`
+		w.write("_sluice/erased/db/x.column.json", []byte(stored))
+		w.sink("a")
+		w.send(w.row("c", 1, "", user("Ann")))
+		w.wantNoSecret()
+		id := w.eraseColumn("silver/db", "pin").ID
+		if got := string(w.read("_sluice/erased/db/" + id + ".column.json")); got != stored {
+			t.Errorf("the ban is stored as %s", got)
+		}
+	})
+}

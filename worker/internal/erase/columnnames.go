@@ -1,0 +1,141 @@
+package erase
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+
+	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/internal/near"
+	"sluice.io/sluice/worker/internal/succession"
+	"sluice.io/sluice/worker/silver/evolve"
+	"sluice.io/sluice/worker/silver/gather"
+)
+
+// columnNames collects the evidence for the other names of a column: in settings, in silver's schemas, and in the shapes of events.
+type columnNames struct {
+	// pairs are names that certainly mean the same column.
+	pairs map[[2]string]bool
+	// layouts are the lists of columns that were seen together, by their joined names.
+	layouts map[string][]string
+	// last has the newest columns of each source table of a database, and guesses the names that may have been renamed to each other.
+	last    map[connectors.Source]succession.Table
+	guesses map[[2]string]bool
+	// separator is that of scrub.Column.
+	separator string
+}
+
+func newColumnNames() *columnNames {
+	return &columnNames{pairs: map[[2]string]bool{}, layouts: map[string][]string{}, last: map[connectors.Source]succession.Table{},
+		guesses: map[[2]string]bool{}}
+}
+
+// maxLayouts limits columnNames.layouts, since documents can have any number of shapes.
+const maxLayouts = 4096
+
+func (n *columnNames) addLayout(names []string) {
+	if key := strings.Join(names, "\x00"); !has(n.layouts, key) && len(n.layouts) < maxLayouts {
+		key = strings.Clone(key)
+		n.layouts[key] = strings.Split(key, "\x00")
+	}
+}
+
+// addTable adds what a silver table and its configuration say.
+func (n *columnNames) addTable(s *delta.Snapshot, cfg *config.Sink) {
+	var layout []string
+	for _, col := range evolve.New(s.Schema(), evolve.Policy{}).Source {
+		layout = append(layout, col.Name)
+		for _, name := range append(col.Names, col.Name) {
+			n.pairs[[2]string{col.Source, name}] = true
+		}
+	}
+	n.addLayout(layout)
+	lists := []string{cfg.Raw[config.ColumnRenamesKey]}
+	for _, t := range cfg.Transforms {
+		lists = append(lists, t.Options["renames"])
+		if strings.HasSuffix(t.Class, "Flatten$Value") {
+			n.separator = cmp.Or(t.Options["delimiter"], n.separator)
+		}
+	}
+	if cfg.SilverMongoFlatten {
+		n.separator = "_"
+	}
+	for pair := range strings.SplitSeq(strings.Join(lists, ","), ",") {
+		if from, to, ok := strings.Cut(pair, ":"); ok {
+			from = from[strings.LastIndexByte(from, '/')+1:] // TABLE/COLUMN
+			n.pairs[[2]string{strings.TrimSpace(from), strings.TrimSpace(to)}] = true
+		}
+	}
+}
+
+// addChange adds what the shape of a row shows. Changes must come in about the order in which they happened.
+func (n *columnNames) addChange(c *connectors.Change, shape *connectors.Shape) {
+	n.addLayout(shape.Names)
+	for name, d := range shape.Declared {
+		for _, alias := range d.Aliases {
+			n.pairs[[2]string{strings.Clone(alias), strings.Clone(name)}] = true
+		}
+	}
+	if !gather.Relational(c.Source) || c.Omitted != connectors.OmittedGone || shape != c.After.Shape {
+		return
+	}
+	now := succession.Named(shape.Names)
+	now.Ordered = c.Source.Connector == "postgresql" && shape.Types != nil
+	for _, s := range succession.Columns(n.last[*c.Source], now) {
+		for _, candidate := range s.Candidates {
+			n.guesses[[2]string{s.Old, candidate}] = true
+		}
+	}
+	n.last[*c.Source] = now
+}
+
+// linked returns some names and all that are connected with them by pairs.
+func linked(names []string, pairs map[[2]string]bool) []string {
+	names = slices.Clone(names)
+	sorted := slices.SortedFunc(maps.Keys(pairs), func(a, b [2]string) int { return slices.Compare(a[:], b[:]) })
+	for i := 0; i < len(names); i++ {
+		for _, pair := range sorted {
+			for side, name := range pair {
+				if other := pair[1-side]; name == names[i] && !slices.Contains(names, other) {
+					names = append(names, other)
+				}
+			}
+		}
+	}
+	return names
+}
+
+// resolve returns the names that certainly mean a column, and those that may. Nothing is erased on a guess.
+func (n *columnNames) resolve(column string) (certain, doubtful []string) {
+	certain = []string{column}
+	all := n.known()
+	if i := near.Index(all, column); i >= 0 {
+		certain[0] = all[i]
+	}
+	own := certain[:1]
+	// The members of a nested column are renamed with it.
+	if outer, inner, isPath := strings.Cut(column, "."); isPath {
+		for _, name := range linked([]string{outer}, n.pairs)[1:] {
+			certain = append(certain, name+"."+inner)
+		}
+	}
+	certain = linked(certain, n.pairs)
+	for _, layout := range n.layouts {
+		together := slices.DeleteFunc(slices.Clone(certain), func(name string) bool { return !slices.Contains(layout, name) })
+		if len(together) > 1 { // a row with two of the names has two columns
+			return own, linked(certain, n.guesses)[1:]
+		}
+	}
+	return certain, linked(certain, n.guesses)[len(certain):]
+}
+
+// known returns the names of all columns that were seen.
+func (n *columnNames) known() (names []string) {
+	for _, layout := range n.layouts {
+		names = append(names, layout...)
+	}
+	return slices.Compact(slices.Sorted(slices.Values(names)))
+}

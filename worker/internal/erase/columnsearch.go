@@ -1,0 +1,364 @@
+package erase
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/connectors/delta/optimize"
+	"sluice.io/sluice/internal/near"
+	"sluice.io/sluice/internal/notice"
+	"sluice.io/sluice/worker/bronze"
+	"sluice.io/sluice/worker/internal/scrub"
+	"sluice.io/sluice/worker/silver/admin"
+	"sluice.io/sluice/worker/silver/gather"
+)
+
+// columnSearch finds the names of a column, and tries out its removal on every record, so that an erasure that cannot work is refused
+// before it changes anything.
+type columnSearch struct {
+	*search
+	scrubber *scrub.Scrubber
+	names    *columnNames
+	column   scrub.Column
+	// tables are the source tables whose events were seen, and shape is that of the last row.
+	tables map[string]bool
+	shape  *connectors.Shape
+	trial
+}
+
+// propAppend marks a table whose events only add rows.
+const propAppend = "sluice.append"
+
+// trial is the result of trying out some names.
+type trial struct {
+	// records counts the records that would change, inKey those whose key repeats the value, and opaque those that cannot be read.
+	records, inKey, opaque int
+	// removals reports whether a source may update or delete rows.
+	removals bool
+	events   int
+	// hasValues reports whether a value was seen. A record also changes if it only quotes a statement.
+	hasValues bool
+	problem   error
+}
+
+// openSearch begins a search that is not by key.
+func (j *job) openSearch(ctx context.Context, sc *scope) (x *search, err error) {
+	x = &search{job: j, sc: sc, found: found{Records: bronze.Records{}, Ends: map[string]map[int32]int64{}}}
+	x.own = sc.silver[slices.IndexFunc(sc.silver, func(t *delta.Table) bool { return t.Path() == j.receipt.Table })]
+	x.cfg, x.dec, err = j.Node.Reading(x.own.Cached())
+	if err != nil {
+		return nil, err
+	}
+	for _, topic := range sc.topics {
+		x.found.Ends[topic] = map[int32]int64{}
+		for _, t := range sc.bronze {
+			x.found.Expired = x.found.Expired || len(bronze.Begins(t.Cached(), topic)) > 0
+		}
+	}
+	return x, x.findSources(ctx)
+}
+
+// searchColumn decides what the erasure of a column removes.
+func (j *job) searchColumn(ctx context.Context, sc *scope) (*found, error) {
+	base, err := j.openSearch(ctx, sc)
+	if err != nil {
+		return nil, err
+	}
+	x := &columnSearch{search: base, names: newColumnNames(), tables: map[string]bool{}}
+	x.scrubber, err = j.newScrubber(ctx, sc)
+	if err != nil {
+		return nil, err
+	}
+	for _, t := range sc.silver {
+		cfg, _, err := j.Node.Reading(t.Cached())
+		if err != nil {
+			return nil, err
+		}
+		x.names.addTable(t.Cached(), cfg)
+	}
+	x.column.Separator = x.names.separator
+	names, doubtful := x.names.resolve(j.receipt.Column)
+	for !slices.Equal(names, x.column.Names) { // The first trial sees all shapes, so there are at most two.
+		x.column.Names = names
+		if err := x.checkTables(); err != nil {
+			return nil, err
+		}
+		x.trial = trial{}
+		if err := x.eachRecord(ctx, x.scrubber, x.try); err != nil {
+			return nil, err
+		}
+		names, doubtful = x.names.resolve(j.receipt.Column)
+	}
+	if x.problem != nil {
+		return nil, refusal{x.problem}
+	}
+	return &x.found, x.conclude(ctx, doubtful)
+}
+
+// eachRecord calls f with the records of the scope's bronze tables, in about the order in which they arrived.
+func (x *search) eachRecord(ctx context.Context, s *scrub.Scrubber, f func(r *connectors.Record, wasDecoded bool) error) error {
+	e := bronze.NewEditor(s, x.sc.topics, func(r *connectors.Record, wasDecoded bool) (*connectors.Record, error) {
+		return r, f(r, wasDecoded)
+	})
+	for _, t := range x.sc.bronze {
+		x.step("searching %s", t.Path())
+		snapshot, done := t.Cached(), int64(0)
+		for _, file := range slices.SortedFunc(snapshot.Files(), optimize.Age) {
+			if _, err := e.Count(ctx, snapshot, file); err != nil {
+				return fmt.Errorf("search %s of %s: %w", file.Path, t.URL(), err)
+			}
+			done += file.Size
+			x.progress(done, snapshot.SizeBytes())
+		}
+	}
+	return nil
+}
+
+// checkTables refuses the erasure if a silver table needs the column.
+func (x *columnSearch) checkTables() error {
+	for _, t := range x.sc.silver {
+		cfg, _, err := x.Node.Reading(t.Cached())
+		if err != nil {
+			return err
+		}
+		if err := checkUnused(t.Cached(), cfg, &x.column); err != nil {
+			return refusal{err}
+		}
+	}
+	return nil
+}
+
+// transformed returns the changes of a record as the table gets them. They are valid until the next call.
+func (x *search) transformed(r *connectors.Record) ([]connectors.Change, error) {
+	connectors.Recycle(x.dec)
+	changes, err := x.dec.Decode(x.scratch[:0], r)
+	x.scratch = changes
+	return changes, err
+}
+
+// isElsewhere reports whether a record is for other tables than the erasure's.
+func (x *search) isElsewhere(r *connectors.Record) bool {
+	if !x.sharesTopics() {
+		return false
+	}
+	changes, _ := x.transformed(r) // a dead letter may be for any table
+	return len(changes) > 0 && !slices.ContainsFunc(changes, func(c connectors.Change) bool { return !x.elsewhere(&c) })
+}
+
+func errUnreadable(r *connectors.Record, table string) error {
+	return fmt.Errorf("the record %s cannot be decoded with the present configuration of the connector of %s; nothing was erased. Give the "+
+		"connector the cdc.format and the converters with which the record was stored", r.EventID(), table)
+}
+
+// try removes the column from a record, and notes the outcome.
+func (x *columnSearch) try(r *connectors.Record, wasDecoded bool) error {
+	if r.Value == nil || x.isElsewhere(r) {
+		return nil
+	}
+	connectors.Recycle(x.scrubber.Decoder())
+	changes, err := x.scrubber.Decode(r)
+	if err != nil {
+		return err
+	}
+	if len(changes) == 0 && wasDecoded {
+		x.refuse(errUnreadable(r, x.own.Path()))
+		return nil
+	}
+	for i := range changes {
+		x.note(&changes[i])
+	}
+	if len(changes) == 0 || imageOf(&changes[0]).IsZero() {
+		x.hasValues = x.hasValues || x.column.IsNamedIn(string(r.Value))
+	}
+	repeatsInKey := len(changes) > 0 && x.repeatsInKey(r, changes[0].After)
+	isOpaque := len(changes) == 0 && scrub.IsOpaque(r)
+	out, err := x.scrubber.Without(r, &x.column)
+	switch {
+	case errors.Is(err, scrub.ErrKey), errors.Is(err, scrub.ErrNeeded):
+		x.refuse(fmt.Errorf("%s cannot be erased from %s, because %w; nothing was erased. Erase the rows instead, or set "+
+			"bronze.retention.ms", x.receipt.Column, r.EventID(), err))
+		return nil
+	case err != nil:
+		return err
+	case out != r:
+		x.records++
+	case isOpaque:
+		x.opaque++
+	}
+	if repeatsInKey {
+		x.inKey++
+	}
+	x.tryTransforms(r, out)
+	return nil
+}
+
+// tryTransforms checks what the table would get of a record without the column.
+func (x *columnSearch) tryTransforms(r, without *connectors.Record) {
+	shows := func(c connectors.Change) bool { return c.Kind == connectors.RowChange && x.column.In(c.After) }
+	changes, err := x.transformed(without)
+	if err != nil {
+		if _, before := x.transformed(r); before == nil {
+			x.refuse(fmt.Errorf("the transforms of the connector %s need %s, so %s would become a dead letter; nothing was erased. Change the "+
+				"transforms first", x.cfg.Name, x.receipt.Column, r.EventID()))
+		}
+	} else if slices.ContainsFunc(changes, shows) {
+		x.refuse(fmt.Errorf("%s is not a member of the records, but is made by the connector %s, so it would return; nothing was erased. "+
+			"Erase the member from which it is made, or remove the transform first", x.receipt.Column, x.cfg.Name))
+	}
+}
+
+func (x *columnSearch) refuse(problem error) {
+	if x.problem == nil {
+		x.problem = problem
+	}
+}
+
+// note collects the evidence in a change before the transforms.
+func (x *columnSearch) note(c *connectors.Change) {
+	if c.Kind != connectors.RowChange {
+		return
+	}
+	x.events++
+	x.hasValues = x.hasValues || x.column.In(c.After) || x.column.In(c.Before)
+	x.removals = x.removals || c.Op == connectors.Update || c.Op == connectors.Delete || gather.Relational(c.Source)
+	if c.Source != nil && x.sharesTopics() {
+		x.tables[scrub.TableName(c.Source)] = true
+	}
+	if shape := imageOf(c).Shape; shape != nil && shape != x.shape {
+		x.shape = shape
+		x.names.addChange(c, shape)
+	}
+}
+
+// repeatsInKey reports whether the key of a record contains the text that a row has in the column.
+func (x *columnSearch) repeatsInKey(r *connectors.Record, row connectors.Row) bool {
+	return len(r.Key) > 0 && !row.IsZero() && slices.ContainsFunc(x.column.Names, func(name string) bool {
+		value := row.Get(name).Str
+		return value != "" && (string(r.Key) == value || strings.Contains(string(r.Key), `"`+value+`"`))
+	})
+}
+
+// conclude fills in what was found.
+func (x *columnSearch) conclude(ctx context.Context, doubtful []string) error {
+	erased, err := x.erasedColumns(ctx, x.sc.topics)
+	if err != nil {
+		return err
+	}
+	if err := x.checkExists(erased); err != nil {
+		return err
+	}
+	if err := x.selectTables(ctx); err != nil {
+		return err
+	}
+	for _, t := range x.sc.silver {
+		// Without a key, a row is found by all its values. A removal that is merged while they change would miss its row.
+		isBag := len(keysOf(t.Cached())) == 0 && !t.Cached().PropertyIs(propAppend)
+		if isBag && admin.HasColumn(t.Cached(), &x.column) && (x.removals || x.events == 0) {
+			x.found.Rebuild = append(x.found.Rebuild, t.Path())
+		}
+	}
+	if len(x.found.Rebuild) > 0 && x.found.Expired {
+		return refusal{fmt.Errorf("%s has no key, so it must be rebuilt without the values, but bronze has lost old records; nothing was "+
+			"erased. Exclude the column in the source, take a new snapshot and rebuild the table first", x.found.Rebuild[0])}
+	}
+	for _, name := range doubtful {
+		if !slices.Contains(erased, name) {
+			x.miss("the column %s, which may be %s under another name: if so, run `%s`", name, x.receipt.Column, columnCommand(x.own, name))
+		}
+	}
+	if x.records > 0 && x.inKey*2 > x.records {
+		x.miss("the keys of the Kafka records, which repeat them: erase the rows, or set bronze.retention.ms")
+	}
+	x.found.Column = &x.column
+	x.found.Edited = x.records
+	x.found.Unknown = x.opaque
+	return x.inOtherTables(ctx)
+}
+
+func columnCommand(t *delta.Table, column string) string {
+	return notice.Command("sluice", "table", "erase", t.Path(), "--column", column)
+}
+
+// erasedColumns returns the names of the columns that earlier erasures have removed from some topics.
+func (x *columnSearch) erasedColumns(ctx context.Context, topics []string) (names []string, err error) {
+	for _, topic := range topics {
+		bans, err := bronze.LoadBans(ctx, x.lake, topic)
+		if err != nil {
+			return nil, err
+		}
+		for _, ban := range bans.Columns() {
+			names = append(names, ban.Names...)
+		}
+	}
+	return names, nil
+}
+
+// checkExists refuses a name that is probably mistyped, so that no table loses its history for nothing.
+func (x *columnSearch) checkExists(erased []string) error {
+	known, name := x.names.known(), x.column.Names[0]
+	isFlattened := func(column string) bool {
+		return x.column.Separator != "" && strings.HasPrefix(column, name+x.column.Separator)
+	}
+	if i := slices.IndexFunc(known, isFlattened); i >= 0 && !admin.HasColumn(x.own.Cached(), &x.column) {
+		return refusal{fmt.Errorf("%s is flattened into columns such as %s; nothing was erased. Erase each of those", name, known[i])}
+	}
+	onlyInOldVersions := x.found.Expired && admin.Rebuilds(x.own.Cached()) > 0
+	inExpiredEvents := x.found.Expired && (admin.HasColumn(x.own.Cached(), &x.column) || near.Lists(x.cfg.SilverColumnsExclude, name, nil))
+	if x.hasValues || onlyInOldVersions || inExpiredEvents || slices.Contains(known, name) || slices.Contains(erased, name) {
+		return nil
+	}
+	advice := "Write the name as the source has it"
+	if meant := near.Nearest(name, known, 2); meant != "" {
+		advice = "Did you mean " + meant + "?"
+	}
+	return refusal{fmt.Errorf("neither %s nor its events contain a column %s, so nothing was erased and the history is kept. %s",
+		x.own.Path(), name, advice)}
+}
+
+// selectTables restricts the erasure to the source tables of its silver table, if the topics have others.
+func (x *columnSearch) selectTables(ctx context.Context) error {
+	if !x.sharesTopics() {
+		return nil
+	}
+	merged, err := sourceTables(ctx, x.own)
+	if err != nil {
+		return err
+	}
+	for _, key := range merged {
+		if parts := strings.Split(key, "\x00"); len(parts) == 4 {
+			x.tables[scrub.TableName(&connectors.Source{DB: parts[1], Schema: parts[2], Table: parts[3]})] = true
+		}
+	}
+	if len(x.tables) == 0 {
+		return refusal{fmt.Errorf("%s shares its topics with other tables, and has no events that show which are its own; nothing was "+
+			"erased. Repeat the erasure after its next change", x.own.Path())}
+	}
+	x.column.Tables = slices.Sorted(maps.Keys(x.tables))
+	return nil
+}
+
+// inOtherTables notes the tables that may be the erasure's table under another name, and still have the column.
+func (x *columnSearch) inOtherTables(ctx context.Context) error {
+	for _, other := range x.sc.otherNames {
+		erased, err := x.erasedColumns(ctx, other.topics)
+		if err != nil {
+			return err
+		}
+		if other.followed || overlap(erased, x.column.Names) {
+			continue
+		}
+		for _, t := range other.silver {
+			x.miss("%s, which may be this table under another name: if so, run `%s`", t.Path(), columnCommand(t, x.receipt.Column))
+		}
+		if len(other.silver) == 0 {
+			x.miss("%s, which may be this table under another name: delete its directory", other.bronze.Path())
+		}
+	}
+	return nil
+}

@@ -1,0 +1,229 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/apache/arrow/go/v17/arrow"
+	"github.com/apache/arrow/go/v17/arrow/array"
+
+	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/columnar"
+	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/connectors/delta/optimize"
+	"sluice.io/sluice/connectors/delta/rows"
+	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/worker/internal/scrub"
+	"sluice.io/sluice/worker/silver/evolve"
+	"sluice.io/sluice/worker/silver/state"
+)
+
+// ColumnEraser removes the values of a column from a silver table, beside its owner. The owner must not get such values from bronze any
+// more. It may still move stored values between rows and pending events, so call Rows and State until neither finds any.
+type ColumnEraser struct {
+	Table  *delta.Table
+	Column *scrub.Column
+	// Progress is called after each file with the bytes that are done and their total.
+	Progress func(done, total int64)
+	// clean has the files that are known to contain no value.
+	clean map[string]bool
+}
+
+// Rows replaces the files that contain a value, even in a deleted row, and returns the number of such rows. The old files are left to
+// the caller. The commits only rearrange files, so they do not conflict with the deletion vectors of merges, and have no change data.
+func (e *ColumnEraser) Rows(ctx context.Context) (erased int64, err error) {
+	if e.clean == nil {
+		e.clean = map[string]bool{}
+	}
+	for range maxPasses {
+		s, err := e.Table.Snapshot(ctx)
+		if err != nil {
+			return erased, err
+		}
+		edit := newColumnEdit(s.Schema(), e.Column)
+		found, done := false, int64(0)
+		for _, f := range slices.SortedFunc(s.Files(), optimize.Age) {
+			n, err := e.count(ctx, s, f, edit)
+			if err == nil && n > 0 {
+				found = true
+				err = e.replace(ctx, s, f, edit)
+			}
+			if err == nil {
+				erased += n
+			} else if !errors.Is(err, delta.ErrConflict) {
+				return erased, err
+			}
+			done += f.Size
+			e.Progress(done, s.SizeBytes())
+		}
+		if !found {
+			return erased, nil
+		}
+	}
+	return erased, fmt.Errorf("other writers changed the files of %s %d times in a row", e.Table.URL(), maxPasses)
+}
+
+// count returns the number of rows in a file that contain a value.
+func (e *ColumnEraser) count(ctx context.Context, s *delta.Snapshot, f *delta.Add, edit columnEdit) (n int64, err error) {
+	if e.clean[f.Path] || len(edit.fields) == 0 {
+		return 0, nil
+	}
+	o := rows.Options{Files: []*delta.Add{f}, IncludeDeleted: true, Parallel: 1}
+	for _, field := range edit.fields {
+		o.Columns = append(o.Columns, field.Name)
+	}
+	for b, err := range rows.Scan(ctx, s, o) {
+		if err != nil {
+			return 0, err
+		}
+		for row := range int(b.Record.NumRows()) {
+			for col := range edit.fields {
+				if _, had := edit.value(&edit.fields[col], b.Record.Column(col), row); had {
+					n++
+					break
+				}
+			}
+		}
+	}
+	e.clean[f.Path] = n == 0
+	return n, nil
+}
+
+func (e *ColumnEraser) replace(ctx context.Context, s *delta.Snapshot, f *delta.Add, edit columnEdit) error {
+	o := optimize.Options{Edit: edit.batch, UserMetadata: erasureMetadata}
+	w, err := optimize.Rewrite(ctx, s, optimize.Bin{Files: []*delta.Add{f}}, o)
+	if err != nil {
+		return err
+	}
+	if out, ok := w.Output(); ok {
+		e.clean[out.Path] = true
+	}
+	return w.Commit(ctx, o).Err
+}
+
+// columnEdit removes a column from the rows of a table with some schema.
+type columnEdit struct {
+	column  *scrub.Column
+	columns *evolve.Columns
+	// names are the source names of all columns, and fields are those that may contain a value.
+	names  []string
+	fields []schema.Field
+}
+
+func newColumnEdit(s schema.Schema, c *scrub.Column) columnEdit {
+	edit := columnEdit{column: c, columns: evolve.New(s, evolve.Policy{})}
+	for _, col := range edit.columns.Source {
+		edit.names = append(edit.names, col.Source)
+	}
+	for _, f := range s.Fields {
+		if f.Name == evolve.ColRescued || !evolve.Reserved(f.Name) && c.Touches(evolve.SourceName(&f), edit.names) {
+			edit.fields = append(edit.fields, f)
+		}
+	}
+	return edit
+}
+
+// HasColumn reports whether a silver table has a column that is c, or that may contain it.
+func HasColumn(s *delta.Snapshot, c *scrub.Column) bool {
+	return slices.ContainsFunc(newColumnEdit(s.Schema(), c).fields, func(f schema.Field) bool { return f.Name != evolve.ColRescued })
+}
+
+// value returns the new value of a field in a row, and reports whether it differs.
+func (x columnEdit) value(f *schema.Field, column arrow.Array, row int) (connectors.Value, bool) {
+	v := columnar.ValueAt(column, f.Type, row)
+	if f.Name != evolve.ColRescued {
+		return x.column.FromValue(evolve.SourceName(f), x.names, f.Type, v)
+	}
+	rescued, changed := evolve.ParseRescue(v.Str), false
+	for name, raw := range rescued {
+		source := evolve.UnescapeName(name)
+		if i := x.columns.Named(name); i >= 0 {
+			source = x.names[i]
+		}
+		rescued[name] = x.column.FromJSON(source, x.names, raw)
+		changed = changed || rescued[name] != raw
+		if rescued[name] == "" {
+			delete(rescued, name)
+		}
+	}
+	switch {
+	case !changed:
+		return v, false
+	case len(rescued) == 0:
+		return connectors.NullValue(), true
+	}
+	return connectors.Text(rescued.JSON()), true
+}
+
+// batch returns some rows without the values.
+func (x columnEdit) batch(rec arrow.Record) (arrow.Record, error) {
+	cols := slices.Clone(rec.Columns())
+	for i := range x.fields {
+		for _, col := range rec.Schema().FieldIndices(x.fields[i].Name) {
+			b := columnar.NewBuilder(schema.Schema{Fields: x.fields[i : i+1]})
+			for row := range int(rec.NumRows()) {
+				v, _ := x.value(&x.fields[i], cols[col], row)
+				if err := b.Append(0, v); err != nil {
+					return nil, err
+				}
+			}
+			cols[col] = b.NewRecord().Column(0)
+		}
+	}
+	return array.NewRecord(rec.Schema(), cols, rec.NumRows()), nil
+}
+
+// findingsOfValues are the kinds of findings whose Values are columns that stored rows show although they should be hidden.
+var findingsOfValues = []string{"values-readable", "mask-lost"}
+
+// State removes the values from the pending events, and the findings about them. It reports whether there were any. As after EraseState,
+// restart the owner and then call PurgeStates.
+func (e *ColumnEraser) State(ctx context.Context) (found bool, err error) {
+	err = renewState(ctx, e.Table, func(st *state.State, _ int64) (bool, error) {
+		edit := newColumnEdit(e.Table.Cached().Schema(), e.Column)
+		segmented := st.Pending.Segmented()
+		st.Pending.Detach()
+		changed := false
+		for key, events := range st.Pending.All() {
+			for i := range events {
+				edit.pending(events[i].Image)
+				edit.pending(events[i].Before)
+			}
+			changed = st.Pending.Set(key, events) || changed
+		}
+		for _, f := range st.Findings {
+			rest := slices.DeleteFunc(slices.Clone(f.Values), e.Column.Covers)
+			if len(rest) == len(f.Values) || !slices.Contains(findingsOfValues, f.Kind) {
+				continue
+			}
+			changed = true
+			f.Values = rest
+			st.Findings.Put(f)
+			if len(rest) == 0 {
+				st.Findings.Remove(f.Kind, f.Subject)
+			}
+		}
+		found = found || changed
+		return changed || segmented, nil
+	})
+	return found, err
+}
+
+// pending removes the values from the row of a pending event, which may be nil.
+func (x columnEdit) pending(row *state.Row) {
+	if row == nil {
+		return
+	}
+	for i, name := range row.Names {
+		var t schema.Type
+		if k := x.columns.BySource(name); k >= 0 {
+			t = x.columns.Source[k].Type
+		}
+		row.Values[i], _ = x.column.FromValue(name, x.names, t, row.Values[i])
+		if i < len(row.Rescue) && row.Rescue[i] != "" {
+			row.Rescue[i] = x.column.FromJSON(name, x.names, row.Rescue[i])
+		}
+	}
+}
