@@ -92,6 +92,30 @@ func TestEraseCommand(t *testing.T) {
 	s.awaitRows("silver/canal", 2)
 }
 
+func TestEraseColumnCommand(t *testing.T) {
+	t.Parallel()
+	s := newShop(t, "shop.a")
+	s.run(0, "connector create shop topics=shop.a commit.interval.ms=20")
+	s.awaitRows("silver/shop.a", 3)
+	table := s.table("silver/shop.a")
+	s.run(0, "connector put shop --patch silver.columns.mask=mail silver.columns.mask.salt=s")
+	s.awaitNotice("shop", "sluice table erase silver/shop.a --column mail")
+	s.run(2, "table erase "+table+" --column mail", "or its mask, will then be NULL", "Time travel", "--yes")
+	s.run(2, "table erase "+table+" --column mail --key id=1 --yes", "without --key")
+	s.run(1, "table erase "+table+" --column id --yes", "part of the key")
+	s.run(1, "table erase "+table+" --column mial --yes", `Did you mean mail\?`)
+	s.run(0, "table erase "+table+" --column mail --yes", "done; column mail, 3 records", `bronze/shop.a +bronze +3 `,
+		`silver/shop.a +silver +3 `)
+	s.awaitHealthy("shop")
+	s.insert("shop.a", 4)
+	s.awaitRows("silver/shop.a", 4)
+	s.run(0, "table cat "+s.table("bronze/shop.a"), "c4", "!@")
+	s.run(0, "table rebuild "+table+" --yes", "4 rows")
+	s.run(0, "table cat "+table, "c1", "!@", "![0-9a-f]{64}")
+	s.run(0, "table fsck "+table)
+	s.run(0, "table erasures", "done +mail")
+}
+
 func TestBronzeRetention(t *testing.T) {
 	t.Parallel()
 	s := newShop(t, "shop.a")

@@ -12,6 +12,7 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/fold"
 	"sluice.io/sluice/worker/silver/gather"
@@ -160,6 +161,16 @@ func (x *Watcher) findReadable(ctx context.Context) error {
 			"rebuild applies the configuration to those rows. Old versions of the table keep the values until they are vacuumed.",
 			strings.Join(h.readable, ", "))}) || m.Unsaved
 	return nil
+}
+
+// erasureAdvice returns the sentences about the values of some columns that a rebuild leaves in the lake.
+func (x *Watcher) erasureAdvice(columns []string) string {
+	var commands []string
+	for _, column := range columns {
+		commands = append(commands, "`"+notice.Command("sluice", "table", "erase", x.path, "--column", column)+"`")
+	}
+	return " Bronze keeps them too. To remove them from the whole lake instead, which makes the column or its mask NULL, run " +
+		strings.Join(commands, " and ") + "."
 }
 
 // sample adds those of the columns, given by their index, that are readable in some stored rows.

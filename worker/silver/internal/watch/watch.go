@@ -205,7 +205,7 @@ func (x *Watcher) describe(f state.Finding) (text, repair string) {
 		if f.Subject == subjectKey {
 			return f.Text, x.setAndRebuild("silver.columns.mask", c.SilverColumnsMask, f.Values)
 		}
-		return f.Text, x.rebuild()
+		return f.Text + x.erasureAdvice(f.Values), x.rebuild()
 	case kindOverwritten, kindLostRows:
 		return f.Text, x.rebuild()
 	}

@@ -1,0 +1,184 @@
+package source
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/cdc/formats"
+	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/notice"
+	"sluice.io/sluice/worker/bronze"
+	"sluice.io/sluice/worker/internal/scrub"
+	"sluice.io/sluice/worker/silver/evolve"
+)
+
+// An exclusion applies to later events only. So the source looks for its excluded columns in the lakes of its sinks, and reports those
+// that they still contain until an erasure has removed them.
+
+const (
+	kindRemains = "values-readable"
+	// maxInspected limits the tables that are inspected after one poll, since the log waits meanwhile.
+	maxInspected = 8
+	// firstPause is the time until a table without such columns is inspected again, for a sink that was behind. Later pauses are longer.
+	firstPause = time.Minute
+)
+
+// inspections schedules the searches for excluded columns, by sink and topic.
+type inspections map[[2]string]inspection
+
+type inspection struct {
+	due   time.Time
+	pause time.Duration
+	// names are those that were searched for.
+	names []string
+}
+
+// excludedNames returns the present and former names of the columns and fields that the source leaves out of a table's events.
+func (r *session) excludedNames(t *table) []string {
+	names := r.Options.ExcludedFieldsOf(t.id)
+	for _, c := range t.Columns {
+		isListed := c.excluded() && !c.Guessed || !r.Options.Columns.Matches(fullName(t.id, c.Name))
+		if isListed && !slices.Contains(t.Key, c.Name) {
+			names = append(append(names, c.Name), without(c.Former, t.names())...)
+		}
+	}
+	return distinct(names)
+}
+
+func remainsKey(sink *config.Sink, t *table, name string) notice.Key {
+	return notice.Key{Kind: kindRemains, Table: t.Topic, Subject: name + " in " + sink.Name}
+}
+
+// reportRemains raises and clears the notices about excluded columns that are still in a lake.
+func (r *session) reportRemains(ctx context.Context) {
+	if r.OpenLake == nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, r.pace.catalogue)
+	defer cancel()
+	if r.inspections == nil {
+		r.inspections = inspections{}
+	}
+	excluded, inspected := map[notice.Key]bool{}, 0
+	for _, t := range r.tables {
+		names := r.excludedNames(t)
+		for _, sink := range r.sinks {
+			if len(names) == 0 || !sink.Reads(t.Topic) {
+				continue
+			}
+			for _, name := range names {
+				excluded[remainsKey(sink, t, name)] = true
+			}
+			id := [2]string{sink.Name, t.Topic}
+			last := r.inspections[id]
+			if inspected == maxInspected || time.Now().Before(last.due) && slices.Equal(last.names, names) {
+				continue
+			}
+			inspected++
+			next := inspection{names: names}
+			open, err := r.inspectLake(ctx, sink, t, names)
+			if err != nil {
+				r.Log.Debug("cannot look for excluded columns in the lake; trying again", "table", t.id.String(), "sink", sink.Name, "error", err)
+			} else if !open {
+				next.pause = min(max(firstPause, 4*last.pause), 24*time.Hour)
+			}
+			next.due = time.Now().Add(next.pause)
+			r.inspections[id] = next
+		}
+	}
+	notice.ClearIf(r.Notices, kindRemains, func(k notice.Key) bool { return !excluded[k] })
+}
+
+// inspectLake updates the notices about some columns of a table in a sink's lake, and reports whether any is open.
+func (r *session) inspectLake(ctx context.Context, sink *config.Sink, t *table, names []string) (open bool, err error) {
+	lake, err := r.OpenLake(ctx, sink.LakeURL)
+	if err != nil {
+		return false, err
+	}
+	bans, err := bronze.LoadBans(ctx, lake, t.Topic)
+	if err != nil {
+		return false, err
+	}
+	raised := r.Notices.Keys(kindRemains)
+	var unknown []string
+	for _, name := range names {
+		key := remainsKey(sink, t, name)
+		erased := func(ban *bronze.ColumnBan) bool { return ban.Finished && ban.Covers(name) }
+		switch {
+		case slices.ContainsFunc(bans.Columns(), erased):
+			r.Notices.Clear(key)
+		case slices.Contains(raised, key): // A later sample may miss the values.
+			open = true
+		default:
+			unknown = append(unknown, name)
+		}
+	}
+	database, schema := r.Options.Namespace(r.db.Dialect(), t.id)
+	origin := connectors.Source{DB: database, Schema: schema, Table: t.id.Name}
+	path := config.ResolvePath(sink.For(t.Topic).SilverPath, sink.SilverTopic(t.Topic), &origin, sink.Name)
+	found, err := storedColumns(ctx, lake, sink.BronzeTable(t.Topic), path, t.Topic, unknown)
+	for _, name := range found {
+		r.Notices.Raise(notice.Notice{Key: remainsKey(sink, t, name), Standing: true,
+			Text: fmt.Sprintf("The column %s of table %s is excluded, but the values that were captured earlier remain in the lake: in %s, in "+
+				"%s or its old versions, and in the tables that are built from them. The suggested fix erases them permanently, and ends time "+
+				"travel to earlier versions. To keep them, dismiss the notice.", name, t.id, sink.BronzeTable(t.Topic), path),
+			Repair: notice.Command("sluice", "table", "erase", strings.TrimSuffix(lake.URL(), "/")+"/"+path, "--column", name)})
+	}
+	return open || len(found) > 0, err
+}
+
+// storedColumns returns those of some columns that a silver table has, or a sample of a topic's events in bronze.
+func storedColumns(ctx context.Context, lake store.Bucket, bronzePath, silverPath, topic string, names []string) (found []string, err error) {
+	if len(names) == 0 {
+		return nil, nil
+	}
+	t, err := delta.Open(ctx, lake, bronzePath)
+	if errors.Is(err, delta.ErrNotTable) {
+		return nil, nil
+	}
+	if err == nil {
+		found, err = bronze.SampleColumns(ctx, t.Cached(), topic, names)
+	}
+	if err != nil {
+		return nil, err
+	}
+	t, err = delta.Open(ctx, lake, silverPath)
+	if errors.Is(err, delta.ErrNotTable) {
+		return found, nil
+	}
+	if err != nil {
+		return found, err
+	}
+	columns := evolve.New(t.Cached().Schema(), evolve.Policy{})
+	for _, name := range without(names, found) {
+		if columns.BySource(name) >= 0 {
+			found = append(found, name)
+		}
+	}
+	return found, nil
+}
+
+// ignoreErased makes the comparison remove erased columns from the database's rows, as bronze does. They would differ forever.
+func (v *verification) ignoreErased(ctx context.Context) error {
+	bans, err := bronze.LoadBans(ctx, v.Lake, v.topic)
+	if err != nil || len(bans.Columns()) == 0 {
+		return err
+	}
+	cfg := *v.Sink.For(v.topic)
+	cfg.KeyConverter, cfg.ValueConverter = config.Converter{}, config.Converter{} // a source writes JSON
+	s, err := scrub.New(formats.Default(), &cfg)
+	if err != nil {
+		return err
+	}
+	for _, ban := range bans.Columns() {
+		v.Decoder = s.Wrap(v.Decoder, &ban.Column)
+	}
+	return nil
+}
