@@ -32,6 +32,8 @@ type protection struct {
 	withheld map[capture.TableID]bool
 	// recorded has the former names that this session has written into lakes.
 	recorded map[lakeTopic][]renames.Former
+
+	inspections inspections
 }
 
 // maxWithheld limits protection.withheld.

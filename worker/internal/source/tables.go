@@ -141,6 +141,7 @@ func (r *session) refresh(ctx context.Context) error {
 	r.forgetUnread(ctx)
 	ids, publish := r.reconcile(entries)
 	r.recordRenames(ctx)
+	r.reportRemains(ctx)
 	changed := len(r.dirty) > 0
 	r.recheck = r.log != nil && (r.recheck || changed || len(r.warnings) > 0)
 	if r.recheck && time.Since(r.checked) > r.pace.catalogue/2 {

@@ -95,6 +95,9 @@ func (v *verification) run(ctx context.Context) (capture.Verdict, error) {
 		return capture.Verdict{}, fmt.Errorf("connector %s has no silver table for topic %s, so there is nothing to compare with",
 			v.Sink.Name, v.topic)
 	}
+	if err := v.ignoreErased(ctx); err != nil {
+		return capture.Verdict{}, err
+	}
 	database, schema := v.Options.Namespace(v.dialect, v.id)
 	origin := connectors.Source{DB: database, Schema: schema, Table: v.id.Name}
 	v.path = config.ResolvePath(v.Sink.For(v.topic).SilverPath, v.Sink.SilverTopic(v.topic), &origin, v.Sink.Name)
