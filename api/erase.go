@@ -18,6 +18,9 @@ type Erasure struct {
 	Keys []map[string]string
 	// Column is the column whose values are erased, in place of Keys.
 	Column string
+	// Where is a column, and Values are those of the events to erase, in place of Keys.
+	Where  string
+	Values []string
 	// By is the name of the caller, if it is known.
 	By string
 }
@@ -61,35 +64,62 @@ func erasureOf(r request) (Erasure, error) {
 		return e, err
 	}
 	var body struct {
-		Keys    []map[string]any `json:"keys"`
-		Column  string           `json:"column"`
-		TableID string           `json:"table_id"`
+		Keys   []map[string]any `json:"keys"`
+		Column string           `json:"column"`
+		Where  struct {
+			Column string `json:"column"`
+			Values []any  `json:"values"`
+		} `json:"where"`
+		TableID string `json:"table_id"`
 	}
 	dec := json.NewDecoder(bytes.NewReader(text))
 	dec.UseNumber()
 	dec.DisallowUnknownFields()
-	if err := dec.Decode(&body); err != nil || (len(body.Keys) == 0) == (body.Column == "") {
-		return e, fail(http.StatusBadRequest, `the body must list the keys of the rows, as in {"keys": [{"id": 7}, {"id": 8}]}, or name `+
-			`a column instead, as in {"column": "password"}`)
+	err = dec.Decode(&body)
+	kinds := 0
+	for _, isGiven := range []bool{len(body.Keys) > 0, body.Column != "", body.Where.Column != ""} {
+		if isGiven {
+			kinds++
+		}
 	}
-	e.Column = body.Column
+	if err != nil || kinds != 1 || (body.Where.Column == "") != (len(body.Where.Values) == 0) {
+		return e, fail(http.StatusBadRequest, `the body must list the keys of the rows, as in {"keys": [{"id": 7}, {"id": 8}]}. It can instead `+
+			`select events, as in {"where": {"column": "user_id", "values": [7]}}, or name a column, as in {"column": "password"}`)
+	}
 	e.TableID = body.TableID
+	e.Column = body.Column
+	e.Where = body.Where.Column
+	for i, v := range body.Where.Values {
+		text, ok := scalarText(v)
+		if !ok {
+			return e, fail(http.StatusBadRequest, "value %d of %d must be a string, a number or a boolean", i+1, len(body.Where.Values))
+		}
+		e.Values = append(e.Values, text)
+	}
 	for i, key := range body.Keys {
 		texts := map[string]string{}
 		for name, v := range key {
-			switch v := v.(type) {
-			case string:
-				texts[name] = v
-			case json.Number:
-				texts[name] = v.String()
-			case bool:
-				texts[name] = strconv.FormatBool(v)
-			default:
+			text, ok := scalarText(v)
+			if !ok {
 				return e, fail(http.StatusBadRequest, "key %d of %d: the value of %q must be a string, a number or a boolean",
 					i+1, len(body.Keys), name)
 			}
+			texts[name] = text
 		}
 		e.Keys = append(e.Keys, texts)
 	}
 	return e, nil
+}
+
+// scalarText returns the text of a string, a number or a boolean of JSON.
+func scalarText(v any) (text string, ok bool) {
+	switch v := v.(type) {
+	case string:
+		return v, true
+	case json.Number:
+		return v.String(), true
+	case bool:
+		return strconv.FormatBool(v), true
+	}
+	return "", false
 }

@@ -1227,7 +1227,7 @@ paths:
       tags: [Erasure]
       summary: Erase rows or a column
       description: >-
-        Starts to erase rows of a silver table by key, or a column. The erasure continues after the request ends. Requires the admin role.
+        Starts to erase rows of a silver table by key or by value, or a column. The erasure continues after the request ends. Requires the admin role.
       x-permission: admin
       parameters:
         - {$ref: '#/components/parameters/table'}
@@ -1242,6 +1242,18 @@ paths:
             schema:
               type: object
               properties:
+                where:
+                  type: object
+                  description: Selects the events in which a column has one of the values, instead of `keys`.
+                  required: [column, values]
+                  properties:
+                    column: {type: string}
+                    values:
+                      type: array
+                      minItems: 1
+                      items:
+                        type: [string, number, boolean]
+                  additionalProperties: false
                 column:
                   type: string
                   description: The column whose values to erase, instead of `keys`.
@@ -2765,6 +2777,7 @@ components:
         updated_at: {type: string, format: date-time}
         keys: {type: integer}
         column: {type: string}
+        where: {type: string}
         keys_not_found: {type: integer}
         keys_not_found_at:
           type: array

@@ -15,6 +15,7 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/lakenames"
+	"sluice.io/sluice/worker/internal/scrub"
 )
 
 // Bans recognize the records of erased rows if they arrive late or again. Such a record gets a row that is marked as erased, and goes
@@ -25,6 +26,8 @@ type Bans struct {
 	events map[uint64]bool
 	// columns do not keep records out, but some of their values.
 	columns []*ColumnBan
+	// selections keep out events, of which a record may have others.
+	selections []selectionBan
 }
 
 // keyBan bans the changes of a record key up to a time.
@@ -40,8 +43,9 @@ type storedBans struct {
 	Version int      `json:"version"`
 	Keys    []keyBan `json:"keys,omitzero"`
 	Events  []uint64 `json:"events,omitzero"`
-	// Column is set in columnBanVersion, and the others are not.
-	Column *ColumnBan `json:"column,omitempty"`
+	// In editingBanVersion, one of these is set instead.
+	Column    *ColumnBan       `json:"column,omitempty"`
+	Selection *scrub.Selection `json:"selection,omitempty"`
 }
 
 const bansVersion = 1
@@ -157,9 +161,13 @@ func (c *banCache) load(ctx context.Context, lake store.Bucket, topic string) (*
 		}
 		var s storedBans
 		err = json.Unmarshal(data, &s)
-		if err == nil && s.Version == columnBanVersion && s.Column != nil {
+		if err == nil && s.Version == editingBanVersion && s.Column != nil {
 			s.Column.object = info.Key
 			bans.columns = append(bans.columns, s.Column)
+			continue
+		}
+		if err == nil && s.Version == editingBanVersion && s.Selection != nil && len(s.Selection.UntilMs) > 0 {
+			bans.addSelection(s.Selection)
 			continue
 		}
 		if err != nil || s.Version != bansVersion {
@@ -196,8 +204,8 @@ func (p *Partition) banned(r *connectors.Record, made []connectors.Change, poiso
 // MayBeErased reports whether records of a topic with a record key may have been erased from a lake. The empty key stands for any.
 func MayBeErased(ctx context.Context, lake store.Bucket, topic, key string) (bool, error) {
 	bans, err := new(banCache).load(ctx, lake, topic)
-	if bans == nil || bans.Len() == 0 && len(bans.columns) > 0 {
+	if bans == nil || bans.Len()+len(bans.selections) == 0 && len(bans.columns) > 0 {
 		return false, err
 	}
-	return key == "" || len(bans.events) > 0 || len(bans.keys[xxh3.HashString(key)]) > 0, nil
+	return key == "" || len(bans.events)+len(bans.selections) > 0 || len(bans.keys[xxh3.HashString(key)]) > 0, nil
 }

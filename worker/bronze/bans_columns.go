@@ -23,14 +23,15 @@ type ColumnBan struct {
 }
 
 const (
-	// columnBanVersion is that of a storedBans with a column. Earlier releases refuse it, and so cannot store the values again.
-	columnBanVersion = 2
-	columnBanSuffix  = ".column.json"
+	// editingBanVersion is that of a storedBans with a column or a selection. Earlier releases refuse it, and so cannot store the values
+	// again.
+	editingBanVersion = 2
+	columnBanSuffix   = ".column.json"
 )
 
 // Save stores the ban of an erasure for a topic. Partitions that join an Appender afterwards apply it.
 func (b *ColumnBan) Save(ctx context.Context, lake store.Bucket, topic, name string) error {
-	data, err := json.Marshal(storedBans{Version: columnBanVersion, Column: b})
+	data, err := json.Marshal(storedBans{Version: editingBanVersion, Column: b})
 	if err == nil {
 		err = lake.Put(ctx, bansFolder(topic)+name+columnBanSuffix, data)
 	}
@@ -48,13 +49,13 @@ func (b *Bans) Columns() []*ColumnBan {
 	return b.columns
 }
 
-// newScrubber returns what a partition needs to apply some bans, or nil if they have no columns.
+// newScrubber returns what a partition needs to apply some bans, or nil if none of them edits records.
 func (a *Appender) newScrubber(bans *Bans) (*scrub.Scrubber, error) {
-	if len(bans.Columns()) == 0 {
+	if bans == nil || len(bans.columns)+len(bans.selections) == 0 {
 		return nil, nil
 	}
 	if a.o.NewScrubber == nil {
-		return nil, commit.Permanent(fmt.Errorf("a column of %s was erased, and this writer cannot keep it out of bronze", a.o.Topic))
+		return nil, commit.Permanent(fmt.Errorf("values of %s were erased, and this writer cannot keep them out of bronze", a.o.Topic))
 	}
 	return a.o.NewScrubber()
 }

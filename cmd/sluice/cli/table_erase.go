@@ -20,9 +20,10 @@ import (
 	"sluice.io/sluice/worker/silver"
 )
 
-// These texts are what a user must know before an erasure: rowCosts for rows, columnCosts for a column, and erasureCosts for both.
+// These texts are what a user must know before an erasure: one for each kind, and erasureCosts for all.
 const (
 	rowCosts     = "Delete the rows in the source first: a later change or snapshot brings a row back."
+	whereCosts   = "Later events with the same values are stored again."
 	columnCosts  = "The column, or its mask, will then be NULL in every row, also after a rebuild and in all later changes."
 	erasureCosts = "Time travel and change data feeds of these tables end before the erasure, and queries that run during it may fail.\n" +
 		"Streaming readers of bronze skip its commits, and keep what they have read; those of silver and gold must start again.\n" +
@@ -31,8 +32,8 @@ const (
 
 // eraseFlags say what to erase.
 type eraseFlags struct {
-	pairs, columns []string
-	file           string
+	pairs, columns, conditions []string
+	file                       string
 }
 
 // erasure is a request to erase something, and its description for the confirmation.
@@ -43,6 +44,9 @@ type erasure struct {
 
 // erasureOf returns the erasure that the flags of a command describe.
 func (a *app) erasureOf(cmd *cobra.Command, table string, f eraseFlags) (erasure, error) {
+	if len(f.conditions) > 0 {
+		return whereErasure(f)
+	}
 	if len(f.columns) > 0 {
 		if len(f.columns) > 1 || f.columns[0] == "" || len(f.pairs) > 0 || f.file != "" {
 			return erasure{}, usagef("--column erases one column from all rows: give it once, with a name, and without --key or --keys")
@@ -54,6 +58,24 @@ func (a *app) erasureOf(cmd *cobra.Command, table string, f eraseFlags) (erasure
 	return erasure{map[string]any{"keys": keys}, "the rows of " + plural(len(keys), "key"), rowCosts}, err
 }
 
+// whereErasure returns the erasure of the events that --where selects.
+func whereErasure(f eraseFlags) (erasure, error) {
+	if len(f.pairs)+len(f.columns) > 0 || f.file != "" {
+		return erasure{}, usagef("--where cannot be combined with --key, --keys or --column")
+	}
+	column, _, _ := strings.Cut(f.conditions[0], "=")
+	var values []string
+	for _, condition := range f.conditions {
+		value, ok := strings.CutPrefix(condition, column+"=")
+		if !ok || column == "" || value == "" {
+			return erasure{}, usagef("--where needs COLUMN=VALUE. Repeat it for more values of the same column")
+		}
+		values = append(values, value)
+	}
+	return erasure{map[string]any{"where": map[string]any{"column": column, "values": values}},
+		"the events with " + plural(len(values), "value") + " of " + column, whereCosts}, nil
+}
+
 func (a *app) tableErase() *cobra.Command {
 	var flags eraseFlags
 	var yes bool
@@ -63,11 +85,13 @@ func (a *app) tableErase() *cobra.Command {
 		Long: "Erase rows from a silver table and from everywhere else they are stored in the lake: the bronze tables and dead\n" +
 			"letters of its topics, other silver and history tables built from the same events, gold tables, and all old versions.\n" +
 			"Bronze keeps an empty row for each offset. Neither a rebuild nor a redelivered event restores an erased " +
-			"row.\n" + rowCosts + "\n\nWith --column, the values of one column are erased from the same places.\n" + columnCosts + "\n\n" +
+			"row.\n" + rowCosts + "\n\nWith --where, the events in which a column has a value are erased, such as those of one person.\n" +
+			whereCosts + "\n\nWith --column, the values of one column are erased from the same places.\n" + columnCosts + "\n\n" +
 			erasureCosts + "\n\n" +
 			"The command shows its progress and prints a receipt. If you interrupt it, the cluster continues, even after a crash.",
 		Example: "  sluice table erase customers --key id=7 --yes\n" +
 			"  sluice table erase customers --keys people.csv --yes\n" +
+			"  sluice table erase clicks --where user.id=7 --yes\n" +
 			"  sluice table erase customers --column password --yes",
 	}
 	client := a.client
@@ -107,6 +131,8 @@ func (a *app) tableErase() *cobra.Command {
 		"additional row")
 	c.Flags().StringVar(&flags.file, "keys", "", "file with one key per line: CSV with a header, column=value, or JSON objects; - reads standard "+
 		"input")
+	c.Flags().StringArrayVar(&flags.conditions, "where", nil, "events to erase from a table without a key, as column=value; repeat for "+
+		"more values")
 	c.Flags().StringArrayVar(&flags.columns, "column", nil, "column whose values to erase from all rows; a dotted path names a nested member")
 	c.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
 	return c
@@ -207,8 +233,12 @@ func (a *app) printReceipt(r *worker.Receipt) error {
 		return a.json(r)
 	}
 	fmt.Fprintf(a.Out, "erasure %s in %s: %s", r.ID, r.Table, r.State)
+	noun := "key"
+	if r.Where != "" {
+		noun = "value"
+	}
 	if r.Keys > 0 {
-		fmt.Fprintf(a.Out, "; %s, %s", plural(r.Keys, "key"), plural(r.Records, "record"))
+		fmt.Fprintf(a.Out, "; %s, %s", plural(r.Keys, noun), plural(r.Records, "record"))
 	}
 	if r.Column != "" {
 		fmt.Fprintf(a.Out, "; column %s, %s", r.Column, plural(r.Records, "record"))
@@ -220,8 +250,8 @@ func (a *app) printReceipt(r *worker.Receipt) error {
 	if r.NotFound > 0 {
 		fmt.Fprintf(a.Out, "NOT FOUND: %d of %s had neither a row nor an event: they were already erased, have expired, or are not written "+
 			"exactly as the table shows them\n",
-			r.NotFound, plural(r.Keys, "key"))
-		fmt.Fprintln(a.Out, "their positions in the list of keys:", strings.Trim(fmt.Sprint(r.NotFoundAt), "[]"))
+			r.NotFound, plural(r.Keys, noun))
+		fmt.Fprintln(a.Out, "their positions in the list of "+noun+"s:", strings.Trim(fmt.Sprint(r.NotFoundAt), "[]"))
 	}
 	if r.Live > 0 {
 		fmt.Fprintf(a.Out, "NOT DELETED IN THE SOURCE: the erasure has removed %s that silver still contained. If you have overwritten the "+
@@ -269,7 +299,8 @@ func (a *app) tableErasures() *cobra.Command {
 		}
 		var rows [][]string
 		for _, x := range all {
-			rows = append(rows, []string{x.ID, x.Table, timeText(x.Requested), x.By, strconv.Itoa(x.Keys), x.State, x.Column})
+			rows = append(rows, []string{x.ID, x.Table, timeText(x.Requested), x.By, strconv.Itoa(x.Keys), x.State,
+				cmp.Or(x.Column, x.Where)})
 		}
 		return a.columns([]string{"ERASURE", "TABLE", "REQUESTED", "BY", "KEYS", "STATE", "COLUMN"}, rows)
 	}

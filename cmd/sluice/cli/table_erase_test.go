@@ -116,6 +116,24 @@ func TestEraseColumnCommand(t *testing.T) {
 	s.run(0, "table erasures", "done +mail")
 }
 
+func TestEraseWhereCommand(t *testing.T) {
+	t.Parallel()
+	s := newShop(t)
+	s.br.Topic("clicks", 1)
+	for _, user := range []string{"ann", "bob", "ann"} {
+		s.br.Put(broker.Rec("clicks", 0, "", `{"user":{"name":"`+user+`"}}`))
+	}
+	s.run(0, `connector create shop topics=clicks commit.interval.ms=20 cdc.format=generic `+
+		`format.generic.mapping={"op":{"default":"insert"},"table":{"const":"clicks"},"after":""}`)
+	s.awaitRows("silver/clicks", 3)
+	s.run(1, "table erase silver/clicks --key id=1 --yes", "--where COLUMN=VALUE")
+	s.run(2, "table erase silver/clicks --where user.name=ann", "1 value of user.name", "--yes", "!ann")
+	s.run(2, "table erase silver/clicks --where user.name=ann --where n=1 --yes", "the same column")
+	s.run(0, "table erase silver/clicks --where user.name=ann --where user.name=eve --yes", "done; 2 values, 2 records", "list of values: 2",
+		`silver/clicks +silver +2 `, "!ann")
+	s.run(0, "table cat "+s.table("silver/clicks"), "bob", "!ann")
+}
+
 func TestBronzeRetention(t *testing.T) {
 	t.Parallel()
 	s := newShop(t, "shop.a")

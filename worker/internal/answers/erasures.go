@@ -78,6 +78,9 @@ type ErasureRequest struct {
 	Keys []map[string]string
 	// Column is the column whose values are erased, in place of Keys.
 	Column string
+	// Where is a column, and Values are those of the events to erase, in place of Keys.
+	Where  string
+	Values []string
 	// By names the caller, for the receipt.
 	By string
 }
@@ -98,9 +101,12 @@ func (e *Erasures) Request(ctx context.Context, r ErasureRequest) (*Receipt, err
 			r.Table,
 			writer, writer)
 	}
-	if r.Column != "" {
+	if r.Column != "" || r.Where != "" {
 		if err := e.node.Require(ctx, class.UnkeyedErasureVersion); err != nil {
 			return nil, err
+		}
+		if r.Where != "" {
+			return e.eraser.RequestWhere(ctx, s, r.Where, r.Values, r.By)
 		}
 		return e.eraser.RequestColumn(ctx, s, r.Column, r.By)
 	}

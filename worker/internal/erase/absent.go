@@ -87,7 +87,7 @@ func (x *search) earlierErasures(ctx context.Context) (earlier []*Receipt, err e
 		return nil, err
 	}
 	for _, r := range all {
-		foundKeys := r.Keys > r.NotFound && (r.Records > 0 || len(r.Tables) > 0)
+		foundKeys := r.byKey() && r.Keys > r.NotFound && (r.Records > 0 || len(r.Tables) > 0)
 		if !foundKeys || r.Table != x.own.Path() && !r.finished(x.own.Path()) {
 			continue
 		}

@@ -213,10 +213,8 @@ func (j *job) eraseColumn(ctx context.Context, t *delta.Table) (erased int64, er
 	if err := j.renewOwner(ctx, t); err != nil {
 		return 0, err
 	}
-	if slices.Contains(j.order.Found.Rebuild, t.Path()) {
-		if err := j.rebuild(ctx, t); err != nil {
-			return 0, err
-		}
+	if err := j.rebuild(ctx, t); err != nil {
+		return 0, err
 	}
 	j.step("rewriting %s", t.Path())
 	e := admin.ColumnEraser{Table: t, Column: j.order.Found.Column, Progress: j.progress}
@@ -240,15 +238,20 @@ func (j *job) eraseColumn(ctx context.Context, t *delta.Table) (erased int64, er
 	return erased, fmt.Errorf("the owner of %s has stored values of the column again %d times in a row", t.URL(), maxRounds)
 }
 
-// rebuild has a table rebuilt from bronze, unless no connector writes it.
+// rebuild has a table rebuilt from bronze if the search has found that necessary.
 func (j *job) rebuild(ctx context.Context, t *delta.Table) error {
+	if !slices.Contains(j.order.Found.Rebuild, t.Path()) {
+		return nil
+	}
 	cfg, _, err := j.Node.Reading(t.Cached())
 	if err != nil {
 		return err
 	}
-	if err := j.checkWriter(ctx, cfg.Name, t); errors.Is(err, errNoWriter) {
-		return nil
-	} else if err != nil {
+	err = j.checkWriter(ctx, cfg.Name, t)
+	if errors.Is(err, errNoWriter) && j.receipt.Column != "" {
+		return nil // without merges, its rows can be edited
+	}
+	if err != nil {
 		return err
 	}
 	if err := lifecycle.Submit(ctx, j.lake, t.Path(), lifecycle.Rebuild); err != nil {

@@ -49,7 +49,7 @@ type trial struct {
 
 // openSearch begins a search that is not by key.
 func (j *job) openSearch(ctx context.Context, sc *scope) (x *search, err error) {
-	x = &search{job: j, sc: sc, found: found{Records: bronze.Records{}, Ends: map[string]map[int32]int64{}}}
+	x = &search{job: j, sc: sc, searched: map[string]bool{}, found: found{Records: bronze.Records{}, Ends: map[string]map[int32]int64{}}}
 	x.own = sc.silver[slices.IndexFunc(sc.silver, func(t *delta.Table) bool { return t.Path() == j.receipt.Table })]
 	x.cfg, x.dec, err = j.Node.Reading(x.own.Cached())
 	if err != nil {
@@ -64,8 +64,8 @@ func (j *job) openSearch(ctx context.Context, sc *scope) (x *search, err error) 
 	return x, x.findSources(ctx)
 }
 
-// searchColumn decides what the erasure of a column removes.
-func (j *job) searchColumn(ctx context.Context, sc *scope) (*found, error) {
+// openColumnSearch begins a search with what the silver tables say about the names of columns.
+func (j *job) openColumnSearch(ctx context.Context, sc *scope) (*columnSearch, error) {
 	base, err := j.openSearch(ctx, sc)
 	if err != nil {
 		return nil, err
@@ -83,6 +83,15 @@ func (j *job) searchColumn(ctx context.Context, sc *scope) (*found, error) {
 		x.names.addTable(t.Cached(), cfg)
 	}
 	x.column.Separator = x.names.separator
+	return x, nil
+}
+
+// searchColumn decides what the erasure of a column removes.
+func (j *job) searchColumn(ctx context.Context, sc *scope) (*found, error) {
+	x, err := j.openColumnSearch(ctx, sc)
+	if err != nil {
+		return nil, err
+	}
 	names, doubtful := x.names.resolve(j.receipt.Column)
 	for !slices.Equal(names, x.column.Names) { // The first trial sees all shapes, so there are at most two.
 		x.column.Names = names
@@ -90,6 +99,7 @@ func (j *job) searchColumn(ctx context.Context, sc *scope) (*found, error) {
 			return nil, err
 		}
 		x.trial = trial{}
+		clear(x.searched)
 		if err := x.eachRecord(ctx, x.scrubber, x.try); err != nil {
 			return nil, err
 		}
@@ -101,15 +111,25 @@ func (j *job) searchColumn(ctx context.Context, sc *scope) (*found, error) {
 	return &x.found, x.conclude(ctx, doubtful)
 }
 
-// eachRecord calls f with the records of the scope's bronze tables, in about the order in which they arrived.
+// eachRecord calls f with the records in the files of bronze that were not searched yet, in about the order in which they arrived.
 func (x *search) eachRecord(ctx context.Context, s *scrub.Scrubber, f func(r *connectors.Record, wasDecoded bool) error) error {
 	e := bronze.NewEditor(s, x.sc.topics, func(r *connectors.Record, wasDecoded bool) (*connectors.Record, error) {
 		return r, f(r, wasDecoded)
 	})
 	for _, t := range x.sc.bronze {
 		x.step("searching %s", t.Path())
-		snapshot, done := t.Cached(), int64(0)
+		snapshot, err := t.Snapshot(ctx)
+		if err != nil {
+			return err
+		}
+		x.noteEnds(snapshot)
+		done := int64(0)
 		for _, file := range slices.SortedFunc(snapshot.Files(), optimize.Age) {
+			key := t.Path() + "/" + file.Path
+			if x.searched[key] {
+				continue
+			}
+			x.searched[key] = true
 			if _, err := e.Count(ctx, snapshot, file); err != nil {
 				return fmt.Errorf("search %s of %s: %w", file.Path, t.URL(), err)
 			}

@@ -88,8 +88,8 @@ func (e *Eraser) Request(ctx context.Context, s *delta.Snapshot, keys []map[stri
 		return nil, err
 	}
 	if len(table.Columns()) == 0 {
-		return nil, class.Invalidf("%s has no key, so its events cannot be attributed to a row: set silver.keys to the columns that identify a "+
-			"row, and run sluice table rebuild first", t.Path())
+		return nil, class.Invalidf("%s has no key, so its events cannot be attributed to a row: select them with --where COLUMN=VALUE, or "+
+			"set silver.keys to the columns that identify a row, and run sluice table rebuild first", t.Path())
 	}
 	o := &order{}
 	for i, key := range keys {
@@ -132,7 +132,7 @@ func RequestTidy(ctx context.Context, lake store.Bucket, connector, table string
 func (o *order) place(ctx context.Context, lake store.Bucket) error {
 	now, r := time.Now().UTC(), &o.Receipt
 	o.Version = formatVersion
-	if r.Keys == 0 && !r.tidies() {
+	if !r.byKey() && !r.tidies() {
 		o.Version = unkeyedVersion
 	}
 	r.Version = formatVersion

@@ -48,6 +48,8 @@ type Receipt struct {
 
 	// Column is the column whose values are erased. It is empty if rows are erased.
 	Column string `json:"column,omitempty"`
+	// Where is the column by whose values events are erased. The values then count as keys.
+	Where string `json:"where,omitempty"`
 	// Keys counts the keys that were given, and NotFound those without a row or an event. Records counts the Kafka records of the rows.
 	Keys     int `json:"keys"`
 	NotFound int `json:"keys_not_found"`
@@ -76,6 +78,9 @@ type Cleaned struct {
 // tidies reports whether the erasure only removes rows that are deleted already.
 func (r *Receipt) tidies() bool { return r.Keys == 0 && r.Column == "" }
 
+// byKey reports whether the erasure removes the rows with some keys.
+func (r *Receipt) byKey() bool { return r.Keys > 0 && r.Where == "" }
+
 func (r *Receipt) finished(path string) bool {
 	return slices.ContainsFunc(r.Tables, func(c Cleaned) bool { return c.Path == path })
 }
@@ -97,6 +102,8 @@ type order struct {
 	Receipt Receipt `json:"receipt"`
 	// Keys are those of the rows to erase from Receipt.Table, as they were given. Without any, the Receipt says what to erase.
 	Keys []fold.Hash `json:"keys,omitempty"`
+	// Values are the hashes of the values of Receipt.Where, as they were given.
+	Values []string `json:"values,omitempty"`
 	// Found is the result of the search. It is stored before anything is changed, since it cannot be found again.
 	Found *found `json:"found,omitempty"`
 }
@@ -126,10 +133,13 @@ type found struct {
 	// Repeat reports that earlier erasures have left nothing to do. Nodes that do not know this field go through all steps again.
 	Repeat bool `json:"repeat,omitempty"`
 
-	// Column is what the erasure of a column removes, and Edited the number of records that have it.
+	// Column is what the erasure of a column removes. Edited counts the records that lose a part of their content.
 	Column *scrub.Column `json:"column,omitempty"`
 	Edited int           `json:"edited,omitempty"`
-	// Rebuild are the silver tables that lose the column by a rebuild.
+	// Selection has the values of an erasure by value. Shared are the records that also have other events, and are not among Records.
+	Selection *scrub.Selection `json:"selection,omitempty"`
+	Shared    bronze.Records   `json:"shared,omitempty"`
+	// Rebuild are the silver tables that lose the values by a rebuild.
 	Rebuild []string `json:"rebuild,omitempty"`
 }
 

@@ -45,7 +45,7 @@ func (j *job) findScope(ctx context.Context) (*scope, error) {
 	} else if own != nil {
 		sc.silver = append(sc.silver, own)
 	}
-	if err == nil && j.receipt.Column != "" {
+	if err == nil && !j.receipt.byKey() && !j.receipt.tidies() {
 		err = sc.keepOwnTopics(ctx, j.Node, own)
 	}
 	if err != nil {

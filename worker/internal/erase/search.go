@@ -173,14 +173,7 @@ func (x *search) inBronze(ctx context.Context) error {
 			return err
 		}
 		versions = append(versions, s)
-		for _, topic := range bronze.Topics(s) {
-			if x.found.Ends[topic] == nil {
-				x.found.Ends[topic] = map[int32]int64{}
-			}
-			for p, next := range bronze.Offsets(s, "", topic) {
-				x.found.Ends[topic][p] = max(x.found.Ends[topic][p], next)
-			}
-		}
+		x.noteEnds(s)
 		x.step("searching %s", t.Path())
 		fresh := func(f *delta.Add) bool {
 			key := t.Path() + "/" + f.Path
@@ -211,6 +204,21 @@ func (x *search) inBronze(ctx context.Context) error {
 	}
 	x.found.Records.Sort()
 	return nil
+}
+
+// noteEnds records up to which offsets a version of a bronze table has the topics of the scope.
+func (x *search) noteEnds(s *delta.Snapshot) {
+	for _, topic := range bronze.Topics(s) {
+		if !x.receipt.byKey() && !slices.Contains(x.sc.topics, topic) {
+			continue
+		}
+		if x.found.Ends[topic] == nil {
+			x.found.Ends[topic] = map[int32]int64{}
+		}
+		for p, next := range bronze.Offsets(s, "", topic) {
+			x.found.Ends[topic][p] = max(x.found.Ends[topic][p], next)
+		}
+	}
 }
 
 // each calls take with the changes of each record in some files that may have a wanted key. There are none if it cannot be decoded.

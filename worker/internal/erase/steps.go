@@ -42,6 +42,8 @@ func (j *job) run(ctx context.Context) (err error) {
 		search := j.search
 		if j.receipt.Column != "" {
 			search = j.searchColumn
+		} else if j.receipt.Where != "" {
+			search = j.searchWhere
 		}
 		j.order.Found, err = search(ctx, sc)
 		if err != nil {
@@ -152,7 +154,7 @@ func (j *job) describeSources(sc *scope, f *found) {
 	}
 	switch {
 	case f.Unknown == 0:
-	case j.receipt.Keys > 0:
+	case j.receipt.byKey():
 		j.cannotReach("%d dead letters of these topics whose key cannot be read, and which may contain the rows", f.Unknown)
 	default:
 		j.cannotReach("%d records in bronze that cannot be decoded, and which may contain the %s", f.Unknown, j.receipt.subject())
@@ -164,25 +166,33 @@ func (j *job) cannotReach(format string, args ...any) {
 }
 
 func (j *job) cleanBronze(ctx context.Context, t *delta.Table, c *Cleaned) error {
-	if j.receipt.Keys > 0 {
+	if j.receipt.byKey() {
 		return j.cleanRecords(ctx, t, bronze.NewEraser(j.order.Found.Records), c)
 	}
 	s, err := j.newScrubber(ctx, j.scope)
 	if err != nil {
 		return err
 	}
-	return j.cleanRecords(ctx, t, bronze.NewEditor(s, j.scope.topics, j.withoutColumn(s)), c)
+	edit := j.withoutColumn
+	if j.receipt.Where != "" {
+		edit = j.withoutEvents
+	}
+	return j.cleanRecords(ctx, t, bronze.NewEditor(s, j.scope.topics, edit(s)), c)
 }
 
 func (j *job) cleanLetters(ctx context.Context, t *delta.Table, c *Cleaned) error {
-	if j.receipt.Keys > 0 {
+	if j.receipt.byKey() {
 		return j.cleanRecords(ctx, t, lettersEraser(j.order.Found.Records), c)
 	}
 	s, err := j.newScrubber(ctx, j.scope)
 	if err != nil {
 		return err
 	}
-	return j.cleanRecords(ctx, t, editLetters(j.scope.topics, j.letterWithoutColumn(s)), c)
+	edit := j.letterWithoutColumn
+	if j.receipt.Where != "" {
+		edit = j.letterWithoutEvents
+	}
+	return j.cleanRecords(ctx, t, editLetters(j.scope.topics, edit(s)), c)
 }
 
 func lettersEraser(records bronze.Records) *bronze.Eraser {
@@ -236,8 +246,15 @@ func (j *job) eraseRows(ctx context.Context, t *delta.Table) (n int64, err error
 	if err := j.renewOwner(ctx, t); err != nil {
 		return 0, err
 	}
+	if err := j.rebuild(ctx, t); err != nil {
+		return 0, err
+	}
 	erased := j.erasedIn(t)
-	n, err = admin.EraseRows(ctx, t, erased, j.progress)
+	if selection := j.order.Found.Selection; selection != nil {
+		n, err = admin.EraseRowsWith(ctx, t, &selection.Column, j.selectedIn, j.progress)
+	} else {
+		n, err = admin.EraseRows(ctx, t, erased, j.progress)
+	}
 	if err != nil {
 		return 0, fmt.Errorf("erase rows of %s: %w", t.URL(), err)
 	}
@@ -319,10 +336,15 @@ func (j *job) erasedIn(t *delta.Table) func(admin.Origin) bool {
 		if !named[o.Key] {
 			return former[o.Key] && f.hasEvent(o.Event)
 		}
-		topic, p, offset, ok := record.ParseEventID(o.Event)
-		newer := ok && has(f.Ends, topic) && offset >= f.Ends[topic][p] && o.Us > j.receipt.Requested.UnixMicro()
-		return !newer
+		return !j.isNewer(o)
 	}
+}
+
+// isNewer reports whether the event of a row came after the search and after the request.
+func (j *job) isNewer(o admin.Origin) bool {
+	ends := j.order.Found.Ends
+	topic, p, offset, ok := record.ParseEventID(o.Event)
+	return ok && has(ends, topic) && offset >= ends[topic][p] && o.Us > j.receipt.Requested.UnixMicro()
 }
 
 func setOf(keys []fold.Hash) map[fold.Hash]bool {

@@ -1,4 +1,5 @@
-// Package scrub removes the values of a column from Kafka records, decoded rows and JSON texts. It does no I/O of its own.
+// Package scrub removes the values of a column from Kafka records, decoded rows and JSON texts, and single events from records that have
+// several. It does no I/O of its own.
 //
 // A value is replaced with NULL, and its member stays. So schemas remain true, and silver sees no change of the source's columns.
 package scrub
@@ -188,17 +189,21 @@ func (c *Column) FromJSON(name string, siblings []string, value string) string {
 	return value
 }
 
+// typeAt returns the declared type of a row's column, or the zero Type.
+func typeAt(row connectors.Row, i int) schema.Type {
+	if row.Shape.Types == nil {
+		return schema.Type{}
+	}
+	return row.Shape.Types[i]
+}
+
 // In reports whether a row, which may be zero, contains a value of the column.
 func (c *Column) In(row connectors.Row) bool {
 	if row.IsZero() {
 		return false
 	}
 	for i, name := range row.Shape.Names {
-		var t schema.Type
-		if row.Shape.Types != nil {
-			t = row.Shape.Types[i]
-		}
-		if _, had := c.FromValue(name, row.Shape.Names, t, row.Values[i]); had {
+		if _, had := c.FromValue(name, row.Shape.Names, typeAt(row, i), row.Values[i]); had {
 			return true
 		}
 	}

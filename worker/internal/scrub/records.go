@@ -17,16 +17,18 @@ import (
 	"sluice.io/sluice/connectors/config"
 )
 
-// The errors of Scrubber.Without. Like all its errors, they quote no value.
+// The errors of a Scrubber. Like all its errors, they quote no value.
 var (
 	// ErrKey means that the column is part of the record's key.
 	ErrKey = errors.New("the column is part of the record's key")
 	// ErrNeeded means that the values cannot be removed, or that the record would have another meaning without them.
 	ErrNeeded = errors.New("the record cannot be decoded in the same way without the column")
+	// ErrShared means that some events of a record cannot be removed without the others.
+	ErrShared = errors.New("the events of the record cannot be separated")
 )
 
 // removedValue replaces a value that may contain an erased column and cannot be edited. No format accepts it.
-const removedValue = "(removed, because it contained an erased column)"
+const removedValue = "(removed, because it contained erased values)"
 
 // Removed returns a copy of a record without its value. The copy is a dead letter.
 func Removed(rec *connectors.Record) *connectors.Record {
@@ -90,7 +92,7 @@ func (s *Scrubber) AwaitSchemas(ctx context.Context) {
 func (s *Scrubber) Decoder() connectors.Decoder { return s.dec }
 
 // Decode returns the changes of a record before the connector's transforms, or none if it is a dead letter. They are valid until the
-// next call of Without.
+// next call of Without or WithoutEvents.
 func (s *Scrubber) Decode(rec *connectors.Record) ([]connectors.Change, error) {
 	for {
 		changes, err := s.dec.Decode(nil, rec)
@@ -120,11 +122,7 @@ func (s *Scrubber) Without(rec *connectors.Record, c *Column) (*connectors.Recor
 	if s.isText && rec.Schemas == nil && !c.mayBeIn(rec) {
 		return rec, nil
 	}
-	connectors.Recycle(s.dec)
-	s.converter.Recycle()
-	original := *rec
-	original.JoinValue()
-	changes, err := s.Decode(&original)
+	original, changes, err := s.begin(rec)
 	if err != nil {
 		return nil, err
 	}
@@ -136,14 +134,24 @@ func (s *Scrubber) Without(rec *connectors.Record, c *Column) (*connectors.Recor
 	}
 	var out *connectors.Record
 	if len(changes) == 0 {
-		out = s.undecodableWithout(&original, c)
-	} else if out, err = s.decodedWithout(&original, changes, c); err != nil {
+		out = s.undecodableWithout(original, c)
+	} else if out, err = s.decodedWithout(original, changes, c); err != nil {
 		return nil, err
 	}
 	if bytes.Equal(out.Value, original.Value) && len(out.Headers) == len(original.Headers) {
 		return rec, nil
 	}
 	return out, nil
+}
+
+// begin releases the memory of the previous record, and decodes a copy of the next, which then has its whole value and its schemas.
+func (s *Scrubber) begin(rec *connectors.Record) (*connectors.Record, []connectors.Change, error) {
+	connectors.Recycle(s.dec)
+	s.converter.Recycle()
+	original := *rec
+	original.JoinValue()
+	changes, err := s.Decode(&original)
+	return &original, changes, err
 }
 
 func (c *Column) appliesTo(x connectors.Change) bool {

@@ -16,6 +16,7 @@ import (
 	"sluice.io/sluice/connectors/delta/optimize"
 	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/worker/internal/scrub"
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/fold"
 	"sluice.io/sluice/worker/silver/table"
@@ -41,6 +42,16 @@ func KeyDefinition(s *delta.Snapshot) string {
 // EachOrigin calls f with each row of some files of a silver table (nil: all), including rows that deletion vectors hide. The Origin
 // is valid during the call.
 func EachOrigin(ctx context.Context, s *delta.Snapshot, files []*delta.Add, f func(file *delta.Add, at int64, o Origin)) error {
+	return eachOrigin(ctx, s, files, &scrub.Column{}, func(file *delta.Add, at int64, o Origin, _ []string) { f(file, at, o) })
+}
+
+// EachOriginWith is like EachOrigin for all files. It also passes the hashes of the values that each row has in a column.
+func EachOriginWith(ctx context.Context, s *delta.Snapshot, c *scrub.Column, f func(o Origin, hashes []string)) error {
+	return eachOrigin(ctx, s, nil, c, func(_ *delta.Add, _ int64, o Origin, hashes []string) { f(o, hashes) })
+}
+
+func eachOrigin(ctx context.Context, s *delta.Snapshot, files []*delta.Add, c *scrub.Column,
+	f func(file *delta.Add, at int64, o Origin, hashes []string)) error {
 	text, _ := s.Property(table.PropKeys)
 	keys, err := table.DecodeKeys(text)
 	if err != nil {
@@ -50,6 +61,12 @@ func EachOrigin(ctx context.Context, s *delta.Snapshot, files []*delta.Add, f fu
 	for _, k := range keys {
 		if i := source.BySource(k); i >= 0 {
 			columns = append(columns, source.Source[i].Name)
+		}
+	}
+	keyEnd, selected := len(columns), newColumnEdit(s.Schema(), c)
+	for _, field := range selected.fields {
+		if len(c.Names) > 0 && !slices.Contains(columns, field.Name) {
+			columns = append(columns, field.Name)
 		}
 	}
 	o := rows.Options{Columns: columns, Files: files, IncludeDeleted: true, Positions: true, Reuse: true}
@@ -70,14 +87,18 @@ func EachOrigin(ctx context.Context, s *delta.Snapshot, files []*delta.Add, f fu
 			x := Origin{Event: columnar.ValueAt(b.Record.Column(0), read.Fields[0].Type, i).Str,
 				Us: columnar.ValueAt(b.Record.Column(1), read.Fields[1].Type, i).Int}
 			key = key[:0]
-			for col := 2; col < len(columns); col++ {
+			for col := 2; col < keyEnd; col++ {
 				v := columnar.ValueAt(b.Record.Column(col), read.Fields[col].Type, i)
 				key = fold.AppendCanonical(key, &v)
 			}
 			if len(key) > 0 {
 				x.Key = fold.Sum(key)
 			}
-			f(b.File, at, x)
+			var hashes []string
+			for col := 2; len(c.Names) > 0 && col < len(columns); col++ {
+				hashes = append(hashes, selected.hashes(&read.Fields[col], b.Record.Column(col), i)...)
+			}
+			f(b.File, at, x, hashes)
 		}
 	}
 	return nil
@@ -90,6 +111,12 @@ const purgeSize = 128 << 20
 // number of rows that it has deleted. The table's owner goes on merging, as beside any other writer, but must not merge such rows any
 // more. The old files are left to the caller. progress is called with the bytes that are rewritten and their total.
 func EraseRows(ctx context.Context, t *delta.Table, erased func(Origin) bool, progress func(done, total int64)) (deleted int64, err error) {
+	return EraseRowsWith(ctx, t, &scrub.Column{}, func(o Origin, _ []string) bool { return erased(o) }, progress)
+}
+
+// EraseRowsWith is like EraseRows, but erased also gets the hashes of the values that the row has in a column.
+func EraseRowsWith(ctx context.Context, t *delta.Table, c *scrub.Column, erased func(o Origin, hashes []string) bool,
+	progress func(done, total int64)) (deleted int64, err error) {
 	clean := map[string]bool{}
 	deleteFound := deleteRows
 	for range maxPasses {
@@ -105,8 +132,8 @@ func EraseRows(ctx context.Context, t *delta.Table, erased func(Origin) bool, pr
 		}
 		found := map[string]*roaring64.Bitmap{}
 		if len(files) > 0 {
-			err = EachOrigin(ctx, s, files, func(f *delta.Add, at int64, o Origin) {
-				if !erased(o) {
+			err = eachOrigin(ctx, s, files, c, func(f *delta.Add, at int64, o Origin, hashes []string) {
+				if !erased(o, hashes) {
 					return
 				}
 				if found[f.Path] == nil {

@@ -138,11 +138,7 @@ func (x columnEdit) value(f *schema.Field, column arrow.Array, row int) (connect
 	}
 	rescued, changed := evolve.ParseRescue(v.Str), false
 	for name, raw := range rescued {
-		source := evolve.UnescapeName(name)
-		if i := x.columns.Named(name); i >= 0 {
-			source = x.names[i]
-		}
-		rescued[name] = x.column.FromJSON(source, x.names, raw)
+		rescued[name] = x.column.FromJSON(x.sourceOf(name), x.names, raw)
 		changed = changed || rescued[name] != raw
 		if rescued[name] == "" {
 			delete(rescued, name)
@@ -155,6 +151,26 @@ func (x columnEdit) value(f *schema.Field, column arrow.Array, row int) (connect
 		return connectors.NullValue(), true
 	}
 	return connectors.Text(rescued.JSON()), true
+}
+
+// sourceOf returns the source name of a member of _rescued_data.
+func (x columnEdit) sourceOf(name string) string {
+	if i := x.columns.Named(name); i >= 0 {
+		return x.names[i]
+	}
+	return evolve.UnescapeName(name)
+}
+
+// hashes returns those of the column's values in a field of a row.
+func (x columnEdit) hashes(f *schema.Field, column arrow.Array, row int) (hashes []string) {
+	v := columnar.ValueAt(column, f.Type, row)
+	if f.Name != evolve.ColRescued {
+		return x.column.HashesOfValue(evolve.SourceName(f), x.names, f.Type, v)
+	}
+	for name, raw := range evolve.ParseRescue(v.Str) {
+		hashes = append(hashes, x.column.HashesOfJSON(x.sourceOf(name), x.names, raw)...)
+	}
+	return hashes
 }
 
 // batch returns some rows without the values.
