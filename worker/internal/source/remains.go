@@ -135,7 +135,8 @@ func (r *session) inspectLake(ctx context.Context, sink *config.Sink, t *table, 
 }
 
 // storedColumns returns those of some columns that a silver table has, or a sample of a topic's events in bronze.
-func storedColumns(ctx context.Context, lake store.Bucket, bronzePath, silverPath, topic string, names []string) (found []string, err error) {
+func storedColumns(ctx context.Context, lake store.Bucket, bronzePath, silverPath, topic string,
+	names []string) (found []string, err error) {
 	if len(names) == 0 {
 		return nil, nil
 	}

@@ -15,6 +15,7 @@ import (
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/kafka"
+	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/capture"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/testkit/broker"
@@ -35,6 +36,7 @@ type rig struct {
 	t       tb
 	db      *simDB
 	kafka   *simKafka
+	lake    store.Bucket  // that of the sinks; it may be nil
 	real    *kafka.Client // replaces kafka if it is not nil
 	pace    pace
 	options capture.Options
@@ -115,6 +117,9 @@ func (r *rig) configOf(p *process) Config {
 	options := r.options
 	c := Config{Options: &options, Open: r.db.opener(p), Kafka: simClient{r.kafka, p}, Topics: r.topics, Notices: &r.notices,
 		Verified: true, Watch: &r.watch, Sinks: func() []*config.Sink { return locked(r.world, func() []*config.Sink { return r.sinks }) }}
+	if r.lake != nil {
+		c.OpenLake = func(context.Context, string) (store.Bucket, error) { return r.lake, nil }
+	}
 	if r.real != nil {
 		c.Kafka = realClient{BrokerOf(r.real), p}
 	}

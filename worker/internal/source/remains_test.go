@@ -1,0 +1,69 @@
+package source
+
+import (
+	"context"
+	"sync"
+	"testing"
+	"time"
+
+	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/cdc"
+	"sluice.io/sluice/connectors/cdc/debezium"
+	"sluice.io/sluice/connectors/kafka"
+	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/capture"
+	"sluice.io/sluice/worker/bronze"
+	"sluice.io/sluice/worker/commit"
+	"sluice.io/sluice/worker/internal/scrub"
+)
+
+// storeInBronze appends the insert of a row to the bronze table of a topic in the rig's lake.
+func (r *rig) storeInBronze(topic, row string) {
+	tables := commit.NewTables(nil)
+	a := bronze.New(bronze.Options{Connector: "lake", Topic: topic, Interval: time.Millisecond, MaxBytes: 1 << 20, Bucket: r.lake,
+		Path: "bronze/" + topic, Tables: tables, NewDecoder: func() (connectors.Decoder, error) { return debezium.New(cdc.Options{}) }})
+	ctx, cancel := context.WithCancel(context.Background())
+	var running sync.WaitGroup
+	running.Go(func() { _ = a.Run(ctx) })
+	defer tables.Wait()
+	defer running.Wait()
+	defer cancel()
+	p, err := a.Join(ctx, 0, 1)
+	r.must(err)
+	p.Begin(0)
+	value := `{"op":"c","after":` + row + `,"source":{"connector":"postgresql","name":"db","db":"d","table":"a","ts_ms":1,"lsn":1}}`
+	r.must(p.Add(ctx, kafka.Batch{Records: []connectors.Record{{Topic: topic, Value: []byte(value)}}, Next: 1}))
+	r.must(p.Leave(ctx))
+}
+
+func TestLateExclusionIsReportedUntilTheColumnIsErased(t *testing.T) {
+	const topic = "db.public.a"
+	for _, end := range []string{"erased", "included again", "excluded from the start"} {
+		simulateCase(t, end, func(r *rig) {
+			r.lake = mem.New("lake")
+			r.setSink()
+			if end == "excluded from the start" {
+				r.storeInBronze(topic, `{"id":1,"note":{"big":1}}`)
+				r.runWithoutBig("postgresql")
+				r.settle()
+				r.expect("the notices", len(r.kinds()), 0)
+				return
+			}
+			r.storeInBronze(topic, `{"id":1,"big":"x"}`)
+			r.runWithoutBig("postgresql")
+			r.expectText(r.awaitNotice(kindRemains).Repair, "sluice table erase mem://lake/silver/db.public.a --column big")
+			ban := bronze.ColumnBan{Column: scrub.Column{Names: []string{"big"}}}
+			r.must(ban.Save(context.Background(), r.lake, topic, "1"))
+			r.killAndStart()
+			r.settle()
+			r.expect("the notices while the erasure runs", len(r.kinds()), 1)
+			if end == "erased" {
+				ban.Finished = true
+				r.must(ban.Save(context.Background(), r.lake, topic, "1"))
+			} else {
+				r.reconfigure(func(o *capture.Options) { o.Columns.Exclude = nil })
+			}
+			r.awaitNoNotice()
+		})
+	}
+}
