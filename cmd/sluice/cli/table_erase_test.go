@@ -108,7 +108,7 @@ func TestEraseColumnCommand(t *testing.T) {
 		`silver/shop.a +silver +3 `)
 	s.awaitHealthy("shop")
 	s.insert("shop.a", 4)
-	s.awaitRows("silver/shop.a", 4)
+	s.until("table cat "+table, "c4")
 	s.run(0, "table cat "+s.table("bronze/shop.a"), "c4", "!@")
 	s.run(0, "table rebuild "+table+" --yes", "4 rows")
 	s.run(0, "table cat "+table, "c1", "!@", "![0-9a-f]{64}")

@@ -227,7 +227,8 @@ func (w *world) restarted() (ids []string) {
 }
 
 func (w *world) newEraser(node string) *Eraser {
-	return New(Options{Node: w.cluster, NodeID: node, Formats: testFormats, Cluster: w.cluster, Log: slog.New(slog.NewTextHandler(&w.logs, nil)),
+	return New(Options{Node: w.cluster, NodeID: node, Formats: testFormats, Cluster: w.cluster,
+		Log: slog.New(slog.NewTextHandler(&w.logs, nil)),
 		Crash: func(phase string) {
 			var f func()
 			w.locked(func() {
