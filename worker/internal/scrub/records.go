@@ -280,7 +280,8 @@ func (s *Scrubber) decodedWithout(rec *connectors.Record, changes []connectors.C
 		precise = func(payload string) string { return e.inRow(e.inUpdate(payload)) }
 	}
 	thorough := func(payload string) string { return c.anywhere(precise(payload)) }
-	for _, f := range []func(string) string{precise, thorough} {
+	// An event without images, such as a delete of MongoDB, is not a row if its own members have the column's name.
+	for _, f := range []func(string) string{precise, e.inEnvelope, thorough} {
 		out, _ := s.edit(rec, c, f)
 		again, err := s.Decode(out)
 		if err != nil {
@@ -353,10 +354,14 @@ func isStatement(name, value string) bool {
 	return isText && (name == "query" || name == "sql" || name == "iodebeziumquery")
 }
 
+// withoutStatements removes the statements from an event. It spares the rows, which may have a column such as query.
 func withoutStatements(value string) string {
 	return editMembers(value, func(name, member string) string {
 		if isStatement(name, member) {
 			return null
+		}
+		if slices.Contains(rowMembers, name) || name == "data" || name == "fullDocument" {
+			return member
 		}
 		return withoutStatements(member)
 	})

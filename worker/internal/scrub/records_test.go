@@ -41,6 +41,9 @@ func newScrubber(t testing.TB, settings ...string) *Scrubber {
 func TestOnlyTheColumnLosesItsValues(t *testing.T) {
 	const source = `"source":{"connector":"mysql","name":"s","db":"d","table":"t","ts_ms":1,"file":"b.1","pos":1,"row":0,"query":"SECRET"}`
 	const mongo = `"source":{"connector":"mongodb","name":"s","db":"d","collection":"t","ts_ms":1,"ord":1}`
+	const cloudEvent = `{"specversion":"1.0","id":"e","type":"io.debezium.mysql.datachangeevent","iodebeziumop":"u",` +
+		`"iodebeziumconnector":"mysql","iodebeziumname":"s","iodebeziumdb":"d","iodebeziumtable":"t","iodebeziumtsms":"1",` +
+		`"iodebeziumfile":"b.1","iodebeziumpos":"1","iodebeziumrow":0,"iodebeziumquery":"SECRET","data":`
 	for name, c := range map[string]struct{ settings, column, key, value string }{
 		"debezium": {column: "name", value: `{"op":"u","before":{"id":1,"name":"SECRET"},"after":{"id":1, "name" : "SECRET",` +
 			`"boss":{"name":"Ann"},"n":1.10},` + source + `}`},
@@ -69,9 +72,14 @@ func TestOnlyTheColumnLosesItsValues(t *testing.T) {
 			`"metadata":{"timestamp":"2024-01-01T00:00:00Z","record-type":"data","operation":"update","schema-name":"d","table-name":"t"}}`},
 		"goldengate": {settings: "cdc.format=goldengate", column: "PIN", value: `{"table":"D.T","op_type":"U","pos":"00000000000000000001",` +
 			`"op_ts":"2024-01-01 00:00:00.000000","primary_keys":["ID"],"before":{"ID":1,"PIN":"SECRET"},"after":{"ID":1,"PIN":"SECRET"}}`},
-		"outbox":            {settings: "cdc.format=outbox", column: "payload.pin", value: `{"name":"Ann","pin":"SECRET"}`},
-		"generic":           {settings: "cdc.format=generic\n" + appends, column: "user.pin", value: `{"user":{"id":1,"pin":"SECRET"}}`},
-		"unknown operation": {column: "pin", value: `{"op":"?","after":{"id":1,"pin":"SECRET"},` + source + `}`},
+		"outbox":                {settings: "cdc.format=outbox", column: "payload.pin", value: `{"name":"Ann","pin":"SECRET"}`},
+		"generic":               {settings: "cdc.format=generic\n" + appends, column: "user.pin", value: `{"user":{"id":1,"pin":"SECRET"}}`},
+		"unknown operation":     {column: "pin", value: `{"op":"?","after":{"id":1,"pin":"SECRET","query":"shoes"},` + source + `}`},
+		"delete without images": {column: "source", key: `{"id":"1"}`, value: `{"op":"d","before":null,"after":null,` + mongo + `}`},
+		"cloudevents":           {column: "type", value: cloudEvent + `{"before":{"id":1,"type":"SECRET"},"after":{"id":1,"type":"SECRET"}}}`},
+		"cloudevents with a schema": {column: "type", value: cloudEvent + `{"schema":{"type":"struct","fields":[{"type":"struct",` +
+			`"optional":true,"field":"after","fields":[{"type":"int32","field":"id"},{"type":"string","field":"type"}]}]},` +
+			`"payload":{"after":{"id":1,"type":"SECRET"}}}}`},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newScrubber(t, strings.Split(strings.TrimSpace("cdc.format=auto\n"+c.settings), "\n")...)
