@@ -149,7 +149,7 @@ func restoringColumns(batch arrow.Record) arrow.Record {
 	return array.NewRecord(arrow.NewSchema(fields, nil), cols, batch.NumRows())
 }
 
-// valuesOf returns the columns of a row that depend on the value and the headers of its record. A row that was stored without its value
+// valuesOf returns the columns of a row that depend on the content of its record. A row that was stored without its value
 // stays so if the other columns are still enough.
 func valuesOf(s *scrub.Scrubber, r *connectors.Record, hadValue bool) (map[string]connectors.Value, error) {
 	changes, err := s.Decode(r)
@@ -171,6 +171,9 @@ func valuesOf(s *scrub.Scrubber, r *connectors.Record, hadValue bool) (map[strin
 	set(colBefore, connectors.Text(raw.Before))
 	set(colAfter, connectors.Text(raw.After))
 	set(colSource, connectors.Text(raw.Source))
+	if r.Key == nil {
+		set(colKafkaKey, connectors.NullValue())
+	}
 	set(colHeaders, newHeaderValue(r.Headers).value)
 	if hadValue || !raw.Complete {
 		set(colKafkaValue, connectors.Bytes(string(r.Value)))

@@ -185,8 +185,12 @@ func letterValues(r *connectors.Record) map[string]connectors.Value {
 		}
 		headers = append(headers, connectors.Nested(schema.Struct, []connectors.Value{connectors.Text(h.Key), value}))
 	}
-	return map[string]connectors.Value{"kafka_value": connectors.Bytes(string(r.Value)), "reason": connectors.Text(removedReason),
+	values := map[string]connectors.Value{"kafka_value": connectors.Bytes(string(r.Value)), "reason": connectors.Text(removedReason),
 		"headers": connectors.Nested(schema.Array, headers)}
+	if r.Key == nil {
+		values["kafka_key"] = connectors.NullValue()
+	}
+	return values
 }
 
 // letterWithoutColumn is withoutColumn for dead letters. They are stored without their schemas, so binary data that the registry does not

@@ -152,6 +152,9 @@ func (j *job) describeSources(sc *scope, f *found) {
 		j.cannotReach("the source database, where you must delete the rows yourself. If their changes passed through Kafka (%s, and any "+
 			"dead-letter topic), it keeps them until retention or compaction removes them", topics)
 	}
+	if n := f.Shared.Len(); n > 0 {
+		j.cannotReach("the keys and headers of %d records that keep other events, unless they equal a value, and columns made of them", n)
+	}
 	switch {
 	case f.Unknown == 0:
 	case j.receipt.byKey():

@@ -138,3 +138,21 @@ func TestStoredBanOfEvents(t *testing.T) {
 		w.wantRows("silver/db", "n", "2")
 	})
 }
+
+func TestRecordWithOtherEventsLosesTheKeyAndHeadersThatRepeatAValue(t *testing.T) {
+	inWorld(t, func(_ *testing.T, w *world) {
+		w.sink("a", "cdc.format=generic", appendsEvents)
+		shared := plain("[" + click(1, 7) + `,{"page":"other"}]`) // a dead letter in this format
+		shared.Key = []byte(secret)
+		shared.Headers = []connectors.Header{{Key: "by", Value: []byte(`{"page":"` + secret + `"}`)}, {Key: "trace", Value: []byte("kept")}}
+		w.send(shared, plain(click(2, 8)))
+		w.await(w.requestWhere("silver/db", "page", secret), Done)
+		w.send(shared)
+		w.wantNoSecret()
+		for _, text := range []string{"other", "kept"} {
+			if len(w.filesWith("bronze/db/", text)) == 0 {
+				w.t.Errorf("bronze has lost %q", text)
+			}
+		}
+	})
+}

@@ -170,6 +170,7 @@ func (s *Scrubber) WithoutEvents(rec *connectors.Record, selection *Selection) (
 			return events <= len(selected) && selected[events-1]
 		})
 	})
+	selection.removeLabels(out)
 	again, err := s.Decode(out)
 	if err != nil {
 		return nil, err
@@ -198,7 +199,20 @@ func (s *Scrubber) undecodableWithoutEvents(rec, original *connectors.Record, se
 	case !remain:
 		return nil
 	}
+	selection.removeLabels(out)
 	return out
+}
+
+// removeLabels removes the key and the headers that repeat a selected value from a record that keeps other events.
+func (s *Selection) removeLabels(rec *connectors.Record) {
+	repeats := func(label []byte) bool {
+		text := string(label)
+		return s.Selects(append(s.HashesInText(text), Hash(text), hashOfJSON(text)), 0)
+	}
+	if repeats(rec.Key) {
+		rec.Key = nil
+	}
+	rec.Headers = slices.DeleteFunc(slices.Clone(rec.Headers), func(h connectors.Header) bool { return repeats(h.Value) })
 }
 
 // dropEvents removes the events of a text for which drop returns true. It is called for each event in order. An event is a value at the
