@@ -61,21 +61,21 @@ func checkUnused(s *delta.Snapshot, cfg *config.Sink, c *scrub.Column) error {
 		return fmt.Errorf("%s is part of the key of %s, so its rows could not be told apart without it; nothing was erased. Erase the rows "+
 			"with --key, or give the table another key with silver.keys and rebuild it first", keys[i], path)
 	}
-	uses := [][2]string{
-		{"silver.partition.by", strings.Join(slices.Concat(cfg.SilverPartitionBy, s.Metadata.PartitionColumns), ",")},
-		{"silver.keys", strings.Join(cfg.SilverKeys, ",")},
-		{"silver.sequence.by", strings.Join(cfg.SilverSequenceBy, ",")},
-		{"silver.retention.column", cfg.Raw["silver.retention.column"]},
-		{"silver.filter", cfg.SilverFilter},
-		{"silver.columns.computed", cfg.SilverColumnsComputed},
-	}
 	for _, name := range c.Names {
-		last := name[strings.LastIndexByte(name, '.')+1:]
-		word := regexp.MustCompile(`(?i)(^|[^\pL\d_])` + regexp.QuoteMeta(strings.ToValidUTF8(last, "")) + `($|[^\pL\d_])`)
+		last := name[strings.LastIndexByte(name, '.')+1:] // an expression can spell a path in several ways
+		uses := []struct{ property, value, word string }{
+			{"silver.partition.by", strings.Join(slices.Concat(cfg.SilverPartitionBy, s.Metadata.PartitionColumns), ","), name},
+			{"silver.keys", strings.Join(cfg.SilverKeys, ","), name},
+			{"silver.sequence.by", strings.Join(cfg.SilverSequenceBy, ","), name},
+			{"silver.retention.column", cfg.Raw["silver.retention.column"], name},
+			{"silver.filter", cfg.SilverFilter, last},
+			{"silver.columns.computed", cfg.SilverColumnsComputed, last},
+		}
 		for _, use := range uses {
-			if word.MatchString(use[1]) {
+			word := regexp.MustCompile(`(?i)(^|[^\pL\d_])` + regexp.QuoteMeta(strings.ToValidUTF8(use.word, "")) + `($|[^\pL\d_])`)
+			if word.MatchString(use.value) {
 				return fmt.Errorf("%s of %s uses %s, which would be NULL; nothing was erased. Change that property of the connector %s and "+
-					"rebuild the table first", use[0], path, name, cfg.Name)
+					"rebuild the table first", use.property, path, name, cfg.Name)
 			}
 		}
 	}

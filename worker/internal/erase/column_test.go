@@ -324,3 +324,13 @@ func TestStoredBanOfAColumn(t *testing.T) {
 		}
 	})
 }
+
+func TestNestedMemberWithTheNameOfTheKeyIsErased(t *testing.T) {
+	inWorld(t, func(_ *testing.T, w *world) {
+		w.sink("a", "silver.keys=id")
+		w.send(w.row("c", 1, "", `"passport":{"id":"`+secret+`"}`))
+		w.eraseColumn("silver/db", "passport.id")
+		w.wantNoSecret()
+		w.wantRows("silver/db", "id", "1")
+	})
+}
