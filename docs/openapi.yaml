@@ -1227,7 +1227,8 @@ paths:
       tags: [Erasure]
       summary: Erase rows or a column
       description: >-
-        Starts to erase rows of a silver table by key or by value, or a column. The erasure continues after the request ends. Requires the admin role.
+        Starts to erase rows of a silver table by key or by value, or a column. The erasure continues after the request ends.
+        Requires the admin role.
       x-permission: admin
       parameters:
         - {$ref: '#/components/parameters/table'}

@@ -12,6 +12,7 @@ var noticeTests = map[string]string{
 	"bronze-expired":             "cmd/sluice/node.TestIncidents",
 	"bronze-gap":                 "cmd/sluice/node.TestIncidents",
 	"catalog-incomplete":         "cmd/sluice/node.TestCatalogThatRefusesIsANotice",
+	"column-erased":              "worker/internal/erase.TestNoticeSaysHowToStoreAnErasedColumnAgain",
 	"column-lost":                "cmd/sluice/node.TestGoldWatchesItsInputs",
 	"column-renamed":             "worker/silver.TestOneCommandJoinsARenamedColumn",
 	"column-unknown":             "worker/internal/tabletask.TestNamesThatMatchNoColumn",

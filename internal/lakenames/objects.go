@@ -78,7 +78,7 @@ var LakeObjects = []Object{
 	{Backup, Required, "`backup`, in its destination", "what the backup contains, and the rest of an interrupted run", "at a restore"},
 	{Columns, Derived, "table tasks", "which of the columns that settings name have been seen", "never"},
 	{Tables, Derived, "table tasks", "which tables look alike, to recognize renamed ones", "never"},
-	{Erased, Required, "erasures", "hashes that keep erased records from returning", "never"},
+	{Erased, Required, "erasures", "hashes and column names that keep erased values from returning", "never"},
 	{ErasureReceipts, Required, "erasures", "receipts", "never"},
 	{ErasuresDue, Required, "erasures", "the work that remains", "when the erasure is complete"},
 	{ErasureKeys, Required, "erasures", "hashes that recognize a repeated request", "never"},

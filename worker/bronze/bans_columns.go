@@ -16,6 +16,10 @@ import (
 // ColumnBan keeps the values of an erased column out of the records of a topic.
 type ColumnBan struct {
 	scrub.Column
+	// Table is the path of the silver table that the erasure has named.
+	Table string `json:"table,omitempty"`
+	// Layouts are the columns that the tables of a database had at the erasure, by scrub.TableName.
+	Layouts map[string][]string `json:"layouts,omitempty"`
 	// Finished reports whether the erasure has also removed the values that were stored before.
 	Finished bool `json:"finished,omitempty"`
 	// object is the key under which it is stored.
@@ -68,7 +72,8 @@ func (p *Partition) withoutErasedColumns(rec *connectors.Record) (*connectors.Re
 		switch {
 		case errors.Is(err, scrub.ErrKey):
 			return nil, commit.Permanent(fmt.Errorf("the key of %s contains the column %s, which was erased: change the key in the source, or "+
-				"delete %s from the lake to store the column again, and restart the task", rec.EventID(), strings.Join(ban.Names, " or "), ban.object))
+				"delete %s from the lake to store the column again, and restart the task",
+				rec.EventID(), strings.Join(ban.Names, " or "), ban.object))
 		case errors.Is(err, scrub.ErrNeeded):
 			clean = scrub.Removed(rec)
 		case err != nil:

@@ -130,8 +130,7 @@ func (a *app) tableErase() *cobra.Command {
 	c.Flags().StringArrayVar(&flags.pairs, "key", nil, "primary key of a row, as column=value; repeat for each key column and for each "+
 		"additional row")
 	c.Flags().StringVar(&flags.file, "keys", "", "file with one key per line: CSV with a header, column=value, or JSON objects; - "+
-		"reads standard "+
-		"input")
+		"reads standard input")
 	c.Flags().StringArrayVar(&flags.conditions, "where", nil, "events to erase from a table without a key, as column=value; repeat for "+
 		"more values")
 	c.Flags().StringArrayVar(&flags.columns, "column", nil, "column whose values to erase from all rows; a dotted path names a nested "+

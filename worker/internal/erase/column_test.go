@@ -261,7 +261,7 @@ func TestFormerNamesOfAColumn(t *testing.T) {
 		inWorld(t, func(_ *testing.T, w *world) {
 			w.sink("a")
 			w.send(w.row("c", 1, "", old))
-			w.send(w.row("c", 2, "", user("Bob")))
+			w.send(edited(w.row("c", 2, "", user("Bob")), `"connector":`, `"version":"3.1","connector":`))
 			w.wantProblem(w.requestColumn("silver/db", "pin"), Incomplete, "sluice table erase silver/db --column code")
 			w.wantRows("silver/db", "id,code,pin", "1,"+secret+",", "2,,")
 			w.eraseColumn("silver/db", "code")
@@ -313,7 +313,7 @@ func TestNestedMemberOfAvroIsErased(t *testing.T) {
 // These bytes are in lakes, so they must stay readable.
 func TestStoredBanOfAColumn(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
-		const stored = `{"version":2,"column":{"names":["pin"],"finished":true}}`
+		const stored = `{"version":2,"column":{"names":["pin"],"table":"silver/db","layouts":{"d//t":["id","name","pin"]},"finished":true}}`
 		w.write("_sluice/erased/db/x.column.json", []byte(stored))
 		w.sink("a")
 		w.send(w.row("c", 1, "", user("Ann")))
@@ -332,5 +332,67 @@ func TestNestedMemberWithTheNameOfTheKeyIsErased(t *testing.T) {
 		w.eraseColumn("silver/db", "passport.id")
 		w.wantNoSecret()
 		w.wantRows("silver/db", "id", "1")
+	})
+}
+
+// wantNotices checks the repairs and texts of the notices about the topic db. Each must contain one of some texts.
+func (w *world) wantNotices(kind string, texts ...string) {
+	w.t.Helper()
+	var got []string
+	for _, n := range w.notices.All() {
+		if n.Kind == kind && n.Table == "db" {
+			got = append(got, n.Text+" "+n.Repair)
+		}
+	}
+	if !slices.EqualFunc(got, texts, strings.Contains) {
+		w.t.Errorf("the notices are %q, want %q", got, texts)
+	}
+}
+
+func TestLaterRenameOfAnErasedColumnIsReported(t *testing.T) {
+	inWorld(t, func(_ *testing.T, w *world) {
+		w.sink("a")
+		w.send(w.row("c", 1, "", user("Ann")))
+		w.eraseColumn("silver/db", "pin")
+		w.send(w.row("c", 3, "", `"name":"Eve","code":"`+secret+`"`))
+		w.wantNotices("values-readable", "sluice table erase silver/db --column code")
+		w.await(w.requestColumn("silver/db", "code"), Done)
+		w.wantNotices("values-readable")
+		w.wantNoSecret()
+	})
+}
+
+func TestColumnsThatComeBeforeOrAfterAnErasedOneGoesAreNoRenames(t *testing.T) {
+	inWorld(t, func(_ *testing.T, w *world) {
+		w.sink("a")
+		w.send(w.row("c", 1, "", user("Ann")))
+		w.eraseColumn("silver/db", "pin")
+		for _, members := range []string{user("Bob") + `,"age":3`, `"name":"Bob","age":3`, `"name":"Bob","age":3,"city":"Rome"`} {
+			w.send(w.row("u", 2, "", members))
+		}
+		w.wantNotices("values-readable")
+	})
+}
+
+func TestNoticeSaysHowToStoreAnErasedColumnAgain(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.sink("a")
+		w.send(w.row("c", 1, "", user("Ann")))
+		ban := "_sluice/erased/db/" + w.eraseColumn("silver/db", "pin").ID + ".column.json"
+		w.send(w.row("c", 2, "", `"name":"Bob"`))
+		w.wantNotices("column-erased")
+		w.send(w.row("c", 3, "", user("Eve")))
+		w.wantNotices("column-erased", "delete mem://lake/"+ban)
+
+		w.must(w.lake.Delete(t.Context(), ban))
+		w.locked(func() {
+			for _, task := range w.tasks {
+				task.restarting = true
+			}
+		})
+		w.settle()
+		w.send(w.row("c", 4, "", `"name":"Joe","pin":"new"`))
+		w.wantRows("silver/db", "id,pin", "1,", "2,", "3,", "4,new")
+		w.wantNotices("column-erased")
 	})
 }

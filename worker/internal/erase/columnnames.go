@@ -10,6 +10,7 @@ import (
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/internal/near"
+	"sluice.io/sluice/worker/internal/scrub"
 	"sluice.io/sluice/worker/internal/succession"
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/gather"
@@ -22,14 +23,14 @@ type columnNames struct {
 	// layouts are the lists of columns that were seen together, by their joined names.
 	layouts map[string][]string
 	// last has the newest columns of each source table of a database, and guesses the names that may have been renamed to each other.
-	last    map[connectors.Source]succession.Table
+	last    map[string]succession.Table
 	guesses map[[2]string]bool
 	// separator is that of scrub.Column.
 	separator string
 }
 
 func newColumnNames() *columnNames {
-	return &columnNames{pairs: map[[2]string]bool{}, layouts: map[string][]string{}, last: map[connectors.Source]succession.Table{},
+	return &columnNames{pairs: map[[2]string]bool{}, layouts: map[string][]string{}, last: map[string]succession.Table{},
 		guesses: map[[2]string]bool{}}
 }
 
@@ -84,12 +85,13 @@ func (n *columnNames) addChange(c *connectors.Change, shape *connectors.Shape) {
 	}
 	now := succession.Named(shape.Names)
 	now.Ordered = c.Source.Connector == "postgresql" && shape.Types != nil
-	for _, s := range succession.Columns(n.last[*c.Source], now) {
+	table := scrub.TableName(c.Source) // the rest of a Source changes when its producer is upgraded
+	for _, s := range succession.Columns(n.last[table], now) {
 		for _, candidate := range s.Candidates {
 			n.guesses[[2]string{s.Old, candidate}] = true
 		}
 	}
-	n.last[*c.Source] = now
+	n.last[table] = now
 }
 
 // linked returns some names and all that are connected with them by pairs.
@@ -138,4 +140,15 @@ func (n *columnNames) known() (names []string) {
 		names = append(names, layout...)
 	}
 	return slices.Compact(slices.Sorted(slices.Values(names)))
+}
+
+// lastLayouts returns the newest columns of each source table of a database, by its scrub.TableName.
+func (n *columnNames) lastLayouts() map[string][]string {
+	layouts := map[string][]string{}
+	for name, table := range n.last {
+		for _, c := range table.Columns {
+			layouts[name] = append(layouts[name], c.Name)
+		}
+	}
+	return layouts
 }

@@ -37,6 +37,7 @@ func (w *world) startAppending(ctx context.Context, cfg *config.Sink, topic, top
 		Due:         func(first time.Time) time.Time { return first },
 		NewDecoder:  func() (connectors.Decoder, error) { return decoderOf(cfg.For(topic)) },
 		NewScrubber: func() (*scrub.Scrubber, error) { return scrub.New(testFormats, cfg.For(topic)) },
+		Notices:     &w.notices,
 		DeadLetters: deadletter.New(deadletter.Options{Connector: cfg.Name, Bucket: w.lake, Tables: tables}),
 		Mirror:      func(_ string, next map[int32]int64) { r.committed <- next }})
 	ctx, cancel := context.WithCancel(ctx)

@@ -98,6 +98,7 @@ func (gs *groups) Join(u *TaskRun, cfg *config.Sink, client *kafka.Client, topic
 		Bucket: lake, Path: path, Tables: gs.rt.Tables, Process: process, Writer: gs.rt.Writer,
 		NewDecoder:   func() (connectors.Decoder, error) { return u.Decoder(cfg) },
 		NewScrubber:  func() (*scrub.Scrubber, error) { return scrub.New(gs.rt.Options.Formats, cfg) },
+		Notices:      u.Notices,
 		FailOnPoison: cfg.ErrorsTolerance == "none",
 		Skips: func(ctx context.Context, r *connectors.Record) (bool, error) {
 			l, err := gs.rt.Letters.Books.Of(lake).Read(ctx, cfg.Name, time.Now())
