@@ -13,6 +13,7 @@ import (
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/lakenames"
 	"sluice.io/sluice/worker/bronze"
+	"sluice.io/sluice/worker/internal/scrub"
 	"sluice.io/sluice/worker/silver/fold"
 )
 
@@ -45,6 +46,10 @@ type Receipt struct {
 	Node    string    `json:"node,omitempty"`
 	Updated time.Time `json:"updated_at"`
 
+	// Column is the column whose values are erased. It is empty if rows are erased.
+	Column string `json:"column,omitempty"`
+	// Where is the column by whose values events are erased. The values then count as keys.
+	Where string `json:"where,omitempty"`
 	// Keys counts the keys that were given, and NotFound those without a row or an event. Records counts the Kafka records of the rows.
 	Keys     int `json:"keys"`
 	NotFound int `json:"keys_not_found"`
@@ -70,6 +75,12 @@ type Cleaned struct {
 	FirstVersion int64 `json:"first_version"`
 }
 
+// tidies reports whether the erasure only removes rows that are deleted already.
+func (r *Receipt) tidies() bool { return r.Keys == 0 && r.Column == "" }
+
+// byKey reports whether the erasure removes the rows with some keys.
+func (r *Receipt) byKey() bool { return r.Keys > 0 && r.Where == "" }
+
 func (r *Receipt) finished(path string) bool {
 	return slices.ContainsFunc(r.Tables, func(c Cleaned) bool { return c.Path == path })
 }
@@ -89,9 +100,10 @@ type order struct {
 	Version int `json:"version"`
 	// Receipt is the first one.
 	Receipt Receipt `json:"receipt"`
-	// Keys are those of the rows to erase from Receipt.Table, as they were given. Without any, the table is tidied: it loses the rows that
-	// are deleted already.
+	// Keys are those of the rows to erase from Receipt.Table, as they were given. Without any, the Receipt says what to erase.
 	Keys []fold.Hash `json:"keys,omitempty"`
+	// Values are the hashes of the values of Receipt.Where, as they were given.
+	Values []string `json:"values,omitempty"`
 	// Found is the result of the search. It is stored before anything is changed, since it cannot be found again.
 	Found *found `json:"found,omitempty"`
 }
@@ -120,10 +132,24 @@ type found struct {
 	Missed []string `json:"missed,omitempty"`
 	// Repeat reports that earlier erasures have left nothing to do. Nodes that do not know this field go through all steps again.
 	Repeat bool `json:"repeat,omitempty"`
+
+	// Column is what the erasure of a column removes. Edited counts the records that lose a part of their content.
+	Column *scrub.Column `json:"column,omitempty"`
+	Edited int           `json:"edited,omitempty"`
+	// Layouts are those of bronze.ColumnBan.
+	Layouts map[string][]string `json:"layouts,omitempty"`
+	// Selection has the values of an erasure by value. Shared are the records that also have other events, and are not among Records.
+	Selection *scrub.Selection `json:"selection,omitempty"`
+	Shared    bronze.Records   `json:"shared,omitempty"`
+	// Rebuild are the silver tables that lose the values by a rebuild.
+	Rebuild []string `json:"rebuild,omitempty"`
 }
 
 const (
 	formatVersion = 1
+	// unkeyedVersion is that of an order that is not by key, which earlier releases would take for one that tidies a table.
+	unkeyedVersion = 2
+
 	receiptFolder = lakenames.ErasureReceipts
 	orderFolder   = lakenames.ErasuresDue
 	keysFolder    = lakenames.ErasureKeys
@@ -152,7 +178,7 @@ func get[T any](ctx context.Context, lake store.Bucket, folder, id string) (*T, 
 	}
 	var head struct{ Version int }
 	v := new(T)
-	if json.Unmarshal(data, &head) != nil || head.Version != formatVersion || json.Unmarshal(data, v) != nil {
+	if json.Unmarshal(data, &head) != nil || head.Version < formatVersion || head.Version > unkeyedVersion || json.Unmarshal(data, v) != nil {
 		return nil, fmt.Errorf("%s%s.json is damaged or was written by a newer release", folder, id)
 	}
 	return v, nil
