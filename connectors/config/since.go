@@ -77,9 +77,17 @@ func (r *Registry) MinVersion(props map[string]string) uint32 {
 		if key != name {
 			version = max(version, overridesVersion)
 		}
-		version = max(version, keys.find(key).minVersion(value), r.stageVersion(props, name))
+		version = max(version, keys.find(key).minVersion(value), r.stageVersion(props, name), clientVersion(name, value))
 	}
 	return version
+}
+
+// clientVersion returns the version of commands that a property of a Kafka client needs, or 0.
+func clientVersion(name, value string) uint32 {
+	if name == "consumer.override.auto.offset.reset" && strings.HasPrefix(strings.ToLower(strings.TrimSpace(value)), "by_duration:") {
+		return nextVersion
+	}
+	return 0
 }
 
 // stageVersion returns the version of commands that a property of a converter, transform or predicate needs, or 0.
