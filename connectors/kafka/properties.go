@@ -33,7 +33,8 @@ type settings struct {
 	metadataMaxAge    time.Duration
 	requestTimeout    time.Duration
 	isolation         sarama.IsolationLevel
-	reset             string // where to start a partition that was never read
+	reset             string        // where to start a partition that was never read
+	resetAge          time.Duration // of the first record to read, with resetByDuration
 	rack              string
 	writerCompression compression // of a Writer, whose default differs from that of other producers
 
@@ -49,6 +50,8 @@ const (
 	resetEarliest = "earliest"
 	resetLatest   = "latest"
 	resetNone     = "none"
+	// resetByDuration is followed by a duration.
+	resetByDuration = "by_duration:"
 )
 
 // Defaults of the properties that are read.
@@ -243,7 +246,7 @@ func (p Properties) parse() (*settings, error) {
 	if r.oneOf("isolation.level", "read_committed", "read_committed", "read_uncommitted") == "read_uncommitted" {
 		s.isolation = sarama.ReadUncommitted
 	}
-	s.reset = r.oneOf("auto.offset.reset", resetEarliest, resetEarliest, resetLatest, resetNone)
+	r.offsetReset(s)
 
 	c := sarama.NewConfig()
 	c.ClientID = s.clientID
@@ -284,6 +287,20 @@ func (r *propertyReader) producer(c *sarama.Config) {
 	r.number("linger.ms", 0, 0, 60_000) // Produce is given whole batches, so it never needs to wait that long
 	// A dead letter is as large as its record, so the limit of the broker decides.
 	c.Producer.MaxMessageBytes = int(r.number("max.request.size", 64<<20, 1, 1<<30))
+}
+
+func (r *propertyReader) offsetReset(s *settings) {
+	value, key := r.first("auto.offset.reset")
+	text, byDuration := strings.CutPrefix(strings.ToLower(value), resetByDuration)
+	if !byDuration {
+		s.reset = r.oneOf(key, resetEarliest, resetEarliest, resetLatest, resetNone, resetByDuration+"DURATION")
+		return
+	}
+	age, ok := parseISODuration(text)
+	if !ok {
+		r.fail(key, "the duration must have the form PnDTnHnMnS, as in by_duration:P7D or by_duration:PT90M")
+	}
+	s.reset, s.resetAge = resetByDuration, age
 }
 
 func (r *propertyReader) brokers(s *settings) {

@@ -188,27 +188,46 @@ func (c *Client) offsets(ctx context.Context, topic string, partitions []int32) 
 // of what isolation.level shows: with read_committed, records of a transaction that is open now are read once it is
 // committed. For none the error is ErrNoOffset.
 func (c *Client) Begin(ctx context.Context, topic string, partition int32) (int64, error) {
-	if c.s.reset == resetNone {
+	switch c.s.reset {
+	case resetNone:
 		return 0, &PartitionError{Topic: topic, Partition: partition, Offset: -1, Start: -1, End: -1, Err: ErrNoOffset}
+	case resetLatest:
+		return c.findOffset(ctx, topic, partition, sarama.OffsetNewest, c.s.isolation)
+	case resetByDuration:
+		return c.OffsetAt(ctx, topic, partition, time.Now().Add(-c.s.resetAge))
 	}
-	return followLeader(func() (int64, error) { return c.begin(ctx, topic, partition) })
+	return c.findOffset(ctx, topic, partition, sarama.OffsetOldest, sarama.ReadUncommitted)
 }
 
-func (c *Client) begin(ctx context.Context, topic string, partition int32) (int64, error) {
-	resp, err := c.metadata(ctx, []string{topic})
+// OffsetAt returns the offset of the first record whose timestamp is not before a time. If there is none, it returns the end of what
+// isolation.level shows.
+func (c *Client) OffsetAt(ctx context.Context, topic string, partition int32, at time.Time) (int64, error) {
+	// The end is asked for first, so that a record which arrives between the two requests is not passed over.
+	end, err := c.findOffset(ctx, topic, partition, sarama.OffsetNewest, c.s.isolation)
 	if err != nil {
-		return 0, fmt.Errorf("offsets of %s: %w", topic, err)
+		return 0, err
 	}
-	at, err := leaderOf(resp, topic, partition)
-	if err != nil {
-		return 0, fmt.Errorf("offsets of %s-%d: %w", topic, partition, unknownTopic(err))
+	offset, err := c.findOffset(ctx, topic, partition, max(at.UnixMilli(), 0), c.s.isolation)
+	if offset < 0 {
+		return end, err
 	}
-	when, isolation := sarama.OffsetOldest, sarama.ReadUncommitted
-	if c.s.reset == resetLatest {
-		when, isolation = sarama.OffsetNewest, c.s.isolation
-	}
-	offsets, err := c.listOffsets(ctx, at.addr, topic, []int32{partition}, when, isolation)
-	return offsets[partition], err
+	return offset, err
+}
+
+// findOffset asks the leader of a partition for an offset. when is a time in milliseconds, sarama.OffsetOldest or sarama.OffsetNewest.
+func (c *Client) findOffset(ctx context.Context, topic string, partition int32, when int64, isolation sarama.IsolationLevel) (int64, error) {
+	return followLeader(func() (int64, error) {
+		resp, err := c.metadata(ctx, []string{topic})
+		if err != nil {
+			return 0, fmt.Errorf("offsets of %s: %w", topic, err)
+		}
+		at, err := leaderOf(resp, topic, partition)
+		if err != nil {
+			return 0, fmt.Errorf("offsets of %s-%d: %w", topic, partition, unknownTopic(err))
+		}
+		offsets, err := c.listOffsets(ctx, at.addr, topic, []int32{partition}, when, isolation)
+		return offsets[partition], err
+	})
 }
 
 // listOffsets asks a leader for the first or the next offset of partitions. With ReadCommitted the next offset is the
