@@ -28,16 +28,17 @@ var backlogRows = windowRows
 // versions, and the files that a version added may have been compacted and vacuumed.
 //
 // Rows come approximately in the order in which they were appended, by the times of the files, which is all that
-// merging needs (D5). A Backlog is not safe for concurrent use.
+// merging needs (D5). A reader that starts at the beginning gets the records that a reset has fetched in the order of their offsets.
+// A Backlog is not safe for concurrent use.
 type Backlog struct {
 	upto  *delta.Snapshot
 	files []*delta.Add
-	sizes []int64                           // rows of each file
+	spans []span                            // of the files, in the order of reading
 	rest  iter.Seq2[deltarows.Batch, error] // the rows from row on
 	next  func() (deltarows.Batch, error, bool)
 	stop  func()
 	r     reader
-	row   int64 // rows in the files before
+	row   int64 // rows in the spans before
 
 	cursor  *Cursor // may be nil
 	expired bool    // the log no longer has the version After
@@ -115,17 +116,39 @@ func between(ctx context.Context, before, upto *delta.Snapshot, dec connectors.D
 			}
 			n = file.NumRows()
 		}
-		b.sizes = append(b.sizes, n)
+		b.spans = append(b.spans, span{file: f, rows: n, whole: true})
 	}
-	if b.cursor != nil {
-		if err := b.placeCursor(ctx, before, &o); err != nil {
-			return nil, fmt.Errorf("read the offsets in version %d of %s: %w", o.Upto, upto.Table().URL(), err)
-		}
+	if err := b.place(ctx, before, &o); err != nil {
+		return nil, fmt.Errorf("read the offsets in version %d of %s: %w", o.Upto, upto.Table().URL(), err)
 	}
 	b.row = o.Row
 	b.rest = b.batches(ctx)
 	b.next, b.stop = iter.Pull2(b.rest)
 	return b, nil
+}
+
+// place decides which rows are read, and in which order.
+func (b *Backlog) place(ctx context.Context, before *delta.Snapshot, o *BacklogOptions) (err error) {
+	late := refetchedSince(before, b.upto, o.After)
+	if len(late) > 0 && o.After < 0 {
+		b.spans, err = inOffsetOrder(ctx, b.upto, b.spans, late, o.Moved)
+		if err != nil {
+			return err
+		}
+		late = nil // they come in their turn now
+	}
+	if b.cursor != nil {
+		b.cursor.late = late
+		if err := b.placeCursor(ctx, before, o); err != nil {
+			return err
+		}
+	}
+	if below := b.r.known; below != nil && len(late) > 0 {
+		b.r.known = func(connector, topic string, partition int32, offset int64) bool {
+			return below(connector, topic, partition, offset) && !late.has(TopicPartition{topic, partition}, offset)
+		}
+	}
+	return nil
 }
 
 // placeCursor makes the reading skip what the cursor covers. It looks at the files only if neither before nor o.Row shows where that is.
@@ -172,29 +195,48 @@ func (b *Backlog) batches(ctx context.Context) iter.Seq2[deltarows.Batch, error]
 		wanted = append(wanted, keySchemaColumn)
 	}
 	return func(yield func(deltarows.Batch, error) bool) {
-		first := int64(0) // the number of the file's first row
-		for i, f := range b.files {
-			end := first + b.sizes[i]
-			if b.row < end && (b.cursor == nil || !b.cursor.has(f)) {
-				b.reading = f.Path
-				o := deltarows.Options{Columns: wanted, Files: []*delta.Add{f}, From: b.row - first, Parallel: 1, BatchRows: backlogRows,
-					Positions: true}
-				for batch, err := range deltarows.Scan(ctx, b.upto, o) {
-					if n := len(batch.Positions); n > 0 {
-						b.row = first + batch.Positions[n-1] + 1
-					}
-					if !yield(batch, err) || err != nil {
-						return
-					}
+		first := int64(0) // the number of the span's first row
+		for _, s := range b.spans {
+			end := first + s.rows
+			if b.row < end && (b.cursor == nil || !b.cursor.has(s.file)) {
+				if !b.readSpan(ctx, s, first, wanted, yield) {
+					return
 				}
-				if b.cursor != nil {
-					b.cursor.finished[f.Path] = true
+				if b.cursor != nil && s.whole {
+					b.cursor.finished[s.file.Path] = true
 				}
 			}
 			b.row = max(b.row, end)
 			first = end
 		}
 	}
+}
+
+// readSpan yields the rows of a span from b.row on, and reports whether to continue. first is the number of the span's first row.
+func (b *Backlog) readSpan(ctx context.Context, s span, first int64, columns []string, yield func(deltarows.Batch, error) bool) bool {
+	b.reading = s.file.Path
+	o := deltarows.Options{Columns: columns, Files: []*delta.Add{s.file}, From: s.first + b.row - first, Parallel: 1, BatchRows: backlogRows,
+		Positions: true}
+	for batch, err := range deltarows.Scan(ctx, b.upto, o) {
+		n, _ := slices.BinarySearch(batch.Positions, s.first+s.rows)
+		beyond := n < len(batch.Positions)
+		if beyond && n == 0 {
+			return true
+		}
+		if beyond {
+			batch.Record = batch.Record.NewSlice(0, int64(n))
+		}
+		if n > 0 {
+			b.row = first + batch.Positions[n-1] - s.first + 1
+		}
+		if !yield(batch, err) || err != nil {
+			return false
+		}
+		if beyond {
+			return true
+		}
+	}
+	return true
 }
 
 // Pause frees the memory of the file that is being read. Next opens it again.
@@ -243,10 +285,11 @@ func (b *Backlog) DecodedAhead(ctx context.Context) int64 {
 // fileAhead returns the file of the next piece with its number of rows, or nil at the end.
 func (b *Backlog) fileAhead() (f *delta.Add, rows int64) {
 	at := int64(0)
-	for i, n := range b.sizes {
-		at += n
-		if b.row < at && n > 0 && (b.cursor == nil || !b.cursor.has(b.files[i])) {
-			return b.files[i], n
+	for _, s := range b.spans {
+		at += s.rows
+		if b.row < at && s.rows > 0 && (b.cursor == nil || !b.cursor.has(s.file)) {
+			all, _ := s.file.NumRecords()
+			return s.file, max(all, s.rows)
 		}
 	}
 	return nil, 0

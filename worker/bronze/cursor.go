@@ -3,6 +3,7 @@ package bronze
 import (
 	"context"
 	"errors"
+	"math"
 	"slices"
 	"strings"
 
@@ -50,6 +51,7 @@ type Cursor struct {
 	topics    []string
 	ends      map[string]map[TopicPartition]int64 // by file: the offsets after its highest rows
 	finished  map[string]bool                     // the files that were read to their end
+	late      refetched                           // records that the reader lacks although they are below its offsets
 }
 
 // NewCursor returns the cursor of a reader of some topics that has nothing yet.
@@ -98,7 +100,7 @@ func (c *Cursor) has(f *delta.Add) bool {
 
 // note records that a row is returned to the reader.
 func (c *Cursor) note(p TopicPartition, offset int64) {
-	if offset < max(c.Merged[p], c.Read[p]) {
+	if offset < max(c.Merged[p], c.Read[p]) || c.late.has(p, offset) {
 		return
 	}
 	c.Read[p] = offset + 1
@@ -114,8 +116,12 @@ func (c *Cursor) survey(ctx context.Context, s *delta.Snapshot, files []*delta.A
 			continue
 		}
 		ends := map[TopicPartition]int64{}
-		err := eachOffset(ctx, s, f, func(p TopicPartition, offset int64) {
+		err := eachOffset(ctx, s, f, nil, func(p TopicPartition, offset, _ int64) {
 			if o.Topics != nil && !o.Topics(p.Topic) {
+				return
+			}
+			if c.late.has(p, offset) {
+				ends[p] = math.MaxInt64 // no offset shows that the reader has it
 				return
 			}
 			ends[p] = max(ends[p], offset+1)
@@ -139,9 +145,14 @@ func (c *Cursor) survey(ctx context.Context, s *delta.Snapshot, files []*delta.A
 	return nil
 }
 
-// eachOffset calls do for the rows of a file.
-func eachOffset(ctx context.Context, s *delta.Snapshot, f *delta.Add, do func(TopicPartition, int64)) error {
-	o := deltarows.Options{Columns: []string{"topic", "partition", "offset"}, Files: []*delta.Add{f}, Parallel: 1, Reuse: true}
+// eachOffset calls do for the rows of a file, with their positions in it. If only is not nil, it leaves out the other partitions.
+func eachOffset(ctx context.Context, s *delta.Snapshot, f *delta.Add, only *TopicPartition, do func(p TopicPartition, offset, row int64),
+) error {
+	o := deltarows.Options{Columns: []string{"topic", "partition", "offset"}, Files: []*delta.Add{f}, Parallel: 1, Reuse: true,
+		Positions: true}
+	if only != nil {
+		o.Where = deltarows.Term{Column: "partition", Op: deltarows.Eq, Value: connectors.Int(schema.Integer, int64(only.Partition))}
+	}
 	var p TopicPartition
 	for b, err := range deltarows.Scan(ctx, s, o) {
 		if err != nil {
@@ -155,7 +166,9 @@ func eachOffset(ctx context.Context, s *delta.Snapshot, f *delta.Add, do func(To
 				p.Topic = strings.Clone(topic) // the memory of the batch is reused
 			}
 			p.Partition = int32(at(1, i, schema.Integer).Int)
-			do(p, at(2, i, schema.Long).Int)
+			if only == nil || p == *only {
+				do(p, at(2, i, schema.Long).Int, b.Positions[i])
+			}
 		}
 	}
 	return nil

@@ -31,6 +31,9 @@ func (b *Backlog) Bytes() (n int64) {
 // Cuts returns positions that divide the rows of a topic into parts of about the given size in files. There may be
 // fewer, or none, if the rows of a partition are out of order. It reads the offsets of all rows.
 func (b *Backlog) Cuts(ctx context.Context, topic string, bytes int64) ([]Cut, error) {
+	if HasRefetched(b.upto) { // its files may be read in parts
+		return nil, nil
+	}
 	type span struct{ least, next int64 }
 	spans := make([]map[int32]span, len(b.files))
 	for i, f := range b.files {
@@ -73,7 +76,7 @@ func (b *Backlog) Cuts(ctx context.Context, topic string, bytes int64) ([]Cut, e
 	var out []Cut
 	next, row, size := map[int32]int64{}, int64(0), int64(0)
 	for i, f := range b.files {
-		row, size = row+b.sizes[i], size+f.Size
+		row, size = row+b.spans[i].rows, size+f.Size
 		for p, s := range spans[i] {
 			next[p] = max(next[p], s.next)
 		}

@@ -17,6 +17,9 @@
 //
 // A table outlives its topic. BeginGeneration makes it continue on a recreated one, to whose offsets it adds a base (Generation).
 //
+// Progress never falls. A reset (ResetSteps) has a cursor of its own, and a Refetch stores the records below the progress that the table
+// has never had.
+//
 // # Goroutines
 //
 // Run starts two for each Appender: the cutter, which encodes and uploads, and the committer, which writes dead letters and

@@ -14,7 +14,8 @@ import (
 	"sluice.io/sluice/worker/commit"
 )
 
-// Gap is a range of records that a partition's tables lack. It is open until a snapshot has covered it or an operator has accepted it.
+// Gap is a range of records that a partition's tables lack. It is open until a snapshot has covered it, a reset has fetched its records, or
+// an operator has accepted it.
 //
 // Gaps are stored beside the offset from which retention has left all records (Begins), in txns with the names
 // sluice-begin/TOPIC/PARTITION/gap1-FIELD, followed by /TABLE if they concern one silver table. 1 is the version of this format. A new gap
@@ -24,6 +25,8 @@ type Gap struct {
 	Partition int32
 	// Table is empty if the records never reached bronze. Otherwise it is the path of a silver table that began after they had expired.
 	Table string
+	// From is an offset below which the gap has no records. It may be lower than the first of them.
+	From int64
 	// End is the offset after the last missing record.
 	End int64
 	// FoundMs is when the gap was recorded, in milliseconds since 1970. It identifies the gap.
@@ -34,6 +37,7 @@ type Gap struct {
 
 // The fields of a gap. The last two hold the FoundMs of the gap to which they apply, so that they never affect a later one.
 const (
+	gapFrom      = "gap1-from"
 	gapEnd       = "gap1-end"
 	gapFound     = "gap1-found"
 	gapRequested = "gap1-snapshot-requested"
@@ -81,7 +85,11 @@ func (g Gap) Steps(s *delta.Snapshot, now time.Time) []commit.Step {
 	if open && g.stored(s, gapEnd) >= g.End {
 		return nil
 	}
-	return append(g.raise(s, gapEnd, g.End), g.raise(s, gapFound, max(now.UnixMilli(), found+1))...)
+	steps := append(g.raise(s, gapEnd, g.End), g.raise(s, gapFound, max(now.UnixMilli(), found+1))...)
+	if open || g.From <= 0 { // it includes the gap whose place it takes
+		return steps
+	}
+	return append(steps, g.raise(s, gapFrom, g.From)...)
 }
 
 // OpenGaps returns the open gaps of a topic, sorted by table and partition.
@@ -102,6 +110,7 @@ func OpenGaps(s *delta.Snapshot, topic string) (gaps []Gap) {
 		if g.stored(s, gapClosed) >= g.FoundMs {
 			continue
 		}
+		g.From = max(g.stored(s, gapFrom), 0)
 		g.End = g.stored(s, gapEnd)
 		g.Requested = g.stored(s, gapRequested) >= g.FoundMs
 		gaps = append(gaps, g)
@@ -138,7 +147,7 @@ func (p *Partition) BeginAfterGap(ctx context.Context, offset int64) error {
 		if err != nil || progress.Next >= 0 {
 			return nil // another writer was faster, and Reseek finds out what it has done
 		}
-		gap := Gap{Topic: a.o.Topic, Partition: p.id, End: offset}
+		gap := Gap{Topic: a.o.Topic, Partition: p.id, From: progress.Base, End: offset}
 		topicID := a.steps(&chunk{}, s) // silver reads it from the first version that it sees
 		return slices.Concat(progress.Steps(offset), gap.Steps(s, a.o.Now()), topicID)
 	})

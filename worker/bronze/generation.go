@@ -174,6 +174,10 @@ func (c Continuation) steps(s *delta.Snapshot, now time.Time) []commit.Step {
 	for _, app := range slices.Sorted(maps.Keys(from)) {
 		steps = append(steps, commit.Step{App: app, From: from[app], To: base})
 	}
+	resets := pendingResets(s, topic)
+	for _, partition := range slices.Sorted(maps.Keys(resets)) { // their records went with the former topic
+		steps = append(steps, resets[partition].endSteps(s)...)
+	}
 	if c.Lossless {
 		return steps
 	}

@@ -48,8 +48,11 @@ func overtaken(ctx context.Context, s *delta.Snapshot, f *delta.Add) (bool, erro
 	return false, nil
 }
 
-// passed reports whether all connectors that have appended a partition are beyond an offset.
+// passed reports whether all connectors that have appended a partition are beyond an offset, and so is its pending reset.
 func passed(s *delta.Snapshot, topic string, partition, offset int64) (beyond bool) {
+	if r := pendingResets(s, topic)[int32(partition)]; r != nil && r.cursor <= offset {
+		return false
+	}
 	for x := range s.Txns() {
 		if _, what, ok := writerOf(x.AppID, topic); ok && what == strconv.FormatInt(partition, 10) {
 			if x.Version <= offset {

@@ -23,6 +23,8 @@ type Progress struct {
 	// marks are the entries of the table, one for each name, that of the connector first. From is -1 if there is no
 	// entry.
 	marks []commit.Step
+	// beingReset is set by an Appender for a partition with a pending reset. During a Refetch, Next and marks are those of the reset.
+	beingReset bool
 }
 
 // ProgressOf returns a partition's progress for a connector. topicID is Kafka's id of the topic, or "" if it is not
@@ -126,7 +128,7 @@ func (p Progress) moved(to int64) Progress {
 	if len(p.marks) == 1 && p.marks[0].From == to {
 		return p
 	}
-	next := Progress{Next: to, Base: p.Base, marks: slices.Clone(p.marks)}
+	next := Progress{Next: to, Base: p.Base, marks: slices.Clone(p.marks), beingReset: p.beingReset}
 	for i := range next.marks {
 		next.marks[i].From = to
 	}

@@ -37,8 +37,13 @@ func Begins(s *delta.Snapshot, topic string) map[int32]int64 {
 // Expire removes the oldest files of a topic's table, as long as all their rows were appended before a time and are merged. merged has
 // the offsets below which they are, by partition. It returns the number of rows that it has removed.
 //
+// Nothing expires during a reset, which would take the offsets that it has yet to fetch for expired ones.
+//
 // The table then is no longer append-only. Vacuum deletes the files later.
 func Expire(ctx context.Context, s *delta.Snapshot, topic string, before time.Time, merged map[int32]int64) (n int64, err error) {
+	if IsBeingReset(s, topic) {
+		return 0, nil
+	}
 	var old []*delta.Add
 	ends := map[int32]int64{}
 	for _, f := range slices.SortedFunc(s.Files(), optimize.Age) {
