@@ -74,7 +74,11 @@ func MergedOffsets(ctx context.Context, cfg *config.Sink, s *delta.Snapshot, top
 	if err != nil || done == nil || done.At(path) < 0 {
 		return nil, err
 	}
-	return bronze.OffsetsAt(ctx, s.Table(), min(done.At(path), s.Version), cfg.Name, topic, done.Offsets(path, topic))
+	merged := min(done.At(path), s.Version)
+	if lacks, err := bronze.RefetchedAfter(ctx, s, merged); lacks || err != nil {
+		return nil, err
+	}
+	return bronze.OffsetsAt(ctx, s.Table(), merged, cfg.Name, topic, done.Offsets(path, topic))
 }
 
 // progressOf returns how far silver has merged a topic from the bronze table s, or nil if it needs all of it.

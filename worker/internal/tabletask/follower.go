@@ -33,6 +33,8 @@ type follower struct {
 	torn    bool
 	backlog *backlog
 	check   bronzeCheck
+	// awaitsReset is set while a reset of offsets is pending in the table, and resetChecked once none is.
+	awaitsReset, resetChecked bool
 
 	// If hasGoal is set, the tables have caught up once goal is merged. It stays while bronze grows, so that they get there under any load.
 	goal    int64

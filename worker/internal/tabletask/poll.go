@@ -61,6 +61,8 @@ func (t *tableRun) done(rest time.Duration) {
 		t.u.Wait("waiting for a table rebuild: " + only.state.Blocker.Cause(only.path))
 	case !t.hasBronze() && len(t.feeds) > 0:
 		t.u.Wait(class.NoInput(t.feeds[0].path))
+	case slices.ContainsFunc(t.feeds, func(x *follower) bool { return x.awaitsReset }):
+		t.u.Wait("waiting until the reset of the offsets has fetched the missing records")
 	default:
 		t.u.Wait("")
 	}

@@ -84,7 +84,14 @@ func (t *tableRun) readNext(ctx context.Context) (batches []silver.Batch, bytes 
 		if err := t.findVersions(ctx, x); err != nil {
 			return nil, 0, false, err
 		}
+		waits, err := t.awaitsReset(ctx, x)
+		if err != nil {
+			return nil, 0, false, err
+		}
 		x.setGoal()
+		if waits {
+			continue
+		}
 		if x.backlog != nil || x.torn || x.newest-x.At.Load() > farBehind {
 			got, n, err := t.catchUp(ctx, x, t.budget-bytes, len(batches) > 0)
 			if err != nil {
