@@ -379,7 +379,7 @@ func TestGoldenOffsets(t *testing.T) {
 		{do: "PATCH /connectors/a/offsets", body: one(`{"kafka_topic":"orders","kafka_partition":9}`, `{"kafka_offset":5}`), status: 400,
 			want: "no partition 9"},
 		{do: "PATCH /connectors/a/offsets", body: one(t0, `{"kafka_offset":50}`), status: 400,
-			want:   "bronze holds the records below 100 already\nsluice table rebuild",
+			want:   "is 100 and cannot go back to 50\nsluice table rebuild", // the fake lake answers as for a direct source
 			before: func(w *world) { w.lake.fill("a", "orders", 0, 100) }},
 		{do: "PATCH /connectors/a/offsets", body: one(t0, `null`), status: 400, want: "sluice table rebuild"},
 		{do: "DELETE /connectors/a/offsets", status: 400, want: "sluice table rebuild"},

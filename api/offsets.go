@@ -63,8 +63,7 @@ func (s *Server) getOffsets(r request) (answer, error) {
 	return ok(out)
 }
 
-// patchOffsets moves progress forward. Moving it back is refused, since bronze has those records. The body is checked
-// first, since its mistakes do not depend on the state of the connector.
+// patchOffsets sets offsets. The body is checked first, since its mistakes do not depend on the state of the connector.
 func (s *Server) patchOffsets(r request) (answer, error) {
 	if c, err := s.found(r, notFound); err == nil && s.isSource(c) {
 		return s.patchSourceOffsets(r)
@@ -111,7 +110,7 @@ func readOffsets(r *http.Request) ([]Offset, error) {
 	return out, nil
 }
 
-// deleteOffsets resets progress if there is none that matters. Repeating it has no further effect.
+// deleteOffsets removes all offsets. Repeating it has no further effect.
 func (s *Server) deleteOffsets(r request) (answer, error) {
 	c, err := s.stopped(r)
 	if err != nil {
@@ -226,6 +225,12 @@ func readOffset(e map[string]json.RawMessage) (Offset, error) {
 		return Offset{}, err
 	}
 	raw, there := offset["kafka_offset"]
+	if at, byTime := offset["timestamp"]; byTime && !there {
+		if err := json.Unmarshal(at, &out.Time); err != nil || out.Time.IsZero() {
+			return bad("The timestamp of an offset must be a time with its zone, such as \"2030-01-31T08:00:00Z\", not %s", at)
+		}
+		return out, nil
+	}
 	if !there {
 		return bad("The offset for a sink connector should either be null or contain the key 'kafka_offset'")
 	}

@@ -63,14 +63,16 @@ type Offset struct {
 	Next      int64
 	// Table, if not empty, is the table that a connector reads, and Next the version of it that is reflected.
 	Table string
+	// Time, if not zero, asks Lake.Move for the offset of the first record from that time on, instead of Next.
+	Time time.Time
 }
 
 // Lake answers questions about tables, which have the progress (D1). Its methods honour ctx.
 type Lake interface {
 	// Offsets returns the progress of a connector, sorted by topic and partition, or none if nothing is committed.
 	Offsets(ctx context.Context, c ownership.Connector) ([]Offset, error)
-	// Move sets the progress of all given partitions, or of none. The error is a *BackwardError for offsets below what
-	// bronze has, and wraps ownership.ErrInvalid for offsets that Kafka does not have.
+	// Move sets the progress of all given partitions, or of none. A negative Next removes the offset. The error is a
+	// *BackwardError if the records cannot be read again, and wraps ownership.ErrInvalid for offsets that Kafka does not have.
 	Move(ctx context.Context, c ownership.Connector, to []Offset) error
 	// Tables lists the tables of the connectors' lakes.
 	Tables(ctx context.Context) ([]Table, error)
@@ -147,7 +149,7 @@ type RaisedEpoch struct {
 	Epochs map[string]uint32 `json:"epochs"`
 }
 
-// BackwardError refuses to move progress back.
+// BackwardError refuses to move back in a topic that keeps no records, such as that of a direct source.
 type BackwardError struct {
 	Connector, Topic string
 	Partition        int32
@@ -160,11 +162,9 @@ func (e *BackwardError) Error() string {
 	if e.To < 0 {
 		to = "back to the beginning"
 	}
-	return fmt.Sprintf("The offset of topic %[1]s, partition %[2]d, is %[3]d and cannot go %[4]s: bronze holds the records below %[3]d "+
-		"already, and reading them again would duplicate them. Nothing was changed. To rebuild silver from the records that bronze holds, "+
-		"with the connector's current configuration, use `sluice table rebuild`, which also retries dead letters. To read the topic itself "+
-		"again, delete the connector, move its bronze and silver tables away, and create it again.",
-		e.Topic, e.Partition, e.From, to)
+	return fmt.Sprintf("The offset of topic %s, partition %d, is %d and cannot go %s, because its source passes records to the sink "+
+		"without storing them in Kafka. Nothing was changed. To rebuild silver from bronze, use `sluice table rebuild`. To copy a table "+
+		"from the database again, use `sluice source snapshot`.", e.Topic, e.Partition, e.From, to)
 }
 
 // ErrStarting means that the node has not joined its cluster yet.

@@ -1,12 +1,16 @@
 package cli
 
 import (
+	"cmp"
+	"context"
 	"encoding/json"
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 )
@@ -93,26 +97,32 @@ func offsetRows(raw json.RawMessage) ([][]string, error) {
 }
 
 func (a *app) offsetsSet(client clientFunc) *cobra.Command {
-	var file string
+	var file, at string
 	c := &cobra.Command{
 		Use: "set NAME TOPIC/PARTITION=OFFSET…", Short: "Set the offsets of a stopped connector",
 		Args: func(cmd *cobra.Command, args []string) error {
-			if file != "" {
+			if file != "" || at != "" {
 				return cobra.ExactArgs(1)(cmd, args)
 			}
 			return cobra.MinimumNArgs(2)(cmd, args)
 		},
-		Long: "Set the offsets from which a connector continues, skipping the records in between. The connector must be stopped.\n" +
-			"Offsets can only move forward, because bronze already contains the earlier records and would store them twice.\n\n" +
+		Long: "Set the offsets from which a stopped connector continues. A higher offset skips the records in between. After a lower\n" +
+			"one, the sink fetches the records that bronze has never stored, and then rebuilds silver. No record is stored twice.\n\n" +
+			"Instead of an offset, you can give a time, such as 2030-01-31T08:00:00Z, or a date, which means midnight in UTC. It\n" +
+			"selects the first record from then on. TOPIC=TIME sets all partitions of a topic, and --time those of all topics.\n\n" +
 			"With --file, the command reads offsets in the format that `offsets get --output json` prints. You can also set the\n" +
 			"position of a source this way.",
 		Example: "  sluice connector stop shop-lake\n" +
 			"  sluice connector offsets set shop-lake shop.public.orders/0=1200 shop.public.orders/1=1350\n" +
+			"  sluice connector offsets set shop-lake --time 2030-01-31T08:00:00Z\n" +
 			"  sluice connector resume shop-lake",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			r, err := client()
 			if err != nil {
 				return err
+			}
+			if file != "" && at != "" {
+				return usagef("--file cannot be combined with --time")
 			}
 			if file != "" {
 				body, err := a.readOffsetsFile(file)
@@ -121,18 +131,19 @@ func (a *app) offsetsSet(client clientFunc) *cobra.Command {
 				}
 				return a.moveOffsets(cmd, r, "PATCH", args[0], body)
 			}
-			var entries []partitionOffset
-			for _, arg := range args[1:] {
-				o, err := parseOffset(arg)
-				if err != nil {
-					return err
-				}
-				entries = append(entries, o)
+			targets, err := parseTargets(args[1:], at)
+			if err != nil {
+				return err
+			}
+			entries, err := expandTargets(cmd.Context(), r, args[0], targets)
+			if err != nil {
+				return err
 			}
 			return a.moveOffsets(cmd, r, "PATCH", args[0], map[string]any{"offsets": entries})
 		},
 	}
 	c.Flags().StringVar(&file, "file", "", "JSON file with the offsets, instead of arguments; - for standard input")
+	c.Flags().StringVar(&at, "time", "", "set all partitions to their first record from this time on")
 	return c
 }
 
@@ -153,32 +164,104 @@ func (a *app) readOffsetsFile(file string) (json.RawMessage, error) {
 	return data, nil
 }
 
-func parseOffset(arg string) (partitionOffset, error) {
-	var o partitionOffset
-	bad := func() (partitionOffset, error) {
-		return o, usagef("%q is not of the form TOPIC/PARTITION=OFFSET, such as shop.public.orders/0=1200", arg)
+// offsetTarget is where some partitions are to continue.
+type offsetTarget struct {
+	topic     string // empty for all
+	partition int32  // or allPartitions
+	// offset is the member of that name in the request.
+	offset map[string]any
+}
+
+const allPartitions = -1
+
+// parseTargets parses the arguments of offsets set, or its flag --time if that is not empty.
+func parseTargets(args []string, at string) (targets []offsetTarget, err error) {
+	if at != "" {
+		t, ok := parseOffsetTime(at)
+		if !ok {
+			return nil, usagef("--time %q is not a time with its zone or a date, such as 2030-01-31T08:00:00Z or 2030-01-31", at)
+		}
+		return []offsetTarget{{partition: allPartitions, offset: map[string]any{"timestamp": t}}}, nil
 	}
-	place, next, ok := strings.Cut(arg, "=")
-	i := strings.LastIndexByte(place, '/')
-	if !ok || i <= 0 {
-		return bad()
+	for _, arg := range args {
+		target, ok := parseTarget(arg)
+		if !ok {
+			return nil, usagef("%q is not of the form TOPIC/PARTITION=OFFSET or TOPIC=TIME, such as shop.public.orders/0=1200 or "+
+				"shop.public.orders=2030-01-31T08:00:00Z", arg)
+		}
+		targets = append(targets, target)
 	}
-	p, err := strconv.ParseInt(place[i+1:], 10, 32)
-	if err != nil || p < 0 {
-		return bad()
+	return targets, nil
+}
+
+func parseTarget(arg string) (target offsetTarget, ok bool) {
+	place, value, _ := strings.Cut(arg, "=")
+	topic, number, hasPartition := strings.Cut(place, "/")
+	target = offsetTarget{topic: topic, partition: allPartitions}
+	if hasPartition {
+		partition, err := strconv.ParseInt(number, 10, 32)
+		if err != nil || partition < 0 {
+			return target, false
+		}
+		target.partition = int32(partition)
 	}
-	n, err := strconv.ParseInt(next, 10, 64)
-	if err != nil || n < 0 {
-		return bad()
+	if t, isTime := parseOffsetTime(value); isTime {
+		target.offset = map[string]any{"timestamp": t}
+		return target, topic != ""
 	}
-	o.Partition.Topic, o.Partition.Partition = place[:i], int32(p)
-	o.Offset = &nextOffset{Next: n}
-	return o, nil
+	next, err := strconv.ParseInt(value, 10, 64)
+	target.offset = map[string]any{"kafka_offset": next}
+	return target, topic != "" && hasPartition && err == nil && next >= 0
+}
+
+func parseOffsetTime(text string) (time.Time, bool) {
+	for _, layout := range []string{time.RFC3339, time.DateOnly} {
+		if t, err := time.Parse(layout, text); err == nil {
+			return t, true
+		}
+	}
+	return time.Time{}, false
+}
+
+// expandTargets returns the entries of a request, one for each partition. It asks the node for the partitions only if it has to.
+func expandTargets(ctx context.Context, r *restClient, connector string, targets []offsetTarget) (entries []map[string]any, err error) {
+	var all []struct {
+		Topic     string
+		Partition int32
+	}
+	if slices.ContainsFunc(targets, func(t offsetTarget) bool { return t.partition == allPartitions }) {
+		if _, err := r.do(ctx, "GET", "/sluice/v1"+connectorPath(connector, "/partitions"), nil, &all); err != nil {
+			return nil, err
+		}
+	}
+	for _, t := range targets {
+		before := len(entries)
+		add := func(topic string, partition int32) {
+			place := map[string]any{"kafka_topic": topic, "kafka_partition": partition}
+			entries = append(entries, map[string]any{"partition": place, "offset": t.offset})
+		}
+		if t.partition != allPartitions {
+			add(t.topic, t.partition)
+			continue
+		}
+		for _, p := range all {
+			if t.topic == "" || t.topic == p.Topic {
+				add(p.Topic, p.Partition)
+			}
+		}
+		if len(entries) == before {
+			return nil, fmt.Errorf("found no partitions of %s for connector %s: check that it reads the topic, and that Kafka has it",
+				cmp.Or(t.topic, "any topic"), connector)
+		}
+	}
+	return entries, nil
 }
 
 func (a *app) offsetsReset(client clientFunc) *cobra.Command {
 	return &cobra.Command{
-		Use: "reset NAME", Short: "Reset the offsets of a stopped source, or of a stopped sink whose tables are still empty",
+		Use: "reset NAME", Short: "Reset the offsets of a stopped connector",
+		Long: "Reset the offsets of a stopped connector. A sink starts again where auto.offset.reset says, which is the beginning by\n" +
+			"default. It fetches the records that bronze has never stored, and then rebuilds silver. No record is stored twice.",
 		Args:    cobra.ExactArgs(1),
 		Example: "  sluice connector offsets reset shop-lake",
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -81,15 +81,15 @@ func TestRunbooks(t *testing.T) {
 	n.lake = moved
 	n.caughtUp(t, "shop", load.sofar(), feeds{}, time.Minute)
 
-	// A smaller offset is refused with an alternative. A connector that is created again continues where it was.
+	// A smaller offset stores no record twice. A connector that is created again continues where it was.
 	expect("PUT", "/connectors/shop/stop", nil, 204)
 	idle()
 	back := map[string]any{"offsets": []any{map[string]any{
 		"partition": map[string]any{"kafka_topic": load.Topics()[0], "kafka_partition": 0}, "offset": map[string]any{"kafka_offset": 0},
 	}}}
-	proc.Eventually(t, time.Minute, "a smaller offset is refused with the way out", func() (bool, string) {
+	proc.Eventually(t, time.Minute, "a smaller offset is accepted", func() (bool, string) {
 		status, text := n.call(t, "PATCH", "/connectors/shop/offsets", back) // 500 means that it is safe to retry while a task is ending
-		return status == 400 && strings.Contains(text, "sluice table rebuild"), text
+		return status == 200, text
 	})
 	// Nor can the connector write to a table of a topic that is not its own.
 	back["offsets"].([]any)[0].(map[string]any)["partition"].(map[string]any)["kafka_topic"] = "of.another"

@@ -8,8 +8,8 @@ import (
 	"sluice.io/sluice/internal/testkit/broker"
 )
 
-// A connector that was created again in the state STOPPED has the progress of its tables. Its offsets are listed, a
-// reset is refused, and a smaller offset is refused with an alternative. That is the same for topics and for
+// A connector that was created again in the state STOPPED has the progress of its tables. Its offsets are listed, and
+// can be reset. That is the same for topics and for
 // topics.regex, and right after the stop and right after the creation.
 func TestOffsetsOfAConnectorThatWasCreatedAgain(t *testing.T) {
 	br := broker.Start(t)
@@ -27,21 +27,15 @@ func TestOffsetsOfAConnectorThatWasCreatedAgain(t *testing.T) {
 		n.call("PUT", "/connectors/a/config", config, 201)
 		n.until("/connectors/a/offsets", `"kafka_offset":3`)
 		n.call("PUT", "/connectors/a/stop", "", 204)
-		if text := n.call("PATCH", "/connectors/a/offsets", offsets(1), 400); !strings.Contains(text, "sluice table rebuild") {
-			t.Errorf("%s: %s", c.key, text)
-		}
+		n.call("PATCH", "/connectors/a/offsets", offsets(1), 200)
 		n.call("DELETE", "/connectors/a", "", 204)
 
 		n.call("POST", "/connectors", `{"name":"a","initial_state":"STOPPED","config":`+config+`}`, 201)
-		if text := n.call("GET", "/connectors/a/offsets", "", 200); text != offsets(3) {
+		if text := n.call("GET", "/connectors/a/offsets", "", 200); text != offsets(1) {
 			t.Errorf("%s: offsets are %s", c.key, text)
 		}
-		for _, text := range []string{n.call("DELETE", "/connectors/a/offsets", "", 400),
-			n.call("PATCH", "/connectors/a/offsets", offsets(1), 400)} {
-			if !strings.Contains(text, "bronze holds the records below 3 already") || !strings.Contains(text, "sluice table rebuild") {
-				t.Errorf("%s: %s", c.key, text)
-			}
-		}
+		n.call("DELETE", "/connectors/a/offsets", "", 200)
+		n.wantOffsets(`{"offsets":[]}`)
 		if text := n.call("GET", "/connectors/a/status", "", 200); !strings.Contains(text, `"state":"STOPPED","worker_id":"127.0.0.1:`) {
 			t.Errorf("%s: %s", c.key, text)
 		}

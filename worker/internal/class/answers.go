@@ -1,6 +1,9 @@
 package class
 
-import "fmt"
+import (
+	"fmt"
+	"time"
+)
 
 // The types in this file have the fields of their namesakes in package api, which describes them.
 
@@ -10,6 +13,7 @@ type Offset struct {
 	Partition int32
 	Next      int64
 	Table     string
+	Time      time.Time
 }
 
 // Partition is a partition that a connector reads.

@@ -31,6 +31,8 @@ const (
 	ErasureVersion = 6
 	// GenerationVersion is needed for generations in bronze. Older nodes would take their offsets for Kafka's.
 	GenerationVersion = 8
+	// ResetVersion is needed to move offsets back. Older nodes would take the records that this fetches for merged ones.
+	ResetVersion = 10
 )
 
 // Connector is a connector with a valid configuration.

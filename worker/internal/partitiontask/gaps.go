@@ -24,32 +24,76 @@ func (p *pump) begin(ctx context.Context, part *bronze.Partition) (int64, error)
 	if err != nil {
 		return 0, err
 	}
-	missing, err := p.missesRecords(ctx, from)
+	start, err := p.judgeStart(ctx, from)
 	if err != nil {
 		return 0, err
 	}
 	from += part.Base()
-	if !missing {
-		part.Begin(from)
-		return from, nil
+	if start == afterGap {
+		return 0, p.beginAfterGap(ctx, part, from)
 	}
-	if err := part.BeginAfterGap(ctx, from); err != nil {
-		return 0, err
+	if start == doubtful {
+		p.doubtfulStart = from
 	}
-	p.reportGaps(ctx)
-	return 0, bronze.ErrReseek
+	part.Begin(from)
+	return from, nil
 }
 
-// missesRecords reports whether a table that begins the partition at an offset has a gap.
-func (p *pump) missesRecords(ctx context.Context, from int64) (bool, error) {
-	if from == 0 || !sinktask.TracksGaps(p.cfg) {
-		return false, nil
+func (p *pump) beginAfterGap(ctx context.Context, part *bronze.Partition, from int64) error {
+	if err := part.BeginAfterGap(ctx, from); err != nil {
+		return err
 	}
-	if p.client.BeginsAtLatest() {
-		return p.hasReadBefore(ctx), nil // the setting asks for a late start, but not for a second one
+	p.reportGaps(ctx)
+	return bronze.ErrReseek
+}
+
+// add adds a batch to the partition. If its records are the first, and show that the start leaves a gap, it does what begin would have.
+func (p *pump) add(ctx context.Context, part *bronze.Partition, b kafka.Batch) error {
+	if p.doubtfulStart > 0 && len(b.Records) > 0 {
+		missing, err := p.isChangeLog(ctx, b.Records)
+		if err != nil {
+			return err
+		}
+		if missing {
+			return p.beginAfterGap(ctx, part, p.doubtfulStart)
+		}
+		p.doubtfulStart = 0
+	}
+	return part.AddOrReturn(ctx, b)
+}
+
+// startKind says whether a table lacks the records before the offset at which it begins a partition.
+type startKind int
+
+const (
+	complete startKind = iota
+	afterGap
+	doubtful // it does if the topic is a change log
+)
+
+// judgeStart returns the kind of a start at one of Kafka's offsets.
+func (p *pump) judgeStart(ctx context.Context, from int64) (startKind, error) {
+	if from == 0 || !sinktask.TracksGaps(p.cfg) {
+		return complete, nil
+	}
+	if p.client.BeginsLate() { // the setting asks for a late start, but not for a second one
+		if p.hasReadBefore(ctx) {
+			return afterGap, nil
+		}
+		return complete, nil
 	}
 	compacted, err := p.client.OnlyCompacted(ctx, p.topic.Name)
-	return !compacted, err
+	if compacted || err != nil {
+		return complete, err
+	}
+	kind := kindOfFormat(p.cfg.Format)
+	switch {
+	case kind == changeLog, sink.HasOwnSource(p.topic.Name, p.u.Runner.AllConnectors()), p.hasReadBefore(ctx):
+		return afterGap, nil
+	case kind == eventStream:
+		return complete, nil
+	}
+	return doubtful, nil
 }
 
 // hasReadBefore reports whether the connector has read the partition into a table that is gone. The offset of its group alone does not

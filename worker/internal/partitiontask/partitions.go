@@ -72,6 +72,8 @@ type pump struct {
 	pumpProgress
 	// hadProgress reports whether a table has had records of the partition during this run.
 	hadProgress bool
+	// doubtfulStart is the offset at which the partition has begun, until its first records show whether that leaves a gap. Otherwise it is 0.
+	doubtfulStart int64
 }
 
 // run pumps until ctx ends, and then commits what it has added.
@@ -95,6 +97,7 @@ func (p *pump) run(ctx context.Context) error {
 			return nil
 		case errors.Is(err, bronze.ErrNoRoom): // there is room now, and the batch is read again
 		case errors.Is(err, bronze.ErrReseek):
+			p.doubtfulStart = 0
 			p.hadProgress = p.hadProgress || part.Committed() > part.Base()
 			if err := part.Reseek(ctx); err != nil {
 				part.Drop()
@@ -115,6 +118,10 @@ func (p *pump) read(ctx context.Context, part *bronze.Partition) error {
 	defer context.AfterFunc(partCtx, func() { cancel(context.Cause(partCtx)) })()
 	if hub := pipe.For(p.client, p.topic); hub != nil {
 		err := p.readPipe(ctx, hub, part)
+		return cmp.Or(context.Cause(ctx), err)
+	}
+	if part.IsBeingReset() {
+		err := p.refetch(ctx, part)
 		return cmp.Or(context.Cause(ctx), err)
 	}
 	from := part.Next()
@@ -138,7 +145,7 @@ func (p *pump) read(ctx context.Context, part *bronze.Partition) error {
 		p.resume()
 		end := sinktask.RecordsEnd(b) // before withBase changes the offsets
 		if err == nil {
-			err = part.AddOrReturn(ctx, withBase(b, base))
+			err = p.add(ctx, part, withBase(b, base))
 			b.Release()
 		}
 		if errors.Is(err, bronze.ErrNoRoom) {

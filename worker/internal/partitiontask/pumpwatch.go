@@ -22,6 +22,8 @@ type pumpProgress struct {
 	reader atomic.Pointer[kafka.Reader]
 	piped  atomic.Bool // it reads a direct source, and has no reader
 	idle   atomic.Bool // it waits for records
+	// refetching is set while it carries out a reset. searched is set whenever that has examined more offsets, which may need no commit.
+	refetching, searched atomic.Bool
 
 	committed int64 // as watch saw it last
 	advanced  bool  // since the run last reported progress; watch's
@@ -34,6 +36,9 @@ type pumpProgress struct {
 // keepsUp reports whether the pump has committed records since the last call, or has no reason to. due is when the
 // Appender will next commit.
 func (p *pumpProgress) keepsUp(due time.Time) bool {
+	if p.searched.Swap(false) {
+		return true
+	}
 	part, reader := p.part.Load(), p.reader.Load()
 	if part == nil || reader == nil && !p.piped.Load() {
 		return false
@@ -132,6 +137,10 @@ func (p *pump) reportPosition() {
 		return
 	}
 	input := strconv.Itoa(int(p.id))
+	if p.refetching.Load() { // new records wait until the old ones are stored
+		p.u.Watchdog.Hold(input, time.Now())
+		return
+	}
 	next := part.Next() // unlike the committed offset, it moves past transaction markers
 	if part.Pending() {
 		next = part.Committed()

@@ -83,6 +83,9 @@ func gapNotice(cfg *config.Sink, gaps []bronze.Gap, connectors []ownership.Conne
 		text += "; " + SnapshotAdvice([]string{topic}, connectors) + ". Records without snapshot markers, such as plain JSON, do not clear the " +
 			"notice, so dismiss it once the rows have been sent again."
 	}
+	if key.Kind == kindGap && !unknown {
+		text += " If the records were skipped and Kafka still has them, stop the connector and move its offsets back to fetch them."
+	}
 	accept := notice.Command("sluice", "connector", "notices", cfg.Name, "--dismiss", key.Kind, "--table", key.Table)
 	return notice.Notice{Key: key, Text: text, Repair: "# To accept the loss of these records instead: " + accept, Standing: true,
 		Reopens: true}
@@ -127,6 +130,12 @@ func snapshotSource(topic string, connectors []ownership.Connector) (source owne
 	}
 	never := []string{"no_data", "never", "schema_only"} // the last two are Debezium's earlier names
 	return source, longest > 0 && !slices.Contains(never, strings.ToLower(source.Config["snapshot.mode"]))
+}
+
+// HasOwnSource reports whether one of Sluice's sources writes a topic, and can take a snapshot of it.
+func HasOwnSource(topic string, connectors []ownership.Connector) bool {
+	_, ok := snapshotSource(topic, connectors)
+	return ok
 }
 
 // AcceptGaps implements class.GapAccepter.

@@ -14,6 +14,7 @@ import (
 	"sluice.io/sluice/connectors/kafka"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/worker/bronze"
+	"sluice.io/sluice/worker/commit"
 	"sluice.io/sluice/worker/internal/class"
 )
 
@@ -80,7 +81,7 @@ func (s *connector) Offsets(ctx context.Context, n class.Node) ([]class.Offset, 
 	}
 	var out []class.Offset
 	for topic, snap := range tables {
-		for partition, next := range bronze.KafkaOffsets(snap, s.Name, topic) {
+		for partition, next := range bronze.Cursors(snap, s.Name, topic) {
 			out = append(out, class.Offset{Topic: topic, Partition: partition, Next: next})
 		}
 	}
@@ -90,8 +91,8 @@ func (s *connector) Offsets(ctx context.Context, n class.Node) ([]class.Offset, 
 	return out, nil
 }
 
-// Move implements class.OffsetMover: one commit for each topic moves its partitions forward, and says in the table's
-// history that the records between were passed over on demand. The same commit records them as gaps.
+// Move implements class.OffsetMover, with one commit for each topic. A higher offset moves the progress, and records the records in between
+// as a gap. Any other stores a reset, which the partition's next task carries out.
 func (s *connector) Move(ctx context.Context, n class.Node, to []class.Offset) error {
 	tables, err := s.bronzeOf(ctx, n)
 	if err != nil {
@@ -101,121 +102,158 @@ func (s *connector) Move(ctx context.Context, n class.Node, to []class.Offset) e
 	if err != nil {
 		return err
 	}
-	topics := map[string][]class.Offset{}
+	byTopic := map[string][]class.Offset{}
 	for _, o := range to {
-		topics[o.Topic] = append(topics[o.Topic], o)
+		byTopic[o.Topic] = append(byTopic[o.Topic], o)
 	}
+	topics := slices.Sorted(maps.Keys(byTopic))
 	// All are checked before one is moved.
-	for topic, offsets := range topics {
+	var rewound []string
+	for _, topic := range topics {
 		if !s.Reads(topic) {
 			return class.Invalidf("connector %s does not read topic %s", s.Name, topic)
 		}
-		for _, o := range offsets { // before the broker is asked: it may not have the topic any more
-			from := int64(0)
-			if snap := tables[topic]; snap != nil {
-				p, err := bronze.ProgressOf(snap, s.Name, topic, "", o.Partition)
-				if err != nil {
-					return err
-				}
-				from = max(p.Next-p.Base, 0)
-			}
-			if o.Next < from && from > 0 {
-				return &class.BackwardError{Connector: s.Name, Topic: topic, Partition: o.Partition, From: from, To: o.Next}
-			}
-		}
-		have, err := cl.Topics(ctx, topic)
+		back, err := s.checkMove(ctx, cl, tables[topic], byTopic[topic])
 		if err != nil {
 			return err
 		}
-		if len(have) == 0 {
-			return class.Invalidf("the broker has no topic %s", topic)
-		}
-		var parts []int32
-		for _, o := range offsets {
-			if o.Partition < 0 || o.Partition >= have[0].Partitions {
-				return class.Invalidf("topic %s has %d partitions, so there is no partition %d",
-					topic, have[0].Partitions, o.Partition)
-			}
-			parts = append(parts, o.Partition)
-		}
-		ends, err := cl.Offsets(ctx, topic, parts...)
-		if err != nil {
-			return err
-		}
-		for _, o := range offsets {
-			if end := ends[o.Partition].End; o.Next > end {
-				return class.Invalidf("partition %d of %s ends at %d, so reading cannot start at %d",
-					o.Partition, topic, end, o.Next)
-			}
+		if back {
+			rewound = append(rewound, topic)
 		}
 	}
-	for _, topic := range slices.Sorted(maps.Keys(topics)) {
-		if err := s.moveTopic(ctx, n, topic, tables[topic], topics[topic]); err != nil {
+	if len(rewound) > 0 {
+		if err := s.prepareReset(ctx, n, tables, rewound); err != nil {
+			return err
+		}
+	}
+	for _, topic := range topics {
+		if err := s.moveTopic(ctx, n, topic, tables[topic], byTopic[topic]); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (s *connector) moveTopic(ctx context.Context, n class.Node, topic string, snap *delta.Snapshot, offsets []class.Offset) error {
+// checkMove checks the new offsets of one topic, and replaces their times with offsets. It reports whether any of them goes back. table is
+// nil if the topic has no bronze table yet.
+func (s *connector) checkMove(ctx context.Context, cl *kafka.Client, table *delta.Snapshot, offsets []class.Offset) (back bool, err error) {
+	topic := offsets[0].Topic
+	var progress map[int32]int64
+	if table != nil {
+		progress = bronze.KafkaOffsets(table, s.Name, topic)
+	}
+	goesBack := func(o class.Offset) bool {
+		from, read := progress[o.Partition]
+		return read && o.Next < from
+	}
+	ends, err := endsOf(ctx, cl, topic)
+	if i := slices.IndexFunc(offsets, goesBack); i >= 0 && errors.Is(err, kafka.ErrDirect) {
+		o := offsets[i]
+		return false, &class.BackwardError{Connector: s.Name, Topic: topic, Partition: o.Partition, From: progress[o.Partition], To: o.Next}
+	}
+	if err != nil {
+		return false, err
+	}
+	for i := range offsets {
+		o := &offsets[i]
+		log, exists := ends[o.Partition]
+		switch {
+		case !exists && o.Next < 0 && o.Time.IsZero() && goesBack(*o): // an offset can be removed although its topic is gone
+		case len(ends) == 0:
+			return false, class.Invalidf("the broker has no topic %s", topic)
+		case !exists:
+			return false, class.Invalidf("topic %s has %d partitions, so there is no partition %d", topic, len(ends), o.Partition)
+		case !o.Time.IsZero():
+			o.Next, err = cl.OffsetAt(ctx, topic, o.Partition, o.Time)
+			if err != nil {
+				return false, err
+			}
+		case o.Next > log.End:
+			return false, class.Invalidf("partition %d of %s ends at %d, so reading cannot start at %d", o.Partition, topic, log.End, o.Next)
+		}
+	}
+	return slices.ContainsFunc(offsets, goesBack), nil
+}
+
+// createBronze returns the bronze table of a topic, which it creates unless another writer was faster.
+func (s *connector) createBronze(ctx context.Context, n class.Node, topic string) (*delta.Snapshot, error) {
+	lake, err := n.Lake(ctx, s.LakeURL)
+	if err != nil {
+		return nil, err
+	}
+	path := s.BronzeTable(topic)
+	if _, err := delta.Create(ctx, lake, path, bronze.TableOptions(topic)); err != nil && !errors.Is(err, delta.ErrTableExists) {
+		return nil, err
+	}
+	return n.Snapshot(ctx, s.LakeURL, path)
+}
+
+// moveTopic commits the new offsets of a topic. snap is the version of its bronze table that was checked, or nil if there was none.
+func (s *connector) moveTopic(ctx context.Context, n class.Node, topic string, snap *delta.Snapshot, offsets []class.Offset) (err error) {
 	if snap == nil {
-		b, err := n.Lake(ctx, s.LakeURL)
+		snap, err = s.createBronze(ctx, n, topic)
 		if err != nil {
 			return err
 		}
-		path := s.BronzeTable(topic)
-		t, err := delta.Create(ctx, b, path, bronze.TableOptions(topic))
-		if err != nil && !errors.Is(err, delta.ErrTableExists) {
-			return err
-		}
-		if t == nil {
-			t, err = delta.Open(ctx, b, path)
+	}
+	var steps []commit.Step
+	resets := map[int32]int64{}
+	progress := bronze.KafkaOffsets(snap, s.Name, topic)
+	info := delta.CommitInfo{Operation: "SKIP OFFSETS", OperationParameters: map[string]string{}}
+	for _, o := range offsets {
+		from, read := progress[o.Partition]
+		if read && o.Next < from {
+			resets[o.Partition] = o.Next
+			info.Operation = "RESET OFFSETS"
+		} else {
+			skip, err := s.skipSteps(ctx, n, snap, o)
 			if err != nil {
 				return err
 			}
+			steps = append(steps, skip...)
 		}
-		snap, err = t.Snapshot(ctx)
-		if err != nil {
-			return err
-		}
-	}
-	commit := snap.Table().NewCommit(snap)
-	params := map[string]string{}
-	for _, o := range offsets {
+		target := strconv.FormatInt(o.Next, 10)
 		if o.Next < 0 {
-			continue // there is no progress, so there is nothing to reset
+			target = "none"
 		}
-		p, err := bronze.ProgressOf(snap, s.Name, topic, "", o.Partition)
-		next := p.Base + o.Next
-		switch {
-		case err != nil:
-			return err
-		case next < p.Next: // a task that was still ending has moved on since the check
-			return &class.BackwardError{Connector: s.Name, Topic: topic, Partition: o.Partition, From: p.Next - p.Base, To: o.Next}
-		case next == p.Next:
-			continue
-		}
-		steps := p.Steps(next)
-		loses, err := s.skipLoses(ctx, n, p, o)
-		if err != nil {
-			return err
-		}
-		if loses {
-			steps = append(steps, bronze.Gap{Topic: topic, Partition: o.Partition, End: next}.Steps(snap, time.Now())...)
-		}
-		for _, step := range steps {
-			commit.Progress(step.App, step.From, step.To)
-		}
-		params[strconv.Itoa(int(o.Partition))] = fmt.Sprintf("%d to %d", max(p.Next-p.Base, 0), o.Next)
+		info.OperationParameters[strconv.Itoa(int(o.Partition))] = fmt.Sprintf("%d to %s", from, target)
 	}
-	if len(params) == 0 {
+	steps = append(steps, bronze.ResetSteps(snap, topic, resets)...)
+	if len(steps) == 0 {
 		return nil
 	}
-	commit.Info(delta.CommitInfo{Operation: "SKIP OFFSETS", OperationParameters: params})
-	out := commit.Do(ctx)
+	c := snap.Table().NewCommit(snap)
+	for _, step := range steps {
+		c.Progress(step.App, step.From, step.To)
+	}
+	c.Info(info)
+	out := c.Do(ctx)
 	if out.Kind != delta.Committed {
 		return fmt.Errorf("move the offsets of %s: %w", topic, out.Err)
 	}
 	ReportGaps(n.Cluster.Board(s.Name, s.agreed.Version), s.Sink, out.Snapshot, topic, n.Cluster.Connectors)
 	return nil
+}
+
+// skipSteps returns the steps that make a partition continue at an offset that is not below its progress.
+func (s *connector) skipSteps(ctx context.Context, n class.Node, snap *delta.Snapshot, o class.Offset) ([]commit.Step, error) {
+	if o.Next < 0 {
+		return nil, nil // the partition has no offset that could be removed
+	}
+	p, err := bronze.ProgressOf(snap, s.Name, o.Topic, "", o.Partition)
+	if err != nil {
+		return nil, err
+	}
+	steps := bronze.WithdrawResetSteps(snap, o.Topic, o.Partition)
+	next := p.Base + o.Next
+	if next == p.Next {
+		return steps, nil
+	}
+	steps = append(steps, p.Steps(next)...)
+	loses, err := s.skipLoses(ctx, n, p, o)
+	if loses {
+		gap := bronze.Gap{Topic: o.Topic, Partition: o.Partition, From: max(p.Next, p.Base), End: next}
+		steps = append(steps, gap.Steps(snap, time.Now())...)
+	}
+	return steps, err
 }

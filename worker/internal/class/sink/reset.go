@@ -1,0 +1,75 @@
+package sink
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/internal/rebuild"
+	"sluice.io/sluice/worker/internal/class"
+)
+
+// prepareReset requests the rebuild of the silver tables that some topics feed, or refuses the reset of their offsets. tables has the
+// bronze tables by topic.
+//
+// The requests are stored before the resets, so that no crash leaves a reset without its rebuild. A table's task then waits until the
+// resets are carried out.
+func (s *connector) prepareReset(ctx context.Context, n class.Node, tables map[string]*delta.Snapshot, topics []string) error {
+	silver, err := s.silverOf(ctx, n, tables, topics)
+	if err != nil {
+		return err
+	}
+	limited, cancel := context.WithTimeout(ctx, checkBronzeTimeout) // for all tables together; their tasks repeat the check without a limit
+	defer cancel()
+	for _, table := range silver {
+		plan, err := s.planRebuild(ctx, n, table, rebuild.Request{})
+		if err == nil {
+			err = plan.check(limited, n, rebuild.Request{})
+		}
+		if err != nil {
+			return fmt.Errorf("the offsets were not changed, because moving them back rebuilds silver: %w", err)
+		}
+	}
+	if err := n.Require(ctx, class.ResetVersion); err != nil {
+		return fmt.Errorf("offsets can be moved back once all nodes are upgraded: %w", err)
+	}
+	for _, table := range silver {
+		if _, err := StartRebuild(ctx, n, s.agreed, table); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// silverOf returns the existing silver tables that some topics feed under the current configuration.
+func (s *connector) silverOf(ctx context.Context, n class.Node, tables map[string]*delta.Snapshot, topics []string,
+) (silver []*delta.Snapshot, err error) {
+	paths := map[string]bool{}
+	for _, topic := range topics {
+		template := s.SilverTable(topic)
+		if template != "" && !config.PathNeedsRow(template) {
+			paths[template] = true
+			continue
+		}
+		for _, path := range MarkedTables(tables[topic]) {
+			if template != "" && config.PathMatches(template, path) {
+				paths[path] = true
+			}
+		}
+	}
+	for _, path := range slices.Sorted(maps.Keys(paths)) {
+		table, err := n.Snapshot(ctx, s.LakeURL, path)
+		if errors.Is(err, delta.ErrNotTable) {
+			continue
+		}
+		if err != nil {
+			return nil, err
+		}
+		silver = append(silver, table)
+	}
+	return silver, nil
+}

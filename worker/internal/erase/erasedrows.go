@@ -1,0 +1,83 @@
+package erase
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/worker/silver"
+	"sluice.io/sluice/worker/silver/fold"
+	"sluice.io/sluice/worker/silver/gather"
+)
+
+// ErasedRows recognizes the changes of erased rows by the keys of their silver tables. It is for old records that no erasure has seen:
+// bronze.Bans know those only if their record key identifies the row. It is not safe for concurrent use.
+type ErasedRows struct {
+	cfg      *config.Sink
+	template string
+	tables   map[string]*erasedIn // by path
+}
+
+// erasedIn has the keys that were erased from one table, each with the time of its last erasure in microseconds.
+type erasedIn struct {
+	keys    *silver.Keys
+	untilUs map[fold.Hash]int64
+}
+
+// LoadErasedRows returns the rows that were erased from the silver tables of a topic.
+func LoadErasedRows(ctx context.Context, lake store.Bucket, cfg *config.Sink, topic string) (*ErasedRows, error) {
+	e := &ErasedRows{cfg: cfg, template: cfg.SilverTable(topic), tables: map[string]*erasedIn{}}
+	receipts, err := Receipts(ctx, lake)
+	if err != nil {
+		return nil, err
+	}
+	for _, r := range receipts {
+		if e.template == "" || r.Keys == 0 || !config.PathMatches(e.template, r.Table) {
+			continue
+		}
+		stored, err := get[erasedKeys](ctx, lake, keysFolder, r.ID)
+		if errors.Is(err, store.ErrNotFound) { // it was refused, or has yet to search and then restarts the tasks
+			continue
+		}
+		if err != nil {
+			return nil, err
+		}
+		if e.tables[r.Table] == nil {
+			e.tables[r.Table] = &erasedIn{untilUs: map[fold.Hash]int64{}}
+		}
+		untilUs := e.tables[r.Table].untilUs
+		for _, key := range stored.Keys {
+			untilUs[key] = max(untilUs[key], r.Requested.UnixMicro())
+		}
+	}
+	for _, path := range slices.Sorted(maps.Keys(e.tables)) {
+		e.tables[path].keys, err = silver.OpenKeys(ctx, silver.Options{Bucket: lake, Path: path, Connector: cfg.Name, Config: cfg})
+		if err != nil {
+			return nil, fmt.Errorf("read the key of %s, from which rows were erased: %w", path, err)
+		}
+	}
+	return e, nil
+}
+
+// Has reports whether a change is about a row that was erased afterwards.
+func (e *ErasedRows) Has(c *connectors.Change) bool {
+	if len(e.tables) == 0 || c.Kind != connectors.RowChange {
+		return false
+	}
+	path := e.template
+	if config.PathNeedsRow(path) {
+		path = config.ResolvePath(e.cfg.SilverPath, c.Topic(), c.Source, e.cfg.Name)
+	}
+	table := e.tables[path]
+	if table == nil {
+		return false
+	}
+	key, _ := table.keys.Of(c)
+	untilUs, erased := table.untilUs[key]
+	return erased && gather.Micros(c) <= untilUs
+}
