@@ -1088,6 +1088,44 @@ paths:
             application/json:
               schema: {$ref: '#/components/schemas/TableDetails'}
         default: {$ref: '#/components/responses/Error'}
+    delete:
+      operationId: dropTable
+      tags: [Tables]
+      summary: Drop a table
+      description: >-
+        Deletes a table with all its versions, and keeps other tables below its directory. Responds with status 409 if a
+        connector writes or reads the table. Repeat a request that was interrupted. Requires the operator role.
+      x-permission: operator
+      parameters:
+        - {$ref: '#/components/parameters/table'}
+        - {$ref: '#/components/parameters/lake'}
+        - name: table_id
+          in: query
+          description: Refuses the request unless the table has this ID.
+          schema: {type: string}
+        - name: dry_run
+          in: query
+          description: Makes the checks, and deletes nothing.
+          schema: {type: boolean}
+      responses:
+        '200':
+          description: What was deleted, or would be.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [table, objects, bytes]
+                properties:
+                  table: {type: string}
+                  id: {type: string}
+                  kind: {type: string}
+                  objects: {type: integer}
+                  bytes: {type: integer}
+                  kept:
+                    type: array
+                    description: The other tables below the table's directory.
+                    items: {type: string}
+        default: {$ref: '#/components/responses/Error'}
 
   /sluice/v1/tables/{table}/why:
     get:

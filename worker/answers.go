@@ -23,6 +23,8 @@ type (
 	RaisedEpoch = answers.RaisedEpoch
 	// BackwardError refuses to move progress back.
 	BackwardError = answers.BackwardError
+	// DropRequest names a table to drop.
+	DropRequest = answers.DropRequest
 	// ContinueOptions say what is known about the topics that were replaced.
 	ContinueOptions = answers.ContinueOptions
 	// Continued lists the topics that have begun a generation, and those that do not exist.

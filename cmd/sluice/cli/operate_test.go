@@ -158,7 +158,14 @@ func TestOperate(t *testing.T) {
 	o.run(2, "connector offsets set b b=2", "TOPIC/PARTITION=OFFSET")
 	o.run(0, "connector offsets set b b/0=2", "altered successfully")
 	o.run(0, "connector offsets get b", `b +0 +2`)
-	o.run(1, "connector offsets reset b", "sluice table rebuild")
+	o.run(0, "connector offsets reset b", "reset successfully")
+	o.run(0, "connector offsets get b", "nothing has been read yet")
+	o.run(2, "connector offsets set b --time noon", "not a time")
+	o.run(0, "connector offsets set b --time 2001-01-01", "altered successfully")
+	o.run(0, "connector offsets get b", `b +0 +0`)
+	o.run(1, "connector offsets set b other=2001-01-01T00:00:00Z", "no partitions of other")
+	o.run(0, "connector offsets set b b/0=2", "altered successfully")
+	o.run(1, "table drop bronze/b --yes", "connector b writes bronze/b")
 	o.run(1, "connector offsets set a a/0=9", "a is not stopped")
 
 	// Several connectors at once: an unknown one does not affect the others.

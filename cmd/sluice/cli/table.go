@@ -31,7 +31,7 @@ func (a *app) tableCommand() *cobra.Command {
 	}
 	a.restFlag(c)
 	a.lakeFlag(c)
-	c.AddCommand(a.tableList(), a.tableErasures(), a.tableRebuild())
+	c.AddCommand(a.tableList(), a.tableErasures(), a.tableRebuild(), a.tableDrop())
 	for _, sub := range []*cobra.Command{a.tableInfo(), a.tableCat(), a.tableHistory(), a.tableDiff(), a.tableFsck(), a.tableVerify(),
 		a.tableOptimize(), a.tableVacuum(), a.tableWhy(), a.tableErase()} {
 		c.AddCommand(a.acceptNames(sub))

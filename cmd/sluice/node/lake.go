@@ -26,6 +26,7 @@ var (
 
 	_ api.Rebuilder = lakePort{}
 	_ api.Continuer = lakePort{}
+	_ api.Dropper   = lakePort{}
 
 	_ worker.VersionRequirer = (*coordinator.Coordinator)(nil)
 )
@@ -51,6 +52,12 @@ func (l lakePort) Move(ctx context.Context, c ownership.Connector, to []api.Offs
 		return (*api.BackwardError)(back)
 	}
 	return err
+}
+
+// DropTable implements api.Dropper.
+func (l lakePort) DropTable(ctx context.Context, r api.DropRequest) (api.Dropped, error) {
+	dropped, err := l.Connectors.DropTable(ctx, worker.DropRequest(r))
+	return api.Dropped(dropped), err
 }
 
 // ContinueOffsets implements api.Continuer.

@@ -1,0 +1,233 @@
+package node
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"sluice.io/sluice/internal/testkit/broker"
+	"sluice.io/sluice/internal/testkit/proc"
+)
+
+// offsetsOf returns the body of the offsets routes for the topic db. Each argument is the offset of a partition, as JSON.
+func offsetsOf(offsets ...string) string {
+	var entries []string
+	for partition, offset := range offsets {
+		if !strings.HasPrefix(offset, "{") && offset != "null" {
+			offset = `{"kafka_offset":` + offset + `}`
+		}
+		entries = append(entries, fmt.Sprintf(`{"partition":{"kafka_partition":%d,"kafka_topic":"db"},"offset":%s}`, partition, offset))
+	}
+	return `{"offsets":[` + strings.Join(entries, ",") + `]}`
+}
+
+// put creates or changes the sink a of the topic db.
+func (n *testNode) put(more ...string) {
+	n.tb.Helper()
+	config := object(append([]string{"connector.class", "LakehouseSink", "topics", "db", "commit.interval.ms", "50"}, more...)...)
+	if status, text := n.try("PUT", "/connectors/a/config", config); status > 201 {
+		n.tb.Fatal(status, text)
+	}
+}
+
+func (n *testNode) stopSink() { n.call("PUT", "/connectors/a/stop", "", 204) }
+
+// resumeSink resumes the sink, and waits until it has some offsets and no notices.
+func (n *testNode) resumeSink(offsets ...string) {
+	n.tb.Helper()
+	n.call("PUT", "/connectors/a/resume", "", 202)
+	n.until("/connectors/a/offsets", offsetsOf(offsets...))
+	n.until("/sluice/v1/connectors/a/health", `"health":"ok"`)
+}
+
+func (n *testNode) wantOffsets(want string) {
+	n.tb.Helper()
+	if got := n.call("GET", "/connectors/a/offsets", "", 200); got != want {
+		n.tb.Fatalf("the offsets are %s, want %s", got, want)
+	}
+}
+
+func (n *testNode) wantInBronze(records int) {
+	n.tb.Helper()
+	n.answers(`select count(*) as n, count(distinct event_id) as ids from bronze.db`, fmt.Sprintf(`{"n":%d,"ids":%[1]d}`, records))
+}
+
+const allNames = `select string_agg(name, ',' order by id) as names from silver.db`
+
+func TestResetFetchesWhatWasSkipped(t *testing.T) {
+	t.Parallel()
+	p := &people{br: broker.Start(t)}
+	p.br.Topic("db", 2)
+	n := startNode(t, p.br.Servers(), nil)
+	p.br.Put(p.event("c", 1, "", "a"), p.event("c", 2, "", "b"))
+	n.put()
+	n.answers(allNames, `"a,b"`)
+	n.stopSink()
+
+	p.br.Transaction("x", true, p.event("c", 3, "", "gone"), p.event("c", 4, "", "old"), p.event("u", 2, "b", "B"))
+	p.br.Put(p.event("c", 5, "", "e"), p.event("d", 3, "gone", ""), p.event("u", 4, "old", "d"))
+	n.call("PATCH", "/connectors/a/offsets", offsetsOf("4", "4"), 200)
+	n.call("PUT", "/connectors/a/resume", "", 202)
+	n.answers(allNames, `"a,b,d"`)
+	n.until("/sluice/v1/connectors/a/health", "is missing records")
+	n.stopSink()
+
+	n.call("PATCH", "/connectors/a/offsets", offsetsOf("1", "null"), 200)
+	n.wantOffsets(offsetsOf("1"))
+	for range 2 {
+		n.call("DELETE", "/connectors/a/offsets", "", 200)
+		n.wantOffsets(`{"offsets":[]}`)
+	}
+	n.answers(allNames, `"a,b,d"`)
+	n.put("silver.filter", "after.id != 1") // only a rebuild applies it to old rows
+	n.resumeSink("5", "5")
+	n.answers(allNames, `"B,d,e"`)
+	n.wantInBronze(8)
+}
+
+// A truncate and a table with variables in its path need the records in their order, and a record without a key cannot be banned by it.
+func TestResetAfterALateStart(t *testing.T) {
+	t.Parallel()
+	p := &people{br: broker.Start(t)}
+	p.br.Topic("db", 1)
+	n := startNode(t, p.br.Servers(), nil)
+	put := func(op string, id int, name string, age time.Duration) {
+		r := p.event(op, id, "", name)
+		r.Key, r.Partition, r.Timestamp = nil, 0, time.Now().Add(-age)
+		p.br.Put(r)
+	}
+	put("c", 1, "truncated", 50*time.Hour)
+	put("t", 0, "", 49*time.Hour)
+	put("c", 2, "SECRET-1", 48*time.Hour)
+	put("c", 3, "c", 47*time.Hour)
+	put("c", 4, "d", 5*time.Hour)
+	put("u", 2, "SECRET-2", time.Hour)
+	put("c", 5, "e", time.Minute)
+	n.put("consumer.override.auto.offset.reset", "by_duration:PT2H", "silver.keys", "id", "silver.path", "silver/${table}")
+	query := strings.Replace(allNames, "silver.db", "silver.t", 1)
+	n.answers(query, `"SECRET-2,e"`)
+	n.receipt(n.erase("silver/t", `[{"id":"2"}]`), "done")
+
+	n.stopSink()
+	n.call("PATCH", "/connectors/a/offsets", offsetsOf(`{"timestamp":"yesterday"}`), 400)
+	at := func(d time.Duration) string {
+		return fmt.Sprintf(`{"timestamp":%q}`, time.Now().Add(d).Format(time.RFC3339))
+	}
+	n.call("PATCH", "/connectors/a/offsets", offsetsOf(at(time.Hour)), 200)
+	n.wantOffsets(offsetsOf("7"))
+	n.call("PATCH", "/connectors/a/offsets", offsetsOf(at(-6*time.Hour)), 200)
+	n.wantOffsets(offsetsOf("4"))
+	n.resumeSink("7")
+	n.answers(query, `"d,e"`)
+
+	n.stopSink()
+	n.call("PATCH", "/connectors/a/offsets", offsetsOf("0"), 200)
+	n.resumeSink("7")
+	n.answers(query, `"c,d,e"`)
+	n.wantInBronze(7)
+	n.wantNoFileWith("SECRET")
+}
+
+func TestResetThatWouldLoseRowsIsRefused(t *testing.T) {
+	t.Parallel()
+	p := &people{br: broker.Start(t)}
+	p.br.Topic("db", 1)
+	n := startNode(t, p.br.Servers(), nil)
+	p.br.Put(p.event("c", 2, "", "b"))
+	n.put("bronze.retention.ms", "500")
+	n.answers(allNames, `"b"`)
+	n.wantInBronze(0)
+	n.stopSink()
+	if text := n.call("DELETE", "/connectors/a/offsets", "", 400); !strings.Contains(text, "would lose 1 rows") {
+		t.Error(text)
+	}
+	n.wantOffsets(offsetsOf("1"))
+}
+
+func deleteRecords(t *testing.T, br *broker.Broker, topic string, before int64) {
+	t.Helper()
+	req := kmsg.NewPtrDeleteRecordsRequest()
+	req.Topics = []kmsg.DeleteRecordsRequestTopic{{Topic: topic, Partitions: []kmsg.DeleteRecordsRequestTopicPartition{{Offset: before}}}}
+	if _, err := req.RequestWith(t.Context(), br.Client()); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestOnlyAChangeLogMissesItsDeletedStart(t *testing.T) {
+	t.Parallel()
+	p := &people{br: broker.Start(t)}
+	n := startNode(t, p.br.Servers(), nil)
+	const inserts = `{"op":{"default":"insert"},"table":{"const":"t"},"after":""}`
+	plain := func() *kgo.Record { return broker.Rec("", 0, `{"id":1}`, `{"id":1,"page":"/"}`) }
+	for topic, c := range map[string]struct {
+		record   func() *kgo.Record
+		settings []string
+		gap      bool
+	}{
+		"rows":     {record: plain, settings: []string{"silver.keys", "id"}},
+		"events":   {record: plain, settings: []string{"cdc.format", "generic", "format.generic.mapping", inserts}},
+		"flat":     {record: plain, settings: []string{"cdc.format", "debezium-flat"}, gap: true},
+		"debezium": {record: func() *kgo.Record { return p.event("c", 2, "", "b") }, gap: true},
+	} {
+		p.br.Topic(topic, 1)
+		for range 2 {
+			r := c.record()
+			r.Topic = topic
+			p.br.Put(r)
+		}
+		deleteRecords(t, p.br, topic, 1)
+		config := append([]string{"connector.class", "LakehouseSink", "topics", topic, "commit.interval.ms", "50"}, c.settings...)
+		n.call("PUT", "/connectors/"+topic+"/config", object(config...), 201)
+		n.answers("select count(*) as n from silver."+topic, `"n":1`)
+		proc.Eventually(t, time.Minute, "the health of "+topic, func() (bool, string) {
+			_, text := n.try("GET", "/sluice/v1/connectors/"+topic+"/health", "")
+			return strings.Contains(text, "is missing records") == c.gap && strings.Contains(text, `"health":"ok"`) != c.gap, text
+		})
+	}
+}
+
+func TestDropTable(t *testing.T) {
+	t.Parallel()
+	p := &people{br: broker.Start(t)}
+	p.br.Topic("db", 2)
+	n := startNode(t, p.br.Servers(), nil)
+	p.br.Put(p.event("c", 1, "", "a"))
+	n.put()
+	n.answers(allNames, `"a"`)
+	n.call("PUT", "/connectors/g/config", object("connector.class", "LakehouseGold", "gold.query", "select count(*) as n from silver.db",
+		"gold.path", "gold/g"), 201)
+	n.until("/sluice/v1/tables/gold%2Fg", `"rows":1`)
+	refused := func(table string, status int, reason string) {
+		t.Helper()
+		if text := n.call("DELETE", "/sluice/v1/tables/"+table, "", status); !strings.Contains(text, reason) {
+			t.Errorf("%s: %s", table, text)
+		}
+	}
+	n.stopSink()
+	refused("silver%2Fdb", 409, "connector a writes")
+	refused("bronze%2Fdb", 409, "connector a writes")
+	refused("silver", 404, "there is no table")
+	n.call("DELETE", "/connectors/a", "", 204)
+	refused("silver%2Fdb", 409, "connector g reads")
+	n.call("DELETE", "/connectors/g", "", 204)
+	refused("silver%2Fdb?dryrun=true", 400, "no parameter")
+	refused("silver%2Fdb?table_id=other", 400, "it was replaced")
+	n.call("DELETE", "/sluice/v1/tables/silver%2Fdb?dry_run=true", "", 200)
+	n.answers(allNames, `"a"`)
+
+	for _, path := range []string{"silver/db", "bronze/db", "gold/g"} {
+		n.call("DELETE", "/sluice/v1/tables/"+strings.Replace(path, "/", "%2F", 1), "", 200)
+		if _, err := os.Stat(filepath.Join(n.lake, path)); !os.IsNotExist(err) {
+			t.Errorf("%s is still there: %v", path, err)
+		}
+	}
+	p.br.Put(p.event("c", 2, "", "b"))
+	n.put()
+	n.answers(allNames, `"a,b"`)
+}
