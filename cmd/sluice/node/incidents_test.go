@@ -250,7 +250,7 @@ var incidents = []incident{
 				s.must(os.Rename(filepath.Join(moved, commit), filepath.Join(s.dir(), commit)))
 			})
 			s.put(s.change("c", 4))
-			s.Until("/connectors/shop/status", "delete the whole directory")
+			s.Until("/connectors/shop/status", "move them out of the lake")
 		},
 		fix: func(s *scene) {
 			s.moveAway(s.table)

@@ -128,7 +128,7 @@ func (x *search) inOtherNames(ctx context.Context) error {
 			continue
 		}
 		if inEvents && len(name.silver) == 0 {
-			x.miss("%s, which may be this table under another name: delete its directory", name.bronze.Path())
+			x.miss("%s, which may be this table under another name: delete it with `sluice table drop`", name.bronze.Path())
 		}
 		for _, t := range name.silver {
 			remains := inEvents

@@ -68,7 +68,7 @@ func (j *job) run(ctx context.Context) (err error) {
 			}
 			c := Cleaned{Path: t.Path(), Kind: step.kind}
 			if err := step.clean(ctx, t, &c); errors.Is(err, errNoWriter) {
-				j.cannotReach("%s, which no connector writes any more: delete its directory", t.Path())
+				j.cannotReach("%s, which no connector writes any more: delete it with `sluice table drop`", t.Path())
 				continue
 			} else if err != nil {
 				return err
@@ -114,7 +114,7 @@ func (j *job) describe(sc *scope) {
 		}
 		for _, path := range f.Doubtful {
 			j.cannotReach("the rows with these keys in %s and in the gold tables built from it: their events have expired or were erased, so they "+
-				"may be different rows with the same keys. Erase them there, too, or delete that table if no connector writes it", path)
+				"may be different rows with the same keys. Erase them there, too, or drop that table if no connector writes it", path)
 		}
 		if f.Moved > 0 {
 			j.cannotReach("the later events of %d rows whose key was changed, which still contain the old key: erase the newest key, too", f.Moved)

@@ -153,7 +153,7 @@ func (t *tableRun) mergeError(err error) error {
 			"needing attention. To merge the lost changes again: %s", err, notice.Rebuild(t.lake.URL(), back.Path, t.cfg.Name)))
 	}
 	if errors.Is(err, delta.ErrGap) {
-		return fmt.Errorf("%w; if these are the remains of a table that was moved or deleted during a commit, delete the whole directory "+
+		return fmt.Errorf("%w; if these are the remains of a table that was moved or deleted during a commit, move them out of the lake "+
 			"and run `%s`: the table is then created again", err, notice.Command("sluice", "connector", "restart", t.cfg.Name, "--tasks"))
 	}
 	if errors.Is(err, silver.ErrPartition) {
