@@ -50,7 +50,7 @@ var kinds = []Kind{
 		"A complete snapshot arrives."},
 	{"bronze-gap", Rows,
 		"Records of a topic never reached bronze.",
-		"A complete snapshot arrives."},
+		"A complete snapshot arrives, or a reset of the offsets fetches them."},
 	{"catalog-incomplete", Connector,
 		"A table cannot be registered in the catalog.",
 		"The catalog accepts all tables."},

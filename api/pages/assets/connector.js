@@ -225,14 +225,14 @@ function partitionTable() {
   };
 }
 
-// move skips records of a partition. Offsets only increase, since bronze has everything before.
+// move skips records of a partition. Moving back rebuilds silver, and is left to the command line.
 async function move(p) {
   const to = await dialog("Skip records", (done) => {
     const next = h("input", {type: "number", min: p.next ?? 0, max: p.end, value: p.end, required: true, oninput: () => text(command, commandFor())});
     const commandFor = () => sluice("connector", "offsets", "set", name, `${p.topic}/${p.partition}=${next.value}`);
     const command = h("pre", {tabindex: "0"}, commandFor());
     return h("form", {onsubmit: (e) => { e.preventDefault(); done(Number(next.value)); }},
-      h("p", {}, `Records of ${p.topic}, partition ${p.partition}, from ${number(p.next ?? 0)} up to the new offset will never be in the tables. The history of the table records that.`),
+      h("p", {}, `Records of ${p.topic}, partition ${p.partition}, from ${number(p.next ?? 0)} up to the new offset will be missing from the tables, unless you move the offset back while Kafka has them.`),
       h("label", {class: "field"}, h("span", {}, "Continue from offset"), next), command,
       h("div", {class: "actions"}, h("button", {type: "button", onclick: () => done()}, "Cancel"), h("button", {class: "danger"}, "Skip them")));
   });

@@ -97,6 +97,8 @@ func TestRunbookCommands(t *testing.T) {
 	goesOn("the connector runs")
 	n.follow(t, br.Servers(), reset["Rebuild silver"])
 	goesOn("silver is built again")
+	n.follow(t, br.Servers(), reset["Read a topic again"])
+	has("no record is stored twice")
 	n.follow(t, br.Servers(), reset["Start from the beginning"])
 	goesOn("everything is new")
 
