@@ -1,6 +1,7 @@
 package node
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -9,7 +10,6 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"sluice.io/sluice/internal/testkit/broker"
 	"sluice.io/sluice/internal/testkit/proc"
@@ -150,15 +150,6 @@ func TestResetThatWouldLoseRowsIsRefused(t *testing.T) {
 	n.wantOffsets(offsetsOf("1"))
 }
 
-func deleteRecords(t *testing.T, br *broker.Broker, topic string, before int64) {
-	t.Helper()
-	req := kmsg.NewPtrDeleteRecordsRequest()
-	req.Topics = []kmsg.DeleteRecordsRequestTopic{{Topic: topic, Partitions: []kmsg.DeleteRecordsRequestTopicPartition{{Offset: before}}}}
-	if _, err := req.RequestWith(t.Context(), br.Client()); err != nil {
-		t.Fatal(err)
-	}
-}
-
 func TestOnlyAChangeLogMissesItsDeletedStart(t *testing.T) {
 	t.Parallel()
 	p := &people{br: broker.Start(t)}
@@ -175,19 +166,21 @@ func TestOnlyAChangeLogMissesItsDeletedStart(t *testing.T) {
 		"flat":     {record: plain, settings: []string{"cdc.format", "debezium-flat"}, gap: true},
 		"debezium": {record: func() *kgo.Record { return p.event("c", 2, "", "b") }, gap: true},
 	} {
-		p.br.Topic(topic, 1)
-		for range 2 {
+		p.br.Topic(topic, 2)
+		for _, partition := range []int32{0, 0, 1} {
 			r := c.record()
-			r.Topic = topic
+			r.Topic, r.Partition = topic, partition
 			p.br.Put(r)
 		}
-		deleteRecords(t, p.br, topic, 1)
+		if err := errors.Join(p.br.DeleteRecords(topic, 0, 1), p.br.DeleteRecords(topic, 1, 1)); err != nil {
+			t.Fatal(err)
+		}
 		config := append([]string{"connector.class", "LakehouseSink", "topics", topic, "commit.interval.ms", "50"}, c.settings...)
 		n.call("PUT", "/connectors/"+topic+"/config", object(config...), 201)
 		n.answers("select count(*) as n from silver."+topic, `"n":1`)
 		proc.Eventually(t, time.Minute, "the health of "+topic, func() (bool, string) {
 			_, text := n.try("GET", "/sluice/v1/connectors/"+topic+"/health", "")
-			return strings.Contains(text, "is missing records") == c.gap && strings.Contains(text, `"health":"ok"`) != c.gap, text
+			return strings.Contains(text, "offset 1 of partition 0, offset 1 of partition 1") == c.gap && strings.Contains(text, `"health":"ok"`) != c.gap, text
 		})
 	}
 }

@@ -3,6 +3,7 @@ package partitiontask
 import (
 	"context"
 	"errors"
+	"time"
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/cdc"
@@ -39,6 +40,62 @@ func kindOfFormat(format string) topicKind {
 	return changeLog
 }
 
+// sampleTimeout limits the wait for the records of another partition, which may have nothing but an open transaction.
+const sampleTimeout = 10 * time.Second
+
+// kindOfTopic returns the kind of the pump's topic, or unknownKind if the first records of its partition are to decide.
+func (p *pump) kindOfTopic(ctx context.Context) (topicKind, error) {
+	if kind := kindOfFormat(p.cfg.Format); kind != unknownKind {
+		return kind, nil
+	}
+	log, err := p.client.Offsets(ctx, p.topic.Name, p.id)
+	if err != nil || log[p.id].Start < log[p.id].End {
+		return unknownKind, err
+	}
+	// The partition may never get another record.
+	var all []int32
+	for id := range p.topic.Partitions {
+		all = append(all, id)
+	}
+	logs, err := p.client.Offsets(ctx, p.topic.Name, all...)
+	if err != nil {
+		return unknownKind, err
+	}
+	for _, id := range all {
+		if logs[id].Start < logs[id].End {
+			return p.kindOfPartition(ctx, id, logs[id].Start)
+		}
+	}
+	if p.cfg.Format == cdc.AutoName && len(p.cfg.SilverKeys) == 0 { // nothing suggests that the records will be plain
+		return changeLog, nil
+	}
+	return unknownKind, nil
+}
+
+// kindOfPartition returns what the records of a partition from an offset on say about the topic.
+func (p *pump) kindOfPartition(ctx context.Context, id int32, from int64) (topicKind, error) {
+	limited, cancel := context.WithTimeout(ctx, sampleTimeout)
+	defer cancel()
+	reader := p.client.Read(p.topic.Name, id, from, p.topic.ID)
+	defer reader.Close()
+	for {
+		b, err := reader.Next(limited)
+		if err != nil { // the pump of that partition reports it
+			return unknownKind, ctx.Err()
+		}
+		if len(b.Records) == 0 {
+			b.Release()
+			continue
+		}
+		isLog, err := p.isChangeLog(ctx, b.Records)
+		b.Release()
+		if isLog {
+			return changeLog, err
+		}
+		return eventStream, err
+	}
+}
+
 // isChangeLog reports whether the first records of a partition are changes of a database's rows.
 func (p *pump) isChangeLog(ctx context.Context, records []connectors.Record) (bool, error) {
 	dec, err := p.u.Decoder(p.cfg)
@@ -46,7 +103,7 @@ func (p *pump) isChangeLog(ctx context.Context, records []connectors.Record) (bo
 		return false, err
 	}
 	for i := range min(len(records), sampleRecords) {
-		if changed, err := isChangeOfRow(ctx, dec, records[i].Clone()); changed || err != nil {
+		if changed, err := p.isChangeOfRow(ctx, dec, records[i].Clone()); changed || err != nil {
 			return changed, err
 		}
 	}
@@ -54,10 +111,10 @@ func (p *pump) isChangeLog(ctx context.Context, records []connectors.Record) (bo
 }
 
 // isChangeOfRow reports whether a record is a change of a database's row. One that cannot be read may be.
-func isChangeOfRow(ctx context.Context, dec connectors.Decoder, rec *connectors.Record) (bool, error) {
+func (p *pump) isChangeOfRow(ctx context.Context, dec connectors.Decoder, rec *connectors.Record) (bool, error) {
 	rec.JoinValue()
 	found := cdc.Detect(rec)
-	if found.Format != "" {
+	if p.cfg.Format == cdc.AutoName && found.Format != "" {
 		return kindOfFormat(found.Format) == changeLog, nil
 	}
 	for {
@@ -73,7 +130,7 @@ func isChangeOfRow(ctx context.Context, dec connectors.Decoder, rec *connectors.
 			return err != nil && !isPlainJSON, nil
 		}
 		c := &changes[0]
-		fromDatabase := c.Source != nil && c.Source.DB != "" || c.Snapshot.InitialSnapshot()
+		fromDatabase := c.Source != nil && c.Source.DB != "" || c.Position != "" || c.Snapshot.InitialSnapshot()
 		return fromDatabase || c.Op == connectors.Delete || !c.Before.IsZero(), nil
 	}
 }

@@ -86,14 +86,11 @@ func (p *pump) judgeStart(ctx context.Context, from int64) (startKind, error) {
 	if compacted || err != nil {
 		return complete, err
 	}
-	kind := kindOfFormat(p.cfg.Format)
-	switch {
-	case kind == changeLog, sink.HasOwnSource(p.topic.Name, p.u.Runner.AllConnectors()), p.hasReadBefore(ctx):
+	if sink.HasOwnSource(p.topic.Name, p.u.Runner.AllConnectors()) || p.hasReadBefore(ctx) {
 		return afterGap, nil
-	case kind == eventStream:
-		return complete, nil
 	}
-	return doubtful, nil
+	kind, err := p.kindOfTopic(ctx)
+	return map[topicKind]startKind{changeLog: afterGap, eventStream: complete, unknownKind: doubtful}[kind], err
 }
 
 // hasReadBefore reports whether the connector has read the partition into a table that is gone. The offset of its group alone does not

@@ -131,6 +131,9 @@ func (s *connector) Move(ctx context.Context, n class.Node, to []class.Offset) e
 			return err
 		}
 	}
+	if len(rewound) > 0 {
+		return s.restartIfResumed(ctx, n)
+	}
 	return nil
 }
 

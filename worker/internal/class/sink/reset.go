@@ -9,6 +9,7 @@ import (
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/worker/internal/class"
 )
@@ -43,6 +44,16 @@ func (s *connector) prepareReset(ctx context.Context, n class.Node, tables map[s
 		}
 	}
 	return nil
+}
+
+// restartIfResumed restarts the tasks if the connector was resumed during the request, since they look for a reset only when they start.
+func (s *connector) restartIfResumed(ctx context.Context, n class.Node) error {
+	now, err := n.Cluster.Connector(s.Name)
+	if err != nil || now.Target == ownership.TargetStopped {
+		return err
+	}
+	_, err = n.Cluster.Restart(ctx, s.Name, ownership.RestartOptions{IncludeTasks: true})
+	return err
 }
 
 // silverOf returns the existing silver tables that some topics feed under the current configuration.
