@@ -215,7 +215,9 @@ func (c *Client) OffsetAt(ctx context.Context, topic string, partition int32, at
 }
 
 // findOffset asks the leader of a partition for an offset. when is a time in milliseconds, sarama.OffsetOldest or sarama.OffsetNewest.
-func (c *Client) findOffset(ctx context.Context, topic string, partition int32, when int64, isolation sarama.IsolationLevel) (int64, error) {
+func (c *Client) findOffset(
+	ctx context.Context, topic string, partition int32, when int64, isolation sarama.IsolationLevel,
+) (int64, error) {
 	return followLeader(func() (int64, error) {
 		resp, err := c.metadata(ctx, []string{topic})
 		if err != nil {

@@ -180,7 +180,8 @@ func TestOnlyAChangeLogMissesItsDeletedStart(t *testing.T) {
 		n.answers("select count(*) as n from silver."+topic, `"n":1`)
 		proc.Eventually(t, time.Minute, "the health of "+topic, func() (bool, string) {
 			_, text := n.try("GET", "/sluice/v1/connectors/"+topic+"/health", "")
-			return strings.Contains(text, "offset 1 of partition 0, offset 1 of partition 1") == c.gap && strings.Contains(text, `"health":"ok"`) != c.gap, text
+			hasGaps := strings.Contains(text, "offset 1 of partition 0, offset 1 of partition 1")
+			return hasGaps == c.gap && strings.Contains(text, `"health":"ok"`) != c.gap, text
 		})
 	}
 }

@@ -14,12 +14,12 @@ import (
 	"sluice.io/sluice/internal/lineage"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/worker/commit"
 	"sluice.io/sluice/worker/deadletter"
 	"sluice.io/sluice/worker/internal/class"
 	"sluice.io/sluice/worker/internal/classes"
 	"sluice.io/sluice/worker/internal/drop"
 	"sluice.io/sluice/worker/internal/pipe"
-	"sluice.io/sluice/worker/internal/sinktask"
 )
 
 // The types in this file have the fields of their namesakes in package api, which describes them.
@@ -113,7 +113,8 @@ func (cs *Connectors) findToDrop(ctx context.Context, r DropRequest) (*dropping,
 	switch t, err := delta.Open(ctx, lake, dir); {
 	case err == nil:
 		d.table = t.Cached()
-	case errors.Is(err, store.ErrPermission), !sinktask.IsUnusable(err):
+	case errors.Is(err, delta.ErrNotTable), errors.Is(err, delta.ErrGap):
+	case errors.Is(err, store.ErrPermission), commit.Transient(err):
 		return nil, err
 	}
 	if r.TableID != "" && (d.table == nil || d.table.Metadata.ID != r.TableID) {
