@@ -1263,9 +1263,9 @@ paths:
     post:
       operationId: eraseRows
       tags: [Erasure]
-      summary: Erase rows
+      summary: Erase rows or a column
       description: >-
-        Starts to erase rows of a silver table by key. The erasure continues after the request ends. Requires the admin role.
+        Starts to erase rows of a silver table by key or by value, or a column. The erasure continues after the request ends. Requires the admin role.
       x-permission: admin
       parameters:
         - {$ref: '#/components/parameters/table'}
@@ -1279,8 +1279,22 @@ paths:
           application/json:
             schema:
               type: object
-              required: [keys]
               properties:
+                where:
+                  type: object
+                  description: Selects the events in which a column has one of the values, instead of `keys`.
+                  required: [column, values]
+                  properties:
+                    column: {type: string}
+                    values:
+                      type: array
+                      minItems: 1
+                      items:
+                        type: [string, number, boolean]
+                  additionalProperties: false
+                column:
+                  type: string
+                  description: The column whose values to erase, instead of `keys`.
                 keys:
                   type: array
                   minItems: 1
@@ -2800,6 +2814,8 @@ components:
         node: {type: string}
         updated_at: {type: string, format: date-time}
         keys: {type: integer}
+        column: {type: string}
+        where: {type: string}
         keys_not_found: {type: integer}
         keys_not_found_at:
           type: array

@@ -33,6 +33,8 @@ const (
 	GenerationVersion = 8
 	// ResetVersion is needed to move offsets back. Older nodes would take the records that this fetches for merged ones.
 	ResetVersion = 10
+	// UnkeyedErasureVersion is needed for an erasure that is not by key. Older nodes cannot apply its bans.
+	UnkeyedErasureVersion = 10
 )
 
 // Connector is a connector with a valid configuration.
