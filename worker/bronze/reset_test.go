@@ -371,3 +371,24 @@ func TestBacklogAfterAReset(t *testing.T) {
 		})
 	}
 }
+
+// The record that has expired may have deleted the row that a refetched one creates.
+func TestRebuildLeavesOutRefetchedRecordsBelowExpiredOnes(t *testing.T) {
+	simulate(t, func(t *testing.T, lake store.Bucket) {
+		n := withHoles(t, lake)
+		pass(time.Second)
+		beforeReset := time.Now()
+		resetTo(t, lake, map[int32]int64{0: 4})
+		n.mustRefetch(0, records(0, 0, 10))
+		n.commit(records(0, 10, 11)...)
+		if _, err := Expire(t.Context(), snapshotOf(t, lake), testTopic, beforeReset, map[int32]int64{0: 11, 1: 2}); err != nil {
+			t.Fatal(err)
+		}
+		wantTable(t, lake, "0@10 0@4 0@5 0@6 0@7", "map[0:11 1:2]")
+		for _, cursor := range []*Cursor{nil, NewCursor("c", []string{testTopic})} {
+			if got, _ := readBacklog(t, lake, BacklogOptions{After: -1, Cursor: cursor}); !slices.Equal(got, []string{"0@10"}) {
+				t.Errorf("a rebuild reads %q, want only 0@10", got)
+			}
+		}
+	})
+}

@@ -34,6 +34,18 @@ func Begins(s *delta.Snapshot, topic string) map[int32]int64 {
 	return out
 }
 
+// Outlived returns a function that reports whether a row is left although a later record of its partition has expired. That happens to the
+// rows that a reset has fetched, since their files are younger. A rebuild must leave them out: their deletes may have expired.
+func Outlived(s *delta.Snapshot) func(connector, topic string, partition int32, offset int64) bool {
+	begins := map[string]map[int32]int64{}
+	for p := range refetchedSince(nil, s, -1) {
+		if begins[p.Topic] == nil {
+			begins[p.Topic] = Begins(s, p.Topic)
+		}
+	}
+	return func(_, topic string, partition int32, offset int64) bool { return offset < begins[topic][partition] }
+}
+
 // Expire removes the oldest files of a topic's table, as long as all their rows were appended before a time and are merged. merged has
 // the offsets below which they are, by partition. It returns the number of rows that it has removed.
 //

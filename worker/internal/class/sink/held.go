@@ -63,6 +63,7 @@ func (h held) add(ctx context.Context, f feed, recreated bool) error {
 	if err != nil {
 		return err
 	}
+	outlived := bronze.Outlived(f.Snapshot)
 	added := 0
 	for b, err := range rows.Scan(ctx, f.Snapshot, o) {
 		if err != nil {
@@ -72,8 +73,8 @@ func (h held) add(ctx context.Context, f feed, recreated bool) error {
 			return columnar.ValueAt(b.Record.Column(col), read.Fields[col].Type, row)
 		}
 		for i := range int(b.Record.NumRows()) {
-			topic := value(0, i).Str
-			if !slices.Contains(f.topics, topic) {
+			topic, partition, offset := value(0, i).Str, int32(value(1, i).Int), value(2, i).Int
+			if !slices.Contains(f.topics, topic) || outlived("", topic, partition, offset) {
 				continue
 			}
 			t := h[topic]
@@ -81,7 +82,7 @@ func (h held) add(ctx context.Context, f feed, recreated bool) error {
 				t = &heldTopic{offsets: map[int32]*roaring64.Bitmap{}, recreated: recreated, oldestUs: math.MaxInt64}
 				h[strings.Clone(topic)] = t
 			}
-			t.add(int32(value(1, i).Int), value(2, i).Int)
+			t.add(partition, offset)
 			if recreated {
 				t.see(value(3, i).Int * 1000)
 				t.see(value(4, i).Int)
