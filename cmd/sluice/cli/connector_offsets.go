@@ -260,8 +260,8 @@ func expandTargets(ctx context.Context, r *restClient, connector string, targets
 func (a *app) offsetsReset(client clientFunc) *cobra.Command {
 	return &cobra.Command{
 		Use: "reset NAME", Short: "Reset the offsets of a stopped connector",
-		Long: "Reset the offsets of a stopped connector. A sink starts again where auto.offset.reset says, which is the beginning by\n" +
-			"default. It fetches the records that bronze has never stored, and then rebuilds silver. No record is stored twice.",
+		Long: "Reset the offsets of a stopped connector. A sink goes back to the beginning, or as far as\n" +
+			"auto.offset.reset=by_duration says. It fetches the records that bronze has never stored, and then rebuilds silver.",
 		Args:    cobra.ExactArgs(1),
 		Example: "  sluice connector offsets reset shop-lake",
 		RunE: func(cmd *cobra.Command, args []string) error {

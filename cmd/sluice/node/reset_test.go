@@ -134,6 +134,43 @@ func TestResetAfterALateStart(t *testing.T) {
 	n.wantNoFileWith("SECRET")
 }
 
+// startAtLatest creates the sink with auto.offset.reset=latest, and waits until it has begun at an offset of its only partition.
+func (n *testNode) startAtLatest(offset string, more ...string) {
+	n.tb.Helper()
+	n.put(append(more, "consumer.override.auto.offset.reset", "latest")...)
+	n.until("/connectors/a/offsets", offsetsOf(offset))
+}
+
+// resetSink removes the sink's offsets, and waits until it has reached an offset again.
+func (n *testNode) resetSink(offset string) {
+	n.tb.Helper()
+	n.stopSink()
+	n.call("DELETE", "/connectors/a/offsets", "", 200)
+	n.resumeSink(offset)
+}
+
+// putUnkeyed writes records to the first partition without their keys.
+func (p *people) putUnkeyed(records ...*kgo.Record) {
+	for _, r := range records {
+		r.Key, r.Partition = nil, 0
+		p.br.Put(r)
+	}
+}
+
+func TestResetFetchesWhatCameBeforeLatest(t *testing.T) {
+	t.Parallel()
+	p := &people{br: broker.Start(t)}
+	p.br.Topic("db", 1)
+	n := startNode(t, p.br.Servers(), nil)
+	p.br.Put(p.event("c", 2, "", "a"))
+	n.startAtLatest("1")
+	p.br.Put(p.event("c", 4, "", "b"))
+	n.answers(allNames, `"b"`)
+	n.resetSink("2")
+	n.answers(allNames, `"a,b"`)
+	n.wantInBronze(2)
+}
+
 func TestResetThatWouldLoseRowsIsRefused(t *testing.T) {
 	t.Parallel()
 	p := &people{br: broker.Start(t)}

@@ -51,9 +51,10 @@ func (p *pump) refetch(ctx context.Context, part *bronze.Partition) error {
 	return bronze.ErrReseek
 }
 
-// refetchStart returns Kafka's offset below which a reset fetches nothing.
+// refetchStart returns Kafka's offset below which a reset fetches nothing. If the offset was removed, auto.offset.reset decides,
+// except for latest: a reset never skips records, so that would leave it without an effect.
 func (p *pump) refetchStart(ctx context.Context, r *bronze.Refetch) (int64, error) {
-	if r.AwaitsStart() {
+	if r.AwaitsStart() && !p.client.BeginsAtLatest() {
 		return p.client.Begin(ctx, p.topic.Name, p.id)
 	}
 	log, err := p.client.Offsets(ctx, p.topic.Name, p.id)
