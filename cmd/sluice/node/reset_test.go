@@ -171,6 +171,22 @@ func TestResetFetchesWhatCameBeforeLatest(t *testing.T) {
 	n.wantInBronze(2)
 }
 
+func TestResetLeavesOutTheFormerKeyOfAnErasedRow(t *testing.T) {
+	t.Parallel()
+	p := &people{br: broker.Start(t)}
+	p.br.Topic("db", 1)
+	n := startNode(t, p.br.Servers(), nil)
+	p.br.Put(p.event("c", 2, "", "SECRET"), p.event("c", 6, "", "a"))
+	n.startAtLatest("2")
+	move := p.move(2, 4, "SECRET")
+	p.br.Put(append(move, p.event("c", 8, "", "b"))...)
+	n.answers(allNames, `"SECRET,b"`)
+	n.receipt(n.erase("silver/db", `[{"id":"4"}]`), "done")
+	n.resetSink(fmt.Sprint(len(move) + 3))
+	n.answers(allNames, `"a,b"`)
+	n.wantNoFileWith("SECRET")
+}
+
 func TestResetThatWouldLoseRowsIsRefused(t *testing.T) {
 	t.Parallel()
 	p := &people{br: broker.Start(t)}

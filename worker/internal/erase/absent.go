@@ -18,6 +18,14 @@ import (
 type erasedKeys struct {
 	Version int         `json:"version"`
 	Keys    []fold.Hash `json:"keys"`
+	// Former has the keys that the rows had earlier. Earlier releases did not store them.
+	Former []formerKey `json:"former,omitempty"`
+}
+
+// formerKey is a key that an erased row has left at a time.
+type formerKey struct {
+	Key     fold.Hash `json:"key"`
+	UntilUs int64     `json:"until_us"`
 }
 
 // saveKeys stores the keys that the search has found.
@@ -29,6 +37,13 @@ func (x *search) saveKeys(ctx context.Context) error {
 		}
 	}
 	slices.SortFunc(stored.Keys, fold.ByHash)
+	leftUs := map[fold.Hash]int64{}
+	for d := range x.moves.seen {
+		leftUs[d.key] = max(leftUs[d.key], d.us)
+	}
+	for _, h := range x.found.Former {
+		stored.Former = append(stored.Former, formerKey{h, leftUs[h]})
+	}
 	return put(ctx, x.lake, keysFolder, x.id, stored)
 }
 

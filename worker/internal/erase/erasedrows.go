@@ -37,11 +37,11 @@ func LoadErasedRows(ctx context.Context, lake store.Bucket, cfg *config.Sink, to
 		return nil, err
 	}
 	for _, r := range receipts {
-		if e.template == "" || r.Keys == 0 || !config.PathMatches(e.template, r.Table) {
+		if e.template == "" || !r.byKey() || !config.PathMatches(e.template, r.Table) {
 			continue
 		}
-		stored, err := get[erasedKeys](ctx, lake, keysFolder, r.ID)
-		if errors.Is(err, store.ErrNotFound) { // it was refused, or has yet to search and then restarts the tasks
+		stored, err := keysOfErasure(ctx, lake, r.ID)
+		if errors.Is(err, store.ErrNotFound) { // it was refused
 			continue
 		}
 		if err != nil {
@@ -54,6 +54,9 @@ func LoadErasedRows(ctx context.Context, lake store.Bucket, cfg *config.Sink, to
 		for _, key := range stored.Keys {
 			untilUs[key] = max(untilUs[key], r.Requested.UnixMicro())
 		}
+		for _, former := range stored.Former { // the delete of that key was erased, so an earlier change would bring the row back
+			untilUs[former.Key] = max(untilUs[former.Key], former.UntilUs)
+		}
 	}
 	for _, path := range slices.Sorted(maps.Keys(e.tables)) {
 		e.tables[path].keys, err = silver.OpenKeys(ctx, silver.Options{Bucket: lake, Path: path, Connector: cfg.Name, Config: cfg})
@@ -62,6 +65,19 @@ func LoadErasedRows(ctx context.Context, lake store.Bucket, cfg *config.Sink, to
 		}
 	}
 	return e, nil
+}
+
+// keysOfErasure returns the keys that an erasure has found. While it searches, they are those of its order, because it restarts the tasks
+// before it stores what it has found.
+func keysOfErasure(ctx context.Context, lake store.Bucket, id string) (*erasedKeys, error) {
+	due, err := get[order](ctx, lake, orderFolder, id)
+	if err == nil && due.Found == nil {
+		return &erasedKeys{Keys: due.Keys}, nil
+	}
+	if err != nil && !errors.Is(err, store.ErrNotFound) {
+		return nil, err
+	}
+	return get[erasedKeys](ctx, lake, keysFolder, id)
 }
 
 // Has reports whether a change is about a row that was erased afterwards.
