@@ -1,6 +1,7 @@
 package node
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -57,6 +58,8 @@ func (n *testNode) wantInBronze(records int) {
 	n.tb.Helper()
 	n.answers(`select count(*) as n, count(distinct event_id) as ids from bronze.db`, fmt.Sprintf(`{"n":%d,"ids":%[1]d}`, records))
 }
+
+const insertsEvents = `{"op":{"default":"insert"},"table":{"const":"t"},"after":""}`
 
 const allNames = `select string_agg(name, ',' order by id) as names from silver.db`
 
@@ -187,6 +190,51 @@ func TestResetLeavesOutTheFormerKeyOfAnErasedRow(t *testing.T) {
 	n.wantNoFileWith("SECRET")
 }
 
+// eraseWith carries out an erasure in silver/db, given the body of its request.
+func (n *testNode) eraseWith(body string) {
+	n.tb.Helper()
+	var r struct{ ID string }
+	if err := json.Unmarshal([]byte(n.call("POST", "/sluice/v1/tables/silver%2Fdb/erase", body, 202)), &r); err != nil {
+		n.tb.Fatal(err)
+	}
+	n.receipt("/sluice/v1/erasures/"+r.ID, "done")
+}
+
+func TestResetLeavesOutAnErasedColumn(t *testing.T) {
+	t.Parallel()
+	p := &people{br: broker.Start(t)}
+	p.br.Topic("db", 1)
+	n := startNode(t, p.br.Servers(), nil)
+	p.br.Put(p.event("c", 2, "", "SECRET-1"), p.event("u", 2, "SECRET-1", "SECRET-2"))
+	n.startAtLatest("2")
+	p.br.Put(p.event("c", 4, "", "SECRET-3"))
+	n.answers(allNames, `"SECRET-3"`)
+	n.eraseWith(`{"column":"name"}`)
+	n.resetSink("3")
+	n.answers(`select count(*) as n, count(name) as names from silver.db`, `{"n":2,"names":0}`)
+	n.wantInBronze(3)
+	n.wantNoFileWith("SECRET")
+}
+
+func TestResetLeavesOutEventsThatWereErasedByValue(t *testing.T) {
+	t.Parallel()
+	p := &people{br: broker.Start(t)}
+	p.br.Topic("db", 1)
+	n := startNode(t, p.br.Servers(), nil)
+	click := func(id, user int, name string) *kgo.Record {
+		return broker.Rec("db", 0, "k", fmt.Sprintf(`{"id":%d,"user_id":%d,"name":%q}`, id, user, name))
+	}
+	p.putUnkeyed(click(1, 7, "SECRET-1"), click(2, 8, "a"))
+	n.startAtLatest("2", "cdc.format", "generic", "format.generic.mapping", insertsEvents)
+	p.putUnkeyed(click(3, 7, "SECRET-2"), click(4, 8, "b"))
+	n.answers(allNames, `"SECRET-2,b"`)
+	n.eraseWith(`{"where":{"column":"user_id","values":[7]}}`)
+	n.resetSink("4")
+	n.answers(allNames, `"a,b"`)
+	n.wantInBronze(4)
+	n.wantNoFileWith("SECRET")
+}
+
 func TestResetThatWouldLoseRowsIsRefused(t *testing.T) {
 	t.Parallel()
 	p := &people{br: broker.Start(t)}
@@ -207,7 +255,6 @@ func TestOnlyAChangeLogMissesItsDeletedStart(t *testing.T) {
 	t.Parallel()
 	p := &people{br: broker.Start(t)}
 	n := startNode(t, p.br.Servers(), nil)
-	const inserts = `{"op":{"default":"insert"},"table":{"const":"t"},"after":""}`
 	plain := func() *kgo.Record { return broker.Rec("", 0, `{"id":1}`, `{"id":1,"page":"/"}`) }
 	for topic, c := range map[string]struct {
 		record   func() *kgo.Record
@@ -215,7 +262,7 @@ func TestOnlyAChangeLogMissesItsDeletedStart(t *testing.T) {
 		gap      bool
 	}{
 		"rows":     {record: plain, settings: []string{"silver.keys", "id"}},
-		"events":   {record: plain, settings: []string{"cdc.format", "generic", "format.generic.mapping", inserts}},
+		"events":   {record: plain, settings: []string{"cdc.format", "generic", "format.generic.mapping", insertsEvents}},
 		"flat":     {record: plain, settings: []string{"cdc.format", "debezium-flat"}, gap: true},
 		"debezium": {record: func() *kgo.Record { return p.event("c", 2, "", "b") }, gap: true},
 	} {
