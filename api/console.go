@@ -15,7 +15,7 @@ func (s *Server) consoleRoutes(on func(path string, methods ...method)) {
 	on("/sluice/v1/history", get(access.Read, s.history))
 	on("/sluice/v1/caller", get(access.Read, s.caller))
 	on("/sluice/v1/documents", reads(http.MethodPost, access.Read, s.documents))
-	on("/sluice/v1/tables/{table}", get(access.Read, s.tablePage), does(http.MethodDelete, access.Operate, s.dropTable))
+	on("/sluice/v1/tables/{table}", get(access.Read, s.tablePage), does(http.MethodDelete, access.Administer, s.dropTable))
 	on("/sluice/v1/tables/{table}/missing", does(http.MethodPost, access.Read, s.reportMissing))
 	on("/sluice/v1/tables/{table}/rebuild", reads(http.MethodPost, access.Operate, s.rebuildTable),
 		does(http.MethodDelete, access.Operate, s.cancelRebuild))

@@ -1094,8 +1094,8 @@ paths:
       summary: Drop a table
       description: >-
         Deletes a table with all its versions, and keeps other tables below its directory. Responds with status 409 if a
-        connector writes or reads the table. Repeat a request that was interrupted. Requires the operator role.
-      x-permission: operator
+        connector writes or reads the table. Repeat a request that was interrupted. Requires the admin role.
+      x-permission: admin
       parameters:
         - {$ref: '#/components/parameters/table'}
         - {$ref: '#/components/parameters/lake'}
