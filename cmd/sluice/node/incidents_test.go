@@ -250,11 +250,13 @@ var incidents = []incident{
 				s.must(os.Rename(filepath.Join(moved, commit), filepath.Join(s.dir(), commit)))
 			})
 			s.put(s.change("c", 4))
-			s.Until("/connectors/shop/status", "move them out of the lake")
+			s.Until("/connectors/shop/status", "drop them with `sluice table drop`")
 		},
 		fix: func(s *scene) {
-			s.moveAway(s.table)
-			s.run(0, "connector", "restart", "shop", "--tasks")
+			s.run(1, "table", "drop", s.table, "--yes")
+			s.run(0, "connector", "stop", "shop")
+			s.run(0, "table", "drop", s.table, "--yes")
+			s.run(0, "connector", "resume", "shop")
 			s.run(0, "connector", "restart", "total", "--tasks")
 		}},
 	{name: "a rebuild gets a key that is not unique", teams: true, notice: "keys-collide", rows: []int{1, 2, 3},

@@ -46,6 +46,8 @@ type dropping struct {
 	place lineage.Place
 	lake  store.Bucket
 	table *delta.Snapshot // nil if its log is damaged
+	// hasGap reports that its log lacks versions, so that no connector can use it.
+	hasGap bool
 }
 
 // DropTable deletes a table that no connector writes or reads. Other tables below its directory are kept.
@@ -113,7 +115,9 @@ func (cs *Connectors) findToDrop(ctx context.Context, r DropRequest) (*dropping,
 	switch t, err := delta.Open(ctx, lake, dir); {
 	case err == nil:
 		d.table = t.Cached()
-	case errors.Is(err, delta.ErrNotTable), errors.Is(err, delta.ErrGap):
+	case errors.Is(err, delta.ErrGap):
+		d.hasGap = true
+	case errors.Is(err, delta.ErrNotTable):
 	case errors.Is(err, store.ErrPermission), commit.Transient(err):
 		return nil, err
 	}
@@ -130,6 +134,9 @@ func (cs *Connectors) checkUnused(ctx context.Context, d *dropping, dryRun bool)
 	writer := d.graph.Writer(d.place)
 	if d.table != nil {
 		writer = writerOf(d.graph, d.place, d.table)
+	}
+	if writer != nil && d.hasGap && (writer.Kind == claim.Bronze || writer.Kind == claim.Silver) {
+		return nil, cs.checkStopped(d, writer.Connector)
 	}
 	if writer != nil && !cs.hasEnded(d.graph, writer) {
 		return nil, refuseWritten(d, writer.Connector)
@@ -158,6 +165,16 @@ func (cs *Connectors) checkUnused(ctx context.Context, d *dropping, dryRun bool)
 		}
 	}
 	return writer, nil
+}
+
+// checkStopped refuses to drop the remains of a sink's table while that runs. It creates the table again when it is resumed.
+func (cs *Connectors) checkStopped(d *dropping, connector string) error {
+	c, err := cs.Cluster.Connector(connector)
+	if err != nil || c.Target == ownership.TargetStopped {
+		return err
+	}
+	return ownership.Errorf(ownership.ErrConflict, "connector %s writes %s, so stop it before you drop the damaged table: %s", connector,
+		d.place.Path, notice.Command("sluice", "connector", "stop", connector))
 }
 
 func refuseWritten(d *dropping, connector string) error {

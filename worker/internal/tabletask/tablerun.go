@@ -153,8 +153,8 @@ func (t *tableRun) mergeError(err error) error {
 			"needing attention. To merge the lost changes again: %s", err, notice.Rebuild(t.lake.URL(), back.Path, t.cfg.Name)))
 	}
 	if errors.Is(err, delta.ErrGap) {
-		return fmt.Errorf("%w; if these are the remains of a table that was moved or deleted during a commit, move them out of the lake "+
-			"and run `%s`: the table is then created again", err, notice.Command("sluice", "connector", "restart", t.cfg.Name, "--tasks"))
+		return fmt.Errorf("%w; if these are the remains of a table that was moved or deleted during a commit, stop the connector, drop them "+
+			"with `sluice table drop`, and resume it: the table is then created again", err)
 	}
 	if errors.Is(err, silver.ErrPartition) {
 		return commit.Permanent(fmt.Errorf("%w; change silver.partition.by, or give the connector another silver.path", err))
