@@ -14,12 +14,11 @@ import (
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/guard"
 	"sluice.io/sluice/internal/lakenames"
+	"sluice.io/sluice/worker/silver/admin"
 )
 
 const (
 	logDirectory = "_delta_log/"
-	// previewPrefix begins the name of the directory in which a copy of a table is built with other settings.
-	previewPrefix = "preview-"
 	// parallelDeletes limits the requests in flight.
 	parallelDeletes = 16
 )
@@ -81,7 +80,7 @@ func (t *Table) Survey(ctx context.Context) (objects int, bytes int64, err error
 // isBeside reports whether a subdirectory with a log is a rebuild or a preview of the table, which go with it.
 func isBeside(dir string) bool {
 	_, isRebuild := lakenames.RebuildID(dir)
-	return isRebuild || strings.HasPrefix(dir, previewPrefix)
+	return isRebuild || admin.IsPreview(dir)
 }
 
 func (t *Table) keeps(key string) bool {

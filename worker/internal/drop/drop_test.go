@@ -13,9 +13,11 @@ import (
 
 var (
 	own = []string{"silver/t/_delta_log/0.json", "silver/t/_delta_log/1.json", "silver/t/_rebuild-1/_delta_log/0.json",
-		"silver/t/_rebuild-1/a.parquet", "silver/t/_sluice/index/run", "silver/t/day=1/a.parquet", "silver/t/inner.parquet"}
+		"silver/t/_rebuild-1/a.parquet", "silver/t/_sluice/index/run", "silver/t/day=1/a.parquet", "silver/t/inner.parquet",
+		"silver/t/preview-0123abcd-4567/_delta_log/0.json"}
 	others = []string{"silver/t.v2/_delta_log/0.json", "silver/t/inner/_delta_log/0.json", "silver/t/inner/_rebuild-2/_delta_log/0.json",
-		"silver/t/inner/A.parquet", "silver/t/new/a.parquet", "silver/t/x/deep/_delta_log/0.json", "silver/t2/a.parquet"}
+		"silver/t/inner/A.parquet", "silver/t/new/a.parquet", "silver/t/x/deep/_delta_log/0.json", "silver/t2/a.parquet",
+		"silver/t/preview-users/_delta_log/0.json", "silver/t-eu/_delta_log/0.json"}
 )
 
 // failing is a lake that deletes only a number of objects.

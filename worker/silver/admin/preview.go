@@ -17,7 +17,8 @@ const previewPrefix = "preview-"
 
 var previewName = regexp.MustCompile(`^` + previewPrefix + `[0-9a-f]{8}-[0-9a-f]{4}$`)
 
-func isPreview(folder string) bool { return previewName.MatchString(folder) }
+// IsPreview reports whether a subfolder of a table has the name of a preview.
+func IsPreview(folder string) bool { return previewName.MatchString(folder) }
 
 // previewLife is how long a preview stays at least after its last write.
 const previewLife = 24 * time.Hour
@@ -29,7 +30,7 @@ func NewPreview(ctx context.Context, b store.Bucket, path string, now time.Time)
 		if err != nil {
 			return "", fmt.Errorf("list the previews of %s: %w", path, err)
 		}
-		if folder, _, _ := strings.Cut(strings.TrimPrefix(o.Key, path+"/"), "/"); isPreview(folder) {
+		if folder, _, _ := strings.Cut(strings.TrimPrefix(o.Key, path+"/"), "/"); IsPreview(folder) {
 			recent[folder] = recent[folder] || now.Sub(o.ModTime) < previewLife
 		}
 	}

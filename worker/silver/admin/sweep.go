@@ -16,7 +16,7 @@ import (
 // table it returns p.
 func Home(p string) string {
 	dir, last := path.Split(p)
-	if id, ok := lakenames.RebuildID(last); ok && len(id) == 8 || isPreview(last) {
+	if id, ok := lakenames.RebuildID(last); ok && len(id) == 8 || IsPreview(last) {
 		return strings.TrimSuffix(dir, "/")
 	}
 	return p
