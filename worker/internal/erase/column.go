@@ -61,21 +61,21 @@ func checkUnused(s *delta.Snapshot, cfg *config.Sink, c *scrub.Column) error {
 		return fmt.Errorf("%s is part of the key of %s, so its rows could not be told apart without it; nothing was erased. Erase the rows "+
 			"with --key, or give the table another key with silver.keys and rebuild it first", keys[i], path)
 	}
-	uses := [][2]string{
-		{"silver.partition.by", strings.Join(slices.Concat(cfg.SilverPartitionBy, s.Metadata.PartitionColumns), ",")},
-		{"silver.keys", strings.Join(cfg.SilverKeys, ",")},
-		{"silver.sequence.by", strings.Join(cfg.SilverSequenceBy, ",")},
-		{"silver.retention.column", cfg.Raw["silver.retention.column"]},
-		{"silver.filter", cfg.SilverFilter},
-		{"silver.columns.computed", cfg.SilverColumnsComputed},
-	}
 	for _, name := range c.Names {
-		last := name[strings.LastIndexByte(name, '.')+1:]
-		word := regexp.MustCompile(`(?i)(^|[^\pL\d_])` + regexp.QuoteMeta(strings.ToValidUTF8(last, "")) + `($|[^\pL\d_])`)
+		last := name[strings.LastIndexByte(name, '.')+1:] // an expression can spell a path in several ways
+		uses := []struct{ property, value, word string }{
+			{"silver.partition.by", strings.Join(slices.Concat(cfg.SilverPartitionBy, s.Metadata.PartitionColumns), ","), name},
+			{"silver.keys", strings.Join(cfg.SilverKeys, ","), name},
+			{"silver.sequence.by", strings.Join(cfg.SilverSequenceBy, ","), name},
+			{"silver.retention.column", cfg.Raw["silver.retention.column"], name},
+			{"silver.filter", cfg.SilverFilter, last},
+			{"silver.columns.computed", cfg.SilverColumnsComputed, last},
+		}
 		for _, use := range uses {
-			if word.MatchString(use[1]) {
+			word := regexp.MustCompile(`(?i)(^|[^\pL\d_])` + regexp.QuoteMeta(strings.ToValidUTF8(use.word, "")) + `($|[^\pL\d_])`)
+			if word.MatchString(use.value) {
 				return fmt.Errorf("%s of %s uses %s, which would be NULL; nothing was erased. Change that property of the connector %s and "+
-					"rebuild the table first", use[0], path, name, cfg.Name)
+					"rebuild the table first", use.property, path, name, cfg.Name)
 			}
 		}
 	}
@@ -96,7 +96,7 @@ func (j *job) banColumn(ctx context.Context, sc *scope) error {
 }
 
 func (j *job) saveColumnBans(ctx context.Context, sc *scope, finished bool) error {
-	ban := bronze.ColumnBan{Column: *j.order.Found.Column, Finished: finished}
+	ban := bronze.ColumnBan{Column: *j.order.Found.Column, Table: j.receipt.Table, Layouts: j.order.Found.Layouts, Finished: finished}
 	for _, topic := range sc.topics {
 		if err := ban.Save(ctx, j.lake, topic, j.id); err != nil {
 			return err
@@ -185,8 +185,12 @@ func letterValues(r *connectors.Record) map[string]connectors.Value {
 		}
 		headers = append(headers, connectors.Nested(schema.Struct, []connectors.Value{connectors.Text(h.Key), value}))
 	}
-	return map[string]connectors.Value{"kafka_value": connectors.Bytes(string(r.Value)), "reason": connectors.Text(removedReason),
+	values := map[string]connectors.Value{"kafka_value": connectors.Bytes(string(r.Value)), "reason": connectors.Text(removedReason),
 		"headers": connectors.Nested(schema.Array, headers)}
+	if r.Key == nil {
+		values["kafka_key"] = connectors.NullValue()
+	}
+	return values
 }
 
 // letterWithoutColumn is withoutColumn for dead letters. They are stored without their schemas, so binary data that the registry does not
