@@ -136,7 +136,7 @@ func (b *Backlog) place(ctx context.Context, before *delta.Snapshot, o *BacklogO
 			return err
 		}
 		late = nil // they come in their turn now
-		b.r.known = Outlived(b.upto)
+		b.r.known = BelowExpired(b.upto)
 	}
 	if b.cursor != nil {
 		b.cursor.late = late

@@ -34,9 +34,9 @@ func Begins(s *delta.Snapshot, topic string) map[int32]int64 {
 	return out
 }
 
-// Outlived returns a function that reports whether a row is left although a later record of its partition has expired. That happens to the
-// rows that a reset has fetched, since their files are younger. A rebuild must leave them out: their deletes may have expired.
-func Outlived(s *delta.Snapshot) func(connector, topic string, partition int32, offset int64) bool {
+// BelowExpired returns a function that reports whether a row is left although a later record of its partition has expired. That happens
+// to the rows that a reset has fetched, since their files are younger. A rebuild must leave them out: their deletes may have expired.
+func BelowExpired(s *delta.Snapshot) func(connector, topic string, partition int32, offset int64) bool {
 	begins := map[string]map[int32]int64{}
 	for p := range refetchedSince(nil, s, -1) {
 		if begins[p.Topic] == nil {

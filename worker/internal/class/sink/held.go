@@ -63,7 +63,7 @@ func (h held) add(ctx context.Context, f feed, recreated bool) error {
 	if err != nil {
 		return err
 	}
-	outlived := bronze.Outlived(f.Snapshot)
+	belowExpired := bronze.BelowExpired(f.Snapshot)
 	added := 0
 	for b, err := range rows.Scan(ctx, f.Snapshot, o) {
 		if err != nil {
@@ -74,7 +74,7 @@ func (h held) add(ctx context.Context, f feed, recreated bool) error {
 		}
 		for i := range int(b.Record.NumRows()) {
 			topic, partition, offset := value(0, i).Str, int32(value(1, i).Int), value(2, i).Int
-			if !slices.Contains(f.topics, topic) || outlived("", topic, partition, offset) {
+			if !slices.Contains(f.topics, topic) || belowExpired("", topic, partition, offset) {
 				continue
 			}
 			t := h[topic]
