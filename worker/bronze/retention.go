@@ -34,11 +34,28 @@ func Begins(s *delta.Snapshot, topic string) map[int32]int64 {
 	return out
 }
 
+// BelowExpired returns a function that reports whether a row is left although a later record of its partition has expired. That happens
+// to the rows that a reset has fetched, since their files are younger. A rebuild must leave them out: their deletes may have expired.
+func BelowExpired(s *delta.Snapshot) func(connector, topic string, partition int32, offset int64) bool {
+	begins := map[string]map[int32]int64{}
+	for p := range refetchedSince(nil, s, -1) {
+		if begins[p.Topic] == nil {
+			begins[p.Topic] = Begins(s, p.Topic)
+		}
+	}
+	return func(_, topic string, partition int32, offset int64) bool { return offset < begins[topic][partition] }
+}
+
 // Expire removes the oldest files of a topic's table, as long as all their rows were appended before a time and are merged. merged has
 // the offsets below which they are, by partition. It returns the number of rows that it has removed.
 //
+// Nothing expires during a reset, which would take the offsets that it has yet to fetch for expired ones.
+//
 // The table then is no longer append-only. Vacuum deletes the files later.
 func Expire(ctx context.Context, s *delta.Snapshot, topic string, before time.Time, merged map[int32]int64) (n int64, err error) {
+	if IsBeingReset(s, topic) {
+		return 0, nil
+	}
 	var old []*delta.Add
 	ends := map[int32]int64{}
 	for _, f := range slices.SortedFunc(s.Files(), optimize.Age) {
