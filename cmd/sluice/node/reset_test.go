@@ -141,39 +141,36 @@ func TestResetAfterALateStart(t *testing.T) {
 	n.wantNoFileWith("SECRET")
 }
 
-// startAtLatest creates the sink with auto.offset.reset=latest, and waits until it has begun at an offset of its only partition.
-func (n *testNode) startAtLatest(offset string, more ...string) {
+// startAfter writes old records, and creates a sink that begins after them.
+func (n *testNode) startAfter(p *people, old []*kgo.Record, more ...string) {
 	n.tb.Helper()
-	n.put(append(more, "consumer.override.auto.offset.reset", "latest")...)
-	n.until("/connectors/a/offsets", offsetsOf(offset))
+	for _, r := range old {
+		r.Timestamp = time.Now().Add(-2 * time.Hour)
+	}
+	p.br.Put(old...)
+	n.put(append(more, "consumer.override.auto.offset.reset", "by_duration:PT1H")...)
 }
 
-// resetSink removes the sink's offsets, and waits until it has reached an offset again.
-func (n *testNode) resetSink(offset string) {
+// rewindSink sets the offset of the only partition to 0, and waits until the sink has reached an offset again.
+func (n *testNode) rewindSink(offset string) {
 	n.tb.Helper()
 	n.stopSink()
-	n.call("DELETE", "/connectors/a/offsets", "", 200)
+	n.call("PATCH", "/connectors/a/offsets", offsetsOf("0"), 200)
 	n.resumeSink(offset)
 }
 
-// putUnkeyed writes records to the first partition without their keys.
-func (p *people) putUnkeyed(records ...*kgo.Record) {
-	for _, r := range records {
-		r.Key, r.Partition = nil, 0
-		p.br.Put(r)
-	}
-}
-
-func TestResetFetchesWhatCameBeforeLatest(t *testing.T) {
+func TestRemovedOffsetFetchesOldRecordsDespiteLatest(t *testing.T) {
 	t.Parallel()
 	p := &people{br: broker.Start(t)}
 	p.br.Topic("db", 1)
 	n := startNode(t, p.br.Servers(), nil)
-	p.br.Put(p.event("c", 2, "", "a"))
-	n.startAtLatest("1")
+	n.startAfter(p, []*kgo.Record{p.event("c", 2, "", "a")})
 	p.br.Put(p.event("c", 4, "", "b"))
 	n.answers(allNames, `"b"`)
-	n.resetSink("2")
+	n.stopSink()
+	n.put("consumer.override.auto.offset.reset", "latest")
+	n.call("DELETE", "/connectors/a/offsets", "", 200)
+	n.resumeSink("2")
 	n.answers(allNames, `"a,b"`)
 	n.wantInBronze(2)
 }
@@ -183,13 +180,12 @@ func TestResetLeavesOutTheFormerKeyOfAnErasedRow(t *testing.T) {
 	p := &people{br: broker.Start(t)}
 	p.br.Topic("db", 1)
 	n := startNode(t, p.br.Servers(), nil)
-	p.br.Put(p.event("c", 2, "", "SECRET"), p.event("c", 6, "", "a"))
-	n.startAtLatest("2")
+	n.startAfter(p, []*kgo.Record{p.event("c", 2, "", "SECRET"), p.event("c", 6, "", "a")})
 	move := p.move(2, 4, "SECRET")
 	p.br.Put(append(move, p.event("c", 8, "", "b"))...)
 	n.answers(allNames, `"SECRET,b"`)
 	n.receipt(n.erase("silver/db", `[{"id":"4"}]`), "done")
-	n.resetSink(fmt.Sprint(len(move) + 3))
+	n.rewindSink(fmt.Sprint(len(move) + 3))
 	n.answers(allNames, `"a,b"`)
 	n.wantNoFileWith("SECRET")
 }
@@ -209,12 +205,11 @@ func TestResetLeavesOutAnErasedColumn(t *testing.T) {
 	p := &people{br: broker.Start(t)}
 	p.br.Topic("db", 1)
 	n := startNode(t, p.br.Servers(), nil)
-	p.br.Put(p.event("c", 2, "", "SECRET-1"), p.event("u", 2, "SECRET-1", "SECRET-2"))
-	n.startAtLatest("2")
+	n.startAfter(p, []*kgo.Record{p.event("c", 2, "", "SECRET-1"), p.event("u", 2, "SECRET-1", "SECRET-2")})
 	p.br.Put(p.event("c", 4, "", "SECRET-3"))
 	n.answers(allNames, `"SECRET-3"`)
 	n.eraseWith(`{"column":"name"}`)
-	n.resetSink("3")
+	n.rewindSink("3")
 	n.answers(`select count(*) as n, count(name) as names from silver.db`, `{"n":2,"names":0}`)
 	n.wantInBronze(3)
 	n.wantNoFileWith("SECRET")
@@ -226,14 +221,13 @@ func TestResetLeavesOutEventsThatWereErasedByValue(t *testing.T) {
 	p.br.Topic("db", 1)
 	n := startNode(t, p.br.Servers(), nil)
 	click := func(id, user int, name string) *kgo.Record {
-		return broker.Rec("db", 0, "k", fmt.Sprintf(`{"id":%d,"user_id":%d,"name":%q}`, id, user, name))
+		return broker.Rec("db", 0, "", fmt.Sprintf(`{"id":%d,"user_id":%d,"name":%q}`, id, user, name))
 	}
-	p.putUnkeyed(click(1, 7, "SECRET-1"), click(2, 8, "a"))
-	n.startAtLatest("2", "cdc.format", "generic", "format.generic.mapping", insertsEvents)
-	p.putUnkeyed(click(3, 7, "SECRET-2"), click(4, 8, "b"))
+	n.startAfter(p, []*kgo.Record{click(1, 7, "SECRET-1"), click(2, 8, "a")}, "cdc.format", "generic", "format.generic.mapping", insertsEvents)
+	p.br.Put(click(3, 7, "SECRET-2"), click(4, 8, "b"))
 	n.answers(allNames, `"SECRET-2,b"`)
 	n.eraseWith(`{"where":{"column":"user_id","values":[7]}}`)
-	n.resetSink("4")
+	n.rewindSink("4")
 	n.answers(allNames, `"a,b"`)
 	n.wantInBronze(4)
 	n.wantNoFileWith("SECRET")
