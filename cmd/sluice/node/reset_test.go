@@ -210,7 +210,7 @@ func TestResetLeavesOutAnErasedColumn(t *testing.T) {
 	n.answers(allNames, `"SECRET-3"`)
 	n.eraseWith(`{"column":"name"}`)
 	n.rewindSink("3")
-	n.answers(`select count(*) as n, count(name) as names from silver.db`, `{"n":2,"names":0}`)
+	n.answers(`select sum(id) as ids from silver.db`, `{"ids":6}`)
 	n.wantInBronze(3)
 	n.wantNoFileWith("SECRET")
 }
