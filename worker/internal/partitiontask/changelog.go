@@ -9,13 +9,11 @@ import (
 	"sluice.io/sluice/connectors/cdc"
 	"sluice.io/sluice/connectors/cdc/generic"
 	"sluice.io/sluice/connectors/cdc/outbox"
+	"sluice.io/sluice/connectors/config"
 )
 
 // A new sink often finds that Kafka has deleted the start of a topic. If the topic is the change log of a database, rows are then missing,
 // and a snapshot brings them. If it has an application's events, the sink has lost nothing, and no snapshot exists.
-
-// appendFormat is the value of cdc.format that makes each record a row.
-const appendFormat = "append"
 
 // sampleRecords is the number of records that decide whether a topic is a change log.
 const sampleRecords = 16
@@ -32,7 +30,7 @@ const (
 // kindOfFormat returns what a value of cdc.format says about a topic.
 func kindOfFormat(format string) topicKind {
 	switch format {
-	case appendFormat, outbox.Name:
+	case config.AppendFormat, outbox.Name:
 		return eventStream
 	case cdc.AutoName, generic.Name:
 		return unknownKind
