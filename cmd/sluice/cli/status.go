@@ -25,6 +25,9 @@ type status struct {
 	Connectors []overview   `json:"connectors"`
 	// Files is nil without connectors.dir.
 	Files *filesStatus `json:"files,omitempty"`
+
+	// outage is set without a leader, when nobody updates which nodes are alive.
+	outage outage
 }
 
 func (s *status) worsen(health ownership.Health) {
@@ -111,8 +114,9 @@ func (a *app) askCluster(ctx context.Context, r *restClient) (*status, error) {
 		return nil, err
 	}
 	s.Lake = config.Hide("lake.url", s.Lake)
-	if o := outageOf(cluster.Node, cluster.Leader, cluster.Members, cluster.Conditions); o.Problem != "" {
-		s.Problems = append(s.Problems, o.Problem+": "+o.Fix)
+	s.outage = outageOf(cluster.Node, cluster.Leader, cluster.Members, cluster.Conditions)
+	if s.outage.Problem != "" {
+		s.Problems = append(s.Problems, s.outage.Problem+": "+s.outage.Fix)
 		s.worsen(ownership.HealthStalled)
 	}
 	for _, problem := range cluster.Problems {
@@ -161,8 +165,12 @@ func (s *status) lines(width int) []string {
 		health += "; " + someOf(resting)
 	}
 	alive := filter(s.Nodes, func(m memberInfo) bool { return m.Alive })
-	rows := [][]string{{"health", health}, {"console", s.URL},
-		{"nodes", fmt.Sprintf("%d of %d alive, version %s", len(alive), len(s.Nodes), strings.Join(slices.Compact(versions), " and "))}}
+	nodes := fmt.Sprintf("%d of %d alive", len(alive), len(s.Nodes))
+	if s.outage.Problem != "" {
+		nodes = fmt.Sprintf("%d of %d answer", s.outage.answering, len(s.Nodes))
+	}
+	nodes += ", version " + strings.Join(slices.Compact(versions), " and ")
+	rows := [][]string{{"health", health}, {"console", s.URL}, {"nodes", nodes}}
 	if s.Lake != "" {
 		rows = append(rows, []string{"lake", s.Lake})
 	}
@@ -173,5 +181,9 @@ func (s *status) lines(width int) []string {
 	for _, p := range s.Problems {
 		out = append(out, live.Wrap("  "+p, "    ", width)...)
 	}
-	return append(append(out, ""), listLines(joinMirrors(s.Connectors), width)...)
+	out = append(out, "")
+	if s.outage.Problem != "" && len(s.Connectors) > 0 {
+		out = append(out, "These are the last states that the cluster agreed on. Only the tasks of nodes that answer may still be running.")
+	}
+	return append(out, listLines(joinMirrors(s.Connectors), width)...)
 }
