@@ -104,6 +104,9 @@ func (r *run) admit(ctx context.Context) error {
 	if _, err := lakefiles.List(ctx, r.source, lockPrefix, ""); errors.Is(err, store.ErrNotFound) {
 		return fmt.Errorf("the bucket of the lake %s does not exist: specify the location in lake.url", r.source.URL())
 	}
+	if _, err := lakefiles.List(ctx, r.destination, lockPrefix, ""); errors.Is(err, store.ErrNotFound) {
+		return fmt.Errorf("the bucket of the destination %s does not exist: create it, or correct its name", r.destination.URL())
+	}
 	original, err := readBackup(ctx, r.source)
 	if err != nil {
 		return err

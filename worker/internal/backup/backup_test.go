@@ -432,6 +432,13 @@ func TestRefusals(t *testing.T) {
 	})
 }
 
+func TestADestinationWithoutItsBucket(t *testing.T) {
+	inWorld(t, func(t *testing.T, lake, destination *world) {
+		_, err := Run(t.Context(), lake, missingBucket{destination.Bucket}, nil)
+		lake.wantError(err, "does not exist: create it")
+	})
+}
+
 func TestOneRunAtATime(t *testing.T) {
 	inWorld(t, func(t *testing.T, lake, destination *world) {
 		destination.backUp(lake.whenRead(lakenames.Sources, func() {
