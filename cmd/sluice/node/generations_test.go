@@ -100,7 +100,6 @@ func TestSinkMovesToAnotherKafka(t *testing.T) {
 	s.await("connector status shop", "health: ok")
 
 	s.halt("stop")
-	s.refuses("connector offsets set shop "+gapTopic+"/0=0", "1")
 	s.change(7, "skipped")
 	delete(s.source, 7)
 	file := filepath.Join(s.dir, "offsets.json")

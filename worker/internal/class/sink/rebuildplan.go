@@ -27,8 +27,9 @@ type rebuildPlan struct {
 	joining []string
 }
 
-// planRebuild turns the settings of a request into a change of the configuration.
-func (s *connector) planRebuild(ctx context.Context, n class.Node, table *delta.Snapshot, r rebuild.Request) (*rebuildPlan, error) {
+// planRebuild turns the settings of a request into a change of the configuration. known are topics that the caller has found.
+func (s *connector) planRebuild(ctx context.Context, n class.Node, table *delta.Snapshot, r rebuild.Request, known ...string,
+) (*rebuildPlan, error) {
 	p := &rebuildPlan{table: table, path: table.Table().Path()}
 	if _, err := silver.Writers(table); err != nil {
 		return nil, class.Invalidf("%s: %w", p.path, err)
@@ -49,7 +50,7 @@ func (s *connector) planRebuild(ctx context.Context, n class.Node, table *delta.
 	if err != nil {
 		return nil, err
 	}
-	p.topics = TopicsOf(located, table, s.existingTopics(n, located, table))
+	p.topics = TopicsOf(located, table, append(s.existingTopics(n, located, table), known...))
 	if len(p.topics) == 0 {
 		return nil, class.Invalidf("%s: connector %s has no topic for this table; configure it to write a topic to this path", p.path, s.Name)
 	}

@@ -27,7 +27,7 @@ func (s *connector) prepareReset(ctx context.Context, n class.Node, tables map[s
 	limited, cancel := context.WithTimeout(ctx, checkBronzeTimeout) // for all tables together; their tasks repeat the check without a limit
 	defer cancel()
 	for _, table := range silver {
-		plan, err := s.planRebuild(ctx, n, table, rebuild.Request{})
+		plan, err := s.planRebuild(ctx, n, table, rebuild.Request{}, topics...)
 		if err == nil {
 			err = plan.check(limited, n, rebuild.Request{})
 		}
