@@ -85,8 +85,8 @@ func TestTableExamplesRun(t *testing.T) {
 	for _, table := range []string{"orders", "customers", "users"} {
 		s.awaitRows("silver/shop.public."+table, 2)
 	}
-	// These need a history, a second lake, dead letters, a source, Kafka settings or an open notice.
-	elsewhere := regexp.MustCompile(`--version|s3://|_dead_letters|--record|--retry|^source |^doctor|^connector sweep|--dismiss`)
+	// These need a history, a second lake, dead letters, a source, Kafka settings, an open notice or a table of events.
+	elsewhere := regexp.MustCompile(`--version|clicks|s3://|_dead_letters|--record|--retry|^source |^doctor|^connector sweep|--dismiss`)
 	n := 0
 	for _, page := range []string{"reading-tables.md", "sizing.md", "erasure.md", "silver.md", "troubleshooting.md"} {
 		for _, words := range exampleCommands(t, filepath.Join(docs, page)) {

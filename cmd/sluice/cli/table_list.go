@@ -124,7 +124,8 @@ func (a *app) listOfNode(ctx context.Context) error {
 		return err
 	}
 	if len(tables) == 0 && a.output == "text" {
-		_, err := fmt.Fprintln(a.Out, "no connector has written a table yet; `sluice status` shows their progress")
+		_, err := fmt.Fprintln(a.Out, "no connector has written a table yet; `sluice status` shows their progress, and "+
+			"`sluice table list LAKE` lists the tables in a lake")
 		return err
 	}
 	rows := make([]tableRow, len(tables))

@@ -105,7 +105,8 @@ func stoppedRemark(connector, kind string, missing []string) string {
 	for _, key := range missing {
 		put = append(put, key+"=${env:VARIABLE}")
 	}
-	return fmt.Sprintf("%s is stopped, because literal %s are not saved in the lake. Set %s again, and resume it:\n    %s\n    %s",
+	return fmt.Sprintf("%s is stopped, because literal %s are not saved in the lake. Set %s again, and resume it. "+
+		"VARIABLE stands for an environment variable that all nodes have been started with:\n    %s\n    %s",
 		connector, kind, strings.Join(missing, ", "), notice.Command(put...), notice.Command("sluice", "connector", "resume", connector))
 }
 

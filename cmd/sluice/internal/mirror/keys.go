@@ -35,8 +35,9 @@ func (m *Mirror) configure(ctx context.Context, n *node.Node, declared []declara
 	}
 	for _, c := range n.Connectors() {
 		if missing := mirrorstate.Missing(c.Config); len(missing) > 0 {
-			m.say("%s cannot run, because literal secrets are not saved in the lake. Set %s again, preferably as a reference, and resume it:\n\n  "+
-				"  %s\n    %s\n", c.Name, strings.Join(missing, ", "),
+			m.say("%s cannot run, because literal secrets are not saved in the lake. Restart the mirror with the secret in an environment "+
+				"variable, put its name in place of VARIABLE to set %s again, and resume the connector:\n\n    %s\n    %s\n",
+				c.Name, strings.Join(missing, ", "),
 				notice.Command(m.Program, "connector", "put", c.Name, "--patch", missing[0]+"=${env:VARIABLE}"),
 				notice.Command(m.Program, "connector", "resume", c.Name))
 		}
