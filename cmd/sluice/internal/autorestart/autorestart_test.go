@@ -38,18 +38,20 @@ func (f *failing) Restart(context.Context, string, ownership.RestartOptions) (ow
 	return ownership.ConnectorStatus{}, nil
 }
 
+func isSeconds(d time.Duration, seconds int) bool { return d == time.Duration(seconds)*time.Second }
+
 func TestRestarts(t *testing.T) {
 	for name, c := range map[string]struct {
 		change func(*failing)
-		want   []time.Duration // in seconds
+		want   []int // in seconds
 	}{
-		"the delay grows to an hour": {func(*failing) {}, []time.Duration{5, 10, 20, 40, 80, 160, 320, 640, 1280, 2560, 3600}},
-		"a limit":                    {func(f *failing) { f.connector.Config["errors.restart.max"] = "2" }, []time.Duration{5, 10}},
-		"a long run resets it":       {func(f *failing) { f.runsFor = time.Hour }, []time.Duration{5, 5, 5}},
+		"the delay grows to an hour": {func(*failing) {}, []int{5, 10, 20, 40, 80, 160, 320, 640, 1280, 2560, 3600}},
+		"a limit":                    {func(f *failing) { f.connector.Config["errors.restart.max"] = "2" }, []int{5, 10}},
+		"a long run resets it":       {func(f *failing) { f.runsFor = time.Hour }, []int{5, 5, 5}},
 		"not enabled":                {func(f *failing) { clear(f.connector.Config) }, nil},
 		"paused":                     {func(f *failing) { f.connector.Target = ownership.TargetPaused }, nil},
 		"not the leader":             {func(f *failing) { f.follower = true }, nil},
-		"a node has died before":     {func(f *failing) { f.task.Deaths.Count, f.runsFor = 1, time.Hour }, []time.Duration{5, 5, 5}},
+		"a node has died before":     {func(f *failing) { f.task.Deaths.Count, f.runsFor = 1, time.Hour }, []int{5, 5, 5}},
 		"it is delayed after deaths": {func(f *failing) { f.task.Deaths.Count, f.task.State = 3, ownership.Running }, nil},
 		"its topic was recreated":    {func(f *failing) { f.task.Node = "" }, nil},
 	} {
@@ -63,7 +65,7 @@ func TestRestarts(t *testing.T) {
 				ctx, cancel := context.WithTimeout(t.Context(), 3*time.Hour)
 				defer cancel()
 				_ = Run(ctx, f, slog.New(slog.DiscardHandler))
-				if !slices.EqualFunc(f.delays, c.want, func(got, want time.Duration) bool { return got == want*time.Second }) {
+				if !slices.EqualFunc(f.delays, c.want, isSeconds) {
 					t.Errorf("the delays are %v", f.delays)
 				}
 			})
