@@ -142,8 +142,8 @@ var kinds = []Kind{
 		"A table receives no changes while it is rebuilt, or replaced after a migration.",
 		"The rebuild finishes or is cancelled."},
 	{"rows-lost", Rows,
-		"Another writer has removed merged rows with RESTORE or FSCK, or a filter that dropped changes was changed or removed.",
-		"The table is rebuilt. After a filter, a complete snapshot also clears it."},
+		"Another writer has removed merged rows with RESTORE or FSCK, or a filter, mask or exclusion was changed or removed.",
+		"The table is rebuilt. After a change of properties, a complete snapshot also clears it."},
 	{"schema-changed", Rows,
 		"A source column was added, dropped, renamed or given another type. This is information, unless the source has changed " +
 			"existing rows without sending events.",

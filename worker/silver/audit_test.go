@@ -312,6 +312,56 @@ func TestAuditReportsAFilterThatWasTakenBack(t *testing.T) {
 	}
 }
 
+// Older rows keep what a mask or an exclusion has left of a column. That calls for a rebuild, and is no sign of missing changes.
+func TestAuditReportsAMaskThatWasTakenBack(t *testing.T) {
+	t.Parallel()
+	const transform = "transforms.h.type=org.apache.kafka.connect.transforms."
+	for name, settings := range map[string][]string{
+		"mask":         {"silver.columns.mask=v", "silver.columns.mask.salt=a-long-enough-salt"},
+		"exclude":      {"silver.columns.exclude=v"},
+		"include":      {"silver.columns.include=id"},
+		"MaskField":    {"transforms=h", transform + "MaskField$Value", "transforms.h.fields=v", "transforms.h.replacement=x"},
+		"ReplaceField": {"transforms=h", transform + "ReplaceField$Value", "transforms.h.exclude=v"},
+	} {
+		for fixName, fix := range map[string]func(*audited){
+			"rebuild":  func(x *audited) { x.rebuildWith() },
+			"snapshot": func(x *audited) { x.merge(x.readAll()...) },
+		} {
+			t.Run(name+"/"+fixName, func(t *testing.T) {
+				x := newAudited(t, settings...)
+				x.merge(x.readAll()...)
+				x.expect("while it is hidden", 3)
+				x.set()
+				for id := 1; id <= 2; id++ {
+					x.restart()
+					x.merge(x.change("u", id, fmt.Sprintf(`"r%d"`, id), `"a"`)...)
+					x.expect("afterwards", 3, "rows-lost", "exclusion of v was removed", "sluice table rebuild")
+					if open := x.board.All(); strings.Contains(fmt.Sprint(open), "source-table-incomplete") {
+						t.Fatal(open)
+					}
+				}
+				x.merge(x.change("u", 4, "", `"a"`)...)
+				x.expect("a real loss is still reported", 4, "rows-lost", "never had")
+				fix(x)
+				x.rest()
+				if open := x.board.All(); strings.Contains(fmt.Sprint(open), "rows-lost") {
+					t.Fatal(open)
+				}
+			})
+		}
+	}
+}
+
+func TestAuditIgnoresAnExclusionThatHidNothing(t *testing.T) {
+	t.Parallel()
+	x := newAudited(t, "silver.columns.exclude=other")
+	x.merge(x.readAll()...)
+	x.set()
+	x.restart()
+	x.merge(x.change("u", 1, `"r1"`, `"a"`)...)
+	x.expect("without the exclusion", 3)
+}
+
 // No captured stream leaves a notice of the audit, in whichever order its partitions arrive, and although a part is sent again.
 func TestAuditOfStreams(t *testing.T) {
 	t.Parallel()

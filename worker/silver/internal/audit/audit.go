@@ -53,6 +53,7 @@ type check struct {
 	*Auditor
 	w      *decide.Work
 	ledger ledger
+	hidden hiddenPast
 }
 
 // Check audits a merge that is decided and not yet committed. It never changes rows, and skips what it cannot read.
@@ -62,6 +63,7 @@ func (a *Auditor) Check(ctx context.Context, w *decide.Work) {
 	}
 	x := check{Auditor: a, w: w, ledger: a.cache.load(w.State.Findings)}
 	x.trackFilters()
+	x.trackHidden()
 	if !a.table.Sequenced() { // otherwise stamps are not positions in the log
 		x.trackSnapshots()
 		x.dropExplained()

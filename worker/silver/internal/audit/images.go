@@ -38,7 +38,7 @@ func (x *check) findContradiction(e *gather.Event, row, next *fold.Image) {
 	before := x.w.Image(c, typed, c.Key)
 	differing := ""
 	for col, column := range x.table.Columns.Source {
-		if before.Rescue[col] != "" || !x.isComparable(row, col, c.Before.Shape) {
+		if before.Rescue[col] != "" || !x.isComparable(row, col, c.Before.Shape) || looksUnmasked(row.At(col), before.At(col)) {
 			continue
 		}
 		stored, old, now := row.At(col), before.At(col), next.At(col)
@@ -77,7 +77,8 @@ func (x *check) isComparable(row *fold.Image, col int, shape *connectors.Shape) 
 		return false
 	}
 	return shape.Index(c.Source) >= 0 && !c.Default && c.Names == nil && m.Columns.Wants(c.Source, shape) &&
-		!slices.Contains(m.Inserted, c.Source) && !m.Columns.Calls(m.Config.SilverColumnsMask, c.Source, shape)
+		!slices.Contains(m.Inserted, c.Source) && !m.Columns.Calls(m.Config.SilverColumnsMask, c.Source, shape) &&
+		!x.mayBeCovered(c.Source)
 }
 
 func isEmptyText(v connectors.Value) bool {

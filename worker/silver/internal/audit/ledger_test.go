@@ -28,3 +28,16 @@ func TestStoredLedger(t *testing.T) {
 		t.Errorf("it is stored as %v", stored)
 	}
 }
+
+func TestStoredHiddenColumns(t *testing.T) {
+	const golden = `{"last":{"hashed":["a"],"replaced":["b"],"omitted":["c"],"included":[["a","b"]]},"topic":"t",` +
+		`"former":{"d":"hashed","e":"replaced","f":"omitted"},"began":true,"ended":true}`
+	p := loadHidden(state.Findings{{Kind: "hidden1", Text: golden}})
+	if p.Former["d"] != hashed || p.Former["e"] != replaced || p.Former["f"] != omitted {
+		t.Errorf("it is read as %+v", p)
+	}
+	var stored state.Findings
+	if !p.store(&stored) || stored[0].Text != golden {
+		t.Errorf("it is stored as %v", stored)
+	}
+}

@@ -47,6 +47,9 @@ func (a *Auditor) Notices() (open []notice.Notice) {
 	} else if s := cmp.Or(l.proof(unfinished), l.proof(unknownRow), l.proof(contradiction)); s != nil {
 		add(KindIncomplete, "", s.describe(l.Sources[s.Source])+" Rows may be missing or outdated. "+clearedBySnapshot, s.snapshotAdvice())
 	}
+	if text := describeHidden(m); text != "" { // it comes last, because a notice of this kind takes the place of a later KindIncomplete
+		add(kindLostRows, "hidden-columns", text, notice.Rebuild(m.Lake, m.Path, m.Connector))
+	}
 	return open
 }
 

@@ -1,0 +1,200 @@
+package audit
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+
+	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/worker/internal/hiding"
+	"sluice.io/sluice/worker/silver/evolve"
+	"sluice.io/sluice/worker/silver/gather"
+	"sluice.io/sluice/worker/silver/known"
+	"sluice.io/sluice/worker/silver/state"
+)
+
+// Removing a mask or an exclusion changes later merges only. Older rows then differ from their source although no change is missing.
+
+// hiddenFinding names the finding whose text is a hiddenPast as JSON. 1 is the version of that format.
+const hiddenFinding = "hidden1"
+
+// cover is what a table stores in place of a column's values.
+type cover string
+
+const (
+	uncovered cover = ""
+	hashed    cover = "hashed"   // by silver.columns.mask
+	replaced  cover = "replaced" // by MaskField
+	omitted   cover = "omitted"
+)
+
+// covers lists the columns that a configuration hides.
+type covers struct {
+	Hashed   []string `json:"hashed,omitempty"`
+	Replaced []string `json:"replaced,omitempty"`
+	Omitted  []string `json:"omitted,omitempty"`
+	// Included has the include lists. Each of them omits all other columns.
+	Included [][]string `json:"included,omitempty"`
+}
+
+// coversOf returns what a configuration hides in the rows of a topic.
+func coversOf(sink *config.Sink, topic string) covers {
+	c := covers{Hashed: sink.SilverColumnsMask, Omitted: slices.Clone(sink.SilverColumnsExclude)}
+	if len(sink.SilverColumnsInclude) > 0 {
+		c.Included = append(c.Included, sink.SilverColumnsInclude)
+	}
+	ofTopic := hiding.ByTransforms(sink, topic)
+	for _, t := range sink.Transforms {
+		names := slices.DeleteFunc(hiding.ByTransform(t), func(name string) bool { return !slices.Contains(ofTopic, name) })
+		switch {
+		case strings.HasSuffix(t.Class, "MaskField$Value"):
+			c.Replaced = append(c.Replaced, names...)
+		case strings.HasSuffix(t.Class, "ReplaceField$Value"):
+			c.Omitted = append(c.Omitted, names...)
+			included := strings.FieldsFunc(t.Options["include"]+","+t.Options["whitelist"], func(r rune) bool { return r == ',' || r == ' ' })
+			if len(included) > 0 && t.Predicate == "" && t.Options["renames"] == "" {
+				c.Included = append(c.Included, included)
+			}
+		}
+	}
+	return c
+}
+
+// of returns the cover of a column, or of a nested member.
+func (c covers) of(m *known.Table, name string) cover {
+	in := func(list []string) bool { return m.Columns.Calls(list, name, nil) }
+	omits := func(included []string) bool {
+		isMember := m.Columns.BySource(name) < 0
+		return !isMember && !in(included) && !in(evolve.Parents(included))
+	}
+	switch {
+	case slices.Contains(m.Keys, name): // it is always stored, and a table refuses another mask for it
+		return uncovered
+	case in(c.Omitted) || slices.ContainsFunc(c.Included, omits):
+		return omitted
+	case in(c.Hashed):
+		return hashed
+	case in(c.Replaced):
+		return replaced
+	}
+	return uncovered
+}
+
+// candidates returns the table's columns, and the members of them that c lists.
+func (c covers) candidates(m *known.Table) (names []string) {
+	for _, column := range m.Columns.Source {
+		if !slices.Contains(m.Inserted, column.Source) {
+			names = append(names, column.Source)
+		}
+	}
+	isColumn := func(name string) bool { return m.Columns.Meant(name) >= 0 }
+	for _, path := range slices.Concat(c.Hashed, c.Omitted) {
+		if slices.ContainsFunc(evolve.Parents([]string{path}), isColumn) {
+			names = append(names, path)
+		}
+	}
+	return names
+}
+
+// hiddenPast is what a table remembers about its hidden columns. It contains no values of rows.
+type hiddenPast struct {
+	// Last is what was hidden in the newest rows, and Topic is where they came from.
+	Last  covers `json:"last,omitzero"`
+	Topic string `json:"topic,omitempty"`
+	// Former has the covers that older rows still have, by column.
+	Former map[string]cover `json:"former,omitempty"`
+	// Began and Ended report whether the first and the last row of a snapshot have arrived since a cover was added to Former.
+	Began bool `json:"began,omitempty"`
+	Ended bool `json:"ended,omitempty"`
+}
+
+func loadHidden(findings state.Findings) (p hiddenPast) {
+	if f, ok := findings.Get(hiddenFinding, ""); ok {
+		_ = json.Unmarshal([]byte(f.Text), &p) // the state has a checksum
+	}
+	return p
+}
+
+// store puts p into some findings, and reports whether that is a change. A table that hides nothing has no finding.
+func (p hiddenPast) store(findings *state.Findings) bool {
+	c := p.Last
+	if len(p.Former)+len(c.Hashed)+len(c.Replaced)+len(c.Omitted)+len(c.Included) == 0 {
+		return findings.Remove(hiddenFinding, "")
+	}
+	text, _ := json.Marshal(p) // plain data cannot fail
+	return findings.Put(state.Finding{Kind: hiddenFinding, Text: string(text)})
+}
+
+// advance records that the table's present configuration applies from now on.
+func (p *hiddenPast) advance(m *known.Table) {
+	before := p.Last
+	p.Last = coversOf(m.Config, p.Topic)
+	for _, name := range before.candidates(m) {
+		was := before.of(m, name)
+		if was == uncovered || was == p.Last.of(m, name) {
+			continue
+		}
+		if p.Former == nil {
+			p.Former = map[string]cover{}
+		}
+		p.Former[name] = was
+		p.Began = false
+		p.Ended = false
+	}
+}
+
+// trackHidden records the covers of the merge's rows, and forgets the former ones once a snapshot has replaced all rows.
+func (x *check) trackHidden() {
+	p := &x.hidden
+	*p = loadHidden(x.w.State.Findings)
+	i := slices.IndexFunc(x.w.Events, func(e gather.Event) bool { return e.Op != connectors.Delete })
+	if i >= 0 { // only a row brings the columns that were omitted
+		if p.Topic == "" {
+			p.Topic = x.w.Events[i].Template().Record.Topic
+		}
+		p.advance(x.table)
+	}
+	for _, m := range x.w.Marks {
+		p.Began = p.Began || len(p.Former) > 0 && beginsSnapshot(m.Change)
+		p.Ended = p.Ended || len(p.Former) > 0 && endsSnapshot(m.Change)
+	}
+	if p.Began && p.Ended && !x.table.History() && !x.w.SeveralSources() {
+		*p = hiddenPast{Last: p.Last, Topic: p.Topic}
+	}
+	x.w.StateChanged = p.store(&x.w.State.Findings) || x.w.StateChanged
+}
+
+// mayBeCovered reports whether any row may have a cover in place of a column's value.
+func (x *check) mayBeCovered(column string) bool {
+	return x.hidden.Former[column] != uncovered || x.hidden.Last.of(x.table, column) != uncovered
+}
+
+// maskHash matches a value of silver.columns.mask.
+var maskHash = regexp.MustCompile(`^[0-9a-f]{64}$`)
+
+// looksUnmasked reports whether only a stored value is a hash. Earlier releases have not recorded their masks.
+func looksUnmasked(stored, old connectors.Value) bool {
+	return maskHash.MatchString(stored.Str) && old.State == connectors.Present && !maskHash.MatchString(old.Str)
+}
+
+// describeHidden returns the text of the notice about covers that the configuration no longer has, or "".
+func describeHidden(m *known.Table) string {
+	p := loadHidden(m.State.Findings)
+	if p.Topic == "" {
+		return ""
+	}
+	p.advance(m)
+	names := slices.DeleteFunc(slices.Sorted(maps.Keys(p.Former)), func(name string) bool {
+		now := p.Last.of(m, name)
+		return now == p.Former[name] || now == omitted
+	})
+	if len(names) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("A mask or an exclusion of %s was removed or changed. Rows that were merged earlier keep their hashes, replacements "+
+		"or NULLs. A rebuild restores their values from bronze.", strings.Join(names, ", "))
+}
