@@ -152,6 +152,9 @@ func parseObject(raw json.RawMessage) ([]Document, error) {
 		return resourceDocument(raw)
 	}
 	if inner := doc["config"]; isObject(inner) {
+		if err := refuseTypos(doc); err != nil {
+			return nil, err
+		}
 		d := Document{literal: literalKeys(inner)}
 		var err error
 		d.Config, err = configOf(inner)

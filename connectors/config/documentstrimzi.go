@@ -39,6 +39,9 @@ func resourceDocument(raw json.RawMessage) ([]Document, error) {
 	if err != nil {
 		return nil, fmt.Errorf("the KafkaConnector %s has a field of the wrong type: %w", r.Metadata.Name, err)
 	}
+	if err := refuseResourceTypos(raw); err != nil {
+		return nil, fmt.Errorf("the KafkaConnector %s: %w", r.Metadata.Name, err)
+	}
 	d := Document{literal: literalKeys(r.Spec.Config)}
 	d.Config, err = configOf(r.Spec.Config)
 	if err != nil {
