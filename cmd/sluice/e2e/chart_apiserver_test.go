@@ -207,7 +207,8 @@ END`)
 func mountsConnectors(r *release) {
 	files := func() map[string]any { return r.get("configmaps/sluice-connectors").at("data").fields() }
 	interval := func() string {
-		documents, err := config.FileDocuments("helm-values.json", fmt.Sprint(files()["helm-values.json"]))
+		const file = "from-helm-value-connectors.json"
+		documents, err := config.FileDocuments(file, fmt.Sprint(files()[file]))
 		if err != nil || len(documents) != 1 || documents[0].Name != "shop" {
 			r.t.Fatalf("the file has the connectors %v: %v", documents, err)
 		}
@@ -227,7 +228,7 @@ END`
 	r.run("helm rollback sluice")
 	r.expect("the interval after a rollback", interval(), 3_600_000)
 	r.run("helm upgrade sluice $CHART --set-json 'connectors=[]'")
-	r.expect("the file of an empty list", files()["helm-values.json"], "[]")
+	r.expect("the file of an empty list", files()["from-helm-value-connectors.json"], "[]")
 	r.rolledOut(3)
 	r.expect("the pods", r.podIDs(), pods)
 }

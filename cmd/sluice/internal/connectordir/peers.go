@@ -36,6 +36,8 @@ type report struct {
 	Problem string `json:"problem,omitempty"`
 	// Status is nil if the node does not have the setting.
 	Status *ownership.FilesStatus `json:"status,omitempty"`
+	// Applied is the version that was last applied, or "" if the node does not know it.
+	Applied string `json:"applied,omitempty"`
 	// Confirmed reports whether the node has accepted the confirmation in the request.
 	Confirmed bool `json:"confirmed,omitempty"`
 }
@@ -60,7 +62,7 @@ func (s *Syncer) Answer(body []byte) (out []byte, mine bool, err error) {
 func (s *Syncer) report(q request) report {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	r := report{Status: new(s.status)}
+	r := report{Status: new(s.status), Applied: s.applied}
 	switch {
 	case time.Since(s.readAt) > staleAfter: // its file system may hang
 		r.Problem = "has not read the directory recently"
@@ -99,13 +101,15 @@ func (s *Syncer) ask(ctx context.Context, node string, q request) (r report) {
 func (s *Syncer) dissent(ctx context.Context, own contents) string {
 	members := s.Cluster.Members()
 	reasons := make([]string, len(members))
+	reports := make([]report, len(members))
 	var wg sync.WaitGroup
 	for i, m := range members {
 		if !m.Alive || m.ID == s.Cluster.NodeID() {
 			continue
 		}
 		wg.Go(func() {
-			switch r := s.ask(ctx, m.ID, request{}); {
+			reports[i] = s.ask(ctx, m.ID, request{})
+			switch r := reports[i]; {
 			case r.Digest == own.digest:
 			case r.Problem != "":
 				reasons[i] = "node " + m.ID + " " + r.Problem
@@ -117,7 +121,26 @@ func (s *Syncer) dissent(ctx context.Context, own contents) string {
 		})
 	}
 	wg.Wait()
-	return strings.Join(slices.DeleteFunc(reasons, func(reason string) bool { return reason == "" }), ", ")
+	text := strings.Join(slices.DeleteFunc(reasons, func(reason string) bool { return reason == "" }), ", ")
+	if slices.ContainsFunc(reports, func(r report) bool { return r.Digest != "" && r.Digest != own.digest }) {
+		text += fmt.Sprintf(", while the leader %s has version %s. The stale directory may be the leader's own", s.Cluster.NodeID(), own.version)
+	}
+	if applied := s.lastApplied(reports); text != "" && applied != "" {
+		text += ". The applied version is " + applied
+	}
+	return text
+}
+
+// lastApplied returns the version that was last applied, or "" if it is unknown. A leader that has just started learns it from the others.
+func (s *Syncer) lastApplied(others []report) string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, r := range others {
+		if s.applied == "" && s.status.State != ownership.FilesFailed {
+			s.applied = r.Applied
+		}
+	}
+	return s.applied
 }
 
 // Confirm implements api.Files. Only the leader remembers a confirmation, and only until it has applied that version.

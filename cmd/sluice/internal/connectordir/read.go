@@ -29,7 +29,7 @@ var errNoFiles = errors.New("has no connector files")
 // contents is what a directory contained at one time.
 type contents struct {
 	connectors []connectorfile.Definition
-	// skipped are the YAML files that are not about connectors.
+	// skipped are the YAML files that are not about connectors, and the Kubernetes lists without items.
 	skipped []string
 	// err wraps errNoFiles if the directory is missing or empty. With any error, the other fields are empty.
 	err error
@@ -94,6 +94,9 @@ func readFiles(dir string) (contents, error) {
 		}
 		if err != nil {
 			return contents{}, err
+		}
+		if len(ofFile) == 0 && !connectorfile.IsPlainEmptyList(name, raw) {
+			c.skipped = append(c.skipped, name)
 		}
 	}
 	if len(c.skipped) == len(names) {

@@ -54,12 +54,14 @@ func TestFilesAsPeopleSaveThem(t *testing.T) {
 func TestEmptyAndInvalidDirectories(t *testing.T) {
 	t.Parallel()
 	placeholders := fill(t, t.TempDir(), "a.yaml", "", "b.yaml", "# soon", "c.yaml", "---\n# [later]\n")
-	for _, dir := range []string{filepath.Join(t.TempDir(), "missing"), t.TempDir(), placeholders} {
+	wrongNamespace := fill(t, t.TempDir(), "a.yaml", "apiVersion: v1\nitems: []\nkind: List\n", "b.json", `{"items": [], "kind": "List"}`,
+		"c.yaml", "kind: KafkaConnectorList\nitems: []")
+	for _, dir := range []string{filepath.Join(t.TempDir(), "missing"), t.TempDir(), placeholders, wrongNamespace} {
 		if c := read(dir); !errors.Is(c.err, errNoFiles) {
 			t.Errorf("%s: %+v", dir, c)
 		}
 	}
-	for _, list := range []string{"[]", "# none\r\n[]\r\n", "---\n[ ]\n", "apiVersion: v1\nitems: []\nkind: List\n"} {
+	for _, list := range []string{"[]", "# none\r\n[]\r\n", "---\n[ ]\n"} {
 		if c := read(fill(t, t.TempDir(), "none.yaml", list)); c.err != nil || len(c.connectors) > 0 || c.digest == "" {
 			t.Errorf("%q: %+v", list, c)
 		}

@@ -6,6 +6,7 @@
 package connectordir
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -83,6 +84,8 @@ type Syncer struct {
 	latest contents
 	readAt time.Time
 	status ownership.FilesStatus
+	// applied is the version that was last applied, or "" if that is unknown or a later one was applied in part.
+	applied string
 	// awaited is the digest of the version that waits for a confirmation, and confirmed that of the version that has one.
 	awaited, confirmed string
 }
@@ -172,6 +175,11 @@ func (s *Syncer) publish(status ownership.FilesStatus) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.status = status
+	if status.State == ownership.FilesApplied {
+		s.applied = status.Version
+	} else if status.State == ownership.FilesFailed {
+		s.applied = ""
+	}
 }
 
 func (s *Syncer) logChange(status ownership.FilesStatus) {
@@ -193,6 +201,9 @@ func (s *Syncer) follow(ctx context.Context, leader string) {
 	if r.Status == nil {
 		r.Status = new(s.waiting("", "the leader "+leader+" "+r.Problem))
 	}
+	s.mu.Lock()
+	s.applied = cmp.Or(r.Applied, s.applied)
+	s.mu.Unlock()
 	s.publish(*r.Status)
 }
 

@@ -56,3 +56,22 @@ func TestALongWaitNeedsAttention(t *testing.T) {
 		})
 	}
 }
+
+// The leader has just started with a stale directory, so only the other node knows what is applied.
+func TestAWaitNamesTheAppliedVersion(t *testing.T) {
+	t.Parallel()
+	stale, current := read(fill(t, t.TempDir(), "a.yaml", "topics: a")), read(fill(t, t.TempDir(), "a.yaml", "topics: b"))
+	other := New(Options{})
+	other.noteRead(current)
+	other.publish(ownership.FilesStatus{State: ownership.FilesApplied, Version: current.version})
+	answer := func(body []byte) ([]byte, error) {
+		out, _, err := other.Answer(body)
+		return out, err
+	}
+	leader := New(Options{Cluster: pair{answer: answer}, Blocker: func() string { return "" }})
+	want := "node n2 has version " + current.version + ", while the leader n1 has version " + stale.version +
+		". The stale directory may be the leader's own. The applied version is " + current.version
+	if got := leader.lead(t.Context(), stale); got.Detail != want {
+		t.Errorf("%+v, want %s", got, want)
+	}
+}

@@ -113,3 +113,13 @@ func IsOtherYAML(name string, raw []byte) bool {
 	isEmptyList := err == nil && len(documents) == 0 && listBegins.MatchString(text)
 	return !isEmptyList
 }
+
+// yamlFiller finds comments, white space and the markers of documents.
+var yamlFiller = regexp.MustCompile(`(?m)#.*|^(---|\.\.\.|%.*)|\s`)
+
+// IsPlainEmptyList reports whether a file contains only []. A person writes that on purpose, whereas kubectl prints a List without items
+// if it is given the wrong namespace.
+func IsPlainEmptyList(name string, raw []byte) bool {
+	text, err := textfile.Decode(name, raw)
+	return err == nil && yamlFiller.ReplaceAllString(text, "") == "[]"
+}

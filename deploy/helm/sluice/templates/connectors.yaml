@@ -7,7 +7,8 @@ metadata:
   labels: {{- include "sluice.labels" . | nindent 4 }}
 {{- if kindIs "slice" .Values.connectors }}
 data:
-  helm-values.json: {{ toRawJson .Values.connectors | quote }}
+  # Errors name this file, so its name says what to edit.
+  from-helm-value-connectors.json: {{ toRawJson .Values.connectors | quote }}
 {{- end }}
 {{- else if kindIs "slice" .Values.connectors }}
 {{- fail "the value connectors has no effect, because the setting connectors.dir names another directory: remove one of them" }}
