@@ -70,6 +70,9 @@ func (r *session) forgetUnread(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	for id, t := range r.tables {
+		if t.Unsent && len(t.excludedOrigins()) > 0 { // reconcile forgets it, after its record as an excluded table has got the origins
+			continue
+		}
 		mayBeUnread := t.Copy != "" || t.Absence == absentSkipped
 		if mayBeUnread && !r.Options.Wants(id) && r.neverWritten(ctx, t.Topic) {
 			r.forgetTable(id)

@@ -18,14 +18,34 @@ import (
 // table is recognized, and then waits for an operator.
 
 // excludedTables are the tables that the exclude lists left out at some poll of the catalog.
-type excludedTables map[capture.TableID]capture.Excluded
+type excludedTables map[capture.TableID]excludedTable
+
+type excludedTable struct {
+	capture.Excluded
+	// Origins are the excluded tables because of which this one waited until it was excluded too. If it leaves the list, it waits again.
+	Origins []capture.TableID `json:"origins,omitempty"`
+}
+
+// excludedOrigins returns the excluded tables whose rows a table may have, unless an operator has released it.
+func (a *ancestry) excludedOrigins() (origins []capture.TableID) {
+	for _, f := range a.Former {
+		if f.Excluded && !f.Released {
+			origins = append(origins, f.Table)
+		}
+	}
+	return origins
+}
 
 // pollExcluded returns the excluded tables that the last poll has found.
 func (r *session) pollExcluded() excludedTables {
 	now := excludedTables{}
 	if lister, ok := r.db.(capture.ExclusionLister); ok {
 		for _, x := range lister.Excluded() {
-			now[x.ID] = x
+			origins := r.excluded[x.ID].Origins
+			if t := r.tables[x.ID]; t != nil && len(t.Former) > 0 {
+				origins = t.excludedOrigins()
+			}
+			now[x.ID] = excludedTable{x, origins}
 		}
 	}
 	return now
@@ -63,8 +83,8 @@ func mayHaveRowsOf(x capture.Excluded, name capture.TableID, table succession.Ta
 // tables that they select and exclude at this one.
 func (r *session) excludedPredecessors(name capture.TableID, a *ancestry, listed map[capture.TableID]bool,
 	now excludedTables) (found []capture.TableID) {
-	if r.excluded[name].As == name { // an operator has changed the lists
-		return nil
+	if x := r.excluded[name]; x.As == name { // an operator has changed the lists, perhaps with the fix for another table
+		return slices.DeleteFunc(slices.Clone(x.Origins), func(id capture.TableID) bool { return !r.staysExcluded(id, listed[id]) })
 	}
 	// Online migrations build a table's replacement under a name that is often excluded, and it has the same rows.
 	if own := r.tables[name]; own.isKnown() && succession.SameTable(own.evidence(), a.evidence()) >= succession.MostColumns {
@@ -76,7 +96,7 @@ func (r *session) excludedPredecessors(name capture.TableID, a *ancestry, listed
 		if _, stays := now[id]; stays { // another table may have taken its name
 			needed = succession.SameColumns
 		}
-		if r.staysExcluded(x.As, listed[x.As]) && mayHaveRowsOf(x, name, a.evidence(), needed) {
+		if r.staysExcluded(x.As, listed[x.As]) && mayHaveRowsOf(x.Excluded, name, a.evidence(), needed) {
 			found = append(found, x.As)
 		}
 	}
@@ -97,7 +117,7 @@ func (r *session) mayBeExcluded(shape *capture.Table) bool {
 	table := succession.Named(columnNamesOf(shape))
 	table.Identity = shape.Identity
 	for _, x := range r.excluded {
-		if mayHaveRowsOf(x, shape.ID, table, succession.MostColumns) {
+		if mayHaveRowsOf(x.Excluded, shape.ID, table, succession.MostColumns) {
 			return true
 		}
 	}

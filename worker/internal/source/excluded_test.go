@@ -65,6 +65,26 @@ func TestRenamedExcludedTableWaits(t *testing.T) {
 	}
 }
 
+func TestTheFixForOneTableDoesNotRevealAnother(t *testing.T) {
+	for _, connector := range []string{"postgresql", "mysql"} {
+		simulateCase(t, connector, func(r *rig) {
+			r.runWithoutSecrets(connector)
+			r.db.rename("secrets", "tokens")
+			r.awaitState("tokens", "skipped")
+			r.reconfigure(func(o *capture.Options) { o.Tables.Exclude = patterns("public.(secrets|tokens)") })
+			r.awaitNoNotice()
+			r.settle()
+			r.killAndStart()
+			r.settle()
+			r.reconfigure(func(o *capture.Options) { o.Tables.Exclude = patterns("public.(secrets|other)") })
+			r.expectText(r.awaitNotice(kindSkipped).Repair, `public\.tokens`)
+			r.expect("the events", r.ops("tokens"), "")
+			r.snapshot("tokens")
+			r.awaitState("tokens", "streaming")
+		})
+	}
+}
+
 func TestRemovingTheFormerNameOfAnExcludedTableShowsNothing(t *testing.T) {
 	for _, connector := range []string{"postgresql", "mysql"} {
 		simulateCase(t, connector, func(r *rig) {

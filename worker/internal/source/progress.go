@@ -172,7 +172,7 @@ func (p *progress) applyExcluded(name string, value []byte) error {
 		delete(p.excluded, id)
 		return err
 	}
-	var x capture.Excluded
+	var x excludedTable
 	if err := json.Unmarshal(value, &x); err != nil {
 		return err
 	}
