@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"sluice.io/sluice/internal/logpos"
+	"sluice.io/sluice/worker/internal/hiding"
 	"sluice.io/sluice/worker/silver"
 )
 
@@ -51,6 +52,30 @@ func TestACopyAddsNoVersionToAnUnchangedRow(t *testing.T) {
 			story, err := silver.Explain(t.Context(), options, simPast{&simRun{bronze: events}}, silver.Question{Key: map[string]string{"id": "0"}})
 			if err != nil || !*story.Agrees {
 				t.Errorf("%s, in batches of %d: the explanation is %+v, %v", name, size, story, err)
+			}
+		}
+	}
+}
+
+func TestACopyLeavesNoExcludedValueInTheCurrentVersion(t *testing.T) {
+	t.Parallel()
+	for excluded, stays := range map[string]bool{`["n"]`: false, `["m","n"]`: false, `damaged`: false, `["other"]`: true} {
+		s := newCutter(t, "postgresql", false)
+		s.ts += 1000
+		s.change(0, false)
+		s.ts += 1000
+		s.commit += 2
+		s.send("r", "last_in_data_collection", 0, 0, "", `{"id":0}`, logpos.HeaderFrom, strconv.Itoa(s.commit), hiding.HeaderExcluded, excluded)
+		events := s.take(0, 9)
+		for _, size := range []int{1, 8} {
+			x := newCutBench(t, 2)
+			for batch := range slices.Chunk(events, size) {
+				x.merge(batch...)
+			}
+			rows := canonicalRows(t, x.b, "silver/t")
+			current := slices.IndexFunc(rows, func(row string) bool { return strings.Contains(row, `"__END_AT":null`) })
+			if current < 0 || strings.Contains(rows[current], `"n":1`) != stays || !strings.Contains(strings.Join(rows, ""), `"n":1`) {
+				t.Errorf("%s is excluded, in batches of %d: got %q", excluded, size, rows)
 			}
 		}
 	}

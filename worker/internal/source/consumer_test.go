@@ -10,6 +10,7 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/internal/logpos"
+	"sluice.io/sluice/worker/internal/hiding"
 )
 
 // place is the position of a record in the database's log.
@@ -35,6 +36,7 @@ type event struct {
 	before, after *jsonRow
 	oldID         int
 	hasBig        bool // a value of the column big, under any name
+	excluded      string
 }
 
 // endsCopy reports whether the event is the last row of a copy, or the truncate that stands for an empty table.
@@ -56,6 +58,8 @@ func parseEvent(r connectors.Record) (event, error) {
 	}
 	e := event{place: at, op: value.Op, keyed: r.Key != nil, before: value.Before, after: value.After}
 	e.hasBig = bytes.Contains(r.Value, []byte(`:"big`))
+	excluded, _ := r.Header(hiding.HeaderExcluded)
+	e.excluded = string(excluded)
 	from, _ := r.Header(logpos.HeaderFrom)
 	e.from, _ = strconv.ParseUint(string(from), 10, 64)
 	if text, ok := r.Header("__debezium.oldkey"); ok {

@@ -257,6 +257,10 @@ func (c *copier) copy(ctx context.Context, t *table, ranges bool) error {
 		return err
 	}
 	generation := t.Generation
+	var excluded []byte
+	if names := c.excludedNames(t); len(names) > 0 {
+		excluded = marshal(names)
+	}
 	from, rows := t.From, t.Rows
 	if t.Cursor == "" || scan.Restarted() {
 		from, rows = c.commit, 0
@@ -273,7 +277,7 @@ func (c *copier) copy(ctx context.Context, t *table, ranges bool) error {
 		if err != nil {
 			return err
 		}
-		return s.send(ctx, t.Topic, generation, messages)
+		return s.sendCopied(ctx, t.Topic, generation, excluded, messages)
 	}
 	for refs := range slices.Chunk(slices.Collect(maps.Keys(t.refs)), 1000) {
 		if err := scan.ReadRefs(ctx, 0, refs, func(row *capture.Row) error { return send(0, row, false) }); err != nil {

@@ -229,3 +229,16 @@ func TestAPartitionThatIsLoadedForAnExcludedTableWaits(t *testing.T) {
 		})
 	}
 }
+
+func TestOnlyTheRowsOfACopyNameTheExcludedColumns(t *testing.T) {
+	simulateCase(t, "a column", func(r *rig) {
+		r.runWithoutBig("postgresql")
+		r.db.insert("a", 1)
+		r.settle()
+		byOp := map[string]string{}
+		for _, e := range r.events("a") {
+			byOp[e.op] = e.excluded
+		}
+		r.expect("the headers", byOp, map[string]string{"r": `["big"]`, "c": ""})
+	})
+}

@@ -8,6 +8,7 @@ import (
 	"sluice.io/sluice/internal/capture"
 	"sluice.io/sluice/internal/logpos"
 	"sluice.io/sluice/internal/memshare"
+	"sluice.io/sluice/worker/internal/hiding"
 )
 
 // sender passes the messages of an encoder to the Writer. One goroutine uses it.
@@ -19,7 +20,7 @@ type sender struct {
 	headers []connectors.Header
 	bytes   int64 // not reported yet
 
-	generation []byte // of the messages that are being converted
+	generation, excluded []byte // of the messages that are being converted
 }
 
 func (r *session) newSender() *sender {
@@ -46,6 +47,13 @@ func (s *sender) send(ctx context.Context, topic, generation string, messages []
 	return s.writer.Add(ctx, topic, s.convert(messages)...)
 }
 
+// sendCopied is like send for the rows of a copy. excluded is their value of hiding.HeaderExcluded, or nil.
+func (s *sender) sendCopied(ctx context.Context, topic, generation string, excluded []byte, messages []capture.Message) error {
+	s.excluded = excluded
+	defer func() { s.excluded = nil }()
+	return s.send(ctx, topic, generation, messages)
+}
+
 // checkSizes refuses events that the sinks of this node cannot hold in memory. With Kafka, the node that reads them does that.
 func (s *sender) checkSizes(topic string, messages []capture.Message) error {
 	limit := s.source.MaxRecord
@@ -70,6 +78,9 @@ func (s *sender) convert(messages []capture.Message) []connectors.Record {
 		}
 		if len(s.generation) > 0 {
 			s.headers = append(s.headers, connectors.Header{Key: logpos.HeaderGeneration, Value: s.generation})
+		}
+		if s.excluded != nil {
+			s.headers = append(s.headers, connectors.Header{Key: hiding.HeaderExcluded, Value: s.excluded})
 		}
 		s.records = append(s.records, connectors.Record{Key: m.Key, ValuePrefix: m.ValuePrefix, Value: m.Value, Headers: s.headers[from:]})
 		s.bytes += int64(len(m.Key) + len(m.Value))

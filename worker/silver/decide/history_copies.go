@@ -2,9 +2,12 @@ package decide
 
 import (
 	"bytes"
+	"encoding/json"
 	"slices"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/worker/internal/hiding"
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/fold"
 	"sluice.io/sluice/worker/silver/gather"
@@ -13,10 +16,10 @@ import (
 // One of Sluice's sources copies a whole table after a migration. A copied row that has not changed is joined with the version before it,
 // as under silver.history.columns. So the version keeps its start and gets the stamp of the copy, whose end then spares it.
 
-// copiedRow is a row of a copy in this merge, with the plan that shows which columns it has.
+// copiedRow is a row of a copy in this merge, with the result of droppedColumns.
 type copiedRow struct {
-	stamp fold.Stamp
-	src   []int32
+	stamp   fold.Stamp
+	dropped []int
 }
 
 // isCopied reports whether a row is from a copy that one of Sluice's sources has made.
@@ -24,13 +27,32 @@ func isCopied(m *fold.Image) bool {
 	return gather.LetterOp(m.Meta.Op) == connectors.Read && m.Stamp.CommitOrdered()
 }
 
+// droppedColumns returns the columns of the table that the source did not have when it copied a row. Those that it has excluded are not
+// among them, since their values must not stay in the current version.
+func (w *Work) droppedColumns(c *connectors.Change) (columns []int) {
+	cols, cfg := w.Table.Columns, w.Table.Config
+	for i, src := range cols.Plan(c.After).Src {
+		if src < 0 && src != evolve.LeftOut {
+			columns = append(columns, i)
+		}
+	}
+	header, excludes := c.Record.Header(hiding.HeaderExcluded)
+	if len(columns) == 0 || !excludes {
+		return columns
+	}
+	var excluded []string
+	mayRename := len(cfg.Transforms) > 0 || cfg.SilverMongoFlatten || cfg.Raw[config.ColumnRenamesKey] != ""
+	if mayRename || json.Unmarshal(header, &excluded) != nil { // any of the columns may be an excluded one
+		return nil
+	}
+	return slices.DeleteFunc(columns, func(i int) bool { return cols.Calls(excluded, cols.Source[i].Source, nil) })
+}
+
 // dropped returns the columns of the table that the source did not have when it copied a row at a stamp.
 func (g *historyKey) dropped(at fold.Stamp) (columns []int) {
 	for _, c := range g.copied {
-		for i, src := range c.src {
-			if src < 0 && src != evolve.LeftOut && c.stamp == at {
-				columns = append(columns, i)
-			}
+		if c.stamp == at {
+			columns = append(columns, c.dropped...)
 		}
 	}
 	return columns
