@@ -364,7 +364,7 @@ func TestNoticeOfMembersThatOlderRowsShow(t *testing.T) {
 		x.configure("silver.keys=id", "silver.columns.mask.salt=s", setting)
 		x.expect(setting, 1, "values-readable")
 		x.rebuild(x.values(row))
-		x.expect("rebuilt", 1)
+		x.expect("rebuilt", 1, "A rebuild has hidden user")
 	}
 }
 

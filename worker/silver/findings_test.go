@@ -56,9 +56,16 @@ func TestLostMaskStaysUntilItIsApplied(t *testing.T) {
 		t.Errorf("only the rebuild remains: %v", x.board.All())
 	}
 	x.rebuild(events())
-	x.set(append(settingsIn(x.notice("column-renamed").Repair), "silver.columns.mask=mail", "silver.columns.mask.salt=s")...)
+	x.expect("rebuilt", 2, "column-renamed", "silver.columns.renames=mail:address", "A rebuild has hidden address")
+	if len(x.board.Keys("mask-lost")) > 0 {
+		t.Errorf("the mask is applied: %v", x.board.All())
+	}
+	x.set("silver.columns.renames=mail:address", "silver.columns.mask=mail", "silver.columns.mask.salt=s")
 	x.rebuild(events())
-	x.expect("joined", 2)
+	x.expect("joined", 2, "A rebuild has hidden address")
+	if all := x.board.All(); len(all) != 1 {
+		t.Errorf("only the notice about old versions remains: %v", all)
+	}
 	if x.has(`"address":"a"`) || x.has(`"address":"c"`) {
 		t.Errorf("the mask does not follow the column: %s", x.rows())
 	}
@@ -87,8 +94,21 @@ func TestNewMaskOnExistingRows(t *testing.T) {
 			x.merge(row(2)...)
 			x.open("silver/t")
 			x.expect("with a newer row", 2, "values-readable")
-			x.rebuild(all(row(1), row(2)))
-			x.expect("rebuilt", 2)
+			var replaced []string
+			for info, err := range x.b.List(t.Context(), "silver/t/", "") {
+				x.must(err)
+				if strings.HasSuffix(info.Key, ".parquet") && !strings.Contains(info.Key, "/_") {
+					replaced = append(replaced, info.Key)
+				}
+			}
+			for range 2 {
+				x.rebuild(all(row(1), row(2)))
+				x.expect("rebuilt", 2, "values-readable", "A rebuild has hidden", "sluice table erase silver/t --column", "ends time travel")
+			}
+			for _, key := range replaced {
+				x.must(x.b.Delete(t.Context(), key))
+			}
+			x.expect("vacuumed", 2)
 		})
 	}
 }

@@ -47,6 +47,9 @@ func (m *Merger) report() {
 // inherit starts a rebuild with what the old table has learnt about its generation, its key and the types of its columns.
 func (m *Merger) inherit(ctx context.Context) error {
 	old := m.oldTable(ctx)
+	if old.state != nil {
+		watch.InheritReadable(&m.Table, old.snap, old.state.Findings)
+	}
 	if err := m.inheritGenerations(ctx, old); err != nil || old.state == nil || m.Migrating {
 		return err
 	}

@@ -108,7 +108,7 @@ func (w *world) tidyUp(kind, subject, text, repair string) {
 	switch {
 	case kind == "override-unused" && w.isFormerTopic(subject):
 		w.note("the operator runs %s: %v", repair, w.runCommand("", repair))
-	case kind == "column-unknown" && topic != nil && w.isFormerTopic(topic[1]):
+	case kind == "column-unknown" && topic != nil && w.isFormerTopic(topic[1]), kind == "values-readable" && subject == "old versions":
 		route := "/sluice/v1/connectors/" + sinkName + "/notices/" + kind + "/dismiss?subject=" + url.QueryEscape(subject)
 		w.note("the operator dismisses the notice about %s: %v", subject, w.try("POST", route, nil, nil))
 	}

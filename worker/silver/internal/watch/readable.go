@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/config"
@@ -38,6 +39,8 @@ const sampleFiles, rowsOfFile = 8, 2048
 type hidden struct {
 	read     bool
 	readable []string
+	// nextVacuumCheck is when recheckOldVersions looks into the lake again.
+	nextVacuumCheck time.Time
 }
 
 // cover reports whether a value that is not NULL is what a setting leaves of a column.

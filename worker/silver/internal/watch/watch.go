@@ -106,6 +106,9 @@ func (x *Watcher) Inspect(ctx context.Context) {
 	if err := x.findReadable(ctx); err != nil {
 		x.table.Log.Debug("cannot check that masked columns are masked", "error", err)
 	}
+	if err := x.recheckOldVersions(ctx); err != nil {
+		x.table.Log.Debug("cannot check whether old versions have been vacuumed", "error", err)
+	}
 }
 
 // Report brings the notices up to date with the committed state. It is for the table that readers see, not for one that is being
@@ -202,6 +205,9 @@ func (x *Watcher) describe(f state.Finding) (text, repair string) {
 	case kindEncoded:
 		return x.describeEncoded(f)
 	case kindReadable:
+		if f.Subject == subjectOldVersions {
+			return x.describeOldVersions(f), ""
+		}
 		if f.Subject == subjectKey {
 			return f.Text, x.setAndRebuild("silver.columns.mask", c.SilverColumnsMask, f.Values)
 		}

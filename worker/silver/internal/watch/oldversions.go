@@ -1,0 +1,80 @@
+package watch
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/worker/silver/evolve"
+	"sluice.io/sluice/worker/silver/known"
+	"sluice.io/sluice/worker/silver/state"
+)
+
+// A rebuild hides readable values only in the versions that follow it. The files of the table that it replaces are vacuumed together, so
+// one of them shows whether the old versions still exist.
+
+const (
+	// subjectOldVersions is the subject of the finding about values that a rebuild has hidden. Its Text is the key of a replaced file.
+	subjectOldVersions = "old versions"
+	// vacuumCheckEvery is how often the watcher looks for that file.
+	vacuumCheckEvery = time.Minute
+)
+
+// InheritReadable notes in a rebuilt table which hidden columns are readable in the table that it replaces, or in older versions.
+func InheritReadable(t *known.Table, old *delta.Snapshot, findings state.Findings) {
+	f, _ := findings.Get(kindReadable, subjectOldVersions)
+	if readable, found := findings.Get(kindReadable, ""); found {
+		for file := range old.Files() {
+			key, err := old.Table().ObjectKey(file.Path)
+			if err != nil {
+				continue
+			}
+			columns := slices.Compact(slices.Sorted(slices.Values(slices.Concat(f.Values, readable.Values))))
+			f = state.Finding{Kind: kindReadable, Subject: subjectOldVersions, Text: key, Values: columns}
+			break
+		}
+	}
+	if len(f.Values) > 0 {
+		t.Unsaved = t.State.Findings.Put(f) || t.Unsaved
+	}
+}
+
+// recheckOldVersions removes the finding about old versions once they are vacuumed.
+func (x *Watcher) recheckOldVersions(ctx context.Context) error {
+	m := x.table
+	f, found := m.State.Findings.Get(kindReadable, subjectOldVersions)
+	if !found || x.now().Before(x.hidden.nextVacuumCheck) {
+		return nil
+	}
+	x.hidden.nextVacuumCheck = x.now().Add(vacuumCheckEvery)
+	if _, err := x.bucket.Stat(ctx, f.Text); !errors.Is(err, store.ErrNotFound) {
+		return err
+	}
+	m.Unsaved = m.State.Findings.Remove(kindReadable, subjectOldVersions) || m.Unsaved
+	return nil
+}
+
+// describeOldVersions returns the text about those columns of a finding that are still hidden, or "". The erasure is not offered as the
+// fix, since it also removes the masks.
+func (x *Watcher) describeOldVersions(f state.Finding) string {
+	m := x.table
+	listed := slices.Concat(m.Config.SilverColumnsMask, m.Config.SilverColumnsExclude)
+	listed = append(listed, evolve.Parents(listed)...)
+	renames := m.Config.Raw[config.ColumnRenamesKey] != "" // a setting may hide a column by another name
+	columns := slices.DeleteFunc(slices.Clone(f.Values), func(name string) bool {
+		stillHidden := coverOf(m, name) != nil || m.Columns.Calls(listed, name, nil) || renames && len(listed) > 0
+		return !stillHidden
+	})
+	if len(columns) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("A rebuild has hidden %s in the current rows, but old versions of the table and of its gold tables show the values "+
+		"until they are vacuumed.%s That also ends time travel to earlier versions. To keep the values, dismiss the notice.",
+		strings.Join(columns, ", "), x.erasureAdvice(columns))
+}
