@@ -375,10 +375,10 @@ func (x *columnSearch) inOtherTables(ctx context.Context) error {
 			continue
 		}
 		for _, t := range other.silver {
-			x.miss("%s, which may be this table under another name: if so, run `%s`", t.Path(), columnCommand(t, x.receipt.Column))
+			x.miss("%s and %s, %s: if so, run `%s`", other.bronze.Path(), t.Path(), other.relation(), columnCommand(t, x.receipt.Column))
 		}
 		if len(other.silver) == 0 {
-			x.miss("%s, which may be this table under another name: delete its directory", other.bronze.Path())
+			x.miss("%s, %s: delete its directory", other.bronze.Path(), other.relation())
 		}
 	}
 	return nil

@@ -2,6 +2,7 @@ package erase
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -84,6 +85,29 @@ func TestErasureNamesATableThatMayBeTheSame(t *testing.T) {
 				w.wantNotReached(w.await(w.request(first, "id=7"), Incomplete), "erase the rows from "+second)
 				w.wantRows(second, "id", "1", "7")
 				w.erase(second, "id=7")
+				w.wantNoSecret()
+			})
+		})
+	}
+}
+
+func TestErasureOfAColumnNamesFormerPartitions(t *testing.T) {
+	for first, second := range map[string]string{"new": "old", "old": "new"} {
+		t.Run(first, func(t *testing.T) {
+			inWorld(t, func(t *testing.T, w *world) {
+				w.sink("a", "topics=old,new")
+				for _, name := range []string{"old", "new"} {
+					w.send(ofTable(w.row("c", 1, "", user("Ann")), name, name))
+				}
+				w.must(w.lake.Put(t.Context(), "_sluice/renames/new.json", []byte(`{"version":1,"former":[{"topic":"old","parent":true}]}`)))
+				r := w.await(w.requestColumn("silver/"+first, "pin"), Incomplete)
+				text := strings.Join(r.NotReached, "\n")
+				for _, want := range []string{"bronze/" + second, "a partition was attached or detached", "silver/" + second + " --column pin"} {
+					if !strings.Contains(text, want) {
+						t.Errorf("the receipt lacks %q:\n%s", want, text)
+					}
+				}
+				w.eraseColumn("silver/"+second, "pin")
 				w.wantNoSecret()
 			})
 		})

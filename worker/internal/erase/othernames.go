@@ -25,6 +25,32 @@ type otherName struct {
 	topics []string
 	// followed means that it certainly is an earlier name, so that the tables are in the scope.
 	followed bool
+	// partition means that it is another table, and that one of the two is or was a partition of the other.
+	partition bool
+}
+
+// relation returns a clause about what the tables of a name have to do with the erasure's table.
+func (n otherName) relation() string {
+	if n.partition {
+		return "which may share rows with this table, since a partition was attached or detached"
+	}
+	return "which may be this table under another name"
+}
+
+// partitionRelatives returns the topics of the recorded parents and partitions of the tables with some topics.
+func partitionRelatives(recorded map[string][]renames.Former, ours []string) (topics []string) {
+	for topic, former := range recorded {
+		for _, f := range former {
+			switch {
+			case !f.Parent:
+			case slices.Contains(ours, f.Topic):
+				topics = append(topics, topic)
+			case slices.Contains(ours, topic):
+				topics = append(topics, f.Topic)
+			}
+		}
+	}
+	return topics
 }
 
 // findOtherNames returns the tables that a source has recorded as other names of the one in a silver table, which may be nil.
@@ -58,6 +84,8 @@ func findOtherNames(ctx context.Context, lake store.Bucket, all map[string]*delt
 			}
 		}
 	}
+	relatives := partitionRelatives(recorded, slices.Concat(ours, certain))
+	related = append(related, relatives...)
 	var names []otherName
 	paths := slices.Sorted(maps.Keys(all))
 	for _, path := range paths {
@@ -65,7 +93,7 @@ func findOtherNames(ctx context.Context, lake store.Bucket, all map[string]*delt
 		if _, isGold := gold.Writer(all[path].Cached()); isGold || overlap(topics, ours) || !overlap(topics, related) {
 			continue
 		}
-		name := otherName{bronze: all[path], topics: topics, followed: isSubset(topics, certain)}
+		name := otherName{bronze: all[path], topics: topics, followed: isSubset(topics, certain), partition: overlap(topics, relatives)}
 		for _, other := range paths {
 			if !slices.Contains(feedsOf(all[other]), path) {
 				continue
@@ -128,7 +156,7 @@ func (x *search) inOtherNames(ctx context.Context) error {
 			continue
 		}
 		if inEvents && len(name.silver) == 0 {
-			x.miss("%s, which may be this table under another name: delete it with `sluice table drop`", name.bronze.Path())
+			x.miss("%s, %s: delete it with `sluice table drop`", name.bronze.Path(), name.relation())
 		}
 		for _, t := range name.silver {
 			remains := inEvents
@@ -139,7 +167,7 @@ func (x *search) inOtherNames(ctx context.Context) error {
 				return err
 			}
 			if remains || admin.KeyDefinition(t.Cached()) != admin.KeyDefinition(x.own.Cached()) {
-				x.miss("%s and %s, which may be this table under another name: if so, erase the rows from %[1]s, too", t.Path(), name.bronze.Path())
+				x.miss("%s and %s, %s: if so, erase the rows from %[1]s, too", t.Path(), name.bronze.Path(), name.relation())
 			}
 		}
 	}

@@ -22,6 +22,8 @@ type Former struct {
 	Topic string `json:"topic"`
 	// Certain means that it was this table, and that no other table has used the topic since.
 	Certain bool `json:"certain,omitempty"`
+	// Parent means that it is another table, of which this one is or was a partition. So each topic may have rows of the other.
+	Parent bool `json:"parent,omitempty"`
 }
 
 type record struct {

@@ -19,6 +19,8 @@ type ancestry struct {
 	LostExcluded bool `json:"lost_excluded,omitempty"`
 	// Partitions is that of the table's last capture.Entry. A partition that is detached has the table's rows.
 	Partitions []string `json:"partitions,omitempty"`
+	// Parents has the topics of the tables of which this one is or was a partition.
+	Parents []string `json:"parents,omitempty"`
 	// Former has the names that the table had, or may have had.
 	Former []formerName `json:"former,omitempty"`
 }
@@ -101,11 +103,15 @@ func (r *session) trace(e capture.Entry, listed map[capture.TableID]bool, exclud
 			f.Certain = f.Certain && own.Identity == e.Identity
 			a.Former = append(a.Former, f)
 		}
+		a.addParents(own.Parents)
 		a.inheritColumnNames(own)
 		a.inheritExclusions(own, true, r.Options.Columns)
 	}
 	for _, t := range r.predecessors(own, &a, listed) {
 		identified := a.Identity != "" && a.Identity == t.Identity
+		if identified {
+			a.addParents(t.Parents)
+		}
 		a.inheritExclusions(t, identified || slices.Contains(t.Partitions, a.Identity), r.Options.Columns)
 		a.inheritColumnNames(t)
 		a.inheritNames(t, !identified && (a.Identity != "" || listed[t.id]))

@@ -68,6 +68,7 @@ func (r *session) protect(entries []capture.Entry) {
 		r.traced[e.ID] = r.trace(e, listed, excluded)
 	}
 	r.traceCopies(entries)
+	r.traceParents(entries)
 	r.excluded = excluded
 	r.excludedChanged = len(excluded.changesSince(r.storedExcluded)) > 0
 	r.unmatched = unmatchedExclusions(r.Options, entries, r.traced)

@@ -10,7 +10,8 @@ import (
 // lakeTopic is a topic in the lake with a URL.
 type lakeTopic struct{ lake, topic string }
 
-// recordRenames writes the former names of the tables into the lakes of their sinks. What fails is repeated after the next poll.
+// recordRenames writes the former names and the parents of the tables into the lakes of their sinks. What fails is repeated after the
+// next poll.
 func (r *session) recordRenames(ctx context.Context) {
 	if r.OpenLake == nil {
 		return
@@ -26,6 +27,9 @@ func (r *session) recordRenames(ctx context.Context) {
 			if !f.Lookalike && f.Topic != t.Topic {
 				former = append(former, renames.Former{Topic: f.Topic, Certain: f.Certain})
 			}
+		}
+		for _, parent := range without(t.Parents, []string{t.Topic}) {
+			former = append(former, renames.Former{Topic: parent, Parent: true})
 		}
 		for _, sink := range r.sinks {
 			key := lakeTopic{sink.LakeURL, t.Topic}
