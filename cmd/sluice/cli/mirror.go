@@ -177,7 +177,7 @@ func (a *app) checkMirrored(ctx context.Context, d *mirror.Database) ([]capture.
 	if typed := source.Config[key]; typed != before {
 		d.Source.Config[key] = typed
 	}
-	return found, err
+	return d.WithoutKeptExclusions(found), err
 }
 
 // checkDatabase checks a source. If the database wants a password that was not given, it asks for it on a terminal.

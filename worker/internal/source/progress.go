@@ -43,6 +43,8 @@ type head struct {
 	Mending bool   `json:"mending,omitempty"`
 	// Finished means that snapshot.mode=initial_only has done its work.
 	Finished bool `json:"finished,omitempty"`
+	// Matched has the entries of column.exclude.list that have matched a column at some time, and are therefore not mistyped.
+	Matched []string `json:"matched,omitempty"`
 }
 
 // renumber begins a log with a new id.

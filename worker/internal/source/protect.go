@@ -71,7 +71,7 @@ func (r *session) protect(entries []capture.Entry) {
 	r.traceParents(entries)
 	r.excluded = excluded
 	r.excludedChanged = len(excluded.changesSince(r.storedExcluded)) > 0
-	r.unmatched = unmatchedExclusions(r.Options, entries, r.traced)
+	r.reviewExclusions(entries)
 	for i := range entries {
 		r.protectEntry(&entries[i])
 	}

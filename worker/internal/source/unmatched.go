@@ -22,15 +22,18 @@ func (c *Config) checkHiding(ctx context.Context, db capture.Database) (findings
 	if err != nil {
 		return []capture.Finding{{Warning: true, Text: "exclusions and masks were not checked: " + err.Error()}}
 	}
-	traced := map[capture.TableID]ancestry{}
+	stored := map[capture.TableID]ancestry{}
+	var matched []string
 	if c.Kafka != nil || c.Direct != nil {
 		if p, err := timed(ctx, c.readProgress); err == nil { // without it, former names are reported too
+			matched = p.head.Matched
 			for id, t := range p.tables {
-				traced[id] = t.ancestry
+				stored[id] = t.ancestry
 			}
 		}
 	}
-	texts := slices.Sorted(maps.Values(unmatchedExclusions(c.Options, entries, traced)))
+	matched = matchedExclusions(c.Options, entries, stored, matched)
+	texts := slices.Sorted(maps.Values(unmatchedExclusions(c.Options, entries, matched)))
 	texts = append(texts, unmatchedFields(c.Options, entries)...)
 	for _, sink := range sinks {
 		texts = append(texts, unmatchedMasks(c.Options, entries, sink)...)
@@ -41,30 +44,54 @@ func (c *Config) checkHiding(ctx context.Context, db capture.Database) (findings
 	return findings
 }
 
-// unmatchedExclusions returns a message for each entry of column.exclude.list that matches no column, by its present or former name.
-func unmatchedExclusions(o *capture.Options, entries []capture.Entry, traced map[capture.TableID]ancestry) map[string]string {
+// matchedExclusions returns the entries of column.exclude.list that match a column of the catalog or of a stored table, which may be gone,
+// and those that have matched before.
+func matchedExclusions(o *capture.Options, entries []capture.Entry, stored map[capture.TableID]ancestry, before []string) (all []string) {
 	if len(o.Columns.Exclude) == 0 {
 		return nil
 	}
-	var names, followed []string
+	names := fullNames(entries)
+	for id, a := range stored {
+		for _, c := range a.Columns {
+			names = append(names, fullName(id, c.Name))
+			if c.excluded() {
+				names = append(names, c.ExcludedAs)
+			}
+		}
+	}
+	for _, p := range o.Columns.Exclude {
+		if expr := capture.Expression(p); slices.Contains(before, expr) || slices.ContainsFunc(names, p.MatchString) {
+			all = append(all, expr)
+		}
+	}
+	return all
+}
+
+func fullNames(entries []capture.Entry) (names []string) {
 	for _, e := range entries {
 		for _, c := range e.Columns {
 			names = append(names, fullName(e.ID, c.Name))
 		}
-		for _, c := range traced[e.ID].Columns {
-			if c.excluded() {
-				followed = append(followed, c.ExcludedAs)
-			}
-		}
 	}
+	return names
+}
+
+// reviewExclusions finds the entries of column.exclude.list that have never matched a column. It runs before entries are applied.
+func (r *session) reviewExclusions(entries []capture.Entry) {
+	stored := map[capture.TableID]ancestry{}
+	for id, t := range r.tables {
+		stored[id] = t.ancestry
+	}
+	r.head.Matched = matchedExclusions(r.Options, entries, stored, r.head.Matched)
+	r.unmatched = unmatchedExclusions(r.Options, entries, r.head.Matched)
+}
+
+// unmatchedExclusions returns a message for each entry of column.exclude.list that is not among the matched ones.
+func unmatchedExclusions(o *capture.Options, entries []capture.Entry, matched []string) map[string]string {
 	texts := map[string]string{}
-	for _, p := range o.Columns.Exclude {
-		if slices.ContainsFunc(names, p.MatchString) || slices.ContainsFunc(followed, p.MatchString) {
-			continue
-		}
-		expr := capture.Expression(p)
+	for _, expr := range without(expressions(o.Columns.Exclude), matched) {
 		texts[expr] = fmt.Sprintf("%s in column.exclude.list matches no column of the selected tables%s. Write the column's present name as "+
-			"SCHEMA.TABLE.COLUMN", expr, suggest(strings.NewReplacer(`.*\.`, "", `\`, "").Replace(expr), names))
+			"SCHEMA.TABLE.COLUMN", expr, suggest(strings.NewReplacer(`.*\.`, "", `\`, "").Replace(expr), fullNames(entries)))
 	}
 	return texts
 }

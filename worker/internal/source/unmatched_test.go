@@ -36,3 +36,21 @@ func TestCheckReportsMasksThatMatchNothing(t *testing.T) {
 		})
 	})
 }
+
+func TestExclusionThatHasMatchedIsNoMistake(t *testing.T) {
+	simulateCase(t, "the table is gone", func(r *rig) {
+		r.db.create("b", true, 1)
+		r.db.renameBig("b", "note")
+		r.runWithoutBig("postgresql")
+		r.db.drop("a")
+		r.awaitState("a", "gone")
+		r.expect("the notices", len(r.notices.Keys(kindUnmatched)), 0)
+		r.db.create("a", true, 1)
+		r.db.renameBig("a", "note")
+		r.settle()
+		r.killAndStart()
+		r.settle()
+		r.expect("the notices after a restart", len(r.notices.Keys(kindUnmatched)), 0)
+		r.expect("the findings", len(Check(r.ctx(), r.config())), 0)
+	})
+}

@@ -1,0 +1,20 @@
+package mirror
+
+import (
+	"slices"
+	"testing"
+
+	"sluice.io/sluice/internal/capture"
+)
+
+func TestARestartWarnsOnlyAboutNewExclusions(t *testing.T) {
+	d := &Database{storedSource: map[string]string{"column.exclude.list": "public.users.pw, public.staff.ssn"}}
+	found := []capture.Finding{
+		{Warning: true, Text: "public.staff.ssn in column.exclude.list matches no column of the selected tables"},
+		{Warning: true, Text: "public.staff.sn in column.exclude.list matches no column of the selected tables"},
+		{Warning: true, Text: "max_slot_wal_keep_size sets no limit"},
+	}
+	if got := d.WithoutKeptExclusions(slices.Clone(found)); !slices.Equal(got, found[1:]) {
+		t.Errorf("got %v", got)
+	}
+}
