@@ -215,7 +215,8 @@ func TestOnlyAFieldOfTheSameRegisteredTypeIsARename(t *testing.T) {
 					x.merge(changes...)
 				}
 				x.rest()
-				if got := x.board.Keys("column-renamed") != nil; got != renamed {
+				needsAdvice := renamed && language == registry.Avro // a Protobuf field is followed by its number
+				if got := x.board.Keys("column-renamed") != nil; got != needsAdvice {
 					t.Error(x.board.All())
 				}
 			})

@@ -77,7 +77,8 @@ func TestTableExamplesRun(t *testing.T) {
 		br.Topic(topic, 1)
 		for i, id := range []int{7, 38} {
 			br.Put(broker.Rec(topic, 0, fmt.Sprintf(`{"id":%d}`, id), fmt.Sprintf(
-				`{"after":{"id":%d,"tenant":1,"status":"PAID","total":120,"price":2.5,"mail":%q},"op":"c","source":{"connector":"postgresql",`+
+				`{"after":{"id":%d,"tenant":1,"status":"PAID","total":120,"price":2.5,"mail":%q,"password":"hush"},"op":"c",`+
+					`"source":{"connector":"postgresql",`+
 					`"name":"shop","db":"shop","schema":"public","table":%q,"ts_ms":1,"lsn":%d}}`, id, "m@"+table, table, i+1)))
 		}
 	}

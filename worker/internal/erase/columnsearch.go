@@ -378,7 +378,7 @@ func (x *columnSearch) inOtherTables(ctx context.Context) error {
 			x.miss("%s and %s, %s: if so, run `%s`", other.bronze.Path(), t.Path(), other.relation(), columnCommand(t, x.receipt.Column))
 		}
 		if len(other.silver) == 0 {
-			x.miss("%s, %s: delete its directory", other.bronze.Path(), other.relation())
+			x.miss("%s, %s: delete it with `sluice table drop`", other.bronze.Path(), other.relation())
 		}
 	}
 	return nil
