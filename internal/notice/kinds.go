@@ -229,7 +229,7 @@ var kinds = []Kind{
 		"The table is rebuilt with a type that can store the value."},
 	{"values-readable", Rows,
 		"Rows were written before a column was masked or excluded, or an erased column may have been renamed.",
-		"The column is erased, or the property is reverted. For a sink's property, a rebuild is enough."},
+		"The column is erased, or the property is reverted. For a sink's property, a rebuild and a vacuum suffice."},
 	{"versions-expired", Information,
 		"Sluice has deleted old versions, because the disk was nearly full.",
 		"`versions.max` is set."},
