@@ -70,3 +70,38 @@ func TestNewOwnersResumeFromProgress(t *testing.T) {
 		t.Errorf("%d rows", n)
 	}
 }
+
+// A late start is stored before any record arrives, so the next owner does not choose another.
+func TestQuietPartitionsKeepTheirLateStart(t *testing.T) {
+	for _, reset := range []string{"latest", "by_duration:PT0S"} {
+		t.Run(reset, func(t *testing.T) {
+			w := newWorld(t, mem.New("lake"))
+			w.b.Topic(topic, 2)
+			task := partitionTask(0, 0, 1)
+			owner := func(epoch uint64) {
+				w.start()
+				w.c.set(func() {
+					w.c.conns = []ownership.Connector{connector("c", "consumer.override.auto.offset.reset", reset)}
+					w.c.mine = own(epoch, task)
+				})
+			}
+			w.produce(0, 0, 10)
+			owner(5)
+			until(t, "the start is stored", func() bool { return w.progress(0) == 10 })
+			w.end()
+			table, err := delta.Open(t.Context(), w.lake, "bronze/"+topic)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if s := table.Cached(); s.Version != 1 || len(bronze.Offsets(s, "c", topic)) != 2 {
+				t.Errorf("version %d has the offsets %v, want both in version 1", s.Version, bronze.Offsets(s, "c", topic))
+			}
+
+			w.produce(0, 10, 2) // nobody reads
+			w.produce(1, 20, 3)
+			owner(6)
+			until(t, "what came meanwhile", func() bool { return w.rows() == 5 })
+			w.end()
+		})
+	}
+}

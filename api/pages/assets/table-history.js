@@ -25,6 +25,7 @@ const sentences = {
   "SET TBLPROPERTIES": () => "Properties of the table were changed",
   "NEW EPOCH": () => "A new epoch began: later changes win over all existing rows",
   "SKIP OFFSETS": () => "Records were skipped on request, and are not in the table",
+  "STORE START OFFSETS": () => "The offsets at which reading begins were stored",
   "RECORD GAP": () => "Records were found to be missing",
   "REQUEST SNAPSHOT": () => "The source was asked for a snapshot, since records are missing",
   "COVER GAP": () => "A complete snapshot has made up for missing records",

@@ -1,6 +1,7 @@
 package partitiontask
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -18,7 +19,7 @@ import (
 )
 
 // begin starts a partition of which the table has no progress, and returns its first offset in bronze. If records before that are
-// missing, it stores that offset with the gap, and returns bronze.ErrReseek.
+// missing, it stores that offset with the gap, and returns bronze.ErrReseek. It does the same, without a gap, for a late start.
 func (p *pump) begin(ctx context.Context, part *bronze.Partition) (int64, error) {
 	from, err := p.client.Begin(ctx, p.topic.Name, p.id)
 	if err != nil {
@@ -27,6 +28,10 @@ func (p *pump) begin(ctx context.Context, part *bronze.Partition) (int64, error)
 	start, err := p.judgeStart(ctx, from)
 	if err != nil {
 		return 0, err
+	}
+	if start == complete && p.client.BeginsLate() {
+		err := p.g.Appender.StoreStarts(ctx, []int32{p.id}, func(int32) (int64, error) { return from, nil })
+		return 0, cmp.Or(err, bronze.ErrReseek)
 	}
 	from += part.Base()
 	if start == afterGap {

@@ -2,6 +2,7 @@ package partitiontask
 
 import (
 	"context"
+	"sync"
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/kafka"
@@ -21,7 +22,13 @@ func runPumps(u *sinktask.TaskRun, cfg *config.Sink, g *sinktask.AppenderGroup, 
 		for _, id := range u.Task.Partitions {
 			p := &pump{u: u, cfg: cfg, g: g, client: client, topic: topic, id: id, pumpProgress: pumpProgress{committed: unseen}}
 			pumps = append(pumps, p)
-			work.Go(func() error { return p.run(ctx) })
+		}
+		startsStored := sync.OnceFunc(func() { storeLateStarts(ctx, pumps) })
+		for _, p := range pumps {
+			work.Go(func() error {
+				startsStored()
+				return p.run(ctx)
+			})
 		}
 		watch(u, g, pumps)
 		if pipe.For(client, topic) == nil {
