@@ -112,7 +112,7 @@ func (e *evaluation) stageProps() map[string]string {
 		}
 	}
 	for _, k := range []string{"silver.columns.mask", "silver.columns.mask.salt", "silver.columns.computed", "silver.filter", "silver.keys",
-		"predicates", "transforms"} {
+		"predicates", "transforms", "cdc.format", AppendMetadataKey} {
 		if v := e.get(k); !v.null {
 			out[k] = v.text
 		}

@@ -15,6 +15,7 @@ const classPrefix = "org.apache.kafka.connect.transforms."
 // Chain is a compiled list of transforms, together with the keys of silver that edit changes. The package comment has their order.
 type Chain struct {
 	tables   func(*connectors.Change)
+	wrapped  []editor // hide the members of wrapped events
 	steps    []step
 	columns  []func(*connectors.Change) error // renames, lifted members and types
 	periods  editor
@@ -96,7 +97,7 @@ func New(config map[string]string) (*Chain, error) {
 	}
 	c := &Chain{}
 	for _, add := range []func(map[string]string) error{c.addTableRenames, c.addRenames, c.addLifts, c.addTypes, c.addPeriods,
-		c.addHiddenMembers} {
+		c.addHiddenMembers, c.addWrapped} {
 		if err := add(config); err != nil {
 			fail("", err)
 		}
@@ -182,7 +183,7 @@ func (c *Chain) add(alias string, s settings, predicates map[string]predicate) e
 // Empty reports whether the chain changes nothing.
 func (c *Chain) Empty() bool {
 	return c == nil || len(c.steps) == 0 && c.computed == nil && c.filter == nil && c.mask == nil && c.keep == nil &&
-		c.tables == nil && c.columns == nil && c.periods == nil && c.typeMap == nil && c.members == nil
+		c.tables == nil && c.columns == nil && c.periods == nil && c.typeMap == nil && c.members == nil && c.wrapped == nil
 }
 
 // NeedsBefore reports whether silver.filter uses before images, which decoders otherwise leave out if a merge needs
@@ -205,6 +206,11 @@ func (c *Chain) Apply(change *connectors.Change) (keep bool, err error) {
 	}
 	if c.tables != nil {
 		c.tables(change)
+	}
+	for _, hide := range c.wrapped {
+		if err := editImages(change, hide); err != nil {
+			return false, refused("silver.columns", err)
+		}
 	}
 	for i := range c.steps {
 		s := &c.steps[i]

@@ -55,6 +55,8 @@ type memberEditor struct {
 	keys       []string     // silver.keys
 	hash       *hasher      // for masking
 	types      []ColumnType // for retyping, by path
+	// unwraps means that the paths begin within the first column (wrapped.go). They then include the names without dots.
+	unwraps bool
 
 	plans  plans[memberPlan]
 	shapes variants
@@ -283,6 +285,9 @@ func (e *memberEditor) appendValue(dst []byte, value string, selectors []selecto
 
 // selectorsOf returns the selectors of the members within column i, and the path of which the column is a flattened part, or noSelector.
 func (e *memberEditor) selectorsOf(s *connectors.Shape, i int) (whole int, inner []selector) {
+	if e.unwraps {
+		return noSelector, e.wrappedSelectors(i)
+	}
 	whole = noSelector
 	name, declared := s.Names[i], s.Declared[s.Names[i]]
 	for k, path := range e.paths {

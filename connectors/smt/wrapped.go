@@ -1,0 +1,77 @@
+package smt
+
+import (
+	"slices"
+	"strings"
+
+	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/internal/derived"
+)
+
+// With cdc.format=append, a record that is not an object is stored in one column. It may still wrap events: as an array, on several lines,
+// or as JSON in a string. Masks and exclusions name the members of events, so they also apply within that column.
+
+const wrapperColumn = "value"
+
+// addWrapped compiles the masks and exclusions for wrapped events. They run first, since later steps may rename or copy the column.
+func (c *Chain) addWrapped(config map[string]string) error {
+	if strings.TrimSpace(config["cdc.format"]) != "append" {
+		return nil
+	}
+	renames, _ := parseRenames(config, RenamesKey) // addRenames reports the error
+	columns := 1 + len(list(config["format.append.metadata"]))
+	for _, e := range []*memberEditor{newMemberEditor(excluding, list(config[excludeKey])), newMemberEditor(masking, list(config[maskKey]))} {
+		if len(e.names) == 0 {
+			continue
+		}
+		e.paths = unflattened(withFormerNames(e.names, renames), derived.Delimiters(config))
+		e.found = make([]byte, len(e.paths))
+		e.hash = &hasher{salt: config[saltKey]}
+		e.unwraps = true
+		c.wrapped = append(c.wrapped, func(change *connectors.Change, r connectors.Row) (connectors.Row, error) {
+			if len(r.Shape.Names) != columns || r.Shape.Names[0] != wrapperColumn {
+				return r, nil
+			}
+			return e.edit(change, r)
+		})
+	}
+	return nil
+}
+
+// withFormerNames returns some names or paths, and what they were before the renames.
+func withFormerNames(names []string, renames []rename) []string {
+	names = slices.Clone(names)
+	for _, r := range slices.Backward(renames) {
+		from := r.from[strings.LastIndexByte(r.from, '/')+1:] // without its table
+		for _, name := range names {
+			if strings.EqualFold(name, r.to) || hasParent([]string{r.to}, name) {
+				names = append(names, from+name[min(len(r.to), len(name)):])
+			}
+		}
+	}
+	return names
+}
+
+// unflattened returns some names, and the paths from which flattening may have made them.
+func unflattened(names, delimiters []string) []string {
+	paths := slices.Clone(names)
+	for _, name := range names {
+		for _, delimiter := range delimiters {
+			if delimiter != "" && delimiter != "." && strings.Contains(name, delimiter) {
+				paths = append(paths, strings.ReplaceAll(name, delimiter, "."))
+			}
+		}
+	}
+	return paths
+}
+
+// wrappedSelectors returns the selectors for column i of a row that wraps events. The columns after the first are metadata.
+func (e *memberEditor) wrappedSelectors(i int) (selectors []selector) {
+	if i > 0 {
+		return nil
+	}
+	for k, path := range e.paths {
+		selectors = append(selectors, selector{k, path})
+	}
+	return selectors
+}
