@@ -7,7 +7,6 @@ import (
 	"sync"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/internal/derived"
 	"sluice.io/sluice/internal/recordkey"
 )
@@ -123,7 +122,7 @@ func (a *Auto) other(dst []connectors.Change, rec *connectors.Record, err error)
 func (a *Auto) withCommands(advice, topic string) string {
 	advice = strings.TrimSuffix(advice, ".")
 	if strings.Contains(advice, "cdc.format=append") {
-		advice += ". To append this topic: " + a.opts.SetCommand(topic, "cdc.format", config.AppendFormat)
+		advice += ". To append this topic: " + a.opts.appendCommand(topic)
 	}
 	return advice + ". To set the key for this topic: " + a.opts.SetCommand(topic, "silver.keys", "COLUMNS")
 }

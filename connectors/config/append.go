@@ -1,6 +1,7 @@
 package config
 
 import (
+	"maps"
 	"slices"
 	"strings"
 
@@ -105,9 +106,20 @@ func (e *evaluation) appendRules() {
 	}
 	for _, key := range []string{AppendMetadataKey, AppendSplitKey, RetentionKey, RetentionColumnKey} {
 		if e.isSet(key) {
-			e.fail(key, "it applies only to events that are appended: set cdc.format=append, or remove this property")
+			e.fail(key, "it applies only to events that are appended: "+e.appendAdvice(key))
 		}
 	}
+}
+
+// appendAdvice returns the fix for a property of AppendFormat that is set for a connector with another format.
+func (e *evaluation) appendAdvice(key string) string {
+	for _, name := range slices.Sorted(maps.Keys(e.props)) {
+		topic, overridden, _ := SplitOverride(name)
+		if value := e.props[name]; overridden == "cdc.format" && value != nil && strings.TrimSpace(*value) == AppendFormat {
+			return "set it for the topic that is appended, as " + OverrideKey(topic, key)
+		}
+	}
+	return "set cdc.format=append, or remove this property"
 }
 
 // changeSettings are the properties for rows that change, with the reasons why appended events have no use for them.

@@ -31,6 +31,7 @@ func TestAppendRefusesSettingsWithoutEffect(t *testing.T) {
 		appends + "silver.retention.column=at":                                                "also set silver.retention.ms",
 		appends + "silver.retention.ms=1 silver.retention.column=at silver.columns.mask=at":   "from which silver.retention.ms counts",
 		appends + "silver.retention.ms=1 silver.partition.by=day(a) silver.columns.exclude=a": "from which silver.retention.ms counts",
+		"topic.override.t.cdc.format=append format.append.split=array":                        "as topic.override.t.format.append.split",
 		"silver.retention.ms=1000":                                                            "set cdc.format=append",
 		"format.append.split=lines":                                                           "set cdc.format=append",
 	} {
