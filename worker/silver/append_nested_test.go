@@ -97,3 +97,14 @@ func TestAppendedProtobufEvents(t *testing.T) {
 	x.merge(x.binary("1200")...)
 	x.want(`{"what_0":{"came":null,"left":{"_present":true}}}`)
 }
+
+func TestArrayWithoutTheKeyAdvisesTheSplit(t *testing.T) {
+	t.Parallel()
+	for _, key := range []string{"id", "user.id"} {
+		x := newSink(t, appendFormat, "silver.keys="+key)
+		x.merge(x.values(`{"id":1,"user":{"id":1}}`, `[{"id":2,"user":{"id":2}}]`)...)
+		if len(x.letters) != 1 || !strings.HasSuffix(x.letters[0].Reason, "format.append.split=array") {
+			t.Errorf("silver.keys=%s: the dead letters are %+v", key, x.letters)
+		}
+	}
+}

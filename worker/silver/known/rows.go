@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/internal/near"
@@ -62,6 +63,11 @@ func (m *Rows) ConfiguredKeys() []string {
 
 // missingKeyColumn returns the message for an event that lacks a column of silver.keys.
 func (m *Rows) missingKeyColumn(key connectors.Row, column string) string {
+	mayBeArray := len(key.Shape.Names) > 0 && key.Shape.Names[0] == "value" // the column of an event that is not an object
+	if m.Config.Appends() && mayBeArray && !m.Config.SplitsRecords() {
+		return fmt.Sprintf("the event has (%s) but not %s, a column of silver.keys, so its repeats cannot be recognized. If the record is an "+
+			"array of events, run: %s", strings.Join(key.Shape.Names, ", "), column, m.Rebuild(config.AppendSplitKey, "array"))
+	}
 	if m.Config.Appends() {
 		return fmt.Sprintf("the event has (%s) but not %s, a column of silver.keys, so its repeats cannot be recognized. To keep every event, "+
 			"run: %s", strings.Join(key.Shape.Names, ", "), column, m.Rebuild("silver.keys", ""))
