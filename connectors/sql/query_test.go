@@ -240,6 +240,8 @@ func TestFaultsAreNamed(t *testing.T) {
 		{"SELECT", "ends too early"},
 		{"SELECT id, FROM x", "expected"},
 		{"SELECT totl" + from, `there is no column "totl"; there are: id, customer_id`},
+		{"SELECT status.id" + from, "write status->>'id'"},
+		{`SELECT c.user.geo.city FROM (SELECT '{}' AS "user") c`, "write c.user->'geo'->>'city'"},
 		{"SELECT 1 FROM silver.nothing", "the lake has no table silver/nothing"},
 		{"SELECT 1 FROM silver.\"../x\"", "no table of the lake can have this name"},
 		{"SELECT id, count(*)" + from, "id is neither in GROUP BY nor in an aggregate such as max(id) (at character 8"},

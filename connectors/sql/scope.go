@@ -90,11 +90,36 @@ func (s *tables) find(n *syntax.Name, key *syntax.Literal) (*expr.Expr, error) {
 			return e, err
 		}
 	}
-	hint := ""
+	hint := s.jsonHint(n)
 	if name := n.Parts[0]; len(n.Parts) == 1 && name != strings.ToLower(name) { // more often a value than a column
 		hint = ". A text needs single quotes: '" + name + "'"
 	}
 	return nil, s.p.fail(n.Place(), noColumn+"%q%s%s", n, s.all(), hint)
+}
+
+// jsonHint returns the advice for a name that continues after a column of text, which may hold JSON. For other names it is empty.
+func (s *tables) jsonHint(n *syntax.Name) string {
+	for _, src := range s.sources {
+		end := 1 // of the column's name
+		if len(n.Parts) > 2 && hasName(src.names, n.Parts[0]) {
+			end = 2
+		}
+		_, t, err := rows.FindColumn(src.schema, n.Parts[end-1])
+		if err != nil || t.Kind != schema.String || end == len(n.Parts) {
+			continue
+		}
+		column := strings.Join(n.Parts[:end], ".")
+		path := column
+		for i := end; i < len(n.Parts); i++ {
+			operator := "->"
+			if i == len(n.Parts)-1 {
+				operator = "->>"
+			}
+			path += operator + "'" + strings.ReplaceAll(n.Parts[i], "'", "''") + "'"
+		}
+		return ". " + column + " is text: to read a member of its JSON, write " + path
+	}
+	return ""
 }
 
 // local is find for the tables of this query. It returns nil if they have no such column.
