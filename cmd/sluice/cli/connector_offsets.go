@@ -139,7 +139,11 @@ func (a *app) offsetsSet(client clientFunc) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return a.moveOffsets(cmd, r, "PATCH", args[0], map[string]any{"offsets": entries})
+			if err := a.moveOffsets(cmd, r, "PATCH", args[0], map[string]any{"offsets": entries}); err != nil {
+				return err
+			}
+			warnOfFutureTime(a.Err, targets, time.Now())
+			return nil
 		},
 	}
 	c.Flags().StringVar(&file, "file", "", "JSON file with the offsets, instead of arguments; - for standard input")
@@ -212,6 +216,17 @@ func parseTarget(arg string) (target offsetTarget, ok bool) {
 	next, err := strconv.ParseInt(value, 10, 64)
 	target.offset = map[string]any{"kafka_offset": next}
 	return target, topic != "" && hasPartition && err == nil && next >= 0
+}
+
+// warnOfFutureTime says what a time in the future has done, since it is more often a mistake than a wish to skip everything.
+func warnOfFutureTime(w io.Writer, targets []offsetTarget, now time.Time) {
+	for _, target := range targets {
+		if at, ok := target.offset["timestamp"].(time.Time); ok && at.After(now) {
+			fmt.Fprintf(w, "warning: %s is in the future, so partitions without a later record were moved to their end, and their unread "+
+				"records are skipped. To read those, set an earlier time.\n", at.Format(time.RFC3339))
+			return
+		}
+	}
 }
 
 func parseOffsetTime(text string) (time.Time, bool) {

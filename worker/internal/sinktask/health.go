@@ -131,7 +131,11 @@ func (h *health) most() reason {
 
 // hint says where to find the reason, which itself may quote a record and so must not be in a status.
 func (r reason) hint(connector string) string {
-	return "the error class is " + r.class + ", and `" + notice.Command("sluice", "connector", "letters", connector) + "` shows the reasons"
+	cause := "the error class is " + r.class
+	if r.class == connectors.ClassUnknown { // its name would read as if the cause were unknown
+		cause = "their format or operation is not recognized"
+	}
+	return cause + ", and `" + notice.Command("sluice", "connector", "letters", connector) + "` shows the reasons"
 }
 
 // assess returns the text for the status of a task, judged by its counters. The text is empty if most of the newest

@@ -49,3 +49,9 @@ func TestHealth(t *testing.T) {
 		t.Errorf("%d letters, %s", h.letters, h.most().example)
 	}
 }
+
+func TestHintDoesNotCallTheCauseUnknown(t *testing.T) {
+	if hint := (reason{class: connectors.ClassUnknown}).hint("c"); !strings.HasPrefix(hint, "their format or operation is not recognized") {
+		t.Errorf("the hint is %q", hint)
+	}
+}
