@@ -45,6 +45,7 @@ func (sc *scope) dropUnrelated(ctx context.Context, node Node, own *delta.Table)
 				"rename, erase the rows there, too", t.Path(), own.Path()))
 		}
 	}
+	sc.siblings = slices.DeleteFunc(sc.silver, func(t *delta.Table) bool { return slices.Contains(related, t) })
 	sc.silver = related
 	return nil
 }

@@ -24,6 +24,8 @@ type scope struct {
 	letters *delta.Table // nil if there is none
 	silver  []*delta.Table
 	gold    []*delta.Table // each after its sources
+	// siblings are the silver tables that are left out because they have other events of the topics.
+	siblings []*delta.Table
 	// otherNames are the tables that may have the same rows, because the source table was renamed.
 	otherNames []otherName
 	// lookalikes are the tables for which only their rows can show that.

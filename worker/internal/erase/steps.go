@@ -134,6 +134,7 @@ func (j *job) describe(sc *scope) {
 		if f.Moved > 0 {
 			j.cannotReach("the later events of %d rows whose key was changed, which still contain the old key: erase the newest key, too", f.Moved)
 		}
+		j.describeSiblings(sc, f)
 		j.describeSources(sc, f)
 	}
 	j.cannotReach("backups, copies and other lakes, and deleted objects in a bucket with versioning")
