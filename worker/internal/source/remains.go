@@ -52,6 +52,20 @@ func (r *session) excludedNames(t *table) []string {
 	return distinct(names)
 }
 
+// reusedNames returns the names that have passed from one column to another, as in a swap. Under such a name, the lake has the values of
+// the other column.
+func (t *table) reusedNames() (names []string) {
+	present := t.names()
+	for _, c := range t.Columns {
+		for _, former := range c.Former {
+			if former != c.Name && slices.Contains(present, former) {
+				names = append(names, former)
+			}
+		}
+	}
+	return names
+}
+
 func remainsKey(sink *config.Sink, t *table, name string) notice.Key {
 	return notice.Key{Kind: kindRemains, Table: t.Topic, Subject: name + " in " + sink.Name}
 }
@@ -68,7 +82,7 @@ func (r *session) reportRemains(ctx context.Context) {
 	}
 	excluded, inspected := map[notice.Key]bool{}, 0
 	for _, t := range r.tables {
-		names := r.excludedNames(t)
+		names := without(r.excludedNames(t), t.reusedNames())
 		for _, sink := range r.sinks {
 			if len(names) == 0 || !sink.Reads(t.Topic) {
 				continue
