@@ -95,7 +95,7 @@ func (j *job) searchWhere(ctx context.Context, sc *scope) (*found, error) {
 	}
 	for _, other := range sc.otherNames {
 		if !other.followed {
-			x.miss("%s and its silver tables, which may be this table under another name: if so, repeat the erasure there", other.bronze.Path())
+			x.miss("%s and its silver tables, %s: if so, repeat the erasure there", other.bronze.Path(), other.relation())
 		}
 	}
 	x.found.Selection = &x.selection
