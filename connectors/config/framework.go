@@ -108,10 +108,16 @@ func (r *Registry) framework(p *Plugin, d Defaults) defs {
 		errorsKey("errors.deadletterqueue.context.headers.enable", Boolean, 8, WidthMedium, "Enable Error Context Headers",
 			"Whether to add headers __connect.errors.… that describe the error.", text("false"), nil),
 	}
-	return slices.DeleteFunc(slices.Concat(all, restartKeys(), defs{literalProvidersDefinition()}), func(x Definition) bool {
+	if p.own != nil {
+		all = append(all, ownFrameworkKeys()...)
+	}
+	return slices.DeleteFunc(all, func(x Definition) bool {
 		return p.ReadsDatabase() && (strings.HasPrefix(x.Name, "topics") || strings.HasPrefix(x.Name, "errors.deadletterqueue."))
 	})
 }
+
+// ownFrameworkKeys returns the keys that Sluice's own connectors have in addition to those of Kafka Connect.
+func ownFrameworkKeys() defs { return append(restartKeys(), literalProvidersDefinition()) }
 
 func errorsKey(name string, t Type, order int, w Width, display, doc string, dflt *string, c check) Definition {
 	return Definition{Name: name, Type: t, Group: groupErrors, Order: order, Width: w, Importance: Medium, DisplayName: display, Doc: doc,

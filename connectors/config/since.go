@@ -74,7 +74,7 @@ func (r *Registry) MinVersion(props map[string]string) uint32 {
 		return firstVersion // validation refuses it
 	}
 	version := max(firstVersion, connector.since)
-	keys := slices.Concat(connector.keys(Defaults{}), restartKeys(), defs{literalProvidersDefinition()})
+	keys := slices.Concat(connector.keys(Defaults{}), ownFrameworkKeys())
 	for name, value := range props {
 		key := PlainKey(name)
 		if key != name {
