@@ -59,7 +59,10 @@ func TestACopyAddsNoVersionToAnUnchangedRow(t *testing.T) {
 
 func TestACopyLeavesNoExcludedValueInTheCurrentVersion(t *testing.T) {
 	t.Parallel()
-	for excluded, stays := range map[string]bool{`["n"]`: false, `["m","n"]`: false, `damaged`: false, `["other"]`: true} {
+	for excluded, want := range map[string]struct {
+		stays    bool
+		versions int
+	}{`["n"]`: {false, 1}, `["m","n"]`: {false, 1}, `damaged`: {false, 2}, `["other"]`: {true, 1}} {
 		s := newCutter(t, "postgresql", false)
 		s.ts += 1000
 		s.change(0, false)
@@ -74,7 +77,7 @@ func TestACopyLeavesNoExcludedValueInTheCurrentVersion(t *testing.T) {
 			}
 			rows := canonicalRows(t, x.b, "silver/t")
 			current := slices.IndexFunc(rows, func(row string) bool { return strings.Contains(row, `"__END_AT":null`) })
-			if current < 0 || strings.Contains(rows[current], `"n":1`) != stays || !strings.Contains(strings.Join(rows, ""), `"n":1`) {
+			if current < 0 || strings.Contains(rows[current], `"n":1`) != want.stays || len(rows) != want.versions {
 				t.Errorf("%s is excluded, in batches of %d: got %q", excluded, size, rows)
 			}
 		}

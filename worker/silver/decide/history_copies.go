@@ -16,10 +16,13 @@ import (
 // One of Sluice's sources copies a whole table after a migration. A copied row that has not changed is joined with the version before it,
 // as under silver.history.columns. So the version keeps its start and gets the stamp of the copy, whose end then spares it.
 
-// copiedRow is a row of a copy in this merge, with the result of droppedColumns.
+// copiedRow is a row of a copy in this merge, with the columns of the table that it lacks. Lacking them is no change.
 type copiedRow struct {
-	stamp   fold.Stamp
+	stamp fold.Stamp
+	// dropped are the columns that the source did not have. The version keeps their values.
 	dropped []int
+	// excluded are those that the source has left out on purpose. The version loses their values.
+	excluded []int
 }
 
 // isCopied reports whether a row is from a copy that one of Sluice's sources has made.
@@ -27,35 +30,44 @@ func isCopied(m *fold.Image) bool {
 	return gather.LetterOp(m.Meta.Op) == connectors.Read && m.Stamp.CommitOrdered()
 }
 
-// droppedColumns returns the columns of the table that the source did not have when it copied a row. Those that it has excluded are not
-// among them, since their values must not stay in the current version.
-func (w *Work) droppedColumns(c *connectors.Change) (columns []int) {
+// copiedRowOf returns the copiedRow of a change with a stamp.
+func (w *Work) copiedRowOf(c *connectors.Change, stamp fold.Stamp) copiedRow {
 	cols, cfg := w.Table.Columns, w.Table.Config
+	var lacking []int
 	for i, src := range cols.Plan(c.After).Src {
 		if src < 0 && src != evolve.LeftOut {
-			columns = append(columns, i)
+			lacking = append(lacking, i)
 		}
 	}
 	header, excludes := c.Record.Header(hiding.HeaderExcluded)
-	if len(columns) == 0 || !excludes {
-		return columns
+	if len(lacking) == 0 || !excludes {
+		return copiedRow{stamp: stamp, dropped: lacking}
 	}
-	var excluded []string
+	row := copiedRow{stamp: stamp}
+	var names []string
 	mayRename := len(cfg.Transforms) > 0 || cfg.SilverMongoFlatten || cfg.Raw[config.ColumnRenamesKey] != ""
-	if mayRename || json.Unmarshal(header, &excluded) != nil { // any of the columns may be an excluded one
-		return nil
+	if mayRename || json.Unmarshal(header, &names) != nil {
+		return row // Any of the columns may be of either kind, so their values stay in a version that has ended.
 	}
-	return slices.DeleteFunc(columns, func(i int) bool { return cols.Calls(excluded, cols.Source[i].Source, nil) })
-}
-
-// dropped returns the columns of the table that the source did not have when it copied a row at a stamp.
-func (g *historyKey) dropped(at fold.Stamp) (columns []int) {
-	for _, c := range g.copied {
-		if c.stamp == at {
-			columns = append(columns, c.dropped...)
+	for _, i := range lacking {
+		if cols.Calls(names, cols.Source[i].Source, nil) {
+			row.excluded = append(row.excluded, i)
+		} else {
+			row.dropped = append(row.dropped, i)
 		}
 	}
-	return columns
+	return row
+}
+
+// copiedAt returns the row that was copied at a stamp. It lacks no columns if that was in an earlier merge.
+func (g *historyKey) copiedAt(stamp fold.Stamp) (row copiedRow) {
+	for _, c := range g.copied {
+		if c.stamp == stamp {
+			row.dropped = append(row.dropped, c.dropped...)
+			row.excluded = append(row.excluded, c.excluded...)
+		}
+	}
+	return row
 }
 
 // sameValue reports whether column i of a equals column k of b, even if the type was widened in between.
@@ -84,11 +96,11 @@ func (g *historyKey) joinCopy(old, next *fold.Image) bool {
 	if !isCopied(next) {
 		return false
 	}
-	dropped := g.dropped(next.Stamp)
-	if !unchanged(old, next, dropped) {
+	row := g.copiedAt(next.Stamp)
+	if !unchanged(old, next, slices.Concat(row.dropped, row.excluded)) {
 		return false
 	}
-	for _, i := range dropped {
+	for _, i := range row.dropped {
 		next.Vals[i] = old.At(i)
 		if raw, rescued := old.Rescue[i]; rescued {
 			next.SetRescue(i, raw)
