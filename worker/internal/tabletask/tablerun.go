@@ -172,7 +172,7 @@ func (t *tableRun) mergeError(err error) error {
 // starts from what is there.
 func beginsAgain(err error) bool {
 	return errors.Is(err, silver.ErrFenced) || errors.Is(err, silver.ErrReplaced) || errors.Is(err, delta.ErrReplaced) ||
-		errors.Is(err, errRestart)
+		errors.Is(err, errRestart) || errors.Is(err, commit.ErrLost)
 }
 
 // follow takes steps until ctx ends or the run is halted. It repeats those that fail for a reason that may pass.
