@@ -243,7 +243,7 @@ func (t *table) lostMasks(sink *config.Sink, f formerName) (settings []string) {
 	switch {
 	case needsList:
 		key, list := hiding.LeaveOut(was, lost)
-		set(key, list...)
+		set(key, t.withoutDropped(list)...)
 	case len(lost) == 0:
 	case len(now.SilverColumnsInclude) > 0:
 		key, list := hiding.LeaveOut(now, lost)
@@ -252,6 +252,19 @@ func (t *table) lostMasks(sink *config.Sink, f formerName) (settings []string) {
 		set(hiding.ExcludeKey, slices.Concat(t.stillNeeded(now.SilverColumnsExclude, f), lost)...)
 	}
 	return settings
+}
+
+// withoutDropped removes the names that the table does not have from an include list, since the sink would report them as mistakes. It
+// never empties the list, which would include all columns.
+func (t *table) withoutDropped(included []string) []string {
+	kept := slices.DeleteFunc(slices.Clone(included), func(name string) bool {
+		isPath := strings.ContainsAny(name, "./")
+		return !isPath && !t.mayHave(name)
+	})
+	if len(kept) == 0 {
+		return included
+	}
+	return kept
 }
 
 // lostIncludeList reports whether a sink would show columns that its include list for a former name omits. A list that an operator has

@@ -95,6 +95,15 @@ func TestEveryWayOfHidingOutlastsNewNames(t *testing.T) {
 	}
 }
 
+func TestTheIncludeListForANewNameLacksDroppedColumns(t *testing.T) {
+	simulate(t, 1, setup{kinds: []kind{masked}, hiding: hiding{email: byInclude}}, func(w *world) {
+		w.settle()
+		for name := range strings.SplitSeq("drop a column, settle, rename the table", ", ") {
+			w.take(name, masked)
+		}
+	})
+}
+
 func TestAKeylessTableIsNotOKWhileItsRowsAreDoubled(t *testing.T) {
 	s := setup{kinds: []kind{keyless}, rowTime: time.Second, variablePath: true, withoutFollow: true}
 	simulate(t, 1, s, func(w *world) {
