@@ -172,7 +172,7 @@ func (a *adoption) checkUnchanged(ctx context.Context) error {
 // create gives the cluster the connectors and dashboards that it does not have yet.
 func (a *adoption) create(ctx context.Context) error {
 	a.n.restoring.begin()
-	for _, c := range a.connectors {
+	for _, c := range a.n.sourcesLast(a.connectors) {
 		if _, err := a.n.coord.Create(ctx, c.Name, c.Config, c.Target); err != nil && !errors.Is(err, ownership.ErrExists) {
 			return fmt.Errorf("create the connector %s: %w", c.Name, err)
 		}

@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"sluice.io/sluice/api"
 	"sluice.io/sluice/cmd/sluice/internal/clusterstate"
 	"sluice.io/sluice/cmd/sluice/internal/mirrorstate"
+	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/ownership"
 )
@@ -29,8 +31,11 @@ func (n *Node) restoreFromLake(ctx context.Context, cluster string) (api.Restore
 	}
 	n.restoring.begin()
 	var refusals []string
+	var connectors []ownership.Connector
 	for _, saved := range record.Connectors {
-		c := saved.Restored(nil)
+		connectors = append(connectors, saved.Restored(nil))
+	}
+	for _, c := range n.sourcesLast(connectors) {
 		switch err := n.recreate(ctx, c); {
 		case errors.Is(err, ownership.ErrExists):
 			done.Remarks = append(done.Remarks, c.Name+" already exists, and has not been changed.")
@@ -50,6 +55,7 @@ func (n *Node) restoreFromLake(ctx context.Context, cluster string) (api.Restore
 			}
 		}
 	}
+	slices.Sort(done.Connectors)
 	if len(refusals) > 0 {
 		return api.Restored{}, ownership.Errorf(ownership.ErrInvalid, "%s\nEverything else is restored. Start the nodes with the settings and "+
 			"environment variables of the earlier cluster, and run the command again", strings.Join(append(refusals, done.Remarks...), "\n"))
@@ -64,6 +70,20 @@ func (n *Node) recreate(ctx context.Context, c ownership.Connector) error {
 	}
 	_, err := n.coord.Create(ctx, c.Name, c.Config, c.Target)
 	return err
+}
+
+// sourcesLast returns connectors in the order in which they may be created. A source holds back a renamed table only for the sinks that
+// exist, so it must not start before them.
+func (n *Node) sourcesLast(connectors []ownership.Connector) []ownership.Connector {
+	var sources, others []ownership.Connector
+	for _, c := range connectors {
+		if config.IsSource(c.Config, n.connectors.Defaults) {
+			sources = append(sources, c)
+		} else {
+			others = append(others, c)
+		}
+	}
+	return append(others, sources...)
 }
 
 func (n *Node) lostRecord(ctx context.Context, cluster string) (clusterstate.Record, error) {

@@ -1,0 +1,19 @@
+package node
+
+import (
+	"testing"
+
+	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/worker"
+)
+
+func TestASourceIsRestoredAfterTheSinksThatItProtects(t *testing.T) {
+	n := &Node{connectors: &worker.Connectors{}}
+	ordered := n.sourcesLast([]ownership.Connector{
+		{Name: "shop", Config: map[string]string{"connector.class": "PostgresSource"}},
+		{Name: "shop-lake", Config: map[string]string{"connector.class": "LakehouseSink"}},
+	})
+	if ordered[0].Name != "shop-lake" || ordered[1].Name != "shop" {
+		t.Errorf("the order is %v", ordered)
+	}
+}
