@@ -200,6 +200,7 @@ func (w *world) forgetArguments(k kind) {
 
 // migrateWhileDown takes two steps that the source sees only together.
 func (w *world) migrateWhileDown(k kind) {
+	w.awaitTable(k, w.db.all()[0]) // A source that has stored nothing yet cannot know a column's former name.
 	w.stop()
 	for range 2 {
 		pick(w.rand, renameColumn("email"), renameColumn("ssn"), (*world).detachPartition, (*world).moveHiddenTable)(w, k)
