@@ -85,6 +85,11 @@ func (w *world) followAdvice() {
 			if !slices.Contains([]string{"source-table-skipped", "rebuild-needed", "values-readable"}, n.Kind) {
 				continue
 			}
+			if column, _, _ := strings.Cut(n.Subject, " "); connector == sourceName && n.Kind == "values-readable" && w.unlisted(column) {
+				route := "/sluice/v1/connectors/" + sourceName + "/notices/" + n.Kind + "/dismiss?subject=" + url.QueryEscape(n.Subject)
+				w.note("the operator keeps the earlier values of %s: %v", column, w.try("POST", route, nil, nil))
+				continue
+			}
 			if !mayWait(n.Table) {
 				w.fatal("%s has nothing to hide, but waits: %s", n.Table, n.Text)
 			}
@@ -121,6 +126,9 @@ func (w *world) isFormerTopic(topic string) bool {
 }
 
 var unlistAdvice = regexp.MustCompile(`its column (\w+) may be .* remove it from column.include.list`)
+
+// unlisted reports whether a column is the one for e-mail addresses, which the source stores until an operator takes it off the list.
+func (w *world) unlisted(column string) bool { return stem(column) == "email" && len(w.advised) > 0 }
 
 // unlist replaces the source's include list with the names that it matches, except for one column.
 func (w *world) unlist(name string) {
