@@ -7,7 +7,7 @@ import (
 	"slices"
 )
 
-// Kafka Connect has further providers of secrets, such as Strimzi's ${secrets:…}. Sluice would use such a reference as plain text, so that
+// Kafka Connect has further providers of secrets, such as Strimzi's ${secrets:…}. Sluice would use such a reference as text, so that
 // a salt or a password would be the text in the file. A new value is therefore refused, unless a property says that the text is meant.
 // There is no escape sequence, since any such sequence may already be part of a stored password or salt.
 

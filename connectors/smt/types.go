@@ -102,7 +102,7 @@ func (c *Chain) addTypes(config map[string]string) error {
 	return nil
 }
 
-// retypingMembers returns the editor that gives the members of structs their declared types.
+// retypingMembers returns the editor that converts the members of structs to their declared types.
 func retypingMembers(types []ColumnType, table string) editor {
 	e := newMemberEditor(retyping, typedPaths(types, table))
 	for _, path := range e.paths {

@@ -81,7 +81,7 @@ func (a *applier) putConnector(p *raftv1.PutConnector) Result {
 	return Result{Connector: &out}
 }
 
-// configure gives a connector a different configuration, and restarts its tasks except for the unaffected ones.
+// configure replaces a connector's configuration, and restarts its tasks except for the unaffected ones.
 func (a *applier) configure(old *connector, config map[string]string, unaffected []*raftv1.Task) {
 	old.Config = config
 	old.Version = a.index

@@ -275,7 +275,7 @@ func upgradesLastRelease(r *release) {
 	r.rolledOut(4)
 
 	if r.helm == r.helm3 {
-		// The first attempt fails, because the secret is no longer part of the release.
+		// The first attempt fails, because the secret is not part of the current release.
 		r.run("helm rollback sluice 1 || helm rollback sluice 1")
 	} else {
 		r.run("helm rollback sluice 1 --force-conflicts")

@@ -62,7 +62,7 @@ type column struct {
 	name   string
 	number int
 	text   bool
-	// retyped gives a text column a logical type.
+	// retyped reports whether a text column has a logical type.
 	retyped bool
 	// word begins all values of a hidden column, whatever its name is.
 	word string

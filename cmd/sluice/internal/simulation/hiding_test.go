@@ -86,7 +86,7 @@ func (h hiding) addToSink(props map[string]string) {
 		"predicates": "its", "predicates.its.type": "TopicNameMatches", "predicates.its.pattern": topicPrefix + "masked"})
 }
 
-// prepare gives a new database what the ways of hiding need: the table secret, a partition of the masked table, and a text column after
+// prepare creates what the ways of hiding need in a database: the table secret, a partition of the masked table, and a text column after
 // the hidden ones.
 func (h hiding) prepare(m *model) {
 	if h == (hiding{}) {
