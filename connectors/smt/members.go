@@ -235,7 +235,8 @@ func mayHaveMembers(v connectors.Value) bool {
 		return v.Kind >= schema.Array
 	}
 	hasBrace := strings.Contains(v.Str, "{") || strings.Contains(v.Str, `\u007`) // JSON within JSON may escape it
-	return hasBrace && (v.Kind == schema.String || utf8.ValidString(v.Str))
+	hasName := strings.Contains(v.Str, `":`)                                     // as in JSON with another encoding than UTF-8
+	return hasBrace && (v.Kind == schema.String || utf8.ValidString(v.Str) || hasName)
 }
 
 // appendContainer appends a JSON object or array with its members edited.
