@@ -164,6 +164,9 @@ func withTransforms(props map[string]string) map[string]string {
 		class := strings.TrimSpace(props[prefix+"type"])
 		class = class[strings.LastIndexByte(class, '.')+1:]
 		kind, _, _ := strings.Cut(class, "$")
+		if kind == "Filter" {
+			out["the transform Filter"+predicateOf(props, prefix)] = "the dropped records"
+		}
 		for option, current := range hidingOptions[kind] {
 			key := fmt.Sprintf("the transform %s%s (%s)", class, predicateOf(props, prefix), current)
 			out[key] += "," + props[prefix+option]

@@ -50,3 +50,11 @@ func TestRevealed(t *testing.T) {
 		}
 	}
 }
+
+func TestRemovingAFilterRevealsRecords(t *testing.T) {
+	t.Parallel()
+	old := map[string]string{"transforms": "f", "transforms.f.type": "org.apache.kafka.connect.transforms.Filter"}
+	if removed, kept := revealed(old, nil), revealed(old, old); len(removed) != 1 || len(kept) != 0 {
+		t.Errorf("removing the filter reveals %q, and keeping it reveals %q", removed, kept)
+	}
+}
