@@ -62,7 +62,7 @@ func (s *Syncer) Answer(body []byte) (out []byte, mine bool, err error) {
 func (s *Syncer) report(q request) report {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	r := report{Status: new(s.status), Applied: s.applied}
+	r := report{Status: new(s.currentStatus()), Applied: s.applied}
 	switch {
 	case time.Since(s.readAt) > staleAfter: // its file system may hang
 		r.Problem = "has not read the directory recently"

@@ -108,7 +108,16 @@ func New(o Options) *Syncer {
 func (s *Syncer) Status() ownership.FilesStatus {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.status
+	return s.currentStatus()
+}
+
+// currentStatus returns the last status, unless a read of the directory hangs. The caller holds s.mu.
+func (s *Syncer) currentStatus() ownership.FilesStatus {
+	if s.readAt.IsZero() || time.Since(s.readAt) <= staleAfter+roundTimeout {
+		return s.status
+	}
+	return ownership.FilesStatus{State: ownership.FilesWaiting, NeedsAttention: true,
+		Detail: "node " + s.Cluster.NodeID() + " has not read connectors.dir recently: check the file system of " + s.Dir}
 }
 
 // Run reads and applies the directory until ctx ends.
