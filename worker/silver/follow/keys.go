@@ -1,12 +1,8 @@
 package follow
 
 import (
-	"context"
-	"math"
-
 	"github.com/RoaringBitmap/roaring/v2/roaring64"
 
-	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/worker/silver/fold"
 	"sluice.io/sluice/worker/silver/index"
 	"sluice.io/sluice/worker/silver/record"
@@ -43,17 +39,6 @@ func (k *Keys) reader() *record.KeyReader {
 	return record.NewKeyReader(k.Files.Snap.Schema(), k.Identity)
 }
 
-// describe returns what the index needs to know of a file.
-func describe(ctx context.Context, files *table.Files, a *delta.Add) (f index.File, err error) {
-	f = index.File{Path: a.Path, Size: a.Size}
-	f.Deleted, err = files.Deleted(ctx, a)
-	if err != nil {
-		return f, err
-	}
-	f.Rows, err = files.Records(ctx, a)
-	return f, err
-}
-
 func has(b *roaring64.Bitmap, row int64) bool { return b != nil && b.Contains(uint64(row)) }
 
 func equal(a, b *roaring64.Bitmap) bool {
@@ -61,23 +46,4 @@ func equal(a, b *roaring64.Bitmap) bool {
 		return (a == nil || a.IsEmpty()) && (b == nil || b.IsEmpty())
 	}
 	return a.Equals(b)
-}
-
-// notIn returns a function that reports whether a row is absent from b and must be called with ascending rows. It returns nil
-// if b is empty.
-func notIn(b *roaring64.Bitmap) func(row int64) bool {
-	if b == nil || b.IsEmpty() {
-		return nil
-	}
-	it, next := b.Iterator(), int64(0)
-	return func(row int64) bool {
-		if next <= row {
-			it.AdvanceIfNeeded(uint64(row))
-			next = math.MaxInt64
-			if it.HasNext() {
-				next = int64(it.PeekNext())
-			}
-		}
-		return next != row
-	}
 }

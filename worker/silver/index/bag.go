@@ -53,15 +53,6 @@ func Order(a, b Entry) int {
 	return cmp.Or(a.cmp(b), cmp.Compare(a.File, b.File), cmp.Compare(a.row(), b.row()))
 }
 
-// DiskOrder is the order in which to visit the entries of a spilled index, so that neighbours on disk are read and written together.
-func DiskOrder(a, b Entry) int {
-	// Nearly all comparisons end here, which makes sorting much faster than evaluating the whole order each time.
-	if a.Hash.Lo != b.Hash.Lo {
-		return cmp.Compare(a.Hash.Lo, b.Hash.Lo)
-	}
-	return Order(a, b)
-}
-
 // Kind returns e.File for a tombstone and 0 for a row.
 func Kind(e Entry) uint32 { return kind(e.File) }
 

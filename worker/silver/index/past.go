@@ -1,10 +1,6 @@
 package index
 
-import (
-	"fmt"
-
-	"sluice.io/sluice/worker/silver/fold"
-)
+import "sluice.io/sluice/worker/silver/fold"
 
 // Past indexes the ended versions in a history (silver.scd.type=2); Index holds the current ones. Like Index, it reflects one
 // version of the table and can be rebuilt from it at any time (D8). Each entry takes at most 40 bytes in memory and 30 on disk
@@ -32,14 +28,6 @@ func NewPast(s Spill) *Past {
 	p := &Past{}
 	p.WithSpill(s)
 	return p
-}
-
-// WithSpill configures spilling.
-//
-// Deprecated: The product keeps a large index as runs in the lake (see Lake).
-func (p *Past) WithSpill(s Spill) {
-	s.Whole = true
-	p.spill = s
 }
 
 // SpotAt returns the spot of the version that began with s.
@@ -79,15 +67,8 @@ func SpotOf(e Entry) Spot {
 // Len returns the number of ended versions, except those of a Lake.
 func (p *Past) Len() int64 { return int64(p.mem.Len() + p.disk.len()) }
 
-func (p *Past) ofShard(s int) int { return p.mem.shards[s].len() }
-
 // MemoryBytes returns the approximate memory use.
 func (p *Past) MemoryBytes() int64 { return p.mem.Bytes() + p.disk.bytes() }
-
-// Spilled returns how many bytes are on disk.
-//
-// Deprecated: The product keeps a large index as runs in the lake (see Lake).
-func (p *Past) Spilled() int64 { return p.disk.size() }
 
 // Err returns the first disk error. After an error, the spots cannot be trusted (D8).
 func (p *Past) Err() error { return p.disk.err }
@@ -207,89 +188,5 @@ func (p *Past) Move(h fold.Hash, x Spot, file, row uint32) bool {
 	return p.mem.Move(e, file, row) || p.disk.move(e, file, row)
 }
 
-// DropFiles removes the versions stored in the given files.
-//
-// Deprecated: The product keeps a large index as runs in the lake (see Lake).
-func (p *Past) DropFiles(gone map[uint32]bool) error {
-	var lost []Entry
-	p.mem.All(func(e *Entry) bool {
-		if gone[e.File] {
-			lost = append(lost, *e)
-		}
-		return true
-	})
-	for _, e := range lost {
-		p.mem.Remove(e)
-	}
-	if p.disk.len() == 0 {
-		return nil
-	}
-	return p.compact(func(e Entry) bool { return !gone[e.File] })
-}
-
-// Over reports whether p exceeds its memory limit or wastes disk space. If so, call Shrink.
-//
-// Deprecated: The product keeps a large index as runs in the lake (see Lake).
-func (p *Past) Over() bool {
-	return p.mem.Len() > 0 && p.spill.over(p.mem.Bytes()) || p.disk.wasteful(p.ofShard) != nil
-}
-
-// Shrink spills or rewrites one range of shards at a time until Over is false.
-//
-// Deprecated: The product keeps a large index as runs in the lake (see Lake).
-func (p *Past) Shrink() (err error) {
-	all := pastMover{p, func(Entry) bool { return true }}
-	for err == nil && p.Over() {
-		if r := p.disk.wasteful(p.ofShard); r != nil {
-			err = all.part(r.begin, r.end)
-		} else {
-			err = all.part(p.disk.fullest(func(s int) int64 { return p.mem.shards[s].bytes() }))
-		}
-	}
-	return err
-}
-
-// Compact moves all that is in memory to disk.
-//
-// Deprecated: The product keeps a large index as runs in the lake (see Lake).
-func (p *Past) Compact() error { return p.compact(func(Entry) bool { return true }) }
-
-// compact rewrites all runs, dropping the entries for which keep returns false.
-func (p *Past) compact(keep func(Entry) bool) (err error) {
-	m := pastMover{p, keep}
-	for s := 0; err == nil && s < shards; {
-		end := p.disk.part(s)
-		err = m.part(s, end)
-		s = end
-	}
-	return err
-}
-
-// pastMover moves versions from memory to disk.
-type pastMover struct {
-	p    *Past
-	keep func(Entry) bool
-}
-
-func (m pastMover) part(begin, end int) error {
-	n := m.p.disk.runs[begin].len()
-	for s := begin; s < end; s++ {
-		n += m.p.ofShard(s)
-	}
-	return m.p.disk.rewrite(m.p.spill, begin, end, n, m)
-}
-
-// fresh removes and returns the in-memory entries of a shard, releasing its memory at once.
-func (m pastMover) fresh(s int, order func(a, b Entry) int) []Entry {
-	return m.p.mem.take(s, nil, order)
-}
-
-func (m pastMover) put(w *runWriter, e Entry, _ *run) error {
-	if !m.keep(e) {
-		return nil
-	}
-	if e.File > maxRunFile {
-		return fmt.Errorf("%d history files exceed its capacity", e.File)
-	}
-	return w.add(e)
-}
+// first returns a search key that sorts before all entries of h.
+func first(h fold.Hash) Entry { return Entry{Hash: h, Row: flagUnsequence} }

@@ -7,7 +7,8 @@
 // Key types: Table (the hash table, 32 bytes per slot), Entry (the location of a key), Index (a Table, the files its entries
 // point to, and the version), Lake (the entries that are not in memory).
 //
-// Spilling to local files, staged builds and saved indexes remain for programs that use them. Sluice does not.
+// Spilling to local files, staged builds and saved indexes (deprecated_*.go) remain for programs that use them. Sluice does not, so
+// the disk of its Index and Past is always empty.
 package index
 
 import (

@@ -3,6 +3,7 @@ package follow
 import (
 	"context"
 	"maps"
+	"math"
 	"slices"
 
 	"github.com/RoaringBitmap/roaring/v2/roaring64"
@@ -12,6 +13,7 @@ import (
 	"sluice.io/sluice/worker/silver/fold"
 	"sluice.io/sluice/worker/silver/index"
 	"sluice.io/sluice/worker/silver/record"
+	"sluice.io/sluice/worker/silver/table"
 )
 
 // Changes counts the files that other writers added and removed.
@@ -295,4 +297,34 @@ func (c *Catchup) keysOf(ctx context.Context, file uint32, some *roaring64.Bitma
 		at = append(at, int64(it.Next()))
 	}
 	return c.Files.KeysAt(ctx, c.reader, f.Path, at, do)
+}
+
+// describe returns what the index needs to know of a file.
+func describe(ctx context.Context, files *table.Files, a *delta.Add) (f index.File, err error) {
+	f = index.File{Path: a.Path, Size: a.Size}
+	f.Deleted, err = files.Deleted(ctx, a)
+	if err != nil {
+		return f, err
+	}
+	f.Rows, err = files.Records(ctx, a)
+	return f, err
+}
+
+// notIn returns a function that reports whether a row is absent from b and must be called with ascending rows. It returns nil
+// if b is empty.
+func notIn(b *roaring64.Bitmap) func(row int64) bool {
+	if b == nil || b.IsEmpty() {
+		return nil
+	}
+	it, next := b.Iterator(), int64(0)
+	return func(row int64) bool {
+		if next <= row {
+			it.AdvanceIfNeeded(uint64(row))
+			next = math.MaxInt64
+			if it.HasNext() {
+				next = int64(it.PeekNext())
+			}
+		}
+		return next != row
+	}
 }

@@ -209,9 +209,6 @@ func (r *run) lower(w *window, e Entry, from, to uint32) (uint32, error) {
 	return from + uint32(sort.Search(int(to-from), func(i int) bool { return !below(w.at(from + uint32(i))) })), nil
 }
 
-// first returns a search key that sorts before all entries of h.
-func first(h fold.Hash) Entry { return Entry{Hash: h, Row: flagUnsequence} }
-
 // from calls f with each entry of e's hash that is not below e and its position, which is in the window. If sequences are not
 // stored, it visits all entries of the hash.
 func (r *run) from(w *window, e Entry, f func(at uint32, e Entry) bool) error {

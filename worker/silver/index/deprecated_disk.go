@@ -326,3 +326,12 @@ func (r *run) merge(shard int, fresh []Entry, w *runWriter, put func(w *runWrite
 	}
 	return failed
 }
+
+// DiskOrder is the order in which to visit the entries of a spilled index, so that neighbours on disk are read and written together.
+func DiskOrder(a, b Entry) int {
+	// Nearly all comparisons end here, which makes sorting much faster than evaluating the whole order each time.
+	if a.Hash.Lo != b.Hash.Lo {
+		return cmp.Compare(a.Hash.Lo, b.Hash.Lo)
+	}
+	return Order(a, b)
+}
