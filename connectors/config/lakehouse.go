@@ -48,6 +48,7 @@ func lakehousePlugin(version string) Plugin {
 			e.appendRules()
 			e.topicOverrides()
 			e.transactions()
+			e.catalogRules()
 		},
 		compile: func(e *evaluation) {
 			e.canRun()
@@ -260,6 +261,9 @@ func lakehouseDefs(d Defaults) defs {
 		add("schema.evolution."+k.kind, String, Low, nil, k.display, k.doc+" Default: schema.evolution.",
 			optionalOneOf(evolve...), evolve...)
 	}
+
+	start("Catalog")
+	catalogDefs(add, &out)
 	return append(out, versionDefs()...)
 }
 

@@ -120,6 +120,7 @@ func (e *evaluation) parsed() *Sink {
 	if e.props["commit.interval.ms"] != nil && !s.CommitCostGiven {
 		s.CommitCostLimit = 0 // the interval applies as it is
 	}
+	s.Catalog = e.catalog()
 	s.SilverRetention = ms(RetentionKey)
 	s.SilverRetentionColumn = e.retentionColumn()
 	s.TableProperties, _ = tableprop.Parse(get(TablePropertiesKey).text) // it has been checked

@@ -10,6 +10,7 @@ import (
 
 	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/internal/near"
+	"sluice.io/sluice/internal/sinkcatalog"
 )
 
 // Sink is the configuration of one LakehouseSink connector, parsed and checked. It is immutable. Topics can have their own
@@ -57,6 +58,9 @@ type Sink struct {
 	BronzePath, SilverPath string        // templates
 	BronzeVacuumInterval   time.Duration // 0: never
 	BronzeRetention        time.Duration // not positive: for ever
+
+	// Catalog is the Iceberg catalog in which this sink publishes its silver tables, or nil.
+	Catalog *sinkcatalog.Config
 
 	// Versions limits the versions of the bronze, silver and dead letter tables.
 	Versions Versions

@@ -1,0 +1,66 @@
+package config
+
+import "sluice.io/sluice/internal/sinkcatalog"
+
+// catalogKeys are the properties that describe the catalog of a sink.
+var catalogKeys = []string{sinkcatalog.URLKey, sinkcatalog.CredentialKey, sinkcatalog.TokenKey, sinkcatalog.IntervalKey,
+	sinkcatalog.TablesKey}
+
+// catalogDefs defines the properties of a sink's catalog by add, which appends to out.
+func catalogDefs(add addFunc, out *defs) {
+	define := func(name string, t Type, dflt *string, display, doc string, c check) {
+		add(name, t, Low, dflt, display, doc, c)
+		out.needs(anyValue(nextVersion))
+	}
+	define(sinkcatalog.URLKey, String, text(""), "Catalog",
+		"Iceberg catalog in which the silver tables are published: iceberg+https://HOST/PATH?warehouse=NAME or "+
+			"iceberg+glue://?region=REGION.", unlessBlank(sinkcatalog.CheckURL))
+	define(sinkcatalog.CredentialKey, Password, nil, "Catalog credential", "OAuth2 client credentials for the catalog, as ID:SECRET.", nil)
+	define(sinkcatalog.TokenKey, Password, nil, "Catalog token", "Fixed bearer token for the catalog.", nil)
+	define(sinkcatalog.IntervalKey, String, text(sinkcatalog.DefaultInterval), "Publication interval",
+		"Time between two publications of a changing table.", unlessBlank(func(v string) error {
+			_, err := sinkcatalog.ParseInterval(v)
+			return err
+		}))
+	define(sinkcatalog.TablesKey, String, text(""), "Names in the catalog",
+		"Names of silver tables in the catalog, as PATH:NAMESPACE.TABLE pairs separated by commas. In silver/*:shop.*, the asterisk stands "+
+			"for the rest of the path.", unlessBlank(func(v string) error {
+			_, err := sinkcatalog.ParseNames(v)
+			return err
+		}))
+}
+
+// unlessBlank returns a check that applies a function to values that are not blank.
+func unlessBlank(valid func(string) error) check {
+	return func(v value) string {
+		if v.null || v.text == "" {
+			return ""
+		}
+		if err := valid(v.text); err != nil {
+			return err.Error()
+		}
+		return ""
+	}
+}
+
+// catalogRules refuses properties of a catalog that would have no effect.
+func (e *evaluation) catalogRules() {
+	if e.get(sinkcatalog.URLKey).text != "" || e.wrong(sinkcatalog.URLKey) {
+		return
+	}
+	for _, key := range catalogKeys {
+		if e.isSet(key) {
+			e.fail(key, "it has no effect without "+sinkcatalog.URLKey+": set that too, or remove this property")
+		}
+	}
+}
+
+// catalog returns Sink.Catalog.
+func (e *evaluation) catalog() *sinkcatalog.Config {
+	props := map[string]string{}
+	for _, key := range catalogKeys {
+		props[key] = e.get(key).text
+	}
+	catalog, _ := sinkcatalog.Of(props) // the properties have been checked
+	return catalog
+}
