@@ -204,7 +204,7 @@ func (m *Merger) finishSearch(ctx context.Context, s *search) error {
 	}
 	w.NoteDoubts()
 	if len(w.Winners) > 0 {
-		if _, again, err := w.commit(ctx); err != nil || again {
+		if next, err := w.commit(ctx); err != nil || next != finished {
 			return m.failed(err)
 		}
 		m.Log.Info("corrected carried values from bronze", "rows", len(w.Winners))

@@ -63,11 +63,11 @@ func (m *Merger) expireRows(ctx context.Context) (bool, error) {
 	w.expires = true
 	w.Remove(expired)
 	w.copyCounts()
-	_, conflict, err := w.commit(ctx)
+	next, err := w.commit(ctx)
 	if err != nil {
 		return true, m.failed(err)
 	}
-	if conflict {
+	if next == retryConflict {
 		m.expiry.nextPass = time.Time{}
 	}
 	return true, nil
