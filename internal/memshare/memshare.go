@@ -17,7 +17,7 @@ const (
 	// Merge is for the changes of one merge, and also for those of all merges that were read from bronze.
 	// The stored rows that all merges read have a pool of the same size, which the sum below does not include.
 	Merge Share = 8
-	// Compactions is for the large rows that the compactions of silver tables hold.
+	// Compactions is for the compactions of silver tables: their large rows, and the files that they write in the background.
 	Compactions Share = 2
 	// SparePages is for buffers of files that wait for their next use.
 	SparePages Share = 2

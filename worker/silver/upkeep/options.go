@@ -17,7 +17,7 @@ type Options struct {
 	TargetBytes int64
 	// StepBytes bounds the total size of the small files that one compaction combines: default 64 MiB.
 	StepBytes int64
-	// PieceBytes bounds the bytes that a compaction reads after each commit, to protect freshness: default 16 MiB.
+	// PieceBytes bounds the bytes that a compaction without a goroutine reads after each commit, to protect freshness: default 16 MiB.
 	PieceBytes int64
 	// PieceTime ends such a piece early on a busy machine: default 300 ms.
 	PieceTime time.Duration
@@ -28,7 +28,8 @@ type Options struct {
 	Checkpoint int64
 	// SnapshotWait is how long the end of a complete snapshot waits for lagging partitions: default 1 min.
 	SnapshotWait time.Duration
-	// Manual leaves upkeep to calls of Maintain. Otherwise each Merge does at most one step after its commit.
+	// Manual leaves upkeep to calls of Maintain, which also write the files of compactions themselves. Otherwise each Merge does at most
+	// one step after its commit.
 	Manual bool
 }
 
