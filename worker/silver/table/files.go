@@ -30,6 +30,8 @@ type Files struct {
 	StreamFrom int
 	// RowGroupBytes limits a row group, which stays in memory until it is complete. Zero selects the default.
 	RowGroupBytes int64
+	// Parallel is the number of columns that are encoded concurrently. Zero means one.
+	Parallel int
 }
 
 // Mapping returns how the table's columns are named in its files.
