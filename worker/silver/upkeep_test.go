@@ -8,10 +8,13 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/memshare"
 	"sluice.io/sluice/worker/silver"
 )
 
@@ -33,6 +36,17 @@ func newStepper(t *testing.T, u silver.Upkeep) *stepper {
 func (x *stepper) open(u silver.Upkeep) *silver.Merger {
 	x.t.Helper()
 	m, err := silver.Open(context.Background(), silver.Options{Bucket: x.b, Path: "silver/t", Connector: "c", Config: sinkConfig(), Upkeep: u})
+	if err != nil {
+		x.t.Fatal(err)
+	}
+	return m
+}
+
+// openAutomatic returns a Merger whose merges maintain the table.
+func (x *stepper) openAutomatic(b store.Bucket, compactions *memshare.Pool) *silver.Merger {
+	x.t.Helper()
+	m, err := silver.Open(context.Background(), silver.Options{Bucket: b, Path: "silver/t", Connector: "c", Config: sinkConfig(),
+		Upkeep: silver.Upkeep{SmallFiles: 4, PieceBytes: 1}, Compactions: compactions})
 	if err != nil {
 		x.t.Fatal(err)
 	}
@@ -188,6 +202,57 @@ func TestCompactionGivenUp(t *testing.T) {
 	})
 }
 
+// heldCompactions is a bucket that stores the files of compactions only once release is closed.
+type heldCompactions struct {
+	store.Bucket
+	release chan struct{}
+}
+
+func (b heldCompactions) Put(ctx context.Context, key string, data []byte) error {
+	if strings.Contains(key, "/opt-") {
+		select {
+		case <-b.release:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	return b.Bucket.Put(ctx, key, data)
+}
+
+// Merges do not wait for the files of a compaction, and the rows that they delete meanwhile stay deleted. Close ends it.
+func TestCompactionBesideMerges(t *testing.T) {
+	t.Parallel()
+	for _, closes := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			x := newStepper(t, silver.Upkeep{})
+			b, pool := heldCompactions{x.b, make(chan struct{})}, memshare.NewPool(1<<20)
+			x.m = x.openAutomatic(b, pool)
+			for range 7 {
+				x.change(20, 200)
+				synctest.Wait()
+			}
+			if s := x.m.Stats(); s.Compactions != 1 || s.Files != 7 {
+				t.Fatalf("during the compaction: %+v", s)
+			}
+			if !closes {
+				close(b.release)
+				synctest.Wait()
+				x.change(20, 200)
+				if s := x.m.Stats(); s.Files >= 7 {
+					t.Errorf("after the compaction: %+v", s)
+				}
+			}
+			x.check()
+			if err := x.m.Close(context.Background()); err != nil {
+				t.Fatal(err)
+			}
+			if _, free := pool.TryReserve(pool.Size()); !free {
+				t.Error("the compaction has kept its memory")
+			}
+		})
+	}
+}
+
 // A table with many deleted rows is compacted even if no single file reaches the threshold.
 func TestCompactionOfDeadRows(t *testing.T) {
 	t.Parallel()
@@ -215,7 +280,11 @@ func TestCompactionOfDeadRows(t *testing.T) {
 func TestUpkeepContinuesWithoutChanges(t *testing.T) {
 	t.Parallel()
 	x := newStepper(t, silver.Upkeep{SmallFiles: 4, PieceBytes: 1})
-	x.m = x.open(silver.Upkeep{SmallFiles: 4, PieceBytes: 1}) // automatic upkeep
+	// Without memory for a goroutine, the calls write the files of a compaction in pieces.
+	pool := memshare.NewPool(2)
+	taken, _ := pool.TryReserve(1)
+	defer taken.Release()
+	x.m = x.openAutomatic(x.b, pool)
 	for range 40 {
 		x.change(50, 400)
 	}
