@@ -191,6 +191,15 @@ func (m *Merger) metadataWith(s schema.Schema) *delta.Metadata {
 	return meta
 }
 
+// metadataOf is like metadataWith for other columns than the Merger's.
+func (m *Merger) metadataOf(c *evolve.Columns) *delta.Metadata {
+	meta := m.metadataWith(c.Schema)
+	if m.mapped() {
+		meta.Configuration[delta.PropMaxColumnID] = strconv.Itoa(c.MaxID())
+	}
+	return meta
+}
+
 // sameSchema reports whether the table has the columns that the merger knows, and has recorded what it knows about them.
 func (m *Merger) sameSchema() bool {
 	return m.Snap != nil && m.Snap.Schema().Equal(m.Columns.Schema) &&
@@ -249,11 +258,9 @@ func (m *Merger) alter(ctx context.Context, meta *delta.Metadata, operation stri
 	return nil
 }
 
-// widenBytes is the size of the largest table that is rewritten to widen a column. In larger tables, values that do not fit are rescued.
-const widenBytes = 1 << 30
-
+// mayWiden reports whether a column is widened at once. Otherwise the table is rewritten in the background (widen.go).
 func (m *Merger) mayWiden(from, to schema.Type) bool {
-	return m.Snap == nil || m.Snap.SizeBytes() <= widenBytes || m.full() && evolve.WidensInPlace(from, to)
+	return m.Snap == nil || m.Snap.SizeBytes() <= m.opt.Upkeep.RewriteBytes || m.full() && evolve.WidensInPlace(from, to)
 }
 
 // widen widens column types before rows of the new types are merged, rewriting the files if necessary.

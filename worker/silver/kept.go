@@ -64,6 +64,7 @@ func (m *Merger) noteBasis(before *kept.Basis) {
 
 // release ends the Merger, and leaves its index in m.kept.
 func (m *Merger) release() {
+	m.dropWidening()
 	m.dropJob()
 	m.kept.Take(&m.Table, m.basis)
 	m.ready = false

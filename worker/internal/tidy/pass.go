@@ -9,6 +9,7 @@ import (
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/delta/vacuum"
 	"sluice.io/sluice/worker/silver/admin"
+	"sluice.io/sluice/worker/silver/evolve"
 )
 
 const (
@@ -149,6 +150,9 @@ func (o *Options) vacuum(ctx context.Context, s *delta.Snapshot, now time.Time) 
 		if err != nil {
 			return err
 		}
+	}
+	if evolve.HasDeferred(s.Schema()) { // The table is being rewritten, and its new files are committed together at the end.
+		options.Least = vacuum.DefaultRetention
 	}
 	plan, err := vacuum.Make(ctx, s, options)
 	if err != nil {

@@ -50,7 +50,7 @@ type Policy struct {
 	Named []string
 	// CarryAbsent reports whether the source omits unchanged columns, whose values are then carried over.
 	CarryAbsent bool
-	// MayWiden, if set, reports whether a column may be widened now. Widening may require rewriting the table's files.
+	// MayWiden, if set, reports whether a column may be widened now. Otherwise that is deferred (MetaWiden).
 	MayWiden func(from, to schema.Type) bool
 	// Mapped reports whether the table uses column mapping: columns keep their source names and have an id and a physical name.
 	Mapped bool
@@ -277,6 +277,8 @@ type need struct {
 	name string
 	to   schema.Type
 	form string
+	// later means that the column only records the type, and gets it when the table's files have been rewritten.
+	later bool
 }
 
 // Observe evolves the schema to fit row, which is a record key if key is set, and returns the plan for its shape. A non-empty
@@ -383,7 +385,7 @@ func (c *Columns) needs(row connectors.Row, key bool) (out []need, reason string
 		if !ok {
 			switch {
 			case c.open() || key || c.policy.Add == "" || c.policy.Add == Evolve:
-				out = append(out, need{-1, name, t, form})
+				out = append(out, need{col: -1, name: name, to: t, form: form})
 			case c.policy.Add == Reject:
 				return nil, fmt.Sprintf("column %q is new and schema.evolution.add is reject", name)
 			}
@@ -394,19 +396,19 @@ func (c *Columns) needs(row connectors.Row, key bool) (out []need, reason string
 		}
 		to, change := c.unify(&c.Source[k], t)
 		if textForm, needs := c.needsText(&c.Source[k], row, i); needs {
-			out = append(out, need{k, name, schema.Of(schema.String), textForm})
+			out = append(out, need{col: k, name: name, to: schema.Of(schema.String), form: textForm})
 			continue
 		}
 		if IsDocument(row.Shape) && (change == None || c.Source[k].Type.Kind == schema.String && c.policy.Type != Reject) {
 			if f := c.Source[k].fieldForm(row, i); f != "" {
-				out = append(out, need{k, name, c.Source[k].Type, f})
+				out = append(out, need{col: k, name: name, to: c.Source[k].Type, form: f})
 			}
 			continue
 		}
 		switch change {
 		case None:
 			if f := c.Source[k].reform(form, !key && row.Shape.Types != nil && t.Kind == schema.String); f != "" {
-				out = append(out, need{k, name, c.Source[k].Type, f})
+				out = append(out, need{col: k, name: name, to: c.Source[k].Type, form: f})
 			}
 		case Wider:
 			switch {
@@ -414,9 +416,13 @@ func (c *Columns) needs(row connectors.Row, key bool) (out []need, reason string
 				return nil, fmt.Sprintf("column %q grows from %s to %s and schema.evolution.widen is reject", name, c.Source[k].Type, to)
 			case c.policy.Widen == Ignore:
 			case IsDocument(row.Shape): // A table of any size is rewritten, since a field's type is no fault of the source.
-				out = append(out, need{k, name, to, ""})
-			case c.fresh || Adds(c.Source[k].Type, to) || c.policy.MayWiden == nil || c.policy.MayWiden(c.Source[k].Type, to):
-				out = append(out, need{k, name, to, form})
+				out = append(out, need{col: k, name: name, to: to})
+			case c.mayWidenNow(k, to):
+				out = append(out, need{col: k, name: name, to: to, form: form})
+			default:
+				if want, isNew := c.toDefer(k, t); isNew {
+					out = append(out, need{col: k, to: want, form: form, later: true})
+				}
 			}
 		case Other:
 			if c.policy.Type == Reject {
@@ -449,6 +455,10 @@ func (c *Columns) apply(needs []need) {
 		c.Gen++
 		if n.col < 0 {
 			c.add(n.name, n.to, n.form)
+			continue
+		}
+		if n.later {
+			c.setDeferral(n)
 			continue
 		}
 		col := &c.Source[n.col]

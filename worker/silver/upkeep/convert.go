@@ -42,11 +42,30 @@ func convert(rec arrow.Record, as, to schema.Schema,
 	return b.NewRecord(), nil
 }
 
-// grow converts the widened columns of rec to their new types. Values that do not fit are rescued.
-func grow(rec arrow.Record, as, to schema.Schema) (arrow.Record, error) {
+// narrowed returns s with the previous types of the columns that have grown.
+func narrowed(s schema.Schema, grown map[string]schema.Type) schema.Schema {
+	s.Fields = slices.Clone(s.Fields)
+	for i := range s.Fields {
+		if t, ok := grown[s.Fields[i].Name]; ok {
+			s.Fields[i].Type = t
+		}
+	}
+	return s
+}
+
+// grow converts the widened columns of rec to their new types. Rescued values that fit now are restored, except in partition columns,
+// and values that do not fit are rescued.
+func grow(rec arrow.Record, as, to schema.Schema, partition []string) (arrow.Record, error) {
 	return convert(rec, as, to, func(c int, v connectors.Value, r *evolve.Rescue) connectors.Value {
 		if as.Fields[c].Type.Equal(to.Fields[c].Type) {
 			return v
+		}
+		f := &to.Fields[c]
+		if name, raw, ok := r.Of(f); ok && f.Type.Kind != schema.String && !slices.Contains(partition, f.Name) {
+			if restored, fits := evolve.Restore(raw, f.Type); fits {
+				delete(*r, name)
+				return restored
+			}
 		}
 		w, ok := evolve.Convert(v, to.Fields[c].Type)
 		if to.Fields[c].Type.Kind == schema.String { // only the fields of documents become text

@@ -21,6 +21,9 @@ type Options struct {
 	PieceBytes int64
 	// PieceTime ends such a piece early on a busy machine: default 300 ms.
 	PieceTime time.Duration
+	// RewriteBytes is the size of the largest table that is rewritten between two merges to widen or rename a column: default 1 GiB.
+	// A larger one is widened in the background.
+	RewriteBytes int64
 	// DeadShare is the share of deleted rows at which a file is rewritten: default 0.3. When the whole table reaches a quarter
 	// of this share, its worst file is rewritten.
 	DeadShare float64
@@ -41,6 +44,7 @@ func (o Options) WithDefaults() Options {
 	o.StepBytes = positive(o.StepBytes, 64<<20)
 	o.PieceBytes = positive(o.PieceBytes, 16<<20)
 	o.PieceTime = positive(o.PieceTime, 300*time.Millisecond)
+	o.RewriteBytes = positive(o.RewriteBytes, 1<<30)
 	o.DeadShare = positive(o.DeadShare, 0.3)
 	o.Checkpoint = positive(o.Checkpoint, 100)
 	o.SnapshotWait = positive(o.SnapshotWait, time.Minute)

@@ -79,11 +79,8 @@ func New(ctx context.Context, j Job) *Rewrite {
 	w := &Rewrite{Job: j, ctx: ctx, as: j.To, keys: record.NewKeyReader(j.To, j.Keys.Identity).Whole(), Moved: &Moved{from: map[uint32]bool{}}}
 	// Columns that grow are read as what they were and converted here.
 	if len(j.Grown)+len(j.Renamed) > 0 {
-		w.as.Fields = slices.Clone(j.To.Fields)
+		w.as = narrowed(j.To, j.Grown)
 		for i := range w.as.Fields {
-			if t, ok := j.Grown[w.as.Fields[i].Name]; ok {
-				w.as.Fields[i].Type = t
-			}
 			if name, ok := j.Renamed[w.as.Fields[i].Name]; ok {
 				w.as.Fields[i].Name = name
 			}
@@ -188,7 +185,7 @@ func (w *Rewrite) add(b columnar.Batch, f *pass) error {
 		}
 	}
 	if len(w.Grown)+len(w.Renamed) > 0 {
-		rec, err = grow(rec, w.as, w.To)
+		rec, err = grow(rec, w.as, w.To, files.Snap.Metadata.PartitionColumns)
 		if err != nil {
 			return err
 		}

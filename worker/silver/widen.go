@@ -1,0 +1,327 @@
+package silver
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"time"
+
+	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/connectors/delta/cdf"
+	"sluice.io/sluice/connectors/delta/vacuum"
+	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/worker/silver/evolve"
+	"sluice.io/sluice/worker/silver/index"
+	"sluice.io/sluice/worker/silver/internal/watch"
+	"sluice.io/sluice/worker/silver/upkeep"
+)
+
+// A table that is too large to be rewritten between two merges defers the widening of a column (evolve.MetaWiden). Merges continue with the
+// old type and rescue what does not fit, while a goroutine copies the files in rounds (upkeep.Widening). When few are left, the Merger
+// copies those itself and commits.
+
+const (
+	// roundBytes limits the files of one round, because compactions keep replacing those of the version that it reads.
+	roundBytes = 1 << 30
+	// maxIdleRounds is the number of rounds that may fail to gain on the merges. Those then wait, or the rewrite would never end.
+	maxIdleRounds = 3
+	// widenRetry is the pause after a failure.
+	widenRetry = 10 * time.Second
+	// maxCopyAge is the age up to which a copy is used. Vacuum spares it for a day longer.
+	maxCopyAge = vacuum.DefaultRetention - 24*time.Hour
+)
+
+// widening is the progress of a deferred widening.
+type widening struct {
+	digest string                 // of the upkeep.Widening
+	copies map[string]upkeep.Copy // by the paths of their originals. While a round runs, only it uses them.
+	round  *background            // or nil
+	// leastLeft is the lowest number of bytes that were left to copy when a round began, and idleRounds counts the rounds since.
+	leastLeft  int64
+	idleRounds int
+	retryAt    time.Time
+}
+
+// plannedWidening is a deferred widening of the current version.
+type plannedWidening struct {
+	upkeep.Widening
+	columns *evolve.Columns // with the wider types
+}
+
+// planWidening returns what the deferred widenings would make of the current version, and discards the progress of any other plan.
+func (m *Merger) planWidening() *plannedWidening {
+	columns := evolve.New(m.Snap.Schema(), m.policy())
+	columns.WidenDeferred()
+	plan := &plannedWidening{upkeep.Widening{Files: m.Files(), To: columns.Schema, Grown: columns.Widened}, columns}
+	if m.widening == nil || m.widening.digest != plan.Digest() {
+		m.dropWidening()
+		m.widening = &widening{digest: plan.Digest(), copies: map[string]upkeep.Copy{}, leastLeft: math.MaxInt64}
+		m.Log.Info("column types are widened: rewriting the table's files in the background",
+			"columns", slices.Sorted(maps.Keys(plan.Grown)), "bytes", m.Snap.SizeBytes())
+	}
+	return plan
+}
+
+// dropWidening stops the copying of files. Those that are complete stay in the lake, where the next attempt finds them.
+func (m *Merger) dropWidening() {
+	if m.widening != nil {
+		m.widening.round.stop()
+		m.widening = nil
+	}
+}
+
+// widensLater reports whether the table has a deferred widening that the configuration allows.
+func (m *Merger) widensLater() bool {
+	return cmp.Or(m.Config.EvolveWiden, evolve.Evolve) == evolve.Evolve && evolve.HasDeferred(m.Snap.Schema())
+}
+
+// deferForRescued defers the widening of the columns that have rescued values although the source declares a type that holds them, as
+// earlier releases have left them. Otherwise that would wait for the table's next change.
+func (m *Merger) deferForRescued(ctx context.Context) error {
+	columns := evolve.New(m.Snap.Schema(), m.policy())
+	changed := false
+	for k, col := range columns.Source {
+		if !watch.HasRescued(m.State.Findings, col.Source) {
+			continue
+		}
+		if declared, err := schema.ParsePrimitive(m.drift.DeclaredType(m.State.Findings, col.Source)); err == nil {
+			changed = columns.Defer(k, declared) || changed
+		}
+	}
+	if !changed {
+		return nil
+	}
+	return m.alter(ctx, m.metadataOf(columns), "CHANGE COLUMN")
+}
+
+// advanceWidening begins the next round of a deferred widening, or completes it. It reports whether it has tried to complete it.
+func (m *Merger) advanceWidening(ctx context.Context) (completed bool, err error) {
+	if !m.widensLater() {
+		m.dropWidening()
+		return false, nil
+	}
+	plan := m.planWidening()
+	w := m.widening
+	defer func() {
+		if err != nil {
+			w.retryAt = m.now().Add(widenRetry)
+			w.leastLeft, w.idleRounds = math.MaxInt64, 0 // the merges were not too fast
+		}
+	}()
+	afterRound := w.round != nil
+	if afterRound {
+		if !w.round.await(ctx, 0) {
+			return false, nil
+		}
+		err, w.round = w.round.err, nil
+	}
+	if err != nil || m.now().Before(w.retryAt) {
+		return false, err
+	}
+	left, bytes := m.filesToCopy()
+	w.idleRounds++
+	if bytes < w.leastLeft {
+		w.leastLeft, w.idleRounds = bytes, 0
+	}
+	nearlyDone := afterRound && bytes <= m.opt.Upkeep.PieceBytes || len(plan.Grown) == 0
+	if nearlyDone || w.idleRounds >= maxIdleRounds {
+		if err := m.completeWidening(ctx); err != nil {
+			return true, err
+		}
+		return true, m.reloadAfterWidening(ctx)
+	}
+	m.startRound(ctx, plan, left)
+	return false, nil
+}
+
+// reloadAfterWidening builds the index of the new files at once, so that the next change need not wait for it.
+func (m *Merger) reloadAfterWidening(ctx context.Context) error {
+	if !m.ready {
+		if err := m.load(ctx); err != nil {
+			return err
+		}
+	}
+	m.report()
+	return nil
+}
+
+// filesToCopy returns the files that have no copy, and their size. The largest come first, since compaction soon replaces the small ones.
+func (m *Merger) filesToCopy() (left []index.File, bytes int64) {
+	copies := m.widening.copies
+	maps.DeleteFunc(copies, func(original string, _ upkeep.Copy) bool {
+		_, exists := m.Snap.File(original)
+		return !exists
+	})
+	m.Index.Ordinals(func(_ uint32, f *index.File) {
+		if _, copied := copies[f.Path]; !copied {
+			left = append(left, *f)
+			bytes += f.Size
+		}
+	})
+	slices.SortStableFunc(left, func(a, b index.File) int { return cmp.Compare(b.Size, a.Size) })
+	return left, bytes
+}
+
+// startRound starts copying the first of some files. Each copy takes half of the node's memory for compactions (D9).
+func (m *Merger) startRound(ctx context.Context, plan *plannedWidening, left []index.File) {
+	copies, pool, since := m.widening.copies, m.opt.Compactions, m.now().Add(-maxCopyAge)
+	m.widening.round = startBackground(ctx, func(ctx context.Context) error {
+		stored, err := plan.Stored(ctx, since)
+		if err != nil {
+			return err
+		}
+		copyFile := func(f index.File) error {
+			memory, err := pool.Reserve(ctx, pool.Size()/2)
+			if err != nil {
+				return err
+			}
+			defer memory.Release()
+			c, err := plan.Copy(ctx, f, stored, func() {})
+			if err == nil {
+				copies[f.Path] = c
+			}
+			return err
+		}
+		for bytes := int64(0); len(left) > 0 && bytes < roundBytes; left = left[1:] {
+			if err := copyFile(left[0]); err != nil {
+				return err
+			}
+			bytes += left[0].Size
+		}
+		return nil
+	})
+}
+
+// completeWidening copies the files that are left and commits the wider types. If another writer is faster, the next attempt does the rest.
+func (m *Merger) completeWidening(ctx context.Context) error {
+	if err := m.Flush(ctx); err != nil || !m.ready { // the state is read from the table afterwards
+		return err
+	}
+	plan := m.planWidening()
+	if len(plan.Grown) == 0 { // another writer has widened the columns
+		m.dropWidening()
+		return m.alter(ctx, m.metadataOf(plan.columns), "CHANGE COLUMN")
+	}
+	w := m.widening
+	w.round.stop()
+	w.round = nil
+	m.dropJob()
+	if err := m.copyRemaining(ctx, plan); err != nil {
+		return err
+	}
+	c, err := plan.Commit(ctx, m.Index, w.copies)
+	if err != nil {
+		return err
+	}
+	c.SetMetadata(m.metadataOf(plan.columns))
+	if err := cdf.Complete(ctx, c); err != nil {
+		return err
+	}
+	m.ready, m.Loaded, m.basis = false, false, nil // the state changes now, and the commit replaces every file that the index knows
+	if err := m.endRescued(ctx, plan, c); err != nil {
+		return err
+	}
+	out := m.commit(ctx, c)
+	switch {
+	case out.Kind == delta.Committed:
+		m.dropWidening()
+		m.Log.Info("the table has the wider column types", "columns", slices.Sorted(maps.Keys(plan.Grown)), "version", out.Version)
+		return nil
+	case errors.Is(out.Err, delta.ErrProgress): // D2
+		return fmt.Errorf("%w: %w", ErrFenced, out.Err)
+	case out.Kind != delta.Unknown && errors.Is(out.Err, delta.ErrConflict):
+		return nil
+	}
+	return out.Err
+}
+
+// copyRemaining copies the files that have no copy, or whose copy has been deleted or soon may be.
+func (m *Merger) copyRemaining(ctx context.Context, plan *plannedWidening) error {
+	stored, err := plan.Stored(ctx, m.now().Add(-maxCopyAge))
+	if err != nil {
+		return err
+	}
+	copies := m.widening.copies
+	maps.DeleteFunc(copies, func(_ string, c upkeep.Copy) bool { return stored[c.Add.Path].Size != c.Add.Size })
+	progress := m.opt.Building
+	if progress == nil {
+		progress = func() {}
+	}
+	left, _ := m.filesToCopy()
+	for _, f := range left {
+		c, err := plan.Copy(ctx, f, stored, progress)
+		if err != nil {
+			return err
+		}
+		copies[f.Path] = c
+	}
+	return nil
+}
+
+// endRescued adds a state to the commit of a widening in which the columns whose values are all restored have no notice.
+func (m *Merger) endRescued(ctx context.Context, plan *plannedWidening, c *delta.Commit) error {
+	remaining := map[string]bool{}
+	for _, copied := range m.widening.copies {
+		maps.Copy(remaining, copied.Rescued)
+	}
+	changed := false
+	for _, col := range plan.columns.Source {
+		if _, grown := plan.Grown[col.Name]; grown && !remaining[col.Name] {
+			changed = watch.EndRescued(&m.State.Findings, col.Source) || changed
+		}
+	}
+	if !changed {
+		c.Expect(m.done.StateID(), m.StateNumber) // D2
+		return nil
+	}
+	number, err := m.Store.Save(ctx, m.StateNumber+1, m.State, m.keepTomb(nil), m.Expiry())
+	if err == nil {
+		c.Progress(m.done.StateID(), m.StateNumber, number)
+	}
+	return err
+}
+
+// needsWiderType reports whether the gathered events must wait for a deferred widening, because they may have a value that cannot be
+// rescued. One in the key has made its event a dead letter, and one in a partition column would put its row into the wrong file.
+func (w *merge) needsWiderType() bool {
+	m := w.m
+	if !evolve.HasDeferred(m.Columns.Schema) {
+		return false
+	}
+	for k := range m.Columns.Source {
+		if _, waits := m.Columns.Deferred(k); !waits {
+			continue
+		}
+		if m.IsKeyCol(k) && len(w.Letters) > 0 || m.PartitionedBy(k) && w.exceeds(&m.Columns.Source[k]) {
+			return true
+		}
+	}
+	return false
+}
+
+// exceeds reports whether a gathered event has a value that its column cannot hold.
+func (w *merge) exceeds(col *evolve.Column) bool {
+	for i := range w.Events {
+		c := w.Peek(&w.Events[i])
+		for _, row := range []connectors.Row{c.After, c.Before} {
+			if _, fits := evolve.Convert(row.Get(col.Source), col.Type); !fits {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// widenNow completes a deferred widening while the merge waits. It first commits the deferral if only these events have shown it.
+func (m *Merger) widenNow(ctx context.Context) error {
+	if !m.sameSchema() {
+		return m.alter(ctx, m.metadataWith(m.Columns.Schema), "CHANGE COLUMN")
+	}
+	m.Log.Info("a key or partition value needs the wider column type, so changes wait until the table's files are rewritten")
+	return m.completeWidening(ctx)
+}
