@@ -81,6 +81,9 @@ const firstRatio = 10
 // Share returns a share that holds nothing yet.
 func (c *coldRoom) Share() ColdShare { return ColdShare{room: c, ratio: firstRatio} }
 
+// Sibling returns another share of the same task, which holds nothing yet.
+func (s *ColdShare) Sibling() ColdShare { return ColdShare{room: s.room, ratio: s.ratio} }
+
 // Admit waits for room for the changes in files of the given size. If hold is set the task already has other changes,
 // and admit returns false instead of waiting.
 func (s *ColdShare) Admit(ctx context.Context, bytes int64, hold bool) (bool, error) {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/internal/packed"
 	"sluice.io/sluice/worker/internal/sinktask"
@@ -27,35 +28,53 @@ func (t *tableRun) collect(ctx context.Context, x *follower, version int64, more
 		}
 		return batchesOf(x.path, version, packs), hot.Bytes, nil
 	}
-	files, began := int64(0), time.Now()
+	began := time.Now()
 	defer func() { t.read += time.Since(began) }()
-	read := bronze.ReadOptions{
-		Topics:  t.hasTopic,
-		Omitted: t.lacks.inAll,
-		Admit: func(bytes int64) error {
-			files = bytes
-			return admitted(t.cold.Admit(ctx, bytes, more))
-		},
-		AdmitDecoded: func(bytes int64) error { return admitted(t.cold.Raise(ctx, bytes, more)) },
+	which := versionID{x.table, version}
+	decoded, ok := t.ahead[which]
+	if !ok {
+		var err error
+		decoded, err = t.decodeVersion(ctx, which, x.cfg, x.dec, &t.cold, more)
+		if err != nil {
+			return nil, 0, err
+		}
 	}
-	packer := t.newPacker()
-	refused, err := bronze.PackVersion(ctx, x.table, version, x.dec, packer, bronze.PackOptions{
-		ReadOptions: read,
-		Slots:       t.u.Runner.ColdRoom.Decoding,
-		NewDecoder:  func() (connectors.Decoder, error) { return t.u.Decoder(x.cfg) },
-	})
-	if err != nil {
-		return nil, 0, err
-	}
-	if files > 0 { // a version that only records progress has none
+	if decoded.files > 0 { // a version that only records progress has none
 		t.u.Runner.Statistics.Cold.Add(1)
 	}
-	if err := t.refused(ctx, refused); err != nil {
+	t.lacks.inAll(decoded.omitted)
+	if err := t.refused(ctx, decoded.refused); err != nil {
 		return nil, 0, err
 	}
-	bytes := packer.Bytes()
-	t.cold.Correct(files, bytes)
-	return batchesOf(x.path, version, packer.Take()), bytes, nil
+	t.coldBytes += decoded.bytes
+	return batchesOf(x.path, version, decoded.packs), decoded.bytes, nil
+}
+
+// decodeVersion reads a version from its files, into memory that it takes from room. It changes nothing else, so it may run during a merge.
+func (t *tableRun) decodeVersion(ctx context.Context, which versionID, cfg *config.Sink, dec connectors.Decoder, room *sinktask.ColdShare,
+	more bool) (v decodedVersion, err error) {
+	read := bronze.ReadOptions{
+		Topics:  t.hasTopic,
+		Omitted: func(records int) { v.omitted += records },
+		Admit: func(bytes int64) error {
+			v.files = bytes
+			return admitted(room.Admit(ctx, bytes, more))
+		},
+		AdmitDecoded: func(bytes int64) error { return admitted(room.Raise(ctx, bytes, more)) },
+	}
+	packer := t.newPacker()
+	v.refused, err = bronze.PackVersion(ctx, which.table, which.version, dec, packer, bronze.PackOptions{
+		ReadOptions: read,
+		Slots:       t.u.Runner.ColdRoom.Decoding,
+		NewDecoder:  func() (connectors.Decoder, error) { return t.u.Decoder(cfg) },
+	})
+	if err != nil {
+		return decodedVersion{}, err
+	}
+	v.bytes = packer.Bytes()
+	room.Correct(v.files, v.bytes)
+	v.packs = packer.Take()
+	return v, nil
 }
 
 // admitted returns the error for an answer of a ColdShare.

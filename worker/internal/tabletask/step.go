@@ -51,7 +51,8 @@ func (t *tableRun) step(ctx context.Context) (found stepResult, err error) {
 
 // mergeNext reads the next changes, merges them, and moves the followers past them.
 func (t *tableRun) mergeNext(ctx context.Context) (found stepResult, err error) {
-	defer t.cold.Release()
+	var ahead *readAhead
+	defer func() { t.endStep(ahead) }()
 	batches, bytes, full, err := t.readNext(ctx)
 	if full {
 		found = mergedPart
@@ -64,7 +65,8 @@ func (t *tableRun) mergeNext(ctx context.Context) (found stepResult, err error) 
 	for i := range batches { // any of them may be the only one with changes for some table
 		batches[i].Lag = lag
 	}
-	if err := t.tables.merge(ctx, batches); err != nil {
+	ahead, err = t.readingAhead(ctx, func() error { return t.tables.merge(ctx, batches) })
+	if err != nil {
 		return found, err
 	}
 	t.done(0)
@@ -104,7 +106,7 @@ func (t *tableRun) readNext(ctx context.Context) (batches []silver.Batch, bytes 
 		last := x.aim()
 		full = full || last < x.newest
 		for v := x.At.Load() + 1; v <= last; v++ {
-			if bytes >= t.budget {
+			if bytes >= t.budget || t.coldBytes >= t.coldBudget() {
 				full = true
 				break
 			}

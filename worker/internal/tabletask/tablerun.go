@@ -43,6 +43,9 @@ type tableRun struct {
 	states *letterStates
 	keys   *keys.Ring    // of the personal data that a history must not keep; nil: there is none, or no history
 	read   time.Duration // time spent on reading the current batches from files, until a merge reports it
+	// ahead holds the versions that were read during the last merge. coldBytes counts the changes of this step that came from files.
+	ahead     map[versionID]decodedVersion
+	coldBytes int64
 	// versions is nil unless the sink has transactions.source.
 	versions *sinktask.TableVersions
 
@@ -186,6 +189,7 @@ func (t *tableRun) follow(ctx context.Context) error {
 	if t.versions != nil {
 		defer t.versions.Join()()
 	}
+	defer t.endStep(nil)
 	t.u.Polls.Wake() // opening the tables may have taken long
 	t.busyAt = time.Now()
 	t.idledAt = t.busyAt
@@ -206,6 +210,7 @@ func (t *tableRun) follow(ctx context.Context) error {
 		case beginsAgain(err) || !commit.Transient(t.mergeError(err)):
 			return err
 		default:
+			t.endStep(nil) // other tables may need the memory during the pause
 			t.fail(t.mergeError(err))
 			class.Sleep(ctx, backoff)
 			backoff = min(2*backoff, maxBackoff)
