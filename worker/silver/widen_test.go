@@ -292,3 +292,29 @@ func TestStoredDeferral(t *testing.T) {
 		}
 	})
 }
+
+// Without a key, a row that was stored with a rescued value is still found by its delete, during the rewrite and after it.
+func TestKeylessTableIsWidenedInTheBackground(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		insert := func(off int64, v connectors.Value, t schema.Type) connectors.Change {
+			c := typed(cOp, off, 1, v, t)
+			c.Key = connectors.Row{}
+			return c
+		}
+		remove := func(off int64, v connectors.Value) connectors.Change {
+			c := rec(dOp, off, 1)
+			c.Key, c.Before, c.BeforeQuality = connectors.Row{}, insert(off, v, longType).After, connectors.BeforeFull
+			return c
+		}
+		x := newBench(t, nil)
+		x.openLarge(nil)
+		x.merge(insert(1, integer(1), intType), insert(2, integer(2), intType))
+		x.merge(insert(3, long(1<<40), longType), insert(4, long(1<<41), longType), insert(5, long(1<<42), longType))
+		x.maintainOnce()
+		x.merge(remove(6, long(1<<41)))
+		x.finishWidening(longType)
+		x.merge(remove(7, long(1<<42)), remove(8, long(2)))
+		x.want(`{"id":1,"v":1099511627776}`, `{"id":1,"v":1}`)
+	})
+}
