@@ -224,8 +224,8 @@ func (x *Watcher) describeRescued(f state.Finding) (text, repair string) {
 	text = fmt.Sprintf("The column %s is %s, and a value does not fit that type (first seen in the event %s). In such rows the column is "+
 		"NULL, and the value is stored in %s.", col.Name, col.Type, f.Values[0], evolve.ColRescued)
 	if wider, waits := m.Columns.Deferred(k); waits {
-		return text + fmt.Sprintf(" Sluice is rewriting the table with the type %s, and will then move these values into the column.", wider),
-			x.dismiss(kindRescued)
+		text += fmt.Sprintf(" Sluice is rewriting the table with the type %s, and will then move these values into the column.", wider)
+		return text, x.dismiss(kindRescued)
 	}
 	to := x.holdingType(k)
 	if to == "" {
