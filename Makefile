@@ -199,6 +199,14 @@ bench-source: ## First copy vs. connectorx with delta-rs (installs them); source
 	$(POSTGRES) SLUICE_BINARY=$(or $(SLUICE_BINARY),$(CURDIR)/bin/sluice) SLUICE_PLAIN_COPY=$$(.ci/stack/install plain-copy | tail -n 1) \
 		$(GO) test -tags real,$(TAGS) -v -count=1 -run '^$$' -bench 'FirstCopy$$|Source$$' -benchtime 1x -timeout 90m ./cmd/sluice/e2e
 
+.PHONY: bench-connect
+# It measures the binary that make install builds, or SLUICE_BINARY. SLUICE_BENCH_EVENTS=1000000 sets the size of each of four backlogs.
+bench-connect: ## Appended events vs. Kafka Connect with Apache Iceberg's sink (installs them): CPU, memory, size, pause after a kill
+	$(if $(SLUICE_BINARY),,$(BUILD) $(PACKAGEFLAGS) -o bin/sluice ./cmd/sluice)
+	SLUICE_BINARY=$(or $(SLUICE_BINARY),$(CURDIR)/bin/sluice) SLUICE_KAFKA_LIBS=$$(.ci/stack/install kafka | tail -n 1) \
+		SLUICE_ICEBERG_SINK=$$(.ci/stack/install iceberg-sink | tail -n 1) \
+		$(GO) test -tags real,$(TAGS) -v -count=1 -run '^$$' -bench 'IcebergSink$$' -benchtime 1x -timeout 60m ./cmd/sluice/e2e
+
 .PHONY: bench-transactions
 bench-transactions: ## A mirror with and without whole transactions, on 3 and 300 busy tables
 	$(POSTGRES) $(GO) test -tags real,$(TAGS) -v -count=1 -run '^$$' -bench 'WholeTransactions$$' -benchtime 1x -timeout 30m ./cmd/sluice/e2e
