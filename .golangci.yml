@@ -30,7 +30,7 @@ linters:
     rules:
       - path: _test\.go
         linters: [bodyclose]
-      - path: ^worker/silver/(follow/(build|follow|pending)|upkeep/(moved|choose_test)|released_index_test|bag/removals_test)\.go$
+      - path: ^worker/silver/(follow/deprecated_\w+|upkeep/(moved|choose_test)|deprecated_index_test|bag/removals_test)\.go$
         text: SA1019 # These files implement or test the deprecated ways of keeping a key index.
 issues:
   max-issues-per-linter: 0
