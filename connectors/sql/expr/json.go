@@ -7,9 +7,9 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/connectors/sql/internal/jsontext"
 	"sluice.io/sluice/connectors/sql/internal/numeral"
 	"sluice.io/sluice/connectors/sql/vec"
+	"sluice.io/sluice/internal/jsontext"
 	"sluice.io/sluice/internal/redact"
 )
 

@@ -11,10 +11,10 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/connectors/sql/internal/jsontext"
 	"sluice.io/sluice/connectors/sql/internal/numeral"
 	"sluice.io/sluice/connectors/sql/internal/pgtype"
 	"sluice.io/sluice/connectors/sql/syntax"
+	"sluice.io/sluice/internal/jsontext"
 	"sluice.io/sluice/internal/redact"
 )
 

@@ -6,10 +6,10 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/connectors/sql/internal/jsontext"
 	"sluice.io/sluice/connectors/sql/internal/pgtype"
 	"sluice.io/sluice/connectors/sql/syntax"
 	"sluice.io/sluice/connectors/sql/vec"
+	"sluice.io/sluice/internal/jsontext"
 )
 
 // jsonValue returns the JSON for a value as PostgreSQL writes it. It is never NULL.

@@ -12,10 +12,10 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/connectors/sql/internal/jsontext"
 	"sluice.io/sluice/connectors/sql/internal/pgtype"
 	"sluice.io/sluice/connectors/sql/syntax"
 	"sluice.io/sluice/connectors/sql/vec"
+	"sluice.io/sluice/internal/jsontext"
 )
 
 // pgFunctions has the functions that give other answers in PostgreSQL.

@@ -6,9 +6,9 @@ import (
 	"strconv"
 	"strings"
 
-	"sluice.io/sluice/connectors/sql/internal/jsontext"
 	"sluice.io/sluice/connectors/sql/internal/pgtype"
 	"sluice.io/sluice/connectors/sql/vec"
+	"sluice.io/sluice/internal/jsontext"
 	"sluice.io/sluice/internal/pgcolumn"
 	"sluice.io/sluice/internal/redact"
 )
