@@ -15,6 +15,7 @@ import (
 	"sluice.io/sluice/connectors/sql"
 	"sluice.io/sluice/connectors/sql/format"
 	"sluice.io/sluice/connectors/sql/syntax"
+	"sluice.io/sluice/internal/jsontext"
 )
 
 // request is one operation that was found valid.
@@ -117,7 +118,7 @@ func appendMember(out []byte, i int, name string, v []byte) []byte {
 func (q *request) root(f *field) ([]byte, error) {
 	switch f.name {
 	case "__typename":
-		return quoted(string(q.op.Operation) + "_root"), nil
+		return jsontext.Quote(string(q.op.Operation) + "_root"), nil
 	case "__schema":
 		return q.object(f.sets, schemaObject(q.schema))
 	case "__type":
@@ -231,7 +232,7 @@ func (q *request) aggregate(t *table, f *field) ([]byte, error) {
 		var err error
 		switch c.name {
 		case "__typename":
-			v = quoted(t.name + "_aggregate")
+			v = jsontext.Quote(t.name + "_aggregate")
 		case "nodes":
 			v, _, err = q.rows(t, f, c.sets, nil)
 		case "aggregate":
@@ -284,7 +285,7 @@ func (q *request) figures(t *table, f, asked *field) ([]byte, error) {
 	for _, c := range fields {
 		switch c.name {
 		case "__typename":
-			parts = append(parts, func(map[string]json.RawMessage) []byte { return quoted(t.name + "_aggregate_fields") })
+			parts = append(parts, func(map[string]json.RawMessage) []byte { return jsontext.Quote(t.name + "_aggregate_fields") })
 		case "count":
 			i, err := count(c)
 			if err != nil {
@@ -327,11 +328,6 @@ func (q *request) figures(t *table, f, asked *field) ([]byte, error) {
 		out = appendMember(out, i, c.alias, parts[i](rows[0]))
 	}
 	return append(out, '}'), nil
-}
-
-func quoted(s string) []byte {
-	b, _ := json.Marshal(s) // a string always encodes
-	return b
 }
 
 // fieldError is an error with the field of the root that caused it.

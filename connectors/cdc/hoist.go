@@ -8,6 +8,7 @@ import (
 
 	"sluice.io/sluice/connectors/cdc/internal/js"
 	"sluice.io/sluice/connectors/internal/hoist"
+	"sluice.io/sluice/internal/jsontext"
 )
 
 // hoistable returns a value that is not an object as an object whose only member is hoist.Column. isText reports whether the converter
@@ -15,7 +16,7 @@ import (
 func hoistable(value []byte, isText bool) []byte {
 	s := js.Text(value)
 	if isText && utf8.ValidString(s) {
-		return fmt.Appendf(nil, `{%q:%s}`, hoist.Column, quote(s))
+		return fmt.Appendf(nil, `{%q:%s}`, hoist.Column, jsontext.Quote(s))
 	}
 	s = strings.TrimSpace(strings.TrimPrefix(s, "\uFEFF"))
 	inner := payload(s)

@@ -3,7 +3,6 @@ package cdc
 import (
 	"encoding/base64"
 	"encoding/binary"
-	"encoding/json"
 	"fmt"
 	"math"
 	"strconv"
@@ -13,6 +12,7 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/cdc/internal/js"
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/internal/jsontext"
 )
 
 // stock returns the converters that ship with Kafka Connect and need no other service.
@@ -105,7 +105,7 @@ func (t text) Convert(_ *connectors.Record, data []byte) ([]byte, error) {
 	if row, ok := structText(s); ok {
 		return row, nil
 	}
-	return quote(s), nil
+	return jsontext.Quote(s), nil
 }
 
 type latin1 struct{}
@@ -168,14 +168,6 @@ func integer(s string) bool {
 	return err == nil && strconv.FormatInt(n, 10) == s
 }
 
-func quote(s string) []byte {
-	b, err := json.Marshal(s)
-	if err != nil { // cannot fail for a string
-		return nil
-	}
-	return b
-}
-
 // structText converts what StringConverter writes for a struct, such as Struct{id=1,region=eu}, to JSON. A comma that
 // is not followed by a name and an equals sign belongs to the value before it.
 func structText(s string) ([]byte, bool) {
@@ -202,11 +194,11 @@ func structText(s string) ([]byte, bool) {
 		if len(out) > 1 {
 			out = append(out, ',')
 		}
-		out = append(append(out, quote(name)...), ':')
+		out = append(append(out, jsontext.Quote(name)...), ':')
 		if integer(value) {
 			out = append(out, value...)
 		} else {
-			out = append(out, quote(value)...)
+			out = append(out, jsontext.Quote(value)...)
 		}
 	}
 	return append(out, '}'), true

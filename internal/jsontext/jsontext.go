@@ -1,5 +1,5 @@
-// Package jsontext finds parts of JSON texts without building a tree, and writes them as DuckDB does. All texts that it
-// is given must be valid JSON.
+// Package jsontext finds parts of JSON texts without building a tree, and writes JSON strings and numbers. All JSON texts that it is given
+// must be valid. Type, Compact, AppendFloat and AppendString follow DuckDB, and Quote and AppendReadable follow encoding/json.
 package jsontext
 
 import (

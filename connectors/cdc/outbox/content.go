@@ -1,7 +1,6 @@
 package outbox
 
 import (
-	"encoding/json"
 	"math/big"
 	"slices"
 	"strings"
@@ -12,6 +11,7 @@ import (
 	"sluice.io/sluice/connectors/cdc/internal/js"
 	"sluice.io/sluice/connectors/cdc/internal/typed"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/internal/jsontext"
 )
 
 // content is the key or the value of a message without its schema.
@@ -138,15 +138,15 @@ func (d *Decoder) appendReadable(dst []byte, text string, v connectors.Value, t 
 		unit := new(big.Int).Exp(big.NewInt(10), big.NewInt(max(v.Int, 0)), nil)
 		return append(dst, new(big.Rat).SetFrac(connectors.Unscaled(v.Str), unit).FloatString(int(v.Int))...)
 	case v.Kind == schema.String && v.Str != text && v.Str != d.unquote(text):
-		return appendQuoted(dst, v.Str)
+		return append(dst, jsontext.Quote(v.Str)...)
 	case events && v.Kind == schema.Binary && strings.HasPrefix(v.Str, "{") && utf8.ValidString(v.Str):
-		return appendQuoted(dst, v.Str)
+		return append(dst, jsontext.Quote(v.Str)...)
 	case events && v.Kind == schema.Date:
-		return appendQuoted(dst, time.Unix(v.Int*86400, 0).UTC().Format(time.DateOnly))
+		return append(dst, jsontext.Quote(time.Unix(v.Int*86400, 0).UTC().Format(time.DateOnly))...)
 	case events && v.Kind == schema.Timestamp:
-		return appendQuoted(dst, time.UnixMicro(v.Int).UTC().Format(time.RFC3339Nano))
+		return append(dst, jsontext.Quote(time.UnixMicro(v.Int).UTC().Format(time.RFC3339Nano))...)
 	case events && v.Kind == schema.TimestampNTZ:
-		return appendQuoted(dst, time.UnixMicro(v.Int).UTC().Format("2006-01-02T15:04:05.999999"))
+		return append(dst, jsontext.Quote(time.UnixMicro(v.Int).UTC().Format("2006-01-02T15:04:05.999999"))...)
 	case v.Kind == schema.Array:
 		items, err := d.Items(text)
 		if err != nil || len(items) != len(v.Kids()) {
@@ -178,12 +178,4 @@ func (d *Decoder) appendReadable(dst []byte, text string, v connectors.Value, t 
 		return append(dst, '}')
 	}
 	return append(dst, text...)
-}
-
-func appendQuoted(dst []byte, s string) []byte {
-	quoted, err := json.Marshal(s)
-	if err != nil { // cannot fail for a string
-		return dst
-	}
-	return append(dst, quoted...)
 }

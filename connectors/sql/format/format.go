@@ -19,6 +19,7 @@ import (
 	"sluice.io/sluice/connectors/columnar"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/sql/vec"
+	"sluice.io/sluice/internal/jsontext"
 )
 
 // Kind is a format.
@@ -146,7 +147,7 @@ func jsonRows(out *bufio.Writer, array bool, s schema.Schema, each func(func(arr
 	names, embedded := make([][]byte, len(s.Fields)), make([]bool, len(s.Fields))
 	for i, f := range s.Fields {
 		embedded[i] = f.Type.Kind == schema.String && f.Metadata[Embedded] != nil
-		names[i] = append(appendString(nil, f.Name), ':')
+		names[i] = append(jsontext.AppendReadable(nil, f.Name), ':')
 	}
 	first := true
 	var line []byte
@@ -211,7 +212,7 @@ func writeString(out *bufio.Writer, line []byte, s string) ([]byte, error) {
 		for end := n + utf8.UTFMax; n < min(len(s), end) && !utf8.RuneStart(s[n]); {
 			n++
 		}
-		line = appendString(line[:0], s[:n])
+		line = jsontext.AppendReadable(line[:0], s[:n])
 		if _, err := out.Write(line[1 : len(line)-1]); err != nil {
 			return nil, err
 		}
@@ -230,7 +231,7 @@ func appendJSON(dst []byte, rec arrow.Record, s schema.Schema, cols []*vec.Vec, 
 	case v.IsNull(r):
 		return append(dst, "null"...), nil
 	case t.Kind == schema.String:
-		return appendString(dst, v.Strs[r]), nil
+		return jsontext.AppendReadable(dst, v.Strs[r]), nil
 	case t.Kind == schema.Boolean:
 		return strconv.AppendBool(dst, v.Ints[r] != 0), nil
 	case t.Kind == schema.Decimal, v.Floats != nil && !math.IsNaN(v.Floats[r]) && !math.IsInf(v.Floats[r], 0):
@@ -256,21 +257,6 @@ func appendNested(dst []byte, rec arrow.Record, s schema.Schema, c, r int) ([]by
 		return dst, err
 	}
 	return append(dst[:at], dst[at+len(`{"v":`):len(dst)-1]...), nil
-}
-
-func appendString(dst []byte, s string) []byte {
-	for i := range len(s) {
-		if c := s[i]; c < 0x20 || c >= 0x7f || c == '"' || c == '\\' {
-			var b strings.Builder
-			enc := json.NewEncoder(&b)
-			enc.SetEscapeHTML(false)
-			if enc.Encode(s) != nil {
-				return append(dst, `""`...) // a string always encodes
-			}
-			return append(dst, strings.TrimSuffix(b.String(), "\n")...)
-		}
-	}
-	return append(append(append(dst, '"'), s...), '"')
 }
 
 // text prints a value that is not null.

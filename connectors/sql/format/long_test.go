@@ -5,6 +5,8 @@ import (
 	"bytes"
 	"strings"
 	"testing"
+
+	"sluice.io/sluice/internal/jsontext"
 )
 
 func TestLongTextIsWrittenInPieces(t *testing.T) {
@@ -15,7 +17,7 @@ func TestLongTextIsWrittenInPieces(t *testing.T) {
 		out := bufio.NewWriter(&got)
 		rest, err := writeString(out, []byte("v:"), text)
 		out.Flush()
-		if err != nil || got.String()+string(rest) != string(appendString([]byte("v:"), text)) {
+		if err != nil || got.String()+string(rest) != string(jsontext.AppendReadable([]byte("v:"), text)) {
 			t.Errorf("%q is written differently in pieces (%v)", piece, err)
 		}
 	}

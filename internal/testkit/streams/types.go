@@ -11,6 +11,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"sluice.io/sluice/internal/jsontext"
 )
 
 // same compares a silver cell with the text that the database prints, by type: numbers as numbers, times as moments,
@@ -24,18 +26,13 @@ func (t *Table) same(typ string, c cell, want *string) bool {
 	}
 	if c.saved {
 		return want != nil && (*want == c.rescued || ISOTime(*want) == ISOTime(c.rescued) ||
-			sameText(t.Database, typ, cell{json: quote(c.rescued)}, *want) ||
+			sameText(t.Database, typ, cell{json: jsontext.Quote(c.rescued)}, *want) ||
 			sameText(t.Database, typ, cell{json: json.RawMessage(c.rescued)}, *want))
 	}
 	if want == nil || c.null() {
 		return want == nil && c.null()
 	}
 	return sameText(t.Database, typ, c, *want)
-}
-
-func quote(s string) json.RawMessage {
-	b, _ := json.Marshal(s)
-	return b
 }
 
 func sameText(db, typ string, c cell, want string) bool {

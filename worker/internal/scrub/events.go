@@ -10,6 +10,7 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/internal/jsontext"
 	"sluice.io/sluice/worker/silver/evolve"
 )
 
@@ -241,7 +242,7 @@ func dropEvents(text string, drop func(event string) bool) string {
 				return payload
 			}
 			if payload[0] == '"' {
-				return quote("[" + rest + "]")
+				return string(jsontext.AppendReadable(nil, "["+rest+"]"))
 			}
 			return "[" + rest + "]"
 		})

@@ -3,6 +3,8 @@ package scrub
 import (
 	"encoding/json"
 	"strings"
+
+	"sluice.io/sluice/internal/jsontext"
 )
 
 // The functions in this file change parts of a JSON text and keep all other bytes, so numbers keep their digits. They accept any word as
@@ -163,7 +165,7 @@ func editInner(value string, edit func(value string) string) string {
 	if edited == text {
 		return value
 	}
-	return quote(edited)
+	return string(jsontext.AppendReadable(nil, edited))
 }
 
 // editMembers replaces the values of an object's members. It does the same in the objects that an array or a string contains.
@@ -197,12 +199,4 @@ func unquote(s string) string {
 		return s[1 : len(s)-1]
 	}
 	return text
-}
-
-func quote(s string) string {
-	var out strings.Builder
-	enc := json.NewEncoder(&out)
-	enc.SetEscapeHTML(false)
-	_ = enc.Encode(s) // a string cannot fail
-	return strings.TrimSuffix(out.String(), "\n")
 }

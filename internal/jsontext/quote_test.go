@@ -1,0 +1,19 @@
+package jsontext
+
+import "testing"
+
+func TestSpellingsOfAString(t *testing.T) {
+	for _, c := range []struct{ text, quoted, readable string }{
+		{"", `""`, `""`},
+		{"a<b&c", `"a\u003cb\u0026c"`, `"a<b&c"`},
+		{"<\"ß\\\n\x1f", `"\u003c\"ß\\\n\u001f"`, `"<\"ß\\\n\u001f"`},
+		{"\xff", `"\ufffd"`, `"\ufffd"`},
+	} {
+		if got := string(Quote(c.text)); got != c.quoted {
+			t.Errorf("Quote(%q) = %s, want %s", c.text, got, c.quoted)
+		}
+		if got := string(AppendReadable([]byte("x:"), c.text)); got != "x:"+c.readable {
+			t.Errorf("AppendReadable(x:, %q) = %s, want x:%s", c.text, got, c.readable)
+		}
+	}
+}
