@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"time"
 
+	"sluice.io/sluice/internal/delay"
 	"sluice.io/sluice/internal/ownership"
 )
 
@@ -135,9 +136,7 @@ func (s *Server) stop(r request) (answer, error) {
 func (s *Server) idle(ctx context.Context, name string) bool {
 	doing(ctx, "waiting for the tasks of connector %s to finish their batches", name)
 	for !s.Cluster.Idle(name) {
-		select {
-		case <-time.After(20 * time.Millisecond):
-		case <-ctx.Done():
+		if !delay.Sleep(ctx, 20*time.Millisecond) {
 			return false
 		}
 	}

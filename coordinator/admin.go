@@ -12,6 +12,7 @@ import (
 
 	"sluice.io/sluice/coordinator/raftnode"
 	"sluice.io/sluice/coordinator/state"
+	"sluice.io/sluice/internal/delay"
 	"sluice.io/sluice/internal/ownership"
 	peerv1 "sluice.io/sluice/proto/peer/v1"
 	raftv1 "sluice.io/sluice/proto/raft/v1"
@@ -179,7 +180,7 @@ func (c *Coordinator) abdicate(ctx context.Context, id, address string) error {
 		if err == nil || !c.node.IsLeader() {
 			return nil
 		}
-		if !sleep(ctx, 20*time.Millisecond) {
+		if !delay.Sleep(ctx, 20*time.Millisecond) {
 			return err
 		}
 	}

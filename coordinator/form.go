@@ -10,6 +10,7 @@ import (
 
 	"sluice.io/sluice/coordinator/internal/votes"
 	"sluice.io/sluice/coordinator/state"
+	"sluice.io/sluice/internal/delay"
 	"sluice.io/sluice/internal/ownership"
 	peerv1 "sluice.io/sluice/proto/peer/v1"
 )
@@ -56,7 +57,7 @@ func (c *Coordinator) joinOrFound(ctx context.Context) error {
 			return err
 		}
 		c.waitFor(wait)
-		if !sleep(ctx, max(c.timing.Heartbeat/2, 10*time.Millisecond)) {
+		if !delay.Sleep(ctx, max(c.timing.Heartbeat/2, 10*time.Millisecond)) {
 			return nil
 		}
 	}
@@ -299,7 +300,7 @@ func (c *Coordinator) catchUp(ctx context.Context, index uint64) bool {
 	ctx, cancel := context.WithTimeout(ctx, c.timing.Write)
 	defer cancel()
 	for c.node.AppliedIndex() < index {
-		if !sleep(ctx, 5*time.Millisecond) {
+		if !delay.Sleep(ctx, 5*time.Millisecond) {
 			return false
 		}
 	}

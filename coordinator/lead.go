@@ -10,6 +10,7 @@ import (
 	"sluice.io/sluice/coordinator/placement"
 	"sluice.io/sluice/coordinator/raftnode"
 	"sluice.io/sluice/coordinator/state"
+	"sluice.io/sluice/internal/delay"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/internal/standin"
 	raftv1 "sluice.io/sluice/proto/raft/v1"
@@ -82,7 +83,7 @@ func (c *Coordinator) leadOnce(ctx context.Context) {
 	// First apply everything that former leaders have committed.
 	if err := c.node.Barrier(ctx); err != nil {
 		c.log.Debug("elected, but lost leadership before the log was applied", "error", err)
-		sleep(ctx, 20*time.Millisecond)
+		delay.Sleep(ctx, 20*time.Millisecond)
 		return
 	}
 	l := &leadership{
@@ -93,7 +94,7 @@ func (c *Coordinator) leadOnce(ctx context.Context) {
 	l.finder = newFinder(c)
 	if err := l.establish(ctx); err != nil {
 		c.log.Debug("elected, but lost leadership before the first entry", "error", err)
-		sleep(ctx, 20*time.Millisecond)
+		delay.Sleep(ctx, 20*time.Millisecond)
 		return
 	}
 	c.mu.Lock()
@@ -145,10 +146,10 @@ func (l *leadership) run(ctx context.Context) {
 		if err := l.step(ctx); err != nil {
 			if errors.Is(err, raftnode.ErrNotLeader) || errors.Is(err, raftnode.ErrUnknown) || errors.Is(err, raftnode.ErrClosed) {
 				// The state of Raft shows whether the term has ended.
-				sleep(ctx, 10*time.Millisecond)
+				delay.Sleep(ctx, 10*time.Millisecond)
 			} else if ctx.Err() == nil {
 				l.c.log.Error("leader's round", "error", err)
-				sleep(ctx, l.c.timing.Heartbeat)
+				delay.Sleep(ctx, l.c.timing.Heartbeat)
 			}
 		}
 		select {

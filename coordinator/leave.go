@@ -9,6 +9,7 @@ import (
 
 	"sluice.io/sluice/coordinator/internal/votes"
 	"sluice.io/sluice/coordinator/state"
+	"sluice.io/sluice/internal/delay"
 	"sluice.io/sluice/internal/ownership"
 	peerv1 "sluice.io/sluice/proto/peer/v1"
 	raftv1 "sluice.io/sluice/proto/raft/v1"
@@ -54,7 +55,7 @@ func (c *Coordinator) Leave(ctx context.Context) error {
 		}
 		// The worker needs the rest of the time to finish the tasks that it still has.
 		late := time.Since(began) > limit*3/4 && !errors.Is(err, errHasTasks)
-		if late || !sleep(ctx, 10*time.Millisecond) {
+		if late || !delay.Sleep(ctx, 10*time.Millisecond) {
 			return fmt.Errorf("leave the cluster: %w", errors.Join(err, ownership.ErrTimeout, ctx.Err()))
 		}
 	}

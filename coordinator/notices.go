@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/coordinator/state"
+	"sluice.io/sluice/internal/delay"
 	"sluice.io/sluice/internal/notice"
 	raftv1 "sluice.io/sluice/proto/raft/v1"
 )
@@ -207,14 +208,14 @@ func (c *Coordinator) deliverNotices(ctx context.Context) {
 					break
 				}
 				c.log.Debug("cannot report notices; trying again", "error", err)
-				if !sleep(ctx, time.Second) {
+				if !delay.Sleep(ctx, time.Second) {
 					return
 				}
 			}
 			c.outgoing.mu.Lock()
 			c.outgoing.sending = nil
 			c.outgoing.mu.Unlock()
-			sleep(ctx, c.timing.Heartbeat) // a notice that comes and goes with each batch must not flood the log
+			delay.Sleep(ctx, c.timing.Heartbeat) // a notice that comes and goes with each batch must not flood the log
 		}
 		select {
 		case <-urgent:

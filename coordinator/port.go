@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/coordinator/state"
+	"sluice.io/sluice/internal/delay"
 	"sluice.io/sluice/internal/ownership"
 	raftv1 "sluice.io/sluice/proto/raft/v1"
 )
@@ -77,7 +78,7 @@ func (c *Coordinator) deliver(ctx context.Context) {
 			if err != nil {
 				pause = c.timing.Heartbeat
 			}
-			if !sleep(ctx, pause) {
+			if !delay.Sleep(ctx, pause) {
 				return
 			}
 			continue

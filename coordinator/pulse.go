@@ -14,6 +14,7 @@ import (
 
 	"sluice.io/sluice/coordinator/placement"
 	"sluice.io/sluice/coordinator/state"
+	"sluice.io/sluice/internal/delay"
 	"sluice.io/sluice/internal/ownership"
 	peerv1 "sluice.io/sluice/proto/peer/v1"
 )
@@ -187,7 +188,7 @@ func (p *pulses) probe(ctx context.Context, m state.Member) {
 	pctx, cancel := context.WithTimeout(ctx, p.c.timing.Heartbeat)
 	defer cancel()
 	resp, err := p.c.call(pctx, m.PeerAddress, &peerv1.Request{Body: &peerv1.Request_Status{Status: &peerv1.StatusRequest{}}})
-	sleep(pctx, p.c.timing.Heartbeat/4)
+	delay.Sleep(pctx, p.c.timing.Heartbeat/4)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	b := p.byID[m.ID]

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"sluice.io/sluice/internal/delay"
 	"sluice.io/sluice/internal/ownership"
 )
 
@@ -21,7 +22,7 @@ func (c *Coordinator) rejoin(ctx context.Context) error {
 		} else {
 			c.awaited.Store(nil)
 		}
-		if !sleep(ctx, 5*c.timing.Heartbeat) {
+		if !delay.Sleep(ctx, 5*c.timing.Heartbeat) {
 			return nil
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/coordinator/placement"
+	"sluice.io/sluice/internal/delay"
 )
 
 // resignAgainAfter is how long a node goes on leading if it was elected again after it had resigned, since no other node was (30 s).
@@ -24,7 +25,7 @@ func (c *Coordinator) diskProblem() string {
 // waiting for that disk.
 func (c *Coordinator) watchDisk(ctx context.Context) {
 	faulty := false
-	for sleep(ctx, c.timing.Heartbeat) {
+	for delay.Sleep(ctx, c.timing.Heartbeat) {
 		err := c.node.DiskFault()
 		if err != nil && !faulty {
 			c.log.Error("the disk of data.dir is full or does not work", "error", err)

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"sluice.io/sluice/internal/delay"
 	peerv1 "sluice.io/sluice/proto/peer/v1"
 )
 
@@ -53,7 +54,7 @@ func (c *Coordinator) confirmSoleVote(ctx context.Context) error {
 		}
 		c.awaited.Store(&wait)
 		c.waitFor(wait)
-		sleep(ctx, 5*c.timing.Heartbeat)
+		delay.Sleep(ctx, 5*c.timing.Heartbeat)
 	}
 	return nil
 }

@@ -8,6 +8,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"sluice.io/sluice/internal/delay"
 )
 
 // stopAll stops the nodes in order, so that the first one keeps the only vote.
@@ -82,7 +84,7 @@ func TestRestoredSoleVoterJoinsItsCluster(t *testing.T) {
 				restored.start()
 				var led atomic.Bool
 				go func() {
-					for !led.Load() && sleep(t.Context(), 10*time.Millisecond) {
+					for !led.Load() && delay.Sleep(t.Context(), 10*time.Millisecond) {
 						led.Store(restored.c.node.IsLeader())
 					}
 				}()

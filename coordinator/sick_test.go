@@ -14,6 +14,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kfake"
 
+	"sluice.io/sluice/internal/delay"
 	"sluice.io/sluice/internal/ownership"
 )
 
@@ -40,9 +41,9 @@ func (d *testDisk) write(ctx context.Context, path string) error {
 		case fault == "full":
 			return syscall.ENOSPC
 		case fault == "slow":
-			sleep(ctx, time.Second)
+			delay.Sleep(ctx, time.Second)
 			return nil
-		case !sleep(ctx, 100*time.Millisecond):
+		case !delay.Sleep(ctx, 100*time.Millisecond):
 			return ctx.Err()
 		}
 	}
@@ -121,7 +122,7 @@ func (k simulated) recovered(n *testNode, tasks int) {
 func watchDeaths(t *testing.T, nodes []*testNode) func() bool {
 	var died atomic.Bool
 	go func() {
-		for sleep(t.Context(), 10*time.Millisecond) {
+		for delay.Sleep(t.Context(), 10*time.Millisecond) {
 			for _, n := range nodes {
 				for _, other := range nodes {
 					if m, _ := n.c.member(other.opts.NodeID); !m.Alive {

@@ -11,6 +11,7 @@ import (
 
 	"sluice.io/sluice/coordinator/raftnode"
 	"sluice.io/sluice/coordinator/state"
+	"sluice.io/sluice/internal/delay"
 	"sluice.io/sluice/internal/ownership"
 	peerv1 "sluice.io/sluice/proto/peer/v1"
 	raftv1 "sluice.io/sluice/proto/raft/v1"
@@ -80,7 +81,7 @@ func (c *Coordinator) toLeader(ctx context.Context, req *peerv1.Request,
 	var last error
 	unknown := false
 	for first := true; ; first = false {
-		if !first && !sleep(ctx, 20*time.Millisecond) {
+		if !first && !delay.Sleep(ctx, 20*time.Millisecond) {
 			kind := ownership.ErrNoLeader
 			if unknown {
 				kind = errors.Join(ownership.ErrNoLeader, ownership.ErrTimeout)

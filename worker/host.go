@@ -11,6 +11,7 @@ import (
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/kafka"
 	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/delay"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/internal/spill"
 	"sluice.io/sluice/worker/commit"
@@ -131,7 +132,7 @@ func (u *run) awaitTopic(client *kafka.Client, name string, partitions []int32) 
 	for _, p := range partitions {
 		last = max(last, p)
 	}
-	for pause := 250 * time.Millisecond; ; pause = min(2*pause, 5*time.Second) {
+	for pause := 250 * time.Millisecond; ; pause = delay.Double(pause, 5*time.Second) {
 		ts, err := client.Topics(u.ctx, name)
 		switch {
 		case u.ctx.Err() != nil:
@@ -149,7 +150,7 @@ func (u *run) awaitTopic(client *kafka.Client, name string, partitions []int32) 
 			u.wait("")
 			return ts[0], nil
 		}
-		if !class.Sleep(u.ctx, pause) {
+		if !delay.Sleep(u.ctx, pause) {
 			return kafka.Topic{}, u.ctx.Err()
 		}
 	}

@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"time"
 
+	"sluice.io/sluice/internal/delay"
 	"sluice.io/sluice/internal/guard"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/worker/commit"
-	"sluice.io/sluice/worker/internal/class"
 	"sluice.io/sluice/worker/internal/sinktask"
 	"sluice.io/sluice/worker/internal/watchdog"
 	"sluice.io/sluice/worker/task"
@@ -33,9 +33,9 @@ func (o *Options) abandonAfter() time.Duration { return o.StallAfter / 6 }
 // where no context reaches it, it is left behind, so that the task can be restarted, moved or deleted. What it may still
 // commit is checked like the commit of any former owner (D2).
 func (u *run) supervise() error {
-	if delay := time.Until(u.began); delay > 0 {
-		u.log.Warn("the nodes running this task have died repeatedly, so its start is delayed", "delay", delay.Round(time.Second))
-		if !class.Sleep(u.ctx, delay) {
+	if pause := time.Until(u.began); pause > 0 {
+		u.log.Warn("the nodes running this task have died repeatedly, so its start is delayed", "delay", pause.Round(time.Second))
+		if !delay.Sleep(u.ctx, pause) {
 			return nil
 		}
 		u.watchdog.Begin()

@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync"
 	"time"
+
+	"sluice.io/sluice/internal/delay"
 )
 
 // throttle delays answers to wrong passwords more and more, by name and address. Nobody is locked out: after the delay
@@ -92,15 +94,8 @@ func (t *throttle) keep(key string, f failures, now time.Time) {
 
 // sleep waits, or returns the context's error.
 func sleep(ctx context.Context, d time.Duration) error {
-	if d <= 0 {
-		return nil
-	}
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return nil
-	case <-ctx.Done():
+	if d > 0 && !delay.Sleep(ctx, d) {
 		return ctx.Err()
 	}
+	return nil
 }

@@ -16,6 +16,7 @@ import (
 	"sluice.io/sluice/connectors/sql"
 	"sluice.io/sluice/connectors/sql/format"
 	"sluice.io/sluice/connectors/sql/syntax"
+	"sluice.io/sluice/internal/delay"
 	"sluice.io/sluice/internal/guard"
 )
 
@@ -163,9 +164,7 @@ func (h *hub) run(ctx context.Context, w *watch) {
 			}
 			h.mu.Unlock()
 		}
-		select {
-		case <-time.After(max(pollInterval-time.Since(began), restFactor*took)):
-		case <-ctx.Done():
+		if !delay.Sleep(ctx, max(pollInterval-time.Since(began), restFactor*took)) {
 			return
 		}
 	}

@@ -23,6 +23,7 @@ import (
 	"sluice.io/sluice/api/internal/whole"
 	"sluice.io/sluice/connectors/sql"
 	"sluice.io/sluice/connectors/sql/syntax"
+	"sluice.io/sluice/internal/delay"
 )
 
 // Options configure a Handler.
@@ -213,9 +214,7 @@ func (h *Handler) stream(w http.ResponseWriter, r *http.Request, a asked, q *req
 				return
 			}
 		}
-		select {
-		case <-time.After(lookEvery):
-		case <-r.Context().Done():
+		if !delay.Sleep(r.Context(), lookEvery) {
 			return
 		}
 		again, err := q.again(r, a)

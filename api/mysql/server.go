@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/sql"
+	"sluice.io/sluice/internal/delay"
 )
 
 // Login has the credentials of a client.
@@ -115,10 +116,7 @@ func (s *Server) Serve(ctx context.Context, ln net.Listener) error {
 		}
 		if err != nil { // too many open files, or a client that has gone
 			s.Logger.Warn("cannot accept a connection", "error", err)
-			select {
-			case <-time.After(100 * time.Millisecond):
-			case <-ctx.Done():
-			}
+			delay.Sleep(ctx, 100*time.Millisecond)
 			continue
 		}
 		open.Go(func() { s.serve(ctx, conn) })

@@ -15,6 +15,7 @@ import (
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/sql"
 	"sluice.io/sluice/connectors/sql/format"
+	"sluice.io/sluice/internal/delay"
 )
 
 const (
@@ -97,9 +98,7 @@ func (h *Handler) live(w *answer, r *http.Request, asked string, bind func() (*s
 			}
 			event, beat = "", time.Now()
 		}
-		select {
-		case <-time.After(pollInterval):
-		case <-r.Context().Done():
+		if !delay.Sleep(r.Context(), pollInterval) {
 			return nil
 		}
 	}

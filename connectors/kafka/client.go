@@ -18,6 +18,7 @@ import (
 	"github.com/rcrowley/go-metrics"
 
 	"sluice.io/sluice/connectors/internal/oauth"
+	"sluice.io/sluice/internal/delay"
 	"sluice.io/sluice/internal/guard"
 	"sluice.io/sluice/internal/standin"
 )
@@ -114,7 +115,7 @@ func Dial(ctx context.Context, p Properties, o Options) (*Client, error) {
 	dialCtx, stop := context.WithTimeout(ctx, timeout)
 	defer stop()
 	var last error
-	for wait := 100 * time.Millisecond; c.direct == nil; wait = min(wait*2, 2*time.Second) {
+	for wait := 100 * time.Millisecond; c.direct == nil; wait = delay.Double(wait, 2*time.Second) {
 		_, err := c.metadata(dialCtx, []string{})
 		if err == nil {
 			break
@@ -126,7 +127,7 @@ func Dial(ctx context.Context, p Properties, o Options) (*Client, error) {
 			c.Close()
 			return nil, fmt.Errorf("%w: %w", ErrAuthorization, last)
 		}
-		if !sleep(dialCtx, wait) {
+		if !delay.Sleep(dialCtx, wait) {
 			c.Close()
 			if errors.Is(ctx.Err(), context.Canceled) {
 				return nil, ctx.Err()
@@ -302,16 +303,4 @@ func keys[K comparable, V any](m map[K]V) []K {
 		out = append(out, k)
 	}
 	return out
-}
-
-// sleep waits for d and reports whether ctx is still valid.
-func sleep(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }

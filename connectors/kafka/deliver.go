@@ -11,6 +11,7 @@ import (
 	"github.com/IBM/sarama"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"sluice.io/sluice/internal/delay"
 	"sluice.io/sluice/internal/guard"
 )
 
@@ -39,8 +40,8 @@ func (w *Writer) deliver(ctx context.Context, partitions []*writePartition) erro
 		if err == nil {
 			deadline = time.Now().Add(deliveryTimeout)
 		} else {
-			pause = min(2*pause, time.Second)
-			if !sleep(ctx, pause) {
+			pause = delay.Double(pause, time.Second)
+			if !delay.Sleep(ctx, pause) {
 				return ctx.Err()
 			}
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"sluice.io/sluice/connectors/recordbuf"
+	"sluice.io/sluice/internal/delay"
 	"sluice.io/sluice/internal/guard"
 )
 
@@ -232,7 +233,7 @@ func (f *fetcher) round(ctx context.Context, l *link) (more bool, err error) {
 		return true, err
 	}
 	if d := f.c.s.pause(asked, want, reserved, kept); d > 0 {
-		sleep(ctx, d)
+		delay.Sleep(ctx, d)
 	}
 	return true, nil
 }
@@ -309,7 +310,7 @@ func (f *fetcher) fetch(ctx context.Context, l *link, req *kmsg.FetchRequest, re
 	}
 	kept = f.handOut(readers, resp)
 	if resp.ThrottleMillis > 0 { // because of a quota the broker does not answer before that
-		sleep(ctx, min(time.Duration(resp.ThrottleMillis)*time.Millisecond, f.c.s.requestTimeout))
+		delay.Sleep(ctx, min(time.Duration(resp.ThrottleMillis)*time.Millisecond, f.c.s.requestTimeout))
 	}
 	return kept, nil
 }

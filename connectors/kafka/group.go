@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/IBM/sarama"
+
+	"sluice.io/sluice/internal/delay"
 )
 
 // mirrored is the start of the metadata of offsets that are written with their epoch; their purpose may follow. Older
@@ -89,7 +91,7 @@ func askGroup[T any](ctx context.Context, c *Client, group string, call func(*sa
 		if errors.Is(err, sarama.ErrGroupAuthorizationFailed) {
 			return v, denied(err, "Read", group)
 		}
-		if !unsettled(err) || try == groupTries || !sleep(ctx, leastBackoff<<(try-1)) {
+		if !unsettled(err) || try == groupTries || !delay.Sleep(ctx, leastBackoff<<(try-1)) {
 			return v, err
 		}
 	}

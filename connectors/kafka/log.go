@@ -11,10 +11,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"sluice.io/sluice/connectors"
-
 	"github.com/IBM/sarama"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/internal/delay"
 )
 
 var (
@@ -146,7 +147,7 @@ func (l *Log) identify(ctx context.Context) error {
 		// On a new cluster, the broker that has just become the coordinator may need much longer to learn of that.
 		starting := errors.Is(err, sarama.ErrNotCoordinatorForConsumer) || errors.Is(err, sarama.ErrOffsetsLoadInProgress)
 		exhausted := try >= tries && !starting || try >= 5*tries
-		if !retriable(err) || exhausted || !sleep(ctx, leastBackoff<<min(try, 2)) {
+		if !retriable(err) || exhausted || !delay.Sleep(ctx, leastBackoff<<min(try, 2)) {
 			return fmt.Errorf("get a producer id for %s: %w", l.id, err)
 		}
 	}

@@ -7,10 +7,11 @@ import (
 	"sync"
 	"time"
 
-	"sluice.io/sluice/connectors"
-
 	"github.com/IBM/sarama"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/internal/delay"
 )
 
 // Past reads existing records of a partition. It sends its own requests to the leader, whereas a Reader shares the long
@@ -93,7 +94,7 @@ func (p *Past) Read(ctx context.Context, from, to int64, each func([]connectors.
 			if try >= pastTries || !retriable(err) {
 				return fmt.Errorf("read %s-%d at offset %d: %w", p.topic, p.partition, from, err)
 			}
-			if !sleep(ctx, min(leastBackoff<<min(try, 4), time.Second)) {
+			if !delay.Sleep(ctx, min(leastBackoff<<min(try, 4), time.Second)) {
 				return ctx.Err() // not a PartitionError, which would fail the task
 			}
 		}

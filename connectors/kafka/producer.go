@@ -12,6 +12,7 @@ import (
 	"github.com/IBM/sarama"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/internal/delay"
 	"sluice.io/sluice/internal/guard"
 )
 
@@ -88,7 +89,7 @@ func (c *Client) produce(ctx context.Context, records []connectors.Record, choos
 	for try := 1; ; try++ {
 		var err error
 		records, err = c.produceOnce(ctx, records, choose)
-		if err == nil || !temporaryForProduce(err) || try == produceTries || !sleep(ctx, leastBackoff<<(try-1)) {
+		if err == nil || !temporaryForProduce(err) || try == produceTries || !delay.Sleep(ctx, leastBackoff<<(try-1)) {
 			return err
 		}
 	}

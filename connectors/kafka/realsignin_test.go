@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/internal/delay"
 	"sluice.io/sluice/internal/testkit/idp"
 	"sluice.io/sluice/internal/testkit/proc"
 )
@@ -150,7 +151,7 @@ func rotating(t *testing.T, provider *idp.Provider) string {
 	var writer sync.WaitGroup
 	t.Cleanup(writer.Wait)
 	writer.Go(func() {
-		for sleep(t.Context(), time.Second) {
+		for delay.Sleep(t.Context(), time.Second) {
 			if os.WriteFile(path+".new", []byte(provider.Token(idp.Audience, 3*session)), 0o600) != nil || os.Rename(path+".new", path) != nil {
 				t.Error("the token was not replaced")
 			}

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/IBM/sarama"
+
+	"sluice.io/sluice/internal/delay"
 )
 
 // leaderCheck is the interval in which the other brokers are asked whether a broker that is in use has been replaced. A broker that hangs,
@@ -27,7 +29,7 @@ func unlessReplaced[T any](
 	watch := time.AfterFunc(leaderCheck, func() {
 		defer close(watched)
 		for !replaced(ctx) {
-			if !sleep(ctx, leaderCheck) {
+			if !delay.Sleep(ctx, leaderCheck) {
 				return
 			}
 		}

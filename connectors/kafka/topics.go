@@ -12,6 +12,7 @@ import (
 
 	"github.com/IBM/sarama"
 
+	"sluice.io/sluice/internal/delay"
 	"sluice.io/sluice/internal/guard"
 )
 
@@ -321,7 +322,7 @@ func (c *Client) awaitLeaders(ctx context.Context, topic string) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	for {
-		if _, err := c.AllOffsets(ctx, topic); err == nil || errors.Is(err, ErrAuthorization) || !sleep(ctx, 20*time.Millisecond) {
+		if _, err := c.AllOffsets(ctx, topic); err == nil || errors.Is(err, ErrAuthorization) || !delay.Sleep(ctx, 20*time.Millisecond) {
 			return
 		}
 	}

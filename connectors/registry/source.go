@@ -9,6 +9,7 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/cdc/registry"
+	"sluice.io/sluice/internal/delay"
 )
 
 const (
@@ -99,7 +100,7 @@ func (a *awaited) Await(ctx context.Context, say func(string)) error {
 	deadline, limited := ctx.Deadline()
 	retryMiss := a.retryMiss && (!limited || time.Until(deadline) > c.retryTimeout)
 	var missedSince time.Time
-	for pause := 250 * time.Millisecond; ; pause = min(2*pause, 10*time.Second) {
+	for pause := 250 * time.Millisecond; ; pause = delay.Double(pause, 10*time.Second) {
 		began := time.Now()
 		doc, err := c.schema(ctx, a.ref, a.s.since, say)
 		if ctx.Err() != nil {
@@ -124,9 +125,7 @@ func (a *awaited) Await(ctx context.Context, say func(string)) error {
 			missedSince = time.Time{}
 		}
 		say(fmt.Sprintf("waiting for %s: %v", a.ref, err))
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
+		if !delay.Sleep(ctx, pause) {
 			return ctx.Err()
 		}
 	}

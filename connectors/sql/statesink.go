@@ -9,6 +9,7 @@ import (
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/lakestate"
 	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/delay"
 )
 
 const (
@@ -56,7 +57,7 @@ func (s *stateSink) pathOf(table *delta.Snapshot) string {
 func (s *stateSink) awaitNext(ctx context.Context, number int64) {
 	for deadline := s.deadlineFor(number); time.Now().Before(deadline); {
 		object, err := s.reader.Newest(ctx)
-		if err != nil || object.Number != number || !sleep(ctx, s.poll) {
+		if err != nil || object.Number != number || !delay.Sleep(ctx, s.poll) {
 			return
 		}
 	}
@@ -70,16 +71,4 @@ func (s *stateSink) deadlineFor(number int64) time.Time {
 		s.deadline = time.Now().Add(nextStateWait)
 	}
 	return s.deadline
-}
-
-// sleep waits for a time, and reports whether ctx has lasted.
-func sleep(ctx context.Context, d time.Duration) bool {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"sluice.io/sluice/internal/delay"
 	peerv1 "sluice.io/sluice/proto/peer/v1"
 )
 
@@ -106,9 +107,7 @@ func (l *Listener) accept() {
 			}
 			// Out of descriptors, most likely: it passes.
 			l.log.Warn("accept peer connection", "error", err)
-			select {
-			case <-time.After(100 * time.Millisecond):
-			case <-l.ctx.Done():
+			if !delay.Sleep(l.ctx, 100*time.Millisecond) {
 				return
 			}
 			continue

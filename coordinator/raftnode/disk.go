@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 	"sync"
 	"time"
+
+	"sluice.io/sluice/internal/delay"
 )
 
 // faultLasts is how long a failed write counts if its file is not written again. It is longer than the longest pause after which a leader
@@ -107,9 +109,7 @@ func (n *Node) DiskFault() error {
 // probeDisk probes the disk until the node closes. A node that is alone has nobody to give its work to, so it leaves a healthy disk idle.
 func (n *Node) probeDisk() {
 	for {
-		select {
-		case <-time.After(n.disk.hangAfter):
-		case <-n.disk.ctx.Done():
+		if !delay.Sleep(n.disk.ctx, n.disk.hangAfter) {
 			return
 		}
 		if len(n.Servers()) > 1 || n.DiskFault() != nil {

@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"sluice.io/sluice/internal/delay"
 )
 
 // Timing configures elections. Zero values select the defaults.
@@ -424,10 +426,8 @@ func (n *Node) configured(ctx context.Context, do func() error) error {
 		if err == nil || !strings.Contains(err.Error(), "wait until the configuration entry") { // raft has no name for it
 			return err
 		}
-		select {
-		case <-ctx.Done():
+		if !delay.Sleep(ctx, 10*time.Millisecond) {
 			return err
-		case <-time.After(10 * time.Millisecond):
 		}
 	}
 }

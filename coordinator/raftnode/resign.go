@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"sluice.io/sluice/internal/delay"
 )
 
 var (
@@ -158,9 +160,7 @@ func (n *Node) await(ctx context.Context, done func() bool) error {
 		if time.Now().After(deadline) {
 			return errTransferSlow
 		}
-		select {
-		case <-time.After(2 * time.Millisecond):
-		case <-ctx.Done():
+		if !delay.Sleep(ctx, 2*time.Millisecond) {
 			return errors.Join(ErrUnknown, ctx.Err())
 		}
 	}

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"sluice.io/sluice/internal/delay"
 )
 
 // termKey is the key under which raft stores its term.
@@ -97,9 +99,7 @@ func (w *watchedDB) StoreLogs(logs []*raft.Log) error {
 			return err
 		}
 		// Raft would use the new configuration although no log has it. So this write hangs instead of failing.
-		select {
-		case <-time.After(100 * time.Millisecond):
-		case <-w.disk.ctx.Done():
+		if !delay.Sleep(w.disk.ctx, 100*time.Millisecond) {
 			return err
 		}
 	}

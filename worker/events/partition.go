@@ -16,6 +16,7 @@ import (
 	"sluice.io/sluice/connectors/events"
 	"sluice.io/sluice/connectors/events/ask"
 	"sluice.io/sluice/connectors/kafka"
+	"sluice.io/sluice/internal/delay"
 	"sluice.io/sluice/internal/redact"
 	"sluice.io/sluice/worker/events/keys"
 	"sluice.io/sluice/worker/events/shelf"
@@ -203,9 +204,9 @@ func (p *Partition) Run(ctx context.Context) error {
 			if err != nil {
 				if ctx.Err() == nil {
 					p.o.Trouble(redact.Text(err))
-					wait(ctx, pause)
+					delay.Sleep(ctx, pause)
 				}
-				pause = min(2*pause, 2*time.Second)
+				pause = delay.Double(pause, 2*time.Second)
 				continue
 			}
 			p.taken, pause = true, 50*time.Millisecond
@@ -235,15 +236,6 @@ func (p *Partition) Run(ctx context.Context) error {
 // decide. idle reports that it is ready and that no request waits.
 func (p *Partition) Progress() (served, left int64, idle bool) {
 	return p.served.Load(), p.left.Load(), p.resting.Load() && len(p.queue) == 0
-}
-
-func wait(ctx context.Context, d time.Duration) {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-	case <-ctx.Done():
-	}
 }
 
 // mostShort is how long a log may seem to lack records. A broker that does not know yet that it is no longer the leader

@@ -16,6 +16,7 @@ import (
 	"sluice.io/sluice/connectors/events"
 	"sluice.io/sluice/connectors/events/ask"
 	"sluice.io/sluice/connectors/kafka"
+	"sluice.io/sluice/internal/delay"
 	"sluice.io/sluice/internal/guard"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/redact"
@@ -293,7 +294,7 @@ func (r *relay) put(ctx context.Context, key string, one *row) error {
 			return err
 		}
 	}
-	for pause := 20 * time.Millisecond; ; pause = min(2*pause, 5*time.Second) {
+	for pause := 20 * time.Millisecond; ; pause = delay.Double(pause, 5*time.Second) {
 		a, err := r.load(ctx, key, one)
 		if err == nil {
 			if a.has(id) || a.has(alias) {
@@ -333,9 +334,7 @@ func (r *relay) put(ctx context.Context, key string, one *row) error {
 			}
 			return one.bad(redact.Errorf("event %s of %s: %w", one.event, redact.Value(key), refusal), way)
 		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
+		if !delay.Sleep(ctx, pause) {
 			return ctx.Err()
 		}
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"sluice.io/sluice/internal/delay"
 	"sluice.io/sluice/internal/ownership"
 )
 
@@ -372,11 +373,9 @@ func (a *app) clusterDrain(client clientFunc) *cobra.Command {
 					}
 					said = line
 				}
-				select {
-				case <-ctx.Done():
+				if !delay.Sleep(ctx, 200*time.Millisecond) {
 					return fmt.Errorf("%s still has %d tasks after %s; it continues to hand them over; `sluice cluster undrain %s` cancels that",
 						node, now, time.Since(began).Round(time.Second), node)
-				case <-time.After(200 * time.Millisecond):
 				}
 			}
 			if a.output == "json" {

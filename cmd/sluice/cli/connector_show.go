@@ -17,6 +17,7 @@ import (
 	"golang.org/x/term"
 
 	"sluice.io/sluice/cmd/sluice/live"
+	"sluice.io/sluice/internal/delay"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/ownership"
 )
@@ -466,9 +467,7 @@ func (a *app) watched(ctx context.Context, again bool, lines func(context.Contex
 		if !again {
 			return nil
 		}
-		select {
-		case <-time.After(time.Second):
-		case <-ctx.Done():
+		if !delay.Sleep(ctx, time.Second) {
 			return nil
 		}
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"sluice.io/sluice/connectors/events"
+	"sluice.io/sluice/internal/delay"
 )
 
 // follower reads the stream of a store, and continues at the same position when a connection ends.
@@ -77,9 +78,7 @@ func (f *follower) run(ctx context.Context) error {
 			fmt.Fprintln(f.a.Err, "sluice: the connection was lost; events are shown when it is restored")
 			warned = true
 		}
-		select {
-		case <-time.After(time.Second):
-		case <-ctx.Done():
+		if !delay.Sleep(ctx, time.Second) {
 			return nil
 		}
 	}

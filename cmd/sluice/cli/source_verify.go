@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"sluice.io/sluice/internal/capture"
+	"sluice.io/sluice/internal/delay"
 )
 
 func (a *app) sourceVerify(client clientFunc) *cobra.Command {
@@ -32,9 +33,7 @@ func (a *app) sourceVerify(client clientFunc) *cobra.Command {
 			blockers := &verifyBlockers{client: r, source: args[0], printed: map[string]bool{}}
 			for printed := 0; !c.Done; {
 				a.printBlockers(ctx, blockers)
-				select {
-				case <-time.After(200 * time.Millisecond):
-				case <-ctx.Done():
+				if !delay.Sleep(ctx, 200*time.Millisecond) {
 					return ctx.Err()
 				}
 				path := sourcePath(args[0], "/verify/"+c.ID, nil)

@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/internal/delay"
 	"sluice.io/sluice/worker"
 	"sluice.io/sluice/worker/silver"
 )
@@ -190,7 +191,7 @@ func (a *app) awaitErasure(ctx context.Context, r *restClient, receipt *worker.R
 			receipt.ID, err)
 	}
 	said, answered := "", time.Now()
-	for pause := 50 * time.Millisecond; receipt.State != worker.ErasureDone; pause = min(2*pause, 400*time.Millisecond) {
+	for pause := 50 * time.Millisecond; receipt.State != worker.ErasureDone; pause = delay.Double(pause, 400*time.Millisecond) {
 		if receipt.State == worker.ErasureRefused {
 			return nil, errors.New(receipt.Problem)
 		}
@@ -212,10 +213,8 @@ func (a *app) awaitErasure(ctx context.Context, r *restClient, receipt *worker.R
 		if receipt.State == worker.ErasureRunning {
 			bar.set(receipt.Done, receipt.Total)
 		}
-		select {
-		case <-ctx.Done():
+		if !delay.Sleep(ctx, pause) {
 			return left(context.Cause(ctx))
-		case <-time.After(pause):
 		}
 		next := &worker.Receipt{}
 		status, err := r.do(ctx, "GET", "/sluice/v1/erasures/"+receipt.ID, nil, next)

@@ -10,6 +10,7 @@ import (
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/internal/delay"
 	"sluice.io/sluice/internal/rebuild"
 )
 
@@ -42,10 +43,8 @@ func (a *app) awaitRebuild(ctx context.Context, w rebuildWatch) (*tablePage, err
 	answered, unblocked := began, began
 	made, ended := int64(-1), 0
 	for pause := 50 * time.Millisecond; ; pause = min(pause+pause/4, time.Second) {
-		select {
-		case <-ctx.Done():
+		if !delay.Sleep(ctx, pause) {
 			return left(context.Cause(ctx))
-		case <-time.After(pause):
 		}
 		page, err := askPage(ctx, w.r, w.before.Lake, w.before.Path)
 		if no, ok := errors.AsType[*restError](err); ok && no.Status < http.StatusInternalServerError {

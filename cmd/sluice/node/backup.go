@@ -9,6 +9,7 @@ import (
 	"sluice.io/sluice/cmd/sluice/internal/clusterstate"
 	"sluice.io/sluice/cmd/sluice/internal/restorenote"
 	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/delay"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/worker"
 )
@@ -21,11 +22,8 @@ func (n *Node) runRecord(ctx context.Context) error {
 	admit := sync.OnceFunc(func() {
 		keeping.Go(func() { result = n.keeper.Load().Run(ctx) })
 	})
-	for pause := time.Second; !n.restoreIfBackup(ctx, admit) && ctx.Err() == nil; pause = min(2*pause, time.Minute) {
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
-		}
+	for pause := time.Second; !n.restoreIfBackup(ctx, admit) && ctx.Err() == nil; pause = delay.Double(pause, time.Minute) {
+		delay.Sleep(ctx, pause)
 	}
 	n.backupChecked.Store(true)
 	keeping.Wait()

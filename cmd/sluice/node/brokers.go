@@ -10,6 +10,7 @@ import (
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/kafka"
+	"sluice.io/sluice/internal/delay"
 	"sluice.io/sluice/internal/ownership"
 )
 
@@ -31,9 +32,7 @@ func (m *missingBrokers) reason() string {
 // watchBrokers probes each broker until ctx ends. The probe of Kafka as a whole is content with any of them.
 func (n *Node) watchBrokers(ctx context.Context) {
 	for {
-		select {
-		case <-time.After(probeInterval):
-		case <-ctx.Done():
+		if !delay.Sleep(ctx, probeInterval) {
 			return
 		}
 		if reach, _ := n.kafkaProbe.result(); reach != ownership.Reachable {

@@ -10,6 +10,7 @@ import (
 	"github.com/go-mysql-org/go-mysql/replication"
 
 	"sluice.io/sluice/internal/capture"
+	"sluice.io/sluice/internal/delay"
 	"sluice.io/sluice/internal/guard"
 )
 
@@ -108,6 +109,6 @@ func (d *database) lockForWriting(ctx context.Context, locker *conn, id capture.
 	if err != nil {
 		return err
 	}
-	d.writeWaits[id] = min(2*wait, maxWriteWait)
+	d.writeWaits[id] = delay.Double(wait, maxWriteWait)
 	return errWriteWait
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/internal/capture"
+	"sluice.io/sluice/internal/delay"
 )
 
 // probeInterval is the time between two checks whether a session waits for a cut's lock.
@@ -27,10 +28,8 @@ func (c *cut) WatchLock(ctx context.Context, id capture.TableID) error {
 		return err
 	}
 	for {
-		select {
-		case <-ctx.Done():
+		if !delay.Sleep(ctx, probeInterval) {
 			return ctx.Err()
-		case <-time.After(probeInterval):
 		}
 		err := probe.exec(ctx, "SELECT 1 FROM "+quoteTable(id)+" LIMIT 0")
 		if isError(err, errLockTimeout, errDeadlock) {

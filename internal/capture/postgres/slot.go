@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"sluice.io/sluice/internal/capture"
+	"sluice.io/sluice/internal/delay"
 )
 
 const (
@@ -108,10 +109,8 @@ func (d *database) idleSlot(ctx context.Context) (*slot, error) {
 		if time.Now().After(deadline) {
 			return nil, d.inUse(s)
 		}
-		select {
-		case <-ctx.Done():
+		if !delay.Sleep(ctx, 20*time.Millisecond) {
 			return nil, ctx.Err()
-		case <-time.After(20 * time.Millisecond):
 		}
 	}
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"sluice.io/sluice/internal/delay"
 	"sluice.io/sluice/internal/shop"
 )
 
@@ -354,10 +355,8 @@ func (f *Feed) ends(ctx context.Context) (map[string][]int64, error) {
 		if !retry {
 			return out, nil
 		}
-		select {
-		case <-ctx.Done():
+		if !delay.Sleep(ctx, 50*time.Millisecond) {
 			return nil, ctx.Err()
-		case <-time.After(50 * time.Millisecond):
 		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/events"
+	"sluice.io/sluice/internal/delay"
 )
 
 // Kafka never compacts the segment that it appends to, and starts a new one only when a record arrives that is max.compaction.lag.ms
@@ -24,9 +25,7 @@ func stirEvery(lag time.Duration) time.Duration { return min(max(lag/24, time.Se
 func (r *Ring) Stir(ctx context.Context) {
 	var last time.Time
 	for pause := time.Second; ; {
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
+		if !delay.Sleep(ctx, pause) {
 			return
 		}
 		var err error

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/internal/delay"
 	"sluice.io/sluice/internal/guard"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/worker/internal/class"
@@ -111,9 +112,7 @@ func (a *Adoption) beginGeneration(ctx context.Context, sink ownership.Connector
 		if len(done.Missing) == 0 {
 			return nil
 		}
-		select {
-		case <-time.After(topicPoll):
-		case <-ctx.Done():
+		if !delay.Sleep(ctx, topicPoll) {
 			return fmt.Errorf("wait until Kafka lists the new topic %s: %w", topic, ctx.Err())
 		}
 	}

@@ -14,6 +14,7 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/internal/claim"
+	"sluice.io/sluice/internal/delay"
 	"sluice.io/sluice/internal/letter"
 	"sluice.io/sluice/internal/lineage"
 	"sluice.io/sluice/internal/notice"
@@ -245,7 +246,7 @@ func (d *DeadLetters) AwaitRetry(ctx context.Context, c ownership.Connector, id 
 		if out.Done {
 			return out, forgetRetries(ctx, book, c.Name, func(r letters.Retry) bool { return r.ID == id })
 		}
-		if i == polls || !class.Sleep(ctx, pause) {
+		if i == polls || !delay.Sleep(ctx, pause) {
 			return out, nil
 		}
 	}
@@ -357,7 +358,7 @@ func (d *DeadLetters) Run(ctx context.Context) error {
 		at      time.Time
 	}
 	summaries := map[string]summary{}
-	for class.Sleep(ctx, time.Second) {
+	for delay.Sleep(ctx, time.Second) {
 		began, last := time.Now(), summaries
 		summaries = map[string]summary{}
 		for _, c := range d.cs.Cluster.Connectors() {

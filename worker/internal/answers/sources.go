@@ -11,6 +11,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"sluice.io/sluice/internal/capture"
+	"sluice.io/sluice/internal/delay"
 	"sluice.io/sluice/internal/guard"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/worker/internal/class"
@@ -77,7 +78,7 @@ type IdleSources struct {
 
 // Run measures until ctx ends.
 func (w *IdleSources) Run(ctx context.Context) error {
-	for class.Sleep(ctx, idleEvery) {
+	for delay.Sleep(ctx, idleEvery) {
 		var all []prometheus.Metric
 		for _, c := range w.Connectors.Cluster.Connectors() {
 			if !w.Leads() {

@@ -14,7 +14,7 @@ import (
 
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/worker/internal/class"
+	"sluice.io/sluice/internal/delay"
 	"sluice.io/sluice/worker/internal/lakefiles"
 )
 
@@ -213,7 +213,7 @@ func (r *run) stageWithRetries(ctx context.Context) (*staged, error) {
 			return nil, fmt.Errorf("the backup was not updated, because %d attempts have failed: %w. Run the command again, and if the error "+
 				"remains, check that table with `sluice table fsck`", attempt, err)
 		}
-		if !class.Sleep(ctx, time.Duration(attempt)*retryPause) {
+		if !delay.Sleep(ctx, time.Duration(attempt)*retryPause) {
 			return nil, ctx.Err()
 		}
 	}
@@ -273,7 +273,7 @@ func (r *run) awaitCut(ctx context.Context) (*cut, error) {
 		if r.stateDeadline.IsZero() {
 			r.stateDeadline = time.Now().Add(stateWait)
 		}
-		if !time.Now().Before(r.stateDeadline) || !class.Sleep(ctx, statePoll) {
+		if !time.Now().Before(r.stateDeadline) || !delay.Sleep(ctx, statePoll) {
 			return c, ctx.Err()
 		}
 	}

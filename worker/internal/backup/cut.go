@@ -16,12 +16,12 @@ import (
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/lakestate"
 	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/delay"
 	"sluice.io/sluice/internal/lakenames"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/deadletter"
 	"sluice.io/sluice/worker/gold"
 	"sluice.io/sluice/worker/internal/checkpoint"
-	"sluice.io/sluice/worker/internal/class"
 	"sluice.io/sluice/worker/internal/lakefiles"
 	"sluice.io/sluice/worker/silver/admin"
 )
@@ -403,7 +403,7 @@ func (c *cut) awaitGold(ctx context.Context) error {
 			}
 			settled = settled && final
 		}
-		if settled || time.Since(c.time) > goldWait || !class.Sleep(ctx, goldPoll) {
+		if settled || time.Since(c.time) > goldWait || !delay.Sleep(ctx, goldPoll) {
 			return ctx.Err()
 		}
 	}

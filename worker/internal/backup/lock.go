@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/delay"
 	"sluice.io/sluice/internal/guard"
-	"sluice.io/sluice/worker/internal/class"
 	"sluice.io/sluice/worker/internal/lakefiles"
 )
 
@@ -79,7 +79,7 @@ func (l *lock) current(ctx context.Context) (key, content string, err error) {
 func (l *lock) acquire(ctx context.Context) error {
 	key, seen, err := l.current(ctx)
 	for began := time.Now(); err == nil && key != "" && time.Since(began) < staleAfter; {
-		if !class.Sleep(ctx, renewEvery/4) {
+		if !delay.Sleep(ctx, renewEvery/4) {
 			return ctx.Err()
 		}
 		var content string

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/worker/internal/class"
+	"sluice.io/sluice/internal/delay"
 )
 
 // Exists reports whether a lake is a backup whose restore has not ended. It sends one request.
@@ -34,7 +34,7 @@ func BeginRestore(ctx context.Context, lake store.Bucket) (taken time.Time, err 
 			return m.Time, nil
 		}
 		err = locked(ctx, lake, func(ctx context.Context, _ *lock) error { return markStarted(ctx, lake) })
-		if errors.Is(err, errBusy) && class.Sleep(ctx, renewEvery) {
+		if errors.Is(err, errBusy) && delay.Sleep(ctx, renewEvery) {
 			continue
 		}
 		if err != nil {

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/worker/internal/class"
+	"sluice.io/sluice/internal/delay"
 )
 
 const (
@@ -23,7 +23,7 @@ func retryWrite(ctx context.Context, write func() error) error {
 	for attempt := 1; ; attempt++ {
 		err := write()
 		final := err == nil || errors.Is(err, store.ErrPermission) || errors.Is(err, store.ErrNotFound)
-		if final || attempt == writeAttempts || !class.Sleep(ctx, time.Duration(attempt)*time.Second) {
+		if final || attempt == writeAttempts || !delay.Sleep(ctx, time.Duration(attempt)*time.Second) {
 			return err
 		}
 	}

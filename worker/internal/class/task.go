@@ -11,6 +11,7 @@ import (
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/kafka"
 	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/delay"
 	"sluice.io/sluice/internal/guard"
 	"sluice.io/sluice/internal/memshare"
 	"sluice.io/sluice/internal/notice"
@@ -131,16 +132,7 @@ func Beside(ctx context.Context, main, helper func(context.Context) error) error
 }
 
 // Sleep waits for a time, and reports whether ctx has lasted.
-func Sleep(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
-}
+func Sleep(ctx context.Context, d time.Duration) bool { return delay.Sleep(ctx, d) }
 
 // BrokerError marks the errors of a broker that waiting cannot solve.
 func BrokerError(err error) error {

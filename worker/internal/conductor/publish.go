@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/lakestate"
+	"sluice.io/sluice/internal/delay"
 	"sluice.io/sluice/internal/redact"
-	"sluice.io/sluice/worker/internal/class"
 	"sluice.io/sluice/worker/internal/round"
 )
 
@@ -115,7 +115,7 @@ func (c *Conductor) readNewest(ctx context.Context, s lakestate.Store) (err erro
 // expire deletes old states until ctx ends. It sends no requests once only the newest can be left.
 func (c *Conductor) expire(ctx context.Context) error {
 	var expired time.Time
-	for class.Sleep(ctx, expireEvery) {
+	for delay.Sleep(ctx, expireEvery) {
 		c.mu.Lock()
 		written := c.written
 		c.mu.Unlock()
@@ -148,7 +148,7 @@ func (c *Conductor) Remove(ctx context.Context) error {
 // retire ends the states of a source that has finished. Its tables get no more changes, so their newest versions belong together.
 func (c *Conductor) retire(ctx context.Context) {
 	for err := c.Remove(ctx); err != nil; err = c.Remove(ctx) {
-		if !class.Sleep(ctx, answerWithin) {
+		if !delay.Sleep(ctx, answerWithin) {
 			return
 		}
 	}

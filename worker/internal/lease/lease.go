@@ -9,6 +9,8 @@ import (
 	"context"
 	"errors"
 	"time"
+
+	"sluice.io/sluice/internal/delay"
 )
 
 // ErrMissing is the error of a step that needs a lease. It is temporary.
@@ -37,9 +39,7 @@ func Await(ctx context.Context, waiting func(reason string)) error {
 	waiting(ErrMissing.Error())
 	defer waiting("")
 	for !Held(ctx) {
-		select {
-		case <-time.After(pollInterval):
-		case <-ctx.Done():
+		if !delay.Sleep(ctx, pollInterval) {
 			return ctx.Err()
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/internal/delay"
 	"sluice.io/sluice/internal/guard"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/worker/internal/class"
@@ -80,7 +81,7 @@ func (ob *Observer) Run(ctx context.Context) error {
 		if len(ob.watches) > manyTasks {
 			pause *= 2
 		}
-		if !class.Sleep(ctx, pause) {
+		if !delay.Sleep(ctx, pause) {
 			return nil
 		}
 	}

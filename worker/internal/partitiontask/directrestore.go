@@ -6,8 +6,8 @@ import (
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/delay"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/worker/internal/class"
 	"sluice.io/sluice/worker/internal/sinktask"
 )
 
@@ -40,7 +40,7 @@ func (p *pump) awaitSilver(ctx context.Context, lake store.Bucket) error {
 				text := silverAheadText(p.cfg.Name, path)
 				p.awaited.Store(&text)
 			}
-			if !class.Sleep(ctx, watchInterval) {
+			if !delay.Sleep(ctx, watchInterval) {
 				return ctx.Err()
 			}
 		}

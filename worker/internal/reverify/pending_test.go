@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/internal/capture"
-	"sluice.io/sluice/worker/internal/class"
+	"sluice.io/sluice/internal/delay"
 )
 
 // patching is the part of the rig that repairs by difference.
@@ -37,7 +37,7 @@ func (r *rig) RepairRows(ctx context.Context, t capture.TableStatus) (result cap
 			delete(r.verdicts, t.Name)
 		}
 	})
-	class.Sleep(ctx, result.Busy)
+	delay.Sleep(ctx, result.Busy)
 	return result, err
 }
 

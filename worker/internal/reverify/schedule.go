@@ -13,6 +13,7 @@ import (
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/capture"
+	"sluice.io/sluice/internal/delay"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/worker/internal/class"
 )
@@ -85,12 +86,12 @@ func (s *Schedule) Run(ctx context.Context) error {
 	if s.Config.Interval > 0 {
 		tick = min(max(s.Config.Interval/10, minTick), maxTick)
 	}
-	for pause := minTick; class.Sleep(ctx, pause); {
+	for pause := minTick; delay.Sleep(ctx, pause); {
 		st := s.Source.Status()
 		if st.Phase == "starting" { // its list of tables may be incomplete
 			continue
 		}
-		pause = min(2*pause, tick) // sinks are often created, and copies complete, soon after the last event
+		pause = delay.Double(pause, tick) // sinks are often created, and copies complete, soon after the last event
 		targets, complete := s.targets(ctx, st)
 		if complete {
 			s.report(targets)
@@ -227,7 +228,7 @@ func isFailure(ctx context.Context, err error) bool {
 // unlessRequested calls work, and cancels it if a user asks for a comparison.
 func (s *Schedule) unlessRequested(ctx context.Context, work func(context.Context) error) error {
 	return class.Beside(ctx, work, func(ctx context.Context) error {
-		for class.Sleep(ctx, minTick) {
+		for delay.Sleep(ctx, minTick) {
 			if s.Source.Requested() {
 				return errPreempted
 			}

@@ -17,8 +17,8 @@ import (
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/connectors/store/mem"
 	"sluice.io/sluice/internal/capture"
+	"sluice.io/sluice/internal/delay"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/worker/internal/class"
 )
 
 const (
@@ -164,7 +164,7 @@ func (r *rig) Compare(ctx context.Context, t capture.TableStatus, _ *config.Sink
 		takes = r.takes
 	})
 	began := time.Now()
-	if !class.Sleep(ctx, takes) {
+	if !delay.Sleep(ctx, takes) {
 		err = ctx.Err()
 	}
 	r.do(func() { r.busy += time.Since(began) })

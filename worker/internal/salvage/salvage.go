@@ -11,10 +11,10 @@ import (
 
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/delay"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/gold"
 	"sluice.io/sluice/worker/internal/checkpoint"
-	"sluice.io/sluice/worker/internal/class"
 	"sluice.io/sluice/worker/internal/lakefiles"
 )
 
@@ -34,7 +34,7 @@ func Repair(ctx context.Context, lake store.Bucket, connectors []string, report 
 	if err != nil || first.sound() {
 		return err
 	}
-	if !class.Sleep(ctx, quietTime) {
+	if !delay.Sleep(ctx, quietTime) {
 		return ctx.Err()
 	}
 	found, err := inspect(ctx, lake, connectors)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/internal/delay"
 	"sluice.io/sluice/internal/ownership"
 )
 
@@ -98,7 +99,7 @@ func (s *series) restart(ctx context.Context, cluster Cluster, log *slog.Logger,
 		return
 	}
 	s.restarts++
-	s.delay = min(2*s.delay, maxDelay)
+	s.delay = delay.Double(s.delay, maxDelay)
 	log.Info("restarted a failed connector automatically", "connector", name, "restarts", s.restarts)
 }
 

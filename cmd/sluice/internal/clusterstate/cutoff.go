@@ -4,6 +4,8 @@ import (
 	"context"
 	"slices"
 	"time"
+
+	"sluice.io/sluice/internal/delay"
 )
 
 // This file decides whether a node without a lease may continue its tasks, and when others can be sure that it has stopped.
@@ -99,9 +101,7 @@ func (k *Keeper) AwaitFormerOwners(ctx context.Context) (uint64, error) {
 		if reached.index >= changedAt && time.Since(reached.since) > sightingLasts+settleTime {
 			return changedAt, nil
 		}
-		select {
-		case <-time.After(startInterval):
-		case <-ctx.Done():
+		if !delay.Sleep(ctx, startInterval) {
 			return 0, ctx.Err()
 		}
 	}

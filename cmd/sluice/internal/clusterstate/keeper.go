@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/delay"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/ownership"
 )
@@ -103,9 +104,7 @@ func (k *Keeper) Run(ctx context.Context) error {
 			start()
 			pause = Interval
 		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
+		if !delay.Sleep(ctx, pause) {
 			return nil
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/delay"
 	"sluice.io/sluice/internal/ownership"
 )
 
@@ -36,9 +37,7 @@ func (k *Keeper) Lost(ctx context.Context, id string) (Record, error) {
 		if !slices.ContainsFunc(candidates, func(n neighbor) bool { return n.liveness != running && !n.gone(own) }) {
 			return candidates.choose(own, id)
 		}
-		select {
-		case <-time.After(time.Second):
-		case <-ctx.Done():
+		if !delay.Sleep(ctx, time.Second) {
 			return Record{}, ctx.Err()
 		}
 	}

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/delay"
 	"sluice.io/sluice/internal/lakenames"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/ownership"
@@ -95,10 +96,8 @@ func (k *Keeper) Run(ctx context.Context) error {
 	saved := map[string][]entry{}
 	pause := pollInterval
 	for {
-		select {
-		case <-ctx.Done():
+		if !delay.Sleep(ctx, pause) {
 			return nil
-		case <-time.After(pause):
 		}
 		pause = pollInterval
 		if !k.Leads() {

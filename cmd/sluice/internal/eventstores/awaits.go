@@ -12,6 +12,7 @@ import (
 	"sluice.io/sluice/connectors/events"
 	"sluice.io/sluice/connectors/events/ask"
 	"sluice.io/sluice/connectors/kafka"
+	"sluice.io/sluice/internal/delay"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/silver"
 	"sluice.io/sluice/worker/silver/progress"
@@ -76,14 +77,12 @@ func (s *Stores) eventAt(ctx context.Context, cfg *config.EventStore, at apieven
 // the path of the task that merges it.
 func (s *Stores) awaitTable(ctx context.Context, cfg *config.EventStore, at apievents.Place, source, path, template string) error {
 	checked := int64(-1)
-	for pause := 10 * time.Millisecond; ; pause = min(2*pause, 200*time.Millisecond) {
+	for pause := 10 * time.Millisecond; ; pause = delay.Double(pause, 200*time.Millisecond) {
 		there, err := s.merged(ctx, cfg, at, source, path, template, &checked)
 		if there || err != nil && !errors.Is(err, delta.ErrNotTable) && ctx.Err() == nil {
 			return err
 		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
+		if !delay.Sleep(ctx, pause) {
 			return ask.Faultf(ask.Unavailable, "%s does not have the event at %s yet: try again", path, apievents.Position(at.Store, at.Partition,
 				at.Offset))
 		}

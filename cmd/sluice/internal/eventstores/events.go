@@ -19,6 +19,7 @@ import (
 	"sluice.io/sluice/connectors/kafka"
 	"sluice.io/sluice/connectors/sql"
 	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/delay"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/worker"
 )
@@ -171,7 +172,7 @@ func (s *Stores) Do(ctx context.Context, q *ask.Request) (*ask.Answer, error) {
 		return nil, err
 	}
 	doubt := false
-	for pause := 5 * time.Millisecond; ; pause = min(2*pause, 50*time.Millisecond) {
+	for pause := 5 * time.Millisecond; ; pause = delay.Double(pause, 50*time.Millisecond) {
 		a, again, err := s.askOwner(ctx, cfg, partition, q)
 		if !again {
 			return a, err
@@ -184,9 +185,7 @@ func (s *Stores) Do(ctx context.Context, q *ask.Request) (*ask.Answer, error) {
 			doubt = true
 		}
 		q.Again = q.Again || doubt
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
+		if !delay.Sleep(ctx, pause) {
 			if doubt {
 				return nil, ask.Faultf(ask.Doubt, "it is not yet known whether the events were written: send the request again with the same "+
 					"Idempotency-Key")

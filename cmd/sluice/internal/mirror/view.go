@@ -12,6 +12,7 @@ import (
 	"sluice.io/sluice/cmd/sluice/live"
 	"sluice.io/sluice/cmd/sluice/node"
 	"sluice.io/sluice/internal/capture"
+	"sluice.io/sluice/internal/delay"
 	"sluice.io/sluice/internal/devbroker"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/worker"
@@ -31,10 +32,8 @@ func (m *Mirror) show(ctx context.Context, began time.Time, n *node.Node, broker
 	first := false
 	brokerShown := false
 	for {
-		select {
-		case <-ctx.Done():
+		if !delay.Sleep(ctx, m.refreshInterval(tables)) {
 			return nil
-		case <-time.After(m.refreshInterval(tables)):
 		}
 		stats := n.Stats()
 		tables = len(stats.Tables)

@@ -10,6 +10,7 @@ import (
 
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/delay"
 	"sluice.io/sluice/internal/lakenames"
 	"sluice.io/sluice/internal/memshare"
 	"sluice.io/sluice/internal/ownership"
@@ -69,7 +70,7 @@ func (c *connector) decide(ctx context.Context, t *class.Task) error {
 			watchCommands(ctx, t, p)
 			return nil
 		}, func(ctx context.Context) error {
-			for class.Sleep(ctx, startInterval) {
+			for delay.Sleep(ctx, startInterval) {
 				start.poll(ctx)
 			}
 			return nil
@@ -97,7 +98,7 @@ func (c *connector) shelf(lake store.Bucket, topicID string, partition int32, lo
 func watchCommands(ctx context.Context, t *class.Task, p *decisions.Partition) {
 	t.Status.Doing("deciding commands")
 	var served, left int64
-	for class.Sleep(ctx, watchInterval) {
+	for delay.Sleep(ctx, watchInterval) {
 		nowServed, nowLeft, idle := p.Progress()
 		switch {
 		case idle || nowServed > served:

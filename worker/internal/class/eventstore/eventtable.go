@@ -8,6 +8,7 @@ import (
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/delay"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/internal/redact"
 	"sluice.io/sluice/worker/commit"
@@ -52,7 +53,7 @@ func eventSteps(ctx context.Context, t *class.Task, k *eventtable.Keeper, lake s
 	t.Status.Measure(f.measure)
 	var polled, appended time.Time
 	version := int64(-1)
-	for class.Sleep(ctx, TablePoll) {
+	for delay.Sleep(ctx, TablePoll) {
 		now := t.Host.Tables().Opened(lake, source)
 		news := now != nil && now.Cached() != nil && now.Cached().Version != version
 		if time.Since(appended) < TableInterval || !news && time.Since(polled) < TableInterval {

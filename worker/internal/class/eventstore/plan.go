@@ -8,6 +8,7 @@ import (
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/kafka"
+	"sluice.io/sluice/internal/delay"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/worker/internal/class"
 )
@@ -89,9 +90,7 @@ func makeLog(ctx context.Context, cl *kafka.Client, s *config.EventStore) ([]kaf
 		if found, err := cl.Topics(ctx, s.Topic); err != nil || len(found) > 0 {
 			return found, err
 		}
-		select {
-		case <-time.After(50 * time.Millisecond):
-		case <-ctx.Done():
+		if !delay.Sleep(ctx, 50*time.Millisecond) {
 			return nil, ctx.Err()
 		}
 	}

@@ -16,6 +16,7 @@ import (
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/kafka"
 	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/delay"
 	"sluice.io/sluice/internal/lakenames"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/ownership"
@@ -419,7 +420,7 @@ func (r *restore) newTopic(ctx context.Context) error {
 		if err := r.readTopic(ctx); err != nil {
 			r.topic = nil
 		}
-		if !usable() && !class.Sleep(ctx, 200*time.Millisecond) {
+		if !usable() && !delay.Sleep(ctx, 200*time.Millisecond) {
 			return fmt.Errorf("wait for the new topic %s: %w", r.c.Topic, ctx.Err())
 		}
 	}

@@ -10,6 +10,7 @@ import (
 
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/sql"
+	"sluice.io/sluice/internal/delay"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/internal/redact"
 	"sluice.io/sluice/worker/commit"
@@ -99,7 +100,7 @@ func (g connector) steps(ctx context.Context, t *class.Task, k *gold.Keeper, m *
 		case errors.Is(err, gold.ErrForeign):
 			return commit.Permanent(err)
 		case errors.Is(err, gold.ErrWaiting):
-			pause = min(2*pause, 5*time.Second)
+			pause = delay.Double(pause, 5*time.Second)
 			t.Status.Alive(max(pause, every))
 			t.Status.Waiting(g.waitReason(err))
 		case errors.Is(err, gold.ErrAhead):
@@ -122,7 +123,7 @@ func (g connector) steps(ctx context.Context, t *class.Task, k *gold.Keeper, m *
 			t.Status.Worked(r.Added + r.Deleted)
 			pause = poll.next(k.Choice(), every)
 		}
-		if !class.Sleep(ctx, time.Until(due)) {
+		if !delay.Sleep(ctx, time.Until(due)) {
 			return nil
 		}
 		wait := time.NewTimer(time.Until(began.Add(pause)))

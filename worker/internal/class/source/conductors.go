@@ -10,9 +10,9 @@ import (
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/delay"
 	"sluice.io/sluice/internal/guard"
 	"sluice.io/sluice/internal/ownership"
-	"sluice.io/sluice/worker/internal/class"
 	"sluice.io/sluice/worker/internal/conductor"
 )
 
@@ -53,7 +53,7 @@ func (cs *conductors) Run(ctx context.Context) error {
 		if err := cs.reconcile(ctx); err != nil {
 			return err
 		}
-		if !class.Sleep(ctx, sinksPoll) {
+		if !delay.Sleep(ctx, sinksPoll) {
 			return nil
 		}
 	}

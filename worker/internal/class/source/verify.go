@@ -10,6 +10,7 @@ import (
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/capture"
+	"sluice.io/sluice/internal/delay"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/worker/internal/class"
 	"sluice.io/sluice/worker/internal/reverify"
@@ -150,7 +151,7 @@ func (r *run) verifyAll(ctx context.Context) error {
 				}
 				return nil
 			}, func(ctx context.Context) error {
-				for class.Sleep(ctx, time.Second) {
+				for delay.Sleep(ctx, time.Second) {
 					if v.abandoned(c) {
 						return fmt.Errorf("the comparison was cancelled because no client requested its result for %s", abandonAfter)
 					}
