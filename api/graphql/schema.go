@@ -27,7 +27,9 @@ type column struct {
 // nameOf converts a name to a valid one in GraphQL.
 func nameOf(s string) string {
 	out := strings.Map(func(r rune) rune {
-		if r == '_' || r >= '0' && r <= '9' || r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' {
+		isLetter := r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z'
+		isDigit := r >= '0' && r <= '9'
+		if isLetter || isDigit || r == '_' {
 			return r
 		}
 		return '_'

@@ -20,8 +20,9 @@ func foreseen(words []word) (relation, bool) {
 		case w.is("FROM"):
 			from = min(from, i)
 		}
-		if depth == 0 && i > from && (words[i-1].is("FROM", ",") || words[i-1].is("JOIN") && !words[i-2].is("LEFT", "OUTER")) &&
-			w.is(informationSchema) && i+2 < len(words) {
+		inFrom := depth == 0 && i > from
+		innerJoined := inFrom && (words[i-1].is("FROM", ",") || words[i-1].is("JOIN") && !words[i-2].is("LEFT", "OUTER"))
+		if innerJoined && w.is(informationSchema) && i+2 < len(words) {
 			_, never := empty[informationSchema+"."+strings.ToLower(words[i+2].text)]
 			barren = barren || never
 		}

@@ -29,8 +29,8 @@ func spans(words []word) (begin, unit map[int]bool) {
 			i := open[last].at
 			open = open[:last]
 			n := words[j-1]
-			constant := (j == i+2 || j == i+3 && words[i+1].is("-")) &&
-				(n.kind == 's' || n.kind == 'd' || n.kind == 'w' && strings.Trim(n.text, "0123456789") == "")
+			single := j == i+2 || j == i+3 && words[i+1].is("-")
+			constant := single && (n.kind == 's' || n.kind == 'd' || n.kind == 'w' && strings.Trim(n.text, "0123456789") == "")
 			if !constant && j > i+1 {
 				begin[i], unit[j] = true, true
 			}
@@ -92,8 +92,9 @@ func plain(s string, words []word, m mode) string {
 			skip = i + 1
 			continue
 		}
-		if i == skip && i > 0 || w.is("INTEGER") && i > 0 && words[i-1].is("SIGNED", "UNSIGNED") ||
-			w.is(hints...) && i > 0 && words[i-1].is("SELECT") {
+		endsCastType := i > 0 && w.is("INTEGER") && words[i-1].is("SIGNED", "UNSIGNED")
+		isHint := i > 0 && w.is(hints...) && words[i-1].is("SELECT")
+		if i == skip && i > 0 || endsCastType || isHint {
 			at = w.to
 			continue
 		}

@@ -96,7 +96,9 @@ func version(s string) string {
 }
 
 func wordly(c byte) bool {
-	return c == '_' || c == '$' || c >= '0' && c <= '9' || c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= utf8.RuneSelf
+	isLetter := c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z'
+	isDigit := c >= '0' && c <= '9'
+	return isLetter || isDigit || c == '_' || c == '$' || c >= utf8.RuneSelf
 }
 
 // quoted parses quoted text like MySQL, and returns the position after it, or -1 if it has no end. A doubled

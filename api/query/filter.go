@@ -314,7 +314,9 @@ func (s *request) member(part string, depth int) (syntax.Node, error) {
 // quantified reads like(any).{a%,b%}: the operator holds for any of the values, or for all.
 func (s *request) quantified(name, op, how, value string) (syntax.Node, error) {
 	join := map[string]string{"any": "OR", "all": "AND"}[how]
-	if join == "" || operators[op] == "" && op != "like" && op != "ilike" || len(value) < 3 || value[0] != '{' || value[len(value)-1] != '}' {
+	knownOperator := operators[op] != "" || op == "like" || op == "ilike"
+	isList := len(value) >= 3 && value[0] == '{' && value[len(value)-1] == '}'
+	if join == "" || !knownOperator || !isList {
 		return nil, wrong("PGRST100", "%s=%s(%s).%s is not a filter: %s=like(any).{a*,b*}", name, op, how, value, name)
 	}
 	var out syntax.Node

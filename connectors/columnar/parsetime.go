@@ -24,7 +24,10 @@ func ParseDate(s string) (days int64, ok bool) {
 	y, err1 := strconv.ParseInt(parts[0], 10, 32)
 	m, err2 := strconv.Atoi(parts[1])
 	d, err3 := strconv.Atoi(parts[2])
-	if err1 != nil || err2 != nil || err3 != nil || len(parts[0]) < 4 || len(parts[0]) > 7 || m < 1 || m > 12 || d < 1 || d > 31 {
+	validYear := err1 == nil && len(parts[0]) >= 4 && len(parts[0]) <= 7
+	validMonth := err2 == nil && m >= 1 && m <= 12
+	validDay := err3 == nil && d >= 1 && d <= 31
+	if !validYear || !validMonth || !validDay {
 		return 0, false
 	}
 	t := time.Date(int(sign*y), time.Month(m), d, 0, 0, 0, 0, time.UTC)

@@ -207,8 +207,10 @@ func (c *Commit) Preview() (*Actions, *Snapshot, error) {
 
 // blind reports whether the commit only adds rows and depends on none.
 func (c *Commit) blind() bool {
-	return len(c.adds) > 0 && len(c.removes) == 0 && len(c.dvs) == 0 && len(c.reads) == 0 && !c.readsAll &&
-		c.metadata == nil && c.protocol == nil && len(c.features) == 0 && !c.rearrange && len(c.domains) == 0
+	onlyAdds := len(c.adds) > 0 && len(c.removes) == 0 && len(c.dvs) == 0 && !c.rearrange
+	readsRows := len(c.reads) > 0 || c.readsAll
+	altersTable := c.metadata != nil || c.protocol != nil || len(c.features) > 0 || len(c.domains) > 0
+	return onlyAdds && !readsRows && !altersTable
 }
 
 // Do makes the commit. If concurrent commits do not conflict with it, it is rebased on them, as often as necessary

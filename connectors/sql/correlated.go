@@ -67,8 +67,12 @@ func (c *correlation) lift(n *node, total bool) (_ *node, conds []*expr.Expr, ok
 	}
 	lifted, own := split(n.conds, c.outer.meets)
 	inner := n.op != opJoin || n.kind == innerJoin
-	if n.op == opUnion || n.hides != nil || columnsOf(n.computes()...).meets(c.outer) || n.op == opAggregate && len(n.keys) == 0 && !total ||
-		!inner && (n.kind == fullJoin || lifted != nil || n.in[1].uses().meets(c.outer)) {
+	if n.op == opUnion || n.hides != nil || columnsOf(n.computes()...).meets(c.outer) {
+		return nil, nil, false
+	}
+	losesEmptyTotal := n.op == opAggregate && len(n.keys) == 0 && !total
+	changesOuterJoin := !inner && (n.kind == fullJoin || lifted != nil || n.in[1].uses().meets(c.outer))
+	if losesEmptyTotal || changesOuterJoin {
 		return nil, nil, false
 	}
 	n = n.over(n.in...)

@@ -33,7 +33,10 @@ func (s *Scheduler) Plan(in Input) (now []Move, standbys map[string][]ownership.
 	groups := slices.DeleteFunc(s.held, func(group []Move) bool {
 		return slices.ContainsFunc(group, in.obstructs) || slices.ContainsFunc(group, func(mv Move) bool {
 			a := current[mv.Task]
-			return a == nil || a.Revoked || a.Epoch != mv.Epoch || !takes[mv.To] || closed[mv.To] || mv.Why == "drain" && takes[mv.From]
+			runEnded := a == nil || a.Revoked || a.Epoch != mv.Epoch
+			targetRefuses := !takes[mv.To] || closed[mv.To]
+			drainWithdrawn := mv.Why == "drain" && takes[mv.From]
+			return runEnded || targetRefuses || drainWithdrawn
 		})
 	})
 	for _, mv := range slices.Concat(groups...) { // to the plan they are on their way

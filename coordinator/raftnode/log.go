@@ -6,6 +6,7 @@ import (
 	"io"
 	"log"
 	"log/slog"
+	"slices"
 	"strings"
 
 	"github.com/hashicorp/go-hclog"
@@ -21,22 +22,25 @@ type logger struct {
 
 func newLogger(l *slog.Logger) hclog.Logger { return &logger{l: l, name: "raft"} }
 
+// These are parts of the errors and warnings that Raft logs about normal events.
+var (
+	ordinaryErrors = []string{"failed to heartbeat to", "failed to appendEntries to", "failed to make requestVote",
+		"failed to pipeline appendEntries", "failed to decode incoming command", "failed to flush response", "peer has newer term",
+		"failed to append to logs"}
+	ordinaryWarnings = []string{"heartbeat timeout reached", "Election timeout reached", "failed to contact", "rejecting",
+		"previous log term mis-match", "no known peers", "not part of stable configuration"}
+)
+
 func (g *logger) level(l hclog.Level, msg string) slog.Level {
+	inMessage := func(part string) bool { return strings.Contains(msg, part) }
 	switch l {
 	case hclog.Error:
-		for _, ordinary := range []string{"failed to heartbeat to", "failed to appendEntries to", "failed to make requestVote",
-			"failed to pipeline appendEntries", "failed to decode incoming command", "failed to flush response", "peer has newer term",
-			"failed to append to logs"} {
-			if strings.Contains(msg, ordinary) {
-				return slog.LevelDebug
-			}
+		if slices.ContainsFunc(ordinaryErrors, inMessage) {
+			return slog.LevelDebug
 		}
 		return slog.LevelError
 	case hclog.Warn:
-		if strings.Contains(msg, "heartbeat timeout reached") || strings.Contains(msg, "Election timeout reached") ||
-			strings.Contains(msg, "failed to contact") || strings.Contains(msg, "rejecting") ||
-			strings.Contains(msg, "previous log term mis-match") || strings.Contains(msg, "no known peers") ||
-			strings.Contains(msg, "not part of stable configuration") {
+		if slices.ContainsFunc(ordinaryWarnings, inMessage) {
 			return slog.LevelDebug
 		}
 		return slog.LevelWarn

@@ -15,7 +15,9 @@ const maxTopic = 249
 // Topic returns the topic of a table, as Debezium names it.
 func (o *Options) Topic(id TableID) string {
 	name := strings.Map(func(r rune) rune {
-		if r == '.' || r == '-' || r >= '0' && r <= '9' || r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' {
+		isLetter := r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z'
+		isDigit := r >= '0' && r <= '9'
+		if isLetter || isDigit || r == '.' || r == '-' {
 			return r
 		}
 		return '_'

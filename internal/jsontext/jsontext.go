@@ -11,9 +11,13 @@ import (
 	"strings"
 )
 
+func isSeparator(c byte) bool { return c <= ' ' || c == ',' || c == ':' }
+
+func isBracket(c byte) bool { return c == '[' || c == ']' || c == '{' || c == '}' }
+
 // skip returns a text without the white space and punctuation before its next token.
 func skip(s string) string {
-	for s != "" && (s[0] <= ' ' || s[0] == ',' || s[0] == ':') {
+	for s != "" && isSeparator(s[0]) {
 		s = s[1:]
 	}
 	return s
@@ -30,7 +34,7 @@ func token(s string) int {
 			}
 		}
 		return n + 1
-	case c <= ' ' || c == ',' || c == ':' || c == '[' || c == ']' || c == '{' || c == '}':
+	case isSeparator(c) || isBracket(c):
 		return 1
 	}
 	for n < len(s) && s[n] > ' ' && s[n] != ',' && s[n] != ']' && s[n] != '}' {

@@ -73,8 +73,9 @@ func (k *Keeper) describe(c *delta.Commit, base *delta.Snapshot, sc schema.Schem
 	path, _ := base.Property(propPath)
 	star, _ := base.Property(propStar)
 	feeds := !k.Feed || base.PropertyIs(delta.PropEnableCDF) // a table keeps its change data feed
-	if query == k.Query && sources == string(text) && writer == k.Connector && path == k.Path && star == k.star.text() && feeds &&
-		computedIn(base) == k.dialect && sameColumns(base.Schema(), sc) {
+	sameQuery := query == k.Query && sources == string(text) && star == k.star.text()
+	sameWriter := writer == k.Connector && path == k.Path
+	if sameQuery && sameWriter && feeds && computedIn(base) == k.dialect && sameColumns(base.Schema(), sc) {
 		return false
 	}
 	m := base.Metadata.Clone()

@@ -170,8 +170,11 @@ func onDisk(lake string) bool {
 func below(lake, prefix string) bool {
 	l, err := url.Parse(lake)
 	p, badPrefix := url.Parse(prefix)
-	if err != nil || badPrefix != nil || l.Scheme != p.Scheme || l.Host != p.Host || l.Fragment != "" || l.RawQuery != "" &&
-		l.RawQuery != p.RawQuery {
+	if err != nil || badPrefix != nil {
+		return false
+	}
+	sameStore := l.Scheme == p.Scheme && l.Host == p.Host && (l.RawQuery == "" || l.RawQuery == p.RawQuery)
+	if !sameStore || l.Fragment != "" {
 		return false
 	}
 	rest, ok := strings.CutPrefix(l.Path, strings.TrimSuffix(p.Path, "/"))

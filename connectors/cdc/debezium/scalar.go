@@ -110,8 +110,12 @@ func isText(s string) bool { return utf8.ValidString(s) && !strings.ContainsFunc
 // that only looks like a number, such as 1.10 or 12345e6: the type of the table's column decides.
 func spell(v *connectors.Value, key string) {
 	var buf [20]byte
-	if v.State != connectors.Present || v.Kind != schema.Double && v.Kind != schema.Long || strings.Contains(key, "{") ||
-		v.Kind == schema.Long && string(strconv.AppendInt(buf[:0], v.Int, 10)) == key || !isText(key) {
+	isNumber := v.State == connectors.Present && (v.Kind == schema.Double || v.Kind == schema.Long)
+	if !isNumber || strings.Contains(key, "{") {
+		return
+	}
+	printsTheSame := v.Kind == schema.Long && string(strconv.AppendInt(buf[:0], v.Int, 10)) == key
+	if printsTheSame || !isText(key) {
 		return
 	}
 	v.Str = key

@@ -44,7 +44,9 @@ func openPacked(b []byte, limit int) (packed, int, error) {
 	if !ok1 || !ok2 || !ok3 || !ok4 {
 		return d, 0, errPackedShort
 	}
-	if block == 0 || block > 1<<20 || block%128 != 0 || minis == 0 || minis > block || block%minis != 0 || block/minis%32 != 0 {
+	validBlock := block != 0 && block <= 1<<20 && block%128 == 0
+	validParts := minis != 0 && minis <= block && block%minis == 0 && block/minis%32 == 0
+	if !validBlock || !validParts {
 		return d, 0, fmt.Errorf("%w: packed numbers in blocks of %d with %d parts", ErrCorrupt, block, minis)
 	}
 	if total > uint64(limit) || total > math.MaxInt32 {

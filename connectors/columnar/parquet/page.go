@@ -93,9 +93,11 @@ func readPageHeader(b []byte) (h pageHeader, n int, err error) {
 	if t.err != nil {
 		return h, 0, t.err
 	}
-	if h.uncompressed < 0 || h.compressed < 0 || h.values < 0 || h.rows < 0 || h.defBytes < 0 || h.repBytes < 0 ||
-		h.uncompressed > maxPage || h.compressed > maxPage || h.values > maxPageValues ||
-		h.defBytes+h.repBytes > h.uncompressed || h.kind == pageDataV2 && h.defBytes+h.repBytes > h.compressed {
+	negative := min(h.uncompressed, h.compressed, h.values, h.rows, h.defBytes, h.repBytes) < 0
+	tooLarge := h.uncompressed > maxPage || h.compressed > maxPage || h.values > maxPageValues
+	levelBytes := h.defBytes + h.repBytes
+	levelsFit := levelBytes <= h.uncompressed && (h.kind != pageDataV2 || levelBytes <= h.compressed)
+	if negative || tooLarge || !levelsFit {
 		return h, 0, fmt.Errorf("%w: page header with impossible sizes", ErrCorrupt)
 	}
 	return h, t.p, nil

@@ -68,7 +68,8 @@ func lex(s string) ([]token, error) {
 			i = n
 		case strings.IndexByte("=<>!(),", c) >= 0:
 			n := 1
-			if i+1 < len(s) && (s[i+1] == '=' || c == '<' && s[i+1] == '>') && c != '(' && c != ')' && c != ',' {
+			punctuation := c == '(' || c == ')' || c == ','
+			if !punctuation && i+1 < len(s) && (s[i+1] == '=' || c == '<' && s[i+1] == '>') {
 				n = 2
 			}
 			out = append(out, token{'o', s[i : i+n]})

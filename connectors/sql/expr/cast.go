@@ -117,8 +117,9 @@ func castAt(x *Expr, t schema.Type, try bool, complete func(error) error) (*Expr
 	if try {
 		name = "TRY_CAST"
 	}
-	widens := whole(from) && whole(t) && from.Kind < t.Kind || numeral.Is(from) && t.Kind == schema.String ||
-		from.Kind == schema.Decimal && t.Kind == schema.Decimal && from.Scale == t.Scale && from.Precision < t.Precision
+	widerInteger := whole(from) && whole(t) && from.Kind < t.Kind
+	widerDecimal := from.Kind == schema.Decimal && t.Kind == schema.Decimal && from.Scale == t.Scale && from.Precision < t.Precision
+	widens := widerInteger || widerDecimal || numeral.Is(from) && t.Kind == schema.String
 	if numeral.Is(t) {
 		name += " numeral"
 	} else if pgtype.Collated(t) {

@@ -18,8 +18,11 @@ func takesIntervals(op string, args []*Expr) bool {
 	l, r := args[0], args[1]
 	isTimestamp := func(e *Expr) bool { return timed(e.Type) && e.Type.Kind != schema.Date }
 	isTime := func(e *Expr) bool { return timed(e.Type) || isStringLiteral(e) }
-	return hasInterval(l) || hasInterval(r) || (op == "-" || op == "+" && isStringLiteral(r)) &&
-		(isTimestamp(l) && isTime(r) || isTime(l) && isTimestamp(r))
+	if hasInterval(l) || hasInterval(r) {
+		return true
+	}
+	mayInvolveInterval := op == "-" || op == "+" && isStringLiteral(r)
+	return mayInvolveInterval && (isTimestamp(l) && isTime(r) || isTime(l) && isTimestamp(r))
 }
 
 func isStringLiteral(e *Expr) bool { return e.literal != nil && e.literal.Kind == syntax.String }

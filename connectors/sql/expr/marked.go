@@ -64,8 +64,10 @@ func padded(s string, length int) string {
 // the columns, so that scans can look for them. Beside text, a char loses its blanks instead, which unify does.
 func alignChars(args []*Expr) (err error) {
 	isText := func(a *Expr) bool {
-		return a.Type.Kind != schema.Void && a.literal == nil && !pgtype.IsChar(a.Type) && pgtype.Name(a.Type) != pgcolumn.Varchar ||
-			a.literal != nil && a.literal.Kind != syntax.String && a.literal.Kind != syntax.Null
+		if a.literal != nil {
+			return a.literal.Kind != syntax.String && a.literal.Kind != syntax.Null
+		}
+		return a.Type.Kind != schema.Void && !pgtype.IsChar(a.Type) && pgtype.Name(a.Type) != pgcolumn.Varchar
 	}
 	first := slices.IndexFunc(args, func(a *Expr) bool { return pgtype.IsChar(a.Type) })
 	if first < 0 || slices.ContainsFunc(args, isText) {

@@ -316,7 +316,9 @@ func (p *parser) combined(l *Select) (*Select, error) {
 		return nil, err
 	}
 	united := len(l.From) == 1 && l.From[0].More != nil
-	if !united || kind != Union || l.From[0].Set != Union || l.OrderBy != nil || l.Limit >= 0 || l.Offset > 0 || all && l.Distinct {
+	extendsUnion := united && kind == Union && l.From[0].Set == Union
+	sortedOrLimited := l.OrderBy != nil || l.Limit >= 0 || l.Offset > 0
+	if !extendsUnion || sortedOrLimited || all && l.Distinct {
 		if united { // each is nested one level deeper than the one before
 			if err := p.reads(t.at, 1); err != nil {
 				return nil, err

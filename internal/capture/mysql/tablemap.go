@@ -309,8 +309,13 @@ func (l *log) settle(ctx context.Context, f *field, listed *tableInfo) error {
 	}
 	f.kind = kindBinary
 	// MariaDB logs these types as bytes.
-	if c := listed.column(f.name); c != nil && (c.kind == kindVector || c.kind == kindUUID && f.padded == 16 ||
-		c.kind == kindInet && (f.padded == 4 || f.padded == 16)) {
+	c := listed.column(f.name)
+	if c == nil {
+		return nil
+	}
+	isUUID := c.kind == kindUUID && f.padded == 16
+	isAddress := c.kind == kindInet && (f.padded == 4 || f.padded == 16)
+	if c.kind == kindVector || isUUID || isAddress {
 		f.kind = c.kind
 	}
 	return nil

@@ -185,7 +185,8 @@ func loadCatalogue(ctx context.Context, c *conn, o *capture.Options, ids ...capt
 	for _, n := range names {
 		cat.names[n.OID] = n
 		id := capture.TableID{Schema: n.Schema, Name: n.Name}
-		if (viaRoot && n.Parent == 0 || !viaRoot && !n.Partitioned) && selects(o, id) && (len(ids) == 0 || slices.Contains(ids, id)) {
+		namedInLog := viaRoot && n.Parent == 0 || !viaRoot && !n.Partitioned
+		if namedInLog && selects(o, id) && (len(ids) == 0 || slices.Contains(ids, id)) {
 			wanted = append(wanted, n.OID)
 		}
 	}

@@ -110,7 +110,8 @@ func sameShape(db, base, got, want string) bool {
 		x, y, ok := strings.Cut(strings.Trim(want, "()"), ",")
 		a, err1 := strconv.ParseFloat(x, 64)
 		b, err2 := strconv.ParseFloat(y, 64)
-		return ok && err1 == nil && err2 == nil && g.X != nil && g.Y != nil && *g.X == a && *g.Y == b
+		parsed := ok && err1 == nil && err2 == nil
+		return parsed && g.X != nil && g.Y != nil && *g.X == a && *g.Y == b
 	}
 	return len(want) > 8 && hexOf(g.Wkb) == want[8:]
 }

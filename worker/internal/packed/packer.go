@@ -240,12 +240,18 @@ func isOrdinary(c *connectors.Change) bool {
 // alike reports whether c differs from the template t only in what an entry holds.
 func alike(t, c *connectors.Change) bool {
 	a, b := t.Record, c.Record
-	return t.Kind == c.Kind && t.Op == c.Op && t.ControlKind == c.ControlKind && t.Snapshot == c.Snapshot && t.Source == c.Source &&
-		alikeRow(&t.Key, &c.Key) && alikeRow(&t.After, &c.After) && alikeRow(&t.Before, &c.Before) &&
-		t.PosQuality == c.PosQuality && t.BeforeQuality == c.BeforeQuality && t.Omitted == c.Omitted && t.Filtered == c.Filtered &&
-		t.SourceTsDigits == c.SourceTsDigits && t.Lineage == c.Lineage && t.Route == c.Route && t.OpText == c.OpText &&
-		a.Partition == b.Partition && a.Topic == b.Topic && a.Schemas == b.Schemas && a.ValuePrefix == b.ValuePrefix &&
-		slices.EqualFunc(a.Headers, b.Headers, alikeHeader)
+	sameKind := t.Kind == c.Kind && t.Op == c.Op && t.ControlKind == c.ControlKind && t.Snapshot == c.Snapshot && t.Source == c.Source
+	sameRows := sameKind && alikeRow(&t.Key, &c.Key) && alikeRow(&t.After, &c.After) && alikeRow(&t.Before, &c.Before)
+	if !sameRows {
+		return false
+	}
+	sameQuality := t.PosQuality == c.PosQuality && t.BeforeQuality == c.BeforeQuality && t.Omitted == c.Omitted && t.Filtered == c.Filtered
+	sameLabels := t.SourceTsDigits == c.SourceTsDigits && t.Lineage == c.Lineage && t.Route == c.Route && t.OpText == c.OpText
+	if !sameQuality || !sameLabels {
+		return false
+	}
+	sameOrigin := a.Partition == b.Partition && a.Topic == b.Topic && a.Schemas == b.Schemas && a.ValuePrefix == b.ValuePrefix
+	return sameOrigin && slices.EqualFunc(a.Headers, b.Headers, alikeHeader)
 }
 
 func alikeRow(a, b *connectors.Row) bool { return a.Shape == b.Shape && len(a.Values) == len(b.Values) }

@@ -276,8 +276,12 @@ func Differ(a, b *Image) bool {
 
 // SameRow reports whether two images would be stored as the same row.
 func SameRow(a, b *Image) bool {
-	if a.Stamp.Seq() != b.Stamp.Seq() || a.Meta != b.Meta || a.Deleted != b.Deleted || a.Took.Seq() != b.Took.Seq() ||
-		a.Origin != b.Origin || a.Doubt != b.Doubt || len(a.From) != len(b.From) || len(a.Rescue) != len(b.Rescue) {
+	sameEvent := a.Stamp.Seq() == b.Stamp.Seq() && a.Meta == b.Meta && a.Deleted == b.Deleted && a.Took.Seq() == b.Took.Seq()
+	if !sameEvent {
+		return false
+	}
+	sameNotes := a.Origin == b.Origin && a.Doubt == b.Doubt && len(a.From) == len(b.From) && len(a.Rescue) == len(b.Rescue)
+	if !sameNotes {
 		return false
 	}
 	for c, s := range a.From {

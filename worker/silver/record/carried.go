@@ -72,7 +72,10 @@ func appendSequence(b []byte, name string, seq []byte) []byte {
 // plainText reports whether s needs no escaping in JSON.
 func plainText(s string) bool {
 	for i := range len(s) {
-		if c := s[i]; c < ' ' || c > '~' || c == '"' || c == '\\' || c == '<' || c == '>' || c == '&' {
+		c := s[i]
+		printable := c >= ' ' && c <= '~'
+		specialInHTML := c == '<' || c == '>' || c == '&'
+		if !printable || specialInHTML || c == '"' || c == '\\' {
 			return false
 		}
 	}

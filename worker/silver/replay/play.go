@@ -297,8 +297,9 @@ func (p *player) remove(l *Line, e *Event) {
 // was inserted in the same transaction.
 func (p *player) deletesOtherRow(r *Row, e *Event) bool {
 	n, came := p.TxLen, r.By.Stamp
-	if e.Before == nil || e.To.IsZero() || e.Stamp.Lifted || r.By.Op != connectors.Insert || n == 0 ||
-		len(e.Stamp.Pos) < n || len(came.Pos) < n {
+	knownKeyChange := e.Before != nil && !e.To.IsZero()
+	knownTransactions := n != 0 && !e.Stamp.Lifted && len(e.Stamp.Pos) >= n && len(came.Pos) >= n
+	if !knownKeyChange || r.By.Op != connectors.Insert || !knownTransactions {
 		return false
 	}
 	return e.Stamp.Epoch == came.Epoch && e.Stamp.Pos[:n] == came.Pos[:n] && fold.Differ(e.Before, r.Image)

@@ -87,8 +87,9 @@ const Images = "images"
 func (m *Mapping) Appends() bool {
 	ops := append(slices.Collect(maps.Values(m.Op.Map)), m.Op.Default)
 	other := func(op string) bool { return op != "insert" && op != "ignore" && op != "error" && op != "" }
-	return slices.Contains(ops, "insert") && !slices.ContainsFunc(ops, other) && (m.Op.Path != "" || m.Op.Default == "insert") &&
-		m.Key.From == "" && len(m.Key.Columns) == 0 && m.Tombstone != "delete"
+	onlyInserts := slices.Contains(ops, "insert") && !slices.ContainsFunc(ops, other) && (m.Op.Path != "" || m.Op.Default == "insert")
+	keyless := m.Key.From == "" && len(m.Key.Columns) == 0
+	return onlyInserts && keyless && m.Tombstone != "delete"
 }
 
 // Parse parses and checks a mapping. Its errors do not mention Key.

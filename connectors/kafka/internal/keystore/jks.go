@@ -55,8 +55,11 @@ func readJKS(store []byte, password string) ([]jksEntry, error) {
 	for range count {
 		var e jksEntry
 		kind, certs := uint32(0), uint32(1)
-		if !s.ReadUint32(&kind) || !s.ReadUint16LengthPrefixed(&name) || !s.Skip(8) || // the alias and a time
-			kind != jksCertificate && (kind != jksKey || !blob(&e.key) || !s.ReadUint32(&certs)) {
+		hasHeader := s.ReadUint32(&kind) && s.ReadUint16LengthPrefixed(&name) && s.Skip(8) // the alias and a time
+		if !hasHeader {
+			return nil, errDamaged
+		}
+		if kind != jksCertificate && (kind != jksKey || !blob(&e.key) || !s.ReadUint32(&certs)) {
 			return nil, errDamaged
 		}
 		for range certs {

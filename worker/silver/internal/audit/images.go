@@ -76,9 +76,11 @@ func (x *check) isComparable(row *fold.Image, col int, shape *connectors.Shape) 
 	if _, carried := row.From[col]; carried || c.Backfill != nil && gather.Backfills(c.Backfill, row.Stamp, row.Meta.TsUs) {
 		return false
 	}
-	return shape.Index(c.Source) >= 0 && !c.Default && c.Names == nil && m.Columns.Wants(c.Source, shape) &&
-		!slices.Contains(m.Inserted, c.Source) && !m.Columns.Calls(m.Config.SilverColumnsMask, c.Source, shape) &&
-		!x.mayBeCovered(c.Source)
+	fromEvent := shape.Index(c.Source) >= 0 && !c.Default && c.Names == nil && m.Columns.Wants(c.Source, shape)
+	if !fromEvent || slices.Contains(m.Inserted, c.Source) {
+		return false
+	}
+	return !m.Columns.Calls(m.Config.SilverColumnsMask, c.Source, shape) && !x.mayBeCovered(c.Source)
 }
 
 func isEmptyText(v connectors.Value) bool {
