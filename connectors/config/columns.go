@@ -154,6 +154,6 @@ func ShapesColumns(key, value string) bool {
 		return strings.Contains(value, "(")
 	}
 	class, _, _ := strings.Cut(strings.TrimSpace(value[strings.LastIndexByte(value, '.')+1:]), "$")
-	return strings.HasPrefix(key, "transforms.") && strings.HasSuffix(key, ".type") &&
-		(class == "Cast" || class == "TimestampConverter" || class == "ValueToKey" || class == "ExtractField" || class == "Flatten")
+	shapes := class == "Cast" || class == "TimestampConverter" || class == "ValueToKey" || class == "ExtractField" || class == "Flatten"
+	return shapes && strings.HasPrefix(key, "transforms.") && strings.HasSuffix(key, ".type")
 }

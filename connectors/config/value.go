@@ -182,7 +182,9 @@ func topicNames(v value) string {
 	}
 	for _, t := range v.list {
 		if t == "." || t == ".." || len(t) > 249 || strings.ContainsFunc(t, func(r rune) bool {
-			return (r < 'a' || r > 'z') && (r < 'A' || r > 'Z') && (r < '0' || r > '9') && r != '.' && r != '_' && r != '-'
+			isLetter := r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z'
+			isDigit := r >= '0' && r <= '9'
+			return !isLetter && !isDigit && r != '.' && r != '_' && r != '-'
 		}) {
 			return fmt.Sprintf("%q cannot be the name of a Kafka topic: topic names consist of up to 249 letters, digits, '.', '_' and '-'; use "+
 				"topics.regex for patterns", t)

@@ -182,8 +182,13 @@ func (c *Chain) add(alias string, s settings, predicates map[string]predicate) e
 
 // Empty reports whether the chain changes nothing.
 func (c *Chain) Empty() bool {
-	return c == nil || len(c.steps) == 0 && c.computed == nil && c.filter == nil && c.mask == nil && c.keep == nil &&
-		c.tables == nil && c.columns == nil && c.periods == nil && c.typeMap == nil && c.members == nil && c.wrapped == nil
+	if c == nil {
+		return true
+	}
+	transforms := len(c.steps) > 0 || c.computed != nil
+	hides := c.filter != nil || c.mask != nil || c.keep != nil || c.members != nil || c.wrapped != nil
+	reshapes := c.tables != nil || c.columns != nil || c.periods != nil || c.typeMap != nil
+	return !transforms && !hides && !reshapes
 }
 
 // NeedsBefore reports whether silver.filter uses before images, which decoders otherwise leave out if a merge needs
