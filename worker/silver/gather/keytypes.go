@@ -19,8 +19,8 @@ import (
 // mayHaveSnapshots reports whether the source of a change is a database that can send all of its rows again.
 func mayHaveSnapshots(c *connectors.Change) bool {
 	s := c.Source
-	return c.Position != "" || c.Snapshot != connectors.NotSnapshot || Relational(s) || FromMongoDB(c) ||
-		s != nil && (s.DB != "" || s.Schema != "")
+	namesDatabase := s != nil && (s.DB != "" || s.Schema != "")
+	return c.Position != "" || c.Snapshot != connectors.NotSnapshot || namesDatabase || Relational(s) || FromMongoDB(c)
 }
 
 // retypedKey returns the reason for refusing v as the value of the i-th key column. A database may have converted its keys to any values,

@@ -122,10 +122,10 @@ func (w *Gatherer) RetentionStart(atMs int64) int64 { return max(atMs, w.NowMs) 
 func (w *Gatherer) sawSnapshot(c *connectors.Change, st fold.Stamp) {
 	w.mark(c, st)
 	conf := w.Table.Config
-	if c.Snapshot != connectors.SnapshotLast && c.Snapshot != connectors.SnapshotLastInCollection ||
-		c.Op != connectors.Read && !c.Filtered || st.Pos == "" ||
-		!conf.SilverSnapshotSweep || w.Table.Sequenced() || conf.SilverDeleteMode == "ignore" || w.SourceOf(c) == "" ||
-		w.topic(c.Record.Topic).Mixed {
+	markedLast := c.Snapshot == connectors.SnapshotLast || c.Snapshot == connectors.SnapshotLastInCollection
+	endsSnapshot := markedLast && (c.Op == connectors.Read || c.Filtered) && st.Pos != ""
+	sweeps := endsSnapshot && conf.SilverSnapshotSweep && !w.Table.Sequenced() && conf.SilverDeleteMode != "ignore"
+	if !sweeps || w.SourceOf(c) == "" || w.topic(c.Record.Topic).Mixed {
 		return
 	}
 	end := Truncate{Change: w.retain(c), Stamp: st.SnapshotEnd(), After: len(w.Events)}
