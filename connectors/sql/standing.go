@@ -20,6 +20,8 @@ var ErrStanding = errors.New("the query must be computed again each time")
 // Standing is a View that holds its result in memory. Each row of the result has a number, which is called its group.
 //
 // After an error from Move it must not be used any more. It belongs to one goroutine.
+//
+// Deprecated: Use View, which passes the changes of the result to its caller.
 type Standing struct {
 	*Query
 	view    *View
@@ -30,6 +32,8 @@ type Standing struct {
 }
 
 // Stand returns a Standing for a query, which has no rows yet. The caller must not use the query any more.
+//
+// Deprecated: Use Query.View.
 func (q *Query) Stand() (*Standing, error) {
 	if q.clocked {
 		return nil, fmt.Errorf("%w: its rows depend on the time", ErrStanding)

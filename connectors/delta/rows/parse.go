@@ -23,7 +23,7 @@ import (
 // Strings, dates and timestamps stand in single quotes, with a quote doubled. Bytes are X'00ff', or text in quotes. A
 // literal is NULL, or is read as the type of its column.
 //
-// sql.Condition parses the conditions of Sluice's SQL, and needs that package.
+// Deprecated: Use sql.Condition, which parses the conditions of Sluice's SQL.
 func ParsePredicate(text string, s schema.Schema) (Predicate, error) {
 	toks, err := lex(text)
 	if err != nil {

@@ -25,6 +25,8 @@ type Packed struct {
 }
 
 // Pack packs a column. The result shares no memory with it but that of nested values.
+//
+// Deprecated: Sluice no longer uses it. A sql.View holds its rows itself.
 func Pack(v *Vec) *Packed {
 	p := &Packed{typ: v.Type, n: v.Len(), nested: v.Nested}
 	for i, null := range v.Null {

@@ -11,12 +11,16 @@ import (
 
 // Spill is a file for values that do not fit into memory. It has no name, so it disappears with the process or with its
 // last user.
+//
+// Deprecated: Sluice no longer uses it. A sql.View holds its rows itself.
 type Spill struct {
 	f    *os.File
 	size int64
 }
 
 // NewSpill creates a file in a folder. It creates the folder if necessary.
+//
+// Deprecated: Sluice no longer uses it. A sql.View holds its rows itself.
 func NewSpill(dir string) (*Spill, error) {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return nil, err
