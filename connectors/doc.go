@@ -1,9 +1,14 @@
-// Package connectors defines what records, changes, values and positions are, and how plugins describe their
-// configuration. The packages below it give meaning to bytes from outside: kafka (the broker), cdc (change formats),
-// smt (transforms), columnar (Arrow and Parquet), store (objects) and delta (the table format).
+// Package connectors defines records, changes, values and positions. The packages below it implement formats and protocols:
 //
-// These packages start no goroutines on the data path, do not know the cluster and serve no HTTP. All of them can be
-// used, tested and fuzzed without a broker, a node or a disk.
+//   - What comes in: kafka (the broker), registry (schema registries), cdc (change formats), smt (transforms), and events (the models of
+//     event stores).
+//   - The lake, which is about half of the code: store (object storage), columnar (Arrow and Parquet), delta (the table format), lakestate
+//     (consistent versions of several tables), and sql (the query engine).
+//   - The properties of all connectors, in config.
+//
+// The connector classes are not here, but in worker/internal/class, and the readers of databases are in internal/capture.
+//
+// These packages do not know the cluster and serve no HTTP, so they can be used and tested without a node.
 //
 // A record meets the types in this order: Record (bytes and Kafka coordinates), Change (the effect of one event on a
 // row or table), Row and Value (present, NULL, unavailable or absent) and Position (the place in the source's log, as
