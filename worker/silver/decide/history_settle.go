@@ -59,6 +59,8 @@ func (w *Work) truncateHistory(ctx context.Context) error {
 // deferEvents leaves the undecided events to the next attempt, which builds on this commit. It is used when a truncate ends too many rows
 // for one commit, or omitted values require too much reading.
 func (w *Work) deferEvents() {
+	// This commit must not record progress, nor what gathering has learned about epochs: the next attempt gathers the same batches again, and
+	// has to give their events the same stamps.
 	w.Feeds = map[string]int64{}
 	for i := range w.Groups {
 		w.Groups[i].head, w.Groups[i].n = -1, 0

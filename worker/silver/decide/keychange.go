@@ -68,6 +68,7 @@ func walkLeft(h fold.Hash, after fold.Stamp, open func(fold.Hash, fold.Stamp) []
 // markRelated marks for replay the other keys involved in key changes: the old keys of rows that arrive with omitted values or are
 // awaited, and the new keys of rows that have left an event's key.
 func (w *Work) markRelated() {
+	// Marking a key may add a group. The range is evaluated once, which skips those groups: they have no events.
 	for gi := range len(w.Groups) {
 		h := w.Groups[gi].h
 		if w.Groups[gi].flags&hasHint == 0 && !w.isPending(h) {
@@ -75,12 +76,14 @@ func (w *Work) markRelated() {
 		}
 		for i := w.Groups[gi].head; i >= 0; i = w.Events[i].Next {
 			e := &w.Events[i]
+			// A second half needs the old key for omitted values. It also lets that key drop the image that it has kept for this half.
 			if from := w.OldKey(e); !from.IsZero() && (!w.Whole(e) || len(w.left(from)) > 0) {
 				w.markReplayed(from)
 			}
 			if to := w.NewKey(e); !to.IsZero() && w.markIfCarrying(to) {
 				w.follow(to, e.Stamp)
 			}
+			// A late event of this key may supply values to rows that have left it since.
 			w.follow(h, e.Stamp)
 		}
 	}
