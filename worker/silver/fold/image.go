@@ -155,6 +155,7 @@ func (m *Image) Inherit(o *Image) {
 	}
 	for i := range m.Vals {
 		if Unknown(&m.Vals[i]) && i < len(o.Vals) && !Unknown(&o.Vals[i]) {
+			// The value keeps the stamp of the event that first supplied it, so that a late event in between can still replace it.
 			m.Take(i, o, o.StampAt(i))
 		}
 	}
@@ -222,6 +223,7 @@ func FillGaps(v, old connectors.Value) connectors.Value {
 		switch {
 		case !same:
 		case v.Kind == schema.Map:
+			// The children of a map alternate between keys and values.
 			if i%2 == 0 {
 				continue
 			}

@@ -191,6 +191,7 @@ func (p *PartLineage) advance(pos string, offset int64) {
 // is new; that can happen at MaxPos or, in another partition, at any position.
 func (p *PartLineage) Repeating(at Stamp) (before int64, may bool) {
 	a := &p.Again
+	// Several events can share MaxPos. The partition had Seen+1 of them before the resend, so only that many can be repeats.
 	may = a.Since > 0 && at.Epoch == p.Epoch && at.Pos != "" && (at.Pos < p.MaxPos || at.Pos == p.MaxPos && a.OnceMore <= a.Seen+1)
 	return a.Since, may
 }
@@ -277,6 +278,7 @@ func (l *Lineages) Raise(source string) uint32 {
 
 // Assign returns the epoch of the next change of a partition, and whether it began a new one that the source did not announce.
 func (s *SourceLineage) Assign(p *PartLineage, c *connectors.Change) (epoch uint32, flipped bool) {
+	// Sluice's own sources number their logs. For all others, a new log must be inferred from names, positions and times.
 	if logpos.Is(string(c.Position)) {
 		return s.assignNumbered(p, c), false
 	}
@@ -289,6 +291,7 @@ func (s *SourceLineage) Assign(p *PartLineage, c *connectors.Change) (epoch uint
 	if len(s.Names) > 1 && s.ambiguous(name) {
 		name = "" // the name does not determine the epoch
 	}
+	// This is the partition's first event. The partition may lag behind the others, so the event may predate the newest epoch.
 	if p.Epoch == 0 {
 		p.Epoch = s.Cur
 		if name == "" && c.SourceTsNs != 0 {
@@ -303,6 +306,8 @@ func (s *SourceLineage) Assign(p *PartLineage, c *connectors.Change) (epoch uint
 		// The row has the stream's current position, which says nothing about the lineage.
 		return p.Epoch, false
 	}
+	// The partition enters an epoch for one of three reasons: the event names another log, its position has fallen while time went on, or its
+	// time lies in an epoch that another partition has detected.
 	if name != "" && name != p.Lineage {
 		if old, e := s.byName(p, name, pos, ts); old {
 			return e, false
@@ -326,6 +331,8 @@ func (s *SourceLineage) Assign(p *PartLineage, c *connectors.Change) (epoch uint
 			p.enterEpoch(e)
 		}
 	}
+	// The event was resent from before the restart. It keeps an old epoch, or it would overwrite newer rows, and its position says nothing
+	// about the new log.
 	if name == "" && p.OldTs != 0 && ts != 0 && ts <= p.OldTs {
 		return min(p.Epoch-1, s.epochAt(ts)), false
 	}
@@ -333,6 +340,7 @@ func (s *SourceLineage) Assign(p *PartLineage, c *connectors.Change) (epoch uint
 	if c.Op == connectors.Read && len(pos) == snapshotPosLen {
 		p.addSnapshot(pos[:8])
 	}
+	// Its time is from before the source's clock was set back, so later events must not be compared with it.
 	if p.lateAfterClockStep(pos, ts) {
 		return p.Epoch, false
 	}
@@ -353,6 +361,8 @@ func (s *SourceLineage) byName(p *PartLineage, name, pos string, ts int64) (old 
 				e = s.Cur
 				s.Names[i].Epoch = e
 			}
+			// A known log is in use again. Its new changes must outrank those of the log in between: by their positions if these continue, and
+			// otherwise by a new epoch.
 			if (e < p.Epoch || e == p.Epoch && pos < p.MaxPos) && s.resumes(p, ts) {
 				e = p.Epoch
 				if pos < p.MaxPos {
@@ -373,6 +383,7 @@ func (s *SourceLineage) byName(p *PartLineage, name, pos string, ts int64) (old 
 			s.FromTs = ts // earlier events of another lineage are older: their partition lags
 			s.Starts = []EpochStart{{s.Cur, ts}}
 		}
+	// The log is new to the table but older than the current one: a lagging partition has only now delivered it.
 	case ts != 0 && s.FromTs != 0 && ts < s.FromTs:
 		e := min(s.Cur-1, s.epochAt(ts))
 		s.addName(name, e)

@@ -35,6 +35,7 @@ func AppendOrdered(dst []byte, v *connectors.Value) []byte {
 		return appendNumber(dst, negative, digits, len(digits)-int(v.Int))
 	case schema.Float, schema.Double:
 		f := v.Float64()
+		// NaN is positive with an exponent that appendNumber never writes, and infinity has the highest one that it does.
 		if math.IsNaN(f) {
 			return append(dst, orderNumber, 2, 0xff, 0xff, 0)
 		}
@@ -52,6 +53,7 @@ func AppendOrdered(dst []byte, v *connectors.Value) []byte {
 		dst = append(dst, orderText)
 		for i := range len(v.Str) {
 			dst = append(dst, v.Str[i])
+			// Two zeros end the text. A zero within it is followed by 0xff, so that a text sorts before every longer one that it begins.
 			if v.Str[i] == 0 {
 				dst = append(dst, 0xff)
 			}
@@ -64,6 +66,7 @@ func AppendOrdered(dst []byte, v *connectors.Value) []byte {
 // appendNumber appends the sign, exponent and digits of 0.digits · 10^exp. For a negative number, all bytes after the sign are inverted.
 func appendNumber(dst []byte, negative bool, digits string, exp int) []byte {
 	dst = append(dst, orderNumber)
+	// Without leading and trailing zeros, equal numbers have equal bytes whatever their types and scales.
 	n := len(digits)
 	digits = strings.TrimLeft(digits, "0")
 	exp -= n - len(digits)
@@ -77,6 +80,7 @@ func appendNumber(dst []byte, negative bool, digits string, exp int) []byte {
 		dst = append(dst, 2)
 	}
 	from := len(dst)
+	// The bias makes negative exponents sort below positive ones as unsigned bytes.
 	dst = binary.BigEndian.AppendUint16(dst, uint16(max(-math.MaxInt16, min(math.MaxInt16-1, exp))+math.MaxInt16+1))
 	dst = append(append(dst, digits...), 0)
 	if negative {

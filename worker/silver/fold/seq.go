@@ -105,6 +105,7 @@ func Parse(q string) (Stamp, error) {
 		Epoch: be32(q), Pos: q[seqEpoch:n],
 		Part: be32(tail), Off: int64(uint64(be32(tail[4:]))<<32 | uint64(be32(tail[8:]))),
 	}
+	// A stamp with a position has no generation, so Append uses those bits to store Lifted.
 	if s.Pos != "" && s.Part&^PartitionMask != 0 {
 		s.Part, s.Lifted = s.Part&PartitionMask, true
 	}
@@ -140,6 +141,8 @@ func Compare(a, b Stamp) int {
 			}
 			return -1
 		}
+		// One exact stamp is enough, because a stamp that was read from a row never is exact (see Parse). A resent event has a new offset,
+		// which must not make it newer.
 		if a.Exact || b.Exact {
 			return 0
 		}
@@ -214,6 +217,7 @@ func markRuns(pos string) (out uint64) {
 			break
 		}
 		left -= 4
+		// More leading zeros mean a smaller position, so their number is inverted to keep the order.
 		out |= uint64(15-zeros) << left
 		for k := 0; k < 3 && left > 0; k++ {
 			var b uint64
@@ -235,6 +239,7 @@ func markRuns(pos string) (out uint64) {
 
 // markFields computes markRuns in a fifth of the time for the common case: runs of zero bytes are short and do not end the position.
 func markFields(pos string) (out uint64, ok bool) {
+	// The 60 bits hold two fields of 28 bits (the count of zeros and three bytes), and then the count of a third.
 	for shift := 32; ; shift -= 28 {
 		if len(pos) < 8 {
 			return 0, false
@@ -261,6 +266,7 @@ func StampOf(c *connectors.Change, epoch uint32, gen uint32) Stamp {
 	if c.PosQuality == connectors.OffsetOnly {
 		s.Pos, s.Exact = "", false
 	}
+	// Snapshot rows keep generation 0, which ranks them below changes (Unranked). That includes those that a filter has turned into deletes.
 	if s.Pos == "" && c.Op != connectors.Read && !(c.Filtered && c.Snapshot != connectors.NotSnapshot) {
 		s.Part |= gen << PartitionBits
 	}
