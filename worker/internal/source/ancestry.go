@@ -9,6 +9,10 @@ import (
 	"sluice.io/sluice/worker/internal/succession"
 )
 
+// Masks and column lists hide values by name, so a migration could expose them under a new name. Each poll of the catalog therefore relates
+// its tables and columns to those of the previous poll. In doubt it assumes a relation: a wrong guess makes a table wait for an operator,
+// while a missed one would put hidden values into the lake.
+
 // ancestry is the part of a table's progress by which the table and its columns are recognized under other names. Its slices are replaced,
 // and never changed.
 type ancestry struct {
@@ -97,6 +101,8 @@ func (r *session) trace(e capture.Entry, listed map[capture.TableID]bool, exclud
 	for _, c := range e.Columns {
 		a.Columns = append(a.Columns, column{EntryColumn: c})
 	}
+	// A table inherits from the one that had its name even if its identity has changed, since a migration may have copied the rows. Its
+	// former names are then no longer certain.
 	own := r.tables[e.ID]
 	if own != nil {
 		for _, f := range own.Former {
@@ -114,11 +120,13 @@ func (r *session) trace(e capture.Entry, listed map[capture.TableID]bool, exclud
 		}
 		a.inheritExclusions(t, identified || slices.Contains(t.Partitions, a.Identity), r.Options.Columns)
 		a.inheritColumnNames(t)
+		// If the database gives the two tables different identities, or both still exist, only their columns suggest a rename.
 		a.inheritNames(t, !identified && (a.Identity != "" || listed[t.id]))
 	}
 	for _, id := range r.excludedPredecessors(e.ID, &a, listed, excluded) {
 		a.addFormer(formerName{Topic: r.Options.Topic(id), Table: id, Excluded: true, Lookalike: true})
 	}
+	// This comes last, because what the lists say about a present name replaces a guess.
 	a.applyLists(e, r.Options.Columns)
 	return a
 }
@@ -175,6 +183,7 @@ func (r *session) predecessors(own *table, a *ancestry, listed map[capture.Table
 		return nil
 	}
 	now := a.evidence()
+	// Without identities, a table that was there before can only have been replaced by one that has just disappeared.
 	candidates := r.vanished
 	if !known || a.Identity != "" {
 		candidates = slices.Collect(maps.Values(r.tables))
@@ -182,6 +191,7 @@ func (r *session) predecessors(own *table, a *ancestry, listed map[capture.Table
 	var lookalikes []*table
 	for _, t := range candidates {
 		likelihood, vanished := succession.SameTable(t.evidence(), now), slices.Contains(r.vanished, t)
+		// Without identities, columns are the only evidence. The more else suggests a rename, the fewer of them need to match.
 		var related bool
 		switch {
 		case t == own:
@@ -204,6 +214,7 @@ func (r *session) predecessors(own *table, a *ancestry, listed map[capture.Table
 			found = append(found, t)
 		}
 	}
+	// A resemblance counts only if the database has not identified a predecessor.
 	if len(found) == 0 {
 		found = lookalikes
 	}
@@ -230,6 +241,7 @@ func (a *ancestry) inheritExclusions(from *table, certain bool, lists capture.Li
 	a.LostExcluded = a.LostExcluded || from.LostExcluded
 	var successors succession.Mapping
 	for i, old := range from.Columns {
+		// An inherited exclusion lasts only while the lists hide the name that caused it. Otherwise the column is judged by its own old name.
 		if !old.excluded() || lists.Matches(old.ExcludedAs) {
 			old = column{EntryColumn: old.EntryColumn, ExcludedAs: fullName(from.id, old.Name), Omitted: old.Omitted}
 		}
@@ -244,6 +256,7 @@ func (a *ancestry) inheritExclusions(from *table, certain bool, lists capture.Li
 		s := successors[i]
 		for k := range a.Columns {
 			c := &a.Columns[k]
+			// Every column that may have the values is excluded. A guess never replaces an exclusion that is certain.
 			if s.MayBe(c.Name) && (!c.excluded() || c.Guessed) {
 				c.ExcludedAs = old.ExcludedAs
 				c.Guessed = omitted || old.Guessed || c.Name != s.Now || !certain
