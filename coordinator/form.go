@@ -22,6 +22,8 @@ import (
 // two clusters cannot form, in whatever order the nodes start. The others find the cluster and join it. If the lake knows
 // an earlier cluster of these nodes, a majority is not enough: all seeds must be empty.
 func (c *Coordinator) form(ctx context.Context) error {
+	// A node abstains from elections while its data cannot be trusted: it is empty, it has not finished joining, or it has the only vote and
+	// may have been restored from a backup.
 	if !c.node.Abstains() {
 		return c.rejoin(ctx)
 	}
@@ -103,12 +105,14 @@ func (c *Coordinator) formStep(ctx context.Context) (done bool, wait string, err
 			empty = append(empty, s.address)
 		}
 	}
+	// An existing cluster always comes first, even one that has no leader now. Founding another beside it would give tables two owners.
 	if joined, wait, err := c.joinAny(ctx, seeds); joined || wait != "" || err != nil {
 		return joined, wait, err
 	}
 	if need := votes.Founders(len(seeds), false); len(empty) < need {
 		return false, fmt.Sprintf("a majority of the seeds (%d of %d); no answer from %s", need, len(seeds), strings.Join(silent, ", ")), nil
 	}
+	// Empty seeds do not prove that there is no cluster: they may have lost their disks, or its nodes may not be seeds. The lake knows.
 	past := c.recall(ctx, seeds)
 	if joined, wait, err := c.joinAny(ctx, past.survivors); joined || wait != "" || err != nil {
 		return joined, wait, err
@@ -225,6 +229,7 @@ func (c *Coordinator) askSeeds(ctx context.Context, addrs []string) []seed {
 		if s.err != nil {
 			return false
 		}
+		// A node may be listed under several addresses. Counted twice, it could make a majority that does not exist.
 		dup := seen[s.status.GetIncarnation()]
 		seen[s.status.GetIncarnation()] = true
 		self = self || s.self
@@ -258,7 +263,7 @@ func (c *Coordinator) askStatus(ctx context.Context, addr string) (*peerv1.Statu
 // join asks the node at addr, or the leader that it names, to admit this node. An error means that waiting does not
 // help.
 func (c *Coordinator) join(ctx context.Context, addr string, empty bool) (joined bool, wait string, err error) {
-	for range 3 {
+	for range 3 { // enough to follow a redirect or two; the caller tries again
 		jctx, cancel := context.WithTimeout(ctx, c.timing.Write)
 		resp, err := c.call(jctx, addr, &peerv1.Request{Body: &peerv1.Request_Join{Join: &peerv1.JoinRequest{
 			NodeId: c.opts.NodeID, Incarnation: c.incarnation, PeerAddress: c.opts.PeerAdvertised, RestAddress: c.opts.RESTAdvertised,

@@ -25,6 +25,7 @@ var (
 //
 // Tables wait for their next owners to be warm, but only for half of the time until the deadline of ctx.
 func (c *Coordinator) Leave(ctx context.Context) error {
+	// There is nothing to hand over if this node is alone, or has not taken part in the cluster since its start.
 	if len(c.node.Servers()) <= 1 || c.node.Abstains() || !c.isReady() && !c.hasLeader() {
 		return nil
 	}
@@ -105,6 +106,7 @@ func (c *Coordinator) sayFarewell(ctx context.Context) error {
 	if !ok {
 		return errVoteNeeded
 	}
+	// A leader of an older release would accept the farewell without moving the vote, so this node has to check and arrange that itself.
 	if !leader.Versions.GetMovesVotes() && !votes.MayStop(c.electorate(), c.opts.NodeID) {
 		return errors.Join(errVoteNeeded, c.demoteThrough(ctx, address))
 	}
@@ -151,6 +153,7 @@ func (l *leadership) farewell(ctx context.Context, cmd *raftv1.Command) *peerv1.
 		return refuse(codeNoLeader, errVoteNeeded)
 	}
 	if mark.GetId() != l.c.opts.NodeID {
+		// This precedes the proposal, so that members cannot revive the node between the commit and this record.
 		l.departed.Store(mark.GetId(), mark.GetIncarnation())
 		if err := l.propose(ctx, cmd); err != nil {
 			return l.c.failure(err)

@@ -16,6 +16,8 @@ import (
 
 // members updates the members in the replicated state by what is known from heartbeats.
 func (l *leadership) members(ctx context.Context) error {
+	// There are two lists of members. Joining enters a node in Raft's configuration, and its first heartbeat enters it in the replicated
+	// state, by which tasks are placed.
 	for _, r := range l.pulses.strangers(view(l.c.m, (*state.State).Members)) {
 		if err := l.register(ctx, r); err != nil {
 			return err
@@ -29,13 +31,16 @@ func (l *leadership) members(ctx context.Context) error {
 			}
 			continue
 		}
+		// A new leader presumes every node alive until it has been silent for long enough. So only a heartbeat of this term revives a node.
 		if m.Alive != v.alive && (!v.alive || v.request != nil) && !l.hasDeparted(m) {
 			if v.alive {
 				l.c.log.Info("a node is back", "member", m.ID)
 			} else {
+				// The silence may be the leader's own fault, and then the others' tasks must not move.
 				if l.resignIfUnreachable() {
 					return raftnode.ErrNotLeader
 				}
+				// From here on the node gets no lease, or it could keep its tasks after they have been given to others.
 				if !l.pulses.condemn(m.ID) {
 					continue
 				}

@@ -87,6 +87,8 @@ func (p *pulses) heard(req *peerv1.HeartbeatRequest) (bool, error) {
 	}
 	life := req.GetIncarnation()
 	fresh := b.request == nil || now.Sub(b.last) > p.c.timing.Dead || b.life != life
+	// A new incarnation is usually a restart. It is a second process with the same name if an incarnation that was replaced speaks again, or
+	// if the previous one has just been heard from another address.
 	if b.life != "" && b.life != life {
 		other := b.request.GetPeerAddress()
 		if b.retired[life] || (other != "" && other != req.GetPeerAddress() && now.Sub(b.last) < p.c.timing.Dead && !b.gone) {
@@ -148,6 +150,8 @@ func (p *pulses) judge(ctx context.Context, m state.Member) verdict {
 	if !v.alive || v.request == nil || m.ID == p.c.opts.NodeID {
 		return v
 	}
+	// The two tests differ on purpose: a node that was declared stuck returns only once it has caught up, so its tasks do not move back and
+	// forth.
 	if m.Alive {
 		v.stuck = progress.stuckFor() >= p.c.timing.stuckAfter() && p.c.canDoWithout(m.ID)
 	} else {

@@ -55,12 +55,14 @@ func (l *leadership) electorate(ctx context.Context) []votes.Node {
 	for i := range nodes {
 		n := &nodes[i]
 		m, registered := l.c.member(n.ID)
+		// A server that has joined but never sent a heartbeat counts as silent since this term began.
 		v := verdict{silent: time.Since(l.since)}
 		if registered {
 			v = l.pulses.judge(ctx, m)
 		}
 		n.Zone = v.zone()
 		alive := m.Alive && v.alive
+		// A voter that is far behind would delay every commit that needs it, so only a node near the end of the log is stable.
 		current := v.request != nil && v.silent < timing.Lease/2 && v.request.GetAppliedIndex()+nearLog >= commit
 		switch {
 		case alive && current && time.Since(v.well) >= timing.Stable:
@@ -82,6 +84,7 @@ func (l *leadership) electorate(ctx context.Context) []votes.Node {
 func (l *leadership) voters(ctx context.Context) error {
 	l.entering.Lock()
 	defer l.entering.Unlock()
+	// Raft is safe only if its voters change by one server at a time, so the step is chosen and taken under the lock.
 	step := votes.Next(l.electorate(ctx))
 	s, _ := l.c.server(step.Node)
 	switch step.Action {

@@ -70,6 +70,7 @@ func Next(nodes []Node) Step {
 	// Votes move between healthy nodes only when nothing else is happening, and the zones of all voters are known.
 	calm := !slices.ContainsFunc(voters, func(n Node) bool { return n.Health != Stable || n.Leaving })
 
+	// In a troubled cluster, a vote is added only to replace one that is going. Each further voter may raise the majority that is needed.
 	if calm || len(reliable) == 0 || len(reliable) < len(wanted) && len(voters) < maxVoters {
 		for _, n := range wanted {
 			if !n.Votes {
@@ -77,9 +78,11 @@ func Next(nodes []Node) Step {
 			}
 		}
 	}
+	// No vote is taken away until a node that stays has one.
 	if len(reliable) == 0 {
 		return Step{}
 	}
+	// The leader cannot take its own vote. It hands leadership over below, and its successor does that.
 	for _, n := range unreliable(voters) {
 		rest := filter(voters, func(v Node) bool { return v.ID != n.ID })
 		if !n.Leads && majority(rest, Node.alive) {
