@@ -70,7 +70,7 @@ func Next(nodes []Node) Step {
 	// Votes move between healthy nodes only when nothing else is happening, and the zones of all voters are known.
 	calm := !slices.ContainsFunc(voters, func(n Node) bool { return n.Health != Stable || n.Leaving })
 
-	// In a troubled cluster, a vote is added only to replace one that is going. Each further voter may raise the majority that is needed.
+	// In a troubled cluster, a vote is added only if there are too few reliable voters, since each one may raise the majority that is needed.
 	if calm || len(reliable) == 0 || len(reliable) < len(wanted) && len(voters) < maxVoters {
 		for _, n := range wanted {
 			if !n.Votes {
