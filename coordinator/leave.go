@@ -9,6 +9,7 @@ import (
 
 	"sluice.io/sluice/coordinator/internal/votes"
 	"sluice.io/sluice/coordinator/state"
+	"sluice.io/sluice/internal/delay"
 	"sluice.io/sluice/internal/ownership"
 	peerv1 "sluice.io/sluice/proto/peer/v1"
 	raftv1 "sluice.io/sluice/proto/raft/v1"
@@ -24,6 +25,7 @@ var (
 //
 // Tables wait for their next owners to be warm, but only for half of the time until the deadline of ctx.
 func (c *Coordinator) Leave(ctx context.Context) error {
+	// There is nothing to hand over if this node is alone, or has not taken part in the cluster since its start.
 	if len(c.node.Servers()) <= 1 || c.node.Abstains() || !c.isReady() && !c.hasLeader() {
 		return nil
 	}
@@ -54,7 +56,7 @@ func (c *Coordinator) Leave(ctx context.Context) error {
 		}
 		// The worker needs the rest of the time to finish the tasks that it still has.
 		late := time.Since(began) > limit*3/4 && !errors.Is(err, errHasTasks)
-		if late || !sleep(ctx, 10*time.Millisecond) {
+		if late || !delay.Sleep(ctx, 10*time.Millisecond) {
 			return fmt.Errorf("leave the cluster: %w", errors.Join(err, ownership.ErrTimeout, ctx.Err()))
 		}
 	}
@@ -104,6 +106,7 @@ func (c *Coordinator) sayFarewell(ctx context.Context) error {
 	if !ok {
 		return errVoteNeeded
 	}
+	// A leader of an older release would accept the farewell without moving the vote, so this node has to check and arrange that itself.
 	if !leader.Versions.GetMovesVotes() && !votes.MayStop(c.electorate(), c.opts.NodeID) {
 		return errors.Join(errVoteNeeded, c.demoteThrough(ctx, address))
 	}
@@ -150,6 +153,7 @@ func (l *leadership) farewell(ctx context.Context, cmd *raftv1.Command) *peerv1.
 		return refuse(codeNoLeader, errVoteNeeded)
 	}
 	if mark.GetId() != l.c.opts.NodeID {
+		// This precedes the proposal, so that members cannot revive the node between the commit and this record.
 		l.departed.Store(mark.GetId(), mark.GetIncarnation())
 		if err := l.propose(ctx, cmd); err != nil {
 			return l.c.failure(err)

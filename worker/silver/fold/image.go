@@ -155,6 +155,7 @@ func (m *Image) Inherit(o *Image) {
 	}
 	for i := range m.Vals {
 		if Unknown(&m.Vals[i]) && i < len(o.Vals) && !Unknown(&o.Vals[i]) {
+			// The value keeps the stamp of the event that first supplied it, so that a late event in between can still replace it.
 			m.Take(i, o, o.StampAt(i))
 		}
 	}
@@ -222,6 +223,7 @@ func FillGaps(v, old connectors.Value) connectors.Value {
 		switch {
 		case !same:
 		case v.Kind == schema.Map:
+			// The children of a map alternate between keys and values.
 			if i%2 == 0 {
 				continue
 			}
@@ -276,8 +278,12 @@ func Differ(a, b *Image) bool {
 
 // SameRow reports whether two images would be stored as the same row.
 func SameRow(a, b *Image) bool {
-	if a.Stamp.Seq() != b.Stamp.Seq() || a.Meta != b.Meta || a.Deleted != b.Deleted || a.Took.Seq() != b.Took.Seq() ||
-		a.Origin != b.Origin || a.Doubt != b.Doubt || len(a.From) != len(b.From) || len(a.Rescue) != len(b.Rescue) {
+	sameEvent := a.Stamp.Seq() == b.Stamp.Seq() && a.Meta == b.Meta && a.Deleted == b.Deleted && a.Took.Seq() == b.Took.Seq()
+	if !sameEvent {
+		return false
+	}
+	sameNotes := a.Origin == b.Origin && a.Doubt == b.Doubt && len(a.From) == len(b.From) && len(a.Rescue) == len(b.Rescue)
+	if !sameNotes {
 		return false
 	}
 	for c, s := range a.From {
