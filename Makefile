@@ -1,13 +1,14 @@
 # `make help` lists the targets. Only Go is needed; tools are pinned in go.mod and .ci/stack/install.
 SHELL := /bin/bash
 GO ?= go
-VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo devel)
+# The binary prints VERSION+COMMIT, or only VERSION if git is missing or refuses the directory of another user.
+VERSION ?= $(shell sed -n 's/^const Number = "\(.*\)"$$/\1/p' internal/release/release.go)
+COMMIT ?= $(shell git describe --always --dirty --abbrev=8 --exclude='*' 2>/dev/null)
 # Without tables for debuggers (stack traces and profiles need none), and without gRPC's pages on its calls: their templates make the linker
 # keep every method of every type. LDFLAGS= TAGS= builds with both.
-# VERSION is the version that the binary prints. The build must also work if git refuses the folder of another user.
 LDFLAGS := -s -w
 TAGS := grpcnotrace
-BUILD = $(GO) build -ldflags '$(LDFLAGS) -X main.version=$(VERSION)'
+BUILD = $(GO) build -ldflags '$(LDFLAGS) -X main.version=$(VERSION)$(COMMIT:%=+%)'
 # make install uses the same folder as go install.
 BINDIR ?= $(or $(shell $(GO) env GOBIN),$(firstword $(subst :, ,$(shell $(GO) env GOPATH)))/bin)
 # Platforms of make packages. The binaries have no paths of this machine, so equal sources result in equal binaries.

@@ -7,7 +7,7 @@ import (
 	"sluice.io/sluice/cmd/sluice/cli"
 )
 
-// version is set by the linker (-X main.version=…); if it is empty, the build information is used.
+// version is set by the linker (-X main.version=…); if it is empty, the number in internal/release is used.
 var version string
 
 func main() {

@@ -4,7 +4,8 @@ WORKDIR /src
 COPY go.mod go.sum ./
 RUN go mod download
 COPY . .
-ARG VERSION=dev
+# Without a value, the binary reports the number in internal/release, and the commit if the context contains .git.
+ARG VERSION=
 RUN CGO_ENABLED=0 go build -trimpath -pgo=cmd/sluice/cpu.pgo -tags grpcnotrace \
     -ldflags "-s -w -X main.version=${VERSION}" -o /out/sluice ./cmd/sluice && mkdir /out/data
 

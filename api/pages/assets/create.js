@@ -92,7 +92,7 @@ function say() {
 
 choose(kind);
 show(main, h("div", {class: "head"}, h("h1", {}, h("a", {class: "crumb", href: "/console"}, "Connectors"), " / New")), limits("operator"), choices, above,
-  h("div", {class: "field"}, h("label", {for: "name"}, h("b", {}, "Name")), name, h("small", {}, "Its progress is stored under this name.")), below, command,
+  h("div", {class: "field"}, h("label", {for: "name"}, h("b", {}, "Name")), name, h("small", {}, "Commands and the API refer to the connector by this name.")), below, command,
   h("div", {class: "actions stick"}, count, h("label", {class: "row"}, stopped, "Create it stopped"), button("Create", "operator", create, {class: "primary"})));
 
 async function create() {

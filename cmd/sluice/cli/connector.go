@@ -102,7 +102,7 @@ func (a *app) connectorCreate(client clientFunc) *cobra.Command {
 func (a *app) connectorGet(client clientFunc) *cobra.Command {
 	c := &cobra.Command{
 		Use: "get NAME", Short: "Print a connector's configuration as submitted", Args: cobra.ExactArgs(1),
-		Long: "Print a connector's configuration as submitted. `sluice apply` reads each format back unchanged.\n" +
+		Long: "Print a connector's configuration as submitted. `sluice connector apply` reads each format back unchanged.\n" +
 			"The text format is that of a Java properties file, in which a backslash is doubled.",
 		Example: "  sluice connector get shop-lake\n  sluice connector get shop-lake -o yaml > shop-lake.yaml",
 		PersistentPreRunE: func(*cobra.Command, []string) error {

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,6 +17,7 @@ import (
 
 	"sluice.io/sluice/cmd/sluice/bench"
 	"sluice.io/sluice/cmd/sluice/live"
+	"sluice.io/sluice/internal/release"
 )
 
 // Streams are the input and output of a command.
@@ -56,7 +58,7 @@ type app struct {
 
 // Main runs the command line and returns the exit code. It never ends the process.
 func Main(s Streams, environ, args []string, version string) int {
-	a := &app{Streams: s, environ: environ, version: buildVersion(version)}
+	a := &app{Streams: s, environ: environ, version: cmp.Or(version, release.Version())}
 	toTerminal := isTerminal(s.Out)
 	stdout := &live.Output{To: s.Out, Exact: func() bool { return a.output != "text" && !toTerminal }}
 	defer stdout.Flush()
@@ -160,25 +162,6 @@ func walk(c *cobra.Command, visit func(*cobra.Command)) {
 	for _, sub := range c.Commands() {
 		walk(sub, visit)
 	}
-}
-
-func buildVersion(linked string) string {
-	if linked != "" {
-		return linked
-	}
-	info, ok := debug.ReadBuildInfo()
-	if !ok {
-		return "devel"
-	}
-	if v := info.Main.Version; v != "" && v != "(devel)" {
-		return v
-	}
-	for _, s := range info.Settings {
-		if s.Key == "vcs.revision" && len(s.Value) >= 12 {
-			return "devel-" + s.Value[:12]
-		}
-	}
-	return "devel"
 }
 
 func (a *app) versionCommand() *cobra.Command {

@@ -12,7 +12,7 @@ import (
 	"sluice.io/sluice/internal/testkit/proc"
 )
 
-// The commits of the releases. A rolling upgrade must work from the last one.
+// The commits of the releases 0.1 to 0.5. A rolling upgrade must work from the last one.
 const (
 	firstRelease  = "421c4f5"
 	secondRelease = "a65f80c4"

@@ -35,6 +35,7 @@ import (
 	"sluice.io/sluice/coordinator"
 	"sluice.io/sluice/coordinator/raftnode"
 	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/release"
 	"sluice.io/sluice/internal/standin"
 	"sluice.io/sluice/internal/trace"
 	"sluice.io/sluice/worker"
@@ -468,7 +469,9 @@ func wait(limit context.Context, done <-chan struct{}) {
 // defaults returns the settings that connectors inherit.
 func (n *Node) defaults() config.Defaults {
 	s := n.o.Settings
-	d := config.Defaults{LakeURL: s.LakeURL, Registry: config.NewRegistry(n.o.Version), ClientProperty: kafka.NoEffect,
+	// Clients compare the versions of plugins with ranges such as [0.6.0], which a commit would not match.
+	plugins := config.NewRegistry(release.WithoutCommit(n.o.Version))
+	d := config.Defaults{LakeURL: s.LakeURL, Registry: plugins, ClientProperty: kafka.NoEffect,
 		Secrets: config.Secrets{Paths: s.SecretPaths, Closed: s.Closed(), EnvAllow: s.SecretNames, Own: ownCredentials(s),
 			Reserved: n.reserved},
 		LakeAllowed: lakeAllowed(s), VersionsMax: n.o.VersionsMax, Dialect: s.QueryDialect}

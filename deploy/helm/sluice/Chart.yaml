@@ -2,5 +2,6 @@ apiVersion: v2
 name: sluice
 description: Change data capture from Kafka into Delta Lake tables
 type: application
-version: 0.2.0
-appVersion: "0.1.0"
+# Both repeat the number in internal/release.
+version: 0.6.0
+appVersion: "0.6.0"

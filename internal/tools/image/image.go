@@ -2,7 +2,7 @@
 // authorities of TLS and a user that is not root. It writes an archive that holds an OCI layout and can be loaded as it is
 // (docker load, podman load, skopeo copy oci-archive:…), and whose bytes depend on nothing but what goes in.
 //
-//	go run ./internal/tools/image -binary bin/sluice -version 0.1.0 -out dist/sluice.tar
+//	go run ./internal/tools/image -binary bin/sluice -out dist/sluice.tar
 //
 // It does not use go-containerregistry. With v0.22.1 this file had 67 lines fewer and go.mod three modules more. The bytes
 // were reproducible, too, but its tarball package writes only Docker's format, without the OCI layout.
@@ -26,12 +26,14 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"sluice.io/sluice/internal/release"
 )
 
 func main() {
 	var o options
 	flag.StringVar(&o.binary, "binary", "bin/sluice", "the static binary")
-	flag.StringVar(&o.version, "version", "devel", "version, for the label and the tag")
+	flag.StringVar(&o.version, "version", release.Number, "version, for the label and the tag")
 	flag.StringVar(&o.arch, "arch", runtime.GOARCH, "architecture of the binary, as Go names it")
 	flag.StringVar(&o.dockerfile, "dockerfile", "deploy/docker/Dockerfile", "says how a container starts")
 	flag.StringVar(&o.certs, "certs", "", "file with the authorities of TLS (default: this machine's)")

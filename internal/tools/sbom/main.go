@@ -1,7 +1,7 @@
 // Sbom writes the software bill of materials of a Go binary as CycloneDX JSON. It lists the modules that the linker recorded in the
 // binary, so that it holds what is in there, not what go.mod allows. Equal binaries have equal bills.
 //
-//	go run ./internal/tools/sbom -binary bin/sluice -version 0.1.0 -out dist/sluice.cdx.json
+//	go run ./internal/tools/sbom -binary bin/sluice -out dist/sluice.cdx.json
 package main
 
 import (
@@ -14,11 +14,13 @@ import (
 	"os"
 	"runtime/debug"
 	"strings"
+
+	"sluice.io/sluice/internal/release"
 )
 
 func main() {
 	binary := flag.String("binary", "bin/sluice", "the binary, of any platform")
-	version := flag.String("version", "devel", "version of the binary")
+	version := flag.String("version", release.Number, "version of the binary")
 	out := flag.String("out", "dist/sluice.cdx.json", "the file to write")
 	flag.Parse()
 	if err := write(*binary, *version, *out); err != nil {
