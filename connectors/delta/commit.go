@@ -171,7 +171,7 @@ func (c *Commit) Expect(appID string, at int64) {
 func (c *Commit) Info(i CommitInfo) { c.info = i }
 
 // Rearrange declares that the commit only moves rows between files (compaction, purge). Its files have
-// dataChange=false, and concurrent appends do not conflict with it.
+// dataChange=false, and concurrent appends do not conflict with it unless it changes the columns.
 func (c *Commit) Rearrange() { c.rearrange = true }
 
 // ReadsTable declares that the commit was computed from all rows. Concurrent deletes conflict with it, and so do

@@ -50,7 +50,8 @@ func (c *Commit) conflicts(ctx context.Context, winner *Actions, next *Snapshot)
 }
 
 func (c *Commit) appendConflict(winner *Actions) error {
-	if !c.readsAll && c.metadata == nil || c.rearrange {
+	changesColumns := c.metadata != nil && c.metadata.SchemaString != c.base.Metadata.SchemaString // the winner's files have the old ones
+	if !c.readsAll && c.metadata == nil || c.rearrange && !changesColumns {
 		return nil
 	}
 	blind := winner.CommitInfo != nil && winner.CommitInfo.IsBlindAppend != nil && *winner.CommitInfo.IsBlindAppend
