@@ -19,6 +19,7 @@ import (
 	"sluice.io/sluice/worker/internal/class"
 	"sluice.io/sluice/worker/internal/lifecycle"
 	"sluice.io/sluice/worker/silver/admin"
+	"sluice.io/sluice/worker/silver/upkeep"
 )
 
 const (
@@ -204,6 +205,10 @@ func (j *job) dropHistory(ctx context.Context, t *delta.Table, c *Cleaned) error
 	if err != nil {
 		return err
 	}
+	all, err = withLateCopies(ctx, first, all)
+	if err != nil {
+		return err
+	}
 	used, err := usedSince(ctx, first)
 	if err != nil {
 		return err
@@ -221,10 +226,7 @@ func (j *job) dropHistory(ctx context.Context, t *delta.Table, c *Cleaned) error
 // earlier versions until it sees the fence, and their manifests contain values of rows as the bounds of columns.
 func withLateExports(ctx context.Context, first *delta.Snapshot, listed []store.Info) ([]store.Info, error) {
 	t := first.Table()
-	known := map[string]bool{}
-	for _, info := range listed {
-		known[info.Key] = true
-	}
+	known := keySet(listed)
 	prefix := t.Path() + "/"
 	for info, err := range t.Bucket().List(ctx, prefix+lakenames.IcebergFolder, "") {
 		if err != nil {
@@ -238,6 +240,25 @@ func withLateExports(ctx context.Context, first *delta.Snapshot, listed []store.
 		}
 	}
 	return listed, nil
+}
+
+// withLateCopies adds the files that the owner has finished between the listing and its restart, from versions before first. It compacts
+// and widens in the background, so it may still have been reading the erased rows.
+func withLateCopies(ctx context.Context, first *delta.Snapshot, listed []store.Info) ([]store.Info, error) {
+	copies, err := upkeep.CopiedBefore(ctx, first)
+	if err != nil {
+		return nil, err
+	}
+	known := keySet(listed)
+	return append(listed, slices.DeleteFunc(copies, func(info store.Info) bool { return known[info.Key] })...), nil
+}
+
+func keySet(listed []store.Info) map[string]bool {
+	set := map[string]bool{}
+	for _, info := range listed {
+		set[info.Key] = true
+	}
+	return set
 }
 
 // fence commits a change of the table's metadata, with which all commits conflict that were begun before.

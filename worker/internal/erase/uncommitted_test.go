@@ -1,10 +1,13 @@
 package erase
 
 import (
+	"fmt"
 	"testing"
 	"testing/synctest"
 
+	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/worker/silver/evolve"
 )
 
 // A direct source that is killed after an upload sends the records again, and they get other offsets than they have in that file.
@@ -30,4 +33,42 @@ func TestFailedAppendIsDeletedWhateverItsOffsets(t *testing.T) {
 		w.erase("silver/db", "id=7")
 		w.wantNoSecret()
 	})
+}
+
+// The copies of a running widening are deleted, also one that is finished after the erasure has listed the table. The widening then ends.
+func TestErasureDuringWidening(t *testing.T) {
+	for _, late := range []bool{false, true} {
+		t.Run(fmt.Sprint("late ", late), func(t *testing.T) {
+			inWorld(t, func(t *testing.T, w *world) {
+				widens := func() bool {
+					table, err := delta.Open(t.Context(), w.lake, "silver/db")
+					w.must(err)
+					s, err := table.Snapshot(t.Context())
+					w.must(err)
+					return evolve.HasDeferred(s.Schema())
+				}
+				w.upkeep.RewriteBytes = 1
+				w.sink("a")
+				w.send(edited(w.insert(7, secret), `"name"`, `"n":1,"name"`), edited(w.insert(1, "Ann"), `"name"`, `"n":2,"name"`))
+				w.send(edited(w.insert(3, "Bob"), `"name"`, `"n":1.5,"name"`))
+				copies := w.filesWith("silver/db/wide-", secret)
+				if len(copies) != 1 || !widens() {
+					t.Fatalf("the copies are %v, and the widening runs: %t", copies, widens())
+				}
+				if late {
+					data := w.read(copies[0])
+					w.must(w.lake.Delete(t.Context(), copies[0]))
+					w.at("erase-fenced", func() { w.write(copies[0], data) })
+				}
+				w.erase("silver/db", "id=7")
+				w.wantNoSecret()
+				w.eventually("the widening ends", func() bool {
+					w.send(w.update(1, "Ann", "Ann"))
+					return !widens()
+				})
+				w.wantRows("silver/db", "id,name", "1,Ann", "3,Bob")
+				w.wantNoSecret()
+			})
+		})
+	}
 }

@@ -46,6 +46,8 @@ type world struct {
 	stopEraser func()
 	// manyRuns gives each merge a run of the key index.
 	manyRuns bool
+	// upkeep is that of all Mergers.
+	upkeep silver.Upkeep
 }
 
 // inWorld runs a test in a world with an empty lake in memory.

@@ -104,7 +104,7 @@ func (r *mergeRun) merger(ctx context.Context, path string) (*silver.Merger, err
 	}
 	box := deadletter.New(deadletter.Options{Connector: r.cfg.Name, Scope: path, Bucket: r.w.lake, Tables: r.tables})
 	m, err := silver.Open(ctx, silver.Options{Bucket: r.w.lake, Path: path, Connector: r.cfg.Name, Config: r.cfg.ForTable(path),
-		Epoch: r.epoch, DataDir: r.w.t.TempDir(), IndexMemory: r.w.indexMemory,
+		Epoch: r.epoch, DataDir: r.w.t.TempDir(), IndexMemory: r.w.indexMemory, Upkeep: r.w.upkeep,
 		DeadLetters: func(ctx context.Context, letters []connectors.DeadLetter) error { return box.Write(ctx, letters, nil) }})
 	if err == nil {
 		r.mergers[path] = m
