@@ -48,7 +48,7 @@ func (t *tableRun) mayReadAhead() bool { return t.versions == nil && t.keys == n
 
 // readingAhead calls merge, and meanwhile reads the versions that follow those of the step. It returns nil if there are none, or if merge
 // fails. It never waits for memory, since the task holds some (D9).
-func (t *tableRun) readingAhead(ctx context.Context, merge func() error) (*readAhead, error) {
+func (t *tableRun) readingAhead(ctx context.Context, merge func() error) (kept *readAhead, err error) {
 	i := slices.IndexFunc(t.feeds, (*follower).stepEndsEarly)
 	if i < 0 || !t.mayReadAhead() {
 		return nil, merge()
@@ -60,9 +60,12 @@ func (t *tableRun) readingAhead(ctx context.Context, merge func() error) (*readA
 	var merged atomic.Bool
 	ctx, cancel := context.WithCancel(ctx)
 	reader := guard.New()
-	defer func() {
+	defer func() { // also if merge panics, since the room belongs to the node
 		cancel()
 		_ = reader.Wait()
+		if kept == nil {
+			ahead.room.Release()
+		}
 	}()
 	reader.Go(func() error {
 		var dec connectors.Decoder // the follower's may be in use
@@ -86,14 +89,13 @@ func (t *tableRun) readingAhead(ctx context.Context, merge func() error) (*readA
 		}
 		return nil
 	})
-	err := merge()
+	err = merge()
 	if err != nil {
 		cancel()
 	}
 	merged.Store(true)
 	_ = reader.Wait() // for the version that it is reading
 	if err != nil || len(ahead.versions) == 0 {
-		ahead.room.Release()
 		return nil, err
 	}
 	return ahead, nil
