@@ -8,15 +8,19 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/memshare"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/worker/silver"
 	"sluice.io/sluice/worker/silver/evolve"
+	"sluice.io/sluice/worker/silver/gather"
+	"sluice.io/sluice/worker/silver/state"
 )
 
 var intType, longType = schema.Of(schema.Integer), schema.Of(schema.Long)
@@ -316,5 +320,63 @@ func TestKeylessTableIsWidenedInTheBackground(t *testing.T) {
 		x.finishWidening(longType)
 		x.merge(remove(7, long(1<<42)), remove(8, long(2)))
 		x.want(`{"id":1,"v":1099511627776}`, `{"id":1,"v":1}`)
+	})
+}
+
+// beforeRewrite is a bucket that calls a function before it stores the first file of a rewrite.
+type beforeRewrite struct {
+	store.Bucket
+	call func()
+}
+
+func (b *beforeRewrite) Put(ctx context.Context, key string, data []byte) error {
+	if call := b.call; call != nil && strings.Contains(key, "/opt-") {
+		b.call = nil
+		call()
+	}
+	return b.Bucket.Put(ctx, key, data)
+}
+
+// A file that another writer appends during the rewrite of a small table gets the wider type too.
+func TestWideningIncludesAConcurrentAppend(t *testing.T) {
+	t.Parallel()
+	x := newBench(t, nil)
+	x.merge(typed(cOp, 1, 1, integer(-7), intType))
+	b := &beforeRewrite{x.b, func() { x.copies(func(*delta.Commit, *delta.Add, *delta.Add) {}) }}
+	x.m.Abandon()
+	m, err := silver.Open(t.Context(), silver.Options{Bucket: b, Path: "silver/t", Connector: "c", Config: sinkConfig()})
+	if err != nil {
+		t.Fatal(err)
+	}
+	x.m = m
+	x.merge(typed(cOp, 2, 2, long(1<<40), longType))
+	if b.call != nil || !x.field("v").Type.Equal(longType) || strings.Contains(x.files(), "twin-") {
+		t.Errorf("v is %s, in the files %s", x.field("v").Type, x.files())
+	}
+}
+
+// An event that waits in the state gets its rescued value back if the column has been widened for it.
+func TestPendingEventsAreRestored(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		x := beginWidening(t, nil)
+		restored := func(raw string) (connectors.Value, string) {
+			pending := &state.Row{Names: []string{"v"}, Values: []connectors.Value{connectors.NullValue()}, Rescue: []string{raw}}
+			w := gather.New(&x.m.Table, time.Now())
+			img, v := w.FromRow(pending), x.m.Columns.BySource("v")
+			return img.Vals[v], img.Rescue[v]
+		}
+		if v, rescued := restored("1099511627776"); v.State != connectors.Null || rescued != "1099511627776" {
+			t.Errorf("before the widening: %v and %q", v, rescued)
+		}
+		x.finishWidening(longType)
+		if v, rescued := restored("1099511627776"); v.Int != 1<<40 || rescued != "" {
+			t.Errorf("after the widening: %v and %q", v, rescued)
+		}
+		x.merge(typed(cOp, 5, 5, connectors.Float(1.5), schema.Of(schema.Double)))
+		x.finishWidening(schema.Of(schema.Double))
+		if v, rescued := restored(`"NaN"`); v.State != connectors.Null || rescued != `"NaN"` {
+			t.Errorf("a string: %v and %q", v, rescued)
+		}
 	})
 }

@@ -2,6 +2,7 @@ package tidy
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -21,6 +22,7 @@ import (
 	"sluice.io/sluice/internal/lakenames"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/worker/internal/idle"
+	"sluice.io/sluice/worker/silver/evolve"
 )
 
 const day = 24 * time.Hour
@@ -352,6 +354,28 @@ func TestVacuumSparesFilesInFlight(t *testing.T) {
 		s.runFor(3*time.Minute, s.options(config.Versions{}))
 		if s.exists("old") || !s.exists("new") {
 			s.Errorf("the old file exists: %t, the new one: %t", s.exists("old"), s.exists("new"))
+		}
+	})
+}
+
+func TestVacuumSparesTheCopiesOfAWidening(t *testing.T) {
+	t.Parallel()
+	simulate(t, map[string]string{delta.PropDeletedFileRetention: "interval 0 seconds"}, func(s *scene) {
+		base := s.snapshot()
+		id := base.Schema().Fields[0]
+		id.Metadata = map[string]json.RawMessage{evolve.MetaWiden: json.RawMessage(`"{}"`)}
+		meta := base.Metadata.Clone()
+		meta.SchemaString = schema.Schema{Fields: []schema.Field{id}}.String()
+		c := s.table.NewCommit(base)
+		c.SetMetadata(meta)
+		s.must(c.Do(s.Context()).Err)
+		s.put("wide-old")
+		time.Sleep(2 * day)
+		s.put("wide-new")
+		time.Sleep(6 * day)
+		s.runFor(3*time.Minute, s.options(config.Versions{}))
+		if s.exists("wide-old") || !s.exists("wide-new") {
+			s.Errorf("the old copy exists: %t, the new one: %t", s.exists("wide-old"), s.exists("wide-new"))
 		}
 	})
 }
