@@ -28,6 +28,8 @@ const (
 	// largest is the number of tombstones at which a segment is no longer combined with others: combining delays the table's
 	// merge, and a segment expires only as a whole.
 	largest = inlineTombs * fanIn * fanIn
+	// readAtOnce limits the segments that are requested concurrently.
+	readAtOnce = 16
 
 	// late is the number of states kept before the valid one, for readers that load the state shortly after reading the table's
 	// log. A reader that is even later finds no state and rereads the log.
@@ -69,15 +71,24 @@ func (s *Store) Load(ctx context.Context, m int64) (*State, error) {
 	if err != nil {
 		return nil, err
 	}
+	readers, ctx := guard.WithContext(ctx)
+	readers.SetLimit(readAtOnce)
 	for i := range st.Pending.segments {
-		g := &st.Pending.segments[i]
-		data, err := s.bucket.Get(ctx, s.root+folder+g.Name)
-		if err == nil {
-			*g, err = decodePending(g.Name, data)
-		}
-		if err != nil {
-			return nil, fmt.Errorf("read %s of merge state %d: %w", g.Name, m, err)
-		}
+		readers.Go(func() error {
+			g := &st.Pending.segments[i]
+			name := g.Name
+			data, err := s.bucket.Get(ctx, s.root+folder+name)
+			if err == nil {
+				*g, err = decodePending(name, data)
+			}
+			if err != nil {
+				return fmt.Errorf("read %s of merge state %d: %w", name, m, err)
+			}
+			return nil
+		})
+	}
+	if err := readers.Wait(); err != nil {
+		return nil, err
 	}
 	return st, nil
 }
@@ -100,16 +111,37 @@ func (s *Store) Peek(ctx context.Context, m int64) (*State, error) {
 
 // Tombs calls f with the tombstones of each segment of st, and last with the inline ones.
 func (s *Store) Tombs(ctx context.Context, st *State, f func([]Tomb) error) error {
-	for _, g := range st.Segments {
-		t, err := s.segment(ctx, g)
+	for rest := st.Segments; len(rest) > 0; {
+		read, err := s.firstSegments(ctx, rest)
 		if err != nil {
 			return err
 		}
-		if err := f(t); err != nil {
-			return err
+		for _, t := range read {
+			if err := f(t); err != nil {
+				return err
+			}
 		}
+		rest = rest[len(read):]
 	}
 	return f(st.Tombs)
+}
+
+// firstSegments reads the first of some segments, and concurrently as many of the next as take no more memory than a large one.
+func (s *Store) firstSegments(ctx context.Context, list []Segment) ([][]Tomb, error) {
+	n, tombs := 1, list[0].Count
+	for n < min(len(list), readAtOnce) && tombs+list[n].Count <= largest {
+		tombs += list[n].Count
+		n++
+	}
+	read := make([][]Tomb, n)
+	readers, ctx := guard.WithContext(ctx)
+	for i := range read {
+		readers.Go(func() (err error) {
+			read[i], err = s.segment(ctx, list[i])
+			return err
+		})
+	}
+	return read, readers.Wait()
 }
 
 func (s *Store) segment(ctx context.Context, g Segment) ([]Tomb, error) {
