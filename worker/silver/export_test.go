@@ -6,6 +6,7 @@ import (
 
 	"sluice.io/sluice/worker/silver/index"
 	"sluice.io/sluice/worker/silver/internal/kept"
+	"sluice.io/sluice/worker/silver/internal/keyindex"
 	"sluice.io/sluice/worker/silver/record"
 )
 
@@ -61,6 +62,9 @@ func (m *Merger) Mix() {
 
 // Indexes of any size count as large, and are followed as long as they locate a row.
 func init() { kept.LargeFrom, kept.BuildFactor = 0, 1<<20 }
+
+// Merges go on while an index of any size is loaded.
+func init() { keyindex.AwaitedLoad = 0 }
 
 // Abandon ends the Merger like a run that cannot reach the store any more.
 func (m *Merger) Abandon() { m.release() }

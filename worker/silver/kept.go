@@ -41,7 +41,7 @@ func Warm(ctx context.Context, o Options, k *Kept) error {
 	if err := m.indexFailed(m.Runs.Rest(ctx, downloadStep)); err != nil {
 		return err
 	}
-	if scrub {
+	if scrub && m.Runs.Local() { // Otherwise each row would cost requests, one after another, for which a planned move waits.
 		return m.Scrub(ctx, scrubRows)
 	}
 	return nil

@@ -342,7 +342,7 @@ func smallTablesAndOrdinaryCommitsDoNotTouchRuns(t *testing.T) {
 	x.changeAll(cOp, 26_000, 27_000)
 	x.close()
 	x.takeOver(lake)
-	for _, cold := range []bool{true, true, false} { // It is downloaded in the background, and then loaded, since it fits.
+	for _, cold := range []bool{true, true, true, false} { // It is downloaded and then loaded in the background, since it fits.
 		synctest.Wait()
 		if x.m.Runs.HasCold() != cold {
 			t.Fatalf("the index is in memory: %t", cold)

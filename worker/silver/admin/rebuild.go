@@ -20,6 +20,7 @@ import (
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/internal/tableprop"
 	"sluice.io/sluice/worker/silver/fold"
+	"sluice.io/sluice/worker/silver/internal/runs"
 	"sluice.io/sluice/worker/silver/progress"
 	"sluice.io/sluice/worker/silver/state"
 )
@@ -210,10 +211,19 @@ func TakePlace(ctx context.Context, b store.Bucket, path, folder, connector stri
 		return fail(err)
 	}
 	c.Info(info)
+	// This precedes the commit, so that no crash and no erasure comes between the new files and their runs.
+	index := runs.Folder{Bucket: b, Table: path}
+	notInherited := index.Inherit(ctx, folder, now.Metadata.ID, inTable(next, nil))
 	if out := c.Do(ctx); out.Kind != delta.Committed {
 		return fail(out.Err)
 	}
-	if err := deleteBelow(ctx, b, path+"/"+lakenames.Index); err != nil { // Its runs cover only files that are gone.
+	if notInherited == nil {
+		err = index.DeleteUnlisted(ctx)
+	} else {
+		log.Warn("the key index of the rebuilt table cannot be kept; its keys are read again", "table", path, "error", notInherited)
+		err = deleteBelow(ctx, b, path+"/"+lakenames.Index)
+	}
+	if err != nil {
 		log.Warn("the key index of the replaced rows stays until the table is vacuumed", "table", path, "error", err)
 	}
 	return true, cleanUpRebuild(ctx, b, path, folder)

@@ -133,6 +133,7 @@ func (k *Index) dropUnusable() bool {
 			continue
 		}
 		k.rejected[r.ID] = true
+		k.cancelLoad()
 		if !k.opt.Follower { // For a follower, this usually means that the owner has replaced the run.
 			k.opt.Log.Warn("a run of the key index is missing or damaged; reading its files again", "run", r.ID, "entries", r.Entries)
 		}
@@ -193,7 +194,10 @@ func (k *Index) readManifest(ctx context.Context) (*runs.Manifest, error) {
 }
 
 // isOwn reports whether a manifest is the one that the catalog knows.
-func (c *catalog) isOwn(m *runs.Manifest) bool { return m.ID == c.seen || m.ID != "" && m.ID == c.sent }
+func (c *catalog) isOwn(m *runs.Manifest) bool {
+	wasSent := m.ID != "" && m.ID == c.sent // A write that seemed to fail may have succeeded.
+	return m.ID == c.seen || wasSent
+}
 
 // adopt puts the runs of a manifest before those that the Index has besides. Whoever wrote it may have deleted those from the lake.
 func (k *Index) adopt(m *runs.Manifest) {
@@ -265,7 +269,7 @@ func (k *Index) publish(ctx context.Context) error {
 	if len(m.Runs) == 0 {
 		k.seen = ""
 	}
-	k.deleteReplaced(stored, m)
+	k.deleteReplaced(stored, m) // only now, so that a node which misses one of them finds its successor in the manifest
 	k.scheduleSweep()
 	return nil
 }

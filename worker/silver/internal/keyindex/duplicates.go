@@ -18,6 +18,8 @@ import (
 // ownName matches the names that table.Files.Name gives.
 var ownName = regexp.MustCompile(`^[a-z]+-\d{20}-[0-9a-f]{32}\.parquet$`)
 
+func hasOwnName(file string) bool { return ownName.MatchString(path.Base(file)) }
+
 // checkBatch is the number of rows that are looked up together.
 const checkBatch = 1 << 17
 
@@ -26,22 +28,36 @@ func (k *Index) noteDuplicate(h fold.Hash) {
 	*list = append(*list, h)
 }
 
-// noteSuspect notes a new file that another writer may have made. If a run has it already, the writer of that has looked at it.
-func (c *catchup) noteSuspect(file uint32) {
-	f, id := c.Rows.File(file), c.opt.Table.Identity()
-	if !c.fresh[file] || !id.Keyed() {
-		return
+// noteSuspects notes the new files that another writer may have made. If a run has one already, the writer of that has looked at it.
+func (c *catchup) noteSuspects(ctx context.Context) error {
+	if id := c.opt.Table.Identity(); !id.Keyed() {
+		return nil
 	}
-	if c.since.Foreign || c.unchecked[f.Path] || !c.covers(fileID(f)) && !ownName.MatchString(path.Base(f.Path)) {
-		c.suspects[file] = nil
-		c.unchecked[f.Path] = true
+	var files []uint32
+	for _, o := range c.missing {
+		f := c.Rows.File(o)
+		unknownWriter := !c.covers(fileID(f)) && !hasOwnName(f.Path)
+		if c.fresh[o] && (c.since.Foreign || c.unchecked[f.Path] || unknownWriter) {
+			files = append(files, o)
+		}
 	}
+	rearranged, err := c.rearrangedFiles(ctx, files)
+	if err != nil {
+		return err
+	}
+	for _, o := range files {
+		if name := c.Rows.File(o).Path; c.unchecked[name] || !rearranged[name] {
+			c.suspects[o] = nil
+			c.unchecked[name] = true
+		}
+	}
+	return nil
 }
 
 // findDuplicates looks up the suspects.
 func (c *catchup) findDuplicates(ctx context.Context) error {
 	id := c.opt.Table.Identity()
-	if len(c.lake.files) == 0 || !id.Keyed() {
+	if len(c.lake.files) == 0 || !id.Keyed() { // If all rows are in memory, they were compared as they entered it.
 		return nil
 	}
 	var batch []record.Key

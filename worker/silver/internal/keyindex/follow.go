@@ -53,7 +53,8 @@ func (k *Index) Build(ctx context.Context) (*Changes, error) {
 // reset.
 func (k *Index) Follow(ctx context.Context, since Since) (*Changes, error) {
 	defer k.Use(ctx)()
-	c := &catchup{Index: k, since: since, snap: k.opt.Table.Files().Snap, fresh: map[uint32]bool{}, suspects: map[uint32]*roaring64.Bitmap{}}
+	c := &catchup{Index: k, since: since, snap: k.opt.Table.Files().Snap, fresh: map[uint32]bool{}, suspects: map[uint32]*roaring64.Bitmap{},
+		former: map[string]bool{}, fromVersion: k.Rows.Version}
 	k.lake.err = nil
 	if err := c.compareFiles(ctx); err != nil {
 		return nil, fmt.Errorf("update the key index: %w", err)
@@ -91,7 +92,13 @@ type catchup struct {
 	missing []uint32
 	// suspects has, by file, the rows that may duplicate keys; nil stands for all.
 	suspects map[uint32]*roaring64.Bitmap
-	repairs  int
+	// former has the paths of the files that the Index had, and the table has lost.
+	former map[string]bool
+	// names caches coveredNames.
+	names map[string]bool
+	// fromVersion is the version that the Index was at, or -1.
+	fromVersion int64
+	repairs     int
 	// done and total count the rows to read, for reports.
 	done  atomic.Int64
 	total int64
@@ -129,6 +136,7 @@ func (c *catchup) compareFiles(ctx context.Context) error {
 	c.Rows.Ordinals(func(o uint32, f *index.File) {
 		if a, ok := c.snap.File(f.Path); !ok || a.Path != f.Path {
 			gone = append(gone, o)
+			c.former[f.Path] = true
 			if !c.Cold(o) {
 				cleared[o] = true
 			}
@@ -146,7 +154,7 @@ func (c *catchup) compareFiles(ctx context.Context) error {
 		restored, lost := without(f.Deleted, vectors[i]), without(vectors[i], f.Deleted)
 		f.Deleted = vectors[i]
 		thinned = thinned || !c.Cold(o) && !lost.IsEmpty()
-		if !restored.IsEmpty() {
+		if !restored.IsEmpty() { // A run has these rows, since it keeps deleted ones. Memory does not, so it reads the whole file again.
 			c.suspects[o] = restored
 			if !c.Cold(o) {
 				cleared[o] = true
@@ -209,30 +217,31 @@ func without(a, b *roaring64.Bitmap) *roaring64.Bitmap {
 func (c *catchup) complete(ctx context.Context) error {
 	l := c.lake
 	lost := c.dropUnusable()
-	if lost || c.since.Away && len(c.runs) > 0 || entriesOf(c.uncovered()) >= c.Threshold() {
+	// A small table has no manifest, so it is requested only if it is likely to have news.
+	mayBeReplaced := lost || c.since.Away && len(c.runs) > 0
+	if mayBeReplaced || entriesOf(c.uncovered()) >= c.Threshold() {
 		m, err := c.readManifest(ctx)
 		if err != nil {
 			return err
 		}
 		c.adopt(m)
 	}
-	for _, o := range slices.Sorted(maps.Keys(l.files)) {
+	for _, o := range slices.Sorted(maps.Keys(l.files)) { // A cold file that has lost its run must be read again.
 		if !c.covers(fileID(c.Rows.File(o))) {
 			delete(l.files, o)
 			c.missing = append(c.missing, o)
 		}
 	}
-	// Without a key, a removal may have found its row in another state, which changes tombstones that are in memory.
-	id := c.opt.Table.Identity()
-	reload := c.since.OtherState && (!id.Keyed() || len(c.since.Segments) == 0 && c.Rows.Tombstones() == 0)
-	for segment := range l.segments {
-		reload = reload || !c.covers(segment)
-	}
+	c.downloadEarly()
+	reload := c.mustReloadTombstones()
 	var segments []state.Segment
 	for _, g := range c.segments() {
-		if reload || c.since.OtherState && !slices.Contains(c.since.Segments, g.Name) {
+		if isNew := c.since.OtherState && !slices.Contains(c.since.Segments, g.Name); reload || isNew {
 			segments = append(segments, g)
 		}
+	}
+	if err := c.noteSuspects(ctx); err != nil {
+		return err
 	}
 	if err := c.coverIfMany(ctx, segments); err != nil {
 		return err
@@ -253,6 +262,19 @@ func (c *catchup) complete(ctx context.Context) error {
 		return errUncovered
 	}
 	return nil
+}
+
+// mustReloadTombstones reports whether all tombstones must be entered again, instead of only those of the new segments.
+func (c *catchup) mustReloadTombstones() bool {
+	for segment := range c.lake.segments {
+		if !c.covers(segment) { // The state may have combined it into another, so it cannot be read by itself.
+			return true
+		}
+	}
+	// Without a key, a removal may have found its row in another state, which changes tombstones that are in memory.
+	id := c.opt.Table.Identity()
+	hasNone := len(c.since.Segments) == 0 && c.Rows.Tombstones() == 0
+	return c.since.OtherState && (!id.Keyed() || hasNone)
 }
 
 // errUncovered makes Follow start over.
@@ -287,7 +309,6 @@ func (c *catchup) coverIfMany(ctx context.Context, segments []state.Segment) err
 	var sources []source
 	for _, o := range c.missing {
 		sources = append(sources, c.fileSource(c.snap, o))
-		c.noteSuspect(o)
 	}
 	for _, g := range segments {
 		sources = append(sources, segmentSource(g))
@@ -348,10 +369,10 @@ func (c *catchup) enterFiles(ctx context.Context) error {
 	if c.Rows.Table.Len() == 0 && !c.opt.Table.History() {
 		c.Rows.Reserve(int(live))
 	}
-	r := c.reader(c.count)
+	r, memory := c.reader(c.count), c.memory()
 	var mu sync.Mutex // guards the entries in memory and c.Newest
 	g, gctx := guard.WithContext(ctx)
-	g.SetLimit(max(2, cores.Count()))
+	g.SetLimit(c.readersFor(toRead))
 	for _, o := range toRead {
 		s, file := c.fileSource(c.snap, o), *c.Rows.File(o)
 		g.Go(func() error {
@@ -360,7 +381,7 @@ func (c *catchup) enterFiles(ctx context.Context) error {
 				mu.Lock()
 				defer mu.Unlock()
 				for i := range batch {
-					c.enter(&batch[i], r.identity.Keyed())
+					memory.enter(&batch[i])
 				}
 				batch = batch[:0]
 			}
@@ -383,6 +404,23 @@ func (c *catchup) enterFiles(ctx context.Context) error {
 	return g.Wait()
 }
 
+// A table has up to some dozen small files that no run covers. On object storage, reading one mostly means waiting, so many are read at
+// once. Larger files need too much memory for that.
+const smallFileReaders, smallFileBytes = 32, 16 << 20
+
+// readersFor returns how many of some files may be read at once.
+func (c *catchup) readersFor(files []uint32) int {
+	readers := max(2, cores.Count())
+	if !c.remote() {
+		return readers
+	}
+	bytes := int64(1)
+	for _, o := range files {
+		bytes += c.Rows.File(o).Size
+	}
+	return max(readers, int(min(smallFileReaders, smallFileBytes*int64(len(files))/bytes)))
+}
+
 // enterBatch is the number of entries that a reader puts into memory at once.
 const enterBatch = 1 << 12
 
@@ -393,28 +431,6 @@ func (c *catchup) observe(file uint32, s *runs.Source) {
 			c.Newest.Add(stamp, file, p.Row, p.Ended)
 		}
 	}
-}
-
-// enter puts the entry of a live row into memory, in place of its key's tombstone. It notes a key that memory has already.
-func (k *Index) enter(from *runs.Entry, keyed bool) {
-	e := entryOf(from)
-	if from.Class >= runs.BareEnded {
-		spot := index.SpotOf(e)
-		if keyed && k.Ended.Began(e.Hash, spot, nil) {
-			k.noteDuplicate(e.Hash)
-		}
-		k.Ended.Add(e.Hash, spot)
-		return
-	}
-	if keyed {
-		if old, ok, _ := k.Rows.Table.Get(e.Hash); ok && old.Gone() {
-			k.Rows.Raise(old)
-			k.Rows.Table.Remove(old)
-		} else if ok {
-			k.noteDuplicate(e.Hash)
-		}
-	}
-	k.Rows.Insert(e)
 }
 
 // dropTombstones forgets all tombstones. enterTombstones must follow for all segments.

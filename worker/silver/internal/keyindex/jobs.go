@@ -20,13 +20,15 @@ const (
 	expectTask               // does the same for the files of a compaction
 	joinTask                 // replaces runs by one
 	downloadTask             // copies runs to the local disk
+	filterTask               // writes the filters of downloaded runs
+	loadTask                 // reads the cold files into memory
 	sweepTask                // deletes objects that nothing refers to
 )
 
 // job is work in the background. Its result may be used once done is closed.
 type job struct {
 	task   task
-	inputs []*run // of a join
+	inputs []*run // of a join or a load; no other job may replace them
 	cancel context.CancelFunc
 	done   chan struct{}
 	moves  atomic.Int64 // counts its progress
@@ -159,7 +161,7 @@ func (k *Index) harvest() (some bool) {
 		case j.output == nil:
 		case j.task == joinTask && j.err != nil: // Its inputs may be in the lake, and it is not.
 			j.output.Close()
-		default:
+		default: // The output comes first, so that it is the place of its sources.
 			rest := slices.DeleteFunc(slices.Clone(k.runs), func(r *run) bool { return slices.Contains(j.inputs, r) })
 			k.setRuns(slices.Insert(rest, 0, j.output))
 			k.dirty = true
@@ -188,6 +190,7 @@ func (k *Index) tryToPublish(ctx context.Context) {
 
 // cancelJobs ends all jobs and discards their results.
 func (k *Index) cancelJobs() {
+	k.cancelLoad()
 	for len(k.jobs) > 0 {
 		k.cancelJob(k.jobs[0])
 	}
@@ -233,7 +236,9 @@ func (k *Index) joinIfDue() bool {
 	// The manifest of a follower's owner may be ahead of the follower's version, and its runs are not the follower's to join.
 	foreign := func(r *run) bool { return k.opt.Follower && r.uploaded }
 	dropped := k.dropRuns(func(r *run) bool { return used[r] == 0 && !busy[r] && !foreign(r) })
-	if joins >= mostJoins || !k.mayStart() || k.overruled == k.Rows.Version+1 {
+	// After another writer has replaced the manifest, the sources of a run may have been erased. The next commit shows which.
+	overruled := k.overruled == k.Rows.Version+1
+	if joins >= mostJoins || !k.mayStart() || overruled {
 		return dropped
 	}
 	free := slices.DeleteFunc(slices.Clone(k.runs), func(r *run) bool { return busy[r] || foreign(r) })
@@ -242,7 +247,9 @@ func (k *Index) joinIfDue() bool {
 	for i := 0; inputs == nil && i < len(free); i++ {
 		r := free[i]
 		stale := unused[r] > 0 && k.opt.Now().Sub(time.UnixMilli(r.WrittenMs)) > runs.StaleAfter
-		if stale || unused[r] > used[r] || !r.uploaded && !k.opt.Follower {
+		mostlyUnused := unused[r] > used[r]
+		awaitsUpload := !r.uploaded && !k.opt.Follower // Joining it alone uploads it without the sources that the table has lost.
+		if stale || mostlyUnused || awaitsUpload {
 			inputs = free[i : i+1]
 		}
 	}
@@ -255,6 +262,7 @@ func (k *Index) joinIfDue() bool {
 
 // similar returns runs that are due to be joined, or nil. sorted is in the order of their sizes.
 func similar(sorted []*run, sizes map[*run]int64) []*run {
+	// A run that is much larger than all smaller ones together begins a new group. Joining it with them would copy it for little gain.
 	from, sum := 0, int64(0)
 	for i, r := range sorted {
 		if i > from && sizes[r] > joinRatio*sum {

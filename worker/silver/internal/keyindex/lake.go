@@ -190,7 +190,10 @@ func (l *lake) scan(from *runs.Key, down bool, within func(*runs.Key) bool, f fu
 // walk calls f with the entries of from's hash, from there on or below it, until it meets a class beyond last or f returns false.
 func (l *lake) walk(from runs.Key, down bool, last runs.Class, f func(index.Entry) bool) {
 	within := func(key *runs.Key) bool {
-		return key.Hash == from.Hash && (down && key.Class >= last || !down && key.Class <= last)
+		if down {
+			return key.Hash == from.Hash && key.Class >= last
+		}
+		return key.Hash == from.Hash && key.Class <= last
 	}
 	found, ok := l.lookedUp(from.Hash)
 	if !ok {
@@ -221,6 +224,7 @@ var errNoGrave = errors.New("the runs of the key index lack a tombstone that the
 
 // Grave implements index.Lake.
 func (l *lake) Grave(e index.Entry) index.Grave {
+	// An index.Entry has no room for its grave. Callers nearly always ask for that of the entry they have just got, which convert has kept.
 	if l.last.entry != e {
 		l.walk(keyOf(e), false, runs.Dead, func(c index.Entry) bool { return c != e && c.SameMark(e) })
 	}
@@ -260,10 +264,8 @@ const checkEvery = 1 << 20
 
 // everything calls f with all entries that count, resolved and in order, until it returns false.
 func (l *lake) everything(f func(*runs.Entry) bool) {
-	for _, s := range l.serving {
-		if l.err == nil {
-			l.download(l.ctx, s.run)
-		}
+	if l.err == nil {
+		l.download(l.ctx, l.servingRuns(), 1)
 	}
 	passed := 0
 	l.scan(&runs.Key{}, false, func(*runs.Key) bool {
@@ -274,13 +276,6 @@ func (l *lake) everything(f func(*runs.Entry) bool) {
 		}
 		return l.err == nil
 	}, f)
-}
-
-// download copies a run to the local disk. If that has no room, the run is read block by block.
-func (l *lake) download(ctx context.Context, r *runs.Run) {
-	if err := r.Download(ctx, func() { l.progress(0) }); !errors.Is(err, runs.ErrDisk) {
-		l.fail(err)
-	}
 }
 
 // first returns the lowest key of a hash.

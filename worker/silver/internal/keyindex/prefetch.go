@@ -46,30 +46,31 @@ func (k *Index) Prefetch(ctx context.Context, hashes []fold.Hash) error {
 	}
 	slices.SortFunc(hashes, fold.ByHash)
 	hashes = slices.Compact(hashes)
+	k.downloadFor(ctx, len(hashes))
+	if l.err != nil {
+		return l.err
+	}
 	var searches []*search
 	readers := cores.Count()
 	for i := range l.serving {
 		s := &l.serving[i]
-		if 2*int64(len(hashes)) > s.run.Leaves() && l.err == nil { // Most of its blocks are needed.
-			l.download(ctx, s.run)
-		}
 		shares := cores.Count()
 		if !s.run.Local() {
 			readers, shares = remoteReaders, remoteReaders
 		}
-		for share := range slices.Chunk(hashes, len(hashes)/shares+1) {
-			searches = append(searches, &search{in: s, hashes: share, dense: 4*int64(len(hashes)) > s.run.Leaves()})
+		candidates := s.run.Candidates(hashes)
+		dense := 4*int64(len(candidates)) > s.run.Leaves()
+		for share := range slices.Chunk(candidates, len(candidates)/shares+1) {
+			searches = append(searches, &search{in: s, hashes: share, dense: dense})
 		}
-	}
-	if l.err != nil {
-		return l.err
 	}
 	g, gctx := guard.WithContext(ctx)
 	g.SetLimit(readers)
 	for _, s := range searches {
 		g.Go(func() error { return s.run(gctx, l) })
 	}
-	if l.fail(g.Wait()); l.err == nil {
+	l.fail(g.Wait())
+	if l.err == nil {
 		l.prefetched = collect(hashes, searches)
 	}
 	return l.err

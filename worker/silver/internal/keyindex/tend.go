@@ -2,7 +2,6 @@ package keyindex
 
 import (
 	"context"
-	"errors"
 	"maps"
 	"math"
 	"slices"
@@ -28,6 +27,7 @@ func (k *Index) Tend(ctx context.Context) error {
 	if err := k.settle(ctx, k.harvest()); err != nil {
 		return err
 	}
+	k.giveUpMemory()
 	if err := k.coverIfDue(ctx); err != nil {
 		return err
 	}
@@ -35,6 +35,7 @@ func (k *Index) Tend(ctx context.Context) error {
 		return err
 	}
 	k.forgetChecked()
+	// Each of these may close a run that lookups use, so they must be bound again below.
 	changed := k.joinIfDue() || k.dirty || len(k.runs) > mostRuns
 	if err := k.limitRuns(ctx); err != nil {
 		return err
@@ -44,8 +45,10 @@ func (k *Index) Tend(ctx context.Context) error {
 		return err
 	}
 	if !k.opt.Follower {
-		k.downloadIfDue(math.MaxInt64)
+		k.downloadIfDue(k.lake.servingRuns(), math.MaxInt64)
+		k.buildFiltersIfDue()
 	}
+	k.holdFilters()
 	k.sweepIfDue()
 	return nil
 }
@@ -71,8 +74,11 @@ func (k *Index) coverIfDue(ctx context.Context) error {
 				return err
 			}
 		}
-		urgent := n > k.mostUncovered() || n > k.Threshold()/8 && k.over()
-		if !urgent && (n < k.coverFrom() || k.opt.Follower) {
+		// A run of only a few entries would free too little memory to be worth the wait, and each lookup would have to read it.
+		freesMemory := k.over() && n > k.Threshold()/8
+		urgent := n > k.mostUncovered() || freesMemory
+		due := n >= k.coverFrom() && !k.opt.Follower // A follower gets the run from its owner.
+		if !urgent && !due {
 			return nil
 		}
 		j := k.running(coverTask)
@@ -92,42 +98,28 @@ func (k *Index) coverIfDue(ctx context.Context) error {
 	return nil
 }
 
-const (
-	// mostLoaded limits the entries that are loaded from runs into memory, since merges wait for that.
-	mostLoaded = 1 << 24
-	// reloadAfter is the time after an eviction during which nothing is loaded, in case the limit keeps changing.
-	reloadAfter = time.Minute
-	// emptyBytes is the memory of an index with a few entries in each shard.
-	emptyBytes = 256 << 10
-)
-
 // arrangeMemory loads everything into memory if it fits, and otherwise leaves there only what is uncovered.
 func (k *Index) arrangeMemory(ctx context.Context) error {
 	maps.DeleteFunc(k.lake.segments, func(id runs.SourceID, _ bool) bool { return id.NewestMs < k.Rows.Expired() })
-	if !k.lake.attached && !k.opt.Follower && !k.over() {
+	if allInMemory := !k.lake.attached; allInMemory && !k.opt.Follower && !k.over() {
 		return nil
 	}
-	if k.opt.Follower || k.over() || !k.fits() {
-		if k.evictable() {
-			return k.evict(ctx)
-		}
-		return nil
+	if !k.opt.Follower && !k.over() && k.fits() {
+		return k.loadIfDue(ctx)
 	}
-	if k.local() && k.opt.Now().Sub(k.evictedAt) >= reloadAfter {
-		return k.load(ctx)
+	if k.evictable() {
+		return k.evict(ctx)
 	}
 	return nil
 }
 
-// fits reports whether all entries would leave a quarter of the memory free.
-func (k *Index) fits() bool {
-	rows, tombstones := k.Rows.LiveRows()+k.Ended.Len(), int64(k.Rows.Tombstones())
-	return rows+tombstones <= mostLoaded && emptyBytes+rows*rowBytes+tombstones*tombstoneBytes <= k.limit()/4*3
-}
-
-// local reports whether lookups need no requests.
-func (k *Index) local() bool {
-	return !slices.ContainsFunc(k.lake.serving, func(s serving) bool { return !s.run.Local() })
+// giveUpMemory frees what the Index can do without, if its limit has shrunk. It comes before anything for which the caller would wait.
+func (k *Index) giveUpMemory() {
+	if k.loading != nil && (k.over() || !k.fits()) {
+		k.cancelLoad()
+		k.evictedAt = k.opt.Now()
+	}
+	k.holdFilters()
 }
 
 // evictable reports whether memory has entries that runs have too.
@@ -160,7 +152,7 @@ func (k *Index) evict(ctx context.Context) error {
 		}
 	})
 	k.retainRows(func(e *index.Entry) bool { return !k.Cold(e.File) })
-	if k.evictableSegments() {
+	if k.evictableSegments() { // A tombstone in memory does not know its segment, so all go, and the uncovered ones are read again.
 		k.dropTombstones()
 		if err := k.enterTombstones(ctx, k.segments(), k.covers); err != nil {
 			return err
@@ -169,73 +161,12 @@ func (k *Index) evict(ctx context.Context) error {
 	return k.settle(ctx, true)
 }
 
-// load puts the entries of all cold files and segments into memory.
-func (k *Index) load(ctx context.Context) error {
-	l := k.lake
-	ended := 0
-	if k.opt.Table.History() {
-		l.everything(func(e *runs.Entry) bool {
-			if e.Class >= runs.BareEnded {
-				ended++
-			}
-			return true
-		})
-	}
-	cold, _ := l.Count()
-	// The entries come in the order of their slots, which would crowd one end of a table that has to grow.
-	k.Rows.Reserve(k.Rows.Table.Len() + int(cold) - ended)
-	if ended > 0 {
-		k.Ended.Reserve(ended)
-	}
-	l.everything(func(e *runs.Entry) bool {
-		if !e.Class.Tombstone() {
-			k.enter(e, l.keyed)
-		}
-		return true
-	})
-	if err := l.err; err != nil {
-		k.retainRows(func(e *index.Entry) bool { return !k.Cold(e.File) })
-		if !errors.Is(err, runs.ErrDamaged) {
-			return err
-		}
-		// enter may have removed tombstones, but only those that rows hide.
-		return k.settle(ctx, true)
-	}
-	clear(l.files)
-	k.dropTombstones()
-	if err := k.enterTombstones(ctx, k.segments(), func(runs.SourceID) bool { return false }); err != nil {
-		return err
-	}
-	return k.settle(ctx, true)
-}
-
-// downloadIfDue starts copying the runs that lookups need to the local disk, the smallest first. The job begins no further part once it
-// has taken some time.
-func (k *Index) downloadIfDue(most time.Duration) {
-	if k.local() || k.running(downloadTask) != nil || !k.mayStart() {
-		return
-	}
-	list, began := slices.Clone(k.lake.serving), time.Now()
-	j := &job{task: downloadTask}
-	k.start(j, func(ctx context.Context, _ runs.Folder) error {
-		for _, s := range slices.Backward(list) {
-			for !s.run.Local() && (j.moves.Load() == 0 || time.Since(began) < most) {
-				if err := s.run.DownloadPart(ctx); errors.Is(err, runs.ErrClosed) {
-					break
-				} else if err != nil {
-					return err
-				}
-				j.moves.Add(1)
-			}
-		}
-		return nil
-	})
-}
-
 // sweepIfDue starts deleting the objects of runs that were replaced or never finished.
 func (k *Index) sweepIfDue() {
 	now := k.opt.Now()
-	if k.opt.Follower || k.sweepAt.IsZero() || now.Before(k.sweepAt) || k.dirty || len(k.jobs) > 0 {
+	due := !k.sweepAt.IsZero() && !now.Before(k.sweepAt)
+	allListed := !k.dirty && len(k.jobs) == 0 // Otherwise the sweep could take a new run for garbage.
+	if k.opt.Follower || !due || !allListed {
 		return
 	}
 	k.sweepAt = time.Time{}
@@ -264,7 +195,7 @@ func (k *Index) deleteReplaced(before, after *runs.Manifest) {
 
 // Ready reports whether a follower's Index has nothing left to do for its version, with the given limit of its memory, which may be nil.
 func (k *Index) Ready(limit func() int64) bool {
-	return k.local() && (limit == nil || k.MemoryBytes() <= max(limit(), k.leastBytes))
+	return k.Local() && (limit == nil || k.MemoryBytes() <= max(limit(), k.leastBytes))
 }
 
 // Rest does what a follower has to do besides Follow, and waits for its jobs. It downloads runs for about as long as patience. After an
@@ -277,7 +208,7 @@ func (k *Index) Rest(ctx context.Context, patience time.Duration) error {
 		}
 		if len(k.jobs) == 0 && !downloaded {
 			downloaded = true
-			k.downloadIfDue(patience)
+			k.downloadIfDue(k.lake.servingRuns(), patience)
 		}
 		if len(k.jobs) == 0 {
 			break

@@ -93,7 +93,8 @@ type removals struct {
 // hidden reports whether an entry is an outdated record of a removal. Entries in memory never hide each other, since merges keep them up
 // to date, and since the equal rows of one message have equal sequences. For that reason each Undone entry counts, too.
 func (v *removals) hidden(e index.Entry) bool {
-	if e.File != index.Waiting && (e.File != index.Dead || !e.InLake()) {
+	deadInRun := e.File == index.Dead && e.InLake()
+	if e.File != index.Waiting && !deadInRun {
 		return false
 	}
 	if v.pending == nil {
@@ -102,11 +103,11 @@ func (v *removals) hidden(e index.Entry) bool {
 	seq, dead := v.rows.Grave(e).Stamp.Seq(), e
 	dead.File = index.Dead
 	switch {
-	case !e.InLake():
+	case !e.InLake(): // It waits in memory, but a run knows that it has found its row.
 		return !v.pending[seq] && v.inRuns(dead, seq)
-	case v.repeated(e, seq) || v.inMemory(e, seq):
+	case v.repeated(e, seq) || v.inMemory(e, seq): // A combined segment repeats those that it was made of.
 		return true
-	case e.File == index.Dead:
+	case e.File == index.Dead: // A pending event means that it has lost its row again, as by a truncate.
 		return v.pending[seq]
 	}
 	return !v.pending[seq] && (v.inMemory(dead, seq) || v.inRuns(dead, seq))

@@ -29,6 +29,14 @@ type held struct {
 	offset int64
 }
 
+// is reports whether h is the block at a place.
+func (h *held) is(p *part, at Extent) bool { return h.part == p && h.offset == at.Offset }
+
+// contains reports whether the bytes at a place are among those of h.
+func (h *held) contains(p *part, at Extent) bool {
+	return h.part == p && at.Offset >= h.offset && at.Offset+at.Length <= h.offset+int64(len(h.block))
+}
+
 // Reset makes c a cursor of r, which reads with ctx. It must seek next.
 func (c *Cursor) Reset(ctx context.Context, r *Run) {
 	c.ctx, c.run, c.err = ctx, r, nil
@@ -57,17 +65,28 @@ func (c *Cursor) descend(k *Key) bool {
 		return false
 	}
 	below := sort.Search(len(parts), func(i int) bool { return parts[i].first.Compare(k) >= 0 })
-	if !c.enterPart(max(below-1, 0)) || !c.enterBranch(max(c.root.below(k)-1, 0)) || !c.enterLeaf(max(c.branch.below(k)-1, 0)) {
+	// Entries with equal keys may span blocks, so each level takes the last child that begins below k, and not one that begins with k.
+	lastOf := func(count int) int { return max(count-1, 0) }
+	if !c.enterPart(lastOf(below)) || !c.enterBranch(lastOf(c.root.below(k))) || !c.enterLeaf(lastOf(c.branch.below(k))) {
 		return false
 	}
 	c.at = c.leaf.below(k)
 	return true
 }
 
+// seekPart moves to the first entry of a part.
+func (c *Cursor) seekPart(i int) bool {
+	c.at = 0
+	return c.enterPart(i) && c.enterBranch(0) && c.enterLeaf(0) && c.move(0)
+}
+
 // move moves by -1, 0 or 1 entries.
 func (c *Cursor) move(by int) bool {
 	c.at += by
-	if c.at < 0 && !c.previousLeaf() || c.at >= c.leaf.count() && !c.nextLeaf() {
+	if c.at < 0 && !c.previousLeaf() {
+		return false
+	}
+	if c.at >= c.leaf.count() && !c.nextLeaf() {
 		return false
 	}
 	c.leaf.entry(c.at, &c.Entry)
@@ -120,10 +139,10 @@ func (c *Cursor) enterLeaf(i int) bool {
 // loadAhead is a shortcut of load for a leaf. It reads the rest of the branch's leaves with it, which lie just before the branch.
 func (c *Cursor) loadAhead(at Extent) bool {
 	p, ahead := &c.run.parts[c.part], &c.ahead
-	if c.leaf.part == p && c.leaf.offset == at.Offset || !c.run.Local() {
+	if c.leaf.is(p, at) || !p.local.Load() {
 		return false
 	}
-	if ahead.part != p || at.Offset < ahead.offset || at.Offset+at.Length > ahead.offset+int64(len(ahead.block)) {
+	if !ahead.contains(p, at) {
 		ahead.part, ahead.offset = p, at.Offset
 		ahead.block = c.run.readLocal(p, Extent{at.Offset, c.branch.offset - at.Offset}, ahead.block)
 		if len(ahead.block) == 0 {
@@ -141,7 +160,7 @@ func (c *Cursor) loadAhead(at Extent) bool {
 // load makes h a block of the current part.
 func (c *Cursor) load(h *held, at Extent) bool {
 	p := &c.run.parts[c.part]
-	if h.part == p && h.offset == at.Offset {
+	if h.is(p, at) {
 		return true
 	}
 	h.part = nil
@@ -157,14 +176,14 @@ func (c *Cursor) load(h *held, at Extent) bool {
 // if down is set, goes down from the last that is below it. f gets the index of the cursor, and must not keep the entry.
 func Walk(cursors []Cursor, from *Key, down bool, f func(cursor int, e *Entry) bool) error {
 	seek, step := (*Cursor).Seek, (*Cursor).Next
-	q := queue{cursors: cursors, sign: 1, order: make([]int, 0, len(cursors))}
+	q := queue{cursors: cursors, sign: 1, order: make([]head, 0, len(cursors))}
 	if down {
 		seek, step = (*Cursor).SeekBelow, (*Cursor).Previous
 		q.sign = -1
 	}
 	for i := range cursors {
 		if seek(&cursors[i], from) {
-			q.order = append(q.order, i)
+			q.order = append(q.order, head{cursors[i].Entry.Hash.Lo, i})
 		} else if err := cursors[i].err; err != nil {
 			return err
 		}
@@ -173,11 +192,14 @@ func Walk(cursors []Cursor, from *Key, down bool, f func(cursor int, e *Entry) b
 		q.sink(i)
 	}
 	for len(q.order) > 0 {
-		c := &cursors[q.order[0]]
-		if !f(q.order[0], &c.Entry) {
+		top := &q.order[0]
+		c := &cursors[top.cursor]
+		if !f(top.cursor, &c.Entry) {
 			return nil
 		}
-		if !step(c) {
+		if step(c) {
+			top.lo = c.Entry.Hash.Lo
+		} else {
 			if c.err != nil {
 				return c.err
 			}
@@ -193,12 +215,25 @@ func Walk(cursors []Cursor, from *Key, down bool, f func(cursor int, e *Entry) b
 // queue is a binary heap of cursors, with the one whose entry comes next on top.
 type queue struct {
 	cursors []Cursor
-	order   []int
+	order   []head
 	sign    int
 }
 
+// head is a cursor with the beginning of its entry's hash, which decides nearly all comparisons without a look at the cursor.
+type head struct {
+	lo     uint64
+	cursor int
+}
+
 func (q *queue) before(a, b int) bool {
-	return q.cursors[q.order[a]].Entry.Compare(&q.cursors[q.order[b]].Entry.Key)*q.sign < 0
+	if x, y := q.order[a].lo, q.order[b].lo; x != y {
+		return (x < y) == (q.sign > 0)
+	}
+	return q.keyBefore(a, b)
+}
+
+func (q *queue) keyBefore(a, b int) bool {
+	return q.cursors[q.order[a].cursor].Entry.Compare(&q.cursors[q.order[b].cursor].Entry.Key)*q.sign < 0
 }
 
 func (q *queue) sink(i int) {

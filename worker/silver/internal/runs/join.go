@@ -15,7 +15,7 @@ func (f Folder) Join(ctx context.Context, inputs []*Run, keep func(SourceID) boo
 	const dropped = maxSources
 	var sources []Source
 	taken := map[SourceID]bool{}
-	numbers := make([][]uint32, len(inputs))
+	numbers := make([][]uint32, len(inputs)) // the new number of each source of each input
 	for i, r := range inputs {
 		if err := r.Download(ctx, f.report); err != nil {
 			return nil, err
@@ -78,6 +78,7 @@ func (f Folder) Sort(entries []Entry) (*Run, error) {
 	if err != nil {
 		return nil, err
 	}
+	w.unfiltered = true
 	for _, r := range sorted(entries) {
 		if err := w.Add(&entries[r.at]); err != nil {
 			w.Abort()

@@ -46,11 +46,14 @@ type Definition struct {
 // Holds reports whether entries that were made under d are the same under now. A further column is NULL in the old rows, which changes no
 // hash, and neither does a wider integer. But either may change how a rescued value is hashed.
 func (d *Definition) Holds(now *Definition) bool {
-	if now.Rescues && !slices.Equal(d.Types, now.Types) || d.Rescues && !now.Rescues {
-		return false
+	rescuedAlike := !d.Rescues
+	if now.Rescues {
+		rescuedAlike = slices.Equal(d.Types, now.Types)
 	}
-	return d.Table == now.Table && d.History == now.History && slices.Equal(d.Keys, now.Keys) && slices.Equal(d.Inserted, now.Inserted) &&
-		hasPrefix(now.Columns, d.Columns) && hasPrefix(now.Topics, d.Topics)
+	sameTable := d.Table == now.Table && d.History == now.History
+	sameIdentity := slices.Equal(d.Keys, now.Keys) && slices.Equal(d.Inserted, now.Inserted)
+	onlyExtended := hasPrefix(now.Columns, d.Columns) && hasPrefix(now.Topics, d.Topics)
+	return rescuedAlike && sameTable && sameIdentity && onlyExtended
 }
 
 func hasPrefix(list, prefix []string) bool {

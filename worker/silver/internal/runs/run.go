@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/standin"
 )
 
 // ErrDamaged reports that an object of a run is missing, or differs from what was written. Reading it again will not help.
@@ -25,13 +26,13 @@ const requestTime = 2 * time.Minute
 // Run reads a run. It is safe for concurrent use.
 type Run struct {
 	Descriptor
-	folder     Folder
-	parts      []part
-	downloaded atomic.Int64 // the number of leading parts that are completely in file
-	damaged    atomic.Bool
+	folder  Folder
+	parts   []part
+	missing atomic.Int64 // the size of the parts that are not completely in file
+	damaged atomic.Bool
 
 	mu     sync.Mutex // guards file and closed
-	file   *os.File   // has the parts one after another; nil until it is needed
+	file   *os.File   // has each part followed by room for its filter; nil until it is needed
 	closed bool
 }
 
@@ -43,8 +44,14 @@ type part struct {
 	root       Extent
 	base, size int64 // in the local file
 
-	mu        sync.Mutex // guards rootBlock
-	rootBlock block
+	local       atomic.Bool
+	downloading chan struct{} // holds a token during its download
+
+	storedFilter atomic.Pointer[storedFilter] // nil if the local file has none
+	heldFilter   filter                       // nil unless it is in memory
+
+	mu        standin.Mutex // is held while the root is read
+	rootBlock atomic.Pointer[block]
 }
 
 // Open returns the run that d describes, without reading anything. The caller must close it.
@@ -54,7 +61,9 @@ func (f Folder) Open(d Descriptor) *Run {
 	for i, p := range d.Parts {
 		name := partName(d.ID, i)
 		r.parts[i] = part{key: f.prefix() + name, seed: seedOf(name), first: decodeKey(p.First), root: p.Root, base: base, size: p.Size()}
-		base += p.Size()
+		r.parts[i].downloading = make(chan struct{}, 1)
+		r.missing.Add(p.Size())
+		base += p.Size() + filterRoom(p.Size())
 	}
 	return r
 }
@@ -71,18 +80,6 @@ func (r *Run) Close() {
 
 // Damaged reports whether a read has failed with ErrDamaged.
 func (r *Run) Damaged() bool { return r.damaged.Load() }
-
-// Local reports whether the whole run is on the local disk.
-func (r *Run) Local() bool { return r.downloaded.Load() == int64(len(r.parts)) }
-
-// LocalBytes returns the size of the parts that are on the local disk.
-func (r *Run) LocalBytes() int64 {
-	n := r.downloaded.Load()
-	if n == 0 {
-		return 0
-	}
-	return r.parts[n-1].base + r.parts[n-1].size
-}
 
 // Leaves returns the approximate number of blocks that hold entries.
 func (r *Run) Leaves() int64 { return r.Entries/int64(usual.leaf) + 1 }
@@ -115,6 +112,7 @@ func (r *Run) readLocal(p *part, at Extent, buf []byte) []byte {
 
 // read returns a block from the local file, or else from the lake. It may use the memory of buf.
 func (r *Run) read(ctx context.Context, p *part, at Extent, buf block) (block, error) {
+	// The checksum shows whether the file has the block, so nothing records which blocks were fetched, and a bad disk costs only a request.
 	buf = r.readLocal(p, at, buf)
 	if buf.intact(p.seed, at.Offset) {
 		return buf, nil
@@ -143,6 +141,7 @@ func (r *Run) fetch(ctx context.Context, p *part, at Extent) ([]byte, error) {
 	if errors.Is(err, store.ErrNotFound) {
 		return nil, r.damage(p, "does not exist")
 	}
+	// An object that is too short fails like a broken connection, but only the connection is worth another attempt.
 	if info, statErr := r.folder.Bucket.Stat(ctx, p.key); statErr == nil && info.Size != p.size {
 		return nil, r.damage(p, fmt.Sprintf("has %d bytes instead of %d", info.Size, p.size))
 	}
@@ -154,50 +153,21 @@ func (r *Run) damage(p *part, what string) error {
 	return fmt.Errorf("%w: %s %s", ErrDamaged, p.key, what)
 }
 
-// rootOf returns the root of a part, which stays in memory.
-func (r *Run) rootOf(ctx context.Context, p *part) (_ block, err error) {
+// rootOf returns the root of a part, which stays in memory. All lookups in the part need it at the same moment, so only one reads it.
+func (r *Run) rootOf(ctx context.Context, p *part) (block, error) {
+	if root := p.rootBlock.Load(); root != nil {
+		return *root, nil
+	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.rootBlock == nil {
-		p.rootBlock, err = r.read(ctx, p, p.root, nil)
+	if root := p.rootBlock.Load(); root != nil {
+		return *root, nil
 	}
-	return p.rootBlock, err
-}
-
-// Download copies the run to the local disk, and calls progress after each part.
-func (r *Run) Download(ctx context.Context, progress func()) error {
-	for !r.Local() {
-		if err := r.DownloadPart(ctx); err != nil {
-			return err
-		}
-		progress()
+	root, err := r.read(ctx, p, p.root, nil)
+	if err == nil {
+		p.rootBlock.Store(&root)
 	}
-	return nil
-}
-
-// DownloadPart copies the next part, if there is one. Its blocks are checked when they are read.
-func (r *Run) DownloadPart(ctx context.Context) error {
-	next := r.downloaded.Load()
-	if next == int64(len(r.parts)) {
-		return nil
-	}
-	file, err := r.local()
-	if err != nil {
-		return err
-	}
-	if err := r.folder.checkSpace(); err != nil {
-		return err
-	}
-	p := &r.parts[next]
-	data, err := r.fetch(ctx, p, Extent{Length: p.size})
-	if err != nil {
-		return err
-	}
-	if _, err := file.WriteAt(data, p.base); err != nil {
-		return r.folder.diskError(err)
-	}
-	r.downloaded.CompareAndSwap(next, next+1)
-	return nil
+	return root, err
 }
 
 // Upload copies a run that a Writer has made to the lake.

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"hash/crc32"
+	"io"
 	"os"
 
 	"github.com/google/uuid"
@@ -15,6 +16,9 @@ type shape struct{ leaf, branch, root int }
 
 // usual gives blocks of 2 KB, and parts of 8.5 MB.
 var usual = shape{leaf: 64, branch: 64, root: 64}
+
+// leafBytes is about the size of a leaf of the usual shape.
+const leafBytes = 2 << 10
 
 // Writer writes a run to a local file. Run.Upload copies it to the lake.
 type Writer struct {
@@ -29,6 +33,10 @@ type Writer struct {
 	seed               uint32 // of the current part
 	offset             int64  // in the current part
 	buf                []byte
+
+	unfiltered bool    // no lookup will read the run
+	probes     []probe // of the current part
+	filters    []*storedFilter
 }
 
 // level is the unfinished block of one level.
@@ -68,6 +76,9 @@ func (w *Writer) Add(e *Entry) error {
 	}
 	w.leaf.records = appendRecord(w.leaf.records, &e.Key, e.Source, number)
 	w.desc.Entries++
+	if !w.unfiltered {
+		w.probes = appendProbe(w.probes, e.Hash)
+	}
 	if w.leaf.count() < w.shape.leaf {
 		return nil
 	}
@@ -114,12 +125,30 @@ func (w *Writer) endPart() error {
 	}
 	first := append([]byte(nil), w.root.records[:keySize]...)
 	w.desc.Parts = append(w.desc.Parts, Part{First: first, Root: w.write(&w.root)})
-	w.offset = 0
-	w.seed = seedOf(partName(w.desc.ID, len(w.desc.Parts)))
-	if err := w.out.Flush(); err != nil {
+	if err := w.writeFilter(); err != nil {
 		return w.folder.diskError(err)
 	}
+	w.offset = 0
+	w.seed = seedOf(partName(w.desc.ID, len(w.desc.Parts)))
 	return w.folder.checkSpace()
+}
+
+// writeFilter writes the filter of a part that is complete, flushes the buffer, and moves to where Open expects the next part.
+func (w *Writer) writeFilter() error {
+	var f filter
+	var stored *storedFilter
+	if !w.unfiltered {
+		f = newFilter(w.probes)
+		stored = f.stored()
+	}
+	w.probes = w.probes[:0]
+	w.filters = append(w.filters, stored)
+	_, _ = w.out.Write(f)
+	if err := w.out.Flush(); err != nil {
+		return err
+	}
+	_, err := w.file.Seek(filterRoom(w.offset)-int64(len(f)), io.SeekCurrent)
+	return err
 }
 
 // Finish returns the run, which the caller must close.
@@ -130,7 +159,11 @@ func (w *Writer) Finish() (*Run, error) {
 	}
 	r := w.folder.Open(w.desc)
 	r.file = w.file
-	r.downloaded.Store(int64(len(r.parts)))
+	r.missing.Store(0)
+	for i := range r.parts {
+		r.parts[i].local.Store(true)
+		r.parts[i].storedFilter.Store(w.filters[i])
+	}
 	return r, nil
 }
 

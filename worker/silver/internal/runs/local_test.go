@@ -1,0 +1,119 @@
+package runs
+
+import (
+	"context"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/worker/silver/fold"
+)
+
+// slowBucket counts ranged reads, each of which takes a second.
+type slowBucket struct {
+	store.Bucket
+	reads atomic.Int64
+}
+
+func (b *slowBucket) ReadRange(ctx context.Context, key string, offset, length int64) ([]byte, error) {
+	b.reads.Add(1)
+	select {
+	case <-time.After(time.Second):
+		return b.Bucket.ReadRange(ctx, key, offset, length)
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+}
+
+func TestConcurrentDownloadsShareTheirParts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const parts, parallel = 16, 8
+		f, entries := newFolder(t), randomEntries(rand.New(rand.NewPCG(9, 1)), parts*18, 1)
+		d, lake := upload(t, f, "run", nil, entries), &slowBucket{Bucket: f.Bucket}
+		f.Bucket = lake
+		r, began := open(t, f, d), time.Now()
+		var downloads sync.WaitGroup
+		for range 3 {
+			downloads.Go(func() {
+				if err := Download(t.Context(), []*Run{r}, parallel, func() bool { return true }); err != nil {
+					t.Error(err)
+				}
+			})
+		}
+		downloads.Wait()
+		inTurn := time.Since(began) / time.Second
+		got, err := walk(t, r, Key{}, false)
+		if err != nil || !slices.Equal(got, entries) || !r.Local() || lake.reads.Load() != parts || inTurn != parts/parallel {
+			t.Errorf("%d entries took %d requests, %d in turn (%v)", len(got), lake.reads.Load(), inTurn, err)
+		}
+	})
+}
+
+func TestADownloadOutlivesAnotherThatIsCancelled(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFolder(t)
+		d := upload(t, f, "run", nil, randomEntries(rand.New(rand.NewPCG(9, 2)), 5, 1))
+		f.Bucket = &slowBucket{Bucket: f.Bucket}
+		r := open(t, f, d)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second/2)
+		defer cancel()
+		go func() { _ = r.Download(ctx, func() {}) }()
+		synctest.Wait()
+		if err := r.Download(t.Context(), func() {}); err != nil || !r.Local() {
+			t.Errorf("local: %t (%v)", r.Local(), err)
+		}
+	})
+}
+
+func randomHashes(rng *rand.Rand, n int) []fold.Hash {
+	hashes := make([]fold.Hash, n)
+	for i := range hashes {
+		hashes[i] = fold.Hash{Lo: rng.Uint64(), Hi: rng.Uint32()}
+	}
+	slices.SortFunc(hashes, fold.ByHash)
+	return hashes
+}
+
+func TestFiltersPassEveryHashOfTheRunAndFewOthers(t *testing.T) {
+	f, rng := newFolder(t), rand.New(rand.NewPCG(10, 1))
+	present, absent := randomHashes(rng, 10_000), randomHashes(rng, 10_000)
+	w, err := f.newWriter("run", nil, shape{leaf: 10, branch: 10, root: 10})
+	must(t, err)
+	for i, h := range present {
+		for row := range uint32(1 + i%5) { // so that some hashes span parts
+			must(t, w.Add(&Entry{Key: Key{Hash: h}, Row: row}))
+		}
+	}
+	written, err := w.Finish()
+	must(t, err)
+	defer written.Close()
+	must(t, written.Upload(t.Context()))
+	expect := func(r *Run, when string, mostAbsent int) {
+		t.Helper()
+		if got, passed := r.Candidates(present), len(r.Candidates(absent)); !slices.Equal(got, present) || passed > mostAbsent {
+			t.Errorf("%s: %d hashes of the run pass, and %d others", when, len(got), passed)
+		}
+	}
+	expect(written, "on the disk", 50)
+
+	downloaded := open(t, f, written.Descriptor)
+	expect(downloaded, "without filters", len(absent))
+	must(t, downloaded.Download(t.Context(), func() {}))
+	must(t, downloaded.BuildFilters(t.Context()))
+	if held := downloaded.HoldFilters(10_000); held > 10_000 || held < 9000 {
+		t.Errorf("%d bytes are in memory", held)
+	}
+	expect(downloaded, "partly in memory", 50)
+
+	must(t, written.file.Truncate(written.parts[3].base+written.parts[3].size+1))
+	_, err = written.file.WriteAt(make([]byte, 64), written.parts[0].size)
+	must(t, err)
+	expect(written, "damaged", len(absent))
+	must(t, written.BuildFilters(t.Context()))
+	expect(written, "repaired", 50)
+}
