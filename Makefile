@@ -216,7 +216,7 @@ bench-delta: ## Compare connectors/delta with delta-rs (READERS_HOME): open, sca
 bench-log: ## Open, history and time travel in a log of 200 000 commits: time on a disk, requests on S3 (1 GB of disk)
 	CGO_ENABLED=0 $(GO) test -run '^$$' -bench LongLog -benchtime 20x -timeout 30m ./connectors/delta
 
-.PHONY: bench-merge bench-lineitem bench-sustained bench-skew bench-read bin/bench-merge
+.PHONY: bench-merge bench-lineitem bench-sustained bench-skew bench-growth bench-read bin/bench-merge
 bench-merge: bin/bench-merge ## 10 000 updates into 10^5 to 10^7 rows vs. MERGE of delta-rs and Spark (READERS_HOME; ARGS=-spark=false)
 	SLUICE_BENCH_MERGE=1 ./bin/bench-merge $(ARGS)
 bench-lineitem: bin/bench-merge ## 0.6 M mixed upserts into lineitem of 60 M rows, cold and warm (6 GB of disk; ARGS=-delta-rs compares)
@@ -225,6 +225,8 @@ bench-sustained: bin/bench-merge ## 20 000 changes/s over 10^7 keys for ten minu
 	SLUICE_BENCH_MERGE=1 ./bin/bench-merge sustained $(ARGS)
 bench-skew: bin/bench-merge ## Equal keyless rows, many versions of a key, truncates, takeovers: CPU, memory (ARGS=-rows=1000000 -only=equal)
 	SLUICE_BENCH_MERGE=1 ./bin/bench-merge skew $(ARGS)
+bench-growth: bin/bench-merge ## At 400 000 and four million rows: local reads of a first copy, CPU of deletes and of a foreign OPTIMIZE
+	SLUICE_BENCH_MERGE=1 ./bin/bench-merge skew -only=growth -rows=400000,4000000 -index-memory=67108864 $(ARGS)
 bench-read: bin/bench-merge ## Age two million orders by 180 days: MB that queries read vs. a table sorted by delta-rs (installs it; ARGS=-orders=400000)
 	READERS_HOME=$${READERS_HOME-$$(.ci/stack/install readers | tail -n 1)} SLUICE_BENCH_MERGE=1 ./bin/bench-merge read $(ARGS)
 bin/bench-merge:

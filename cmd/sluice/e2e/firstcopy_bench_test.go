@@ -106,10 +106,12 @@ func (d *benchDatabase) plainCopy(b *testing.B, python string, rows int64) copyC
 	return copyCost{cpuSeconds: result.Seconds, diskMB: directoryMegabytes(b, dir), peakMB: float64(result.PeakKB >> 10)}
 }
 
+// settleTime is how long the files of silver must stay the same before it counts as idle.
+const settleTime = 5 * time.Second
+
 // firstCopy mirrors the table until silver has all rows and its files have stopped changing, so that the cost includes the final
 // compactions of silver.
 func (d *benchDatabase) firstCopy(b *testing.B, rows int64) copyCost {
-	const settleTime = 5 * time.Second
 	dir, rest := b.TempDir(), ports.Address(b)
 	bucket, err := stores.Open(b.Context(), dir)
 	if err != nil {
@@ -155,7 +157,27 @@ func (d *benchDatabase) firstCopy(b *testing.B, rows int64) copyCost {
 	d.figure("first copy of %d rows by Sluice: bronze takes %.0f MB; silver takes %.0f MB, of which %d MB are current, after %d commits", rows,
 		directoryMegabytes(b, filepath.Join(lake, "bronze")), directoryMegabytes(b, filepath.Join(lake, "silver")),
 		newest.SizeBytes()>>20, newest.Version+1)
-	return copyCost{cpuSeconds: n.cpu(b).Seconds(), diskMB: directoryMegabytes(b, dir), peakMB: float64(n.megabytes(b, "VmHWM"))}
+	cost := copyCost{cpuSeconds: n.cpu(b).Seconds(), diskMB: directoryMegabytes(b, dir), peakMB: float64(n.megabytes(b, "VmHWM"))}
+	perDelete := d.deleteHalf(b, n, table, rows)
+	perCopy := cost.cpuSeconds / float64(rows)
+	d.figure("deleting half of %d rows: %.1f CPU µs a row, %.1f times as much as copying it", rows, perDelete*1e6, perDelete/perCopy)
+	return cost
+}
+
+// deleteHalf deletes every other row of the table that a mirror has copied, and returns the mirror's CPU seconds for each.
+func (d *benchDatabase) deleteHalf(b *testing.B, mirror *node, table *delta.Table, rows int64) float64 {
+	before, deleted := mirror.cpu(b), rows/2
+	d.exec("DELETE FROM lineitem WHERE l_linenumber % 2 = 0")
+	proc.Eventually(b, benchTimeout, "silver has lost the rows", func() (bool, string) {
+		snapshot, err := table.Snapshot(b.Context())
+		if err != nil {
+			return false, err.Error()
+		}
+		left, _ := snapshot.NumRecords()
+		return left == rows-deleted, fmt.Sprint(left, " rows")
+	})
+	time.Sleep(settleTime) // for the compactions that drop them
+	return (mirror.cpu(b) - before).Seconds() / float64(deleted)
 }
 
 // directoryMegabytes returns the size of all files below dir. It skips files that are deleted in the meantime.

@@ -112,7 +112,13 @@ type large struct {
 	deleted int // rows
 
 	mu      sync.Mutex
-	commits []time.Time // of silver, since the last pause was measured
+	commits []seenCommit // of silver
+}
+
+// seenCommit is when a commit was seen, and how many requests the nodes had sent to the object store until then.
+type seenCommit struct {
+	at       time.Time
+	requests int64
 }
 
 const (
@@ -336,7 +342,7 @@ func (l *large) watch() (stop func()) {
 			if at, _ := s.Txn("sluice/shop/bronze/" + largeTopic); at != last {
 				last = at
 				l.mu.Lock()
-				l.commits = append(l.commits, time.Now())
+				l.commits = append(l.commits, seenCommit{time.Now(), l.requestsSoFar()})
 				l.mu.Unlock()
 			}
 		}
@@ -344,8 +350,15 @@ func (l *large) watch() (stop func()) {
 	return func() { close(quit); <-done }
 }
 
-// seen returns the times of the commits.
-func (l *large) seen() []time.Time {
+func (l *large) requestsSoFar() int64 {
+	if l.slow == nil {
+		return 0
+	}
+	return l.slow.Writes.Load() + l.slow.Reads.Load() + l.slow.Lists.Load()
+}
+
+// seen returns the commits.
+func (l *large) seen() []seenCommit {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.commits
@@ -385,7 +398,7 @@ func (l *large) calm() {
 // pause reports the longest time without a commit from an event until the cluster is calm again. A node that has ended starts again
 // without its indexes, so that no round profits from an earlier one.
 func (l *large) pause(line string, rounds int, prepare func(), event func(owner *node)) {
-	worst := time.Duration(0)
+	worst, mostRequests := time.Duration(0), int64(0)
 	for range rounds {
 		prepare()
 		l.notePeak()
@@ -398,12 +411,14 @@ func (l *large) pause(line string, rounds int, prepare func(), event func(owner 
 			return now.Epoch > task.Epoch, fmt.Sprint(now)
 		})
 		l.calm()
-		longest, commits := time.Duration(0), l.seen()[from:]
+		longest, requests, commits := time.Duration(0), int64(0), l.seen()[from:]
 		for i := range commits[1:] {
-			longest = max(longest, commits[i+1].Sub(commits[i]))
+			if gap := commits[i+1].at.Sub(commits[i].at); gap > longest {
+				longest, requests = gap, commits[i+1].requests-commits[i].requests
+			}
 		}
-		l.b.Logf("%s: %s", line, longest.Round(time.Millisecond))
-		worst = max(worst, longest)
+		l.b.Logf("%s: %s, %d requests", line, longest.Round(time.Millisecond), requests)
+		worst, mostRequests = max(worst, longest), max(mostRequests, requests)
 		if !owner.running() {
 			l.check(os.RemoveAll(filepath.Join(owner.dir, "data", "index")))
 			owner.start(l.b)
@@ -412,6 +427,9 @@ func (l *large) pause(line string, rounds int, prepare func(), event func(owner 
 		}
 	}
 	l.report.set(line, "%.1f s", worst.Seconds())
+	if l.slow != nil {
+		l.report.set("requests of all nodes in the "+line, "%d", mostRequests)
+	}
 }
 
 // notePeak notes the most memory that a running node has had.

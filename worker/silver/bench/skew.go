@@ -58,6 +58,8 @@ var skewCases = []skewCase{
 	{"takeover", 2, "deletion-vectors", true, takeOverRows},
 	{"takeover of a queue", 1, "deletion-vectors", true, takeOverQueue},
 	{"takeover without key", 1, "deletion-vectors", true, takeOverKeyless},
+	{"growth: copy and delete", 1, "deletion-vectors", true, copyAndDelete},
+	{"growth: foreign OPTIMIZE", 1, "deletion-vectors", true, foreignOptimize},
 }
 
 // skewBatches is the number of merges that a key's versions are spread over. skewRows is the number of keyless rows per merge.

@@ -86,19 +86,23 @@ func (s *skewRun) takeOver(ctx context.Context, changes []connectors.Change) err
 	return err
 }
 
+// scatteredUpdates returns updates of a few of the n rows of fillWithKeys.
+func scatteredUpdates(n int) (updates []connectors.Change) {
+	for i := range takeoverChanges {
+		updates = append(updates, change(int64(1+n+i), scattered(i*n/takeoverChanges), connectors.Update))
+	}
+	return updates
+}
+
 func takeOverRows(ctx context.Context, s *skewRun, n int) error {
 	if err := s.fillWithKeys(ctx, n); err != nil {
 		return err
-	}
-	var updates []connectors.Change
-	for i := range takeoverChanges {
-		updates = append(updates, change(int64(1+n+i), scattered(i*n/takeoverChanges), connectors.Update))
 	}
 	s.out.WantsRows = int64(n)
 	if s.c.scd == 2 {
 		s.out.WantsRows += takeoverChanges
 	}
-	return s.takeOver(ctx, updates)
+	return s.takeOver(ctx, scatteredUpdates(n))
 }
 
 // takeOverQueue deletes all rows but the last few, which the new owner then replaces.
