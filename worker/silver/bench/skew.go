@@ -122,12 +122,12 @@ func (s *skewRun) merge(ctx context.Context, in []connectors.Change) error {
 }
 
 // batches merges n changes, split over the given number of merges.
-func (s *skewRun) batches(ctx context.Context, n, merges int, make func(i int) connectors.Change) error {
+func (s *skewRun) batches(ctx context.Context, n, merges int, changeAt func(i int) connectors.Change) error {
 	merges = min(merges, n)
 	for b := range merges {
-		var in []connectors.Change
+		in := make([]connectors.Change, 0, n/merges+1)
 		for i := b * n / merges; i < (b+1)*n/merges; i++ {
-			in = append(in, make(i))
+			in = append(in, changeAt(i))
 		}
 		if err := s.merge(ctx, in); err != nil {
 			return err

@@ -348,7 +348,12 @@ func DecodeTombs(data []byte) ([]Tomb, error) {
 	}
 	var out []Tomb
 	for d.err == nil && d.b != "" {
-		out = append(out, d.tomb())
+		before := len(d.b)
+		t := d.tomb()
+		if size := before - len(d.b); out == nil && size > 0 { // The tombstones of a table are about equally long.
+			out = make([]Tomb, 0, before/size+before/size/16)
+		}
+		out = append(out, t)
 	}
 	return out, d.err
 }

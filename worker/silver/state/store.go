@@ -307,7 +307,11 @@ func (s *Store) compact(ctx context.Context, m int64, st *State, keep func(*Tomb
 		if run == nil {
 			return nil
 		}
-		var all []Tomb
+		count := int64(0)
+		for _, i := range run {
+			count += max(st.Segments[i].Count, 0)
+		}
+		all := make([]Tomb, 0, count)
 		for _, i := range run {
 			t, err := s.segment(ctx, st.Segments[i])
 			if err != nil {
@@ -329,7 +333,16 @@ func (s *Store) compact(ctx context.Context, m int64, st *State, keep func(*Tomb
 }
 
 func filter(t []Tomb, keep func(*Tomb) bool) []Tomb {
-	return slices.DeleteFunc(t, func(t Tomb) bool { return keep != nil && !keep(&t) })
+	if keep == nil {
+		return t
+	}
+	kept := t[:0]
+	for i := range t { // With slices.DeleteFunc, each tombstone would be copied to the heap.
+		if keep(&t[i]) {
+			kept = append(kept, t[i])
+		}
+	}
+	return kept
 }
 
 // mergeable returns the indexes of fanIn segments of one size class below largest, or nil.

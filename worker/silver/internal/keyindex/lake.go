@@ -189,15 +189,17 @@ func (l *lake) scan(from *runs.Key, down bool, within func(*runs.Key) bool, f fu
 
 // walk calls f with the entries of from's hash, from there on or below it, until it meets a class beyond last or f returns false.
 func (l *lake) walk(from runs.Key, down bool, last runs.Class, f func(index.Entry) bool) {
+	hash := from.Hash
 	within := func(key *runs.Key) bool {
 		if down {
-			return key.Hash == from.Hash && key.Class >= last
+			return key.Hash == hash && key.Class >= last
 		}
-		return key.Hash == from.Hash && key.Class <= last
+		return key.Hash == hash && key.Class <= last
 	}
-	found, ok := l.lookedUp(from.Hash)
+	found, ok := l.lookedUp(hash)
 	if !ok {
-		l.scan(&from, down, within, func(e *runs.Entry) bool { return f(l.convert(e)) })
+		start := from // It escapes to the heap, which a lookup of a prefetched hash must not pay for.
+		l.scan(&start, down, within, func(e *runs.Entry) bool { return f(l.convert(e)) })
 		return
 	}
 	i, step := sort.Search(len(found), func(i int) bool { return found[i].Compare(&from) >= 0 }), 1

@@ -92,6 +92,7 @@ func (s *search) run(ctx context.Context, l *lake) error {
 	var c runs.Cursor
 	c.Reset(ctx, s.in.run)
 	c.Dense = s.dense
+	s.found = make([]runs.Entry, 0, min(int64(len(s.hashes)), s.in.run.Entries))
 	for i, h := range s.hashes {
 		from, before, passed := first(h), len(s.found), 0
 		for ok := c.Seek(&from); ok && c.Entry.Hash == h; ok = c.Next() {
