@@ -21,6 +21,7 @@ import (
 	"sluice.io/sluice/worker/silver/internal/audit"
 	"sluice.io/sluice/worker/silver/internal/drift"
 	"sluice.io/sluice/worker/silver/internal/kept"
+	"sluice.io/sluice/worker/silver/internal/keyindex"
 	"sluice.io/sluice/worker/silver/internal/watch"
 	"sluice.io/sluice/worker/silver/known"
 	"sluice.io/sluice/worker/silver/progress"
@@ -187,7 +188,7 @@ func (m *Merger) loadAt(ctx context.Context, snap *delta.Snapshot) error {
 			return err
 		}
 		for _, d := range m.lateDeletes {
-			kept.PutTombstone(m.Index, d.Hash, d.Grave)
+			keyindex.PutTombstone(m.Index, d.Hash, d.Grave)
 		}
 		m.lateDeletes = nil
 	} else if feed := m.done.Lost(done); feed != "" {

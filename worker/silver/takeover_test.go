@@ -187,7 +187,7 @@ func tableChangesWhileLoading(t *testing.T, shape string, rng *rand.Rand) {
 	}
 	for round := range 8 {
 		limit := int64(0)
-		x.takeOverWithin(&limit)
+		x.takeOverWithin(x.b, &limit)
 		change()
 		change()
 		x.listedRuns()
@@ -220,9 +220,9 @@ func tableChangesWhileLoading(t *testing.T, shape string, rng *rand.Rand) {
 }
 
 // takeOverWithin is like takeOver, with a limit of memory that the caller may change.
-func (x *runTable) takeOverWithin(limit *int64) {
+func (x *runTable) takeOverWithin(lake store.Bucket, limit *int64) {
 	x.m.Abandon()
-	m, err := silver.Open(x.t.Context(), silver.Options{Bucket: x.b, Path: "silver/t", Connector: "c", Config: x.conf, Upkeep: x.upkeep,
+	m, err := silver.Open(x.t.Context(), silver.Options{Bucket: lake, Path: "silver/t", Connector: "c", Config: x.conf, Upkeep: x.upkeep,
 		DataDir: x.t.TempDir(), IndexMemory: func() int64 { return *limit }})
 	if err != nil {
 		x.t.Fatal(err)
@@ -333,7 +333,7 @@ func TestFiltersCountAsMemoryAndYieldToTheLimit(t *testing.T) {
 		const rows = 12_000
 		x, _, _ := coveredTable(t, "current rows", 3, rows/3)
 		var limit int64
-		x.takeOverWithin(&limit)
+		x.takeOverWithin(x.b, &limit)
 		for _, c := range []struct{ limit, least, most int64 }{{200_000, 2 * rows, 3 * rows}, {40_000, 1, 10_000}, {0, 0, 0}} {
 			limit = c.limit
 			x.listedRuns()
@@ -412,5 +412,62 @@ func rebuildKeepsItsRuns(t *testing.T, shape string) {
 	}
 	if manifest := indexObjects(t, x.b)[indexFolder+"manifest"]; strings.Contains(string(manifest), folder) {
 		t.Errorf("%s: an erasure leaves entries of the rebuild: %s", shape, manifest)
+	}
+}
+
+func TestALoadTakesTombstonesFromTheRuns(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		const rows = 6000 // The tombstones of so many get a segment.
+		x := newRunTable(t, "current rows", 16<<10)
+		var inserts []connectors.Change
+		for key := range int64(rows) {
+			inserts = append(inserts, x.change(cOp, key, key))
+		}
+		x.merge(inserts...)
+		x.changeAll(dOp, 0, rows-100)
+		x.changeAll(cOp, 0, 10) // These rows hide tombstones.
+		x.listedRuns()
+		lake, limit := newDistantLake(x.b), int64(16<<10)
+		x.takeOverWithin(lake, &limit)
+		x.listedRuns()
+		time.Sleep(time.Minute)
+		limit = 1 << 30
+		if err := x.m.Runs.Tend(t.Context()); err != nil || !x.m.Runs.HasCold() {
+			t.Fatal("no load is under way", err)
+		}
+		x.listedRuns()
+		if requests, _ := lake.readsOf(func(key string) bool { return strings.Contains(key, "tomb") }); requests > 0 || x.m.Runs.HasCold() {
+			t.Errorf("%d segments were read; cold: %t", requests, x.m.Runs.HasCold())
+		}
+		if got := x.m.KeyIndex().Tombstones(); got != rows-110 {
+			t.Errorf("%d tombstones", got)
+		}
+		x.merge(inserts...)
+		if got := len(x.current()); got != 110 {
+			t.Errorf("repeated inserts leave %d rows", got)
+		}
+	})
+}
+
+func TestADamagedOldCommitOnlyCostsASearchForDuplicates(t *testing.T) {
+	t.Parallel()
+	x := newRunTable(t, "current rows", 0)
+	for key := range int64(10) {
+		x.changeAll(cOp, key, key+1)
+	}
+	x.m.Abandon()
+	x.optimize(nil)
+	s := x.snapshot()
+	if _, err := s.Table().Checkpoint(t.Context(), s, delta.CheckpointOptions{}); err != nil {
+		t.Fatal(err)
+	}
+	if err := x.b.Put(t.Context(), fmt.Sprintf("silver/t/_delta_log/%020d.json", 2), []byte("{")); err != nil {
+		t.Fatal(err)
+	}
+	x.takeOver(x.b)
+	x.changeAll(uOp, 0, 11)
+	if got := len(x.current()); got != 11 {
+		t.Errorf("%d rows", got)
 	}
 }

@@ -67,6 +67,13 @@ func (x *Index) Retain(keep func(*Entry) bool) {
 	}
 }
 
+// SwapEntries exchanges the entries in memory, with their tombstones, for those of another index. Both keep their files.
+func (x *Index) SwapEntries(other *Index) {
+	x.Table, other.Table = other.Table, x.Table
+	x.graves, other.graves = other.graves, x.graves
+	x.dead, other.dead = other.dead, x.dead
+}
+
 // Retain removes the versions in memory that keep rejects, and frees their memory.
 func (p *Past) Retain(keep func(*Entry) bool) { p.mem.retain(keep, func(Entry) {}) }
 

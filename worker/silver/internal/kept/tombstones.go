@@ -7,6 +7,7 @@ import (
 	"sluice.io/sluice/worker/silver/bag"
 	"sluice.io/sluice/worker/silver/fold"
 	"sluice.io/sluice/worker/silver/index"
+	"sluice.io/sluice/worker/silver/internal/keyindex"
 	"sluice.io/sluice/worker/silver/known"
 	"sluice.io/sluice/worker/silver/state"
 )
@@ -36,7 +37,7 @@ func (m Indexed) LoadTombs(ctx context.Context, x *index.Index, st *state.State)
 				}
 				continue
 			}
-			PutTombstone(x, t.Hash, g)
+			keyindex.PutTombstone(x, t.Hash, g)
 		}
 		return nil
 	})
@@ -54,14 +55,4 @@ func parseGrave(t *state.Tomb) (g index.Grave, err error) {
 		g.Add, err = fold.Parse(string(t.Add))
 	}
 	return g, err
-}
-
-// PutTombstone adds a tombstone to the index, unless memory has a row of the key or a tombstone that is at least as new.
-func PutTombstone(x *index.Index, h fold.Hash, g index.Grave) {
-	switch e, ok, _ := x.Table.Get(h); {
-	case !ok:
-		x.Insert(x.Bury(h, g))
-	case e.File == index.Dead && fold.Compare(x.Grave(e).TimedStamp(), g.TimedStamp()) < 0:
-		x.Rebury(e, g)
-	}
 }

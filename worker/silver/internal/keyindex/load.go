@@ -1,7 +1,9 @@
 package keyindex
 
 import (
+	"cmp"
 	"context"
+	"maps"
 	"slices"
 	"time"
 
@@ -15,6 +17,8 @@ import (
 // Loading the entries of the cold files takes seconds for a large table, so a job does it while merges go on with the runs. The job fills
 // tables of its own, from a copy of the list of files. The Index then removes the rows that were deleted meanwhile, adds the few entries
 // that it has in memory, and takes those tables in place of its own.
+//
+// The job also loads the cold tombstones, unless the table has no key. Those depend on its pending events, so they are read afterwards.
 
 const (
 	// mostLoaded limits the entries that are loaded from runs into memory, since merges wait for one pass over them.
@@ -37,6 +41,9 @@ type loading struct {
 	serving []serving
 	// files has the cold files as they were at the start, by ordinal. The others have no path.
 	files []index.File
+	// segments has the cold segments whose tombstones it loads, except those from before expired.
+	segments map[runs.SourceID]bool
+	expired  int64
 	memoryTables
 }
 
@@ -84,6 +91,16 @@ func (m *memoryTables) enterCurrent(e index.Entry) {
 	m.rows.Insert(e)
 }
 
+// PutTombstone adds a tombstone to the index, unless memory has a row of the key or a tombstone that is at least as new.
+func PutTombstone(x *index.Index, h fold.Hash, g index.Grave) {
+	switch e, ok, _ := x.Table.Get(h); {
+	case !ok:
+		x.Insert(x.Bury(h, g))
+	case e.File == index.Dead && fold.Compare(x.Grave(e).TimedStamp(), g.TimedStamp()) < 0:
+		x.Rebury(e, g)
+	}
+}
+
 // fits reports whether all entries would leave a quarter of the memory free.
 func (k *Index) fits() bool {
 	rows, tombstones := k.Rows.LiveRows()+k.Ended.Len(), int64(k.Rows.Tombstones())
@@ -98,9 +115,7 @@ func (k *Index) loadIfDue(ctx context.Context) error {
 		if !runsStay || !k.mayStart() || k.opt.Now().Sub(k.evictedAt) < reloadAfter {
 			return nil
 		}
-		cold, _ := k.lake.Count()
-		k.startLoad(cold)
-		if cold > AwaitedLoad {
+		if entries := k.startLoad(); entries > AwaitedLoad {
 			return nil
 		}
 		if err := k.await(ctx, k.loading.job); err != nil {
@@ -121,9 +136,16 @@ func (k *Index) loadIfDue(ctx context.Context) error {
 	return k.settle(ctx, true)
 }
 
-// startLoad starts the job. cold is the number of live rows in the cold files.
-func (k *Index) startLoad(cold int64) {
-	l := &loading{job: &job{task: loadTask}, bytes: cold * rowBytes}
+// startLoad starts the job, and returns the number of entries that it reads.
+func (k *Index) startLoad() int64 {
+	l := &loading{job: &job{task: loadTask}, expired: k.Rows.Expired()}
+	cold, tombstones := k.lake.Count()
+	if k.lake.keyed {
+		l.segments = maps.Clone(k.lake.segments)
+	} else {
+		tombstones = 0
+	}
+	l.bytes = cold*rowBytes + tombstones*tombstoneBytes
 	l.memoryTables = memoryTables{rows: index.New(-1), ended: index.NewPast(index.Spill{}), keyed: k.lake.keyed, duplicates: new([]fold.Hash)}
 	for _, s := range k.lake.serving {
 		l.serving = append(l.serving, serving{s.run, slices.Clone(s.ordinals)})
@@ -139,9 +161,10 @@ func (k *Index) startLoad(cold int64) {
 			l.files[o] = *f
 		}
 	})
-	history, hot := k.opt.Table.History(), k.Rows.Table.Len()
+	history, others := k.opt.Table.History(), k.Rows.Table.Len()+int(tombstones)
 	k.loading = l
-	k.start(l.job, func(ctx context.Context, _ runs.Folder) error { return l.fill(ctx, history, int(cold), hot) })
+	k.start(l.job, func(ctx context.Context, _ runs.Folder) error { return l.fill(ctx, history, int(cold), others) })
+	return cold + tombstones
 }
 
 func (k *Index) cancelLoad() {
@@ -151,14 +174,15 @@ func (k *Index) cancelLoad() {
 	}
 }
 
-// fill reads the live rows, whose number is cold. It leaves room for the hot ones that the Index has in memory.
-func (l *loading) fill(ctx context.Context, history bool, cold, hot int) error {
+// fill reads the live rows, whose number is cold. others is the number of tombstones, and of the entries that the Index has in memory.
+func (l *loading) fill(ctx context.Context, history bool, cold, others int) error {
 	ended := 0
 	if history {
-		err := l.eachRow(ctx, func(e *runs.Entry) {
+		err := l.eachEntry(ctx, func(e *runs.Entry) error {
 			if e.Class >= runs.BareEnded {
 				ended++
 			}
+			return nil
 		})
 		if err != nil {
 			return err
@@ -167,15 +191,28 @@ func (l *loading) fill(ctx context.Context, history bool, cold, hot int) error {
 	// The entries come in the order of their slots, which would crowd one end of a table that has to grow. The extra room is for the rows
 	// that arrive meanwhile, so that merges need not wait for that growth either.
 	current := cold - ended
-	l.rows.Reserve(current + current/32 + hot)
+	l.rows.Reserve(current + current/32 + others)
 	if ended > 0 {
 		l.ended.Reserve(ended + ended/32)
 	}
-	return l.eachRow(ctx, l.enter)
+	return l.eachEntry(ctx, l.add)
 }
 
-// eachRow calls f with the entries of the live rows, resolved and in order.
-func (l *loading) eachRow(ctx context.Context, f func(*runs.Entry)) error {
+// add enters a row or a tombstone.
+func (l *loading) add(e *runs.Entry) error {
+	if !e.Class.Tombstone() {
+		l.enter(e)
+		return nil
+	}
+	g, err := decodeGrave(e.Grave)
+	if err == nil {
+		PutTombstone(l.rows, e.Hash, g)
+	}
+	return err
+}
+
+// eachEntry calls f with the entries to load, resolved and in order, until it fails.
+func (l *loading) eachEntry(ctx context.Context, f func(*runs.Entry) error) error {
 	cursors := make([]runs.Cursor, len(l.serving))
 	for i := range cursors {
 		cursors[i].Reset(ctx, l.serving[i].run)
@@ -187,38 +224,48 @@ func (l *loading) eachRow(ctx context.Context, f func(*runs.Entry)) error {
 	}
 	const checkEvery = 1 << 14 // A merge waits for the job when it cancels it.
 	passed := 0
+	var failed error
 	err := runs.Walk(cursors, &runs.Key{}, false, func(i int, e *runs.Entry) bool {
 		e.Source = l.serving[i].ordinals[e.Source]
-		if isColdFile := e.Source < coldSegment; isColdFile && !deleted[e.Source].has(int64(e.Row)) {
-			f(e)
+		isLiveRow := e.Source < coldSegment && !deleted[e.Source].has(int64(e.Row))
+		isTombstone := e.Source == coldSegment && l.keyed && graveTime(e.Grave) >= l.expired
+		if isLiveRow || isTombstone {
+			failed = f(e)
 		}
 		passed++
-		return passed%checkEvery != 0 || ctx.Err() == nil
+		return failed == nil && (passed%checkEvery != 0 || ctx.Err() == nil)
 	})
-	if err != nil {
-		return err
-	}
-	return ctx.Err()
+	return cmp.Or(err, failed, ctx.Err())
 }
 
-// takeLoaded puts the tables of a finished load in place of those of the Index. Files that have become cold since its start stay cold,
-// until the next load. bind must follow.
+// takeLoaded puts the tables of a finished load in place of those of the Index. Files and segments that have become cold since its start
+// stay cold, until the next load. bind must follow.
 func (k *Index) takeLoaded(ctx context.Context, l *loading) error {
 	k.dropOutdated(l)
 	*k.opt.Table.Duplicates() = append(*k.opt.Table.Duplicates(), *l.duplicates...)
-	k.dropTombstones() // Those in memory may be hidden by entries in runs, so all are read again.
+	stillCold := maps.Clone(k.lake.segments)
+	maps.DeleteFunc(stillCold, func(id runs.SourceID, _ bool) bool { return l.segments[id] })
+	var hot []tombstone
+	if l.keyed {
+		hot = tombstonesOf(k.Rows)
+	}
+	k.dropTombstones() // Those in memory may be hidden by other entries, so all are entered again.
 
 	// Merges and compactions hold pointers to Rows and Ended, so these stay, and only their content is exchanged.
 	if l.rows.Table.Len() > k.Rows.Table.Len() {
-		k.Rows.Table, l.rows.Table = l.rows.Table, k.Rows.Table
+		k.Rows.SwapEntries(l.rows)
 	}
 	if l.ended.Len() > k.Ended.Len() {
 		*k.Ended, *l.ended = *l.ended, *k.Ended
 	}
 	memory := k.memory()
-	k.Rows.Reserve(k.Rows.Table.Len() + l.rows.Table.Len())
+	k.Rows.Reserve(k.Rows.Table.Len() + l.rows.Table.Len() + len(hot))
 	l.rows.Table.All(func(e *index.Entry) bool {
-		memory.enterCurrent(*e)
+		if e.Gone() {
+			PutTombstone(k.Rows, e.Hash, *l.rows.Grave(*e))
+		} else {
+			memory.enterCurrent(*e)
+		}
 		return true
 	})
 	if l.ended.Len() > 0 {
@@ -228,7 +275,30 @@ func (k *Index) takeLoaded(ctx context.Context, l *loading) error {
 			return true
 		})
 	}
-	return k.enterTombstones(ctx, k.segments(), func(runs.SourceID) bool { return false })
+	if !l.keyed {
+		return k.enterTombstones(ctx, k.segments(), func(runs.SourceID) bool { return false })
+	}
+	for _, t := range hot {
+		PutTombstone(k.Rows, t.hash, t.grave)
+	}
+	k.lake.segments = stillCold
+	return nil
+}
+
+type tombstone struct {
+	hash  fold.Hash
+	grave index.Grave
+}
+
+// tombstonesOf returns the tombstones that x has in memory.
+func tombstonesOf(x *index.Index) (list []tombstone) {
+	x.Table.All(func(e *index.Entry) bool {
+		if e.Gone() {
+			list = append(list, tombstone{e.Hash, *x.Grave(*e)})
+		}
+		return true
+	})
+	return list
 }
 
 // dropOutdated removes the entries of a load that have become wrong since its start. The files that it has completely are no longer cold.
@@ -251,7 +321,7 @@ func (k *Index) dropOutdated(l *loading) {
 		delete(k.lake.files, uint32(o))
 	}
 	if changed {
-		keep := func(e *index.Entry) bool { return !useless[e.File] && !deleted[e.File].has(e.Position()) }
+		keep := func(e *index.Entry) bool { return e.Gone() || !useless[e.File] && !deleted[e.File].has(e.Position()) }
 		l.rows.Retain(keep)
 		l.ended.Retain(keep)
 	}

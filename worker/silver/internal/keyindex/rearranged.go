@@ -38,8 +38,9 @@ func (c *catchup) rearrangedFiles(ctx context.Context, files []uint32) (map[stri
 		if errors.Is(err, delta.ErrVersionNotFound) { // The log was cleaned up, so its remainder must do.
 			from++
 			clear(checked)
-		} else if err != nil {
-			return nil, err
+		} else if err != nil { // The table needs no earlier version, so one that is unreadable must not stop it.
+			c.opt.Log.Debug("the log does not show where new files come from; searching them for duplicates", "error", err)
+			return nil, ctx.Err()
 		}
 	}
 	return checked, nil

@@ -113,8 +113,11 @@ func (k *Index) arrangeMemory(ctx context.Context) error {
 	return nil
 }
 
-// giveUpMemory frees what the Index can do without, if its limit has shrunk. It comes before anything for which the caller would wait.
+// giveUpMemory frees what the Index can do without, above all if its limit has shrunk. It comes before anything for which the caller waits.
 func (k *Index) giveUpMemory() {
+	if !k.lake.attached { // All that a load was reading has left the table.
+		k.cancelLoad()
+	}
 	if k.loading != nil && (k.over() || !k.fits()) {
 		k.cancelLoad()
 		k.evictedAt = k.opt.Now()
