@@ -77,7 +77,7 @@ func (b board) Raise(n notice.Notice) {
 	} else if onItsWay {
 		newest = sent.raised
 	}
-	if newest.Count > 0 && n.Repeats(newest) || n.Standing && b.outdated() {
+	if newest.Count > 0 && n.Repeats(newest) || n.Standing && b.Outdated() {
 		return
 	}
 	worsens := newest.Information && !n.Information
@@ -136,8 +136,8 @@ func (b board) Keys(kind string) []notice.Key {
 	return keys
 }
 
-// outdated reports whether the connector has a newer configuration, whose tasks decide which states stand.
-func (b board) outdated() bool {
+// Outdated reports whether the connector has a newer configuration, whose tasks decide which states stand. The worker asks that too.
+func (b board) Outdated() bool {
 	_, newer := view2(b.c.m, func(s *state.State) (struct{}, bool) { return struct{}{}, s.ConfiguredAfter(b.connector, b.version) })
 	return newer
 }
