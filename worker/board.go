@@ -1,17 +1,64 @@
 package worker
 
 import (
-	"sync/atomic"
+	"sync"
 
 	"sluice.io/sluice/internal/notice"
 )
 
-// currentBoard is the board of a run. The cluster ignores some notices from earlier configurations, so a run that outlasts a change of
-// the configuration gets the new one's board.
-type currentBoard struct{ to atomic.Pointer[notice.Board] }
+// currentBoard is the board of a run. The cluster ignores standing notices from earlier configurations, so a run that outlasts a change of
+// the configuration gets the new one's board. That happens a moment after the change, and what the run raises meanwhile is raised again.
+type currentBoard struct {
+	mu      sync.Mutex
+	to      notice.Board
+	ignored map[notice.Key]notice.Notice
+}
 
-func (b *currentBoard) set(to notice.Board) { b.to.Store(&to) }
+// maxIgnored limits currentBoard.ignored. A connector cannot have more notices anyway.
+const maxIgnored = 2000
 
-func (b *currentBoard) Raise(n notice.Notice)         { (*b.to.Load()).Raise(n) }
-func (b *currentBoard) Clear(k notice.Key)            { (*b.to.Load()).Clear(k) }
-func (b *currentBoard) Keys(kind string) []notice.Key { return (*b.to.Load()).Keys(kind) }
+// versionedBoard is a board that knows whether its connector has a newer configuration.
+type versionedBoard interface{ Outdated() bool }
+
+func (b *currentBoard) set(to notice.Board) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	ignored := b.ignored
+	b.to = to
+	b.ignored = nil
+	for _, n := range ignored {
+		b.raise(n)
+	}
+}
+
+func (b *currentBoard) Raise(n notice.Notice) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.raise(n)
+}
+
+func (b *currentBoard) raise(n notice.Notice) {
+	b.to.Raise(n)
+	board, isVersioned := b.to.(versionedBoard)
+	mayBeIgnored := n.Standing && isVersioned && board.Outdated()
+	if !mayBeIgnored || len(b.ignored) >= maxIgnored {
+		return
+	}
+	if b.ignored == nil {
+		b.ignored = map[notice.Key]notice.Notice{}
+	}
+	b.ignored[n.Key] = n
+}
+
+func (b *currentBoard) Clear(k notice.Key) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	delete(b.ignored, k)
+	b.to.Clear(k)
+}
+
+func (b *currentBoard) Keys(kind string) []notice.Key {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.to.Keys(kind)
+}

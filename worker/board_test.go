@@ -1,0 +1,29 @@
+package worker
+
+import (
+	"testing"
+
+	"sluice.io/sluice/internal/notice"
+)
+
+// outdatedBoard ignores notices, as the cluster does with the standing ones of an earlier configuration.
+type outdatedBoard struct{ notice.Board }
+
+func (outdatedBoard) Outdated() bool { return true }
+
+func TestANoticeThatIsRaisedDuringAReconfigurationIsNotLost(t *testing.T) {
+	t.Parallel()
+	var run currentBoard
+	run.set(outdatedBoard{notice.Discard})
+	waits, ended := notice.Key{Kind: "rebuild-needed", Table: "a"}, notice.Key{Kind: "rebuild-needed", Table: "b"}
+	run.Raise(notice.Notice{Key: waits, Standing: true})
+	run.Raise(notice.Notice{Key: ended, Standing: true})
+	run.Clear(ended)
+	run.set(outdatedBoard{notice.Discard}) // the configuration has changed twice
+	var current, later notice.List
+	run.set(&current)
+	run.set(&later)
+	if got := current.All(); len(got) != 1 || got[0].Key != waits || len(later.All()) > 0 {
+		t.Errorf("the current board has %v, and a later one %v", got, later.All())
+	}
+}
