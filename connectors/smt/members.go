@@ -105,6 +105,22 @@ func (e *memberEditor) narrow(selectors []selector, name string) (whole int, inn
 	return whole, inner
 }
 
+// narrowField is narrow for the member of a struct, which stays hidden if a path has one of its former names.
+func (e *memberEditor) narrowField(selectors []selector, f schema.Field) (whole int, inner []selector) {
+	whole, inner = e.narrow(selectors, f.Name)
+	if e.action != masking && e.action != excluding {
+		return whole, inner
+	}
+	for _, name := range fieldid.FormerNames(f.Metadata) {
+		formerWhole, formerInner := e.narrow(selectors, name)
+		if whole == noSelector {
+			whole = formerWhole
+		}
+		inner = append(inner, formerInner...)
+	}
+	return whole, inner
+}
+
 // removes reports whether the action removes a member, given the results of narrow.
 func (e *memberEditor) removes(whole int, inner []selector) bool {
 	if e.action == including {
@@ -169,7 +185,7 @@ func (e *memberEditor) compileStruct(t schema.Type, selectors []selector, id str
 	var from []int
 	var rewrites []rewrite
 	for i, f := range t.Fields {
-		whole, inner := e.narrow(selectors, f.Name)
+		whole, inner := e.narrowField(selectors, f)
 		memberID := ""
 		if own := fieldid.Of(f.Metadata); own != "" {
 			memberID = id + own

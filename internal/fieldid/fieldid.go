@@ -13,6 +13,8 @@ import (
 const (
 	prefix  = "protobuf("
 	metaKey = "sluice.field"
+	// formerKey has the aliases of a member without an identifier, such as one of Avro.
+	formerKey = "sluice.formerNames"
 )
 
 // New returns the identifier of a field of a message. A number that is used again with another encoding is another field. No identifier
@@ -31,11 +33,15 @@ func Among(aliases []string) string {
 	return ""
 }
 
-// Metadata returns the metadata of a member with some aliases. It is nil if they include no identifier.
+// Metadata returns the metadata of a member with some aliases. It is nil if there are none.
 func Metadata(aliases []string) map[string]json.RawMessage {
+	if len(aliases) == 0 {
+		return nil
+	}
 	id := Among(aliases)
 	if id == "" {
-		return nil
+		text, _ := json.Marshal(aliases) // strings cannot fail
+		return map[string]json.RawMessage{formerKey: text}
 	}
 	text, _ := json.Marshal(id) // a string cannot fail
 	return map[string]json.RawMessage{metaKey: text}
@@ -44,4 +50,12 @@ func Metadata(aliases []string) map[string]json.RawMessage {
 // Of returns the identifier in the metadata of a member, or "".
 func Of(metadata map[string]json.RawMessage) string {
 	return strings.Trim(string(metadata[metaKey]), `"`)
+}
+
+// FormerNames returns the former names in the metadata of a member.
+func FormerNames(metadata map[string]json.RawMessage) (names []string) {
+	if text := metadata[formerKey]; text != nil {
+		_ = json.Unmarshal(text, &names) // Metadata has written it
+	}
+	return names
 }
