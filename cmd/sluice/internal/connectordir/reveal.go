@@ -4,10 +4,10 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 
+	"sluice.io/sluice/cmd/sluice/internal/proplist"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/ownership"
 )
@@ -71,7 +71,8 @@ func toRemember(props map[string]string) map[string]string {
 // sameInput reports whether two connectors name the same topics or the same database.
 func sameInput(a, b map[string]string) bool {
 	same := func(key string) bool { return a[key] != "" && a[key] == b[key] }
-	sharesTopic := slices.ContainsFunc(entries(a["topics"]), func(t string) bool { return slices.Contains(entries(b["topics"]), t) })
+	topics := proplist.Entries(a["topics"])
+	sharesTopic := slices.ContainsFunc(proplist.Entries(b["topics"]), func(t string) bool { return slices.Contains(topics, t) })
 	return sharesTopic || same("topics.regex") || same("topic.prefix")
 }
 
@@ -90,21 +91,21 @@ func revealed(old, next map[string]string) []string {
 
 func revealedBy(old, next map[string]string) (found []string) {
 	for _, key := range slices.Sorted(maps.Keys(old)) {
-		before, after := entries(old[key]), entries(next[key])
+		before, after := proplist.Entries(old[key]), proplist.Entries(next[key])
 		if len(before) == 0 || config.PlainKey(key) != key {
 			continue
 		}
 		switch hidingOf(key) {
 		case hidesListed:
 			if key == "silver.columns.mask" { // an exclusion hides even more
-				after = append(after, entries(next["silver.columns.exclude"])...)
+				after = append(after, proplist.Entries(next["silver.columns.exclude"])...)
 			}
-			if gone := without(before, after); gone != "" {
-				found = append(found, "removes "+gone+" from "+key)
+			if gone := proplist.Without(before, after); len(gone) > 0 {
+				found = append(found, "removes "+strings.Join(gone, ", ")+" from "+key)
 			}
 		case hidesOtherColumns:
-			if added := without(after, before); added != "" {
-				found = append(found, "adds "+added+" to "+key)
+			if added := proplist.Without(after, before); len(added) > 0 {
+				found = append(found, "adds "+strings.Join(added, ", ")+" to "+key)
 			}
 			fallthrough
 		case hidesOtherTables:
@@ -159,7 +160,7 @@ var hidingOptions = map[string]map[string]string{
 func withTransforms(props map[string]string) map[string]string {
 	out := map[string]string{}
 	maps.Copy(out, props)
-	for _, alias := range entries(props["transforms"]) {
+	for _, alias := range proplist.Entries(props["transforms"]) {
 		prefix := "transforms." + alias + "."
 		class := strings.TrimSpace(props[prefix+"type"])
 		class = class[strings.LastIndexByte(class, '.')+1:]
@@ -215,21 +216,4 @@ func forTopic(props map[string]string, topic string) map[string]string {
 		}
 	}
 	return out
-}
-
-// listEntry matches an entry of a list, in which a backslash may protect a comma.
-var listEntry = regexp.MustCompile(`(?:\\.|[^,])+`)
-
-func entries(list string) (all []string) {
-	for _, entry := range listEntry.FindAllString(list, -1) {
-		if trimmed := strings.TrimSpace(entry); trimmed != "" {
-			all = append(all, trimmed)
-		}
-	}
-	return all
-}
-
-// without lists the entries of a that b does not have.
-func without(a, b []string) string {
-	return strings.Join(slices.DeleteFunc(slices.Clone(a), func(entry string) bool { return slices.Contains(b, entry) }), ", ")
 }

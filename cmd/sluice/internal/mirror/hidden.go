@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"sluice.io/sluice/cmd/sluice/internal/mirrorstate"
+	"sluice.io/sluice/cmd/sluice/internal/proplist"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/notice"
 )
@@ -40,41 +41,23 @@ func hidesOtherValues(old, next map[string]string) bool {
 	return slices.ContainsFunc(slices.Collect(maps.Keys(next)), differs)
 }
 
-// listEntry matches an entry of a list, in which a backslash may protect a comma.
-var listEntry = regexp.MustCompile(`(?:\\.|[^,])+`)
-
-func entries(list string) (all []string) {
-	for _, entry := range listEntry.FindAllString(list, -1) {
-		entry = strings.TrimSpace(entry)
-		if entry != "" {
-			all = append(all, entry)
-		}
-	}
-	return all
-}
-
-// without returns the names that others lacks.
-func without(names, others []string) []string {
-	return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return slices.Contains(others, name) })
-}
-
 // keepHidden makes the lists of a declaration hide the names that were hidden while the mirror was running. current is the connector's
 // configuration. was is the saved connector, and may be nil.
 func (m *Mirror) keepHidden(d declaration, current map[string]string, was *mirrorstate.Connector) {
 	for _, key := range slices.Sorted(maps.Keys(d.hidden)) {
-		given := entries(d.hidden[key])
+		given := proplist.Entries(d.hidden[key])
 		var givenBefore []string
 		if was != nil {
-			givenBefore = entries(was.Hidden[key])
+			givenBefore = proplist.Entries(was.Hidden[key])
 		}
-		stored := entries(current[key])
-		hidden := without(stored, slices.Concat(given, givenBefore))
+		stored := proplist.Entries(current[key])
+		hidden := proplist.Without(stored, slices.Concat(given, givenBefore))
 		list := slices.Concat(given, hidden)
 		if slices.Contains(showingKeys, config.PlainKey(key)) {
-			list = without(given, without(givenBefore, stored))
-			hidden = without(given, list)
+			list = proplist.Without(given, proplist.Without(givenBefore, stored))
+			hidden = proplist.Without(given, list)
 			// A narrower pattern may have replaced an entry.
-			list = append(list, without(stored, slices.Concat(given, givenBefore))...)
+			list = append(list, proplist.Without(stored, slices.Concat(given, givenBefore))...)
 			if len(list) == 0 { // an empty list shows everything
 				list = stored
 			}

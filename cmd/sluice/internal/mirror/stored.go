@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"sluice.io/sluice/cmd/sluice/internal/mirrorstate"
+	"sluice.io/sluice/cmd/sluice/internal/proplist"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/capture"
 )
@@ -79,7 +80,7 @@ func (m *Mirror) keepStored(d declaration, stored map[string]string) {
 
 // selects reports whether an include list matches a name.
 func selects(list, name string) bool {
-	return slices.ContainsFunc(entries(list), func(entry string) bool {
+	return slices.ContainsFunc(proplist.Entries(list), func(entry string) bool {
 		pattern, err := capture.Pattern(entry)
 		return err == nil && pattern.MatchString(name)
 	})

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"sluice.io/sluice/cmd/sluice/internal/mirrorstate"
+	"sluice.io/sluice/cmd/sluice/internal/proplist"
 	"sluice.io/sluice/connectors/store/stores"
 	"sluice.io/sluice/internal/ownership"
 )
@@ -96,8 +97,8 @@ func TestOnlyAStrictTLSModeOutlivesItsURL(t *testing.T) {
 		plain, _, _ := strings.Cut(url, "?")
 		d := testDatabase(t, plain).source(true)
 		declared := slices.Collect(maps.Keys(stored))
-		parameters := without(declared, slices.Collect(maps.Keys(d.config)))
-		if kept := without(parameters, d.obsolete(stored, declared, nil)); len(parameters) == 0 || (len(kept) > 0) != stays {
+		parameters := proplist.Without(declared, slices.Collect(maps.Keys(d.config)))
+		if kept := proplist.Without(parameters, d.obsolete(stored, declared, nil)); len(parameters) == 0 || (len(kept) > 0) != stays {
 			t.Errorf("of the properties %q of %s, a start without them keeps %q", parameters, url, kept)
 		}
 	}
