@@ -57,7 +57,7 @@ type Rules interface {
 	Complete(ctx context.Context, props, current map[string]string) (map[string]string, error)
 	// Checker returns a function that validates a connector for a cluster that has the planned ones.
 	Checker(planned []ownership.Connector) func(context.Context, ownership.Connector) error
-	// ShareTables reports whether a valid connector writes a table that a stored one has written.
+	// ShareTables reports whether a valid connector may write a table that a stored one has written.
 	ShareTables(ctx context.Context, stored, next ownership.Connector) bool
 }
 
@@ -231,8 +231,9 @@ func (s *Syncer) lead(ctx context.Context, c contents) ownership.FilesStatus {
 	switch {
 	case reason == "":
 		return s.reconcile(ctx, c)
-	case s.last.status.NeedsAttention: // A restarting node must not hide that.
-		return s.last.status
+	case s.last.status.NeedsAttention: // Neither problem may hide the other, since fixing one would not be enough.
+		last := s.last.status
+		return problem(last.State, last.Version, "connectors.dir is not applied, because "+reason+". The last attempt reported: "+last.Detail)
 	}
 	return s.waiting(c.version, reason)
 }

@@ -75,3 +75,18 @@ func TestAWaitNamesTheAppliedVersion(t *testing.T) {
 		t.Errorf("%+v, want %s", got, want)
 	}
 }
+
+func TestAPendingConfirmationDoesNotHideANodeThatHangs(t *testing.T) {
+	t.Parallel()
+	answer := func(body []byte) ([]byte, error) {
+		out, _, err := New(Options{}).Answer(body)
+		return out, err
+	}
+	leader := New(Options{Cluster: pair{answer: answer}, Blocker: func() string { return "" }})
+	leader.last.status = problem(ownership.FilesUnconfirmed, "1", "it would reveal hidden data")
+	got := leader.lead(t.Context(), read(fill(t, t.TempDir(), "a.yaml", "topics: a")))
+	namesBoth := strings.Contains(got.Detail, "node n2 has not read") && strings.Contains(got.Detail, "it would reveal")
+	if got.State != ownership.FilesUnconfirmed || !got.NeedsAttention || !namesBoth {
+		t.Errorf("the status is %+v", got)
+	}
+}
