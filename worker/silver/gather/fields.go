@@ -56,8 +56,9 @@ func (w *Gatherer) checkFields(setting string, names []string) {
 	var hidden []field
 	stored, _ := w.State.Findings.Get(hiddenFieldsFinding, setting)
 	for pair := range slices.Chunk(stored.Values, 2) {
-		if len(pair) == 2 && slices.Contains(names, pair[1]) { // otherwise the operator has decided to show it
-			hidden = append(hidden, field{pair[0], pair[1]})
+		listed := slices.IndexFunc(names, func(name string) bool { return len(pair) == 2 && strings.EqualFold(name, pair[1]) })
+		if listed >= 0 { // otherwise the operator has decided to show it
+			hidden = append(hidden, field{pair[0], names[listed]})
 		}
 	}
 	for _, shape := range w.numbered {

@@ -84,6 +84,9 @@ func (w *Gatherer) GraveStamp(g *index.Grave, e *Event) fold.Stamp {
 // AddEarlyTombstones adds the tombstone records that came before the first row told the table its key. They may delete rows of another
 // topic, which is read later. Call it after the last Add.
 func (w *Gatherer) AddEarlyTombstones() {
+	if !w.Table.Decided {
+		w.limitEarly()
+	}
 	if !w.Table.Keyed() {
 		return
 	}
@@ -98,8 +101,34 @@ func (w *Gatherer) AddEarlyTombstones() {
 	}
 }
 
-// maxEarly is the number of tombstone records that may wait for the first row from one merge to the next (D9).
-const maxEarly = 100_000
+const (
+	// maxEarlyBytes limits the tombstone records that may wait for the first row from one merge to the next (D9).
+	maxEarlyBytes = 64 << 20
+	// earlyOverhead is about what such a record takes besides its key, which it has both as sent and decoded.
+	earlyOverhead = 600
+)
+
+func earlyBytes(c *connectors.Change) int { return earlyOverhead + 2*len(c.Record.Key) }
+
+// limitEarly turns the tombstone records for which there is no room into dead letters, which can be retried once the table has rows.
+func (w *Gatherer) limitEarly() {
+	if len(w.early) == 0 {
+		return
+	}
+	room := maxEarlyBytes
+	for _, c := range w.Table.Early {
+		room -= earlyBytes(c)
+	}
+	w.early = slices.DeleteFunc(w.early, func(c *connectors.Change) bool {
+		if earlyBytes(c) > room {
+			w.reject(c, connectors.ClassApply, "too many records without a value have arrived before the table's first row, so this one will "+
+				"not delete a row of another topic: retry it when the table has rows")
+			return true
+		}
+		room -= earlyBytes(c)
+		return false
+	})
+}
 
 // KeepEarlyTombstones leaves the tombstone records that still wait for the first row to the next merge.
 func (w *Gatherer) KeepEarlyTombstones() {
@@ -108,5 +137,7 @@ func (w *Gatherer) KeepEarlyTombstones() {
 		m.Early = nil
 		return
 	}
-	m.Early = append(m.Early, w.early[:min(len(w.early), maxEarly-len(m.Early))]...)
+	for _, c := range w.early {
+		m.Early = append(m.Early, c.Own()) // the original would keep its whole batch in memory
+	}
 }
