@@ -18,8 +18,11 @@ type ColumnBan struct {
 	scrub.Column
 	// Table is the path of the silver table that the erasure has named.
 	Table string `json:"table,omitempty"`
-	// Layouts are the columns that the tables of a database had at the erasure, by scrub.TableName.
-	Layouts map[string][]string `json:"layouts,omitempty"`
+	// Layouts are the last columns of the tables of a database, by scrub.TableName. LayoutsMs has the time of a change that had them.
+	Layouts   map[string][]string `json:"layouts,omitempty"`
+	LayoutsMs map[string]int64    `json:"layouts_ms,omitempty"`
+	// Inherited is set if nobody has erased this column. It is the erased one whose new name this may be.
+	Inherited string `json:"inherited,omitempty"`
 	// Finished reports whether the erasure has also removed the values that were stored before.
 	Finished bool `json:"finished,omitempty"`
 	// object is the key under which it is stored.
@@ -35,9 +38,13 @@ const (
 
 // Save stores the ban of an erasure for a topic. Partitions that join an Appender afterwards apply it.
 func (b *ColumnBan) Save(ctx context.Context, lake store.Bucket, topic, name string) error {
+	return b.saveAs(ctx, lake, topic, bansFolder(topic)+name+columnBanSuffix)
+}
+
+func (b *ColumnBan) saveAs(ctx context.Context, lake store.Bucket, topic, object string) error {
 	data, err := json.Marshal(storedBans{Version: editingBanVersion, Column: b})
 	if err == nil {
-		err = lake.Put(ctx, bansFolder(topic)+name+columnBanSuffix, data)
+		err = lake.Put(ctx, object, data)
 	}
 	if err != nil {
 		return fmt.Errorf("record the column that was erased from %s: %w", topic, err)

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/store"
@@ -71,15 +72,46 @@ func (p *Partition) withoutErasedEvents(rec *connectors.Record) (*connectors.Rec
 	return rec, nil
 }
 
-// storable returns a record as it may be stored, or nil if all of it was erased. Events come first, because the column by which they were
-// selected may have been erased since.
-func (p *Partition) storable(rec *connectors.Record) (*connectors.Record, error) {
-	if p.scrubber == nil {
-		return rec, nil
+// changesAfterErasures returns the changes of a record if their times show that no erasure has selected one, and otherwise nil. Nearly all
+// records are that recent, and this spares them a second decoding.
+func (p *Partition) changesAfterErasures(rec *connectors.Record) []connectors.Change {
+	var lastMs int64
+	needsChanges := false
+	for _, ban := range p.bans.selections {
+		if rec.TimestampMs <= ban.lastMs {
+			return nil
+		}
+		lastMs = max(lastMs, ban.lastMs)
+		needsChanges = needsChanges || ban.BySourceTime
 	}
-	rec, err := p.withoutErasedEvents(rec)
-	if rec == nil {
-		return nil, err
+	if !needsChanges {
+		return nil
 	}
-	return p.withoutErasedColumns(rec)
+	changes, err := p.decode(rec)
+	if err != nil || slices.ContainsFunc(changes, func(c connectors.Change) bool { return scrub.TimeOf(&c) <= lastMs }) {
+		return nil
+	}
+	return changes
+}
+
+// decodeStorable returns a record as it may be stored and its changes, or nil if all of it was erased. Events are removed first, because
+// the column by which they were selected may have been erased since.
+func (p *Partition) decodeStorable(rec *connectors.Record) (clean *connectors.Record, changes []connectors.Change, err error) {
+	clean = rec
+	if p.scrubber != nil {
+		changes = p.changesAfterErasures(rec)
+		if len(changes) == 0 {
+			clean, err = p.withoutErasedEvents(rec)
+		}
+		if clean != nil {
+			clean, err = p.withoutErasedColumns(clean)
+		}
+		if clean == nil {
+			return nil, nil, err
+		}
+	}
+	if clean != rec || len(changes) == 0 {
+		changes, err = p.decode(clean)
+	}
+	return clean, changes, err
 }

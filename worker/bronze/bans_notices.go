@@ -2,111 +2,173 @@ package bronze
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/worker/internal/scrub"
-	"sluice.io/sluice/worker/internal/succession"
 )
 
 const (
-	kindColumnErased = "column-erased"
-	kindReadable     = "values-readable"
+	kindColumnErased  = "column-erased"
+	kindColumnRenamed = "column-renamed"
+	// inheritedSubject ends the subject of a notice about an inherited ban, since silver raises notices of that kind too.
+	inheritedSubject = " (erased)"
+	// maxSightings limits columnWatch.sightings, since documents can have any number of shapes.
+	maxSightings = 1024
 )
 
-// columnWatch tells operators what becomes of erased columns in the new records of a partition.
+// columnWatch finds out what becomes of erased columns in the new records of a partition, and tells operators.
 type columnWatch struct {
 	o        *Options
 	bans     []*ColumnBan
 	scrubber *scrub.Scrubber
-	// shape is that of the last row, and layouts are the last columns of the tables in ColumnBan.Layouts.
-	shape   *connectors.Shape
-	layouts map[string][]string
-	// emptied has the bans whose notice this watch has raised.
-	emptied map[*ColumnBan]bool
+	// layouts has the newest layout in the bans for each table.
+	layouts map[string]layout
+	// sightings spares records the second decoding that shows their columns before the transforms.
+	sightings map[rowKind]*sighting
+	// emptied has the objects of the bans whose notice this watch has raised.
+	emptied map[string]bool
+}
+
+// rowKind is equal for changes that had the same columns before the transforms.
+type rowKind struct {
+	shape             *connectors.Shape
+	db, schema, table string
+	deletes           bool
+}
+
+// sighting has the columns that a kind of row has before the transforms.
+type sighting struct {
+	table string
+	names []string
+	// whole means that these are all columns of the source table.
+	whole bool
+	// deletes means that they are from the old values of a delete.
+	deletes bool
+	// comparedWith are the columns of the layout that these were last compared with.
+	comparedWith []string
 }
 
 // newColumnWatch returns the watch for some bans, or nil if there are none. It clears the notices that the bans no longer justify.
 func newColumnWatch(o *Options, bans []*ColumnBan, s *scrub.Scrubber) *columnWatch {
-	w := &columnWatch{o: o, bans: bans, scrubber: s, layouts: map[string][]string{}, emptied: map[*ColumnBan]bool{}}
+	w := &columnWatch{o: o, scrubber: s, sightings: map[rowKind]*sighting{}, emptied: map[string]bool{}}
+	w.setBans(bans)
 	board := notice.Or(o.Notices)
 	notice.ClearIf(board, kindColumnErased, func(k notice.Key) bool { return k.Table == o.Topic && !w.isErased(k.Subject) })
-	notice.ClearIf(board, kindReadable, func(k notice.Key) bool { return k.Table == o.Topic && (len(bans) == 0 || w.isErased(k.Subject)) })
+	notice.ClearIf(board, kindColumnRenamed, func(k notice.Key) bool {
+		name, isOurs := strings.CutSuffix(k.Subject, inheritedSubject)
+		return k.Table == o.Topic && isOurs && !w.isErased(name)
+	})
 	if len(bans) == 0 {
 		return nil
 	}
-	for _, ban := range bans {
-		maps.Copy(w.layouts, ban.Layouts)
-	}
 	return w
+}
+
+// setBans makes the watch work with other bans, and reports the inherited ones.
+func (w *columnWatch) setBans(bans []*ColumnBan) {
+	w.bans = bans
+	w.layouts = newestLayouts(bans)
+	for _, ban := range bans {
+		if ban.Inherited == "" {
+			continue
+		}
+		key := notice.Key{Kind: kindColumnRenamed, Table: w.o.Topic, Subject: ban.Names[0] + inheritedSubject}
+		notice.Or(w.o.Notices).Raise(notice.Notice{Key: key, Standing: true,
+			Text: fmt.Sprintf("The erased column %s may have been renamed to %s, so that is NULL in all new records of %s. If it is the same "+
+				"column, dismiss the notice. %s", ban.Inherited, ban.Names[0], w.o.Topic, w.liftingAdvice(ban))})
+	}
+}
+
+func (w *columnWatch) liftingAdvice(ban *ColumnBan) string {
+	return fmt.Sprintf("To store its values again, delete %s/%s and restart the connector's tasks. Existing rows stay NULL until the source "+
+		"sends them again.", strings.TrimSuffix(w.o.Bucket.URL(), "/"), ban.object)
 }
 
 func (w *columnWatch) isErased(name string) bool {
 	return slices.ContainsFunc(w.bans, func(ban *ColumnBan) bool { return ban.Covers(name) })
 }
 
-// see looks at a record that is stored, given the shape that its row has after the transforms.
-func (w *columnWatch) see(rec *connectors.Record, shape *connectors.Shape) {
-	if shape == nil || shape == w.shape {
-		return
+// see looks at a record before it is stored, given its first change after the transforms. The error is a *layoutChange.
+func (w *columnWatch) see(rec *connectors.Record, c *connectors.Change) error {
+	s := w.sightingOf(rec, c)
+	if s == nil {
+		return nil
 	}
-	w.shape = shape
+	if ms := scrub.TimeOf(c); w.changesLayout(s, ms) {
+		return &layoutChange{s, ms}
+	}
+	return nil
+}
+
+// sightingOf returns the columns that a change had before the transforms, or nil if they are unknown or do not matter.
+func (w *columnWatch) sightingOf(rec *connectors.Record, c *connectors.Change) *sighting {
+	kind := rowKind{shape: c.After.Shape}
+	if kind.shape == nil {
+		kind = rowKind{shape: c.Before.Shape, deletes: true}
+	}
+	if c.Source != nil {
+		kind.db, kind.schema, kind.table = c.Source.DB, c.Source.Schema, c.Source.Table
+	}
+	if kind.shape == nil { // The decoder may have skipped the old values of a delete, but bronze stores them.
+		if c.Op == connectors.Delete && c.Source != nil && w.hasErased(w.layouts[scrub.TableName(c.Source)].names) {
+			return w.decode(rec)
+		}
+		return nil
+	}
+	if s := w.sightings[kind]; s != nil {
+		return s
+	}
+	if len(w.sightings) >= maxSightings {
+		clear(w.sightings)
+	}
+	kind.db, kind.schema, kind.table = strings.Clone(kind.db), strings.Clone(kind.schema), strings.Clone(kind.table)
+	w.sightings[kind] = w.decode(rec)
+	return w.sightings[kind]
+}
+
+// decode returns the columns of a record before the transforms, or nil. It reports the erased ones among them.
+func (w *columnWatch) decode(rec *connectors.Record) *sighting {
 	whole := *rec
 	whole.JoinValue()
 	connectors.Recycle(w.scrubber.Decoder())
 	changes, err := w.scrubber.Decode(&whole)
-	if err != nil || len(changes) == 0 || changes[0].After.IsZero() {
-		return
+	if err != nil || len(changes) == 0 {
+		return nil
 	}
-	c, table := &changes[0], ""
+	c := &changes[0]
+	row, s := c.After, &sighting{whole: c.Omitted == connectors.OmittedGone}
+	if row.IsZero() {
+		row = c.Before
+		s.deletes = true
+		s.whole = s.whole && c.BeforeQuality == connectors.BeforeFull
+	}
+	if row.IsZero() {
+		return nil
+	}
 	if c.Source != nil {
-		table = scrub.TableName(c.Source)
+		s.table = scrub.TableName(c.Source)
 	}
-	names := c.After.Shape.Names
+	for _, name := range row.Shape.Names {
+		s.names = append(s.names, strings.Clone(name))
+	}
 	for _, ban := range w.bans {
-		if len(ban.Tables) == 0 || slices.Contains(ban.Tables, table) {
-			w.reportEmptied(ban, names)
+		if len(ban.Tables) == 0 || slices.Contains(ban.Tables, s.table) {
+			w.reportEmptied(ban, s.names)
 		}
 	}
-	if _, isWatched := w.layouts[table]; isWatched && c.Omitted == connectors.OmittedGone {
-		w.reportRenames(table, names)
-	}
+	return s
 }
 
 // reportEmptied says why a column that the source still sends is NULL.
 func (w *columnWatch) reportEmptied(ban *ColumnBan, names []string) {
-	if w.emptied[ban] || !slices.ContainsFunc(names, func(name string) bool { return ban.Touches(name, names) }) {
+	isReported := w.emptied[ban.object] || ban.Inherited != ""
+	if isReported || !slices.ContainsFunc(names, func(name string) bool { return ban.Touches(name, names) }) {
 		return
 	}
-	w.emptied[ban] = true
-	object := strings.TrimSuffix(w.o.Bucket.URL(), "/") + "/" + ban.object
+	w.emptied[ban.object] = true
 	notice.Or(w.o.Notices).Raise(notice.Notice{Key: notice.Key{Kind: kindColumnErased, Table: w.o.Topic, Subject: ban.Names[0]}, Reopens: true,
-		Text: fmt.Sprintf("The column %s was erased, so it is NULL in all new records of %s. To store its values again, delete %s and restart "+
-			"the connector's tasks. Existing rows stay NULL until the source sends them again.", ban.Names[0], w.o.Topic, object)})
-}
-
-// reportRenames raises a notice for each new column of a table that may be an erased one. Nothing is erased on a guess.
-func (w *columnWatch) reportRenames(table string, names []string) {
-	now := make([]string, len(names))
-	for i, name := range names {
-		now[i] = strings.Clone(name)
-	}
-	mapping := succession.Columns(succession.Named(w.layouts[table]), succession.Named(now))
-	w.layouts[table] = now
-	shows := func(name string) bool { return !w.isErased(name) }
-	for _, ban := range w.bans {
-		if ban.Layouts[table] == nil {
-			continue
-		}
-		exposed, from := mapping.Exposed(succession.Policy{Hid: ban.Covers, Shows: shows})
-		for _, name := range exposed {
-			notice.Or(w.o.Notices).Raise(notice.Notice{Key: notice.Key{Kind: kindReadable, Table: w.o.Topic, Subject: name},
-				Text: fmt.Sprintf("The erased column %s of %s may have been renamed to %s, whose values are stored. The suggested fix erases "+
-					"them permanently. If it is another column, dismiss the notice.", from[0], w.o.Topic, name),
-				Repair: notice.Command("sluice", "table", "erase", ban.Table, "--column", name)})
-		}
-	}
+		Text: fmt.Sprintf("The column %s was erased, so it is NULL in all new records of %s. %s", ban.Names[0], w.o.Topic, w.liftingAdvice(ban))})
 }

@@ -96,7 +96,9 @@ func (j *job) banColumn(ctx context.Context, sc *scope) error {
 }
 
 func (j *job) saveColumnBans(ctx context.Context, sc *scope, finished bool) error {
-	ban := bronze.ColumnBan{Column: *j.order.Found.Column, Table: j.receipt.Table, Layouts: j.order.Found.Layouts, Finished: finished}
+	found := j.order.Found
+	ban := bronze.ColumnBan{Column: *found.Column, Table: j.receipt.Table, Layouts: found.Layouts, LayoutsMs: found.LayoutsMs,
+		Finished: finished}
 	for _, topic := range sc.topics {
 		if err := ban.Save(ctx, j.lake, topic, j.id); err != nil {
 			return err

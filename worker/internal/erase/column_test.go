@@ -349,16 +349,50 @@ func (w *world) wantNotices(kind string, texts ...string) {
 	}
 }
 
-func TestLaterRenameOfAnErasedColumnIsReported(t *testing.T) {
-	inWorld(t, func(_ *testing.T, w *world) {
+func (w *world) restartTasks() {
+	w.locked(func() {
+		for _, task := range w.tasks {
+			task.restarting = true
+		}
+	})
+	w.settle()
+}
+
+func TestAnErasedColumnStaysOutUnderANewName(t *testing.T) {
+	t.Parallel()
+	named := func(column string) string { return fmt.Sprintf(`"name":"Eve",%q:%q`, column, secret) }
+	for _, first := range []string{"insert", "delete"} {
+		t.Run(first, func(t *testing.T) {
+			inWorld(t, func(_ *testing.T, w *world) {
+				w.sink("a")
+				w.send(w.row("c", 1, "", user("Ann")))
+				w.eraseColumn("silver/db", "pin")
+				if first == "delete" {
+					w.send(w.row("d", 1, named("code"), ""))
+				}
+				w.send(w.row("c", 3, "", named("code")), w.row("c", 4, "", named("code")))
+				w.wantNotices("column-renamed", "may have been renamed to code")
+				w.restartTasks()
+				w.send(w.row("c", 5, "", named("code")), w.row("c", 6, "", named("token")))
+				w.wantNoSecret()
+			})
+		})
+	}
+}
+
+func TestAColumnThatOnlyResemblesAnErasedOneCanBeStored(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
 		w.sink("a")
 		w.send(w.row("c", 1, "", user("Ann")))
 		w.eraseColumn("silver/db", "pin")
-		w.send(w.row("c", 3, "", `"name":"Eve","code":"`+secret+`"`))
-		w.wantNotices("values-readable", "sluice table erase silver/db --column code")
-		w.await(w.requestColumn("silver/db", "code"), Done)
-		w.wantNotices("values-readable")
-		w.wantNoSecret()
+		w.send(w.row("c", 2, "", `"name":"Bob","city":"Oslo"`))
+		ban := w.list("_sluice/erased/db/")[1]
+		w.wantNotices("column-renamed", "delete mem://lake/"+ban)
+		w.must(w.lake.Delete(t.Context(), ban))
+		w.restartTasks()
+		w.send(w.row("c", 3, "", `"name":"Eve","city":"Rome"`))
+		w.wantRows("silver/db", "id,city", "1,", "2,", "3,Rome")
+		w.wantNotices("column-renamed")
 	})
 }
 
@@ -367,10 +401,26 @@ func TestColumnsThatComeBeforeOrAfterAnErasedOneGoesAreNoRenames(t *testing.T) {
 		w.sink("a")
 		w.send(w.row("c", 1, "", user("Ann")))
 		w.eraseColumn("silver/db", "pin")
-		for _, members := range []string{user("Bob") + `,"age":3`, `"name":"Bob","age":3`, `"name":"Bob","age":3,"city":"Rome"`} {
-			w.send(w.row("u", 2, "", members))
+		for i, members := range []string{user("Bob") + `,"age":3`, `"name":"Bob","age":3`, `"name":"Bob","age":3,"city":"Rome"`} {
+			w.send(w.row("u", 2+i, "", members)) // each partition sees only some of the migrations
+			if i == 0 {
+				w.restartTasks()
+			}
 		}
-		w.wantNotices("values-readable")
+		w.wantNotices("column-renamed")
+		w.wantRows("silver/db", "id,age,city", "1,,", "2,3,", "3,3,", "4,3,Rome")
+	})
+}
+
+func TestARecordFromBeforeAnErasedColumnWasAddedIsNoRename(t *testing.T) {
+	inWorld(t, func(_ *testing.T, w *world) {
+		w.sink("a")
+		old := w.row("c", 2, "", `"name":"Bob","fax":"7"`)
+		time.Sleep(time.Second)
+		w.send(w.row("c", 1, "", user("Ann")))
+		w.eraseColumn("silver/db", "pin")
+		w.send(old)
+		w.wantRows("silver/db", "id,fax", "1,", "2,7")
 	})
 }
 
@@ -385,12 +435,7 @@ func TestNoticeSaysHowToStoreAnErasedColumnAgain(t *testing.T) {
 		w.wantNotices("column-erased", "delete mem://lake/"+ban)
 
 		w.must(w.lake.Delete(t.Context(), ban))
-		w.locked(func() {
-			for _, task := range w.tasks {
-				task.restarting = true
-			}
-		})
-		w.settle()
+		w.restartTasks()
 		w.send(w.row("c", 4, "", `"name":"Joe","pin":"new"`))
 		w.wantRows("silver/db", "id,pin", "1,", "2,", "3,", "4,new")
 		w.wantNotices("column-erased")

@@ -25,13 +25,15 @@ type columnNames struct {
 	// last has the newest columns of each source table of a database, and guesses the names that may have been renamed to each other.
 	last    map[string]succession.Table
 	guesses map[[2]string]bool
+	// sinceMs has the time of a change that had the columns in last.
+	sinceMs map[string]int64
 	// separator is that of scrub.Column.
 	separator string
 }
 
 func newColumnNames() *columnNames {
 	return &columnNames{pairs: map[[2]string]bool{}, layouts: map[string][]string{}, last: map[string]succession.Table{},
-		guesses: map[[2]string]bool{}}
+		guesses: map[[2]string]bool{}, sinceMs: map[string]int64{}}
 }
 
 // maxLayouts limits columnNames.layouts, since documents can have any number of shapes.
@@ -92,6 +94,7 @@ func (n *columnNames) addChange(c *connectors.Change, shape *connectors.Shape) {
 		}
 	}
 	n.last[table] = now
+	n.sinceMs[table] = scrub.TimeOf(c)
 }
 
 // linked returns some names and all that are connected with them by pairs.

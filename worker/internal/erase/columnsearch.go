@@ -297,6 +297,7 @@ func (x *columnSearch) conclude(ctx context.Context, doubtful []string) error {
 	}
 	x.found.Column = &x.column
 	x.found.Layouts = x.names.lastLayouts()
+	x.found.LayoutsMs = x.names.sinceMs
 	x.found.Edited = x.records
 	x.found.Unknown = x.opaque
 	return x.inOtherTables(ctx)

@@ -136,8 +136,9 @@ type found struct {
 	// Column is what the erasure of a column removes. Edited counts the records that lose a part of their content.
 	Column *scrub.Column `json:"column,omitempty"`
 	Edited int           `json:"edited,omitempty"`
-	// Layouts are those of bronze.ColumnBan.
-	Layouts map[string][]string `json:"layouts,omitempty"`
+	// Layouts and LayoutsMs are those of bronze.ColumnBan.
+	Layouts   map[string][]string `json:"layouts,omitempty"`
+	LayoutsMs map[string]int64    `json:"layouts_ms,omitempty"`
 	// Selection has the values of an erasure by value. Shared are the records that also have other events, and are not among Records.
 	Selection *scrub.Selection `json:"selection,omitempty"`
 	Shared    bronze.Records   `json:"shared,omitempty"`
