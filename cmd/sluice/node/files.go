@@ -4,12 +4,15 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"maps"
+	"slices"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"sluice.io/sluice/api"
 	"sluice.io/sluice/cmd/sluice/internal/autorestart"
 	"sluice.io/sluice/cmd/sluice/internal/connectordir"
+	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/worker"
 )
@@ -88,8 +91,24 @@ func (r fileRules) Checker(planned []ownership.Connector) func(context.Context, 
 
 // ShareTables implements connectordir.Rules. Since next is valid, only an overlap makes its validation fail.
 func (r fileRules) ShareTables(ctx context.Context, stored, next ownership.Connector) bool {
+	stored.Config = maps.Clone(stored.Config)
+	for key := range stored.Config {
+		if config.SecretName(key) && config.HasReference(stored.Config[key]) { // it may have been removed together with the connector
+			stored.Config[key] = "unknown"
+		}
+	}
 	others := []ownership.Connector{stored}
-	return r.among(others).Validate(ctx, next, others) != nil
+	connectors := r.among(others)
+	if !connectors.CanRun(stored) { // Its tables are unknown, so they may be any.
+		return writesTables(stored) && writesTables(next)
+	}
+	return connectors.Validate(ctx, next, others) != nil
+}
+
+// writesTables reports whether a connector is no source, without parsing its configuration.
+func writesTables(c ownership.Connector) bool {
+	plugin := config.NewRegistry("").Connector(c.Config["connector.class"])
+	return plugin == nil || !slices.Contains(config.SourceClasses(), plugin.Class)
 }
 
 // among returns the node's classes for a cluster with other connectors. They share no caches with those of the real cluster.
