@@ -11,7 +11,7 @@ type Excluded struct {
 	ID TableID `json:"id"`
 	// As is the name that the list matches. For a partition, that is the name of its partitioned table.
 	As TableID `json:"as"`
-	// Identity is as in Entry. A database without identities gives the names of the columns instead. A partitioned table has both.
+	// Identity is as in Entry. Columns is empty for a collection, and for a partition whose table has a record of its own.
 	Identity string   `json:"identity,omitempty"`
 	Columns  []string `json:"columns,omitempty"`
 }

@@ -16,10 +16,10 @@ func (d *database) Excluded() []capture.Excluded { return d.excluded }
 func (n name) id() capture.TableID { return capture.TableID{Schema: n.Schema, Name: n.Name} }
 
 // excludedIn returns the tables that the exclude lists leave out. A partition counts if its rows would be sent as those of such a table.
-// That table has its columns too, since nothing else identifies a partition before it is attached.
+// That table has its columns too, since nothing else identifies a copy, or a partition before it is attached.
 func (d *database) excludedIn(ctx context.Context, c *catalogue) (all []capture.Excluded, err error) {
 	viaRoot := c.options.ViaPartitionRoot || c.publication.ViaRoot
-	var partitioned []uint32
+	var roots []uint32
 	indexes := map[uint32]int{}
 	for _, n := range c.names {
 		root := n
@@ -29,22 +29,22 @@ func (d *database) excludedIn(ctx context.Context, c *catalogue) (all []capture.
 		if !c.options.Excludes(root.id()) {
 			continue
 		}
-		if viaRoot && n == root && n.Partitioned {
-			partitioned = append(partitioned, n.OID)
+		if n == root {
+			roots = append(roots, n.OID)
 			indexes[n.OID] = len(all)
 		}
 		all = append(all, capture.Excluded{ID: n.id(), As: root.id(), Identity: fmt.Sprint(n.OID)})
 	}
-	if len(partitioned) == 0 {
+	if len(roots) == 0 {
 		return all, nil
 	}
 	type columns struct {
 		OID   uint32
 		Names []string
 	}
-	slices.Sort(partitioned)
+	slices.Sort(roots)
 	found, err := query[columns](ctx, d.conn, `SELECT attrelid::int8 AS oid, json_agg(attname ORDER BY attnum) AS names FROM pg_attribute
-		WHERE attrelid = ANY(%s) AND attnum > 0 AND NOT attisdropped GROUP BY attrelid`, oidArray(partitioned))
+		WHERE attrelid = ANY(%s) AND attnum > 0 AND NOT attisdropped GROUP BY attrelid`, oidArray(roots))
 	for _, table := range found {
 		all[indexes[table.OID]].Columns = table.Names
 	}

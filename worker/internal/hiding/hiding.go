@@ -85,3 +85,15 @@ func LeaveOut(sink *config.Sink, columns []string) (key string, list []string) {
 	}
 	return IncludeKey, list
 }
+
+// Mentioned is like Any for properties that cannot be parsed.
+func Mentioned(props map[string]string) bool {
+	for key, value := range props {
+		isList := slices.Contains([]string{IncludeKey, ExcludeKey, "silver.columns.mask"}, config.PlainKey(key))
+		isTransform := strings.Contains(value, "MaskField") || strings.Contains(value, "ReplaceField")
+		if (isList && value != "") || isTransform {
+			return true
+		}
+	}
+	return false
+}

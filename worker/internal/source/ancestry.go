@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"sluice.io/sluice/internal/capture"
+	"sluice.io/sluice/internal/near"
 	"sluice.io/sluice/worker/internal/succession"
 )
 
@@ -107,7 +108,10 @@ func (r *session) trace(e capture.Entry, listed map[capture.TableID]bool, exclud
 		a.inheritColumnNames(own)
 		a.inheritExclusions(own, true, r.Options.Columns)
 	}
-	for _, t := range r.predecessors(own, &a, listed) {
+	// Notices name the last former name, so of several tables that look alike, that with the most similar name comes last.
+	predecessors := r.predecessors(own, &a, listed)
+	slices.SortStableFunc(predecessors, func(x, y *table) int { return nameDistance(y.id, e.ID) - nameDistance(x.id, e.ID) })
+	for _, t := range predecessors {
 		identified := a.Identity != "" && a.Identity == t.Identity
 		if identified {
 			a.addParents(t.Parents)
@@ -122,6 +126,9 @@ func (r *session) trace(e capture.Entry, listed map[capture.TableID]bool, exclud
 	a.applyLists(e, r.Options.Columns)
 	return a
 }
+
+// nameDistance returns how much the names of two tables differ.
+func nameDistance(a, b capture.TableID) int { return near.Distance(a.String(), b.String(), 256) }
 
 // applyLists marks the columns that the lists hide under their present names.
 func (a *ancestry) applyLists(e capture.Entry, lists capture.List) {

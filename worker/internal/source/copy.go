@@ -341,6 +341,9 @@ func (c *copier) copy(ctx context.Context, t *table, ranges bool) error {
 		c.Log.Info("a table is copied", "table", t.id.String(), "rows", t.Rows, "because", t.Copy)
 		t.Incomplete = false
 		c.endCopy(t)
+		if t.Rows > 0 || c.Options.Follow { // the description of an empty table has its columns too
+			c.noteColumnsSent(t)
+		}
 	} else {
 		t.Cursor = scan.Cursor()
 	}
@@ -391,6 +394,9 @@ func (c *copier) scan(ctx context.Context, t *table, cursor string) (capture.Sca
 		return nil, err
 	}
 	if (len(scan.Table().Key) == 0) != (len(t.Key) == 0) || c.withholds(scan.Table()) || c.excludesKey(t, scan.Table()) {
+		return nil, capture.ErrVoid
+	}
+	if c.renamedUnnoticed(t, scan.Table()) {
 		return nil, capture.ErrVoid
 	}
 	return t.screenScan(scan)

@@ -66,17 +66,33 @@ func (all excludedTables) changesSince(stored excludedTables) (records []connect
 	return records
 }
 
-// mayHaveRowsOf reports whether a table may have the rows of an excluded one. needed is the evidence that suffices without identities.
-func mayHaveRowsOf(x capture.Excluded, name capture.TableID, table succession.Table, needed succession.Likelihood) bool {
+// mayHaveRowsOf reports whether a table may have the rows of an excluded one. gone means that the latter may have just lost its name.
+func mayHaveRowsOf(x capture.Excluded, name capture.TableID, table succession.Table, gone bool) bool {
 	old := succession.Named(x.Columns)
 	old.Identity = x.Identity
 	likelihood := succession.SameTable(old, table)
-	if x.Identity == "" {
-		return likelihood >= needed
+	switch {
+	case x.Identity == "" && gone:
+		return likelihood >= succession.MostColumns
+	case x.Identity == "": // another table may have taken its name
+		return likelihood >= succession.SameColumns
 	}
-	// A partition that is loaded before it is attached has its own identity, but exactly the columns of its table.
-	telling := old.Distinctive() || strings.Contains(name.Name, x.As.Name)
-	return likelihood == succession.Identical || likelihood == succession.SameColumns && telling
+	// A copy, or a partition that is loaded before it is attached, has its own identity but exactly the columns of its table. Columns
+	// such as id and value prove nothing by themselves, since unrelated tables have them too.
+	telling := gone || old.Distinctive() || strings.Contains(strings.ToLower(name.Name), strings.ToLower(x.As.Name))
+	return likelihood == succession.Identical || (likelihood == succession.SameColumns && telling)
+}
+
+// continuesCapturedSeries reports whether a new table is the next of a series, such as one for each month, of which the source captures
+// others. Excluding its old tables says nothing about the new ones.
+func (r *session) continuesCapturedSeries(name capture.TableID, a *ancestry) bool {
+	for id, t := range r.tables {
+		isCaptured := t.isKnown() && !t.Gone
+		if isCaptured && succession.InSeries(id.String(), name.String()) && slices.Equal(t.names(), a.names()) {
+			return true
+		}
+	}
+	return false
 }
 
 // excludedPredecessors returns the names under which the lists may have excluded a table at the previous poll. listed and now have the
@@ -92,14 +108,20 @@ func (r *session) excludedPredecessors(name capture.TableID, a *ancestry, listed
 	}
 	for _, id := range slices.SortedFunc(maps.Keys(r.excluded), capture.TableID.Compare) {
 		x := r.excluded[id]
-		needed := succession.MostColumns
-		if _, stays := now[id]; stays { // another table may have taken its name
-			needed = succession.SameColumns
+		_, stays := now[id]
+		if !r.staysExcluded(x.As, listed[x.As]) || !mayHaveRowsOf(x.Excluded, name, a.evidence(), !stays) {
+			continue
 		}
-		if r.staysExcluded(x.As, listed[x.As]) && mayHaveRowsOf(x.Excluded, name, a.evidence(), needed) {
+		if x.Identity != "" && x.Identity == a.Identity { // then the others merely look alike
+			return []capture.TableID{x.As}
+		}
+		isSibling := x.Identity != "" && stays && succession.InSeries(x.As.String(), name.String())
+		if !isSibling || !r.continuesCapturedSeries(name, a) {
 			found = append(found, x.As)
 		}
 	}
+	// The notice names the first.
+	slices.SortStableFunc(found, func(x, y capture.TableID) int { return nameDistance(x, name) - nameDistance(y, name) })
 	return found
 }
 
@@ -117,7 +139,7 @@ func (r *session) mayBeExcluded(shape *capture.Table) bool {
 	table := succession.Named(columnNamesOf(shape))
 	table.Identity = shape.Identity
 	for _, x := range r.excluded {
-		if mayHaveRowsOf(x.Excluded, shape.ID, table, succession.MostColumns) {
+		if mayHaveRowsOf(x.Excluded, shape.ID, table, true) {
 			return true
 		}
 	}

@@ -1,9 +1,11 @@
 package source
 
 import (
+	"slices"
 	"testing"
 
 	"sluice.io/sluice/internal/capture"
+	"sluice.io/sluice/internal/notice"
 )
 
 func (c *simConn) Excluded() []capture.Excluded { return c.excluded }
@@ -17,9 +19,7 @@ func (d *simDB) excludedBy(o *capture.Options) (all []capture.Excluded) {
 		d.identify(&e, t)
 		x := capture.Excluded{ID: simID(name), As: simID(name), Identity: e.Identity}
 		for _, c := range e.Columns {
-			if e.Identity == "" || len(e.Partitions) > 0 {
-				x.Columns = append(x.Columns, c.Name)
-			}
+			x.Columns = append(x.Columns, c.Name)
 		}
 		all = append(all, x)
 	}
@@ -31,9 +31,7 @@ func (r *rig) runWithoutSecrets(connector string) {
 	r.incomplete = true
 	r.db.connector = connector
 	r.db.create("secrets", true, 2)
-	if connector == "mysql" { // only columns tell its tables apart
-		r.db.renameBig("secrets", "secret")
-	}
+	r.db.renameBig("secrets", "secret")
 	r.options.Tables.Exclude = patterns("public.secrets")
 	r.run()
 }
@@ -117,6 +115,7 @@ func TestTablesThatAnExclusionDoesNotHoldBack(t *testing.T) {
 	})
 	simulateCase(t, "an online migration", func(r *rig) {
 		r.runWithoutSecrets("postgresql")
+		r.db.renameBig("secrets", "big")
 		r.db.rename("secrets", "a")
 		r.await("the table is copied again", func() bool { return r.copies("a") == 2 })
 	})
@@ -241,4 +240,118 @@ func TestOnlyTheRowsOfACopyNameTheExcludedColumns(t *testing.T) {
 		}
 		r.expect("the headers", byOp, map[string]string{"r": `["big"]`, "c": ""})
 	})
+}
+
+func TestACopyOfAnExcludedTableWaits(t *testing.T) {
+	for _, c := range []struct {
+		name, excluded, column, table string
+		dropped                       bool
+		state                         string
+	}{
+		{"its columns", "secrets", "token", "backup", false, "skipped"},
+		{"its name", "secrets", "value", "Secrets_old", false, "skipped"},
+		{"it replaces the table", "secrets", "value", "backup", true, "skipped"},
+		{"the next of an excluded series", "audit_1", "token", "audit_3", false, "skipped"},
+		{"the next of a captured series", "log_1", "token", "log_3", false, "streaming"},
+	} {
+		simulateCase(t, c.name, func(r *rig) {
+			r.incomplete = true
+			r.db.connector = "postgresql"
+			create := func(table string) {
+				r.db.create(table, true, 2)
+				r.db.renameBig(table, c.column)
+			}
+			create(c.excluded)
+			create("log_2")
+			r.options.Tables.Exclude = patterns("public." + c.excluded)
+			r.run()
+			r.owner.kill()
+			create(c.table)
+			if c.dropped {
+				r.db.drop(c.excluded)
+			}
+			r.start()
+			r.awaitState(c.table, c.state)
+			r.expect("nothing is sent", r.ops(c.table) == "", c.state == "skipped")
+		})
+	}
+}
+
+// noticeOf returns the notice of a table that is skipped.
+func (r *rig) noticeOf(table string) notice.Notice {
+	r.awaitState(table, "skipped")
+	all := r.notices.All()
+	return all[slices.IndexFunc(all, func(n notice.Notice) bool { return n.Kind == kindSkipped && n.Subject == "public."+table })]
+}
+
+func TestLookalikesThatMoveTogetherNameTheirOwnOrigins(t *testing.T) {
+	for _, connector := range []string{"postgresql", "mysql"} {
+		for _, way := range []string{"excluded", "masked"} {
+			simulateCase(t, connector+" "+way, func(r *rig) {
+				r.incomplete = true
+				r.db.connector = connector
+				tables := []string{"cards", "tokens"}
+				for _, table := range tables {
+					r.db.create(table, true, 2)
+					r.db.renameBig(table, "secret")
+				}
+				if way == "excluded" {
+					r.options.Tables.Exclude = patterns("public.(cards|tokens)")
+				} else {
+					r.setSink("topic.override.db.public.cards.silver.columns.mask=secret", "topic.override.db.public.tokens.silver.columns.mask=secret")
+				}
+				r.run()
+				r.owner.kill()
+				for _, table := range tables {
+					r.db.rename(table, table+"_v2")
+				}
+				r.start()
+				for _, table := range tables {
+					want := map[string]string{"excluded": "excluded table public.", "masked": "appears to be db.public."}[way]
+					r.expectText(r.noticeOf(table+"_v2").Text, want+table)
+				}
+			})
+		}
+	}
+}
+
+func TestARenamedTableWaitsWhileTheMasksOfASinkAreUnknown(t *testing.T) {
+	simulateCase(t, "until the sink is fixed", func(r *rig) {
+		r.incomplete = true
+		r.unreadable = []string{"lake"}
+		r.run()
+		r.db.rename("a", "b")
+		r.expectText(r.noticeOf("b").Text, "sluice connector status lake")
+		r.db.create("other", true, 2)
+		r.db.renameBig("other", "note")
+		r.awaitState("other", "streaming")
+		r.expect("the events", r.ops("b"), "")
+		r.do(func() { r.unreadable = nil })
+		r.awaitState("b", "streaming")
+	})
+}
+
+// A sink compares the columns of rows, so it cannot notice a rename before the first of them.
+func TestAMaskedColumnIsRenamedBeforeTheFirstRowIsSent(t *testing.T) {
+	for _, answer := range []string{"hide", "show"} {
+		simulateCase(t, answer, func(r *rig) {
+			r.incomplete = true
+			r.db.connector = "postgresql"
+			const mask = "topic.override.db.public.b.silver.columns.mask=big"
+			r.setSink(mask)
+			r.db.create("b", true, 0)
+			r.run()
+			r.db.renameBig("b", "large")
+			r.expectText(r.noticeOf("b").Repair, mask+",large")
+			r.killAndStart()
+			r.awaitState("b", "skipped")
+			r.expect("revealed", r.sentBig("b"), false)
+			if answer == "hide" {
+				r.setSink(mask + ",large")
+			} else {
+				r.snapshot("b")
+			}
+			r.await("the row is sent", func() bool { return r.sentBig("b") })
+		})
+	}
 }

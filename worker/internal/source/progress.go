@@ -73,6 +73,8 @@ type tableState struct {
 	Reset bool `json:"reset,omitempty"`
 	// Unsent means that the table has been skipped since it got its name, and is stored only for its ancestry.
 	Unsent bool `json:"unsent,omitempty"`
+	// Blank means that the source has added the table, and has since sent neither a change nor a complete copy with its columns.
+	Blank bool `json:"blank,omitempty"`
 	// Gone means that the table is no longer captured, and Absence says why.
 	Gone    bool    `json:"gone,omitempty"`
 	Absence absence `json:"absence,omitempty"`

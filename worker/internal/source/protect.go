@@ -24,6 +24,8 @@ type protection struct {
 	protected map[capture.TableID]bool // tables with excluded or masked columns
 	unmatched map[string]string        // the result of unmatchedExclusions
 	excluded  excludedTables
+	// unreadable is the result of Config.UnreadableSinks. Any table may have columns that those sinks hide.
+	unreadable []string
 
 	// storedExcluded is what the progress has of excluded. excludedChanged means that the two differ.
 	storedExcluded  excludedTables
@@ -50,6 +52,9 @@ func (c *Config) currentSinks() []*config.Sink {
 // protect updates the ancestry of the tables, and gives a Problem to the entries that might reveal hidden values.
 func (r *session) protect(entries []capture.Entry) {
 	r.sinks = r.currentSinks()
+	if r.UnreadableSinks != nil {
+		r.unreadable = r.UnreadableSinks()
+	}
 	listed := map[capture.TableID]bool{}
 	for _, e := range entries {
 		listed[e.ID] = true
@@ -125,7 +130,7 @@ func (r *session) noteProtected(id capture.TableID, topic string, a *ancestry) {
 		return sink.Reads(topic) && len(sink.For(topic).SilverColumnsInclude) > 0 || slices.ContainsFunc(hiddenBy(sink, topic), a.mayHaveHad)
 	}
 	excludes := slices.ContainsFunc(a.Columns, column.hidden) || len(r.Options.ExcludedFieldsOf(id)) > 0
-	if excludes || slices.ContainsFunc(r.sinks, hides) || r.skipsHeir(id) {
+	if excludes || slices.ContainsFunc(r.sinks, hides) || r.skipsHeir(id) || len(r.unreadable) > 0 {
 		r.protected[id] = true
 	}
 }
@@ -175,7 +180,7 @@ func (r *session) exposure(t *table) *capture.Finding {
 	if len(causes) > 0 && len(r.Options.Columns.Include) == 0 {
 		repairs = append(repairs, setCommand(r.Options.Name, "column.exclude.list="+strings.Join(list, ",")))
 	}
-	for _, lost := range []func(*table) (string, string){r.lostExclusion, r.lostFields} {
+	for _, lost := range []func(*table) (string, string){r.lostExclusion, r.lostFields, r.unknownMasks} {
 		cause, repair := lost(t)
 		if cause != "" {
 			causes = append(causes, cause)
@@ -185,6 +190,11 @@ func (r *session) exposure(t *table) *capture.Finding {
 		}
 	}
 	for _, sink := range r.sinks {
+		if settings := t.unnoticedRenames(sink); len(settings) > 0 {
+			causes = append(causes, fmt.Sprintf("a column that connector %s hides may have been renamed before any row was sent", sink.Name))
+			repairs = append(repairs, setCommand(sink.Name, settings...))
+			continue
+		}
 		for _, f := range slices.Backward(t.Former) {
 			if settings := t.lostMasks(sink, f); len(settings) > 0 {
 				causes = append(causes, fmt.Sprintf("%s, and connector %s would show columns that it hides there", f.relation(), sink.Name))
@@ -209,6 +219,38 @@ func (r *session) exposure(t *table) *capture.Finding {
 	return &capture.Finding{Table: t.id, Repair: strings.Join(repairs, " && "), Text: text}
 }
 
+// unknownMasks returns why a table with a former name must wait for a sink that cannot be parsed, or "". No command fixes that.
+func (r *session) unknownMasks(t *table) (cause, repair string) {
+	for _, f := range slices.Backward(t.Former) {
+		if len(r.unreadable) > 0 && !f.Released && !f.Excluded && f.Topic != t.Topic {
+			return fmt.Sprintf("%s, and the masks of connector %s are unknown while its configuration is invalid on this node. `%s` shows "+
+				"what to correct", f.relation(), r.unreadable[0], notice.Command("sluice", "connector", "status", r.unreadable[0])), ""
+		}
+	}
+	return "", ""
+}
+
+// sinksKnowNoColumns reports whether the topic may have no record that shows the table's columns.
+func (t *table) sinksKnowNoColumns() bool { return t.Blank && t.Cursor == "" }
+
+// noteColumnsSent records that the topic has a record with the table's columns.
+func (r *session) noteColumnsSent(t *table) {
+	if t.Blank {
+		t.Blank = false
+		t.screened = screenedShape{}
+		r.dirty[t.id] = true
+	}
+}
+
+// unnoticedRenames returns the settings that a sink needs in order to hide the columns that were renamed before it got a row. Later
+// renames need none, since the sink compares the columns of rows.
+func (t *table) unnoticedRenames(sink *config.Sink) (settings []string) {
+	if !t.sinksKnowNoColumns() {
+		return nil
+	}
+	return t.missingMasks(sink, formerName{Topic: t.Topic})
+}
+
 // relation returns a clause about what a table has to do with a former name.
 func (f formerName) relation() string {
 	if f.Lookalike {
@@ -223,7 +265,15 @@ func setCommand(connector string, settings ...string) string {
 
 // lostMasks returns the settings that a sink needs in order to hide in the table what it hides under a former name.
 func (t *table) lostMasks(sink *config.Sink, f formerName) (settings []string) {
-	if f.Released || f.Topic == t.Topic || !sink.Reads(t.Topic) || sink.SilverTable(t.Topic) == "" {
+	if f.Released || f.Topic == t.Topic {
+		return nil
+	}
+	return t.missingMasks(sink, f)
+}
+
+// missingMasks is lostMasks for any name of the table, including the present one.
+func (t *table) missingMasks(sink *config.Sink, f formerName) (settings []string) {
+	if !t.isMerged(sink) {
 		return nil
 	}
 	was, now := sink.For(f.Topic), sink.For(t.Topic)
@@ -348,6 +398,7 @@ func (r *session) release(names []string) {
 		for i := range t.Former {
 			t.Former[i].Released = true
 		}
+		t.Blank = false
 		t.screened = screenedShape{}
 		r.dirty[id] = true
 	}

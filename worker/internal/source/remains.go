@@ -28,6 +28,8 @@ const (
 	maxInspected = 8
 	// firstPause is the time until a table without such columns is inspected again, for a sink that was behind. Later pauses are longer.
 	firstPause = time.Minute
+	// maxOpenPause limits the pause while a notice is open, and so the time for which that outlasts an erasure.
+	maxOpenPause = 2 * time.Minute
 )
 
 // inspections schedules the searches for excluded columns, by sink and topic.
@@ -77,9 +79,8 @@ func (r *session) reportRemains(ctx context.Context) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, r.pace.catalogue)
 	defer cancel()
-	if r.inspections == nil {
-		r.inspections = inspections{}
-	}
+	previous := r.inspections
+	r.inspections = inspections{} // it gets only those that are still needed
 	excluded, inspected := map[notice.Key]bool{}, 0
 	for _, t := range r.tables {
 		names := without(r.excludedNames(t), t.reusedNames())
@@ -91,16 +92,23 @@ func (r *session) reportRemains(ctx context.Context) {
 				excluded[remainsKey(sink, t, name)] = true
 			}
 			id := [2]string{sink.Name, t.Topic}
-			last := r.inspections[id]
+			last := previous[id]
+			r.inspections[id] = last
 			if inspected == maxInspected || time.Now().Before(last.due) && slices.Equal(last.names, names) {
 				continue
 			}
 			inspected++
+			if !slices.Equal(last.names, names) {
+				last.pause = 0
+			}
 			next := inspection{names: names}
 			open, err := r.inspectLake(ctx, sink, t, names)
 			if err != nil {
 				r.Log.Debug("cannot look for excluded columns in the lake; trying again", "table", t.id.String(), "sink", sink.Name, "error", err)
-			} else if !open {
+			}
+			if open || err != nil {
+				next.pause = min(max(r.pace.catalogue/2, 2*last.pause), maxOpenPause)
+			} else {
 				next.pause = min(max(firstPause, 4*last.pause), 24*time.Hour)
 			}
 			next.due = time.Now().Add(next.pause)

@@ -10,6 +10,7 @@ import (
 	"sluice.io/sluice/connectors/cdc"
 	"sluice.io/sluice/connectors/cdc/debezium"
 	"sluice.io/sluice/connectors/kafka"
+	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/connectors/store/mem"
 	"sluice.io/sluice/internal/capture"
 	"sluice.io/sluice/worker/bronze"
@@ -65,5 +66,26 @@ func TestLateExclusionIsReportedUntilTheColumnIsErased(t *testing.T) {
 			}
 			r.awaitNoNotice()
 		})
+	}
+}
+
+func TestAnOpenNoticeDoesNotMakeEachPollReadTheLake(t *testing.T) {
+	simulateCase(t, "for many polls", func(r *rig) {
+		r.lake = mem.New("lake")
+		r.setSink()
+		r.storeInBronze("db.public.a", `{"id":1,"big":"x"}`)
+		r.runWithoutBig("postgresql")
+		r.awaitNotice(kindRemains)
+		time.Sleep(60 * r.pace.catalogue)
+		r.expect("at most 10 of 60 polls read the lake", r.lakeReads.Load() <= 10, true)
+	})
+}
+
+func TestInspectionsOfTablesThatAreGoneAreForgotten(t *testing.T) {
+	r := &session{Source: New(Config{OpenLake: func(context.Context, string) (store.Bucket, error) { return mem.New("lake"), nil }})}
+	r.inspections = inspections{{"lake", "db.public.gone"}: {}}
+	r.reportRemains(t.Context())
+	if len(r.inspections) > 0 {
+		t.Errorf("these remain: %v", r.inspections)
 	}
 }

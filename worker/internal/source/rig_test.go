@@ -45,6 +45,9 @@ type rig struct {
 	watch   watchLog
 	owner   *owner
 	sinks   []*config.Sink
+	// unreadable is the result of Config.UnreadableSinks, and lakeReads counts the calls of Config.OpenLake.
+	unreadable []string
+	lakeReads  atomic.Int64
 
 	// limit replaces the default timeout in simulated time.
 	limit time.Duration
@@ -117,8 +120,12 @@ func (r *rig) configOf(p *process) Config {
 	options := r.options
 	c := Config{Options: &options, Open: r.db.opener(p), Kafka: simClient{r.kafka, p}, Topics: r.topics, Notices: &r.notices,
 		Verified: true, Watch: &r.watch, Sinks: func() []*config.Sink { return locked(r.world, func() []*config.Sink { return r.sinks }) }}
+	c.UnreadableSinks = func() []string { return locked(r.world, func() []string { return r.unreadable }) }
 	if r.lake != nil {
-		c.OpenLake = func(context.Context, string) (store.Bucket, error) { return r.lake, nil }
+		c.OpenLake = func(context.Context, string) (store.Bucket, error) {
+			r.lakeReads.Add(1)
+			return r.lake, nil
+		}
 	}
 	if r.real != nil {
 		c.Kafka = realClient{BrokerOf(r.real), p}

@@ -104,6 +104,11 @@ func (r *session) lacksHiddenColumn(t *table, shape *capture.Table) bool {
 	})
 }
 
+// renamedUnnoticed reports whether the first rows of a table may have a masked column under a name that the catalog has not shown.
+func (r *session) renamedUnnoticed(t *table, shape *capture.Table) bool {
+	return t.sinksKnowNoColumns() && len(without(columnNamesOf(shape), t.names())) > 0 && r.lacksHiddenColumn(t, shape)
+}
+
 // screenedShape is the last shape of a table in the log, and the one that is sent for it. That is nil if nothing may be sent.
 type screenedShape struct{ logged, sent *capture.Table }
 
@@ -118,6 +123,9 @@ func (r *session) screenChange(t *table, ev *capture.Event) *capture.Event {
 		} else if unsure && r.lacksHiddenColumn(t, sent) {
 			sent = nil
 			why = "changes were left out while a masked column could not be told from an excluded one"
+		} else if r.renamedUnnoticed(t, ev.Table) {
+			sent = nil
+			why = "changes were left out while a masked column might have been renamed"
 		}
 		t.screened = screenedShape{ev.Table, sent}
 		if (unsure || sent == nil) && !t.Gone {

@@ -409,6 +409,7 @@ func (r *session) send(ctx context.Context, ev *capture.Event) error {
 	}
 	if ev.After != nil && len(messages) > 0 {
 		r.noteLosses(t, ev.After.Losses)
+		r.noteColumnsSent(t)
 	}
 	if t.Cursor != "" && r.out.encoder.Omitted() {
 		r.remember(t, ev.After.Ref)

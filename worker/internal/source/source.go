@@ -38,6 +38,8 @@ type Config struct {
 	Log     *slog.Logger
 	// Sinks returns the sinks of the cluster. It may be nil.
 	Sinks func() []*config.Sink
+	// UnreadableSinks returns the names of the other sinks, which may hide columns but cannot be parsed. It may be nil.
+	UnreadableSinks func() []string
 	// SinksRun means that these are connectors of a cluster, which commands can change. Otherwise they are only planned.
 	SinksRun bool
 	// Verified means that background verification runs, and calls RepairRows for the tables that have a PendingRepair.

@@ -274,7 +274,7 @@ func (r *session) update(e capture.Entry, otherFormat bool) {
 	t := r.tables[e.ID]
 	isNew := t == nil || t.unlisted || t.Reset
 	if t == nil {
-		t = &table{id: e.ID, tableState: tableState{ancestry: r.traced[e.ID]}}
+		t = &table{id: e.ID, tableState: tableState{ancestry: r.traced[e.ID], Blank: !r.head.Adopt}}
 		r.tables[e.ID] = t
 	}
 	topic, mayCopy := r.topicFor(e.ID, t.Topic), r.Options.SnapshotMode != capture.NoData

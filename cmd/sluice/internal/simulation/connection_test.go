@@ -118,7 +118,11 @@ func (c *connection) Tables(context.Context) (entries []capture.Entry, err error
 	c.excluded = nil
 	for _, t := range c.db.newest().tables {
 		if c.options.Excludes(idOf(t)) {
-			c.excluded = append(c.excluded, capture.Excluded{ID: idOf(t), As: idOf(t), Identity: strconv.Itoa(t.identity)})
+			x := capture.Excluded{ID: idOf(t), As: idOf(t), Identity: strconv.Itoa(t.identity)}
+			for _, col := range t.columns {
+				x.Columns = append(x.Columns, col.name)
+			}
+			c.excluded = append(c.excluded, x)
 		}
 		if !c.options.Wants(idOf(t)) {
 			continue

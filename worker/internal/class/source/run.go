@@ -47,6 +47,7 @@ func (c *connector) Run(ctx context.Context, t *class.Task) error {
 	r.rounds = &conductors{run: r, checked: map[string]uint64{}, active: map[string]*activeConductor{}}
 	cfg.LastRound = r.rounds.lastRound
 	cfg.Sinks = background{r}.Sinks
+	cfg.UnreadableSinks = func() []string { return c.unreadableSinks(t.Connectors()) }
 	cfg.OpenLake = t.Host.Lake
 	cfg.VectorWrites = t.Host.VectorWrites
 	r.schedule = r.newSchedule()

@@ -12,6 +12,7 @@ import (
 	"sluice.io/sluice/internal/capture"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/worker/internal/class"
+	"sluice.io/sluice/worker/internal/hiding"
 	"sluice.io/sluice/worker/internal/reverify"
 	"sluice.io/sluice/worker/internal/source"
 )
@@ -80,6 +81,23 @@ func (c *connector) sinksOf(connectors []ownership.Connector) (sinks []*config.S
 		}
 	}
 	return sinks
+}
+
+// unreadableSinks returns the names of the sinks that sinksOf leaves out because they cannot be parsed, and that may hide columns.
+func (c *connector) unreadableSinks(connectors []ownership.Connector) (names []string) {
+	for _, other := range connectors {
+		if !hiding.Mentioned(other.Config) {
+			continue
+		}
+		plugin := config.NewRegistry("").Connector(other.Config["connector.class"])
+		if plugin == nil || plugin.Class != config.LakehouseClass {
+			continue
+		}
+		if _, err := config.Parse(other.Named().Config, c.defaults); err != nil {
+			names = append(names, other.Name)
+		}
+	}
+	return names
 }
 
 // pending reports whether a comparison waits or runs.
