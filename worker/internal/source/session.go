@@ -266,23 +266,51 @@ func (r *session) step(ctx context.Context) error {
 	if err := r.drain(ctx); err != nil {
 		return err
 	}
+	if err := r.serveRequest(ctx); err != nil {
+		return err
+	}
+	if err := r.pollIfDue(ctx); err != nil {
+		return err
+	}
+	if err := r.copyQueued(ctx); err != nil {
+		return err
+	}
+	if len(r.queue) == 0 && r.Options.SnapshotMode == capture.InitialOnly && !r.within {
+		r.head.Finished = true
+		return r.checkpoint(ctx)
+	}
+	return nil
+}
+
+// serveRequest carries out a request, if one waits. A request that is merely invalid does not end the session.
+func (r *session) serveRequest(ctx context.Context) error {
 	select {
 	case req := <-r.requests:
 		err := guard.Do(func() error { return req.do(ctx, r) })
 		req.done <- err
-		if err != nil && !errors.Is(err, ownership.ErrInvalid) {
+		if !errors.Is(err, ownership.ErrInvalid) {
 			return err
 		}
 	default:
 	}
-	if time.Now().After(r.nextRefresh) {
-		if err := r.refresh(ctx); err != nil {
-			return err
-		}
-		if err := r.measure(ctx); err != nil {
-			return err
-		}
+	return nil
+}
+
+func (r *session) pollDue() bool { return time.Now().After(r.nextRefresh) }
+
+// pollIfDue polls the catalog and measures the retained log.
+func (r *session) pollIfDue(ctx context.Context) error {
+	if !r.pollDue() {
+		return nil
 	}
+	if err := r.refresh(ctx); err != nil {
+		return err
+	}
+	return r.measure(ctx)
+}
+
+// copyQueued makes one cut after another, until no table is ready for one or something else is due.
+func (r *session) copyQueued(ctx context.Context) error {
 	for r.reached >= r.cutAfter && len(r.queue) > 0 {
 		tables := r.nextTables()
 		if len(tables) == 0 {
@@ -294,15 +322,17 @@ func (r *session) step(ctx context.Context) error {
 		if err := r.serveMark(ctx, time.Now()); err != nil {
 			return err
 		}
-		if r.within || time.Now().After(r.nextRefresh) || r.asked.Load() > 0 || r.direct != nil && r.Direct.Draining() {
+		if r.copiesMustYield() {
 			break
 		}
 	}
-	if len(r.queue) == 0 && r.Options.SnapshotMode == capture.InitialOnly && !r.within {
-		r.head.Finished = true
-		return r.checkpoint(ctx)
-	}
 	return nil
+}
+
+// copiesMustYield reports whether the rest of a transaction, a poll, a request or the node's stop comes before the next cut.
+func (r *session) copiesMustYield() bool {
+	isStopping := r.direct != nil && r.Direct.Draining()
+	return r.within || r.pollDue() || r.asked.Load() > 0 || isStopping
 }
 
 const noLimit = ^uint64(0)

@@ -146,6 +146,31 @@ func Permanent(err error) bool {
 	return ok
 }
 
+// ending says why a session has ended, which decides what Run does next.
+type ending int
+
+const (
+	endedByStop       ending = iota // the task is being stopped
+	endedByDrain                    // the node is stopping, and has the last checkpoint
+	endedPermanently                // an operator must act
+	endedByTakeover                 // this node will soon learn that the task has moved
+	endedByOtherError               // another session may succeed
+)
+
+func (s *Source) endingOf(ctx context.Context, err error) ending {
+	switch {
+	case ctx.Err() != nil:
+		return endedByStop
+	case errors.Is(err, errDrained), s.Direct != nil && s.Direct.Draining():
+		return endedByDrain
+	case Permanent(err):
+		return endedPermanently
+	case errors.Is(err, kafka.ErrFenced):
+		return endedByTakeover
+	}
+	return endedByOtherError
+}
+
 // Run reads the database until ctx ends, and then returns ctx's error. After any error that is not Permanent it starts again from
 // the stored progress. It may be called once.
 func (s *Source) Run(ctx context.Context) error {
@@ -154,37 +179,22 @@ func (s *Source) Run(ctx context.Context) error {
 	for pause := s.pace.retry; ; pause = min(2*pause, maxRetryPause) {
 		began := time.Now()
 		err := s.runSession(ctx)
-		if ctx.Err() != nil {
-			return ctx.Err()
-		}
-		if errors.Is(err, errDrained) || s.Direct != nil && s.Direct.Draining() {
+		switch s.endingOf(ctx, err) {
+		case endedByStop, endedByDrain:
 			<-ctx.Done()
 			return ctx.Err()
-		}
-		s.show(func(st *capture.Status) {
-			st.Phase = "starting"
-			if st.HeldBy == nil || !errors.Is(err, pipe.ErrSinksChanged) {
-				st.Waiting = err.Error()
-			}
-		})
-		if Permanent(err) {
+		case endedPermanently:
+			s.showEnd(err)
 			return err
-		}
-		if time.Since(began) > 2*maxRetryPause {
-			pause = s.pace.retry
-		}
-		if errors.Is(err, kafka.ErrFenced) { // this node will soon learn that the task has moved
+		case endedByTakeover:
 			pause = min(20*s.pace.retry, maxRetryPause)
-		}
-		if s.endedBySinks(err) {
-			s.Log.Info("the source will restart when its sinks are running", "cause", err)
-		} else {
-			if !s.started {
-				s.showFailedStart(err)
+		case endedByOtherError:
+			if time.Since(began) > 2*maxRetryPause { // the session has worked for a while
+				pause = s.pace.retry
 			}
-			s.Watch.Fail(redact.Text(err))
-			s.Log.Warn("restarting the source", "error", err, "after", pause)
 		}
+		s.showEnd(err)
+		s.reportRestart(err, pause)
 		if s.started && time.Since(measured) > 3*s.pace.catalogue { // the log also piles up while Kafka is away
 			measured = time.Now()
 			_, _ = s.connectAndMeasure(ctx, s.position)
@@ -195,6 +205,29 @@ func (s *Source) Run(ctx context.Context) error {
 			return ctx.Err()
 		}
 	}
+}
+
+// showEnd puts the error that has ended a session into the status.
+func (s *Source) showEnd(err error) {
+	s.show(func(st *capture.Status) {
+		st.Phase = "starting"
+		if st.HeldBy == nil || !errors.Is(err, pipe.ErrSinksChanged) {
+			st.Waiting = err.Error()
+		}
+	})
+}
+
+// reportRestart reports that another session follows. That is a failure unless a sink has caused it.
+func (s *Source) reportRestart(err error, pause time.Duration) {
+	if s.endedBySinks(err) {
+		s.Log.Info("the source will restart when its sinks are running", "cause", err)
+		return
+	}
+	if !s.started {
+		s.showFailedStart(err)
+	}
+	s.Watch.Fail(redact.Text(err))
+	s.Log.Warn("restarting the source", "error", err, "after", pause)
 }
 
 // Status returns the state of the source and of each table.
