@@ -1,13 +1,14 @@
 # `make help` lists the targets. Only Go is needed; tools are pinned in go.mod and .ci/stack/install.
 SHELL := /bin/bash
 GO ?= go
-VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo devel)
+# The binary prints VERSION+COMMIT, or only VERSION if git is missing or refuses the directory of another user.
+VERSION ?= $(shell sed -n 's/^const Number = "\(.*\)"$$/\1/p' internal/release/release.go)
+COMMIT ?= $(shell git describe --always --dirty --abbrev=8 --exclude='*' 2>/dev/null)
 # Without tables for debuggers (stack traces and profiles need none), and without gRPC's pages on its calls: their templates make the linker
 # keep every method of every type. LDFLAGS= TAGS= builds with both.
-# VERSION is the version that the binary prints. The build must also work if git refuses the folder of another user.
 LDFLAGS := -s -w
 TAGS := grpcnotrace
-BUILD = $(GO) build -ldflags '$(LDFLAGS) -X main.version=$(VERSION)'
+BUILD = $(GO) build -ldflags '$(LDFLAGS) -X main.version=$(VERSION)$(COMMIT:%=+%)'
 # make install uses the same folder as go install.
 BINDIR ?= $(or $(shell $(GO) env GOBIN),$(firstword $(subst :, ,$(shell $(GO) env GOPATH)))/bin)
 # Platforms of make packages. The binaries have no paths of this machine, so equal sources result in equal binaries.
@@ -198,6 +199,14 @@ bench-source: ## First copy vs. connectorx with delta-rs (installs them); source
 	$(if $(SLUICE_BINARY),,$(BUILD) $(PACKAGEFLAGS) -o bin/sluice ./cmd/sluice)
 	$(POSTGRES) SLUICE_BINARY=$(or $(SLUICE_BINARY),$(CURDIR)/bin/sluice) SLUICE_PLAIN_COPY=$$(.ci/stack/install plain-copy | tail -n 1) \
 		$(GO) test -tags real,$(TAGS) -v -count=1 -run '^$$' -bench 'FirstCopy$$|Source$$' -benchtime 1x -timeout 90m ./cmd/sluice/e2e
+
+.PHONY: bench-connect
+# It measures the binary that make install builds, or SLUICE_BINARY. SLUICE_BENCH_EVENTS=1000000 sets the size of each of four backlogs.
+bench-connect: ## Appended events vs. Kafka Connect with Apache Iceberg's sink (installs them): CPU, memory, size, pause after a kill
+	$(if $(SLUICE_BINARY),,$(BUILD) $(PACKAGEFLAGS) -o bin/sluice ./cmd/sluice)
+	SLUICE_BINARY=$(or $(SLUICE_BINARY),$(CURDIR)/bin/sluice) SLUICE_KAFKA_LIBS=$$(.ci/stack/install kafka | tail -n 1) \
+		SLUICE_ICEBERG_SINK=$$(.ci/stack/install iceberg-sink | tail -n 1) \
+		$(GO) test -tags real,$(TAGS) -v -count=1 -run '^$$' -bench 'IcebergSink$$' -benchtime 1x -timeout 60m ./cmd/sluice/e2e
 
 .PHONY: bench-transactions
 bench-transactions: ## A mirror with and without whole transactions, on 3 and 300 busy tables
