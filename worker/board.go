@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"slices"
 	"sync"
 
 	"sluice.io/sluice/internal/notice"
@@ -60,5 +61,11 @@ func (b *currentBoard) Clear(k notice.Key) {
 func (b *currentBoard) Keys(kind string) []notice.Key {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.to.Keys(kind)
+	keys := b.to.Keys(kind)
+	for k := range b.ignored { // their owner must be able to clear them before they are raised again
+		if k.Kind == kind && !slices.Contains(keys, k) {
+			keys = append(keys, k)
+		}
+	}
+	return keys
 }

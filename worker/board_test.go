@@ -18,7 +18,7 @@ func TestANoticeThatIsRaisedDuringAReconfigurationIsNotLost(t *testing.T) {
 	waits, ended := notice.Key{Kind: "rebuild-needed", Table: "a"}, notice.Key{Kind: "rebuild-needed", Table: "b"}
 	run.Raise(notice.Notice{Key: waits, Standing: true})
 	run.Raise(notice.Notice{Key: ended, Standing: true})
-	run.Clear(ended)
+	notice.ClearIf(&run, ended.Kind, func(k notice.Key) bool { return k == ended })
 	run.set(outdatedBoard{notice.Discard}) // the configuration has changed twice
 	var current, later notice.List
 	run.set(&current)

@@ -21,6 +21,8 @@ type ColumnBan struct {
 	// Layouts are the last columns of the tables of a database, by scrub.TableName. LayoutsMs has the time of a change that had them.
 	Layouts   map[string][]string `json:"layouts,omitempty"`
 	LayoutsMs map[string]int64    `json:"layouts_ms,omitempty"`
+	// FirstMs has the time that LayoutsMs had at the erasure, for the tables whose layout has changed since.
+	FirstMs map[string]int64 `json:"first_ms,omitempty"`
 	// Inherited is set if nobody has erased this column. It is the erased one whose new name this may be.
 	Inherited string `json:"inherited,omitempty"`
 	// Finished reports whether the erasure has also removed the values that were stored before.
@@ -39,6 +41,22 @@ const (
 // Save stores the ban of an erasure for a topic. Partitions that join an Appender afterwards apply it.
 func (b *ColumnBan) Save(ctx context.Context, lake store.Bucket, topic, name string) error {
 	return b.saveAs(ctx, lake, topic, bansFolder(topic)+name+columnBanSuffix)
+}
+
+// Finish is like Save for the end of an erasure. It keeps the layouts that partitions have stored in the meantime.
+func (b *ColumnBan) Finish(ctx context.Context, lake store.Bucket, topic, name string) error {
+	stored, err := LoadBans(ctx, lake, topic)
+	if err != nil {
+		return err
+	}
+	finished := *b
+	for _, ban := range stored.Columns() {
+		if ban.object == bansFolder(topic)+name+columnBanSuffix {
+			finished.Layouts, finished.LayoutsMs, finished.FirstMs = ban.Layouts, ban.LayoutsMs, ban.FirstMs
+		}
+	}
+	finished.Finished = true
+	return finished.Save(ctx, lake, topic, name)
 }
 
 func (b *ColumnBan) saveAs(ctx context.Context, lake store.Bucket, topic, object string) error {

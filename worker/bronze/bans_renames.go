@@ -1,6 +1,7 @@
 package bronze
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -20,10 +21,11 @@ import (
 // inheritedMark separates the name of an erasure from a hash of the column in the key of an inherited ban.
 const inheritedMark = ".renamed-"
 
-// layout has the columns of a source table, and the time of a change that had them.
+// layout has the columns of a source table, and the time of a change that had them. firstMs is the time of the layout that an
+// erasure has found.
 type layout struct {
-	names []string
-	ms    int64
+	names       []string
+	ms, firstMs int64
 }
 
 func newestLayouts(bans []*ColumnBan) map[string]layout {
@@ -31,11 +33,30 @@ func newestLayouts(bans []*ColumnBan) map[string]layout {
 	for _, ban := range bans {
 		for table, names := range ban.Layouts {
 			if ms := ban.LayoutsMs[table]; ms >= layouts[table].ms {
-				layouts[table] = layout{names, ms}
+				layouts[table] = layout{names, ms, ban.firstMs(table)}
 			}
 		}
 	}
 	return layouts
+}
+
+func (b *ColumnBan) firstMs(table string) int64 { return cmp.Or(b.FirstMs[table], b.LayoutsMs[table]) }
+
+// withLayout returns a copy of a ban, which partitions share, with other columns for a table.
+func (b *ColumnBan) withLayout(table string, names []string, ms int64) *ColumnBan {
+	next := *b
+	next.Layouts = with(b.Layouts, table, names)
+	next.LayoutsMs = with(b.LayoutsMs, table, ms)
+	next.FirstMs = with(b.FirstMs, table, b.firstMs(table))
+	return &next
+}
+
+// with returns a copy of a map in which a key has a value.
+func with[V any](m map[string]V, key string, value V) map[string]V {
+	next := map[string]V{}
+	maps.Copy(next, m)
+	next[key] = value
+	return next
 }
 
 // layoutChange is the error for a record that can only be added after Partition.followLayout.
@@ -56,10 +77,13 @@ func (w *columnWatch) changesLayout(s *sighting, ms int64) bool {
 	switch {
 	case !isWatched || !s.whole:
 		return false
-	case ms < last.ms: // an old record, which lacks the columns that were added later
+	case ms < last.firstMs: // an old record, which lacks the columns that were added later
 		return false
 	case slices.Equal(last.names, s.names) || slices.Equal(last.names, s.comparedWith):
 		return false
+	case ms < last.ms: // A lagging partition may have a name that the column had between two renames.
+		hasFormerName := slices.ContainsFunc(s.names, func(name string) bool { return w.isErased(name) && !slices.Contains(last.names, name) })
+		return !hasFormerName && len(w.heirs(s)) > 0
 	case s.deletes: // Its columns may be only those of the key, so they count only if one of them is suspect.
 		return len(w.heirs(s)) > 0
 	}
@@ -101,16 +125,13 @@ func (w *columnWatch) follow(ctx context.Context, change *layoutChange) error {
 		if ban.Layouts[s.table] == nil {
 			continue
 		}
-		next := *ban // the original is shared with other partitions
-		next.Layouts = maps.Clone(ban.Layouts)
-		next.Layouts[s.table] = s.names
-		next.LayoutsMs = map[string]int64{}
-		maps.Copy(next.LayoutsMs, ban.LayoutsMs)
-		next.LayoutsMs[s.table] = change.ms
-		if err := next.saveAs(ctx, w.o.Bucket, w.o.Topic, next.object); err != nil {
+		if change.ms >= last.ms {
+			ban = ban.withLayout(s.table, s.names, change.ms)
+		}
+		if err := ban.saveAs(ctx, w.o.Bucket, w.o.Topic, ban.object); err != nil {
 			return err
 		}
-		bans[i] = &next
+		bans[i] = ban
 	}
 	s.comparedWith = last.names // rows that alternate between two layouts must not cause a write each
 	w.setBans(bans)

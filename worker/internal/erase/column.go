@@ -97,10 +97,13 @@ func (j *job) banColumn(ctx context.Context, sc *scope) error {
 
 func (j *job) saveColumnBans(ctx context.Context, sc *scope, finished bool) error {
 	found := j.order.Found
-	ban := bronze.ColumnBan{Column: *found.Column, Table: j.receipt.Table, Layouts: found.Layouts, LayoutsMs: found.LayoutsMs,
-		Finished: finished}
+	ban := bronze.ColumnBan{Column: *found.Column, Table: j.receipt.Table, Layouts: found.Layouts, LayoutsMs: found.LayoutsMs}
+	save := ban.Save
+	if finished {
+		save = ban.Finish
+	}
 	for _, topic := range sc.topics {
-		if err := ban.Save(ctx, j.lake, topic, j.id); err != nil {
+		if err := save(ctx, j.lake, topic, j.id); err != nil {
 			return err
 		}
 	}

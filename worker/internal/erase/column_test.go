@@ -381,6 +381,22 @@ func TestAnErasedColumnStaysOutUnderANewName(t *testing.T) {
 	}
 }
 
+func TestALaggingPartitionFindsTheMiddleNameOfAnErasedColumn(t *testing.T) {
+	inWorld(t, func(_ *testing.T, w *world) {
+		w.sink("a")
+		w.send(w.row("c", 1, "", user("Ann")))
+		w.eraseColumn("silver/db", "pin")
+		first := w.row("c", 2, "", user("Bob")+`,"fax":"7"`)
+		middle := w.row("c", 4, "", fmt.Sprintf(`"name":"Eve","code":%q`, secret))
+		time.Sleep(time.Second)
+		w.send(w.row("c", 3, "", fmt.Sprintf(`"name":"Joe","token":%q`, secret)))
+		w.restartTasks()
+		w.send(first, middle)
+		w.wantNoSecret()
+		w.wantRows("silver/db", "id,fax", "1,", "2,7", "3,", "4,")
+	})
+}
+
 func TestAColumnThatOnlyResemblesAnErasedOneCanBeStored(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.sink("a")

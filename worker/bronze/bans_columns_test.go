@@ -1,0 +1,29 @@
+package bronze
+
+import (
+	"slices"
+	"testing"
+
+	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/worker/internal/scrub"
+)
+
+func TestTheEndOfAnErasureKeepsTheLayoutsThatPartitionsHaveStored(t *testing.T) {
+	lake := mem.New("lake")
+	withColumns := func(names ...string) *ColumnBan {
+		return &ColumnBan{Column: scrub.Column{Names: []string{"pin"}}, Layouts: map[string][]string{"t": names}}
+	}
+	if err := withColumns("id").Save(t.Context(), lake, "db", "e"); err != nil {
+		t.Fatal(err)
+	}
+	if err := withColumns("id", "pin").Finish(t.Context(), lake, "db", "e"); err != nil {
+		t.Fatal(err)
+	}
+	bans, err := LoadBans(t.Context(), lake, "db")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := bans.Columns()[0]; !got.Finished || !slices.Equal(got.Layouts["t"], []string{"id"}) {
+		t.Errorf("the ban is %+v", got)
+	}
+}
