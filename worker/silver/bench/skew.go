@@ -58,6 +58,8 @@ var skewCases = []skewCase{
 	{"takeover", 2, "deletion-vectors", true, takeOverRows},
 	{"takeover of a queue", 1, "deletion-vectors", true, takeOverQueue},
 	{"takeover without key", 1, "deletion-vectors", true, takeOverKeyless},
+	{"growth: copy and delete", 1, "deletion-vectors", true, copyAndDelete},
+	{"growth: foreign OPTIMIZE", 1, "deletion-vectors", true, foreignOptimize},
 }
 
 // skewBatches is the number of merges that a key's versions are spread over. skewRows is the number of keyless rows per merge.
@@ -120,12 +122,12 @@ func (s *skewRun) merge(ctx context.Context, in []connectors.Change) error {
 }
 
 // batches merges n changes, split over the given number of merges.
-func (s *skewRun) batches(ctx context.Context, n, merges int, make func(i int) connectors.Change) error {
+func (s *skewRun) batches(ctx context.Context, n, merges int, changeAt func(i int) connectors.Change) error {
 	merges = min(merges, n)
 	for b := range merges {
-		var in []connectors.Change
+		in := make([]connectors.Change, 0, n/merges+1)
 		for i := b * n / merges; i < (b+1)*n/merges; i++ {
-			in = append(in, make(i))
+			in = append(in, changeAt(i))
 		}
 		if err := s.merge(ctx, in); err != nil {
 			return err
