@@ -5,22 +5,22 @@ import (
 	"slices"
 	"strings"
 
+	"sluice.io/sluice/connectors/internal/stage"
 	"sluice.io/sluice/connectors/smt"
 )
 
 // Versions of the cluster's commands. A connector that needs one is refused until every node knows it, because an older node would ignore
 // or misread the property. A new class, property, allowed value or transform declares nextVersion.
 const (
-	firstVersion     = 1
+	firstVersion     = stage.FirstVersion
 	goldVersion      = 2
 	storeVersion     = 3
 	outboxVersion    = 4
 	personalVersion  = 5
-	overridesVersion = 6 // the release 43d0d747
-	hoistVersion     = 7
-	followVersion    = 8 // the release dfa60885
-	typeMapVersion   = 9 // the release 62faff77
-	nextVersion      = 10
+	overridesVersion = stage.OverridesVersion // the release 43d0d747
+	followVersion    = 8                      // the release dfa60885
+	typeMapVersion   = 9                      // the release 62faff77
+	nextVersion      = stage.NextVersion
 )
 
 // since returns the version of commands that a value of a property needs, or 0. The value is not blank. Its references are not resolved,

@@ -4,6 +4,9 @@ import (
 	"encoding/json"
 	"slices"
 	"strings"
+
+	"sluice.io/sluice/connectors/internal/stage"
+	"sluice.io/sluice/connectors/smt"
 )
 
 // Plugins that ship with Kafka Connect, since configurations name them, and their keys.
@@ -92,65 +95,29 @@ func stockConverters() []Plugin {
 	return append(out, registryConverters(kind)...)
 }
 
-// notRun is the version of a transform that Sluice lists, as Kafka Connect does, but refuses to run.
-const notRun = 0
+// definitionOf returns the definition of a transform's key.
+func definitionOf(k stage.Key) Definition {
+	d := Definition{Name: k.Name, Type: Type(k.Type), Importance: Importance(k.Importance), Doc: k.Doc, Required: k.Required,
+		Default: k.Default}
+	switch {
+	case k.Regex:
+		d.check = goRegex
+	case k.AnyCase:
+		d.check = oneOfAnyCase(k.OneOf...)
+	case k.OneOf != nil:
+		d.check = oneOf(k.OneOf...)
+	}
+	return d
+}
 
-func stockTransforms() []Plugin {
-	nulls := optional("replace.null.with.default", Boolean, Medium, text("true"),
-		"Whether to replace fields that have a default value and that are null to the default value.")
-	field := func(what string) string {
-		return "Field name for " + what + ". Suffix with ! to make it a required field, or ? to keep it optional (the default)."
-	}
-	var out []Plugin
-	// version is the version of commands from which all nodes run the transform.
-	add := func(class string, version uint32, defs ...Definition) {
-		names := []string{class}
-		if base, ok := strings.CutSuffix(class, "*"); ok {
-			names = []string{base + "$Key", base + "$Value"}
+func stockTransforms() (out []Plugin) {
+	for _, class := range smt.Classes() {
+		p := Plugin{Class: class.Name, Names: class.Aliases, Kind: KindTransformation, since: class.Since}
+		for _, k := range class.Keys {
+			p.Definitions = append(p.Definitions, definitionOf(k))
 		}
-		for _, n := range names {
-			out = append(out, Plugin{Class: transformsPackage + n, Kind: KindTransformation, Definitions: defs, since: version})
-		}
+		out = append(out, p)
 	}
-	add("Cast*", overridesVersion,
-		key("spec", List, High, "Comma-separated list of field:type pairs; a bare type casts the whole value."), nulls)
-	add("DropHeaders", notRun, key("headers", List, High, "The names of the headers to be removed."))
-	add("ExtractField*", overridesVersion, key("field", String, Medium, "Field name to extract."),
-		optional("field.syntax.version", String, High, text("V1"), "V1: plain names. V2: dotted paths.").checked(oneOfAnyCase("V1", "V2")), nulls)
-	add("Filter", firstVersion)
-	add("Flatten*", overridesVersion,
-		optional("delimiter", String, Medium, text("."), "Delimiter between the field names of different levels."))
-	add("HeaderFrom*", notRun, key("fields", List, High, "Fields whose values go to headers."),
-		key("headers", List, High, "Names of these headers, in the same order."),
-		key("operation", String, High, "move or copy.").checked(oneOf("move", "copy")), nulls)
-	add("HoistField*", hoistVersion, key("field", String, Medium, "Name of the field that will hold the value."))
-	add("InsertField*", firstVersion,
-		optional("topic.field", String, Medium, nil, field("Kafka topic")),
-		optional("partition.field", String, Medium, nil, field("Kafka partition")),
-		optional("offset.field", String, Medium, nil, field("Kafka offset")),
-		optional("timestamp.field", String, Medium, nil, field("record timestamp")),
-		optional("static.field", String, Medium, nil, field("static data field")),
-		optional("static.value", String, Medium, nil, "Static field value, if field name configured."), nulls)
-	add("InsertHeader", notRun, key("header", String, High, "The name of the header."),
-		key("value.literal", String, High, "The literal value of the header."))
-	add("MaskField*", firstVersion, key("fields", List, High, "Names of fields to mask."),
-		optional("replacement", String, Low, nil, "Replacement value; empty: the zero value of the field's type."), nulls)
-	add("RegexRouter", firstVersion, key("regex", String, High, "Regular expression to use for matching.").checked(goRegex),
-		key("replacement", String, High, "Replacement string."))
-	add("ReplaceField*", firstVersion, optional("exclude", List, Medium, text(""), "Fields to leave out."),
-		optional("include", List, Medium, text(""), "Fields to keep; all others are dropped."),
-		optional("renames", List, Medium, text(""), "Comma-separated list of old:new names."), nulls)
-	add("SetSchemaMetadata*", notRun, optional("schema.name", String, High, nil, "Schema name to set."),
-		optional("schema.version", Int, High, nil, "Schema version to set."), nulls)
-	add("TimestampConverter*", overridesVersion, optional("field", String, High, text(""), "The field; empty: the whole value."),
-		key("target.type", String, High, "string, unix, Date, Time or Timestamp.").checked(oneOf("string", "unix", "Date", "Time", "Timestamp")),
-		optional("format", String, Medium, text(""), "A SimpleDateFormat pattern."),
-		optional("unix.precision", String, Low, text("milliseconds"), "Unit of unix times.").checked(oneOf("nanoseconds", "microseconds",
-			"milliseconds", "seconds")), nulls)
-	add("TimestampRouter", notRun,
-		optional("topic.format", String, High, text("${topic}-${timestamp}"), "Format with ${topic} and ${timestamp}."),
-		optional("timestamp.format", String, High, text("yyyyMMdd"), "A SimpleDateFormat pattern."))
-	add("ValueToKey", overridesVersion, key("fields", List, High, "Fields of the value that form the key."), nulls)
 
 	predicate := func(class string, defs ...Definition) {
 		out = append(out, Plugin{Class: transformsPackage + "predicates." + class, Kind: KindPredicate, Definitions: defs})

@@ -52,25 +52,18 @@ func wrong(key, format string, args ...any) error {
 	return &ConfigError{Key: key, Err: fmt.Errorf(format, args...)}
 }
 
-// Supported returns the classes of transforms that New accepts, without Kafka Connect's package name.
-func Supported() []string {
-	return []string{"Cast$Key", "Cast$Value", "ExtractField$Key", "ExtractField$Value", "Filter", "Flatten$Key", "Flatten$Value",
-		"HoistField$Key", "HoistField$Value", "InsertField$Key", "InsertField$Value", "MaskField$Key", "MaskField$Value", "RegexRouter",
-		"ReplaceField$Key", "ReplaceField$Value", "TimestampConverter$Key", "TimestampConverter$Value", "ValueToKey"}
-}
-
 // SupportedPredicates returns the classes of predicates that New accepts, without Kafka Connect's package name.
 func SupportedPredicates() []string {
 	return []string{"HasHeaderKey", "RecordIsTombstone", "TopicNameMatches"}
 }
 
-// CanRun reports whether a transform or predicate is supported. class includes Kafka Connect's package name.
+// CanRun reports whether a transform or predicate is supported. class includes its package name.
 func CanRun(class string) bool {
 	if name, ok := strings.CutPrefix(class, classPrefix+"predicates."); ok {
 		return slices.Contains(SupportedPredicates(), name)
 	}
-	name, ok := strings.CutPrefix(class, classPrefix)
-	return ok && slices.Contains(Supported(), name)
+	t := findTransform(class)
+	return t != nil && class != t.simpleName()
 }
 
 // New compiles transforms.*, predicates.* and the keys of silver that edit changes in a
@@ -138,10 +131,14 @@ func New(config map[string]string) (*Chain, error) {
 
 // add compiles one transform.
 func (c *Chain) add(alias string, s settings, predicates map[string]predicate) error {
-	st := step{alias: alias, named: namedBy(s)}
+	class, err := transformOf(s)
+	if err != nil {
+		return err
+	}
+	st := step{alias: alias, named: namedBy(s, class.naming)}
 	var when func(topic string) bool
 	negate := strings.EqualFold(s.get("negate"), "true")
-	router := transformClass(s) == "RegexRouter"
+	router := class.simpleName() == regexRouter
 	if name := s.get("predicate"); name != "" {
 		p, ok := predicates[name]
 		switch {
@@ -160,21 +157,14 @@ func (c *Chain) add(alias string, s settings, predicates map[string]predicate) e
 	} else if negate {
 		return wrong("negate", "negate is set without a predicate")
 	}
-	var err error
+	st.do, err = class.compile(s)
+	if err != nil {
+		return err
+	}
 	if router {
-		var r route
-		r, err = newRoute(s)
-		if err != nil {
-			return err
-		}
-		st.do = r.step()
+		r, _ := newRoute(s) // it has just been compiled
 		r.when = when
 		c.router = append(c.router, r)
-	} else {
-		st.do, err = newTransform(s)
-		if err != nil {
-			return err
-		}
 	}
 	c.steps = append(c.steps, st)
 	return nil
@@ -366,53 +356,4 @@ func newPredicate(s settings) (predicate, error) {
 		return predicate{of: func(c *connectors.Change) bool { return c.Record.Value == nil || c.Kind == connectors.Tombstone }}, nil
 	}
 	return predicate{}, fmt.Errorf("type %q is not built in; use one of %s", class, strings.Join(SupportedPredicates(), ", "))
-}
-
-func transformClass(s settings) string {
-	class, _, _ := strings.Cut(strings.TrimPrefix(s.get("type"), classPrefix), "$")
-	return class
-}
-
-func newTransform(s settings) (func(*connectors.Change) (bool, error), error) {
-	_, target, _ := strings.Cut(s.get("type"), "$")
-	var edit editor
-	var err error
-	switch transformClass(s) {
-	case "Filter":
-		return func(*connectors.Change) (bool, error) { return false, nil }, nil
-	case "ReplaceField":
-		edit, err = newReplace(s)
-	case "ValueToKey":
-		return newValueToKey(s)
-	case "ExtractField":
-		if target == "Value" {
-			return newExtractValue(s)
-		}
-		edit, err = newExtractKey(s)
-	case "Cast":
-		edit, err = newCast(s, target == "Key")
-	case "TimestampConverter":
-		edit, err = newTimestampConverter(s, target == "Key")
-	case "Flatten":
-		edit = newFlatten(s)
-	case "HoistField":
-		edit, err = newHoist(s, target == "Key")
-	case "MaskField":
-		edit, err = newMask(s)
-	case "InsertField":
-		edit, err = newInsert(s)
-	default:
-		return nil, fmt.Errorf("type %q is not built in; use one of %s", s.get("type"), strings.Join(Supported(), ", "))
-	}
-	if err != nil {
-		return nil, err
-	}
-	if target != "Key" && target != "Value" {
-		return nil, fmt.Errorf("type %q needs the suffix $Key or $Value", s.get("type"))
-	}
-	apply := editImages
-	if target == "Key" {
-		apply = editKeys
-	}
-	return func(c *connectors.Change) (bool, error) { return true, apply(c, edit) }, nil
 }

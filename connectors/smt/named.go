@@ -14,11 +14,9 @@ type Named struct {
 	OfKey bool
 }
 
-// namedBy returns the existing columns that a transform names.
-func namedBy(s settings) (out []Named) {
-	keys := map[string][]string{"MaskField": {"fields"}, "ReplaceField": {"exclude", "include", "blacklist", "whitelist", "renames"},
-		"Cast": {"spec"}, "TimestampConverter": {"field"}}
-	for _, key := range keys[transformClass(s)] {
+// namedBy returns the existing columns that some keys of a transform name.
+func namedBy(s settings, keys []string) (out []Named) {
+	for _, key := range keys {
 		for _, name := range list(s.get(key)) {
 			if key == "renames" || key == "spec" {
 				var pair bool
@@ -28,7 +26,7 @@ func namedBy(s settings) (out []Named) {
 				}
 				name = strings.TrimSpace(name)
 			}
-			out = append(out, Named{Setting: s.prefix + key, Column: name, OfKey: strings.HasSuffix(s.get("type"), "$Key")})
+			out = append(out, Named{Setting: s.prefix + key, Column: name, OfKey: s.ofKey()})
 		}
 	}
 	return out

@@ -1,0 +1,60 @@
+// Package stage describes the transforms that connectors/smt runs, so that connectors/config can list and validate them.
+package stage
+
+// The versions of the cluster's commands from which all nodes run a transform. connectors/config has the other versions.
+const (
+	NotRun           = 0 // Sluice lists the transform, as Kafka Connect does, but refuses to run it
+	FirstVersion     = 1
+	OverridesVersion = 6
+	HoistVersion     = 7
+	NextVersion      = 10
+)
+
+// Class is a class of transforms.
+type Class struct {
+	// Name is the Java class. Aliases are other classes with the same meaning.
+	Name    string
+	Aliases []string
+	Since   uint32
+	Keys    []Key
+}
+
+// Key is a property of a transform. Type and Importance have the values of Kafka Connect.
+type Key struct {
+	Name, Type, Importance, Doc string
+	Required                    bool
+	Default                     *string
+	// OneOf are the allowed values, if they are limited. AnyCase reports whether their case is ignored.
+	OneOf   []string
+	AnyCase bool
+	// Regex reports whether the value is a regular expression.
+	Regex bool
+}
+
+// The types and importances of keys.
+const (
+	String, List, Boolean, Int = "STRING", "LIST", "BOOLEAN", "INT"
+	High, Medium, Low          = "HIGH", "MEDIUM", "LOW"
+)
+
+// Required returns a key that must be set.
+func Required(name, typ, importance, doc string) Key {
+	return Key{Name: name, Type: typ, Importance: importance, Doc: doc, Required: true}
+}
+
+// Optional returns a key without a default.
+func Optional(name, typ, importance, doc string) Key {
+	return Key{Name: name, Type: typ, Importance: importance, Doc: doc}
+}
+
+// Or returns the key with a default.
+func (k Key) Or(value string) Key { k.Default = &value; return k }
+
+// Among returns the key with its allowed values.
+func (k Key) Among(values ...string) Key { k.OneOf = values; return k }
+
+// InAnyCase returns the key with the case of its allowed values ignored.
+func (k Key) InAnyCase() Key { k.AnyCase = true; return k }
+
+// AsRegex returns the key as one whose value is a regular expression.
+func (k Key) AsRegex() Key { k.Regex = true; return k }

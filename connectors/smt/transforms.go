@@ -1,0 +1,172 @@
+package smt
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+
+	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/internal/stage"
+)
+
+// stepFunc applies a transform to a change, and reports whether the change is kept.
+type stepFunc = func(*connectors.Change) (keep bool, err error)
+
+// transform is all that is known about a class of transforms.
+type transform struct {
+	stage.Class
+	// compile is nil if the transform is not run.
+	compile func(settings) (stepFunc, error)
+	// naming are the keys whose values name existing columns.
+	naming []string
+}
+
+// transforms lists all classes of transforms. A new one declares stage.NextVersion.
+var transforms = sync.OnceValue(func() (all []transform) {
+	const (
+		text, texts, high, medium, low = stage.String, stage.List, stage.High, stage.Medium, stage.Low
+	)
+	required, optional := stage.Required, stage.Optional
+	nulls := optional("replace.null.with.default", stage.Boolean, medium,
+		"Whether to replace fields that have a default value and that are null to the default value.").Or("true")
+	inserted := func(name, what string) stage.Key {
+		return optional(name, text, medium, "Field name for "+what+". Suffix with ! to make it a required field, or ? to keep it optional "+
+			"(the default).")
+	}
+	// kafka adds a transform of Kafka Connect. A name that ends with $ stands for the two classes that end with $Key and $Value.
+	kafka := func(name string, since uint32, compile func(settings) (stepFunc, error), naming []string, keys ...stage.Key) {
+		names := []string{name}
+		if strings.HasSuffix(name, "$") {
+			names = []string{name + "Key", name + "Value"}
+		}
+		for _, n := range names {
+			all = append(all, transform{stage.Class{Name: classPrefix + n, Since: since, Keys: keys}, compile, naming})
+		}
+	}
+	kafka("Cast$", stage.OverridesVersion, editingSide(newCast), []string{"spec"},
+		required("spec", texts, high, "Comma-separated list of field:type pairs; a bare type casts the whole value."), nulls)
+	kafka("DropHeaders", stage.NotRun, nil, nil, required("headers", texts, high, "The names of the headers to be removed."))
+	kafka("ExtractField$", stage.OverridesVersion, newExtract, nil, required("field", text, medium, "Field name to extract."),
+		optional("field.syntax.version", text, high, "V1: plain names. V2: dotted paths.").Or("V1").Among("V1", "V2").InAnyCase(), nulls)
+	kafka("Filter", stage.FirstVersion, newDrop, nil)
+	kafka("Flatten$", stage.OverridesVersion, editing(func(s settings) (editor, error) { return newFlatten(s), nil }), nil,
+		optional("delimiter", text, medium, "Delimiter between the field names of different levels.").Or("."))
+	kafka("HeaderFrom$", stage.NotRun, nil, nil, required("fields", texts, high, "Fields whose values go to headers."),
+		required("headers", texts, high, "Names of these headers, in the same order."),
+		required("operation", text, high, "move or copy.").Among("move", "copy"), nulls)
+	kafka("HoistField$", stage.HoistVersion, editingSide(newHoist), nil,
+		required("field", text, medium, "Name of the field that will hold the value."))
+	kafka("InsertField$", stage.FirstVersion, editing(newInsert), nil,
+		inserted("topic.field", "Kafka topic"), inserted("partition.field", "Kafka partition"), inserted("offset.field", "Kafka offset"),
+		inserted("timestamp.field", "record timestamp"), inserted("static.field", "static data field"),
+		optional("static.value", text, medium, "Static field value, if field name configured."), nulls)
+	kafka("InsertHeader", stage.NotRun, nil, nil, required("header", text, high, "The name of the header."),
+		required("value.literal", text, high, "The literal value of the header."))
+	kafka("MaskField$", stage.FirstVersion, editing(newMask), []string{"fields"}, required("fields", texts, high, "Names of fields to mask."),
+		optional("replacement", text, low, "Replacement value; empty: the zero value of the field's type."), nulls)
+	kafka(regexRouter, stage.FirstVersion, newRouteStep, nil,
+		required("regex", text, high, "Regular expression to use for matching.").AsRegex(),
+		required("replacement", text, high, "Replacement string."))
+	kafka("ReplaceField$", stage.FirstVersion, editing(newReplace), []string{"exclude", "include", "blacklist", "whitelist", "renames"},
+		optional("exclude", texts, medium, "Fields to leave out.").Or(""),
+		optional("include", texts, medium, "Fields to keep; all others are dropped.").Or(""),
+		optional("renames", texts, medium, "Comma-separated list of old:new names.").Or(""), nulls)
+	kafka("SetSchemaMetadata$", stage.NotRun, nil, nil, optional("schema.name", text, high, "Schema name to set."),
+		optional("schema.version", stage.Int, high, "Schema version to set."), nulls)
+	kafka("TimestampConverter$", stage.OverridesVersion, editingSide(newTimestampConverter), []string{"field"},
+		optional("field", text, high, "The field; empty: the whole value.").Or(""),
+		required("target.type", text, high, "string, unix, Date, Time or Timestamp.").Among("string", "unix", "Date", "Time", "Timestamp"),
+		optional("format", text, medium, "A SimpleDateFormat pattern.").Or(""),
+		optional("unix.precision", text, low, "Unit of unix times.").Or("milliseconds").Among("nanoseconds", "microseconds", "milliseconds",
+			"seconds"), nulls)
+	kafka("TimestampRouter", stage.NotRun, nil, nil,
+		optional("topic.format", text, high, "Format with ${topic} and ${timestamp}.").Or("${topic}-${timestamp}"),
+		optional("timestamp.format", text, high, "A SimpleDateFormat pattern.").Or("yyyyMMdd"))
+	kafka("ValueToKey", stage.OverridesVersion, newValueToKey, nil,
+		required("fields", texts, high, "Fields of the value that form the key."), nulls)
+	return all
+})
+
+const regexRouter = "RegexRouter"
+
+// Classes returns all classes of transforms, including those that are not run, for the registry of connectors/config.
+func Classes() (classes []stage.Class) {
+	for _, t := range transforms() {
+		classes = append(classes, t.Class)
+	}
+	return classes
+}
+
+// Supported returns the classes of transforms that New accepts, without their package names.
+func Supported() (names []string) {
+	for _, t := range transforms() {
+		if t.compile != nil {
+			names = append(names, t.simpleName())
+		}
+	}
+	return names
+}
+
+func (t *transform) simpleName() string { return t.Name[strings.LastIndexByte(t.Name, '.')+1:] }
+
+// findTransform returns the transform that is run for a class, which may lack its package name, or nil.
+func findTransform(class string) *transform {
+	all := transforms()
+	for i := range all {
+		t := &all[i]
+		isNamed := class == t.Name || class == t.simpleName() || slices.Contains(t.Aliases, class)
+		if isNamed && t.compile != nil {
+			return t
+		}
+	}
+	return nil
+}
+
+// transformOf returns the transform that the settings name.
+func transformOf(s settings) (*transform, error) {
+	class := s.get("type")
+	if t := findTransform(class); t != nil {
+		return t, nil
+	}
+	if base, _, _ := strings.Cut(class, "$"); findTransform(base+"$Value") != nil {
+		return nil, fmt.Errorf("type %q needs the suffix $Key or $Value", class)
+	}
+	return nil, fmt.Errorf("type %q is not built in; use one of %s", class, strings.Join(Supported(), ", "))
+}
+
+// ofKey reports whether a transform is one for keys.
+func (s settings) ofKey() bool { return strings.HasSuffix(s.get("type"), "$Key") }
+
+// editing returns the constructor of a transform that edits either the keys or the images of a change.
+func editing(newEditor func(settings) (editor, error)) func(settings) (stepFunc, error) {
+	return func(s settings) (stepFunc, error) {
+		edit, err := newEditor(s)
+		apply := editImages
+		if s.ofKey() {
+			apply = editKeys
+		}
+		return func(c *connectors.Change) (bool, error) { return true, apply(c, edit) }, err
+	}
+}
+
+// editingSide is like editing, for an editor that treats keys and images differently.
+func editingSide(newEditor func(s settings, ofKey bool) (editor, error)) func(settings) (stepFunc, error) {
+	return editing(func(s settings) (editor, error) { return newEditor(s, s.ofKey()) })
+}
+
+func newDrop(settings) (stepFunc, error) {
+	return func(*connectors.Change) (bool, error) { return false, nil }, nil
+}
+
+func newExtract(s settings) (stepFunc, error) {
+	if s.ofKey() {
+		return editing(newExtractKey)(s)
+	}
+	return newExtractValue(s)
+}
+
+func newRouteStep(s settings) (stepFunc, error) {
+	r, err := newRoute(s)
+	return r.step(), err
+}
