@@ -1,0 +1,114 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"sluice.io/sluice/connectors/columnar"
+	"sluice.io/sluice/connectors/columnar/parquet"
+	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/connectors/delta/rows"
+)
+
+// Files get field IDs only in tables with column mapping. In other tables, each Iceberg catalog numbers the columns in its own way, and
+// records that in its name mapping. IDs in a file take precedence over that mapping, so they would show some readers the wrong columns.
+
+// fieldIDs says which files of a table have field IDs.
+type fieldIDs int
+
+const (
+	inAllFiles fieldIDs = iota
+	inNewFiles
+	inNoFiles
+)
+
+const (
+	// fieldIDsTimeout limits the search for tables without field IDs.
+	fieldIDsTimeout = 5 * time.Second
+	// tablesShown is the number of tables that a finding names.
+	tablesShown = 10
+)
+
+// fieldIDsOf returns which files of a table have field IDs. Once a table writes them it always does, so its oldest file decides.
+func fieldIDsOf(ctx context.Context, t *delta.Table) (fieldIDs, error) {
+	s, err := t.Snapshot(ctx)
+	if err != nil {
+		return inNoFiles, err
+	}
+	mapping, err := rows.MappingOf(s.Metadata)
+	if err != nil || mapping == columnar.MapNone {
+		return inNoFiles, err
+	}
+	var oldest *delta.Add
+	for file := range s.Files() {
+		if oldest == nil || file.ModificationTime < oldest.ModificationTime {
+			oldest = file
+		}
+	}
+	if oldest == nil {
+		return inAllFiles, nil
+	}
+	file, err := rows.OpenFile(ctx, t, oldest)
+	if err != nil {
+		return inNoFiles, err
+	}
+	if slices.ContainsFunc(file.Meta().Root.Children, func(column *parquet.Node) bool { return !column.HasFieldID }) {
+		return inNewFiles, nil
+	}
+	return inAllFiles, nil
+}
+
+// diagnoseFieldIDs lists the tables of the node's lake whose files lack field IDs. Most readers do not need them, so these are only notes.
+func (n *Node) diagnoseFieldIDs(ctx context.Context) (out []Finding) {
+	if n.o.Settings.LakeURL == "" {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, fieldIDsTimeout)
+	defer cancel()
+	names, err := n.names.Names(ctx, 0)
+	if err != nil {
+		return nil // the finding about lake.url says why
+	}
+	tables := map[fieldIDs][]string{}
+	var unread []string
+	for _, path := range slices.Sorted(maps.Values(names)) {
+		t, err := n.names.Open(ctx, path)
+		state := inNoFiles
+		if err == nil {
+			state, err = fieldIDsOf(ctx, t)
+		}
+		if err != nil {
+			unread = append(unread, path)
+			continue
+		}
+		tables[state] = append(tables[state], path)
+	}
+	note := func(paths []string, format string) {
+		if len(paths) > 0 {
+			out = append(out, Finding{What: "field IDs", Note: fmt.Sprintf(format, someTables(paths))})
+		}
+	}
+	note(tables[inNoFiles], "missing in %s, so Iceberg readers that ignore the name mapping return NULL; to write them in silver, set "+
+		"silver.compatibility=full and run sluice table rebuild")
+	note(tables[inNewFiles], "missing in the older files of %s, so Iceberg readers that ignore the name mapping return NULL for those "+
+		"rows; run sluice table rebuild")
+	note(unread, "not checked in %s, which could not be read in time")
+	return out
+}
+
+// someTables names the first few of some tables. Silver comes first, since it is what most readers use.
+func someTables(paths []string) string {
+	slices.SortStableFunc(paths, func(a, b string) int {
+		folderA, _, _ := strings.Cut(a, "/")
+		folderB, _, _ := strings.Cut(b, "/")
+		return strings.Compare(folderB, folderA)
+	})
+	if len(paths) <= tablesShown {
+		return strings.Join(paths, ", ")
+	}
+	return fmt.Sprintf("%s and %d more tables", strings.Join(paths[:tablesShown], ", "), len(paths)-tablesShown)
+}

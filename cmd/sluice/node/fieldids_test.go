@@ -1,0 +1,32 @@
+package node
+
+import (
+	"net/http"
+	"strings"
+	"testing"
+
+	"sluice.io/sluice/internal/testkit/broker"
+)
+
+func TestDoctorListsTablesWithoutFieldIDs(t *testing.T) {
+	t.Parallel()
+	b := broker.Start(t)
+	for _, topic := range []string{"plain", "mapped", "later"} {
+		b.Topic(topic, 1)
+		b.Put(broker.Rec(topic, 0, `{"id":1}`, `{"op":"c","after":{"id":1},"source":{"connector":"postgresql","lsn":1}}`))
+	}
+	n := startNode(t, b.Servers(), nil)
+	settings := []string{"connector.class", "LakehouseSink", "topics", "plain,mapped,later", "commit.interval.ms", "20",
+		"topic.override.mapped.silver.compatibility", "full"}
+	n.call("PUT", "/connectors/shop/config", object(settings...), http.StatusCreated)
+	for _, table := range []string{"plain", "mapped", "later"} {
+		n.until("/iceberg/v1/namespaces/silver/tables/"+table, `"total-records":"1"`)
+	}
+	n.until("/sluice/v1/doctor", "missing in silver/later, silver/plain, bronze/later")
+
+	n.call("PUT", "/connectors/shop/config", object(append(settings, "topic.override.later.silver.compatibility", "full")...), http.StatusOK)
+	b.Put(broker.Rec("later", 0, `{"id":2}`, `{"op":"c","after":{"id":2},"source":{"connector":"postgresql","lsn":2}}`))
+	if findings := n.until("/sluice/v1/doctor", "missing in the older files of silver/later,"); strings.Contains(findings, "silver/mapped") {
+		t.Errorf("a table with field IDs is listed: %s", findings)
+	}
+}
