@@ -56,7 +56,7 @@ func (n *Node) examine(ctx context.Context) any {
 				c.Name, config.Hide("lake.url", own))})
 		}
 	}
-	return out
+	return append(out, n.diagnoseFieldIDs(ctx)...)
 }
 
 // isOtherLake reports whether the node has a lake, and a URL names another one.
