@@ -6,6 +6,7 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/internal/derived"
+	"sluice.io/sluice/connectors/internal/destination"
 	"sluice.io/sluice/connectors/internal/recordmeta"
 	"sluice.io/sluice/internal/near"
 	"sluice.io/sluice/internal/recordkey"
@@ -25,7 +26,7 @@ type keyNeed struct {
 // keyNeedOf returns the need of a format. Rows have their own key under silver.keys, and a mapping's decoder refuses a record itself if
 // it needs the key. The key of an outbox record is data, and so is that of an appended event if it becomes a column.
 func keyNeedOf(format string, o Options) keyNeed {
-	if format == config.AppendFormat {
+	if format == config.AppendFormat || format == destination.UpsertFormat {
 		return keyNeed{always: recordmeta.HasKey(o.Config[config.AppendMetadataKey])}
 	}
 	columns := o.KeyColumns()

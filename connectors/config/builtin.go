@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"sluice.io/sluice/connectors/internal/destination"
 	"sluice.io/sluice/connectors/smt"
 )
 
@@ -116,6 +117,9 @@ func (e *evaluation) stageProps() map[string]string {
 		if v := e.get(k); !v.null {
 			out[k] = v.text
 		}
+	}
+	if e.translation != nil {
+		out[destination.Key] = e.translation.rules.String()
 	}
 	return out
 }

@@ -1,6 +1,11 @@
 package config
 
-import "sluice.io/sluice/internal/sinkcatalog"
+import (
+	"net/url"
+	"strings"
+
+	"sluice.io/sluice/internal/sinkcatalog"
+)
 
 // catalogKeys are the properties that describe the catalog of a sink.
 var catalogKeys = []string{sinkcatalog.URLKey, sinkcatalog.CredentialKey, sinkcatalog.TokenKey, sinkcatalog.IntervalKey,
@@ -63,4 +68,19 @@ func (e *evaluation) catalog() *sinkcatalog.Config {
 	}
 	catalog, _ := sinkcatalog.Of(props) // the properties have been checked
 	return catalog
+}
+
+// catalogStrays returns a Stray if requests that the node signs for the catalog would go to an address that it does not allow.
+func (e *evaluation) catalogStrays() []Stray {
+	address := strings.TrimPrefix(e.get(sinkcatalog.URLKey).text, "iceberg+")
+	u, err := url.Parse(address)
+	switch {
+	case err != nil:
+		return nil
+	case u.Scheme == "glue":
+		address = u.Query().Get("endpoint")
+	case !u.Query().Has("sigv4"):
+		return nil
+	}
+	return e.straysOf(client{prefix: "catalog.", own: map[string]string{"url": address}, aws: true, uses: func(string) bool { return true }})
 }

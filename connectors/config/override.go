@@ -21,7 +21,8 @@ var tableNamespaces = []string{"silver.", "bronze.", "schema.", "commit.", "cdc.
 
 // DecidesTables reports whether a key, with or without a topic, has a part in which tables a connector's topics feed.
 func DecidesTables(key string) bool {
-	return hasAnyPrefix(PlainKey(key), "topics", "transforms", "predicates", "bronze.path", "silver.path", "silver.enabled", TableRenamesKey)
+	return hasAnyPrefix(PlainKey(key), "topics", "transforms", "predicates", "bronze.path", "silver.path", "silver.enabled", TableRenamesKey,
+		tablesKey, tablePrefix)
 }
 
 // Overridable reports whether a key of LakehouseSink can be set for one topic.
@@ -351,10 +352,10 @@ func (s *Sink) ForTopics(topics ...string) *Sink {
 func (s *Sink) ForTable(path string, feeds ...string) *Sink {
 	for _, topic := range s.Overridden() {
 		if p := s.SilverTable(topic); p == path || PathNeedsRow(p) && slices.Contains(feeds, s.BronzeTable(topic)) {
-			return s.For(topic)
+			return s.For(topic).At(path)
 		}
 	}
-	return s.For("")
+	return s.For("").At(path)
 }
 
 // BronzeTable returns the path of a topic's bronze table.

@@ -254,6 +254,7 @@ func (e *evaluation) strays() (out []Stray) {
 		out = append(out, e.straysOf(client{prefix: name + ".", node: node.Options, own: e.under(name + "."), inherits: e.props[name] == nil,
 			uses: func(string) bool { return true }, aws: e.converterOf(name, KindConverter, node).Class == GlueAvro})...)
 	}
+	out = append(out, e.catalogStrays()...)
 	slices.SortFunc(out, func(a, b Stray) int { return strings.Compare(a.Key, b.Key) })
 	return out
 }

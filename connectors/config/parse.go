@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strings"
@@ -29,12 +30,12 @@ func Parse(props map[string]string, d Defaults) (*Sink, error) {
 	for k, v := range props {
 		m[k] = &v
 	}
-	e := evaluate(d.registry().Connector(LakehouseClass), m, d)
-	if class := props["connector.class"]; class != "" {
-		if p := d.registry().Connector(class); p == nil || p.Class != LakehouseClass {
-			e.fail("connector.class", "the worker runs "+LakehouseClass+" only")
-		}
+	p := d.registry().Connector(cmp.Or(props["connector.class"], LakehouseClass))
+	if p != nil && p.RunsAs() == LakehouseClass {
+		return evaluate(p, m, d).sink()
 	}
+	e := evaluate(d.registry().Connector(LakehouseClass), m, d)
+	e.fail("connector.class", "the worker runs "+LakehouseClass+" only")
 	return e.sink()
 }
 
@@ -121,6 +122,9 @@ func (e *evaluation) parsed() *Sink {
 		s.CommitCostLimit = 0 // the interval applies as it is
 	}
 	s.Catalog = e.catalog()
+	if e.translation != nil {
+		s.destinations = &e.translation.rules
+	}
 	s.SilverRetention = ms(RetentionKey)
 	s.SilverRetentionColumn = e.retentionColumn()
 	s.TableProperties, _ = tableprop.Parse(get(TablePropertiesKey).text) // it has been checked

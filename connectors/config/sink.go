@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"sluice.io/sluice/connectors/internal/destination"
 	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/internal/near"
 	"sluice.io/sluice/internal/sinkcatalog"
@@ -120,6 +121,8 @@ type Sink struct {
 	topics *regexp.Regexp    // of TopicsRegex, for whole names
 	stages map[string]string // input of Chain, with resolved references
 	router smt.Router
+
+	destinations *destination.Rules // nil unless the configuration is that of the Iceberg sink
 
 	excluded  []*regexp.Regexp // of topics.exclude
 	overrides *overrides       // nil if no topic has settings of its own

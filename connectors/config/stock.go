@@ -143,6 +143,11 @@ func classHint(class string) string {
 	switch {
 	case simple == "ExtractNewRecordState" || simple == "ExtractNewDocumentState":
 		return " LakehouseSink reads Debezium's envelope itself and keeps what this transformation throws away: remove it."
+	case simple == "MongoDebeziumTransform":
+		return " LakehouseSink reads Debezium's events of MongoDB itself: use that class with catalog.url, and remove the transformation."
+	case simple == "JsonToMapTransform":
+		return " Sluice stores nested objects without a schema as JSON text, so they add no columns: remove the transformation. For " +
+			"json.root=true, use HoistField$Value with field=payload."
 	case strings.HasSuffix(simple, "ByLogicalTableRouter"), strings.HasPrefix(class, "io.debezium."):
 		return " Transformations of Debezium are not built in."
 	case strings.HasPrefix(class, "com.amazonaws.services.schemaregistry."):

@@ -197,13 +197,21 @@ type evaluation struct {
 	known    []string
 	chain    *smt.Chain // the compiled programs
 
+	// translation is nil unless the plugin has translate. props then include its result.
+	translation *translation
+
 	ofTopic    bool                // it has the values of one topic
 	overridden map[string][]string // the keys that topics have their own values of
 }
 
 func evaluate(p *Plugin, props map[string]*string, d Defaults) *evaluation {
+	var translated *translation
+	if p.translate != nil {
+		translated = p.translate(props)
+		props = translated.applyTo(props)
+	}
 	e := &evaluation{
-		plugin: p, defaults: d, registry: d.registry(), props: props,
+		translation: translated, plugin: p, defaults: d, registry: d.registry(), props: props,
 		resolved: make(map[string]*string, len(props)), bad: map[string]string{}, secrets: map[string]string{},
 	}
 	for k, v := range props {
@@ -301,6 +309,8 @@ func (e *evaluation) rest() {
 		default:
 			if why := unknownKey(k, e.known, e.plugin.Class); why != "" {
 				e.message(k, invalid(*e.shownRaw(k), k, why))
+			} else if strings.HasPrefix(k, icebergPrefix) && e.plugin.Class == LakehouseClass {
+				e.report.Warnings = append(e.report.Warnings, k+" is ignored by "+LakehouseClass+"; to apply it, set connector.class="+icebergClass)
 			} else if name, ok := strings.CutPrefix(k, "kafka."); ok {
 				e.report.Warnings = append(e.report.Warnings, k+" is a node setting and is ignored here; for a single connector use "+
 					"consumer.override."+name)

@@ -27,6 +27,8 @@ type Chain struct {
 	typeMap  func(*connectors.Change) error
 	keep     func(*connectors.Change)
 	watch    func(Named, *connectors.Shape)
+
+	destinations *destinations // nil unless the connector has the Iceberg sink's configuration
 }
 
 type step struct {
@@ -90,7 +92,7 @@ func New(config map[string]string) (*Chain, error) {
 	}
 	c := &Chain{}
 	for _, add := range []func(map[string]string) error{c.addTableRenames, c.addRenames, c.addLifts, c.addTypes, c.addPeriods,
-		c.addHiddenMembers, c.addWrapped} {
+		c.addHiddenMembers, c.addWrapped, c.addDestinations} {
 		if err := add(config); err != nil {
 			fail("", err)
 		}
@@ -173,7 +175,8 @@ func (c *Chain) add(alias string, s settings, predicates map[string]predicate) e
 // Empty reports whether the chain changes nothing.
 func (c *Chain) Empty() bool {
 	return c == nil || len(c.steps) == 0 && c.computed == nil && c.filter == nil && c.mask == nil && c.keep == nil &&
-		c.tables == nil && c.columns == nil && c.periods == nil && c.typeMap == nil && c.members == nil && c.wrapped == nil
+		c.tables == nil && c.columns == nil && c.periods == nil && c.typeMap == nil && c.members == nil && c.wrapped == nil &&
+		c.destinations == nil
 }
 
 // NeedsBefore reports whether silver.filter uses before images, which decoders otherwise leave out if a merge needs
@@ -194,6 +197,25 @@ func (c *Chain) Apply(change *connectors.Change) (keep bool, err error) {
 	if c == nil {
 		return true, nil
 	}
+	keep, _, err = c.apply(change)
+	return keep, err
+}
+
+// apply is like Apply. If the change goes to several tables, others has its copies for all but the first.
+func (c *Chain) apply(change *connectors.Change) (keep bool, others []connectors.Change, err error) {
+	keep, err = c.transform(change)
+	if err != nil || !keep {
+		return false, nil, err
+	}
+	if c.destinations != nil {
+		return c.distribute(change)
+	}
+	keep, err = c.finish(change)
+	return keep, nil, err
+}
+
+// transform runs the steps up to and including the transforms.
+func (c *Chain) transform(change *connectors.Change) (keep bool, err error) {
 	if c.tables != nil {
 		c.tables(change)
 	}
@@ -218,6 +240,11 @@ func (c *Chain) Apply(change *connectors.Change) (keep bool, err error) {
 			return false, nil
 		}
 	}
+	return true, nil
+}
+
+// finish runs the steps after the transforms.
+func (c *Chain) finish(change *connectors.Change) (keep bool, err error) {
 	for _, edit := range c.columns {
 		if err := edit(change); err != nil {
 			return false, refused("silver.columns", err)

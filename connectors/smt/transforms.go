@@ -85,6 +85,20 @@ var transforms = sync.OnceValue(func() (all []transform) {
 		optional("timestamp.format", text, high, "A SimpleDateFormat pattern.").Or("yyyyMMdd"))
 	kafka("ValueToKey", stage.OverridesVersion, newValueToKey, nil,
 		required("fields", texts, high, "Fields of the value that form the key."), nulls)
+
+	iceberg := func(name string, compile func(settings) (stepFunc, error), keys ...stage.Key) {
+		class := stage.Class{Name: icebergPrefix + name, Aliases: []string{tabularPrefix + name}, Since: stage.NextVersion, Keys: keys}
+		all = append(all, transform{Class: class, compile: compile})
+	}
+	iceberg("CopyValue", editing(newCopyValue), required("source.field", text, high, "Field to copy."),
+		required("target.field", text, high, "Name of the copy."))
+	iceberg("DebeziumTransform", newDebezium,
+		optional("cdc.target.pattern", text, medium, "Value of _cdc.target, which may contain {db} and {table}. Default: {db}.{table}."))
+	iceberg("DmsTransform", newDMS)
+	iceberg("KafkaMetadataTransform", editing(newKafkaMetadata),
+		optional("field_name", text, low, "Name of the struct, or prefix of the columns.").Or("_kafka_metadata"),
+		optional("nested", stage.Boolean, low, "Whether the topic, partition, offset and timestamp form one struct.").Or("false"),
+		optional("external_field", text, low, "A constant to add, as name,value."))
 	return all
 })
 

@@ -40,8 +40,10 @@ func (d *decoder) Decode(dst []connectors.Change, rec *connectors.Record) ([]con
 		return out, err
 	}
 	made := out[len(dst):]
+	var copies []connectors.Change // for further tables
 	for i := range made {
-		keep, err := d.chain.Apply(&made[i])
+		keep, others, err := d.chain.apply(&made[i])
+		copies = append(copies, others...)
 		if made[i].ControlKind == connectors.Description && (err != nil || !keep) {
 			// Its NULLs are no data that the chain could refuse. The table gets its columns from the first row instead.
 			made[i].After, made[i].Key = connectors.Row{}, connectors.Row{}
@@ -58,7 +60,10 @@ func (d *decoder) Decode(dst []connectors.Change, rec *connectors.Record) ([]con
 			silence(&made[i])
 		}
 	}
-	return out, nil
+	for i := range copies {
+		copies[i].Sub = int32(len(made) + i)
+	}
+	return append(out, copies...), nil
 }
 
 // silence turns a change into one without effect.

@@ -37,6 +37,7 @@ var noticeTests = map[string]string{
 	"outbox-rows-lost":           "worker/relay.TestLostRowsNeedAttention",
 	"override-unused":            "cmd/sluice/cli.TestSettingsForOneTable",
 	"personal-data-unprotected":  "connectors/cdc/events.TestNoticesOfModels",
+	"properties-ignored":         "cmd/sluice/node.TestLakehouseSinkWarnsAboutIcebergProperties",
 	"query-fails":                "cmd/sluice/node.TestGoldThatFailsOnAValue",
 	"rebuild-abandoned":          "cmd/sluice/node.TestIncidents",
 	"rebuild-needed":             "cmd/sluice/cli.TestTableWaitsForItsRebuild",

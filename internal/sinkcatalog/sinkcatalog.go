@@ -136,10 +136,14 @@ func (e entry) nameOf(path string) (name string, ok bool) {
 		return e.name, path == e.path
 	}
 	rest, ok := strings.CutPrefix(path, prefix)
-	rest = strings.ReplaceAll(rest, "/", ".")
-	// A path has ~XX for each byte of a name that a store might not accept.
-	if unescaped, err := url.PathUnescape(strings.ReplaceAll(rest, "~", "%")); err == nil {
-		rest = unescaped
+	return strings.TrimSuffix(e.name, "*") + Unescape(strings.ReplaceAll(rest, "/", ".")), ok
+}
+
+// Unescape returns the name from which a part of a path was made. A path has ~XX for each byte that a store might not accept.
+func Unescape(part string) string {
+	name, err := url.PathUnescape(strings.ReplaceAll(part, "~", "%"))
+	if err != nil {
+		return part
 	}
-	return strings.TrimSuffix(e.name, "*") + rest, ok
+	return name
 }

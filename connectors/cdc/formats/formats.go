@@ -23,7 +23,7 @@ func Default() *cdc.Registry {
 	r := cdc.NewRegistry()
 	all := []cdc.Format{
 		debezium.Format(), flat.Format(), cloudevents.Format(), dms.Format(), goldengate.Format(), maxwell.Format(), canal.Format(),
-		mongodb.Format(), outbox.Format(), generic.Format(), events.Format(), appends.Format(),
+		mongodb.Format(), outbox.Format(), generic.Format(), events.Format(), appends.Format(), appends.UpsertFormat(),
 	}
 	all = append(all, cdc.Format{
 		Name: cdc.AutoName,

@@ -27,7 +27,7 @@ func Of(props map[string]string, d config.Defaults) (*class.Class, error) {
 		plugins = config.NewRegistry("")
 	}
 	if p := plugins.Connector(name); p != nil {
-		name = p.Class
+		name = p.RunsAs()
 	}
 	for i := range All {
 		if All[i].Name == name {

@@ -13,6 +13,7 @@ import (
 	"sluice.io/sluice/connectors/cdc/internal/js"
 	"sluice.io/sluice/connectors/cdc/internal/typed"
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/connectors/internal/destination"
 	"sluice.io/sluice/connectors/internal/recordmeta"
 	"sluice.io/sluice/connectors/schema"
 )
@@ -31,6 +32,11 @@ func Format() cdc.Format {
 	return cdc.Format{Name: config.AppendFormat, Doc: "Plain events, each of which becomes a row", New: newDecoder}
 }
 
+// UpsertFormat is the entry for the same events if the Iceberg sink's configuration makes them replace rows.
+func UpsertFormat() cdc.Format {
+	return cdc.Format{Name: destination.UpsertFormat, Doc: "Plain events, each of which replaces a row", New: newDecoder}
+}
+
 // decoder is owned by one goroutine.
 type decoder struct {
 	*event.Reader
@@ -40,6 +46,11 @@ type decoder struct {
 	splitsArrays, splitsLines bool
 	// routesByType reports whether silver.path depends on the table of an event. Otherwise all types count as one table.
 	routesByType bool
+
+	// readsKeys reports whether changes get the key of their record.
+	readsKeys  bool
+	keySchemas schemas
+	keySlot    js.Slot
 
 	slot   js.Slot
 	single map[*typed.Type]*connectors.Shape // the shapes of events that are not objects; nil stands for no schema
@@ -68,6 +79,7 @@ func newDecoder(o cdc.Options) (connectors.Decoder, error) {
 		splitsArrays: split == "array",
 		splitsLines:  split == "lines",
 		routesByType: config.PathNeedsRow(o.Config["silver.path"]),
+		readsKeys:    destination.ReadsKeys(o.Config),
 		single:       map[*typed.Type]*connectors.Shape{},
 	}, nil
 }
@@ -79,6 +91,12 @@ func (d *decoder) Decode(dst []connectors.Change, rec *connectors.Record) ([]con
 	d.events = dst[len(dst):]
 	err := d.addRecord()
 	events := d.events
+	if d.readsKeys && err == nil {
+		key := d.key()
+		for i := range events {
+			events[i].Key = key
+		}
+	}
 	d.record, d.events = nil, nil
 	if err != nil {
 		return dst, err
@@ -183,7 +201,7 @@ func (d *decoder) addEvent(text string, t *typed.Type) error {
 			text, t = trim(inner), nil
 		}
 	}
-	row, end := d.row(text, t)
+	row, end := d.row(text, t, &d.slot)
 	if failure, ok := connectors.IsPoison(d.R.Err); ok && failure.Class != connectors.ClassMalformed {
 		return failure
 	}
@@ -198,15 +216,15 @@ func (d *decoder) addEvent(text string, t *typed.Type) error {
 }
 
 // row decodes an event, and returns the index at which it ends, or -1.
-func (d *decoder) row(text string, t *typed.Type) (row connectors.Row, end int) {
+func (d *decoder) row(text string, t *typed.Type, slot *js.Slot) (row connectors.Row, end int) {
 	if t.IsStruct() {
 		return t.Row(&d.R, text, 0)
 	}
 	if t == nil && text[0] == '{' {
-		return d.R.PlainRow(text, 0, &d.slot)
+		return d.R.PlainRow(text, 0, slot)
 	}
 	if t != nil && t.T.Kind == schema.Map && text[0] == '{' { // its keys are the columns
-		return d.R.PlainRow(text, 0, &d.slot)
+		return d.R.PlainRow(text, 0, slot)
 	}
 	values := d.R.Values(1)
 	d.R.StartRow()

@@ -163,7 +163,7 @@ func (s *connector) contradictions(ctx context.Context, lake store.Bucket, old *
 		if table == nil {
 			continue
 		}
-		misfit := silver.Fits(table, p, s.ForTopics(topics...))
+		misfit := silver.Fits(table, p, s.ForTopics(topics...).At(p))
 		if misfit == nil {
 			continue
 		}

@@ -61,6 +61,7 @@ func DeadLetters(lake string) claim.Claim {
 // Plan implements class.Connector.
 func (s *connector) Plan(ctx context.Context, n class.Node) ([]ownership.Topic, []ownership.Task, error) {
 	s.noteTransactions(n)
+	s.noteIgnoredProperties(n)
 	cl, err := n.Kafka(ctx, s.ConsumerOverride)
 	if err != nil {
 		if _, wrong := errors.AsType[*kafka.ConfigError](err); wrong {

@@ -1,0 +1,53 @@
+//go:build real
+
+package node
+
+import (
+	"fmt"
+	"os"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"sluice.io/sluice/internal/testkit/broker"
+	"sluice.io/sluice/internal/testkit/proc"
+)
+
+// TestIcebergSinkInARealCatalog needs an empty REST catalog without authentication at the URL in SLUICE_ICEBERG_CATALOG.
+func TestIcebergSinkInARealCatalog(t *testing.T) {
+	catalogURL := os.Getenv("SLUICE_ICEBERG_CATALOG")
+	if catalogURL == "" {
+		t.Skip("SLUICE_ICEBERG_CATALOG is not set")
+	}
+	b := broker.Start(t)
+	n := startNode(t, b.Servers(), nil)
+	for _, x := range icebergExamples {
+		x.start(b, n, catalogURL)
+	}
+	for _, x := range icebergExamples {
+		for name, want := range x.tables {
+			n.awaitSelected(t, x.name+"/"+name, want)
+			namespace, table, _ := strings.Cut(name, ".")
+			tableURL := catalogURL + "/v1/namespaces/" + namespace + "/tables/" + table
+			awaitColumns(t, tableURL, want.columns)
+			awaitRowCount(t, tableURL, strings.Count(want.rows, "[")-1)
+		}
+	}
+}
+
+// awaitRowCount waits until the current snapshot of a table in a REST catalog has some number of rows.
+func awaitRowCount(t *testing.T, tableURL string, want int) {
+	t.Helper()
+	proc.Eventually(t, time.Minute, fmt.Sprint(tableURL, " has ", want, " rows"), func() (bool, string) {
+		table, problem := loadIcebergTable(tableURL)
+		for _, s := range table.Snapshots {
+			rows, _ := strconv.Atoi(s.Summary["total-records"])
+			deleted, _ := strconv.Atoi(s.Summary["total-position-deletes"])
+			if s.ID == table.CurrentSnapshot {
+				return rows-deleted == want, fmt.Sprint(s.Summary)
+			}
+		}
+		return false, problem
+	})
+}

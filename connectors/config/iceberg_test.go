@@ -1,0 +1,123 @@
+package config
+
+import (
+	"maps"
+	"strings"
+	"testing"
+)
+
+// icebergSink returns a small configuration of the Iceberg sink with some more properties, as name=value. Their names lack "iceberg."
+// unless they begin with a slash.
+func icebergSink(more ...string) map[string]string {
+	props := map[string]string{"name": "a", "connector.class": icebergClass, "topics": "events", "iceberg.tables": "db.events",
+		"iceberg.catalog.type": "rest", "iceberg.catalog.uri": "https://catalog/api/"}
+	for _, pair := range more {
+		name, value, _ := strings.Cut(pair, "=")
+		name, isWhole := strings.CutPrefix(name, "/")
+		if !isWhole {
+			name = icebergPrefix + name
+		}
+		props[name] = value
+	}
+	return props
+}
+
+var nodeWithLake = Defaults{LakeURL: "mem://lake", Secrets: Secrets{Lookup: func(string) (string, bool) { return "id:hush", true }}}
+
+func TestIcebergPropertiesAreTranslated(t *testing.T) {
+	t.Parallel()
+	const glue = "catalog.catalog-impl=org.apache.iceberg.aws.glue.GlueCatalog"
+	for _, c := range []struct {
+		given []string
+		want  string // properties of LakehouseSink, separated by spaces
+	}{
+		{nil, "cdc.format=append silver.path=silver/${connector}/db.events catalog.url=iceberg+https://catalog/api " +
+			"catalog.tables=silver/a/*:* lake.url="},
+		{[]string{"catalog.warehouse=my lake", "catalog.credential=${env:A}", "catalog.scope=all", "control.commit.interval-ms=1500"},
+			"catalog.url=iceberg+https://catalog/api?scope=all&warehouse=my+lake catalog.credential=${env:A} catalog.interval=1500ms"},
+		{[]string{"catalog.rest.sigv4-enabled=true", "catalog.rest.signing-name=glue", "catalog.rest.signing-region=eu-west-1"},
+			"catalog.url=iceberg+https://catalog/api?region=eu-west-1&sigv4=glue"},
+		{[]string{glue, "catalog.uri=", "catalog.warehouse=s3a://b/w/", "catalog.client.region=r", "catalog.s3.endpoint=http://s3",
+			"catalog.s3.path-style-access=true", "catalog.io-impl=org.apache.iceberg.aws.s3.S3FileIO"},
+			"catalog.url=iceberg+glue://?region=r lake.url=s3://b/w?endpoint=http%3A%2F%2Fs3&path_style=true&region=r"},
+		{[]string{"catalog.catalog-impl=org.apache.iceberg.nessie.NessieCatalog", "catalog.uri=http://n:19120/api/v2", "catalog.ref=main",
+			"catalog.warehouse=gs://b/w"}, "catalog.url=iceberg+http://n:19120/iceberg/main lake.url=gs://b/w"},
+		{[]string{"catalog.warehouse=abfss://c@acct.dfs.core.windows.net/w", "catalog.include-credentials=true"},
+			"lake.url=azblob://c/w?storage_account=acct"},
+		{[]string{"catalog.warehouse=s3://b", "catalog.s3.access-key-id=k", "/lake.url=gs://own"}, "lake.url=gs://own"},
+		{[]string{"tables.default-id-columns=a, b", "tables.default-partition-by=kind,hours(ts)"},
+			"cdc.format=upsert silver.keys=a,b silver.partition.by=kind,hour(ts)"},
+		{[]string{"table.db.events.id-columns=a", "tables.upsert-mode-enabled=false"}, "cdc.format=append silver.keys="},
+		{[]string{"tables.default-id-columns=a", "/connector.class=" + tabularClass}, "cdc.format=append silver.keys="},
+		{[]string{"table.events.id-columns=a", "tables.cdc-field=op", "/connector.class=" + tabularClass}, "cdc.format=upsert silver.keys=a"},
+		{[]string{"tables=", "tables.dynamic-enabled=true", "tables.route-field=to"}, "silver.path=silver/${connector}/${table}"},
+		{[]string{"tables.auto-create-enabled=true"}, "schema.evolution.add=ignore"},
+		{[]string{"tables.auto-create-enabled=true", "tables.evolve-schema-enabled=true", "control.topic=c", "kafka.sasl.jaas.config=x",
+			"tables.default-commit-branch=main"}, "schema.evolution.add="},
+		{[]string{"tables.auto-create-props.write.parquet.compression-codec=snappy", "tables.write-props.write.parquet.compression-codec=zstd",
+			"tables.auto-create-props.owner=ann"}, "table.properties=delta.parquet.compression.codec=zstd,owner=ann"},
+	} {
+		props := icebergSink(c.given...)
+		written := maps.Clone(props)
+		s, err := Parse(props, nodeWithLake)
+		if err != nil {
+			t.Errorf("%v: %v", c.given, err)
+			continue
+		}
+		for pair := range strings.FieldsSeq(c.want) {
+			if name, value, _ := strings.Cut(pair, "="); s.Raw[name] != value {
+				t.Errorf("%v: %s is %q, want %q", c.given, name, s.Raw[name], value)
+			}
+		}
+		if !maps.Equal(props, written) {
+			t.Errorf("%v: the configuration was changed to %v", c.given, props)
+		}
+	}
+}
+
+func TestIcebergPropertiesThatCannotBeHonoredAreRefused(t *testing.T) {
+	t.Parallel()
+	for given, want := range map[string]string{
+		"catalog.type=hive":                                          "set iceberg.catalog.type to glue, or to rest",
+		"catalog.uri=thrift://hive":                                  "needs its address",
+		"catalog.uri=${env:A}":                                       "enter the value directly",
+		"catalog.warehouse=arn:aws:s3tables:r:1:b/x":                 "S3 Tables",
+		"catalog.warehouse=s3://b catalog.s3.secret-access-key=hush": "AWS_SECRET_ACCESS_KEY",
+		"catalog.s3.sse.type=kms":                                    "on the bucket",
+		"catalog.header.Authorization=hush":                          "iceberg.catalog.token",
+		"tables=":                                                    "list the tables",
+		"tables.dynamic-enabled=true":                                "remove one of the two",
+		"tables.dynamic-enabled=yes":                                 "true or false",
+		"tables.route-feld=a":                                        "did you mean iceberg.tables.route-field?",
+		"tables.route-field=a table.db.events.route-regex=(":         "regular expression",
+		"tables.default-partition-by=a,bucket(id,16)":                "remove bucket(id,16), or partition by a column of silver.columns.computed",
+		"table.db.events.commit-branch=audit":                        "only the branch main",
+		"tables.write-props.write.format.default=orc":                "only Parquet",
+		"control.commit.interval-ms=0":                               "(translated from iceberg.control.commit.interval-ms)",
+		"/cdc.format=debezium":                                       "use the class LakehouseSink",
+		"/transforms=m /transforms.m.type=org.apache.iceberg.connect.transforms.JsonToMapTransform": "HoistField$Value",
+		"/connector.class=LakehouseSink /transforms=d /transforms.d.type=DebeziumTransform":         "remove this transform",
+	} {
+		_, err := Parse(icebergSink(strings.Fields(given)...), nodeWithLake)
+		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "hush") {
+			t.Errorf("%s: the error is %v, want %q", given, err, want)
+		}
+	}
+}
+
+func TestSignaturesForACatalogStayAtAllowedHosts(t *testing.T) {
+	t.Parallel()
+	d := nodeWithLake
+	d.Secrets.Own = &Own{Hosts: []string{"allowed"}}
+	for given, refused := range map[string]bool{
+		"catalog.token=t":              false,
+		"catalog.rest.auth.type=sigv4": true,
+		"catalog.rest.auth.type=sigv4 catalog.uri=https://allowed":           false,
+		"catalog.type=glue catalog.uri=":                                     false,
+		"catalog.type=glue catalog.uri= catalog.glue.endpoint=https://other": true,
+	} {
+		if _, err := Parse(icebergSink(strings.Fields(given)...), d); (err != nil) != refused {
+			t.Errorf("%s: %v", given, err)
+		}
+	}
+}

@@ -1,0 +1,161 @@
+package config
+
+import (
+	"cmp"
+	"net/url"
+	"regexp"
+	"slices"
+	"strings"
+
+	"sluice.io/sluice/internal/sinkcatalog"
+)
+
+const (
+	catalogPrefix     = "iceberg.catalog."
+	warehouseKey      = catalogPrefix + "warehouse"
+	uriKey            = catalogPrefix + "uri"
+	regionKey         = catalogPrefix + "client.region"
+	commitIntervalKey = "iceberg.control.commit.interval-ms"
+)
+
+// catalogClasses has the type of catalog for each value of catalog-impl that Sluice supports.
+var catalogClasses = map[string]string{
+	"org.apache.iceberg.rest.RESTCatalog":     "rest",
+	"org.apache.iceberg.aws.glue.GlueCatalog": "glue",
+	"org.apache.iceberg.nessie.NessieCatalog": "nessie",
+}
+
+// catalog translates the properties of the catalog and of its storage.
+func (t *translation) catalog() {
+	key, kind := t.firstOf(catalogPrefix+"catalog-impl", catalogPrefix+"type")
+	switch strings.ToLower(cmp.Or(catalogClasses[kind], kind)) {
+	case "rest":
+		t.restCatalog(t.address(uriKey), t.address(warehouseKey))
+	case "nessie":
+		t.nessieCatalog()
+	case "glue":
+		t.glueCatalog(key)
+	default:
+		for other := range t.given { // one message is enough
+			t.used[other] = t.used[other] || strings.HasPrefix(other, catalogPrefix)
+		}
+		if kind == "" {
+			key = catalogPrefix + "type"
+		}
+		t.refuse(key, "Sluice publishes tables only in REST catalogs and in Glue: set iceberg.catalog.type to glue, or to rest with the "+
+			"catalog's REST endpoint in "+uriKey)
+		return
+	}
+	t.lake()
+	t.set(sinkcatalog.TablesKey, directoryOf(t.given["name"])+"*:*", "")
+	if interval := t.take(commitIntervalKey); interval != "" {
+		t.set(sinkcatalog.IntervalKey, interval+"ms", commitIntervalKey)
+	}
+}
+
+// address returns a property that becomes part of a URL.
+func (t *translation) address(key string) string {
+	value := t.take(key)
+	isReported := slices.ContainsFunc(t.problems, func(p Problem) bool { return p.Key == key })
+	if HasReference(value) && !isReported {
+		t.refuse(key, "this property is shown in many places, so it cannot refer to a secret: enter the value directly")
+	}
+	return value
+}
+
+// query returns the query of a URL with those of some names and values whose value is not empty.
+func query(pairs ...string) string {
+	values := url.Values{}
+	for pair := range slices.Chunk(pairs, 2) {
+		if pair[1] != "" {
+			values.Set(pair[0], pair[1])
+		}
+	}
+	if len(values) == 0 {
+		return ""
+	}
+	return "?" + values.Encode()
+}
+
+func (t *translation) restCatalog(uri, warehouse string) {
+	if !HasReference(uri) && !strings.HasPrefix(uri, "https://") && !strings.HasPrefix(uri, "http://") {
+		t.refuse(uriKey, "a REST catalog needs its address, such as https://catalog.example.com/api")
+	}
+	if strings.Contains(warehouse, "s3tables") {
+		t.refuse(warehouseKey, "S3 Tables cannot list files that it does not manage: use a general purpose bucket with Glue or another catalog")
+	}
+	const authKey = catalogPrefix + "rest.auth.type"
+	auth := strings.ToLower(t.take(authKey))
+	if !slices.Contains([]string{"", "none", "oauth2", "sigv4"}, auth) {
+		t.refuse(authKey, "Sluice signs in with oauth2 or sigv4: use one of them, or set iceberg.catalog.token")
+	}
+	service, region := cmp.Or(t.address(catalogPrefix+"rest.signing-name"), "execute-api"), t.address(catalogPrefix+"rest.signing-region")
+	region = cmp.Or(region, t.address(regionKey))
+	if signs := t.isTrue(catalogPrefix+"rest.sigv4-enabled") || auth == "sigv4"; !signs {
+		service, region = "", ""
+	}
+	t.set(sinkcatalog.URLKey, "iceberg+"+strings.TrimRight(uri, "/")+query("warehouse", warehouse, "scope", t.address(catalogPrefix+"scope"),
+		"oauth2-server-uri", t.address(catalogPrefix+"oauth2-server-uri"), "sigv4", service, "region", region), uriKey)
+	if credential := t.take(catalogPrefix + "credential"); credential != "" {
+		t.set(sinkcatalog.CredentialKey, credential, catalogPrefix+"credential")
+	}
+	if key, token := t.firstOf(catalogPrefix+"token", catalogPrefix+"authentication.token"); token != "" {
+		t.set(sinkcatalog.TokenKey, token, key)
+	}
+}
+
+// nessieAPI matches the end of the address of Nessie's own API.
+var nessieAPI = regexp.MustCompile(`(/api/v\d)?/*$`)
+
+// nessieCatalog uses the Iceberg REST endpoint that a Nessie server has beside its own API.
+func (t *translation) nessieCatalog() {
+	uri := nessieAPI.ReplaceAllString(t.address(uriKey), "") + "/iceberg/" + url.PathEscape(t.address(catalogPrefix+"ref"))
+	t.restCatalog(uri, "")
+	t.warn("Sluice uses Nessie's Iceberg REST endpoint, so the server needs a default warehouse (nessie.catalog.default-warehouse)")
+}
+
+func (t *translation) glueCatalog(origin string) {
+	t.set(sinkcatalog.URLKey, "iceberg+glue://"+query("region", t.address(regionKey), "endpoint", t.address(catalogPrefix+"glue.endpoint")),
+		origin)
+}
+
+// lake makes the warehouse the lake if it is a location in an object store, unless lake.url is set.
+func (t *translation) lake() {
+	const endpointKey, pathStyleKey = catalogPrefix + "s3.endpoint", catalogPrefix + "s3.path-style-access"
+	credentials := []string{catalogPrefix + "s3.access-key-id", catalogPrefix + "s3.secret-access-key", catalogPrefix + "s3.session-token"}
+	scheme, location, _ := strings.Cut(t.address(warehouseKey), "://")
+	location = strings.TrimRight(location, "/")
+	if t.given["lake.url"] != "" {
+		scheme = ""
+	}
+	switch scheme {
+	case "s3", "s3a", "s3n":
+		_, region := t.firstOf(regionKey, catalogPrefix+"s3.region")
+		t.set("lake.url", "s3://"+location+query("region", region, "endpoint", t.address(endpointKey), "path_style",
+			strings.ToLower(t.take(pathStyleKey))), warehouseKey)
+		for _, key := range credentials {
+			if t.take(key) != "" {
+				t.refuse(key, nodeIdentity)
+			}
+		}
+		return
+	case "gs":
+		t.set("lake.url", "gs://"+location, warehouseKey)
+	case "abfs", "abfss":
+		container, rest, _ := strings.Cut(location, "@")
+		host, path, _ := strings.Cut(rest, "/")
+		account, domain, _ := strings.Cut(host, ".dfs.")
+		if domain == "core.windows.net" {
+			domain = ""
+		} else if domain != "" {
+			domain = "blob." + domain
+		}
+		t.set("lake.url", strings.TrimSuffix("azblob://"+container+"/"+path, "/")+query("storage_account", account, "domain", domain),
+			warehouseKey)
+	}
+	for _, key := range append(credentials, endpointKey, pathStyleKey, regionKey, catalogPrefix+"s3.region") {
+		if t.take(key) != "" && key != regionKey {
+			t.ignore(key, "the tables are stored in lake.url, which has its own settings")
+		}
+	}
+}

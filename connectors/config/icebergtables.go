@@ -1,0 +1,298 @@
+package config
+
+import (
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+
+	"sluice.io/sluice/connectors/internal/destination"
+	"sluice.io/sluice/connectors/smt"
+	"sluice.io/sluice/internal/sinkcatalog"
+)
+
+const (
+	tablesKey     = "iceberg.tables"
+	dynamicKey    = "iceberg.tables.dynamic-enabled"
+	routeFieldKey = "iceberg.tables.route-field"
+	cdcFieldKey   = "iceberg.tables.cdc-field"
+	upsertKey     = "iceberg.tables.upsert-mode-enabled"
+	autoCreateKey = "iceberg.tables.auto-create-enabled"
+	evolveKey     = "iceberg.tables.evolve-schema-enabled"
+
+	// tablePrefix begins the properties iceberg.table.NAME.SETTING.
+	tablePrefix = "iceberg.table."
+	idColumns   = "id-columns"
+	partitionBy = "partition-by"
+
+	// tablesDirectory has the silver tables, under their names in the catalog. Each connector has its own, since any row may name a table.
+	tablesDirectory = "silver/${connector}/"
+)
+
+// defaultKey returns the property that has a setting for the tables without their own.
+func defaultKey(setting string) string { return "iceberg.tables.default-" + setting }
+
+// tableKey returns the property that has a setting for a table, or for the empty name the default.
+func tableKey(table, setting string) string {
+	if table == "" {
+		return defaultKey(setting)
+	}
+	return tablePrefix + table + "." + setting
+}
+
+// directoryOf returns the tablesDirectory of a connector.
+func directoryOf(connector string) string { return ResolvePath(tablesDirectory, "", nil, connector) }
+
+// perTable returns the values of a setting of single tables, by table.
+func (t *translation) perTable(setting string) map[string]string {
+	values := map[string]string{}
+	for _, key := range slices.Sorted(maps.Keys(t.given)) {
+		rest, isOfTable := strings.CutPrefix(key, tablePrefix)
+		table, isSetting := strings.CutSuffix(rest, "."+setting)
+		if !isOfTable || !isSetting {
+			continue
+		}
+		value := t.take(key)
+		isListed := slices.ContainsFunc(t.rules.Tables, func(name string) bool { return name == table || strings.HasSuffix(name, "."+table) })
+		switch {
+		case len(t.rules.Tables) > 0 && !isListed:
+			t.ignore(key, tablesKey+" does not list "+table)
+		case len(t.rules.Tables) == 0 && table != strings.ToLower(table):
+			t.ignore(key, "dynamic routing converts the names of tables to lower case")
+		default:
+			values[table] = value
+		}
+	}
+	return values
+}
+
+// routes translates the properties that say which tables get a record.
+func (t *translation) routes() {
+	r := &t.rules
+	r.Tables, r.RouteField = splitList(t.take(tablesKey)), t.take(routeFieldKey)
+	switch isDynamic := t.isTrue(dynamicKey); {
+	case isDynamic && len(r.Tables) > 0:
+		t.refuse(tablesKey, "it cannot be combined with "+dynamicKey+"=true: remove one of the two")
+	case isDynamic && r.RouteField == "":
+		t.refuse(routeFieldKey, "dynamic routing needs the field that contains the name of the table")
+	case !isDynamic && len(r.Tables) == 0:
+		t.refuse(tablesKey, "list the tables, such as db.events, or set "+dynamicKey+"=true")
+	}
+	for i, name := range r.Tables {
+		if slices.Contains(strings.Split(name, "."), "") || slices.Contains(r.Tables[:i], name) {
+			t.refuse(tablesKey, "list each table once, as NAMESPACE.TABLE")
+			break
+		}
+	}
+	t.props["silver.path"] = tablesDirectory + "${table}"
+	if len(r.Tables) == 1 {
+		t.props["silver.path"] = tablesDirectory + escapePath(r.Tables[0])
+	}
+	t.patterns()
+	t.warn("Sluice creates its own tables from the beginning of the topics, and does not take over an existing one. If the catalog " +
+		"already has a table of the same name, rename that table or choose another name")
+}
+
+// patterns translates the regular expressions of static routing.
+func (t *translation) patterns() {
+	const setting = "route-regex"
+	r, patterns := &t.rules, t.perTable(setting)
+	isStatic := r.RouteField != "" && len(r.Tables) > 0
+	r.Patterns = map[string]string{}
+	for _, table := range slices.Sorted(maps.Keys(patterns)) {
+		switch _, err := compileFull(patterns[table]); {
+		case !isStatic:
+			t.ignore(tableKey(table, setting), "it needs both "+tablesKey+" and "+routeFieldKey)
+		case err != nil:
+			t.refuse(tableKey(table, setting), "write a regular expression without lookarounds or backreferences: "+err.Error())
+		default:
+			r.Patterns[table] = patterns[table]
+		}
+	}
+	for _, table := range r.Tables {
+		if _, ok := patterns[table]; isStatic && !ok {
+			t.warn("the table " + table + " gets no rows, because " + tableKey(table, setting) + " is not set")
+		}
+	}
+}
+
+// listEntry matches up to a comma outside of parentheses.
+var listEntry = regexp.MustCompile(`(?:\([^()]*\)|[^,])+`)
+
+// lists returns a setting that is a list, for each table that has its own and as the default.
+func (t *translation) lists(setting string) destination.Lists {
+	values, lists := t.perTable(setting), destination.Lists{}
+	values[""] = t.take(defaultKey(setting))
+	for table, value := range values {
+		lists[table] = nil
+		for _, entry := range listEntry.FindAllString(value, -1) {
+			lists[table] = append(lists[table], strings.TrimSpace(entry))
+		}
+	}
+	return lists
+}
+
+// common returns the list that all tables have, and a property that sets it. ok is false if their lists differ.
+func (t *translation) common(lists destination.Lists, setting string) (list []string, origin string, ok bool) {
+	tables := t.rules.Tables
+	if len(tables) == 0 {
+		tables = slices.Sorted(maps.Keys(lists))
+	}
+	list, origin = lists.Of(tables[0]), defaultKey(setting)
+	if _, own := lists[tables[0]]; own {
+		origin = tableKey(tables[0], setting)
+	}
+	return list, origin, !slices.ContainsFunc(tables, func(table string) bool { return !slices.Equal(lists.Of(table), list) })
+}
+
+// keys translates the properties that say whether records replace rows, and by which columns.
+func (t *translation) keys(isTabular bool) {
+	r, ids := &t.rules, t.lists(idColumns)
+	columns, origin, isCommon := t.common(ids, idColumns)
+	hasIDs := len(columns) > 0 || !isCommon
+	r.OperationField = t.take(cdcFieldKey)
+	r.Upserts = t.isTrue(upsertKey) || r.OperationField != ""
+	r.UsesRecordKey = r.Upserts
+	// Apache's sink documents ID columns as the primary key, but has no property for upserts.
+	if hasIDs && !r.Upserts && !isTabular && t.given[upsertKey] == "" {
+		r.Upserts, r.OperationField = true, t.operationField()
+		t.warn("tables with ID columns keep one row for each key, whereas the Iceberg sink appends every record. To append, set " +
+			upsertKey + "=false")
+	}
+	t.props["cdc.format"] = AppendFormat
+	if !r.Upserts {
+		if hasIDs {
+			t.warn("the ID columns are ignored, because records are appended. To replace rows, set " + upsertKey + "=true")
+		}
+		return
+	}
+	t.props["cdc.format"] = destination.UpsertFormat
+	switch {
+	case t.given["silver.keys"] != "" || hasIDs && isCommon:
+		t.set("silver.keys", strings.Join(columns, ","), origin)
+	case hasIDs:
+		r.Keys = ids
+		for _, table := range slices.Sorted(maps.Keys(ids)) {
+			if strings.Contains(strings.Join(ids[table], ","), ".") {
+				t.refuse(tableKey(table, idColumns), "nested ID columns must be the same for all tables: name top-level columns, or give the "+
+					"table its own connector")
+			}
+		}
+	default:
+		t.warn("the key of each record identifies its row, because " + defaultKey(idColumns) + " is not set")
+	}
+}
+
+// operationField returns the field in which one of the transforms stores the operation of a change event, or "".
+func (t *translation) operationField() string {
+	for _, alias := range splitList(t.given["transforms"]) {
+		class := t.given["transforms."+alias+".type"]
+		if strings.HasSuffix(class, "DebeziumTransform") || strings.HasSuffix(class, "DmsTransform") {
+			return "_cdc.op"
+		}
+	}
+	return ""
+}
+
+// timeTransform matches the partition transforms that silver.partition.by has.
+var timeTransform = regexp.MustCompile(`^(year|month|day|hour)s?\(\s*([^(),]+?)\s*\)$`)
+
+// partitions translates the partition fields.
+func (t *translation) partitions() {
+	lists := t.lists(partitionBy)
+	for _, table := range slices.Sorted(maps.Keys(lists)) {
+		for i, entry := range lists[table] {
+			lists[table][i] = timeTransform.ReplaceAllString(entry, "$1($2)")
+			if strings.ContainsAny(entry, "()") && !timeTransform.MatchString(entry) {
+				t.refuse(tableKey(table, partitionBy), "Sluice partitions only by a column, or by its year, month, day or hour: remove "+entry+
+					", or partition by a column of silver.columns.computed, such as {'bucket': int(after.id) % 16}")
+				lists[table] = nil
+				break
+			}
+		}
+	}
+	entries, origin, isCommon := t.common(lists, partitionBy)
+	switch {
+	case !isCommon && t.given["silver.partition.by"] == "":
+		t.rules.Partitions = lists
+	case !isCommon || len(entries) > 0:
+		t.set("silver.partition.by", strings.Join(entries, ","), origin)
+	}
+}
+
+// tableSettings translates the properties for the creation and evolution of tables.
+func (t *translation) tableSettings() {
+	for table, branch := range t.perTable("commit-branch") {
+		if branch != "" && branch != "main" {
+			t.refuse(tableKey(table, "commit-branch"), onlyMain)
+		}
+	}
+	switch creates, evolves := t.isTrue(autoCreateKey), t.isTrue(evolveKey); {
+	case creates && !evolves && t.given["schema.evolution"] == "":
+		t.set("schema.evolution.add", "ignore", evolveKey)
+	case !creates:
+		t.warn("Sluice creates each table that gets a row, and adds a column for each field, although " + autoCreateKey + " is not true. " +
+			"To choose the columns and their types, set silver.columns.include and silver.columns.types")
+	}
+	properties, origin := map[string]string{}, ""
+	for _, key := range slices.Sorted(maps.Keys(t.given)) { // write-props come last, and take precedence
+		for _, prefix := range []string{"iceberg.tables.auto-create-props.", "iceberg.table.write-props.", "iceberg.tables.write-props."} {
+			name, ok := strings.CutPrefix(key, prefix)
+			if !ok {
+				continue
+			}
+			if name = t.tableProperty(key, name); name != "" {
+				properties[name], origin = t.given[key], key
+			}
+		}
+	}
+	var pairs []string
+	for _, name := range slices.Sorted(maps.Keys(properties)) {
+		pairs = append(pairs, name+"="+properties[name])
+	}
+	if len(pairs) > 0 {
+		t.set(TablePropertiesKey, strings.Join(pairs, ","), origin)
+	}
+}
+
+// tableProperty returns the name of the Delta property for the Iceberg table property that a key sets, or "" if there is none.
+func (t *translation) tableProperty(key, name string) string {
+	value := strings.ToLower(t.take(key))
+	switch {
+	case value == "":
+	case name == "write.parquet.compression-codec":
+		return "delta.parquet.compression.codec"
+	case name == "write.format.default":
+		if value != "parquet" {
+			t.refuse(key, "Sluice writes only Parquet: remove this property")
+		}
+	case name == "format-version":
+		if value != "2" {
+			t.refuse(key, "Sluice publishes only format version 2: remove this property")
+		}
+	case name == "write.data.path" || name == "write.metadata.path" || name == "location":
+		t.refuse(key, "all files are stored in the lake: remove this property, and set lake.url")
+	case hasAnyPrefix(name, "write.", "read.", "commit.", "history.", "gc."):
+		t.ignore(key, "Sluice chooses the layout of the files, and maintains them itself")
+	default:
+		t.warn(key + " is stored in the Delta table, but not in the catalog")
+		return name
+	}
+	return ""
+}
+
+// At returns the configuration of the silver table at a path, where the tables of one topic have partitions of their own.
+func (s *Sink) At(path string) *Sink {
+	if s.destinations == nil || s.destinations.Partitions == nil {
+		return s
+	}
+	entries := s.destinations.Partitions.Of(sinkcatalog.Unescape(strings.TrimPrefix(path, directoryOf(s.Name))))
+	one := *s
+	one.SilverPartitionBy = smt.PartitionColumns(entries)
+	one.Raw = maps.Clone(s.Raw)
+	one.Raw["silver.partition.by"] = strings.Join(entries, ",")
+	return &one
+}
+
+// RoutesRows reports whether the Iceberg sink's properties may send the rows of one topic to several tables.
+func (s *Sink) RoutesRows() bool { return s.destinations != nil && len(s.destinations.Tables) != 1 }

@@ -1,0 +1,197 @@
+package smt
+
+import (
+	"errors"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+
+	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/internal/destination"
+	"sluice.io/sluice/internal/redact"
+)
+
+// maxTableName limits the length of a table's name that comes from a row, since it becomes the name of a directory.
+const maxTableName = 200
+
+// destinations applies destination.Rules to the changes that the transforms have left.
+type destinations struct {
+	destination.Rules
+	fields   extractor
+	patterns map[string]*regexp.Regexp
+	// config has the properties for the steps after the transforms.
+	config map[string]string
+	tables map[string]*destinationTable
+	chosen []*destinationTable // reused for each change
+}
+
+// destinationTable is one table of destinations.
+type destinationTable struct {
+	source *connectors.Source
+	// setKey is nil unless the table has its own key columns.
+	setKey stepFunc
+	// chain has the steps after the transforms. It is nil unless they differ between the tables.
+	chain *Chain
+}
+
+// addDestinations compiles the rules of a connector that has any.
+func (c *Chain) addDestinations(config map[string]string) error {
+	if config[destination.Key] == "" {
+		return nil
+	}
+	rules, err := destination.Parse(config[destination.Key])
+	if err != nil {
+		return err
+	}
+	d := &destinations{Rules: rules, patterns: map[string]*regexp.Regexp{}, config: maps.Clone(config), tables: map[string]*destinationTable{}}
+	delete(d.config, destination.Key)
+	delete(d.config, "transforms")
+	for table, pattern := range rules.Patterns {
+		d.patterns[table], err = whole(pattern)
+		if err != nil {
+			return err
+		}
+	}
+	for table := range rules.Partitions { // so that a mistake is found before the first row
+		if _, err := d.table(table); err != nil {
+			return err
+		}
+	}
+	c.destinations = d
+	return nil
+}
+
+// table returns the table with a name.
+func (d *destinations) table(name string) (t *destinationTable, err error) {
+	if known := d.tables[name]; known != nil {
+		return known, nil
+	}
+	name = strings.Clone(name)
+	t = &destinationTable{source: &connectors.Source{Connector: "append", Table: name}}
+	if keys := d.Keys.Of(name); len(keys) > 0 {
+		t.setKey, _ = newValueToKey(settings{config: map[string]string{"fields": strings.Join(keys, ",")}}) // there are fields
+	}
+	if d.Partitions != nil {
+		config := maps.Clone(d.config)
+		config[partitionKey] = strings.Join(d.Partitions.Of(name), ",")
+		t.chain, err = New(config)
+		if err != nil {
+			return nil, err
+		}
+	}
+	if len(d.tables) >= maxPlans {
+		clear(d.tables)
+	}
+	d.tables[name] = t
+	return t, nil
+}
+
+// text returns the field at a dotted path as text, and reports whether it has a value.
+func (d *destinations) text(row connectors.Row, path string) (string, bool) {
+	inner, i := d.fields.find(row, strings.Split(path, "."))
+	if i < 0 || inner.Values[i].State != connectors.Present {
+		return "", false
+	}
+	return plainText(inner.Values[i], typeAt(inner.Shape, i)), true
+}
+
+// tablesOf returns the tables that get a row. The result is valid until the next call.
+func (d *destinations) tablesOf(row connectors.Row) ([]*destinationTable, error) {
+	names, value := d.Tables, ""
+	if d.RouteField != "" {
+		var ok bool
+		value, ok = d.text(row, d.RouteField)
+		if !ok {
+			return nil, nil
+		}
+	}
+	isDynamic := len(names) == 0
+	if isDynamic {
+		if len(value) > maxTableName || slices.Contains(strings.Split(value, "."), "") {
+			return nil, redact.Errorf("the field %s is %q, which is not a table name such as db.events", d.RouteField, redact.Value(value))
+		}
+		names = []string{strings.ToLower(value)}
+	}
+	d.chosen = d.chosen[:0]
+	for _, name := range names {
+		selectsByPattern := d.RouteField != "" && !isDynamic
+		if selectsByPattern && (d.patterns[name] == nil || !d.patterns[name].MatchString(value)) {
+			continue
+		}
+		t, err := d.table(name)
+		if err != nil {
+			return nil, err
+		}
+		d.chosen = append(d.chosen, t)
+	}
+	return d.chosen, nil
+}
+
+// address makes the insert of a row a change of one table.
+func (d *destinations) address(c *connectors.Change, t *destinationTable) error {
+	c.Source = t.source
+	switch hasKeyColumns := d.config[keysKey] != ""; {
+	case !d.Upserts:
+		c.Key = connectors.Row{}
+		return nil
+	case hasKeyColumns:
+		c.Key = connectors.Row{}
+	case t.setKey != nil:
+		if _, err := t.setKey(c); err != nil {
+			return err
+		}
+	case !d.UsesRecordKey:
+		c.Key = connectors.Row{}
+		return nil
+	case c.Key.IsZero():
+		return errors.New("the record has no key that could identify its row: set iceberg.tables.default-id-columns")
+	}
+	operation := "U"
+	if d.OperationField != "" {
+		operation, _ = d.text(c.After, d.OperationField)
+		operation = strings.ToUpper(strings.TrimSpace(operation))
+	}
+	switch {
+	case strings.HasPrefix(operation, "U"):
+		c.Op = connectors.Update
+	case strings.HasPrefix(operation, "D"):
+		c.Op = connectors.Delete
+		c.Before, c.BeforeQuality = c.After, connectors.BeforePartial
+		c.After = connectors.Row{}
+	}
+	return nil
+}
+
+// distribute finishes a change for each table that gets it. The change becomes the one for the first table, and others has the rest.
+func (c *Chain) distribute(change *connectors.Change) (keep bool, others []connectors.Change, err error) {
+	const what = "iceberg.tables"
+	if change.Kind != connectors.RowChange {
+		return false, nil, nil // the Iceberg sink ignores tombstones
+	}
+	tables, err := c.destinations.tablesOf(change.After)
+	if err != nil {
+		return false, nil, refused(what, err)
+	}
+	original := *change
+	for _, t := range tables {
+		one := original
+		if err := c.destinations.address(&one, t); err != nil {
+			return false, nil, refused(what, err)
+		}
+		chain := c
+		if t.chain != nil {
+			chain = t.chain
+		}
+		kept, err := chain.finish(&one)
+		switch {
+		case err != nil:
+			return false, nil, err
+		case kept && keep:
+			others = append(others, one)
+		case kept:
+			*change, keep = one, true
+		}
+	}
+	return keep, others, nil
+}

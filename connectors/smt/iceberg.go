@@ -1,0 +1,285 @@
+package smt
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/internal/destination"
+	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/internal/generation"
+)
+
+// The transforms of the Iceberg sink. They take the whole value of a record for its row, as cdc.format=append does.
+
+const (
+	icebergPrefix = "org.apache.iceberg.connect.transforms."
+	tabularPrefix = "io.tabular.iceberg.connect.transforms."
+	// cdcColumn is the struct in which DebeziumTransform and DmsTransform describe a change.
+	cdcColumn = "_cdc"
+)
+
+// addition is a column, or a member of a struct, that a transform adds.
+type addition struct {
+	name  string
+	typ   schema.Type
+	value connectors.Value
+}
+
+func textMember(name, text string) addition {
+	return addition{name, schema.Of(schema.String), connectors.Text(text)}
+}
+
+func intMember(name string, kind schema.Kind, n int64) addition {
+	return addition{name, schema.Of(kind), connectors.Int(kind, n)}
+}
+
+func structMember(name string, members []addition) addition {
+	fields, values := make([]schema.Field, len(members)), make([]connectors.Value, len(members))
+	for i, m := range members {
+		fields[i] = schema.Field{Name: m.name, Type: m.typ, Nullable: true}
+		values[i] = m.value
+	}
+	return addition{name, schema.StructOf(fields...), connectors.Nested(schema.Struct, values)}
+}
+
+// columnMember returns column i of a row. Without a schema, its type is that of its value, and void for NULL.
+func columnMember(name string, r connectors.Row, i int) addition {
+	m := addition{name, r.Shape.Declared[r.Shape.Names[i]].Type, r.Values[i]}
+	if t := typeAt(r.Shape, i); t != nil {
+		m.typ = *t
+	} else if m.typ.Kind == schema.Void && m.value.State == connectors.Present {
+		m.typ = schema.Of(m.value.Kind)
+	}
+	return m
+}
+
+// extender adds columns to rows.
+type extender struct{ known plans[*[]extension] }
+
+// extension is a shape with added columns of some types, and the indexes of these columns.
+type extension struct {
+	shape *connectors.Shape
+	types []schema.Type
+	at    []int
+}
+
+// maxExtensions limits the combinations of types that are cached for one shape.
+const maxExtensions = 16
+
+// add returns a row with some columns added or replaced. All calls must have columns of the same names.
+func (e *extender) add(r connectors.Row, columns ...addition) connectors.Row {
+	known, _ := e.known.get(r.Shape, func(*connectors.Shape) (*[]extension, error) { return new([]extension), nil })
+	i := slices.IndexFunc(*known, func(x extension) bool {
+		return slices.EqualFunc(x.types, columns, func(t schema.Type, m addition) bool { return t.Equal(m.typ) })
+	})
+	if i < 0 {
+		i = len(*known) % maxExtensions
+		*known = append((*known)[:i], extend(r.Shape, columns))
+	}
+	x := (*known)[i]
+	out := connectors.NewRow(x.shape, make([]connectors.Value, len(x.shape.Names)), r.Rescued())
+	copy(out.Values, r.Values)
+	for k, at := range x.at {
+		out.Values[at] = columns[k].value
+	}
+	return out
+}
+
+func extend(old *connectors.Shape, columns []addition) extension {
+	x := extension{shape: copyShape(old)}
+	for _, m := range columns {
+		x.types = append(x.types, m.typ)
+		x.at = append(x.at, put(x.shape, m.name, m.typ))
+		if old.Types == nil {
+			declare(x.shape, m.name, connectors.Declaration{Type: m.typ})
+		}
+	}
+	return x
+}
+
+func newCopyValue(s settings) (editor, error) {
+	source, target := s.get("source.field"), s.get("target.field")
+	if source == "" || target == "" {
+		return nil, errors.New("source.field and target.field must both be set")
+	}
+	var columns extender
+	return func(_ *connectors.Change, r connectors.Row) (connectors.Row, error) {
+		i := column(r.Shape, source)
+		switch {
+		case i >= 0:
+			return columns.add(r, columnMember(target, r, i)), nil
+		case r.Shape.Types != nil:
+			return r, fmt.Errorf("there is no field %q among (%s)", source, strings.Join(r.Shape.Names, ", "))
+		}
+		return columns.add(r, addition{target, schema.Of(schema.Void), connectors.NullValue()}), nil
+	}, nil
+}
+
+// kafkaOffset returns the offset of a record as Kafka has it, also in a topic that was recreated.
+func kafkaOffset(rec *connectors.Record) int64 { return rec.Offset - generation.Floor(rec.Offset) }
+
+func newKafkaMetadata(s settings) (editor, error) {
+	name, given := s.config[s.prefix+"field_name"]
+	name = strings.TrimSpace(name)
+	if !given {
+		name = "_kafka_metadata"
+	}
+	nested, prefix := strings.EqualFold(s.get("nested"), "true"), ""
+	if !nested {
+		prefix = name + "_"
+	}
+	var constant []addition
+	if external := s.get("external_field"); external != "" {
+		parts := strings.Split(external, ",")
+		if len(parts) != 2 {
+			return nil, wrong("external_field", "write a name and a value with one comma between them, as in cluster,eu-1")
+		}
+		constant = []addition{textMember(prefix+parts[0], parts[1])}
+	}
+	topic, partition, offset, timestamp := prefix+"topic", prefix+"partition", prefix+"offset", prefix+"timestamp"
+	var columns extender
+	return func(c *connectors.Change, r connectors.Row) (connectors.Row, error) {
+		partitionKind := schema.Integer
+		if r.Shape.Types == nil {
+			partitionKind = schema.Long // like any integer without a schema
+		}
+		at := intMember(timestamp, schema.Long, c.Record.TimestampMs)
+		if c.Record.TimestampMs < 0 {
+			at.value = connectors.NullValue()
+		}
+		members := append([]addition{textMember(topic, c.Topic()), intMember(partition, partitionKind, int64(c.Record.Partition)),
+			intMember(offset, schema.Long, kafkaOffset(c.Record)), at}, constant...)
+		if nested {
+			return columns.add(r, structMember(name, members)), nil
+		}
+		return columns.add(r, members...), nil
+	}, nil
+}
+
+// envelopes replaces the envelopes of change events with their rows.
+type envelopes struct {
+	opener
+	columns extender
+}
+
+// openingEnvelopes returns a step that runs open on each event. If open returns the zero row, the event is skipped.
+func openingEnvelopes(s settings, open func(*connectors.Change) (connectors.Row, error)) (stepFunc, error) {
+	if format := strings.TrimSpace(s.config["cdc.format"]); format != "append" && format != destination.UpsertFormat {
+		return nil, errors.New("LakehouseSink reads the envelopes of change events itself: remove this transform, or set cdc.format=append " +
+			"to keep each event as a row")
+	}
+	keepsKey := s.config[destination.Key] != "" // otherwise the key was decoded only for this transform
+	return func(c *connectors.Change) (bool, error) {
+		if c.Kind != connectors.RowChange {
+			return true, nil
+		}
+		row, err := open(c)
+		if err != nil || row.IsZero() {
+			return false, err
+		}
+		c.After = row
+		if !keepsKey {
+			c.Key = connectors.Row{}
+		}
+		return true, nil
+	}, nil
+}
+
+// part returns the struct or object in a column, or the zero row.
+func (e *envelopes) part(r connectors.Row, name string) connectors.Row {
+	i := r.Shape.Index(name)
+	if i < 0 || r.Values[i].State != connectors.Present {
+		return connectors.Row{}
+	}
+	members, ok := e.members(r, i)
+	if !ok {
+		return connectors.Row{}
+	}
+	return members
+}
+
+// operationLetter returns the value of _cdc.op for an operation, given the source's words for updates and deletes.
+func operationLetter(operation, update, remove string) string {
+	switch operation {
+	case update:
+		return "U"
+	case remove:
+		return "D"
+	}
+	return "I"
+}
+
+func newDebezium(s settings) (stepFunc, error) {
+	var e envelopes
+	pattern := s.get("cdc.target.pattern")
+	if pattern == "" {
+		pattern = "{db}.{table}"
+	}
+	hidden := slices.Concat(list(s.config[maskKey]), list(s.config[excludeKey]))
+	return openingEnvelopes(s, func(c *connectors.Change) (connectors.Row, error) {
+		event := c.After
+		source := e.part(event, "source")
+		if event.Get("op").State != connectors.Present || source.IsZero() {
+			return connectors.Row{}, errors.New("the value has no op or no source, so it is not a change event of Debezium: exclude its topic")
+		}
+		operation, image := operationLetter(event.Get("op").Str, "u", "d"), "after"
+		if operation == "D" {
+			image = "before"
+		}
+		row := e.part(event, image)
+		if row.IsZero() {
+			return row, nil
+		}
+		at := addition{"ts", schema.Of(schema.Long), connectors.NullValue()}
+		if ms := event.Get("ts_ms"); ms.State == connectors.Present && integral(ms.Kind) {
+			at = intMember("ts", schema.Long, ms.Int)
+		}
+		if event.Shape.Types != nil {
+			at.typ = schema.Of(schema.Timestamp)
+			at.value.Kind, at.value.Int = schema.Timestamp, at.value.Int*1000
+		}
+		database, table := source.Get("db").Str, source.Get("table").Str
+		if schemaName := source.Get("schema"); schemaName.State == connectors.Present {
+			database = schemaName.Str
+		}
+		target := strings.ReplaceAll(strings.ReplaceAll(pattern, "{db}", database), "{table}", table)
+		members := []addition{textMember("op", operation), at, intMember("offset", schema.Long, kafkaOffset(c.Record)),
+			textMember("source", database+"."+table), textMember("target", target)}
+		if key := keyMembers(c.Key, hidden); len(key) > 0 {
+			members = append(members, structMember("key", key))
+		}
+		return e.columns.add(row, structMember(cdcColumn, members)), nil
+	})
+}
+
+// keyMembers returns the members of _cdc.key. It leaves out the columns that are masked or excluded, whose values it would reveal.
+func keyMembers(key connectors.Row, hidden []string) (members []addition) {
+	for i := range key.Values {
+		m := columnMember(key.Shape.Names[i], key, i)
+		if m.name != namelessKey && m.typ.Kind != schema.Void && !hasName(hidden, m.name) {
+			m.name = strings.Clone(m.name) // its type outlives the record
+			members = append(members, m)
+		}
+	}
+	return members
+}
+
+func newDMS(s settings) (stepFunc, error) {
+	var e envelopes
+	return openingEnvelopes(s, func(c *connectors.Change) (connectors.Row, error) {
+		row, metadata := e.part(c.After, "data"), e.part(c.After, "metadata")
+		if row.IsZero() || metadata.IsZero() {
+			return connectors.Row{}, nil
+		}
+		at := textMember("ts", metadata.Get("timestamp").Str)
+		if at.value.Str == "" {
+			at.value = connectors.NullValue()
+		}
+		members := []addition{textMember("op", operationLetter(metadata.Get("operation").Str, "update", "delete")), at,
+			textMember("source", metadata.Get("schema-name").Str+"."+metadata.Get("table-name").Str)}
+		return e.columns.add(row, structMember(cdcColumn, members)), nil
+	})
+}
