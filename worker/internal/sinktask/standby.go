@@ -290,7 +290,7 @@ func (w *warmer) step(ctx context.Context, o *standbyOrder) error {
 		if x == nil {
 			return err
 		}
-		opts := w.rt.SilverOptions(lake, path, w.cfg.ForTopics(tables[path]...))
+		opts := w.rt.SilverOptions(lake, path, w.cfg.ForTopics(tables[path]...).At(path))
 		opts.IndexMemory = standin.Or[memshare.IndexLimit](ctx, w.rt.StandbyMemory)
 		x.Progress = func(share float64) {
 			x.moves.Add(1)

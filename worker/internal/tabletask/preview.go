@@ -37,7 +37,7 @@ func Preview(ctx context.Context, o sinktask.PreviewOptions) (_ sinktask.Preview
 	if err != nil {
 		return sinktask.Previewed{}, err
 	}
-	o.Config = o.Config.ForTopics(o.Topics...)
+	o.Config = o.Config.ForTopics(o.Topics...).At(o.Table)
 	p := &previewRun{PreviewOptions: o, past: &past{lake: o.Lake, cfg: o.Config, decoder: decoderOf(o.Formats)}}
 	if config.PathNeedsRow(o.Config.SilverPath) {
 		p.past.table = o.Table

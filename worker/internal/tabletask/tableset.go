@@ -49,7 +49,7 @@ func (s *tableSet) add(ctx context.Context, path string, feeds []string) (*table
 	if known {
 		return s.all[i], s.all[i].addFeeds(feeds)
 	}
-	tb := &table{run: s.run, path: path, feeds: feeds, cfg: s.run.cfg.ForTopics(s.run.router.topicsOf(feeds)...)}
+	tb := &table{run: s.run, path: path, feeds: feeds, cfg: s.run.cfg.ForTopics(s.run.router.topicsOf(feeds)...).At(path)}
 	if err := tb.start(ctx); err != nil {
 		return nil, err
 	}
