@@ -27,6 +27,8 @@ type columnNames struct {
 	guesses map[[2]string]bool
 	// separator is that of scrub.Column.
 	separator string
+	// images are the members of a record's value from which a transform takes the row.
+	images []string
 }
 
 func newColumnNames() *columnNames {
@@ -57,8 +59,13 @@ func (n *columnNames) addTable(s *delta.Snapshot, cfg *config.Sink) {
 	lists := []string{cfg.Raw[config.ColumnRenamesKey]}
 	for _, t := range cfg.Transforms {
 		lists = append(lists, t.Options["renames"])
-		if strings.HasSuffix(t.Class, "Flatten$Value") {
+		switch {
+		case strings.HasSuffix(t.Class, "Flatten$Value"):
 			n.separator = cmp.Or(t.Options["delimiter"], n.separator)
+		case strings.HasSuffix(t.Class, "DebeziumTransform"):
+			n.images = []string{"before", "after"}
+		case strings.HasSuffix(t.Class, "DmsTransform"):
+			n.images = []string{"data", "before-image"}
 		}
 	}
 	if cfg.SilverMongoFlatten {
@@ -128,10 +135,21 @@ func (n *columnNames) resolve(column string) (certain, doubtful []string) {
 	for _, layout := range n.layouts {
 		together := slices.DeleteFunc(slices.Clone(certain), func(name string) bool { return !slices.Contains(layout, name) })
 		if len(together) > 1 { // a row with two of the names has two columns
-			return own, linked(certain, n.guesses)[1:]
+			return n.withImages(own), linked(certain, n.guesses)[1:]
 		}
 	}
-	return certain, linked(certain, n.guesses)[len(certain):]
+	return n.withImages(certain), linked(certain, n.guesses)[len(certain):]
+}
+
+// withImages returns some names of a column, followed by its paths in the records.
+func (n *columnNames) withImages(names []string) []string {
+	all := slices.Clone(names)
+	for _, image := range n.images {
+		for _, name := range names {
+			all = append(all, image+"."+name)
+		}
+	}
+	return all
 }
 
 // known returns the names of all columns that were seen.

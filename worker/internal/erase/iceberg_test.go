@@ -1,0 +1,23 @@
+package erase
+
+import (
+	"fmt"
+	"testing"
+)
+
+func TestColumnIsErasedFromEnvelopesThatATransformOpens(t *testing.T) {
+	event := func(op string, n int, mail string) string {
+		row := fmt.Sprintf(`{"n":%d,"mail":%q}`, n, mail)
+		return fmt.Sprintf(`{"op":%q,"ts_ms":1,"before":%s,"after":%s,"source":{"db":"d","table":"t"}}`, op, row, row)
+	}
+	inWorld(t, func(_ *testing.T, w *world) {
+		w.sink("a", "connector.class=IcebergSinkConnector", "iceberg.catalog.type=glue", "iceberg.tables=db", "transforms=t",
+			"transforms.t.type=DebeziumTransform", "iceberg.tables.default-id-columns=n")
+		w.send(plain(event("c", 1, secret)), plain(event("c", 2, secret)), plain(event("d", 2, secret)))
+		w.wantSecretIn("bronze/db/", "silver/a/db/")
+		w.eraseColumn("silver/a/db", "mail")
+		w.send(plain(event("c", 3, secret)))
+		w.wantNoSecret()
+		w.wantRows("silver/a/db", "n,mail", "1,", "3,")
+	})
+}
