@@ -64,8 +64,14 @@ func formerKeys(v value) string {
 // FormerKeys returns the entries of silver.keys.former.
 func (s *Sink) FormerKeys() []string { return s.rawList(FormerKeysKey) }
 
+// ColumnTypes returns the entries of silver.columns.types. The caller must not change them.
+func (s *Sink) ColumnTypes() []smt.ColumnType { return s.columnTypes }
+
+// TypeMap returns those entries of ColumnTypes that map whole types.
+func (s *Sink) TypeMap() smt.TypeMap { return s.typeMap }
+
 // MapsNumbers reports whether silver.columns.types chooses a type for all numbers that would be stored as text.
-func (s *Sink) MapsNumbers() bool { return smt.TypeMapOf(s.Raw[ColumnTypesKey]).HasNumeric() }
+func (s *Sink) MapsNumbers() bool { return s.typeMap.HasNumeric() }
 
 // HistoryColumns returns the names in silver.history.columns.
 func (s *Sink) HistoryColumns() []string { return s.rawList(HistoryColumnsKey) }

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"sluice.io/sluice/connectors/cdc/generic/mapping"
 	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/internal/tableprop"
 )
@@ -128,6 +129,11 @@ func (e *evaluation) parsed() *Sink {
 	s.SilverRetention = ms(RetentionKey)
 	s.SilverRetentionColumn = e.retentionColumn()
 	s.TableProperties, _ = tableprop.Parse(get(TablePropertiesKey).text) // it has been checked
+	s.columnTypes, _ = smt.ParseTypes(get(ColumnTypesKey).text)          // likewise
+	s.typeMap = smt.TypeMapOf(get(ColumnTypesKey).text)
+	if s.Format == "generic" {
+		s.mapping, _ = mapping.Parse(get(mapping.Key).text) // likewise
+	}
 	s.GroupID = s.ConsumerOverride["group.id"]
 	if s.GroupID == "" {
 		s.GroupID = "connect-" + s.Name

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"sluice.io/sluice/connectors/cdc/generic/mapping"
 	"sluice.io/sluice/connectors/internal/destination"
 	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/internal/near"
@@ -124,6 +125,10 @@ type Sink struct {
 
 	destinations *destination.Rules // nil unless the configuration is that of the Iceberg sink
 
+	columnTypes []smt.ColumnType
+	typeMap     smt.TypeMap
+	mapping     *mapping.Mapping
+
 	excluded  []*regexp.Regexp // of topics.exclude
 	overrides *overrides       // nil if no topic has settings of its own
 	scope     []string         // of ForTopics
@@ -131,6 +136,9 @@ type Sink struct {
 
 // Chain compiles the transforms, silver.filter and the masks. A Chain belongs to one goroutine, so each decoder gets its own.
 func (s *Sink) Chain() (*smt.Chain, error) { return smt.New(s.stages) }
+
+// Mapping returns format.generic.mapping, or nil unless cdc.format is generic. The caller must not change it.
+func (s *Sink) Mapping() *mapping.Mapping { return s.mapping }
 
 // SilverTopic returns the name of a topic in silver, which is the value of ${topic} in SilverPath. RegexRouters can
 // change it.

@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/internal/capture"
 	"sluice.io/sluice/internal/near"
 	"sluice.io/sluice/internal/notice"
@@ -75,7 +74,7 @@ func storedAsText(sink *config.Sink, id capture.TableID, columns []string) []str
 		return nil
 	}
 	chosen := slices.Concat(sink.SilverColumnsMask, sink.SilverColumnsExclude)
-	types, _ := smt.ParseTypes(sink.Raw[config.ColumnTypesKey]) // the configuration is valid
+	types := sink.ColumnTypes()
 	for _, t := range types {
 		chosen = append(chosen, strings.TrimPrefix(t.Column, id.Name+"/"))
 	}

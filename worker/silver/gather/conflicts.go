@@ -183,7 +183,7 @@ func (w *Gatherer) typeConflict(row connectors.Row) *Conflict {
 	if row.IsZero() || row.Shape.Types == nil {
 		return nil
 	}
-	declared, _ := smt.ParseTypes(m.Config.Raw[config.ColumnTypesKey]) // the configuration is valid
+	declared := m.Config.ColumnTypes()
 	var changes, entries []string
 	for _, t := range declared {
 		entries = append(entries, t.Text)

@@ -68,8 +68,7 @@ func (w *Gatherer) nulledKey(key connectors.Row, i, at int) string {
 }
 
 func (w *Gatherer) declaredTypes() []smt.ColumnType {
-	entries, _ := smt.ParseTypes(w.Table.Config.Raw[config.ColumnTypesKey]) // the configuration is valid
-	return entries
+	return w.Table.Config.ColumnTypes()
 }
 
 // namesColumn reports whether an entry of silver.columns.types is about a column, in any source table.

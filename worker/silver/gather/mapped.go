@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/cdc/generic/mapping"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/worker/silver/evolve"
@@ -23,17 +22,12 @@ type Mapping struct {
 }
 
 func mappingOf(c *config.Sink) Mapping {
-	if c == nil || c.Format != "generic" {
+	if c == nil || c.Mapping() == nil {
 		return Mapping{}
 	}
-	m, err := mapping.Parse(c.Raw[mapping.Key])
-	if err != nil { // then there is no decoder either
-		return Mapping{}
-	}
-	keyed := len(c.SilverKeys) > 0
-	for alias := range strings.SplitSeq(c.Raw["transforms"], ",") {
-		keyed = keyed || strings.HasSuffix(c.Raw["transforms."+strings.TrimSpace(alias)+".type"], "ValueToKey")
-	}
+	m := c.Mapping()
+	setsKey := func(t config.Transform) bool { return strings.HasSuffix(t.Class, "ValueToKey") }
+	keyed := len(c.SilverKeys) > 0 || slices.ContainsFunc(c.Transforms, setsKey)
 	return Mapping{Appends: m.Appends() && !keyed, anyValues: m.Values == "", plain: map[*connectors.Shape]*connectors.Shape{}}
 }
 

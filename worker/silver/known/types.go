@@ -4,7 +4,6 @@ import (
 	"slices"
 	"strings"
 
-	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/smt"
@@ -13,7 +12,7 @@ import (
 )
 
 // TypeMap returns the entries of silver.columns.types that map whole types.
-func (m *Table) TypeMap() smt.TypeMap { return smt.TypeMapOf(m.Config.Raw[config.ColumnTypesKey]) }
+func (m *Table) TypeMap() smt.TypeMap { return m.Config.TypeMap() }
 
 // MappedType returns the type that a column of a version would have under the configured TypeMap, and reports whether it has another one.
 // That happens only if the table was created with a different map.
@@ -48,7 +47,7 @@ func (m *Table) LostMapping(s *delta.Snapshot, col *evolve.Column) bool {
 
 // HasOwnType reports whether a mask or an entry of silver.columns.types names a column.
 func (m *Table) HasOwnType(source string) bool {
-	types, _ := smt.ParseTypes(m.Config.Raw[config.ColumnTypesKey]) // the configuration is valid
+	types := m.Config.ColumnTypes()
 	names := slices.Clone(m.Config.SilverColumnsMask)
 	for _, t := range types {
 		names = append(names, t.Column[strings.LastIndexByte(t.Column, '/')+1:])

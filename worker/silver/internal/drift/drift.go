@@ -245,7 +245,7 @@ func (f *follower) own(name string) bool {
 
 // converted reports whether a setting gives a column its type. Under another name it has that of the source.
 func (f *follower) converted(name string) bool {
-	types, _ := smt.ParseTypes(f.config.Raw[config.ColumnTypesKey]) // the configuration is valid
+	types := f.config.ColumnTypes()
 	return f.cols.Calls(f.config.SilverColumnsMask, name, nil) || slices.ContainsFunc(types, func(t smt.ColumnType) bool {
 		return strings.EqualFold(t.Column[strings.LastIndexByte(t.Column, '/')+1:], name)
 	})

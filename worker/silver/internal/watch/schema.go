@@ -31,7 +31,6 @@ type sourceChanges struct {
 	began  parsedBeginning
 	search search
 	drift  drift.Tracker
-	types  []smt.ColumnType // of silver.columns.types
 }
 
 // Drift is what a merge has found out about the columns of the source.
@@ -227,7 +226,7 @@ func (x *Watcher) describeRescued(f state.Finding) (text, repair string) {
 	if to == "" {
 		return text, x.dismiss(kindRescued)
 	}
-	declared, _ := smt.ParseTypes(m.Config.Raw[config.ColumnTypesKey]) // the configuration is valid
+	declared := m.Config.ColumnTypes()
 	var entries []string
 	for _, o := range m.State.Findings {
 		if i := m.Columns.BySource(o.Subject); o.Kind == kindRescued && i >= 0 && len(o.Values) == 2 && x.holdingType(i) != "" {
@@ -281,10 +280,7 @@ func (x *Watcher) holdingType(k int) string {
 func (x *Watcher) configuredType(k int) (t smt.ColumnType, differs bool) {
 	m := x.table
 	col := &m.Columns.Source[k]
-	if x.types == nil {
-		x.types, _ = smt.ParseTypes(m.Config.Raw[config.ColumnTypesKey]) // the configuration is valid
-	}
-	for _, d := range slices.Backward(x.types) {
+	for _, d := range slices.Backward(m.Config.ColumnTypes()) {
 		name := d.Column
 		for _, topic := range m.State.Topics {
 			name = strings.TrimPrefix(name, topic.Table[strings.LastIndexByte(topic.Table, 0)+1:]+"/")
