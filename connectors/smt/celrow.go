@@ -75,10 +75,13 @@ func column(s *connectors.Shape, name string) int {
 }
 
 func typeAt(s *connectors.Shape, i int) *schema.Type {
-	if s.Types == nil {
-		return nil
+	if s.Types != nil {
+		return &s.Types[i]
 	}
-	return &s.Types[i]
+	if t := s.Declared[s.Names[i]].Type; t.Kind == schema.Struct { // a transform has added it to a row without a schema
+		return new(t)
+	}
+	return nil
 }
 
 // Get implements traits.Indexer.

@@ -345,8 +345,8 @@ func (e *memberEditor) derive(old *connectors.Shape) (memberPlan, error) {
 			e.found[whole] = 1
 		}
 		from := schema.Of(schema.Void)
-		if old.Types != nil {
-			from = old.Types[i]
+		if t := typeAt(old, i); t != nil {
+			from = *t
 		}
 		to, edit := e.compileMember(from, whole, inner, "")
 		p.columns = append(p.columns, memberColumn{at: i, rewrite: edit, found: slices.Clone(e.found), ids: e.ids})
@@ -354,6 +354,9 @@ func (e *memberEditor) derive(old *connectors.Shape) (memberPlan, error) {
 		if !to.Equal(from) {
 			put(p.shape, name, to)
 			d = p.shape.Declared[name]
+			if old.Types == nil && from.Kind == schema.Struct {
+				d.Type = to
+			}
 		}
 		d.Default = edit.apply(d.Default)
 		declare(p.shape, name, d)

@@ -19,8 +19,8 @@ const maxNesting = 64
 
 // opener opens the structs and objects in rows.
 type opener struct {
-	typed  map[*schema.Type]*connectors.Shape
-	shapes map[string]*connectors.Shape // of rows without a schema, by their names
+	typed  map[*schema.Field]*connectors.Shape // of structs, by the address of their first field
+	shapes map[string]*connectors.Shape        // of rows without a schema, by their names
 }
 
 // members returns column i of r as a row, and reports whether it is a struct or an object. The members of a NULL struct are NULL.
@@ -35,17 +35,21 @@ func (o *opener) members(r connectors.Row, i int) (connectors.Row, bool) {
 	if t.Kind != schema.Struct {
 		return r, false
 	}
-	if o.typed[t] == nil {
+	var first *schema.Field
+	if len(t.Fields) > 0 {
+		first = &t.Fields[0]
+	}
+	if o.typed[first] == nil {
 		if o.typed == nil || len(o.typed) >= maxPlans {
-			o.typed = map[*schema.Type]*connectors.Shape{}
+			o.typed = map[*schema.Field]*connectors.Shape{}
 		}
 		s := &connectors.Shape{Types: []schema.Type{}}
 		for _, f := range t.Fields {
 			s.Names, s.Types = append(s.Names, f.Name), append(s.Types, f.Type)
 		}
-		o.typed[t] = s
+		o.typed[first] = s
 	}
-	out := connectors.Row{Shape: o.typed[t], Values: v.Kids()}
+	out := connectors.Row{Shape: o.typed[first], Values: v.Kids()}
 	if len(out.Values) != len(t.Fields) {
 		out.Values = slices.Repeat([]connectors.Value{{State: v.State}}, len(t.Fields))
 	}

@@ -115,7 +115,8 @@ async function create() {
 }
 
 try {
-  const all = (await ask("/connector-plugins")).filter((p) => !p.class.startsWith("io.debezium.")); // these are for pasted configurations
+  const foreign = /^io\.debezium\.|\.IcebergSinkConnector$/; // these are for pasted configurations
+  const all = (await ask("/connector-plugins")).filter((p) => !foreign.test(p.class));
   const place = (p) => (Object.keys(told).indexOf(p.class) + 1) || 99;
   all.sort((a, b) => place(a) - place(b));
   choices.append(...all.map((p) => h("label", {}, h("input", {type: "radio", name: "class", value: p.class, checked: p.class === kind, onchange: () => {

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"net/http"
 	"net/http/httptest"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -52,7 +53,8 @@ func typedDebeziumEvent(id int, op, before, after string) string {
 }
 
 func dmsEvent(op, data string) string {
-	return fmt.Sprintf(`{"data":%s,"metadata":{"timestamp":"2026-03-14T09:26:53Z","operation":%q,"schema-name":"s","table-name":"t"}}`, data, op)
+	return fmt.Sprintf(`{"data":%s,"metadata":{"timestamp":"2026-03-14T09:26:53Z","operation":%q,"schema-name":"s","table-name":"t"}}`,
+		data, op)
 }
 
 var icebergExamples = []icebergExample{
@@ -90,13 +92,17 @@ var icebergExamples = []icebergExample{
 			"cdc.users": {"name _cdc", "name, _cdc.target", `[["bob","cdc.users"]]`},
 			"cdc.audit": {"what _cdc", "_cdc.op", `[["D"],["I"],["I"]]`}}},
 	{"dms", tabularSink + `.tables=dms.t .tables.cdc-field=_cdc.op .tables.default-id-columns=id transforms=t
-		transforms.t.type=io.tabular.iceberg.connect.transforms.DmsTransform`,
+		transforms.t.type=io.tabular.iceberg.connect.transforms.DmsTransform silver.columns.mask=_cdc.ts silver.columns.mask.salt=s`,
 		[]string{dmsEvent("load", `{"id":1}`), dmsEvent("insert", `{"id":2}`), `{"control":{},"metadata":{}}`, dmsEvent("delete", `{"id":1}`)},
-		map[string]icebergTable{"dms.t": {"id _cdc", "id, _cdc.op, _cdc.ts, _cdc.source", `[[2,"I","2026-03-14T09:26:53Z","s.t"]]`}}},
+		map[string]icebergTable{"dms.t": {"id _cdc", "id, _cdc.op, length(_cdc.ts), _cdc.source", `[[2,"I",64,"s.t"]]`}}},
+	{"nestedkey", ".tables=nk.orders .tables.default-id-columns=_cdc.key.id .tables.default-partition-by=day(_cdc.ts)" + icebergTransform +
+		"DebeziumTransform", []string{`{"id":1}|` + debeziumEvent("orders", "c", "null", `{"n":1}`),
+		`{"id":2}|` + debeziumEvent("orders", "c", "null", `{"n":2}`), `{"id":1}|` + debeziumEvent("orders", "d", `{"n":0}`, "null")},
+		map[string]icebergTable{"nk.orders": {"n _cdc _cdc.key.id _cdc.ts _cdc.ts_day", "n", `[[2]]`}}},
 	{"metadata", ".tables=meta.flat" + icebergTransform + "KafkaMetadataTransform transforms.t.field_name=k " +
 		"transforms.t.external_field=cluster,eu", []string{`{"id":1}`},
 		map[string]icebergTable{"meta.flat": {"id k_topic k_partition k_offset k_timestamp k_cluster",
-			"k_topic, k_offset, k_timestamp > 1700000000000, k_cluster", `[["metadata",0,true,"eu"]]`}}},
+			"k_topic, k_offset, k_timestamp > 0 AS dated, k_cluster", `[["metadata",0,true,"eu"]]`}}},
 	{"nested", ".tables=meta.nested" + icebergTransform + `KafkaMetadataTransform transforms.t.nested=true transforms=t,c
 		transforms.c.type=org.apache.iceberg.connect.transforms.CopyValue transforms.c.source.field=id transforms.c.target.field=id_copy`,
 		[]string{`{"id":1}`, `{"other":2}`},
@@ -171,12 +177,16 @@ func awaitColumns(t *testing.T, tableURL, want string) {
 	})
 }
 
+// columnNames matches the names in the JSON objects that a query returns.
+var columnNames = regexp.MustCompile(`"[^",]*":`)
+
 func (n *testNode) awaitSelected(t *testing.T, name string, want icebergTable) {
 	t.Helper()
 	query := fmt.Sprintf("SELECT %s FROM silver.%q ORDER BY 1", want.selected, name)
 	proc.Eventually(t, 10*time.Second, query+" returns "+want.rows, func() (bool, string) {
 		_, answer := n.try("POST", "/sluice/v1/sql", object("sql", query))
-		return strings.Contains(strings.ReplaceAll(answer, "\n", ""), `"rows":`+want.rows), answer
+		values := strings.NewReplacer("{", "[", "}", "]", "\n", "").Replace(columnNames.ReplaceAllString(answer, ""))
+		return values == want.rows, answer
 	})
 }
 
