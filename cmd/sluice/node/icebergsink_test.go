@@ -168,7 +168,7 @@ func awaitColumns(t *testing.T, tableURL, want string) {
 		}
 		var names []string
 		for _, f := range table.Schemas[len(table.Schemas)-1].Fields {
-			if !strings.HasPrefix(f.Name, "_cdc_") {
+			if !strings.HasPrefix(f.Name, "_cdc_") && f.Name != "_event_id" {
 				names = append(names, f.Name)
 			}
 		}
