@@ -331,6 +331,7 @@ func TestTransformsThatRun(t *testing.T) {
 			"transforms.x.predicate", "p", "predicates", "p", "predicates.p.type", "TopicNameMatches", "predicates.p.pattern", "a.*"}, nil},
 		{[]string{"transforms", "x", "transforms.x.type", apache + "TimestampRouter"},
 			[]string{"transforms.x.type: this transformation is recognised but not built into this version of Sluice; the available ones are " +
+				"CopyValue, DebeziumTransform, DmsTransform, KafkaMetadataTransform, " +
 				"Cast$Key, " +
 				"Cast$Value, ExtractField$Key"}},
 		{[]string{"transforms", "x", "transforms.x.type", "RegexRouter", "transforms.x.regex", "a", "transforms.x.replacement", "b",
