@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/coordinator/state"
+	"sluice.io/sluice/internal/delay"
 	"sluice.io/sluice/internal/notice"
 	raftv1 "sluice.io/sluice/proto/raft/v1"
 )
@@ -77,7 +78,7 @@ func (b board) Raise(n notice.Notice) {
 	} else if onItsWay {
 		newest = sent.raised
 	}
-	if newest.Count > 0 && n.Repeats(newest) || n.Standing && b.outdated() {
+	if newest.Count > 0 && n.Repeats(newest) || n.Standing && b.Outdated() {
 		return
 	}
 	worsens := newest.Information && !n.Information
@@ -136,8 +137,8 @@ func (b board) Keys(kind string) []notice.Key {
 	return keys
 }
 
-// outdated reports whether the connector has a newer configuration, whose tasks decide which states stand.
-func (b board) outdated() bool {
+// Outdated reports whether the connector has a newer configuration, whose tasks decide which states stand. The worker asks that too.
+func (b board) Outdated() bool {
 	_, newer := view2(b.c.m, func(s *state.State) (struct{}, bool) { return struct{}{}, s.ConfiguredAfter(b.connector, b.version) })
 	return newer
 }
@@ -207,14 +208,14 @@ func (c *Coordinator) deliverNotices(ctx context.Context) {
 					break
 				}
 				c.log.Debug("cannot report notices; trying again", "error", err)
-				if !sleep(ctx, time.Second) {
+				if !delay.Sleep(ctx, time.Second) {
 					return
 				}
 			}
 			c.outgoing.mu.Lock()
 			c.outgoing.sending = nil
 			c.outgoing.mu.Unlock()
-			sleep(ctx, c.timing.Heartbeat) // a notice that comes and goes with each batch must not flood the log
+			delay.Sleep(ctx, c.timing.Heartbeat) // a notice that comes and goes with each batch must not flood the log
 		}
 		select {
 		case <-urgent:

@@ -10,8 +10,10 @@ import (
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/capture"
+	"sluice.io/sluice/internal/delay"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/worker/internal/class"
+	"sluice.io/sluice/worker/internal/hiding"
 	"sluice.io/sluice/worker/internal/reverify"
 	"sluice.io/sluice/worker/internal/source"
 )
@@ -82,6 +84,23 @@ func (c *connector) sinksOf(connectors []ownership.Connector) (sinks []*config.S
 	return sinks
 }
 
+// unreadableSinks returns the names of the sinks that sinksOf leaves out because they cannot be parsed, and that may hide columns.
+func (c *connector) unreadableSinks(connectors []ownership.Connector) (names []string) {
+	for _, other := range connectors {
+		if !hiding.Mentioned(other.Config) {
+			continue
+		}
+		plugin := config.NewRegistry("").Connector(other.Config["connector.class"])
+		if plugin == nil || plugin.Class != config.LakehouseClass {
+			continue
+		}
+		if _, err := config.Parse(other.Named().Config, c.defaults); err != nil {
+			names = append(names, other.Name)
+		}
+	}
+	return names
+}
+
 // pending reports whether a comparison waits or runs.
 func (v *verifier) pending() bool {
 	v.mu.Lock()
@@ -150,7 +169,7 @@ func (r *run) verifyAll(ctx context.Context) error {
 				}
 				return nil
 			}, func(ctx context.Context) error {
-				for class.Sleep(ctx, time.Second) {
+				for delay.Sleep(ctx, time.Second) {
 					if v.abandoned(c) {
 						return fmt.Errorf("the comparison was cancelled because no client requested its result for %s", abandonAfter)
 					}
