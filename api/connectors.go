@@ -255,7 +255,7 @@ func (s *Server) putConfig(r request) (answer, error) {
 // is down must not prevent other changes.
 func pointsElsewhere(old map[string]string, to map[string]*string) bool {
 	watched := func(k string) bool {
-		return k == "lake.url" || config.NamesDatabase(k) || strings.Contains(config.PlainKey(k), ".override.")
+		return config.NamesLake(k) || config.NamesDatabase(k) || strings.Contains(config.PlainKey(k), ".override.")
 	}
 	for k, v := range to {
 		if o, there := old[k]; watched(k) && (v == nil || !there || o != *v) {

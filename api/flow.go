@@ -227,7 +227,7 @@ func (s *Server) tableEntries(g *lineage.Graph, c ownership.Connector, st owners
 		}
 	}
 	reads, _ := s.Registry.Reads(c.Config) // the task reports a query that cannot be read
-	lake := config.Hide("lake.url", c.Config["lake.url"])
+	lake := config.Hide("lake.url", config.OwnLake(c.Config))
 	if !config.HasReference(lake) {
 		lake = lakeName(lake)
 	}

@@ -201,7 +201,7 @@ func MayRefer(key string) bool {
 func SecretName(key string) bool {
 	k := strings.ToLower(PlainKey(key))
 	return slices.ContainsFunc([]string{"password", "secret", "token", "jaas", "credential", "user.info", "private.key", "keystore.key",
-		"key.pem", "passphrase", "api.key", "mask.salt"}, func(s string) bool {
+		"key.pem", "passphrase", "api.key", "mask.salt", "account.key", "header.authorization"}, func(s string) bool {
 		return strings.Contains(k, s)
 	})
 }

@@ -121,3 +121,40 @@ func TestSignaturesForACatalogStayAtAllowedHosts(t *testing.T) {
 		}
 	}
 }
+
+func TestWarehouseIsTheLakeOfAConnector(t *testing.T) {
+	t.Parallel()
+	for given, want := range map[string]string{
+		"catalog.warehouse=name":                                  "",
+		"catalog.warehouse=s3a://b/w catalog.client.region=r":     "s3://b/w?region=r",
+		"catalog.warehouse=s3://b /lake.url=gs://own":             "gs://own",
+		"catalog.warehouse=s3://b /connector.class=LakehouseSink": "",
+	} {
+		if got := OwnLake(icebergSink(strings.Fields(given)...)); got != want {
+			t.Errorf("%s: the lake is %q, want %q", given, got, want)
+		}
+	}
+}
+
+func TestSecretsOfTheIcebergSinkAreHidden(t *testing.T) {
+	t.Parallel()
+	for _, name := range []string{"catalog.credential", "catalog.token", "catalog.s3.secret-access-key", "catalog.header.Authorization",
+		"hadoop.fs.azure.account.key.a.dfs.core.windows.net", "kafka.sasl.jaas.config"} {
+		if got := Hide(icebergPrefix+name, "hush"); got != hidden {
+			t.Errorf("%s is shown as %s", name, got)
+		}
+	}
+}
+
+func TestRoutedTablesHaveTheirOwnPartitions(t *testing.T) {
+	t.Parallel()
+	s, err := Parse(icebergSink("tables=db.a,db.b", "table.db.a.partition-by=days(ts)", "tables.default-partition-by=kind"), nodeWithLake)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for path, want := range map[string]string{"silver/a/db.a": "ts_day", "silver/a/db.b": "kind"} {
+		if got := strings.Join(s.ForTable(path).SilverPartitionBy, ","); got != want {
+			t.Errorf("%s is partitioned by %q, want %q", path, got, want)
+		}
+	}
+}

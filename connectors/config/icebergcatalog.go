@@ -119,6 +119,27 @@ func (t *translation) glueCatalog(origin string) {
 		origin)
 }
 
+// OwnLake returns the lake that a configuration names, with its references unresolved, or "" if it uses that of the node.
+func OwnLake(props map[string]string) string {
+	if props[warehouseKey] == "" || strings.TrimSpace(props["lake.url"]) != "" {
+		return props["lake.url"]
+	}
+	p := Defaults{}.registry().Connector(props["connector.class"])
+	if p == nil || p.translate == nil {
+		return ""
+	}
+	given := make(map[string]*string, len(props))
+	for key, value := range props {
+		given[key] = &value
+	}
+	return p.translate(given).props["lake.url"]
+}
+
+// NamesLake reports whether a key has a part in the result of OwnLake.
+func NamesLake(key string) bool {
+	return key == "lake.url" || key == warehouseKey || key == regionKey || strings.HasPrefix(key, catalogPrefix+"s3.")
+}
+
 // lake makes the warehouse the lake if it is a location in an object store, unless lake.url is set.
 func (t *translation) lake() {
 	const endpointKey, pathStyleKey = catalogPrefix + "s3.endpoint", catalogPrefix + "s3.path-style-access"

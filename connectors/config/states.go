@@ -13,6 +13,6 @@ func WritesStates(props map[string]string, defaultLake, lake string) bool {
 	if strings.TrimSpace(props[TransactionsSourceKey]) == "" {
 		return false
 	}
-	own := cmp.Or(strings.TrimSpace(props["lake.url"]), defaultLake)
+	own := cmp.Or(strings.TrimSpace(OwnLake(props)), defaultLake)
 	return own == lake || HasReference(own) || claim.Root(own) == claim.Root(lake)
 }

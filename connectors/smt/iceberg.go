@@ -167,7 +167,7 @@ type envelopes struct {
 
 // openingEnvelopes returns a step that runs open on each event. If open returns the zero row, the event is skipped.
 func openingEnvelopes(s settings, open func(*connectors.Change) (connectors.Row, error)) (stepFunc, error) {
-	if format := strings.TrimSpace(s.config["cdc.format"]); format != "append" && format != destination.UpsertFormat {
+	if !hasPlainEvents(s.config) {
 		return nil, errors.New("LakehouseSink reads the envelopes of change events itself: remove this transform, or set cdc.format=append " +
 			"to keep each event as a row")
 	}
@@ -218,7 +218,7 @@ func newDebezium(s settings) (stepFunc, error) {
 	if pattern == "" {
 		pattern = "{db}.{table}"
 	}
-	hidden := slices.Concat(list(s.config[maskKey]), list(s.config[excludeKey]))
+	hidden := hiddenColumns(s.config)
 	return openingEnvelopes(s, func(c *connectors.Change) (connectors.Row, error) {
 		event := c.After
 		source := e.part(event, "source")
@@ -253,6 +253,23 @@ func newDebezium(s settings) (stepFunc, error) {
 		}
 		return e.columns.add(row, structMember(cdcColumn, members)), nil
 	})
+}
+
+// hiddenColumns returns the columns that are masked or excluded, in whole or in part, also by their names before any renames.
+func hiddenColumns(config map[string]string) []string {
+	var renames []rename
+	for _, alias := range list(config["transforms"]) {
+		own, _ := parseRenames(config, "transforms."+alias+".renames") // the transform reports the error
+		renames = append(renames, own...)
+	}
+	last, _ := parseRenames(config, RenamesKey) // addRenames reports the error
+	names := withFormerNames(slices.Concat(list(config[maskKey]), list(config[excludeKey])), append(renames, last...))
+	for _, path := range slices.Clone(names) {
+		for head := range splits(path) {
+			names = append(names, head)
+		}
+	}
+	return names
 }
 
 // keyMembers returns the members of _cdc.key. It leaves out the columns that are masked or excluded, whose values it would reveal.

@@ -6,6 +6,7 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/internal/derived"
+	"sluice.io/sluice/connectors/internal/destination"
 )
 
 // With cdc.format=append, a record that is not an object is stored in one column. It may still wrap events: as an array, on several lines,
@@ -13,9 +14,15 @@ import (
 
 const wrapperColumn = "value"
 
+// hasPlainEvents reports whether the whole value of a record is its row.
+func hasPlainEvents(config map[string]string) bool {
+	format := strings.TrimSpace(config["cdc.format"])
+	return format == "append" || format == destination.UpsertFormat
+}
+
 // addWrapped compiles the masks and exclusions for wrapped events. They run first, since later steps may rename or copy the column.
 func (c *Chain) addWrapped(config map[string]string) error {
-	if strings.TrimSpace(config["cdc.format"]) != "append" {
+	if !hasPlainEvents(config) {
 		return nil
 	}
 	renames, _ := parseRenames(config, RenamesKey) // addRenames reports the error

@@ -181,7 +181,7 @@ func (f *tableFinder) lakeOf(ctx context.Context, t lakeTable) (string, error) {
 			return "", err
 		}
 	}
-	lake, err := props["lake.url"], error(nil)
+	lake, err := config.OwnLake(props), error(nil)
 	if lake == "" {
 		lake, err = f.a.nodeLake(ctx)
 	}

@@ -151,7 +151,7 @@ func tryConfig(plan rebuild.Answer, shared rebuild.Patch, path, lakeURL string) 
 	maps.DeleteFunc(props, func(k, _ string) bool { // these may refer to secrets of the nodes
 		part, _, _ := strings.Cut(k, ".")
 		topic, _, overrides := config.SplitOverride(k)
-		return slices.Contains([]string{"lake", "consumer", "producer", "admin", "kafka", "errors"}, part) ||
+		return slices.Contains([]string{"lake", "consumer", "producer", "admin", "kafka", "errors"}, part) || reachesLake(k) ||
 			overrides && !slices.Contains(plan.Topics, topic)
 	})
 	props["name"] = plan.Connector

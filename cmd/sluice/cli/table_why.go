@@ -140,12 +140,18 @@ func connectorConfig(ctx context.Context, client func() (*restClient, error), na
 	}
 	for k := range props { // properties for tasks only may refer to secrets of the nodes
 		foreign := func(prefix string) bool { return strings.HasPrefix(k, prefix) }
-		if k == "lake.url" || slices.ContainsFunc([]string{"consumer.", "producer.", "admin.", "kafka.", "errors."}, foreign) {
+		if reachesLake(k) || slices.ContainsFunc([]string{"consumer.", "producer.", "admin.", "kafka.", "errors."}, foreign) {
 			delete(props, k)
 		}
 	}
 	props["name"] = name
 	return config.Parse(props, config.Defaults{LakeURL: lakeURL}.ForTasks())
+}
+
+// reachesLake reports whether a property locates the lake or signs in to its catalog. A command that has opened the lake needs neither.
+func reachesLake(key string) bool {
+	ofCatalog := strings.HasPrefix(strings.TrimPrefix(key, "iceberg."), "catalog.")
+	return config.NamesLake(key) || ofCatalog && config.SecretName(key)
 }
 
 // printStory prints a story.

@@ -103,7 +103,7 @@ func (a *adoption) command(connector, pair string) string {
 func (a *adoption) keepVersionLimit(props map[string]string) {
 	defaults := a.n.connectors.Defaults
 	plugin := a.plugin(props)
-	if a.saved.VersionsMax == 0 || plugin == nil || props[config.VersionsMaxKey] != "" || props["lake.url"] != "" {
+	if a.saved.VersionsMax == 0 || plugin == nil || props[config.VersionsMaxKey] != "" || config.OwnLake(props) != "" {
 		return
 	}
 	isLimit := func(d config.Definition) bool { return d.Name == config.VersionsMaxKey }

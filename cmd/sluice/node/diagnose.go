@@ -51,7 +51,7 @@ func (n *Node) examine(ctx context.Context) any {
 		out = append(out, Finding{What: "cluster", Problem: problem})
 	}
 	for _, c := range n.coord.Connectors() {
-		if own := c.Config["lake.url"]; own != "" && !config.HasReference(own) && n.isOtherLake(ctx, own) {
+		if own := config.OwnLake(c.Config); own != "" && !config.HasReference(own) && n.isOtherLake(ctx, own) {
 			out = append(out, Finding{What: "lake.url", Note: fmt.Sprintf("queries read the node's lake, not that of connector %s, which is %s",
 				c.Name, config.Hide("lake.url", own))})
 		}

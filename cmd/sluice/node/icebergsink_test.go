@@ -99,6 +99,11 @@ var icebergExamples = []icebergExample{
 		"DebeziumTransform", []string{`{"id":1}|` + debeziumEvent("orders", "c", "null", `{"n":1}`),
 		`{"id":2}|` + debeziumEvent("orders", "c", "null", `{"n":2}`), `{"id":1}|` + debeziumEvent("orders", "d", `{"n":0}`, "null")},
 		map[string]icebergTable{"nk.orders": {"n _cdc _cdc.key.id _cdc.ts _cdc.ts_day", "n", `[[2]]`}}},
+	{"renamedkey", ".tables=rk.users silver.columns.renames=mail:contact silver.columns.mask=contact silver.columns.mask.salt=s" +
+		icebergTransform + "DebeziumTransform", []string{`{"id":1,"mail":"a"}|` + debeziumEvent("users", "c", "null", `{"id":1,"mail":"a"}`)},
+		map[string]icebergTable{"rk.users": {"id contact _cdc", "length(contact), _cdc.key", `[[64,[1]]]`}}},
+	{"wrapped", tabularSink + ".tables=wr.users .tables.upsert-mode-enabled=true silver.columns.exclude=mail",
+		[]string{`{"id":1}|[{"mail":"ann"}]`}, map[string]icebergTable{"wr.users": {"value id", "value LIKE '%ann%' AS shown", `[[false]]`}}},
 	{"metadata", ".tables=meta.flat" + icebergTransform + "KafkaMetadataTransform transforms.t.field_name=k " +
 		"transforms.t.external_field=cluster,eu", []string{`{"id":1}`},
 		map[string]icebergTable{"meta.flat": {"id k_topic k_partition k_offset k_timestamp k_cluster",

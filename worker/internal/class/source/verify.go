@@ -91,7 +91,7 @@ func (c *connector) unreadableSinks(connectors []ownership.Connector) (names []s
 			continue
 		}
 		plugin := config.NewRegistry("").Connector(other.Config["connector.class"])
-		if plugin == nil || plugin.Class != config.LakehouseClass {
+		if plugin == nil || plugin.RunsAs() != config.LakehouseClass {
 			continue
 		}
 		if _, err := config.Parse(other.Named().Config, c.defaults); err != nil {
