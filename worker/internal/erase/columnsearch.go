@@ -348,7 +348,8 @@ func (x *columnSearch) selectTables(ctx context.Context) error {
 	if !x.sharesTopics() {
 		return nil
 	}
-	if x.cfg.RoutesRows() && x.sc.splitsTopic(x.own) { // bronze tells tables apart before the transforms, so all of them would lose values
+	isShared := len(x.sc.siblings) > 0 || x.sc.splitsTopic(x.own)
+	if x.cfg.RoutesRows() && isShared { // bronze tells tables apart before the transforms, so all of them would lose values
 		return refusal{fmt.Errorf("%s shares a topic with other tables, whose records would be affected too; nothing was erased. Erase rows "+
 			"with --key, or set bronze.retention.ms", x.own.Path())}
 	}

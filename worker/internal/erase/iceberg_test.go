@@ -21,3 +21,12 @@ func TestColumnIsErasedFromEnvelopesThatATransformOpens(t *testing.T) {
 		w.wantRows("silver/a/db", "n,mail", "1,", "3,")
 	})
 }
+
+func TestColumnIsNotErasedFromOneOfTheTablesThatShareATopic(t *testing.T) {
+	inWorld(t, func(_ *testing.T, w *world) {
+		w.sink("a", "connector.class=IcebergSinkConnector", "iceberg.catalog.type=glue", "iceberg.tables=one,two")
+		w.send(plain(fmt.Sprintf(`{"n":1,"mail":%q}`, secret)))
+		w.wantProblem(w.requestColumn("silver/a/one", "mail"), Refused, "shares a topic with other tables")
+		w.wantRows("silver/a/two", "n,mail", "1,"+secret)
+	})
+}
