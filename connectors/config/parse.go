@@ -1,11 +1,13 @@
 package config
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strings"
 	"time"
 
+	"sluice.io/sluice/connectors/cdc/generic/mapping"
 	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/internal/tableprop"
 )
@@ -29,12 +31,12 @@ func Parse(props map[string]string, d Defaults) (*Sink, error) {
 	for k, v := range props {
 		m[k] = &v
 	}
-	e := evaluate(d.registry().Connector(LakehouseClass), m, d)
-	if class := props["connector.class"]; class != "" {
-		if p := d.registry().Connector(class); p == nil || p.Class != LakehouseClass {
-			e.fail("connector.class", "the worker runs "+LakehouseClass+" only")
-		}
+	p := d.registry().Connector(cmp.Or(props["connector.class"], LakehouseClass))
+	if p != nil && p.RunsAs() == LakehouseClass {
+		return evaluate(p, m, d).sink()
 	}
+	e := evaluate(d.registry().Connector(LakehouseClass), m, d)
+	e.fail("connector.class", "the worker runs "+LakehouseClass+" only")
 	return e.sink()
 }
 
@@ -121,9 +123,17 @@ func (e *evaluation) parsed() *Sink {
 		s.CommitCostLimit = 0 // the interval applies as it is
 	}
 	s.Catalog = e.catalog()
+	if e.translation != nil {
+		s.destinations = &e.translation.rules
+	}
 	s.SilverRetention = ms(RetentionKey)
 	s.SilverRetentionColumn = e.retentionColumn()
 	s.TableProperties, _ = tableprop.Parse(get(TablePropertiesKey).text) // it has been checked
+	s.columnTypes, _ = smt.ParseTypes(get(ColumnTypesKey).text)          // likewise
+	s.typeMap = smt.TypeMapOf(get(ColumnTypesKey).text)
+	if s.Format == "generic" {
+		s.mapping, _ = mapping.Parse(get(mapping.Key).text) // likewise
+	}
 	s.GroupID = s.ConsumerOverride["group.id"]
 	if s.GroupID == "" {
 		s.GroupID = "connect-" + s.Name
