@@ -191,8 +191,7 @@ type simNode struct {
 	log     *lines
 	dataDir string
 	stop    func()
-	// memory and minIndex are the options of the next start.
-	memory, minIndex int64
+	memory  int64 // the limit for the next start
 }
 
 const simMemory = 1 << 30
@@ -209,7 +208,7 @@ func startSimNode(t *testing.T, lake store.Bucket, conns ...ownership.Connector)
 func (n *simNode) start() {
 	n.log = &lines{}
 	rt, err := New(Options{
-		Node: "n1", Ownership: n.c, Formats: formats.Default(), DataDir: n.dataDir, MemoryLimit: n.memory, minIndex: n.minIndex,
+		Node: "n1", Ownership: n.c, Formats: formats.Default(), DataDir: n.dataDir, MemoryLimit: n.memory,
 		OpenLake: func(context.Context, string) (store.Bucket, error) { return n.lake, nil },
 		Logger:   slog.New(slog.NewTextHandler(n.log, &slog.HandlerOptions{Level: slog.LevelDebug})),
 	})

@@ -80,9 +80,6 @@ type Options struct {
 	Registerer prometheus.Registerer
 	// Crash is called at the phases of commits, for the kill test; nil otherwise.
 	Crash func(phase string)
-
-	// minIndex is the least memory for each table's key index, however many tables there are; 0: 16 MiB. Tests lower it.
-	minIndex int64
 }
 
 func (o *Options) fill() {
@@ -100,9 +97,6 @@ func (o *Options) fill() {
 	}
 	if o.StallAfter <= 0 {
 		o.StallAfter = 30 * time.Second
-	}
-	if o.minIndex <= 0 {
-		o.minIndex = 16 << 20
 	}
 	if o.Notices == nil {
 		o.Notices = func(string, uint64) notice.Board { return notice.Discard }

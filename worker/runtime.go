@@ -127,7 +127,7 @@ func New(o Options) (*Runtime, error) {
 	r.tables = commit.NewTables(o.Logger)
 	r.rings = newRings()
 	r.sinks = sinktask.New(r.hard, sinkHost{r}, sinktask.Options{
-		Ownership: o.Ownership, Tables: r.tables, MinIndex: o.minIndex,
+		Ownership: o.Ownership, Tables: r.tables,
 		Node: o.Node, Formats: o.Formats, Defaults: o.Defaults, DataDir: o.DataDir, MemoryLimit: o.MemoryLimit, Grace: o.Grace,
 		StallAfter: o.StallAfter, CheckFilesEvery: o.CheckFilesEvery, Logger: o.Logger, ErasureDue: o.ErasureDue,
 		ActiveTopics: o.ActiveTopics, AskSource: o.AskSource, Crash: o.Crash, KeepVersionsFor: o.KeepVersionsFor,

@@ -85,10 +85,7 @@ func TestFollowersShareTheMemoryThatOwnersLeave(t *testing.T) {
 		n.follow(standbys[:2]...)
 		want("with two followers", (quarter-owned)/2)
 		n.follow(standbys...)
-		want("with very many followers", 16<<20)
-		if got := n.rt.sinks.IndexMemory(owned); got != quarter {
-			t.Errorf("beside followers the only owner may use %d bytes, want %d", got, quarter)
-		}
+		want("with very many followers", (quarter-owned)/20)
 		n.follow(standbys[:2]...)
 		n.own(1)
 		want("without owners", quarter/2)
@@ -116,7 +113,7 @@ func TestFollowerKeepsOnDiskWhatExceedsItsMemory(t *testing.T) {
 		appendToBronze(t, p.lake, inserts("orders", 101, 5000)...)
 		awaitRows(t, p.lake, ordersTable, 5000)
 		p.follower.stop()
-		p.follower.memory, p.follower.minIndex = 256<<10, 1
+		p.follower.memory = 256 << 10
 		p.follower.start()
 		p.standBy()
 		p.wantReport("with little memory", reportsReady)

@@ -39,6 +39,9 @@ const (
 // standin, so that their indexes consist of many runs.
 type IndexLimit func() int64
 
+// CloseAtOnce makes a node close each table as soon as it can, as if memory were always short. Tests set it with package standin.
+type CloseAtOnce bool
+
 // Query is the part of Queries that a single query may use.
 const Query Share = 5
 

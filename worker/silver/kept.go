@@ -66,6 +66,7 @@ func (m *Merger) noteBasis(before *kept.Basis) {
 func (m *Merger) release() {
 	m.dropJob()
 	m.kept.Take(&m.Table, m.basis)
+	m.suspended = nil
 	m.ready = false
 	m.Loaded = false
 	m.basis = nil

@@ -35,6 +35,7 @@ func indexLimit(o *Options) func() int64 {
 // resetIndex empties the key index.
 func (m *Merger) resetIndex() {
 	m.dropJob()
+	m.suspended = nil
 	m.Runs.Reset()
 	m.SetIndex(m.Runs)
 }
@@ -77,6 +78,9 @@ func (m *Merger) reportBuild(share float64) {
 
 // catchUp applies other writers' commits to the index, up to the current version (D8).
 func (m *Merger) catchUp(ctx context.Context) error {
+	if m.Suspended() {
+		return m.restoreIndex(ctx)
+	}
 	snap := m.Current()
 	if m.Index.Version == snap.Version {
 		return nil

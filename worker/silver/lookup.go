@@ -32,6 +32,9 @@ func lend(ctx context.Context, wait func()) {
 // Find returns the location of the row with the given key values, in key column order. It must not run concurrently with Merge, except
 // as WithLender says.
 func (m *Merger) Find(key []connectors.Value) (rows.Place, error) {
+	if m.Suspended() {
+		return rows.Place{Version: m.Snap.Version}, ErrSuspended
+	}
 	p := rows.Place{Version: m.Index.Version}
 	if !m.ready || m.Broken != nil || m.Snap == nil || m.History() || len(key) == 0 || len(key) != len(m.Keys) {
 		return p, ErrNoPlace

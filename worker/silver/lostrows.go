@@ -28,7 +28,7 @@ func (m *Merger) Refresh(ctx context.Context) (*delta.Snapshot, error) {
 		return nil, nil
 	}
 	s, err := m.Delta.Snapshot(ctx)
-	if err != nil || m.ready && s.Version == m.Snap.Version {
+	if err != nil || m.knowsVersion() && s.Version == m.Snap.Version {
 		return s, err
 	}
 	if err := m.load(ctx); err != nil {

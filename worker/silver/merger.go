@@ -55,6 +55,8 @@ type Merger struct {
 	basis   *kept.Basis
 	kept    *Kept // may be nil
 	follows bool  // the Merger only serves Warm
+	// suspended is set from Suspend until the index is reset. Meanwhile Index and Ended are nil, and ready is false.
+	suspended *suspension
 }
 
 // Open returns a Merger for a table, which need not exist. It reads the keys of the files that no run of the index covers.
@@ -115,6 +117,9 @@ var streamFrom = 32 << 20
 // load makes table, columns, state and index consistent: initially, after a failure, or after another writer changed the table.
 func (m *Merger) load(ctx context.Context) error {
 	m.ready = false
+	if m.Suspended() {
+		m.suspended.outdated = true
+	}
 	m.KeyPlans = map[*connectors.Shape]*known.KeyPlan{}
 	start := m.now()
 	if m.Delta == nil {
@@ -232,6 +237,12 @@ func stateNumber(snap *delta.Snapshot, done *progress.Progress) int64 {
 // Stats returns what the Merger has done, and how large its table is.
 func (m *Merger) Stats() Stats {
 	s := m.stats
+	if m.Suspended() {
+		s.Rows, s.Tombstones = m.suspended.rows, m.suspended.tombstones
+		s.Version, s.Files = m.Snap.Version, m.Snap.NumFiles()
+		s.IndexDisk = m.Runs.DiskBytes()
+		return s
+	}
 	s.Rows = m.TableKeys().Rows()
 	s.Tombstones = int64(m.Index.Tombstones())
 	s.Version = m.Index.Version

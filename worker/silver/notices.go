@@ -31,7 +31,7 @@ func (m *Merger) rebuilding() bool { return admin.Home(m.opt.Path) != m.opt.Path
 
 // inspect compares the loaded table with the configuration.
 func (m *Merger) inspect(ctx context.Context) {
-	if m.watcher != nil && m.ready {
+	if m.watcher != nil && m.knowsVersion() {
 		m.watcher.Inspect(ctx)
 		m.auditor.Confirm(ctx, m.opt.Behind)
 	}
@@ -39,7 +39,7 @@ func (m *Merger) inspect(ctx context.Context) {
 
 // report brings the notices up to date.
 func (m *Merger) report() {
-	if m.watcher != nil && m.ready && !m.rebuilding() {
+	if m.watcher != nil && m.knowsVersion() && !m.rebuilding() {
 		m.watcher.Report(m.auditor.Notices())
 	}
 }

@@ -28,11 +28,13 @@ func crashHook(environ []string) (func(phase string), error) {
 }
 
 // withTestLimits returns a context in which each key index has the bytes of memory that SLUICE_INDEX_BYTES names, if it is set.
+// Tables are then also closed after each merge.
 func withTestLimits(ctx context.Context, environ []string) context.Context {
 	bytes, err := strconv.ParseInt(lookup(environ, "SLUICE_INDEX_BYTES"), 10, 64)
 	if err != nil {
 		return ctx
 	}
+	ctx = standin.With[memshare.CloseAtOnce](ctx, true)
 	return standin.With[memshare.IndexLimit](ctx, func() int64 { return bytes })
 }
 

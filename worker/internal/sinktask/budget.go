@@ -26,6 +26,7 @@ func (r *Runner) Budget(started []ownership.Task) {
 	r.Paces.measure(r.Statistics.commits())
 	r.Bills.measure(time.Now())
 	r.wakeNoticed()
+	r.IndexBudget.reclaim()
 	r.survey.fresh = r.surveyDue()
 	if r.survey.fresh {
 		r.takeSurvey(started)

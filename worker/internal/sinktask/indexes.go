@@ -13,14 +13,17 @@ import (
 const (
 	// Linger is how long an index that nobody uses stays on this node.
 	Linger = time.Minute
+	// shortLinger replaces it while memory is short. A follower uses its index more often, and so does a task that restarts.
+	shortLinger = 3 * standbyPoll
 	// tidyEvery is how often indexes are examined for that.
 	tidyEvery = 10 * time.Second
 )
 
 // indexes holds the key indexes of the tables that no run has open: between two runs, and while this node follows a table.
 type indexes struct {
-	// Merging is the memory of the indexes that runs have open.
-	Merging atomic.Int64
+	bytes atomic.Int64 // their memory
+	// short signals that the node needs the memory of those that nobody follows.
+	short chan struct{}
 
 	mu sync.Mutex
 	m  map[IndexKey]*KeptIndex
@@ -35,15 +38,25 @@ type IndexKey struct {
 // KeptIndex is the place of an index. Its fields are guarded by indexes.mu.
 type KeptIndex struct {
 	*silver.Kept
+	key IndexKey
 	// busy is closed when the background job that uses Kept has ended; nil: there is none. moves counts the job's progress.
 	busy  chan struct{}
 	moves atomic.Int64
 	run   bool // a run has it open
 	used  time.Time
 	large bool
+	bytes int64 // as counted in indexes.bytes
 }
 
-func newIndexes() *indexes { return &indexes{m: map[IndexKey]*KeptIndex{}} }
+func newIndexes() *indexes {
+	return &indexes{m: map[IndexKey]*KeptIndex{}, short: make(chan struct{}, 1)}
+}
+
+// count records the memory of an index. The caller holds xs.mu.
+func (xs *indexes) count(x *KeptIndex, bytes int64) {
+	xs.bytes.Add(bytes - x.bytes)
+	x.bytes = bytes
+}
 
 // Take returns the place of an index, for a run or else for a background job, until give is called. It waits for the job that has it,
 // since that builds what the caller needs, and calls moved while the job makes progress. A job gets nil if a run has the index.
@@ -52,7 +65,7 @@ func (xs *indexes) Take(ctx context.Context, k IndexKey, run bool, moved func())
 		xs.mu.Lock()
 		x := xs.m[k]
 		if x == nil || x.run && run { // a run that was left behind keeps what it has
-			x = &KeptIndex{Kept: &silver.Kept{}}
+			x = &KeptIndex{Kept: &silver.Kept{}, key: k}
 			xs.m[k] = x
 		}
 		busy, moves := x.busy, x.moves.Load()
@@ -61,6 +74,7 @@ func (xs *indexes) Take(ctx context.Context, k IndexKey, run bool, moved func())
 			x = nil
 		case busy == nil && run:
 			x.run = true
+			xs.count(x, 0) // the run's IndexShare counts it
 		case busy == nil:
 			x.busy = make(chan struct{})
 		}
@@ -80,11 +94,15 @@ func (xs *indexes) Take(ctx context.Context, k IndexKey, run bool, moved func())
 	}
 }
 
-// Give ends what take has begun.
+// Give ends what Take has begun.
 func (xs *indexes) Give(x *KeptIndex) {
-	large := x.Large()
+	if xs.replaced(x) {
+		x.Release()
+	}
+	large, bytes := x.Large(), x.Bytes()
 	xs.mu.Lock()
 	defer xs.mu.Unlock()
+	xs.count(x, bytes)
 	if x.busy != nil {
 		close(x.busy)
 	}
@@ -92,6 +110,13 @@ func (xs *indexes) Give(x *KeptIndex) {
 	x.run = false
 	x.used = time.Now()
 	x.large = large
+}
+
+// replaced reports whether the place of a run that was left behind has gone to another run. Nothing would free its index later.
+func (xs *indexes) replaced(x *KeptIndex) bool {
+	xs.mu.Lock()
+	defer xs.mu.Unlock()
+	return xs.m[x.key] != x
 }
 
 // isBusy reports whether a background job has an index of a task.
@@ -125,6 +150,8 @@ func (xs *indexes) run(ctx context.Context) {
 		select {
 		case <-tick.C:
 			xs.evict(Linger)
+		case <-xs.short:
+			xs.evict(shortLinger)
 		case <-ctx.Done():
 			return
 		}

@@ -55,20 +55,3 @@ func TestWaitingRunSeesTheProgressOfTheJob(t *testing.T) {
 		}
 	})
 }
-
-func TestIndexMemoryIsDividedByNeed(t *testing.T) {
-	const mib = 1 << 20
-	r := &Runner{Options: Options{MemoryLimit: 1024 * mib, MinIndex: mib}, Indexes: newIndexes()}
-	for _, c := range []struct{ tables, own, others, want int64 }{
-		{tables: 31, own: 100, others: 6, want: 250},
-		{tables: 2, own: 10, others: 240, want: 128},
-		{tables: 2, own: 240, others: 100, want: 156},
-		{tables: 1000, own: 0, others: 300, want: 1},
-	} {
-		r.Merging.Store(c.tables)
-		r.Indexes.Merging.Store((c.own + c.others) * mib)
-		if got := r.IndexMemory(c.own * mib); got != c.want*mib {
-			t.Errorf("%+v: %d MiB", c, got/mib)
-		}
-	}
-}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"path/filepath"
 	"sync"
+	"time"
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/config"
@@ -42,13 +43,30 @@ func (r *Runner) Find(ctx context.Context, lake, path string, key []connectors.V
 	if m == nil {
 		return rows.Place{}, ErrNotHere
 	}
+	m.index.Use()
+	place, err := m.findInTurn(ctx, key)
+	if !errors.Is(err, silver.ErrSuspended) {
+		return place, err
+	}
 	select {
-	case m.turn <- struct{}{}:
-		defer func() { <-m.turn }()
+	case <-m.index.demand():
+	case <-time.After(reopenWait):
+	case <-ctx.Done():
+	}
+	return m.findInTurn(ctx, key)
+}
+
+// reopenWait is how long a lookup waits for a closed table to be opened. After that its caller scans the table.
+const reopenWait = 3 * time.Second
+
+func (s *sharedMerger) findInTurn(ctx context.Context, key []connectors.Value) (rows.Place, error) {
+	select {
+	case s.turn <- struct{}{}:
+		defer func() { <-s.turn }()
 	case <-ctx.Done():
 		return rows.Place{}, ctx.Err()
 	}
-	return m.find(key)
+	return s.find(key)
 }
 
 // watch signals on news each commit by this node to some tables of a lake, until stop is called. news buffers one signal.
@@ -94,15 +112,16 @@ func (t *openTables) committed(at tableAt) {
 // sharedMerger guards a Merger, which only one goroutine may use at a time.
 type sharedMerger struct {
 	TableMerger
-	at   tableAt
-	of   *openTables
-	find func(key []connectors.Value) (rows.Place, error)
-	turn chan struct{}
+	at    tableAt
+	of    *openTables
+	find  func(key []connectors.Value) (rows.Place, error)
+	turn  chan struct{}
+	index *IndexShare
 }
 
 // Share allows others to look up rows in a table that a task has opened, until the task closes it.
-func (t *openTables) Share(m *silver.Merger, lake, path string) TableMerger {
-	s := &sharedMerger{TableMerger: m, at: tableAt{lake, path}, of: t, find: m.Find, turn: make(chan struct{}, 1)}
+func (t *openTables) Share(m *silver.Merger, index *IndexShare, lake, path string) TableMerger {
+	s := &sharedMerger{TableMerger: m, index: index, at: tableAt{lake, path}, of: t, find: m.Find, turn: make(chan struct{}, 1)}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.merged[s.at] = s
@@ -164,6 +183,24 @@ func (s *sharedMerger) Refresh(ctx context.Context) (*delta.Snapshot, error) {
 	return s.TableMerger.Refresh(ctx)
 }
 
+// Suspend implements TableMerger.
+func (s *sharedMerger) Suspend() bool {
+	defer s.take()()
+	return s.TableMerger.Suspend()
+}
+
+// Reopen implements TableMerger.
+func (s *sharedMerger) Reopen(ctx context.Context) error {
+	defer s.take()()
+	return s.TableMerger.Reopen(ctx)
+}
+
+// FitIndex implements TableMerger.
+func (s *sharedMerger) FitIndex(ctx context.Context) {
+	defer s.take()()
+	s.TableMerger.FitIndex(ctx)
+}
+
 // TableMerger is the part of silver.Merger that a table task needs.
 type TableMerger interface {
 	Progress(feed string) int64
@@ -177,6 +214,13 @@ type TableMerger interface {
 	Refresh(ctx context.Context) (*delta.Snapshot, error)
 	Idle(ctx context.Context) error
 	Close(ctx context.Context) error
+
+	Suspend() bool
+	Suspended() bool
+	Reopen(ctx context.Context) error
+	FitIndex(ctx context.Context)
+	BufferBytes() int64
+	ReleaseBuffers()
 }
 
 // SilverOptions returns the options that merging a table and following it have in common.

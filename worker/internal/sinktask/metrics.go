@@ -31,6 +31,8 @@ var (
 	descIndexBytes = prometheus.NewDesc("sluice_silver_index_bytes", "Bytes of memory of the table's key index.", perTable, nil)
 	descIndexDisk  = prometheus.NewDesc("sluice_silver_index_disk_bytes",
 		"Bytes of the table's key index that are in files on this node.", perTable, nil)
+	descClosed = prometheus.NewDesc("sluice_silver_idle_closes_total",
+		"Times that the idle table was closed to free its memory since its task started.", perTable, nil)
 	descIndexLies = prometheus.NewDesc("sluice_silver_index_mismatches_total",
 		"Times that the key index did not agree with the table since the start: it was rebuilt, or the task stopped.", perTable, nil)
 	descFresh = prometheus.NewDesc("sluice_silver_freshness_seconds", "Time from the record in Kafka to the silver commit that shows it.",
@@ -56,6 +58,7 @@ func (s *statistics) Describe(out chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{
 		descAppended, descBytes, descCommits, descUndecodable, descBronzeLast, descEnd, descCommitted, descRows, descEvents, descMerges,
 		descRejected, descLag, descSilverLast, descIndexBytes, descIndexDisk, descIndexLies, descFresh, descCold, descRefused, descConflicts,
+		descClosed,
 		descMemory, descTasks, descRequests, descADay, descDollars,
 	} {
 		out <- d
@@ -97,6 +100,7 @@ func (s *statistics) Collect(out chan<- prometheus.Metric) {
 		}
 		gauge(descIndexBytes, float64(t.IndexBytes), t.Connector, t.Table)
 		gauge(descIndexDisk, float64(t.IndexDisk), t.Connector, t.Table)
+		total(descClosed, t.Closes, t.Connector, t.Table)
 		total(descIndexLies, t.IndexMismatches, t.Connector, t.Table)
 		if !t.LastCommit.IsZero() {
 			gauge(descSilverLast, float64(t.LastCommit.UnixMilli())/1000, t.Connector, t.Table)

@@ -8,7 +8,6 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"sluice.io/sluice/connectors/cdc"
@@ -50,8 +49,6 @@ type Options struct {
 	Ownership Ownership
 	// Tables are the tables that the node appends to.
 	Tables *commit.Tables
-	// MinIndex is the least memory for each table's key index, however many tables there are.
-	MinIndex int64
 
 	// The others are described in worker.Options, which also sets their defaults.
 	Node            string
@@ -109,11 +106,11 @@ type Runner struct {
 	Searches    chan struct{} // one table of the node searches bronze at a time
 	Compactions chan struct{} // one bronze table of the node is compacted at a time
 
-	Merging    atomic.Int64 // silver tables that are open
-	commits    commitCounts
-	OpenTables *openTables
-	Indexes    *indexes
-	standbys   *standbys
+	commits     commitCounts
+	OpenTables  *openTables
+	Indexes     *indexes
+	IndexBudget *indexBudget
+	standbys    *standbys
 }
 
 // New returns a Runner. Its Appenders and followers end with hard at the latest.
@@ -128,6 +125,7 @@ func New(hard context.Context, host Host, o Options) *Runner {
 	r.Rounds = newRounds()
 	r.OpenTables = newOpenTables()
 	r.Indexes, r.standbys = newIndexes(), newStandbys(r)
+	r.IndexBudget = newIndexBudget(o.MemoryLimit, r.Indexes)
 	r.Groups = newGroups(r)
 	r.Feeds = newFeeds(memshare.Hot.Of(o.MemoryLimit))
 	r.spares = columnar.NewSpares(memshare.SparePages.Of(o.MemoryLimit))
@@ -179,14 +177,6 @@ func (r *Runner) NoteLeftIndexes() {
 
 // StopFollowing ends all followers, and waits for them.
 func (r *Runner) StopFollowing() { r.standbys.stop() }
-
-// IndexMemory returns how much memory the key index of a table may use at the moment, given the bytes with which Indexes.Merging counts it.
-// That is what the other tables leave, and at least an equal share. So a table that has more gives it up when the others grow.
-func (r *Runner) IndexMemory(counted int64) int64 {
-	all := memshare.Indexes.Of(r.Options.MemoryLimit)
-	others := r.Indexes.Merging.Load() - counted
-	return max(all-others, all/max(r.Merging.Load(), 1), r.Options.MinIndex)
-}
 
 // HoldLimit returns how long a transaction may hold records back without a notice. It is usually a minute, after which Kafka aborts the
 // transactions of producers with default settings.

@@ -86,7 +86,8 @@ func (r *Runner) Reserved() (names []string) {
 	for name, free := range map[string]bool{
 		"fetched records": r.Host.Fetched() == 0, "chunks": r.memory.Used() == 0, "feeds": r.Feeds.bytes() == 0,
 		"changes from bronze": r.ColdRoom.budget.Used() == 0, "stored rows": isFree(r.storedRows), "large rows": isFree(r.largeRows),
-		"key indexes": r.Indexes.Merging.Load() == 0, "open tables": r.Merging.Load() == 0,
+		"key indexes": r.IndexBudget.used.Load() == 0, "kept key indexes": r.Indexes.bytes.Load() == 0,
+		"open tables": r.IndexBudget.open.Load() == 0, "buffers of merges": r.IndexBudget.buffers.Load() == 0,
 		"encoders": len(r.encoders) == 0, "decoders": len(r.ColdRoom.Decoding) == 0, "vacuums": len(r.vacuums) == 0,
 		"searches": len(r.Searches) == 0, "compactions": len(r.Compactions) == 0,
 	} {

@@ -25,7 +25,8 @@ func newHooks(ctx context.Context, t *tableRun) (hooks, error) {
 	} else if hasPersonalData(t.cfg) {
 		all = append(all, erasedRows{t})
 	}
-	return append(all, t.states, &fileChecks{t: t}, bronzeChecks{t}, newVacuums(ctx, t), names, t.router, &upkeep{span: upkeepSpan}), nil
+	return append(all, t.states, &fileChecks{t: t}, bronzeChecks{t}, newVacuums(ctx, t), names, t.router, &upkeep{span: upkeepSpan},
+		t.memory), nil
 }
 
 type (
@@ -55,7 +56,7 @@ var (
 	_ tableHook    = (*vacuums)(nil)
 	_              = []mergeHook{erasedRows{}, (*columnNames)(nil)}
 	_ caughtUpHook = (*forgetful)(nil)
-	_              = []stepHook{(*publisher)(nil), (*letterStates)(nil), (*fileChecks)(nil), bronzeChecks{}}
+	_              = []stepHook{(*publisher)(nil), (*letterStates)(nil), (*fileChecks)(nil), bronzeChecks{}, (*memoryKeeper)(nil)}
 	_              = []idleHook{(*columnNames)(nil), (*pathRouter)(nil), (*upkeep)(nil)}
 )
 

@@ -24,7 +24,7 @@ type merger struct {
 	exists     bool // the Merger has a table
 	rebuilding bool // that table is a replacement
 	index      *sinktask.KeptIndex
-	indexBytes int64 // as counted in indexes.merging
+	share      *sinktask.IndexShare
 	seen       *sinktask.TableFigures
 	// explainedAt is the time at which a slow batch was last explained.
 	explainedAt time.Time
@@ -51,9 +51,8 @@ func (tb *table) open(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	t.u.Runner.Merging.Add(1)
-	m := &merger{run: t, index: index, rebuilding: tb.state.Replacing()}
-	resumed, err := tb.resume(ctx, index.Kept, m.indexMemory)
+	m := &merger{run: t, index: index, share: t.u.Runner.IndexBudget.Join(t.memory.due), rebuilding: tb.state.Replacing()}
+	resumed, err := tb.resume(ctx, index.Kept, m.share.Limit)
 	if err != nil {
 		m.release()
 		return tb.handleMisfit(ctx, err)
@@ -95,7 +94,7 @@ func (tb *table) connect(ctx context.Context, resumed *silver.Merger) error {
 	resumed.Audit(upstream(t.u, tb.cfg, t.lake))
 	t.lacks.watch(tb.path, tb.state.Replacing())
 	if !tb.state.Replacing() { // otherwise readers see another table in its place
-		m.TableMerger = t.u.Runner.OpenTables.Share(resumed, t.lake.URL(), tb.path)
+		m.TableMerger = t.u.Runner.OpenTables.Share(resumed, m.share, t.lake.URL(), tb.path)
 	}
 	if err := t.states.track(ctx, tb, resumed); err != nil {
 		return err
@@ -165,8 +164,16 @@ func (tb *table) close(ctx context.Context) error {
 // merge is Merge with its measurements.
 func (m *merger) merge(ctx context.Context, table string, batches []silver.Batch) error {
 	rt := m.run.u.Runner
+	m.share.Use()
+	if m.Suspended() {
+		m.share.Hold(0) // it counts as open from now on
+	}
 	watched, fence := commit.Watch(ctx)
 	res, err := m.Merge(watched, batches)
+	m.share.Use()
+	if !m.share.KeepBuffers(m.BufferBytes()) {
+		m.ReleaseBuffers()
+	}
 	if errors.Is(err, silver.ErrFenced) || fence.Refused(err) {
 		rt.Statistics.RefusedSilver.Add(1)
 	}
@@ -195,9 +202,16 @@ func (m *merger) charge(table string, res silver.Result, now time.Time) {
 
 // measure records the size of the table, and the result of a merge unless mergedAt is zero.
 func (m *merger) measure(res silver.Result, batches []silver.Batch, mergedAt time.Time) {
-	stats := m.Stats()
+	m.record(m.Stats(), res, batches, mergedAt)
+}
+
+func (m *merger) record(stats silver.Stats, res silver.Result, batches []silver.Batch, mergedAt time.Time) {
 	m.exists = stats.Version >= 0
-	m.countIndex(stats.IndexBytes)
+	if m.Suspended() {
+		m.share.Free()
+	} else {
+		m.share.Hold(stats.IndexBytes)
+	}
 	m.seen.Merged(stats, res, batches, mergedAt, m.rebuilding)
 }
 
@@ -224,14 +238,6 @@ func (m *merger) explain(res silver.Result, batches int) {
 
 // release gives back the place of the index, and its share of the memory.
 func (m *merger) release() {
-	m.countIndex(0)
-	m.run.u.Runner.Merging.Add(-1)
+	m.share.Free()
 	m.run.u.Runner.Indexes.Give(m.index)
-}
-
-func (m *merger) indexMemory() int64 { return m.run.u.Runner.IndexMemory(m.indexBytes) }
-
-func (m *merger) countIndex(bytes int64) {
-	m.run.u.Runner.Indexes.Merging.Add(bytes - m.indexBytes)
-	m.indexBytes = bytes
 }

@@ -1,6 +1,7 @@
 package tabletask
 
 import (
+	"context"
 	"slices"
 	"time"
 
@@ -23,7 +24,7 @@ func (t *tableRun) pollIntervals() (poll, ask time.Duration) {
 }
 
 // pause waits until there may be something to do.
-func (t *tableRun) pause() {
+func (t *tableRun) pause(ctx context.Context) {
 	wait := t.poll
 	if every, ok := t.roundPoll(); ok {
 		wait = min(wait, every)
@@ -35,7 +36,7 @@ func (t *tableRun) pause() {
 		t.u.Polls.Wake()
 	}
 	t.done(t.poll + t.u.Runner.Polls.Cycle())
-	t.u.Polls.Sleep(wait, t.wake)
+	t.u.Polls.SleepAndServe(wait, t.wake, t.memory.due, func() { t.memory.tend(ctx) })
 	t.u.Watchdog.Resume()
 }
 

@@ -35,6 +35,7 @@ type tableRun struct {
 	tables tableSet
 	router router
 	hooks  hooks
+	memory *memoryKeeper
 
 	poll   time.Duration
 	budget int64 // bytes of changes for a merge
@@ -80,6 +81,7 @@ func newTableRun(u *sinktask.TaskRun, cfg *config.Sink, policy lifecycle.Policy)
 	}
 	t.tables.run = t
 	t.router = newRouter(t)
+	t.memory = newMemoryKeeper(t)
 	t.states = newLetterStates(t)
 	if cfg.TransactionsSource != "" && !config.PathNeedsRow(u.Task.ID.Table) {
 		t.versions = u.Runner.Rounds.Table(u.Task, lake.URL(), t.wake)
@@ -201,7 +203,7 @@ func (t *tableRun) follow(ctx context.Context) error {
 		case err == nil:
 			backoff = minBackoff
 			if found == foundNothing && !t.halted() {
-				t.pause()
+				t.pause(ctx)
 			}
 		case beginsAgain(err) || !commit.Transient(t.mergeError(err)):
 			return err

@@ -88,7 +88,7 @@ func At(h fold.Hash, s fold.Stamp, file uint32, row int64, carried bool) Entry {
 }
 
 // Table is a sharded, open-addressing hash table of entries. Each shard grows separately, by an eighth, so that no insert
-// stalls for long and a key takes at most 40 bytes. Several entries may share a hash: equal rows of a keyless table, or
+// stalls for long and a key takes at most 45 bytes. Several entries may share a hash: equal rows of a keyless table, or
 // duplicates from another writer. If there are many, they move to a bag, which takes a single slot.
 type Table struct {
 	shards [shards]shard
@@ -98,7 +98,7 @@ type Table struct {
 const (
 	shardBits = 8
 	shards    = 1 << shardBits
-	minSlots  = 16
+	minSlots  = 4
 )
 
 type shard struct {
@@ -349,7 +349,8 @@ func (s *shard) grow() { s.resize(max(minSlots, len(s.slots)+len(s.slots)/8+1)) 
 
 func (s *shard) resize(n int) {
 	old := s.slots
-	s.slots = make([]Entry, n)
+	s.slots = slices.Grow([]Entry(nil), n)
+	s.slots = s.slots[:cap(s.slots)] // The allocator rounds up by as much as a quarter. This uses those slots, and makes bytes exact.
 	for i := range old {
 		if !old[i].Hash.IsZero() {
 			s.put(old[i])

@@ -98,7 +98,7 @@ const (
 	// reloadAfter is the time after an eviction during which nothing is loaded, in case the limit keeps changing.
 	reloadAfter = time.Minute
 	// emptyBytes is the memory of an index with a few entries in each shard.
-	emptyBytes = 256 << 10
+	emptyBytes = 64 << 10
 )
 
 // arrangeMemory loads everything into memory if it fits, and otherwise leaves there only what is uncovered.

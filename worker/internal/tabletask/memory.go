@@ -1,0 +1,87 @@
+package tabletask
+
+import (
+	"context"
+	"time"
+
+	"sluice.io/sluice/internal/memshare"
+	"sluice.io/sluice/internal/standin"
+	"sluice.io/sluice/worker/internal/idle"
+	"sluice.io/sluice/worker/internal/sinktask"
+	"sluice.io/sluice/worker/silver"
+)
+
+// tendEvery is how often a task that is awake examines the memory of its tables without being asked to.
+const tendEvery = time.Second
+
+// memoryKeeper is the hook that keeps the tables of a run within the node's budget for key indexes. A table that it closes keeps its
+// Merger, which is suspended, so the other hooks treat it like any other.
+type memoryKeeper struct {
+	t *tableRun
+	// due has a signal if the budget or a lookup has asked a table for something.
+	due      chan struct{}
+	atOnce   bool // memshare.CloseAtOnce
+	tendedAt time.Time
+}
+
+func newMemoryKeeper(t *tableRun) *memoryKeeper {
+	return &memoryKeeper{t: t, due: make(chan struct{}, 1), atOnce: bool(standin.Or[memshare.CloseAtOnce](t.u.Ctx, false))}
+}
+
+// afterStep implements stepHook.
+func (k *memoryKeeper) afterStep(ctx context.Context, _ []*table) error {
+	select {
+	case <-k.due:
+	default:
+		if time.Since(k.tendedAt) < tendEvery && !k.atOnce {
+			return nil
+		}
+	}
+	k.tend(ctx)
+	return nil
+}
+
+// tend closes, shrinks and opens tables. It leaves failures to their next merges.
+func (k *memoryKeeper) tend(ctx context.Context) {
+	k.tendedAt = time.Now()
+	for tb := range k.t.tables.opened() {
+		k.tendTable(ctx, tb)
+		tb.merger.share.OnDemand(func() { tb.reopen(ctx) })
+	}
+}
+
+func (k *memoryKeeper) tendTable(ctx context.Context, tb *table) {
+	m := tb.merger
+	unused, unwanted := m.share.Idle()
+	// Retention opens the table again for each pass, which costs requests. That is only worth it if memory is short.
+	shouldClose := unwanted || unused >= sinktask.CloseAfter && tb.cfg.SilverRetention == 0
+	if (shouldClose && m.AtRest() || k.atOnce) && m.Suspend() {
+		k.t.u.Log.Debug("closed an idle table to free its memory", "table", tb.path, "idle", unused.Round(time.Second))
+	}
+	if unused >= idle.After {
+		m.ReleaseBuffers()
+		m.share.KeepBuffers(0)
+	}
+	m.remeasure() // upkeep may have changed or opened it
+	if m.share.Exceeded() {
+		m.FitIndex(ctx)
+		m.remeasure()
+	}
+}
+
+// reopen opens a closed table for a lookup.
+func (tb *table) reopen(ctx context.Context) {
+	m := tb.merger
+	m.share.Hold(m.Stats().IndexBytes)
+	if err := m.Reopen(ctx); err != nil && ctx.Err() == nil {
+		tb.run.u.Log.Warn("cannot open an idle table for a lookup, which scans it instead", "table", tb.path, "error", err)
+	}
+	m.remeasure()
+}
+
+// remeasure records the size of the table and of its index, unless that has no version because it could not be built.
+func (m *merger) remeasure() {
+	if stats := m.Stats(); stats.Version >= 0 {
+		m.record(stats, silver.Result{}, nil, time.Time{})
+	}
+}
