@@ -150,7 +150,8 @@ func New(o Options) (*Runtime, error) {
 func (r *Runtime) Run(ctx context.Context) error {
 	background, stop := context.WithCancel(context.WithoutCancel(ctx))
 	var helpers sync.WaitGroup
-	for _, f := range []func(context.Context){r.sinks.MirrorOffsets, r.status.run, r.sinks.TidyIndexes, r.disks.run} {
+	memory := &memoryWatch{o: &r.o, held: func() int64 { return heldMemory(r.o.MemoryLimit) }}
+	for _, f := range []func(context.Context){r.sinks.MirrorOffsets, r.status.run, r.sinks.TidyIndexes, r.disks.run, memory.run} {
 		helpers.Add(1)
 		go func() { defer helpers.Done(); f(background) }()
 	}

@@ -31,6 +31,7 @@ var noticeTests = map[string]string{
 	"keys-collide":               "worker/silver.TestCollidingKeys",
 	"large-values-lost":          "worker/silver.TestLargeValuesThatArriveAsNull",
 	"mask-lost":                  "worker/silver.TestLostMaskStaysUntilItIsApplied",
+	"memory-exceeded":            "worker.TestANodeReportsThatItExceedsItsMemory",
 	"old-versions":               "worker/internal/tidy.TestNoticeOffersTheLimit",
 	"outbox-envelope-unclear":    "connectors/cdc/outbox.TestColumns",
 	"outbox-row-skipped":         "worker/relay.TestRowsBeforeABadOne",

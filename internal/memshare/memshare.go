@@ -39,8 +39,9 @@ const (
 // standin, so that their indexes consist of many runs.
 type IndexLimit func() int64
 
-// CloseAtOnce makes a node close each table as soon as it can, as if memory were always short. Tests set it with package standin.
-type CloseAtOnce bool
+// CloseAtOnce makes a node close each table as soon as it can, as if it had no memory for it, and is called each time. Tests set it with
+// package standin.
+type CloseAtOnce func()
 
 // Query is the part of Queries that a single query may use.
 const Query Share = 5

@@ -2,7 +2,7 @@
 // a real socket, and a simulated crash must cut off one process and not the others.
 //
 // The stand-ins travel in the context, so the layers in between need no options for them. Each is known by its type: Listen, Dial,
-// capture.Opener, memshare.IndexLimit, and the type of stores.Open.
+// capture.Opener, memshare.IndexLimit, memshare.CloseAtOnce, and the type of stores.Open.
 package standin
 
 import (

@@ -64,3 +64,9 @@ func init() { kept.LargeFrom, kept.BuildFactor = 0, 1<<20 }
 
 // Abandon ends the Merger like a run that cannot reach the store any more.
 func (m *Merger) Abandon() { m.release() }
+
+// HasNoWork reports whether the table exists and is open, and nothing is unwritten or in progress.
+func (m *Merger) HasNoWork() bool {
+	stored := m.ready && m.Snap != nil && !m.done.Waits() && !m.Unsaved
+	return stored && m.job == nil && !m.Searching() && len(m.Twice) == 0 && !m.Runs.Working()
+}

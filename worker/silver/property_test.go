@@ -34,7 +34,8 @@ import (
 //	replay        merging everything once more changes nothing, _event_id included; it may fill in values that were unknown. After a
 //	              failover it covers only events that the new server can send or that name their log, and a row's epoch may change
 //	lateness      an event that comes late inside its partition changes nothing in the end
-//	memory        an index that is in runs, partly or entirely, produces the same rows, even if they are lost or damaged
+//	memory        an index that is in runs, partly or entirely, produces the same rows, even if they are lost or damaged, or the
+//	              table is closed after each merge
 //	layout        a table that is partitioned, by whatever column, has the same rows
 //	columns       TestColumnLaws: names, features and types of columns, and who changes them, change nothing
 //	no key        TestKeylessLaws, TestKeylessOrderLaws, TestKeylessSourcesLaws: equal rows, rows that change, and truncates,
@@ -171,12 +172,16 @@ func (r *simRun) merge(feed string, in []connectors.Change) {
 	defer nodes[0].Release()
 	defer nodes[1].Release()
 	m := r.openKept(nodes[0])
+	suspends := rapid.Bool().Draw(r.t, "suspends")
 	for at := 0; at < len(batches); {
 		k := min(len(batches)-at, 1+r.rng.IntN(2))
 		if _, err := m.Merge(ctx, batches[at:at+k]); err != nil {
 			r.t.Fatalf("%v", err)
 		}
 		at += k
+		if suspends {
+			r.suspend(m)
+		}
 		if r.hand != nil {
 			r.hand()
 		}
@@ -206,6 +211,13 @@ func (r *simRun) merge(feed string, in []connectors.Change) {
 	}
 	if err := m.Close(ctx); err != nil {
 		r.t.Fatalf("%v", err)
+	}
+}
+
+// suspend closes the table as the node does if memory is short. That must succeed unless the Merger has unfinished work.
+func (r *simRun) suspend(m *silver.Merger) {
+	if _, final := m.Final(); !m.Suspend() && final && m.HasNoWork() {
+		r.t.Fatalf("a table without unfinished work was not closed")
 	}
 }
 

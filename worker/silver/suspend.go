@@ -39,7 +39,7 @@ func (m *Merger) Suspend() bool {
 	m.basis = nil
 	m.Runs.Suspend()
 	m.SetIndex(m.Runs)
-	m.RowSizes = nil
+	m.RowSizes, m.Shapes, m.KeyPlans = nil, nil, nil
 	m.ReleaseBuffers()
 	return true
 }

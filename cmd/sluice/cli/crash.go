@@ -34,7 +34,7 @@ func withTestLimits(ctx context.Context, environ []string) context.Context {
 	if err != nil {
 		return ctx
 	}
-	ctx = standin.With[memshare.CloseAtOnce](ctx, true)
+	ctx = standin.With[memshare.CloseAtOnce](ctx, func() {})
 	return standin.With[memshare.IndexLimit](ctx, func() int64 { return bytes })
 }
 

@@ -131,6 +131,7 @@ func runChaos(t *testing.T, count int, on stack) {
 	c.load.run(c.client, 60)
 	c.spread(t, time.Minute, 0, 1, 2)
 	c.whole(t)
+	awaitReopenedTables(t, len(c.load.Topics()), c.nodes...)
 	writes := c.watchRegisters(seed)
 	began := time.Now()
 	for c.step < count {

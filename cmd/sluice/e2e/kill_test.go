@@ -16,6 +16,7 @@ import (
 
 	"sluice.io/sluice/internal/shop"
 	"sluice.io/sluice/internal/testkit/broker"
+	"sluice.io/sluice/internal/testkit/proc"
 )
 
 // shopLoad writes the changes of a shop to a broker until it is stopped, and knows the expected tables.
@@ -176,6 +177,18 @@ func envInt(tb testing.TB, name string, otherwise int) int {
 	return n
 }
 
+// awaitReopenedTables waits until some nodes have closed tables more often than there are tables, so that they have also opened some again.
+func awaitReopenedTables(tb testing.TB, tables int, nodes ...*node) {
+	tb.Helper()
+	proc.Eventually(tb, time.Minute, "tables are closed and opened again", func() (bool, string) {
+		closed := 0.0
+		for _, n := range nodes {
+			closed += n.metric(tb, "sluice_silver_idle_closes_total")
+		}
+		return closed > float64(tables), fmt.Sprintf("closed %.0f times", closed)
+	})
+}
+
 // crashPhases are the instants of a commit at which SLUICE_CRASH_AT can end the process.
 var crashPhases = []string{
 	"bronze-before-upload", "bronze-before-commit", "bronze-before-mirror",
@@ -232,8 +245,9 @@ func TestKill(t *testing.T) {
 		}
 		n.start(t)
 	}
-	load.end(t)
 	n.ready(t)
+	awaitReopenedTables(t, len(load.Topics()), n)
+	load.end(t)
 	n.caughtUp(t, "shop", load.ends(), shopFeeds(load.Shop), 2*time.Minute)
 	if err := n.Stop(30 * time.Second); err != nil {
 		t.Errorf("SIGTERM: %v", err)

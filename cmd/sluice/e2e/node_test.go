@@ -32,7 +32,7 @@ type node struct {
 	frozen    bool         // stopped by SIGSTOP
 	bin       string       // a binary other than the one under test
 	client    *http.Client // for TLS and credentials; nil: the default client
-	manyRuns  bool         // its key indexes have so little memory that every 40 rows get a run
+	manyRuns  bool         // its key indexes have so little memory that every 40 rows get a run, and tables close after each merge
 	env       []string
 	args      []string
 }

@@ -96,6 +96,9 @@ func watch(u *sinktask.TaskRun, g *sinktask.AppenderGroup, pumps []*pump) {
 			all = all && p.advanced
 			p.watchHold()
 			p.reportPosition()
+			if part := p.part.Load(); part != nil {
+				part.CloseIfIdle(u.DecodersIdleAfter())
+			}
 			if r := p.reader.Load(); r != nil && text == "" {
 				text = r.Trouble()
 			}

@@ -6,7 +6,9 @@ import (
 	"slices"
 	"time"
 
+	"sluice.io/sluice/internal/memshare"
 	"sluice.io/sluice/internal/notice"
+	"sluice.io/sluice/internal/standin"
 	"sluice.io/sluice/worker/internal/class/sink"
 	"sluice.io/sluice/worker/internal/intact"
 	"sluice.io/sluice/worker/internal/letters"
@@ -22,6 +24,20 @@ func (u *TaskRun) WithPolls(names []string, work func(context.Context) error) (e
 	u.Polls = polls
 	defer func() { err = cmp.Or(polls.Close(), err) }()
 	return work(ctx)
+}
+
+// CloseAtOnce returns nil, unless a test has set it.
+func (u *TaskRun) CloseAtOnce() memshare.CloseAtOnce {
+	return standin.Or[memshare.CloseAtOnce](u.Ctx, nil)
+}
+
+// DecodersIdleAfter returns the time without records after which the run frees its decoders and builders. New ones need no requests, so
+// it does not wait until memory is short.
+func (u *TaskRun) DecodersIdleAfter() time.Duration {
+	if u.CloseAtOnce() != nil {
+		return 0
+	}
+	return CloseSoonAfter
 }
 
 // wakeNoticed wakes the tasks that must act on a notice. That is how requests and findings of other nodes reach them.

@@ -64,10 +64,14 @@ func (t *tableRun) openBacklog(ctx context.Context, x *follower) error {
 			o.Row = max(0, t.router.progress(rowsFeed(x.path, begun)))
 		}
 	}
-	rows, err := bronze.OpenBacklog(ctx, x.table, x.dec, o)
+	dec, err := t.decoder(x.firstTopic)
+	if err != nil {
+		return err
+	}
+	rows, err := bronze.OpenBacklog(ctx, x.table, dec, o)
 	if goneVersion(err) && o.Upto != newest.Version {
 		o.Upto, o.Row = newest.Version, 0
-		rows, err = bronze.OpenBacklog(ctx, x.table, x.dec, o)
+		rows, err = bronze.OpenBacklog(ctx, x.table, dec, o)
 	}
 	if err != nil {
 		return err

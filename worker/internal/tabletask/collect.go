@@ -38,8 +38,12 @@ func (t *tableRun) collect(ctx context.Context, x *follower, version int64, more
 		},
 		AdmitDecoded: func(bytes int64) error { return admitted(t.cold.Raise(ctx, bytes, more)) },
 	}
+	dec, err := t.decoder(x.firstTopic)
+	if err != nil {
+		return nil, 0, err
+	}
 	packer := t.newPacker()
-	refused, err := bronze.PackVersion(ctx, x.table, version, x.dec, packer, bronze.PackOptions{
+	refused, err := bronze.PackVersion(ctx, x.table, version, dec, packer, bronze.PackOptions{
 		ReadOptions: read,
 		Slots:       t.u.Runner.ColdRoom.Decoding,
 		NewDecoder:  func() (connectors.Decoder, error) { return t.u.Decoder(x.cfg) },

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/worker/bronze"
@@ -17,17 +16,18 @@ import (
 // follower follows the versions of one bronze table.
 type follower struct {
 	sinktask.Subscriber
-	topic  string // empty if several topics share the table
-	path   string
-	feed   *sinktask.Feed
-	dec    connectors.Decoder
-	cfg    *config.Sink // of dec
-	table  *delta.Table // nil until it has content
-	of     bronzeTable  // of table
-	newest int64        // newest version that is known to exist
-	taken  int64        // newest version that the current step takes
-	polled time.Time    // when newer ones were last looked for
-	asked  time.Time    // when the store was last asked for versions
+	topic string // empty if several topics share the table
+	path  string
+	feed  *sinktask.Feed
+	// firstTopic is the topic whose settings, which are cfg, apply to decoding the table.
+	firstTopic string
+	cfg        *config.Sink
+	table      *delta.Table // nil until it has content
+	of         bronzeTable  // of table
+	newest     int64        // newest version that is known to exist
+	taken      int64        // newest version that the current step takes
+	polled     time.Time    // when newer ones were last looked for
+	asked      time.Time    // when the store was last asked for versions
 	// torn reports whether the next version cannot be read by itself. backlog is the alternative that is in progress,
 	// or nil.
 	torn    bool

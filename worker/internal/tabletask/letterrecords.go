@@ -59,7 +59,11 @@ func (t *tableRun) restoreRecords(ctx context.Context, ls []connectors.DeadLette
 	for topic, stripped := range byTopic {
 		path := t.cfg.BronzeTable(topic)
 		x := t.feeds[slices.IndexFunc(t.feeds, func(x *follower) bool { return x.path == path })]
-		err := x.restoreRecords(ctx, topic, stripped)
+		dec, err := t.decoder(x.firstTopic)
+		if err != nil {
+			return err
+		}
+		err = x.restoreRecords(ctx, dec, topic, stripped)
 		if goneVersion(err) { // a file was compacted in the meantime
 			err = commit.Retry(err)
 		}
@@ -70,7 +74,7 @@ func (t *tableRun) restoreRecords(ctx context.Context, ls []connectors.DeadLette
 	return nil
 }
 
-func (x *follower) restoreRecords(ctx context.Context, topic string, stripped []*connectors.DeadLetter) error {
+func (x *follower) restoreRecords(ctx context.Context, dec connectors.Decoder, topic string, stripped []*connectors.DeadLetter) error {
 	s, err := x.table.Snapshot(ctx)
 	if err != nil {
 		return err
@@ -86,7 +90,7 @@ func (x *follower) restoreRecords(ctx context.Context, topic string, stripped []
 		return places.Has(letter.Place{Topic: topic, Partition: partition, Offset: offset})
 	}}
 	o.From, o.To = places.Span()
-	for found, err := range bronze.Pick(ctx, s, x.dec, o) {
+	for found, err := range bronze.Pick(ctx, s, dec, o) {
 		if err != nil {
 			return err
 		}

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"sluice.io/sluice/internal/memshare"
-	"sluice.io/sluice/internal/standin"
 	"sluice.io/sluice/worker/internal/idle"
 	"sluice.io/sluice/worker/internal/sinktask"
 	"sluice.io/sluice/worker/silver"
@@ -20,12 +19,12 @@ type memoryKeeper struct {
 	t *tableRun
 	// due has a signal if the budget or a lookup has asked a table for something.
 	due      chan struct{}
-	atOnce   bool // memshare.CloseAtOnce
+	atOnce   memshare.CloseAtOnce // nil outside of tests
 	tendedAt time.Time
 }
 
 func newMemoryKeeper(t *tableRun) *memoryKeeper {
-	return &memoryKeeper{t: t, due: make(chan struct{}, 1), atOnce: bool(standin.Or[memshare.CloseAtOnce](t.u.Ctx, false))}
+	return &memoryKeeper{t: t, due: make(chan struct{}, 1), atOnce: t.u.CloseAtOnce()}
 }
 
 // afterStep implements stepHook.
@@ -33,7 +32,7 @@ func (k *memoryKeeper) afterStep(ctx context.Context, _ []*table) error {
 	select {
 	case <-k.due:
 	default:
-		if time.Since(k.tendedAt) < tendEvery && !k.atOnce {
+		if time.Since(k.tendedAt) < tendEvery && k.atOnce == nil {
 			return nil
 		}
 	}
@@ -44,6 +43,9 @@ func (k *memoryKeeper) afterStep(ctx context.Context, _ []*table) error {
 // tend closes, shrinks and opens tables. It leaves failures to their next merges.
 func (k *memoryKeeper) tend(ctx context.Context) {
 	k.tendedAt = time.Now()
+	if t := k.t; time.Since(t.busyAt) >= t.u.DecodersIdleAfter() {
+		t.decoders = nil
+	}
 	for tb := range k.t.tables.opened() {
 		k.tendTable(ctx, tb)
 		tb.merger.share.OnDemand(func() { tb.reopen(ctx) })
@@ -55,8 +57,11 @@ func (k *memoryKeeper) tendTable(ctx context.Context, tb *table) {
 	unused, unwanted := m.share.Idle()
 	// Retention opens the table again for each pass, which costs requests. That is only worth it if memory is short.
 	shouldClose := unwanted || unused >= sinktask.CloseAfter && tb.cfg.SilverRetention == 0
-	if (shouldClose && m.AtRest() || k.atOnce) && m.Suspend() {
+	if (shouldClose && m.AtRest() || k.atOnce != nil) && m.Suspend() {
 		k.t.u.Log.Debug("closed an idle table to free its memory", "table", tb.path, "idle", unused.Round(time.Second))
+		if k.atOnce != nil {
+			k.atOnce()
+		}
 	}
 	if unused >= idle.After {
 		m.ReleaseBuffers()

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/store"
@@ -31,6 +32,8 @@ type tableRun struct {
 	topics map[string]bool
 	feeds  []*follower
 	wake   chan struct{}
+	// decoders provides the decoders for reading bronze. It is nil while the run is idle.
+	decoders func(topic string) (connectors.Decoder, error)
 
 	tables tableSet
 	router router
@@ -93,7 +96,6 @@ func newTableRun(u *sinktask.TaskRun, cfg *config.Sink, policy lifecycle.Policy)
 	if err != nil {
 		return nil, err
 	}
-	decoderOf := u.Decoders(cfg)
 	for _, topic := range u.Task.Topics {
 		t.topics[topic] = true
 		path := cfg.BronzeTable(topic)
@@ -101,15 +103,22 @@ func newTableRun(u *sinktask.TaskRun, cfg *config.Sink, policy lifecycle.Policy)
 			t.feeds[i].topic = ""
 			continue
 		}
-		dec, err := decoderOf(topic)
-		if err != nil {
+		if _, err := t.decoder(topic); err != nil {
 			return nil, err
 		}
 		hot := u.Runner.Feeds.Get(lake.URL(), path, u.Digest(cfg, topic))
-		t.feeds = append(t.feeds, &follower{topic: topic, path: path, feed: hot, dec: dec,
+		t.feeds = append(t.feeds, &follower{topic: topic, path: path, feed: hot, firstTopic: topic,
 			cfg: cfg.For(topic), newest: -1, Subscriber: sinktask.Subscriber{Wake: t.wake}})
 	}
 	return t, nil
+}
+
+// decoder returns the decoder for the rows of a topic in bronze.
+func (t *tableRun) decoder(topic string) (connectors.Decoder, error) {
+	if t.decoders == nil {
+		t.decoders = t.u.Decoders(t.cfg)
+	}
+	return t.decoders(topic)
 }
 
 // run opens the tables, and merges until ctx ends.

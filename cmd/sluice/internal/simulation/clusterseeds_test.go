@@ -121,6 +121,7 @@ func runClusterSeed(t *testing.T, port int, seed uint64) {
 		tinyLimits: r.IntN(2) == 0}
 	s.rowTime = ms
 	s.manyRuns = r.IntN(3) == 0
+	s.closesTables = seed%2 == 0
 	simulateCluster(t, port, seed, s, func(c *cluster) {
 		c.withEvents(seed, func(a *application) {
 			for round := range roundsPerSeed {

@@ -81,6 +81,9 @@ func (w *world) surroundings(p *process) context.Context {
 	if w.manyRuns {
 		ctx = standin.With[memshare.IndexLimit](ctx, func() int64 { return 800 })
 	}
+	if w.closesTables {
+		ctx = standin.With[memshare.CloseAtOnce](ctx, func() { w.closed.Add(1) })
+	}
 	ctx = standin.With[standin.Listen](ctx, p.network.Listen)
 	return standin.With[standin.Dial](ctx, func(ctx context.Context, network, address string) (net.Conn, error) {
 		conn, err := w.network.DialContext(ctx, network, address)

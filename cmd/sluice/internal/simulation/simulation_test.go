@@ -91,6 +91,7 @@ func runSeed(t *testing.T, seed uint64) {
 	r := rand.New(rand.NewPCG(seed, 2))
 	s := randomSetup(r)
 	s.manyRuns = seed%3 > 0
+	s.closesTables = seed%5 < 3
 	aboutHiding := seed/2%2 == 1
 	if aboutHiding {
 		s.kinds = slices.Compact([]kind{masked, s.kinds[0]})

@@ -54,6 +54,8 @@ type setup struct {
 	rowTime, uploadTime time.Duration
 	// manyRuns leaves the key indexes so little memory that every ten rows get a run.
 	manyRuns bool
+	// closesTables closes the tables after each merge.
+	closesTables bool
 	// sink has further properties of the sink.
 	sink map[string]string
 	// hiding applies if there is a masked table.
@@ -75,6 +77,8 @@ func (s setup) pathOf(table string) string {
 
 // world is a database with its application, a lake, and the process that connects them. One goroutine takes the steps.
 type world struct {
+	closed atomic.Int64 // how often a table was closed because of closesTables
+
 	setup
 	t       *testing.T
 	rand    *rand.Rand
@@ -152,14 +156,17 @@ func inWorld(t *testing.T, port int, seed uint64, s setup, run func(*world)) {
 			salts: []string{firstSalt}, unmasked: map[string]unmasked{}, hashed: map[unmasked]bool{}}
 		w.must(os.Setenv(saltVariable, firstSalt))
 		s.hiding.prepare(w.db)
-		w.note("seed %d: tables %v in %s, %v for a row, %v for an upload, %v, many runs: %t, hiding: %+v", seed, s.kinds,
-			s.pathOf("NAME"), s.rowTime, s.uploadTime, s.sink, s.manyRuns, s.hiding)
+		w.note("seed %d: tables %v in %s, %v for a row, %v for an upload, %v, many runs: %t, closes tables: %t, hiding: %+v", seed, s.kinds,
+			s.pathOf("NAME"), s.rowTime, s.uploadTime, s.sink, s.manyRuns, s.closesTables, s.hiding)
 		if seed%2 == 1 {
 			w.lake.SetListing(store.DirectoryOrder, 20)
 		}
 		w.startWriting()
 		defer w.close()
 		run(w)
+		if opened := len(s.kinds) * len(w.processes); s.closesTables && w.closed.Load() <= int64(opened) {
+			t.Errorf("tables were closed only %d times", w.closed.Load())
+		}
 	})
 }
 

@@ -1,0 +1,40 @@
+package sinktask
+
+import "testing"
+
+const mib = 1 << 20
+
+func TestIndexMemoryIsDividedByNeed(t *testing.T) {
+	for _, c := range []struct{ tables, own, others, kept, want int64 }{
+		{tables: 31, own: 100, others: 6, want: 250 * mib},
+		{tables: 31, own: 100, others: 6, kept: 50, want: 200 * mib},
+		{tables: 1, kept: 256, want: 256 * mib},
+		{tables: 2, own: 10, others: 240, want: 128 * mib},
+		{tables: 2, own: 240, others: 100, want: 156 * mib},
+		{tables: 1024, own: 0, others: 300, want: mib / 4},
+	} {
+		b := newIndexBudget(1024*mib, newIndexes())
+		b.kept.bytes.Store(c.kept * mib)
+		var shares []*IndexShare
+		for range c.tables {
+			shares = append(shares, b.Join(nil))
+		}
+		shares[len(shares)-1].Hold(c.others * mib)
+		shares[0].Hold(c.own * mib)
+		if got := shares[0].Limit(); got != c.want {
+			t.Errorf("%+v: %d bytes", c, got)
+		}
+	}
+}
+
+func TestOnlyOneTableKeepsLargeBuffers(t *testing.T) {
+	b := newIndexBudget(256*mib, newIndexes())
+	first, second := b.Join(nil), b.Join(nil)
+	if !first.KeepBuffers(20*mib) || second.KeepBuffers(20*mib) || !first.KeepBuffers(30*mib) {
+		t.Error("the first table should keep its buffers, and the second one not")
+	}
+	first.Free()
+	if !second.KeepBuffers(20 * mib) {
+		t.Error("the buffers of a closed table still count")
+	}
+}

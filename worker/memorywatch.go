@@ -1,0 +1,92 @@
+package worker
+
+import (
+	"context"
+	"fmt"
+	"runtime/debug"
+	"slices"
+	"time"
+
+	"sluice.io/sluice/internal/notice"
+	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/worker/internal/usage"
+)
+
+const kindMemoryExceeded = "memory-exceeded"
+
+const (
+	// memoryCheckEvery is how often the memory of the process is measured.
+	memoryCheckEvery = 2 * time.Second
+	// The notice opens when the limit has been exceeded for exceededAfter, and clears when it has been kept for keptAfter.
+	exceededAfter, keptAfter = 4 * time.Second, time.Minute
+)
+
+// memoryWatch gives each connector with tasks on this node a notice while the process has more memory than its limit. Each part of the
+// node keeps within its share, but every table and partition also needs some memory that nothing can free.
+type memoryWatch struct {
+	o    *Options
+	held func() int64
+
+	exceededAt, keptAt time.Time // when the process was last seen above and within the limit
+	open               bool
+}
+
+// heldMemory returns the memory of the process. It returns 0 unless the garbage collector works towards the limit, since the process may
+// otherwise hold any amount of garbage, or be a program that only embeds a Runtime.
+func heldMemory(limit int64) int64 {
+	if debug.SetMemoryLimit(-1) > limit {
+		return 0
+	}
+	held, _ := usage.Memory()
+	return held
+}
+
+func (w *memoryWatch) run(ctx context.Context) {
+	tick := time.NewTicker(memoryCheckEvery)
+	defer tick.Stop()
+	w.keptAt = time.Now()
+	var reportedAt time.Time
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+		}
+		// Connectors come and go, and an earlier process may have left notices.
+		if changed := w.measure(); changed || time.Since(reportedAt) >= keptAfter {
+			reportedAt = time.Now()
+			w.report()
+		}
+	}
+}
+
+// measure reports whether the notice opens or clears.
+func (w *memoryWatch) measure() (changed bool) {
+	was := w.open
+	if w.held() > w.o.MemoryLimit {
+		w.exceededAt = time.Now()
+		w.open = was || time.Since(w.keptAt) >= exceededAfter
+	} else {
+		w.keptAt = time.Now()
+		w.open = was && time.Since(w.exceededAt) < keptAfter
+	}
+	return w.open != was
+}
+
+// report raises or clears this node's notices. They contain no amounts, since the whole cluster agrees on each change of a text.
+func (w *memoryWatch) report() {
+	connectors, mine, _ := w.o.Ownership.Owned()
+	key := notice.Key{Kind: kindMemoryExceeded, Subject: "memory.limit of " + w.o.Node}
+	for _, c := range connectors {
+		board := w.o.Notices(c.Name, c.Version)
+		runsHere := func(a ownership.Assignment) bool { return a.Task.ID.Connector == c.Name }
+		if !w.open || !slices.ContainsFunc(mine, runsHere) {
+			notice.ClearIf(board, kindMemoryExceeded, func(k notice.Key) bool { return k == key })
+			continue
+		}
+		board.Raise(notice.Notice{Key: key, Standing: true,
+			Text: fmt.Sprintf("Node %s needs more memory than its memory.limit of %d MiB, so it is slow and may be killed. It has too many "+
+				"tables or partitions for that limit, or its records are too large. Raise memory.limit and restart the node, or add nodes.",
+				w.o.Node, w.o.MemoryLimit>>20)})
+	}
+}
