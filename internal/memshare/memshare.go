@@ -15,7 +15,8 @@ const (
 	// Hot is for changes that wait in memory for their merge. Others are read from bronze.
 	Hot Share = 5
 	// Merge is for the changes of one merge, and also for those of all merges that were read from bronze.
-	// The stored rows that all merges read have a pool of the same size, which the sum below does not include.
+	// The stored rows that all merges read, their buffers, and those of all compactions each have a pool of the same size, which the sum
+	// below does not include.
 	Merge Share = 8
 	// Compactions is for the large rows that the compactions of silver tables hold.
 	Compactions Share = 2

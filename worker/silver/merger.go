@@ -247,6 +247,7 @@ func (m *Merger) Stats() Stats {
 	s.Tombstones = int64(m.Index.Tombstones())
 	s.Version = m.Index.Version
 	s.IndexBytes, s.IndexDisk = m.Runs.MemoryBytes(), m.Runs.DiskBytes()
+	s.IndexInRuns = m.Runs.HasCold()
 	if m.Snap != nil {
 		s.Files = m.Snap.NumFiles()
 	}

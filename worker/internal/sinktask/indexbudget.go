@@ -28,6 +28,8 @@ type indexBudget struct {
 	kept *indexes
 	// used is the memory of the open tables' indexes, and open is their number.
 	used, open atomic.Int64
+	// loaders is the number of open tables that may read many entries into memory at once.
+	loaders atomic.Int64
 	// buffers is the memory that Mergers keep for their next merges. No further ones are kept once it exceeds mostBuffers.
 	buffers     atomic.Int64
 	mostBuffers int64
@@ -47,6 +49,7 @@ type IndexShare struct {
 	budget  *indexBudget
 	due     chan<- struct{}
 	bytes   atomic.Int64
+	loader  atomic.Bool // it counts in budget.loaders
 	buffers int64
 
 	// The others are guarded by budget.mu.
@@ -58,15 +61,19 @@ type IndexShare struct {
 // Join returns the share of a table that is being opened. A signal on due, which must have a buffer, means that it is asked to do something.
 func (b *indexBudget) Join(due chan<- struct{}) *IndexShare {
 	s := &IndexShare{budget: b, due: due, usedAt: time.Now()}
-	s.Hold(0)
+	s.Opening()
 	return s
 }
 
-// Limit returns how much memory the index may use at the moment.
+// Limit returns how much memory the index may use at the moment. An index that is in memory grows merge by merge, so it may count on all
+// that is free. The others would take that in one step, possibly all at the same time, so they divide it.
 func (s *IndexShare) Limit() int64 {
 	b := s.budget
-	others := b.total() - s.bytes.Load()
-	return max(b.size-others, b.size/max(b.open.Load(), 1))
+	free := b.size - b.total()
+	if free > 0 && s.loader.Load() {
+		free /= max(b.loaders.Load(), 1)
+	}
+	return max(s.bytes.Load()+free, b.size/max(b.open.Load(), 1))
 }
 
 func (b *indexBudget) total() int64 { return b.used.Load() + b.kept.bytes.Load() }
@@ -74,9 +81,22 @@ func (b *indexBudget) total() int64 { return b.used.Load() + b.kept.bytes.Load()
 // Exceeded reports whether the index has more memory than its limit.
 func (s *IndexShare) Exceeded() bool { return s.bytes.Load() > s.Limit() }
 
-// Hold records that the table is open, and the memory of its index.
-func (s *IndexShare) Hold(bytes int64) {
+// Opening records that the index is about to be built.
+func (s *IndexShare) Opening() { s.Hold(0, true) }
+
+func (s *IndexShare) setLoader(loader bool) {
+	switch was := s.loader.Swap(loader); {
+	case loader && !was:
+		s.budget.loaders.Add(1)
+	case was && !loader:
+		s.budget.loaders.Add(-1)
+	}
+}
+
+// Hold records that the table is open, the memory of its index, and whether that has further entries which it may load.
+func (s *IndexShare) Hold(bytes int64, mayLoad bool) {
 	b := s.budget
+	s.setLoader(mayLoad)
 	b.mu.Lock()
 	b.shares[s] = struct{}{}
 	b.open.Store(int64(len(b.shares)))
@@ -93,6 +113,7 @@ func (s *IndexShare) Free() {
 	b := s.budget
 	b.used.Add(-s.bytes.Swap(0))
 	s.KeepBuffers(0)
+	s.setLoader(false)
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	delete(b.shares, s)

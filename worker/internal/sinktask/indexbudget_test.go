@@ -19,11 +19,30 @@ func TestIndexMemoryIsDividedByNeed(t *testing.T) {
 		for range c.tables {
 			shares = append(shares, b.Join(nil))
 		}
-		shares[len(shares)-1].Hold(c.others * mib)
-		shares[0].Hold(c.own * mib)
+		shares[len(shares)-1].Hold(c.others*mib, false)
+		shares[0].Hold(c.own*mib, false)
 		if got := shares[0].Limit(); got != c.want {
 			t.Errorf("%+v: %d bytes", c, got)
 		}
+	}
+}
+
+func TestIndexesInRunsDivideTheFreeMemory(t *testing.T) {
+	b := newIndexBudget(1024*mib, newIndexes())
+	var inRuns []*IndexShare
+	for i := range 20 {
+		s := b.Join(nil)
+		s.Hold(mib, i < 4)
+		if i < 4 {
+			inRuns = append(inRuns, s)
+		}
+	}
+	total := int64(16 * mib)
+	for _, s := range inRuns {
+		total += s.Limit()
+	}
+	if total != b.size {
+		t.Errorf("if all load what they may, the indexes take %d of %d bytes", total, b.size)
 	}
 }
 

@@ -226,7 +226,7 @@ type TableMerger interface {
 // SilverOptions returns the options that merging a table and following it have in common.
 func (r *Runner) SilverOptions(lake store.Bucket, path string, cfg *config.Sink) silver.Options {
 	o := silver.Options{Bucket: lake, Path: path, Connector: cfg.Name, Config: cfg, Spares: r.spares, Memory: r.storedRows,
-		Compactions: r.largeRows, Logger: r.log}
+		Compactions: r.largeRows, Rewrites: r.rewrites, Logger: r.log}
 	if r.Crashes {
 		o.Bucket = &crashBucket{Bucket: lake, crash: r.Options.Crash}
 	}

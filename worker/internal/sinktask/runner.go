@@ -99,6 +99,8 @@ type Runner struct {
 	ColdRoom   *coldRoom
 	storedRows *memshare.Pool // silver.Options.Memory
 	largeRows  *memshare.Pool // silver.Options.Compactions
+	rewrites   *memshare.Pool // silver.Options.Rewrites
+	turns      sync.Map       // of *memshare.Pool for AwaitTurn, by the URL of the lake
 
 	encoders    chan struct{} // bronze.Options.Encoders
 	overdrafts  sync.Map      // bronze.Options.Overdraft by the URL of the lake
@@ -133,6 +135,7 @@ func New(hard context.Context, host Host, o Options) *Runner {
 	r.ColdRoom = newColdRoom(memshare.Merge.Of(o.MemoryLimit))
 	r.storedRows = memshare.NewPool(memshare.Merge.Of(o.MemoryLimit))
 	r.largeRows = memshare.NewPool(memshare.Compactions.Of(o.MemoryLimit))
+	r.rewrites = memshare.NewPool(memshare.Merge.Of(o.MemoryLimit))
 	r.vacuums = make(chan struct{}, 1)
 	r.Compactions = make(chan struct{}, 1)
 	r.Searches = make(chan struct{}, 1)

@@ -88,7 +88,8 @@ func (r *Runner) Reserved() (names []string) {
 		"changes from bronze": r.ColdRoom.budget.Used() == 0, "stored rows": isFree(r.storedRows), "large rows": isFree(r.largeRows),
 		"key indexes": r.IndexBudget.used.Load() == 0, "kept key indexes": r.Indexes.bytes.Load() == 0,
 		"open tables": r.IndexBudget.open.Load() == 0, "buffers of merges": r.IndexBudget.buffers.Load() == 0,
-		"encoders": len(r.encoders) == 0, "decoders": len(r.ColdRoom.Decoding) == 0, "vacuums": len(r.vacuums) == 0,
+		"buffers of compactions": isFree(r.rewrites),
+		"encoders":               len(r.encoders) == 0, "decoders": len(r.ColdRoom.Decoding) == 0, "vacuums": len(r.vacuums) == 0,
 		"searches": len(r.Searches) == 0, "compactions": len(r.Compactions) == 0,
 	} {
 		if !free {
@@ -98,6 +99,11 @@ func (r *Runner) Reserved() (names []string) {
 	for _, overdraft := range r.overdrafts.Range {
 		if len(overdraft.(chan struct{})) > 0 {
 			names = append(names, "overdraft")
+		}
+	}
+	for _, turns := range r.turns.Range {
+		if !isFree(turns.(*memshare.Pool)) {
+			names = append(names, "turns of merges")
 		}
 	}
 	slices.Sort(names)

@@ -76,12 +76,45 @@ func (k *memoryKeeper) tendTable(ctx context.Context, tb *table) {
 
 // reopen opens a closed table for a lookup.
 func (tb *table) reopen(ctx context.Context) {
-	m := tb.merger
-	m.share.Hold(m.Stats().IndexBytes)
+	t, m := tb.run, tb.merger
+	if !m.Suspended() {
+		return
+	}
+	turn, err := t.u.AwaitTurn(ctx, t.lake.URL(), sinktask.OpeningBytes)
+	if err != nil { // the run ends
+		return
+	}
+	defer turn.Release()
+	m.share.Opening()
 	if err := m.Reopen(ctx); err != nil && ctx.Err() == nil {
-		tb.run.u.Log.Warn("cannot open an idle table for a lookup, which scans it instead", "table", tb.path, "error", err)
+		t.u.Log.Warn("cannot open an idle table for a lookup, which scans it instead", "table", tb.path, "error", err)
 	}
 	m.remeasure()
+}
+
+// mergeInTurn is Merge once the node has memory for it. It opens a closed table.
+func (m *merger) mergeInTurn(ctx context.Context, batches []silver.Batch) (silver.Result, error) {
+	m.share.Use()
+	changes := 0
+	for _, b := range batches {
+		changes += b.Pack.Len()
+	}
+	need := sinktask.MergeBytes(changes)
+	if m.Suspended() {
+		m.share.Opening()
+		need += sinktask.OpeningBytes
+	}
+	turn, err := m.run.u.AwaitTurn(ctx, m.run.lake.URL(), need)
+	if err != nil {
+		return silver.Result{}, err
+	}
+	defer turn.Release()
+	res, err := m.Merge(ctx, batches)
+	m.share.Use()
+	if !m.share.KeepBuffers(m.BufferBytes()) {
+		m.ReleaseBuffers()
+	}
+	return res, err
 }
 
 // remeasure records the size of the table and of its index, unless that has no version because it could not be built.

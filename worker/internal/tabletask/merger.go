@@ -82,6 +82,11 @@ func (tb *table) resume(ctx context.Context, kept *silver.Kept, indexMemory mems
 	opts.Building = t.u.Watchdog.Moved
 	opts.Past = &past{lake: t.lake, cfg: tb.cfg, table: tb.path, decoder: t.u.Decoder, feeds: t.feedPaths()}
 	opts.Searches = t.u.Runner.Searches
+	turn, err := t.u.AwaitTurn(ctx, t.lake.URL(), sinktask.OpeningBytes)
+	if err != nil {
+		return nil, err
+	}
+	defer turn.Release()
 	return silver.Resume(ctx, opts, kept)
 }
 
@@ -164,16 +169,8 @@ func (tb *table) close(ctx context.Context) error {
 // merge is Merge with its measurements.
 func (m *merger) merge(ctx context.Context, table string, batches []silver.Batch) error {
 	rt := m.run.u.Runner
-	m.share.Use()
-	if m.Suspended() {
-		m.share.Hold(0) // it counts as open from now on
-	}
 	watched, fence := commit.Watch(ctx)
-	res, err := m.Merge(watched, batches)
-	m.share.Use()
-	if !m.share.KeepBuffers(m.BufferBytes()) {
-		m.ReleaseBuffers()
-	}
+	res, err := m.mergeInTurn(watched, batches)
 	if errors.Is(err, silver.ErrFenced) || fence.Refused(err) {
 		rt.Statistics.RefusedSilver.Add(1)
 	}
@@ -210,7 +207,7 @@ func (m *merger) record(stats silver.Stats, res silver.Result, batches []silver.
 	if m.Suspended() {
 		m.share.Free()
 	} else {
-		m.share.Hold(stats.IndexBytes)
+		m.share.Hold(stats.IndexBytes, stats.IndexInRuns)
 	}
 	m.seen.Merged(stats, res, batches, mergedAt, m.rebuilding)
 }

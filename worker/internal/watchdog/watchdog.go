@@ -107,7 +107,9 @@ func (w *Watch) Done(rest time.Duration) {
 	w.failed = time.Time{}
 	w.failure = ""
 	w.restarts = 0
-	clear(w.seen)
+	if len(w.seen) > 0 {
+		w.seen = map[uint64]struct{}{} // a cleared map would keep its memory, also for an idle task
+	}
 }
 
 // Resume reports that the task has ended the rest that it announced to Done, perhaps early.

@@ -1,0 +1,48 @@
+package silver
+
+import (
+	"context"
+
+	"sluice.io/sluice/internal/memshare"
+	"sluice.io/sluice/worker/silver/upkeep"
+)
+
+// The buffers of a compaction take about bufferFactor times the size of its files, and at most mostBufferBytes, since it streams them.
+const bufferFactor, mostBufferBytes = 4, 8 << 20
+
+// compactionMemory is what a compaction holds of Options.Compactions and Options.Rewrites.
+type compactionMemory struct{ largeRows, buffers memshare.Grant }
+
+// Release returns the memory to its pools.
+func (c *compactionMemory) Release() {
+	c.largeRows.Release()
+	c.buffers.Release()
+}
+
+// admitCompaction is planCompaction with the memory for the buffers too, so that tables take turns when many are due at once (D9).
+func (m *Merger) admitCompaction(ctx context.Context, behind bool) (upkeep.Plan, compactionMemory, error) {
+	probe, free := m.opt.Rewrites.TryReserve(m.awaitedBuffers)
+	probe.Release()
+	if !free {
+		return upkeep.Plan{}, compactionMemory{}, nil
+	}
+	m.awaitedBuffers = 0
+	plan, largeRows, err := m.planCompaction(ctx, behind)
+	memory := compactionMemory{largeRows: largeRows}
+	if err != nil || len(plan.Files) == 0 {
+		return plan, memory, err
+	}
+	var bytes int64
+	for _, ordinal := range plan.Files {
+		bytes += m.Index.File(ordinal).Size
+	}
+	need := min(bufferFactor*bytes, mostBufferBytes)
+	memory.buffers, free = m.opt.Rewrites.TryReserve(need)
+	if !free {
+		memory.Release()
+		m.awaitedBuffers = need
+		m.planner = upkeep.Planner{} // it would not propose the same files again
+		return upkeep.Plan{}, compactionMemory{}, nil
+	}
+	return plan, memory, nil
+}
