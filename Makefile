@@ -185,7 +185,7 @@ bench-fresh: build ## From the append in Kafka to the commit in silver
 bench-many: build ## A node with 300 tables that get one event per second each (ARGS="--tables 1000 --seconds 600")
 	./bin/sluice bench many $(ARGS)
 bench-idle: build ## A node with 2 000 idle tables, beside one with 200
-	./bin/sluice bench many --idle --tables 2000 --seconds 180 $(ARGS)
+	./bin/sluice bench many --idle --tables 2000 --seconds 420 $(ARGS)
 
 .PHONY: bench-events
 # Both sides write each append to disk before they acknowledge it.
@@ -260,7 +260,7 @@ POSTGRES = $(if $(SLUICE_POSTGRES),,SLUICE_POSTGRES=$$(.ci/stack/install postgre
 bench-soak: ## Age a mirror with gold tables through 100 000 commits (COMMITS=20000): disk, files, memory, CPU (installs PostgreSQL)
 	$(POSTGRES) SLUICE_BENCH_COMMITS=$(COMMITS) $(GO) test -v -vet=off -run '^$$' -bench Soak -benchtime 1x -timeout 0 \
 		./cmd/sluice/internal/mirror
-bench-memory: ## Peak memory of a node whose parts are all busy (SLUICE_BENCH_MEGABYTES=512, SLUICE_BENCH_ROWS=1000000; Linux)
+bench-memory: ## Peak memory with all parts busy (SLUICE_BENCH_MEGABYTES=512, SLUICE_BENCH_ROWS=1000000), and with 20 tables (Linux)
 	$(POSTGRES) $(GO) test -v -vet=off -run '^$$' -bench 'Memory$$' -benchtime 1x -timeout 60m ./cmd/sluice/e2e
 
 .PHONY: bench-go

@@ -142,7 +142,8 @@ func TestANodeReportsThatItExceedsItsMemory(t *testing.T) {
 		c.conns = []ownership.Connector{sinkEverySecond()}
 		c.mine = own(1, tableTask())
 		began := time.Now()
-		w := &memoryWatch{o: &Options{Node: "a", Ownership: c, MemoryLimit: 256 << 20, Notices: func(string, uint64) notice.Board { return &board }}}
+		notices := func(string, uint64) notice.Board { return &board }
+		w := &memoryWatch{o: &Options{Node: "a", Ownership: c, MemoryLimit: 256 << 20, Notices: notices}}
 		w.held = func() int64 {
 			if at := time.Since(began); at == memoryCheckEvery || at > time.Minute && at < 2*time.Minute {
 				return 300 << 20

@@ -58,7 +58,7 @@ type IndexShare struct {
 	demanded chan struct{} // if not nil, a lookup waits for the table to be opened
 }
 
-// Join returns the share of a table that is being opened. A signal on due, which must have a buffer, means that it is asked to do something.
+// Join returns the share of a table that is being opened. Its task gets requests as signals on due, which must have a buffer.
 func (b *indexBudget) Join(due chan<- struct{}) *IndexShare {
 	s := &IndexShare{budget: b, due: due, usedAt: time.Now()}
 	s.Opening()
