@@ -105,17 +105,17 @@ func TestTheTablesThatWereIdleLongestAreClosedFirst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := startSmallNode(t)
 		for _, table := range []string{"b", "a", "c"} {
-			n.fill(table, 1400)
+			n.fill(table, 1550)
 			pass(3 * time.Second)
 		}
 		pass(sinktask.CloseSoonAfter)
 		if closed, _ := closedTables(n.rt); len(closed) > 0 {
 			t.Fatalf("%v are closed although all indexes fit", closed)
 		}
-		n.fill("d", 1400)
+		n.fill("d", 1550)
 		pass(2 * time.Second)
-		if closed, _ := closedTables(n.rt); !slices.Equal(closed, []string{"silver/b"}) {
-			t.Errorf("%v are closed, want the oldest", closed)
+		if closed, used := closedTables(n.rt); !slices.Equal(closed, []string{"silver/b"}) {
+			t.Errorf("%v are closed and the others take %d bytes, want the oldest closed", closed, used)
 		}
 	})
 }

@@ -31,7 +31,8 @@ func TestLookUpsTakeTurns(t *testing.T) {
 	t.Parallel()
 	r := &Runner{OpenTables: newOpenTables()}
 	m := &busyMerger{began: make(chan struct{}), end: make(chan struct{})}
-	s := &sharedMerger{TableMerger: m, at: tableAt{"lake", "silver/a"}, of: r.OpenTables, turn: make(chan struct{}, 1),
+	s := &sharedMerger{index: newIndexBudget(mib, newIndexes()).Join(nil),
+		TableMerger: m, at: tableAt{"lake", "silver/a"}, of: r.OpenTables, turn: make(chan struct{}, 1),
 		find: func([]connectors.Value) (rows.Place, error) { return rows.Place{Row: 7}, nil }}
 	r.OpenTables.merged[s.at] = s
 	news, stop := r.OpenTables.watch("lake", []string{"silver/a", "silver/b"})

@@ -56,7 +56,7 @@ func (k *memoryKeeper) tendTable(ctx context.Context, tb *table) {
 	m := tb.merger
 	unused, unwanted := m.share.Idle()
 	// Retention opens the table again for each pass, which costs requests. That is only worth it if memory is short.
-	shouldClose := unwanted || unused >= sinktask.CloseAfter && tb.cfg.SilverRetention == 0
+	shouldClose := unwanted || unused >= sinktask.CloseAfter && tb.cfg.SilverRetention <= 0
 	if (shouldClose && m.AtRest() || k.atOnce != nil) && m.Suspend() {
 		k.t.u.Log.Debug("closed an idle table to free its memory", "table", tb.path, "idle", unused.Round(time.Second))
 		if k.atOnce != nil {
