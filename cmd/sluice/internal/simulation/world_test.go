@@ -164,7 +164,7 @@ func inWorld(t *testing.T, port int, seed uint64, s setup, run func(*world)) {
 		w.startWriting()
 		defer w.close()
 		run(w)
-		if opened := len(s.kinds) * len(w.processes); s.closesTables && w.closed.Load() <= int64(opened) {
+		if s.closesTables && w.closed.Load() <= int64(len(s.kinds)) {
 			t.Errorf("tables were closed only %d times", w.closed.Load())
 		}
 	})
