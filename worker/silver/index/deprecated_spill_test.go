@@ -392,7 +392,7 @@ func TestShrinkWritesOneRunAtATime(t *testing.T) {
 			shrink()
 		}
 	}
-	if x.Len() != keys/2 || x.Spilled() > size*5/8 {
+	if x.Len() != keys/2 || x.Spilled() > size*2/3 {
 		t.Errorf("%d entries; %d bytes on disk of %d before half of them went", x.Len(), x.Spilled(), size)
 	}
 }

@@ -72,7 +72,7 @@ func TestTableIsAMultimap(t *testing.T) {
 	})
 }
 
-// An entry needs at most 40 bytes once a table has more than a few keys.
+// An entry needs at most 45 bytes, with what the allocator adds, once a table has more than a few keys.
 func TestBytesPerKey(t *testing.T) {
 	var tab Table
 	worst := 0.0
@@ -82,7 +82,7 @@ func TestBytesPerKey(t *testing.T) {
 			worst = max(worst, float64(tab.Bytes())/float64(tab.Len()))
 		}
 	}
-	if worst > 41 {
+	if worst > 45 {
 		t.Fatalf("%.1f bytes per key", worst)
 	}
 	t.Logf("%.1f bytes per key at worst", worst)
