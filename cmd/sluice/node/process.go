@@ -43,39 +43,16 @@ func Discount(inFlight func() int64) (end func()) {
 	return func() { flying.CompareAndSwap(&inFlight, nil) }
 }
 
-// A node that allocates little, as one with idle tables, needs no more room than it fills in quietCycle, and at least quietPercent.
-const quietCycle, quietPercent = 30 * time.Second, 10
-
 // collect adapts GOGC to the live memory, now and after each collection.
-func collect() { adaptCollector(allocation{}) }
-
-// allocation is the number of bytes that the process had allocated at some time.
-type allocation struct {
-	bytes uint64
-	at    time.Time
-}
-
-func adaptCollector(before allocation) {
-	samples := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/gc/heap/allocs:bytes"}}
-	metrics.Read(samples)
-	live := int64(samples[0].Value.Uint64())
-	now := allocation{bytes: samples[1].Value.Uint64(), at: time.Now()}
+func collect() {
+	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
+	metrics.Read(live)
 	inFlight := int64(0)
 	if f := flying.Load(); f != nil {
 		inFlight = (*f)()
 	}
-	room := percent(live, inFlight)
-	if !before.at.IsZero() {
-		room = min(room, percentForRate(live, int64(now.bytes-before.bytes), now.at.Sub(before.at)))
-	}
-	debug.SetGCPercent(room)
-	runtime.AddCleanup(new([64]byte), adaptCollector, now)
-}
-
-// percentForRate returns the room for garbage that lasts for quietCycle, if some bytes were allocated in some time.
-func percentForRate(live, allocated int64, took time.Duration) int {
-	room := float64(allocated) * quietCycle.Seconds() / max(took, time.Millisecond).Seconds()
-	return int(min(max(room*100/float64(max(live, 1)), quietPercent), maxPercent))
+	debug.SetGCPercent(percent(int64(live[0].Value.Uint64()), inFlight))
+	runtime.AddCleanup(new([64]byte), func(struct{}) { collect() }, struct{}{})
 }
 
 func percent(live, inFlight int64) int {

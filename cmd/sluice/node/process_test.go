@@ -33,12 +33,3 @@ func TestCollectFollowsWhatLives(t *testing.T) {
 		time.Sleep(time.Millisecond)
 	}
 }
-
-func TestAQuietNodeKeepsLittleGarbage(t *testing.T) {
-	const live = 200 << 20
-	for perSecond, want := range map[int64]int{0: 10, 2 << 20: 30, 100 << 20: 300} {
-		if got := percentForRate(live, 10*perSecond, 10*time.Second); got != want {
-			t.Errorf("%d bytes a second: GOGC %d, want %d", perSecond, got, want)
-		}
-	}
-}
