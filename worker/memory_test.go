@@ -145,7 +145,7 @@ func TestANodeReportsThatItExceedsItsMemory(t *testing.T) {
 		notices := func(string, uint64) notice.Board { return &board }
 		w := &memoryWatch{o: &Options{Node: "a", Ownership: c, MemoryLimit: 256 << 20, Notices: notices}}
 		w.held = func() int64 {
-			if at := time.Since(began); at == memoryCheckEvery || at > time.Minute && at < 2*time.Minute {
+			if at := time.Since(began); at <= 3*memoryCheckEvery || at > time.Minute && at < 2*time.Minute {
 				return 300 << 20
 			}
 			return 200 << 20
@@ -153,7 +153,7 @@ func TestANodeReportsThatItExceedsItsMemory(t *testing.T) {
 		go w.run(t.Context())
 		pass(30 * time.Second)
 		if len(board.All()) > 0 {
-			t.Errorf("a single peak raises %+v", board.All())
+			t.Errorf("a short peak raises %+v", board.All())
 		}
 		pass(time.Minute)
 		if all := board.All(); len(all) != 1 || !strings.Contains(all[0].Text, "memory.limit of 256 MiB") {

@@ -17,8 +17,11 @@ const kindMemoryExceeded = "memory-exceeded"
 const (
 	// memoryCheckEvery is how often the memory of the process is measured.
 	memoryCheckEvery = 2 * time.Second
-	// The notice opens when the limit has been exceeded for exceededAfter, and clears when it has been kept for keptAfter.
-	exceededAfter, keptAfter = 4 * time.Second, time.Minute
+	// The notice opens when exceededChecks measurements in a row are above the limit. They are counted, since a process that was frozen
+	// has measured nothing in the meantime.
+	exceededChecks = 5
+	// It clears when the limit has been kept for keptAfter.
+	keptAfter = time.Minute
 )
 
 // memoryWatch gives each connector with tasks on this node a notice while the process has more memory than its limit. Each part of the
@@ -27,8 +30,9 @@ type memoryWatch struct {
 	o    *Options
 	held func() int64
 
-	exceededAt, keptAt time.Time // when the process was last seen above and within the limit
-	open               bool
+	exceededAt time.Time // when the process was last seen above the limit
+	exceeded   int       // how many of the last measurements were above it
+	open       bool
 }
 
 // heldMemory returns the memory of the process. It returns 0 unless the garbage collector works towards the limit, since the process may
@@ -44,7 +48,6 @@ func heldMemory(limit int64) int64 {
 func (w *memoryWatch) run(ctx context.Context) {
 	tick := time.NewTicker(memoryCheckEvery)
 	defer tick.Stop()
-	w.keptAt = time.Now()
 	var reportedAt time.Time
 	for {
 		select {
@@ -65,9 +68,10 @@ func (w *memoryWatch) measure() (changed bool) {
 	was := w.open
 	if w.held() > w.o.MemoryLimit {
 		w.exceededAt = time.Now()
-		w.open = was || time.Since(w.keptAt) >= exceededAfter
+		w.exceeded++
+		w.open = was || w.exceeded >= exceededChecks
 	} else {
-		w.keptAt = time.Now()
+		w.exceeded = 0
 		w.open = was && time.Since(w.exceededAt) < keptAfter
 	}
 	return w.open != was

@@ -37,10 +37,18 @@ func (m *Merger) admitCompaction(ctx context.Context, behind bool) (upkeep.Plan,
 		bytes += m.Index.File(ordinal).Size
 	}
 	need := min(bufferFactor*bytes, mostBufferBytes)
+	// A large compaction can last for minutes, so it must leave an eighth of the pool to small ones.
+	var spare int64
+	if size := m.opt.Rewrites.Size(); need > size/8 {
+		spare = size / 8
+		need = min(need, size-spare)
+	}
+	left, leaves := m.opt.Rewrites.TryReserve(spare)
 	memory.buffers, free = m.opt.Rewrites.TryReserve(need)
-	if !free {
+	left.Release()
+	if !leaves || !free {
 		memory.Release()
-		m.awaitedBuffers = need
+		m.awaitedBuffers = need + spare
 		m.planner = upkeep.Planner{} // it would not propose the same files again
 		return upkeep.Plan{}, compactionMemory{}, nil
 	}

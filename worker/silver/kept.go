@@ -67,6 +67,7 @@ func (m *Merger) release() {
 	m.dropJob()
 	m.kept.Take(&m.Table, m.basis)
 	m.suspended = nil
+	m.awaitsLoad = false
 	m.ready = false
 	m.Loaded = false
 	m.basis = nil

@@ -57,6 +57,8 @@ type Merger struct {
 	follows bool  // the Merger only serves Warm
 	// suspended is set from Suspend until the index is reset. Meanwhile Index and Ended are nil, and ready is false.
 	suspended *suspension
+	// awaitsLoad is set from Suspend until a load has succeeded.
+	awaitsLoad bool
 }
 
 // Open returns a Merger for a table, which need not exist. It reads the keys of the files that no run of the index covers.
@@ -221,6 +223,7 @@ func (m *Merger) loadAt(ctx context.Context, snap *delta.Snapshot) error {
 	}
 	m.Snap, m.Loading = snap, nil
 	m.Loaded, m.ready = true, true
+	m.awaitsLoad = false
 	m.noteLoss()
 	m.noteBasis(before)
 	return nil

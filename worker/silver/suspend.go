@@ -34,6 +34,7 @@ func (m *Merger) Suspend() bool {
 	}
 	stats := m.Stats()
 	m.suspended = &suspension{rows: stats.Rows, tombstones: stats.Tombstones, expiredMs: m.Index.Expired()}
+	m.awaitsLoad = true
 	m.stats.Suspensions++
 	m.ready = false
 	m.basis = nil
@@ -59,7 +60,7 @@ func (m *Merger) Suspended() bool { return m.suspended != nil }
 
 // Reopen loads the key index of a suspended Merger. Only Find needs that, since the other methods do it themselves.
 func (m *Merger) Reopen(ctx context.Context) error {
-	if !m.Suspended() {
+	if !m.Suspended() && !m.halfOpen() {
 		return nil
 	}
 	if err := m.load(ctx); err != nil {
@@ -68,12 +69,15 @@ func (m *Merger) Reopen(ctx context.Context) error {
 	return nil
 }
 
+// halfOpen reports whether a suspension has ended with a load that failed. An idle table has no next merge that would repeat it.
+func (m *Merger) halfOpen() bool { return m.awaitsLoad && !m.Suspended() }
+
 // knowsVersion reports whether the columns, the state and the progress are those of m.Snap. Unlike m.ready, it does not imply an index.
 func (m *Merger) knowsVersion() bool { return m.ready || m.Suspended() && !m.suspended.outdated }
 
 // reopenIfDue ends a suspension if Idle has work.
 func (m *Merger) reopenIfDue(ctx context.Context) error {
-	if !m.Suspended() || m.AtRest() && !m.Unsaved && !m.expiryDue() {
+	if m.AtRest() && !m.Unsaved && !m.expiryDue() {
 		return nil
 	}
 	return m.Reopen(ctx)

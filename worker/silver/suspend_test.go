@@ -2,9 +2,12 @@ package silver_test
 
 import (
 	"errors"
+	"fmt"
+	"slices"
 	"testing"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/internal/memshare"
 	"sluice.io/sluice/worker/silver"
 )
 
@@ -78,5 +81,63 @@ func TestASuspendedTableFollowsOtherWriters(t *testing.T) {
 	x.want(`{"a":0,"id":0}`)
 	if foreign := x.m.Stats().Foreign; foreign != 1 {
 		t.Errorf("other writers were noticed %d times", foreign)
+	}
+}
+
+func TestRowsOfASuspendedTableExpireEvenIfOpeningFailsOnce(t *testing.T) {
+	t.Parallel()
+	x := newAppended(t, "silver.keys=n")
+	x.merge(slices.Concat(x.aged(1, 29*day), x.aged(2, 0))...)
+	x.appends("silver.keys=n", "silver.retention.column=at", fmt.Sprint("silver.retention.ms=", (30*day).Milliseconds()))
+	x.suspend()
+	x.expect("nothing has expired", 2)
+	if !x.m.Suspended() {
+		t.Fatal("opened before a pass was due")
+	}
+
+	files := map[string][]byte{}
+	for f := range x.newest().Files() {
+		key := "silver/t/" + f.Path
+		content, err := x.b.Get(t.Context(), key)
+		x.must(err)
+		files[key] = content
+		x.must(x.b.Delete(t.Context(), key))
+	}
+	x.now = x.now.Add(2 * day)
+	if err := x.m.Idle(t.Context()); err == nil {
+		t.Fatal("opened without its files")
+	}
+	for key, content := range files {
+		x.must(x.b.Put(t.Context(), key, content))
+	}
+	x.expect("a row has expired", 1)
+}
+
+func TestALargeCompactionLeavesRoomForSmallOnes(t *testing.T) {
+	t.Parallel()
+	pool := memshare.NewPool(8 << 10)
+	x := newBench(t, nil)
+	var err error
+	x.m, err = silver.Open(t.Context(), silver.Options{Bucket: x.b, Path: "silver/t", Connector: "c", Config: sinkConfig(),
+		Rewrites: pool, Upkeep: silver.Upkeep{SmallFiles: 4, PieceBytes: 1, Manual: true}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer x.m.Abandon()
+	for id := range int64(10) {
+		x.merge(rec(cOp, id, id, "a", long(id)))
+	}
+	for range 10 {
+		if _, err := x.m.Maintain(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		if x.m.Stats().Compactions > 0 {
+			break
+		}
+	}
+	_, smallFits := pool.TryReserve(pool.Size() / 8)
+	_, moreFits := pool.TryReserve(1)
+	if !smallFits || moreFits {
+		t.Errorf("beside the compaction an eighth of the pool is free: %t, and more: %t", smallFits, moreFits)
 	}
 }

@@ -50,10 +50,12 @@ func (r *Runner) Find(ctx context.Context, lake, path string, key []connectors.V
 	}
 	select {
 	case <-m.index.demand():
+		return m.findInTurn(ctx, key)
 	case <-time.After(reopenWait):
+		return place, err
 	case <-ctx.Done():
+		return rows.Place{}, ctx.Err()
 	}
-	return m.findInTurn(ctx, key)
 }
 
 // reopenWait is how long a lookup waits for a closed table to be opened. After that its caller scans the table.

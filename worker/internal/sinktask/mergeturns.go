@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"sluice.io/sluice/internal/delay"
 	"sluice.io/sluice/internal/memshare"
 )
 
@@ -23,34 +24,74 @@ func MergeBytes(changes int) int64 {
 	return min(leastMergeBytes+changeBytes*int64(changes), mostMergeBytes)
 }
 
-// mergeTurns returns the pool of a lake. Each lake has its own, so that an outage of one does not stop the others.
-func (r *Runner) mergeTurns(lake string) *memshare.Pool {
-	pool, ok := r.turns.Load(lake)
-	if !ok {
-		pool, _ = r.turns.LoadOrStore(lake, memshare.NewPool(memshare.Merge.Of(r.Options.MemoryLimit)))
-	}
-	return pool.(*memshare.Pool)
+// A turn that lasts too long ends by itself, and its work continues without one. So long builds of indexes and requests that hang delay
+// other tables only briefly, and no table can wait for another one forever.
+const (
+	// smallTurnBytes is the size up to which a turn is small. That includes opening a table together with a merge of a few changes.
+	smallTurnBytes = 3 * OpeningBytes / 2
+	// smallTurnLasts and largeTurnLasts are the longest times that a turn counts.
+	smallTurnLasts, largeTurnLasts = time.Second, 10 * time.Second
+)
+
+// turns is the memory for the merges into one lake. A large turn must also fit into large, which is a part of all. So large turns queue
+// there, and small ones pass them.
+type turns struct{ all, large *memshare.Pool }
+
+func newTurns(bytes int64) *turns {
+	return &turns{all: memshare.NewPool(bytes), large: memshare.NewPool(bytes / 8 * 7)}
 }
 
-// AwaitTurn waits until the run may use some memory for a merge into a lake, or for opening a table. It must not have a turn already.
-// Waiting counts as progress, because a run that hangs during its turn is reported and stopped itself.
-func (u *TaskRun) AwaitTurn(ctx context.Context, lake string, bytes int64) (memshare.Grant, error) {
-	pool := u.Runner.mergeTurns(lake)
-	if turn, free := pool.TryReserve(bytes); free {
-		return turn, nil
+// await waits for a turn, and returns the function that ends it. The error is that of ctx.
+func (t *turns) await(ctx context.Context, bytes int64) (end func(), err error) {
+	var large memshare.Grant
+	lasts := smallTurnLasts
+	if bytes > smallTurnBytes {
+		lasts = largeTurnLasts
+		bytes = min(bytes, t.large.Size())
+		large, err = t.large.Reserve(ctx, bytes)
+		if err != nil {
+			return nil, err
+		}
 	}
-	var reporter sync.WaitGroup
-	defer reporter.Wait()
+	grant, err := t.all.Reserve(ctx, bytes)
+	if err != nil {
+		large.Release()
+		return nil, err
+	}
+	release := sync.OnceFunc(func() {
+		grant.Release()
+		large.Release()
+	})
+	expiry := time.AfterFunc(lasts, release)
+	return func() {
+		expiry.Stop()
+		release()
+	}, nil
+}
+
+// turnsOf returns the turns of a lake. Each lake has its own, so that an outage of one does not slow the others down.
+func (r *Runner) turnsOf(lake string) *turns {
+	t, ok := r.turns.Load(lake)
+	if !ok {
+		t, _ = r.turns.LoadOrStore(lake, newTurns(memshare.Merge.Of(r.Options.MemoryLimit)))
+	}
+	return t.(*turns)
+}
+
+// waitingEvery is how often a run that waits for its turn tells its watchdog.
+const waitingEvery = 500 * time.Millisecond
+
+// AwaitTurn waits until the run may use some memory for a merge into a lake, or for opening a table. The caller must call end afterwards.
+// Waiting counts as progress, because every turn ends.
+func (u *TaskRun) AwaitTurn(ctx context.Context, lake string, bytes int64) (end func(), err error) {
 	waiting, stop := context.WithCancel(ctx)
 	defer stop()
-	reporter.Go(func() {
+	reporter := time.AfterFunc(waitingEvery, func() { // most turns begin at once, and need no goroutine
 		for waiting.Err() == nil {
 			u.Watchdog.Moved()
-			select {
-			case <-time.After(time.Second):
-			case <-waiting.Done():
-			}
+			delay.Sleep(waiting, waitingEvery)
 		}
 	})
-	return pool.Reserve(ctx, bytes)
+	defer reporter.Stop()
+	return u.Runner.turnsOf(lake).await(ctx, bytes)
 }

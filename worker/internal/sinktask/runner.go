@@ -100,7 +100,7 @@ type Runner struct {
 	storedRows *memshare.Pool // silver.Options.Memory
 	largeRows  *memshare.Pool // silver.Options.Compactions
 	rewrites   *memshare.Pool // silver.Options.Rewrites
-	turns      sync.Map       // of *memshare.Pool for AwaitTurn, by the URL of the lake
+	turns      sync.Map       // of *turns, by the URL of the lake
 
 	encoders    chan struct{} // bronze.Options.Encoders
 	overdrafts  sync.Map      // bronze.Options.Overdraft by the URL of the lake

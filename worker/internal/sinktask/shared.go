@@ -101,8 +101,8 @@ func (r *Runner) Reserved() (names []string) {
 			names = append(names, "overdraft")
 		}
 	}
-	for _, turns := range r.turns.Range {
-		if !isFree(turns.(*memshare.Pool)) {
+	for _, value := range r.turns.Range {
+		if t := value.(*turns); !isFree(t.all) || !isFree(t.large) {
 			names = append(names, "turns of merges")
 		}
 	}

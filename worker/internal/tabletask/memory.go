@@ -80,11 +80,11 @@ func (tb *table) reopen(ctx context.Context) {
 	if !m.Suspended() {
 		return
 	}
-	turn, err := t.u.AwaitTurn(ctx, t.lake.URL(), sinktask.OpeningBytes)
+	endTurn, err := t.u.AwaitTurn(ctx, t.lake.URL(), sinktask.OpeningBytes)
 	if err != nil { // the run ends
 		return
 	}
-	defer turn.Release()
+	defer endTurn()
 	m.share.Opening()
 	if err := m.Reopen(ctx); err != nil && ctx.Err() == nil {
 		t.u.Log.Warn("cannot open an idle table for a lookup, which scans it instead", "table", tb.path, "error", err)
@@ -104,11 +104,11 @@ func (m *merger) mergeInTurn(ctx context.Context, batches []silver.Batch) (silve
 		m.share.Opening()
 		need += sinktask.OpeningBytes
 	}
-	turn, err := m.run.u.AwaitTurn(ctx, m.run.lake.URL(), need)
+	endTurn, err := m.run.u.AwaitTurn(ctx, m.run.lake.URL(), need)
 	if err != nil {
 		return silver.Result{}, err
 	}
-	defer turn.Release()
+	defer endTurn()
 	res, err := m.Merge(ctx, batches)
 	m.share.Use()
 	if !m.share.KeepBuffers(m.BufferBytes()) {

@@ -82,11 +82,11 @@ func (tb *table) resume(ctx context.Context, kept *silver.Kept, indexMemory mems
 	opts.Building = t.u.Watchdog.Moved
 	opts.Past = &past{lake: t.lake, cfg: tb.cfg, table: tb.path, decoder: t.u.Decoder, feeds: t.feedPaths()}
 	opts.Searches = t.u.Runner.Searches
-	turn, err := t.u.AwaitTurn(ctx, t.lake.URL(), sinktask.OpeningBytes)
+	endTurn, err := t.u.AwaitTurn(ctx, t.lake.URL(), sinktask.OpeningBytes)
 	if err != nil {
 		return nil, err
 	}
-	defer turn.Release()
+	defer endTurn()
 	return silver.Resume(ctx, opts, kept)
 }
 
