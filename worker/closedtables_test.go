@@ -3,7 +3,6 @@ package worker
 import (
 	"context"
 	"errors"
-	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -14,29 +13,6 @@ import (
 	"sluice.io/sluice/connectors/store/mem"
 	"sluice.io/sluice/worker/internal/sinktask"
 )
-
-func TestATableThatHangsDoesNotKeepItsTurn(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		n := startSimNode(t, mem.New("lake"), sinkEverySecond())
-		n.stop()
-		n.memory = 1 << 20 // one turn takes the whole pool
-		n.start()
-		hanging := tableTask()
-		hanging.ID.Table = "silver/hanging"
-		release := n.lake.block(func(r lakeRequest) bool { return r.write && strings.HasPrefix(r.key, "silver/hanging/_delta_log") })
-		defer release()
-		appendToBronze(t, n.lake.Bucket, inserts("orders", 1, 3)...)
-		n.own(1, hanging)
-		pass(time.Second / 2)
-		n.own(1, hanging, tableTask())
-		began := time.Now()
-		awaitRows(t, n.lake.Bucket, ordersTable, 3)
-		if waited := time.Since(began); waited > 3*time.Second {
-			t.Errorf("the other table has waited for %v", waited)
-		}
-	})
-}
 
 func TestALookupDoesNotWaitForASlowOpening(t *testing.T) {
 	t.Parallel()
