@@ -15,7 +15,8 @@ const (
 	// Hot is for changes that wait in memory for their merge. Others are read from bronze.
 	Hot Share = 5
 	// Merge is for the changes of one merge, and also for those of all merges that were read from bronze.
-	// The stored rows that all merges read have a pool of the same size, which the sum below does not include.
+	// The stored rows that all merges read, their buffers, and those of all compactions each have a pool of the same size, which the sum
+	// below does not include.
 	Merge Share = 8
 	// Compactions is for the compactions of silver tables: their large rows, and the files that they write in the background.
 	Compactions Share = 2
@@ -38,6 +39,10 @@ const (
 // IndexLimit returns the bytes of memory that the key index of a table may use at the moment. Tests give tables a tiny one with package
 // standin, so that their indexes consist of many runs.
 type IndexLimit func() int64
+
+// CloseAtOnce makes a node close each table as soon as it can, as if it had no memory for it, and is called each time. Tests set it with
+// package standin.
+type CloseAtOnce func()
 
 // Query is the part of Queries that a single query may use.
 const Query Share = 5

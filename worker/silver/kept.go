@@ -67,6 +67,8 @@ func (m *Merger) release() {
 	m.dropWidening()
 	m.dropJob()
 	m.kept.Take(&m.Table, m.basis)
+	m.suspended = nil
+	m.awaitsLoad = false
 	m.ready = false
 	m.Loaded = false
 	m.basis = nil

@@ -33,8 +33,11 @@ func (t *tableRun) collect(ctx context.Context, x *follower, version int64, more
 	which := versionID{x.table, version}
 	decoded, ok := t.ahead[which]
 	if !ok {
-		var err error
-		decoded, err = t.decodeVersion(ctx, which, x.cfg, x.dec, &t.cold, more)
+		dec, err := t.decoder(x.firstTopic)
+		if err != nil {
+			return nil, 0, err
+		}
+		decoded, err = t.decodeVersion(ctx, which, x.cfg, dec, &t.cold, more)
 		if err != nil {
 			return nil, 0, err
 		}

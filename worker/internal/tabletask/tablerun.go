@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/store"
@@ -31,10 +32,13 @@ type tableRun struct {
 	topics map[string]bool
 	feeds  []*follower
 	wake   chan struct{}
+	// decoders provides the decoders for reading bronze. It is nil while the run is idle.
+	decoders func(topic string) (connectors.Decoder, error)
 
 	tables tableSet
 	router router
 	hooks  hooks
+	memory *memoryKeeper
 
 	poll   time.Duration
 	budget int64 // bytes of changes for a merge
@@ -83,6 +87,7 @@ func newTableRun(u *sinktask.TaskRun, cfg *config.Sink, policy lifecycle.Policy)
 	}
 	t.tables.run = t
 	t.router = newRouter(t)
+	t.memory = newMemoryKeeper(t)
 	t.states = newLetterStates(t)
 	if cfg.TransactionsSource != "" && !config.PathNeedsRow(u.Task.ID.Table) {
 		t.versions = u.Runner.Rounds.Table(u.Task, lake.URL(), t.wake)
@@ -94,7 +99,6 @@ func newTableRun(u *sinktask.TaskRun, cfg *config.Sink, policy lifecycle.Policy)
 	if err != nil {
 		return nil, err
 	}
-	decoderOf := u.Decoders(cfg)
 	for _, topic := range u.Task.Topics {
 		t.topics[topic] = true
 		path := cfg.BronzeTable(topic)
@@ -102,15 +106,22 @@ func newTableRun(u *sinktask.TaskRun, cfg *config.Sink, policy lifecycle.Policy)
 			t.feeds[i].topic = ""
 			continue
 		}
-		dec, err := decoderOf(topic)
-		if err != nil {
+		if _, err := t.decoder(topic); err != nil {
 			return nil, err
 		}
 		hot := u.Runner.Feeds.Get(lake.URL(), path, u.Digest(cfg, topic))
-		t.feeds = append(t.feeds, &follower{topic: topic, path: path, feed: hot, dec: dec,
+		t.feeds = append(t.feeds, &follower{topic: topic, path: path, feed: hot, firstTopic: topic,
 			cfg: cfg.For(topic), newest: -1, Subscriber: sinktask.Subscriber{Wake: t.wake}})
 	}
 	return t, nil
+}
+
+// decoder returns the decoder for the rows of a topic in bronze.
+func (t *tableRun) decoder(topic string) (connectors.Decoder, error) {
+	if t.decoders == nil {
+		t.decoders = t.u.Decoders(t.cfg)
+	}
+	return t.decoders(topic)
 }
 
 // run opens the tables, and merges until ctx ends.
@@ -205,7 +216,7 @@ func (t *tableRun) follow(ctx context.Context) error {
 		case err == nil:
 			backoff = minBackoff
 			if found == foundNothing && !t.halted() {
-				t.pause()
+				t.pause(ctx)
 			}
 		case beginsAgain(err) || !commit.Transient(t.mergeError(err)):
 			return err

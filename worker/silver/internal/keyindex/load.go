@@ -26,7 +26,7 @@ const (
 	// reloadAfter is the time after an eviction during which nothing is loaded, in case the limit keeps changing.
 	reloadAfter = time.Minute
 	// emptyBytes is the memory of an index with a few entries in each shard.
-	emptyBytes = 256 << 10
+	emptyBytes = 64 << 10
 )
 
 // AwaitedLoad is the number of entries up to which Tend waits for their loading, since that takes no longer than a request. Tests lower it.
