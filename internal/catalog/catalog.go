@@ -1,7 +1,7 @@
-// Package catalog registers Delta tables in AWS Glue or Unity Catalog.
+// Package catalog registers Delta tables in AWS Glue or Unity Catalog, and has the clients of Iceberg catalogs.
 //
-// An entry names the table's folder, so commits need no update. It has the id of the table as a property: an entry without that is never
-// changed, and no entry is ever deleted.
+// The entry of a Delta table names the table's folder, so commits need no update. It has the id of the table as a property: an entry
+// without that is never changed, and no entry is ever deleted.
 package catalog
 
 import (
@@ -48,21 +48,30 @@ var (
 // idProperty marks our entries.
 const idProperty = "sluice.table"
 
-// Config has the settings catalog.url, catalog.token and catalog.prefix.
-type Config struct{ URL, Token, Prefix string }
+// Config has the settings catalog.url, catalog.token, catalog.credential and catalog.prefix.
+type Config struct{ URL, Token, Credential, Prefix string }
+
+// IsIceberg reports whether the URL names an Iceberg catalog.
+func (c Config) IsIceberg() bool { return strings.HasPrefix(c.URL, icebergScheme) }
 
 var validPrefix = regexp.MustCompile(`^[a-z0-9_]*$`)
 
-// Open returns the client of a catalog, or nil if c names none. It sends no request.
+// Open checks a Config, and returns the client of a catalog of Delta tables. It returns nil if c names no catalog, or one of Iceberg
+// tables. It sends no request.
 func Open(c Config) (Catalog, error) {
 	u, err := url.Parse(c.URL)
 	switch {
 	case c == Config{}:
 		return nil, nil
 	case c.URL == "":
-		return nil, errors.New("catalog.token and catalog.prefix have no effect without catalog.url: set it, or remove them")
+		return nil, errors.New("catalog.token, catalog.credential and catalog.prefix have no effect without catalog.url: set it, or remove them")
 	case !validPrefix.MatchString(c.Prefix):
 		return nil, fmt.Errorf("catalog.prefix is %q: use only a-z, 0-9 and _, as in prod_", c.Prefix)
+	case c.IsIceberg():
+		_, err := OpenIceberg(c, nil)
+		return nil, err
+	case c.Credential != "":
+		return nil, errors.New("catalog.credential is only for Iceberg REST catalogs: remove it, or set catalog.url to iceberg+https://HOST/PATH")
 	case err == nil && u.User != nil:
 		return nil, errors.New("catalog.url has a user or password: remove them, and set catalog.token or the node's AWS identity")
 	case err == nil && u.Scheme == "glue":
@@ -70,8 +79,11 @@ func Open(c Config) (Catalog, error) {
 	case err == nil && (u.Scheme == "unity+https" || u.Scheme == "unity+http"):
 		return openUnity(u, c)
 	}
-	return nil, errors.New("catalog.url names no catalog that Sluice knows: write glue://?region=REGION or unity+https://HOST/CATALOG")
+	return nil, errUnknownCatalog
 }
+
+var errUnknownCatalog = errors.New("catalog.url names no catalog that Sluice knows: write iceberg+https://HOST/PATH?warehouse=NAME, " +
+	"iceberg+glue://?region=REGION, glue://?region=REGION or unity+https://HOST/CATALOG")
 
 // checkOurs returns ErrTaken unless an entry with this id and location is that of t: of the table itself, wherever it was, or of an earlier
 // table in its folder.
@@ -98,6 +110,41 @@ func (r *refusal) Error() string {
 	return fmt.Sprintf("status %d: %s: %.300s", r.status, r.code, r.message)
 }
 
+// noAnswer is the error of a request that the catalog has not answered.
+type noAnswer struct{ error }
+
+// Unwrap returns the cause.
+func (e noAnswer) Unwrap() error { return e.error }
+
+// parseRefusal reads the error formats of Glue, Unity Catalog, Iceberg and OAuth2.
+func parseRefusal(status int, body []byte) *refusal {
+	var e struct {
+		Type        string `json:"__type"`
+		Code        string `json:"error_code"`
+		Description string `json:"error_description"`
+		Message     string
+		Error       json.RawMessage
+	}
+	if json.Unmarshal(body, &e) != nil {
+		return &refusal{status: status, message: "the answer is not that of a catalog"}
+	}
+	var iceberg struct{ Type, Message string }
+	if json.Unmarshal(e.Error, &iceberg) != nil {
+		_ = json.Unmarshal(e.Error, &iceberg.Type) // OAuth2 has only a code there, and the other formats have nothing.
+	}
+	// AWS explains a wrong signature by repeating the request, including its session token.
+	message, _, _ := strings.Cut(e.Message+e.Description+iceberg.Message, "\n")
+	return &refusal{status, e.Type + e.Code + iceberg.Type, message}
+}
+
+// statusOf returns the HTTP status of a refusal, or 0 for other errors.
+func statusOf(err error) int {
+	if r, ok := errors.AsType[*refusal](err); ok {
+		return r.status
+	}
+	return 0
+}
+
 // refusedAs reports whether err is a refusal whose code contains part.
 func refusedAs(err error, part string) bool {
 	r, ok := errors.AsType[*refusal](err)
@@ -112,16 +159,19 @@ const (
 // client follows no redirects, which would take credentials elsewhere.
 var client = &http.Client{Timeout: timeout, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
 
-// call sends in as JSON unless it is nil, and reads the answer into out unless that is nil. prepare adds headers and credentials.
-func call(ctx context.Context, method, url string, in, out any, prepare func(r *http.Request, body []byte) error) (err error) {
+// call sends in as JSON, or as a form if it is url.Values, and reads the answer into out. Both may be nil. prepare adds headers and
+// credentials.
+func call(ctx context.Context, method, address string, in, out any, prepare func(r *http.Request, body []byte) error) (err error) {
 	var body []byte
-	if in != nil {
+	if form, ok := in.(url.Values); ok {
+		body = []byte(form.Encode())
+	} else if in != nil {
 		body, err = json.Marshal(in)
 		if err != nil {
 			return err
 		}
 	}
-	req, err := http.NewRequestWithContext(ctx, method, url, bytes.NewReader(body))
+	req, err := http.NewRequestWithContext(ctx, method, address, bytes.NewReader(body))
 	if err != nil {
 		return err
 	}
@@ -131,23 +181,15 @@ func call(ctx context.Context, method, url string, in, out any, prepare func(r *
 	}
 	resp, err := client.Do(req)
 	if err != nil {
-		return err
+		return noAnswer{err}
 	}
 	defer resp.Body.Close()
 	body, err = io.ReadAll(io.LimitReader(resp.Body, maxAnswer))
 	if err != nil {
-		return err
+		return noAnswer{err}
 	}
 	if resp.StatusCode/100 != 2 {
-		var e struct {
-			Type    string `json:"__type"`
-			Code    string `json:"error_code"`
-			Message string
-		}
-		if json.Unmarshal(body, &e) != nil {
-			e.Message = "the answer is not that of a catalog"
-		}
-		return &refusal{resp.StatusCode, e.Type + e.Code, e.Message}
+		return parseRefusal(resp.StatusCode, body)
 	}
 	if out != nil && json.Unmarshal(body, out) != nil {
 		return errors.New("the answer is not that of a catalog")

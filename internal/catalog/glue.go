@@ -20,19 +20,27 @@ type glue struct {
 }
 
 func openGlue(u *url.URL, c Config) (Catalog, error) {
+	g, err := newGlue(u, c)
+	if err != nil {
+		return nil, err
+	}
+	return withCache(g), nil
+}
+
+func newGlue(u *url.URL, c Config) (*glue, error) {
 	q := u.Query()
 	g := &glue{identity: awsid.New(awsid.Config{Region: q.Get("region")}), endpoint: q.Get("endpoint"), prefix: c.Prefix}
 	q.Del("region")
 	q.Del("endpoint")
 	switch {
 	case len(q) > 0 || u.Host != "" || u.Opaque != "" || strings.Trim(u.Path, "/") != "":
-		return nil, errors.New("catalog.url of Glue has only the parameters region and endpoint: write glue://?region=eu-central-1")
+		return nil, fmt.Errorf("catalog.url of Glue has only the parameters region and endpoint: write %s://?region=eu-central-1", u.Scheme)
 	case g.endpoint != "" && !strings.HasPrefix(g.endpoint, "http://") && !strings.HasPrefix(g.endpoint, "https://"):
 		return nil, errors.New("the endpoint in catalog.url must begin with https:// or http://")
-	case c.Token != "":
-		return nil, errors.New("catalog.token is for Unity Catalog, and Glue gets the node's AWS identity: remove it")
+	case c.Token != "" || c.Credential != "":
+		return nil, errors.New("catalog.token and catalog.credential are not for Glue, which gets the node's AWS identity: remove them")
 	}
-	return withCache(g), nil
+	return g, nil
 }
 
 func (g *glue) call(ctx context.Context, action string, in, out any) error {
@@ -117,6 +125,11 @@ func (g *glue) create(ctx context.Context, database string, t Table) error {
 			"SerdeInfo":    object{"SerializationLibrary": "org.apache.hadoop.hive.serde2.lazy.LazySimpleSerDe"}}}
 	columns, _ := glueColumns(t, nil)
 	e.describe(t, columns)
+	return g.createEntry(ctx, database, e)
+}
+
+// createEntry creates an entry, and its database if that is missing.
+func (g *glue) createEntry(ctx context.Context, database string, e *glueEntry) error {
 	create := func() error {
 		return g.call(ctx, "CreateTable", object{"DatabaseName": database, "TableInput": e}, nil)
 	}

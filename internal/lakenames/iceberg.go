@@ -59,7 +59,8 @@ func PinnedMetadataFile(id, version int64) string {
 // IsMetadata reports whether a name is that of a metadata file, pinned or not.
 func IsMetadata(name string) bool { return strings.HasSuffix(name, metadataSuffix) }
 
-var withVersion = regexp.MustCompile(`^` + IcebergFolder + `(?:pinned/(\d+)-.*|metadata/snap-\d+-[a-z]+\.(\d+)\.avro)$`)
+var withVersion = regexp.MustCompile(`^(?:(?:` + PinnedFolder + `|` + PublishedFolder + `\w+/)(\d+)-.*|` +
+	IcebergFolder + `metadata/snap-\d+-[a-z]+\.(\d+)\.avro)$`)
 
 // ExportedVersion returns the newest version of the Delta table that a metadata file or manifest can show. ok is false for all other
 // files, and for the manifests of releases whose names did not contain the version.

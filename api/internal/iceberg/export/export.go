@@ -1,6 +1,7 @@
 package export
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -13,7 +14,6 @@ import (
 
 	"sluice.io/sluice/connectors/columnar"
 	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/lakenames"
 )
@@ -74,6 +74,10 @@ type exporter struct {
 	mapping   columnar.Mapping
 	ids       []int // of the snapshot's columns; 0: Iceberg does not have the column
 	partition []partitionField
+
+	// publishedSequence is the sequence number of a snapshot for the user's catalog, and earlier has the entries of its parent.
+	publishedSequence int64
+	earlier           entries
 }
 
 func newExporter(t *delta.Table, root string) *exporter {
@@ -83,7 +87,7 @@ func newExporter(t *delta.Table, root string) *exporter {
 func (x *exporter) key(name string) string { return path.Join(x.table.Path(), name) }
 func (x *exporter) url(key string) string  { return x.root + "/" + key }
 func (x *exporter) location() string       { return x.url(x.table.Path()) }
-func (x *exporter) sequence() int64        { return x.snapshot.Version + 1 }
+func (x *exporter) sequence() int64        { return cmp.Or(x.publishedSequence, x.snapshot.Version+1) }
 
 // numbered are the numbered metadata files of a table.
 type numbered struct {
@@ -200,60 +204,25 @@ func (x *exporter) prune(ctx context.Context, files []store.Info, keep string) {
 
 // writeSnapshot writes the delete files, the manifests and their list, and adds the snapshot to the metadata.
 func (x *exporter) writeSnapshot(ctx context.Context) error {
-	files, err := x.dataFiles(ctx)
-	for _, f := range files {
-		if f.deletesKey != "" {
-			x.deleteFiles = append(x.deleteFiles, f.deletesKey)
-		}
-	}
+	manifests, err := x.fillManifests(ctx)
 	if err != nil {
 		return err
-	}
-	boundsOf, err := rows.FileBounds(x.snapshot)
-	if err != nil {
-		return err
-	}
-	ofData, ofDeletes := x.newManifest(data), x.newManifest(deletes)
-	for i := range files {
-		f := &files[i]
-		if err = ofData.addData(f, boundsOf(f.Add)); err == nil && f.DeletionVector != nil {
-			err = ofDeletes.addDeletes(f)
-		}
-		if err != nil {
-			return err
-		}
 	}
 	nameOf := lakenames.ManifestFile
 	if x.pinned {
 		nameOf = lakenames.PinnedManifestFile
 	}
-	put := func(kind string, c *container) (url string, err error) {
-		key := x.key(nameOf(x.id, x.snapshot.Version, kind))
-		x.written = append(x.written, key)
-		return x.url(key), x.table.Bucket().Put(ctx, key, c.bytes())
-	}
-	list := x.newManifestList()
-	for _, m := range []*manifest{ofData, ofDeletes} {
-		if m.files == 0 {
-			continue
-		}
-		url, err := put(m.content.String(), m.out)
-		if err != nil {
-			return err
-		}
-		m.listIn(list, url)
-	}
-	url, err := put("list", list)
-	summary := map[string]string{"operation": "overwrite", formatKey: format}
-	for name, n := range map[string]int64{"delta.version": x.snapshot.Version, readAtKey: x.readAt.UnixMilli(), "total-records": ofData.rows,
-		"total-position-deletes": ofDeletes.rows, "total-equality-deletes": 0, "total-data-files": ofData.files,
-		"total-delete-files": ofDeletes.files, "total-files-size": ofData.bytes + ofDeletes.bytes} {
-		summary[name] = fmt.Sprint(n)
-	}
+	url, err := x.putManifests(ctx, manifests, nameOf)
+	summary := totals(manifests)
+	summary["operation"] = "overwrite"
+	summary[formatKey] = format
+	summary[versionKey] = fmt.Sprint(x.snapshot.Version)
+	summary[readAtKey] = fmt.Sprint(x.readAt.UnixMilli())
 	if x.whole {
 		summary[wholeKey] = "true"
 	}
 	m := x.metadata
-	m.Snapshots = append(m.Snapshots, snapshot{x.id, x.sequence(), m.LastUpdatedMs, url, m.SchemaID, summary})
+	m.Snapshots = append(m.Snapshots, snapshot{ID: x.id, Sequence: x.sequence(), TimestampMs: m.LastUpdatedMs, ManifestList: url,
+		SchemaID: m.SchemaID, Summary: summary})
 	return err
 }

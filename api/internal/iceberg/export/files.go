@@ -72,6 +72,10 @@ func (x *exporter) complete(ctx context.Context, f *dataFile) error {
 	key = x.key(lakenames.DeleteFile(f.Path, f.DVID(), f.url))
 	f.deletesKey = key
 	f.deletesURL = x.url(key)
+	if e, ok := x.earlier[f.deletesURL]; ok {
+		f.deletesSize = e.size
+		return nil
+	}
 	info, err := x.table.Bucket().Stat(ctx, key)
 	if errors.Is(err, store.ErrNotFound) {
 		info, err = x.putDeletes(ctx, f, key)

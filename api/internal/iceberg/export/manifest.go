@@ -1,6 +1,7 @@
 package export
 
 import (
+	"context"
 	"fmt"
 	"regexp"
 	"strconv"
@@ -20,12 +21,33 @@ const (
 
 func (c content) String() string { return [...]string{"data", "deletes"}[c] }
 
-// manifest lists the data files or the delete files of a snapshot, all as added by it.
+// status says what a snapshot has done with a file.
+type status int64
+
+const (
+	existing status = iota
+	added
+	deleted
+)
+
+// origin has the status of a file, and the snapshot that has added or deleted it.
+type origin struct {
+	status             status
+	snapshot, sequence int64
+}
+
+// counts has a number for each status.
+type counts [3]int64
+
+func (c counts) live() int64 { return c[existing] + c[added] }
+
+// manifest lists the data files or the delete files of a snapshot.
 type manifest struct {
 	x                  *exporter
 	content            content
 	out                *container
-	files, rows, bytes int64
+	files, rows, bytes counts
+	oldest             int64 // the lowest sequence number of a live file
 
 	// The metrics of the next entry.
 	values, nulls, lower, upper array
@@ -56,7 +78,7 @@ func (x *exporter) newManifest(c content) *manifest {
 	entry := record("manifest_entry", required(0, "status", "int"), optional(1, "snapshot_id", "long"), optional(3, "sequence_number", "long"),
 		optional(4, "file_sequence_number", "long"), required(2, "data_file", file))
 	m := x.metadata
-	return &manifest{x: x, content: c, out: newContainer(entry, map[string]string{
+	return &manifest{x: x, content: c, oldest: x.sequence(), out: newContainer(entry, map[string]string{
 		"schema": jsonText(m.Schemas[0]), "schema-id": strconv.Itoa(m.SchemaID), "partition-spec": string(m.Specs[0].Fields),
 		"partition-spec-id": strconv.Itoa(m.SpecID), "format-version": "2", "content": c.String()})}
 }
@@ -96,20 +118,32 @@ func (m *manifest) addBounds(id int64, lower, upper string) {
 
 // add adds an entry in the partition of a.
 func (m *manifest) add(a *delta.Add, url string, records, size int64, refersTo string) error {
-	const added = 1
-	m.files, m.rows, m.bytes = m.files+1, m.rows+records, m.bytes+size
-	e := m.out.next()
-	e.long(added, present, m.x.id, present, m.x.sequence(), present, m.x.sequence(), int64(m.content))
-	e.text(url)
-	e.text("PARQUET")
+	var partition avro
 	for _, p := range m.x.partition {
 		text, _, _ := a.PartitionValues.Get(columnar.PhysicalName(p.column, m.x.mapping))
 		v, err := rows.ParsePartitionValue(text, p.column.Type, nil)
 		if err != nil {
 			return fmt.Errorf("file %s: %w", a.Path, err)
 		}
-		e.optionalValue(v, p.column.Type)
+		partition.optionalValue(v, p.column.Type)
 	}
+	m.addEntry(m.x.originOf(url), url, partition, records, size, refersTo)
+	return nil
+}
+
+// addEntry adds an entry with the metrics that were collected for it.
+func (m *manifest) addEntry(o origin, url string, partition []byte, records, size int64, refersTo string) {
+	m.files[o.status]++
+	m.rows[o.status] += records
+	m.bytes[o.status] += size
+	if o.status != deleted {
+		m.oldest = min(m.oldest, o.sequence)
+	}
+	e := m.out.next()
+	e.long(int64(o.status), present, o.snapshot, present, o.sequence, present, o.sequence, int64(m.content))
+	e.text(url)
+	e.text("PARQUET")
+	*e = append(*e, partition...)
 	e.long(records, size, null)
 	e.optionalArray(&m.values)
 	e.optionalArray(&m.nulls)
@@ -123,7 +157,6 @@ func (m *manifest) add(a *delta.Add, url string, records, size int64, refersTo s
 		e.long(present)
 		e.text(refersTo)
 	}
-	return nil
 }
 
 func (x *exporter) newManifestList() *container {
@@ -142,6 +175,69 @@ func (x *exporter) newManifestList() *container {
 func (m *manifest) listIn(list *container, url string) {
 	e, x := list.next(), m.x
 	e.text(url)
-	e.long(int64(len(m.out.bytes())), int64(x.metadata.SpecID), int64(m.content), x.sequence(), x.sequence(), x.id)
-	e.long(m.files, 0, 0, m.rows, 0, 0, null)
+	e.long(int64(len(m.out.bytes())), int64(x.metadata.SpecID), int64(m.content), x.sequence(), m.oldest, x.id)
+	e.long(m.files[added], m.files[existing], m.files[deleted], m.rows[added], m.rows[existing], m.rows[deleted], null)
+}
+
+// fillManifests returns manifests with the files of the snapshot, after it has written the delete files that are missing.
+func (x *exporter) fillManifests(ctx context.Context) (manifests [2]*manifest, err error) {
+	files, err := x.dataFiles(ctx)
+	for _, f := range files {
+		if f.deletesKey != "" {
+			x.deleteFiles = append(x.deleteFiles, f.deletesKey)
+		}
+	}
+	if err != nil {
+		return manifests, err
+	}
+	boundsOf, err := rows.FileBounds(x.snapshot)
+	if err != nil {
+		return manifests, err
+	}
+	manifests = [2]*manifest{x.newManifest(data), x.newManifest(deletes)}
+	for i := range files {
+		f := &files[i]
+		err := manifests[data].addData(f, boundsOf(f.Add))
+		if err == nil && f.DeletionVector != nil {
+			err = manifests[deletes].addDeletes(f)
+		}
+		if err != nil {
+			return manifests, err
+		}
+	}
+	return manifests, nil
+}
+
+// putManifests stores the manifests that are not empty and their list, and returns the URL of the list.
+func (x *exporter) putManifests(ctx context.Context, manifests [2]*manifest, nameOf func(id, version int64, kind string) string) (
+	string, error) {
+	put := func(kind string, c *container) (url string, err error) {
+		key := x.key(nameOf(x.id, x.snapshot.Version, kind))
+		x.written = append(x.written, key)
+		return x.url(key), x.table.Bucket().Put(ctx, key, c.bytes())
+	}
+	list := x.newManifestList()
+	for _, m := range manifests {
+		if m.files == (counts{}) {
+			continue
+		}
+		url, err := put(m.content.String(), m.out)
+		if err != nil {
+			return "", err
+		}
+		m.listIn(list, url)
+	}
+	return put("list", list)
+}
+
+// totals returns the entries of a summary that describe the whole table.
+func totals(manifests [2]*manifest) map[string]string {
+	ofData, ofDeletes := manifests[data], manifests[deletes]
+	summary := map[string]string{}
+	for name, n := range map[string]int64{"total-records": ofData.rows.live(), "total-position-deletes": ofDeletes.rows.live(),
+		"total-equality-deletes": 0, "total-data-files": ofData.files.live(), "total-delete-files": ofDeletes.files.live(),
+		"total-files-size": ofData.bytes.live() + ofDeletes.bytes.live()} {
+		summary[name] = fmt.Sprint(n)
+	}
+	return summary
 }

@@ -55,6 +55,7 @@ type partitionField struct {
 
 type snapshot struct {
 	ID           int64             `json:"snapshot-id"`
+	ParentID     int64             `json:"parent-snapshot-id,omitempty"`
 	Sequence     int64             `json:"sequence-number"`
 	TimestampMs  int64             `json:"timestamp-ms"`
 	ManifestList string            `json:"manifest-list"`
@@ -73,6 +74,9 @@ const (
 	formatKey      = "sluice.export-version"
 	format         = "2"
 	nameMappingKey = "schema.name-mapping.default"
+	gcKey          = "gc.enabled"
+	// versionKey is the entry of a summary with the version of the Delta table.
+	versionKey = "delta.version"
 	// readAtKey is the entry of a summary with the time just before the Delta snapshot was read, in milliseconds.
 	readAtKey = "sluice.read-at-ms"
 	// wholeKey is the entry of a summary that is true if a state named the version.
@@ -94,18 +98,36 @@ func (s *snapshot) readAt() time.Time {
 func (m *metadata) current() *snapshot { return &m.Snapshots[len(m.Snapshots)-1] }
 
 // describe begins the metadata with the schema and the partitions. earlier is the export before, or nil.
-func (x *exporter) describe(earlier *metadata) (err error) {
+func (x *exporter) describe(earlier *metadata) error {
+	var names []mapped
+	lastID := 0
+	if earlier != nil {
+		lastID = earlier.LastColumnID
+		_ = json.Unmarshal([]byte(earlier.Properties[nameMappingKey]), &names) // without it all ids are new
+	}
+	if err := x.describeWith(names, lastID); err != nil {
+		return err
+	}
+	m := x.metadata
+	if earlier != nil {
+		m.follow(earlier, x.readAt)
+		if x.continuesLog(earlier) {
+			m.continueLog(earlier)
+		}
+	}
+	m.Schemas[0].ID, m.Specs[0].ID = m.SchemaID, m.SpecID
+	m.SnapshotLog = append(m.SnapshotLog, logEntry{x.id, m.LastUpdatedMs})
+	return nil
+}
+
+// describeWith begins metadata without a history. Fields keep the ids of an earlier name mapping, and others follow lastID.
+func (x *exporter) describeWith(earlierNames []mapped, lastID int) (err error) {
 	s := x.snapshot
 	x.mapping, err = rows.MappingOf(s.Metadata)
 	if err != nil {
 		return err
 	}
-	t := translator{mapping: x.mapping}
-	var earlierNames []mapped
-	if earlier != nil {
-		t.lastID = earlier.LastColumnID
-		_ = json.Unmarshal([]byte(earlier.Properties[nameMappingKey]), &earlierNames) // without it all ids are new
-	}
+	t := translator{mapping: x.mapping, lastID: lastID}
 	fields, names, err := t.fields(s.Schema().Fields, earlierNames)
 	if err != nil {
 		return err
@@ -130,7 +152,7 @@ func (x *exporter) describe(earlier *metadata) (err error) {
 		LastUpdatedMs: min(s.Timestamp.UnixMilli(), time.Now().UnixMilli()),
 		Properties: map[string]string{
 			nameMappingKey: jsonText(names),
-			"gc.enabled":   "false", // the maintenance of an engine must not delete Delta's files
+			gcKey:          "false", // the maintenance of an engine must not delete Delta's files
 			// Upper bounds of timestamps are rounded up, so Spark must not answer max() from them.
 			"write.metadata.metrics.default": "counts",
 			// Before 1.12, Iceberg cannot read DELTA_BYTE_ARRAY in batches.
@@ -138,14 +160,6 @@ func (x *exporter) describe(earlier *metadata) (err error) {
 		}}
 	m.Schemas = []tableSchema{{Type: "struct", Fields: []byte(jsonText(fields))}}
 	m.Specs[0].Fields = []byte(jsonText(x.partition))
-	if earlier != nil {
-		m.follow(earlier, x.readAt)
-		if x.continuesLog(earlier) {
-			m.continueLog(earlier)
-		}
-	}
-	m.Schemas[0].ID, m.Specs[0].ID = m.SchemaID, m.SpecID
-	m.SnapshotLog = append(m.SnapshotLog, logEntry{x.id, m.LastUpdatedMs})
 	x.metadata = m
 	return nil
 }

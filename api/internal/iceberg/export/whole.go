@@ -101,6 +101,11 @@ func (x *exporter) checkErasure(ctx context.Context, attemptErr error) error {
 	if !x.whole {
 		return attemptErr
 	}
+	return x.withdrawIfErased(ctx, attemptErr)
+}
+
+// withdrawIfErased deletes the files of the attempt if an erasure has dropped its version, and returns the attempt's error or ErrGone.
+func (x *exporter) withdrawIfErased(ctx context.Context, attemptErr error) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 	defer cancel()
 	newest, err := x.table.Confirm(ctx)

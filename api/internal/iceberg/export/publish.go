@@ -1,0 +1,292 @@
+package export
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/connectors/lakestate"
+	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/catalog"
+	"sluice.io/sluice/internal/guard"
+)
+
+// Destination is a catalog, and the lake whose tables are published in it.
+type Destination struct {
+	Catalog catalog.Iceberg
+	// ID tells the catalog from others in which the same tables may be published.
+	ID   string
+	Lake store.Bucket
+	// Root is the URL of the lake for readers.
+	Root string
+	// Open returns the table at a path, or an error that wraps delta.ErrNotTable.
+	Open func(ctx context.Context, path string) (*delta.Table, error)
+	// Leads reports whether the caller is still the one who publishes. It is asked after the entries were loaded, so that the states that
+	// the caller has read are not older than those in the entries.
+	Leads func() bool
+}
+
+// Publication is a table to publish. The caller keeps it from one call of Publish to the next.
+type Publication struct {
+	Path string
+	Name catalog.Identifier
+	// State is the version to publish; nil: the newest one.
+	State *lakestate.Table
+	// Changed reports whether the table may have changed since it was published. Otherwise Publish checks that without opening the table.
+	Changed bool
+
+	// Publish sets the following fields.
+
+	Err error
+	// Committed reports whether a commit was sent, and Overwrote whether it has replaced the snapshot of another engine.
+	Committed, Overwrote bool
+	// Dropped reports whether the table no longer exists. Its entry is then empty.
+	Dropped bool
+	// Expires reports whether the table limits its versions, so that the files of a replaced one stay only for delta.MinVersionAge.
+	Expires bool
+	// TidyAt is when Publish should be called although the table has not changed, to remove old snapshots and files. It may be zero.
+	TidyAt time.Time
+
+	shown   shown
+	sweepAt time.Time // when unused manifests are deleted next; zero: there are none
+	swept   bool      // the manifests were listed once, so those of earlier publishers are known
+}
+
+// shown is what an entry showed when it was last known to be up to date. It is zero if nothing is known.
+type shown struct {
+	snapshotID int64
+	schemaID   int
+	newest     int64 // the newest version of the table at that time
+}
+
+// ErrNotLeader means that somebody else may be publishing.
+var ErrNotLeader = errors.New("this node is no longer the leader")
+
+// parallelTables is the number of tables of a transaction that are prepared at once.
+const parallelTables = 4
+
+// Publish brings the entries of some tables up to date, and reports the outcome in each Publication. Several tables change in one commit if
+// the catalog can do that. A table with a lasting problem of its own is left out, and any other problem stops all of them.
+//
+// The catalog holds all state. Each table is read after its entry, and the commit requires that the entry is unchanged, so a late commit of
+// a former publisher fails.
+func Publish(ctx context.Context, to Destination, tables []*Publication) {
+	to.Root = strings.TrimSuffix(to.Root, "/")
+	attempts := make([]*attempt, len(tables))
+	g, preparing := guard.WithContext(ctx)
+	g.SetLimit(parallelTables)
+	for i, p := range tables {
+		p.Err = nil
+		p.Committed, p.Overwrote = false, false
+		attempts[i] = &attempt{Publication: p, to: to}
+		g.Go(func() error {
+			p.Err = attempts[i].prepare(preparing)
+			if isLasting(p.Err) {
+				return nil
+			}
+			return p.Err
+		})
+	}
+	err := g.Wait()
+	if err == nil && !to.Leads() {
+		err = ErrNotLeader
+	}
+	var ready []*attempt
+	for _, a := range attempts {
+		switch {
+		case isLasting(a.Err):
+		case err != nil:
+			a.Err = err
+		case len(a.updates) > 0:
+			ready = append(ready, a)
+		}
+	}
+	commit(ctx, to.Catalog, ready)
+	for _, a := range attempts {
+		a.finish()
+	}
+}
+
+func isLasting(err error) bool {
+	_, damaged := errors.AsType[*delta.CorruptError](err)
+	return damaged || catalog.Refuses(err) || errors.Is(err, ErrInexpressible)
+}
+
+// commit sends the updates of some attempts. Their files stay whatever the answer is, since the commit may have happened.
+func commit(ctx context.Context, c catalog.Iceberg, attempts []*attempt) {
+	changes := make([]catalog.Change, len(attempts))
+	for i, a := range attempts {
+		changes[i] = a.change()
+		a.Committed = true
+	}
+	err := catalog.ErrNoTransactions
+	if len(changes) > 1 {
+		err = c.CommitAll(ctx, changes)
+	}
+	separately := errors.Is(err, catalog.ErrNoTransactions)
+	for i, a := range attempts {
+		if separately && !catalog.AffectsAll(err) {
+			err = c.Commit(ctx, changes[i])
+		}
+		a.Err = err
+	}
+}
+
+// attempt is one attempt to publish a table.
+type attempt struct {
+	*Publication
+	to Destination
+	x  *exporter
+
+	entry   *catalog.Entry
+	base    remote // the metadata of the entry
+	updates []object
+	// next, expireAt and foreign apply if the attempt succeeds.
+	next     shown
+	expireAt time.Time
+	foreign  bool
+}
+
+func (a *attempt) update(action string, members object) {
+	members["action"] = action
+	a.updates = append(a.updates, members)
+}
+
+func (a *attempt) keyOf(url string) string { return strings.TrimPrefix(url, a.to.Root+"/") }
+
+// entryID identifies the entry among all those that may show the table.
+func (a *attempt) entryID() string { return a.to.ID + " " + a.Name.String() }
+
+// prepare finds the updates that the entry needs, and writes the files to which they refer.
+func (a *attempt) prepare(ctx context.Context) error {
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	entry, err := a.to.Catalog.Load(ctx, a.Name)
+	if err != nil {
+		return err
+	}
+	if err := a.useEntry(entry); err != nil {
+		return err
+	}
+	if unchanged, err := a.isUnchanged(ctx); unchanged || err != nil {
+		a.next = a.shown
+		a.expireAt = a.base.nextExpiry(a.base.Snapshots)
+		return err
+	}
+	err = a.readTable(ctx)
+	a.Dropped = errors.Is(err, delta.ErrNotTable)
+	if a.Dropped {
+		return a.empty(ctx)
+	}
+	if err != nil {
+		return err
+	}
+	if a.entry == nil {
+		if err := a.create(ctx); err != nil {
+			return err
+		}
+	}
+	if err := a.checkOurs(); err != nil {
+		return err
+	}
+	a.sweep(ctx)
+	return a.advance(ctx)
+}
+
+// isUnchanged reports whether the entry and the table are as the last attempt left them. It only reads, so that idle tables cost no writes.
+func (a *attempt) isUnchanged(ctx context.Context) (bool, error) {
+	current := a.base.current()
+	due := !a.TidyAt.IsZero() && !time.Now().Before(a.TidyAt)
+	if a.Changed || due || current == nil || current.ID != a.shown.snapshotID {
+		return false, nil
+	}
+	if a.base.SchemaID != a.shown.schemaID || a.base.Properties[gcKey] != "false" {
+		return false, nil
+	}
+	commitKey := func(version int64) string { return fmt.Sprintf("%s/_delta_log/%020d.json", a.Path, version) }
+	expected := map[string]bool{commitKey(a.shown.newest): true, commitKey(a.shown.newest + 1): false, a.keyOf(current.ManifestList): true}
+	for key, want := range expected {
+		if found, err := a.exists(ctx, key); found != want || err != nil {
+			return false, err
+		}
+	}
+	return true, nil
+}
+
+func (a *attempt) exists(ctx context.Context, key string) (bool, error) {
+	_, err := a.to.Lake.Stat(ctx, key)
+	if errors.Is(err, store.ErrNotFound) {
+		return false, nil
+	}
+	return err == nil, err
+}
+
+// readTable reads the version to publish. That is the newest one if the version of the state is gone.
+func (a *attempt) readTable(ctx context.Context) error {
+	newest, err := a.newestSnapshot(ctx)
+	if errors.Is(err, delta.ErrReplaced) { // The next call opens the table that is there now.
+		newest, err = a.newestSnapshot(ctx)
+	}
+	if err != nil {
+		return err
+	}
+	a.x = newExporter(newest.Table(), a.to.Root)
+	a.x.readAt = time.Now()
+	a.x.snapshot = newest
+	a.next.newest = newest.Version
+	_, a.Expires = newest.VersionLimit()
+	if a.State == nil || a.x.checkSameTable(*a.State) != nil {
+		return nil
+	}
+	version := a.State.Version
+	if erased := newest.ErasedVersions(); erased.Contains(version) {
+		version = erased.Successor
+	}
+	err = a.x.goBackTo(ctx, version)
+	a.x.whole = err == nil
+	if errors.Is(err, ErrGone) {
+		a.x.snapshot = newest
+		return nil
+	}
+	return err
+}
+
+func (a *attempt) newestSnapshot(ctx context.Context) (*delta.Snapshot, error) {
+	t, err := a.to.Open(ctx, a.Path)
+	if err != nil {
+		return nil, err
+	}
+	return t.Confirm(ctx)
+}
+
+// change returns the commit of the attempt.
+func (a *attempt) change() catalog.Change {
+	var parent any
+	if current := a.base.current(); current != nil {
+		parent = current.ID
+	}
+	return catalog.Change{Name: a.Name, Base: a.entry, Updates: a.updates, Requirements: []object{
+		{"type": "assert-table-uuid", "uuid": a.base.UUID},
+		{"type": "assert-ref-snapshot-id", "ref": "main", "snapshot-id": parent},
+		{"type": "assert-current-schema-id", "current-schema-id": a.base.SchemaID},
+		{"type": "assert-default-spec-id", "default-spec-id": a.base.SpecID},
+	}}
+}
+
+// finish records the outcome for the next attempt.
+func (a *attempt) finish() {
+	if a.Err != nil {
+		a.shown = shown{}
+		return
+	}
+	a.shown = a.next
+	a.Overwrote = a.foreign
+	a.TidyAt = a.sweepAt
+	if a.TidyAt.IsZero() || !a.expireAt.IsZero() && a.expireAt.Before(a.TidyAt) {
+		a.TidyAt = a.expireAt
+	}
+}

@@ -1,0 +1,280 @@
+package export
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"hash/fnv"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/catalog"
+	"sluice.io/sluice/internal/lakenames"
+)
+
+const (
+	// keepPublished is how long a replaced snapshot stays in the catalog. It is removed within expirySlack after that, which is before
+	// delta.MinVersionAge allows its files to be deleted.
+	keepPublished = 20 * time.Minute
+	expirySlack   = 5 * time.Minute
+)
+
+// These are entries of a published snapshot's summary.
+const (
+	// contentKey identifies the files and the schema, since a restored table may have other ones at the same version.
+	contentKey = "sluice.content"
+	// erasureKey is the table's delta.PropHistoryDropped.
+	erasureKey = "sluice.history-dropped"
+)
+
+// remote is the metadata of an entry in the user's catalog.
+type remote struct {
+	FormatVersion   int               `json:"format-version"`
+	UUID            string            `json:"table-uuid"`
+	Location        string            `json:"location"`
+	LastSequence    int64             `json:"last-sequence-number"`
+	LastUpdatedMs   int64             `json:"last-updated-ms"`
+	LastColumnID    int               `json:"last-column-id"`
+	SchemaID        int               `json:"current-schema-id"`
+	Schemas         []tableSchema     `json:"schemas"`
+	SpecID          int               `json:"default-spec-id"`
+	Specs           []partitionSpec   `json:"partition-specs"`
+	LastPartitionID int               `json:"last-partition-id"`
+	Properties      map[string]string `json:"properties"`
+	SnapshotID      int64             `json:"current-snapshot-id"`
+	Snapshots       []snapshot        `json:"snapshots"` // the oldest one is first
+}
+
+func (r *remote) current() *snapshot {
+	for i := range r.Snapshots {
+		if r.Snapshots[i].ID == r.SnapshotID {
+			return &r.Snapshots[i]
+		}
+	}
+	return nil
+}
+
+// keepsOwnHistory reports whether the catalog is Nessie, which shows only the current snapshot and refuses to remove any.
+func (r *remote) keepsOwnHistory() bool { return r.Properties["nessie.commit.id"] != "" }
+
+// nextExpiry returns the time by which the first of some snapshots must be removed, or zero if it is the only one.
+func (r *remote) nextExpiry(kept []snapshot) time.Time {
+	if len(kept) < 2 || r.keepsOwnHistory() {
+		return time.Time{}
+	}
+	return time.UnixMilli(kept[1].TimestampMs).Add(keepPublished + expirySlack)
+}
+
+// published reports whether Sluice has written the snapshot.
+func (s *snapshot) published() bool { return s.Summary[contentKey] != "" }
+
+func (a *attempt) useEntry(entry *catalog.Entry) error {
+	a.entry = entry
+	if entry == nil {
+		return nil
+	}
+	if err := json.Unmarshal(entry.Metadata, &a.base); err != nil {
+		return fmt.Errorf("read the metadata of %s: %w", a.Name, err)
+	}
+	slices.SortFunc(a.base.Snapshots, func(s, t snapshot) int { return cmp.Compare(s.Sequence, t.Sequence) })
+	return nil
+}
+
+// location is where the catalog keeps its own files. It is outside of the Delta table, which the maintenance of neither can then harm.
+func (a *attempt) location() string {
+	return a.to.Root + "/" + lakenames.CatalogLocation(a.Name.Namespace, a.Name.Name, a.Path)
+}
+
+// create creates an entry without partitions or snapshots. It begins with the Delta table's field IDs, which the catalog may replace.
+func (a *attempt) create(ctx context.Context) error {
+	if err := a.x.describe(nil); err != nil {
+		return err
+	}
+	m := a.x.metadata
+	properties := a.properties()
+	delete(properties, nameMappingKey)
+	properties["write.metadata.delete-after-commit.enabled"] = "true"
+	properties["write.metadata.previous-versions-max"] = strconv.Itoa(catalog.KeptMetadataFiles)
+	entry, err := a.to.Catalog.Create(ctx, catalog.NewTable{Name: a.Name, Location: a.location(), Schema: []byte(jsonText(m.Schemas[0])),
+		LastColumnID: m.LastColumnID, Properties: properties})
+	if err != nil {
+		return err
+	}
+	return a.useEntry(entry)
+}
+
+// properties returns the properties that Sluice sets. The entry keeps all others.
+func (a *attempt) properties() map[string]string {
+	properties := maps.Clone(a.x.metadata.Properties)
+	properties[catalog.LocationProperty] = a.x.location()
+	properties[catalog.TableProperty] = a.x.snapshot.Metadata.ID
+	return properties
+}
+
+// checkOurs returns an error unless the entry was created for this table, wherever it was, or for an earlier table at its path.
+func (a *attempt) checkOurs() error {
+	location, id := a.base.Properties[catalog.LocationProperty], a.base.Properties[catalog.TableProperty]
+	switch {
+	case location == "":
+		return fmt.Errorf("%w: Sluice did not create %s, and does not take over existing tables", catalog.ErrTaken, a.Name)
+	case location != a.x.location() && id != a.x.snapshot.Metadata.ID:
+		return fmt.Errorf("%w: %s shows the table %s", catalog.ErrTaken, a.Name, location)
+	case a.base.FormatVersion != 2:
+		return fmt.Errorf("%w: %s was changed to format version %d, and Sluice writes version 2", catalog.ErrTaken, a.Name, a.base.FormatVersion)
+	}
+	return nil
+}
+
+// advance adds the updates that make the entry show the snapshot, and that remove old snapshots.
+func (a *attempt) advance(ctx context.Context) error {
+	compatible, err := a.evolve()
+	if err != nil {
+		return err
+	}
+	current := a.base.current()
+	summary := a.identify()
+	a.foreign = current != nil && !current.published()
+	continues := compatible && current != nil && strings.HasPrefix(current.ManifestList, a.x.location()+"/") &&
+		current.Summary[catalog.TableProperty] == summary[catalog.TableProperty] && current.Summary[erasureKey] == summary[erasureKey]
+	var earlier entries
+	if continues {
+		earlier, err = a.readEntries(ctx, current.ManifestList)
+		if errors.Is(err, store.ErrNotFound) || errors.Is(err, errDamaged) {
+			continues = false
+		} else if err != nil {
+			return err
+		}
+	}
+	history := slices.Clone(a.base.Snapshots)
+	upToDate := continues && current.SchemaID == a.x.metadata.SchemaID && current.Summary[versionKey] == summary[versionKey] &&
+		current.Summary[contentKey] == summary[contentKey]
+	if !upToDate {
+		current, err = a.addSnapshot(ctx, current, earlier, summary)
+		if err := a.x.withdrawIfErased(ctx, err); err != nil {
+			return fmt.Errorf("write the manifests of version %d: %w", a.x.snapshot.Version, err)
+		}
+		history = append(history, *current)
+	}
+	a.next.snapshotID = current.ID
+	a.next.schemaID = a.x.metadata.SchemaID
+	return a.expire(ctx, history, current.ID, continues)
+}
+
+// identify returns the entries of a summary that say what a snapshot shows.
+func (a *attempt) identify() map[string]string {
+	s := a.x.snapshot
+	hash := func(text string) uint64 {
+		h := fnv.New64a()
+		_, _ = h.Write([]byte(text)) // It never fails.
+		return h.Sum64()
+	}
+	content := hash(s.Metadata.SchemaString)
+	for f := range s.Files() {
+		content += hash(f.Path + "\x00" + f.DVID()) // The sum does not depend on the order of the files.
+	}
+	summary := map[string]string{catalog.TableProperty: s.Metadata.ID, versionKey: strconv.FormatInt(s.Version, 10),
+		contentKey: strconv.FormatUint(content, 16)}
+	if dropped, ok := s.Property(delta.PropHistoryDropped); ok {
+		summary[erasureKey] = dropped
+	}
+	if a.x.whole {
+		summary[wholeKey] = "true"
+	}
+	return summary
+}
+
+// expire removes the snapshots that are old, that have lost their files, or that the current one does not continue.
+func (a *attempt) expire(ctx context.Context, history []snapshot, currentID int64, continues bool) error {
+	var kept []snapshot
+	for i, s := range history {
+		keep := s.ID == currentID
+		if !keep && continues && s.published() && i+1 < len(history) {
+			keep = time.Since(time.UnixMilli(history[i+1].TimestampMs)) < keepPublished && len(history)-i <= maxSnapshots
+		}
+		// An erasure of bronze deletes all manifests up to some version, so it is enough to find the first that is left.
+		if keep && s.ID != currentID && len(kept) == 0 {
+			var err error
+			keep, err = a.exists(ctx, a.keyOf(s.ManifestList))
+			if err != nil {
+				return err
+			}
+		}
+		if keep {
+			kept = append(kept, s)
+		} else {
+			a.removeSnapshot(s.ID)
+		}
+	}
+	a.expireAt = a.base.nextExpiry(kept)
+	if len(a.updates) > 0 {
+		a.planSweep()
+	}
+	return nil
+}
+
+// removeSnapshot takes one update for each snapshot, because Iceberg accepts no more than that before version 1.9.
+func (a *attempt) removeSnapshot(id int64) {
+	if !a.base.keepsOwnHistory() {
+		a.update("remove-snapshots", object{"snapshot-ids": []int64{id}})
+	}
+}
+
+// empty removes the snapshots of a table that was dropped. The entry stays, since it carries the user's grants.
+func (a *attempt) empty(ctx context.Context) error {
+	if a.base.Properties[catalog.LocationProperty] != a.to.Root+"/"+a.Path {
+		return nil
+	}
+	for _, s := range a.base.Snapshots {
+		a.removeSnapshot(s.ID)
+	}
+	for info, err := range a.to.Lake.List(ctx, a.keyOf(a.location())+"/", "") {
+		if err == nil && lakenames.IsForeignCopy(info.Key, a.Path) {
+			err = a.to.Lake.Delete(ctx, info.Key)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (a *attempt) planSweep() {
+	if a.sweepAt.IsZero() {
+		a.sweepAt = time.Now().Add(keepPublished + expirySlack)
+	}
+}
+
+// sweep deletes the manifests that the entry does not use, if that is due. Young ones stay, since a commit with them may be on its way.
+func (a *attempt) sweep(ctx context.Context) {
+	if !a.swept { // An earlier publisher may have left files.
+		a.swept = true
+		a.planSweep()
+	}
+	if a.sweepAt.IsZero() || time.Now().Before(a.sweepAt) {
+		return
+	}
+	a.sweepAt = time.Time{}
+	used := map[string]bool{}
+	for _, s := range a.base.Snapshots {
+		used[lakenames.Prefix(a.keyOf(s.ManifestList))] = true
+	}
+	for info, err := range a.to.Lake.List(ctx, a.x.key(lakenames.PublishedPrefix(a.entryID()))+"/", "") {
+		if err != nil {
+			a.planSweep()
+			return
+		}
+		if used[lakenames.Prefix(info.Key)] {
+			continue
+		}
+		if time.Since(info.ModTime) < keepPublished || a.to.Lake.Delete(ctx, info.Key) != nil {
+			a.planSweep()
+		}
+	}
+}

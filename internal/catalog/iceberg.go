@@ -1,0 +1,136 @@
+package catalog
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+)
+
+const icebergScheme = "iceberg+"
+
+// These properties mark the Iceberg tables that Sluice has created.
+const (
+	// LocationProperty is the URL of the Delta table that an entry shows.
+	LocationProperty = "sluice.location"
+	// TableProperty is the ID of that table.
+	TableProperty = idProperty
+)
+
+// KeptMetadataFiles is the number of earlier metadata files that a catalog keeps for each table.
+const KeptMetadataFiles = 20
+
+// probeName is the table about which Check asks. It is never created.
+const probeName = "sluice_doctor_probe"
+
+// ErrNoTransactions means that a catalog cannot change several tables at once, and has changed none.
+var ErrNoTransactions = errors.New("the catalog has no transactions across tables")
+
+// Identifier is the name of a table in an Iceberg catalog.
+type Identifier struct {
+	Namespace []string `json:"namespace"`
+	Name      string   `json:"name"`
+}
+
+// String returns the name as SQL has it.
+func (id Identifier) String() string {
+	return strings.Join(slices.Concat(id.Namespace, []string{id.Name}), ".")
+}
+
+// Entry is a table in an Iceberg catalog.
+type Entry struct {
+	Metadata json.RawMessage `json:"metadata"`
+	glue     *glueEntry
+}
+
+// NewTable describes an entry without partitions or snapshots. The catalog may assign other field IDs than those of the Schema.
+type NewTable struct {
+	Name         Identifier
+	Location     string
+	Schema       json.RawMessage
+	LastColumnID int
+	Properties   map[string]string
+}
+
+// Change is a commit to one table, in the terms of Iceberg's REST API.
+type Change struct {
+	Name         Identifier       `json:"identifier"`
+	Requirements []map[string]any `json:"requirements"`
+	Updates      []map[string]any `json:"updates"`
+	// Base is the entry from which the change was derived.
+	Base *Entry `json:"-"`
+}
+
+// Iceberg is a client of a catalog of Iceberg tables. It is safe for concurrent use, and its errors contain no secrets. After an error of a
+// commit, only the next Load tells whether the commit has happened.
+type Iceberg interface {
+	// Check returns an error unless the catalog answers, and allows Sluice to write tables in a namespace. It changes nothing. location is
+	// where such a table would be.
+	Check(ctx context.Context, namespace []string, location string) error
+	// Load returns an entry, or nil if there is none.
+	Load(ctx context.Context, name Identifier) (*Entry, error)
+	// Create creates an entry, and its namespace if that is missing.
+	Create(ctx context.Context, t NewTable) (*Entry, error)
+	// Commit changes one table.
+	Commit(ctx context.Context, c Change) error
+	// CommitAll changes several tables at once, or returns ErrNoTransactions.
+	CommitAll(ctx context.Context, changes []Change) error
+}
+
+// Files gives access to the lake by URLs, for catalogs that store only the address of a table's metadata.
+type Files interface {
+	// Read returns nil if the lake has no such file.
+	Read(ctx context.Context, url string) ([]byte, error)
+	Write(ctx context.Context, url string, data []byte) error
+	Delete(ctx context.Context, url string) error
+}
+
+// OpenIceberg returns the client of an Iceberg catalog. It sends no request, and does not apply the prefix to names. files may be nil if
+// only Check is called.
+func OpenIceberg(c Config, files Files) (Iceberg, error) {
+	u, err := url.Parse(c.URL)
+	switch {
+	case err != nil:
+		return nil, errUnknownCatalog
+	case u.User != nil:
+		return nil, errors.New("catalog.url has a user or password: remove them, and set catalog.credential or catalog.token")
+	case u.Scheme == icebergScheme+"https", u.Scheme == icebergScheme+"http":
+		return openREST(u, c)
+	case u.Scheme != icebergScheme+"glue":
+		return nil, errUnknownCatalog
+	}
+	g, err := newGlue(u, c)
+	if err != nil {
+		return nil, err
+	}
+	return &glueIceberg{glue: g, files: files}, nil
+}
+
+// unusable is an error that every request to the catalog would have.
+type unusable struct{ error }
+
+// Unwrap returns the cause.
+func (e unusable) Unwrap() error { return e.error }
+
+// AffectsAll reports whether an error concerns the whole catalog, so that no other table would fare better now.
+func AffectsAll(err error) bool {
+	_, silent := errors.AsType[noAnswer](err)
+	_, isUnusable := errors.AsType[unusable](err)
+	general := []int{http.StatusUnauthorized, http.StatusTooManyRequests, http.StatusBadGateway, http.StatusServiceUnavailable,
+		http.StatusGatewayTimeout}
+	return silent || isUnusable || slices.Contains(general, statusOf(err)) || refusedAs(err, "Throttling")
+}
+
+// Refuses reports whether an error is the catalog's decision about one table, which a second attempt would not change.
+func Refuses(err error) bool {
+	final := []int{http.StatusBadRequest, http.StatusForbidden, http.StatusNotFound, http.StatusUnprocessableEntity}
+	return errors.Is(err, ErrTaken) || errors.Is(err, errUnreadable) || slices.Contains(final, statusOf(err)) && !AffectsAll(err)
+}
+
+// IsConflict reports whether a commit has failed because somebody else changed the entry first.
+func IsConflict(err error) bool {
+	return statusOf(err) == http.StatusConflict && !errors.Is(err, errUnreadable) || refusedAs(err, "ConcurrentModification")
+}

@@ -1,0 +1,213 @@
+package catalog
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"sync/atomic"
+)
+
+// restCatalog is a catalog with Iceberg's REST API.
+type restCatalog struct {
+	url, warehouse string
+	auth           *restAuth
+	routes         atomic.Pointer[routes] // nil: the catalog has not been asked yet
+	noTransactions atomic.Bool
+}
+
+// routes is what a catalog says about its addresses.
+type routes struct {
+	base         string // the URL below which namespaces are
+	separator    string // between the levels of a namespace, escaped
+	transactions bool
+}
+
+var restParameters = []string{"warehouse", "scope", "oauth2-server-uri", "audience", "resource", "sigv4", "region"}
+
+func openREST(u *url.URL, c Config) (Iceberg, error) {
+	q, err := url.ParseQuery(u.RawQuery)
+	if err != nil || u.Host == "" {
+		return nil, fmt.Errorf("catalog.url is not a complete address: write %s://HOST/PATH?warehouse=NAME", u.Scheme)
+	}
+	for name := range q {
+		if !slices.Contains(restParameters, name) {
+			return nil, fmt.Errorf("catalog.url has the unknown parameter %q: use only %s. Secrets belong in catalog.credential or catalog.token",
+				name, strings.Join(restParameters, ", "))
+		}
+	}
+	address := strings.TrimPrefix(u.Scheme, icebergScheme) + "://" + u.Host + strings.TrimSuffix(u.EscapedPath(), "/")
+	auth, err := newRESTAuth(address, q, c)
+	if err != nil {
+		return nil, err
+	}
+	return &restCatalog{url: address, warehouse: q.Get("warehouse"), auth: auth}, nil
+}
+
+// configure returns the routes of the catalog, for which it asks once.
+func (r *restCatalog) configure(ctx context.Context) (*routes, error) {
+	if known := r.routes.Load(); known != nil {
+		return known, nil
+	}
+	address := r.url + "/v1/config"
+	if r.warehouse != "" {
+		address += "?warehouse=" + url.QueryEscape(r.warehouse)
+	}
+	var config struct {
+		Defaults, Overrides map[string]string
+		Endpoints           []string
+	}
+	err := r.auth.call(ctx, http.MethodGet, address, nil, &config)
+	if status := statusOf(err); status == http.StatusNotFound || status == http.StatusBadRequest {
+		err = fmt.Errorf("%w; check the path and the warehouse in catalog.url, to which Sluice appends /v1/config", err)
+	}
+	if err != nil {
+		return nil, unusable{fmt.Errorf("read the configuration of the catalog: %w", err)}
+	}
+	setting := func(name string) string { return cmp.Or(config.Overrides[name], config.Defaults[name]) }
+	found := &routes{
+		base:      strings.TrimSuffix(r.url+"/v1/"+setting("prefix"), "/"),
+		separator: cmp.Or(setting("namespace-separator"), "%1F"),
+		// A catalog that lists no endpoints is assumed to have the usual ones.
+		transactions: len(config.Endpoints) == 0 || slices.Contains(config.Endpoints, "POST /v1/{prefix}/transactions/commit"),
+	}
+	r.routes.Store(found)
+	return found, nil
+}
+
+// callTables sends a request to the tables of a namespace, or to one of them unless table is empty.
+func (r *restCatalog) callTables(ctx context.Context, method string, namespace []string, table string, in, out any) error {
+	to, err := r.configure(ctx)
+	if err != nil {
+		return err
+	}
+	levels := make([]string, len(namespace))
+	for i, level := range namespace {
+		levels[i] = escape(level)
+	}
+	address := to.base + "/namespaces/" + strings.Join(levels, to.separator) + "/tables"
+	if table != "" {
+		address += "/" + escape(table)
+	}
+	return r.auth.call(ctx, method, address, in, out)
+}
+
+// escape also escapes plus signs, which some catalogs would read as spaces.
+func escape(name string) string { return strings.ReplaceAll(url.QueryEscape(name), "+", "%20") }
+
+// isMissing reports whether the catalog has answered that a table or a namespace does not exist.
+func isMissing(err error) bool { return statusOf(err) == http.StatusNotFound && !AffectsAll(err) }
+
+// Check implements Iceberg. A staged creation is authorized like a real one, and has no effect unless it is committed.
+func (r *restCatalog) Check(ctx context.Context, namespace []string, location string) error {
+	name := Identifier{namespace, probeName}
+	if _, err := r.Load(ctx, name); err != nil {
+		return err
+	}
+	staged := object{"name": probeName, "location": location, "stage-create": true,
+		"schema": object{"type": "struct", "fields": []object{{"id": 1, "name": "id", "required": false, "type": "long"}}}}
+	err := r.callTables(ctx, http.MethodPost, namespace, "", staged, nil)
+	if status := statusOf(err); status == http.StatusForbidden || AffectsAll(err) {
+		return fmt.Errorf("create %s at %s: %w", name, location, err)
+	}
+	return nil
+}
+
+// Load implements Iceberg.
+func (r *restCatalog) Load(ctx context.Context, name Identifier) (*Entry, error) {
+	var e Entry
+	err := r.callTables(ctx, http.MethodGet, name.Namespace, name.Name, nil, &e)
+	switch {
+	case isMissing(err):
+		return nil, nil
+	case err != nil:
+		return nil, fmt.Errorf("load %s: %w", name, err)
+	}
+	return &e, nil
+}
+
+var errUnreadable = errors.New("the catalog has an entry with this name, but cannot load it. If its metadata files were lost, drop the " +
+	"entry without purging it, and Sluice creates it again")
+
+// Create implements Iceberg.
+func (r *restCatalog) Create(ctx context.Context, t NewTable) (*Entry, error) {
+	var e Entry
+	properties := object{"format-version": "2"}
+	for key, value := range t.Properties {
+		properties[key] = value
+	}
+	// Nessie requires stage-create.
+	request := object{"name": t.Name.Name, "location": t.Location, "schema": t.Schema, "properties": properties, "stage-create": false}
+	// Some catalogs create tables in a missing namespace, in which engines then do not find them. So the namespace comes first.
+	namespaceErr := r.createNamespace(ctx, t.Name.Namespace, parentOf(t.Location))
+	if AffectsAll(namespaceErr) {
+		return nil, namespaceErr
+	}
+	err := r.callTables(ctx, http.MethodPost, t.Name.Namespace, "", request, &e)
+	switch {
+	case err == nil:
+		return &e, nil
+	case namespaceErr != nil && isMissing(err):
+		return nil, namespaceErr
+	case statusOf(err) == http.StatusConflict:
+		found, loadErr := r.Load(ctx, t.Name)
+		if found != nil || loadErr != nil {
+			return found, loadErr
+		}
+		err = fmt.Errorf("%w (%w)", errUnreadable, err)
+	}
+	return nil, fmt.Errorf("create %s: %w", t.Name, err)
+}
+
+// createNamespace creates a namespace and its parents, unless they exist. Polaris requires each location to be below that of its parent.
+func (r *restCatalog) createNamespace(ctx context.Context, namespace []string, location string) error {
+	to, err := r.configure(ctx)
+	if err != nil {
+		return err
+	}
+	if len(namespace) > 1 {
+		// If the parent is missing after this, the next request fails.
+		_ = r.createNamespace(ctx, namespace[:len(namespace)-1], parentOf(location))
+	}
+	request := object{"namespace": namespace, "properties": object{"location": location}}
+	err = r.auth.call(ctx, http.MethodPost, to.base+"/namespaces", request, nil)
+	if err != nil && statusOf(err) != http.StatusConflict {
+		return fmt.Errorf("create the namespace %s: %w", strings.Join(namespace, "."), err)
+	}
+	return nil
+}
+
+func parentOf(location string) string { return location[:max(0, strings.LastIndexByte(location, '/'))] }
+
+// Commit implements Iceberg.
+func (r *restCatalog) Commit(ctx context.Context, c Change) error {
+	if err := r.callTables(ctx, http.MethodPost, c.Name.Namespace, c.Name.Name, c, nil); err != nil {
+		return fmt.Errorf("commit to %s: %w", c.Name, err)
+	}
+	return nil
+}
+
+// CommitAll implements Iceberg.
+func (r *restCatalog) CommitAll(ctx context.Context, changes []Change) error {
+	to, err := r.configure(ctx)
+	if err != nil {
+		return err
+	}
+	if !to.transactions || r.noTransactions.Load() {
+		return ErrNoTransactions
+	}
+	err = r.auth.call(ctx, http.MethodPost, to.base+"/transactions/commit", object{"table-changes": changes}, nil)
+	unsupported := []int{http.StatusNotFound, http.StatusMethodNotAllowed, http.StatusNotAcceptable, http.StatusNotImplemented}
+	switch {
+	case err == nil:
+		return nil
+	case slices.Contains(unsupported, statusOf(err)) && !refusedAs(err, "NoSuch") && !AffectsAll(err):
+		r.noTransactions.Store(true)
+		return ErrNoTransactions
+	}
+	return fmt.Errorf("commit to %d tables: %w", len(changes), err)
+}
