@@ -38,7 +38,8 @@ func newGlue(u *url.URL, c Config) (*glue, error) {
 	case g.endpoint != "" && !strings.HasPrefix(g.endpoint, "http://") && !strings.HasPrefix(g.endpoint, "https://"):
 		return nil, errors.New("the endpoint in catalog.url must begin with https:// or http://")
 	case c.Token != "" || c.Credential != "":
-		return nil, errors.New("catalog.token and catalog.credential are not for Glue, which gets the node's AWS identity: remove them")
+		return nil, errors.New("catalog.token and catalog.credential are for Unity Catalog and REST catalogs, and Glue gets the node's AWS " +
+			"identity: remove them")
 	}
 	return g, nil
 }

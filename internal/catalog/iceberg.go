@@ -129,8 +129,3 @@ func Refuses(err error) bool {
 	final := []int{http.StatusBadRequest, http.StatusForbidden, http.StatusNotFound, http.StatusUnprocessableEntity}
 	return errors.Is(err, ErrTaken) || errors.Is(err, errUnreadable) || slices.Contains(final, statusOf(err)) && !AffectsAll(err)
 }
-
-// IsConflict reports whether a commit has failed because somebody else changed the entry first.
-func IsConflict(err error) bool {
-	return statusOf(err) == http.StatusConflict && !errors.Is(err, errUnreadable) || refusedAs(err, "ConcurrentModification")
-}

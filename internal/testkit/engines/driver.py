@@ -109,8 +109,30 @@ def iceberg_duck(uri: str, variables: tuple[tuple[str, str], ...]):
     return con
 
 
+def glue_read(engine: str, endpoint: str, name: str):
+    """A table in Glue. DuckDB has no client for Glue's own API, so it reads the metadata file that the entry names."""
+    from pyiceberg.catalog import load_catalog
+    glue = {"type": "glue", "glue.endpoint": endpoint, "glue.region": "eu-central-1", "glue.access-key-id": "test",
+            "glue.secret-access-key": "test"}
+    if engine == "spark":
+        spark, catalog = iceberg_spark(), f"g{zlib.crc32(endpoint.encode())}"
+        for key, value in {"region": "eu-central-1", "accessKeyId": "test", "secretAccessKey": "test"}.items():
+            spark._jvm.System.setProperty("aws." + key, value)
+        conf = {"": "org.apache.iceberg.spark.SparkCatalog", ".type": "glue", ".glue.endpoint": endpoint, ".cache-enabled": "false",
+                ".io-impl": "org.apache.iceberg.hadoop.HadoopFileIO"}
+        for key, value in conf.items():
+            spark.conf.set(f"spark.sql.catalog.{catalog}{key}", value)
+        return spark.table(f"{catalog}.{name}").toArrow()
+    table = load_catalog("glue", **glue).load_table(name)
+    if engine == "duckdb":
+        return duck("avro", "httpfs", "iceberg").execute(f"SELECT * FROM iceberg_scan('{table.metadata_location}')").to_arrow_table()
+    return table.scan().to_arrow()
+
+
 def iceberg_read(engine: str, uri: str, name: str, text: str | None, s3: dict[str, str]):
-    """A table of the REST catalog at uri. s3 has the AWS_ variables of its store, if that is not a folder."""
+    """A table of the REST catalog at uri, or of Glue at glue+ENDPOINT. s3 has the AWS_ variables of its store, if that is not a folder."""
+    if uri.startswith("glue+"):
+        return glue_read(engine, uri.removeprefix("glue+"), name)
     if engine == "pyiceberg":
         from pyiceberg.catalog import load_catalog
         store = s3 and {"s3.endpoint": s3["AWS_ENDPOINT_URL"], "s3.region": s3["AWS_REGION"], "s3.access-key-id": s3["AWS_ACCESS_KEY_ID"],

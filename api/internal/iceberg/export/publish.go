@@ -84,6 +84,7 @@ func Publish(ctx context.Context, to Destination, tables []*Publication) {
 		attempts[i] = &attempt{Publication: p, to: to}
 		g.Go(func() error {
 			p.Err = attempts[i].prepare(preparing)
+			attempts[i].x = nil // A transaction may have many tables, whose snapshots would all stay in memory.
 			if isLasting(p.Err) {
 				return nil
 			}

@@ -1,0 +1,112 @@
+package catalog_test
+
+import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"sluice.io/sluice/internal/catalog"
+	"sluice.io/sluice/internal/testkit/icebergrest"
+)
+
+// checker returns a function that checks a catalog which has a fault.
+func checker(t *testing.T, c catalog.Config, fault icebergrest.Fault) func() error {
+	t.Helper()
+	fake := &icebergrest.Fake{}
+	fake.Inject(fault)
+	server := httptest.NewServer(fake)
+	t.Cleanup(server.Close)
+	c.URL = "iceberg+" + server.URL + c.URL
+	client, err := catalog.OpenIceberg(c, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return func() error { return client.Check(t.Context(), []string{"silver"}, "s3://lake/_catalog/silver/probe") }
+}
+
+func TestTokenIsRenewed(t *testing.T) {
+	t.Parallel()
+	var issued, valid atomic.Int64
+	fault := func(w http.ResponseWriter, r *http.Request, serve http.HandlerFunc) {
+		switch {
+		case r.URL.Path != "/v1/oauth/tokens" && r.Header.Get("Authorization") == fmt.Sprint("Bearer token", valid.Load()):
+			serve(w, r)
+		case r.FormValue("client_id") == "me" && r.FormValue("client_secret") == "a:b+c" && r.FormValue("scope") == "ROLE:ALL":
+			valid.Store(issued.Add(1))
+			fmt.Fprintf(w, `{"access_token":"token%d","expires_in":3600}`, valid.Load())
+		default:
+			icebergrest.Refuse(w, http.StatusUnauthorized, "NotAuthorized", r.Header.Get("Authorization")+r.Form.Encode())
+		}
+	}
+	check := checker(t, catalog.Config{URL: "?scope=ROLE:ALL", Credential: "me:a:b+c"}, fault)
+	for want := range int64(2) {
+		if err := check(); err != nil || issued.Load() != want+1 {
+			t.Errorf("%d tokens, %v", issued.Load(), err)
+		}
+		valid.Store(0)
+	}
+	if err := checker(t, catalog.Config{Token: "token0"}, fault)(); err != nil {
+		t.Error(err)
+	}
+	for setting, c := range map[string]catalog.Config{"catalog.token": {Token: "SECRET"}, "catalog.credential": {Credential: "me:SECRET+"}} {
+		err := checker(t, c, fault)()
+		if !catalog.AffectsAll(err) || !strings.Contains(err.Error(), setting) || strings.Contains(err.Error(), "SECRET") {
+			t.Errorf("a wrong %s: %v", setting, err)
+		}
+	}
+}
+
+func TestRequestsAreSigned(t *testing.T) {
+	t.Setenv("AWS_EC2_METADATA_DISABLED", "true")
+	t.Setenv("AWS_ACCESS_KEY_ID", "key")
+	t.Setenv("AWS_SECRET_ACCESS_KEY", "secret")
+	c := catalog.Config{URL: "?sigv4=glue&region=eu-west-1&warehouse=123", Token: "mine"}
+	err := checker(t, c, func(w http.ResponseWriter, r *http.Request, serve http.HandlerFunc) {
+		signature := r.Header.Get("Authorization")
+		if !strings.Contains(signature, "/eu-west-1/glue/aws4_request") || r.Header.Get("Original-Authorization") != "Bearer mine" {
+			t.Errorf("%s has the headers %v", r.URL, r.Header)
+		}
+		if r.URL.Path == "/v1/config" && r.FormValue("warehouse") != "123" {
+			t.Error(r.URL)
+		}
+		serve(w, r)
+	})()
+	if err != nil {
+		t.Error(err)
+	}
+}
+
+func TestCheckFindsMissingPermissions(t *testing.T) {
+	t.Parallel()
+	err := checker(t, catalog.Config{}, func(w http.ResponseWriter, r *http.Request, serve http.HandlerFunc) {
+		if r.Method == http.MethodPost {
+			icebergrest.Refuse(w, http.StatusForbidden, "ForbiddenException", "read only")
+			return
+		}
+		serve(w, r)
+	})()
+	if err == nil || !strings.Contains(err.Error(), "read only; allow Sluice") {
+		t.Error(err)
+	}
+}
+
+func TestIcebergSettingsAreChecked(t *testing.T) {
+	t.Parallel()
+	for want, c := range map[string]catalog.Config{
+		"unknown parameter": {URL: "iceberg+https://host?credential=SECRET"},
+		"user or password":  {URL: "iceberg+https://me:SECRET@host"},
+		"oauth2-server-uri": {URL: "iceberg+https://host?oauth2-server-uri=https://me:SECRET@other"},
+		"AWS service":       {URL: "iceberg+https://host?sigv4=true"},
+		"complete address":  {URL: "iceberg+https:///path"},
+		"no catalog":        {URL: "iceberg+thrift://host"},
+		"AWS identity":      {URL: "iceberg+glue://", Credential: "SECRET"},
+		"only for Iceberg":  {URL: "unity+https://host/main", Credential: "SECRET"},
+	} {
+		if _, err := catalog.Open(c); err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "SECRET") {
+			t.Errorf("%s: %v", c.URL, err)
+		}
+	}
+}
