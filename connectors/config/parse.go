@@ -124,6 +124,7 @@ func (e *evaluation) parsed() *Sink {
 	s.SilverRetention = ms(RetentionKey)
 	s.SilverRetentionColumn = e.retentionColumn()
 	s.TableProperties, _ = tableprop.Parse(get(TablePropertiesKey).text) // it has been checked
+	s.reserveForPublications(e.defaults)
 	s.GroupID = s.ConsumerOverride["group.id"]
 	if s.GroupID == "" {
 		s.GroupID = "connect-" + s.Name

@@ -36,7 +36,8 @@ type Secrets struct {
 
 // ownCredentials are variables that give access to the cluster itself. Anybody who may create connectors could
 // otherwise send them somewhere else, as a password.
-var ownCredentials = []string{"SLUICE_CATALOG_TOKEN", "SLUICE_CLUSTER_SECRET", "SLUICE_CLUSTER_SECRET_PREVIOUS", "SLUICE_TOKEN"}
+var ownCredentials = []string{"SLUICE_CATALOG_CREDENTIAL", "SLUICE_CATALOG_TOKEN", "SLUICE_CLUSTER_SECRET",
+	"SLUICE_CLUSTER_SECRET_PREVIOUS", "SLUICE_TOKEN"}
 
 // HasReference reports whether a value holds a reference to a secret.
 func HasReference(v string) bool { return reference.MatchString(v) }

@@ -49,6 +49,8 @@ type Sink struct {
 	// commit.interval.ms is set. CommitCostGiven reports whether the configuration has the key.
 	CommitCostLimit int64
 	CommitCostGiven bool
+	// PublicationCostLimit is the part of commit.cost.limit for publications in Iceberg catalogs. CommitCostLimit does not include it.
+	PublicationCostLimit int64
 
 	// TransactionsSource is the source connector whose transactions readers see whole, or empty. TransactionsWait is how long one table may
 	// delay the others.

@@ -15,6 +15,8 @@ import (
 type Defaults struct {
 	// LakeURL is the node's lake.url. If it is empty connectors must set theirs.
 	LakeURL string
+	// Published reports whether the tables of LakeURL are published in an Iceberg catalog.
+	Published bool
 	// VersionsMax is the versions.max of connectors that write to LakeURL and do not set it; 0: none.
 	VersionsMax int64
 	// Dialect is the node's query.dialect, which new gold tables get unless they set gold.dialect; empty: the default dialect.

@@ -34,6 +34,7 @@ const day = 24 * time.Hour
 // account counts the requests of a connector, and spaces its commits to stay within a daily number.
 type account struct {
 	writes, reads atomic.Int64
+	Published     atomic.Int64 // writes of publications, which have a budget of their own
 	turns         atomic.Int64 // commits to bronze
 	Billed        atomic.Bool  // the lake takes money
 	early         atomic.Bool  // a table of the connector is of a release before commits were spaced
@@ -144,12 +145,12 @@ func (a *account) measure(now time.Time) {
 		return
 	}
 	a.expireVectors(now)
-	a.samples = append(a.samples, sample{now, a.writes.Load(), a.reads.Load(), a.vectorDollars})
+	a.samples = append(a.samples, sample{now, a.writes.Load() + a.Published.Load(), a.reads.Load(), a.vectorDollars})
 	a.samples = a.samples[max(0, len(a.samples)-sampleCount-1):]
 }
 
 func (a *account) total(now time.Time) Requests {
-	r := Requests{Writes: a.writes.Load(), Reads: a.reads.Load()}
+	r := Requests{Writes: a.writes.Load() + a.Published.Load(), Reads: a.reads.Load()}
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if len(a.samples) == 0 || now.Sub(a.samples[0].at) < time.Second {
