@@ -44,7 +44,9 @@ type ErasureOptions struct {
 	// FormerOwners waits until nodes that are cut off from the cluster have stopped their tasks, and returns the fence that keeps them
 	// from committing if they were suspended instead; nil: there are no other nodes.
 	FormerOwners func(context.Context) (ownership.Fence, error)
-	Logger       *slog.Logger
+	// Publish updates a table in the user's Iceberg catalog before its old files are deleted. It may be nil.
+	Publish func(ctx context.Context, lake store.Bucket, path string)
+	Logger  *slog.Logger
 	// DataDir is a folder for temporary files. It may be empty.
 	DataDir string
 	// Crash is called between the steps, for the kill test. It may be nil.
@@ -61,7 +63,7 @@ type Erasures struct {
 func NewErasures(o ErasureOptions) *Erasures {
 	n := erasingNode{o}
 	return &Erasures{n, erase.New(erase.Options{Node: n, NodeID: o.Node, Cluster: o.Connectors.Cluster, Log: o.Logger, TempDir: o.DataDir,
-		Formats: o.Formats, FormerOwners: o.FormerOwners, Crash: o.Crash})}
+		Formats: o.Formats, FormerOwners: o.FormerOwners, Publish: o.Publish, Crash: o.Crash})}
 }
 
 // Run carries out erasures until ctx ends.

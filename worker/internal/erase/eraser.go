@@ -43,6 +43,8 @@ type Options struct {
 	Formats *cdc.Registry
 	// FormerOwners waits until nodes that are cut off have stopped their tasks, and returns the fence against them. It may be nil.
 	FormerOwners func(context.Context) (ownership.Fence, error)
+	// Publish updates a table in the user's Iceberg catalog, and does not wait long for that. It may be nil.
+	Publish func(ctx context.Context, lake store.Bucket, path string)
 	// TempDir is a directory for copies of key indexes while they are rewritten. It may be empty.
 	TempDir string
 	// Crash is called between the steps, for the kill test. It may be nil.

@@ -145,8 +145,14 @@ func (j *job) dropOldFiles(ctx context.Context, t *delta.Table, e *bronze.Eraser
 	for r := range before.Tombstones() {
 		removed.add(t, r.Path, nil)
 	}
-	var old []store.Info
+	old, err := j.withdrawPublished(ctx, t, before.Version)
+	if err != nil {
+		return 0, err
+	}
 	for _, info := range all {
+		if used[lakenames.Prefix(info.Key)] { // A published snapshot may refer to this delete file.
+			continue
+		}
 		rel := strings.TrimPrefix(info.Key, t.Path()+"/")
 		gone := strings.HasPrefix(rel, lakenames.IcebergFolder)
 		if !gone && !used[info.Key] && strings.HasSuffix(rel, ".parquet") && !strings.HasPrefix(rel, logFolder) {
@@ -193,6 +199,12 @@ func (j *job) dropHistory(ctx context.Context, t *delta.Table, c *Cleaned) error
 		return err
 	}
 	j.Crash("erase-fenced")
+	published, err := j.withdrawPublished(ctx, t, first.Version)
+	if err != nil {
+		return err
+	}
+	all = slices.DeleteFunc(all, func(info store.Info) bool { return strings.HasPrefix(info.Key, t.Path()+"/"+lakenames.PublishedFolder) })
+	all = append(all, published...)
 	delay := delta.DropDelay
 	if j.order.Found == nil {
 		delay = tidyDelay
