@@ -48,6 +48,7 @@ func (m *Merger) report() {
 func (m *Merger) inherit(ctx context.Context) error {
 	old := m.oldTable(ctx)
 	if old.state != nil {
+		m.continueColumnIDs(old.snap)
 		watch.InheritReadable(&m.Table, old.snap, old.state.Findings)
 	}
 	if err := m.inheritGenerations(ctx, old); err != nil || old.state == nil || m.Migrating {
