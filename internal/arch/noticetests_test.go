@@ -11,6 +11,7 @@ import (
 var noticeTests = map[string]string{
 	"bronze-expired":             "cmd/sluice/node.TestIncidents",
 	"bronze-gap":                 "cmd/sluice/node.TestIncidents",
+	"catalog-overwritten":        "cmd/sluice/node.TestPublishedTablesFollowTheLake",
 	"catalog-incomplete":         "cmd/sluice/node.TestCatalogThatRefusesIsANotice",
 	"column-erased":              "worker/internal/erase.TestNoticeSaysHowToStoreAnErasedColumnAgain",
 	"column-lost":                "cmd/sluice/node.TestGoldWatchesItsInputs",

@@ -36,7 +36,7 @@ func (n *Node) serveCatalogs() (err error) {
 	if err != nil {
 		return err
 	}
-	return n.metrics.Register(n.registrar.missing)
+	return errors.Join(n.metrics.Register(n.registrar.missing), n.metrics.Register(n.publishing.publisher))
 }
 
 // registrar keeps the tables of the node's lake registered in catalog.url while the node is the leader.

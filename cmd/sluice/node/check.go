@@ -14,6 +14,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"sluice.io/sluice/cmd/sluice/internal/publisher"
 	"sluice.io/sluice/cmd/sluice/settings"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
@@ -152,7 +153,8 @@ func (n *Node) reachBroker(ctx context.Context, prefix string, over map[string]s
 
 // lakes keeps the lakes open that REST needs.
 type lakes struct {
-	cache *cache.Cache // of the node; nil: none
+	journal *publisher.Journal // nil: changes are not recorded
+	cache   *cache.Cache       // of the node; nil: none
 
 	mu   sync.Mutex
 	open map[string]store.Bucket
@@ -164,7 +166,7 @@ func (l *lakes) get(ctx context.Context, url string) (store.Bucket, error) {
 	if b := l.open[url]; b != nil {
 		return b, nil
 	}
-	b, err := stores.Open(ctx, url)
+	b, err := l.watching(stores.Open)(ctx, url)
 	if err != nil {
 		return nil, err
 	}
@@ -174,6 +176,20 @@ func (l *lakes) get(ctx context.Context, url string) (store.Bucket, error) {
 	b = l.cache.Wrap(b)
 	l.open[url] = b
 	return b, nil
+}
+
+// lakeOpener opens a lake by its URL.
+type lakeOpener = func(ctx context.Context, url string) (store.Bucket, error)
+
+// watching returns a function that opens lakes whose changes the journal records.
+func (l *lakes) watching(open lakeOpener) lakeOpener {
+	return func(ctx context.Context, url string) (store.Bucket, error) {
+		b, err := open(ctx, url)
+		if err != nil || l.journal == nil {
+			return b, err
+		}
+		return l.journal.Watch(b), nil
+	}
 }
 
 func (l *lakes) close() error {

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"syscall"
 
+	"sluice.io/sluice/cmd/sluice/internal/publisher"
 	"sluice.io/sluice/cmd/sluice/settings"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/kafka"
@@ -40,6 +41,7 @@ func portOf(addr string) string { return addr[strings.LastIndexByte(addr, ':')+1
 func (n *Node) examine(ctx context.Context) any {
 	s := n.o.Settings
 	out := diagnose(ctx, s, &Holder{}, n.clients.direct)
+	out = append(out, n.publishing.diagnose(ctx)...)
 	cluster := Finding{What: "cluster", Note: "this node is a member and knows the leader"}
 	if err := n.health(ctx); err != nil {
 		cluster.Problem = err.Error()
@@ -155,6 +157,10 @@ func diagnose(ctx context.Context, s *settings.Settings, running *Holder, direct
 	}
 	if c, _ := catalog.Open(s.Catalog); c != nil { // the settings are checked
 		add("catalog.url", s.Catalog.URL, c.Check(ctx))
+	}
+	if s.Catalog.IsIceberg() {
+		own := publisher.Destination{Lake: s.LakeURL, Catalog: s.Catalog}
+		add("catalog.url", s.Catalog.URL, n.checkCatalog(ctx, own, []string{s.Catalog.Prefix + "silver"}))
 	}
 	out = append(out, diagnoseMemory(s))
 	if host, err := os.Hostname(); err == nil {

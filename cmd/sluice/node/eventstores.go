@@ -33,6 +33,9 @@ func (n *Node) work(ctx context.Context, body []byte) ([]byte, error) {
 	if out, mine, err := n.answerRound(ctx, body); mine {
 		return out, err
 	}
+	if out, mine, err := n.answerPublication(ctx, body); mine {
+		return out, err
+	}
 	if out, mine, err := n.answerObserver(body); mine {
 		return out, err
 	}

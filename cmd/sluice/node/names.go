@@ -97,10 +97,15 @@ func (l *namedLake) Root(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if !strings.HasPrefix(l.url, "azblob://") {
+	return rootOf(l.url, b)
+}
+
+// rootOf returns the URL at which other engines find the bucket that was opened with a lake.url.
+func rootOf(lake string, b store.Bucket) (string, error) {
+	if !strings.HasPrefix(lake, "azblob://") {
 		return b.URL(), nil
 	}
-	return azureRoot(l.url, os.Getenv)
+	return azureRoot(lake, os.Getenv)
 }
 
 // azureRoot returns the abfss URL for an azblob URL, which does not have to name its account.

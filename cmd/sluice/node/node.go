@@ -24,6 +24,7 @@ import (
 	"sluice.io/sluice/api/loggers"
 	"sluice.io/sluice/cmd/sluice/internal/clusterstate"
 	"sluice.io/sluice/cmd/sluice/internal/connectordir"
+	"sluice.io/sluice/cmd/sluice/internal/publisher"
 	"sluice.io/sluice/cmd/sluice/settings"
 	"sluice.io/sluice/connectors/cdc"
 	"sluice.io/sluice/connectors/cdc/formats"
@@ -89,6 +90,7 @@ type Node struct {
 	names      *namedLake
 	restoring  restoring
 	registrar  *registrar
+	publishing *publishing
 	ln         net.Listener
 	mysql      *mysqlEndpoint  // nil: there is none
 	traces     *trace.Exporter // nil: tracing is off
@@ -193,7 +195,8 @@ func Start(ctx context.Context, o Options) (_ *Node, err error) {
 		n.log.Warn("passwords and tokens are sent as plain text; set rest.tls.cert and rest.tls.key, unless a reverse proxy terminates TLS")
 	}
 	rest := settings.Advertise(n.ln.Addr().String(), hostOf(s.RESTAdvertised))
-	n.lakes = &lakes{cache: newCache(s.MemoryLimit, n.metrics)}
+	n.lakes = &lakes{cache: newCache(s.MemoryLimit, n.metrics), journal: publisher.NewJournal()}
+	n.publishing = n.newPublishing()
 	n.names = n.namedLake()
 	defaults := n.defaults()
 	base := kafka.Properties(s.Kafka)
@@ -251,7 +254,7 @@ func Start(ctx context.Context, o Options) (_ *Node, err error) {
 		openLake = openInFlight(openLake, o.Crash, n.log)
 	}
 	n.worker, err = worker.New(worker.Options{
-		Node: s.NodeID, Ownership: owner, Kafka: base, OpenLake: openLake, Formats: n.formats, Defaults: defaults.ForTasks(),
+		Node: s.NodeID, Ownership: owner, Kafka: base, OpenLake: n.lakes.watching(openLake), Formats: n.formats, Defaults: defaults.ForTasks(),
 		DataDir: s.DataDir, MemoryLimit: s.MemoryLimit, Cache: n.lakes.cache, Grace: s.ShutdownTimeout / 2,
 		Logger: n.loggers.Logger("worker"), Registerer: n.metrics, Crash: o.Crash, Notices: n.coord.Board,
 		ErasureDue: func() { n.erasures.Wake() }, StallAfter: o.StallAfter, KeepVersionsFor: o.KeepVersionsFor,
@@ -419,6 +422,7 @@ func (n *Node) Run(ctx context.Context) error {
 	part("observer", soft, n.runObserver)
 	part("history", soft, n.api.Record)
 	part("catalog", soft, n.registrar.run)
+	part("publications", soft, n.publishing.run)
 	part("restarts", soft, n.restartFailed)
 	if n.files.Load() != nil {
 		part("connector files", soft, n.runFiles)
@@ -471,7 +475,7 @@ func (n *Node) defaults() config.Defaults {
 	d := config.Defaults{LakeURL: s.LakeURL, Registry: config.NewRegistry(n.o.Version), ClientProperty: kafka.NoEffect,
 		Secrets: config.Secrets{Paths: s.SecretPaths, Closed: s.Closed(), EnvAllow: s.SecretNames, Own: ownCredentials(s),
 			Reserved: n.reserved},
-		LakeAllowed: lakeAllowed(s), VersionsMax: n.o.VersionsMax, Dialect: s.QueryDialect}
+		LakeAllowed: lakeAllowed(s), VersionsMax: n.o.VersionsMax, Dialect: s.QueryDialect, Published: s.Catalog.IsIceberg()}
 	converter := func(name string) config.Converter {
 		c := config.Converter{Class: s.Converters[name], Options: map[string]string{}}
 		for k, v := range s.Converters {

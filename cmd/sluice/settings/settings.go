@@ -43,6 +43,8 @@ type Settings struct {
 	IcebergInterval time.Duration
 	// Catalog is where tables are registered; the zero value is nowhere.
 	Catalog catalog.Config
+	// CatalogInterval is the time between two publications of a changing table in an Iceberg catalog.
+	CatalogInterval time.Duration
 	// MySQLListen is empty if the MySQL protocol is off.
 	MySQLListen    string
 	PeerListen     string

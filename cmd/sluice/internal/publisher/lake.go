@@ -1,0 +1,89 @@
+package publisher
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"strings"
+	"sync/atomic"
+
+	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/lakenames"
+)
+
+// meterKey is the key of the context value in which a publication counts its writes, an *atomic.Int64.
+type meterKey struct{}
+
+// metered is a bucket that counts the requests to which commit.cost.limit applies.
+type metered struct{ store.Bucket }
+
+func count(ctx context.Context) {
+	if writes, ok := ctx.Value(meterKey{}).(*atomic.Int64); ok {
+		writes.Add(1)
+	}
+}
+
+// Put implements store.Bucket.
+func (b metered) Put(ctx context.Context, key string, data []byte) error {
+	count(ctx)
+	return b.Bucket.Put(ctx, key, data)
+}
+
+// PutIfAbsent implements store.Bucket.
+func (b metered) PutIfAbsent(ctx context.Context, key string, data []byte) error {
+	count(ctx)
+	return b.Bucket.PutIfAbsent(ctx, key, data)
+}
+
+// List implements store.Bucket.
+func (b metered) List(ctx context.Context, prefix, after string) iter.Seq2[store.Info, error] {
+	count(ctx)
+	return b.Bucket.List(ctx, prefix, after)
+}
+
+// catalogFiles implements catalog.Files. The URLs come from the catalog, so it touches nothing outside of lakenames.CatalogFolder.
+type catalogFiles struct {
+	lake store.Bucket
+	root string
+}
+
+func (f catalogFiles) key(url string) (string, error) {
+	// Hadoop shortens file:/// to file:/.
+	short := func(url string) string { return strings.Replace(url, "file:///", "file:/", 1) }
+	name, ok := strings.CutPrefix(short(url), short(f.root)+"/"+lakenames.CatalogFolder)
+	if !ok {
+		return "", fmt.Errorf("%s is not in %s/%s: %w", url, f.root, lakenames.CatalogFolder, store.ErrNotFound)
+	}
+	return lakenames.CatalogFolder + name, nil
+}
+
+// Read implements catalog.Files.
+func (f catalogFiles) Read(ctx context.Context, url string) (data []byte, err error) {
+	key, err := f.key(url)
+	if err == nil {
+		data, err = f.lake.Get(ctx, key)
+	}
+	if errors.Is(err, store.ErrNotFound) {
+		return nil, nil
+	}
+	return data, err
+}
+
+// Write implements catalog.Files.
+func (f catalogFiles) Write(ctx context.Context, url string, data []byte) error {
+	key, err := f.key(url)
+	if err != nil {
+		return err
+	}
+	return f.lake.Put(ctx, key, data)
+}
+
+// Delete implements catalog.Files.
+func (f catalogFiles) Delete(ctx context.Context, url string) error {
+	key, err := f.key(url)
+	if err != nil {
+		return err
+	}
+	return f.lake.Delete(ctx, key)
+}

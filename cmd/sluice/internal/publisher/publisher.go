@@ -1,0 +1,162 @@
+// Package publisher keeps the tables of lakes current in the user's Iceberg catalogs. DESIGN.md explains how.
+package publisher
+
+import (
+	"context"
+	"log/slog"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/catalog"
+	"sluice.io/sluice/internal/lakenames"
+)
+
+// Destination is a catalog in which tables of a lake are published.
+type Destination struct {
+	// Lake is the lake's lake.url.
+	Lake    string
+	Catalog catalog.Config
+}
+
+// Target says how a table is published.
+type Target struct {
+	Destination Destination
+	Name        catalog.Identifier
+	Interval    time.Duration
+	// Connector writes the table. It may be empty.
+	Connector string
+	// CostLimit is the number of writes a day that the publications of the Connector may take; 0: no limit.
+	CostLimit int64
+	// InStates reports whether the table moves with the states of the Connector.
+	InStates bool
+}
+
+// Router returns the target of the table at a path of a lake, which has a name in the nodes' own catalog. It returns the zero value if the
+// table is not published.
+type Router func(lake, path string, name lakenames.Name) Target
+
+// Options connect a Publisher with its node.
+type Options struct {
+	// Lake opens a lake, and returns the URL at which other engines find it.
+	Lake func(ctx context.Context, url string) (b store.Bucket, root string, err error)
+	// Router returns a Router for the present connectors.
+	Router func() Router
+	// Leads reports whether this node is still the leader.
+	Leads func() bool
+	// Spent is told of the writes that publications have made for a connector.
+	Spent func(connector string, writes int64)
+	// Overwrote is told when the snapshot of another engine has been replaced.
+	Overwrote func(path string, t Target)
+	Log       *slog.Logger
+}
+
+// Publisher runs a goroutine for each Destination, so that a catalog that hangs delays no other. It is safe for concurrent use.
+type Publisher struct {
+	o Options
+
+	mu      sync.Mutex
+	running map[Destination]*worker
+	stopped sync.WaitGroup
+}
+
+// New returns a Publisher without destinations.
+func New(o Options) *Publisher { return &Publisher{o: o, running: map[Destination]*worker{}} }
+
+// Serve starts and stops goroutines so that exactly these destinations are served, until ctx ends.
+func (p *Publisher) Serve(ctx context.Context, destinations []Destination) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for d, w := range p.running {
+		if !slices.Contains(destinations, d) {
+			w.stop()
+			delete(p.running, d)
+		}
+	}
+	for _, d := range destinations {
+		if p.running[d] == nil {
+			ctx, stop := context.WithCancel(ctx)
+			w := newWorker(p.o, d, stop)
+			p.running[d] = w
+			p.stopped.Go(func() { w.run(ctx) })
+		}
+	}
+}
+
+// Close stops all goroutines, and waits for them.
+func (p *Publisher) Close() {
+	p.Serve(context.Background(), nil)
+	p.stopped.Wait()
+}
+
+func (p *Publisher) workers() []*worker {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return slices.Collect(maps.Values(p.running))
+}
+
+// Note takes the changes that a node has reported.
+func (p *Publisher) Note(r Report) {
+	for _, w := range p.workers() {
+		w.note(r)
+	}
+}
+
+// Reroute asks for the targets of all tables again, after a connector has changed.
+func (p *Publisher) Reroute() {
+	for _, w := range p.workers() {
+		w.mu.Lock()
+		w.inbox.reroute = true
+		w.mu.Unlock()
+	}
+}
+
+// Flush publishes a table without waiting for its interval. It returns when that was tried, when ctx ends, or at once if the catalog is
+// known to fail.
+func (p *Publisher) Flush(ctx context.Context, c Change) {
+	for _, w := range p.workers() {
+		w.flush(ctx, c)
+	}
+}
+
+// Problem says why a table is not up to date in its catalog.
+type Problem struct {
+	Path   string
+	Target Target
+	Err    error
+}
+
+// Problems returns the tables that could not be published. complete is false until every table has been tried.
+func (p *Publisher) Problems() (problems []Problem, complete bool) {
+	complete = true
+	for _, w := range p.workers() {
+		w.mu.Lock()
+		problems = append(problems, w.status.problems...)
+		complete = complete && w.status.complete
+		w.mu.Unlock()
+	}
+	return problems, complete
+}
+
+var lagDescription = prometheus.NewDesc("sluice_catalog_lag_seconds",
+	"Age of the oldest change of a table that the leader has not yet published in the Iceberg catalog.", []string{"lake", "table"}, nil)
+
+var _ prometheus.Collector = (*Publisher)(nil)
+
+// Describe implements prometheus.Collector.
+func (*Publisher) Describe(out chan<- *prometheus.Desc) { out <- lagDescription }
+
+// Collect implements prometheus.Collector.
+func (p *Publisher) Collect(out chan<- prometheus.Metric) {
+	lags := map[Change]time.Duration{} // A table that moves to another catalog has two workers for a moment.
+	for _, w := range p.workers() {
+		maps.Copy(lags, w.lags())
+	}
+	for table, lag := range lags {
+		out <- prometheus.MustNewConstMetric(lagDescription, prometheus.GaugeValue, lag.Seconds(), table.Lake, table.Path)
+	}
+}
