@@ -16,6 +16,7 @@ import (
 	"sluice.io/sluice/internal/lakenames"
 	"sluice.io/sluice/internal/testkit/broker"
 	"sluice.io/sluice/internal/testkit/engines"
+	"sluice.io/sluice/internal/testkit/icebergrest"
 	"sluice.io/sluice/internal/testkit/ports"
 	"sluice.io/sluice/internal/testkit/proc"
 )
@@ -44,7 +45,8 @@ func icebergTables() []table {
 	}
 }
 
-// TestIcebergReaders serves all tables through the Iceberg catalog of a node. Each engine gets the rows that we read, also with filters.
+// TestIcebergReaders serves all tables through the Iceberg catalog of a node, and publishes them in Iceberg's REST catalog. Each engine
+// gets the rows that we read, also with filters.
 func TestIcebergReaders(t *testing.T) {
 	engines.IcebergHome(t)
 	dir, b, todo := lakeOf(t, append(tables(), icebergTables()...))
@@ -52,10 +54,10 @@ func TestIcebergReaders(t *testing.T) {
 		return
 	}
 	writeShop(t, b)
-	rest := ports.Address(t)
+	rest, published := ports.Address(t), icebergrest.StartReal(t)
 	proc.Start(t, "sluice serve", nil, proc.Sluice(t), "serve", "--lake-url", "file://"+dir, "--data-dir", filepath.Join(t.TempDir(), "data"),
 		"--kafka-bootstrap-servers", broker.Start(t).Servers(), "--rest-listen", rest, "--peer-listen", ports.Address(t),
-		"--log-level", "warn")
+		"--log-level", "warn", "--catalog-url", "iceberg+"+published)
 	uri := "http://" + rest + "/iceberg"
 	proc.Eventually(t, time.Minute, "the catalog answers", func() (bool, string) {
 		resp, err := http.Get(uri + "/v1/config")
@@ -73,7 +75,16 @@ func TestIcebergReaders(t *testing.T) {
 			if name == "spark" {
 				list = forSpark(todo)
 			}
-			for _, r := range list {
+			for i, r := range slices.Concat(list, list) {
+				uri := uri
+				if i >= len(list) {
+					// The user's catalog has other field IDs and manifests. Spark is slow, so it reads those only without filters.
+					if r.table.name == "widened" || name == "spark" && r.what != "newest" {
+						continue
+					}
+					uri = published
+					icebergrest.AwaitSnapshot(t, published, lakenames.Of(r.table.name).String())
+				}
 				if r.what != "newest" && r.what != "where" || name == "pyiceberg" && notForPyIceberg.MatchString(r.q.Where) {
 					continue
 				}
