@@ -153,7 +153,7 @@ func (r *restCatalog) Create(ctx context.Context, t NewTable) (*Entry, error) {
 		return &e, nil
 	case namespaceErr != nil && isMissing(err):
 		return nil, namespaceErr
-	case statusOf(err) == http.StatusConflict:
+	case statusOf(err) == http.StatusConflict, refusedAs(err, "NotFoundException"): // The latter is about a metadata file.
 		found, loadErr := r.Load(ctx, t.Name)
 		if found != nil || loadErr != nil {
 			return found, loadErr
