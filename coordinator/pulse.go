@@ -14,6 +14,7 @@ import (
 
 	"sluice.io/sluice/coordinator/placement"
 	"sluice.io/sluice/coordinator/state"
+	"sluice.io/sluice/internal/delay"
 	"sluice.io/sluice/internal/ownership"
 	peerv1 "sluice.io/sluice/proto/peer/v1"
 )
@@ -86,6 +87,8 @@ func (p *pulses) heard(req *peerv1.HeartbeatRequest) (bool, error) {
 	}
 	life := req.GetIncarnation()
 	fresh := b.request == nil || now.Sub(b.last) > p.c.timing.Dead || b.life != life
+	// A new incarnation is usually a restart. It is a second process with the same name if an incarnation that was replaced speaks again, or
+	// if the previous one has just been heard from another address.
 	if b.life != "" && b.life != life {
 		other := b.request.GetPeerAddress()
 		if b.retired[life] || (other != "" && other != req.GetPeerAddress() && now.Sub(b.last) < p.c.timing.Dead && !b.gone) {
@@ -147,6 +150,8 @@ func (p *pulses) judge(ctx context.Context, m state.Member) verdict {
 	if !v.alive || v.request == nil || m.ID == p.c.opts.NodeID {
 		return v
 	}
+	// The two tests differ on purpose: a node that was declared stuck returns only once it has caught up, so its tasks do not move back and
+	// forth.
 	if m.Alive {
 		v.stuck = progress.stuckFor() >= p.c.timing.stuckAfter() && p.c.canDoWithout(m.ID)
 	} else {
@@ -187,7 +192,7 @@ func (p *pulses) probe(ctx context.Context, m state.Member) {
 	pctx, cancel := context.WithTimeout(ctx, p.c.timing.Heartbeat)
 	defer cancel()
 	resp, err := p.c.call(pctx, m.PeerAddress, &peerv1.Request{Body: &peerv1.Request_Status{Status: &peerv1.StatusRequest{}}})
-	sleep(pctx, p.c.timing.Heartbeat/4)
+	delay.Sleep(pctx, p.c.timing.Heartbeat/4)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	b := p.byID[m.ID]

@@ -23,7 +23,7 @@ import (
 // Strings, dates and timestamps stand in single quotes, with a quote doubled. Bytes are X'00ff', or text in quotes. A
 // literal is NULL, or is read as the type of its column.
 //
-// sql.Condition parses the conditions of Sluice's SQL, and needs that package.
+// Deprecated: Use sql.Condition, which parses the conditions of Sluice's SQL.
 func ParsePredicate(text string, s schema.Schema) (Predicate, error) {
 	toks, err := lex(text)
 	if err != nil {
@@ -68,7 +68,8 @@ func lex(s string) ([]token, error) {
 			i = n
 		case strings.IndexByte("=<>!(),", c) >= 0:
 			n := 1
-			if i+1 < len(s) && (s[i+1] == '=' || c == '<' && s[i+1] == '>') && c != '(' && c != ')' && c != ',' {
+			punctuation := c == '(' || c == ')' || c == ','
+			if !punctuation && i+1 < len(s) && (s[i+1] == '=' || c == '<' && s[i+1] == '>') {
 				n = 2
 			}
 			out = append(out, token{'o', s[i : i+n]})

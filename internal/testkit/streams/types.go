@@ -11,6 +11,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"sluice.io/sluice/internal/jsontext"
 )
 
 // same compares a silver cell with the text that the database prints, by type: numbers as numbers, times as moments,
@@ -24,18 +26,13 @@ func (t *Table) same(typ string, c cell, want *string) bool {
 	}
 	if c.saved {
 		return want != nil && (*want == c.rescued || ISOTime(*want) == ISOTime(c.rescued) ||
-			sameText(t.Database, typ, cell{json: quote(c.rescued)}, *want) ||
+			sameText(t.Database, typ, cell{json: jsontext.Quote(c.rescued)}, *want) ||
 			sameText(t.Database, typ, cell{json: json.RawMessage(c.rescued)}, *want))
 	}
 	if want == nil || c.null() {
 		return want == nil && c.null()
 	}
 	return sameText(t.Database, typ, c, *want)
-}
-
-func quote(s string) json.RawMessage {
-	b, _ := json.Marshal(s)
-	return b
 }
 
 func sameText(db, typ string, c cell, want string) bool {
@@ -113,7 +110,8 @@ func sameShape(db, base, got, want string) bool {
 		x, y, ok := strings.Cut(strings.Trim(want, "()"), ",")
 		a, err1 := strconv.ParseFloat(x, 64)
 		b, err2 := strconv.ParseFloat(y, 64)
-		return ok && err1 == nil && err2 == nil && g.X != nil && g.Y != nil && *g.X == a && *g.Y == b
+		parsed := ok && err1 == nil && err2 == nil
+		return parsed && g.X != nil && g.Y != nil && *g.X == a && *g.Y == b
 	}
 	return len(want) > 8 && hexOf(g.Wkb) == want[8:]
 }
