@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"net/http"
 	"net/url"
 	"slices"
@@ -28,6 +29,9 @@ const probeName = "sluice_doctor_probe"
 
 // ErrNoTransactions means that a catalog cannot change several tables at once, and has changed none.
 var ErrNoTransactions = errors.New("the catalog has no transactions across tables")
+
+// ErrCopy means that an entry shows the original of a table that was copied. It wraps ErrTaken.
+var ErrCopy = fmt.Errorf("%w by the original of this table", ErrTaken)
 
 // Identifier is the name of a table in an Iceberg catalog.
 type Identifier struct {
@@ -80,7 +84,7 @@ type Iceberg interface {
 	CommitAll(ctx context.Context, changes []Change) error
 }
 
-// Files gives access to the lake by URLs, for catalogs that store only the address of a table's metadata.
+// Files gives access to the lake by URLs, for the metadata files that a catalog does not write, or has lost.
 type Files interface {
 	// Read returns nil if the lake has no such file.
 	Read(ctx context.Context, url string) ([]byte, error)
@@ -98,7 +102,7 @@ func OpenIceberg(c Config, files Files) (Iceberg, error) {
 	case u.User != nil:
 		return nil, errors.New("catalog.url has a user or password: remove them, and set catalog.credential or catalog.token")
 	case u.Scheme == icebergScheme+"https", u.Scheme == icebergScheme+"http":
-		return openREST(u, c)
+		return openREST(u, c, files)
 	case u.Scheme != icebergScheme+"glue":
 		return nil, errUnknownCatalog
 	}

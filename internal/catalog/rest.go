@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"regexp"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -16,6 +17,7 @@ import (
 type restCatalog struct {
 	url, warehouse string
 	auth           *restAuth
+	files          Files
 	routes         atomic.Pointer[routes] // nil: the catalog has not been asked yet
 	noTransactions atomic.Bool
 }
@@ -29,7 +31,7 @@ type routes struct {
 
 var restParameters = []string{"warehouse", "scope", "oauth2-server-uri", "audience", "resource", "sigv4", "region"}
 
-func openREST(u *url.URL, c Config) (Iceberg, error) {
+func openREST(u *url.URL, c Config, files Files) (Iceberg, error) {
 	q, err := url.ParseQuery(u.RawQuery)
 	if err != nil || u.Host == "" {
 		return nil, fmt.Errorf("catalog.url is not a complete address: write %s://HOST/PATH?warehouse=NAME", u.Scheme)
@@ -45,7 +47,7 @@ func openREST(u *url.URL, c Config) (Iceberg, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &restCatalog{url: address, warehouse: q.Get("warehouse"), auth: auth}, nil
+	return &restCatalog{url: address, warehouse: q.Get("warehouse"), auth: auth, files: files}, nil
 }
 
 // configure returns the routes of the catalog, for which it asks once.
@@ -130,8 +132,54 @@ func (r *restCatalog) Load(ctx context.Context, name Identifier) (*Entry, error)
 	return &e, nil
 }
 
-var errUnreadable = errors.New("the catalog has an entry with this name, but cannot load it. If its metadata files were lost, drop the " +
-	"entry without purging it, and Sluice creates it again")
+var errUnreadable = errors.New("the catalog has an entry with this name, but cannot load it")
+
+// recoverEntry returns an entry that has prevented the creation of a table. If the catalog misses a metadata file in the table's own
+// location, as after a restore, it writes the metadata of an empty table there. The entry then keeps its grants.
+func (r *restCatalog) recoverEntry(ctx context.Context, t NewTable) (*Entry, error) {
+	var e Entry
+	load := func() error { return r.callTables(ctx, http.MethodGet, t.Name.Namespace, t.Name.Name, nil, &e) }
+	err := load()
+	if file := metadataFileIn(err, t.Location); file != "" {
+		if err := r.writeIfLost(ctx, file, t); err != nil {
+			return nil, fmt.Errorf("replace the lost metadata of %s: %w", t.Name, err)
+		}
+		err = load()
+	}
+	switch {
+	case isMissing(err):
+		return nil, fmt.Errorf("create %s: %w (%w). If its metadata is lost, note its grants, and call catalog.drop_table(%q) in PyIceberg, "+
+			"which deletes no files. Sluice then creates it again", t.Name, errUnreadable, err, t.Name.String())
+	case err != nil:
+		return nil, fmt.Errorf("load %s: %w", t.Name, err)
+	}
+	return &e, nil
+}
+
+// metadataFileIn returns the URL of the uncompressed metadata file in a location that a refusal names, or "" if it names none.
+func metadataFileIn(err error, location string) string {
+	refused, ok := errors.AsType[*refusal](err)
+	if !ok {
+		return ""
+	}
+	// Catalogs differ in how they write the scheme, and in the number of slashes after it.
+	_, path, _ := strings.Cut(location, "://")
+	pattern := regexp.MustCompile(`:/+` + regexp.QuoteMeta(strings.TrimLeft(path, "/")) + `(/metadata/[\w-]+\.metadata\.json)`)
+	match := pattern.FindStringSubmatch(refused.message)
+	if match == nil {
+		return ""
+	}
+	return location + match[1]
+}
+
+// writeIfLost leaves a file that exists as it is, since the catalog may only lack access to it.
+func (r *restCatalog) writeIfLost(ctx context.Context, file string, t NewTable) error {
+	text, err := r.files.Read(ctx, file)
+	if text != nil || err != nil {
+		return err
+	}
+	return r.files.Write(ctx, file, newMetadata(t).encode())
+}
 
 // Create implements Iceberg.
 func (r *restCatalog) Create(ctx context.Context, t NewTable) (*Entry, error) {
@@ -154,11 +202,7 @@ func (r *restCatalog) Create(ctx context.Context, t NewTable) (*Entry, error) {
 	case namespaceErr != nil && isMissing(err):
 		return nil, namespaceErr
 	case statusOf(err) == http.StatusConflict, refusedAs(err, "NotFoundException"): // The latter is about a metadata file.
-		found, loadErr := r.Load(ctx, t.Name)
-		if found != nil || loadErr != nil {
-			return found, loadErr
-		}
-		err = fmt.Errorf("%w (%w)", errUnreadable, err)
+		return r.recoverEntry(ctx, t)
 	}
 	return nil, fmt.Errorf("create %s: %w", t.Name, err)
 }
@@ -209,5 +253,18 @@ func (r *restCatalog) CommitAll(ctx context.Context, changes []Change) error {
 		r.noTransactions.Store(true)
 		return ErrNoTransactions
 	}
-	return fmt.Errorf("commit to %d tables: %w", len(changes), err)
+	return fmt.Errorf("commit to %s, which change together: %w", namesOf(changes), err)
+}
+
+// namesOf names the first tables of a transaction.
+func namesOf(changes []Change) string {
+	const limit = 10
+	var names []string
+	for _, c := range changes[:min(len(changes), limit)] {
+		names = append(names, c.Name.String())
+	}
+	if len(changes) > limit {
+		names = append(names, fmt.Sprintf("and %d more", len(changes)-limit))
+	}
+	return strings.Join(names, ", ")
 }

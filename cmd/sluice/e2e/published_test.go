@@ -42,16 +42,20 @@ func (n *node) awaitPublished(t *testing.T, e *engines.Engine, p published) {
 	})
 }
 
-// TestPublishedUnderKills publishes the shop in Iceberg's REST catalog and in Glue, while the leader and another node are killed.
+// TestPublishedUnderKills publishes the shop in Iceberg's REST catalog and in Glue, while the leader is killed. The full run also kills
+// another node, and reads with Spark.
 func TestPublishedUnderKills(t *testing.T) {
 	rest, glue := icebergrest.StartReal(t), icebergrest.StartGlue(t)
-	var readers []*engines.Engine
-	for _, name := range []string{"pyiceberg", "duckdb", "spark"} {
-		readers = append(readers, engines.StartIceberg(t, name))
-	}
+	readers := []*engines.Engine{engines.StartIceberg(t, "pyiceberg"), engines.StartIceberg(t, "duckdb")}
+	victims := []int{0} // counted from the leader
 	var starting sync.WaitGroup
 	defer starting.Wait()
-	starting.Go(func() { _, _ = readers[2].Ask(engines.Request{Do: "run", SQL: "spark.range(1).toArrow()"}) })
+	if os.Getenv("SLUICE_FULL") != "" {
+		spark := engines.StartIceberg(t, "spark")
+		starting.Go(func() { _, _ = spark.Ask(engines.Request{Do: "run", SQL: "spark.range(1).toArrow()"}) })
+		readers = append(readers, spark)
+		victims = append(victims, 1)
+	}
 
 	c := prepare(t, 3, stack{})
 	for _, n := range c.nodes {
@@ -86,7 +90,7 @@ func TestPublishedUnderKills(t *testing.T) {
 		}
 	}
 	advances()
-	for _, after := range []int{0, 1} {
+	for _, after := range victims {
 		c.whole(t)
 		victim := c.nodes[(c.leader(t)+after)%3]
 		victim.Kill()

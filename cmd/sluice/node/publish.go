@@ -7,7 +7,10 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io/fs"
 	"maps"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -16,6 +19,7 @@ import (
 	"sluice.io/sluice/cmd/sluice/internal/publisher"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/connectors/store/stores"
 	"sluice.io/sluice/internal/catalog"
 	"sluice.io/sluice/internal/claim"
 	"sluice.io/sluice/internal/lakenames"
@@ -57,7 +61,7 @@ type parsedSink struct {
 func (n *Node) newPublishing() *publishing {
 	p := &publishing{n: n, cursors: map[string]publisher.Cursor{}}
 	p.publisher = publisher.New(publisher.Options{
-		Lake: n.lakeWithRoot, Router: p.router, Overwrote: p.noteOverwritten, Log: n.loggers.Logger("catalog"),
+		Lake: n.lakeWithRoot, IsGone: isTableGone, Router: p.router, Overwrote: p.noteOverwritten, Log: n.loggers.Logger("catalog"),
 		Leads: func() bool { return n.coord.LeaderInfo().Self && n.coord.HoldsLease() },
 		Spent: func(connector string, writes int64) { n.worker.CountPublication(connector, writes) },
 	})
@@ -71,6 +75,32 @@ func (n *Node) lakeWithRoot(ctx context.Context, url string) (store.Bucket, stri
 	}
 	root, err := rootOf(url, b)
 	return b, strings.TrimSuffix(root, "/"), err
+}
+
+// isTableGone reports whether it is certain that there is no table at a URL. The URL comes from a catalog, so it is looked up only in the
+// service that has the lake.
+func isTableGone(ctx context.Context, lake, url string) bool {
+	if path, local := localPath(url); local {
+		_, lakeIsLocal := localPath(lake)
+		_, err := os.Stat(filepath.Join(path, "_delta_log"))
+		return lakeIsLocal && errors.Is(err, fs.ErrNotExist)
+	}
+	scheme, _, _ := strings.Cut(lake, "://")
+	if !strings.HasPrefix(url, scheme+"://") || strings.ContainsAny(url, "?#@%") {
+		return false
+	}
+	if _, parameters, ok := strings.Cut(lake, "?"); ok {
+		url += "?" + parameters
+	}
+	b, err := stores.Open(ctx, url)
+	if err != nil {
+		return false
+	}
+	defer b.Close()
+	for range b.List(ctx, "_delta_log/", "") { // Neither a file nor an error shows that the table is gone.
+		return false
+	}
+	return true
 }
 
 // currentSinks returns the configurations of all connectors.
@@ -296,7 +326,9 @@ func (p *publishing) report() {
 func (p *publishing) noticeOf(failed []publisher.Problem) notice.Notice {
 	first := failed[0]
 	err, repair := first.Err, "sluice doctor"
-	if errors.Is(err, catalog.ErrTaken) {
+	if errors.Is(err, catalog.ErrCopy) {
+		repair = ""
+	} else if errors.Is(err, catalog.ErrTaken) {
 		err = fmt.Errorf("%w. Rename or drop that entry, or choose other names with the nodes' catalog.prefix or the sink's catalog.tables", err)
 		repair = ""
 	}

@@ -24,6 +24,8 @@ type Destination struct {
 	Root string
 	// Open returns the table at a path, or an error that wraps delta.ErrNotTable.
 	Open func(ctx context.Context, path string) (*delta.Table, error)
+	// IsGone reports whether it is certain that there is no table at a URL, which may be outside of the lake.
+	IsGone func(ctx context.Context, url string) bool
 	// Leads reports whether the caller is still the one who publishes. It is asked after the entries were loaded, so that the states that
 	// the caller has read are not older than those in the entries.
 	Leads func() bool
@@ -85,10 +87,13 @@ func Publish(ctx context.Context, to Destination, tables []*Publication) {
 		g.Go(func() error {
 			p.Err = attempts[i].prepare(preparing)
 			attempts[i].x = nil // A transaction may have many tables, whose snapshots would all stay in memory.
-			if isLasting(p.Err) {
+			switch {
+			case p.Err == nil, isLasting(p.Err):
 				return nil
+			case len(tables) == 1, catalog.AffectsAll(p.Err):
+				return p.Err
 			}
-			return p.Err
+			return fmt.Errorf("%s holds back the other tables of its state: %w", p.Path, p.Err)
 		})
 	}
 	err := g.Wait()
@@ -191,7 +196,7 @@ func (a *attempt) prepare(ctx context.Context) error {
 			return err
 		}
 	}
-	if err := a.checkOurs(); err != nil {
+	if err := a.checkOurs(ctx); err != nil {
 		return err
 	}
 	a.sweep(ctx)

@@ -92,6 +92,16 @@ func (a *attempt) location() string {
 	return a.to.Root + "/" + lakenames.CatalogLocation(a.Name.Namespace, a.Name.Name, a.Path)
 }
 
+// hasMoved reports whether the entry has no location, or was last published from another place. A person may already have changed its
+// property, to hand it over.
+func (a *attempt) hasMoved() bool {
+	if a.base.Location == "" || a.base.Properties[catalog.LocationProperty] != a.x.location() {
+		return true
+	}
+	current := a.base.current()
+	return current != nil && current.published() && !strings.HasPrefix(current.ManifestList, a.x.location()+"/")
+}
+
 // create creates an entry without partitions or snapshots. It begins with the Delta table's field IDs, which the catalog may replace.
 func (a *attempt) create(ctx context.Context) error {
 	if err := a.x.describe(nil); err != nil {
@@ -118,14 +128,18 @@ func (a *attempt) properties() map[string]string {
 	return properties
 }
 
-// checkOurs returns an error unless the entry was created for this table, wherever it was, or for an earlier table at its path.
-func (a *attempt) checkOurs() error {
+// checkOurs returns an error unless the entry was created for a table at this path, or for this table at a place from which it is
+// gone. A copy of a lake has the same table IDs as the original.
+func (a *attempt) checkOurs(ctx context.Context) error {
 	location, id := a.base.Properties[catalog.LocationProperty], a.base.Properties[catalog.TableProperty]
 	switch {
 	case location == "":
 		return fmt.Errorf("%w: Sluice did not create %s, and does not take over existing tables", catalog.ErrTaken, a.Name)
 	case location != a.x.location() && id != a.x.snapshot.Metadata.ID:
 		return fmt.Errorf("%w: %s shows the table %s", catalog.ErrTaken, a.Name, location)
+	case location != a.x.location() && !a.to.IsGone(ctx, location):
+		return fmt.Errorf("%w: %s shows %s. To publish both, give this lake another catalog.prefix, or the sink other catalog.tables. To "+
+			"replace the original, set the entry's property %s to %s", catalog.ErrCopy, a.Name, location, catalog.LocationProperty, a.x.location())
 	case a.base.FormatVersion != 2:
 		return fmt.Errorf("%w: %s was changed to format version %d, and Sluice writes version 2", catalog.ErrTaken, a.Name, a.base.FormatVersion)
 	}

@@ -6,8 +6,6 @@ import (
 	"maps"
 	"slices"
 	"strings"
-
-	"sluice.io/sluice/internal/catalog"
 )
 
 // part is a field, element, key or value of an Iceberg schema.
@@ -98,7 +96,7 @@ func (a *attempt) evolve() (compatible bool, err error) {
 	specs := a.removeStaleSpecs(parts)
 	a.chooseSchema(parts)
 	a.chooseSpec(specs)
-	if base.Location == "" || base.Properties[catalog.LocationProperty] != a.x.location() {
+	if a.hasMoved() {
 		a.update("set-location", object{"location": a.location()})
 	}
 	changed := a.properties()

@@ -44,6 +44,8 @@ type Router func(lake, path string, name lakenames.Name) Target
 type Options struct {
 	// Lake opens a lake, and returns the URL at which other engines find it.
 	Lake func(ctx context.Context, url string) (b store.Bucket, root string, err error)
+	// IsGone reports whether it is certain that there is no table at a URL from which a lake may have been copied.
+	IsGone func(ctx context.Context, lake, url string) bool
 	// Router returns a Router for the present connectors.
 	Router func() Router
 	// Leads reports whether this node is still the leader.

@@ -257,6 +257,64 @@ func TestEntriesOfOthersAreNotChanged(t *testing.T) {
 	}
 }
 
+func TestCopyOfALakeLeavesTheOriginalsEntry(t *testing.T) {
+	setLocation := func(w *world, url string) {
+		w.must(w.catalog.Update("silver.orders", object{"action": "set-properties", "updates": object{"sluice.location": url}}))
+	}
+	for name, release := range map[string]func(*world){
+		"the original is gone": func(w *world) { w.originalGone.Store(true) },
+		"a person says so":     func(w *world) { setLocation(w, root+"/silver/orders") },
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, func(w *world) {
+				orders := w.create("silver/orders").add(1)
+				theirs := object{"snapshot-id": 7, "sequence-number": 1, "manifest-list": "s3://original/silver/orders/_published/list",
+					"summary": object{"sluice.content": "1"}}
+				w.must(w.catalog.Update("silver.orders", object{"action": "add-snapshot", "snapshot": theirs},
+					object{"action": "set-snapshot-ref", "snapshot-id": 7}, object{"action": "set-location", "location": "s3://original/_catalog/orders"},
+					object{"action": "set-properties", "updates": object{"sluice.table": orders.Cached().Metadata.ID}}))
+				setLocation(w, "s3://original/silver/orders")
+				w.settle()
+				if commits := w.catalog.Commits(); len(commits) > 0 {
+					w.Fatalf("the commits are %v", commits)
+				}
+				w.wantProblem("sluice.location to s3://lake/silver/orders")
+				release(w)
+				w.settle()
+				orders.wantCurrent(1)
+				w.wantProblem("")
+				if location := orders.entry().Location; !strings.HasPrefix(location, root) {
+					w.Errorf("the location is %s", location)
+				}
+			})
+		})
+	}
+}
+
+func TestLostMetadataIsWrittenOnlyInTheTablesLocation(t *testing.T) {
+	simulate(t, func(w *world) {
+		file := lakenames.CatalogLocation([]string{"silver"}, "orders", "silver/orders") + "/metadata/00007-a1.metadata.json"
+		missIn := func(lake string) {
+			w.catalog.Inject(func(rw http.ResponseWriter, r *http.Request, serve http.HandlerFunc) {
+				if strings.Contains(r.URL.Path, "/tables") && len(w.keys(file)) == 0 {
+					icebergrest.Refuse(rw, http.StatusNotFound, "NotFoundException", "Location does not exist: "+lake+"/"+file)
+				} else {
+					serve(rw, r)
+				}
+			})
+			w.pass(3 * time.Minute)
+		}
+		orders := w.create("silver/orders").add(1)
+		w.settle()
+		orders.add(1)
+		missIn("s3://another/lake")
+		w.wantProblem(`drop_table("silver.orders")`)
+		missIn(root)
+		w.wantProblem("")
+		orders.wantCurrent(2)
+	})
+}
+
 func TestEntryIsRepaired(t *testing.T) {
 	simulate(t, func(w *world) {
 		orders := w.create("silver/orders").add(1)
@@ -354,6 +412,10 @@ func TestWholeTransactions(t *testing.T) {
 				lines.add(1)
 				w.writeState(idle, lines, orders)
 				wantCommits("[]")
+				problems, _ := w.Problems()
+				if len(problems) != 2 || strings.Count(fmt.Sprint(problems), "silver/orders holds back") != 2 {
+					w.Errorf("the problems are %v", problems)
+				}
 				failing.Store(false)
 				wantCommits("[[silver.lines silver.orders]]")
 				orders.wantCurrent(3)

@@ -315,7 +315,8 @@ func (w *worker) open(ctx context.Context) error {
 	lake := metered{b}
 	tables := sql.NewTables(func(context.Context) (store.Bucket, error) { return lake, nil })
 	w.to = &api.IcebergDestination{Catalog: client, ID: w.destination.Catalog.URL, Lake: lake, Root: root, Leads: w.Leads,
-		Open: func(ctx context.Context, path string) (*delta.Table, error) { return tables.Table(ctx, []string{path}) }}
+		IsGone: func(ctx context.Context, url string) bool { return w.IsGone(ctx, w.destination.Lake, url) },
+		Open:   func(ctx context.Context, path string) (*delta.Table, error) { return tables.Table(ctx, []string{path}) }}
 	return nil
 }
 

@@ -77,6 +77,7 @@ type world struct {
 	// target is that of all tables, except for their names.
 	target           Target
 	spent, overwrote atomic.Int64
+	originalGone     atomic.Bool
 	deposed          atomic.Bool
 	state            *lakestate.Object
 }
@@ -95,6 +96,7 @@ func simulate(t *testing.T, test func(w *world)) {
 			Connector: "shop"}
 		w.Publisher = New(Options{
 			Lake:      func(context.Context, string) (store.Bucket, string, error) { return w.lake, root, nil },
+			IsGone:    func(context.Context, string, string) bool { return w.originalGone.Load() },
 			Router:    func() Router { return w.route },
 			Leads:     func() bool { return !w.deposed.Load() },
 			Spent:     func(_ string, writes int64) { w.spent.Add(writes) },
