@@ -50,6 +50,15 @@ func (a *attempt) readEntries(ctx context.Context, listURL string) (entries, err
 			return nil, err
 		}
 	}
+	// Users may delete the folder of the delete files, since it is derived. One request is enough to notice that.
+	for url, e := range found {
+		if e.content == deletes {
+			if _, err := a.to.Lake.Stat(ctx, a.keyOf(url)); err != nil {
+				return nil, err
+			}
+			break
+		}
+	}
 	return found, nil
 }
 

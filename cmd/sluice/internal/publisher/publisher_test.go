@@ -315,6 +315,20 @@ func TestLostMetadataIsWrittenOnlyInTheTablesLocation(t *testing.T) {
 	})
 }
 
+func TestLostDeleteFilesAreWrittenAgain(t *testing.T) {
+	simulate(t, func(w *world) {
+		orders := w.create("silver/orders").add(3).deleteRows(1)
+		w.settle()
+		w.remove("silver/orders/" + lakenames.IcebergFolder)
+		orders.add(1)
+		w.settle()
+		if files := w.keys("silver/orders/" + lakenames.DeletesFolder); len(files) != 1 {
+			w.Fatalf("the delete files are %q", files)
+		}
+		orders.wantCurrent(1)
+	})
+}
+
 func TestEntryIsRepaired(t *testing.T) {
 	simulate(t, func(w *world) {
 		orders := w.create("silver/orders").add(1)
