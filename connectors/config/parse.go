@@ -134,6 +134,7 @@ func (e *evaluation) parsed() *Sink {
 	if s.Format == "generic" {
 		s.mapping, _ = mapping.Parse(get(mapping.Key).text) // likewise
 	}
+	s.reserveForPublications(e.defaults)
 	s.GroupID = s.ConsumerOverride["group.id"]
 	if s.GroupID == "" {
 		s.GroupID = "connect-" + s.Name
