@@ -21,9 +21,9 @@ import (
 	"sluice.io/sluice/internal/lineage"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/worker/commit"
-	"sluice.io/sluice/worker/internal/answers/answerstest"
 	"sluice.io/sluice/worker/internal/class"
 	"sluice.io/sluice/worker/internal/classes"
+	"sluice.io/sluice/worker/internal/controlplane/controlplanetest"
 )
 
 // tally is a class with one task, which appends a row to a table.
@@ -75,7 +75,7 @@ func (c tally) Run(ctx context.Context, t *class.Task) error {
 	return nil
 }
 
-var configured, connectorsOf = answerstest.Configured, answerstest.ConnectorsOf
+var configured, connectorsOf = controlplanetest.Configured, controlplanetest.ConnectorsOf
 
 func TestClassOfOnesOwn(t *testing.T) {
 	t.Parallel()

@@ -13,7 +13,7 @@ import (
 	"sluice.io/sluice/connectors/store/mem"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/internal/testkit/broker"
-	"sluice.io/sluice/worker/internal/answers/answerstest"
+	"sluice.io/sluice/worker/internal/controlplane/controlplanetest"
 	"sluice.io/sluice/worker/internal/pipe"
 )
 
@@ -34,7 +34,7 @@ func TestGoldOverATableOfAPathWithVariables(t *testing.T) {
 			"crm":  {"connector crm", "crm.people", "paused"},
 			"erp":  nil,
 		} {
-			p := answerstest.NewPipeline(t, lake)
+			p := controlplanetest.NewPipeline(t, lake)
 			p.AddSource("crm")
 			p.AddSource("erp")
 			p.AddSource("shop")
@@ -51,7 +51,7 @@ func TestGoldReportsADeletedWriter(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		lake := mem.New("lake")
-		daily, dailyTask := answerstest.GoldOver("daily", `silver."`+topic+`"`)
+		daily, dailyTask := controlplanetest.GoldOver("daily", `silver."`+topic+`"`)
 		appendToBronze(t, lake, inserts("orders", 1, 3)...)
 		startSimNode(t, lake, sinkEverySecond(), daily).own(1, tableTask(), dailyTask)
 		awaitRows(t, lake, "gold/daily", 1)
@@ -60,7 +60,7 @@ func TestGoldReportsADeletedWriter(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		p := answerstest.NewPipeline(t, lake)
+		p := controlplanetest.NewPipeline(t, lake)
 		p.AddSink("c", "silver/${topic}", topic)
 		p.Add(daily, dailyTask)
 		p.AddGold("weekly", "gold.daily")
@@ -93,7 +93,7 @@ func TestTopicThatAPatternNoLongerFinds(t *testing.T) {
 	br.Topic("r1", 1)
 	clients := newClients(slog.New(slog.DiscardHandler), kafka.NewBudget(1<<20))
 	defer clients.closeAll()
-	p := answerstest.NewPipeline(t, mem.New("lake"))
+	p := controlplanetest.NewPipeline(t, mem.New("lake"))
 	p.Answers.Kafka = func(ctx context.Context, _ map[string]string) (*kafka.Client, error) {
 		client, _, err := clients.get(ctx, kafka.Properties{"bootstrap.servers": br.Servers()})
 		return client, err

@@ -24,8 +24,8 @@ import (
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/internal/standin"
 	"sluice.io/sluice/internal/testkit/broker"
-	"sluice.io/sluice/worker/internal/answers/answerstest"
 	"sluice.io/sluice/worker/internal/class"
+	"sluice.io/sluice/worker/internal/controlplane/controlplanetest"
 	"sluice.io/sluice/worker/internal/observer"
 	"sluice.io/sluice/worker/internal/pipe"
 	"sluice.io/sluice/worker/internal/watchdog"
@@ -74,7 +74,7 @@ func startObservedNode(t *testing.T, lake store.Bucket, settings ...string) *obs
 	})
 	n.producer = n.newProducer()
 
-	daily, dailyTask := answerstest.GoldOver("daily", `silver."`+topic+`"`)
+	daily, dailyTask := controlplanetest.GoldOver("daily", `silver."`+topic+`"`)
 	n.conns = []ownership.Connector{connector("c", append([]string{"commit.interval.ms", "1000", "tasks.max", "1"}, settings...)...), daily}
 	n.tasks = []ownership.Task{partitionTask(0, 0, 1), tableTask(), dailyTask}
 	n.mine = own(1, n.tasks...)

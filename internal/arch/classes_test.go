@@ -12,8 +12,8 @@ import (
 // classFiles are the files outside the packages of classes that may ask for the class of a connector.
 var classFiles = []string{
 	"connectors/config/lakehouse.go", "connectors/config/parse.go", "connectors/config/gold.go", "connectors/config/eventstore.go",
-	"cmd/sluice/internal/eventstores/events.go",      // finds the store of a request
-	"worker/internal/answers/answerstest/cluster.go", // makes up configurations for tests
+	"cmd/sluice/internal/eventstores/events.go",                // finds the store of a request
+	"worker/internal/controlplane/controlplanetest/cluster.go", // makes up configurations for tests
 }
 
 var className = regexp.MustCompile(`^((Lakehouse|Gold|EventStore)Class|"(LakehouseSink|LakehouseGold|EventStore)")$`)

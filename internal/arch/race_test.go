@@ -19,7 +19,7 @@ var racedBy = map[string]string{
 	"connectors/delta/dv":           "worker/silver",
 	"connectors/delta/rows":         "worker/silver",
 	"connectors/delta/vacuum":       "worker",
-	"worker/internal/answers":       "cmd/sluice/internal/simulation",
+	"worker/internal/controlplane":  "cmd/sluice/internal/simulation",
 	"worker/internal/intact":        "worker",
 	"worker/internal/lakefiles":     "worker/internal/backup",
 	"worker/internal/observer":      "cmd/sluice/internal/simulation",

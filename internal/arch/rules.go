@@ -37,11 +37,12 @@ type ban struct {
 }
 
 var bans = []ban{
-	{in: "worker/internal/answers", of: "worker/internal/sinktask", why: "any node answers for a connector, also one that runs no task"},
-	{in: "worker/internal/sinktask", of: "worker/internal/answers", why: "a task knows its own connector; others are the runtime's question"},
-	{in: "worker/internal/tabletask", of: "worker/internal/answers", why: "a task knows only its own connector"},
+	{in: "worker/internal/controlplane", of: "worker/internal/sinktask", why: "any node answers for a connector, also one that runs no task"},
+	{in: "worker/internal/sinktask", of: "worker/internal/controlplane",
+		why: "a task knows its own connector; others are the runtime's question"},
+	{in: "worker/internal/tabletask", of: "worker/internal/controlplane", why: "a task knows only its own connector"},
 	{in: "worker/internal/tabletask", of: "worker/internal/partitiontask", why: "the two tasks may run on different nodes"},
-	{in: "worker/internal/partitiontask", of: "worker/internal/answers", why: "a task knows only its own connector"},
+	{in: "worker/internal/partitiontask", of: "worker/internal/controlplane", why: "a task knows only its own connector"},
 	{in: "worker/internal/partitiontask", of: "worker/internal/tabletask", why: "the two tasks may run on different nodes"},
 	{in: "coordinator", of: "connectors/kafka", why: "the coordinator agrees on owners; it knows no Kafka"},
 	{in: "coordinator", of: "connectors/columnar", why: "the coordinator agrees on owners; it knows no Parquet"},
@@ -149,7 +150,8 @@ var forbiddenImports = []struct{ in, pkg, why string }{
 
 // testFolders are packages for tests, which production code must not import.
 var testFolders = []string{"internal/testkit", "connectors/cdc/internal/samples",
-	"connectors/store/storetest", "connectors/store/faultstore", "connectors/lakestate/statetest", "worker/internal/answers/answerstest"}
+	"connectors/store/storetest", "connectors/store/faultstore", "connectors/lakestate/statetest",
+	"worker/internal/controlplane/controlplanetest"}
 
 func forTests(pkg string) bool {
 	for _, f := range testFolders {

@@ -1,0 +1,138 @@
+package worker
+
+import (
+	"context"
+	"log/slog"
+
+	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/worker/internal/controlplane"
+)
+
+// The answers about connectors are in package controlplane. These are their names for other packages.
+
+// Types that the methods of Connectors take and return.
+type (
+	// Offset is the next offset of a partition, or the version of a table that is reflected.
+	Offset = controlplane.Offset
+	// Partition is a partition that a connector reads.
+	Partition = controlplane.Partition
+	// RaisedEpoch has the new epochs of a table.
+	RaisedEpoch = controlplane.RaisedEpoch
+	// BackwardError refuses to move progress back.
+	BackwardError = controlplane.BackwardError
+	// DropRequest names a table to drop.
+	DropRequest = controlplane.DropRequest
+	// ContinueOptions say what is known about the topics that were replaced.
+	ContinueOptions = controlplane.ContinueOptions
+	// Continued lists the topics that have begun a generation, and those that do not exist.
+	Continued = controlplane.Continued
+	// VersionRequirer is what Connectors.Continue needs of the cluster.
+	VersionRequirer = controlplane.VersionRequirer
+)
+
+// Values of Receipt.State.
+const (
+	ErasureRunning    = controlplane.ErasureRunning
+	ErasureWaiting    = controlplane.ErasureWaiting
+	ErasureDone       = controlplane.ErasureDone
+	ErasureRefused    = controlplane.ErasureRefused
+	ErasureIncomplete = controlplane.ErasureIncomplete
+)
+
+// Connectors answers for connectors of any class, on any node: what the coordinator and the API need to know besides the state of the
+// cluster. Its fields are set before its first use. It is safe for concurrent use.
+type Connectors = controlplane.Connectors
+
+// Table describes a table in the list of all tables.
+type Table = controlplane.Table
+
+// TablePage describes a table in detail.
+type TablePage = controlplane.TablePage
+
+// ErrNoLake means that a request needs the node's lake.url, which is not set.
+var ErrNoLake = controlplane.ErrNoLake
+
+// Sample shows what a sink would make of the newest records of a topic.
+type Sample = controlplane.Sample
+
+// SampleRecord is a record of a Sample.
+type SampleRecord = controlplane.SampleRecord
+
+// IdleSources measures how much log databases keep for sources that are paused, stopped or failed: that is when their disks fill.
+// It is a prometheus.Collector.
+type IdleSources = controlplane.IdleSources
+
+// DeadLetters answers for the dead letters of all connectors, on any node. It is safe for concurrent use.
+type DeadLetters = controlplane.DeadLetters
+
+// NewDeadLetters returns the DeadLetters of some connectors.
+func NewDeadLetters(cs *Connectors, log *slog.Logger) *DeadLetters {
+	return controlplane.NewDeadLetters(cs, log)
+}
+
+// Erasures takes requests to erase rows, and carries them out. It is safe for concurrent use.
+type Erasures = controlplane.Erasures
+
+// ErasureOptions configure Erasures.
+type ErasureOptions = controlplane.ErasureOptions
+
+// ErasureRequest names rows to erase.
+type ErasureRequest = controlplane.ErasureRequest
+
+// Receipt describes an erasure.
+type Receipt = controlplane.Receipt
+
+// NewErasures returns the Erasures of a node.
+func NewErasures(o ErasureOptions) *Erasures {
+	return controlplane.NewErasures(o)
+}
+
+// AskAnew requests that the next run of its task rebuilds a silver table from bronze. Readers see the old table until then.
+func AskAnew(ctx context.Context, b store.Bucket, path string) error {
+	return controlplane.AskAnew(ctx, b, path)
+}
+
+// Asked reports whether no task has started what AskAnew has requested.
+func Asked(ctx context.Context, b store.Bucket, path string) (bool, error) {
+	return controlplane.Asked(ctx, b, path)
+}
+
+// WithdrawRebuild takes back what AskAnew has requested, unless a task has started it.
+func WithdrawRebuild(ctx context.Context, b store.Bucket, path string) error {
+	return controlplane.WithdrawRebuild(ctx, b, path)
+}
+
+// MadeSoFar returns the number of rows in the new table while a table is being rebuilt, and otherwise nil.
+func MadeSoFar(ctx context.Context, b store.Bucket, path string) (*int64, error) {
+	return controlplane.MadeSoFar(ctx, b, path)
+}
+
+// CheckBronze returns an error if a rebuild of a silver table would lose rows, because bronze no longer has their events. root is the
+// folder of the lake in the table's bucket. connectors is called only to word the error.
+func CheckBronze(ctx context.Context, s *delta.Snapshot, root string, connectors func() []ownership.Connector) error {
+	return controlplane.CheckBronze(ctx, s, root, connectors)
+}
+
+// NotReadModel returns an error if a table is a read model of an event store. Its rows are made by a model, which Why does
+// not evaluate: the store itself lists the events of a row.
+func NotReadModel(ctx context.Context, lake store.Bucket, path, connector string) error {
+	return controlplane.NotReadModel(ctx, lake, path, connector)
+}
+
+// PlainConfig returns a configuration for reading the events of a table whose connector is not known: it detects
+// formats and has no transforms.
+func PlainConfig(connector, lakeURL string, s *delta.Snapshot) (*config.Sink, error) {
+	return controlplane.PlainConfig(connector, lakeURL, s)
+}
+
+// MissingFiles raises a notice when a reader on this node misses a file of a silver table, whichever node merges the table. The table's
+// task ends the notice (package sinktask). It is safe for concurrent use.
+type MissingFiles = controlplane.MissingFiles
+
+// NewMissingFiles returns the MissingFiles of some connectors.
+func NewMissingFiles(cs *Connectors, log *slog.Logger) *MissingFiles {
+	return controlplane.NewMissingFiles(cs, log)
+}

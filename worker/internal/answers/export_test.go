@@ -1,4 +1,0 @@
-package answers
-
-// ClearDeletedSources is the part of Discover that ends notices about deleted sources.
-var ClearDeletedSources = (*Connectors).clearDeletedSources

@@ -1,0 +1,271 @@
+package controlplane
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"strings"
+
+	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/connectors/delta/vacuum"
+	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/claim"
+	"sluice.io/sluice/internal/lineage"
+	"sluice.io/sluice/internal/notice"
+	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/worker/internal/class/sink"
+)
+
+// ErrNoLake means that a request needs the node's lake.url, which is not set.
+var ErrNoLake = errors.New("this node has no lake configured: set lake.url")
+
+// Table describes a table in the list of all tables.
+type Table struct {
+	Path, Lake, Kind, Connector string
+	Version, Files, Rows, Bytes int64
+	StoredBytes, CommittedMs    int64
+	*lineage.Report
+}
+
+// Tables returns the existing tables that connectors write, and the abandoned ones that connectors still read, sorted. A table whose
+// log cannot be read is included with the health failed, so that it hides no other table and keeps its short names.
+func (cs *Connectors) Tables(ctx context.Context) ([]Table, error) { return cs.tables(ctx, false) }
+
+// TablesWithSizes is like Tables, and also sets StoredBytes, which takes another request for each table.
+func (cs *Connectors) TablesWithSizes(ctx context.Context) ([]Table, error) {
+	return cs.tables(ctx, true)
+}
+
+func (cs *Connectors) tables(ctx context.Context, withSizes bool) ([]Table, error) {
+	list := tableList{cs: cs, graph: cs.Graph(), seen: map[tableAt]bool{}, withSizes: withSizes}
+	all := cs.Cluster.Connectors()
+	for _, w := range cs.writers(all) {
+		for _, c := range w.Claims {
+			if !c.IsTable() {
+				continue
+			}
+			if err := list.add(ctx, lineage.Place{Lake: c.Lake, Path: c.Path}, w.Name, c.Kind); err != nil {
+				return nil, err
+			}
+		}
+	}
+	for _, place := range list.marked {
+		if list.graph.Writer(place) == nil { // an earlier silver.path has made it
+			continue
+		}
+		if err := list.add(ctx, place, "", ""); err != nil {
+			return nil, err
+		}
+	}
+	for _, c := range all {
+		for _, input := range uncertainInputs(list.graph, c.Name) {
+			_ = list.add(ctx, input, "", "") // another program's table may be unreadable; the task that reads it reports that
+		}
+	}
+	slices.SortFunc(list.tables, func(a, b Table) int { return cmp.Or(cmp.Compare(a.Lake, b.Lake), cmp.Compare(a.Path, b.Path)) })
+	return list.tables, nil
+}
+
+// tableList collects the result of Tables.
+type tableList struct {
+	cs     *Connectors
+	graph  *lineage.Graph
+	seen   map[tableAt]bool
+	tables []Table
+	// marked are the silver tables that the bronze tables in the list have recorded. No configuration names them.
+	marked []lineage.Place
+	// withSizes is set if the stored sizes are needed.
+	withSizes bool
+}
+
+// add adds the table at a place, unless it is missing, foreign or in the list already. claimant is the connector that claims it as a
+// table of some kind, if any.
+func (l *tableList) add(ctx context.Context, place lineage.Place, claimant, kind string) error {
+	b, err := l.cs.Lake(ctx, place.Lake)
+	if err != nil {
+		return err
+	}
+	at := tableAt{b.URL(), place.Path}
+	if l.seen[at] {
+		return nil
+	}
+	l.seen[at] = true
+	s, err := l.cs.Snapshot(ctx, place.Lake, place.Path)
+	if errors.Is(err, delta.ErrNotTable) {
+		return nil
+	}
+	if isUnreadableLog(err) {
+		return l.addUnreadable(ctx, b, place, claimant, kind)
+	}
+	if err != nil {
+		return err
+	}
+	about := l.cs.lineageOf(l.graph, place, s)
+	if about.kind == kindForeign {
+		return nil
+	}
+	var usage vacuum.Usage
+	if l.withSizes {
+		usage, _ = vacuum.ReadUsage(ctx, s) // The table is listed even if its size is not known.
+	}
+	rows, _ := s.NumRecords()
+	l.tables = append(l.tables, Table{Path: place.Path, Lake: b.URL(), Kind: about.kind, Connector: cmp.Or(about.connector, claimant),
+		Version: s.Version, Files: int64(s.NumFiles()), Rows: rows, Bytes: s.SizeBytes(), CommittedMs: s.Timestamp.UnixMilli(),
+		StoredBytes: usage.Bytes, Report: about.report})
+	if about.kind == claim.Bronze {
+		for _, path := range sink.MarkedTables(s) {
+			l.marked = append(l.marked, lineage.Place{Lake: place.Lake, Path: path})
+		}
+	}
+	return nil
+}
+
+// isUnreadableLog reports whether an error is caused by the log of one table, as opposed to the store.
+func isUnreadableLog(err error) bool {
+	_, corrupt := errors.AsType[*delta.CorruptError](err)
+	_, unsupported := errors.AsType[*delta.UnsupportedError](err)
+	return corrupt || unsupported || errors.Is(err, delta.ErrGap)
+}
+
+// addUnreadable adds a table whose log cannot be read, unless no connector writes it. The reason leaves out the error, which may quote
+// values of rows from the log.
+func (l *tableList) addUnreadable(ctx context.Context, b store.Bucket, place lineage.Place, connector, kind string) error {
+	var inputs []lineage.Place
+	if w := l.graph.Writer(place); w != nil {
+		connector = w.Connector
+		kind = w.Kind
+		inputs = w.Inputs
+	}
+	if connector == "" {
+		return nil
+	}
+	condition := lineage.Condition{Health: ownership.HealthFailed, Connector: connector,
+		Cause:  "the Delta log of " + place.Path + " cannot be read",
+		Detail: "`" + notice.Command("sluice", "table", "fsck", strings.TrimSuffix(b.URL(), "/")+"/"+place.Path) + "` shows why"}
+	l.tables = append(l.tables, Table{Path: place.Path, Lake: b.URL(), Kind: kind, Connector: connector,
+		Report: lineage.NewReport(condition, inputs)})
+	namedByRows := slices.ContainsFunc(l.graph.Flows(connector), func(w *lineage.Writer) bool { return w.Matches != nil })
+	if kind != claim.Bronze || !namedByRows {
+		return nil
+	}
+	// Only this log records the silver tables that are made from it, so they have to be searched for.
+	paths, err := delta.FindOutermost(ctx, b)
+	for _, path := range paths {
+		l.marked = append(l.marked, lineage.Place{Lake: place.Lake, Path: path})
+	}
+	return err
+}
+
+// OwnTables returns the paths of the tables that a connector claims in the node's lake.
+func (cs *Connectors) OwnTables(c ownership.Connector) (paths []string) {
+	for _, claim := range cs.claims(c) {
+		if claim.IsTable() && claim.Lake == cs.Defaults.LakeURL {
+			paths = append(paths, claim.Path)
+		}
+	}
+	return paths
+}
+
+// TablePage describes a table in detail.
+type TablePage struct {
+	Path, Lake, Kind, Connector string
+	Topics                      []string
+	Query                       string // its name in SQL, if it is in the node's lake
+	CatalogName                 string // its name in catalogs, which the node adds
+	delta.Description
+	History []delta.CommitLine
+	Anew    *int64 // rows of the new table during a rebuild
+	// RebuildPending reports whether no task has started the rebuild yet. RebuildBlocker is added by the API.
+	RebuildPending bool
+	RebuildBlocker string
+	*lineage.Report
+}
+
+// historyShown is the number of commits on a table's page.
+const historyShown = 30
+
+// named opens a lake by the URL that people see. Only the lakes of the node and of connectors can be opened.
+func (cs *Connectors) named(ctx context.Context, url string) (b store.Bucket, own bool, err error) {
+	if cs.Defaults.LakeURL != "" {
+		b, err := cs.Lake(ctx, cs.Defaults.LakeURL)
+		if err == nil && (url == "" || b.URL() == url) {
+			return b, true, nil
+		}
+		if url == "" {
+			return nil, true, err
+		}
+	}
+	for _, w := range cs.writers(cs.Cluster.Connectors()) {
+		if lakeOf(w.Claims) == "" {
+			continue
+		}
+		if b, err := cs.Lake(ctx, lakeOf(w.Claims)); err == nil && b.URL() == url {
+			return b, false, nil
+		}
+	}
+	if url == "" {
+		return nil, false, ownership.Errorf(ownership.ErrNotFound, "%w; specify one that a connector writes to: ?lake=…", ErrNoLake)
+	}
+	return nil, false, ownership.Errorf(ownership.ErrNotFound, "no connector writes to a lake %s", url)
+}
+
+// Page describes a table. lake is one of those in Tables, or empty for that of the node.
+func (cs *Connectors) Page(ctx context.Context, lake, path string) (TablePage, error) {
+	page := TablePage{Path: strings.Trim(path, "/")}
+	b, own, err := cs.named(ctx, lake)
+	if err != nil {
+		return page, err
+	}
+	if _, err := tablePath(path); err != nil {
+		return page, err
+	}
+	t, err := delta.Open(ctx, b, page.Path)
+	if errors.Is(err, delta.ErrNotTable) {
+		return page, ownership.Errorf(ownership.ErrNotFound, "there is no table %s in %s", page.Path, b.URL())
+	}
+	if err != nil {
+		return page, err
+	}
+	s := t.Cached()
+	page.Lake, page.Description = b.URL(), delta.Describe(s)
+	g := cs.Graph()
+	about := cs.lineageOf(g, cs.placeOf(ctx, g, b, page.Path), s)
+	page.Kind = about.kind
+	page.Connector = about.connector
+	page.Report = about.report
+	if own {
+		page.Query = queryName(page.Path)
+	}
+	history, err := t.History(ctx, historyShown)
+	if err != nil {
+		return page, err
+	}
+	page.History = make([]delta.CommitLine, 0, len(history))
+	for _, h := range history {
+		page.History = append(page.History, h.Line())
+	}
+	if page.Kind == "silver" {
+		page.Anew, err = MadeSoFar(ctx, b, page.Path)
+	}
+	if page.Anew != nil && *page.Anew == 0 {
+		page.RebuildPending, err = Asked(ctx, b, page.Path)
+	}
+	return page, err
+}
+
+// queryName writes a path as SQL names the table: silver."shop.public.orders".
+func queryName(path string) string {
+	folder, rest, ok := strings.Cut(path, "/")
+	quote := func(name string) string { return `"` + strings.ReplaceAll(name, `"`, `""`) + `"` }
+	if !ok {
+		return quote(folder)
+	}
+	if strings.Trim(folder, "abcdefghijklmnopqrstuvwxyz_") != "" {
+		folder = quote(folder)
+	}
+	return folder + "." + quote(rest)
+}
+
+// tableAt is a table: its lake's URL, and its path there.
+type tableAt struct{ lake, path string }

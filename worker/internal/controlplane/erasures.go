@@ -1,0 +1,256 @@
+package controlplane
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"slices"
+
+	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/cdc"
+	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/worker/internal/class"
+	"sluice.io/sluice/worker/internal/class/sink"
+	"sluice.io/sluice/worker/internal/erase"
+	"sluice.io/sluice/worker/silver"
+)
+
+// Receipt describes an erasure.
+type Receipt = erase.Receipt
+
+// Values of Receipt.State.
+const (
+	ErasureRunning    = erase.Running
+	ErasureWaiting    = erase.Waiting
+	ErasureDone       = erase.Done
+	ErasureRefused    = erase.Refused
+	ErasureIncomplete = erase.Incomplete
+)
+
+// ErasureOptions configure Erasures.
+type ErasureOptions struct {
+	Connectors *Connectors
+	Formats    *cdc.Registry
+	Node       string
+	// Sync waits until this node knows what the cluster has agreed on.
+	Sync func(context.Context) error
+	// Require returns an error unless all nodes, present and future, know a version of commands.
+	Require func(ctx context.Context, version uint32) error
+	// FormerOwners waits until nodes that are cut off from the cluster have stopped their tasks, and returns the fence that keeps them
+	// from committing if they were suspended instead; nil: there are no other nodes.
+	FormerOwners func(context.Context) (ownership.Fence, error)
+	// Publish updates a table in the user's Iceberg catalog before its old files are deleted. It may be nil.
+	Publish func(ctx context.Context, lake store.Bucket, path string)
+	Logger  *slog.Logger
+	// DataDir is a folder for temporary files. It may be empty.
+	DataDir string
+	// Crash is called between the steps, for the kill test. It may be nil.
+	Crash func(phase string)
+}
+
+// Erasures takes requests to erase rows, and carries them out. It is safe for concurrent use.
+type Erasures struct {
+	node   erasingNode
+	eraser *erase.Eraser
+}
+
+// NewErasures returns the Erasures of a node.
+func NewErasures(o ErasureOptions) *Erasures {
+	n := erasingNode{o}
+	return &Erasures{n, erase.New(erase.Options{Node: n, NodeID: o.Node, Cluster: o.Connectors.Cluster, Log: o.Logger, TempDir: o.DataDir,
+		Formats: o.Formats, FormerOwners: o.FormerOwners, Publish: o.Publish, Crash: o.Crash})}
+}
+
+// Run carries out erasures until ctx ends.
+func (e *Erasures) Run(ctx context.Context) { e.eraser.Run(ctx) }
+
+// Wake makes Run look for erasures now.
+func (e *Erasures) Wake() { e.eraser.Wake() }
+
+// ErasureRequest names rows or a column to erase.
+type ErasureRequest struct {
+	// Table is the path of a silver table. Lake, a URL, and TableID may be empty if only one lake has such a table.
+	Table, Lake, TableID string
+	// Keys have the text of each key column.
+	Keys []map[string]string
+	// Column is the column whose values are erased, in place of Keys.
+	Column string
+	// Where is a column, and Values are those of the events to erase, in place of Keys.
+	Where  string
+	Values []string
+	// By names the caller, for the receipt.
+	By string
+}
+
+// Request stores an erasure, which Run carries out.
+func (e *Erasures) Request(ctx context.Context, r ErasureRequest) (*Receipt, error) {
+	s, err := e.table(ctx, r)
+	if err != nil {
+		return nil, err
+	}
+	writer, _, err := silver.Feeds(s)
+	if err != nil {
+		return nil, class.Invalidf("%s: %w: specify the silver table that contains the row; its bronze and gold tables are included "+
+			"automatically", r.Table, err)
+	}
+	if NotReadModel(ctx, s.Table().Bucket(), s.Table().Path(), writer) != nil {
+		return nil, class.Invalidf("%s is a read model of the event store %s, which would keep the events: use `sluice events erase %s TYPE ID`",
+			r.Table,
+			writer, writer)
+	}
+	if r.Column != "" || r.Where != "" {
+		if err := e.node.Require(ctx, class.UnkeyedErasureVersion); err != nil {
+			return nil, err
+		}
+		if r.Where != "" {
+			return e.eraser.RequestWhere(ctx, s, r.Where, r.Values, r.By)
+		}
+		return e.eraser.RequestColumn(ctx, s, r.Column, r.By)
+	}
+	if err := e.node.Require(ctx, class.ErasureVersion); err != nil {
+		return nil, err
+	}
+	return e.eraser.Request(ctx, s, r.Keys, r.By)
+}
+
+// table finds the table of a request.
+func (e *Erasures) table(ctx context.Context, r ErasureRequest) (*delta.Snapshot, error) {
+	path, err := tablePath(r.Table)
+	if err != nil {
+		return nil, err
+	}
+	var found *delta.Snapshot
+	for _, lake := range e.node.Lakes(ctx) {
+		if r.Lake != "" && lake.URL() != r.Lake {
+			continue
+		}
+		t, err := delta.Open(ctx, lake, path)
+		if errors.Is(err, delta.ErrNotTable) || err == nil && r.TableID != "" && t.Cached().Metadata.ID != r.TableID {
+			continue
+		}
+		if err != nil {
+			return nil, err
+		}
+		if found != nil {
+			return nil, class.Invalidf("both %s and %s have a table %s: choose one of them with ?lake=",
+				found.Table().Bucket().URL(), lake.URL(), path)
+		}
+		found = t.Cached()
+	}
+	if found == nil {
+		return nil, ownership.Errorf(ownership.ErrNotFound, "%s is not a table in the lakes of this cluster; GET /sluice/v1/tables lists them",
+			path)
+	}
+	return found, nil
+}
+
+// Receipt returns the receipt of an erasure.
+func (e *Erasures) Receipt(ctx context.Context, id string) (*Receipt, error) {
+	var failed error
+	for _, lake := range e.node.Lakes(ctx) {
+		r, err := erase.ReadReceipt(ctx, lake, id)
+		if err == nil {
+			return r, nil
+		}
+		if !errors.Is(err, store.ErrNotFound) {
+			failed = err
+		}
+	}
+	if failed != nil {
+		return nil, failed
+	}
+	return nil, ownership.Errorf(ownership.ErrNotFound, "there is no erasure %s; `sluice table erasures` lists them", id)
+}
+
+// Receipts returns the receipts of all erasures.
+func (e *Erasures) Receipts(ctx context.Context) ([]*Receipt, error) {
+	all := []*Receipt{}
+	for _, lake := range e.node.Lakes(ctx) {
+		some, err := erase.Receipts(ctx, lake)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, some...)
+	}
+	slices.SortFunc(all, func(a, b *Receipt) int { return a.Requested.Compare(b.Requested) })
+	return all, nil
+}
+
+// erasingNode implements erase.Node.
+type erasingNode struct{ ErasureOptions }
+
+// Lakes implements erase.Node. A lake that cannot be opened is left out: its tasks report that.
+func (n erasingNode) Lakes(ctx context.Context) (lakes []store.Bucket) {
+	cs := n.Connectors
+	urls := []string{cs.Defaults.LakeURL}
+	for _, w := range cs.writers(cs.Cluster.Connectors()) {
+		urls = append(urls, lakeOf(w.Claims))
+	}
+	for _, url := range urls {
+		if url == "" {
+			continue
+		}
+		if b, err := cs.Lake(ctx, url); err == nil && !slices.ContainsFunc(lakes, func(x store.Bucket) bool { return x.URL() == b.URL() }) {
+			lakes = append(lakes, b)
+		}
+	}
+	return lakes
+}
+
+// Writers implements erase.Node. A connector whose lake is not known on this node counts as a writer.
+func (n erasingNode) Writers(ctx context.Context, lake store.Bucket) ([]ownership.Connector, error) {
+	if err := n.Sync(ctx); err != nil {
+		return nil, err
+	}
+	cs := n.Connectors
+	all := cs.Cluster.Connectors()
+	elsewhere := map[string]bool{}
+	for _, w := range cs.writers(all) {
+		if url := lakeOf(w.Claims); url != "" {
+			b, err := cs.Lake(ctx, url)
+			elsewhere[w.Name] = err == nil && b.URL() != lake.URL()
+		}
+	}
+	return slices.DeleteFunc(slices.Clone(all), func(c ownership.Connector) bool { return elsewhere[c.Name] }), nil
+}
+
+// Reading implements erase.Node.
+func (n erasingNode) Reading(s *delta.Snapshot) (*config.Sink, connectors.Decoder, error) {
+	cfg, err := n.sinkOf(s)
+	if err != nil {
+		return nil, nil, err
+	}
+	dec, err := sink.Decoder(n.Formats, cfg)
+	return cfg, dec, err
+}
+
+// sinkOf returns the configuration of the connector that writes a silver table, or a plain one if that is gone.
+func (n erasingNode) sinkOf(s *delta.Snapshot) (*config.Sink, error) {
+	cs := n.Connectors
+	name, feeds, err := silver.Feeds(s)
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), checkTimeout) // the erasure has opened the lakes already
+	defer cancel()
+	if w := cs.WriterOf(ctx, s); w != nil { // the progress keeps the name of the first connector
+		name = w.Connector
+	}
+	c, err := cs.Cluster.Connector(name)
+	if errors.Is(err, ownership.ErrNotFound) {
+		return PlainConfig(name, s.Table().Bucket().URL(), s)
+	}
+	if err != nil {
+		return nil, err
+	}
+	cfg, err := config.Parse(c.Named().Config, cs.Defaults.ForTasks())
+	if err != nil {
+		return nil, fmt.Errorf("read the configuration of %s: %w", name, err)
+	}
+	return cfg.ForTable(s.Table().Path(), slices.Collect(maps.Keys(feeds))...), nil
+}

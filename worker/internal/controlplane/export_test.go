@@ -1,0 +1,4 @@
+package controlplane
+
+// ClearDeletedSources is the part of Discover that ends notices about deleted sources.
+var ClearDeletedSources = (*Connectors).clearDeletedSources

@@ -1,0 +1,29 @@
+package controlplane
+
+import (
+	"context"
+
+	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/worker/internal/class"
+)
+
+// Types of Connectors.Continue.
+type (
+	// ContinueOptions say what is known about the former topics.
+	ContinueOptions = class.ContinueOptions
+	// Continued lists the topics that have begun a generation, and those that do not exist.
+	Continued = class.Continued
+	// VersionRequirer is what Continue needs of the cluster.
+	VersionRequirer = class.VersionRequirer
+)
+
+// Continue makes a sink keep its bronze tables although their topics were recreated, or are now on another broker. It leaves the tables of
+// other topics alone, so it can be repeated. The sink's tasks should not run. The error wraps ownership.ErrConflict if a node is too old.
+func (cs *Connectors) Continue(ctx context.Context, c ownership.Connector, o ContinueOptions) (Continued, error) {
+	conn, err := able[class.Continuer](cs, c, "continuing on a recreated topic: only sinks support this; for an event store, use `sluice "+
+		"events restore`")
+	if err != nil {
+		return Continued{}, err
+	}
+	return conn.Continue(ctx, cs.Node, o)
+}

@@ -1,0 +1,258 @@
+package controlplane
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/claim"
+	"sluice.io/sluice/internal/lineage"
+	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/worker/deadletter"
+	"sluice.io/sluice/worker/eventtable"
+	"sluice.io/sluice/worker/gold"
+	"sluice.io/sluice/worker/internal/class"
+	"sluice.io/sluice/worker/internal/classes"
+	"sluice.io/sluice/worker/silver"
+)
+
+// kindForeign is the kind of a table that Sluice has not written.
+const kindForeign = "foreign"
+
+// graphReuse is how long callers that ask again and again share a graph.
+const graphReuse = time.Second
+
+// manyConnectors is the number of connectors above which the leader shares a graph between them when it plans. It needs one for each
+// connector, which would otherwise take quadratic time.
+const manyConnectors = 50
+
+// The leader also reuses the graph of a cluster with more than manyTasks tasks, for reusePerTask for each of them but at most maxReuse,
+// since it takes time for each task to build one.
+const (
+	manyTasks    = 100
+	reusePerTask = 10 * time.Millisecond
+	maxReuse     = 30 * time.Second
+)
+
+// graphCache remembers the flows of connectors, since parsing a configuration costs much more than building a graph.
+type graphCache struct {
+	mu      sync.Mutex
+	flows   map[string]cachedFlows // by connector
+	graph   *lineage.Graph
+	builtAt time.Time
+}
+
+type cachedFlows struct {
+	version uint64
+	stamp   string
+	tasks   []ownership.TaskID
+	flows   []lineage.Flow
+	// expected is set if the connector knows no topics.
+	expected []lineage.Flow
+}
+
+// Graph returns the lineage of all tables and topics, with the current statuses of their connectors. It uses only the agreed state.
+func (cs *Connectors) Graph() *lineage.Graph {
+	cache := &cs.graphs
+	cache.mu.Lock()
+	defer cache.mu.Unlock()
+	var all []lineage.Connector
+	current := map[string]cachedFlows{}
+	for _, c := range cs.Cluster.Connectors() {
+		st, err := cs.Cluster.Status(c.Name)
+		if err != nil {
+			continue // it was deleted meanwhile
+		}
+		current[c.Name] = cs.flowsOf(c, st, cache.flows[c.Name])
+		flows := current[c.Name].flows
+		if len(flows) == 0 && st.State != ownership.Running { // it was restored, for example, and has not looked for its topics yet
+			flows = current[c.Name].expected
+		}
+		all = append(all, lineage.Connector{Status: st, Flows: flows})
+	}
+	cache.flows = current
+	cache.graph = lineage.New(all)
+	cache.builtAt = time.Now()
+	return cache.graph
+}
+
+// recentGraph is Graph for periodic work, which corrects itself in its next round.
+func (cs *Connectors) recentGraph() *lineage.Graph {
+	cache := &cs.graphs
+	cache.mu.Lock()
+	g := cache.graph
+	reusable := g != nil && time.Since(cache.builtAt) < graphReuse
+	cache.mu.Unlock()
+	if reusable {
+		return g
+	}
+	return cs.Graph()
+}
+
+// planningGraph returns the graph for one round of planning of one connector.
+func (cs *Connectors) planningGraph() *lineage.Graph {
+	if len(cs.Cluster.Connectors()) > manyConnectors {
+		return cs.recentGraph()
+	}
+	return cs.Graph()
+}
+
+// large returns the last graph if it is too large to be built again yet, and otherwise nil. Only its statuses may be old: it has the
+// current configurations of all connectors, and the tasks that were just planned for one.
+func (cache *graphCache) large(all []ownership.Connector, connector string, tasks []ownership.Task) *lineage.Graph {
+	cache.mu.Lock()
+	defer cache.mu.Unlock()
+	size := 0
+	for _, c := range all {
+		cached, known := cache.flows[c.Name]
+		if !known || cached.version != c.Version {
+			return nil
+		}
+		size += len(cached.tasks)
+	}
+	recent := size > manyTasks && time.Since(cache.builtAt) < min(time.Duration(size)*reusePerTask, maxReuse)
+	sameTasks := slices.EqualFunc(cache.flows[connector].tasks, tasks, func(id ownership.TaskID, t ownership.Task) bool { return id == t.ID })
+	if !recent || !sameTasks || len(all) != len(cache.flows) {
+		return nil
+	}
+	return cache.graph
+}
+
+// flowsOf returns the flows of a connector, which are the cached ones if nothing has changed. One with an invalid configuration has none.
+func (cs *Connectors) flowsOf(c ownership.Connector, st ownership.ConnectorStatus, cached cachedFlows) cachedFlows {
+	now := cachedFlows{version: c.Version, stamp: cs.cacheStamp(c), tasks: make([]ownership.TaskID, len(st.Tasks))}
+	for i, t := range st.Tasks {
+		now.tasks[i] = t.ID
+	}
+	if now.stamp == cached.stamp && slices.Equal(now.tasks, cached.tasks) {
+		return cached
+	}
+	if conn, _, err := classes.Parse(c, cs.Defaults.ForTasks()); err == nil {
+		now.flows = conn.Flows(cs.topics(c.Name), now.tasks)
+		if s, ok := conn.(class.Selector); ok && len(now.flows) == 0 {
+			now.expected = s.ExpectedFlows()
+		}
+	}
+	return now
+}
+
+// placeOf returns the place of a table in an open lake. The URL of a bucket lacks the parameters that tell lakes apart, so it cannot be
+// used in the graph as it is.
+func (cs *Connectors) placeOf(ctx context.Context, g *lineage.Graph, lake store.Bucket, path string) lineage.Place {
+	place := lineage.Place{Lake: lake.URL(), Path: path}
+	for _, url := range g.Lakes() {
+		b, err := cs.Lake(ctx, url)
+		if err != nil || b.URL() != lake.URL() {
+			continue // the tasks report a lake that cannot be opened
+		}
+		place.Lake = url
+		if g.Writer(place) != nil {
+			break
+		}
+	}
+	return place
+}
+
+// WriterOf returns the flow that writes an existing table, or nil if there is none. It is more precise than the graph alone, which
+// cannot tell whether a table that fits a path with variables was really made by that flow.
+func (cs *Connectors) WriterOf(ctx context.Context, s *delta.Snapshot) *lineage.Writer {
+	g := cs.Graph()
+	return writerOf(g, cs.placeOf(ctx, g, s.Table().Bucket(), s.Table().Path()), s)
+}
+
+func writerOf(g *lineage.Graph, place lineage.Place, s *delta.Snapshot) *lineage.Writer {
+	for _, w := range g.Writers(place) {
+		if w.Matches == nil || isFedBy(s, w.Inputs) {
+			return w
+		}
+		if kind, former := originOf(s); len(w.Inputs) == 0 && kind == w.Kind && former == w.Connector { // an expected flow
+			return w
+		}
+	}
+	return nil
+}
+
+// isFedBy reports whether a table is a silver table that is merged from one of some places, or that has no progress yet.
+func isFedBy(s *delta.Snapshot, inputs []lineage.Place) bool {
+	_, feeds, err := silver.Feeds(s)
+	if err != nil {
+		return false
+	}
+	return len(feeds) == 0 || slices.ContainsFunc(inputs, func(input lineage.Place) bool {
+		_, merged := feeds[input.Path]
+		return merged && !input.IsTopic()
+	})
+}
+
+// tableLineage is what the graph and a table itself say about the table.
+type tableLineage struct {
+	kind string
+	// connector writes the table or, if that is abandoned, has written it.
+	connector string
+	report    *lineage.Report
+}
+
+// lineageOf describes the table at a place. It is the one answer that lists, pages, tiles and the readers of a table get.
+func (cs *Connectors) lineageOf(g *lineage.Graph, place lineage.Place, s *delta.Snapshot) tableLineage {
+	if w := writerOf(g, place, s); w != nil {
+		condition, abandoned := g.ConditionOrEnded(place)
+		report := lineage.NewReport(condition, w.Inputs)
+		report.Abandoned = abandoned
+		return tableLineage{w.Kind, w.Connector, report}
+	}
+	kind, former := originOf(s)
+	if kind == kindForeign || kind == claim.Letters {
+		return tableLineage{kind: kind, report: lineage.NewReport(lineage.Condition{}, nil)}
+	}
+	cause := "no connector writes " + place.Path + " any more"
+	if former != "" {
+		fate := "now has a different configuration or different topics"
+		if _, err := cs.Cluster.Connector(former); err != nil {
+			fate = "is deleted"
+		}
+		cause = "connector " + former + ", which wrote " + place.Path + ", " + fate + ", and no connector writes that table any more"
+	}
+	report := lineage.NewReport(lineage.Condition{Health: ownership.HealthAttention, Connector: former, Cause: cause}, nil)
+	report.Abandoned = true
+	return tableLineage{kind, former, report}
+}
+
+// originOf returns the kind of a table and the connector that has written it, as the table itself records them.
+func originOf(s *delta.Snapshot) (kind, connector string) {
+	if writer, ok := gold.Writer(s); ok {
+		return claim.Gold, writer
+	}
+	if writer, _, err := silver.Feeds(s); err == nil {
+		return claim.Silver, writer
+	}
+	for txn := range s.Txns() {
+		if parts := strings.Split(txn.AppID, "/"); len(parts) > 2 && parts[0] == "sluice" {
+			connector = parts[1]
+		}
+	}
+	switch {
+	case s.Table().Path() == deadletter.Path:
+		return claim.Letters, ""
+	case connector == "":
+		return kindForeign, ""
+	case eventtable.Is(s):
+		return claim.Events, connector
+	}
+	return claim.Bronze, connector
+}
+
+// Doubts returns for each of some open tables of the node's lake why it cannot be trusted, or "" if it is healthy. It does not read
+// the lake, and is cheap enough to be called for each viewer of a dashboard.
+func (cs *Connectors) Doubts(tables []*delta.Table) []string {
+	g := cs.recentGraph()
+	reasons := make([]string, len(tables))
+	for i, t := range tables {
+		place := lineage.Place{Lake: cs.Defaults.LakeURL, Path: t.Path()}
+		reasons[i] = cs.lineageOf(g, place, t.Cached()).report.HealthReason
+	}
+	return reasons
+}

@@ -1,0 +1,54 @@
+package controlplane
+
+import (
+	"context"
+	"strings"
+
+	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/worker/internal/class/sink"
+	"sluice.io/sluice/worker/internal/lifecycle"
+)
+
+// AskAnew requests that the next run of its task rebuilds a silver table from bronze. Readers see the old table until then.
+func AskAnew(ctx context.Context, b store.Bucket, path string) error {
+	return lifecycle.Submit(ctx, b, path, lifecycle.Rebuild)
+}
+
+// Asked reports whether no task has started what AskAnew has requested.
+func Asked(ctx context.Context, b store.Bucket, path string) (bool, error) {
+	stored, err := lifecycle.Read(ctx, b, path)
+	return stored.Pending == lifecycle.Rebuild, err
+}
+
+// WithdrawRebuild takes back what AskAnew has requested, unless a task has started it.
+func WithdrawRebuild(ctx context.Context, b store.Bucket, path string) error {
+	return lifecycle.Submit(ctx, b, path, lifecycle.None)
+}
+
+// MadeSoFar returns the number of rows in the new table while a table is being rebuilt, and otherwise nil.
+func MadeSoFar(ctx context.Context, b store.Bucket, path string) (*int64, error) {
+	stored, err := lifecycle.Read(ctx, b, path)
+	if err != nil || !stored.Rebuilds() {
+		return nil, err
+	}
+	rows := int64(0)
+	if stored.Pending == lifecycle.Rebuild { // what exists is from an earlier rebuild, and will be deleted
+		return &rows, nil
+	}
+	if t, err := delta.Open(ctx, b, strings.Trim(path, "/")+"/"+stored.Dir); err == nil { // otherwise its log is being created or deleted
+		rows, _ = t.Cached().NumRecords()
+	}
+	return &rows, nil
+}
+
+// CheckBronze returns an error if a rebuild of a silver table would lose rows, because bronze no longer has their events. root is the
+// folder of the lake in the table's bucket. connectors is called only to word the error.
+func CheckBronze(ctx context.Context, s *delta.Snapshot, root string, connectors func() []ownership.Connector) error {
+	restore, err := sink.RestoreAsBuilt(s, root, connectors)
+	if err != nil {
+		return err
+	}
+	return restore.Check(ctx)
+}

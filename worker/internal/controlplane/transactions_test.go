@@ -1,0 +1,48 @@
+package controlplane_test
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"testing"
+
+	"sluice.io/sluice/connectors/kafka"
+	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/notice"
+	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/worker/internal/controlplane/controlplanetest"
+	"sluice.io/sluice/worker/internal/round"
+)
+
+func TestSinkReportsASourceThatIsMissingOrPaused(t *testing.T) {
+	t.Parallel()
+	p := controlplanetest.NewPipeline(t, mem.New("lake"))
+	errBroker := errors.New("the broker is down")
+	p.Answers.Kafka = func(context.Context, map[string]string) (*kafka.Client, error) { return nil, errBroker }
+	p.AddSink("sink", "silver/${topic}", "shop.orders")
+	p.All[0].Config["transactions.source"] = "shop"
+	plan := func() []notice.Notice {
+		t.Helper()
+		if _, _, err := p.Answers.Discover(t.Context(), p.All[0]); !errors.Is(err, errBroker) {
+			t.Fatal(err)
+		}
+		return p.Boards["sink"].All()
+	}
+	if open := plan(); len(open) != 1 || !strings.Contains(open[0].Text, "no source connector") {
+		t.Errorf("without the source: %+v", open)
+	}
+
+	p.AddSource("shop")
+	noMarks := notice.Key{Kind: round.KindBehind}
+	p.Boards["sink"].Raise(notice.Notice{Key: noMarks, Text: "the source is disconnected"})
+	if open := plan(); len(open) != 1 || open[0].Key != noMarks {
+		t.Errorf("with a source that runs: %+v", open)
+	}
+
+	p.All[1].Target = ownership.TargetPaused
+	p.Statuses["shop"].State = ownership.Paused
+	if open := plan(); len(open) > 0 {
+		t.Errorf("with a paused source: %+v", open)
+	}
+	p.Want("sink", "shop", "paused")
+}

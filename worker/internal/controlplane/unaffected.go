@@ -1,0 +1,23 @@
+package controlplane
+
+import (
+	"slices"
+
+	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/worker/internal/class"
+	"sluice.io/sluice/worker/internal/classes"
+)
+
+// Unaffected returns those of a connector's tasks that a new configuration does not concern.
+func (cs *Connectors) Unaffected(old, next ownership.Connector, tasks []ownership.Task) []ownership.Task {
+	was, _, err := classes.Parse(old, cs.Defaults.ForTasks())
+	if err != nil {
+		return nil
+	}
+	keeper, err := able[class.Keeper](cs, next, "keeping tasks")
+	if err != nil {
+		return nil
+	}
+	keeps := keeper.Keeps(was)
+	return slices.DeleteFunc(slices.Clone(tasks), func(t ownership.Task) bool { return !keeps(t) })
+}
