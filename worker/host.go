@@ -21,8 +21,8 @@ import (
 	"sluice.io/sluice/worker/internal/classes"
 	"sluice.io/sluice/worker/internal/lifecycle"
 	"sluice.io/sluice/worker/internal/partitiontask"
+	"sluice.io/sluice/worker/internal/retention"
 	"sluice.io/sluice/worker/internal/tabletask"
-	"sluice.io/sluice/worker/internal/tidy"
 )
 
 // work does the work of the task. A panic fails the task, with a trace, while the others keep running. Goroutines of
@@ -116,7 +116,7 @@ func (h host) Vacuum(ctx context.Context, lake store.Bucket, path string, every 
 	if !ok {
 		return commit.Permanent(fmt.Errorf("vacuum %s: the class of connector %s does not maintain tables", path, h.u.connector.Name))
 	}
-	return h.u.rt.sinks.Tidy(ctx, tidy.Options{
+	return h.u.rt.sinks.Tidy(ctx, retention.Options{
 		Connector: h.u.connector.Name, Versions: owner.KeptVersions(), VacuumEvery: every, Lake: lake,
 		Tables: func() []string { return []string{path} }, Foreign: owner.IsForeign, Notices: h.u.notices, Log: h.u.log,
 	})

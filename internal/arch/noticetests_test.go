@@ -33,7 +33,7 @@ var noticeTests = map[string]string{
 	"large-values-lost":          "worker/silver.TestLargeValuesThatArriveAsNull",
 	"mask-lost":                  "worker/silver.TestLostMaskStaysUntilItIsApplied",
 	"memory-exceeded":            "worker.TestANodeReportsThatItExceedsItsMemory",
-	"old-versions":               "worker/internal/tidy.TestNoticeOffersTheLimit",
+	"old-versions":               "worker/internal/retention.TestNoticeOffersTheLimit",
 	"outbox-envelope-unclear":    "connectors/cdc/outbox.TestColumns",
 	"outbox-row-skipped":         "worker/relay.TestRowsBeforeABadOne",
 	"outbox-rows-lost":           "worker/relay.TestLostRowsNeedAttention",
@@ -73,7 +73,7 @@ var noticeTests = map[string]string{
 	"type-not-applied":           "worker/silver.TestSchemaChangesAreNoticesAndHistory",
 	"value-rescued":              "worker/silver.TestSchemaChangesAreNoticesAndHistory",
 	"values-readable":            "worker/silver.TestNewMaskOnExistingRows",
-	"versions-expired":           "worker/internal/tidy.TestNearlyFullDisk",
+	"versions-expired":           "worker/internal/retention.TestNearlyFullDisk",
 }
 
 func TestEachKindOfNoticeHasATest(t *testing.T) {

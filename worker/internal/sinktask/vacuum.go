@@ -12,7 +12,7 @@ import (
 	"sluice.io/sluice/internal/diskspace"
 	"sluice.io/sluice/worker/deadletter"
 	"sluice.io/sluice/worker/internal/idle"
-	"sluice.io/sluice/worker/internal/tidy"
+	"sluice.io/sluice/worker/internal/retention"
 )
 
 // commitCounts counts the commits of this node to the tables that are being tidied. It is safe for concurrent use.
@@ -50,15 +50,15 @@ func (c *commitCounts) forget(lake string, paths []string) {
 }
 
 // Tidy vacuums tables and expires their old versions until ctx ends.
-func (r *Runner) Tidy(ctx context.Context, o tidy.Options) error {
+func (r *Runner) Tidy(ctx context.Context, o retention.Options) error {
 	polls, ctx := r.Polls.NewGroup(ctx, o.Tables()...)
 	r.startTidying(ctx, polls, o)
 	<-ctx.Done()
 	return polls.Close()
 }
 
-// startTidying calls tidy.Start with the options that belong to the node. ctx must end with polls.
-func (r *Runner) startTidying(ctx context.Context, polls *idle.Group, o tidy.Options) {
+// startTidying calls retention.Start with the options that belong to the node. ctx must end with polls.
+func (r *Runner) startTidying(ctx context.Context, polls *idle.Group, o retention.Options) {
 	url := o.Lake.URL()
 	o.MinAge = cmp.Or(r.Options.KeepVersionsFor, delta.MinVersionAge)
 	o.Turn = r.vacuums
@@ -74,13 +74,13 @@ func (r *Runner) startTidying(ctx context.Context, polls *idle.Group, o tidy.Opt
 		return usage.NearlyFull()
 	}
 	context.AfterFunc(ctx, func() { r.commits.forget(url, o.Tables()) })
-	tidy.Start(polls, o)
+	retention.Start(polls, o)
 }
 
-// Tidy starts to tidy tables of the run's connector. foreign is tidy.Options.Foreign, and may be nil.
+// Tidy starts to tidy tables of the run's connector. foreign is retention.Options.Foreign, and may be nil.
 func (u *TaskRun) Tidy(ctx context.Context, cfg *config.Sink, lake store.Bucket, tables func() []string, every time.Duration,
 	foreign func(*delta.Snapshot) bool) {
-	u.Runner.startTidying(ctx, u.Polls, tidy.Options{
+	u.Runner.startTidying(ctx, u.Polls, retention.Options{
 		Connector: cfg.Name, Versions: cfg.Versions, VacuumEvery: every, Lake: lake, Tables: tables, Notices: u.Notices, Log: u.Log,
 		Foreign: foreign,
 	})

@@ -1,8 +1,8 @@
-// Package tidy keeps the storage of a task's tables in bounds. It stores the settings versions.* as table properties, expires the versions
-// beyond them, vacuums, measures the stored size, and raises the notices about old versions. DESIGN.md describes the rules.
+// Package retention keeps the storage of a task's tables in bounds. It stores the settings versions.* as table properties, expires the
+// versions beyond them, vacuums, measures the stored size, and raises the notices about old versions. DESIGN.md describes the rules.
 //
 // It runs beside the task, which never waits for it. Two owners that tidy a table at the same time do no harm.
-package tidy
+package retention
 
 import (
 	"context"
