@@ -19,7 +19,7 @@ import (
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/commit"
-	"sluice.io/sluice/worker/internal/cover"
+	"sluice.io/sluice/worker/internal/gapcheck"
 	"sluice.io/sluice/worker/internal/idle"
 )
 
@@ -46,7 +46,7 @@ type GapWatch struct {
 
 // gapSearch is the search for a snapshot that covers some gaps in the bronze table with an id.
 type gapSearch struct {
-	*cover.Search
+	*gapcheck.Search
 	table   string
 	gaps    []bronze.Gap
 	decoder connectors.Decoder
@@ -152,8 +152,8 @@ func (w *GapWatch) covered(ctx context.Context, table *delta.Snapshot, key notic
 		if err != nil {
 			return false, err
 		}
-		o := cover.Options{Truncates: w.Config.SilverTruncateMode == "apply", ManyTables: config.PathNeedsRow(w.Config.SilverTable(w.Topic))}
-		search = &gapSearch{Search: cover.New(gaps, o), table: table.Metadata.ID, gaps: gaps, decoder: decoder}
+		o := gapcheck.Options{Truncates: w.Config.SilverTruncateMode == "apply", ManyTables: config.PathNeedsRow(w.Config.SilverTable(w.Topic))}
+		search = &gapSearch{Search: gapcheck.New(gaps, o), table: table.Metadata.ID, gaps: gaps, decoder: decoder}
 		w.searches[key] = search
 	}
 	if err := search.Read(ctx, table, search.decoder); err != nil {

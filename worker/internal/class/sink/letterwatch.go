@@ -11,7 +11,7 @@ import (
 	"sluice.io/sluice/internal/lakenames"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/worker/internal/class"
-	"sluice.io/sluice/worker/internal/cover"
+	"sluice.io/sluice/worker/internal/gapcheck"
 	"sluice.io/sluice/worker/internal/idle"
 	"sluice.io/sluice/worker/internal/letters"
 	"sluice.io/sluice/worker/silver"
@@ -32,7 +32,7 @@ type letterWatch struct {
 
 	open    letters.Set
 	table   string // the id of the bronze table
-	search  *cover.Search
+	search  *gapcheck.Search
 	decoder connectors.Decoder
 	// covering is a version of bronze that contains the snapshot, or nil.
 	covering *delta.Snapshot
@@ -129,8 +129,8 @@ func (w *letterWatch) read(ctx context.Context, table *delta.Snapshot) (err erro
 		if err != nil {
 			return err
 		}
-		o := cover.Options{Truncates: w.Config.SilverTruncateMode == "apply", ManyTables: config.PathNeedsRow(w.Config.SilverTable(w.Topic))}
-		w.search, err = cover.AfterLetters(ctx, table, w.decoder, w.open, o)
+		o := gapcheck.Options{Truncates: w.Config.SilverTruncateMode == "apply", ManyTables: config.PathNeedsRow(w.Config.SilverTable(w.Topic))}
+		w.search, err = gapcheck.AfterLetters(ctx, table, w.decoder, w.open, o)
 		if err != nil {
 			return err
 		}

@@ -1,4 +1,4 @@
-package cover
+package gapcheck
 
 import (
 	"context"

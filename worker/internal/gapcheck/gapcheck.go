@@ -1,4 +1,4 @@
-// Package cover decides whether the records that follow a gap in bronze make up for it.
+// Package gapcheck decides whether the records that follow a gap in bronze make up for it.
 //
 // They do if they contain a complete snapshot, or a truncate, of each source table. The end of a snapshot is marked, but that is not
 // enough: the gap may have taken its first rows. So each partition with a gap needs one of these proofs that the snapshot began later:
@@ -7,7 +7,7 @@
 //   - it has the row that is marked as the snapshot's first;
 //   - the snapshot was written to Kafka after the gap was found;
 //   - the gap ends where a generation begins, and the row that is marked as the snapshot's first is in that generation or a later one.
-package cover
+package gapcheck
 
 import (
 	"strconv"
