@@ -17,8 +17,8 @@ import (
 	"sluice.io/sluice/connectors/store/mem"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/worker/internal/filecheck"
 	"sluice.io/sluice/worker/internal/idle"
-	"sluice.io/sluice/worker/internal/intact"
 	"sluice.io/sluice/worker/internal/letters"
 	"sluice.io/sluice/worker/internal/pipe"
 )
@@ -168,7 +168,7 @@ func TestIdleTablesMissNothing(t *testing.T) {
 				n.must(n.lake.Delete(t.Context(), file.Key))
 			}
 		}
-		n.within(20*time.Second, "a lost file is found", func() bool { return len(n.notices.Keys(intact.KindMissing)) == 1 })
+		n.within(20*time.Second, "a lost file is found", func() bool { return len(n.notices.Keys(filecheck.KindMissing)) == 1 })
 	})
 }
 

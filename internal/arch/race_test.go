@@ -20,7 +20,7 @@ var racedBy = map[string]string{
 	"connectors/delta/rows":         "worker/silver",
 	"connectors/delta/vacuum":       "worker",
 	"worker/internal/controlplane":  "cmd/sluice/internal/simulation",
-	"worker/internal/intact":        "worker",
+	"worker/internal/filecheck":     "worker",
 	"worker/internal/lakefiles":     "worker/internal/backup",
 	"worker/internal/observer":      "cmd/sluice/internal/simulation",
 	"worker/internal/partitiontask": "worker",

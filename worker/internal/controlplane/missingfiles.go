@@ -10,7 +10,7 @@ import (
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/internal/guard"
 	"sluice.io/sluice/internal/ownership"
-	"sluice.io/sluice/worker/internal/intact"
+	"sluice.io/sluice/worker/internal/filecheck"
 	"sluice.io/sluice/worker/silver"
 )
 
@@ -86,7 +86,7 @@ func (m *MissingFiles) check(ctx context.Context, r missingFile) error {
 	if s := r.table.Cached(); s != nil && !silver.IsTable(s) {
 		return nil
 	}
-	lacks, err := intact.Lacks(ctx, r.table, r.file)
+	lacks, err := filecheck.Lacks(ctx, r.table, r.file)
 	if err != nil || !lacks || !silver.IsTable(r.table.Cached()) {
 		return err
 	}
@@ -98,6 +98,6 @@ func (m *MissingFiles) check(ctx context.Context, r missingFile) error {
 	if err != nil {
 		return err
 	}
-	m.cs.Cluster.Board(c.Name, c.Version).Raise(intact.Notice(r.table, c.Name))
+	m.cs.Cluster.Board(c.Name, c.Version).Raise(filecheck.Notice(r.table, c.Name))
 	return nil
 }

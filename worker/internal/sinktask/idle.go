@@ -10,7 +10,7 @@ import (
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/standin"
 	"sluice.io/sluice/worker/internal/class/sink"
-	"sluice.io/sluice/worker/internal/intact"
+	"sluice.io/sluice/worker/internal/filecheck"
 	"sluice.io/sluice/worker/internal/letters"
 )
 
@@ -44,7 +44,7 @@ func (u *TaskRun) DecodersIdleAfter() time.Duration {
 func (r *Runner) wakeNoticed() {
 	for _, value := range r.boards.Range {
 		board := value.(notice.Board)
-		for _, key := range slices.Concat(board.Keys(letters.KindRetry), board.Keys(intact.KindMissing)) {
+		for _, key := range slices.Concat(board.Keys(letters.KindRetry), board.Keys(filecheck.KindMissing)) {
 			r.Polls.Wake(key.Table)
 		}
 		for _, key := range sink.GapNotices(board) {

@@ -9,14 +9,14 @@ import (
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/worker/internal/intact"
+	"sluice.io/sluice/worker/internal/filecheck"
 )
 
 // Nothing reads the old files of bronze until a rebuild needs them, when their backups may be gone. So a table task checks them, too.
 
 // bronzeCheck is the state of the checks of a follower's bronze table.
 type bronzeCheck struct {
-	intact.Scan
+	filecheck.Scan
 	due time.Time
 }
 
@@ -32,8 +32,8 @@ func (h bronzeChecks) afterStep(ctx context.Context, _ []*table) error {
 		return nil
 	}
 	x := t.feeds[i]
-	key := notice.Key{Kind: intact.KindMissing, Table: x.path}
-	noticed := slices.Contains(t.u.Notices.Keys(intact.KindMissing), key)
+	key := notice.Key{Kind: filecheck.KindMissing, Table: x.path}
+	noticed := slices.Contains(t.u.Notices.Keys(filecheck.KindMissing), key)
 	every, files := t.checkPace()
 	if store.Remote(t.lake) {
 		every *= closedCheckFactor
@@ -58,7 +58,7 @@ func (h bronzeChecks) afterStep(ctx context.Context, _ []*table) error {
 		if !noticed {
 			t.u.Log.Error("a file of the bronze table is missing", "file", missing)
 		}
-		t.u.Notices.Raise(intact.BronzeNotice(x.table, t.cfg.Name))
+		t.u.Notices.Raise(filecheck.BronzeNotice(x.table, t.cfg.Name))
 		x.check.due = now.Add(min(every, damagedCheckEvery))
 	case noticed && whole:
 		t.u.Notices.Clear(key)

@@ -9,7 +9,7 @@ import (
 
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/worker/internal/intact"
+	"sluice.io/sluice/worker/internal/filecheck"
 	"sluice.io/sluice/worker/silver"
 )
 
@@ -32,14 +32,14 @@ type fileChecks struct {
 
 // fileCheck is the state of the checks of one table.
 type fileCheck struct {
-	intact.Scan
+	filecheck.Scan
 	due     time.Time
 	noticed bool // the table had a notice about a missing file at the last look
 }
 
 // checkPace returns the interval of a table's checks, and the number of files for each.
 func (t *tableRun) checkPace() (every time.Duration, files int) {
-	every, files = intact.Pace(t.lake)
+	every, files = filecheck.Pace(t.lake)
 	return cmp.Or(t.u.Runner.Options.CheckFilesEvery, every), files
 }
 
@@ -65,10 +65,10 @@ func (h *fileChecks) afterStep(ctx context.Context, tables []*table) error {
 		if !c.noticed {
 			t.u.Log.Error("a file of the table is missing", "file", missing)
 		}
-		t.u.Notices.Raise(intact.Notice(s.Table(), t.cfg.Name))
+		t.u.Notices.Raise(filecheck.Notice(s.Table(), t.cfg.Name))
 		c.noticed = true
 	case c.noticed && whole:
-		t.u.Notices.Clear(notice.Key{Kind: intact.KindMissing, Table: tb.path})
+		t.u.Notices.Clear(notice.Key{Kind: filecheck.KindMissing, Table: tb.path})
 		c.noticed = false
 	case c.noticed:
 		every = 0 // the notice ends when all files have been found
@@ -96,13 +96,13 @@ func (h *fileChecks) due(tables []*table) (first *table) {
 	}
 	h.lookedAt = now
 	every, _ := h.t.checkPace()
-	notices := h.t.u.Notices.Keys(intact.KindMissing)
+	notices := h.t.u.Notices.Keys(filecheck.KindMissing)
 	for _, tb := range tables {
 		c := &tb.check
 		if c.due.IsZero() {
 			c.due = now.Add(every - rand.N(every/2+1)) //nolint:gosec // only so that tables are not all due at once
 		}
-		noticed := slices.Contains(notices, notice.Key{Kind: intact.KindMissing, Table: tb.path})
+		noticed := slices.Contains(notices, notice.Key{Kind: filecheck.KindMissing, Table: tb.path})
 		if noticed && !c.noticed {
 			c.due, c.Found = now, 0
 		}

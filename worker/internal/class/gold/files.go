@@ -7,12 +7,12 @@ import (
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/worker/internal/class"
-	"sluice.io/sluice/worker/internal/intact"
+	"sluice.io/sluice/worker/internal/filecheck"
 )
 
 // fileCheck looks for missing files of a gold table. The task keeps the result in memory, so it would never miss one itself.
 type fileCheck struct {
-	scan intact.Scan
+	scan filecheck.Scan
 	due  time.Time
 }
 
@@ -22,16 +22,16 @@ func (c *fileCheck) step(ctx context.Context, t *class.Task, connector string, s
 		return
 	}
 	table := s.Table()
-	every, files := intact.Pace(table.Bucket())
+	every, files := filecheck.Pace(table.Bucket())
 	c.due = time.Now().Add(every)
 	missing, whole, err := c.scan.Step(ctx, s, files)
 	switch {
 	case err != nil:
 		t.Log.Debug("cannot check the files of a table; trying again later", "table", table.Path(), "error", err)
 	case missing != "":
-		t.Notices.Raise(intact.GoldNotice(table, connector))
+		t.Notices.Raise(filecheck.GoldNotice(table, connector))
 		c.due = time.Now().Add(min(every, time.Minute))
 	case whole:
-		t.Notices.Clear(notice.Key{Kind: intact.KindMissing, Table: table.Path()})
+		t.Notices.Clear(notice.Key{Kind: filecheck.KindMissing, Table: table.Path()})
 	}
 }

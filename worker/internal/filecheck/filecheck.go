@@ -1,8 +1,8 @@
-// Package intact finds out whether the data files and deletion vectors of a table still exist.
+// Package filecheck finds out whether the data files and deletion vectors of a table still exist.
 //
 // Only the newest version counts, since vacuum and erasures delete the files of older ones. A file is missing if the table refers to it
 // both before and after the store has said that it does not exist.
-package intact
+package filecheck
 
 import (
 	"context"
