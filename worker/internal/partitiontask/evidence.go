@@ -7,8 +7,8 @@ import (
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/kafka"
 	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/worker/internal/evidence"
 	"sluice.io/sluice/worker/internal/sinktask"
+	"sluice.io/sluice/worker/internal/upstreamcheck"
 )
 
 // watchHeartbeats reports when Debezium's heartbeats in the run's topic cease. Only the run with the first partition does that.
@@ -17,8 +17,8 @@ func watchHeartbeats(u *sinktask.TaskRun, cfg *config.Sink, lake store.Bucket, c
 		return
 	}
 	name := u.Task.ID.Topic
-	topic := &evidence.SinkTopic{Config: cfg, Name: name, Client: client, Lake: lake, Tables: u.Runner.Tables,
+	topic := &upstreamcheck.SinkTopic{Config: cfg, Name: name, Client: client, Lake: lake, Tables: u.Runner.Tables,
 		NewDecoder: func() (connectors.Decoder, error) { return u.Decoder(cfg) }}
-	watch := &evidence.Heartbeats{Name: name, Topic: topic, Notices: u.Notices, MinSilence: 2 * u.Runner.Options.StallAfter, Log: u.Log}
+	watch := &upstreamcheck.Heartbeats{Name: name, Topic: topic, Notices: u.Notices, MinSilence: 2 * u.Runner.Options.StallAfter, Log: u.Log}
 	u.Polls.Repeat(0, watch.Poll)
 }

@@ -3,11 +3,11 @@ package tabletask
 import (
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/worker/internal/evidence"
 	"sluice.io/sluice/worker/internal/sinktask"
+	"sluice.io/sluice/worker/internal/upstreamcheck"
 )
 
 // upstream returns what the audit of a silver table may ask about its topics.
-func upstream(u *sinktask.TaskRun, cfg *config.Sink, lake store.Bucket) *evidence.Topics {
-	return &evidence.Topics{Config: cfg, Lake: lake, Formats: u.Runner.Options.Formats, Kafka: u.Runner.Host.Kafka}
+func upstream(u *sinktask.TaskRun, cfg *config.Sink, lake store.Bucket) *upstreamcheck.Topics {
+	return &upstreamcheck.Topics{Config: cfg, Lake: lake, Formats: u.Runner.Options.Formats, Kafka: u.Runner.Host.Kafka}
 }

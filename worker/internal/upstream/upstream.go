@@ -1,4 +1,4 @@
-// Package upstream is how the audit of a silver table asks about the records that lead up to it. Package evidence has the answers.
+// Package upstream is how the audit of a silver table asks about the records that lead up to it. Package upstreamcheck has the answers.
 package upstream
 
 import (
