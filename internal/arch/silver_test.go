@@ -7,7 +7,8 @@ import (
 )
 
 // silverOrder lists the packages of the merge from the top down. Each imports only those after it.
-var silverOrder = []string{"", "internal/watch", "internal/audit", "internal/drift", "decide", "internal/kept", "bag", "gather", "replay",
+var silverOrder = []string{"", "internal/watch", "internal/audit", "internal/drift", "decide", "internal/indexcache", "bag", "gather",
+	"replay",
 	"known", "admin", "progress", "draft", "upkeep", "internal/keyindex", "internal/runs", "follow", "table", "record", "index", "state",
 	"evolve", "fold"}
 

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/worker/silver/index"
-	"sluice.io/sluice/worker/silver/internal/kept"
+	"sluice.io/sluice/worker/silver/internal/indexcache"
 	"sluice.io/sluice/worker/silver/internal/keyindex"
 	"sluice.io/sluice/worker/silver/record"
 )
@@ -61,7 +61,7 @@ func (m *Merger) Mix() {
 }
 
 // Indexes of any size count as large, and are followed as long as they locate a row.
-func init() { kept.LargeFrom, kept.BuildFactor = 0, 1<<20 }
+func init() { indexcache.LargeFrom, indexcache.BuildFactor = 0, 1<<20 }
 
 // Merges go on while an index of any size is loaded.
 func init() { keyindex.AwaitedLoad = 0 }

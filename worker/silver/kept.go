@@ -7,17 +7,17 @@ import (
 
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/worker/silver/index"
-	"sluice.io/sluice/worker/silver/internal/kept"
+	"sluice.io/sluice/worker/silver/internal/indexcache"
 	"sluice.io/sluice/worker/silver/state"
 )
 
 // Kept holds the key index of a table while no Merger has it. It must always be used with the same bucket and path.
-type Kept = kept.Index
+type Kept = indexcache.Index
 
 // Unfinished ends the name of Kept.File while an earlier release writes it.
 //
 // Deprecated: Indexes are not saved to files, since large ones are in the lake.
-const Unfinished = kept.Unfinished
+const Unfinished = indexcache.Unfinished
 
 // Resume is like Open, but goes on with the index in k if that fits, and Close leaves the index there. k may be nil.
 func Resume(ctx context.Context, o Options, k *Kept) (*Merger, error) { return open(ctx, o, k, false) }
@@ -56,9 +56,9 @@ func replaced(err error) bool {
 }
 
 // noteBasis records that the index describes m.Snap. Whoever changes the index clears m.basis first (D8).
-func (m *Merger) noteBasis(before *kept.Basis) {
+func (m *Merger) noteBasis(before *indexcache.Basis) {
 	if m.kept != nil {
-		m.basis = kept.BasisOf(&m.Table, m.done.Waits() || m.Unsaved, before)
+		m.basis = indexcache.BasisOf(&m.Table, m.done.Waits() || m.Unsaved, before)
 	}
 }
 

@@ -8,7 +8,7 @@ import (
 	"log/slog"
 	"time"
 
-	"sluice.io/sluice/worker/silver/internal/kept"
+	"sluice.io/sluice/worker/silver/internal/indexcache"
 	"sluice.io/sluice/worker/silver/internal/keyindex"
 	"sluice.io/sluice/worker/silver/internal/runs"
 )
@@ -19,7 +19,7 @@ var ErrIndex = errors.New("the key index does not agree with the silver table")
 
 // newIndex returns an empty key index.
 func (m *Merger) newIndex() *keyindex.Index {
-	return keyindex.New(keyindex.Options{Table: kept.Indexed{Table: &m.Table}, Limit: indexLimit(&m.opt), Follower: m.follows,
+	return keyindex.New(keyindex.Options{Table: indexcache.Indexed{Table: &m.Table}, Limit: indexLimit(&m.opt), Follower: m.follows,
 		Folder:     runs.Folder{Bucket: m.opt.Bucket, Table: m.opt.Path, Dir: m.opt.DataDir},
 		CatchingUp: func() bool { return m.inBacklog }, Progress: m.reportBuild, Log: m.Log, Now: m.now})
 }
@@ -108,8 +108,8 @@ func (m *Merger) catchUp(ctx context.Context) error {
 }
 
 // checkCount compares the row counts of the index and the table. If they differ, the index is not used again (D8). before is as for
-// kept.BasisOf.
-func (m *Merger) checkCount(before *kept.Basis) error {
+// indexcache.BasisOf.
+func (m *Merger) checkCount(before *indexcache.Basis) error {
 	if !m.Loaded {
 		return nil
 	}

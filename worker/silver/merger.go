@@ -20,7 +20,7 @@ import (
 	"sluice.io/sluice/worker/silver/fold"
 	"sluice.io/sluice/worker/silver/internal/audit"
 	"sluice.io/sluice/worker/silver/internal/drift"
-	"sluice.io/sluice/worker/silver/internal/kept"
+	"sluice.io/sluice/worker/silver/internal/indexcache"
 	"sluice.io/sluice/worker/silver/internal/keyindex"
 	"sluice.io/sluice/worker/silver/internal/watch"
 	"sluice.io/sluice/worker/silver/known"
@@ -53,7 +53,7 @@ type Merger struct {
 	// lateDeletes holds the deletes of a commit that followed another writer's. Their tombstones enter the index once it has caught up.
 	lateDeletes []decide.Deletion
 	// basis is what the index was made from, or nil if the index must not outlive the Merger.
-	basis   *kept.Basis
+	basis   *indexcache.Basis
 	kept    *Kept // may be nil
 	follows bool  // the Merger only serves Warm
 	// suspended is set from Suspend until the index is reset. Meanwhile Index and Ended are nil, and ready is false.
@@ -162,7 +162,7 @@ func (m *Merger) loadNone(ctx context.Context) error {
 	if len(m.State.Tombs) == 0 && len(m.State.Segments) == 0 { // tombstones are valid only with the key that they were hashed by
 		m.Decided, m.Keys = false, nil
 	}
-	if err := (kept.Indexed{Table: &m.Table}).LoadTombs(ctx, m.Index, m.State); err != nil {
+	if err := (indexcache.Indexed{Table: &m.Table}).LoadTombs(ctx, m.Index, m.State); err != nil {
 		return err
 	}
 	if m.rebuilding() {

@@ -19,7 +19,7 @@ import (
 	"sluice.io/sluice/worker/silver"
 	"sluice.io/sluice/worker/silver/fold"
 	"sluice.io/sluice/worker/silver/index"
-	"sluice.io/sluice/worker/silver/internal/kept"
+	"sluice.io/sluice/worker/silver/internal/indexcache"
 )
 
 // followerLake counts the requests for data files, and fails the test if a node writes while it only follows.
@@ -397,10 +397,10 @@ func TestKeptIndexOfOtherColumnsIsNotUsed(t *testing.T) {
 	}
 }
 
-// It changes a variable of the package kept, so it does not run in parallel.
+// It changes a variable of the package indexcache, so it does not run in parallel.
 func TestIndexIsBuiltAgainIfHalfOfTheRowsHaveMoved(t *testing.T) {
-	defer func(factor int64) { kept.BuildFactor = factor }(kept.BuildFactor)
-	kept.BuildFactor = 2
+	defer func(factor int64) { indexcache.BuildFactor = factor }(indexcache.BuildFactor)
+	indexcache.BuildFactor = 2
 	for updates, built := range map[int64]bool{49: false, 50: true} {
 		f := newWarmFollower(t, nil)
 		f.owner.load(100)
@@ -424,10 +424,10 @@ func TestIndexIsBuiltAgainIfHalfOfTheRowsHaveMoved(t *testing.T) {
 	}
 }
 
-// It changes a variable of the package kept, so it does not run in parallel.
+// It changes a variable of the package indexcache, so it does not run in parallel.
 func TestIndexIsLargeFromSomeKeys(t *testing.T) {
-	defer func(keys int) { kept.LargeFrom = keys }(kept.LargeFrom)
-	kept.LargeFrom = 100
+	defer func(keys int) { indexcache.LargeFrom = keys }(indexcache.LargeFrom)
+	indexcache.LargeFrom = 100
 	for rows, large := range map[int64]bool{99: false, 100: true} {
 		k := newKeeper(t, mem.New("lake"), nil)
 		k.load(rows)

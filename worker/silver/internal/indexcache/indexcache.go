@@ -1,6 +1,6 @@
-// Package kept lets the key index of a silver table outlive its Merger. An index that is taken up again is checked, and brought to the
-// table's version at a cost that follows the changes since (D8).
-package kept
+// Package indexcache lets the key index of a silver table outlive its Merger. An index that is taken up again is checked, and brought to
+// the table's version at a cost that follows the changes since (D8).
+package indexcache
 
 import (
 	"context"
