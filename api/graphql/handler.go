@@ -19,8 +19,8 @@ import (
 	"github.com/vektah/gqlparser/v2/parser"
 	"github.com/vektah/gqlparser/v2/validator"
 
+	"sluice.io/sluice/api/internal/consistency"
 	"sluice.io/sluice/api/internal/upload"
-	"sluice.io/sluice/api/internal/whole"
 	"sluice.io/sluice/connectors/sql"
 	"sluice.io/sluice/connectors/sql/syntax"
 	"sluice.io/sluice/internal/delay"
@@ -90,7 +90,7 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		h.stream(w, r, a, q)
 		return
 	}
-	whole.Describe(w.Header(), q.choice)
+	consistency.Describe(w.Header(), q.choice)
 	data, err := q.answer()
 	respond(w, data, err)
 }

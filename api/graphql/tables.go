@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"sluice.io/sluice/api/internal/whole"
+	"sluice.io/sluice/api/internal/consistency"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/sql"
 )
@@ -14,7 +14,7 @@ import (
 // tables opens the tables of a request with some fields of the root. The versions of the tables that these fields read are chosen together,
 // so that the whole answer shows one state. Tables that are opened only for introspection take no part in that.
 func (h *Handler) tables(r *http.Request, roots []string) (map[string]*table, sql.Choice, error) {
-	latest, err := whole.Latest(r)
+	latest, err := consistency.Latest(r)
 	if err != nil {
 		return nil, sql.Choice{}, &refusal{http.StatusBadRequest, err}
 	}

@@ -12,7 +12,7 @@ import (
 	"sync"
 	"time"
 
-	"sluice.io/sluice/api/internal/whole"
+	"sluice.io/sluice/api/internal/consistency"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/sql"
@@ -136,7 +136,7 @@ func (h *REST) serve(w *answer, r *http.Request) error {
 	}
 	hd := w.Header()
 	hd.Set("Sluice-Table-Version", strconv.FormatInt(table.Version, 10))
-	whole.Describe(hd, q.Choice())
+	consistency.Describe(hd, q.Choice())
 	hd.Set("Vary", "Accept, Accept-Profile, Prefer, Range")
 	hd.Set("Content-Profile", strings.Split(table.Table().Path(), "/")[0])
 	tag := tagOf(question{SQL: r.URL.RequestURI(), Params: []any{r.Header.Get("Range"), r.Header.Get("Prefer")}},

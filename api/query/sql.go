@@ -17,9 +17,9 @@ import (
 
 	"github.com/zeebo/xxh3"
 
+	"sluice.io/sluice/api/internal/consistency"
 	"sluice.io/sluice/api/internal/pace"
 	"sluice.io/sluice/api/internal/upload"
-	"sluice.io/sluice/api/internal/whole"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/sql"
@@ -197,7 +197,7 @@ func (h *Handler) serve(w *answer, r *http.Request) error {
 	}
 	w.Header().Set("Vary", "Accept")
 	w.Header().Set("Sluice-Table-Version", strings.Join(versions, ", "))
-	whole.Describe(w.Header(), query.Choice())
+	consistency.Describe(w.Header(), query.Choice())
 	if hint := query.Hint(); hint != "" {
 		w.Header().Set(HintHeader, hint)
 	}

@@ -4,19 +4,19 @@ import (
 	"net/http"
 	"slices"
 
-	"sluice.io/sluice/api/internal/whole"
+	"sluice.io/sluice/api/internal/consistency"
 	"sluice.io/sluice/connectors/sql"
 )
 
 // The headers that tell which state of the source database an answer shows.
 const (
-	StateHeader        = whole.StateHeader   // the number and the time of the state, or "none"
-	StateWarningHeader = whole.WarningHeader // a line that explains why a newer state could not be used
+	StateHeader        = consistency.StateHeader   // the number and the time of the state, or "none"
+	StateWarningHeader = consistency.WarningHeader // a line that explains why a newer state could not be used
 )
 
 // sqlStates returns what chooses the versions for a request with SQL. It is nil if the request asks for the newest versions.
 func (h *Handler) sqlStates(r *http.Request) (*sql.States, error) {
-	latest, err := whole.Latest(r)
+	latest, err := consistency.Latest(r)
 	if err != nil {
 		return nil, &refusal{http.StatusBadRequest, err}
 	}
@@ -28,7 +28,7 @@ func (h *Handler) sqlStates(r *http.Request) (*sql.States, error) {
 
 // restStates is sqlStates for a request in the syntax of PostgREST, where other values of the parameter filter a column of that name.
 func (h *REST) restStates(r *http.Request) *sql.States {
-	if slices.Contains(r.URL.Query()[whole.Parameter], "true") {
+	if slices.Contains(r.URL.Query()[consistency.Parameter], "true") {
 		return nil
 	}
 	return h.States
@@ -36,5 +36,5 @@ func (h *REST) restStates(r *http.Request) *sql.States {
 
 // isLatestOption reports whether a parameter of PostgREST chooses versions. A filter always has an operator, as in latest=is.true.
 func isLatestOption(key, value string) bool {
-	return key == whole.Parameter && (value == "true" || value == "false")
+	return key == consistency.Parameter && (value == "true" || value == "false")
 }

@@ -1,6 +1,6 @@
-// Package whole is what the HTTP interfaces to tables share about whole transactions: the parameter with which a request reads the newest
-// versions instead of a state, and the headers that name the state of an answer.
-package whole
+// Package consistency is what the HTTP interfaces to tables share about whole transactions: the parameter with which a request reads the
+// newest versions instead of a state, and the headers that name the state of an answer.
+package consistency
 
 import (
 	"fmt"
