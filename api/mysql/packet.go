@@ -12,7 +12,7 @@ import (
 	"sync"
 	"time"
 
-	"sluice.io/sluice/api/internal/pace"
+	"sluice.io/sluice/api/internal/slowclient"
 	"sluice.io/sluice/internal/unsent"
 )
 
@@ -33,7 +33,7 @@ type wire struct {
 // deadlineConn fails a write if the client reads too slowly.
 type deadlineConn struct {
 	net.Conn
-	limit pace.Limit
+	limit slowclient.Limit
 }
 
 func (p *deadlineConn) Write(b []byte) (int, error) {

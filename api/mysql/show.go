@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"strings"
 
-	"sluice.io/sluice/api/internal/pace"
+	"sluice.io/sluice/api/internal/slowclient"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/sql"
 	"sluice.io/sluice/connectors/sql/syntax"
@@ -257,7 +257,7 @@ func (c *session) variables() [][]any {
 		"interactive_timeout", fmt.Sprint(int(idleLimit.Seconds())), "license", "Apache-2.0", "lower_case_file_system", "OFF",
 		"lower_case_table_names", "0",
 		"max_allowed_packet", fmt.Sprint(maxCommand), "max_execution_time", fmt.Sprint(queryLimit.Milliseconds()), "net_buffer_length", "16384",
-		"net_read_timeout", "30", "net_write_timeout", fmt.Sprint(int(pace.Grace.Seconds())), "performance_schema", "0",
+		"net_read_timeout", "30", "net_write_timeout", fmt.Sprint(int(slowclient.Grace.Seconds())), "performance_schema", "0",
 		"protocol_version", "10", "query_cache_size", "0",
 		"query_cache_type", "OFF", "read_only", "1", "server_id", "1", "socket", "", "sql_auto_is_null", "0",
 		"sql_mode", c.mode.String(),

@@ -11,7 +11,7 @@ import (
 
 	"github.com/zeebo/xxh3"
 
-	"sluice.io/sluice/api/internal/pace"
+	"sluice.io/sluice/api/internal/slowclient"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/sql"
 	"sluice.io/sluice/connectors/sql/format"
@@ -89,7 +89,7 @@ func (h *Handler) live(w *answer, r *http.Request, asked string, bind func() (*s
 			w.Header().Set("Cache-Control", "no-store")
 		}
 		if event != "" {
-			w.pace = pace.Limit{} // a client that was slow once may be quick now
+			w.pace = slowclient.Limit{} // a client that was slow once may be quick now
 			if _, err := w.send([]byte(event)); err != nil {
 				return err
 			}

@@ -18,7 +18,7 @@ import (
 	"github.com/zeebo/xxh3"
 
 	"sluice.io/sluice/api/internal/consistency"
-	"sluice.io/sluice/api/internal/pace"
+	"sluice.io/sluice/api/internal/slowclient"
 	"sluice.io/sluice/api/internal/upload"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/schema"
@@ -402,7 +402,7 @@ type answer struct {
 	rows  int64
 	whole bool
 
-	pace pace.Limit
+	pace slowclient.Limit
 }
 
 const holdBack = 1 << 20

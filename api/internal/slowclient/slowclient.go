@@ -1,5 +1,6 @@
-// Package pace disconnects a client that reads the answer to a query too slowly, since the query occupies memory and one of a few slots.
-package pace
+// Package slowclient disconnects a client that reads the answer to a query too slowly, since the query occupies memory and one of a few
+// slots.
+package slowclient
 
 import (
 	"io"
