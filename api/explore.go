@@ -13,8 +13,8 @@ import (
 	"sluice.io/sluice/api/access"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/capture"
-	"sluice.io/sluice/internal/near"
 	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/spelling"
 )
 
 // Explorer looks at what a connector could read, before it exists. Errors that wrap ownership.ErrInvalid or ownership.ErrNotFound
@@ -266,7 +266,7 @@ func (s *Server) absentTopics(ctx context.Context, props map[string]*string) (wa
 			continue
 		}
 		text := fmt.Sprintf("topics lists %s, but the broker has no such topic, so the connector waits for it.", name)
-		if meant := near.Nearest(name, names, 1+len(name)/5); meant != "" {
+		if meant := spelling.Nearest(name, names, 1+len(name)/5); meant != "" {
 			text += " Did you mean " + meant + "?"
 		}
 		warnings = append(warnings, text)

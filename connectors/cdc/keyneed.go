@@ -8,8 +8,8 @@ import (
 	"sluice.io/sluice/connectors/internal/derived"
 	"sluice.io/sluice/connectors/internal/destination"
 	"sluice.io/sluice/connectors/internal/recordmeta"
-	"sluice.io/sluice/internal/near"
 	"sluice.io/sluice/internal/recordkey"
+	"sluice.io/sluice/internal/spelling"
 )
 
 // unreadKey stands for a key that its converter cannot read. It is neither JSON nor text, so no decoder takes it for the key of a row.
@@ -44,7 +44,7 @@ func (n keyNeed) spares(changes []connectors.Change, key []byte) bool {
 			row = c.Before
 		}
 		return c.Kind == connectors.RowChange && slices.ContainsFunc(n.columns, func(name string) bool {
-			return row.IsZero() || near.Index(row.Shape.Names, name) < 0 && !n.derived.MayAdd(row.Shape.Names, name)
+			return row.IsZero() || spelling.Index(row.Shape.Names, name) < 0 && !n.derived.MayAdd(row.Shape.Names, name)
 		})
 	})
 }

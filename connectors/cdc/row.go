@@ -9,7 +9,7 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/cdc/internal/js"
-	"sluice.io/sluice/internal/near"
+	"sluice.io/sluice/internal/spelling"
 )
 
 // isRow reports whether a value that no format claims is a plain row, as Kafka Connect's JDBC source, ksqlDB and tools
@@ -72,7 +72,7 @@ func column(object, name string) string {
 	for n, t := range js.Members(object) {
 		names, texts = append(names, n), append(texts, t)
 	}
-	if i := near.Index(names, name); i >= 0 {
+	if i := spelling.Index(names, name); i >= 0 {
 		return texts[i]
 	}
 	return ""

@@ -8,7 +8,7 @@ import (
 	"sluice.io/sluice/connectors/internal/recordmeta"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/smt"
-	"sluice.io/sluice/internal/near"
+	"sluice.io/sluice/internal/spelling"
 )
 
 // AppendFormat is the value of cdc.format for topics of plain events.
@@ -174,7 +174,7 @@ func (e *evaluation) checkRetentionColumn() {
 	}
 	column := e.retentionColumn()
 	for _, key := range []string{"silver.columns.mask", "silver.columns.exclude"} {
-		if column != "" && near.Lists(e.get(key).list, column, []string{column}) {
+		if column != "" && spelling.Lists(e.get(key).list, column, []string{column}) {
 			e.fail(key, "it lists column "+column+", from which "+RetentionKey+" counts: remove it from the list, or set "+RetentionColumnKey)
 		}
 	}

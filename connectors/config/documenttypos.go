@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"sluice.io/sluice/internal/near"
+	"sluice.io/sluice/internal/spelling"
 )
 
 // Documents may have members that only other tools read. Those are ignored, unless they look like a typo.
@@ -21,7 +21,7 @@ func meant(word string, known ...string) string {
 		if len(k) <= short {
 			most = 1
 		}
-		if near.Nearest(word, []string{k}, most) != "" {
+		if spelling.Nearest(word, []string{k}, most) != "" {
 			return k
 		}
 	}

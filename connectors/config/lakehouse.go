@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors/cdc/generic/mapping"
-	"sluice.io/sluice/internal/near"
+	"sluice.io/sluice/internal/spelling"
 )
 
 // LakehouseClass is the name of the connector that writes bronze and silver tables.
@@ -400,14 +400,14 @@ func acrossKeys(get func(string) value, shown func(string) string, fail func(key
 	}
 	for _, k := range []string{"silver.keys", "silver.partition.by", "silver.sequence.by"} {
 		for _, c := range get(k).list {
-			if near.Lists(exclude, c, get(k).list) {
+			if spelling.Lists(exclude, c, get(k).list) {
 				fail("silver.columns.exclude", "it lists a column of "+k+" ("+shown(k)+"), which is required and cannot be excluded")
 				break
 			}
 		}
 	}
 	for _, c := range get("silver.sequence.by").list {
-		if near.Lists(get("silver.columns.mask").list, c, get("silver.sequence.by").list) {
+		if spelling.Lists(get("silver.columns.mask").list, c, get("silver.sequence.by").list) {
 			fail("silver.columns.mask", "it lists column "+c+" of silver.sequence.by, but masked values cannot be ordered: order by a column that "+
 				"is not masked")
 		}

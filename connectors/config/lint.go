@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"sluice.io/sluice/internal/near"
+	"sluice.io/sluice/internal/spelling"
 )
 
 // ownNamespaces are prefixes under which every key is defined, so that an unknown key is a mistake. Other unknown keys
@@ -14,17 +14,17 @@ var ownNamespaces = []string{"silver.", "bronze.", "lake.", "cdc.", "format.", "
 
 // suggest returns the known key that an unknown one probably stands for, or "".
 func suggest(unknown string, known []string) string {
-	u, most := near.Fold(unknown), 2
+	u, most := spelling.Fold(unknown), 2
 	if len(u) < 5 {
 		most = 1
 	}
-	if best := near.Nearest(unknown, known, most); best != "" {
+	if best := spelling.Nearest(unknown, known, most); best != "" {
 		return best
 	}
 	// A part of the name is missing: silver.delete for silver.delete.mode, commit.interval for commit.interval.ms.
 	var longer []string
 	for _, k := range known {
-		if strings.HasPrefix(near.Fold(k), u+".") {
+		if strings.HasPrefix(spelling.Fold(k), u+".") {
 			longer = append(longer, k)
 		}
 	}
@@ -34,7 +34,7 @@ func suggest(unknown string, known []string) string {
 	// The namespace is missing: delete.mode for silver.delete.mode.
 	longer = longer[:0]
 	for _, k := range known {
-		if strings.HasSuffix(near.Fold(k), "."+u) && strings.Contains(u, ".") {
+		if strings.HasSuffix(spelling.Fold(k), "."+u) && strings.Contains(u, ".") {
 			longer = append(longer, k)
 		}
 	}

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"sync"
 
-	"sluice.io/sluice/internal/near"
 	"sluice.io/sluice/internal/notice"
+	"sluice.io/sluice/internal/spelling"
 )
 
 // overridePrefix begins the keys topic.override.<topic>.<key>, which set a key for one topic.
@@ -218,7 +218,7 @@ func (s *Sink) notRead(topic string) string {
 	if s.excludes(topic) {
 		return reason + ", since topics.exclude matches it; remove this property"
 	}
-	if meant := near.Nearest(topic, s.Topics, 2); meant != "" {
+	if meant := spelling.Nearest(topic, s.Topics, 2); meant != "" {
 		return reason + "; did you mean " + meant + "?"
 	}
 	return reason + "; write the full name of one of its topics, as it is in Kafka"

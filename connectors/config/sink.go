@@ -11,8 +11,8 @@ import (
 	"sluice.io/sluice/connectors/cdc/generic/mapping"
 	"sluice.io/sluice/connectors/internal/destination"
 	"sluice.io/sluice/connectors/smt"
-	"sluice.io/sluice/internal/near"
 	"sluice.io/sluice/internal/sinkcatalog"
+	"sluice.io/sluice/internal/spelling"
 )
 
 // Sink is the configuration of one LakehouseSink connector, parsed and checked. It is immutable. Topics can have their own
@@ -149,7 +149,8 @@ func (s *Sink) SilverTopic(topic string) string { return s.For(topic).router.Rou
 // KeyMask identifies the mask of the key's columns: rows have other keys with another mask, or another salt. Who reads the table sees
 // it, so that it is too short to find the salt by.
 func (s *Sink) KeyMask(keys []string) string {
-	masked := slices.DeleteFunc(slices.Sorted(slices.Values(keys)), func(k string) bool { return !near.Lists(s.SilverColumnsMask, k, keys) })
+	masked := slices.DeleteFunc(slices.Sorted(slices.Values(keys)),
+		func(k string) bool { return !spelling.Lists(s.SilverColumnsMask, k, keys) })
 	if len(masked) == 0 {
 		return "none"
 	}

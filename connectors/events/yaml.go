@@ -13,7 +13,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"sluice.io/sluice/internal/near"
+	"sluice.io/sluice/internal/spelling"
 )
 
 var yamlLine = regexp.MustCompile(`^yaml: (?:line (\d+): )?`)
@@ -164,7 +164,7 @@ func (p *page) value(n *yaml.Node) any {
 
 // meant returns a suggestion for a misspelled name, or "".
 func meant(name string, known []string) string {
-	if n := near.Nearest(name, known, 2); n != "" {
+	if n := spelling.Nearest(name, known, 2); n != "" {
 		return "; did you mean " + n + "?"
 	}
 	return ""

@@ -13,8 +13,8 @@ import (
 
 	"github.com/IBM/sarama"
 
-	"sluice.io/sluice/internal/near"
 	"sluice.io/sluice/internal/reload"
+	"sluice.io/sluice/internal/spelling"
 )
 
 // Properties are client properties with the names of the Java client (bootstrap.servers, security.protocol,
@@ -140,7 +140,7 @@ func (p Properties) Unknown() []string {
 
 // Meant returns the property that an unknown one probably stands for, or "".
 func Meant(unknown string) string {
-	return near.Nearest(unknown, slices.Sorted(maps.Keys(knownProperties)), 2)
+	return spelling.Nearest(unknown, slices.Sorted(maps.Keys(knownProperties)), 2)
 }
 
 // Key returns a text that is the same for equal properties, so that Clients can be shared. It contains secrets and must

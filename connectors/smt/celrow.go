@@ -7,7 +7,7 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/near"
+	"sluice.io/sluice/internal/spelling"
 
 	"github.com/google/cel-go/common/types"
 	"github.com/google/cel-go/common/types/ref"
@@ -71,7 +71,7 @@ func column(s *connectors.Shape, name string) int {
 	if s == nil {
 		return -1
 	}
-	return near.Index(s.Names, name)
+	return spelling.Index(s.Names, name)
 }
 
 func typeAt(s *connectors.Shape, i int) *schema.Type {

@@ -10,7 +10,7 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/near"
+	"sluice.io/sluice/internal/spelling"
 )
 
 // editor returns the edited version of r. It does not change r, whose values may be shared.
@@ -57,7 +57,7 @@ func newReplace(s settings) (editor, error) {
 	derive := func(old *connectors.Shape) (replacePlan, error) {
 		p, renamed := replacePlan{shape: &connectors.Shape{Record: old.Record}}, map[int]string{}
 		for _, from := range slices.Sorted(maps.Keys(renames)) {
-			if i := near.Index(old.Names, from); i >= 0 && (renamed[i] == "" || old.Names[i] == from) {
+			if i := spelling.Index(old.Names, from); i >= 0 && (renamed[i] == "" || old.Names[i] == from) {
 				renamed[i] = renames[from]
 			}
 		}

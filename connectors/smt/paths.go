@@ -9,7 +9,7 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/internal/fieldid"
-	"sluice.io/sluice/internal/near"
+	"sluice.io/sluice/internal/spelling"
 )
 
 // A name with dots is the path of a nested member, unless the row has a column of that name. Keys, orders and partitions need columns, so
@@ -294,13 +294,13 @@ func jsonChild(text, name string) (member, bool) {
 	}
 	var spellings, values []string
 	for quoted, value := range jsonParts(object) {
-		if spelling := unquote(quoted); spelling == name {
+		if variant := unquote(quoted); variant == name {
 			spellings, values = []string{name}, []string{value}
-		} else if strings.EqualFold(spelling, name) {
-			spellings, values = append(spellings, spelling), append(values, value)
+		} else if strings.EqualFold(variant, name) {
+			spellings, values = append(spellings, variant), append(values, value)
 		}
 	}
-	i := near.Index(spellings, name)
+	i := spelling.Index(spellings, name)
 	if i < 0 {
 		return member{}, false
 	}

@@ -7,7 +7,7 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/near"
+	"sluice.io/sluice/internal/spelling"
 )
 
 // copyShape returns a copy of s, to be changed.
@@ -45,7 +45,7 @@ func lists(names []string, s *connectors.Shape, i int) bool {
 
 func means(name string, s *connectors.Shape, i int) bool {
 	former := func(alias string) bool { return strings.EqualFold(alias, name) }
-	return near.Lists([]string{name}, s.Names[i], s.Names) ||
+	return spelling.Lists([]string{name}, s.Names[i], s.Names) ||
 		slices.ContainsFunc(s.Declared[s.Names[i]].Aliases, former) && s.Index(name) < 0
 }
 

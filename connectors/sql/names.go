@@ -9,7 +9,7 @@ import (
 
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/sql/syntax"
-	"sluice.io/sluice/internal/near"
+	"sluice.io/sluice/internal/spelling"
 )
 
 // ShortNames returns all names of the table at a path. For silver/shop.public.orders they include orders, public.orders and silver.orders,
@@ -153,7 +153,7 @@ func (n Names) nearest(name, paths []string) string {
 	for _, path := range paths {
 		names = append(names, ShortNames(path)...)
 	}
-	meant := near.Nearest(text, names, min(mostEdits, len(text)/3))
+	meant := spelling.Nearest(text, names, min(mostEdits, len(text)/3))
 	if meant == "" {
 		return ""
 	}

@@ -12,7 +12,7 @@ import (
 	"strconv"
 	"strings"
 
-	"sluice.io/sluice/internal/near"
+	"sluice.io/sluice/internal/spelling"
 )
 
 // propManaged lists the names of the properties that the connector has set, separated by commas.
@@ -107,8 +107,8 @@ func check(name, value string) (string, error) {
 		return "", fmt.Errorf("%s cannot be set here: %s", name, reason)
 	}
 	names := slices.Sorted(maps.Keys(honored))
-	for _, spelling := range []string{name, "delta." + name} {
-		if meant := near.Nearest(spelling, names, 2); meant != "" {
+	for _, variant := range []string{name, "delta." + name} {
+		if meant := spelling.Nearest(variant, names, 2); meant != "" {
 			return "", fmt.Errorf("%s would have no effect: did you mean %s?", name, meant)
 		}
 	}

@@ -9,7 +9,7 @@ import (
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/delta/rows"
-	"sluice.io/sluice/internal/near"
+	"sluice.io/sluice/internal/spelling"
 	"sluice.io/sluice/worker/silver/draft"
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/table"
@@ -160,7 +160,7 @@ func (m *Merger) checkKeys(snap *delta.Snapshot) error {
 			fmt.Errorf("%w: silver.shards lists %s, whose key (%s) does not include the shard: rebuild the table from bronze (sluice table rebuild)",
 				ErrConfig, m.Delta.URL(), strings.Join(m.Keys, ", "))}
 	}
-	want := slices.Sorted(slices.Values(near.Spell(m.Keys, m.ConfiguredKeys())))
+	want := slices.Sorted(slices.Values(spelling.Spell(m.Keys, m.ConfiguredKeys())))
 	eventsHaveKey := len(want) == 0 && !m.Config.Appends()
 	if eventsHaveKey || !m.Decided || slices.Equal(want, slices.Sorted(slices.Values(m.Keys))) {
 		return nil
@@ -207,7 +207,7 @@ func (m *Merger) checkPartition(snap *delta.Snapshot) error {
 			}
 		}
 	}
-	if want := m.Config.SilverPartitionBy; !slices.Equal(is, near.Spell(is, want)) {
+	if want := m.Config.SilverPartitionBy; !slices.Equal(is, spelling.Spell(is, want)) {
 		fact := "is partitioned by (" + strings.Join(is, ", ") + ")"
 		if len(is) == 0 {
 			fact = "is not partitioned"

@@ -18,7 +18,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"sluice.io/sluice/internal/near"
+	"sluice.io/sluice/internal/spelling"
 )
 
 // lookupTimeout limits the requests that only improve a message or complete a word.
@@ -64,7 +64,7 @@ func (a *app) explain(ctx context.Context, c *cobra.Command, err error) error {
 
 // nearest returns the name that was probably meant, or "". The longer a name, the more mistakes it may have.
 func nearest(name string, names []string) string {
-	return near.Nearest(name, names, min(3, 1+len(name)/5))
+	return spelling.Nearest(name, names, min(3, 1+len(name)/5))
 }
 
 // unknownName returns the error for a name that is not one of names. It ends with the nearest one, or else with advice.

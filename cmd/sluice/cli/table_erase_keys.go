@@ -14,7 +14,7 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/internal/near"
+	"sluice.io/sluice/internal/spelling"
 	"sluice.io/sluice/internal/textfile"
 	"sluice.io/sluice/worker/silver/table"
 )
@@ -194,7 +194,7 @@ func (r keyReader) keysOfRows(header []string, lines [][]string) (keys []map[str
 	places := map[string]int{}
 	ignored := slices.Clone(header)
 	for _, column := range columns {
-		at := near.Index(header, column)
+		at := spelling.Index(header, column)
 		if at < 0 || slices.Contains(header[at+1:], header[at]) {
 			return nil, fmt.Errorf("its first line must name the column %q once, since the table's key is (%s)", column,
 				strings.Join(columns, ", "))

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"sluice.io/sluice/internal/near"
+	"sluice.io/sluice/internal/spelling"
 )
 
 // Kind is how a setting's text is read.
@@ -262,7 +262,7 @@ func find(name string) (Definition, bool) {
 
 // Nearest returns the known name that resembles name most, or "" if none does.
 func Nearest(name string, known []string) string {
-	return near.Nearest(name, known, max(2, len(name)/3))
+	return spelling.Nearest(name, known, max(2, len(name)/3))
 }
 
 func names() []string {

@@ -10,7 +10,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"sluice.io/sluice/internal/near"
+	"sluice.io/sluice/internal/spelling"
 	"sluice.io/sluice/internal/textfile"
 )
 
@@ -213,7 +213,7 @@ func envLayer(environ []string) (layer, []string) {
 				break
 			}
 		}
-		if meant := near.Nearest(key, envs, 2); !open && meant != "" {
+		if meant := spelling.Nearest(key, envs, 2); !open && meant != "" {
 			warnings = append(warnings, fmt.Sprintf("%s in the environment is not a setting; did you mean %s?", key, meant))
 		}
 	}

@@ -7,7 +7,7 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/near"
+	"sluice.io/sluice/internal/spelling"
 )
 
 // addedColumn names the shape that has one column more than from.
@@ -25,10 +25,10 @@ func (d *Decoder) withKey(row, key connectors.Row, sent string) connectors.Row {
 		return row
 	}
 	for _, name := range d.Keys {
-		if near.Index(row.Shape.Names, name) >= 0 || d.derived.MayAdd(row.Shape.Names, name) {
+		if spelling.Index(row.Shape.Names, name) >= 0 || d.derived.MayAdd(row.Shape.Names, name) {
 			continue
 		}
-		if i := near.Index(key.Shape.Names, name); i >= 0 {
+		if i := spelling.Index(key.Shape.Names, name); i >= 0 {
 			v := key.Values[i]
 			if d.looksLikeNumber(v, sent) {
 				v = connectors.Text(strings.Trim(sent, "\r\n"))

@@ -9,7 +9,7 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/internal/near"
+	"sluice.io/sluice/internal/spelling"
 	"sluice.io/sluice/worker/internal/scrub"
 	"sluice.io/sluice/worker/internal/succession"
 	"sluice.io/sluice/worker/silver/evolve"
@@ -124,7 +124,7 @@ func linked(names []string, pairs map[[2]string]bool) []string {
 func (n *columnNames) resolve(column string) (certain, doubtful []string) {
 	certain = []string{column}
 	all := n.known()
-	if i := near.Index(all, column); i >= 0 {
+	if i := spelling.Index(all, column); i >= 0 {
 		certain[0] = all[i]
 	}
 	own := certain[:1]

@@ -11,8 +11,8 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/delta/optimize"
-	"sluice.io/sluice/internal/near"
 	"sluice.io/sluice/internal/notice"
+	"sluice.io/sluice/internal/spelling"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/internal/scrub"
 	"sluice.io/sluice/worker/silver/admin"
@@ -331,12 +331,12 @@ func (x *columnSearch) checkExists(erased []string) error {
 		return refusal{fmt.Errorf("%s is flattened into columns such as %s; nothing was erased. Erase each of those", name, known[i])}
 	}
 	onlyInOldVersions := x.found.Expired && admin.Rebuilds(x.own.Cached()) > 0
-	inExpiredEvents := x.found.Expired && (admin.HasColumn(x.own.Cached(), &x.column) || near.Lists(x.cfg.SilverColumnsExclude, name, nil))
+	inExpiredEvents := x.found.Expired && (admin.HasColumn(x.own.Cached(), &x.column) || spelling.Lists(x.cfg.SilverColumnsExclude, name, nil))
 	if x.hasValues || onlyInOldVersions || inExpiredEvents || slices.Contains(known, name) || slices.Contains(erased, name) {
 		return nil
 	}
 	advice := "Write the name as the source has it"
-	if meant := near.Nearest(name, known, 2); meant != "" {
+	if meant := spelling.Nearest(name, known, 2); meant != "" {
 		advice = "Did you mean " + meant + "?"
 	}
 	return refusal{fmt.Errorf("neither %s nor its events contain a column %s, so nothing was erased and the history is kept. %s",

@@ -11,7 +11,7 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/internal/near"
+	"sluice.io/sluice/internal/spelling"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/internal/class"
 	"sluice.io/sluice/worker/internal/scrub"
@@ -322,7 +322,7 @@ func (x *whereSearch) checkPossible(ctx context.Context) error {
 		return nil
 	}
 	advice := fmt.Sprintf("Write the column and the value as `sluice table cat %s` prints them", x.own.Path())
-	if meant := near.Nearest(x.receipt.Where, x.names.known(), 2); meant != "" && meant != x.column.Names[0] {
+	if meant := spelling.Nearest(x.receipt.Where, x.names.known(), 2); meant != "" && meant != x.column.Names[0] {
 		advice = "Did you mean the column " + meant + "?"
 	}
 	return refusal{fmt.Errorf("neither %s nor its events have any of the values in %s, so nothing was erased and the history is kept. %s",

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/internal/near"
+	"sluice.io/sluice/internal/spelling"
 )
 
 // The settings that select columns. A sink has at most one of them.
@@ -79,7 +79,7 @@ func LeaveOut(sink *config.Sink, columns []string) (key string, list []string) {
 	if len(sink.SilverColumnsInclude) == 0 {
 		return ExcludeKey, slices.Concat(sink.SilverColumnsExclude, columns)
 	}
-	list = slices.DeleteFunc(slices.Clone(sink.SilverColumnsInclude), func(name string) bool { return near.Index(columns, name) >= 0 })
+	list = slices.DeleteFunc(slices.Clone(sink.SilverColumnsInclude), func(name string) bool { return spelling.Index(columns, name) >= 0 })
 	if len(list) == 0 {
 		list = []string{noColumn}
 	}

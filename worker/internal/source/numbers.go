@@ -9,8 +9,8 @@ import (
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/capture"
-	"sluice.io/sluice/internal/near"
 	"sluice.io/sluice/internal/notice"
+	"sluice.io/sluice/internal/spelling"
 )
 
 // numbersAsDecimals is the entry of silver.columns.types that the warning suggests. Its type is also BigQuery's NUMERIC.
@@ -79,8 +79,8 @@ func storedAsText(sink *config.Sink, id capture.TableID, columns []string) []str
 		chosen = append(chosen, strings.TrimPrefix(t.Column, id.Name+"/"))
 	}
 	return slices.DeleteFunc(slices.Clone(columns), func(name string) bool {
-		leftOut := len(sink.SilverColumnsInclude) > 0 && !near.Lists(sink.SilverColumnsInclude, name, columns)
-		return leftOut || near.Lists(chosen, name, columns)
+		leftOut := len(sink.SilverColumnsInclude) > 0 && !spelling.Lists(sink.SilverColumnsInclude, name, columns)
+		return leftOut || spelling.Lists(chosen, name, columns)
 	})
 }
 

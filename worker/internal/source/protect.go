@@ -9,8 +9,8 @@ import (
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/capture"
-	"sluice.io/sluice/internal/near"
 	"sluice.io/sluice/internal/notice"
+	"sluice.io/sluice/internal/spelling"
 	"sluice.io/sluice/worker/internal/hiding"
 	"sluice.io/sluice/worker/internal/renames"
 )
@@ -159,7 +159,7 @@ func (a *ancestry) mayHave(name string) bool {
 func (a *ancestry) mayHaveHad(name string) bool { return a.mayHave(name) || a.renamedFrom(name) }
 
 func (a *ancestry) renamedFrom(name string) bool {
-	return slices.ContainsFunc(a.Columns, func(c column) bool { return near.Index(c.Former, name) >= 0 })
+	return slices.ContainsFunc(a.Columns, func(c column) bool { return spelling.Index(c.Former, name) >= 0 })
 }
 
 // exposure returns why a table must wait for an operator, or nil.
@@ -287,7 +287,7 @@ func (t *table) missingMasks(sink *config.Sink, f formerName) (settings []string
 	needsList := t.lostIncludeList(sink, f)
 	if needsList && len(now.SilverColumnsExclude) > 0 { // a table cannot have both lists
 		needsList = false
-		leftOut = append(leftOut, without(t.names(), near.Spell(t.names(), was.SilverColumnsInclude))...)
+		leftOut = append(leftOut, without(t.names(), spelling.Spell(t.names(), was.SilverColumnsInclude))...)
 	}
 	lost := t.shown(leftOut, f, now)
 	switch {
@@ -324,7 +324,7 @@ func (t *table) lostIncludeList(sink *config.Sink, f formerName) bool {
 	if len(was) == 0 || sink.Raw[config.OverrideKey(t.Topic, hiding.IncludeKey)] != "" {
 		return false
 	}
-	return len(now) == 0 || slices.ContainsFunc(now, func(name string) bool { return t.mayHave(name) && near.Index(was, name) < 0 })
+	return len(now) == 0 || slices.ContainsFunc(now, func(name string) bool { return t.mayHave(name) && spelling.Index(was, name) < 0 })
 }
 
 const (
@@ -357,26 +357,26 @@ func lostOverrides(sink *config.Sink, former, topic string) (settings []string) 
 // stillNeeded returns a list of hidden columns without their former names, if the topic has no records that could have those.
 func (t *table) stillNeeded(hidden []string, f formerName) []string {
 	return slices.DeleteFunc(slices.Clone(hidden), func(name string) bool {
-		return t.Unsent && !t.mayHave(name) && (t.renamedFrom(name) || near.Index(f.Went, name) >= 0)
+		return t.Unsent && !t.mayHave(name) && (t.renamedFrom(name) || spelling.Index(f.Went, name) >= 0)
 	})
 }
 
 // shown returns the columns that a sink shows, although they may be among those that it hid under a former name of the table.
 func (t *table) shown(hidden []string, f formerName, now *config.Sink) []string {
-	untraced := func(name string) bool { return near.Lists(hidden, name, f.Went) && !t.renamedFrom(name) }
+	untraced := func(name string) bool { return spelling.Lists(hidden, name, f.Went) && !t.renamedFrom(name) }
 	if slices.ContainsFunc(f.Went, untraced) {
 		hidden = slices.Concat(hidden, without(f.Came, hidden))
 	}
 	for _, c := range t.Columns {
-		wasHidden := slices.ContainsFunc(c.Former, func(name string) bool { return near.Lists(hidden, name, c.Former) })
+		wasHidden := slices.ContainsFunc(c.Former, func(name string) bool { return spelling.Lists(hidden, name, c.Former) })
 		if wasHidden && !slices.Contains(hidden, c.Name) {
 			hidden = append(slices.Clip(hidden), c.Name)
 		}
 	}
 	names := t.names()
 	stillHidden := hiddenBy(now, t.Topic)
-	return slices.DeleteFunc(slices.Clone(near.Spell(names, hidden)), func(name string) bool {
-		lists := func(list []string) bool { return near.Lists(list, name, names) }
+	return slices.DeleteFunc(slices.Clone(spelling.Spell(names, hidden)), func(name string) bool {
+		lists := func(list []string) bool { return spelling.Lists(list, name, names) }
 		included := len(now.SilverColumnsInclude) == 0 || lists(now.SilverColumnsInclude)
 		return !t.mayHave(name) || !included || lists(stillHidden)
 	})

@@ -5,7 +5,7 @@ import (
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/capture"
-	"sluice.io/sluice/internal/near"
+	"sluice.io/sluice/internal/spelling"
 	"sluice.io/sluice/worker/internal/succession"
 )
 
@@ -98,7 +98,7 @@ func (r *session) lacksHiddenColumn(t *table, shape *capture.Table) bool {
 		names := append(slices.Clip(c.Former), c.Name)
 		sent := slices.ContainsFunc(shape.Columns, func(s capture.Column) bool { return !s.Hidden && slices.Contains(names, s.Name) })
 		hides := func(sink *config.Sink) bool {
-			return slices.ContainsFunc(hiddenBy(sink, t.Topic), func(name string) bool { return near.Index(names, name) >= 0 })
+			return slices.ContainsFunc(hiddenBy(sink, t.Topic), func(name string) bool { return spelling.Index(names, name) >= 0 })
 		}
 		return !sent && !c.hidden() && slices.ContainsFunc(r.sinks, hides)
 	})

@@ -9,7 +9,7 @@ import (
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/capture"
-	"sluice.io/sluice/internal/near"
+	"sluice.io/sluice/internal/spelling"
 )
 
 // checkHiding returns a warning for each exclusion and mask that matches nothing in the database.
@@ -162,8 +162,8 @@ func suggest(name string, known []string) string {
 	for _, k := range known {
 		theirs := strings.Split(k, ".")
 		n := min(len(ours), len(theirs))
-		tail := func(parts []string) string { return near.Fold(strings.Join(parts[len(parts)-n:], ".")) }
-		if d := near.Distance(tail(ours), tail(theirs), least); d < least {
+		tail := func(parts []string) string { return spelling.Fold(strings.Join(parts[len(parts)-n:], ".")) }
+		if d := spelling.Distance(tail(ours), tail(theirs), least); d < least {
 			clause = "; the nearest is " + k
 			least = d
 		}

@@ -16,8 +16,8 @@ import (
 	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/lakenames"
-	"sluice.io/sluice/internal/near"
 	"sluice.io/sluice/internal/notice"
+	"sluice.io/sluice/internal/spelling"
 	"sluice.io/sluice/worker/silver"
 )
 
@@ -180,7 +180,7 @@ func (n *columnNames) see(named smt.Named, s *connectors.Shape) {
 		if x.Named != named || len(x.topics) > 0 && !slices.Contains(x.topics, n.topic) {
 			continue
 		}
-		if near.Index(s.Names, x.Column) >= 0 || hasMember(s, x.Column) {
+		if spelling.Index(s.Names, x.Column) >= 0 || hasMember(s, x.Column) {
 			x.found, x.foundIn, x.due = true, n.topic, time.Time{}
 		} else if x.among[n.table] == nil && !x.found {
 			if x.among == nil {
@@ -370,8 +370,8 @@ func (n *columnNames) raise(ctx context.Context, x *columnName) error {
 	} else {
 		text += " The columns include " + strings.Join(among[:min(len(among), 60)], ", ") + "."
 		meant = nil
-		if near.Nearest(x.Column, among, 2) != "" {
-			meant = []string{near.Nearest(x.Column, among, 2)}
+		if spelling.Nearest(x.Column, among, 2) != "" {
+			meant = []string{spelling.Nearest(x.Column, among, 2)}
 		}
 	}
 	n.board.Raise(notice.Notice{Key: x.key(), Standing: true, Repair: n.repair(x, meant, tables),

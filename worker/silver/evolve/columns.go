@@ -11,7 +11,7 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/near"
+	"sluice.io/sluice/internal/spelling"
 )
 
 // Values of schema.evolution.{add,widen,drop,type}.
@@ -244,7 +244,7 @@ func (c *Columns) Meant(name string) int {
 	for i := range names {
 		names[i] = c.Source[i].Source
 	}
-	return near.Index(names, name)
+	return spelling.Index(names, name)
 }
 
 // wanted reports whether a source column belongs in the silver table, given a row of shape sh.

@@ -11,7 +11,7 @@ import (
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/internal/logpos"
-	"sluice.io/sluice/internal/near"
+	"sluice.io/sluice/internal/spelling"
 	"sluice.io/sluice/worker/internal/succession"
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/state"
@@ -84,7 +84,7 @@ func (w *Gatherer) conflicts(c *connectors.Change) bool {
 // missingColumn returns a setting that names a column which a row lacks, or "".
 func (w *Gatherer) missingColumn(row connectors.Row) string {
 	c := w.Table.Config
-	lacks := func(name string) bool { return near.Index(row.Shape.Names, name) < 0 }
+	lacks := func(name string) bool { return spelling.Index(row.Shape.Names, name) < 0 }
 	switch {
 	case row.IsZero() || row.Shape.Types == nil: // documents may lack any field
 		return ""

@@ -10,8 +10,8 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/internal/near"
 	"sluice.io/sluice/internal/notice"
+	"sluice.io/sluice/internal/spelling"
 	"sluice.io/sluice/worker/internal/hiding"
 	"sluice.io/sluice/worker/internal/succession"
 	"sluice.io/sluice/worker/silver/evolve"
@@ -48,7 +48,7 @@ func (r shapeRun) namesIn(spelled *connectors.Shape) []string {
 		return names
 	}
 	for _, name := range slices.Sorted(maps.Keys(spelled.Declared)) {
-		if !slices.Contains(names, name) && near.Index(r.transformed, name) >= 0 {
+		if !slices.Contains(names, name) && spelling.Index(r.transformed, name) >= 0 {
 			names = append(names, name)
 		}
 	}
@@ -232,7 +232,7 @@ func (w *Gatherer) checkMapping(mapping succession.Mapping, run shapeRun, seen [
 				chosen := list.includes && !slices.Contains(seen, name) // whoever has put a new name on an include list wants to see it
 				return !chosen && !known(name) && !Reviewed(w.State.Findings, s.Old, name)
 			}
-			policy := w.policyOf(list, shape, func(name string) bool { return near.Index(run.transformed, name) < 0 })
+			policy := w.policyOf(list, shape, func(name string) bool { return spelling.Index(run.transformed, name) < 0 })
 			successors, _ := succession.Mapping{s}.Exposed(succession.Policy{Hid: policy.Hid, Shows: undecided})
 			for _, name := range successors {
 				candidates = append(candidates, renameText(s.Old, name))
@@ -293,7 +293,7 @@ func (w *Gatherer) policyOf(list hidingList, shape *connectors.Shape, undecided 
 func spelledLike(t succession.Table, shape *connectors.Shape) succession.Table {
 	t.Columns = slices.Clone(t.Columns)
 	for i, c := range t.Columns {
-		at := near.Index(shape.Names, c.Name)
+		at := spelling.Index(shape.Names, c.Name)
 		if at >= 0 && !slices.Contains(t.Columns, succession.Column{Name: shape.Names[at]}) {
 			t.Columns[i].Name = shape.Names[at]
 		}

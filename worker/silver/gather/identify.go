@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/internal/near"
+	"sluice.io/sluice/internal/spelling"
 	"sluice.io/sluice/worker/silver/fold"
 )
 
@@ -89,7 +89,7 @@ func (x *Identifier) project(from *connectors.Shape) projection {
 	}
 	p.to = &connectors.Shape{Names: x.w.Table.Keys}
 	for _, name := range x.w.Table.Keys {
-		i := near.Index(from.Names, name)
+		i := spelling.Index(from.Names, name)
 		if i < 0 {
 			p = projection{}
 			break

@@ -5,7 +5,7 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/near"
+	"sluice.io/sluice/internal/spelling"
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/known"
 	"sluice.io/sluice/worker/silver/record"
@@ -58,7 +58,7 @@ func (w *Gatherer) reshape(s *connectors.Shape, key bool) *connectors.Shape {
 	if from.Key {
 		out.Names = slices.Clone(s.Names)
 		for _, k := range m.Keys {
-			if i := near.Index(s.Names, k); i >= 0 {
+			if i := spelling.Index(s.Names, k); i >= 0 {
 				out.Names[i] = k
 			}
 		}

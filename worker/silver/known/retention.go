@@ -6,7 +6,7 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/smt"
-	"sluice.io/sluice/internal/near"
+	"sluice.io/sluice/internal/spelling"
 )
 
 // Retention decides which rows have expired at one moment (silver.retention.ms). The zero value expires none.
@@ -36,7 +36,7 @@ func (r *Retention) ExpiresChange(c *connectors.Change) bool {
 	if r.Column != "" {
 		if c.After.Shape != r.shape {
 			r.shape = c.After.Shape
-			r.at = near.Index(r.shape.Names, r.Column)
+			r.at = spelling.Index(r.shape.Names, r.Column)
 		}
 		if r.at < 0 {
 			return false

@@ -9,7 +9,7 @@ import (
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/near"
+	"sluice.io/sluice/internal/spelling"
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/table"
 )
@@ -45,7 +45,7 @@ func (m *Rows) SettleKey(key connectors.Row, override bool) {
 	case override:
 		m.Keys = m.ConfiguredKeys()
 		if !key.IsZero() {
-			m.Keys = near.Spell(key.Shape.Names, m.Keys)
+			m.Keys = spelling.Spell(key.Shape.Names, m.Keys)
 		}
 	case !key.IsZero():
 		m.Keys = slices.Clone(key.Shape.Names)

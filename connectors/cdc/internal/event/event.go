@@ -13,7 +13,7 @@ import (
 	"sluice.io/sluice/connectors/cdc"
 	"sluice.io/sluice/connectors/cdc/internal/js"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/near"
+	"sluice.io/sluice/internal/spelling"
 )
 
 // Reader is the base of a decoder. It is owned by one goroutine.
@@ -231,7 +231,7 @@ func (e *Reader) Pick(row connectors.Row, names []string) connectors.Row {
 		return connectors.Row{}
 	}
 	if slices.ContainsFunc(names, func(n string) bool { return row.Shape.Index(n) < 0 }) {
-		names = near.Spell(row.Shape.Names, names)
+		names = spelling.Spell(row.Shape.Names, names)
 	}
 	vals := e.R.Values(len(names))
 	for i, n := range names {

@@ -11,8 +11,8 @@ import (
 	"sluice.io/sluice/connectors/sql"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/lineage"
-	"sluice.io/sluice/internal/near"
 	"sluice.io/sluice/internal/notice"
+	"sluice.io/sluice/internal/spelling"
 	"sluice.io/sluice/worker/gold"
 	"sluice.io/sluice/worker/internal/class"
 	"sluice.io/sluice/worker/silver"
@@ -76,7 +76,7 @@ func (g connector) missing(ctx context.Context, lake store.Bucket) (sentences []
 		if known == nil {
 			known, _ = delta.FindOutermost(ctx, lake) // they are only for a suggestion
 		}
-		meant, name := near.Nearest(source.Path, known, 2), source.Path[strings.LastIndexAny(source.Path, "/.")+1:]
+		meant, name := spelling.Nearest(source.Path, known, 2), source.Path[strings.LastIndexAny(source.Path, "/.")+1:]
 		for _, path := range known {
 			if meant == "" && !strings.HasPrefix(path, "bronze/") && path[strings.LastIndexAny(path, "/.")+1:] == name {
 				meant = path

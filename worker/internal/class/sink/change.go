@@ -12,9 +12,9 @@ import (
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/guard"
-	"sluice.io/sluice/internal/near"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/spelling"
 	"sluice.io/sluice/worker/internal/class"
 	"sluice.io/sluice/worker/internal/lifecycle"
 	"sluice.io/sluice/worker/silver"
@@ -300,7 +300,7 @@ func (s *connector) noteUnusedOverrides(n class.Node, found []ownership.Topic) {
 	notice.ClearIf(board, kindUnusedOverride, func(k notice.Key) bool { return !slices.Contains(unused, k.Subject) })
 	for _, topic := range unused {
 		text := "The broker has no topic " + topic + ", so its settings have no effect."
-		if meant := near.Nearest(topic, names, 2); meant != "" {
+		if meant := spelling.Nearest(topic, names, 2); meant != "" {
 			text += " It has " + meant + "."
 		}
 		remove := []string{"sluice", "connector", "put", s.Name, "--patch"}

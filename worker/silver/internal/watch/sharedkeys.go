@@ -10,8 +10,8 @@ import (
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/near"
 	"sluice.io/sluice/internal/notice"
+	"sluice.io/sluice/internal/spelling"
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/fold"
 	"sluice.io/sluice/worker/silver/known"
@@ -36,7 +36,7 @@ func InheritKeys(ctx context.Context, t *known.Table, old *delta.Snapshot, findi
 	}
 	f, found := findings.Get(kindCollide, subjectSharedKeys)
 	if !slices.EqualFunc(keys, former, strings.EqualFold) {
-		if len(former) > 0 && !slices.ContainsFunc(former, func(name string) bool { return near.Index(keys, name) < 0 }) {
+		if len(former) > 0 && !slices.ContainsFunc(former, func(name string) bool { return spelling.Index(keys, name) < 0 }) {
 			return nil // the new key has all columns of the old one
 		}
 		if found && slices.EqualFunc(keys, f.Values, strings.EqualFold) {

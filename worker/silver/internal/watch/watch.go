@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/internal/near"
 	"sluice.io/sluice/internal/notice"
+	"sluice.io/sluice/internal/spelling"
 	"sluice.io/sluice/worker/silver/decide"
 	"sluice.io/sluice/worker/silver/gather"
 	"sluice.io/sluice/worker/silver/internal/audit"
@@ -261,7 +261,7 @@ func (x *Watcher) reportSweeps() {
 func (x *Watcher) setAndRebuild(key string, has, needs []string) string {
 	values := slices.Clone(has)
 	for _, v := range needs {
-		if !near.Lists(values, v, needs) {
+		if !spelling.Lists(values, v, needs) {
 			values = append(values, v)
 		}
 	}

@@ -1,4 +1,4 @@
-package near
+package spelling
 
 import "testing"
 

@@ -1,6 +1,6 @@
-// Package near finds the name that was probably meant by an unknown one. It is used for the settings of a node, the
+// Package spelling finds the name that was probably meant by an unknown one. It is used for the settings of a node, the
 // keys of a connector and the properties of a Kafka client.
-package near
+package spelling
 
 import "strings"
 
