@@ -166,7 +166,7 @@ func (tb *table) close(ctx context.Context) error {
 	return err
 }
 
-// merge is Merge with its measurements.
+// merge calls Merge through mergeInTurn, and records the metrics and costs of the result.
 func (m *merger) merge(ctx context.Context, table string, batches []silver.Batch) error {
 	rt := m.run.u.Runner
 	watched, fence := commit.Watch(ctx)

@@ -19,7 +19,7 @@ const (
 	mergedPart // the rest is for the next step
 )
 
-// step merges what there is, up to the budget.
+// step merges the new versions of bronze into silver, as many as fit into the memory budget of a merge.
 func (t *tableRun) step(ctx context.Context) (found stepResult, err error) {
 	began := time.Now()
 	if t.rests(began, t.u.Runner.Paces.RoundOf(t.cfg.Name, t.u.Task.Topics)) {
