@@ -122,7 +122,7 @@ func (s *sinkUnderTest) deliver(b *testing.B, events int) {
 	if err := s.kafka.Flush(b.Context()); err != nil {
 		b.Fatal(err)
 	}
-	proc.Eventually(b, 10*time.Minute, s.name+" commits all events", func() (bool, string) {
+	proc.Eventually(b, 3*time.Minute, s.name+" commits all events", func() (bool, string) {
 		rows := s.rows()
 		if rows > s.sent {
 			b.Fatalf("%s has %d rows for %d events", s.name, rows, s.sent)
@@ -191,6 +191,7 @@ func icebergSink(b *testing.B, kafka *proc.Kafka) *sinkUnderTest {
 		"connector.class": "org.apache.iceberg.connect.IcebergSinkConnector", "tasks.max": "2", "topics": "iceberg-views",
 		"iceberg.catalog.type": "hadoop", "iceberg.catalog.warehouse": "file://" + dir, "iceberg.tables": "shop.views",
 		"iceberg.tables.auto-create-enabled": "true", "iceberg.control.commit.timeout-ms": "5000",
+		"iceberg.kafka.auto.offset.reset":  "earliest", // Otherwise a new coordinator may skip files that are not yet committed.
 		"iceberg.kafka.session.timeout.ms": "6000", "iceberg.kafka.heartbeat.interval.ms": "500"}}
 	s.intervalKey = "iceberg.control.commit.interval-ms"
 	for i := range 3 {
