@@ -11,7 +11,7 @@ import (
 var catalogKeys = []string{sinkcatalog.URLKey, sinkcatalog.CredentialKey, sinkcatalog.TokenKey, sinkcatalog.IntervalKey,
 	sinkcatalog.TablesKey}
 
-// catalogDefs defines the properties of a sink's catalog by add, which appends to out.
+// catalogDefs defines the properties of a sink's catalog. add must append to out.
 func catalogDefs(add addFunc, out *defs) {
 	define := func(name string, t Type, dflt *string, display, doc string, c check) {
 		add(name, t, Low, dflt, display, doc, c)
@@ -50,6 +50,9 @@ func unlessBlank(valid func(string) error) check {
 
 // catalogRules refuses properties of a catalog that would have no effect.
 func (e *evaluation) catalogRules() {
+	if e.defaults.accepted { // Earlier releases ignored these properties.
+		return
+	}
 	if e.get(sinkcatalog.URLKey).text != "" || e.wrong(sinkcatalog.URLKey) {
 		return
 	}
@@ -72,12 +75,14 @@ func (e *evaluation) catalog() *sinkcatalog.Config {
 
 // catalogStrays returns a Stray if requests that the node signs for the catalog would go to an address that it does not allow.
 func (e *evaluation) catalogStrays() []Stray {
-	address := strings.TrimPrefix(e.get(sinkcatalog.URLKey).text, "iceberg+")
-	u, err := url.Parse(address)
-	switch {
-	case err != nil:
+	u, err := url.Parse(strings.TrimSpace(e.get(sinkcatalog.URLKey).text))
+	if err != nil {
 		return nil
-	case u.Scheme == "glue":
+	}
+	scheme := strings.TrimPrefix(u.Scheme, "iceberg+") // Parse has converted it to lower case, as it does for the catalog's client.
+	address := scheme + "://" + u.Host
+	switch {
+	case scheme == "glue":
 		address = u.Query().Get("endpoint")
 	case !u.Query().Has("sigv4"):
 		return nil

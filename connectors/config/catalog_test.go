@@ -14,6 +14,9 @@ func TestCatalogOfASink(t *testing.T) {
 	if _, err := Parse(props, d); err == nil || !strings.Contains(err.Error(), "no effect without catalog.url") {
 		t.Errorf("without catalog.url: %v", err)
 	}
+	if _, err := Parse(props, d.ForTasks()); err != nil {
+		t.Errorf("a stored configuration without catalog.url: %v", err)
+	}
 	props["catalog.url"] = "iceberg+https://host?warehouse=w"
 	s, err := Parse(props, d)
 	if err != nil {

@@ -115,6 +115,9 @@ func TestSignaturesForACatalogStayAtAllowedHosts(t *testing.T) {
 		"catalog.rest.auth.type=sigv4 catalog.uri=https://allowed":           false,
 		"catalog.type=glue catalog.uri=":                                     false,
 		"catalog.type=glue catalog.uri= catalog.glue.endpoint=https://other": true,
+
+		"/catalog.url=ICEBERG+glue://?endpoint=https://other":       true,
+		"/catalog.url=iceberg+https://allowed?sigv4=glue&scope=a,b": false,
 	} {
 		if _, err := Parse(icebergSink(strings.Fields(given)...), d); (err != nil) != refused {
 			t.Errorf("%s: %v", given, err)

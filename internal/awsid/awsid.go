@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"net/http"
 	"os"
+	"regexp"
 	"strings"
 	"sync"
 	"time"
@@ -32,6 +33,9 @@ var (
 	// ErrRefused means that AWS refuses to issue credentials, so that asking again is of no use.
 	ErrRefused = errors.New("AWS refuses to issue credentials")
 )
+
+// regionName excludes dots and slashes. A region becomes part of a host name, so they could send a signed request anywhere.
+var regionName = regexp.MustCompile(`^[\w-]+$`)
 
 // Config selects an identity. All fields are optional.
 type Config struct {
@@ -81,6 +85,9 @@ func (id *Identity) load(ctx context.Context) (region string, _ aws.CredentialsP
 	}
 	if conf.Region == "" {
 		return "", nil, ErrNoRegion
+	}
+	if !regionName.MatchString(conf.Region) {
+		return "", nil, errors.New("the AWS region is not a valid name: write one such as eu-central-1")
 	}
 	id.region, id.provider = conf.Region, conf.Credentials
 	if c.Role != "" {
