@@ -199,9 +199,12 @@ func MayRefer(key string) bool {
 
 // SecretName reports whether the value of an undefined key must be hidden, judged by its name.
 func SecretName(key string) bool {
+	if isTableSetting(key) { // The name of the table may contain any word.
+		return false
+	}
 	k := strings.ToLower(PlainKey(key))
 	return slices.ContainsFunc([]string{"password", "secret", "token", "jaas", "credential", "user.info", "private.key", "keystore.key",
-		"key.pem", "passphrase", "api.key", "mask.salt", "account.key", "header.authorization"}, func(s string) bool {
+		"key.pem", "passphrase", "api.key", "mask.salt", "account.key", "azure.sas.", "header.authorization"}, func(s string) bool {
 		return strings.Contains(k, s)
 	})
 }

@@ -142,9 +142,21 @@ func TestWarehouseIsTheLakeOfAConnector(t *testing.T) {
 func TestSecretsOfTheIcebergSinkAreHidden(t *testing.T) {
 	t.Parallel()
 	for _, name := range []string{"catalog.credential", "catalog.token", "catalog.s3.secret-access-key", "catalog.header.Authorization",
-		"hadoop.fs.azure.account.key.a.dfs.core.windows.net", "kafka.sasl.jaas.config"} {
+		"hadoop.fs.azure.account.key.a.dfs.core.windows.net", "hadoop.fs.azure.sas.c.a", "kafka.sasl.jaas.config"} {
 		if got := Hide(icebergPrefix+name, "hush"); got != hidden {
 			t.Errorf("%s is shown as %s", name, got)
+		}
+	}
+}
+
+func TestPropertiesThatOnlyResembleSecretsAreShown(t *testing.T) {
+	t.Parallel()
+	for key, value := range map[string]string{
+		"iceberg.table.auth.tokens.id-columns": "id",
+		"catalog.url":                          "iceberg+https://catalog?sigv4=glue&oauth2-server-uri=https://login/oauth",
+	} {
+		if got := Hide(key, value); got != value {
+			t.Errorf("%s is shown as %s", key, got)
 		}
 	}
 }

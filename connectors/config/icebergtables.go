@@ -21,9 +21,11 @@ const (
 	evolveKey     = "iceberg.tables.evolve-schema-enabled"
 
 	// tablePrefix begins the properties iceberg.table.NAME.SETTING.
-	tablePrefix = "iceberg.table."
-	idColumns   = "id-columns"
-	partitionBy = "partition-by"
+	tablePrefix  = "iceberg.table."
+	idColumns    = "id-columns"
+	partitionBy  = "partition-by"
+	routeRegex   = "route-regex"
+	commitBranch = "commit-branch"
 
 	// tablesDirectory has the silver tables, under their names in the catalog. Each connector has its own, since any row may name a table.
 	tablesDirectory = "silver/${connector}/"
@@ -38,6 +40,12 @@ func tableKey(table, setting string) string {
 		return defaultKey(setting)
 	}
 	return tablePrefix + table + "." + setting
+}
+
+// isTableSetting reports whether a property has the form iceberg.table.NAME.SETTING.
+func isTableSetting(key string) bool {
+	setting := key[strings.LastIndexByte(key, '.')+1:]
+	return strings.HasPrefix(key, tablePrefix) && slices.Contains([]string{idColumns, partitionBy, routeRegex, commitBranch}, setting)
 }
 
 // directoryOf returns the tablesDirectory of a connector.
@@ -95,23 +103,22 @@ func (t *translation) routes() {
 
 // patterns translates the regular expressions of static routing.
 func (t *translation) patterns() {
-	const setting = "route-regex"
-	r, patterns := &t.rules, t.perTable(setting)
+	r, patterns := &t.rules, t.perTable(routeRegex)
 	isStatic := r.RouteField != "" && len(r.Tables) > 0
 	r.Patterns = map[string]string{}
 	for _, table := range slices.Sorted(maps.Keys(patterns)) {
 		switch _, err := compileFull(patterns[table]); {
 		case !isStatic:
-			t.ignore(tableKey(table, setting), "it needs both "+tablesKey+" and "+routeFieldKey)
+			t.ignore(tableKey(table, routeRegex), "it needs both "+tablesKey+" and "+routeFieldKey)
 		case err != nil:
-			t.refuse(tableKey(table, setting), "write a regular expression without lookarounds or backreferences: "+err.Error())
+			t.refuse(tableKey(table, routeRegex), "write a regular expression without lookarounds or backreferences: "+err.Error())
 		default:
 			r.Patterns[table] = patterns[table]
 		}
 	}
 	for _, table := range r.Tables {
 		if _, ok := patterns[table]; isStatic && !ok {
-			t.warn("the table " + table + " gets no rows, because " + tableKey(table, setting) + " is not set")
+			t.warn("the table " + table + " gets no rows, because " + tableKey(table, routeRegex) + " is not set")
 		}
 	}
 }
@@ -222,9 +229,9 @@ func (t *translation) partitions() {
 
 // tableSettings translates the properties for the creation and evolution of tables.
 func (t *translation) tableSettings() {
-	for table, branch := range t.perTable("commit-branch") {
+	for table, branch := range t.perTable(commitBranch) {
 		if branch != "" && branch != "main" {
-			t.refuse(tableKey(table, "commit-branch"), onlyMain)
+			t.refuse(tableKey(table, commitBranch), onlyMain)
 		}
 	}
 	switch creates, evolves := t.isTrue(autoCreateKey), t.isTrue(evolveKey); {
