@@ -112,8 +112,8 @@ func (e entry) valid() bool {
 	return !slices.Contains(levels, "") && (manyNames || len(levels) > 1)
 }
 
-// Of returns the namespace levels and the name of the table at a path. A table that no entry matches has the same name as in the nodes' own
-// catalog. A name without a dot is in the namespace default.
+// Of returns the namespace levels and the name of the table at a path. A table that no entry matches gets the name from lakenames.Of,
+// even if another table has it too. A name without a dot is in the namespace default.
 func (n Names) Of(path string) (namespace []string, table string) {
 	for _, e := range n {
 		name, ok := e.nameOf(path)

@@ -26,6 +26,7 @@ import (
 	"sluice.io/sluice/internal/lineage"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/sinkcatalog"
 )
 
 const (
@@ -160,11 +161,15 @@ func (p *publishing) destinations(sinks map[string]parsedSink) (all []publisher.
 func (p *publishing) router() publisher.Router {
 	sinks := p.currentSinks()
 	graph := p.n.connectors.Graph()
+	writersMissing := slices.ContainsFunc(p.n.coord.Connectors(), p.hasUnreadableCatalog)
 	return func(lake, path string, name lakenames.Name) publisher.Target {
 		own, hasOwn := p.ownDestination()
 		t := publisher.Target{Destination: own, Interval: p.n.o.Settings.CatalogInterval,
 			Name: catalog.Identifier{Namespace: []string{own.Catalog.Prefix + name.Namespace}, Name: name.Table}}
 		writer := graph.Writer(lineage.Place{Lake: lake, Path: path})
+		if writer == nil && writersMissing { // The table may belong in another catalog, and an entry in this one would never be dropped.
+			return publisher.Target{}
+		}
 		if writer == nil {
 			writer = &lineage.Writer{}
 		}
@@ -186,6 +191,17 @@ func (p *publishing) router() publisher.Router {
 		}
 		return t
 	}
+}
+
+// hasUnreadableCatalog reports whether a connector names a catalog, and cannot be parsed because a secret is missing. The graph then lacks
+// its tables.
+func (p *publishing) hasUnreadableCatalog(c ownership.Connector) bool {
+	for key := range c.Config {
+		if key == sinkcatalog.URLKey || strings.HasPrefix(key, "iceberg.catalog.") {
+			return config.Refers(c.Config) && !p.n.connectors.CanRun(c)
+		}
+	}
+	return false
 }
 
 // run lets the Publisher work while the node is the leader, until ctx ends.
@@ -214,11 +230,11 @@ func (p *publishing) run(ctx context.Context) error {
 			p.publisher.Reroute()
 			routed = sinks
 		}
-		p.report()
+		p.report(sinks)
 	}
 }
 
-// publicationRequest is what nodes ask each other about publications. Either member is set.
+// publicationRequest is what nodes ask each other about publications. One of its two members is set.
 type publicationRequest struct {
 	Publication struct {
 		// After asks for the changes that follow in the node's journal.
@@ -305,19 +321,32 @@ func (p *publishing) flush(ctx context.Context, lake store.Bucket, path string) 
 }
 
 // report keeps a notice at each connector that writes a table which could not be published.
-func (p *publishing) report() {
+func (p *publishing) report(sinks map[string]parsedSink) {
 	problems, complete := p.publisher.Problems()
 	slices.SortFunc(problems, func(a, b publisher.Problem) int { return cmp.Compare(a.Path, b.Path) })
 	byConnector := map[string][]publisher.Problem{}
+	unopened := map[publisher.Destination]error{}
 	for _, problem := range problems {
+		if problem.Path == "" {
+			unopened[problem.Target.Destination] = problem.Err
+			continue
+		}
 		byConnector[problem.Target.Connector] = append(byConnector[problem.Target.Connector], problem)
 	}
 	for _, c := range p.n.coord.Connectors() {
 		board := p.n.coord.Board(c.Name, c.Version)
 		failed := byConnector[c.Name]
-		if len(failed) > 0 {
+		var openErr error
+		if sink := sinks[c.Name].sink; sink != nil && sink.Catalog != nil {
+			openErr = unopened[p.destinationOf(sink)]
+		}
+		switch {
+		case openErr != nil:
+			board.Raise(notice.Notice{Key: unpublishedKey, Standing: true, Repair: "sluice doctor",
+				Text: fmt.Sprintf("This connector's tables cannot be published in its Iceberg catalog. Merges continue. %v.", openErr)})
+		case len(failed) > 0:
 			board.Raise(p.noticeOf(failed))
-		} else if complete {
+		case complete:
 			board.Clear(unpublishedKey)
 		}
 	}

@@ -43,6 +43,16 @@ func TestIsTableGone(t *testing.T) {
 	}
 }
 
+func TestSinkReportsACatalogThatCannotBeOpened(t *testing.T) {
+	t.Parallel()
+	b := broker.Start(t)
+	b.Topic("db", 1)
+	_, catalogURL := fakeCatalog(t)
+	n := startNode(t, b.Servers(), nil)
+	n.sink("a", "catalog.url", catalogURL+"?warehous=lake")
+	n.until("/sluice/v1/connectors/a/notices", "unknown parameter")
+}
+
 func TestPublishedTablesFollowTheLake(t *testing.T) {
 	t.Parallel()
 	p := &people{br: broker.Start(t)}

@@ -127,6 +127,7 @@ func (p *Publisher) Flush(ctx context.Context, c Change) {
 
 // Problem says why a table is not up to date in its catalog.
 type Problem struct {
+	// Path is empty if the catalog or the lake could not be opened, so that no table is known. Target then has only its Destination.
 	Path   string
 	Target Target
 	Err    error
