@@ -303,3 +303,11 @@ func (s *Sink) At(path string) *Sink {
 
 // RoutesRows reports whether the Iceberg sink's properties may send the rows of one topic to several tables.
 func (s *Sink) RoutesRows() bool { return s.destinations != nil && len(s.destinations.Tables) != 1 }
+
+// CopiesRows reports whether the Iceberg sink's properties may send one row to several tables, and whether all tables then have the same
+// rows and the same key.
+func (s *Sink) CopiesRows() (copies, identical bool) {
+	r := s.destinations
+	copies = r != nil && len(r.Tables) > 1
+	return copies, copies && r.RouteField == "" && r.Keys == nil
+}

@@ -30,3 +30,15 @@ func TestColumnIsNotErasedFromOneOfTheTablesThatShareATopic(t *testing.T) {
 		w.wantRows("silver/a/two", "n,mail", "1,"+secret)
 	})
 }
+
+func TestRowIsErasedFromAllTablesThatGetEveryRecord(t *testing.T) {
+	inWorld(t, func(_ *testing.T, w *world) {
+		w.sink("a", "connector.class=IcebergSinkConnector", "iceberg.catalog.type=glue", "iceberg.tables=one,two",
+			"iceberg.tables.default-id-columns=n")
+		w.send(plain(fmt.Sprintf(`{"n":1,"mail":%q}`, secret)), plain(`{"n":2,"mail":"ann"}`))
+		w.erase("silver/a/one", "n=1")
+		w.wantNoSecret()
+		w.wantRows("silver/a/one", "n,mail", "2,ann")
+		w.wantRows("silver/a/two", "n,mail", "2,ann")
+	})
+}

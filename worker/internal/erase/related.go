@@ -32,7 +32,7 @@ func (sc *scope) dropUnrelated(ctx context.Context, node Node, own *delta.Table)
 		}
 		joins := func(setting string) bool { return overlap(presentNames(ours, setting), presentNames(theirs, setting)) }
 		switch {
-		case theirs == nil || overlap(ours, theirs) || !sc.splitsTopic(t) || sc.isFormerTable(t):
+		case theirs == nil || overlap(ours, theirs) || !sc.splitsTopic(t) || sc.isFormerTable(t) || isCopyOf(node, own, t):
 			related = append(related, t)
 		case slices.ContainsFunc(renames, joins):
 			related = append(related, t)
@@ -48,6 +48,17 @@ func (sc *scope) dropUnrelated(ctx context.Context, node Node, own *delta.Table)
 	sc.siblings = slices.DeleteFunc(sc.silver, func(t *delta.Table) bool { return slices.Contains(related, t) })
 	sc.silver = related
 	return nil
+}
+
+// isCopyOf reports whether the connector of own writes the same rows to another table.
+func isCopyOf(node Node, own, other *delta.Table) bool {
+	cfg, _, err := node.Reading(own.Cached())
+	if err != nil {
+		return false // the search reports the error
+	}
+	_, identical := cfg.CopiesRows()
+	writer, _, _ := silver.Feeds(other.Cached())
+	return identical && writer == cfg.Name
 }
 
 // sourceTables is admin.SourceTables for the newest version of a table, since earlier states are soon deleted.

@@ -124,6 +124,9 @@ func (j *job) search(ctx context.Context, sc *scope) (*found, error) {
 	if err := x.inSilver(ctx); err != nil {
 		return nil, err
 	}
+	if err := x.inSiblings(ctx); err != nil {
+		return nil, err
+	}
 	if err := x.inOtherNames(ctx); err != nil {
 		return nil, err
 	}
@@ -317,8 +320,12 @@ func (x *search) takeNamed(r *connectors.Record, changes []connectors.Change) er
 			taken, x.keys[key] = true, true
 		}
 	}
+	_, hasIdenticalCopies := x.cfg.CopiesRows()
 	for i := range changes {
 		c := &changes[i]
+		if hasIdenticalCopies && x.elsewhere(c) { // The record has the same change for the erasure's table, which decides for both.
+			continue
+		}
 		h, former := x.table.Of(c)
 		x.noteKey(c, h)
 		if x.elsewhere(c) || !has(x.keys, h) {
