@@ -4,22 +4,18 @@ package node
 
 import (
 	"fmt"
-	"os"
 	"strconv"
 	"strings"
 	"testing"
 	"time"
 
 	"sluice.io/sluice/internal/testkit/broker"
+	"sluice.io/sluice/internal/testkit/icebergrest"
 	"sluice.io/sluice/internal/testkit/proc"
 )
 
-// TestIcebergSinkInARealCatalog needs an empty REST catalog without authentication at the URL in SLUICE_ICEBERG_CATALOG.
 func TestIcebergSinkInARealCatalog(t *testing.T) {
-	catalogURL := os.Getenv("SLUICE_ICEBERG_CATALOG")
-	if catalogURL == "" {
-		t.Skip("SLUICE_ICEBERG_CATALOG is not set")
-	}
+	catalogURL := icebergrest.StartReal(t)
 	b := broker.Start(t)
 	n := startNode(t, b.Servers(), nil)
 	for _, x := range icebergExamples {
