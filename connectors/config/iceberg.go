@@ -218,7 +218,7 @@ func (e *evaluation) nameOrigins() {
 }
 
 const (
-	nodeIdentity = "the nodes sign in with their own identity: give them the credentials, as in AWS_ACCESS_KEY_ID and " +
+	nodeIdentity = "the nodes authenticate with their own identity: give them the credentials, as in AWS_ACCESS_KEY_ID and " +
 		"AWS_SECRET_ACCESS_KEY, and remove this property"
 	onlyMain = "Sluice publishes only the branch main: remove this property, and write to another table if you need to review the rows first"
 )
@@ -227,7 +227,7 @@ const (
 var icebergKeys = []debeziumKey{
 	{names: "control. coordinator. coordinator-executor-keep-alive-timeout-ms kafka. connect.group-id",
 		ignored: "progress is stored in the tables, so Sluice needs no control topic and no coordinator"},
-	{names: "hadoop. hadoop-conf-dir", ignored: "Sluice does not use Hadoop, and the nodes sign in to the store with their own identity"},
+	{names: "hadoop. hadoop-conf-dir", ignored: "Sluice does not use Hadoop, and the nodes use their own identity for object storage"},
 	{names: "catalog", ignored: "the name of the catalog is only a label"},
 	{names: "tables.schema-force-optional", ignored: "all columns are optional"},
 	{names: "tables.schema-case-insensitive", ignored: "Delta never distinguishes columns by the case of their names"},
@@ -250,7 +250,7 @@ var icebergKeys = []debeziumKey{
 		harmless: []string{"software.amazon.awssdk.auth.credentials.DefaultCredentialsProvider"}, wayOut: nodeIdentity},
 	{names: "catalog.s3.sse. catalog.s3.acl catalog.s3.write.", harmless: []string{"none"},
 		wayOut: "Sluice writes objects with the defaults of the bucket: configure this on the bucket, and remove the property"},
-	{names: "catalog.header.", wayOut: "Sluice sends no other headers: remove it, and set iceberg.catalog.token or .credential to sign in"},
+	{names: "catalog.header.", wayOut: "Sluice sends no other headers: remove it, and set iceberg.catalog.token or .credential instead"},
 	{names: "catalog.prefix", wayOut: "Sluice uses the prefix that the catalog returns: remove it, and set iceberg.catalog.warehouse"},
 	{names: "catalog.glue.id catalog.glue.account-id", wayOut: "Sluice uses the Glue catalog of the nodes' own account: give the nodes an " +
 		"identity in that account, and remove this property"},

@@ -63,7 +63,7 @@ func (t *translation) address(key string) string {
 	return value
 }
 
-// query returns the query of a URL with those of some names and values whose value is not empty.
+// query returns the query of a URL for pairs of names and values. It omits the pairs with empty values.
 func query(pairs ...string) string {
 	values := url.Values{}
 	for pair := range slices.Chunk(pairs, 2) {
@@ -87,7 +87,7 @@ func (t *translation) restCatalog(uri, warehouse string) {
 	const authKey = catalogPrefix + "rest.auth.type"
 	auth := strings.ToLower(t.take(authKey))
 	if !slices.Contains([]string{"", "none", "oauth2", "sigv4"}, auth) {
-		t.refuse(authKey, "Sluice signs in with oauth2 or sigv4: use one of them, or set iceberg.catalog.token")
+		t.refuse(authKey, "Sluice authenticates with oauth2 or sigv4: use one of them, or set iceberg.catalog.token")
 	}
 	service, region := cmp.Or(t.address(catalogPrefix+"rest.signing-name"), "execute-api"), t.address(catalogPrefix+"rest.signing-region")
 	region = cmp.Or(region, t.address(regionKey))

@@ -148,7 +148,7 @@ func connectorConfig(ctx context.Context, client func() (*restClient, error), na
 	return config.Parse(props, config.Defaults{LakeURL: lakeURL}.ForTasks())
 }
 
-// reachesLake reports whether a property locates the lake or signs in to its catalog. A command that has opened the lake needs neither.
+// reachesLake reports whether a property locates the lake or is a secret of the catalog. A command that has opened the lake needs neither.
 func reachesLake(key string) bool {
 	ofCatalog := strings.HasPrefix(strings.TrimPrefix(key, "iceberg."), "catalog.")
 	return config.NamesLake(key) || ofCatalog && config.SecretName(key)

@@ -141,8 +141,9 @@ func sluiceSink(b *testing.B, kafka *proc.Kafka) *sinkUnderTest {
 		if i > 0 {
 			peer = ports.Address(b)
 		}
-		n.args = []string{"serve", "--node-id", n.id, "--data-dir", n.dir, "--lake-url", "file://" + n.lake, "--kafka-bootstrap-servers", kafka.Addr,
-			"--rest-listen", strings.TrimPrefix(n.rest, "http://"), "--peer-listen", peer, "--cluster-join", founder}
+		n.args = []string{"serve", "--node-id", n.id, "--data-dir", n.dir, "--lake-url", "file://" + n.lake,
+			"--kafka-bootstrap-servers", kafka.Addr, "--rest-listen", strings.TrimPrefix(n.rest, "http://"), "--peer-listen", peer,
+			"--cluster-join", founder}
 	}
 	s := &sinkUnderTest{name: "Sluice", topic: "views", workers: c.nodes, kafka: c.client, intervalKey: "commit.interval.ms",
 		config: map[string]string{"connector.class": "LakehouseSink", "topics": "views", "cdc.format": "append"}}
