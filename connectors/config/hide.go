@@ -13,7 +13,8 @@ var (
 	secretParameter = regexp.MustCompile(`(?i)([?&][\w.-]*(?:pass|pwd|secret|token|key|sig|auth|code|credential)[\w.-]*=)` +
 		`((?:\$\{[^}]*\}|[^&#'}])*)()`)
 	// publicParameter matches the options of MongoDB and of Iceberg catalogs that secretParameter finds although they contain no secret.
-	publicParameter = regexp.MustCompile(`(?i)^[?&](?:authSource|authMechanism|tlsCertificateKeyFile|tlsPrivateKeyFile|sigv4|oauth2-server-uri)=$`)
+	publicParameter = regexp.MustCompile(`(?i)^[?&](?:authSource|authMechanism|tlsCertificateKeyFile|tlsPrivateKeyFile|` +
+		`sigv4|oauth2-server-uri)=$`)
 )
 
 // Hide returns a value without its secrets. That is the placeholder [hidden] for a key that holds a secret, and otherwise the value
