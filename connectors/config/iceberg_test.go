@@ -115,6 +115,9 @@ func TestSignaturesForACatalogStayAtAllowedHosts(t *testing.T) {
 		"catalog.rest.auth.type=sigv4 catalog.uri=https://allowed":           false,
 		"catalog.type=glue catalog.uri=":                                     false,
 		"catalog.type=glue catalog.uri= catalog.glue.endpoint=https://other": true,
+
+		"/catalog.url=ICEBERG+glue://?endpoint=https://other":       true,
+		"/catalog.url=iceberg+https://allowed?sigv4=glue&scope=a,b": false,
 	} {
 		if _, err := Parse(icebergSink(strings.Fields(given)...), d); (err != nil) != refused {
 			t.Errorf("%s: %v", given, err)
@@ -139,9 +142,21 @@ func TestWarehouseIsTheLakeOfAConnector(t *testing.T) {
 func TestSecretsOfTheIcebergSinkAreHidden(t *testing.T) {
 	t.Parallel()
 	for _, name := range []string{"catalog.credential", "catalog.token", "catalog.s3.secret-access-key", "catalog.header.Authorization",
-		"hadoop.fs.azure.account.key.a.dfs.core.windows.net", "kafka.sasl.jaas.config"} {
+		"hadoop.fs.azure.account.key.a.dfs.core.windows.net", "hadoop.fs.azure.sas.c.a", "kafka.sasl.jaas.config"} {
 		if got := Hide(icebergPrefix+name, "hush"); got != hidden {
 			t.Errorf("%s is shown as %s", name, got)
+		}
+	}
+}
+
+func TestPropertiesThatOnlyResembleSecretsAreShown(t *testing.T) {
+	t.Parallel()
+	for key, value := range map[string]string{
+		"iceberg.table.auth.tokens.id-columns": "id",
+		"catalog.url":                          "iceberg+https://catalog?sigv4=glue&oauth2-server-uri=https://login/oauth",
+	} {
+		if got := Hide(key, value); got != value {
+			t.Errorf("%s is shown as %s", key, got)
 		}
 	}
 }
