@@ -58,7 +58,7 @@ type Merger struct {
 	follows bool  // the Merger only serves Warm
 	// suspended is set from Suspend until the index is reset. Meanwhile Index and Ended are nil, and ready is false.
 	suspended *suspension
-	// awaitsLoad is set from Suspend until a load has succeeded.
+	// awaitsLoad is set from Suspend, or from a failure of FitIndex, until a load has succeeded.
 	awaitsLoad bool
 }
 

@@ -70,7 +70,7 @@ func (m *Merger) Reopen(ctx context.Context) error {
 	return nil
 }
 
-// halfOpen reports whether a suspension has ended with a load that failed. An idle table has no next merge that would repeat it.
+// halfOpen reports whether FitIndex has failed, or the load that ended a suspension. An idle table has no next merge to repair that.
 func (m *Merger) halfOpen() bool { return m.awaitsLoad && !m.Suspended() }
 
 // knowsVersion reports whether the columns, the state and the progress are those of m.Snap. Unlike m.ready, it does not imply an index.
@@ -101,8 +101,14 @@ func (m *Merger) restoreIndex(ctx context.Context) error {
 	return nil
 }
 
-// FitIndex moves entries of the key index to its runs if it exceeds Options.IndexMemory. Merges do that themselves.
-func (m *Merger) FitIndex(ctx context.Context) { m.keepIndex(ctx, false) }
+// FitIndex moves entries of the key index to its runs if it exceeds Options.IndexMemory. Merges do that themselves. After a
+// failure, Idle builds the index again.
+func (m *Merger) FitIndex(ctx context.Context) {
+	if m.ready {
+		m.keepIndex(ctx, false)
+		m.awaitsLoad = !m.ready
+	}
+}
 
 // BufferBytes returns the size of the buffers that are kept for the next merge.
 func (m *Merger) BufferBytes() int64 {

@@ -253,6 +253,27 @@ func TestCompactionBesideMerges(t *testing.T) {
 	}
 }
 
+// A widening of another table waits for the memory of compactions. One without large rows needs none of that, so it begins all the same.
+func TestCompactionBeginsWhileAWideningWaits(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		pool := memshare.NewPool(2)
+		taken, _ := pool.TryReserve(2)
+		defer taken.Release()
+		go func() { _, _ = pool.Reserve(t.Context(), 1) }()
+		synctest.Wait()
+		x := newStepper(t, silver.Upkeep{})
+		x.m = x.openAutomatic(x.b, pool)
+		defer x.m.Abandon()
+		for range 7 {
+			x.change(20, 200)
+		}
+		if x.m.Stats().Compactions == 0 {
+			t.Error("no compaction has begun")
+		}
+	})
+}
+
 // A table with many deleted rows is compacted even if no single file reaches the threshold.
 func TestCompactionOfDeadRows(t *testing.T) {
 	t.Parallel()

@@ -13,7 +13,7 @@ import (
 const (
 	// Linger is how long an index that nobody uses stays on this node.
 	Linger = time.Minute
-	// shortLinger replaces it while memory is short. A follower uses its index more often, and so does a task that restarts.
+	// shortLinger replaces it while memory is short, for indexes that runs have left. A task that restarts, or a new follower, comes sooner.
 	shortLinger = 3 * standbyPoll
 	// tidyEvery is how often indexes are examined for that.
 	tidyEvery = 10 * time.Second
@@ -46,6 +46,8 @@ type KeptIndex struct {
 	used  time.Time
 	large bool
 	bytes int64 // as counted in indexes.bytes
+	// followed means that a follower has used it last.
+	followed bool
 }
 
 func newIndexes() *indexes {
@@ -58,7 +60,7 @@ func (xs *indexes) count(x *KeptIndex, bytes int64) {
 	x.bytes = bytes
 }
 
-// Take returns the place of an index, for a run or else for a background job, until give is called. It waits for the job that has it,
+// Take returns the place of an index, for a run or else for a background job, until Give is called. It waits for the job that has it,
 // since that builds what the caller needs, and calls moved while the job makes progress. A job gets nil if a run has the index.
 func (xs *indexes) Take(ctx context.Context, k IndexKey, run bool, moved func()) (*KeptIndex, error) {
 	for {
@@ -107,6 +109,7 @@ func (xs *indexes) Give(x *KeptIndex) {
 		close(x.busy)
 	}
 	x.busy = nil
+	x.followed = !x.run
 	x.run = false
 	x.used = time.Now()
 	x.large = large
@@ -151,7 +154,7 @@ func (xs *indexes) run(ctx context.Context) {
 		case <-tick.C:
 			xs.evict(Linger)
 		case <-xs.short:
-			xs.evict(shortLinger)
+			xs.evictLeft()
 		case <-ctx.Done():
 			return
 		}
@@ -160,8 +163,19 @@ func (xs *indexes) run(ctx context.Context) {
 
 // evict frees the memory and the disk of the indexes that have not been used for some time.
 func (xs *indexes) evict(unused time.Duration) {
+	xs.evictIf(func(x *KeptIndex) bool { return time.Since(x.used) >= unused })
+}
+
+// evictLeft frees the indexes that runs have left. It spares those of followers, which shrink them instead. A follower of many tables may
+// need longer than shortLinger to return to the first, and would then build and download it again in every step.
+func (xs *indexes) evictLeft() {
+	xs.evictIf(func(x *KeptIndex) bool { return !x.followed && time.Since(x.used) >= shortLinger })
+}
+
+// evictIf frees the indexes that nobody has taken and that due accepts. It calls due with xs.mu held.
+func (xs *indexes) evictIf(due func(*KeptIndex) bool) {
 	for {
-		k, x := xs.idle(unused)
+		k, x := xs.idle(due)
 		if x == nil {
 			return
 		}
@@ -173,12 +187,12 @@ func (xs *indexes) evict(unused time.Duration) {
 	}
 }
 
-// idle takes an index that has not been used for some time, or returns nil.
-func (xs *indexes) idle(unused time.Duration) (IndexKey, *KeptIndex) {
+// idle takes an unused index that due accepts, or returns nil.
+func (xs *indexes) idle(due func(*KeptIndex) bool) (IndexKey, *KeptIndex) {
 	xs.mu.Lock()
 	defer xs.mu.Unlock()
 	for k, x := range xs.m {
-		if !x.run && x.busy == nil && time.Since(x.used) >= unused {
+		if !x.run && x.busy == nil && due(x) {
 			x.busy = make(chan struct{})
 			return k, x
 		}

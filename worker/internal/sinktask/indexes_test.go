@@ -55,3 +55,19 @@ func TestWaitingRunSeesTheProgressOfTheJob(t *testing.T) {
 		}
 	})
 }
+
+// When memory is short, an index that a run has left is freed early. That of a follower is not, since its step may take long.
+func TestShortMemorySparesFollowers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		xs := newIndexes()
+		for table, run := range map[string]bool{"left": true, "followed": false} {
+			x, _ := xs.Take(t.Context(), indexOf(table), run, func() {})
+			xs.Give(x)
+		}
+		pass(shortLinger)
+		xs.evictLeft()
+		if len(xs.m) != 1 || xs.m[indexOf("followed")] == nil {
+			t.Errorf("the node has the indexes %v", xs.m)
+		}
+	})
+}

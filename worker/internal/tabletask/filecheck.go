@@ -11,6 +11,7 @@ import (
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/worker/internal/filecheck"
 	"sluice.io/sluice/worker/silver"
+	"sluice.io/sluice/worker/silver/evolve"
 )
 
 // A table task checks between its merges that nobody has damaged its tables, since nothing else may read them for a long time.
@@ -115,7 +116,7 @@ func (h *fileChecks) due(tables []*table) (first *table) {
 }
 
 // newest returns the newest version of the table, or nil if it does not exist or is being rebuilt. A table that is not open is opened only
-// if another writer has taken rows from it.
+// if another writer has taken rows from it, or if an earlier run has left a widening unfinished.
 func (tb *table) newest(ctx context.Context) (*delta.Snapshot, error) {
 	if tb.state.Replacing() {
 		return nil, nil
@@ -132,7 +133,7 @@ func (tb *table) newest(ctx context.Context) (*delta.Snapshot, error) {
 		tb.run.u.Log.Debug("cannot read the log of a table to check it", "table", tb.path, "error", err)
 		return nil, nil
 	}
-	if lost {
+	if lost || evolve.HasDeferred(stored.Cached().Schema()) {
 		err = tb.open(ctx)
 	}
 	return stored.Cached(), err

@@ -68,7 +68,7 @@ func (t *tableRun) readingAhead(ctx context.Context, merge func() error) (kept *
 		}
 	}()
 	reader.Go(func() error {
-		var dec connectors.Decoder // the follower's may be in use
+		var dec connectors.Decoder // the run's decoders may be in use
 		for v, bytes := first, int64(0); v <= last && bytes < t.coldBudget(); v++ {
 			if _, hot := feed.Has(id, v); hot || v > first && merged.Load() {
 				return nil

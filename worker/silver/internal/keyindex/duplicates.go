@@ -15,8 +15,8 @@ import (
 // Only another writer can duplicate a key. Keys that are twice in memory are noticed as they enter it, and any key when a change looks it
 // up. Comparing all others would cost as much as the table is large, so only the rows that other writers have added are looked up.
 
-// ownName matches the names that table.Files.Name gives.
-var ownName = regexp.MustCompile(`^[a-z]+-\d{20}-[0-9a-f]{32}\.parquet$`)
+// ownName matches the results of table.Files.Name. Those of a widening also contain a digest of the original file.
+var ownName = regexp.MustCompile(`^[a-z]+(-[0-9a-f]{32})?-\d{20}-[0-9a-f]{32}\.parquet$`)
 
 func hasOwnName(file string) bool { return ownName.MatchString(path.Base(file)) }
 
