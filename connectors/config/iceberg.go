@@ -33,6 +33,7 @@ func icebergPlugin(class, version string) Plugin {
 	p.since = nextVersion
 	p.own = icebergDefs
 	p.Definitions = icebergDefs(Defaults{})
+	p.ignoresIceberg = false
 	p.translate = func(props map[string]*string) *translation { return translateIceberg(props, class == tabularClass) }
 	p.rules = func(e *evaluation) {
 		e.reportTranslation()

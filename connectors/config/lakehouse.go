@@ -28,6 +28,8 @@ func init() { ownClasses = append(ownClasses, lakehousePlugin) }
 
 func lakehousePlugin(version string) Plugin {
 	return Plugin{
+		ignoresIceberg: true,
+
 		Class: LakehouseClass, Kind: KindSink, Version: cmp.Or(version, "0.0.0"),
 		Names:       []string{"LakehouseSinkConnector", "io.sluice.LakehouseSinkConnector", "io.sluice.LakehouseSink"},
 		Definitions: lakehouseDefs(Defaults{}),

@@ -56,6 +56,8 @@ type Plugin struct {
 	reached func(*evaluation) (*Sink, error)
 	// reads returns the tables that a configuration has as input; nil: its input are records.
 	reads func(props map[string]string) ([]string, error)
+	// ignoresIceberg reports whether users who come from the Iceberg sink may expect its properties to work in this class.
+	ignoresIceberg bool
 	// translate returns the meaning of a configuration that was written for another sink; nil: the class has only its own properties.
 	translate func(props map[string]*string) *translation
 	// source is set for a connector that reads a database.

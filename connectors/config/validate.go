@@ -311,7 +311,7 @@ func (e *evaluation) rest() {
 		default:
 			if why := unknownKey(k, e.known, e.plugin.Class); why != "" {
 				e.message(k, invalid(*e.shownRaw(k), k, why))
-			} else if strings.HasPrefix(k, icebergPrefix) && e.plugin.Class == LakehouseClass {
+			} else if strings.HasPrefix(k, icebergPrefix) && e.plugin.ignoresIceberg {
 				e.report.Warnings = append(e.report.Warnings, k+" is ignored by "+LakehouseClass+"; to apply it, set connector.class="+icebergClass)
 			} else if name, ok := strings.CutPrefix(k, "kafka."); ok {
 				e.report.Warnings = append(e.report.Warnings, k+" is a node setting and is ignored here; for a single connector use "+
