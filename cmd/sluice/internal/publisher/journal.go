@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/connectors/store/file"
 	"sluice.io/sluice/internal/lakenames"
 )
 
@@ -107,6 +108,14 @@ type watched struct {
 type watchedReader struct {
 	*watched
 	store.IntoReader
+}
+
+// RemoveLeftovers passes on the method by which an erasure removes half-written files from a disk.
+func (b *watched) RemoveLeftovers(folder string, before time.Time) error {
+	if disk, ok := b.Bucket.(*file.Bucket); ok {
+		return disk.RemoveLeftovers(folder, before)
+	}
+	return nil
 }
 
 // PutIfAbsent implements store.Bucket. A write that has failed is recorded too, since its outcome may be unknown.

@@ -230,7 +230,7 @@ func (x *Watcher) describeRescued(f state.Finding) (text, repair string) {
 	if to == "" {
 		return text, x.dismiss(kindRescued)
 	}
-	declared := m.Config.ColumnTypes()
+	declared := slices.Clone(m.Config.ColumnTypes())
 	var entries []string
 	for _, o := range m.State.Findings {
 		if i := m.Columns.BySource(o.Subject); o.Kind == kindRescued && i >= 0 && len(o.Values) == 2 && x.holdingType(i) != "" {
