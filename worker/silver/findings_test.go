@@ -113,6 +113,28 @@ func TestNewMaskOnExistingRows(t *testing.T) {
 	}
 }
 
+func TestLateListOnATableWithoutAKey(t *testing.T) {
+	t.Parallel()
+	for _, setting := range []string{"silver.columns.exclude=ip", "silver.columns.include=id"} {
+		t.Run(setting, func(t *testing.T) {
+			x := newWatched(t)
+			row := func(id int) []connectors.Change {
+				return x.w.record("", fmt.Sprintf(`{"op":"c","after":{"id":%d,"ip":"secret"},"source":{"version":"3","connector":"postgresql",`+
+					`"name":"s","ts_ms":1,"db":"d","schema":"p","table":"t","lsn":%[1]d}}`, id))
+			}
+			x.merge(row(1)...)
+			x.set(setting)
+			x.open("silver/t")
+			x.expect("set late", 1, "values-readable", "excludes ip,", "old and new rows", "sluice table rebuild mem://lake/silver/t")
+			x.rebuild(all(row(1), row(2)))
+			x.expect("rebuilt", 2, "A rebuild has hidden ip")
+			if x.has("secret") || len(x.board.All()) != 1 {
+				t.Errorf("after the rebuild: rows %s, notices %v", x.rows(), x.board.All())
+			}
+		})
+	}
+}
+
 // When schemas are switched on, the notice stays until a rebuild has decoded the old values.
 func TestSchemasSwitchedOn(t *testing.T) {
 	t.Parallel()

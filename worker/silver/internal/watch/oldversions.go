@@ -68,7 +68,7 @@ func (x *Watcher) describeOldVersions(f state.Finding) string {
 	listed = append(listed, evolve.Parents(listed)...)
 	renames := m.Config.Raw[config.ColumnRenamesKey] != "" // a setting may hide a column by another name
 	columns := slices.DeleteFunc(slices.Clone(f.Values), func(name string) bool {
-		stillHidden := coverOf(m, name) != nil || m.Columns.Calls(listed, name, nil) || renames && len(listed) > 0
+		stillHidden := coverOf(m, name) != nil || unlisted(m, name) || m.Columns.Calls(listed, name, nil) || renames && len(listed) > 0
 		return !stillHidden
 	})
 	if len(columns) == 0 {

@@ -66,7 +66,8 @@ func blanked(replacement string) cover {
 
 // Hides reports whether a configuration may mask or exclude columns. An event store decides that itself.
 func Hides(c *config.Sink) bool {
-	return c.EventKeys == nil && len(c.Views) == 0 && (len(c.SilverColumnsMask)+len(c.SilverColumnsExclude) > 0 ||
+	lists := len(c.SilverColumnsMask) + len(c.SilverColumnsExclude) + len(c.SilverColumnsInclude)
+	return c.EventKeys == nil && len(c.Views) == 0 && (lists > 0 ||
 		slices.ContainsFunc(c.Transforms, func(t config.Transform) bool { names, _ := hiddenBy(t); return len(names) > 0 }))
 }
 
@@ -118,6 +119,35 @@ func coverOf(m *known.Table, column string) cover {
 	return found
 }
 
+// unlisted reports whether the exclude list has a column, or the include list lacks it.
+func unlisted(m *known.Table, column string) bool {
+	c := m.Config
+	if len(c.SilverColumnsInclude) == 0 {
+		return m.Columns.Calls(c.SilverColumnsExclude, column, nil)
+	}
+	included := slices.Concat(c.SilverColumnsInclude, evolve.Parents(c.SilverColumnsInclude), c.SilverPartitionBy,
+		[]string{c.SilverRetentionColumn})
+	renames := c.Raw[config.ColumnRenamesKey] // the list may have the column under another name
+	for _, t := range c.Transforms {
+		renames += " " + t.Options["renames"]
+	}
+	return !m.Columns.Calls(included, column, nil) && !strings.Contains(renames, ":"+column)
+}
+
+// keptAsIdentity returns the columns that a table without a key goes on storing although a list leaves them out, because they identify
+// its rows. They need no sample, since the next row may bring a value.
+func keptAsIdentity(m *known.Table) (columns []string) {
+	if !m.Bag() || !Hides(m.Config) {
+		return nil
+	}
+	for _, col := range m.Columns.Source {
+		if unlisted(m, col.Source) && coverOf(m, col.Source) == nil {
+			columns = append(columns, col.Source)
+		}
+	}
+	return columns
+}
+
 // findExcludedKey notes the columns of the key that the configuration excludes. The table has them nevertheless.
 func (x *Watcher) findExcludedKey() {
 	m := x.table
@@ -151,16 +181,21 @@ func (x *Watcher) findReadable(ctx context.Context) error {
 			return err
 		}
 		h.read = true
+		h.readable = append(h.readable, keptAsIdentity(m)...)
 		slices.Sort(h.readable)
 	}
 	if len(h.readable) == 0 {
 		m.Unsaved = m.State.Findings.Remove(kindReadable, "") || m.Unsaved
 		return nil
 	}
+	rows := "rows that were merged earlier"
+	if len(keptAsIdentity(m)) > 0 {
+		rows = "both old and new rows, because a table without a key identifies its rows by all columns"
+	}
 	m.Unsaved = m.State.Findings.Put(state.Finding{Kind: kindReadable, Values: h.readable,
-		Text: fmt.Sprintf("The configuration masks or excludes %s, but the values are still readable in rows that were merged earlier. A "+
-			"rebuild applies the configuration to those rows. Old versions of the table keep the values until they are vacuumed.",
-			strings.Join(h.readable, ", "))}) || m.Unsaved
+		Text: fmt.Sprintf("The configuration masks or excludes %s, but the values are still readable in %s. A rebuild applies the "+
+			"configuration to those rows. Old versions of the table keep the values until they are vacuumed.",
+			strings.Join(h.readable, ", "), rows)}) || m.Unsaved
 	return nil
 }
 
