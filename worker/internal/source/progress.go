@@ -56,6 +56,8 @@ type tableState struct {
 	// Key and Stamp are those of the table's last capture.Entry.
 	Key   []string `json:"key,omitempty"`
 	Stamp string   `json:"stamp,omitempty"`
+	// Format identifies the table's columns, and what the options in head.Format make of them. It is empty if that is unknown.
+	Format string `json:"format,omitempty"`
 	// Copy says why the table is being copied, and is empty if it is not. Cursor is empty before the first rows.
 	Copy   string `json:"copy,omitempty"`
 	Cursor string `json:"cursor,omitempty"`

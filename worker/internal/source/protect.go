@@ -162,8 +162,8 @@ func (a *ancestry) renamedFrom(name string) bool {
 	return slices.ContainsFunc(a.Columns, func(c column) bool { return spelling.Index(c.Former, name) >= 0 })
 }
 
-// exposure returns why a table must wait for an operator, or nil.
-func (r *session) exposure(t *table) *capture.Finding {
+// exposure returns why a table must wait for an operator, or nil. The fix also excludes the columns in erased.
+func (r *session) exposure(t *table, erased ...string) *capture.Finding {
 	var causes, repairs []string
 	list := expressions(r.Options.Columns.Exclude)
 	for _, c := range t.Columns {
@@ -177,6 +177,14 @@ func (r *session) exposure(t *table) *capture.Finding {
 		causes = append(causes, cause)
 		list = append(list, literalPattern(fullName(t.id, c.Name)))
 	}
+	for _, name := range erased {
+		cause := fmt.Sprintf("its column %s may have values that were erased from the lake", name)
+		if len(r.Options.Columns.Include) > 0 {
+			cause += ", so first take it out of column.include.list"
+		}
+		causes = append(causes, cause)
+		list = append(list, literalPattern(fullName(t.id, name)))
+	}
 	if len(causes) > 0 && len(r.Options.Columns.Include) == 0 {
 		repairs = append(repairs, setCommand(r.Options.Name, "column.exclude.list="+strings.Join(list, ",")))
 	}
@@ -189,6 +197,7 @@ func (r *session) exposure(t *table) *capture.Finding {
 			repairs = append(repairs, repair)
 		}
 	}
+	inSource := len(repairs)
 	for _, sink := range r.sinks {
 		if settings := t.unnoticedRenames(sink); len(settings) > 0 {
 			causes = append(causes, fmt.Sprintf("a column that connector %s hides may have been renamed before any row was sent", sink.Name))
@@ -211,8 +220,11 @@ func (r *session) exposure(t *table) *capture.Finding {
 		return nil
 	}
 	text := strings.Join(causes, "; ")
-	if len(repairs) > 0 {
-		text += ". The suggested fix keeps the values hidden"
+	if inSource > 0 {
+		text += ". The suggested fix for the source keeps the values that it excludes out of the whole lake"
+	}
+	if len(repairs) > inSource {
+		text += ". The suggested fix for the sink hides values only in silver and gold. Bronze stores them unless the source excludes them"
 	}
 	release := notice.Command("sluice", "source", "snapshot", r.Options.Name, t.id.String())
 	text += fmt.Sprintf(". If the values may be visible, run `%s` instead", release)

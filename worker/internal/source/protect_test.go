@@ -245,3 +245,19 @@ func TestStoredAncestry(t *testing.T) {
 		t.Errorf("got %s", got)
 	}
 }
+
+func TestExclusionCopiesOnlyItsTable(t *testing.T) {
+	simulateCase(t, "postgresql", func(r *rig) {
+		r.incomplete = true
+		r.db.connector = "postgresql"
+		r.db.create("b", true, 1)
+		r.run()
+		r.settle()
+		for i, list := range []capture.List{{Exclude: patterns("public.b.big")}, {}} {
+			r.reconfigure(func(o *capture.Options) { o.Columns = list })
+			r.await("b is copied again", func() bool { return r.copies("b") == i+2 })
+			r.settle()
+			r.expect("the copies of a", r.copies("a"), 1)
+		}
+	})
+}

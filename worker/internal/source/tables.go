@@ -140,6 +140,7 @@ func (r *session) refresh(ctx context.Context) error {
 	r.alteredSincePoll = false
 	r.forgetUnread(ctx)
 	ids, publish := r.reconcile(entries)
+	r.adviseOnErased(ctx)
 	r.recordRenames(ctx)
 	r.reportRemains(ctx)
 	changed := len(r.dirty) > 0
@@ -229,6 +230,18 @@ func format(o *capture.Options) string {
 	return fmt.Sprintf("%08x", crc32.ChecksumIEEE(text))
 }
 
+// tableFormat returns tableState.Format for a table and its entry, or "" if the catalog does not know its columns.
+func (r *session) tableFormat(t *table, e capture.Entry) string {
+	if len(e.Columns) == 0 {
+		return ""
+	}
+	text := fmt.Append(nil, format(&capture.Options{Modes: r.Options.Modes}), r.Options.ExcludedFieldsOf(e.ID), r.excludedNames(t))
+	for _, c := range e.Columns {
+		text = fmt.Appendf(text, "%q %t", c.Name, r.Options.Columns.Matches(fullName(e.ID, c.Name)))
+	}
+	return fmt.Sprintf("%08x", crc32.ChecksumIEEE(text))
+}
+
 // reconcile brings the tables in line with the catalogue. It returns those that are captured, and whether one is unpublished.
 func (r *session) reconcile(entries []capture.Entry) (ids []capture.TableID, publish bool) {
 	slices.SortFunc(entries, func(a, b capture.Entry) int { return a.ID.Compare(b.ID) })
@@ -279,6 +292,12 @@ func (r *session) update(e capture.Entry, otherFormat bool) {
 	}
 	topic, mayCopy := r.topicFor(e.ID, t.Topic), r.Options.SnapshotMode != capture.NoData
 	onChange := mayCopy && r.Options.CopyOnSchemaChange
+	if now := r.tableFormat(t, e); now != t.Format {
+		t.Format = now
+		r.dirty[e.ID] = true
+	} else if now != "" { // the options have changed only for other tables, if at all
+		otherFormat = false
+	}
 	outdated := r.outdated
 	if e.Stamp != t.Stamp && !otherFormat && r.repartitioned(t, e) {
 		outdated = r.rowsChanged
