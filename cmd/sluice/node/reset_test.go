@@ -347,6 +347,7 @@ func TestDropTable(t *testing.T) {
 	n.stopSink()
 	refused("silver%2Fdb", 409, "connector a writes")
 	refused("bronze%2Fdb", 409, "connector a writes")
+	refused("silver%2Fdb", 409, "topics.exclude")
 	refused("silver", 404, "there is no table")
 	refused("gold%2F..%2Fsilver%2Fdb", 400, "is not a table path")
 	n.call("DELETE", "/connectors/a", "", 204)

@@ -139,7 +139,7 @@ func (cs *Connectors) checkUnused(ctx context.Context, d *dropping, dryRun bool)
 		return nil, cs.checkStopped(d, writer.Connector)
 	}
 	if writer != nil && !cs.hasEnded(d.graph, writer) {
-		return nil, refuseWritten(d, writer.Connector)
+		return nil, refuseWritten(d, writer.Connector, writer.Kind)
 	}
 	if writer != nil && !dryRun {
 		if err := checkFeedsDropped(ctx, d, writer); err != nil {
@@ -152,7 +152,7 @@ func (cs *Connectors) checkUnused(ctx context.Context, d *dropping, dryRun bool)
 	}
 	for _, c := range cs.Cluster.Connectors() {
 		if _, _, err := classes.Parse(c, cs.Defaults.ForTasks()); err != nil && c.Name == former { // it has no flows until that is fixed
-			return nil, refuseWritten(d, c.Name)
+			return nil, refuseWritten(d, c.Name, "")
 		}
 		if path.Base(d.place.Path) == path.Base(deadletter.Path) && slices.ContainsFunc(cs.claims(c), d.hasLetters) {
 			return nil, ownership.Errorf(ownership.ErrConflict, "%s stores the dead letters of connector %s, so it cannot be dropped. To close "+
@@ -177,7 +177,12 @@ func (cs *Connectors) checkStopped(d *dropping, connector string) error {
 		d.place.Path, notice.Command("sluice", "connector", "stop", connector))
 }
 
-func refuseWritten(d *dropping, connector string) error {
+// refuseWritten explains how to free a table. kind is that of the flow that writes it, or empty if the connector has no flows.
+func refuseWritten(d *dropping, connector, kind string) error {
+	if kind == claim.Bronze || kind == claim.Silver {
+		return ownership.Errorf(ownership.ErrConflict, "connector %s writes %s, so it cannot be dropped. First add the table's topic to that "+
+			"connector's topics.exclude, or remove it from topics. The tables of other topics keep running", connector, d.place.Path)
+	}
 	return ownership.Errorf(ownership.ErrConflict, "connector %s writes %s, so it cannot be dropped. Change that connector so that it no "+
 		"longer does, or delete it first: %s", connector, d.place.Path, notice.Command("sluice", "connector", "delete", connector))
 }
