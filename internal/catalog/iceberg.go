@@ -121,15 +121,14 @@ func (e unusable) Unwrap() error { return e.error }
 
 // AffectsAll reports whether an error concerns the whole catalog, so that no other table would fare better now.
 func AffectsAll(err error) bool {
-	_, silent := errors.AsType[noAnswer](err)
 	_, isUnusable := errors.AsType[unusable](err)
 	general := []int{http.StatusUnauthorized, http.StatusTooManyRequests, http.StatusBadGateway, http.StatusServiceUnavailable,
 		http.StatusGatewayTimeout}
-	return silent || isUnusable || slices.Contains(general, statusOf(err)) || refusedAs(err, "Throttling")
+	return isUnanswered(err) || isUnusable || slices.Contains(general, statusOf(err)) || refusedAs(err, "Throttling")
 }
 
 // Refuses reports whether an error is the catalog's decision about one table, which a second attempt would not change.
 func Refuses(err error) bool {
 	final := []int{http.StatusBadRequest, http.StatusForbidden, http.StatusNotFound, http.StatusUnprocessableEntity}
-	return errors.Is(err, ErrTaken) || errors.Is(err, errUnreadable) || slices.Contains(final, statusOf(err)) && !AffectsAll(err)
+	return errors.Is(err, ErrTaken) || errors.Is(err, ErrUnreadable) || slices.Contains(final, statusOf(err)) && !AffectsAll(err)
 }

@@ -3,6 +3,7 @@ package catalog
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
@@ -11,6 +12,8 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
+
+	"sluice.io/sluice/internal/lakenames"
 )
 
 // restCatalog is a catalog with Iceberg's REST API.
@@ -116,7 +119,43 @@ func (r *restCatalog) Check(ctx context.Context, namespace []string, location st
 	if status := statusOf(err); status == http.StatusForbidden || AffectsAll(err) {
 		return fmt.Errorf("create %s at %s: %w", name, location, err)
 	}
+	root, _, _ := strings.Cut(location, "/"+lakenames.CatalogFolder)
+	return r.checkUpdate(ctx, namespace, root)
+}
+
+// checkUpdate sends a commit that has no updates, and a requirement that cannot hold, to an entry of the lake at root. A catalog that
+// allows updates answers with a conflict. Nothing is checked if no such entry is found.
+func (r *restCatalog) checkUpdate(ctx context.Context, namespace []string, root string) error {
+	name, found := r.findOwnEntry(ctx, namespace, root)
+	if !found {
+		return nil
+	}
+	impossible := object{"type": "assert-table-uuid", "uuid": "00000000-0000-0000-0000-000000000000"}
+	err := r.Commit(ctx, Change{Name: name, Requirements: []object{impossible}, Updates: []object{}})
+	if statusOf(err) == http.StatusForbidden || AffectsAll(err) {
+		return err
+	}
 	return nil
+}
+
+// findOwnEntry searches the first entries of a namespace for one that shows a table of the lake at root.
+func (r *restCatalog) findOwnEntry(ctx context.Context, namespace []string, root string) (name Identifier, found bool) {
+	const limit = 10
+	var list struct{ Identifiers []Identifier }
+	if r.callTables(ctx, http.MethodGet, namespace, "", nil, &list) != nil { // Sluice needs no permission to list tables.
+		return Identifier{}, false
+	}
+	for _, name := range list.Identifiers[:min(len(list.Identifiers), limit)] {
+		e, err := r.Load(ctx, name)
+		if AffectsAll(err) {
+			break
+		}
+		var m struct{ Properties map[string]string }
+		if e != nil && json.Unmarshal(e.Metadata, &m) == nil && strings.HasPrefix(m.Properties[LocationProperty], root+"/") {
+			return name, true
+		}
+	}
+	return Identifier{}, false
 }
 
 // Load implements Iceberg.
@@ -132,7 +171,8 @@ func (r *restCatalog) Load(ctx context.Context, name Identifier) (*Entry, error)
 	return &e, nil
 }
 
-var errUnreadable = errors.New("the catalog has an entry with this name, but cannot load it")
+// ErrUnreadable means that an entry exists, but that its metadata cannot be read.
+var ErrUnreadable = errors.New("the catalog has an entry with this name, but cannot load it")
 
 // recoverEntry returns an entry that has prevented the creation of a table. If the catalog misses a metadata file in the table's own
 // location, as after a restore, it writes the metadata of an empty table there. The entry then keeps its grants.
@@ -149,7 +189,7 @@ func (r *restCatalog) recoverEntry(ctx context.Context, t NewTable) (*Entry, err
 	switch {
 	case isMissing(err):
 		return nil, fmt.Errorf("create %s: %w (%w). If its metadata is lost, note its grants, and call catalog.drop_table(%q) in PyIceberg, "+
-			"which deletes no files. Sluice then creates it again", t.Name, errUnreadable, err, t.Name.String())
+			"which deletes no files. Sluice then creates it again", t.Name, ErrUnreadable, err, t.Name.String())
 	case err != nil:
 		return nil, fmt.Errorf("load %s: %w", t.Name, err)
 	}

@@ -110,3 +110,43 @@ func TestIcebergSettingsAreChecked(t *testing.T) {
 		}
 	}
 }
+
+func TestNetworkErrorsPointToTheAddress(t *testing.T) {
+	t.Parallel()
+	server := httptest.NewServer(&icebergrest.Fake{})
+	defer server.Close()
+	for _, credential := range []string{"", "me:secret"} {
+		client, err := catalog.OpenIceberg(catalog.Config{URL: "iceberg+https://" + server.Listener.Addr().String(), Credential: credential}, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		text := fmt.Sprint(client.Check(t.Context(), []string{"silver"}, ""))
+		if !strings.Contains(text, "the port and the scheme") || strings.Contains(text, "catalog.credential") {
+			t.Error(text)
+		}
+	}
+}
+
+func TestCheckTriesToUpdateOnlyItsOwnEntry(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		location          string
+		forbidden, wantOK bool
+	}{{"s3://lake/silver/t", false, true}, {"s3://lake/silver/t", true, false}, {"s3://other/silver/t", true, true}} {
+		fake := &icebergrest.Fake{}
+		err := fake.Update("silver.t", map[string]any{"action": "set-properties", "updates": map[string]any{"sluice.location": c.location}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		err = checker(t, catalog.Config{}, func(w http.ResponseWriter, r *http.Request, _ http.HandlerFunc) {
+			if c.forbidden && r.Method == http.MethodPost && strings.HasSuffix(r.URL.Path, "/tables/t") {
+				icebergrest.Refuse(w, http.StatusForbidden, "ForbiddenException", "read only")
+				return
+			}
+			fake.ServeHTTP(w, r)
+		})()
+		if commits := fake.Commits(); (err == nil) != c.wantOK || len(commits) > 0 {
+			t.Errorf("%+v: %v, and the commits %v", c, err, commits)
+		}
+	}
+}

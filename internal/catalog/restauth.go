@@ -23,6 +23,8 @@ type restAuth struct {
 	tokenURL string
 	identity *awsid.Identity // nil: requests are not signed
 	service  string
+	// tokenSetting names the setting from which tokenURL comes.
+	tokenSetting string
 
 	turn    chan struct{} // guards what follows
 	token   string
@@ -30,8 +32,11 @@ type restAuth struct {
 }
 
 func newRESTAuth(address string, q url.Values, c Config) (*restAuth, error) {
-	a := &restAuth{token: c.Token, service: q.Get("sigv4"), turn: make(chan struct{}, 1),
+	a := &restAuth{token: c.Token, service: q.Get("sigv4"), turn: make(chan struct{}, 1), tokenSetting: "catalog.url",
 		tokenURL: cmp.Or(q.Get("oauth2-server-uri"), address+"/v1/oauth/tokens")}
+	if q.Get("oauth2-server-uri") != "" {
+		a.tokenSetting = "oauth2-server-uri of catalog.url"
+	}
 	server, err := url.Parse(a.tokenURL)
 	switch {
 	case err != nil || server.User != nil || server.Scheme != "https" && server.Scheme != "http":
@@ -74,10 +79,21 @@ func (a *restAuth) call(ctx context.Context, method, address string, in, out any
 	switch {
 	case refusesToken(err):
 		return unusable{fmt.Errorf("%w; %s", err, a.advice())}
+	case isUnanswered(err):
+		return fmt.Errorf("%w; %s", err, addressAdvice("catalog.url"))
 	case statusOf(err) == http.StatusForbidden:
 		return fmt.Errorf("%w; allow Sluice to create namespaces, and to create, load and update tables", err)
 	}
 	return err
+}
+
+func isUnanswered(err error) bool {
+	_, unanswered := errors.AsType[noAnswer](err)
+	return unanswered
+}
+
+func addressAdvice(setting string) string {
+	return "check that the server runs, and the host, the port and the scheme (http or https) in " + setting
 }
 
 func refusesToken(err error) bool {
@@ -143,8 +159,11 @@ func (a *restAuth) currentToken(ctx context.Context, refused string) (string, er
 		err = errors.New("the answer contains no token")
 	}
 	if err != nil {
-		return "", unusable{fmt.Errorf("get a token for the catalog: %w; check catalog.credential, and oauth2-server-uri in catalog.url",
-			withoutSecrets(err, a.form.Get("client_secret")))}
+		advice := "check catalog.credential, and oauth2-server-uri in catalog.url"
+		if isUnanswered(err) {
+			advice = addressAdvice(a.tokenSetting)
+		}
+		return "", unusable{fmt.Errorf("get a token for the catalog: %w; %s", withoutSecrets(err, a.form.Get("client_secret")), advice)}
 	}
 	a.token = answer.Token
 	a.renewAt = time.Time{}

@@ -51,6 +51,9 @@ func (a *app) doctorCommand() *cobra.Command {
 			for _, f := range findings {
 				verdict := "ok"
 				text := f.Note
+				if f.Caveat {
+					verdict = "note"
+				}
 				if f.Problem != "" {
 					verdict, text = "BAD", f.Problem
 				}

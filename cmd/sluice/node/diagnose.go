@@ -28,6 +28,8 @@ type Finding struct {
 	What    string `json:"what"`
 	Note    string `json:"note,omitempty"`
 	Problem string `json:"problem,omitempty"`
+	// Caveat marks a Note about something that works only with a restriction.
+	Caveat bool `json:"caveat,omitempty"`
 }
 
 // Diagnose checks the settings of a node without starting it. If a node runs in their data folder, what that one uses is no problem.

@@ -12,6 +12,9 @@ import (
 	"sluice.io/sluice/connectors/columnar/parquet"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/delta/rows"
+	"sluice.io/sluice/internal/claim"
+	"sluice.io/sluice/internal/lineage"
+	"sluice.io/sluice/internal/notice"
 )
 
 // Files get field IDs only in tables with column mapping. In other tables, each Iceberg catalog numbers the columns in its own way, and
@@ -74,7 +77,8 @@ func (n *Node) diagnoseFieldIDs(ctx context.Context) (out []Finding) {
 		return nil // the finding about lake.url says why
 	}
 	tables := map[fieldIDs][]string{}
-	var unread []string
+	graph := n.connectors.Graph()
+	var unread, others []string
 	for _, path := range slices.Sorted(maps.Values(names)) {
 		t, err := n.names.Open(ctx, path)
 		state := inNoFiles
@@ -85,17 +89,30 @@ func (n *Node) diagnoseFieldIDs(ctx context.Context) (out []Finding) {
 			unread = append(unread, path)
 			continue
 		}
+		writer := graph.Writer(lineage.Place{Lake: n.o.Settings.LakeURL, Path: path})
+		isSilver := writer != nil && writer.Kind == claim.Silver
+		if state != inAllFiles && !isSilver {
+			others = append(others, path)
+			continue
+		}
 		tables[state] = append(tables[state], path)
 	}
 	note := func(paths []string, format string) {
 		if len(paths) > 0 {
-			out = append(out, Finding{What: "field IDs", Note: fmt.Sprintf(format, someTables(paths))})
+			out = append(out, Finding{What: "field IDs", Note: fmt.Sprintf(format, someTables(paths)), Caveat: true})
 		}
 	}
-	note(tables[inNoFiles], "missing in %s, so Iceberg readers that ignore the name mapping return NULL; to write them in silver, set "+
-		"silver.compatibility=full and run sluice table rebuild")
-	note(tables[inNewFiles], "missing in the older files of %s, so Iceberg readers that ignore the name mapping return NULL for those "+
-		"rows; run sluice table rebuild")
+	noteRebuild := func(paths []string, format string) {
+		note(paths, format)
+		if len(paths) > 0 {
+			out[len(out)-1].Note += " rebuild each table, as in: " + notice.Command("sluice", "table", "rebuild", paths[0])
+		}
+	}
+	noteRebuild(tables[inNoFiles], "missing in %s, so Iceberg readers that ignore the name mapping return NULL; if you use such a reader, "+
+		"set silver.compatibility=full and")
+	noteRebuild(tables[inNewFiles], "missing in the older files of %s, so Iceberg readers that ignore the name mapping return NULL for those "+
+		"rows; if you use such a reader,")
+	note(others, "missing in %s, which no sink writes as silver; read these with an engine that applies the name mapping, such as Spark")
 	note(unread, "not checked in %s, which could not be read in time")
 	return out
 }

@@ -22,7 +22,10 @@ func TestDoctorListsTablesWithoutFieldIDs(t *testing.T) {
 	for _, table := range []string{"plain", "mapped", "later"} {
 		n.until("/iceberg/v1/namespaces/silver/tables/"+table, `"total-records":"1"`)
 	}
-	n.until("/sluice/v1/doctor", "missing in silver/later, silver/plain, bronze/later")
+	for _, want := range []string{"missing in silver/later, silver/plain, so", `sluice table rebuild silver/later","caveat":true`,
+		"bronze/plain, which no sink writes as silver; read these"} {
+		n.until("/sluice/v1/doctor", want)
+	}
 
 	n.call("PUT", "/connectors/shop/config", object(append(settings, "topic.override.later.silver.compatibility", "full")...), http.StatusOK)
 	b.Put(broker.Rec("later", 0, `{"id":2}`, `{"op":"c","after":{"id":2},"source":{"connector":"postgresql","lsn":2}}`))

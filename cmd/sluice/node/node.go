@@ -370,7 +370,7 @@ func (n *Node) Stats() worker.Stats { return n.worker.Stats() }
 // Run works until ctx ends or a part fails, and then stops in the order opposite to the start:
 //
 //  1. the cluster is told that this node leaves, so that its tasks are planned elsewhere;
-//  2. the worker finishes its batches and releases its tasks, for which it needs the coordinator;
+//  2. the worker finishes its batches and releases its tasks, for which it needs the coordinator. The last leader then publishes;
 //  3. REST keeps serving until the end, so that the drain can be watched;
 //  4. the coordinator hands on leadership and closes the log; then Kafka clients, lakes, the lock.
 func (n *Node) Run(ctx context.Context) error {
@@ -423,7 +423,7 @@ func (n *Node) Run(ctx context.Context) error {
 	part("observer", soft, n.runObserver)
 	part("history", soft, n.api.Record)
 	part("catalog", soft, n.registrar.run)
-	part("publications", soft, n.publishing.run)
+	publicationsDone := part("publications", hard, n.publishing.run)
 	part("restarts", soft, n.restartFailed)
 	if n.files.Load() != nil {
 		part("connector files", soft, n.runFiles)
@@ -447,6 +447,7 @@ func (n *Node) Run(ctx context.Context) error {
 	n.DrainSources(limit)
 	stopWorker()
 	wait(limit, workerDone)
+	n.publishing.stop(limit, publicationsDone)
 	_ = server.Shutdown(limit) // open requests that outlast the limit are cut off
 	_ = server.Close()
 	wait(limit, restDone)

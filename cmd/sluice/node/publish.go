@@ -34,6 +34,10 @@ const (
 	// askTimeout limits a request for a node's changes, and flushTimeout the time that an erasure waits for a publication.
 	askTimeout   = 2 * time.Second
 	flushTimeout = 3 * time.Second
+	// finishTimeout limits the last publication of a cluster that stops.
+	finishTimeout = 4 * time.Second
+	// maxListedBytes limits the entries in a repair, since a notice would cut off longer code.
+	maxListedBytes = 3400
 	// resolveEvery is how often the secrets of a sink's catalog are read again.
 	resolveEvery = time.Minute
 )
@@ -47,6 +51,8 @@ type publishing struct {
 	publisher *publisher.Publisher
 	// cursors has the place in the journal of each member. It belongs to run.
 	cursors map[string]publisher.Cursor
+	// stopping tells run to end. The context limits the last publication.
+	stopping chan context.Context
 
 	mu    sync.Mutex
 	sinks map[string]parsedSink
@@ -60,7 +66,7 @@ type parsedSink struct {
 }
 
 func (n *Node) newPublishing() *publishing {
-	p := &publishing{n: n, cursors: map[string]publisher.Cursor{}}
+	p := &publishing{n: n, cursors: map[string]publisher.Cursor{}, stopping: make(chan context.Context, 1)}
 	p.publisher = publisher.New(publisher.Options{
 		Lake: n.lakeWithRoot, IsGone: isTableGone, Router: p.router, Overwrote: p.noteOverwritten, Log: n.loggers.Logger("catalog"),
 		Leads: func() bool { return n.coord.LeaderInfo().Self && n.coord.HoldsLease() },
@@ -204,7 +210,7 @@ func (p *publishing) hasUnreadableCatalog(c ownership.Connector) bool {
 	return false
 }
 
-// run lets the Publisher work while the node is the leader, until ctx ends.
+// run lets the Publisher work while the node is the leader, until stop is called or ctx ends.
 func (p *publishing) run(ctx context.Context) error {
 	defer p.publisher.Close()
 	tick := time.NewTicker(time.Second)
@@ -213,6 +219,9 @@ func (p *publishing) run(ctx context.Context) error {
 	for {
 		select {
 		case <-ctx.Done():
+			return nil
+		case limit := <-p.stopping:
+			p.finish(limit)
 			return nil
 		case <-tick.C:
 		}
@@ -234,13 +243,43 @@ func (p *publishing) run(ctx context.Context) error {
 	}
 }
 
-// publicationRequest is what nodes ask each other about publications. One of its two members is set.
+// stop ends run, which closes done. It leaves at least half of the time until the deadline of ctx for the rest of the node.
+func (p *publishing) stop(ctx context.Context, done <-chan struct{}) {
+	deadline, _ := ctx.Deadline()
+	ctx, cancel := context.WithTimeout(ctx, min(finishTimeout, time.Until(deadline)/2))
+	defer cancel()
+	p.stopping <- ctx
+	wait(ctx, done)
+}
+
+// finish publishes the last changes, unless another node stays to do that.
+func (p *publishing) finish(ctx context.Context) {
+	stays := func(m ownership.Member) bool { return m.Alive && !m.Draining && !m.Leader }
+	if !p.n.coord.LeaderInfo().Self || slices.ContainsFunc(p.n.coord.Members(), stays) {
+		return
+	}
+	destinations := p.destinations(p.currentSinks())
+	if len(destinations) == 0 {
+		return
+	}
+	// Other members may no longer answer, and Finish checks all tables anyway.
+	p.publisher.Note(p.n.lakes.journal.After(p.cursors[p.n.o.Settings.NodeID]))
+	p.publisher.Serve(ctx, destinations)
+	p.publisher.Finish(ctx)
+	if ctx.Err() != nil {
+		p.n.loggers.Logger("catalog").Warn("the last changes were not published in time; the catalog gets them when a node starts again")
+	}
+}
+
+// publicationRequest is what nodes ask each other about publications. One of its members is set.
 type publicationRequest struct {
 	Publication struct {
 		// After asks for the changes that follow in the node's journal.
 		After *publisher.Cursor `json:"after,omitempty"`
 		// Flush asks the leader to publish a table now.
 		Flush *publisher.Change `json:"flush,omitempty"`
+		// Diagnose asks the leader for findings about the tables that it cannot publish.
+		Diagnose bool `json:"diagnose,omitempty"`
 	} `json:"publication"`
 }
 
@@ -257,6 +296,11 @@ func (n *Node) answerPublication(ctx context.Context, body []byte) (out []byte, 
 	}
 	if after := q.Publication.After; after != nil {
 		out, err = json.Marshal(n.lakes.journal.After(*after))
+		return out, true, err
+	}
+	if q.Publication.Diagnose && n.up.Load() {
+		problems, _ := n.publishing.publisher.Problems()
+		out, err = json.Marshal(findingsOf(problems))
 		return out, true, err
 	}
 	if table := q.Publication.Flush; table != nil && n.up.Load() {
@@ -345,18 +389,20 @@ func (p *publishing) report(sinks map[string]parsedSink) {
 			board.Raise(notice.Notice{Key: unpublishedKey, Standing: true, Repair: "sluice doctor",
 				Text: fmt.Sprintf("This connector's tables cannot be published in its Iceberg catalog. Merges continue. %v.", openErr)})
 		case len(failed) > 0:
-			board.Raise(p.noticeOf(failed))
+			board.Raise(noticeOf(failed, problems))
 		case complete:
 			board.Clear(unpublishedKey)
 		}
 	}
 }
 
-func (p *publishing) noticeOf(failed []publisher.Problem) notice.Notice {
+// noticeOf describes the failed tables of one connector. Its repair covers those of all connectors.
+func noticeOf(failed, all []publisher.Problem) notice.Notice {
 	first := failed[0]
 	err, repair := first.Err, "sluice doctor"
-	if errors.Is(err, catalog.ErrCopy) {
-		repair = ""
+	if errors.Is(err, catalog.ErrCopy) || errors.Is(err, catalog.ErrUnreadable) {
+		err = fmt.Errorf("%w. The PyIceberg code below does that for all such entries", err)
+		repair = takeoverCode(first.Target.Destination, all)
 	} else if errors.Is(err, catalog.ErrTaken) {
 		err = fmt.Errorf("%w. Rename or drop that entry, or choose other names with the nodes' catalog.prefix or the sink's catalog.tables", err)
 		repair = ""
@@ -364,6 +410,71 @@ func (p *publishing) noticeOf(failed []publisher.Problem) notice.Notice {
 	text := fmt.Sprintf("%d of this connector's tables are missing or out of date in the Iceberg catalog, such as %s. Merges continue, "+
 		"and Sluice keeps trying. %v.", len(failed), first.Path, err)
 	return notice.Notice{Key: unpublishedKey, Standing: true, Repair: repair, Text: text}
+}
+
+// takeoverCode returns Python that hands over all entries of a catalog that belong to an earlier address of the lake.
+func takeoverCode(d publisher.Destination, problems []publisher.Problem) string {
+	var copies, lost, lines []string
+	var root string
+	var size, omitted int
+	for _, problem := range problems {
+		isCopy := errors.Is(problem.Err, catalog.ErrCopy)
+		if problem.Target.Destination != d || !isCopy && !errors.Is(problem.Err, catalog.ErrUnreadable) {
+			continue
+		}
+		root = problem.Root
+		list, item := &lost, fmt.Sprintf("%q", problem.Target.Name)
+		if isCopy {
+			list, item = &copies, fmt.Sprintf("(%q, %q)", problem.Target.Name, problem.Path)
+		}
+		size += len(item) + len(", ")
+		if size > maxListedBytes {
+			omitted++
+			continue
+		}
+		*list = append(*list, item)
+	}
+	if len(copies) > 0 {
+		lines = append(lines, fmt.Sprintf("for name, path in [%s]: "+
+			"catalog.load_table(name).transaction().set_properties({%q: %q + path}).commit_transaction()",
+			strings.Join(copies, ", "), catalog.LocationProperty, root+"/"))
+	}
+	if len(lost) > 0 {
+		lines = append(lines, fmt.Sprintf("for name in [%s]: catalog.drop_table(name)  # only if their metadata is lost; note their grants first",
+			strings.Join(lost, ", ")))
+	}
+	if omitted > 0 {
+		lines = append(lines, fmt.Sprintf("# This notice then lists the remaining %d entries.", omitted))
+	}
+	return strings.Join(lines, "\n")
+}
+
+// findingsOf reports the tables that have problems of their own. The check of each catalog reports the others.
+func findingsOf(problems []publisher.Problem) []Finding {
+	problems = slices.DeleteFunc(problems, func(p publisher.Problem) bool { return p.Path == "" || catalog.AffectsAll(p.Err) })
+	if len(problems) == 0 {
+		return nil
+	}
+	first := slices.MinFunc(problems, func(a, b publisher.Problem) int { return cmp.Compare(a.Path, b.Path) })
+	text := fmt.Sprintf("%d tables cannot be published, such as %s: %v", len(problems), first.Path, first.Err)
+	if takeoverCode(first.Target.Destination, []publisher.Problem{first}) != "" {
+		text += ". The notice " + catalogKind + " has code that does this for all such entries"
+	}
+	return []Finding{{What: "catalog.url", Problem: text}}
+}
+
+// leadersFindings returns what the leader cannot publish. If that does not answer, the finding about the cluster says so.
+func (p *publishing) leadersFindings(ctx context.Context) []Finding {
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	var q publicationRequest
+	q.Publication.Diagnose = true
+	var findings []Finding
+	answer, err := p.ask(ctx, p.n.coord.LeaderInfo().ID, q)
+	if err != nil || json.Unmarshal(answer, &findings) != nil {
+		return nil
+	}
+	return findings
 }
 
 func (p *publishing) noteOverwritten(path string, t publisher.Target) {
@@ -392,7 +503,7 @@ func (n *Node) checkCatalog(ctx context.Context, d publisher.Destination, namesp
 	return client.Check(ctx, namespace, root+"/"+lakenames.CatalogLocation(namespace, "probe", ""))
 }
 
-// diagnose checks the catalogs that sinks name.
+// diagnose checks the catalogs that sinks name, and reports the tables that are not published.
 func (p *publishing) diagnose(ctx context.Context) (out []Finding) {
 	for _, c := range p.n.coord.Connectors() {
 		sink := p.parse(c)
@@ -406,5 +517,5 @@ func (p *publishing) diagnose(ctx context.Context) (out []Finding) {
 		}
 		out = append(out, f)
 	}
-	return out
+	return append(out, p.leadersFindings(ctx)...)
 }

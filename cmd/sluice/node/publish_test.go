@@ -53,6 +53,45 @@ func TestSinkReportsACatalogThatCannotBeOpened(t *testing.T) {
 	n.until("/sluice/v1/connectors/a/notices", "unknown parameter")
 }
 
+func TestLastNodePublishesBeforeItStops(t *testing.T) {
+	t.Parallel()
+	fake, catalogURL := fakeCatalog(t)
+	t.Cleanup(func() { // This runs after the node has stopped.
+		if summary := fake.Table("silver.db").Current().Summary; summary["total-records"] != "2" {
+			t.Errorf("after the stop, the catalog has %v", summary)
+		}
+	})
+	p := &people{br: broker.Start(t)}
+	p.br.Topic("db", 2)
+	p.br.Put(p.event("c", 1, "", "a"))
+	n := startNode(t, p.br.Servers(), nil, "catalog.url", catalogURL, "catalog.interval", "10m")
+	n.put()
+	n.answers(allNames, `"a"`)
+	proc.Eventually(t, time.Minute, "the table is published", func() (bool, string) { return fake.Table("silver.db").Current().ID != 0, "" })
+	p.br.Put(p.event("c", 2, "", "b"))
+	n.answers(allNames, `"a,b"`)
+}
+
+func TestOneRepairCoversAllEntriesOfAMovedLake(t *testing.T) {
+	t.Parallel()
+	p := &people{br: broker.Start(t)}
+	p.br.Topic("db", 2)
+	p.br.Put(p.event("c", 1, "", "a"))
+	fake, catalogURL := fakeCatalog(t)
+	n := startNode(t, p.br.Servers(), nil, "catalog.url", catalogURL, "catalog.interval", "10ms")
+	n.put()
+	for _, table := range []string{"bronze.db", "silver.db"} {
+		awaitRecords(t, fake, table, "1")
+		err := fake.Update(table, map[string]any{"action": "set-properties", "updates": map[string]any{"sluice.location": "other://lake/db"}})
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	p.br.Put(p.event("c", 2, "", "b"))
+	n.until("/sluice/v1/connectors/a/notices", `[(\"bronze.db\", \"bronze/db\"), (\"silver.db\", \"silver/db\")]`)
+	n.until("/sluice/v1/doctor", "2 tables cannot be published")
+}
+
 func TestPublishedTablesFollowTheLake(t *testing.T) {
 	t.Parallel()
 	p := &people{br: broker.Start(t)}

@@ -157,6 +157,14 @@ func (f *Fake) serve(w http.ResponseWriter, r *http.Request) {
 	case r.URL.Path == "/v1/lake/transactions/commit":
 		f.commit(w, body.Changes)
 		return
+	case ofTables && table == "" && r.Method == http.MethodGet:
+		var found []catalog.Identifier
+		for full := range f.tables {
+			if short, ok := strings.CutPrefix(full, name); ok {
+				found = append(found, catalog.Identifier{Namespace: strings.Split(namespace, "\x1f"), Name: short})
+			}
+		}
+		answer = object{"identifiers": found}
 	case ofTables && table == "" && f.tables[name] != nil:
 		Refuse(w, http.StatusConflict, "AlreadyExistsException", name)
 		return

@@ -125,12 +125,23 @@ func (p *Publisher) Flush(ctx context.Context, c Change) {
 	}
 }
 
+// Finish publishes all changes without waiting for intervals or budgets. It returns when that was tried once, or when ctx ends.
+func (p *Publisher) Finish(ctx context.Context) {
+	var finishing sync.WaitGroup
+	for _, w := range p.workers() {
+		finishing.Go(func() { w.finish(ctx) })
+	}
+	finishing.Wait()
+}
+
 // Problem says why a table is not up to date in its catalog.
 type Problem struct {
 	// Path is empty if the catalog or the lake could not be opened, so that no table is known. Target then has only its Destination.
 	Path   string
 	Target Target
 	Err    error
+	// Root is the URL of the lake for readers. It is set if the problem concerns only this table.
+	Root string
 }
 
 // Problems returns the tables that could not be published. complete is false until every table has been tried.

@@ -1,6 +1,7 @@
 package publisher
 
 import (
+	"context"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -381,6 +382,28 @@ func TestFlushDoesNotWaitForTheInterval(t *testing.T) {
 		orders.add(1)
 		w.Flush(w.Context(), Change{w.lake.URL(), orders.Path()})
 		orders.wantCurrent(2)
+	})
+}
+
+func TestFinishPublishesEverythingAtOnce(t *testing.T) {
+	simulate(t, func(w *world) {
+		reported, unreported := w.create("silver/reported").add(1), w.create("silver/unreported").add(1)
+		w.pass(time.Second)
+		reported.add(1)
+		w.pass(time.Second)
+		unreported.add(1)
+		w.Finish(w.Context())
+		reported.wantCurrent(2)
+		unreported.wantCurrent(2)
+
+		w.catalog.Inject(func(_ http.ResponseWriter, r *http.Request, _ http.HandlerFunc) { <-r.Context().Done() })
+		ctx, cancel := context.WithTimeout(w.Context(), time.Second)
+		defer cancel()
+		began := time.Now()
+		w.Finish(ctx)
+		if waited := time.Since(began); waited != time.Second {
+			w.Errorf("a catalog that hangs took %s of simulated time", waited)
+		}
 	})
 }
 

@@ -59,6 +59,7 @@ type inbox struct {
 	changes             map[Change]time.Time // when each was first reported
 	incomplete, reroute bool
 	urgent              map[string]chan struct{} // by path; the round closes them
+	finished            []chan struct{}          // the round publishes all changes, and closes them
 }
 
 // status is what others may know of a worker.
@@ -130,6 +131,30 @@ func (w *worker) flush(ctx context.Context, c Change) {
 	}
 }
 
+func (w *worker) finish(ctx context.Context) {
+	done := make(chan struct{})
+	w.mu.Lock()
+	w.inbox.finished = append(w.inbox.finished, done)
+	w.mu.Unlock()
+	w.wakeUp()
+	select {
+	case <-done:
+	case <-ctx.Done():
+	}
+}
+
+// makeAllDue has the next round check every table, since nodes that have stopped report nothing. Known changes come first.
+func (w *worker) makeAllDue() {
+	w.outage.retryAt = time.Time{}
+	for _, g := range w.groups {
+		g.triedAt = time.Time{}
+	}
+	for _, t := range w.tables {
+		t.checkedAt = time.Time{}
+		t.urgent = !t.changedAt.IsZero()
+	}
+}
+
 // lags returns how far each table is behind. It includes the inbox, since a round may hang.
 func (w *worker) lags() map[Change]time.Duration {
 	w.mu.Lock()
@@ -168,8 +193,14 @@ func (w *worker) round(ctx context.Context) {
 		for _, done := range in.urgent {
 			close(done)
 		}
+		for _, done := range in.finished {
+			close(done)
+		}
 	}()
 	w.take(in)
+	if len(in.finished) > 0 {
+		w.makeAllDue()
+	}
 	if time.Now().Before(w.outage.retryAt) || !w.Leads() {
 		w.report(false)
 		return
@@ -363,9 +394,9 @@ func (w *worker) report(afterRound bool) {
 		undecided = undecided || t.failures == 1
 		switch {
 		case s.failing:
-			s.problems = append(s.problems, Problem{path, t.target, w.outage.err})
+			s.problems = append(s.problems, Problem{Path: path, Target: t.target, Err: w.outage.err})
 		case t.failures > 1:
-			s.problems = append(s.problems, Problem{path, t.target, t.problem})
+			s.problems = append(s.problems, Problem{Path: path, Target: t.target, Err: t.problem, Root: w.to.Root})
 		}
 	}
 	if s.failing && w.names == nil {
