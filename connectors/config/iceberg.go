@@ -85,6 +85,7 @@ func icebergDefs(d Defaults) defs {
 	own := lakehouseDefs(d)
 	format := own.find("cdc.format")
 	format.check, format.recommend = oneOf(AppendFormat, destination.UpsertFormat), nil
+	own.find("bronze.path").Default = text(bronzeDirectory)
 	return append(out, own...)
 }
 
@@ -160,7 +161,9 @@ func (t *translation) judge(key string) {
 	if value == "" { // that is how a patch removes a property
 		return
 	}
-	if i < 0 {
+	// The other properties of the control topic are ignored, which would hide this mistake.
+	misspellsInterval := suggest(key, []string{commitIntervalKey}) != ""
+	if i < 0 || misspellsInterval {
 		t.refuse(key, t.unknown(key))
 		return
 	}

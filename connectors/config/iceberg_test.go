@@ -32,7 +32,9 @@ func TestIcebergPropertiesAreTranslated(t *testing.T) {
 		want  string // properties of LakehouseSink, separated by spaces
 	}{
 		{nil, "cdc.format=append silver.path=silver/${connector}/db.events catalog.url=iceberg+https://catalog/api " +
-			"catalog.tables=silver/a/*:* lake.url="},
+			"catalog.tables=silver/a/*:* lake.url= bronze.path=bronze/${connector}/${topic}"},
+		{[]string{"/bronze.path=raw/${topic}", "control.commit.timeout-ms=1"}, "bronze.path=raw/${topic}"},
+		{[]string{"catalog.warehouse=s3://b", "catalog.s3.access-key-id=k", "catalog.s3.secret-access-key=hush"}, "lake.url=s3://b"},
 		{[]string{"catalog.warehouse=my lake", "catalog.credential=${env:A}", "catalog.scope=all", "control.commit.interval-ms=1500"},
 			"catalog.url=iceberg+https://catalog/api?scope=all&warehouse=my+lake catalog.credential=${env:A} catalog.interval=1500ms"},
 		{[]string{"catalog.rest.sigv4-enabled=true", "catalog.rest.signing-name=glue", "catalog.rest.signing-region=eu-west-1"},
@@ -78,23 +80,25 @@ func TestIcebergPropertiesAreTranslated(t *testing.T) {
 func TestIcebergPropertiesThatCannotBeHonoredAreRefused(t *testing.T) {
 	t.Parallel()
 	for given, want := range map[string]string{
-		"catalog.type=hive":                                          "set iceberg.catalog.type to glue, or to rest",
-		"catalog.uri=thrift://hive":                                  "needs its address",
-		"catalog.uri=${env:A}":                                       "enter the value directly",
-		"catalog.warehouse=arn:aws:s3tables:r:1:b/x":                 "S3 Tables",
-		"catalog.warehouse=s3://b catalog.s3.secret-access-key=hush": "AWS_SECRET_ACCESS_KEY",
-		"catalog.s3.sse.type=kms":                                    "on the bucket",
-		"catalog.header.Authorization=hush":                          "iceberg.catalog.token",
-		"tables=":                                                    "list the tables",
-		"tables.dynamic-enabled=true":                                "remove one of the two",
-		"tables.dynamic-enabled=yes":                                 "true or false",
-		"tables.route-feld=a":                                        "did you mean iceberg.tables.route-field?",
-		"tables.route-field=a table.db.events.route-regex=(":         "regular expression",
-		"tables.default-partition-by=a,bucket(id,16)":                "remove bucket(id,16), or partition by a column of silver.columns.computed",
-		"table.db.events.commit-branch=audit":                        "only the branch main",
-		"tables.write-props.write.format.default=orc":                "only Parquet",
-		"control.commit.interval-ms=0":                               "(translated from iceberg.control.commit.interval-ms)",
-		"/cdc.format=debezium":                                       "use the class LakehouseSink",
+		"catalog.type=hive":                          "set iceberg.catalog.type to glue, or to rest",
+		"catalog.uri=thrift://hive":                  "needs its address",
+		"catalog.uri=${env:A}":                       "enter the value directly",
+		"catalog.warehouse=arn:aws:s3tables:r:1:b/x": "S3 Tables",
+		"catalog.rest.secret-access-key=hush":        "AWS_SECRET_ACCESS_KEY",
+		"control.commit.interval.ms=5":               "did you mean iceberg.control.commit.interval-ms?",
+		"/transforms=u /transforms.u.type=io.debezium.transforms.ExtractNewRecordState": "transforms.DebeziumTransform",
+		"catalog.s3.sse.type=kms":                            "on the bucket",
+		"catalog.header.Authorization=hush":                  "iceberg.catalog.token",
+		"tables=":                                            "list the tables",
+		"tables.dynamic-enabled=true":                        "remove one of the two",
+		"tables.dynamic-enabled=yes":                         "true or false",
+		"tables.route-feld=a":                                "did you mean iceberg.tables.route-field?",
+		"tables.route-field=a table.db.events.route-regex=(": "regular expression",
+		"tables.default-partition-by=a,bucket(id,16)":        "remove bucket(id,16), or partition by a column of silver.columns.computed",
+		"table.db.events.commit-branch=audit":                "only the branch main",
+		"tables.write-props.write.format.default=orc":        "only Parquet",
+		"control.commit.interval-ms=0":                       "(translated from iceberg.control.commit.interval-ms)",
+		"/cdc.format=debezium":                               "use the class LakehouseSink",
 		"/transforms=m /transforms.m.type=org.apache.iceberg.connect.transforms.JsonToMapTransform": "HoistField$Value",
 		"/connector.class=LakehouseSink /transforms=d /transforms.d.type=DebeziumTransform":         "remove this transform",
 	} {
@@ -170,6 +174,23 @@ func TestRoutedTablesHaveTheirOwnPartitions(t *testing.T) {
 	for path, want := range map[string]string{"silver/a/db.a": "ts_day", "silver/a/db.b": "kind"} {
 		if got := strings.Join(s.ForTable(path).SilverPartitionBy, ","); got != want {
 			t.Errorf("%s is partitioned by %q, want %q", path, got, want)
+		}
+	}
+}
+
+func TestMessagesUseTheTermsOfTheIcebergSink(t *testing.T) {
+	t.Parallel()
+	for given, want := range map[string]string{
+		"tables.default-partition-by=a":  "upserts turned off, the partition-by property",
+		"/silver.partition.by=a":         "upserts turned off, silver.partition.by",
+		"/connector.class=LakehouseSink": "cdc.format=append, silver.partition.by",
+	} {
+		s, err := Parse(icebergSink(given), nodeWithLake)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := s.Reword("cdc.format=append, silver.partition.by"); got != want {
+			t.Errorf("%s: the message is %q, want %q", given, got, want)
 		}
 	}
 }

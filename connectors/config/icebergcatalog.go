@@ -156,7 +156,7 @@ func (t *translation) lake() {
 			strings.ToLower(t.take(pathStyleKey))), warehouseKey)
 		for _, key := range credentials {
 			if t.take(key) != "" {
-				t.refuse(key, nodeIdentity)
+				t.ignore(key, "the nodes use their own credentials for the warehouse, such as AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY")
 			}
 		}
 		return

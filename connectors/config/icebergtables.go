@@ -29,6 +29,8 @@ const (
 
 	// tablesDirectory has the silver tables, under their names in the catalog. Each connector has its own, since any row may name a table.
 	tablesDirectory = "silver/${connector}/"
+	// bronzeDirectory is the default of bronze.path. It lets several connectors read one topic, as they can in Kafka Connect.
+	bronzeDirectory = "bronze/${connector}/${topic}"
 )
 
 // defaultKey returns the property that has a setting for the tables without their own.
@@ -92,6 +94,7 @@ func (t *translation) routes() {
 			break
 		}
 	}
+	t.set("bronze.path", bronzeDirectory, "")
 	t.props["silver.path"] = tablesDirectory + "${table}"
 	if len(r.Tables) == 1 {
 		t.props["silver.path"] = tablesDirectory + escapePath(r.Tables[0])
@@ -310,4 +313,23 @@ func (s *Sink) CopiesRows() (copies, identical bool) {
 	r := s.destinations
 	copies = r != nil && len(r.Tables) > 1
 	return copies, copies && r.RouteField == "" && r.Keys == nil
+}
+
+// Upserts reports whether the Iceberg sink's properties ask for records to replace the rows with the same key.
+func (s *Sink) Upserts() bool { return s.destinations != nil && s.destinations.Upserts }
+
+// Reword replaces the names of translated properties in a message about a table's layout with words that the Iceberg sink's user knows.
+func (s *Sink) Reword(message string) string { return strings.NewReplacer(s.terms...).Replace(message) }
+
+// terms returns the pairs of old and new words for Reword.
+func (t *translation) terms() []string {
+	pairs := []string{"cdc.format=" + AppendFormat, "upserts turned off", "cdc.format=" + destination.UpsertFormat, "upserts turned on",
+		"cdc.format", "the " + idColumns + " or upsert mode"}
+	if t.given["silver.keys"] == "" {
+		pairs = append(pairs, "silver.keys", "the "+idColumns+" property")
+	}
+	if t.given["silver.partition.by"] == "" {
+		pairs = append(pairs, "silver.partition.by", "the "+partitionBy+" property")
+	}
+	return pairs
 }

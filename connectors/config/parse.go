@@ -125,6 +125,7 @@ func (e *evaluation) parsed() *Sink {
 	s.Catalog = e.catalog()
 	if e.translation != nil {
 		s.destinations = &e.translation.rules
+		s.terms = e.translation.terms()
 	}
 	s.SilverRetention = ms(RetentionKey)
 	s.SilverRetentionColumn = e.retentionColumn()

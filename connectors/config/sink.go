@@ -126,6 +126,8 @@ type Sink struct {
 	router smt.Router
 
 	destinations *destination.Rules // nil unless the configuration is that of the Iceberg sink
+	// terms has the replacements of Reword.
+	terms []string
 
 	columnTypes []smt.ColumnType
 	typeMap     smt.TypeMap

@@ -139,10 +139,13 @@ func transformStage() []Definition {
 
 // classHint returns what to use instead of a class that many configurations name and that is not needed here.
 func classHint(class string) string {
+	const readsEnvelopes = " LakehouseSink reads Debezium's envelope itself and keeps what this transformation throws away: remove it."
 	simple := class[strings.LastIndexByte(class, '.')+1:]
 	switch {
-	case simple == "ExtractNewRecordState" || simple == "ExtractNewDocumentState":
-		return " LakehouseSink reads Debezium's envelope itself and keeps what this transformation throws away: remove it."
+	case simple == "ExtractNewRecordState":
+		return " With IcebergSinkConnector, replace it with org.apache.iceberg.connect.transforms.DebeziumTransform." + readsEnvelopes
+	case simple == "ExtractNewDocumentState":
+		return " Instead of IcebergSinkConnector, use the class LakehouseSink with catalog.url." + readsEnvelopes
 	case simple == "MongoDebeziumTransform":
 		return " LakehouseSink reads Debezium's events of MongoDB itself: use that class with catalog.url, and remove the transformation."
 	case simple == "JsonToMapTransform":

@@ -2,6 +2,7 @@ package smt
 
 import (
 	"errors"
+	"fmt"
 	"maps"
 	"regexp"
 	"slices"
@@ -10,6 +11,7 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/internal/destination"
 	"sluice.io/sluice/internal/redact"
+	"sluice.io/sluice/internal/spelling"
 )
 
 // maxTableName limits the length of a table's name that comes from a row, since it becomes the name of a directory.
@@ -103,7 +105,7 @@ func (d *destinations) tablesOf(row connectors.Row) ([]*destinationTable, error)
 		var ok bool
 		value, ok = d.text(row, d.RouteField)
 		if !ok {
-			return nil, nil
+			return nil, d.checkSpelling(row, strings.Split(d.RouteField, "."))
 		}
 	}
 	isDynamic := len(names) == 0
@@ -126,6 +128,27 @@ func (d *destinations) tablesOf(row connectors.Row) ([]*destinationTable, error)
 		d.chosen = append(d.chosen, t)
 	}
 	return d.chosen, nil
+}
+
+// checkSpelling returns an error if a row lacks the route field at a path, but has a field with nearly that name. Any other row without a
+// route is skipped, as in the Iceberg sink.
+func (d *destinations) checkSpelling(row connectors.Row, path []string) error {
+	name := path[0]
+	i := column(row.Shape, name)
+	if i < 0 {
+		if meant := spelling.Nearest(name, row.Shape.Names, 1+len(name)/5); meant != "" {
+			return fmt.Errorf("iceberg.tables.route-field names the field %q, but the record has %q: correct the property", name, meant)
+		}
+		return nil
+	}
+	if len(path) == 1 || row.Values[i].State != connectors.Present {
+		return nil
+	}
+	inner, ok := d.fields.members(row, i)
+	if !ok {
+		return nil
+	}
+	return d.checkSpelling(inner, path[1:])
 }
 
 // address makes the insert of a row a change of one table.

@@ -159,11 +159,13 @@ func (a *app) connectorPut(client clientFunc) *cobra.Command {
 			} else if config["connector.class"] == "" {
 				config["connector.class"] = "LakehouseSink"
 			}
+			before := icebergConfigBefore(cmd.Context(), r, args[0], config)
 			var info json.RawMessage
 			status, err := r.do(cmd.Context(), method, connectorPath(args[0], "/config"), body, &info)
 			if err != nil {
 				return err
 			}
+			a.warn(configReport{Warnings: icebergRebuilds(args[0], before, info)})
 			if patch {
 				a.warnAboutPatch(cmd.Context(), r, info, config)
 			} else {

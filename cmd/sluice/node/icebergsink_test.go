@@ -98,7 +98,7 @@ var icebergExamples = []icebergExample{
 	{"nestedkey", ".tables=nk.orders .tables.default-id-columns=_cdc.key.id .tables.default-partition-by=day(_cdc.ts)" + icebergTransform +
 		"DebeziumTransform", []string{`{"id":1}|` + debeziumEvent("orders", "c", "null", `{"n":1}`),
 		`{"id":2}|` + debeziumEvent("orders", "c", "null", `{"n":2}`), `{"id":1}|` + debeziumEvent("orders", "d", `{"n":0}`, "null")},
-		map[string]icebergTable{"nk.orders": {"n _cdc _cdc.key.id _cdc.ts _cdc.ts_day", "n", `[[2]]`}}},
+		map[string]icebergTable{"nk.orders": {"n _cdc _cdc.key.id_ _cdc.ts_ _cdc.ts_day", "n", `[[2]]`}}},
 	{"renamedkey", ".tables=rk.users silver.columns.renames=mail:contact silver.columns.mask=contact silver.columns.mask.salt=s" +
 		icebergTransform + "DebeziumTransform", []string{`{"id":1,"mail":"a"}|` + debeziumEvent("users", "c", "null", `{"id":1,"mail":"a"}`)},
 		map[string]icebergTable{"rk.users": {"id contact _cdc", "length(contact), _cdc.key", `[[64,[1]]]`}}},
@@ -225,6 +225,27 @@ func TestConfigurationsOfTheIcebergSink(t *testing.T) {
 	tables := n.call("GET", "/sluice/v1/tables", "", http.StatusOK)
 	if strings.Contains(tables, "letters") {
 		t.Errorf("there are dead letters: %s", tables)
+	}
+}
+
+func TestIcebergSinkGetsIDColumns(t *testing.T) {
+	t.Parallel()
+	catalog := httptest.NewServer(http.NotFoundHandler())
+	t.Cleanup(catalog.Close)
+	b := broker.Start(t)
+	n := startNode(t, b.Servers(), nil)
+	x := icebergExample{name: "late", props: ".tables.dynamic-enabled=true .tables.route-field=dest",
+		records: []string{`{"id":1,"dest":"db.a"}`, `{"id":1,"dest":"db.a"}`}}
+	x.start(b, n, catalog.URL)
+	n.awaitSelected(t, "late/db.a", icebergTable{selected: "id", rows: "[[1],[1]]"})
+	n.call("PATCH", "/connectors/late/config", object("iceberg.tables.default-id-columns", "id"), http.StatusOK)
+	b.Put(broker.Rec("late", 0, "", `{"id":2,"dest":"db.a"}`))
+	n.until("/sluice/v1/connectors/late/notices", "was written with upserts turned off")
+	n.until("/connectors/late/status", "waiting for a table rebuild")
+	n.call("POST", "/sluice/v1/connectors/late/rebuild?table=silver/late/db.a", "", http.StatusAccepted)
+	n.awaitSelected(t, "late/db.a", icebergTable{selected: "id", rows: "[[1],[2]]"})
+	if notices := n.call("GET", "/sluice/v1/connectors/late/notices", "", http.StatusOK); strings.Contains(notices, "keys-collide") {
+		t.Errorf("notices: %s", notices)
 	}
 }
 

@@ -402,7 +402,7 @@ func (p *publishing) diagnose(ctx context.Context) (out []Finding) {
 		namespace, _ := sink.Catalog.Name(sink.SilverTable(cmp.Or(append(slices.Clone(sink.Topics), "table")...)))
 		f := Finding{What: "catalog.url", Note: "the catalog of connector " + c.Name}
 		if err := p.n.checkCatalog(ctx, p.destinationOf(sink), namespace); err != nil {
-			f.Problem = err.Error()
+			f.Problem = "connector " + c.Name + ": " + err.Error()
 		}
 		out = append(out, f)
 	}

@@ -72,7 +72,7 @@ func TestPublishedTablesFollowTheLake(t *testing.T) {
 	n.until("/sluice/v1/connectors/b/notices", "refused: ''")
 	n.answers("SELECT name FROM other.db", "Ann")
 	n.until("/metrics", `table="silver/db"} 0`)
-	if findings := fmt.Sprint(n.examine(t.Context())); !strings.Contains(findings, "the catalog of connector b load shop.eu.") {
+	if findings := fmt.Sprint(n.examine(t.Context())); !strings.Contains(findings, "connector b: load shop.eu.") {
 		t.Errorf("the doctor finds %s", findings)
 	}
 	theirs.Inject(nil)

@@ -14,7 +14,7 @@ func TestColumnIsErasedFromEnvelopesThatATransformOpens(t *testing.T) {
 		w.sink("a", "connector.class=IcebergSinkConnector", "iceberg.catalog.type=glue", "iceberg.tables=db", "transforms=t",
 			"transforms.t.type=DebeziumTransform", "iceberg.tables.default-id-columns=n")
 		w.send(plain(event("c", 1, secret)), plain(event("c", 2, secret)), plain(event("d", 2, secret)))
-		w.wantSecretIn("bronze/db/", "silver/a/db/")
+		w.wantSecretIn("bronze/a/db/", "silver/a/db/")
 		w.eraseColumn("silver/a/db", "mail")
 		w.send(plain(event("c", 3, secret)))
 		w.wantNoSecret()

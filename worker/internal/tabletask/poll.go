@@ -56,10 +56,10 @@ func (t *tableRun) done(rest time.Duration) {
 	for _, x := range t.feeds {
 		t.u.Watchdog.Reach(x.path, x.At.Load())
 	}
-	switch {
-	case t.halted():
-		only := t.router.only()
-		t.u.Wait("waiting for a table rebuild: " + only.state.Blocker.Cause(only.path))
+	switch blocked := slices.IndexFunc(t.tables.all, (*table).blocked); {
+	case blocked >= 0:
+		tb := t.tables.all[blocked]
+		t.u.Wait("waiting for a table rebuild: " + tb.state.Blocker.Cause(tb.path))
 	case !t.hasBronze() && len(t.feeds) > 0:
 		t.u.Wait(class.NoInput(t.feeds[0].path))
 	case slices.ContainsFunc(t.feeds, func(x *follower) bool { return x.awaitsReset }):

@@ -179,7 +179,8 @@ func (tb *table) handleMisfit(ctx context.Context, opening error) error {
 	if err != nil {
 		return err
 	}
-	err = tb.handle(ctx, lifecycle.SettingsConflict{Setting: misfit.Key, Fact: misfit.Fact, Empty: t.Cached().NumFiles() == 0})
+	setting, fact := tb.run.cfg.Reword(misfit.Key), tb.run.cfg.Reword(misfit.Fact)
+	err = tb.handle(ctx, lifecycle.SettingsConflict{Setting: setting, Fact: fact, Empty: t.Cached().NumFiles() == 0})
 	if err != nil || tb.blocked() {
 		return err
 	}

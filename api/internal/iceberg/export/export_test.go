@@ -284,6 +284,22 @@ func TestFieldsKeepTheirIDs(t *testing.T) {
 	}
 }
 
+func TestColumnNamedLikeAMemberIsRenamed(t *testing.T) {
+	t.Parallel()
+	long := schema.Of(schema.Long)
+	columns := []schema.Field{column("a", schema.StructOf(column("b", long))), column("a.b", long), column("a.b_", long), column("a.c", long)}
+	fields, names, err := (&translator{mapping: columnar.MapNone}).fields(columns, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	renameAmbiguous(fields, columns)
+	for i, want := range []string{"a", "a.b__", "a.b_", "a.c"} {
+		if fields[i].Name != want || names[i].Names[0] != columns[i].Name {
+			t.Errorf("%s is called %s, and %v in the files", columns[i].Name, fields[i].Name, names[i].Names)
+		}
+	}
+}
+
 func TestInexpressible(t *testing.T) {
 	t.Parallel()
 	with := func(f schema.Field, key, value string) schema.Field {

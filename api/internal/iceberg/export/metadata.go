@@ -3,6 +3,7 @@ package export
 import (
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strconv"
 	"time"
 
@@ -136,6 +137,7 @@ func (x *exporter) describeWith(earlierNames []mapped, lastID int) (err error) {
 	for _, f := range fields {
 		x.ids[s.Schema().Index(f.Name)] = f.ID
 	}
+	renameAmbiguous(fields, s.Schema().Fields)
 	x.partition = []partitionField{}
 	for _, name := range s.Metadata.PartitionColumns {
 		i := s.Schema().IndexFold(name)
@@ -143,7 +145,8 @@ func (x *exporter) describeWith(earlierNames []mapped, lastID int) (err error) {
 			return fmt.Errorf("%w: the partition column %q has no type", ErrInexpressible, name)
 		}
 		column := &s.Schema().Fields[i]
-		x.partition = append(x.partition, partitionField{column.Name, "identity", x.ids[i], firstPartitionID + len(x.partition), column})
+		source := fields[slices.IndexFunc(fields, func(f field) bool { return f.ID == x.ids[i] })]
+		x.partition = append(x.partition, partitionField{source.Name, "identity", x.ids[i], firstPartitionID + len(x.partition), column})
 	}
 	m := &metadata{FormatVersion: 2, UUID: s.Metadata.ID, Location: x.location(), LastSequence: x.sequence(), LastColumnID: t.lastID,
 		LastPartitionID: firstPartitionID + len(x.partition) - 1, SortOrders: []object{{"order-id": 0, "fields": []int{}}},

@@ -59,6 +59,33 @@ func (t *translator) fields(list []schema.Field, earlier []mapped) (out []field,
 	return out, names, nil
 }
 
+// renameAmbiguous appends underscores to each field that is named like the path of a struct's member, such as a nested key or partition
+// column. Iceberg refuses a schema with both. Readers find the renamed field by its id, or through the name mapping.
+func renameAmbiguous(fields []field, columns []schema.Field) {
+	paths := map[string]int{}
+	countPaths(paths, "", columns)
+	for i := range fields {
+		f := &fields[i]
+		if paths[f.Name] < 2 {
+			continue
+		}
+		for paths[f.Name] > 0 {
+			f.Name += "_"
+		}
+		paths[f.Name]++
+	}
+}
+
+// countPaths counts the dotted paths of some fields and of their members.
+func countPaths(paths map[string]int, prefix string, list []schema.Field) {
+	for _, f := range list {
+		if f.Type.Kind != schema.Void {
+			paths[prefix+f.Name]++
+			countPaths(paths, prefix+f.Name+".", f.Type.Fields)
+		}
+	}
+}
+
 // part translates a field, element, key or value. ids are those that Delta has for its field, by path.
 func (t *translator) part(name, path string, typ schema.Type, ids map[string]int, earlier []mapped) (any, mapped, error) {
 	m := mapped{Names: []string{name}}

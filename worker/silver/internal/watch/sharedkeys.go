@@ -34,6 +34,9 @@ func InheritKeys(ctx context.Context, t *known.Table, old *delta.Snapshot, findi
 	if err != nil || len(keys) == 0 || t.Config.Appends() { // there, equal keys are what silver.keys is for
 		return err
 	}
+	if t.Config.Upserts() && len(former) == 0 {
+		return nil // the rows were appended until now, and merging them is the purpose of the new ID columns
+	}
 	f, found := findings.Get(kindCollide, subjectSharedKeys)
 	if !slices.EqualFunc(keys, former, strings.EqualFold) {
 		if len(former) > 0 && !slices.ContainsFunc(former, func(name string) bool { return spelling.Index(keys, name) < 0 }) {
