@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"net/http"
 	"os"
+	"runtime"
 	"strconv"
 	"strings"
 	"sync"
@@ -85,7 +86,10 @@ type world struct {
 const root = "s3://lake"
 
 func simulate(t *testing.T, test func(w *world)) {
-	t.Parallel()
+	// Delete files are compressed by pooled zstd encoders, whose channels belong to the bubble that first used them. So these tests do not
+	// run in parallel, and two collections empty the pools.
+	runtime.GC()
+	runtime.GC()
 	synctest.Test(t, func(t *testing.T) {
 		w := &world{T: t, bill: &billed{Bucket: mem.New("lake")}, catalog: &icebergrest.Fake{}, journal: NewJournal(),
 			state: &lakestate.Object{Connector: "shop"}}
