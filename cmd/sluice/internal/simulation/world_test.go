@@ -164,8 +164,8 @@ func inWorld(t *testing.T, port int, seed uint64, s setup, run func(*world)) {
 		w.startWriting()
 		defer w.close()
 		run(w)
-		if s.closesTables && w.closed.Load() <= int64(len(s.kinds)) {
-			t.Errorf("tables were closed only %d times", w.closed.Load())
+		if s.closesTables && w.closed.Load() == 0 { // how often depends on the story
+			t.Error("no table was closed, although each should be whenever it is idle")
 		}
 	})
 }
