@@ -112,6 +112,7 @@ func translateIceberg(props map[string]*string, isTabular bool) *translation {
 	t.routes()
 	t.keys(isTabular)
 	t.partitions()
+	t.nestedColumns()
 	t.tableSettings()
 	for _, key := range slices.Sorted(maps.Keys(t.given)) {
 		switch plain := PlainKey(key); {

@@ -230,6 +230,18 @@ func (t *translation) partitions() {
 	}
 }
 
+// nestedColumns turns on column mapping if an ID column or a partition field is nested. Such a member is copied into a column that is
+// named after its path, and PyIceberg cannot read a file that has this name both as a column and as the path of a member.
+func (t *translation) nestedColumns() {
+	names := t.props["silver.keys"] + t.props["silver.partition.by"]
+	for _, entries := range t.rules.Partitions {
+		names += strings.Join(entries, ",")
+	}
+	if strings.Contains(names, ".") {
+		t.set("silver.compatibility", "full", "")
+	}
+}
+
 // tableSettings translates the properties for the creation and evolution of tables.
 func (t *translation) tableSettings() {
 	for table, branch := range t.perTable(commitBranch) {
