@@ -3,6 +3,7 @@
 package node
 
 import (
+	"encoding/json"
 	"fmt"
 	"strconv"
 	"strings"
@@ -27,7 +28,11 @@ func TestIcebergSinkInARealCatalog(t *testing.T) {
 			namespace, table, _ := strings.Cut(name, ".")
 			tableURL := catalogURL + "/v1/namespaces/" + namespace + "/tables/" + table
 			awaitColumns(t, tableURL, want.columns)
-			awaitRowCount(t, tableURL, strings.Count(want.rows, "[")-1)
+			var rows []json.RawMessage
+			if err := json.Unmarshal([]byte(want.rows), &rows); err != nil {
+				t.Fatal(err)
+			}
+			awaitRowCount(t, tableURL, len(rows))
 		}
 	}
 }
