@@ -25,7 +25,11 @@ type transform struct {
 // transforms lists all classes of transforms. A new one declares stage.NextVersion.
 var transforms = sync.OnceValue(func() (all []transform) {
 	const (
-		text, texts, high, medium, low = stage.String, stage.List, stage.High, stage.Medium, stage.Low
+		text   = stage.String
+		texts  = stage.List
+		high   = stage.High
+		medium = stage.Medium
+		low    = stage.Low
 	)
 	required, optional := stage.Required, stage.Optional
 	nulls := optional("replace.null.with.default", stage.Boolean, medium,

@@ -33,8 +33,14 @@ type Key struct {
 
 // The types and importances of keys.
 const (
-	String, List, Boolean, Int = "STRING", "LIST", "BOOLEAN", "INT"
-	High, Medium, Low          = "HIGH", "MEDIUM", "LOW"
+	String  = "STRING"
+	List    = "LIST"
+	Boolean = "BOOLEAN"
+	Int     = "INT"
+
+	High   = "HIGH"
+	Medium = "MEDIUM"
+	Low    = "LOW"
 )
 
 // Required returns a key that must be set.

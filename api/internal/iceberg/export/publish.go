@@ -17,7 +17,7 @@ import (
 // Destination is a catalog, and the lake whose tables are published in it.
 type Destination struct {
 	Catalog catalog.Iceberg
-	// ID tells the catalog from others in which the same tables may be published.
+	// ID distinguishes the catalog from others in which the same tables may be published.
 	ID   string
 	Lake store.Bucket
 	// Root is the URL of the lake for readers.
@@ -45,7 +45,7 @@ type Publication struct {
 	Err error
 	// Committed reports whether a commit was sent, and Overwrote whether it has replaced the snapshot of another engine.
 	Committed, Overwrote bool
-	// Dropped reports whether the table no longer exists. Its entry is then empty.
+	// Dropped reports whether the table has been dropped. Its entry is then empty.
 	Dropped bool
 	// Expires reports whether the table limits its versions, so that the files of a replaced one stay only for delta.MinVersionAge.
 	Expires bool

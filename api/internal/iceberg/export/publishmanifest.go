@@ -98,7 +98,7 @@ func (found entries) read(manifest []byte) error {
 // addSnapshot writes a snapshot that follows a parent, which may be nil. Its manifests say which files were added, kept and removed since
 // the earlier entries, for incremental readers. If earlier is nil, it replaces all files.
 //
-// All bounds are encoded anew, so they have the present types of their columns, even if those were widened.
+// All bounds are encoded again, so they have the present types of their columns, even if those were widened.
 func (a *attempt) addSnapshot(ctx context.Context, parent *snapshot, earlier entries, summary map[string]string) (*snapshot, error) {
 	x := a.x
 	a.planSweep()

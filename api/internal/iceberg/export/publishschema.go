@@ -237,7 +237,7 @@ func (a *attempt) chooseSpec(specs []partitionSpec) {
 	m.SpecID = m.Specs[0].ID
 }
 
-// useSpec makes the spec with some fields the default one, and returns it. force says that the default is no longer that of
+// useSpec makes the spec with some fields the default one, and returns it. force means that the default differs from that of
 // the entry.
 func (a *attempt) useSpec(specs *[]partitionSpec, fields []partitionField, force bool) partitionSpec {
 	sameField := func(f, g partitionField) bool {
