@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/worker/silver"
 )
@@ -75,7 +76,7 @@ func TestNewMaskOnExistingRows(t *testing.T) {
 	t.Parallel()
 	for _, settings := range []string{"silver.columns.mask=ssn silver.columns.mask.salt=s", "silver.columns.mask=n silver.columns.mask.salt=s",
 		"silver.columns.exclude=SSN", "transforms=a transforms.a.type=MaskField$Value transforms.a.fields=ssn,n",
-		"transforms=a transforms.a.type=ReplaceField$Value transforms.a.exclude=ssn"} {
+		"transforms=a transforms.a.type=ReplaceField$Value transforms.a.exclude=ssn", "silver.columns.include=id,n"} {
 		t.Run(settings, func(t *testing.T) {
 			x := newWatched(t)
 			row := func(id int) []connectors.Change {
@@ -108,14 +109,70 @@ func TestNewMaskOnExistingRows(t *testing.T) {
 			for _, key := range replaced {
 				x.must(x.b.Delete(t.Context(), key))
 			}
-			x.expect("vacuumed", 2)
+			x.expect("vacuumed", 2, "values-readable", "statistics")
+			x.expireLog()
+			x.expect("without the old commits", 2)
+		})
+	}
+}
+
+// expireLog deletes all commits but the last.
+func (x *watched) expireLog() {
+	x.t.Helper()
+	ctx := x.t.Context()
+	table, err := delta.Open(ctx, x.b, "silver/t")
+	x.must(err)
+	_, err = table.Checkpoint(ctx, table.Cached(), delta.CheckpointOptions{})
+	x.must(err)
+	plan, err := table.PlanCleanup(ctx, table.Cached(), time.Now().AddDate(1, 0, 0))
+	x.must(err)
+	_, err = table.Cleanup(ctx, plan)
+	x.must(err)
+}
+
+func TestWhichLateSettingsLeaveReadableValues(t *testing.T) {
+	t.Parallel()
+	const drop = "transforms.a.type=ReplaceField$Value transforms.a.exclude=ip "
+	for settings, readable := range map[string]string{
+		"silver.columns.include=id,user,ip":                                                          "",
+		"silver.columns.include=user,ip":                                                             "",
+		"silver.columns.include=id,ip,user.name,user.pin":                                            "",
+		"silver.columns.include=id,ip,user.name":                                                     "user",
+		"silver.columns.include=id,user,host silver.columns.renames=ip:host":                         "",
+		"silver.columns.include=id,user,host silver.columns.renames=host:ip":                         "",
+		"silver.columns.include=id,user silver.columns.renames=host:ip":                              "ip",
+		"silver.columns.include=id,user,host silver.columns.renames=host:ip6":                        "ip",
+		drop + "transforms=a transforms.a.renames=postcode:zip":                                      "ip",
+		drop + "transforms=a transforms.a.renames=host:ip":                                           "",
+		drop + "transforms=a silver.columns.computed={'zip':1}":                                      "ip",
+		drop + "transforms=a silver.columns.computed={'ip':'none'}":                                  "",
+		drop + "transforms=a,b transforms.b.type=InsertField$Value transforms.b.topic.field=shipper": "ip",
+		drop + "transforms=a,b transforms.b.type=InsertField$Value transforms.b.topic.field=ip":      "",
+	} {
+		t.Run(settings, func(t *testing.T) {
+			x := newWatched(t)
+			const row = `{"id":1,"ip":"secret","user":{"name":"Ann","pin":"secret"}}`
+			x.merge(x.w.pg("c", 1, 1, 1, row)...)
+			x.set(strings.Fields(settings)...)
+			x.open("silver/t")
+			if readable == "" {
+				x.expect("set late", 1)
+			} else {
+				x.expect("set late", 1, "values-readable", "excludes "+readable+", but", "--column "+readable)
+				x.rebuild(x.w.pg("c", 1, 1, 1, row))
+				x.expect("rebuilt", 1, "A rebuild has hidden "+readable)
+				if all := x.board.All(); len(all) != 1 {
+					t.Errorf("only the notice about old versions remains: %v", all)
+				}
+			}
 		})
 	}
 }
 
 func TestLateListOnATableWithoutAKey(t *testing.T) {
 	t.Parallel()
-	for _, setting := range []string{"silver.columns.exclude=ip", "silver.columns.include=id"} {
+	for _, setting := range []string{"silver.columns.exclude=ip", "silver.columns.include=id",
+		"silver.columns.include=id silver.columns.renames=host:ip6"} {
 		t.Run(setting, func(t *testing.T) {
 			x := newWatched(t)
 			row := func(id int) []connectors.Change {
@@ -123,7 +180,7 @@ func TestLateListOnATableWithoutAKey(t *testing.T) {
 					`"name":"s","ts_ms":1,"db":"d","schema":"p","table":"t","lsn":%[1]d}}`, id))
 			}
 			x.merge(row(1)...)
-			x.set(setting)
+			x.set(strings.Fields(setting)...)
 			x.open("silver/t")
 			x.expect("set late", 1, "values-readable", "excludes ip,", "old and new rows", "sluice table rebuild mem://lake/silver/t")
 			x.rebuild(all(row(1), row(2)))

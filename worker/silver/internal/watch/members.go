@@ -8,6 +8,7 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/smt"
+	"sluice.io/sluice/worker/internal/hiding"
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/known"
 )
@@ -18,19 +19,34 @@ func coverOfMembers(m *known.Table, column string) cover {
 	if k < 0 {
 		return nil
 	}
-	paths := slices.DeleteFunc(slices.Concat(m.Config.SilverColumnsMask, m.Config.SilverColumnsExclude), func(path string) bool {
-		return !m.Columns.Lists(evolve.Parents([]string{path}), column, nil)
-	})
-	// An include list of these paths reduces a value to the members that should be hidden.
-	reduce, err := smt.New(map[string]string{"silver.columns.include": strings.Join(paths, ",")})
-	if len(paths) == 0 || err != nil {
+	within := func(paths []string) string {
+		paths = slices.DeleteFunc(slices.Clone(paths), func(path string) bool {
+			return !m.Columns.Lists(evolve.Parents([]string{path}), column, nil)
+		})
+		return strings.Join(paths, ",")
+	}
+	// The opposite list of the same paths reduces a value to the members that should be hidden.
+	c := m.Config
+	opposites := map[string]string{hiding.IncludeKey: within(slices.Concat(c.SilverColumnsMask, c.SilverColumnsExclude))}
+	if !m.Columns.Calls(c.SilverColumnsInclude, column, nil) {
+		opposites[hiding.ExcludeKey] = within(c.SilverColumnsInclude)
+	}
+	var reductions []*smt.Chain
+	for key, paths := range opposites {
+		if reduce, err := smt.New(map[string]string{key: paths}); paths != "" && err == nil {
+			reductions = append(reductions, reduce)
+		}
+	}
+	if len(reductions) == 0 {
 		return nil
 	}
 	shape := &connectors.Shape{Names: []string{column}, Types: []schema.Type{m.Columns.Source[k].Type}}
 	return func(v *connectors.Value) bool {
-		c := connectors.Change{After: connectors.Row{Shape: shape, Values: []connectors.Value{*v}}}
-		_, err := reduce.Apply(&c)
-		return err != nil || onlyMasks(c.After.Values[0])
+		return !slices.ContainsFunc(reductions, func(reduce *smt.Chain) bool {
+			change := connectors.Change{After: connectors.Row{Shape: shape, Values: []connectors.Value{*v}}}
+			_, err := reduce.Apply(&change)
+			return err == nil && !onlyMasks(change.After.Values[0])
+		})
 	}
 }
 

@@ -17,12 +17,14 @@ import (
 )
 
 // A rebuild hides readable values only in the versions that follow it. The files of the table that it replaces are vacuumed together, so
-// one of them shows whether the old versions still exist.
+// one of them shows whether the old versions still exist. The statistics in the log have values too, until the last commit of the
+// replaced table has expired, and with it all earlier commits and checkpoints.
 
 const (
-	// subjectOldVersions is the subject of the finding about values that a rebuild has hidden. Its Text is the key of a replaced file.
+	// subjectOldVersions is the subject of the finding about values that a rebuild has hidden. Its Text has the key of a replaced file
+	// and, once the rebuilt table has taken its place, a second line with the key of that commit.
 	subjectOldVersions = "old versions"
-	// vacuumCheckEvery is how often the watcher looks for that file.
+	// vacuumCheckEvery is how often the watcher looks for those objects.
 	vacuumCheckEvery = time.Minute
 )
 
@@ -45,16 +47,27 @@ func InheritReadable(t *known.Table, old *delta.Snapshot, findings state.Finding
 	}
 }
 
-// recheckOldVersions removes the finding about old versions once they are vacuumed.
+// recheckOldVersions removes the finding about old versions once their files and their commits are gone.
 func (x *Watcher) recheckOldVersions(ctx context.Context) error {
 	m := x.table
 	f, found := m.State.Findings.Get(kindReadable, subjectOldVersions)
-	if !found || x.now().Before(x.hidden.nextVacuumCheck) {
+	isRebuilding := m.Delta.Path() != x.path
+	if !found || isRebuilding || x.now().Before(x.hidden.nextVacuumCheck) {
 		return nil
 	}
+	if !strings.Contains(f.Text, "\n") {
+		commit, err := m.Delta.ObjectKey(fmt.Sprintf("_delta_log/%020d.json", max(0, m.Snap.Version-1)))
+		if err != nil {
+			return err
+		}
+		f.Text += "\n" + commit
+		m.Unsaved = m.State.Findings.Put(f) || m.Unsaved
+	}
 	x.hidden.nextVacuumCheck = x.now().Add(vacuumCheckEvery)
-	if _, err := x.bucket.Stat(ctx, f.Text); !errors.Is(err, store.ErrNotFound) {
-		return err
+	for key := range strings.SplitSeq(f.Text, "\n") {
+		if _, err := x.bucket.Stat(ctx, key); !errors.Is(err, store.ErrNotFound) {
+			return err
+		}
 	}
 	m.Unsaved = m.State.Findings.Remove(kindReadable, subjectOldVersions) || m.Unsaved
 	return nil
@@ -65,7 +78,7 @@ func (x *Watcher) recheckOldVersions(ctx context.Context) error {
 func (x *Watcher) describeOldVersions(f state.Finding) string {
 	m := x.table
 	listed := slices.Concat(m.Config.SilverColumnsMask, m.Config.SilverColumnsExclude)
-	listed = append(listed, evolve.Parents(listed)...)
+	listed = slices.Concat(listed, evolve.Parents(listed), evolve.Parents(m.Config.SilverColumnsInclude))
 	renames := m.Config.Raw[config.ColumnRenamesKey] != "" // a setting may hide a column by another name
 	columns := slices.DeleteFunc(slices.Clone(f.Values), func(name string) bool {
 		stillHidden := coverOf(m, name) != nil || unlisted(m, name) || m.Columns.Calls(listed, name, nil) || renames && len(listed) > 0
@@ -75,6 +88,7 @@ func (x *Watcher) describeOldVersions(f state.Finding) string {
 		return ""
 	}
 	return fmt.Sprintf("A rebuild has hidden %s in the current rows, but old versions of the table and of its gold tables show the values "+
-		"until they are vacuumed.%s That also ends time travel to earlier versions. To keep the values, dismiss the notice.",
+		"until they are vacuumed. The statistics in their logs may keep some until those expire.%s That also ends time travel to earlier "+
+		"versions. To keep the values, dismiss the notice.",
 		strings.Join(columns, ", "), x.erasureAdvice(columns))
 }

@@ -14,6 +14,7 @@ import (
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/internal/notice"
+	"sluice.io/sluice/internal/spelling"
 	"sluice.io/sluice/worker/internal/hiding"
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/fold"
@@ -97,7 +98,7 @@ func coverOf(m *known.Table, column string) cover {
 	c := m.Config
 	identifies := m.Bag() || slices.Contains(m.Keys, column)
 	switch {
-	case !identifies && m.Columns.Lists(c.SilverColumnsExclude, column, nil):
+	case !identifies && unlisted(m, column):
 		return dropped
 	case m.Columns.Lists(c.SilverColumnsMask, column, nil):
 		return hashed
@@ -105,21 +106,38 @@ func coverOf(m *known.Table, column string) cover {
 		return nil
 	}
 	found := coverOfMembers(m, column)
-	others := c.Raw["silver.columns.computed"] // these may make a column of the same name
 	for _, t := range c.Transforms {
 		if names, how := hiddenBy(t); m.Columns.Lists(names, column, nil) {
-			found, others = how, others+" "+t.Options["renames"]
-		} else {
-			others += fmt.Sprint(t.Options)
+			found = how
 		}
 	}
-	if strings.Contains(strings.ToLower(others), strings.ToLower(column)) {
+	if found == nil || isMade(c, column) {
 		return nil
 	}
 	return found
 }
 
-// unlisted reports whether the exclude list has a column, or the include list lacks it.
+// isMade reports whether a configuration may put other values into a column than those of the source's column with that name.
+func isMade(c *config.Sink, column string) bool {
+	isColumn := func(name string) bool { return strings.EqualFold(strings.Trim(name, " !?"), column) }
+	isTarget := func(r hiding.Rename) bool { return !r.KeepsAlias && isColumn(r.To) }
+	computed := regexp.MustCompile(`(?i)['"]` + regexp.QuoteMeta(strings.ToValidUTF8(column, "")) + `['"]\s*:`)
+	if slices.ContainsFunc(hiding.Renames(c), isTarget) || computed.MatchString(c.SilverColumnsComputed) {
+		return true
+	}
+	for _, t := range c.Transforms {
+		for option, value := range t.Options {
+			namesColumn := option == "field" || strings.HasSuffix(option, ".field") || option == "spec"
+			names := strings.FieldsFunc(value, func(r rune) bool { return r == ',' || r == ':' })
+			if namesColumn && slices.ContainsFunc(names, isColumn) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// unlisted reports whether the exclude list has a column, or the include list lacks it under all its names.
 func unlisted(m *known.Table, column string) bool {
 	c := m.Config
 	if len(c.SilverColumnsInclude) == 0 {
@@ -127,11 +145,18 @@ func unlisted(m *known.Table, column string) bool {
 	}
 	included := slices.Concat(c.SilverColumnsInclude, evolve.Parents(c.SilverColumnsInclude), c.SilverPartitionBy,
 		[]string{c.SilverRetentionColumn})
-	renames := c.Raw[config.ColumnRenamesKey] // the list may have the column under another name
-	for _, t := range c.Transforms {
-		renames += " " + t.Options["renames"]
+	renames := hiding.Renames(c)
+	for _, r := range renames {
+		if r.KeepsAlias && spelling.Index(included, r.From) >= 0 {
+			included = append(included, r.To)
+		}
 	}
-	return !m.Columns.Calls(included, column, nil) && !strings.Contains(renames, ":"+column)
+	for _, r := range slices.Backward(renames) { // the values in the column with the old name are still wanted
+		if spelling.Index(included, r.To) >= 0 {
+			included = append(included, r.From)
+		}
+	}
+	return !m.Columns.Calls(included, column, nil)
 }
 
 // keptAsIdentity returns the columns that a table without a key goes on storing although a list leaves them out, because they identify
