@@ -5,10 +5,12 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"path"
 	"strings"
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/lakenames"
 	"sluice.io/sluice/worker/commit"
 	"sluice.io/sluice/worker/internal/scrub"
 )
@@ -23,12 +25,20 @@ type ColumnBan struct {
 	LayoutsMs map[string]int64    `json:"layouts_ms,omitempty"`
 	// FirstMs has the time that LayoutsMs had at the erasure, for the tables whose layout has changed since.
 	FirstMs map[string]int64 `json:"first_ms,omitempty"`
+	// Earlier has the layouts that Layouts has replaced, oldest first. A lagging partition compares its records with those.
+	Earlier map[string][]layout `json:"earlier,omitempty"`
 	// Inherited is set if nobody has erased this column. It is the erased one whose new name this may be.
 	Inherited string `json:"inherited,omitempty"`
 	// Finished reports whether the erasure has also removed the values that were stored before.
 	Finished bool `json:"finished,omitempty"`
 	// object is the key under which it is stored.
 	object string
+}
+
+// layout has the columns of a source table, and the time of a change that had them.
+type layout struct {
+	Names []string `json:"names"`
+	Ms    int64    `json:"ms"`
 }
 
 const (
@@ -53,6 +63,7 @@ func (b *ColumnBan) Finish(ctx context.Context, lake store.Bucket, topic, name s
 	for _, ban := range stored.Columns() {
 		if ban.object == bansFolder(topic)+name+columnBanSuffix {
 			finished.Layouts, finished.LayoutsMs, finished.FirstMs = ban.Layouts, ban.LayoutsMs, ban.FirstMs
+			finished.Earlier = ban.Earlier
 		}
 	}
 	finished.Finished = true
@@ -68,6 +79,30 @@ func (b *ColumnBan) saveAs(ctx context.Context, lake store.Bucket, topic, object
 		return fmt.Errorf("record the column that was erased from %s: %w", topic, err)
 	}
 	return nil
+}
+
+// LoadColumnBans returns the bans of all columns that were erased from a lake, by topic.
+func LoadColumnBans(ctx context.Context, lake store.Bucket) (map[string][]*ColumnBan, error) {
+	all := map[string][]*ColumnBan{}
+	for info, err := range lake.List(ctx, lakenames.Erased, "") {
+		if err != nil {
+			return nil, fmt.Errorf("look for erased columns: %w", err)
+		}
+		if !strings.HasSuffix(info.Key, columnBanSuffix) {
+			continue
+		}
+		data, err := lake.Get(ctx, info.Key)
+		if err != nil {
+			return nil, fmt.Errorf("read an erased column: %w", err)
+		}
+		var s storedBans
+		if json.Unmarshal(data, &s) != nil || s.Version != editingBanVersion || s.Column == nil {
+			return nil, fmt.Errorf("%s is damaged or of a later release: restore it or upgrade this node", info.Key)
+		}
+		topic := path.Dir(strings.TrimPrefix(info.Key, lakenames.Erased))
+		all[topic] = append(all[topic], s.Column)
+	}
+	return all, nil
 }
 
 // Columns returns the bans of columns, oldest first. b may be nil.

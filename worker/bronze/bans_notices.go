@@ -24,8 +24,8 @@ type columnWatch struct {
 	o        *Options
 	bans     []*ColumnBan
 	scrubber *scrub.Scrubber
-	// layouts has the newest layout in the bans for each table.
-	layouts map[string]layout
+	// layouts has the newest timeline in the bans for each table.
+	layouts map[string]timeline
 	// sightings spares records the second decoding that shows their columns before the transforms.
 	sightings map[rowKind]*sighting
 	// emptied has the objects of the bans whose notice this watch has raised.
@@ -36,6 +36,7 @@ type columnWatch struct {
 type rowKind struct {
 	shape             *connectors.Shape
 	db, schema, table string
+	omitted           connectors.Omitted
 	deletes           bool
 }
 
@@ -43,10 +44,9 @@ type rowKind struct {
 type sighting struct {
 	table string
 	names []string
+	key   []string
 	// whole means that these are all columns of the source table.
 	whole bool
-	// deletes means that they are from the old values of a delete.
-	deletes bool
 	// comparedWith are the columns of the layout that these were last compared with.
 	comparedWith []string
 }
@@ -105,7 +105,7 @@ func (w *columnWatch) see(rec *connectors.Record, c *connectors.Change) error {
 
 // sightingOf returns the columns that a change had before the transforms, or nil if they are unknown or do not matter.
 func (w *columnWatch) sightingOf(rec *connectors.Record, c *connectors.Change) *sighting {
-	kind := rowKind{shape: c.After.Shape}
+	kind := rowKind{shape: c.After.Shape, omitted: c.Omitted}
 	if kind.shape == nil {
 		kind = rowKind{shape: c.Before.Shape, deletes: true}
 	}
@@ -113,7 +113,7 @@ func (w *columnWatch) sightingOf(rec *connectors.Record, c *connectors.Change) *
 		kind.db, kind.schema, kind.table = c.Source.DB, c.Source.Schema, c.Source.Table
 	}
 	if kind.shape == nil { // The decoder may have skipped the old values of a delete, but bronze stores them.
-		if c.Op == connectors.Delete && c.Source != nil && w.hasErased(w.layouts[scrub.TableName(c.Source)].names) {
+		if c.Op == connectors.Delete && c.Source != nil && w.hasErased(w.layouts[scrub.TableName(c.Source)].Names) {
 			return w.decode(rec)
 		}
 		return nil
@@ -139,11 +139,11 @@ func (w *columnWatch) decode(rec *connectors.Record) *sighting {
 		return nil
 	}
 	c := &changes[0]
-	row, s := c.After, &sighting{whole: c.Omitted == connectors.OmittedGone}
+	isFlattened := c.Source != nil && c.Source.Connector == "unknown" // its producer may leave out NULLs
+	row, s := c.After, &sighting{whole: c.Omitted == connectors.OmittedGone && !isFlattened}
 	if row.IsZero() {
 		row = c.Before
-		s.deletes = true
-		s.whole = s.whole && c.BeforeQuality == connectors.BeforeFull
+		s.whole = false // the old values of a delete may be only those of the key
 	}
 	if row.IsZero() {
 		return nil
@@ -153,6 +153,11 @@ func (w *columnWatch) decode(rec *connectors.Record) *sighting {
 	}
 	for _, name := range row.Shape.Names {
 		s.names = append(s.names, strings.Clone(name))
+	}
+	if !c.Key.IsZero() {
+		for _, name := range c.Key.Shape.Names {
+			s.key = append(s.key, strings.Clone(name))
+		}
 	}
 	for _, ban := range w.bans {
 		if len(ban.Tables) == 0 || slices.Contains(ban.Tables, s.table) {

@@ -326,6 +326,21 @@ func TestStoredBanOfAColumn(t *testing.T) {
 	})
 }
 
+func TestStoredLayoutsOfAnErasedColumn(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		const key, stored = "_sluice/erased/db/x.column.json", `{"version":2,"column":{"names":["pin"],"layouts":{"d//t":["id","pin"]},` +
+			`"layouts_ms":{"d//t":7}}}`
+		const want = `{"version":2,"column":{"names":["pin"],"layouts":{"d//t":["id","name","pin"]},"layouts_ms":{"d//t":946684800000},` +
+			`"first_ms":{"d//t":7},"earlier":{"d//t":[{"names":["id","pin"],"ms":7}]}}}`
+		w.write(key, []byte(stored))
+		w.sink("a")
+		w.send(w.row("c", 1, "", user("Ann")))
+		if got := string(w.read(key)); got != want {
+			t.Errorf("the ban is stored as %s", got)
+		}
+	})
+}
+
 func TestNestedMemberWithTheNameOfTheKeyIsErased(t *testing.T) {
 	inWorld(t, func(_ *testing.T, w *world) {
 		w.sink("a", "silver.keys=id")
@@ -381,6 +396,20 @@ func TestAnErasedColumnStaysOutUnderANewName(t *testing.T) {
 	}
 }
 
+func TestAnErasedMemberStaysOutOfARenamedColumn(t *testing.T) {
+	inWorld(t, func(_ *testing.T, w *world) {
+		named := func(column string) string { return fmt.Sprintf(`%q:{"name":"Eve","pin":%q}`, column, secret) }
+		w.sink("a")
+		w.send(w.row("c", 1, "", named("user")))
+		w.eraseColumn("silver/db", "user.pin")
+		w.send(w.row("c", 2, "", named("account")))
+		w.wantNotices("column-renamed", "user.pin may have been renamed to account.pin")
+		w.send(w.row("c", 3, "", named("login")))
+		w.wantNoSecret()
+		w.wantRows("silver/db", "id,login", "1,", "2,", `3,{"name":"Eve","pin":null}`)
+	})
+}
+
 func TestALaggingPartitionFindsTheMiddleNameOfAnErasedColumn(t *testing.T) {
 	inWorld(t, func(_ *testing.T, w *world) {
 		w.sink("a")
@@ -394,6 +423,74 @@ func TestALaggingPartitionFindsTheMiddleNameOfAnErasedColumn(t *testing.T) {
 		w.send(first, middle)
 		w.wantNoSecret()
 		w.wantRows("silver/db", "id,fax", "1,", "2,7", "3,", "4,")
+	})
+}
+
+func TestALaggingPartitionFindsTheLastNameOfADroppedColumn(t *testing.T) {
+	for _, pause := range []time.Duration{0, time.Second} { // MySQL's times have no fractions
+		t.Run(pause.String(), func(t *testing.T) {
+			inWorld(t, func(_ *testing.T, w *world) {
+				w.sink("a")
+				w.send(w.row("c", 1, "", user("Ann")))
+				w.eraseColumn("silver/db", "pin")
+				renamed := w.row("c", 2, "", fmt.Sprintf(`"name":"Eve","code":%q`, secret))
+				time.Sleep(pause)
+				dropped := w.row("c", 3, "", `"name":"Joe"`)
+				time.Sleep(time.Second)
+				added := w.row("c", 4, "", `"name":"Bob","city":"Oslo"`)
+				w.send(dropped)
+				w.restartTasks()
+				w.send(renamed, added)
+				w.wantNoSecret()
+				if pause > 0 { // otherwise code may be the newest name, and city may be the next
+					w.wantRows("silver/db", "id,city", "1,", "2,", "3,", "4,Oslo")
+				}
+			})
+		})
+	}
+}
+
+func TestAnErasedColumnStaysOutOfPartialRowsUnderANewName(t *testing.T) {
+	t.Parallel()
+	for format, event := range map[string]string{
+		"dms":        `{"data":{"id":%d,%s},"metadata":{"record-type":"data","operation":"update","schema-name":"d","table-name":"t"}}`,
+		"goldengate": `{"table":"D.T","op_type":"U","primary_keys":["id"],"after":{"id":%d,%s}}`,
+	} {
+		t.Run(format, func(t *testing.T) {
+			inWorld(t, func(_ *testing.T, w *world) {
+				send := func(id int, members string) {
+					w.send(connectors.Record{Topic: "db", Partition: int32(id % partitions), TimestampMs: time.Now().UnixMilli(),
+						Value: fmt.Appendf(nil, event, id, members)})
+				}
+				w.sink("a", "cdc.format="+format, "silver.keys=id")
+				send(1, user("Ann")+`,"fax":"1"`)
+				send(2, `"name":"Bob"`)
+				w.eraseColumn("silver/db", "pin")
+				send(3, `"fax":"3"`)
+				send(4, user("Eve")+`,"city":"Oslo"`)
+				send(5, `"city":"Rome"`)
+				w.wantNotices("column-renamed")
+				send(6, fmt.Sprintf(`"code":%q`, secret))
+				w.restartTasks()
+				send(7, fmt.Sprintf(`"fax":"7","code":%q`, secret))
+				w.wantNoSecret()
+				w.wantNotices("column-renamed", "may have been renamed to code")
+				w.wantRows("silver/db", "id,fax,city", "1,1,", "2,,", "3,3,", "4,,Oslo", "5,,Rome", "6,,", "7,7,")
+			})
+		})
+	}
+}
+
+func TestAnErasedColumnStaysOutOfADeleteOfPostgreSQLUnderANewName(t *testing.T) {
+	inWorld(t, func(_ *testing.T, w *world) {
+		send := func(r connectors.Record) {
+			w.send(edited(r, `"connector":"mysql"`, `"connector":"postgresql","lsn":1`))
+		}
+		w.sink("a")
+		send(w.row("c", 1, "", user("Ann")))
+		w.eraseColumn("silver/db", "pin")
+		send(w.row("d", 1, fmt.Sprintf(`"name":null,"code":%q`, secret), ""))
+		w.wantNoSecret()
 	})
 }
 

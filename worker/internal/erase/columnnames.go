@@ -10,6 +10,7 @@ import (
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/internal/spelling"
+	"sluice.io/sluice/worker/internal/hiding"
 	"sluice.io/sluice/worker/internal/scrub"
 	"sluice.io/sluice/worker/internal/succession"
 	"sluice.io/sluice/worker/silver/evolve"
@@ -25,6 +26,8 @@ type columnNames struct {
 	// last has the newest columns of each source table of a database, and guesses the names that may have been renamed to each other.
 	last    map[string]succession.Table
 	guesses map[[2]string]bool
+	// sparse has the source tables whose rows leave columns out. For those, last has the columns of all rows.
+	sparse map[string]bool
 	// sinceMs has the time of a change that had the columns in last.
 	sinceMs map[string]int64
 	// separator is that of scrub.Column.
@@ -35,7 +38,7 @@ type columnNames struct {
 
 func newColumnNames() *columnNames {
 	return &columnNames{pairs: map[[2]string]bool{}, layouts: map[string][]string{}, last: map[string]succession.Table{},
-		guesses: map[[2]string]bool{}, sinceMs: map[string]int64{}}
+		guesses: map[[2]string]bool{}, sparse: map[string]bool{}, sinceMs: map[string]int64{}}
 }
 
 // maxLayouts limits columnNames.layouts, since documents can have any number of shapes.
@@ -58,9 +61,7 @@ func (n *columnNames) addTable(s *delta.Snapshot, cfg *config.Sink) {
 		}
 	}
 	n.addLayout(layout)
-	lists := []string{cfg.Raw[config.ColumnRenamesKey]}
 	for _, t := range cfg.Transforms {
-		lists = append(lists, t.Options["renames"])
 		switch {
 		case strings.HasSuffix(t.Class, "Flatten$Value"):
 			n.separator = cmp.Or(t.Options["delimiter"], n.separator)
@@ -73,11 +74,8 @@ func (n *columnNames) addTable(s *delta.Snapshot, cfg *config.Sink) {
 	if cfg.SilverMongoFlatten {
 		n.separator = "_"
 	}
-	for pair := range strings.SplitSeq(strings.Join(lists, ","), ",") {
-		if from, to, ok := strings.Cut(pair, ":"); ok {
-			from = from[strings.LastIndexByte(from, '/')+1:] // TABLE/COLUMN
-			n.pairs[[2]string{strings.TrimSpace(from), strings.TrimSpace(to)}] = true
-		}
+	for _, r := range hiding.Renames(cfg) {
+		n.pairs[[2]string{r.From, r.To}] = true
 	}
 }
 
@@ -88,6 +86,13 @@ func (n *columnNames) addChange(c *connectors.Change, shape *connectors.Shape) {
 		for _, alias := range d.Aliases {
 			n.pairs[[2]string{strings.Clone(alias), strings.Clone(name)}] = true
 		}
+	}
+	if shape == c.After.Shape && gather.Sparse(c) {
+		table := scrub.TableName(c.Source)
+		n.sparse[table] = true
+		n.sinceMs[table] = scrub.TimeOf(c)
+		n.extend(table, shape.Names)
+		return
 	}
 	if !gather.Relational(c.Source) || c.Omitted != connectors.OmittedGone || shape != c.After.Shape {
 		return
@@ -102,6 +107,17 @@ func (n *columnNames) addChange(c *connectors.Change, shape *connectors.Shape) {
 	}
 	n.last[table] = now
 	n.sinceMs[table] = scrub.TimeOf(c)
+}
+
+// extend adds the names that the last columns of a source table lack.
+func (n *columnNames) extend(table string, names []string) {
+	last := n.last[table]
+	for _, name := range names {
+		if len(last.Columns) < maxLayouts && !slices.Contains(last.Columns, succession.Column{Name: name}) {
+			last.Columns = append(last.Columns, succession.Column{Name: strings.Clone(name)})
+		}
+	}
+	n.last[table] = last
 }
 
 // linked returns some names and all that are connected with them by pairs.
@@ -163,8 +179,14 @@ func (n *columnNames) known() (names []string) {
 	return slices.Compact(slices.Sorted(slices.Values(names)))
 }
 
-// lastLayouts returns the newest columns of each source table of a database, by its scrub.TableName.
-func (n *columnNames) lastLayouts() map[string][]string {
+// lastLayouts returns the newest columns of each source table of a database, by its scrub.TableName. If its rows leave columns out,
+// those of the silver table count too, since the events that had them may have expired.
+func (n *columnNames) lastLayouts(silver *delta.Snapshot) map[string][]string {
+	for table := range n.sparse {
+		for _, col := range evolve.New(silver.Schema(), evolve.Policy{}).Source {
+			n.extend(table, []string{col.Source})
+		}
+	}
 	layouts := map[string][]string{}
 	for name, table := range n.last {
 		for _, c := range table.Columns {

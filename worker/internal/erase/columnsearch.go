@@ -296,7 +296,7 @@ func (x *columnSearch) conclude(ctx context.Context, doubtful []string) error {
 		x.miss("the keys of the Kafka records, which repeat them: erase the rows, or set bronze.retention.ms")
 	}
 	x.found.Column = &x.column
-	x.found.Layouts = x.names.lastLayouts()
+	x.found.Layouts = x.names.lastLayouts(x.own.Cached())
 	x.found.LayoutsMs = x.names.sinceMs
 	x.found.Edited = x.records
 	x.found.Unknown = x.opaque

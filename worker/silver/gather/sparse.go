@@ -20,8 +20,8 @@ const sparseFinding, seenSubject, recentSubject = "sparse-columns", "seen", "rec
 // maxSparseColumns limits the names that are remembered. No relational database allows more columns.
 const maxSparseColumns = 4096
 
-// isSparse reports whether a change is a row of a database's table, although Relational does not hold.
-func isSparse(c *connectors.Change) bool {
+// Sparse reports whether a change is a row of a database's table, although Relational does not hold.
+func Sparse(c *connectors.Change) bool {
 	s := c.Source
 	switch {
 	case s == nil:
@@ -33,9 +33,9 @@ func isSparse(c *connectors.Change) bool {
 	return s.Connector == "dms" || s.Connector == "goldengate"
 }
 
-// checkSparse is CheckHidden for the rows for which isSparse holds.
+// checkSparse is CheckHidden for the rows for which Sparse holds.
 func (w *Gatherer) checkSparse() {
-	sightings := slices.DeleteFunc(w.Sightings(), func(x Sighting) bool { return !isSparse(x.Change) })
+	sightings := slices.DeleteFunc(w.Sightings(), func(x Sighting) bool { return !Sparse(x.Change) })
 	if len(sightings) == 0 {
 		return
 	}
