@@ -28,6 +28,9 @@ type ancestry struct {
 	Parents []string `json:"parents,omitempty"`
 	// Former has the names that the table had, or may have had.
 	Former []formerName `json:"former,omitempty"`
+	// Erased has the columns and members that were erased under those names. Unchecked means that there may be more.
+	Erased    []string `json:"erased,omitempty"`
+	Unchecked bool     `json:"unchecked,omitempty"`
 }
 
 type column struct {

@@ -393,7 +393,7 @@ func (c *copier) scan(ctx context.Context, t *table, cursor string) (capture.Sca
 	if err != nil {
 		return nil, err
 	}
-	if (len(scan.Table().Key) == 0) != (len(t.Key) == 0) || c.withholds(scan.Table()) || c.excludesKey(t, scan.Table()) {
+	if (len(scan.Table().Key) == 0) != (len(t.Key) == 0) || c.withholds(ctx, scan.Table()) || c.excludesKey(t, scan.Table()) {
 		return nil, capture.ErrVoid
 	}
 	if c.renamedUnnoticed(t, scan.Table()) {

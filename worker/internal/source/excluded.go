@@ -167,13 +167,16 @@ func (r *session) lostExclusion(t *table) (cause, repair string) {
 	return cause, setCommand(r.Options.Name, key+".exclude.list="+strings.Join(list, ","))
 }
 
-// lostFields returns why a renamed collection would show excluded fields, and the command that excludes them again. Both may be empty.
+// lostFields returns why a renamed collection would show hidden fields, and the command that excludes them. Both may be empty.
 func (r *session) lostFields(t *table) (cause, repair string) {
 	var lost []string
 	for _, f := range t.Former {
 		if !f.Released && f.Table != (capture.TableID{}) {
 			lost = append(lost, without(r.Options.ExcludedFieldsOf(f.Table), r.Options.ExcludedFieldsOf(t.id))...)
 		}
+	}
+	if len(t.Columns) == 0 { // documents may have any field
+		lost = append(lost, without(t.Erased, r.Options.ExcludedFieldsOf(t.id))...)
 	}
 	if len(lost) == 0 {
 		return "", ""
@@ -183,7 +186,7 @@ func (r *session) lostFields(t *table) (cause, repair string) {
 	for _, path := range lost {
 		list = append(list, fullName(t.id, path))
 	}
-	return fmt.Sprintf("%s was excluded from its documents under its former name", strings.Join(lost, ", ")),
+	return fmt.Sprintf("%s was excluded or erased from its documents under its former name", strings.Join(lost, ", ")),
 		setCommand(r.Options.Name, config.ExcludedFieldsKey+"="+strings.Join(list, ","))
 }
 

@@ -318,7 +318,7 @@ func (p *patch) flush(ctx context.Context) error {
 	}
 	moved := false
 	err = p.ask(ctx, func(ctx context.Context, r *session) error {
-		moved = !r.mayRepair(p.at, p.scan.Table())
+		moved = !r.mayRepair(ctx, p.at, p.scan.Table())
 		if moved {
 			return nil
 		}

@@ -1,6 +1,7 @@
 package source
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"reflect"
@@ -27,6 +28,9 @@ type protection struct {
 	// unreadable is the result of Config.UnreadableSinks. Any table may have columns that those sinks hide.
 	unreadable []string
 
+	// erasures is nil unless it was read during the present poll, or since the last one.
+	erasures *erasures
+
 	// storedExcluded is what the progress has of excluded. excludedChanged means that the two differ.
 	storedExcluded  excludedTables
 	excludedChanged bool
@@ -50,7 +54,7 @@ func (c *Config) currentSinks() []*config.Sink {
 }
 
 // protect updates the ancestry of the tables, and gives a Problem to the entries that might reveal hidden values.
-func (r *session) protect(entries []capture.Entry) {
+func (r *session) protect(ctx context.Context, entries []capture.Entry) {
 	r.sinks = r.currentSinks()
 	if r.UnreadableSinks != nil {
 		r.unreadable = r.UnreadableSinks()
@@ -60,12 +64,17 @@ func (r *session) protect(entries []capture.Entry) {
 		listed[e.ID] = true
 	}
 	r.vanished = nil
+	r.erasures = nil
+	defer func() { r.erasures = nil }()
 	r.protected = map[capture.TableID]bool{}
 	for id, t := range r.tables {
 		r.noteProtected(id, t.Topic, &t.ancestry)
 		if !listed[id] && t.wasListed() {
 			r.vanished = append(r.vanished, t)
 		}
+	}
+	if len(r.vanished) > 0 || r.hasNewTable(entries) {
+		r.readErasures(ctx)
 	}
 	r.traced = map[capture.TableID]ancestry{}
 	excluded := r.pollExcluded()
@@ -78,15 +87,16 @@ func (r *session) protect(entries []capture.Entry) {
 	r.excludedChanged = len(excluded.changesSince(r.storedExcluded)) > 0
 	r.reviewExclusions(entries)
 	for i := range entries {
-		r.protectEntry(&entries[i])
+		r.protectEntry(ctx, &entries[i])
 	}
 	for _, t := range r.tables {
 		r.noteReusedNames(t, listed)
 	}
 }
 
-func (r *session) protectEntry(e *capture.Entry) {
+func (r *session) protectEntry(ctx context.Context, e *capture.Entry) {
 	a, t := r.traced[e.ID], r.tables[e.ID]
+	a.inheritErasures(t)
 	if e.Problem == nil {
 		e.Problem = a.excludedKey(e)
 	}
@@ -110,6 +120,7 @@ func (r *session) protectEntry(e *capture.Entry) {
 	}
 	r.noteProtected(t.id, t.Topic, &a)
 	if e.Problem == nil {
+		r.checkErasures(ctx, t)
 		e.Problem = r.exposure(t)
 	}
 }
@@ -130,7 +141,8 @@ func (r *session) noteProtected(id capture.TableID, topic string, a *ancestry) {
 		return sink.Reads(topic) && len(sink.For(topic).SilverColumnsInclude) > 0 || slices.ContainsFunc(hiddenBy(sink, topic), a.mayHaveHad)
 	}
 	excludes := slices.ContainsFunc(a.Columns, column.hidden) || len(r.Options.ExcludedFieldsOf(id)) > 0
-	if excludes || slices.ContainsFunc(r.sinks, hides) || r.skipsHeir(id) || len(r.unreadable) > 0 {
+	erased := len(a.Erased) > 0 || r.erasures.concern(topic)
+	if excludes || erased || slices.ContainsFunc(r.sinks, hides) || r.skipsHeir(id) || len(r.unreadable) > 0 {
 		r.protected[id] = true
 	}
 }
@@ -162,8 +174,8 @@ func (a *ancestry) renamedFrom(name string) bool {
 	return slices.ContainsFunc(a.Columns, func(c column) bool { return spelling.Index(c.Former, name) >= 0 })
 }
 
-// exposure returns why a table must wait for an operator, or nil. The fix also excludes the columns in erased.
-func (r *session) exposure(t *table, erased ...string) *capture.Finding {
+// exposure returns why a table must wait for an operator, or nil.
+func (r *session) exposure(t *table) *capture.Finding {
 	var causes, repairs []string
 	list := expressions(r.Options.Columns.Exclude)
 	for _, c := range t.Columns {
@@ -177,7 +189,7 @@ func (r *session) exposure(t *table, erased ...string) *capture.Finding {
 		causes = append(causes, cause)
 		list = append(list, literalPattern(fullName(t.id, c.Name)))
 	}
-	for _, name := range erased {
+	for _, name := range t.erasedColumns() {
 		cause := fmt.Sprintf("its column %s may have values that were erased from the lake", name)
 		if len(r.Options.Columns.Include) > 0 {
 			cause += ", so first take it out of column.include.list"
@@ -188,7 +200,7 @@ func (r *session) exposure(t *table, erased ...string) *capture.Finding {
 	if len(causes) > 0 && len(r.Options.Columns.Include) == 0 {
 		repairs = append(repairs, setCommand(r.Options.Name, "column.exclude.list="+strings.Join(list, ",")))
 	}
-	for _, lost := range []func(*table) (string, string){r.lostExclusion, r.lostFields, r.unknownMasks} {
+	for _, lost := range []func(*table) (string, string){r.lostExclusion, r.lostFields, r.unknownMasks, r.unknownErasures} {
 		cause, repair := lost(t)
 		if cause != "" {
 			causes = append(causes, cause)
@@ -410,6 +422,8 @@ func (r *session) release(names []string) {
 		for i := range t.Former {
 			t.Former[i].Released = true
 		}
+		t.Erased = nil
+		t.Unchecked = false
 		t.Blank = false
 		t.screened = screenedShape{}
 		r.dirty[id] = true

@@ -89,29 +89,3 @@ func TestInspectionsOfTablesThatAreGoneAreForgotten(t *testing.T) {
 		t.Errorf("these remain: %v", r.inspections)
 	}
 }
-
-func TestTheFixForACopyExcludesAnErasedColumn(t *testing.T) {
-	simulateCase(t, "postgresql", func(r *rig) {
-		r.incomplete = true
-		r.db.connector = "postgresql"
-		r.lake = mem.New("lake")
-		r.setSink("topic.override.db.public.a.silver.columns.exclude=big,large")
-		r.run()
-		ban := bronze.ColumnBan{Column: scrub.Column{Names: []string{"big"}}, Finished: true}
-		r.must(ban.Save(context.Background(), r.lake, "db.public.a", "1"))
-		r.db.renameBig("a", "large")
-		r.settle()
-		r.owner.kill()
-		r.db.create("b", true, 1)
-		r.db.renameBig("b", "large")
-		r.start()
-		n := r.awaitNotice(kindSkipped)
-		r.expectText(n.Repair, `column.exclude.list=public\.b\.large`, "db.public.b.silver.columns.exclude=")
-		r.expectText(n.Text, "large may have values that were erased", "out of the whole lake", "only in silver and gold")
-		r.reconfigure(func(o *capture.Options) { o.Columns.Exclude = patterns("public.b.large") })
-		r.setSink("silver.columns.exclude=big,large")
-		r.awaitState("b", "streaming")
-		r.settle()
-		r.expect("revealed", r.sentBig("b"), false)
-	})
-}

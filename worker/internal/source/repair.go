@@ -117,10 +117,10 @@ func (c *repairCut) note(ev *capture.Event) {
 }
 
 // mayRepair reports whether the differences at a cut are still those of its table, apart from the rows that have changed since.
-func (r *session) mayRepair(c *repairCut, shape *capture.Table) bool {
+func (r *session) mayRepair(ctx context.Context, c *repairCut, shape *capture.Table) bool {
 	t := c.table
 	sameTable := !t.Gone && t.orders == c.orders && t.Layout == c.layout && !c.truncated
-	return r.repair == c && r.head.Log == c.log && sameTable && !r.withholds(shape)
+	return r.repair == c && r.head.Log == c.log && sameTable && !r.withholds(ctx, shape)
 }
 
 // sendRepairs sends some events of a repair that has at most total, and returns how many of them it has sent.

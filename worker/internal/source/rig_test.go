@@ -48,6 +48,8 @@ type rig struct {
 	// unreadable is the result of Config.UnreadableSinks, and lakeReads counts the calls of Config.OpenLake.
 	unreadable []string
 	lakeReads  atomic.Int64
+	// lakeDown makes those calls fail.
+	lakeDown atomic.Bool
 
 	// limit replaces the default timeout in simulated time.
 	limit time.Duration
@@ -124,6 +126,9 @@ func (r *rig) configOf(p *process) Config {
 	if r.lake != nil {
 		c.OpenLake = func(context.Context, string) (store.Bucket, error) {
 			r.lakeReads.Add(1)
+			if r.lakeDown.Load() {
+				return nil, store.ErrPermission
+			}
 			return r.lake, nil
 		}
 	}

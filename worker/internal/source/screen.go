@@ -1,6 +1,7 @@
 package source
 
 import (
+	"context"
 	"slices"
 
 	"sluice.io/sluice/connectors/config"
@@ -13,15 +14,15 @@ import (
 // left out if it might be hidden, and a copy makes up for that.
 
 // withholds reports whether rows may be those of a protected table, under a name that the catalog has not shown for it.
-func (r *session) withholds(shape *capture.Table) bool {
-	if len(r.protected)+len(r.excluded) == 0 {
+func (r *session) withholds(ctx context.Context, shape *capture.Table) bool {
+	t := r.tables[shape.ID]
+	isListed := t != nil && !t.unlisted
+	if isListed && (shape.Identity == "" || shape.Identity == t.Identity) {
 		return false
 	}
-	if t := r.tables[shape.ID]; t != nil && !t.unlisted {
-		if shape.Identity == "" || shape.Identity == t.Identity || !r.protects(shape.Identity) && !r.mayBeExcluded(shape) {
-			return false
-		}
-	} else if len(r.protected) == 0 && !r.mayBeExcluded(shape) {
+	r.readErasures(ctx)
+	mayBeProtected := len(r.protected) > 0 && (!isListed || r.protects(shape.Identity))
+	if !mayBeProtected && !r.mayBeExcluded(shape) {
 		return false
 	}
 	if r.withheld == nil || len(r.withheld) >= maxWithheld {

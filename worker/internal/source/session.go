@@ -403,7 +403,7 @@ func permanentIfFinding(err error) error {
 // send sends a change.
 func (r *session) send(ctx context.Context, ev *capture.Event) error {
 	id := ev.Table.ID
-	if r.skipped[id] != nil || r.withholds(ev.Table) {
+	if r.skipped[id] != nil || r.withholds(ctx, ev.Table) {
 		return nil
 	}
 	t := r.tables[id]

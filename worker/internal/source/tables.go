@@ -139,8 +139,7 @@ func (r *session) refresh(ctx context.Context) error {
 	r.nextRefresh = time.Now().Add(r.pace.catalogue)
 	r.alteredSincePoll = false
 	r.forgetUnread(ctx)
-	ids, publish := r.reconcile(entries)
-	r.adviseOnErased(ctx)
+	ids, publish := r.reconcile(ctx, entries)
 	r.recordRenames(ctx)
 	r.reportRemains(ctx)
 	changed := len(r.dirty) > 0
@@ -243,7 +242,7 @@ func (r *session) tableFormat(t *table, e capture.Entry) string {
 }
 
 // reconcile brings the tables in line with the catalogue. It returns those that are captured, and whether one is unpublished.
-func (r *session) reconcile(entries []capture.Entry) (ids []capture.TableID, publish bool) {
+func (r *session) reconcile(ctx context.Context, entries []capture.Entry) (ids []capture.TableID, publish bool) {
 	slices.SortFunc(entries, func(a, b capture.Entry) int { return a.ID.Compare(b.ID) })
 	r.skipped = map[capture.TableID]*capture.Finding{}
 	r.topics = map[string]capture.TableID{}
@@ -251,7 +250,7 @@ func (r *session) reconcile(entries []capture.Entry) (ids []capture.TableID, pub
 	for id, t := range r.tables {
 		r.topics[collisionKey(t.Topic)] = id
 	}
-	r.protect(entries)
+	r.protect(ctx, entries)
 	now, listed := format(r.Options), map[capture.TableID]bool{}
 	for _, e := range entries {
 		if e.Problem != nil {

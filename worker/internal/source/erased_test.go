@@ -1,0 +1,158 @@
+package source
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"time"
+
+	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/capture"
+	"sluice.io/sluice/worker/bronze"
+	"sluice.io/sluice/worker/internal/scrub"
+)
+
+// runWithLake runs a source whose sink hides nothing.
+func (r *rig) runWithLake(connector string) {
+	r.incomplete = true
+	r.db.connector = connector
+	r.lake = mem.New("lake")
+	r.setSink()
+	r.run()
+}
+
+// eraseColumn stores the ban of a column of a table.
+func (r *rig) eraseColumn(table, column string) {
+	ban := bronze.ColumnBan{Column: scrub.Column{Names: []string{column}}, Finished: true}
+	r.must(ban.Save(context.Background(), r.lake, "db.public."+table, "1"))
+}
+
+func TestATableWaitsIfItMayHaveAnErasedColumn(t *testing.T) {
+	for event, happen := range map[string]func(*rig){
+		"renamed": func(r *rig) { r.db.rename("a", "b") },
+		"copied":  func(r *rig) { r.db.create("b", true, 1) },
+		"renamed while the source is down": func(r *rig) {
+			r.owner.kill()
+			r.db.rename("a", "b")
+			r.start()
+		},
+	} {
+		for connector, erased := range map[string]string{"postgresql": "big", "mysql": "big.member"} {
+			simulateCase(t, event+", "+connector, func(r *rig) {
+				r.runWithLake(connector)
+				r.eraseColumn("a", erased)
+				happen(r)
+				r.db.insert("b", 1)
+				r.settle()
+				r.expect("revealed", r.sentBig("b"), false)
+				r.expectText(r.awaitNotice(kindSkipped).Repair, `column.exclude.list=public\.b\.big`)
+				r.reconfigure(func(o *capture.Options) { o.Columns.Exclude = patterns("public.b.big") })
+				r.awaitState("b", "streaming")
+				r.settle()
+
+				r.lakeDown.Store(true)
+				r.reconfigure(func(o *capture.Options) { o.Columns.Exclude = nil })
+				r.awaitState("b", "skipped")
+				r.expect("revealed without the exclusion", r.sentBig("b"), false)
+				r.snapshot("b")
+				r.await("the column is copied", func() bool { return r.sentBig("b") })
+			})
+		}
+	}
+}
+
+func TestARenamedTableWaitsUntilItsErasuresAreKnown(t *testing.T) {
+	for _, erased := range []string{"big", "other"} {
+		simulateCase(t, erased, func(r *rig) {
+			r.runWithLake("postgresql")
+			r.eraseColumn("a", erased)
+			r.lakeDown.Store(true)
+			r.db.rename("a", "b")
+			r.db.insert("b", 1)
+			r.settle()
+			r.expect("the events", r.ops("b"), "")
+			r.expectText(r.awaitNotice(kindSkipped).Text, "lake cannot be read")
+			r.killAndStart()
+			r.awaitState("b", "skipped")
+			r.lakeDown.Store(false)
+			time.Sleep(3 * r.pace.catalogue)
+			r.expect("the column is sent", r.sentBig("b"), erased != "big")
+			if erased == "big" {
+				return
+			}
+			r.lakeDown.Store(true)
+			r.killAndStart()
+			r.db.insert("b", 1)
+			r.settle()
+			r.awaitState("b", "streaming")
+			r.expect("the copies", r.copies("b"), 1)
+		})
+	}
+}
+
+func TestAColumnThatIsErasedWhileATableWaitsStaysOut(t *testing.T) {
+	simulateCase(t, "for a mask", func(r *rig) {
+		r.runWithLake("postgresql")
+		r.setSink("topic.override.db.public.a.silver.columns.mask=big")
+		r.settle()
+		r.db.rename("a", "b")
+		r.awaitState("b", "skipped")
+		reads := r.lakeReads.Load()
+		time.Sleep(10 * r.pace.catalogue)
+		r.expect("the reads of the lake while it waits", r.lakeReads.Load(), reads)
+		r.eraseColumn("a", "big")
+		r.setSink("silver.columns.mask=big")
+		time.Sleep(3 * r.pace.catalogue)
+		r.expect("revealed", r.sentBig("b"), false)
+	})
+}
+
+func TestARenamedCollectionWaitsForItsErasedFields(t *testing.T) {
+	r := &session{Source: New(Config{Options: &capture.Options{Name: "shop"}})}
+	collection := &table{id: capture.TableID{Schema: "db", Name: "b"}}
+	collection.Erased = []string{"login.password"}
+	if _, repair := r.lostFields(collection); !strings.HasSuffix(repair, " field.exclude.list=db.b.login.password") {
+		t.Errorf("the fix is %q", repair)
+	}
+	r.Options.ExcludedFields = []string{"db.b.login.password"}
+	if cause, _ := r.lostFields(collection); cause != "" {
+		t.Errorf("it still waits, because %s", cause)
+	}
+}
+
+func TestATableWithOtherColumnsDoesNotWaitForAnErasure(t *testing.T) {
+	simulateCase(t, "postgresql", func(r *rig) {
+		r.runWithLake("postgresql")
+		r.eraseColumn("a", "big")
+		r.owner.kill()
+		r.db.create("b", true, 1)
+		r.db.renameBig("b", "color")
+		r.start()
+		r.awaitState("b", "streaming")
+	})
+}
+
+func TestTheFixForACopyExcludesAnErasedColumn(t *testing.T) {
+	simulateCase(t, "postgresql", func(r *rig) {
+		r.incomplete = true
+		r.db.connector = "postgresql"
+		r.lake = mem.New("lake")
+		r.setSink("topic.override.db.public.a.silver.columns.exclude=big,large")
+		r.run()
+		r.eraseColumn("a", "big")
+		r.db.renameBig("a", "large")
+		r.settle()
+		r.owner.kill()
+		r.db.create("b", true, 1)
+		r.db.renameBig("b", "large")
+		r.start()
+		n := r.awaitNotice(kindSkipped)
+		r.expectText(n.Repair, `column.exclude.list=public\.b\.large`, "db.public.b.silver.columns.exclude=")
+		r.expectText(n.Text, "large may have values that were erased", "out of the whole lake", "only in silver and gold")
+		r.reconfigure(func(o *capture.Options) { o.Columns.Exclude = patterns("public.b.large") })
+		r.setSink("silver.columns.exclude=big,large")
+		r.awaitState("b", "streaming")
+		r.settle()
+		r.expect("revealed", r.sentBig("b"), false)
+	})
+}
