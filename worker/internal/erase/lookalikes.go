@@ -2,6 +2,7 @@ package erase
 
 import (
 	"context"
+	"encoding/json"
 	"maps"
 	"slices"
 	"strings"
@@ -275,15 +276,33 @@ func similarTables(a, b *delta.Snapshot) bool {
 	return admin.KeyDefinition(a) == admin.KeyDefinition(b) && likelihood >= succession.MostColumns
 }
 
-// precedes reports whether a bronze table got its last records before a newer one was created.
+// precedes reports whether a bronze table got its last records before a newer one was created. It may have got some shortly afterwards,
+// provided that it has been silent for longer since. Otherwise any two busy tables of a young lake would qualify.
 func precedes(older, newer *delta.Table) bool {
-	created := newer.Cached().Metadata.CreatedTime
+	created := time.UnixMilli(newer.Cached().Metadata.CreatedTime)
 	for f := range older.Cached().Files() {
-		if f.ModificationTime > created+handoverSlack.Milliseconds() {
+		last := lastRecordTime(f)
+		if last.Sub(created) > max(0, min(handoverSlack, time.Since(last))) {
 			return false
 		}
 	}
-	return older.Cached().Metadata.CreatedTime < created
+	return older.Cached().Metadata.CreatedTime < created.UnixMilli()
+}
+
+// lastRecordTime returns a time after which no record of a bronze file was sent. The file is newer if its task lagged, or if it was
+// rewritten.
+func lastRecordTime(f *delta.Add) time.Time {
+	written := time.UnixMilli(f.ModificationTime)
+	var stats struct {
+		MaxValues struct {
+			Sent time.Time `json:"kafka_timestamp"`
+		}
+	}
+	err := json.Unmarshal([]byte(f.Stats), &stats)
+	if sent := stats.MaxValues.Sent; err == nil && !sent.IsZero() && sent.Before(written) {
+		return sent
+	}
+	return written
 }
 
 // inLookalikes adds the lookalikes that have one of the rows to the other names of the table.

@@ -66,3 +66,22 @@ func TestErasureNamesATableFromBeforeAnUntrackedRename(t *testing.T) {
 		w.wantNoSecret()
 	})
 }
+
+func TestATableThatIsStillWrittenIsNoFormerName(t *testing.T) {
+	inWorld(t, func(_ *testing.T, w *world) {
+		w.copyUnderNewName()
+		time.Sleep(5 * time.Minute)
+		w.send(ofTable(w.insert(2, "Bob"), "old", "old"), ofTable(w.insert(3, "Eve"), "new", "new"))
+		w.wantNotReached(w.erase("silver/new", "id=7"))
+	})
+}
+
+func TestAFormerNameIsFoundAlthoughItsFilesAreNew(t *testing.T) {
+	inWorld(t, func(_ *testing.T, w *world) {
+		late := ofTable(w.insert(2, "Bob"), "old", "old")
+		w.copyUnderNewName()
+		time.Sleep(handoverSlack + time.Minute)
+		w.send(late)
+		w.wantNotReached(w.await(w.request("silver/new", "id=7"), Incomplete), "erase the rows from silver/old")
+	})
+}
