@@ -6,7 +6,7 @@
 //
 //  1. every published state is one that the database had, and no replacement of a table loses rows (published_test.go);
 //  2. every operation finishes while the writes go on (settle_test.go);
-//  3. no masked, excluded or erased value is stored where it must not be (secrets_test.go), whichever setting hides it, through new names,
+//  3. no masked, excluded or erased value is stored where it must not be (secrets_test.go), whatever hides it, through new names,
 //     detached partitions, new salts and starts without arguments, and no unrelated table waits (hiding_test.go);
 //  4. a table that is wrong or stale is not ok, and health returns to ok by itself (health_test.go).
 //

@@ -90,7 +90,7 @@ func (w *world) followAdvice() {
 				w.note("the operator keeps the earlier values of %s: %v", column, w.try("POST", route, nil, nil))
 				continue
 			}
-			if !mayWait(n.Table) {
+			if !mayWait(n.Table) && !strings.Contains(n.Text, "while the lake cannot be read") {
 				w.fatal("%s has nothing to hide, but waits: %s", n.Table, n.Text)
 			}
 			if unlisted := unlistAdvice.FindStringSubmatch(n.Text); unlisted != nil {
@@ -113,7 +113,8 @@ func (w *world) tidyUp(kind, subject, text, repair string) {
 	switch {
 	case kind == "override-unused" && w.isFormerTopic(subject):
 		w.note("the operator runs %s: %v", repair, w.runCommand("", repair))
-	case kind == "column-unknown" && topic != nil && w.isFormerTopic(topic[1]), kind == "values-readable" && subject == "old versions":
+	case kind == "column-unknown" && topic != nil && w.isFormerTopic(topic[1]), kind == "values-readable" && subject == "old versions",
+		kind == "column-renamed" && strings.HasSuffix(subject, "(erased)"):
 		route := "/sluice/v1/connectors/" + sinkName + "/notices/" + kind + "/dismiss?subject=" + url.QueryEscape(subject)
 		w.note("the operator dismisses the notice about %s: %v", subject, w.try("POST", route, nil, nil))
 	}

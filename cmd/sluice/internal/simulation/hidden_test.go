@@ -87,6 +87,7 @@ func TestEveryWayOfHidingOutlastsNewNames(t *testing.T) {
 		t.Run(fmt.Sprint(h), func(t *testing.T) {
 			simulate(t, 1, setup{kinds: []kind{masked}, hiding: h}, func(w *world) {
 				w.settle()
+				w.eraseColumn()
 				for name := range strings.SplitSeq(story, ", ") {
 					w.take(name, masked)
 				}

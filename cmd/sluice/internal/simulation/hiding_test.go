@@ -10,12 +10,13 @@ import (
 	"time"
 
 	"sluice.io/sluice/internal/capture"
+	"sluice.io/sluice/worker"
 )
 
 // hiding says by which settings values are hidden. With the zero value, a mask hides email, column.exclude.list hides ssn, and the
 // database has no hidden table.
 type hiding struct {
-	// email is hidden by the sink, and ssn by the source.
+	// email is hidden by the sink, and ssn by the source or by an erasure.
 	email, ssn string
 	// table hides the table secret, if it is not empty.
 	table string
@@ -28,17 +29,20 @@ const (
 	byMaskField    = "MaskField"
 	byReplaceField = "ReplaceField"
 	bySchema       = "schema"
+	byErasure      = "erasure"
 )
 
 var (
 	waysOfSinks   = []string{"", byExclude, byInclude, byMaskField, byReplaceField}
-	waysOfSources = []string{"", byInclude}
+	waysOfSources = []string{"", byInclude, byErasure}
 	waysOfTables  = []string{byExclude, byInclude, bySchema}
 )
 
 const (
 	// hiddenSchema is the schema that a source may exclude.
 	hiddenSchema = "vault"
+	// earlierValue is in the column ssn before that is erased.
+	earlierValue = "EARLIER!"
 	// includedColumns is the list of a sink that hides email by omitting it.
 	includedColumns = "id,shard,n,note,x,xb"
 )
@@ -49,9 +53,10 @@ func randomHiding(r *rand.Rand) hiding {
 }
 
 func (h hiding) addToSource(props map[string]string) {
-	if h.ssn == byInclude {
+	switch h.ssn {
+	case byInclude:
 		props["column.include.list"] = `.*\.(id|shard|n|note|email|x[a-z\d]*)(_\d+)?`
-	} else {
+	case "":
 		props["column.exclude.list"] = "public.masked.ssn"
 	}
 	switch h.table {
@@ -96,6 +101,10 @@ func (h hiding) prepare(m *model) {
 	t := tables[masked]
 	t.partition = m.next()
 	t.columns = append(t.columns, column{name: "xb", number: m.next(), text: true})
+	if h.ssn == byErasure { // its values may be stored until eraseColumn has run
+		t.column("ssn").word = ""
+		t.rewrite("ssn", earlierValue)
+	}
 	if h.table == "" {
 		return
 	}
@@ -114,6 +123,26 @@ func (m *model) newTable(name string, more ...column) *table {
 	}
 	t.rows = []row{m.newRow(t, "lasting"), m.newRow(t, "lasting")}
 	return t
+}
+
+// eraseColumn erases ssn, if that is the way of hiding it. From then on, its new values must stay out of the lake like excluded ones.
+func (w *world) eraseColumn() {
+	if w.hiding.ssn != byErasure {
+		return
+	}
+	w.settle()
+	w.releaseGold()
+	w.locked(func() { w.erasing = true })
+	w.hasErased = true
+	var receipt worker.Receipt
+	w.call("POST", tableRoute(w.path(masked), "erase"), map[string]any{"column": "ssn"}, &receipt)
+	w.owed.erasures[receipt.ID] = erasure{masked, earlierValue}
+	w.await(w.finished)
+	w.db.commit(func(x *transaction) {
+		t := x.edit(masked)
+		t.column("ssn").word = excludedWord
+		x.insert(t, w.db.newRow(t, "lasting"))
+	})
 }
 
 // hidingSteps happen only if setup.hiding is not zero.
@@ -239,9 +268,10 @@ func (w *world) comparedColumns(t *table) (names []string, all bool) {
 	for _, c := range t.columns {
 		listed := slices.Contains(strings.Split(includedColumns, ","), c.name)
 		mayBeHidden := c.word != "" || w.advised[c.name] || w.hiding.email == byInclude && !listed
-		if c.word != excludedWord && (all || !mayBeHidden || slices.Contains(loggedColumns, c.name)) {
+		isOut := c.word == excludedWord || w.hiding.ssn == byErasure && stem(c.name) == "ssn"
+		if !isOut && (all || !mayBeHidden || slices.Contains(loggedColumns, c.name)) {
 			names = append(names, c.name)
 		}
 	}
-	return names, all
+	return names, all && (t.kind() != masked || w.hiding.ssn != byErasure) // an erased column stays, with NULLs
 }

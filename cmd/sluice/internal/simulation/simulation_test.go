@@ -103,6 +103,7 @@ func runSeed(t *testing.T, seed uint64) {
 		} else {
 			w.awaitSource()
 		}
+		w.eraseColumn()
 		for range stepsPerSeed {
 			k := pick(r, w.kinds[0], pick(r, w.kinds...)) // most steps meet in one table
 			if aboutHiding && k == masked {
