@@ -238,7 +238,7 @@ var kinds = []Kind{
 		"The table is rebuilt with a type that can store the value."},
 	{"values-readable", Rows,
 		"Rows were written before a column was masked or excluded.",
-		"The column is erased, or the property is reverted. For a sink's property, a rebuild and a vacuum suffice."},
+		"The column is erased, or the property is reverted. For a sink's property, a rebuild suffices once old versions expire."},
 	{"versions-expired", Information,
 		"Sluice has deleted old versions, because the disk was nearly full.",
 		"`versions.max` is set."},
