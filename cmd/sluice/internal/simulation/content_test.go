@@ -169,7 +169,7 @@ func (w *world) compare(c *content, t *table) error {
 	return nil
 }
 
-// shows returns the newest transaction after which a table was as its silver table is now.
+// shows returns the newest transaction after which a table was as its silver table is now, or that all its rows have reached.
 func (w *world) shows(k kind) (*transaction, error) {
 	path := w.path(k)
 	c, err := w.readNewest(path)
@@ -186,6 +186,9 @@ func (w *world) shows(k kind) (*transaction, error) {
 		if err == nil {
 			return x, nil
 		}
+	}
+	if w.mixesPartitions() {
+		return w.reachedByAllRows(c, k)
 	}
 	return nil, fmt.Errorf("version %d of %s: %w", c.Version, path, err)
 }

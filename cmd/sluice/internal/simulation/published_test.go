@@ -172,6 +172,9 @@ func (w *world) goldShows() (*transaction, error) {
 			open = rest
 		}
 	}
+	if w.mixesPartitions() {
+		return w.goldReachedByAllRows(c)
+	}
 	return nil, fmt.Errorf("the database never had the sums in gold: %v", c.rows)
 }
 
