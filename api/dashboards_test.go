@@ -55,6 +55,18 @@ func TestWhoSeesDashboards(t *testing.T) {
 	}
 }
 
+func TestStartingNodeDeniesNoDashboard(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, func(o *Options) { o.Health = func(context.Context) error { return ErrStarting } })
+	w.server.Dashboards(dashboards.Options{Cluster: emptyDashboards{}})
+	w.run([]step{{do: "GET " + dashboards.Path + "/d", status: http.StatusNotFound}})
+	w.cluster.err = ownership.ErrNoLeader
+	w.run([]step{
+		{do: "GET " + dashboards.Path, status: http.StatusServiceUnavailable},
+		{do: "GET " + dashboards.Path + "/d", status: http.StatusServiceUnavailable},
+	})
+}
+
 // TestPagesAskForThemselves checks that browsers do not open their own password dialog instead of that of the page.
 func TestPagesAskForThemselves(t *testing.T) {
 	t.Parallel()
