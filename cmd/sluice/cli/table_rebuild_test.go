@@ -16,6 +16,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/internal/testkit/proc"
 )
@@ -354,5 +355,16 @@ func TestTableWaitsForItsRebuild(t *testing.T) {
 			s.run(0, "table info "+s.table(a), `sluice.keys = \["code"\]`)
 			s.awaitHealthy("shop")
 		})
+	}
+}
+
+func TestRebuildEndsWithAPageOfTheNewTable(t *testing.T) {
+	t.Parallel()
+	w := rebuildWatch{before: &tablePage{Version: 3}}
+	history := []delta.CommitLine{{Version: 4, Operation: "REBUILD"}, {Version: 3, Operation: "STREAMING UPDATE"}}
+	for version, want := range map[int64]bool{3: false, 4: true} {
+		if got := w.replaced(&tablePage{Version: version, History: history}); got != want {
+			t.Errorf("a page of version %d counts as replaced: %t", version, got)
+		}
 	}
 }

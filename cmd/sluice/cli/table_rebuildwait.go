@@ -85,7 +85,8 @@ func (a *app) awaitRebuild(ctx context.Context, w rebuildWatch) (*tablePage, err
 // replaced reports whether a rebuild has replaced the table since it was requested. If the page's history does not reach back that far, the
 // table is being merged again, so that is assumed.
 func (w rebuildWatch) replaced(page *tablePage) bool {
-	since := filter(page.History, func(c delta.CommitLine) bool { return c.Version > w.before.Version })
+	// A node reads the history after the rest of the page, so it may have commits that the page's row count does not reflect.
+	since := filter(page.History, func(c delta.CommitLine) bool { return w.before.Version < c.Version && c.Version <= page.Version })
 	return int64(len(since)) < page.Version-w.before.Version ||
 		slices.ContainsFunc(since, func(c delta.CommitLine) bool { return c.Operation == "REBUILD" })
 }
