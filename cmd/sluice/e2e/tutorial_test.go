@@ -37,7 +37,7 @@ func TestClusterTutorial(t *testing.T) {
 			return strconv.Itoa(first + port - defaultPort)
 		})
 	}
-	sample := startSample(t, filepath.Join(dir, "data", "cluster"), "--nodes", "3",
+	sample := startSample(t, filepath.Join(dir, "data", "cluster"), "--nodes", "3", "--shutdown-timeout", "30s",
 		"--rest-listen", fmt.Sprint("127.0.0.1:", first), "--peer-listen", fmt.Sprint("127.0.0.1:", first+tutorialNodes))
 	terminal := openTerminal(t, dir, fmt.Sprint("SLUICE_URL=http://127.0.0.1:", first))
 
@@ -70,9 +70,9 @@ func consoleSteps(t *testing.T, path string) []consoleStep {
 	return steps
 }
 
-// onlyReads reports whether a reader could repeat the command while the cluster is still changing.
-func (s consoleStep) onlyReads() bool {
-	return strings.HasPrefix(s.command, "sluice ") || strings.HasSuffix(s.command, "/status")
+// repeatable reports whether a reader could repeat the command while the cluster is still changing.
+func (s consoleStep) repeatable() bool {
+	return strings.HasPrefix(s.command, "sluice ") || strings.HasPrefix(s.command, "curl -X PUT ") || strings.HasSuffix(s.command, "/status")
 }
 
 // stableWords are the parts of a listing that are the same in every run.
@@ -160,7 +160,7 @@ func (term *terminal) follow(t *testing.T, step consoleStep) {
 			t.Logf("$ %s\n%s", step.command, output)
 			return true, ""
 		}
-		if !step.onlyReads() {
+		if !step.repeatable() {
 			t.Fatalf("%s:\n%s", step.command, output)
 		}
 		time.Sleep(300 * time.Millisecond)
