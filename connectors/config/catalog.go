@@ -50,15 +50,31 @@ func unlessBlank(valid func(string) error) check {
 
 // catalogRules refuses properties of a catalog that would have no effect.
 func (e *evaluation) catalogRules() {
-	if e.defaults.accepted { // Earlier releases ignored these properties.
-		return
-	}
 	if e.get(sinkcatalog.URLKey).text != "" || e.wrong(sinkcatalog.URLKey) {
 		return
 	}
 	for _, key := range catalogKeys {
-		if e.isSet(key) {
-			e.fail(key, "it has no effect without "+sinkcatalog.URLKey+": set that too, or remove this property")
+		const reason = "it has no effect without " + sinkcatalog.URLKey
+		switch {
+		case !e.isSet(key):
+		case e.isStored(key):
+			e.ignoreStored(key, reason)
+		default:
+			e.fail(key, reason+": set that too, or remove this property")
+		}
+	}
+}
+
+// warnOfNestedColumns warns if a published table may get a column that is named like the path of a struct's member.
+func (e *evaluation) warnOfNestedColumns() {
+	published := e.defaults.Published || e.get(sinkcatalog.URLKey).text != ""
+	if !published || e.get("silver.compatibility").text == "full" {
+		return
+	}
+	for _, key := range []string{"silver.keys", "silver.sequence.by", "silver.partition.by", HistoryColumnsKey, RetentionColumnKey} {
+		if strings.Contains(e.get(key).canonical(), ".") {
+			e.report.Warnings = append(e.report.Warnings, key+" has a path. If that leads into a struct, PyIceberg can read the table only "+
+				"with silver.compatibility=full")
 		}
 	}
 }

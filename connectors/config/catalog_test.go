@@ -14,9 +14,6 @@ func TestCatalogOfASink(t *testing.T) {
 	if _, err := Parse(props, d); err == nil || !strings.Contains(err.Error(), "no effect without catalog.url") {
 		t.Errorf("without catalog.url: %v", err)
 	}
-	if _, err := Parse(props, d.ForTasks()); err != nil {
-		t.Errorf("a stored configuration without catalog.url: %v", err)
-	}
 	props["catalog.url"] = "iceberg+https://host?warehouse=w"
 	s, err := Parse(props, d)
 	if err != nil {
@@ -29,6 +26,25 @@ func TestCatalogOfASink(t *testing.T) {
 	for _, key := range []string{"catalog.credential", "catalog.token"} {
 		if Hide(key, "secret") != hidden {
 			t.Errorf("%s is shown", key)
+		}
+	}
+}
+
+func TestNestedKeysOfPublishedTablesCauseAWarning(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		published           bool
+		keys, compatibility string
+		warnings            int
+	}{{true, "user.id", "widest", 1}, {true, "user.id", "full", 0}, {true, "id", "widest", 0}, {false, "user.id", "widest", 0}} {
+		props := map[string]string{"name": "a", "connector.class": LakehouseClass, "topics": "t", "silver.keys": c.keys,
+			"silver.compatibility": c.compatibility}
+		s, err := Parse(props, Defaults{LakeURL: "mem://lake", Published: c.published})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if len(s.Warnings) != c.warnings {
+			t.Errorf("%+v: the warnings are %q", c, s.Warnings)
 		}
 	}
 }

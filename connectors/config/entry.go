@@ -27,6 +27,9 @@ func (e *evaluation) defs(set defs, prefix string) {
 	for i := range set {
 		d := set[i]
 		entry := e.one(&d, strings.TrimPrefix(d.Name, prefix))
+		if len(entry.Errors) > 0 && e.ignoreIfInvalid(&d) {
+			entry.Errors = nil
+		}
 		if prefix == "" {
 			e.report.ErrorCount += len(entry.Errors)
 		} else if len(entry.Errors) > 0 {

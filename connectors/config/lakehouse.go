@@ -51,6 +51,7 @@ func lakehousePlugin(version string) Plugin {
 			e.topicOverrides()
 			e.transactions()
 			e.catalogRules()
+			e.warnOfNestedColumns()
 		},
 		compile: func(e *evaluation) {
 			e.canRun()

@@ -123,6 +123,7 @@ func (e *evaluation) parsed() *Sink {
 		s.CommitCostLimit = 0 // the interval applies as it is
 	}
 	s.Catalog = e.catalog()
+	s.ignored = e.ignored
 	if e.translation != nil {
 		s.destinations = &e.translation.rules
 		s.terms = e.translation.terms()

@@ -98,9 +98,13 @@ func mayHavePath(key, value string) bool {
 
 // Introduced returns a copy of a new configuration for MinVersion. It lacks the dots of the names that the stored configuration has in the
 // same property: older nodes have accepted these as the names of columns, so the connector can still be changed during an upgrade.
+// For the same reason, it lacks the unchanged properties that older nodes have accepted and ignored.
 func Introduced(stored, props map[string]string) map[string]string {
 	out := maps.Clone(props)
 	for name, value := range props {
+		if isAdopted(name) && stored[name] == value {
+			delete(out, name)
+		}
 		if !mayHavePath(PlainKey(name), value) {
 			continue
 		}

@@ -127,7 +127,8 @@ type Sink struct {
 
 	destinations *destination.Rules // nil unless the configuration is that of the Iceberg sink
 	// terms has the replacements of Reword.
-	terms []string
+	terms   []string
+	ignored []IgnoredProperty
 
 	columnTypes []smt.ColumnType
 	typeMap     smt.TypeMap

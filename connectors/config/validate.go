@@ -197,6 +197,7 @@ type evaluation struct {
 	report   Report
 	values   map[string]value
 	known    []string
+	ignored  []IgnoredProperty
 	chain    *smt.Chain // the compiled programs
 
 	// translation is nil unless the plugin has translate. props then include its result.
@@ -309,7 +310,7 @@ func (e *evaluation) rest() {
 		case e.bad[k] != "":
 			e.fail(k, e.bad[k])
 		default:
-			if why := unknownKey(k, e.known, e.plugin.Class); why != "" {
+			if why := unknownKey(k, e.similarTo(k), e.plugin.Class); why != "" {
 				e.message(k, invalid(*e.shownRaw(k), k, why))
 			} else if strings.HasPrefix(k, icebergPrefix) && e.plugin.ignoresIceberg {
 				e.report.Warnings = append(e.report.Warnings, k+" is ignored by "+LakehouseClass+"; to apply it, set connector.class="+icebergClass)

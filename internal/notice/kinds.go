@@ -136,7 +136,7 @@ var kinds = []Kind{
 		"The model of an event store copies personal data to where it cannot be erased.",
 		"The model is corrected."},
 	{"properties-ignored", Connector,
-		"A `LakehouseSink` has properties of the Iceberg sink, which it ignores.",
+		"A `LakehouseSink` ignores properties of the Iceberg sink, or invalid ones from an earlier release.",
 		"The properties are removed."},
 	{"query-fails", Rows,
 		"The query of a gold table fails on its tables, or one of them is being recreated.",

@@ -2,6 +2,7 @@ package sink
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"sluice.io/sluice/internal/notice"
@@ -10,19 +11,33 @@ import (
 
 const kindIgnoredProperties = "properties-ignored"
 
-// noteIgnoredProperties raises a notice while a LakehouseSink has properties of the Iceberg sink, whose tables would look different.
+// noteIgnoredProperties raises a notice for each stored property that cannot be applied, and one for all properties of the Iceberg sink.
 func (s *connector) noteIgnoredProperties(n class.Node) {
-	board, key := n.Cluster.Board(s.Name, s.agreed.Version), notice.Key{Kind: kindIgnoredProperties}
-	ignored, icebergClass := s.IgnoredIcebergKeys()
-	if len(ignored) == 0 {
-		board.Clear(key)
-		return
+	var notices []notice.Notice
+	for _, p := range s.IgnoredProperties() {
+		text := fmt.Sprintf("%s is ignored, as in earlier releases: %s. Correct the configuration, or remove the property.", p.Key, p.Reason)
+		notices = append(notices, s.ignoredNotice(p.Key, text, p.Key))
 	}
+	if keys, icebergClass := s.IgnoredIcebergKeys(); len(keys) > 0 {
+		text := fmt.Sprintf("LakehouseSink ignores the properties of the Iceberg sink: %s. To apply them, create a connector of the class %s "+
+			"instead. Otherwise, remove them.", strings.Join(keys, ", "), icebergClass)
+		notices = append(notices, s.ignoredNotice("", text, keys...))
+	}
+	board := n.Cluster.Board(s.Name, s.agreed.Version)
+	notice.ClearIf(board, kindIgnoredProperties, func(k notice.Key) bool {
+		return !slices.ContainsFunc(notices, func(open notice.Notice) bool { return open.Key == k })
+	})
+	for _, open := range notices {
+		board.Raise(open)
+	}
+}
+
+// ignoredNotice returns a notice whose repair removes some properties.
+func (s *connector) ignoredNotice(subject, text string, keys ...string) notice.Notice {
 	remove := []string{"sluice", "connector", "put", s.Name, "--patch"}
-	for _, name := range ignored {
-		remove = append(remove, name+"=")
+	for _, key := range keys {
+		remove = append(remove, key+"=")
 	}
-	board.Raise(notice.Notice{Key: key, Standing: true, Repair: notice.Command(remove...),
-		Text: fmt.Sprintf("LakehouseSink ignores the properties of the Iceberg sink: %s. To apply them, create a connector of the class %s "+
-			"instead. Otherwise, remove them.", strings.Join(ignored, ", "), icebergClass)})
+	return notice.Notice{Key: notice.Key{Kind: kindIgnoredProperties, Subject: subject}, Standing: true, Text: text,
+		Repair: notice.Command(remove...)}
 }
