@@ -42,7 +42,8 @@ type Defaults struct {
 	CanRun func(PluginKind, string) bool
 	// Registry has the plugins. The default is NewRegistry("").
 	Registry *Registry
-	// Current is the configuration that the checked one replaces, or nil. Its values may keep their references to unknown providers.
+	// Current is the configuration that the checked one replaces, or nil. Its values may keep their references to unknown providers,
+	// and need not be valid if an earlier release ignored them.
 	Current map[string]string
 
 	accepted bool // see ForTasks

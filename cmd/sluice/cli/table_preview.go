@@ -157,7 +157,7 @@ func tryConfig(plan rebuild.Answer, shared rebuild.Patch, path, lakeURL string) 
 	props["name"] = plan.Connector
 	props["topics"] = strings.Join(plan.Topics, ",")
 	props["topics.regex"] = ""
-	cfg, err := config.Parse(props, config.Defaults{LakeURL: lakeURL})
+	cfg, err := config.Parse(props, config.Defaults{LakeURL: lakeURL, Current: plan.Config})
 	if err != nil {
 		return nil, err
 	}

@@ -116,6 +116,7 @@ func (a *adoption) keepVersionLimit(props map[string]string) {
 func (a *adoption) validate(ctx context.Context, c ownership.Connector) error {
 	others := slices.Concat(a.n.coord.Connectors(), a.connectors)
 	defaults := a.n.connectors.Defaults
+	defaults.Current = c.Config // It was stored, possibly by an earlier release.
 	defaults.Secrets.Reserved = func(props map[string]string, key, variable string) error {
 		return checkMirrorPassword(a.n.o.Settings, others, props, key, variable)
 	}

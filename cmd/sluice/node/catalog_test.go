@@ -1,6 +1,7 @@
 package node
 
 import (
+	"encoding/json"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -9,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/internal/testkit/broker"
 	"sluice.io/sluice/internal/testkit/proc"
 )
@@ -58,4 +60,22 @@ func TestAzureRoot(t *testing.T) {
 			t.Errorf("%s: %s, %v", lake, got, err)
 		}
 	}
+}
+
+func TestSinkKeepsACatalogURLThatWasIgnored(t *testing.T) {
+	t.Parallel()
+	p := &people{br: broker.Start(t)}
+	p.br.Topic("db", 2)
+	p.br.Put(p.event("c", 1, "", "a"))
+	n := startNode(t, p.br.Servers(), nil)
+	stored := map[string]string{"name": "a", "connector.class": "LakehouseSink", "topics": "db", "catalog.url": "glue://?region=eu-central-1"}
+	body, _ := json.Marshal(stored) // strings marshal
+	n.call("PUT", "/connectors/a/config", string(body), http.StatusBadRequest)
+	if _, err := n.coord.Create(t.Context(), "a", stored, ownership.TargetRunning); err != nil { // as an earlier release has stored it
+		t.Fatal(err)
+	}
+	n.call("PATCH", "/connectors/a/config", object("commit.interval.ms", "20"), http.StatusOK)
+	n.answers(allNames, `"a"`)
+	n.until("/sluice/v1/connectors/a/notices", "catalog.url is ignored")
+	n.call("PATCH", "/connectors/a/config", object("catalog.url", "glue://?region=us-east-1"), http.StatusBadRequest)
 }

@@ -72,7 +72,8 @@ func tablesOfConnectors(record []byte, lake string) (paths []string) {
 	for _, connector := range saved.Connectors {
 		paths = append(paths, connector.Tables...)
 		// The record of a mirror has no tables, but some follow from the configuration.
-		parsed, _, err := classes.Parse(ownership.Connector{Name: connector.Name, Config: connector.Config}, config.Defaults{LakeURL: lake})
+		defaults := config.Defaults{LakeURL: lake, Current: connector.Config}
+		parsed, _, err := classes.Parse(ownership.Connector{Name: connector.Name, Config: connector.Config}, defaults)
 		if err != nil {
 			continue
 		}

@@ -84,7 +84,7 @@ func (cs *Connectors) MinVersion(props map[string]string) uint32 {
 
 // Validate is the final check before a configuration is agreed on: it must be valid, and no other connector may write one of its tables.
 func (cs *Connectors) Validate(_ context.Context, c ownership.Connector, others []ownership.Connector) error {
-	conn, _, err := classes.Parse(c, cs.Defaults)
+	conn, err := cs.parseChecked(c)
 	if err != nil {
 		return err
 	}
@@ -94,10 +94,19 @@ func (cs *Connectors) Validate(_ context.Context, c ownership.Connector, others 
 	return nil
 }
 
+// parseChecked parses a configuration that is about to be stored. config.Check has refused new values of the properties that an earlier
+// release ignored, so those that remain count as stored.
+func (cs *Connectors) parseChecked(c ownership.Connector) (class.Connector, error) {
+	defaults := cs.Defaults
+	defaults.Current = c.Config
+	conn, _, err := classes.Parse(c, defaults)
+	return conn, err
+}
+
 // Check is the config.Plugin.Look of every class. It checks the writers of the tables, and then what the class checks.
 func (cs *Connectors) Check(ctx context.Context, props map[string]string) []config.Problem {
 	name := props["name"]
-	conn, _, err := classes.Parse(ownership.Connector{Name: name, Config: props}, cs.Defaults)
+	conn, err := cs.parseChecked(ownership.Connector{Name: name, Config: props})
 	if err != nil {
 		return nil // another check reports it
 	}

@@ -180,9 +180,10 @@ func (d *Database) sink(lakeURL string) (declaration, error) {
 	if strings.HasPrefix(lakeURL, "file:") { // in an object store commits cost money, and the sink paces them
 		sink.setDefault("commit.interval.ms", "250")
 	}
-	_, err := config.Parse(sink.config, config.Defaults{LakeURL: lakeURL})
+	defaults := config.Defaults{LakeURL: lakeURL, Current: d.storedSink}
+	_, err := config.Parse(sink.config, defaults)
 	if err != nil && d.storedSink != nil { // a mask may rely on the stored salt, for example
-		_, err = config.Parse(overlay(d.keptBySink(), sink.config), config.Defaults{LakeURL: lakeURL})
+		_, err = config.Parse(overlay(d.keptBySink(), sink.config), defaults)
 	}
 	return sink, err
 }
