@@ -107,7 +107,8 @@ type refusal struct {
 
 // Error implements error.
 func (r *refusal) Error() string {
-	return fmt.Sprintf("status %d: %s: %.300s", r.status, r.code, r.message)
+	explanation := strings.Trim(fmt.Sprintf("%s: %.300s", r.code, r.message), ": .")
+	return fmt.Sprintf("status %d: %s", r.status, explanation)
 }
 
 // noAnswer is the error of a request that the catalog has not answered.
@@ -124,6 +125,9 @@ func parseRefusal(status int, body []byte) *refusal {
 		Description string `json:"error_description"`
 		Message     string
 		Error       json.RawMessage
+	}
+	if len(body) == 0 { // That is how many servers refuse a token.
+		return &refusal{status: status, message: http.StatusText(status)}
 	}
 	if json.Unmarshal(body, &e) != nil {
 		return &refusal{status: status, message: "the answer is not that of a catalog"}

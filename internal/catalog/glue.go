@@ -57,8 +57,12 @@ func (g *glue) call(ctx context.Context, action string, in, out any) error {
 	switch {
 	case err == nil:
 		return nil
+	case refusesAWSKey(err):
+		return unusable{fmt.Errorf("%s of Glue: %w; %s", action, err, keyAdvice(g.identity))}
 	case refusedAs(err, "AccessDenied"):
 		return fmt.Errorf("%s of Glue: %w; allow glue:%[1]s to %[3]s", action, err, g.identity.Origin())
+	case statusOf(err) == http.StatusForbidden:
+		return fmt.Errorf("%s of Glue: %w; %s, and allow it glue:%[1]s", action, err, keyAdvice(g.identity))
 	}
 	return fmt.Errorf("%s of Glue: %w", action, err)
 }

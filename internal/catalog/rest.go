@@ -67,7 +67,7 @@ func (r *restCatalog) configure(ctx context.Context) (*routes, error) {
 		Endpoints           []string
 	}
 	err := r.auth.call(ctx, http.MethodGet, address, nil, &config)
-	if status := statusOf(err); status == http.StatusNotFound || status == http.StatusBadRequest {
+	if status := statusOf(err); !AffectsAll(err) && (status == http.StatusNotFound || status == http.StatusBadRequest) {
 		err = fmt.Errorf("%w; check the path and the warehouse in catalog.url, to which Sluice appends /v1/config", err)
 	}
 	if err != nil {

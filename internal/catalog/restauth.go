@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"regexp"
 	"strings"
 	"time"
 
@@ -81,6 +82,8 @@ func (a *restAuth) call(ctx context.Context, method, address string, in, out any
 		return unusable{fmt.Errorf("%w; %s", err, a.advice())}
 	case isUnanswered(err):
 		return fmt.Errorf("%w; %s", err, addressAdvice("catalog.url"))
+	case a.identity != nil && refusesAWSKey(err):
+		return unusable{fmt.Errorf("%w; %s, and sigv4 and region in catalog.url", err, keyAdvice(a.identity))}
 	case statusOf(err) == http.StatusForbidden:
 		return fmt.Errorf("%w; allow Sluice to create namespaces, and to create, load and update tables", err)
 	}
@@ -98,6 +101,20 @@ func addressAdvice(setting string) string {
 
 func refusesToken(err error) bool {
 	return statusOf(err) == http.StatusUnauthorized || statusOf(err) == statusTokenExpired
+}
+
+// refusesAWSKey reports whether AWS has refused a signature, an access key or a session token. It does so with the same statuses as for a
+// missing permission, and API Gateway sends only a message.
+func refusesAWSKey(err error) bool {
+	r, ok := errors.AsType[*refusal](err)
+	return ok && (r.status == http.StatusBadRequest || r.status == http.StatusForbidden) && wrongAWSKey.MatchString(r.code+" "+r.message)
+}
+
+var wrongAWSKey = regexp.MustCompile(`InvalidSignature|SignatureDoesNotMatch|UnrecognizedClient|InvalidClientTokenId|ExpiredToken|` +
+	`request signature|security token|Credential should be scoped|Signature expired`)
+
+func keyAdvice(identity *awsid.Identity) string {
+	return "check the access key of " + identity.Origin()
 }
 
 func (a *restAuth) advice() string {
@@ -160,8 +177,11 @@ func (a *restAuth) currentToken(ctx context.Context, refused string) (string, er
 	}
 	if err != nil {
 		advice := "check catalog.credential, and oauth2-server-uri in catalog.url"
-		if isUnanswered(err) {
+		switch {
+		case isUnanswered(err):
 			advice = addressAdvice(a.tokenSetting)
+		case refusedAs(err, "invalid_scope"):
+			advice = "check the scope in catalog.url, whose default is catalog"
 		}
 		return "", unusable{fmt.Errorf("get a token for the catalog: %w; %s", withoutSecrets(err, a.form.Get("client_secret")), advice)}
 	}

@@ -35,6 +35,7 @@ func TestIcebergSinkInARealCatalog(t *testing.T) {
 			awaitRowCount(t, tableURL, len(rows))
 		}
 	}
+	t.Run("authentication", func(t *testing.T) { testAuthentication(t, catalogURL) }) // It shares the catalog, which is slow to start.
 }
 
 // awaitRowCount waits until the current snapshot of a table in a REST catalog has some number of rows.
