@@ -88,6 +88,12 @@ func WriteFile(ctx context.Context, s *delta.Snapshot, name string, sc schema.Sc
 		return delta.Add{}, err
 	}
 	all := schema.Schema{Fields: slices.Concat(fields.Fields, o.RowIDs)}
+	if numbered, ok := WithFixedIDs(s); ok {
+		for i, f := range fields.Fields {
+			all.Fields[i] = numbered.Fields[numbered.Index(f.Name)]
+		}
+		w.Mapping = columnar.MapName
+	}
 	size, stats, err := writeObject(ctx, s.Table(), name, all, recs, w)
 	if err != nil {
 		return delta.Add{}, fmt.Errorf("write data file %s of table %s: %w", name, s.Table().URL(), err)

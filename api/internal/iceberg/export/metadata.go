@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"time"
 
+	"sluice.io/sluice/connectors/columnar"
 	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/schema"
 )
@@ -127,6 +128,9 @@ func (x *exporter) describeWith(earlierNames []mapped, lastID int) (err error) {
 	x.mapping, err = rows.MappingOf(s.Metadata)
 	if err != nil {
 		return err
+	}
+	if x.mapping == columnar.MapNone {
+		earlierNames, lastID = withFixedIDs(s.Schema(), earlierNames, lastID)
 	}
 	t := translator{mapping: x.mapping, lastID: lastID}
 	fields, names, err := t.fields(s.Schema().Fields, earlierNames)
