@@ -1,0 +1,20 @@
+package bronze
+
+import deltarows "sluice.io/sluice/connectors/delta/rows"
+
+// numberedSchema is the schema of bronze with the field IDs of package bronzeids.
+var numberedSchema, _ = deltarows.MapColumns(bronzeSchema, 0, deltarows.OwnName)
+
+// writesFieldIDs reports whether the files of the table get field IDs. A table that is not open yet is about to be created.
+func (a *Appender) writesFieldIDs() bool {
+	t := a.o.Tables.Opened(a.o.Bucket, a.o.Path)
+	if t == nil {
+		return true
+	}
+	s := t.Cached()
+	if s == nil {
+		return false
+	}
+	_, ok := deltarows.WithFixedIDs(s)
+	return ok
+}
