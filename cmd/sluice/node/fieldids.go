@@ -17,8 +17,7 @@ import (
 	"sluice.io/sluice/internal/notice"
 )
 
-// Files get field IDs only in tables with column mapping. In other tables, each Iceberg catalog numbers the columns in its own way, and
-// records that in its name mapping. IDs in a file take precedence over that mapping, so they would show some readers the wrong columns.
+// Files get field IDs only in bronze, and in tables with column mapping. Package bronzeids explains why.
 
 // fieldIDs says which files of a table have field IDs.
 type fieldIDs int
@@ -43,7 +42,8 @@ func fieldIDsOf(ctx context.Context, t *delta.Table) (fieldIDs, error) {
 		return inNoFiles, err
 	}
 	mapping, err := rows.MappingOf(s.Metadata)
-	if err != nil || mapping == columnar.MapNone {
+	_, isBronze := rows.WithFixedIDs(s)
+	if err != nil || mapping == columnar.MapNone && !isBronze {
 		return inNoFiles, err
 	}
 	var oldest *delta.Add

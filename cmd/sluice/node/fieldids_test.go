@@ -22,8 +22,10 @@ func TestDoctorListsTablesWithoutFieldIDs(t *testing.T) {
 	for _, table := range []string{"plain", "mapped", "later"} {
 		n.until("/iceberg/v1/namespaces/silver/tables/"+table, `"total-records":"1"`)
 	}
+	n.call("PUT", "/connectors/ids/config", object("connector.class", "LakehouseGold", "gold.query", "SELECT id FROM silver.plain"),
+		http.StatusCreated)
 	for _, want := range []string{"missing in silver/later, silver/plain, so", `sluice table rebuild silver/later","caveat":true`,
-		"bronze/plain, which no sink writes as silver; read these"} {
+		"missing in gold/ids, which no sink writes as silver; read these"} {
 		n.until("/sluice/v1/doctor", want)
 	}
 
