@@ -1,6 +1,7 @@
 package config
 
 import (
+	"fmt"
 	"maps"
 	"regexp"
 	"slices"
@@ -318,6 +319,15 @@ func (s *Sink) At(path string) *Sink {
 
 // RoutesRows reports whether the Iceberg sink's properties may send the rows of one topic to several tables.
 func (s *Sink) RoutesRows() bool { return s.destinations != nil && len(s.destinations.Tables) != 1 }
+
+// Routes returns a text that changes with the Iceberg sink's properties that choose the tables of a row. It is empty for other sinks.
+func (s *Sink) Routes() string {
+	r := s.destinations
+	if r == nil {
+		return ""
+	}
+	return fmt.Sprintf("%q %q %q", slices.Sorted(slices.Values(r.Tables)), r.RouteField, r.Patterns)
+}
 
 // CopiesRows reports whether the Iceberg sink's properties may send one row to several tables, and whether all tables then have the same
 // rows and the same key.

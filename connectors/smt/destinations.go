@@ -17,6 +17,8 @@ import (
 // maxTableName limits the length of a table's name that comes from a row, since it becomes the name of a directory.
 const maxTableName = 200
 
+const routeFieldKey = "iceberg.tables.route-field"
+
 // destinations applies destination.Rules to the changes that the transforms have left.
 type destinations struct {
 	destination.Rules
@@ -130,6 +132,18 @@ func (d *destinations) tablesOf(row connectors.Row) ([]*destinationTable, error)
 	return d.chosen, nil
 }
 
+// named returns the route field.
+func (d *destinations) named() Named { return Named{Setting: routeFieldKey, Column: d.RouteField} }
+
+// show calls see with the fields among which the route field is looked for. A nested one appears under its path.
+func (d *destinations) show(row connectors.Row, see func(Named, *connectors.Shape)) {
+	shape := row.Shape
+	if _, i := d.fields.find(row, strings.Split(d.RouteField, ".")); i >= 0 {
+		shape = &connectors.Shape{Names: []string{d.RouteField}}
+	}
+	see(d.named(), shape)
+}
+
 // checkSpelling returns an error if a row lacks the route field at a path, but has a field with nearly that name. Any other row without a
 // route is skipped, as in the Iceberg sink.
 func (d *destinations) checkSpelling(row connectors.Row, path []string) error {
@@ -137,7 +151,7 @@ func (d *destinations) checkSpelling(row connectors.Row, path []string) error {
 	i := column(row.Shape, name)
 	if i < 0 {
 		if meant := spelling.Nearest(name, row.Shape.Names, 1+len(name)/5); meant != "" {
-			return fmt.Errorf("iceberg.tables.route-field names the field %q, but the record has %q: correct the property", name, meant)
+			return fmt.Errorf("%s names the field %q, but the record has %q: correct the property", routeFieldKey, name, meant)
 		}
 		return nil
 	}
@@ -191,6 +205,9 @@ func (c *Chain) distribute(change *connectors.Change) (keep bool, others []conne
 	const what = "iceberg.tables"
 	if change.Kind != connectors.RowChange {
 		return false, nil, nil // the Iceberg sink ignores tombstones
+	}
+	if c.watch != nil && c.destinations.RouteField != "" && !change.After.IsZero() {
+		c.destinations.show(change.After, c.watch)
 	}
 	tables, err := c.destinations.tablesOf(change.After)
 	if err != nil {
