@@ -47,6 +47,7 @@ type columnNames struct {
 type topicShapes struct {
 	topic    string
 	row, key *connectors.Shape
+	skipped  bool // Rows of one shape may differ in whether they have a nested route field.
 }
 
 type columnName struct {
@@ -212,7 +213,7 @@ func (n *columnNames) inspect(ctx context.Context, batches []silver.Batch) {
 	var last topicShapes
 	for _, b := range batches {
 		for c := range b.Pack.Templates() {
-			shapes := topicShapes{c.Record.Topic, c.After.Shape, c.Key.Shape}
+			shapes := topicShapes{c.Record.Topic, c.After.Shape, c.Key.Shape, c.Kind == connectors.Control}
 			if shapes == last || c.After.IsZero() {
 				continue
 			}
@@ -364,6 +365,14 @@ func (n *columnNames) raise(ctx context.Context, x *columnName) error {
 	}
 	text := fmt.Sprintf("%s refers to the column %q, which has not appeared in any table of the %s so far, so %s.",
 		x.name, x.Column, of, effect)
+	advice := " Correct the name, then rebuild the tables that have the column to apply the setting to their existing rows."
+	if strings.HasSuffix(x.Setting, ".route-field") {
+		text = fmt.Sprintf("%s refers to the field %q, which no record has had so far, so all records are skipped.", x.name, x.Column)
+		if config.PathNeedsRow(n.t.u.Task.ID.Table) { // No table exists yet.
+			advice = " Correct the name. The tables then get the earlier records too."
+			tables = nil
+		}
+	}
 	meant := slices.DeleteFunc(slices.Clone(among), func(c string) bool { return !strings.EqualFold(c, x.Column) })
 	if len(meant) > 1 {
 		text = fmt.Sprintf("%s refers to the column %q, which is ambiguous: it may mean %s.", x.name, x.Column, strings.Join(meant, " or "))
@@ -374,8 +383,7 @@ func (n *columnNames) raise(ctx context.Context, x *columnName) error {
 			meant = []string{spelling.Nearest(x.Column, among, 2)}
 		}
 	}
-	n.board.Raise(notice.Notice{Key: x.key(), Standing: true, Repair: n.repair(x, meant, tables),
-		Text: text + " Correct the name, then rebuild the tables that have the column to apply the setting to their existing rows."})
+	n.board.Raise(notice.Notice{Key: x.key(), Standing: true, Repair: n.repair(x, meant, tables), Text: text + advice})
 	return nil
 }
 
@@ -403,6 +411,9 @@ func (n *columnNames) repair(x *columnName, meant []string, tables []missedIn) s
 		if (has || len(meant) == 0) && len(lines) <= maxRebuilds {
 			lines = append(lines, notice.Rebuild(n.t.lake.URL(), t.Table, n.t.cfg.Name))
 		}
+	}
+	if len(meant) == 0 && len(tables) == 0 {
+		return "# Replace COLUMN with the correct name:\n# " + lines[0]
 	}
 	if len(meant) == 0 {
 		return "# Replace COLUMN with the correct name, and rebuild the table that has it:\n# " + strings.Join(lines, "\n# ")

@@ -115,10 +115,11 @@ func (l *ledger) rewindIfOutdated(ctx context.Context, gone []string) error {
 			routes = suffix
 		}
 	}
+	rerouted := len(l.saved) > 0 && routes != l.routes
 	switch {
-	case len(l.saved) > 0 && routes != l.routes:
+	case rerouted && l.t.cfg.Routes() == "": // A table of the Iceberg sink stays in the ledger, since it keeps its rows under its name.
 		return l.rewind(ctx, nil)
-	case slices.ContainsFunc(gone, l.has):
+	case rerouted, slices.ContainsFunc(gone, l.has):
 		return l.rewind(ctx, slices.DeleteFunc(l.tables(), func(path string) bool { return slices.Contains(gone, path) }))
 	}
 	return nil

@@ -24,11 +24,11 @@ func viewsFeed(cfg *config.Sink) string {
 	return fmt.Sprintf("%s%x", viewsPrefix, sum.Sum(nil)[:8])
 }
 
-// routesFeed is viewsFeed for the bronze table of a topic. It also identifies the renames of its tables, since a table that gets the
-// changes of a renamed one needs the earlier ones too.
+// routesFeed is viewsFeed for the bronze table of a topic. It also identifies the renames of its tables and the Iceberg sink's routes,
+// since a table that begins to get some changes needs the earlier ones too.
 func routesFeed(cfg *config.Sink, topic string) string {
-	if renames := cfg.For(topic).Raw[config.TableRenamesKey]; renames != "" {
-		return fmt.Sprintf("%s%.8x", viewsPrefix, sha256.Sum256([]byte(renames)))
+	if routes := cfg.For(topic).Raw[config.TableRenamesKey] + cfg.Routes(); routes != "" {
+		return fmt.Sprintf("%s%.8x", viewsPrefix, sha256.Sum256([]byte(routes)))
 	}
 	return viewsFeed(cfg)
 }
