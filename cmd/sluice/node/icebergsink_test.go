@@ -249,6 +249,37 @@ func TestIcebergSinkGetsIDColumns(t *testing.T) {
 	}
 }
 
+func TestNewRoutesGetEarlierRecords(t *testing.T) {
+	t.Parallel()
+	catalog := httptest.NewServer(http.NotFoundHandler())
+	t.Cleanup(catalog.Close)
+	b := broker.Start(t)
+	n := startNode(t, b.Servers(), nil)
+	records := []string{`{"id":0,"to":{}}`, `{"id":1,"to":{"table":"a"}}`, `{"id":2,"to":{"table":"b"}}`, `{"id":3,"to":{"table":"c"}}`}
+	for name, tables := range map[string]string{"one": "db.a", "many": "db.a,db.b"} {
+		x := icebergExample{name: name, records: records, props: ".tables=" + tables +
+			" .tables.route-field=destination .table.db.a.route-regex=a .table.db.b.route-regex=b .table.db.c.route-regex=c"}
+		x.start(b, n, catalog.URL)
+	}
+	n.until("/sluice/v1/connectors/one/notices", "which no record has had so far")
+	n.until("/sluice/v1/connectors/one/notices", "sluice table rebuild")
+	for _, name := range []string{"one", "many"} {
+		n.call("PATCH", "/connectors/"+name+"/config", object("iceberg.tables.route-field", "to.table"), http.StatusOK)
+	}
+	n.call("POST", "/sluice/v1/connectors/one/rebuild?table=silver/one/db.a", "", http.StatusAccepted)
+	n.awaitSelected(t, "one/db.a", icebergTable{selected: "id", rows: "[[1]]"})
+	n.awaitSelected(t, "many/db.a", icebergTable{selected: "id", rows: "[[1]]"})
+	n.call("PATCH", "/connectors/many/config", object("iceberg.tables", "db.a,db.b,db.c"), http.StatusOK)
+	n.awaitSelected(t, "many/db.c", icebergTable{selected: "id", rows: "[[3]]"})
+	b.Put(broker.Rec("many", 0, "", `{"id":4,"to":{"table":"a"}}`))
+	n.awaitSelected(t, "many/db.a", icebergTable{selected: "id", rows: "[[1],[4]]"})
+	n.awaitSelected(t, "many/db.b", icebergTable{selected: "id", rows: "[[2]]"})
+	proc.Eventually(t, time.Minute, "the notice has ended", func() (bool, string) {
+		notices := n.call("GET", "/sluice/v1/connectors/one/notices", "", http.StatusOK)
+		return !strings.Contains(notices, "column-unknown"), notices
+	})
+}
+
 func TestLakehouseSinkWarnsAboutIcebergProperties(t *testing.T) {
 	t.Parallel()
 	b := broker.Start(t)
