@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/connectors/delta/optimize"
 	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/delta/vacuum"
 	"sluice.io/sluice/connectors/schema"
@@ -93,6 +94,16 @@ func TestPublishedThroughChanges(t *testing.T) {
 		k.rebuild(nil, col("l", of(schema.Long)))
 		l.await(k.add(10), "a rebuild without partitions")
 	}
+
+	l.await(plain.add(10).del(3, 0, 1), "more files")
+	_, err := optimize.Run(t.Context(), plain.tab, optimize.Options{})
+	plain.must(err)
+	plain.s, err = plain.tab.Snapshot(t.Context())
+	plain.must(err)
+	if plain.s.NumFiles() != 1 {
+		t.Errorf("after a compaction, there are %d files", plain.s.NumFiles())
+	}
+	l.await(plain, "a compaction")
 
 	o := vacuum.Options{Retention: time.Nanosecond, Unsafe: true}
 	plan, err := vacuum.Make(t.Context(), plain.s, o)
