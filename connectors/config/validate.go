@@ -42,7 +42,8 @@ type Defaults struct {
 	CanRun func(PluginKind, string) bool
 	// Registry has the plugins. The default is NewRegistry("").
 	Registry *Registry
-	// Current is the configuration that the checked one replaces, or nil. Its values may keep their references to unknown providers.
+	// Current is the configuration that the checked one replaces, or nil. Its values may keep their references to unknown providers,
+	// and need not be valid if an earlier release ignored them.
 	Current map[string]string
 
 	accepted bool // see ForTasks
@@ -197,6 +198,7 @@ type evaluation struct {
 	report   Report
 	values   map[string]value
 	known    []string
+	ignored  []IgnoredProperty
 	chain    *smt.Chain // the compiled programs
 
 	// translation is nil unless the plugin has translate. props then include its result.
@@ -309,7 +311,7 @@ func (e *evaluation) rest() {
 		case e.bad[k] != "":
 			e.fail(k, e.bad[k])
 		default:
-			if why := unknownKey(k, e.known, e.plugin.Class); why != "" {
+			if why := unknownKey(k, e.similarTo(k), e.plugin.Class); why != "" {
 				e.message(k, invalid(*e.shownRaw(k), k, why))
 			} else if strings.HasPrefix(k, icebergPrefix) && e.plugin.ignoresIceberg {
 				e.report.Warnings = append(e.report.Warnings, k+" is ignored by "+LakehouseClass+"; to apply it, set connector.class="+icebergClass)
