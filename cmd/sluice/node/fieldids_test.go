@@ -29,7 +29,10 @@ func TestDoctorListsTablesWithoutFieldIDs(t *testing.T) {
 		n.until("/sluice/v1/doctor", want)
 	}
 
+	n.call("PUT", "/connectors/shop/stop", "", http.StatusNoContent) // Otherwise a task with the old properties may merge the next record.
+	n.until("/connectors/shop/status", `"tasks":[]`)
 	n.call("PUT", "/connectors/shop/config", object(append(settings, "topic.override.later.silver.compatibility", "full")...), http.StatusOK)
+	n.call("PUT", "/connectors/shop/resume", "", http.StatusAccepted)
 	b.Put(broker.Rec("later", 0, `{"id":2}`, `{"op":"c","after":{"id":2},"source":{"connector":"postgresql","lsn":2}}`))
 	if findings := n.until("/sluice/v1/doctor", "missing in the older files of silver/later,"); strings.Contains(findings, "silver/mapped") {
 		t.Errorf("a table with field IDs is listed: %s", findings)

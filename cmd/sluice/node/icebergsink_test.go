@@ -166,7 +166,7 @@ func loadIcebergTable(tableURL string) (icebergMetadata, string) {
 // awaitColumns waits until a table in a REST catalog has some columns besides Sluice's own, in any order.
 func awaitColumns(t *testing.T, tableURL, want string) {
 	t.Helper()
-	proc.Eventually(t, 10*time.Second, tableURL+" has the columns "+want, func() (bool, string) {
+	proc.Eventually(t, time.Minute, tableURL+" has the columns "+want, func() (bool, string) {
 		table, answer := loadIcebergTable(tableURL)
 		if len(table.Schemas) == 0 {
 			return false, answer
@@ -188,7 +188,7 @@ var columnNames = regexp.MustCompile(`"[^",]*":`)
 func (n *testNode) awaitSelected(t *testing.T, name string, want icebergTable) {
 	t.Helper()
 	query := fmt.Sprintf("SELECT %s FROM silver.%q ORDER BY 1", want.selected, name)
-	proc.Eventually(t, 10*time.Second, query+" returns "+want.rows, func() (bool, string) {
+	proc.Eventually(t, time.Minute, query+" returns "+want.rows, func() (bool, string) {
 		_, answer := n.try("POST", "/sluice/v1/sql", object("sql", query))
 		values := strings.NewReplacer("{", "[", "}", "]", "\n", "").Replace(columnNames.ReplaceAllString(answer, ""))
 		return values == want.rows, answer

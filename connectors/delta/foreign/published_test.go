@@ -29,15 +29,18 @@ type publishedLake struct {
 	bucket     store.Bucket
 	rest, glue string
 	readers    []*engines.Engine
+	began      time.Time
 }
 
 // await waits until all engines read the rows of the Delta table through both catalogs.
 func (l *publishedLake) await(k *kit, step string) {
 	l.Helper()
 	want := ours(l, l.bucket, k.tab.Path(), -1, "")
+	// No node has written the change, so only the checks of idle tables find it. Their interval grows with the time since the last change.
+	limit := time.Minute + time.Since(l.began)
 	for _, e := range l.readers {
 		for _, catalog := range []string{l.rest, "glue+" + l.glue} {
-			proc.Eventually(l, time.Minute, fmt.Sprintf("%s reads %s in %s after %s", e.Name, k.tab.Path(), catalog, step), func() (bool, string) {
+			proc.Eventually(l, limit, fmt.Sprintf("%s reads %s in %s after %s", e.Name, k.tab.Path(), catalog, step), func() (bool, string) {
 				got, err := e.Ask(engines.Request{Do: "iceberg", Path: catalog, Name: "default." + k.tab.Path()})
 				return err == nil && slices.Equal(got, want), fmt.Sprint(err, firstDifferences(got, want))
 			})
@@ -62,7 +65,7 @@ func (k *kit) rebuild(partitions []string, fields ...schema.Field) {
 
 // TestPublishedThroughChanges changes tables in all the ways that Iceberg has no direct counterpart for, and lets Spark maintain one.
 func TestPublishedThroughChanges(t *testing.T) {
-	l := &publishedLake{T: t, rest: icebergrest.StartReal(t), glue: icebergrest.StartGlue(t)}
+	l := &publishedLake{T: t, began: time.Now(), rest: icebergrest.StartReal(t), glue: icebergrest.StartGlue(t)}
 	l.dir, l.bucket, _ = lakeOf(t, nil)
 	text, list := of(schema.String), schema.ArrayOf(of(schema.Long))
 	columns := schemaOf(col("l", list), col("i", of(schema.Integer)), col("d", schema.DecimalOf(10, 2)), col("p", text))
