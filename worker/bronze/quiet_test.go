@@ -117,3 +117,27 @@ func TestAnOrdinaryDecoderGetsTheWholeValue(t *testing.T) {
 		t.Errorf("the decoder has got %+v", rec)
 	}
 }
+
+// Between two chunks a partition holds no memory for rows, since no budget would count that.
+func TestSealedRowsLeaveNoMemoryInTheirBuilder(t *testing.T) {
+	const partitions, rowBytes = 100, 256 << 10
+	live := func() int64 {
+		var stats runtime.MemStats
+		runtime.GC()
+		runtime.ReadMemStats(&stats)
+		return int64(stats.HeapAlloc)
+	}
+	record := &connectors.Record{Topic: "topic", Value: make([]byte, rowBytes)}
+	builders := make([]*columnar.Builder, partitions)
+	before := live()
+	for i := range builders {
+		builders[i] = columnar.NewBuilder(storedSchema)
+		r := &rows{}
+		r.add(builders[i], row{rec: record})
+		r.seal(builders[i])
+	}
+	if each := (live() - before) / partitions; each > rowBytes/2 {
+		t.Errorf("each builder holds %d bytes", each)
+	}
+	runtime.KeepAlive(builders)
+}
