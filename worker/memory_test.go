@@ -82,13 +82,14 @@ func TestAnIdleTableIsClosedUntilItIsNeeded(t *testing.T) {
 	})
 }
 
-// startSmallNode returns a node with a task for many tables, whose indexes may take 256 KiB together.
+// startSmallNode returns a node with a task for many tables, whose indexes may take 256 KiB together. That is half of their share, since
+// the open tables take the rest.
 func startSmallNode(t *testing.T, properties ...string) *simNode {
 	task := tableTask()
 	task.ID.Table = "silver/${table}"
 	n := startSimNode(t, mem.New("lake"), sinkEverySecond(append(properties, "silver.path", task.ID.Table)...))
 	n.stop()
-	n.memory = 1 << 20
+	n.memory = 2 << 20
 	n.start()
 	n.own(1, task)
 	return n
@@ -128,7 +129,7 @@ func TestBusyTablesShareOneBudget(t *testing.T) {
 			n.fill(fmt.Sprint("t", i), 3000)
 		}
 		pass(2 * time.Second)
-		if closed, used := closedTables(n.rt); len(closed) > 0 || used > memshare.Indexes.Of(n.memory) {
+		if closed, used := closedTables(n.rt); len(closed) > 0 || used > memshare.Indexes.Of(n.memory)/2 {
 			t.Errorf("the indexes take %d bytes, and %v are closed", used, closed)
 		}
 	})

@@ -22,7 +22,7 @@ const (
 	Compactions Share = 2
 	// SparePages is for buffers of files that wait for their next use.
 	SparePages Share = 2
-	// Indexes is for the key indexes of all tables. The rest of them is in files.
+	// Indexes is for the key indexes of all tables, whose rest is in files, and for what each open table needs besides.
 	Indexes Share = 25
 	// Gold is for the state of all gold tables. The rest of it is in files.
 	Gold Share = 5

@@ -17,6 +17,8 @@ const (
 	CloseSoonAfter = time.Minute
 	// reclaimEvery is the least time between two searches for memory.
 	reclaimEvery = 100 * time.Millisecond
+	// openTableBytes is about what an open table needs besides its index and its changes: stacks, decoders, snapshots and statistics.
+	openTableBytes = 128 << 10
 )
 
 // indexBudget divides the memory for key indexes among all tables of the node (D9). An index may use what the others leave, and at least
@@ -69,12 +71,17 @@ func (b *indexBudget) Join(due chan<- struct{}) *IndexShare {
 // that is free. The others would take that in one step, possibly all at the same time, so they divide it.
 func (s *IndexShare) Limit() int64 {
 	b := s.budget
-	free := b.size - b.total()
+	room := b.room()
+	free := room - b.total()
 	if free > 0 && s.loader.Load() {
 		free /= max(b.loaders.Load(), 1)
 	}
-	return max(s.bytes.Load()+free, b.size/max(b.open.Load(), 1))
+	return max(s.bytes.Load()+free, room/max(b.open.Load(), 1))
 }
+
+// room returns the memory for all indexes. No other share counts what the open tables need besides, so that is taken from this one. Half
+// of the budget remains in any case, since smaller indexes would read their runs for each change.
+func (b *indexBudget) room() int64 { return max(b.size-b.open.Load()*openTableBytes, b.size/2) }
 
 func (b *indexBudget) total() int64 { return b.used.Load() + b.kept.bytes.Load() }
 
@@ -174,7 +181,7 @@ func (s *IndexShare) OnDemand(open func()) {
 
 // reclaim asks tables to give up memory if it is short. An eighth of the budget is kept free, so that busy tables can grow.
 func (b *indexBudget) reclaim() {
-	excess := b.total() - b.size/8*7
+	excess := b.total() - b.room()/8*7
 	if excess <= 0 {
 		return
 	}

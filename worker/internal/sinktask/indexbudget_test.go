@@ -6,12 +6,13 @@ const mib = 1 << 20
 
 func TestIndexMemoryIsDividedByNeed(t *testing.T) {
 	for _, c := range []struct{ tables, own, others, kept, want int64 }{
-		{tables: 31, own: 100, others: 6, want: 250 * mib},
-		{tables: 31, own: 100, others: 6, kept: 50, want: 200 * mib},
-		{tables: 1, kept: 256, want: 256 * mib},
-		{tables: 2, own: 10, others: 240, want: 128 * mib},
-		{tables: 2, own: 240, others: 100, want: 156 * mib},
-		{tables: 1024, own: 0, others: 300, want: mib / 4},
+		{tables: 31, own: 100, others: 6, want: 250*mib - 31*openTableBytes},
+		{tables: 31, own: 100, others: 6, kept: 50, want: 200*mib - 31*openTableBytes},
+		{tables: 1, kept: 256, want: 256*mib - openTableBytes},
+		{tables: 2, own: 10, others: 240, want: 128*mib - openTableBytes},
+		{tables: 2, own: 240, others: 100, want: 156*mib - 2*openTableBytes},
+		{tables: 1024, own: 0, others: 300, want: mib / 8},
+		{tables: 4096, own: 0, others: 300, want: mib / 32},
 	} {
 		b := newIndexBudget(1024*mib, newIndexes())
 		b.kept.bytes.Store(c.kept * mib)
@@ -41,8 +42,8 @@ func TestIndexesInRunsDivideTheFreeMemory(t *testing.T) {
 	for _, s := range inRuns {
 		total += s.Limit()
 	}
-	if total != b.size {
-		t.Errorf("if all load what they may, the indexes take %d of %d bytes", total, b.size)
+	if total != b.room() {
+		t.Errorf("if all load what they may, the indexes take %d of %d bytes", total, b.room())
 	}
 }
 

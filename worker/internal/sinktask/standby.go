@@ -336,5 +336,5 @@ func (w *warmer) find(ctx context.Context, lake store.Bucket, o *standbyOrder) (
 
 // StandbyMemory returns how much memory the index of a table that is only followed may use: its part of what the others leave.
 func (r *Runner) StandbyMemory() int64 {
-	return max(r.IndexBudget.size-r.IndexBudget.used.Load(), 0) / max(r.standbys.count.Load(), 1)
+	return max(r.IndexBudget.room()-r.IndexBudget.used.Load(), 0) / max(r.standbys.count.Load(), 1)
 }
