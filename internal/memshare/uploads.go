@@ -14,3 +14,19 @@ func LimitUploads(limit int64) { uploads.Store(NewPool(Uploads.Of(limit))) }
 
 // UploadPool returns the memory that all uploads of this process share.
 func UploadPool() *Pool { return uploads.Load() }
+
+// ReserveUploads takes memory for up to most parts from UploadPool, and returns how many parts the caller may hold. That is at least one:
+// a merge writes several files at once, so an upload that waited for memory could wait for its own caller.
+func ReserveUploads(most int, partBytes int64) (parts int, release func()) {
+	var grants []Grant
+	for range most {
+		if grant, ok := UploadPool().TryReserve(partBytes); ok {
+			grants = append(grants, grant)
+		}
+	}
+	return max(len(grants), 1), func() {
+		for _, grant := range grants {
+			grant.Release()
+		}
+	}
+}

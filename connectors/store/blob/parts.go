@@ -18,20 +18,9 @@ const (
 	cleanupTime = 5 * time.Second
 )
 
-// reserveParts takes memory for up to most parts from the share of uploads, and returns how many parts the caller may hold. That is at
-// least one: a merge writes several files at once, so an upload that waited for memory could wait for its own caller.
+// reserveParts takes memory for up to most parts from the share of uploads, and returns how many parts the caller may hold.
 func reserveParts(most int) (parts int, release func()) {
-	var grants []memshare.Grant
-	for range most {
-		if grant, ok := memshare.UploadPool().TryReserve(partSize); ok {
-			grants = append(grants, grant)
-		}
-	}
-	return max(len(grants), 1), func() {
-		for _, grant := range grants {
-			grant.Release()
-		}
-	}
+	return memshare.ReserveUploads(most, partSize)
 }
 
 // part is a piece of an object that is being uploaded.

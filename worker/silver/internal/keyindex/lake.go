@@ -267,7 +267,7 @@ const checkEvery = 1 << 20
 // everything calls f with all entries that count, resolved and in order, until it returns false.
 func (l *lake) everything(f func(*runs.Entry) bool) {
 	if l.err == nil {
-		l.download(l.ctx, l.servingRuns(), 1)
+		l.download(l.ctx, l.servingRuns(), runs.PartBytes)
 	}
 	passed := 0
 	l.scan(&runs.Key{}, false, func(*runs.Key) bool {

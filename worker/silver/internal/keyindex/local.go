@@ -15,8 +15,6 @@ import (
 // This file manages what the node has of the runs: their local copies, and their filters.
 
 const (
-	// mostDownloads limits the parts that are downloaded at once. One connection to S3 delivers about 80 MB a second.
-	mostDownloads = 8
 	// A lookup in a run that is not local takes two requests. These are the bytes that can be downloaded at the same cost.
 	remoteLookupBytes, diskLookupBytes = 1 << 20, 4 << 10
 	// filterShare is the part of the limit, as a divisor, that filters may take. Lookups read the others from the local disk.
@@ -38,10 +36,8 @@ func (l *lake) servingRuns() (list []*runs.Run) {
 	return list
 }
 
-// downloadsAtOnce returns how many parts may be in memory for a download. They borrow the memory that the entries do not use yet.
-func (k *Index) downloadsAtOnce() int {
-	return int(min(max((k.limit()-k.MemoryBytes())/runs.PartBytes, 1), mostDownloads))
-}
+// downloadMemory returns the memory for a download, which borrows what the entries do not use yet.
+func (k *Index) downloadMemory() int64 { return k.limit() - k.MemoryBytes() }
 
 // downloadFor copies those runs to the local disk in which a number of lookups would cost more than that.
 func (k *Index) downloadFor(ctx context.Context, lookups int) {
@@ -51,13 +47,13 @@ func (k *Index) downloadFor(ctx context.Context, lookups int) {
 	}
 	list := slices.DeleteFunc(k.lake.servingRuns(), func(r *runs.Run) bool { return r.Local() || r.MissingBytes() > worth })
 	if len(list) > 0 {
-		k.lake.download(ctx, list, k.downloadsAtOnce())
+		k.lake.download(ctx, list, k.downloadMemory())
 	}
 }
 
 // download copies runs to the local disk. If that has no room, they are read block by block.
-func (l *lake) download(ctx context.Context, list []*runs.Run, parallel int) {
-	err := runs.Download(ctx, list, parallel, func() bool {
+func (l *lake) download(ctx context.Context, list []*runs.Run, memory int64) {
+	err := runs.Download(ctx, list, memory, func() bool {
 		l.progress(0)
 		return true
 	})
@@ -88,10 +84,10 @@ func (k *Index) downloadIfDue(list []*runs.Run, most time.Duration) {
 	if len(list) == 0 || k.running(downloadTask) != nil || !k.mayStart() {
 		return
 	}
-	parallel, began := k.downloadsAtOnce(), time.Now()
+	memory, began := k.downloadMemory(), time.Now()
 	j := &job{task: downloadTask}
 	k.start(j, func(ctx context.Context, _ runs.Folder) error {
-		return runs.Download(ctx, list, parallel, func() bool {
+		return runs.Download(ctx, list, memory, func() bool {
 			j.moves.Add(1)
 			return time.Since(began) < most
 		})

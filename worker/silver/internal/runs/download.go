@@ -3,13 +3,20 @@ package runs
 import (
 	"context"
 	"errors"
+	"math"
 	"sync/atomic"
 
 	"sluice.io/sluice/internal/guard"
 )
 
-// PartBytes is about the size of a full part, which is in memory while it is downloaded.
-const PartBytes = 8 << 20
+const (
+	// PartBytes is about the size of a full part, which is in memory while it is downloaded.
+	PartBytes = 8 << 20
+	// mostDownloads limits the parts that are downloaded at once. One connection to S3 delivers about 80 MB a second.
+	mostDownloads = 8
+	// leastPieceBytes is the size of the requests of a download that has no memory to spare.
+	leastPieceBytes = 1 << 20
+)
 
 // Local reports whether the whole run is on the local disk.
 func (r *Run) Local() bool { return r.missing.Load() == 0 }
@@ -31,13 +38,17 @@ func (r *Run) LocalBytes() (n int64) {
 	return n
 }
 
-// Download copies runs to the local disk in their order, with up to parallel parts at once. Their blocks are checked when they are read. It
-// skips runs that are closed meanwhile.
+// Download copies runs to the local disk in their order, with as many parts at once as fit in memory. If not even one fits, it is fetched
+// in pieces, since many tables may be downloading (D9). Blocks are checked when they are read. It skips runs that are closed meanwhile.
 //
 // next is called after each part, possibly concurrently. Once it returns false, no further part is begun.
-func Download(ctx context.Context, list []*Run, parallel int, next func() bool) error {
+func Download(ctx context.Context, list []*Run, memory int64, next func() bool) error {
 	g, gctx := guard.WithContext(ctx)
-	g.SetLimit(parallel)
+	g.SetLimit(int(min(max(memory/PartBytes, 1), mostDownloads)))
+	pieceBytes := int64(math.MaxInt64)
+	if memory < PartBytes {
+		pieceBytes = max(memory, leastPieceBytes)
+	}
 	var enough atomic.Bool
 	for _, r := range list {
 		for i := range r.parts {
@@ -49,7 +60,7 @@ func Download(ctx context.Context, list []*Run, parallel int, next func() bool) 
 				if enough.Load() {
 					return nil
 				}
-				if err := r.downloadPart(gctx, p); err != nil && !errors.Is(err, ErrClosed) {
+				if err := r.downloadPart(gctx, p, pieceBytes); err != nil && !errors.Is(err, ErrClosed) {
 					return err
 				}
 				if !next() {
@@ -65,7 +76,7 @@ func Download(ctx context.Context, list []*Run, parallel int, next func() bool) 
 // Download copies the run to the local disk, one part at a time, and calls progress after each.
 func (r *Run) Download(ctx context.Context, progress func()) error {
 	for i := range r.parts {
-		if err := r.downloadPart(ctx, &r.parts[i]); err != nil {
+		if err := r.downloadPart(ctx, &r.parts[i], r.parts[i].size); err != nil {
 			return err
 		}
 		progress()
@@ -75,7 +86,7 @@ func (r *Run) Download(ctx context.Context, progress func()) error {
 
 // downloadPart copies a part, unless it is local. A merge, a join and the download in the background may all want it at once. One of them
 // fetches it, and the others wait. They try again themselves if that fails, since the cause may be only its context.
-func (r *Run) downloadPart(ctx context.Context, p *part) error {
+func (r *Run) downloadPart(ctx context.Context, p *part, pieceBytes int64) error {
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
@@ -95,12 +106,14 @@ func (r *Run) downloadPart(ctx context.Context, p *part) error {
 	if err := r.folder.checkSpace(); err != nil {
 		return err
 	}
-	data, err := r.fetch(ctx, p, Extent{Length: p.size})
-	if err != nil {
-		return err
-	}
-	if _, err := file.WriteAt(data, p.base); err != nil {
-		return r.folder.diskError(err)
+	for offset := int64(0); offset < p.size; offset += pieceBytes {
+		data, err := r.fetch(ctx, p, Extent{Offset: offset, Length: min(pieceBytes, p.size-offset)})
+		if err != nil {
+			return err
+		}
+		if _, err := file.WriteAt(data, p.base+offset); err != nil {
+			return r.folder.diskError(err)
+		}
 	}
 	p.local.Store(true)
 	r.missing.Add(-p.size)

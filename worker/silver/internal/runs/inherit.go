@@ -10,9 +10,10 @@ import (
 	"github.com/google/uuid"
 
 	"sluice.io/sluice/internal/guard"
+	"sluice.io/sluice/internal/memshare"
 )
 
-// copiedAtOnce is the number of parts that Inherit holds in memory.
+// copiedAtOnce is the most parts that Inherit holds in memory.
 const copiedAtOnce = 4
 
 // Inherit copies the runs of the table in a subdirectory, whose files are about to become those of f's table, and lists only them. tableID
@@ -53,8 +54,10 @@ func (f Folder) Inherit(ctx context.Context, subdirectory, tableID string, inTab
 
 // copyParts copies the objects of another table's run. It makes no local copy, so r need not be closed.
 func (f Folder) copyParts(ctx context.Context, r *Run) error {
+	parts, release := memshare.ReserveUploads(copiedAtOnce, PartBytes)
+	defer release()
 	g, ctx := guard.WithContext(ctx)
-	g.SetLimit(copiedAtOnce)
+	g.SetLimit(parts)
 	for i := range r.parts {
 		g.Go(func() error {
 			data, err := r.fetch(ctx, &r.parts[i], Extent{Length: r.parts[i].size})

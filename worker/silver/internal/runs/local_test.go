@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/memshare"
 	"sluice.io/sluice/worker/silver/fold"
 )
 
@@ -40,7 +41,7 @@ func TestConcurrentDownloadsShareTheirParts(t *testing.T) {
 		var downloads sync.WaitGroup
 		for range 3 {
 			downloads.Go(func() {
-				if err := Download(t.Context(), []*Run{r}, parallel, func() bool { return true }); err != nil {
+				if err := Download(t.Context(), []*Run{r}, parallel*PartBytes, func() bool { return true }); err != nil {
 					t.Error(err)
 				}
 			})
@@ -66,6 +67,43 @@ func TestADownloadOutlivesAnotherThatIsCancelled(t *testing.T) {
 		synctest.Wait()
 		if err := r.Download(t.Context(), func() {}); err != nil || !r.Local() {
 			t.Errorf("local: %t (%v)", r.Local(), err)
+		}
+	})
+}
+
+func TestADownloadWithoutMemoryFetchesPieces(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f, entries := newFolder(t), randomEntries(rand.New(rand.NewPCG(9, 3)), 40_000, 1)
+		d, lake := uploadAs(t, f, usual, "run", nil, entries), &slowBucket{Bucket: f.Bucket}
+		f.Bucket = lake
+		r := open(t, f, d)
+		size := r.MissingBytes()
+		must(t, Download(t.Context(), []*Run{r}, 0, func() bool { return true }))
+		got, err := walk(t, r, Key{}, false)
+		if err != nil || !slices.Equal(got, entries) {
+			t.Fatalf("%d of %d entries were read (%v)", len(got), len(entries), err)
+		}
+		if pieces := lake.reads.Load(); len(d.Parts) != 1 || pieces < 2 || pieces*leastPieceBytes < size {
+			t.Errorf("%d parts of %d bytes took %d requests", len(d.Parts), size, pieces)
+		}
+	})
+}
+
+func TestInheritKeepsToTheShareOfUploads(t *testing.T) {
+	others, ok := memshare.UploadPool().TryReserve(memshare.UploadPool().Size() - 2*PartBytes)
+	if !ok {
+		t.Fatal("the share of uploads is in use")
+	}
+	defer others.Release()
+	synctest.Test(t, func(t *testing.T) {
+		const parts = 16
+		f := newFolder(t)
+		d := upload(t, f, "run", nil, randomEntries(rand.New(rand.NewPCG(9, 4)), parts*18, 1))
+		f.Bucket = &slowBucket{Bucket: f.Bucket}
+		began := time.Now()
+		must(t, Folder{Bucket: f.Bucket, Table: "heir"}.copyParts(t.Context(), open(t, f, d)))
+		if inTurn := time.Since(began) / time.Second; inTurn != parts/2 {
+			t.Errorf("%d parts took %d requests in turn, with memory for two", parts, inTurn)
 		}
 	})
 }

@@ -66,7 +66,12 @@ func randomEntries(rng *rand.Rand, n int, sources uint32) []Entry {
 // upload writes a run to the lake, and returns its descriptor.
 func upload(t *testing.T, f Folder, id string, sources []Source, entries []Entry) Descriptor {
 	t.Helper()
-	w, err := f.newWriter(id, sources, tiny)
+	return uploadAs(t, f, tiny, id, sources, entries)
+}
+
+func uploadAs(t *testing.T, f Folder, s shape, id string, sources []Source, entries []Entry) Descriptor {
+	t.Helper()
+	w, err := f.newWriter(id, sources, s)
 	must(t, err)
 	for i := range entries {
 		must(t, w.Add(&entries[i]))
