@@ -2,10 +2,12 @@ package silver_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -30,12 +32,17 @@ func integer(i int64) connectors.Value { return connectors.Int(schema.Integer, i
 // openLarge gives the bench a Merger for which every table is too large to be rewritten between two merges. The previous one is abandoned.
 func (x *bench) openLarge(change func(*config.Sink)) {
 	x.t.Helper()
+	x.openLargeIn(x.b, change)
+}
+
+func (x *bench) openLargeIn(lake store.Bucket, change func(*config.Sink)) {
+	x.t.Helper()
 	x.m.Abandon()
 	conf := sinkConfig()
 	if change != nil {
 		change(conf)
 	}
-	m, err := silver.Open(context.Background(), silver.Options{Bucket: x.b, Path: "silver/t", Connector: "c", Config: conf,
+	m, err := silver.Open(context.Background(), silver.Options{Bucket: lake, Path: "silver/t", Connector: "c", Config: conf,
 		Upkeep: silver.Upkeep{RewriteBytes: 1, Manual: true}, Compactions: memshare.NewPool(1 << 20),
 		DeadLetters: func(_ context.Context, l []connectors.DeadLetter) error {
 			x.letters = append(x.letters, l...)
@@ -180,6 +187,72 @@ func TestWideningSurvivesItsOwner(t *testing.T) {
 			t.Errorf("statistics %s and %s", files[0].Stats, files[1].Stats)
 		}
 	})
+}
+
+// mortalLake lets an owner make some writes. The last one is applied but not answered, and nothing is written after it.
+type mortalLake struct {
+	store.Bucket
+	writesLeft atomic.Int64
+}
+
+var errKilled = errors.New("the owner was killed")
+
+func (b *mortalLake) write(apply func() error) error {
+	left := b.writesLeft.Add(-1)
+	if left < 0 {
+		return errKilled
+	}
+	if err := apply(); err != nil || left > 0 {
+		return err
+	}
+	return errKilled
+}
+
+func (b *mortalLake) Put(ctx context.Context, key string, data []byte) error {
+	return b.write(func() error { return b.Bucket.Put(ctx, key, data) })
+}
+
+func (b *mortalLake) PutIfAbsent(ctx context.Context, key string, data []byte) error {
+	return b.write(func() error { return b.Bucket.PutIfAbsent(ctx, key, data) })
+}
+
+func (b *mortalLake) Delete(ctx context.Context, key string) error {
+	return b.write(func() error { return b.Bucket.Delete(ctx, key) })
+}
+
+// The owner is killed after each write of the rewrite in turn, up to its commit. Every row stays readable, and the next owner completes it.
+func TestWideningSurvivesAKillAfterEachWrite(t *testing.T) {
+	t.Parallel()
+	kills := int64(0)
+	for committed := false; !committed && !t.Failed(); {
+		kills++
+		synctest.Test(t, func(t *testing.T) {
+			x := newBench(t, nil)
+			x.openLarge(nil)
+			x.merge(typed(cOp, 1, 1, integer(-7), intType), typed(cOp, 2, 2, integer(2), intType), typed(cOp, 3, 3, integer(3), intType))
+			x.merge(typed(cOp, 4, 4, long(1<<40), longType), rec(dOp, 5, 2))
+			lake := &mortalLake{Bucket: x.b}
+			lake.writesLeft.Store(kills)
+			x.openLargeIn(lake, nil)
+			for calls := 0; lake.writesLeft.Load() > 0; calls++ {
+				if _, err := x.m.Maintain(t.Context()); calls == 50 {
+					t.Fatalf("the rewrite does not make %d writes: %v", kills, err)
+				}
+				synctest.Wait()
+			}
+			committed = x.field("v").Type.Equal(longType)
+			if rows := canonicalRows(t, x.b, "silver/t"); len(rows) != 3 || !x.has("1099511627776") {
+				t.Fatalf("after write %d, the rows are %v", kills, rows)
+			}
+			x.openLarge(nil)
+			x.merge(typed(uOp, 6, 3, long(1<<41), longType))
+			x.finishWidening(longType)
+			x.want(`{"id":1,"v":-7}`, `{"id":3,"v":2199023255552}`, `{"id":4,"v":1099511627776}`)
+		})
+	}
+	if kills < 4 {
+		t.Errorf("only %d writes were seen, but two copies, a deletion vector and a commit are needed", kills)
+	}
 }
 
 // Copies that are deleted or damaged are written again, and so are all that precede an erasure.
