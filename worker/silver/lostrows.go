@@ -31,6 +31,11 @@ func (m *Merger) Refresh(ctx context.Context) (*delta.Snapshot, error) {
 	if err != nil || m.knowsVersion() && s.Version == m.Snap.Version {
 		return s, err
 	}
+	end, err := m.awaitOpening(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer end()
 	if err := m.load(ctx); err != nil {
 		return nil, fmt.Errorf("read silver table %s again: %w", m.opt.Path, err)
 	}

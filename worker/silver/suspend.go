@@ -81,7 +81,20 @@ func (m *Merger) reopenIfDue(ctx context.Context) error {
 	if m.AtRest() && !m.Unsaved && !m.expiryDue() {
 		return nil
 	}
+	end, err := m.awaitOpening(ctx)
+	if err != nil {
+		return err
+	}
+	defer end()
 	return m.Reopen(ctx)
+}
+
+// awaitOpening calls Options.AwaitOpening if the Merger is suspended, so that tables take turns when many are due at once (D9).
+func (m *Merger) awaitOpening(ctx context.Context) (end func(), err error) {
+	if !m.Suspended() || m.opt.AwaitOpening == nil {
+		return func() {}, nil
+	}
+	return m.opt.AwaitOpening(ctx)
 }
 
 // restoreIndex is catchUp for a suspended Merger.

@@ -1,12 +1,15 @@
 package silver_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"testing"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/internal/memshare"
 	"sluice.io/sluice/worker/silver"
 )
@@ -139,5 +142,40 @@ func TestALargeCompactionLeavesRoomForSmallOnes(t *testing.T) {
 	_, moreFits := pool.TryReserve(1)
 	if !smallFits || moreFits {
 		t.Errorf("beside the compaction an eighth of the pool is free: %t, and more: %t", smallFits, moreFits)
+	}
+}
+
+func TestASuspendedTableIsOpenedOnlyInItsTurn(t *testing.T) {
+	t.Parallel()
+	for name, call := range map[string]func(*silver.Merger) error{
+		"Idle": func(m *silver.Merger) error { return m.Idle(t.Context()) },
+		"Refresh": func(m *silver.Merger) error {
+			_, err := m.Refresh(t.Context())
+			return err
+		},
+	} {
+		x := newRunTable(t, "keyed", 1<<30)
+		x.changeAll(cOp, 0, 3)
+		x.m.Abandon()
+		refusal, ended := errors.New("it is another table's turn"), 0
+		m, err := silver.Open(t.Context(), silver.Options{Bucket: x.b, Path: "silver/t", Connector: "c", Config: x.conf,
+			AwaitOpening: func(context.Context) (func(), error) { return func() { ended++ }, refusal }})
+		if err != nil {
+			t.Fatal(err)
+		}
+		x.m = m
+		if name == "Refresh" {
+			x.suspend()
+			x.alter(func(m *delta.Metadata, _ *schema.Schema) { m.Description = "changed by another writer" })
+		} else if !m.Suspend() { // before its maintenance, which Idle then finds due
+			t.Fatal("the table was not suspended")
+		}
+		if err := call(m); !errors.Is(err, refusal) || !m.Suspended() {
+			t.Errorf("%s has not waited for its turn: %v", name, err)
+		}
+		refusal = nil
+		if err := call(m); err != nil || m.Suspended() || ended != 1 {
+			t.Errorf("%s has ended %d turns; suspended: %t (%v)", name, ended, m.Suspended(), err)
+		}
 	}
 }

@@ -80,16 +80,24 @@ func (tb *table) reopen(ctx context.Context) {
 	if !m.Suspended() {
 		return
 	}
-	endTurn, err := t.u.AwaitTurn(ctx, t.lake.URL(), sinktask.OpeningBytes)
+	endTurn, err := m.awaitOpening(ctx)
 	if err != nil { // the run ends
 		return
 	}
 	defer endTurn()
-	m.share.Opening()
 	if err := m.Reopen(ctx); err != nil && ctx.Err() == nil {
 		t.u.Log.Warn("cannot open an idle table for a lookup, which scans it instead", "table", tb.path, "error", err)
 	}
 	m.remeasure()
+}
+
+// awaitOpening waits for a turn to open the table, and announces its index to the budget. The caller must call end afterwards.
+func (m *merger) awaitOpening(ctx context.Context) (end func(), err error) {
+	end, err = m.run.u.AwaitTurn(ctx, m.run.lake.URL(), sinktask.OpeningBytes)
+	if err == nil {
+		m.share.Opening()
+	}
+	return end, err
 }
 
 // mergeInTurn is Merge once the node has memory for it. It opens a closed table.

@@ -52,7 +52,7 @@ func (tb *table) open(ctx context.Context) error {
 		return err
 	}
 	m := &merger{run: t, index: index, share: t.u.Runner.IndexBudget.Join(t.memory.due), rebuilding: tb.state.Replacing()}
-	resumed, err := tb.resume(ctx, index.Kept, m.share.Limit)
+	resumed, err := tb.resume(ctx, index.Kept, m)
 	if err != nil {
 		m.release()
 		return tb.handleMisfit(ctx, err)
@@ -66,7 +66,7 @@ func (tb *table) open(ctx context.Context) error {
 }
 
 // resume opens the silver.Merger, with the key index that the node has kept.
-func (tb *table) resume(ctx context.Context, kept *silver.Kept, indexMemory memshare.IndexLimit) (*silver.Merger, error) {
+func (tb *table) resume(ctx context.Context, kept *silver.Kept, m *merger) (*silver.Merger, error) {
 	t := tb.run
 	kept.Progress = func(float64) { t.u.Watchdog.Moved() }
 	if tb.state.Replacing() {
@@ -75,14 +75,15 @@ func (tb *table) resume(ctx context.Context, kept *silver.Kept, indexMemory mems
 	}
 	opts := t.u.Runner.SilverOptions(t.lake, tb.mergePath(), tb.cfg)
 	opts.Epoch = t.u.Epoch
-	opts.IndexMemory = standin.Or(ctx, indexMemory)
+	opts.IndexMemory = standin.Or[memshare.IndexLimit](ctx, m.share.Limit)
+	opts.AwaitOpening = m.awaitOpening
 	opts.Writer = t.u.Runner.Writer
 	opts.DeadLetters = t.letters(tb.path)
 	opts.Behind = t.behind
 	opts.Building = t.u.Watchdog.Moved
 	opts.Past = &past{lake: t.lake, cfg: tb.cfg, table: tb.path, decoder: t.u.Decoder, feeds: t.feedPaths()}
 	opts.Searches = t.u.Runner.Searches
-	endTurn, err := t.u.AwaitTurn(ctx, t.lake.URL(), sinktask.OpeningBytes)
+	endTurn, err := m.awaitOpening(ctx)
 	if err != nil {
 		return nil, err
 	}
