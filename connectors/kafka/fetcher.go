@@ -186,10 +186,10 @@ func (f *fetcher) round(ctx context.Context, l *link) (more bool, err error) {
 	if err != nil {
 		return true, err
 	}
-	topics := make(map[string][]kmsg.FetchRequestTopicPartition, len(readers))
-	asked, skipped, want := 0, 0, int64(0)
-	for _, r := range readers { // in random order, so that each partition is first at times
-		p := kmsg.NewFetchRequestTopicPartition()
+	wanted := make([]wantedPartition, 0, len(readers))
+	skipped, want := 0, int64(0)
+	for _, r := range readers {
+		p := wantedPartition{topic: r.topic, request: kmsg.NewFetchRequestTopicPartition()}
 		var ok, full bool
 		r.guarded(func() { ok, full = r.wants(&p, now) })
 		if !ok {
@@ -198,10 +198,10 @@ func (f *fetcher) round(ctx context.Context, l *link) (more bool, err error) {
 			}
 			continue
 		}
-		topics[r.topic] = append(topics[r.topic], p)
-		want += int64(p.PartitionMaxBytes)
-		asked++
+		wanted = append(wanted, p)
+		want += int64(p.request.PartitionMaxBytes)
 	}
+	asked := len(wanted)
 	if asked == 0 {
 		wait := time.Minute
 		if skipped > 0 {
@@ -210,12 +210,7 @@ func (f *fetcher) round(ctx context.Context, l *link) (more bool, err error) {
 		f.wait(ctx, wait)
 		return true, nil
 	}
-	req.Topics = make([]kmsg.FetchRequestTopic, 0, len(topics))
-	for name, partitions := range topics {
-		t := kmsg.NewFetchRequestTopic()
-		t.Topic, t.Partitions = name, partitions
-		req.Topics = append(req.Topics, t)
-	}
+	req.Topics = longestWaitingFirst(wanted)
 	// A response takes only a small part of the budget, so that a long poll leaves room for the other fetchers.
 	most := max(f.c.budget.Limit()/8, leastResponse)
 	reserved, err := f.c.budget.Acquire(ctx, min(want, int64(f.c.s.fetchMaxBytes), most), min(want, leastResponse))
@@ -236,6 +231,31 @@ func (f *fetcher) round(ctx context.Context, l *link) (more bool, err error) {
 		delay.Sleep(ctx, d)
 	}
 	return true, nil
+}
+
+// wantedPartition is what a reader asks for.
+type wantedPartition struct {
+	topic   string
+	request kmsg.FetchRequestTopicPartition
+	current time.Time // when the reader last got records, or had all of them
+}
+
+// longestWaitingFirst returns the topics of a request. A broker fills its response in their order, and with many backlogs that is full
+// after a few partitions. In any other order, some would get nothing for so long that their tasks count as stalled.
+func longestWaitingFirst(wanted []wantedPartition) (topics []kmsg.FetchRequestTopic) {
+	slices.SortFunc(wanted, func(a, b wantedPartition) int { return a.current.Compare(b.current) })
+	places := make(map[string]int, len(wanted))
+	for _, p := range wanted {
+		at, listed := places[p.topic]
+		if !listed {
+			at = len(topics)
+			places[p.topic] = at
+			topics = append(topics, kmsg.NewFetchRequestTopic())
+			topics[at].Topic = p.topic
+		}
+		topics[at].Partitions = append(topics[at].Partitions, p.request)
+	}
+	return topics
 }
 
 // pause returns the time between an answer of kept bytes and the next request. The request has named asked partitions, which had room
