@@ -5,6 +5,9 @@ import (
 	"slices"
 )
 
+// leastRelief is the part of a node's CPU that must be able to leave it for moves to be worth their pauses.
+const leastRelief = 0.2
+
 // step is a move of a unit in the draft.
 type step struct {
 	unit *unit
@@ -74,7 +77,7 @@ func (p *planner) shed(node int) []step {
 		gain float64
 	}
 	var options []option
-	most := 0.0
+	most, movable := 0.0, 0.0
 	for _, u := range p.nodes[node].units {
 		if u.pinned {
 			continue
@@ -86,9 +89,13 @@ func (p *planner) shed(node int) []step {
 		if gain := p.gain(u, to); gain > 0 {
 			options = append(options, option{step{u, to}, gain})
 			most = max(most, gain)
+			movable += u.cpu
 		}
 	}
-	if len(options) == 0 {
+	// Beside a busy table that cannot move, each idle one is a tiny gain. Restarting them all would not relieve the node.
+	h := &p.nodes[node]
+	pointless := movable < leastRelief*h.cpu && h.memory <= h.memoryShare*memoryHigh
+	if len(options) == 0 || pointless {
 		return nil
 	}
 	options = slices.DeleteFunc(options, func(o option) bool { return o.gain < most/2 })

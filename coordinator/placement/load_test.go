@@ -266,3 +266,18 @@ func TestOnlyBusyTableKeepsItsNodeAndPartitions(t *testing.T) {
 		}
 	}
 }
+
+// One table after the other has all the traffic. Moving the others would relieve its node of next to nothing.
+func TestIdleTablesStayWhenTrafficShifts(t *testing.T) {
+	const idle, busy = 1, ownership.Core / 20
+	w := newTraffic(1, slices.Repeat([]float64{idle}, 30)...)
+	w.resize(3)
+	w.run(3 * roundsPerMinute)
+	for table := range 3 {
+		w.cpu[table] = busy
+		if moved := w.run(3 * roundsPerMinute); moved > 0 {
+			t.Errorf("with traffic in table %d, tasks moved in %d rounds", table, moved)
+		}
+		w.cpu[table] = idle
+	}
+}
