@@ -32,7 +32,8 @@ type wide struct {
 	mu     sync.Mutex
 	next   int64
 	ends   ends
-	spared int // the rows before it are not updated
+	spared int     // the rows before it are not updated
+	newest []int64 // if not nil, the number of each row's last event
 }
 
 func newWide(tb testing.TB, c *cluster, topics int, parts int32, rows int) *wide {
@@ -57,6 +58,9 @@ func (w *wide) key(id int) int64 {
 
 func (w *wide) event(topic string, id int, op byte) *kgo.Record {
 	w.next++
+	if w.newest != nil {
+		w.newest[id] = w.next
+	}
 	p := int32(id) % w.parts
 	w.ends[topic][p]++
 	return &kgo.Record{Topic: topic, Partition: p, Key: fmt.Appendf(nil, `{"id":%d}`, w.key(id)), Value: fmt.Appendf(nil,
