@@ -255,6 +255,15 @@ bench-s3: ## Three nodes, a large table behind the delays of S3: pauses, request
 	$(if $(SLUICE_MINIO)$(SLUICE_BENCH_ENDPOINT),,SLUICE_MINIO=$$(.ci/stack/install minio | tail -n 1)) \
 		$(GO) test -v -run '^$$' -bench LargeTable -benchtime 1x -timeout 90m ./cmd/sluice/e2e
 
+.PHONY: bench-s3-backlog bench-s3-merge
+MINIO = $(if $(SLUICE_MINIO),,SLUICE_MINIO=$$(.ci/stack/install minio | tail -n 1))
+bench-s3-backlog: ## The backlog of bench-backlog behind the delays of S3 (installs MinIO; SLUICE_BENCH_EVENTS=400000)
+	$(if $(SLUICE_BINARY),,$(BUILD) $(PACKAGEFLAGS) -o bin/sluice ./cmd/sluice)
+	$(MINIO) SLUICE_BINARY=$(or $(SLUICE_BINARY),$(CURDIR)/bin/sluice) \
+		$(GO) test -v -run '^$$' -bench BacklogOnS3 -benchtime 1x ./cmd/sluice/e2e
+bench-s3-merge: ## 10 000 updates into 10^7 rows behind the delays of S3 (installs MinIO; SLUICE_BENCH_S3_ROWS=1000000)
+	$(MINIO) CGO_ENABLED=0 $(GO) test -v -run '^$$' -bench MergeOnS3 -benchtime 1x ./worker/silver/bench
+
 .PHONY: bench-erase
 EVENTS ?= 10000000
 bench-erase: ## Erase 1 000 keys from 10^7 events (EVENTS=1000000), beside one pass over their key column; peak memory

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"net/url"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -20,6 +21,9 @@ import (
 
 // childEnv marks a process that a bench has started.
 const childEnv = "SLUICE_BENCH_CHILD"
+
+// lakeEnv names the URL of an object store, below which each run of a worker leaves its lake. The benchmarks of package e2e set it.
+const lakeEnv = "SLUICE_BENCH_LAKE"
 
 // Child does the work of a process that a benchmark has started, and reports whether this is such a process. A main
 // function (or TestMain) that Run may start must call it first.
@@ -218,6 +222,12 @@ func once(ctx context.Context, o Options, what string, broker *process, j job, n
 	}
 	defer os.RemoveAll(dir)
 	j.Lake = filepath.Join(dir, "lake")
+	if base := os.Getenv(lakeEnv); base != "" {
+		j.LakeURL, err = url.JoinPath(base, filepath.Base(dir))
+		if err != nil {
+			return result{}, fmt.Errorf("%s is not a URL: %w", lakeEnv, err)
+		}
+	}
 	if o.Profile != "" {
 		j.Profile = fmt.Sprintf("%s-%s-%d.prof", o.Profile, what, n)
 	}

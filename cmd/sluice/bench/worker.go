@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -51,6 +52,7 @@ type job struct {
 	What       string // bronze, backlog, append, fresh
 	Broker     string
 	Lake       string
+	LakeURL    string // replaces the directory Lake, unless it is empty
 	Events     int64
 	Partitions int32
 	Memory     int64
@@ -87,7 +89,7 @@ func workerMain(ctx context.Context, args []string, in io.Reader, out io.Writer)
 	}
 	node.Prepare(j.Memory) // as sluice serve does
 	conf := map[string]string{
-		"connector.class": "LakehouseSink", "topics": j.topic(), "lake.url": "file://" + j.Lake,
+		"connector.class": "LakehouseSink", "topics": j.topic(), "lake.url": cmp.Or(j.LakeURL, "file://"+j.Lake),
 		"silver.enabled": strconv.FormatBool(j.hasSilver()),
 	}
 	if j.What == "append" {
