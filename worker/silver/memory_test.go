@@ -4,14 +4,18 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"runtime"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
+	"unsafe"
+	"weak"
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/memshare"
+	"sluice.io/sluice/worker/internal/packed"
 	"sluice.io/sluice/worker/silver"
 )
 
@@ -231,4 +235,29 @@ func (x *bench) maintainUntilError(ctx context.Context) {
 			x.t.Fatal("the compaction has succeeded")
 		}
 	}
+}
+
+// A table remembers its highest position. If that pointed into a pack, each table would keep the positions of all its last changes.
+func TestAMergedPackIsNotKeptInMemory(t *testing.T) {
+	t.Parallel()
+	x := newBench(t, nil)
+	merge := func() (position weak.Pointer[byte]) {
+		pack := packed.Of(eachLargeRow(func(id int64) connectors.Change { return rec(cOp, id, id, "a", long(1)) }))[0]
+		for ref := range pack.Refs() {
+			position = weak.Make(unsafe.StringData(string(ref.Unpack(&packed.Slot{}).Position)))
+		}
+		if _, err := x.m.Merge(t.Context(), []silver.Batch{{Feed: "bronze/t", Pack: pack}}); err != nil {
+			t.Fatal(err)
+		}
+		return position
+	}
+	position := merge()
+	x.m.ReleaseBuffers()
+	for range 3 { // pools keep their contents for two collections
+		runtime.GC()
+	}
+	if position.Value() != nil {
+		t.Error("the positions of the pack are still in memory")
+	}
+	runtime.KeepAlive(x.m)
 }

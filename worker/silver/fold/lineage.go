@@ -112,6 +112,16 @@ func (l *Lineages) Clone() *Lineages {
 	return out
 }
 
+// Detach copies the positions. Until then they point into the packs of their changes, and keep all positions of those in memory (D9).
+func (l *Lineages) Detach() {
+	for _, s := range l.Sources {
+		s.MaxPos = strings.Clone(s.MaxPos)
+	}
+	for _, p := range l.Parts {
+		p.MaxPos = strings.Clone(p.MaxPos)
+	}
+}
+
 // Part returns the PartLineage of a partition and source, creating it if needed. Source must have been called for the source.
 func (l *Lineages) Part(topic string, partition int32, source string) *PartLineage {
 	if source == l.First {
