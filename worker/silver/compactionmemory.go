@@ -7,8 +7,9 @@ import (
 	"sluice.io/sluice/worker/silver/upkeep"
 )
 
-// The buffers of a compaction take about bufferFactor times the size of its files, and at most mostBufferBytes, since it streams them.
-const bufferFactor, mostBufferBytes = 4, 8 << 20
+// The buffers of a compaction take about bufferFactor times the size of its files, and rowBufferBytes for each row, however well that
+// compresses. They take at most mostBufferBytes, since it streams the files.
+const bufferFactor, rowBufferBytes, mostBufferBytes = 4, 384, 8 << 20
 
 // compactionMemory is what a compaction holds of Options.Compactions and Options.Rewrites.
 type compactionMemory struct{ largeRows, buffers memshare.Grant }
@@ -34,9 +35,10 @@ func (m *Merger) admitCompaction(ctx context.Context, behind bool) (upkeep.Plan,
 	}
 	var bytes int64
 	for _, ordinal := range plan.Files {
-		bytes += m.Index.File(ordinal).Size
+		f := m.Index.File(ordinal)
+		bytes += bufferFactor*f.Size + rowBufferBytes*f.Rows
 	}
-	need := min(bufferFactor*bytes, mostBufferBytes)
+	need := min(bytes, mostBufferBytes)
 	// A large compaction can last for minutes, so it must leave an eighth of the pool to small ones.
 	var spare int64
 	if size := m.opt.Rewrites.Size(); need > size/8 {

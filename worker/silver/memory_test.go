@@ -261,3 +261,38 @@ func TestAMergedPackIsNotKeptInMemory(t *testing.T) {
 	}
 	runtime.KeepAlive(x.m)
 }
+
+// Rows that compress well need much more memory than the size of their files suggests.
+func TestACompactionReservesMemoryForItsRows(t *testing.T) {
+	t.Parallel()
+	const rows, poolBytes = 4000, 64 << 20
+	x := newRunTable(t, "keyed", 1<<30)
+	x.m.Abandon()
+	pool := memshare.NewPool(poolBytes)
+	m, err := silver.Open(t.Context(), silver.Options{Bucket: x.b, Path: "silver/t", Connector: "c", Config: x.conf,
+		Upkeep: silver.Upkeep{SmallFiles: 2, Manual: true}, Rewrites: pool})
+	if err != nil {
+		t.Fatal(err)
+	}
+	x.m = m
+	for from := int64(0); from < rows; from += rows / 4 {
+		x.changeAll(cOp, from, from+rows/4)
+	}
+	filesAtRest := func() int {
+		for did := true; did; {
+			did, err = m.Maintain(t.Context())
+			if err != nil {
+				t.Fatal(err)
+			}
+		}
+		return m.Stats().Files
+	}
+	others, _ := pool.TryReserve(poolBytes - 5*x.snapshot().SizeBytes())
+	if files := filesAtRest(); files != 4 {
+		t.Errorf("with memory for only five times its compressed size, the table was compacted to %d files", files)
+	}
+	others.Release()
+	if files := filesAtRest(); files >= 4 {
+		t.Errorf("with enough memory, the table has %d files", files)
+	}
+}
