@@ -110,11 +110,15 @@ var overriddenTopic = regexp.MustCompile(`^topic\.override\.(` + regexp.QuoteMet
 // tidyUp answers a notice about the settings for a table that was renamed again, or dropped, before they took effect.
 func (w *world) tidyUp(kind, subject, text, repair string) {
 	topic := overriddenTopic.FindStringSubmatch(text)
+	heir, inherited := strings.CutSuffix(subject, " (erased)")
+	if inherited { // If two columns are renamed at once, either may be the erased one, so both are NULL.
+		w.advised[heir] = true
+	}
 	switch {
 	case kind == "override-unused" && w.isFormerTopic(subject):
 		w.note("the operator runs %s: %v", repair, w.runCommand("", repair))
 	case kind == "column-unknown" && topic != nil && w.isFormerTopic(topic[1]), kind == "values-readable" && subject == "old versions",
-		kind == "column-renamed" && strings.HasSuffix(subject, "(erased)"):
+		kind == "column-renamed" && inherited:
 		route := "/sluice/v1/connectors/" + sinkName + "/notices/" + kind + "/dismiss?subject=" + url.QueryEscape(subject)
 		w.note("the operator dismisses the notice about %s: %v", subject, w.try("POST", route, nil, nil))
 	}

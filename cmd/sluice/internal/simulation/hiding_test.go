@@ -268,7 +268,8 @@ func (w *world) comparedColumns(t *table) (names []string, all bool) {
 	for _, c := range t.columns {
 		listed := slices.Contains(strings.Split(includedColumns, ","), c.name)
 		mayBeHidden := c.word != "" || w.advised[c.name] || w.hiding.email == byInclude && !listed
-		isOut := c.word == excludedWord || w.hiding.ssn == byErasure && stem(c.name) == "ssn"
+		mayBeErased := w.hiding.ssn == byErasure && (stem(c.name) == "ssn" || w.advised[c.name])
+		isOut := c.word == excludedWord || mayBeErased && !slices.Contains(loggedColumns, c.name)
 		if !isOut && (all || !mayBeHidden || slices.Contains(loggedColumns, c.name)) {
 			names = append(names, c.name)
 		}
