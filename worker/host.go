@@ -39,7 +39,7 @@ func (u *run) work() error {
 // forClass returns the run as its class sees it.
 func (u *run) forClass() *class.Task {
 	return &class.Task{Task: u.task, Status: status{u}, Host: host{u}, Notices: u.notices, Log: u.log, MemoryLimit: u.rt.o.MemoryLimit,
-		DataDir: u.rt.o.DataDir, Crash: u.rt.o.Crash, Connectors: u.rt.connectors, Versions: u.rt.versions}
+		DataDir: u.rt.o.DataDir, Crash: u.rt.o.Crash, Connectors: u.rt.connectors, Versions: u.rt.versions, Published: u.rt.o.Published}
 }
 
 // connectors returns all connectors of the cluster.

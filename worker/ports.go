@@ -74,6 +74,9 @@ type Options struct {
 	AskSource func(ctx context.Context, source ownership.Connector, op string, tables []string) (json.RawMessage, error)
 	// AskNode sends a RoundRequest as JSON to another node, and returns what AnswerRound has returned there; nil: there are no other nodes.
 	AskNode func(ctx context.Context, node string, body []byte) ([]byte, error)
+	// Published reports whether a table of a lake is published in an Iceberg catalog, which no node of an earlier release may then serve.
+	// ownCatalog means that the table's sink names a catalog. It is called often; nil: no table is published.
+	Published func(ctx context.Context, lake store.Bucket, ownCatalog bool) bool
 	// BaseContext returns the context whose values all tasks get. Its end does not stop them; nil: context.Background.
 	BaseContext func() context.Context
 	// Registerer receives the Runtime's metrics; nil: there are none.

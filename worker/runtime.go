@@ -130,7 +130,7 @@ func New(o Options) (*Runtime, error) {
 		Ownership: o.Ownership, Tables: r.tables,
 		Node: o.Node, Formats: o.Formats, Defaults: o.Defaults, DataDir: o.DataDir, MemoryLimit: o.MemoryLimit, Grace: o.Grace,
 		StallAfter: o.StallAfter, CheckFilesEvery: o.CheckFilesEvery, Logger: o.Logger, ErasureDue: o.ErasureDue,
-		ActiveTopics: o.ActiveTopics, AskSource: o.AskSource, Crash: o.Crash, KeepVersionsFor: o.KeepVersionsFor,
+		ActiveTopics: o.ActiveTopics, AskSource: o.AskSource, Crash: o.Crash, KeepVersionsFor: o.KeepVersionsFor, Published: o.Published,
 	})
 	r.lakes = newLakes(r.sinks.CountRequests(o.OpenLake), r.sinks.NoteConflict, r.sinks.NoteCommit)
 	r.lakes.cache = o.Cache

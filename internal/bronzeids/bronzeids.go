@@ -2,8 +2,8 @@
 //
 // A reader of Iceberg that finds IDs in a file ignores the name mapping, so it returns wrong columns if the schema has other IDs. Without
 // column mapping, released versions number the fields themselves: depth first when a table is first loaded, and by name from then on. That
-// is predictable only for columns that never change, so bronze is the only kind of table whose files have IDs without column mapping. In
-// silver and gold, a rebuild or a new member of a struct would let those versions return wrong columns after a rollback.
+// is predictable only for columns that never change, so only bronze can have IDs while a rollback is possible. Silver and gold get those of
+// package derivedid when they are published.
 package bronzeids
 
 import "slices"

@@ -17,6 +17,7 @@ import (
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/sql"
 	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/derivedid"
 	"sluice.io/sluice/internal/spill"
 	"sluice.io/sluice/internal/tableprop"
 )
@@ -73,6 +74,8 @@ type Options struct {
 	Feed bool
 	// Properties are the entries of table.properties.
 	Properties map[string]string
+	// Published reports whether the table is published in an Iceberg catalog. From then on, its files get field IDs; nil: it is not.
+	Published func(context.Context) bool
 	// States chooses the versions of the sources that show whole transactions; nil: each step reads the newest versions.
 	States *sql.States
 	Logger *slog.Logger
@@ -345,6 +348,9 @@ func (k *Keeper) advance(ctx context.Context, chosen bool) (Result, error) {
 		}
 	}
 	now, err := k.table.Snapshot(ctx)
+	if err == nil && k.needsFieldIDs(ctx, now.Metadata.Configuration) { // An upgrade has ended since the first step.
+		now, err = k.applyProperties(ctx, now)
+	}
 	if err != nil {
 		return nothing, err
 	}
@@ -398,6 +404,9 @@ func (k *Keeper) open(ctx context.Context) (*delta.Snapshot, error) {
 // create creates the table.
 func (k *Keeper) create(ctx context.Context, sc schema.Schema) (*delta.Snapshot, error) {
 	conf, _ := tableprop.Apply(map[string]string{delta.PropEnableDVs: "true", propPath: k.Path}, k.Properties)
+	if k.needsFieldIDs(ctx, conf) {
+		conf = derivedid.Enable(conf)
+	}
 	t, err := delta.Create(ctx, k.Lake, k.Path, delta.CreateOptions{Schema: sc, Configuration: conf}, delta.WithLogger(k.Logger))
 	switch {
 	case errors.Is(err, delta.ErrTableExists):
@@ -413,6 +422,10 @@ func (k *Keeper) create(ctx context.Context, sc schema.Schema) (*delta.Snapshot,
 // as the version before them says.
 func (k *Keeper) applyProperties(ctx context.Context, s *delta.Snapshot) (*delta.Snapshot, error) {
 	conf, changed := tableprop.Apply(s.Metadata.Configuration, k.Properties)
+	if k.needsFieldIDs(ctx, conf) {
+		conf = derivedid.Enable(conf)
+		changed = true
+	}
 	if !changed {
 		return s, nil
 	}
@@ -423,6 +436,11 @@ func (k *Keeper) applyProperties(ctx context.Context, s *delta.Snapshot) (*delta
 	c.Info(delta.CommitInfo{Operation: "SET TBLPROPERTIES"})
 	out := c.Do(ctx)
 	return out.Snapshot, out.Err
+}
+
+// needsFieldIDs reports whether a table with some properties is published, and has no field IDs yet.
+func (k *Keeper) needsFieldIDs(ctx context.Context, conf map[string]string) bool {
+	return !derivedid.Enabled(conf) && k.Published != nil && k.Published(ctx)
 }
 
 // MayReplace returns an error that wraps ErrForeign unless a table is a gold table or has never been used. A gold table gets its

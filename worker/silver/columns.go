@@ -13,6 +13,7 @@ import (
 	"sluice.io/sluice/connectors/columnar"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/internal/derivedid"
 	"sluice.io/sluice/internal/tableprop"
 	"sluice.io/sluice/worker/silver/admin"
 	"sluice.io/sluice/worker/silver/evolve"
@@ -122,14 +123,24 @@ func (m *Merger) create(ctx context.Context, by []string) error {
 // firstProperties returns the properties that a new table gets from table.properties, and from the table that it is a rebuild of.
 func (m *Merger) firstProperties(ctx context.Context) map[string]string {
 	conf := map[string]string{}
+	hadFieldIDs := false
 	if m.rebuilding() {
 		// A table that cannot be read has nothing to pass on, and that may be the reason for the rebuild.
 		if old, err := delta.Open(ctx, m.opt.Bucket, admin.Home(m.opt.Path)); err == nil {
 			tableprop.Inherit(conf, old.Cached().Metadata.Configuration)
+			hadFieldIDs = derivedid.Enabled(old.Cached().Metadata.Configuration)
 		}
+	}
+	if !m.full() && (hadFieldIDs || m.published(ctx)) {
+		conf = derivedid.Enable(conf)
 	}
 	conf, _ = tableprop.Apply(conf, m.configuredProperties())
 	return conf
+}
+
+// published reports whether the table is published in an Iceberg catalog.
+func (m *Merger) published(ctx context.Context) bool {
+	return m.opt.Published != nil && m.opt.Published(ctx)
 }
 
 // configuredProperties returns table.properties. A list of the columns with statistics also gets the key, because delta-rs and Polars
@@ -160,6 +171,10 @@ func (m *Merger) applyProperties(ctx context.Context) error {
 	if _, known := conf[table.PropSalt]; !known && m.SaltFingerprint() != "" { // the mask is new, or an earlier release made the table
 		conf = maps.Clone(conf)
 		conf[table.PropSalt] = m.SaltFingerprint()
+		changed = true
+	}
+	if !derivedid.Enabled(conf) && !m.mapped() && m.published(ctx) {
+		conf = derivedid.Enable(conf)
 		changed = true
 	}
 	if !changed {
@@ -227,8 +242,13 @@ func (m *Merger) mapColumns(ctx context.Context) error {
 	if m.Delta == nil || !m.full() || m.mapped() {
 		return nil
 	}
-	s, top := evolve.Mapped(m.Snap.Schema())
+	s := m.Snap.Schema()
 	meta := m.Snap.Metadata.Clone()
+	if numbered, err := derivedid.Number(s); err == nil && derivedid.Enabled(meta.Configuration) { // The files keep their IDs.
+		s = numbered
+		delete(meta.Configuration, derivedid.Property)
+	}
+	s, top := evolve.Mapped(s)
 	meta.SchemaString = s.String()
 	if meta.Configuration == nil {
 		meta.Configuration = map[string]string{}

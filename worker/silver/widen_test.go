@@ -255,7 +255,7 @@ func TestWideningSurvivesAKillAfterEachWrite(t *testing.T) {
 	}
 }
 
-// Copies that are deleted or damaged are written again, and so are all that precede an erasure.
+// Copies that are deleted or damaged are written again, and so are all that precede an erasure or column mapping.
 func TestWideningReplacesUnusableCopies(t *testing.T) {
 	t.Parallel()
 	ctx := context.Background()
@@ -264,6 +264,10 @@ func TestWideningReplacesUnusableCopies(t *testing.T) {
 		"damaged": func(x *bench, key string) error { return x.b.Put(ctx, key, []byte("no Parquet")) },
 		"erasure": func(x *bench, key string) error {
 			x.alter(func(m *delta.Metadata, _ *schema.Schema) { m.Configuration[delta.PropHistoryDropped] = "2" })
+			return nil
+		},
+		"column mapping": func(x *bench, key string) error {
+			x.openLarge(full)
 			return nil
 		},
 	} {

@@ -13,11 +13,12 @@ import (
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/internal/claim"
+	"sluice.io/sluice/internal/derivedid"
 	"sluice.io/sluice/internal/lineage"
 	"sluice.io/sluice/internal/notice"
 )
 
-// Files get field IDs only in bronze, and in tables with column mapping. Package bronzeids explains why.
+// Files get field IDs in bronze (package bronzeids), in published tables (package derivedid), and in tables with column mapping.
 
 // fieldIDs says which files of a table have field IDs.
 type fieldIDs int
@@ -43,7 +44,8 @@ func fieldIDsOf(ctx context.Context, t *delta.Table) (fieldIDs, error) {
 	}
 	mapping, err := rows.MappingOf(s.Metadata)
 	_, isBronze := rows.WithFixedIDs(s)
-	if err != nil || mapping == columnar.MapNone && !isBronze {
+	writesIDs := mapping != columnar.MapNone || isBronze || derivedid.Enabled(s.Metadata.Configuration)
+	if err != nil || !writesIDs {
 		return inNoFiles, err
 	}
 	var oldest *delta.Add
@@ -78,7 +80,7 @@ func (n *Node) diagnoseFieldIDs(ctx context.Context) (out []Finding) {
 	}
 	tables := map[fieldIDs][]string{}
 	graph := n.connectors.Graph()
-	var unread, others []string
+	var unread, gold, others []string
 	for _, path := range slices.Sorted(maps.Values(names)) {
 		t, err := n.names.Open(ctx, path)
 		state := inNoFiles
@@ -90,12 +92,15 @@ func (n *Node) diagnoseFieldIDs(ctx context.Context) (out []Finding) {
 			continue
 		}
 		writer := graph.Writer(lineage.Place{Lake: n.o.Settings.LakeURL, Path: path})
-		isSilver := writer != nil && writer.Kind == claim.Silver
-		if state != inAllFiles && !isSilver {
+		switch {
+		case state == inAllFiles:
+		case writer != nil && writer.Kind == claim.Silver:
+			tables[state] = append(tables[state], path)
+		case writer != nil && writer.Kind == claim.Gold && state == inNewFiles:
+			gold = append(gold, path)
+		default:
 			others = append(others, path)
-			continue
 		}
-		tables[state] = append(tables[state], path)
 	}
 	note := func(paths []string, format string) {
 		if len(paths) > 0 {
@@ -109,9 +114,11 @@ func (n *Node) diagnoseFieldIDs(ctx context.Context) (out []Finding) {
 		}
 	}
 	noteRebuild(tables[inNoFiles], "missing in %s, so Iceberg readers that ignore the name mapping return NULL; if you use such a reader, "+
-		"set silver.compatibility=full and")
+		"publish the tables with catalog.url or set silver.compatibility=full, and")
 	noteRebuild(tables[inNewFiles], "missing in the older files of %s, so Iceberg readers that ignore the name mapping return NULL for those "+
 		"rows; if you use such a reader,")
+	note(gold, "missing in the older files of %s, so Iceberg readers that ignore the name mapping return NULL for those rows; if you use "+
+		"such a reader, delete the connector, run sluice table drop, and create the connector again")
 	note(others, "missing in %s, which no sink writes as silver; read these with an engine that applies the name mapping, such as Spark")
 	note(unread, "not checked in %s, which could not be read in time")
 	return out

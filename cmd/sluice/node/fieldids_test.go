@@ -37,4 +37,8 @@ func TestDoctorListsTablesWithoutFieldIDs(t *testing.T) {
 	if findings := n.until("/sluice/v1/doctor", "missing in the older files of silver/later,"); strings.Contains(findings, "silver/mapped") {
 		t.Errorf("a table with field IDs is listed: %s", findings)
 	}
+
+	_, catalogURL := fakeCatalog(t)
+	n.call("PUT", "/connectors/shop/config", object(append(settings, "catalog.url", catalogURL)...), http.StatusOK)
+	n.until("/sluice/v1/doctor", "missing in the older files of silver/later, silver/plain,")
 }

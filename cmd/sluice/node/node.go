@@ -260,7 +260,7 @@ func Start(ctx context.Context, o Options) (_ *Node, err error) {
 		Logger: n.loggers.Logger("worker"), Registerer: n.metrics, Crash: o.Crash, Notices: n.coord.Board,
 		ErasureDue: func() { n.erasures.Wake() }, StallAfter: o.StallAfter, KeepVersionsFor: o.KeepVersionsFor,
 		ActiveTopics: n.coord.ActiveTopics, AskSource: n.askSource, AskNode: n.coord.Ask,
-		CheckFilesEvery: o.CheckFilesEvery, MissingFile: n.missing.Report, Direct: n.clients.direct,
+		CheckFilesEvery: o.CheckFilesEvery, MissingFile: n.missing.Report, Direct: n.clients.direct, Published: n.publishing.isPublished,
 		BaseContext: func() context.Context { return ctx },
 	})
 	if err != nil {

@@ -15,6 +15,7 @@ import (
 	"sluice.io/sluice/connectors/delta/vacuum"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/derivedid"
 	"sluice.io/sluice/internal/testkit/broker"
 	"sluice.io/sluice/internal/testkit/engines"
 	"sluice.io/sluice/internal/testkit/icebergrest"
@@ -82,6 +83,8 @@ func TestPublishedThroughChanges(t *testing.T) {
 		l.readers = append(l.readers, engines.StartIceberg(t, name))
 	}
 	l.await(plain.add(20, 1, 2), "the first rows")
+	plain.metadata(func(m *delta.Metadata, _ *schema.Schema) { m.Configuration = derivedid.Enable(m.Configuration) })
+	l.await(plain.add(5, 1), "the first file with field IDs")
 	l.await(plain.add(20, 1, 3).del(3, 0, 1), "deletions")
 	plain.metadata(widen(of(schema.Long), "integer", "i")).metadata(widen(schema.DecimalOf(20, 2), "decimal(10,2)", "d"))
 	l.await(plain.add(20, 2), "widening")

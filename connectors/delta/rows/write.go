@@ -17,6 +17,7 @@ import (
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/internal/cores"
+	"sluice.io/sluice/internal/derivedid"
 )
 
 // WriteOptions configure WriteFile. Zero values select the table's properties, or else the defaults.
@@ -94,7 +95,7 @@ func WriteFile(ctx context.Context, s *delta.Snapshot, name string, sc schema.Sc
 		}
 		w.Mapping = columnar.MapName
 	}
-	size, stats, err := writeObject(ctx, s.Table(), name, all, recs, w)
+	size, stats, err := writeObject(ctx, s, name, all, recs, w)
 	if err != nil {
 		return delta.Add{}, fmt.Errorf("write data file %s of table %s: %w", name, s.Table().URL(), err)
 	}
@@ -109,11 +110,11 @@ func WriteFile(ctx context.Context, s *delta.Snapshot, name string, sc schema.Sc
 }
 
 // writeObject streams a file to the table's folder.
-func writeObject(ctx context.Context, t *delta.Table, name string, fields schema.Schema, recs iter.Seq2[arrow.Record, error],
+func writeObject(ctx context.Context, s *delta.Snapshot, name string, fields schema.Schema, recs iter.Seq2[arrow.Record, error],
 	o columnar.WriterOptions) (size int64, stats columnar.FileStats, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	sink, err := t.Bucket().Create(ctx, joinKey(t.Path(), name))
+	sink, err := s.Table().Bucket().Create(ctx, joinKey(s.Table().Path(), name))
 	if err != nil {
 		return 0, stats, err
 	}
@@ -123,6 +124,7 @@ func writeObject(ctx context.Context, t *delta.Table, name string, fields schema
 		_ = sink.Close()
 		return 0, stats, err
 	}
+	fields, o = derivedid.ForFile(s.Metadata.Configuration, fields, o)
 	w, err := columnar.NewWriter(c, fields, o)
 	if err != nil {
 		return abort(err)

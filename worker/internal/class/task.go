@@ -38,6 +38,8 @@ type Task struct {
 	Connectors func() []ownership.Connector
 	// Versions is nil if the node has no cluster that could keep out earlier releases.
 	Versions VersionRequirer
+	// Published is that of the worker's options, and may be nil.
+	Published func(ctx context.Context, lake store.Bucket, ownCatalog bool) bool
 
 	MemoryLimit int64              // of the node
 	DataDir     string             // for caches; it may be empty

@@ -229,6 +229,9 @@ type TableMerger interface {
 func (r *Runner) SilverOptions(lake store.Bucket, path string, cfg *config.Sink) silver.Options {
 	o := silver.Options{Bucket: lake, Path: path, Connector: cfg.Name, Config: cfg, Spares: r.spares, Memory: r.storedRows,
 		Compactions: r.largeRows, Rewrites: r.rewrites, Logger: r.log}
+	if published := r.Options.Published; published != nil {
+		o.Published = func(ctx context.Context) bool { return published(ctx, lake, cfg.Catalog != nil) }
+	}
 	if r.Crashes {
 		o.Bucket = &crashBucket{Bucket: lake, crash: r.Options.Crash}
 	}

@@ -60,6 +60,7 @@ type Options struct {
 	StallAfter      time.Duration
 	CheckFilesEvery time.Duration
 	KeepVersionsFor time.Duration
+	Published       func(ctx context.Context, lake store.Bucket, ownCatalog bool) bool
 	Logger          *slog.Logger
 	ErasureDue      func()
 	ActiveTopics    func(connector string) []string

@@ -59,7 +59,7 @@ func (w *Widening) Digest() string {
 			widened.Fields = append(widened.Fields, schema.Field{Name: columnar.PhysicalName(&f, w.Files.Mapping()), Type: f.Type})
 		}
 	}
-	return dropped + "/" + widened.String()
+	return fmt.Sprintf("%s/%d/%s", dropped, w.Files.Mapping(), widened.String()) // Column mapping changes the field IDs of the copies.
 }
 
 // Stem returns the beginning of the names of a file's copies.

@@ -1,11 +1,32 @@
 package export
 
 import (
+	"fmt"
 	"slices"
 
+	"sluice.io/sluice/connectors/columnar"
+	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/internal/bronzeids"
+	"sluice.io/sluice/internal/derivedid"
 )
+
+// withDerivedIDs returns the columns of a table and its mapping. Derived IDs are returned as if column mapping had assigned them.
+func withDerivedIDs(s *delta.Snapshot, mapping columnar.Mapping) (schema.Schema, columnar.Mapping, error) {
+	if !derivedid.Enabled(s.Metadata.Configuration) {
+		return s.Schema(), mapping, nil
+	}
+	if mapping != columnar.MapNone { // Sluice removes the property when column mapping takes over the IDs.
+		return schema.Schema{}, mapping, fmt.Errorf("%w: column mapping was enabled with other field IDs than its files have; rebuild the table",
+			ErrInexpressible)
+	}
+	numbered, err := derivedid.Number(s.Schema())
+	if err != nil {
+		return schema.Schema{}, mapping, fmt.Errorf("%w: %w; rename one of them, or set silver.compatibility=full, and rebuild the table",
+			ErrInexpressible, err)
+	}
+	return numbered, columnar.MapName, nil
+}
 
 // withFixedIDs returns a name mapping and its last ID in which the columns of bronze have the IDs that its files may contain. It goes by
 // the names alone, since the files keep their IDs if somebody moves or adds columns, or changes the table's properties.

@@ -129,11 +129,15 @@ func (x *exporter) describeWith(earlierNames []mapped, lastID int) (err error) {
 	if err != nil {
 		return err
 	}
-	if x.mapping == columnar.MapNone {
-		earlierNames, lastID = withFixedIDs(s.Schema(), earlierNames, lastID)
+	columns, mapping, err := withDerivedIDs(s, x.mapping)
+	if err != nil {
+		return err
 	}
-	t := translator{mapping: x.mapping, lastID: lastID}
-	fields, names, err := t.fields(s.Schema().Fields, earlierNames)
+	if mapping == columnar.MapNone {
+		earlierNames, lastID = withFixedIDs(columns, earlierNames, lastID)
+	}
+	t := translator{mapping: mapping, lastID: lastID}
+	fields, names, err := t.fields(columns.Fields, earlierNames)
 	if err != nil {
 		return err
 	}

@@ -30,7 +30,8 @@ func (g connector) Run(ctx context.Context, t *class.Task) error {
 	}
 	o := gold.Options{Connector: g.Name, Lake: lake, Path: g.Path, Query: g.Query, MaxRows: g.MaxGroups, Feed: g.Feed, Logger: t.Log,
 		Crash: t.Crash, Memory: t.Host.GoldMemory().Size, Budget: t.Host.GoldMemory(), Dialect: g.Dialect, NewDialect: g.NodeDialect,
-		States: g.states(t, lake), Properties: g.TableProperties()}
+		States: g.states(t, lake), Properties: g.TableProperties(),
+		Published: func(ctx context.Context) bool { return t.Published != nil && t.Published(ctx, lake, false) }}
 	if t.DataDir != "" {
 		o.Spill = filepath.Join(t.DataDir, "gold")
 	}
