@@ -17,3 +17,8 @@ func (c *Coordinator) Require(ctx context.Context, version uint32) error {
 		Body: &raftv1.Command_RatchetVersion{RatchetVersion: &raftv1.RatchetVersion{Version: version}}})
 	return err
 }
+
+// CanRequire reports whether all members know a version of commands, as far as this node knows. It sends no request.
+func (c *Coordinator) CanRequire(version uint32) bool {
+	return view(c.m, (*state.State).FeatureVersion) >= version || c.knownToAll() >= version
+}
