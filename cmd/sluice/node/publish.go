@@ -49,7 +49,6 @@ var unpublishedKey = notice.Key{Kind: catalogKind, Subject: "iceberg"}
 type publishing struct {
 	n         *Node
 	publisher *publisher.Publisher
-	gate      publishGate
 	// cursors has the place in the journal of each member. It belongs to run.
 	cursors map[string]publisher.Cursor
 	// stopping tells run to end. The context limits the last publication.
@@ -68,7 +67,6 @@ type parsedSink struct {
 
 func (n *Node) newPublishing() *publishing {
 	p := &publishing{n: n, cursors: map[string]publisher.Cursor{}, stopping: make(chan context.Context, 1)}
-	p.gate.require = func(ctx context.Context, version uint32) error { return n.coord.Require(ctx, version) }
 	p.publisher = publisher.New(publisher.Options{
 		Lake: n.lakeWithRoot, IsGone: isTableGone, Router: p.router, Overwrote: p.noteOverwritten, Log: n.loggers.Logger("catalog"),
 		Leads: func() bool { return n.coord.LeaderInfo().Self && n.coord.HoldsLease() },
@@ -227,6 +225,10 @@ func (p *publishing) run(ctx context.Context) error {
 			return nil
 		case <-tick.C:
 		}
+		if !p.n.coord.CanRequire(publishingVersion) {
+			p.reportWaiting()
+			continue
+		}
 		if !p.n.coord.LeaderInfo().Self {
 			p.publisher.Serve(ctx, nil)
 			continue
@@ -234,8 +236,7 @@ func (p *publishing) run(ctx context.Context) error {
 		sinks := p.currentSinks()
 		destinations := p.destinations(sinks)
 		if len(destinations) > 0 {
-			if err := p.gate.pass(ctx); err != nil {
-				p.reportWaiting(sinks, err)
+			if !mayPublish(ctx, p.n.coord) {
 				continue
 			}
 			p.collectChanges(ctx) // A new destination lists its lake after this, so it misses nothing.
@@ -265,7 +266,7 @@ func (p *publishing) finish(ctx context.Context) {
 		return
 	}
 	destinations := p.destinations(p.currentSinks())
-	if len(destinations) == 0 || p.gate.pass(ctx) != nil {
+	if len(destinations) == 0 || !mayPublish(ctx, p.n.coord) {
 		return
 	}
 	// Other members may no longer answer, and Finish checks all tables anyway.
@@ -398,20 +399,6 @@ func (p *publishing) report(sinks map[string]parsedSink) {
 			board.Raise(noticeOf(failed, problems))
 		case complete:
 			board.Clear(unpublishedKey)
-		}
-	}
-}
-
-// reportWaiting raises a notice at each sink whose tables wait for an upgrade. err is that of the gate.
-func (p *publishing) reportWaiting(sinks map[string]parsedSink, err error) {
-	if !errors.Is(err, ownership.ErrConflict) {
-		return
-	}
-	_, hasOwn := p.ownDestination()
-	for name, s := range sinks {
-		if s.sink != nil && (hasOwn || s.sink.Catalog != nil) {
-			p.n.coord.Board(name, s.version).Raise(notice.Notice{Key: unpublishedKey, Standing: true, Repair: "sluice cluster members",
-				Text: "This connector's tables will be published in the Iceberg catalog when all nodes are upgraded. Merges continue."})
 		}
 	}
 }

@@ -2,49 +2,49 @@ package node
 
 import (
 	"context"
-	"errors"
-	"sync/atomic"
 	"time"
 
 	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/notice"
 )
 
 const (
 	// publishingVersion is needed for publishing. Older nodes would serve published tables with other field IDs than their files have.
 	publishingVersion = 10
-	// requireTimeout limits a request for that version, and requireEvery is the time after a failure until the next one.
+	// requireTimeout limits the request for that version.
 	requireTimeout = 2 * time.Second
-	requireEvery   = 10 * time.Second
 )
 
-// publishGate keeps publishing from beginning while the cluster has older nodes, and keeps those out afterwards.
-type publishGate struct {
-	require func(ctx context.Context, version uint32) error
-	failed  atomic.Pointer[failedRequest]
+// versionGate is the part of the coordinator that keeps out older nodes.
+type versionGate interface {
+	CanRequire(version uint32) bool
+	Require(ctx context.Context, version uint32) error
 }
 
-type failedRequest struct {
-	err error
-	at  time.Time
-}
-
-// pass returns nil if tables may be published. The error wraps ownership.ErrConflict if a node has not been upgraded.
-func (g *publishGate) pass(ctx context.Context) error {
-	if failed := g.failed.Load(); failed != nil && time.Since(failed.at) < requireEvery {
-		return failed.err
+// mayPublish reports whether all nodes are upgraded, and if so keeps older ones out from then on. Only that first step needs a request.
+func mayPublish(ctx context.Context, cluster versionGate) bool {
+	if !cluster.CanRequire(publishingVersion) {
+		return false
 	}
 	ctx, cancel := context.WithTimeout(ctx, requireTimeout)
 	defer cancel()
-	err := g.require(ctx, publishingVersion)
-	if err != nil && !errors.Is(err, context.Canceled) { // The end of one task says nothing about the cluster.
-		g.failed.Store(&failedRequest{err, time.Now()})
+	return cluster.Require(ctx, publishingVersion) == nil
+}
+
+// reportWaiting raises a notice at each sink whose tables wait for an upgrade. Every node does that, since the leader may be an older one.
+func (p *publishing) reportWaiting() {
+	_, hasOwn := p.ownDestination()
+	for name, s := range p.currentSinks() {
+		if s.sink != nil && (hasOwn || s.sink.Catalog != nil) {
+			p.n.coord.Board(name, s.version).Raise(notice.Notice{Key: unpublishedKey, Standing: true, Repair: "sluice cluster members",
+				Text: "This connector's tables will be published in the Iceberg catalog when all nodes are upgraded. Merges continue."})
+		}
 	}
-	return err
 }
 
 // isPublished implements worker.Options.Published.
 func (p *publishing) isPublished(ctx context.Context, lake store.Bucket, ownCatalog bool) bool {
-	return (ownCatalog || p.publishesLake(ctx, lake)) && p.gate.pass(ctx) == nil
+	return (ownCatalog || p.publishesLake(ctx, lake)) && mayPublish(ctx, p.n.coord)
 }
 
 // publishesLake reports whether a lake is the node's, and the node has an Iceberg catalog.

@@ -2,32 +2,30 @@ package node
 
 import (
 	"context"
-	"errors"
 	"testing"
-	"testing/synctest"
-	"time"
-
-	"sluice.io/sluice/internal/ownership"
 )
 
+// upgrading is a cluster whose oldest node knows some version.
+type upgrading struct {
+	known, required uint32
+	err             error
+}
+
+func (u *upgrading) CanRequire(version uint32) bool { return u.known >= version }
+
+func (u *upgrading) Require(_ context.Context, version uint32) error {
+	u.required = version
+	return u.err
+}
+
 func TestPublishingWaitsForTheUpgrade(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		known, requests := uint32(9), 0
-		p := &publishing{}
-		p.gate.require = func(_ context.Context, version uint32) error {
-			requests++
-			if version > known {
-				return ownership.ErrConflict
-			}
-			return nil
-		}
-		if p.isPublished(t.Context(), nil, true) || !errors.Is(p.gate.pass(t.Context()), ownership.ErrConflict) || requests != 1 {
-			t.Errorf("a table is published beside an older node, or the leader was asked %d times", requests)
-		}
-		known = 10
-		time.Sleep(requireEvery)
-		if !p.isPublished(t.Context(), nil, true) {
-			t.Error("the table is not published after the upgrade")
-		}
-	})
+	if old := (&upgrading{known: 9}); mayPublish(t.Context(), old) || old.required != 0 {
+		t.Errorf("tables are published beside an older node, or version %d was requested", old.required)
+	}
+	if mayPublish(t.Context(), &upgrading{known: 10, err: context.DeadlineExceeded}) {
+		t.Error("tables are published although older nodes may still join")
+	}
+	if upgraded := (&upgrading{known: 10}); !mayPublish(t.Context(), upgraded) || upgraded.required != 10 {
+		t.Errorf("tables are not published after the upgrade, or it required version %d", upgraded.required)
+	}
 }
