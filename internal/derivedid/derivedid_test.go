@@ -21,7 +21,8 @@ func TestStoredIDs(t *testing.T) {
 		t.Fatal(err)
 	}
 	var s schema.Schema
-	for _, name := range strings.Fields("boolean byte short integer long float double decimal(10,2) string binary date timestamp timestamp_ntz") {
+	const types = "boolean byte short integer long float double decimal(10,2) string binary date timestamp timestamp_ntz"
+	for name := range strings.FieldsSeq(types) {
 		typ, err := schema.ParsePrimitive(name)
 		if err != nil {
 			t.Fatal(err)

@@ -90,11 +90,13 @@ func TestPublishedFilesHaveTheFieldIDsOfIceberg(t *testing.T) {
 			field, value = fmt.Sprintf(`{"field":%q,"type":"string","optional":true},`, first), fmt.Sprintf(`%q:"x",`, first)
 		}
 		point := `"type":"struct","fields":[` + field + `{"field":"x","type":"int64"}]`
-		columns := field + `{"field":"id","type":"int64"},{"field":"point",` + point + `},{"field":"list","type":"array","items":{` + point + `}},` +
+		columns := field + `{"field":"id","type":"int64"},{"field":"point",` + point + `},` +
+			`{"field":"list","type":"array","items":{` + point + `}},` +
 			`{"field":"map","type":"map","keys":{"type":"string"},"values":{"type":"int64"}},{"field":"n","type":"` + typeOfN + `"}`
-		b.Put(broker.Rec("db", 0, fmt.Sprintf(`{"id":%d}`, id), fmt.Sprintf(`{"schema":{"type":"struct","fields":[{"field":"op","type":"string"},`+
+		event := fmt.Sprintf(`{"schema":{"type":"struct","fields":[{"field":"op","type":"string"},`+
 			`{"field":"after","type":"struct","fields":[%[1]s]}]},"payload":{"op":"c","source":{"connector":"postgresql","lsn":%[3]d},`+
-			`"after":{%[2]s"id":%[3]d,"point":{%[2]s"x":1},"list":[{%[2]s"x":2}],"map":{"a":3},"n":4}}}`, columns, value, id)))
+			`"after":{%[2]s"id":%[3]d,"point":{%[2]s"x":1},"list":[{%[2]s"x":2}],"map":{"a":3},"n":4}}}`, columns, value, id)
+		b.Put(broker.Rec("db", 0, fmt.Sprintf(`{"id":%d}`, id), event))
 	}
 	fake, catalogURL := fakeCatalog(t)
 	n := startNode(t, b.Servers(), nil, "catalog.url", catalogURL, "catalog.interval", "10ms", "iceberg.interval", "1ms")

@@ -13,7 +13,8 @@ import (
 func TestDerivedIDsThatCannotBeServed(t *testing.T) {
 	for name, spoil := range map[string]func(*delta.Metadata){
 		"two are equal": func(m *delta.Metadata) {
-			m.SchemaString = schema.Schema{Fields: []schema.Field{idColumn, column("c11737", idColumn.Type), column("c17173", idColumn.Type)}}.String()
+			fields := []schema.Field{idColumn, column("c11737", idColumn.Type), column("c17173", idColumn.Type)}
+			m.SchemaString = schema.Schema{Fields: fields}.String()
 		},
 		"another engine enables column mapping": func(m *delta.Metadata) {
 			mapped, _ := rows.MapColumns(schema.Schema{Fields: []schema.Field{idColumn}}, 0, rows.OwnName)
