@@ -13,11 +13,11 @@ import (
 	"strings"
 	"time"
 
+	"sluice.io/sluice/connectors/columnar/derivedid"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/sql"
 	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/internal/derivedid"
 	"sluice.io/sluice/internal/spill"
 	"sluice.io/sluice/internal/tableprop"
 )

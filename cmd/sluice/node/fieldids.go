@@ -9,11 +9,11 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/columnar"
+	"sluice.io/sluice/connectors/columnar/derivedid"
 	"sluice.io/sluice/connectors/columnar/parquet"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/internal/claim"
-	"sluice.io/sluice/internal/derivedid"
 	"sluice.io/sluice/internal/lineage"
 	"sluice.io/sluice/internal/notice"
 )

@@ -14,10 +14,10 @@ import (
 	"github.com/apache/arrow/go/v17/arrow"
 
 	"sluice.io/sluice/connectors/columnar"
+	"sluice.io/sluice/connectors/columnar/derivedid"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/internal/cores"
-	"sluice.io/sluice/internal/derivedid"
 )
 
 // WriteOptions configure WriteFile. Zero values select the table's properties, or else the defaults.

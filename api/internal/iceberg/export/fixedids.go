@@ -5,10 +5,10 @@ import (
 	"slices"
 
 	"sluice.io/sluice/connectors/columnar"
+	"sluice.io/sluice/connectors/columnar/derivedid"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/internal/bronzeids"
-	"sluice.io/sluice/internal/derivedid"
 )
 
 // withDerivedIDs returns the columns of a table and its mapping. Derived IDs are returned as if column mapping had assigned them.

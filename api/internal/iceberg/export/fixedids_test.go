@@ -4,10 +4,10 @@ import (
 	"errors"
 	"testing"
 
+	"sluice.io/sluice/connectors/columnar/derivedid"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/derivedid"
 )
 
 func TestDerivedIDsThatCannotBeServed(t *testing.T) {
