@@ -265,14 +265,15 @@ func (w *world) newTablesArrive() error {
 // comparedColumns returns the columns of a table that silver must have with all their values. all reports whether it must have no others.
 func (w *world) comparedColumns(t *table) (names []string, all bool) {
 	all = t.kind() != masked || w.hiding.email == "" // the checks see through a mask
+	hasErased := t.kind() == masked && w.hiding.ssn == byErasure
 	for _, c := range t.columns {
 		listed := slices.Contains(strings.Split(includedColumns, ","), c.name)
 		mayBeHidden := c.word != "" || w.advised[c.name] || w.hiding.email == byInclude && !listed
-		mayBeErased := w.hiding.ssn == byErasure && (stem(c.name) == "ssn" || w.advised[c.name])
+		mayBeErased := hasErased && (stem(c.name) == "ssn" || w.advised[c.name])
 		isOut := c.word == excludedWord || mayBeErased && !slices.Contains(loggedColumns, c.name)
 		if !isOut && (all || !mayBeHidden || slices.Contains(loggedColumns, c.name)) {
 			names = append(names, c.name)
 		}
 	}
-	return names, all && (t.kind() != masked || w.hiding.ssn != byErasure) // an erased column stays, with NULLs
+	return names, all && !hasErased // an erased column stays, with NULLs
 }
