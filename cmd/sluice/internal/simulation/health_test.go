@@ -17,6 +17,9 @@ const (
 	// stalledAfter replaces staleAfter around an outage, since a task counts as stalled only when its failures span 30 seconds. It covers
 	// the first failed attempt, the longest pause between two attempts, and the last attempt.
 	stalledAfter = 55 * time.Second
+	// repairAgainAfter is added after a partition is detached. The fix for that restarts the source, which may interrupt the repair of the
+	// parent. The next attempt follows after this pause.
+	repairAgainAfter = 10 * time.Second
 )
 
 type health struct {
@@ -32,6 +35,9 @@ func (w *world) watchHealth() {
 	}
 	w.sampled = time.Now()
 	limit := staleAfter
+	if time.Since(w.detached) < staleAfter+repairAgainAfter {
+		limit += repairAgainAfter
+	}
 	if time.Since(w.disturbed) < stalledAfter {
 		limit = stalledAfter
 	}
@@ -71,6 +77,8 @@ func (w *world) healthy() error {
 	return nil
 }
 
+type shownNotice struct{ Kind, Table, Subject, Text, Repair string }
+
 // followAdvice runs the fixes for the only things that need a person: hidden values may have another name, or the salt has changed.
 func (w *world) followAdvice() {
 	t := w.db.table(masked)
@@ -78,11 +86,15 @@ func (w *world) followAdvice() {
 		return
 	}
 	for _, connector := range []string{sourceName, sinkName} {
-		var notices []struct{ Kind, Table, Subject, Text, Repair string }
+		var notices []shownNotice
 		_ = w.try("GET", "/sluice/v1/connectors/"+connector+"/notices", nil, &notices) // the next sample asks again
 		for _, n := range notices {
 			w.tidyUp(n.Kind, n.Subject, n.Text, n.Repair)
 			if !slices.Contains([]string{"source-table-skipped", "rebuild-needed", "values-readable"}, n.Kind) {
+				continue
+			}
+			rebuildsTable := func(other shownNotice) bool { return other.Kind == "rebuild-running" && other.Table == n.Table }
+			if slices.ContainsFunc(notices, rebuildsTable) { // The command for a rebuild waits, so nobody would repeat it yet.
 				continue
 			}
 			if column, _, _ := strings.Cut(n.Subject, " "); connector == sourceName && n.Kind == "values-readable" && w.unlisted(column) {

@@ -176,6 +176,7 @@ func (h hiding) randomStep(r *rand.Rand) string {
 
 // detachPartition moves some rows of the masked table into a table of their own, which replaces the previous such table.
 func (w *world) detachPartition(kind) {
+	w.detached = time.Now()
 	w.db.commit(func(x *transaction) {
 		t := x.edit(masked)
 		x.tables[part] = w.db.tableLike(t, t.partition)
