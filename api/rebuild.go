@@ -8,8 +8,10 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strings"
 
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/internal/rebuild"
 )
@@ -170,6 +172,9 @@ func (s *Server) rebuildBlocker(ctx context.Context, page TablePage) string {
 			return fmt.Sprintf("a task of %s has FAILED: %s", c.Name, t.Trace)
 		case t.Health() == ownership.HealthStalled:
 			return fmt.Sprintf("a task of %s is %s", c.Name, t.Trace)
+		case strings.Contains(t.Trace, rebuild.Waiting+page.Path+" "):
+			_, cause, _ := strings.Cut(t.Trace, rebuild.Waiting)
+			return fmt.Sprintf("%s. `%s` has the reason and a fix", cause, notice.Command("sluice", "connector", "notices", c.Name))
 		case t.Trace != "" && t.Health() == ownership.HealthOK: // it has never had any input
 			why = fmt.Sprintf("%s has nothing to build it from: %s", c.Name, t.Trace)
 		default:

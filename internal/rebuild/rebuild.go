@@ -73,3 +73,6 @@ type Answer struct {
 	// Config is the connector's configuration with the settings of the request.
 	Config map[string]string `json:"config,omitempty"`
 }
+
+// Waiting begins the trace of a task whose table waits for an operator. The table's path follows it.
+const Waiting = "waiting for a table rebuild: "

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/worker/internal/class"
 	"sluice.io/sluice/worker/internal/sinktask"
 )
@@ -59,7 +60,7 @@ func (t *tableRun) done(rest time.Duration) {
 	switch blocked := slices.IndexFunc(t.tables.all, (*table).blocked); {
 	case blocked >= 0:
 		tb := t.tables.all[blocked]
-		t.u.Wait("waiting for a table rebuild: " + tb.state.Blocker.Cause(tb.path))
+		t.u.Wait(rebuild.Waiting + tb.state.Blocker.Cause(tb.path))
 	case !t.hasBronze() && len(t.feeds) > 0:
 		t.u.Wait(class.NoInput(t.feeds[0].path))
 	case slices.ContainsFunc(t.feeds, func(x *follower) bool { return x.awaitsReset }):

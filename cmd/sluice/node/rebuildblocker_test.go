@@ -1,0 +1,28 @@
+package node
+
+import (
+	"fmt"
+	"net/http"
+	"testing"
+
+	"sluice.io/sluice/internal/testkit/broker"
+)
+
+func TestPageSaysThatARebuildWaitsForAnOperator(t *testing.T) {
+	t.Parallel()
+	b := broker.Start(t)
+	b.Topic("db", 1)
+	insert := func(id int, column string) {
+		event := fmt.Sprintf(`{"op":"c","after":{"id":%[1]d,%[2]q:"x"},"source":{"connector":"postgresql","lsn":%[1]d}}`, id, column)
+		b.Put(broker.Rec("db", 0, fmt.Sprintf(`{"id":%d}`, id), event))
+	}
+	n := startNode(t, b.Servers(), nil)
+	insert(1, "pin")
+	n.put()
+	n.answers("SELECT count(*) AS n FROM silver.db", `"n":1`)
+	insert(2, "code")
+	n.answers("SELECT count(*) AS n FROM silver.db", `"n":2`)
+	n.put("silver.columns.exclude", "pin")
+	n.call("POST", "/sluice/v1/tables/silver%2Fdb/rebuild", "", http.StatusAccepted)
+	n.until("/sluice/v1/tables/silver%2Fdb", "silver/db cannot follow a migration of its source. `sluice connector notices a`")
+}
