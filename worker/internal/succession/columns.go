@@ -4,7 +4,10 @@
 // The answers about hidden values fail closed: a column that cannot be traced may be any of those that came.
 package succession
 
-import "slices"
+import (
+	"slices"
+	"strings"
+)
 
 // Table is what is known about a table at one time.
 type Table struct {
@@ -157,16 +160,30 @@ func (m Mapping) Exposed(p Policy) (columns, from []string) {
 // caution does, so a column that went is paired with at most one that came, and only if fits accepts the two.
 func (m Mapping) LikelyRenames(fits func(old, now string) bool) map[string]string {
 	renames := map[string]string{}
-	for _, s := range m {
-		if s.Now != "" {
-			continue
-		}
-		free := func(name string) bool { return renames[name] == "" && fits(s.Old, name) }
-		if i := slices.IndexFunc(s.Candidates, free); i >= 0 {
-			renames[s.Candidates[i]] = s.Old
+	paired := map[string]bool{}
+	pair := func(accepts func(old, now string) bool) {
+		for _, s := range m {
+			if s.Now != "" || paired[s.Old] {
+				continue
+			}
+			free := func(name string) bool { return renames[name] == "" && accepts(s.Old, name) }
+			if i := slices.IndexFunc(s.Candidates, free); i >= 0 {
+				renames[s.Candidates[i]] = s.Old
+				paired[s.Old] = true
+			}
 		}
 	}
+	// Similar names are better evidence than the order, which pairs a dropped column with its renamed neighbor.
+	pair(func(old, now string) bool { return similar(old, now) && fits(old, now) })
+	pair(fits)
 	return renames
+}
+
+// similar reports whether one name is a part of the other, as in mail and email.
+func similar(a, b string) bool {
+	const leastLetters = 3
+	a, b = strings.ToLower(a), strings.ToLower(b)
+	return min(len(a), len(b)) >= leastLetters && (strings.Contains(a, b) || strings.Contains(b, a))
 }
 
 // without returns the names that others lacks.

@@ -130,6 +130,14 @@ func TestLikelyRenames(t *testing.T) {
 	}
 }
 
+func TestSimilarNamesArePairedFirst(t *testing.T) {
+	m := Columns(InOrder(strings.Fields("id note mail")), InOrder(strings.Fields("id email extra")))
+	got := m.LikelyRenames(func(string, string) bool { return true })
+	if want := map[string]string{"email": "mail", "extra": "note"}; !maps.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
+	}
+}
+
 func TestSameTable(t *testing.T) {
 	old := Named(strings.Fields("a b c d"))
 	old.Identity = "7"
