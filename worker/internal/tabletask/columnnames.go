@@ -39,6 +39,7 @@ type columnNames struct {
 	open  []*columnName
 	// table and topic are those of the change that is being checked.
 	table, topic string
+	keys         []string // the columns of its key
 	// probe decodes a record again to show what the transforms see. It is nil if they name no column.
 	probe  connectors.Decoder
 	shapes map[topicShapes]bool // of the rows and keys that were looked at
@@ -61,7 +62,7 @@ type columnName struct {
 	found   bool
 	foundIn string // a topic
 	// among holds, by table, the columns among which it was missed, until they are in the lake.
-	among  map[string][]string
+	among  map[string]missedIn
 	missed bool      // in this run or an earlier one
 	due    time.Time // when to look for the object
 	raised int
@@ -183,11 +184,11 @@ func (n *columnNames) see(named smt.Named, s *connectors.Shape) {
 		}
 		if spelling.Index(s.Names, x.Column) >= 0 || hasMember(s, x.Column) {
 			x.found, x.foundIn, x.due = true, n.topic, time.Time{}
-		} else if x.among[n.table] == nil && !x.found {
+		} else if x.among[n.table].Version == 0 && !x.found {
 			if x.among == nil {
-				x.among = map[string][]string{}
+				x.among = map[string]missedIn{}
 			}
-			x.among[n.table] = append([]string{}, s.Names...)
+			x.among[n.table] = missedIn{Version: 1, Table: n.table, Columns: append([]string{}, s.Names...), Keys: n.keys}
 			x.missed = true
 			x.raised = 0
 			x.due = time.Time{}
@@ -234,6 +235,10 @@ func (n *columnNames) inspect(ctx context.Context, batches []silver.Batch) {
 func (n *columnNames) check(c *connectors.Change) {
 	probed := false
 	n.topic = c.Record.Topic
+	n.keys = slices.Clone(n.t.cfg.For(n.topic).SilverKeys)
+	if !c.Key.IsZero() {
+		n.keys = append(n.keys, c.Key.Shape.Names...)
+	}
 	n.table = n.t.u.Task.ID.Table
 	if config.PathNeedsRow(n.table) && c.Source != nil {
 		n.table = config.ResolvePath(n.t.cfg.For(n.topic).SilverPath, c.Topic(), c.Source, n.t.cfg.Name)
@@ -315,13 +320,14 @@ type missedIn struct {
 	Version int      `json:"version"`
 	Table   string   `json:"table"`
 	Columns []string `json:"columns"`
+	Keys    []string `json:"keys,omitempty"`
 }
 
 // tablesWithout stores what this run has seen of the tables that lack a name, and returns what all runs have seen.
 func (n *columnNames) tablesWithout(ctx context.Context, x *columnName) (all []missedIn, err error) {
 	prefix := n.object(x) + "-"
-	for table, columns := range x.among {
-		text, err := json.Marshal(missedIn{1, table, columns})
+	for table, missed := range x.among {
+		text, err := json.Marshal(missed)
 		if err == nil {
 			err = n.t.lake.Put(ctx, fmt.Sprintf("%s%.8x", prefix, sha256.Sum256([]byte(table))), text)
 		}
@@ -356,6 +362,7 @@ func (n *columnNames) raise(ctx context.Context, x *columnName) error {
 		among = append(among, t.Columns...)
 	}
 	among = slices.Compact(slices.Sorted(slices.Values(among)))
+	corrections := n.corrections(ctx, x, tables)
 	of, effect := "connector", "that name has no effect"
 	if x.name != x.Setting {
 		of = "topic"
@@ -378,13 +385,49 @@ func (n *columnNames) raise(ctx context.Context, x *columnName) error {
 		text = fmt.Sprintf("%s refers to the column %q, which is ambiguous: it may mean %s.", x.name, x.Column, strings.Join(meant, " or "))
 	} else {
 		text += " The columns include " + strings.Join(among[:min(len(among), 60)], ", ") + "."
-		meant = nil
-		if spelling.Nearest(x.Column, among, 2) != "" {
-			meant = []string{spelling.Nearest(x.Column, among, 2)}
+	}
+	n.board.Raise(notice.Notice{Key: x.key(), Standing: true, Repair: n.repair(x, corrections, tables), Text: text + advice})
+	return nil
+}
+
+// lettersPerEdit is how many letters a name needs for each edit that a guess may make. Short names all resemble each other.
+const lettersPerEdit = 4
+
+// hides reports whether the setting masks or removes the column.
+func (x *columnName) hides() bool {
+	option := x.Setting[strings.LastIndexByte(x.Setting, '.')+1:]
+	return slices.Contains([]string{"mask", "exclude", "blacklist", "fields"}, option)
+}
+
+// guess returns the columns of some tables that a name probably means. It never proposes to hide a column of a key.
+func (x *columnName) guess(tables []missedIn) []string {
+	var among, keys []string
+	for _, t := range tables {
+		among = append(among, t.Columns...)
+		keys = append(keys, t.Keys...)
+	}
+	among = slices.Compact(slices.Sorted(slices.Values(among)))
+	meant := slices.DeleteFunc(slices.Clone(among), func(c string) bool { return !strings.EqualFold(c, x.Column) })
+	if nearest := spelling.Nearest(x.Column, among, min(2, len(x.Column)/lettersPerEdit)); len(meant) == 0 && nearest != "" {
+		meant = []string{nearest}
+	}
+	return slices.DeleteFunc(meant, func(c string) bool { return x.hides() && spelling.Index(keys, c) >= 0 })
+}
+
+// corrections returns the guesses for all unknown names in the setting of x. A repair replaces the whole list, so one that corrected only
+// its own name would undo the others.
+func (n *columnNames) corrections(ctx context.Context, x *columnName, tables []missedIn) map[string][]string {
+	meant := map[string][]string{x.Column: x.guess(tables)}
+	for _, other := range n.open {
+		isMissedSibling := other != x && other.name == x.name && other.missed && !other.found
+		if !isMissedSibling {
+			continue
+		}
+		if guess := other.guess(tables); len(guess) > 0 && errors.Is(n.foundElsewhere(ctx, other), store.ErrNotFound) {
+			meant[other.Column] = guess
 		}
 	}
-	n.board.Raise(notice.Notice{Key: x.key(), Standing: true, Repair: n.repair(x, meant, tables), Text: text + advice})
-	return nil
+	return meant
 }
 
 // maxRebuilds limits the tables that one repair names.
@@ -392,14 +435,17 @@ const maxRebuilds = 10
 
 // repair returns the commands that replace a name by those that it probably means, and rebuild the tables that have them. Without a
 // guess the commands are comments.
-func (n *columnNames) repair(x *columnName, meant []string, tables []missedIn) string {
-	name := cmp.Or(strings.Join(meant, ","), "COLUMN")
+func (n *columnNames) repair(x *columnName, corrections map[string][]string, tables []missedIn) string {
+	meant := corrections[x.Column]
+	replacement := func(unknown string) string { return cmp.Or(strings.Join(corrections[unknown], ","), "COLUMN") }
 	values := strings.Split(x.cfg.Raw[x.Setting], ",")
 	for i, v := range values {
-		if from, to, renames := strings.Cut(strings.TrimSpace(v), ":"); strings.TrimSpace(v) == x.Column {
-			values[i] = name
-		} else if renames && from == x.Column {
-			values[i] = name + ":" + to
+		entry := strings.TrimSpace(v)
+		from, to, _ := strings.Cut(entry, ":")
+		if _, unknown := corrections[entry]; unknown {
+			values[i] = replacement(entry)
+		} else if _, unknown := corrections[from]; unknown {
+			values[i] = replacement(from) + ":" + to
 		}
 	}
 	lines := []string{notice.Command("sluice", "connector", "put", n.t.cfg.Name, "--patch", x.Setting+"="+strings.Join(values, ","))}

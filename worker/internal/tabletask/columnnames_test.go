@@ -114,3 +114,29 @@ func TestAnOverrideMayRepeatTheNamesOfOtherTables(t *testing.T) {
 		t.Errorf("the notices are %v", all)
 	}
 }
+
+func TestGuessesForAnUnknownName(t *testing.T) {
+	t.Parallel()
+	for mask, want := range map[string]string{
+		"pin":         "COLUMN", // it is two edits away from id, and one from pan
+		"userid":      "COLUMN", // it is one edit away from a key
+		"emial":       "email",
+		"emial,phnoe": "email,phone",
+	} {
+		c := connector("c", "name", "c", "topics", "a", "silver.keys", "user_id", "silver.columns.mask", mask, "silver.columns.mask.salt", "s")
+		cfg, err := config.Parse(c.Config, config.Defaults{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		board := &notice.List{}
+		checkNames(t, cfg, mem.New("lake"), board, "a", "silver/a", `{"id":1,"user_id":2,"pan":3,"email":"x","phone":"y"}`)
+		if len(board.All()) != len(strings.Split(mask, ",")) {
+			t.Errorf("%s: the notices are %v", mask, board.All())
+		}
+		for _, n := range board.All() {
+			if !strings.Contains(n.Repair, "silver.columns.mask="+want+"\n") {
+				t.Errorf("%s: the repair is %s", mask, n.Repair)
+			}
+		}
+	}
+}
