@@ -144,7 +144,10 @@ func testPublishing(f *fixture) {
 	f.options.Password = "x"
 	f.connect()
 	f.check(finding{table: "a", text: "does not own both", repair: "ADD TABLE"}, finding{table: "b", text: "not own", repair: "ADD TABLE"})
+	f.ok(publish()) // c is only held back, and this user could not add it again
+	f.options.Tables.Exclude = patterns("public.c")
 	fails[*capture.Finding](f, publish(), "is not allowed to change publication pub", `DROP TABLE ONLY "public"."c";`)
+	f.options.Tables.Exclude = nil
 	_, err := f.db.Drop(f.Context())
 	fails[*capture.Finding](f, err, "was not dropped", `DROP PUBLICATION "pub";`)
 	f.sql("ALTER PUBLICATION pub OWNER TO app")

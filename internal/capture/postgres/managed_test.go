@@ -114,6 +114,12 @@ func TestFixesWorkForAnAdministratorWhoOwnsNoTable(t *testing.T) {
 		f.equal(f.applyFixes(), "")
 	}
 	f.equal(f.sql("SELECT count(*) FROM pg_publication_rel"), 4)
+
+	// The source could not add these tables again, so those that it holds back stay, unless that makes their updates fail.
+	f.sql("RESET SESSION AUTHORIZATION", "ALTER TABLE c REPLICA IDENTITY DEFAULT")
+	f.ok(f.db.Publish(f.Context(), nil))
+	f.equal(f.published(), "a other.b own")
+	f.equal(f.entries()["a"].Problem == nil, true)
 }
 
 func TestCheckFindsAStandbyThatDoesNotCopyTheSlot(t *testing.T) {

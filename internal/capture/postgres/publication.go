@@ -238,7 +238,9 @@ func (c *catalogue) publishing(ids []capture.TableID) (statements []string) {
 	}
 	var add, drop []*relation
 	for _, t := range c.tables {
-		if !wanted[t.id()] || c.problem(t) != nil {
+		// A table that the source holds back stays if only an administrator could add it again.
+		mayLeave := !wanted[t.id()] && p.mayAdd(t.units())
+		if mayLeave || c.problem(t) != nil {
 			continue
 		}
 		for _, r := range t.units() {
