@@ -284,7 +284,23 @@ func (s *connector) refusal(lake string, old *config.Sink, c contradiction, othe
 	return text + ": " + c.obstacle.Error()
 }
 
-const kindUnusedOverride = "override-unused"
+const (
+	kindUnusedOverride = "override-unused"
+	kindSkippedTable   = "source-table-skipped"
+)
+
+// withoutSkippedTables removes the topics of the tables that a source holds back. Such a table may be waiting for its settings.
+func withoutSkippedTables(cluster class.Cluster, topics []string) []string {
+	if len(topics) == 0 {
+		return nil
+	}
+	for _, c := range cluster.Connectors() {
+		for _, skipped := range cluster.Board(c.Name, c.Version).Keys(kindSkippedTable) {
+			topics = slices.DeleteFunc(topics, func(topic string) bool { return topic == skipped.Table })
+		}
+	}
+	return topics
+}
 
 // noteUnusedOverrides keeps a notice for each topic that has settings, and that the broker does not have although topics.regex has found
 // others. Its name may be misspelt, so that the intended table lacks the settings.
@@ -296,6 +312,7 @@ func (s *connector) noteUnusedOverrides(n class.Node, found []ownership.Topic) {
 	unused := slices.DeleteFunc(s.Overridden(), func(topic string) bool {
 		return s.TopicsRegex == "" || len(names) == 0 || slices.Contains(names, topic)
 	})
+	unused = withoutSkippedTables(n.Cluster, unused)
 	board := n.Cluster.Board(s.Name, s.agreed.Version)
 	notice.ClearIf(board, kindUnusedOverride, func(k notice.Key) bool { return !slices.Contains(unused, k.Subject) })
 	for _, topic := range unused {
