@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/capture"
 	"sluice.io/sluice/internal/spelling"
 	"sluice.io/sluice/worker/internal/succession"
@@ -172,7 +173,10 @@ func (r *session) traceCopies(entries []capture.Entry) {
 			continue
 		}
 		for _, t := range originals {
-			if t.id != e.ID && succession.SameTable(t.evidence(), a.evidence()) == succession.SameColumns {
+			if succession.SameTable(t.evidence(), a.evidence()) != succession.SameColumns {
+				t = r.extractedPart(t, e)
+			}
+			if t != nil && t.id != e.ID {
 				a.inheritExclusions(t, false, r.Options.Columns)
 				a.inheritColumnNames(t)
 				a.inheritNames(t, true)
@@ -181,6 +185,38 @@ func (r *session) traceCopies(entries []capture.Entry) {
 		a.applyLists(e, r.Options.Columns)
 		r.traced[e.ID] = a
 	}
+}
+
+// extractedPart returns a table reduced to the columns of an entry if that looks like the result of CREATE TABLE AS SELECT, or nil. Such
+// an entry has a hidden column of the table, at least one more of its columns, no others, and no key. A table with a key was designed,
+// and may share a few names with another by chance.
+func (r *session) extractedPart(t *table, e capture.Entry) *table {
+	if len(e.Key) > 0 || len(e.Columns) < 2 {
+		return nil
+	}
+	part := &table{id: t.id, tableState: t.tableState}
+	part.Columns = nil
+	for _, c := range e.Columns {
+		i := slices.IndexFunc(t.Columns, func(own column) bool { return own.Name == c.Name })
+		if i < 0 {
+			return nil
+		}
+		part.Columns = append(part.Columns, t.Columns[i])
+	}
+	if !slices.ContainsFunc(part.Columns, func(c column) bool { return r.hidesColumn(t.Topic, c) }) {
+		return nil
+	}
+	return part
+}
+
+// hidesColumn reports whether the source, a sink or an erasure hides a column of the table with a topic.
+func (r *session) hidesColumn(topic string, c column) bool {
+	hides := func(sink *config.Sink) bool {
+		included := sink.For(topic).SilverColumnsInclude
+		isOmitted := sink.Reads(topic) && len(included) > 0 && spelling.Index(included, c.Name) < 0
+		return isOmitted || spelling.Index(hiddenBy(sink, topic), c.Name) >= 0
+	}
+	return c.hidden() || slices.ContainsFunc(r.sinks, hides) || r.erasures.cover(topic, c.Name)
 }
 
 // isKnown reports whether the last poll of the catalog has found a table, which may be nil.

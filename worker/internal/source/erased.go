@@ -37,6 +37,19 @@ func (e *erasures) concern(topic string) bool {
 	return e.incomplete
 }
 
+// cover reports whether a column of a topic was erased. e may be nil.
+func (e *erasures) cover(topic, column string) bool {
+	if e == nil {
+		return false
+	}
+	for _, topics := range e.lakes {
+		if slices.Contains(bannedPaths(topics[topic]), column) {
+			return true
+		}
+	}
+	return false
+}
+
 // lostBy returns the names that a lake bans under a former name of a table, but not under its present one.
 func (e *erasures) lostBy(t *table) (names []string) {
 	for _, topics := range e.lakes {

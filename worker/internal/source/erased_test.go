@@ -111,6 +111,8 @@ func TestARenamedCollectionWaitsForItsErasedFields(t *testing.T) {
 	r := &session{Source: New(Config{Options: &capture.Options{Name: "shop"}})}
 	collection := &table{id: capture.TableID{Schema: "db", Name: "b"}}
 	collection.Erased = []string{"login.password"}
+	r.tables = map[capture.TableID]*table{collection.id: collection}
+	r.needed = r.exclusionsNeededBy([]capture.Entry{{ID: collection.id}})
 	if _, repair := r.lostFields(collection); !strings.HasSuffix(repair, " field.exclude.list=db.b.login.password") {
 		t.Errorf("the fix is %q", repair)
 	}
@@ -147,10 +149,9 @@ func TestTheFixForACopyExcludesAnErasedColumn(t *testing.T) {
 		r.db.renameBig("b", "large")
 		r.start()
 		n := r.awaitNotice(kindSkipped)
-		r.expectText(n.Repair, `column.exclude.list=public\.b\.large`, "db.public.b.silver.columns.exclude=")
-		r.expectText(n.Text, "large may have values that were erased", "out of the whole lake", "only in silver and gold")
+		r.expect("the fix", n.Repair, setCommand(r.options.Name, `column.exclude.list=public\.b\.large`))
+		r.expectText(n.Text, "large may have values that were erased", "out of the whole lake")
 		r.reconfigure(func(o *capture.Options) { o.Columns.Exclude = patterns("public.b.large") })
-		r.setSink("silver.columns.exclude=big,large")
 		r.awaitState("b", "streaming")
 		r.settle()
 		r.expect("revealed", r.sentBig("b"), false)

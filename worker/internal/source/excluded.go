@@ -146,16 +146,23 @@ func (r *session) mayBeExcluded(shape *capture.Table) bool {
 	return shape.Document && shape.Identity == "" // nothing tells its collection from another
 }
 
+// excludedOrigin returns the excluded table because of which a table must wait.
+func (r *session) excludedOrigin(t *table) (origin capture.TableID, found bool) {
+	for _, id := range t.excludedOrigins() {
+		if _, listed := r.traced[id]; r.staysExcluded(id, listed) {
+			return id, true
+		}
+	}
+	return origin, false
+}
+
 // lostExclusion returns why a table may have the rows of an excluded one, and the command that excludes it too. Both may be empty.
 func (r *session) lostExclusion(t *table) (cause, repair string) {
-	i := slices.IndexFunc(t.Former, func(f formerName) bool {
-		_, listed := r.traced[f.Table]
-		return f.Excluded && !f.Released && r.staysExcluded(f.Table, listed)
-	})
-	if i < 0 {
+	origin, found := r.excludedOrigin(t)
+	if !found {
 		return "", ""
 	}
-	cause = fmt.Sprintf("it may contain the rows of the excluded table %s", t.Former[i].Table)
+	cause = fmt.Sprintf("it may contain the rows of the excluded table %s", origin)
 	key := "table"
 	if r.db.Dialect().Connector == "mongodb" {
 		key = "collection"
@@ -163,12 +170,11 @@ func (r *session) lostExclusion(t *table) (cause, repair string) {
 	if len(r.Options.Tables.Include) > 0 { // a source cannot have both lists
 		return cause + ", so remove it from " + key + ".include.list", ""
 	}
-	list := append(expressions(r.Options.Tables.Exclude), literalPattern(t.id.String()))
-	return cause, setCommand(r.Options.Name, key+".exclude.list="+strings.Join(list, ","))
+	return cause, r.excludeCommand(key+".exclude.list", expressions(r.Options.Tables.Exclude), r.needed.tables)
 }
 
-// lostFields returns why a renamed collection would show hidden fields, and the command that excludes them. Both may be empty.
-func (r *session) lostFields(t *table) (cause, repair string) {
+// exposedFields returns the hidden fields that a renamed collection would show.
+func (r *session) exposedFields(t *table) []string {
 	var lost []string
 	for _, f := range t.Former {
 		if !f.Released && f.Table != (capture.TableID{}) {
@@ -178,16 +184,17 @@ func (r *session) lostFields(t *table) (cause, repair string) {
 	if len(t.Columns) == 0 { // documents may have any field
 		lost = append(lost, without(t.Erased, r.Options.ExcludedFieldsOf(t.id))...)
 	}
+	return distinct(lost)
+}
+
+// lostFields returns why a renamed collection would show hidden fields, and the command that excludes them. Both may be empty.
+func (r *session) lostFields(t *table) (cause, repair string) {
+	lost := r.exposedFields(t)
 	if len(lost) == 0 {
 		return "", ""
 	}
-	lost = distinct(lost)
-	list := slices.Clone(r.Options.ExcludedFields)
-	for _, path := range lost {
-		list = append(list, fullName(t.id, path))
-	}
 	return fmt.Sprintf("%s was excluded or erased from its documents under its former name", strings.Join(lost, ", ")),
-		setCommand(r.Options.Name, config.ExcludedFieldsKey+"="+strings.Join(list, ","))
+		r.excludeCommand(config.ExcludedFieldsKey, r.Options.ExcludedFields, r.needed.fields)
 }
 
 // expressions returns patterns as the entries of a list.

@@ -1,6 +1,7 @@
 package source
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -25,6 +26,7 @@ type protection struct {
 	protected map[capture.TableID]bool // tables with excluded or masked columns
 	unmatched map[string]string        // the result of unmatchedExclusions
 	excluded  excludedTables
+	needed    neededExclusions
 	// unreadable is the result of Config.UnreadableSinks. Any table may have columns that those sinks hide.
 	unreadable []string
 
@@ -89,6 +91,10 @@ func (r *session) protect(ctx context.Context, entries []capture.Entry) {
 	for i := range entries {
 		r.protectEntry(ctx, &entries[i])
 	}
+	r.needed = r.exclusionsNeededBy(entries)
+	for i := range entries {
+		r.holdBack(&entries[i])
+	}
 	for _, t := range r.tables {
 		r.noteReusedNames(t, listed)
 	}
@@ -97,9 +103,6 @@ func (r *session) protect(ctx context.Context, entries []capture.Entry) {
 func (r *session) protectEntry(ctx context.Context, e *capture.Entry) {
 	a, t := r.traced[e.ID], r.tables[e.ID]
 	a.inheritErasures(t)
-	if e.Problem == nil {
-		e.Problem = a.excludedKey(e)
-	}
 	switch { // what a table has inherited must be stored even if it is skipped
 	case len(a.Former) == 0:
 	case t == nil:
@@ -119,10 +122,51 @@ func (r *session) protectEntry(ctx context.Context, e *capture.Entry) {
 		r.dirty[t.id] = true
 	}
 	r.noteProtected(t.id, t.Topic, &a)
-	if e.Problem == nil {
+	if e.Problem == nil && a.excludedKey(e) == nil || t.Unchecked {
 		r.checkErasures(ctx, t)
-		e.Problem = r.exposure(t)
 	}
+}
+
+// holdBack sets the Problem of an entry that might reveal hidden values. That comes before the database's own problems, since the operator
+// may decide not to capture the table at all.
+func (r *session) holdBack(e *capture.Entry) {
+	a := r.traced[e.ID]
+	problem := a.excludedKey(e)
+	if t := r.tables[e.ID]; problem == nil && t != nil {
+		problem = r.exposure(t)
+	}
+	e.Problem = cmp.Or(problem, e.Problem)
+}
+
+// neededExclusions are the entries that the source's exclude lists lack. A fix replaces a whole list, so each has the entries for all
+// waiting tables. Otherwise it would undo the fix for another one.
+type neededExclusions struct{ tables, columns, fields []string }
+
+func (r *session) exclusionsNeededBy(entries []capture.Entry) (needed neededExclusions) {
+	for _, e := range entries {
+		t := r.tables[e.ID]
+		if t == nil {
+			continue
+		}
+		if _, found := r.excludedOrigin(t); found {
+			needed.tables = append(needed.tables, literalPattern(t.id.String()))
+		}
+		erased := t.erasedColumns()
+		for _, c := range t.Columns {
+			if c.Guessed || slices.Contains(erased, c.Name) {
+				needed.columns = append(needed.columns, literalPattern(fullName(t.id, c.Name)))
+			}
+		}
+		for _, path := range r.exposedFields(t) {
+			needed.fields = append(needed.fields, fullName(t.id, path))
+		}
+	}
+	return needed
+}
+
+// excludeCommand returns the command that extends one of the source's exclude lists.
+func (r *session) excludeCommand(key string, present, needed []string) string {
+	return setCommand(r.Options.Name, key+"="+strings.Join(slices.Concat(present, needed), ","))
 }
 
 // excludedKey returns a finding if a column of an entry's key is excluded, or nil. Every record needs its key.
@@ -177,7 +221,6 @@ func (a *ancestry) renamedFrom(name string) bool {
 // exposure returns why a table must wait for an operator, or nil.
 func (r *session) exposure(t *table) *capture.Finding {
 	var causes, repairs []string
-	list := expressions(r.Options.Columns.Exclude)
 	for _, c := range t.Columns {
 		if !c.Guessed {
 			continue
@@ -187,7 +230,6 @@ func (r *session) exposure(t *table) *capture.Finding {
 			cause += ", so remove it from column.include.list"
 		}
 		causes = append(causes, cause)
-		list = append(list, literalPattern(fullName(t.id, c.Name)))
 	}
 	for _, name := range t.erasedColumns() {
 		cause := fmt.Sprintf("its column %s may have values that were erased from the lake", name)
@@ -195,10 +237,9 @@ func (r *session) exposure(t *table) *capture.Finding {
 			cause += ", so first take it out of column.include.list"
 		}
 		causes = append(causes, cause)
-		list = append(list, literalPattern(fullName(t.id, name)))
 	}
 	if len(causes) > 0 && len(r.Options.Columns.Include) == 0 {
-		repairs = append(repairs, setCommand(r.Options.Name, "column.exclude.list="+strings.Join(list, ",")))
+		repairs = append(repairs, r.excludeCommand("column.exclude.list", expressions(r.Options.Columns.Exclude), r.needed.columns))
 	}
 	for _, lost := range []func(*table) (string, string){r.lostExclusion, r.lostFields, r.unknownMasks, r.unknownErasures} {
 		cause, repair := lost(t)
@@ -233,7 +274,7 @@ func (r *session) exposure(t *table) *capture.Finding {
 	}
 	text := strings.Join(causes, "; ")
 	if inSource > 0 {
-		text += ". The suggested fix for the source keeps the values that it excludes out of the whole lake"
+		text += ". The suggested fix for the source covers all waiting tables, and keeps the values that it excludes out of the whole lake"
 	}
 	if len(repairs) > inSource {
 		text += ". The suggested fix for the sink hides values only in silver and gold. Bronze stores them unless the source excludes them"
@@ -328,12 +369,19 @@ func (t *table) missingMasks(sink *config.Sink, f formerName) (settings []string
 	return settings
 }
 
-// withoutDropped removes the names that the table does not have from an include list, since the sink would report them as mistakes. It
+// staysInSource reports whether the source leaves a column out, or holds the table back until it does. A sink needs no setting for such a
+// column, and would report one as a mistake. If the exclusion is removed, the table waits for that setting.
+func (a *ancestry) staysInSource(name string) bool {
+	isHidden := func(c column) bool { return c.Name == name && c.hidden() }
+	return slices.ContainsFunc(a.Columns, isHidden) || slices.Contains(a.erasedColumns(), name)
+}
+
+// withoutDropped removes the names that the topic will not have from an include list, since the sink would report them as mistakes. It
 // never empties the list, which would include all columns.
 func (t *table) withoutDropped(included []string) []string {
 	kept := slices.DeleteFunc(slices.Clone(included), func(name string) bool {
 		isPath := strings.ContainsAny(name, "./")
-		return !isPath && !t.mayHave(name)
+		return !isPath && (!t.mayHave(name) || t.staysInSource(name))
 	})
 	if len(kept) == 0 {
 		return included
@@ -402,7 +450,7 @@ func (t *table) shown(hidden []string, f formerName, now *config.Sink) []string 
 	return slices.DeleteFunc(slices.Clone(spelling.Spell(names, hidden)), func(name string) bool {
 		lists := func(list []string) bool { return spelling.Lists(list, name, names) }
 		included := len(now.SilverColumnsInclude) == 0 || lists(now.SilverColumnsInclude)
-		return !t.mayHave(name) || !included || lists(stillHidden)
+		return !t.mayHave(name) || t.staysInSource(name) || !included || lists(stillHidden)
 	})
 }
 

@@ -12,7 +12,7 @@ import (
 
 // identify adds to an entry what the catalog knows about a table and its columns. MySQL's has only names.
 func (d *simDB) identify(e *capture.Entry, t *simTable) {
-	for i, name := range []string{"id", "n", cmp.Or(t.bigName, "big")} {
+	for i, name := range append([]string{"id", "n", cmp.Or(t.bigName, "big")}, t.moreColumns...) {
 		e.Columns = append(e.Columns, capture.EntryColumn{Name: name})
 		if d.connector != "mysql" {
 			e.Identity = t.identity

@@ -65,6 +65,9 @@ type simRow struct {
 func (r simRow) String() string { return strconv.Itoa(r.id) + " " + strconv.Itoa(r.n) + " " + r.big }
 
 type simTable struct {
+	// moreColumns are only in the catalog.
+	moreColumns []string
+
 	key        []string
 	bag        bool // it gets equal rows
 	published  bool

@@ -1,0 +1,78 @@
+package source
+
+import (
+	"testing"
+	"time"
+
+	"sluice.io/sluice/internal/capture"
+)
+
+func TestAColumnThatTheSourceExcludesNeedsNoMask(t *testing.T) {
+	simulateCase(t, "until the exclusion is removed", func(r *rig) {
+		r.setSink("topic.override.db.public.a.silver.columns.mask=big")
+		r.runWithoutBig("postgresql")
+		r.db.rename("a", "b")
+		r.awaitState("b", "streaming")
+		r.reconfigure(func(o *capture.Options) { o.Columns.Exclude = nil })
+		r.awaitState("b", "skipped")
+		r.expectText(r.awaitNotice(kindSkipped).Repair, "db.public.b.silver.columns.mask=big")
+		r.expect("revealed", r.sentBig("b"), false)
+	})
+}
+
+func TestHiddenValuesComeBeforeTheProblemsOfTheDatabase(t *testing.T) {
+	simulateCase(t, "not published", func(r *rig) {
+		r.runWithoutBig("postgresql")
+		r.owner.kill()
+		r.db.create("b", true, 1)
+		r.db.alter("b", func(t *simTable) { t.problem = &capture.Finding{Text: "it is not in the publication"} })
+		r.start()
+		r.expectText(r.awaitNotice(kindSkipped).Repair, `public\.b\.big`)
+	})
+}
+
+func TestEachFixHasTheExclusionsOfAllWaitingTables(t *testing.T) {
+	simulateCase(t, "two copies", func(r *rig) {
+		r.runWithoutBig("postgresql")
+		r.owner.kill()
+		r.db.create("b", true, 1)
+		r.db.create("c", true, 1)
+		r.start()
+		r.expectText(r.awaitNotice(kindSkipped).Repair, `column.exclude.list=^public.a.big$,public\.b\.big,public\.c\.big`)
+	})
+}
+
+func TestATableWithSomeColumnsOfAProtectedOne(t *testing.T) {
+	for name, c := range map[string]struct {
+		hidden string
+		keyed  bool
+		more   []string
+		state  string
+	}{
+		"an extract":                {hidden: "big", state: "skipped"},
+		"without the hidden column": {hidden: "city", state: "streaming"},
+		"with a key":                {hidden: "big", keyed: true, state: "streaming"},
+		"with a column of its own":  {hidden: "big", more: []string{"color"}, state: "streaming"},
+	} {
+		for _, way := range []string{"source", "sink"} {
+			simulateCase(t, name+", hidden by the "+way, func(r *rig) {
+				r.incomplete = true
+				r.db.connector = "postgresql"
+				if way == "source" {
+					r.options.Columns.Exclude = patterns("public.a." + c.hidden)
+				} else {
+					r.setSink("topic.override.db.public.a.silver.columns.mask=" + c.hidden)
+				}
+				r.run()
+				r.db.alter("a", func(t *simTable) { t.moreColumns = []string{"city", "street"} })
+				time.Sleep(2 * r.pace.catalogue)
+				r.settle()
+				r.owner.kill()
+				r.db.create("b", c.keyed, 1)
+				r.db.alter("b", func(t *simTable) { t.moreColumns = c.more })
+				r.start()
+				r.awaitState("b", c.state)
+			})
+		}
+	}
+}
