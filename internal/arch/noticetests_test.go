@@ -22,6 +22,7 @@ var noticeTests = map[string]string{
 	"dead-letters-retry":         "worker.TestIdleTablesMissNothing",
 	"disk-nearly-full":           "worker.TestNearlyFullDiskRaisesNotice",
 	"encrypted-fields":           "connectors/registry.TestEncryptedFields",
+	"erasure-incomplete":         "worker/internal/erase.TestFormerNamesOfAColumn",
 	"erasure-waits":              "cmd/sluice/node.TestEraseWaitsForGold",
 	"event-type-unknown":         "connectors/cdc/events.TestNoticesOfModels",
 	"events-lost":                "cmd/sluice/node.TestStartOfTheLogIsDeleted",

@@ -264,8 +264,14 @@ func TestFormerNamesOfAColumn(t *testing.T) {
 			w.send(edited(w.row("c", 2, "", user("Bob")), `"connector":`, `"version":"3.1","connector":`))
 			w.wantProblem(w.requestColumn("silver/db", "pin"), Incomplete, "sluice table erase silver/db --column code")
 			w.wantRows("silver/db", "id,code,pin", "1,"+secret+",", "2,,")
+			if all := w.notices.All(); len(all) != 1 || !all[0].NeedsAttention() || !strings.Contains(all[0].Repair, "--column code") {
+				t.Errorf("after the incomplete erasure, the notices are %+v", all)
+			}
 			w.eraseColumn("silver/db", "code")
 			w.wantNoSecret()
+			if keys := w.notices.Keys(kindIncomplete); len(keys) > 0 {
+				t.Errorf("these notices remain: %v", keys)
+			}
 		})
 	})
 }

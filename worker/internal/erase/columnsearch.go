@@ -290,6 +290,7 @@ func (x *columnSearch) conclude(ctx context.Context, doubtful []string) error {
 	for _, name := range doubtful {
 		if !slices.Contains(erased, name) {
 			x.miss("the column %s, which may be %s under another name: if so, run `%s`", name, x.receipt.Column, columnCommand(x.own, name))
+			x.noteRemainder(x.own, name)
 		}
 	}
 	if x.records > 0 && x.inKey*2 > x.records {
@@ -382,6 +383,7 @@ func (x *columnSearch) inOtherTables(ctx context.Context) error {
 		}
 		for _, t := range other.silver {
 			x.miss("%s and %s, %s: if so, run `%s`", other.bronze.Path(), t.Path(), other.relation(), columnCommand(t, x.receipt.Column))
+			x.noteRemainder(t, x.receipt.Column)
 		}
 		if len(other.silver) == 0 {
 			x.miss("%s, %s: delete it with `sluice table drop`", other.bronze.Path(), other.relation())

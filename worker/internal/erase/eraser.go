@@ -272,6 +272,7 @@ func (j *job) attempt(ctx context.Context) bool {
 				r.Problem = "the " + j.receipt.subject() + " may remain in " + strings.Join(f.Missed, "; and in ")
 			}
 		})
+		j.reportRemainders() // first, since an erasure whose receipt has ended is not looked at again
 		err = errors.Join(err, j.save(ctx))
 	}
 	if err == nil {

@@ -130,6 +130,8 @@ type found struct {
 	Doubtful []string `json:"doubtful,omitempty"`
 	// Missed describes the parts of the lake that may have the rows under another name or key.
 	Missed []string `json:"missed,omitempty"`
+	// Remainders are those parts in Missed that the erasure of another column reaches.
+	Remainders []remainder `json:"remainders,omitempty"`
 	// Repeat reports that earlier erasures have left nothing to do. Nodes that do not know this field go through all steps again.
 	Repeat bool `json:"repeat,omitempty"`
 

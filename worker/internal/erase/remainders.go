@@ -1,0 +1,54 @@
+package erase
+
+import (
+	"fmt"
+
+	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/internal/notice"
+)
+
+// The erasure of a column ends the notices about its values. If it is incomplete, other notices take their place.
+
+const kindIncomplete = "erasure-incomplete"
+
+// remainder is a column of a silver table that may have the values of an erased one.
+type remainder struct {
+	Table  string `json:"table"`
+	Column string `json:"column"`
+	// Command erases it.
+	Command string `json:"command"`
+}
+
+// key names no table, because the cluster ends the notices about tables that their connector has stopped writing.
+func (r remainder) key() notice.Key {
+	return notice.Key{Kind: kindIncomplete, Subject: r.Column + " in " + r.Table}
+}
+
+func (x *columnSearch) noteRemainder(t *delta.Table, column string) {
+	x.found.Remainders = append(x.found.Remainders, remainder{Table: t.Path(), Column: column, Command: columnCommand(t, column)})
+}
+
+// reportRemainders clears the notice about a column that has just been erased, and raises those about what the erasure has left.
+func (j *job) reportRemainders() {
+	r := &j.receipt
+	if r.Column == "" || r.State != Done && r.State != Incomplete {
+		return
+	}
+	c, err := j.Cluster.Connector(r.Connector)
+	if err != nil {
+		return // the receipt is all that is left
+	}
+	board, found := j.Cluster.Board(c.Name, c.Version), j.order.Found
+	own := remainder{Table: r.Table, Column: r.Column}
+	if len(found.Missed) > len(found.Remainders) {
+		board.Raise(notice.Notice{Key: own.key(), Standing: true, Repair: notice.Command("sluice", "table", "erasures", r.ID),
+			Text: fmt.Sprintf("The erasure %s is incomplete: %s. Then repeat the erasure, or dismiss the notice.", r.ID, r.Problem)})
+	} else {
+		board.Clear(own.key())
+	}
+	for _, rest := range found.Remainders {
+		board.Raise(notice.Notice{Key: rest.key(), Standing: true, Repair: rest.Command,
+			Text: fmt.Sprintf("The erasure %s of the column %s is incomplete, because the column %s of %s may be the same one under another "+
+				"name. If it is, the suggested fix erases it permanently. Otherwise dismiss the notice.", r.ID, r.Column, rest.Column, rest.Table)})
+	}
+}
