@@ -37,8 +37,8 @@ func icebergRebuilds(name string, before map[string]string, info json.RawMessage
 	}
 	rebuild := notice.Command("sluice", "table", "rebuild", "silver/"+name+"/NAMESPACE.TABLE", "--yes")
 	if hasChanged(icebergRouting) {
-		warnings = append(warnings, "in a table that already exists, the new routing applies only to new records. To apply it to the "+
-			"earlier ones, run: "+rebuild)
+		warnings = append(warnings, "in a table that already exists, the new routing applies only to the records after the last one that "+
+			"it has received. To apply it to the earlier ones, run: "+rebuild)
 	}
 	if hasChanged(icebergLayout) {
 		warnings = append(warnings, "an existing table whose ID columns, upsert mode or partitions have changed stops until you run: "+rebuild)

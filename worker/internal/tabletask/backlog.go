@@ -58,7 +58,7 @@ func (t *tableRun) openBacklog(ctx context.Context, x *follower) error {
 		o.Cursor = x.backlog.cursor
 		x.closeBacklog()
 	} else {
-		o.Cursor = t.storedCursor(x.path, newest)
+		o.Cursor = t.storedCursor(x.path, newest, t.router.progress)
 		if begun := t.router.progress(filesFeed(x.path)); begun > o.After {
 			o.Upto = begun
 			o.Row = max(0, t.router.progress(rowsFeed(x.path, begun)))

@@ -26,6 +26,8 @@ type merger struct {
 	index      *sinktask.KeptIndex
 	share      *sinktask.IndexShare
 	seen       *sinktask.TableFigures
+	// known is by the path of the bronze table.
+	known map[string]knownRecords
 	// explainedAt is the time at which a slow batch was last explained.
 	explainedAt time.Time
 	committedAt time.Time // of the last merge that made a version
@@ -52,6 +54,7 @@ func (tb *table) open(ctx context.Context) error {
 		return err
 	}
 	m := &merger{run: t, index: index, share: t.u.Runner.IndexBudget.Join(t.memory.due), rebuilding: tb.state.Replacing()}
+	m.known = map[string]knownRecords{}
 	resumed, err := tb.resume(ctx, index.Kept, m)
 	if err != nil {
 		m.release()
@@ -141,13 +144,17 @@ func (tb *table) merge(ctx context.Context, batches []silver.Batch) error {
 		tb.merger.measure(silver.Result{}, nil, time.Time{}) // a merge that reported an error may have committed them
 		return nil
 	}
+	batches, err := tb.withoutKnown(ctx, batches)
+	if err != nil {
+		return err
+	}
 	mayCreate := func(b silver.Batch) bool { return b.Version > 0 || b.Pack.Len() > 0 } // a version may have no rows for this table
 	if !tb.merger.exists && slices.ContainsFunc(batches, mayCreate) {
 		if err := tb.handle(ctx, lifecycle.FirstMerge{}); err != nil {
 			return err
 		}
 	}
-	err := tb.merger.merge(ctx, tb.path, batches)
+	err = tb.merger.merge(ctx, tb.path, batches)
 	tb.mergedAt = time.Now()
 	if event := eventOf(err); event != nil {
 		return tb.handle(ctx, event)

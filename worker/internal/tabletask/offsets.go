@@ -20,18 +20,18 @@ func readFeed(path string, p bronze.TopicPartition) string {
 
 func (t *tableRun) hasTopic(topic string) bool { return t.topics[topic] }
 
-// storedCursor returns the stored position in a bronze table. s is a version that has all its partitions.
-func (t *tableRun) storedCursor(path string, s *delta.Snapshot) *bronze.Cursor {
+// storedCursor returns the position in a bronze table that the task or a table has stored. s is a version that has all its partitions.
+func (t *tableRun) storedCursor(path string, s *delta.Snapshot, progress func(feed string) int64) *bronze.Cursor {
 	c := bronze.NewCursor(t.cfg.Name, t.u.Task.Topics)
-	c.Counted = max(0, t.router.progress(countedFeed(path)))
-	c.Settled = max(0, t.router.progress(settledFeed(path)))
+	c.Counted = max(0, progress(countedFeed(path)))
+	c.Settled = max(0, progress(settledFeed(path)))
 	for topic := range t.topics {
 		for partition := range bronze.Offsets(s, t.cfg.Name, topic) {
 			p := bronze.TopicPartition{Topic: topic, Partition: partition}
-			if next := t.router.progress(silverprogress.OffsetFeed(path, topic, partition)); next > 0 {
+			if next := progress(silverprogress.OffsetFeed(path, topic, partition)); next > 0 {
 				c.Merged[p] = next
 			}
-			if next := t.router.progress(readFeed(path, p)); next > 0 {
+			if next := progress(readFeed(path, p)); next > 0 {
 				c.Read[p] = next
 			}
 		}

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"sluice.io/sluice/connectors"
@@ -214,12 +213,13 @@ func (r *pathRouter) split(batches []silver.Batch) (map[string][]silver.Batch, [
 			out[path] = append(out[path], silver.Batch{Feed: b.Feed, Version: b.Version, Pack: b.Pack.Part(at), Lag: b.Lag})
 		}
 	}
+	r.shareOffsets(batches, out)
 	return out, lost
 }
 
 // entry returns the ledger that has the progress of a feed, and the feed's name in it.
 func (r *pathRouter) entry(feed string) (l *ledger, suffix string) {
-	path, _, _ := strings.Cut(feed, "#")
+	path := bronzeOf(feed)
 	return r.ledgers[path], feed[len(path):]
 }
 

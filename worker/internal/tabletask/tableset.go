@@ -126,10 +126,16 @@ func (s *tableSet) merge(ctx context.Context, batches []silver.Batch) error {
 	return t.router.advance(ctx, batches, merged)
 }
 
+// bronzeOf returns the path of the bronze table that a feed belongs to. Paths contain no #.
+func bronzeOf(feed string) string {
+	path, _, _ := strings.Cut(feed, "#")
+	return path
+}
+
 // feedsOf returns the paths of the bronze tables that some batches come from.
 func feedsOf(batches []silver.Batch) (feeds []string) {
 	for _, b := range batches {
-		if path, _, _ := strings.Cut(b.Feed, "#"); !slices.Contains(feeds, path) { // paths contain no #
+		if path := bronzeOf(b.Feed); !slices.Contains(feeds, path) {
 			feeds = append(feeds, path)
 		}
 	}

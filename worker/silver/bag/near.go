@@ -3,6 +3,7 @@ package bag
 import (
 	"cmp"
 	"context"
+	"iter"
 	"slices"
 
 	"sluice.io/sluice/worker/silver/fold"
@@ -61,8 +62,10 @@ func (c *content) near(m *merge) {
 	}
 	if m.Table.History() {
 		for _, e := range adds {
-			for _, x := range m.Table.Ended.Marked(c.hash, e.Stamp, e.Again > 0) {
-				c.past = append(c.past, endedRow(c.hash, x))
+			for stamp := range possibleStamps(e) {
+				for _, x := range m.Table.Ended.Marked(c.hash, stamp, e.Again > 0) {
+					c.past = append(c.past, endedRow(c.hash, x))
+				}
 			}
 		}
 		c.past = distinct(c.past)
@@ -87,6 +90,17 @@ func (c *content) near(m *merge) {
 	c.rows = distinct(c.rows)
 	us := c.waitingUs(m)
 	c.nearest(index.Waiting, adds, 1, x.From, func(e index.Entry) { c.removals = append(c.removals, indexedRemoval(x, e, us)) })
+}
+
+// possibleStamps yields the stamps that an event has if it was merged before. Without a position, that stamp has the generation of the
+// topic at that time, which rises whenever the table sees a higher partition.
+func possibleStamps(e *gather.Event) iter.Seq[fold.Stamp] {
+	return func(yield func(fold.Stamp) bool) {
+		stamp := e.Stamp
+		for yield(stamp) && stamp.Pos == "" && stamp.Part>>fold.PartitionBits > 1 {
+			stamp.Part -= 1 << fold.PartitionBits
+		}
+	}
 }
 
 // endedRow returns the row for an ended version of a history.
@@ -130,11 +144,14 @@ func (c *content) marked(x *index.Index, kind uint32, events []*gather.Event, f 
 		from index.Entry
 		wide bool // match every entry with the prefix
 	}
-	spans := make([]span, len(events))
-	for i, e := range events {
-		spans[i] = (span{index.Marked(c.hash, kind, e.Stamp), e.Again > 0})
-		if spans[i].wide {
-			spans[i].from.SeqHash = 0
+	spans := make([]span, 0, len(events))
+	for _, e := range events {
+		for stamp := range possibleStamps(e) {
+			s := span{index.Marked(c.hash, kind, stamp), e.Again > 0}
+			if s.wide {
+				s.from.SeqHash = 0
+			}
+			spans = append(spans, s)
 		}
 	}
 	slices.SortFunc(spans, func(a, b span) int { return index.Order(a.from, b.from) })

@@ -11,6 +11,7 @@ import (
 // slash after the path, so that they are never taken for the progress of a partition in bronze.
 const (
 	offsetMark  = "#offset:" // <feed>#offset:<topic>:<partition>
+	passedMark  = "#passed:" // <feed>#passed:<topic>:<partition>
 	offsetsMark = "#offsets" // <feed>#offsets
 )
 
@@ -18,6 +19,13 @@ const (
 // base of the topic's generation.
 func OffsetFeed(bronze, topic string, partition int32) string {
 	return bronze + offsetMark + topic + ":" + strconv.Itoa(int(partition))
+}
+
+// PassedFeed returns the name under which one of many tables stores an OffsetFeed of its task. That moves only when the table gets changes,
+// so it does not show what the table lacks. ok is false for other feeds.
+func PassedFeed(offsetFeed string) (feed string, ok bool) {
+	bronze, partition, ok := strings.Cut(offsetFeed, offsetMark)
+	return bronze + passedMark + partition, ok
 }
 
 // OffsetsVersionFeed returns the feed whose progress is the version of bronze that the stored offsets describe. It is behind the merged
@@ -48,7 +56,7 @@ func (p *Progress) OffsetsCurrent(bronze string) bool {
 // takeOffsets adopts the offsets that another table has stored for the same bronze table.
 func (p *Progress) takeOffsets(from *Progress, bronze string) {
 	for feed, v := range from.Merged {
-		if strings.HasPrefix(feed, bronze+offsetMark) || feed == OffsetsVersionFeed(bronze) {
+		if strings.HasPrefix(feed, bronze+offsetMark) || strings.HasPrefix(feed, bronze+passedMark) || feed == OffsetsVersionFeed(bronze) {
 			p.Merged[feed] = max(v, p.At(feed))
 		}
 	}

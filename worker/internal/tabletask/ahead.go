@@ -1,0 +1,92 @@
+package tabletask
+
+import (
+	"context"
+	"slices"
+
+	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/worker/silver"
+	silverprogress "sluice.io/sluice/worker/silver/progress"
+)
+
+// One of many tables is ahead of its task after a rewind or a crash. It skips the versions that it has merged, but a backlog has no
+// versions, so there it skips records by their offsets.
+
+// withoutKnown removes the records that the table has passed from the batches of backlogs. The batches stay, for their progress.
+func (tb *table) withoutKnown(ctx context.Context, batches []silver.Batch) ([]silver.Batch, error) {
+	if tb.run.router.only() != nil { // its progress is the task's
+		return batches, nil
+	}
+	for _, x := range tb.run.feeds {
+		for i, b := range batches {
+			if b.Pack.Len() == 0 || b.Feed == x.path || bronzeOf(b.Feed) != x.path {
+				continue
+			}
+			known, err := tb.knownIn(ctx, x, b.Feed)
+			if err != nil {
+				return nil, err
+			}
+			batches[i].Pack = b.Pack.Filter(func(c *connectors.Change) bool { return !known(c.Record) })
+		}
+	}
+	return batches, nil
+}
+
+// knownRecords are the records that a table had passed when it first got rows of a backlog.
+type knownRecords struct {
+	backlog string // the feed of its rows
+	has     func(*connectors.Record) bool
+}
+
+// knownIn returns the function that recognizes those records. backlog is the feed of a backlog of x.
+func (tb *table) knownIn(ctx context.Context, x *follower, backlog string) (func(*connectors.Record) bool, error) {
+	m := tb.merger
+	if known := m.known[x.path]; known.backlog == backlog {
+		return known.has, nil
+	}
+	newest := x.table.Cached()
+	cursor := tb.run.storedCursor(x.path, newest, func(feed string) int64 {
+		if passed, ok := silverprogress.PassedFeed(feed); ok {
+			return m.Progress(passed)
+		}
+		return -1
+	})
+	has, err := cursor.Known(ctx, newest, m.Progress(x.path))
+	if err != nil {
+		return nil, err
+	}
+	m.known[x.path] = knownRecords{backlog, has}
+	return has, nil
+}
+
+// shareOffsets adds the merged offsets among the batches of a step to the parts of the tables, which then know what they have passed even
+// if its version expires. A table gets them with its changes, and at the end of a backlog, whose last step may have none for it.
+func (r *pathRouter) shareOffsets(batches []silver.Batch, parts map[string][]silver.Batch) {
+	offsets := map[string][]silver.Batch{} // by bronze table
+	var ended []string
+	for _, b := range batches {
+		path := bronzeOf(b.Feed)
+		switch passed, isOffset := silverprogress.PassedFeed(b.Feed); {
+		case isOffset:
+			offsets[path] = append(offsets[path], silver.Batch{Feed: passed, Version: b.Version, Lag: b.Lag})
+		case b.Feed == path && b.Version == r.progress(filesFeed(path)):
+			ended = append(ended, path)
+		}
+	}
+	feeds := map[string][]string{} // by silver table
+	for path, part := range parts {
+		feeds[path] = feedsOf(part)
+	}
+	for tb := range r.t.tables.opened() {
+		for _, feed := range ended {
+			if tb.merger.exists && slices.Contains(tb.feeds, feed) && !slices.Contains(feeds[tb.path], feed) {
+				feeds[tb.path] = append(feeds[tb.path], feed)
+			}
+		}
+	}
+	for path := range feeds {
+		for _, feed := range feeds[path] {
+			parts[path] = append(parts[path], offsets[feed]...)
+		}
+	}
+}
