@@ -63,14 +63,10 @@ func (tb *table) knownIn(ctx context.Context, x *follower, backlog string) (func
 // if its version expires. A table gets them with its changes, and at the end of a backlog, whose last step may have none for it.
 func (r *pathRouter) shareOffsets(batches []silver.Batch, parts map[string][]silver.Batch) {
 	offsets := map[string][]silver.Batch{} // by bronze table
-	var ended []string
 	for _, b := range batches {
-		path := bronzeOf(b.Feed)
-		switch passed, isOffset := silverprogress.PassedFeed(b.Feed); {
-		case isOffset:
+		if passed, ok := silverprogress.PassedFeed(b.Feed); ok {
+			path := bronzeOf(b.Feed)
 			offsets[path] = append(offsets[path], silver.Batch{Feed: passed, Version: b.Version, Lag: b.Lag})
-		case b.Feed == path && b.Version == r.progress(filesFeed(path)):
-			ended = append(ended, path)
 		}
 	}
 	feeds := map[string][]string{} // by silver table
@@ -78,8 +74,8 @@ func (r *pathRouter) shareOffsets(batches []silver.Batch, parts map[string][]sil
 		feeds[path] = feedsOf(part)
 	}
 	for tb := range r.t.tables.opened() {
-		for _, feed := range ended {
-			if tb.merger.exists && slices.Contains(tb.feeds, feed) && !slices.Contains(feeds[tb.path], feed) {
+		for _, feed := range tb.feeds {
+			if tb.merger.exists && r.endsBacklog(batches, feed) && !slices.Contains(feeds[tb.path], feed) {
 				feeds[tb.path] = append(feeds[tb.path], feed)
 			}
 		}
@@ -89,4 +85,10 @@ func (r *pathRouter) shareOffsets(batches []silver.Batch, parts map[string][]sil
 			parts[path] = append(parts[path], offsets[feed]...)
 		}
 	}
+}
+
+// endsBacklog reports whether some batches are the last of a backlog of a bronze table.
+func (r *pathRouter) endsBacklog(batches []silver.Batch, path string) bool {
+	upto := r.progress(filesFeed(path))
+	return slices.ContainsFunc(batches, func(b silver.Batch) bool { return b.Feed == path && b.Version == upto })
 }
