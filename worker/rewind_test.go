@@ -107,3 +107,21 @@ func TestTablesThatAreAheadGetNoEarlierRecords(t *testing.T) {
 		})
 	}
 }
+
+// A table that an earlier release has merged has no offsets, but only a version.
+func TestAMergedVersionShowsTheKnownRecords(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		lake := mem.New("lake")
+		appendVisits(t, lake, 0)
+		merged := newestOf(t, lake, ordersBronze).Version
+		appendVisits(t, lake, 0)
+		known, err := bronze.NewCursor("c", []string{topic}).Known(t.Context(), newestOf(t, lake, ordersBronze), merged)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if !known(&connectors.Record{Topic: topic, Offset: 3}) || known(&connectors.Record{Topic: topic, Offset: 4}) {
+			t.Error("the records below offset 4 are known, and no others")
+		}
+	})
+}
