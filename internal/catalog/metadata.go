@@ -143,6 +143,8 @@ func (d document) applyOne(u document) error {
 		choose("default-spec-id", "partition-specs", "spec-id")
 	case "remove-partition-specs":
 		d.remove("partition-specs", "spec-id", u.values("spec-ids"))
+	case "set-default-sort-order":
+		d["default-sort-order-id"] = u["sort-order-id"]
 	case "add-snapshot":
 		s := u.member("snapshot")
 		d.add("snapshots", u["snapshot"])

@@ -83,6 +83,7 @@ func TestPublishedThroughChanges(t *testing.T) {
 		l.readers = append(l.readers, engines.StartIceberg(t, name))
 	}
 	l.await(plain.add(20, 1, 2), "the first rows")
+	l.sortBy(plain, "i")
 	plain.metadata(func(m *delta.Metadata, _ *schema.Schema) { m.Configuration = derivedid.Enable(m.Configuration) })
 	l.await(plain.add(5, 1), "the first file with field IDs")
 	l.await(plain.add(20, 1, 3).del(3, 0, 1), "deletions")
@@ -95,8 +96,10 @@ func TestPublishedThroughChanges(t *testing.T) {
 	mapped.metadata(func(_ *delta.Metadata, sc *schema.Schema) { sc.Fields[2].Name = "renamed" })
 	l.await(mapped.add(5, 1).del(4, 1, 1), "a rename")
 	for _, k := range []*kit{plain, mapped} {
+		l.sortBy(k, "d")
 		k.rebuild([]string{"p"}, col("i", text), col("p", of(schema.Integer)), col("d", list), col("l", of(schema.Long)))
 		l.await(k.add(10, 1, 2).del(3, 0, 1), "a rebuild with other types")
+		l.sortBy(k, "i")
 		k.rebuild(nil, col("l", of(schema.Long)))
 		l.await(k.add(10), "a rebuild without partitions")
 	}
@@ -117,6 +120,21 @@ func TestPublishedThroughChanges(t *testing.T) {
 	_, err = vacuum.Execute(t.Context(), plain.tab, plan, o)
 	plain.must(err)
 	l.await(plain, "a vacuum")
+}
+
+// sortBy sets the sort order of a table in the REST catalog, and makes id its identifier field.
+func (l *publishedLake) sortBy(k *kit, column string) {
+	program := fmt.Sprintf(`
+from pyiceberg.catalog import load_catalog
+from pyiceberg.transforms import IdentityTransform
+t = load_catalog('c', uri=%q).load_table(%q)
+t.update_sort_order().asc(%q, IdentityTransform()).commit()
+t.update_schema(allow_incompatible_changes=True).update_column('id', required=True).set_identifier_fields('id').commit()`,
+		l.rest, "default."+k.tab.Path(), column)
+	proc.Eventually(l, time.Minute, "the sort order is set", func() (bool, string) { // Sluice may commit in between.
+		_, err := l.readers[0].Ask(engines.Request{Do: "run", SQL: program})
+		return err == nil, fmt.Sprint(err)
+	})
 }
 
 // readHistory reads the snapshots from before a column was widened, with a filter that uses its bounds.

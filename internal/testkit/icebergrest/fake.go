@@ -20,6 +20,7 @@ type Metadata struct {
 	Location   string
 	SchemaID   int   `json:"current-schema-id"`
 	SpecID     int   `json:"default-spec-id"`
+	OrderID    int   `json:"default-sort-order-id"`
 	SnapshotID int64 `json:"current-snapshot-id"`
 	Schemas    []json.RawMessage
 	Properties map[string]string
@@ -87,6 +88,20 @@ func (f *Fake) Update(name string, updates ...map[string]any) (err error) {
 		f.create(name, "", object{"type": "struct", "fields": []any{}}, object{})
 	}
 	f.tables[name], err = catalog.ApplyUpdates(f.tables[name], updates)
+	return err
+}
+
+// SortBy sets the default sort order of a table, with the ID 1, as another engine would.
+func (f *Fake) SortBy(name string, fieldID int) (err error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	var m map[string]json.RawMessage
+	if err := json.Unmarshal(f.tables[name], &m); err != nil {
+		return err
+	}
+	m["default-sort-order-id"] = []byte("1")
+	m["sort-orders"] = fmt.Appendf(nil, `[{"order-id":0,"fields":[]},{"order-id":1,"fields":[{"source-id":%d}]}]`, fieldID)
+	f.tables[name], err = json.Marshal(m)
 	return err
 }
 

@@ -47,6 +47,8 @@ type remote struct {
 	SpecID          int               `json:"default-spec-id"`
 	Specs           []partitionSpec   `json:"partition-specs"`
 	LastPartitionID int               `json:"last-partition-id"`
+	SortOrderID     int               `json:"default-sort-order-id"`
+	SortOrders      []sortOrder       `json:"sort-orders"`
 	Properties      map[string]string `json:"properties"`
 	SnapshotID      int64             `json:"current-snapshot-id"`
 	Snapshots       []snapshot        `json:"snapshots"` // the oldest one is first

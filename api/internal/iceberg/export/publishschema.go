@@ -74,8 +74,8 @@ func promotes(from, to string) bool {
 	return from == to || from == "int" && to == "long" || from == "float" && to == "double"
 }
 
-// evolve adds the updates for the schema, the partitions and the properties. It reports whether the earlier snapshots can still be read
-// afterwards, which is not the case if a column is gone or has an unrelated type, or if the partitions have changed.
+// evolve adds the updates for the schema, the partitions, the sort order and the properties. It reports whether the earlier snapshots can
+// still be read afterwards, which is not the case if a column is gone or has an unrelated type, or if the partitions have changed.
 func (a *attempt) evolve() (compatible bool, err error) {
 	base := &a.base
 	var current tableSchema
@@ -96,6 +96,7 @@ func (a *attempt) evolve() (compatible bool, err error) {
 	specs := a.removeStaleSpecs(parts)
 	a.chooseSchema(parts)
 	a.chooseSpec(specs)
+	a.resetStaleSortOrder(old, parts)
 	if a.hasMoved() {
 		a.update("set-location", object{"location": a.location()})
 	}
@@ -257,4 +258,34 @@ func (a *attempt) useSpec(specs *[]partitionSpec, fields []partitionField, force
 	a.update("set-default-spec", object{"spec-id": lastAdded})
 	*specs = append(*specs, spec)
 	return spec
+}
+
+// sortOrder is a sort order that a user has set in the catalog.
+type sortOrder struct {
+	ID     int         `json:"order-id"`
+	Fields []sortField `json:"fields"`
+}
+
+type sortField struct {
+	SourceID int `json:"source-id"`
+}
+
+// unsorted is the ID that Iceberg reserves for the sort order without fields. Every entry is created with that order.
+const unsorted = 0
+
+// resetStaleSortOrder makes the entry unsorted if a column of its default sort order is gone, or has an unrelated type or another ID now.
+// Iceberg would refuse the new schema otherwise. It does not check the other sort orders, which cannot be removed.
+func (a *attempt) resetStaleSortOrder(old map[int]part, parts []part) {
+	now := byID(parts)
+	isStale := func(f sortField) bool {
+		before := old[f.SourceID]
+		after, exists := now[f.SourceID]
+		hasOtherID := slices.ContainsFunc(parts, func(p part) bool { return p.path == before.path && p.id != before.id })
+		return !exists || hasOtherID || !promotes(before.typ, after.typ)
+	}
+	for _, order := range a.base.SortOrders {
+		if order.ID == a.base.SortOrderID && slices.ContainsFunc(order.Fields, isStale) {
+			a.update("set-default-sort-order", object{"sort-order-id": unsorted})
+		}
+	}
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/delta/vacuum"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/internal/lakenames"
@@ -137,6 +138,46 @@ func TestSchemaChanges(t *testing.T) {
 		change(1, `"id":102,"name":"note"`, column("id", schema.Long), column("note", schema.Long))
 		change(1, `"type":"long"}]`, column("id", schema.Long))
 	})
+}
+
+func TestSortOrderStaysOnlyWhileItFitsTheSchema(t *testing.T) {
+	id, rank := column("id", schema.Integer), column("rank", schema.Integer)
+	mapped := func(fields ...schema.Field) []schema.Field {
+		s, _ := rows.MapColumns(schema.Schema{Fields: fields}, 0, rows.NewName)
+		return s.Fields
+	}
+	for name, c := range map[string]struct {
+		fields []schema.Field
+		mapped bool
+		want   int
+	}{
+		"another column is dropped": {fields: []schema.Field{rank}, want: 1},
+		"widened":                   {fields: []schema.Field{id, column("rank", schema.Long)}, want: 1},
+		"dropped":                   {fields: []schema.Field{id}},
+		"retyped":                   {fields: []schema.Field{id, column("rank", schema.String)}},
+		"renamed with its ID":       {fields: mapped(id, column("place", schema.Integer)), mapped: true, want: 1},
+		"its ID is another's":       {fields: mapped(rank, id), mapped: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, func(w *world) {
+				options := delta.CreateOptions{Schema: schema.Schema{Fields: []schema.Field{id, rank}}}
+				if c.mapped {
+					options.Schema.Fields = mapped(id, rank)
+					options.Configuration = map[string]string{delta.PropColumnMappingMode: "name", delta.PropMaxColumnID: "2"}
+				}
+				table, err := delta.Create(w.Context(), w.lake, "silver/orders", options)
+				w.must(err)
+				orders := &source{w, table}
+				w.settle()
+				w.must(w.catalog.SortBy("silver.orders", 2))
+				orders.setColumns(c.fields...)
+				w.settle()
+				if m := orders.entry(); m.OrderID != c.want || m.SchemaID == 0 {
+					w.Errorf("the sort order is %d, want %d, with the schemas %s", m.OrderID, c.want, m.Schemas)
+				}
+			})
+		})
+	}
 }
 
 func TestFaultsOfTheCatalog(t *testing.T) {
