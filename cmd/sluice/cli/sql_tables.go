@@ -58,12 +58,14 @@ func (q *queryTables) Table(ctx context.Context, name []string) (*delta.Table, e
 	}
 	found, err := q.find(ctx, strings.Join(name, "."))
 	_, silent := errors.AsType[silenceError](err)
-	_, unknown := errors.AsType[noTableError](err)
+	absent, unknown := errors.AsType[noTableError](err)
 	switch no, _ := errors.AsType[*restError](err); {
 	case silent && here:
 		return nil, fmt.Errorf("there is no table %s in this folder, no --lake is given, and %w", sql.NameOf(path), err)
 	case unknown && len(name) > 1 && missing != nil:
 		return nil, missing
+	case unknown && absent.meant != "":
+		return nil, fmt.Errorf("there is no table %q; did you mean %s?", strings.Join(name, "."), q.nameInQuery(ctx, absent.meant))
 	case err != nil:
 		q.remote = no != nil && no.Status == http.StatusForbidden // a caller may have the right to query, and no other
 		return nil, err
@@ -76,6 +78,12 @@ func (q *queryTables) Table(ctx context.Context, name []string) (*delta.Table, e
 		q.remote = strings.TrimSuffix(strings.TrimPrefix(own, "file://"), "/") == strings.TrimPrefix(found.Lake, "file://")
 	}
 	return t, err
+}
+
+// nameInQuery returns the name by which a query calls the table that has a short name.
+func (q *queryTables) nameInQuery(ctx context.Context, short string) string {
+	t, _ := q.find(ctx, short) // A name that several tables have stays short.
+	return sql.NameOf(cmp.Or(t.Path, short))
 }
 
 // warnings returns a line for each reason that the node gives for not trusting a table of a query.

@@ -83,7 +83,10 @@ func tablesBelow(ctx context.Context, lake string) ([]string, error) {
 }
 
 // noTableError is the error for a name that no table has.
-type noTableError struct{ error }
+type noTableError struct {
+	error
+	meant string // a similar name, or ""
+}
 
 // find returns the only table with a name. A whole path comes before the end of another one, and the same case before another.
 func (f *tableFinder) find(ctx context.Context, name string) (lakeTable, error) {
@@ -119,7 +122,7 @@ func (f *tableFinder) find(ctx context.Context, name string) (lakeTable, error) 
 		for _, t := range tables {
 			names = append(names, sql.ShortNames(t.Path)...)
 		}
-		return lakeTable{}, noTableError{unknownName("table", name, names, "`sluice table list` shows them")}
+		return lakeTable{}, noTableError{unknownName("table", name, names, "`sluice table list` shows them"), nearest(name, names)}
 	}
 	for _, t := range found {
 		names = append(names, t.Path)
