@@ -34,7 +34,7 @@ const (
 	// askTimeout limits a request for a node's changes, and flushTimeout the time that an erasure waits for a publication.
 	askTimeout   = 2 * time.Second
 	flushTimeout = 3 * time.Second
-	// finishTimeout limits the last publication of a cluster that stops.
+	// finishTimeout limits the last publication of a cluster that stops, or of a sink that was deleted or reconfigured.
 	finishTimeout = 4 * time.Second
 	// maxListedBytes limits the entries in a repair, since a notice would cut off longer code.
 	maxListedBytes = 3400
@@ -234,6 +234,7 @@ func (p *publishing) run(ctx context.Context) error {
 			continue
 		}
 		sinks := p.currentSinks()
+		p.finishReplaced(ctx, routed, sinks)
 		destinations := p.destinations(sinks)
 		if len(destinations) > 0 {
 			if !mayPublish(ctx, p.n.coord) {
@@ -247,6 +248,17 @@ func (p *publishing) run(ctx context.Context) error {
 			routed = sinks
 		}
 		p.report(sinks)
+	}
+}
+
+// finishReplaced publishes once more in the catalogs of the sinks that were deleted or reconfigured, before their tables are routed again.
+func (p *publishing) finishReplaced(ctx context.Context, before, now map[string]parsedSink) {
+	ctx, cancel := context.WithTimeout(ctx, finishTimeout)
+	defer cancel()
+	for name, s := range before {
+		if s.sink != nil && s.sink.Catalog != nil && now[name].version != s.version {
+			p.publisher.FinishAt(ctx, p.destinationOf(s.sink))
+		}
 	}
 }
 

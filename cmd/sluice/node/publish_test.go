@@ -72,6 +72,22 @@ func TestLastNodePublishesBeforeItStops(t *testing.T) {
 	n.answers(allNames, `"a,b"`)
 }
 
+func TestDeletedSinkIsPublishedOnceMore(t *testing.T) {
+	t.Parallel()
+	fake, catalogURL := fakeCatalog(t)
+	p := &people{br: broker.Start(t)}
+	p.br.Topic("db", 2)
+	p.br.Put(p.event("c", 1, "", "a"))
+	n := startNode(t, p.br.Servers(), nil)
+	n.sink("a", "catalog.url", catalogURL, "catalog.interval", "10m")
+	n.answers(allNames, `"a"`)
+	proc.Eventually(t, time.Minute, "the table is published", func() (bool, string) { return fake.Table("silver.db").Current().ID != 0, "" })
+	p.br.Put(p.event("c", 2, "", "b"))
+	n.answers(allNames, `"a,b"`)
+	n.call("DELETE", "/connectors/a", "", http.StatusNoContent)
+	awaitRecords(t, fake, "silver.db", "2")
+}
+
 func TestOneRepairCoversAllEntriesOfAMovedLake(t *testing.T) {
 	t.Parallel()
 	p := &people{br: broker.Start(t)}

@@ -134,6 +134,15 @@ func (p *Publisher) Finish(ctx context.Context) {
 	finishing.Wait()
 }
 
+// FinishAt is like Finish for one destination.
+func (p *Publisher) FinishAt(ctx context.Context, d Destination) {
+	for _, w := range p.workers() {
+		if w.destination == d {
+			w.finish(ctx)
+		}
+	}
+}
+
 // Problem says why a table is not up to date in its catalog.
 type Problem struct {
 	// Path is empty if the catalog or the lake could not be opened, so that no table is known. Target then has only its Destination.
