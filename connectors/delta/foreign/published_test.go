@@ -129,7 +129,9 @@ from pyiceberg.catalog import load_catalog
 from pyiceberg.transforms import IdentityTransform
 t = load_catalog('c', uri=%q).load_table(%q)
 t.update_sort_order().asc(%q, IdentityTransform()).commit()
-t.update_schema(allow_incompatible_changes=True).update_column('id', required=True).set_identifier_fields('id').commit()`,
+with t.update_schema(allow_incompatible_changes=True) as u:
+    u.update_column('id', required=True)
+    u.set_identifier_fields('id')`,
 		l.rest, "default."+k.tab.Path(), column)
 	proc.Eventually(l, time.Minute, "the sort order is set", func() (bool, string) { // Sluice may commit in between.
 		_, err := l.readers[0].Ask(engines.Request{Do: "run", SQL: program})
