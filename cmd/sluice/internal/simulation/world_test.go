@@ -108,7 +108,7 @@ type world struct {
 	// disturbed is the last time at which the lake or the database had an outage.
 	disturbed time.Time
 	// detached is the last time at which a partition was detached.
-	detached time.Time
+	detached  time.Time
 	owed      owed
 	erased    []string           // the notes of the rows that were erased
 	trusted   map[kind]time.Time // when each table was last right, or was not called ok
