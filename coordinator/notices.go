@@ -112,6 +112,10 @@ func (b board) Clear(k notice.Key) {
 	o, id := &b.c.outgoing, noticeID{b.connector, b.version, k}
 	o.mu.Lock()
 	defer o.mu.Unlock()
+	// A task of an earlier configuration may have raised it just before it ended, and nothing would clear that later.
+	maps.DeleteFunc(o.changes, func(other noticeID, _ noticeChange) bool {
+		return other.connector == id.connector && other.key == k && other.version < id.version
+	})
 	if _, ok := b.agreed(k); !ok && len(o.sending) == 0 {
 		delete(o.changes, id)
 		return

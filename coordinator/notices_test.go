@@ -2,6 +2,7 @@ package coordinator
 
 import (
 	"fmt"
+	"log/slog"
 	"strings"
 	"testing"
 	"time"
@@ -119,4 +120,16 @@ func TestInformationExpires(t *testing.T) {
 	harmless.Information = false
 	b.Raise(harmless)
 	listed("a true, b true, c true")
+}
+
+func TestClearEndsTheUnsentNoticeOfAnEarlierConfiguration(t *testing.T) {
+	t.Parallel()
+	c := &Coordinator{m: newMachine("a", nil), log: slog.New(slog.DiscardHandler)}
+	ended, stays := notice.Key{Kind: "ended"}, notice.Key{Kind: "stays"}
+	c.Board("shop", 1).Raise(notice.Notice{Key: ended, Standing: true})
+	c.Board("shop", 1).Raise(notice.Notice{Key: stays, Standing: true})
+	c.Board("shop", 2).Clear(ended)
+	if sent := c.takeNotices(); len(sent) != 1 || sent[0].GetNotice().GetKind() != stays.Kind {
+		t.Errorf("the changes are %v", sent)
+	}
 }
