@@ -9,7 +9,7 @@ func TestChangesOfAnIcebergSinkThatNeedARebuild(t *testing.T) {
 	t.Parallel()
 	before := map[string]string{"connector.class": "org.apache.iceberg.connect.IcebergSinkConnector", "iceberg.tables": "db.a"}
 	for after, want := range map[string]string{
-		`"iceberg.tables":"db.a,db.b"`:                                          "only to new records",
+		`"iceberg.tables":"db.a,db.b"`:                                          "only to the records after the last one",
 		`"iceberg.tables":"db.a","iceberg.tables.route-field":"to"`:             "sluice table rebuild silver/c/",
 		`"iceberg.tables":"db.a","iceberg.table.db.a.id-columns":"id"`:          "stops until",
 		`"iceberg.tables":"db.a","iceberg.tables.evolve-schema-enabled":"true"`: "",

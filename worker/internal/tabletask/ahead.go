@@ -19,7 +19,7 @@ func (tb *table) withoutKnown(ctx context.Context, batches []silver.Batch) ([]si
 	}
 	for _, x := range tb.run.feeds {
 		for i, b := range batches {
-			if b.Pack.Len() == 0 || b.Feed == x.path || bronzeOf(b.Feed) != x.path {
+			if b.Pack.Len() == 0 || !isRowsFeed(b.Feed, x.path) { // A retry of dead letters must get through.
 				continue
 			}
 			known, err := tb.knownIn(ctx, x, b.Feed)

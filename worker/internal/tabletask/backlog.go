@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"strconv"
+	"strings"
 	"time"
 
 	"sluice.io/sluice/connectors/config"
@@ -40,6 +41,13 @@ type backlog struct {
 
 func filesFeed(path string) string               { return path + "#files" }
 func rowsFeed(path string, version int64) string { return path + "#" + strconv.FormatInt(version, 10) }
+
+// isRowsFeed reports whether a feed is that of the rows of a backlog of a bronze table.
+func isRowsFeed(feed, path string) bool {
+	version, found := strings.CutPrefix(feed, path+"#")
+	_, err := strconv.ParseInt(version, 10, 64)
+	return found && err == nil
+}
 
 // goneVersion reports whether a version cannot be read by itself any more, because its files were compacted and
 // vacuumed or its part of the log was deleted.
