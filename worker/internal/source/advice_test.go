@@ -1,6 +1,7 @@
 package source
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -75,4 +76,25 @@ func TestATableWithSomeColumnsOfAProtectedOne(t *testing.T) {
 			})
 		}
 	}
+}
+
+func TestTheLogSendsNoMaskedColumnUnderItsFormerName(t *testing.T) {
+	simulateCase(t, "the log is behind the catalog", func(r *rig) {
+		r.incomplete = true
+		r.db.connector = "postgresql"
+		r.setSink("topic.override.db.public.a.silver.columns.mask=big")
+		r.run()
+		r.db.rename("a", "b")
+		r.awaitState("b", "skipped")
+		r.settle()
+		r.owner.kill()
+		r.db.insert("b", 1)
+		r.db.renameBig("b", "large")
+		r.setSink("topic.override.db.public.b.silver.columns.mask=large")
+		r.start()
+		r.awaitState("b", "streaming")
+		r.settle()
+		r.expect("the inserts that are sent", strings.Count(r.ops("b"), "c"), 1) // the one that follows the rename
+		r.expect("it is copied", r.copies("b") > 0, true)
+	})
 }

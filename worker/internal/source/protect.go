@@ -295,6 +295,9 @@ func (r *session) unknownMasks(t *table) (cause, repair string) {
 	return "", ""
 }
 
+// isReleased reports whether an operator has decided that the values under the table's last former name may be visible.
+func (a *ancestry) isReleased() bool { return len(a.Former) > 0 && a.Former[len(a.Former)-1].Released }
+
 // sinksKnowNoColumns reports whether the topic may have no record that shows the table's columns.
 func (t *table) sinksKnowNoColumns() bool { return t.Blank && t.Cursor == "" }
 

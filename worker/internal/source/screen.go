@@ -105,9 +105,28 @@ func (r *session) lacksHiddenColumn(t *table, shape *capture.Table) bool {
 	})
 }
 
-// renamedUnnoticed reports whether the first rows of a table may have a masked column under a name that the catalog has not shown.
+// renamedUnnoticed reports whether the first rows of a table may have a masked column under another name than the catalog shows.
 func (r *session) renamedUnnoticed(t *table, shape *capture.Table) bool {
-	return t.sinksKnowNoColumns() && len(without(columnNamesOf(shape), t.names())) > 0 && r.lacksHiddenColumn(t, shape)
+	if !t.sinksKnowNoColumns() {
+		return false
+	}
+	others := without(columnNamesOf(shape), t.names())
+	return len(others) > 0 && (r.lacksHiddenColumn(t, shape) || r.showsFormerName(t, others))
+}
+
+// showsFormerName reports whether a sink would show one of some names, although it hides the column that had that name. The log has such
+// rows if it is behind the catalog, and a table that has waited since before the rename has settings only for the present name.
+func (r *session) showsFormerName(t *table, names []string) bool {
+	for _, sink := range r.sinks {
+		hidden := hiddenBy(sink, t.Topic)
+		isShown := func(former string) bool { return slices.Contains(names, former) && spelling.Index(hidden, former) < 0 }
+		for _, c := range t.Columns {
+			if spelling.Index(hidden, c.Name) >= 0 && slices.ContainsFunc(c.Former, isShown) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // screenedShape is the last shape of a table in the log, and the one that is sent for it. That is nil if nothing may be sent.

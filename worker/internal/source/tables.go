@@ -49,6 +49,9 @@ func (t *table) setEntry(e capture.Entry, topic string) {
 	t.Gone = false
 	t.Absence = ""
 	t.Reset = false
+	if t.Unsent && !t.isReleased() { // Like a new table, it has shown its columns to no sink.
+		t.Blank = true
+	}
 	t.Unsent = false
 	t.estimate = e.Rows
 	t.unlisted = false
