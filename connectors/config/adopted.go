@@ -32,7 +32,7 @@ func (e *evaluation) ignoreStored(key, reason string) {
 	e.report.Warnings = append(e.report.Warnings, key+" is ignored: "+reason)
 }
 
-// ignoreIfInvalid gives a property its default if its stored value is invalid, and reports whether it did.
+// ignoreIfInvalid sets a property to its default if its stored value is invalid, and reports whether it did.
 func (e *evaluation) ignoreIfInvalid(d *Definition) bool {
 	resolved := e.resolved[d.Name]
 	if resolved == nil || d.check == nil || !e.mayIgnore(d.Name) {

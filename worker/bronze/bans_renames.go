@@ -191,7 +191,7 @@ func (w *columnWatch) follow(ctx context.Context, change *layoutChange) error {
 	}
 	heirs := w.heirs(s, change.ms)
 	next := layout{s.namesAfter(last.layout, heirs), change.ms}
-	bans := slices.Concat(heirs, w.bans) // The heirs are stored first, since the new layout no longer shows why they are needed.
+	bans := slices.Concat(heirs, w.bans) // The heirs are stored first, since the new layout does not show why they are needed.
 	for i, ban := range bans {
 		if ban.Layouts[s.table] == nil {
 			continue
