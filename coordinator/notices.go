@@ -13,6 +13,7 @@ import (
 	"sluice.io/sluice/coordinator/state"
 	"sluice.io/sluice/internal/delay"
 	"sluice.io/sluice/internal/notice"
+	"sluice.io/sluice/internal/ownership"
 	raftv1 "sluice.io/sluice/proto/raft/v1"
 )
 
@@ -46,17 +47,34 @@ type noticeID struct {
 type noticeChange struct {
 	cleared bool
 	raised  notice.Notice
+	by      taskRun // zero unless a task has raised a standing notice
 }
+
+// taskRun is a task under one assignment.
+type taskRun struct {
+	task  ownership.TaskID
+	epoch uint64
+}
+
+func (r taskRun) precedes(other taskRun) bool { return r.task == other.task && r.epoch < other.epoch }
 
 // Board returns the board for tasks that run a version of a connector's configuration.
 func (c *Coordinator) Board(connector string, version uint64) notice.Board {
-	return board{c, connector, version}
+	return board{c: c, connector: connector, version: version}
 }
 
 type board struct {
 	c         *Coordinator
 	connector string
 	version   uint64
+	run       taskRun
+}
+
+// OfTask returns the board for a task under one assignment. A node that was cut off delivers its notices late, when the task's next owner
+// may have ended their cause already, and nothing would clear them. So the cluster ignores standing notices of earlier assignments.
+func (b board) OfTask(id ownership.TaskID, epoch uint64) notice.Board {
+	b.run = taskRun{id, epoch}
+	return b
 }
 
 // Raise implements notice.Board.
@@ -72,24 +90,26 @@ func (b board) Raise(n notice.Notice) {
 	change, waits := o.changes[id]
 	sent, onItsWay := o.sending[id]
 	have, there := b.agreed(n.Key)
-	newest := have
+	newest := noticeChange{raised: have}
 	if waits {
-		newest = change.raised
+		newest = change
 	} else if onItsWay {
-		newest = sent.raised
+		newest = sent
 	}
-	if newest.Count > 0 && n.Repeats(newest) || n.Standing && b.Outdated() {
+	known := newest.raised.Count > 0 && n.Repeats(newest.raised) && !newest.by.precedes(b.run)
+	if known || n.Standing && b.Outdated() {
 		return
 	}
-	worsens := newest.Information && !n.Information
+	worsens := newest.raised.Information && !n.Information
 	if worsens { // it starts as a new notice, since the information may have been dismissed
 		change = noticeChange{cleared: true}
 	}
 	change.raised = change.raised.Add(n)
-	o.set(id, change)
 	if n.Standing { // its text has changed, which is rare
+		change.by = b.run
 		o.urgent.broadcast()
 	}
+	o.set(id, change)
 	if !there || worsens || have.Dismissed && n.Reopens {
 		if !waits && !onItsWay {
 			b.log(n)
@@ -179,11 +199,16 @@ func (c *Coordinator) takeNotices() (out []*raftv1.NoticeChange) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	for _, id := range slices.SortedFunc(maps.Keys(o.changes), func(a, b noticeID) int { return cmp.Compare(a.version, b.version) }) {
-		add := func(op raftv1.NoticeChange_Op, n notice.Notice) {
-			out = append(out, &raftv1.NoticeChange{Op: op, Connector: id.connector, Version: id.version, Notice: state.NoticeToProto(n)})
-		}
 		change := o.changes[id]
-		if _, there := (board{c, id.connector, id.version}).agreed(id.key); there && change.cleared {
+		add := func(op raftv1.NoticeChange_Op, n notice.Notice) {
+			p := &raftv1.NoticeChange{Op: op, Connector: id.connector, Version: id.version, Notice: state.NoticeToProto(n)}
+			if change.by.epoch > 0 {
+				p.Task = state.TaskIDToProto(change.by.task)
+				p.Epoch = change.by.epoch
+			}
+			out = append(out, p)
+		}
+		if _, there := (board{c: c, connector: id.connector}).agreed(id.key); there && change.cleared {
 			add(raftv1.NoticeChange_OP_CLEAR, notice.Notice{Key: id.key})
 		}
 		if change.raised.Count > 0 {

@@ -3,6 +3,7 @@ package coordinator
 import (
 	"fmt"
 	"log/slog"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -131,5 +132,38 @@ func TestClearEndsTheUnsentNoticeOfAnEarlierConfiguration(t *testing.T) {
 	c.Board("shop", 2).Clear(ended)
 	if sent := c.takeNotices(); len(sent) != 1 || sent[0].GetNotice().GetKind() != stays.Kind {
 		t.Errorf("the changes are %v", sent)
+	}
+}
+
+func TestLateNoticeOfAnEarlierOwnerIsIgnored(t *testing.T) {
+	t.Parallel()
+	kafka := &broker{}
+	kafka.set(ownership.Topic{Name: "orders", Partitions: 1})
+	c := single(t, kafka).c
+	shop, _, err := c.Put(t.Context(), "shop", map[string]string{"k": "v"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	eventually(t, "a task is assigned", func() bool { return len(c.Assignments()) > 0 })
+	now := c.Assignments()[0]
+	earlier := c.Board("shop", shop.Version).(board).OfTask(now.Task.ID, now.Epoch-1)
+	current := c.Board("shop", shop.Version).(board).OfTask(now.Task.ID, now.Epoch)
+	standing := func(kind string) notice.Notice { return notice.Notice{Key: notice.Key{Kind: kind}, Standing: true} }
+
+	earlier.Raise(standing("ended"))
+	earlier.Raise(standing("found again"))
+	earlier.Raise(notice.Notice{Key: notice.Key{Kind: "single event"}})
+	current.Raise(standing("found again"))
+	var kinds []string
+	eventually(t, "the notices have arrived", func() bool {
+		st, _ := c.Status("shop")
+		kinds = nil
+		for _, n := range st.Notices {
+			kinds = append(kinds, n.Kind)
+		}
+		return slices.Contains(kinds, "found again") && slices.Contains(kinds, "single event")
+	})
+	if slices.Contains(kinds, "ended") {
+		t.Errorf("the notices are %q", kinds)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"sluice.io/sluice/internal/notice"
+	"sluice.io/sluice/internal/ownership"
 )
 
 // currentBoard is the board of a run. The cluster ignores standing notices from earlier configurations, so a run that outlasts a change of
@@ -20,6 +21,20 @@ const maxIgnored = 2000
 
 // versionedBoard is a board that knows whether its connector has a newer configuration.
 type versionedBoard interface{ Outdated() bool }
+
+// fencedBoard is a board that ignores the standing notices of a task's earlier owners.
+type fencedBoard interface {
+	OfTask(id ownership.TaskID, epoch uint64) notice.Board
+}
+
+// boardOf returns the board on which the run reports under a configuration of its connector.
+func (u *run) boardOf(c ownership.Connector) notice.Board {
+	board := u.rt.o.Notices(c.Name, c.Version)
+	if fenced, ok := board.(fencedBoard); ok {
+		return fenced.OfTask(u.task.ID, u.epoch)
+	}
+	return board
+}
 
 func (b *currentBoard) set(to notice.Board) {
 	b.mu.Lock()

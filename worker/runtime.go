@@ -230,7 +230,7 @@ func (r *Runtime) reconcile(conns []ownership.Connector, mine []ownership.Assign
 			continue // its connector is not known yet, or no longer; in that case the assignment will end as well
 		default:
 			if t.run != nil && t.run.epoch == a.Epoch && t.connector.Version != c.Version { // the change does not concern it
-				t.run.board.set(r.o.Notices(c.Name, c.Version))
+				t.run.board.set(t.run.boardOf(c))
 			}
 			t.connector = c
 			r.step(id, task.Assigned{Epoch: a.Epoch, Paused: c.Target != ownership.TargetRunning})
@@ -307,7 +307,7 @@ func (r *Runtime) start(t *taskState, epoch uint64) {
 		epoch: epoch, task: t.assignment.Task, connector: t.connector, rt: r, began: time.Now(), watchdog: t.watchdog,
 		log: r.log.With("task", t.id.String(), "epoch", epoch),
 	}
-	u.board.set(r.o.Notices(t.connector.Name, t.connector.Version))
+	u.board.set(u.boardOf(t.connector))
 	u.notices = &u.board
 	u.hard, u.kill = context.WithCancelCause(watchdog.With(r.sinks.Pays(r.hard, t.id.Connector), t.watchdog))
 	u.ctx, u.stop = context.WithCancel(u.hard)

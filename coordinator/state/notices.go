@@ -96,7 +96,7 @@ func hasTable[T any](tasks map[ownership.TaskID]T, path string) bool {
 // changeNotice raises, clears or dismisses a notice.
 func (a *applier) changeNotice(change *raftv1.NoticeChange) {
 	c, ok := a.connectors[change.GetConnector()]
-	if !ok {
+	if !ok || a.isOvertaken(change) {
 		return
 	}
 	n := noticeFromProto(change.GetNotice())
@@ -116,6 +116,15 @@ func (a *applier) changeNotice(change *raftv1.NoticeChange) {
 			c.notices[n.Key] = old
 		}
 	}
+}
+
+// isOvertaken reports whether a change comes from a task that has been assigned again since. Its new run finds the states that still hold.
+func (a *applier) isOvertaken(change *raftv1.NoticeChange) bool {
+	if change.GetTask() == nil {
+		return false
+	}
+	current, ok := a.assigned[TaskIDFromProto(change.GetTask())]
+	return ok && current.Epoch > change.GetEpoch()
 }
 
 // NoticeToProto converts a notice for commands and snapshots.

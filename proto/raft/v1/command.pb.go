@@ -1481,8 +1481,11 @@ type NoticeChange struct {
 	Op        NoticeChange_Op        `protobuf:"varint,1,opt,name=op,proto3,enum=sluice.raft.v1.NoticeChange_Op" json:"op,omitempty"`
 	Connector string                 `protobuf:"bytes,2,opt,name=connector,proto3" json:"connector,omitempty"`
 	// The configuration that the task runs with.
-	Version       uint64  `protobuf:"varint,3,opt,name=version,proto3" json:"version,omitempty"`
-	Notice        *Notice `protobuf:"bytes,4,opt,name=notice,proto3" json:"notice,omitempty"`
+	Version uint64  `protobuf:"varint,3,opt,name=version,proto3" json:"version,omitempty"`
+	Notice  *Notice `protobuf:"bytes,4,opt,name=notice,proto3" json:"notice,omitempty"`
+	// The assignment under which a task has found a lasting state. The change is ignored if the task has a later one.
+	Task          *TaskID `protobuf:"bytes,5,opt,name=task,proto3" json:"task,omitempty"`
+	Epoch         uint64  `protobuf:"varint,6,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1543,6 +1546,20 @@ func (x *NoticeChange) GetNotice() *Notice {
 		return x.Notice
 	}
 	return nil
+}
+
+func (x *NoticeChange) GetTask() *TaskID {
+	if x != nil {
+		return x.Task
+	}
+	return nil
+}
+
+func (x *NoticeChange) GetEpoch() uint64 {
+	if x != nil {
+		return x.Epoch
+	}
+	return 0
 }
 
 type AddActiveTopics struct {
@@ -1962,12 +1979,14 @@ const file_raft_v1_command_proto_rawDesc = "" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\"}\n" +
 	"\vReportTasks\x126\n" +
 	"\bstatuses\x18\x01 \x03(\v2\x1a.sluice.raft.v1.TaskStatusR\bstatuses\x126\n" +
-	"\anotices\x18\x02 \x03(\v2\x1c.sluice.raft.v1.NoticeChangeR\anotices\"\xed\x01\n" +
+	"\anotices\x18\x02 \x03(\v2\x1c.sluice.raft.v1.NoticeChangeR\anotices\"\xaf\x02\n" +
 	"\fNoticeChange\x12/\n" +
 	"\x02op\x18\x01 \x01(\x0e2\x1f.sluice.raft.v1.NoticeChange.OpR\x02op\x12\x1c\n" +
 	"\tconnector\x18\x02 \x01(\tR\tconnector\x12\x18\n" +
 	"\aversion\x18\x03 \x01(\x04R\aversion\x12.\n" +
-	"\x06notice\x18\x04 \x01(\v2\x16.sluice.raft.v1.NoticeR\x06notice\"D\n" +
+	"\x06notice\x18\x04 \x01(\v2\x16.sluice.raft.v1.NoticeR\x06notice\x12*\n" +
+	"\x04task\x18\x05 \x01(\v2\x16.sluice.raft.v1.TaskIDR\x04task\x12\x14\n" +
+	"\x05epoch\x18\x06 \x01(\x04R\x05epoch\"D\n" +
 	"\x02Op\x12\x12\n" +
 	"\x0eOP_UNSPECIFIED\x10\x00\x12\f\n" +
 	"\bOP_RAISE\x10\x01\x12\f\n" +
@@ -2077,13 +2096,14 @@ var file_raft_v1_command_proto_depIdxs = []int32{
 	19, // 35: sluice.raft.v1.ReportTasks.notices:type_name -> sluice.raft.v1.NoticeChange
 	1,  // 36: sluice.raft.v1.NoticeChange.op:type_name -> sluice.raft.v1.NoticeChange.Op
 	35, // 37: sluice.raft.v1.NoticeChange.notice:type_name -> sluice.raft.v1.Notice
-	30, // 38: sluice.raft.v1.Place.Move.task:type_name -> sluice.raft.v1.TaskID
-	30, // 39: sluice.raft.v1.Release.Item.task:type_name -> sluice.raft.v1.TaskID
-	40, // [40:40] is the sub-list for method output_type
-	40, // [40:40] is the sub-list for method input_type
-	40, // [40:40] is the sub-list for extension type_name
-	40, // [40:40] is the sub-list for extension extendee
-	0,  // [0:40] is the sub-list for field type_name
+	30, // 38: sluice.raft.v1.NoticeChange.task:type_name -> sluice.raft.v1.TaskID
+	30, // 39: sluice.raft.v1.Place.Move.task:type_name -> sluice.raft.v1.TaskID
+	30, // 40: sluice.raft.v1.Release.Item.task:type_name -> sluice.raft.v1.TaskID
+	41, // [41:41] is the sub-list for method output_type
+	41, // [41:41] is the sub-list for method input_type
+	41, // [41:41] is the sub-list for extension type_name
+	41, // [41:41] is the sub-list for extension extendee
+	0,  // [0:41] is the sub-list for field type_name
 }
 
 func init() { file_raft_v1_command_proto_init() }
