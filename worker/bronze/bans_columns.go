@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"path"
+	"slices"
 	"strings"
 
 	"sluice.io/sluice/connectors"
@@ -29,6 +30,12 @@ type ColumnBan struct {
 	Earlier map[string][]layout `json:"earlier,omitempty"`
 	// Inherited is set if nobody has erased this column. It is the erased one whose new name this may be.
 	Inherited string `json:"inherited,omitempty"`
+	// Origin is the source table from which the column was erased, if the one in Tables only resembles that.
+	Origin string `json:"origin,omitempty"`
+	// Topics are those that the lake had at the erasure, and OtherTables the source tables that shared one with Tables. Their records do not
+	// inherit the ban.
+	Topics      []string `json:"topics,omitempty"`
+	OtherTables []string `json:"other_tables,omitempty"`
 	// Finished reports whether the erasure has also removed the values that were stored before.
 	Finished bool `json:"finished,omitempty"`
 	// object is the key under which it is stored.
@@ -47,6 +54,11 @@ const (
 	editingBanVersion = 2
 	columnBanSuffix   = ".column.json"
 )
+
+// appliesTo reports whether a ban edits the records of a source table.
+func (b *ColumnBan) appliesTo(table string) bool {
+	return len(b.Tables) == 0 || slices.Contains(b.Tables, table)
+}
 
 // Save stores the ban of an erasure for a topic. Partitions that join an Appender afterwards apply it.
 func (b *ColumnBan) Save(ctx context.Context, lake store.Bucket, topic, name string) error {
@@ -83,26 +95,39 @@ func (b *ColumnBan) saveAs(ctx context.Context, lake store.Bucket, topic, object
 
 // LoadColumnBans returns the bans of all columns that were erased from a lake, by topic.
 func LoadColumnBans(ctx context.Context, lake store.Bucket) (map[string][]*ColumnBan, error) {
-	all := map[string][]*ColumnBan{}
+	all, _, err := loadColumnBans(ctx, lake)
+	return all, err
+}
+
+// loadColumnBans also returns the keys of the objects that inheritedMarker names.
+func loadColumnBans(ctx context.Context, lake store.Bucket) (all map[string][]*ColumnBan, markers map[string]bool, err error) {
+	all, markers = map[string][]*ColumnBan{}, map[string]bool{}
 	for info, err := range lake.List(ctx, lakenames.Erased, "") {
 		if err != nil {
-			return nil, fmt.Errorf("look for erased columns: %w", err)
+			return nil, nil, fmt.Errorf("look for erased columns: %w", err)
+		}
+		if strings.HasSuffix(info.Key, markerSuffix) {
+			markers[info.Key] = true
 		}
 		if !strings.HasSuffix(info.Key, columnBanSuffix) {
 			continue
 		}
 		data, err := lake.Get(ctx, info.Key)
+		if errors.Is(err, store.ErrNotFound) { // an operator has just lifted it
+			continue
+		}
 		if err != nil {
-			return nil, fmt.Errorf("read an erased column: %w", err)
+			return nil, nil, fmt.Errorf("read an erased column: %w", err)
 		}
 		var s storedBans
 		if json.Unmarshal(data, &s) != nil || s.Version != editingBanVersion || s.Column == nil {
-			return nil, fmt.Errorf("%s is damaged or of a later release: restore it or upgrade this node", info.Key)
+			return nil, nil, fmt.Errorf("%s is damaged or of a later release: restore it or upgrade this node", info.Key)
 		}
 		topic := path.Dir(strings.TrimPrefix(info.Key, lakenames.Erased))
+		s.Column.object = info.Key
 		all[topic] = append(all[topic], s.Column)
 	}
-	return all, nil
+	return all, markers, nil
 }
 
 // Columns returns the bans of columns, oldest first. b may be nil.
@@ -118,16 +143,20 @@ func (a *Appender) newScrubber(bans *Bans) (*scrub.Scrubber, error) {
 	if bans == nil || len(bans.columns)+len(bans.selections) == 0 {
 		return nil, nil
 	}
+	return a.requireScrubber()
+}
+
+func (a *Appender) requireScrubber() (*scrub.Scrubber, error) {
 	if a.o.NewScrubber == nil {
 		return nil, commit.Permanent(fmt.Errorf("values of %s were erased, and this writer cannot keep them out of bronze", a.o.Topic))
 	}
 	return a.o.NewScrubber()
 }
 
-// withoutErasedColumns returns a record as it may be stored. A banned record is returned in the form in which its ban recognizes it,
-// which has the columns that were erased after that ban.
-func (p *Partition) withoutErasedColumns(rec *connectors.Record) (*connectors.Record, error) {
-	for _, ban := range p.bans.Columns() {
+// withoutErasedColumns returns a record without the columns of some bans. A banned record is returned in the form in which its ban
+// recognizes it, which has the columns that were erased after that ban.
+func (p *Partition) withoutErasedColumns(rec *connectors.Record, bans []*ColumnBan) (*connectors.Record, error) {
+	for _, ban := range bans {
 		clean, err := p.scrubber.Without(rec, &ban.Column)
 		switch {
 		case errors.Is(err, scrub.ErrKey):

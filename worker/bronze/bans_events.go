@@ -104,13 +104,20 @@ func (p *Partition) decodeStorable(rec *connectors.Record) (clean *connectors.Re
 			clean, err = p.withoutErasedEvents(rec)
 		}
 		if clean != nil {
-			clean, err = p.withoutErasedColumns(clean)
+			clean, err = p.withoutErasedColumns(clean, p.bans.Columns())
 		}
 		if clean == nil {
 			return nil, nil, err
 		}
 	}
 	if clean != rec || len(changes) == 0 {
+		changes, err = p.decode(clean)
+	}
+	if suspected := p.columns.suspectedIn(clean, err); len(suspected) > 0 {
+		clean, err = p.withoutErasedColumns(clean, suspected)
+		if err != nil {
+			return nil, nil, err
+		}
 		changes, err = p.decode(clean)
 	}
 	return clean, changes, err

@@ -13,7 +13,8 @@ import (
 const (
 	kindColumnErased  = "column-erased"
 	kindColumnRenamed = "column-renamed"
-	// inheritedSubject ends the subject of a notice about an inherited ban, since silver raises notices of that kind too.
+	kindTableRenamed  = "table-renamed"
+	// inheritedSubject ends the subject of a notice about an inherited ban, since silver raises notices of those kinds too.
 	inheritedSubject = " (erased)"
 	// maxSightings limits columnWatch.sightings, since documents can have any number of shapes.
 	maxSightings = 1024
@@ -30,6 +31,11 @@ type columnWatch struct {
 	sightings map[rowKind]*sighting
 	// emptied has the objects of the bans whose notice this watch has raised.
 	emptied map[string]bool
+	// origins are the tables from which those of the topic may inherit bans. markers has the keys of the inheritedMarker objects.
+	origins []origin
+	markers map[string]bool
+	// compared has the source tables of which a whole row was compared with the origins.
+	compared map[string]bool
 }
 
 // rowKind is equal for changes that had the same columns before the transforms.
@@ -47,24 +53,44 @@ type sighting struct {
 	key   []string
 	// whole means that these are all columns of the source table.
 	whole bool
+	// partial means that these may be only the columns that a statement has changed.
+	partial bool
+	// isForeign is the result of isForeignTable, and isCompared means that the table inherits nothing more from the origins.
+	isForeign, isCompared bool
 	// comparedWith are the columns of the layout that these were last compared with.
 	comparedWith []string
 }
 
-// newColumnWatch returns the watch for some bans, or nil if there are none. It clears the notices that the bans no longer justify.
 func newColumnWatch(o *Options, bans []*ColumnBan, s *scrub.Scrubber) *columnWatch {
-	w := &columnWatch{o: o, scrubber: s, sightings: map[rowKind]*sighting{}, emptied: map[string]bool{}}
+	w := &columnWatch{o: o, scrubber: s, sightings: map[rowKind]*sighting{}, emptied: map[string]bool{}, compared: map[string]bool{}}
 	w.setBans(bans)
-	board := notice.Or(o.Notices)
-	notice.ClearIf(board, kindColumnErased, func(k notice.Key) bool { return k.Table == o.Topic && !w.isErased(k.Subject) })
-	notice.ClearIf(board, kindColumnRenamed, func(k notice.Key) bool {
-		name, isOurs := strings.CutSuffix(k.Subject, inheritedSubject)
-		return k.Table == o.Topic && isOurs && !w.isErased(name)
-	})
-	if len(bans) == 0 {
-		return nil
-	}
 	return w
+}
+
+// clearLifted clears the notices about a topic that its bans do not justify.
+func clearLifted(o *Options, bans []*ColumnBan) {
+	isErased := func(name string) bool {
+		return slices.ContainsFunc(bans, func(ban *ColumnBan) bool { return ban.Covers(name) })
+	}
+	board := notice.Or(o.Notices)
+	notice.ClearIf(board, kindColumnErased, func(k notice.Key) bool { return k.Table == o.Topic && !isErased(k.Subject) })
+	for _, kind := range []string{kindColumnRenamed, kindTableRenamed} {
+		notice.ClearIf(board, kind, func(k notice.Key) bool {
+			isOurs := k.Table == o.Topic && strings.HasSuffix(k.Subject, inheritedSubject)
+			return isOurs && !slices.ContainsFunc(bans, func(ban *ColumnBan) bool { return ban.isGuess() && ban.noticeKey(o.Topic) == k })
+		})
+	}
+}
+
+// isGuess reports whether a ban was inherited from another column or table.
+func (b *ColumnBan) isGuess() bool { return b.Inherited != "" || b.Origin != "" }
+
+// noticeKey returns the key of the notice about an inherited ban.
+func (b *ColumnBan) noticeKey(topic string) notice.Key {
+	if b.Inherited != "" {
+		return notice.Key{Kind: kindColumnRenamed, Table: topic, Subject: b.Names[0] + inheritedSubject}
+	}
+	return notice.Key{Kind: kindTableRenamed, Table: topic, Subject: b.Names[0] + " of " + readableTables(b.Tables...) + inheritedSubject}
 }
 
 // setBans makes the watch work with other bans, and reports the inherited ones.
@@ -72,14 +98,23 @@ func (w *columnWatch) setBans(bans []*ColumnBan) {
 	w.bans = bans
 	w.layouts = newestLayouts(bans)
 	for _, ban := range bans {
-		if ban.Inherited == "" {
+		if !ban.isGuess() {
 			continue
 		}
-		key := notice.Key{Kind: kindColumnRenamed, Table: w.o.Topic, Subject: ban.Names[0] + inheritedSubject}
-		notice.Or(w.o.Notices).Raise(notice.Notice{Key: key, Standing: true,
-			Text: fmt.Sprintf("The erased column %s may have been renamed to %s, so that is NULL in all new records of %s. If it is the same "+
-				"column, dismiss the notice. %s", ban.Inherited, ban.Names[0], w.o.Topic, w.liftingAdvice(ban))})
+		text := fmt.Sprintf("The erased column %s may have been renamed to %s, so that is NULL in all new records of %s. If it is the same "+
+			"column, dismiss the notice.", ban.Inherited, ban.Names[0], w.o.Topic)
+		if ban.Inherited == "" {
+			text = fmt.Sprintf("The source table %s may be %s under a new name, or a copy or a partition of it. The column %s was erased there, "+
+				"so it is NULL in the new table's records in %s too. If the tables have the same rows, dismiss the notice.",
+				readableTables(ban.Tables...), readableTables(ban.Origin), ban.Names[0], w.o.Topic)
+		}
+		notice.Or(w.o.Notices).Raise(notice.Notice{Key: ban.noticeKey(w.o.Topic), Standing: true, Text: text + " " + w.liftingAdvice(ban)})
 	}
+}
+
+// readableTables returns some results of scrub.TableName as a database writes them.
+func readableTables(tables ...string) string {
+	return strings.TrimPrefix(strings.NewReplacer("//", ".", "/", ".").Replace(strings.Join(tables, ", ")), ".")
 }
 
 func (w *columnWatch) liftingAdvice(ban *ColumnBan) string {
@@ -87,15 +122,20 @@ func (w *columnWatch) liftingAdvice(ban *ColumnBan) string {
 		"sends them again.", strings.TrimSuffix(w.o.Bucket.URL(), "/"), ban.object)
 }
 
-func (w *columnWatch) isErased(name string) bool {
-	return slices.ContainsFunc(w.bans, func(ban *ColumnBan) bool { return ban.Covers(name) })
-}
-
-// see looks at a record before it is stored, given its first change after the transforms. The error is a *layoutChange.
+// see looks at a record before it is stored, given its first change after the transforms. The error is a *layoutChange or a *newTable.
 func (w *columnWatch) see(rec *connectors.Record, c *connectors.Change) error {
 	s := w.sightingOf(rec, c)
 	if s == nil {
 		return nil
+	}
+	if len(w.origins) > 0 && !s.isCompared {
+		if len(w.inheritance(s)) > 0 {
+			return &newTable{s}
+		}
+		s.isCompared = true
+		if !s.partial {
+			w.compared[s.table] = true
+		}
 	}
 	if ms := scrub.TimeOf(c); w.changesLayout(s, ms) {
 		return &layoutChange{s, ms}
@@ -113,7 +153,11 @@ func (w *columnWatch) sightingOf(rec *connectors.Record, c *connectors.Change) *
 		kind.db, kind.schema, kind.table = c.Source.DB, c.Source.Schema, c.Source.Table
 	}
 	if kind.shape == nil { // The decoder may have skipped the old values of a delete, but bronze stores them.
-		if c.Op == connectors.Delete && c.Source != nil && w.hasErased(w.layouts[scrub.TableName(c.Source)].Names) {
+		if c.Op != connectors.Delete || c.Source == nil {
+			return nil
+		}
+		table := scrub.TableName(c.Source)
+		if w.hasErased(w.layouts[table].Names) || len(w.origins) > 0 && !w.compared[table] {
 			return w.decode(rec)
 		}
 		return nil
@@ -151,6 +195,8 @@ func (w *columnWatch) decode(rec *connectors.Record) *sighting {
 	if c.Source != nil {
 		s.table = scrub.TableName(c.Source)
 	}
+	s.partial = !s.whole && (c.Op == connectors.Update || c.Op == connectors.Delete)
+	s.isForeign = isForeignTable(*c, row)
 	for _, name := range row.Shape.Names {
 		s.names = append(s.names, strings.Clone(name))
 	}
@@ -160,7 +206,7 @@ func (w *columnWatch) decode(rec *connectors.Record) *sighting {
 		}
 	}
 	for _, ban := range w.bans {
-		if len(ban.Tables) == 0 || slices.Contains(ban.Tables, s.table) {
+		if ban.appliesTo(s.table) {
 			w.reportEmptied(ban, s.names)
 		}
 	}
@@ -169,7 +215,7 @@ func (w *columnWatch) decode(rec *connectors.Record) *sighting {
 
 // reportEmptied says why a column that the source still sends is NULL.
 func (w *columnWatch) reportEmptied(ban *ColumnBan, names []string) {
-	isReported := w.emptied[ban.object] || ban.Inherited != ""
+	isReported := w.emptied[ban.object] || ban.isGuess()
 	if isReported || !slices.ContainsFunc(names, func(name string) bool { return ban.Touches(name, names) }) {
 		return
 	}

@@ -96,9 +96,12 @@ func (*layoutChange) Error() string {
 
 // hasErased reports whether any of some columns, or a member of one, was erased.
 func (w *columnWatch) hasErased(names []string) bool {
-	return slices.ContainsFunc(w.bans, func(ban *ColumnBan) bool {
-		return slices.ContainsFunc(names, func(name string) bool { return ban.Touches(name, nil) })
-	})
+	return slices.ContainsFunc(names, func(name string) bool { return touches(w.bans, name) })
+}
+
+// touches reports whether some bans keep out a column, or a member of it.
+func touches(bans []*ColumnBan, name string) bool {
+	return slices.ContainsFunc(bans, func(ban *ColumnBan) bool { return ban.Touches(name, nil) })
 }
 
 // changesLayout reports whether a change at a time has other columns than the bans know, in a way that concerns an erased column.
@@ -141,7 +144,7 @@ func (w *columnWatch) heirs(s *sighting, ms int64) (heirs []*ColumnBan) {
 				exposed, _ := succession.Mapping{successor}.Exposed(succession.Policy{Hid: hid, Shows: isNew})
 				for _, name := range exposed {
 					heir := ban.heir(successor.Old, name)
-					covers := func(other *ColumnBan) bool { return other.Covers(heir.Names[0]) }
+					covers := func(other *ColumnBan) bool { return other.appliesTo(s.table) && other.Covers(heir.Names[0]) }
 					if !slices.ContainsFunc(w.bans, covers) && !slices.ContainsFunc(heirs, covers) {
 						heirs = append(heirs, heir)
 					}
@@ -220,8 +223,13 @@ func (p *Partition) followLayout(ctx context.Context, change *layoutChange) erro
 	if err := p.columns.follow(ctx, change); err != nil {
 		return commit.Retry(err)
 	}
-	bans := *p.bans
+	p.applyColumnBans()
+	return nil
+}
+
+// applyColumnBans makes the partition edit its records with the bans of its watch.
+func (p *Partition) applyColumnBans() {
+	bans := *cmp.Or(p.bans, NewBans())
 	bans.columns = p.columns.bans
 	p.bans = &bans
-	return nil
 }

@@ -29,6 +29,8 @@ type columnSearch struct {
 	// tables are the source tables whose events were seen, and shape is that of the last row.
 	tables map[string]bool
 	shape  *connectors.Shape
+	// others are the source tables whose events are for other silver tables.
+	others map[string]bool
 	trial
 }
 
@@ -70,7 +72,7 @@ func (j *job) openColumnSearch(ctx context.Context, sc *scope) (*columnSearch, e
 	if err != nil {
 		return nil, err
 	}
-	x := &columnSearch{search: base, names: newColumnNames(), tables: map[string]bool{}}
+	x := &columnSearch{search: base, names: newColumnNames(), tables: map[string]bool{}, others: map[string]bool{}}
 	x.scrubber, err = j.newScrubber(ctx, sc)
 	if err != nil {
 		return nil, err
@@ -162,7 +164,7 @@ func (x *search) transformed(r *connectors.Record) ([]connectors.Change, error) 
 	return changes, err
 }
 
-// isElsewhere reports whether a record is for other tables than the erasure's.
+// isElsewhere reports whether a record is for other tables than the erasure's. If so, x.scratch has its changes.
 func (x *search) isElsewhere(r *connectors.Record) bool {
 	if !x.sharesTopics() {
 		return false
@@ -178,7 +180,13 @@ func errUnreadable(r *connectors.Record, table string) error {
 
 // try removes the column from a record, and notes the outcome.
 func (x *columnSearch) try(r *connectors.Record, wasDecoded bool) error {
-	if r.Value == nil || x.isElsewhere(r) {
+	if r.Value == nil {
+		return nil
+	}
+	if x.isElsewhere(r) {
+		if source := x.scratch[0].Source; source != nil {
+			x.others[scrub.TableName(source)] = true
+		}
 		return nil
 	}
 	connectors.Recycle(x.scrubber.Decoder())
@@ -299,6 +307,8 @@ func (x *columnSearch) conclude(ctx context.Context, doubtful []string) error {
 	x.found.Column = &x.column
 	x.found.Layouts = x.names.lastLayouts(x.own.Cached())
 	x.found.LayoutsMs = x.names.sinceMs
+	x.found.Topics = slices.Compact(slices.Sorted(slices.Values(x.sc.allTopics)))
+	x.found.OtherTables = slices.Sorted(maps.Keys(x.others))
 	x.found.Edited = x.records
 	x.found.Unknown = x.opaque
 	return x.inOtherTables(ctx)

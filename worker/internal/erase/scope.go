@@ -32,6 +32,8 @@ type scope struct {
 	lookalikes []otherName
 	// unread are the tables that the erasure cannot open or cannot clean completely, with the reasons.
 	unread []string
+	// allTopics are those of all bronze tables in the lake.
+	allTopics []string
 }
 
 // findScope finds the tables of the job's order.
@@ -82,6 +84,7 @@ func (sc *scope) open(ctx context.Context, j *job) (map[string]*delta.Table, err
 			return nil, err
 		default:
 			all[path] = t
+			sc.allTopics = append(sc.allTopics, bronze.Topics(t.Cached())...)
 		}
 	}
 	return all, nil

@@ -188,10 +188,11 @@ func (r *session) traceCopies(entries []capture.Entry) {
 }
 
 // extractedPart returns a table reduced to the columns of an entry if that looks like the result of CREATE TABLE AS SELECT, or nil. Such
-// an entry has a hidden column of the table, at least one more of its columns, no others, and no key. A table with a key was designed,
-// and may share a few names with another by chance.
+// an entry has a hidden column of the table, at least one more of its columns, and no others. A table with a key was designed, and may
+// share a few names with another by chance, so its name must be similar too.
 func (r *session) extractedPart(t *table, e capture.Entry) *table {
-	if len(e.Key) > 0 || len(e.Columns) < 2 {
+	isDesigned := len(e.Key) > 0 && !succession.SimilarNames(t.id.Name, e.ID.Name)
+	if isDesigned || len(e.Columns) < 2 {
 		return nil
 	}
 	part := &table{id: t.id, tableState: t.tableState}

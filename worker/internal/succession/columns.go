@@ -174,13 +174,13 @@ func (m Mapping) LikelyRenames(fits func(old, now string) bool) map[string]strin
 		}
 	}
 	// Similar names are better evidence than the order, which pairs a dropped column with its renamed neighbor.
-	pair(func(old, now string) bool { return similar(old, now) && fits(old, now) })
+	pair(func(old, now string) bool { return SimilarNames(old, now) && fits(old, now) })
 	pair(fits)
 	return renames
 }
 
-// similar reports whether one name is a part of the other, as in mail and email.
-func similar(a, b string) bool {
+// SimilarNames reports whether one name is a part of the other, as in mail and email.
+func SimilarNames(a, b string) bool {
 	const leastLetters = 3
 	a, b = strings.ToLower(a), strings.ToLower(b)
 	return min(len(a), len(b)) >= leastLetters && (strings.Contains(a, b) || strings.Contains(b, a))

@@ -154,10 +154,49 @@ func TestSameTable(t *testing.T) {
 
 func TestInSeries(t *testing.T) {
 	for names, want := range map[string]bool{"log_2025_12 log_2026_01": true, "log_y2025m9 log_y2025m10": true, "Log_Nov Log_Dec": true,
-		"orders purchases": false, "orders orders_2": false, "orders Orders": false, "market decket": false} {
+		"orders purchases": false, "orders orders_2": false, "orders Orders": false, "market decket": false, "users_v1 users_v2": false,
+		"log_v2_nov2025 log_v2_dec2025": true} {
 		a, b, _ := strings.Cut(names, " ")
 		if InSeries(a, b) != want {
 			t.Errorf("%s: want %t", names, want)
+		}
+	}
+}
+
+func TestMayContinue(t *testing.T) {
+	const users = "app.users id email phone pin"
+	table := func(text string) Observed {
+		text, unplanned := strings.CutSuffix(text, " (no key)")
+		words := strings.Fields(text)
+		schema, name, _ := strings.Cut(words[0], ".")
+		return Observed{Schema: schema, Name: name, Columns: words[1:], Unplanned: unplanned}
+	}
+	for _, c := range []struct {
+		old, now string
+		want     bool
+	}{
+		{users, "app.people id email phone pin", true},
+		{users, "old.users id email phone pin", true},
+		{users, "app.users_2025_11 id email phone pin", true},
+		{users, "app.people id email phone pin city", true},
+		{users, "app.users_new id email phone code", true},
+		{users, "app.users_backup id pin", true},
+		{users, "app.extract id pin (no key)", true},
+		{users + " city", "app.people id mail phone pin city", true},
+		{"app.tags id name", "app.tags_old id name", true},
+
+		{users, "app.cards id pin", false},
+		{users, "app.cards id pin owner expiry", false},
+		{users, "app.suppliers id email phone vat", false},
+		{users, "crm.users id email phone vat", false},
+		{users, "app.users_roles id user_id role", false},
+		{"app.users id name pin", "app.cards id name pin expiry", false},
+		{"app.tags id name", "app.colors id name", false},
+		{"app.log_2025_11 id ip", "app.log_2025_12 id ip", false},
+		{"shard1.users id pin", "shard2.users id pin", false},
+	} {
+		if got := table(c.now).MayContinue(table(c.old)); got != c.want {
+			t.Errorf("%s after %s: got %t", c.now, c.old, got)
 		}
 	}
 }

@@ -49,12 +49,48 @@ var commonplace = regexp.MustCompile(`(?i)^(.|id|uuid|key|name|title|label|code|
 	`description|ts|at|day|date|time(stamp)?|(created|updated|modified|deleted)(_?(at|on))?)$`)
 
 // Distinctive reports whether a table has a column that an unrelated table is unlikely to have by chance.
-func (t Table) Distinctive() bool {
-	return slices.ContainsFunc(t.Columns, func(c Column) bool { return !commonplace.MatchString(c.Name) })
+func (t Table) Distinctive() bool { return len(distinctive(t.names())) > 0 }
+
+func distinctive(names []string) []string {
+	return slices.DeleteFunc(slices.Clone(names), commonplace.MatchString)
+}
+
+// Observed is a table of which only events are known. They show neither its identity nor whether it still exists.
+type Observed struct {
+	Schema, Name string
+	Columns      []string
+	// Unplanned means that nobody may have chosen these columns for a table: it has no key, or the events have only a part of a row.
+	Unplanned bool
+}
+
+// MayContinue reports whether a new table may be an older one under another name, a copy of it, or one of its partitions. The more their
+// columns differ, the more of the shared ones must be distinctive. A similar name counts like two of those.
+func (now Observed) MayContinue(old Observed) bool {
+	if InSeries(old.Schema+"."+old.Name, now.Schema+"."+now.Name) {
+		return false
+	}
+	was, is := Named(old.Columns), Named(now.Columns)
+	went := without(old.Columns, now.Columns)
+	evidence := len(distinctive(without(old.Columns, went)))
+	hasSimilarName := SimilarNames(old.Name, now.Name)
+	switch backward := SameTable(is, was); {
+	case backward == SameColumns:
+		return evidence > 0 || hasSimilarName
+	case backward == AllColumns && len(now.Columns) > 1 && (hasSimilarName || now.Unplanned && evidence > 0):
+		return true
+	case min(backward, SameTable(was, is)) < MostColumns:
+		return false
+	}
+	isNamesake := old.Name == now.Name && old.Schema != now.Schema // many applications have a table users
+	if hasSimilarName && !isNamesake {
+		evidence += 2
+	}
+	return evidence >= 2+len(went)
 }
 
 var (
-	word   = regexp.MustCompile(`\pL+|\d+`)
+	// The number of a version belongs to its word, because users_v2 usually has the rows of users_v1.
+	word   = regexp.MustCompile(`v\d+|\pL+|\d+`)
 	period = regexp.MustCompile(`^(\d+|jan(uary)?|feb(ruary)?|mar(ch)?|apr(il)?|may|june?|july?|aug(ust)?|sep(t|tember)?|oct(ober)?|` +
 		`nov(ember)?|dec(ember)?)$`)
 )

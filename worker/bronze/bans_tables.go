@@ -1,0 +1,240 @@
+package bronze
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/zeebo/xxh3"
+
+	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/internal/lakenames"
+	"sluice.io/sluice/worker/commit"
+	"sluice.io/sluice/worker/internal/scrub"
+	"sluice.io/sluice/worker/internal/succession"
+	"sluice.io/sluice/worker/silver/gather"
+)
+
+// Tools such as Debezium send a renamed, copied or detached table under a new name, and nothing in its events refers to the old one. So a
+// table that appears after an erasure is compared with the erased one before any of its records is stored. If it may have the same rows,
+// it gets bans of its own, which an operator can delete. Sluice's own source knows the catalog, and makes such a table wait instead.
+
+const (
+	// ownVersion is the source.version in the events of Sluice's own source.
+	ownVersion = "sluice"
+	// copiedMark separates the name of an erasure from a hash of the table and the column in the key of a ban that a table has inherited.
+	copiedMark   = ".table-"
+	markerSuffix = ".inherited"
+)
+
+// inheritedMarker returns the key of an object which says that a table has inherited its bans. It outlasts them, so that they do not
+// return when an operator has deleted them.
+func inheritedMarker(topic, table string) string {
+	return fmt.Sprintf("%s%016x%s", lakenames.Erased, xxh3.HashString(topic+"\x00"+table), markerSuffix)
+}
+
+// origin is a source table with erased columns.
+type origin struct {
+	table string
+	// layouts are the columns that it has had since the erasure, newest first.
+	layouts []layout
+	bans    []*ColumnBan
+	// isNeighbor means that it is in the partition's own topic.
+	isNeighbor bool
+}
+
+// originsFor returns the tables from which those in a topic may inherit, given the bans of all topics.
+func originsFor(topic string, all map[string][]*ColumnBan) (origins []origin) {
+	for _, from := range slices.Sorted(maps.Keys(all)) {
+		timelines := newestLayouts(all[from])
+		for _, table := range slices.Sorted(maps.Keys(timelines)) {
+			o := origin{table: table, layouts: append(slices.Clone(timelines[table].earlier), timelines[table].layout), isNeighbor: from == topic}
+			slices.Reverse(o.layouts)
+			for _, ban := range all[from] {
+				mayHaveNewTables := o.isNeighbor && len(ban.Tables) > 0 || !o.isNeighbor && !slices.Contains(ban.Topics, topic)
+				if ban.Layouts[table] != nil && mayHaveNewTables {
+					o.bans = append(o.bans, ban)
+				}
+			}
+			if len(o.bans) > 0 {
+				origins = append(origins, o)
+			}
+		}
+	}
+	return origins
+}
+
+// isForeignTable reports whether a row of a change is from a table of a database, and was sent by another tool.
+func isForeignTable(c connectors.Change, row connectors.Row) bool {
+	c.After = row
+	return (gather.Relational(c.Source) || gather.Sparse(&c)) && c.Source.Version != ownVersion
+}
+
+func observed(table string, columns []string) succession.Observed {
+	schema, name := path.Split(table)
+	return succession.Observed{Schema: schema, Name: name, Columns: columns}
+}
+
+// bansFor returns those bans of an origin that were stored before a source table appeared.
+func (o *origin) bansFor(table string) []*ColumnBan {
+	return slices.DeleteFunc(slices.Clone(o.bans), func(ban *ColumnBan) bool {
+		return o.isNeighbor && (slices.Contains(ban.Tables, table) || slices.Contains(ban.OtherTables, table))
+	})
+}
+
+// layoutBehind returns the layout from which a sighting may have got the values that some bans keep out.
+func (o *origin) layoutBehind(s *sighting, bans []*ColumnBan) (layout, bool) {
+	now := observed(s.table, s.names)
+	now.Unplanned = len(s.key) == 0 || s.partial
+	for _, l := range o.layouts {
+		hasValues := func(c succession.Successor) bool {
+			return touches(bans, c.Old) && slices.ContainsFunc(s.names, c.MayBe)
+		}
+		successors := succession.Columns(succession.Named(l.Names), succession.Named(s.names))
+		if slices.ContainsFunc(successors, hasValues) && now.MayContinue(observed(o.table, l.Names)) {
+			return l, true
+		}
+	}
+	return layout{}, false
+}
+
+// inheritance returns the bans that the table of a sighting must get. They begin with the layout of their origin, so that a column which
+// was renamed along with the table is followed like any other.
+func (w *columnWatch) inheritance(s *sighting) (heirs []*ColumnBan) {
+	if !s.isForeign || w.markers[inheritedMarker(w.o.Topic, s.table)] {
+		return nil
+	}
+	for _, o := range w.origins {
+		bans := o.bansFor(s.table)
+		l, found := o.layoutBehind(s, bans)
+		if !found {
+			continue
+		}
+		for _, ban := range bans {
+			covers := func(other *ColumnBan) bool {
+				return other.appliesTo(s.table) && !slices.ContainsFunc(ban.Names, func(name string) bool { return !other.Covers(name) })
+			}
+			if !slices.ContainsFunc(w.bans, covers) && !slices.ContainsFunc(heirs, covers) {
+				heirs = append(heirs, ban.forTable(w.o.Topic, s.table, o.table, l))
+			}
+		}
+	}
+	return heirs
+}
+
+// forTable returns the ban for a table in a topic that may continue another table, which had a certain layout.
+func (b *ColumnBan) forTable(topic, table, from string, l layout) *ColumnBan {
+	erasure, _, _ := strings.Cut(path.Base(b.object), ".")
+	hash := xxh3.HashString(table + "\x00" + strings.Join(b.Names, "\x00"))
+	return &ColumnBan{
+		Column:      scrub.Column{Names: b.Names, Separator: b.Separator, Tables: []string{table}},
+		Table:       b.Table,
+		Layouts:     map[string][]string{table: l.Names},
+		LayoutsMs:   map[string]int64{table: l.Ms},
+		Origin:      from,
+		Topics:      b.Topics,
+		OtherTables: b.OtherTables,
+		object:      fmt.Sprintf("%s%s%s%016x%s", bansFolder(topic), erasure, copiedMark, hash, columnBanSuffix),
+	}
+}
+
+// suspectedIn returns the bans of other tables that must be applied to a record, given the result of decoding it. That is necessary if it
+// is undecodable, names all columns of an origin, and no row has shown yet what table the topic has. w may be nil.
+func (w *columnWatch) suspectedIn(rec *connectors.Record, err error) (bans []*ColumnBan) {
+	if w == nil || err == nil || len(w.compared) > 0 {
+		return nil
+	}
+	if poison, ok := connectors.IsPoison(err); !ok || poison.Stage == connectors.StageTransform {
+		return nil
+	}
+	text := string(rec.WholeValue())
+	isMissing := func(name string) bool { return !strings.Contains(text, `"`+name+`"`) }
+	for _, o := range w.origins {
+		if slices.ContainsFunc(o.layouts, func(l layout) bool { return !slices.ContainsFunc(l.Names, isMissing) }) {
+			bans = append(bans, o.bans...)
+		}
+	}
+	return bans
+}
+
+// newTable is the error for a record that can only be added after Partition.compareTable. The sighting is nil for a partition's first.
+type newTable struct{ sighting *sighting }
+
+func (*newTable) Error() string { return "a table may have columns that were erased from another" }
+
+// needsOrigins reports whether a record is the first one for which the erased columns of other tables matter. They are not loaded when
+// the partition joins, because a topic can be empty for a long time.
+func (p *Partition) needsOrigins(changes []connectors.Change, poison *connectors.DecodeError) bool {
+	if poison == nil && (len(changes) == 0 || changes[0].Kind != connectors.RowChange) {
+		return false
+	}
+	isOwn := len(changes) > 0 && changes[0].Source != nil && changes[0].Source.Version == ownVersion
+	p.lacksOrigins = !isOwn
+	return p.lacksOrigins
+}
+
+// compareTable loads the origins, and stores the bans that the table of a sighting inherits from them. s may be nil. As in followLayout,
+// the requests need no lock.
+func (p *Partition) compareTable(ctx context.Context, s *sighting) error {
+	if err := p.loadOrigins(ctx); err != nil || s == nil || p.columns == nil {
+		return err
+	}
+	w := p.columns
+	heirs := w.inheritance(s)
+	if len(heirs) == 0 { // another partition was faster
+		return nil
+	}
+	for _, ban := range heirs {
+		if err := ban.saveAs(ctx, w.o.Bucket, w.o.Topic, ban.object); err != nil {
+			return commit.Retry(err)
+		}
+	}
+	if err := w.o.Bucket.Put(ctx, inheritedMarker(w.o.Topic, s.table), []byte(w.o.Topic+"\n"+s.table+"\n")); err != nil {
+		return commit.Retry(fmt.Errorf("record that %s has inherited erased columns: %w", w.o.Topic, err))
+	}
+	return p.loadOrigins(ctx)
+}
+
+// loadOrigins gives the partition a watch with the present origins and bans, if there are any.
+func (p *Partition) loadOrigins(ctx context.Context) error {
+	o := &p.a.o
+	all, markers, err := loadColumnBans(ctx, o.Bucket)
+	if err != nil {
+		return err
+	}
+	if len(all) == 0 && p.columns == nil {
+		p.lacksOrigins = false
+		return nil
+	}
+	// A marker is written after its bans, so these must be read after it. A single listing could have only the marker.
+	own, err := p.a.bans.load(ctx, o.Bucket, o.Topic)
+	if err != nil {
+		return err
+	}
+	origins := originsFor(o.Topic, all)
+	if p.columns != nil || len(origins)+len(own.Columns()) > 0 {
+		if err := p.watchColumns(own.Columns()); err != nil {
+			return err
+		}
+		p.columns.origins = origins
+		p.columns.markers = markers
+	}
+	p.lacksOrigins = false
+	return nil
+}
+
+// watchColumns makes the partition apply some bans, and look at every kind of row again.
+func (p *Partition) watchColumns(bans []*ColumnBan) (err error) {
+	if p.scrubber == nil {
+		p.scrubber, err = p.a.requireScrubber()
+		if err != nil {
+			return err
+		}
+	}
+	p.columns = newColumnWatch(&p.a.o, bans, p.scrubber)
+	p.applyColumnBans()
+	return nil
+}

@@ -1,0 +1,130 @@
+package erase
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"sluice.io/sluice/connectors"
+)
+
+// inTable returns an event of a table that has a topic with its name.
+func (w *world) inTable(table, op string, id int, before, after string) connectors.Record {
+	return ofTable(w.row(op, id, before, after), table, table)
+}
+
+// erasePins erases the column pin from a table. The sink also reads some topics that have no records yet.
+func (w *world) erasePins(table string, topics ...string) {
+	w.sink("a", "topics="+strings.Join(append(topics, table), ","))
+	w.send(w.inTable(table, "c", 1, "", user("Ann")))
+	w.eraseColumn("silver/"+table, "pin")
+}
+
+func (w *world) inheritedNotices() (texts []string) {
+	for _, n := range w.notices.All() {
+		if n.Kind == "table-renamed" && n.NeedsAttention() {
+			texts = append(texts, n.Text)
+		}
+	}
+	return texts
+}
+
+func TestAnErasedColumnStaysOutOfATableWithANewName(t *testing.T) {
+	t.Parallel()
+	for name, first := range map[string]func(w *world) connectors.Record{
+		"insert":      func(w *world) connectors.Record { return w.inTable("people", "c", 2, "", user("Bob")) },
+		"snapshot":    func(w *world) connectors.Record { return w.inTable("people", "r", 2, "", user("Bob")) },
+		"delete":      func(w *world) connectors.Record { return w.inTable("people", "d", 1, user("Ann"), "") },
+		"dead letter": func(w *world) connectors.Record { return w.inTable("people", "?", 2, "", user("Bob")) },
+		"delete of PostgreSQL": func(w *world) connectors.Record {
+			return edited(w.inTable("people", "d", 1, user("Ann"), ""), `"connector":"mysql"`, `"connector":"postgresql","lsn":1`)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, func(t *testing.T, w *world) {
+				w.erasePins("users", "people")
+				w.send(first(w))
+				w.wantNoSecret()
+				w.send(w.inTable("people", "c", 3, "", user("Eve")), w.inTable("people", "c", 4, "", user("Joe")))
+				w.restartTasks()
+				w.send(w.inTable("people", "c", 5, "", user("Kim")), w.inTable("people", "?", 6, "", user("Odd")))
+				w.wantNoSecret()
+				if texts := w.inheritedNotices(); len(texts) != 1 || !strings.Contains(texts[0], "d.people may be d.users under a new name") {
+					t.Errorf("the notices are %q", texts)
+				}
+			})
+		})
+	}
+}
+
+func TestAnErasedColumnStaysOutThroughSeveralMigrations(t *testing.T) {
+	inWorld(t, func(_ *testing.T, w *world) {
+		named := func(column string) string { return fmt.Sprintf(`"email":"e","phone":"p",%q:%q`, column, secret) }
+		w.sink("a", "topics=users,users_new,people,extract")
+		w.send(w.inTable("users", "c", 1, "", named("pin")))
+		w.eraseColumn("silver/users", "pin")
+		w.send(w.inTable("users", "c", 2, "", `"email":"e","phone":"p"`))
+		w.send(unkeyed(w.inTable("extract", "c", 1, "", fmt.Sprintf(`"pin":%q`, secret))))
+		w.send(w.inTable("users_new", "c", 3, "", named("token")))
+		w.send(w.inTable("people", "c", 4, "", named("token")+`,"city":"Oslo"`))
+		w.wantNoSecret()
+		w.wantRows("silver/people", "id,email,city", "4,e,Oslo")
+	})
+}
+
+func TestAnErasedColumnStaysOutOfARenamedTableInTheSameTopic(t *testing.T) {
+	inWorld(t, func(_ *testing.T, w *world) {
+		w.sink("a", "silver.path=silver/${table}")
+		other := func(id int) connectors.Record {
+			return ofTable(w.row("c", id, "", `"name":"x","pin":"kept"`), "db", "admins")
+		}
+		w.send(w.row("c", 1, "", user("Ann")), other(1))
+		w.eraseColumn("silver/t", "pin")
+		w.send(ofTable(w.row("c", 2, "", user("Bob")), "db", "people"), other(2))
+		w.wantNoSecret()
+		w.wantRows("silver/admins", "id,pin", "1,kept", "2,kept")
+	})
+}
+
+func TestUnrelatedTablesKeepAColumnWithTheNameOfAnErasedOne(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		const kept = `"name":"Bob","pin":"kept"`
+		w.sink("a", "topics=log_2025_11,log_2025_12,cards,older,released")
+		w.send(w.inTable("log_2025_11", "c", 1, "", user("Ann")), w.inTable("older", "c", 1, "", kept))
+		w.eraseColumn("silver/log_2025_11", "pin")
+		w.restartTasks()
+		ofSluice := edited(w.inTable("released", "c", 2, "", kept), `"connector":`, `"version":"sluice","connector":`)
+		w.send(w.inTable("log_2025_12", "c", 2, "", kept), w.inTable("older", "c", 2, "", kept), ofSluice,
+			w.inTable("cards", "c", 2, "", `"pin":"kept","expiry":1`))
+		for _, table := range []string{"log_2025_12", "cards", "released"} {
+			w.wantRows("silver/"+table, "id,pin", "2,kept")
+		}
+		w.wantRows("silver/older", "id,pin", "1,kept", "2,kept")
+		if texts := w.inheritedNotices(); len(texts) > 0 {
+			t.Errorf("the notices are %q", texts)
+		}
+	})
+}
+
+func TestATableThatOnlyResemblesAnErasedOneCanStoreTheColumn(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.erasePins("users", "admins")
+		w.send(w.inTable("admins", "c", 2, "", `"name":"Bob","pin":"lost"`))
+		ban := w.list("_sluice/erased/admins/")[0]
+		const stored = `{"version":2,"column":{"names":["pin"],"tables":["d//admins"],"table":"silver/users",` +
+			`"layouts":{"d//admins":["id","name","pin"]},"layouts_ms":{"d//admins":946684800000},"origin":"d//users","topics":["users"]}}`
+		if got := string(w.read(ban)); got != stored {
+			t.Errorf("the ban is stored as %s", got)
+		}
+		if texts := w.inheritedNotices(); len(texts) != 1 || !strings.Contains(texts[0], "delete mem://lake/"+ban) {
+			t.Errorf("the notices are %q", texts)
+		}
+		w.must(w.lake.Delete(t.Context(), ban))
+		w.restartTasks()
+		w.send(w.inTable("admins", "c", 3, "", `"name":"Eve","pin":"kept"`), w.inTable("admins", "c", 4, "", `"name":"Joe","pin":"kept"`))
+		w.wantRows("silver/admins", "id,pin", "2,", "3,kept", "4,kept")
+		if texts := w.inheritedNotices(); len(texts) > 0 {
+			t.Errorf("these notices remain: %q", texts)
+		}
+	})
+}
