@@ -78,6 +78,22 @@ func TestATableWithSomeColumnsOfAProtectedOne(t *testing.T) {
 	}
 }
 
+func TestAnExtractWithAKeyWaitsIfItsNameIsSimilar(t *testing.T) {
+	simulateCase(t, "users_backup", func(r *rig) {
+		r.incomplete = true
+		r.db.connector = "postgresql"
+		r.options.Columns.Exclude = patterns("public.users.big")
+		r.db.create("users", true, 1)
+		r.db.alter("users", func(t *simTable) { t.moreColumns = []string{"city"} })
+		r.start()
+		r.settle()
+		r.owner.kill()
+		r.db.create("users_backup", true, 1)
+		r.start()
+		r.awaitState("users_backup", "skipped")
+	})
+}
+
 func TestTheLogSendsNoMaskedColumnUnderItsFormerName(t *testing.T) {
 	simulateCase(t, "the log is behind the catalog", func(r *rig) {
 		r.incomplete = true
