@@ -55,6 +55,9 @@ func TestErasureIsIncompleteIfNothingLinksTheKeys(t *testing.T) {
 		if r.Records != 2 {
 			t.Errorf("%d records were erased, want only the 2 with the present key", r.Records)
 		}
+		if keys := w.notices.Keys(kindIncomplete); len(keys) != 1 || keys[0].Subject != r.ID {
+			t.Errorf("the notices are %v, want one about %s", keys, r.ID)
+		}
 	})
 }
 

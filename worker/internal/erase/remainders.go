@@ -7,7 +7,8 @@ import (
 	"sluice.io/sluice/internal/notice"
 )
 
-// The erasure of a column ends the notices about its values. If it is incomplete, other notices take their place.
+// Nobody may be reading the receipt when an erasure ends, so one that is incomplete also raises notices. Those about a column end when it is
+// erased. Those about rows must be dismissed, since a later erasure from the same table is usually about other rows.
 
 const kindIncomplete = "erasure-incomplete"
 
@@ -31,7 +32,7 @@ func (x *columnSearch) noteRemainder(t *delta.Table, column string) {
 // reportRemainders clears the notice about a column that has just been erased, and raises those about what the erasure has left.
 func (j *job) reportRemainders() {
 	r := &j.receipt
-	if r.Column == "" || r.State != Done && r.State != Incomplete {
+	if r.State != Done && r.State != Incomplete {
 		return
 	}
 	c, err := j.Cluster.Connector(r.Connector)
@@ -39,10 +40,19 @@ func (j *job) reportRemainders() {
 		return // the receipt is all that is left
 	}
 	board, found := j.Cluster.Board(c.Name, c.Version), j.order.Found
+	raise := func(key notice.Key, advice string) {
+		board.Raise(notice.Notice{Key: key, Standing: true, Repair: notice.Command("sluice", "table", "erasures", r.ID),
+			Text: fmt.Sprintf("The erasure %s is incomplete: %s. %s", r.ID, r.Problem, advice)})
+	}
+	if r.Column == "" {
+		if r.State == Incomplete {
+			raise(notice.Key{Kind: kindIncomplete, Subject: r.ID}, "Then dismiss the notice.")
+		}
+		return
+	}
 	own := remainder{Table: r.Table, Column: r.Column}
 	if len(found.Missed) > len(found.Remainders) {
-		board.Raise(notice.Notice{Key: own.key(), Standing: true, Repair: notice.Command("sluice", "table", "erasures", r.ID),
-			Text: fmt.Sprintf("The erasure %s is incomplete: %s. Then repeat the erasure, or dismiss the notice.", r.ID, r.Problem)})
+		raise(own.key(), "Then repeat the erasure, or dismiss the notice.")
 	} else {
 		board.Clear(own.key())
 	}
