@@ -78,6 +78,27 @@ func TestATableWithSomeColumnsOfAProtectedOne(t *testing.T) {
 	}
 }
 
+func TestAHiddenMemberFollowsItsTableAndColumn(t *testing.T) {
+	for _, key := range []string{"silver.columns.mask", "silver.columns.exclude"} {
+		for _, column := range []string{"big", "large"} {
+			simulateCase(t, key+" in "+column, func(r *rig) {
+				r.incomplete = true
+				r.db.connector = "postgresql"
+				r.setSink("topic.override.db.public.a." + key + "=big.pin")
+				r.run()
+				r.owner.kill()
+				r.db.rename("a", "b")
+				r.db.renameBig("b", column)
+				r.start()
+				fix := "topic.override.db.public.b." + key + "=" + column + ".pin"
+				r.expectText(r.awaitNotice(kindSkipped).Repair, fix)
+				r.setSink(fix)
+				r.awaitState("b", "streaming")
+			})
+		}
+	}
+}
+
 func TestAnExtractWithAKeyWaitsIfItsNameIsSimilar(t *testing.T) {
 	simulateCase(t, "users_backup", func(r *rig) {
 		r.incomplete = true

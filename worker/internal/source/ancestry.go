@@ -215,7 +215,7 @@ func (r *session) hidesColumn(topic string, c column) bool {
 	hides := func(sink *config.Sink) bool {
 		included := sink.For(topic).SilverColumnsInclude
 		isOmitted := sink.Reads(topic) && len(included) > 0 && spelling.Index(included, c.Name) < 0
-		return isOmitted || spelling.Index(hiddenBy(sink, topic), c.Name) >= 0
+		return isOmitted || spelling.Index(touchedBy(sink, topic), c.Name) >= 0
 	}
 	return c.hidden() || slices.ContainsFunc(r.sinks, hides) || r.erasures.cover(topic, c.Name)
 }

@@ -15,6 +15,7 @@ import (
 	"sluice.io/sluice/internal/spelling"
 	"sluice.io/sluice/worker/internal/hiding"
 	"sluice.io/sluice/worker/internal/renames"
+	"sluice.io/sluice/worker/silver/evolve"
 )
 
 // protection is what a session needs to keep hidden values hidden when tables and columns are renamed.
@@ -200,22 +201,34 @@ func hiddenBy(sink *config.Sink, topic string) []string {
 	return slices.Concat(s.SilverColumnsMask, s.SilverColumnsExclude, hiding.ByTransforms(sink, topic))
 }
 
+// touchedBy is like hiddenBy, and also returns the columns of which a sink hides only members.
+func touchedBy(sink *config.Sink, topic string) []string { return withParents(hiddenBy(sink, topic)...) }
+
+// withParents returns some names of a setting, followed by the columns and members that contain them if they are paths.
+func withParents(names ...string) []string { return slices.Concat(names, evolve.Parents(names)) }
+
 // skipsHeir reports whether a renamed table is skipped, as it is while it lacks its masks.
 func (r *session) skipsHeir(id capture.TableID) bool {
 	t := r.tables[id]
 	return t != nil && len(t.Former) > 0 && (t.Reset && !t.Gone || t.Absence == absentSkipped)
 }
 
-// mayHave reports whether a name in a sink's setting may be a column of the table. Documents may have any field.
+// mayHave reports whether a name in a sink's setting may be a column of the table, or a member of one. Documents may have any field.
 func (a *ancestry) mayHave(name string) bool {
-	return len(a.Columns) == 0 || slices.ContainsFunc(a.Columns, func(c column) bool { return strings.EqualFold(c.Name, name) })
+	names := withParents(name)
+	return len(a.Columns) == 0 || slices.ContainsFunc(a.Columns, func(c column) bool { return spelling.Lists(names, c.Name, nil) })
 }
 
 // mayHaveHad is like mayHave, and also counts the former names of the columns.
 func (a *ancestry) mayHaveHad(name string) bool { return a.mayHave(name) || a.renamedFrom(name) }
 
 func (a *ancestry) renamedFrom(name string) bool {
-	return slices.ContainsFunc(a.Columns, func(c column) bool { return spelling.Index(c.Former, name) >= 0 })
+	return slices.ContainsFunc(a.Columns, func(c column) bool { return isWithin(name, c.Former) })
+}
+
+// isWithin reports whether a name in a setting is one of some columns, or a member of one.
+func isWithin(name string, columns []string) bool {
+	return slices.ContainsFunc(withParents(name), func(outer string) bool { return spelling.Index(columns, outer) >= 0 })
 }
 
 // exposure returns why a table must wait for an operator, or nil.
@@ -364,7 +377,7 @@ func (t *table) missingMasks(sink *config.Sink, f formerName) (settings []string
 		set(key, t.withoutDropped(list)...)
 	case len(lost) == 0:
 	case len(now.SilverColumnsInclude) > 0:
-		key, list := hiding.LeaveOut(now, lost)
+		key, list := hiding.LeaveOut(now, withParents(lost...))
 		set(key, list...)
 	default:
 		set(hiding.ExcludeKey, slices.Concat(t.stillNeeded(now.SilverColumnsExclude, f), lost)...)
@@ -432,29 +445,50 @@ func lostOverrides(sink *config.Sink, former, topic string) (settings []string) 
 // stillNeeded returns a list of hidden columns without their former names, if the topic has no records that could have those.
 func (t *table) stillNeeded(hidden []string, f formerName) []string {
 	return slices.DeleteFunc(slices.Clone(hidden), func(name string) bool {
-		return t.Unsent && !t.mayHave(name) && (t.renamedFrom(name) || spelling.Index(f.Went, name) >= 0)
+		return t.Unsent && !t.mayHave(name) && (t.renamedFrom(name) || isWithin(name, f.Went))
 	})
 }
 
-// shown returns the columns that a sink shows, although they may be among those that it hid under a former name of the table.
+// shown returns the columns and members that a sink shows, although they may be among those that it hid under a former name of the table.
 func (t *table) shown(hidden []string, f formerName, now *config.Sink) []string {
-	untraced := func(name string) bool { return spelling.Lists(hidden, name, f.Went) && !t.renamedFrom(name) }
-	if slices.ContainsFunc(f.Went, untraced) {
-		hidden = slices.Concat(hidden, without(f.Came, hidden))
+	for _, went := range f.Went {
+		if t.renamedFrom(went) {
+			continue
+		}
+		for _, came := range f.Came {
+			hidden = withRenamed(hidden, went, came, f.Went)
+		}
 	}
 	for _, c := range t.Columns {
-		wasHidden := slices.ContainsFunc(c.Former, func(name string) bool { return spelling.Lists(hidden, name, c.Former) })
-		if wasHidden && !slices.Contains(hidden, c.Name) {
-			hidden = append(slices.Clip(hidden), c.Name)
+		for _, former := range c.Former {
+			hidden = withRenamed(hidden, former, c.Name, c.Former)
 		}
 	}
 	names := t.names()
 	stillHidden := hiddenBy(now, t.Topic)
 	return slices.DeleteFunc(slices.Clone(spelling.Spell(names, hidden)), func(name string) bool {
-		lists := func(list []string) bool { return spelling.Lists(list, name, names) }
+		outer := withParents(name)
+		lists := func(list []string) bool {
+			return slices.ContainsFunc(outer, func(name string) bool { return spelling.Lists(list, name, names) })
+		}
 		included := len(now.SilverColumnsInclude) == 0 || lists(now.SilverColumnsInclude)
-		return !t.mayHave(name) || t.staysInSource(name) || !included || lists(stillHidden)
+		return !t.mayHave(name) || slices.ContainsFunc(outer, t.staysInSource) || !included || lists(stillHidden)
 	})
+}
+
+// withRenamed returns a list in which the entries for a column and its members are repeated for its new name. siblings are the names
+// from which the old one must be distinguished.
+func withRenamed(list []string, from, to string, siblings []string) []string {
+	extended := slices.Clip(list)
+	for _, entry := range list {
+		for _, outer := range withParents(entry) {
+			renamed := to + entry[len(outer):]
+			if spelling.Lists([]string{outer}, from, siblings) && !slices.Contains(extended, renamed) {
+				extended = append(extended, renamed)
+			}
+		}
+	}
+	return extended
 }
 
 // release lets those of the named tables go on that wait because of their exposure.

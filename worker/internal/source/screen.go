@@ -99,7 +99,7 @@ func (r *session) lacksHiddenColumn(t *table, shape *capture.Table) bool {
 		names := append(slices.Clip(c.Former), c.Name)
 		sent := slices.ContainsFunc(shape.Columns, func(s capture.Column) bool { return !s.Hidden && slices.Contains(names, s.Name) })
 		hides := func(sink *config.Sink) bool {
-			return slices.ContainsFunc(hiddenBy(sink, t.Topic), func(name string) bool { return spelling.Index(names, name) >= 0 })
+			return slices.ContainsFunc(touchedBy(sink, t.Topic), func(name string) bool { return spelling.Index(names, name) >= 0 })
 		}
 		return !sent && !c.hidden() && slices.ContainsFunc(r.sinks, hides)
 	})
@@ -118,7 +118,7 @@ func (r *session) renamedUnnoticed(t *table, shape *capture.Table) bool {
 // rows if it is behind the catalog, and a table that has waited since before the rename has settings only for the present name.
 func (r *session) showsFormerName(t *table, names []string) bool {
 	for _, sink := range r.sinks {
-		hidden := hiddenBy(sink, t.Topic)
+		hidden := touchedBy(sink, t.Topic)
 		isShown := func(former string) bool { return slices.Contains(names, former) && spelling.Index(hidden, former) < 0 }
 		for _, c := range t.Columns {
 			if spelling.Index(hidden, c.Name) >= 0 && slices.ContainsFunc(c.Former, isShown) {
