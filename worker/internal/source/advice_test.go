@@ -99,6 +99,17 @@ func TestAHiddenMemberFollowsItsTableAndColumn(t *testing.T) {
 	}
 }
 
+func TestAFixNamesNoMemberOfAColumnThatItHides(t *testing.T) {
+	simulateCase(t, "mask", func(r *rig) {
+		r.incomplete = true
+		r.db.connector = "postgresql"
+		r.setSink("topic.override.db.public.a.silver.columns.mask=big.pin,big")
+		r.run()
+		r.db.rename("a", "b")
+		r.expectText(r.awaitNotice(kindSkipped).Repair+"\n", "db.public.b.silver.columns.mask=big\n")
+	})
+}
+
 func TestAnExtractWithAKeyWaitsIfItsNameIsSimilar(t *testing.T) {
 	simulateCase(t, "users_backup", func(r *rig) {
 		r.incomplete = true

@@ -47,7 +47,8 @@ func (t *table) needsCut() bool { return t.Copy != "" || t.Inspect }
 // nothing is known about the layout of its earlier records.
 func (t *table) outgrows(l capture.Layout) bool {
 	awaitsCopy := t.unlisted || t.Copy != "" && t.Cursor == ""
-	return t.Generation == "" && awaitsCopy || t.Layout != "" && !l.Extends(t.Layout)
+	missedCopy := t.Gone && t.To == 0 // without a generation, sinks would expect an operator to supply its rows
+	return t.Generation == "" && (awaitsCopy || missedCopy) || t.Layout != "" && !l.Extends(t.Layout)
 }
 
 // generationAt returns the value of logpos.HeaderGeneration for a change. A repeat from before the generation gets none.

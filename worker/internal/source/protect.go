@@ -202,7 +202,9 @@ func hiddenBy(sink *config.Sink, topic string) []string {
 }
 
 // touchedBy is like hiddenBy, and also returns the columns of which a sink hides only members.
-func touchedBy(sink *config.Sink, topic string) []string { return withParents(hiddenBy(sink, topic)...) }
+func touchedBy(sink *config.Sink, topic string) []string {
+	return withParents(hiddenBy(sink, topic)...)
+}
 
 // withParents returns some names of a setting, followed by the columns and members that contain them if they are paths.
 func withParents(names ...string) []string { return slices.Concat(names, evolve.Parents(names)) }
@@ -362,7 +364,7 @@ func (t *table) missingMasks(sink *config.Sink, f formerName) (settings []string
 		settings = append(settings, config.OverrideKey(t.Topic, key)+"="+strings.Join(values, ","))
 	}
 	if lost := t.shown(was.SilverColumnsMask, f, now); len(lost) > 0 {
-		set("silver.columns.mask", slices.Concat(t.stillNeeded(now.SilverColumnsMask, f), lost)...)
+		set("silver.columns.mask", t.withoutCovered(slices.Concat(t.stillNeeded(now.SilverColumnsMask, f), lost))...)
 	}
 	leftOut := slices.Concat(was.SilverColumnsExclude, hiding.ByTransforms(sink, f.Topic))
 	needsList := t.lostIncludeList(sink, f)
@@ -380,7 +382,7 @@ func (t *table) missingMasks(sink *config.Sink, f formerName) (settings []string
 		key, list := hiding.LeaveOut(now, withParents(lost...))
 		set(key, list...)
 	default:
-		set(hiding.ExcludeKey, slices.Concat(t.stillNeeded(now.SilverColumnsExclude, f), lost)...)
+		set(hiding.ExcludeKey, t.withoutCovered(slices.Concat(t.stillNeeded(now.SilverColumnsExclude, f), lost))...)
 	}
 	return settings
 }
@@ -446,6 +448,15 @@ func lostOverrides(sink *config.Sink, former, topic string) (settings []string) 
 func (t *table) stillNeeded(hidden []string, f formerName) []string {
 	return slices.DeleteFunc(slices.Clone(hidden), func(name string) bool {
 		return t.Unsent && !t.mayHave(name) && (t.renamedFrom(name) || isWithin(name, f.Went))
+	})
+}
+
+// withoutCovered returns a list of hidden names without the members of columns that it hides as a whole. A sink would never see those
+// members, and would report them as mistakes.
+func (t *table) withoutCovered(hidden []string) []string {
+	return slices.DeleteFunc(slices.Clone(hidden), func(name string) bool {
+		isCovered := slices.ContainsFunc(evolve.Parents([]string{name}), func(outer string) bool { return slices.Contains(hidden, outer) })
+		return isCovered && spelling.Index(t.names(), name) < 0
 	})
 }
 

@@ -105,6 +105,30 @@ func (r *session) lacksHiddenColumn(t *table, shape *capture.Table) bool {
 	})
 }
 
+// mistakenForUngranted reports whether the log hides a column that the source otherwise sends. If the user may select only some columns,
+// the log hides all that the catalog lacks, including those that have been renamed or dropped since the change.
+func (r *session) mistakenForUngranted(t *table, shape *capture.Table) bool {
+	var ungranted []string
+	revealed := *shape
+	revealed.Columns = slices.Clone(shape.Columns)
+	for i, c := range shape.Columns {
+		if c.Hidden && r.Options.Columns.Matches(fullName(shape.ID, c.Name)) {
+			ungranted = append(ungranted, c.Name)
+			revealed.Columns[i].Hidden = false
+		}
+	}
+	if len(ungranted) == 0 {
+		return false
+	}
+	shown := without(columnNamesOf(shape), ungranted)
+	isMissing := func(c column) bool {
+		wasHidden := slices.ContainsFunc(ungranted, func(name string) bool { return name == c.Name || slices.Contains(c.Former, name) })
+		return wasHidden && !c.hidden() && !slices.Contains(shown, c.Name)
+	}
+	wasSent := t.Layout != "" && !shape.Layout().Extends(t.Layout) && revealed.Layout().Extends(t.Layout)
+	return wasSent || slices.ContainsFunc(t.Columns, isMissing)
+}
+
 // renamedUnnoticed reports whether the first rows of a table may have a masked column under another name than the catalog shows.
 func (r *session) renamedUnnoticed(t *table, shape *capture.Table) bool {
 	if !t.sinksKnowNoColumns() {
@@ -136,6 +160,7 @@ type screenedShape struct{ logged, sent *capture.Table }
 func (r *session) screenChange(t *table, ev *capture.Event) *capture.Event {
 	if t.screened.logged != ev.Table {
 		sent, unsure := t.screen(ev.Table)
+		unsure = unsure || r.mistakenForUngranted(t, ev.Table)
 		why := "a column was left out while it could not be told from an excluded one"
 		if r.excludesKey(t, ev.Table) {
 			sent = nil
