@@ -30,6 +30,9 @@ func (m *model) opener(p *process) capture.Opener {
 		if err := c.broken(); err != nil {
 			return nil, err
 		}
+		if m.documents {
+			return documentConnection{c}, nil
+		}
 		return c, nil
 	}
 }
@@ -51,16 +54,25 @@ func position(commit uint64) capture.Position {
 	return capture.Position{Commit: commit, Text: fmt.Sprint("0/", commit)}
 }
 
-func origin(t *table, at time.Time) capture.Origin {
+func (c *connection) origin(t *table, at time.Time) capture.Origin {
+	if c.db.documents {
+		return capture.Origin{Micros: at.UnixMicro(), Members: fmt.Appendf(nil, `"collection":%q`, t.name)}
+	}
 	return capture.Origin{Micros: at.UnixMicro(), Members: fmt.Appendf(nil, `"schema":"public","table":%q`, t.name)}
 }
 
 func (c *connection) shape(t *table) (*capture.Table, error) {
+	if c.db.documents {
+		return documentShape(t), nil
+	}
 	var columns []capture.Column
 	for _, col := range t.columns {
 		of := capture.Int32
 		if col.text {
 			of = capture.String
+		}
+		if col.nested {
+			of = jsonType
 		}
 		if col.retyped {
 			of = capture.Named("string", "io.debezium.data.Xml")
@@ -76,16 +88,21 @@ func (c *connection) shape(t *table) (*capture.Table, error) {
 }
 
 // encode returns a row as a source gets it, without the values of the columns that omit selects. omit may be nil.
-func encode(t *table, r row, omit func(column string) bool) *capture.Row {
+func (c *connection) encode(t *table, r row, omit func(column string) bool) *capture.Row {
+	if c.db.documents {
+		return encodeDocument(t, r, c.options.ExcludedFieldsOf(idOf(t)))
+	}
 	out := &capture.Row{}
-	for _, c := range t.columns {
-		switch value, ok := r[stem(c.name)]; {
-		case omit != nil && omit(stem(c.name)):
+	for _, col := range t.columns {
+		switch value, ok := r[stem(col.name)]; {
+		case omit != nil && omit(stem(col.name)):
 			out.AddOmitted()
 			out.Ref = []byte(r["id"])
 		case !ok:
 			out.AddNull()
-		case c.text:
+		case col.nested:
+			out.Add(capture.AppendString(out.Buf(), fmt.Appendf(nil, `{%q:%q}`, hiddenMember, value)))
+		case col.text:
 			out.Add(capture.AppendString(out.Buf(), []byte(value)))
 		default:
 			out.Add(append(out.Buf(), value...))
@@ -132,7 +149,7 @@ func (c *connection) Tables(context.Context) (entries []capture.Entry, err error
 		if t.partition != 0 {
 			e.Partitions = []string{strconv.Itoa(t.partition)}
 		}
-		for _, col := range t.columns {
+		for _, col := range t.granted().columns {
 			e.Columns = append(e.Columns, capture.EntryColumn{Name: col.name, Number: col.number})
 		}
 		entries = append(entries, e)
@@ -252,13 +269,15 @@ func (l *logReader) decode(x *transaction) error {
 			if err != nil {
 				return err
 			}
+			hideUngranted(shape, t, l.db.table(t.kind()))
 			l.shapes[t.identity] = loggedShape{shape, t.migrations}
 			if known {
 				l.pending = append(l.pending, &capture.Event{Kind: capture.Altered, Commit: x.commit})
 			}
 		}
-		ev := &capture.Event{Kind: c.kind, Table: l.shapes[t.identity].Table, Commit: x.commit, Ordinal: uint64(i + 1), Origin: origin(t, x.at)}
-		ev.Before, ev.After = c.images()
+		ev := &capture.Event{Kind: c.kind, Table: l.shapes[t.identity].Table, Commit: x.commit, Ordinal: uint64(i + 1),
+			Origin: l.origin(t, x.at)}
+		ev.Before, ev.After = l.images(c)
 		l.pending = append(l.pending, ev)
 	}
 	l.pending = append(l.pending, &capture.Event{Kind: capture.Boundary, Commit: x.commit + commitGap})
@@ -267,15 +286,15 @@ func (l *logReader) decode(x *transaction) error {
 
 // images returns what the log has of a change's rows. Of an old row that is only the key, and some notes count as large values, which
 // an update omits.
-func (c change) images() (before, after *capture.Row) {
+func (l *logReader) images(c change) (before, after *capture.Row) {
 	t := c.table
 	keyed := len(t.key) > 0
 	if c.before != nil && (!keyed || c.before["id"] != c.after["id"]) {
-		before = encode(t, c.before, func(column string) bool { return keyed && !slices.Contains(t.key, column) })
+		before = l.encode(t, c.before, func(column string) bool { return keyed && !slices.Contains(t.key, column) })
 	}
 	if c.after != nil {
 		large := keyed && c.before != nil && c.after.number("shard")%3 == 0
-		after = encode(t, c.after, func(column string) bool { return large && column == "note" })
+		after = l.encode(t, c.after, func(column string) bool { return large && column == "note" })
 	}
 	return before, after
 }
@@ -300,6 +319,7 @@ func (c *cut) Scan(_ context.Context, _ int, id capture.TableID, cursor string) 
 	if t == nil || t.name != id.Name || !t.published {
 		return nil, capture.ErrVoid
 	}
+	t = t.granted()
 	shape, err := c.shape(t)
 	if err != nil {
 		return nil, err
@@ -325,7 +345,7 @@ type scan struct {
 }
 
 func (s *scan) Table() *capture.Table  { return s.shape }
-func (s *scan) Origin() capture.Origin { return origin(s.table, s.cut.at) }
+func (s *scan) Origin() capture.Origin { return s.cut.origin(s.table, s.cut.at) }
 func (s *scan) Restarted() bool        { return s.restarted }
 func (s *scan) Cursor() string         { return fmt.Sprint(s.table.rewrites, ":", s.after, "-", s.last) }
 
@@ -344,7 +364,7 @@ func (s *scan) Read(ctx context.Context, _ int, rows capture.Range, each func(*c
 		if err := errors.Join(sleep(ctx, s.cut.db.rowTime), s.cut.broken()); err != nil {
 			return err
 		}
-		if err := each(encode(s.table, r, nil)); err != nil {
+		if err := each(s.cut.encode(s.table, r, nil)); err != nil {
 			return err
 		}
 	}

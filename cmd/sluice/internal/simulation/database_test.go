@@ -66,6 +66,8 @@ type column struct {
 	retyped bool
 	// word begins all values of a hidden column, whatever its name is.
 	word string
+	// nested means that each value is the member of a JSON object, and ungranted that the source's user may not select the column.
+	nested, ungranted bool
 }
 
 // table is a version of a table. It does not change once it is committed.
@@ -153,6 +155,8 @@ func (x *transaction) delete(t *table, i int) {
 type model struct {
 	// rowTime is how long a copy takes for each row.
 	rowTime time.Duration
+	// documents means that it behaves like MongoDB instead.
+	documents bool
 
 	mu           sync.Mutex
 	rand         *rand.Rand
@@ -272,6 +276,8 @@ func (m *model) changeRows(x *transaction, t *table) {
 		x.delete(t, i)
 	case t.kind() == keyless:
 		x.insert(t, r)
+	case m.documents: // the key of a document cannot change
+		x.delete(t, i)
 	default:
 		x.update(t, i, r.with("id", m.next()))
 	}

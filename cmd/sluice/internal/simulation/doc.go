@@ -7,7 +7,8 @@
 //  1. every published state is one that the database had, and no replacement of a table loses rows (published_test.go);
 //  2. every operation finishes while the writes go on (settle_test.go);
 //  3. no masked, excluded or erased value is stored where it must not be (secrets_test.go), whatever hides it, through new names,
-//     detached partitions, new salts and starts without arguments, and no unrelated table waits (hiding_test.go);
+//     detached partitions, new salts and starts without arguments, and no unrelated table waits (hiding_test.go). Column grants and
+//     excluded fields are applied by the readers of databases, so grants_test.go and documents_test.go model what those return;
 //  4. a table that is wrong or stale is not ok, and health returns to ok by itself (health_test.go).
 //
 // TestClusterSeeds runs the same tables on up to five nodes, with Kafka between the source and the sink. Its steps (clusterseeds_test.go)

@@ -57,6 +57,7 @@ func (w *world) watchHealth() {
 		}
 	}
 	w.followAdvice()
+	w.dismissIncomplete()
 }
 
 // healthy returns an error unless all connectors, and the tables that they still write, are ok.
@@ -114,6 +115,14 @@ func (w *world) followAdvice() {
 				}
 			}
 		}
+	}
+}
+
+// dismissIncomplete dismisses the notices about the erasures of rows that were allowed to end as incomplete.
+func (w *world) dismissIncomplete() {
+	for _, id := range w.incomplete {
+		route := "/sluice/v1/connectors/" + sinkName + "/notices/erasure-incomplete/dismiss?subject=" + id
+		_ = w.try("POST", route, nil, nil) // the notice may not have arrived yet, or may be gone
 	}
 }
 

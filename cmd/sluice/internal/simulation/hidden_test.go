@@ -82,19 +82,37 @@ func TestHiddenColumnsThroughTheMigrationsOfAMirror(t *testing.T) {
 func TestEveryWayOfHidingOutlastsNewNames(t *testing.T) {
 	const story = "rename the masked column, rename the excluded column, settle, detach a partition, move the hidden table, create a table, " +
 		"settle, rename the table, settle, restart without arguments, rebuild"
-	for i, email := range waysOfSinks {
-		h := hiding{email: email, ssn: waysOfSources[i%len(waysOfSources)], table: waysOfTables[i%len(waysOfTables)]}
+	for i, email := range waysOfSinks[1:] { // the other stories have a plain mask
+		h := newHiding(email, waysOfSources[i%len(waysOfSources)], waysOfTables[i%len(waysOfTables)], i%2 == 0)
 		t.Run(fmt.Sprint(h), func(t *testing.T) {
 			simulate(t, 1, setup{kinds: []kind{masked}, hiding: h}, func(w *world) {
 				w.settle()
 				w.eraseColumn()
 				for name := range strings.SplitSeq(story, ", ") {
-					w.take(name, masked)
+					if h.allows(name) {
+						w.take(name, masked)
+					}
 				}
 			})
 		})
 	}
 }
+
+// The log is read after the rename, when the catalog cannot say which columns of its changes are granted.
+func TestAnUngrantedColumnStaysOutOfChangesUnderAFormerName(t *testing.T) {
+	simulate(t, 1, setup{kinds: []kind{masked}, hiding: hiding{ssn: byGrant}}, func(w *world) {
+		w.settle()
+		w.stop()
+		time.Sleep(2 * writeEvery)
+		w.releaseGold()
+		w.db.migrate(masked, func(t *table) { t.name += "_new" })
+		w.start(w.process.dir)
+		w.defineGold()
+	})
+}
+
+// In this seed, a table is renamed again before its first copy, and the log still has changes under its second name.
+func TestATableThatIsGoneBeforeItsCopyNeedsNoOperator(t *testing.T) { runSeed(t, 123) }
 
 func TestTheIncludeListForANewNameLacksDroppedColumns(t *testing.T) {
 	simulate(t, 1, setup{kinds: []kind{masked}, hiding: hiding{email: byInclude}}, func(w *world) {

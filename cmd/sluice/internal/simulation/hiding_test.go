@@ -20,6 +20,8 @@ type hiding struct {
 	email, ssn string
 	// table hides the table secret, if it is not empty.
 	table string
+	// nested means that email and ssn are JSON objects, and that masks, the sink's exclude list and erasures name only their member.
+	nested bool
 }
 
 // The values of hiding's fields, apart from the empty ones.
@@ -29,13 +31,20 @@ const (
 	byMaskField    = "MaskField"
 	byReplaceField = "ReplaceField"
 	bySchema       = "schema"
+	byOtherSchemas = "included schemas"
 	byErasure      = "erasure"
+	// With byMemberMask, the mask is that of a nested member, so the checks cannot see through it.
+	byMemberMask = "mask of a member"
+	// With byGrant, the user may not select ssn (grants_test.go).
+	byGrant = "grant"
+	// With byField, the database has documents, and field.exclude.list hides ssn (documents_test.go).
+	byField = "field list"
 )
 
 var (
-	waysOfSinks   = []string{"", byExclude, byInclude, byMaskField, byReplaceField}
-	waysOfSources = []string{"", byInclude, byErasure}
-	waysOfTables  = []string{byExclude, byInclude, bySchema}
+	waysOfSinks   = []string{"", byExclude, byInclude, byMaskField, byReplaceField, byMemberMask}
+	waysOfSources = []string{"", byInclude, byErasure, byGrant, byField}
+	waysOfTables  = []string{byExclude, byInclude, bySchema, byOtherSchemas}
 )
 
 const (
@@ -43,41 +52,64 @@ const (
 	hiddenSchema = "vault"
 	// earlierValue is in the column ssn before that is erased.
 	earlierValue = "EARLIER!"
+	// hiddenMember has the value of a column that is a JSON object.
+	hiddenMember = "text"
 	// includedColumns is the list of a sink that hides email by omitting it.
 	includedColumns = "id,shard,n,note,x,xb"
 )
 
 func randomHiding(r *rand.Rand) hiding {
-	return hiding{email: pick(r, "", pick(r, waysOfSinks...), pick(r, waysOfSinks...)), ssn: pick(r, waysOfSources...),
-		table: pick(r, waysOfTables...)}
+	return newHiding(pick(r, "", pick(r, waysOfSinks...), pick(r, waysOfSinks...)), pick(r, waysOfSources...), pick(r, waysOfTables...),
+		r.IntN(2) == 0)
+}
+
+// newHiding returns a combination of ways. Its columns are nested as requested, unless the way of hiding email leaves no choice.
+func newHiding(email, ssn, table string, nested bool) hiding {
+	return hiding{email: email, ssn: ssn, table: table, nested: email == byMemberMask || nested && email != ""}
+}
+
+// pathIn returns what a setting that accepts paths calls the hidden part of a column.
+func (h hiding) pathIn(column string) string {
+	if h.nested {
+		return column + "." + hiddenMember
+	}
+	return column
 }
 
 func (h hiding) addToSource(props map[string]string) {
 	switch h.ssn {
 	case byInclude:
 		props["column.include.list"] = `.*\.(id|shard|n|note|email|x[a-z\d]*)(_\d+)?`
+	case byField:
+		props["field.exclude.list"] = "public.masked." + h.pathIn("ssn")
 	case "":
 		props["column.exclude.list"] = "public.masked.ssn"
 	}
+	table, schema := "table", "schema"
+	if h.ssn == byField {
+		table, schema = "collection", "database"
+	}
 	switch h.table {
 	case byExclude:
-		props["table.exclude.list"] = "public.secret"
+		props[table+".exclude.list"] = "public.secret"
 	case byInclude:
-		props["table.include.list"] = `public\.(plain|history|keyless|masked|quiet|part|fresh).*`
+		props[table+".include.list"] = `public\.(plain|history|keyless|masked|quiet|part|fresh).*`
 	case bySchema:
-		props["schema.exclude.list"] = hiddenSchema
+		props[schema+".exclude.list"] = hiddenSchema
+	case byOtherSchemas:
+		props[schema+".include.list"] = "public"
 	}
 }
 
 func (h hiding) addToSink(props map[string]string) {
 	const columns = "topic.override." + topicPrefix + "masked.silver.columns."
 	switch h.email {
-	case "":
-		props[columns+"mask"] = "email"
+	case "", byMemberMask:
+		props[columns+"mask"] = h.pathIn("email")
 		props[columns+"mask.salt"] = "${env:" + saltVariable + "}"
 		return
 	case byExclude:
-		props[columns+"exclude"] = "email"
+		props[columns+"exclude"] = h.pathIn("email")
 		return
 	case byInclude:
 		props[columns+"include"] = includedColumns
@@ -101,6 +133,10 @@ func (h hiding) prepare(m *model) {
 	t := tables[masked]
 	t.partition = m.next()
 	t.columns = append(t.columns, column{name: "xb", number: m.next(), text: true})
+	t.column("email").nested = h.nested
+	t.column("ssn").nested = h.nested
+	t.column("ssn").ungranted = h.ssn == byGrant
+	m.documents = h.ssn == byField
 	if h.ssn == byErasure { // its values may be stored until eraseColumn has run
 		t.column("ssn").word = ""
 		t.rewrite("ssn", earlierValue)
@@ -109,7 +145,7 @@ func (h hiding) prepare(m *model) {
 		return
 	}
 	tables[secret] = m.newTable(string(secret), column{name: "token", text: true, word: excludedWord})
-	if h.table == bySchema {
+	if h.table == bySchema || h.table == byOtherSchemas {
 		tables[secret].schema = hiddenSchema
 	}
 }
@@ -135,7 +171,7 @@ func (w *world) eraseColumn() {
 	w.locked(func() { w.erasing = true })
 	w.hasErased = true
 	var receipt worker.Receipt
-	w.call("POST", tableRoute(w.path(masked), "erase"), map[string]any{"column": "ssn"}, &receipt)
+	w.call("POST", tableRoute(w.path(masked), "erase"), map[string]any{"column": w.hiding.pathIn("ssn")}, &receipt)
 	w.owed.erasures[receipt.ID] = erasure{masked, earlierValue}
 	w.await(w.finished)
 	w.db.commit(func(x *transaction) {
@@ -168,10 +204,21 @@ func (h hiding) randomStep(r *rand.Rand) string {
 		}
 		// The advice after a rename hides all columns that may be the renamed one. The checks can see through a mask only.
 		needsMask := slices.Contains([]string{"rename a column", "rename the key", "change the salt"}, name)
-		if h.email == "" || !needsMask {
+		if (h.email == "" || !needsMask) && h.allows(name) {
 			return name
 		}
 	}
+}
+
+// allows reports whether a step can happen in the database that a way of hiding needs.
+func (h hiding) allows(step string) bool {
+	switch h.ssn {
+	case byField:
+		return !slices.Contains(relationalSteps, step)
+	case byGrant:
+		return !slices.Contains(unlistingSteps, step)
+	}
+	return true
 }
 
 // detachPartition moves some rows of the masked table into a table of their own, which replaces the previous such table.
@@ -198,11 +245,13 @@ func (m *model) tableLike(other *table, identity int) *table {
 	return t
 }
 
-// moveHiddenTable renames the hidden table, and takes it out of its schema.
+// moveHiddenTable renames the hidden table, and takes it out of an excluded schema. The manual says that an include list would not follow.
 func (w *world) moveHiddenTable(kind) {
 	w.db.migrate(secret, func(t *table) {
 		t.name = fmt.Sprint(secret, "_", w.db.next())
-		t.schema = ""
+		if w.hiding.table == bySchema {
+			t.schema = ""
+		}
 	})
 }
 
@@ -276,5 +325,6 @@ func (w *world) comparedColumns(t *table) (names []string, all bool) {
 			names = append(names, c.name)
 		}
 	}
-	return names, all && !hasErased // an erased column stays, with NULLs
+	keepsColumn := hasErased || w.hiding.ssn == byField && w.hiding.nested // with NULLs, or without its member
+	return names, all && !keepsColumn
 }

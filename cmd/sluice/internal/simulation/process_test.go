@@ -129,6 +129,9 @@ func (w *world) launch(ctx context.Context, p *process, run program, flags map[s
 
 func (w *world) runMirror(ctx context.Context, p *process, s *settings.Settings, source, sink map[string]string) error {
 	db := &mirror.Database{Source: &database.Source{Kind: config.Postgres, Database: sourceName, Config: source}, Sink: sink}
+	if w.db.documents {
+		db.Source.Kind = config.MongoDB
+	}
 	m := mirror.Mirror{Name: sourceName, Databases: []*mirror.Database{db},
 		Options: mirror.Options{Data: p.dir, Settings: s, Out: io.Discard, Log: w.logOf(p), Every: time.Hour, Settle: time.Millisecond}}
 	return m.Run(ctx)

@@ -97,7 +97,9 @@ func (w *world) finished() error {
 		switch {
 		case receipt.State == worker.ErasureDone:
 			w.locked(func() { w.erased = append(w.erased, e.note) })
-		case w.db.table(e.kind).rekeyed && (receipt.State == worker.ErasureIncomplete || receipt.State == worker.ErasureRefused):
+		case w.db.table(e.kind).rekeyed && receipt.State == worker.ErasureIncomplete:
+			w.incomplete = append(w.incomplete, id)
+		case w.db.table(e.kind).rekeyed && receipt.State == worker.ErasureRefused:
 		default:
 			return fmt.Errorf("the erasure of %s is %s: %s %s %q", e.note, receipt.State, receipt.Step, receipt.Problem, receipt.NotReached)
 		}

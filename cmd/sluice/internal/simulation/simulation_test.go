@@ -96,6 +96,9 @@ func runSeed(t *testing.T, seed uint64) {
 	if aboutHiding {
 		s.kinds = slices.Compact([]kind{masked, s.kinds[0]})
 		s.hiding = randomHiding(r)
+		if s.hiding.ssn == byField { // the steps of the other tables need a relational database
+			s.kinds = []kind{masked}
+		}
 	}
 	simulate(t, seed, s, func(w *world) {
 		if r.IntN(4) > 0 { // otherwise the steps meet the first copy

@@ -114,6 +114,9 @@ func (w *world) erase(k kind) {
 	for _, name := range t.keyNames() {
 		key[name] = person.number(stem(name))
 	}
+	if w.db.documents {
+		key = map[string]int{documentKey: person.number("id")}
+	}
 	w.releaseGold()
 	w.locked(func() { w.erasing = true })
 	w.hasErased = true

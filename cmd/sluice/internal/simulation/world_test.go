@@ -108,12 +108,13 @@ type world struct {
 	// disturbed is the last time at which the lake or the database had an outage.
 	disturbed time.Time
 	// detached is the last time at which a partition was detached.
-	detached  time.Time
-	owed      owed
-	erased    []string           // the notes of the rows that were erased
-	trusted   map[kind]time.Time // when each table was last right, or was not called ok
-	sampled   time.Time
-	hasErased bool
+	detached   time.Time
+	owed       owed
+	erased     []string           // the notes of the rows that were erased
+	incomplete []string           // the ids of the erasures that have ended in that state
+	trusted    map[kind]time.Time // when each table was last right, or was not called ok
+	sampled    time.Time
+	hasErased  bool
 
 	// mu makes a write to the lake and its checks one event, and guards what follows.
 	mu       sync.Mutex
@@ -226,6 +227,11 @@ func (w *world) sourceProperties() map[string]string {
 	props := map[string]string{"name": sourceName, "connector.class": "PostgresSource", "topic.prefix": sourceName,
 		"database.hostname": "127.0.0.1", "database.port": strconv.Itoa(w.port), "database.user": "app", "database.dbname": sourceName,
 		"database.password": "${env:" + passwordVariable + "}"}
+	if w.db.documents {
+		props = map[string]string{"name": sourceName, "connector.class": "MongoSource", "topic.prefix": sourceName,
+			"mongodb.connection.string": fmt.Sprintf("mongodb://127.0.0.1:%d/", w.port), "mongodb.user": "app",
+			"mongodb.password": props["database.password"]}
+	}
 	if w.withoutArguments {
 		return props
 	}
