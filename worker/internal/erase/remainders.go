@@ -7,8 +7,8 @@ import (
 	"sluice.io/sluice/internal/notice"
 )
 
-// Nobody may be reading the receipt when an erasure ends, so one that is incomplete also raises notices. Those about a column end when it is
-// erased. Those about rows must be dismissed, since a later erasure from the same table is usually about other rows.
+// Nobody may be reading the receipt when an erasure ends, so one that is incomplete also raises notices. Those about a column end when
+// it is erased. Those about rows must be dismissed, since a later erasure from the same table is usually about other rows.
 
 const kindIncomplete = "erasure-incomplete"
 

@@ -82,7 +82,7 @@ func TestHiddenColumnsThroughTheMigrationsOfAMirror(t *testing.T) {
 func TestEveryWayOfHidingOutlastsNewNames(t *testing.T) {
 	const story = "rename the masked column, rename the excluded column, settle, detach a partition, move the hidden table, create a table, " +
 		"settle, rename the table, settle, restart without arguments, rebuild"
-	for i, email := range waysOfSinks[1:] { // the other stories have a plain mask
+	for i, email := range waysOfSinks[1:] { // other stories have the plain mask
 		h := newHiding(email, waysOfSources[i%len(waysOfSources)], waysOfTables[i%len(waysOfTables)], i%2 == 0)
 		t.Run(fmt.Sprint(h), func(t *testing.T) {
 			simulate(t, 1, setup{kinds: []kind{masked}, hiding: h}, func(w *world) {
