@@ -78,6 +78,54 @@ func TestATableWithSomeColumnsOfAProtectedOne(t *testing.T) {
 	}
 }
 
+func TestAHiddenMemberFollowsItsTableAndColumn(t *testing.T) {
+	for _, key := range []string{"silver.columns.mask", "silver.columns.exclude"} {
+		for _, column := range []string{"big", "large"} {
+			simulateCase(t, key+" in "+column, func(r *rig) {
+				r.incomplete = true
+				r.db.connector = "postgresql"
+				r.setSink("topic.override.db.public.a." + key + "=big.pin")
+				r.run()
+				r.owner.kill()
+				r.db.rename("a", "b")
+				r.db.renameBig("b", column)
+				r.start()
+				fix := "topic.override.db.public.b." + key + "=" + column + ".pin"
+				r.expectText(r.awaitNotice(kindSkipped).Repair, fix)
+				r.setSink(fix)
+				r.awaitState("b", "streaming")
+			})
+		}
+	}
+}
+
+func TestAFixNamesNoMemberOfAColumnThatItHides(t *testing.T) {
+	simulateCase(t, "mask", func(r *rig) {
+		r.incomplete = true
+		r.db.connector = "postgresql"
+		r.setSink("topic.override.db.public.a.silver.columns.mask=big.pin,big")
+		r.run()
+		r.db.rename("a", "b")
+		r.expectText(r.awaitNotice(kindSkipped).Repair+"\n", "db.public.b.silver.columns.mask=big\n")
+	})
+}
+
+func TestAnExtractWithAKeyWaitsIfItsNameIsSimilar(t *testing.T) {
+	simulateCase(t, "users_backup", func(r *rig) {
+		r.incomplete = true
+		r.db.connector = "postgresql"
+		r.options.Columns.Exclude = patterns("public.users.big")
+		r.db.create("users", true, 1)
+		r.db.alter("users", func(t *simTable) { t.moreColumns = []string{"city"} })
+		r.start()
+		r.settle()
+		r.owner.kill()
+		r.db.create("users_backup", true, 1)
+		r.start()
+		r.awaitState("users_backup", "skipped")
+	})
+}
+
 func TestTheLogSendsNoMaskedColumnUnderItsFormerName(t *testing.T) {
 	simulateCase(t, "the log is behind the catalog", func(r *rig) {
 		r.incomplete = true

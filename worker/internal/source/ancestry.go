@@ -188,10 +188,11 @@ func (r *session) traceCopies(entries []capture.Entry) {
 }
 
 // extractedPart returns a table reduced to the columns of an entry if that looks like the result of CREATE TABLE AS SELECT, or nil. Such
-// an entry has a hidden column of the table, at least one more of its columns, no others, and no key. A table with a key was designed,
-// and may share a few names with another by chance.
+// an entry has a hidden column of the table, at least one more of its columns, and no others. A table with a key was designed, and may
+// share a few names with another by chance, so its name must be similar too.
 func (r *session) extractedPart(t *table, e capture.Entry) *table {
-	if len(e.Key) > 0 || len(e.Columns) < 2 {
+	isDesigned := len(e.Key) > 0 && !succession.SimilarNames(t.id.Name, e.ID.Name)
+	if isDesigned || len(e.Columns) < 2 {
 		return nil
 	}
 	part := &table{id: t.id, tableState: t.tableState}
@@ -214,7 +215,7 @@ func (r *session) hidesColumn(topic string, c column) bool {
 	hides := func(sink *config.Sink) bool {
 		included := sink.For(topic).SilverColumnsInclude
 		isOmitted := sink.Reads(topic) && len(included) > 0 && spelling.Index(included, c.Name) < 0
-		return isOmitted || spelling.Index(hiddenBy(sink, topic), c.Name) >= 0
+		return isOmitted || spelling.Index(touchedBy(sink, topic), c.Name) >= 0
 	}
 	return c.hidden() || slices.ContainsFunc(r.sinks, hides) || r.erasures.cover(topic, c.Name)
 }
