@@ -30,6 +30,7 @@ const (
 	byInclude      = "include list"
 	byMaskField    = "MaskField"
 	byReplaceField = "ReplaceField"
+	byKeptFields   = "include list of ReplaceField"
 	bySchema       = "schema"
 	byOtherSchemas = "included schemas"
 	byErasure      = "erasure"
@@ -42,7 +43,7 @@ const (
 )
 
 var (
-	waysOfSinks   = []string{"", byExclude, byInclude, byMaskField, byReplaceField, byMemberMask}
+	waysOfSinks   = []string{"", byExclude, byInclude, byMaskField, byReplaceField, byMemberMask, byKeptFields}
 	waysOfSources = []string{"", byInclude, byErasure, byGrant, byField}
 	waysOfTables  = []string{byExclude, byInclude, bySchema, byOtherSchemas}
 )
@@ -115,12 +116,17 @@ func (h hiding) addToSink(props map[string]string) {
 		props[columns+"include"] = includedColumns
 		return
 	case byMaskField:
+		props["transforms.hide.type"] = "MaskField$Value"
 		props["transforms.hide.fields"] = "email"
 	case byReplaceField:
+		props["transforms.hide.type"] = "ReplaceField$Value"
 		props["transforms.hide.exclude"] = "email"
+	case byKeptFields:
+		props["transforms.hide.type"] = "ReplaceField$Value"
+		props["transforms.hide.include"] = includedColumns
 	}
-	maps.Copy(props, map[string]string{"transforms": "hide", "transforms.hide.type": h.email + "$Value", "transforms.hide.predicate": "its",
-		"predicates": "its", "predicates.its.type": "TopicNameMatches", "predicates.its.pattern": topicPrefix + "masked"})
+	maps.Copy(props, map[string]string{"transforms": "hide", "transforms.hide.predicate": "its", "predicates": "its",
+		"predicates.its.type": "TopicNameMatches", "predicates.its.pattern": topicPrefix + "masked"})
 }
 
 // prepare creates what the ways of hiding need in a database: the table secret, a partition of the masked table, and a text column after
@@ -318,7 +324,8 @@ func (w *world) comparedColumns(t *table) (names []string, all bool) {
 	hasErased := t.kind() == masked && w.hiding.ssn == byErasure
 	for _, c := range t.columns {
 		listed := slices.Contains(strings.Split(includedColumns, ","), c.name)
-		mayBeHidden := c.word != "" || w.advised[c.name] || w.hiding.email == byInclude && !listed
+		omitted := (w.hiding.email == byInclude || w.hiding.email == byKeptFields) && !listed
+		mayBeHidden := c.word != "" || w.advised[c.name] || omitted
 		mayBeErased := hasErased && (stem(c.name) == "ssn" || w.advised[c.name])
 		isOut := c.word == excludedWord || mayBeErased && !slices.Contains(loggedColumns, c.name)
 		if !isOut && (all || !mayBeHidden || slices.Contains(loggedColumns, c.name)) {
