@@ -40,8 +40,7 @@ RACE ?= ./api ./api/console ./api/dashboards ./api/mysql ./cmd/sluice/internal/.
 	./worker/internal/sinktask ./worker/internal/tabletask ./worker/internal/source ./worker/internal/backup ./worker/internal/idle \
 	./connectors/store/blob ./internal/capture/mysql ./internal/capture/postgres ./internal/guard ./worker/internal/drop
 # These take minutes with the race detector, and other tests of their packages start the same goroutines.
-RACE_SKIP ?= Test.*Laws TestStreams TestAuditOfStreams TestCompactionKeepsKeyRangesNarrow TestCompactionCutsLargeFiles TestStories \
-	TestClusterStories TestClusterSeeds
+RACE_SKIP ?= Test.*Laws TestClusterSeeds
 # hashicorp/raft 1.7.3 reads a follower's ID without a lock while it stores the same ID with a new address. The detector may report that.
 RACE_IN_RAFT := TestAllNodesReturnWithOtherAddresses
 # The findings in golangci-lint's cache have absolute paths. In a shared cache they may point into another clone, and once that is deleted,

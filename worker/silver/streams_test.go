@@ -151,9 +151,9 @@ func canonicalRows(t fatal, b store.Bucket, path string) []string {
 	return out
 }
 
-// TestStreams merges the captured streams with random batches, partition order and reopens, and compares the result with the
+// TestMergedStreams merges the captured streams with random batches, partition order and reopens, and compares the result with the
 // databases' rows.
-func TestStreams(t *testing.T) {
+func TestMergedStreams(t *testing.T) {
 	t.Parallel()
 	seeds := 3
 	if n, err := strconv.Atoi(os.Getenv("SLUICE_TEST_SEEDS")); err == nil {
