@@ -45,6 +45,9 @@ func (w *world) retypeColumn(k kind) {
 // renameColumn returns the step that renames a column.
 func renameColumn(name string) func(*world, kind) {
 	return func(w *world, k kind) {
+		if k == masked && w.db.table(k).name != string(k) { // its former name's settings can make it wait, and no state has a stale table
+			w.releaseGold()
+		}
 		w.db.migrate(k, func(t *table) {
 			t.column(name).name = fmt.Sprint(name, "_", w.db.next())
 			t.rekeyed = t.rekeyed || slices.Contains(t.key, name)
