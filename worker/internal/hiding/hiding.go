@@ -29,10 +29,7 @@ func ByTransform(t config.Transform) []string {
 	case strings.HasSuffix(t.Class, "ReplaceField$Value"):
 		list = t.Options["exclude"] + "," + t.Options["blacklist"]
 	}
-	return split(list)
-}
-
-func split(list string) (names []string) {
+	var names []string
 	for name := range strings.SplitSeq(list, ",") {
 		name = strings.TrimSpace(name)
 		if name != "" {
@@ -43,31 +40,11 @@ func split(list string) (names []string) {
 }
 
 // ByTransforms returns the columns that the transforms of a sink hide in some or all rows of a topic.
-func ByTransforms(sink *config.Sink, topic string) []string {
-	return collect(sink, topic, ByTransform)
-}
-
-// Omitted returns those of a table's columns that the include lists of a sink's transforms remove from some or all rows of a topic.
-func Omitted(sink *config.Sink, topic string, columns []string) []string {
-	return collect(sink, topic, func(t config.Transform) []string {
-		if !strings.HasSuffix(t.Class, "ReplaceField$Value") {
-			return nil
-		}
-		kept := split(t.Options["include"] + "," + t.Options["whitelist"])
-		omitted := slices.DeleteFunc(slices.Clone(columns), func(name string) bool { return slices.Contains(kept, name) })
-		if len(omitted) == len(columns) { // there is no list, or it is for the members of an envelope
-			return nil
-		}
-		return omitted
-	})
-}
-
-// collect returns the columns that hides returns for the transforms that may apply to a topic.
-func collect(sink *config.Sink, topic string, hides func(config.Transform) []string) (names []string) {
+func ByTransforms(sink *config.Sink, topic string) (names []string) {
 	routed := false // later predicates see another name
 	for _, t := range sink.Transforms {
 		routed = routed || strings.HasSuffix(t.Class, "RegexRouter")
-		hidden := hides(t)
+		hidden := ByTransform(t)
 		if len(hidden) > 0 && (routed || mayApply(sink, t, topic)) {
 			names = append(names, hidden...)
 		}

@@ -8,7 +8,6 @@ import (
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/capture"
 	"sluice.io/sluice/internal/spelling"
-	"sluice.io/sluice/worker/internal/hiding"
 	"sluice.io/sluice/worker/internal/succession"
 )
 
@@ -205,20 +204,18 @@ func (r *session) extractedPart(t *table, e capture.Entry) *table {
 		}
 		part.Columns = append(part.Columns, t.Columns[i])
 	}
-	if !slices.ContainsFunc(part.Columns, func(c column) bool { return r.hidesColumn(t, c) }) {
+	if !slices.ContainsFunc(part.Columns, func(c column) bool { return r.hidesColumn(t.Topic, c) }) {
 		return nil
 	}
 	return part
 }
 
-// hidesColumn reports whether the source, a sink or an erasure hides a column of a table.
-func (r *session) hidesColumn(t *table, c column) bool {
-	topic := t.Topic
+// hidesColumn reports whether the source, a sink or an erasure hides a column of the table with a topic.
+func (r *session) hidesColumn(topic string, c column) bool {
 	hides := func(sink *config.Sink) bool {
 		included := sink.For(topic).SilverColumnsInclude
 		isOmitted := sink.Reads(topic) && len(included) > 0 && spelling.Index(included, c.Name) < 0
-		hidden := append(touchedBy(sink, topic), hiding.Omitted(sink, topic, t.names())...)
-		return isOmitted || spelling.Index(hidden, c.Name) >= 0
+		return isOmitted || spelling.Index(touchedBy(sink, topic), c.Name) >= 0
 	}
 	return c.hidden() || slices.ContainsFunc(r.sinks, hides) || r.erasures.cover(topic, c.Name)
 }

@@ -366,7 +366,7 @@ func (t *table) missingMasks(sink *config.Sink, f formerName) (settings []string
 	if lost := t.shown(was.SilverColumnsMask, f, now); len(lost) > 0 {
 		set("silver.columns.mask", t.withoutCovered(slices.Concat(t.stillNeeded(now.SilverColumnsMask, f), lost))...)
 	}
-	leftOut := slices.Concat(was.SilverColumnsExclude, hiding.ByTransforms(sink, f.Topic), hiding.Omitted(sink, f.Topic, t.names()))
+	leftOut := slices.Concat(was.SilverColumnsExclude, hiding.ByTransforms(sink, f.Topic))
 	needsList := t.lostIncludeList(sink, f)
 	if needsList && len(now.SilverColumnsExclude) > 0 { // a table cannot have both lists
 		needsList = false
@@ -476,7 +476,7 @@ func (t *table) shown(hidden []string, f formerName, now *config.Sink) []string 
 		}
 	}
 	names := t.names()
-	stillHidden := append(hiddenBy(now, t.Topic), hiding.Omitted(now, t.Topic, names)...)
+	stillHidden := hiddenBy(now, t.Topic)
 	return slices.DeleteFunc(slices.Clone(spelling.Spell(names, hidden)), func(name string) bool {
 		outer := withParents(name)
 		lists := func(list []string) bool {
