@@ -116,6 +116,39 @@ func TestNewMaskOnExistingRows(t *testing.T) {
 	}
 }
 
+// The old table has no notice in these cases, because it is not opened with the new settings.
+func TestOldVersionsOfATableThatWasRebuiltAtOnce(t *testing.T) {
+	t.Parallel()
+	const erase, expire = "sluice table erase silver/t --column ssn", "--patch versions.retention.ms="
+	for settings, want := range map[string][]string{
+		"silver.columns.mask=id":                            {"has hidden id in", expire},
+		"silver.columns.mask=id silver.columns.exclude=ssn": {"has hidden id, ssn in", erase, expire},
+		"silver.columns.mask=ssn":                           {"has hidden ssn in", erase},
+		"silver.columns.exclude=id silver.keys=ssn":         {"has hidden id in", "--column id"},
+	} {
+		t.Run(settings, func(t *testing.T) {
+			x := newWatched(t)
+			row := func() []connectors.Change { return x.w.pg("c", 1, 1, 1, `{"id":1,"ssn":"12-3"}`) }
+			x.merge(row()...)
+			x.set(append(strings.Fields(settings), "silver.columns.mask.salt=s")...)
+			x.rebuild(row())
+			x.expect("rebuilt", 1, want...)
+			if text := x.notice("values-readable").Text; strings.Contains(text, expire) && strings.Contains(text, "--column id") {
+				t.Errorf("the advice is to erase the key: %s", text)
+			}
+		})
+	}
+}
+
+func TestOldVersionsThatWereAlwaysMaskedNeedNoNotice(t *testing.T) {
+	t.Parallel()
+	x := newWatched(t, "silver.columns.mask=id,ssn", "silver.columns.mask.salt=s")
+	row := func() []connectors.Change { return x.w.pg("c", 1, 1, 1, `{"id":1,"ssn":"12-3"}`) }
+	x.merge(row()...)
+	x.rebuild(row())
+	x.expect("rebuilt", 1)
+}
+
 // expireLog deletes all commits but the last.
 func (x *watched) expireLog() {
 	x.t.Helper()

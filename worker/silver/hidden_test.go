@@ -245,7 +245,7 @@ func TestExcludedColumnOfTheKeyIsReported(t *testing.T) {
 	x.play(rowOf(1, "a"))
 	x.set(append(settingsIn(x.notice("values-readable").Repair), "silver.columns.exclude=id", "silver.columns.mask.salt=s")...)
 	x.rebuild(x.decode(rowOf(1, "a")))
-	x.expect("masked", 1)
+	x.expect("masked", 1, "A rebuild has hidden id")
 	if x.has(`"id":1`) {
 		t.Error(x.rows())
 	}

@@ -49,7 +49,9 @@ func (m *Merger) inherit(ctx context.Context) error {
 	old := m.oldTable(ctx)
 	if old.state != nil {
 		m.continueColumnIDs(old.snap)
-		watch.InheritReadable(&m.Table, old.snap, old.state.Findings)
+		if err := watch.InheritReadable(ctx, &m.Table, old.snap, old.state.Findings); err != nil {
+			m.Log.Warn("cannot look for readable values of hidden columns in the table that is rebuilt", "error", err)
+		}
 	}
 	if err := m.inheritGenerations(ctx, old); err != nil || old.state == nil || m.Migrating {
 		return err

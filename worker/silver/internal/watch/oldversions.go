@@ -1,19 +1,25 @@
 package watch
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
 
+	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/columnar"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/known"
 	"sluice.io/sluice/worker/silver/state"
+	"sluice.io/sluice/worker/silver/table"
 )
 
 // A rebuild hides readable values only in the versions that follow it. The files of the table that it replaces are vacuumed together, so
@@ -28,16 +34,20 @@ const (
 	vacuumCheckEvery = time.Minute
 )
 
-// InheritReadable notes in a rebuilt table which hidden columns are readable in the table that it replaces, or in older versions.
-func InheritReadable(t *known.Table, old *delta.Snapshot, findings state.Findings) {
+// InheritReadable notes in a rebuilt table which hidden columns are readable in the table that it replaces, or in older versions. It
+// notes what is known even if it returns an error.
+func InheritReadable(ctx context.Context, t *known.Table, old *delta.Snapshot, findings state.Findings) error {
 	f, _ := findings.Get(kindReadable, subjectOldVersions)
-	if readable, found := findings.Get(kindReadable, ""); found {
+	reported, _ := findings.Get(kindReadable, "")
+	// The old table may never have been inspected with this configuration. A new mask for its key, for example, keeps it from opening.
+	sampled, err := sampleReplaced(ctx, t.Config, old)
+	if readable := slices.Concat(reported.Values, sampled); len(readable) > 0 {
 		for file := range old.Files() {
 			key, err := old.Table().ObjectKey(file.Path)
 			if err != nil {
 				continue
 			}
-			columns := slices.Compact(slices.Sorted(slices.Values(slices.Concat(f.Values, readable.Values))))
+			columns := slices.Compact(slices.Sorted(slices.Values(slices.Concat(f.Values, readable))))
 			f = state.Finding{Kind: kindReadable, Subject: subjectOldVersions, Text: key, Values: columns}
 			break
 		}
@@ -45,6 +55,65 @@ func InheritReadable(t *known.Table, old *delta.Snapshot, findings state.Finding
 	if len(f.Values) > 0 {
 		t.Unsaved = t.State.Findings.Put(f) || t.Unsaved
 	}
+	return err
+}
+
+// coversAfterRebuild returns how a rebuild with a configuration hides the columns of a table, by their names in the table's schema.
+func coversAfterRebuild(c *config.Sink, old *delta.Snapshot) map[string]cover {
+	m := &known.Table{}
+	m.Config = c
+	m.Columns = evolve.New(old.Schema(), evolve.Policy{})
+	m.Keys = c.SilverKeys
+	if len(m.Keys) == 0 {
+		text, _ := old.Property(table.PropKeys)
+		m.Keys, _ = table.DecodeKeys(text) // a table without the property has no key
+	}
+	covers, identifying := map[string]cover{}, keptAsIdentity(m)
+	for _, col := range m.Columns.Source {
+		if slices.Contains(identifying, col.Source) {
+			covers[col.Name] = dropped
+		} else if how := coverOf(m, col.Source); how != nil {
+			covers[col.Name] = how
+		}
+	}
+	return covers
+}
+
+// sampleReplaced returns the columns that a configuration hides, and that are readable in some rows of the table that a rebuild replaces.
+func sampleReplaced(ctx context.Context, c *config.Sink, old *delta.Snapshot) (readable []string, err error) {
+	if !Hides(c) {
+		return nil, nil
+	}
+	covers := coversAfterRebuild(c, old)
+	if len(covers) == 0 {
+		return nil, nil
+	}
+	o := rows.Options{Columns: slices.Sorted(maps.Keys(covers)), Parallel: 1, BatchRows: rowsOfFile}
+	read, err := o.Schema(old)
+	if err != nil {
+		return nil, err
+	}
+	files := slices.SortedFunc(old.Files(), func(a, b *delta.Add) int { return cmp.Compare(b.Size, a.Size) })
+	for _, file := range files[:min(len(files), sampleFiles)] {
+		o.Files = []*delta.Add{file}
+		for b, err := range rows.Scan(ctx, old, o) {
+			if err != nil {
+				return readable, err
+			}
+			for col := range read.Fields {
+				field := &read.Fields[col]
+				for row := 0; covers[field.Name] != nil && row < int(b.Record.NumRows()); row++ {
+					v := columnar.ValueAt(b.Record.Column(col), field.Type, row)
+					if v.State == connectors.Present && !covers[field.Name](&v) {
+						readable = append(readable, evolve.SourceName(field))
+						delete(covers, field.Name)
+					}
+				}
+			}
+			break
+		}
+	}
+	return readable, nil
 }
 
 // recheckOldVersions removes the finding about old versions once their files and their commits are gone.
@@ -88,7 +157,6 @@ func (x *Watcher) describeOldVersions(f state.Finding) string {
 		return ""
 	}
 	return fmt.Sprintf("A rebuild has hidden %s in the current rows, but old versions of the table and of its gold tables show the values "+
-		"until they are vacuumed. The statistics in their logs may keep some until those expire.%s That also ends time travel to earlier "+
-		"versions. To keep the values, dismiss the notice.",
+		"until they are vacuumed. The statistics in their logs may keep some until those expire.%s To keep the values, dismiss the notice.",
 		strings.Join(columns, ", "), x.erasureAdvice(columns))
 }

@@ -226,12 +226,28 @@ func (x *Watcher) findReadable(ctx context.Context) error {
 
 // erasureAdvice returns the sentences about the values of some columns that a rebuild leaves in the lake.
 func (x *Watcher) erasureAdvice(columns []string) string {
-	var commands []string
+	m := x.table
+	needed := slices.Concat(m.Keys, m.Config.SilverPartitionBy, m.Config.SilverSequenceBy) // an erasure refuses these
+	var commands, kept []string
 	for _, column := range columns {
-		commands = append(commands, "`"+notice.Command("sluice", "table", "erase", x.path, "--column", column)+"`")
+		if spelling.Index(needed, column) >= 0 {
+			kept = append(kept, column)
+		} else {
+			commands = append(commands, "`"+notice.Command("sluice", "table", "erase", x.path, "--column", column)+"`")
+		}
 	}
-	return " Bronze keeps them too. To remove them from the whole lake instead, which makes the column or its mask NULL, run " +
-		strings.Join(commands, " and ") + "."
+	advice := " Bronze keeps them too."
+	if len(commands) > 0 {
+		advice += " To remove them from the whole lake instead, which makes the column or its mask NULL, run " +
+			strings.Join(commands, " and ") + ". That also ends time travel to earlier versions."
+	}
+	if len(kept) > 0 {
+		expire := notice.Command("sluice", "connector", "put", m.Connector, "--patch", "versions.retention.ms=1800000")
+		advice += fmt.Sprintf(" The table needs %s for its key, partitions or order, so it cannot be erased, and only bronze.retention.ms "+
+			"removes it from bronze. To delete the old versions sooner, run `%s`, which limits time travel in all tables of the "+
+			"connector to 30 minutes. Gold connectors have the same property.", strings.Join(kept, ", "), expire)
+	}
+	return advice
 }
 
 // sample adds those of the columns, given by their index, that are readable in some stored rows.
