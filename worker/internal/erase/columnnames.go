@@ -26,6 +26,8 @@ type columnNames struct {
 	// last has the newest columns of each source table of a database, and guesses the names that may have been renamed to each other.
 	last    map[string]succession.Table
 	guesses map[[2]string]bool
+	// sightings has the changes of each source table's columns that guesses does not reflect yet.
+	sightings map[string][]layoutSighting
 	// sparse has the source tables whose rows leave columns out. For those, last has the columns of all rows.
 	sparse map[string]bool
 	// sinceMs has the time of a change that had the columns in last.
@@ -36,9 +38,15 @@ type columnNames struct {
 	images []string
 }
 
+// layoutSighting is a change whose columns differ from those of the one that was read before it.
+type layoutSighting struct {
+	ms    int64
+	table succession.Table
+}
+
 func newColumnNames() *columnNames {
 	return &columnNames{pairs: map[[2]string]bool{}, layouts: map[string][]string{}, last: map[string]succession.Table{},
-		guesses: map[[2]string]bool{}, sparse: map[string]bool{}, sinceMs: map[string]int64{}}
+		guesses: map[[2]string]bool{}, sparse: map[string]bool{}, sinceMs: map[string]int64{}, sightings: map[string][]layoutSighting{}}
 }
 
 // maxLayouts limits columnNames.layouts, since documents can have any number of shapes.
@@ -100,13 +108,34 @@ func (n *columnNames) addChange(c *connectors.Change, shape *connectors.Shape) {
 	now := succession.Named(shape.Names)
 	now.Ordered = c.Source.Connector == "postgresql" && shape.Types != nil
 	table := scrub.TableName(c.Source) // the rest of a Source changes when its producer is upgraded
-	for _, s := range succession.Columns(n.last[table], now) {
+	if len(n.sightings[table]) == 0 || !slices.Equal(n.last[table].Columns, now.Columns) {
+		n.addSighting(table, layoutSighting{scrub.TimeOf(c), now})
+	}
+	n.last[table] = now
+	n.sinceMs[table] = scrub.TimeOf(c)
+}
+
+func (n *columnNames) addSighting(table string, s layoutSighting) {
+	if all := n.sightings[table]; len(all) >= maxLayouts {
+		n.guessRenames(all)
+		n.sightings[table] = []layoutSighting{all[len(all)-1]}
+	}
+	n.sightings[table] = append(n.sightings[table], s)
+}
+
+// guessRenames compares the successive layouts of a source table. It sorts them first, since bronze interleaves the partitions of a topic.
+// In the wrong order, a column that was dropped would seem to have been added in the place of its neighbor, as after a rename.
+func (n *columnNames) guessRenames(sightings []layoutSighting) {
+	slices.SortStableFunc(sightings, func(a, b layoutSighting) int { return cmp.Compare(a.ms, b.ms) })
+	var layouts []succession.Table
+	for _, s := range sightings {
+		layouts = append(layouts, s.table)
+	}
+	for _, s := range succession.History(layouts) {
 		for _, candidate := range s.Candidates {
 			n.guesses[[2]string{s.Old, candidate}] = true
 		}
 	}
-	n.last[table] = now
-	n.sinceMs[table] = scrub.TimeOf(c)
 }
 
 // extend adds the names that the last columns of a source table lack.
@@ -138,6 +167,10 @@ func linked(names []string, pairs map[[2]string]bool) []string {
 
 // resolve returns the names that certainly mean a column, and those that may. Nothing is erased on a guess.
 func (n *columnNames) resolve(column string) (certain, doubtful []string) {
+	for _, sightings := range n.sightings {
+		n.guessRenames(sightings)
+	}
+	clear(n.sightings) // another trial reads the records from the start
 	certain = []string{column}
 	all := n.known()
 	if i := spelling.Index(all, column); i >= 0 {

@@ -311,7 +311,10 @@ func (x *columnSearch) conclude(ctx context.Context, doubtful []string) error {
 	x.found.OtherTables = slices.Sorted(maps.Keys(x.others))
 	x.found.Edited = x.records
 	x.found.Unknown = x.opaque
-	return x.inOtherTables(ctx)
+	if err := x.inOtherTables(ctx); err != nil {
+		return err
+	}
+	return x.inCopies(ctx)
 }
 
 func columnCommand(t *delta.Table, column string) string {

@@ -58,7 +58,8 @@ func (j *job) reportRemainders() {
 	}
 	for _, rest := range found.Remainders {
 		board.Raise(notice.Notice{Key: rest.key(), Standing: true, Repair: rest.Command,
-			Text: fmt.Sprintf("The erasure %s of the column %s is incomplete, because the column %s of %s may be the same one under another "+
-				"name. If it is, the suggested fix erases it permanently. Otherwise dismiss the notice.", r.ID, r.Column, rest.Column, rest.Table)})
+			Text: fmt.Sprintf("The erasure %s of the column %s is incomplete, because the column %s of %s may have the same values, after "+
+				"a rename or a copy. If so, the suggested fix erases it permanently. Otherwise dismiss the notice.", r.ID, r.Column, rest.Column,
+				rest.Table)})
 	}
 }

@@ -30,6 +30,8 @@ type scope struct {
 	otherNames []otherName
 	// lookalikes are the tables for which only their rows can show that.
 	lookalikes []otherName
+	// otherTables are the remaining silver tables. Only the erasure of a column has them.
+	otherTables []fedTable
 	// unread are the tables that the erasure cannot open or cannot clean completely, with the reasons.
 	unread []string
 	// allTopics are those of all bronze tables in the lake.
@@ -54,6 +56,9 @@ func (j *job) findScope(ctx context.Context) (*scope, error) {
 	}
 	if err != nil {
 		return nil, err
+	}
+	if j.receipt.Column != "" {
+		sc.otherTables = sc.findOtherTables(all)
 	}
 	sc.addGold(all)
 	return sc, nil

@@ -94,6 +94,24 @@ func Columns(old, now Table) Mapping {
 	return m
 }
 
+// History returns the successors with candidates for each step in a series of a table's layouts. If a step leads back to an earlier
+// layout, the columns that keep their names are taken to be the same. That happens when events are repeated, or an exclusion is removed.
+func History(layouts []Table) (steps []Successor) {
+	seen := map[string]bool{}
+	var old Table
+	for _, now := range layouts {
+		key := strings.Join(now.names(), "\x00")
+		for _, s := range Columns(old, now) {
+			if len(s.Candidates) > 0 && (s.Now == "" || !seen[key]) {
+				steps = append(steps, s)
+			}
+		}
+		seen[key] = true
+		old = now
+	}
+	return steps
+}
+
 // numbered returns the name of the column with a number, or "".
 func (t Table) numbered(number int) string {
 	if i := slices.IndexFunc(t.Columns, func(c Column) bool { return c.Number == number }); i >= 0 {

@@ -122,6 +122,16 @@ func TestNoRenameExposesAValueWithoutAReport(t *testing.T) {
 	})
 }
 
+func TestAHistoryThatReturnsToALayoutSuggestsNoRename(t *testing.T) {
+	with, lacking := InOrder([]string{"id", "secret", "n"}), InOrder([]string{"id", "n"})
+	if steps := History([]Table{with, lacking, with}); len(steps) > 0 {
+		t.Errorf("got %v", steps)
+	}
+	if steps := History([]Table{lacking, with}); len(steps) != 1 || !steps[0].MayBe("secret") {
+		t.Errorf("n may have been renamed and added again, but got %v", steps)
+	}
+}
+
 func TestLikelyRenames(t *testing.T) {
 	m := Columns(Named(strings.Fields("id text1 text2 int1")), Named(strings.Fields("id date1 text3")))
 	got := m.LikelyRenames(func(old, now string) bool { return old[:3] == now[:3] })
