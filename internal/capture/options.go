@@ -38,6 +38,9 @@ type Options struct {
 	// Schemas matches the schemas of PostgreSQL, and the databases of MySQL and MongoDB. Tables matches SCHEMA.TABLE, and Columns
 	// SCHEMA.TABLE.COLUMN.
 	Schemas, Tables, Columns List
+	// FollowsExclusion reports whether a column is left out because Columns excludes a former name. It takes the Identity of an Entry and
+	// the Number of its column. The source sets it, and it may be nil.
+	FollowsExclusion func(identity string, number int) bool
 	// ExcludedFields has the entries of MongoDB's field.exclude.list.
 	ExcludedFields []string
 	// KeyColumns is message.key.columns.

@@ -310,12 +310,12 @@ func (d *database) judge(t *tableInfo) ([]string, *capture.Finding) {
 		return key, &capture.Finding{Table: t.id, Text: fmt.Sprintf("table %s %s", t.id, text), Repair: repair}
 	}
 	alter := "ALTER TABLE " + quoteTable(t.id)
+	denial := d.missingPrivilege(t, key)
 	switch {
 	case err != nil:
 		return nil, &capture.Finding{Table: t.id, Text: err.Error()}
-	case t.lacksPrivilege(d.o):
-		return problem("cannot be read, because the SELECT privilege is missing for user "+d.account, "GRANT SELECT ON "+quoteTable(t.id)+" TO "+
-			d.account+";")
+	case denial != nil:
+		return key, denial
 	case t.tableType == "SYSTEM VERSIONED":
 		return problem("is system-versioned, so the binary log mixes its current rows with their history: add it to table.exclude.list", "")
 	case slices.ContainsFunc(t.columns, func(c columnInfo) bool { return strings.HasSuffix(c.declared, "/* mariadb-5.3 */") }):

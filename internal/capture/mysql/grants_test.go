@@ -2,6 +2,8 @@ package mysql
 
 import (
 	"regexp"
+	"strings"
+	"testing"
 
 	"sluice.io/sluice/internal/capture"
 )
@@ -48,4 +50,21 @@ func excludedTables(f *fixture) {
 	f.equal(len(must(db.Tables(f.ctx))(f)), 1)
 	want := capture.Excluded{ID: f.id("secrets"), As: f.id("secrets"), Columns: []string{"id", "token"}}
 	f.equal(db.(capture.ExclusionLister).Excluded(), []capture.Excluded{want})
+}
+
+func TestTheAdviceKeepsToGrantsOnColumns(t *testing.T) {
+	d := &database{o: &capture.Options{}, account: "app"}
+	for readable, want := range map[string][2]string{
+		"":    {"GRANT SELECT ON `d`.`t` TO app;", "privilege is missing"},
+		"id":  {"GRANT SELECT (`pin`) ON `d`.`t` TO app;", `column.exclude.list=d\.t\.pin`},
+		"pin": {"GRANT SELECT (`id`) ON `d`.`t` TO app;", "needs id as part of the key"},
+	} {
+		table := &tableInfo{id: capture.TableID{Schema: "d", Name: "t"}, primary: []string{"id"}}
+		for _, name := range []string{"id", "pin"} {
+			table.columns = append(table.columns, columnInfo{column: column{name: name}, readable: name == readable})
+		}
+		if _, got := d.judge(table); got == nil || got.Repair != want[0] || !strings.Contains(got.Text, want[1]) {
+			t.Errorf("with a privilege on %q: got %v, want %q", readable, got, want)
+		}
+	}
 }

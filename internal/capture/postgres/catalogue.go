@@ -101,8 +101,10 @@ type table struct {
 	*relation
 	// partitions has those of all levels, and leaves the relations that hold the rows. Both are in the order of their oids.
 	partitions, leaves []*relation
-	// byColumns means that the user may not select the whole table, but all columns that are needed.
-	byColumns bool
+	// byColumns means that the user may not select the whole table, but some of its columns. Of the others, denied has those that the
+	// source needs, and withheld the rest.
+	byColumns        bool
+	denied, withheld []string
 }
 
 // loadTables returns those of the tables that exist.
@@ -309,6 +311,9 @@ func (c *catalogue) defects(t *table) (all []*capture.Finding) {
 	}
 	if !t.Readable && !t.byColumns {
 		add(fmt.Sprintf("GRANT SELECT ON %s TO %s;", qualified(t.id()), user), "user %s has no SELECT privilege on table %s", user, t.id())
+	}
+	if len(t.denied) > 0 {
+		add(grantSelect(t.relation, t.denied, c.options.User), "%s", c.options.DeniedColumns(user, t.id(), t.denied, key))
 	}
 	if policed {
 		add("ALTER ROLE "+user+" BYPASSRLS;", "row-level security hides rows of table %s from user %s", t.id(), user)

@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -128,6 +129,9 @@ func (c *cut) Scan(ctx context.Context, reader int, id capture.TableID, from str
 	names := make([]string, len(columns))
 	for i, a := range columns {
 		names[i] = "NULL"
+		if slices.Contains(t.withheld, a.Name) {
+			shape.table.Columns[i].Hidden = true
+		}
 		if shape.table.Needs(i) {
 			names[i] = ident(a.Name)
 		}
@@ -278,6 +282,8 @@ func (s *scan) query(ctx context.Context, c *conn, from *relation, leaves []*rel
 		return fmt.Errorf("another session has locked table %s: %w", s.table.id(), capture.ErrVoid)
 	case hasCode(err, codeNoTable, codeNoSchema, codeNoColumn), errors.Is(err, capture.ErrVoid):
 		return fmt.Errorf("copying table %s: %w", s.table.id(), capture.ErrVoid)
+	case hasCode(err, codeNoPrivilege) && s.table.byColumns: // the next poll of the catalog names the columns
+		return &capture.Finding{Table: s.table.id(), Text: fmt.Sprintf("table %s cannot be copied: %v", s.table.id(), err)}
 	case hasCode(err, codeNoPrivilege):
 		return &capture.Finding{Table: s.table.id(), Text: fmt.Sprintf("table %s cannot be copied: %v", s.table.id(), err),
 			Repair: fmt.Sprintf("GRANT SELECT ON %s TO %s;", qualified(from.id()), ident(s.cut.options.User))}

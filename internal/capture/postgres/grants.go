@@ -2,23 +2,24 @@ package postgres
 
 import (
 	"context"
+	"fmt"
 	"math"
 	"slices"
+	"strings"
 )
 
 // A user may have SELECT on some columns of a table instead of the whole table. That is enough if the column lists leave out all others.
 // Such a user can neither run LOCK TABLE nor read ctid, so the table is copied with one query.
 
-// loadColumnGrants sets byColumns in the tables of the catalog.
+// loadColumnGrants sets byColumns, denied and withheld in the tables of the catalog.
 func (c *catalogue) loadColumnGrants(ctx context.Context, session *conn) error {
-	lists := c.options.Columns
 	var oids []uint32
 	for _, t := range c.tables {
 		if !t.Readable {
 			oids = append(oids, t.OID)
 		}
 	}
-	if len(oids) == 0 || len(lists.Include)+len(lists.Exclude) == 0 {
+	if len(oids) == 0 {
 		return nil
 	}
 	type grant struct {
@@ -31,15 +32,37 @@ func (c *catalogue) loadColumnGrants(ctx context.Context, session *conn) error {
 		return err
 	}
 	for _, t := range c.tables {
-		key, _ := c.keyOf(t) // defects reports the error
-		denied := func(a attribute) bool {
-			needed := lists.Matches(t.id().String()+"."+a.Name) || slices.Contains(key, a.Name)
-			return needed && !slices.Contains(grants, grant{t.OID, a.Number})
+		t.byColumns = slices.ContainsFunc(grants, func(g grant) bool { return g.OID == t.OID })
+		if !t.byColumns {
+			continue
 		}
-		hasGrants := slices.ContainsFunc(grants, func(g grant) bool { return g.OID == t.OID })
-		t.byColumns = hasGrants && !slices.ContainsFunc(c.logged(t), denied)
+		key, _ := c.keyOf(t) // defects reports the error
+		for _, a := range c.logged(t) {
+			switch {
+			case slices.Contains(grants, grant{t.OID, a.Number}):
+			case slices.Contains(key, a.Name) || !c.leavesOut(t, a):
+				t.denied = append(t.denied, a.Name)
+			default:
+				t.withheld = append(t.withheld, a.Name)
+			}
+		}
 	}
 	return nil
+}
+
+// leavesOut reports whether the column lists hide a column, by its present name or a former one.
+func (c *catalogue) leavesOut(t *table, a attribute) bool {
+	o := c.options
+	return !o.Columns.Matches(t.id().String()+"."+a.Name) || o.FollowsExclusion != nil && o.FollowsExclusion(fmt.Sprint(t.OID), a.Number)
+}
+
+// grantSelect returns the statement that lets a user select some columns of a relation.
+func grantSelect(r *relation, columns []string, user string) string {
+	var names []string
+	for _, name := range columns {
+		names = append(names, ident(name))
+	}
+	return fmt.Sprintf("GRANT SELECT (%s) ON %s TO %s;", strings.Join(names, ", "), qualified(r.id()), ident(user))
 }
 
 // wholeTable is the only capture.Range of a table that is read by privileges on its columns.

@@ -3,6 +3,7 @@ package postgres
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"sluice.io/sluice/internal/capture"
 )
@@ -15,8 +16,13 @@ func testColumnGrants(f *fixture) {
 	f.options.Password = "x"
 	f.options.Columns.Exclude = patterns("public.t.v")
 	f.connect()
-	f.equal(f.entries()["t"].Problem != nil, true)
-	f.options.Columns.Exclude = patterns("public.t.secret")
+	problem := f.entries()["t"].Problem
+	f.equal(problem.Repair, `GRANT SELECT ("secret") ON "public"."t" TO "app";`)
+	f.equal(strings.Contains(problem.Text, `column.exclude.list=public.t.v,public\.t\.secret`), true)
+	f.ok(f.db.Publish(f.Context(), nil))
+	f.equal(f.entries()["t"].Unpublished, false) // only an administrator could add it again
+	f.options.Columns.Exclude = patterns("public.t.former_name")
+	f.options.FollowsExclusion = func(_ string, number int) bool { return number == 3 }
 	f.equal(f.entries()["t"].Problem == nil, true)
 
 	var rows []string

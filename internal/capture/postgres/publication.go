@@ -240,7 +240,8 @@ func (c *catalogue) publishing(ids []capture.TableID) (statements []string) {
 	for _, t := range c.tables {
 		// A table that the source holds back stays if only an administrator could add it again.
 		mayLeave := !wanted[t.id()] && p.mayAdd(t.units())
-		if mayLeave || c.problem(t) != nil {
+		onlyLacksGrants := len(t.denied) > 0 && len(c.defects(t)) == 1 && len(c.unpublished(t)) == 0
+		if mayLeave || c.problem(t) != nil && !onlyLacksGrants {
 			continue
 		}
 		for _, r := range t.units() {

@@ -146,3 +146,67 @@ func TestTheLogSendsNoMaskedColumnUnderItsFormerName(t *testing.T) {
 		r.expect("it is copied", r.copies("b") > 0, true)
 	})
 }
+
+func TestAColumnReturnsIfTheListKeepsTheOtherCandidate(t *testing.T) {
+	simulateCase(t, "two renames at once", func(r *rig) {
+		exclude := func(list string) {
+			r.reconfigure(func(o *capture.Options) { o.Columns.Exclude = patterns("public.a.(" + list + ")") })
+			r.awaitState("a", "streaming")
+			r.settle()
+		}
+		r.incomplete = true
+		r.db.connector = "mysql"
+		r.db.create("a", true, 1)
+		r.db.alter("a", func(t *simTable) { t.moreColumns = []string{"pw"} })
+		r.options.Columns.Exclude = patterns("public.a.pw")
+		r.start()
+		r.settle()
+		r.db.alter("a", func(t *simTable) {
+			t.bigName = "large"
+			t.moreColumns = []string{"pass"}
+			t.comments++
+		})
+		r.awaitState("a", "skipped")
+		exclude("pw|pass|large")
+		copies := r.copies("a")
+		exclude("pw|pass")
+		r.await("the table is copied", func() bool { return r.copies("a") > copies })
+		r.settle()
+		stored := &table{id: capture.TableID{Schema: "public", Name: "a"}}
+		stored.tableState = r.storedTables()[stored.id]
+		names := (&session{Source: New(r.config())}).excludedNames(stored)
+		r.expect("the excluded names", strings.Join(names, " "), "pass pw")
+	})
+}
+
+func TestCheckAdvisesToExcludeARenamedTable(t *testing.T) {
+	simulateCase(t, "it cannot be read", func(r *rig) {
+		r.incomplete = true
+		r.db.connector = "postgresql"
+		r.db.create("cards", true, 1)
+		r.options.Tables.Exclude = patterns("public.cards")
+		r.run()
+		r.owner.stop()
+		r.db.rename("cards", "b")
+		r.db.findings = []capture.Finding{{Table: capture.TableID{Schema: "public", Name: "b"}, Text: "no privilege", Repair: "GRANT"}}
+		found := Check(r.ctx(), r.config())
+		r.expect("the findings", len(found), 1)
+		r.expectText(found[0].Text, "public.b", "the excluded table public.cards")
+		r.expectText(found[0].Repair, `table.exclude.list=^public.cards$,public\.b`)
+	})
+}
+
+func TestTheDatabaseKnowsWhichRenamedColumnsAreExcluded(t *testing.T) {
+	simulateCase(t, "postgresql", func(r *rig) {
+		r.runWithoutBig("postgresql")
+		r.db.renameBig("a", "large")
+		r.killAndStart()
+		r.settle()
+		identity := r.storedTables()[capture.TableID{Schema: "public", Name: "a"}].Identity
+		follows := func(number int) bool { return r.owner.Options.FollowsExclusion(identity, number) }
+		r.expect("the columns n and large", []bool{follows(2), follows(3)}, []bool{false, true})
+		r.reconfigure(func(o *capture.Options) { o.Columns.Exclude = nil })
+		r.await("the column is copied", func() bool { return r.sentBig("a") })
+		r.expect("without the list", follows(3), false)
+	})
+}

@@ -40,6 +40,8 @@ type column struct {
 	ExcludedAs string `json:"excluded_as,omitempty"`
 	// Guessed means that ExcludedAs may be the name of another column, and that the list has never matched this one.
 	Guessed bool `json:"guessed,omitempty"`
+	// ListedAs is the SCHEMA.TABLE.COLUMN by which the exclude list has confirmed such a guess, or empty.
+	ListedAs string `json:"listed_as,omitempty"`
 	// Former has the names that the column had, or may have had. A mask may still have one of them when the table is renamed.
 	Former []string `json:"former,omitempty"`
 	// Omitted means that column.include.list leaves the column out. If it gets a name that the list matches, that name is Guessed.
@@ -151,6 +153,9 @@ func (a *ancestry) applyLists(e capture.Entry, lists capture.List) {
 		case lists.Excludes(name):
 			a.Columns[i].ExcludedAs = cmp.Or(c.ExcludedAs, name)
 			a.Columns[i].Guessed = false
+			if c.Guessed && c.ExcludedAs != name {
+				a.Columns[i].ListedAs = name
+			}
 		case !lists.Matches(name): // a key is stored all the same
 			a.Columns[i] = column{EntryColumn: c.EntryColumn, Former: c.Former, Omitted: selective && !slices.Contains(e.Key, c.Name)}
 		}
@@ -292,6 +297,13 @@ func (a *ancestry) inheritExclusions(from *table, certain bool, lists capture.Li
 		if !old.excluded() || lists.Matches(old.ExcludedAs) {
 			old = column{EntryColumn: old.EntryColumn, ExcludedAs: fullName(from.id, old.Name), Omitted: old.Omitted}
 		}
+		// An operator has taken back the confirmation of a guess. Unless the list still has an alternative, the table must wait again.
+		if old.ListedAs != "" && lists.Matches(old.ListedAs) && lists.Excludes(old.ExcludedAs) {
+			if from.listsAlternative(old, lists) {
+				continue
+			}
+			old.Guessed = true
+		}
 		// Only a person can say whether an include list that matches a new name is meant to show the old values.
 		omitted := !lists.Excludes(old.ExcludedAs)
 		if lists.Matches(old.ExcludedAs) || omitted && !old.Omitted && !old.Guessed {
@@ -307,10 +319,22 @@ func (a *ancestry) inheritExclusions(from *table, certain bool, lists capture.Li
 			if s.MayBe(c.Name) && (!c.excluded() || c.Guessed) {
 				c.ExcludedAs = old.ExcludedAs
 				c.Guessed = omitted || old.Guessed || c.Name != s.Now || !certain
+				c.ListedAs = ""
+				if !c.Guessed {
+					c.ListedAs = old.ListedAs
+				}
 			}
 		}
 		a.LostExcluded = a.LostExcluded || s.Now == ""
 	}
+}
+
+// listsAlternative reports whether the exclude list has another column that was guessed, after the same migration, to be the same one as c.
+func (a *ancestry) listsAlternative(c column, lists capture.List) bool {
+	return slices.ContainsFunc(a.Columns, func(other column) bool {
+		isAlternative := other.ExcludedAs == c.ExcludedAs && slices.Equal(other.Former, c.Former)
+		return isAlternative && other.ListedAs != "" && lists.Excludes(other.ListedAs)
+	})
 }
 
 // inheritColumnNames gives each column the names that it had in a table, or may have had.

@@ -204,6 +204,3 @@ func expressions(patterns []*regexp.Regexp) (list []string) {
 	}
 	return list
 }
-
-// literalPattern returns the entry of a list that matches only a name.
-func literalPattern(name string) string { return strings.ReplaceAll(regexp.QuoteMeta(name), ",", `\,`) }

@@ -107,12 +107,15 @@ func Check(ctx context.Context, c Config) (findings []capture.Finding) {
 			findings = append(findings, capture.Finding{Text: err.Error()})
 		}
 	}
-	db, err := c.connect(ctx)
+	r := dryRun(ctx, c)
+	db, err := r.connect(ctx)
 	if err == nil {
+		r.db = db
 		findings, err = timed(ctx, db.Check)
 		blocks := func(f capture.Finding) bool { return !f.Warning && f.Table == capture.TableID{} }
 		if err == nil && !slices.ContainsFunc(findings, blocks) {
-			findings = append(findings, c.checkHiding(ctx, db)...)
+			findings = append(findings, r.checkHiding(ctx)...)
+			r.preferHiding(ctx, findings)
 			findings = append(findings, c.checkNumbers(ctx, db)...)
 		}
 		db.Close()

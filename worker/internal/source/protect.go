@@ -150,12 +150,12 @@ func (r *session) exclusionsNeededBy(entries []capture.Entry) (needed neededExcl
 			continue
 		}
 		if _, found := r.excludedOrigin(t); found {
-			needed.tables = append(needed.tables, literalPattern(t.id.String()))
+			needed.tables = append(needed.tables, capture.Literal(t.id.String()))
 		}
 		erased := t.erasedColumns()
 		for _, c := range t.Columns {
 			if c.Guessed || slices.Contains(erased, c.Name) {
-				needed.columns = append(needed.columns, literalPattern(fullName(t.id, c.Name)))
+				needed.columns = append(needed.columns, capture.Literal(fullName(t.id, c.Name)))
 			}
 		}
 		for _, path := range r.exposedFields(t) {

@@ -106,10 +106,15 @@ func TestTableWaitsIfAColumnMayBeAnExcludedOne(t *testing.T) {
 				}
 				r.awaitState(table, "streaming")
 				r.settle()
-				// A mirror that restarts has the list of its command line again.
 				r.reconfigure(func(o *capture.Options) { o.Columns.Exclude = patterns("public.a.big") })
+				if answer == "hide" { // the list excludes a column, and no other can be that one
+					r.awaitState(table, "skipped")
+					r.expectText(r.awaitNotice(kindSkipped).Text, "sluice source snapshot", "public."+table)
+					r.expect("revealed by the first list", r.sentBig(table), false)
+					r.snapshot(table)
+				}
 				r.awaitState(table, "streaming")
-				r.expect("revealed", r.sentBig(table), answer == "show")
+				r.await("the column is copied", func() bool { return r.sentBig(table) })
 			})
 		}
 	}
@@ -233,12 +238,12 @@ func TestTheAdviceForARenamedTableRepeatsItsOtherSettings(t *testing.T) {
 }
 
 func TestStoredAncestry(t *testing.T) {
-	const want = `{"topic":"t","identity":"7","columns":[{"name":"c","number":2,"excluded_as":"s.t.b","guessed":true,` +
+	const want = `{"topic":"t","identity":"7","columns":[{"name":"c","number":2,"excluded_as":"s.t.b","guessed":true,"listed_as":"s.t.c",` +
 		`"former":["m"],"omitted":true}],"lost_excluded":true,"partitions":["8"],"parents":["p"],` +
 		`"former":[{"topic":"u","certain":true,"lookalike":true,"went":["b"],"came":["c"],"released":true},` +
 		`{"topic":"v","table":{"Schema":"s","Name":"v"},"excluded":true}],"erased":["e"],"unchecked":true}`
 	a := ancestry{"7", []column{{EntryColumn: capture.EntryColumn{Name: "c", Number: 2}, ExcludedAs: "s.t.b", Guessed: true,
-		Former: []string{"m"}, Omitted: true}}, true, []string{"8"}, []string{"p"},
+		ListedAs: "s.t.c", Former: []string{"m"}, Omitted: true}}, true, []string{"8"}, []string{"p"},
 		[]formerName{{"u", true, true, []string{"b"}, []string{"c"}, true, capture.TableID{}, false},
 			{Topic: "v", Table: capture.TableID{Schema: "s", Name: "v"}, Excluded: true}}, []string{"e"}, true}
 	if got := marshal(tableState{Topic: "t", ancestry: a}); string(got) != want {

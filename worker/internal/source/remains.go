@@ -48,10 +48,23 @@ func (r *session) excludedNames(t *table) []string {
 	for _, c := range t.Columns {
 		isListed := c.excluded() && !c.Guessed || !r.Options.Columns.Matches(fullName(t.id, c.Name))
 		if isListed && !slices.Contains(t.Key, c.Name) {
-			names = append(append(names, c.Name), without(c.Former, t.names())...)
+			names = append(append(names, c.Name), without(r.formerNames(t, c), t.names())...)
 		}
 	}
 	return distinct(names)
+}
+
+// formerNames returns the names that an excluded column may have had. If it is listed in the place of one of those, the others are left
+// to the visible columns that may have had them.
+func (r *session) formerNames(t *table, c column) []string {
+	if c.ListedAs == "" {
+		return c.Former
+	}
+	return slices.DeleteFunc(slices.Clone(c.Former), func(name string) bool {
+		isListed := r.Options.Columns.Excludes(fullName(t.id, name)) || strings.HasSuffix(c.ExcludedAs, "."+name)
+		mayHaveIt := func(other column) bool { return !other.hidden() && slices.Contains(other.Former, name) }
+		return !isListed && slices.ContainsFunc(t.Columns, mayHaveIt)
+	})
 }
 
 // reusedNames returns the names that have passed from one column to another, as in a swap. Under such a name, the lake has the values of

@@ -82,7 +82,8 @@ func TestAnOpenNoticeDoesNotMakeEachPollReadTheLake(t *testing.T) {
 }
 
 func TestInspectionsOfTablesThatAreGoneAreForgotten(t *testing.T) {
-	r := &session{Source: New(Config{OpenLake: func(context.Context, string) (store.Bucket, error) { return mem.New("lake"), nil }})}
+	open := func(context.Context, string) (store.Bucket, error) { return mem.New("lake"), nil }
+	r := &session{Source: New(Config{Options: &capture.Options{}, OpenLake: open})}
 	r.inspections = inspections{{"lake", "db.public.gone"}: {}}
 	r.reportRemains(t.Context())
 	if len(r.inspections) > 0 {

@@ -52,7 +52,7 @@ func (r *session) showTables() {
 	for _, id := range slices.Compact(ids) {
 		name, t := id.String(), r.tables[id]
 		if problem := r.skipped[id]; problem != nil {
-			text := fmt.Sprintf("table %s is not captured: %s", name, problem.Text)
+			text := skippedText(id, problem)
 			if problem.Repair != "" { // A problem without a repair says what to do in its text.
 				text += ". If you do not need the table, drop it or add it to the source's exclude list instead"
 			}
@@ -143,6 +143,10 @@ func (r *session) showTables() {
 			st.Phase, st.Waiting = phase, waiting
 		}
 	})
+}
+
+func skippedText(id capture.TableID, problem *capture.Finding) string {
+	return fmt.Sprintf("table %s is not captured: %s", id, problem.Text)
 }
 
 // warningNotice returns the notice for a warning about one table. Cascades need nobody's attention if they are repaired.

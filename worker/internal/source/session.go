@@ -172,6 +172,7 @@ func (r *session) restore(p *progress) {
 			r.queue = append(r.queue, r.tables[id])
 		}
 	}
+	r.followExclusions()
 }
 
 // startAt records that earlier sessions have sent the changes below a commit, and this one none.

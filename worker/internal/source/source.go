@@ -102,6 +102,7 @@ type Source struct {
 	sessions  atomic.Int64  // counts those that have ended
 	events    atomic.Int64
 	lagMs     atomic.Int64
+	followed  *followedExclusions
 
 	// Only Run uses these.
 	started  bool // a session has got as far as the log
@@ -131,8 +132,10 @@ func New(c Config) *Source {
 	if c.Log == nil {
 		c.Log = slog.New(slog.DiscardHandler)
 	}
+	followed := &followedExclusions{}
+	c.Options = followed.options(c.Options)
 	return &Source{Config: c, pace: usualPace, requests: make(chan request), marks: make(chan markRequest), stopped: make(chan struct{}),
-		repairing: make(chan struct{}, 1), status: capture.Status{Phase: "starting", Tables: []capture.TableStatus{}}}
+		repairing: make(chan struct{}, 1), followed: followed, status: capture.Status{Phase: "starting", Tables: []capture.TableStatus{}}}
 }
 
 // permanentError is an error that comes again until an operator has acted.

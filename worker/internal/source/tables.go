@@ -143,6 +143,7 @@ func (r *session) refresh(ctx context.Context) error {
 	r.alteredSincePoll = false
 	r.forgetUnread(ctx)
 	ids, publish := r.reconcile(ctx, entries)
+	r.followExclusions()
 	r.recordRenames(ctx)
 	r.reportRemains(ctx)
 	changed := len(r.dirty) > 0

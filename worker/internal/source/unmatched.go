@@ -13,30 +13,20 @@ import (
 )
 
 // checkHiding returns a warning for each exclusion and mask that matches nothing in the database.
-func (c *Config) checkHiding(ctx context.Context, db capture.Database) (findings []capture.Finding) {
-	sinks := c.currentSinks()
-	if len(c.Options.Columns.Exclude)+len(c.Options.ExcludedFields)+len(sinks) == 0 {
+func (r *session) checkHiding(ctx context.Context) (findings []capture.Finding) {
+	sinks := r.currentSinks()
+	if len(r.Options.Columns.Exclude)+len(r.Options.ExcludedFields)+len(sinks) == 0 {
 		return nil
 	}
-	entries, err := timed(ctx, db.Tables)
+	entries, err := timed(ctx, r.db.Tables)
 	if err != nil {
 		return []capture.Finding{{Warning: true, Text: "exclusions and masks were not checked: " + err.Error()}}
 	}
-	stored := map[capture.TableID]ancestry{}
-	var matched []string
-	if c.Kafka != nil || c.Direct != nil {
-		if p, err := timed(ctx, c.readProgress); err == nil { // without it, former names are reported too
-			matched = p.head.Matched
-			for id, t := range p.tables {
-				stored[id] = t.ancestry
-			}
-		}
-	}
-	matched = matchedExclusions(c.Options, entries, stored, matched)
-	texts := slices.Sorted(maps.Values(unmatchedExclusions(c.Options, entries, matched)))
-	texts = append(texts, unmatchedFields(c.Options, entries)...)
+	r.reviewExclusions(entries) // without the progress, former names are reported too
+	texts := slices.Sorted(maps.Values(r.unmatched))
+	texts = append(texts, unmatchedFields(r.Options, entries)...)
 	for _, sink := range sinks {
-		texts = append(texts, unmatchedMasks(c.Options, entries, sink)...)
+		texts = append(texts, unmatchedMasks(r.Options, entries, sink)...)
 	}
 	for _, text := range texts {
 		findings = append(findings, capture.Finding{Warning: true, Text: text})
