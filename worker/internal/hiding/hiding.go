@@ -3,6 +3,7 @@
 package hiding
 
 import (
+	"iter"
 	"regexp"
 	"slices"
 	"strings"
@@ -29,7 +30,10 @@ func ByTransform(t config.Transform) []string {
 	case strings.HasSuffix(t.Class, "ReplaceField$Value"):
 		list = t.Options["exclude"] + "," + t.Options["blacklist"]
 	}
-	var names []string
+	return split(list)
+}
+
+func split(list string) (names []string) {
 	for name := range strings.SplitSeq(list, ",") {
 		name = strings.TrimSpace(name)
 		if name != "" {
@@ -41,15 +45,42 @@ func ByTransform(t config.Transform) []string {
 
 // ByTransforms returns the columns that the transforms of a sink hide in some or all rows of a topic.
 func ByTransforms(sink *config.Sink, topic string) (names []string) {
-	routed := false // later predicates see another name
-	for _, t := range sink.Transforms {
-		routed = routed || strings.HasSuffix(t.Class, "RegexRouter")
-		hidden := ByTransform(t)
-		if len(hidden) > 0 && (routed || mayApply(sink, t, topic)) {
-			names = append(names, hidden...)
-		}
+	for t := range transformsOf(sink, topic, ByTransform) {
+		names = append(names, ByTransform(t)...)
 	}
 	return names
+}
+
+// Included returns the include list for the rows of a topic: the sink's own, or else that of a transform. Without one, it returns nil.
+func Included(sink *config.Sink, topic string) []string {
+	if own := sink.For(topic).SilverColumnsInclude; len(own) > 0 {
+		return own
+	}
+	for t := range transformsOf(sink, topic, keptBy) {
+		return keptBy(t)
+	}
+	return nil
+}
+
+// keptBy returns the include list of a transform.
+func keptBy(t config.Transform) []string {
+	if !strings.HasSuffix(t.Class, "ReplaceField$Value") {
+		return nil
+	}
+	return split(t.Options["include"] + "," + t.Options["whitelist"])
+}
+
+// transformsOf returns the transforms that may apply to a topic, and for which list returns any columns.
+func transformsOf(sink *config.Sink, topic string, list func(config.Transform) []string) iter.Seq[config.Transform] {
+	return func(yield func(config.Transform) bool) {
+		routed := false // later predicates see another name
+		for _, t := range sink.Transforms {
+			routed = routed || strings.HasSuffix(t.Class, "RegexRouter")
+			if len(list(t)) > 0 && (routed || mayApply(sink, t, topic)) && !yield(t) {
+				return
+			}
+		}
+	}
 }
 
 // mayApply reports whether a transform's predicate can hold for a record of a topic.
@@ -79,11 +110,16 @@ func LeaveOut(sink *config.Sink, columns []string) (key string, list []string) {
 	if len(sink.SilverColumnsInclude) == 0 {
 		return ExcludeKey, slices.Concat(sink.SilverColumnsExclude, columns)
 	}
-	list = slices.DeleteFunc(slices.Clone(sink.SilverColumnsInclude), func(name string) bool { return spelling.Index(columns, name) >= 0 })
+	return IncludeKey, Narrow(sink.SilverColumnsInclude, columns)
+}
+
+// Narrow returns an include list without some columns.
+func Narrow(included, columns []string) []string {
+	list := slices.DeleteFunc(slices.Clone(included), func(name string) bool { return spelling.Index(columns, name) >= 0 })
 	if len(list) == 0 {
-		list = []string{noColumn}
+		return []string{noColumn}
 	}
-	return IncludeKey, list
+	return list
 }
 
 // Mentioned is like Any for properties that cannot be parsed.

@@ -8,6 +8,7 @@ import (
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/capture"
 	"sluice.io/sluice/internal/spelling"
+	"sluice.io/sluice/worker/internal/hiding"
 	"sluice.io/sluice/worker/internal/succession"
 )
 
@@ -121,7 +122,7 @@ func (r *session) trace(e capture.Entry, listed map[capture.TableID]bool, exclud
 		a.inheritExclusions(own, true, r.Options.Columns)
 	}
 	// Notices name the last former name, so of several tables that look alike, that with the most similar name comes last.
-	predecessors := r.predecessors(own, &a, listed)
+	predecessors := r.predecessors(e.ID, &a, listed)
 	slices.SortStableFunc(predecessors, func(x, y *table) int { return nameDistance(y.id, e.ID) - nameDistance(x.id, e.ID) })
 	for _, t := range predecessors {
 		identified := a.Identity != "" && a.Identity == t.Identity
@@ -179,7 +180,7 @@ func (r *session) traceCopies(entries []capture.Entry) {
 		}
 		for _, t := range originals {
 			if succession.SameTable(t.evidence(), a.evidence()) != succession.SameColumns {
-				t = r.extractedPart(t, e)
+				t = cmp.Or(r.betweenRenames(t, a.names()), r.extractedPart(t, e))
 			}
 			if t != nil && t.id != e.ID {
 				a.inheritExclusions(t, false, r.Options.Columns)
@@ -190,6 +191,29 @@ func (r *session) traceCopies(entries []capture.Entry) {
 		a.applyLists(e, r.Options.Columns)
 		r.traced[e.ID] = a
 	}
+}
+
+// betweenRenames returns a table with other names for its columns if it may have had those since the previous poll, or nil. A column that
+// has been renamed in that time may have had any name in between, and a copy would have kept it.
+func (r *session) betweenRenames(t *table, names []string) *table {
+	previous := r.tables[t.id]
+	if previous == nil || len(names) != len(t.Columns) {
+		return nil
+	}
+	between := &table{id: t.id, tableState: t.tableState}
+	between.Columns = slices.Clone(t.Columns)
+	for i, c := range t.Columns {
+		if c.Name == names[i] {
+			continue
+		}
+		isJustRenamed := len(c.Former) > 0 && !slices.Contains(previous.names(), c.Name)
+		if !isJustRenamed {
+			return nil
+		}
+		between.Columns[i].Name = names[i]
+		between.Columns[i].Former = append(slices.Clip(c.Former), c.Name)
+	}
+	return between
 }
 
 // extractedPart returns a table reduced to the columns of an entry if that looks like the result of CREATE TABLE AS SELECT, or nil. Such
@@ -218,7 +242,7 @@ func (r *session) extractedPart(t *table, e capture.Entry) *table {
 // hidesColumn reports whether the source, a sink or an erasure hides a column of the table with a topic.
 func (r *session) hidesColumn(topic string, c column) bool {
 	hides := func(sink *config.Sink) bool {
-		included := sink.For(topic).SilverColumnsInclude
+		included := hiding.Included(sink, topic)
 		isOmitted := sink.Reads(topic) && len(included) > 0 && spelling.Index(included, c.Name) < 0
 		return isOmitted || spelling.Index(touchedBy(sink, topic), c.Name) >= 0
 	}
@@ -228,8 +252,9 @@ func (r *session) hidesColumn(topic string, c column) bool {
 // isKnown reports whether the last poll of the catalog has found a table, which may be nil.
 func (t *table) isKnown() bool { return t != nil && !t.unlisted && t.wasListed() }
 
-// predecessors returns the tables whose rows the one that a describes may have. own is the table that had its name, or nil.
-func (r *session) predecessors(own *table, a *ancestry, listed map[capture.TableID]bool) (found []*table) {
+// predecessors returns the tables whose rows the one that a describes may have. id is its name.
+func (r *session) predecessors(id capture.TableID, a *ancestry, listed map[capture.TableID]bool) (found []*table) {
+	own := r.tables[id]
 	known := own.isKnown()
 	if known && a.Identity != "" && own.Identity == a.Identity {
 		return nil
@@ -250,7 +275,8 @@ func (r *session) predecessors(own *table, a *ancestry, listed map[capture.Table
 		case a.Identity != "":
 			related = likelihood == succession.Identical || r.protected[t.id] && slices.Contains(t.Partitions, a.Identity)
 			// It may be a copy, or a partition that is not attached. Or it has replaced the table and then been renamed, between two polls.
-			resembles := likelihood == succession.SameColumns || vanished && likelihood == succession.AllColumns
+			isMigrated := likelihood == succession.MostColumns && succession.SimilarNames(t.id.Name, id.Name)
+			resembles := likelihood == succession.SameColumns || vanished && (likelihood == succession.AllColumns || isMigrated)
 			if !known && r.protected[t.id] && resembles {
 				lookalikes = append(lookalikes, t)
 			}

@@ -183,7 +183,7 @@ func (a *ancestry) excludedKey(e *capture.Entry) *capture.Finding {
 
 func (r *session) noteProtected(id capture.TableID, topic string, a *ancestry) {
 	hides := func(sink *config.Sink) bool {
-		return sink.Reads(topic) && len(sink.For(topic).SilverColumnsInclude) > 0 || slices.ContainsFunc(hiddenBy(sink, topic), a.mayHaveHad)
+		return sink.Reads(topic) && len(hiding.Included(sink, topic)) > 0 || slices.ContainsFunc(hiddenBy(sink, topic), a.mayHaveHad)
 	}
 	excludes := slices.ContainsFunc(a.Columns, column.hidden) || len(r.Options.ExcludedFieldsOf(id)) > 0
 	erased := len(a.Erased) > 0 || r.erasures.concern(topic)
@@ -367,16 +367,16 @@ func (t *table) missingMasks(sink *config.Sink, f formerName) (settings []string
 		set("silver.columns.mask", t.withoutCovered(slices.Concat(t.stillNeeded(now.SilverColumnsMask, f), lost))...)
 	}
 	leftOut := slices.Concat(was.SilverColumnsExclude, hiding.ByTransforms(sink, f.Topic))
+	wasIncluded := hiding.Included(sink, f.Topic)
 	needsList := t.lostIncludeList(sink, f)
 	if needsList && len(now.SilverColumnsExclude) > 0 { // a table cannot have both lists
 		needsList = false
-		leftOut = append(leftOut, without(t.names(), spelling.Spell(t.names(), was.SilverColumnsInclude))...)
+		leftOut = append(leftOut, without(t.names(), spelling.Spell(t.names(), wasIncluded))...)
 	}
 	lost := t.shown(leftOut, f, now)
 	switch {
 	case needsList:
-		key, list := hiding.LeaveOut(was, lost)
-		set(key, t.withoutDropped(list)...)
+		set(hiding.IncludeKey, t.withoutDropped(hiding.Narrow(wasIncluded, lost))...)
 	case len(lost) == 0:
 	case len(now.SilverColumnsInclude) > 0:
 		key, list := hiding.LeaveOut(now, withParents(lost...))
@@ -410,7 +410,7 @@ func (t *table) withoutDropped(included []string) []string {
 // lostIncludeList reports whether a sink would show columns that its include list for a former name omits. A list that an operator has
 // written for the present name is a decision.
 func (t *table) lostIncludeList(sink *config.Sink, f formerName) bool {
-	was, now := sink.For(f.Topic).SilverColumnsInclude, sink.For(t.Topic).SilverColumnsInclude
+	was, now := hiding.Included(sink, f.Topic), hiding.Included(sink, t.Topic)
 	if len(was) == 0 || sink.Raw[config.OverrideKey(t.Topic, hiding.IncludeKey)] != "" {
 		return false
 	}

@@ -148,3 +148,26 @@ func TestAKeylessTableIsNotOKWhileItsRowsAreDoubled(t *testing.T) {
 		}
 	})
 }
+
+func TestACopyBetweenTwoRenamesOfAColumnWaits(t *testing.T) {
+	simulate(t, 1, setup{kinds: []kind{masked}, hiding: hiding{table: byExclude}}, func(w *world) {
+		w.settle()
+		w.stop()
+		for name := range strings.SplitSeq("rename the masked column, load a partition, rename the masked column", ", ") {
+			w.take(name, masked)
+		}
+		w.start(w.process.dir)
+	})
+}
+
+func TestATableThatIsReplacedAndRenamedWithAColumnWaits(t *testing.T) {
+	simulate(t, 1, setup{kinds: []kind{masked}, hiding: hiding{table: byExclude}}, func(w *world) {
+		w.settle()
+		w.stop()
+		w.swapTable(masked)
+		w.take("rename the masked column", masked)
+		w.db.migrate(masked, func(t *table) { t.name += "_new" })
+		w.start(w.process.dir)
+		w.defineGold()
+	})
+}
