@@ -197,7 +197,7 @@ func (r *session) traceCopies(entries []capture.Entry) {
 // has been renamed in that time may have had any name in between, and a copy would have kept it.
 func (r *session) betweenRenames(t *table, names []string) *table {
 	previous := r.tables[t.id]
-	if previous == nil || len(names) != len(t.Columns) {
+	if previous == nil || len(names) == 0 || len(names) != len(t.Columns) { // collections have no columns
 		return nil
 	}
 	between := &table{id: t.id, tableState: t.tableState}
