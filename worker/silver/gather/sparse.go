@@ -30,7 +30,7 @@ func Sparse(c *connectors.Change) bool {
 		hasMetadata := s.DB != "" || s.Schema != "" || s.Table != c.Record.Topic || c.SourceTsNs != 0 || c.CaptureTsNs != 0
 		return hasMetadata && c.After.Shape.Index("_id") < 0 && !FromMongoDB(c)
 	}
-	return s.Connector == "dms" || s.Connector == "goldengate"
+	return s.Connector == "dms" || s.Connector == "goldengate" || s.Connector == "debezium" // the last is from DebeziumTransform
 }
 
 // checkSparse is CheckHidden for the rows for which Sparse holds.
