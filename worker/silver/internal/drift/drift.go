@@ -163,7 +163,7 @@ func (t *Tracker) Follow(w *gather.Gatherer) (changes []Change, fresh bool) {
 	m := w.Table
 	sightings := slices.DeleteFunc(w.Sightings(), func(s gather.Sighting) bool {
 		m.Columns.Spell(s.Change.After.Shape) // columns that the merge has added learn their aliases
-		return s.Change.Omitted != connectors.OmittedGone
+		return s.Change.Omitted != connectors.OmittedGone && !unwrapped(s.Change)
 	})
 	if len(sightings) == 0 || m.Config.Format == "events" { // a store's model changes on purpose
 		return nil, false
@@ -184,6 +184,9 @@ func (t *Tracker) Follow(w *gather.Gatherer) (changes []Change, fresh bool) {
 		f.compare(x)
 	}
 	f.compareStored()
+	if unwrapped(sightings[0].Change) { // the advice about other changes assumes that silver has read the envelopes
+		f.changes = slices.DeleteFunc(f.changes, func(c Change) bool { return c.Kind != Replaced && c.Kind != Returned })
+	}
 	if s.Settings != settings { // the user knows about these
 		f.changes = slices.DeleteFunc(f.changes, func(c Change) bool { return c.Kind != Replaced })
 	} else if known && slices.Equal(before, s.Columns) && s.EventType == knownType {
@@ -217,6 +220,9 @@ func storedColumns(w *gather.Gatherer, first gather.Sighting) (out []column) {
 func whole(c *connectors.Change) bool {
 	return gather.Relational(c.Source) || c.After.Shape.Types != nil && !gather.FromMongoDB(c)
 }
+
+// unwrapped reports whether DebeziumTransform has taken the row of c from its envelope.
+func unwrapped(c *connectors.Change) bool { return c.Source != nil && c.Source.Connector == "debezium" }
 
 // filled returns Change.Filled for a column that c brings.
 func filled(c *connectors.Change) bool {
@@ -368,7 +374,7 @@ func mayRename(c *connectors.Change) bool {
 	if c.Source == nil {
 		return whole(c)
 	}
-	fromDatabase := c.Source.DB != "" || c.Source.Schema != "" || c.Position != ""
+	fromDatabase := c.Source.DB != "" || c.Source.Schema != "" || c.Position != "" || unwrapped(c)
 	return (whole(c) || fromDatabase) && c.Source.Connector != "outbox" && !gather.FromMongoDB(c)
 }
 
