@@ -24,6 +24,9 @@ const (
 	TablesKey     = "catalog.tables"
 )
 
+// TableProperty is true in a Delta table that a sink with a catalog of its own has written. It outlasts the sink.
+const TableProperty = "sluice.catalog.own"
+
 // DefaultInterval is the default of catalog.interval.
 const DefaultInterval = "1m"
 

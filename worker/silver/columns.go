@@ -14,6 +14,7 @@ import (
 	"sluice.io/sluice/connectors/columnar/derivedid"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/internal/sinkcatalog"
 	"sluice.io/sluice/internal/tableprop"
 	"sluice.io/sluice/worker/silver/admin"
 	"sluice.io/sluice/worker/silver/evolve"
@@ -134,6 +135,9 @@ func (m *Merger) firstProperties(ctx context.Context) map[string]string {
 	if !m.full() && (hadFieldIDs || m.published(ctx)) {
 		conf = derivedid.Enable(conf)
 	}
+	if m.Config.Catalog != nil {
+		conf[sinkcatalog.TableProperty] = "true"
+	}
 	conf, _ = tableprop.Apply(conf, m.configuredProperties())
 	return conf
 }
@@ -171,6 +175,11 @@ func (m *Merger) applyProperties(ctx context.Context) error {
 	if _, known := conf[table.PropSalt]; !known && m.SaltFingerprint() != "" { // the mask is new, or an earlier release made the table
 		conf = maps.Clone(conf)
 		conf[table.PropSalt] = m.SaltFingerprint()
+		changed = true
+	}
+	if m.Config.Catalog != nil && conf[sinkcatalog.TableProperty] == "" {
+		conf = maps.Clone(conf)
+		conf[sinkcatalog.TableProperty] = "true"
 		changed = true
 	}
 	if !derivedid.Enabled(conf) && !m.mapped() && m.published(ctx) {

@@ -12,6 +12,7 @@ import (
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/catalog"
 	"sluice.io/sluice/internal/guard"
+	"sluice.io/sluice/internal/sinkcatalog"
 )
 
 // Destination is a catalog, and the lake whose tables are published in it.
@@ -39,11 +40,13 @@ type Publication struct {
 	State *lakestate.Table
 	// Changed reports whether the table may have changed since it was published. Otherwise Publish checks that without opening the table.
 	Changed bool
+	// Abandoned reports that no connector writes the table. It then gets no new entry if its sink had a catalog of its own.
+	Abandoned bool
 
 	// Publish sets the following fields.
 
 	Err error
-	// Committed reports whether a commit was sent, and Overwrote whether it has replaced the snapshot of another engine.
+	// Committed reports whether a commit was sent, and Overwrote whether it has undone a change by another engine.
 	Committed, Overwrote bool
 	// Dropped reports whether the table has been dropped. Its entry is then empty.
 	Dropped bool
@@ -190,6 +193,9 @@ func (a *attempt) prepare(ctx context.Context) error {
 	}
 	if err != nil {
 		return err
+	}
+	if a.entry == nil && a.Abandoned && a.x.snapshot.PropertyIs(sinkcatalog.TableProperty) {
+		return nil
 	}
 	if a.entry == nil {
 		if err := a.create(ctx); err != nil {

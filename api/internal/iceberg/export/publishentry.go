@@ -63,6 +63,21 @@ func (r *remote) current() *snapshot {
 	return nil
 }
 
+// hasOtherColumns reports whether the current schema differs from that of a snapshot in more than comments. Sluice commits both together,
+// so somebody else has then changed it.
+func (r *remote) hasOtherColumns(s *snapshot) bool {
+	parts := map[int][]part{}
+	for _, schema := range r.Schemas {
+		if schema.ID == r.SchemaID || schema.ID == s.SchemaID {
+			parts[schema.ID], _ = partsOf(schema)
+		}
+	}
+	return len(parts) == 2 && !slices.EqualFunc(parts[r.SchemaID], parts[s.SchemaID], func(p, q part) bool {
+		p.doc = q.doc
+		return p == q
+	})
+}
+
 // keepsOwnHistory reports whether the catalog is Nessie, which shows only the current snapshot and refuses to remove any.
 func (r *remote) keepsOwnHistory() bool { return r.Properties["nessie.commit.id"] != "" }
 
@@ -156,7 +171,7 @@ func (a *attempt) advance(ctx context.Context) error {
 	}
 	current := a.base.current()
 	summary := a.identify()
-	a.foreign = current != nil && !current.published()
+	a.foreign = current != nil && (!current.published() || a.base.hasOtherColumns(current))
 	continues := compatible && current != nil && strings.HasPrefix(current.ManifestList, a.x.location()+"/") &&
 		current.Summary[catalog.TableProperty] == summary[catalog.TableProperty] && current.Summary[erasureKey] == summary[erasureKey]
 	var earlier entries

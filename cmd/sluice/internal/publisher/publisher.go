@@ -28,6 +28,8 @@ type Target struct {
 	Destination Destination
 	Name        catalog.Identifier
 	Interval    time.Duration
+	// OfSink reports whether the Destination and the Name come from the properties of the Connector, and not from the node's settings.
+	OfSink bool
 	// Connector writes the table. It may be empty.
 	Connector string
 	// CostLimit is the number of writes a day that the publications of the Connector may take; 0: no limit.
@@ -52,7 +54,7 @@ type Options struct {
 	Leads func() bool
 	// Spent is told of the writes that publications have made for a connector.
 	Spent func(connector string, writes int64)
-	// Overwrote is told when the snapshot of another engine has been replaced.
+	// Overwrote is told when a change by another engine has been undone.
 	Overwrote func(path string, t Target)
 	Log       *slog.Logger
 }

@@ -2,6 +2,7 @@ package publisher
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -368,6 +369,29 @@ func TestLostDeleteFilesAreWrittenAgain(t *testing.T) {
 			w.Fatalf("the delete files are %q", files)
 		}
 		orders.wantCurrent(1)
+	})
+}
+
+func TestRenamedColumnIsReportedAsOverwritten(t *testing.T) {
+	simulate(t, func(w *world) {
+		orders := w.create("silver/orders").add(1)
+		w.settle()
+		for _, change := range []struct {
+			member  string
+			notices int64
+		}{{"doc", 0}, {"name", 1}} {
+			entry := orders.entry()
+			var schema object
+			w.must(json.Unmarshal(entry.Schemas[entry.SchemaID], &schema))
+			schema["fields"].([]any)[0].(object)[change.member] = "theirs"
+			schema["schema-id"] = len(entry.Schemas)
+			w.must(w.catalog.Update("silver.orders", object{"action": "add-schema", "schema": schema},
+				object{"action": "set-current-schema", "schema-id": -1}))
+			w.pass(30 * time.Minute)
+			if got := w.overwrote.Load(); got != change.notices {
+				w.Errorf("%d notices after a column got another %s", got, change.member)
+			}
+		}
 	})
 }
 

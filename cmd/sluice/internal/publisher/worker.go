@@ -364,7 +364,11 @@ func (w *worker) route() {
 		if t == nil || t.Name.String() != target.Name.String() || t.target.InStates != target.InStates {
 			t = &table{IcebergPublication: api.IcebergPublication{Path: path, Name: target.Name}, changedAt: time.Now()}
 		}
+		if t.Abandoned && target.Connector != "" { // It may have no entry yet.
+			t.changedAt = cmp.Or(t.changedAt, time.Now())
+		}
 		t.target = target
+		t.Abandoned = target.Connector == ""
 		tables[path] = t
 		states := lakestate.Store{Lake: w.to.Lake, Connector: target.Connector}
 		key := path
