@@ -109,6 +109,34 @@ func TestIcebergPropertiesThatCannotBeHonoredAreRefused(t *testing.T) {
 	}
 }
 
+func TestUnsupportedCatalogIsTheOnlyProblem(t *testing.T) {
+	t.Parallel()
+	_, err := Parse(icebergSink("catalog.type=hive", "control.commit.interval-ms=1000"), nodeWithLake)
+	if err == nil || strings.Contains(err.Error(), "interval") {
+		t.Errorf("the error is %v", err)
+	}
+}
+
+func TestAdviceSetsThePropertiesOfTheIcebergSink(t *testing.T) {
+	t.Parallel()
+	for given, want := range map[string]string{
+		"tables=db.a tables.default-id-columns=id":                             "iceberg.tables.default-id-columns=n",
+		"tables=db.a table.a.id-columns=id":                                    "iceberg.table.a.id-columns=n",
+		"tables=db.a,db.b tables.default-id-columns=id":                        "iceberg.table.db.a.id-columns=n",
+		"tables=db.a,db.b table.db.b.id-columns=id":                            "topic.override.events.silver.keys=n",
+		"tables=db.a tables.default-id-columns=id /silver.keys=id":             "topic.override.events.silver.keys=n",
+		"tables=db.a tables.cdc-field=op /topic.override.events.silver.keys=k": "topic.override.events.silver.keys=n",
+	} {
+		s, err := Parse(icebergSink(strings.Fields(given)...), nodeWithLake)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := strings.Join(s.ForTopics("events").At("silver/a/db.a").Settings("silver.keys", "n"), " "); got != want {
+			t.Errorf("%s: the advice is %s, want %s", given, got, want)
+		}
+	}
+}
+
 func TestSignaturesForACatalogStayAtAllowedHosts(t *testing.T) {
 	t.Parallel()
 	d := nodeWithLake

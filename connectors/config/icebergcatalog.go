@@ -27,6 +27,7 @@ var catalogClasses = map[string]string{
 
 // catalog translates the properties of the catalog and of its storage.
 func (t *translation) catalog() {
+	interval := t.take(commitIntervalKey)
 	key, kind := t.firstOf(catalogPrefix+"catalog-impl", catalogPrefix+"type")
 	switch strings.ToLower(cmp.Or(catalogClasses[kind], kind)) {
 	case "rest":
@@ -48,7 +49,7 @@ func (t *translation) catalog() {
 	}
 	t.lake()
 	t.set(sinkcatalog.TablesKey, directoryOf(t.given["name"])+"*:*", "")
-	if interval := t.take(commitIntervalKey); interval != "" {
+	if interval != "" {
 		t.set(sinkcatalog.IntervalKey, interval+"ms", commitIntervalKey)
 	}
 }

@@ -304,29 +304,39 @@ func (t *translation) tableProperty(key, name string) string {
 	return ""
 }
 
-// At returns the configuration of the silver table at a path, where the tables of one topic have partitions of their own.
+// At returns the configuration of the silver table at a path, where the tables of one topic have ID columns and partitions of their own.
 func (s *Sink) At(path string) *Sink {
-	if s.destinations == nil || s.destinations.Partitions == nil {
+	r := s.destinations
+	if r == nil {
 		return s
 	}
-	entries := s.destinations.Partitions.Of(sinkcatalog.Unescape(strings.TrimPrefix(path, directoryOf(s.Name))))
 	one := *s
-	one.SilverPartitionBy = smt.PartitionColumns(entries)
+	one.table = sinkcatalog.Unescape(strings.TrimPrefix(path, directoryOf(s.Name)))
 	one.Raw = maps.Clone(s.Raw)
-	one.Raw["silver.partition.by"] = strings.Join(entries, ",")
+	if r.Partitions != nil {
+		entries := r.Partitions.Of(one.table)
+		one.SilverPartitionBy = smt.PartitionColumns(entries)
+		one.Raw["silver.partition.by"] = strings.Join(entries, ",")
+	}
+	hasKey := r.UsesRecordKey || len(s.SilverKeys) > 0 || len(r.Keys.Of(one.table)) > 0
+	if r.Upserts && !hasKey { // It is the same table whether or not others have ID columns.
+		one.Format = AppendFormat
+		one.Raw["cdc.format"] = AppendFormat
+	}
 	return &one
 }
 
 // RoutesRows reports whether the Iceberg sink's properties may send the rows of one topic to several tables.
 func (s *Sink) RoutesRows() bool { return s.destinations != nil && len(s.destinations.Tables) != 1 }
 
-// Routes returns a text that changes with the Iceberg sink's properties that choose the tables of a row. It is empty for other sinks.
+// Routes returns a text that changes with the properties that choose the tables of a row, which may be none. It is empty unless the
+// configuration is that of the Iceberg sink.
 func (s *Sink) Routes() string {
 	r := s.destinations
 	if r == nil {
 		return ""
 	}
-	return fmt.Sprintf("%q %q %q", slices.Sorted(slices.Values(r.Tables)), r.RouteField, r.Patterns)
+	return fmt.Sprintf("%q %q %q", slices.Sorted(slices.Values(r.Tables)), r.RouteField, r.Patterns) + s.SilverFilter
 }
 
 // CopiesRows reports whether the Iceberg sink's properties may send one row to several tables, and whether all tables then have the same
@@ -338,20 +348,4 @@ func (s *Sink) CopiesRows() (copies, identical bool) {
 }
 
 // Upserts reports whether the Iceberg sink's properties ask for records to replace the rows with the same key.
-func (s *Sink) Upserts() bool { return s.destinations != nil && s.destinations.Upserts }
-
-// Reword replaces the names of translated properties in a message about a table's layout with words that the Iceberg sink's user knows.
-func (s *Sink) Reword(message string) string { return strings.NewReplacer(s.terms...).Replace(message) }
-
-// terms returns the pairs of old and new words for Reword.
-func (t *translation) terms() []string {
-	pairs := []string{"cdc.format=" + AppendFormat, "upserts turned off", "cdc.format=" + destination.UpsertFormat, "upserts turned on",
-		"cdc.format", "the " + idColumns + " or upsert mode"}
-	if t.given["silver.keys"] == "" {
-		pairs = append(pairs, "silver.keys", "the "+idColumns+" property")
-	}
-	if t.given["silver.partition.by"] == "" {
-		pairs = append(pairs, "silver.partition.by", "the "+partitionBy+" property")
-	}
-	return pairs
-}
+func (s *Sink) Upserts() bool { return s.destinations != nil && s.Format == destination.UpsertFormat }

@@ -378,6 +378,9 @@ func (s *Sink) KeyName(key string) string { return s.overrideIn(key, s.scope...)
 // Settings returns the words name=value that set a key for the table of ForTopics alone. For any other Sink they set it for the
 // connector. So they do for silver.shards, which names its tables itself, and must hold for topics that are yet to come.
 func (s *Sink) Settings(key, value string) (words []string) {
+	if written := s.WrittenKey(key); written != key {
+		return []string{written + "=" + value}
+	}
 	if len(s.scope) == 0 || key == "silver.shards" && s.KeyName(key) == key {
 		return []string{key + "=" + value}
 	}

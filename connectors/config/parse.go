@@ -126,7 +126,7 @@ func (e *evaluation) parsed() *Sink {
 	s.ignored = e.ignored
 	if e.translation != nil {
 		s.destinations = &e.translation.rules
-		s.terms = e.translation.terms()
+		s.translation = e.translation
 	}
 	s.SilverRetention = ms(RetentionKey)
 	s.SilverRetentionColumn = e.retentionColumn()

@@ -125,9 +125,11 @@ type Sink struct {
 	stages map[string]string // input of Chain, with resolved references
 	router smt.Router
 
-	destinations *destination.Rules // nil unless the configuration is that of the Iceberg sink
-	// terms has the replacements of Reword.
-	terms   []string
+	// destinations and translation are nil unless the configuration is that of the Iceberg sink. table is then the name of At's table.
+	destinations *destination.Rules
+	translation  *translation
+	table        string
+
 	ignored []IgnoredProperty
 
 	columnTypes []smt.ColumnType

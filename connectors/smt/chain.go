@@ -208,13 +208,16 @@ func (c *Chain) Apply(change *connectors.Change) (keep bool, err error) {
 // apply is like Apply. If the change goes to several tables, others has its copies for all but the first.
 func (c *Chain) apply(change *connectors.Change) (keep bool, others []connectors.Change, err error) {
 	keep, err = c.transform(change)
-	if err != nil || !keep {
+	switch {
+	case err != nil:
 		return false, nil, err
-	}
-	if c.destinations != nil {
+	case keep && c.destinations != nil:
 		return c.distribute(change)
+	case keep:
+		keep, err = c.finish(change)
+	case c.destinations != nil:
+		change.Source = noTable
 	}
-	keep, err = c.finish(change)
 	return keep, nil, err
 }
 

@@ -32,6 +32,8 @@ type destinations struct {
 
 // destinationTable is one table of destinations.
 type destinationTable struct {
+	name string
+	// source is that of the last change.
 	source *connectors.Source
 	// setKey is nil unless the table has its own key columns.
 	setKey stepFunc
@@ -72,7 +74,7 @@ func (d *destinations) table(name string) (t *destinationTable, err error) {
 		return known, nil
 	}
 	name = strings.Clone(name)
-	t = &destinationTable{source: &connectors.Source{Connector: "append", Table: name}}
+	t = &destinationTable{name: name}
 	if keys := d.Keys.Of(name); len(keys) > 0 {
 		t.setKey, _ = newValueToKey(settings{config: map[string]string{"fields": strings.Join(keys, ",")}}) // there are fields
 	}
@@ -90,6 +92,17 @@ func (d *destinations) table(name string) (t *destinationTable, err error) {
 	d.tables[name] = t
 	return t, nil
 }
+
+// sourceOf returns the source that a change has in the table. It keeps the connector, which shows whether the row is from a database.
+func (t *destinationTable) sourceOf(c *connectors.Change) *connectors.Source {
+	if t.source == nil || t.source.Connector != c.Source.Connector {
+		t.source = &connectors.Source{Connector: c.Source.Connector, Table: t.name}
+	}
+	return t.source
+}
+
+// noTable is the source of a change that a transform has dropped before its tables were known.
+var noTable = &connectors.Source{Connector: "append"}
 
 // text returns the field at a dotted path as text, and reports whether it has a value.
 func (d *destinations) text(row connectors.Row, path string) (string, bool) {
@@ -167,7 +180,7 @@ func (d *destinations) checkSpelling(row connectors.Row, path []string) error {
 
 // address makes the insert of a row a change of one table.
 func (d *destinations) address(c *connectors.Change, t *destinationTable) error {
-	c.Source = t.source
+	c.Source = t.sourceOf(c)
 	switch hasKeyColumns := d.config[keysKey] != ""; {
 	case !d.Upserts:
 		c.Key = connectors.Row{}
@@ -200,7 +213,8 @@ func (d *destinations) address(c *connectors.Change, t *destinationTable) error 
 	return nil
 }
 
-// distribute finishes a change for each table that gets it. The change becomes the one for the first table, and others has the rest.
+// distribute finishes a change for each table that gets it. The change becomes the one for the first table, and others has the rest. The
+// tables for which silver.filter has dropped it come last, and get a Control that says so.
 func (c *Chain) distribute(change *connectors.Change) (keep bool, others []connectors.Change, err error) {
 	const what = "iceberg.tables"
 	if change.Kind != connectors.RowChange {
@@ -213,7 +227,12 @@ func (c *Chain) distribute(change *connectors.Change) (keep bool, others []conne
 	if err != nil {
 		return false, nil, refused(what, err)
 	}
+	if len(tables) == 0 {
+		silence(change) // no filter is the reason
+		return false, nil, nil
+	}
 	original := *change
+	var dropped []connectors.Change
 	for _, t := range tables {
 		one := original
 		if err := c.destinations.address(&one, t); err != nil {
@@ -231,7 +250,15 @@ func (c *Chain) distribute(change *connectors.Change) (keep bool, others []conne
 			others = append(others, one)
 		case kept:
 			*change, keep = one, true
+		default:
+			marker := original
+			marker.Source = one.Source
+			drop(&marker)
+			dropped = append(dropped, marker)
 		}
 	}
-	return keep, others, nil
+	if !keep {
+		*change, dropped = dropped[0], dropped[1:]
+	}
+	return keep, append(others, dropped...), nil
 }

@@ -165,13 +165,15 @@ type envelopes struct {
 	columns extender
 }
 
-// openingEnvelopes returns a step that runs open on each event. If open returns the zero row, the event is skipped.
-func openingEnvelopes(s settings, open func(*connectors.Change) (connectors.Row, error)) (stepFunc, error) {
+// openingEnvelopes returns a step that runs open on each event. If open returns the zero row, the event is skipped. Other events
+// get a source with a connector's name, by which silver knows that their rows are from a database, whose columns may be renamed.
+func openingEnvelopes(s settings, connector string, open func(*connectors.Change) (connectors.Row, error)) (stepFunc, error) {
 	if !hasPlainEvents(s.config) {
 		return nil, errors.New("LakehouseSink reads the envelopes of change events itself: remove this transform, or set cdc.format=append " +
 			"to keep each event as a row")
 	}
 	keepsKey := s.config[destination.Key] != "" // otherwise the key was decoded only for this transform
+	var plain, named *connectors.Source         // of the last event
 	return func(c *connectors.Change) (bool, error) {
 		if c.Kind != connectors.RowChange {
 			return true, nil
@@ -180,7 +182,11 @@ func openingEnvelopes(s settings, open func(*connectors.Change) (connectors.Row,
 		if err != nil || row.IsZero() {
 			return false, err
 		}
-		c.After = row
+		if c.Source != plain {
+			plain, named = c.Source, new(*c.Source)
+			named.Connector = connector
+		}
+		c.After, c.Source = row, named
 		if !keepsKey {
 			c.Key = connectors.Row{}
 		}
@@ -219,7 +225,7 @@ func newDebezium(s settings) (stepFunc, error) {
 		pattern = "{db}.{table}"
 	}
 	hidden := hiddenColumns(s.config)
-	return openingEnvelopes(s, func(c *connectors.Change) (connectors.Row, error) {
+	return openingEnvelopes(s, "debezium", func(c *connectors.Change) (connectors.Row, error) {
 		event := c.After
 		source := e.part(event, "source")
 		if event.Get("op").State != connectors.Present || source.IsZero() {
@@ -286,7 +292,7 @@ func keyMembers(key connectors.Row, hidden []string) (members []addition) {
 
 func newDMS(s settings) (stepFunc, error) {
 	var e envelopes
-	return openingEnvelopes(s, func(c *connectors.Change) (connectors.Row, error) {
+	return openingEnvelopes(s, "dms", func(c *connectors.Change) (connectors.Row, error) {
 		row, metadata := e.part(c.After, "data"), e.part(c.After, "metadata")
 		if row.IsZero() || metadata.IsZero() {
 			return connectors.Row{}, nil

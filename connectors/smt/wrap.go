@@ -56,14 +56,19 @@ func (d *decoder) Decode(dst []connectors.Change, rec *connectors.Record) ([]con
 			return out, err
 		}
 		if !keep {
-			made[i].Filtered = made[i].Kind == connectors.RowChange || made[i].Kind == connectors.TruncateTable
-			silence(&made[i])
+			drop(&made[i])
 		}
 	}
 	for i := range copies {
 		copies[i].Sub = int32(len(made) + i)
 	}
 	return append(out, copies...), nil
+}
+
+// drop silences a change that a filter has dropped.
+func drop(c *connectors.Change) {
+	c.Filtered = c.Filtered || c.Kind == connectors.RowChange || c.Kind == connectors.TruncateTable
+	silence(c)
 }
 
 // silence turns a change into one without effect.

@@ -187,6 +187,7 @@ func (p *publishing) router() publisher.Router {
 			}
 			if writer.Kind == claim.Silver && sink.Catalog != nil {
 				t.Destination = p.destinationOf(sink)
+				t.OfSink = true
 				t.Interval = sink.Catalog.Interval
 				t.Name.Namespace, t.Name.Name = sink.Catalog.Name(path)
 				return t
@@ -399,16 +400,19 @@ func (p *publishing) report(sinks map[string]parsedSink) {
 	for _, c := range p.n.coord.Connectors() {
 		board := p.n.coord.Board(c.Name, c.Version)
 		failed := byConnector[c.Name]
-		var openErr error
-		if sink := sinks[c.Name].sink; sink != nil && sink.Catalog != nil {
-			openErr = unopened[p.destinationOf(sink)]
-		}
+		sink := sinks[c.Name].sink
+		hasCatalog := sink != nil && sink.Catalog != nil
 		switch {
-		case openErr != nil:
+		case hasCatalog && unopened[p.destinationOf(sink)] != nil:
+			cause := sink.Reword(unopened[p.destinationOf(sink)].Error())
 			board.Raise(notice.Notice{Key: unpublishedKey, Standing: true, Repair: "sluice doctor",
-				Text: fmt.Sprintf("This connector's tables cannot be published in its Iceberg catalog. Merges continue. %v.", openErr)})
+				Text: fmt.Sprintf("This connector's tables cannot be published in its Iceberg catalog. Merges continue. %s.", cause)})
 		case len(failed) > 0:
-			board.Raise(noticeOf(failed, problems))
+			n := noticeOf(failed, problems)
+			if hasCatalog && failed[0].Target.OfSink {
+				n.Text = sink.Reword(n.Text)
+			}
+			board.Raise(n)
 		case complete:
 			board.Clear(unpublishedKey)
 		}
@@ -503,8 +507,9 @@ func (p *publishing) noteOverwritten(path string, t publisher.Target) {
 		return // No connector writes the table.
 	}
 	p.n.coord.Board(c.Name, c.Version).Raise(notice.Notice{Key: notice.Key{Kind: overwrittenKind, Table: path}, Reopens: true,
-		Text: fmt.Sprintf("Another engine has written to %s in the Iceberg catalog, and Sluice has undone that change. The Delta table is "+
-			"not affected. Turn off compaction and other maintenance for this table, since Sluice does that itself.", t.Name)})
+		Text: fmt.Sprintf("Another engine has changed the files or columns of %s in the Iceberg catalog, and Sluice has undone that. The "+
+			"Delta table is not affected. Turn off compaction and other maintenance for this table, since Sluice does that itself, and change "+
+			"columns in the source or in the connector.", t.Name)})
 }
 
 // checkCatalog returns an error unless tables can be published in a namespace of a catalog.
@@ -532,7 +537,7 @@ func (p *publishing) diagnose(ctx context.Context) (out []Finding) {
 		namespace, _ := sink.Catalog.Name(sink.SilverTable(cmp.Or(append(slices.Clone(sink.Topics), "table")...)))
 		f := Finding{What: "catalog.url", Note: "the catalog of connector " + c.Name}
 		if err := p.n.checkCatalog(ctx, p.destinationOf(sink), namespace); err != nil {
-			f.Problem = "connector " + c.Name + ": " + err.Error()
+			f.Problem = "connector " + c.Name + ": " + sink.Reword(err.Error())
 		}
 		out = append(out, f)
 	}

@@ -176,6 +176,14 @@ func (x *columnName) key() notice.Key {
 	return notice.Key{Kind: kindUnknownName, Subject: x.name + "=" + x.Column}
 }
 
+// written returns the name of the setting as the user has written it.
+func (x *columnName) written() string {
+	if x.name != x.Setting {
+		return x.name
+	}
+	return x.cfg.WrittenKey(x.Setting)
+}
+
 // see notes whether a shape has a named column.
 func (n *columnNames) see(named smt.Named, s *connectors.Shape) {
 	for _, x := range n.open {
@@ -371,7 +379,7 @@ func (n *columnNames) raise(ctx context.Context, x *columnName) error {
 		effect = "nothing is masked for that name"
 	}
 	text := fmt.Sprintf("%s refers to the column %q, which has not appeared in any table of the %s so far, so %s.",
-		x.name, x.Column, of, effect)
+		x.written(), x.Column, of, effect)
 	advice := " Correct the name, then rebuild the tables that have the column to apply the setting to their existing rows."
 	if strings.HasSuffix(x.Setting, ".route-field") {
 		text = fmt.Sprintf("%s refers to the field %q, which no record has had so far, so all records are skipped.", x.name, x.Column)
@@ -382,7 +390,7 @@ func (n *columnNames) raise(ctx context.Context, x *columnName) error {
 	}
 	meant := slices.DeleteFunc(slices.Clone(among), func(c string) bool { return !strings.EqualFold(c, x.Column) })
 	if len(meant) > 1 {
-		text = fmt.Sprintf("%s refers to the column %q, which is ambiguous: it may mean %s.", x.name, x.Column, strings.Join(meant, " or "))
+		text = fmt.Sprintf("%s refers to the column %q, which is ambiguous: it may mean %s.", x.written(), x.Column, strings.Join(meant, " or "))
 	} else {
 		text += " The columns include " + strings.Join(among[:min(len(among), 60)], ", ") + "."
 	}
@@ -442,13 +450,16 @@ func (n *columnNames) repair(x *columnName, corrections map[string][]string, tab
 	for i, v := range values {
 		entry := strings.TrimSpace(v)
 		from, to, _ := strings.Cut(entry, ":")
+		timeColumn, _ := smt.PartitionSource(entry)
 		if _, unknown := corrections[entry]; unknown {
 			values[i] = replacement(entry)
+		} else if _, unknown := corrections[timeColumn]; unknown {
+			values[i] = strings.Replace(entry, "("+timeColumn, "("+replacement(timeColumn), 1)
 		} else if _, unknown := corrections[from]; unknown {
 			values[i] = replacement(from) + ":" + to
 		}
 	}
-	lines := []string{notice.Command("sluice", "connector", "put", n.t.cfg.Name, "--patch", x.Setting+"="+strings.Join(values, ","))}
+	lines := []string{notice.Command("sluice", "connector", "put", n.t.cfg.Name, "--patch", x.written()+"="+strings.Join(values, ","))}
 	if x.name != x.Setting {
 		lines[0] = x.cfg.SetCommand(x.Setting, strings.Join(values, ","))
 	}

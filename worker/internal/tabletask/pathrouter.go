@@ -123,7 +123,7 @@ func (tb *table) mayMisfit(ctx context.Context) bool {
 	}
 	kept := []string{"silver.keys", "silver.scd.type", "silver.sequence.by", "silver.partition.by", "silver.shards"}
 	set := func(key string) bool { _, ok := tb.cfg.Raw[key]; return ok }
-	if !slices.ContainsFunc(kept, set) && !tb.cfg.Appends() {
+	if !slices.ContainsFunc(kept, set) && !tb.cfg.Appends() && !tb.cfg.Upserts() {
 		return false
 	}
 	stored, err := delta.Open(ctx, tb.run.lake, tb.path)
@@ -173,11 +173,27 @@ func (r *pathRouter) split(batches []silver.Batch) (map[string][]silver.Batch, [
 		src   *connectors.Source
 	}
 	paths := map[route]string{}
-	for _, b := range batches {
-		by := map[string][]int{} // indexes of changes
+	pathOf := func(c *connectors.Change) string {
+		to := route{c.Topic(), c.Source}
+		if paths[to] == "" {
+			paths[to] = config.ResolvePath(r.t.cfg.For(c.Record.Topic).SilverPath, to.topic, c.Source, r.t.cfg.Name)
+		}
+		return paths[to]
+	}
+	parts := make([]batchParts, len(batches))
+	for n, b := range batches {
+		by, dropped := map[string][]int{}, map[string]int{}
+		parts[n] = batchParts{bronzeOf(b.Feed), by, dropped}
 		for i, c := range b.Pack.All() {
 			k := partitionKey{c.Record.Topic, c.Record.Partition}
 			if c.Kind == connectors.Control && c.ControlKind != connectors.Description {
+				switch {
+				case !c.Filtered || c.Source == nil:
+				case c.Source.Table == "":
+					dropped[""] = i
+				default:
+					dropped[pathOf(c)] = i
+				}
 				continue
 			}
 			if c.Kind == connectors.Tombstone && c.Source == nil {
@@ -198,23 +214,72 @@ func (r *pathRouter) split(batches []silver.Batch) (map[string][]silver.Batch, [
 				})
 				continue
 			}
-			to := route{c.Topic(), c.Source}
-			path, ok := paths[to]
-			if !ok {
-				path = config.ResolvePath(r.t.cfg.For(c.Record.Topic).SilverPath, to.topic, c.Source, r.t.cfg.Name)
-				paths[to] = path
-			}
+			path := pathOf(c)
 			if c.Op == connectors.Delete {
 				r.last[k] = lastDelete{key: string(c.Record.Key), path: path}
 			}
 			by[path] = append(by[path], i)
 		}
-		for path, at := range by {
+	}
+	r.addDropped(parts)
+	for n, b := range batches {
+		for path, at := range parts[n].changes {
 			out[path] = append(out[path], silver.Batch{Feed: b.Feed, Version: b.Version, Pack: b.Pack.Part(at), Lag: b.Lag})
 		}
 	}
 	r.shareOffsets(batches, out)
 	return out, lost
+}
+
+// batchParts has the indexes of the changes in a batch, by the paths of their tables.
+type batchParts struct {
+	bronze  string
+	changes map[string][]int
+	// dropped has one of the changes that a filter has dropped. The path is empty if the table is unknown.
+	dropped map[string]int
+}
+
+// addDropped adds a dropped change to those of its table, which can then report that it lacks rows when the filter changes. It does so only
+// for tables that get other changes from the same bronze table, so that it creates none. An unknown table stands for all of these.
+func (r *pathRouter) addDropped(parts []batchParts) {
+	fedBy := map[string]map[string]bool{} // the paths of tables, by bronze table
+	for _, part := range parts {
+		if len(part.dropped) == 0 {
+			continue
+		}
+		if fedBy[part.bronze] == nil {
+			fedBy[part.bronze] = r.tablesFedBy(part.bronze, parts)
+		}
+		for path := range fedBy[part.bronze] {
+			i, ok := part.dropped[path]
+			if !ok {
+				i, ok = part.dropped[""]
+			}
+			if ok {
+				at, _ := slices.BinarySearch(part.changes[path], i)
+				part.changes[path] = slices.Insert(part.changes[path], at, i)
+			}
+		}
+	}
+}
+
+// tablesFedBy returns the tables that have got changes from a bronze table, or get some in parts.
+func (r *pathRouter) tablesFedBy(bronze string, parts []batchParts) map[string]bool {
+	paths := map[string]bool{}
+	for _, tb := range r.t.tables.all {
+		if slices.Contains(tb.feeds, bronze) {
+			paths[tb.path] = true
+		}
+	}
+	for _, part := range parts {
+		if part.bronze != bronze {
+			continue
+		}
+		for path := range part.changes {
+			paths[path] = true
+		}
+	}
+	return paths
 }
 
 // entry returns the ledger that has the progress of a feed, and the feed's name in it.
