@@ -2801,7 +2801,7 @@ components:
         settings:
           type: object
           additionalProperties: {type: string}
-          description: Settings to store for this table alone.
+          description: Settings to store for this table, or for its topics.
         table_id:
           type: string
           description: If given, the table must have this Delta table ID.
@@ -2818,6 +2818,9 @@ components:
       properties:
         message: {type: string}
         connector: {type: string}
+        warning:
+          type: string
+          description: Names the other tables of these topics, which the settings affect too.
         topics:
           type: array
           items: {type: string}

@@ -52,7 +52,7 @@ type Request struct {
 	// TableID and Connector, if set, must be the Delta id and the writer of the table.
 	TableID   string `json:"table_id,omitempty"`
 	Connector string `json:"connector,omitempty"`
-	// Settings are stored for this table alone before it is rebuilt.
+	// Settings are stored for this table, or for its topics, before it is rebuilt.
 	Settings map[string]string `json:"settings,omitempty"`
 	// DryRun makes all checks and changes nothing.
 	DryRun bool `json:"dry_run,omitempty"`
@@ -68,6 +68,8 @@ type Answer struct {
 	// Message is a sentence about what will happen.
 	Message   string `json:"message"`
 	Connector string `json:"connector"`
+	// Warning names the other tables that the settings affect, if there are any.
+	Warning string `json:"warning,omitempty"`
 	// Topics are those that feed the table.
 	Topics []string `json:"topics,omitempty"`
 	// Config is the connector's configuration with the settings of the request.

@@ -56,6 +56,7 @@ func (a *app) preview(ctx context.Context, r *restClient, arg, connector string,
 	if err != nil {
 		return page.refusal(err, own)
 	}
+	a.warnOfSiblings(plan)
 	lake, lakeURL, err := openRoot(ctx, target, page.Path)
 	if err != nil {
 		return err

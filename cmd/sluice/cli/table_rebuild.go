@@ -27,8 +27,8 @@ func (a *app) tableRebuild() *cobra.Command {
 			"retried. Readers see the old table, without new changes, until the new table replaces it in a single commit. Bronze is\n" +
 			"not changed. The node does the work, and refuses a rebuild that would lose rows. Only --preview needs direct access to\n" +
 			"the lake.\n\n" +
-			"Any key=value arguments are first added to the configuration, for this table only (topic.override.<topic>.<key>). With\n" +
-			"--preview, the command builds the table itself and shows what these properties would change, without applying them.\n\n" +
+			"Any key=value arguments are first added to the configuration, for the table's topics (topic.override.<topic>.<key>).\n" +
+			"The command names other tables of these topics. --preview builds a copy and shows what these properties would change.\n\n" +
 			"The command shows its progress. If you interrupt it, the connector continues the rebuild, even after a crash. --cancel\n" +
 			"stops a rebuild and reverts the properties that it set.",
 		Example: "  sluice table rebuild orders --yes\n" +
@@ -109,6 +109,7 @@ func (a *app) rebuild(ctx context.Context, r *restClient, before *tablePage, req
 	if err != nil {
 		return before.refusal(err, request.Settings)
 	}
+	a.warnOfSiblings(answer)
 	if request.DryRun {
 		question := fmt.Sprintf("this replaces the table %s with %s rows with a new one; add --yes to confirm", before.URL,
 			countText(before.Rows))
@@ -160,11 +161,20 @@ func (a *app) checkRebuild(ctx context.Context, r *restClient, page *tablePage, 
 		return fmt.Errorf("%s runs an earlier release that does not support a dry run of a rebuild: upgrade it", r.base)
 	case err != nil:
 		return page.refusal(err, request.Settings)
-	case a.output == "json":
+	}
+	a.warnOfSiblings(answer)
+	if a.output == "json" {
 		return a.json(map[string]any{"table": page.URL, "connector": answer.Connector, "dry_run": true})
 	}
 	_, err = fmt.Fprintf(a.Out, "the checks have passed: %s can be rebuilt. Nothing was changed.\n", page.URL)
 	return err
+}
+
+// warnOfSiblings prints which other tables the settings of a rebuild affect.
+func (a *app) warnOfSiblings(answer rebuild.Answer) {
+	if answer.Warning != "" {
+		fmt.Fprintln(a.Err, "warning:", answer.Warning)
+	}
 }
 
 // rebuildOnOldNode uses the route of earlier releases, which takes no settings and has no dry run.

@@ -32,6 +32,7 @@ func (s *connector) Rebuild(ctx context.Context, n class.Node, table *delta.Snap
 	if err := plan.check(ctx, n, r); err != nil {
 		return rebuild.Answer{}, err
 	}
+	answer.Warning = s.siblingsWarning(ctx, plan)
 	if r.DryRun {
 		return answer, nil
 	}

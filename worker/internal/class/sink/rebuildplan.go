@@ -3,12 +3,14 @@ package sink
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/worker/internal/class"
@@ -54,7 +56,7 @@ func (s *connector) planRebuild(ctx context.Context, n class.Node, table *delta.
 	if len(p.topics) == 0 {
 		return nil, class.Invalidf("%s: connector %s has no topic for this table; configure it to write a topic to this path", p.path, s.Name)
 	}
-	p.patch, err = s.patchFor(p.topics, r.Settings)
+	p.patch, err = s.patchFor(p, r)
 	if err != nil {
 		return nil, err
 	}
@@ -129,10 +131,12 @@ func TopicsOf(cfg *config.Sink, table *delta.Snapshot, among []string) []string 
 	return possible
 }
 
-// patchFor returns the change of the configuration that gives some settings to the table that topics feed, and to no other table. A key
-// without a topic is set for all these topics. An override is removed if the connector has that value anyway.
-func (s *connector) patchFor(topics []string, settings map[string]string) (rebuild.Patch, error) {
-	props := s.agreed.Config
+// patchFor returns the change of the configuration that applies the settings of a request to a table. A key without a topic is set for all
+// topics of the table, unless the Iceberg sink has a property for that table alone. An override is removed if the connector has that value
+// anyway.
+func (s *connector) patchFor(p *rebuildPlan, r rebuild.Request) (rebuild.Patch, error) {
+	props, topics, settings := s.agreed.Config, p.topics, r.Settings
+	own := s.ForTopics(topics...).At(p.path)
 	patch := rebuild.Patch{}
 	for _, name := range slices.Sorted(maps.Keys(settings)) {
 		value, targets := settings[name], topics
@@ -143,6 +147,9 @@ func (s *connector) patchFor(topics []string, settings map[string]string) (rebui
 			return nil, class.Invalidf("%s is for the topic %s, which does not feed this table; leave out topic.override.%s.", name, topic, topic)
 		case overrides:
 			targets = []string{topic}
+		case own.IsOwnProperty(own.WrittenKey(name)):
+			patch[own.WrittenKey(name)] = &value
+			continue
 		case config.ConcernsAllTables(name):
 			return nil, class.Invalidf("%s cannot be set for one table: change it with sluice connector put %s --patch, and then rebuild the table",
 				name, s.Name)
@@ -152,6 +159,9 @@ func (s *connector) patchFor(topics []string, settings map[string]string) (rebui
 		case name == "silver.shards" && props[config.OverrideKey(topics[0], name)] == "": // it names its tables itself
 			patch[name] = &value
 			continue
+		case own.RoutesRows() && !r.Preview:
+			return nil, class.Invalidf("%s cannot be set for %s alone, because its topics feed other tables too. To set it for all of them, "+
+				"repeat the request with %s", name, p.path, notice.Command(own.Settings(name, config.Hide(name, value))...))
 		default:
 			key = name
 		}
@@ -163,4 +173,34 @@ func (s *connector) patchFor(topics []string, settings map[string]string) (rebui
 		}
 	}
 	return patch, nil
+}
+
+// maxSiblings limits the tables that a warning names.
+const maxSiblings = 10
+
+// siblingsWarning returns a warning if the patch of a plan changes the settings of topics that also feed other tables, or else "".
+func (s *connector) siblingsWarning(ctx context.Context, p *rebuildPlan) string {
+	changed := map[string]bool{} // topics
+	after := rebuild.Patched(s.agreed.Config, p.patch)
+	for name := range p.patch {
+		if topic, _, ok := config.SplitOverride(name); ok && after[name] != s.agreed.Config[name] {
+			changed[topic] = true
+		}
+	}
+	var siblings []string
+	for topic := range changed {
+		if template := s.SilverTable(topic); config.PathNeedsRow(template) {
+			siblings = append(siblings, s.tablesFedBy(ctx, p.table.Table().Bucket(), topic, template)...)
+		}
+	}
+	slices.Sort(siblings)
+	siblings = slices.DeleteFunc(slices.Compact(siblings), func(path string) bool { return path == p.path })
+	if len(siblings) == 0 {
+		return ""
+	}
+	if len(siblings) > maxSiblings {
+		siblings = append(siblings[:maxSiblings], fmt.Sprintf("and %d more", len(siblings)-maxSiblings))
+	}
+	return fmt.Sprintf("The properties are set for the whole topic, so they also apply to %s. Until you rebuild those tables too, the "+
+		"properties affect only their new changes, and a table that contradicts them stops.", strings.Join(siblings, ", "))
 }

@@ -53,7 +53,8 @@ func readUndo(ctx context.Context, table *delta.Snapshot, c ownership.Connector)
 	for name, change := range u.Settings {
 		value, set := c.Config[name]
 		inForce := change.After == nil && !set || change.After != nil && set && *change.After == value
-		if inForce && config.Overridable(config.PlainKey(name)) {
+		isOfTable := config.Overridable(config.PlainKey(name)) || config.ShapesIcebergTables(name)
+		if inForce && isOfTable {
 			changes[name] = change
 		}
 	}
