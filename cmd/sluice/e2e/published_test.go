@@ -111,6 +111,7 @@ func TestPublishedUnderKills(t *testing.T) {
 	for _, p := range tables {
 		n.awaitPublished(t, readers[0], p)
 	}
+	t.Run("whole transactions", func(t *testing.T) { testPublishedTransactions(t, n, rest, readers[0]) }) // The servers are slow to start.
 	for _, n := range c.nodes {
 		n.Kill()
 	}
