@@ -150,8 +150,10 @@ func (t *translation) common(lists destination.Lists, setting string) (list []st
 		tables = slices.Sorted(maps.Keys(lists))
 	}
 	list, origin = lists.Of(tables[0]), defaultKey(setting)
-	if _, own := lists[tables[0]]; own {
-		origin = tableKey(tables[0], setting)
+	for _, name := range []string{tables[0][strings.LastIndexByte(tables[0], '.')+1:], tables[0]} { // the full name takes precedence
+		if _, own := lists[name]; own {
+			origin = tableKey(name, setting)
+		}
 	}
 	return list, origin, !slices.ContainsFunc(tables, func(table string) bool { return !slices.Equal(lists.Of(table), list) })
 }
@@ -318,7 +320,11 @@ func (s *Sink) At(path string) *Sink {
 		one.SilverPartitionBy = smt.PartitionColumns(entries)
 		one.Raw["silver.partition.by"] = strings.Join(entries, ",")
 	}
-	hasKey := r.UsesRecordKey || len(s.SilverKeys) > 0 || len(r.Keys.Of(one.table)) > 0
+	if keys := r.Keys.Of(one.table); len(keys) > 0 && len(s.SilverKeys) == 0 {
+		one.SilverKeys = keys
+		one.Raw["silver.keys"] = strings.Join(keys, ",")
+	}
+	hasKey := r.UsesRecordKey || len(one.SilverKeys) > 0
 	if r.Upserts && !hasKey { // It is the same table whether or not others have ID columns.
 		one.Format = AppendFormat
 		one.Raw["cdc.format"] = AppendFormat

@@ -110,10 +110,13 @@ func TestOwnIDColumnsOfOneTableKeepTheKeysOfItsSiblings(t *testing.T) {
 	s := startRoutedSink(t, staticRoutes+".tables.default-id-columns=id", routedEvent(1, "both"), routedEvent(2, "both"))
 	s.awaitIDs("db.a", "[[1],[2]]")
 	s.awaitIDs("db.b", "[[1],[2]]")
+	s.rebuildWith("silver/r/db.a", "silver.keys", "ot", http.StatusBadRequest, "the table has no column")
 	s.rebuildWith("silver/r/db.a", "silver.keys", "to", http.StatusAccepted, "")
 	s.send(routedEvent(1, "both"), routedEvent(3, "both"))
 	s.awaitIDs("db.a", "[[3]]")
 	s.awaitIDs("db.b", "[[1],[2],[3]]")
+	s.patch("iceberg.table.db.a.id-columns", "id,to")
+	s.until(noticesOfR, "has the key (to)")
 }
 
 func TestRoutedTablesReportRowsThatAFilterDropped(t *testing.T) {

@@ -11,8 +11,9 @@ import (
 
 // hasKeys returns an error if a table lacks a column of the silver.keys of its topics. It ends with the command that lists dead letters.
 func hasKeys(table *delta.Snapshot, cfg *config.Sink, topics []string) error {
-	if err := silver.HasKeys(table, cfg.ForTopics(topics...).Raw["silver.keys"]); err != nil {
-		return fmt.Errorf("%w: %s", err, notice.Command("sluice", "connector", "letters", cfg.Name))
+	own := cfg.ForTopics(topics...).At(table.Table().Path())
+	if err := silver.HasKeys(table, own.Raw["silver.keys"]); err != nil {
+		return fmt.Errorf("%s: %s", own.Reword(err.Error()), notice.Command("sluice", "connector", "letters", cfg.Name))
 	}
 	return nil
 }
