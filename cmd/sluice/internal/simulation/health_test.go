@@ -138,8 +138,8 @@ func (w *world) tidyUp(kind, subject, text, repair string) {
 	switch {
 	case kind == "override-unused" && w.isFormerTopic(subject):
 		w.note("the operator runs %s: %v", repair, w.runCommand("", repair))
-	case kind == "column-unknown" && topic != nil && w.isFormerTopic(topic[1]), kind == "values-readable" && subject == "old versions",
-		kind == "column-renamed" && inherited:
+	case kind == "column-unknown" && topic != nil && (w.isFormerTopic(topic[1]) || w.wasRenamedAgain(subject)),
+		kind == "values-readable" && subject == "old versions", kind == "column-renamed" && inherited:
 		route := "/sluice/v1/connectors/" + sinkName + "/notices/" + kind + "/dismiss?subject=" + url.QueryEscape(subject)
 		w.note("the operator dismisses the notice about %s: %v", subject, w.try("POST", route, nil, nil))
 	}
@@ -149,6 +149,15 @@ func (w *world) tidyUp(kind, subject, text, repair string) {
 func (w *world) isFormerTopic(topic string) bool {
 	name := strings.TrimPrefix(topic, topicPrefix)
 	return w.db.table(kind(stem(name))).name != name
+}
+
+var renamedColumn = regexp.MustCompile(`=(email_\d+)`)
+
+// wasRenamedAgain reports whether the subject of a notice has a name that the masked column had between two renames. With column grants,
+// the log hides such a name, so a sink that was told to mask it never sees it.
+func (w *world) wasRenamedAgain(subject string) bool {
+	name := renamedColumn.FindStringSubmatch(subject)
+	return w.hiding.ssn == byGrant && name != nil && w.db.table(masked).column("email").name != name[1]
 }
 
 var unlistAdvice = regexp.MustCompile(`its column (\w+) may be .* remove it from column.include.list`)
