@@ -1205,8 +1205,8 @@ paths:
       tags: [Tables]
       summary: Rebuild a table
       description: >-
-        Stores any new settings for this table and requests a rebuild. Unknown parameters and fields are rejected. See troubleshooting.md.
-        Requires the operator role.
+        Stores any new settings for this table or its topics, and requests a rebuild. Unknown parameters and fields are rejected. See
+        troubleshooting.md. Requires the operator role.
       x-permission: operator
       parameters:
         - {$ref: '#/components/parameters/table'}

@@ -27,10 +27,11 @@ type fencedBoard interface {
 	OfTask(id ownership.TaskID, epoch uint64) notice.Board
 }
 
-// boardOf returns the board on which the run reports under a configuration of its connector.
+// boardOf returns the board on which the run reports under a configuration of its connector. That of a partition task is not fenced,
+// because the Appender that it starts keeps the board for the other partitions of its topic.
 func (u *run) boardOf(c ownership.Connector) notice.Board {
 	board := u.rt.o.Notices(c.Name, c.Version)
-	if fenced, ok := board.(fencedBoard); ok {
+	if fenced, ok := board.(fencedBoard); ok && u.task.ID.Kind == ownership.TableTask {
 		return fenced.OfTask(u.task.ID, u.epoch)
 	}
 	return board

@@ -60,6 +60,14 @@ func (b *ColumnBan) appliesTo(table string) bool {
 	return len(b.Tables) == 0 || slices.Contains(b.Tables, table)
 }
 
+// reason returns a clause that says why a column has a ban.
+func (b *ColumnBan) reason() string {
+	if b.isGuess() {
+		return "may have the values that were erased from " + b.Table
+	}
+	return "was erased"
+}
+
 // Save stores the ban of an erasure for a topic. Partitions that join an Appender afterwards apply it.
 func (b *ColumnBan) Save(ctx context.Context, lake store.Bucket, topic, name string) error {
 	return b.saveAs(ctx, lake, topic, bansFolder(topic)+name+columnBanSuffix)
@@ -160,9 +168,9 @@ func (p *Partition) withoutErasedColumns(rec *connectors.Record, bans []*ColumnB
 		clean, err := p.scrubber.Without(rec, &ban.Column)
 		switch {
 		case errors.Is(err, scrub.ErrKey):
-			return nil, commit.Permanent(fmt.Errorf("the key of %s contains the column %s, which was erased: change the key in the source, or "+
+			return nil, commit.Permanent(fmt.Errorf("the key of %s contains the column %s, which %s: change the key in the source, or "+
 				"delete %s from the lake to store the column again, and restart the task",
-				rec.EventID(), strings.Join(ban.Names, " or "), ban.object))
+				rec.EventID(), strings.Join(ban.Names, " or "), ban.reason(), ban.object))
 		case errors.Is(err, scrub.ErrNeeded):
 			clean = scrub.Removed(rec)
 		case err != nil:

@@ -153,7 +153,7 @@ func (w *columnWatch) sightingOf(rec *connectors.Record, c *connectors.Change) *
 		kind.db, kind.schema, kind.table = c.Source.DB, c.Source.Schema, c.Source.Table
 	}
 	if kind.shape == nil { // The decoder may have skipped the old values of a delete, but bronze stores them.
-		if c.Op != connectors.Delete || c.Source == nil {
+		if c.Op != connectors.Delete && !c.Filtered || c.Source == nil {
 			return nil
 		}
 		table := scrub.TableName(c.Source)

@@ -168,7 +168,8 @@ func (*newTable) Error() string { return "a table may have columns that were era
 // needsOrigins reports whether a record is the first one for which the erased columns of other tables matter. They are not loaded when
 // the partition joins, because a topic can be empty for a long time.
 func (p *Partition) needsOrigins(changes []connectors.Change, poison *connectors.DecodeError) bool {
-	if poison == nil && (len(changes) == 0 || changes[0].Kind != connectors.RowChange) {
+	hasRow := len(changes) > 0 && (changes[0].Kind == connectors.RowChange || changes[0].Filtered) // bronze stores what a filter drops
+	if poison == nil && !hasRow {
 		return false
 	}
 	isOwn := len(changes) > 0 && changes[0].Source != nil && changes[0].Source.Version == ownVersion

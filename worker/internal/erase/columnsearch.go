@@ -308,6 +308,9 @@ func (x *columnSearch) conclude(ctx context.Context, doubtful []string) error {
 	x.found.Layouts = x.names.lastLayouts(x.own.Cached())
 	x.found.LayoutsMs = x.names.sinceMs
 	x.found.Topics = slices.Compact(slices.Sorted(slices.Values(x.sc.allTopics)))
+	if err := x.addQuietNeighbors(ctx); err != nil {
+		return err
+	}
 	x.found.OtherTables = slices.Sorted(maps.Keys(x.others))
 	x.found.Edited = x.records
 	x.found.Unknown = x.opaque
@@ -315,6 +318,26 @@ func (x *columnSearch) conclude(ctx context.Context, doubtful []string) error {
 		return err
 	}
 	return x.inCopies(ctx)
+}
+
+// addQuietNeighbors adds the source tables of the other silver tables that share bronze with the erasure's. Their events may have expired.
+func (x *columnSearch) addQuietNeighbors(ctx context.Context) error {
+	for _, t := range x.sc.otherTables {
+		isNeighbor := slices.ContainsFunc(t.bronze, func(b *delta.Table) bool { return slices.Contains(x.sc.bronze, b) })
+		if !isNeighbor {
+			continue
+		}
+		keys, err := sourceTables(ctx, t.silver)
+		if err != nil {
+			return err
+		}
+		for _, key := range keys {
+			if parts := strings.Split(key, "\x00"); len(parts) == 4 {
+				x.others[scrub.TableName(&connectors.Source{DB: parts[1], Schema: parts[2], Table: parts[3]})] = true
+			}
+		}
+	}
+	return nil
 }
 
 func columnCommand(t *delta.Table, column string) string {

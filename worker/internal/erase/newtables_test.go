@@ -57,6 +57,17 @@ func TestAnErasedColumnStaysOutOfATableWithANewName(t *testing.T) {
 	}
 }
 
+func TestAnErasedColumnStaysOutOfFilteredRecordsUnderANewName(t *testing.T) {
+	inWorld(t, func(_ *testing.T, w *world) {
+		w.sink("a", "topics=users,people", "transforms=f", "transforms.f.type=Filter", "transforms.f.predicate=p", "predicates=p",
+			"predicates.p.type=TopicNameMatches", "predicates.p.pattern=people")
+		w.send(w.inTable("users", "c", 1, "", user("Ann")))
+		w.eraseColumn("silver/users", "pin")
+		w.send(w.inTable("people", "c", 2, "", user("Bob")))
+		w.wantNoSecret()
+	})
+}
+
 func TestAnErasedColumnStaysOutThroughSeveralMigrations(t *testing.T) {
 	inWorld(t, func(_ *testing.T, w *world) {
 		named := func(column string) string { return fmt.Sprintf(`"email":"e","phone":"p",%q:%q`, column, secret) }

@@ -35,6 +35,8 @@ type pathRouter struct {
 	last    map[partitionKey]lastDelete
 	// confirmedAt is when the tables that are not open were last looked for.
 	confirmedAt time.Time
+	// sawDropped has the paths of the tables that have got a dropped change in this run.
+	sawDropped map[string]bool
 }
 
 type partitionKey struct {
@@ -50,7 +52,8 @@ type lastDelete struct {
 
 func newPathRouter(t *tableRun) *pathRouter {
 	now := time.Now()
-	return &pathRouter{t: t, ledgers: map[string]*ledger{}, last: map[partitionKey]lastDelete{}, savedAt: now, confirmedAt: now}
+	return &pathRouter{t: t, ledgers: map[string]*ledger{}, last: map[partitionKey]lastDelete{}, savedAt: now, confirmedAt: now,
+		sawDropped: map[string]bool{}}
 }
 
 // start adds the tables that bronze has recorded. The task has passed no change of any other, so those can be added at any time.
@@ -240,7 +243,8 @@ type batchParts struct {
 }
 
 // addDropped adds a dropped change to those of its table, which can then report that it lacks rows when the filter changes. It does so only
-// for tables that get other changes from the same bronze table, so that it creates none. An unknown table stands for all of these.
+// for tables that get other changes from the same bronze table, so that it creates none. An unknown table stands for all of these, but
+// is no reason to open an idle one twice.
 func (r *pathRouter) addDropped(parts []batchParts) {
 	fedBy := map[string]map[string]bool{} // the paths of tables, by bronze table
 	for _, part := range parts {
@@ -252,10 +256,11 @@ func (r *pathRouter) addDropped(parts []batchParts) {
 		}
 		for path := range fedBy[part.bronze] {
 			i, ok := part.dropped[path]
-			if !ok {
+			if !ok && (len(part.changes[path]) > 0 || !r.sawDropped[path]) {
 				i, ok = part.dropped[""]
 			}
 			if ok {
+				r.sawDropped[path] = true
 				at, _ := slices.BinarySearch(part.changes[path], i)
 				part.changes[path] = slices.Insert(part.changes[path], at, i)
 			}

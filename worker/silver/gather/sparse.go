@@ -30,7 +30,10 @@ func Sparse(c *connectors.Change) bool {
 		hasMetadata := s.DB != "" || s.Schema != "" || s.Table != c.Record.Topic || c.SourceTsNs != 0 || c.CaptureTsNs != 0
 		return hasMetadata && c.After.Shape.Index("_id") < 0 && !FromMongoDB(c)
 	}
-	return s.Connector == "dms" || s.Connector == "goldengate" || s.Connector == "debezium" // the last is from DebeziumTransform
+	if s.Connector == "debezium" { // DebeziumTransform has unwrapped it
+		return c.After.Shape.Index("_id") < 0
+	}
+	return s.Connector == "dms" || s.Connector == "goldengate"
 }
 
 // checkSparse is CheckHidden for the rows for which Sparse holds.
