@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"sluice.io/sluice/internal/notice"
+	"sluice.io/sluice/internal/ownership"
 )
 
 // outdatedBoard ignores notices, as the cluster does with the standing ones of an earlier configuration.
@@ -25,5 +26,21 @@ func TestANoticeThatIsRaisedDuringAReconfigurationIsNotLost(t *testing.T) {
 	run.set(&later)
 	if got := current.All(); len(got) != 1 || got[0].Key != waits || len(later.All()) > 0 {
 		t.Errorf("the current board has %v, and a later one %v", got, later.All())
+	}
+}
+
+// fencingBoard returns the same board for every task.
+type fencingBoard struct{ notice.Board }
+
+func (fencingBoard) OfTask(ownership.TaskID, uint64) notice.Board { return notice.Discard }
+
+func TestOnlyTheBoardsOfTableTasksAreFenced(t *testing.T) {
+	t.Parallel()
+	rt := &Runtime{o: Options{Notices: func(string, uint64) notice.Board { return fencingBoard{} }}}
+	for kind, want := range map[ownership.Kind]bool{ownership.TableTask: true, ownership.PartitionTask: false} {
+		u := &run{rt: rt, task: ownership.Task{ID: ownership.TaskID{Kind: kind}}}
+		if _, unfenced := u.boardOf(ownership.Connector{}).(fencingBoard); unfenced == want {
+			t.Errorf("the board of a task of the kind %v is fenced: %t", kind, !unfenced)
+		}
 	}
 }

@@ -97,6 +97,21 @@ func TestAnErasedColumnStaysOutOfARenamedTableInTheSameTopic(t *testing.T) {
 	})
 }
 
+func TestAQuietNeighborWhoseEventsHaveExpiredKeepsItsValues(t *testing.T) {
+	inWorld(t, func(_ *testing.T, w *world) {
+		w.sink("a", "silver.path=silver/${table}")
+		other := func(id int) connectors.Record {
+			return ofTable(w.row("c", id, "", `"name":"x","pin":"kept"`), "db", "admins")
+		}
+		w.send(other(1))
+		w.expire("bronze/db", "db")
+		w.send(w.row("c", 1, "", user("Ann")))
+		w.wantProblem(w.requestColumn("silver/t", "pin"), Incomplete, "silver/admins") // without its events, it might be a copy
+		w.send(other(2))
+		w.wantRows("silver/admins", "id,pin", "1,kept", "2,kept")
+	})
+}
+
 func TestUnrelatedTablesKeepAColumnWithTheNameOfAnErasedOne(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		const kept = `"name":"Bob","pin":"kept"`
