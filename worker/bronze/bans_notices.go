@@ -118,8 +118,9 @@ func readableTables(tables ...string) string {
 }
 
 func (w *columnWatch) liftingAdvice(ban *ColumnBan) string {
-	return fmt.Sprintf("To store its values again, delete %s/%s and restart the connector's tasks. Existing rows stay NULL until the source "+
-		"sends them again.", strings.TrimSuffix(w.o.Bucket.URL(), "/"), ban.object)
+	return fmt.Sprintf("To store its values again, delete %s/%s and restart the connector's tasks. Then take a new snapshot in the source. "+
+		"Without one, existing rows stay NULL, and in a table without a key, updates and deletes miss them.",
+		strings.TrimSuffix(w.o.Bucket.URL(), "/"), ban.object)
 }
 
 // see looks at a record before it is stored, given its first change after the transforms. The error is a *layoutChange or a *newTable.

@@ -352,6 +352,26 @@ func TestAuditReportsAMaskThatWasTakenBack(t *testing.T) {
 	}
 }
 
+// A mask applies to the names in the events, although the table still knows the column by its former name.
+func TestAuditReportsAMaskThatIsLeftWithAFormerName(t *testing.T) {
+	t.Parallel()
+	const salt, renamed = "silver.columns.mask.salt=a-long-enough-salt", "silver.columns.renames=old:v"
+	for _, first := range []string{"silver.columns.mask=old,v", "silver.columns.mask=old"} {
+		x := newAudited(t, salt, renamed, first)
+		x.merge(x.readAll()...)
+		x.set(salt, renamed, "silver.columns.mask=old")
+		x.restart()
+		x.merge(x.change("u", 1, `"r1"`, `"a"`)...)
+		x.expect("while the rename is declared", 3)
+		x.set(salt, "silver.columns.mask=old")
+		for id := 2; id <= 3; id++ {
+			x.restart()
+			x.merge(x.change("u", id, fmt.Sprintf(`"r%d"`, id), `"a"`)...)
+			x.expect("afterwards", 3, "rows-lost", "exclusion of v was removed")
+		}
+	}
+}
+
 func TestAuditIgnoresAnExclusionThatHidNothing(t *testing.T) {
 	t.Parallel()
 	x := newAudited(t, "silver.columns.exclude=other")

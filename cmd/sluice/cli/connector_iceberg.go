@@ -41,7 +41,8 @@ func icebergRebuilds(name string, before map[string]string, info json.RawMessage
 			"it has received. To apply it to the earlier ones, run: "+rebuild)
 	}
 	if hasChanged(icebergLayout) {
-		warnings = append(warnings, "an existing table whose ID columns, upsert mode or partitions have changed stops until you run: "+rebuild)
+		warnings = append(warnings, "an existing table that was written with other ID columns, upsert mode or partitions stops, with the "+
+			"notice rebuild-needed. It continues when you run this command with its name: "+rebuild)
 	}
 	return warnings
 }

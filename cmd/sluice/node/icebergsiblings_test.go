@@ -96,7 +96,7 @@ func TestIDColumnsOfOneTableSpareItsSiblings(t *testing.T) {
 	s := startRoutedSink(t, staticRoutes, routedEvent(1, "both"), routedEvent(1, "both"))
 	s.awaitIDs("db.b", "[[1],[1]]")
 	s.patch("iceberg.table.db.a.id-columns", "id")
-	s.until(noticesOfR, "was written with upserts turned off")
+	s.until(noticesOfR, "has one row for each record")
 	s.send(routedEvent(1, "both"))
 	s.awaitIDs("db.b", "[[1],[1],[1]]")
 	s.rebuildWith("silver/r/db.a", "iceberg.table.db.a.id-columns", "id", http.StatusAccepted, "")

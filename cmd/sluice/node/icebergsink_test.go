@@ -240,7 +240,7 @@ func TestIcebergSinkGetsIDColumns(t *testing.T) {
 	n.awaitSelected(t, "late/db.a", icebergTable{selected: "id", rows: "[[1],[1]]"})
 	n.call("PATCH", "/connectors/late/config", object("iceberg.tables.default-id-columns", "id"), http.StatusOK)
 	b.Put(broker.Rec("late", 0, "", `{"id":2,"dest":"db.a"}`))
-	n.until("/sluice/v1/connectors/late/notices", "was written with upserts turned off")
+	n.until("/sluice/v1/connectors/late/notices", "has one row for each record")
 	n.until("/connectors/late/status", "waiting for a table rebuild")
 	n.call("POST", "/sluice/v1/connectors/late/rebuild?table=silver/late/db.a", "", http.StatusAccepted)
 	n.awaitSelected(t, "late/db.a", icebergTable{selected: "id", rows: "[[1],[2]]"})

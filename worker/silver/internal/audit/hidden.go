@@ -10,6 +10,7 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/internal/spelling"
 	"sluice.io/sluice/worker/internal/hiding"
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/gather"
@@ -39,11 +40,19 @@ type covers struct {
 	Omitted  []string `json:"omitted,omitempty"`
 	// Included has the include lists. Each of them omits all other columns.
 	Included [][]string `json:"included,omitempty"`
+	// Unmasked has the columns that Hashed once had by their present names, and now has only by former ones. The table remembers those
+	// names, but a mask applies to the names in the events.
+	Unmasked []string `json:"unmasked,omitempty"`
 }
 
 // coversOf returns what a configuration hides in the rows of a topic.
 func coversOf(sink *config.Sink, topic string) covers {
-	c := covers{Hashed: sink.SilverColumnsMask, Omitted: slices.Clone(sink.SilverColumnsExclude)}
+	c := covers{Hashed: slices.Clone(sink.SilverColumnsMask), Omitted: slices.Clone(sink.SilverColumnsExclude)}
+	for _, r := range hiding.Renames(sink) {
+		if r.KeepsAlias && spelling.Index(c.Hashed, r.From) >= 0 && spelling.Index(c.Hashed, r.To) < 0 {
+			c.Hashed = append(c.Hashed, r.To)
+		}
+	}
 	if len(sink.SilverColumnsInclude) > 0 {
 		c.Included = append(c.Included, sink.SilverColumnsInclude)
 	}
@@ -76,7 +85,7 @@ func (c covers) of(m *known.Table, name string) cover {
 		return uncovered
 	case in(c.Omitted) || slices.ContainsFunc(c.Included, omits):
 		return omitted
-	case in(c.Hashed):
+	case in(c.Hashed) && !slices.Contains(c.Unmasked, name):
 		return hashed
 	case in(c.Replaced):
 		return replaced
@@ -134,6 +143,10 @@ func (p *hiddenPast) advance(m *known.Table) {
 	before := p.Last
 	p.Last = coversOf(m.Config, p.Topic)
 	for _, name := range before.candidates(m) {
+		wasNamed := spelling.Index(before.Hashed, name) >= 0 || slices.Contains(before.Unmasked, name)
+		if wasNamed && spelling.Index(p.Last.Hashed, name) < 0 && p.Last.of(m, name) == hashed {
+			p.Last.Unmasked = append(p.Last.Unmasked, name)
+		}
 		was := before.of(m, name)
 		if was == uncovered || was == p.Last.of(m, name) {
 			continue
