@@ -323,12 +323,9 @@ func (a *ancestry) inheritExclusions(from *table, certain bool, lists capture.Li
 		if !old.excluded() || lists.Matches(old.ExcludedAs) {
 			old = column{EntryColumn: old.EntryColumn, ExcludedAs: fullName(from.id, old.Name), Omitted: old.Omitted}
 		}
-		// An operator has taken back the confirmation of a guess. Unless the list still has an alternative, the table must wait again.
-		if old.ListedAs != "" && lists.Matches(old.ListedAs) && lists.Excludes(old.ExcludedAs) {
-			if from.listsAlternative(old, lists) {
-				continue
-			}
-			old.Guessed = true
+		// An operator has chosen another candidate. Without one, the list may just have been restored from an older file.
+		if old.leftList(lists) && from.listsAlternative(old, lists) {
+			continue
 		}
 		// Only a person can say whether an include list that matches a new name is meant to show the old values.
 		omitted := !lists.Excludes(old.ExcludedAs)
@@ -353,6 +350,11 @@ func (a *ancestry) inheritExclusions(from *table, certain bool, lists capture.Li
 		}
 		a.LostExcluded = a.LostExcluded || s.Now == ""
 	}
+}
+
+// leftList reports whether the exclude list has lost the name that confirmed a guess, and still has the column that was guessed.
+func (c column) leftList(lists capture.List) bool {
+	return c.ListedAs != "" && lists.Matches(c.ListedAs) && lists.Excludes(c.ExcludedAs)
 }
 
 // listsAlternative reports whether the exclude list has another column that was guessed, after the same migration, to be the same one as c.

@@ -38,7 +38,7 @@ func (r *session) followExclusions() {
 	lists := r.Options.Columns
 	for _, t := range r.tables {
 		for _, c := range t.Columns {
-			isListed := c.excluded() && !c.Guessed && lists.Excludes(c.ExcludedAs) && (c.ListedAs == "" || lists.Excludes(c.ListedAs))
+			isListed := c.excluded() && !c.Guessed && lists.Excludes(c.ExcludedAs)
 			if isListed && t.Identity != "" && t.wasListed() {
 				columns[numberedColumn{t.Identity, c.Number}] = true
 			}

@@ -106,14 +106,14 @@ func TestTableWaitsIfAColumnMayBeAnExcludedOne(t *testing.T) {
 				}
 				r.awaitState(table, "streaming")
 				r.settle()
+				// An operator applies the original file again.
 				r.reconfigure(func(o *capture.Options) { o.Columns.Exclude = patterns("public.a.big") })
-				if answer == "hide" { // the list excludes a column, and no other can be that one
-					r.awaitState(table, "skipped")
-					r.expectText(r.awaitNotice(kindSkipped).Text, "sluice source snapshot", "public."+table)
-					r.expect("revealed by the first list", r.sentBig(table), false)
-					r.snapshot(table)
-				}
 				r.awaitState(table, "streaming")
+				r.expect("revealed", r.sentBig(table), answer == "show")
+				if answer == "hide" {
+					r.expectText(r.awaitNotice(kindUnmatched).Text, "public."+table+".large stays excluded", "has public.a.big")
+					r.reconfigure(func(o *capture.Options) { o.Columns.Exclude = nil })
+				}
 				r.await("the column is copied", func() bool { return r.sentBig(table) })
 			})
 		}

@@ -109,6 +109,13 @@ func (r *session) showTables() {
 				"snapshot of the table contains no such value. If the difference is acceptable, dismiss the notice", l.Column, name, l.Text),
 				notice.Command("sluice", "connector", "notices", r.Options.Name, "--dismiss", kindLoss, "--table", t.Topic))
 		}
+		for _, c := range t.Columns {
+			if !t.Gone && c.leftList(r.Options.Columns) {
+				n := stillExcludedNotice(t, c)
+				open[n.Key] = true
+				r.Notices.Raise(n)
+			}
+		}
 		tables, rows = append(tables, st), append(rows, &t.sent)
 	}
 	for i, w := range r.warnings {
@@ -143,6 +150,14 @@ func (r *session) showTables() {
 			st.Phase, st.Waiting = phase, waiting
 		}
 	})
+}
+
+// stillExcludedNotice returns the notice about a column that has left the exclude list, but may be one that is still in it.
+func stillExcludedNotice(t *table, c column) notice.Notice {
+	name := fullName(t.id, c.Name)
+	return notice.Notice{Key: notice.Key{Kind: kindUnmatched, Table: t.Topic, Subject: name}, Standing: true, Information: true,
+		Text: fmt.Sprintf("column %s stays excluded, because column.exclude.list has %s, which may be its former name. To store its "+
+			"values, remove that name from the list too", name, c.ExcludedAs)}
 }
 
 func skippedText(id capture.TableID, problem *capture.Finding) string {
