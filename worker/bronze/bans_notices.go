@@ -118,8 +118,8 @@ func readableTables(tables ...string) string {
 }
 
 func (w *columnWatch) liftingAdvice(ban *ColumnBan) string {
-	return fmt.Sprintf("To store its values again, delete %s/%s and restart the connector's tasks. Then take a new snapshot in the source. "+
-		"Without one, existing rows stay NULL, and in a table without a key, updates and deletes miss them.",
+	return fmt.Sprintf("To store its values again, delete %s/%s and restart the connector's tasks. Existing rows stay NULL until you take "+
+		"a new snapshot. If the table has no key, first rebuild it with silver.keys, or its rows will be duplicated instead of replaced.",
 		strings.TrimSuffix(w.o.Bucket.URL(), "/"), ban.object)
 }
 
