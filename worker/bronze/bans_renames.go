@@ -194,7 +194,13 @@ func (w *columnWatch) follow(ctx context.Context, change *layoutChange) error {
 	}
 	heirs := w.heirs(s, change.ms)
 	next := layout{s.namesAfter(last.layout, heirs), change.ms}
-	bans := slices.Concat(heirs, w.bans) // The heirs are stored first, since the new layout does not show why they are needed.
+	// All heirs are stored before any ban has the new layout, which does not show why they are needed.
+	for _, heir := range heirs {
+		if err := heir.saveAs(ctx, w.o.Bucket, w.o.Topic, heir.object); err != nil {
+			return err
+		}
+	}
+	bans := slices.Concat(heirs, w.bans)
 	for i, ban := range bans {
 		if ban.Layouts[s.table] == nil {
 			continue

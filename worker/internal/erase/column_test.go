@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -400,6 +401,30 @@ func TestAnErasedColumnStaysOutUnderANewName(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestAllCandidatesInheritABanAlthoughOneWriteFails(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		lake := &watchedBucket{Bucket: mem.New("lake")}
+		w := newWorld(t, lake)
+		w.sink("a")
+		w.send(w.row("c", 1, "", user("Ann")))
+		w.eraseColumn("silver/db", "pin")
+		var writes atomic.Int32
+		lake.watch(func(op, key string) error {
+			if op == "write" && strings.Contains(key, ".renamed-") && writes.Add(1) == 2 {
+				return faultstore.ErrUnavailable
+			}
+			return nil
+		})
+		w.send(w.row("c", 2, "", fmt.Sprintf(`"title":"Bob","code":%q`, secret)))
+		w.wantNoSecret()
+		w.wantRows("silver/db", "id", "1", "2")
+		if writes.Load() < 2 {
+			t.Error("no write has failed")
+		}
+	})
 }
 
 func TestAnErasedMemberStaysOutOfARenamedColumn(t *testing.T) {
