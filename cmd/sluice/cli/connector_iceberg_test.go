@@ -11,7 +11,7 @@ func TestChangesOfAnIcebergSinkThatNeedARebuild(t *testing.T) {
 	for after, want := range map[string]string{
 		`"iceberg.tables":"db.a,db.b"`:                                          "only to the records after the last one",
 		`"iceberg.tables":"db.a","iceberg.tables.route-field":"to"`:             "sluice table rebuild silver/c/",
-		`"iceberg.tables":"db.a","iceberg.table.db.a.id-columns":"id"`:          "stops until",
+		`"iceberg.tables":"db.a","iceberg.table.db.a.id-columns":"id"`:          "notice rebuild-needed",
 		`"iceberg.tables":"db.a","iceberg.tables.evolve-schema-enabled":"true"`: "",
 	} {
 		got := strings.Join(icebergRebuilds("c", before, []byte(`{"config":{`+after+`}}`)), "\n")
