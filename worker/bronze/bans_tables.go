@@ -199,7 +199,7 @@ func (p *Partition) compareTable(ctx context.Context, s *sighting) error {
 	return p.loadOrigins(ctx)
 }
 
-// loadOrigins gives the partition a watch with the present origins and bans, if there are any.
+// loadOrigins reads the origins and bans from the lake. If there are any, it replaces the watch of the partition.
 func (p *Partition) loadOrigins(ctx context.Context) error {
 	o := &p.a.o
 	all, markers, err := loadColumnBans(ctx, o.Bucket)

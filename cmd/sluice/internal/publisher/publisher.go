@@ -54,7 +54,7 @@ type Options struct {
 	Leads func() bool
 	// Spent is told of the writes that publications have made for a connector.
 	Spent func(connector string, writes int64)
-	// Overwrote is told when a change by another engine has been undone.
+	// Overwrote is called when a publication undoes a change by another engine.
 	Overwrote func(path string, t Target)
 	Log       *slog.Logger
 }
