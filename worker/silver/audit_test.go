@@ -37,6 +37,10 @@ func newAudited(t *testing.T, settings ...string) *audited {
 	return x
 }
 
+func (*audited) SilverTables(context.Context, func(string) bool) (map[string][]string, error) {
+	return nil, nil
+}
+
 func (x *audited) Decode(r *connectors.Record) *connectors.Change {
 	d, err := debezium.New(cdc.Options{Before: cdc.BeforeAlways})
 	x.must(err)

@@ -6,11 +6,13 @@ import (
 	"fmt"
 	"log/slog"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/worker/silver"
 )
@@ -138,6 +140,77 @@ func TestOldVersionsOfATableThatWasRebuiltAtOnce(t *testing.T) {
 			}
 		})
 	}
+}
+
+// unreadable is a lake in which some objects of silver/t cannot be read, as often as left says.
+type unreadable struct {
+	store.Bucket
+	part string
+	left atomic.Int64
+}
+
+func (u *unreadable) check(key string) error {
+	if !strings.Contains(key, "rebuild") && strings.Contains(key, u.part) && u.left.Add(-1) >= 0 {
+		return errors.New("the store does not answer")
+	}
+	return nil
+}
+
+func (u *unreadable) Get(ctx context.Context, key string) ([]byte, error) {
+	if err := u.check(key); err != nil {
+		return nil, err
+	}
+	return u.Bucket.Get(ctx, key)
+}
+
+func (u *unreadable) ReadRange(ctx context.Context, key string, offset, length int64) ([]byte, error) {
+	if err := u.check(key); err != nil {
+		return nil, err
+	}
+	return u.Bucket.ReadRange(ctx, key, offset, length)
+}
+
+func TestOldVersionsAreReportedAlthoughTheStoreFails(t *testing.T) {
+	t.Parallel()
+	for _, part := range []string{".parquet", "_delta_log", "state"} {
+		t.Run(part, func(t *testing.T) {
+			x := newWatched(t)
+			row := func() []connectors.Change { return x.w.pg("c", 1, 1, 1, `{"id":1,"ssn":"12-3"}`) }
+			x.merge(row()...)
+			x.must(x.m.Close(t.Context()))
+			x.m = nil
+			x.set("silver.columns.exclude=ssn")
+			folder, err := silver.RequestRebuild(t.Context(), x.b, "silver/t")
+			x.must(err)
+			lake := &unreadable{Bucket: x.b, part: part}
+			lake.left.Store(1)
+			o := silver.Options{Bucket: lake, Path: "silver/t/" + folder, Connector: "c", Config: x.conf}
+			x.m, err = silver.Open(t.Context(), o)
+			if err != nil {
+				x.m, err = silver.Open(t.Context(), o)
+			}
+			x.must(err)
+			x.merge(row()...)
+			x.must(x.m.Close(t.Context()))
+			if lake.left.Load() > 0 {
+				t.Fatal("no request has failed")
+			}
+			_, err = silver.TakePlace(t.Context(), x.b, "silver/t", folder, "c", x.m.Log)
+			x.must(err)
+			x.open("silver/t")
+			x.expect("rebuilt", 1, "has hidden ssn in")
+		})
+	}
+}
+
+func TestOldVersionsAreReportedAfterACrash(t *testing.T) {
+	t.Parallel()
+	x := newWatched(t)
+	merge := func() { x.merge(x.w.pg("c", 1, 1, 1, `{"id":1,"ssn":"12-3"}`)...) }
+	merge()
+	x.set("silver.columns.exclude=ssn")
+	x.rebuildAfterACrash(merge)
+	x.expect("rebuilt", 1, "has hidden ssn in")
 }
 
 func TestOldVersionsThatWereAlwaysMaskedNeedNoNotice(t *testing.T) {

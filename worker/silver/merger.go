@@ -14,6 +14,7 @@ import (
 	"sluice.io/sluice/connectors/columnar"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/worker/internal/upstream"
 	"sluice.io/sluice/worker/silver/admin"
 	"sluice.io/sluice/worker/silver/decide"
 	"sluice.io/sluice/worker/silver/evolve"
@@ -46,6 +47,7 @@ type Merger struct {
 	drift   drift.Tracker
 	watcher *watch.Watcher // nil: no notices
 	auditor *audit.Auditor // nil: no audit
+	topics  upstream.Topics
 	// inBacklog reports whether a Merge is running that many more are likely to follow at once.
 	inBacklog bool
 	// edited reports whether another writer has changed rows, and the state has yet to record that.
@@ -209,12 +211,8 @@ func (m *Merger) loadAt(ctx context.Context, snap *delta.Snapshot) error {
 		m.State, m.StateNumber, m.Unsaved = st, number, false
 		m.done, m.Lazy = done, 0
 		if m.rebuilding() {
-			old := m.oldTable(ctx)
-			if err := m.inheritGenerations(ctx, old); err != nil {
+			if err := m.inheritAgain(ctx, len(done.Durable) > 0); err != nil {
 				return err
-			}
-			if len(done.Durable) == 0 { // an earlier run has created the table, and ended before it stored its findings
-				m.inheritKeys(ctx, old)
 			}
 		}
 		maps.Copy(m.Watermarks, st.Watermarks)

@@ -2,10 +2,15 @@ package silver
 
 import (
 	"context"
+	"errors"
+	"fmt"
+	"slices"
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/notice"
+	"sluice.io/sluice/worker/commit"
 	"sluice.io/sluice/worker/internal/upstream"
 	"sluice.io/sluice/worker/silver/admin"
 	"sluice.io/sluice/worker/silver/internal/audit"
@@ -20,7 +25,11 @@ func (m *Merger) Notify(board notice.Board) {
 }
 
 // Audit makes the Merger look for evidence that the table lacks changes of its source, and raise notices on the board of Notify.
-func (m *Merger) Audit(topics upstream.Topics) { m.auditor = audit.New(&m.Table, topics, m.now) }
+// A new table is also compared with the connector's others.
+func (m *Merger) Audit(topics upstream.Topics) {
+	m.topics = topics
+	m.auditor = audit.New(&m.Table, topics, m.now)
+}
 
 // Hides reports whether a configuration masks or excludes columns. Existing tables must then be opened, even without changes, so that
 // readable values raise their notice.
@@ -46,12 +55,15 @@ func (m *Merger) report() {
 
 // inherit starts a rebuild with what the old table has learnt about its generation, its key and the types of its columns.
 func (m *Merger) inherit(ctx context.Context) error {
-	old := m.oldTable(ctx)
+	old, err := m.oldTable(ctx)
+	if err != nil {
+		return err
+	}
 	if old.state != nil {
 		m.continueColumnIDs(old.snap)
-		if err := watch.InheritReadable(ctx, &m.Table, old.snap, old.state.Findings); err != nil {
-			m.Log.Warn("cannot look for readable values of hidden columns in the table that is rebuilt", "error", err)
-		}
+	}
+	if err := m.inheritReadable(ctx, old); err != nil {
+		return err
 	}
 	if err := m.inheritGenerations(ctx, old); err != nil || old.state == nil || m.Migrating {
 		return err
@@ -60,25 +72,70 @@ func (m *Merger) inherit(ctx context.Context) error {
 	return watch.InheritTypes(&m.Table, old.state.Findings)
 }
 
-// oldTable is the table that a rebuild replaces.
+// inheritAgain is inherit for a rebuild that an earlier run has begun. If that run has not merged anything, it has stored no findings.
+func (m *Merger) inheritAgain(ctx context.Context, hasMerged bool) error {
+	old, err := m.oldTable(ctx)
+	if err != nil {
+		return err
+	}
+	if err := m.inheritGenerations(ctx, old); err != nil || hasMerged {
+		return err
+	}
+	m.inheritKeys(ctx, old)
+	return m.inheritReadable(ctx, old)
+}
+
+// oldTable is a table that a rebuild replaces, or that a new one may continue. It has no state if that is damaged, and no snapshot
+// if its log is.
 type oldTable struct {
 	snap  *delta.Snapshot
 	state *state.State
 }
 
-// oldTable returns the table that is rebuilt. One that cannot be read has nothing to pass on: that may be the reason for the rebuild.
-func (m *Merger) oldTable(ctx context.Context) oldTable {
-	home := admin.Home(m.opt.Path)
-	t, err := delta.Open(ctx, m.opt.Bucket, home)
-	var old *state.State
+// oldTable returns the table that is rebuilt. A damaged one has little to pass on, and that may be the reason for the rebuild. If columns
+// are hidden, any other error is returned, because the notices about their readable values would be lost.
+func (m *Merger) oldTable(ctx context.Context) (oldTable, error) {
+	old, err := m.readTable(ctx, admin.Home(m.opt.Path))
 	if err == nil {
-		old, err = state.NewStore(m.opt.Bucket, home).Load(ctx, stateNumber(t.Cached(), progress.Of(t.Cached(), m.opt.Connector)))
+		return old, nil
 	}
+	if Hides(m.Config) && (ctx.Err() != nil || !isDamage(err)) {
+		return old, fmt.Errorf("read the table that is rebuilt: %w", err)
+	}
+	m.Log.Debug("cannot read the state of the table that is rebuilt", "error", err)
+	return old, nil
+}
+
+// readTable returns as much of another table of the connector as it can read.
+func (m *Merger) readTable(ctx context.Context, path string) (old oldTable, err error) {
+	t, err := delta.Open(ctx, m.opt.Bucket, path)
 	if err != nil {
-		m.Log.Debug("cannot read the state of the table that is rebuilt", "error", err)
-		return oldTable{}
+		return old, err
 	}
-	return oldTable{t.Cached(), old}
+	old.snap = t.Cached()
+	old.state, err = state.NewStore(m.opt.Bucket, path).Load(ctx, stateNumber(old.snap, progress.Of(old.snap, m.opt.Connector)))
+	return old, err
+}
+
+// isDamage reports whether reading a table or its state would fail with the same error again.
+func isDamage(err error) bool {
+	lasting := []error{delta.ErrNotTable, delta.ErrGap, store.ErrNotFound, state.ErrFormat}
+	return !commit.Transient(err) || slices.ContainsFunc(lasting, func(target error) bool { return errors.Is(err, target) })
+}
+
+// inheritReadable notes the hidden columns that the versions of the table that is rebuilt will go on showing.
+func (m *Merger) inheritReadable(ctx context.Context, old oldTable) error {
+	if old.snap == nil {
+		return nil
+	}
+	var findings state.Findings
+	if old.state != nil {
+		findings = old.state.Findings
+	}
+	if err := watch.InheritReadable(ctx, &m.Table, old.snap, findings); err != nil {
+		m.Log.Warn("cannot read the table that is rebuilt, so its hidden columns are reported as readable", "error", err)
+	}
+	return ctx.Err()
 }
 
 // inheritKeys compares silver.keys with the rows of the table that is rebuilt.

@@ -51,19 +51,42 @@ func ByTransforms(sink *config.Sink, topic string) (names []string) {
 	return names
 }
 
-// Included returns the include list for the rows of a topic: the sink's own, or else that of a transform. Without one, it returns nil.
+// Included returns the columns that all include lists for the rows of a topic have: the sink's own, and those of its transforms. Without
+// such a list, it returns nil.
 func Included(sink *config.Sink, topic string) []string {
-	if own := sink.For(topic).SilverColumnsInclude; len(own) > 0 {
-		return own
+	included := sink.For(topic).SilverColumnsInclude
+	for t := range transformsOf(sink, topic, KeptBy) {
+		if len(included) == 0 {
+			included = KeptBy(t)
+		} else {
+			included = intersect(included, KeptBy(t), Renames(sink))
+		}
 	}
-	for t := range transformsOf(sink, topic, keptBy) {
-		return keptBy(t)
-	}
-	return nil
+	return included
 }
 
-// keptBy returns the include list of a transform.
-func keptBy(t config.Transform) []string {
+// intersect returns the names of one include list that another selects too. Each may call a column by its name before or after a rename.
+func intersect(a, b []string, renames []Rename) (both []string) {
+	for _, name := range a {
+		column, _, _ := strings.Cut(name, ".")
+		spellings := []string{name, column}
+		for _, r := range renames {
+			if r.From == column || r.To == column {
+				spellings = append(spellings, r.From, r.To)
+			}
+		}
+		if slices.ContainsFunc(spellings, func(s string) bool { return spelling.Index(b, s) >= 0 }) {
+			both = append(both, name)
+		}
+	}
+	if len(both) == 0 {
+		return []string{noColumn}
+	}
+	return both
+}
+
+// KeptBy returns the include list of a transform.
+func KeptBy(t config.Transform) []string {
 	if !strings.HasSuffix(t.Class, "ReplaceField$Value") {
 		return nil
 	}
@@ -125,7 +148,7 @@ func Narrow(included, columns []string) []string {
 // Mentioned is like Any for properties that cannot be parsed.
 func Mentioned(props map[string]string) bool {
 	for key, value := range props {
-		isList := slices.Contains([]string{IncludeKey, ExcludeKey, "silver.columns.mask"}, config.PlainKey(key))
+		isList := slices.Contains([]string{IncludeKey, ExcludeKey, MaskKey}, config.PlainKey(key))
 		isTransform := strings.Contains(value, "MaskField") || strings.Contains(value, "ReplaceField")
 		if (isList && value != "") || isTransform {
 			return true

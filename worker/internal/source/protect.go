@@ -276,8 +276,8 @@ func (r *session) exposure(t *table) *capture.Finding {
 			if settings := t.lostMasks(sink, f); len(settings) > 0 {
 				causes = append(causes, fmt.Sprintf("%s, and connector %s would show columns that it hides there", f.relation(), sink.Name))
 				if hasSecretSalt(sink, f.Topic, t.Topic) {
-					causes = append(causes, "it had a salt of its own, which you must write in place of "+saltPlaceholder)
-					settings = append(settings, config.OverrideKey(t.Topic, saltKey)+"="+saltPlaceholder)
+					causes = append(causes, "it had a salt of its own, which you must write in place of "+hiding.SaltPlaceholder)
+					settings = append(settings, config.OverrideKey(t.Topic, hiding.SaltKey)+"="+hiding.SaltPlaceholder)
 				}
 				repairs = append(repairs, setCommand(sink.Name, append(settings, lostOverrides(sink, f.Topic, t.Topic)...)...))
 				break
@@ -417,16 +417,10 @@ func (t *table) lostIncludeList(sink *config.Sink, f formerName) bool {
 	return len(now) == 0 || slices.ContainsFunc(now, func(name string) bool { return t.mayHave(name) && spelling.Index(was, name) < 0 })
 }
 
-const (
-	saltKey = "silver.columns.mask.salt"
-	// saltPlaceholder makes a command fail until it is replaced, so that no table gets another salt by mistake.
-	saltPlaceholder = "${env:THE_OLD_SALT}"
-)
-
 // hasSecretSalt reports whether a table has lost a salt of its own with its former topic, and a notice must not show that.
 func hasSecretSalt(sink *config.Sink, former, topic string) bool {
-	salt := sink.Raw[config.OverrideKey(former, saltKey)]
-	return salt != "" && !config.HasReference(salt) && sink.Raw[config.OverrideKey(topic, saltKey)] == ""
+	salt := sink.Raw[config.OverrideKey(former, hiding.SaltKey)]
+	return salt != "" && !config.HasReference(salt) && sink.Raw[config.OverrideKey(topic, hiding.SaltKey)] == ""
 }
 
 // lostOverrides returns the other settings that a table had under its former topic alone, such as that of a history. Its paths stay behind.

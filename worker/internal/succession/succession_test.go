@@ -177,9 +177,10 @@ func TestMayContinue(t *testing.T) {
 	const users = "app.users id email phone pin"
 	table := func(text string) Observed {
 		text, unplanned := strings.CutSuffix(text, " (no key)")
+		text, document := strings.CutSuffix(text, " (document)")
 		words := strings.Fields(text)
 		schema, name, _ := strings.Cut(words[0], ".")
-		return Observed{Schema: schema, Name: name, Columns: words[1:], Unplanned: unplanned}
+		return Observed{Schema: schema, Name: name, Columns: words[1:], Unplanned: unplanned, Document: document}
 	}
 	for _, c := range []struct {
 		old, now string
@@ -194,6 +195,9 @@ func TestMayContinue(t *testing.T) {
 		{users, "app.extract id pin (no key)", true},
 		{users + " city", "app.people id mail phone pin city", true},
 		{"app.tags id name", "app.tags_old id name", true},
+		{"app.log_2025_11 id ip", "app.log_2025_12 id ip", true},
+		{"shard1.users id pin", "shard2.users id pin", true},
+		{users + " a1 a2 a3 a4", "app.people id email phone pin city (document)", true},
 
 		{users, "app.cards id pin", false},
 		{users, "app.cards id pin owner expiry", false},
@@ -202,8 +206,9 @@ func TestMayContinue(t *testing.T) {
 		{users, "app.users_roles id user_id role", false},
 		{"app.users id name pin", "app.cards id name pin expiry", false},
 		{"app.tags id name", "app.colors id name", false},
-		{"app.log_2025_11 id ip", "app.log_2025_12 id ip", false},
-		{"shard1.users id pin", "shard2.users id pin", false},
+		{"app.users _id name", "app.colors _id name", false},
+		{users + " a1 a2 a3 a4", "app.people id email phone pin city", false},
+		{users + " a1 a2 a3 a4", "app.cards id pin owner (document)", false},
 	} {
 		if got := table(c.now).MayContinue(table(c.old)); got != c.want {
 			t.Errorf("%s after %s: got %t", c.now, c.old, got)

@@ -45,7 +45,7 @@ func SameTable(old, now Table) Likelihood {
 }
 
 // commonplace matches the names of columns that tables of all kinds have.
-var commonplace = regexp.MustCompile(`(?i)^(.|id|uuid|key|name|title|label|code|type|kind|status|val(ue)?|data|payload|body|note|` +
+var commonplace = regexp.MustCompile(`(?i)^(.|_?id|uuid|key|name|title|label|code|type|kind|status|val(ue)?|data|payload|body|note|` +
 	`description|ts|at|day|date|time(stamp)?|(created|updated|modified|deleted)(_?(at|on))?)$`)
 
 // Distinctive reports whether a table has a column that an unrelated table is unlikely to have by chance.
@@ -61,14 +61,13 @@ type Observed struct {
 	Columns      []string
 	// Unplanned means that nobody may have chosen these columns for a table: it has no key, or the events have only a part of a row.
 	Unplanned bool
+	// Document means that the columns are the fields of one document, and other documents may have any number of others.
+	Document bool
 }
 
 // MayContinue reports whether a new table may be an older one under another name, a copy of it, or one of its partitions. The more their
 // columns differ, the more of the shared ones must be distinctive. A similar name counts like two of those.
 func (now Observed) MayContinue(old Observed) bool {
-	if InSeries(old.Schema+"."+old.Name, now.Schema+"."+now.Name) {
-		return false
-	}
 	was, is := Named(old.Columns), Named(now.Columns)
 	went := without(old.Columns, now.Columns)
 	evidence := len(distinctive(without(old.Columns, went)))
@@ -77,6 +76,8 @@ func (now Observed) MayContinue(old Observed) bool {
 	case backward == SameColumns:
 		return evidence > 0 || hasSimilarName
 	case backward == AllColumns && len(now.Columns) > 1 && (hasSimilarName || now.Unplanned && evidence > 0):
+		return true
+	case now.Document && backward >= MostColumns && evidence >= 3:
 		return true
 	case min(backward, SameTable(was, is)) < MostColumns:
 		return false

@@ -13,6 +13,8 @@ type Topics interface {
 	Decode(*connectors.Record) *connectors.Change
 	// Explain looks for a known reason why a change has not reached the table.
 	Explain(context.Context, Missing) (Explanation, error)
+	// SilverTables returns the paths of the connector's silver tables by topic, for those topics with settings of their own that are wanted.
+	SilverTables(ctx context.Context, wanted func(topic string) bool) (map[string][]string, error)
 }
 
 // Missing is a change that should have preceded a record.

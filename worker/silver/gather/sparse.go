@@ -36,6 +36,21 @@ func Sparse(c *connectors.Change) bool {
 	return s.Connector == "dms" || s.Connector == "goldengate"
 }
 
+// FromOtherTool reports whether a change is a row of a database's table or collection that a tool such as Debezium has sent, and not
+// Sluice's own source.
+func FromOtherTool(c *connectors.Change) bool {
+	const ownVersion = "sluice"
+	if c.Source == nil || c.Source.Version == ownVersion {
+		return false
+	}
+	return Relational(c.Source) || Sparse(c) || FromMongoDB(c)
+}
+
+// Observe returns a source table with some columns.
+func Observe(s *connectors.Source, columns []string) succession.Observed {
+	return succession.Observed{Schema: s.DB + "." + s.Schema, Name: s.Table, Columns: columns}
+}
+
 // checkSparse is CheckHidden for the rows for which Sparse holds.
 func (w *Gatherer) checkSparse() {
 	sightings := slices.DeleteFunc(w.Sightings(), func(x Sighting) bool { return !Sparse(x.Change) })

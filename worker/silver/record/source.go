@@ -16,6 +16,13 @@ func TableKey(s *connectors.Source) string {
 	return s.Name + "\x00" + s.DB + "\x00" + s.Schema + "\x00" + s.Table
 }
 
+// SourceOf returns the source table that a TableKey identifies.
+func SourceOf(key string) *connectors.Source {
+	var parts [4]string
+	copy(parts[:], strings.SplitN(key, "\x00", len(parts)))
+	return &connectors.Source{Name: parts[0], DB: parts[1], Schema: parts[2], Table: parts[3]}
+}
+
 // SourceText returns the _cdc_source value for a TableKey: source, database, schema (if any) and table, joined by dots. Parts
 // that contain a dot or a quote are quoted.
 func SourceText(key string) string {

@@ -64,7 +64,7 @@ func coversOf(sink *config.Sink, topic string) covers {
 			c.Replaced = append(c.Replaced, names...)
 		case strings.HasSuffix(t.Class, "ReplaceField$Value"):
 			c.Omitted = append(c.Omitted, names...)
-			included := strings.FieldsFunc(t.Options["include"]+","+t.Options["whitelist"], func(r rune) bool { return r == ',' || r == ' ' })
+			included := hiding.KeptBy(t)
 			if len(included) > 0 && t.Predicate == "" && t.Options["renames"] == "" {
 				c.Included = append(c.Included, included)
 			}

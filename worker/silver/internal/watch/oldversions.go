@@ -1,7 +1,6 @@
 package watch
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,11 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/columnar"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/known"
@@ -34,13 +30,17 @@ const (
 	vacuumCheckEvery = time.Minute
 )
 
-// InheritReadable notes in a rebuilt table which hidden columns are readable in the table that it replaces, or in older versions. It
-// notes what is known even if it returns an error.
+// InheritReadable notes in a rebuilt table which hidden columns are readable in the table that it replaces, or in older versions. If
+// it cannot read that table, it notes all hidden columns, and returns the error.
 func InheritReadable(ctx context.Context, t *known.Table, old *delta.Snapshot, findings state.Findings) error {
 	f, _ := findings.Get(kindReadable, subjectOldVersions)
 	reported, _ := findings.Get(kindReadable, "")
 	// The old table may never have been inspected with this configuration. A new mask for its key, for example, keeps it from opening.
-	sampled, err := sampleReplaced(ctx, t.Config, old)
+	covers := coversAfterRebuild(t.Config, old)
+	sampled, err := sampleReadable(ctx, old, covers)
+	if err != nil { // There is no later chance to look.
+		sampled = slices.Collect(maps.Keys(covers))
+	}
 	if readable := slices.Concat(reported.Values, sampled); len(readable) > 0 {
 		for file := range old.Files() {
 			key, err := old.Table().ObjectKey(file.Path)
@@ -58,8 +58,11 @@ func InheritReadable(ctx context.Context, t *known.Table, old *delta.Snapshot, f
 	return err
 }
 
-// coversAfterRebuild returns how a rebuild with a configuration hides the columns of a table, by their names in the table's schema.
+// coversAfterRebuild returns how a rebuild with a configuration hides the columns of a table, by their names in the source.
 func coversAfterRebuild(c *config.Sink, old *delta.Snapshot) map[string]cover {
+	if !Hides(c) {
+		return nil
+	}
 	m := &known.Table{}
 	m.Config = c
 	m.Columns = evolve.New(old.Schema(), evolve.Policy{})
@@ -71,49 +74,12 @@ func coversAfterRebuild(c *config.Sink, old *delta.Snapshot) map[string]cover {
 	covers, identifying := map[string]cover{}, keptAsIdentity(m)
 	for _, col := range m.Columns.Source {
 		if slices.Contains(identifying, col.Source) {
-			covers[col.Name] = dropped
+			covers[col.Source] = dropped
 		} else if how := coverOf(m, col.Source); how != nil {
-			covers[col.Name] = how
+			covers[col.Source] = how
 		}
 	}
 	return covers
-}
-
-// sampleReplaced returns the columns that a configuration hides, and that are readable in some rows of the table that a rebuild replaces.
-func sampleReplaced(ctx context.Context, c *config.Sink, old *delta.Snapshot) (readable []string, err error) {
-	if !Hides(c) {
-		return nil, nil
-	}
-	covers := coversAfterRebuild(c, old)
-	if len(covers) == 0 {
-		return nil, nil
-	}
-	o := rows.Options{Columns: slices.Sorted(maps.Keys(covers)), Parallel: 1, BatchRows: rowsOfFile}
-	read, err := o.Schema(old)
-	if err != nil {
-		return nil, err
-	}
-	files := slices.SortedFunc(old.Files(), func(a, b *delta.Add) int { return cmp.Compare(b.Size, a.Size) })
-	for _, file := range files[:min(len(files), sampleFiles)] {
-		o.Files = []*delta.Add{file}
-		for b, err := range rows.Scan(ctx, old, o) {
-			if err != nil {
-				return readable, err
-			}
-			for col := range read.Fields {
-				field := &read.Fields[col]
-				for row := 0; covers[field.Name] != nil && row < int(b.Record.NumRows()); row++ {
-					v := columnar.ValueAt(b.Record.Column(col), field.Type, row)
-					if v.State == connectors.Present && !covers[field.Name](&v) {
-						readable = append(readable, evolve.SourceName(field))
-						delete(covers, field.Name)
-					}
-				}
-			}
-			break
-		}
-	}
-	return readable, nil
 }
 
 // recheckOldVersions removes the finding about old versions once their files and their commits are gone.

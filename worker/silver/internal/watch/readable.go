@@ -1,6 +1,7 @@
 package watch
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -10,17 +11,19 @@ import (
 	"strings"
 	"time"
 
+	"github.com/apache/arrow/go/v17/arrow"
+
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/columnar"
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/spelling"
 	"sluice.io/sluice/worker/internal/hiding"
 	"sluice.io/sluice/worker/silver/evolve"
-	"sluice.io/sluice/worker/silver/fold"
-	"sluice.io/sluice/worker/silver/gather"
 	"sluice.io/sluice/worker/silver/known"
-	"sluice.io/sluice/worker/silver/record"
 	"sluice.io/sluice/worker/silver/state"
 )
 
@@ -193,20 +196,24 @@ func (x *Watcher) findExcludedKey() {
 func (x *Watcher) findReadable(ctx context.Context) error {
 	m, h := x.table, &x.hidden
 	if !h.read {
-		covers := map[int]cover{}
-		for i, col := range m.Columns.Source {
+		covers := map[string]cover{}
+		for _, col := range m.Columns.Source {
 			if how := coverOf(m, col.Source); how != nil && Hides(m.Config) {
-				covers[i] = how
+				covers[col.Source] = how
 			}
 		}
 		f, _ := m.State.Findings.Get(kindReadable, "")
-		h.readable = slices.DeleteFunc(slices.Clone(f.Values), func(name string) bool { return covers[m.Columns.BySource(name)] == nil })
-		maps.DeleteFunc(covers, func(i int, _ cover) bool { return slices.Contains(h.readable, m.Columns.Source[i].Source) })
-		if err := x.sample(ctx, covers); err != nil {
+		noted := slices.DeleteFunc(slices.Clone(f.Values), func(name string) bool {
+			i := m.Columns.BySource(name)
+			return i < 0 || covers[m.Columns.Source[i].Source] == nil
+		})
+		maps.DeleteFunc(covers, func(name string, _ cover) bool { return slices.Contains(noted, name) })
+		sampled, err := sampleReadable(ctx, m.Snap, covers)
+		if err != nil {
 			return err
 		}
 		h.read = true
-		h.readable = append(h.readable, keptAsIdentity(m)...)
+		h.readable = slices.Concat(noted, sampled, keptAsIdentity(m))
 		slices.Sort(h.readable)
 	}
 	if len(h.readable) == 0 {
@@ -250,43 +257,48 @@ func (x *Watcher) erasureAdvice(columns []string) string {
 	return advice
 }
 
-// sample adds those of the columns, given by their index, that are readable in some stored rows.
-func (x *Watcher) sample(ctx context.Context, covers map[int]cover) error {
-	if len(covers) == 0 {
-		return nil
+// sampleReadable returns the columns that are readable in some rows of a table although they have a cover. Columns have their names in the
+// source.
+func sampleReadable(ctx context.Context, s *delta.Snapshot, covers map[string]cover) (readable []string, err error) {
+	o := rows.Options{Parallel: 1, BatchRows: rowsOfFile}
+	var sources []string
+	for _, col := range evolve.New(s.Schema(), evolve.Policy{}).Source {
+		if covers[col.Source] != nil {
+			o.Columns = append(o.Columns, col.Name)
+			sources = append(sources, col.Source)
+		}
 	}
-	m := x.table
-	type place struct {
-		file uint32
-		row  int64
+	if len(sources) == 0 {
+		return nil, nil
 	}
-	var places []place
-	files := m.IndexedFiles()
-	slices.SortFunc(files, func(a, b uint32) int { return int(m.Index.File(b).Rows - m.Index.File(a).Rows) })
-	for _, o := range files[:min(len(files), sampleFiles)] {
-		f := m.Index.File(o)
-		for row, n := int64(0), 0; row < f.Rows && n < rowsOfFile; row++ {
-			if !f.Gone(row) {
-				places, n = append(places, place{o, row}), n+1
+	read, err := o.Schema(s)
+	if err != nil {
+		return nil, err
+	}
+	files := slices.SortedFunc(s.Files(), func(a, b *delta.Add) int { return cmp.Compare(b.Size, a.Size) })
+	for _, file := range files[:min(len(files), sampleFiles)] {
+		o.Files = []*delta.Add{file}
+		for b, err := range rows.Scan(ctx, s, o) {
+			if err != nil {
+				return nil, err
 			}
-		}
-	}
-	columns := existing(m.Columns, evolve.ColSequence)
-	for i := range covers {
-		columns = append(columns, m.Columns.Source[i].Name)
-	}
-	var row fold.Image
-	locate := func(p place) (uint32, int64) { return p.file, p.row }
-	return gather.ReadEach(ctx, m, columns, places, locate, func(_ place, from *record.ImageReader, at int) error {
-		if err := from.Read(&row, at); err != nil {
-			return err
-		}
-		for i, covered := range covers {
-			if v := &row.Vals[i]; v.State == connectors.Present && !covered(v) {
-				x.hidden.readable = append(x.hidden.readable, m.Columns.Source[i].Source)
-				delete(covers, i)
+			for i, name := range sources {
+				if !slices.Contains(readable, name) && covers[name].missesAny(b.Record.Column(i), read.Fields[i].Type) {
+					readable = append(readable, name)
+				}
 			}
+			break
 		}
-		return nil
-	})
+	}
+	return readable, nil
+}
+
+// missesAny reports whether a column has a value that the cover would have hidden.
+func (covered cover) missesAny(column arrow.Array, t schema.Type) bool {
+	for row := range column.Len() {
+		if v := columnar.ValueAt(column, t, row); v.State == connectors.Present && !covered(&v) {
+			return true
+		}
+	}
+	return false
 }

@@ -1,0 +1,155 @@
+package hiding
+
+import (
+	"slices"
+	"strings"
+
+	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/worker/internal/succession"
+)
+
+// A setting or a predicate for one topic stays behind when its table gets another name, and with it another topic.
+
+// The settings of a mask.
+const (
+	MaskKey = "silver.columns.mask"
+	SaltKey = "silver.columns.mask.salt"
+	// SaltPlaceholder makes a command fail until it is replaced, so that no table gets another salt by mistake.
+	SaltPlaceholder = "${env:THE_OLD_SALT}"
+)
+
+// Policy is what a sink hides in the rows of one topic.
+type Policy struct {
+	sink  *config.Sink
+	topic string
+	// masked and leftOut have the names and dotted paths of hidden columns. Transforms count as leaving a column out.
+	masked, leftOut []string
+	included        []string
+}
+
+// PolicyOf returns what a sink hides in the rows of a topic.
+func PolicyOf(sink *config.Sink, topic string) Policy {
+	s := sink.For(topic)
+	withNewNames := func(names []string) []string {
+		for _, r := range Renames(s) {
+			if r.KeepsAlias && slices.Contains(names, r.From) {
+				names = append(slices.Clip(names), r.To)
+			}
+		}
+		return names
+	}
+	return Policy{sink: s, topic: topic, masked: withNewNames(s.SilverColumnsMask), included: withNewNames(Included(s, topic)),
+		leftOut: withNewNames(slices.Concat(s.SilverColumnsExclude, ByTransforms(s, topic)))}
+}
+
+// UsesPredicates reports whether any transform hides columns only in some records.
+func UsesPredicates(sink *config.Sink) bool {
+	return slices.ContainsFunc(sink.Transforms, func(t config.Transform) bool {
+		return t.Predicate != "" && len(ByTransform(t))+len(KeptBy(t)) > 0
+	})
+}
+
+// within returns what a path adds to a column or member, if it is that or lies inside it.
+func within(path, outer string) (rest string, ok bool) {
+	if len(path) < len(outer) || !strings.EqualFold(path[:len(outer)], outer) {
+		return "", false
+	}
+	rest = path[len(outer):]
+	return rest, rest == "" || rest[0] == '.'
+}
+
+func covers(list []string, path string) bool {
+	return slices.ContainsFunc(list, func(outer string) bool { _, ok := within(path, outer); return ok })
+}
+
+// touches reports whether a list has a column, or a member of it.
+func touches(list []string, column string) bool {
+	return slices.ContainsFunc(list, func(path string) bool { _, ok := within(path, column); return ok })
+}
+
+// MayRemove reports whether a table can lack a column of its source because of the policy, without any trace of it.
+func (p Policy) MayRemove(column string) bool {
+	for t := range transformsOf(p.sink, p.topic, KeptBy) {
+		if !touches(KeptBy(t), column) {
+			return true
+		}
+	}
+	return touches(p.leftOut, column)
+}
+
+func (p Policy) shows(path string) bool {
+	isIncluded := len(p.included) == 0 || covers(p.included, path)
+	return isIncluded && !covers(p.masked, path) && !covers(p.leftOut, path)
+}
+
+// HidesMore reports whether p may hide a column that another policy shows.
+func (p Policy) HidesMore(other Policy) bool {
+	isNarrower := len(p.included) > 0 && !slices.Equal(p.included, other.included)
+	return isNarrower || slices.ContainsFunc(slices.Concat(p.masked, p.leftOut), other.shows)
+}
+
+// Setting is a property with its value.
+type Setting struct{ Key, Value string }
+
+// Carry returns the columns that p would show although a former policy has hidden their values, and the settings that hide them. m says
+// what became of the former columns. Those of the key are always stored, so leaving them out does not count.
+func (p Policy) Carry(former Policy, m succession.Mapping, key []string) (exposed []string, settings []Setting) {
+	set := func(key string, values ...string) {
+		settings = append(settings, Setting{key, strings.Join(values, ",")})
+	}
+	unmasked := p.shown(former.masked, m)
+	if len(unmasked) > 0 {
+		set(MaskKey, slices.Concat(p.sink.SilverColumnsMask, unmasked)...)
+		if former.sink.Raw[SaltKey] != p.sink.Raw[SaltKey] {
+			set(SaltKey, SaltPlaceholder)
+		}
+	}
+	hidden := slices.Clone(former.leftOut)
+	for _, s := range m {
+		if len(former.included) > 0 && !touches(former.included, s.Old) {
+			hidden = append(hidden, s.Old)
+		}
+	}
+	lost := slices.DeleteFunc(p.shown(hidden, m), func(path string) bool { return slices.Contains(key, path) })
+	takesList := len(former.included) > 0 && len(p.included)+len(p.sink.SilverColumnsExclude) == 0
+	switch {
+	case takesList:
+		lost = append(lost, p.withOmittedMembers(former, m)...)
+		if len(lost) > 0 {
+			set(IncludeKey, Narrow(former.included, p.shown(former.leftOut, m))...)
+		}
+	case len(lost) > 0:
+		name, list := LeaveOut(p.sink, lost)
+		set(name, list...)
+	}
+	return slices.Concat(unmasked, lost), settings
+}
+
+// withOmittedMembers returns the columns that p shows whole, although a former include list has selected only some of their members.
+func (p Policy) withOmittedMembers(former Policy, m succession.Mapping) []string {
+	var columns []string
+	for _, s := range m {
+		if touches(former.included, s.Old) && !covers(former.included, s.Old) {
+			columns = append(columns, s.Old)
+		}
+	}
+	return p.shown(columns, m)
+}
+
+// shown returns the present paths of some former ones, as far as p shows them.
+func (p Policy) shown(paths []string, m succession.Mapping) (shown []string) {
+	for _, path := range paths {
+		for _, s := range m {
+			rest, ok := within(path, s.Old)
+			if !ok {
+				continue
+			}
+			for _, name := range append([]string{s.Now}, s.Candidates...) {
+				if name != "" && p.shows(name+rest) && !slices.Contains(shown, name+rest) {
+					shown = append(shown, name+rest)
+				}
+			}
+		}
+	}
+	return shown
+}

@@ -1,0 +1,140 @@
+package silver_test
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"time"
+
+	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/cdc"
+	"sluice.io/sluice/connectors/cdc/debezium"
+	"sluice.io/sluice/connectors/cdc/formats"
+	"sluice.io/sluice/worker/internal/upstreamcheck"
+)
+
+// twoTopics is a connector whose topics s.p.users and s.p.people feed a table each.
+type twoTopics struct {
+	*watched
+	upstreamcheck.Topics
+}
+
+// SilverTables needs no broker, since the test knows all topics.
+func (x *twoTopics) SilverTables(_ context.Context, wanted func(string) bool) (map[string][]string, error) {
+	if !wanted("s.p.users") {
+		return nil, nil
+	}
+	return map[string][]string{"s.p.users": {"silver/users"}}, nil
+}
+
+// switchTo makes the following events those of a table, an hour after the older one was created.
+func (x *twoTopics) switchTo(table string, settings []string) {
+	x.t.Helper()
+	x.set(append([]string{"topics=s.p.users,s.p.people", "silver.path=silver/${table}", "silver.columns.mask.salt=s"}, settings...)...)
+	x.w.table, x.w.topic = table, "s.p."+table
+	x.w.ts = time.Now().Add(time.Hour).UnixMilli()
+	x.conf = x.conf.ForTopics(x.w.topic)
+	decoder, err := debezium.New(cdc.OptionsOf(x.conf))
+	x.must(err)
+	x.decodeWith(decoder)
+	x.open("silver/" + table)
+	x.Topics = upstreamcheck.Topics{Config: x.conf, Lake: x.b, Formats: formats.Default()}
+	x.m.Audit(x)
+}
+
+const ofUsers = "topic.override.s.p.users.silver.columns."
+
+func TestANewTableWaitsForTheSettingsThatHideItsColumns(t *testing.T) {
+	t.Parallel()
+	transform := func(class, option string) string {
+		return "transforms=h transforms.h.type=" + class + "$Value transforms.h." + option + " transforms.h.predicate=p predicates=p " +
+			"predicates.p.type=TopicNameMatches predicates.p.pattern=.*users"
+	}
+	for _, settings := range []string{
+		ofUsers + "mask=ssn",
+		ofUsers + "exclude=ssn",
+		ofUsers + "include=email,phone",
+		ofUsers + "include=email,phone topic.override.s.p.people.silver.columns.exclude=phone",
+		ofUsers + "exclude=ssn topic.override.s.p.people.silver.columns.include=email,ssn,code",
+		ofUsers + "mask=tax " + ofUsers + "renames=tax:ssn",
+		transform("MaskField", "fields=ssn"),
+		transform("ReplaceField", "exclude=ssn"),
+		transform("ReplaceField", "include=id,email,phone"),
+	} {
+		for name, first := range map[string]func(x *twoTopics) []connectors.Change{
+			"insert": func(x *twoTopics) []connectors.Change { return x.decode(rowOf(2, "email phone *ssn")) },
+			"delete": func(x *twoTopics) []connectors.Change {
+				e := rowOf(1, "email phone *ssn")
+				e.op = "d"
+				return x.decode(e)
+			},
+		} {
+			t.Run(settings+" "+name, func(t *testing.T) {
+				x := &twoTopics{watched: newWatched(t)}
+				x.switchTo("users", strings.Fields(settings))
+				x.play(rowOf(1, "email phone *ssn"))
+				x.switchTo("people", strings.Fields(settings))
+				conflict := x.conflictOf(first(x))
+				if conflict == nil {
+					conflict = x.conflictOf(x.decode(rowOf(3, "email phone *ssn")))
+				}
+				if conflict == nil || !strings.Contains(conflict.Text, "silver/users under a new name") {
+					t.Fatalf("the conflict is %v", conflict)
+				}
+				x.m = nil
+				x.switchTo("people", append(strings.Fields(settings), settingsIn(conflict.Repair)...))
+				x.play(rowOf(4, "email phone *ssn"))
+				if rows := strings.Join(canonicalRows(t, x.b, "silver/people"), ""); strings.Contains(rows, "hidden") || !strings.Contains(rows, "plain") {
+					t.Errorf("after %s, the rows are %s", conflict.Repair, rows)
+				}
+			})
+		}
+	}
+}
+
+func TestANewTableThatContinuesNoOtherDoesNotWait(t *testing.T) {
+	t.Parallel()
+	same := func(x *twoTopics) []connectors.Change { return x.decode(rowOf(2, "email phone ssn")) }
+	changed := func(edit func(c *connectors.Change)) func(x *twoTopics) []connectors.Change {
+		return func(x *twoTopics) []connectors.Change {
+			changes := same(x)
+			changes[0].Source = new(*changes[0].Source)
+			edit(&changes[0])
+			return changes
+		}
+	}
+	for name, first := range map[string]func(x *twoTopics) []connectors.Change{
+		"other columns":       func(x *twoTopics) []connectors.Change { return x.decode(rowOf(2, "ssn owner expiry")) },
+		"no hidden column":    func(x *twoTopics) []connectors.Change { return x.decode(rowOf(2, "email phone")) },
+		"an older record":     changed(func(c *connectors.Change) { c.Record.TimestampMs = 1 }),
+		"an initial snapshot": changed(func(c *connectors.Change) { c.Op, c.Snapshot = connectors.Read, connectors.SnapshotTrue }),
+		"another source":      changed(func(c *connectors.Change) { c.Source.Name = "other" }),
+		"Sluice's own source": changed(func(c *connectors.Change) { c.Source.Version = "sluice" }),
+	} {
+		t.Run(name, func(t *testing.T) {
+			settings := []string{ofUsers + "mask=ssn"}
+			x := &twoTopics{watched: newWatched(t)}
+			x.switchTo("users", settings)
+			x.play(rowOf(1, "email phone ssn"))
+			x.switchTo("people", settings)
+			if conflict := x.conflictOf(first(x)); conflict != nil {
+				t.Fatal(conflict)
+			}
+			x.switchTo("people", settings)
+			x.play(rowOf(3, "email phone ssn"))
+		})
+	}
+}
+
+func TestTheNoticeOfANewTableDoesNotShowTheSaltOfTheOldOne(t *testing.T) {
+	t.Parallel()
+	settings := []string{ofUsers + "mask=ssn", ofUsers + "mask.salt=pepper"}
+	x := &twoTopics{watched: newWatched(t)}
+	x.switchTo("users", settings)
+	x.play(rowOf(1, "email phone ssn"))
+	x.switchTo("people", settings)
+	conflict := x.conflictOf(x.decode(rowOf(2, "email phone ssn")))
+	if conflict == nil || strings.Contains(conflict.Error(), "pepper") || !strings.Contains(conflict.Repair, "mask.salt=${env:THE_OLD_SALT}") {
+		t.Errorf("the conflict is %v", conflict)
+	}
+}
