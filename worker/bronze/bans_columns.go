@@ -32,10 +32,8 @@ type ColumnBan struct {
 	Inherited string `json:"inherited,omitempty"`
 	// Origin is the source table from which the column was erased, if the one in Tables only resembles that.
 	Origin string `json:"origin,omitempty"`
-	// Topics are those that the lake had at the erasure, and OtherTables the source tables that shared one with Tables. Their records do not
-	// inherit the ban.
-	Topics      []string `json:"topics,omitempty"`
-	OtherTables []string `json:"other_tables,omitempty"`
+	// Existing has the source tables that the lake had at the erasure. They do not inherit the ban.
+	Existing Existing `json:"existing,omitempty"`
 	// Finished reports whether the erasure has also removed the values that were stored before.
 	Finished bool `json:"finished,omitempty"`
 	// object is the key under which it is stored.

@@ -8,6 +8,7 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/worker/internal/scrub"
+	"sluice.io/sluice/worker/silver/gather"
 )
 
 const (
@@ -55,7 +56,9 @@ type sighting struct {
 	whole bool
 	// partial means that these may be only the columns that a statement has changed.
 	partial bool
-	// isForeign is the result of isForeignTable, and isCompared means that the table inherits nothing more from the origins.
+	// isDocument means that any field may be missing, and any other may appear.
+	isDocument bool
+	// isForeign is the result of gather.FromOtherTool, and isCompared means that the table inherits nothing more from the origins.
 	isForeign, isCompared bool
 	// comparedWith are the columns of the layout that these were last compared with.
 	comparedWith []string
@@ -105,7 +108,7 @@ func (w *columnWatch) setBans(bans []*ColumnBan) {
 			"column, dismiss the notice.", ban.Inherited, ban.Names[0], w.o.Topic)
 		if ban.Inherited == "" {
 			text = fmt.Sprintf("The source table %s may be %s under a new name, or a copy or a partition of it. The column %s was erased there, "+
-				"so it is NULL in the new table's records in %s too. If the tables have the same rows, dismiss the notice.",
+				"so it is NULL in the new table's records in %s too. To keep it that way, dismiss the notice.",
 				readableTables(ban.Tables...), readableTables(ban.Origin), ban.Names[0], w.o.Topic)
 		}
 		notice.Or(w.o.Notices).Raise(notice.Notice{Key: ban.noticeKey(w.o.Topic), Standing: true, Text: text + " " + w.liftingAdvice(ban)})
@@ -183,7 +186,7 @@ func (w *columnWatch) decode(rec *connectors.Record) *sighting {
 	if err != nil || len(changes) == 0 {
 		return nil
 	}
-	c := &changes[0]
+	c := &w.scrubber.Open(changes)[0]
 	isFlattened := c.Source != nil && c.Source.Connector == "unknown" // its producer may leave out NULLs
 	row, s := c.After, &sighting{whole: c.Omitted == connectors.OmittedGone && !isFlattened}
 	if row.IsZero() {
@@ -197,7 +200,10 @@ func (w *columnWatch) decode(rec *connectors.Record) *sighting {
 		s.table = scrub.TableName(c.Source)
 	}
 	s.partial = !s.whole && (c.Op == connectors.Update || c.Op == connectors.Delete)
-	s.isForeign = isForeignTable(*c, row)
+	withRow := *c
+	withRow.After = row
+	s.isDocument = gather.FromMongoDB(&withRow)
+	s.isForeign = gather.FromOtherTool(&withRow)
 	for _, name := range row.Shape.Names {
 		s.names = append(s.names, strings.Clone(name))
 	}

@@ -108,7 +108,9 @@ func touches(bans []*ColumnBan, name string) bool {
 func (w *columnWatch) changesLayout(s *sighting, ms int64) bool {
 	last, isWatched := w.layouts[s.table]
 	switch {
-	case !isWatched || ms < last.firstMs: // an old record lacks the columns that were added later
+	case !isWatched || s.isDocument:
+		return false
+	case ms < last.firstMs: // an old record lacks the columns that were added later
 		return false
 	case slices.Equal(last.Names, s.names) || slices.Equal(last.Names, s.comparedWith):
 		return false

@@ -15,7 +15,6 @@ import (
 	"sluice.io/sluice/worker/commit"
 	"sluice.io/sluice/worker/internal/scrub"
 	"sluice.io/sluice/worker/internal/succession"
-	"sluice.io/sluice/worker/silver/gather"
 )
 
 // Tools such as Debezium send a renamed, copied or detached table under a new name, and nothing in its events refers to the old one. So a
@@ -29,6 +28,19 @@ const (
 	copiedMark   = ".table-"
 	markerSuffix = ".inherited"
 )
+
+// Existing has the source tables of each topic, as scrub.TableName returns them.
+type Existing map[string][]string
+
+// AnyTable stands for all source tables of a topic whose tables are unknown.
+const AnyTable = "*"
+
+// Add adds a table to a topic.
+func (e Existing) Add(topic, table string) {
+	if !slices.Contains(e[topic], table) {
+		e[strings.Clone(topic)] = append(e[topic], table)
+	}
+}
 
 // inheritedMarker returns the key of an object which says that a table has inherited its bans. It outlasts them, so that they do not
 // return when an operator has deleted them.
@@ -54,7 +66,7 @@ func originsFor(topic string, all map[string][]*ColumnBan) (origins []origin) {
 			o := origin{table: table, layouts: append(slices.Clone(timelines[table].earlier), timelines[table].layout), isNeighbor: from == topic}
 			slices.Reverse(o.layouts)
 			for _, ban := range all[from] {
-				mayHaveNewTables := o.isNeighbor && len(ban.Tables) > 0 || !o.isNeighbor && !slices.Contains(ban.Topics, topic)
+				mayHaveNewTables := o.isNeighbor && len(ban.Tables) > 0 || !o.isNeighbor && !slices.Contains(ban.Existing[topic], AnyTable)
 				if ban.Layouts[table] != nil && mayHaveNewTables {
 					o.bans = append(o.bans, ban)
 				}
@@ -67,21 +79,15 @@ func originsFor(topic string, all map[string][]*ColumnBan) (origins []origin) {
 	return origins
 }
 
-// isForeignTable reports whether a row of a change is from a table of a database, and was sent by another tool.
-func isForeignTable(c connectors.Change, row connectors.Row) bool {
-	c.After = row
-	return (gather.Relational(c.Source) || gather.Sparse(&c)) && c.Source.Version != ownVersion
-}
-
 func observed(table string, columns []string) succession.Observed {
 	schema, name := path.Split(table)
 	return succession.Observed{Schema: schema, Name: name, Columns: columns}
 }
 
-// bansFor returns those bans of an origin that were stored before a source table appeared.
-func (o *origin) bansFor(table string) []*ColumnBan {
+// bansFor returns those bans of an origin that were stored before a source table appeared in a topic.
+func (o *origin) bansFor(topic, table string) []*ColumnBan {
 	return slices.DeleteFunc(slices.Clone(o.bans), func(ban *ColumnBan) bool {
-		return o.isNeighbor && (slices.Contains(ban.Tables, table) || slices.Contains(ban.OtherTables, table))
+		return slices.Contains(ban.Existing[topic], table) || o.isNeighbor && slices.Contains(ban.Tables, table)
 	})
 }
 
@@ -89,6 +95,7 @@ func (o *origin) bansFor(table string) []*ColumnBan {
 func (o *origin) layoutBehind(s *sighting, bans []*ColumnBan) (layout, bool) {
 	now := observed(s.table, s.names)
 	now.Unplanned = len(s.key) == 0 || s.partial
+	now.Document = s.isDocument
 	for _, l := range o.layouts {
 		hasValues := func(c succession.Successor) bool {
 			return touches(bans, c.Old) && slices.ContainsFunc(s.names, c.MayBe)
@@ -108,7 +115,7 @@ func (w *columnWatch) inheritance(s *sighting) (heirs []*ColumnBan) {
 		return nil
 	}
 	for _, o := range w.origins {
-		bans := o.bansFor(s.table)
+		bans := o.bansFor(w.o.Topic, s.table)
 		l, found := o.layoutBehind(s, bans)
 		if !found {
 			continue
@@ -130,19 +137,18 @@ func (b *ColumnBan) forTable(topic, table, from string, l layout) *ColumnBan {
 	erasure, _, _ := strings.Cut(path.Base(b.object), ".")
 	hash := xxh3.HashString(table + "\x00" + strings.Join(b.Names, "\x00"))
 	return &ColumnBan{
-		Column:      scrub.Column{Names: b.Names, Separator: b.Separator, Tables: []string{table}},
-		Table:       b.Table,
-		Layouts:     map[string][]string{table: l.Names},
-		LayoutsMs:   map[string]int64{table: l.Ms},
-		Origin:      from,
-		Topics:      b.Topics,
-		OtherTables: b.OtherTables,
-		object:      fmt.Sprintf("%s%s%s%016x%s", bansFolder(topic), erasure, copiedMark, hash, columnBanSuffix),
+		Column:    scrub.Column{Names: b.Names, Separator: b.Separator, Tables: []string{table}},
+		Table:     b.Table,
+		Layouts:   map[string][]string{table: l.Names},
+		LayoutsMs: map[string]int64{table: l.Ms},
+		Origin:    from,
+		Existing:  b.Existing,
+		object:    fmt.Sprintf("%s%s%s%016x%s", bansFolder(topic), erasure, copiedMark, hash, columnBanSuffix),
 	}
 }
 
 // suspectedIn returns the bans of other tables that must be applied to a record, given the result of decoding it. That is necessary if it
-// is undecodable, names all columns of an origin, and no row has shown yet what table the topic has. w may be nil.
+// is undecodable, names all columns of an origin, and nothing has shown yet what table the topic has. w may be nil.
 func (w *columnWatch) suspectedIn(rec *connectors.Record, err error) (bans []*ColumnBan) {
 	if w == nil || err == nil || len(w.compared) > 0 {
 		return nil
@@ -157,7 +163,7 @@ func (w *columnWatch) suspectedIn(rec *connectors.Record, err error) (bans []*Co
 			bans = append(bans, o.bans...)
 		}
 	}
-	return bans
+	return slices.DeleteFunc(bans, func(ban *ColumnBan) bool { return len(ban.Existing[w.o.Topic]) > 0 })
 }
 
 // newTable is the error for a record that can only be added after Partition.compareTable. The sighting is nil for a partition's first.

@@ -98,7 +98,7 @@ func (j *job) banColumn(ctx context.Context, sc *scope) error {
 func (j *job) saveColumnBans(ctx context.Context, sc *scope, finished bool) error {
 	found := j.order.Found
 	ban := bronze.ColumnBan{Column: *found.Column, Table: j.receipt.Table, Layouts: found.Layouts, LayoutsMs: found.LayoutsMs,
-		Topics: found.Topics, OtherTables: found.OtherTables}
+		Existing: found.Existing}
 	save := ban.Save
 	if finished {
 		save = ban.Finish

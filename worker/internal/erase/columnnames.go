@@ -34,8 +34,6 @@ type columnNames struct {
 	sinceMs map[string]int64
 	// separator is that of scrub.Column.
 	separator string
-	// images are the members of a record's value from which a transform takes the row.
-	images []string
 }
 
 // layoutSighting is a change whose columns differ from those of the one that was read before it.
@@ -70,13 +68,8 @@ func (n *columnNames) addTable(s *delta.Snapshot, cfg *config.Sink) {
 	}
 	n.addLayout(layout)
 	for _, t := range cfg.Transforms {
-		switch {
-		case strings.HasSuffix(t.Class, "Flatten$Value"):
+		if strings.HasSuffix(t.Class, "Flatten$Value") {
 			n.separator = cmp.Or(t.Options["delimiter"], n.separator)
-		case strings.HasSuffix(t.Class, "DebeziumTransform"):
-			n.images = []string{"before", "after"}
-		case strings.HasSuffix(t.Class, "DmsTransform"):
-			n.images = []string{"data", "before-image"}
 		}
 	}
 	if cfg.SilverMongoFlatten {
@@ -95,7 +88,8 @@ func (n *columnNames) addChange(c *connectors.Change, shape *connectors.Shape) {
 			n.pairs[[2]string{strings.Clone(alias), strings.Clone(name)}] = true
 		}
 	}
-	if shape == c.After.Shape && gather.Sparse(c) {
+	leavesColumnsOut := shape == c.After.Shape && c.Source != nil && (gather.Sparse(c) || gather.FromMongoDB(c))
+	if leavesColumnsOut {
 		table := scrub.TableName(c.Source)
 		n.sparse[table] = true
 		n.sinceMs[table] = scrub.TimeOf(c)
@@ -187,21 +181,10 @@ func (n *columnNames) resolve(column string) (certain, doubtful []string) {
 	for _, layout := range n.layouts {
 		together := slices.DeleteFunc(slices.Clone(certain), func(name string) bool { return !slices.Contains(layout, name) })
 		if len(together) > 1 { // a row with two of the names has two columns
-			return n.withImages(own), linked(certain, n.guesses)[1:]
+			return own, linked(certain, n.guesses)[1:]
 		}
 	}
-	return n.withImages(certain), linked(certain, n.guesses)[len(certain):]
-}
-
-// withImages returns some names of a column, followed by its paths in the records.
-func (n *columnNames) withImages(names []string) []string {
-	all := slices.Clone(names)
-	for _, image := range n.images {
-		for _, name := range names {
-			all = append(all, image+"."+name)
-		}
-	}
-	return all
+	return certain, linked(certain, n.guesses)[len(certain):]
 }
 
 // known returns the names of all columns that were seen.

@@ -17,6 +17,7 @@ import (
 	"sluice.io/sluice/worker/internal/scrub"
 	"sluice.io/sluice/worker/silver/admin"
 	"sluice.io/sluice/worker/silver/gather"
+	"sluice.io/sluice/worker/silver/record"
 )
 
 // columnSearch finds the names of a column, and tries out its removal on every record, so that an erasure that cannot work is refused
@@ -26,11 +27,13 @@ type columnSearch struct {
 	scrubber *scrub.Scrubber
 	names    *columnNames
 	column   scrub.Column
+	// envelopes are those that the connector of any of the silver tables opens.
+	envelopes scrub.Envelopes
 	// tables are the source tables whose events were seen, and shape is that of the last row.
 	tables map[string]bool
 	shape  *connectors.Shape
-	// others are the source tables whose events are for other silver tables.
-	others map[string]bool
+	// existing has the source tables of each topic.
+	existing bronze.Existing
 	trial
 }
 
@@ -72,7 +75,7 @@ func (j *job) openColumnSearch(ctx context.Context, sc *scope) (*columnSearch, e
 	if err != nil {
 		return nil, err
 	}
-	x := &columnSearch{search: base, names: newColumnNames(), tables: map[string]bool{}, others: map[string]bool{}}
+	x := &columnSearch{search: base, names: newColumnNames(), tables: map[string]bool{}, existing: bronze.Existing{}}
 	x.scrubber, err = j.newScrubber(ctx, sc)
 	if err != nil {
 		return nil, err
@@ -83,6 +86,9 @@ func (j *job) openColumnSearch(ctx context.Context, sc *scope) (*columnSearch, e
 			return nil, err
 		}
 		x.names.addTable(t.Cached(), cfg)
+		if !x.envelopes.Exist() {
+			x.envelopes = scrub.EnvelopesOf(cfg)
+		}
 	}
 	x.column.Separator = x.names.separator
 	return x, nil
@@ -185,7 +191,7 @@ func (x *columnSearch) try(r *connectors.Record, wasDecoded bool) error {
 	}
 	if x.isElsewhere(r) {
 		if source := x.scratch[0].Source; source != nil {
-			x.others[scrub.TableName(source)] = true
+			x.existing.Add(r.Topic, scrub.TableName(source))
 		}
 		return nil
 	}
@@ -198,6 +204,7 @@ func (x *columnSearch) try(r *connectors.Record, wasDecoded bool) error {
 		x.refuse(errUnreadable(r, x.own.Path()))
 		return nil
 	}
+	changes = x.scrubber.Open(changes)
 	for i := range changes {
 		x.note(&changes[i])
 	}
@@ -307,37 +314,18 @@ func (x *columnSearch) conclude(ctx context.Context, doubtful []string) error {
 	x.found.Column = &x.column
 	x.found.Layouts = x.names.lastLayouts(x.own.Cached())
 	x.found.LayoutsMs = x.names.sinceMs
-	x.found.Topics = slices.Compact(slices.Sorted(slices.Values(x.sc.allTopics)))
-	if err := x.addQuietNeighbors(ctx); err != nil {
-		return err
+	if len(x.found.Layouts) > 0 { // otherwise no table can be compared with this one
+		if err := x.addExisting(ctx); err != nil {
+			return err
+		}
+		x.found.Existing = x.existing
 	}
-	x.found.OtherTables = slices.Sorted(maps.Keys(x.others))
 	x.found.Edited = x.records
 	x.found.Unknown = x.opaque
 	if err := x.inOtherTables(ctx); err != nil {
 		return err
 	}
 	return x.inCopies(ctx)
-}
-
-// addQuietNeighbors adds the source tables of the other silver tables that share bronze with the erasure's. Their events may have expired.
-func (x *columnSearch) addQuietNeighbors(ctx context.Context) error {
-	for _, t := range x.sc.otherTables {
-		isNeighbor := slices.ContainsFunc(t.bronze, func(b *delta.Table) bool { return slices.Contains(x.sc.bronze, b) })
-		if !isNeighbor {
-			continue
-		}
-		keys, err := sourceTables(ctx, t.silver)
-		if err != nil {
-			return err
-		}
-		for _, key := range keys {
-			if parts := strings.Split(key, "\x00"); len(parts) == 4 {
-				x.others[scrub.TableName(&connectors.Source{DB: parts[1], Schema: parts[2], Table: parts[3]})] = true
-			}
-		}
-	}
-	return nil
 }
 
 func columnCommand(t *delta.Table, column string) string {
@@ -395,9 +383,7 @@ func (x *columnSearch) selectTables(ctx context.Context) error {
 		return err
 	}
 	for _, key := range merged {
-		if parts := strings.Split(key, "\x00"); len(parts) == 4 {
-			x.tables[scrub.TableName(&connectors.Source{DB: parts[1], Schema: parts[2], Table: parts[3]})] = true
-		}
+		x.tables[scrub.TableName(record.SourceOf(key))] = true
 	}
 	if len(x.tables) == 0 {
 		return refusal{fmt.Errorf("%s shares its topics with other tables, and has no events that show which are its own; nothing was "+

@@ -14,13 +14,12 @@ import (
 	"sluice.io/sluice/worker/silver/admin"
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/fold"
+	"sluice.io/sluice/worker/silver/gather"
+	"sluice.io/sluice/worker/silver/record"
 )
 
 // A table that was copied in the database, such as a backup, has the values of a column too. Nothing links the two tables but their
 // columns and their other values. That is too weak to erase by, so it makes the erasure incomplete.
-
-// maxComparedRows limits the rows of the erasure's table that are looked for in others.
-const maxComparedRows = 1 << 20
 
 // fedTable is a silver table with the bronze tables that feed it.
 type fedTable struct {
@@ -66,14 +65,14 @@ func (x *columnSearch) sourceTableOf(ctx context.Context, t fedTable) (*sourceTa
 	if err != nil || len(keys) != 1 {
 		return nil, err
 	}
-	parts := strings.Split(keys[0], "\x00")
-	if len(parts) != 4 || parts[1]+parts[2] == "" { // the events of an application have no database
+	source := record.SourceOf(keys[0])
+	if !hasDatabase(source) && !x.scrubber.Envelopes().Exist() {
 		return nil, nil
 	}
 	s := t.silver.Cached()
-	found := &sourceTable{fedTable: t, key: keys[0], server: parts[0]}
-	found.Observed = succession.Observed{Schema: parts[1] + "." + parts[2], Name: parts[3], Columns: sourceColumns(s),
-		Unplanned: len(keysOf(s)) == 0}
+	found := &sourceTable{fedTable: t, key: keys[0], server: source.Name}
+	found.Observed = gather.Observe(source, sourceColumns(s))
+	found.Unplanned = len(keysOf(s)) == 0
 	found.topics, err = madeOf(ctx, t.silver)
 	if err != nil {
 		return nil, err
@@ -98,7 +97,7 @@ func (t *sourceTable) hasLostEvents() bool {
 type copySearch struct {
 	*columnSearch
 	source *sourceTable
-	// rows has the hashes of its rows in the columns compared.
+	// rows is the result of firstRows for it, in the columns compared.
 	rows     map[uint64]bool
 	compared []string
 }
@@ -191,7 +190,7 @@ func (s *copySearch) stores(ctx context.Context, t *sourceTable, column string) 
 	}
 	for _, b := range t.bronze {
 		for _, topic := range t.topics {
-			found, err := bronze.SampleColumns(ctx, b.Cached(), topic, one.Names)
+			found, err := bronze.SampleColumns(ctx, b.Cached(), topic, s.envelopes.Paths(one.Names))
 			if err != nil || len(found) > 0 {
 				return err == nil, err
 			}
@@ -200,33 +199,59 @@ func (s *copySearch) stores(ctx context.Context, t *sourceTable, column string) 
 	return false, nil
 }
 
-// sharesRow reports whether another table has had a row of the erasure's table. Erased columns do not count, nor does the erasure's own,
-// which a repetition would not find.
-func (s *copySearch) sharesRow(ctx context.Context, other *sourceTable) (bool, error) {
+// sharesRow reports whether another table may have had a row of the erasure's table. Erased columns do not count, nor does the erasure's
+// own, which a repetition would not find.
+func (s *copySearch) sharesRow(ctx context.Context, other *sourceTable) (_ bool, err error) {
 	ignored := s.column
 	ignored.Names = slices.Concat(s.column.Names, s.source.erased, other.erased)
 	compared := slices.DeleteFunc(slices.Sorted(slices.Values(other.Columns)), func(name string) bool {
 		return !slices.Contains(s.source.Columns, name) || ignored.Touches(name, nil)
 	})
 	if s.rows == nil || !slices.Equal(compared, s.compared) {
-		s.rows = map[uint64]bool{}
 		s.compared = compared
-		for hash, err := range s.rowHashes(ctx, s.source) {
-			if err != nil {
-				return false, err
-			}
-			s.rows[hash] = true
-			if len(s.rows) == maxComparedRows {
-				break
-			}
+		s.rows, err = s.firstRows(ctx, s.source)
+		if err != nil {
+			return false, err
 		}
 	}
-	for hash, err := range s.rowHashes(ctx, other) {
-		if err != nil || s.rows[hash] {
+	if len(s.rows) < s.maxComparedRows {
+		return s.mayHaveAny(ctx, other, s.rows)
+	}
+	theirs, err := s.firstRows(ctx, other)
+	if err != nil {
+		return false, err
+	}
+	if len(theirs) < s.maxComparedRows {
+		return s.mayHaveAny(ctx, s.source, theirs)
+	}
+	return true, nil // both are too large to rule it out
+}
+
+// firstRows returns the first maxComparedRows different results of rowHashes.
+func (s *copySearch) firstRows(ctx context.Context, t *sourceTable) (map[uint64]bool, error) {
+	rows := map[uint64]bool{}
+	for hash, err := range s.rowHashes(ctx, t) {
+		if err != nil {
+			return nil, err
+		}
+		rows[hash] = true
+		if len(rows) == s.maxComparedRows {
+			break
+		}
+	}
+	return rows, nil
+}
+
+// mayHaveAny reports whether a table has had one of some rows. That cannot be ruled out if no event of one side was readable.
+func (s *copySearch) mayHaveAny(ctx context.Context, t *sourceTable, rows map[uint64]bool) (bool, error) {
+	hasEvents := false
+	for hash, err := range s.rowHashes(ctx, t) {
+		if err != nil || rows[hash] {
 			return err == nil, err
 		}
+		hasEvents = true
 	}
-	return false, nil
+	return !hasEvents || len(rows) == 0, nil
 }
 
 // rowHashes returns a hash of the compared columns for each event of a table. A missing column counts as NULL.
@@ -242,8 +267,11 @@ func (s *copySearch) rowHashes(ctx context.Context, t *sourceTable) iter.Seq2[ui
 					return
 				}
 				for i := range piece.Changes {
-					c := &piece.Changes[i]
-					if c.Kind != connectors.RowChange || c.After.IsZero() || c.Source == nil || c.Source.Table != t.Name {
+					if record.TableKey(piece.Changes[i].Source) != t.key {
+						continue
+					}
+					c := &s.scrubber.Open(piece.Changes[i : i+1])[0]
+					if c.Kind != connectors.RowChange || c.After.IsZero() {
 						continue
 					}
 					values = values[:0]

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"sluice.io/sluice/connectors"
 )
 
 func TestTheReceiptNamesACopyThatHasTheColumn(t *testing.T) {
@@ -40,6 +42,49 @@ func TestTheReceiptNamesACopyThatHasTheColumn(t *testing.T) {
 				w.wantNoSecret()
 				if keys := w.notices.Keys(kindIncomplete); len(keys) > 0 {
 					t.Errorf("these notices remain: %v", keys)
+				}
+			})
+		})
+	}
+}
+
+func TestATableOfAnotherTenantIsNoCopy(t *testing.T) {
+	inWorld(t, func(_ *testing.T, w *world) {
+		w.sink("a", "silver.path=silver/${database}")
+		ofTenant := func(db, members string) connectors.Record {
+			return edited(w.row("c", 1, "", members), `"db":"d"`, `"db":"`+db+`"`)
+		}
+		w.send(ofTenant("acme", user("Ann")), ofTenant("globex", `"name":"Bob","pin":"kept"`))
+		w.eraseColumn("silver/acme", "pin")
+		w.wantNoSecret()
+		w.wantRows("silver/globex", "id,pin", "1,kept")
+	})
+}
+
+func TestCopiesOfLargeTablesAreFound(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		ids   []int
+		named bool
+	}{
+		"the last row":             {[]int{6}, true},
+		"a few other rows":         {[]int{7, 8}, false},
+		"too many rows to compare": {[]int{7, 8, 9, 10, 11}, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, func(_ *testing.T, w *world) {
+				w.eraser.maxComparedRows = 3
+				w.sink("a", "topics=users,users_bak")
+				for id := range 7 {
+					w.send(w.inTable("users", "c", id, "", user("Ann")))
+				}
+				for _, id := range c.ids {
+					w.send(w.inTable("users_bak", "c", id, "", user("Ann")))
+				}
+				if c.named {
+					w.wantProblem(w.requestColumn("silver/users", "pin"), Incomplete, "erase silver/users_bak --column pin")
+				} else {
+					w.eraseColumn("silver/users", "pin")
 				}
 			})
 		})

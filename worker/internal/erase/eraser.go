@@ -59,6 +59,8 @@ type Eraser struct {
 	tidied map[string]time.Time
 	// waiting has the erasures about which this node has raised a notice, by their ids. It belongs to Run.
 	waiting map[string]*job
+	// maxComparedRows limits the rows of one table that are kept in memory to look for them in another.
+	maxComparedRows int
 }
 
 // New returns an Eraser.
@@ -66,7 +68,8 @@ func New(o Options) *Eraser {
 	if o.Crash == nil {
 		o.Crash = func(string) {}
 	}
-	return &Eraser{Options: o, wake: make(chan struct{}, 1), tidied: map[string]time.Time{}, waiting: map[string]*job{}}
+	return &Eraser{Options: o, wake: make(chan struct{}, 1), tidied: map[string]time.Time{}, waiting: map[string]*job{},
+		maxComparedRows: 1 << 20}
 }
 
 const (

@@ -3,6 +3,9 @@ package erase
 import (
 	"fmt"
 	"testing"
+	"time"
+
+	"sluice.io/sluice/connectors"
 )
 
 func TestColumnIsErasedFromEnvelopesThatATransformOpens(t *testing.T) {
@@ -41,4 +44,41 @@ func TestRowIsErasedFromAllTablesThatGetEveryRecord(t *testing.T) {
 		w.wantRows("silver/a/one", "n,mail", "2,ann")
 		w.wantRows("silver/a/two", "n,mail", "2,ann")
 	})
+}
+
+// transformingSink creates a connector that writes the events of one topic to the table silver/NAME/TOPIC, behind a transform.
+func (w *world) transformingSink(name, topic, transform string) {
+	w.sink(name, "connector.class=IcebergSinkConnector", "iceberg.catalog.type=glue", "topics="+topic, "iceberg.tables="+topic,
+		"transforms=t", "transforms.t.type="+transform, "iceberg.tables.default-id-columns=id")
+}
+
+func TestAnErasedColumnFollowsRenamesBehindATransform(t *testing.T) {
+	t.Parallel()
+	for transform, insert := range map[string]func(w *world, table string, id int, members string) connectors.Record{
+		"DebeziumTransform": func(w *world, table string, id int, members string) connectors.Record {
+			return w.inTable(table, "c", id, "", members)
+		},
+		"DmsTransform": func(_ *world, table string, id int, members string) connectors.Record {
+			r := plain(fmt.Sprintf(`{"data":{"id":%d,%s},"metadata":{"timestamp":%q,"record-type":"data","operation":"insert",`+
+				`"schema-name":"d","table-name":%q}}`, id, members, time.Now().UTC().Format(time.RFC3339Nano), table))
+			r.Topic = table
+			return r
+		},
+	} {
+		t.Run(transform, func(t *testing.T) {
+			inWorld(t, func(_ *testing.T, w *world) {
+				named := func(column string) string { return fmt.Sprintf(`"email":"e","phone":"p",%q:%q`, column, secret) }
+				for _, table := range []string{"users", "users_bak", "people", "cards"} {
+					w.transformingSink(table, table, transform)
+				}
+				w.send(insert(w, "users", 1, named("pin")), insert(w, "users_bak", 1, named("pin")))
+				w.wantProblem(w.requestColumn("silver/users/users", "pin"), Incomplete, "erase silver/users_bak/users_bak --column pin")
+				w.eraseColumn("silver/users_bak/users_bak", "pin")
+				w.send(insert(w, "users", 2, named("code")), insert(w, "people", 3, named("pin")), insert(w, "cards", 4, `"pin":"kept"`))
+				w.wantNoSecret()
+				w.wantRows("silver/people/people", "id,email,pin", "3,e,")
+				w.wantRows("silver/cards/cards", "id,pin", "4,kept")
+			})
+		})
+	}
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"sluice.io/sluice/connectors"
 )
@@ -115,14 +116,13 @@ func TestAQuietNeighborWhoseEventsHaveExpiredKeepsItsValues(t *testing.T) {
 func TestUnrelatedTablesKeepAColumnWithTheNameOfAnErasedOne(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		const kept = `"name":"Bob","pin":"kept"`
-		w.sink("a", "topics=log_2025_11,log_2025_12,cards,older,released")
-		w.send(w.inTable("log_2025_11", "c", 1, "", user("Ann")), w.inTable("older", "c", 1, "", kept))
-		w.eraseColumn("silver/log_2025_11", "pin")
+		w.sink("a", "topics=users,cards,older,released")
+		w.send(w.inTable("users", "c", 1, "", user("Ann")), w.inTable("older", "c", 1, "", kept))
+		w.eraseColumn("silver/users", "pin")
 		w.restartTasks()
 		ofSluice := edited(w.inTable("released", "c", 2, "", kept), `"connector":`, `"version":"sluice","connector":`)
-		w.send(w.inTable("log_2025_12", "c", 2, "", kept), w.inTable("older", "c", 2, "", kept), ofSluice,
-			w.inTable("cards", "c", 2, "", `"pin":"kept","expiry":1`))
-		for _, table := range []string{"log_2025_12", "cards", "released"} {
+		w.send(w.inTable("older", "c", 2, "", kept), ofSluice, w.inTable("cards", "c", 2, "", `"pin":"kept","expiry":1`))
+		for _, table := range []string{"cards", "released"} {
 			w.wantRows("silver/"+table, "id,pin", "2,kept")
 		}
 		w.wantRows("silver/older", "id,pin", "1,kept", "2,kept")
@@ -138,7 +138,8 @@ func TestATableThatOnlyResemblesAnErasedOneCanStoreTheColumn(t *testing.T) {
 		w.send(w.inTable("admins", "c", 2, "", `"name":"Bob","pin":"lost"`))
 		ban := w.list("_sluice/erased/admins/")[0]
 		const stored = `{"version":2,"column":{"names":["pin"],"tables":["d//admins"],"table":"silver/users",` +
-			`"layouts":{"d//admins":["id","name","pin"]},"layouts_ms":{"d//admins":946684800000},"origin":"d//users","topics":["users"]}}`
+			`"layouts":{"d//admins":["id","name","pin"]},"layouts_ms":{"d//admins":946684800000},"origin":"d//users",` +
+			`"existing":{"users":["d//users"]}}}`
 		if got := string(w.read(ban)); got != stored {
 			t.Errorf("the ban is stored as %s", got)
 		}
@@ -152,5 +153,67 @@ func TestATableThatOnlyResemblesAnErasedOneCanStoreTheColumn(t *testing.T) {
 		if texts := w.inheritedNotices(); len(texts) > 0 {
 			t.Errorf("these notices remain: %q", texts)
 		}
+	})
+}
+
+func TestAnErasedColumnStaysOutOfATableThatMovesIntoAnOlderTopic(t *testing.T) {
+	inWorld(t, func(_ *testing.T, w *world) {
+		w.sink("a", "topics=users,archive", "silver.path=silver/${table}")
+		admin := func(id int) connectors.Record {
+			return ofTable(w.row("c", id, "", `"name":"x","pin":"kept"`), "archive", "admins")
+		}
+		w.send(w.inTable("users", "c", 1, "", user("Ann")), admin(1))
+		w.eraseColumn("silver/users", "pin")
+		w.send(ofTable(w.row("c", 2, "", user("Bob")), "archive", "users_old"), admin(2))
+		w.restartTasks()
+		w.send(ofTable(w.row("c", 3, "", user("Eve")), "archive", "users_old"), admin(3))
+		w.wantNoSecret()
+		w.wantRows("silver/admins", "id,pin", "1,kept", "2,kept", "3,kept")
+	})
+}
+
+func TestAnErasedColumnStaysOutOfTheNextPartition(t *testing.T) {
+	inWorld(t, func(_ *testing.T, w *world) {
+		w.erasePins("log_2025_11", "log_2025_12")
+		w.send(w.inTable("log_2025_12", "c", 2, "", user("Bob")))
+		w.wantNoSecret()
+		w.wantRows("silver/log_2025_12", "id,name,pin", "2,Bob,")
+	})
+}
+
+// document returns Debezium's event for a new document of MongoDB. The collection has a topic with its name.
+func (w *world) document(collection string, id int, fields string) connectors.Record {
+	now := time.Now().UnixMilli()
+	value := fmt.Sprintf(`{"op":"c","after":%q,"source":{"connector":"mongodb","name":"s","db":"d","collection":%q,"ts_ms":%d,"ord":%d}}`,
+		fmt.Sprintf(`{"_id":%d,%s}`, id, fields), collection, now, w.position.Add(1))
+	return connectors.Record{Topic: collection, TimestampMs: now, Key: fmt.Appendf(nil, `{"id":"%d"}`, id), Value: []byte(value)}
+}
+
+func TestAnErasedFieldStaysOutOfACollectionWithANewName(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		const person = `"email":"e","phone":"p","pin":"` + secret + `"`
+		w.sink("a", "topics=users,people,cards")
+		w.send(w.document("users", 1, person), w.document("users", 2, `"email":"e","city":1,"zip":2,"street":3,"floor":4,"door":5`))
+		w.eraseColumn("silver/users", "pin")
+		w.send(w.document("users", 3, `"email":"e","phone":"p","nickname":"kept"`)) // any document may lack a field, and have a new one
+		w.send(w.document("people", 4, person+`,"hobby":"kept"`), w.document("cards", 5, `"pin":"kept"`))
+		w.wantNoSecret()
+		w.wantRows("silver/users", "_id,nickname", "1,", "2,", "3,kept")
+		w.wantRows("silver/people", "_id,hobby", "4,kept")
+		w.wantRows("silver/cards", "_id,pin", "5,kept")
+		if texts := w.inheritedNotices(); len(texts) != 1 {
+			t.Errorf("the notices are %q", texts)
+		}
+	})
+}
+
+func TestALiftedErasureDoesNotReturnFromItsHeir(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.erasePins("users", "people")
+		w.send(w.inTable("people", "c", 2, "", user("Bob")))
+		w.must(w.lake.Delete(t.Context(), w.list("_sluice/erased/users/")[0]))
+		w.restartTasks()
+		w.send(w.inTable("users", "c", 3, "", `"name":"Eve","pin":"kept"`))
+		w.wantRows("silver/users", "id,pin", "1,", "3,kept")
 	})
 }

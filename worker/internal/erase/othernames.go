@@ -113,7 +113,16 @@ func findOtherNames(ctx context.Context, lake store.Bucket, all map[string]*delt
 
 // madeOf returns the topics whose changes a silver table has merged, or nil if they are not known. Its feeds do not tell: with variables
 // in its path, a table may have progress in all topics of its task.
-func madeOf(ctx context.Context, t *delta.Table) (topics []string, err error) {
+func madeOf(ctx context.Context, t *delta.Table) (names []string, err error) {
+	topics, err := topicsOf(ctx, t)
+	for _, topic := range topics {
+		names = append(names, topic.Name)
+	}
+	return names, err
+}
+
+// topicsOf is like madeOf, but also returns what the table knows about the topics.
+func topicsOf(ctx context.Context, t *delta.Table) ([]state.Topic, error) {
 	s, err := t.Snapshot(ctx)
 	if err != nil {
 		return nil, err
@@ -126,10 +135,7 @@ func madeOf(ctx context.Context, t *delta.Table) (topics []string, err error) {
 	if err != nil {
 		return nil, err
 	}
-	for _, topic := range st.Topics {
-		topics = append(topics, topic.Name)
-	}
-	return topics, nil
+	return st.Topics, nil
 }
 
 // isFormerTable reports whether a silver table certainly has the erasure's table under an earlier name.

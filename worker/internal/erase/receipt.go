@@ -138,11 +138,10 @@ type found struct {
 	// Column is what the erasure of a column removes. Edited counts the records that lose a part of their content.
 	Column *scrub.Column `json:"column,omitempty"`
 	Edited int           `json:"edited,omitempty"`
-	// Layouts, LayoutsMs, Topics and OtherTables are those of bronze.ColumnBan.
-	Layouts     map[string][]string `json:"layouts,omitempty"`
-	LayoutsMs   map[string]int64    `json:"layouts_ms,omitempty"`
-	Topics      []string            `json:"topics,omitempty"`
-	OtherTables []string            `json:"other_tables,omitempty"`
+	// Layouts, LayoutsMs and Existing are those of bronze.ColumnBan.
+	Layouts   map[string][]string `json:"layouts,omitempty"`
+	LayoutsMs map[string]int64    `json:"layouts_ms,omitempty"`
+	Existing  bronze.Existing     `json:"existing,omitempty"`
 	// Selection has the values of an erasure by value. Shared are the records that also have other events, and are not among Records.
 	Selection *scrub.Selection `json:"selection,omitempty"`
 	Shared    bronze.Records   `json:"shared,omitempty"`

@@ -7,11 +7,13 @@ import (
 	"slices"
 	"strings"
 
+	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/worker/internal/class/sink"
 	"sluice.io/sluice/worker/silver"
 	"sluice.io/sluice/worker/silver/admin"
+	"sluice.io/sluice/worker/silver/record"
 )
 
 // dropUnrelated leaves out the silver tables that only share a topic with own, and have rows of other source tables.
@@ -70,6 +72,10 @@ func sourceTables(ctx context.Context, t *delta.Table) ([]string, error) {
 	return admin.SourceTables(ctx, s)
 }
 
+// hasDatabase reports whether events name the database of their table. Those of an application do not, nor do envelopes that only a
+// transform opens.
+func hasDatabase(s *connectors.Source) bool { return s.DB != "" || s.Schema != "" }
+
 // tableRenames returns the values of silver.table.renames with which the silver tables of the scope are written.
 func (sc *scope) tableRenames(node Node) (settings []string) {
 	for _, t := range sc.silver {
@@ -88,18 +94,10 @@ func (sc *scope) tableRenames(node Node) (settings []string) {
 // as record.TableKey identifies them. A name may contain the database, the schema or both, so each table has several.
 func presentNames(tables []string, setting string) (names []string) {
 	for _, table := range tables {
-		parts := strings.Split(table, "\x00")
-		if len(parts) != 4 {
-			continue
-		}
-		source := parts[0]
-		db := parts[1]
-		schema := parts[2]
-		name := parts[3]
-		if schema == "" {
-			names = append(names, source+"."+db+"."+name)
-		} else {
-			names = append(names, source+"."+schema+"."+name, source+"."+db+"."+name, source+"."+db+"."+schema+"."+name)
+		s := record.SourceOf(table)
+		names = append(names, s.Name+"."+s.DB+"."+s.Table)
+		if s.Schema != "" {
+			names = append(names, s.Name+"."+s.Schema+"."+s.Table, s.Name+"."+s.DB+"."+s.Schema+"."+s.Table)
 		}
 	}
 	var renamed []string

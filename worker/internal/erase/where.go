@@ -128,6 +128,7 @@ func (x *whereSearch) selected(hashes []string) (given string, ok bool) {
 func (x *whereSearch) inBronze(ctx context.Context) (doubtful []string, err error) {
 	for first, values := true, 0; ; first = false {
 		x.column.Names, doubtful = x.names.resolve(x.receipt.Where)
+		x.column.Names = x.envelopes.Paths(x.column.Names)
 		same := slices.Equal(x.column.Names, x.selection.Names) && slices.Equal(x.column.Tables, x.selection.Tables)
 		if !first && same && values == len(x.given) {
 			return doubtful, nil

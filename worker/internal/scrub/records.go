@@ -50,11 +50,14 @@ func keySchemaOf(rec *connectors.Record) *connectors.Schemas {
 // are, and decodes the result to prove that the values are gone. It is owned by one goroutine.
 type Scrubber struct {
 	dec connectors.Decoder
+	// opener decodes the envelopes, if there are any.
+	envelopes Envelopes
+	opener    connectors.Decoder
 	// converter turns data of a schema registry into JSON, with the schema that dec has added to the record.
 	converter *registry.Converter
 	// isText means that the connector's values are JSON as they are.
 	isText bool
-	// beforePrefix begins the names under which AWS DMS adds old values to a row.
+	// beforePrefix is the result of beforePrefixOf.
 	beforePrefix string
 	// await, if it is set, reports whether a schema that is missing has arrived.
 	await func(connectors.Awaited) bool
@@ -68,9 +71,12 @@ func New(formats *cdc.Registry, cfg *config.Sink) (*Scrubber, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Scrubber{dec: dec, converter: registry.New(nil, false),
-		isText:       cfg.ValueConverter.Class == "" || cfg.ValueConverter.Class == config.JSONConverter,
-		beforePrefix: cmp.Or(cfg.Raw["format.dms.before.prefix"], "BI_")}, nil
+	s := &Scrubber{dec: dec, envelopes: EnvelopesOf(cfg), converter: registry.New(nil, false), beforePrefix: beforePrefixOf(cfg),
+		isText: cfg.ValueConverter.Class == "" || cfg.ValueConverter.Class == config.JSONConverter}
+	if s.envelopes.Exist() {
+		s.opener, err = formats.New(s.envelopes.format, o)
+	}
+	return s, err
 }
 
 // registryTimeout limits the wait for a schema registry.
@@ -126,7 +132,7 @@ func (s *Scrubber) Without(rec *connectors.Record, c *Column) (*connectors.Recor
 	if err != nil {
 		return nil, err
 	}
-	if len(changes) > 0 && !slices.ContainsFunc(changes, c.appliesTo) {
+	if len(changes) > 0 && !slices.ContainsFunc(changes, c.appliesTo) && !slices.ContainsFunc(s.Open(changes), c.appliesTo) {
 		return rec, nil
 	}
 	if slices.ContainsFunc(changes, func(x connectors.Change) bool { return c.In(x.Key) }) {
@@ -135,7 +141,7 @@ func (s *Scrubber) Without(rec *connectors.Record, c *Column) (*connectors.Recor
 	var out *connectors.Record
 	if len(changes) == 0 {
 		out = s.undecodableWithout(original, c)
-	} else if out, err = s.decodedWithout(original, changes, c); err != nil {
+	} else if out, err = s.decodedWithout(original, changes, s.inEnvelopes(c)); err != nil {
 		return nil, err
 	}
 	if bytes.Equal(out.Value, original.Value) && len(out.Headers) == len(original.Headers) {

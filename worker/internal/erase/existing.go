@@ -1,0 +1,48 @@
+package erase
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+
+	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/worker/bronze"
+	"sluice.io/sluice/worker/internal/scrub"
+	"sluice.io/sluice/worker/silver/evolve"
+	"sluice.io/sluice/worker/silver/record"
+	"sluice.io/sluice/worker/silver/state"
+)
+
+// addExisting adds the source tables that the silver tables of the lake have rows of. Silver knows them even if their events have expired.
+func (x *columnSearch) addExisting(ctx context.Context) error {
+	for _, topic := range x.sc.topics { // If their ban is lifted, they must not get it back from a table that has inherited it.
+		for _, table := range slices.Sorted(maps.Keys(x.found.Layouts)) {
+			x.existing.Add(topic, table)
+		}
+	}
+	for _, t := range x.sc.otherTables {
+		topics, err := topicsOf(ctx, t.silver)
+		if errors.Is(err, store.ErrNotFound) || errors.Is(err, state.ErrFormat) { // the damage of another table must not stop an erasure
+			continue
+		}
+		if err != nil {
+			return err
+		}
+		hasSeveral := t.silver.Cached().Schema().Index(evolve.ColSource) >= 0
+		for _, topic := range topics {
+			source := record.SourceOf(topic.Table)
+			x.existing.Add(topic.Name, scrub.TableName(source))
+			isUnknown := hasSeveral || topic.Mixed || !hasDatabase(source)
+			if isUnknown && !slices.Contains(x.sc.topics, topic.Name) { // the search has read the events of its own topics
+				x.existing.Add(topic.Name, bronze.AnyTable)
+			}
+		}
+	}
+	for _, topic := range x.sc.allTopics {
+		if x.existing[topic] == nil && !slices.Contains(x.sc.topics, topic) {
+			x.existing.Add(topic, bronze.AnyTable)
+		}
+	}
+	return nil
+}
