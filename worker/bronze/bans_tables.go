@@ -15,6 +15,7 @@ import (
 	"sluice.io/sluice/worker/commit"
 	"sluice.io/sluice/worker/internal/scrub"
 	"sluice.io/sluice/worker/internal/succession"
+	"sluice.io/sluice/worker/silver/gather"
 )
 
 // Tools such as Debezium send a renamed, copied or detached table under a new name, and nothing in its events refers to the old one. So a
@@ -22,8 +23,6 @@ import (
 // it gets bans of its own, which an operator can delete. Sluice's own source knows the catalog, and makes such a table wait instead.
 
 const (
-	// ownVersion is the source.version in the events of Sluice's own source.
-	ownVersion = "sluice"
 	// copiedMark separates the name of an erasure from a hash of the table and the column in the key of a ban that a table has inherited.
 	copiedMark   = ".table-"
 	markerSuffix = ".inherited"
@@ -178,7 +177,7 @@ func (p *Partition) needsOrigins(changes []connectors.Change, poison *connectors
 	if poison == nil && !hasRow {
 		return false
 	}
-	isOwn := len(changes) > 0 && changes[0].Source != nil && changes[0].Source.Version == ownVersion
+	isOwn := len(changes) > 0 && gather.FromOwnSource(&changes[0])
 	p.lacksOrigins = !isOwn
 	return p.lacksOrigins
 }

@@ -236,18 +236,38 @@ func (x *watched) expireLog() {
 	x.must(err)
 }
 
+func TestARareValueOfAHiddenColumnIsReported(t *testing.T) {
+	t.Parallel()
+	x := newWatched(t)
+	var changes []connectors.Change
+	for id := range 2100 {
+		changes = append(changes, x.w.pg("c", id+1, id+1, id, fmt.Sprintf(`{"id":%d,"ssn":null}`, id))...)
+	}
+	x.merge(append(changes, x.w.pg("c", 3000, 3000, 3000, `{"id":3000,"ssn":"12-3"}`)...)...)
+	x.set("silver.columns.exclude=ssn")
+	x.open("silver/t")
+	x.expect("set late", 2101, "excludes ssn, but")
+}
+
 func TestWhichLateSettingsLeaveReadableValues(t *testing.T) {
 	t.Parallel()
 	const drop = "transforms.a.type=ReplaceField$Value transforms.a.exclude=ip "
+	const keep = "transforms=a transforms.a.type=ReplaceField$Value transforms.a.include="
+	const onlyIn = "transforms=a transforms.a.predicate=p predicates=p predicates.p.type=TopicNameMatches predicates.p.pattern="
 	for settings, readable := range map[string]string{
-		"silver.columns.include=id,user,ip":                                                          "",
-		"silver.columns.include=user,ip":                                                             "",
-		"silver.columns.include=id,ip,user.name,user.pin":                                            "",
-		"silver.columns.include=id,ip,user.name":                                                     "user",
-		"silver.columns.include=id,user,host silver.columns.renames=ip:host":                         "",
-		"silver.columns.include=id,user,host silver.columns.renames=host:ip":                         "",
-		"silver.columns.include=id,user silver.columns.renames=host:ip":                              "ip",
-		"silver.columns.include=id,user,host silver.columns.renames=host:ip6":                        "ip",
+		"silver.columns.include=id,user,ip":                                   "",
+		"silver.columns.include=user,ip":                                      "",
+		"silver.columns.include=id,ip,user.name,user.pin":                     "",
+		"silver.columns.include=id,ip,user.name":                              "user",
+		"silver.columns.include=id,user,host silver.columns.renames=ip:host":  "",
+		"silver.columns.include=id,user,host silver.columns.renames=host:ip":  "",
+		"silver.columns.include=id,user silver.columns.renames=host:ip":       "ip",
+		"silver.columns.include=id,user,host silver.columns.renames=host:ip6": "ip",
+		keep + "id,user":    "ip",
+		keep + "id,user,ip": "",
+		keep + "id,user,host transforms.a.renames=host:ip": "",
+		drop + onlyIn + ".*":    "ip",
+		drop + onlyIn + "other": "",
 		drop + "transforms=a transforms.a.renames=postcode:zip":                                      "ip",
 		drop + "transforms=a transforms.a.renames=host:ip":                                           "",
 		drop + "transforms=a silver.columns.computed={'zip':1}":                                      "ip",

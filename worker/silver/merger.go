@@ -48,6 +48,8 @@ type Merger struct {
 	watcher *watch.Watcher // nil: no notices
 	auditor *audit.Auditor // nil: no audit
 	topics  upstream.Topics
+	// isCompared means that checkNewTable has accepted a row.
+	isCompared bool
 	// inBacklog reports whether a Merge is running that many more are likely to follow at once.
 	inBacklog bool
 	// edited reports whether another writer has changed rows, and the state has yet to record that.

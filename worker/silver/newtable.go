@@ -1,14 +1,18 @@
 package silver
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/internal/notice"
+	"sluice.io/sluice/worker/internal/damage"
 	"sluice.io/sluice/worker/internal/hiding"
 	"sluice.io/sluice/worker/internal/succession"
 	"sluice.io/sluice/worker/silver/evolve"
@@ -20,42 +24,45 @@ import (
 // Tools such as Debezium send a renamed, copied or detached table to a new topic, to which the settings for the old one do not apply. So a
 // table compares its first rows with the connector's older tables that hide more. If it may continue one, it waits until it hides the same.
 
-// isNew reports whether the table has no values yet. A delete may have created it with only the columns of its key.
-func (m *Merger) isNew() bool { return m.Snap == nil || len(m.Columns.Source) <= len(m.Keys) }
+// olderTable is a table of the connector whose topic has settings that hide more.
+type olderTable struct {
+	path, topic string
+	createdMs   int64
+	// source is nil, and columns is empty, if damage has made them unknown.
+	source  *connectors.Source
+	columns []string
+}
+
+// isNew reports whether the table has no values yet, and has not been compared. A delete may have created it with only its key.
+func (m *Merger) isNew() bool {
+	hasValues := m.Snap != nil && len(m.Columns.Source) > len(m.Keys) || m.rebuilding() && m.ReplacesRows
+	return m.topics != nil && !m.isCompared && !hasValues
+}
 
 // checkNewTable returns a *Conflict if the first rows of a table may show values that the connector hides in another one.
 func (w *merge) checkNewTable(ctx context.Context) error {
 	m := w.m
-	if m.topics == nil || m.rebuilding() {
-		return nil
-	}
 	rows := w.firstRows()
 	if len(rows) == 0 {
 		return nil
 	}
-	own := hiding.PolicyOf(m.Config, rows[0].Record.Topic)
-	tables, err := m.topics.SilverTables(ctx, func(topic string) bool { return hiding.PolicyOf(m.Config, topic).HidesMore(own) })
+	tables, err := m.olderTables(ctx, hiding.PolicyOf(m.Config, rows[0].Record.Topic))
 	if err != nil {
 		return fmt.Errorf("look for tables whose hidden columns this one may have: %w", err)
 	}
-	for _, topic := range slices.Sorted(maps.Keys(tables)) {
-		for _, path := range tables[topic] {
-			older, err := m.readTable(ctx, path)
-			if err != nil && (ctx.Err() != nil || !isDamage(err)) {
-				return fmt.Errorf("compare this table with %s, which has hidden columns: %w", path, err)
-			}
-			for _, c := range rows {
-				if conflict := m.exposureOf(c, older, topic); conflict != nil {
-					return conflict
-				}
+	for _, older := range tables {
+		for i := range rows {
+			if conflict := m.exposureOf(&rows[i], older); conflict != nil {
+				return conflict
 			}
 		}
 	}
+	m.isCompared = len(w.Sightings()) > 0 // a delete may have shown only the key
 	return nil
 }
 
-// firstRows returns a change for each shape of the gathered rows, with the row as its After. An initial snapshot does not count, since
-// its tables were there before. Sluice's own source knows the catalog, and decides by itself.
+// firstRows returns a change for each shape of the gathered rows, with the row as its After. Sluice's own source knows the catalog, and
+// decides by itself. The rows of an initial snapshot do not count either: they cannot show which of its tables was there first.
 func (w *merge) firstRows() (rows []connectors.Change) {
 	for _, s := range w.Sightings() {
 		rows = append(rows, *s.Change)
@@ -66,44 +73,74 @@ func (w *merge) firstRows() (rows []connectors.Change) {
 		rows = append(rows, deletion)
 	}
 	return slices.DeleteFunc(rows, func(c connectors.Change) bool {
-		if c.After.IsZero() || !gather.FromOtherTool(&c) || c.Snapshot.InitialSnapshot() {
-			return true
-		}
-		return w.m.Snap != nil && len(c.After.Shape.Names) <= len(w.m.Keys)
+		return c.After.IsZero() || !gather.FromOtherTool(&c) || c.Snapshot.InitialSnapshot()
 	})
 }
 
-// exposureOf returns the conflict of a row whose table may continue the older one of another topic, or nil.
-func (m *Merger) exposureOf(c connectors.Change, older oldTable, topic string) *Conflict {
-	if older.snap == nil || older.snap.Metadata.CreatedTime > c.Record.TimestampMs {
-		return nil
+// olderTables returns the connector's tables in which it may hide more than a policy does.
+func (m *Merger) olderTables(ctx context.Context, own hiding.Policy) (tables []olderTable, err error) {
+	paths, err := m.topics.SilverTables(ctx, func(topic string) bool { return hiding.PolicyOf(m.Config, topic).HidesMore(own) })
+	if err != nil {
+		return nil, err
 	}
-	was := hiding.PolicyOf(m.Config, topic)
-	now := gather.Observe(c.Source, c.After.Shape.Names)
-	now.Unplanned = c.Key.IsZero() || c.Omitted == connectors.OmittedUnchanged
-	now.Document = gather.FromMongoDB(&c)
-	source, columns := older.describe(topic)
-	for _, name := range now.Columns {
-		if was.MayRemove(name) && !slices.Contains(columns, name) {
-			columns = append(columns, name)
+	for _, topic := range slices.Sorted(maps.Keys(paths)) {
+		for _, path := range paths[topic] {
+			t, err := m.readTable(ctx, path)
+			if err != nil && !damage.Is(err) {
+				return nil, err
+			}
+			if !errors.Is(err, delta.ErrNotTable) {
+				tables = append(tables, t.describe(path, topic))
+			}
 		}
 	}
-	isElsewhere := older.state != nil && source.Name != c.Source.Name
-	if isElsewhere || !now.MayContinue(gather.Observe(source, columns)) {
+	return tables, nil
+}
+
+// describe returns what a table shows of the source table in a topic.
+func (t oldTable) describe(path, topic string) olderTable {
+	older := olderTable{path: path, topic: topic}
+	if t.state != nil {
+		older.source = record.SourceOf(record.Topics(t.state.Topics).Of(topic).Table)
+		older.columns, _ = drift.Names(t.state.Findings)
+	}
+	if t.snap == nil {
+		return older
+	}
+	older.createdMs = t.snap.Metadata.CreatedTime
+	if len(older.columns) == 0 {
+		for _, col := range evolve.New(t.snap.Schema(), evolve.Policy{}).Source {
+			older.columns = append(older.columns, col.Source)
+		}
+	}
+	return older
+}
+
+// exposureOf returns the conflict of a row that may show values which are hidden in an older table, or nil.
+func (m *Merger) exposureOf(c *connectors.Change, older olderTable) *Conflict {
+	was := hiding.PolicyOf(m.Config, older.topic)
+	names := c.After.Shape.Names
+	if !older.mayContinueAs(c, was) {
 		return nil
+	}
+	// The older table has no trace of the columns that a transform has removed.
+	columns := union(older.columns, names, func(name string) bool { return was.Discards(name) || slices.Contains(was.Named(), name) })
+	if !gather.Relational(c.Source) || c.Omitted != connectors.OmittedGone { // later rows may have the columns that this one lacks
+		columns = union(columns, was.Named(), nil)
+		names = union(names, columns, nil)
 	}
 	var key []string
 	if !c.Key.IsZero() {
 		key = c.Key.Shape.Names
 	}
-	mapping := succession.Columns(succession.Named(columns), succession.Named(now.Columns))
+	mapping := succession.Columns(succession.Named(columns), succession.Named(names))
 	exposed, settings := hiding.PolicyOf(m.Config, c.Record.Topic).Carry(was, mapping, key)
 	if len(exposed) == 0 {
 		return nil
 	}
-	text := fmt.Sprintf("It may be %s under a new name, or a copy or a partition of it, and would show %s, which the connector hides only "+
-		"there. The suggested fix hides that here too. If it may be visible, undo the fix once the table has caught up, and rebuild the table.",
-		older.snap.Table().Path(), strings.Join(exposed, ", "))
+	text := fmt.Sprintf("It may be %s under a new name, or a copy or a partition of that table, and would show %s, which the connector hides "+
+		"only there. The suggested fix hides the same here. If the values may be visible, undo the fix once the table has caught up, and "+
+		"rebuild the table.", older.path, strings.Join(exposed, ", "))
 	command := []string{"sluice", "connector", "put", m.Connector, "--patch"}
 	for _, s := range settings {
 		command = append(command, m.Config.ForTopics(c.Record.Topic).Settings(s.Key, s.Value)...)
@@ -114,17 +151,29 @@ func (m *Merger) exposureOf(c connectors.Change, older oldTable, topic string) *
 	return &Conflict{Text: text, Repair: notice.Command(command...)}
 }
 
-// describe returns the source table that a topic has fed a table from, and its last columns.
-func (t oldTable) describe(topic string) (source *connectors.Source, columns []string) {
-	source = &connectors.Source{}
-	if t.state != nil {
-		source = record.SourceOf(record.Topics(t.state.Topics).Of(topic).Table)
-		columns, _ = drift.Names(t.state.Findings)
+// mayContinueAs reports whether a row may be from the same source table under another name, or from a copy. was is the table's policy.
+func (t olderTable) mayContinueAs(c *connectors.Change, was hiding.Policy) bool {
+	existedBefore := c.Record.TimestampMs > 0 && c.Record.TimestampMs < t.createdMs
+	if existedBefore || t.source != nil && t.source.Name != c.Source.Name {
+		return false
 	}
-	if len(columns) == 0 {
-		for _, col := range evolve.New(t.snap.Schema(), evolve.Policy{}).Source {
-			columns = append(columns, col.Source)
+	if len(t.columns) == 0 { // nothing rules it out
+		return true
+	}
+	now := gather.Observe(c.Source, slices.DeleteFunc(slices.Clone(c.After.Shape.Names), was.Discards))
+	now.Unplanned = c.Key.IsZero() || c.Omitted == connectors.OmittedUnchanged
+	now.Document = gather.FromMongoDB(c)
+	columns := union(t.columns, now.Columns, func(name string) bool { return slices.Contains(was.Named(), name) })
+	return now.MayContinue(gather.Observe(cmp.Or(t.source, &connectors.Source{}), columns))
+}
+
+// union returns some names, followed by those of others that they lack and that wanted accepts. If wanted is nil, it accepts all.
+func union(names, others []string, wanted func(string) bool) []string {
+	all := slices.Clone(names)
+	for _, name := range others {
+		if !slices.Contains(all, name) && (wanted == nil || wanted(name)) {
+			all = append(all, name)
 		}
 	}
-	return source, columns
+	return all
 }

@@ -44,18 +44,21 @@ func (x *twoTopics) switchTo(table string, settings []string) {
 
 const ofUsers = "topic.override.s.p.users.silver.columns."
 
+// transform returns the settings of a transform for s.p.users alone.
+func transform(class, option string) string {
+	return "transforms=h transforms.h.type=" + class + "$Value transforms.h." + option + " transforms.h.predicate=p predicates=p " +
+		"predicates.p.type=TopicNameMatches predicates.p.pattern=.*users"
+}
+
 func TestANewTableWaitsForTheSettingsThatHideItsColumns(t *testing.T) {
 	t.Parallel()
-	transform := func(class, option string) string {
-		return "transforms=h transforms.h.type=" + class + "$Value transforms.h." + option + " transforms.h.predicate=p predicates=p " +
-			"predicates.p.type=TopicNameMatches predicates.p.pattern=.*users"
-	}
 	for _, settings := range []string{
 		ofUsers + "mask=ssn",
 		ofUsers + "exclude=ssn",
 		ofUsers + "include=email,phone",
 		ofUsers + "include=email,phone topic.override.s.p.people.silver.columns.exclude=phone",
 		ofUsers + "exclude=ssn topic.override.s.p.people.silver.columns.include=email,ssn,code",
+		ofUsers + "exclude=ssn.area topic.override.s.p.people.silver.columns.include=email,ssn",
 		ofUsers + "mask=tax " + ofUsers + "renames=tax:ssn",
 		transform("MaskField", "fields=ssn"),
 		transform("ReplaceField", "exclude=ssn"),
@@ -136,5 +139,42 @@ func TestTheNoticeOfANewTableDoesNotShowTheSaltOfTheOldOne(t *testing.T) {
 	conflict := x.conflictOf(x.decode(rowOf(2, "email phone ssn")))
 	if conflict == nil || strings.Contains(conflict.Error(), "pepper") || !strings.Contains(conflict.Repair, "mask.salt=${env:THE_OLD_SALT}") {
 		t.Errorf("the conflict is %v", conflict)
+	}
+}
+
+func TestAnIncludeListOfATransformDoesNotHoldBackOtherTables(t *testing.T) {
+	t.Parallel()
+	settings := strings.Fields(transform("ReplaceField", "include=id,email,phone"))
+	x := &twoTopics{watched: newWatched(t)}
+	x.switchTo("users", settings)
+	x.play(rowOf(1, "email phone ssn"))
+	x.switchTo("people", settings)
+	x.play(rowOf(2, "total coupon sku qty"))
+}
+
+func TestANewTableWaitsAlthoughItsFirstRowOmitsTheHiddenColumn(t *testing.T) {
+	t.Parallel()
+	settings := []string{ofUsers + "exclude=ssn"}
+	x := &twoTopics{watched: newWatched(t)}
+	x.switchTo("users", settings)
+	x.play(rowOf(1, "email phone city zip *ssn"))
+	x.switchTo("people", settings)
+	changes := x.decode(rowOf(2, "email phone city zip"))
+	changes[0].Omitted = connectors.OmittedNull
+	if conflict := x.conflictOf(changes); conflict == nil || !strings.HasSuffix(conflict.Repair, "exclude=ssn") {
+		t.Errorf("the conflict is %v", conflict)
+	}
+}
+
+func TestANewTableWaitsIfTheOlderOneIsDamaged(t *testing.T) {
+	t.Parallel()
+	settings := []string{ofUsers + "mask=ssn"}
+	x := &twoTopics{watched: newWatched(t)}
+	x.switchTo("users", settings)
+	x.play(rowOf(1, "email phone *ssn"))
+	x.switchTo("people", settings)
+	x.must(x.b.Put(t.Context(), "silver/users/_delta_log/00000000000000000000.json", []byte("{")))
+	if x.conflictOf(x.decode(rowOf(2, "email phone *ssn"))) == nil {
+		t.Error("the table does not wait")
 	}
 }

@@ -1,16 +1,14 @@
 package silver
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"slices"
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/worker/commit"
+	"sluice.io/sluice/worker/internal/damage"
 	"sluice.io/sluice/worker/internal/upstream"
 	"sluice.io/sluice/worker/silver/admin"
 	"sluice.io/sluice/worker/silver/internal/audit"
@@ -99,7 +97,7 @@ func (m *Merger) oldTable(ctx context.Context) (oldTable, error) {
 	if err == nil {
 		return old, nil
 	}
-	if Hides(m.Config) && (ctx.Err() != nil || !isDamage(err)) {
+	if Hides(m.Config) && !damage.Is(err) {
 		return old, fmt.Errorf("read the table that is rebuilt: %w", err)
 	}
 	m.Log.Debug("cannot read the state of the table that is rebuilt", "error", err)
@@ -113,14 +111,8 @@ func (m *Merger) readTable(ctx context.Context, path string) (old oldTable, err 
 		return old, err
 	}
 	old.snap = t.Cached()
-	old.state, err = state.NewStore(m.opt.Bucket, path).Load(ctx, stateNumber(old.snap, progress.Of(old.snap, m.opt.Connector)))
+	old.state, err = state.NewStore(m.opt.Bucket, path).Peek(ctx, stateNumber(old.snap, progress.Of(old.snap, m.opt.Connector)))
 	return old, err
-}
-
-// isDamage reports whether reading a table or its state would fail with the same error again.
-func isDamage(err error) bool {
-	lasting := []error{delta.ErrNotTable, delta.ErrGap, store.ErrNotFound, state.ErrFormat}
-	return !commit.Transient(err) || slices.ContainsFunc(lasting, func(target error) bool { return errors.Is(err, target) })
 }
 
 // inheritReadable notes the hidden columns that the versions of the table that is rebuilt will go on showing.
@@ -128,11 +120,7 @@ func (m *Merger) inheritReadable(ctx context.Context, old oldTable) error {
 	if old.snap == nil {
 		return nil
 	}
-	var findings state.Findings
-	if old.state != nil {
-		findings = old.state.Findings
-	}
-	if err := watch.InheritReadable(ctx, &m.Table, old.snap, findings); err != nil {
+	if err := watch.InheritReadable(ctx, &m.Table, old.snap, cmp.Or(old.state, state.New())); err != nil {
 		m.Log.Warn("cannot read the table that is rebuilt, so its hidden columns are reported as readable", "error", err)
 	}
 	return ctx.Err()

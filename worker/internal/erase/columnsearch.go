@@ -29,12 +29,20 @@ type columnSearch struct {
 	column   scrub.Column
 	// envelopes are those that the connector of any of the silver tables opens.
 	envelopes scrub.Envelopes
-	// tables are the source tables whose events were seen, and shape is that of the last row.
+	// tables are the source tables whose events were seen.
 	tables map[string]bool
-	shape  *connectors.Shape
+	// last describes the row that names has been given last.
+	last rowKind
 	// existing has the source tables of each topic.
 	existing bronze.Existing
 	trial
+}
+
+// rowKind is equal for rows that show the same about the columns of a source table.
+type rowKind struct {
+	shape   *connectors.Shape
+	table   string
+	isAfter bool
 }
 
 // propAppend marks a table whose events only add rows.
@@ -262,12 +270,16 @@ func (x *columnSearch) note(c *connectors.Change) {
 	x.events++
 	x.hasValues = x.hasValues || x.column.In(c.After) || x.column.In(c.Before)
 	x.removals = x.removals || c.Op == connectors.Update || c.Op == connectors.Delete || gather.Relational(c.Source)
-	if c.Source != nil && x.sharesTopics() {
-		x.tables[scrub.TableName(c.Source)] = true
+	kind := rowKind{shape: imageOf(c).Shape, isAfter: !c.After.IsZero()}
+	if c.Source != nil {
+		kind.table = scrub.TableName(c.Source)
 	}
-	if shape := imageOf(c).Shape; shape != nil && shape != x.shape {
-		x.shape = shape
-		x.names.addChange(c, shape)
+	if c.Source != nil && x.sharesTopics() {
+		x.tables[kind.table] = true
+	}
+	if kind.shape != nil && kind != x.last {
+		x.last = kind
+		x.names.addChange(c, kind.shape)
 	}
 }
 
@@ -313,6 +325,9 @@ func (x *columnSearch) conclude(ctx context.Context, doubtful []string) error {
 	}
 	x.found.Column = &x.column
 	x.found.Layouts = x.names.lastLayouts(x.own.Cached())
+	if err := x.addExpiredLayouts(ctx); err != nil {
+		return err
+	}
 	x.found.LayoutsMs = x.names.sinceMs
 	if len(x.found.Layouts) > 0 { // otherwise no table can be compared with this one
 		if err := x.addExisting(ctx); err != nil {
@@ -326,6 +341,29 @@ func (x *columnSearch) conclude(ctx context.Context, doubtful []string) error {
 		return err
 	}
 	return x.inCopies(ctx)
+}
+
+// addExpiredLayouts uses the columns of the silver table for those of its source tables whose events have all expired.
+func (x *columnSearch) addExpiredLayouts(ctx context.Context) error {
+	if !x.found.Expired {
+		return nil
+	}
+	keys, err := sourceTables(ctx, x.own)
+	if err != nil {
+		return err
+	}
+	columns := sourceColumns(x.own.Cached())
+	if !slices.ContainsFunc(columns, func(name string) bool { return x.column.Touches(name, nil) }) { // silver excludes it
+		outer, _, _ := strings.Cut(x.column.Names[0], ".")
+		columns = append(columns, outer)
+	}
+	for _, key := range keys {
+		source := record.SourceOf(key)
+		if table := scrub.TableName(source); hasDatabase(source) && x.found.Layouts[table] == nil {
+			x.found.Layouts[table] = columns
+		}
+	}
+	return nil
 }
 
 func columnCommand(t *delta.Table, column string) string {
@@ -384,6 +422,11 @@ func (x *columnSearch) selectTables(ctx context.Context) error {
 	}
 	for _, key := range merged {
 		x.tables[scrub.TableName(record.SourceOf(key))] = true
+	}
+	if x.cfg.RoutesRows() { // Silver knows only the name of its destination, and the format only that of the topic.
+		for _, topic := range x.sc.topics {
+			x.tables[scrub.TableName(&connectors.Source{Table: topic})] = true
+		}
 	}
 	if len(x.tables) == 0 {
 		return refusal{fmt.Errorf("%s shares its topics with other tables, and has no events that show which are its own; nothing was "+

@@ -258,6 +258,7 @@ func (s *copySearch) mayHaveAny(ctx context.Context, t *sourceTable, rows map[ui
 func (s *copySearch) rowHashes(ctx context.Context, t *sourceTable) iter.Seq2[uint64, error] {
 	return func(yield func(uint64, error) bool) {
 		o := bronze.SearchOptions{Topics: func(topic string) bool { return slices.Contains(t.topics, topic) }}
+		isNamed := hasDatabase(record.SourceOf(t.key)) // Behind a transform, silver knows only the name of its destination.
 		var values []byte
 		for _, b := range t.bronze {
 			s.step("searching %s", b.Path())
@@ -267,7 +268,7 @@ func (s *copySearch) rowHashes(ctx context.Context, t *sourceTable) iter.Seq2[ui
 					return
 				}
 				for i := range piece.Changes {
-					if record.TableKey(piece.Changes[i].Source) != t.key {
+					if isNamed && record.TableKey(piece.Changes[i].Source) != t.key {
 						continue
 					}
 					c := &s.scrubber.Open(piece.Changes[i : i+1])[0]

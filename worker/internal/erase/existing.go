@@ -2,16 +2,14 @@ package erase
 
 import (
 	"context"
-	"errors"
 	"maps"
 	"slices"
 
-	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/worker/bronze"
+	"sluice.io/sluice/worker/internal/damage"
 	"sluice.io/sluice/worker/internal/scrub"
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/record"
-	"sluice.io/sluice/worker/silver/state"
 )
 
 // addExisting adds the source tables that the silver tables of the lake have rows of. Silver knows them even if their events have expired.
@@ -23,7 +21,7 @@ func (x *columnSearch) addExisting(ctx context.Context) error {
 	}
 	for _, t := range x.sc.otherTables {
 		topics, err := topicsOf(ctx, t.silver)
-		if errors.Is(err, store.ErrNotFound) || errors.Is(err, state.ErrFormat) { // the damage of another table must not stop an erasure
+		if damage.Is(err) { // the damage of another table must not stop an erasure
 			continue
 		}
 		if err != nil {

@@ -46,9 +46,9 @@ func TestRowIsErasedFromAllTablesThatGetEveryRecord(t *testing.T) {
 	})
 }
 
-// transformingSink creates a connector that writes the events of one topic to the table silver/NAME/TOPIC, behind a transform.
-func (w *world) transformingSink(name, topic, transform string) {
-	w.sink(name, "connector.class=IcebergSinkConnector", "iceberg.catalog.type=glue", "topics="+topic, "iceberg.tables="+topic,
+// transformingSink creates a connector that writes the events of one topic to the table silver/TOPIC/TOPIC_t, behind a transform.
+func (w *world) transformingSink(topic, transform string) {
+	w.sink(topic, "connector.class=IcebergSinkConnector", "iceberg.catalog.type=glue", "topics="+topic, "iceberg.tables="+topic+"_t",
 		"transforms=t", "transforms.t.type="+transform, "iceberg.tables.default-id-columns=id")
 }
 
@@ -68,16 +68,17 @@ func TestAnErasedColumnFollowsRenamesBehindATransform(t *testing.T) {
 		t.Run(transform, func(t *testing.T) {
 			inWorld(t, func(_ *testing.T, w *world) {
 				named := func(column string) string { return fmt.Sprintf(`"email":"e","phone":"p",%q:%q`, column, secret) }
-				for _, table := range []string{"users", "users_bak", "people", "cards"} {
-					w.transformingSink(table, table, transform)
+				for _, table := range []string{"users", "users_bak", "staff", "people", "cards"} {
+					w.transformingSink(table, transform)
 				}
 				w.send(insert(w, "users", 1, named("pin")), insert(w, "users_bak", 1, named("pin")))
-				w.wantProblem(w.requestColumn("silver/users/users", "pin"), Incomplete, "erase silver/users_bak/users_bak --column pin")
-				w.eraseColumn("silver/users_bak/users_bak", "pin")
+				w.send(insert(w, "staff", 9, `"email":"e","phone":"p","pin":"kept"`))
+				w.wantProblem(w.requestColumn("silver/users/users_t", "pin"), Incomplete, "erase silver/users_bak/users_bak_t --column pin")
+				w.eraseColumn("silver/users_bak/users_bak_t", "pin")
 				w.send(insert(w, "users", 2, named("code")), insert(w, "people", 3, named("pin")), insert(w, "cards", 4, `"pin":"kept"`))
 				w.wantNoSecret()
-				w.wantRows("silver/people/people", "id,email,pin", "3,e,")
-				w.wantRows("silver/cards/cards", "id,pin", "4,kept")
+				w.wantRows("silver/people/people_t", "id,email,pin", "3,e,")
+				w.wantRows("silver/cards/cards_t", "id,pin", "4,kept")
 			})
 		})
 	}

@@ -217,3 +217,23 @@ func TestALiftedErasureDoesNotReturnFromItsHeir(t *testing.T) {
 		w.wantRows("silver/users", "id,pin", "1,", "3,kept")
 	})
 }
+
+func TestAnErasedColumnFollowsRenamesAlthoughBronzeLacksItsRows(t *testing.T) {
+	t.Parallel()
+	for name, later := range map[string]func(w *world){
+		"all have expired":      func(*world) {},
+		"the first is a delete": func(w *world) { w.send(w.row("d", 2, user("Bob"), ""), w.row("c", 4, "", user("Eve"))) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, func(_ *testing.T, w *world) {
+				w.sink("a", "topics=db,people")
+				w.send(w.row("c", 1, "", user("Ann")), w.row("c", 2, "", user("Bob")))
+				w.expire("bronze/db", "db")
+				later(w)
+				w.eraseColumn("silver/db", "pin")
+				w.send(w.row("c", 5, "", `"name":"Joe","code":"`+secret+`"`), w.inTable("people", "c", 6, "", user("Kim")))
+				w.wantNoSecret()
+			})
+		})
+	}
+}

@@ -67,14 +67,23 @@ func touches(list []string, column string) bool {
 	return slices.ContainsFunc(list, func(path string) bool { _, ok := within(path, column); return ok })
 }
 
-// MayRemove reports whether a table can lack a column of its source because of the policy, without any trace of it.
-func (p Policy) MayRemove(column string) bool {
+// Named returns the columns that the policy hides by name, in whole or in part.
+func (p Policy) Named() (columns []string) {
+	for _, path := range slices.Concat(p.masked, p.leftOut) {
+		column, _, _ := strings.Cut(path, ".")
+		columns = append(columns, column)
+	}
+	return columns
+}
+
+// Discards reports whether the include list of a transform omits a column. A table knows nothing about such a column.
+func (p Policy) Discards(column string) bool {
 	for t := range transformsOf(p.sink, p.topic, KeptBy) {
 		if !touches(KeptBy(t), column) {
 			return true
 		}
 	}
-	return touches(p.leftOut, column)
+	return false
 }
 
 func (p Policy) shows(path string) bool {
@@ -106,34 +115,20 @@ func (p Policy) Carry(former Policy, m succession.Mapping, key []string) (expose
 	}
 	hidden := slices.Clone(former.leftOut)
 	for _, s := range m {
-		if len(former.included) > 0 && !touches(former.included, s.Old) {
+		if len(former.included) > 0 && !covers(former.included, s.Old) { // The list may have some of its members, but not all.
 			hidden = append(hidden, s.Old)
 		}
 	}
 	lost := slices.DeleteFunc(p.shown(hidden, m), func(path string) bool { return slices.Contains(key, path) })
-	takesList := len(former.included) > 0 && len(p.included)+len(p.sink.SilverColumnsExclude) == 0
 	switch {
-	case takesList:
-		lost = append(lost, p.withOmittedMembers(former, m)...)
-		if len(lost) > 0 {
-			set(IncludeKey, Narrow(former.included, p.shown(former.leftOut, m))...)
-		}
-	case len(lost) > 0:
+	case len(lost) == 0:
+	case len(former.included) > 0 && len(p.included)+len(p.sink.SilverColumnsExclude) == 0:
+		set(IncludeKey, Narrow(former.included, p.shown(former.leftOut, m))...)
+	default:
 		name, list := LeaveOut(p.sink, lost)
 		set(name, list...)
 	}
 	return slices.Concat(unmasked, lost), settings
-}
-
-// withOmittedMembers returns the columns that p shows whole, although a former include list has selected only some of their members.
-func (p Policy) withOmittedMembers(former Policy, m succession.Mapping) []string {
-	var columns []string
-	for _, s := range m {
-		if touches(former.included, s.Old) && !covers(former.included, s.Old) {
-			columns = append(columns, s.Old)
-		}
-	}
-	return p.shown(columns, m)
 }
 
 // shown returns the present paths of some former ones, as far as p shows them.

@@ -98,7 +98,7 @@ func transformsOf(sink *config.Sink, topic string, list func(config.Transform) [
 	return func(yield func(config.Transform) bool) {
 		routed := false // later predicates see another name
 		for _, t := range sink.Transforms {
-			routed = routed || strings.HasSuffix(t.Class, "RegexRouter")
+			routed = routed || isRouter(t)
 			if len(list(t)) > 0 && (routed || mayApply(sink, t, topic)) && !yield(t) {
 				return
 			}
@@ -109,12 +109,27 @@ func transformsOf(sink *config.Sink, topic string, list func(config.Transform) [
 // mayApply reports whether a transform's predicate can hold for a record of a topic.
 func mayApply(sink *config.Sink, t config.Transform, topic string) bool {
 	for _, p := range sink.Predicates {
-		if p.Alias == t.Predicate && strings.HasSuffix(p.Class, "TopicNameMatches") {
+		if p.Alias == t.Predicate && isAboutTopics(p) {
 			return matches(p.Options["pattern"], topic) != t.Negate
 		}
 	}
 	return true
 }
+
+// AppliesToAll reports whether the transform with an index certainly applies to every record of a topic.
+func AppliesToAll(sink *config.Sink, index int, topic string) bool {
+	t := sink.Transforms[index]
+	if t.Predicate == "" {
+		return true
+	}
+	isRouted := slices.ContainsFunc(sink.Transforms[:index], isRouter)
+	selectsTopics := slices.ContainsFunc(sink.Predicates, func(p config.Predicate) bool { return p.Alias == t.Predicate && isAboutTopics(p) })
+	return !isRouted && selectsTopics && mayApply(sink, t, topic)
+}
+
+func isRouter(t config.Transform) bool { return strings.HasSuffix(t.Class, "RegexRouter") }
+
+func isAboutTopics(p config.Predicate) bool { return strings.HasSuffix(p.Class, "TopicNameMatches") }
 
 func matches(pattern, topic string) bool {
 	matched, _ := regexp.MatchString(`^(?:`+strings.TrimSpace(pattern)+`)$`, topic) // the configuration is valid
@@ -136,9 +151,9 @@ func LeaveOut(sink *config.Sink, columns []string) (key string, list []string) {
 	return IncludeKey, Narrow(sink.SilverColumnsInclude, columns)
 }
 
-// Narrow returns an include list without some columns.
+// Narrow returns an include list that selects none of some columns and members.
 func Narrow(included, columns []string) []string {
-	list := slices.DeleteFunc(slices.Clone(included), func(name string) bool { return spelling.Index(columns, name) >= 0 })
+	list := slices.DeleteFunc(slices.Clone(included), func(name string) bool { return touches(columns, name) })
 	if len(list) == 0 {
 		return []string{noColumn}
 	}

@@ -24,6 +24,8 @@ type ancestry struct {
 	Columns  []column `json:"columns,omitempty"`
 	// LostExcluded means that an excluded column was dropped. The log may still have its values, under any name.
 	LostExcluded bool `json:"lost_excluded,omitempty"`
+	// Dropped has the names of the last maxDropped such columns. The lake may have values from before they were excluded.
+	Dropped []string `json:"dropped,omitempty"`
 	// Partitions is that of the table's last capture.Entry. A partition that is detached has the table's rows.
 	Partitions []string `json:"partitions,omitempty"`
 	// Parents has the topics of the tables of which this one is or was a partition.
@@ -285,8 +287,12 @@ func (r *session) predecessors(id capture.TableID, a *ancestry, listed map[captu
 			related = likelihood == succession.SameColumns && (r.protected[t.id] || !slices.Equal(own.names(), a.names()))
 		case vanished:
 			related = likelihood >= succession.HalfOfColumns
-		case r.protected[t.id] || !listed[t.id]: // another table may have taken its name, or it had a name that is not selected
+		case !listed[t.id]: // it had a name that is not selected
 			related = likelihood >= succession.AllColumns
+		case r.protected[t.id]: // another table may have taken its name, or an online migration may be copying it
+			old := succession.Observed{Name: t.id.Name, Columns: t.names()}
+			resembles := succession.SimilarNames(t.id.Name, id.Name) || succession.Observed{Name: id.Name, Columns: a.names()}.MayContinue(old)
+			related = likelihood == succession.SameColumns || likelihood == succession.AllColumns && resembles
 		}
 		if related {
 			found = append(found, t)
@@ -317,6 +323,9 @@ func (t *table) wasListed() bool { return !t.Gone || t.Absence == absentSkipped 
 // inheritExclusions excludes the columns that were excluded in a table, or may have been. certain means that it is the same table.
 func (a *ancestry) inheritExclusions(from *table, certain bool, lists capture.List) {
 	a.LostExcluded = a.LostExcluded || from.LostExcluded
+	if certain {
+		a.addDropped(from.Dropped...)
+	}
 	var successors succession.Mapping
 	for i, old := range from.Columns {
 		// An inherited exclusion lasts only while the lists hide the name that caused it. Otherwise the column is judged by its own old name.
@@ -349,7 +358,18 @@ func (a *ancestry) inheritExclusions(from *table, certain bool, lists capture.Li
 			}
 		}
 		a.LostExcluded = a.LostExcluded || s.Now == ""
+		if certain && s.Now == "" && !old.Guessed {
+			a.addDropped(old.Name)
+		}
 	}
+}
+
+// maxDropped limits ancestry.Dropped.
+const maxDropped = 64
+
+func (a *ancestry) addDropped(names ...string) {
+	a.Dropped = append(slices.Clip(a.Dropped), without(names, a.Dropped)...)
+	a.Dropped = a.Dropped[max(0, len(a.Dropped)-maxDropped):]
 }
 
 // leftList reports whether the exclude list has lost the name that confirmed a guess, and still has the column that was guessed.

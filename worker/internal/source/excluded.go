@@ -71,11 +71,8 @@ func mayHaveRowsOf(x capture.Excluded, name capture.TableID, table succession.Ta
 	old := succession.Named(x.Columns)
 	old.Identity = x.Identity
 	likelihood := succession.SameTable(old, table)
-	switch {
-	case x.Identity == "" && gone:
+	if x.Identity == "" && gone {
 		return likelihood >= succession.MostColumns
-	case x.Identity == "": // another table may have taken its name
-		return likelihood >= succession.SameColumns
 	}
 	// A copy, or a partition that is loaded before it is attached, has its own identity but exactly the columns of its table. Columns
 	// such as id and value prove nothing by themselves, since unrelated tables have them too.
@@ -115,7 +112,7 @@ func (r *session) excludedPredecessors(name capture.TableID, a *ancestry, listed
 		if x.Identity != "" && x.Identity == a.Identity { // then the others merely look alike
 			return []capture.TableID{x.As}
 		}
-		isSibling := x.Identity != "" && stays && succession.InSeries(x.As.String(), name.String())
+		isSibling := stays && succession.InSeries(x.As.String(), name.String())
 		if !isSibling || !r.continuesCapturedSeries(name, a) {
 			found = append(found, x.As)
 		}

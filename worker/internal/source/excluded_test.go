@@ -152,6 +152,23 @@ func TestNewTableWaitsOnlyIfItHasTheColumnsOfAProtectedOne(t *testing.T) {
 	})
 }
 
+func TestWithoutIdentitiesATableWithMoreColumnsWaitsOnlyIfItResemblesAProtectedOne(t *testing.T) {
+	for table, state := range map[string]string{"suppliers": "streaming", "_users_new": "skipped"} {
+		simulateCase(t, table, func(r *rig) {
+			r.incomplete = true
+			r.db.connector = "mysql"
+			r.db.create("users", true, 1)
+			r.options.Columns.Exclude = patterns("public.users.big")
+			r.run()
+			r.owner.kill()
+			r.db.create(table, true, 1)
+			r.db.alter(table, func(t *simTable) { t.moreColumns = []string{"vat", "iban", "city"} })
+			r.start()
+			r.awaitState(table, state)
+		})
+	}
+}
+
 func TestACopyWaitsAlthoughTheExcludedColumnWasRenamedJustBefore(t *testing.T) {
 	simulateCase(t, "between two polls", func(r *rig) {
 		r.runWithoutBig("postgresql")
@@ -249,31 +266,34 @@ func TestACopyOfAnExcludedTableWaits(t *testing.T) {
 		state                         string
 	}{
 		{"its columns", "secrets", "token", "backup", false, "skipped"},
+		{"common columns", "cache", "value", "settings", false, "streaming"},
 		{"its name", "secrets", "value", "Secrets_old", false, "skipped"},
 		{"it replaces the table", "secrets", "value", "backup", true, "skipped"},
 		{"the next of an excluded series", "audit_1", "token", "audit_3", false, "skipped"},
 		{"the next of a captured series", "log_1", "token", "log_3", false, "streaming"},
 	} {
-		simulateCase(t, c.name, func(r *rig) {
-			r.incomplete = true
-			r.db.connector = "postgresql"
-			create := func(table string) {
-				r.db.create(table, true, 2)
-				r.db.renameBig(table, c.column)
-			}
-			create(c.excluded)
-			create("log_2")
-			r.options.Tables.Exclude = patterns("public." + c.excluded)
-			r.run()
-			r.owner.kill()
-			create(c.table)
-			if c.dropped {
-				r.db.drop(c.excluded)
-			}
-			r.start()
-			r.awaitState(c.table, c.state)
-			r.expect("nothing is sent", r.ops(c.table) == "", c.state == "skipped")
-		})
+		for _, connector := range []string{"postgresql", "mysql"} {
+			simulateCase(t, c.name+" "+connector, func(r *rig) {
+				r.incomplete = true
+				r.db.connector = connector
+				create := func(table string) {
+					r.db.create(table, true, 2)
+					r.db.renameBig(table, c.column)
+				}
+				create(c.excluded)
+				create("log_2")
+				r.options.Tables.Exclude = patterns("public." + c.excluded)
+				r.run()
+				r.owner.kill()
+				create(c.table)
+				if c.dropped {
+					r.db.drop(c.excluded)
+				}
+				r.start()
+				r.awaitState(c.table, c.state)
+				r.expect("nothing is sent", r.ops(c.table) == "", c.state == "skipped")
+			})
+		}
 	}
 }
 

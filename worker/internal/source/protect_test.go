@@ -241,11 +241,11 @@ func TestTheAdviceForARenamedTableRepeatsItsOtherSettings(t *testing.T) {
 
 func TestStoredAncestry(t *testing.T) {
 	const want = `{"topic":"t","identity":"7","columns":[{"name":"c","number":2,"excluded_as":"s.t.b","guessed":true,"listed_as":"s.t.c",` +
-		`"former":["m"],"omitted":true}],"lost_excluded":true,"partitions":["8"],"parents":["p"],` +
+		`"former":["m"],"omitted":true}],"lost_excluded":true,"dropped":["d"],"partitions":["8"],"parents":["p"],` +
 		`"former":[{"topic":"u","certain":true,"lookalike":true,"went":["b"],"came":["c"],"released":true},` +
 		`{"topic":"v","table":{"Schema":"s","Name":"v"},"excluded":true}],"erased":["e"],"unchecked":true}`
 	a := ancestry{"7", []column{{EntryColumn: capture.EntryColumn{Name: "c", Number: 2}, ExcludedAs: "s.t.b", Guessed: true,
-		ListedAs: "s.t.c", Former: []string{"m"}, Omitted: true}}, true, []string{"8"}, []string{"p"},
+		ListedAs: "s.t.c", Former: []string{"m"}, Omitted: true}}, true, []string{"d"}, []string{"8"}, []string{"p"},
 		[]formerName{{"u", true, true, []string{"b"}, []string{"c"}, true, capture.TableID{}, false},
 			{Topic: "v", Table: capture.TableID{Schema: "s", Name: "v"}, Excluded: true}}, []string{"e"}, true}
 	if got := marshal(tableState{Topic: "t", ancestry: a}); string(got) != want {

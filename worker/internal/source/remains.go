@@ -42,7 +42,8 @@ type inspection struct {
 	names []string
 }
 
-// excludedNames returns the present and former names of the columns and fields that the source leaves out of a table's events.
+// excludedNames returns the present and former names of the columns and fields that the source leaves out of a table's events, or did
+// until they were dropped.
 func (r *session) excludedNames(t *table) []string {
 	names := r.Options.ExcludedFieldsOf(t.id)
 	for _, c := range t.Columns {
@@ -51,7 +52,7 @@ func (r *session) excludedNames(t *table) []string {
 			names = append(append(names, c.Name), without(r.formerNames(t, c), t.names())...)
 		}
 	}
-	return distinct(names)
+	return distinct(slices.Concat(names, without(t.Dropped, t.names())))
 }
 
 // formerNames returns the names that an excluded column may have had. If it is listed in the place of one of those, the others are left
@@ -117,7 +118,7 @@ func (r *session) reportRemains(ctx context.Context) {
 			next := inspection{names: names}
 			open, err := r.inspectLake(ctx, sink, t, names)
 			if err != nil {
-				r.Log.Debug("cannot look for excluded columns in the lake; trying again", "table", t.id.String(), "sink", sink.Name, "error", err)
+				r.Log.Warn("cannot look for excluded columns in the lake; trying again", "table", t.id.String(), "sink", sink.Name, "error", err)
 			}
 			if open || err != nil {
 				next.pause = min(max(r.pace.catalogue/2, 2*last.pause), maxOpenPause)

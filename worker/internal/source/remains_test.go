@@ -69,6 +69,26 @@ func TestLateExclusionIsReportedUntilTheColumnIsErased(t *testing.T) {
 	}
 }
 
+func TestLateExclusionIsStillReportedWhenTheColumnIsDropped(t *testing.T) {
+	for _, connector := range []string{"postgresql", "mysql"} {
+		simulateCase(t, connector, func(r *rig) {
+			r.lake = mem.New("lake")
+			r.setSink()
+			r.storeInBronze("db.public.a", `{"id":1,"pw":"x"}`)
+			r.db.connector = connector
+			r.options.Columns.Exclude = patterns("public.a.pw")
+			r.run()
+			r.db.alter("a", func(t *simTable) { t.moreColumns = []string{"pw"} })
+			r.awaitNotice(kindRemains)
+			r.db.alter("a", func(t *simTable) { t.moreColumns = nil })
+			r.await("the drop is stored", func() bool { return len(r.storedTables()[simID("a")].Columns) == 3 })
+			r.killAndStart()
+			r.settle()
+			r.expectText(r.awaitNotice(kindRemains).Repair, "--column pw")
+		})
+	}
+}
+
 func TestAnOpenNoticeDoesNotMakeEachPollReadTheLake(t *testing.T) {
 	simulateCase(t, "for many polls", func(r *rig) {
 		r.lake = mem.New("lake")

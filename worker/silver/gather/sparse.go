@@ -36,11 +36,13 @@ func Sparse(c *connectors.Change) bool {
 	return s.Connector == "dms" || s.Connector == "goldengate"
 }
 
+// FromOwnSource reports whether Sluice's own source has read a change from a database.
+func FromOwnSource(c *connectors.Change) bool { return c.Source != nil && c.Source.Version == "sluice" }
+
 // FromOtherTool reports whether a change is a row of a database's table or collection that a tool such as Debezium has sent, and not
 // Sluice's own source.
 func FromOtherTool(c *connectors.Change) bool {
-	const ownVersion = "sluice"
-	if c.Source == nil || c.Source.Version == ownVersion {
+	if c.Source == nil || FromOwnSource(c) {
 		return false
 	}
 	return Relational(c.Source) || Sparse(c) || FromMongoDB(c)

@@ -32,11 +32,12 @@ const (
 
 // InheritReadable notes in a rebuilt table which hidden columns are readable in the table that it replaces, or in older versions. If
 // it cannot read that table, it notes all hidden columns, and returns the error.
-func InheritReadable(ctx context.Context, t *known.Table, old *delta.Snapshot, findings state.Findings) error {
+func InheritReadable(ctx context.Context, t *known.Table, old *delta.Snapshot, oldState *state.State) error {
+	findings := oldState.Findings
 	f, _ := findings.Get(kindReadable, subjectOldVersions)
 	reported, _ := findings.Get(kindReadable, "")
 	// The old table may never have been inspected with this configuration. A new mask for its key, for example, keeps it from opening.
-	covers := coversAfterRebuild(t.Config, old)
+	covers := coversAfterRebuild(t.Config, old, oldState)
 	sampled, err := sampleReadable(ctx, old, covers)
 	if err != nil { // There is no later chance to look.
 		sampled = slices.Collect(maps.Keys(covers))
@@ -59,12 +60,13 @@ func InheritReadable(ctx context.Context, t *known.Table, old *delta.Snapshot, f
 }
 
 // coversAfterRebuild returns how a rebuild with a configuration hides the columns of a table, by their names in the source.
-func coversAfterRebuild(c *config.Sink, old *delta.Snapshot) map[string]cover {
+func coversAfterRebuild(c *config.Sink, old *delta.Snapshot, oldState *state.State) map[string]cover {
 	if !Hides(c) {
 		return nil
 	}
 	m := &known.Table{}
 	m.Config = c
+	m.State = oldState
 	m.Columns = evolve.New(old.Schema(), evolve.Policy{})
 	m.Keys = c.SilverKeys
 	if len(m.Keys) == 0 {

@@ -1,7 +1,6 @@
 package watch
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -11,13 +10,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/apache/arrow/go/v17/arrow"
-
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/columnar"
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/spelling"
@@ -35,9 +29,6 @@ const (
 	// subjectKey is the subject of the finding about excluded columns of the key.
 	subjectKey = "key"
 )
-
-// The sample has the first rows of some files.
-const sampleFiles, rowsOfFile = 8, 2048
 
 // hidden holds what this run has found in the columns that the configuration hides.
 type hidden struct {
@@ -71,20 +62,33 @@ func blanked(replacement string) cover {
 // Hides reports whether a configuration may mask or exclude columns. An event store decides that itself.
 func Hides(c *config.Sink) bool {
 	lists := len(c.SilverColumnsMask) + len(c.SilverColumnsExclude) + len(c.SilverColumnsInclude)
-	return c.EventKeys == nil && len(c.Views) == 0 && (lists > 0 ||
-		slices.ContainsFunc(c.Transforms, func(t config.Transform) bool { names, _ := hiddenBy(t); return len(names) > 0 }))
+	hides := func(t config.Transform) bool { return len(hiding.ByTransform(t))+len(hiding.KeptBy(t)) > 0 }
+	return c.EventKeys == nil && len(c.Views) == 0 && (lists > 0 || slices.ContainsFunc(c.Transforms, hides))
 }
 
-// hiddenBy returns the columns that a transform hides in all rows.
-func hiddenBy(t config.Transform) ([]string, cover) {
-	switch {
-	case t.Predicate != "":
-	case strings.HasSuffix(t.Class, "MaskField$Value"):
-		return hiding.ByTransform(t), blanked(t.Options["replacement"])
-	case strings.HasSuffix(t.Class, "ReplaceField$Value"):
-		return hiding.ByTransform(t), dropped
+// coverOfTransforms returns how the transforms that apply to all rows of a table hide a column, or nil.
+func coverOfTransforms(m *known.Table, column string) (found cover) {
+	c := m.Config
+	addsColumns := func(t config.Transform) bool {
+		return !strings.HasSuffix(t.Class, "MaskField$Value") && !strings.HasSuffix(t.Class, "ReplaceField$Value")
 	}
-	return nil, nil
+	for i, t := range c.Transforms {
+		isSkipped := func(topic state.Topic) bool { return !hiding.AppliesToAll(c, i, topic.Name) }
+		if t.Predicate != "" && (len(m.State.Topics) == 0 || slices.ContainsFunc(m.State.Topics, isSkipped)) {
+			continue
+		}
+		kept := hiding.KeptBy(t)
+		switch {
+		case len(kept) > 0 && !slices.ContainsFunc(c.Transforms[i+1:], addsColumns) && omits(m, kept, column):
+			found = dropped
+		case !m.Columns.Lists(hiding.ByTransform(t), column, nil):
+		case strings.HasSuffix(t.Class, "MaskField$Value"):
+			found = blanked(t.Options["replacement"])
+		default:
+			found = dropped
+		}
+	}
+	return found
 }
 
 // Reveals reports whether storing v in a column would show a value that the configuration hides.
@@ -108,11 +112,9 @@ func coverOf(m *known.Table, column string) cover {
 	case slices.Contains(m.Keys, column): // the record's key supplies it
 		return nil
 	}
-	found := coverOfMembers(m, column)
-	for _, t := range c.Transforms {
-		if names, how := hiddenBy(t); m.Columns.Lists(names, column, nil) {
-			found = how
-		}
+	found := coverOfTransforms(m, column)
+	if found == nil {
+		found = coverOfMembers(m, column)
 	}
 	if found == nil || isMade(c, column) {
 		return nil
@@ -140,15 +142,19 @@ func isMade(c *config.Sink, column string) bool {
 	return false
 }
 
-// unlisted reports whether the exclude list has a column, or the include list lacks it under all its names.
+// unlisted reports whether the exclude list has a column, or the include list omits it.
 func unlisted(m *known.Table, column string) bool {
 	c := m.Config
 	if len(c.SilverColumnsInclude) == 0 {
 		return m.Columns.Calls(c.SilverColumnsExclude, column, nil)
 	}
-	included := slices.Concat(c.SilverColumnsInclude, evolve.Parents(c.SilverColumnsInclude), c.SilverPartitionBy,
-		[]string{c.SilverRetentionColumn})
-	renames := hiding.Renames(c)
+	return omits(m, slices.Concat(c.SilverColumnsInclude, c.SilverPartitionBy, []string{c.SilverRetentionColumn}), column)
+}
+
+// omits reports whether an include list lacks a column under all its names.
+func omits(m *known.Table, list []string, column string) bool {
+	included := slices.Concat(list, evolve.Parents(list))
+	renames := hiding.Renames(m.Config)
 	for _, r := range renames {
 		if r.KeepsAlias && spelling.Index(included, r.From) >= 0 {
 			included = append(included, r.To)
@@ -255,50 +261,4 @@ func (x *Watcher) erasureAdvice(columns []string) string {
 			"connector to 30 minutes. Gold connectors have the same property.", strings.Join(kept, ", "), expire)
 	}
 	return advice
-}
-
-// sampleReadable returns the columns that are readable in some rows of a table although they have a cover. Columns have their names in the
-// source.
-func sampleReadable(ctx context.Context, s *delta.Snapshot, covers map[string]cover) (readable []string, err error) {
-	o := rows.Options{Parallel: 1, BatchRows: rowsOfFile}
-	var sources []string
-	for _, col := range evolve.New(s.Schema(), evolve.Policy{}).Source {
-		if covers[col.Source] != nil {
-			o.Columns = append(o.Columns, col.Name)
-			sources = append(sources, col.Source)
-		}
-	}
-	if len(sources) == 0 {
-		return nil, nil
-	}
-	read, err := o.Schema(s)
-	if err != nil {
-		return nil, err
-	}
-	files := slices.SortedFunc(s.Files(), func(a, b *delta.Add) int { return cmp.Compare(b.Size, a.Size) })
-	for _, file := range files[:min(len(files), sampleFiles)] {
-		o.Files = []*delta.Add{file}
-		for b, err := range rows.Scan(ctx, s, o) {
-			if err != nil {
-				return nil, err
-			}
-			for i, name := range sources {
-				if !slices.Contains(readable, name) && covers[name].missesAny(b.Record.Column(i), read.Fields[i].Type) {
-					readable = append(readable, name)
-				}
-			}
-			break
-		}
-	}
-	return readable, nil
-}
-
-// missesAny reports whether a column has a value that the cover would have hidden.
-func (covered cover) missesAny(column arrow.Array, t schema.Type) bool {
-	for row := range column.Len() {
-		if v := columnar.ValueAt(column, t, row); v.State == connectors.Present && !covered(&v) {
-			return true
-		}
-	}
-	return false
 }

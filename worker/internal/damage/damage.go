@@ -1,0 +1,18 @@
+// Package damage distinguishes a table that is missing or damaged from one that cannot be reached at the moment.
+package damage
+
+import (
+	"errors"
+	"slices"
+
+	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/worker/silver/state"
+)
+
+// Is reports whether an error from reading a silver table or its state is caused by what the lake contains. Waiting does not help then.
+func Is(err error) bool {
+	_, isCorrupt := errors.AsType[*delta.CorruptError](err)
+	lasting := []error{delta.ErrNotTable, delta.ErrGap, delta.ErrUnsupported, store.ErrNotFound, state.ErrFormat}
+	return isCorrupt || slices.ContainsFunc(lasting, func(target error) bool { return errors.Is(err, target) })
+}
