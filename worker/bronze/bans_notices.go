@@ -56,6 +56,8 @@ type sighting struct {
 	whole bool
 	// partial means that these may be only the columns that a statement has changed.
 	partial bool
+	// hadRows is the result of gather.FollowsRows.
+	hadRows bool
 	// isDocument means that any field may be missing, and any other may appear.
 	isDocument bool
 	// isForeign is the result of gather.FromOtherTool, and isCompared means that the table inherits nothing more from the origins.
@@ -203,6 +205,7 @@ func (w *columnWatch) decode(rec *connectors.Record) *sighting {
 	withRow := *c
 	withRow.After = row
 	s.isDocument = gather.FromMongoDB(&withRow)
+	s.hadRows = gather.FollowsRows(c)
 	s.isForeign = gather.FromOtherTool(&withRow)
 	for _, name := range row.Shape.Names {
 		s.names = append(s.names, strings.Clone(name))

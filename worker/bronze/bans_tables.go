@@ -95,6 +95,7 @@ func (o *origin) layoutBehind(s *sighting, bans []*ColumnBan) (layout, bool) {
 	now := observed(s.table, s.names)
 	now.Unplanned = len(s.key) == 0 || s.partial
 	now.Document = s.isDocument
+	now.HadRows = s.hadRows
 	for _, l := range o.layouts {
 		hasValues := func(c succession.Successor) bool {
 			return touches(bans, c.Old) && slices.ContainsFunc(s.names, c.MayBe)

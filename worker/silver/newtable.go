@@ -10,12 +10,16 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/columnar"
 	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/connectors/delta/rows"
+	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/worker/internal/damage"
 	"sluice.io/sluice/worker/internal/hiding"
 	"sluice.io/sluice/worker/internal/succession"
 	"sluice.io/sluice/worker/silver/evolve"
+	"sluice.io/sluice/worker/silver/fold"
 	"sluice.io/sluice/worker/silver/gather"
 	"sluice.io/sluice/worker/silver/internal/drift"
 	"sluice.io/sluice/worker/silver/record"
@@ -27,8 +31,8 @@ import (
 // olderTable is a table of the connector whose topic has settings that hide more.
 type olderTable struct {
 	path, topic string
-	createdMs   int64
-	// source is nil, and columns is empty, if damage has made them unknown.
+	// snap and source are nil, and columns is empty, if damage has made them unknown.
+	snap    *delta.Snapshot
 	source  *connectors.Source
 	columns []string
 }
@@ -42,17 +46,25 @@ func (m *Merger) isNew() bool {
 // checkNewTable returns a *Conflict if the first rows of a table may show values that the connector hides in another one.
 func (w *merge) checkNewTable(ctx context.Context) error {
 	m := w.m
-	rows := w.firstRows()
-	if len(rows) == 0 {
+	first := w.firstRows()
+	if len(first) == 0 {
 		return nil
 	}
-	tables, err := m.olderTables(ctx, hiding.PolicyOf(m.Config, rows[0].Record.Topic))
+	tables, err := m.olderTables(ctx, &first[0])
 	if err != nil {
 		return fmt.Errorf("look for tables whose hidden columns this one may have: %w", err)
 	}
 	for _, older := range tables {
-		for i := range rows {
-			if conflict := m.exposureOf(&rows[i], older); conflict != nil {
+		for i := range first {
+			conflict := m.exposureOf(&first[i], older)
+			if conflict == nil {
+				continue
+			}
+			together, err := older.beganWith(ctx, &first[i])
+			if err != nil {
+				return fmt.Errorf("compare this table with %s, which has hidden columns: %w", older.path, err)
+			}
+			if !together {
 				return conflict
 			}
 		}
@@ -62,24 +74,27 @@ func (w *merge) checkNewTable(ctx context.Context) error {
 }
 
 // firstRows returns a change for each shape of the gathered rows, with the row as its After. Sluice's own source knows the catalog, and
-// decides by itself. The rows of an initial snapshot do not count either: they cannot show which of its tables was there first.
-func (w *merge) firstRows() (rows []connectors.Change) {
+// decides by itself.
+func (w *merge) firstRows() (first []connectors.Change) {
 	for _, s := range w.Sightings() {
-		rows = append(rows, *s.Change)
+		first = append(first, *s.Change)
 	}
-	if len(rows) == 0 && len(w.Events) > 0 {
+	if len(first) == 0 && len(w.Events) > 0 {
 		deletion := *w.Events[0].Unpack()
 		deletion.After = deletion.Before
-		rows = append(rows, deletion)
+		first = append(first, deletion)
 	}
-	return slices.DeleteFunc(rows, func(c connectors.Change) bool {
-		return c.After.IsZero() || !gather.FromOtherTool(&c) || c.Snapshot.InitialSnapshot()
-	})
+	return slices.DeleteFunc(first, func(c connectors.Change) bool { return c.After.IsZero() || !gather.FromOtherTool(&c) })
 }
 
-// olderTables returns the connector's tables in which it may hide more than a policy does.
-func (m *Merger) olderTables(ctx context.Context, own hiding.Policy) (tables []olderTable, err error) {
-	paths, err := m.topics.SilverTables(ctx, func(topic string) bool { return hiding.PolicyOf(m.Config, topic).HidesMore(own) })
+// olderTables returns the connector's tables in which it may hide more than in that of a row.
+func (m *Merger) olderTables(ctx context.Context, c *connectors.Change) (tables []olderTable, err error) {
+	own := hiding.PolicyOf(m.Config, c.Record.Topic)
+	paths, err := m.topics.SilverTables(ctx, func(topic string) bool {
+		other := hiding.PolicyOf(m.Config, topic)
+		// An initial snapshot brings all tables at once, so comparing each with all others would take too long.
+		return other.HidesMore(own) && (!c.Snapshot.InitialSnapshot() || other.IsAbout(c.After.Shape.Names))
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -99,16 +114,12 @@ func (m *Merger) olderTables(ctx context.Context, own hiding.Policy) (tables []o
 
 // describe returns what a table shows of the source table in a topic.
 func (t oldTable) describe(path, topic string) olderTable {
-	older := olderTable{path: path, topic: topic}
+	older := olderTable{path: path, topic: topic, snap: t.snap}
 	if t.state != nil {
 		older.source = record.SourceOf(record.Topics(t.state.Topics).Of(topic).Table)
 		older.columns, _ = drift.Names(t.state.Findings)
 	}
-	if t.snap == nil {
-		return older
-	}
-	older.createdMs = t.snap.Metadata.CreatedTime
-	if len(older.columns) == 0 {
+	if t.snap != nil && len(older.columns) == 0 {
 		for _, col := range evolve.New(t.snap.Schema(), evolve.Policy{}).Source {
 			older.columns = append(older.columns, col.Source)
 		}
@@ -153,7 +164,7 @@ func (m *Merger) exposureOf(c *connectors.Change, older olderTable) *Conflict {
 
 // mayContinueAs reports whether a row may be from the same source table under another name, or from a copy. was is the table's policy.
 func (t olderTable) mayContinueAs(c *connectors.Change, was hiding.Policy) bool {
-	existedBefore := c.Record.TimestampMs > 0 && c.Record.TimestampMs < t.createdMs
+	existedBefore := t.snap != nil && c.Record.TimestampMs > 0 && c.Record.TimestampMs < t.snap.Metadata.CreatedTime
 	if existedBefore || t.source != nil && t.source.Name != c.Source.Name {
 		return false
 	}
@@ -163,8 +174,37 @@ func (t olderTable) mayContinueAs(c *connectors.Change, was hiding.Policy) bool 
 	now := gather.Observe(c.Source, slices.DeleteFunc(slices.Clone(c.After.Shape.Names), was.Discards))
 	now.Unplanned = c.Key.IsZero() || c.Omitted == connectors.OmittedUnchanged
 	now.Document = gather.FromMongoDB(c)
+	now.HadRows = gather.FollowsRows(c)
 	columns := union(t.columns, now.Columns, func(name string) bool { return slices.Contains(was.Named(), name) })
 	return now.MayContinue(gather.Observe(cmp.Or(t.source, &connectors.Source{}), columns))
+}
+
+// beganWith reports whether a row is from the snapshot that has also brought the older table, so that neither is the other's successor. All
+// rows of a snapshot have one position, and a table that was there before has rows with earlier ones.
+func (t olderTable) beganWith(ctx context.Context, c *connectors.Change) (bool, error) {
+	if !c.Snapshot.InitialSnapshot() || t.snap == nil {
+		return false, nil
+	}
+	position := fold.StampOf(c, 0, 0).Pos
+	if position == "" || t.snap.NumFiles() == 0 {
+		return true, nil
+	}
+	byAge := func(a, b *delta.Add) int { return cmp.Compare(a.ModificationTime, b.ModificationTime) }
+	oldest := slices.MinFunc(slices.Collect(t.snap.Files()), byAge)
+	for b, err := range rows.Scan(ctx, t.snap, rows.Options{Columns: []string{evolve.ColSequence}, Files: []*delta.Add{oldest},
+		IncludeDeleted: true, Parallel: 1}) {
+		if err != nil {
+			return false, err
+		}
+		for row := range int(b.Record.NumRows()) {
+			stamp, err := fold.Parse(columnar.ValueAt(b.Record.Column(0), schema.Of(schema.Binary), row).Str)
+			if err != nil || stamp.Pos < position {
+				return false, nil
+			}
+		}
+		break
+	}
+	return true, nil
 }
 
 // union returns some names, followed by those of others that they lack and that wanted accepts. If wanted is nil, it accepts all.

@@ -2,6 +2,7 @@ package silver_test
 
 import (
 	"context"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -110,7 +111,6 @@ func TestANewTableThatContinuesNoOtherDoesNotWait(t *testing.T) {
 		"other columns":       func(x *twoTopics) []connectors.Change { return x.decode(rowOf(2, "ssn owner expiry")) },
 		"no hidden column":    func(x *twoTopics) []connectors.Change { return x.decode(rowOf(2, "email phone")) },
 		"an older record":     changed(func(c *connectors.Change) { c.Record.TimestampMs = 1 }),
-		"an initial snapshot": changed(func(c *connectors.Change) { c.Op, c.Snapshot = connectors.Read, connectors.SnapshotTrue }),
 		"another source":      changed(func(c *connectors.Change) { c.Source.Name = "other" }),
 		"Sluice's own source": changed(func(c *connectors.Change) { c.Source.Version = "sluice" }),
 	} {
@@ -176,5 +176,24 @@ func TestANewTableWaitsIfTheOlderOneIsDamaged(t *testing.T) {
 	x.must(x.b.Put(t.Context(), "silver/users/_delta_log/00000000000000000000.json", []byte("{")))
 	if x.conflictOf(x.decode(rowOf(2, "email phone *ssn"))) == nil {
 		t.Error("the table does not wait")
+	}
+}
+
+func TestANewTableWaitsOnlyIfItsSnapshotIsLaterThanTheOlderTable(t *testing.T) {
+	t.Parallel()
+	for lsn, waits := range map[int]bool{10: false, 30: true} {
+		settings := []string{ofUsers + "exclude=ssn"}
+		x := &twoTopics{watched: newWatched(t)}
+		const row = `{"id":1,"email":"e","phone":"p","ssn":"hidden"}`
+		read := func(lsn int) []connectors.Change {
+			return x.w.event("postgresql", "r", fmt.Sprintf(`"snapshot":"true","sequence":"[null,\"%d\"]","lsn":%[1]d`, lsn), `{"id":1}`, "", row)
+		}
+		x.switchTo("users", settings)
+		x.merge(read(10)...)
+		x.merge(x.w.pg("u", 20, 20, 1, row)...)
+		x.switchTo("people", settings)
+		if conflict := x.conflictOf(read(lsn)); (conflict != nil) != waits {
+			t.Errorf("for a snapshot at %d, the conflict is %v", lsn, conflict)
+		}
 	}
 }

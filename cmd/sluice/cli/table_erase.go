@@ -169,8 +169,8 @@ func inLake(ctx context.Context, target string) (path, id string, err error) {
 	}
 	_, feeds, err := silver.Feeds(t.Cached())
 	if err != nil {
-		return "", "", fmt.Errorf("%s: %w: specify the silver table that contains the row; its bronze and gold tables are included automatically",
-			target, err)
+		return "", "", fmt.Errorf("%s: %w: specify the silver table that contains the row; its bronze and gold tables are included "+
+			"automatically. If the silver table does not exist yet, sluice status shows what it is waiting for", target, err)
 	}
 	root, err := lakeRoot(ctx, b, path, feeds)
 	if err != nil {

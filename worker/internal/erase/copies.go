@@ -10,6 +10,7 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/worker/bronze"
+	"sluice.io/sluice/worker/internal/scrub"
 	"sluice.io/sluice/worker/internal/succession"
 	"sluice.io/sluice/worker/silver/admin"
 	"sluice.io/sluice/worker/silver/evolve"
@@ -18,8 +19,8 @@ import (
 	"sluice.io/sluice/worker/silver/record"
 )
 
-// A table that was copied in the database, such as a backup, has the values of a column too. Nothing links the two tables but their
-// columns and their other values. That is too weak to erase by, so it makes the erasure incomplete.
+// A table that was copied or renamed in the database has the values of a column under both names. Nothing links the two tables but their
+// columns, their other values and their times. That is too weak to erase by, so it makes the erasure incomplete.
 
 // fedTable is a silver table with the bronze tables that feed it.
 type fedTable struct {
@@ -56,6 +57,28 @@ type sourceTable struct {
 	topics      []string
 	// erased has the columns that earlier erasures have removed.
 	erased []string
+	// span describes the events that rowHashes has read.
+	span span
+}
+
+// span has the source times of the first and the last row of a table's events.
+type span struct {
+	firstMs, lastMs    int64
+	beginsWithSnapshot bool
+}
+
+func (s *span) add(c *connectors.Change) {
+	ms := scrub.TimeOf(c)
+	if s.firstMs == 0 || ms < s.firstMs {
+		s.firstMs = ms
+		s.beginsWithSnapshot = c.Op == connectors.Read
+	}
+	s.lastMs = max(s.lastMs, ms)
+}
+
+// continues reports whether a table has appeared without a snapshot after the last change of another, as it does after a rename.
+func (s span) continues(earlier span) bool {
+	return !s.beginsWithSnapshot && earlier.lastMs < s.firstMs
 }
 
 // sourceTableOf returns the source table of a silver table, or nil if there is not exactly one.
@@ -128,8 +151,8 @@ func (x *columnSearch) inCopies(ctx context.Context) error {
 		}
 		for _, column := range columns {
 			named = append(named, other.key)
-			x.miss("%s, which may share rows with this table, since one seems to be a copy of the other: if so, run `%s`", t.silver.Path(),
-				columnCommand(t.silver, column))
+			x.miss("%s, which may share rows with this table, after a rename or a copy: if so, run `%s`",
+				t.silver.Path(), columnCommand(t.silver, column))
 			x.noteRemainder(t.silver, column)
 		}
 	}
@@ -154,10 +177,15 @@ func (s *copySearch) copiedColumns(ctx context.Context, other *sourceTable) (col
 	if len(columns) == 0 || s.source.hasLostEvents() || other.hasLostEvents() {
 		return columns, nil
 	}
-	if shares, err := s.sharesRow(ctx, other); err != nil || !shares {
+	shares, err := s.sharesRow(ctx, other)
+	if err != nil {
 		return nil, err
 	}
-	return columns, nil
+	// If they share no row, all their events have been read. A renamed table is sent without its rows, so it need not share one.
+	if shares || s.source.span.continues(other.span) || other.span.continues(s.source.span) {
+		return columns, nil
+	}
+	return nil, nil
 }
 
 // resembles reports whether a table has about the columns that the erasure's table had at some time. It assumes that both have a column,
@@ -272,7 +300,11 @@ func (s *copySearch) rowHashes(ctx context.Context, t *sourceTable) iter.Seq2[ui
 						continue
 					}
 					c := &s.scrubber.Open(piece.Changes[i : i+1])[0]
-					if c.Kind != connectors.RowChange || c.After.IsZero() {
+					if c.Kind != connectors.RowChange {
+						continue
+					}
+					t.span.add(c)
+					if c.After.IsZero() {
 						continue
 					}
 					values = values[:0]

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"sluice.io/sluice/connectors"
 )
@@ -81,10 +82,41 @@ func TestCopiesOfLargeTablesAreFound(t *testing.T) {
 				for _, id := range c.ids {
 					w.send(w.inTable("users_bak", "c", id, "", user("Ann")))
 				}
+				w.send(w.inTable("users", "c", 20, "", user("Ann")))
 				if c.named {
 					w.wantProblem(w.requestColumn("silver/users", "pin"), Incomplete, "erase silver/users_bak --column pin")
 				} else {
 					w.eraseColumn("silver/users", "pin")
+				}
+			})
+		})
+	}
+}
+
+func TestTheReceiptNamesTheOtherNameOfARenamedTable(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		op, erased, named string
+		overlaps          bool
+	}{
+		"the old name":          {op: "u", erased: "people", named: "users"},
+		"the new name":          {op: "c", erased: "users", named: "people"},
+		"a table that is added": {op: "r", erased: "users"},
+		"both are in use":       {op: "c", erased: "users", overlaps: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, func(_ *testing.T, w *world) {
+				w.sink("a", "topics=users,people")
+				w.send(w.inTable("users", "c", 1, "", user("Ann")))
+				time.Sleep(time.Second)
+				w.send(w.inTable("people", c.op, 1, "", user("Anne")))
+				if c.overlaps {
+					w.send(w.inTable("users", "c", 2, "", user("Bob")))
+				}
+				if c.named == "" {
+					w.eraseColumn("silver/"+c.erased, "pin")
+				} else {
+					w.wantProblem(w.requestColumn("silver/"+c.erased, "pin"), Incomplete, "erase silver/"+c.named+" --column pin")
 				}
 			})
 		})

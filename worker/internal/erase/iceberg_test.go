@@ -71,6 +71,7 @@ func TestAnErasedColumnFollowsRenamesBehindATransform(t *testing.T) {
 				for _, table := range []string{"users", "users_bak", "staff", "people", "cards"} {
 					w.transformingSink(table, transform)
 				}
+				w.send(insert(w, "staff", 8, `"email":"e","phone":"p","pin":"kept"`))
 				w.send(insert(w, "users", 1, named("pin")), insert(w, "users_bak", 1, named("pin")))
 				w.send(insert(w, "staff", 9, `"email":"e","phone":"p","pin":"kept"`))
 				w.wantProblem(w.requestColumn("silver/users/users_t", "pin"), Incomplete, "erase silver/users_bak/users_bak_t --column pin")

@@ -237,3 +237,17 @@ func TestAnErasedColumnFollowsRenamesAlthoughBronzeLacksItsRows(t *testing.T) {
 		})
 	}
 }
+
+func TestAnErasedColumnFollowsATableThatIsRenamedAlongWithIt(t *testing.T) {
+	inWorld(t, func(_ *testing.T, w *world) {
+		row := func(column, value string) string { return fmt.Sprintf(`"flat":1,%q:%q,"rent":2`, column, value) }
+		w.sink("a", "topics=tenants,renters,offers")
+		w.send(w.inTable("tenants", "c", 500, "", row("phone", secret)))
+		w.eraseColumn("silver/tenants", "phone")
+		w.send(w.inTable("renters", "c", 501, "", row("mobile", secret)), w.inTable("offers", "c", 1, "", row("agent", "kept")))
+		w.restartTasks()
+		w.send(w.inTable("renters", "c", 2, "", row("mobile", secret)), w.inTable("offers", "c", 501, "", row("agent", "kept")))
+		w.wantNoSecret()
+		w.wantRows("silver/offers", "id,agent", "1,kept", "501,kept")
+	})
+}

@@ -76,6 +76,13 @@ func (p Policy) Named() (columns []string) {
 	return columns
 }
 
+// IsAbout reports whether the policy hides one of some columns by name, or has an include list with one of them.
+func (p Policy) IsAbout(columns []string) bool {
+	return slices.ContainsFunc(columns, func(name string) bool {
+		return touches(p.masked, name) || touches(p.leftOut, name) || touches(p.included, name)
+	})
+}
+
 // Discards reports whether the include list of a transform omits a column. A table knows nothing about such a column.
 func (p Policy) Discards(column string) bool {
 	for t := range transformsOf(p.sink, p.topic, KeptBy) {

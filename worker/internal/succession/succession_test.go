@@ -177,10 +177,11 @@ func TestMayContinue(t *testing.T) {
 	const users = "app.users id email phone pin"
 	table := func(text string) Observed {
 		text, unplanned := strings.CutSuffix(text, " (no key)")
+		text, hadRows := strings.CutSuffix(text, " (had rows)")
 		text, document := strings.CutSuffix(text, " (document)")
 		words := strings.Fields(text)
 		schema, name, _ := strings.Cut(words[0], ".")
-		return Observed{Schema: schema, Name: name, Columns: words[1:], Unplanned: unplanned, Document: document}
+		return Observed{Schema: schema, Name: name, Columns: words[1:], Unplanned: unplanned, Document: document, HadRows: hadRows}
 	}
 	for _, c := range []struct {
 		old, now string
@@ -196,6 +197,8 @@ func TestMayContinue(t *testing.T) {
 		{users + " city", "app.people id mail phone pin city", true},
 		{"app.tags id name", "app.tags_old id name", true},
 		{"app.log_2025_11 id ip", "app.log_2025_12 id ip", true},
+		{"app.guests id hotel email nights", "app.lodgers id hotel mail nights", true},
+		{"app.tenants id flat phone rent", "app.renters id flat mobile rent (had rows)", true},
 		{"shard1.users id pin", "shard2.users id pin", true},
 		{users + " a1 a2 a3 a4", "app.people id email phone pin city (document)", true},
 
@@ -206,6 +209,8 @@ func TestMayContinue(t *testing.T) {
 		{users, "app.users_roles id user_id role", false},
 		{"app.users id name pin", "app.cards id name pin expiry", false},
 		{"app.tags id name", "app.colors id name", false},
+		{"app.tenants id flat phone rent", "app.offers id flat agent rent", false},
+		{"app.users id name email", "app.shops id name owner (had rows)", false},
 		{"app.users _id name", "app.colors _id name", false},
 		{users + " a1 a2 a3 a4", "app.people id email phone pin city", false},
 		{users + " a1 a2 a3 a4", "app.cards id pin owner (document)", false},

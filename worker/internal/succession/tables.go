@@ -63,6 +63,8 @@ type Observed struct {
 	Unplanned bool
 	// Document means that the columns are the fields of one document, and other documents may have any number of others.
 	Document bool
+	// HadRows means that its first event shows that it had rows before, which were never sent under its name.
+	HadRows bool
 }
 
 // MayContinue reports whether a new table may be an older one under another name, a copy of it, or one of its partitions. The more their
@@ -86,7 +88,14 @@ func (now Observed) MayContinue(old Observed) bool {
 	if hasSimilarName && !isNamesake {
 		evidence += 2
 	}
-	return evidence >= 2+len(went)
+	if now.HadRows {
+		evidence++
+	}
+	came := without(now.Columns, old.Columns)
+	unexplained := slices.DeleteFunc(went, func(name string) bool {
+		return slices.ContainsFunc(came, func(other string) bool { return SimilarNames(name, other) })
+	})
+	return evidence >= 2+len(unexplained)
 }
 
 var (

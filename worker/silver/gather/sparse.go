@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/worker/internal/hiding"
 	"sluice.io/sluice/worker/internal/succession"
 	"sluice.io/sluice/worker/silver/state"
@@ -51,6 +52,22 @@ func FromOtherTool(c *connectors.Change) bool {
 // Observe returns a source table with some columns.
 func Observe(s *connectors.Source, columns []string) succession.Observed {
 	return succession.Observed{Schema: s.DB + "." + s.Schema, Name: s.Table, Columns: columns}
+}
+
+// FollowsRows reports whether a change is the first record of its partition, and shows that its table had rows before.
+func FollowsRows(c *connectors.Change) bool {
+	const firstNumbers = 100 // The first rows of a new table may have gone to other partitions.
+	if c.Record.Offset > 0 {
+		return false
+	}
+	if c.Op == connectors.Update || c.Op == connectors.Delete {
+		return true
+	}
+	if c.Op == connectors.Read || len(c.Key.Values) != 1 {
+		return false
+	}
+	key := c.Key.Values[0]
+	return key.Kind >= schema.Byte && key.Kind <= schema.Long && key.Int > firstNumbers
 }
 
 // checkSparse is CheckHidden for the rows for which Sparse holds.
