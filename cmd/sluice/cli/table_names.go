@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -248,7 +249,11 @@ func (a *app) acceptNames(c *cobra.Command) *cobra.Command {
 		f := &tableFinder{a: a, lake: a.givenLake(), kinds: kindsOf[c.Name()]}
 		args = slices.Clone(args)
 		for i, arg := range args {
-			if word := placeholder(c, i); word != "TABLE" && word != "OTHER" || a.isPath(arg) {
+			if word := placeholder(c, i); word != "TABLE" && word != "OTHER" {
+				continue
+			}
+			if a.isPath(arg) {
+				args[i] = f.withEndpoint(c.Context(), arg)
 				continue
 			}
 			args[i], err = f.target(c.Context(), arg, c.Name() == "erase")
@@ -259,6 +264,44 @@ func (a *app) acceptNames(c *cobra.Command) *cobra.Command {
 		return run(c, args)
 	}
 	return c
+}
+
+// endpointTimeout limits the question about a lake's endpoint, since a command that is given a URL needs no node.
+const endpointTimeout = 3 * time.Second
+
+// withEndpoint adds the parameters of a lake on an S3-compatible service to the URL of one of its tables. Notices leave them out, and the
+// bare URL means Amazon's service. Any other target is returned as it is.
+func (f *tableFinder) withEndpoint(ctx context.Context, target string) string {
+	isSet := lookup(f.a.environ, "AWS_ENDPOINT_URL_S3") != "" || lookup(f.a.environ, "AWS_ENDPOINT_URL") != ""
+	if !strings.HasPrefix(target, "s3://") || strings.Contains(target, "?") || isSet {
+		return target
+	}
+	lake := f.lake
+	if lake == "" {
+		lake = f.nodeLakeOf(ctx, target)
+	}
+	root, query, _ := strings.Cut(lake, "?")
+	parameters, _ := url.ParseQuery(query) // opening the lake reports mistakes
+	if parameters.Has("endpoint") && strings.HasPrefix(target, strings.TrimRight(root, "/")+"/") {
+		return target + "?" + query
+	}
+	return target
+}
+
+// nodeLakeOf returns the whole URL of the lake in which the node has the table at a URL, or "".
+func (f *tableFinder) nodeLakeOf(ctx context.Context, target string) string {
+	ctx, cancel := context.WithTimeout(ctx, endpointTimeout)
+	defer cancel()
+	tables, _ := f.all(ctx) // without a node, there are none
+	for _, t := range tables {
+		if inside(t.Lake, t.Path) != strings.TrimSuffix(target, "/") {
+			continue
+		}
+		if lake, err := f.lakeOf(ctx, t); err == nil {
+			return lake
+		}
+	}
+	return ""
 }
 
 // target returns the path or URL for an argument that may be a name. If the node does the work, it takes the path in the lake.
