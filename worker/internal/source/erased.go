@@ -2,7 +2,6 @@ package source
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -50,7 +49,7 @@ func (e *erasures) cover(topic, column string) bool {
 	return false
 }
 
-// lostBy returns the names that a lake bans under a former name of a table, but not under its present one.
+// lostBy returns the names that a lake bans under a former name of a table or a column, but not under the present one.
 func (e *erasures) lostBy(t *table) (names []string) {
 	for _, topics := range e.lakes {
 		var lost []string
@@ -59,7 +58,14 @@ func (e *erasures) lostBy(t *table) (names []string) {
 				lost = append(lost, bannedPaths(topics[f.Topic])...)
 			}
 		}
-		names = append(names, without(lost, bannedPaths(topics[t.Topic]))...)
+		own := bannedPaths(topics[t.Topic])
+		names = append(names, without(lost, own)...)
+		for _, c := range t.Columns { // Bronze follows a rename, unless the column was excluded at the time.
+			if !slices.ContainsFunc(own, func(path string) bool { return isWithin(path, []string{c.Name}) }) {
+				wasErased := func(path string) bool { return isWithin(path, without(c.Former, t.names())) }
+				names = append(names, slices.DeleteFunc(slices.Clone(own), func(path string) bool { return !wasErased(path) })...)
+			}
+		}
 	}
 	return distinct(names)
 }
@@ -140,7 +146,17 @@ func (a *ancestry) inheritErasures(own *table) {
 		return !f.Released && (last.Identity != a.Identity || !slices.ContainsFunc(last.Former, same))
 	}
 	a.Erased = last.Erased
-	a.Unchecked = last.Unchecked || slices.ContainsFunc(a.Former, isNew)
+	a.Unchecked = last.Unchecked || slices.ContainsFunc(a.Former, isNew) || a.showsRenamedColumn(&last)
+}
+
+// showsRenamedColumn reports whether a column with a former name is visible, although it was hidden at the last poll.
+func (a *ancestry) showsRenamedColumn(last *ancestry) bool {
+	return slices.ContainsFunc(a.Columns, func(c column) bool {
+		wasHidden := func(old column) bool {
+			return old.hidden() && (old.Name == c.Name || slices.Contains(c.Former, old.Name))
+		}
+		return !c.hidden() && len(c.Former) > 0 && slices.ContainsFunc(last.Columns, wasHidden)
+	})
 }
 
 // checkErasures looks for erasures under the former names of a table, if those are new or the table is about to stop waiting.
@@ -154,7 +170,7 @@ func (r *session) checkErasures(ctx context.Context, t *table) {
 	switch {
 	case r.erasures == nil: // there is no lake
 	case r.erasures.incomplete:
-		unchecked = slices.ContainsFunc(t.Former, func(f formerName) bool { return !f.Released })
+		unchecked = len(t.Former) == 0 || slices.ContainsFunc(t.Former, func(f formerName) bool { return !f.Released })
 	default:
 		erased = r.erasures.lostBy(t)
 	}
@@ -182,6 +198,9 @@ func (r *session) unknownErasures(t *table) (cause, repair string) {
 	if !t.Unchecked {
 		return "", ""
 	}
-	return fmt.Sprintf("%s, and columns may have been erased there. That is unknown while the lake cannot be read, and the node's log "+
-		"has the error", t.Former[len(t.Former)-1].relation()), ""
+	cause = "a column may have been erased under its former name"
+	if len(t.Former) > 0 {
+		cause = t.Former[len(t.Former)-1].relation() + ", and columns may have been erased there"
+	}
+	return cause + ". That is unknown while the lake cannot be read, and the node's log has the error", ""
 }

@@ -61,6 +61,28 @@ func TestATableWaitsIfItMayHaveAnErasedColumn(t *testing.T) {
 	}
 }
 
+func TestAnErasedColumnStaysOutIfItWasRenamedWhileExcluded(t *testing.T) {
+	for erased, state := range map[string]string{"big": "skipped", "other": "streaming"} {
+		simulateCase(t, erased, func(r *rig) {
+			r.options.Columns.Exclude = patterns("public.a.big")
+			r.runWithLake("postgresql")
+			r.db.renameBig("a", "large")
+			r.await("the rename is stored", func() bool { return r.storedTables()[simID("a")].Columns[2].Name == "large" })
+			r.eraseColumn("a", erased)
+			r.reconfigure(func(o *capture.Options) { o.Columns.Exclude = nil })
+			r.db.insert("a", 1)
+			r.settle()
+			r.awaitState("a", state)
+			r.expect("revealed", r.sentBig("a"), state == "streaming")
+			if state == "skipped" {
+				r.expectText(r.awaitNotice(kindSkipped).Repair, `column.exclude.list=public\.a\.large`)
+				r.snapshot("a")
+				r.await("the column is copied", func() bool { return r.sentBig("a") })
+			}
+		})
+	}
+}
+
 func TestARenamedTableWaitsUntilItsErasuresAreKnown(t *testing.T) {
 	for _, erased := range []string{"big", "other"} {
 		simulateCase(t, erased, func(r *rig) {

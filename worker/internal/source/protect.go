@@ -507,6 +507,9 @@ func (r *session) release(names []string) {
 			if c.Guessed {
 				t.Columns[i] = column{EntryColumn: c.EntryColumn}
 			}
+			t.Columns[i].Former = slices.DeleteFunc(slices.Clone(t.Columns[i].Former), func(name string) bool {
+				return slices.ContainsFunc(t.Erased, func(path string) bool { return isWithin(path, []string{name}) })
+			})
 		}
 		t.Former = slices.Clone(t.Former)
 		for i := range t.Former {
