@@ -124,7 +124,8 @@ func readableTables(tables ...string) string {
 
 func (w *columnWatch) liftingAdvice(ban *ColumnBan) string {
 	return fmt.Sprintf("To store its values again, delete %s/%s and restart the connector's tasks. Existing rows stay NULL until you take "+
-		"a new snapshot. If the table has no key, first rebuild it with silver.keys, or its rows will be duplicated instead of replaced.",
+		"a new snapshot. In a table without a key, a snapshot from Debezium may duplicate the rows, unless you first rebuild the table "+
+		"with unique columns as silver.keys.",
 		strings.TrimSuffix(w.o.Bucket.URL(), "/"), ban.object)
 }
 

@@ -236,6 +236,21 @@ func (x *watched) expireLog() {
 	x.must(err)
 }
 
+func TestASecondSnapshotOfATableWithoutAKeyIsReported(t *testing.T) {
+	t.Parallel()
+	x := newWatched(t)
+	read := func(lsn int) []connectors.Change {
+		return x.w.event("postgresql", "r", fmt.Sprintf(`"snapshot":"true","sequence":"[null,\"%d\"]","lsn":%[1]d`, lsn), "", "", `{"n":1}`)
+	}
+	x.merge(read(10)...)
+	x.merge(read(10)...)
+	x.expect("one snapshot", 2)
+	x.merge(read(20)...)
+	x.expect("two snapshots", 3, "they appear twice")
+	x.rebuild(append(read(10), read(20)...))
+	x.expect("rebuilt", 2, "they appear twice")
+}
+
 func TestARareValueOfAHiddenColumnIsReported(t *testing.T) {
 	t.Parallel()
 	x := newWatched(t)

@@ -64,7 +64,8 @@ func TestWhichSchemaChangesNeedAttention(t *testing.T) {
 				}
 				x.open("silver/t")
 				x.merge(snapshot(300, c.after)...)
-				x.wantAttention("after a snapshot", c.attention && c.keyless) // without a key, a snapshot of PostgreSQL replaces no rows
+				// Without a key, a snapshot of PostgreSQL replaces no rows. Only a history is meant to keep the older ones.
+				x.wantAttention("after a snapshot", c.keyless && (c.attention || scd == "silver.scd.type=1"))
 			})
 		}
 	}

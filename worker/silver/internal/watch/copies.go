@@ -1,6 +1,7 @@
 package watch
 
 import (
+	"encoding/hex"
 	"strconv"
 
 	"sluice.io/sluice/connectors"
@@ -17,7 +18,7 @@ import (
 
 const (
 	kindDoubled = "snapshot-running"
-	// copyFinding has as its text the time of the snapshot that is being merged. It is no notice.
+	// copyFinding has as its text the time of the snapshot that is being merged, or the position of the first that was added. It is no notice.
 	copyFinding = "snapshot-merging"
 )
 
@@ -32,6 +33,7 @@ func (x *Watcher) checkCopy(w *decide.Work) {
 		retract(w, kindDoubled)
 		return
 	}
+	x.checkAddedSnapshot(w)
 	c := lastCopied(w)
 	if c == nil {
 		return
@@ -45,6 +47,33 @@ func (x *Watcher) checkCopy(w *decide.Work) {
 		note(w, state.Finding{Kind: kindDoubled, Text: "The table has no key, so it contains both its older rows and those of a new snapshot " +
 			"until that is complete. Wait for that, and the older rows are removed. To let readers see only one of the two in future, set " +
 			"schema.follow=true on the source."})
+	}
+}
+
+// checkAddedSnapshot notes that a table without a key has got a second snapshot from Debezium's connector for PostgreSQL. Its positions do
+// not show which rows are older, so it removes none.
+func (x *Watcher) checkAddedSnapshot(w *decide.Work) {
+	if !x.table.Bag() || w.SeveralSources() {
+		return
+	}
+	last := ""
+	for i := range w.Events {
+		e := &w.Events[i]
+		if e.Op != connectors.Read || e.Stamp.Pos == last {
+			continue
+		}
+		last = e.Stamp.Pos
+		if c := e.Unpack(); !gather.ReadsLate(c) || !c.Snapshot.InitialSnapshot() {
+			continue
+		}
+		at := hex.EncodeToString([]byte(last))
+		if f, found := w.State.Findings.Get(copyFinding, ""); found && f.Text != at {
+			note(w, state.Finding{Kind: kindDoubled, Text: "The table has no key, so a new snapshot of PostgreSQL has been added to its older " +
+				"rows, and they appear twice. If some columns are unique, rebuild the table with them as silver.keys. Otherwise read the " +
+				"table with Sluice's own source, whose snapshots replace the older rows."})
+			return
+		}
+		note(w, state.Finding{Kind: copyFinding, Text: at})
 	}
 }
 
