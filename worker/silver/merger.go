@@ -48,7 +48,7 @@ type Merger struct {
 	watcher *watch.Watcher // nil: no notices
 	auditor *audit.Auditor // nil: no audit
 	topics  upstream.Topics
-	// isCompared means that checkNewTable has accepted a row.
+	// isCompared means that checkNewTable has accepted a row, or need not.
 	isCompared bool
 	// inBacklog reports whether a Merge is running that many more are likely to follow at once.
 	inBacklog bool

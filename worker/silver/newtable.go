@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/columnar"
@@ -39,7 +40,7 @@ type olderTable struct {
 
 // isNew reports whether the table has no values yet, and has not been compared. A delete may have created it with only its key.
 func (m *Merger) isNew() bool {
-	hasValues := m.Snap != nil && len(m.Columns.Source) > len(m.Keys) || m.rebuilding() && m.ReplacesRows
+	hasValues := m.Snap != nil && len(m.Columns.Source) > len(m.Keys)
 	return m.topics != nil && !m.isCompared && !hasValues
 }
 
@@ -56,7 +57,7 @@ func (w *merge) checkNewTable(ctx context.Context) error {
 	}
 	for _, older := range tables {
 		for i := range first {
-			conflict := m.exposureOf(&first[i], older)
+			conflict := w.exposureOf(&first[i], older)
 			if conflict == nil {
 				continue
 			}
@@ -84,7 +85,12 @@ func (w *merge) firstRows() (first []connectors.Change) {
 		deletion.After = deletion.Before
 		first = append(first, deletion)
 	}
-	return slices.DeleteFunc(first, func(c connectors.Change) bool { return c.After.IsZero() || !gather.FromOtherTool(&c) })
+	return slices.DeleteFunc(first, func(c connectors.Change) bool {
+		if c.After.IsZero() || !gather.FromOtherTool(&c) {
+			return true
+		}
+		return w.m.Snap != nil && len(c.After.Shape.Names) <= len(w.m.Keys) // the table has all its columns
+	})
 }
 
 // olderTables returns the connector's tables in which it may hide more than in that of a row.
@@ -128,7 +134,8 @@ func (t oldTable) describe(path, topic string) olderTable {
 }
 
 // exposureOf returns the conflict of a row that may show values which are hidden in an older table, or nil.
-func (m *Merger) exposureOf(c *connectors.Change, older olderTable) *Conflict {
+func (w *merge) exposureOf(c *connectors.Change, older olderTable) *Conflict {
+	m := w.m
 	was := hiding.PolicyOf(m.Config, older.topic)
 	names := c.After.Shape.Names
 	if !older.mayContinueAs(c, was) {
@@ -153,8 +160,12 @@ func (m *Merger) exposureOf(c *connectors.Change, older olderTable) *Conflict {
 		"only there. The suggested fix hides the same here. If the values may be visible, undo the fix once the table has caught up, and "+
 		"rebuild the table.", older.path, strings.Join(exposed, ", "))
 	command := []string{"sluice", "connector", "put", m.Connector, "--patch"}
+	var topics []string
+	for _, t := range w.State.Topics {
+		topics = append(topics, t.Name)
+	}
 	for _, s := range settings {
-		command = append(command, m.Config.ForTopics(c.Record.Topic).Settings(s.Key, s.Value)...)
+		command = append(command, m.Config.ForTopics(union(topics, []string{c.Record.Topic}, nil)...).Settings(s.Key, s.Value)...)
 		if s.Key == hiding.SaltKey {
 			text += " Write the salt of the older table in place of " + hiding.SaltPlaceholder + "."
 		}
@@ -179,6 +190,9 @@ func (t olderTable) mayContinueAs(c *connectors.Change, was hiding.Policy) bool 
 	return now.MayContinue(gather.Observe(cmp.Or(t.source, &connectors.Source{}), columns))
 }
 
+// assumedSnapshotTime is how long a snapshot is taken to last if no positions show that.
+const assumedSnapshotTime = 2 * time.Hour
+
 // beganWith reports whether a row is from the snapshot that has also brought the older table, so that neither is the other's successor. All
 // rows of a snapshot have one position, and a table that was there before has rows with earlier ones.
 func (t olderTable) beganWith(ctx context.Context, c *connectors.Change) (bool, error) {
@@ -187,7 +201,7 @@ func (t olderTable) beganWith(ctx context.Context, c *connectors.Change) (bool, 
 	}
 	position := fold.StampOf(c, 0, 0).Pos
 	if position == "" || t.snap.NumFiles() == 0 {
-		return true, nil
+		return c.Record.TimestampMs-t.snap.Metadata.CreatedTime < assumedSnapshotTime.Milliseconds(), nil
 	}
 	byAge := func(a, b *delta.Add) int { return cmp.Compare(a.ModificationTime, b.ModificationTime) }
 	oldest := slices.MinFunc(slices.Collect(t.snap.Files()), byAge)

@@ -60,6 +60,7 @@ func TestANewTableWaitsForTheSettingsThatHideItsColumns(t *testing.T) {
 		ofUsers + "include=email,phone topic.override.s.p.people.silver.columns.exclude=phone",
 		ofUsers + "exclude=ssn topic.override.s.p.people.silver.columns.include=email,ssn,code",
 		ofUsers + "exclude=ssn.area topic.override.s.p.people.silver.columns.include=email,ssn",
+		ofUsers + "exclude=ssn topic.override.s.p.people.silver.columns.include=email,ssn.area",
 		ofUsers + "mask=tax " + ofUsers + "renames=tax:ssn",
 		transform("MaskField", "fields=ssn"),
 		transform("ReplaceField", "exclude=ssn"),
@@ -88,7 +89,8 @@ func TestANewTableWaitsForTheSettingsThatHideItsColumns(t *testing.T) {
 				x.m = nil
 				x.switchTo("people", append(strings.Fields(settings), settingsIn(conflict.Repair)...))
 				x.play(rowOf(4, "email phone *ssn"))
-				if rows := strings.Join(canonicalRows(t, x.b, "silver/people"), ""); strings.Contains(rows, "hidden") || !strings.Contains(rows, "plain") {
+				rows := strings.Join(canonicalRows(t, x.b, "silver/people"), "")
+				if strings.Contains(rows, "hidden") || !strings.Contains(rows, "plain") {
 					t.Errorf("after %s, the rows are %s", conflict.Repair, rows)
 				}
 			})

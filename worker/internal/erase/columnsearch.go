@@ -35,6 +35,8 @@ type columnSearch struct {
 	last rowKind
 	// existing has the source tables of each topic.
 	existing bronze.Existing
+	// unmerged are the topics that no readable silver table has rows of.
+	unmerged []string
 	trial
 }
 
@@ -398,7 +400,7 @@ func (x *columnSearch) checkExists(erased []string) error {
 	if x.hasValues || onlyInOldVersions || inExpiredEvents || slices.Contains(known, name) || slices.Contains(erased, name) {
 		return nil
 	}
-	advice := "Write the name as the source has it"
+	advice := "Write the name that it had in the source when its values were stored"
 	if meant := spelling.Nearest(name, known, 2); meant != "" {
 		advice = "Did you mean " + meant + "?"
 	}

@@ -2,7 +2,6 @@ package erase
 
 import (
 	"context"
-	"iter"
 	"maps"
 	"slices"
 	"strings"
@@ -10,11 +9,10 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/worker/bronze"
-	"sluice.io/sluice/worker/internal/scrub"
+	"sluice.io/sluice/worker/internal/damage"
 	"sluice.io/sluice/worker/internal/succession"
 	"sluice.io/sluice/worker/silver/admin"
 	"sluice.io/sluice/worker/silver/evolve"
-	"sluice.io/sluice/worker/silver/fold"
 	"sluice.io/sluice/worker/silver/gather"
 	"sluice.io/sluice/worker/silver/record"
 )
@@ -22,7 +20,7 @@ import (
 // A table that was copied or renamed in the database has the values of a column under both names. Nothing links the two tables but their
 // columns, their other values and their times. That is too weak to erase by, so it makes the erasure incomplete.
 
-// fedTable is a silver table with the bronze tables that feed it.
+// fedTable is a silver table with the bronze tables that feed it. Only a sourceTable may lack the former.
 type fedTable struct {
 	silver *delta.Table
 	bronze []*delta.Table
@@ -59,26 +57,6 @@ type sourceTable struct {
 	erased []string
 	// span describes the events that rowHashes has read.
 	span span
-}
-
-// span has the source times of the first and the last row of a table's events.
-type span struct {
-	firstMs, lastMs    int64
-	beginsWithSnapshot bool
-}
-
-func (s *span) add(c *connectors.Change) {
-	ms := scrub.TimeOf(c)
-	if s.firstMs == 0 || ms < s.firstMs {
-		s.firstMs = ms
-		s.beginsWithSnapshot = c.Op == connectors.Read
-	}
-	s.lastMs = max(s.lastMs, ms)
-}
-
-// continues reports whether a table has appeared without a snapshot after the last change of another, as it does after a rename.
-func (s span) continues(earlier span) bool {
-	return !s.beginsWithSnapshot && earlier.lastMs < s.firstMs
 }
 
 // sourceTableOf returns the source table of a silver table, or nil if there is not exactly one.
@@ -139,6 +117,9 @@ func (x *columnSearch) inCopies(ctx context.Context) error {
 			continue
 		}
 		other, err := x.sourceTableOf(ctx, t)
+		if damage.Is(err) { // its topics are among the unmerged
+			continue
+		}
 		if err != nil {
 			return err
 		}
@@ -156,7 +137,66 @@ func (x *columnSearch) inCopies(ctx context.Context) error {
 			x.noteRemainder(t.silver, column)
 		}
 	}
+	return s.inUnmergedTopics(ctx)
+}
+
+// inUnmergedTopics is inCopies for the tables that are only in bronze. A renamed table with hidden columns is, as long as it waits.
+func (s *copySearch) inUnmergedTopics(ctx context.Context) error {
+	for _, topic := range s.unmerged {
+		if slices.ContainsFunc(s.sc.otherNames, func(n otherName) bool { return slices.Contains(n.topics, topic) }) {
+			continue
+		}
+		other, err := s.firstTableIn(ctx, topic)
+		if err != nil {
+			return err
+		}
+		if other == nil || other.server != s.source.server {
+			continue
+		}
+		columns, err := s.copiedColumns(ctx, other)
+		if err != nil {
+			return err
+		}
+		if len(columns) > 0 {
+			s.miss("%s, which may share rows with this table, after a rename or a copy, and has no silver table that could be erased: "+
+				"`sluice status` shows what that is waiting for", other.bronze[0].Path())
+		}
+	}
 	return nil
+}
+
+// firstTableIn returns the source table of the first row that bronze has of a topic, or nil.
+func (s *copySearch) firstTableIn(ctx context.Context, topic string) (*sourceTable, error) {
+	t := &sourceTable{fedTable: fedTable{bronze: s.sc.allTopics[topic]}, topics: []string{topic}}
+	o := bronze.SearchOptions{Topics: func(name string) bool { return name == topic }}
+	for piece, err := range bronze.Search(ctx, t.bronze[0].Cached(), s.scrubber.Decoder(), o) {
+		if err != nil {
+			return nil, err
+		}
+		i := slices.IndexFunc(piece.Changes, func(c connectors.Change) bool { return c.Source != nil && !c.After.IsZero() })
+		if i < 0 && len(piece.Changes)+len(piece.Letters) > 0 { // such as heartbeats, which are not worth reading to their end
+			break
+		}
+		if i < 0 {
+			continue
+		}
+		t.key = record.TableKey(piece.Changes[i].Source)
+		source := record.SourceOf(t.key)
+		c := &s.scrubber.Open(piece.Changes[i : i+1])[0]
+		if c.After.IsZero() {
+			break
+		}
+		t.server = source.Name
+		t.Observed = gather.Observe(source, nil)
+		for _, name := range c.After.Shape.Names {
+			t.Columns = append(t.Columns, strings.Clone(name))
+		}
+		t.Unplanned = c.Key.IsZero()
+		t.Document = gather.FromMongoDB(c)
+		t.erased, err = s.erasedColumns(ctx, t.topics)
+		return t, err
+	}
+	return nil, nil
 }
 
 // copiedColumns returns the names under which another table has the column, if it seems to be a copy.
@@ -182,7 +222,7 @@ func (s *copySearch) copiedColumns(ctx context.Context, other *sourceTable) (col
 		return nil, err
 	}
 	// If they share no row, all their events have been read. A renamed table is sent without its rows, so it need not share one.
-	if shares || s.source.span.continues(other.span) || other.span.continues(s.source.span) {
+	if shares || s.source.continues(other) || other.continues(s.source) {
 		return columns, nil
 	}
 	return nil, nil
@@ -213,7 +253,7 @@ func (s *copySearch) resembles(other succession.Observed, column string) bool {
 func (s *copySearch) stores(ctx context.Context, t *sourceTable, column string) (bool, error) {
 	one := s.column
 	one.Names = []string{column}
-	if admin.HasColumn(t.silver.Cached(), &one) {
+	if t.silver != nil && admin.HasColumn(t.silver.Cached(), &one) {
 		return true, nil
 	}
 	for _, b := range t.bronze {
@@ -225,99 +265,4 @@ func (s *copySearch) stores(ctx context.Context, t *sourceTable, column string) 
 		}
 	}
 	return false, nil
-}
-
-// sharesRow reports whether another table may have had a row of the erasure's table. Erased columns do not count, nor does the erasure's
-// own, which a repetition would not find.
-func (s *copySearch) sharesRow(ctx context.Context, other *sourceTable) (_ bool, err error) {
-	ignored := s.column
-	ignored.Names = slices.Concat(s.column.Names, s.source.erased, other.erased)
-	compared := slices.DeleteFunc(slices.Sorted(slices.Values(other.Columns)), func(name string) bool {
-		return !slices.Contains(s.source.Columns, name) || ignored.Touches(name, nil)
-	})
-	if s.rows == nil || !slices.Equal(compared, s.compared) {
-		s.compared = compared
-		s.rows, err = s.firstRows(ctx, s.source)
-		if err != nil {
-			return false, err
-		}
-	}
-	if len(s.rows) < s.maxComparedRows {
-		return s.mayHaveAny(ctx, other, s.rows)
-	}
-	theirs, err := s.firstRows(ctx, other)
-	if err != nil {
-		return false, err
-	}
-	if len(theirs) < s.maxComparedRows {
-		return s.mayHaveAny(ctx, s.source, theirs)
-	}
-	return true, nil // both are too large to rule it out
-}
-
-// firstRows returns the first maxComparedRows different results of rowHashes.
-func (s *copySearch) firstRows(ctx context.Context, t *sourceTable) (map[uint64]bool, error) {
-	rows := map[uint64]bool{}
-	for hash, err := range s.rowHashes(ctx, t) {
-		if err != nil {
-			return nil, err
-		}
-		rows[hash] = true
-		if len(rows) == s.maxComparedRows {
-			break
-		}
-	}
-	return rows, nil
-}
-
-// mayHaveAny reports whether a table has had one of some rows. That cannot be ruled out if no event of one side was readable.
-func (s *copySearch) mayHaveAny(ctx context.Context, t *sourceTable, rows map[uint64]bool) (bool, error) {
-	hasEvents := false
-	for hash, err := range s.rowHashes(ctx, t) {
-		if err != nil || rows[hash] {
-			return err == nil, err
-		}
-		hasEvents = true
-	}
-	return !hasEvents || len(rows) == 0, nil
-}
-
-// rowHashes returns a hash of the compared columns for each event of a table. A missing column counts as NULL.
-func (s *copySearch) rowHashes(ctx context.Context, t *sourceTable) iter.Seq2[uint64, error] {
-	return func(yield func(uint64, error) bool) {
-		o := bronze.SearchOptions{Topics: func(topic string) bool { return slices.Contains(t.topics, topic) }}
-		isNamed := hasDatabase(record.SourceOf(t.key)) // Behind a transform, silver knows only the name of its destination.
-		var values []byte
-		for _, b := range t.bronze {
-			s.step("searching %s", b.Path())
-			for piece, err := range bronze.Search(ctx, b.Cached(), s.scrubber.Decoder(), o) {
-				if err != nil {
-					yield(0, err)
-					return
-				}
-				for i := range piece.Changes {
-					if isNamed && record.TableKey(piece.Changes[i].Source) != t.key {
-						continue
-					}
-					c := &s.scrubber.Open(piece.Changes[i : i+1])[0]
-					if c.Kind != connectors.RowChange {
-						continue
-					}
-					t.span.add(c)
-					if c.After.IsZero() {
-						continue
-					}
-					values = values[:0]
-					for _, name := range s.compared {
-						if v := c.After.Get(name); v.State == connectors.Present {
-							values = fold.AppendCanonical(append(values, name...), &v)
-						}
-					}
-					if !yield(fold.Sum(values).Lo, nil) {
-						return
-					}
-				}
-			}
-		}
-	}
 }

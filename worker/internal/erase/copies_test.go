@@ -55,7 +55,9 @@ func TestATableOfAnotherTenantIsNoCopy(t *testing.T) {
 		ofTenant := func(db, members string) connectors.Record {
 			return edited(w.row("c", 1, "", members), `"db":"d"`, `"db":"`+db+`"`)
 		}
-		w.send(ofTenant("acme", user("Ann")), ofTenant("globex", `"name":"Bob","pin":"kept"`))
+		w.send(ofTenant("acme", user("Ann")))
+		time.Sleep(time.Second)
+		w.send(ofTenant("globex", `"name":"Bob","pin":"kept"`))
 		w.eraseColumn("silver/acme", "pin")
 		w.wantNoSecret()
 		w.wantRows("silver/globex", "id,pin", "1,kept")
@@ -121,4 +123,19 @@ func TestTheReceiptNamesTheOtherNameOfARenamedTable(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestTheReceiptNamesARenamedTableThatIsOnlyInBronze(t *testing.T) {
+	inWorld(t, func(_ *testing.T, w *world) {
+		w.sink("a", "topics=users")
+		w.addAppenders(w.configure("b", "topics=people,doors"), "")
+		w.send(w.inTable("users", "c", 1, "", user("Ann")))
+		time.Sleep(time.Second)
+		w.send(w.inTable("people", "c", 2, "", user("Bob")), w.inTable("doors", "c", 1, "", `"floor":3,"pin":"7"`))
+		id := w.requestColumn("silver/users", "pin")
+		w.wantProblem(id, Incomplete, "bronze/people, which may share rows")
+		if problem := w.receipt(id).Problem; strings.Contains(problem, "doors") {
+			t.Error(problem)
+		}
+	})
 }

@@ -37,9 +37,10 @@ func (x *columnSearch) addExisting(ctx context.Context) error {
 			}
 		}
 	}
-	for _, topic := range x.sc.allTopics {
+	for _, topic := range slices.Sorted(maps.Keys(x.sc.allTopics)) {
 		if x.existing[topic] == nil && !slices.Contains(x.sc.topics, topic) {
 			x.existing.Add(topic, bronze.AnyTable)
+			x.unmerged = append(x.unmerged, topic)
 		}
 	}
 	return nil

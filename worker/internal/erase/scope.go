@@ -34,13 +34,13 @@ type scope struct {
 	otherTables []fedTable
 	// unread are the tables that the erasure cannot open or cannot clean completely, with the reasons.
 	unread []string
-	// allTopics are those of all bronze tables in the lake.
-	allTopics []string
+	// allTopics has the bronze tables of all topics in the lake.
+	allTopics map[string][]*delta.Table
 }
 
 // findScope finds the tables of the job's order.
 func (j *job) findScope(ctx context.Context) (*scope, error) {
-	sc := &scope{}
+	sc := &scope{allTopics: map[string][]*delta.Table{}}
 	all, err := sc.open(ctx, j)
 	if err != nil {
 		return nil, err
@@ -89,7 +89,9 @@ func (sc *scope) open(ctx context.Context, j *job) (map[string]*delta.Table, err
 			return nil, err
 		default:
 			all[path] = t
-			sc.allTopics = append(sc.allTopics, bronze.Topics(t.Cached())...)
+			for _, topic := range bronze.Topics(t.Cached()) {
+				sc.allTopics[topic] = append(sc.allTopics[topic], t)
+			}
 		}
 	}
 	return all, nil

@@ -93,8 +93,12 @@ func (p Policy) Discards(column string) bool {
 	return false
 }
 
+// includes reports whether the include list has all of a column or member.
+func (p Policy) includes(path string) bool { return len(p.included) == 0 || covers(p.included, path) }
+
+// shows reports whether any part of a column or member is visible.
 func (p Policy) shows(path string) bool {
-	isIncluded := len(p.included) == 0 || covers(p.included, path)
+	isIncluded := p.includes(path) || touches(p.included, path)
 	return isIncluded && !covers(p.masked, path) && !covers(p.leftOut, path)
 }
 
@@ -122,7 +126,8 @@ func (p Policy) Carry(former Policy, m succession.Mapping, key []string) (expose
 	}
 	hidden := slices.Clone(former.leftOut)
 	for _, s := range m {
-		if len(former.included) > 0 && !covers(former.included, s.Old) { // The list may have some of its members, but not all.
+		selectsMembers := touches(former.included, s.Old) && !p.includes(s.Old) // both lists do, so an operator has decided about them
+		if !former.includes(s.Old) && !selectsMembers {
 			hidden = append(hidden, s.Old)
 		}
 	}

@@ -138,7 +138,7 @@ func matches(pattern, topic string) bool {
 
 // Any reports whether a sink may hide columns.
 func Any(sink *config.Sink) bool {
-	hides := func(t config.Transform) bool { return len(ByTransform(t)) > 0 }
+	hides := func(t config.Transform) bool { return len(ByTransform(t))+len(KeptBy(t)) > 0 }
 	lists := len(sink.SilverColumnsMask) + len(sink.SilverColumnsExclude) + len(sink.SilverColumnsInclude)
 	return lists > 0 || slices.ContainsFunc(sink.Transforms, hides)
 }
@@ -153,7 +153,7 @@ func LeaveOut(sink *config.Sink, columns []string) (key string, list []string) {
 
 // Narrow returns an include list that selects none of some columns and members.
 func Narrow(included, columns []string) []string {
-	list := slices.DeleteFunc(slices.Clone(included), func(name string) bool { return touches(columns, name) })
+	list := slices.DeleteFunc(slices.Clone(included), func(name string) bool { return touches(columns, name) || covers(columns, name) })
 	if len(list) == 0 {
 		return []string{noColumn}
 	}

@@ -210,7 +210,7 @@ func TestMayContinue(t *testing.T) {
 		{"app.users id name pin", "app.cards id name pin expiry", false},
 		{"app.tags id name", "app.colors id name", false},
 		{"app.tenants id flat phone rent", "app.offers id flat agent rent", false},
-		{"app.users id name email", "app.shops id name owner (had rows)", false},
+		{"app.users id name email", "app.shops id name email vat (had rows)", false},
 		{"app.users _id name", "app.colors _id name", false},
 		{users + " a1 a2 a3 a4", "app.people id email phone pin city", false},
 		{users + " a1 a2 a3 a4", "app.cards id pin owner (document)", false},

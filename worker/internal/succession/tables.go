@@ -85,11 +85,11 @@ func (now Observed) MayContinue(old Observed) bool {
 		return false
 	}
 	isNamesake := old.Name == now.Name && old.Schema != now.Schema // many applications have a table users
+	if now.HadRows && evidence >= 2 {                              // Large keys are common, so this only makes up for a column that went.
+		evidence++
+	}
 	if hasSimilarName && !isNamesake {
 		evidence += 2
-	}
-	if now.HadRows {
-		evidence++
 	}
 	came := without(now.Columns, old.Columns)
 	unexplained := slices.DeleteFunc(went, func(name string) bool {

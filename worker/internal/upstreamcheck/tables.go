@@ -46,6 +46,8 @@ func (t *Topics) withOwnSettings(ctx context.Context) ([]string, error) {
 	if !hiding.UsesPredicates(t.Config) {
 		return names, nil
 	}
+	ctx, cancel := context.WithTimeout(ctx, pollTimeout)
+	defer cancel()
 	client, release, err := t.Kafka(ctx, t.Config.ConsumerOverride)
 	if err != nil {
 		return nil, err
@@ -55,8 +57,11 @@ func (t *Topics) withOwnSettings(ctx context.Context) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
+	isNegated := slices.ContainsFunc(t.Config.Transforms, func(t config.Transform) bool { return t.Negate }) // it selects nearly all topics
 	for _, topic := range all {
-		names = append(names, topic.Name)
+		if !isNegated || t.Config.Reads(topic.Name) {
+			names = append(names, topic.Name)
+		}
 	}
 	return slices.Compact(slices.Sorted(slices.Values(names))), nil
 }

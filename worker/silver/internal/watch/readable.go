@@ -60,11 +60,7 @@ func blanked(replacement string) cover {
 }
 
 // Hides reports whether a configuration may mask or exclude columns. An event store decides that itself.
-func Hides(c *config.Sink) bool {
-	lists := len(c.SilverColumnsMask) + len(c.SilverColumnsExclude) + len(c.SilverColumnsInclude)
-	hides := func(t config.Transform) bool { return len(hiding.ByTransform(t))+len(hiding.KeptBy(t)) > 0 }
-	return c.EventKeys == nil && len(c.Views) == 0 && (lists > 0 || slices.ContainsFunc(c.Transforms, hides))
-}
+func Hides(c *config.Sink) bool { return c.EventKeys == nil && len(c.Views) == 0 && hiding.Any(c) }
 
 // coverOfTransforms returns how the transforms that apply to all rows of a table hide a column, or nil.
 func coverOfTransforms(m *known.Table, column string) (found cover) {
