@@ -206,7 +206,7 @@ func (w *columnWatch) decode(rec *connectors.Record) *sighting {
 	withRow := *c
 	withRow.After = row
 	s.isDocument = gather.FromMongoDB(&withRow)
-	s.hadRows = gather.FollowsRows(c)
+	s.hadRows = gather.FollowsRows(c, w.o.Partitions)
 	s.isForeign = gather.FromOtherTool(&withRow)
 	for _, name := range row.Shape.Names {
 		s.names = append(s.names, strings.Clone(name))

@@ -138,7 +138,8 @@ func (w *merge) exposureOf(c *connectors.Change, older olderTable) *Conflict {
 	m := w.m
 	was := hiding.PolicyOf(m.Config, older.topic)
 	names := c.After.Shape.Names
-	if !older.mayContinueAs(c, was) {
+	partitions := record.Topics(w.State.Topics).Of(c.Record.Topic).MaxPartition + 1 // as far as the merge has seen them
+	if !older.mayContinueAs(c, was, partitions) {
 		return nil
 	}
 	// The older table has no trace of the columns that a transform has removed.
@@ -174,7 +175,7 @@ func (w *merge) exposureOf(c *connectors.Change, older olderTable) *Conflict {
 }
 
 // mayContinueAs reports whether a row may be from the same source table under another name, or from a copy. was is the table's policy.
-func (t olderTable) mayContinueAs(c *connectors.Change, was hiding.Policy) bool {
+func (t olderTable) mayContinueAs(c *connectors.Change, was hiding.Policy, partitions int32) bool {
 	existedBefore := t.snap != nil && c.Record.TimestampMs > 0 && c.Record.TimestampMs < t.snap.Metadata.CreatedTime
 	if existedBefore || t.source != nil && t.source.Name != c.Source.Name {
 		return false
@@ -185,7 +186,7 @@ func (t olderTable) mayContinueAs(c *connectors.Change, was hiding.Policy) bool 
 	now := gather.Observe(c.Source, slices.DeleteFunc(slices.Clone(c.After.Shape.Names), was.Discards))
 	now.Unplanned = c.Key.IsZero() || c.Omitted == connectors.OmittedUnchanged
 	now.Document = gather.FromMongoDB(c)
-	now.HadRows = gather.FollowsRows(c)
+	now.HadRows = gather.FollowsRows(c, partitions)
 	columns := union(t.columns, now.Columns, func(name string) bool { return slices.Contains(was.Named(), name) })
 	return now.MayContinue(gather.Observe(cmp.Or(t.source, &connectors.Source{}), columns))
 }

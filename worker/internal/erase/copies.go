@@ -240,6 +240,7 @@ func (s *copySearch) resembles(other succession.Observed, column string) bool {
 	}
 	own := s.source.Observed
 	other.Columns = with(other.Columns)
+	own.HadRows, other.HadRows = true, true // their events are compared next
 	for _, layout := range s.names.layouts {
 		own.Columns = with(layout)
 		if other.MayContinue(own) || own.MayContinue(other) {

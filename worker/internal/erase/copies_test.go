@@ -99,19 +99,21 @@ func TestTheReceiptNamesTheOtherNameOfARenamedTable(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		op, erased, named string
+		id                int
 		overlaps          bool
 	}{
-		"the old name":          {op: "u", erased: "people", named: "users"},
-		"the new name":          {op: "c", erased: "users", named: "people"},
-		"a table that is added": {op: "r", erased: "users"},
-		"both are in use":       {op: "c", erased: "users", overlaps: true},
+		"the old name":          {op: "u", id: 1, erased: "people", named: "users"},
+		"the new name":          {op: "c", id: 2, erased: "users", named: "people"},
+		"a table that is added": {op: "r", id: 2, erased: "users"},
+		"another sequence":      {op: "c", id: 1, erased: "users"},
+		"both are in use":       {op: "c", id: 3, erased: "users", overlaps: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inWorld(t, func(_ *testing.T, w *world) {
 				w.sink("a", "topics=users,people")
 				w.send(w.inTable("users", "c", 1, "", user("Ann")))
 				time.Sleep(time.Second)
-				w.send(w.inTable("people", c.op, 1, "", user("Anne")))
+				w.send(w.inTable("people", c.op, c.id, "", user("Anne")))
 				if c.overlaps {
 					w.send(w.inTable("users", "c", 2, "", user("Bob")))
 				}

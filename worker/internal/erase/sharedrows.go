@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/internal/scrub"
 	"sluice.io/sluice/worker/silver/fold"
@@ -21,6 +22,8 @@ type span struct {
 	beginsWithSnapshot bool
 	// hadRows means that gather.FollowsRows holds for an event.
 	hadRows bool
+	// These are about a key that is a number, and are 0 for any other.
+	highestKey, lowestInserted int64
 }
 
 func (s *span) add(c *connectors.Change) {
@@ -30,13 +33,21 @@ func (s *span) add(c *connectors.Change) {
 		s.beginsWithSnapshot = c.Op == connectors.Read
 	}
 	s.lastMs = max(s.lastMs, ms)
-	s.hadRows = s.hadRows || gather.FollowsRows(c)
+	s.hadRows = s.hadRows || gather.FollowsRows(c, 0)
+	if len(c.Key.Values) == 1 && c.Key.Values[0].Kind >= schema.Byte && c.Key.Values[0].Kind <= schema.Long {
+		key := c.Key.Values[0].Int
+		s.highestKey = max(s.highestKey, key)
+		if c.Op == connectors.Insert && (s.lowestInserted == 0 || key < s.lowestInserted) {
+			s.lowestInserted = key
+		}
+	}
 }
 
 // continues reports whether a table has appeared without a snapshot after the last change of another, as it does after a rename.
 func (t *sourceTable) continues(earlier *sourceTable) bool {
 	mayBeNewTenant := t.Name == earlier.Name && !t.span.hadRows
-	return !mayBeNewTenant && !t.span.beginsWithSnapshot && earlier.span.lastMs < t.span.firstMs
+	hasOwnSequence := t.span.lowestInserted > 0 && t.span.lowestInserted <= earlier.span.highestKey
+	return !mayBeNewTenant && !hasOwnSequence && !t.span.beginsWithSnapshot && earlier.span.lastMs < t.span.firstMs
 }
 
 // sharesRow reports whether another table may have had a row of the erasure's table. Erased columns do not count, nor does the erasure's

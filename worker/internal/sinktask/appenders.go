@@ -95,7 +95,7 @@ func (gs *groups) Join(u *TaskRun, cfg *config.Sink, client *kafka.Client, topic
 	skipped := &skippedRecords{lake: lake, connector: cfg.Name}
 	g.Appender = bronze.New(bronze.Options{
 		Connector: cfg.Name, Topic: topic.Name, TopicID: topic.ID, Interval: cfg.CommitInterval, MaxBytes: cfg.CommitMaxBytes,
-		Bucket: lake, Path: path, Tables: gs.rt.Tables, Process: process, Writer: gs.rt.Writer,
+		Bucket: lake, Path: path, Tables: gs.rt.Tables, Process: process, Partitions: topic.Partitions, Writer: gs.rt.Writer,
 		NewDecoder:   func() (connectors.Decoder, error) { return u.Decoder(cfg) },
 		NewScrubber:  func() (*scrub.Scrubber, error) { return scrub.New(gs.rt.Options.Formats, cfg) },
 		Notices:      u.Notices,

@@ -211,6 +211,7 @@ func TestMayContinue(t *testing.T) {
 		{"app.tags id name", "app.colors id name", false},
 		{"app.tenants id flat phone rent", "app.offers id flat agent rent", false},
 		{"app.users id name email", "app.shops id name email vat (had rows)", false},
+		{"app.staff id full_name dept salary ssn", "app.roles id full_name dept salary grade", false},
 		{"app.users _id name", "app.colors _id name", false},
 		{users + " a1 a2 a3 a4", "app.people id email phone pin city", false},
 		{users + " a1 a2 a3 a4", "app.cards id pin owner (document)", false},

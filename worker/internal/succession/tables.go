@@ -68,7 +68,7 @@ type Observed struct {
 }
 
 // MayContinue reports whether a new table may be an older one under another name, a copy of it, or one of its partitions. The more their
-// columns differ, the more of the shared ones must be distinctive. A similar name counts like two of those.
+// columns differ, the more of the shared ones must be distinctive. Fewer are needed if it has a similar name, or has had rows.
 func (now Observed) MayContinue(old Observed) bool {
 	was, is := Named(old.Columns), Named(now.Columns)
 	went := without(old.Columns, now.Columns)
@@ -84,18 +84,20 @@ func (now Observed) MayContinue(old Observed) bool {
 	case min(backward, SameTable(was, is)) < MostColumns:
 		return false
 	}
-	isNamesake := old.Name == now.Name && old.Schema != now.Schema // many applications have a table users
-	if now.HadRows && evidence >= 2 {                              // Large keys are common, so this only makes up for a column that went.
-		evidence++
-	}
-	if hasSimilarName && !isNamesake {
-		evidence += 2
-	}
 	came := without(now.Columns, old.Columns)
-	unexplained := slices.DeleteFunc(went, func(name string) bool {
+	unexplained := len(slices.DeleteFunc(went, func(name string) bool {
 		return slices.ContainsFunc(came, func(other string) bool { return SimilarNames(name, other) })
-	})
-	return evidence >= 2+len(unexplained)
+	}))
+	isNamesake := old.Name == now.Name && old.Schema != now.Schema // many applications have a table users
+	switch {
+	case hasSimilarName && !isNamesake:
+		return evidence >= unexplained
+	case now.HadRows:
+		return evidence >= max(2, 1+unexplained)
+	case len(came) > 0: // Tables for similar things often differ in just one column, such as a grade in place of a tax number.
+		return evidence >= 2+3*unexplained
+	}
+	return evidence >= 2+unexplained
 }
 
 var (

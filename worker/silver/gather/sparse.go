@@ -1,6 +1,7 @@
 package gather
 
 import (
+	"cmp"
 	"slices"
 
 	"sluice.io/sluice/connectors"
@@ -55,8 +56,11 @@ func Observe(s *connectors.Source, columns []string) succession.Observed {
 }
 
 // FollowsRows reports whether a change is the first record of its partition, and shows that its table had rows before.
-func FollowsRows(c *connectors.Change) bool {
-	const firstNumbers = 100 // The first rows of a new table may have gone to other partitions.
+// partitions is their number in the topic, or 0 if that is unknown.
+func FollowsRows(c *connectors.Change, partitions int32) bool {
+	// The first rows of a new table may have gone to other partitions, but hardly so many.
+	const rowsForEach, usualPartitions = 8, 12
+	firstNumbers := rowsForEach * int64(cmp.Or(partitions, usualPartitions))
 	if c.Record.Offset > 0 {
 		return false
 	}
