@@ -251,6 +251,15 @@ func TestASecondSnapshotOfATableWithoutAKeyIsReported(t *testing.T) {
 	x.expect("rebuilt", 2, "they appear twice")
 }
 
+func TestASnapshotAfterTheFirstChangesOfATableWithoutAKeyIsReported(t *testing.T) {
+	t.Parallel()
+	x := newWatched(t)
+	x.merge(x.w.event("postgresql", "c", `"snapshot":"false","sequence":"[\"5\",\"5\"]","lsn":5`, "", "", `{"n":1}`)...)
+	x.w.ts = time.Now().Add(time.Hour).UnixMilli()
+	x.merge(x.w.event("postgresql", "r", `"snapshot":"true","sequence":"[null,\"9\"]","lsn":9`, "", "", `{"n":1}`)...)
+	x.expect("a snapshot", 2, "they appear twice")
+}
+
 func TestARareValueOfAHiddenColumnIsReported(t *testing.T) {
 	t.Parallel()
 	x := newWatched(t)

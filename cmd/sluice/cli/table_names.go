@@ -266,13 +266,14 @@ func (a *app) acceptNames(c *cobra.Command) *cobra.Command {
 	return c
 }
 
-// endpointTimeout limits the question about a lake's endpoint, since a command that is given a URL needs no node.
+// endpointTimeout limits how long the node is asked for a lake's endpoint, since a command that is given a URL needs no node.
 const endpointTimeout = 3 * time.Second
 
 // withEndpoint adds the parameters of a lake on an S3-compatible service to the URL of one of its tables. Notices leave them out, and the
 // bare URL means Amazon's service. Any other target is returned as it is.
 func (f *tableFinder) withEndpoint(ctx context.Context, target string) string {
-	isSet := lookup(f.a.environ, "AWS_ENDPOINT_URL_S3") != "" || lookup(f.a.environ, "AWS_ENDPOINT_URL") != ""
+	variables := []string{"AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL", "AWS_ENDPOINT"}
+	isSet := slices.ContainsFunc(variables, func(name string) bool { return lookup(f.a.environ, name) != "" })
 	if !strings.HasPrefix(target, "s3://") || strings.Contains(target, "?") || isSet {
 		return target
 	}

@@ -20,7 +20,7 @@ import (
 // A table that was copied or renamed in the database has the values of a column under both names. Nothing links the two tables but their
 // columns, their other values and their times. That is too weak to erase by, so it makes the erasure incomplete.
 
-// fedTable is a silver table with the bronze tables that feed it. Only a sourceTable may lack the former.
+// fedTable is a silver table with the bronze tables that feed it. silver is nil for a source table that exists only in bronze.
 type fedTable struct {
 	silver *delta.Table
 	bronze []*delta.Table
@@ -140,13 +140,17 @@ func (x *columnSearch) inCopies(ctx context.Context) error {
 	return s.inUnmergedTopics(ctx)
 }
 
-// inUnmergedTopics is inCopies for the tables that are only in bronze. A renamed table with hidden columns is, as long as it waits.
+// inUnmergedTopics is inCopies for the tables that are only in bronze. That includes a renamed table that waits for its masks.
 func (s *copySearch) inUnmergedTopics(ctx context.Context) error {
 	for _, topic := range s.unmerged {
 		if slices.ContainsFunc(s.sc.otherNames, func(n otherName) bool { return slices.Contains(n.topics, topic) }) {
 			continue
 		}
 		other, err := s.firstTableIn(ctx, topic)
+		if damage.Is(err) {
+			s.cannotReach("the events of %s, which cannot be read", topic)
+			continue
+		}
 		if err != nil {
 			return err
 		}
@@ -159,7 +163,7 @@ func (s *copySearch) inUnmergedTopics(ctx context.Context) error {
 		}
 		if len(columns) > 0 {
 			s.miss("%s, which may share rows with this table, after a rename or a copy, and has no silver table that could be erased: "+
-				"`sluice status` shows what that is waiting for", other.bronze[0].Path())
+				"enable that, or see in `sluice status` what it is waiting for, and repeat the erasure", other.bronze[0].Path())
 		}
 	}
 	return nil

@@ -46,7 +46,7 @@ func (s *span) add(c *connectors.Change) {
 // continues reports whether a table has appeared without a snapshot after the last change of another, as it does after a rename.
 func (t *sourceTable) continues(earlier *sourceTable) bool {
 	mayBeNewTenant := t.Name == earlier.Name && !t.span.hadRows
-	hasOwnSequence := t.span.lowestInserted > 0 && t.span.lowestInserted <= earlier.span.highestKey
+	hasOwnSequence := !t.span.hadRows && t.span.lowestInserted > 0 && t.span.lowestInserted <= earlier.span.highestKey
 	return !mayBeNewTenant && !hasOwnSequence && !t.span.beginsWithSnapshot && earlier.span.lastMs < t.span.firstMs
 }
 

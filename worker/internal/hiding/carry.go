@@ -42,10 +42,16 @@ func PolicyOf(sink *config.Sink, topic string) Policy {
 		leftOut: withNewNames(slices.Concat(s.SilverColumnsExclude, ByTransforms(s, topic)))}
 }
 
-// UsesPredicates reports whether any transform hides columns only in some records.
+// UsesPredicates reports whether any transform hides columns only in some topics.
 func UsesPredicates(sink *config.Sink) bool {
+	return slices.ContainsFunc(sink.Transforms, func(t config.Transform) bool { return hides(t) && hasTopicPredicate(sink, t) })
+}
+
+// IsSelected reports whether a transform that hides columns has a predicate with a pattern for a topic. A negated one selects nearly all
+// topics, and does not count.
+func IsSelected(sink *config.Sink, topic string) bool {
 	return slices.ContainsFunc(sink.Transforms, func(t config.Transform) bool {
-		return t.Predicate != "" && len(ByTransform(t))+len(KeptBy(t)) > 0
+		return hides(t) && !t.Negate && hasTopicPredicate(sink, t) && mayApply(sink, t, topic)
 	})
 }
 

@@ -123,8 +123,13 @@ func AppliesToAll(sink *config.Sink, index int, topic string) bool {
 		return true
 	}
 	isRouted := slices.ContainsFunc(sink.Transforms[:index], isRouter)
-	selectsTopics := slices.ContainsFunc(sink.Predicates, func(p config.Predicate) bool { return p.Alias == t.Predicate && isAboutTopics(p) })
-	return !isRouted && selectsTopics && mayApply(sink, t, topic)
+	return !isRouted && hasTopicPredicate(sink, t) && mayApply(sink, t, topic)
+}
+
+func hides(t config.Transform) bool { return len(ByTransform(t))+len(KeptBy(t)) > 0 }
+
+func hasTopicPredicate(sink *config.Sink, t config.Transform) bool {
+	return slices.ContainsFunc(sink.Predicates, func(p config.Predicate) bool { return p.Alias == t.Predicate && isAboutTopics(p) })
 }
 
 func isRouter(t config.Transform) bool { return strings.HasSuffix(t.Class, "RegexRouter") }
@@ -138,7 +143,6 @@ func matches(pattern, topic string) bool {
 
 // Any reports whether a sink may hide columns.
 func Any(sink *config.Sink) bool {
-	hides := func(t config.Transform) bool { return len(ByTransform(t))+len(KeptBy(t)) > 0 }
 	lists := len(sink.SilverColumnsMask) + len(sink.SilverColumnsExclude) + len(sink.SilverColumnsInclude)
 	return lists > 0 || slices.ContainsFunc(sink.Transforms, hides)
 }

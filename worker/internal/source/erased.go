@@ -152,9 +152,11 @@ func (a *ancestry) inheritErasures(own *table) {
 // showsRenamedColumn reports whether a column with a former name is visible, although it was hidden at the last poll.
 func (a *ancestry) showsRenamedColumn(last *ancestry) bool {
 	return slices.ContainsFunc(a.Columns, func(c column) bool {
-		wasHidden := func(old column) bool {
-			return old.hidden() && (old.Name == c.Name || slices.Contains(c.Former, old.Name))
+		before := []string{c.Name}
+		if !slices.Contains(last.names(), c.Name) {
+			before = c.Former
 		}
+		wasHidden := func(old column) bool { return old.hidden() && slices.Contains(before, old.Name) }
 		return !c.hidden() && len(c.Former) > 0 && slices.ContainsFunc(last.Columns, wasHidden)
 	})
 }
@@ -170,7 +172,7 @@ func (r *session) checkErasures(ctx context.Context, t *table) {
 	switch {
 	case r.erasures == nil: // there is no lake
 	case r.erasures.incomplete:
-		unchecked = len(t.Former) == 0 || slices.ContainsFunc(t.Former, func(f formerName) bool { return !f.Released })
+		unchecked = t.Unchecked || slices.ContainsFunc(t.Former, func(f formerName) bool { return !f.Released })
 	default:
 		erased = r.erasures.lostBy(t)
 	}

@@ -57,9 +57,8 @@ func (t *Topics) withOwnSettings(ctx context.Context) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	isNegated := slices.ContainsFunc(t.Config.Transforms, func(t config.Transform) bool { return t.Negate }) // it selects nearly all topics
 	for _, topic := range all {
-		if !isNegated || t.Config.Reads(topic.Name) {
+		if t.Config.Reads(topic.Name) || hiding.IsSelected(t.Config, topic.Name) {
 			names = append(names, topic.Name)
 		}
 	}

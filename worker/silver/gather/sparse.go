@@ -56,7 +56,7 @@ func Observe(s *connectors.Source, columns []string) succession.Observed {
 }
 
 // FollowsRows reports whether a change is the first record of its partition, and shows that its table had rows before.
-// partitions is their number in the topic, or 0 if that is unknown.
+// partitions is the topic's partition count, or 0 if that is unknown.
 func FollowsRows(c *connectors.Change, partitions int32) bool {
 	// The first rows of a new table may have gone to other partitions, but hardly so many.
 	const rowsForEach, usualPartitions = 8, 12

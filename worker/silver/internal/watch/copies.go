@@ -12,9 +12,9 @@ import (
 	"sluice.io/sluice/worker/silver/state"
 )
 
-// Without a key, the rows of a snapshot cannot replace older ones one by one. Those are removed at its end, and the table has both until
-// then. The source reports that while it sends the rows, and the table until it has merged them. With schema.follow, another table is
-// built instead.
+// Without a key, the rows of a snapshot cannot replace older ones one by one. With Sluice's own sources, those are removed at its end,
+// and the table has both until then. The source reports that while it sends the rows, and the table until it has merged them. With
+// schema.follow, another table is built instead.
 
 const (
 	kindDoubled = "snapshot-running"
@@ -50,24 +50,27 @@ func (x *Watcher) checkCopy(w *decide.Work) {
 	}
 }
 
-// checkAddedSnapshot notes that a table without a key has got a second snapshot from Debezium's connector for PostgreSQL. Its positions do
+// checkAddedSnapshot notes that a table without a key has received a second snapshot from Debezium's connector for PostgreSQL. Its positions do
 // not show which rows are older, so it removes none.
 func (x *Watcher) checkAddedSnapshot(w *decide.Work) {
 	if !x.table.Bag() || w.SeveralSources() {
 		return
 	}
-	last := ""
+	snap, last := x.table.Snap, ""
 	for i := range w.Events {
 		e := &w.Events[i]
 		if e.Op != connectors.Read || e.Stamp.Pos == last {
 			continue
 		}
 		last = e.Stamp.Pos
-		if c := e.Unpack(); !gather.ReadsLate(c) || !c.Snapshot.InitialSnapshot() {
+		c := e.Unpack()
+		if !gather.ReadsLate(c) || !c.Snapshot.InitialSnapshot() {
 			continue
 		}
 		at := hex.EncodeToString([]byte(last))
-		if f, found := w.State.Findings.Get(copyFinding, ""); found && f.Text != at {
+		first, isKnown := w.State.Findings.Get(copyFinding, "")
+		followsRows := snap != nil && snap.NumFiles() > 0 && c.Record.TimestampMs > snap.Metadata.CreatedTime
+		if isKnown && first.Text != at || !isKnown && followsRows {
 			note(w, state.Finding{Kind: kindDoubled, Text: "The table has no key, so a new snapshot of PostgreSQL has been added to its older " +
 				"rows, and they appear twice. If some columns are unique, rebuild the table with them as silver.keys. Otherwise read the " +
 				"table with Sluice's own source, whose snapshots replace the older rows."})

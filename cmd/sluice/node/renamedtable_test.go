@@ -1,0 +1,45 @@
+package node
+
+import (
+	"fmt"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"sluice.io/sluice/internal/testkit/broker"
+)
+
+func TestARenamedTableWaitsForTheMaskOfItsOldTopic(t *testing.T) {
+	t.Parallel()
+	for name, settings := range map[string][]string{
+		"an override": {"topic.override.users.silver.columns.exclude", "ssn", "silver.path", "silver/${table}"},
+		"a predicate": {"transforms", "m", "transforms.m.type", "MaskField$Value", "transforms.m.fields", "ssn", "transforms.m.predicate", "p",
+			"predicates", "p", "predicates.p.type", "TopicNameMatches", "predicates.p.pattern", "users"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			b := broker.Start(t)
+			insert := func(table string, id int) {
+				r := broker.Rec(table, 0, fmt.Sprintf(`{"id":%d}`, id), fmt.Sprintf(`{"op":"c","after":{"id":%d,"mail":"a","ssn":"secret"},`+
+					`"source":{"connector":"postgresql","name":"s","db":"d","schema":"p","table":%q,"ts_ms":1,"lsn":%[1]d}}`, id, table))
+				r.Timestamp = time.Now().Add(time.Second)
+				b.Put(r)
+			}
+			b.Topic("users", 1)
+			b.Topic("people", 1)
+			n := startNode(t, b.Servers(), nil)
+			n.createSink("r", "users,people", settings...)
+			insert("users", 1)
+			n.answers("SELECT mail FROM silver.users", `"mail":"a"`)
+			insert("people", 2)
+			const key = "topic.override.people.silver.columns.exclude"
+			n.until(noticesOfR, key+"=ssn")
+			n.call("PATCH", "/connectors/r/config", object(key, "ssn"), http.StatusOK)
+			n.answers("SELECT * FROM silver.people", `"mail":"a"`)
+			if rows := n.rowsOf("silver/people"); strings.Contains(rows, "secret") {
+				t.Errorf("the rows are %s", rows)
+			}
+		})
+	}
+}
