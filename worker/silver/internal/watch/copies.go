@@ -50,8 +50,8 @@ func (x *Watcher) checkCopy(w *decide.Work) {
 	}
 }
 
-// checkAddedSnapshot notes that a table without a key has received a second snapshot from Debezium's connector for PostgreSQL. Its positions do
-// not show which rows are older, so it removes none.
+// checkAddedSnapshot notes that a table without a key has received a second snapshot from Debezium's connector for PostgreSQL. Its
+// positions do not show which rows are older, so it removes none.
 func (x *Watcher) checkAddedSnapshot(w *decide.Work) {
 	if !x.table.Bag() || w.SeveralSources() {
 		return
