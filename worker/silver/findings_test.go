@@ -251,6 +251,23 @@ func TestASecondSnapshotOfATableWithoutAKeyIsReported(t *testing.T) {
 	x.expect("rebuilt", 2, "they appear twice")
 }
 
+func TestAUniqueKeyRepairsADoubledTable(t *testing.T) {
+	t.Parallel()
+	for key, notices := range map[string][]string{"n": nil, "color": {"is not unique"}} {
+		x := newWatched(t)
+		var changes []connectors.Change
+		for i := range 4 {
+			source := fmt.Sprintf(`"snapshot":"true","sequence":"[null,\"%d\"]","lsn":%[1]d`, 10+i/2)
+			changes = append(changes, x.w.event("postgresql", "r", source, "", "", fmt.Sprintf(`{"n":%d,"color":"red"}`, i%2))...)
+		}
+		x.merge(changes...)
+		x.expect("doubled", 4, "they appear twice")
+		x.set("silver.keys=" + key)
+		x.rebuild(changes)
+		x.expect("rebuilt with "+key, 2-len(notices), notices...)
+	}
+}
+
 func TestASnapshotAfterTheFirstChangesOfATableWithoutAKeyIsReported(t *testing.T) {
 	t.Parallel()
 	x := newWatched(t)

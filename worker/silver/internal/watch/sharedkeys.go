@@ -52,6 +52,10 @@ func InheritKeys(ctx context.Context, t *known.Table, old *delta.Snapshot, findi
 		if err != nil {
 			return err
 		}
+		if _, isDoubled := findings.Get(kindDoubled, ""); isDoubled { // merging the two copies of each row is the purpose of the key
+			rows, _ := old.NumRecords()
+			merged -= int(rows / 2)
+		}
 		found = merged > 0
 		f.Text = fmt.Sprintf("The key (%s) is not unique: the rebuild merged at least %d rows into others with the same key. Bronze still "+
 			"contains them. Rebuild the table with its earlier key or with one that is unique, or dismiss this notice if you want only the newest "+
