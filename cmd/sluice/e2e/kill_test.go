@@ -14,9 +14,13 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/connectors/store/stores"
 	"sluice.io/sluice/internal/shop"
 	"sluice.io/sluice/internal/testkit/broker"
 	"sluice.io/sluice/internal/testkit/proc"
+	"sluice.io/sluice/worker/silver/progress"
+	"sluice.io/sluice/worker/silver/state"
 )
 
 // shopLoad writes the changes of a shop to a broker until it is stopped, and knows the expected tables.
@@ -195,6 +199,44 @@ var crashPhases = []string{
 	"silver-before-upload", "silver-before-commit", "silver-after-commit",
 }
 
+// awaitCorrections waits until the silver tables have no doubtful values that differ from the source. If partitions lag behind each other,
+// a row whose key has changed can lack a large value until silver has looked that up in bronze, which it repeats after a minute.
+func (n *node) awaitCorrections(tb testing.TB, l *shopLoad) {
+	tb.Helper()
+	for i, table := range shop.Tables() {
+		path := "silver/" + l.Topics()[i]
+		proc.Eventually(tb, 3*time.Minute, path+" has corrected its doubtful values", func() (bool, string) {
+			got := slices.Sorted(slices.Values(source(tb, n.cat(tb, path))))
+			if slices.Equal(got, slices.Sorted(slices.Values(l.Expected(table)))) {
+				return true, ""
+			}
+			doubts := n.doubts(tb, path)
+			time.Sleep(time.Second) // reading the table is expensive
+			return doubts == 0, fmt.Sprintf("%d rows are doubtful", doubts) // checkShop reports any other difference
+		})
+	}
+}
+
+// doubts returns the number of rows whose values a silver table of the connector shop has yet to look up in bronze.
+func (n *node) doubts(tb testing.TB, path string) int {
+	tb.Helper()
+	bucket, err := stores.Open(tb.Context(), n.lake)
+	if err != nil {
+		tb.Fatal(err)
+	}
+	defer bucket.Close()
+	table, err := delta.Open(tb.Context(), bucket, path)
+	if err != nil {
+		tb.Fatal(err)
+	}
+	number, _ := table.Cached().Txn(progress.Of(table.Cached(), "shop").StateID())
+	st, err := state.NewStore(bucket, path).Peek(tb.Context(), number)
+	if err != nil {
+		tb.Fatal(err)
+	}
+	return len(st.Doubts)
+}
+
 // TestKill repeatedly kills the process under load, at random moments and at each phase of a commit. At the end it
 // compares the lake with the model of the source: nothing may be lost or duplicated, and each dead letter must be there
 // once (D1–D4, D6, D7).
@@ -249,6 +291,7 @@ func TestKill(t *testing.T) {
 	awaitReopenedTables(t, len(load.Topics()), n)
 	load.end(t)
 	n.caughtUp(t, "shop", load.ends(), shopFeeds(load.Shop), 2*time.Minute)
+	n.awaitCorrections(t, load)
 	if err := n.Stop(30 * time.Second); err != nil {
 		t.Errorf("SIGTERM: %v", err)
 	}
