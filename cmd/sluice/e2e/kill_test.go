@@ -211,7 +211,7 @@ func (n *node) awaitCorrections(tb testing.TB, l *shopLoad) {
 				return true, ""
 			}
 			doubts := n.doubts(tb, path)
-			time.Sleep(time.Second) // reading the table is expensive
+			time.Sleep(time.Second)                                         // reading the table is expensive
 			return doubts == 0, fmt.Sprintf("%d rows are doubtful", doubts) // checkShop reports any other difference
 		})
 	}
