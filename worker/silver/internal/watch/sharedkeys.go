@@ -48,13 +48,12 @@ func InheritKeys(ctx context.Context, t *known.Table, old *delta.Snapshot, findi
 		if !found {
 			f = state.Finding{Kind: kindCollide, Subject: subjectSharedKeys, Values: former}
 		}
-		merged, err := countSharedKeys(ctx, old, keys)
+		merged, compared, err := countSharedKeys(ctx, old, keys)
 		if err != nil {
 			return err
 		}
 		if _, isDoubled := findings.Get(kindDoubled, ""); isDoubled { // merging the two copies of each row is the purpose of the key
-			rows, _ := old.NumRecords()
-			merged -= int(rows / 2)
+			merged -= compared / 2
 		}
 		found = merged > 0
 		f.Text = fmt.Sprintf("The key (%s) is not unique: the rebuild merged at least %d rows into others with the same key. Bronze still "+
@@ -68,14 +67,15 @@ func InheritKeys(ctx context.Context, t *known.Table, old *delta.Snapshot, findi
 	return nil
 }
 
-// countSharedKeys returns how many current rows of a table have the same values in some columns as an earlier row.
-func countSharedKeys(ctx context.Context, s *delta.Snapshot, keys []string) (int, error) {
+// countSharedKeys returns how many current rows of a table have the same values in some columns as an earlier row, and how many
+// it has compared.
+func countSharedKeys(ctx context.Context, s *delta.Snapshot, keys []string) (shared, compared int, err error) {
 	o := rows.Options{Reuse: true}
 	fields := s.Schema().Fields
 	for _, name := range keys {
 		i := slices.IndexFunc(fields, func(f schema.Field) bool { return strings.EqualFold(evolve.SourceName(&f), name) })
 		if i < 0 {
-			return 0, nil
+			return 0, 0, nil
 		}
 		o.Columns = append(o.Columns, fields[i].Name)
 	}
@@ -86,7 +86,7 @@ func countSharedKeys(ctx context.Context, s *delta.Snapshot, keys []string) (int
 	}
 	read, err := o.Schema(s)
 	if err != nil {
-		return 0, err
+		return 0, 0, err
 	}
 	total, _ := s.NumRecords()
 	parts := uint32(total/maxComparedKeys + 1)
@@ -94,7 +94,7 @@ func countSharedKeys(ctx context.Context, s *delta.Snapshot, keys []string) (int
 	var key []byte
 	for b, err := range rows.Scan(ctx, s, o) {
 		if err != nil {
-			return 0, err
+			return 0, 0, err
 		}
 		for i := range int(b.Record.NumRows()) {
 			key = key[:0]
@@ -116,7 +116,7 @@ func countSharedKeys(ctx context.Context, s *delta.Snapshot, keys []string) (int
 		}
 	}
 	slices.Sort(hashes)
-	return len(hashes) - len(slices.Compact(hashes)), nil
+	return len(hashes) - len(slices.Compact(hashes)), len(hashes), nil
 }
 
 // restoreKeys returns the command that rebuilds the table with the key that it had before a finding.
