@@ -177,8 +177,9 @@ func (s *copySearch) firstTableIn(ctx context.Context, topic string) (*sourceTab
 		if err != nil {
 			return nil, err
 		}
-		i := slices.IndexFunc(piece.Changes, func(c connectors.Change) bool { return c.Source != nil && !c.After.IsZero() })
-		if i < 0 && len(piece.Changes)+len(piece.Letters) > 0 { // such as heartbeats, which are not worth reading to their end
+		i := slices.IndexFunc(piece.Changes, showsColumns)
+		hasRows := slices.ContainsFunc(piece.Changes, func(c connectors.Change) bool { return c.Kind == connectors.RowChange })
+		if !hasRows && len(piece.Changes)+len(piece.Letters) > 0 { // such as heartbeats, which are not worth reading to their end
 			break
 		}
 		if i < 0 {
@@ -187,12 +188,13 @@ func (s *copySearch) firstTableIn(ctx context.Context, topic string) (*sourceTab
 		t.key = record.TableKey(piece.Changes[i].Source)
 		source := record.SourceOf(t.key)
 		c := &s.scrubber.Open(piece.Changes[i : i+1])[0]
-		if c.After.IsZero() {
+		row := imageOf(c)
+		if row.IsZero() {
 			break
 		}
 		t.server = source.Name
 		t.Observed = gather.Observe(source, nil)
-		for _, name := range c.After.Shape.Names {
+		for _, name := range row.Shape.Names {
 			t.Columns = append(t.Columns, strings.Clone(name))
 		}
 		t.Unplanned = c.Key.IsZero()
@@ -201,6 +203,11 @@ func (s *copySearch) firstTableIn(ctx context.Context, topic string) (*sourceTab
 		return t, err
 	}
 	return nil, nil
+}
+
+// showsColumns reports whether a change has a row of a source table. The old values of a delete may be only those of the key.
+func showsColumns(c connectors.Change) bool {
+	return c.Source != nil && (!c.After.IsZero() || len(c.Before.Values) > len(c.Key.Values))
 }
 
 // copiedColumns returns the names under which another table has the column, if it seems to be a copy.

@@ -141,3 +141,13 @@ func TestTheReceiptNamesARenamedTableThatIsOnlyInBronze(t *testing.T) {
 		}
 	})
 }
+
+func TestTheReceiptNamesARenamedTableOfWhichBronzeHasOnlyADelete(t *testing.T) {
+	inWorld(t, func(_ *testing.T, w *world) {
+		w.sink("a", "topics=users")
+		w.addAppenders(w.configure("b", "topics=people"), "")
+		w.send(w.inTable("users", "c", 1, "", user("Ann")))
+		w.send(w.inTable("people", "d", 1, user("Ann"), ""))
+		w.wantProblem(w.requestColumn("silver/users", "pin"), Incomplete, "bronze/people, which may share rows")
+	})
+}
