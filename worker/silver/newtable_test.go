@@ -199,3 +199,21 @@ func TestANewTableWaitsOnlyIfItsSnapshotIsLaterThanTheOlderTable(t *testing.T) {
 		}
 	}
 }
+
+func TestASnapshotWithoutPositionsBelongsToAnOlderTableOnlyForAWhile(t *testing.T) {
+	t.Parallel()
+	for later, waits := range map[time.Duration]bool{0: false, 24 * time.Hour: true} {
+		settings := []string{ofUsers + "exclude=ssn"}
+		x := &twoTopics{watched: newWatched(t)}
+		x.switchTo("users", settings)
+		x.play(rowOf(1, "email phone *ssn"))
+		x.switchTo("people", settings)
+		x.w.ts += later.Milliseconds()
+		changes := x.decode(rowOf(2, "email phone *ssn"))
+		c := &changes[0]
+		c.Op, c.Snapshot, c.Position, c.PosQuality = connectors.Read, connectors.SnapshotTrue, "", connectors.OffsetOnly
+		if conflict := x.conflictOf(changes); (conflict != nil) != waits {
+			t.Errorf("%s later, the conflict is %v", later, conflict)
+		}
+	}
+}
