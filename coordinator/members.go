@@ -67,6 +67,7 @@ func (l *leadership) members(ctx context.Context) error {
 			// Only now is it a fact. A leader that was frozen finds every node silent, and cannot commit that.
 			if !v.alive {
 				l.logDeath(m, v)
+				l.pulses.noteLapse(m.ID, time.Now())
 			}
 		}
 	}

@@ -65,6 +65,7 @@ func (l *leadership) plan(ctx context.Context) error {
 	outage := l.pulses.addVitals(&in, now)
 	l.pulses.closeFaultyDisks(in.Nodes)
 	l.pulses.addTrials(&in, running, now, outage)
+	l.pulses.closeUnsteady(in.Nodes, now)
 	l.pulses.addLoads(&in)
 	in.Needs = l.connectorNeeds()
 

@@ -38,6 +38,7 @@ type pulse struct {
 	// meanwhile, so no lease outlives the decision.
 	condemned bool
 	blockages map[ownership.TaskID]blockage
+	lapse     lapse
 
 	writes        []ownership.TableWrites
 	reportsWrites bool

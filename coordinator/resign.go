@@ -109,11 +109,4 @@ func (p *pulses) hasDiskProblem(id string) bool {
 }
 
 // closeFaultyDisks keeps new tasks away from nodes whose disks do not work, unless no other node could take them.
-func (p *pulses) closeFaultyDisks(nodes []placement.Node) {
-	if !slices.ContainsFunc(nodes, func(n placement.Node) bool { return !n.Closed && !n.Draining && !p.hasDiskProblem(n.ID) }) {
-		return
-	}
-	for i, n := range nodes {
-		nodes[i].Closed = n.Closed || p.hasDiskProblem(n.ID)
-	}
-}
+func (p *pulses) closeFaultyDisks(nodes []placement.Node) { closeUnlessLast(nodes, p.hasDiskProblem) }
