@@ -236,6 +236,10 @@ func (a *app) clusterStatus(client clientFunc) *cobra.Command {
 			for _, p := range st.Problems {
 				rows = append(rows, []string{"problem", p})
 			}
+			if stuck := stuckConnectors(cmd.Context(), r); len(stuck) > 0 {
+				rows = append(rows, []string{"problem", "tasks of " + someOf(stuck) + " are stalled or have failed; `sluice status` shows why"})
+			}
+
 			for _, m := range st.Members {
 				if m.Alive && m.Draining {
 					rows = append(rows, []string{"node " + m.ID, "is drained, and gets no tasks until `sluice cluster undrain " + m.ID + "`"})
@@ -261,6 +265,20 @@ func (a *app) clusterStatus(client clientFunc) *cobra.Command {
 			return a.printLoad(st.Conditions)
 		},
 	}
+}
+
+// stuckConnectors returns the names of the connectors that are stalled or have failed. A fault that all nodes share shows only there.
+func stuckConnectors(ctx context.Context, r *restClient) (names []string) {
+	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
+	defer cancel()
+
+	all, _ := overviews(ctx, r) // The nodes are worth showing even if the connectors are not known.
+	for _, c := range all {
+		if ownership.ParseHealth(c.Health) >= ownership.HealthStalled {
+			names = append(names, c.Name)
+		}
+	}
+	return names
 }
 
 func (r *restClient) members(ctx context.Context) ([]restapi.Member, error) {

@@ -635,6 +635,10 @@ func TestIncidents(t *testing.T) {
 			}
 
 			advice := s.awaitReportOf(reporter, x.notice, tables...)
+			if x.notice == "" && !strings.Contains(s.run(0, "cluster", "status"), "are stalled or have failed") {
+				t.Error("the status of the cluster does not mention the failed task")
+			}
+
 			if x.fix != nil {
 				x.fix(s)
 			} else {
