@@ -51,7 +51,12 @@ type discoveryResult struct {
 	tasks     []ownership.Task
 	err       error
 	applied   chan struct{} // closed when the state has the answer; nil if nobody waits for that
+	// unfinished are the removed topics that the state must keep.
+	unfinished []string
 }
+
+// hasPlan reports whether the topics and tasks are valid. They may be in spite of an error.
+func (r *discoveryResult) hasPlan() bool { return r.err == nil || r.tasks != nil }
 
 func newDiscoverer(c *Coordinator) *discoverer {
 	return &discoverer{coordinator: c, connectors: map[string]*discoveryState{}}
@@ -113,7 +118,7 @@ func (d *discoverer) startIfDue(ctx context.Context, c ownership.Connector, run 
 	d.wg.Go(func() {
 		dctx, cancel := context.WithTimeout(ctx, discoverTimeout)
 		defer cancel()
-		result.topics, result.tasks, result.err = d.discover(dctx, c)
+		d.discover(dctx, result)
 		d.mu.Lock()
 		known.inFlight = false
 		known.result = result
@@ -123,13 +128,19 @@ func (d *discoverer) startIfDue(ctx context.Context, c ownership.Connector, run 
 }
 
 // discover asks the connector's class, and turns a panic into an error, so that it does not end the leader.
-func (d *discoverer) discover(ctx context.Context, c ownership.Connector) (topics []ownership.Topic, tasks []ownership.Task, err error) {
+func (d *discoverer) discover(ctx context.Context, result *discoveryResult) {
+	c := result.connector
 	defer func() {
 		if r := recover(); r != nil {
-			err = fmt.Errorf("finding the topics of connector %s failed: %v", c.Name, r)
+			result.tasks = nil
+			result.err = fmt.Errorf("finding the topics of connector %s failed: %v", c.Name, r)
 		}
 	}()
-	return d.coordinator.opts.Discovery.Discover(ctx, c)
+
+	result.topics, result.tasks, result.err = d.coordinator.opts.Discovery.Discover(ctx, c)
+	if planner := d.coordinator.opts.Removals; planner != nil && len(c.Removals) > 0 && result.hasPlan() {
+		result.tasks, result.unfinished = planner.PlanRemovals(ctx, c, result.tasks, d.coordinator.Assignments())
+	}
 }
 
 // takeResults returns the answers that have arrived since the last call, in the order of the connectors' names.
@@ -240,8 +251,8 @@ func (d *discoverer) hasAsked(name string, run uint64) bool {
 // applyDiscovery stores the topics and tasks of a result through Raft if they have changed, and sets the state of the connector.
 func (l *leadership) applyDiscovery(ctx context.Context, result *discoveryResult) error {
 	c := result.connector
-	if result.err == nil || result.tasks != nil {
-		cmd := &raftv1.SetTasks{Connector: c.Name, Version: c.Version}
+	if result.hasPlan() {
+		cmd := &raftv1.SetTasks{Connector: c.Name, Version: c.Version, UnfinishedTopics: result.unfinished}
 		slices.SortFunc(result.topics, func(x, y ownership.Topic) int { return strings.Compare(x.Name, y.Name) })
 		slices.SortFunc(result.tasks, func(x, y ownership.Task) int { return x.ID.Compare(y.ID) })
 		for _, t := range result.topics {
@@ -281,6 +292,10 @@ func (l *leadership) applyDiscovery(ctx context.Context, result *discoveryResult
 
 // stateMatches reports whether the replicated state already has what was found.
 func (c *Coordinator) stateMatches(result *discoveryResult) bool {
+	if !slices.Equal(result.unfinished, result.connector.RemovedTopics()) {
+		return false
+	}
+
 	name := result.connector.Name
 	tasks := cachedView(c.m, viewKey{"tasks", name}, func(s *state.State) []ownership.Task {
 		tasks, _ := s.Tasks(name) // a deleted connector has none

@@ -137,6 +137,8 @@ type Options struct {
 	Introduced func(stored, config map[string]string) map[string]string
 	// Unaffected returns those of a connector's tasks that a new configuration does not concern, so that they run on; nil: all restart.
 	Unaffected func(old, next ownership.Connector, tasks []ownership.Task) []ownership.Task
+	// Removals may be nil, and then the tasks of a removed topic just end.
+	Removals RemovalPlanner
 	// Placement returns what the tasks of a connector need of their places; nil: nothing.
 	Placement func(ownership.Connector) ownership.Needs
 	// Indexes returns the key indexes that this node has for tasks of others; nil: it does not follow tables.

@@ -265,6 +265,7 @@ func (c *Coordinator) putOnLeader(ctx context.Context, cmd *raftv1.Command, put 
 	cmd.MinVersion = max(cmd.MinVersion, c.needsAfter(old, candidate))
 	if exists {
 		c.keepUnaffected(cmd, old, candidate)
+		c.nameRemovedTopics(cmd, old, candidate)
 	}
 	return c.apply(ctx, cmd)
 }
@@ -353,5 +354,6 @@ func (c *Coordinator) patchOnLeader(ctx context.Context, p *peerv1.PatchConnecto
 	}
 
 	c.keepUnaffected(cmd, old, next)
+	c.nameRemovedTopics(cmd, old, next)
 	return c.apply(ctx, cmd)
 }

@@ -81,7 +81,7 @@ func pauseDuringUpload(t *testing.T, upload time.Duration) *observedNode {
 	return n
 }
 
-const resumeAdvice = "resume the sink before you remove a topic"
+const resumeAdvice = "until the sink is resumed"
 
 // A topic may be removed while its sink is paused, so the last commit of the partition task must not wait in bronze.
 func TestAPausedSinkLeavesNothingInBronze(t *testing.T) {

@@ -76,6 +76,7 @@ func (a *applier) putConnector(p *raftv1.PutConnector) Result {
 
 	changed := !maps.Equal(old.Config, config)
 	if changed {
+		old.addRemoval(p.GetRemovedTopics())
 		a.configure(old, config, p.GetKeep())
 	}
 	if changed || p.GetOrigin() != nil {
@@ -180,6 +181,7 @@ func (a *applier) setTarget(st *raftv1.SetTarget) Result {
 			a.revoke(t.ID, "")
 		}
 		clear(c.tasks)
+		c.markFinishing()
 		// Stopped, even from FAILED.
 		c.start(a.index)
 	case c.state == ownership.Failed:

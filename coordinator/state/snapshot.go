@@ -147,6 +147,10 @@ func (c *connector) record() *snapshotv1.Connector {
 		Origin:     OriginToProto(c.Origin),
 	}
 
+	for _, removal := range c.Removals {
+		config := ConfigToProto(removal.Config)
+		r.Removals = append(r.Removals, &snapshotv1.Removal{Config: config, Topics: removal.Topics, Finishing: removal.Finishing})
+	}
 	for _, t := range sorted(c.topics) {
 		r.Topics = append(r.Topics, TopicToProto(t))
 	}
@@ -294,6 +298,11 @@ func (s *State) loadConnector(r *snapshotv1.Connector) {
 		gone:   map[string]string{},
 		tasks:  map[ownership.TaskID]*task{},
 		active: map[string]struct{}{},
+	}
+
+	for _, removal := range r.GetRemovals() {
+		config := ConfigFromProto(removal.GetConfig())
+		c.Removals = append(c.Removals, ownership.Removal{Config: config, Topics: removal.GetTopics(), Finishing: removal.GetFinishing()})
 	}
 
 	for _, t := range r.GetTopics() {

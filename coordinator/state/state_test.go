@@ -19,6 +19,8 @@ import (
 	raftv1 "sluice.io/sluice/proto/raft/v1"
 )
 
+var someTopics = rapid.SampledFrom([][]string{nil, {"t"}, {"t", "u"}})
+
 // randomCommand draws a command that has a fair chance of meaning something.
 func randomCommand(t *rapid.T, s *State, n int) *raftv1.Command {
 	nodes := []string{"n1", "n2", "n3", "n4"}
@@ -50,6 +52,7 @@ func randomCommand(t *rapid.T, s *State, n int) *raftv1.Command {
 			Config:    []*raftv1.KeyValue{{Key: "k", Value: fmt.Sprint(rapid.IntRange(0, 2).Draw(t, "value"))}},
 			Initial:   raftv1.TargetState(rapid.IntRange(0, 3).Draw(t, "initial")),
 		}}
+		cmd.GetPutConnector().RemovedTopics = someTopics.Draw(t, "removed")
 	case 3:
 		cmd.Body = &raftv1.Command_DeleteConnector{DeleteConnector: &raftv1.DeleteConnector{Name: conn}}
 	case 4:
@@ -84,7 +87,7 @@ func randomCommand(t *rapid.T, s *State, n int) *raftv1.Command {
 		cmd.Body = &raftv1.Command_RemoveMember{RemoveMember: &raftv1.RemoveMember{Id: node}}
 	case 11, 12:
 		v, _ := s.Connector(conn)
-		st := &raftv1.SetTasks{Connector: conn, Version: v.Version}
+		st := &raftv1.SetTasks{Connector: conn, Version: v.Version, UnfinishedTopics: someTopics.Draw(t, "unfinished")}
 		parts := rapid.IntRange(0, 5).Draw(t, "partitions")
 		group := rapid.IntRange(1, 3).Draw(t, "group")
 		st.Topics = []*raftv1.Topic{{

@@ -145,6 +145,9 @@ func (a *applier) setTasks(st *raftv1.SetTasks) Result {
 		}
 	}
 
+	c.endRemovals(func(topic string) bool { return !slices.Contains(st.GetUnfinishedTopics(), topic) })
+	c.markFinishing()
+
 	if changed || len(recreated) > 0 {
 		a.emit(Event{Kind: TasksChanged, Connector: c.Name})
 	}

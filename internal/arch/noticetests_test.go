@@ -81,6 +81,7 @@ var noticeTests = map[string]string{
 	"time-unset":                 "worker/silver.TestNewEventsWithUnsetTimesAreReported",
 	"tombstones-ignored":         "worker/internal/class/sink.TestTombstonesUnderUpserts",
 	"topic-gone":                 "worker.TestTopicThatAPatternNoLongerFinds",
+	"topic-unfinished":           "cmd/sluice/internal/simulation.TestTheBacklogOfARemovedTopic",
 	"transaction-open":           "cmd/sluice/node.TestIncidents",
 	"transactions-behind":        "worker/internal/source/conductor.TestASourceWithoutMarksIsReported",
 	"type-not-applied":           "worker/silver.TestSchemaChangesAreNoticesAndHistory",

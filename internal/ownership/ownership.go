@@ -48,6 +48,8 @@ type Connector struct {
 	Generation uint64
 	// Origin is the zero value unless the connector comes from a file in connectors.dir.
 	Origin Origin
+	// Removals has the topics that earlier configurations read and that are not finished yet, the oldest first.
+	Removals []Removal `json:"-"`
 }
 
 // Origin says from which file in connectors.dir a connector comes.

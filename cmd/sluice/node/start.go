@@ -210,6 +210,7 @@ func (n *Node) openCoordinator(ctx context.Context) (err error) {
 		Needs:          n.connectors.MinVersion,
 		Introduced:     config.Introduced,
 		Unaffected:     n.connectors.Unaffected,
+		Removals:       n.connectors,
 		Logger:         n.loggers.Logger("coordinator"),
 		Listen:         standin.Or(ctx, net.Listen),
 		Dial:           standin.Or[standin.Dial](ctx, nil),

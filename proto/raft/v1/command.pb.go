@@ -633,7 +633,9 @@ type PutConnector struct {
 	Keep []*Task `protobuf:"bytes,6,rep,name=keep,proto3" json:"keep,omitempty"`
 	// Replaces the connector's origin. With it, initial also applies to a connector that exists, unless it is unspecified. Without it, a
 	// different configuration removes the origin. From version 10.
-	Origin        *Origin `protobuf:"bytes,7,opt,name=origin,proto3" json:"origin,omitempty"`
+	Origin *Origin `protobuf:"bytes,7,opt,name=origin,proto3" json:"origin,omitempty"`
+	// Topics that only the replaced configuration reads. The state keeps it for them. Binaries before version 11 skip this.
+	RemovedTopics []string `protobuf:"bytes,8,rep,name=removed_topics,json=removedTopics,proto3" json:"removed_topics,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -713,6 +715,13 @@ func (x *PutConnector) GetKeep() []*Task {
 func (x *PutConnector) GetOrigin() *Origin {
 	if x != nil {
 		return x.Origin
+	}
+	return nil
+}
+
+func (x *PutConnector) GetRemovedTopics() []string {
+	if x != nil {
+		return x.RemovedTopics
 	}
 	return nil
 }
@@ -1176,11 +1185,13 @@ type SetTasks struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Connector string                 `protobuf:"bytes,1,opt,name=connector,proto3" json:"connector,omitempty"`
 	// The configuration that this was found out for; of another one it changes nothing.
-	Version       uint64   `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`
-	Topics        []*Topic `protobuf:"bytes,3,rep,name=topics,proto3" json:"topics,omitempty"`
-	Tasks         []*Task  `protobuf:"bytes,4,rep,name=tasks,proto3" json:"tasks,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Version uint64   `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`
+	Topics  []*Topic `protobuf:"bytes,3,rep,name=topics,proto3" json:"topics,omitempty"`
+	Tasks   []*Task  `protobuf:"bytes,4,rep,name=tasks,proto3" json:"tasks,omitempty"`
+	// The removed topics whose configurations are still needed. Binaries before version 11 skip this.
+	UnfinishedTopics []string `protobuf:"bytes,5,rep,name=unfinished_topics,json=unfinishedTopics,proto3" json:"unfinished_topics,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *SetTasks) Reset() {
@@ -1237,6 +1248,13 @@ func (x *SetTasks) GetTopics() []*Topic {
 func (x *SetTasks) GetTasks() []*Task {
 	if x != nil {
 		return x.Tasks
+	}
+	return nil
+}
+
+func (x *SetTasks) GetUnfinishedTopics() []string {
+	if x != nil {
+		return x.UnfinishedTopics
 	}
 	return nil
 }
@@ -1908,7 +1926,7 @@ const file_raft_v1_command_proto_rawDesc = "" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12#\n" +
 	"\rfirst_version\x18\x02 \x01(\rR\ffirstVersion\"*\n" +
 	"\x0eRatchetVersion\x12\x18\n" +
-	"\aversion\x18\x01 \x01(\rR\aversion\"\x8d\x03\n" +
+	"\aversion\x18\x01 \x01(\rR\aversion\"\xb4\x03\n" +
 	"\fPutConnector\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x120\n" +
 	"\x06config\x18\x02 \x03(\v2\x18.sluice.raft.v1.KeyValueR\x06config\x125\n" +
@@ -1917,7 +1935,8 @@ const file_raft_v1_command_proto_rawDesc = "" +
 	"if_version\x18\x04 \x01(\x04R\tifVersion\x125\n" +
 	"\ainitial\x18\x05 \x01(\x0e2\x1b.sluice.raft.v1.TargetStateR\ainitial\x12(\n" +
 	"\x04keep\x18\x06 \x03(\v2\x14.sluice.raft.v1.TaskR\x04keep\x12.\n" +
-	"\x06origin\x18\a \x01(\v2\x16.sluice.raft.v1.OriginR\x06origin\"P\n" +
+	"\x06origin\x18\a \x01(\v2\x16.sluice.raft.v1.OriginR\x06origin\x12%\n" +
+	"\x0eremoved_topics\x18\b \x03(\tR\rremovedTopics\"P\n" +
 	"\x04Mode\x12\x14\n" +
 	"\x10MODE_UNSPECIFIED\x10\x00\x12\x0f\n" +
 	"\vMODE_CREATE\x10\x01\x12\x0f\n" +
@@ -1952,12 +1971,13 @@ const file_raft_v1_command_proto_rawDesc = "" +
 	"\bdraining\x18\x02 \x01(\bR\bdraining\x12\x18\n" +
 	"\aleaving\x18\x03 \x01(\bR\aleaving\"\x1e\n" +
 	"\fRemoveMember\x12\x0e\n" +
-	"\x02id\x18\x01 \x01(\tR\x02id\"\x9d\x01\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\"\xca\x01\n" +
 	"\bSetTasks\x12\x1c\n" +
 	"\tconnector\x18\x01 \x01(\tR\tconnector\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x12-\n" +
 	"\x06topics\x18\x03 \x03(\v2\x15.sluice.raft.v1.TopicR\x06topics\x12*\n" +
-	"\x05tasks\x18\x04 \x03(\v2\x14.sluice.raft.v1.TaskR\x05tasks\"\xb5\x01\n" +
+	"\x05tasks\x18\x04 \x03(\v2\x14.sluice.raft.v1.TaskR\x05tasks\x12+\n" +
+	"\x11unfinished_topics\x18\x05 \x03(\tR\x10unfinishedTopics\"\xb5\x01\n" +
 	"\x12SetConnectorStatus\x12\x1c\n" +
 	"\tconnector\x18\x01 \x01(\tR\tconnector\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x12+\n" +

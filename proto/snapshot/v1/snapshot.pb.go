@@ -402,6 +402,7 @@ type Connector struct {
 	GoneTopics    []*v1.Topic  `protobuf:"bytes,13,rep,name=gone_topics,json=goneTopics,proto3" json:"gone_topics,omitempty"`
 	Notices       []*v1.Notice `protobuf:"bytes,14,rep,name=notices,proto3" json:"notices,omitempty"`
 	Origin        *v1.Origin   `protobuf:"bytes,15,opt,name=origin,proto3" json:"origin,omitempty"`
+	Removals      []*Removal   `protobuf:"bytes,16,rep,name=removals,proto3" json:"removals,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -541,6 +542,75 @@ func (x *Connector) GetOrigin() *v1.Origin {
 	return nil
 }
 
+func (x *Connector) GetRemovals() []*Removal {
+	if x != nil {
+		return x.Removals
+	}
+	return nil
+}
+
+// Removal has topics that have left a connector and are not finished yet, with the configuration that last read them.
+type Removal struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Config []*v1.KeyValue         `protobuf:"bytes,1,rep,name=config,proto3" json:"config,omitempty"`
+	Topics []string               `protobuf:"bytes,2,rep,name=topics,proto3" json:"topics,omitempty"`
+	// Those of the topics that have a table task.
+	Finishing     []string `protobuf:"bytes,3,rep,name=finishing,proto3" json:"finishing,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Removal) Reset() {
+	*x = Removal{}
+	mi := &file_snapshot_v1_snapshot_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Removal) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Removal) ProtoMessage() {}
+
+func (x *Removal) ProtoReflect() protoreflect.Message {
+	mi := &file_snapshot_v1_snapshot_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Removal.ProtoReflect.Descriptor instead.
+func (*Removal) Descriptor() ([]byte, []int) {
+	return file_snapshot_v1_snapshot_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *Removal) GetConfig() []*v1.KeyValue {
+	if x != nil {
+		return x.Config
+	}
+	return nil
+}
+
+func (x *Removal) GetTopics() []string {
+	if x != nil {
+		return x.Topics
+	}
+	return nil
+}
+
+func (x *Removal) GetFinishing() []string {
+	if x != nil {
+		return x.Finishing
+	}
+	return nil
+}
+
 type Task struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Task   *v1.Task               `protobuf:"bytes,1,opt,name=task,proto3" json:"task,omitempty"`
@@ -553,7 +623,7 @@ type Task struct {
 
 func (x *Task) Reset() {
 	*x = Task{}
-	mi := &file_snapshot_v1_snapshot_proto_msgTypes[4]
+	mi := &file_snapshot_v1_snapshot_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -565,7 +635,7 @@ func (x *Task) String() string {
 func (*Task) ProtoMessage() {}
 
 func (x *Task) ProtoReflect() protoreflect.Message {
-	mi := &file_snapshot_v1_snapshot_proto_msgTypes[4]
+	mi := &file_snapshot_v1_snapshot_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -578,7 +648,7 @@ func (x *Task) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Task.ProtoReflect.Descriptor instead.
 func (*Task) Descriptor() ([]byte, []int) {
-	return file_snapshot_v1_snapshot_proto_rawDescGZIP(), []int{4}
+	return file_snapshot_v1_snapshot_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Task) GetTask() *v1.Task {
@@ -615,7 +685,7 @@ type Assignment struct {
 
 func (x *Assignment) Reset() {
 	*x = Assignment{}
-	mi := &file_snapshot_v1_snapshot_proto_msgTypes[5]
+	mi := &file_snapshot_v1_snapshot_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -627,7 +697,7 @@ func (x *Assignment) String() string {
 func (*Assignment) ProtoMessage() {}
 
 func (x *Assignment) ProtoReflect() protoreflect.Message {
-	mi := &file_snapshot_v1_snapshot_proto_msgTypes[5]
+	mi := &file_snapshot_v1_snapshot_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -640,7 +710,7 @@ func (x *Assignment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assignment.ProtoReflect.Descriptor instead.
 func (*Assignment) Descriptor() ([]byte, []int) {
-	return file_snapshot_v1_snapshot_proto_rawDescGZIP(), []int{5}
+	return file_snapshot_v1_snapshot_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Assignment) GetTask() *v1.Task {
@@ -693,7 +763,7 @@ type Request struct {
 
 func (x *Request) Reset() {
 	*x = Request{}
-	mi := &file_snapshot_v1_snapshot_proto_msgTypes[6]
+	mi := &file_snapshot_v1_snapshot_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -705,7 +775,7 @@ func (x *Request) String() string {
 func (*Request) ProtoMessage() {}
 
 func (x *Request) ProtoReflect() protoreflect.Message {
-	mi := &file_snapshot_v1_snapshot_proto_msgTypes[6]
+	mi := &file_snapshot_v1_snapshot_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -718,7 +788,7 @@ func (x *Request) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Request.ProtoReflect.Descriptor instead.
 func (*Request) Descriptor() ([]byte, []int) {
-	return file_snapshot_v1_snapshot_proto_rawDescGZIP(), []int{6}
+	return file_snapshot_v1_snapshot_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Request) GetId() string {
@@ -767,7 +837,7 @@ type Dashboard struct {
 
 func (x *Dashboard) Reset() {
 	*x = Dashboard{}
-	mi := &file_snapshot_v1_snapshot_proto_msgTypes[7]
+	mi := &file_snapshot_v1_snapshot_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -779,7 +849,7 @@ func (x *Dashboard) String() string {
 func (*Dashboard) ProtoMessage() {}
 
 func (x *Dashboard) ProtoReflect() protoreflect.Message {
-	mi := &file_snapshot_v1_snapshot_proto_msgTypes[7]
+	mi := &file_snapshot_v1_snapshot_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -792,7 +862,7 @@ func (x *Dashboard) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Dashboard.ProtoReflect.Descriptor instead.
 func (*Dashboard) Descriptor() ([]byte, []int) {
-	return file_snapshot_v1_snapshot_proto_rawDescGZIP(), []int{7}
+	return file_snapshot_v1_snapshot_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Dashboard) GetName() string {
@@ -828,7 +898,7 @@ type End struct {
 
 func (x *End) Reset() {
 	*x = End{}
-	mi := &file_snapshot_v1_snapshot_proto_msgTypes[8]
+	mi := &file_snapshot_v1_snapshot_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -840,7 +910,7 @@ func (x *End) String() string {
 func (*End) ProtoMessage() {}
 
 func (x *End) ProtoReflect() protoreflect.Message {
-	mi := &file_snapshot_v1_snapshot_proto_msgTypes[8]
+	mi := &file_snapshot_v1_snapshot_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -853,7 +923,7 @@ func (x *End) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use End.ProtoReflect.Descriptor instead.
 func (*End) Descriptor() ([]byte, []int) {
-	return file_snapshot_v1_snapshot_proto_rawDescGZIP(), []int{8}
+	return file_snapshot_v1_snapshot_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *End) GetRecords() uint64 {
@@ -902,7 +972,7 @@ const file_snapshot_v1_snapshot_proto_rawDesc = "" +
 	"\bversions\x18\x05 \x01(\v2\x18.sluice.raft.v1.VersionsR\bversions\x12\x14\n" +
 	"\x05alive\x18\x06 \x01(\bR\x05alive\x12\x1a\n" +
 	"\bdraining\x18\a \x01(\bR\bdraining\x12\x18\n" +
-	"\aleaving\x18\b \x01(\bR\aleaving\"\xc7\x04\n" +
+	"\aleaving\x18\b \x01(\bR\aleaving\"\x80\x05\n" +
 	"\tConnector\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x120\n" +
 	"\x06config\x18\x02 \x03(\v2\x18.sluice.raft.v1.KeyValueR\x06config\x123\n" +
@@ -922,7 +992,12 @@ const file_snapshot_v1_snapshot_proto_rawDesc = "" +
 	"\vgone_topics\x18\r \x03(\v2\x15.sluice.raft.v1.TopicR\n" +
 	"goneTopics\x120\n" +
 	"\anotices\x18\x0e \x03(\v2\x16.sluice.raft.v1.NoticeR\anotices\x12.\n" +
-	"\x06origin\x18\x0f \x01(\v2\x16.sluice.raft.v1.OriginR\x06origin\"|\n" +
+	"\x06origin\x18\x0f \x01(\v2\x16.sluice.raft.v1.OriginR\x06origin\x127\n" +
+	"\bremovals\x18\x10 \x03(\v2\x1b.sluice.snapshot.v1.RemovalR\bremovals\"q\n" +
+	"\aRemoval\x120\n" +
+	"\x06config\x18\x01 \x03(\v2\x18.sluice.raft.v1.KeyValueR\x06config\x12\x16\n" +
+	"\x06topics\x18\x02 \x03(\tR\x06topics\x12\x1c\n" +
+	"\tfinishing\x18\x03 \x03(\tR\tfinishing\"|\n" +
 	"\x04Task\x12(\n" +
 	"\x04task\x18\x01 \x01(\v2\x14.sluice.raft.v1.TaskR\x04task\x122\n" +
 	"\x06status\x18\x02 \x01(\v2\x1a.sluice.raft.v1.TaskStatusR\x06status\x12\x16\n" +
@@ -961,53 +1036,56 @@ func file_snapshot_v1_snapshot_proto_rawDescGZIP() []byte {
 	return file_snapshot_v1_snapshot_proto_rawDescData
 }
 
-var file_snapshot_v1_snapshot_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
+var file_snapshot_v1_snapshot_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
 var file_snapshot_v1_snapshot_proto_goTypes = []any{
 	(*Record)(nil),        // 0: sluice.snapshot.v1.Record
 	(*Header)(nil),        // 1: sluice.snapshot.v1.Header
 	(*Member)(nil),        // 2: sluice.snapshot.v1.Member
 	(*Connector)(nil),     // 3: sluice.snapshot.v1.Connector
-	(*Task)(nil),          // 4: sluice.snapshot.v1.Task
-	(*Assignment)(nil),    // 5: sluice.snapshot.v1.Assignment
-	(*Request)(nil),       // 6: sluice.snapshot.v1.Request
-	(*Dashboard)(nil),     // 7: sluice.snapshot.v1.Dashboard
-	(*End)(nil),           // 8: sluice.snapshot.v1.End
-	(*v1.Versions)(nil),   // 9: sluice.raft.v1.Versions
-	(*v1.KeyValue)(nil),   // 10: sluice.raft.v1.KeyValue
-	(v1.TargetState)(0),   // 11: sluice.raft.v1.TargetState
-	(v1.State)(0),         // 12: sluice.raft.v1.State
-	(*v1.Topic)(nil),      // 13: sluice.raft.v1.Topic
-	(*v1.Notice)(nil),     // 14: sluice.raft.v1.Notice
-	(*v1.Origin)(nil),     // 15: sluice.raft.v1.Origin
-	(*v1.Task)(nil),       // 16: sluice.raft.v1.Task
-	(*v1.TaskStatus)(nil), // 17: sluice.raft.v1.TaskStatus
+	(*Removal)(nil),       // 4: sluice.snapshot.v1.Removal
+	(*Task)(nil),          // 5: sluice.snapshot.v1.Task
+	(*Assignment)(nil),    // 6: sluice.snapshot.v1.Assignment
+	(*Request)(nil),       // 7: sluice.snapshot.v1.Request
+	(*Dashboard)(nil),     // 8: sluice.snapshot.v1.Dashboard
+	(*End)(nil),           // 9: sluice.snapshot.v1.End
+	(*v1.Versions)(nil),   // 10: sluice.raft.v1.Versions
+	(*v1.KeyValue)(nil),   // 11: sluice.raft.v1.KeyValue
+	(v1.TargetState)(0),   // 12: sluice.raft.v1.TargetState
+	(v1.State)(0),         // 13: sluice.raft.v1.State
+	(*v1.Topic)(nil),      // 14: sluice.raft.v1.Topic
+	(*v1.Notice)(nil),     // 15: sluice.raft.v1.Notice
+	(*v1.Origin)(nil),     // 16: sluice.raft.v1.Origin
+	(*v1.Task)(nil),       // 17: sluice.raft.v1.Task
+	(*v1.TaskStatus)(nil), // 18: sluice.raft.v1.TaskStatus
 }
 var file_snapshot_v1_snapshot_proto_depIdxs = []int32{
 	1,  // 0: sluice.snapshot.v1.Record.header:type_name -> sluice.snapshot.v1.Header
 	2,  // 1: sluice.snapshot.v1.Record.member:type_name -> sluice.snapshot.v1.Member
 	3,  // 2: sluice.snapshot.v1.Record.connector:type_name -> sluice.snapshot.v1.Connector
-	5,  // 3: sluice.snapshot.v1.Record.assignment:type_name -> sluice.snapshot.v1.Assignment
-	6,  // 4: sluice.snapshot.v1.Record.request:type_name -> sluice.snapshot.v1.Request
-	7,  // 5: sluice.snapshot.v1.Record.dashboard:type_name -> sluice.snapshot.v1.Dashboard
+	6,  // 3: sluice.snapshot.v1.Record.assignment:type_name -> sluice.snapshot.v1.Assignment
+	7,  // 4: sluice.snapshot.v1.Record.request:type_name -> sluice.snapshot.v1.Request
+	8,  // 5: sluice.snapshot.v1.Record.dashboard:type_name -> sluice.snapshot.v1.Dashboard
 	3,  // 6: sluice.snapshot.v1.Record.deleted_connector:type_name -> sluice.snapshot.v1.Connector
-	8,  // 7: sluice.snapshot.v1.Record.end:type_name -> sluice.snapshot.v1.End
-	9,  // 8: sluice.snapshot.v1.Member.versions:type_name -> sluice.raft.v1.Versions
-	10, // 9: sluice.snapshot.v1.Connector.config:type_name -> sluice.raft.v1.KeyValue
-	11, // 10: sluice.snapshot.v1.Connector.target:type_name -> sluice.raft.v1.TargetState
-	12, // 11: sluice.snapshot.v1.Connector.state:type_name -> sluice.raft.v1.State
-	13, // 12: sluice.snapshot.v1.Connector.topics:type_name -> sluice.raft.v1.Topic
-	4,  // 13: sluice.snapshot.v1.Connector.tasks:type_name -> sluice.snapshot.v1.Task
-	13, // 14: sluice.snapshot.v1.Connector.gone_topics:type_name -> sluice.raft.v1.Topic
-	14, // 15: sluice.snapshot.v1.Connector.notices:type_name -> sluice.raft.v1.Notice
-	15, // 16: sluice.snapshot.v1.Connector.origin:type_name -> sluice.raft.v1.Origin
-	16, // 17: sluice.snapshot.v1.Task.task:type_name -> sluice.raft.v1.Task
-	17, // 18: sluice.snapshot.v1.Task.status:type_name -> sluice.raft.v1.TaskStatus
-	16, // 19: sluice.snapshot.v1.Assignment.task:type_name -> sluice.raft.v1.Task
-	20, // [20:20] is the sub-list for method output_type
-	20, // [20:20] is the sub-list for method input_type
-	20, // [20:20] is the sub-list for extension type_name
-	20, // [20:20] is the sub-list for extension extendee
-	0,  // [0:20] is the sub-list for field type_name
+	9,  // 7: sluice.snapshot.v1.Record.end:type_name -> sluice.snapshot.v1.End
+	10, // 8: sluice.snapshot.v1.Member.versions:type_name -> sluice.raft.v1.Versions
+	11, // 9: sluice.snapshot.v1.Connector.config:type_name -> sluice.raft.v1.KeyValue
+	12, // 10: sluice.snapshot.v1.Connector.target:type_name -> sluice.raft.v1.TargetState
+	13, // 11: sluice.snapshot.v1.Connector.state:type_name -> sluice.raft.v1.State
+	14, // 12: sluice.snapshot.v1.Connector.topics:type_name -> sluice.raft.v1.Topic
+	5,  // 13: sluice.snapshot.v1.Connector.tasks:type_name -> sluice.snapshot.v1.Task
+	14, // 14: sluice.snapshot.v1.Connector.gone_topics:type_name -> sluice.raft.v1.Topic
+	15, // 15: sluice.snapshot.v1.Connector.notices:type_name -> sluice.raft.v1.Notice
+	16, // 16: sluice.snapshot.v1.Connector.origin:type_name -> sluice.raft.v1.Origin
+	4,  // 17: sluice.snapshot.v1.Connector.removals:type_name -> sluice.snapshot.v1.Removal
+	11, // 18: sluice.snapshot.v1.Removal.config:type_name -> sluice.raft.v1.KeyValue
+	17, // 19: sluice.snapshot.v1.Task.task:type_name -> sluice.raft.v1.Task
+	18, // 20: sluice.snapshot.v1.Task.status:type_name -> sluice.raft.v1.TaskStatus
+	17, // 21: sluice.snapshot.v1.Assignment.task:type_name -> sluice.raft.v1.Task
+	22, // [22:22] is the sub-list for method output_type
+	22, // [22:22] is the sub-list for method input_type
+	22, // [22:22] is the sub-list for extension type_name
+	22, // [22:22] is the sub-list for extension extendee
+	0,  // [0:22] is the sub-list for field type_name
 }
 
 func init() { file_snapshot_v1_snapshot_proto_init() }
@@ -1031,7 +1109,7 @@ func file_snapshot_v1_snapshot_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_snapshot_v1_snapshot_proto_rawDesc), len(file_snapshot_v1_snapshot_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   9,
+			NumMessages:   10,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

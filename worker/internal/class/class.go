@@ -67,6 +67,12 @@ type (
 	Keeper interface {
 		Keeps(old Connector) func(ownership.Task) bool
 	}
+	// Finisher completes its work on a topic after that has left the configuration. PlanRemovals returns all tasks, and the removed topics
+	// that are not finished yet, in the order of the removals.
+	Finisher interface {
+		Reads(topic string) bool
+		PlanRemovals(ctx context.Context, n Node, in RemovalInput) (tasks []ownership.Task, unfinished []string)
+	}
 	// Merger returns the configuration with which a task merges silver tables, or nil, so that other nodes can follow them.
 	Merger interface {
 		Silver(t ownership.Task) (*config.Sink, error)
@@ -118,6 +124,15 @@ type (
 		Sweep(ctx context.Context, n Node, path, snapshot string, confirm bool) (string, error)
 	}
 )
+
+// RemovalInput is what the leader knows when it plans the removed topics of a connector.
+type RemovalInput struct {
+	// Tasks are those of Plan.
+	Tasks []ownership.Task
+	// Assigned and Writers cover all connectors.
+	Assigned []ownership.Assignment
+	Writers  []claim.Writer
+}
 
 // Node is what a connector may use outside of its tasks. Lakes and clients stay the node's, and must not be closed.
 type Node struct {

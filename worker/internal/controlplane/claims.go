@@ -36,7 +36,7 @@ func (cs *Connectors) claims(c ownership.Connector) []claim.Claim {
 
 // stamp changes with the configuration and the topics of a connector.
 func (cs *Connectors) stamp(c ownership.Connector) string {
-	return strconv.FormatUint(c.Version, 10) + " " + strings.Join(cs.topics(c.Name), " ")
+	return strconv.FormatUint(c.Version, 10) + " " + strings.Join(cs.topics(c.Name), " ") + ";" + strings.Join(c.FinishingTopics(), " ")
 }
 
 // cacheStamp changes whenever the claims or flows of a connector may have changed.

@@ -1,6 +1,7 @@
 package controlplane
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -147,7 +148,7 @@ func (cs *Connectors) checkUnused(ctx context.Context, d *dropping, dryRun bool)
 	}
 
 	if writer != nil && !cs.hasEnded(d.graph, writer) {
-		return nil, refuseWritten(d, writer.Connector, writer.Kind)
+		return nil, cmp.Or(cs.checkFinished(d, writer), refuseWritten(d, writer.Connector, writer.Kind))
 	}
 	if writer != nil && !dryRun {
 		if err := checkFeedsDropped(ctx, d, writer); err != nil {

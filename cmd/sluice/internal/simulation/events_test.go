@@ -49,14 +49,8 @@ type application struct {
 // withEvents calls steps while an application sends events, and then waits until their tables are complete.
 func (c *cluster) withEvents(seed uint64, steps func(*application)) {
 	a := &application{cluster: c, choices: rand.New(rand.NewPCG(seed, 4)), rebuilding: map[string]int64{}}
-	link := &endpoint{network: c.links, machine: "application"}
-	client, err := kgo.NewClient(kgo.SeedBrokers(c.broker.ListenAddrs()...), kgo.RecordPartitioner(kgo.ManualPartitioner()),
-		kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.Dialer(func(ctx context.Context, _, address string) (net.Conn, error) {
-			return link.dial(ctx, c.names[address], address)
-		}))
-	c.must(err)
-	defer client.Close()
-	a.producer = client
+	a.producer = c.newProducer()
+	defer a.producer.Close()
 
 	for _, topic := range bronzeTopics {
 		c.must(c.broker.CreateTopic(topic, 2, nil))
@@ -73,6 +67,16 @@ func (c *cluster) withEvents(seed uint64, steps func(*application)) {
 	steps(a)
 	c.awaitNodes()
 	a.awaitEvents()
+}
+
+func (c *cluster) newProducer() *kgo.Client {
+	link := &endpoint{network: c.links, machine: "application"}
+	client, err := kgo.NewClient(kgo.SeedBrokers(c.broker.ListenAddrs()...), kgo.RecordPartitioner(kgo.ManualPartitioner()),
+		kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.Dialer(func(ctx context.Context, _, address string) (net.Conn, error) {
+			return link.dial(ctx, c.names[address], address)
+		}))
+	c.must(err)
+	return client
 }
 
 func (a *application) createSink() {

@@ -40,6 +40,7 @@ const (
 	writesFail
 	uploadsHang
 	goldDenied
+	silverDenied // only for deniedTables
 
 	brokerLost
 	diskSlow

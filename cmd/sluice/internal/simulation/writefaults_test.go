@@ -27,7 +27,8 @@ const (
 // disturbWrite applies the faults of the machine that concern only writes.
 func (m *machine) disturbWrite(ctx context.Context, key string) error {
 	switch {
-	case m.remaining(writesDenied) > 0, m.remaining(goldDenied) > 0 && strings.HasPrefix(key, goldPath+"/"):
+	case m.remaining(writesDenied) > 0, m.remaining(goldDenied) > 0 && strings.HasPrefix(key, goldPath+"/"),
+		m.remaining(silverDenied) > 0 && strings.HasPrefix(key, deniedTables):
 		return fmt.Errorf("%s: %w", key, store.ErrPermission)
 	case m.remaining(writesFail) > 0:
 		return fmt.Errorf("%s: %w", key, faultstore.ErrUnavailable)

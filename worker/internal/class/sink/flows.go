@@ -1,6 +1,8 @@
 package sink
 
 import (
+	"cmp"
+	"maps"
 	"slices"
 	"strings"
 
@@ -17,6 +19,11 @@ func (s *connector) Flows(topics []string, tasks []ownership.TaskID) []lineage.F
 		topics = s.Topics
 	}
 
+	// Some topics may have been planned for an earlier configuration. They only count while their tables are being finished.
+	finishing := s.finishing()
+	topics = slices.DeleteFunc(slices.Clone(topics), func(topic string) bool { return !s.Reads(topic) })
+	topics = append(topics, slices.Sorted(maps.Keys(finishing))...)
+
 	readers, mergers := map[string][]ownership.TaskID{}, map[string][]ownership.TaskID{}
 	for _, id := range tasks {
 		if id.Kind == ownership.TableTask {
@@ -31,7 +38,7 @@ func (s *connector) Flows(topics []string, tasks []ownership.TaskID) []lineage.F
 	feed := func(kind, path, topic string) *lineage.Flow {
 		if _, known := index[path]; !known {
 			index[path] = len(flows)
-			f := class.TableFlow(kind, s.LakeURL, path)
+			f := class.TableFlow(kind, cmp.Or(finishing[topic], s).LakeURL, path)
 			f.Tasks = mergers[path]
 			flows = append(flows, f)
 		}
@@ -43,16 +50,14 @@ func (s *connector) Flows(topics []string, tasks []ownership.TaskID) []lineage.F
 	}
 
 	for _, topic := range topics {
-		if !s.Reads(topic) { // it was planned for an earlier configuration
-			continue
-		}
-		if !s.HasBronze(topic) {
-			feed(claim.Silver, s.SilverTable(topic), topic)
+		sink := cmp.Or(finishing[topic], s)
+		if !sink.HasBronze(topic) {
+			feed(claim.Silver, sink.SilverTable(topic), topic)
 			continue
 		}
 
-		bronze := feed(claim.Bronze, s.BronzeTable(topic), topic).Output
-		path := s.SilverTable(topic)
+		bronze := feed(claim.Bronze, sink.BronzeTable(topic), topic).Output
+		path := sink.SilverTable(topic)
 		if path == "" {
 			continue
 		}

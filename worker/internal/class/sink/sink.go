@@ -76,8 +76,12 @@ func (s *connector) Plan(ctx context.Context, node class.Node) ([]ownership.Topi
 	}
 	s.noteUnusedOverrides(node, topics)
 	s.endFormerGaps(node)
+	s.endUnfinishedNotices(node)
 
 	tasks := tasksOf(s.Sink, topics)
+	if tasks == nil && len(s.agreed.Removals) > 0 {
+		tasks = []ownership.Task{} // Unlike nil, this ends the tasks of the removed topics although the sink waits for others.
+	}
 	s.noteStandbys(node, tasks)
 	return topics, tasks, waitsFor(s.Sink, topics)
 }
@@ -143,9 +147,14 @@ func waitsFor(cfg *config.Sink, topics []ownership.Topic) error {
 
 // Run implements class.Connector. It runs one task, with the settings that apply to its topics.
 func (s *connector) Run(ctx context.Context, task *class.Task) error {
-	if s.outdated(task.Task) {
+	sink := s.forTask(task.Task)
+	if sink == nil {
 		return awaitPlan(ctx, task)
 	}
+	return sink.run(ctx, task)
+}
+
+func (s *connector) run(ctx context.Context, task *class.Task) error {
 	if err := s.continuation().Prepare(ctx, task); err != nil {
 		return err
 	}

@@ -89,7 +89,7 @@ func whyNotMerged(ctx context.Context, cfg *config.Sink, former *delta.Snapshot,
 		return "", nil
 	}
 
-	merged, err := MergedOffsets(ctx, cfg, former, topic)
+	merged, err := sink.MergedOffsets(ctx, cfg, former, topic)
 	if err != nil {
 		return "", err
 	}

@@ -115,7 +115,7 @@ func (p *past) Merged(ctx context.Context, versions map[string]int64) func(*conn
 
 // storedOffsets returns the offsets up to which the table has merged a topic from the bronze table s, or nil if they are not known.
 func (p *past) storedOffsets(ctx context.Context, s *delta.Snapshot, topic string) map[int32]int64 {
-	done := sinktask.TaskProgress(p.cfg, s, topic)
+	done := sink.TaskProgress(p.cfg, s, topic)
 	if done == nil {
 		table, err := delta.Open(ctx, p.lake, cmp.Or(p.table, p.asked))
 		if err != nil {

@@ -17,8 +17,8 @@ const removalPoll = 200 * time.Millisecond
 // mergeLastRecords is called when the run was told to end. It merges the last records of the topics that may get no other run.
 //
 // A run usually leaves what it has not merged to its successor. A topic that is removed from the sink has none, and a topic may also be
-// removed while the sink is paused. Its partition tasks are told to end at the same moment, and commit what they have buffered. Only this
-// run still has the settings, such as masks, with which to merge that.
+// removed while the sink is paused. Its partition tasks are told to end at the same moment, and commit what they have buffered. What this
+// run leaves of that needs a task of its own (sink.PlanRemovals), which is not always possible.
 func (run *tableRun) mergeLastRecords() {
 	if run.env.Ctx.Err() == nil || run.env.Hard.Err() != nil || run.isBlocked() {
 		return
@@ -40,7 +40,7 @@ func (run *tableRun) finishBeforeRest(ctx context.Context) {
 	waitErr := run.awaitRestingPartitions(ctx)
 	mergeErr := run.mergeWhileResting(ctx)
 	if err := cmp.Or(mergeErr, waitErr); err != nil {
-		run.env.Log.Warn("bronze may have records that silver lacks; resume the sink before you remove a topic", "error", redact.Text(err))
+		run.env.Log.Warn("silver may lack records of bronze until the sink is resumed", "error", redact.Text(err))
 	}
 }
 
@@ -90,8 +90,7 @@ func (run *tableRun) finishRemovedTopics(ctx context.Context, removed []string) 
 	}
 
 	if err := run.mergeToEnd(ctx, removed); err != nil {
-		run.env.Log.Warn("bronze may have records of removed topics that silver lacks; to merge them, add the topics to the sink again, and "+
-			"remove them when its lag is 0", "topics", removed, "error", redact.Text(err))
+		run.env.Log.Warn("the task ends before it has merged all records of removed topics", "topics", removed, "error", redact.Text(err))
 	}
 }
 

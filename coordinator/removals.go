@@ -1,0 +1,27 @@
+package coordinator
+
+import (
+	"context"
+
+	"sluice.io/sluice/internal/ownership"
+	raftv1 "sluice.io/sluice/proto/raft/v1"
+)
+
+// removalVersion is the version of commands from which a node can run a task for a removed topic.
+const removalVersion = 11
+
+// RemovalPlanner lets connectors finish their work on a topic after it has left their configuration. Only the leader calls it.
+type RemovalPlanner interface {
+	// RemovedTopics returns the topics that a new configuration may leave unfinished.
+	RemovedTopics(old, next ownership.Connector) []string
+	// PlanRemovals adds the work on c.Removals to the tasks of Discover, and returns the removed topics that are not finished yet.
+	PlanRemovals(ctx context.Context, c ownership.Connector, tasks []ownership.Task,
+		assigned []ownership.Assignment) (all []ownership.Task, unfinished []string)
+}
+
+// nameRemovedTopics names the topics for which the state keeps the configuration that a command replaces.
+func (c *Coordinator) nameRemovedTopics(cmd *raftv1.Command, old, next ownership.Connector) {
+	if c.opts.Removals != nil && c.knownToAll() >= removalVersion {
+		cmd.GetPutConnector().RemovedTopics = c.opts.Removals.RemovedTopics(old, next)
+	}
+}

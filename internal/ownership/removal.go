@@ -1,0 +1,27 @@
+package ownership
+
+// Removal has the topics that one change of a configuration has removed, as long as their tables may lack records that were already read.
+// Its fields are shared and must not be changed.
+type Removal struct {
+	// Config is the last configuration that read the topics.
+	Config map[string]string
+	Topics []string
+	// Finishing are those of Topics whose remaining records a table task is merging.
+	Finishing []string
+}
+
+// RemovedTopics returns the topics of all removals, in their order.
+func (c Connector) RemovedTopics() (topics []string) {
+	for _, r := range c.Removals {
+		topics = append(topics, r.Topics...)
+	}
+	return topics
+}
+
+// FinishingTopics returns the removed topics whose remaining records are being merged.
+func (c Connector) FinishingTopics() (topics []string) {
+	for _, r := range c.Removals {
+		topics = append(topics, r.Finishing...)
+	}
+	return topics
+}

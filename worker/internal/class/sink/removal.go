@@ -1,0 +1,67 @@
+package sink
+
+import (
+	"slices"
+
+	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/internal/ownership"
+)
+
+// Silver gets every record that bronze has of a removed topic. The run that the removal ends usually merges the last ones. If it cannot,
+// because it is far behind or its node dies, the leader gives the topic a table task again (removalplan.go). That task has the
+// configuration that last read the topic, since masks and filters may have been removed together with it.
+
+// before returns the sink as it was before a removal.
+func (s *connector) before(r ownership.Removal) (*connector, error) {
+	former := s.agreed
+	former.Config = r.Config
+	former.Removals = nil
+	former = former.Named()
+
+	cfg, err := config.Parse(former.Config, s.defaults)
+	return &connector{Sink: cfg, agreed: former, defaults: s.defaults}, err
+}
+
+// finishing returns, for each removed topic that has a table task, the sink that last read it.
+func (s *connector) finishing() map[string]*connector {
+	sinks := map[string]*connector{}
+	for _, r := range s.agreed.Removals {
+		former, err := s.before(r)
+		if err != nil {
+			continue // The leader reports that.
+		}
+
+		for _, topic := range r.Finishing {
+			if !s.Reads(topic) {
+				sinks[topic] = former
+			}
+		}
+	}
+
+	return sinks
+}
+
+// forTask returns the sink whose settings a task must use, or nil if the task has to wait for the next plan.
+func (s *connector) forTask(t ownership.Task) *connector {
+	if !s.outdated(t) {
+		return s
+	}
+
+	finishing := s.finishing()
+	i := slices.IndexFunc(t.Topics, func(topic string) bool { return finishing[topic] != nil })
+	if i < 0 {
+		return nil
+	}
+
+	former := finishing[t.Topics[i]]
+	others := slices.DeleteFunc(slices.Clone(t.Topics), func(topic string) bool { return finishing[topic] == former })
+	if !s.agreesWith(former, others) {
+		return nil
+	}
+	return former
+}
+
+// agreesWith reports whether the sink reads some topics with the settings that a former configuration would give them.
+func (s *connector) agreesWith(former *connector, topics []string) bool {
+	return !slices.ContainsFunc(topics, func(topic string) bool { return !s.Reads(topic) || s.Digest(topic) != former.Digest(topic) })
+}

@@ -1,0 +1,60 @@
+package controlplane
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"sluice.io/sluice/internal/lineage"
+	"sluice.io/sluice/internal/notice"
+	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/worker/internal/class"
+)
+
+// removalTimeout limits how long the tables of removed topics delay a plan. Those that were not examined wait for the next one.
+const removalTimeout = 10 * time.Second
+
+// RemovedTopics returns the topics that a new configuration may leave unfinished.
+func (cs *Connectors) RemovedTopics(old, next ownership.Connector) []string {
+	before, err := able[class.Finisher](cs, old, "removing topics")
+	if err != nil {
+		return nil
+	}
+	after, err := able[class.Finisher](cs, next, "removing topics")
+	if err != nil {
+		return nil
+	}
+	return slices.DeleteFunc(cs.topics(old.Name), func(topic string) bool { return !before.Reads(topic) || after.Reads(topic) })
+}
+
+// PlanRemovals adds the work on a connector's removed topics to its tasks, and returns the removed topics that are not finished yet.
+func (cs *Connectors) PlanRemovals(ctx context.Context, c ownership.Connector, tasks []ownership.Task,
+	assigned []ownership.Assignment) (all []ownership.Task, unfinished []string) {
+	finisher, err := able[class.Finisher](cs, c, "removing topics")
+	if err != nil {
+		return tasks, nil
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, removalTimeout)
+	defer cancel()
+
+	writers := cs.writers(cs.Cluster.Connectors())
+	return finisher.PlanRemovals(ctx, cs.Node, class.RemovalInput{Tasks: tasks, Assigned: assigned, Writers: writers})
+}
+
+// checkFinished refuses to drop a table whose flow only exists to finish removed topics.
+func (cs *Connectors) checkFinished(d *dropping, w *lineage.Writer) error {
+	c, err := cs.Cluster.Connector(w.Connector)
+	if err != nil {
+		return err
+	}
+
+	finishing := c.FinishingTopics()
+	isRead := func(topic string) bool { return !slices.Contains(finishing, topic) }
+	if len(finishing) == 0 || slices.ContainsFunc(w.Topics(), isRead) {
+		return nil
+	}
+	return ownership.Errorf(ownership.ErrConflict, "connector %s is still merging the records of a removed topic, so %s cannot be dropped "+
+		"yet. Wait until `sluice table list` omits it, or run `%s`, drop the table, and resume the connector", c.Name, d.place.Path,
+		notice.Command("sluice", "connector", "stop", c.Name))
+}
