@@ -76,3 +76,18 @@ func TestPropertiesDeclareHowTheyHide(t *testing.T) {
 		}
 	}
 }
+
+func TestBronzeCannotExcludeAnyPartOfAConfiguredKey(t *testing.T) {
+	t.Parallel()
+	for _, settings := range []string{
+		"silver.keys=id bronze.columns.exclude=ID",
+		"silver.keys=user bronze.columns.exclude=user.phone",
+		"silver.keys=user.id bronze.columns.exclude=user",
+		"topic.override.t.silver.keys=id bronze.columns.exclude=id",
+	} {
+		_, err := Parse(sinkWith(settings), Defaults{LakeURL: "s3://lake"})
+		if err == nil || !strings.Contains(err.Error(), MaskKey) {
+			t.Errorf("%s: the error is %v", settings, err)
+		}
+	}
+}

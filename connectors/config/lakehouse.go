@@ -453,10 +453,20 @@ func acrossKeys(get func(string) value, shown func(string) string, fail func(key
 		fail("silver.columns.exclude", "only one of silver.columns.include and silver.columns.exclude can be set")
 	}
 
+	neverStored := get(BronzeExcludeKey).list
+	isEmptied := func(column string) bool {
+		return spelling.Covers(neverStored, column) || spelling.Touches(neverStored, column)
+	}
+	if slices.ContainsFunc(get("silver.keys").list, isEmptied) {
+		fail(BronzeExcludeKey, "it would empty a column of silver.keys ("+shown("silver.keys")+"), so rows could not be identified: remove the "+
+			"column from this list, and hide it with "+MaskKey+" instead")
+	}
+
 	for _, k := range []string{"silver.keys", "silver.partition.by", "silver.sequence.by"} {
 		for _, key := range []string{ExcludeKey, BronzeExcludeKey} {
 			isExcluded := func(column string) bool { return spelling.Lists(get(key).list, column, get(k).list) }
-			if slices.ContainsFunc(get(k).list, isExcluded) {
+			isChecked := k == "silver.keys" && key == BronzeExcludeKey
+			if !isChecked && slices.ContainsFunc(get(k).list, isExcluded) {
 				fail(key, "it lists a column of "+k+" ("+shown(k)+"), which is required and cannot be excluded")
 			}
 		}

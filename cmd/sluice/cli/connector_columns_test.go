@@ -189,13 +189,11 @@ func TestAColumnThatBronzeExcludesNeverReachesTheLake(t *testing.T) {
 		b.Put(broker.Rec("shop.acme.users", 0, `{"id":2,"phone":"555-0105"}`, value))
 	}
 
-	stray := tenantUser("acme", 3, "555-0107")
-	stray.Key = []byte(`{"id":3,"phone":"555-0107"}`)
-	b.Put(stray, tenantUser("acme", 4711, "555-0108"))
+	b.Put(tenantUser("acme", 3, "555-0107"), tenantUser("acme", 4711, "555-0108"))
 
 	o.run(0, "connector create shop commit.interval.ms=10 topics=shop.acme.users cdc.format=debezium bronze.columns.exclude=phone")
 	o.until("table list", `bronze/shop.acme.users +\d+ +7 `)
-	o.until("table list", `silver/shop.acme.users +\d+ +[23] `)
+	o.until("table list", `silver/shop.acme.users +\d+ +3 `)
 	o.run(0, "table cat silver/shop.acme.users", "4711")
 	o.run(0, "connector columns shop", `phone +excluded +excluded +bronze.columns.exclude`)
 
@@ -210,25 +208,61 @@ func TestAColumnThatBronzeExcludesNeverReachesTheLake(t *testing.T) {
 	}
 }
 
-func TestRowsWhoseKeyBronzeExcludesAreDeadLettersUntilTheyGetAnotherKey(t *testing.T) {
-	t.Parallel()
-	for excluded, key := range map[string]string{
-		"phone":      `{"email":"e","phone":"555-010%d"}`,
-		"user.phone": `{"user":{"org":1,"phone":"555-010%d"}}`,
-	} {
-		o, b := newOperator(t)
-		b.Topic("shop.acme.users", 1)
-		for id := range 2 {
-			r := tenantUser("acme", 4711+id, "")
-			r.Key = fmt.Appendf(nil, key, id)
-			b.Put(r)
-		}
+// untilTaskFails waits until the status of the connector shop contains a text.
+func (o *operator) untilTaskFails(text string) {
+	o.t.Helper()
+	proc.Eventually(o.t, time.Minute, "the task fails", func() (bool, string) {
+		var out bytes.Buffer
+		Main(Streams{Out: &out, Err: &out}, o.env, []string{"connector", "status", "shop"}, "v1")
+		return strings.Contains(out.String(), text), out.String()
+	})
+}
 
-		o.run(0, "connector create shop commit.interval.ms=10 topics=shop.acme.users bronze.columns.exclude="+excluded)
-		o.until("connector notices shop", "became dead letters")
-		o.run(0, "connector letters shop", "bronze.columns.exclude", "silver.keys=COLUMNS", "!555")
-		o.run(0, "table rebuild silver/shop.acme.users silver.keys=id --yes")
-		o.until("table list", `silver/shop.acme.users +\d+ +2 `)
+func TestBronzeCannotExcludeAKnownKey(t *testing.T) {
+	t.Parallel()
+	o, b := newOperator(t)
+	b.Topic("shop.acme.users", 1)
+	b.Put(tenantUser("acme", 1, "555-0101"))
+	o.run(0, "connector create shop commit.interval.ms=10 topics=shop.acme.users")
+	o.until("table list", `silver/shop.acme.users +\d+ +1 `)
+
+	const put = "connector put shop --patch "
+	o.run(1, put+"bronze.columns.exclude=phone,ID", "key column id of silver/shop.acme.users", "silver.columns.mask")
+	o.run(1, put+"topic.override.shop.acme.users.bronze.columns.exclude=id", "key column id")
+	o.run(1, put+"bronze.columns.exclude=phone silver.columns.renames=phone:mobile silver.keys=mobile", "key column mobile")
+	o.run(0, put+"bronze.columns.exclude=phone,id.member")
+
+	o.run(0, put+"bronze.columns.exclude= silver.columns.mask=id silver.columns.mask.salt=s")
+	o.run(0, "table rebuild silver/shop.acme.users --yes")
+	o.until("table cat silver/shop.acme.users -o json", `"id":"[0-9a-f]{64}"`)
+}
+
+func TestRecordsWhoseKeyBronzeExcludesStayInKafka(t *testing.T) {
+	t.Parallel()
+	const keyFromValue = " transforms=k transforms.k.type=org.apache.kafka.connect.transforms.ValueToKey transforms.k.fields=phone"
+	for name, c := range map[string]struct{ excluded, key, fix, want string }{
+		"a column":    {"phone", `{"email":"e","phone":"555-010%d"}`, "bronze.columns.exclude=", "555-0101"},
+		"a member":    {"user.fax", `{"user":{"org":1,"fax":"555-010%d"}}`, "bronze.columns.exclude=", "555-0101"},
+		"a transform": {"phone" + keyFromValue, `{"id":%d}`, "bronze.columns.exclude=", "555-0101"},
+		"another key": {"phone", `{"phone":"555-010%d"}`, "silver.keys=id", "!555-010"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			o, b := newOperator(t)
+			b.Topic("shop.acme.users", 1)
+			for id := range 2 {
+				r := tenantUser("acme", id, fmt.Sprint("555-010", id))
+				r.Key = fmt.Appendf(nil, c.key, id)
+				b.Put(r)
+			}
+
+			o.run(0, "connector create shop commit.interval.ms=10 topics=shop.acme.users bronze.columns.exclude="+c.excluded)
+			o.untilTaskFails("has stopped before that record")
+
+			o.run(0, "connector put shop --patch "+c.fix)
+			o.until("table list", `silver/shop.acme.users +\d+ +2 `)
+			o.run(0, "table cat bronze/shop.acme.users -o json", c.want)
+		})
 	}
 }
 
@@ -239,11 +273,7 @@ func TestAnExcludedColumnThatCannotLeaveItsKeyStopsThePartitionWithoutALoss(t *t
 	b.Put(broker.Rec("users", 0, "", `{"data":[{"id":"1","phone":"555-0101"}],"database":"shop","table":"users","type":"INSERT",`+
 		`"pkNames":["id","phone"],"isDdl":false,"es":1766300600000,"ts":1766300600000,"id":1}`))
 	o.run(0, "connector create shop commit.interval.ms=10 topics=users cdc.format=canal bronze.columns.exclude=phone")
-	proc.Eventually(t, time.Minute, "the task fails", func() (bool, string) {
-		var out bytes.Buffer
-		Main(Streams{Out: &out, Err: &out}, o.env, []string{"connector", "status", "shop"}, "v1")
-		return strings.Contains(out.String(), "change the key in the source"), out.String()
-	})
+	o.untilTaskFails("has stopped before that record")
 
 	o.run(0, "connector put shop --patch bronze.columns.exclude=")
 	o.until("table list", `silver/users +\d+ +1 `)

@@ -115,11 +115,13 @@ func (s *connector) checkTables(ctx context.Context, n class.Node) []config.Prob
 	}
 
 	found, turn := make([][]contradiction, len(jobs)), make(chan struct{}, checksAtOnce)
+	excludedKeys := make([][]config.Problem, len(jobs))
 	g, _ := guard.WithContext(ctx)
 	for i, j := range jobs {
 		turn <- struct{}{}
 		g.Go(func() error {
 			defer func() { <-turn }()
+			excludedKeys[i] = s.excludedKeys(ctx, lake, j.path, j.topics)
 			found[i] = s.contradictions(ctx, lake, old, j.path, j.topics)
 			for k := range found[i] {
 				found[i][k].obstacle = s.obstacle(ctx, n, old, found[i][k], byPath[j.path])
@@ -130,6 +132,9 @@ func (s *connector) checkTables(ctx context.Context, n class.Node) []config.Prob
 
 	if err := g.Wait(); err != nil {
 		return []config.Problem{{Key: "silver.path", Reason: "the existing tables cannot be checked: " + err.Error()}}
+	}
+	if problems := slices.Concat(excludedKeys...); len(problems) > 0 {
+		return problems[:min(len(problems), maxTables)]
 	}
 	return s.problems(lake.URL(), old, slices.Concat(found...))
 }
@@ -162,11 +167,7 @@ func (s *connector) topicsToCheck(ctx context.Context, n class.Node, old *config
 // too, is left out, so that its connector can still be changed.
 func (s *connector) contradictions(ctx context.Context, lake store.Bucket, old *config.Sink, path string,
 	topics []string) (out []contradiction) {
-	paths := []string{path}
-	if config.PathNeedsRow(path) {
-		paths = s.tablesFedBy(ctx, lake, topics[0], path)
-	}
-
+	paths := s.tablesAt(ctx, lake, topics[0], path)
 	for _, p := range paths {
 		table := nextTable(ctx, lake, p)
 		if table == nil {
@@ -214,6 +215,14 @@ func writes(c *config.Sink, topic, path string) bool {
 
 // TableMark precedes the path of a silver table in the name of a txn of its bronze table, if silver.path depends on rows.
 const TableMark = "#table/"
+
+// tablesAt returns the tables of a topic at a path, which may have variables.
+func (s *connector) tablesAt(ctx context.Context, lake store.Bucket, topic, path string) []string {
+	if config.PathNeedsRow(path) {
+		return s.tablesFedBy(ctx, lake, topic, path)
+	}
+	return []string{path}
+}
 
 // tablesFedBy returns the tables that the rows of a topic have made of a path with variables.
 func (s *connector) tablesFedBy(ctx context.Context, lake store.Bucket, topic, template string) (paths []string) {

@@ -60,6 +60,9 @@ func (g *Guard) decodeWithoutErased(rec *connectors.Record) (*connectors.Record,
 	}
 
 	changes, err := g.decode(clean)
+	if clean != rec && slices.ContainsFunc(changes, g.hasExcludedKey) {
+		return nil, nil, g.errExcludedKey(rec)
+	}
 	if poison, ok := connectors.IsPoison(err); ok && g.mayConceal(clean, poison) {
 		reason := "the value was removed, since it cannot be decoded and may have columns of " + config.BronzeExcludeKey
 		return scrub.Removed(clean), nil, &connectors.DecodeError{Stage: poison.Stage, Class: poison.Class, Reason: reason}
@@ -114,17 +117,14 @@ func (g *Guard) withoutExcluded(rec *connectors.Record) (*connectors.Record, err
 		return rec, nil
 	}
 
-	// The column can be NULL in a key of JSON, since silver refuses a key that has it. After a transform, silver might not recognize it.
-	if sink := g.topic.opts.Sink; sink != nil && !hiding.Reshapes(sink) {
+	if g.ignoresRecordKeys() {
 		rec = column.WithoutInKey(rec)
 	}
 
-	clean, err := g.scrubber.Without(rec, column)
+	clean, err := g.scrubber.WithoutUnlessInKey(rec, column)
 	switch {
 	case errors.Is(err, scrub.ErrKey):
-		return nil, commit.Permanent(fmt.Errorf("the key of %s contains a column of %s (%s), which cannot be removed from it: change the key "+
-			"in the source, mask that column instead, or move the connector's offset past a stray record",
-			rec.EventID(), config.BronzeExcludeKey, strings.Join(column.Names, ", ")))
+		return nil, g.errExcludedKey(rec)
 	case errors.Is(err, scrub.ErrNeeded):
 		clean = scrub.Removed(rec)
 	case err != nil:
@@ -132,6 +132,28 @@ func (g *Guard) withoutExcluded(rec *connectors.Record) (*connectors.Record, err
 	}
 
 	return column.WithoutInKey(clean), nil
+}
+
+// ignoresRecordKeys reports whether silver can identify the rows without the keys of their records. A transform may copy from those.
+func (g *Guard) ignoresRecordKeys() bool {
+	sink := g.topic.opts.Sink
+	return sink != nil && !hiding.Reshapes(sink) && (len(sink.SilverKeys) > 0 || sink.Appends())
+}
+
+// hasExcludedKey reports whether silver would identify the row of a change by an excluded column, as it may after a transform.
+func (g *Guard) hasExcludedKey(c connectors.Change) bool {
+	o := &g.topic.opts
+	if o.Sink != nil && (len(o.Sink.SilverKeys) > 0 || o.Sink.Appends()) {
+		return slices.ContainsFunc(o.Sink.SilverKeys, o.Excluded.Covers)
+	}
+	return !c.Key.IsZero() && slices.ContainsFunc(c.Key.Shape.Names, o.Excluded.Covers)
+}
+
+// errExcludedKey returns the error that stops a partition before a record that would lose its key.
+func (g *Guard) errExcludedKey(rec *connectors.Record) error {
+	return commit.Permanent(fmt.Errorf("the key of %s contains a column of %s (%s), so the partition has stopped before that record: remove "+
+		"the column from that list, and hide it with %s instead",
+		rec.EventID(), config.BronzeExcludeKey, strings.Join(g.topic.opts.Excluded.Names, ", "), config.MaskKey))
 }
 
 // mayConceal reports whether a dead letter may have excluded values that cannot be found, as Avro without its schema or CSV does.

@@ -138,7 +138,18 @@ func (s *Scrubber) Without(rec *connectors.Record, c *Column) (*connectors.Recor
 	if s.isText && rec.Schemas == nil && !c.mayBeIn(rec) {
 		return rec, nil
 	}
+	return s.without(rec, c)
+}
 
+// WithoutUnlessInKey is like Without, but also returns ErrKey if only the record's key names the column, as that of a tombstone does.
+func (s *Scrubber) WithoutUnlessInKey(rec *connectors.Record, c *Column) (*connectors.Record, error) {
+	if c.IsNamedIn(string(rec.Key)) {
+		return s.without(rec, c)
+	}
+	return s.Without(rec, c)
+}
+
+func (s *Scrubber) without(rec *connectors.Record, c *Column) (*connectors.Record, error) {
 	original, changes, err := s.begin(rec)
 	if err != nil {
 		return nil, err
