@@ -71,7 +71,7 @@ var kinds = []Kind{
 		"The erasure is lifted, or the notice expires."},
 	{"column-held", Rows,
 		"A column awaits a review, or may have hidden or erased values.",
-		"You approve, mask or exclude the column."},
+		"You approve, mask, exclude or erase it."},
 	{"column-limit", Rows,
 		"A table has reached `silver.columns.max`, so further fields are in `_rescued_data`.",
 		"The table is rebuilt with a higher limit."},

@@ -303,3 +303,43 @@ func TestTheAdviceRemovesARenamedColumnThatBronzeExcludes(t *testing.T) {
 	o.until("table cat silver/shop.acme.users", "4711")
 	o.run(0, "table cat bronze/shop.acme.users -o json", "4711", "!555-010")
 }
+
+func TestErasingAHeldColumnEndsItsNoticeUntilTheErasureIsLifted(t *testing.T) {
+	t.Parallel()
+	o, b := newOperator(t)
+	b.Topic("shop.acme.users", 1)
+	b.Put(tenantUser("acme", 1, "555-0101"))
+	o.run(0, "connector create shop commit.interval.ms=10 topics=shop.acme.users columns.new=review columns.approved=*.id")
+	o.until("connector notices shop", "exclude them: email, phone")
+
+	o.run(0, "table erase silver/shop.acme.users --column phone --yes")
+	o.until("connector notices shop", `exclude them: email\.`)
+
+	o.run(0, "connector columns shop --approve *.email")
+	o.until("table cat silver/shop.acme.users -o json", `"email":"e"`)
+	o.until("connector list", `shop .*\bok\b`)
+
+	id := regexp.MustCompile(`\d+-\d+-\w+`).FindString(o.run(0, "table erasures"))
+	o.run(0, "connector columns shop --lift-erasure "+id)
+	o.until("connector notices shop", "exclude them: phone")
+}
+
+func TestErasingAColumnThatAQuietTableHoldsOnAGuessEndsItsNotice(t *testing.T) {
+	t.Parallel()
+	o, b := newOperator(t)
+	b.Topic("shop.acme.users", 1)
+	b.Topic("shop.globex.users", 1)
+	b.Put(tenantUser("acme", 1, "555-0101"))
+	o.run(0, "connector create shop commit.interval.ms=10 topics=shop.acme.users,shop.globex.users "+
+		"topic.override.shop.acme.users.silver.columns.exclude=phone")
+	o.until("table list", `silver/shop.acme.users +\d+ +1 `)
+
+	b.Put(tenantUser("globex", 2, "555-0199"))
+	o.until("connector notices shop", "phone is held")
+
+	o.run(0, "table erase silver/shop.globex.users --column phone --yes")
+	proc.Eventually(t, time.Minute, "the notice is cleared", func() (bool, string) {
+		notices := o.run(0, "connector notices shop")
+		return !strings.Contains(notices, "column-held"), notices
+	})
+}

@@ -237,3 +237,18 @@ func TestColumnNumbersDecideWhetherAnErasedColumnWasRenamed(t *testing.T) {
 		})
 	}
 }
+
+func TestErasingAColumnThatABanHoldsEndsItsNotice(t *testing.T) {
+	inWorld(t, func(_ *testing.T, w *world) {
+		w.sink("a")
+		w.send(w.ownRow(1, "pin", secret, pgcolumn.ID{}))
+		w.eraseColumn("silver/db", "pin")
+		w.send(w.ownRow(2, "code", secret, pgcolumn.ID{}))
+		w.wantHeld("db.code")
+
+		w.eraseColumn("silver/db", "code")
+		w.send(w.ownRow(3, "code", secret, pgcolumn.ID{}))
+		w.wantHeld()
+		w.wantNoSecret()
+	})
+}

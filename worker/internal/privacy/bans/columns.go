@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/approval"
 	"sluice.io/sluice/internal/lakenames"
 	"sluice.io/sluice/internal/pgcolumn"
 	"sluice.io/sluice/worker/internal/privacy/scrub"
@@ -67,6 +68,18 @@ func (b *ColumnBan) appliesTo(table string) bool {
 
 // IsHeld reports whether a ban rests on a guess about which nobody has decided yet.
 func (b *ColumnBan) IsHeld() bool { return (b.Inherited != "" || b.Origin != "") && !b.Confirmed }
+
+// isErasedBy reports whether another ban, which is no guess, keeps out all that b does.
+func (b *ColumnBan) isErasedBy(other *ColumnBan) bool {
+	hasTables := len(other.Tables) == 0 || slices.Equal(other.Tables, b.Tables)
+	return hasTables && !other.IsHeld() && other.Covers(b.Names[0])
+}
+
+// Erases reports whether a ban keeps a whole column of a source table out because an operator has decided so. A ban that the decisions
+// lift does not count, even if no partition has stored that yet.
+func (b *ColumnBan) Erases(table, column string, d approval.Decisions) bool {
+	return b.appliesTo(table) && b.Covers(column) && !b.IsHeld() && !d.Lifts(b.id())
+}
 
 // Fate returns whether some bans have "erased" a whole column or keep it "held", or "" if they do neither.
 func Fate(bans []*ColumnBan, column string) (fate string) {

@@ -67,7 +67,7 @@ func waitingNotice(o *Options, ban *ColumnBan, column string) notice.Notice {
 // reportHeld raises the notices about the stored bans that await a decision.
 func reportHeld(o *Options, bans []*ColumnBan) {
 	for _, ban := range bans {
-		if ban.IsHeld() {
+		if ban.IsHeld() && !slices.ContainsFunc(bans, ban.isErasedBy) {
 			notice.Or(o.Notices).Raise(heldNotice(o, ban, ban.Names[0], "It is NULL in new records, so only the source has its values. "+
 				"If you approve it, a snapshot fills them in, which Sluice's own sources take automatically."))
 		}

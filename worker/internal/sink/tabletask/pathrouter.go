@@ -12,12 +12,14 @@ import (
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/approval"
+	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/internal/class/sink"
 	"sluice.io/sluice/worker/internal/sink/sinktask"
 	"sluice.io/sluice/worker/internal/source/pipe"
 	"sluice.io/sluice/worker/silver"
+	"sluice.io/sluice/worker/silver/known"
 	"sluice.io/sluice/worker/silver/state"
 )
 
@@ -142,6 +144,9 @@ func (table *silverTable) mayMisfit(ctx context.Context) bool {
 		return true
 	}
 
+	if slices.Contains(table.run.env.Notices.Keys(known.KindHeld), notice.Key{Kind: known.KindHeld, Table: table.path}) {
+		return true // its held columns may have been erased
+	}
 	if table.cfg.Decisions.Mode != approval.Guess || table.cfg.Raw[approval.ApprovedKey] != "" {
 		return true // it may have held columns that are released now
 	}

@@ -16,6 +16,7 @@ import (
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/spelling"
+	"sluice.io/sluice/worker/internal/privacy/bans"
 	"sluice.io/sluice/worker/silver/decide"
 	"sluice.io/sluice/worker/silver/gather"
 	"sluice.io/sluice/worker/silver/internal/audit"
@@ -56,7 +57,8 @@ type Watcher struct {
 	mirrored bool
 	appends  bool // the mapping is known to append events
 	hidden   hidden
-	lapses   map[string][]string // caches hiding.Policy.Lapses
+	lapses   map[string][]string          // caches hiding.Policy.Lapses
+	erased   map[string][]*bans.ColumnBan // by topic, for the topics with held columns
 	shards   shards
 	nulls    nulls
 	encoded  encoded
@@ -65,11 +67,12 @@ type Watcher struct {
 
 // New returns a Watcher of the table at a path of a lake.
 func New(t *known.Table, board notice.Board, lake store.Bucket, path string, now func() time.Time) *Watcher {
-	return &Watcher{table: t, board: board, path: path, bucket: lake, now: now}
+	return &Watcher{table: t, board: board, path: path, bucket: lake, now: now, erased: map[string][]*bans.ColumnBan{}}
 }
 
 // Look checks a merge that is decided and not yet committed. A check that cannot read the table is skipped.
 func (x *Watcher) Look(ctx context.Context, w *decide.Work) {
+	x.loadErased(ctx)
 	x.checkCopy(w)
 	if len(w.Events) == 0 {
 		return
@@ -107,6 +110,7 @@ func (x *Watcher) Inspect(ctx context.Context) {
 		return
 	}
 
+	x.loadErased(ctx)
 	x.recheckAppends()
 	x.findExcludedKey()
 	if err := x.findPast(ctx); err != nil {
