@@ -104,6 +104,18 @@ func (d Decisions) For(topic, column string) Verdict {
 	return Undecided
 }
 
+// MovedSuffix ends an entry of ApprovedKey for a column that had passed a review before hidden values may have moved into it. An ordinary
+// entry cannot decide that, since it may be older than the migration.
+const MovedSuffix = ":moved"
+
+// ApprovesMoved reports whether an entry with MovedSuffix matches a column of a topic.
+func (d Decisions) ApprovesMoved(topic, column string) bool {
+	return slices.ContainsFunc(d.approved, func(entry string) bool {
+		pattern, hasSuffix := strings.CutSuffix(entry, MovedSuffix)
+		return hasSuffix && Matches(pattern, topic, column)
+	})
+}
+
 // Lifts reports whether the column of the erasure with an ID is to be stored again.
 func (d Decisions) Lifts(id string) bool { return slices.Contains(d.lifted, id) }
 

@@ -223,3 +223,28 @@ func TestAHeldColumnThatIsReleasedWithoutARebuildHasLostNoMask(t *testing.T) {
 		}
 	}
 }
+
+func TestEachAdvisedCommandEndsTheHoldOfAnApprovedColumn(t *testing.T) {
+	t.Parallel()
+	events := []pgEvent{rowOf(1, "old *secret city nick"), rowOf(2, "*secret city nick new")}
+	settings := []string{review, anySalt, "silver.columns.mask=secret", "silver.columns.renames=old:new", "columns.approved=*"}
+	for flag, list := range map[string]string{"--approve ": "columns.approved=*,", "--mask ": "silver.columns.mask=secret,"} {
+		x := newWatched(t, settings...)
+		x.play(events...)
+		x.expect("the columns seem rotated", 2, "city is held", flag)
+
+		decided := settings
+		for _, n := range x.board.All() {
+			if _, rest, found := strings.Cut(n.Repair, flag); found {
+				decided = append(decided, list+strings.Fields(rest)[0])
+			}
+		}
+
+		x.set(decided...)
+		x.open("silver/t")
+		x.rebuild(x.decode(events...))
+		if held := x.heldAfter(x.decode(rowOf(3, "*secret city nick new"))); held != "" || x.has("hidden") || x.has("null") {
+			t.Errorf("with %s, the table holds %q, and has the rows %s", decided, held, x.rows())
+		}
+	}
+}

@@ -150,6 +150,7 @@ func (d columnDecisions) warnings(columns []restapi.Column) (warnings []string) 
 	}
 
 	for _, pattern := range slices.Concat(d.approve, d.extend) {
+		pattern = strings.TrimSuffix(pattern, approval.MovedSuffix)
 		check(pattern, func(c restapi.Column) bool { return approval.Matches(pattern, c.Topic, c.Name) })
 	}
 	for _, path := range d.mask {
@@ -168,6 +169,21 @@ func (d columnDecisions) warnings(columns []restapi.Column) (warnings []string) 
 		if c.Bronze == "stored" && slices.ContainsFunc(d.extend, matches) {
 			warnings = append(warnings, fmt.Sprintf("the stored values of %s in %s remain, and so do new ones unless it is held. To erase "+
 				"them, run `%s`", c.Name, c.Topic, notice.Command("sluice", "table", "erase", "TABLE", "--column", c.Name)))
+		}
+	}
+
+	return warnings
+}
+
+// repeatedApprovals returns a warning for each column that is held although a sink's properties approve it, and is only approved again.
+func (d columnDecisions) repeatedApprovals(columns []restapi.Column, props map[string]string) (warnings []string) {
+	before := approval.Read(props)
+	for _, c := range columns {
+		matches := func(pattern string) bool { return approval.Matches(pattern, c.Topic, c.Name) }
+		hasMoved := c.Silver == "held" && c.Bronze != "held" && c.Reason != "" && before.For(c.Topic, c.Name) == approval.Approved
+		if hasMoved && slices.ContainsFunc(d.approve, matches) {
+			warnings = append(warnings, fmt.Sprintf("%s was approved before and stays held, because %s. To show it, use %s", c.Name, c.Reason,
+				notice.Command("--approve", approval.Pattern(c.Topic, c.Name)+approval.MovedSuffix)))
 		}
 	}
 
@@ -209,6 +225,7 @@ func (a *app) decideColumns(ctx context.Context, r *restClient, connector string
 		}
 	}
 
+	warnings = append(warnings, d.repeatedApprovals(columns, props)...)
 	if d.approvePresent {
 		d.approve = append(d.approve, presentColumns(columns)...)
 	}

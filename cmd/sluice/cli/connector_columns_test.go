@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"sluice.io/sluice/internal/testkit/broker"
+	"sluice.io/sluice/internal/testkit/cdctest"
 	"sluice.io/sluice/internal/testkit/proc"
 )
 
@@ -342,4 +343,34 @@ func TestErasingAColumnThatAQuietTableHoldsOnAGuessEndsItsNotice(t *testing.T) {
 		notices := o.run(0, "connector notices shop")
 		return !strings.Contains(notices, "column-held"), notices
 	})
+}
+
+func TestTheAdvisedApprovalEndsTheHoldOfAColumnThatHasMoved(t *testing.T) {
+	t.Parallel()
+	o, b := newOperator(t)
+	insert := func(id int, columns ...string) {
+		fields := `{"field":"id","type":"int32"}`
+		row := fmt.Sprintf(`{"id":%d`, id)
+		for _, name := range columns {
+			fields += fmt.Sprintf(`,{"field":%q,"type":"string","optional":true}`, name)
+			row += fmt.Sprintf(`,%q:"%[1]s-%d"`, name, id)
+		}
+
+		event := cdctest.Event{Op: "c", Before: "null", After: row + "}", Fields: fields, LSN: id, Commit: id, TsMs: int64(id), Table: "users"}
+		b.Put(broker.Rec("users", 0, fmt.Sprintf(`{"id":%d}`, id), event.String()))
+	}
+
+	b.Topic("users", 1)
+	insert(1, "old", "pin", "city")
+	insert(2, "pin", "city", "new")
+	o.run(0, "connector create shop commit.interval.ms=10 topics=users columns.new=review columns.approved=* "+
+		"silver.columns.exclude=pin silver.columns.renames=old:new")
+	o.until("connector notices shop", "city is held")
+	o.run(0, "connector columns shop --approve users.city", "warning: .*--approve users.city:moved")
+
+	advice := regexp.MustCompile(`connector columns shop --approve \S+`).FindString(o.run(0, "connector notices shop"))
+	o.run(0, advice, "!warning")
+	o.until("table cat silver/users", "city-2")
+	o.run(0, "table cat silver/users", "old-1", "new-2", "!pin-")
+	o.until("connector list", `shop .*\bok\b`)
 }

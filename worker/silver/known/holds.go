@@ -59,11 +59,8 @@ func (m *Table) PutHolds(holds []hiding.Hold) (changed bool) {
 func (m *Table) LoadHolds() {
 	var holds []hiding.Hold
 	for _, hold := range HoldsIn(m.State.Findings) {
-		switch {
-		case hiding.Keeps(m.Config, hold):
+		if hiding.Keeps(m.Config, hold) {
 			holds = append(holds, hold)
-		case hold.IsSwap && m.omits(hold): // no approval could end it if the exclusion is removed
-			m.Unsaved = m.State.Findings.Remove(holdFinding, hold.Column) || m.Unsaved
 		}
 	}
 

@@ -20,7 +20,7 @@ type Hold struct {
 	Topic string `json:"topic,omitempty"`
 	// Origin is the topic in which the values are hidden, if a source has asked for the hold.
 	Origin string `json:"origin,omitempty"`
-	// IsSwap means that the column has passed the review before it may have got hidden values, so that an approval does not end the hold.
+	// IsSwap means that the column has passed the review before it may have got hidden values, so its approval needs approval.MovedSuffix.
 	IsSwap bool `json:"swap,omitempty"`
 	// NeverStored means that it may have values of bronze.columns.exclude.
 	NeverStored bool `json:"never_stored,omitempty"`
@@ -38,6 +38,8 @@ func Keeps(sink *config.Sink, h Hold) bool {
 		return false
 	case len(h.Paths) == 0:
 		return Reviews(sink) && p.Naming(h.Column, nil) == ""
+	case h.IsSwap && p.sink.Decisions.ApprovesMoved(h.Topic, h.Column):
+		return false
 	case !h.IsSwap && p.Approves(h.Column):
 		return false
 	}
@@ -173,8 +175,7 @@ func explain(table string, holds []Hold) string {
 
 		sentences = append(sentences, fmt.Sprintf("The column %s is held, because %s.", h.Column, h.Reason))
 		if h.IsSwap {
-			sentences = append(sentences, "An approval does not end this hold.",
-				"To show it, exclude it first, and then remove that exclusion and rebuild the table.")
+			sentences = append(sentences, "Its approval must end in "+approval.MovedSuffix+".")
 		}
 		if h.NeverStored {
 			sentences = append(sentences, "Bronze has its values so far, and `"+EraseCommand(table, h.Paths[0])+"` removes them.")
@@ -186,9 +187,8 @@ func explain(table string, holds []Hold) string {
 			"Any of them may have the values of a hidden or erased column. If so, `"+EraseCommand(table, "COLUMN")+"` removes them from bronze.",
 			"An erased column stays NULL if you approve it.")
 	}
-	if slices.ContainsFunc(holds, func(h Hold) bool { return !h.IsSwap }) {
-		sentences = append(sentences, "To cover all tenants or months with one approval, write * for that part of the topic.")
-	}
+
+	sentences = append(sentences, "To cover all tenants or months with one approval, write * for that part of the topic.")
 	return strings.Join(sentences, " ")
 }
 
@@ -197,8 +197,12 @@ func explain(table string, holds []Hold) string {
 func commands(sink *config.Sink, key []string, holds []Hold) string {
 	var neverStored, paths, keyColumns, patterns []string
 	for _, h := range holds {
-		if !h.IsSwap && approval.IsLiteral(h.Column) {
-			patterns = append(patterns, approval.Pattern(h.Topic, h.Column))
+		pattern := approval.Pattern(h.Topic, h.Column)
+		if h.IsSwap {
+			pattern += approval.MovedSuffix
+		}
+		if approval.IsLiteral(h.Column) {
+			patterns = append(patterns, pattern)
 		}
 
 		switch {
