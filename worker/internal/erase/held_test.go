@@ -95,7 +95,7 @@ func TestANewTenantWaitsAndLosesNoValue(t *testing.T) {
 	})
 }
 
-func TestOnlyATableOfAnotherSourceAndDatabaseInheritsNothing(t *testing.T) {
+func TestInTheSameSinkOnlyATableOfAnotherSourceAndDatabaseInheritsNothing(t *testing.T) {
 	inWorld(t, func(_ *testing.T, w *world) {
 		from := func(source, database, table string) connectors.Record {
 			r := edited(w.inTable(table, "r", 2, "", `"name":"Bob","pin":"kept"`), `"name":"s"`, fmt.Sprintf(`"name":%q`, source))
@@ -249,6 +249,45 @@ func TestErasingAColumnThatABanHoldsEndsItsNotice(t *testing.T) {
 		w.eraseColumn("silver/db", "code")
 		w.send(w.ownRow(3, "code", secret, pgcolumn.ID{}))
 		w.wantHeld()
+		w.wantNoSecret()
+	})
+}
+
+func TestAnotherSinkWaitsOnlyForTheSameSourceOrTheSameTable(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		source, table string
+		waits         bool
+	}{
+		"another source":    {"second", "people", false},
+		"the same source":   {"s", "people", true},
+		"an unknown source": {"", "people", true},
+		"the same table":    {"second", "users", true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, func(t *testing.T, w *world) {
+				w.erasePins("users")
+				w.sink("b", "topics=other")
+				r := ofTable(w.row("r", 2, "", `"name":"Bob","pin":"kept"`), "other", c.table)
+				w.send(edited(r, `"name":"s"`, fmt.Sprintf(`"name":%q`, c.source)))
+
+				if waits := len(w.notices.Keys("column-held")) > 0; waits != c.waits {
+					t.Fatalf("the topic waits: %t", waits)
+				}
+				if !c.waits {
+					w.wantRows("silver/other", "id,pin", "2,kept")
+				}
+			})
+		})
+	}
+}
+
+func TestAnErasureAppliesToALaterSinkOfTheSameTopic(t *testing.T) {
+	inWorld(t, func(_ *testing.T, w *world) {
+		w.erasePins("users")
+		w.sink("b", "topics=users", "bronze.path=b/bronze", "silver.path=b/silver")
+		w.send(w.inTable("users", "c", 2, "", user("Bob")))
+		w.wantRows("b/silver", "id,name", "1,Ann", "2,Bob")
 		w.wantNoSecret()
 	})
 }

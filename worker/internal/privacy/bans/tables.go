@@ -49,7 +49,7 @@ func inheritedMarker(topic, table string) string {
 
 // origin is a source table with erased columns.
 type origin struct {
-	table string
+	topic, table string
 	// layouts are the columns that it has had since the erasure, newest first.
 	layouts []layout
 	bans    []*ColumnBan
@@ -62,7 +62,8 @@ func originsFor(topic string, all map[string][]*ColumnBan) (origins []origin) {
 	for _, from := range slices.Sorted(maps.Keys(all)) {
 		timelines := newestLayouts(all[from])
 		for _, table := range slices.Sorted(maps.Keys(timelines)) {
-			o := origin{table: table, layouts: append(slices.Clone(timelines[table].earlier), timelines[table].layout), isNeighbor: from == topic}
+			o := origin{topic: from, table: table, isNeighbor: from == topic}
+			o.layouts = append(slices.Clone(timelines[table].earlier), timelines[table].layout)
 			slices.Reverse(o.layouts)
 			for _, ban := range all[from] {
 				mayHaveNewTables := (o.isNeighbor && len(ban.Tables) > 0) || (!o.isNeighbor && !slices.Contains(ban.Existing[topic], AnyTable))
@@ -86,11 +87,18 @@ func observed(table string, columns []string) succession.Observed {
 }
 
 // bansFor returns those bans of an origin that were stored before the table of a sighting appeared in a topic, and may concern it.
-func (o *origin) bansFor(topic string, s *sighting) []*ColumnBan {
+//
+// Unrelated servers often use the same name for a database, such as postgres. So another source counts only if it sends a table with the
+// origin's full name, or sends a database of that name to a sink of the origin.
+func (o *origin) bansFor(to *Options, s *sighting) []*ColumnBan {
+	isSameSink := to.Sink == nil || to.Sink.Reads(o.topic)
+	isSameDatabase := scrub.SourceOf(o.table).DB == scrub.SourceOf(s.table).DB
+	crossesSources := o.table == s.table || (isSameSink && isSameDatabase)
+
 	return slices.DeleteFunc(slices.Clone(o.bans), func(ban *ColumnBan) bool {
-		hasExisted := slices.Contains(ban.Existing[topic], s.table) || (o.isNeighbor && slices.Contains(ban.Tables, s.table))
+		hasExisted := slices.Contains(ban.Existing[to.Topic], s.table) || (o.isNeighbor && slices.Contains(ban.Tables, s.table))
 		isOtherSource := ban.Source != "" && s.source != "" && ban.Source != s.source
-		return hasExisted || (isOtherSource && scrub.SourceOf(o.table).DB != scrub.SourceOf(s.table).DB)
+		return hasExisted || (isOtherSource && !crossesSources)
 	})
 }
 
@@ -124,7 +132,7 @@ func (w *columnWatch) doubtsAboutTable(s *sighting) (doubts []doubt) {
 	isSettled := func(column string) bool { return w.isSettled(s.table, column) }
 
 	for _, o := range w.origins {
-		bans := o.bansFor(w.o.Topic, s)
+		bans := o.bansFor(w.o, s)
 		l, found := o.layoutBehind(s, bans)
 		if !found {
 			continue
