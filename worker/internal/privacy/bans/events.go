@@ -152,7 +152,7 @@ func (g *Guard) hasExcludedKey(c connectors.Change) bool {
 // errExcludedKey returns the error that stops a partition before a record that would lose its key.
 func (g *Guard) errExcludedKey(rec *connectors.Record) error {
 	return commit.Permanent(fmt.Errorf("the key of %s contains a column of %s (%s), so the partition has stopped before that record: remove "+
-		"the column from that list, and hide it with %s instead",
+		"the column from that list, and hide it with %s instead. If it is only a stray record, move the connector's offset past it",
 		rec.EventID(), config.BronzeExcludeKey, strings.Join(g.topic.opts.Excluded.Names, ", "), config.MaskKey))
 }
 
