@@ -46,6 +46,8 @@ type Watch struct {
 	doing           string
 	requests        map[*request]struct{} // that have no answer yet
 	seen            map[uint64]struct{}   // requests that were answered since done
+	// timedOut reports that a request has failed after a long wait since done, and hangsAgain that another one has hung after that.
+	timedOut, hangsAgain bool
 
 	reached map[string]int64     // Progress.Reached
 	due     time.Time            // as reported to Due
@@ -111,6 +113,8 @@ func (w *Watch) Done(rest time.Duration) {
 	w.failed = time.Time{}
 	w.failure = ""
 	w.restarts = 0
+	w.timedOut = false
+	w.hangsAgain = false
 	if len(w.seen) > 0 {
 		w.seen = map[uint64]struct{}{} // a cleared map would keep its memory, also for an idle task
 	}
@@ -169,6 +173,9 @@ func (w *Watch) Request(verb, key string, offset int64) (answered func(error)) {
 		defer w.mu.Unlock()
 
 		delete(w.requests, r)
+		if err != nil && w.isOverdue(r) {
+			w.timedOut = true
+		}
 		if _, again := w.seen[id]; err == nil && !again {
 			if len(w.seen) >= maxSeen {
 				clear(w.seen)
@@ -193,11 +200,13 @@ func (w *Watch) unanswered() string {
 		}
 	}
 
-	if oldest == nil || time.Since(oldest.sent) < w.least/3 {
+	if oldest == nil || !w.isOverdue(oldest) {
 		return ""
 	}
 	return fmt.Sprintf("the lake does not answer the request to %s %s", oldest.verb, oldest.key)
 }
+
+func (w *Watch) isOverdue(r *request) bool { return time.Since(r.sent) >= w.least/3 }
 
 // Verdict is what Check has found.
 type Verdict struct {
@@ -221,11 +230,16 @@ func (w *Watch) Check() Verdict {
 		v.Since = later(v.Since, w.began) // it may have been paused
 	}
 
-	v.Stalled = w.restarts > 0 || now.Sub(v.Since) > limit || w.failed.Sub(w.failing) > limit
+	// Each new attempt makes requests that count as progress, so those say nothing if the attempts keep hanging.
+	if w.timedOut && v.Unanswered != "" && now.Sub(w.done) > limit {
+		w.hangsAgain = true
+	}
+
+	v.Stalled = w.restarts > 0 || w.hangsAgain || now.Sub(v.Since) > limit || w.failed.Sub(w.failing) > limit
 	if !v.Stalled {
 		return v
 	}
-	if !w.failing.IsZero() || w.restarts > 0 {
+	if !w.failing.IsZero() || w.restarts > 0 || w.hangsAgain {
 		v.Since = w.done
 	}
 
