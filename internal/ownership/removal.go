@@ -1,5 +1,7 @@
 package ownership
 
+import "slices"
+
 // Removal has the topics that one change of a configuration has removed, as long as their tables may lack records that were already read.
 // Its fields are shared and must not be changed.
 type Removal struct {
@@ -24,4 +26,22 @@ func (c Connector) FinishingTopics() (topics []string) {
 		topics = append(topics, r.Finishing...)
 	}
 	return topics
+}
+
+// Before returns the connector as it was before a removal.
+func (c Connector) Before(r Removal) Connector {
+	c.Config = r.Config
+	c.Removals = nil
+	return c
+}
+
+// Merging returns the connector with the configuration that applies to a table of some topics. That is a former one while a removed topic
+// is being finished.
+func (c Connector) Merging(topics []string) Connector {
+	for _, r := range c.Removals {
+		if slices.ContainsFunc(topics, func(topic string) bool { return slices.Contains(r.Finishing, topic) }) {
+			return c.Before(r)
+		}
+	}
+	return c
 }

@@ -85,6 +85,9 @@ func onlySilver(t *testing.T, key, columns string) {
 		}
 	}
 
+	ask("ops", "PUT", "/connectors/c/config", object("connector.class", "LakehouseSink", "topics", "other"))
+	sees("analyst", why, "masks and filters are not known")
+
 	ask("ops", "DELETE", "/connectors/c", "")
 	sees("analyst", why, "masks and filters are not known")
 }

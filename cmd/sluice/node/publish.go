@@ -168,7 +168,7 @@ func (p *publishing) router() publisher.Router {
 		}
 
 		t.Connector = writer.Connector
-		if sink := sinks[t.Connector].sink; sink != nil {
+		if sink := cmp.Or(p.formerSink(writer), sinks[t.Connector].sink); sink != nil {
 			t.InStates = writer.Kind == claim.Silver && sink.TransactionsSource != ""
 			if writer.Kind == claim.Silver {
 				t.Inputs = p.inputsOf(writer, sink)
@@ -192,6 +192,15 @@ func (p *publishing) router() publisher.Router {
 		}
 		return t
 	}
+}
+
+// formerSink returns the configuration of a flow that finishes a removed topic, or nil for any other flow.
+func (p *publishing) formerSink(writer *lineage.Writer) *config.Sink {
+	c, err := p.n.coord.Connector(writer.Connector)
+	if err != nil || !slices.ContainsFunc(c.FinishingTopics(), func(topic string) bool { return slices.Contains(writer.Topics(), topic) }) {
+		return nil
+	}
+	return p.parse(c.Merging(writer.Topics()))
 }
 
 // inputsOf returns the topics of a silver table.

@@ -57,14 +57,17 @@ func (n *Node) why(ctx context.Context, lake, table string, q silver.Question) (
 	}
 
 	o := worker.WhyOptions{Lake: b, Table: table, Formats: formats.Default()}
-	if w := n.connectors.WriterOf(ctx, t.Cached()); w != nil { // the progress keeps the name of the first connector
-		name = w.Connector
+	var topics []string
+	writer := n.connectors.WriterOf(ctx, t.Cached())
+	if writer != nil { // the progress keeps the name of the first connector
+		name = writer.Connector
+		topics = writer.Topics()
 	}
 
 	c, err := n.coord.Connector(name)
 	switch {
-	case errors.Is(err, ownership.ErrNotFound) && q.SilverOnly:
-		return nil, ownership.Errorf(ownership.ErrInvalid, "%s was written by the connector %s, which does not exist, so its masks and filters "+
+	case (writer == nil || errors.Is(err, ownership.ErrNotFound)) && q.SilverOnly:
+		return nil, ownership.Errorf(ownership.ErrInvalid, "%s is no longer written by the connector %s, so its masks and filters "+
 			"are not known: ask a user who has permission to read its bronze tables", table, name)
 	case errors.Is(err, ownership.ErrNotFound):
 		o.Config, err = worker.PlainConfig(name, lake, t.Cached())
@@ -75,7 +78,7 @@ func (n *Node) why(ctx context.Context, lake, table string, q silver.Question) (
 	case err != nil:
 		return nil, err
 	default:
-		o.Config, err = config.Parse(c.Named().Config, n.connectors.Defaults.ForTasks())
+		o.Config, err = config.Parse(c.Merging(topics).Named().Config, n.connectors.Defaults.ForTasks())
 		if err != nil {
 			return nil, fmt.Errorf("read the configuration of %s: %w", name, err)
 		}

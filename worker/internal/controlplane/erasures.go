@@ -260,8 +260,10 @@ func (n erasingNode) sinkOf(s *delta.Snapshot) (*config.Sink, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), checkTimeout) // the erasure has opened the lakes already
 	defer cancel()
 
+	var topics []string
 	if w := cs.WriterOf(ctx, s); w != nil { // the progress keeps the name of the first connector
 		name = w.Connector
+		topics = w.Topics()
 	}
 
 	c, err := cs.Cluster.Connector(name)
@@ -272,7 +274,7 @@ func (n erasingNode) sinkOf(s *delta.Snapshot) (*config.Sink, error) {
 		return nil, err
 	}
 
-	cfg, err := config.Parse(c.Named().Config, cs.Defaults.ForTasks())
+	cfg, err := config.Parse(c.Merging(topics).Named().Config, cs.Defaults.ForTasks())
 	if err != nil {
 		return nil, fmt.Errorf("read the configuration of %s: %w", name, err)
 	}

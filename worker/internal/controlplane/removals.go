@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"sluice.io/sluice/internal/lineage"
-	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/worker/internal/class"
+	"sluice.io/sluice/worker/internal/class/sink"
 )
 
 // removalTimeout limits how long the tables of removed topics delay a plan. Those that were not examined wait for the next one.
@@ -24,7 +24,10 @@ func (cs *Connectors) RemovedTopics(old, next ownership.Connector) []string {
 	if err != nil {
 		return nil
 	}
-	return slices.DeleteFunc(cs.topics(old.Name), func(topic string) bool { return !before.Reads(topic) || after.Reads(topic) })
+
+	topics := slices.Concat(cs.topics(old.Name), old.RemovedTopics()) // A paused sink may have got a removed topic back without a plan.
+	slices.Sort(topics)
+	return slices.DeleteFunc(slices.Compact(topics), func(topic string) bool { return !before.Reads(topic) || after.Reads(topic) })
 }
 
 // PlanRemovals adds the work on a connector's removed topics to its tasks, and returns the removed topics that are not finished yet.
@@ -51,10 +54,10 @@ func (cs *Connectors) checkFinished(d *dropping, w *lineage.Writer) error {
 
 	finishing := c.FinishingTopics()
 	isRead := func(topic string) bool { return !slices.Contains(finishing, topic) }
-	if len(finishing) == 0 || slices.ContainsFunc(w.Topics(), isRead) {
+	if len(w.Topics()) == 0 || slices.ContainsFunc(w.Topics(), isRead) {
 		return nil
 	}
 	return ownership.Errorf(ownership.ErrConflict, "connector %s is still merging the records of a removed topic, so %s cannot be dropped "+
-		"yet. Wait until `sluice table list` omits it, or run `%s`, drop the table, and resume the connector", c.Name, d.place.Path,
-		notice.Command("sluice", "connector", "stop", c.Name))
+		"yet. Wait until `sluice table list` omits it, which takes seconds if the connector is running and you end the merge: %s",
+		c.Name, d.place.Path, sink.AbandonCommand(c.Name, w.Topics()[0]))
 }

@@ -49,6 +49,14 @@ func (p *Progress) Offsets(bronze, topic string) map[int32]int64 {
 	return offsets
 }
 
+// HasBegun reports whether anything of a bronze table is merged, be it only a part of its first backlog.
+func (p *Progress) HasBegun(bronze string) bool {
+	return p.At(bronze) >= 0 || p.At(CountedFeed(bronze)) > 0
+}
+
+// CountedFeed returns the feed that counts the rows which were read from the backlogs of a bronze table.
+func CountedFeed(bronze string) string { return bronze + "#counted" }
+
 // OffsetsCurrent reports whether the stored offsets describe the merged version of a bronze table.
 func (p *Progress) OffsetsCurrent(bronze string) bool {
 	return p.At(OffsetsVersionFeed(bronze)) >= p.At(bronze)

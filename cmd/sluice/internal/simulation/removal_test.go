@@ -168,7 +168,26 @@ func (r *removal) dropTable() {
 		r.fatal("dropping a table that is being finished returns %v", err)
 	}
 
+	r.call("POST", "/sluice/v1"+removalRoute+"/notices/topic-unfinished/dismiss?table="+removedTopic, nil, nil)
+	r.awaitHealth("ok", "")
+	r.repair()
+	r.wait(10 * time.Second)
+	r.awaitRows(r.table, 1)
+	r.must(r.drop(r.table))
+}
+
+func (r *removal) hideMore() {
 	r.whileStopped(func() {
+		r.configure(keptTopic)
+		r.call("PATCH", removalRoute+"/config", map[string]string{"silver.columns.exclude": "id"}, nil)
+	})
+	r.awaitHealth("attention", "hides more columns")
+	r.awaitRows(r.table, 1)
+}
+
+func (r *removal) dropFirst() {
+	r.whileStopped(func() {
+		r.configure(keptTopic)
 		r.repair()
 		r.must(r.drop(r.table))
 	})
@@ -191,7 +210,9 @@ func TestTheBacklogOfARemovedTopic(t *testing.T) {
 		{"is all that the sink has", "${topic}", 1, (*removal).leaveNoTopic},
 		{"is not merged with new settings", removedTopic, 1, (*removal).changeSettings},
 		{"does not hold up other topics", "${table}", 1, (*removal).holdUpOthers},
-		{"ends with its table", "${topic}", 1, (*removal).dropTable},
+		{"ignores no new exclusion", "${topic}", 1, (*removal).hideMore},
+		{"can be abandoned", "${topic}", 1, (*removal).dropTable},
+		{"ends with its table", "${topic}", 1, (*removal).dropFirst},
 	} {
 		t.Run(story.name, func(t *testing.T) {
 			s := clusterSetup{setup: setup{kinds: []kind{plain}}, founders: story.nodes, tinyLimits: true}

@@ -5,6 +5,7 @@ import (
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/worker/internal/privacy/hiding"
 )
 
 // Silver gets every record that bronze has of a removed topic. The run that the removal ends usually merges the last ones. If it cannot,
@@ -13,11 +14,7 @@ import (
 
 // before returns the sink as it was before a removal.
 func (s *connector) before(r ownership.Removal) (*connector, error) {
-	former := s.agreed
-	former.Config = r.Config
-	former.Removals = nil
-	former = former.Named()
-
+	former := s.agreed.Before(r).Named()
 	cfg, err := config.Parse(former.Config, s.defaults)
 	return &connector{Sink: cfg, agreed: former, defaults: s.defaults}, err
 }
@@ -55,7 +52,7 @@ func (s *connector) forTask(t ownership.Task) *connector {
 
 	former := finishing[t.Topics[i]]
 	others := slices.DeleteFunc(slices.Clone(t.Topics), func(topic string) bool { return finishing[topic] == former })
-	if !s.agreesWith(former, others) {
+	if !s.agreesWith(former, others) || s.hidesMore(former, t.Topics[i]) {
 		return nil
 	}
 	return former
@@ -64,4 +61,11 @@ func (s *connector) forTask(t ownership.Task) *connector {
 // agreesWith reports whether the sink reads some topics with the settings that a former configuration would give them.
 func (s *connector) agreesWith(former *connector, topics []string) bool {
 	return !slices.ContainsFunc(topics, func(topic string) bool { return !s.Reads(topic) || s.Digest(topic) != former.Digest(topic) })
+}
+
+// hidesMore reports whether the sink has begun to hide a column that a former configuration shows for a removed topic. What that topic's
+// own properties have always shown does not count.
+func (s *connector) hidesMore(former *connector, topic string) bool {
+	now := hiding.PolicyOf(s.Sink, "")
+	return now.HidesMore(hiding.PolicyOf(former.Sink, "")) && now.HidesMore(hiding.PolicyOf(former.Sink, topic))
 }

@@ -2,19 +2,14 @@ package sink
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/claim"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/internal/rebuild"
-	"sluice.io/sluice/worker/bronze"
-	"sluice.io/sluice/worker/commit"
 	"sluice.io/sluice/worker/internal/class"
 )
 
@@ -38,6 +33,8 @@ type removalPlan struct {
 	node     class.Node
 	board    notice.Board
 	statuses map[ownership.TaskID]ownership.TaskStatus
+	// dismissed has the notices that an operator has dismissed, or that have expired.
+	dismissed map[notice.Key]bool
 	// inUse has the topics of the tasks that nodes own.
 	inUse map[string]bool
 	// configOf has the former configuration that a task was given. A task has only one, so later removals wait for earlier ones.
@@ -60,7 +57,7 @@ func (s *connector) PlanRemovals(ctx context.Context, n class.Node, in class.Rem
 		former, err := s.before(removal)
 		for _, name := range slices.DeleteFunc(slices.Clone(removal.Topics), s.Reads) {
 			if err != nil {
-				plan.board.Raise(plan.unfinishedNotice(name, "its former configuration is not valid any more"))
+				plan.board.Raise(plan.abandonedNotice(name, "its former configuration is not valid any more"))
 				continue
 			}
 
@@ -91,6 +88,7 @@ func (s *connector) newRemovalPlan(n class.Node, in class.RemovalInput) *removal
 		node:         n,
 		board:        n.Cluster.Board(s.Name, s.agreed.Version),
 		statuses:     map[ownership.TaskID]ownership.TaskStatus{},
+		dismissed:    map[notice.Key]bool{},
 		inUse:        map[string]bool{},
 		configOf:     map[ownership.TaskID]*connector{},
 	}
@@ -98,6 +96,9 @@ func (s *connector) newRemovalPlan(n class.Node, in class.RemovalInput) *removal
 	status, _ := n.Cluster.Status(s.Name) // It has no tasks if the connector was deleted meanwhile.
 	for _, task := range status.Tasks {
 		plan.statuses[task.ID] = task
+	}
+	for _, n := range status.Notices {
+		plan.dismissed[n.Key] = n.Dismissed
 	}
 
 	for _, a := range in.Assigned {
@@ -108,40 +109,42 @@ func (s *connector) newRemovalPlan(n class.Node, in class.RemovalInput) *removal
 	return plan
 }
 
+// nextStep decides about a topic, and keeps its notice up to date.
 func (p *removalPlan) nextStep(ctx context.Context, topic removedTopic) removalStep {
-	if topic.task.Table == "" || !topic.former.HasBronze(topic.name) || p.hasNewWriter(topic) {
+	switch {
+	case p.dismissed[unfinishedKey(topic.name)]:
 		return removalEnds
-	}
-	if p.mustWait(topic) {
+	case topic.task.Table == "", !topic.former.HasBronze(topic.name), p.hasNewWriter(topic):
+		p.board.Clear(unfinishedKey(topic.name))
+		return removalEnds
+	case p.mustWait(topic):
 		return removalWaits
 	}
 
-	left, err := p.readBacklog(ctx, topic)
-	isTemporary := err != nil && (ctx.Err() != nil || commit.Transient(err) || errors.Is(err, store.ErrPermission))
-	conflict := p.conflictWithOthers(topic)
-	switch {
-	case errors.Is(err, delta.ErrNotTable), err == nil && !left.hasRecords: // A dropped table must not be created again.
-		return removalEnds
-	case isTemporary && topic.finishing && conflict == "":
-		return removalMerges
-	case isTemporary:
-		return removalWaits
-	case err != nil:
-		p.board.Raise(p.unfinishedNotice(topic.name, "one of its tables is damaged"))
+	left, err := topic.readBacklog(ctx, p.node)
+	if err == nil && !left.hasRecords {
+		p.board.Clear(unfinishedKey(topic.name))
 		return removalEnds
 	}
 
 	if reason := p.reasonToAbandon(topic, left); reason != "" {
-		abandoned := p.unfinishedNotice(topic.name, reason)
+		abandoned := p.abandonedNotice(topic.name, reason)
 		abandoned.Information = true
 		p.board.Raise(abandoned)
 		return removalEnds
 	}
 
-	if conflict != "" {
-		p.board.Raise(p.unfinishedNotice(topic.name, conflict))
+	// A backlog that cannot be read for now is neither begun nor given up.
+	if err != nil && !topic.finishing {
+		p.board.Raise(p.pendingNotice(topic.name))
+		return removalWaits
+	}
+	if conflict := p.conflict(topic); conflict != "" {
+		p.board.Raise(p.abandonedNotice(topic.name, conflict))
 		return removalEnds
 	}
+
+	p.board.Raise(p.pendingNotice(topic.name))
 	return removalMerges
 }
 
@@ -166,14 +169,22 @@ func (p *removalPlan) mustWait(topic removedTopic) bool {
 	return !topic.finishing && (p.inUse[topic.name] || isRestarting)
 }
 
-// conflictWithOthers returns why a removed topic cannot share its task with the topics that the sink still reads, or "".
-func (p *removalPlan) conflictWithOthers(topic removedTopic) string {
+// conflict returns why merging a removed topic would contradict the sink's present configuration, or hold it up. Otherwise it returns "".
+func (p *removalPlan) conflict(topic removedTopic) string {
+	path := topic.task.Table
 	others := p.otherTopics(topic)
+	mayShareTable := func(t ownership.Task) bool {
+		isNewPath := t.ID.Kind == ownership.TableTask && t.ID != topic.task && t.ID.Table != topic.former.SilverTable(t.Topics[0])
+		return isNewPath && (config.PathMatches(t.ID.Table, path) || config.PathMatches(path, t.ID.Table))
+	}
+
 	switch {
-	case !p.sink.agreesWith(topic.former, others):
-		return "the other topics of " + topic.task.Table + " have new settings"
+	case p.sink.hidesMore(topic.former, topic.name):
+		return "the sink hides more columns now"
+	case !p.sink.agreesWith(topic.former, others), slices.ContainsFunc(p.Tasks, mayShareTable):
+		return "the other topics of " + path + " have new settings"
 	case topic.finishing && len(others) > 0 && p.statuses[topic.task].KeepsFailing():
-		return "merging them kept failing, which held up the other topics of " + topic.task.Table
+		return "merging them kept failing, which held up the other topics of " + path
 	}
 	return ""
 }
@@ -202,70 +213,52 @@ func (p *removalPlan) addToTask(topic removedTopic) {
 	p.configOf[topic.task] = topic.former
 }
 
-// backlog is what silver lacks of a topic's records in bronze.
-type backlog struct {
-	tables     []string
-	hasRecords bool
-	// isWholeTopic reports that silver has no progress for the topic, for example because a rebuild has begun.
-	isWholeTopic bool
-}
-
-// readBacklog compares silver with bronze. The error wraps delta.ErrNotTable if one of the tables does not exist.
-func (p *removalPlan) readBacklog(ctx context.Context, topic removedTopic) (backlog, error) {
-	cfg := topic.former.ForTopics(topic.name)
-	stored, err := p.node.Snapshot(ctx, cfg.LakeURL, cfg.BronzeTable(topic.name))
-	if err != nil {
-		return backlog{}, err
-	}
-
-	left := backlog{tables: []string{topic.task.Table}}
-	if config.PathNeedsRow(topic.task.Table) {
-		left.tables = TablesMadeOf(stored, cfg.Name, topic.task.Table)
-	}
-
-	for _, path := range left.tables {
-		if topic.finishing { // Its tables cannot be dropped, and the task may be about to create one.
-			break
-		}
-		if _, err := p.node.Snapshot(ctx, cfg.LakeURL, path); err != nil {
-			return backlog{}, err
-		}
-	}
-
-	merged, err := MergedOffsets(ctx, cfg, stored, topic.name)
-	left.isWholeTopic = merged == nil
-	for partition, end := range bronze.Offsets(stored, cfg.Name, topic.name) {
-		left.hasRecords = left.hasRecords || merged[partition] < end
-	}
-	return left, err
-}
-
 // reasonToAbandon returns why a backlog stays in bronze, or "". Operators remove topics to get rid of these very conditions, so merging
 // must not bring them back.
 func (p *removalPlan) reasonToAbandon(topic removedTopic, left backlog) string {
 	status := p.statuses[topic.task]
 	isOfTopic := func(k notice.Key) bool { return slices.Contains(left.tables, k.Table) }
 	switch {
+	case left.obstacle != "":
+		return left.obstacle
 	case topic.finishing && status.State == ownership.Failed && !status.MayRun():
 		return "the task that merged them has failed"
 	case slices.ContainsFunc(p.board.Keys(rebuild.KindNeeded), isOfTopic):
 		return "its table needs a rebuild"
 	case !topic.finishing && left.isWholeTopic && len(p.otherTopics(topic)) > 0:
-		return topic.task.Table + " is made of the other topics now"
+		return topic.task.Table + " has other topics, and was rebuilt or had not begun to merge this one"
 	}
 
 	return ""
 }
 
-func (p *removalPlan) unfinishedNotice(topic, reason string) notice.Notice {
-	dismiss := notice.Command("sluice", "connector", "notices", p.sink.Name, "--dismiss", kindTopicUnfinished, "--table", topic)
+func unfinishedKey(topic string) notice.Key {
+	return notice.Key{Kind: kindTopicUnfinished, Table: topic}
+}
+
+// AbandonCommand returns the command that leaves the unmerged records of a removed topic in bronze.
+func AbandonCommand(connector, topic string) string {
+	return notice.Command("sluice", "connector", "notices", connector, "--dismiss", kindTopicUnfinished, "--table", topic)
+}
+
+// pendingNotice returns the notice of a removal that goes on. Dismissing it ends the removal. The cluster dismisses information after a
+// day, so a removal that cannot finish does not stay forever.
+func (p *removalPlan) pendingNotice(topic string) notice.Notice {
 	return notice.Notice{
-		Key:      notice.Key{Kind: kindTopicUnfinished, Table: topic},
-		Standing: true,
-		Text: fmt.Sprintf("Silver lacks records that bronze has of the removed topic %s, because %s. To merge them, add the topic to the "+
-			"sink again, and remove it once its table is up to date.", topic, reason),
-		Repair: "# to leave them in bronze:\n# " + dismiss,
+		Key:         unfinishedKey(topic),
+		Standing:    true,
+		Information: true,
+		Text:        "Silver is still getting the records that bronze has of the removed topic " + topic + ", for a day at most.",
+		Repair:      "# to leave them in bronze:\n# " + AbandonCommand(p.sink.Name, topic),
 	}
+}
+
+func (p *removalPlan) abandonedNotice(topic, reason string) notice.Notice {
+	n := p.pendingNotice(topic)
+	n.Information = false
+	n.Text = fmt.Sprintf("Silver may lack records that bronze has of the removed topic %s, because %s. To merge them, add the topic to the "+
+		"sink again, and remove it once its table is up to date.", topic, reason)
+	return n
 }
 
 // endUnfinishedNotices clears the notices about removed topics that the sink reads again.

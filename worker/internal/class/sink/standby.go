@@ -12,10 +12,11 @@ import (
 
 // Silver implements class.Merger.
 func (s *connector) Silver(t ownership.Task) (*config.Sink, error) {
-	if t.ID.Kind != ownership.TableTask || s.outdated(t) {
+	sink := s.forTask(t)
+	if t.ID.Kind != ownership.TableTask || sink == nil {
 		return nil, nil
 	}
-	return s.ForTopics(t.Topics...), nil
+	return sink.ForTopics(t.Topics...), nil
 }
 
 // Lake implements class.Placer.

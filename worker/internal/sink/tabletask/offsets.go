@@ -12,7 +12,6 @@ import (
 )
 
 // These feeds store the rest of a bronze.Cursor, whose merged offsets are in silverprogress.OffsetFeed. They move only during a backlog.
-func countedFeed(path string) string { return path + "#counted" }
 func settledFeed(path string) string { return path + "#settled" }
 func readFeed(path string, p bronze.TopicPartition) string {
 	return path + "#read:" + p.Topic + ":" + strconv.Itoa(int(p.Partition))
@@ -23,7 +22,7 @@ func (run *tableRun) hasTopic(topic string) bool { return run.topics[topic] }
 // storedCursor returns the position in a bronze table that the task or a table has stored. s is a version that has all its partitions.
 func (run *tableRun) storedCursor(path string, s *delta.Snapshot, progress func(feed string) int64) *bronze.Cursor {
 	c := bronze.NewCursor(run.cfg.Name, run.env.Task.Topics)
-	c.Counted = max(0, progress(countedFeed(path)))
+	c.Counted = max(0, progress(silverprogress.CountedFeed(path)))
 	c.Settled = max(0, progress(settledFeed(path)))
 
 	for topic := range run.topics {
@@ -59,7 +58,7 @@ func (run *tableRun) cursorBatches(path string, c *bronze.Cursor) (batches []sil
 		}
 	}
 
-	add(countedFeed(path), c.Counted)
+	add(silverprogress.CountedFeed(path), c.Counted)
 	add(settledFeed(path), c.Settled)
 	return batches
 }
@@ -115,7 +114,7 @@ func (run *tableRun) offsetBatches(ctx context.Context, input *bronzeInput, batc
 	}
 
 	if len(c.Merged) > 0 {
-		c.Settled = run.router.progress(countedFeed(input.path))
+		c.Settled = run.router.progress(silverprogress.CountedFeed(input.path))
 	}
 	out := run.cursorBatches(input.path, c)
 	if feed := silverprogress.OffsetsVersionFeed(input.path); current && version > run.router.progress(feed) {

@@ -90,7 +90,8 @@ func (run *tableRun) finishRemovedTopics(ctx context.Context, removed []string) 
 	}
 
 	if err := run.mergeToEnd(ctx, removed); err != nil {
-		run.env.Log.Warn("the task ends before it has merged all records of removed topics", "topics", removed, "error", redact.Text(err))
+		run.env.Log.Warn("the task ends before it has merged all records of removed topics; another one continues, except during a "+
+			"rolling upgrade, when you must add the topics again", "topics", removed, "error", redact.Text(err))
 	}
 }
 
