@@ -56,7 +56,8 @@ func (state *taskState) deathsTrace() string {
 // updateSuspicions tells the cluster which tasks would be suspected if this node died now.
 func (r *Runtime) updateSuspicions() {
 	now := time.Now()
-	if held, live := usage.Memory(); held > r.opts.MemoryLimit || live > r.opts.MemoryLimit/3*2 {
+	limit := r.opts.MemoryLimit
+	if _, live := usage.Memory(); heldMemory(limit) > limit || live > limit/3*2 {
 		r.memoryShortUntil = now.Add(shortageLasts)
 	}
 	var heaviest time.Duration
