@@ -140,7 +140,8 @@ func (run *tableRun) readBacklog(ctx context.Context, input *bronzeInput, budget
 	more bool) (out []silver.Batch, bytes int64, err error) {
 	b := input.backlog
 	packer := run.newPacker()
-	for bytes < budget {
+	began := time.Now()
+	for bytes < budget && time.Since(began) <= maxReadTime {
 		files := b.rows.Ahead()
 		if ok, err := run.admitPiece(ctx, b.rows, more || len(out) > 0); err != nil || !ok {
 			return out, bytes, err

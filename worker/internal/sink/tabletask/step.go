@@ -31,6 +31,10 @@ import (
 // A busy table has never merged the newest version for long, so it cannot wait for that to count as caught up. Each input, which is one
 // bronze table, therefore has a goal: the version that was its newest when all inputs last reached their goals.
 
+// maxReadTime limits how long a step reads one bronze table. Hundreds of small files fit into the memory of a merge, but a slow lake takes
+// minutes to return them, during which silver would not advance.
+const maxReadTime = 10 * time.Second
+
 // stepResult says how much a step has found in bronze.
 type stepResult int
 
@@ -246,9 +250,10 @@ func (run *tableRun) readVersions(ctx context.Context, input *bronzeInput, chang
 		changes.hasMore = true
 	}
 
+	began := time.Now()
 	for version := input.Merged.Load() + 1; version <= last; version++ {
 		// mergeBudget limits all changes of the step, and decodeBudget those that were not in memory and had to be decoded from files.
-		if changes.bytes >= run.mergeBudget || run.decodedBytes >= run.decodeBudget() {
+		if changes.bytes >= run.mergeBudget || run.decodedBytes >= run.decodeBudget() || time.Since(began) > maxReadTime {
 			changes.hasMore = true
 			return nil
 		}
