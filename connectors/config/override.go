@@ -224,10 +224,12 @@ func (s *Sink) notRead(topic string) string {
 	if s.excludes(topic) {
 		return reason + ", since topics.exclude matches it; remove this property"
 	}
+
+	const ifRemoved = " If you are removing the topic, remove its properties too"
 	if meant := spelling.Nearest(topic, s.Topics, 2); meant != "" {
-		return reason + "; did you mean " + meant + "?"
+		return reason + "; did you mean " + meant + "?" + ifRemoved
 	}
-	return reason + "; write the full name of one of its topics, as it is in Kafka"
+	return reason + "; write the full name of one of its topics, as it is in Kafka." + ifRemoved
 }
 
 // Disagreements returns the settings that cannot hold because topics share a table. known are topics that exist, which matter with

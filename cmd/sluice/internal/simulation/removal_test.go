@@ -151,6 +151,7 @@ func (r *removal) changeSettings() {
 func (r *removal) holdUpOthers() {
 	r.configure(keptTopic)
 	r.awaitHealth("attention", "held up the other topics")
+	r.awaitHealth("attention", "readable: topic.override.removed.silver.columns.exclude.")
 	r.repair()
 	r.addTopicAgain()
 }

@@ -2,6 +2,7 @@ package sink
 
 import (
 	"slices"
+	"strings"
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/ownership"
@@ -68,4 +69,19 @@ func (s *connector) agreesWith(former *connector, topics []string) bool {
 func (s *connector) hidesMore(former *connector, topic string) bool {
 	now := hiding.PolicyOf(s.Sink, "")
 	return now.HidesMore(hiding.PolicyOf(former.Sink, "")) && now.HidesMore(hiding.PolicyOf(former.Sink, topic))
+}
+
+// changedSinceRemoval returns the names of the properties that a removed topic has lost, or that hid its values and have changed.
+func (s *connector) changedSinceRemoval(topic string) (keys []string) {
+	i := slices.IndexFunc(s.agreed.Removals, func(r ownership.Removal) bool { return slices.Contains(r.Topics, topic) })
+	for key, value := range s.agreed.Removals[i].Config {
+		of, _, isOverride := config.SplitOverride(key)
+		hidesForAll := !isOverride && config.MayHide(key) && !strings.HasPrefix(key, "topics")
+		if (of == topic || hidesForAll) && s.agreed.Config[key] != value {
+			keys = append(keys, key)
+		}
+	}
+
+	slices.Sort(keys)
+	return keys
 }

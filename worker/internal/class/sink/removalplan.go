@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/claim"
@@ -118,6 +119,7 @@ func (p *removalPlan) nextStep(ctx context.Context, topic removedTopic) removalS
 		p.board.Clear(unfinishedKey(topic.name))
 		return removalEnds
 	case p.mustWait(topic):
+		p.board.Raise(p.pendingNotice(topic.name))
 		return removalWaits
 	}
 
@@ -258,6 +260,9 @@ func (p *removalPlan) abandonedNotice(topic, reason string) notice.Notice {
 	n.Information = false
 	n.Text = fmt.Sprintf("Silver may lack records that bronze has of the removed topic %s, because %s. To merge them, add the topic to the "+
 		"sink again, and remove it once its table is up to date.", topic, reason)
+	if changed := p.sink.changedSinceRemoval(topic); len(changed) > 0 {
+		n.Text += " Restore these properties in the same change, or hidden values may become readable: " + strings.Join(changed, ", ") + "."
+	}
 	return n
 }
 
