@@ -82,7 +82,7 @@ func TestTheAdviceForANewTableSparesBronzeAndTheKey(t *testing.T) {
 	t.Parallel()
 	for settings, want := range map[string]string{
 		anySalt + " bronze.columns.exclude=secret": "--mask a,b",
-		anySalt + " columns.approved=*.a,*.b":      "--mask id",
+		anySalt + " columns.approved=*.a,*.b":      "--approve s.p.t.id",
 		"silver.columns.exclude=secret":            "silver.columns.exclude=secret,a,b",
 		"columns.approved=*.a,*.b":                 "--approve s.p.t.id",
 	} {
@@ -246,5 +246,17 @@ func TestEachAdvisedCommandEndsTheHoldOfAnApprovedColumn(t *testing.T) {
 		if held := x.heldAfter(x.decode(rowOf(3, "*secret city nick new"))); held != "" || x.has("hidden") || x.has("null") {
 			t.Errorf("with %s, the table holds %q, and has the rows %s", decided, held, x.rows())
 		}
+	}
+}
+
+func TestAReviewHoldsNothingOfASignalTable(t *testing.T) {
+	t.Parallel()
+	x := newWatched(t, review)
+	signal := x.decode(rowOf(1, "type data"))
+	signal[0].Kind = connectors.Control
+	signal[0].ControlKind = connectors.Signal
+
+	if held := x.heldAfter(signal); held != "" || x.m.Delta != nil {
+		t.Errorf("the table holds %q, and exists: %t", held, x.m.Delta != nil)
 	}
 }

@@ -52,6 +52,10 @@ func (g *Gatherer) noteHolds(c *connectors.Change) {
 }
 
 func (g *Gatherer) review(c *connectors.Change) {
+	if c.Kind == connectors.Control && c.ControlKind != connectors.Description { // a signal has columns, but no table stores them
+		return
+	}
+
 	m, topic := g.Table, c.Record.Topic
 	shapes := [2]*connectors.Shape{c.After.Shape}
 	if c.BeforeQuality == connectors.BeforeFull { // soft deletes and histories may store it

@@ -195,7 +195,7 @@ func explain(table string, holds []Hold) string {
 // commands returns the alternatives for a table with held columns: to hide them, or to approve them. A column that only awaits a
 // review is never proposed for bronze.columns.exclude, since all tables would lose the values of an ordinary name such as id or status.
 func commands(sink *config.Sink, key []string, holds []Hold) string {
-	var neverStored, paths, keyColumns, patterns []string
+	var neverStored, paths, patterns []string
 	for _, h := range holds {
 		pattern := approval.Pattern(h.Topic, h.Column)
 		if h.IsSwap {
@@ -211,16 +211,10 @@ func commands(sink *config.Sink, key []string, holds []Hold) string {
 		case len(h.Paths) > 0:
 			paths = append(paths, h.Paths...)
 		case !approval.IsLiteral(h.Column) || len(sink.SilverColumnsInclude) > 0:
-		case slices.Contains(key, h.Column):
-			keyColumns = append(keyColumns, h.Column)
+		case slices.Contains(key, h.Column): // only a mask hides a key, and it would stop every table whose key has that name
 		default:
 			paths = append(paths, h.Column)
 		}
-	}
-
-	// Only a mask hides a key. It is proposed by itself, since it changes the key of every table that uses the name.
-	if len(paths) == 0 && sink.Raw[config.SaltKey] != "" {
-		paths = keyColumns
 	}
 
 	var lines []string
