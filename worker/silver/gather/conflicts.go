@@ -22,6 +22,8 @@ import (
 type Conflict struct {
 	// Text is one or more sentences about the migration and the repair, which is a command.
 	Text, Repair string
+	// IsHeld means that the table needs a held column, which can happen without a migration.
+	IsHeld bool
 }
 
 // Error implements error.

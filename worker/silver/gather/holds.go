@@ -151,6 +151,14 @@ func (g *Gatherer) HeldConflict() *Conflict {
 }
 
 func (g *Gatherer) waitFor(holds []hiding.Hold, why string) *Conflict {
-	text, repair := hiding.Advice(g.Table.Config, g.Table.Path, g.Table.Keys, holds)
-	return &Conflict{Text: why + " " + text, Repair: repair}
+	m := g.Table
+	if advice := hiding.KeyAdvice(m.Config, m.Keys, holds); advice != "" {
+		why += " " + advice
+	}
+	if m.Delta == nil {
+		why += " Wait until the table exists before you erase a column."
+	}
+
+	text, repair := hiding.Advice(m.Config, m.Path, m.Keys, holds)
+	return &Conflict{Text: why + " " + text, Repair: repair, IsHeld: true}
 }

@@ -160,6 +160,22 @@ func Advice(sink *config.Sink, table string, key []string, holds []Hold) (text, 
 	return explain(table, holds), commands(sink, key, holds)
 }
 
+// KeyAdvice returns the sentence that says how a table can go on while its key awaits a review, or "" if the key is held for another
+// reason.
+func KeyAdvice(sink *config.Sink, key []string, holds []Hold) string {
+	var patterns []string
+	for _, h := range holds {
+		if slices.Contains(key, h.Column) && h.Reason == "" && approval.IsLiteral(h.Column) {
+			patterns = append(patterns, approval.Pattern(h.Topic, h.Column))
+		}
+	}
+
+	if len(patterns) == 0 {
+		return ""
+	}
+	return "If the key may be visible, approve it first with `" + decision(sink, "--approve", patterns) + "`."
+}
+
 // EraseCommand returns the command that erases a column of a silver table.
 func EraseCommand(table, column string) string {
 	return notice.Command("sluice", "table", "erase", table, "--column", column)

@@ -198,7 +198,7 @@ func eventOf(merging error) lifecycle.Event {
 		return lifecycle.SourceMigrated{Migration: migrated.Migration}
 	}
 	if conflict, ok := errors.AsType[*silver.Conflict](merging); ok {
-		return lifecycle.MigrationConflict{Text: conflict.Text, Repair: conflict.Repair}
+		return lifecycle.MigrationConflict{Text: conflict.Text, Repair: conflict.Repair, IsHeld: conflict.IsHeld}
 	}
 	return nil
 }

@@ -49,7 +49,11 @@ type (
 	SourceMigrated struct{ Migration admin.Migration }
 
 	// MigrationConflict reports a migration that the table cannot follow without losing something that its settings ask for.
-	MigrationConflict struct{ Text, Repair string }
+	MigrationConflict struct {
+		Text, Repair string
+		// IsHeld means that the table needs a held column, which can happen without a migration.
+		IsHeld bool
+	}
 )
 
 func (Started) isEvent()           {}

@@ -43,7 +43,10 @@ func (e SettingsConflict) notice(t Table) notice.Notice {
 }
 
 // Cause implements Blocker.
-func (MigrationConflict) Cause(path string) string {
+func (e MigrationConflict) Cause(path string) string {
+	if e.IsHeld {
+		return path + " needs a decision about its held columns"
+	}
 	return path + " cannot follow a migration of its source"
 }
 

@@ -1,0 +1,37 @@
+package cli
+
+import (
+	"regexp"
+	"strings"
+	"testing"
+
+	"sluice.io/sluice/internal/testkit/broker"
+)
+
+// startWithOneUser starts the connector shop with some settings, for a topic that contains one user.
+func startWithOneUser(t *testing.T, settings string) (*operator, *broker.Broker) {
+	t.Helper()
+	o, b := newOperator(t)
+	b.Topic("shop.acme.users", 1)
+	b.Put(tenantUser("acme", 1, "555-0101"))
+	o.run(0, "connector create shop commit.interval.ms=10 topics=shop.acme.users "+settings)
+	return o, b
+}
+
+func TestTheAdviceForANewTableWithAHeldKeyWorksInItsOrder(t *testing.T) {
+	t.Parallel()
+	o, _ := startWithOneUser(t, "columns.new=review")
+	o.until("connector notices shop", "cannot go on without id")
+
+	notices := o.run(0, "connector notices shop", "!--approve-present")
+	commands := regexp.MustCompile("`sluice ([^`]+)`").FindAllStringSubmatch(notices, -1)
+	if len(commands) != 2 {
+		t.Fatalf("want an approval and an erasure in %s", notices)
+	}
+	o.until("connector status shop", "users needs a decision about its held columns")
+
+	o.run(0, commands[0][1], "!phone")
+	o.until("table list", `silver/shop.acme.users +\d+ +1 `)
+	o.run(0, strings.Replace(commands[1][1], "COLUMN", "phone", 1)+" --yes")
+	o.run(0, "table cat bronze/shop.acme.users -o json", "!555-0101")
+}
