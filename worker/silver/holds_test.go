@@ -260,3 +260,16 @@ func TestAReviewHoldsNothingOfASignalTable(t *testing.T) {
 		t.Errorf("the table holds %q, and exists: %t", held, x.m.Delta != nil)
 	}
 }
+
+func TestReadableValuesOfHeldColumnsAreNotOfferedForErasure(t *testing.T) {
+	t.Parallel()
+	x := newWatched(t)
+	x.play(rowOf(1, "a b"))
+	x.set(review, "columns.approved=*.id", "silver.columns.exclude=a")
+	x.open("silver/t")
+
+	x.expect("the review begins", 1, "masks or excludes a and holds b for review,", "--column a", "--approve-present")
+	if text := x.notice("values-readable").Text; strings.Contains(text, "--column b") {
+		t.Errorf("the notice is %s", text)
+	}
+}

@@ -184,6 +184,7 @@ func (a *app) connectorPut(client clientFunc) *cobra.Command {
 			}
 
 			a.warn(configReport{Warnings: icebergRebuilds(args[0], before, info)})
+			a.warn(configReport{Warnings: reviewWarnings(cmd.Context(), r, args[0], config)})
 			if patch {
 				a.warnAboutPatch(cmd.Context(), r, info, config)
 			} else {

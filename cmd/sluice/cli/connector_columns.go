@@ -93,12 +93,32 @@ func sinksOf(columns []restapi.Column) (sinks []string) {
 	return slices.Compact(sinks)
 }
 
+// awaitsReview reports whether a column is held only because the configuration does not name it.
+func awaitsReview(c restapi.Column) bool {
+	return c.Silver == "held" && c.Bronze != "held" && c.Reason == ""
+}
+
+// reviewWarnings returns a warning if the properties that a connector was just given ask for a review that holds present columns.
+func reviewWarnings(ctx context.Context, r *restClient, connector string, props map[string]string) []string {
+	if approval.Read(props).Mode != approval.Review {
+		return nil
+	}
+
+	columns, err := listColumns(ctx, r, connector)
+	if err != nil || !slices.ContainsFunc(columns, awaitsReview) { // the change has succeeded, and notices report held columns too
+		return nil
+	}
+
+	list := notice.Command("sluice", "connector", "columns", connector)
+	return []string{fmt.Sprintf("%s=review holds present columns that are not approved, and a table stops if its key is held. `%s` lists "+
+		"them. If all may be visible, run `%[2]s --approve-present`", approval.ModeKey, list)}
+}
+
 // presentColumns returns the patterns for the columns that are shown, or that only await a review. One that may have hidden values
 // needs an approval of its own.
 func presentColumns(columns []restapi.Column) (patterns []string) {
 	for _, c := range columns {
-		awaitsReview := c.Silver == "held" && c.Bronze != "held" && c.Reason == ""
-		if (c.Silver == "shown" || awaitsReview) && approval.IsLiteral(c.Name) {
+		if (c.Silver == "shown" || awaitsReview(c)) && approval.IsLiteral(c.Name) {
 			patterns = append(patterns, approval.Pattern(c.Topic, c.Name))
 		}
 	}

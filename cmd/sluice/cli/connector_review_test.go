@@ -35,3 +35,22 @@ func TestTheAdviceForANewTableWithAHeldKeyWorksInItsOrder(t *testing.T) {
 	o.run(0, strings.Replace(commands[1][1], "COLUMN", "phone", 1)+" --yes")
 	o.run(0, "table cat bronze/shop.acme.users -o json", "!555-0101")
 }
+
+func TestAReviewThatBeginsTooEarlyAdvisesApprovingThePresentColumns(t *testing.T) {
+	t.Parallel()
+	o, b := startWithOneUser(t, "columns.approved=*.email")
+	o.until("table list", `silver/shop.acme.users +\d+ +1 `)
+
+	const approve = "connector columns shop --approve-present"
+	o.run(0, "connector put shop --patch columns.new=review", "warning: .*"+approve)
+	o.until("connector notices shop", "values-readable")
+	o.run(0, "connector notices shop", approve, "!masks or excludes", "!--column phone")
+
+	b.Put(tenantUser("acme", 4711, "555-0102"))
+	o.until("connector notices shop", "cannot go on without id.*"+approve)
+
+	o.run(0, approve)
+	o.until("table cat silver/shop.acme.users", "555-0102")
+	o.until("connector list", `shop .*\bok\b`)
+	o.run(0, "connector put shop --patch columns.new=review", "!warning")
+}

@@ -153,6 +153,9 @@ func (g *Gatherer) HeldConflict() *Conflict {
 func (g *Gatherer) waitFor(holds []hiding.Hold, why string) *Conflict {
 	m := g.Table
 	if advice := hiding.KeyAdvice(m.Config, m.Keys, holds); advice != "" {
+		if m.Snap != nil && m.Snap.NumFiles() > 0 {
+			why += " " + hiding.StartAdvice(m.Config)
+		}
 		why += " " + advice
 	}
 	if m.Delta == nil {

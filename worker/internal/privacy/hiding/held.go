@@ -176,6 +176,12 @@ func KeyAdvice(sink *config.Sink, key []string, holds []Hold) string {
 	return "If the key may be visible, approve it first with `" + decision(sink, "--approve", patterns) + "`."
 }
 
+// StartAdvice returns the sentence for a table that holds columns which it has stored before.
+func StartAdvice(sink *config.Sink) string {
+	command := notice.Command("sluice", "connector", "columns", sink.Name, "--approve-present")
+	return "If you have just begun the review, `" + command + "` approves the present columns of all tables."
+}
+
 // EraseCommand returns the command that erases a column of a silver table.
 func EraseCommand(table, column string) string {
 	return notice.Command("sluice", "table", "erase", table, "--column", column)

@@ -247,19 +247,40 @@ func (x *Watcher) findReadable(ctx context.Context) error {
 	m.Unsaved = m.State.Findings.Put(state.Finding{
 		Kind:   kindReadable,
 		Values: h.readable,
-		Text: fmt.Sprintf("The configuration masks or excludes %s, but the values are still readable in %s. A rebuild applies the "+
+		Text: fmt.Sprintf("The configuration %s, but the values are still readable in %s. A rebuild applies the "+
 			"configuration to those rows. Old versions of the table keep the values until they are vacuumed.",
-			strings.Join(h.readable, ", "), rows),
+			describeHiding(m, h.readable), rows),
 	}) || m.Unsaved
 	return nil
 }
 
-// erasureAdvice returns the sentences about the values of some columns that a rebuild leaves in the lake.
+// describeHiding returns a clause that says what the configuration does with some columns that it does not show.
+func describeHiding(m *known.Table, columns []string) string {
+	var listed, held, clauses []string
+	for _, column := range columns {
+		if m.AwaitsReview(column) {
+			held = append(held, column)
+		} else {
+			listed = append(listed, column)
+		}
+	}
+
+	if len(listed) > 0 {
+		clauses = append(clauses, "masks or excludes "+strings.Join(listed, ", "))
+	}
+	if len(held) > 0 {
+		clauses = append(clauses, "holds "+strings.Join(held, ", ")+" for review")
+	}
+	return strings.Join(clauses, " and ")
+}
+
+// erasureAdvice returns the sentences about the values of some columns that a rebuild leaves in the lake. It never suggests erasing a
+// held column, since nobody has decided to hide that.
 func (x *Watcher) erasureAdvice(columns []string) string {
 	m := x.table
 	needed := slices.Concat(m.Keys, m.Config.SilverPartitionBy, m.Config.SilverSequenceBy) // an erasure refuses these
 	var commands, kept []string
-	for _, column := range columns {
+	for _, column := range slices.DeleteFunc(slices.Clone(columns), m.AwaitsReview) {
 		if spelling.Index(needed, column) >= 0 {
 			kept = append(kept, column)
 		} else {
@@ -280,5 +301,8 @@ func (x *Watcher) erasureAdvice(columns []string) string {
 			"connector to 30 minutes. Gold connectors have the same property.", strings.Join(kept, ", "), expire)
 	}
 
+	if slices.ContainsFunc(columns, m.AwaitsReview) {
+		advice += " " + hiding.StartAdvice(m.Config)
+	}
 	return advice
 }
