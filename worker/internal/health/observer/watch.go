@@ -4,11 +4,13 @@ import (
 	"maps"
 	"math"
 	"strconv"
+	"strings"
 	"time"
 
 	"sluice.io/sluice/connectors/kafka"
 	"sluice.io/sluice/internal/claim"
 	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/worker/internal/class"
 	"sluice.io/sluice/worker/internal/taskkit/watchdog"
 )
@@ -48,6 +50,9 @@ type watch struct {
 	stored  stored
 	verdict Verdict
 	failure failure
+
+	// blockedAt is when its table was last seen to wait for an operator. After a move or a restart, the new run must find the cause again.
+	blockedAt time.Time
 
 	// awaitsTurn reports that its run waits for a turn to commit. turnsEnd is when the task has waited for two such turns: its own, and one
 	// that a move may have cost. No later turn explains the wait.
@@ -260,6 +265,10 @@ func (w *watch) judge(now time.Time, limit time.Duration) {
 	if w.status.State == ownership.Failed {
 		w.failure = failure{node: w.status.Node, trace: w.status.Trace, since: w.since}
 	}
+	if w.running && strings.HasPrefix(w.status.Trace, rebuild.Waiting) {
+		w.blockedAt = now
+	}
+
 	if w.overdue(now) < limit {
 		w.verdict = w.verdictAfterMove()
 		return
@@ -269,6 +278,8 @@ func (w *watch) judge(now time.Time, limit time.Duration) {
 	switch {
 	case w.stored.confirmed && w.running && w.status.Health() == ownership.HealthAttention:
 		w.verdict = Verdict{Since: w.since, Reason: "records are waiting"} // its trace says what for
+	case w.stored.confirmed && !w.silent && now.Sub(w.blockedAt) < limit:
+		w.verdict = Verdict{Since: w.since, Reason: "records are waiting"}
 	case w.stored.confirmed && w.running && w.awaitsTurn && !w.verdict.Stalled:
 		w.verdict = Verdict{Since: w.since, Reason: missedTurns}
 	case w.stored.confirmed:
