@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"bytes"
 	"regexp"
 	"strings"
 	"testing"
@@ -53,4 +54,24 @@ func TestAReviewThatBeginsTooEarlyAdvisesApprovingThePresentColumns(t *testing.T
 	o.until("table cat silver/shop.acme.users", "555-0102")
 	o.until("connector list", `shop .*\bok\b`)
 	o.run(0, "connector put shop --patch columns.new=review", "!warning")
+}
+
+func TestAnApprovedColumnIsListedAsShownAfterADeclaredRename(t *testing.T) {
+	t.Parallel()
+	o, b := startWithOneUser(t, "columns.new=review columns.approved=*.id,*.phone")
+	o.until("table list", `silver/shop.acme.users +\d+ +1 `)
+
+	const shown, held = `mobile +stored +shown +columns.approved`, ` mail +stored +held`
+	o.run(0, "connector put shop --patch topic.override.shop.acme.users.silver.columns.renames=phone:mobile,email:mail")
+	o.run(0, "connector columns shop", shown, held)
+
+	o.run(0, "connector stop shop") // so that no task with the earlier configuration gets the record
+	o.until("connector list", `shop +STOPPED`)
+	o.run(0, "connector resume shop")
+
+	renamed := tenantUser("acme", 2, "555-0102")
+	renamed.Value = bytes.Replace(renamed.Value, []byte("phone"), []byte("mobile"), 1)
+	b.Put(renamed)
+	o.until("table cat silver/shop.acme.users", "555-0102")
+	o.run(0, "connector columns shop", shown, held)
 }

@@ -142,6 +142,9 @@ type columnList struct {
 	stored []string          // by silver
 	held   map[string]string // the reasons, by column
 	erased []*bans.ColumnBan
+
+	// aliases has the former names that a schema or silver.columns.renames declares, by column.
+	aliases map[string][]string
 }
 
 func (l *columnList) add(names ...string) {
@@ -152,6 +155,23 @@ func (l *columnList) add(names ...string) {
 	}
 }
 
+func (l *columnList) addShape(shape *connectors.Shape) {
+	l.add(shape.Names...)
+	for _, name := range shape.Names {
+		l.aliases[name] = shape.Declared[name].Aliases
+	}
+}
+
+// reviewedName returns the name under which silver reviews a column. A table knows a renamed column by its first name.
+func (l *columnList) reviewedName(name string) string {
+	for _, alias := range l.aliases[name] {
+		if slices.Contains(l.stored, alias) && !slices.Contains(l.stored, name) {
+			return alias
+		}
+	}
+	return name
+}
+
 func (l *columnList) read(ctx context.Context, formats *cdc.Registry) error {
 	stored, err := bans.Load(ctx, l.lake, l.topic)
 	if err != nil {
@@ -159,6 +179,7 @@ func (l *columnList) read(ctx context.Context, formats *cdc.Registry) error {
 	}
 	l.erased = stored.Columns()
 	l.held = map[string]string{}
+	l.aliases = map[string][]string{}
 
 	paths := []string{l.cfg.SilverTable(l.topic)}
 	table, err := delta.Open(ctx, l.lake, l.cfg.ProgressTable(l.topic))
@@ -213,7 +234,7 @@ func (l *columnList) readBronze(ctx context.Context, formats *cdc.Registry, tabl
 		}
 		for _, change := range found.Changes {
 			if change.Kind == connectors.RowChange && !change.After.IsZero() {
-				l.add(change.After.Shape.Names...)
+				l.addShape(change.After.Shape)
 			}
 		}
 	}
@@ -242,7 +263,7 @@ func (l *columnList) describe(name string) restapi.Column {
 
 	cover, property := l.policy.Cover(name, l.names)
 	c := restapi.Column{Topic: l.topic, Name: name, Bronze: "stored", Silver: inSilver[cover]}
-	naming := l.policy.Naming(name, l.names)
+	naming := l.policy.Naming(l.reviewedName(name), l.names)
 	reason, isHeld := l.held[name]
 
 	switch fate := bans.Fate(l.erased, name); {
