@@ -75,3 +75,20 @@ func TestAnApprovedColumnIsListedAsShownAfterADeclaredRename(t *testing.T) {
 	o.until("table cat silver/shop.acme.users", "555-0102")
 	o.run(0, "connector columns shop", shown, held)
 }
+
+func TestTheAdviceForAnExcludedKeySparesOtherTables(t *testing.T) {
+	t.Parallel()
+	o, _ := startWithOneUser(t, "bronze.columns.exclude=id,phone")
+	o.untilTaskFails("has stopped before that record")
+
+	const ownList = "topic.override.shop.acme.users.bronze.columns.exclude"
+	var status bytes.Buffer
+	Main(Streams{Out: &status, Err: &status}, o.env, []string{"connector", "status", "shop"}, "v1")
+	if text := status.String(); !strings.Contains(text, ownList) || !strings.Contains(text, "other tables") {
+		t.Fatalf("the status is %s", text)
+	}
+
+	o.run(0, "connector put shop --patch "+ownList+"=phone")
+	o.until("table list", `silver/shop.acme.users +\d+ +1 `)
+	o.run(0, "table cat bronze/shop.acme.users -o json", "!555-0101")
+}

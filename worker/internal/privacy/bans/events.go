@@ -151,9 +151,11 @@ func (g *Guard) hasExcludedKey(c connectors.Change) bool {
 
 // errExcludedKey returns the error that stops a partition before a record that would lose its key.
 func (g *Guard) errExcludedKey(rec *connectors.Record) error {
+	ownList := config.OverrideKey(g.topic.opts.Topic, config.BronzeExcludeKey)
 	return commit.Permanent(fmt.Errorf("the key of %s contains a column of %s (%s), so the partition has stopped before that record: remove "+
-		"the column from that list, and hide it with %s instead. If it is only a stray record, move the connector's offset past it",
-		rec.EventID(), config.BronzeExcludeKey, strings.Join(g.topic.opts.Excluded.Names, ", "), config.MaskKey))
+		"the column from that list, and hide it with %s instead. Removing it from the connector's list also ends its exclusion in other "+
+		"tables, whereas %s replaces the list for this topic only. If it is only a stray record, move the connector's offset past it",
+		rec.EventID(), config.BronzeExcludeKey, strings.Join(g.topic.opts.Excluded.Names, ", "), config.MaskKey, ownList))
 }
 
 // mayConceal reports whether a dead letter may have excluded values that cannot be found, as Avro without its schema or CSV does.
