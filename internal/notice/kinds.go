@@ -64,7 +64,7 @@ var kinds = []Kind{
 		"Sluice has undone another engine's commit to a published table.",
 		"The notice expires."},
 	{"column-emptied", Rows,
-		"A held column was approved after records had been stored without it.",
+		"A column that was excluded, erased or held is stored again, but is NULL in earlier records.",
 		"A complete snapshot arrives."},
 	{"column-erased", Information,
 		"New records have a column that was erased, so it is stored as NULL.",

@@ -25,6 +25,7 @@ type buffer struct {
 	rows         *rows          // the other rows
 	packer       *packed.Packer // the decoded changes; nil unless a table task on this node wants them
 	output       OutputBuffer   // takes the place of the three above if the Appender has an Output
+	excluded     []string       // the names in Options.Excluded of which the partition has removed values
 	letters      []connectors.DeadLetter
 	hasKeySchema bool // the key of some record has a schema
 	inSnapshot   bool // the last row belongs to a snapshot, and does not end it
@@ -76,6 +77,7 @@ func (p *Partition) addSome(records []connectors.Record, hasOverdraft bool) (int
 
 	bytesBefore := p.buf.bytes
 	consumed, err := p.fillBuffer(records)
+	p.buf.excluded = p.guard.Excluded()
 	p.reportGrowth(p.buf.bytes - bytesBefore)
 	return consumed, err
 }

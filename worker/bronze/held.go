@@ -82,9 +82,9 @@ func (g Gap) EmptiedColumn() string {
 	return ""
 }
 
-// recordEmptied records gaps for the values that a lifted ban has kept out on a guess, unless that was done before. Like other gaps, they
+// recordEmptied records gaps for the values that a lifted ban has kept out, unless that was done before. Like other gaps, they
 // have a notice until a snapshot arrives.
-func (a *Appender) recordEmptied(ctx context.Context, column string, liftedMs int64) error {
+func (a *Appender) recordEmptied(ctx context.Context, column bans.Lifted) error {
 	t, err := a.opts.Tables.Open(ctx, a.opts.Bucket, a.opts.Path)
 	if errors.Is(err, delta.ErrNotTable) {
 		return nil
@@ -93,19 +93,49 @@ func (a *Appender) recordEmptied(ctx context.Context, column string, liftedMs in
 		return err
 	}
 
-	foundAt := time.UnixMilli(max(a.opts.Now().UnixMilli(), liftedMs))
-	return commitGaps(ctx, t, opRecordGap, func(s *delta.Snapshot) (steps []commit.Step) {
-		if s.Metadata.CreatedTime > liftedMs {
-			return nil
-		}
+	if len(a.unrecordedGaps(t.Cached(), column)) == 0 {
+		return nil
+	}
+	hadColumn, err := a.mayHaveHad(ctx, t.Cached(), column)
+	if err != nil {
+		return err
+	}
 
-		for partition, next := range Offsets(s, a.opts.Connector, a.opts.Topic) {
-			gap := Gap{Topic: a.opts.Topic, Partition: partition, Table: emptiedPrefix + column, End: next}
-			if gap.stored(s, gapFound) >= liftedMs {
-				return nil
+	foundAt := time.UnixMilli(max(a.opts.Now().UnixMilli(), column.AtMs))
+	return commitGaps(ctx, t, opRecordGap, func(s *delta.Snapshot) (steps []commit.Step) {
+		for _, gap := range a.unrecordedGaps(s, column) {
+			if hadColumn {
+				steps = append(steps, gap.Steps(s, foundAt)...)
+			} else if gap.stored(s, gapFound) <= gap.stored(s, gapClosed) { // Otherwise a column that is added later would open the gap.
+				steps = append(steps, gap.raise(s, gapClosed, column.AtMs)...)
 			}
-			steps = append(steps, gap.Steps(s, foundAt)...)
 		}
 		return steps
 	})
+}
+
+// unrecordedGaps returns the gaps that a lifted ban may have left in a table, or none if recordEmptied has dealt with them.
+func (a *Appender) unrecordedGaps(s *delta.Snapshot, column bans.Lifted) (gaps []Gap) {
+	if s.Metadata.CreatedTime > column.AtMs {
+		return nil
+	}
+
+	for partition, next := range Offsets(s, a.opts.Connector, a.opts.Topic) {
+		gap := a.emptiedGap(partition, column.Name, next)
+		if max(gap.stored(s, gapFound), gap.stored(s, gapClosed)) >= column.AtMs {
+			return nil
+		}
+		gaps = append(gaps, gap)
+	}
+	return gaps
+}
+
+// mayHaveHad reports whether the topic may have had a column. Bronze shows that, because an erasure leaves the names in the records.
+func (a *Appender) mayHaveHad(ctx context.Context, s *delta.Snapshot, column bans.Lifted) (bool, error) {
+	if len(column.Needs) == 0 || s.NumFiles() == 0 {
+		return true, nil
+	}
+
+	found, err := SampleColumns(ctx, s, a.opts.Topic, column.Needs)
+	return len(found) > 0, err
 }

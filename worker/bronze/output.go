@@ -217,6 +217,8 @@ func (a *Appender) commitOffsets(ctx context.Context, table *delta.Table, c *chu
 	s := table.Cached()
 	var steps []commit.Step
 	for _, buf := range c.buffers {
+		steps = append(steps, a.exclusionSteps(buf, s)...)
+
 		switch {
 		case buf.progress.beingReset:
 			steps = append(steps, buf.progress.Steps(buf.endOffset)...)

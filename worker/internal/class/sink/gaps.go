@@ -22,7 +22,7 @@ const (
 	kindGap = "bronze-gap"
 	// kindExpired is about a silver table that began after records had expired. Its subject is the topic.
 	kindExpired = "bronze-expired"
-	// kindEmptied is about records that were stored without a held column. Its table is the topic, and its subject the column.
+	// kindEmptied is about records that were stored without a column. Its table is the topic, and its subject the column.
 	kindEmptied = "column-emptied"
 )
 
@@ -79,7 +79,7 @@ func gapNotice(cfg *config.Sink, gaps []bronze.Gap, connectors []ownership.Conne
 			"earlier bronze table, so rows that have not changed since then are missing.", key.Table, cfg.BronzeTable(topic), describeGaps(gaps))
 	}
 	if key.Kind == kindEmptied {
-		text = fmt.Sprintf("The column %s of %s was held because it resembled an erased one, so it may be NULL in the records %s, and in "+
+		text = fmt.Sprintf("The column %s of %s was excluded, erased or held for a time, so it may be NULL in the records %s, and in "+
 			"the tables that are built from them.", key.Subject, topic, describeGaps(gaps))
 	}
 

@@ -122,6 +122,10 @@ func (g *Guard) withoutExcluded(rec *connectors.Record) (*connectors.Record, err
 	}
 
 	clean, err := g.scrubber.WithoutUnlessInKey(rec, column)
+	if err == nil && clean != rec {
+		err = g.noteExcluded(rec, clean)
+	}
+
 	switch {
 	case errors.Is(err, scrub.ErrKey):
 		return nil, g.errExcludedKey(rec)

@@ -30,8 +30,8 @@ type Options struct {
 	Sink        *config.Sink
 	Notices     notice.Board
 	NewScrubber func() (*scrub.Scrubber, error)
-	// Emptied is called, possibly several times, for a column that was stored as NULL on a guess until an operator approved it.
-	Emptied func(ctx context.Context, column string, approvedMs int64) error
+	// Emptied is called, possibly several times, for a column that was stored as NULL until an operator ended its ban.
+	Emptied func(ctx context.Context, column Lifted) error
 	Now     func() time.Time
 }
 
@@ -62,6 +62,7 @@ type Guard struct {
 	lastBanned bool            // the previous record was banned
 	scrubber   *scrub.Scrubber // nil unless values must be removed from records
 	columns    *columnWatch    // nil if no erased column concerns the topic
+	excluded   []string        // the result of Excluded
 	// lacksOrigins means that the Guard has not looked for the erased columns of other tables yet, and may have to.
 	lacksOrigins bool
 }

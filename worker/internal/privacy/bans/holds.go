@@ -95,13 +95,8 @@ func (t *Topic) loadDecidedBans(ctx context.Context) (*Bans, error) {
 		bans.addColumn(decided)
 	}
 
-	for _, ban := range bans.lifted {
-		if !ban.IsHeld() {
-			continue
-		}
-		if err := t.opts.Emptied(ctx, ban.Names[0], ban.LiftedMs); err != nil {
-			return nil, err
-		}
+	if err := t.reportLifted(ctx, &bans); err != nil {
+		return nil, err
 	}
 	return &bans, nil
 }
