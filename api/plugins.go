@@ -3,6 +3,7 @@ package api
 import (
 	"context"
 	"net/http"
+	"slices"
 	"strings"
 
 	"sluice.io/sluice/connectors/config"
@@ -159,7 +160,7 @@ func (s *Server) validate(r request) (answer, error) {
 	body := report(rep)
 
 	if r.flag("warnings", false) {
-		body.Warnings = rep.Warnings
+		body.Warnings = slices.Concat(rep.Warnings, exclusionWarnings(props))
 		if rep.ErrorCount == 0 && r.flag("reach", true) {
 			body.Warnings = append(body.Warnings, s.absentTopics(r.Context(), props)...)
 			body.Suggestions = s.suggestions(r.Context(), props, rep)

@@ -63,3 +63,20 @@ func TestALiftedErasureHasANoticeForTheTopicsThatHadTheColumn(t *testing.T) {
 	o.until("table cat silver/users", "4711")
 	o.run(0, "connector notices shop", "!phone of shop.globex")
 }
+
+func TestANewExclusionSaysThatBronzeKeepsEarlierValues(t *testing.T) {
+	t.Parallel()
+	o, b := newOperator(t)
+	b.Topic("shop.acme.users", 1)
+	b.Put(tenantUser("acme", 1, "555-0101"))
+	o.run(0, "connector create shop commit.interval.ms=10 topics=shop.acme.users columns.new=review columns.approved=*.id", "!table erase")
+	o.until("table list", `silver/shop.acme.users +\d+ +1 `)
+
+	const warning = "remain readable in bronze.*table erase TABLE --column COLUMN"
+	o.run(0, "connector put shop --patch bronze.columns.exclude=phone", warning)
+	o.run(0, "connector put shop --patch topic.override.shop.acme.users.bronze.columns.exclude=phone,fax", warning)
+	o.run(0, "connector put shop --patch commit.interval.ms=20", "!table erase")
+
+	o.run(0, "table erase silver/shop.acme.users --column phone --yes")
+	o.run(0, "table cat bronze/shop.acme.users -o json", "!555-0101")
+}

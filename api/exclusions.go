@@ -1,0 +1,23 @@
+package api
+
+import (
+	"maps"
+	"slices"
+
+	"sluice.io/sluice/connectors/config"
+)
+
+// exclusionWarnings says that bronze.columns.exclude does not remove what a connector has stored. It cannot tell which names are new,
+// because clients ask for the warnings after they have changed the configuration.
+func exclusionWarnings(props map[string]*string) (warnings []string) {
+	for _, key := range slices.Sorted(maps.Keys(props)) {
+		if config.PlainKey(key) != config.BronzeExcludeKey || props[key] == nil || *props[key] == "" {
+			continue
+		}
+
+		warnings = append(warnings, key+" applies only to new records. Any values that were stored earlier, including those of a held column, "+
+			"remain readable in bronze until you run `sluice table erase TABLE --column COLUMN` for each silver table of their topics")
+	}
+
+	return warnings
+}
