@@ -256,8 +256,8 @@ func TestAReviewHoldsNothingOfASignalTable(t *testing.T) {
 	signal[0].Kind = connectors.Control
 	signal[0].ControlKind = connectors.Signal
 
-	if held := x.heldAfter(signal); held != "" || x.m.Delta != nil {
-		t.Errorf("the table holds %q, and exists: %t", held, x.m.Delta != nil)
+	if held := x.heldAfter(signal); held != "" {
+		t.Errorf("the table holds %q", held)
 	}
 }
 

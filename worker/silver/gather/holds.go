@@ -158,6 +158,7 @@ func (g *Gatherer) waitFor(holds []hiding.Hold, why string) *Conflict {
 		}
 		why += " " + advice
 	}
+
 	if m.Delta == nil {
 		why += " Wait until the table exists before you erase a column."
 	}
