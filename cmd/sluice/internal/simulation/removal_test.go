@@ -192,6 +192,7 @@ func (r *removal) dropFirst() {
 		r.repair()
 		r.must(r.drop(r.table))
 	})
+
 	r.wait(10 * time.Second)
 	if _, err := r.readNewest(r.table); err == nil {
 		r.fatal("the dropped table was created again")

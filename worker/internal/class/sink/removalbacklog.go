@@ -33,6 +33,7 @@ func (t removedTopic) readBacklog(ctx context.Context, n class.Node) (backlog, e
 	case errors.Is(err, delta.ErrGap), !commit.Transient(err):
 		return backlog{hasRecords: true, obstacle: "one of its tables is damaged"}, nil
 	}
+
 	return left, err
 }
 

@@ -176,6 +176,7 @@ func (w *Watch) Request(verb, key string, offset int64) (answered func(error)) {
 		if err != nil && w.isOverdue(r) {
 			w.timedOut = true
 		}
+
 		if _, again := w.seen[id]; err == nil && !again {
 			if len(w.seen) >= maxSeen {
 				clear(w.seen)
