@@ -26,6 +26,7 @@ func TestStoppedInputsNeedAttention(t *testing.T) {
 		n.call("PUT", "/connectors/"+name+"/config", object("connector.class", "LakehouseGold", "gold.query", query), 201)
 	}
 
+	n.until("/sluice/v1/tables", `"path":"silver/r3"`) // Removing a topic before its first merge would leave a notice.
 	of("second").awaitHealth("ok")
 	n.call("PUT", "/connectors/sink/pause", "", 202)
 	n.until("/sluice/v1/connectors/first/health", "connector sink, which writes silver/r1, is paused")
