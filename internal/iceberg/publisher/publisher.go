@@ -139,7 +139,7 @@ func (p *Publisher) Flush(ctx context.Context, c Change) {
 func (p *Publisher) Finish(ctx context.Context) {
 	var finishing sync.WaitGroup
 	for _, w := range p.workers() {
-		finishing.Go(func() { w.finish(ctx) })
+		finishing.Go(func() { w.finishWithNewTables(ctx) })
 	}
 	finishing.Wait()
 }

@@ -492,7 +492,9 @@ func TestFinishPublishesEverythingAtOnce(t *testing.T) {
 		reported.add(1)
 		w.pass(time.Second)
 		unreported.add(1)
+		unknown := w.create("silver/unknown").add(1)
 		w.Finish(w.Context())
+		unknown.wantCurrent(1)
 		reported.wantCurrent(2)
 		unreported.wantCurrent(2)
 

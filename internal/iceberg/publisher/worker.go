@@ -58,6 +58,7 @@ type worker struct {
 type inbox struct {
 	changes             map[Change]time.Time // when each was first reported
 	incomplete, reroute bool
+	list                bool                     // the round searches the lake for tables
 	urgent              map[string]chan struct{} // by path; the round closes them
 	finished            []chan struct{}          // the round publishes all changes, and closes them
 }
@@ -157,6 +158,17 @@ func (w *worker) finish(ctx context.Context) {
 	}
 }
 
+// finishWithNewTables is like finish, and also finds the tables that a node has created just before it stopped. The known ones come first,
+// since listing a large lake may take all of the time.
+func (w *worker) finishWithNewTables(ctx context.Context) {
+	w.finish(ctx)
+
+	w.mu.Lock()
+	w.inbox.list = true
+	w.mu.Unlock()
+	w.finish(ctx)
+}
+
 // makeAllDue has the next round check every table, since nodes that have stopped report nothing. Known changes come first.
 func (w *worker) makeAllDue() {
 	w.outage.retryAt = time.Time{}
@@ -223,7 +235,7 @@ func (w *worker) round(ctx context.Context) {
 	}
 
 	var err error
-	listed, tried := w.listingDue(), false
+	listed, tried := in.list || w.listingDue(), false
 	if listed {
 		err = w.findTables(ctx)
 	}
