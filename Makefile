@@ -41,7 +41,7 @@ RACE ?= ./api ./api/console ./api/dashboards ./api/mysql ./cmd/sluice/internal/.
 	./worker/internal/taskkit/idle ./internal/iceberg/publisher ./worker/internal/sink/continuation \
 	./connectors/store/blob ./internal/capture/mysql ./internal/capture/postgres ./internal/guard ./worker/internal/drop
 # These take minutes with the race detector, and other tests of their packages start the same goroutines.
-RACE_SKIP ?= Test.*Laws TestClusterSeeds
+RACE_SKIP ?= Test.*Laws TestClusterSeeds TestTheBacklogOfARemovedTopic
 # hashicorp/raft 1.7.3 reads a follower's ID without a lock while it stores the same ID with a new address. The detector may report that.
 RACE_IN_RAFT := TestAllNodesReturnWithOtherAddresses
 # The findings in golangci-lint's cache have absolute paths. In a shared cache they may point into another clone, and once that is deleted,
