@@ -78,10 +78,10 @@ func appendDefs(add addFunc, out *defs) {
 	add(AppendSplitKey, String, Low, text("none"), "Events in a record",
 		"For cdc.format=append: how a record holds several events. With array, each element of an array is an event. With lines, each "+
 			"line is one. Any other value names the member that contains the array, such as batch.", checkSplit, splitModes...)
-	out.needs(anyValue(appendVersion), someValues(nextVersion, func(v string) bool { return SplitMember(v) != nil }))
+	out.needs(anyValue(appendVersion), someValues(directVersion, func(v string) bool { return SplitMember(v) != nil }))
 	add(TableFieldKey, String, Low, text(""), "Field with the table",
 		"For cdc.format=append: the field of an event whose value is ${table} in silver.path.", nil)
-	out.needs(anyValue(nextVersion))
+	out.needs(anyValue(directVersion))
 }
 
 // retentionDefs is like appendDefs, for the expiry of rows.

@@ -25,7 +25,7 @@ func catalogDefs(add addFunc, out *defs) {
 	define(sinkcatalog.URLKey, String, text(""), "Catalog",
 		"Iceberg catalog in which the silver tables are published: iceberg+https://HOST/PATH?warehouse=NAME or "+
 			"iceberg+glue://?region=REGION.", unlessBlank(sinkcatalog.CheckURL))
-	out.needs(someValues(nextVersion, newCatalogParameter.MatchString))
+	out.needs(someValues(directVersion, newCatalogParameter.MatchString))
 	define(sinkcatalog.CredentialKey, Password, nil, "Catalog credential", "OAuth2 client credentials for the catalog, as ID:SECRET.", nil)
 	define(sinkcatalog.TokenKey, Password, nil, "Catalog token", "Fixed bearer token for the catalog.", nil)
 	define(sinkcatalog.HeadersKey, Password, text(""), "Catalog headers", "HTTP headers for a REST catalog, one NAME: VALUE on each line.",
@@ -33,14 +33,14 @@ func catalogDefs(add addFunc, out *defs) {
 			_, err := sinkcatalog.ParseHeaders(v)
 			return err
 		}))
-	out.needs(anyValue(nextVersion))
+	out.needs(anyValue(directVersion))
 
 	define(sinkcatalog.AWSKeysKey, Password, text(""), "Catalog AWS keys",
 		"AWS keys for the catalog, as ID:SECRET or ID:SECRET:SESSION_TOKEN. Default: the node's identity.", unlessBlank(func(v string) error {
 			_, err := sinkcatalog.ParseAWSKeys(v)
 			return err
 		}))
-	out.needs(anyValue(nextVersion))
+	out.needs(anyValue(directVersion))
 
 	define(sinkcatalog.IntervalKey, String, text(sinkcatalog.DefaultInterval), "Publication interval",
 		"Time between two publications of a changing table.", unlessBlank(func(v string) error {

@@ -10,5 +10,5 @@ const (
 func columnLimitDefs(add addFunc, out *defs) {
 	add(ColumnsMaxKey, Int, Low, text("1000"), "Column limit",
 		"Number of columns and struct members beyond which new fields of JSON without a schema go to _rescued_data.", between(1, MaxColumnsMax))
-	out.needs(anyValue(nextVersion))
+	out.needs(anyValue(directVersion))
 }

@@ -36,11 +36,11 @@ func columnDefs(add addFunc, out *defs) {
 			"sluice table rebuild.", nil)
 
 	out.needs(anyValue(overridesVersion), someValues(typeMapVersion, func(v string) bool { return len(smt.TypeMapOf(v)) > 0 }),
-		someValues(nextVersion, smt.HasNestedType))
+		someValues(directVersion, smt.HasNestedType))
 	add(JSONNestedKey, String, Medium, text("text"), "Nested JSON",
 		"How new columns store objects and arrays without a schema: as JSON text, or with struct as structs and lists (docs/types.md).",
 		oneOf("text", "struct"), "text", "struct")
-	out.needs(anyValue(nextVersion))
+	out.needs(anyValue(directVersion))
 	add(ColumnRenamesKey, List, Low, text(""), "Renamed columns",
 		"Columns that were renamed in the source, as old:new pairs (docs/schema-changes.md).", nil)
 	out.needs(anyValue(overridesVersion))

@@ -13,7 +13,7 @@ func continueDefs(add addFunc, out *defs) {
 	add(ContinueKey, String, Low, text(""), "Continue a table",
 		"For appended tables: take over the rows, columns and offsets of another writer's table. Set true with the Iceberg sink's class, or "+
 			"else the URL of a Delta table (docs/migrating.md).", nil)
-	out.needs(anyValue(nextVersion))
+	out.needs(anyValue(directVersion))
 }
 
 // Continues reports whether the silver tables continue those of another writer. url is empty for the tables of the Iceberg sink.

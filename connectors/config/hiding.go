@@ -67,19 +67,19 @@ func approvalDefs(add addFunc, out *defs) {
 	add(approval.ModeKey, String, Medium, nil, "New columns",
 		"review holds every column that is not approved, masked or excluded. allow holds none. By default, Sluice holds those that may be "+
 			"hidden columns under another name (docs/erasure.md).", optionalOneOf(modes...), modes...)
-	out.needs(anyValue(nextVersion))
+	out.needs(anyValue(directVersion))
 	out.hides(HidesByRule)
 	add(approval.ApprovedKey, List, Low, text(""), "Approved columns",
 		"Columns that are not held, as TOPIC.COLUMN, in which * stands for any text.", patterns)
-	out.needs(anyValue(nextVersion))
+	out.needs(anyValue(directVersion))
 	out.hides(ShowsListed)
 	add(approval.ExtendedKey, List, Low, text(""), "Held columns to erase",
 		"Held columns that are erased too, in the same form. Only an exact name overrides "+approval.ApprovedKey+".", patterns)
-	out.needs(anyValue(nextVersion))
+	out.needs(anyValue(directVersion))
 	out.hides(HidesListed)
 	add(approval.LiftedKey, List, Low, text(""), "Lifted erasures",
 		"IDs of erasures whose columns are stored again in new records.", noEmptyMembers)
-	out.needs(anyValue(nextVersion))
+	out.needs(anyValue(directVersion))
 	out.hides(ShowsListed)
 }
 

@@ -101,7 +101,7 @@ func (p *Plugin) translationVersion(props map[string]string, defined defs) uint3
 		isResolved := strings.HasPrefix(key, icebergPrefix) && HasReference(value) && !SecretName(key) && !t.ignored[key]
 		isLeftOver := isOutsideSluice(key) && defined.find(key) == nil && unknownKey(key, nil, p.Class) != ""
 		if t.isNew || isResolved || isLeftOver {
-			return nextVersion
+			return directVersion
 		}
 	}
 

@@ -115,12 +115,12 @@ func TestWhatOlderNodesRefuseOfTheIcebergSinkWaitsForThem(t *testing.T) {
 		"catalog.token=${env:A}":           appendVersion,
 		"kafka.bootstrap.servers=${env:A}": appendVersion,
 		"/errors.tolerance=all":            appendVersion,
-		"catalog.uri=${env:A}":             nextVersion,
-		"catalog.prefix=p":                 nextVersion,
-		"catalog.header.A=b":               nextVersion,
-		"catalog.rest.access-key-id=id":    nextVersion,
-		"tables.id-columns=id":             nextVersion,
-		"/format.class=x":                  nextVersion,
+		"catalog.uri=${env:A}":             directVersion,
+		"catalog.prefix=p":                 directVersion,
+		"catalog.header.A=b":               directVersion,
+		"catalog.rest.access-key-id=id":    directVersion,
+		"tables.id-columns=id":             directVersion,
+		"/format.class=x":                  directVersion,
 	} {
 		if got := NewRegistry("").MinVersion(icebergSink(given)); got != want {
 			t.Errorf("%s needs the version %d, want %d", given, got, want)

@@ -122,7 +122,7 @@ func lakehouseDefs(d Defaults) defs {
 	out.needs(anyValue(overridesVersion))
 	add(BronzeExcludeKey, List, Low, text(""), "Columns to keep out of the lake",
 		"Columns and nested members whose values are removed before a record or dead letter is stored.", names)
-	out.needs(anyValue(nextVersion))
+	out.needs(anyValue(directVersion))
 	out.hides(HidesListed)
 
 	start("Change Events")

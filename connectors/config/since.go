@@ -21,6 +21,7 @@ const (
 	followVersion    = 8                      // the release dfa60885
 	typeMapVersion   = 9                      // the release 62faff77
 	appendVersion    = stage.AppendVersion    // the release 4f1660ad
+	directVersion    = stage.DirectVersion    // the release 5808bb17
 	nextVersion      = stage.NextVersion
 )
 

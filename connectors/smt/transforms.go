@@ -150,8 +150,8 @@ func debeziumTransforms(nulls stage.Key) []transform {
 	}
 
 	return []transform{
-		{Class: stage.Class{Name: prefix + "ExtractNewRecordState", Since: stage.NextVersion, Keys: unwrap}, compile: newUnwrap},
-		{Class: stage.Class{Name: prefix + "TimezoneConverter", Since: stage.NextVersion, Keys: timezone}, compile: newTimezoneConverter},
+		{Class: stage.Class{Name: prefix + "ExtractNewRecordState", Since: stage.DirectVersion, Keys: unwrap}, compile: newUnwrap},
+		{Class: stage.Class{Name: prefix + "TimezoneConverter", Since: stage.DirectVersion, Keys: timezone}, compile: newTimezoneConverter},
 	}
 }
 

@@ -34,6 +34,7 @@ func TestReleasesOpen(t *testing.T) {
 		{thirdRelease, recent},
 		{fourthRelease, recent},
 		{fifthRelease, recent},
+		{sixthRelease, recent},
 		{lastRelease, recent},
 	} {
 		t.Run(c.release, func(t *testing.T) {

@@ -8,7 +8,8 @@ const (
 	OverridesVersion = 6
 	HoistVersion     = 7
 	AppendVersion    = 10
-	NextVersion      = 11
+	DirectVersion    = 11
+	NextVersion      = 12
 )
 
 // Class is a class of transforms.
