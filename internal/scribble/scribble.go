@@ -9,9 +9,12 @@ import (
 	"testing"
 )
 
-// On reports whether released memory is overwritten. It is true in test binaries that run no benchmarks, and in binaries that are built
-// with the tag crashhooks. SLUICE_SCRIBBLE=off turns it off there, for measurements.
-var On = (crashHooks || testing.Testing()) && !measuring()
+// On reports whether released memory is overwritten. It is true in test binaries that run no benchmarks, and after Enable.
+// SLUICE_SCRIBBLE=off turns it off there, for measurements.
+var On = testing.Testing() && !measuring()
+
+// Enable turns overwriting on in a binary that tests start. It must be called before any other goroutine runs.
+func Enable() { On = !measuring() }
 
 func measuring() bool {
 	return os.Getenv("SLUICE_SCRIBBLE") == "off" ||

@@ -12,8 +12,12 @@ import (
 	"time"
 
 	"sluice.io/sluice/internal/memshare"
+	"sluice.io/sluice/internal/scribble"
 	"sluice.io/sluice/internal/standin"
 )
+
+// Only this package has files with the tag crashhooks, so that all others are compiled once for both binaries.
+func init() { scribble.Enable() }
 
 // crashHook returns the hook that the kill tests ask for, or nil. SLUICE_CRASH_AT=phase:n kills the process with
 // SIGKILL, and SLUICE_STOP_AT=phase:n suspends it once with SIGSTOP.

@@ -1,5 +1,0 @@
-//go:build crashhooks
-
-package scribble
-
-const crashHooks = true
