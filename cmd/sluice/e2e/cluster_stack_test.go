@@ -227,7 +227,7 @@ func mount(tb testing.TB, dir string, names []string) *disks {
 		if err := os.MkdirAll(path, 0o755); err != nil {
 			tb.Fatal(err)
 		}
-		if err := syscall.Mount("tmpfs", path, "tmpfs", 0, "size="+diskSize); err != nil {
+		if err := mountMemory(path, diskSize); err != nil {
 			tb.Logf("no file systems of its own, so no full disks: %v", err)
 			return nil
 		}
@@ -235,7 +235,7 @@ func mount(tb testing.TB, dir string, names []string) *disks {
 
 		// Processes end before, since they were started later.
 		tb.Cleanup(func() {
-			if err := syscall.Unmount(path, syscall.MNT_DETACH); err != nil {
+			if err := unmount(path); err != nil {
 				tb.Errorf("unmount %s: %v", path, err)
 			}
 		})

@@ -108,7 +108,7 @@ func TestImage(t *testing.T) {
 	command := func(args ...string) *exec.Cmd {
 		cmd := exec.Command(args[0], args[1:]...)
 		cmd.Env, cmd.Dir = env, c.WorkingDir
-		cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+		cmd.SysProcAttr = proc.ChildAttributes()
 		if os.Geteuid() == 0 {
 			cmd.SysProcAttr.Chroot = root
 			cmd.SysProcAttr.Credential = &syscall.Credential{Uid: 65532, Gid: 65532}

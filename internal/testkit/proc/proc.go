@@ -87,7 +87,8 @@ func Start(tb testing.TB, name string, env []string, path string, args ...string
 	p.cmd.Env = append(os.Environ(), "GOGC=") // make sets it for the tests, but a node must pace its own garbage collection
 	p.cmd.Env = append(p.cmd.Env, env...)
 	p.cmd.Stdout, p.cmd.Stderr = p.log, p.log
-	p.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
+	p.cmd.SysProcAttr = ChildAttributes()
+	p.cmd.SysProcAttr.Setpgid = true
 	p.cmd.WaitDelay = 5 * time.Second
 
 	if dir := os.Getenv("SLUICE_TEST_LOGS"); dir != "" { // for debugging
