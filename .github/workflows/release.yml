@@ -1,0 +1,29 @@
+# A tag such as v0.8.0 gets a release with the archives, the deb and rpm packages, and their checksums.
+name: release
+on:
+  push:
+    tags: ["v[0-9]*"]
+permissions:
+  contents: write
+jobs:
+  release:
+    runs-on: ubuntu-latest
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - uses: actions/setup-go@v5
+        with:
+          go-version-file: go.mod
+      - name: Check that the tag is the version in internal/release
+        run: grep -Fx "const Number = \"${GITHUB_REF_NAME#v}\"" internal/release/release.go
+      - run: .ci/ship
+      - name: Attach the packages to the release
+        env:
+          GH_TOKEN: ${{ github.token }}
+        run: |
+          gh release view "$GITHUB_REF_NAME" >/dev/null ||
+            gh release create "$GITHUB_REF_NAME" --verify-tag --title "Sluice ${GITHUB_REF_NAME#v}" \
+              --notes "See [the changelog]($GITHUB_SERVER_URL/$GITHUB_REPOSITORY/blob/$GITHUB_REF_NAME/CHANGELOG.md)."
+          gh release upload "$GITHUB_REF_NAME" --clobber dist/packages/*
