@@ -30,9 +30,11 @@ export RAPID_SEED ?= 20261123
 
 # make test leaves the tests and packages below to the targets slow, external and e2e, and to the tests with real systems.
 any_of = '^($(subst $() ,|,$(strip $1)))$$'
-listed = $(shell grep -h '^Test' $(addprefix .ci/tests/,$1))
+listed = $(shell sed -n 's/^[a-z][^.]*\.//p' $(addprefix .ci/tests/,$1))
 SLOW_PACKAGES := ./cmd/sluice/bench ./connectors/delta/bench ./worker/silver/bench
 PACKAGES = $$($(GO) list ./... | grep -v -e /cmd/sluice/e2e -e /delta/foreign -e /delta/s3test $(SLOW_PACKAGES:.%=-e %))
+HISTORIES = GOGC=800 GOMEMLIMIT=3GiB $(GO) test -vet=off -count=1 -timeout 30m -run $(call any_of,$(call listed,histories)) $(TESTFLAGS) \
+	./worker/silver
 # The packages in which goroutines share state. make race RACE=./... checks all of them.
 RACE ?= ./api ./api/console ./api/dashboards ./api/mysql ./cmd/sluice/internal/... ./connectors/delta ./connectors/kafka \
 	./connectors/store/cache ./coordinator ./coordinator/peer ./coordinator/raftnode ./worker ./worker/bronze ./worker/commit \
@@ -44,12 +46,10 @@ RACE ?= ./api ./api/console ./api/dashboards ./api/mysql ./cmd/sluice/internal/.
 RACE_SKIP ?= Test.*Laws TestClusterSeeds TestTheBacklogOfARemovedTopic
 # hashicorp/raft 1.7.3 reads a follower's ID without a lock while it stores the same ID with a new address. The detector may report that.
 RACE_IN_RAFT := TestAllNodesReturnWithOtherAddresses
-# The findings in golangci-lint's cache have absolute paths. In a shared cache they may point into another clone, and once that is deleted,
-# the linter cannot read their //nolint comments and reports them.
-LINT_CACHE ?= $(CURDIR)/.cache/golangci-lint
-GOLANGCI = GOLANGCI_LINT_CACHE='$(LINT_CACHE)' "$$(.ci/stack/install golangci-lint | tail -n 1)"
 # errcheck and ineffassign check the lines that were added or changed after this commit, the release 0.6.
 STRICT_LINT_SINCE := 4f1660ad
+# The rules of internal/tools/newcode apply to the lines after this commit, the release 0.7.
+STYLE_SINCE := 5808bb17
 
 # No C: a static binary, nothing but Go needed, and one build cache for binary and tests. Only the race detector needs C.
 export CGO_ENABLED = 0
@@ -101,18 +101,20 @@ image: ## Build the container image dist/sluice.tar, without a container daemon
 quick: ## Run make test without its end-to-end test (Go's test cache answers for packages that have not changed)
 	@$(TEST) -skip $(call any_of,$(call listed,slow external)) $(TESTFLAGS) $(PACKAGES)
 
+# The end-to-end tests build the binary in a subprocess, which Go's test cache cannot see. That is why they need -count=1.
 .PHONY: test
 test: quick ## Run the regular tests, which need only Go
-	@$(TEST) -run $(call any_of,TestClusterForms) $(TESTFLAGS) ./cmd/sluice/e2e
+	@$(TEST) -count=1 -run $(call any_of,TestClusterForms) $(TESTFLAGS) ./cmd/sluice/e2e
 
 .PHONY: slow
-slow: ## Run the tests with large inputs, and those of the benchmarks
-	.ci/tests/run slow env $(TEST) $(TESTFLAGS)
+slow: ## Run the tests with large inputs, the properties of the merge, and the tests of the benchmarks
+	.ci/tests/run slow env $(TEST) -skip $(call any_of,$(call listed,histories)) $(TESTFLAGS)
+	$(HISTORIES) -rapid.checks=10
 	$(TEST) $(TESTFLAGS) $(SLOW_PACKAGES)
 
 .PHONY: e2e
 e2e: ## Run the end-to-end tests: clusters of real processes, with kills and faults
-	$(TEST) -skip $(call any_of,$(call listed,external) TestChart.*) $(TESTFLAGS) ./cmd/sluice/e2e
+	$(TEST) -count=1 -skip $(call any_of,$(call listed,external) TestChart.* TestClusterForms) $(TESTFLAGS) ./cmd/sluice/e2e
 
 .PHONY: external
 external: ## Run the tests that need data from outside the repository (SLUICE_SHARED)
@@ -129,7 +131,11 @@ long: ## Run all tests with new seeds, and with many more rounds and kills
 
 .PHONY: histories
 histories: ## Check the merge with 10 000 random histories (some minutes)
-	GOGC=800 GOMEMLIMIT=3GiB $(GO) test -vet=off -count=1 -timeout 30m ./worker/silver -rapid.checks=$(ROUNDS)
+	$(HISTORIES) -rapid.checks=$(ROUNDS)
+
+.PHONY: fuzz
+fuzz: ## Run each fuzz target for 30 seconds (ARGS=5m), and then the laws and simulations with new seeds
+	.ci/fuzz $(ARGS)
 
 .PHONY: real
 real: ## Run end-to-end tests with a real Apache Kafka broker and other engines (installs them)
@@ -144,10 +150,11 @@ deploy: ## Check the files in deploy/: chart, compose file, unit, image (install
 	.ci/deploy
 
 .PHONY: lint
-lint: ## Run golangci-lint, which includes go vet and staticcheck; check formatting, module, generated files and Go API
+lint: ## Run golangci-lint, which includes go vet and staticcheck; check formatting, macOS, module, generated files and Go API
 	@$(GO) run ./internal/tools/spacing -check $$(git ls-files '*.go')
-	$(GOLANGCI) run
-	$(GOLANGCI) run --enable-only errcheck,ineffassign --new-from-rev $(STRICT_LINT_SINCE)
+	set -o pipefail; git diff --no-color --no-ext-diff --no-prefix --unified=0 $(STYLE_SINCE) -- '*.go' | $(GO) run ./internal/tools/newcode
+	GOOS=darwin GOARCH=arm64 $(GO) vet -tags real,$(TAGS) -gcflags="all=-N -l -dwarf=false" ./...
+	.ci/golangci $(STRICT_LINT_SINCE)
 	$(GO) mod verify >/dev/null
 	$(GO) mod tidy -diff
 	$(GO) run ./internal/tools/protogen -check

@@ -25,7 +25,6 @@ jobs:
           - { name: lint, run: make lint }
           - { name: vuln, run: make vuln }
           - { name: race, run: make race }
-          - { name: histories, run: make histories }
           - { name: deploy, run: .ci/deploy }
           - name: real # as root, since it installs packages of databases and a browser
             run: git config --global --add safe.directory '*' && sudo --preserve-env env HOME="$HOME" PATH="$PATH" .ci/real

@@ -1,6 +1,7 @@
 package proc
 
 import (
+	"crypto/rand"
 	"net"
 	"os"
 	"os/exec"
@@ -77,13 +78,8 @@ func startKafka(tb testing.TB, dir string, announce func(listens string) string,
 		}
 	}
 
-	id, err := k.java("kafka.tools.StorageTool", "random-uuid").Output()
-	if err != nil {
-		tb.Fatalf("kafka random-uuid: %v", err)
-	}
-
-	lines := strings.Fields(string(id))
-	format := k.java(append([]string{"kafka.tools.StorageTool", "format", "-t", lines[len(lines)-1], "-c",
+	id := "A" + rand.Text()[:20] + "A" // A cluster's ID is 16 bytes in Base64.
+	format := k.java(append([]string{"kafka.tools.StorageTool", "format", "-t", id, "-c",
 		filepath.Join(dir, "kafka.properties")}, secure.users()...)...)
 	if out, err := format.CombinedOutput(); err != nil {
 		tb.Fatalf("kafka format: %v\n%s", err, out)

@@ -244,7 +244,7 @@ func permutations(n int) [][]int {
 	return out
 }
 
-func TestLaws(t *testing.T) {
+func TestReplayLaws(t *testing.T) {
 	t.Parallel()
 	for _, law := range laws {
 		t.Run(law.name, func(t *testing.T) {

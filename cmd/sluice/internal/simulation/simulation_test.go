@@ -154,8 +154,8 @@ func weighted(r *rand.Rand, steps []step, k kind) string {
 	return pick(r, names...)
 }
 
-// TestStories takes the steps that a few random seeds might miss. Copies and merges are slow, so that each phase of a table lasts.
-func TestStories(t *testing.T) {
+// TestMirrorStories takes the steps that a few random seeds might miss. Copies and merges are slow, so that each phase of a table lasts.
+func TestMirrorStories(t *testing.T) {
 	for _, story := range []struct {
 		kinds []kind // the steps happen to the first
 		steps string
