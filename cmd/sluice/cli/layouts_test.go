@@ -1,0 +1,134 @@
+package cli
+
+import (
+	"fmt"
+	"testing"
+
+	"sluice.io/sluice/internal/testkit/broker"
+)
+
+// laidOut is the sink shop, which reads the topics clicks and views in one of the four layouts.
+type laidOut struct {
+	*shop
+	hasBronze bool
+	// even and odd are the tables of the clicks with such numbers. They are the same if the topic has one table.
+	even, odd string
+	views     string
+}
+
+func TestOperationsInAllLayouts(t *testing.T) {
+	t.Parallel()
+	const byKind = " format.append.table.field=kind silver.path=kinds/${table}"
+	for _, c := range []struct {
+		name, settings   string
+		even, odd, views string
+	}{
+		{"one table", "", "silver/clicks", "silver/clicks", "silver/views"},
+		{"many tables", byKind, "kinds/k0", "kinds/k1", "kinds/view"},
+	} {
+		for _, hasBronze := range []bool{true, false} {
+			t.Run(fmt.Sprintf("%s, bronze %t", c.name, hasBronze), func(t *testing.T) {
+				l := &laidOut{shop: newClicks(t), hasBronze: hasBronze, even: c.even, odd: c.odd, views: c.views}
+				l.create(c.settings)
+				l.validate()
+				l.rebuild()
+				l.retry()
+				l.reset()
+				l.erase()
+				l.removeTopic()
+				l.drop()
+			})
+		}
+	}
+}
+
+// awaitClicks waits until the tables have so many clicks with even and with odd numbers.
+func (l *laidOut) awaitClicks(even, odd int) {
+	l.t.Helper()
+	want := map[string]int{l.even: even}
+	want[l.odd] += odd
+	for table, rows := range want {
+		l.awaitRows(table, rows)
+	}
+}
+
+func (l *laidOut) view() { l.br.Put(broker.Rec("views", 2, "", `{"page":"/","kind":"view"}`)) }
+
+func (l *laidOut) create(settings string) {
+	l.br.Topic("views", 3)
+	l.view()
+	l.click(4, 5)
+	l.run(0, fmt.Sprint("connector create shop topics=clicks,views cdc.format=append commit.interval.ms=50 bronze.enabled=", l.hasBronze,
+		settings))
+
+	l.awaitClicks(3, 2)
+	l.awaitRows(l.views, 1)
+	l.until("connector offsets get shop", `clicks +0 +3\nclicks +1 +2\n`)
+	l.run(0, "connector columns shop", `clicks +n `, `views +page `)
+}
+
+// validate compares new properties with the existing tables, also if the layout changes together with them.
+func (l *laidOut) validate() {
+	for _, hasBronze := range []bool{true, false} {
+		config := l.config("shop")
+		config["bronze.enabled"] = fmt.Sprint(hasBronze)
+		config["topic.override.clicks.silver.partition.by"] = "kind"
+
+		line := "connector validate"
+		for name, value := range config {
+			line += " " + name + "=" + value
+		}
+		l.run(0, line, "until they are rebuilt.*"+l.even, "until they are rebuilt.*"+l.odd, "!until they are rebuilt.*"+l.views)
+	}
+}
+
+func (l *laidOut) rebuild() {
+	warning := "also apply to " + l.odd
+	if l.even == l.odd {
+		warning = "!also apply"
+	}
+
+	l.run(0, "table rebuild "+l.even+" --yes topic.override.clicks.silver.filter=after.n!=2", warning)
+	l.awaitClicks(2, 2)
+}
+
+func (l *laidOut) retry() {
+	l.br.Put(broker.Rec("clicks", 1, "", `{"n":5,"kind":"k1"}`+"\n"+`{"n":6,"kind":"k0"}`))
+	l.until("connector offsets get shop", `clicks +1 +3\n`)
+
+	l.run(0, "connector put shop --patch topic.override.clicks.format.append.split=lines")
+	l.run(0, "connector letters shop --retry", "1 resolved")
+	l.awaitClicks(3, 3)
+}
+
+// reset reads the topics again, which must double no row.
+func (l *laidOut) reset() {
+	l.halt("stop")
+	l.run(0, "connector offsets reset shop")
+	l.click(7, 9)
+
+	l.run(0, "connector resume shop")
+	l.until("connector offsets get shop", `clicks +0 +4\nclicks +1 +4\n`)
+	l.awaitClicks(4, 4)
+	l.awaitRows(l.views, 1)
+}
+
+func (l *laidOut) erase() {
+	l.run(0, "table erase "+l.odd+" --where n=3 --yes", l.odd+` +silver +1 `)
+	l.awaitClicks(4, 3)
+}
+
+func (l *laidOut) removeTopic() {
+	l.run(1, "table drop "+l.odd+" --yes", "connector shop writes "+l.odd)
+	l.run(0, "connector put shop --patch topics=views topic.override.clicks.silver.filter= topic.override.clicks.format.append.split=")
+	l.view()
+	l.awaitRows(l.views, 2)
+	l.awaitClicks(4, 3)
+}
+
+func (l *laidOut) drop() {
+	l.halt("stop")
+	l.run(0, "connector delete shop")
+	l.run(0, "table drop "+l.odd+" --yes")
+	l.run(0, "table list "+l.table(""), l.views, "!"+l.odd)
+}
