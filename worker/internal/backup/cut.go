@@ -22,7 +22,7 @@ import (
 	"sluice.io/sluice/worker/deadletter"
 	"sluice.io/sluice/worker/gold"
 	"sluice.io/sluice/worker/internal/backup/lakefiles"
-	"sluice.io/sluice/worker/internal/class/sink"
+	"sluice.io/sluice/worker/internal/sink/layout"
 	"sluice.io/sluice/worker/internal/source/checkpoint"
 	"sluice.io/sluice/worker/silver/admin"
 )
@@ -386,7 +386,7 @@ func (c *cut) checkOffsets(ctx context.Context) error {
 		if owner != "" {
 			written = append(written, owner)
 		} else if isOffsets {
-			written = append(written, sink.MarkedTables(t.Snapshot)...)
+			written = append(written, layout.MarkedTables(t.Snapshot)...)
 		}
 	}
 

@@ -14,7 +14,7 @@ import (
 	"sluice.io/sluice/internal/lineage"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/ownership"
-	"sluice.io/sluice/worker/internal/class/sink"
+	"sluice.io/sluice/worker/internal/sink/layout"
 )
 
 // ErrNoLake means that a request needs the node's lake.url, which is not set.
@@ -137,7 +137,7 @@ func (l *tableList) add(ctx context.Context, place lineage.Place, claimant, kind
 	})
 
 	if about.kind == claim.Bronze {
-		for _, path := range sink.MarkedTables(s) {
+		for _, path := range layout.MarkedTables(s) {
 			l.marked = append(l.marked, lineage.Place{Lake: place.Lake, Path: path})
 		}
 	}

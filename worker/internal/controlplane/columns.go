@@ -22,6 +22,7 @@ import (
 	"sluice.io/sluice/worker/internal/class/sink"
 	"sluice.io/sluice/worker/internal/privacy/bans"
 	"sluice.io/sluice/worker/internal/privacy/hiding"
+	"sluice.io/sluice/worker/internal/sink/layout"
 	"sluice.io/sluice/worker/silver"
 )
 
@@ -181,24 +182,19 @@ func (l *columnList) read(ctx context.Context, formats *cdc.Registry) error {
 	l.held = map[string]string{}
 	l.aliases = map[string][]string{}
 
-	paths := []string{l.cfg.SilverTable(l.topic)}
-	table, err := delta.Open(ctx, l.lake, l.cfg.ProgressTable(l.topic))
-	if err == nil {
-		err = l.readBronze(ctx, formats, table.Cached())
-		if config.PathNeedsRow(paths[0]) {
-			paths = sink.TablesMadeOf(table.Cached(), l.cfg.Name, paths[0])
-		}
-	}
-
-	if err != nil && !errors.Is(err, delta.ErrNotTable) {
+	progress, err := layout.NewestOrNil(delta.Open(ctx, l.lake, l.cfg.ProgressTable(l.topic)))
+	if err != nil {
 		return err
 	}
 
-	for _, path := range paths {
-		if path == "" || config.PathNeedsRow(path) {
-			continue
+	topic := layout.Of(l.cfg, l.topic)
+	if progress != nil && topic.HasRawRecords() {
+		if err := l.readBronze(ctx, formats, progress); err != nil {
+			return err
 		}
+	}
 
+	for _, path := range topic.TablesIn(progress) {
 		report, err := silver.SourceColumns(ctx, silver.Options{Bucket: l.lake, Path: path, Connector: l.cfg.Name, Config: l.cfg})
 		if err != nil && !errors.Is(err, delta.ErrNotTable) {
 			return err
@@ -217,9 +213,6 @@ func (l *columnList) read(ctx context.Context, formats *cdc.Registry) error {
 
 // readBronze adds the columns of the newest records, which a table that waits does not have yet, and those that transforms remove.
 func (l *columnList) readBronze(ctx context.Context, formats *cdc.Registry, table *delta.Snapshot) error {
-	if l.cfg.SkipsBronze() {
-		return nil
-	}
 	decoder, err := sink.Decoder(formats, l.cfg)
 	if err != nil {
 		return err
@@ -294,7 +287,7 @@ func (l *columnList) describe(name string) restapi.Column {
 		}
 	}
 
-	if l.cfg.SkipsBronze() {
+	if !layout.Of(l.cfg, l.topic).HasRawRecords() {
 		c.Bronze = "disabled"
 	}
 	if !l.cfg.SilverEnabled && c.Bronze == "stored" {

@@ -12,7 +12,7 @@ import (
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/worker/bronze"
-	"sluice.io/sluice/worker/internal/class/sink"
+	"sluice.io/sluice/worker/internal/sink/layout"
 )
 
 // directTopic is a topic that a sink reads with bronze.enabled=false.
@@ -64,7 +64,7 @@ func (l *tableList) addDirect(ctx context.Context, c ownership.Connector) error 
 		if err := l.add(ctx, topic.formerBronze(), "", ""); err != nil {
 			return err
 		}
-		if topic.sink.LeadingTable(topic.name) != "" {
+		if !layout.Of(topic.sink, topic.name).HasManyTables() {
 			continue
 		}
 
@@ -76,7 +76,7 @@ func (l *tableList) addDirect(ctx context.Context, c ownership.Connector) error 
 			return err
 		}
 
-		for _, path := range sink.MarkedTables(s) {
+		for _, path := range layout.MarkedTables(s) {
 			l.marked = append(l.marked, lineage.Place{Lake: topic.sink.LakeURL, Path: path})
 		}
 	}

@@ -10,7 +10,7 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/worker/internal/class/sink"
+	"sluice.io/sluice/worker/internal/sink/layout"
 	"sluice.io/sluice/worker/silver"
 	"sluice.io/sluice/worker/silver/admin"
 	"sluice.io/sluice/worker/silver/record"
@@ -151,7 +151,7 @@ func (x *search) findSources(ctx context.Context) error {
 		return nil
 	}
 	marked := slices.ContainsFunc(slices.Concat(x.sc.bronze, x.sc.offsets), func(t *delta.Table) bool {
-		return slices.Contains(sink.MarkedTables(t.Cached()), x.own.Path())
+		return slices.Contains(layout.MarkedTables(t.Cached()), x.own.Path())
 	})
 	if !marked {
 		return nil

@@ -16,6 +16,7 @@ import (
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/internal/spelling"
 	"sluice.io/sluice/worker/internal/class"
+	"sluice.io/sluice/worker/internal/sink/layout"
 	"sluice.io/sluice/worker/internal/taskkit/lifecycle"
 	"sluice.io/sluice/worker/silver"
 )
@@ -105,7 +106,7 @@ func (s *connector) checkTables(ctx context.Context, n class.Node) []config.Prob
 	var jobs []job
 	for _, path := range slices.Sorted(maps.Keys(byPath)) {
 		changed := slices.DeleteFunc(slices.Clone(byPath[path]), func(topic string) bool { return s.sameFor(old, topic) })
-		if config.PathNeedsRow(path) {
+		if layout.Of(s.Sink, byPath[path][0]).HasManyTables() {
 			for _, topic := range changed {
 				jobs = append(jobs, job{path, []string{topic}})
 			}
@@ -121,7 +122,7 @@ func (s *connector) checkTables(ctx context.Context, n class.Node) []config.Prob
 		turn <- struct{}{}
 		g.Go(func() error {
 			defer func() { <-turn }()
-			excludedKeys[i] = s.excludedKeys(ctx, lake, j.path, j.topics)
+			excludedKeys[i] = s.excludedKeys(ctx, lake, j.topics)
 			found[i] = s.contradictions(ctx, lake, old, j.path, j.topics)
 			for k := range found[i] {
 				found[i][k].obstacle = s.obstacle(ctx, n, old, found[i][k], byPath[j.path])
@@ -167,7 +168,7 @@ func (s *connector) topicsToCheck(ctx context.Context, n class.Node, old *config
 // too, is left out, so that its connector can still be changed.
 func (s *connector) contradictions(ctx context.Context, lake store.Bucket, old *config.Sink, path string,
 	topics []string) (out []contradiction) {
-	paths := s.tablesAt(ctx, lake, topics[0], path)
+	paths := s.tablesOf(ctx, lake, topics[0])
 	for _, p := range paths {
 		table := nextTable(ctx, lake, p)
 		if table == nil {
@@ -213,31 +214,13 @@ func writes(c *config.Sink, topic, path string) bool {
 	return c != nil && c.Reads(topic) && c.SilverTable(topic) == path
 }
 
-// TableMark precedes the path of a silver table in the name of a txn of its bronze table, if silver.path depends on rows.
-const TableMark = "#table/"
-
-// tablesAt returns the tables of a topic at a path, which may have variables.
-func (s *connector) tablesAt(ctx context.Context, lake store.Bucket, topic, path string) []string {
-	if config.PathNeedsRow(path) {
-		return s.tablesFedBy(ctx, lake, topic, path)
-	}
-	return []string{path}
-}
-
-// tablesFedBy returns the tables that the rows of a topic have made of a path with variables.
-func (s *connector) tablesFedBy(ctx context.Context, lake store.Bucket, topic, template string) (paths []string) {
-	t, err := delta.Open(ctx, lake, s.BronzeTable(topic))
+// tablesOf returns the silver tables of a topic, or none if the lake cannot be read.
+func (s *connector) tablesOf(ctx context.Context, lake store.Bucket, topic string) []string {
+	tables, err := layout.Of(s.Sink, topic).Tables(layout.In(ctx, lake))
 	if err != nil {
 		return nil
 	}
-	for txn := range t.Cached().Txns() {
-		if _, path, ok := strings.Cut(txn.AppID, TableMark); ok && strings.HasPrefix(txn.AppID, "sluice/"+s.Name+"/silver/"+template+"#") {
-			paths = append(paths, path)
-		}
-	}
-
-	slices.Sort(paths)
-	return slices.Compact(paths)
+	return tables
 }
 
 // nextTable returns the table that the next run of a task merges into, which is the new one during a rebuild. It is nil if the run will

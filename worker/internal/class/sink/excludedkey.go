@@ -11,16 +11,16 @@ import (
 	silvertable "sluice.io/sluice/worker/silver/table"
 )
 
-// excludedKeys returns a problem for each key column of the tables at a path that bronze would empty. Only the records show whether a key
+// excludedKeys returns a problem for each key column of some topics' tables that bronze would empty. Only the records show whether a key
 // has an excluded member, so their partition checks that.
-func (s *connector) excludedKeys(ctx context.Context, lake store.Bucket, template string, topics []string) (problems []config.Problem) {
+func (s *connector) excludedKeys(ctx context.Context, lake store.Bucket, topics []string) (problems []config.Problem) {
 	own := s.ForTopics(topics...)
 	excluded := hiding.NeverStored(own)
 	if len(excluded) == 0 {
 		return nil
 	}
 
-	for _, path := range s.tablesAt(ctx, lake, topics[0], template) {
+	for _, path := range s.tablesOf(ctx, lake, topics[0]) {
 		for _, column := range nextKey(ctx, lake, own.At(path), path) {
 			if spelling.Covers(excluded, column) {
 				problems = append(problems, config.Problem{

@@ -4,9 +4,7 @@ import (
 	"cmp"
 	"maps"
 	"slices"
-	"strings"
 
-	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/internal/claim"
 	"sluice.io/sluice/internal/lineage"
 	"sluice.io/sluice/internal/ownership"
@@ -69,15 +67,4 @@ func (s *connector) Flows(topics []string, tasks []ownership.TaskID) []lineage.F
 	}
 
 	return flows
-}
-
-// MarkedTables returns the sorted paths of the silver tables that rows of a bronze table have created through a path with variables.
-func MarkedTables(bronze *delta.Snapshot) (paths []string) {
-	for txn := range bronze.Txns() {
-		if _, path, ok := strings.Cut(txn.AppID, TableMark); ok {
-			paths = append(paths, path)
-		}
-	}
-	slices.Sort(paths)
-	return slices.Compact(paths)
 }

@@ -12,6 +12,7 @@ import (
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/worker/internal/class"
 	"sluice.io/sluice/worker/internal/health/gapcheck"
+	"sluice.io/sluice/worker/internal/sink/layout"
 	"sluice.io/sluice/worker/internal/taskkit/idle"
 	"sluice.io/sluice/worker/internal/taskkit/letters"
 	"sluice.io/sluice/worker/silver"
@@ -148,12 +149,7 @@ func (w *letterWatch) read(ctx context.Context, table *delta.Snapshot) (err erro
 
 // merged reports whether silver has merged the snapshot, and has deleted the rows that it lacks.
 func (w *letterWatch) merged(ctx context.Context) (bool, error) {
-	template := w.Config.SilverTable(w.Topic)
-	paths := []string{template}
-	if config.PathNeedsRow(template) {
-		paths = slices.DeleteFunc(MarkedTables(w.covering), func(path string) bool { return !config.PathMatches(template, path) })
-	}
-
+	paths := layout.Of(w.Config, w.Topic).PossibleTablesIn(w.covering)
 	for _, path := range paths {
 		t, err := delta.Open(ctx, w.Lake, path)
 		if err != nil {

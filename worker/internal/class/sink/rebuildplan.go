@@ -14,6 +14,7 @@ import (
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/worker/internal/class"
+	"sluice.io/sluice/worker/internal/sink/layout"
 	"sluice.io/sluice/worker/silver"
 )
 
@@ -127,7 +128,7 @@ func TopicsOf(cfg *config.Sink, table *delta.Snapshot, among []string) []string 
 		_, merged := feeds[cfg.BronzeTable(topic)]
 		switch {
 		case !cfg.Reads(topic), !config.PathMatches(template, path):
-		case !config.PathNeedsRow(template):
+		case !layout.Of(cfg, topic).HasManyTables():
 			exact = append(exact, topic)
 		case merged:
 			fed = append(fed, topic)
@@ -222,8 +223,8 @@ func (s *connector) siblingsWarning(ctx context.Context, p *rebuildPlan) string 
 
 	var siblings []string
 	for topic := range changed {
-		if template := s.SilverTable(topic); config.PathNeedsRow(template) {
-			siblings = append(siblings, s.tablesFedBy(ctx, p.table.Table().Bucket(), topic, template)...)
+		if layout.Of(s.Sink, topic).HasManyTables() {
+			siblings = append(siblings, s.tablesOf(ctx, p.table.Table().Bucket(), topic)...)
 		}
 	}
 

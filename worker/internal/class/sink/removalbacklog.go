@@ -4,12 +4,12 @@ import (
 	"context"
 	"errors"
 
-	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/commit"
 	"sluice.io/sluice/worker/internal/class"
+	"sluice.io/sluice/worker/internal/sink/layout"
 )
 
 // backlog is what silver lacks of a removed topic's records in bronze.
@@ -47,15 +47,13 @@ func (t removedTopic) compareTables(ctx context.Context, n class.Node) (backlog,
 		return backlog{}, err
 	}
 
+	topic := layout.Of(cfg, t.name)
 	merged, err := MergedOffsets(ctx, cfg, stored, t.name)
 	if err != nil {
 		return backlog{}, err
 	}
 
-	left := backlog{tables: []string{t.task.Table}}
-	if config.PathNeedsRow(t.task.Table) {
-		left.tables = TablesMadeOf(stored, cfg.Name, t.task.Table)
-	}
+	left := backlog{tables: topic.TablesIn(stored)}
 	for partition, end := range bronze.Offsets(stored, cfg.Name, t.name) {
 		left.hasRecords = left.hasRecords || merged[partition] < end
 	}

@@ -7,11 +7,11 @@ import (
 	"maps"
 	"slices"
 
-	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/worker/internal/class"
+	"sluice.io/sluice/worker/internal/sink/layout"
 )
 
 // prepareReset requests the rebuild of the silver tables that some topics feed, or refuses the reset of their offsets. tables has the
@@ -72,16 +72,8 @@ func (s *connector) silverOf(ctx context.Context, n class.Node, tables map[strin
 ) (silver []*delta.Snapshot, err error) {
 	paths := map[string]bool{}
 	for _, topic := range topics {
-		template := s.SilverTable(topic)
-		if template != "" && !config.PathNeedsRow(template) {
-			paths[template] = true
-			continue
-		}
-
-		for _, path := range MarkedTables(tables[topic]) {
-			if template != "" && config.PathMatches(template, path) {
-				paths[path] = true
-			}
+		for _, path := range layout.Of(s.Sink, topic).PossibleTablesIn(tables[topic]) {
+			paths[path] = true
 		}
 	}
 

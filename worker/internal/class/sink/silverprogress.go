@@ -7,6 +7,7 @@ import (
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/worker/bronze"
+	"sluice.io/sluice/worker/internal/sink/layout"
 	"sluice.io/sluice/worker/internal/taskkit/lifecycle"
 	"sluice.io/sluice/worker/silver"
 	silverprogress "sluice.io/sluice/worker/silver/progress"
@@ -70,7 +71,7 @@ func silverProgress(ctx context.Context, cfg *config.Sink, s *delta.Snapshot, to
 // copiesOwnRows reports whether one of the tables of a topic may be being rebuilt from its own rows. That rebuild starts over if bronze
 // loses a record, and then needs those that it has merged again.
 func copiesOwnRows(ctx context.Context, cfg *config.Sink, s *delta.Snapshot, topic string) (bool, error) {
-	for _, path := range TablesMadeOf(s, cfg.Name, cfg.SilverTable(topic)) {
+	for _, path := range layout.Of(cfg, topic).TablesIn(s) {
 		if !cfg.For(topic).At(path).Appends() {
 			continue
 		}

@@ -7,8 +7,8 @@ import (
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/worker/internal/class/sink"
 	"sluice.io/sluice/worker/internal/privacy/hiding"
+	"sluice.io/sluice/worker/internal/sink/layout"
 )
 
 // SilverTables implements upstream.Topics.
@@ -36,7 +36,7 @@ func (t *Topics) SilverTables(ctx context.Context, wanted func(topic string) boo
 		if err != nil {
 			return nil, err
 		}
-		tables[topic] = sink.MarkedTables(bronze.Cached())
+		tables[topic] = layout.MarkedTables(bronze.Cached())
 	}
 
 	return tables, nil

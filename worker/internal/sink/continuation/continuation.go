@@ -14,6 +14,7 @@ import (
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/continued"
 	"sluice.io/sluice/internal/iceberg/foreign"
+	"sluice.io/sluice/worker/internal/sink/layout"
 )
 
 // refusal is a reason not to continue a table that only the user can remove.
@@ -70,7 +71,7 @@ func (p progress) isComplete() bool { return p.origin != nil && len(p.pending) =
 func readProgress(ctx context.Context, lake store.Bucket, cfg *config.Sink, topic string) (p progress, _ error) {
 	paths := cfg.IcebergTables()
 	if len(paths) == 0 {
-		paths = slices.DeleteFunc([]string{cfg.SilverTable(topic)}, func(path string) bool { return path == "" || config.PathNeedsRow(path) })
+		paths = layout.Of(cfg, topic).TablesIn(nil)
 	}
 
 	for _, path := range paths {

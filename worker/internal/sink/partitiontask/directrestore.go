@@ -4,11 +4,10 @@ import (
 	"context"
 	"fmt"
 
-	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/delay"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/worker/internal/class/sink"
+	"sluice.io/sluice/worker/internal/sink/layout"
 	"sluice.io/sluice/worker/internal/sink/sinktask"
 )
 
@@ -22,13 +21,9 @@ func (p *pump) awaitSilver(ctx context.Context, lake store.Bucket) error {
 	if feed == nil {
 		return nil
 	}
-	paths := []string{p.cfg.SilverTable(p.topic.Name)}
-	if config.PathNeedsRow(paths[0]) {
-		paths = sink.TablesMadeOf(feed.Cached(), p.cfg.Name, paths[0])
-	}
 	defer p.awaited.Store(nil)
 
-	for _, path := range paths {
+	for _, path := range layout.Of(p.cfg, p.topic.Name).TablesIn(feed.Cached()) {
 		for first := true; ; first = false {
 			ahead, err := sinktask.IsAhead(ctx, lake, p.cfg.Name, path, feed)
 			if err != nil {

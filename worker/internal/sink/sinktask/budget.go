@@ -17,7 +17,7 @@ type survey struct {
 	fresh     bool // the last call of Budget has taken it
 
 	parts map[string]float64 // the part of each connector's partitions that this node reads
-	split map[string]bool    // as in layout
+	split map[string]bool    // as in placement
 }
 
 // Budget updates with each tick what commits cost, which part of each connector's partitions this node reads, and with whom it shares
@@ -95,18 +95,18 @@ func (r *Runner) takeSurvey(started []ownership.Task) {
 		}
 	}
 
-	l := r.layout()
+	l := r.placement()
 	s.split = l.split
 	for _, topic := range r.Paces.places(whole, l.writers) {
 		r.Polls.Wake(topic)
 	}
 }
 
-// layout returns where the tasks of the cluster are. It is empty unless this node uses an object store.
-func (r *Runner) layout() layout {
+// placement returns where the tasks of the cluster are. It is empty unless this node uses an object store.
+func (r *Runner) placement() placement {
 	cluster, ok := r.Options.Ownership.(interface{ Assignments() []ownership.Assignment })
 	if !ok || !r.Bills.anyBilled() {
-		return layout{}
+		return placement{}
 	}
-	return layoutOf(r.Options.Node, cluster.Assignments())
+	return placementOf(r.Options.Node, cluster.Assignments())
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
@@ -12,6 +11,7 @@ import (
 	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/internal/class/sink"
+	"sluice.io/sluice/worker/internal/sink/layout"
 	"sluice.io/sluice/worker/silver"
 )
 
@@ -30,24 +30,13 @@ func (r *Runner) HandOver(ctx context.Context, lake store.Bucket, cfg *config.Si
 	return "", r.returnToBronze(ctx, lake, cfg, topic)
 }
 
-// newestOrNil returns the version of a table that was just opened, or nil if there is none.
-func newestOrNil(table *delta.Table, err error) (*delta.Snapshot, error) {
-	if errors.Is(err, delta.ErrNotTable) {
-		return nil, nil
-	}
-	if err != nil {
-		return nil, err
-	}
-	return table.Cached(), nil
-}
-
 // FormerBronze returns the bronze table of a topic without bronze, if the connector has written one and has not left it yet.
 func (r *Runner) FormerBronze(ctx context.Context, lake store.Bucket, cfg *config.Sink, topic string) (*delta.Snapshot, error) {
 	return sink.FormerBronze(cfg, topic, func(path string) (*delta.Snapshot, error) {
 		if path == cfg.LeadingTable(topic) {
-			return newestOrNil(delta.Open(ctx, lake, path)) // Tables is only for those that it appends to
+			return layout.NewestOrNil(delta.Open(ctx, lake, path)) // Tables is only for those that it appends to
 		}
-		return newestOrNil(r.Tables.Open(ctx, lake, path))
+		return layout.NewestOrNil(r.Tables.Open(ctx, lake, path))
 	})
 }
 
@@ -68,7 +57,7 @@ func (r *Runner) leaveBronze(ctx context.Context, lake store.Bucket, cfg *config
 		return "", err
 	}
 	if former != nil {
-		if err := bronze.TakeOver(ctx, offsets, former, topic, isTableMark); err != nil {
+		if err := bronze.TakeOver(ctx, offsets, former, topic, layout.IsMark); err != nil {
 			return "", err
 		}
 	}
@@ -111,12 +100,7 @@ func whyNotMerged(ctx context.Context, cfg *config.Sink, former *delta.Snapshot,
 
 // firstMisfit returns the first setting that a silver table of a former bronze table contradicts, or nil.
 func firstMisfit(ctx context.Context, cfg *config.Sink, former *delta.Snapshot, topic string) (*silver.Misfit, error) {
-	paths := []string{cfg.SilverTable(topic)}
-	if config.PathNeedsRow(paths[0]) {
-		paths = sink.TablesMadeOf(former, cfg.Name, paths[0])
-	}
-
-	for _, path := range paths {
+	for _, path := range layout.Of(cfg, topic).TablesIn(former) {
 		table, err := delta.Open(ctx, former.Table().Bucket(), path)
 		if errors.Is(err, delta.ErrNotTable) {
 			continue
@@ -131,8 +115,9 @@ func firstMisfit(ctx context.Context, cfg *config.Sink, former *delta.Snapshot, 
 
 	return nil, nil
 }
+
 func (r *Runner) returnToBronze(ctx context.Context, lake store.Bucket, cfg *config.Sink, topic string) error {
-	offsets, err := newestOrNil(r.Tables.Open(ctx, lake, cfg.OffsetsTable(topic)))
+	offsets, err := layout.NewestOrNil(r.Tables.Open(ctx, lake, cfg.OffsetsTable(topic)))
 	if err != nil || offsets == nil || !bronze.IsInUse(offsets) {
 		return err
 	}
@@ -141,7 +126,7 @@ func (r *Runner) returnToBronze(ctx context.Context, lake store.Bucket, cfg *con
 	if err != nil {
 		return err
 	}
-	if err := bronze.TakeOver(ctx, table, offsets, topic, isTableMark); err != nil {
+	if err := bronze.TakeOver(ctx, table, offsets, topic, layout.IsMark); err != nil {
 		return err
 	}
 
@@ -157,5 +142,3 @@ func (r *Runner) returnToBronze(ctx context.Context, lake store.Bucket, cfg *con
 
 	return bronze.SetInUse(ctx, offsets.Table(), false)
 }
-
-func isTableMark(app string) bool { return strings.Contains(app, sink.TableMark) }

@@ -11,8 +11,8 @@ import (
 	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/commit"
-	"sluice.io/sluice/worker/internal/class/sink"
 	"sluice.io/sluice/worker/internal/health/upstreamcheck"
+	"sluice.io/sluice/worker/internal/sink/layout"
 	"sluice.io/sluice/worker/internal/sink/silverwriter"
 	"sluice.io/sluice/worker/internal/taskkit/letters"
 	"sluice.io/sluice/worker/internal/taskkit/lifecycle"
@@ -42,14 +42,12 @@ func (g *AppenderGroup) newOutput(env *TaskRun, cfg *config.Sink) (err error) {
 
 	g.CheckNames = o.names
 	g.Output = silverwriter.New(silverwriter.Options{
-		Config:  cfg,
-		Topic:   o.topic,
-		TopicID: g.key.topicID,
-		Lake:    g.Lake,
-		Open:    o.open,
-		Mark: func(path string) string {
-			return sink.LedgerApp(cfg.Name, cfg.SilverTable(o.topic)) + sink.TableMark + path
-		},
+		Config:    cfg,
+		Topic:     o.topic,
+		TopicID:   g.key.topicID,
+		Lake:      g.Lake,
+		Open:      o.open,
+		Mark:      layout.Of(cfg, o.topic).Mark,
 		Existing:  o.existingTables,
 		Merged:    o.merged,
 		Blocked:   o.blocked,
@@ -61,10 +59,10 @@ func (g *AppenderGroup) newOutput(env *TaskRun, cfg *config.Sink) (err error) {
 // existingTables returns the silver tables that the topic's offsets table lists. The pumps have opened it to read their offsets.
 func (o *output) existingTables() []string {
 	offsets := o.env.Runner.Tables.Opened(o.lake, o.cfg.OffsetsTable(o.topic))
-	if offsets == nil || offsets.Cached() == nil {
+	if offsets == nil {
 		return nil
 	}
-	return sink.MarkedTables(offsets.Cached())
+	return layout.MarkedTables(offsets.Cached())
 }
 
 func (o *output) open(ctx context.Context, path string) (*silver.Merger, error) {

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"maps"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -18,8 +17,8 @@ import (
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/internal/standin"
 	"sluice.io/sluice/worker/internal/class"
-	"sluice.io/sluice/worker/internal/class/sink"
 	"sluice.io/sluice/worker/internal/classes"
+	"sluice.io/sluice/worker/internal/sink/layout"
 	"sluice.io/sluice/worker/silver"
 )
 
@@ -357,9 +356,8 @@ func (w *warmer) find(ctx context.Context, lake store.Bucket, o *standbyOrder) (
 			return nil, err
 		}
 
-		for txn := range t.Cached().Txns() {
-			rest, ours := strings.CutPrefix(txn.AppID, sink.LedgerApp(w.cfg.Name, o.Task.ID.Table))
-			if _, path, ok := strings.Cut(rest, sink.TableMark); many && ours && ok && !slices.Contains(tables[path], topic) {
+		if many {
+			for _, path := range layout.Of(w.cfg, topic).TablesIn(t.Cached()) {
 				tables[path] = append(tables[path], topic)
 			}
 		}

@@ -30,15 +30,15 @@ func (w writers) slot(after time.Time, interval time.Duration, path string) time
 	return after.Add(period - (time.Duration(after.UnixNano())-shift)%period)
 }
 
-// layout is where the tasks of the cluster are, from the view of one node.
-type layout struct {
+// placement is where the tasks of the cluster are, from the view of one node.
+type placement struct {
 	writers map[topicKey]writers
 	// split has the connectors for which this node runs only a part of a family: of a table and the partitions that feed it.
 	split map[string]bool
 }
 
-// layoutOf returns the layout for a node.
-func layoutOf(node string, all []ownership.Assignment) layout {
+// placementOf returns the placement for a node.
+func placementOf(node string, all []ownership.Assignment) placement {
 	readers, users := map[topicKey][]string{}, map[topicKey][]string{}
 	add := func(to map[topicKey][]string, k topicKey, node string) {
 		if i, there := slices.BinarySearch(to[k], node); !there {
@@ -57,7 +57,7 @@ func layoutOf(node string, all []ownership.Assignment) layout {
 		}
 	}
 
-	l := layout{writers: make(map[topicKey]writers, len(readers)), split: map[string]bool{}}
+	l := placement{writers: make(map[topicKey]writers, len(readers)), split: map[string]bool{}}
 	for k, nodes := range readers {
 		l.writers[k] = writers{len(nodes), slices.Index(nodes, node)}
 	}

@@ -104,7 +104,7 @@ func TestLayout(t *testing.T) {
 	t.Parallel()
 	all := slices.Concat(family("spread", "n4", "n3", "n2", "n3"), family("home", "n1", "n1", "n1"), family("apart", "n5", "n6"))
 	for node, rank := range map[string]int{"n1": -1, "n2": 0, "n3": 1, "n4": -1, "n5": -1, "n6": -1} {
-		l := layoutOf(node, all)
+		l := placementOf(node, all)
 		if got := l.writers[topicKey{"c", "spread"}]; got != (writers{2, rank}) || l.split["c"] != (node != "n1") {
 			t.Errorf("%s: writers %+v, split: %t", node, got, l.split["c"])
 		}
@@ -126,7 +126,7 @@ func TestLimitHoldsForAllNodes(t *testing.T) {
 		for _, node := range readers {
 			bills[node] = &account{}
 			next[node] = someTime
-			split[node] = layoutOf(node, all).split["c"]
+			split[node] = placementOf(node, all).split["c"]
 			part[node] += 1 / float64(len(readers))
 		}
 

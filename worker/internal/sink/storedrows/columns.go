@@ -18,8 +18,8 @@ import (
 // maxShapes is the number of shapes with further fields at which their cache is emptied.
 const maxShapes = 1024
 
-// layout turns the stored values of a row into the row of an event.
-type layout struct {
+// rowLayout turns the stored values of a row into the row of an event.
+type rowLayout struct {
 	columns *evolve.Columns
 	// These are the indexes of Sluice's own columns in the schema, or -1.
 	eventID, timestamp, sequence, rescued int
@@ -32,8 +32,8 @@ type layout struct {
 }
 
 // newLayout returns the layout for a table whose rows were made by some recipes, and get another.
-func newLayout(s schema.Schema, had []smt.Recipe, now smt.Recipe) *layout {
-	l := &layout{
+func newLayout(s schema.Schema, had []smt.Recipe, now smt.Recipe) *rowLayout {
+	l := &rowLayout{
 		columns:   evolve.New(s, evolve.Policy{}),
 		eventID:   s.Index(evolve.ColEventID),
 		timestamp: s.Index(evolve.ColTimestamp),
@@ -113,7 +113,7 @@ func keepsType(column string, had []smt.Recipe, now smt.Recipe) bool {
 }
 
 // row returns the row of an event. values has those of the source columns, which it changes, and rescued is _rescued_data.
-func (l *layout) row(values []connectors.Value, rescued string) connectors.Row {
+func (l *rowLayout) row(values []connectors.Value, rescued string) connectors.Row {
 	for i := range values {
 		if values[i].State == connectors.Present {
 			values[i] = l.eventValue(i, values[i])
@@ -142,7 +142,7 @@ func (l *layout) row(values []connectors.Value, rescued string) connectors.Row {
 }
 
 // eventValue returns a stored value as its event had it.
-func (l *layout) eventValue(column int, v connectors.Value) connectors.Value {
+func (l *rowLayout) eventValue(column int, v connectors.Value) connectors.Value {
 	col := &l.columns.Source[column]
 	switch {
 	case col.JSON != nil:
@@ -166,7 +166,7 @@ func isLargeInteger(f float64) bool {
 }
 
 // restore puts a rescued value back into a row. raw is its JSON.
-func (l *layout) restore(row *connectors.Row, at int, raw string) {
+func (l *rowLayout) restore(row *connectors.Row, at int, raw string) {
 	v, isExact := valueOf(raw)
 	isJSONColumn := at < len(l.columns.Source) && l.columns.Source[at].JSON != nil
 	hasNearest := row.Values[at].State == connectors.Present && !isJSONColumn
@@ -207,7 +207,7 @@ func valueOf(raw string) (v connectors.Value, isExact bool) {
 }
 
 // shapeWith returns the shape of the table's columns and some further fields, which have the given values.
-func (l *layout) shapeWith(fields []string, values []connectors.Value) *connectors.Shape {
+func (l *rowLayout) shapeWith(fields []string, values []connectors.Value) *connectors.Shape {
 	if len(fields) == 0 {
 		return l.shape
 	}

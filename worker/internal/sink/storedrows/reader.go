@@ -67,7 +67,7 @@ type Reader struct {
 
 	log    *slog.Logger
 	files  []*delta.Add
-	layout *layout
+	layout *rowLayout
 	chains map[int]*smt.Stored // by group
 	// routes has the names that the topics have in expressions.
 	routes map[string]route

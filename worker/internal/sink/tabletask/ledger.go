@@ -10,14 +10,14 @@ import (
 
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/worker/commit"
-	"sluice.io/sluice/worker/internal/class/sink"
+	"sluice.io/sluice/worker/internal/sink/layout"
 	silverprogress "sluice.io/sluice/worker/silver/progress"
 )
 
 // ledger is what a task with many tables stores in one bronze table: its progress there, and the silver tables that it has made of it.
 //
 // Each entry is a txn whose name is that of the ledger with a suffix. The suffix is empty for the merged version. Otherwise it is that of
-// another feed, or sink.TableMark and the path of a table, or the result of routesFeed, or one of those of loneTombstones.
+// another feed, or layout.TableMark and the path of a table, or the result of routesFeed, or one of those of loneTombstones.
 type ledger struct {
 	run    *tableRun
 	bronze *delta.Table // nil if it did not exist when the run began
@@ -83,27 +83,27 @@ func (l *ledger) reset() {
 }
 
 func (l *ledger) roundApp() string {
-	return sink.LedgerApp(l.run.cfg.Name, l.run.env.Task.ID.Table) + roundSuffix
+	return layout.LedgerApp(l.run.cfg.Name, l.run.env.Task.ID.Table) + roundSuffix
 }
 
 // app returns the name of the ledger in its present round.
 func (l *ledger) app() string {
 	if l.round < 0 {
-		return sink.LedgerApp(l.run.cfg.Name, l.run.env.Task.ID.Table)
+		return layout.LedgerApp(l.run.cfg.Name, l.run.env.Task.ID.Table)
 	}
 	return l.roundApp() + strconv.FormatInt(l.round, 10)
 }
 
 // record notes that a silver table is made of this bronze table.
-func (l *ledger) record(path string) { l.at[sink.TableMark+path] = 0 }
+func (l *ledger) record(path string) { l.at[layout.TableMark+path] = 0 }
 
 // has reports whether the entry of a silver table is saved.
-func (l *ledger) has(path string) bool { return versionOf(l.saved, sink.TableMark+path) >= 0 }
+func (l *ledger) has(path string) bool { return versionOf(l.saved, layout.TableMark+path) >= 0 }
 
 // tables returns the paths of the silver tables whose entries are saved.
 func (l *ledger) tables() (paths []string) {
 	for suffix := range l.saved {
-		if path, ok := strings.CutPrefix(suffix, sink.TableMark); ok {
+		if path, ok := strings.CutPrefix(suffix, layout.TableMark); ok {
 			paths = append(paths, path)
 		}
 	}
@@ -155,7 +155,7 @@ func (l *ledger) unsaved(held bool) (steps []commit.Step) {
 	for _, suffix := range slices.Sorted(maps.Keys(l.at)) {
 		from, to := versionOf(l.saved, suffix), l.at[suffix]
 		isVersion := suffix == "" || suffix == silverprogress.OffsetsVersionFeed("")
-		if to == from || (isVersion && oneAhead) || (held && !strings.HasPrefix(suffix, sink.TableMark)) {
+		if to == from || (isVersion && oneAhead) || (held && !strings.HasPrefix(suffix, layout.TableMark)) {
 			continue
 		}
 		steps = append(steps, commit.Step{App: l.app() + suffix, From: from, To: to})

@@ -13,7 +13,7 @@ import (
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/commit"
 	"sluice.io/sluice/worker/deadletter"
-	"sluice.io/sluice/worker/internal/class/sink"
+	"sluice.io/sluice/worker/internal/sink/layout"
 	"sluice.io/sluice/worker/internal/taskkit/letters"
 	"sluice.io/sluice/worker/internal/taskkit/packed"
 	"sluice.io/sluice/worker/silver"
@@ -159,7 +159,7 @@ func (run *tableRun) markTable(ctx context.Context, topic, path string) error {
 		return err
 	}
 
-	mark := sink.LedgerApp(run.cfg.Name, run.cfg.SilverTable(topic)) + sink.TableMark + path
+	mark := layout.Of(run.cfg, topic).Mark(path)
 	if _, isListed := offsets.Cached().Txn(mark); isListed {
 		return nil
 	}

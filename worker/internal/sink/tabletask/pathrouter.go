@@ -15,7 +15,7 @@ import (
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/worker/bronze"
-	"sluice.io/sluice/worker/internal/class/sink"
+	"sluice.io/sluice/worker/internal/sink/layout"
 	"sluice.io/sluice/worker/internal/sink/sinktask"
 	"sluice.io/sluice/worker/internal/source/pipe"
 	"sluice.io/sluice/worker/silver"
@@ -180,7 +180,7 @@ func (r *pathRouter) registerBronze(ctx context.Context, input *bronzeInput) err
 		return nil
 	}
 
-	for _, path := range sink.TablesMadeOf(feed.Cached(), run.cfg.Name, run.env.Task.ID.Table) {
+	for _, path := range layout.Of(run.cfg, input.topic).TablesIn(feed.Cached()) {
 		ahead, err := sinktask.IsAhead(ctx, run.lake, run.cfg.Name, path, feed)
 		if err != nil {
 			return err

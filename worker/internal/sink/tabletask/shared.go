@@ -10,7 +10,7 @@ import (
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/standin"
-	"sluice.io/sluice/worker/internal/class/sink"
+	"sluice.io/sluice/worker/internal/sink/layout"
 	"sluice.io/sluice/worker/internal/sink/sinktask"
 	"sluice.io/sluice/worker/silver"
 )
@@ -168,7 +168,7 @@ func (h *sharedTables) addTablesOf(ctx context.Context, topic string) (isNewer b
 		return false, nil
 	}
 
-	for _, path := range sink.TablesMadeOf(s, run.cfg.Name, run.env.Task.ID.Table) {
+	for _, path := range layout.Of(run.cfg, topic).TablesIn(s) {
 		table, err := run.tables.addWith(ctx, path, nil, run.cfg.ForTopics(topic))
 		if err != nil {
 			return false, err
