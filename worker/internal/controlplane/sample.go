@@ -18,6 +18,7 @@ import (
 	"sluice.io/sluice/internal/capture"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/worker/internal/class/sink"
+	"sluice.io/sluice/worker/internal/sink/layout"
 	"sluice.io/sluice/worker/internal/source/pipe"
 	"sluice.io/sluice/worker/silver"
 	"sluice.io/sluice/worker/silver/evolve"
@@ -98,12 +99,11 @@ func (cs *Connectors) Sample(ctx context.Context, formats *cdc.Registry, cfg *co
 	}
 	s.Table = cfg.SilverTable(topic)
 
-	if config.PathNeedsRow(cfg.SilverPath) { // the topic has many tables: show that of the last change
+	if sampled := layout.Of(cfg, topic); sampled.HasManyTables() { // show the table of the last change
 		changes = slices.DeleteFunc(changes, func(c connectors.Change) bool { return c.Source == nil || c.After.IsZero() })
 		if len(changes) > 0 {
-			last := &changes[len(changes)-1]
-			s.Table = config.ResolvePath(cfg.SilverPath, last.Topic(), last.Source, cfg.Name)
-			changes = slices.DeleteFunc(changes, func(c connectors.Change) bool { return sink.Elsewhere(cfg, s.Table, &c) })
+			s.Table = sampled.TableOf(&changes[len(changes)-1])
+			changes = slices.DeleteFunc(changes, func(c connectors.Change) bool { return sampled.TableOf(&c) != s.Table })
 		}
 	}
 

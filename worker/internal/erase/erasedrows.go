@@ -10,6 +10,7 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/worker/internal/sink/layout"
 	"sluice.io/sluice/worker/silver"
 	"sluice.io/sluice/worker/silver/fold"
 	"sluice.io/sluice/worker/silver/gather"
@@ -89,12 +90,8 @@ func (e *ErasedRows) Has(c *connectors.Change) bool {
 	if len(e.tables) == 0 || c.Kind != connectors.RowChange {
 		return false
 	}
-	path := e.template
-	if config.PathNeedsRow(path) {
-		path = config.ResolvePath(e.cfg.SilverPath, c.Topic(), c.Source, e.cfg.Name)
-	}
 
-	table := e.tables[path]
+	table := e.tables[layout.Of(e.cfg, c.Record.Topic).TableOf(c)]
 	if table == nil {
 		return false
 	}

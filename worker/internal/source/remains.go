@@ -16,6 +16,7 @@ import (
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/internal/privacy/scrub"
+	"sluice.io/sluice/worker/internal/sink/layout"
 	"sluice.io/sluice/worker/silver/evolve"
 )
 
@@ -166,7 +167,7 @@ func (r *session) inspectLake(ctx context.Context, sink *config.Sink, t *table, 
 
 	database, schema := r.Options.Namespace(r.db.Dialect(), t.id)
 	origin := connectors.Source{DB: database, Schema: schema, Table: t.id.Name}
-	path := config.ResolvePath(sink.For(t.Topic).SilverPath, sink.SilverTopic(t.Topic), &origin, sink.Name)
+	path := layout.Of(sink, t.Topic).TableOfSource(&origin)
 	found, err := storedColumns(ctx, lake, sink.BronzeTable(t.Topic), path, t.Topic, unknown)
 	for _, name := range found {
 		r.Notices.Raise(notice.Notice{

@@ -16,6 +16,7 @@ import (
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/internal/class"
+	"sluice.io/sluice/worker/internal/sink/layout"
 	"sluice.io/sluice/worker/silver"
 )
 
@@ -101,7 +102,7 @@ func (v *verification) run(ctx context.Context) (capture.Verdict, error) {
 
 	database, schema := v.Options.Namespace(v.dialect, v.id)
 	origin := connectors.Source{DB: database, Schema: schema, Table: v.id.Name}
-	v.path = config.ResolvePath(v.Sink.For(v.topic).SilverPath, v.Sink.SilverTopic(v.topic), &origin, v.Sink.Name)
+	v.path = layout.Of(v.Sink, v.topic).TableOfSource(&origin)
 	for attempt := 0; ; attempt++ {
 		verdict, err := v.attempt(ctx, v.pace.cut<<attempt)
 		_, busy := errors.AsType[*capture.BusyError](err)

@@ -14,6 +14,7 @@ import (
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/worker/bronze"
+	"sluice.io/sluice/worker/internal/sink/layout"
 	"sluice.io/sluice/worker/silver/admin"
 	"sluice.io/sluice/worker/silver/fold"
 	"sluice.io/sluice/worker/silver/gather"
@@ -113,7 +114,7 @@ func (k *keyChange) read(ctx context.Context, table *delta.Table, feed, topic st
 			return err
 		}
 		for i := range found.Changes {
-			if c := &found.Changes[i]; !Elsewhere(k.cfg, table.Path(), c) {
+			if c := &found.Changes[i]; layout.Of(k.cfg, c.Record.Topic).TableOf(c) == table.Path() {
 				k.add(c)
 			}
 		}

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
 )
@@ -81,4 +82,19 @@ func marked(progress *delta.Snapshot, prefix string) (tables []string) {
 
 	slices.Sort(tables)
 	return slices.Compact(tables)
+}
+
+// TableOf returns the path of the silver table that gets a change of the topic. If the change would have to name its source table and
+// does not, variables remain in the result, so it equals the path of no table.
+func (t Topic) TableOf(c *connectors.Change) string {
+	own := t.sink.For(t.name)
+	if !SharesTopics(own) {
+		return t.TableOfSource(nil)
+	}
+	return config.ResolvePath(own.SilverPath, c.Topic(), c.Source, own.Name)
+}
+
+// TableOfSource returns the path of the silver table that gets the topic's rows from a source table.
+func (t Topic) TableOfSource(source *connectors.Source) string {
+	return config.ResolvePath(t.sink.For(t.name).SilverPath, t.sink.SilverTopic(t.name), source, t.sink.Name)
 }

@@ -6,6 +6,7 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/worker/bronze"
+	"sluice.io/sluice/worker/internal/sink/layout"
 	"sluice.io/sluice/worker/internal/taskkit/packed"
 	"sluice.io/sluice/worker/silver"
 )
@@ -159,7 +160,7 @@ func (b *buffer) partOf(c *connectors.Change) *part {
 	}
 
 	cfg := b.writer.opts.Config
-	path := config.ResolvePath(cfg.SilverPath, to.topic, to.source, cfg.Name)
+	path := layout.Of(cfg, b.writer.opts.Topic).TableOf(c)
 	if cfg.Raw[config.TableFieldKey] != "" && !b.writer.limit.admits(path) {
 		return nil
 	}

@@ -6,6 +6,7 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/smt"
+	"sluice.io/sluice/worker/internal/sink/layout"
 )
 
 // namedSource returns the source under which entries such as orders/price:long in silver.columns.types apply to the table at a path.
@@ -19,7 +20,7 @@ func namedSource(cfg *config.Sink, topics []string, path string) *connectors.Sou
 
 		named := &connectors.Source{Connector: config.AppendFormat, Table: table}
 		for _, topic := range topics {
-			if config.ResolvePath(cfg.SilverPath, cfg.SilverTopic(topic), named, cfg.Name) == path {
+			if layout.Of(cfg, topic).TableOfSource(named) == path {
 				return named
 			}
 		}

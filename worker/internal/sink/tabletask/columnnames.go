@@ -20,6 +20,7 @@ import (
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/spelling"
 	"sluice.io/sluice/worker/internal/privacy/hiding"
+	"sluice.io/sluice/worker/internal/sink/layout"
 	"sluice.io/sluice/worker/silver"
 )
 
@@ -303,8 +304,8 @@ func (n *columnNames) check(c *connectors.Change) {
 	}
 
 	n.table = n.run.env.Task.ID.Table
-	if config.PathNeedsRow(n.table) && c.Source != nil {
-		n.table = config.ResolvePath(n.run.cfg.For(n.topic).SilverPath, c.Topic(), c.Source, n.run.cfg.Name)
+	if n.run.hasManyTables() && c.Source != nil {
+		n.table = layout.Of(n.run.cfg, n.topic).TableOf(c)
 	}
 
 	for _, x := range n.open {

@@ -17,6 +17,7 @@ import (
 	"sluice.io/sluice/worker/events/keys"
 	"sluice.io/sluice/worker/internal/class"
 	"sluice.io/sluice/worker/internal/erase"
+	"sluice.io/sluice/worker/internal/sink/layout"
 	"sluice.io/sluice/worker/internal/sink/sinktask"
 	"sluice.io/sluice/worker/internal/taskkit/lifecycle"
 	"sluice.io/sluice/worker/silver"
@@ -86,7 +87,7 @@ func (h erasedRows) afterMerge(ctx context.Context, batches []silver.Batch) erro
 	for _, b := range batches {
 		for _, c := range b.Pack.All() {
 			if c.Kind == connectors.RowChange && c.Sub == 0 && isErasure(c.Record.Value) {
-				paths[config.ResolvePath(run.cfg.SilverPath, c.Topic(), c.Source, run.cfg.Name)] = true
+				paths[layout.Of(run.cfg, c.Record.Topic).TableOf(c)] = true
 			}
 		}
 	}
@@ -140,7 +141,7 @@ func (f *forgetful) whenCaughtUp(ctx context.Context) error {
 
 	var due []string
 	for _, name := range model.Personal() {
-		path := config.ResolvePath(run.cfg.SilverPath, run.cfg.Topics[0], &connectors.Source{Table: name}, run.cfg.Name)
+		path := layout.Of(run.cfg, run.cfg.Topics[0]).TableOfSource(&connectors.Source{Table: name})
 		was := forgotten{}
 		text, err := run.lake.Get(ctx, path+"/"+ForgottenObject)
 		if err == nil {

@@ -90,7 +90,7 @@ func (s *letterStates) isWanted(l connectors.DeadLetter, wanted letters.Set) boo
 // mergeLate merges retried changes of a topic without bronze into their tables.
 func (s *letterStates) mergeLate(ctx context.Context, topic string, packs []*packed.Pack) error {
 	run := s.run
-	parts := run.splitByTable(topic, packs)
+	parts := splitByTable(layout.Of(run.cfg, topic), packs)
 	for _, path := range slices.Sorted(maps.Keys(parts)) {
 		if err := run.markTable(ctx, topic, path); err != nil {
 			return err
@@ -126,9 +126,9 @@ func (s *letterStates) refusePacks(packs []*packed.Pack, reason string) {
 }
 
 // splitByTable groups the changes of a topic by the paths of their tables.
-func (run *tableRun) splitByTable(topic string, packs []*packed.Pack) map[string][]*packed.Pack {
-	if path := run.cfg.SilverTable(topic); !config.PathNeedsRow(path) {
-		return map[string][]*packed.Pack{path: packs}
+func splitByTable(topic layout.Topic, packs []*packed.Pack) map[string][]*packed.Pack {
+	if !topic.HasManyTables() {
+		return map[string][]*packed.Pack{topic.Path(): packs}
 	}
 
 	parts := map[string][]*packed.Pack{}
@@ -136,7 +136,7 @@ func (run *tableRun) splitByTable(topic string, packs []*packed.Pack) map[string
 		indexes := map[string][]int{}
 		for i, c := range pack.All() {
 			if c.Source != nil {
-				path := config.ResolvePath(run.cfg.For(topic).SilverPath, c.Topic(), c.Source, run.cfg.Name)
+				path := topic.TableOf(c)
 				indexes[path] = append(indexes[path], i)
 			}
 		}

@@ -16,6 +16,7 @@ import (
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/internal/class/sink"
+	"sluice.io/sluice/worker/internal/sink/layout"
 	"sluice.io/sluice/worker/internal/sink/sinktask"
 	"sluice.io/sluice/worker/silver"
 	silverprogress "sluice.io/sluice/worker/silver/progress"
@@ -74,7 +75,7 @@ func (p *past) Changes(ctx context.Context, want func(connectors.Row) bool) iter
 
 // elsewhere reports whether a change belongs to another table that shares the bronze table.
 func (p *past) elsewhere(c connectors.Change) bool {
-	return sink.Elsewhere(p.cfg, p.table, &c)
+	return p.table != "" && layout.Of(p.cfg, c.Record.Topic).TableOf(&c) != p.table
 }
 
 // Merged implements silver.Past, by the progress of the bronze tables at these versions, or by the stored offsets where a version has

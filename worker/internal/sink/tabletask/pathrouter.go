@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/approval"
@@ -211,7 +210,7 @@ func (r *pathRouter) split(batches []silver.Batch) (map[string][]silver.Batch, [
 	pathOf := func(c *connectors.Change) string {
 		to := route{c.Topic(), c.Source}
 		if paths[to] == "" {
-			paths[to] = config.ResolvePath(r.run.cfg.For(c.Record.Topic).SilverPath, to.topic, c.Source, r.run.cfg.Name)
+			paths[to] = layout.Of(r.run.cfg, c.Record.Topic).TableOf(c)
 		}
 		return paths[to]
 	}

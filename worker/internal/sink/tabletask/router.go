@@ -5,6 +5,7 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/worker/internal/sink/layout"
 	"sluice.io/sluice/worker/silver"
 )
 
@@ -31,6 +32,9 @@ type router interface {
 	// rewind performs lifecycle.Rewind for a table that is being added to the set.
 	rewind(ctx context.Context, path string) error
 }
+
+// hasManyTables reports whether each change of the run's topics chooses its table.
+func (run *tableRun) hasManyTables() bool { return layout.TaskHasManyTables(run.env.Task.ID) }
 
 func newRouter(run *tableRun) router {
 	if config.PathNeedsRow(run.env.Task.ID.Table) {
