@@ -14,6 +14,7 @@ import (
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/internal/class"
+	"sluice.io/sluice/worker/internal/sink/layout"
 )
 
 // The notices about gaps. They only show what the bronze table stores, so any run can raise them again.
@@ -73,7 +74,7 @@ func ReportGaps(board notice.Board, cfg *config.Sink, table *delta.Snapshot, top
 func gapNotice(cfg *config.Sink, gaps []bronze.Gap, connectors []ownership.Connector) notice.Notice {
 	key, topic := gapKey(gaps[0]), gaps[0].Topic
 	text := fmt.Sprintf("%s is missing records of the topic %s %s. Kafka deleted them or they were skipped, so the tables that are built "+
-		"from it may have missing or outdated rows.", RecordsTable(cfg, topic), topic, describeGaps(gaps))
+		"from it may have missing or outdated rows.", layout.Of(cfg, topic).RecordsTable(), topic, describeGaps(gaps))
 	if key.Kind == kindExpired {
 		text = fmt.Sprintf("%s is built from %s, which is missing the records %s. They expired under bronze.retention.ms or were lost with an "+
 			"earlier bronze table, so rows that have not changed since then are missing.", key.Table, cfg.BronzeTable(topic), describeGaps(gaps))
@@ -86,7 +87,7 @@ func gapNotice(cfg *config.Sink, gaps []bronze.Gap, connectors []ownership.Conne
 	unknown := onlyPrecedeGeneration(gaps)
 	if unknown {
 		text = fmt.Sprintf("%s continues on a new topic %s %s. If the previous topic had records that were not read, the tables that are built "+
-			"from it may have missing or outdated rows.", RecordsTable(cfg, topic), topic, describeFound(gaps))
+			"from it may have missing or outdated rows.", layout.Of(cfg, topic).RecordsTable(), topic, describeFound(gaps))
 	}
 	text += " This notice is cleared when a complete snapshot has arrived"
 

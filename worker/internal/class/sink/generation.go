@@ -11,6 +11,7 @@ import (
 	"sluice.io/sluice/connectors/kafka"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/internal/class"
+	"sluice.io/sluice/worker/internal/sink/layout"
 )
 
 var _ class.Continuer = (*connector)(nil)
@@ -66,7 +67,7 @@ func (s *connector) bronzeToContinue(ctx context.Context, n class.Node, topic st
 	if topic == "" {
 		return s.bronzeOf(ctx, n)
 	}
-	table, err := s.progressOf(ctx, n, topic)
+	table, err := layout.Of(s.Sink, topic).Progress(s.opener(ctx, n))
 	if err != nil || table == nil {
 		return nil, err
 	}

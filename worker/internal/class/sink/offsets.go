@@ -16,6 +16,7 @@ import (
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/commit"
 	"sluice.io/sluice/worker/internal/class"
+	"sluice.io/sluice/worker/internal/sink/layout"
 )
 
 // bronzeOf opens the bronze tables of a connector, or the offsets tables in their place, by topic.
@@ -27,7 +28,7 @@ func (s *connector) bronzeOf(ctx context.Context, n class.Node) (map[string]*del
 
 	out := map[string]*delta.Snapshot{}
 	for _, topic := range topics {
-		snap, err := s.progressOf(ctx, n, topic)
+		snap, err := layout.Of(s.Sink, topic).Progress(s.opener(ctx, n))
 		if err != nil {
 			return nil, err
 		}
@@ -86,7 +87,7 @@ func (s *connector) Offsets(ctx context.Context, n class.Node) ([]class.Offset, 
 
 	var out []class.Offset
 	for topic, snap := range tables {
-		leading, err := s.leadingOffsets(ctx, n, topic)
+		leading, err := layout.Of(s.Sink, topic).LeadingOffsets(s.opener(ctx, n))
 		if err != nil {
 			return nil, err
 		}
@@ -212,14 +213,11 @@ func (s *connector) createBronze(ctx context.Context, n class.Node, topic string
 		return nil, err
 	}
 
-	path, options := s.ProgressTable(topic), bronze.TableOptions(topic)
-	if !s.HasBronze(topic) {
-		options = bronze.OffsetsTableOptions(topic)
-	}
-	if _, err := delta.Create(ctx, lake, path, options); err != nil && !errors.Is(err, delta.ErrTableExists) {
+	table, err := layout.Of(s.Sink, topic).CreateProgress(ctx, lake)
+	if err != nil {
 		return nil, err
 	}
-	return n.Snapshot(ctx, s.LakeURL, path)
+	return n.Snapshot(ctx, s.LakeURL, table.Path())
 }
 
 // moveTopic commits the new offsets of a topic. snap is the version of its bronze table that was checked, or nil if there was none.

@@ -7,6 +7,7 @@ import (
 
 	"sluice.io/sluice/connectors/kafka"
 	"sluice.io/sluice/worker/internal/class"
+	"sluice.io/sluice/worker/internal/sink/layout"
 	"sluice.io/sluice/worker/internal/source/pipe"
 )
 
@@ -26,7 +27,7 @@ func (s *connector) Partitions(ctx context.Context, n class.Node) ([]class.Parti
 	for _, topic := range slices.Sorted(slices.Values(topics)) {
 		next := map[int32]int64{}
 		if snap := tables[topic]; snap != nil {
-			next, err = s.kafkaOffsets(ctx, n, snap, topic)
+			next, err = layout.Of(s.Sink, topic).NextOffsets(s.opener(ctx, n), snap)
 			if err != nil {
 				return nil, err
 			}

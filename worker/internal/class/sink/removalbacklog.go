@@ -48,7 +48,7 @@ func (t removedTopic) compareTables(ctx context.Context, n class.Node) (backlog,
 	}
 
 	topic := layout.Of(cfg, t.name)
-	merged, err := MergedOffsets(ctx, cfg, stored, t.name)
+	merged, err := topic.MergedOffsets(ctx, stored)
 	if err != nil {
 		return backlog{}, err
 	}
@@ -72,7 +72,7 @@ func (t removedTopic) compareTables(ctx context.Context, n class.Node) (backlog,
 		}
 	}
 
-	done, err := silverProgress(ctx, cfg, stored, t.name)
+	done, err := topic.SilverProgress(ctx, stored)
 	if err != nil {
 		return backlog{}, err
 	}

@@ -7,7 +7,6 @@ import (
 
 	"golang.org/x/sync/singleflight"
 
-	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/kafka"
 	"sluice.io/sluice/connectors/store"
@@ -15,6 +14,7 @@ import (
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/gold"
 	"sluice.io/sluice/worker/internal/class"
+	"sluice.io/sluice/worker/internal/sink/layout"
 	"sluice.io/sluice/worker/silver"
 	silverprogress "sluice.io/sluice/worker/silver/progress"
 )
@@ -87,7 +87,7 @@ func read(ctx context.Context, lake store.Bucket, tables *openTables, stage *cla
 			hasRecords: map[partition]bool{},
 		},
 	}
-	if config.PathNeedsRow(stage.Path) && stage.Kind == claim.Silver {
+	if stage.Kind == claim.Silver && layout.TaskHasManyTables(stage.Task) {
 		r.progressIn = stage.Tables[0]
 	}
 
@@ -105,7 +105,9 @@ func read(ctx context.Context, lake store.Bucket, tables *openTables, stage *cla
 		if err := r.open(ctx, stage.Path); err != nil {
 			return nil, err
 		}
-		r.readOffsets(stage.Topics[0].Name, r.snapshots[stage.Path])
+		if err := r.readOffsets(stage.Topics[0].Name, r.snapshots[stage.Path]); err != nil {
+			return nil, err
+		}
 	case claim.Gold:
 		r.compareVersions()
 	default:
@@ -141,16 +143,19 @@ func (r reader) open(ctx context.Context, path string) error {
 }
 
 // readOffsets notes how far the partition tasks have stored a topic, whose progress is in a table that may be nil.
-func (r reader) readOffsets(topic string, table *delta.Snapshot) {
+func (r reader) readOffsets(topic string, table *delta.Snapshot) error {
 	if table == nil {
-		return
+		return nil
 	}
 
-	var leading map[int32]int64
-	if sink := r.stage.Sink; sink != nil && r.snapshots[sink.LeadingTable(topic)] != nil {
-		leading = silver.AppendedOffsets(r.snapshots[sink.LeadingTable(topic)])[topic]
+	opened := func(path string) (*delta.Snapshot, error) { return r.snapshots[path], nil }
+	next, err := layout.Of(r.stage.Sink, topic).NextOffsets(opened, table)
+	if err != nil {
+		return err
 	}
-	r.setNext(topic, bronze.KafkaOffsetsWith(table, r.stage.Task.Connector, topic, leading), 0)
+
+	r.setNext(topic, next, 0)
+	return nil
 }
 
 // setNext notes offsets that count from the base of a generation. Those of earlier generations say nothing about the current topic.
@@ -185,8 +190,7 @@ func (r reader) compareOffsets(ctx context.Context, topic string, feed *delta.Sn
 		return nil
 	}
 	if sink := r.stage.Sink; sink != nil && !sink.HasBronze(topic) { // what is stored is shown
-		r.readOffsets(topic, feed)
-		return nil
+		return r.readOffsets(topic, feed)
 	}
 
 	appended := bronze.Offsets(feed, r.stage.Task.Connector, topic)

@@ -2,11 +2,8 @@ package upstreamcheck
 
 import (
 	"context"
-	"errors"
 	"slices"
 
-	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/worker/internal/privacy/hiding"
 	"sluice.io/sluice/worker/internal/sink/layout"
 )
@@ -24,19 +21,18 @@ func (t *Topics) SilverTables(ctx context.Context, wanted func(topic string) boo
 		if path == "" || !wanted(topic) {
 			continue
 		}
-		if !config.PathNeedsRow(path) {
+		if !layout.Of(t.Config, topic).HasManyTables() {
 			tables[topic] = []string{path}
 			continue
 		}
 
-		bronze, err := delta.Open(ctx, t.Lake, t.Config.BronzeTable(topic))
-		if errors.Is(err, delta.ErrNotTable) {
-			continue
-		}
+		progress, err := layout.Of(t.Config, topic).Progress(layout.In(ctx, t.Lake))
 		if err != nil {
 			return nil, err
 		}
-		tables[topic] = layout.MarkedTables(bronze.Cached())
+		if progress != nil {
+			tables[topic] = layout.MarkedTables(progress)
+		}
 	}
 
 	return tables, nil

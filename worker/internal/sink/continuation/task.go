@@ -20,6 +20,7 @@ import (
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/commit"
 	"sluice.io/sluice/worker/internal/class"
+	"sluice.io/sluice/worker/internal/sink/layout"
 	"sluice.io/sluice/worker/silver"
 )
 
@@ -238,7 +239,7 @@ func storeStarts(ctx context.Context, lake store.Bucket, cfg *config.Sink, topic
 		return nil
 	}
 
-	t, err := openProgress(ctx, lake, cfg, topic.Name)
+	t, err := layout.Of(cfg, topic.Name).CreateProgress(ctx, lake)
 	if err != nil {
 		return err
 	}
@@ -275,18 +276,4 @@ func storeStarts(ctx context.Context, lake store.Bucket, cfg *config.Sink, topic
 			return out.Err
 		}
 	}
-}
-
-// openProgress returns the table with the progress of a topic, which it creates if necessary.
-func openProgress(ctx context.Context, lake store.Bucket, cfg *config.Sink, topic string) (*delta.Table, error) {
-	path, options := cfg.ProgressTable(topic), bronze.TableOptions(topic)
-	if !cfg.HasBronze(topic) {
-		options = bronze.OffsetsTableOptions(topic)
-	}
-
-	t, err := delta.Create(ctx, lake, path, options)
-	if errors.Is(err, delta.ErrTableExists) {
-		return delta.Open(ctx, lake, path)
-	}
-	return t, err
 }

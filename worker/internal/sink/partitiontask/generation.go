@@ -9,7 +9,7 @@ import (
 	"sluice.io/sluice/connectors/kafka"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/worker/bronze"
-	"sluice.io/sluice/worker/internal/class/sink"
+	"sluice.io/sluice/worker/internal/sink/layout"
 	"sluice.io/sluice/worker/internal/sink/sinktask"
 )
 
@@ -61,7 +61,7 @@ func withContinueAdvice(cfg *config.Sink, topic kafka.Topic, err error) error {
 	switch {
 	case errors.Is(err, bronze.ErrTopicChanged), errors.Is(err, kafka.ErrTopicRecreated):
 		text := fmt.Sprintf("%s: the topic was deleted and created again, or this is a different Kafka cluster: %s contains the records of a "+
-			"topic with a different ID. %s", topic.Name, sink.RecordsTable(cfg, topic.Name), advice)
+			"topic with a different ID. %s", topic.Name, layout.Of(cfg, topic.Name).RecordsTable(), advice)
 		return &recreatedError{text: text, cause: err}
 	case errors.Is(err, kafka.ErrEndBelow) && topic.ID == "": // a broker without ids has no other sign of it
 		return fmt.Errorf("%w. %s", err, advice)

@@ -9,7 +9,7 @@ import (
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/worker/bronze"
-	"sluice.io/sluice/worker/internal/class/sink"
+	"sluice.io/sluice/worker/internal/sink/layout"
 	"sluice.io/sluice/worker/internal/sink/sinktask"
 	"sluice.io/sluice/worker/internal/taskkit/lease"
 )
@@ -57,7 +57,7 @@ func expireOnce(ctx context.Context, cfg *config.Sink, t *delta.Table, topic str
 	if err != nil {
 		return 0, err
 	}
-	merged, err := sink.MergedOffsets(ctx, cfg, s, topic)
+	merged, err := layout.Of(cfg, topic).MergedOffsets(ctx, s)
 	if err != nil || len(merged) == 0 {
 		return 0, err
 	}

@@ -10,7 +10,6 @@ import (
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/worker/bronze"
-	"sluice.io/sluice/worker/internal/class/sink"
 	"sluice.io/sluice/worker/internal/sink/layout"
 	"sluice.io/sluice/worker/silver"
 )
@@ -32,7 +31,7 @@ func (r *Runner) HandOver(ctx context.Context, lake store.Bucket, cfg *config.Si
 
 // FormerBronze returns the bronze table of a topic without bronze, if the connector has written one and has not left it yet.
 func (r *Runner) FormerBronze(ctx context.Context, lake store.Bucket, cfg *config.Sink, topic string) (*delta.Snapshot, error) {
-	return sink.FormerBronze(cfg, topic, func(path string) (*delta.Snapshot, error) {
+	return layout.Of(cfg, topic).FormerBronze(func(path string) (*delta.Snapshot, error) {
 		if path == cfg.LeadingTable(topic) {
 			return layout.NewestOrNil(delta.Open(ctx, lake, path)) // Tables is only for those that it appends to
 		}
@@ -78,7 +77,7 @@ func whyNotMerged(ctx context.Context, cfg *config.Sink, former *delta.Snapshot,
 		return "", nil
 	}
 
-	merged, err := sink.MergedOffsets(ctx, cfg, former, topic)
+	merged, err := layout.Of(cfg, topic).MergedOffsets(ctx, former)
 	if err != nil {
 		return "", err
 	}
@@ -130,14 +129,12 @@ func (r *Runner) returnToBronze(ctx context.Context, lake store.Bucket, cfg *con
 		return err
 	}
 
-	if path := cfg.SilverTable(topic); !config.PathNeedsRow(path) {
-		rows, err := delta.Open(ctx, lake, path)
-		if err == nil {
-			err = bronze.RaiseOffsets(ctx, table, cfg.Name, topic, silver.AppendedOffsets(rows.Cached())[topic])
-		}
-		if err != nil && !errors.Is(err, delta.ErrNotTable) {
-			return err
-		}
+	appended, err := layout.Of(cfg, topic).AppendedOffsets(layout.In(ctx, lake))
+	if err != nil {
+		return err
+	}
+	if err := bronze.RaiseOffsets(ctx, table, cfg.Name, topic, appended); err != nil {
+		return err
 	}
 
 	return bronze.SetInUse(ctx, offsets.Table(), false)

@@ -16,7 +16,6 @@ import (
 	"sluice.io/sluice/worker/internal/sink/layout"
 	"sluice.io/sluice/worker/internal/taskkit/letters"
 	"sluice.io/sluice/worker/internal/taskkit/packed"
-	"sluice.io/sluice/worker/silver"
 )
 
 // Without bronze, the dead letters have the only copy of their records in the lake, so a retry reads them there. It adds no row twice,
@@ -24,7 +23,7 @@ import (
 
 // retryFromLetters merges the wanted records of a topic that was read without bronze.
 func (s *letterStates) retryFromLetters(ctx context.Context, topic string, wanted letters.Set) error {
-	passed, err := s.run.passedOffsets(ctx, topic)
+	passed, err := layout.Of(s.run.cfg, topic).PassedOffsets(layout.In(ctx, s.run.lake))
 	if err != nil {
 		return err
 	}
@@ -194,34 +193,4 @@ func (s *letterStates) refuseSplit(ctx context.Context, table *delta.Snapshot, t
 	}
 
 	return nil
-}
-
-// passedOffsets returns offsets below which the partitions of a topic are committed, or none if it was never read without bronze.
-func (run *tableRun) passedOffsets(ctx context.Context, topic string) (map[int32]int64, error) {
-	offsets, err := delta.Open(ctx, run.lake, run.cfg.OffsetsTable(topic))
-	if errors.Is(err, delta.ErrNotTable) {
-		return nil, nil
-	}
-	if err != nil {
-		return nil, err
-	}
-
-	passed := bronze.Offsets(offsets.Cached(), run.cfg.Name, topic)
-	path := run.cfg.SilverTable(topic)
-	if config.PathNeedsRow(path) {
-		return passed, nil
-	}
-
-	table, err := delta.Open(ctx, run.lake, path)
-	if errors.Is(err, delta.ErrNotTable) {
-		return passed, nil
-	}
-	if err != nil {
-		return nil, err
-	}
-
-	for partition, next := range silver.AppendedOffsets(table.Cached())[topic] {
-		passed[partition] = max(passed[partition], next)
-	}
-	return passed, nil
 }

@@ -11,7 +11,7 @@ import (
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/connectors/store/mem"
-	"sluice.io/sluice/worker/internal/class/sink"
+	"sluice.io/sluice/worker/internal/sink/layout"
 )
 
 // tableWithTxns creates a table whose versions 1 to 3 are empty, except that the first has some txns. Only the last is left in the log.
@@ -59,7 +59,7 @@ func TestStoredOffsetsReplaceAnExpiredVersion(t *testing.T) {
 		tableWithTxns(t, lake, "silver/t", inSilver)
 		cfg := &config.Sink{Name: "c", SilverEnabled: true, SilverPath: template}
 
-		if got, err := sink.MergedOffsets(t.Context(), cfg, source, "t"); err != nil || !maps.Equal(got, map[int32]int64{0: 5}) {
+		if got, err := layout.Of(cfg, "t").MergedOffsets(t.Context(), source); err != nil || !maps.Equal(got, map[int32]int64{0: 5}) {
 			t.Errorf("%s: retention may delete up to %v, %v", template, got, err)
 		}
 		merged := (&past{lake: lake, cfg: cfg, table: "silver/t"}).Merged(t.Context(), map[string]int64{"bronze/t": 1})

@@ -116,7 +116,7 @@ func (p *past) Merged(ctx context.Context, versions map[string]int64) func(*conn
 
 // storedOffsets returns the offsets up to which the table has merged a topic from the bronze table s, or nil if they are not known.
 func (p *past) storedOffsets(ctx context.Context, s *delta.Snapshot, topic string) map[int32]int64 {
-	done := sink.TaskProgress(p.cfg, s, topic)
+	done := layout.Of(p.cfg, topic).TaskProgress(s)
 	if done == nil {
 		table, err := delta.Open(ctx, p.lake, cmp.Or(p.table, p.asked))
 		if err != nil {

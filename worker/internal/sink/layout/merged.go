@@ -1,0 +1,90 @@
+package layout
+
+import (
+	"context"
+
+	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/worker/bronze"
+	"sluice.io/sluice/worker/internal/taskkit/lifecycle"
+	"sluice.io/sluice/worker/silver"
+	silverprogress "sluice.io/sluice/worker/silver/progress"
+)
+
+// MergedOffsets returns the offsets below which silver does not need the topic's records in the bronze table feed any more.
+func (t Topic) MergedOffsets(ctx context.Context, feed *delta.Snapshot) (map[int32]int64, error) {
+	if t.Path() == "" {
+		return bronze.Offsets(feed, t.sink.Name, t.name), nil
+	}
+
+	done, err := t.SilverProgress(ctx, feed)
+	if err != nil {
+		return nil, err
+	}
+	path := feed.Table().Path()
+	if done == nil || done.At(path) < 0 {
+		return nil, nil
+	}
+
+	merged := min(done.At(path), feed.Version)
+	isRefetched, err := bronze.RefetchedAfter(ctx, feed, merged)
+	if err != nil {
+		return nil, err
+	}
+	if isRefetched {
+		return nil, nil
+	}
+	return bronze.OffsetsAt(ctx, feed.Table(), merged, t.sink.Name, t.name, done.Offsets(path, t.name))
+}
+
+// SilverProgress returns how far silver has merged the topic from the bronze table feed, or nil if it needs all of it.
+func (t Topic) SilverProgress(ctx context.Context, feed *delta.Snapshot) (*silverprogress.Progress, error) {
+	needsAll, err := t.rebuildNeedsAll(ctx, feed)
+	if err != nil {
+		return nil, err
+	}
+	if needsAll {
+		return nil, nil
+	}
+	if t.HasManyTables() {
+		return t.TaskProgress(feed), nil
+	}
+
+	table, err := t.onlyTable(In(ctx, feed.Table().Bucket()))
+	if err != nil {
+		return nil, err
+	}
+	if table == nil || !silver.Follows(table, feed.Table().Path(), feed.Metadata.ID) {
+		return nil, nil
+	}
+	return silverprogress.Of(table, t.sink.Name), nil
+}
+
+// TaskProgress returns the progress that the topic's task has stored in the bronze table feed, or nil if the task has only one table,
+// which stores the progress itself.
+func (t Topic) TaskProgress(feed *delta.Snapshot) *silverprogress.Progress {
+	if !t.HasManyTables() {
+		return nil
+	}
+	return silverprogress.OfTask(feed, t.sink.Name, t.Path())
+}
+
+// rebuildNeedsAll reports whether a table of the topic is being rebuilt, and needs records that the stored progress has passed.
+func (t Topic) rebuildNeedsAll(ctx context.Context, feed *delta.Snapshot) (bool, error) {
+	for _, path := range t.TablesIn(feed) {
+		// The progress of a task with many tables begins again with a rebuild, which suffices for keyed tables. An appended table may be
+		// rebuilt from its own rows. That starts over if bronze loses a record, and then needs those that it has merged again.
+		if t.HasManyTables() && !t.sink.For(t.name).At(path).Appends() {
+			continue
+		}
+
+		stored, err := lifecycle.Read(ctx, feed.Table().Bucket(), path)
+		if err != nil {
+			return false, err
+		}
+		if stored.Rebuilds() {
+			return true, nil
+		}
+	}
+
+	return false, nil
+}
