@@ -40,7 +40,7 @@ func (cs *Connectors) directTopics(g *lineage.Graph, c ownership.Connector) (top
 		return nil
 	}
 	for _, name := range names {
-		if !cfg.HasBronze(name) {
+		if !layout.Of(cfg, name).HasRawRecords() {
 			topics = append(topics, directTopic{name, cfg})
 		}
 	}

@@ -16,6 +16,7 @@ import (
 	"sluice.io/sluice/worker/deadletter"
 	"sluice.io/sluice/worker/internal/privacy/hiding"
 	"sluice.io/sluice/worker/internal/privacy/scrub"
+	"sluice.io/sluice/worker/internal/sink/layout"
 	"sluice.io/sluice/worker/silver"
 	"sluice.io/sluice/worker/silver/admin"
 	"sluice.io/sluice/worker/silver/record"
@@ -211,7 +212,7 @@ func (x *whereSearch) stores(t *delta.Table, cfg *config.Sink) bool {
 
 // storesLikeOwn reports whether the selected rows of a table are recognized by their values.
 func (x *whereSearch) storesLikeOwn(t *delta.Table, cfg *config.Sink) bool {
-	if writerOf(t) == writerOf(x.own) && config.PathNeedsRow(cfg.SilverPath) { // if it lacks the column, so do its events
+	if writerOf(t) == writerOf(x.own) && layout.SharesTopics(cfg) { // if it lacks the column, so do its events
 		return true
 	}
 
@@ -230,7 +231,7 @@ func (x *whereSearch) knowsRecordsOf(t *delta.Table) bool {
 		return !x.sc.hasExpiredBronze()
 	}
 
-	leavesOut := x.cfg.SilverFilter != "" || x.cfg.SilverRetention > 0 || config.PathNeedsRow(x.cfg.SilverPath)
+	leavesOut := x.cfg.SilverFilter != "" || x.cfg.SilverRetention > 0 || layout.SharesTopics(x.cfg)
 	ours, _ := x.own.Cached().NumRecords()
 	return !leavesOut && ours >= x.rowsBefore[t]
 }

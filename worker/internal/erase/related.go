@@ -147,7 +147,7 @@ func isSubset(some, all []string) bool {
 // findSources finds out which events of its topics are for the erasure's table, if its connector was deleted or has another silver.path.
 // The events of other tables must stay, even if they have the same keys.
 func (x *search) findSources(ctx context.Context) error {
-	if config.PathNeedsRow(x.cfg.SilverPath) {
+	if layout.SharesTopics(x.cfg) {
 		return nil
 	}
 	marked := slices.ContainsFunc(slices.Concat(x.sc.bronze, x.sc.offsets), func(t *delta.Table) bool {
@@ -174,5 +174,5 @@ func (x *search) findSources(ctx context.Context) error {
 
 // sharesTopics reports whether some events of its topics are for other tables than the erasure's.
 func (x *search) sharesTopics() bool {
-	return x.sources != nil || config.PathNeedsRow(x.cfg.SilverPath)
+	return x.sources != nil || layout.SharesTopics(x.cfg)
 }

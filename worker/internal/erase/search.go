@@ -15,6 +15,7 @@ import (
 	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/worker/bronze"
+	"sluice.io/sluice/worker/internal/sink/layout"
 	"sluice.io/sluice/worker/silver"
 	"sluice.io/sluice/worker/silver/admin"
 	"sluice.io/sluice/worker/silver/fold"
@@ -338,7 +339,7 @@ func (x *search) elsewhere(c *connectors.Change) bool {
 	if x.sources != nil {
 		return !slices.Contains(x.sources, record.TableKey(c.Source))
 	}
-	return config.PathNeedsRow(x.cfg.SilverPath) &&
+	return layout.SharesTopics(x.cfg) &&
 		(c.Source == nil || config.ResolvePath(x.cfg.SilverPath, c.Topic(), c.Source, x.cfg.Name) != x.own.Path())
 }
 

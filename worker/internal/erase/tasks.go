@@ -12,6 +12,7 @@ import (
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/worker/internal/class"
+	"sluice.io/sluice/worker/internal/sink/layout"
 	"sluice.io/sluice/worker/silver"
 )
 
@@ -32,7 +33,7 @@ func appends(topics []string) func(ownership.Task) bool {
 func writes(tables ...*delta.Table) func(ownership.Task) bool {
 	return func(t ownership.Task) bool {
 		return t.ID.Kind == ownership.TableTask && slices.ContainsFunc(tables, func(table *delta.Table) bool {
-			if !config.PathNeedsRow(t.ID.Table) {
+			if !layout.TaskHasManyTables(t.ID) {
 				return t.ID.Table == table.Path()
 			}
 			_, err := silver.Writers(table.Cached())

@@ -12,6 +12,7 @@ import (
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/spelling"
 	"sluice.io/sluice/worker/internal/privacy/hiding"
+	"sluice.io/sluice/worker/internal/sink/layout"
 )
 
 // numbersAsDecimals is the entry of silver.columns.types that the warning suggests. Its type is also BigQuery's NUMERIC.
@@ -109,7 +110,7 @@ func numbersSetting(sink *config.Sink, topic string, running bool) string {
 func rebuildCommand(sink *config.Sink, topic string, id capture.TableID, running bool) string {
 	path := sink.SilverTable(topic)
 	switch {
-	case config.PathNeedsRow(path):
+	case layout.Of(sink, topic).HasManyTables():
 		return notice.Command("sluice", "table", "rebuild", id.Name, "--yes")
 	case running:
 		return notice.Rebuild(sink.LakeURL, path, sink.Name)

@@ -9,6 +9,7 @@ import (
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/capture"
+	"sluice.io/sluice/worker/internal/sink/layout"
 )
 
 // overdueAfter is how long a table may wait for a repair before that is worth a notice.
@@ -106,7 +107,7 @@ func (r *session) repairable(t *table) bool {
 			continue
 		}
 		path := sink.SilverTable(t.Topic)
-		if config.PathNeedsRow(path) || !equalsSource(sink.ForTable(path, sink.BronzeTable(t.Topic))) {
+		if layout.Of(sink, t.Topic).HasManyTables() || !equalsSource(sink.ForTable(path, sink.BronzeTable(t.Topic))) {
 			return false
 		}
 		merged = true

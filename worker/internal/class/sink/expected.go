@@ -7,6 +7,7 @@ import (
 	"sluice.io/sluice/internal/claim"
 	"sluice.io/sluice/internal/lineage"
 	"sluice.io/sluice/worker/internal/class"
+	"sluice.io/sluice/worker/internal/sink/layout"
 )
 
 var _ class.Selector = (*connector)(nil)
@@ -14,7 +15,7 @@ var _ class.Selector = (*connector)(nil)
 // ExpectedFlows returns flows for the tables that the connector may write once it has found the topics of its pattern.
 func (s *connector) ExpectedFlows() []lineage.Flow {
 	flows := s.Flows(s.Overridden(), nil)
-	if s.HasBronze("") {
+	if layout.Of(s.Sink, "").HasRawRecords() {
 		flows = append(flows, s.expectedFlow(claim.Bronze, s.BronzePath))
 	}
 	if s.SilverEnabled {

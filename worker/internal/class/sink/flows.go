@@ -9,6 +9,7 @@ import (
 	"sluice.io/sluice/internal/lineage"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/worker/internal/class"
+	"sluice.io/sluice/worker/internal/sink/layout"
 )
 
 // Flows implements class.Connector. A bronze table is made of its topics, and a silver table of its topics and their bronze tables.
@@ -49,7 +50,7 @@ func (s *connector) Flows(topics []string, tasks []ownership.TaskID) []lineage.F
 
 	for _, topic := range topics {
 		sink := cmp.Or(finishing[topic], s)
-		if !sink.HasBronze(topic) {
+		if !layout.Of(sink.Sink, topic).HasRawRecords() {
 			feed(claim.Silver, sink.SilverTable(topic), topic)
 			continue
 		}

@@ -20,6 +20,7 @@ import (
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/commit"
 	"sluice.io/sluice/worker/internal/health/gapcheck"
+	"sluice.io/sluice/worker/internal/sink/layout"
 	"sluice.io/sluice/worker/internal/taskkit/idle"
 )
 
@@ -161,7 +162,7 @@ func (w *GapWatch) covered(ctx context.Context, table *delta.Snapshot, key notic
 		if err != nil {
 			return false, err
 		}
-		o := gapcheck.Options{Truncates: w.Config.SilverTruncateMode == "apply", ManyTables: config.PathNeedsRow(w.Config.SilverTable(w.Topic))}
+		o := gapcheck.Options{Truncates: w.Config.SilverTruncateMode == "apply", ManyTables: layout.Of(w.Config, w.Topic).HasManyTables()}
 		search = &gapSearch{Search: gapcheck.New(gaps, o), table: table.Metadata.ID, gaps: gaps, decoder: decoder}
 		w.searches[key] = search
 	}

@@ -137,7 +137,7 @@ func (w *letterWatch) read(ctx context.Context, table *delta.Snapshot) (err erro
 		if err != nil {
 			return err
 		}
-		o := gapcheck.Options{Truncates: w.Config.SilverTruncateMode == "apply", ManyTables: config.PathNeedsRow(w.Config.SilverTable(w.Topic))}
+		o := gapcheck.Options{Truncates: w.Config.SilverTruncateMode == "apply", ManyTables: layout.Of(w.Config, w.Topic).HasManyTables()}
 		w.search, err = gapcheck.AfterLetters(ctx, table, w.decoder, w.open, o)
 		if err != nil {
 			return err

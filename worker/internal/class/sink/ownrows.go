@@ -17,6 +17,7 @@ import (
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/internal/class"
+	"sluice.io/sluice/worker/internal/sink/layout"
 	"sluice.io/sluice/worker/internal/sink/storedrows"
 	"sluice.io/sluice/worker/silver"
 	"sluice.io/sluice/worker/silver/admin"
@@ -121,7 +122,7 @@ func (p *rebuildPlan) checkOwnRows(ctx context.Context, n class.Node, restore Re
 	}
 
 	p.usesOwnRows = source.InBronze != nil || admin.HasImportedRows(p.table)
-	if p.cfg.AnySkipsBronze(p.topics) {
+	if !layout.AllHaveRawRecords(p.cfg, p.topics) {
 		p.warnings = append(p.warnings, "Without bronze, new records wait in Kafka until the rebuild ends. Its retention must outlast that.")
 	}
 
@@ -181,7 +182,9 @@ func (s *connector) refillAdvice(ctx context.Context, n class.Node, p *rebuildPl
 	for _, topic := range p.topics {
 		of := p.cfg.For(topic)
 		words = append(words, config.OverrideKey(topic, "silver.path")+"="+of.SilverPath+suffix)
-		if p.cfg.HasBronze(topic) || len(progress.Of(p.table, "").Bronze()) > 0 { // A new table would begin with a former bronze table.
+
+		// A new table would begin with a former bronze table.
+		if layout.Of(p.cfg, topic).HasRawRecords() || len(progress.Of(p.table, "").Bronze()) > 0 {
 			words = append(words, config.OverrideKey(topic, "bronze.path")+"="+of.BronzePath+suffix)
 		}
 	}
@@ -197,7 +200,7 @@ func (s *connector) refillAdvice(ctx context.Context, n class.Node, p *rebuildPl
 	}
 
 	effect := "This table then keeps its rows, and gets no more"
-	if config.PathNeedsRow(own.SilverPath) {
+	if layout.SharesTopics(own) {
 		effect = "All tables of the topic then keep their rows, get no more, and have a new table each"
 	}
 	return text + " To fill a new table from Kafka, run the following. " + effect + ":\n" + notice.Command(words...)

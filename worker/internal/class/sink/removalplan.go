@@ -12,6 +12,7 @@ import (
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/worker/internal/class"
+	"sluice.io/sluice/worker/internal/sink/layout"
 )
 
 const kindTopicUnfinished = "topic-unfinished"
@@ -115,7 +116,7 @@ func (p *removalPlan) nextStep(ctx context.Context, topic removedTopic) removalS
 	switch {
 	case p.dismissed[unfinishedKey(topic.name)]:
 		return removalEnds
-	case topic.task.Table == "", !topic.former.HasBronze(topic.name), p.hasNewWriter(topic):
+	case topic.task.Table == "", !layout.Of(topic.former.Sink, topic.name).HasRawRecords(), p.hasNewWriter(topic):
 		p.board.Clear(unfinishedKey(topic.name))
 		return removalEnds
 	case p.mustWait(topic):
@@ -153,7 +154,7 @@ func (p *removalPlan) nextStep(ctx context.Context, topic removedTopic) removalS
 // hasNewWriter reports whether another connector has taken the topic's silver table over.
 func (p *removalPlan) hasNewWriter(topic removedTopic) bool {
 	table := claim.Claim{Lake: topic.former.LakeURL, Path: topic.task.Table, Kind: claim.Silver}
-	if config.PathNeedsRow(table.Path) { // Such a path does not show which tables are meant.
+	if layout.TaskHasManyTables(topic.task) { // Such a path does not show which tables are meant.
 		table.Path = topic.former.BronzeTable(topic.name)
 		table.Kind = claim.Bronze
 	}

@@ -28,7 +28,7 @@ func (s *connector) prepareReset(ctx context.Context, n class.Node, tables map[s
 	}
 
 	// Without bronze, the partition tasks add the records that a table lacks, so it needs no rebuild.
-	topics = slices.DeleteFunc(slices.Clone(topics), func(topic string) bool { return !s.HasBronze(topic) })
+	topics = slices.DeleteFunc(slices.Clone(topics), func(topic string) bool { return !layout.Of(s.Sink, topic).HasRawRecords() })
 	silver, err := s.silverOf(ctx, n, tables, topics)
 	if err != nil {
 		return err

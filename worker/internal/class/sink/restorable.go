@@ -14,6 +14,7 @@ import (
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/worker/bronze"
+	"sluice.io/sluice/worker/internal/sink/layout"
 	"sluice.io/sluice/worker/silver"
 	"sluice.io/sluice/worker/silver/admin"
 	"sluice.io/sluice/worker/silver/progress"
@@ -57,7 +58,7 @@ func RestoreFrom(table *delta.Snapshot, cfg *config.Sink, topics []string, conne
 	own := cfg.ForTopics(topics...).At(table.Table().Path())
 	r := Restore{Table: table, Feeds: map[string][]string{}, Connectors: connectors, Config: own, topics: topics}
 	for _, topic := range topics {
-		if !cfg.HasBronze(topic) && r.UsesOwnRows() { // The task may have stopped reading a former bronze table.
+		if !layout.Of(cfg, topic).HasRawRecords() && r.UsesOwnRows() { // The task may have stopped reading a former bronze table.
 			continue
 		}
 		feed := cfg.BronzeTable(topic)

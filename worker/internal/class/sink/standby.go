@@ -8,6 +8,7 @@ import (
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/worker/internal/class"
+	"sluice.io/sluice/worker/internal/sink/layout"
 )
 
 // Silver implements class.Merger.
@@ -28,7 +29,7 @@ func (s *connector) Spreads() bool {
 	if s.TopicsRegex != "" {
 		topics = append(s.Overridden(), "")
 	}
-	return !slices.ContainsFunc(topics, s.HasBronze)
+	return !slices.ContainsFunc(topics, func(topic string) bool { return layout.Of(s.Sink, topic).HasRawRecords() })
 }
 
 // Standbys implements class.Placer.

@@ -189,7 +189,7 @@ func (r reader) compareOffsets(ctx context.Context, topic string, feed *delta.Sn
 	if feed == nil {
 		return nil
 	}
-	if sink := r.stage.Sink; sink != nil && !sink.HasBronze(topic) { // what is stored is shown
+	if sink := r.stage.Sink; sink != nil && !layout.Of(sink, topic).HasRawRecords() { // what is stored is shown
 		return r.readOffsets(topic, feed)
 	}
 

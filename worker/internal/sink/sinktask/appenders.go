@@ -17,6 +17,7 @@ import (
 	"sluice.io/sluice/worker/commit"
 	"sluice.io/sluice/worker/internal/privacy/hiding"
 	"sluice.io/sluice/worker/internal/privacy/scrub"
+	"sluice.io/sluice/worker/internal/sink/layout"
 	"sluice.io/sluice/worker/internal/sink/silverwriter"
 	"sluice.io/sluice/worker/internal/source/pipe"
 	"sluice.io/sluice/worker/internal/taskkit/letters"
@@ -102,7 +103,7 @@ func (groups *appenderGroups) Join(env *TaskRun, cfg *config.Sink, client *kafka
 		done:     make(chan struct{}),
 	}
 
-	if !cfg.HasBronze(topic.Name) {
+	if !layout.Of(cfg, topic.Name).HasRawRecords() {
 		if err := group.newOutput(env, cfg); err != nil {
 			return nil, err
 		}

@@ -20,7 +20,7 @@ import (
 // HandOver makes the topic's ProgressTable continue where the other setting of bronze.enabled has stopped. If the reason is not empty, the
 // caller must wait and call it again.
 func (r *Runner) HandOver(ctx context.Context, lake store.Bucket, cfg *config.Sink, topic string) (reason string, err error) {
-	if !cfg.HasBronze(topic) {
+	if !layout.Of(cfg, topic).HasRawRecords() {
 		return r.leaveBronze(ctx, lake, cfg, topic)
 	}
 	if !cfg.Appends() || cfg.OffsetsTable(topic) == "" {

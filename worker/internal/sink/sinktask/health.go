@@ -6,10 +6,10 @@ import (
 	"sync"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/worker/commit"
+	"sluice.io/sluice/worker/internal/sink/layout"
 )
 
 // healths tracks how many records of each task become dead letters, and the most frequent reason. A task that turns
@@ -221,7 +221,7 @@ func (r *Runner) counters(id ownership.TaskID) (records, bad int64) {
 			t.mu.Unlock()
 		}
 	}
-	if !config.PathNeedsRow(id.Table) {
+	if !layout.TaskHasManyTables(id) {
 		add(s.tables[topicKey{id.Connector, id.Table}])
 		return records, bad
 	}

@@ -340,7 +340,7 @@ func (w *warmer) step(ctx context.Context, o *standbyOrder) error {
 // find returns the silver tables of a task with the topics that feed them. For a next owner it also reads the logs of bronze, which
 // would otherwise lengthen the pause.
 func (w *warmer) find(ctx context.Context, lake store.Bucket, o *standbyOrder) (map[string][]string, error) {
-	tables, many := map[string][]string{}, config.PathNeedsRow(o.Task.ID.Table)
+	tables, many := map[string][]string{}, layout.TaskHasManyTables(o.Task.ID)
 	if !many {
 		tables[o.Task.ID.Table] = o.Task.Topics
 		if !o.Next {

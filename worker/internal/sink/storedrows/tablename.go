@@ -14,7 +14,7 @@ import (
 func namedSource(cfg *config.Sink, topics []string, path string) *connectors.Source {
 	for _, entry := range cfg.ColumnTypes() {
 		table, _, isLimited := strings.Cut(entry.Column, "/")
-		if !isLimited || !config.PathNeedsRow(cfg.SilverPath) {
+		if !isLimited || !layout.SharesTopics(cfg) {
 			continue
 		}
 

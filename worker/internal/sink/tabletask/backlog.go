@@ -9,7 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/notice"
@@ -229,8 +228,8 @@ func (run *tableRun) checkRepeatable(input *bronzeInput, packs []*packed.Pack) e
 		}
 
 		fix := "rebuild its tables (sluice table rebuild)"
-		if table := run.env.Task.ID.Table; !config.PathNeedsRow(table) {
-			fix = "rebuild the table: " + notice.Rebuild(run.lake.URL(), table, run.cfg.Name)
+		if !run.hasManyTables() {
+			fix = "rebuild the table: " + notice.Rebuild(run.lake.URL(), run.env.Task.ID.Table, run.cfg.Name)
 		}
 		return commit.Permanent(fmt.Errorf("an earlier release merged %s up to version %d, which has expired, and did not store the offsets. "+
 			"Merging records older than silver.tombstone.retention.ms again could bring back deleted rows; %s",

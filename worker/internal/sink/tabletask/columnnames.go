@@ -90,7 +90,7 @@ func (run *tableRun) columnNames() (*columnNames, error) {
 		}
 	}
 
-	if !config.PathNeedsRow(run.env.Task.ID.Table) || len(run.cfg.Overridden()) == 0 {
+	if !run.hasManyTables() || len(run.cfg.Overridden()) == 0 {
 		n.add(run.cfg, run.env.Task.Topics...)
 	} else {
 		for _, topic := range run.env.Task.Topics {
@@ -251,7 +251,7 @@ func (n *columnNames) note(x *columnName, isFound bool, columns []string) {
 	x.missed = true
 	x.raised = 0
 	x.due = time.Time{}
-	if c := n.run.cfg; (len(c.Topics) != 1 && x.name == x.Setting) || config.PathNeedsRow(c.SilverPath) {
+	if c := n.run.cfg; (len(c.Topics) != 1 && x.name == x.Setting) || layout.SharesTopics(c) {
 		x.due = time.Now().Add(otherTablesGrace)
 	}
 }
@@ -451,7 +451,7 @@ func (n *columnNames) raise(ctx context.Context, x *columnName) error {
 
 	if strings.HasSuffix(x.Setting, ".route-field") {
 		text = fmt.Sprintf("%s refers to the field %q, which no record has had so far, so all records are skipped.", x.name, x.Column)
-		if config.PathNeedsRow(n.run.env.Task.ID.Table) { // No table exists yet.
+		if n.run.hasManyTables() { // No table exists yet.
 			advice = " Correct the name. The tables then get the earlier records too."
 			tables = nil
 		}

@@ -8,7 +8,6 @@ import (
 	"slices"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/commit"
@@ -150,7 +149,7 @@ func splitByTable(topic layout.Topic, packs []*packed.Pack) map[string][]*packed
 
 // markTable lists one of a topic's many tables in its offsets table, as a partition task does for those that it writes.
 func (run *tableRun) markTable(ctx context.Context, topic, path string) error {
-	if !config.PathNeedsRow(run.cfg.SilverTable(topic)) {
+	if !layout.Of(run.cfg, topic).HasManyTables() {
 		return nil
 	}
 	offsets, err := run.env.Runner.Tables.Open(ctx, run.lake, run.cfg.OffsetsTable(topic))

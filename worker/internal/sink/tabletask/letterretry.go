@@ -13,6 +13,7 @@ import (
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/worker/bronze"
+	"sluice.io/sluice/worker/internal/sink/layout"
 	"sluice.io/sluice/worker/internal/taskkit/letters"
 	"sluice.io/sluice/worker/internal/taskkit/packed"
 	"sluice.io/sluice/worker/silver"
@@ -124,7 +125,7 @@ func (s *letterStates) doRetry(ctx context.Context) error {
 
 // retryTopic merges the wanted records of a topic.
 func (s *letterStates) retryTopic(ctx context.Context, topic string, wanted letters.Set) error {
-	if !s.run.cfg.HasBronze(topic) {
+	if !layout.Of(s.run.cfg, topic).HasRawRecords() {
 		return s.retryFromLetters(ctx, topic, wanted)
 	}
 

@@ -93,7 +93,7 @@ func (table *silverTable) beginCopy(ctx context.Context) error {
 		return nil
 	}
 
-	if run.cfg.AnySkipsBronze(run.env.Task.Topics) {
+	if run.isShared() {
 		if !lease.Held(ctx) {
 			return lease.ErrMissing
 		}

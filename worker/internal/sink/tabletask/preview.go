@@ -10,11 +10,11 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/internal/class/sink"
+	"sluice.io/sluice/worker/internal/sink/layout"
 	"sluice.io/sluice/worker/internal/sink/sinktask"
 	"sluice.io/sluice/worker/internal/sink/storedrows"
 	"sluice.io/sluice/worker/internal/taskkit/packed"
@@ -44,13 +44,13 @@ func Preview(ctx context.Context, o sinktask.PreviewOptions) (_ sinktask.Preview
 	}
 	o.Config = o.Config.ForTopics(o.Topics...).At(o.Table)
 	p := &previewRun{PreviewOptions: o, past: &past{lake: o.Lake, cfg: o.Config, decoder: decoderOf(o.Formats)}}
-	if config.PathNeedsRow(o.Config.SilverPath) {
+	if layout.SharesTopics(o.Config) {
 		p.past.table = o.Table
 	}
 
 	var inputs []*delta.Snapshot
 	for _, topic := range o.Topics {
-		if !o.Config.HasBronze(topic) {
+		if !layout.Of(o.Config, topic).HasRawRecords() {
 			continue
 		}
 

@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/worker/internal/sink/layout"
 	"sluice.io/sluice/worker/silver"
 )
@@ -37,7 +36,7 @@ type router interface {
 func (run *tableRun) hasManyTables() bool { return layout.TaskHasManyTables(run.env.Task.ID) }
 
 func newRouter(run *tableRun) router {
-	if config.PathNeedsRow(run.env.Task.ID.Table) {
+	if run.hasManyTables() {
 		return newPathRouter(run)
 	}
 	return &fixedRouter{run: run}

@@ -35,7 +35,7 @@ func newSharedTables(ctx context.Context, run *tableRun) *sharedTables {
 	h := &sharedTables{run: run, listed: map[string]int64{}, counted: map[*merger]silver.Contributions{}, checkedAt: time.Now()}
 	paths := []string{run.env.Task.ID.Table}
 	for _, topic := range run.env.Task.Topics {
-		if !run.cfg.HasBronze(topic) {
+		if !layout.Of(run.cfg, topic).HasRawRecords() {
 			h.topics = append(h.topics, topic)
 			paths = append(paths, run.cfg.OffsetsTable(topic))
 		}
@@ -48,12 +48,12 @@ func newSharedTables(ctx context.Context, run *tableRun) *sharedTables {
 }
 
 // isShared reports whether partition tasks write the run's tables.
-func (run *tableRun) isShared() bool { return run.cfg.AnySkipsBronze(run.env.Task.Topics) }
+func (run *tableRun) isShared() bool { return !layout.AllHaveRawRecords(run.cfg, run.env.Task.Topics) }
 
 // readsBronzeOf reports whether the run must merge the bronze table of a topic. Without bronze, it does so until the topic has left the
 // one that it had.
 func (run *tableRun) readsBronzeOf(ctx context.Context, topic string) (bool, error) {
-	if run.cfg.HasBronze(topic) {
+	if layout.Of(run.cfg, topic).HasRawRecords() {
 		return true, nil
 	}
 	former, err := run.env.Runner.FormerBronze(ctx, run.lake, run.cfg, topic)

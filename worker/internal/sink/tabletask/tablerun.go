@@ -113,7 +113,7 @@ func newTableRun(env *sinktask.TaskRun, cfg *config.Sink, policy lifecycle.Polic
 	run.memory = newMemoryKeeper(run)
 	run.letterStates = newLetterStates(run)
 
-	if cfg.TransactionsSource != "" && !config.PathNeedsRow(env.Task.ID.Table) {
+	if cfg.TransactionsSource != "" && !run.hasManyTables() {
 		run.rounds = env.Runner.Rounds.Table(env.Task, lake.URL(), run.wake)
 	}
 	if class.Costs(lake.URL()) {
