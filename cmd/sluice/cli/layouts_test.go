@@ -10,7 +10,6 @@ import (
 // laidOut is the sink shop, which reads the topics clicks and views in one of the four layouts.
 type laidOut struct {
 	*shop
-	hasBronze bool
 	// even and odd are the tables of the clicks with such numbers. They are the same if the topic has one table.
 	even, odd string
 	views     string
@@ -28,13 +27,13 @@ func TestOperationsInAllLayouts(t *testing.T) {
 	} {
 		for _, hasBronze := range []bool{true, false} {
 			t.Run(fmt.Sprintf("%s, bronze %t", c.name, hasBronze), func(t *testing.T) {
-				l := &laidOut{shop: newClicks(t), hasBronze: hasBronze, even: c.even, odd: c.odd, views: c.views}
-				l.create(c.settings)
+				l := &laidOut{shop: newClicks(t), even: c.even, odd: c.odd, views: c.views}
+				l.create(fmt.Sprint(c.settings, " bronze.enabled=", hasBronze))
 				l.validate()
 				l.rebuild()
 				l.retry()
 				l.reset()
-				l.erase()
+				l.erase(hasBronze)
 				l.removeTopic()
 				l.drop()
 			})
@@ -48,7 +47,7 @@ func (l *laidOut) awaitClicks(even, odd int) {
 	want := map[string]int{l.even: even}
 	want[l.odd] += odd
 	for table, rows := range want {
-		l.awaitRows(table, rows)
+		l.until("table list", fmt.Sprintf(`%s +\d+ +%d `, table, rows))
 	}
 }
 
@@ -58,8 +57,7 @@ func (l *laidOut) create(settings string) {
 	l.br.Topic("views", 3)
 	l.view()
 	l.click(4, 5)
-	l.run(0, fmt.Sprint("connector create shop topics=clicks,views cdc.format=append commit.interval.ms=50 bronze.enabled=", l.hasBronze,
-		settings))
+	l.run(0, "connector create shop topics=clicks,views cdc.format=append commit.interval.ms=50"+settings)
 
 	l.awaitClicks(3, 2)
 	l.awaitRows(l.views, 1)
@@ -93,10 +91,15 @@ func (l *laidOut) rebuild() {
 }
 
 func (l *laidOut) retry() {
-	l.br.Put(broker.Rec("clicks", 1, "", `{"n":5,"kind":"k1"}`+"\n"+`{"n":6,"kind":"k0"}`))
-	l.until("connector offsets get shop", `clicks +1 +3\n`)
+	l.halt("stop")
+	l.run(0, "connector put shop --patch schema.evolution.add=reject")
+	l.br.Put(broker.Rec("clicks", 1, "", `{"n":5,"kind":"k1","late":true}`))
+	l.click(6, 7)
+	l.run(0, "connector resume shop")
+	l.awaitNotice("shop", "dead-letters")
+	l.until("connector offsets get shop", `clicks +0 +4\nclicks +1 +3\n`)
 
-	l.run(0, "connector put shop --patch topic.override.clicks.format.append.split=lines")
+	l.run(0, "connector put shop --patch schema.evolution.add=")
 	l.run(0, "connector letters shop --retry", "1 resolved")
 	l.awaitClicks(3, 3)
 }
@@ -108,22 +111,27 @@ func (l *laidOut) reset() {
 	l.click(7, 9)
 
 	l.run(0, "connector resume shop")
-	l.until("connector offsets get shop", `clicks +0 +4\nclicks +1 +4\n`)
+	l.until("connector offsets get shop", `clicks +0 +5\nclicks +1 +4\n`)
 	l.awaitClicks(4, 4)
 	l.awaitRows(l.views, 1)
 }
 
-func (l *laidOut) erase() {
+func (l *laidOut) erase(hasBronze bool) {
+	if hasBronze && l.even != l.odd { // In bronze, the condition would select the records of all tables.
+		l.run(1, "table erase "+l.odd+" --where n=3 --yes", "shares a topic with other tables")
+		return
+	}
+
 	l.run(0, "table erase "+l.odd+" --where n=3 --yes", l.odd+` +silver +1 `)
 	l.awaitClicks(4, 3)
 }
 
 func (l *laidOut) removeTopic() {
 	l.run(1, "table drop "+l.odd+" --yes", "connector shop writes "+l.odd)
-	l.run(0, "connector put shop --patch topics=views topic.override.clicks.silver.filter= topic.override.clicks.format.append.split=")
+	l.run(0, "connector put shop --patch topics=views topic.override.clicks.silver.filter=")
 	l.view()
 	l.awaitRows(l.views, 2)
-	l.awaitClicks(4, 3)
+	l.run(0, "table cat "+l.odd+" --columns n", `\b7\n`)
 }
 
 func (l *laidOut) drop() {

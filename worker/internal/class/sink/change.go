@@ -268,7 +268,7 @@ func (s *connector) problems(lake string, old *config.Sink, all []contradiction)
 			facts = append(facts, "…")
 		}
 		out = append(out, config.Problem{
-			Key:    key,
+			Key:    config.PlainKey(key), // A note is added to the definition of its property, and an override has none.
 			Note:   true,
 			Reason: "Tables that conflict with this configuration are not updated until they are rebuilt: " + strings.Join(facts, "; ") + ".",
 		})

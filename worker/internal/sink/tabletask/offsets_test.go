@@ -59,9 +59,14 @@ func TestStoredOffsetsReplaceAnExpiredVersion(t *testing.T) {
 		tableWithTxns(t, lake, "silver/t", inSilver)
 		cfg := &config.Sink{Name: "c", SilverEnabled: true, SilverPath: template}
 
-		if got, err := layout.Of(cfg, "t").MergedOffsets(t.Context(), source); err != nil || !maps.Equal(got, map[int32]int64{0: 5}) {
-			t.Errorf("%s: retention may delete up to %v, %v", template, got, err)
+		got, err := layout.Of(cfg, "t").MergedOffsets(t.Context(), source)
+		if err != nil {
+			t.Fatal(err)
 		}
+		if !maps.Equal(got, map[int32]int64{0: 5}) {
+			t.Errorf("%s: retention may delete up to %v", template, got)
+		}
+
 		merged := (&past{lake: lake, cfg: cfg, table: "silver/t"}).Merged(t.Context(), map[string]int64{"bronze/t": 1})
 		if !merged(&connectors.Record{Topic: "t", Offset: 4}) || merged(&connectors.Record{Topic: "t", Offset: 5}) {
 			t.Errorf("%s: the records below offset 5 are merged, and no others", template)
