@@ -90,24 +90,17 @@ func (w *diskWatch) check(ctx context.Context, connectors []ownership.Connector,
 	measure(dataDir)
 	known := map[string]connectorLakes{}
 	for _, c := range connectors {
-		board := w.o.Notices(c.Name, c.Version)
-		var open []notice.Key
-
+		var open []notice.Notice
 		if runsHere[c.Name] {
 			known[c.Name] = w.lakesOf(ctx, c)
 			for _, d := range append([]directory{dataDir}, known[c.Name].lakes...) {
 				if u := measure(d); u.NearlyFull() {
-					n := w.notice(d, u)
-					board.Raise(n)
-					open = append(open, n.Key)
+					open = append(open, w.notice(d, u))
 				}
 			}
 		}
 
-		notice.ClearIf(board, kindDiskFull, func(k notice.Key) bool {
-			_, node, _ := strings.Cut(k.Subject, " of ")
-			return node == w.o.Node && !slices.Contains(open, k)
-		})
+		notice.Sync(w.o.Notices(c.Name, c.Version), notice.Where(kindDiskFull, w.isOwn), open...)
 	}
 
 	w.known = known
@@ -119,6 +112,12 @@ func (w *diskWatch) lakesOf(ctx context.Context, c ownership.Connector) connecto
 		return known
 	}
 	return connectorLakes{c.Version, w.lakes(ctx, c)}
+}
+
+// isOwn reports whether a notice is about a disk of this node.
+func (w *diskWatch) isOwn(k notice.Key) bool {
+	_, node, _ := strings.Cut(k.Subject, " of ")
+	return node == w.o.Node
 }
 
 // notice returns the notice about a directory. It contains no amounts, since the whole cluster agrees on each change of its text.
@@ -139,8 +138,7 @@ func (w *diskWatch) notice(d directory, u diskspace.Usage) notice.Notice {
 	}
 
 	return notice.Notice{
-		Key:      notice.Key{Kind: kindDiskFull, Subject: d.setting + " of " + w.o.Node},
-		Standing: true,
+		Key: notice.Key{Kind: kindDiskFull, Subject: d.setting + " of " + w.o.Node},
 		Text: fmt.Sprintf("The disk of %s (%s) on node %s is running out of %s. Writes will fail when it is full. %s",
 			d.setting, d.label().path, w.o.Node, resource, advice),
 		Repair: repair,

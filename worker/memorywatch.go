@@ -81,22 +81,21 @@ func (w *memoryWatch) measure() (changed bool) {
 
 // report raises or clears this node's notices. They contain no amounts, since the whole cluster agrees on each change of a text.
 func (w *memoryWatch) report() {
-	connectors, mine, _ := w.o.Ownership.Owned()
-	key := notice.Key{Kind: kindMemoryExceeded, Subject: "memory.limit of " + w.o.Node}
-	for _, c := range connectors {
-		board := w.o.Notices(c.Name, c.Version)
-		runsHere := func(a ownership.Assignment) bool { return a.Task.ID.Connector == c.Name }
-		if !w.open || !slices.ContainsFunc(mine, runsHere) {
-			notice.ClearIf(board, kindMemoryExceeded, func(k notice.Key) bool { return k == key })
-			continue
-		}
+	exceeded := notice.Notice{
+		Key: notice.Key{Kind: kindMemoryExceeded, Subject: "memory.limit of " + w.o.Node},
+		Text: fmt.Sprintf("Node %s needs more memory than its memory.limit of %d MiB, so it is slow and may be killed. It has too many "+
+			"tables or partitions for that limit, or its records are too large. Raise memory.limit and restart the node, or add nodes.",
+			w.o.Node, w.o.MemoryLimit>>20),
+	}
+	own := notice.Where(kindMemoryExceeded, func(k notice.Key) bool { return k == exceeded.Key })
 
-		board.Raise(notice.Notice{
-			Key:      key,
-			Standing: true,
-			Text: fmt.Sprintf("Node %s needs more memory than its memory.limit of %d MiB, so it is slow and may be killed. It has too many "+
-				"tables or partitions for that limit, or its records are too large. Raise memory.limit and restart the node, or add nodes.",
-				w.o.Node, w.o.MemoryLimit>>20),
-		})
+	connectors, mine, _ := w.o.Ownership.Owned()
+	for _, c := range connectors {
+		var open []notice.Notice
+		runsHere := func(a ownership.Assignment) bool { return a.Task.ID.Connector == c.Name }
+		if w.open && slices.ContainsFunc(mine, runsHere) {
+			open = append(open, exceeded)
+		}
+		notice.Sync(w.o.Notices(c.Name, c.Version), own, open...)
 	}
 }

@@ -16,9 +16,6 @@ var (
 	hyphenated = regexp.MustCompile(`^[a-z0-9]+(-[a-z0-9]+)+$`)
 )
 
-// notNotices are constants that only look like kinds of notices.
-var notNotices = []string{"declared-types"}
-
 // noticeKinds returns the kinds of notices that a package names: as the Kind of a notice.Key, as a constant whose name says so, or as
 // the first argument of a function whose first parameter is called kind.
 func noticeKinds(files []*ast.File) (kinds []string) {
@@ -113,7 +110,7 @@ func TestKindsOfNoticesAreRegistered(t *testing.T) {
 	for pkg := range usesNotices {
 		for _, kind := range noticeKinds(files[pkg]) {
 			used[kind] = true
-			if !slices.Contains(registered, kind) && !slices.Contains(notNotices, kind) {
+			if !slices.Contains(registered, kind) {
 				t.Errorf("%s has the kind of notice %q: add it to internal/notice/kinds.go.", pkg, kind)
 			}
 		}

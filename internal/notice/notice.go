@@ -54,7 +54,7 @@ type Notice struct {
 	// without a further record, and never for damage in a table.
 	EndsWithConfig bool
 	// Standing is for a state that each run finds again: raising it with the text and repair that it has already changes nothing. It
-	// is not stored.
+	// is not stored. Sync sets it.
 	Standing bool
 	// Reopens is for a notice about single events: the next one undoes a dismissal. Other notices stay dismissed until their
 	// cause has ended.

@@ -39,11 +39,25 @@ func TestGeneratedDocs(t *testing.T) {
 
 func noticeTable() string {
 	lowers := map[notice.Effect]string{notice.Rows: "tables", notice.Connector: "connector", notice.Information: "nothing"}
-	var b strings.Builder
-	b.WriteString("| kind | affects | opens when | clears when |\n| --- | --- | --- | --- |\n")
-	for _, k := range notice.Kinds() {
-		fmt.Fprintf(&b, "| `%s` | %s | %s | %s |\n", k.Name, lowers[k.Effect], k.Opens, k.Clears)
+	headings := []string{
+		notice.ByRebuild:       "Rebuild the table",
+		notice.BySnapshot:      "Get the rows from the source again",
+		notice.ByConfiguration: "Change the configuration",
+		notice.ByDecision:      "Decide, and run a command",
+		notice.Elsewhere:       "Fix the cause outside Sluice",
+		notice.ByWaiting:       "Wait",
 	}
+
+	var b strings.Builder
+	for fix, heading := range headings {
+		fmt.Fprintf(&b, "\n## %s\n\n| kind | affects | opens when | clears when |\n| --- | --- | --- | --- |\n", heading)
+		for _, k := range notice.Kinds() {
+			if k.Fix == notice.Fix(fix) {
+				fmt.Fprintf(&b, "| `%s` | %s | %s | %s |\n", k.Name, lowers[k.Effect], k.Opens, k.Clears)
+			}
+		}
+	}
+
 	return b.String()
 }
 

@@ -36,18 +36,11 @@ func (d discovery) Discover(ctx context.Context, c ownership.Connector) ([]owner
 // noteStrays keeps the notices of a connector that sends the node's credentials to other addresses. Only one that was accepted
 // under other rules can do so.
 func (n *Node) noteStrays(c ownership.Connector, d config.Defaults) {
-	board := n.coord.Board(c.Name, c.Version)
-	open := board.Keys(strayKind)
+	var open []notice.Notice
 	for _, s := range config.Strays(c.Named().Config, d) {
-		key := notice.Key{Kind: strayKind, Subject: s.Key}
-		if i := slices.Index(open, key); i >= 0 {
-			open = slices.Delete(open, i, i+1)
-			continue
-		}
-
 		hosts := append(slices.Clone(n.o.Settings.CredentialHosts), cmp.Or(strings.Join(s.Hosts, ","), "HOST"))
-		board.Raise(notice.Notice{
-			Key:            key,
+		open = append(open, notice.Notice{
+			Key:            notice.Key{Kind: strayKind, Subject: s.Key},
 			EndsWithConfig: true,
 			Repair:         fmt.Sprintf("access.credentials.hosts: %q", strings.Join(hosts, ",")),
 			Text: fmt.Sprintf("%s sends %s to an address that is not in the node's settings. The connector keeps running, but its "+
@@ -55,7 +48,5 @@ func (n *Node) noteStrays(c ownership.Connector, d config.Defaults) {
 		})
 	}
 
-	for _, ended := range open {
-		board.Clear(ended)
-	}
+	notice.Sync(n.coord.Board(c.Name, c.Version), notice.OfKinds(strayKind), open...)
 }

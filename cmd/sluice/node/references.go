@@ -12,14 +12,16 @@ const kindUnknownProvider = "secret-provider-unknown"
 
 // noteUnknownReferences raises a notice for each reference to an unknown provider, which an earlier release has accepted as plain text.
 func (n *Node) noteUnknownReferences(c ownership.Connector) {
+	var open []notice.Notice
 	for _, u := range config.UnknownReferences(c.Named().Config, n.connectors.Defaults) {
-		n.coord.Board(c.Name, c.Version).Raise(notice.Notice{
+		open = append(open, notice.Notice{
 			Key:            notice.Key{Kind: kindUnknownProvider, Subject: u.Key},
-			Standing:       true,
 			EndsWithConfig: true,
 			Text: fmt.Sprintf("%s refers to ${%s:…}, but Sluice has no such provider, so it uses the text of the reference and not the secret. "+
 				"The connector keeps running. %s", u.Key, u.Provider, u.WayOut()),
 			Repair: "# with your own value:\n# " + notice.Command("sluice", "connector", "put", c.Name, "--patch", u.Key+"=VALUE"),
 		})
 	}
+
+	notice.Sync(n.coord.Board(c.Name, c.Version), notice.OfKinds(kindUnknownProvider), open...)
 }

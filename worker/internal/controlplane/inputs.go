@@ -71,12 +71,12 @@ func inheritedTrace(g *lineage.Graph, connector string) error {
 // noteAbandonedInputs keeps a notice for each table that a connector reads and that Sluice has stopped writing. The graph cannot tell
 // such a table from that of another program, so the leader examines the table, and the notice tells all nodes.
 func (cs *Connectors) noteAbandonedInputs(ctx context.Context, g *lineage.Graph, c ownership.Connector) {
-	board := cs.Cluster.Board(c.Name, c.Version)
-	keep := map[string]bool{}
+	var open []notice.Notice
+	unreadable := map[string]bool{}
 	for _, input := range uncertainInputs(g, c.Name) {
 		s, err := cs.Snapshot(ctx, input.Lake, input.Path)
 		if err != nil { // the task reports it
-			keep[input.Path] = !errors.Is(err, delta.ErrNotTable)
+			unreadable[input.Path] = !errors.Is(err, delta.ErrNotTable)
 			continue
 		}
 		report := cs.lineageOf(g, input, s).report
@@ -84,22 +84,21 @@ func (cs *Connectors) noteAbandonedInputs(ctx context.Context, g *lineage.Graph,
 			continue
 		}
 
-		keep[input.Path] = true
 		reason, fix := report.HealthReason, "Create a connector that writes it"
 		if ended, ok := g.Ended(input); ok {
 			reason, fix = ended.Cause, "Restore the source table"
 		}
 
-		board.Raise(notice.Notice{
-			Key:      notice.Key{Kind: kindInputAbandoned, Table: input.Path},
-			Standing: true,
-			Text:     "An input is not being updated: " + reason + ". " + fix + ", or read a different table.",
+		open = append(open, notice.Notice{
+			Key:  notice.Key{Kind: kindInputAbandoned, Table: input.Path},
+			Text: "An input is not being updated: " + reason + ". " + fix + ", or read a different table.",
 			Repair: "# to keep its last rows as they are:\n# " +
 				notice.Command("sluice", "connector", "notices", c.Name, "--dismiss", kindInputAbandoned, "--table", input.Path),
 		})
 	}
 
-	notice.ClearIf(board, kindInputAbandoned, func(k notice.Key) bool { return !keep[k.Table] })
+	examined := notice.Where(kindInputAbandoned, func(k notice.Key) bool { return !unreadable[k.Table] })
+	notice.Sync(cs.Cluster.Board(c.Name, c.Version), examined, open...)
 }
 
 // uncertainInputs returns the tables that a connector reads and that may be abandoned. Either their source has ended, or no flow names

@@ -36,13 +36,15 @@ const (
 	muchRetained = 1 << 30
 )
 
+// tableNotices are the notices that follow from the state of the tables.
+var tableNotices = notice.OfKinds(kindSkipped, kindStale, kindGone, kindWarning, kindLoss, kindBlocked, kindGap, kindNoTables,
+	kindUnmatched, kindDoubled, kindColumnHeld)
+
 // showTables updates the status and the notices from the state of the tables.
 func (r *session) showTables() {
-	open := map[notice.Key]bool{}
+	var open []notice.Notice
 	raise := func(kind, topic, subject, text, repair string) {
-		k := notice.Key{Kind: kind, Table: topic, Subject: subject}
-		open[k] = true
-		r.Notices.Raise(notice.Notice{Key: k, Text: text, Repair: repair, Standing: true})
+		open = append(open, notice.Notice{Key: notice.Key{Kind: kind, Table: topic, Subject: subject}, Text: text, Repair: repair})
 	}
 
 	phase, waiting := "streaming", ""
@@ -118,24 +120,17 @@ func (r *session) showTables() {
 
 		for _, c := range t.Columns {
 			if !t.Gone && c.leftList(r.Options.Columns) {
-				n := stillExcludedNotice(t, c)
-				open[n.Key] = true
-				r.Notices.Raise(n)
+				open = append(open, stillExcludedNotice(t, c))
 			}
 		}
 
-		for _, n := range r.heldNotices(t) {
-			open[n.Key] = true
-			r.Notices.Raise(n)
-		}
+		open = append(open, r.heldNotices(t)...)
 		tables, rows = append(tables, st), append(rows, &t.sent)
 	}
 
 	for i, w := range r.warnings {
 		if i == 0 || w.Table != r.warnings[i-1].Table {
-			n := r.warningNotice(w)
-			open[n.Key] = true
-			r.Notices.Raise(n)
+			open = append(open, r.warningNotice(w))
 		}
 	}
 
@@ -152,11 +147,7 @@ func (r *session) showTables() {
 			"such as SCHEMA.TABLE", notice.Command("sluice", "source", "check", r.Options.Name))
 	}
 
-	for _, kind := range []string{kindSkipped, kindStale, kindGone, kindWarning, kindLoss, kindBlocked, kindGap, kindNoTables, kindUnmatched,
-		kindDoubled, kindColumnHeld} {
-		notice.ClearIf(r.Notices, kind, func(k notice.Key) bool { return !open[k] })
-	}
-
+	notice.Sync(r.Notices, tableNotices, open...)
 	r.show(func(st *capture.Status) {
 		st.Tables = tables
 		r.rows = rows
@@ -174,7 +165,6 @@ func stillExcludedNotice(t *table, c column) notice.Notice {
 	name := fullName(t.id, c.Name)
 	return notice.Notice{
 		Key:         notice.Key{Kind: kindUnmatched, Table: t.Topic, Subject: name},
-		Standing:    true,
 		Information: true,
 		Text: fmt.Sprintf("column %s stays excluded, because column.exclude.list has %s, which may be its former name. To store its "+
 			"values, remove that name from the list too", name, c.ExcludedAs),
@@ -191,14 +181,13 @@ func (r *session) warningNotice(w capture.Finding) notice.Notice {
 	if t := r.tables[w.Table]; w.Cascades != "" && t != nil && r.repairable(t) {
 		return notice.Notice{
 			Key:         key,
-			Standing:    true,
 			Information: true,
 			Text: fmt.Sprintf("the database does not log the changes that "+
 				"foreign keys make to table %s, so they reach the lake later than others, when the source has compared the table", w.Table),
 		}
 	}
 
-	return notice.Notice{Key: key, Standing: true, Text: w.Text, Repair: w.Repair}
+	return notice.Notice{Key: key, Text: w.Text, Repair: w.Repair}
 }
 
 // showRows adds the rows of a cut to a table's status, without waiting for the checkpoint.

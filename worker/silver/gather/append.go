@@ -6,7 +6,7 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/worker/silver/fold"
-	"sluice.io/sluice/worker/silver/state"
+	"sluice.io/sluice/worker/silver/internal/memo"
 )
 
 // RejectNullKeys makes dead letters of the appended events whose whole key is NULL, since all of them would count as repeats of the first.
@@ -31,25 +31,22 @@ func (g *Gatherer) RejectNullKeys() {
 	}
 }
 
-// recordTypesFinding has the names of the first two types of an appended table's events. It is no notice.
-const recordTypesFinding = "record-types"
-
 // NoteRecordTypes records the types of appended events for StoresOtherTypes. Call it after the last Add.
 func (g *Gatherer) NoteRecordTypes() {
 	if !g.Table.Config.Appends() {
 		return
 	}
 
-	known, _ := g.State.Findings.Get(recordTypesFinding, "")
-	names := slices.Clip(known.Values)
+	known := memo.RecordTypes.Get(g.State.Findings, "")
+	names := slices.Clip(known)
 	for i := 0; i < len(g.Events) && len(names) < 2; i++ {
 		if shape := g.Events[i].Template().After.Shape; shape != nil && !slices.Contains(names, shape.Record) {
 			names = append(names, shape.Record)
 		}
 	}
 
-	if len(names) > len(known.Values) {
-		g.State.Findings.Put(state.Finding{Kind: recordTypesFinding, Values: names})
+	if len(names) > len(known) {
+		memo.RecordTypes.Put(&g.State.Findings, "", names)
 		g.StateChanged = true
 	}
 }
@@ -57,6 +54,6 @@ func (g *Gatherer) NoteRecordTypes() {
 // StoresOtherTypes reports whether earlier merges have appended events of another type. Stored rows do not show their type, so none of
 // them can then get the default that this type declares.
 func (g *Gatherer) StoresOtherTypes(record string) bool {
-	known, _ := g.Table.State.Findings.Get(recordTypesFinding, "")
-	return slices.ContainsFunc(known.Values, func(name string) bool { return name != record })
+	known := memo.RecordTypes.Get(g.Table.State.Findings, "")
+	return slices.ContainsFunc(known, func(name string) bool { return name != record })
 }

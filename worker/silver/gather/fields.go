@@ -11,14 +11,11 @@ import (
 	"sluice.io/sluice/internal/fieldid"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/worker/internal/privacy/succession"
-	"sluice.io/sluice/worker/silver/state"
+	"sluice.io/sluice/worker/silver/internal/memo"
 )
 
 // A renamed Protobuf field continues its column, but masks and exclusions go by names. So a table remembers the identifiers of the fields
 // that it hides, and waits if one of them arrives under a name that is not listed.
-
-// hiddenFieldsFinding has the hidden fields as pairs of an identifier and the listed name. Its subject is the property. It is no notice.
-const hiddenFieldsFinding = "hidden-fields"
 
 // numberedShapes has the shapes of a merge whose fields have identifiers, if the table hides columns.
 type numberedShapes struct {
@@ -56,8 +53,7 @@ func (g *Gatherer) checkFields(setting string, names []string) {
 	}
 
 	var hidden []field
-	stored, _ := g.State.Findings.Get(hiddenFieldsFinding, setting)
-	for pair := range slices.Chunk(stored.Values, 2) {
+	for pair := range slices.Chunk(memo.HiddenFields.Get(g.State.Findings, setting), 2) {
 		listed := slices.IndexFunc(names, func(name string) bool { return len(pair) == 2 && strings.EqualFold(name, pair[1]) })
 		if listed >= 0 { // otherwise the operator has decided to show it
 			hidden = append(hidden, field{pair[0], names[listed]})
@@ -86,11 +82,11 @@ func (g *Gatherer) checkFields(setting string, names []string) {
 		}
 	}
 
-	finding := state.Finding{Kind: hiddenFieldsFinding, Subject: setting}
+	var pairs []string
 	for _, f := range hidden {
-		finding.Values = append(finding.Values, f.id, f.path)
+		pairs = append(pairs, f.id, f.path)
 	}
-	g.StateChanged = (len(hidden) > 0 && g.State.Findings.Put(finding)) || g.StateChanged
+	g.StateChanged = (len(hidden) > 0 && memo.HiddenFields.Put(&g.State.Findings, setting, pairs)) || g.StateChanged
 }
 
 // hiddenFields returns the fields of a shape that a list hides, under their names in the list.

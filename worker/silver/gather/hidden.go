@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 
 	"sluice.io/sluice/connectors"
@@ -15,22 +14,12 @@ import (
 	"sluice.io/sluice/worker/internal/privacy/hiding"
 	"sluice.io/sluice/worker/internal/privacy/succession"
 	"sluice.io/sluice/worker/silver/evolve"
+	"sluice.io/sluice/worker/silver/internal/memo"
 	"sluice.io/sluice/worker/silver/state"
 )
 
 // A table that hides columns compares each shape of a database's rows with the one before it, and holds a column that may be a hidden
 // one under a visible name. The table that replaces another after a migration begins with the last shape of that one.
-
-// These findings are no notices.
-const (
-	// lastColumnsFinding has the source's columns in their order, and as its text the time of the first event that had them.
-	lastColumnsFinding = "last-columns"
-	// reviewedFinding has the possible renames of hidden columns whose new names an operator has hidden once. Who removes such a name from
-	// the list afterwards has decided to show it, but not to show another hidden column that gets the name later.
-	reviewedFinding = "reviewed-columns"
-	// idsFinding has the newest IDs that PostgreSQL has given a hidden column, which is its subject, as results of idText.
-	idsFinding = "column-ids"
-)
 
 // shapeRun is a series of rows with one shape, which has all columns of their table.
 type shapeRun struct {
@@ -86,33 +75,28 @@ func (g *Gatherer) hidingLists(run shapeRun) []hidingList {
 
 // Reviewed reports whether an operator has decided about a column that may have the values of a certain hidden one.
 func Reviewed(l state.Findings, hidden, column string) bool {
-	f, _ := l.Get(reviewedFinding, "")
-	return slices.Contains(f.Values, renameText(hidden, column))
+	return slices.Contains(memo.ReviewedColumns.Get(l, ""), renameText(hidden, column))
 }
 
-// renameText returns a value of reviewedFinding.
+// renameText returns a value of memo.ReviewedColumns.
 func renameText(from, to string) string { return strings.ToLower(fmt.Sprintf("%q to %q", from, to)) }
 
 // InheritReviewed passes the decisions of operators, and the IDs of hidden columns, on to a table that is rebuilt. It reports whether that
 // is a change.
 func InheritReviewed(l *state.Findings, old state.Findings) bool {
-	reviewed, _ := old.Get(reviewedFinding, "")
-	changed := addReviewed(l, reviewed.Values)
-	for _, f := range old {
-		if f.Kind == idsFinding {
-			changed = addIDs(l, f.Subject, f.Values...) || changed
-		}
+	changed := addReviewed(l, memo.ReviewedColumns.Get(old, ""))
+	for _, column := range memo.Subjects(old, memo.ColumnIDs) {
+		changed = addIDs(l, column, memo.ColumnIDs.Get(old, column)...) || changed
 	}
 	return changed
 }
 
-// maxIDs limits the values of an idsFinding. A column gets another ID whenever it or its table is recreated.
+// maxIDs limits the values of memo.ColumnIDs. A column gets another ID whenever it or its table is recreated.
 const maxIDs = 16
 
 func addIDs(l *state.Findings, column string, ids ...string) bool {
-	f, _ := l.Get(idsFinding, column)
-	all := appendNew(slices.Clone(f.Values), ids...)
-	return l.Put(state.Finding{Kind: idsFinding, Subject: column, Values: all[max(0, len(all)-maxIDs):]})
+	all := appendNew(slices.Clone(memo.ColumnIDs.Get(*l, column)), ids...)
+	return memo.ColumnIDs.Put(l, column, all[max(0, len(all)-maxIDs):])
 }
 
 // idText returns the ID of a column in a shape as TABLE/NUMBER, or "" if it is unknown.
@@ -143,25 +127,23 @@ func (g *Gatherer) noteIDs(run shapeRun) {
 // isOtherColumn reports whether PostgreSQL's column numbers show that a column of a shape is not a hidden one. Those of different tables
 // show nothing, since rows can be copied.
 func (g *Gatherer) isOtherColumn(shape *connectors.Shape, column, hidden string) bool {
-	f, _ := g.State.Findings.Get(idsFinding, hidden)
+	hiddenIDs := memo.ColumnIDs.Get(g.State.Findings, hidden)
 	id := idText(shape, column)
 	table, _, isKnown := strings.Cut(id, "/")
-	isComparable := slices.ContainsFunc(f.Values, func(other string) bool { return strings.HasPrefix(other, table+"/") })
-	return isKnown && isComparable && !slices.Contains(f.Values, id)
+	isComparable := slices.ContainsFunc(hiddenIDs, func(other string) bool { return strings.HasPrefix(other, table+"/") })
+	return isKnown && isComparable && !slices.Contains(hiddenIDs, id)
 }
 
 // InheritLastColumns lets a table that is built after a migration compare its first rows with the last ones of the old table. It reports
 // whether that is a change.
 func InheritLastColumns(l *state.Findings, old state.Findings) bool {
-	_, hasOwn := l.Get(lastColumnsFinding, "")
-	f, known := old.Get(lastColumnsFinding, "")
-	return known && !hasOwn && l.Put(f)
+	names, us, known := memo.LastColumns.Get(old)
+	return known && !memo.Has(*l, memo.LastColumns, "") && memo.LastColumns.Put(l, names, us)
 }
 
 func addReviewed(l *state.Findings, renames []string) bool {
-	f, _ := l.Get(reviewedFinding, "")
-	all := slices.Compact(slices.Sorted(slices.Values(slices.Concat(f.Values, renames))))
-	return len(all) > 0 && l.Put(state.Finding{Kind: reviewedFinding, Values: all})
+	all := slices.Compact(slices.Sorted(slices.Values(slices.Concat(memo.ReviewedColumns.Get(*l, ""), renames))))
+	return len(all) > 0 && memo.ReviewedColumns.Put(l, "", all)
 }
 
 // guardsColumns is known.Table.GuardsColumns with a cache.
@@ -213,10 +195,9 @@ func (g *Gatherer) CheckHidden(present, gone []string) {
 	}
 
 	last := succession.Named(present)
-	var lastUs int64
-	if f, ok := g.State.Findings.Get(lastColumnsFinding, ""); ok {
-		last = succession.InOrder(f.Values)
-		lastUs, _ = strconv.ParseInt(f.Text, 10, 64) // a damaged time makes no row late
+	lastNames, lastUs, isRecorded := memo.LastColumns.Get(g.State.Findings)
+	if isRecorded {
+		last = succession.InOrder(lastNames)
 	}
 	if len(last.Columns) > 0 {
 		g.runs = slices.DeleteFunc(g.runs, func(r shapeRun) bool { return r.unmerged })
@@ -268,7 +249,7 @@ func (g *Gatherer) CheckHidden(present, gone []string) {
 
 // recordColumns stores the source's last columns, if there are any, and the reviewed renames. It reports whether that is a change.
 func recordColumns(l *state.Findings, last []string, us int64, reviewed []string) bool {
-	changed := len(last) > 0 && l.Put(state.Finding{Kind: lastColumnsFinding, Text: strconv.FormatInt(us, 10), Values: cloneAll(last)})
+	changed := len(last) > 0 && memo.LastColumns.Put(l, cloneAll(last), us)
 	return addReviewed(l, reviewed) || changed
 }
 

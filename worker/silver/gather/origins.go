@@ -3,6 +3,7 @@ package gather
 import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/worker/silver/fold"
+	"sluice.io/sluice/worker/silver/internal/memo"
 	"sluice.io/sluice/worker/silver/record"
 	"sluice.io/sluice/worker/silver/state"
 )
@@ -11,15 +12,8 @@ import (
 // do not store their origin. So a truncate or a complete snapshot applies to the rows of its topic, provided that the topic has brought
 // the table no other origin.
 
-// originFinding is no notice. Its subject is a topic, and its text the origin of the topic's rows, or severalOrigins.
-const originFinding, severalOrigins = "origin", "several"
-
-// skippedOriginFinding is like originFinding for the rows that the table does not get, because of its route, a filter or a transform.
-const skippedOriginFinding = "skipped-origin"
-
-// countedFinding says that the source tables of the topic in its subject were counted from its first row on. Release 0.6 counted none.
-// Only routed tables with upserts have it.
-const countedFinding = "counted-origins"
+// severalOrigins is the memo.Origin of a topic whose rows have more than one.
+const severalOrigins = "several"
 
 // originOf returns the table in whose log a source has its positions.
 func originOf(s *connectors.Source) *connectors.Source {
@@ -38,40 +32,38 @@ func recordMicros(c *connectors.Change) int64 { return max(c.Record.TimestampMs,
 // noteOrigin records the origin of a row.
 func (g *Gatherer) noteOrigin(c *connectors.Change) {
 	if hasOrigin(c) {
-		g.putOrigin(originFinding, c)
+		g.putOrigin(memo.Origin, c)
 	}
 }
 
 // noteFirstRow is called for the first row that a topic brings.
 func (g *Gatherer) noteFirstRow(topic string) {
 	if g.routesByField() && g.Table.Config.Upserts() {
-		g.State.Findings.Put(state.Finding{Kind: countedFinding, Subject: topic})
+		memo.CountedOrigins.Set(&g.State.Findings, topic)
 	}
 }
 
 // KeepFirstRows copies what is recorded at the first rows of topics to a state that takes over their source tables.
 func (g *Gatherer) KeepFirstRows(to *state.State) {
-	for _, f := range g.State.Findings {
-		if f.Kind == countedFinding {
-			to.Findings.Put(f)
-		}
+	for _, topic := range memo.Subjects(g.State.Findings, memo.CountedOrigins) {
+		memo.CountedOrigins.Set(&to.Findings, topic)
 	}
 }
 
 // hasUncountedSources reports whether a topic that has brought rows may have source tables that nothing has recorded.
 func (g *Gatherer) hasUncountedSources(topic string) bool {
-	_, areCounted := g.State.Findings.Get(countedFinding, topic)
+	areCounted := memo.Has(g.State.Findings, memo.CountedOrigins, topic)
 	return !areCounted && g.Table.Config.EnvelopeFormat() != ""
 }
 
 // putOrigin adds the origin of a change to one of its topic's findings.
-func (g *Gatherer) putOrigin(finding string, c *connectors.Change) {
+func (g *Gatherer) putOrigin(finding memo.Text, c *connectors.Change) {
 	origin := record.TableKey(c.Source.Origin)
-	known, ok := g.State.Findings.Get(finding, c.Record.Topic)
-	if ok && known.Text != origin {
+	known, ok := finding.Get(g.State.Findings, c.Record.Topic)
+	if ok && known != origin {
 		origin = severalOrigins
 	}
-	if g.State.Findings.Put(state.Finding{Kind: finding, Subject: c.Record.Topic, Text: origin}) {
+	if finding.Put(&g.State.Findings, c.Record.Topic, origin) {
 		g.StateChanged = true
 	}
 }
@@ -108,15 +100,15 @@ func ofOtherOrigin(t *state.Truncate, c *connectors.Change) bool {
 
 // hasSeveralOrigins reports whether a topic has brought rows of several origins.
 func (g *Gatherer) hasSeveralOrigins(topic string) bool {
-	known, _ := g.State.Findings.Get(originFinding, topic)
-	return known.Text == severalOrigins
+	known, _ := memo.Origin.Get(g.State.Findings, topic)
+	return known == severalOrigins
 }
 
 // hasSeveralSources is like hasSeveralOrigins, but also counts the rows that the table has skipped.
 func (g *Gatherer) hasSeveralSources(topic string) bool {
-	merged, _ := g.State.Findings.Get(originFinding, topic)
-	skipped, hasSkipped := g.State.Findings.Get(skippedOriginFinding, topic)
-	return merged.Text == severalOrigins || (hasSkipped && skipped.Text != merged.Text)
+	merged, _ := memo.Origin.Get(g.State.Findings, topic)
+	skipped, hasSkipped := memo.SkippedOrigin.Get(g.State.Findings, topic)
+	return merged == severalOrigins || (hasSkipped && skipped != merged)
 }
 
 // mayLackOrigins reports whether some rows were merged without an origin, as all those of release 0.6 were.
@@ -141,8 +133,8 @@ func (g *Gatherer) limitToOrigin(t *Truncate) bool {
 	}
 
 	t.Change = forTopic(c)
-	known, ok := g.State.Findings.Get(originFinding, topic)
-	return !ok || known.Text == record.TableKey(c.Source.Origin)
+	known, ok := memo.Origin.Get(g.State.Findings, topic)
+	return !ok || known == record.TableKey(c.Source.Origin)
 }
 
 // maySweepOrigin reports whether the end of a snapshot that has an origin may delete the rows that the snapshot lacks. It may not if some

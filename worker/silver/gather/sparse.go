@@ -8,16 +8,15 @@ import (
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/worker/internal/privacy/hiding"
 	"sluice.io/sluice/worker/internal/privacy/succession"
-	"sluice.io/sluice/worker/silver/state"
+	"sluice.io/sluice/worker/silver/internal/memo"
 )
 
 // Some producers leave columns out of a database's rows: DMS those that are NULL, and GoldenGate those that are unchanged. Flattened events
 // may do so too. A missing column proves nothing there, so a column is held only if a row brings a name that no row has had, and a hidden
 // column is neither in that row nor in a later one.
 
-// sparseFinding is no notice. Under the subject seenSubject it has all names that such rows have had, and under recentSubject those that
-// they have had since the last new one.
-const sparseFinding, seenSubject, recentSubject = "sparse-columns", "seen", "recent"
+// Under seenSubject, memo.SparseColumns has all names that such rows have had, and under recentSubject those since the last new one.
+const seenSubject, recentSubject = "seen", "recent"
 
 // maxSparseColumns limits the names that are remembered. No relational database allows more columns.
 const maxSparseColumns = 4096
@@ -116,10 +115,10 @@ func (g *Gatherer) sightedSince(sightings []Sighting, name string, us int64) boo
 	})
 }
 
-// sparseNames returns the names of a subject of sparseFinding. A table that has not recorded any begins with its own columns.
+// sparseNames returns the names of a subject of memo.SparseColumns. A table that has not recorded any begins with its own columns.
 func (g *Gatherer) sparseNames(subject string) (names []string) {
-	if f, ok := g.State.Findings.Get(sparseFinding, subject); ok {
-		return slices.Clone(f.Values)
+	if memo.Has(g.State.Findings, memo.SparseColumns, subject) {
+		return slices.Clone(memo.SparseColumns.Get(g.State.Findings, subject))
 	}
 	m := g.Table
 	for _, c := range m.Columns.Source {
@@ -134,5 +133,5 @@ func (g *Gatherer) sparseNames(subject string) (names []string) {
 func (g *Gatherer) putSparseNames(subject string, names []string) {
 	names = cloneAll(names[:min(len(names), maxSparseColumns)])
 	slices.Sort(names)
-	g.StateChanged = g.State.Findings.Put(state.Finding{Kind: sparseFinding, Subject: subject, Values: names}) || g.StateChanged
+	g.StateChanged = memo.SparseColumns.Put(&g.State.Findings, subject, names) || g.StateChanged
 }

@@ -13,6 +13,7 @@ import (
 	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/internal/spelling"
 	"sluice.io/sluice/worker/silver/fold"
+	"sluice.io/sluice/worker/silver/internal/memo"
 	"sluice.io/sluice/worker/silver/state"
 )
 
@@ -21,14 +22,6 @@ import (
 
 // KindTombstonesIgnored is the finding, and the notice, that a tombstone record could not delete its row.
 const KindTombstonesIgnored = "tombstones-ignored"
-
-// These findings are no notices. The subject of each is a topic.
-const (
-	// comparedKeysFinding says that a row of the topic has been compared with its record's key. Release 0.6 compared none.
-	comparedKeysFinding = "compared-keys"
-	// otherKeysFinding says that the keys of the topic are single values, but not those of the ID column.
-	otherKeysFinding = "other-keys"
-)
 
 // namelessKey is the key column of a table that is identified by the keys of its records, if those are single values.
 const namelessKey = "_key"
@@ -50,7 +43,7 @@ func (g *Gatherer) compareRecordKey(c *connectors.Change, row connectors.Row) {
 	if !g.hasOneIDColumn() {
 		return
 	}
-	if g.State.Findings.Put(state.Finding{Kind: comparedKeysFinding, Subject: c.Record.Topic}) {
+	if memo.ComparedKeys.Set(&g.State.Findings, c.Record.Topic) {
 		g.StateChanged = true
 	}
 
@@ -69,7 +62,7 @@ func (g *Gatherer) compareRecordKey(c *connectors.Change, row connectors.Row) {
 	if id.Kind >= schema.Byte && id.Kind <= schema.Long {
 		differs = !bytes.Equal(strconv.AppendInt(digits[:0], id.Int, 10), text)
 	}
-	if differs && g.State.Findings.Put(state.Finding{Kind: otherKeysFinding, Subject: c.Record.Topic}) {
+	if differs && memo.OtherKeys.Set(&g.State.Findings, c.Record.Topic) {
 		g.StateChanged = true
 	}
 }
@@ -82,8 +75,8 @@ func (g *Gatherer) mayBeOtherKey(r *connectors.Record) bool {
 		return false
 	}
 
-	_, keysDiffer := g.State.Findings.Get(otherKeysFinding, r.Topic)
-	_, areCompared := g.State.Findings.Get(comparedKeysFinding, r.Topic)
+	keysDiffer := memo.Has(g.State.Findings, memo.OtherKeys, r.Topic)
+	areCompared := memo.Has(g.State.Findings, memo.ComparedKeys, r.Topic)
 	return keysDiffer || (!areCompared && g.topic(r.Topic).Table != "")
 }
 
@@ -194,7 +187,7 @@ func (g *Gatherer) identifiesRow(key connectors.Row) bool {
 // deletes nothing.
 func (g *Gatherer) noteSkipped(c *connectors.Change) {
 	if hasOrigin(c) && g.routesByField() {
-		g.putOrigin(skippedOriginFinding, c)
+		g.putOrigin(memo.SkippedOrigin, c)
 	}
 	if c.Op == connectors.Delete {
 		g.rememberDelete(g.partition(c.Record), c, fold.Hash{})

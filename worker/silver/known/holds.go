@@ -1,31 +1,24 @@
 package known
 
 import (
-	"encoding/json"
-
 	"sluice.io/sluice/internal/approval"
 	"sluice.io/sluice/worker/internal/privacy/hiding"
+	"sluice.io/sluice/worker/silver/internal/memo"
 	"sluice.io/sluice/worker/silver/state"
 )
 
 // KindHeld is the kind of the notice about held columns.
 const KindHeld = "column-held"
 
-// holdFinding is the kind of the findings whose text is a hiding.Hold as JSON. Their subject is its column. 1 is the format's version.
-const holdFinding = "hold1"
-
 // Lists returns the lists of hidden columns that apply to the table.
 func (m *Rows) Lists() hiding.Lists { return hiding.ListsOf(m.Config) }
 
 // HoldsIn returns the holds in the findings of a table, including those about which an operator has decided since.
 func HoldsIn(l state.Findings) (holds []hiding.Hold) {
-	for _, f := range l {
-		if f.Kind == holdFinding {
-			var hold hiding.Hold
-			_ = json.Unmarshal([]byte(f.Text), &hold) // the state has a checksum
-			hold.Column = f.Subject                   // JSON changes a name that is not UTF-8
-			holds = append(holds, hold)
-		}
+	for _, column := range memo.Subjects(l, memo.Hold) {
+		hold := memo.Decode[hiding.Hold](l, memo.Hold, column)
+		hold.Column = column // JSON changes a name that is not UTF-8
+		holds = append(holds, hold)
 	}
 	return holds
 }
@@ -46,8 +39,7 @@ func (m *Table) topics() (names []string) {
 func (m *Table) PutHolds(holds []hiding.Hold) (changed bool) {
 	for _, hold := range holds {
 		if hiding.Keeps(m.Config, hold) {
-			text, _ := json.Marshal(hold) // plain data cannot fail
-			changed = m.State.Findings.Put(state.Finding{Kind: holdFinding, Subject: hold.Column, Text: string(text)}) || changed
+			changed = memo.Hold.Put(&m.State.Findings, hold.Column, hold) || changed
 		}
 	}
 
@@ -97,6 +89,6 @@ func (m *Table) Released() (columns []string) {
 // DropReleased removes the holds of the Released columns from the state.
 func (m *Table) DropReleased() {
 	for _, column := range m.Released() {
-		m.Unsaved = m.State.Findings.Remove(holdFinding, column) || m.Unsaved
+		m.Unsaved = memo.Remove(&m.State.Findings, memo.Hold, column) || m.Unsaved
 	}
 }

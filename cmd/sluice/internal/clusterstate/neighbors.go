@@ -237,20 +237,19 @@ func (k *Keeper) reportConflicts(own Record) {
 	}
 
 	for _, c := range own.Connectors {
-		board := k.Cluster.Board(c.Name, versions[c.Name])
-		possible := map[notice.Key]bool{} // a new writer keeps the notices about clusters that it has only begun to watch
+		var open []notice.Notice
+		undecided := map[notice.Key]bool{} // a new writer keeps the notices about clusters that it has only begun to watch
 		for _, n := range k.others {
-			conflict, found := n.conflict(c)
-			if !found || n.liveness == silent {
-				continue
-			}
-			possible[conflict.Key] = true
-			if n.liveness == running {
-				board.Raise(conflict)
+			switch conflict, found := n.conflict(c); {
+			case found && n.liveness == running:
+				open = append(open, conflict)
+			case found && n.liveness != silent:
+				undecided[conflict.Key] = true
 			}
 		}
 
-		notice.ClearIf(board, kindTwoClusters, func(key notice.Key) bool { return !possible[key] })
+		decided := notice.Where(kindTwoClusters, func(key notice.Key) bool { return !undecided[key] })
+		notice.Sync(k.Cluster.Board(c.Name, versions[c.Name]), decided, open...)
 	}
 }
 
@@ -266,8 +265,7 @@ func (n neighbor) conflict(c Connector) (notice.Notice, bool) {
 		}
 
 		return notice.Notice{
-			Key:      notice.Key{Kind: kindTwoClusters, Subject: n.Cluster},
-			Standing: true,
+			Key: notice.Key{Kind: kindTwoClusters, Subject: n.Cluster},
 			Text: fmt.Sprintf("Another cluster writes the same tables (%s), so the commits conflict and rows may be wrong. It is cluster %s "+
 				"(%s), with its connector %s. Stop the connector in one of the clusters (deploy/runbooks/two-clusters.md).",
 				someOf(shared), n.Cluster, someOf(nodes), theirs.Name),

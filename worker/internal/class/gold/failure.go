@@ -14,38 +14,25 @@ const kindQueryFails = "query-fails"
 // noteFailure keeps a notice from a step whose query cannot be computed until the next good one. Other errors either pass or fail the task.
 // The text reaches every table that is made of this one, so it leaves the error, which may quote rows, to a command.
 func (g connector) noteFailure(t *class.Task, k *gold.Keeper, err error) {
-	key := notice.Key{Kind: kindQueryFails, Table: k.Path}
 	status := notice.Command("sluice", "connector", "status", k.Connector)
+	n := notice.Notice{Key: notice.Key{Kind: kindQueryFails, Table: k.Path}, Standing: true, EndsWithConfig: true, Repair: status}
 	switch {
 	case err == nil:
-		t.Notices.Clear(key)
+		t.Notices.Clear(n.Key)
 	case errors.Is(err, gold.ErrWaiting) && k.Table() != nil:
-		t.Notices.Raise(notice.Notice{
-			Key:            key,
-			Standing:       true,
-			EndsWithConfig: true,
-			Repair:         status,
-			Text: "A table that the query reads is missing or is being recreated, so " + k.Path + " is not updated until that table has caught " +
-				"up. `" + status + "` shows which table it is.",
-		})
+		n.Text = "A table that the query reads is missing or is being recreated, so " + k.Path + " is not updated until that table has caught " +
+			"up. `" + status + "` shows which table it is."
 	case errors.Is(err, gold.ErrQuery) && errors.Is(err, sql.ErrMemory): // the command of a user has another limit, and may succeed
-		t.Notices.Raise(notice.Notice{
-			Key:            key,
-			Standing:       true,
-			EndsWithConfig: true,
-			Repair:         status,
-			Text: "The query needs more memory than it may use, so " + k.Path + " is not being updated. `" + status + "` shows which part " +
-				"of it is too large. Change gold.query, or raise memory.limit.",
-		})
+		n.Text = "The query needs more memory than it may use, so " + k.Path + " is not being updated. `" + status + "` shows which part " +
+			"of it is too large. Change gold.query, or raise memory.limit."
 	case errors.Is(err, gold.ErrQuery):
-		t.Notices.Raise(notice.Notice{
-			Key:            key,
-			Standing:       true,
-			EndsWithConfig: true,
-			Repair:         g.queryCommand(k),
-			Text: "The query fails on the current contents of its tables, so " + k.Path + " is not being updated. The suggested command " +
-				"runs the query with your permissions, and shows the error with the value that causes it. Correct the rows, or change gold.query.",
-		})
+		n.Repair = g.queryCommand(k)
+		n.Text = "The query fails on the current contents of its tables, so " + k.Path + " is not being updated. The suggested command " +
+			"runs the query with your permissions, and shows the error with the value that causes it. Correct the rows, or change gold.query."
+	}
+
+	if n.Text != "" {
+		t.Notices.Raise(n)
 	}
 }
 

@@ -39,22 +39,23 @@ func noteLostColumns(ctx context.Context, t *class.Task, k *gold.Keeper, checked
 			continue
 		}
 		checked[path] = s.Version
-		notice.ClearIf(t.Notices, kindColumnLost, func(key notice.Key) bool { return key.Table == path && !slices.Contains(lost, key.Subject) })
 
+		var open []notice.Notice
 		for _, column := range lost {
 			if !k.Uses(path, column) {
 				continue
 			}
 
-			t.Notices.Raise(notice.Notice{
-				Key:      notice.Key{Kind: kindColumnLost, Table: path, Subject: column},
-				Standing: true,
+			open = append(open, notice.Notice{
+				Key: notice.Key{Kind: kindColumnLost, Table: path, Subject: column},
 				Text: fmt.Sprintf("The query uses the column %s of %s, which its source has dropped or renamed. Rows that have changed since "+
 					"then have NULL in it, so this table and those that read it may be wrong. Change gold.query, or restore the column.", column, path),
 				Repair: "# if NULL is right for these rows:\n# " +
 					notice.Command("sluice", "connector", "notices", k.Connector, "--dismiss", kindColumnLost, "--table", path),
 			})
 		}
+
+		notice.Sync(t.Notices, notice.OfTable(path, kindColumnLost), open...)
 	}
 }
 

@@ -2,7 +2,6 @@ package sink
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 
 	"sluice.io/sluice/internal/notice"
@@ -25,13 +24,7 @@ func (s *connector) noteIgnoredProperties(n class.Node) {
 		notices = append(notices, s.ignoredNotice("", text, keys...))
 	}
 
-	board := n.Cluster.Board(s.Name, s.agreed.Version)
-	notice.ClearIf(board, kindIgnoredProperties, func(k notice.Key) bool {
-		return !slices.ContainsFunc(notices, func(open notice.Notice) bool { return open.Key == k })
-	})
-	for _, open := range notices {
-		board.Raise(open)
-	}
+	notice.Sync(n.Cluster.Board(s.Name, s.agreed.Version), notice.OfKinds(kindIgnoredProperties), notices...)
 }
 
 // ignoredNotice returns a notice whose repair removes some properties.
@@ -42,9 +35,8 @@ func (s *connector) ignoredNotice(subject, text string, keys ...string) notice.N
 	}
 
 	return notice.Notice{
-		Key:      notice.Key{Kind: kindIgnoredProperties, Subject: subject},
-		Standing: true,
-		Text:     text,
-		Repair:   notice.Command(remove...),
+		Key:    notice.Key{Kind: kindIgnoredProperties, Subject: subject},
+		Text:   text,
+		Repair: notice.Command(remove...),
 	}
 }

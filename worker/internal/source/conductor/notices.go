@@ -40,19 +40,16 @@ func (c *Conductor) report(now time.Time) {
 	c.mu.Lock()
 	confirmed := c.confirmed
 	c.mu.Unlock()
-	stateless := now.Sub(confirmed) > behindAfter
-	if stateless {
-		c.Notices.Raise(c.noStates())
-	}
-	if c.missing == nil { // no state has been published, so the notices of an earlier run still hold
-		return
+
+	var open []notice.Notice
+	if now.Sub(confirmed) > behindAfter {
+		open = append(open, c.noStates())
 	}
 
 	for path, m := range c.missing {
 		if now.Sub(m.since) > behindAfter {
-			c.Notices.Raise(notice.Notice{
-				Key:      notice.Key{Kind: round.KindBehind, Table: path},
-				Standing: true,
+			open = append(open, notice.Notice{
+				Key: notice.Key{Kind: round.KindBehind, Table: path},
 				Text: fmt.Sprintf("Table %s has been missing from the consistent states of the lake for more than %v, because %s. Queries and "+
 					"gold tables that use it keep reading the last state that contains it. If an erasure or expiry removes a version of that "+
 					"state, they may see parts of transactions. Other tables are not affected. The notice ends when the table has caught up, and "+
@@ -62,10 +59,12 @@ func (c *Conductor) report(now time.Time) {
 		}
 	}
 
-	notice.ClearIf(c.Notices, round.KindBehind, func(k notice.Key) bool {
+	// The notice of an earlier run holds until this one has published a state that contains its table.
+	caughtUp := notice.Where(round.KindBehind, func(k notice.Key) bool {
 		_, missing := c.missing[k.Table]
-		return k.Subject == "" && !missing && (k.Table != "" || !stateless)
+		return c.missing != nil && k.Subject == "" && !missing
 	})
+	notice.Sync(c.Notices, caughtUp, open...)
 }
 
 // noStates returns the notice for a sink that gets no new states at all.
@@ -79,8 +78,7 @@ func (c *Conductor) noStates() notice.Notice {
 	}
 
 	return notice.Notice{
-		Key:      notice.Key{Kind: round.KindBehind},
-		Standing: true,
+		Key: notice.Key{Kind: round.KindBehind},
 		Text: fmt.Sprintf("The lake has had no new consistent state for more than %v, because %s. Queries and gold tables keep reading the "+
 			"last state. The notice ends with the next state, and this command shows the progress.", behindAfter, cause),
 		Repair: notice.Command("sluice", "connector", "status", status),

@@ -154,7 +154,7 @@ func noticeKey(t capture.TableStatus, sink *config.Sink) notice.Key {
 
 // report keeps a notice open for each table that differs and is not being repaired.
 func (s *Schedule) report(targets []target) {
-	open := map[notice.Key]bool{}
+	var open []notice.Notice
 	for _, t := range targets {
 		var r record
 		s.update(func() { r = t.history.Tables[t.table.Name] })
@@ -162,11 +162,8 @@ func (s *Schedule) report(targets []target) {
 			continue
 		}
 
-		key := noticeKey(t.table, t.sink)
-		open[key] = true
-		s.Notices.Raise(notice.Notice{
-			Key:      key,
-			Standing: true,
+		open = append(open, notice.Notice{
+			Key: noticeKey(t.table, t.sink),
 			Text: fmt.Sprintf("the silver table of %s in connector %s differs from the database: %s. %s. The command below lists the rows and the "+
 				"fix, and clears this notice once the tables are equal. If the difference is intended, dismiss the notice",
 				t.table.Name, t.sink.Name, r.Detail, r.Unrepaired),
@@ -174,5 +171,5 @@ func (s *Schedule) report(targets []target) {
 		})
 	}
 
-	notice.ClearIf(s.Notices, kindDiffers, func(k notice.Key) bool { return !open[k] })
+	notice.Sync(s.Notices, notice.OfKinds(kindDiffers), open...)
 }

@@ -7,5 +7,5 @@ const KindBehind = "transactions-behind"
 
 // ClearNotices ends all notices of that kind, for a sink that no longer has states.
 func ClearNotices(board notice.Board) {
-	notice.ClearIf(board, KindBehind, func(notice.Key) bool { return true })
+	notice.Sync(board, notice.OfKinds(KindBehind))
 }

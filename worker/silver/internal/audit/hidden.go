@@ -1,7 +1,6 @@
 package audit
 
 import (
-	"encoding/json"
 	"fmt"
 	"maps"
 	"regexp"
@@ -14,14 +13,12 @@ import (
 	"sluice.io/sluice/worker/internal/privacy/hiding"
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/gather"
+	"sluice.io/sluice/worker/silver/internal/memo"
 	"sluice.io/sluice/worker/silver/known"
 	"sluice.io/sluice/worker/silver/state"
 )
 
 // Removing a mask or an exclusion changes later merges only. Older rows then differ from their source although no change is missing.
-
-// hiddenFinding names the finding whose text is a hiddenPast as JSON. 1 is the version of that format.
-const hiddenFinding = "hidden1"
 
 // heldCover is that of a held column. Its release rebuilds the table, and a rebuild that is refused has a notice of its own.
 const heldCover hiding.Cover = "held"
@@ -124,21 +121,17 @@ type hiddenPast struct {
 	Ended bool `json:"ended,omitempty"`
 }
 
-func loadHidden(findings state.Findings) (p hiddenPast) {
-	if f, ok := findings.Get(hiddenFinding, ""); ok {
-		_ = json.Unmarshal([]byte(f.Text), &p) // the state has a checksum
-	}
-	return p
+func loadHidden(findings state.Findings) hiddenPast {
+	return memo.Decode[hiddenPast](findings, memo.HiddenPast, "")
 }
 
 // store puts p into some findings, and reports whether that is a change. A table that hides nothing has no finding.
 func (p hiddenPast) store(findings *state.Findings) bool {
 	c := p.Last
 	if len(p.Former)+len(c.Hashed)+len(c.Replaced)+len(c.Omitted)+len(c.Held)+len(c.Included) == 0 {
-		return findings.Remove(hiddenFinding, "")
+		return memo.Remove(findings, memo.HiddenPast, "")
 	}
-	text, _ := json.Marshal(p) // plain data cannot fail
-	return findings.Put(state.Finding{Kind: hiddenFinding, Text: string(text)})
+	return memo.HiddenPast.Put(findings, "", p)
 }
 
 // advance records that the table's present configuration applies from now on.

@@ -1,22 +1,17 @@
 package audit
 
 import (
-	"encoding/json"
 	"fmt"
 	"maps"
 	"slices"
 
 	"sluice.io/sluice/worker/silver/fold"
+	"sluice.io/sluice/worker/silver/internal/memo"
 	"sluice.io/sluice/worker/silver/state"
 )
 
-const (
-	// ledgerFinding names the finding whose text is the ledger as JSON. 1 is the version of that format. Releases that do not know a
-	// finding keep it as it is.
-	ledgerFinding = "audit1"
-	// maxSuspects limits the suspects with one symptom, and maxSources the source tables whose snapshots are remembered (D9).
-	maxSuspects, maxSources = 16, 1024
-)
+// maxSuspects limits the suspects with one symptom, and maxSources the source tables whose snapshots are remembered (D9).
+const maxSuspects, maxSources = 16, 1024
 
 // ledger is what the audit of a table remembers. It contains no values of rows.
 type ledger struct {
@@ -94,18 +89,11 @@ func (l *ledger) add(s suspect) {
 }
 
 // ledgerCache holds the ledger that was parsed last, since every merge needs it.
-type ledgerCache struct {
-	text   string
-	parsed ledger
-}
+type ledgerCache struct{ memo.Cache[ledger] }
 
 // load returns a copy of the ledger in some findings.
 func (c *ledgerCache) load(findings state.Findings) ledger {
-	if f, _ := findings.Get(ledgerFinding, ""); f.Text != c.text {
-		*c = ledgerCache{text: f.Text}
-		_ = json.Unmarshal([]byte(f.Text), &c.parsed) // the state has a checksum, and no text is an empty ledger
-	}
-	l := c.parsed
+	l := c.Get(findings, memo.Audit)
 	l.Suspects = slices.Clone(l.Suspects)
 	l.Sources = maps.Clone(l.Sources)
 	l.Drops = slices.Clone(l.Drops)
@@ -114,11 +102,10 @@ func (c *ledgerCache) load(findings state.Findings) ledger {
 
 // store puts a ledger into the findings from which it was loaded, and reports whether that is a change.
 func (c *ledgerCache) store(findings *state.Findings, l ledger) bool {
-	old := &c.parsed
+	old := c.Get(*findings, memo.Audit)
 	if slices.Equal(l.Suspects, old.Suspects) && maps.Equal(l.Sources, old.Sources) && slices.Equal(l.Drops, old.Drops) &&
 		l.EditedMs == old.EditedMs {
 		return false
 	}
-	text, _ := json.Marshal(l) // plain data cannot fail
-	return findings.Put(state.Finding{Kind: ledgerFinding, Text: string(text)})
+	return memo.Audit.Put(findings, "", l)
 }

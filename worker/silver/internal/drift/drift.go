@@ -8,7 +8,6 @@
 package drift
 
 import (
-	"encoding/json"
 	"fmt"
 	"hash/crc32"
 	"slices"
@@ -23,6 +22,7 @@ import (
 	"sluice.io/sluice/worker/internal/privacy/succession"
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/gather"
+	"sluice.io/sluice/worker/silver/internal/memo"
 	"sluice.io/sluice/worker/silver/state"
 )
 
@@ -53,9 +53,6 @@ type Change struct {
 	// Again reports whether an added column has the name of one that was dropped.
 	Again bool
 }
-
-// findingKind is that of the finding whose text is the source as JSON. It is no notice.
-const findingKind = "source-columns"
 
 // maxColumns limits the fields of documents that are remembered.
 const maxColumns = 2048
@@ -102,28 +99,13 @@ func (c *column) first(what string) bool {
 
 // Tracker follows the columns of one table's source. The zero value is ready.
 type Tracker struct {
-	text   string // of the finding that was parsed last
-	parsed source
+	cache memo.Cache[source]
 }
 
 func (t *Tracker) load(l state.Findings) (source, bool) {
-	f, _ := l.Get(findingKind, "")
-	if f.Text != t.text {
-		t.text = f.Text
-		t.parsed = (source{})
-		if json.Unmarshal([]byte(f.Text), &t.parsed) != nil {
-			t.parsed = source{}
-		}
-	}
-
-	s := t.parsed
+	s := t.cache.Get(l, memo.SourceColumns)
 	s.Columns = slices.Clone(s.Columns)
 	return s, s.Version == 1
-}
-
-func (s source) finding() state.Finding {
-	text, _ := json.Marshal(s) // plain data cannot fail
-	return state.Finding{Kind: findingKind, Text: string(text)}
 }
 
 // DeclaredType returns the type that the source has last declared for a column, or "".
@@ -178,7 +160,7 @@ func (t *Tracker) Follow(w *gather.Gatherer) (changes []Change, fresh bool) {
 		s = (source{Version: 1, Settings: settings})
 		if m.Snap != nil && m.Snap.NumFiles() > 0 {
 			s.Columns = storedColumns(w, sightings[0])
-			m.State.Findings.Put(s.finding()) // the columns may be committed before the rows
+			memo.SourceColumns.Put(&m.State.Findings, "", s) // the columns may be committed before the rows
 		}
 	}
 
@@ -200,7 +182,7 @@ func (t *Tracker) Follow(w *gather.Gatherer) (changes []Change, fresh bool) {
 	}
 
 	s.Settings = settings
-	w.StateChanged = w.State.Findings.Put(s.finding()) || w.StateChanged
+	w.StateChanged = memo.SourceColumns.Put(&w.State.Findings, "", s) || w.StateChanged
 	return f.changes, true
 }
 

@@ -1,6 +1,7 @@
 package watch
 
 import (
+	"context"
 	"fmt"
 	"strings"
 
@@ -12,8 +13,8 @@ import (
 const kindOverwritten = "events-overwritten"
 
 // checkAppends notes that events that never change go to a table with a key.
-func (x *Watcher) checkAppends(w *decide.Work) {
-	m := x.table
+func (wt *Watcher) checkAppends(w *decide.Work) {
+	m := wt.table
 	if !w.Mapping.Appends || !m.Keyed() {
 		retract(w, kindOverwritten)
 		return
@@ -28,12 +29,13 @@ func (x *Watcher) checkAppends(w *decide.Work) {
 }
 
 // recheckAppends retracts the finding once the configuration says that the key is intended.
-func (x *Watcher) recheckAppends() {
-	m := x.table
-	if _, ok := m.State.Findings.Get(kindOverwritten, ""); ok && !x.appends {
-		x.appends = gather.New(m, x.now()).Mapping.Appends
-		if !x.appends {
+func (wt *Watcher) recheckAppends(context.Context) error {
+	m := wt.table
+	if _, ok := m.State.Findings.Get(kindOverwritten, ""); ok && !wt.appends {
+		wt.appends = gather.New(m, wt.now()).Mapping.Appends
+		if !wt.appends {
 			m.Unsaved = m.State.Findings.Remove(kindOverwritten, "")
 		}
 	}
+	return nil
 }

@@ -33,13 +33,13 @@ type explanation struct {
 	outdated bool
 }
 
-func (x *Watcher) changeKey(subject string) notice.Key {
-	return notice.Key{Kind: kindChanged, Table: x.path, Subject: subject}
+func (wt *Watcher) changeKey(subject string) notice.Key {
+	return notice.Key{Kind: kindChanged, Table: wt.path, Subject: subject}
 }
 
 // raiseChanged raises the notice about a changed column. It is information unless somebody has to ask for a snapshot.
-func (x *Watcher) raiseChanged(w *decide.Work, c drift.Change, e explanation) {
-	if cols := x.table.Columns; cols.Room() <= 0 && cols.BySource(c.Column) < 0 {
+func (wt *Watcher) raiseChanged(w *decide.Work, c drift.Change, e explanation) {
+	if cols := wt.table.Columns; cols.Room() <= 0 && cols.BySource(c.Column) < 0 {
 		return // The notice about the limit covers the fields without a column, which may be countless.
 	}
 
@@ -55,29 +55,29 @@ func (x *Watcher) raiseChanged(w *decide.Work, c drift.Change, e explanation) {
 	}
 
 	if c.Kind == drift.Dropped { // its older values do not matter any more
-		x.board.Clear(x.changeKey(subjectAdded + c.Column))
-		x.board.Clear(x.changeKey(subjectRetyped + c.Column))
+		wt.board.Clear(wt.changeKey(subjectAdded + c.Column))
+		wt.board.Clear(wt.changeKey(subjectRetyped + c.Column))
 	}
 
 	n := notice.Notice{
-		Key:         x.changeKey(prefix + c.Column),
+		Key:         wt.changeKey(prefix + c.Column),
 		Reopens:     true,
 		Information: !needsSnapshot,
 		Text:        "The source column " + e.what + ". " + e.effect,
 	}
 
 	switch {
-	case needsSnapshot && !x.table.Keyed() && !gather.CommitOrdered(w.Sightings()[0].Change.Source):
+	case needsSnapshot && !wt.table.Keyed() && !gather.CommitOrdered(w.Sightings()[0].Change.Source):
 		n.Repair = "# A snapshot of this database cannot replace rows without a key. To accept the older rows as they are:\n" +
-			x.dismiss(kindChanged)
+			wt.dismiss(kindChanged)
 	case needsSnapshot:
 		altered := w.Sightings()[slices.IndexFunc(w.Sightings(), altersSilently)]
 		// The dismissal is a comment, so that pasting the repair does not hide the wrong rows.
 		n.Repair = audit.SnapshotAdvice(altered.Change.Source) +
-			"\n# That snapshot clears this notice. If you correct the older rows in another way, run afterwards:\n# " + x.dismiss(kindChanged)
+			"\n# That snapshot clears this notice. If you correct the older rows in another way, run afterwards:\n# " + wt.dismiss(kindChanged)
 	}
 
-	x.board.Raise(n)
+	wt.board.Raise(n)
 }
 
 // altersSilently reports whether rows come from a database whose migrations change rows without events. Sluice's own sources copy such
@@ -87,38 +87,38 @@ func altersSilently(s gather.Sighting) bool {
 }
 
 // clearFilled ends the notices about the changes of columns that a complete snapshot with a shape already reflects.
-func (x *Watcher) clearFilled(w *decide.Work, shape *connectors.Shape) {
-	notice.ClearIf(x.board, kindChanged, func(k notice.Key) bool {
-		if k.Table != x.path || k.Subject == "" {
+func (wt *Watcher) clearFilled(w *decide.Work, shape *connectors.Shape) {
+	notice.ClearIf(wt.board, kindChanged, func(k notice.Key) bool {
+		if k.Table != wt.path || k.Subject == "" {
 			return false
 		}
 
 		column := k.Subject[1:]
-		i := x.table.Columns.Spell(shape).Index(column)
+		i := wt.table.Columns.Spell(shape).Index(column)
 		switch k.Subject[:1] {
 		case subjectAdded:
 			return i >= 0
 		case subjectDropped:
 			return i < 0
 		case subjectRetyped:
-			return i < 0 || shape.Types == nil || shape.Types[i].String() == x.drift.DeclaredType(w.State.Findings, column)
+			return i < 0 || shape.Types == nil || shape.Types[i].String() == wt.drift.DeclaredType(w.State.Findings, column)
 		}
 
 		return false
 	})
 }
 
-func (x *Watcher) explain(c drift.Change) explanation {
+func (wt *Watcher) explain(c drift.Change) explanation {
 	var col *evolve.Column // nil if the table does not have it
-	if k := x.table.Columns.BySource(c.Column); k >= 0 {
-		col = &x.table.Columns.Source[k]
+	if k := wt.table.Columns.BySource(c.Column); k >= 0 {
+		col = &wt.table.Columns.Source[k]
 	}
 
 	switch c.Kind {
 	case drift.Dropped:
-		return x.warnIfKeyless(x.explainDropped(c, col))
+		return wt.warnIfKeyless(wt.explainDropped(c, col))
 	case drift.Retyped:
-		return x.explainRetyped(c, col)
+		return wt.explainRetyped(c, col)
 	case drift.Renamed:
 		e := explanation{what: c.From + " was renamed to " + c.To, effect: "It stays one column."}
 		if col != nil {
@@ -127,12 +127,12 @@ func (x *Watcher) explain(c drift.Change) explanation {
 		return e
 	}
 
-	return x.explainAdded(c, col)
+	return wt.explainAdded(c, col)
 }
 
-func (x *Watcher) explainDropped(c drift.Change, col *evolve.Column) explanation {
+func (wt *Watcher) explainDropped(c drift.Change, col *evolve.Column) explanation {
 	e := explanation{what: c.Column + " is missing in newer events"}
-	switch policy := x.table.Config.EvolveDrop; {
+	switch policy := wt.table.Config.EvolveDrop; {
 	case policy == evolve.Ignore:
 		e.effect = "Rows keep their values."
 	case policy == evolve.Reject:
@@ -146,7 +146,7 @@ func (x *Watcher) explainDropped(c drift.Change, col *evolve.Column) explanation
 	return e
 }
 
-func (x *Watcher) explainRetyped(c drift.Change, col *evolve.Column) explanation {
+func (wt *Watcher) explainRetyped(c drift.Change, col *evolve.Column) explanation {
 	e := explanation{what: fmt.Sprintf("%s changed from %s to %s", c.Column, c.From, c.To), effect: "The table has the new type."}
 	if col != nil && col.Type.String() != c.To {
 		e.effect = "If a value does not fit the table's column, the notice " + kindRescued + " reports it."
@@ -161,7 +161,7 @@ func (x *Watcher) explainRetyped(c drift.Change, col *evolve.Column) explanation
 		e.effect += " The source may have rounded its values, while older rows in the table keep theirs."
 		e.outdated = true
 	}
-	return x.warnIfKeyless(e)
+	return wt.warnIfKeyless(e)
 }
 
 func isInteger(t schema.Type) bool { return t.Kind >= schema.Byte && t.Kind <= schema.Long }
@@ -179,9 +179,9 @@ func rounds(from, to schema.Type) bool {
 	return false
 }
 
-func (x *Watcher) explainAdded(c drift.Change, col *evolve.Column) explanation {
+func (wt *Watcher) explainAdded(c drift.Change, col *evolve.Column) explanation {
 	e := explanation{what: c.Column + " was added"}
-	policy := x.table.Config.EvolveAdd
+	policy := wt.table.Config.EvolveAdd
 	hasDefault := c.Declared.Default.State == connectors.Present
 	switch {
 	case col == nil && policy != "" && policy != evolve.Evolve:
@@ -220,8 +220,8 @@ func isZero(v connectors.Value) bool {
 }
 
 // warnIfKeyless adds what a change means for a table whose rows are identified by all their values.
-func (x *Watcher) warnIfKeyless(e explanation) explanation {
-	if !x.table.Keyed() {
+func (wt *Watcher) warnIfKeyless(e explanation) explanation {
+	if !wt.table.Keyed() {
 		e.effect += " The table has no key, so deletes and updates may miss older rows."
 		e.outdated = true
 	}

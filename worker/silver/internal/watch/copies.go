@@ -9,6 +9,7 @@ import (
 	"sluice.io/sluice/worker/silver/decide"
 	"sluice.io/sluice/worker/silver/fold"
 	"sluice.io/sluice/worker/silver/gather"
+	"sluice.io/sluice/worker/silver/internal/memo"
 	"sluice.io/sluice/worker/silver/state"
 )
 
@@ -16,35 +17,31 @@ import (
 // and the table has both until then. The source reports that while it sends the rows, and the table until it has merged them. With
 // schema.follow, another table is built instead.
 
-const (
-	kindDoubled = "snapshot-running"
-	// copyFinding has as its text the time of the snapshot that is being merged, or the position of the first that was added. It is no notice.
-	copyFinding = "snapshot-merging"
-)
+const kindDoubled = "snapshot-running"
 
 // checkCopy notes whether a table without a key has rows of an unfinished snapshot of one of Sluice's sources beside older ones.
-func (x *Watcher) checkCopy(w *decide.Work) {
-	m := x.table
+func (wt *Watcher) checkCopy(w *decide.Work) {
+	m := wt.table
 	if m.Keyed() {
 		return
 	}
 	if len(w.Truncates) > 0 || gather.Keeps(m.Config) != "" { // the end of a snapshot is among the truncates
-		retract(w, copyFinding)
+		markChanged(w, memo.Remove(&w.State.Findings, memo.MergingSnapshot, ""))
 		retract(w, kindDoubled)
 		return
 	}
 
-	x.checkAddedSnapshot(w)
+	wt.checkAddedSnapshot(w)
 	c := lastCopied(w)
 	if c == nil {
 		return
 	}
 	at := strconv.FormatInt(gather.Micros(c), 10) // all rows of such a table are read at one time
-	if f, _ := w.State.Findings.Get(copyFinding, ""); f.Text == at {
+	if merging, _ := memo.MergingSnapshot.Get(w.State.Findings, ""); merging == at {
 		return
 	}
 
-	note(w, state.Finding{Kind: copyFinding, Text: at})
+	markChanged(w, memo.MergingSnapshot.Put(&w.State.Findings, "", at))
 	if m.Snap != nil && m.Snap.NumFiles() > 0 {
 		note(w, state.Finding{
 			Kind: kindDoubled,
@@ -57,12 +54,12 @@ func (x *Watcher) checkCopy(w *decide.Work) {
 
 // checkAddedSnapshot notes that a table without a key has received a second snapshot from Debezium's connector for PostgreSQL. Its
 // positions do not show which rows are older, so it removes none.
-func (x *Watcher) checkAddedSnapshot(w *decide.Work) {
-	if !x.table.Bag() || w.SeveralSources() {
+func (wt *Watcher) checkAddedSnapshot(w *decide.Work) {
+	if !wt.table.Bag() || w.SeveralSources() {
 		return
 	}
 
-	snap, last := x.table.Snap, ""
+	snap, last := wt.table.Snap, ""
 	for i := range w.Events {
 		e := &w.Events[i]
 		if e.Op != connectors.Read || e.Stamp.Pos == last {
@@ -75,9 +72,9 @@ func (x *Watcher) checkAddedSnapshot(w *decide.Work) {
 		}
 
 		at := hex.EncodeToString([]byte(last))
-		first, isKnown := w.State.Findings.Get(copyFinding, "")
+		first, isKnown := memo.MergingSnapshot.Get(w.State.Findings, "")
 		followsRows := snap != nil && snap.NumFiles() > 0 && c.Record.TimestampMs > snap.Metadata.CreatedTime
-		if (isKnown && first.Text != at) || (!isKnown && followsRows) {
+		if (isKnown && first != at) || (!isKnown && followsRows) {
 			note(w, state.Finding{
 				Kind: kindDoubled,
 				Text: "The table has no key, so a new snapshot of PostgreSQL has been added to its older " +
@@ -87,7 +84,7 @@ func (x *Watcher) checkAddedSnapshot(w *decide.Work) {
 			return
 		}
 
-		note(w, state.Finding{Kind: copyFinding, Text: at})
+		markChanged(w, memo.MergingSnapshot.Put(&w.State.Findings, "", at))
 	}
 }
 

@@ -14,8 +14,8 @@ import (
 const kindColumnLimit = "column-limit"
 
 // checkColumnLimit notes that a merge has fields for which the table has no room.
-func (x *Watcher) checkColumnLimit(w *decide.Work) {
-	limit := strconv.Itoa(x.table.Config.SilverColumnsMax)
+func (wt *Watcher) checkColumnLimit(w *decide.Work) {
+	limit := strconv.Itoa(wt.table.Config.SilverColumnsMax)
 	noted, _ := w.State.Findings.Get(kindColumnLimit, "")
 	if w.SurplusEvent == "" || (len(noted.Values) == 2 && noted.Values[1] == limit) {
 		return
@@ -24,7 +24,7 @@ func (x *Watcher) checkColumnLimit(w *decide.Work) {
 }
 
 // describeColumnLimit does not name the fields, because their names may contain personal IDs.
-func (x *Watcher) describeColumnLimit(f state.Finding) (text, repair string) {
+func (wt *Watcher) describeColumnLimit(f state.Finding) (text, repair string) {
 	if len(f.Values) != 2 {
 		return "", ""
 	}
@@ -33,13 +33,13 @@ func (x *Watcher) describeColumnLimit(f state.Finding) (text, repair string) {
 		"%s). If the names of fields contain an ID, have the producer send the ID as a value, or list the wanted columns in "+
 		"silver.columns.include. The suggested fix rebuilds the table with a higher limit. To keep the limit, dismiss this notice.",
 		f.Values[1], config.ColumnsMaxKey, evolve.ColRescued, f.Values[0])
-	if x.table.Keyed() && !x.table.Config.Appends() {
+	if wt.table.Keyed() && !wt.table.Config.Appends() {
 		text += " An update replaces all of these fields, even if it only contains what has changed."
 	}
 
 	reached, _ := strconv.Atoi(f.Values[1])
-	if x.table.Config.SilverColumnsMax > reached {
-		return text, x.rebuild()
+	if wt.table.Config.SilverColumnsMax > reached {
+		return text, wt.rebuild()
 	}
-	return text, x.table.Rebuild(config.ColumnsMaxKey, strconv.Itoa(min(5*reached, config.MaxColumnsMax)))
+	return text, wt.table.Rebuild(config.ColumnsMaxKey, strconv.Itoa(min(5*reached, config.MaxColumnsMax)))
 }

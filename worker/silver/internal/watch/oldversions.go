@@ -92,11 +92,11 @@ func coversAfterRebuild(c *config.Sink, old *delta.Snapshot, oldState *state.Sta
 }
 
 // recheckOldVersions removes the finding about old versions once their files and their commits are gone.
-func (x *Watcher) recheckOldVersions(ctx context.Context) error {
-	m := x.table
+func (wt *Watcher) recheckOldVersions(ctx context.Context) error {
+	m := wt.table
 	f, found := m.State.Findings.Get(kindReadable, subjectOldVersions)
-	isRebuilding := m.Delta.Path() != x.path
-	if !found || isRebuilding || x.now().Before(x.hidden.nextVacuumCheck) {
+	isRebuilding := m.Delta.Path() != wt.path
+	if !found || isRebuilding || wt.now().Before(wt.hidden.nextVacuumCheck) {
 		return nil
 	}
 
@@ -109,9 +109,9 @@ func (x *Watcher) recheckOldVersions(ctx context.Context) error {
 		m.Unsaved = m.State.Findings.Put(f) || m.Unsaved
 	}
 
-	x.hidden.nextVacuumCheck = x.now().Add(vacuumCheckEvery)
+	wt.hidden.nextVacuumCheck = wt.now().Add(vacuumCheckEvery)
 	for key := range strings.SplitSeq(f.Text, "\n") {
-		if _, err := x.bucket.Stat(ctx, key); !errors.Is(err, store.ErrNotFound) {
+		if _, err := wt.bucket.Stat(ctx, key); !errors.Is(err, store.ErrNotFound) {
 			return err
 		}
 	}
@@ -121,8 +121,8 @@ func (x *Watcher) recheckOldVersions(ctx context.Context) error {
 
 // describeOldVersions returns the text about those columns of a finding that are still hidden, or "". The erasure is not offered as the
 // fix, since it also removes the masks.
-func (x *Watcher) describeOldVersions(f state.Finding) string {
-	m := x.table
+func (wt *Watcher) describeOldVersions(f state.Finding) string {
+	m := wt.table
 	listed := slices.Concat(m.Lists().Masked, m.Lists().Excluded)
 	listed = slices.Concat(listed, evolve.Parents(listed), evolve.Parents(m.Lists().Included))
 	renames := m.Config.Raw[config.ColumnRenamesKey] != "" // a setting may hide a column by another name
@@ -136,5 +136,5 @@ func (x *Watcher) describeOldVersions(f state.Finding) string {
 
 	return fmt.Sprintf("A rebuild has hidden %s in the current rows, but old versions of the table and of its gold tables show the values "+
 		"until they are vacuumed. The statistics in their logs may keep some until those expire.%s To keep the values, dismiss the notice.",
-		strings.Join(columns, ", "), x.erasureAdvice(columns))
+		strings.Join(columns, ", "), wt.erasureAdvice(columns))
 }

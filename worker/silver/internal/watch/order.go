@@ -10,6 +10,7 @@ import (
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/internal/timetext"
 	"sluice.io/sluice/worker/silver/decide"
+	"sluice.io/sluice/worker/silver/internal/memo"
 	"sluice.io/sluice/worker/silver/state"
 )
 
@@ -17,12 +18,8 @@ import (
 // and that format begins with the most significant digit: "9" sorts after "10", and "31.01.2025" after "01.02.2025". So the table
 // remembers the format of each such column, and has a notice as soon as a value breaks this rule.
 
-const (
-	// kindTextOrder has a column as its subject. Its values are an event, the prefix of tableOf, and a textFormat.meaning.
-	kindTextOrder = "order-as-text"
-	// formatFinding is no notice. Its subject is a column, and its values are the meaning and the pattern of the column's first textFormat.
-	formatFinding = "sequence-format"
-)
+// kindTextOrder has a column as its subject. Its values are an event, the prefix of tableOf, and a textFormat.meaning.
+const kindTextOrder = "order-as-text"
 
 // What a text can mean.
 const (
@@ -41,8 +38,8 @@ type textFormat struct {
 }
 
 // checkTextOrder notes the columns of silver.sequence.by whose text sorts differently from its value.
-func (x *Watcher) checkTextOrder(w *decide.Work) {
-	m := x.table
+func (wt *Watcher) checkTextOrder(w *decide.Work) {
+	m := wt.table
 	if !m.Sequenced() {
 		return
 	}
@@ -55,15 +52,15 @@ func (x *Watcher) checkTextOrder(w *decide.Work) {
 
 		column := m.Columns.Source[k].Source
 		if _, noted := w.State.Findings.Get(kindTextOrder, column); !noted {
-			x.compareFormats(w, column)
+			wt.compareFormats(w, column)
 		}
 	}
 }
 
 // compareFormats compares the format of a column in each event with the first one that the table has seen.
-func (x *Watcher) compareFormats(w *decide.Work, column string) {
-	first, known := w.State.Findings.Get(formatFinding, column)
-	ordersTimes := x.table.OrdersTimes()
+func (wt *Watcher) compareFormats(w *decide.Work, column string) {
+	first := memo.SequenceFormat.Get(w.State.Findings, column)
+	ordersTimes := wt.table.OrdersTimes()
 	for i := range w.Events {
 		c := w.Peek(&w.Events[i])
 		v := c.After.Get(column)
@@ -80,16 +77,15 @@ func (x *Watcher) compareFormats(w *decide.Work, column string) {
 			continue
 		}
 
-		if !known || len(first.Values) != 2 {
-			first = state.Finding{Kind: formatFinding, Subject: column, Values: []string{format.meaning, format.pattern}}
-			known = true
-			note(w, first)
+		if len(first) != 2 {
+			first = []string{format.meaning, format.pattern}
+			markChanged(w, memo.SequenceFormat.Put(&w.State.Findings, column, first))
 		}
-		if format.pattern != "" && format.pattern == first.Values[1] {
+		if format.pattern != "" && format.pattern == first[1] {
 			continue
 		}
 
-		if format.meaning == meansInteger && first.Values[0] == meansFraction {
+		if format.meaning == meansInteger && first[0] == meansFraction {
 			format.meaning = meansFraction
 		}
 		note(w, state.Finding{Kind: kindTextOrder, Subject: column, Values: []string{c.Record.EventID(), tableOf(w), format.meaning}})
@@ -174,7 +170,7 @@ func timePattern(text string) string {
 // orderedTypes has the type that gives the texts of a meaning their order.
 var orderedTypes = map[string]string{meansInteger: "long", meansFraction: "decimal(38,9)", meansTime: "timestamp"}
 
-func (x *Watcher) describeTextOrder(f state.Finding) (text, repair string) {
+func (wt *Watcher) describeTextOrder(f state.Finding) (text, repair string) {
 	if len(f.Values) != 3 {
 		return "", ""
 	}
@@ -185,12 +181,12 @@ func (x *Watcher) describeTextOrder(f state.Finding) (text, repair string) {
 
 	switch meaning {
 	case meansISOTime:
-		return text + " A rebuilt table compares ISO 8601 text as times.", x.rebuild()
+		return text + " A rebuilt table compares ISO 8601 text as times.", wt.rebuild()
 	case meansAmbiguousTime:
 		return text + " To keep this order, give the transform TimestampConverter the format of the column, and rebuild the table. The " +
-			"suggested fix uses the order of the records instead.", x.table.Rebuild("silver.sequence.by", "")
+			"suggested fix uses the order of the records instead.", wt.table.Rebuild("silver.sequence.by", "")
 	}
 
 	return text + " The suggested fix changes the column to " + orderedTypes[meaning] + ".",
-		x.rebuildAs(table+f.Subject, orderedTypes[meaning])
+		wt.rebuildAs(table+f.Subject, orderedTypes[meaning])
 }

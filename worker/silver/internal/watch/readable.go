@@ -2,6 +2,7 @@ package watch
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"regexp"
@@ -187,9 +188,25 @@ func keptAsIdentity(m *known.Table) (columns []string) {
 	return columns
 }
 
+// inspectHidden looks for readable values of hidden columns in the key, in the current rows and in old versions.
+func (wt *Watcher) inspectHidden(ctx context.Context) error {
+	wt.findExcludedKey()
+	return errors.Join(wt.findReadable(ctx), wt.recheckOldVersions(ctx))
+}
+
+func (wt *Watcher) describeReadable(f state.Finding) (text, repair string) {
+	switch f.Subject {
+	case subjectOldVersions:
+		return wt.describeOldVersions(f), ""
+	case subjectKey:
+		return f.Text, wt.setAndRebuild("silver.columns.mask", wt.table.Lists().Masked, f.Values)
+	}
+	return f.Text + wt.erasureAdvice(f.Values), wt.rebuild()
+}
+
 // findExcludedKey notes the columns of the key that the configuration excludes. The table has them nevertheless.
-func (x *Watcher) findExcludedKey() {
-	m := x.table
+func (wt *Watcher) findExcludedKey() {
+	m := wt.table
 	stored := slices.DeleteFunc(slices.Clone(m.Keys), func(name string) bool {
 		return !m.Columns.Calls(m.Lists().Excluded, name, nil) || m.Columns.Calls(m.Lists().Masked, name, nil)
 	})
@@ -209,8 +226,8 @@ func (x *Watcher) findExcludedKey() {
 }
 
 // findReadable notes the hidden columns that have readable values. A column stays noted until it is not hidden any more.
-func (x *Watcher) findReadable(ctx context.Context) error {
-	m, h := x.table, &x.hidden
+func (wt *Watcher) findReadable(ctx context.Context) error {
+	m, h := wt.table, &wt.hidden
 	if !h.read {
 		covers := map[string]cover{}
 		for _, col := range m.Columns.Source {
@@ -276,15 +293,15 @@ func describeHiding(m *known.Table, columns []string) string {
 
 // erasureAdvice returns the sentences about the values of some columns that a rebuild leaves in the lake. It never suggests erasing a
 // held column, since nobody has decided to hide that.
-func (x *Watcher) erasureAdvice(columns []string) string {
-	m := x.table
+func (wt *Watcher) erasureAdvice(columns []string) string {
+	m := wt.table
 	needed := slices.Concat(m.Keys, m.Config.SilverPartitionBy, m.Config.SilverSequenceBy) // an erasure refuses these
 	var commands, kept []string
 	for _, column := range slices.DeleteFunc(slices.Clone(columns), m.AwaitsReview) {
 		if spelling.Index(needed, column) >= 0 {
 			kept = append(kept, column)
 		} else {
-			commands = append(commands, "`"+notice.Command("sluice", "table", "erase", x.path, "--column", column)+"`")
+			commands = append(commands, "`"+notice.Command("sluice", "table", "erase", wt.path, "--column", column)+"`")
 		}
 	}
 

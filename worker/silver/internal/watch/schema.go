@@ -16,6 +16,7 @@ import (
 	"sluice.io/sluice/worker/silver/decide"
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/internal/drift"
+	"sluice.io/sluice/worker/silver/internal/memo"
 	"sluice.io/sluice/worker/silver/known"
 	"sluice.io/sluice/worker/silver/state"
 )
@@ -30,7 +31,7 @@ const (
 
 // sourceChanges holds what the checks of columns and of renamed tables remember.
 type sourceChanges struct {
-	began  parsedBeginning
+	began  memo.Cache[beginning]
 	search search
 	drift  drift.Tracker
 }
@@ -44,11 +45,11 @@ type Drift struct {
 
 // Changed notes the changes of columns and the first rescued values in a merge that is decided. It returns sentences about them for the
 // table's history. shown reports whether readers see the table.
-func (x *Watcher) Changed(w *decide.Work, d Drift, shown bool) (history []string) {
-	m := x.table
+func (wt *Watcher) Changed(w *decide.Work, d Drift, shown bool) (history []string) {
+	m := wt.table
 	for _, c := range d.Changes {
 		if c.Kind == drift.Added && c.From != "" {
-			x.noteUnmasked(w, c)
+			wt.noteUnmasked(w, c)
 		}
 
 		switch c.Kind {
@@ -56,13 +57,13 @@ func (x *Watcher) Changed(w *decide.Work, d Drift, shown bool) (history []string
 			w.StateChanged = w.State.Findings.Remove(kindRenamed, c.Column) || w.StateChanged
 		case drift.Replaced:
 			history = append(history, fmt.Sprintf("column %s went and %s came", c.From, c.Column))
-			x.noteUnmasked(w, c)
+			wt.noteUnmasked(w, c)
 
-			if !c.Filled || x.needsJoin(c.From, c.Column) {
+			if !c.Filled || wt.needsJoin(c.From, c.Column) {
 				note(w, state.Finding{Kind: kindRenamed, Subject: c.From, Values: []string{c.Column, tableOf(w)}})
 			} else if shown {
-				x.board.Raise(notice.Notice{
-					Key:         x.changeKey(c.From),
+				wt.board.Raise(notice.Notice{
+					Key:         wt.changeKey(c.From),
 					Reopens:     true,
 					Information: true,
 					Text: fmt.Sprintf("The source column %s went away when %s appeared, and a snapshot fills %[2]s. The table keeps %[1]s, but does "+
@@ -70,17 +71,17 @@ func (x *Watcher) Changed(w *decide.Work, d Drift, shown bool) (history []string
 				})
 			}
 		default:
-			e := x.explain(c)
+			e := wt.explain(c)
 			history = append(history, "column "+e.what)
 			if shown && !c.Filled {
-				x.raiseChanged(w, c, e)
+				wt.raiseChanged(w, c, e)
 			}
 		}
 	}
 
 	for _, end := range slices.Concat(w.Ends, w.Truncates) {
 		if end.Change.Kind == connectors.RowChange && !end.Change.After.IsZero() && !w.SeveralSources() {
-			x.endFilled(w, end.Change.After.Shape, shown)
+			wt.endFilled(w, end.Change.After.Shape, shown)
 		}
 	}
 
@@ -101,7 +102,7 @@ func (x *Watcher) Changed(w *decide.Work, d Drift, shown bool) (history []string
 			name := m.Columns.Source[k].Source
 			leavesNull := img.At(k).State != connectors.Present || m.Columns.Source[k].JSON != nil
 			if _, noted := w.State.Findings.Get(kindRescued, name); !noted && leavesNull {
-				x.board.Clear(x.changeKey(name)) // the finding says more about a new type, and ends with the rebuild that applies it
+				wt.board.Clear(wt.changeKey(name)) // the finding says more about a new type, and ends with the rebuild that applies it
 				note(w, state.Finding{
 					Kind:    kindRescued,
 					Subject: name,
@@ -118,20 +119,20 @@ func (x *Watcher) Changed(w *decide.Work, d Drift, shown bool) (history []string
 
 // needsJoin reports whether a renamed column must be joined even if a snapshot fills it: it is in the key, or the settings leave out only
 // one of its names.
-func (x *Watcher) needsJoin(from, to string) bool {
-	m := x.table
+func (wt *Watcher) needsJoin(from, to string) bool {
+	m := wt.table
 	return slices.Contains(m.Keys, from) || m.Columns.Wants(from, nil) != m.Columns.Wants(to, nil)
 }
 
 // endFilled ends the notices about values that older rows lack, for the columns of a complete snapshot.
-func (x *Watcher) endFilled(w *decide.Work, shape *connectors.Shape, shown bool) {
+func (wt *Watcher) endFilled(w *decide.Work, shape *connectors.Shape, shown bool) {
 	for _, f := range w.State.Findings {
-		if f.Kind == kindRenamed && len(f.Values) == 2 && shape.Index(f.Values[0]) >= 0 && !x.needsJoin(f.Subject, f.Values[0]) {
+		if f.Kind == kindRenamed && len(f.Values) == 2 && shape.Index(f.Values[0]) >= 0 && !wt.needsJoin(f.Subject, f.Values[0]) {
 			w.StateChanged = w.State.Findings.Remove(f.Kind, f.Subject) || w.StateChanged
 		}
 	}
 	if shown {
-		x.clearFilled(w, shape)
+		wt.clearFilled(w, shape)
 	}
 }
 
@@ -195,15 +196,15 @@ func tableOf(w *decide.Work) string {
 	return ""
 }
 
-func (x *Watcher) dismiss(kind string) string {
-	return notice.Command("sluice", "connector", "notices", x.table.Connector, "--dismiss", kind, "--table", x.path)
+func (wt *Watcher) dismiss(kind string) string {
+	return notice.Command("sluice", "connector", "notices", wt.table.Connector, "--dismiss", kind, "--table", wt.path)
 }
 
 // describeRenamed returns the notice about a column that another one has replaced. Its command joins all such columns of the table.
-func (x *Watcher) describeRenamed(f state.Finding) (text, repair string) {
-	has := splitList(x.table.Config.Raw[config.ColumnRenamesKey])
+func (wt *Watcher) describeRenamed(f state.Finding) (text, repair string) {
+	has := splitList(wt.table.Config.Raw[config.ColumnRenamesKey])
 	pairs := slices.Clone(has)
-	for _, o := range x.table.State.Findings {
+	for _, o := range wt.table.State.Findings {
 		if o.Kind == kindRenamed && len(o.Values) == 2 {
 			if pair := o.Values[1] + o.Subject + ":" + o.Values[0]; !slices.Contains(pairs, pair) {
 				pairs = append(pairs, pair)
@@ -211,15 +212,15 @@ func (x *Watcher) describeRenamed(f state.Finding) (text, repair string) {
 		}
 	}
 
-	if len(f.Values) != 2 || x.table.Held.HasHold(f.Values[0]) {
+	if len(f.Values) != 2 || wt.table.Held.HasHold(f.Values[0]) {
 		return "", ""
 	}
 
-	repair = x.rebuild()
+	repair = wt.rebuild()
 	if len(pairs) > len(has) {
-		repair = x.table.Rebuild(config.ColumnRenamesKey, strings.Join(pairs, ","))
+		repair = wt.table.Rebuild(config.ColumnRenamesKey, strings.Join(pairs, ","))
 	}
-	if !x.table.Columns.Wants(f.Subject, nil) {
+	if !wt.table.Columns.Wants(f.Subject, nil) {
 		return fmt.Sprintf("The source column %s, which is excluded from the table, went away when %s appeared. If it was renamed, its "+
 			"values are now readable in silver, and the suggested fix removes them. Otherwise, dismiss this notice.", f.Subject, f.Values[0]), repair
 	}
@@ -241,8 +242,8 @@ func splitList(s string) (out []string) {
 }
 
 // describeRescued returns the notice about a column with rescued values. Its command gives that column a type that holds them.
-func (x *Watcher) describeRescued(f state.Finding) (text, repair string) {
-	m := x.table
+func (wt *Watcher) describeRescued(f state.Finding) (text, repair string) {
+	m := wt.table
 	k := m.Columns.BySource(f.Subject)
 	encoded, _ := m.State.Findings.Get(kindEncoded, "")
 	if k < 0 || len(f.Values) != 2 || slices.Contains(encoded.Values, f.Subject) { // that notice has the better repair
@@ -259,14 +260,14 @@ func (x *Watcher) describeRescued(f state.Finding) (text, repair string) {
 	if wider, waits := m.Columns.Deferred(k); waits {
 		text += fmt.Sprintf(" Sluice is rewriting the table with the type %s, and will then move these values into the column.",
 			typeName(col, wider))
-		return text, x.dismiss(kindRescued)
+		return text, wt.dismiss(kindRescued)
 	}
 
 	// As text, the column of a continued table's hidden partition would break the time filters of its queries.
-	to := x.holdingType(k)
+	to := wt.holdingType(k)
 	isContinuedTime := m.Columns.IsFixed(k) && slices.Contains(timeColumns(m.Config), col.Source)
 	if to == "" || (to == "string" && isContinuedTime) {
-		return text, x.dismiss(kindRescued)
+		return text, wt.dismiss(kindRescued)
 	}
 
 	if strings.HasPrefix(to, "timestamp") && strings.HasSuffix(to, ")") {
@@ -278,20 +279,20 @@ func (x *Watcher) describeRescued(f state.Finding) (text, repair string) {
 	if to == "string" && (col.Type.Kind == schema.Decimal || col.Type.Kind == schema.Double || col.Type.Kind == schema.Float) {
 		text += " Other engines then compare its values as text, and sort 9.5 after 100."
 	}
-	return text + " To keep the current type, dismiss this notice.", x.rebuildAs(f.Values[1]+f.Subject, to)
+	return text + " To keep the current type, dismiss this notice.", wt.rebuildAs(f.Values[1]+f.Subject, to)
 }
 
 // rebuildAs returns the command that rebuilds the table with another type for a column. It keeps the other declared types.
-func (x *Watcher) rebuildAs(column, typ string) string {
-	return x.table.Rebuild(config.ColumnTypesKey, admin.OtherTypes+column+":"+typ)
+func (wt *Watcher) rebuildAs(column, typ string) string {
+	return wt.table.Rebuild(config.ColumnTypesKey, admin.OtherTypes+column+":"+typ)
 }
 
 // holdingType returns a type that holds the old and the rescued values of a column, or "" if another type would not help.
-func (x *Watcher) holdingType(k int) string {
-	m := x.table
+func (wt *Watcher) holdingType(k int) string {
+	m := wt.table
 	col := &m.Columns.Source[k]
 	f, _ := m.State.Findings.Get(kindRescued, col.Source)
-	switch t, differs := x.configuredType(k); {
+	switch t, differs := wt.configuredType(k); {
 	case differs:
 		return t.TypeText()
 	case f.Text != "" && (t.Type.Kind == schema.Timestamp || t.Type.Kind == schema.TimestampNTZ) && !strings.HasSuffix(t.Text, f.Text+")"):
@@ -302,7 +303,7 @@ func (x *Watcher) holdingType(k int) string {
 		return f.Text
 	}
 
-	if t, err := schema.ParsePrimitive(x.drift.DeclaredType(m.State.Findings, col.Source)); err == nil {
+	if t, err := schema.ParsePrimitive(wt.drift.DeclaredType(m.State.Findings, col.Source)); err == nil {
 		if to, change := evolve.Unify(col.Type, t); change == evolve.Wider {
 			return to.String()
 		}
@@ -318,8 +319,8 @@ func (x *Watcher) holdingType(k int) string {
 }
 
 // configuredType returns the type of a column in silver.columns.types, and reports whether the table has another one.
-func (x *Watcher) configuredType(k int) (t smt.ColumnType, differs bool) {
-	m := x.table
+func (wt *Watcher) configuredType(k int) (t smt.ColumnType, differs bool) {
+	m := wt.table
 	col := &m.Columns.Source[k]
 	for _, d := range slices.Backward(m.Config.ColumnTypes()) {
 		if m.Columns.Calls([]string{withoutTable(m, d.Column)}, col.Source, nil) {
@@ -339,15 +340,15 @@ func withoutTable(m *known.Table, name string) string {
 }
 
 // typeNotices returns the notice about existing columns that do not have their type of silver.columns.types, if there are any.
-func (x *Watcher) typeNotices() []notice.Notice {
-	m := x.table
+func (wt *Watcher) typeNotices() []notice.Notice {
+	m := wt.table
 	if m.Delta == nil || m.Config.Raw[config.ColumnTypesKey] == "" {
 		return nil
 	}
 
 	var others []string
 	for k, col := range m.Columns.Source {
-		if t, differs := x.configuredType(k); differs {
+		if t, differs := wt.configuredType(k); differs {
 			others = append(others, fmt.Sprintf("%s is %s, not %s", col.Name, typeName(&col, col.Type), t.Type))
 		} else if to, differs := m.MappedType(m.Snap, &col); differs {
 			others = append(others, fmt.Sprintf("%s is %s, not %s", col.Name, typeName(&col, col.Type), to))
@@ -360,9 +361,8 @@ func (x *Watcher) typeNotices() []notice.Notice {
 	}
 
 	return []notice.Notice{{
-		Key:      notice.Key{Kind: kindType, Table: x.path},
-		Standing: true,
-		Repair:   x.rebuild(),
+		Key:    notice.Key{Kind: kindType, Table: wt.path},
+		Repair: wt.rebuild(),
 		Text: fmt.Sprintf("The table was created before %s was set: %s. New values that do not fit go to %s until it is rebuilt.",
 			config.ColumnTypesKey, strings.Join(others, "; "), evolve.ColRescued),
 	}}

@@ -131,6 +131,6 @@ func countSharedKeys(ctx context.Context, s *delta.Snapshot, keys []string) (sha
 }
 
 // restoreKeys returns the command that rebuilds the table with the key that it had before a finding.
-func (x *Watcher) restoreKeys(f state.Finding) string {
-	return x.rebuild() + " " + notice.Command(x.table.Config.Settings("silver.keys", strings.Join(f.Values, ","))...)
+func (wt *Watcher) restoreKeys(f state.Finding) string {
+	return wt.rebuild() + " " + notice.Command(wt.table.Config.Settings("silver.keys", strings.Join(f.Values, ","))...)
 }

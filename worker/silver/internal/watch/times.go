@@ -46,23 +46,26 @@ func timeColumns(c *config.Sink) (columns []string) {
 	return columns
 }
 
-// checkTimes notes the time columns whose values are not understood, or are not set.
-func (x *Watcher) checkTimes(w *decide.Work) {
-	c := x.table.Config
+// checkUnset notes that retention has left out new events, because their time is not set.
+func (wt *Watcher) checkUnset(w *decide.Work) {
+	c := wt.table.Config
 	if _, noted := w.State.Findings.Get(kindUnset, c.SilverRetentionColumn); !noted && w.UnsetTimeEvent != "" {
 		note(w, state.Finding{Kind: kindUnset, Subject: c.SilverRetentionColumn, Values: []string{w.UnsetTimeEvent}})
 	}
+}
 
-	for _, column := range timeColumns(c) {
+// checkTimes notes the time columns whose values are not understood.
+func (wt *Watcher) checkTimes(w *decide.Work) {
+	for _, column := range timeColumns(wt.table.Config) {
 		if _, noted := w.State.Findings.Get(kindUnreadable, column); !noted {
-			x.findUnreadable(w, column)
+			wt.findUnreadable(w, column)
 		}
 	}
 }
 
 // findUnreadable notes the first event whose value in a time column is no time, or is probably another time than it is taken for.
-func (x *Watcher) findUnreadable(w *decide.Work, column string) {
-	c := x.table.Config
+func (wt *Watcher) findUnreadable(w *decide.Work, column string) {
+	c := wt.table.Config
 	hasPeriod := slices.ContainsFunc(c.PartitionEntries(), func(entry string) bool {
 		of, period := smt.PartitionSource(entry)
 		return of == column && period.Kind != schema.Void
@@ -120,8 +123,8 @@ func looksLikeCalendar(us, recordMs int64) bool {
 	return false
 }
 
-func (x *Watcher) describeUnreadable(f state.Finding) (text, repair string) {
-	c := x.table.Config
+func (wt *Watcher) describeUnreadable(f state.Finding) (text, repair string) {
+	c := wt.table.Config
 	if len(f.Values) != 1 || !slices.Contains(timeColumns(c), f.Subject) {
 		return "", ""
 	}
@@ -130,7 +133,7 @@ func (x *Watcher) describeUnreadable(f state.Finding) (text, repair string) {
 		text = fmt.Sprintf("The column %s has values that Sluice cannot read as times (first seen in the event %s). The period of such rows "+
 			"in silver.partition.by is NULL, and they never expire. To use this column, have the producer send ISO 8601, or give the transform "+
 			"TimestampConverter its format, and rebuild the table.", f.Subject, f.Values[0])
-		return x.withoutTimeColumn(f, text)
+		return wt.withoutTimeColumn(f, text)
 	}
 
 	text = fmt.Sprintf("The column %s has numbers that look like YYYYMMDDHH or YYYYMMDDHHMM (first seen in the event %s). Sluice reads "+
@@ -138,19 +141,19 @@ func (x *Watcher) describeUnreadable(f state.Finding) (text, repair string) {
 		f.Subject, f.Values[0])
 
 	// An expression sees only whole columns, and only after they have got their declared types.
-	if c.SilverColumnsComputed != "" || x.table.HasOwnType(f.Subject) || strings.Contains(f.Subject, ".") {
-		return x.withoutTimeColumn(f, text)
+	if c.SilverColumnsComputed != "" || wt.table.HasOwnType(f.Subject) || strings.Contains(f.Subject, ".") {
+		return wt.withoutTimeColumn(f, text)
 	}
 
 	// With the minutes and seconds, the digits have only one reading.
 	padded := f.Subject + "_time"
 	computed := fmt.Sprintf(`{%q:(string(after[%q])+"0000").substring(0,14)}`, padded, f.Subject)
-	settings := slices.Concat(c.Settings("silver.columns.computed", computed), x.replaceTimeColumn(f.Subject, padded))
+	settings := slices.Concat(c.Settings("silver.columns.computed", computed), wt.replaceTimeColumn(f.Subject, padded))
 	return text + " The suggested fix adds the column " + padded + " with the seconds, and uses that instead.",
-		x.rebuild() + " " + notice.Command(settings...)
+		wt.rebuild() + " " + notice.Command(settings...)
 }
 
-func (x *Watcher) describeUnset(f state.Finding) (text, repair string) {
+func (wt *Watcher) describeUnset(f state.Finding) (text, repair string) {
 	if len(f.Values) != 1 {
 		return "", ""
 	}
@@ -158,23 +161,23 @@ func (x *Watcher) describeUnset(f state.Finding) (text, repair string) {
 	text = fmt.Sprintf("Recent events are missing from the table, because their time in the column %s is before 1981, so %s treats them as "+
 		"expired (first seen in the event %s). The producer has probably not set the time. Bronze still has the events.",
 		f.Subject, config.RetentionKey, f.Values[0])
-	if x.table.Config.SilverRetentionColumn != f.Subject {
-		return text + " A rebuild adds them.", x.rebuild()
+	if wt.table.Config.SilverRetentionColumn != f.Subject {
+		return text + " A rebuild adds them.", wt.rebuild()
 	}
-	return x.withoutTimeColumn(f, text+" If you do not need them, dismiss this notice.")
+	return wt.withoutTimeColumn(f, text+" If you do not need them, dismiss this notice.")
 }
 
 // withoutTimeColumn completes the text of a notice, and returns the command that rebuilds the table so that it does not need the time in
 // the column of a finding. Only appended events have a time that never changes, which is that of their record.
-func (x *Watcher) withoutTimeColumn(f state.Finding, problem string) (text, repair string) {
-	c := x.table.Config
+func (wt *Watcher) withoutTimeColumn(f state.Finding, problem string) (text, repair string) {
+	c := wt.table.Config
 	column := f.Subject
 	if !c.Appends() {
-		return problem + " The suggested fix stops partitioning by it.", x.rebuild() + " " + notice.Command(x.replaceTimeColumn(column, "")...)
+		return problem + " The suggested fix stops partitioning by it.", wt.rebuild() + " " + notice.Command(wt.replaceTimeColumn(column, "")...)
 	}
 
-	if s := x.table.Current(); s != nil && admin.HasImportedRows(s) { // The old rows have no record, so they would all lose their time.
-		return problem, x.dismiss(f.Kind)
+	if s := wt.table.Current(); s != nil && admin.HasImportedRows(s) { // The old rows have no record, so they would all lose their time.
+		return problem, wt.dismiss(f.Kind)
 	}
 
 	metadata := splitList(c.Raw[config.AppendMetadataKey])
@@ -188,13 +191,13 @@ func (x *Watcher) withoutTimeColumn(f state.Finding, problem string) (text, repa
 		recordTime = strings.TrimSpace(name)
 	}
 
-	settings = append(settings, x.replaceTimeColumn(column, recordTime)...)
-	return problem + " The suggested fix uses the timestamp of the Kafka record instead.", x.rebuild() + " " + notice.Command(settings...)
+	settings = append(settings, wt.replaceTimeColumn(column, recordTime)...)
+	return problem + " The suggested fix uses the timestamp of the Kafka record instead.", wt.rebuild() + " " + notice.Command(settings...)
 }
 
 // replaceTimeColumn returns the settings that put one time column in the place of another, or that drop its periods if to is empty.
-func (x *Watcher) replaceTimeColumn(from, to string) (settings []string) {
-	c := x.table.Config
+func (wt *Watcher) replaceTimeColumn(from, to string) (settings []string) {
+	c := wt.table.Config
 	var entries []string
 	for _, entry := range c.PartitionEntries() {
 		column, period := smt.PartitionSource(entry)

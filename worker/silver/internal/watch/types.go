@@ -5,39 +5,37 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/worker/silver/decide"
+	"sluice.io/sluice/worker/silver/internal/memo"
 	"sluice.io/sluice/worker/silver/known"
 	"sluice.io/sluice/worker/silver/state"
 )
 
-// kindTypes is the finding with the types that the source has declared after it had sent encoded values without them. It is no notice.
-// Its text is a Delta schema, and its values are the forms of the columns.
-const kindTypes = "declared-types"
-
-func typesFinding(shape *connectors.Shape) state.Finding {
+// noteTypes remembers the types of a shape for a rebuild.
+func noteTypes(w *decide.Work, shape *connectors.Shape) {
 	var s schema.Schema
 	for i, name := range shape.Names {
 		s.Fields = append(s.Fields, schema.Field{Name: name, Type: shape.Types[i], Nullable: true})
 	}
 	forms := make([]string, len(shape.Names))
 	copy(forms, shape.Forms)
-	return state.Finding{Kind: kindTypes, Text: s.String(), Values: forms}
+	markChanged(w, memo.DeclaredTypes.Put(&w.State.Findings, s, forms))
 }
 
 // InheritTypes gives a table that is about to be rebuilt the declared types among the findings of the old one. Bronze begins with the
 // events that lack them, which are then decoded.
 func InheritTypes(t *known.Table, old state.Findings) error {
-	f, ok := old.Get(kindTypes, "")
-	if !ok {
+	if !memo.Has(old, memo.DeclaredTypes, "") {
 		return nil
 	}
-	s, err := schema.Parse(f.Text)
+	s, forms, err := memo.DeclaredTypes.Get(old)
 	if err != nil {
 		return fmt.Errorf("the declared types of the table that is rebuilt: %w", err)
 	}
 
 	row := connectors.Row{Shape: &connectors.Shape{}}
-	for i, field := range s.Fields[:min(len(s.Fields), len(f.Values))] {
-		form := f.Values[i]
+	for i, field := range s.Fields[:min(len(s.Fields), len(forms))] {
+		form := forms[i]
 		if t.Columns.Lists(t.Lists().Masked, field.Name, nil) {
 			field.Type, form = schema.Of(schema.String), ""
 		}
@@ -49,7 +47,7 @@ func InheritTypes(t *known.Table, old state.Findings) error {
 	}
 
 	t.Columns.Observe(row, false)
-	t.State.Findings.Put(f) // for the next rebuild
+	memo.DeclaredTypes.Put(&t.State.Findings, s, forms) // for the next rebuild
 	t.Unsaved = true
 	return nil
 }

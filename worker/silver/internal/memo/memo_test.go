@@ -1,0 +1,43 @@
+package memo
+
+import (
+	"reflect"
+	"testing"
+
+	"sluice.io/sluice/worker/silver/state"
+)
+
+func TestKindsAreStoredAsInEarlierReleases(t *testing.T) {
+	var got state.Findings
+	OtherKeys.Set(&got, "orders")
+	Origin.Put(&got, "orders", "several")
+	ColumnIDs.Put(&got, "ssn", []string{"1/2", "3/4"})
+	LastColumns.Put(&got, []string{"id", "ssn"}, 17)
+	Hold.Put(&got, "ssn", map[string]string{"topic": "orders"})
+
+	want := state.Findings{
+		{Kind: "other-keys", Subject: "orders"},
+		{Kind: "origin", Subject: "orders", Text: "several"},
+		{Kind: "column-ids", Subject: "ssn", Values: []string{"1/2", "3/4"}},
+		{Kind: "last-columns", Text: "17", Values: []string{"id", "ssn"}},
+		{Kind: "hold1", Subject: "ssn", Text: `{"topic":"orders"}`},
+	}
+	if !reflect.DeepEqual(got, want) {
+		t.Errorf("got %v, want %v", got, want)
+	}
+}
+
+func TestACacheFollowsTheFindings(t *testing.T) {
+	var findings state.Findings
+	var cache Cache[int]
+	for _, want := range []int{3, 3, 5} {
+		Audit.Put(&findings, "", want)
+		if got := cache.Get(findings, Audit); got != want {
+			t.Errorf("got %d, want %d", got, want)
+		}
+	}
+
+	if got := cache.Get(nil, Audit); got != 0 {
+		t.Errorf("got %d without a finding", got)
+	}
+}

@@ -1,0 +1,99 @@
+package watch
+
+import (
+	"context"
+
+	"sluice.io/sluice/internal/notice"
+	"sluice.io/sluice/worker/silver/decide"
+	"sluice.io/sluice/worker/silver/gather"
+	"sluice.io/sluice/worker/silver/internal/audit"
+	"sluice.io/sluice/worker/silver/known"
+	"sluice.io/sluice/worker/silver/state"
+)
+
+// check declares a kind of notice about a table: the tests that note its findings, and the advice that follows from them. It sets only
+// the functions that it needs. A notice is cleared as soon as its check stops returning it.
+type check struct {
+	kind string
+
+	// look tests a merge that has events, or every merge if looksWithoutEvents is set.
+	look               func(*Watcher, *decide.Work)
+	looksWithoutEvents bool
+	// compare tests a merge that replaces rows by their key. It reads stored rows only if mayRead is set.
+	compare func(_ *Watcher, _ context.Context, _ *decide.Work, mayRead bool) error
+	// inspect tests the loaded table between merges.
+	inspect func(*Watcher, context.Context) error
+
+	// describe returns the notice of a finding, with the repair that remains under the current configuration. The text is empty if the
+	// finding needs no attention.
+	describe func(*Watcher, state.Finding) (text, repair string)
+	// reopens makes a finding with another text undo a dismissal.
+	reopens bool
+	// derive takes the place of describe if the notices follow from the table and its configuration, without a finding.
+	derive func(*Watcher) []notice.Notice
+}
+
+// checks lists all checks, in the order in which they run.
+var checks = []check{
+	{kind: kindDoubled, look: (*Watcher).checkCopy, looksWithoutEvents: true, describe: withoutRepair},
+	{kind: kindOverwritten, look: (*Watcher).checkAppends, inspect: (*Watcher).recheckAppends, describe: withRebuild},
+	{kind: kindEncoded, look: (*Watcher).checkEncoded, describe: (*Watcher).describeEncoded},
+	{kind: kindColumnLimit, look: (*Watcher).checkColumnLimit, describe: (*Watcher).describeColumnLimit},
+	{kind: kindUnset, look: (*Watcher).checkUnset, describe: (*Watcher).describeUnset},
+	{kind: kindUnreadable, look: (*Watcher).checkTimes, describe: (*Watcher).describeUnreadable},
+	{kind: kindTextOrder, look: (*Watcher).checkTextOrder, describe: (*Watcher).describeTextOrder},
+	{kind: kindCollide, compare: (*Watcher).findCollisions, describe: (*Watcher).describeCollision},
+	{kind: kindNulled, compare: (*Watcher).findNulled, describe: (*Watcher).describeNulled},
+	{kind: kindTableRenamed, inspect: (*Watcher).findPast, describe: (*Watcher).describeTableRenamed},
+	{kind: kindReadable, inspect: (*Watcher).inspectHidden, describe: (*Watcher).describeReadable},
+
+	{kind: kindType, derive: (*Watcher).typeNotices},
+	{kind: known.KindHeld, derive: (*Watcher).heldNotices},
+	{kind: kindLapse, derive: (*Watcher).lapseNotices},
+
+	// Watcher.Changed notes these while it describes a merge for the table's history.
+	{kind: kindUnmasked, describe: (*Watcher).describeUnmasked},
+	{kind: kindRenamed, describe: (*Watcher).describeRenamed},
+	{kind: kindRescued, describe: (*Watcher).describeRescued},
+
+	// Other packages note these.
+	{kind: gather.KindSchemasUnopened, describe: withSchemasEnabled},
+	{kind: gather.KindTombstonesIgnored, describe: withRebuild},
+	{kind: kindLostRows, describe: withRebuild, reopens: true},
+}
+
+// checkedKinds has the kinds of the checks and of the audit.
+var checkedKinds = func() []string {
+	kinds := []string{audit.KindIncomplete}
+	for _, c := range checks {
+		kinds = append(kinds, c.kind)
+	}
+	return kinds
+}()
+
+// notices returns the open notices of a check.
+func (c check) notices(wt *Watcher) (open []notice.Notice) {
+	if c.derive != nil {
+		return c.derive(wt)
+	}
+
+	for _, f := range wt.table.State.Findings {
+		if f.Kind != c.kind {
+			continue
+		}
+		if text, repair := c.describe(wt, f); text != "" {
+			key := notice.Key{Kind: f.Kind, Table: wt.path, Subject: f.Subject}
+			open = append(open, notice.Notice{Key: key, Text: text, Repair: repair, Reopens: c.reopens})
+		}
+	}
+
+	return open
+}
+
+func withoutRepair(_ *Watcher, f state.Finding) (text, repair string) { return f.Text, "" }
+
+func withRebuild(wt *Watcher, f state.Finding) (text, repair string) { return f.Text, wt.rebuild() }
+
+func withSchemasEnabled(wt *Watcher, f state.Finding) (text, repair string) {
+	return f.Text, wt.setAndRebuild(gather.SchemasEnableKey, nil, []string{"true"})
+}
