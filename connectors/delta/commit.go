@@ -229,6 +229,7 @@ func (c *Commit) Do(ctx context.Context) Outcome {
 		return outcome
 	}
 
+	began := c.table.now()
 	if err := c.begin(ctx); err != nil {
 		return fail(err)
 	}
@@ -240,7 +241,7 @@ func (c *Commit) Do(ctx context.Context) Outcome {
 		}
 
 		outcome.Attempts++
-		result := c.writeEntry(ctx, entry, outcome.TxnID)
+		result := c.writeEntry(ctx, entry, outcome.TxnID, began)
 		switch result.kind {
 		case putDone:
 			outcome.Kind = Committed
@@ -325,8 +326,9 @@ func (c *Commit) prepareEntry(ctx context.Context, txnID string, verifyFiles boo
 	return logEntry{actions: actions, data: encoder.b, snapshot: next}, nil
 }
 
-// writeEntry tries to create the version of an entry. If that succeeds, the Table caches it as the newest one.
-func (c *Commit) writeEntry(ctx context.Context, entry logEntry, txnID string) putResult {
+// writeEntry tries to create the version of an entry. If that succeeds, the Table caches it as the newest one. began is when the
+// first attempt of the commit began.
+func (c *Commit) writeEntry(ctx context.Context, entry logEntry, txnID string, began time.Time) putResult {
 	startedAt := c.table.now()
 	baseNewestAt := c.table.newestAt(c.base.Version)
 
@@ -336,7 +338,7 @@ func (c *Commit) writeEntry(ctx context.Context, entry logEntry, txnID string) p
 	}
 
 	// The version may have been free only because it had expired. Nobody would read the entry then.
-	if err := c.table.confirmBase(ctx, c.base.Version, baseNewestAt); err != nil {
+	if err := c.table.confirmWritten(ctx, entry.snapshot.Version, baseNewestAt, began); err != nil {
 		return putResult{kind: putUnknown, err: err}
 	}
 

@@ -178,6 +178,16 @@ func Create(ctx context.Context, b store.Bucket, tablePath string, o CreateOptio
 		return fail(out.err)
 	}
 
+	if t.since(timeOfMs(now)) >= slowCommit {
+		isLate, err := t.withdrawIfLate(ctx, 0)
+		if err != nil {
+			return fail(fmt.Errorf("%w: %w", store.ErrUnknownOutcome, err))
+		}
+		if isLate {
+			return fail(ErrTableExists)
+		}
+	}
+
 	r := newReplay(t, nil)
 	r.commit(0, a, timeOfMs(now))
 	s, err := r.done(nil)

@@ -198,9 +198,7 @@ func (t *Table) newestAt(version int64) time.Time {
 //
 // newestAt is when base was last known to be the newest version. On object storage, the request is saved if that was a moment ago.
 func (t *Table) confirmBase(ctx context.Context, base int64, newestAt time.Time) error {
-	now := t.now()
-	elapsed := max(now.Sub(newestAt), now.Round(0).Sub(newestAt)) // The monotonic clock stops while a machine is suspended.
-	if elapsed < staleAfter && !t.onDisk() {
+	if t.since(newestAt) < staleAfter && !t.onDisk() {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), confirmTimeout)
