@@ -17,14 +17,18 @@ import (
 // commitAndCut adds versions up to 5, and deletes the log before the first of some checkpoints, as an erasure does.
 func commitAndCut(t *testing.T, table *Table, checkpoints ...int64) {
 	t.Helper()
-	for s, err := table.Snapshot(t.Context()); s.Version < 5; s = table.Cached() {
-		if err == nil && slices.Contains(checkpoints, s.Version) {
-			_, err = table.Checkpoint(t.Context(), s, CheckpointOptions{})
-		}
+	for table.Cached().Version < 5 {
+		add(t, table, fmt.Sprint("f", table.Cached().Version))
+	}
+
+	for _, version := range checkpoints {
+		s, err := table.SnapshotAt(t.Context(), version)
 		if err != nil {
 			t.Fatal(err)
 		}
-		add(t, table, fmt.Sprint("f", s.Version))
+		if _, err := table.Checkpoint(t.Context(), s, CheckpointOptions{}); err != nil {
+			t.Fatal(err)
+		}
 	}
 
 	time.Sleep(20 * time.Second)
@@ -58,6 +62,7 @@ func TestAFrozenWriterLeavesNothingBeforeTheLog(t *testing.T) {
 
 				ctx, cancel := context.WithCancel(t.Context())
 				defer cancel()
+
 				lake.Around(storetest.Write, func(_ context.Context, _ storetest.Request, write func() error) error {
 					defer cancel() // The writer has lost its task by now.
 					if c.afterWrite {

@@ -155,14 +155,14 @@ func (e *Eraser) file(ctx context.Context, s *delta.Snapshot, f *delta.Add) (n i
 
 	out, hasRows := rewritten.Output()
 	if !hasRows {
-		return 0, f.Path, replaceFile(ctx, s.Table(), f, nil)
+		return 0, f.Path, replaceFile(ctx, s.Table(), f, nil, 0)
 	}
-	return n, out.Path, replaceFile(ctx, s.Table(), f, &out)
+	return n, out.Path, replaceFile(ctx, s.Table(), f, &out, n)
 }
 
 // replaceFile commits the erased copy of a file, which is nil if all its rows were deleted. The error is delta.ErrConflict if another
 // writer has changed the file. Rewritten.Commit would call the operation OPTIMIZE, but backups and Iceberg's history must see ERASE.
-func replaceFile(ctx context.Context, t *delta.Table, old, erased *delta.Add) error {
+func replaceFile(ctx context.Context, t *delta.Table, old, erased *delta.Add, erasedRows int64) error {
 	now, err := t.Snapshot(ctx)
 	if err != nil {
 		return err
@@ -176,7 +176,7 @@ func replaceFile(ctx context.Context, t *delta.Table, old, erased *delta.Add) er
 			c.Append(*erased)
 		}
 		c.Rearrange()
-		c.Info(delta.CommitInfo{Operation: "ERASE"})
+		c.Info(delta.CommitInfo{Operation: "ERASE", OperationMetrics: map[string]string{"numErasedRows": strconv.FormatInt(erasedRows, 10)}})
 		res = c.Do(ctx)
 	}
 

@@ -223,37 +223,41 @@ func (j *job) letterWithoutColumn(s *scrub.Scrubber) bronze.RecordEdit {
 // maxRounds limits how often a table is searched again because its owner has moved values between rows and pending events.
 const maxRounds = 10
 
-// eraseColumn removes the column's values from a silver table and its state, and returns the number of rows that had one.
-func (j *job) eraseColumn(ctx context.Context, t *delta.Table) (erased int64, err error) {
+// eraseColumn removes the column's values from a silver table and its state.
+func (j *job) eraseColumn(ctx context.Context, t *delta.Table) error {
 	if err := j.renewOwner(ctx, t); err != nil {
-		return 0, err
+		return err
 	}
 	if err := j.rebuild(ctx, t); err != nil {
-		return 0, err
+		return err
 	}
 
 	j.step("rewriting %s", t.Path())
 	e := admin.ColumnEraser{Table: t, Column: j.order.Found.Column, Progress: j.progress}
 	for round := range maxRounds {
-		n, err := e.Rows(ctx)
-		erased += n
+		inRows := false
+		err := j.countRows(ctx, t, func() (int64, error) {
+			n, err := e.Rows(ctx)
+			inRows = n > 0
+			return n, err
+		})
 		if err != nil {
-			return erased, fmt.Errorf("erase the column from %s: %w", t.URL(), err)
+			return fmt.Errorf("erase the column from %s: %w", t.URL(), err)
 		}
 
 		inState, err := e.State(ctx)
 		if err != nil {
-			return erased, fmt.Errorf("erase the column from the state of %s: %w", t.URL(), err)
+			return fmt.Errorf("erase the column from the state of %s: %w", t.URL(), err)
 		}
-		if round > 0 && n == 0 && !inState {
-			return erased, nil
+		if round > 0 && !inRows && !inState {
+			return nil
 		}
 		if err := j.restartWriters(ctx, t); err != nil { // it may have values in memory, or in a compaction
-			return erased, err
+			return err
 		}
 	}
 
-	return erased, fmt.Errorf("the owner of %s has stored values of the column again %d times in a row", t.URL(), maxRounds)
+	return fmt.Errorf("the owner of %s has stored values of the column again %d times in a row", t.URL(), maxRounds)
 }
 
 // rebuild has a table rebuilt from bronze if the search has found that necessary.

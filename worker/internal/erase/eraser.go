@@ -59,6 +59,8 @@ type Eraser struct {
 	tidied map[string]time.Time
 	// waiting has the erasures about which this node has raised a notice, by their ids. It belongs to Run.
 	waiting map[string]*job
+	// cutLogs has the logs that may still get late commits, by the URLs of their tables. It belongs to Run.
+	cutLogs map[string]*cutLog
 	// maxComparedRows limits the rows of one table that are kept in memory to look for them in another.
 	maxComparedRows int
 }
@@ -74,6 +76,7 @@ func New(o Options) *Eraser {
 		wake:            make(chan struct{}, 1),
 		tidied:          map[string]time.Time{},
 		waiting:         map[string]*job{},
+		cutLogs:         map[string]*cutLog{},
 		maxComparedRows: 1 << 20,
 	}
 }
@@ -187,7 +190,8 @@ func (e *Eraser) Run(ctx context.Context) {
 			}
 		}
 
-		timer := time.NewTimer(pause)
+		untilRecheck := e.recheckLogs(ctx)
+		timer := time.NewTimer(min(pause, untilRecheck))
 		select {
 		case <-e.wake:
 		case <-timer.C:

@@ -54,3 +54,37 @@ func TestErasureWaitsForANodeThatIsCutOff(t *testing.T) {
 		w.wantSmallLakeErased(ids)
 	})
 }
+
+// The request of a commit can arrive after its writer has given up on it, or has died.
+func TestACommitThatArrivesAfterTheErasureIsDeleted(t *testing.T) {
+	inWorld(t, func(_ *testing.T, w *world) {
+		ids := w.smallLake()
+		late := map[string][]byte{}
+		for _, log := range []string{"silver/db/" + logFolder, "gold/names/" + logFolder} {
+			key := w.filesWith(log, secret)[0]
+			late[key] = w.read(key)
+		}
+
+		w.erase("silver/db", "id=7")
+		time.Sleep(5 * time.Second)
+		for key, commit := range late {
+			w.write(key, commit)
+		}
+
+		time.Sleep(20 * time.Second)
+		w.wantSmallLakeErased(ids)
+	})
+}
+
+func TestANewTableInThePlaceOfAnErasedOneKeepsItsLog(t *testing.T) {
+	inWorld(t, func(_ *testing.T, w *world) {
+		w.smallLake()
+		w.erase("silver/db", "id=7")
+		w.remove("names")
+		w.deleteObjects("gold/names/")
+		w.copyObjects("bronze/db/", "gold/names/")
+
+		defer w.freeze("gold/names/")()
+		time.Sleep(20 * time.Second)
+	})
+}

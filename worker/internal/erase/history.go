@@ -254,7 +254,7 @@ func (j *job) dropHistory(ctx context.Context, t *delta.Table, c *Cleaned) error
 		return err
 	}
 	c.FilesDeleted, c.FirstVersion = len(all), first.Version
-	return dropLog(ctx, t, first.Version)
+	return j.dropLog(ctx, first)
 }
 
 // withLateExports adds the Iceberg files that were written after the listing and may show a version before first. The catalog exports
@@ -341,25 +341,4 @@ func unchangedSince(ctx context.Context, s *delta.Snapshot) (int64, error) {
 func changesRows(e delta.CommitEntry) bool {
 	return slices.ContainsFunc(e.Adds, func(f *delta.Add) bool { return f.DataChange }) ||
 		slices.ContainsFunc(e.Removes, func(f *delta.Remove) bool { return f.DataChange })
-}
-
-// versionDigits is the length of the version with which the name of a file in the log begins.
-const versionDigits = 20
-
-// dropLog deletes the log before a version that has a checkpoint, oldest files first, so that an interruption leaves no gap.
-func dropLog(ctx context.Context, t *delta.Table, first int64) error {
-	prefix := t.Path() + "/" + logFolder
-	plan := delta.CleanupPlan{Keep: first}
-	for info, err := range t.Bucket().List(ctx, prefix, "") {
-		if err != nil {
-			return fmt.Errorf("list the log of %s: %w", t.URL(), err)
-		}
-		name := strings.TrimPrefix(info.Key, prefix)
-		if v, err := strconv.ParseInt(name[:min(versionDigits, len(name))], 10, 64); err == nil && v < first {
-			plan.Delete = append(plan.Delete, info.Key)
-		}
-	}
-
-	_, err := t.Cleanup(ctx, plan)
-	return err
 }

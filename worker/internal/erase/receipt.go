@@ -69,7 +69,7 @@ type Receipt struct {
 type Cleaned struct {
 	Path string `json:"path"`
 	Kind string `json:"kind"`
-	// Rows counts the rows that were erased or deleted, since the erasure was last interrupted.
+	// Rows counts the rows that were erased or deleted.
 	Rows         int64 `json:"rows"`
 	FilesDeleted int   `json:"files_deleted"`
 	// FirstVersion is where time travel begins now.
@@ -111,6 +111,8 @@ type order struct {
 	Derived bool `json:"derived,omitempty"`
 	// Found is the result of the search. It is stored before anything is changed, since it cannot be found again.
 	Found *found `json:"found,omitempty"`
+	// Tallies has the rows that were erased so far, by the path of their table. Release 0.7 ignores them.
+	Tallies map[string]tally `json:"tallies,omitempty"`
 }
 
 // found is what belongs to the keys of an order.

@@ -78,11 +78,8 @@ func TestErasureResumesAfterAFailureOfAnyOperation(t *testing.T) {
 // wantResumed checks the receipt of an erasure in smallLake that was interrupted.
 func (w *world) wantResumed(r *Receipt) {
 	w.t.Helper()
-	var paths []string
-	for _, c := range r.Tables {
-		paths = append(paths, c.Path)
-	}
-	if !slices.Equal(paths, []string{"bronze/db", "silver/db", "bronze/_dead_letters", "gold/names"}) || r.Records != 2 || r.NotFound != 0 {
+	w.wantCleaned(r, "bronze bronze/db 2", "silver silver/db 1", "dead-letters bronze/_dead_letters 1", "gold gold/names 0")
+	if r.Records != 2 || r.NotFound != 0 {
 		w.t.Errorf("the receipt is %+v", r)
 	}
 	w.wantNotReached(r)

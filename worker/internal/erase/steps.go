@@ -95,7 +95,7 @@ func (j *job) run(ctx context.Context) (err error) {
 
 			c := Cleaned{Path: t.Path(), Kind: step.kind}
 			if t == sc.letters {
-				c.Rows, c.FilesDeleted = early.Rows, early.FilesDeleted
+				c.FilesDeleted = early.FilesDeleted
 			}
 
 			if err := step.clean(ctx, t, &c); errors.Is(err, errNoWriter) {
@@ -105,6 +105,7 @@ func (j *job) run(ctx context.Context) (err error) {
 				return err
 			}
 
+			c.Rows = j.order.Tallies[t.Path()].Rows
 			j.update(func(r *Receipt) { r.Tables = append(r.Tables, c) })
 			if err := j.save(ctx); err != nil {
 				return err
@@ -241,11 +242,9 @@ func (j *job) cleanRecords(ctx context.Context, t *delta.Table, e *bronze.Eraser
 
 	j.step("rewriting %s", t.Path())
 	e.Progress = j.progress
-	erased, err := e.Erase(ctx, t)
-	if err != nil {
+	if err := j.countRows(ctx, t, func() (int64, error) { return e.Erase(ctx, t) }); err != nil {
 		return err
 	}
-	c.Rows += erased
 
 	j.Crash("erase-rewritten")
 	j.step("deleting the old files of %s", t.Path())
@@ -262,9 +261,9 @@ func (j *job) cleanSilver(ctx context.Context, t *delta.Table, c *Cleaned) error
 	case j.receipt.tidies():
 		err = j.purgeDeleted(ctx, t)
 	case j.receipt.Column != "":
-		c.Rows, err = j.eraseColumn(ctx, t)
+		err = j.eraseColumn(ctx, t)
 	default:
-		c.Rows, err = j.eraseRows(ctx, t)
+		err = j.eraseRows(ctx, t)
 	}
 
 	if err != nil {
@@ -279,35 +278,36 @@ func (j *job) cleanSilver(ctx context.Context, t *delta.Table, c *Cleaned) error
 	return admin.PurgeStates(ctx, t)
 }
 
-// eraseRows deletes the rows from a silver table and its state, and returns their number.
-func (j *job) eraseRows(ctx context.Context, t *delta.Table) (n int64, err error) {
+// eraseRows deletes the rows from a silver table and its state.
+func (j *job) eraseRows(ctx context.Context, t *delta.Table) error {
 	j.step("rewriting %s", t.Path())
 	if err := j.renewOwner(ctx, t); err != nil {
-		return 0, err
+		return err
 	}
 	if err := j.rebuild(ctx, t); err != nil {
-		return 0, err
+		return err
 	}
 
 	erased := j.erasedIn(t)
-	if selection := j.order.Found.Selection; selection != nil {
-		n, err = admin.EraseRowsWith(ctx, t, &selection.Column, j.selectedIn, j.progress)
-	} else {
-		n, err = admin.EraseRows(ctx, t, erased, j.progress)
+	err := j.countRows(ctx, t, func() (int64, error) {
+		if selection := j.order.Found.Selection; selection != nil {
+			return admin.EraseRowsWith(ctx, t, &selection.Column, j.selectedIn, j.progress)
+		}
+		return admin.EraseRows(ctx, t, erased, j.progress)
+	})
+	if err != nil {
+		return fmt.Errorf("erase rows of %s: %w", t.URL(), err)
 	}
 
-	if err != nil {
-		return 0, fmt.Errorf("erase rows of %s: %w", t.URL(), err)
-	}
 	if j.order.Found.Expired { // a deleted row may be one of them under a former key, which no event shows any more
 		if err := admin.PurgeDeleted(ctx, t, j.progress); err != nil {
-			return 0, err
+			return err
 		}
 	}
 	if err := admin.EraseState(ctx, t, erased); err != nil {
-		return 0, fmt.Errorf("erase rows from the state of %s: %w", t.URL(), err)
+		return fmt.Errorf("erase rows from the state of %s: %w", t.URL(), err)
 	}
-	return n, j.restartWriters(ctx, t) // a compaction that has read the rows before they were deleted may still write a file
+	return j.restartWriters(ctx, t) // a compaction that has read the rows before they were deleted may still write a file
 }
 
 // purgeDeleted rewrites the files of a silver table that have deleted rows. An event store forgets by rebuilding a history, so it waits
