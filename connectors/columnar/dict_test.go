@@ -58,3 +58,20 @@ func TestDictionaryOfManyValues(t *testing.T) {
 		t.Errorf("%d bytes of few rows, %d without dictionaries", len(few), len(plain))
 	}
 }
+
+// A row group that just suffices for a dictionary keeps it, although more and more of the values occur a third time.
+func TestDictionaryThatJustPays(t *testing.T) {
+	t.Parallel()
+	const n, distinct = 1 << 16, 6000
+	s := schema.Schema{Fields: []schema.Field{{Name: "seconds", Type: schema.Of(schema.Double)}}}
+	rng := rand.New(rand.NewPCG(1, 2))
+	rows := make([][]connectors.Value, n)
+	for i := range rows {
+		rows[i] = []connectors.Value{connectors.Float(float64(rng.IntN(distinct)) / 100)}
+	}
+
+	data, _ := writeAll(t, s, fill(t, s, rows, 5000), WriterOptions{Compression: "zstd", ExpectedRows: n})
+	if size := float64(len(data)) / n; size > 2.1 {
+		t.Errorf("a value takes %.2f bytes", size)
+	}
+}

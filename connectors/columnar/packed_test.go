@@ -192,17 +192,17 @@ func TestPrefixedTexts(t *testing.T) {
 		want string
 	}{
 		{"names", func(i int) connectors.Value { return connectors.Text(fmt.Sprint("customer ", i*7919%1000003)) }, WriterOptions{},
-			"uncompressed [DELTA_BYTE_ARRAY]"},
+			"snappy [DELTA_BYTE_ARRAY]"},
 		{"names, some null", func(i int) connectors.Value {
 			if i%7 == 3 || i/500 == 3 {
 				return null
 			}
 			return connectors.Text(fmt.Sprint("customer ", i*7919%1000003))
-		}, WriterOptions{}, "uncompressed [DELTA_BYTE_ARRAY PLAIN]"},
+		}, WriterOptions{}, "snappy [DELTA_BYTE_ARRAY PLAIN]"},
 		{"long names", func(i int) connectors.Value {
 			return connectors.Text(fmt.Sprintf("https://example.com/customers/%x", i*7919*104729%(1<<40)))
 		}, WriterOptions{},
-			"uncompressed [DELTA_BYTE_ARRAY]"},
+			"snappy [DELTA_BYTE_ARRAY]"},
 		{"names for old readers", func(i int) connectors.Value { return connectors.Text(fmt.Sprint("customer ", i*7919%1000003)) },
 			WriterOptions{NoPacking: true}, "snappy [PLAIN]"},
 		{"same text after a number", func(i int) connectors.Value {

@@ -50,6 +50,11 @@ var rooms = []room{
 		why:  "publishing reads Delta tables and writes to a catalog; it knows no node, no cluster and no HTTP server",
 	},
 	{
+		path: "internal/encodings/survey",
+		may:  []string{"connectors", "internal"},
+		why:  "compaction, publishing and the command line all ask it about the files of Delta tables",
+	},
+	{
 		path: "internal",
 		may:  nil,
 		why:  "internal is the leaf vocabulary and the test kit; nothing of ours lies below it",

@@ -21,11 +21,17 @@ const propManaged = "sluice.properties"
 // DefaultCodec is the compression that a new table records in its properties. A table without that property has Snappy, as in Delta.
 const DefaultCodec = "zstd"
 
+// DefaultFormat is the version of Parquet that a new silver or gold table records. It allows only the encodings that every engine reads.
+// A table without that property is older, and keeps all encodings.
+const DefaultFormat = "1.0.0"
+
+const propFormat = "delta.parquet.format.version"
+
 // honored has the properties of Delta that a connector may set. Each has a function that returns the value in its usual spelling, or else
 // the values that are allowed.
 var honored = map[string]func(value string) (spelled, allowed string){
 	"delta.parquet.compression.codec":     oneOf("snappy", "zstd", "gzip", "lz4_raw", "uncompressed"),
-	"delta.parquet.format.version":        oneOf("1.0.0", "2.12.0"),
+	propFormat:                            oneOf(DefaultFormat, "2.12.0"),
 	"delta.checkpoint.writeStatsAsStruct": oneOf("true", "false"),
 	"delta.dataSkippingStatsColumns":      func(value string) (string, string) { return value, "" },
 	"delta.dataSkippingNumIndexedCols": func(value string) (string, string) {
@@ -170,6 +176,8 @@ func Apply(conf, props map[string]string) (next map[string]string, changed bool)
 	for _, name := range append(managed(conf), propManaged) {
 		delete(next, name)
 	}
+	resetFormat(next, conf)
+
 	maps.Copy(next, props)
 	if len(props) > 0 {
 		next[propManaged] = strings.Join(slices.Sorted(maps.Keys(props)), ",")
@@ -183,5 +191,13 @@ func Inherit(conf, old map[string]string) {
 		if value, ok := old[name]; ok && !Managed(old, name) {
 			conf[name] = value
 		}
+	}
+	resetFormat(conf, old)
+}
+
+// resetFormat replaces a format that the connector has set with the default. Without the property, a table would get all encodings.
+func resetFormat(conf, old map[string]string) {
+	if Managed(old, propFormat) {
+		conf[propFormat] = DefaultFormat
 	}
 }

@@ -21,17 +21,18 @@ import (
 	"sync"
 	"time"
 
+	"github.com/google/uuid"
+
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/columnar"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/encodings"
 	"sluice.io/sluice/internal/tableprop"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/commit"
-
-	"github.com/google/uuid"
 )
 
 // Path is the path of the table in a lake.
@@ -315,6 +316,7 @@ func (b *Box) upload(ctx context.Context, t *delta.Table, letters []connectors.D
 		ModificationTime: now.UnixMilli(),
 		DataChange:       true,
 		Stats:            stats.JSON(false),
+		Tags:             encodings.Compact.Tags(),
 		Written:          &delta.Written{Size: int64(buf.Len()), Rows: stats.NumRecords},
 	}, nil
 }

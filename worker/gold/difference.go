@@ -17,6 +17,7 @@ import (
 	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/sql/expr"
 	"sluice.io/sluice/connectors/sql/vec"
+	"sluice.io/sluice/internal/encodings"
 )
 
 // difference turns the rows that leave and enter the result in one step into the actions of a commit: deletion vectors, and one
@@ -139,6 +140,7 @@ func (k *Keeper) appendFile(ctx context.Context, c *delta.Commit, d *difference,
 		Size:             size,
 		DataChange:       true,
 		Stats:            stats.JSON(d.snap.Protocol.Has(delta.FeatureDeletionVectors)),
+		Tags:             encodings.Written(d.snap.PlainIntegers()).Tags(),
 		ModificationTime: k.Now().UnixMilli(),
 		Written:          &delta.Written{Size: size, Rows: stats.NumRecords, Schema: fields},
 	})

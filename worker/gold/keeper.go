@@ -18,6 +18,7 @@ import (
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/sql"
 	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/encodings/survey"
 	"sluice.io/sluice/internal/spill"
 	"sluice.io/sluice/internal/tableprop"
 )
@@ -109,6 +110,7 @@ type Keeper struct {
 	// follower has the state of the query, and knows where each row is stored. If it is nil, the next Step computes all rows.
 	follower   *follower
 	checkpoint int64 // the version of the last one, or that at which the table was opened
+	surveyed   survey.Files
 
 	query           *sql.Query // as it was last computed
 	dialect         sql.Dialect
@@ -464,6 +466,7 @@ func (k *Keeper) create(ctx context.Context, sc schema.Schema) (*delta.Snapshot,
 	conf := map[string]string{
 		delta.PropEnableDVs:        "true",
 		delta.PropCompressionCodec: tableprop.DefaultCodec,
+		delta.PropParquetVersion:   tableprop.DefaultFormat,
 		propPath:                   k.Path,
 	}
 

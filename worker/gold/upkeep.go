@@ -28,6 +28,10 @@ func (k *Keeper) maintain(ctx context.Context) error {
 		}
 	}
 
+	if err := k.surveyed.ReplaceAll(ctx, k.table, new(optimize.Result)); err != nil && ctx.Err() == nil {
+		k.Logger.Warn("compaction of a gold table failed; retrying later", "table", k.Path, "error", err)
+	}
+
 	if s := k.table.Cached(); s.Version/checkpointInterval > k.checkpoint/checkpointInterval {
 		k.checkpoint = s.Version
 		if _, err := k.table.Checkpoint(ctx, s, delta.CheckpointOptions{Brief: true}); err != nil && ctx.Err() == nil {

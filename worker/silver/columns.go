@@ -164,6 +164,7 @@ func (m *Merger) firstProperties(ctx context.Context) map[string]string {
 
 	if !m.rebuilding() {
 		conf[delta.PropCompressionCodec] = tableprop.DefaultCodec
+		conf[delta.PropParquetVersion] = tableprop.DefaultFormat
 	} else {
 		// A table that cannot be read has nothing to pass on, and that may be the reason for the rebuild.
 		if old, err := delta.Open(ctx, m.options.Bucket, admin.Home(m.options.Path)); err == nil {

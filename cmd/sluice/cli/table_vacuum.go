@@ -10,6 +10,7 @@ import (
 
 	"sluice.io/sluice/connectors/delta/optimize"
 	"sluice.io/sluice/connectors/delta/vacuum"
+	"sluice.io/sluice/internal/encodings/survey"
 )
 
 func (a *app) tableVacuum() *cobra.Command {
@@ -131,6 +132,10 @@ func (a *app) tableOptimize() *cobra.Command {
 			bar := a.progress("rewriting", bytesText)
 			o.Progress = bar.set
 			res, err := run(ctx, t, o)
+			if err == nil && !o.Purge {
+				err = new(survey.Files).ReplaceAll(ctx, t, &res)
+			}
+
 			bar.done()
 			if err != nil {
 				return changeError(args[0], err)

@@ -50,10 +50,18 @@ func BenchmarkIcebergSink(b *testing.B) {
 	kafka.Quiet()
 
 	for b.Loop() {
-		for _, s := range []*sinkUnderTest{sluiceSink(b, kafka, false), sluiceSink(b, kafka, true), icebergSink(b, kafka)} {
+		for _, s := range []*sinkUnderTest{
+			sluiceSink(b, kafka, "Sluice without bronze", "views", false),
+			sluiceSink(b, kafka, "Sluice with bronze", "pages", true),
+			icebergSink(b, kafka),
+		} {
 			s.backlogs(b, envInt(b, "SLUICE_BENCH_EVENTS", 1_000_000))
 			s.kills(b)
 		}
+
+		compact := sluiceSink(b, kafka, "Sluice with compact encodings", "visit", false)
+		compact.config["table.properties"] = "delta.parquet.format.version=2.12.0"
+		compact.backlogs(b, envInt(b, "SLUICE_BENCH_EVENTS", 1_000_000))
 	}
 }
 
@@ -120,12 +128,7 @@ func (s *sinkUnderTest) deliver(b *testing.B, events int) {
 }
 
 // sluiceSink prepares three nodes with default settings. The first one founds the cluster.
-func sluiceSink(b *testing.B, kafka *proc.Kafka, hasBronze bool) *sinkUnderTest {
-	name, topic := "Sluice without bronze", "views"
-	if hasBronze {
-		name, topic = "Sluice with bronze", "pages"
-	}
-
+func sluiceSink(b *testing.B, kafka *proc.Kafka, name, topic string, hasBronze bool) *sinkUnderTest {
 	c := prepare(b, 3, stack{broker: kafka})
 	c.topic(topic, benchPartitions)
 	founder := "127.0.0.1:" + strconv.Itoa(ports.Free(b))

@@ -177,8 +177,7 @@ func joinShort(dst, last, src []byte, shared, own []uint32) (n, at, from int) {
 }
 
 // appendPrefixed appends the strings of the current page as DELTA_BYTE_ARRAY if the row group uses it. It does if its
-// first page takes no more bytes that way than compressed: then compression would only find the prefixes, and readers
-// are spared it.
+// first page takes no more bytes that way than compressed.
 func (c *ColumnWriter) appendPrefixed(b []byte) (out []byte, ok bool) {
 	if (c.hasCodec && !c.prefixed) || len(c.plain) == 0 {
 		return b, false
@@ -208,7 +207,7 @@ func (c *ColumnWriter) appendPrefixed(b []byte) (out []byte, ok bool) {
 	if len(out)-len(b) > len(compressed) {
 		return b, false
 	}
-	c.prefixed, c.codec, c.hasCodec = true, Uncompressed, true
+	c.prefixed = true
 	return out, true
 }
 

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"iter"
+	"maps"
 	"net/url"
 	"slices"
 	"strings"
@@ -18,6 +19,7 @@ import (
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/internal/cores"
+	"sluice.io/sluice/internal/encodings"
 )
 
 // WriteOptions configure WriteFile. Zero values select the table's properties, or else the defaults.
@@ -30,7 +32,7 @@ type WriteOptions struct {
 	Compression string
 	// RowGroupRows and RowGroupBytes limit a row group; see columnar.WriterOptions.
 	RowGroupRows, RowGroupBytes int64
-	// Tags are stored in the add action.
+	// Tags are stored in the add action, beside one that says which encodings the file may have.
 	Tags map[string]string
 	// NoDictionary always writes plain values.
 	NoDictionary bool
@@ -113,6 +115,9 @@ func WriteFile(ctx context.Context, s *delta.Snapshot, name string, sc schema.Sc
 		return slices.ContainsFunc(o.RowIDs, func(f schema.Field) bool { return f.Name == c.Name })
 	})
 
+	tags := encodings.Written(w.NoPacking).Tags()
+	maps.Copy(tags, o.Tags)
+
 	// The commit compares the columns that readers of Delta take from the file.
 	fields.Fields = slices.DeleteFunc(fields.Fields, func(f schema.Field) bool { return isPartitionColumn(s, f.Name) })
 	return delta.Add{
@@ -122,7 +127,7 @@ func WriteFile(ctx context.Context, s *delta.Snapshot, name string, sc schema.Sc
 		ModificationTime: time.Now().UnixMilli(),
 		DataChange:       true,
 		Stats:            stats.JSON(s.Protocol.Has(delta.FeatureDeletionVectors)),
-		Tags:             o.Tags,
+		Tags:             tags,
 		Written:          &delta.Written{Size: size, Rows: stats.NumRecords, Schema: fields, RowIDs: len(o.RowIDs) > 0},
 	}, nil
 }

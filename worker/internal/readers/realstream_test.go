@@ -27,6 +27,8 @@ print(len(rows), len(intact))
 // several writers without bronze have taken it over. Its files have the default codec.
 func TestRealSparkStreamsAppends(t *testing.T) {
 	spark := engines.Start(t, "spark")
+	t.Run("copies by Hadoop", func(t *testing.T) { checkSparkReadsCopies(t, spark) })
+
 	e := newEvents(t, directoryLake(t), "silver.retention.ms=864000000")
 	merger := e.openAs(silver.SoleWriter, "")
 	send := func(commits int) {

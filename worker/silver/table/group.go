@@ -9,6 +9,7 @@ import (
 	"sluice.io/sluice/connectors/columnar/derivedid"
 	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/internal/encodings"
 )
 
 // groupRows is the number of rows that a Group expects, which decides whether dictionaries are worthwhile.
@@ -20,6 +21,7 @@ type Group struct {
 	encoder *columnar.Writer
 	flushed bytes.Buffer // has rows only if they fill more than one row group
 	pages   *columnar.Buffers
+	class   encodings.Class
 }
 
 // NewGroup returns a Group for files with schema s.
@@ -29,7 +31,7 @@ func (f *Files) NewGroup(s schema.Schema) (*Group, error) {
 		return nil, err
 	}
 
-	g := &Group{files: f, pages: f.Spares.Pages()}
+	g := &Group{files: f, pages: f.Spares.Pages(), class: encodings.Written(options.NoPacking)}
 	options.Buffers, options.ExpectedRows, options.RowGroupBytes = g.pages, groupRows, f.RowGroupBytes
 	s, options = derivedid.ForFile(f.Snap.Metadata.Configuration, s, options)
 	g.encoder, err = columnar.NewWriter(&g.flushed, s, options)
@@ -45,5 +47,6 @@ func (g *Group) Bytes() int64 { return g.encoder.Size() + g.encoder.Overhead() }
 // Adopt appends the rows of a group, which must not be used afterwards.
 func (w *Writer) Adopt(g *Group) error {
 	defer g.files.Spares.GivePages(g.pages)
+	w.class = max(w.class, g.class) // The table's properties may have changed in between.
 	return w.w.Adopt(g.encoder, g.flushed.Bytes())
 }

@@ -7,8 +7,10 @@ import (
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/connectors/delta/optimize"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/delay"
+	"sluice.io/sluice/internal/encodings/survey"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/internal/redact"
 	"sluice.io/sluice/worker/commit"
@@ -61,6 +63,7 @@ func eventSteps(ctx context.Context, t *class.Task, k *eventtable.Keeper, lake s
 	f := &tableMetrics{task: t, table: func() *delta.Table { return t.Host.Tables().Opened(lake, path) }}
 	t.Status.Measure(f.measure)
 	var polled, appended time.Time
+	var surveyed survey.Files
 
 	version := int64(-1)
 	for delay.Sleep(ctx, TablePoll) {
@@ -84,6 +87,9 @@ func eventSteps(ctx context.Context, t *class.Task, k *eventtable.Keeper, lake s
 			appended = polled
 			t.Status.Worked(n)
 			err = compactEvents(ctx, t, lake, path)
+		}
+		if table := f.table(); err == nil && table != nil {
+			t.Host.TryCompact(func() { _, err = surveyed.ReplaceSome(ctx, table, new(optimize.Result)) })
 		}
 
 		switch {

@@ -1,0 +1,23 @@
+package encodings
+
+import (
+	"maps"
+	"testing"
+)
+
+// Tables keep these tags forever.
+func TestStoredTags(t *testing.T) {
+	for value, want := range map[string]Class{"plain": Plain, "compact": Compact} {
+		stored := map[string]string{"sluice.encodings": value}
+		got, found := Tagged(stored)
+		if got != want || !found || !maps.Equal(want.Tags(), stored) {
+			t.Errorf("%s is read as %v (found: %v), and written as %v", value, got, found, want.Tags())
+		}
+	}
+
+	for _, tags := range []map[string]string{nil, Misread.Tags(), {"sluice.encodings": "newer"}} {
+		if got, found := Tagged(tags); got == Plain || found {
+			t.Errorf("%v is read as %v (found: %v)", tags, got, found)
+		}
+	}
+}
