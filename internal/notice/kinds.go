@@ -76,7 +76,7 @@ var kinds = []Kind{
 		"A table cannot be registered or updated in the catalog.",
 		"The catalog accepts all tables."},
 	{"catalog-overwritten", Information, ByWaiting,
-		"Sluice has undone another engine's commit to a published table.",
+		"Sluice has undone another engine's commit to a published table, or has removed a tag with its snapshot.",
 		"The notice expires."},
 	{"column-emptied", Rows, BySnapshot,
 		"A column that was excluded, erased or held is stored again, but is NULL in earlier records.",

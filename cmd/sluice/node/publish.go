@@ -21,6 +21,7 @@ import (
 	"sluice.io/sluice/internal/iceberg/publisher"
 	"sluice.io/sluice/internal/lakenames"
 	"sluice.io/sluice/internal/lineage"
+	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/internal/sinkcatalog"
 	"sluice.io/sluice/worker/silver/progress"
@@ -32,6 +33,8 @@ const (
 	// reuseVersion is known to the nodes that keep the manifests which later snapshots reuse. It is never required, so that a cluster can
 	// step back: an older node writes all manifests again.
 	reuseVersion = 11
+	// omitVersion is known to the nodes that set a data path and turn off vectorized reads only where necessary. It is never required either.
+	omitVersion = 12
 	// resolveEvery is how often the secrets of a sink's catalog are read again.
 	resolveEvery = time.Minute
 )
@@ -72,6 +75,9 @@ func (n *Node) newPublishing() *publishing {
 		Log:       n.loggers.Logger("catalog"),
 		Upgraded:  func() bool { return n.coord.CanRequire(reuseVersion) },
 		Spent:     func(connector string, writes int64) { n.worker.CountPublication(connector, writes) },
+
+		OmitsProperties: func() bool { return n.coord.CanRequire(omitVersion) },
+		RemovedTags:     p.noteRemovedTags,
 	}
 
 	p.publisher = publisher.NewPeers(options, n.lakes.journal, func() publisher.Cluster { return n.coord })
@@ -340,12 +346,22 @@ func (p *publishing) report() {
 
 func (p *publishing) noteOverwritten(path string, t publisher.Target) {
 	p.n.loggers.Logger("catalog").Warn("another engine has written to a published table, and its change was undone", "table", t.Name.String())
+	p.raise(t, publisher.Overwritten(path, t.Name))
+}
+
+func (p *publishing) noteRemovedTags(path string, t publisher.Target, tags []string) {
+	p.n.loggers.Logger("catalog").Warn("tags of a published table were removed with their snapshots", "table", t.Name.String(), "tags", tags)
+	p.raise(t, publisher.TagsRemoved(path, t.Name, tags))
+}
+
+// raise raises a notice at the connector that writes a table.
+func (p *publishing) raise(t publisher.Target, n notice.Notice) {
 	c, err := p.n.coord.Connector(t.Connector)
 	if err != nil {
 		return // No connector writes the table.
 	}
 
-	p.n.coord.Board(c.Name, c.Version).Raise(publisher.Overwritten(path, t.Name))
+	p.n.coord.Board(c.Name, c.Version).Raise(n)
 }
 
 // checkCatalog returns an error unless tables can be published in a namespace of a catalog.

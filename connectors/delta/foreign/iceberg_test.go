@@ -1,6 +1,7 @@
 package foreign
 
 import (
+	"maps"
 	"net/http"
 	"path/filepath"
 	"regexp"
@@ -62,11 +63,22 @@ func icebergTables() []table {
 	}
 }
 
+// withPlainEncodings gives tables the default of silver, with which Spark reads them in batches. Those with a codec keep all encodings.
+func withPlainEncodings(list []table) []table {
+	for i, tab := range list {
+		if tab.conf[delta.PropCompressionCodec] == "" {
+			list[i].conf = conf(delta.PropParquetVersion, "1.0.0")
+			maps.Copy(list[i].conf, tab.conf)
+		}
+	}
+	return list
+}
+
 // TestIcebergReaders serves all tables through the Iceberg catalog of a node, and publishes them in Iceberg's REST catalog. Each engine
 // gets the rows that we read, also with filters.
 func TestIcebergReaders(t *testing.T) {
 	engines.IcebergHome(t)
-	dir, b, todo := lakeOf(t, append(tables(), icebergTables()...))
+	dir, b, todo := lakeOf(t, withPlainEncodings(append(tables(), icebergTables()...)))
 	if t.Failed() {
 		return
 	}

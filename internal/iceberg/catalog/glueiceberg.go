@@ -80,6 +80,9 @@ func (g *glueIceberg) Create(ctx context.Context, t NewTable) (*Entry, error) {
 	return created, err
 }
 
+// MayVend implements Iceberg. Lake Formation goes by the locations that are registered with it, and not by properties.
+func (*glueIceberg) MayVend(context.Context, Identifier) (bool, error) { return false, nil }
+
 // Commit implements Iceberg.
 func (g *glueIceberg) Commit(ctx context.Context, c Change) error {
 	e := *c.Base.glue

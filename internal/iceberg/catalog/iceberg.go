@@ -82,8 +82,10 @@ type Iceberg interface {
 	Check(ctx context.Context, namespace []string, location string) error
 	// Load returns an entry, or nil if there is none.
 	Load(ctx context.Context, name Identifier) (*Entry, error)
-	// Create creates an entry, and its namespace if that is missing. The entry may get another location, and may lack DataPathProperty.
+	// Create creates an entry, and its namespace if that is missing. The entry may get another location.
 	Create(ctx context.Context, t NewTable) (*Entry, error)
+	// MayVend reports whether engines may get credentials from the catalog that depend on the DataPathProperty of an entry.
+	MayVend(ctx context.Context, name Identifier) (bool, error)
 	// Commit changes one table.
 	Commit(ctx context.Context, c Change) error
 	// CommitAll changes several tables at once, or returns ErrNoTransactions.

@@ -145,6 +145,8 @@ func (d document) applyOne(u document) error {
 		d["location"] = u["location"]
 	case "set-properties":
 		maps.Copy(d.member("properties"), u.member("updates"))
+	case "remove-properties":
+		maps.DeleteFunc(d.member("properties"), func(name string, _ any) bool { return slices.Contains(u.values("removals"), any(name)) })
 	case "add-schema":
 		d.add("schemas", u["schema"])
 		d["last-column-id"] = u["last-column-id"]

@@ -31,6 +31,7 @@ type routes struct {
 	base         string // the URL below which namespaces are
 	separator    string // between the levels of a namespace, escaped
 	transactions bool
+	vends        bool              // it has a route for credentials or for signatures
 	settings     map[string]string // for engines
 }
 
@@ -90,6 +91,7 @@ func (r *restCatalog) configure(ctx context.Context) (*routes, error) {
 		base:      strings.TrimSuffix(r.url+"/v1/"+prefix, "/"),
 		separator: cmp.Or(settings["namespace-separator"], "%1F"),
 		settings:  settings,
+		vends:     slices.ContainsFunc(config.Endpoints, vendingRoute.MatchString),
 		// A catalog that lists no endpoints is assumed to have the usual ones.
 		transactions: len(config.Endpoints) == 0 || slices.Contains(config.Endpoints, "POST /v1/{prefix}/transactions/commit"),
 	}
@@ -284,11 +286,6 @@ func (r *restCatalog) Create(ctx context.Context, t NewTable) (*Entry, error) {
 	}
 
 	err = r.createTable(ctx, t.Name.Namespace, location, request, &e)
-	if RefusesProperty(err) && properties[DataPathProperty] != nil {
-		delete(properties, DataPathProperty)
-		err = r.createTable(ctx, t.Name.Namespace, location, request, &e)
-	}
-
 	switch {
 	case err == nil:
 		return &e, nil

@@ -9,6 +9,8 @@ import (
 	"maps"
 	"net/http"
 	"net/url"
+	"regexp"
+	"slices"
 	"strings"
 
 	"sluice.io/sluice/internal/awsid"
@@ -58,6 +60,36 @@ func (t *vendedTable) settingsFor(file string, defaults map[string]string) map[s
 
 	maps.Copy(settings, best)
 	return settings
+}
+
+var (
+	vendingRoute = regexp.MustCompile(`/(credentials|sign)$`)
+	// vendingSetting matches the settings with which a catalog gives access to storage, such as s3.session-token or s3.signer.uri.
+	vendingSetting = regexp.MustCompile(`\..*(key|token|sign|credential|connection-string)|^sign`)
+)
+
+// MayVend implements Iceberg. It is false only if the catalog announces no way to get credentials, and answers a request for them
+// without any. A refusal proves nothing, since engines may have other permissions than Sluice.
+func (r *restCatalog) MayVend(ctx context.Context, name Identifier) (bool, error) {
+	to, err := r.configure(ctx)
+	if err != nil {
+		return false, err
+	}
+	if to.vends {
+		return true, nil
+	}
+
+	var t vendedTable
+	err = r.callTables(context.WithValue(ctx, vendKey{}, true), http.MethodGet, name.Namespace, name.Name, nil, &t)
+	if isUnanswered(err) {
+		return false, fmt.Errorf("load %s: %w", name, err)
+	}
+	if err != nil {
+		return true, nil
+	}
+
+	settings := slices.Collect(maps.Keys(t.settingsFor("", to.settings)))
+	return len(t.Credentials) > 0 || slices.ContainsFunc(settings, vendingSetting.MatchString), nil
 }
 
 // checkVended reads the manifest list of a table with the credentials that the catalog vends. It checks nothing if there are none.

@@ -9,6 +9,7 @@ import (
 	"math"
 	"math/rand/v2"
 	"path"
+	"slices"
 	"strings"
 	"time"
 
@@ -179,6 +180,10 @@ func (x *exporter) write(ctx context.Context, key string) (Result, error) {
 		return Result{}, x.checkErasure(ctx, err)
 	}
 
+	if slices.ContainsFunc(x.metadata.Snapshots, func(s snapshot) bool { return !s.isPlain() }) {
+		x.metadata.Properties[vectorizedKey] = "false"
+	}
+
 	text := []byte(jsonText(x.metadata))
 	err := x.table.Bucket().PutIfAbsent(ctx, key, text)
 	if !errors.Is(err, store.ErrExists) {
@@ -232,6 +237,9 @@ func (x *exporter) writeSnapshot(ctx context.Context) error {
 	summary[readAtKey] = fmt.Sprint(x.readAt.UnixMilli())
 	if x.whole {
 		summary[wholeKey] = "true"
+	}
+	if x.snapshot.PlainIntegers() && areTaggedPlain(x.snapshot.Files()) { // A reader is waiting, so no footers are read.
+		summary[plainKey] = "true"
 	}
 
 	m := x.metadata

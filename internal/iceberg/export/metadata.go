@@ -189,8 +189,6 @@ func (x *exporter) describeWith(earlierNames []mapped, lastID int) (err error) {
 			gcKey:          "false", // the maintenance of an engine must not delete Delta's files
 			// Upper bounds of timestamps are rounded up, so Spark must not answer max() from them.
 			"write.metadata.metrics.default": "counts",
-			// Before 1.12, Iceberg cannot read DELTA_BYTE_ARRAY in batches.
-			"read.parquet.vectorization.enabled": "false",
 		},
 	}
 

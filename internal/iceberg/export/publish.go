@@ -11,6 +11,7 @@ import (
 	"sluice.io/sluice/connectors/lakestate"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/continued"
+	"sluice.io/sluice/internal/encodings/survey"
 	"sluice.io/sluice/internal/guard"
 	"sluice.io/sluice/internal/iceberg/catalog"
 	"sluice.io/sluice/internal/sinkcatalog"
@@ -34,11 +35,15 @@ type Destination struct {
 	// ReusesManifests reports whether a snapshot may refer to the manifests of earlier ones, which release 0.6 would delete. If it
 	// is nil, none does.
 	ReusesManifests func() bool
+	// OmitsProperties reports whether entries may lose the properties that release 0.7 always sets. If it is nil, none does.
+	OmitsProperties func() bool
 	// PeriodsOf returns Publication.Periods for the present configuration of the table at a path. It may be nil.
 	PeriodsOf func(path string) []string
 }
 
 func (d *Destination) reusesManifests() bool { return d.ReusesManifests != nil && d.ReusesManifests() }
+
+func (d *Destination) omitsProperties() bool { return d.OmitsProperties != nil && d.OmitsProperties() }
 
 // Publication is a table to publish. The caller keeps it from one call of Publish to the next.
 type Publication struct {
@@ -70,8 +75,14 @@ type Publication struct {
 	Reach Reach
 	// DataPathErr is set if the catalog refuses the data path, so that the credentials which it vends do not cover the table's files.
 	DataPathErr error
+	// RemovedTags are the names of the user's tags and branches that have gone with their snapshots.
+	RemovedTags []string
 
 	dataPathRefusedAt time.Time
+	mayVend           bool // the catalog's last answer
+	vendingAskedAt    time.Time
+	doomedTags        []string // those that commits have removed, or may have, since the last success
+	surveyed          survey.Files
 
 	times   *timesByTopic
 	shown   shown
@@ -203,6 +214,7 @@ func (a *attempt) prepare(ctx context.Context) error {
 	if err := a.load(ctx); err != nil {
 		return err
 	}
+	a.spareRemainingTags()
 	if err := a.setDataPath(ctx); err != nil {
 		return err
 	}
@@ -251,7 +263,7 @@ func (a *attempt) isUnchanged(ctx context.Context) (bool, error) {
 	if a.Changed || due || current == nil || current.ID != a.shown.snapshotID {
 		return false, nil
 	}
-	if a.base.SchemaID != a.shown.schemaID || a.base.Properties[gcKey] != "false" {
+	if a.base.SchemaID != a.shown.schemaID || a.base.Properties[gcKey] != "false" || len(a.vectorizationUpdates(a.base.Snapshots)) > 0 {
 		return false, nil
 	}
 
@@ -348,6 +360,8 @@ func (a *attempt) finish() {
 
 	a.shown = a.next
 	a.Overwrote = a.foreign
+	a.RemovedTags = a.doomedTags
+	a.doomedTags = nil
 	a.TidyAt = a.sweepAt
 	if a.TidyAt.IsZero() || (!a.next.expireAt.IsZero() && a.next.expireAt.Before(a.TidyAt)) {
 		a.TidyAt = a.next.expireAt

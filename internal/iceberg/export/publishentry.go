@@ -48,6 +48,12 @@ type remote struct {
 	Properties      map[string]string `json:"properties"`
 	SnapshotID      int64             `json:"current-snapshot-id"`
 	Snapshots       []snapshot        `json:"snapshots"` // the oldest one is first
+	Refs            map[string]ref    `json:"refs"`
+}
+
+// ref is a branch or a tag.
+type ref struct {
+	SnapshotID int64 `json:"snapshot-id"`
 }
 
 func (r *remote) current() *snapshot {
@@ -133,7 +139,6 @@ func (a *attempt) create(ctx context.Context) error {
 	m := a.x.metadata
 	properties := a.properties()
 	delete(properties, nameMappingKey)
-	properties[catalog.DataPathProperty] = a.x.location()
 	properties["write.metadata.delete-after-commit.enabled"] = "true"
 	properties["write.metadata.previous-versions-max"] = strconv.Itoa(catalog.KeptMetadataFiles)
 
@@ -151,7 +156,7 @@ func (a *attempt) create(ctx context.Context) error {
 	if err := a.useEntry(entry); err != nil {
 		return err
 	}
-	return a.setDataPath(ctx) // The catalog may have created the entry without it.
+	return a.setDataPath(ctx) // Only an entry that exists shows whether the catalog vends credentials for it.
 }
 
 // properties returns the properties that Sluice sets. The entry keeps all others.
@@ -188,8 +193,12 @@ func (a *attempt) advance(ctx context.Context) error {
 		return err
 	}
 
+	summary, err := a.identify(ctx)
+	if err != nil {
+		return err
+	}
+
 	current := a.base.current()
-	summary := a.identify()
 	a.foreign = current != nil && !a.takesOver() && (!current.published() || a.base.hasOtherColumns(current))
 	continues := compatible && current != nil && a.isInTable(current.ManifestList) &&
 		current.Summary[catalog.TableProperty] == summary[catalog.TableProperty] && current.Summary[erasureKey] == summary[erasureKey]
@@ -209,7 +218,7 @@ func (a *attempt) advance(ctx context.Context) error {
 
 	var added []snapshot
 	upToDate := parent != nil && parent.SchemaID == a.x.metadata.SchemaID && parent.Summary[versionKey] == summary[versionKey] &&
-		parent.Summary[contentKey] == summary[contentKey]
+		parent.Summary[contentKey] == summary[contentKey] && parent.isPlain() == (summary[plainKey] == "true")
 	if !upToDate {
 		added, err = a.addSnapshots(ctx, parent, earlier, summary)
 		if err := a.x.withdrawIfErased(ctx, err); err != nil {
@@ -234,7 +243,12 @@ func (a *attempt) advance(ctx context.Context) error {
 }
 
 // identify returns the entries of a summary that say what a snapshot shows.
-func (a *attempt) identify() map[string]string {
+func (a *attempt) identify(ctx context.Context) (map[string]string, error) {
+	isPlain, err := a.isPlain(ctx)
+	if err != nil {
+		return nil, err
+	}
+
 	s := a.x.snapshot
 	hash := func(text string) uint64 {
 		h := fnv.New64a()
@@ -251,6 +265,7 @@ func (a *attempt) identify() map[string]string {
 		catalog.TableProperty: s.Metadata.ID,
 		versionKey:            strconv.FormatInt(s.Version, 10),
 		contentKey:            strconv.FormatUint(content, 16),
+		plainKey:              strconv.FormatBool(isPlain),
 	}
 	if dropped, ok := s.Property(delta.PropHistoryDropped); ok {
 		summary[erasureKey] = dropped
@@ -258,7 +273,7 @@ func (a *attempt) identify() map[string]string {
 	if a.x.whole {
 		summary[wholeKey] = "true"
 	}
-	return summary
+	return summary, nil
 }
 
 // empty removes the snapshots of a table that was dropped. The entry stays, since it carries the user's grants.

@@ -96,6 +96,7 @@ func (a *attempt) expire(ctx context.Context, history []snapshot, added int) err
 	for _, s := range history[:first] {
 		a.removeSnapshot(s.ID)
 	}
+	a.updates = append(a.updates, a.vectorizationUpdates(history[first:])...)
 
 	if a.base.keepsOwnHistory() {
 		a.next.expireAt = time.Time{}
@@ -179,9 +180,24 @@ func (a *attempt) reachOf(kept []snapshot) Reach {
 
 // removeSnapshot takes one update for each snapshot, because Iceberg accepts no more than that before version 1.9.
 func (a *attempt) removeSnapshot(id int64) {
-	if !a.base.keepsOwnHistory() && !a.isKept(id) {
-		a.update("remove-snapshots", object{"snapshot-ids": []int64{id}})
+	if a.base.keepsOwnHistory() || a.isKept(id) {
+		return
 	}
+
+	a.update("remove-snapshots", object{"snapshot-ids": []int64{id}})
+	for name, r := range a.base.Refs {
+		if r.SnapshotID == id && name != "main" {
+			a.doomedTags = append(a.doomedTags, name)
+		}
+	}
+}
+
+// spareRemainingTags forgets the tags that a failed commit has not removed. The others are gone although its answer was lost.
+func (a *attempt) spareRemainingTags() {
+	a.doomedTags = slices.DeleteFunc(a.doomedTags, func(name string) bool {
+		_, remains := a.base.Refs[name]
+		return remains
+	})
 }
 
 func (a *attempt) planSweep() {

@@ -31,6 +31,8 @@ type stepWriter struct {
 	// reuses reports whether the next snapshot may refer to the manifests of the last one. After a change of the schema it may not, since
 	// bounds must have the present types of their columns.
 	reuses bool
+	// passesPlain reports whether the parent's files are plain, and all that were added since.
+	passesPlain bool
 }
 
 // newStepWriter returns a writer that knows the files of the version to publish.

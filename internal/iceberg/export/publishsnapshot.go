@@ -38,6 +38,7 @@ func (a *attempt) addSnapshots(ctx context.Context, parent *snapshot, earlier *i
 		w.inventory = newInventory()
 		steps = []step{{opAppend, present}}
 	}
+	w.passesPlain = parent != nil && parent.isPlain() && areTaggedPlain(maps.Values(log.added))
 	if err := w.addPassingFiles(ctx, steps, log.added); err != nil {
 		return nil, err
 	}
@@ -104,6 +105,7 @@ func (a *attempt) writeSteps(ctx context.Context, w *stepWriter, steps []step, p
 		if i < len(steps)-1 {
 			delete(s.Summary, versionKey)
 			s.Summary[contentKey] = "intermediate"
+			s.Summary[plainKey] = strconv.FormatBool(w.passesPlain)
 			s.Summary[followsKey] = strconv.FormatInt(parentVersion, 10)
 		}
 		if err := w.write(ctx, &s, next); err != nil {

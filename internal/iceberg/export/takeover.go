@@ -100,7 +100,7 @@ func (a *attempt) prepareEntry(ctx context.Context) error {
 	}
 
 	if a.base.Properties[previousPropertiesKey] == "" {
-		if err := a.setProperties(ctx, wayBack); err != nil {
+		if err := a.commitAlone(ctx, settingOf(wayBack)); err != nil {
 			return err
 		}
 	}
@@ -114,9 +114,11 @@ func (a *attempt) wayBack() (object, error) {
 	}
 
 	previous := map[string]string{catalog.DataPathProperty: a.base.Properties[catalog.DataPathProperty]}
+	previous[vectorizedKey] = a.base.Properties[vectorizedKey]
 	for name := range a.x.metadata.Properties {
 		previous[name] = a.base.Properties[name]
 	}
+
 	if a.entry.IsInGlue() { // The old sink must not write in the location to which Sluice moves the entry, which erasures clean.
 		for name, directory := range map[string]string{catalog.DataPathProperty: "/data", "write.metadata.path": "/metadata"} {
 			previous[name] = cmp.Or(a.base.Properties[name], a.base.Location+directory)
@@ -146,7 +148,12 @@ func (a *attempt) replaceWithCopies(ctx context.Context) error {
 		return err
 	}
 
-	parent, summary := a.base.current(), a.identify()
+	summary, err := a.identify(ctx)
+	if err != nil {
+		return err
+	}
+
+	parent := a.base.current()
 	if through := parent.Summary[validThroughKey]; through != "" {
 		summary[validThroughKey] = through
 	}
@@ -155,6 +162,7 @@ func (a *attempt) replaceWithCopies(ctx context.Context) error {
 	if err := a.x.withdrawIfErased(ctx, err); err != nil {
 		return fmt.Errorf("write the manifests of version 0: %w", err)
 	}
+	a.updates = append(a.updates, a.vectorizationUpdates(added)...)
 	a.next = shown{snapshotID: added[0].ID, schemaID: a.x.metadata.SchemaID} // The next check finds the later versions.
 	return nil
 }

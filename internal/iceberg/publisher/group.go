@@ -220,6 +220,9 @@ func (w *worker) recordTable(t *table, began time.Time) {
 	if t.Overwrote {
 		w.Overwrote(t.Path, t.target)
 	}
+	if len(t.RemovedTags) > 0 {
+		w.RemovedTags(t.Path, t.target, t.RemovedTags)
+	}
 	if t.Dropped {
 		delete(w.names, t.Path)
 		w.routedAt = time.Time{}

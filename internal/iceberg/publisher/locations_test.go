@@ -1,6 +1,7 @@
 package publisher
 
 import (
+	"net/http"
 	"strings"
 	"testing"
 	"time"
@@ -21,6 +22,7 @@ func (t *source) wantDataPath(isSet bool) {
 
 func TestEntryOfAnEarlierReleaseGetsTheDataPath(t *testing.T) {
 	simulate(t, func(w *world) {
+		w.vend(http.StatusOK, vendedKey)
 		orders := w.create("silver/orders").add(1)
 		w.settle()
 		orders.wantDataPath(true)

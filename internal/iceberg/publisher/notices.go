@@ -150,6 +150,17 @@ func Overwritten(path string, name catalog.Identifier) notice.Notice {
 	}
 }
 
+// TagsRemoved returns the notice that some tags or branches of a table's entry have gone with their snapshots.
+func TagsRemoved(path string, name catalog.Identifier, tags []string) notice.Notice {
+	return notice.Notice{
+		Key:     notice.Key{Kind: overwrittenKind, Table: path, Subject: "tags"},
+		Reopens: true,
+		Text: fmt.Sprintf("Sluice has removed old snapshots of %s from the Iceberg catalog, and with them these tags or branches: %.500s. A tag "+
+			"cannot keep a snapshot, because its files belong to the Delta table. To keep a version, copy it into a table of your own with "+
+			"CREATE TABLE … AS SELECT.", name, strings.Join(slices.Sorted(slices.Values(tags)), ", ")),
+	}
+}
+
 // statusOf describes the problems of some catalogs.
 func statusOf(problems []Problem, served Catalogs, reword func(sink, text string) string) Status {
 	slices.SortFunc(problems, func(a, b Problem) int { return cmp.Compare(a.Path, b.Path) })

@@ -59,11 +59,15 @@ type Options struct {
 	Leads func(Destination) bool
 	// Upgraded reports whether all nodes are newer than release 0.6.
 	Upgraded func() bool
+	// OmitsProperties reports whether all nodes are newer than release 0.7.
+	OmitsProperties func() bool
 	// Spent is told of the writes that publications have made for a connector.
 	Spent func(connector string, writes int64)
 	// Overwrote is called when a publication undoes a change by another engine.
 	Overwrote func(path string, t Target)
-	Log       *slog.Logger
+	// RemovedTags is called when a publication removes the snapshots of some of the user's tags.
+	RemovedTags func(path string, t Target, tags []string)
+	Log         *slog.Logger
 }
 
 // Publisher runs a goroutine for each Destination, so that a catalog that hangs delays no other. It is safe for concurrent use.

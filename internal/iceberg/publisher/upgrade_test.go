@@ -70,5 +70,16 @@ func TestEntryOfRelease06Continues(t *testing.T) {
 		}
 		wantSummary(w, clicks.wantCurrent(5), "total-records", "1006")
 		clicks.wantReadable()
+
+		// The earlier release has turned off vectorized reads, and not the user.
+		clicks.wantProperty(vectorized, "false")
+		clicks.setInEntry("history.expire.max-snapshot-age-ms", "1000")
+		clicks.setFormat("1.0.0").commit(func(c *delta.Commit) {
+			for f := range c.Base().Files() {
+				c.Remove(f)
+			}
+		})
+		w.pass(20 * time.Minute)
+		clicks.wantProperty(vectorized, "")
 	})
 }

@@ -397,6 +397,7 @@ func (w *worker) open(ctx context.Context) error {
 		Root:            root,
 		Leads:           func() bool { return w.Leads(w.destination) },
 		ReusesManifests: w.Upgraded,
+		OmitsProperties: w.OmitsProperties,
 		PeriodsOf:       func(path string) []string { return w.Router()(w.destination.Lake, path, lakenames.Of(path)).Periods },
 		IsGone:          func(ctx context.Context, url string) bool { return w.IsGone(ctx, w.destination.Lake, url) },
 		Open:            func(ctx context.Context, path string) (*delta.Table, error) { return tables.Table(ctx, []string{path}) },

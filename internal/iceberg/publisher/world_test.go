@@ -81,6 +81,7 @@ type world struct {
 	originalGone     atomic.Bool
 	deposed, mixed   atomic.Bool
 	state            *lakestate.Object
+	tagNotices       chan string
 }
 
 const root = "s3://lake"
@@ -97,6 +98,8 @@ func simulate(t *testing.T, test func(w *world)) {
 			catalog: &icebergrest.Fake{},
 			journal: NewJournal(),
 			state:   &lakestate.Object{Connector: "shop"},
+
+			tagNotices: make(chan string, 10),
 		}
 
 		w.lake = w.journal.Watch(w.bill)
@@ -117,6 +120,9 @@ func simulate(t *testing.T, test func(w *world)) {
 			Spent:     func(_ string, writes int64) { w.spent.Add(writes) },
 			Overwrote: func(string, Target) { w.overwrote.Add(1) },
 			Log:       slog.New(slog.DiscardHandler),
+
+			OmitsProperties: func() bool { return !w.mixed.Load() },
+			RemovedTags:     func(path string, t Target, tags []string) { w.tagNotices <- TagsRemoved(path, t.Name, tags).Text },
 		})
 		defer w.Close()
 

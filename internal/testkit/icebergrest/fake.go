@@ -123,6 +123,14 @@ func (f *Fake) SortBy(name string, fieldID int) (err error) {
 	return err
 }
 
+// Tag gives a name to the current snapshot of a table, as another engine would.
+func (f *Fake) Tag(name, tag string) {
+	added := fmt.Sprintf(`"refs":{%q:{"type":"tag","snapshot-id":%d},`, tag, f.Table(name).SnapshotID)
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.tables[name] = []byte(strings.Replace(string(f.tables[name]), `"refs":{`, added, 1))
+}
+
 // Put stores the metadata of a table that another engine has written.
 func (f *Fake) Put(name, metadata string) {
 	f.mu.Lock()

@@ -60,6 +60,10 @@ func (c *Rules) Serve(w http.ResponseWriter, r *http.Request, serve http.Handler
 	parent := c.locationOf(namespace)
 
 	switch {
+	case r.URL.Path == "/v1/config":
+		endpoints := []string{"POST /v1/{prefix}/transactions/commit", "GET /v1/{prefix}/namespaces/{namespace}/tables/{table}/credentials"}
+		_ = json.NewEncoder(w).Encode(object{"overrides": object{"prefix": "lake"}, "endpoints": endpoints})
+		return
 	case r.URL.Path == "/v1/lake/namespaces":
 		c.createNamespace(w, body)
 		return
