@@ -2842,6 +2842,9 @@ components:
         dry_run:
           type: boolean
           description: Runs all checks and changes nothing.
+        drop_rows:
+          type: boolean
+          description: Accepts that an appended table loses the rows of missing files, and those that only a new retention deletes.
       additionalProperties: false
     RebuildResult:
       type: object

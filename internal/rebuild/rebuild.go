@@ -56,6 +56,8 @@ type Request struct {
 	Settings map[string]string `json:"settings,omitempty"`
 	// DryRun makes all checks and changes nothing.
 	DryRun bool `json:"dry_run,omitempty"`
+	// DropRows accepts that an appended table loses the rows of missing files, and those that only a new retention deletes.
+	DropRows bool `json:"drop_rows,omitempty"`
 	// Preview is a dry run for a caller that builds a copy of the table itself. It omits the checks that protect the present table.
 	Preview bool `json:"-"`
 

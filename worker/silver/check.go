@@ -80,10 +80,14 @@ func (m *Merger) adopt(snap *delta.Snapshot) error {
 	if err := m.checkTypeMap(snap); err != nil {
 		return err
 	}
+
 	if err := m.checkSalt(snap); err != nil {
 		return err
 	}
-	return m.checkPartition(snap)
+	if err := m.checkPartition(snap); err != nil {
+		return err
+	}
+	return m.checkRetention(snap)
 }
 
 // checkSalt refuses a table whose columns were masked with another salt, because equal values would get different hashes.

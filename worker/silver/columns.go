@@ -114,6 +114,7 @@ func (m *Merger) createOptions(ctx context.Context, by []string) delta.CreateOpt
 	conf := m.firstProperties(ctx)
 	m.Describe(conf)
 	conf, _ = m.markWithoutBronze(conf)
+	conf, _ = m.withRetention(conf)
 	for _, name := range m.requiredProperties() {
 		conf[name] = "true"
 	}
@@ -238,6 +239,11 @@ func (m *Merger) applyProperties(ctx context.Context) error {
 	if !derivedid.Enabled(conf) && !m.mapped() && m.published(ctx) {
 		conf = derivedid.Enable(conf)
 		changed = true
+	}
+
+	// A Contributor deletes no rows, and may already have the configuration of a rebuild.
+	if recorded, isNew := m.withRetention(conf); isNew && m.options.Role != Contributor {
+		conf, changed = recorded, true
 	}
 
 	conf, hasNewRecipe, err := m.withRecipes(conf)

@@ -2,6 +2,7 @@ package silver
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"math"
 	"time"
@@ -10,10 +11,12 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/columnar"
+	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/internal/timetext"
+	"sluice.io/sluice/worker/internal/taskkit/rebuildlog"
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/known"
 )
@@ -39,9 +42,38 @@ type expiryState struct {
 // timeSpan is the range of the times in a file, in µs. If a row has no time, newest is the largest number.
 type timeSpan struct{ oldest, newest int64 }
 
-// expiryDue reports whether it is time to look for expired rows.
+// expiryDue reports whether it is time to look for expired rows. A replacement keeps its rows until they are accounted for.
 func (m *Merger) expiryDue() bool {
-	return m.Config.SilverRetention > 0 && !m.now().Before(m.expiry.nextPass)
+	return m.Config.SilverRetention > 0 && !m.rebuilding() && !m.now().Before(m.expiry.nextPass)
+}
+
+// withRetention returns the properties of the table with the configured retention, and reports whether that is a change.
+func (m *Merger) withRetention(properties rebuildlog.Properties) (map[string]string, bool) {
+	retention := rebuildlog.RetentionOf(m.Config)
+	if properties.HasRetention(retention) {
+		return properties, false
+	}
+
+	properties = maps.Clone(properties)
+	properties.SetRetention(retention)
+	return properties, true
+}
+
+// checkRetention refuses the retention of a rebuild that was given up.
+func (m *Merger) checkRetention(snap *delta.Snapshot) error {
+	properties, retention := rebuildlog.Of(snap), rebuildlog.RetentionOf(m.Config)
+	if !properties.RefusesRetention(retention) {
+		return nil
+	}
+
+	had, _ := properties.Retention()
+	key := config.RetentionKey
+	if had.Ms == retention.Ms {
+		key = config.RetentionColumnKey
+	}
+
+	fact := fmt.Sprintf("has kept its retention (%s) after an unfinished rebuild", had)
+	return &Misfit{key, fact, fmt.Errorf("%w: %s %s: set %s back, or rebuild the table with --drop-rows", ErrConfig, m.Delta.URL(), fact, key)}
 }
 
 // expireRows does one step of a pass, and reports whether it has read or deleted rows.

@@ -59,7 +59,7 @@ func (a *app) preview(ctx context.Context, r *restClient, arg, connector string,
 		return page.refusal(err, own)
 	}
 
-	a.warnOfSiblings(plan)
+	a.warnOfRebuild(plan)
 	lake, lakeURL, err := openRoot(ctx, target, page.Path)
 	if err != nil {
 		return err

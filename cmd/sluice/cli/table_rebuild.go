@@ -19,7 +19,7 @@ import (
 
 func (a *app) tableRebuild() *cobra.Command {
 	var connector string
-	var yes, dry, preview, keep, cancel bool
+	var yes, dry, preview, keep, cancel, dropRows bool
 	c := &cobra.Command{
 		Use:   "rebuild TABLE [key=value …]",
 		Short: "Rebuild a silver table from bronze while it stays readable",
@@ -28,7 +28,8 @@ func (a *app) tableRebuild() *cobra.Command {
 			"retried. Readers see the old table, without new changes, until the new table replaces it in a single commit. Bronze is\n" +
 			"not changed. The node does the work, and refuses a rebuild that would lose rows. Only --preview needs direct access to\n" +
 			"the lake. An appended table is rebuilt from its own rows where bronze does not have their records.\n" +
-			"Retry the dead letters of those with `sluice connector letters`.\n\n" +
+			"Retry the dead letters of those with `sluice connector letters`. Each of its rows is accounted for: the rebuild\n" +
+			"needs --drop-rows to go on without the rows of missing files, or those that only a new retention would delete.\n\n" +
 			"Any key=value arguments are first added to the configuration, for the table's topics (topic.override.<topic>.<key>).\n" +
 			"The command names other tables of these topics. --preview builds a copy and shows what these properties would change.\n\n" +
 			"The command shows its progress. If you interrupt it, the connector continues the rebuild, even after a crash. --cancel\n" +
@@ -55,6 +56,8 @@ func (a *app) tableRebuild() *cobra.Command {
 			return usagef("--cancel cannot be combined with --preview or settings")
 		case dry && (cancel || preview):
 			return usagef("--dry-run cannot be combined with --cancel or --preview")
+		case dropRows && (cancel || preview):
+			return usagef("--drop-rows cannot be combined with --cancel or --preview")
 		case preview && yes:
 			return usagef("--preview changes nothing, and --yes replaces the table: use one of them")
 		case preview:
@@ -70,18 +73,20 @@ func (a *app) tableRebuild() *cobra.Command {
 		if cancel {
 			return a.cancelRebuild(cmd.Context(), r, page, connector)
 		}
+
+		request := rebuild.Request{TableID: page.ID, Connector: connector, Settings: settings, DropRows: dropRows, DryRun: dry}
 		if dry {
-			return a.checkRebuild(cmd.Context(), r, page, rebuild.Request{TableID: page.ID, Connector: connector, Settings: settings, DryRun: true})
+			return a.checkRebuild(cmd.Context(), r, page, request)
 		}
 
-		// A gold table is only corrected, which needs no confirmation.
-		request := rebuild.Request{TableID: page.ID, Connector: connector, Settings: settings, DryRun: !yes && page.Kind != "gold"}
+		request.DryRun = !yes && page.Kind != "gold" // A gold table is only corrected, which needs no confirmation.
 		return a.rebuild(cmd.Context(), r, page, request)
 	}
 
 	c.Flags().StringVar(&connector, "connector", "", "the connector that writes the table (default: it is looked up)")
 	c.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
 	c.Flags().BoolVar(&dry, "dry-run", false, "check whether the table can be rebuilt, without changing anything")
+	c.Flags().BoolVar(&dropRows, "drop-rows", false, "accept that an appended table loses rows to missing files or to a new retention")
 	c.Flags().BoolVar(&preview, "preview", false, "build a separate copy of the table and show how it differs, without changing the table")
 	c.Flags().BoolVar(&keep, "keep", false, "keep the table that --preview builds, so that you can query it")
 	c.Flags().BoolVar(&cancel, "cancel", false, "cancel the running rebuild and continue with the old table")
@@ -118,7 +123,7 @@ func (a *app) rebuild(ctx context.Context, r *restClient, before *tablePage, req
 		return before.refusal(err, request.Settings)
 	}
 
-	a.warnOfSiblings(answer)
+	a.warnOfRebuild(answer)
 	if request.DryRun {
 		question := fmt.Sprintf("this replaces the table %s with %s rows with a new one; add --yes to confirm", before.URL,
 			countText(before.Rows))
@@ -148,32 +153,55 @@ func (a *app) rebuild(ctx context.Context, r *restClient, before *tablePage, req
 		}
 	}
 
+	var receipt *rebuild.Receipt
+	if runs {
+		receipt = rebuild.ReceiptIn(after.Configuration)
+	}
+
 	switch {
 	case a.output == "json":
-		return a.json(map[string]any{
+		result := map[string]any{
 			"table":           before.URL,
 			"objects_deleted": 0,
 			"connector":       answer.Connector,
 			"resumed":         runs,
 			"rows":            after.Rows,
-		})
+		}
+		if receipt != nil {
+			result["account"] = receipt.Rows
+		}
+		return a.json(result)
 	case !runs:
 		_, err = fmt.Fprintf(a.Out, "%s remains %s; it will rebuild the table when you resume it, and the current table is kept until then\n",
 			answer.Connector, state)
 		return err
 	}
 
-	text := fmt.Sprintf("rebuilt from bronze: %s rows. It had %s.", countText(after.Rows), countText(before.Rows))
-	if answer.OwnRows {
-		text = fmt.Sprintf("rebuilt, from its own rows where bronze has no records: %s rows. It had %s.", countText(after.Rows),
-			countText(before.Rows))
-	}
-	if after.Rows < before.Rows {
-		text += fmt.Sprintf(" `%s` shows whether records were left out.", notice.Command("sluice", "connector", "letters", answer.Connector))
+	_, err = fmt.Fprintln(a.Out, rebuiltText(answer, before.Rows, after.Rows, receipt))
+	return err
+}
+
+// rebuiltText describes the result of a rebuild. Only an appended table has a receipt.
+func rebuiltText(answer rebuild.Answer, had, has int64, receipt *rebuild.Receipt) string {
+	mayHaveLetters := has < had
+	if receipt != nil { // Unlike the pages, it does not count the rows that have arrived in the meantime.
+		had, has = receipt.Rows.Before, receipt.Rows.After
+		mayHaveLetters = receipt.Rows.OnlyInBronze > 0
 	}
 
-	_, err = fmt.Fprintln(a.Out, text)
-	return err
+	how := "rebuilt from bronze"
+	if answer.OwnRows {
+		how = "rebuilt, from its own rows where bronze has no records"
+	}
+
+	text := fmt.Sprintf("%s: %s rows. It had %s.", how, countText(has), countText(had))
+	if mayHaveLetters {
+		text += fmt.Sprintf(" `%s` shows whether records were left out.", notice.Command("sluice", "connector", "letters", answer.Connector))
+	}
+	if receipt != nil {
+		text += fmt.Sprintf("\nRows: %s.", receipt.Rows)
+	}
+	return text
 }
 
 // checkRebuild has a node make the dry run of a request, and prints that it has passed.
@@ -187,7 +215,7 @@ func (a *app) checkRebuild(ctx context.Context, r *restClient, page *tablePage, 
 		return page.refusal(err, request.Settings)
 	}
 
-	a.warnOfSiblings(answer)
+	a.warnOfRebuild(answer)
 	if a.output == "json" {
 		return a.json(map[string]any{"table": page.URL, "connector": answer.Connector, "dry_run": true})
 	}
@@ -200,8 +228,8 @@ func (a *app) checkRebuild(ctx context.Context, r *restClient, page *tablePage, 
 	return err
 }
 
-// warnOfSiblings prints which other tables the settings of a rebuild affect.
-func (a *app) warnOfSiblings(answer rebuild.Answer) {
+// warnOfRebuild prints what a rebuild loses, and which other tables its settings affect.
+func (a *app) warnOfRebuild(answer rebuild.Answer) {
 	if answer.Warning != "" {
 		fmt.Fprintln(a.Err, "warning:", answer.Warning)
 	}

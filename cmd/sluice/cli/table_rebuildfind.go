@@ -21,6 +21,7 @@ type tablePage struct {
 	Path, Lake, Kind, Connector, URL, ID string
 	Version, Rows                        int64
 	History                              []delta.CommitLine
+	Configuration                        map[string]string
 	// Made is the number of rows in the new table, or nil unless the table is being rebuilt.
 	Made    *int64 `json:"rows_made_anew"`
 	Pending bool   `json:"rebuild_pending"`

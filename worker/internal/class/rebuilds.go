@@ -8,6 +8,9 @@ import (
 // HiddenRebuildVersion is needed for a rebuild in a hidden directory, which the erasures of older nodes would leave out.
 const HiddenRebuildVersion = 10
 
+// RebuildOrderVersion is needed for a rebuildlog.Order. Older nodes would leave it behind when they cancel its rebuild.
+const RebuildOrderVersion = 12
+
 // MayHideRebuilds reports whether all nodes of a cluster know hidden rebuilds, and if so keeps older nodes out from then on. It reports
 // false if cluster is nil or does not answer, since a visible directory works with all releases.
 func MayHideRebuilds(ctx context.Context, cluster VersionRequirer) bool {

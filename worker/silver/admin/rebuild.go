@@ -19,6 +19,7 @@ import (
 	"sluice.io/sluice/internal/lakenames"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/internal/tableprop"
+	"sluice.io/sluice/worker/internal/taskkit/rebuildlog"
 	"sluice.io/sluice/worker/silver/fold"
 	"sluice.io/sluice/worker/silver/internal/runs"
 	"sluice.io/sluice/worker/silver/progress"
@@ -36,7 +37,7 @@ const OtherTypes = "...,"
 // cleanup remains.
 const (
 	rebuildObject  = lakenames.Rebuild
-	rebuildAppID   = "sluice-anew/"
+	rebuildAppID   = rebuildlog.ReplacedApp
 	rebuildVersion = 1
 )
 
@@ -66,7 +67,7 @@ func BeginHiddenRebuild(ctx context.Context, b store.Bucket, path string, cause 
 
 func beginRebuild(ctx context.Context, b store.Bucket, path, prefix string, cause *Migration) (folder string, err error) {
 	path = strings.Trim(path, "/")
-	old, err := Anew(ctx, b, path)
+	old, err := fenceRebuild(ctx, b, path)
 	if err != nil {
 		return "", err
 	}
@@ -85,6 +86,11 @@ func beginRebuild(ctx context.Context, b store.Bucket, path, prefix string, caus
 
 	// This comes last, because no owner could resume in a folder that is partly deleted.
 	return folder, deleteBelow(ctx, b, path+"/"+old+"/")
+}
+
+// fenceRebuild is like Anew, but the rebuild that it returns can no longer replace the table, so that its files may be deleted.
+func fenceRebuild(ctx context.Context, b store.Bucket, path string) (folder string, err error) {
+	return unfinishedRebuild(ctx, b, path, func(t *delta.Table, folder string) (bool, error) { return rebuildlog.Fence(ctx, t, folder) })
 }
 
 // OrderAnew is another name for RequestRebuild.
@@ -116,6 +122,12 @@ func ReadRebuild(ctx context.Context, b store.Bucket, path string) (folder strin
 // Anew returns the subfolder in which the table is being rebuilt, or "" if no rebuild is pending. It cleans up after a rebuild that has
 // replaced the table.
 func Anew(ctx context.Context, b store.Bucket, path string) (folder string, err error) {
+	return unfinishedRebuild(ctx, b, path, func(t *delta.Table, folder string) (bool, error) { return WasReplacedBy(t.Cached(), folder), nil })
+}
+
+// unfinishedRebuild returns the subfolder of a table's rebuild, or cleans it up if hasReplaced reports true.
+func unfinishedRebuild(ctx context.Context, b store.Bucket, path string, hasReplaced func(*delta.Table, string) (bool, error),
+) (folder string, err error) {
 	path = strings.Trim(path, "/")
 	folder, _, err = ReadRebuild(ctx, b, path)
 	if err != nil || folder == "" {
@@ -129,7 +141,12 @@ func Anew(ctx context.Context, b store.Bucket, path string) (folder string, err 
 	if err != nil {
 		return "", err
 	}
-	if WasReplacedBy(t.Cached(), folder) {
+
+	isDone, err := hasReplaced(t, folder)
+	if err != nil {
+		return "", err
+	}
+	if isDone {
 		return "", cleanUpRebuild(ctx, b, path, folder)
 	}
 	return folder, nil
@@ -147,6 +164,18 @@ func cleanUpRebuild(ctx context.Context, b store.Bucket, path, folder string) er
 		if err := deleteBelow(ctx, b, path+"/"+folder+sub); err != nil {
 			return err
 		}
+	}
+	return deleteOrder(ctx, b, path, folder)
+}
+
+// deleteOrder deletes the request for the rebuild in a subfolder, unless another rebuild has taken its place.
+func deleteOrder(ctx context.Context, b store.Bucket, path, folder string) error {
+	current, _, err := ReadRebuild(ctx, b, path)
+	if err != nil {
+		return err
+	}
+	if current != folder {
+		return nil
 	}
 	return b.Delete(ctx, path+"/"+rebuildObject)
 }
@@ -183,7 +212,7 @@ func TakePlace(ctx context.Context, b store.Bucket, path, folder, connector stri
 			return false, err
 		}
 		log.Warn("the rebuilt table got no rows from bronze; the old one stays", "table", path)
-		return true, b.Delete(ctx, path+"/"+rebuildObject)
+		return true, deleteOrder(ctx, b, path, folder)
 	}
 
 	if err != nil {
@@ -195,6 +224,10 @@ func TakePlace(ctx context.Context, b store.Bucket, path, folder, connector stri
 	}
 
 	next, now := made.Cached(), t.Cached()
+	if rebuildlog.IsFenced(now, folder) {
+		return fail(errors.New("the rebuild was cancelled, or another one has begun"))
+	}
+
 	from, to := progress.Of(next, connector), progress.Of(now, connector)
 	if copiedOtherRows(from, now) || !to.TakeOver(from) {
 		return false, nil

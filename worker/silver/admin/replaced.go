@@ -27,12 +27,12 @@ func Rebuilds(s *delta.Snapshot) (n int) {
 // DiscardRebuild deletes the partial result of a table's rebuild, and then its request. No task of the table may be running.
 func DiscardRebuild(ctx context.Context, b store.Bucket, path string) error {
 	path = strings.Trim(path, "/")
-	folder, err := Anew(ctx, b, path)
+	folder, err := fenceRebuild(ctx, b, path)
 	if err != nil || folder == "" {
 		return err
 	}
 	if err := deleteBelow(ctx, b, path+"/"+folder+"/"); err != nil {
 		return err
 	}
-	return b.Delete(ctx, path+"/"+rebuildObject)
+	return deleteOrder(ctx, b, path, folder)
 }

@@ -34,6 +34,9 @@ func (w *Work) DecideAppends(ctx context.Context, merged func(feed string) int64
 		}
 	}
 
+	if areCopies {
+		w.countCopies(merged)
+	}
 	return nil
 }
 
@@ -74,15 +77,16 @@ func (w *Work) dropRepeats(ctx context.Context, merged func(feed string) int64) 
 }
 
 // dropUnwanted drops the events that fail silver.filter, which arrive as deletes, and those that have expired already. So a rebuild does
-// not bring expired rows back.
+// not bring expired rows back. Copied rows do not expire here, since package storedrows has decided on them and counted them.
 func (w *Work) dropUnwanted() {
 	retention := w.Table.Retention(w.NowMs)
+	mayExpire := retention.Enabled() && !w.copiesRows()
 	for i := range w.Events {
 		e := &w.Events[i]
 		if e.Op != connectors.Insert {
 			e.Drop = true
 		}
-		if e.Drop || !retention.Enabled() {
+		if e.Drop || !mayExpire {
 			continue
 		}
 

@@ -3,6 +3,7 @@ package decide
 import (
 	"fmt"
 
+	"sluice.io/sluice/worker/internal/taskkit/rebuildlog"
 	"sluice.io/sluice/worker/silver/fold"
 	"sluice.io/sluice/worker/silver/gather"
 	"sluice.io/sluice/worker/silver/progress"
@@ -15,6 +16,15 @@ import (
 func (w *Work) copiesRows() bool {
 	_, ok := w.Feeds[progress.CopyPositionFeed]
 	return ok
+}
+
+// countCopies adds what has become of the copied rows to the progress of the merge.
+func (w *Work) countCopies(merged func(feed string) int64) {
+	for feed, n := range map[string]int{rebuildlog.CopiedFeed: len(w.Winners), rebuildlog.RepeatedKeyFeed: w.Counts.Duplicates} {
+		if n > 0 {
+			w.Feeds[feed] = max(merged(feed), 0) + int64(n)
+		}
+	}
 }
 
 // addCopiedRow makes an event a winner with the metadata that its row had.

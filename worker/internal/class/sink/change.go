@@ -117,6 +117,8 @@ func (s *connector) checkTables(ctx context.Context, n class.Node) []config.Prob
 
 	found, turn := make([][]contradiction, len(jobs)), make(chan struct{}, checksAtOnce)
 	excludedKeys := make([][]config.Problem, len(jobs))
+	expiring := make([][]config.Problem, len(jobs))
+
 	g, _ := guard.WithContext(ctx)
 	for i, j := range jobs {
 		turn <- struct{}{}
@@ -127,6 +129,7 @@ func (s *connector) checkTables(ctx context.Context, n class.Node) []config.Prob
 			for k := range found[i] {
 				found[i][k].obstacle = s.obstacle(ctx, n, old, found[i][k], byPath[j.path])
 			}
+			expiring[i] = s.retentionNotes(ctx, lake, old, j.topics)
 			return nil
 		})
 	}
@@ -137,7 +140,9 @@ func (s *connector) checkTables(ctx context.Context, n class.Node) []config.Prob
 	if problems := slices.Concat(excludedKeys...); len(problems) > 0 {
 		return problems[:min(len(problems), maxTables)]
 	}
-	return s.problems(lake.URL(), old, slices.Concat(found...))
+
+	notes := slices.Concat(expiring...)
+	return append(s.problems(lake.URL(), old, slices.Concat(found...)), notes[:min(len(notes), maxTables)]...)
 }
 
 // topicsToCheck returns the topics that a new configuration reads, as far as they are known.

@@ -13,6 +13,7 @@ import (
 	"sluice.io/sluice/connectors/columnar"
 	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/worker/bronze"
+	"sluice.io/sluice/worker/internal/taskkit/letters"
 	"sluice.io/sluice/worker/silver/admin"
 	"sluice.io/sluice/worker/silver/progress"
 )
@@ -35,6 +36,22 @@ func (h held) has(e admin.Event) bool {
 	}
 	offsets := t.offsets[e.Partition]
 	return offsets != nil && offsets.Contains(uint64(e.Offset))
+}
+
+// countBeyond returns the number of the records that are not in another set.
+func (h held) countBeyond(others letters.Set) (n int64) {
+	for _, t := range h {
+		for _, offsets := range t.offsets {
+			n += int64(offsets.GetCardinality())
+		}
+	}
+
+	for place := range others.Places() {
+		if h.has(admin.Event{Topic: place.Topic, Partition: place.Partition, Offset: place.Offset}) {
+			n--
+		}
+	}
+	return n
 }
 
 // heldEvents reads which records a rebuild would get from some feeds.

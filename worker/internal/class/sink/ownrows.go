@@ -19,6 +19,7 @@ import (
 	"sluice.io/sluice/worker/internal/class"
 	"sluice.io/sluice/worker/internal/sink/layout"
 	"sluice.io/sluice/worker/internal/sink/storedrows"
+	"sluice.io/sluice/worker/internal/taskkit/rebuildlog"
 	"sluice.io/sluice/worker/silver"
 	"sluice.io/sluice/worker/silver/admin"
 	"sluice.io/sluice/worker/silver/progress"
@@ -65,6 +66,7 @@ func (r Restore) ownRowsAfter(ctx context.Context, before *config.Sink) (*stored
 // properties, and the records that bronze has lost. It is not negative.
 func (r Restore) OwnRowsDigest(ctx context.Context) (int64, error) {
 	facts := []any{admin.FilesDigest(r.Table), r.Config.Recipe(), r.Config.SaltFingerprint(), r.Config.SilverKeys}
+	facts = append(facts, rebuildlog.RetentionOf(r.Config))
 	for _, path := range slices.Sorted(maps.Keys(r.Feeds)) {
 		t, err := delta.Open(ctx, r.Table.Table().Bucket(), path)
 		if errors.Is(err, delta.ErrNotTable) {
@@ -111,11 +113,9 @@ func describeShortfalls(all []smt.Shortfall) string {
 	return "bronze does not have the records of some rows, which " + strings.Join(texts, ", and ")
 }
 
-// checkOwnRows is Restore.checkOwnRows for a request. It also refuses one that asks for something which only the records could give, such
-// as the values behind a mask. If such a change was made earlier, and the rebuild has another purpose, the plan only gets a warning.
+// checkOwnRows is Restore.checkOwnRows for a request, which also learns what the table would lose.
 func (p *rebuildPlan) checkOwnRows(ctx context.Context, n class.Node, restore Restore) error {
-	s := p.connector
-	before := s.ForTopics(p.topics...).At(p.path)
+	before := p.connector.ForTopics(p.topics...).At(p.path)
 	source, err := restore.ownRowsAfter(ctx, before)
 	if err != nil {
 		return err
@@ -126,18 +126,17 @@ func (p *rebuildPlan) checkOwnRows(ctx context.Context, n class.Node, restore Re
 		p.warnings = append(p.warnings, "Without bronze, new records wait in Kafka until the rebuild ends. Its retention must outlast that.")
 	}
 
-	if source.InBronze != nil {
-		lost, err := lostFiles(ctx, p.table)
-		if err != nil {
-			return err
-		}
-		if len(lost) > 0 {
-			p.warnings = append(p.warnings, fmt.Sprintf("Files of the table are missing or truncated (%d in all, such as %s). The rebuild gives "+
-				"up those of their rows that bronze does not have. To keep them, restore the files from a backup first.", len(lost), lost[0]))
-		}
+	if err := p.checkShortfalls(ctx, n, source, before); err != nil {
+		return err
 	}
+	return p.checkLosses(ctx, restore, source)
+}
 
-	all, err := source.Shortfalls(ctx, restore.Config)
+// checkShortfalls refuses a request for something that only the records could give, such as the values behind a mask. If such a change was
+// made earlier, and the rebuild has another purpose, the plan only gets a warning.
+func (p *rebuildPlan) checkShortfalls(ctx context.Context, n class.Node, source *storedrows.Source, before *config.Sink) error {
+	s := p.connector
+	all, err := source.Shortfalls(ctx, source.Config)
 	if err != nil {
 		return err
 	}
@@ -151,7 +150,7 @@ func (p *rebuildPlan) checkOwnRows(ctx context.Context, n class.Node, restore Re
 		return err
 	}
 
-	hasPurpose := !p.isRequested || len(p.patch) > 0 || source.IsStale() || silver.Fits(p.table, p.path, restore.Config) != nil
+	hasPurpose := !p.isRequested || len(p.patch) > 0 || source.IsStale() || silver.Fits(p.table, p.path, source.Config) != nil
 	unmet := slices.DeleteFunc(slices.Clone(all), func(x smt.Shortfall) bool { return hasPurpose && !x.Fatal && slices.Contains(earlier, x) })
 	if len(unmet) > 0 {
 		return refusef("this rebuild needs the raw records, but %s. %s", describeShortfalls(unmet), s.refillAdvice(ctx, n, p))

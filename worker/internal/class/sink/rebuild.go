@@ -18,6 +18,7 @@ import (
 	"sluice.io/sluice/worker/internal/class"
 	"sluice.io/sluice/worker/internal/sink/storedrows"
 	"sluice.io/sluice/worker/internal/taskkit/lifecycle"
+	"sluice.io/sluice/worker/internal/taskkit/rebuildlog"
 	"sluice.io/sluice/worker/silver/admin"
 	silvertable "sluice.io/sluice/worker/silver/table"
 )
@@ -33,6 +34,7 @@ func (s *connector) Rebuild(ctx context.Context, n class.Node, table *delta.Snap
 	}
 
 	plan.isRequested = true
+	plan.dropsRows = r.DropRows
 	answer := rebuild.Answer{Connector: s.Name, Topics: plan.topics, Config: rebuild.Patched(s.agreed.Config, plan.patch)}
 	if err := plan.check(ctx, n, r); err != nil {
 		return rebuild.Answer{}, err
@@ -43,9 +45,13 @@ func (s *connector) Rebuild(ctx context.Context, n class.Node, table *delta.Snap
 	if r.DryRun {
 		return answer, nil
 	}
+
+	if err := plan.storeOrder(ctx, n); err != nil {
+		return rebuild.Answer{}, err
+	}
 	if len(plan.patch) > 0 {
 		if err := s.storeSettings(ctx, n, plan, r.Config); err != nil {
-			return rebuild.Answer{}, err
+			return rebuild.Answer{}, errors.Join(err, plan.withdrawOrder(ctx))
 		}
 	}
 
@@ -205,6 +211,16 @@ func (s *connector) CancelRebuild(ctx context.Context, n class.Node, table *delt
 			return "", err
 		}
 		text = "The rebuild of " + path + " is cancelled, and the table keeps its rows."
+	}
+
+	if stored.Dir != "" { // If its last commit arrived later, the new table would have the old settings.
+		hasReplaced, err := rebuildlog.Fence(ctx, table.Table(), stored.Dir)
+		if err != nil {
+			return "", errors.Join(err, restartTable(ctx, n, s.Name, path))
+		}
+		if hasReplaced && stored.Pending == lifecycle.None {
+			text = "The rebuild of " + path + " has already replaced the table."
+		}
 	}
 
 	restored, err := undoSettings(ctx, table, s.agreed, to)

@@ -25,6 +25,8 @@ type rebuildPlan struct {
 	path      string
 	// isRequested is false for the rebuild that follows a reset of the offsets.
 	isRequested bool
+	// dropsRows is rebuild.Request.DropRows.
+	dropsRows bool
 	// topics feed the table under cfg, which is the connector's configuration with patch.
 	topics []string
 	cfg    *config.Sink

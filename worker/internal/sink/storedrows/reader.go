@@ -9,6 +9,7 @@ import (
 	"math"
 	"slices"
 	"strings"
+	"time"
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/columnar"
@@ -18,8 +19,8 @@ import (
 	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/internal/redact"
 	"sluice.io/sluice/worker/internal/taskkit/packed"
+	"sluice.io/sluice/worker/internal/taskkit/rebuildlog"
 	"sluice.io/sluice/worker/silver"
-	"sluice.io/sluice/worker/silver/admin"
 	"sluice.io/sluice/worker/silver/progress"
 )
 
@@ -73,32 +74,30 @@ type Reader struct {
 	routes map[string]route
 	// named is the result of namedSource.
 	named *connectors.Source
+	// oldExpiry and newExpiry apply the retentions of both tables at the same moment.
+	oldExpiry, newExpiry *expiry
 }
 
 type route struct{ topic, routed string }
 
 // NewReader returns a Reader of a Source.
 func NewReader(s *Source, log *slog.Logger) *Reader {
-	var had []smt.Recipe
-	for _, era := range s.recipes.Eras {
-		had = append(had, era.Recipe)
-	}
-	if admin.HasImportedRows(s.Table) {
-		had = append(had, s.recipes.Imported)
-	}
-
 	byAge := func(a, b *delta.Add) int {
 		return cmp.Or(cmp.Compare(a.ModificationTime, b.ModificationTime), strings.Compare(a.Path, b.Path))
 	}
 
+	now := time.Now()
+	old, next := s.Retentions()
 	return &Reader{
-		Source: s,
-		log:    log,
-		files:  slices.SortedFunc(s.Table.Files(), byAge),
-		layout: newLayout(s.Table.Schema(), had, s.Config.Recipe()),
-		chains: map[int]*smt.Stored{},
-		routes: map[string]route{},
-		named:  namedSource(s.Config, s.Topics, s.Table.Table().Path()),
+		Source:    s,
+		log:       log,
+		files:     slices.SortedFunc(s.Table.Files(), byAge),
+		layout:    newLayout(s.Table.Schema(), s.recipesOfRows(), s.Config.Recipe()),
+		chains:    map[int]*smt.Stored{},
+		routes:    map[string]route{},
+		named:     namedSource(s.Config, s.Topics, s.Table.Table().Path()),
+		oldExpiry: newExpiry(s.Table, old, now),
+		newExpiry: newExpiry(s.Table, next, now),
 	}
 }
 
@@ -107,6 +106,10 @@ type piece struct {
 	packer packed.Packer
 	// rows counts the rows that were taken, also those that the filter has dropped.
 	rows int64
+	// These count the rows that the new table does not get from the copy.
+	inBronze, filtered, expired, newRetention, missing int64
+	// onlyCounts is set for a forecast, which needs no changes.
+	onlyCounts bool
 	// next is the position after the last row that was read.
 	next int64
 }
@@ -119,10 +122,8 @@ func (r *Reader) Next(ctx context.Context, merged func(feed string) int64, budge
 		r.describe(p)
 	}
 
-	for p.next != End && p.packer.Bytes() < budget {
-		if err := r.readFile(ctx, p, budget); err != nil {
-			return nil, err
-		}
+	if err := r.fill(ctx, p, budget); err != nil {
+		return nil, err
 	}
 
 	if p.rows > 0 && r.Config.SilverFilter != "" { // The new table must know that a filter has dropped events, now or when they arrived.
@@ -131,14 +132,37 @@ func (r *Reader) Next(ctx context.Context, merged func(feed string) int64, budge
 		p.packer.Add([]connectors.Change{marker})
 	}
 
-	batches := []silver.Batch{
-		{Feed: progress.CopyRowsFeed, Version: max(0, merged(progress.CopyRowsFeed)) + p.rows},
-		{Feed: progress.CopyPositionFeed, Version: p.next},
-	}
+	batches := append(p.counts(merged), silver.Batch{Feed: progress.CopyPositionFeed, Version: p.next})
 	for _, pack := range p.packer.Take() {
 		batches = append(batches, silver.Batch{Feed: progress.CopyPositionFeed, Version: p.next, Pack: pack})
 	}
 	return batches, nil
+}
+
+// counts returns the batches that add the numbers of a piece to those of the new table.
+func (p *piece) counts(merged func(feed string) int64) (batches []silver.Batch) {
+	for feed, n := range map[string]int64{
+		progress.CopyRowsFeed:       p.rows,
+		rebuildlog.InBronzeFeed:     p.inBronze,
+		rebuildlog.FilteredFeed:     p.filtered,
+		rebuildlog.ExpiredFeed:      p.expired,
+		rebuildlog.NewRetentionFeed: p.newRetention,
+		rebuildlog.MissingFeed:      p.missing,
+	} {
+		batches = append(batches, silver.Batch{Feed: feed, Version: max(0, merged(feed)) + n})
+	}
+
+	return batches
+}
+
+// fill adds rows to a piece until it is full or the table ends.
+func (r *Reader) fill(ctx context.Context, p *piece, budget int64) error {
+	for p.next != End && p.packer.Bytes() < budget {
+		if err := r.readFile(ctx, p, budget); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // control returns a change without a row.
@@ -174,11 +198,20 @@ func (r *Reader) readFile(ctx context.Context, p *piece, budget int64) error {
 		return nil
 	}
 
-	f := r.files[index]
+	f, from := r.files[index], p.next-index<<rowBits
+	skipFile := func(count *int64) error {
+		n, err := CountRows(ctx, r.Table, f)
+		*count += n
+		p.next = (index + 1) << rowBits
+		return err
+	}
+	if from == 0 && r.isAllInBronze(ctx, f) {
+		return skipFile(&p.inBronze)
+	}
+
 	o := rows.Options{
 		Files:     []*delta.Add{f},
-		From:      p.next - index<<rowBits,
-		Where:     r.wanted(),
+		From:      from,
 		Parallel:  1,
 		BatchRows: batchRows,
 		Positions: true,
@@ -190,8 +223,8 @@ func (r *Reader) readFile(ctx context.Context, p *piece, budget int64) error {
 			return fmt.Errorf("read %s of %s: %w", f.Path, r.Table.Table().URL(), err)
 		}
 		if err != nil {
-			r.log.Warn("a file of the table is lost, so the rebuild restores only those of its rows that bronze has", "file", f.Path, "error", err)
-			break
+			r.log.Warn("a file of the table is lost, so its rows cannot be copied", "file", f.Path, "error", err)
+			return skipFile(&p.missing)
 		}
 
 		if r.Moved != nil {
@@ -213,7 +246,7 @@ func (r *Reader) readFile(ctx context.Context, p *piece, budget int64) error {
 	return nil
 }
 
-// addRow adds the change for a row of a batch, unless the rebuild takes it from bronze or the filter drops it.
+// addRow adds the change for a row of a batch, or counts the reason why it is not copied.
 func (r *Reader) addRow(p *piece, batch rows.Batch, i int) error {
 	columns := r.layout.columns
 	value := func(at int) connectors.Value {
@@ -226,6 +259,7 @@ func (r *Reader) addRow(p *piece, batch rows.Batch, i int) error {
 	id, at := value(r.layout.eventID).Str, value(r.layout.timestamp)
 	event, group, isCopied := r.locate(id, at.Int)
 	if !isCopied {
+		p.inBronze++
 		return nil
 	}
 	p.rows++
@@ -274,9 +308,18 @@ func (r *Reader) addRow(p *piece, batch rows.Batch, i int) error {
 		return &RowError{Record: record, Err: err}
 	}
 
-	if keep {
+	hasExpired := keep && r.newExpiry.expiresCopy(value, &change)
+	switch {
+	case !keep:
+		p.filtered++
+	case hasExpired && r.oldExpiry.expiresRow(value):
+		p.expired++
+	case hasExpired:
+		p.newRetention++
+	case !p.onlyCounts:
 		p.packer.Add([]connectors.Change{change})
 	}
+
 	return nil
 }
 

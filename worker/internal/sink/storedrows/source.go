@@ -5,6 +5,8 @@
 // columns, and structs become JSON again (columns.go). It then gets those steps of the present configuration that it has not had, which the
 // table's admin.Recipes tell (smt.Stored). Finally the new table's Merger takes it like any event, but keeps its metadata.
 //
+// Each row that is not copied is counted by its reason, and an Audit compares these numbers with the logs of both tables (account.go).
+//
 // ../tabletask/DESIGN.md describes how a task runs the copy.
 package storedrows
 
@@ -21,6 +23,7 @@ import (
 	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/smt"
+	"sluice.io/sluice/worker/internal/taskkit/rebuildlog"
 	"sluice.io/sluice/worker/silver/admin"
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/progress"
@@ -43,9 +46,11 @@ type Source struct {
 	InBronze func(admin.Event) bool
 
 	recipes admin.Recipes
+	// retention is the one that the rows have had.
+	retention rebuildlog.Retention
 	// partitions caches the results of partitionName.
 	partitions map[admin.Event]string
-	// groups has those that copiesFrom has found in all files but the unread ones.
+	// groups has those that findsGroup has found in all files but the unread ones.
 	groups []int
 	unread []*delta.Add
 }
@@ -62,6 +67,7 @@ func NewSource(s *delta.Snapshot, before, after *config.Sink, topics []string) (
 		Config:     after,
 		Topics:     topics,
 		recipes:    recipes,
+		retention:  PastRetention(s, before),
 		partitions: map[admin.Event]string{},
 		unread:     slices.Collect(s.Files()),
 	}, nil
@@ -76,6 +82,17 @@ func (s *Source) recipeOf(group int) smt.Recipe {
 		return s.recipes.Imported
 	}
 	return s.recipes.Eras[group].Recipe
+}
+
+// recipesOfRows returns the recipes of all groups that may have rows.
+func (s *Source) recipesOfRows() (had []smt.Recipe) {
+	for _, era := range s.recipes.Eras {
+		had = append(had, era.Recipe)
+	}
+	if admin.HasImportedRows(s.Table) {
+		had = append(had, s.recipes.Imported)
+	}
+	return had
 }
 
 // locate returns the record of a row and its group. The offset is -1 if no record has brought the row. isCopied is false if the rebuild
@@ -193,7 +210,7 @@ func (s *Source) Shortfalls(ctx context.Context, cfg *config.Sink) (all []smt.Sh
 			continue
 		}
 
-		isCopied, err := s.copiesFrom(ctx, group)
+		isCopied, err := s.findsGroup(ctx, func(other int) bool { return other == group })
 		failure = cmp.Or(failure, err)
 		if isCopied {
 			all = append(all, found...)
@@ -206,9 +223,9 @@ func (s *Source) Shortfalls(ctx context.Context, cfg *config.Sink) (all []smt.Sh
 	return all, failure
 }
 
-// copiesFrom reports whether a row of a group is copied. It reads files until it has found one.
-func (s *Source) copiesFrom(ctx context.Context, group int) (bool, error) {
-	for len(s.unread) > 0 && !slices.Contains(s.groups, group) {
+// findsGroup reports whether a row of a wanted group is copied. It reads files until it has found one.
+func (s *Source) findsGroup(ctx context.Context, isWanted func(group int) bool) (bool, error) {
+	for len(s.unread) > 0 && !slices.ContainsFunc(s.groups, isWanted) {
 		groups, err := s.groupsIn(ctx, s.unread[0])
 		if err != nil && !s.isLost(ctx, s.unread[0], err) {
 			return false, fmt.Errorf("read the events of the rows in %s: %w", s.Table.Table().URL(), err)
@@ -218,7 +235,7 @@ func (s *Source) copiesFrom(ctx context.Context, group int) (bool, error) {
 		s.unread = s.unread[1:]
 	}
 
-	return slices.Contains(s.groups, group), nil
+	return slices.ContainsFunc(s.groups, isWanted), nil
 }
 
 // groupsIn returns the groups of the rows that are copied from a file.
@@ -241,7 +258,20 @@ func (s *Source) groupsIn(ctx context.Context, f *delta.Add) (groups []int, err 
 	return groups, nil
 }
 
-// isLost reports whether the error of reading a file means that its rows are gone, so that a rebuild goes on without them. If they may be
+// isAllInBronze reports whether bronze is known to have the records of all rows in a file, which may be lost.
+func (s *Source) isAllInBronze(ctx context.Context, f *delta.Add) bool {
+	if s.wanted() == nil {
+		return false
+	}
+
+	groups, err := s.groupsIn(ctx, f)
+	if err != nil {
+		return !admin.HasImportedRows(s.Table) && s.isLost(ctx, f, err)
+	}
+	return len(groups) == 0
+}
+
+// isLost reports whether the error of reading a file means that its rows are gone, so that the copy counts them and goes on. If they may be
 // the only copy, that needs proof: the file is missing, or has another size.
 func (s *Source) isLost(ctx context.Context, f *delta.Add, reading error) bool {
 	if s.InBronze == nil && !admin.HasImportedRows(s.Table) {

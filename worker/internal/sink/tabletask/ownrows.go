@@ -15,6 +15,7 @@ import (
 	"sluice.io/sluice/worker/internal/taskkit/damage"
 	"sluice.io/sluice/worker/internal/taskkit/lease"
 	"sluice.io/sluice/worker/internal/taskkit/lifecycle"
+	"sluice.io/sluice/worker/internal/taskkit/rebuildlog"
 	"sluice.io/sluice/worker/silver"
 	"sluice.io/sluice/worker/silver/admin"
 	silverprogress "sluice.io/sluice/worker/silver/progress"
@@ -237,19 +238,22 @@ func (s *tableSet) refuseCopiedRows(path string, rejected []connectors.DeadLette
 	return storedrows.Rejection(rejected[0])
 }
 
-// abandon gives up the rebuild of a table for a row that it would lose, and ends the run.
-func (table *silverTable) abandon(ctx context.Context, cause *storedrows.RowError) error {
-	if err := table.close(ctx); err != nil {
-		return fmt.Errorf("%w: %w", errRestart, err)
+// abandon gives up the rebuild of a table for rows that it would lose, and ends the run.
+func (table *silverTable) abandon(ctx context.Context, cause error) error {
+	if table.merger != nil {
+		if err := table.close(ctx); err != nil {
+			return fmt.Errorf("%w: %w", errRestart, err)
+		}
 	}
+
 	if err := table.handle(ctx, lifecycle.BronzeIncomplete{Reason: cause.Error()}); err != nil {
 		return fmt.Errorf("%w: %w", errRestart, err)
 	}
 	return errRestart
 }
 
-// resumeWriters lets the owners of partitions append to a table again, if a rebuild has stopped them.
-func (table *silverTable) resumeWriters(ctx context.Context) error {
+// keepOldTable removes the traces of a rebuild that has not replaced a table, so that the owners of partitions append to it again.
+func (table *silverTable) keepOldTable(ctx context.Context) error {
 	if !table.cfg.Appends() {
 		return nil
 	}
@@ -261,14 +265,19 @@ func (table *silverTable) resumeWriters(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return admin.ResumeWriters(ctx, t)
+
+	return rebuildlog.Edit(ctx, t, func(properties rebuildlog.Properties) {
+		delete(properties, admin.PropRebuilding)
+		properties.SetOrder(rebuildlog.Order{})
+		properties.RefuseRetention(rebuildlog.RetentionOf(table.cfg))
+	})
 }
 
-// clearStaleStop is resumeWriters for a table that was just opened. One that is restored from a backup may have the property without its
+// clearStaleStop is keepOldTable for a table that was just opened. One that is restored from a backup may have the property without its
 // rebuild.
 func (table *silverTable) clearStaleStop(ctx context.Context, opened *delta.Snapshot) error {
 	if opened == nil || table.state.Replacing() || !silver.IsBeingRebuilt(opened) {
 		return nil
 	}
-	return table.resumeWriters(ctx)
+	return table.keepOldTable(ctx)
 }

@@ -119,7 +119,7 @@ func (table *silverTable) perform(ctx context.Context, action lifecycle.Action, 
 	case lifecycle.BeginRebuild, lifecycle.Discard:
 		run.missingRecords.forget(table.path)
 		if action == lifecycle.Discard {
-			if err := table.resumeWriters(ctx); err != nil {
+			if err := table.keepOldTable(ctx); err != nil {
 				return err
 			}
 		}
@@ -164,7 +164,12 @@ func (table *silverTable) replace(ctx context.Context) error {
 	if err := table.merge(ctx, ends); err != nil {
 		return err
 	}
+
+	hasReplacement := table.merger.hasTable
 	if err := table.close(ctx); err != nil {
+		return err
+	}
+	if err := table.accountForRows(ctx); err != nil {
 		return err
 	}
 
@@ -181,9 +186,12 @@ func (table *silverTable) replace(ctx context.Context) error {
 
 		table.check = fileCheck{} // so that a notice about a missing file ends at once
 		table.copy = rowCopy{}
-		if err := table.resumeWriters(ctx); err != nil { // The old table stays if there is no new one.
-			return fmt.Errorf("%w: %w", errRestart, err)
+		if !hasReplacement {
+			if err := table.keepOldTable(ctx); err != nil {
+				return fmt.Errorf("%w: %w", errRestart, err)
+			}
 		}
+
 		if err := table.handle(ctx, lifecycle.Replaced{}); err != nil {
 			return err
 		}

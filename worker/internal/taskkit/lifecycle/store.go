@@ -6,8 +6,10 @@ import (
 	"fmt"
 	"strings"
 
+	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/lakenames"
+	"sluice.io/sluice/worker/internal/taskkit/rebuildlog"
 	"sluice.io/sluice/worker/silver/admin"
 )
 
@@ -60,11 +62,23 @@ func Recover(ctx context.Context, lake store.Bucket, path string) (State, error)
 	if err != nil || s.Dir == "" {
 		return s, err
 	}
+
 	s.Dir, err = admin.Anew(ctx, lake, path)
 	if s.Dir == "" {
 		return s.withoutReplacement(), err
 	}
-	return s, nil
+	if s.Pending != None {
+		return s, nil
+	}
+
+	t, err := delta.Open(ctx, lake, path)
+	if errors.Is(err, delta.ErrNotTable) {
+		return s, nil
+	}
+	if err == nil && rebuildlog.IsFenced(t.Cached(), s.Dir) { // It can never replace the table, and its successor has not begun.
+		s.Pending = Rebuild
+	}
+	return s, err
 }
 
 // Submit stores a request in the place of the pending one. None withdraws a request to rebuild. The caller then restarts the table's task;

@@ -1,0 +1,90 @@
+package rebuild
+
+import (
+	"encoding/json"
+	"fmt"
+	"strings"
+)
+
+// Account says what has become of the rows of an appended table in a rebuild.
+type Account struct {
+	// Before and After are the rows of the old and the new table, as their logs count them.
+	Before int64 `json:"before"`
+	After  int64 `json:"after"`
+
+	// Copied and FromBronze are the old rows that the new table has. Added are its other rows, such as retried dead letters.
+	Copied     int64 `json:"copied"`
+	FromBronze int64 `json:"from_bronze"`
+	Added      int64 `json:"added"`
+
+	// These rows are left out without further consent. Expired are those that the old retention would have deleted too. OnlyInBronze are
+	// those whose records have not become rows again, and which another rebuild can restore.
+	Filtered     int64 `json:"filtered"`
+	RepeatedKey  int64 `json:"repeated_key"`
+	Expired      int64 `json:"expired"`
+	OnlyInBronze int64 `json:"only_in_bronze"`
+
+	// These rows are left out only with Request.DropRows.
+	NewRetention int64 `json:"new_retention"`
+	MissingFiles int64 `json:"missing_files"`
+}
+
+// part is a number of old rows, with what has become of them.
+type part struct {
+	rows int64
+	fate string
+}
+
+func (a Account) parts() []part {
+	return []part{
+		{a.Copied, "copied"},
+		{a.FromBronze, "replaced from bronze"},
+		{a.Filtered, "left out by silver.filter"},
+		{a.RepeatedKey, "left out for a repeated key"},
+		{a.Expired, "already expired under the old retention"},
+		{a.OnlyInBronze, "left out by the properties or as dead letters, but still in bronze"},
+		{a.NewRetention, "dropped by the new retention"},
+		{a.MissingFiles, "lost with missing files"},
+	}
+}
+
+// AddsUp reports whether each row of both tables is counted exactly once.
+func (a Account) AddsUp() bool {
+	var explained int64
+	for _, p := range a.parts() {
+		explained += p.rows
+	}
+	return explained == a.Before && a.Copied+a.FromBronze+a.Added == a.After
+}
+
+// String lists the counts that are not zero, as in "7 copied; 2 left out by silver.filter".
+func (a Account) String() string {
+	var texts []string
+	for _, p := range append(a.parts(), part{a.Added, "added from new records or dead letters"}) {
+		if p.rows != 0 {
+			texts = append(texts, fmt.Sprintf("%d %s", p.rows, p.fate))
+		}
+	}
+
+	if len(texts) == 0 {
+		return "0 copied"
+	}
+	return strings.Join(texts, "; ")
+}
+
+// ReceiptProperty is the property in which an appended table stores the Receipt of its last rebuild. 1 is the version of its format.
+const ReceiptProperty = "sluice.rebuild1.receipt"
+
+// Receipt is the result of the rebuild of an appended table.
+type Receipt struct {
+	Rows Account `json:"rows"`
+}
+
+// ReceiptIn returns the Receipt in the properties of a table, or nil.
+func ReceiptIn(properties map[string]string) *Receipt {
+	var r Receipt
+	if json.Unmarshal([]byte(properties[ReceiptProperty]), &r) != nil {
+		return nil
+	}
+	return &r
+}

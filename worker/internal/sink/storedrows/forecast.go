@@ -1,0 +1,122 @@
+package storedrows
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"math"
+	"slices"
+	"strings"
+
+	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/connectors/smt"
+	"sluice.io/sluice/internal/rebuild"
+	"sluice.io/sluice/worker/internal/taskkit/rebuildlog"
+	"sluice.io/sluice/worker/silver/evolve"
+)
+
+// This file says what a copy would do, before it is requested.
+
+// Forecast returns the rows that the filter and the retention would leave out of the copy. It reads the table only if there can be any.
+// After an error, it returns those that it has found.
+func (s *Source) Forecast(ctx context.Context) (rebuild.Account, error) {
+	now := s.Config.Recipe()
+	filtersMore := slices.ContainsFunc(s.recipesOfRows(), func(had smt.Recipe) bool { return had.Filter != now.Filter || had.Unsure })
+	if s.Config.SilverRetention <= 0 && (now.Filter == "" || !filtersMore) {
+		return rebuild.Account{}, nil
+	}
+
+	p := &piece{onlyCounts: true}
+	err := NewReader(s, slog.New(slog.DiscardHandler)).fill(ctx, p, math.MaxInt64)
+	return rebuild.Account{Filtered: p.filtered, Expired: p.expired, NewRetention: p.newRetention}, err
+}
+
+// RowsAtRisk returns the number of rows in some missing files, except for the files of which bronze certainly has all records.
+func (s *Source) RowsAtRisk(ctx context.Context, missing []*delta.Add) (int64, error) {
+	atRisk := slices.DeleteFunc(slices.Clone(missing), func(f *delta.Add) bool { return s.isAllInBronze(ctx, f) })
+	return CountRows(ctx, s.Table, atRisk...)
+}
+
+// Retentions returns the retention that the rows have had, and that of the new table.
+func (s *Source) Retentions() (old, next rebuildlog.Retention) {
+	return s.retention, rebuildlog.RetentionOf(s.Config)
+}
+
+// FinalChanges returns the changes of copied values that no later rebuild can reverse. Each is a clause about the rows.
+func (s *Source) FinalChanges(ctx context.Context) ([]string, error) {
+	changes := finalChanges(s.Table.Schema(), namedSource(s.Config, s.Topics, s.Table.Table().Path()).Table, s.recipesOfRows(),
+		s.Config.Recipe())
+	if len(changes) == 0 {
+		return nil, nil
+	}
+
+	isAnyCopied, err := s.findsGroup(ctx, func(int) bool { return true })
+	if err == nil && !isAnyCopied {
+		return nil, nil
+	}
+	return changes, err
+}
+
+// finalChanges is FinalChanges for rows that were made by some recipes. table is their name in entries such as orders/price:long.
+func finalChanges(stored schema.Schema, table string, had []smt.Recipe, now smt.Recipe) (changes []string) {
+	columns := evolve.New(stored, evolve.Policy{})
+	types, _ := smt.ParseTypes(now.Types) // The configuration is valid.
+	for _, entry := range types {
+		name := strings.TrimPrefix(entry.Column, table+"/")
+		isNew := slices.ContainsFunc(had, func(r smt.Recipe) bool { return r.Unsure || !hasTypeEntry(r, entry) })
+		isMemberOrType := !strings.Contains(name, "/") && strings.ContainsAny(name, ".(")
+
+		switch i := columns.Meant(name); {
+		case i >= 0 && (isNew || !slices.Contains(now.Masks, name)):
+			from := columns.Source[i].Type
+			if loss := conversionLoss(from, entry.Type); loss != "" {
+				changes = append(changes, fmt.Sprintf("have %s converted from %s to %s (%s)", name, from, entry.Type, loss))
+			}
+		case isNew && isMemberOrType:
+			changes = append(changes, fmt.Sprintf("have %s converted to %s (its original form is lost)", name, entry.Type))
+		}
+	}
+
+	// What the new rows would lack for an old recipe is what they lose.
+	for _, recipe := range had {
+		hiding := smt.Recipe{Renames: now.Renames, Masks: now.Masks, Excluded: now.Excluded, Included: now.Included, Computed: now.Computed}
+		recipe.Metadata = ""
+		for _, lack := range hiding.Shortfalls(recipe) {
+			if !lack.Fatal && !slices.Contains(changes, lack.Text) {
+				changes = append(changes, lack.Text)
+			}
+		}
+	}
+
+	return changes
+}
+
+func hasTypeEntry(r smt.Recipe, entry smt.ColumnType) bool {
+	types, _ := smt.ParseTypes(r.Types) // It was valid when it was recorded.
+	return slices.ContainsFunc(types, func(t smt.ColumnType) bool { return t.Text == entry.Text })
+}
+
+// conversionLoss says what a conversion takes from the values, or returns "" if the opposite one restores them. A value that does not fit
+// at all loses nothing, since it is rescued.
+func conversionLoss(from, to schema.Type) string {
+	isExact := func(t schema.Type) bool {
+		return slices.Contains([]schema.Kind{schema.Boolean, schema.Byte, schema.Short, schema.Integer, schema.Long, schema.Decimal}, t.Kind)
+	}
+	isFloat := to.Kind == schema.Float || to.Kind == schema.Double
+
+	switch {
+	case from.String() == to.String(), to.Kind == schema.String, isExact(from) && isExact(to):
+		return ""
+	case from.Kind == schema.Float && isFloat:
+		return ""
+	case from.Kind == schema.String && to.Kind == schema.Boolean:
+		return "yes, on and 1 all become true"
+	case from.Kind == schema.String && (isExact(to) || isFloat):
+		return "a text such as 007 becomes 7"
+	case isFloat:
+		return "numbers with many digits are rounded"
+	}
+
+	return "its original form is lost"
+}

@@ -1,0 +1,53 @@
+package tabletask
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/internal/rebuild"
+	"sluice.io/sluice/worker/internal/class/sink"
+	"sluice.io/sluice/worker/internal/sink/storedrows"
+	"sluice.io/sluice/worker/internal/taskkit/rebuildlog"
+)
+
+// accountForRows gives up the rebuild of an appended table unless each old row is in the closed replacement, or is left out for an accepted
+// reason. It stores the numbers in the replacement, which passes them on to the table.
+func (table *silverTable) accountForRows(ctx context.Context) error {
+	if table.copy.old == nil {
+		return nil
+	}
+
+	run := table.run
+	replacement, err := delta.Open(ctx, run.lake, table.mergePath())
+	if errors.Is(err, delta.ErrNotTable) { // The old table stays.
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+
+	run.env.Watchdog.Doing("accounting for the rows of the old table")
+	missing, err := sink.MissingFiles(ctx, replacement.Cached())
+	if err != nil {
+		return err
+	}
+	if len(missing) > 0 {
+		return table.abandon(ctx, fmt.Errorf("the file %s of the new table was deleted or truncated. Repeat the rebuild", missing[0].Path))
+	}
+
+	old := table.copy.old.Cached()
+	audit := storedrows.Audit{Old: old, New: replacement.Cached(), DeadLetters: run.letterStates.known, Moved: run.env.Watchdog.Moved}
+	account, err := audit.Account(ctx)
+	if err != nil {
+		return err
+	}
+	if refusal := table.restoreOf(old).CheckAccount(account); refusal != nil {
+		return table.abandon(ctx, refusal)
+	}
+
+	return rebuildlog.Edit(ctx, replacement, func(properties rebuildlog.Properties) {
+		properties.SetReceipt(rebuild.Receipt{Rows: account})
+	})
+}

@@ -1,0 +1,43 @@
+package rebuildlog
+
+import (
+	"context"
+	"fmt"
+
+	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/worker/internal/taskkit/update"
+)
+
+// A rebuild ends with one of these txns in the old table, followed by the name of its directory.
+const (
+	ReplacedApp = "sluice-anew/"
+	fencedApp   = "sluice-rebuild1-fenced/"
+)
+
+// Fence makes sure that the rebuild in a directory never replaces a table, unless it already has, which it reports. Only then may the files
+// in that directory be deleted (D3).
+//
+// Suppose that a task has sent the replacement as version 8, and has ended without an answer. That request may still arrive. So the fence
+// competes for version 8: either it wins and the late commit is refused, or it loses and finds the table replaced.
+func Fence(ctx context.Context, t *delta.Table, dir string) (hasReplaced bool, err error) {
+	_, err = update.Table(ctx, t, func(s *delta.Snapshot, c *delta.Commit) (bool, error) {
+		_, hasReplaced = s.Txn(ReplacedApp + dir)
+		takesCommits := s.CheckWritable() == nil
+
+		c.Progress(fencedApp+dir, -1, 1)
+		c.SetMetadata(s.Metadata) // No commit is rebased past this, not even one of an earlier release.
+		c.Rearrange()
+		c.Info(delta.CommitInfo{Operation: "DISCARD REPLACEMENT"})
+		return takesCommits && !hasReplaced && !IsFenced(s, dir), nil
+	})
+	if err != nil {
+		return false, fmt.Errorf("end the earlier rebuild of %s: %w", t.URL(), err)
+	}
+	return hasReplaced, nil
+}
+
+// IsFenced reports whether Fence has ended the rebuild in a directory.
+func IsFenced(s *delta.Snapshot, dir string) bool {
+	_, isFenced := s.Txn(fencedApp + dir)
+	return isFenced
+}

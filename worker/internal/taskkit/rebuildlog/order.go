@@ -1,0 +1,44 @@
+package rebuildlog
+
+import "sluice.io/sluice/internal/rebuild"
+
+// orderProperty has the Order of a rebuild, from its request to its end.
+const orderProperty = "sluice.rebuild1.order"
+
+// Order is what a user's request tells the task of an appended table. An automatic rebuild has the zero value.
+type Order struct {
+	// Accepted has the losses to which the user has agreed.
+	Accepted Losses `json:"accepted,omitzero"`
+}
+
+// Losses are the causes for which a rebuild may drop rows. They are those at the time of the request, so that --drop-rows does not cover a
+// file that is lost later, or another change of the retention.
+type Losses struct {
+	Retention   Retention `json:"retention"`
+	MissingRows int64     `json:"missing_rows"`
+}
+
+// Cover reports whether they include all rows that a rebuild with some Retention drops.
+func (l Losses) Cover(a rebuild.Account, r Retention) bool {
+	return a.MissingFiles <= l.MissingRows && (a.NewRetention == 0 || r == l.Retention)
+}
+
+// Order returns the Order of the rebuild that is requested or running.
+func (p Properties) Order() Order {
+	var o Order
+	if !p.get(orderProperty, &o) {
+		return Order{}
+	}
+	return o
+}
+
+// SetOrder replaces the Order. The zero value removes it.
+func (p Properties) SetOrder(o Order) {
+	delete(p, orderProperty)
+	if o != (Order{}) {
+		p.set(orderProperty, o)
+	}
+}
+
+// SetReceipt stores the result of a rebuild in its replacement.
+func (p Properties) SetReceipt(r rebuild.Receipt) { p.set(rebuild.ReceiptProperty, r) }

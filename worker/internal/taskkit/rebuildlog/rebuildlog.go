@@ -1,0 +1,59 @@
+// Package rebuildlog has what the rebuilds of a silver table store in its Delta log, so that none of them loses a row unnoticed.
+//
+// The names of the properties and txns contain the version of their format. The commit that replaces a table replaces these properties too.
+package rebuildlog
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+
+	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/worker/internal/taskkit/update"
+)
+
+// These feeds of a replacement count what has become of the old rows. They are committed with the position of the copy (D1). The Merger
+// moves the first two, and package storedrows the others.
+const (
+	CopiedFeed       = "#copy:kept"
+	RepeatedKeyFeed  = "#copy:repeated"
+	InBronzeFeed     = "#copy:in-bronze"
+	FilteredFeed     = "#copy:filtered"
+	ExpiredFeed      = "#copy:expired"
+	NewRetentionFeed = "#copy:new-retention"
+	MissingFeed      = "#copy:missing"
+)
+
+// Properties are those of a table.
+type Properties map[string]string
+
+// Of returns the properties of a version, which the caller must not change.
+func Of(s *delta.Snapshot) Properties { return s.Metadata.Configuration }
+
+// get decodes a property, and reports whether it exists and is valid.
+func (p Properties) get(name string, into any) bool {
+	return json.Unmarshal([]byte(p[name]), into) == nil
+}
+
+func (p Properties) set(name string, value any) {
+	text, _ := json.Marshal(value) // plain data cannot fail
+	p[name] = string(text)
+}
+
+// Edit commits what edit changes in the properties of a table's newest version.
+func Edit(ctx context.Context, t *delta.Table, edit func(Properties)) error {
+	_, err := update.Table(ctx, t, func(s *delta.Snapshot, c *delta.Commit) (bool, error) {
+		metadata := s.Metadata.Clone()
+		edit(metadata.Configuration)
+
+		c.SetMetadata(metadata)
+		c.Rearrange() // so that it does not lose to appends
+		c.Info(delta.CommitInfo{Operation: "SET TBLPROPERTIES"})
+		return !maps.Equal(metadata.Configuration, s.Metadata.Configuration), nil
+	})
+	if err != nil {
+		return fmt.Errorf("change the properties of %s: %w", t.URL(), err)
+	}
+	return nil
+}
