@@ -85,3 +85,25 @@ func TestWorkerLearnsWhenItMayNoLongerContinue(t *testing.T) {
 		}
 	})
 }
+
+// Erasures wait for the former owners of tasks after a change of members, which a node that has always been alone must not do.
+func TestFoundingAClusterIsNoChangeOfOtherMembers(t *testing.T) {
+	t.Parallel()
+	c := &Coordinator{m: newMachine("n1", nil)}
+	for i, cmd := range []*raftv1.Command{
+		{Body: &raftv1.Command_InitCluster{InitCluster: &raftv1.InitCluster{ClusterId: "c"}}},
+		{Body: &raftv1.Command_RegisterMember{RegisterMember: &raftv1.RegisterMember{Id: "n1"}}},
+	} {
+		entry, err := proto.Marshal(cmd)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := c.m.Apply(uint64(i+1), entry); err != nil {
+			t.Fatal(err)
+		}
+	}
+
+	if at := c.MembersChangedAt(); at != 0 {
+		t.Errorf("other members have changed at index %d, although there were none", at)
+	}
+}

@@ -73,7 +73,8 @@ func (m *machine) Apply(index uint64, data []byte) (any, error) {
 	wake := false
 	for _, e := range events {
 		wake = wake || e.Kind != state.StatusChanged
-		if e.Kind == state.MemberChanged && e.Node != m.self {
+		isOtherNode := e.Node != "" && e.Node != m.self // The event that founds the cluster names no node.
+		if e.Kind == state.MemberChanged && isOtherNode {
 			m.membersChangedAt.Store(index)
 		}
 		if m.observe != nil {
