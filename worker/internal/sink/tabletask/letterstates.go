@@ -136,10 +136,15 @@ func (m *trackedMerger) Merge(ctx context.Context, batches []silver.Batch) (silv
 
 // Close implements TableMerger. What a rebuild has applied is saved before the new table replaces the old one.
 func (m *trackedMerger) Close(ctx context.Context) error {
-	if err := m.t.letterStates.save(ctx); err != nil {
-		m.t.env.Log.Info("cannot save the states of dead letters; some that were applied may stay open", "error", err)
-	}
+	m.t.letterStates.saveOrLog(ctx)
 	return m.TableMerger.Close(ctx)
+}
+
+// saveOrLog is save for callers that go on after a failure.
+func (s *letterStates) saveOrLog(ctx context.Context) {
+	if err := s.save(ctx); err != nil {
+		s.run.env.Log.Info("cannot save the states of dead letters; some that were applied may stay open", "error", err)
+	}
 }
 
 // accepts reports whether a record passes the format and the transforms.

@@ -206,6 +206,9 @@ func (run *tableRun) closeTables() {
 	if err := run.tables.close(ctx); err != nil {
 		run.env.Log.Info("cannot save the final progress of a silver table; the work will be repeated", "error", err)
 	}
+
+	// A rebuild closes its table before it replaces the old one. If the run was told to end just then, its letters are not saved yet.
+	run.letterStates.saveOrLog(ctx)
 }
 
 // isBlocked reports whether reading bronze is useless, because the only silver table waits for an operator to rebuild it.
