@@ -1,0 +1,69 @@
+package silverwriter
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/worker/bronze"
+)
+
+func TestTheEventsOfARecordGoToTheirTablesTogetherOrNotAtAll(t *testing.T) {
+	const threeEvents = `[{"kind":"a"},{"kind":"b"},{"kind":"a"}]`
+	n := newNode(t, mem.New("lake"), byKind+" format.append.split=array")
+	b := n.NewBuffer(1, false)
+	n.add(b, n.decode(1, 0, threeEvents))
+
+	for i := range int64(3) {
+		changes := n.decode(1, 1+i, threeEvents)
+		changes[i].Source = nil
+		reason, err := b.Add(changes)
+		n.must(err)
+		if !strings.Contains(reason, "no table name") {
+			t.Errorf("event %d has no table, and the reason is %q", i, reason)
+		}
+	}
+
+	n.add(b, n.decode(1, 4, `[{"kind":"b"},{"kind":"c"}]`))
+	n.commit(n.uploadBuffers([]bronze.OutputBuffer{b}, 5))
+	n.wantEvents("silver/a", "events-1-0", "events-1-0")
+	n.wantEvents("silver/b", "events-1-0", "events-1-4")
+	n.wantEvents("silver/c", "events-1-4")
+}
+
+func TestABufferCountsTheMemoryOfAllItsTables(t *testing.T) {
+	const records, size = 30, 5000
+	inEachLayout(t, func(a, _ *node) {
+		a.members = fmt.Sprintf(`,"text":%q`, strings.Repeat("a", size))
+		a.write(firstChunk...)
+
+		b := a.fill(span{3, 0, records}, false)
+		filled := b.Bytes()
+		a.uploadBuffers([]bronze.OutputBuffer{b}, records)
+		if filled < records*size || filled > 5*records*size || b.Bytes() == 0 || b.Bytes() > filled-records*size {
+			a.t.Errorf("the buffer has %d bytes, and %d after its upload", filled, b.Bytes())
+		}
+	})
+}
+
+func TestOnlyTheFirstBacklogOfANewTableAsksForAnEarlyCommit(t *testing.T) {
+	n := newNode(t, mem.New("lake"), "")
+	n.members = fmt.Sprintf(`,"text":%q`, strings.Repeat("a", hurryBytes/8))
+
+	for _, c := range []struct {
+		name         string
+		records      int64
+		isLate, want bool
+	}{
+		{name: "a few records", records: 2},
+		{name: "a reset", records: 12, isLate: true},
+		{name: "a backlog", records: 12, want: true},
+		{name: "another backlog", records: 12},
+	} {
+		b := n.fill(span{0, 0, c.records}, c.isLate)
+		if first, again := b.IsUrgent(), b.IsUrgent(); first != c.want || again {
+			t.Errorf("%s is urgent: %t, and then %t", c.name, first, again)
+		}
+	}
+}

@@ -1,0 +1,174 @@
+package silverwriter
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+
+	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/generation"
+	"sluice.io/sluice/worker/bronze"
+	"sluice.io/sluice/worker/commit"
+	"sluice.io/sluice/worker/silver"
+)
+
+func TestTheOnlyTableHasTheOffsetsOfAllPartitions(t *testing.T) {
+	n := newNode(t, mem.New("lake"), "")
+	withoutRows := func(end int64) bronze.Receipt {
+		return n.commit(n.uploadBuffers([]bronze.OutputBuffer{n.NewBuffer(3, false)}, end))
+	}
+
+	if withoutRows(7).HasOffsets {
+		t.Error("a table that does not exist has offsets")
+	}
+	n.wantOffsets("map[]")
+
+	for _, receipt := range []bronze.Receipt{n.write(firstChunk...), n.write(secondChunk...), withoutRows(8)} {
+		if !receipt.HasOffsets || len(receipt.Marks) > 0 {
+			t.Errorf("the receipt is %+v", receipt)
+		}
+	}
+
+	newNode(t, n.lake, "").wantOffsets("map[0:9 1:6 2:4 3:8]")
+	n.wantRecords(bothChunks...)
+}
+
+func TestAReceiptCoversAllTablesOfItsChunk(t *testing.T) {
+	n := newNode(t, mem.New("lake"), byKind)
+	got := n.write(firstChunk...)
+
+	want := bronze.Receipt{Marks: []string{"mark:silver/k0", "mark:silver/k1", "mark:silver/k2"}}
+	for _, merge := range n.merges {
+		want.Bytes += merge.Result.Bytes
+	}
+	if !reflect.DeepEqual(got, want) || got.Bytes == 0 {
+		t.Errorf("the receipt is %+v, want %+v", got, want)
+	}
+	n.wantOffsets("map[]")
+}
+
+func TestOnlyTheFirstOrdinaryRowOfEachPartitionTakesAMerge(t *testing.T) {
+	n := newNode(t, mem.New("lake"), "")
+	n.write(firstChunk...)
+	n.write(secondChunk...)
+
+	merge := n.merges[1]
+	var encoded int64
+	for _, run := range merge.Times {
+		encoded += run.Rows
+	}
+
+	if encoded != 8 || merge.Result.Events != 11 || merge.Result.Upserted != 11 {
+		t.Errorf("%d of 11 rows have taken no merge, and the result is %+v", encoded, merge.Result)
+	}
+	if files := n.snapshot(onlyTable).NumFiles(); files != 2 {
+		t.Errorf("two chunks have made %d files", files)
+	}
+}
+
+func TestAChunkThatIsCommittedTwiceIsStoredOnce(t *testing.T) {
+	inEachLayout(t, func(a, b *node) {
+		for _, chunk := range [][]span{firstChunk, secondChunk} {
+			ofA, ofB := a.upload(chunk), b.upload(chunk)
+			a.commit(ofA)
+			a.commit(ofA)
+			b.commit(ofB)
+		}
+		a.wantRecords(bothChunks...)
+	})
+}
+
+func TestAChunkIsReadAgainIfAnotherNodeHasAdvancedAnyOfItsPartitions(t *testing.T) {
+	for _, s := range secondChunk {
+		inEachLayout(t, func(a, b *node) {
+			a.write(firstChunk...)
+			waiting := a.upload(secondChunk)
+			b.write(span{s.partition, s.from, s.from + 1})
+			a.wantReseek(waiting)
+
+			a.write(secondChunk...)
+			a.wantRecords(bothChunks...)
+		})
+	}
+}
+
+func TestAResetAddsOnlyTheMissingRecords(t *testing.T) {
+	inEachLayout(t, func(a, b *node) {
+		a.write(span{0, 3, 6}, span{1, 0, 2}, span{2, 7, 10})
+		a.commit(a.upload([]span{{1, 2, 4}}, span{0, 0, 5}))
+		a.wantRecords(span{0, 0, 6}, span{1, 0, 4}, span{2, 7, 10})
+
+		// The topic is quiet from now on. The node b has read the table just before a commits other late records.
+		_, err := b.Offsets(b.t.Context())
+		b.must(err)
+		a.commit(a.upload(nil, span{2, 4, 8}))
+
+		for range 2 {
+			b.commit(b.upload(nil, span{0, 0, 6}, span{2, 1, 6}))
+			b.wantRecords(span{0, 0, 6}, span{1, 0, 4}, span{2, 1, 10})
+		}
+	})
+}
+
+func TestOnlyANewGenerationMayHaveAnotherTopicID(t *testing.T) {
+	inEachLayout(t, func(a, b *node) {
+		wantRefused := func(n *node) {
+			_, err := n.upload(secondChunk).Commit(n.t.Context())
+			if commit.Transient(err) || !strings.Contains(fmt.Sprint(err), "another topic") {
+				n.t.Errorf("the records of the topic %s get the answer %v", n.opts.TopicID, err)
+			}
+		}
+
+		a.write(firstChunk...)
+		b.opts.TopicID = "BBBBBBBBBBBBBBBBBBBBBA"
+		wantRefused(b)
+
+		next := span{1, generation.Span, generation.Span + 3}
+		b.write(next)
+		wantRefused(a)
+		a.wantRecords(append([]span{next}, firstChunk...)...)
+	})
+}
+
+func TestRowsForADroppedTableAreReadAgain(t *testing.T) {
+	inEachLayout(t, func(a, b *node) {
+		a.write(firstChunk...)
+		waiting := a.upload(secondChunk)
+		a.drop("silver")
+		b.write(firstChunk...)
+		a.wantReseek(waiting)
+	})
+}
+
+func TestOnlyIdleTablesAreClosed(t *testing.T) {
+	n := newNode(t, mem.New("lake"), byKind)
+	n.write(firstChunk...)
+	n.write(span{2, 1, 2})
+	for range keptTurns {
+		n.write()
+	}
+
+	if open := slices.Collect(maps.Keys(n.tables)); !slices.Equal(open, []string{"silver/k1"}) || n.layout("silver/k0") != nil {
+		t.Errorf("the open tables are %v", open)
+	}
+}
+
+func TestWhichErrorsNeedAnOperator(t *testing.T) {
+	for cause, needsOperator := range map[error]bool{
+		silver.ErrPartition: true,
+		silver.ErrConfig:    true,
+		errors.Join(silver.ErrFenced, delta.ErrProgress): false,
+		store.ErrUnknownOutcome:                          false,
+	} {
+		if err := classify(cause, &config.Sink{}); commit.Transient(err) == needsOperator || !errors.Is(err, cause) {
+			t.Errorf("%v needs an operator: %t", err, !needsOperator)
+		}
+	}
+}
