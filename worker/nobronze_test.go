@@ -21,10 +21,10 @@ import (
 
 func TestWithoutBronzeAllNodesWriteAndTheOwnerCompacts(t *testing.T) {
 	t.Parallel()
-	c := startEventCluster(t, mem.New("lake"), 3)
+	c := startUnevenCluster(t, mem.New("lake"), 3)
 	c.run()
 	for range 12 {
-		c.send(20, pageView)
+		c.send(10, pageView)
 		c.awaitOnce(c.sent, visitsTable)
 	}
 
@@ -36,7 +36,7 @@ func TestWithoutBronzeAllNodesWriteAndTheOwnerCompacts(t *testing.T) {
 	c.awaitOnce(c.sent, visitsTable)
 
 	s := newestOf(t, c.lake, visitsTable)
-	if offsets := silver.AppendedOffsets(s)[topic]; !silver.WithoutBronze(s) || offsets[0] != 240 || offsets[2] != 240 {
+	if offsets := silver.AppendedOffsets(s)[topic]; !silver.WithoutBronze(s) || fmt.Sprint(offsets) != "map[0:240 1:360 2:120]" {
 		t.Errorf("the table has the offsets %v and the properties %v", offsets, s.Metadata.Configuration)
 	}
 	if bronze := c.objects("bronze/"); len(bronze) > 0 {
@@ -132,11 +132,11 @@ func TestWithoutBronzeTwoOwnersStoreEachRecordOnce(t *testing.T) {
 	for name, test := range layouts(t) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			c := startEventCluster(t, mem.New("lake"), 2, test.settings...)
-			c.assign(0, partitionTask(0, 0, 1), c.tableTask())
-			c.assign(1, partitionTask(0, 0, 1))
+			c := startUnevenCluster(t, mem.New("lake"), 2, test.settings...)
+			c.assign(0, partitionTask(0, 0, 1, 2), c.tableTask())
+			c.assign(1, partitionTask(0, 0, 1, 2))
 			for range 40 {
-				c.send(5, ofThreeKinds)
+				c.send(2, ofThreeKinds)
 				time.Sleep(10 * time.Millisecond)
 			}
 
@@ -174,27 +174,27 @@ func TestWithoutBronzeAndBackNothingIsLostOrDoubled(t *testing.T) {
 
 func switchBronzeOffAndOn(t *testing.T, settings, tables []string) {
 	t.Parallel()
-	c := startEventCluster(t, mem.New("lake"), 2, append([]string{"bronze.enabled", "true"}, settings...)...)
+	c := startUnevenCluster(t, mem.New("lake"), 2, append([]string{"bronze.enabled", "true"}, settings...)...)
 	c.run()
 	c.send(10, ofThreeKinds)
-	c.awaitOnce(20, tables...)
+	c.awaitOnce(c.sent, tables...)
 	first := slices.Collect(newestOf(t, c.lake, tables[0]).Files())[0].Path
 
 	// Bronze gets records that silver lacks, and that Kafka then deletes.
-	c.assign(0, partitionTask(0, 0))
+	c.assign(0, c.partitionsOf(0))
 	until(t, "the table task has ended", func() bool { return len(c.nodes[0].rt.Stats().Tables) == 0 })
 	c.send(10, ofThreeKinds)
-	until(t, "bronze has the records", func() bool { return c.nodes[0].rows() == 40 })
+	until(t, "bronze has the records", func() bool { return c.nodes[0].rows() == 20*perRound })
 	c.deleteRecords(20)
 
 	c.configure("bronze.enabled", "false")
-	c.assign(0, partitionTask(0, 0))
-	c.assign(1, partitionTask(1, 1))
+	c.assign(0, c.partitionsOf(0))
+	c.assign(1, c.partitionsOf(1))
 	until(t, "the partitions wait", func() bool { return strings.Contains(c.traces(), "waiting until silver has merged") })
 	c.run()
 	c.send(10, ofThreeKinds)
-	c.awaitOnce(60, tables...)
-	if _, kept := newestOf(t, c.lake, tables[0]).File(first); !kept || c.nodes[0].rows() != 40 {
+	c.awaitOnce(c.sent, tables...)
+	if _, kept := newestOf(t, c.lake, tables[0]).File(first); !kept || c.nodes[0].rows() != 20*perRound {
 		t.Errorf("silver has kept its first file: %t; bronze has %d rows", kept, c.nodes[0].rows())
 	}
 
@@ -203,18 +203,18 @@ func switchBronzeOffAndOn(t *testing.T, settings, tables []string) {
 	c.configure("bronze.enabled", "true")
 	c.run()
 	c.send(10, ofThreeKinds)
-	c.awaitOnce(80, tables...)
-	if rows := c.nodes[0].rows(); rows != 60 {
+	c.awaitOnce(c.sent, tables...)
+	if rows := c.nodes[0].rows(); rows != 30*perRound {
 		t.Errorf("bronze has %d rows", rows)
 	}
 }
 
 func TestWithoutBronzeRecordsWaitForATableThatContradictsTheSettings(t *testing.T) {
 	t.Parallel()
-	c := startEventCluster(t, mem.New("lake"), 1)
+	c := startUnevenCluster(t, mem.New("lake"), 1)
 	c.run()
 	c.send(3, pageView)
-	c.awaitOnce(3, visitsTable)
+	c.awaitOnce(3*perRound, visitsTable)
 
 	c.stop()
 	c.configure("silver.partition.by", "page")
@@ -226,13 +226,13 @@ func TestWithoutBronzeRecordsWaitForATableThatContradictsTheSettings(t *testing.
 	c.send(2, pageView)
 	until(t, "the lag shows the records that wait", func() bool {
 		topics := c.nodes[0].rt.Stats().Topics
-		return len(topics) == 1 && topics[0].Lag == 5
+		return len(topics) == 1 && topics[0].Lag == 5*perRound
 	})
-	c.awaitOnce(3, visitsTable)
+	c.awaitOnce(3*perRound, visitsTable)
 
 	c.configure("silver.partition.by", "")
 	c.run()
-	c.awaitOnce(8, visitsTable)
+	c.awaitOnce(8*perRound, visitsTable)
 }
 
 func TestWithoutBronzeAMisspeltMaskHasANotice(t *testing.T) {
@@ -280,12 +280,12 @@ func TestWithoutBronzeFailingWritesLoseAndDoubleNothing(t *testing.T) {
 				return do()
 			})
 
-			c := startEventCluster(t, lake, 2, test.settings...)
+			c := startUnevenCluster(t, lake, 2, test.settings...)
 			for range 5 {
 				c.run()
-				c.send(10, ofThreeKinds)
+				c.send(4, ofThreeKinds)
 				c.awaitOnce(c.sent, test.tables...)
-				c.send(10, ofThreeKinds)
+				c.send(4, ofThreeKinds)
 			}
 			c.awaitOnce(c.sent, test.tables...)
 		})

@@ -34,13 +34,29 @@ type eventCluster struct {
 	epoch uint64
 	// sent counts the events, which have their number as their id.
 	sent int
+	// shares has the number of events that each partition gets in a round. Offsets are given in rounds, too.
+	shares []int64
 }
 
-// startEventCluster starts nodes without tasks. The topic has a partition for each, and the sink has no bronze.
+// perRound is the number of events in a round of startUnevenCluster.
+const perRound = 6
+
+// startUnevenCluster starts nodes without tasks. The topic has three partitions of different sizes, and the sink has no bronze.
+func startUnevenCluster(t *testing.T, lake store.Bucket, nodes int, settings ...string) *eventCluster {
+	t.Helper()
+	return startClusterWithShares(t, lake, nodes, []int64{2, 3, 1}, settings)
+}
+
+// startEventCluster is like startUnevenCluster, for tests that need exactly one partition on each node.
 func startEventCluster(t *testing.T, lake store.Bucket, nodes int, settings ...string) *eventCluster {
 	t.Helper()
-	c := &eventCluster{T: t, lake: lake, b: broker.Start(t)}
-	c.b.Topic(topic, int32(nodes))
+	return startClusterWithShares(t, lake, nodes, slices.Repeat([]int64{1}, nodes), settings)
+}
+
+func startClusterWithShares(t *testing.T, lake store.Bucket, nodes int, shares []int64, settings []string) *eventCluster {
+	t.Helper()
+	c := &eventCluster{T: t, lake: lake, b: broker.Start(t), shares: shares}
+	c.b.Topic(topic, int32(len(shares)))
 	c.sink = connector("c", append([]string{"cdc.format", "append", "bronze.enabled", "false"}, settings...)...)
 	if slices.Contains(settings, "iceberg.tables.route-field") {
 		delete(c.sink.Config, "cdc.format")
@@ -88,11 +104,20 @@ func (c *eventCluster) assign(node int, tasks ...ownership.Task) {
 	view.set(func() { view.conns, view.mine = []ownership.Connector{c.sink}, own(c.epoch, tasks...) })
 }
 
-// run gives each node its partition, and the first one the table too.
+// partitionsOf returns the task with the partitions that a node usually reads.
+func (c *eventCluster) partitionsOf(node int) ownership.Task {
+	var partitions []int32
+	for p := node; p < len(c.shares); p += len(c.nodes) {
+		partitions = append(partitions, int32(p))
+	}
+	return partitionTask(int32(node), partitions...)
+}
+
+// run gives each node its partitions, and the first one the table too.
 func (c *eventCluster) run() {
-	c.assign(0, partitionTask(0, 0), c.tableTask())
+	c.assign(0, c.partitionsOf(0), c.tableTask())
 	for i := 1; i < len(c.nodes); i++ {
-		c.assign(i, partitionTask(int32(i), int32(i)))
+		c.assign(i, c.partitionsOf(i))
 	}
 }
 
@@ -113,11 +138,11 @@ func (c *eventCluster) configure(settings ...string) {
 	}
 }
 
-// send sends n events to each partition. members returns what they have besides their id, such as `"page":"/"`.
+// send sends n rounds of events. members returns what they have besides their id, such as `"page":"/"`.
 func (c *eventCluster) send(n int, members func(id int, partition int32) string) {
 	var records []*kgo.Record
-	for partition := range int32(len(c.nodes)) {
-		for range n {
+	for partition := range int32(len(c.shares)) {
+		for range int64(n) * c.shares[partition] {
 			records = append(records, broker.Rec(topic, partition, "", fmt.Sprintf(`{"id":%d,%s}`, c.sent, members(c.sent, partition))))
 			c.sent++
 		}
@@ -198,10 +223,10 @@ func (c *eventCluster) objects(prefix string) (keys []string) {
 	return keys
 }
 
-// deleteRecords makes Kafka delete the records of all partitions below an offset.
-func (c *eventCluster) deleteRecords(below int64) {
-	for partition := range int32(len(c.nodes)) {
-		if err := c.b.DeleteRecords(topic, partition, below); err != nil {
+// deleteRecords makes Kafka delete the first rounds of records.
+func (c *eventCluster) deleteRecords(rounds int64) {
+	for partition := range int32(len(c.shares)) {
+		if err := c.b.DeleteRecords(topic, partition, rounds*c.shares[partition]); err != nil {
 			c.Fatal(err)
 		}
 	}

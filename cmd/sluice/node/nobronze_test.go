@@ -209,3 +209,26 @@ func TestColumnWithoutBronzeIsErased(t *testing.T) {
 	v.wantNumbers("silver.db", "1,2,5,6,7")
 	v.wantNoFileWith("zelda")
 }
+
+func TestSeveralValuesWithoutBronzeStayErasedOnAQuietTopic(t *testing.T) {
+	v := startVisits(t, "silver.columns.mask", "user", "silver.columns.mask.salt", "salt")
+	v.br.Put(visit(1, "zelda"), visit(2, "ann"), visit(3, "yvonne"), visit(4, "xavier"), visit(5, "walter"), visit(7, "bob"))
+	v.wantNumbers("silver.db", "1,2,3,4,5,7")
+
+	v.eraseWith(`{"where":{"column":"user","values":["zelda","yvonne","xavier"]}}`)
+	v.wantNumbers("silver.db", "2,5,7")
+	v.eraseUser("user", "walter", "done")
+
+	for range 2 {
+		v.stopSink()
+		v.call("PATCH", "/connectors/a/offsets", offsetsOf("0", "0"), 200)
+		v.call("PUT", "/connectors/a/resume", "", 202)
+		v.until("/connectors/a/offsets", `"kafka_offset":2`)
+		v.until("/connectors/a/offsets", `"kafka_offset":4`)
+		v.wantNumbers("silver.db", "2,7")
+	}
+
+	for _, user := range []string{"zelda", "yvonne", "xavier", "walter"} {
+		v.wantNoFileWith(user)
+	}
+}
