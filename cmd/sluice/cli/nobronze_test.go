@@ -141,6 +141,7 @@ func TestTablesWithoutBronzeContinueFromABackup(t *testing.T) {
 	s.awaitRows("silver/clicks", 4)
 	s.awaitRows("kinds/k0", 2)
 	s.awaitRows("kinds/k1", 2)
+	s.until("table list", "(?s)kinds/k0.*kinds/k1") // The offsets table lists them only after they have their rows.
 	for _, list := range []string{"table list", "table list " + s.table("")} {
 		s.run(0, list, "silver/clicks", "kinds/k0", "kinds/k1", "!bronze", "!offsets")
 	}

@@ -11,6 +11,7 @@ import (
 
 // TestQueriesSeeWhatWasWritten: a query that names the position of an answer sees the event there, in the read model and its history.
 func TestQueriesSeeWhatWasWritten(t *testing.T) {
+	t.Parallel()
 	n := startNode(t, broker.Start(t).Servers(), nil)
 	const model = `
 customer: {events: {Moved: {set: "{'city': data.city}"}}}

@@ -14,6 +14,7 @@ import (
 
 // TestStoreWithoutTransactionLog has a single broker with Kafka's defaults, which cannot create the topic of its transactions.
 func TestStoreWithoutTransactionLog(t *testing.T) {
+	t.Parallel()
 	b := broker.Start(t)
 	var fixed atomic.Bool
 	b.ControlKey(kmsg.FindCoordinator.Int16(), func(r kmsg.Request) (kmsg.Response, error, bool) {

@@ -16,6 +16,7 @@ import (
 // TestChangesMeetStoredEvents checks that a configuration that contradicts the stored events is refused, whether the store is changed
 // or created again, and that the way out of each refusal is accepted.
 func TestChangesMeetStoredEvents(t *testing.T) {
+	t.Parallel()
 	n := startNode(t, broker.Start(t).Servers(), nil)
 	const model = `{shelf: {events: {Filled: {set: "{'jars': data.jars}"}, Dusted: }}}`
 	put := func(status int, want string, changed ...string) {

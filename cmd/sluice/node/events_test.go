@@ -137,6 +137,7 @@ func TestEventsOverREST(t *testing.T) {
 
 // TestCommandsOnAnyNode checks that rules apply on every node, even if the node that has decided so far disappears.
 func TestCommandsOnAnyNode(t *testing.T) {
+	t.Parallel()
 	servers := broker.Start(t).Servers()
 	first, second := ports.Address(t), ports.Address(t)
 	lake := "file://" + filepath.ToSlash(t.TempDir())

@@ -12,6 +12,7 @@ import (
 // TestTablesOfEvents checks that the tables of an event store are listed like others, and that its tasks report their
 // lag.
 func TestTablesOfEvents(t *testing.T) {
+	t.Parallel()
 	b := broker.Start(t)
 	n := startNode(t, b.Servers(), nil)
 	n.call("PUT", "/connectors/crm/config", object("name", "crm", "connector.class", "EventStore", "events.partitions", "1", "events.history",

@@ -27,6 +27,7 @@ const (
 // TestViewsFollowTheirModel sends random events while a view is added, changed, removed and added again. Each time it
 // must have the rows of all events. A query with the position of an event sees that event at once.
 func TestViewsFollowTheirModel(t *testing.T) {
+	t.Parallel()
 	n := startNode(t, broker.Start(t).Servers(), nil, "query.enabled", "true")
 	type line struct{ N, Price int }
 	want, rng, sent := map[string]line{}, rand.New(rand.NewPCG(1, 2)), 0

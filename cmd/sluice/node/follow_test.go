@@ -40,6 +40,7 @@ func (n *testNode) listen(query string) (lines *bufio.Scanner, positions string,
 // TestFollowResumes checks that a client that reconnects with its last position in each partition gets every
 // event exactly once, and that a client that does not read does not delay others.
 func TestFollowResumes(t *testing.T) {
+	t.Parallel()
 	n := startNode(t, broker.Start(t).Servers(), nil)
 	n.call("PUT", "/connectors/crm/config", object("name", "crm", "connector.class", "EventStore", "events.partitions", "3"), 201)
 	sent := 0

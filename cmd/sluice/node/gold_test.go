@@ -54,6 +54,7 @@ func (n *testNode) sales(amounts ...int64) {
 
 // TestGoldOverREST: a gold table's life as any client of Kafka Connect drives it, and its rows by SQL and by PostgREST's syntax.
 func TestGoldOverREST(t *testing.T) {
+	t.Parallel()
 	n := startNode(t, broker.Start(t).Servers(), nil)
 	n.sales(1, 2)
 	gold := func(query string) string {

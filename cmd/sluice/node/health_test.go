@@ -330,6 +330,7 @@ func TestIdleTasksAreHealthy(t *testing.T) {
 // TestDeadLettersNeedAttention follows a notice through REST: it outlasts a new configuration, and a dismissal ends it
 // until there is another letter.
 func TestDeadLettersNeedAttention(t *testing.T) {
+	t.Parallel()
 	br := broker.Start(t)
 	br.Topic("orders", 1)
 	n := startNode(t, br.Servers(), nil)

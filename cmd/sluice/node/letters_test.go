@@ -3,8 +3,10 @@ package node
 import (
 	"fmt"
 	"net/url"
+	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -12,6 +14,7 @@ import (
 	"sluice.io/sluice/connectors/store/stores"
 	"sluice.io/sluice/internal/testkit/broker"
 	"sluice.io/sluice/internal/testkit/cdctest"
+	"sluice.io/sluice/internal/testkit/proc"
 	"sluice.io/sluice/worker/commit"
 	"sluice.io/sluice/worker/deadletter"
 )
@@ -92,7 +95,12 @@ func TestRetryOfDeadLetters(t *testing.T) {
 		n.until(c.own+"/health", `"notices":1`)
 
 		n.call("PUT", "/connectors/"+name+"/stop", "", 204)
-		n.until("/sluice/v1/connectors", `"tasks":0,"running":0,"failed":0,"lag":null,"dead_letters":1,`)
+		stopped := regexp.MustCompile(`"tasks":0,"running":0,"failed":0,"lag":(null|0),"dead_letters":1,`) // The lag is measured a little later.
+		proc.Eventually(t, time.Minute, "the stopped sink shows its letter", func() (bool, string) {
+			_, text := n.try("GET", "/sluice/v1/connectors", "")
+			return stopped.MatchString(text), text
+		})
+
 		n.call("POST", c.own+"/letters/retry", "", 400)
 		for _, wrong := range []string{"topics=" + name, "topic=other", "record=" + name + "/0@0", "record=6", "state=closed"} {
 			n.call("POST", c.own+"/letters/dismiss?"+wrong, "", 400)

@@ -12,6 +12,7 @@ import (
 // can be reset. That is the same for topics and for
 // topics.regex, and right after the stop and right after the creation.
 func TestOffsetsOfAConnectorThatWasCreatedAgain(t *testing.T) {
+	t.Parallel()
 	br := broker.Start(t)
 	br.Topic("orders", 1)
 	n := startNode(t, br.Servers(), nil)

@@ -11,6 +11,7 @@ import (
 
 // A snapshot that lacks most rows deletes them only when that is confirmed, also in a table that a restarted task has no changes for.
 func TestSweepOverREST(t *testing.T) {
+	t.Parallel()
 	br := broker.Start(t)
 	br.Topic("db", 1)
 	n := startNode(t, br.Servers(), nil)

@@ -58,6 +58,7 @@ func TestMendAndRebuildOverREST(t *testing.T) {
 // TestRebuildOfAReadModel checks that commands continue during the rebuild of a read model, and that nothing is stopped
 // that somebody would have to resume.
 func TestRebuildOfAReadModel(t *testing.T) {
+	t.Parallel()
 	b := broker.Start(t)
 	n := startNode(t, b.Servers(), nil)
 	n.call("PUT", "/connectors/crm/config", object("name", "crm", "connector.class", "EventStore", "events.partitions", "2",

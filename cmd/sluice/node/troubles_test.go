@@ -11,6 +11,7 @@ import (
 
 	"sluice.io/sluice/internal/testkit/broker"
 	"sluice.io/sluice/internal/testkit/cdctest"
+	"sluice.io/sluice/internal/testkit/proc"
 )
 
 // lines collects a log.
@@ -34,6 +35,7 @@ func (l *lines) count(text string) int {
 // A connector that makes no progress reports that in its status, and once in the log, if all its records are dead
 // letters of decoding or of the merge, or if its topic does not exist.
 func TestStalledConnectorsAreReported(t *testing.T) {
+	t.Parallel()
 	br := broker.Start(t)
 	br.Topic("garbage", 1)
 	br.Topic("keyless", 1)
@@ -68,10 +70,13 @@ func TestStalledConnectorsAreReported(t *testing.T) {
 		`"trouble":"`+dead) {
 		t.Error(text)
 	}
-	if text := n.until("/sluice/v1/connectors/fine/tasks", `"rows":15`); strings.Contains(text, "trace") ||
-		!strings.Contains(text, `"dead_letters":0`) {
-		t.Error(text)
-	}
+
+	// The table's task has a trace until its first input arrives, which may be long after the partition's task has counted the rows.
+	proc.Eventually(t, time.Minute, "both tasks of fine have all rows and no trace", func() (bool, string) {
+		_, text := n.try("GET", "/sluice/v1/connectors/fine/tasks", "")
+		isHealthy := !strings.Contains(text, "trace") && strings.Contains(text, `"dead_letters":0`)
+		return isHealthy && strings.Count(text, `"rows":15`) == 2, text
+	})
 
 	time.Sleep(1500 * time.Millisecond) // tasks are looked at each second
 	if said := log.count(dead); said != 2 {
