@@ -1,6 +1,7 @@
 package smt_test
 
 import (
+	"strings"
 	"testing"
 
 	"sluice.io/sluice/connectors"
@@ -49,6 +50,22 @@ func TestStoredPeriodIsReplacedWithoutACopy(t *testing.T) {
 		}
 		if got := shown(change.After); got != want {
 			t.Errorf("a row of the partitions %q becomes %s, want %s", had, got, want)
+		}
+	}
+}
+
+func TestOneFieldThatDiffersFromItsPeriodIsKeptBesideOthers(t *testing.T) {
+	for fields, want := range map[string]string{
+		`"at_month":"May","at_day":"2025-12-21"`: "at_month_original=May",
+		`"at_month":"2025-12","at_day":"Sunday"`: "at_day_original=Sunday",
+	} {
+		change, err := through(t, "", `{"at":"2025-12-21",`+fields+`}`,
+			"cdc.format", "append", "silver.partition.by", "year(at),month(at),day(at)")
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := shown(change.After); !strings.Contains(got, want) {
+			t.Errorf("%s becomes %s, want %s in it", fields, got, want)
 		}
 	}
 }

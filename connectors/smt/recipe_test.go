@@ -1,6 +1,7 @@
 package smt
 
 import (
+	"maps"
 	"strings"
 	"testing"
 )
@@ -48,6 +49,18 @@ func TestShortfalls(t *testing.T) {
 		{had: Recipe{Excluded: masks[:1]}, now: Recipe{Masks: masks[:1]}, want: "excluded column email"},
 		{had: Recipe{Included: masks}, now: Recipe{Included: masks[:1]}},
 		{had: Recipe{Included: masks[:1]}, now: Recipe{Included: masks}, want: "silver.columns.include"},
+		{had: Recipe{Masks: masks}, now: Recipe{Masks: masks[:1]}, want: "hashes of user.phone"},
+		{had: Recipe{Masks: masks}, now: Recipe{Included: []string{"id", "user"}}, want: "hashes of user.phone"},
+		{had: Recipe{Excluded: masks}, now: Recipe{Excluded: masks[:1]}, want: "excluded column user.phone"},
+		{had: Recipe{Included: masks}, want: "silver.columns.include"},
+		{had: Recipe{Included: []string{"email", "user"}}, now: Recipe{Included: masks}},
+		{had: Recipe{Included: masks}, now: Recipe{Included: masks, Filter: "after.email != '' && after.n > 1"}, want: "of n", isFatal: true},
+		{had: Recipe{Included: masks[:1]}, now: Recipe{Included: []string{"mail"}, Renames: "email:mail", Filter: "after.mail != ''"}},
+		{had: Recipe{Masks: masks, Filter: "after.email != ''", Unsure: true}, now: Recipe{Masks: masks, Filter: "after.email != ''"}},
+		{had: Recipe{Masks: masks}, now: Recipe{Masks: masks, Partitions: masks[:1]}},
+		{had: Recipe{Masks: masks}, now: Recipe{Masks: masks, Partitions: []string{"id", "day(email)"}}, want: "of email", isFatal: true},
+		{had: Recipe{Types: "a:timestamp(s),b:timestamp(ms)"}, now: Recipe{Types: "b:timestamp(s),a:timestamp(s)"}, want: "b as timestamp(ms)"},
+		{now: Recipe{Decoding: "b"}},
 		{had: Recipe{Decoding: "a"}, now: Recipe{Decoding: "b"}, want: "other transforms"},
 		{now: Recipe{Metadata: "timestamp,offset"}},
 		{had: Recipe{Metadata: "timestamp"}, now: Recipe{Metadata: "key:k"}, want: "column k of"},
@@ -65,6 +78,25 @@ func TestShortfalls(t *testing.T) {
 		isExpected := len(got) == 1 && c.want != "" && strings.Contains(got[0].Text, c.want) && got[0].Fatal == c.isFatal
 		if !isExpected && (len(got) > 0 || c.want != "") {
 			t.Errorf("from %+v to %+v: %+v, want %q", c.had, c.now, got, c.want)
+		}
+	}
+}
+
+func TestNoShortfallHidesAnother(t *testing.T) {
+	had := Recipe{Decoding: "a", Filter: "after.n > 1", Masks: []string{"a", "b"}, Excluded: []string{"c", "d"}, Types: "at:timestamp(s)"}
+	now := Recipe{Metadata: "key", Types: "at:timestamp(ms)", Computed: "{'e': after.a, 'f': after.c}", Partitions: []string{"day(d)"}}
+	if got := had.Shortfalls(now); len(got) != 11 {
+		t.Errorf("%d shortfalls, want 11: %+v", len(got), got)
+	}
+}
+
+func TestEachPropertyThatOnlyRecordsCanBeGivenChangesTheRecipe(t *testing.T) {
+	before := map[string]string{"transforms.a.field": "x", "predicates.p.name": "x", "format.append.split": "x", "schema.evolution.add": "x"}
+	for key := range before {
+		after := maps.Clone(before)
+		after[key] = "y"
+		if RecipeOf(before).Decoding == RecipeOf(after).Decoding {
+			t.Errorf("%s does not count", key)
 		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/schema"
 )
 
 // events returns the changes of records that have no key.
@@ -109,5 +110,17 @@ func TestANewFieldNameCostsNoMoreThanEarlierOnes(t *testing.T) {
 	x.expect("with 20,000 names", 10*namesPerMerge, "column-limit")
 	if slices.Min(allocated[7:]) > 2*slices.Min(allocated[:3]) {
 		t.Errorf("the merges have allocated %v bytes", allocated)
+	}
+}
+
+func TestTheStructsAndColumnsOfAnEventShareTheRoom(t *testing.T) {
+	t.Parallel()
+	x := newSink(t, appendFormat, asStructs, "silver.columns.max=7")
+	x.merge(x.values(`{"n":0,"u":{"a":1},"v":{"a":1},"w":{"a":1}}`)...)
+	x.merge(x.values(`{"n":1,"u":{"b":1,"c":1},"v":{"b":1,"c":1},"w":{"b":1},"more":1}`)...)
+
+	got := []int{len(x.typeOf("u").Fields), len(x.typeOf("v").Fields), len(x.typeOf("w").Fields)}
+	if !slices.Equal(got, []int{3, 2, 1}) || x.typeOf("more").Kind != schema.Void {
+		t.Errorf("the structs have %v members, and the last field is %s", got, x.typeOf("more"))
 	}
 }

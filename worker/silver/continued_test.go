@@ -93,3 +93,31 @@ func TestTypeOfAMemberSparesTheContinuedColumnOfItsName(t *testing.T) {
 		t.Errorf("the columns are %s, and the rows %s", s, x.rows())
 	}
 }
+
+func TestEachContinuedColumnKeepsItsTypeAndItsWallClock(t *testing.T) {
+	t.Parallel()
+	const partitions = "silver.partition.by=day(a),day(b)"
+	field := func(name string, kind schema.Kind) schema.Field {
+		return schema.Field{Name: name, Type: schema.Of(kind), Nullable: true}
+	}
+	members := schema.StructOf(field("first", schema.Long), field("text", schema.String), field("last", schema.Long))
+	old := silver.OldTable{Origin: continued.Origin{Entry: "uuid"}, PartitionColumns: []string{"a_day", "b_day"}}
+	old.Columns.Fields = []schema.Field{
+		field("a", schema.TimestampNTZ), field("a_day", schema.Date), field("b", schema.TimestampNTZ), field("b_day", schema.Date),
+		{Name: "v", Type: schema.ArrayOf(members), Nullable: true},
+	}
+
+	x := newDaily(t, partitions)
+	x.b = mem.New("lake")
+	x.must(silver.Continue(t.Context(), silver.Options{Bucket: x.b, Path: "silver/t", Connector: "c", Config: x.conf}, old))
+	x.open("silver/t")
+
+	const event = `{"a":"2026-03-14T03:00:00+05:00","b":"2026-03-10T22:00:00-05:00","v":[{"first":1.5,"last":2.5}]}`
+	x.merge(x.events(event)...)
+	for rebuilds := range 3 {
+		if !x.has(`"a_day":"2026-03-14"`, `"b_day":"2026-03-10"`, `"first":null`, `"last":null`) {
+			t.Errorf("after %d rebuilds, the rows are %s", rebuilds, x.rows())
+		}
+		x.rebuildWith([]string{partitions}, event)
+	}
+}

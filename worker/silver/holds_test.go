@@ -2,6 +2,7 @@ package silver_test
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -271,5 +272,25 @@ func TestReadableValuesOfHeldColumnsAreNotOfferedForErasure(t *testing.T) {
 	x.expect("the review begins", 1, "masks or excludes a and holds b for review,", "--column a", "--approve-present")
 	if text := x.notice("values-readable").Text; strings.Contains(text, "--column b") {
 		t.Errorf("the notice is %s", text)
+	}
+}
+
+func TestAReviewSeesEveryEventOfAMergeAndReleasesEachColumnByItself(t *testing.T) {
+	t.Parallel()
+	x := newWatched(t, review, "columns.approved=*.id")
+	deletion := rowOf(3, "*a *b *c *d")
+	deletion.op = "d"
+	if held := x.heldAfter(x.decode(rowOf(1, "*a"), rowOf(2, "*a *b *c"), deletion)); held != "a,b,c,d" {
+		t.Fatalf("the table holds %q", held)
+	}
+
+	x.set(review, "columns.approved=*.id,*.a,*.d", "silver.columns.exclude=b")
+	for _, want := range []string{"[a d]", "[]"} {
+		x.open("silver/t")
+		released, holds := slices.Sorted(slices.Values(x.m.Released())), x.m.Held.Holds()
+		if fmt.Sprint(released) != want || len(holds) != 1 {
+			t.Errorf("the table has released %v, want %s, and holds %v", released, want, holds)
+		}
+		x.must(x.m.ForgetReleased(t.Context()))
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"sluice.io/sluice/connectors"
@@ -107,6 +108,17 @@ func (c *contributor) append(values ...string) {
 	c.must(c.commit(c.encode(c.decode(values...))))
 }
 
+func (c *contributor) setTableProperty(name, value string) {
+	c.t.Helper()
+	s := c.newest()
+	metadata := s.Metadata.Clone()
+	metadata.Configuration[name] = value
+
+	change := s.Table().NewCommit(s)
+	change.SetMetadata(metadata)
+	c.must(change.Do(c.t.Context()).Err)
+}
+
 const visitSchema = `{"type":"record","name":"Visit","fields":[{"name":"id","type":"long"},{"name":"page","type":"string","default":"/"},
 {"name":"geo","type":{"type":"record","name":"Geo","fields":[{"name":"city","type":["null","string"]}]}}]}`
 
@@ -115,7 +127,9 @@ func TestEncodedRowsEqualMergedRows(t *testing.T) {
 	view := func(i int) string {
 		return fmt.Sprintf(`{"id":%d,"page":"/%d","at":"2999-01-0%dT10:00:00Z","geo":{"lat":%[2]d.5},"tags":["a"]}`, i, i%7, 1+i%3)
 	}
-	unusual := []string{`{"id":"text"}`, `{"id":1,"at":"soon"}`, `{"id":null,"at":"2001-01-01T00:00:00Z"}`, `{"id":2,"page":""}`}
+	unusual := []string{`{"id":"text"}`, `{"id":1,"at":"soon"}`, `{"id":null,"at":"2001-01-01T00:00:00Z"}`, `{"id":2,"page":""}`,
+		strings.Replace(view(1), "2999", "2001", 1), strings.Replace(view(1), "1.5", `"north"`, 1), strings.Replace(view(1), "1", "true", 1)}
+
 	for name, test := range map[string]struct {
 		settings, file, schema string
 		value                  func(i int) string
@@ -124,10 +138,26 @@ func TestEncodedRowsEqualMergedRows(t *testing.T) {
 		"a backlog":  {records: 5000},
 		"days":       {settings: "silver.partition.by=day(at) silver.retention.ms=1000000 silver.compatibility=full"},
 		"by a value": {settings: "silver.partition.by=page silver.filter=after.id!=150"},
-		"masks":      {settings: "silver.columns.mask=page silver.columns.mask.salt=0123456789abcdef silver.columns.exclude=tags"},
-		"structs":    {settings: "silver.json.nested=struct format.append.metadata=offset silver.columns.types=at:timestamp"},
-		"arrays":     {settings: "format.append.split=array", value: func(i int) string { return "[" + view(i) + "," + view(i+1) + "]" }},
-		"Avro":       {file: "v.avsc", schema: visitSchema, value: func(i int) string { return string(byte(i%64*2)) + "\x04/a\x02\x02b" }},
+		"by two values": {
+			settings: "silver.partition.by=day(at),odd",
+			value: func(i int) string {
+				return fmt.Sprintf(`{"id":%d,"odd":%t,"at":"2999-01-0%dT10:00:00Z"}`, i, i%2 == 1, 1+i%3)
+			},
+		},
+		"unusual elements": {
+			settings: "format.append.split=array",
+			value: func(i int) string {
+				elements := []string{view(i), view(i + 1), view(i + 2)}
+				if i%50 == 49 {
+					elements[i%3] = `{"id":"text"}`
+				}
+				return "[" + strings.Join(elements, ",") + "]"
+			},
+		},
+		"masks":   {settings: "silver.columns.mask=page silver.columns.mask.salt=0123456789abcdef silver.columns.exclude=tags"},
+		"structs": {settings: "silver.json.nested=struct format.append.metadata=offset silver.columns.types=at:timestamp"},
+		"arrays":  {settings: "format.append.split=array", value: func(i int) string { return "[" + view(i) + "," + view(i+1) + "]" }},
+		"Avro":    {file: "v.avsc", schema: visitSchema, value: func(i int) string { return string(byte(i%64*2)) + "\x04/a\x02\x02b" }},
 		"Protobuf": {
 			file:   "v.proto",
 			schema: fmt.Sprintf(personSchema, "Person", "mail", "zip"),
@@ -191,8 +221,10 @@ func TestEncodedRowsAreCommittedOnlyWhileTheyFit(t *testing.T) {
 		want      error
 		rows      int
 	}{
-		"a new column": {func(other *contributor) { other.append(`{"n":1,"m":1}`) }, nil, 6},
-		"a wider type": {func(other *contributor) { other.append(`{"n":1.5}`) }, silver.ErrOutdated, 3},
+		"a new column":                  {func(other *contributor) { other.append(`{"n":1,"m":1}`) }, nil, 6},
+		"a wider type":                  {func(other *contributor) { other.append(`{"n":1.5}`) }, silver.ErrOutdated, 3},
+		"a new column and a wider type": {func(other *contributor) { other.append(`{"n":1.5,"m":1}`) }, silver.ErrOutdated, 3},
+		"a new property":                {func(other *contributor) { other.setTableProperty("owner", "ann") }, silver.ErrOutdated, 2},
 		"another owner has some of the records": {func(other *contributor) {
 			other.partition = 0
 			other.append(`{"n":1}`)
@@ -201,13 +233,7 @@ func TestEncodedRowsAreCommittedOnlyWhileTheyFit(t *testing.T) {
 			other.partition = 0
 			other.append(`{"n":1}`, `{"n":2}`, `{"n":3}`)
 		}, nil, 5},
-		"a rebuild": {func(other *contributor) {
-			s := other.newest()
-			metadata, c := s.Metadata.Clone(), s.Table().NewCommit(s)
-			metadata.Configuration[admin.PropRebuilding] = "true"
-			c.SetMetadata(metadata)
-			other.must(c.Do(t.Context()).Err)
-		}, silver.ErrRebuilding, 2},
+		"a rebuild": {func(other *contributor) { other.setTableProperty(admin.PropRebuilding, "true") }, silver.ErrRebuilding, 2},
 	} {
 		t.Run(name, func(t *testing.T) {
 			a, b, _ := twoContributors(t)
@@ -280,5 +306,44 @@ func TestAnotherConnectorNameContinuesAtTheAppendedOffsets(t *testing.T) {
 	a.must(err)
 	if next := progress.Of(table.Cached(), "renamed").At(progress.AppendedFeed("t", 1)); next != 1 {
 		t.Errorf("partition 1 continues at %d", next)
+	}
+}
+
+func TestEncodedRowsAreOutdatedByAnyWiderColumnOrMember(t *testing.T) {
+	t.Parallel()
+	const row = `{"a":1,"v":{"x":2,"y":3,"z":4},"c":5}`
+	for _, number := range []string{"1", "2", "3", "4", "5"} {
+		a, b, _ := twoContributors(t, asStructs)
+		a.append(row)
+		waiting := a.encode(a.decode(row, row))
+		b.append(strings.Replace(row, number, "0.5", 1))
+
+		if err := a.commit(waiting); !errors.Is(err, silver.ErrOutdated) {
+			t.Errorf("value %s has become a double, and the commit returns %v", number, err)
+		}
+	}
+}
+
+func TestHowLongAContributorPausesForAnother(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct{ until, released, want time.Duration }{
+		"the holder has died": {until: time.Minute, want: time.Minute},
+		"it has finished":     {until: time.Minute, released: time.Minute},
+		"its time is over":    {until: -time.Second, released: -time.Minute},
+		"its clock is ahead":  {until: time.Hour, want: 10 * time.Minute},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			a, _, _ := twoContributors(t)
+			s, began := a.newest(), time.Now()
+			hold := s.Table().NewCommit(s)
+			hold.Progress("sluice-hold1/until", -1, began.Add(c.until).UnixMilli())
+			hold.Progress("sluice-hold1/released", -1, began.Add(c.released).UnixMilli())
+			a.must(hold.Do(t.Context()).Err)
+
+			a.append(`{"n":1}`)
+			if waited := time.Since(began).Truncate(time.Second); waited != c.want {
+				t.Errorf("%s: the pause lasts %v of simulated time, want %v", name, waited, c.want)
+			}
+		})
 	}
 }

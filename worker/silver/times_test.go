@@ -3,6 +3,7 @@ package silver_test
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -212,6 +213,30 @@ func TestOnlyATableOrderedByTextPreventsARollback(t *testing.T) {
 		x.merge(x.events(`{"id":1,"v":` + v + `}`)...)
 		if x.finished != want {
 			t.Errorf("%s: older nodes are kept out: %t, want %t", v, x.finished, want)
+		}
+	}
+}
+
+func TestOneOddValueIsFoundInAnyEventAndColumn(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct{ kind, settings, usual, odd string }{
+		{"time-unreadable", "cdc.format=append silver.partition.by=id,day(a),year(b)", "2026-03-14T09:26:53Z", "soon"},
+		{"order-as-text", "cdc.format=debezium-flat silver.keys=id silver.sequence.by=n,a,b", "7", "10"},
+		{"order-as-text", "cdc.format=debezium-flat silver.keys=id silver.sequence.by=n,a,b", "2026-03-14T09:26:53Z", "31.01.2025"},
+	} {
+		for place := range 6 {
+			texts := slices.Repeat([]string{c.usual}, 6)
+			texts[place] = c.odd
+			var values []string
+			for pair := range slices.Chunk(texts, 2) {
+				values = append(values, fmt.Sprintf(`{"id":%d,"n":1,"a":%q,"b":%q}`, len(values), pair[0], pair[1]))
+			}
+
+			x := newSink(t, strings.Fields(c.settings)...)
+			x.merge(x.values(values...)...)
+			if got, want := x.notice(c.kind).Subject, string("ab"[place%2]); got != want {
+				t.Errorf("event %d has %s in %s, and the notice is about %q", place/2, c.odd, want, got)
+			}
 		}
 	}
 }

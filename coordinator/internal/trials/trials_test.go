@@ -2,6 +2,7 @@ package trials
 
 import (
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -24,6 +25,7 @@ type cluster struct {
 	verdict Verdict
 	moves   int
 	blamed  bool
+	outage  bool
 	// status returns the state and the trace that a task has on a node.
 	status func(task int, node string) (ownership.State, string)
 }
@@ -62,7 +64,7 @@ func (c *cluster) run(d time.Duration) {
 			in.Current = append(in.Current, t.Assignment)
 		}
 
-		c.verdict = c.judge.Review(Input{Now: c.now, Wait: wait, Nodes: c.nodes, Tasks: c.tasks})
+		c.verdict = c.judge.Review(Input{Now: c.now, Wait: wait, Nodes: c.nodes, Tasks: c.tasks, Outage: c.outage})
 		c.blamed = c.blamed || len(c.verdict.Faults) > 0
 		in.Bars = c.verdict.Bars
 		for _, n := range c.nodes {
@@ -255,5 +257,131 @@ func TestATaskReturnsToANodeThatCanWriteAgain(t *testing.T) {
 	c.run(time.Minute)
 	if c.owners() != "a" {
 		t.Error("the task stays on the node that still fails")
+	}
+}
+
+// firstStallsOnA returns a cluster whose first task stalls on the node a, and works on others.
+func firstStallsOnA(owners string) *cluster {
+	c := newCluster(owners)
+	c.status = stalledIf(func(task int, node string) bool { return task == 0 && node == "a" })
+	return c
+}
+
+func TestWhereAStalledTaskIsTried(t *testing.T) {
+	for name, test := range map[string]struct {
+		beside func(*cluster)
+		want   string
+	}{
+		"an outage":                  {func(c *cluster) { c.outage = true }, "a"},
+		"b takes no tasks":           {func(c *cluster) { c.nodes[1].Takes = false }, "c"},
+		"c takes no tasks":           {func(c *cluster) { c.nodes[2].Takes = false }, "b"},
+		"b has begun to fail, too":   {func(c *cluster) { c.writes(1, "u", "denied", 0) }, "c"},
+		"b has long written nothing": {func(c *cluster) { c.writes(1, "u", "denied", time.Hour) }, "c"},
+		"b and c each have an obstacle": {func(c *cluster) {
+			c.nodes[1].Takes = false
+			c.writes(2, "u", "", time.Hour)
+			c.writes(2, "v", "denied", 0)
+		}, "a"},
+	} {
+		c := firstStallsOnA("a")
+		test.beside(c)
+		c.run(2 * wait)
+		if c.owners() != test.want {
+			t.Errorf("%s: the owner is %s, want %s", name, c.owners(), test.want)
+		}
+	}
+}
+
+func TestANodeIsBlamedOnlyIfItsSuccessorCommits(t *testing.T) {
+	for name, test := range map[string]struct {
+		afterMove func(*cluster)
+		blamed    bool
+	}{
+		"it commits":                {func(c *cluster) { c.writes(1, "t", "", 0) }, true},
+		"it only committed earlier": {func(*cluster) {}, false},
+		"its writes fail":           {func(c *cluster) { c.writes(1, "t", "denied", 0) }, false},
+		"it stalls before it commits": {func(c *cluster) {
+			healthy := c.status
+			c.status = func(int, string) (ownership.State, string) {
+				return ownership.Running, ownership.TraceStalled + "no memory"
+			}
+			c.run(interval)
+			c.status = healthy
+			c.run(interval)
+			c.writes(1, "t", "", 0)
+		}, false},
+	} {
+		c := firstStallsOnA("a")
+		c.nodes = c.nodes[:2]
+		c.writes(1, "u", "", time.Hour)
+		c.run(2 * wait)
+		test.afterMove(c)
+
+		c.run(interval)
+		if c.blamed {
+			t.Errorf("%s: the node is blamed before its successor could stall", name)
+		}
+
+		c.run(quietWaits * wait)
+		if c.blamed != test.blamed || c.verdict.Closed["a"] != test.blamed {
+			t.Errorf("%s: the verdict is %+v", name, c.verdict)
+		}
+	}
+}
+
+func TestATaskThatHasRecoveredDoesNotOpenTheNodeOfAFailingOne(t *testing.T) {
+	for failing := range 2 {
+		c := newCluster("aabbcc")
+		c.status = stalledIf(func(task int, _ string) bool { return task < 2 })
+		c.run(interval)
+
+		c.status = func(task int, _ string) (ownership.State, string) {
+			if task == failing {
+				return ownership.Running, ownership.TraceStalled
+			}
+			return ownership.Running, "waiting for a turn"
+		}
+
+		c.run(interval)
+		if !c.verdict.Closed["a"] {
+			t.Errorf("task %d keeps failing, and its node gets new ones", failing)
+		}
+	}
+}
+
+func TestTablesLeaveWithTheirPartitionTaskIfWritesFail(t *testing.T) {
+	c := firstStallsOnA("aaaaab")
+	c.tasks[0].Task.ID = ownership.TaskID{Connector: "sink", Kind: ownership.PartitionTask, Topic: "orders"}
+	for i, topics := range []string{"items orders", "items", "orders", "orders", "orders"} {
+		c.tasks[1+i].Task.Topics = strings.Fields(topics)
+	}
+	c.tasks[3].Task.ID.Connector = "other"
+	c.writes(0, "bronze/items", "", time.Hour)
+	c.writes(0, "bronze/orders", "denied", 0)
+
+	before := slices.Clone(c.tasks)
+	c.run(interval)
+	for i, want := range []bool{true, true, false, false, true, false} {
+		if leaves := c.verdict.Bars[placement.Seat{Task: before[i].Task.ID, Node: before[i].Node}] == placement.Failing; leaves != want {
+			t.Errorf("task %d leaves: %t", i, leaves)
+		}
+	}
+}
+
+func TestAnyTableAndAnyOtherNodeCanShowAFault(t *testing.T) {
+	for faulty := range 3 {
+		c := newCluster("abc")
+		problems := []string{"", "denied", "denied"}
+		problems[faulty] = "denied"
+		for table, problem := range problems {
+			c.writes(faulty, strconv.Itoa(table), problem, time.Minute)
+		}
+
+		c.writes((faulty+1)%3, "unrelated", "", time.Hour)
+		c.writes((faulty+1)%3, strconv.Itoa(faulty), "", time.Hour)
+		c.run(interval)
+		if len(c.verdict.Evicted) != 1 || !c.verdict.Evicted[c.nodes[faulty].ID] {
+			t.Errorf("node %d cannot write, and the verdict is %+v", faulty, c.verdict)
+		}
 	}
 }

@@ -1,8 +1,13 @@
 package source
 
 import (
+	"maps"
 	"slices"
+	"strings"
 	"testing"
+
+	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/internal/approval"
 )
 
 // leftOut describes the columns of a table that LeftOut returns.
@@ -142,5 +147,49 @@ func TestATableWaitsForAMaskThatNoHoldCanReplace(t *testing.T) {
 			r.awaitState("b", "skipped")
 			r.expect("revealed", r.sentBig("b"), false)
 		})
+	}
+}
+
+func TestEverySinkOfATopicMustReleaseAGuessedColumn(t *testing.T) {
+	decisions := map[string]map[string]string{
+		"approves":  {approval.ApprovedKey: "t.b"},
+		"allows":    {approval.ModeKey: "allow"},
+		"elsewhere": {"topics": "u"},
+	}
+
+	for sinks, want := range map[string]string{
+		"elsewhere":                   "abc",
+		"waits approves approves":     "abc",
+		"approves waits approves":     "abc",
+		"approves approves waits":     "abc",
+		"allows waits":                "abc",
+		"approves elsewhere approves": "ac",
+		"allows elsewhere allows":     "",
+	} {
+		r := &session{}
+		for name := range strings.FieldsSeq(sinks) {
+			props := map[string]string{"name": name, "connector.class": config.LakehouseClass, "topics": "t"}
+			maps.Copy(props, decisions[name])
+			sink, err := config.Parse(props, config.Defaults{LakeURL: "mem://lake"})
+			if err != nil {
+				t.Fatal(err)
+			}
+			r.sinks = append(r.sinks, sink)
+		}
+
+		a := &ancestry{Columns: make([]column, 4)}
+		for i, name := range []string{"id", "a", "b", "c"} {
+			a.Columns[i].Name = name
+			a.Columns[i].Guessed = i > 0
+		}
+		r.applyDecisions(a, "t", nil)
+
+		var held string
+		for _, c := range a.heldColumns() {
+			held += c.Name
+		}
+		if held != want {
+			t.Errorf("%s: the columns %q are held, want %q", sinks, held, want)
+		}
 	}
 }

@@ -3,6 +3,7 @@ package verify
 import (
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -53,5 +54,22 @@ func TestOffsetsTakeLittleMemory(t *testing.T) {
 		if p := s.report(rows * step); p.Rows != rows || p.Doubled != 0 || (step == 1 && len(p.Missing) != 0) {
 			t.Errorf("%s: %d rows, %d doubled, %d gaps", name, p.Rows, p.Doubled, len(p.Missing))
 		}
+	}
+}
+
+func TestDeadLettersExplainOnlyMissingOffsetsBelowTheProgress(t *testing.T) {
+	var stored, letters offsetSet
+	for _, offset := range []int64{4, 7} {
+		stored.add(offset)
+	}
+	for _, offset := range []int64{4, 5, 8, 10, 11} {
+		letters.add(offset)
+	}
+
+	explained := stored.explain(&letters, 10)
+	p := stored.report(10)
+	p.beginAt(2)
+	if explained != 2 || p.Doubled+p.Beyond != 0 || !slices.Equal(p.Missing, []Range{{2, 4}, {6, 7}, {9, 10}}) {
+		t.Errorf("%d offsets are explained, and the report is %+v", explained, p)
 	}
 }

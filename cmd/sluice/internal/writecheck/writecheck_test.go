@@ -1,8 +1,11 @@
 package writecheck
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -11,6 +14,7 @@ import (
 
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/connectors/store/storetest"
 )
 
 const firstCommit = "silver/t/_delta_log/00000000000000000000.json"
@@ -109,5 +113,85 @@ func TestLostRacesAndCanceledWritesAreNoFailures(t *testing.T) {
 
 	if writes := m.Writes(); len(writes) != 1 || !strings.HasSuffix(writes[0].Table, "/silver/t") || writes[0].Problem != "" {
 		t.Errorf("want only the commit: %+v", writes)
+	}
+}
+
+func TestEachTableHasItsOwnSeriesOfWrites(t *testing.T) {
+	// Each step takes a second. It writes an object, which fails after "!". "retest" lets all tests pass, except for tables after it.
+	for steps, want := range map[string]string{
+		"a/_delta_log/0.json b/_delta_log/0.json a/_delta_log/1.json": "a commits 0-2, b commits 1-1",
+		"a/_delta_log/0.json b/_delta_log/0.json !a/day=1/f":          "a fails 2-2, b commits 1-1",
+		"a/_delta_log/0.json !a/f !b/f a/_delta_log/1.json":           "a commits 3-3, b fails 2-2",
+		"!a/_change_data/f a/f a/_delta_log/0.parquet !a/_sluice/f":   "a fails 0-3",
+		"!_sluice/clusters/f":              "",
+		"!a/f !b/f !c/f retest":            "",
+		"!a/f !b/f !c/f retest:b":          "b fails 1-3, c fails 2-2",
+		"!a/f !b/f !c/f retest:a retest:a": "a fails 0-4",
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			if got := playWrites(t, strings.Fields(steps)); got != want {
+				t.Errorf("%s: the writes are %q, want %q", steps, got, want)
+			}
+		})
+	}
+}
+
+func playWrites(t *testing.T, steps []string) string {
+	var denied string
+	m, watched := watch(t, storetest.Wrap(mem.New("lake")).Before(storetest.Write, func(_ context.Context, r storetest.Request) error {
+		if denied != "" && strings.HasPrefix(r.Key, denied) {
+			return store.ErrPermission
+		}
+		return nil
+	}))
+
+	began := time.Now()
+	for _, step := range steps {
+		if strings.HasPrefix(step, "retest") {
+			_, denied, _ = strings.Cut(step, ":")
+			m.Retest(t.Context(), isUsed)
+		} else {
+			_, denied, _ = strings.Cut(step, "!")
+			if err := watched.PutIfAbsent(t.Context(), cmp.Or(denied, step), nil); (err == nil) != (denied == "") {
+				t.Fatalf("%s returns %v", step, err)
+			}
+		}
+
+		time.Sleep(time.Second)
+	}
+
+	var series []string
+	for _, w := range m.Writes() {
+		verb := "commits"
+		if w.Problem != "" {
+			verb = "fails"
+		}
+		table := strings.TrimPrefix(w.Table, "mem://lake/")
+		series = append(series, fmt.Sprintf("%s %s %v-%v", table, verb, w.First.Sub(began).Seconds(), w.Last.Sub(began).Seconds()))
+	}
+
+	slices.Sort(series)
+	return strings.Join(series, ", ")
+}
+
+func TestARetestRepeatsTheLargestFailedWriteSeveralTimes(t *testing.T) {
+	var sizes []int
+	m, watched := watch(t, storetest.Wrap(mem.New("lake")).Before(storetest.Write, func(_ context.Context, r storetest.Request) error {
+		if r.Key == "t/f" {
+			return store.ErrPermission
+		}
+		sizes = append(sizes, len(r.Data))
+		return nil
+	}))
+
+	for _, size := range []int{5, 90, 20} {
+		if err := watched.Put(t.Context(), "t/f", make([]byte, size)); err == nil {
+			t.Fatal("the write has succeeded")
+		}
+	}
+
+	m.Retest(t.Context(), isUsed)
+	if !slices.Equal(sizes, []int{90, 90, 90}) {
+		t.Errorf("the tests have the sizes %v", sizes)
 	}
 }

@@ -36,3 +36,41 @@ func TestJudge(t *testing.T) {
 		}
 	}
 }
+
+func TestHowManyColumnsEachKindOfEvidenceNeeds(t *testing.T) {
+	// The newer table has the same columns as the older one, all of them, most, half, and one. The letters are the initials of the kinships.
+	columns := []string{"id mail ssn city", "id mail ssn city a b c d e", "id mail ssn", "id mail", "id"}
+	first, second := Observed{Identity: "1"}, Observed{Identity: "2"}
+	for _, c := range []struct {
+		evidence Evidence
+		want     string
+	}{
+		{Evidence{Fate: Vanished}, "CCCCS"},
+		{Evidence{Fate: Unlisted}, "CCSSS"},
+		{Evidence{Fate: Remains}, "SSSSS"},
+		{Evidence{Fate: Vanished, Excluded: true}, "CCCSS"},
+		{Evidence{Fate: Remains, Excluded: true}, "RSSSS"},
+		{Evidence{Fate: Vanished, Existed: true}, "SSSSS"},
+		{Evidence{Fate: Vanished, Existed: true, Protected: true}, "CSSSS"},
+		{Evidence{Fate: Vanished, Existed: true, Reshaped: true}, "CSSSS"},
+		{Evidence{Old: first, Now: second, Fate: Vanished, Excluded: true}, "RSSSS"},
+		{Evidence{Old: first, Now: second, Fate: Vanished, Protected: true}, "RRSSS"},
+		{Evidence{Old: first, Now: second, Fate: Remains, Protected: true}, "RSSSS"},
+		{Evidence{Old: first, Now: second, Fate: Remains, Protected: true, Existed: true}, "SSSSS"},
+		{Evidence{Old: first, Now: second, Fate: Remains, WasPartition: true}, "SSSSS"},
+	} {
+		e := c.evidence
+		e.Old.Name = "users"
+		e.Old.Columns = strings.Fields(columns[0])
+		e.Now.Name = "people"
+
+		var got string
+		for _, names := range columns {
+			e.Now.Columns = strings.Fields(names)
+			got += string("SRC"[e.Judge().Kinship])
+		}
+		if got != c.want {
+			t.Errorf("%+v: the kinships are %s, want %s", c.evidence, got, c.want)
+		}
+	}
+}

@@ -3,6 +3,7 @@ package sinktask
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"slices"
 	"testing"
@@ -34,4 +35,26 @@ func TestGroupOffsetsAreRenewedDaily(t *testing.T) {
 			t.Errorf("the offsets were renewed after %v, want %v", calls, want)
 		}
 	})
+}
+
+func TestGroupOffsetsStayPendingWhileAnyRunOwnsTheirPartition(t *testing.T) {
+	m, key := newMirror(slog.New(slog.DiscardHandler)), mirrorKey{group: "g"}
+	wantPending := func(want string) {
+		t.Helper()
+		if got := fmt.Sprint(m.due[key]); got != want {
+			t.Errorf("the pending offsets are %s, want %s", got, want)
+		}
+	}
+
+	release := m.Own(nil, "g", "a", []int32{0, 1, 2})
+	m.Own(nil, "g", "a", []int32{1})
+	m.Own(nil, "g", "b", []int32{0})
+	m.Set(nil, "g", "a", map[int32]int64{0: 5, 1: 9, 3: 4})
+	m.restore(key, map[string]map[int32]int64{"a": {1: 8, 2: 3}, "b": {0: 7, 1: 2}})
+	wantPending("map[a:map[0:5 1:9 2:3] b:map[0:7]]")
+
+	ended, cancel := context.WithCancel(t.Context())
+	cancel()
+	release(ended)
+	wantPending("map[a:map[1:9] b:map[0:7]]")
 }

@@ -79,3 +79,18 @@ func TestAMovedTableKeepsItsPlace(t *testing.T) {
 		}
 	})
 }
+
+func TestEachTurnWaitsForTheWritesOfAllBeforeIt(t *testing.T) {
+	t.Parallel()
+	q := &turnQueue{perWrite: time.Second, paidUntil: someTime}
+	var turns []*turn
+	for _, writes := range []float64{3, 1, 7, 2, 5} {
+		turns = append(turns, q.join(writes, someTime, someTime))
+	}
+	wantWaits(t, q, turns, 0, 3, 4, 11, 13)
+
+	q.cancel(turns[2])
+	wantWaits(t, q, turns[3:], 4, 6)
+	q.cancel(turns[0]) // It has come, so its price is given back.
+	wantWaits(t, q, turns[3:], 1, 3)
+}

@@ -37,3 +37,33 @@ func TestReadsBetweenHangingWritesAreNoProgress(t *testing.T) {
 		expect("after a step", false)
 	})
 }
+
+func TestOneHangingWriteIsNoStall(t *testing.T) {
+	for name, earlier := range map[string]struct {
+		took   time.Duration
+		err    error
+		isDone bool
+	}{
+		"a slow success":                 {took: 20 * time.Second},
+		"a quick failure":                {err: context.Canceled},
+		"a timeout in the previous step": {took: 20 * time.Second, err: context.DeadlineExceeded, isDone: true},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			w := New(30 * time.Second)
+			answer := w.Request("write", "first", 0)
+			time.Sleep(earlier.took)
+			answer(earlier.err)
+			if earlier.isDone {
+				w.Done(0)
+			}
+
+			time.Sleep(10 * time.Minute)
+			w.Request("read", "a", 0)(nil)
+			w.Request("write", "second", 0)
+			time.Sleep(11 * time.Second)
+			if w.Check().Stalled {
+				t.Errorf("after %s, the task is stalled", name)
+			}
+		})
+	}
+}

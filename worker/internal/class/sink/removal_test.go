@@ -1,0 +1,217 @@
+package sink
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/claim"
+	"sluice.io/sluice/internal/notice"
+	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/worker/bronze"
+	"sluice.io/sluice/worker/internal/class"
+)
+
+// removalScene is the sink c, which has read the topics gone and kept, and now reads only kept. Silver lacks a record of gone.
+type removalScene struct {
+	class.Cluster
+	t    *testing.T
+	lake store.Bucket
+	// always has the settings of both configurations, and added those that only the present one has.
+	always, added string
+	// merged and stored are the offsets of gone in silver and in bronze. Silver has not begun if merged is nil.
+	merged, stored         map[int32]int64
+	isDropped, isFinishing bool
+	lakeErr                error
+	task                   ownership.TaskStatus
+	dismissed              []notice.Notice
+	input                  class.RemovalInput
+	board                  notice.List
+}
+
+func newRemovalScene(t *testing.T) *removalScene {
+	return &removalScene{
+		t:      t,
+		lake:   mem.New("lake"),
+		merged: map[int32]int64{0: 4, 1: 9, 2: 1},
+		stored: map[int32]int64{0: 4, 1: 10, 2: 1},
+		task:   ownership.TaskStatus{State: ownership.Running, Node: "n1"},
+	}
+}
+
+func (s *removalScene) Board(string, uint64) notice.Board { return &s.board }
+
+func (s *removalScene) Status(string) (ownership.ConnectorStatus, error) {
+	return ownership.ConnectorStatus{Tasks: []ownership.TaskStatus{s.task}, Notices: s.dismissed}, nil
+}
+
+func (s *removalScene) must(err error) {
+	s.t.Helper()
+	if err != nil {
+		s.t.Fatal(err)
+	}
+}
+
+func (s *removalScene) properties(settings string) map[string]string {
+	props := map[string]string{"name": "c", "connector.class": config.LakehouseClass, "lake.url": "mem://lake"}
+	for setting := range strings.FieldsSeq(s.always + " " + settings) {
+		key, value, _ := strings.Cut(setting, "=")
+		props[key] = value
+	}
+	return props
+}
+
+// createTables creates tables that have only their progress.
+func (s *removalScene) createTables() {
+	ctx := s.t.Context()
+	records, err := delta.Create(ctx, s.lake, "bronze/gone", bronze.TableOptions("gone"))
+	s.must(err)
+	s.must(bronze.RaiseOffsets(ctx, records, "c", "gone", s.merged))
+	s.must(bronze.RaiseOffsets(ctx, records, "c", "gone", s.stored))
+	if s.isDropped {
+		return
+	}
+
+	table, err := delta.Create(ctx, s.lake, "silver/gone", delta.CreateOptions{Schema: records.Cached().Schema()})
+	s.must(err)
+	if s.merged != nil {
+		c := table.NewCommit(table.Cached())
+		c.Progress("sluice/c/bronze/gone", -1, 1)
+		s.must(c.Do(ctx).Err)
+	}
+}
+
+// plan returns whether the removal "merges", "waits" or "ends", followed by its notices.
+func (s *removalScene) plan() string {
+	removal := ownership.Removal{Config: s.properties("topics=gone,kept"), Topics: []string{"gone"}}
+	if s.isFinishing {
+		removal.Finishing = removal.Topics
+	}
+
+	stored := ownership.Connector{Name: "c", Config: s.properties("topics=kept " + s.added), Removals: []ownership.Removal{removal}}
+	parsed, err := Class.Parse(stored, config.Defaults{})
+	s.must(err)
+
+	s.task.ID = ownership.TaskID{Connector: "c", Kind: ownership.TableTask, Table: "silver/gone"}
+	s.input.Tasks = tasksOf(parsed.(*connector).Sink, []ownership.Topic{{Name: "kept", Partitions: 2}})
+	node := class.Node{Cluster: s, Lake: func(context.Context, string) (store.Bucket, error) { return s.lake, s.lakeErr }}
+	tasks, unfinished := parsed.(class.Finisher).PlanRemovals(s.t.Context(), node, s.input)
+
+	outcome := "ends"
+	if len(unfinished) > 0 {
+		outcome = "waits"
+	}
+	if slices.ContainsFunc(tasks, func(t ownership.Task) bool { return t.ID == s.task.ID && slices.Contains(t.Topics, "gone") }) {
+		outcome = "merges"
+	}
+
+	for _, n := range s.board.All() {
+		outcome += " " + n.Text
+	}
+	return strings.TrimSpace(outcome)
+}
+
+func (s *removalScene) assign(connector string) {
+	id := ownership.TaskID{Connector: connector, Kind: ownership.PartitionTask, Topic: "gone"}
+	s.input.Assigned = append(s.input.Assigned, ownership.Assignment{Task: ownership.Task{ID: id}})
+}
+
+var removalCauses = map[string]func(*removalScene){
+	"merged":          func(s *removalScene) { s.merged = s.stored },
+	"not begun":       func(s *removalScene) { s.merged = nil },
+	"dropped":         func(s *removalScene) { s.isDropped = true },
+	"finishing":       func(s *removalScene) { s.isFinishing = true },
+	"still read":      func(s *removalScene) { s.assign("c") },
+	"read by another": func(s *removalScene) { s.assign("other") },
+	"restarting":      func(s *removalScene) { s.task.State = ownership.Unassigned },
+	"failed":          func(s *removalScene) { s.task.State = ownership.Failed },
+	"retried":         func(s *removalScene) { s.task.Trace = ownership.TraceRetried },
+	"stalled":         func(s *removalScene) { s.task.Trace = ownership.TraceStalled },
+	"denied":          func(s *removalScene) { s.lakeErr = store.ErrPermission },
+	"outage":          func(s *removalScene) { s.lakeErr = errors.New("the store is busy") },
+	"damaged":         func(s *removalScene) { s.lakeErr = delta.ErrGap },
+	"shared table":    func(s *removalScene) { s.always += " silver.path=silver/gone" },
+	"no bronze":       func(s *removalScene) { s.always += " cdc.format=append bronze.enabled=false" },
+	"hid before":      func(s *removalScene) { s.always += " silver.columns.exclude=pin" },
+	"hides more":      func(s *removalScene) { s.added += " silver.columns.exclude=pin,mail" },
+	"new filter":      func(s *removalScene) { s.added += " silver.filter=after.id>1" },
+	"dismissed": func(s *removalScene) {
+		s.dismissed = []notice.Notice{{Key: notice.Key{Kind: "topic-unfinished", Table: "gone"}, Dismissed: true}}
+	},
+	"taken over": func(s *removalScene) {
+		s.input.Writers = []claim.Writer{{Name: "other", Claims: []claim.Claim{{Lake: "mem://lake", Path: "silver/gone", Kind: claim.Silver}}}}
+	},
+}
+
+func TestWhatBecomesOfARemovedTopic(t *testing.T) {
+	t.Parallel()
+	const merges, waits, ends = "^merges .*still getting", "^waits .*still getting", "^ends$"
+	for causes, want := range map[string]string{
+		"merged":                             ends,
+		"merged, hides more":                 ends,
+		"merged, finishing":                  ends,
+		"merged, still read":                 waits,
+		"merged, restarting":                 waits,
+		"read by another":                    merges,
+		"still read, read by another":        waits,
+		"read by another, still read":        waits,
+		"still read, finishing":              merges,
+		"still read, dismissed":              ends,
+		"no bronze":                          ends,
+		"taken over":                         ends,
+		"denied":                             waits,
+		"outage":                             waits,
+		"outage, finishing":                  merges,
+		"outage, finishing, hides more":      "^ends .*hides more",
+		"damaged":                            "^ends .*damaged",
+		"dropped":                            "^ends .*does not exist",
+		"dropped, finishing":                 merges,
+		"failed":                             merges,
+		"failed, finishing":                  "^ends .*has failed",
+		"failed, finishing, retried":         merges,
+		"stalled, finishing":                 merges,
+		"stalled, shared table":              merges,
+		"stalled, shared table, finishing":   "^ends .*held up",
+		"not begun":                          merges,
+		"not begun, shared table":            "^ends .*had not begun",
+		"not begun, shared table, finishing": merges,
+		"hid before":                         merges,
+		"hid before, hides more":             "^ends .*hides more.*readable: silver.columns.exclude",
+		"new filter":                         merges,
+		"new filter, shared table":           "^ends .*new settings",
+	} {
+		s := newRemovalScene(t)
+		for cause := range strings.SplitSeq(causes, ", ") {
+			removalCauses[cause](s)
+		}
+
+		s.createTables()
+		for range 2 {
+			if got := s.plan(); !regexp.MustCompile(want).MatchString(got) {
+				t.Errorf("%s: the plan is %q, want %q", causes, got, want)
+			}
+		}
+	}
+}
+
+func TestARemovedTopicIsMergedWhicheverPartitionIsBehind(t *testing.T) {
+	t.Parallel()
+	for partition := range int32(4) { // Silver has never seen the last one.
+		s := newRemovalScene(t)
+		s.stored = maps.Clone(s.merged)
+		s.stored[partition]++
+		s.createTables()
+
+		if got := s.plan(); !strings.HasPrefix(got, "merges") {
+			t.Errorf("partition %d is behind, and the plan is %q", partition, got)
+		}
+	}
+}

@@ -1,0 +1,76 @@
+package sinktask
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/internal/ownership"
+)
+
+// otherNodes is a cluster whose tasks all run on other nodes.
+type otherNodes struct {
+	connectors []ownership.Connector
+	tasks      []ownership.TaskStatus
+}
+
+func (c otherNodes) Owned() ([]ownership.Connector, []ownership.Assignment, <-chan struct{}) {
+	return c.connectors, nil, nil
+}
+
+func (c otherNodes) Assignments() (all []ownership.Assignment) {
+	for _, task := range c.tasks {
+		all = append(all, ownership.Assignment{Task: ownership.Task{ID: task.ID}})
+	}
+	return all
+}
+
+func (c otherNodes) Status(name string) (status ownership.ConnectorStatus, err error) {
+	status.Tasks = slices.DeleteFunc(slices.Clone(c.tasks), func(task ownership.TaskStatus) bool { return task.ID.Connector != name })
+	return status, nil
+}
+
+func TestATableWaitsForAnyPartitionTaskOfItsTopics(t *testing.T) {
+	task := func(connector, topic string, state ownership.State) ownership.TaskStatus {
+		return ownership.TaskStatus{ID: ownership.TaskID{Connector: connector, Kind: ownership.PartitionTask, Topic: topic}, State: state}
+	}
+	r := &Runner{Options: Options{Ownership: otherNodes{tasks: []ownership.TaskStatus{
+		task("other", "ended", ownership.Running),
+		task("c", "busy", ownership.Paused),
+		task("c", "busy", ownership.Running),
+		task("c", "paused", ownership.Paused),
+	}}}}
+
+	for list, want := range map[string]struct{ isAppending, isRunning bool }{
+		"ended":             {},
+		"ended paused":      {isAppending: true},
+		"paused busy ended": {true, true},
+	} {
+		topics := strings.Fields(list)
+		isAppending, isRunning := r.IsAppending("c", topics), r.HasRunningPartitions("c", topics)
+		if isAppending != want.isAppending || isRunning != want.isRunning {
+			t.Errorf("%s: a partition task is assigned: %t, and running: %t", list, isAppending, isRunning)
+		}
+	}
+}
+
+func TestATaskLooksAtItsOwnSinkWhenItEnds(t *testing.T) {
+	sink := func(name, topics string, target ownership.TargetState) ownership.Connector {
+		props := map[string]string{"connector.class": config.LakehouseClass, "topics": topics, "lake.url": "mem://lake"}
+		return ownership.Connector{Name: name, Config: props, Target: target, Version: 2}
+	}
+	r := &Runner{Options: Options{Ownership: otherNodes{connectors: []ownership.Connector{
+		sink("paused", "a,b,c", ownership.TargetPaused),
+		sink("running", "b", ownership.TargetRunning),
+		sink("stopped", "a,c,d", ownership.TargetStopped),
+	}}}}
+
+	for name, want := range map[string]string{"paused": "[] true", "running": "[a c] false", "stopped": "[b] true", "deleted": "[] false"} {
+		run := &TaskRun{Runner: r, version: 1, Task: ownership.Task{ID: ownership.TaskID{Connector: name}, Topics: []string{"a", "b", "c"}}}
+		if got := fmt.Sprint(run.RemovedTopics(), run.IsResting()); got != want {
+			t.Errorf("%s: the removed topics, and whether it rests, are %s, want %s", name, got, want)
+		}
+	}
+}
