@@ -14,6 +14,7 @@ import (
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/connectors/store/mem"
 	"sluice.io/sluice/connectors/store/storetest"
+	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/internal/testkit/broker"
 	"sluice.io/sluice/worker/deadletter"
 	"sluice.io/sluice/worker/silver"
@@ -313,5 +314,62 @@ func TestWithoutBronzeACommitTakesTwoWrites(t *testing.T) {
 	c.stop()
 	if commits := newestOf(t, lake, visitsTable).Version - before; int64(lake.Count(storetest.Write)) != 2*commits {
 		t.Errorf("%d commits have taken %v", commits, lake.Requests(storetest.Write))
+	}
+}
+
+func TestBronzeIsNotLeftUntilItsTableCanTakeAllEvents(t *testing.T) {
+	t.Parallel()
+	for name, test := range map[string]struct {
+		before   []string
+		unmerged int
+	}{
+		"it has dropped repeats":                 {before: []string{"silver.keys", "page"}},
+		"it is behind, and has other partitions": {before: []string{"silver.partition.by", "page"}, unmerged: 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c := startUnevenCluster(t, mem.New("lake"), 1, append(test.before, "bronze.enabled", "true")...)
+			c.run()
+			c.send(1, pageView)
+			c.awaitOnce(c.sent, visitsTable)
+
+			c.stop()
+			c.assign(0, c.partitionsOf(0))
+			c.send(test.unmerged, pageView)
+			c.awaitOffset(int64(1 + test.unmerged))
+
+			c.configure(test.before[0], "", "bronze.enabled", "false")
+			c.assign(0, c.partitionsOf(0))
+			until(t, "the partitions wait", func() bool { return strings.Contains(c.traces(), "set bronze.enabled=true, rebuild the table") })
+		})
+	}
+}
+
+func TestWithoutBronzeTheOwnerFollowsTheTablesOfEachTopic(t *testing.T) {
+	t.Parallel()
+	topics := []string{"first", topic, "third"}
+	c := startEventCluster(t, mem.New("lake"), 1, append(layouts(t)["routed"].settings, "topics", strings.Join(topics, ","))...)
+	c.b.Topic("first", 1)
+	c.b.Topic("third", 1)
+
+	tasks := []ownership.Task{c.tableTask()}
+	tasks[0].Topics = topics
+	for _, name := range topics {
+		task := partitionTask(0, 0)
+		task.ID.Topic = name
+		tasks = append(tasks, task)
+	}
+	c.assign(0, tasks...)
+
+	// Only one topic has news at a time.
+	for i, name := range slices.Concat(topics, topics) {
+		c.b.Put(broker.Rec(name, 0, "", "{"+ofThreeKinds(i, 0)+"}"))
+		until(t, "the owner has counted the row of "+name, func() bool {
+			var rows int64
+			for _, table := range c.nodes[0].rt.Stats().Tables {
+				rows += table.Rows
+			}
+			return rows == int64(i+1)
+		})
 	}
 }

@@ -195,6 +195,10 @@ func check(t *rapid.T, s *State, epochs map[ownership.TaskID]uint64) {
 	}
 
 	for _, c := range s.Connectors() {
+		if c.Target == ownership.TargetStopped && len(c.FinishingTopics()) > 0 {
+			t.Fatalf("stopped connector %s is merging %v", c.Name, c.FinishingTopics())
+		}
+
 		st, _ := s.Status(c.Name)
 		if c.Target == ownership.TargetStopped && (st.State != ownership.Stopped || len(st.Tasks) != tasks[c.Name]) {
 			t.Fatalf("stopped connector %s is %+v", c.Name, st)

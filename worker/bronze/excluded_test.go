@@ -1,7 +1,9 @@
 package bronze
 
 import (
+	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -9,8 +11,10 @@ import (
 	"sluice.io/sluice/connectors/cdc"
 	"sluice.io/sluice/connectors/cdc/formats"
 	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/connectors/store/mem"
 	"sluice.io/sluice/worker/commit"
+	"sluice.io/sluice/worker/internal/privacy/bans"
 )
 
 func TestEachEndOfAnExclusionOpensOneGap(t *testing.T) {
@@ -60,4 +64,40 @@ func TestEachEndOfAnExclusionOpensOneGap(t *testing.T) {
 			t.Fatalf("a restart has reopened %v", gaps)
 		}
 	}
+}
+
+func TestEachPartitionGetsAGapForEachColumnThatItHasLost(t *testing.T) {
+	simulate(t, func(t *testing.T, lake store.Bucket) {
+		n := startNode(t, lake)
+		n.commit(slices.Concat(records(0, 0, 2), records(1, 0, 5), records(2, 0, 1))...)
+		table, err := n.opts.Tables.Open(t.Context(), n.opts.Bucket, testPath)
+		must(t, err)
+
+		// A topic without bronze records its exclusions in this way. The second chunk repeats one of them.
+		for _, lost := range [][][]string{{{"a"}, nil, {"b"}}, {{"a", "b", "c"}}} {
+			c := &chunk{}
+			for id, columns := range lost {
+				c.buffers = append(c.buffers, &buffer{partition: &Partition{id: int32(id)}, excluded: columns})
+			}
+			must(t, n.commitOffsets(t.Context(), table, c, Receipt{HasOffsets: true}))
+		}
+
+		lifted := bans.Lifted{Name: "erased", AtMs: time.Now().UnixMilli()}
+		for _, want := range []string{"a:0@2 b:0@2 b:2@1 c:0@2 erased:0@2 erased:1@5 erased:2@1", ""} {
+			for id := range int32(3) {
+				n.join(id).Drop()
+			}
+			must(t, n.recordEmptied(t.Context(), lifted))
+
+			var got []string
+			gaps := OpenGaps(table.Cached(), testTopic)
+			for _, gap := range gaps {
+				got = append(got, fmt.Sprintf("%s:%d@%d", gap.EmptiedColumn(), gap.Partition, gap.End))
+			}
+			if strings.Join(got, " ") != want {
+				t.Errorf("the gaps are %v, want %q", got, want)
+			}
+			must(t, AcceptGaps(t.Context(), table, gaps))
+		}
+	})
 }

@@ -102,6 +102,15 @@ func TestTableWithoutBronzeIsVerified(t *testing.T) {
 	s.run(0, "table verify some"+kafka, "1 records have no row, which silver.filter may explain")
 	s.run(1, "table why clicks --key n=1", "no bronze table")
 
+	s.br.Topic("taps", 3)
+	for _, value := range []string{`{"n":`, `{"n":1}`, `{"n":`} {
+		s.br.Put(broker.Rec("taps", 2, "", value))
+	}
+	s.run(0, "connector create both topics=clicks,taps silver.path=silver/both cdc.format=append commit.interval.ms=50 bronze.enabled=false")
+	s.awaitRows("silver/both", 7)
+	s.until("connector offsets get both", `taps +2 +3\n`)
+	s.run(0, "table verify both"+kafka, `clicks +0 .*dead letters: 1`, `taps +2 +3 +1 +0 .*dead letters: 2`)
+
 	s.click(6, 8)
 	s.awaitRows("silver/clicks", 8)
 	s.run(0, "connector stop clicks")

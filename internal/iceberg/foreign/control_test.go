@@ -1,6 +1,7 @@
 package foreign
 
 import (
+	"encoding/binary"
 	"fmt"
 	"testing"
 )
@@ -19,5 +20,21 @@ func TestEachSinkCountsWithItsLastCommitAmongTheAncestors(t *testing.T) {
 	commits, err := table.SinkCommits()
 	if fmt.Sprint(commits) != "map[control.a:map[0:7 1:3] control.b:map[0:2]]" {
 		t.Errorf("the commits are %v (%v)", commits, err)
+	}
+}
+
+func TestAControlEventCountsTheRowsOfAllItsFiles(t *testing.T) {
+	const avro = `{"type":"record","name":"Event","fields":[{"name":"group_id","type":"string"},
+		{"name":"payload","type":{"type":"record","name":"Written","fields":[
+			{"name":"table_reference","type":{"type":"record","name":"Table","fields":[
+				{"name":"namespace","type":{"type":"array","items":"string"}}, {"name":"name","type":"string"}]}},
+			{"name":"data_files","type":{"type":"array","items":{"type":"record","name":"File","fields":[{"name":"record_count","type":"long"}]}}},
+			{"name":"delete_files","type":{"type":"array","items":"File"}}]}}]}`
+	const group, table, filesWith1And2, fileWith4 = "\x02g", "\x04\x02a\x02b\x00\x02t", "\x04\x02\x04\x00", "\x02\x08\x00"
+
+	header := binary.BigEndian.AppendUint16([]byte{0xc2, 1}, uint16(len(avro)))
+	got, err := ParseControlEvent(append(header, avro+group+table+filesWith1And2+fileWith4...))
+	if got != (Written{Group: "g", Table: "a.b.t", Rows: 7}) {
+		t.Errorf("the event is %+v (%v)", got, err)
 	}
 }

@@ -79,7 +79,8 @@ func TestFilesThatCannotBeCopied(t *testing.T) {
 		name   string
 		wantOK bool
 	}{{2, "user_x2Did", true}, {2, "former", false}, {9, "at", false}} {
-		root := &parquet.Node{Children: []*parquet.Node{{Name: c.name, FieldID: c.id, HasFieldID: true}}}
+		nested := &parquet.Node{Children: []*parquet.Node{{Name: c.name, FieldID: c.id, HasFieldID: true}}}
+		root := &parquet.Node{Children: []*parquet.Node{{Name: "at", FieldID: 1, HasFieldID: true}, nested, {Name: "last"}}}
 		if err := table.CheckNames("f", root); (err == nil) != c.wantOK {
 			t.Errorf("%+v: %v", c, err)
 		}

@@ -16,3 +16,14 @@ func TestAnExcludedMemberRefusesOnlyKeysThatHaveMembers(t *testing.T) {
 	insert(`"C-17"`).want("customer", "C-17")
 	insert(`{"org":1,"email":null}`).wantLetter(`empties key column "customer"`)
 }
+
+func TestAnExclusionIsFoundInAnyColumnOfAKey(t *testing.T) {
+	t.Parallel()
+	const row = `{"a":{"n":1},"b":2,"c":{"n":3}}`
+	for excluded, column := range map[string]string{"a.mail,b.mail": "a", "other,b": "b", "b.mail,c.mail": "c"} {
+		var log topicLog
+		table := newMergedTable(t, "connector.class=LakehouseSink cdc.format=debezium bronze.columns.exclude="+excluded)
+		table.merge(log.change("a", "t", "c", row, "", row))
+		table.wantLetter(`empties key column "` + column + `"`)
+	}
+}

@@ -1,8 +1,10 @@
 package sink
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"regexp"
 	"slices"
@@ -212,6 +214,35 @@ func TestARemovedTopicIsMergedWhicheverPartitionIsBehind(t *testing.T) {
 
 		if got := s.plan(); !strings.HasPrefix(got, "merges") {
 			t.Errorf("partition %d is behind, and the plan is %q", partition, got)
+		}
+	}
+}
+
+func TestEachRemovedTopicIsMergedWithItsOwnFormerSettings(t *testing.T) {
+	t.Parallel()
+	s := newRemovalScene(t)
+	s.always = "silver.path=silver/${table}"
+	stored := ownership.Connector{Name: "c", Config: s.properties("topics=kept,back")}
+	for _, topics := range [][]string{{"back", "a", "b"}, {"c"}} {
+		former := s.properties("topics=kept," + strings.Join(topics, ","))
+		stored.Removals = append(stored.Removals, ownership.Removal{Config: former, Topics: topics, Finishing: topics})
+	}
+
+	parsed, err := Class.Parse(stored, config.Defaults{})
+	s.must(err)
+
+	// All topics have the same task, which has one configuration at a time. An outage keeps their backlogs from ending.
+	node := class.Node{Cluster: s, Lake: func(context.Context, string) (store.Bucket, error) { return nil, store.ErrPermission }}
+	tasks, unfinished := parsed.(class.Finisher).PlanRemovals(t.Context(), node, class.RemovalInput{})
+	if got := fmt.Sprint(describe(tasks), unfinished); got != "[c/t/silver/${table} from a,b] [a b c]" {
+		t.Fatalf("the tasks and the unfinished topics are %s", got)
+	}
+
+	for topics, want := range map[string]string{"back kept": "kept,back", "a b kept": "kept,back,a,b", "kept c": "kept,c", "a c": ""} {
+		cfg, err := parsed.(class.Merger).Silver(ownership.Task{ID: tasks[0].ID, Topics: strings.Fields(topics)})
+		s.must(err)
+		if got := cmp.Or(cfg, &config.Sink{}).Raw["topics"]; got != want {
+			t.Errorf("a task for %s has the configuration with the topics %q, want %q", topics, got, want)
 		}
 	}
 }
