@@ -1,6 +1,7 @@
 package trials
 
 import (
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -273,6 +274,7 @@ func TestWhereAStalledTaskIsTried(t *testing.T) {
 		want   string
 	}{
 		"an outage":                  {func(c *cluster) { c.outage = true }, "a"},
+		"it is being moved already":  {func(c *cluster) { c.tasks[0].Revoked = true }, "a"},
 		"b takes no tasks":           {func(c *cluster) { c.nodes[1].Takes = false }, "c"},
 		"c takes no tasks":           {func(c *cluster) { c.nodes[2].Takes = false }, "b"},
 		"b has begun to fail, too":   {func(c *cluster) { c.writes(1, "u", "denied", 0) }, "c"},
@@ -286,8 +288,8 @@ func TestWhereAStalledTaskIsTried(t *testing.T) {
 		c := firstStallsOnA("a")
 		test.beside(c)
 		c.run(2 * wait)
-		if c.owners() != test.want {
-			t.Errorf("%s: the owner is %s, want %s", name, c.owners(), test.want)
+		if c.owners() != test.want || slices.Contains(slices.Collect(maps.Values(c.verdict.Bars)), placement.Failing) {
+			t.Errorf("%s: the owner is %s, want %s; the bars are %v", name, c.owners(), test.want, c.verdict.Bars)
 		}
 	}
 }
@@ -299,7 +301,11 @@ func TestANodeIsBlamedOnlyIfItsSuccessorCommits(t *testing.T) {
 	}{
 		"it commits":                {func(c *cluster) { c.writes(1, "t", "", 0) }, true},
 		"it only committed earlier": {func(*cluster) {}, false},
-		"its writes fail":           {func(c *cluster) { c.writes(1, "t", "denied", 0) }, false},
+		"it commits after its first input": {func(c *cluster) {
+			c.status = func(int, string) (ownership.State, string) { return ownership.Running, ownership.TraceNoInput }
+			c.writes(1, "t", "", 0)
+		}, true},
+		"its writes fail": {func(c *cluster) { c.writes(1, "t", "denied", 0) }, false},
 		"it stalls before it commits": {func(c *cluster) {
 			healthy := c.status
 			c.status = func(int, string) (ownership.State, string) {
@@ -318,8 +324,8 @@ func TestANodeIsBlamedOnlyIfItsSuccessorCommits(t *testing.T) {
 		test.afterMove(c)
 
 		c.run(interval)
-		if c.blamed {
-			t.Errorf("%s: the node is blamed before its successor could stall", name)
+		if c.blamed || (test.blamed && !c.verdict.Closed["a"]) {
+			t.Errorf("%s: before the successor could stall, the verdict is %+v", name, c.verdict)
 		}
 
 		c.run(quietWaits * wait)
@@ -383,5 +389,29 @@ func TestAnyTableAndAnyOtherNodeCanShowAFault(t *testing.T) {
 		if len(c.verdict.Evicted) != 1 || !c.verdict.Evicted[c.nodes[faulty].ID] {
 			t.Errorf("node %d cannot write, and the verdict is %+v", faulty, c.verdict)
 		}
+	}
+}
+
+func TestATaskThatFailsOnTwoNodesClosesNeither(t *testing.T) {
+	for failing := range 3 {
+		c := newCluster("abc")
+		first := c.tasks[failing].Node
+		c.status = stalledIf(func(task int, _ string) bool { return task == failing })
+		c.run(2 * wait)
+
+		if second := c.tasks[failing].Node; second == first || c.verdict.Closed[first] || c.verdict.Closed[second] {
+			t.Errorf("task %d has gone from %s to %s, and the verdict is %+v", failing, first, second, c.verdict)
+		}
+	}
+}
+
+func TestATaskIsNotTriedOnASuspendedNode(t *testing.T) {
+	c := firstStallsOnA("a")
+	c.nodes = c.nodes[:2]
+	c.run(6 * wait)
+	c.status = stalledIf(func(int, string) bool { return true })
+	c.run(2 * wait)
+	if c.owners() != "b" || c.moves != 1 {
+		t.Errorf("the owner is %s after %d moves", c.owners(), c.moves)
 	}
 }

@@ -163,7 +163,7 @@ func playWrites(t *testing.T, steps []string) string {
 	var series []string
 	for _, w := range m.Writes() {
 		verb := "commits"
-		if w.Problem != "" {
+		if w.Problem == store.ErrPermission.Error() {
 			verb = "fails"
 		}
 		table := strings.TrimPrefix(w.Table, "mem://lake/")
@@ -193,5 +193,21 @@ func TestARetestRepeatsTheLargestFailedWriteSeveralTimes(t *testing.T) {
 	m.Retest(t.Context(), isUsed)
 	if !slices.Equal(sizes, []int{90, 90, 90}) {
 		t.Errorf("the tests have the sizes %v", sizes)
+	}
+}
+
+func TestOneRetestForgetsAllTablesOfALakeThatIsNotUsed(t *testing.T) {
+	lake := storetest.Wrap(mem.New("lake"))
+	lake.Fail(storetest.Write, "", store.ErrPermission)
+	m, watched := watch(t, lake)
+	for _, key := range []string{"a/f", "b/f", "c/f"} {
+		if err := watched.Put(t.Context(), key, nil); err == nil {
+			t.Fatal("the write has succeeded")
+		}
+	}
+
+	m.Retest(t.Context(), func(string) bool { return false })
+	if writes := m.Writes(); len(writes) > 0 {
+		t.Errorf("the node still reports %+v", writes)
 	}
 }

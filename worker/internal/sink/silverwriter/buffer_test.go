@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/store/mem"
 	"sluice.io/sluice/worker/bronze"
 )
@@ -25,7 +26,11 @@ func TestTheEventsOfARecordGoToTheirTablesTogetherOrNotAtAll(t *testing.T) {
 		}
 	}
 
-	n.add(b, n.decode(1, 4, `[{"kind":"b"},{"kind":"c"}]`))
+	filtered := n.decode(1, 4, `[{"kind":"b"},{"kind":"a"},{"kind":"c"}]`)
+	filtered[1].Kind = connectors.Control
+	filtered[1].Source = nil
+	n.add(b, filtered)
+
 	n.commit(n.uploadBuffers([]bronze.OutputBuffer{b}, 5))
 	n.wantEvents("silver/a", "events-1-0", "events-1-0")
 	n.wantEvents("silver/b", "events-1-0", "events-1-4")
@@ -41,7 +46,8 @@ func TestABufferCountsTheMemoryOfAllItsTables(t *testing.T) {
 		b := a.fill(span{3, 0, records}, false)
 		filled := b.Bytes()
 		a.uploadBuffers([]bronze.OutputBuffer{b}, records)
-		if filled < records*size || filled > 5*records*size || b.Bytes() == 0 || b.Bytes() > filled-records*size {
+		samples := int64(len(a.tables)) // They stay in memory until the merge.
+		if filled < records*size || filled > 5*records*size || b.Bytes() < samples*size || b.Bytes() > filled-records*size {
 			a.t.Errorf("the buffer has %d bytes, and %d after its upload", filled, b.Bytes())
 		}
 	})
@@ -66,4 +72,32 @@ func TestOnlyTheFirstBacklogOfANewTableAsksForAnEarlyCommit(t *testing.T) {
 			t.Errorf("%s is urgent: %t, and then %t", c.name, first, again)
 		}
 	}
+}
+
+func TestABufferEncodesForALimitedNumberOfTables(t *testing.T) {
+	n := newNode(t, mem.New("lake"), byKind)
+	for partition, want := range []int{0, maxSheets} { // The first chunk creates the tables.
+		b := n.NewBuffer(int32(partition), false)
+		for offset := range int64(maxSheets + 1) {
+			n.add(b, n.decode(int32(partition), offset, fmt.Sprintf(`{"kind":"k%d"}`, offset)))
+		}
+
+		if sheets := b.(*buffer).sheets; sheets != want {
+			t.Errorf("the buffer has %d sheets, want %d", sheets, want)
+		}
+		n.commit(n.uploadBuffers([]bronze.OutputBuffer{b}, maxSheets+1))
+	}
+}
+
+func TestOrdinaryRowsStayBesideALargeChangeThatNeedsAMerge(t *testing.T) {
+	inEachLayout(t, func(a, _ *node) {
+		a.write(span{0, 0, 3})
+		b := a.fill(span{0, 3, 9}, false)
+		for offset := int64(9); offset < 15; offset++ {
+			a.add(b, a.decode(0, offset, fmt.Sprintf(`{"kind":"k%d","new":%q}`, offset%3, strings.Repeat("a", 2*retryBytes))))
+		}
+
+		a.commit(a.uploadBuffers([]bronze.OutputBuffer{b}, 15))
+		a.wantRecords(span{0, 0, 15})
+	})
 }

@@ -111,7 +111,7 @@ func TestAResetAddsOnlyTheMissingRecords(t *testing.T) {
 		a.commit(a.upload(nil, span{2, 4, 8}))
 
 		for range 2 {
-			b.commit(b.upload(nil, span{0, 0, 6}, span{2, 1, 6}))
+			b.commit(b.upload(nil, span{0, 0, 6}, span{2, 1, 6}, span{1, 0, 4}))
 			b.wantRecords(span{0, 0, 6}, span{1, 0, 4}, span{2, 1, 10})
 		}
 	})
@@ -171,4 +171,19 @@ func TestWhichErrorsNeedAnOperator(t *testing.T) {
 			t.Errorf("%v needs an operator: %t", err, !needsOperator)
 		}
 	}
+}
+
+func TestAResetEndsAlthoughNoRecordHasARow(t *testing.T) {
+	n := newNode(t, mem.New("lake"), "silver.filter=after.kind=='none'")
+	n.commit(n.upload(nil, firstChunk...))
+	n.wantOffsets("map[]")
+}
+
+func TestChunksOfSeveralPacksLoseNoRecord(t *testing.T) {
+	n := newNode(t, mem.New("lake"), "")
+	n.members = fmt.Sprintf(`,"text":%q`, strings.Repeat("a", 200<<10))
+	n.write(span{0, 0, 5})
+	n.write(span{0, 10, 15})
+	n.commit(n.upload(nil, span{0, 5, 10}))
+	n.wantRecords(span{0, 0, 15})
 }
