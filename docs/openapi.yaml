@@ -2845,11 +2845,17 @@ components:
         drop_rows:
           type: boolean
           description: Accepts that an appended table loses the rows of missing files, and those that only a new retention deletes.
+        undo:
+          type: boolean
+          description: Undoes the last rebuild of an appended table instead. See event-topics.md.
       additionalProperties: false
     RebuildResult:
       type: object
       required: [message, connector]
       properties:
+        waits:
+          type: boolean
+          description: Whether an undo cannot end until the connector is resumed, or gets another configuration.
         message: {type: string}
         connector: {type: string}
         warning:

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"strings"
+	"time"
 )
 
 // Account says what has become of the rows of an appended table in a rebuild.
@@ -75,9 +76,14 @@ func (a Account) String() string {
 // ReceiptProperty is the property in which an appended table stores the Receipt of its last rebuild. 1 is the version of its format.
 const ReceiptProperty = "sluice.rebuild1.receipt"
 
+// UndoProperty is the property that a table has from the request to undo its last rebuild until it has all records again.
+const UndoProperty = "sluice.rebuild1.undo"
+
 // Receipt is the result of the rebuild of an appended table.
 type Receipt struct {
 	Rows Account `json:"rows"`
+	// UndoUntil is the time for which the old files are kept at least. It is zero if the rebuild cannot be undone.
+	UndoUntil time.Time `json:"undo_until,omitzero"`
 }
 
 // ReceiptIn returns the Receipt in the properties of a table, or nil.

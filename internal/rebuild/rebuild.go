@@ -58,6 +58,8 @@ type Request struct {
 	DryRun bool `json:"dry_run,omitempty"`
 	// DropRows accepts that an appended table loses the rows of missing files, and those that only a new retention deletes.
 	DropRows bool `json:"drop_rows,omitempty"`
+	// Undo asks to undo the last rebuild instead.
+	Undo bool `json:"undo,omitempty"`
 	// Preview is a dry run for a caller that builds a copy of the table itself. It omits the checks that protect the present table.
 	Preview bool `json:"-"`
 
@@ -74,6 +76,8 @@ type Answer struct {
 	Warning string `json:"warning,omitempty"`
 	// OwnRows reports whether the table's own rows stand in for records that bronze does not have.
 	OwnRows bool `json:"own_rows,omitempty"`
+	// Waits reports whether an undo cannot end until the connector is resumed, or gets another configuration.
+	Waits bool `json:"waits,omitempty"`
 	// Topics are those that feed the table.
 	Topics []string `json:"topics,omitempty"`
 	// Config is the connector's configuration with the settings of the request.

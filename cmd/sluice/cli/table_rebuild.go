@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -19,7 +20,7 @@ import (
 
 func (a *app) tableRebuild() *cobra.Command {
 	var connector string
-	var yes, dry, preview, keep, cancel, dropRows bool
+	var yes, dry, preview, keep, cancel, dropRows, undo bool
 	c := &cobra.Command{
 		Use:   "rebuild TABLE [key=value …]",
 		Short: "Rebuild a silver table from bronze while it stays readable",
@@ -33,12 +34,14 @@ func (a *app) tableRebuild() *cobra.Command {
 			"Any key=value arguments are first added to the configuration, for the table's topics (topic.override.<topic>.<key>).\n" +
 			"The command names other tables of these topics. --preview builds a copy and shows what these properties would change.\n\n" +
 			"The command shows its progress. If you interrupt it, the connector continues the rebuild, even after a crash. --cancel\n" +
-			"stops a rebuild and reverts the properties that it set.",
+			"stops a rebuild and reverts the properties that it set. --undo brings back the rows and the properties that an\n" +
+			"appended table had before its last rebuild, and then fetches the newer records again.",
 		Example: "  sluice table rebuild orders --yes\n" +
 			"  sluice table rebuild orders --dry-run\n" +
 			"  sluice table rebuild orders --preview silver.keys=tenant,id\n" +
 			"  sluice table rebuild orders --yes silver.keys=tenant,id\n" +
-			"  sluice table rebuild orders --cancel",
+			"  sluice table rebuild orders --cancel\n" +
+			"  sluice table rebuild clicks --undo --yes",
 	}
 
 	client := a.client
@@ -56,6 +59,8 @@ func (a *app) tableRebuild() *cobra.Command {
 			return usagef("--cancel cannot be combined with --preview or settings")
 		case dry && (cancel || preview):
 			return usagef("--dry-run cannot be combined with --cancel or --preview")
+		case undo && (cancel || preview || dropRows || len(settings) > 0):
+			return usagef("--undo cannot be combined with --cancel, --preview, --drop-rows or settings")
 		case dropRows && (cancel || preview):
 			return usagef("--drop-rows cannot be combined with --cancel or --preview")
 		case preview && yes:
@@ -74,7 +79,10 @@ func (a *app) tableRebuild() *cobra.Command {
 			return a.cancelRebuild(cmd.Context(), r, page, connector)
 		}
 
-		request := rebuild.Request{TableID: page.ID, Connector: connector, Settings: settings, DropRows: dropRows, DryRun: dry}
+		request := rebuild.Request{TableID: page.ID, Connector: connector, Settings: settings, DropRows: dropRows, Undo: undo, DryRun: dry}
+		if undo {
+			return a.undoRebuild(cmd.Context(), r, page, request, yes)
+		}
 		if dry {
 			return a.checkRebuild(cmd.Context(), r, page, request)
 		}
@@ -90,6 +98,7 @@ func (a *app) tableRebuild() *cobra.Command {
 	c.Flags().BoolVar(&preview, "preview", false, "build a separate copy of the table and show how it differs, without changing the table")
 	c.Flags().BoolVar(&keep, "keep", false, "keep the table that --preview builds, so that you can query it")
 	c.Flags().BoolVar(&cancel, "cancel", false, "cancel the running rebuild and continue with the old table")
+	c.Flags().BoolVar(&undo, "undo", false, "undo the last rebuild of an appended table")
 	return c
 }
 
@@ -170,6 +179,9 @@ func (a *app) rebuild(ctx context.Context, r *restClient, before *tablePage, req
 		if receipt != nil {
 			result["account"] = receipt.Rows
 		}
+		if receipt != nil && !receipt.UndoUntil.IsZero() {
+			result["undo_until"] = receipt.UndoUntil
+		}
 		return a.json(result)
 	case !runs:
 		_, err = fmt.Fprintf(a.Out, "%s remains %s; it will rebuild the table when you resume it, and the current table is kept until then\n",
@@ -198,10 +210,15 @@ func rebuiltText(answer rebuild.Answer, had, has int64, receipt *rebuild.Receipt
 	if mayHaveLetters {
 		text += fmt.Sprintf(" `%s` shows whether records were left out.", notice.Command("sluice", "connector", "letters", answer.Connector))
 	}
-	if receipt != nil {
-		text += fmt.Sprintf("\nRows: %s.", receipt.Rows)
+	if receipt == nil {
+		return text
 	}
-	return text
+
+	text += fmt.Sprintf("\nRows: %s.\n", receipt.Rows)
+	if receipt.UndoUntil.Before(time.Now()) {
+		return text + "This rebuild cannot be undone."
+	}
+	return text + "It can be undone with --undo until " + receipt.UndoUntil.Format(time.RFC3339) + ", if the newer records still exist."
 }
 
 // checkRebuild has a node make the dry run of a request, and prints that it has passed.

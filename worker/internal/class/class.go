@@ -119,6 +119,10 @@ type (
 	RebuildCanceller interface {
 		CancelRebuild(ctx context.Context, n Node, table *delta.Snapshot, to rebuild.Configurer) (string, error)
 	}
+	// RebuildUndoer checks that the last rebuild of a table can be undone and, unless it is a dry run, orders that.
+	RebuildUndoer interface {
+		UndoRebuild(ctx context.Context, n Node, table *delta.Snapshot, r rebuild.Request) (rebuild.Answer, error)
+	}
 	// Sweeper answers whether the rows that a snapshot lacks are deleted, and returns a sentence about the outcome.
 	Sweeper interface {
 		Sweep(ctx context.Context, n Node, path, snapshot string, confirm bool) (string, error)

@@ -53,9 +53,12 @@ func (cs *Connectors) rebuildIn(ctx context.Context, lake store.Bucket, r rebuil
 	}
 
 	var answer rebuild.Answer
-	if table == nil {
+	switch {
+	case r.Undo:
+		answer, err = cs.undoRebuild(ctx, c, table, r)
+	case table == nil:
 		answer, err = cs.buildMissing(ctx, c, r)
-	} else {
+	default:
 		answer, err = conn.Rebuild(ctx, cs.Node, table, r)
 	}
 
@@ -71,6 +74,23 @@ func (cs *Connectors) rebuildIn(ctx context.Context, lake store.Bucket, r rebuil
 		answer.Message = "Nothing was changed, since this is a dry run."
 	}
 	return answer, nil
+}
+
+// undoRebuild serves a request with Undo. table is nil if it does not exist.
+func (cs *Connectors) undoRebuild(ctx context.Context, c ownership.Connector, table *delta.Snapshot, r rebuild.Request,
+) (rebuild.Answer, error) {
+	if table == nil {
+		return rebuild.Answer{}, ownership.Errorf(ownership.ErrNotFound, "there is no table %s", r.Table)
+	}
+	if len(r.Settings) > 0 || r.DropRows || r.Preview {
+		return rebuild.Answer{}, class.Invalidf("undo cannot be combined with settings, drop_rows or a preview")
+	}
+
+	conn, err := able[class.RebuildUndoer](cs, c, "undoing rebuilds: its tables must always match their definition")
+	if err != nil {
+		return rebuild.Answer{}, err
+	}
+	return conn.UndoRebuild(ctx, cs.Node, table, r)
 }
 
 // buildMissing restarts the tasks of a connector, which then create a table that does not exist.

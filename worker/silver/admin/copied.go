@@ -10,6 +10,7 @@ import (
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/continued"
+	"sluice.io/sluice/worker/internal/taskkit/rebuildlog"
 	"sluice.io/sluice/worker/silver/progress"
 	"sluice.io/sluice/worker/silver/table"
 )
@@ -70,6 +71,10 @@ func describeCopiedRows(m *delta.Metadata, rebuilt *progress.Progress, next, now
 			m.Configuration[name] = value
 		}
 	}
+	if undo := rebuildlog.Of(now).Undo(); undo.HasRestored() { // The new table lacks the same records.
+		rebuildlog.Properties(m.Configuration).SetUndo(undo)
+	}
+
 	if rebuilt.At(progress.CopyRowsFeed) <= 0 {
 		return nil
 	}

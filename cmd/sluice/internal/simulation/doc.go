@@ -23,6 +23,8 @@
 //  9. each event that an application sends to an appended topic becomes exactly one row (events_test.go), also in a table without
 //     bronze, which several nodes write while it gets new columns (views_test.go).
 //
+// TestRebuildSeeds checks that rebuilds, undos and late commits take no row from that table without a named reason (undo_test.go).
+//
 // TestClusterSeedsUnderACostLimit checks that short incidents cost no table more than one of its turns (pauses_test.go).
 //
 // CONTRIBUTING.md says how to run other seeds, and how to read a failure.

@@ -233,9 +233,12 @@ func (a *application) isRebuilt(topic string) error {
 }
 
 // eventsOwner returns the machine that merges a topic's table.
-func (a *application) eventsOwner(topic string) (m *machine) {
+func (a *application) eventsOwner(topic string) *machine { return a.ownerIn(eventsName, topic) }
+
+// ownerIn is eventsOwner for any sink.
+func (a *application) ownerIn(sink, topic string) (m *machine) {
 	a.await(func() error {
-		tasks, err := a.assignments(eventsName)
+		tasks, err := a.assignments(sink)
 		i := slices.IndexFunc(tasks, func(t assignment) bool { return t.Table == eventsPath(topic) })
 		if i < 0 || tasks[i].Node == "" {
 			return fmt.Errorf("%s has no owner among %v (%v)", eventsPath(topic), tasks, err)

@@ -113,7 +113,7 @@ func (l processLake) PutIfAbsent(ctx context.Context, key string, data []byte) e
 	if err := l.beforeWrite(ctx, key); err != nil {
 		return err
 	}
-	return l.to(key).PutIfAbsent(ctx, key, data)
+	return l.putLate(ctx, key, data)
 }
 
 func (l processLake) Delete(ctx context.Context, key string) error {

@@ -84,13 +84,14 @@ type world struct {
 	closed atomic.Int64 // how often a table was closed because of closesTables
 
 	setup
-	t       *testing.T
-	rand    *rand.Rand
-	db      *model
-	lake    *mem.Bucket
-	outage  atomic.Pointer[outage]
-	network kfake.VirtualNetwork
-	broker  *kfake.Cluster // nil before the adoption
+	t          *testing.T
+	rand       *rand.Rand
+	db         *model
+	lake       *mem.Bucket
+	outage     atomic.Pointer[outage]
+	lateCommit atomic.Pointer[lateCommit]
+	network    kfake.VirtualNetwork
+	broker     *kfake.Cluster // nil before the adoption
 	// port is that of the database and the broker. It is reserved on the real machine, in case a connection bypasses the models.
 	port int
 

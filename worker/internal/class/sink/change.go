@@ -18,6 +18,7 @@ import (
 	"sluice.io/sluice/worker/internal/class"
 	"sluice.io/sluice/worker/internal/sink/layout"
 	"sluice.io/sluice/worker/internal/taskkit/lifecycle"
+	"sluice.io/sluice/worker/internal/taskkit/rebuildlog"
 	"sluice.io/sluice/worker/silver"
 )
 
@@ -235,8 +236,12 @@ func nextTable(ctx context.Context, lake store.Bucket, path string) *delta.Snaps
 	if err != nil || stored.Pending == lifecycle.Rebuild {
 		return nil
 	}
+
 	t, err := delta.Open(ctx, lake, path)
 	if err != nil || t.Cached().NumFiles() == 0 { // the task rebuilds an empty table that does not fit
+		return nil
+	}
+	if undo := rebuildlog.Of(t.Cached()).Undo(); undo != nil && !undo.HasRestored() {
 		return nil
 	}
 

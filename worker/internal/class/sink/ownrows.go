@@ -19,7 +19,6 @@ import (
 	"sluice.io/sluice/worker/internal/class"
 	"sluice.io/sluice/worker/internal/sink/layout"
 	"sluice.io/sluice/worker/internal/sink/storedrows"
-	"sluice.io/sluice/worker/internal/taskkit/rebuildlog"
 	"sluice.io/sluice/worker/silver"
 	"sluice.io/sluice/worker/silver/admin"
 	"sluice.io/sluice/worker/silver/progress"
@@ -65,8 +64,7 @@ func (r Restore) ownRowsAfter(ctx context.Context, before *config.Sink) (*stored
 // OwnRowsDigest returns a number that changes with anything on which the result of copying OwnRows depends: the rows of the table, its
 // properties, and the records that bronze has lost. It is not negative.
 func (r Restore) OwnRowsDigest(ctx context.Context) (int64, error) {
-	facts := []any{admin.FilesDigest(r.Table), r.Config.Recipe(), r.Config.SaltFingerprint(), r.Config.SilverKeys}
-	facts = append(facts, rebuildlog.RetentionOf(r.Config))
+	facts := []any{admin.FilesDigest(r.Table), ConfigDigest(r.Config)}
 	for _, path := range slices.Sorted(maps.Keys(r.Feeds)) {
 		t, err := delta.Open(ctx, r.Table.Table().Bucket(), path)
 		if errors.Is(err, delta.ErrNotTable) {

@@ -55,6 +55,12 @@ func (s *connector) Rebuild(ctx context.Context, n class.Node, table *delta.Snap
 		}
 	}
 
+	// The new settings may already have had a small table rebuilt. A second request would rebuild it again, and that could not be undone.
+	if len(plan.patch) > 0 && plan.order.Origin != nil {
+		answer.Message, err = announceRebuild(ctx, n, s.agreed, table)
+		return answer, err
+	}
+
 	answer.Message, err = StartRebuild(ctx, n, s.agreed, table)
 	return answer, err
 }
@@ -163,11 +169,15 @@ func (s *connector) awaitJoin(ctx context.Context, n class.Node, p *rebuildPlan)
 
 // StartRebuild has a connector rebuild a silver table that has passed all checks, and returns a sentence about what will happen.
 func StartRebuild(ctx context.Context, n class.Node, c ownership.Connector, table *delta.Snapshot) (string, error) {
-	path := table.Table().Path()
-	if err := lifecycle.Submit(ctx, table.Table().Bucket(), path, lifecycle.Rebuild); err != nil {
+	if err := lifecycle.Submit(ctx, table.Table().Bucket(), table.Table().Path(), lifecycle.Rebuild); err != nil {
 		return "", err
 	}
+	return announceRebuild(ctx, n, c, table)
+}
 
+// announceRebuild is StartRebuild for a request that has been submitted.
+func announceRebuild(ctx context.Context, n class.Node, c ownership.Connector, table *delta.Snapshot) (string, error) {
+	path := table.Table().Path()
 	board := n.Cluster.Board(c.Name, c.Version)
 	board.Clear(rebuild.NoticeKey(rebuild.KindAbandoned, path))
 	if err := restartTable(ctx, n, c.Name, path); err != nil {
@@ -198,6 +208,10 @@ func (s *connector) CancelRebuild(ctx context.Context, n class.Node, table *delt
 	stored, err := lifecycle.Read(ctx, lake, path)
 	if err != nil {
 		return "", err
+	}
+
+	if undo := rebuildlog.Of(table).Undo(); undo != nil && !stored.Rebuilds() {
+		return s.cancelUndo(ctx, n, table.Table())
 	}
 
 	board := n.Cluster.Board(s.Name, s.agreed.Version)

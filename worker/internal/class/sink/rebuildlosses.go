@@ -34,6 +34,10 @@ func (p *rebuildPlan) checkLosses(ctx context.Context, restore Restore, source *
 		return err
 	}
 
+	if receipt := rebuild.ReceiptIn(rebuildlog.Of(p.table)); p.usesOwnRows && receipt != nil && time.Now().Before(receipt.UndoUntil) {
+		p.warnf("This does not bring back what the last rebuild has converted or left out. --undo does, but only until the next rebuild.")
+	}
+
 	keys := restore.Config.SilverKeys
 	if stored, _ := p.table.Property(silvertable.PropKeys); len(keys) > 0 && stored != silvertable.EncodeKeys(keys) {
 		p.warnf("The rebuild leaves out each row that repeats the key (%s) of an earlier one.", strings.Join(keys, ", "))

@@ -3,15 +3,17 @@ package sink
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"sluice.io/sluice/worker/internal/class"
 	"sluice.io/sluice/worker/internal/sink/storedrows"
+	"sluice.io/sluice/worker/internal/taskkit/lifecycle"
 	"sluice.io/sluice/worker/internal/taskkit/rebuildlog"
 )
 
 // storeOrder records in an appended table what its task must know about a request, and cannot learn from the new configuration.
 func (p *rebuildPlan) storeOrder(ctx context.Context, n class.Node) error {
-	present, next := p.connector.ForTopics(p.topics...).At(p.path), p.cfg.ForTopics(p.topics...).At(p.path)
+	present, next := p.presentConfig(), p.nextConfig()
 	if !storedrows.CanRebuild(p.table, next) {
 		return nil
 	}
@@ -21,13 +23,39 @@ func (p *rebuildPlan) storeOrder(ctx context.Context, n class.Node) error {
 		return err
 	}
 
+	isRebuilding, err := p.fenceEarlierRebuild(ctx)
+	if err != nil {
+		return err
+	}
+	origin, err := p.origin(ctx, n, isRebuilding)
+	if err != nil {
+		return err
+	}
+
+	p.order = rebuildlog.Order{Accepted: accepted, Origin: origin}
+	if origin != nil {
+		p.order.StoredMs = time.Now().UnixMilli()
+	}
+
 	had := storedrows.PastRetention(p.table, present)
 	return rebuildlog.Edit(ctx, p.table.Table(), func(properties rebuildlog.Properties) {
-		properties.SetOrder(rebuildlog.Order{Accepted: accepted})
+		properties.SetOrder(p.order)
+		properties.WithdrawUndo()
 		if _, isRecorded := properties.Retention(); !isRecorded && next.SilverRetention > 0 {
 			properties.SetRetention(had)
 		}
 	})
+}
+
+// fenceEarlierRebuild keeps a running rebuild from using up the order of this one, and reports whether one was under way.
+func (p *rebuildPlan) fenceEarlierRebuild(ctx context.Context) (bool, error) {
+	stored, err := lifecycle.Read(ctx, p.table.Table().Bucket(), p.path)
+	if stored.Dir == "" {
+		return stored.Rebuilds(), err
+	}
+
+	hasReplaced, err := rebuildlog.Fence(ctx, p.table.Table(), stored.Dir)
+	return stored.Rebuilds() && !hasReplaced, err
 }
 
 // withdrawOrder takes back storeOrder for a request that has failed.
@@ -50,7 +78,7 @@ func (p *rebuildPlan) acceptedLosses(ctx context.Context, n class.Node) (losses 
 		return losses, err
 	}
 
-	losses.Retention = rebuildlog.RetentionOf(p.cfg.ForTopics(p.topics...).At(p.path))
+	losses.Retention = rebuildlog.RetentionOf(p.nextConfig())
 	losses.MissingRows, err = storedrows.CountRows(ctx, p.table, missing...)
 	return losses, err
 }

@@ -15,6 +15,7 @@ import (
 	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/worker/internal/class"
 	"sluice.io/sluice/worker/internal/sink/layout"
+	"sluice.io/sluice/worker/internal/taskkit/rebuildlog"
 	"sluice.io/sluice/worker/silver"
 )
 
@@ -37,7 +38,17 @@ type rebuildPlan struct {
 	// The checks set these. usesOwnRows reports whether some rows may be copied from the table itself.
 	warnings    []string
 	usesOwnRows bool
+	// order is what storeOrder has stored.
+	order rebuildlog.Order
 }
+
+// presentConfig returns the table's own configuration without the patch.
+func (p *rebuildPlan) presentConfig() *config.Sink {
+	return p.connector.ForTopics(p.topics...).At(p.path)
+}
+
+// nextConfig returns the table's own configuration with the patch.
+func (p *rebuildPlan) nextConfig() *config.Sink { return p.cfg.ForTopics(p.topics...).At(p.path) }
 
 // planRebuild turns the settings of a request into a change of the configuration. known are topics that the caller has found.
 func (s *connector) planRebuild(ctx context.Context, n class.Node, table *delta.Snapshot, r rebuild.Request, known ...string,

@@ -135,8 +135,8 @@ func (r Restore) readableFeeds(ctx context.Context) (feeds []feed, err error) {
 	return feeds, nil
 }
 
-// lostFiles returns the data files of a table that do not exist, or not with the size that its log records.
-func lostFiles(ctx context.Context, s *delta.Snapshot) ([]string, error) {
+// unseenFiles returns the data files of a version that do not exist, or not with the size that its log records, by their keys.
+func unseenFiles(ctx context.Context, s *delta.Snapshot) (map[string]*delta.Add, error) {
 	t := s.Table()
 	folder := t.Path() + "/"
 	unseen := map[string]*delta.Add{}
@@ -162,10 +162,16 @@ func lostFiles(ctx context.Context, s *delta.Snapshot) ([]string, error) {
 		}
 	}
 
+	return unseen, nil
+}
+
+// lostFiles returns the paths of those unseenFiles that the table still needs.
+func lostFiles(ctx context.Context, s *delta.Snapshot) ([]string, error) {
+	unseen, err := unseenFiles(ctx, s)
 	if len(unseen) == 0 {
-		return nil, nil
+		return nil, err
 	}
-	now, err := t.Snapshot(ctx) // an erasure may have replaced and deleted files meanwhile
+	now, err := s.Table().Snapshot(ctx) // an erasure may have replaced and deleted files meanwhile
 	if err != nil {
 		return nil, err
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"sync/atomic"
 	"time"
 
 	"sluice.io/sluice/connectors/config"
@@ -90,6 +91,9 @@ type pump struct {
 
 	pumpProgress // what the watchdog sees of the pump
 
+	// interrupt ends the current call of read with a cause. It is nil before the first.
+	interrupt atomic.Pointer[context.CancelCauseFunc]
+
 	// hadProgress reports whether a table has had records of the partition during this run.
 	hadProgress bool
 	// unverifiedStart is the offset at which the partition has begun, until its first records show whether that leaves a gap. Otherwise it is
@@ -114,6 +118,10 @@ func (p *pump) run(ctx context.Context) error {
 		case ctx.Err() != nil: // the task was told to end, or another of its pumps has failed
 			p.leave(writer)
 			return nil
+
+		case errors.Is(err, errWasReset): // It finds the reset when it joins again.
+			p.leave(writer)
+			return p.run(ctx)
 
 		case errors.Is(err, bronze.ErrNoRoom):
 			// The batch was dropped while memory was short. There is memory now, so it is fetched again.
@@ -152,6 +160,7 @@ func (p *pump) read(ctx context.Context, writer *bronze.Partition) error {
 	interruption := writer.Context()
 	stopForwarding := context.AfterFunc(interruption, func() { cancel(context.Cause(interruption)) })
 	defer stopForwarding()
+	p.interrupt.Store(&cancel)
 
 	err := p.awaitTables(ctx)
 	hub := pipe.For(p.client, p.topic)

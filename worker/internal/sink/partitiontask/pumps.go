@@ -44,11 +44,13 @@ func runPumps(env *sinktask.TaskRun, cfg *config.Sink, group *sinktask.AppenderG
 
 		watchProgress(env, group, pumps)
 		watchNames(env, group)
+		watchResets(pumps)
 		if pipe.For(client, topic) == nil {
 			renewOffsets(env, client, cfg.GroupID)
 			watchGroupOffsets(env, pumps)
 			watchHeartbeats(env, cfg, group.Lake, client)
 		}
+
 		work.Go(func() error { startMaintenance(ctx, env, cfg, group.Lake); return nil })
 		return work.Wait()
 	})

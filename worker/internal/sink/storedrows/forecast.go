@@ -78,7 +78,14 @@ func finalChanges(stored schema.Schema, table string, had []smt.Recipe, now smt.
 		}
 	}
 
-	// What the new rows would lack for an old recipe is what they lose.
+	return append(changes, hiddenValues(had, now)...)
+}
+
+// HiddenValues returns clauses about the values that the rows show, and that the new configuration hides or overwrites.
+func (s *Source) HiddenValues() []string { return hiddenValues(s.recipesOfRows(), s.Config.Recipe()) }
+
+// hiddenValues returns what rows with a new recipe would lack for their old ones.
+func hiddenValues(had []smt.Recipe, now smt.Recipe) (changes []string) {
 	for _, recipe := range had {
 		hiding := smt.Recipe{Renames: now.Renames, Masks: now.Masks, Excluded: now.Excluded, Included: now.Included, Computed: now.Computed}
 		recipe.Metadata = ""

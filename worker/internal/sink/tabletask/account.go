@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/internal/rebuild"
@@ -19,7 +20,12 @@ func (table *silverTable) accountForRows(ctx context.Context) error {
 		return nil
 	}
 
-	run := table.run
+	run, old := table.run, table.copy.old.Cached()
+	restore := table.restoreOf(old)
+	if rebuildlog.Of(old).Order().AwaitsConfig(sink.ConfigDigest(restore.Config), time.Now()) {
+		return fmt.Errorf("the rebuild of %s waits up to a minute for the properties with which it was requested", table.path)
+	}
+
 	replacement, err := delta.Open(ctx, run.lake, table.mergePath())
 	if errors.Is(err, delta.ErrNotTable) { // The old table stays.
 		return nil
@@ -37,17 +43,22 @@ func (table *silverTable) accountForRows(ctx context.Context) error {
 		return table.abandon(ctx, fmt.Errorf("the file %s of the new table was deleted or truncated. Repeat the rebuild", missing[0].Path))
 	}
 
-	old := table.copy.old.Cached()
 	audit := storedrows.Audit{Old: old, New: replacement.Cached(), DeadLetters: run.letterStates.known, Moved: run.env.Watchdog.Moved}
 	account, err := audit.Account(ctx)
 	if err != nil {
 		return err
 	}
-	if refusal := table.restoreOf(old).CheckAccount(account); refusal != nil {
+	if refusal := restore.CheckAccount(account); refusal != nil {
 		return table.abandon(ctx, refusal)
 	}
 
 	return rebuildlog.Edit(ctx, replacement, func(properties rebuildlog.Properties) {
-		properties.SetReceipt(rebuild.Receipt{Rows: account})
+		receipt := rebuild.Receipt{Rows: account}
+		if origin := rebuildlog.Of(old).Order().Origin; origin != nil {
+			origin.RebuiltMs = time.Now().UnixMilli()
+			receipt.UndoUntil = origin.KeptUntil(old.FileRetention())
+			properties.SetOrigin(origin)
+		}
+		properties.SetReceipt(receipt)
 	})
 }

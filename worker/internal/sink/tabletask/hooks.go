@@ -36,7 +36,7 @@ func newHooks(ctx context.Context, run *tableRun) (hooks, error) {
 	}
 
 	return append(all, run.letterStates, &fileChecks{run: run}, bronzeChecks{run}, newVacuums(ctx, run), names, run.router,
-		&upkeep{span: upkeepSpan}, run.memory), nil
+		&undos{run: run}, &upkeep{span: upkeepSpan}, run.memory), nil
 }
 
 type (
@@ -63,12 +63,12 @@ type (
 )
 
 var (
-	_ tableHook    = (*vacuums)(nil)
-	_              = []mergeHook{erasedRows{}, (*columnNames)(nil), (*unroutedRecords)(nil)}
-	_ stepHook     = (*sharedTables)(nil)
-	_ caughtUpHook = (*forgetful)(nil)
-	_              = []stepHook{(*publisher)(nil), (*letterStates)(nil), (*fileChecks)(nil), bronzeChecks{}, (*memoryKeeper)(nil)}
-	_              = []idleHook{(*columnNames)(nil), (*pathRouter)(nil), (*upkeep)(nil), (*unroutedRecords)(nil)}
+	_ tableHook = (*vacuums)(nil)
+	_           = []mergeHook{erasedRows{}, (*columnNames)(nil), (*unroutedRecords)(nil)}
+	_           = []stepHook{(*sharedTables)(nil), (*undos)(nil)}
+	_           = []caughtUpHook{(*forgetful)(nil), (*undos)(nil)}
+	_           = []stepHook{(*publisher)(nil), (*letterStates)(nil), (*fileChecks)(nil), bronzeChecks{}, (*memoryKeeper)(nil)}
+	_           = []idleHook{(*columnNames)(nil), (*pathRouter)(nil), (*upkeep)(nil), (*unroutedRecords)(nil)}
 )
 
 // callHooks calls the hooks that implement H, until one fails.

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/worker/commit"
 	"sluice.io/sluice/worker/internal/privacy/hiding"
 	"sluice.io/sluice/worker/internal/taskkit/lifecycle"
@@ -32,6 +33,8 @@ type silverTable struct {
 	mergedAt         time.Time
 	check            fileCheck
 	copy             rowCopy
+	// undone is nil unless an undo has restored the table, and waits for its newer records.
+	undone *delta.Table
 }
 
 // tableSet has the silver tables of a run. With a fixed silver.path there is exactly one.

@@ -40,6 +40,10 @@ func (table *silverTable) start(ctx context.Context) error {
 	if err := table.handle(ctx, event); err != nil {
 		return err
 	}
+	if err := table.startUndo(ctx); err != nil {
+		return err
+	}
+
 	table.report() // the notices of an earlier run may be outdated
 	return nil
 }
@@ -233,7 +237,9 @@ func (table *silverTable) handleMisfit(ctx context.Context, opening error) error
 func (table *silverTable) isBlocked() bool { return table.state.Phase == lifecycle.Blocked }
 
 func (table *silverTable) report() {
-	table.state.Report(table.run.env.Notices, table.name(), table.run.policy)
+	state := table.state
+	state.Undoing = table.undone != nil
+	state.Report(table.run.env.Notices, table.name(), table.run.policy)
 }
 
 func (table *silverTable) name() lifecycle.Table {

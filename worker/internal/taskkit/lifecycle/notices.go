@@ -69,6 +69,10 @@ func (e BronzeIncomplete) Notice(t Table) notice.Notice {
 func (s State) Report(board notice.Board, t Table, p Policy) {
 	switch s.Phase {
 	case Live, Filling:
+		if s.Undoing {
+			board.Raise(t.standing(rebuild.KindRunning, "The last rebuild of "+t.Path+" is being undone. The table has its old rows again, and "+
+				"the newer records are being fetched. No action is needed.", ""))
+		}
 	case Rebuilding:
 		repair := ""
 		if p == Supervised {
@@ -86,7 +90,7 @@ func (s State) Report(board notice.Board, t Table, p Policy) {
 
 	if s.Replacing() {
 		board.Clear(rebuild.NoticeKey(rebuild.KindAbandoned, t.Path))
-	} else {
+	} else if !s.Undoing {
 		board.Clear(rebuild.NoticeKey(rebuild.KindRunning, t.Path))
 	}
 	if s.opened && s.Phase != Blocked { // Until then, the conflict that an earlier run has found may still exist.

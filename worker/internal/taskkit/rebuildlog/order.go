@@ -1,6 +1,10 @@
 package rebuildlog
 
-import "sluice.io/sluice/internal/rebuild"
+import (
+	"time"
+
+	"sluice.io/sluice/internal/rebuild"
+)
 
 // orderProperty has the Order of a rebuild, from its request to its end.
 const orderProperty = "sluice.rebuild1.order"
@@ -9,6 +13,18 @@ const orderProperty = "sluice.rebuild1.order"
 type Order struct {
 	// Accepted has the losses to which the user has agreed.
 	Accepted Losses `json:"accepted,omitzero"`
+	// Origin is nil if the rebuild cannot be undone.
+	Origin *Origin `json:"origin,omitempty"`
+	// StoredMs is set together with Origin.
+	StoredMs int64 `json:"stored_ms,omitempty"`
+}
+
+// configTimeout is the time in which a request stores its configuration, after its Order.
+const configTimeout = time.Minute
+
+// AwaitsConfig reports whether the configuration with a digest is probably about to be replaced by that of the Order.
+func (o Order) AwaitsConfig(digest string, now time.Time) bool {
+	return o.Origin != nil && o.Origin.Config != digest && now.Sub(time.UnixMilli(o.StoredMs)) < configTimeout
 }
 
 // Losses are the causes for which a rebuild may drop rows. They are those at the time of the request, so that --drop-rows does not cover a

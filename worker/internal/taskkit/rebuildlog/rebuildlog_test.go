@@ -38,6 +38,22 @@ func TestStoredProperties(t *testing.T) {
 	}
 }
 
+func TestStoredUndo(t *testing.T) {
+	golden := Properties{
+		"sluice.rebuild1.origin": `{"version":7,"offsets":{"t":{"1":5}},"history_dropped":"h","revert":{"a":null,"b":"x"},"config":"c",` +
+			`"requested_ms":1,"rebuilt_ms":2}`,
+		"sluice.rebuild1.undo": `{"config":"d","requested_ms":3,"restored":9,"from":{"t":{"1":5}},"until":{"t":{"1":8}}}`,
+	}
+
+	written := Properties{}
+	written.SetOrigin(golden.Origin())
+	written.SetUndo(golden.Undo())
+	written.WithdrawUndo()
+	if !maps.Equal(written, golden) {
+		t.Errorf("the properties are written back as %v", written)
+	}
+}
+
 func TestConsentCoversOnlyWhatWasKnown(t *testing.T) {
 	byAt, bySignup := Retention{Ms: 5, Column: "at"}, Retention{Ms: 5, Column: "signup"}
 	for name, c := range map[string]struct {

@@ -8,6 +8,7 @@ import (
 
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/delta/vacuum"
+	"sluice.io/sluice/worker/internal/taskkit/rebuildlog"
 	"sluice.io/sluice/worker/silver/admin"
 	"sluice.io/sluice/worker/silver/evolve"
 )
@@ -54,6 +55,11 @@ func (o *Options) pass(ctx context.Context, x *table, now time.Time) error {
 	limit, limited := s.VersionLimit()
 	if limited {
 		limit.MinAge = o.MinAge
+		if limit.Max > 0 && rebuildlog.Of(s).SparesVersions(now) {
+			limit.Max = 0
+			x.noLaterThan(now.Add(o.MinAge))
+		}
+
 		if _, err := o.expire(ctx, x, s, limit, now); err != nil {
 			return err
 		}

@@ -21,6 +21,7 @@ import (
 	"sluice.io/sluice/internal/lakenames"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/worker/internal/taskkit/idle"
+	"sluice.io/sluice/worker/internal/taskkit/rebuildlog"
 	"sluice.io/sluice/worker/silver/evolve"
 )
 
@@ -163,6 +164,26 @@ func TestLimitAndBudgetHold(t *testing.T) {
 		}
 		if !s.exists("uncommitted") || len(s.notices.All()) > 0 {
 			s.Errorf("the uncommitted file exists: %t; notices: %v", s.exists("uncommitted"), s.notices.All())
+		}
+	})
+}
+
+func TestVersionLimitLeavesAnHourForAnUndo(t *testing.T) {
+	t.Parallel()
+	simulate(t, map[string]string{"owner": "ann"}, func(s *scene) {
+		origin := &rebuildlog.Origin{RebuiltMs: time.Now().UnixMilli()}
+		s.must(rebuildlog.Edit(s.Context(), s.table, func(p rebuildlog.Properties) { p.SetOrigin(origin) }))
+		defer s.start(s.options(config.Versions{Max: 10, MaxGiven: true}))()
+
+		s.churn(120, time.Second)
+		time.Sleep(time.Hour)
+		if n := s.versions(); n <= s.snapshot().Version {
+			s.Errorf("only %d versions are left after an hour", n)
+		}
+
+		time.Sleep(time.Hour)
+		if n := s.versions(); n > 100 {
+			s.Errorf("%d versions are left after two hours", n)
 		}
 	})
 }

@@ -1,0 +1,77 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"sluice.io/sluice/internal/delay"
+	"sluice.io/sluice/internal/notice"
+	"sluice.io/sluice/internal/rebuild"
+)
+
+// undoRebuild has a node undo the last rebuild of a table, and waits for the result. Without a confirmation, it only checks.
+func (a *app) undoRebuild(ctx context.Context, r *restClient, page *tablePage, request rebuild.Request, isConfirmed bool) error {
+	asks := !request.DryRun && !isConfirmed
+	request.DryRun = request.DryRun || asks
+
+	var answer rebuild.Answer
+	if _, err := r.do(ctx, "POST", page.route("/rebuild"), request, &answer); err != nil {
+		return err
+	}
+	a.warnOfRebuild(answer)
+
+	text, isDone := answer.Message, false
+	switch {
+	case asks:
+		return usagef("the checks have passed; this replaces the %s rows of %s; add --yes to confirm", countText(page.Rows), page.URL)
+	case request.DryRun:
+		text = fmt.Sprintf("the checks have passed: the last rebuild of %s can be undone. Nothing was changed.", page.URL)
+	case answer.Waits:
+		text += fmt.Sprintf(" `%s` shows what that waits for.", notice.Command("sluice", "connector", "status", answer.Connector))
+	default:
+		after, err := rebuildWatch{r: r, before: page, connector: answer.Connector}.awaitUndo(ctx)
+		if err != nil {
+			return err
+		}
+		text += fmt.Sprintf("\nThe rebuild is undone: %s rows. It had %s.", countText(after.Rows), countText(page.Rows))
+		page, isDone = after, true
+	}
+
+	if a.output == "json" {
+		return a.json(map[string]any{"table": page.URL, "connector": answer.Connector, "undone": isDone, "rows": page.Rows})
+	}
+	_, err := fmt.Fprintln(a.Out, text)
+	return err
+}
+
+// awaitUndo waits until the table has its old rows and the newer records, and returns its page.
+func (w rebuildWatch) awaitUndo(ctx context.Context) (*tablePage, error) {
+	status := notice.Command("sluice", "connector", "status", w.connector)
+	left := func(err error) (*tablePage, error) {
+		return nil, fmt.Errorf("the undo is not complete yet; it continues, and `%s` shows what it waits for: %w", status, err)
+	}
+
+	version, answered, advanced := w.before.Version, time.Now(), time.Now()
+	for pause := 50 * time.Millisecond; delay.Sleep(ctx, pause); pause = min(pause+pause/4, time.Second) {
+		page, err := askPage(ctx, w.r, w.before.Lake, w.before.Path)
+		if err != nil && time.Since(answered) > maxSilence {
+			return left(err)
+		}
+		if err != nil { // the node may be restarting, and others go on
+			continue
+		}
+
+		answered = time.Now()
+		switch {
+		case page.Configuration[rebuild.UndoProperty] == "":
+			return page, w.outcome(ctx, rebuild.ReceiptIn(page.Configuration) == nil)
+		case page.Version != version:
+			version, advanced = page.Version, answered
+		case time.Since(advanced) > mostStart:
+			return left(fmt.Errorf("the table has not changed for %s", mostStart))
+		}
+	}
+
+	return left(context.Cause(ctx))
+}

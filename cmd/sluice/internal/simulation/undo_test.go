@@ -1,0 +1,154 @@
+package simulation
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/rebuild"
+	"sluice.io/sluice/internal/testkit/ports"
+)
+
+// lateCommit makes the next commit of an operation to the table of the views arrive late, even if its sender has given up or died by then.
+type lateCommit struct {
+	operation string
+	delay     time.Duration
+}
+
+// putLate stores an object, after the delay of the world's lateCommit if it is that.
+func (l processLake) putLate(ctx context.Context, key string, data []byte) error {
+	late := l.world.lateCommit.Load()
+	isMeant := late != nil && strings.HasPrefix(key, eventsPath(viewsTopic)+"/_delta_log/") &&
+		bytes.Contains(data, []byte(`"operation":"`+late.operation+`"`))
+	if !isMeant || !l.world.lateCommit.CompareAndSwap(late, nil) {
+		return l.to(key).PutIfAbsent(ctx, key, data)
+	}
+
+	answer, sent := make(chan error, 1), bytes.Clone(data)
+	l.world.running.Go(func() {
+		time.Sleep(late.delay)
+		answer <- l.to(key).PutIfAbsent(context.WithoutCancel(ctx), key, sent)
+	})
+
+	select {
+	case err := <-answer:
+		return err
+	case <-ctx.Done():
+		return store.ErrUnknownOutcome
+	}
+}
+
+// rebuildViews requests a rebuild that drops every fifth view, and may change the partitions.
+func (a *application) rebuildViews(partitionBy string) {
+	a.note("REBUILD (%s)", viewsTopic)
+	settings := map[string]string{"silver.filter": "int(after.id) % 5 != 0", "silver.partition.by": partitionBy}
+	a.call("POST", tableRoute(eventsPath(viewsTopic), "rebuild"), rebuild.Request{Settings: settings}, nil)
+}
+
+// awaitRebuiltViews waits for the end of rebuildViews, and checks that only the filter has taken rows.
+func (a *application) awaitRebuiltViews() {
+	sent := a.sent.Load()
+	a.await(func() error {
+		table, ids, err := a.readEvents(viewsTopic)
+		if err != nil {
+			return err
+		}
+
+		receipt := rebuild.ReceiptIn(table.Metadata.Configuration)
+		if receipt == nil || table.Metadata.Configuration["sluice.rebuild1.order"] != "" {
+			return errors.New("the views have not been rebuilt")
+		}
+		if rows := receipt.Rows; rows.Copied+rows.Filtered != rows.Before {
+			a.fatal("the account of %d views is: %s", rows.Before, rows)
+		}
+
+		for id := range sent {
+			if id%5 != 0 && !ids[strconv.FormatInt(id, 10)] {
+				return fmt.Errorf("version %d of the views lacks event %d", table.Version, id)
+			}
+		}
+		return nil
+	})
+}
+
+// undoViews requests the undo of rebuildViews. The table must then get all events again.
+func (a *application) undoViews() {
+	a.note("UNDO (%s)", viewsTopic)
+	a.await(func() error {
+		err := a.try("POST", tableRoute(eventsPath(viewsTopic), "rebuild"), rebuild.Request{Undo: true}, nil)
+		if err != nil && strings.Contains(err.Error(), "already undone") { // An earlier attempt has lost its answer.
+			return nil
+		}
+		return err
+	})
+}
+
+// disturbViews calls request while a commit of the views is late. If withFault is set, one of their writers fails before or after it.
+func (a *application) disturbViews(r *rand.Rand, withFault bool, request func()) {
+	a.awaitVoters()
+	steps := []func(){request}
+	if withFault {
+		victim := pick(r, pick(r, a.viewWriters()...), a.ownerIn(viewsTopic, viewsTopic))
+		fail := pick(r, (*cluster).kill, (*cluster).kill, (*cluster).freezeAtNextWrite, (*cluster).cutOffFor)
+		steps = append(steps, func() { fail(a.cluster, victim, time.Duration(2+r.IntN(20))*time.Second) })
+	}
+
+	a.lateCommit.Store(&lateCommit{pick(r, "REBUILD", "STREAMING UPDATE"), time.Duration(1+r.IntN(15)) * time.Second})
+	for _, i := range r.Perm(len(steps)) {
+		steps[i]()
+		a.chooseNode()
+		a.wait(time.Duration(r.IntN(pick(r, 100, 2000, 6000))) * time.Millisecond)
+	}
+	a.awaitNodes()
+}
+
+// TestRebuildSeeds rebuilds a table that is the only copy of its events, undoes that, and erases from it, while several nodes write it.
+func TestRebuildSeeds(t *testing.T) {
+	port := ports.Consecutive(t, clusterPorts)
+	for _, seed := range seeds(t, 2) {
+		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) {
+			r := rand.New(rand.NewPCG(seed, 6))
+			s := clusterSetup{setup: setup{kinds: []kind{plain}, uploadTime: pick(r, 0, 1100*time.Millisecond)}, founders: 3}
+			s.latency = pick(r, 0, 2*time.Millisecond, 20*time.Millisecond)
+			simulateCluster(t, port, seed, s, func(c *cluster) {
+				c.withEvents(seed, func(a *application) { a.rebuildAndUndo(r) })
+			})
+		})
+	}
+}
+
+func (a *application) rebuildAndUndo(r *rand.Rand) {
+	if r.IntN(2) == 0 { // The next request meets the last commit of this rebuild, which changes no row.
+		a.lateCommit.Store(&lateCommit{"REBUILD", time.Duration(r.IntN(4000)) * time.Millisecond})
+		a.call("POST", tableRoute(eventsPath(viewsTopic), "rebuild"), nil, nil)
+		a.await(func() error {
+			if a.lateCommit.Load() != nil {
+				return errors.New("the rebuild has not sent its last commit")
+			}
+			return nil
+		})
+	}
+
+	// A node fails only once, because all partitions may have the same owner afterwards.
+	faultAt, partitionBy := pick(r, "rebuild", "undo", "undo", "erasure"), pick(r, "day(at)", "month(at)")
+	a.disturbViews(r, faultAt == "rebuild", func() { a.rebuildViews(partitionBy) })
+	a.awaitRebuiltViews()
+	a.disturbViews(r, faultAt == "undo", a.undoViews)
+	a.awaitEvents()
+
+	a.lateCommit.Store(nil)
+	if faultAt == "erasure" {
+		a.eraseVisitor(func(c *cluster, writer *machine, d time.Duration) {
+			a.rebuildEvents(viewsTopic)
+			delete(a.rebuilding, viewsTopic) // The erasure deletes the log that would show it.
+			c.cutOffFor(writer, d)
+		})
+	}
+}

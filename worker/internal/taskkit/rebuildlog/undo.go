@@ -1,0 +1,106 @@
+package rebuildlog
+
+import (
+	"time"
+
+	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/internal/rebuild"
+)
+
+// originProperty has the Origin of the last rebuild.
+const originProperty = "sluice.rebuild1.origin"
+
+// undoPeriod is how long versions.max spares the Origin of a rebuild. It is an hour, with a margin for the commit and for clocks.
+const undoPeriod = 65 * time.Minute
+
+// Offsets has an offset for some partitions, by topic. They include the bases of generations.
+type Offsets map[string]map[int32]int64
+
+// Origin is the state to which the undo of a rebuild returns.
+//
+// It is the table at the request, and not just before the replacement, since writers may add rows with the new properties in between.
+type Origin struct {
+	Version int64 `json:"version"`
+	// Offsets are those below which that version has all its records.
+	Offsets Offsets `json:"offsets"`
+	// HistoryDropped is its delta.PropHistoryDropped, which an erasure changes.
+	HistoryDropped string `json:"history_dropped,omitempty"`
+	// Revert takes back the properties that the rebuild has set, and Config is a digest of the table's configuration with them.
+	Revert rebuild.Patch `json:"revert,omitempty"`
+	Config string        `json:"config"`
+
+	RequestedMs int64 `json:"requested_ms"`
+	RebuiltMs   int64 `json:"rebuilt_ms,omitempty"`
+}
+
+// KeptUntil returns the time before which the limits of a table do not delete the Origin.
+func (o *Origin) KeptUntil(limit delta.VersionLimit) time.Time {
+	until := o.RequestedMs + max(limit.MaxAge, limit.MinAge).Milliseconds()
+	if limit.Max > 0 {
+		until = min(until, o.RebuiltMs+undoPeriod.Milliseconds())
+	}
+	return time.UnixMilli(until).UTC().Truncate(time.Second)
+}
+
+// Origin returns that of the last rebuild, or nil if it cannot be undone.
+func (p Properties) Origin() *Origin {
+	var o Origin
+	if !p.get(originProperty, &o) {
+		return nil
+	}
+	return &o
+}
+
+// SetOrigin stores the Origin of a rebuild in its replacement.
+func (p Properties) SetOrigin(o *Origin) { p.set(originProperty, o) }
+
+// SparesVersions reports whether versions.max must wait, because an undo may need the versions that it would delete.
+func (p Properties) SparesVersions(now time.Time) bool {
+	if p.Order().Origin != nil {
+		return true
+	}
+	origin := p.Origin()
+	return origin != nil && now.Sub(time.UnixMilli(origin.RebuiltMs)) < undoPeriod
+}
+
+// Undo is an undo that is requested or under way.
+type Undo struct {
+	// Config is the digest of the reverted configuration. The request is stored first, and takes effect when the task has that.
+	Config      string `json:"config"`
+	RequestedMs int64  `json:"requested_ms"`
+
+	// The commit that brings back the old files sets the other fields. Restored is the version that it follows.
+	Restored int64 `json:"restored,omitempty"`
+	// From and Until enclose the records that the table then lacks, although its offsets have passed them.
+	From  Offsets `json:"from,omitempty"`
+	Until Offsets `json:"until,omitempty"`
+}
+
+// HasRestored reports whether there is an Undo that has brought back the old files.
+func (u *Undo) HasRestored() bool { return u != nil && u.Restored > 0 }
+
+// Undo returns the table's Undo, or nil.
+func (p Properties) Undo() *Undo {
+	var u Undo
+	if !p.get(rebuild.UndoProperty, &u) {
+		return nil
+	}
+	return &u
+}
+
+// SetUndo stores an Undo.
+func (p Properties) SetUndo(u *Undo) { p.set(rebuild.UndoProperty, u) }
+
+// WithdrawUndo removes an Undo that has not changed the rows yet.
+func (p Properties) WithdrawUndo() {
+	if !p.Undo().HasRestored() {
+		delete(p, rebuild.UndoProperty)
+	}
+}
+
+// ForgetRebuilds removes what an old version says about rebuilds, before it becomes the newest again.
+func (p Properties) ForgetRebuilds() {
+	for _, name := range []string{orderProperty, originProperty, rebuild.ReceiptProperty} {
+		delete(p, name)
+	}
+}
