@@ -14,9 +14,15 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/internal/testkit/broker"
+	"sluice.io/sluice/internal/testkit/proc"
+	"sluice.io/sluice/worker/internal/taskkit/lifecycle"
 	"sluice.io/sluice/worker/internal/taskkit/usage"
 )
+
+// benchVisits is the number of events in a benchmark.
+const benchVisits = 400_000
 
 // visit is an event of the benchmark.
 type visit struct {
@@ -83,8 +89,8 @@ func BenchmarkEventBacklog(b *testing.B) {
 	}
 }
 
-func drainVisits(b *testing.B, encode func(visit) []byte, settings []string) {
-	const partitions, events = 4, 400_000
+func drainVisits(b *testing.B, encode func(visit) []byte, settings []string) *world {
+	const partitions, events = 4, benchVisits
 	w := &world{t: b, b: broker.Start(b), c: newCluster(), lake: mem.New("lake"), memoryLimit: 1 << 30}
 	w.b.Topic(topic, partitions)
 
@@ -118,4 +124,35 @@ func drainVisits(b *testing.B, encode func(visit) []byte, settings []string) {
 	}
 
 	b.ReportMetric(float64((usage.ProcessTime()-before).Microseconds())/events, "CPU-µs/event")
+	return w
+}
+
+// BenchmarkRebuildFromOwnRows measures the CPU time for a row of a table without bronze that is rebuilt.
+func BenchmarkRebuildFromOwnRows(b *testing.B) {
+	const path = "silver/" + topic
+	withShard := func(v visit) []byte { return fmt.Appendf(nil, `{"shard":%d,%s`, v.user%200, v.json()[1:]) }
+
+	for _, test := range [][]string{{"type", "silver.columns.types", "at:timestamp"}, {"partitions", "silver.partition.by", "shard"}} {
+		b.Run(test[0], func(b *testing.B) {
+			settings := []string{"cdc.format", "append", "commit.interval.ms", "1000", "bronze.enabled", "false"}
+			w := drainVisits(b, withShard, settings)
+			if err := AskAnew(b.Context(), w.lake, path); err != nil {
+				b.Fatal(err)
+			}
+
+			before := usage.ProcessTime()
+			w.c.set(func() {
+				w.c.conns = []ownership.Connector{connector("c", append(settings, test[1:]...)...)}
+				w.c.conns[0].Version++
+				w.c.mine = own(2, tableTask())
+			})
+
+			proc.Eventually(b, 5*time.Minute, "the table is rebuilt", func() (bool, string) {
+				stored, err := lifecycle.Read(b.Context(), w.lake, path)
+				return err == nil && !stored.Rebuilds(), fmt.Sprint(stored, err)
+			})
+
+			b.ReportMetric(float64((usage.ProcessTime()-before).Microseconds())/benchVisits, "CPU-µs/row")
+		})
+	}
 }
