@@ -4,6 +4,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -23,12 +24,21 @@ func TestFilesBesideOlderRelease(t *testing.T) {
 
 	c := newCluster(t, 3)
 	released, present := c.nodes[0], c.nodes[1]
-	released.bin = releasedBinary(t, fifthRelease)
 	for _, n := range c.nodes {
+		n.bin = releasedBinary(t, fifthRelease)
 		n.env = []string{"SLUICE_CONNECTORS_DIR=" + dir}
 	}
 
+	// The old release forms the cluster. Two new nodes could apply the file before they know of the third, and then keep it out.
 	c.startAll(t, []int{0, 1, 2})
+	c.whole(t)
+	for _, n := range c.nodes[1:] {
+		n.Kill()
+		n.bin = ""
+		n.start(t)
+		n.ready(t)
+	}
+
 	c.whole(t)
 	await := func(want string) {
 		t.Helper()
@@ -39,7 +49,10 @@ func TestFilesBesideOlderRelease(t *testing.T) {
 	}
 
 	for _, step := range []struct{ leader, role string }{{released.id, "the leader "}, {present.id, "node "}} {
-		present.call(t, "PUT", "/sluice/v1/cluster/leader/"+step.leader, nil)
+		proc.Eventually(t, time.Minute, step.leader+" leads", func() (bool, string) {
+			_, body := present.call(t, "PUT", "/sluice/v1/cluster/leader/"+step.leader, nil)
+			return c.leader(t) == slices.Index(c.ids(), step.leader), body
+		})
 		await(step.role + released.id + " runs an older release")
 	}
 
