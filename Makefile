@@ -35,15 +35,16 @@ SLOW_PACKAGES := ./cmd/sluice/bench ./connectors/delta/bench ./worker/silver/ben
 PACKAGES = $$($(GO) list ./... | grep -v -e /cmd/sluice/e2e -e /delta/foreign -e /delta/s3test $(SLOW_PACKAGES:.%=-e %))
 HISTORIES = GOGC=800 GOMEMLIMIT=3GiB $(GO) test -vet=off -count=1 -timeout 30m -run $(call any_of,$(call listed,histories)) $(TESTFLAGS) \
 	./worker/silver
-# The packages in which goroutines share state. make race RACE=./... checks all of them.
-RACE ?= ./api ./api/console ./api/dashboards ./api/mysql ./cmd/sluice/internal/... ./connectors/delta ./connectors/kafka \
-	./connectors/store/cache ./coordinator ./coordinator/peer ./coordinator/raftnode ./worker ./worker/bronze ./worker/commit \
-	./worker/events ./worker/relay ./worker/silver ./worker/internal/class/... ./worker/internal/erase ./worker/internal/source/pipe \
-	./worker/internal/sink/sinktask ./worker/internal/sink/tabletask ./worker/internal/source ./worker/internal/backup \
-	./worker/internal/taskkit/idle ./internal/iceberg/publisher ./worker/internal/sink/continuation \
-	./connectors/store/blob ./internal/capture/mysql ./internal/capture/postgres ./internal/guard ./worker/internal/drop
+# The packages in which goroutines share state. Their tests also run the goroutines of others, which internal/arch/race_test.go lists.
+# make race RACE=./... RACE_SKIP= checks everything.
+RACE ?= ./api ./api/dashboards ./api/mysql ./cmd/sluice/internal/clusterstate ./cmd/sluice/internal/connectordir \
+	./cmd/sluice/internal/eventstores ./cmd/sluice/internal/simulation ./connectors/delta ./connectors/kafka ./connectors/store/blob \
+	./connectors/store/cache ./coordinator ./coordinator/peer ./coordinator/raftnode ./internal/capture/mysql ./internal/capture/postgres \
+	./internal/guard ./internal/iceberg/publisher ./worker ./worker/bronze ./worker/commit ./worker/events ./worker/relay \
+	./worker/internal/backup ./worker/internal/class/eventstore ./worker/internal/drop ./worker/internal/sink/continuation \
+	./worker/internal/sink/silverwriter ./worker/internal/sink/sinktask ./worker/internal/source/pipe ./worker/internal/taskkit/idle
 # These take minutes with the race detector, and other tests of their packages start the same goroutines.
-RACE_SKIP ?= Test.*Laws TestClusterSeeds TestTheBacklogOfARemovedTopic
+RACE_SKIP ?= Test.*Laws TestClusterSeeds TestTheBacklogOfARemovedTopic TestGeneratedConfigurations
 # hashicorp/raft 1.7.3 reads a follower's ID without a lock while it stores the same ID with a new address. The detector may report that.
 RACE_IN_RAFT := TestAllNodesReturnWithOtherAddresses
 # errcheck and ineffassign check the lines that were added or changed after this commit, the release 0.6.

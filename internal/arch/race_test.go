@@ -12,12 +12,18 @@ import (
 
 // racedBy names, for a package that `make race` omits, one of its packages whose tests run the goroutines of the first.
 var racedBy = map[string]string{
+	"cmd/sluice/internal/mirror":         "cmd/sluice/internal/simulation",
+	"worker/internal/class/sink":         "cmd/sluice/internal/simulation",
+	"worker/internal/class/source":       "cmd/sluice/internal/simulation",
+	"worker/internal/erase":              "cmd/sluice/internal/simulation",
+	"worker/internal/source":             "cmd/sluice/internal/simulation",
+	"worker/internal/sink/tabletask":     "worker",
 	"api/events":                         "api",
 	"internal/iceberg/export":            "api",
 	"cmd/sluice/node":                    "cmd/sluice/internal/simulation",
-	"connectors/columnar":                "worker/silver",
-	"connectors/delta/dv":                "worker/silver",
-	"connectors/delta/rows":              "worker/silver",
+	"connectors/columnar":                "worker",
+	"connectors/delta/dv":                "worker",
+	"connectors/delta/rows":              "worker",
 	"connectors/delta/vacuum":            "worker",
 	"worker/internal/controlplane":       "cmd/sluice/internal/simulation",
 	"worker/internal/health/filecheck":   "worker",
@@ -57,7 +63,7 @@ func TestTheRaceDetectorSeesEveryPackageWithGoroutines(t *testing.T) {
 	}
 
 	for _, s := range sources(t) {
-		partOfSilver := within(s.pkg, "worker/silver") // The tests of silver's subpackages are those of the Merger.
+		partOfSilver := within(s.pkg, "worker/silver") // The tests of package worker run its merges and compactions.
 		exempt := slices.ContainsFunc(withoutRace, func(folder string) bool { return within(s.pkg, folder) })
 		if s.test || partOfSilver || exempt || raced(s.pkg) || raced(racedBy[s.pkg]) {
 			continue
