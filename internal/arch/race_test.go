@@ -18,6 +18,7 @@ var racedBy = map[string]string{
 	"worker/internal/erase":              "cmd/sluice/internal/simulation",
 	"worker/internal/source":             "cmd/sluice/internal/simulation",
 	"worker/internal/sink/tabletask":     "worker",
+	"worker/internal/class":              "worker",
 	"api/events":                         "api",
 	"internal/iceberg/export":            "api",
 	"cmd/sluice/node":                    "cmd/sluice/internal/simulation",
