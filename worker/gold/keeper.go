@@ -111,6 +111,8 @@ type Keeper struct {
 	follower   *follower
 	checkpoint int64 // the version of the last one, or that at which the table was opened
 	surveyed   survey.Files
+	// isReplacing reports whether the table may have more files that Spark misreads. Idle steps then go on replacing them.
+	isReplacing bool
 
 	query           *sql.Query // as it was last computed
 	dialect         sql.Dialect
@@ -269,6 +271,9 @@ func (k *Keeper) wouldFailAgain(sourceVersions versions, now time.Time) bool {
 // step applies the changes of the sources if it can, and otherwise computes all rows.
 func (k *Keeper) step(ctx context.Context, sourceVersions versions) (Result, error) {
 	if k.follower != nil && maps.Equal(k.reflectedVersions, sourceVersions) && (!k.usesClock || k.Now().Unix() == k.clock.Unix()) {
+		if k.isReplacing {
+			k.replaceMisread(ctx)
+		}
 		return k.flushIfDue(ctx)
 	}
 

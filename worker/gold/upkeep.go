@@ -28,10 +28,7 @@ func (k *Keeper) maintain(ctx context.Context) error {
 		}
 	}
 
-	if err := k.surveyed.ReplaceAll(ctx, k.table, new(optimize.Result)); err != nil && ctx.Err() == nil {
-		k.Logger.Warn("compaction of a gold table failed; retrying later", "table", k.Path, "error", err)
-	}
-
+	k.replaceMisread(ctx)
 	if s := k.table.Cached(); s.Version/checkpointInterval > k.checkpoint/checkpointInterval {
 		k.checkpoint = s.Version
 		if _, err := k.table.Checkpoint(ctx, s, delta.CheckpointOptions{Brief: true}); err != nil && ctx.Err() == nil {
@@ -39,6 +36,15 @@ func (k *Keeper) maintain(ctx context.Context) error {
 		}
 	}
 	return ctx.Err()
+}
+
+// replaceMisread takes one step toward a table without files that Spark misreads.
+func (k *Keeper) replaceMisread(ctx context.Context) {
+	var err error
+	k.isReplacing, err = k.surveyed.ReplaceSome(ctx, k.table, new(optimize.Result))
+	if err != nil && ctx.Err() == nil {
+		k.Logger.Warn("compaction of a gold table failed; retrying later", "table", k.Path, "error", err)
+	}
 }
 
 // dueFiles returns the paths of the files that are worth a rewrite, so that its cost follows the changes: those that have lost

@@ -188,15 +188,28 @@ func TestCompactionReplacesWhatSparkMisreads(t *testing.T) {
 }
 
 func TestGoldReplacesWhatSparkMisreads(t *testing.T) {
-	const path = "gold/groups"
+	const path = "gold/sites"
 	p := newPipeline(t, mem.New("lake"))
-	p.sendRows(0)
+	start := func() {
+		k, err := gold.New(gold.Options{Connector: "g", Lake: p.lake, Path: path, Query: "SELECT id, site FROM silver.t"})
+		p.must(err)
+		t.Cleanup(k.Close)
+		p.keepers = []*gold.Keeper{k}
+	}
+
+	start()
+	for id := range 20 { // Each commit adds a file, so the search goes on in an idle step.
+		p.send(p.upsert(id))
+	}
 	p.spoil(path, "site")
 
-	k, err := gold.New(gold.Options{Connector: "g", Lake: p.lake, Path: path, Query: goldQueries[path], Feed: true})
-	p.must(err)
-	t.Cleanup(k.Close)
-	p.keepers = []*gold.Keeper{k}
+	start()
+	p.updateGold()
 	p.updateGold()
 	p.wantClass(path, encodings.Plain)
+
+	p.send(p.upsert(0))
+	if count, _ := p.snapshot(path).NumRecords(); count != 20 {
+		t.Errorf("after an update, the table has %d rows", count)
+	}
 }
