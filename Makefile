@@ -219,6 +219,11 @@ bench-source: ## First copy vs. connectorx with delta-rs (installs them); source
 	$(POSTGRES) SLUICE_BINARY=$(or $(SLUICE_BINARY),$(CURDIR)/bin/sluice) SLUICE_PLAIN_COPY=$$(.ci/stack/install plain-copy | tail -n 1) \
 		$(GO) test -tags real,$(TAGS) -v -count=1 -run '^$$' -bench 'FirstCopy$$|Source$$' -benchtime 1x -timeout 90m ./cmd/sluice/e2e
 
+.PHONY: bench-encodings
+bench-encodings: ## Plain vs. compact encodings: bytes of each event, and Spark's CPU for a scan with Iceberg 1.9 and 1.12 (installs them)
+	SLUICE_BENCH_ICEBERGS=$$(.ci/stack/iceberg-older):$$(.ci/stack/iceberg) \
+		$(GO) test -tags real,$(TAGS) -v -count=1 -run '^$$' -bench 'Encodings$$' -benchtime 1x -timeout 30m ./cmd/sluice/e2e
+
 .PHONY: bench-connect
 # It measures the binary that make install builds, or SLUICE_BINARY. SLUICE_BENCH_EVENTS=1000000 sets the size of each of four backlogs.
 bench-connect: ## Appended events vs. Kafka Connect with Apache Iceberg's sink (installs them): CPU, memory, size, pause after a kill
