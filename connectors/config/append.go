@@ -117,8 +117,12 @@ func (e *evaluation) retentionColumn() string {
 	if column := e.get(RetentionColumnKey).text; column != "" {
 		return column
 	}
+	return firstTimeColumn(e.get("silver.partition.by").list)
+}
 
-	for _, entry := range e.get("silver.partition.by").list {
+// firstTimeColumn returns the argument of the first period among some entries of silver.partition.by, or "".
+func firstTimeColumn(entries []string) string {
+	for _, entry := range entries {
 		if column, period := smt.PartitionSource(entry); period.Kind != schema.Void {
 			return column
 		}

@@ -335,6 +335,10 @@ func (s *Sink) For(topic string) *Sink {
 	if o == nil {
 		return s
 	}
+	if heir := s.heirs[topic]; heir != nil {
+		return heir
+	}
+
 	o.mu.Lock()
 	defer o.mu.Unlock()
 
@@ -470,7 +474,7 @@ func (s *Sink) Digest(topic string) uint64 {
 			fmt.Fprintf(h, "%q%q", key, raw[key])
 		}
 	}
-	fmt.Fprint(h, s.For(topic).CommitCostLimit)
+	fmt.Fprint(h, s.For(topic).CommitCostLimit, s.For(topic).inherited)
 
 	// A table reports the columns that its own lists show and the connector's hide, so its task must restart when those change.
 	for _, key := range []string{MaskKey, ExcludeKey, BronzeExcludeKey} {

@@ -146,6 +146,10 @@ type Sink struct {
 	excluded  []*regexp.Regexp // of topics.exclude
 	overrides *overrides       // nil if no topic has settings of its own
 	scope     []string         // of ForTopics
+
+	// inherited describes what Inheriting has added, and heirs has its results for the topics of the scope, if they need their own.
+	inherited string
+	heirs     map[string]*Sink
 }
 
 // Chain compiles the transforms, silver.filter and the masks. A Chain belongs to one goroutine, so each decoder gets its own.

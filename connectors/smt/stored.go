@@ -10,6 +10,7 @@ import (
 	"sluice.io/sluice/connectors/internal/derived"
 	"sluice.io/sluice/connectors/internal/recordmeta"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/internal/continued"
 )
 
 // keepsMasksKey is set in the configuration of the masks for values that may be hashes already. It is not a property of connectors.
@@ -54,6 +55,7 @@ func NewStored(config map[string]string, had Recipe, mayBeMasked []string) (*Sto
 	}
 
 	config = maps.Clone(config)
+	delete(config, continued.GeneratedKey) // The rows have these columns, perhaps for another time zone.
 	config[filterKey] = strings.Join(todo.conditions, " && ")
 	config[partitionKey] = strings.Join(todo.partitions, ",")
 	config[storedPeriodsKey] = strings.Join(periodColumns(had.Partitions), ",")

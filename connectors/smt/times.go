@@ -206,9 +206,13 @@ func TimeOf(v connectors.Value) (us int64, ok bool) {
 	return days * dayUs, ok
 }
 
-// addPeriods compiles the functions in silver.partition.by. Each adds a column to the rows that have its argument.
+// addPeriods compiles the functions in silver.partition.by, and the generated columns. Each adds a column to the rows that have its source.
 func (c *Chain) addPeriods(config map[string]string) error {
-	var functions, columns []string
+	columns, err := generatedColumns(config)
+	if err != nil {
+		return err
+	}
+
 	for _, entry := range list(config[partitionKey]) {
 		function, of := parsePeriod(entry)
 		if function == "" {
@@ -217,14 +221,16 @@ func (c *Chain) addPeriods(config map[string]string) error {
 		if slices.ContainsFunc(list(config[maskKey]), func(name string) bool { return strings.EqualFold(name, of) }) {
 			return wrong(partitionKey, "%s would reveal a part of a column that %s hides: partition by another column", entry, maskKey)
 		}
-		functions, columns = append(functions, function), append(columns, of)
+
+		value := func(v connectors.Value) connectors.Value { return periodOf(function, v) }
+		columns = append(columns, timeColumn{name: of + "_" + function, source: of, typ: schema.Of(periods[function].kind), value: value})
 	}
 
-	if functions == nil {
+	if columns == nil {
 		return nil
 	}
 	type added struct {
-		function string
+		value    func(connectors.Value) connectors.Value
 		from, at int
 	}
 
@@ -236,11 +242,11 @@ func (c *Chain) addPeriods(config map[string]string) error {
 
 	derive := func(old *connectors.Shape) (plan, error) {
 		p := plan{shape: copyShape(old)}
-		for k, function := range functions {
+		for _, derived := range columns {
 			for i := range old.Names {
-				if name, t := columns[k]+"_"+function, schema.Of(periods[function].kind); means(columns[k], old, i) {
-					p.adds = append(p.adds, added{function, i, put(p.shape, name, t)})
-					declare(p.shape, name, connectors.Declaration{Type: t})
+				if means(derived.source, old, i) {
+					p.adds = append(p.adds, added{derived.value, i, put(p.shape, derived.name, derived.typ)})
+					declare(p.shape, derived.name, connectors.Declaration{Type: derived.typ})
 				}
 			}
 		}
@@ -259,7 +265,7 @@ func (c *Chain) addPeriods(config map[string]string) error {
 		out := connectors.NewRow(p.shape, make([]connectors.Value, len(p.shape.Names)), r.Rescued())
 		copy(out.Values, r.Values)
 		for _, a := range p.adds {
-			out.Values[a.at] = periodOf(a.function, r.Values[a.from])
+			out.Values[a.at] = a.value(r.Values[a.from])
 		}
 		return p.originals.keep(r, out), nil
 	}

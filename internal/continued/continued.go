@@ -4,13 +4,21 @@ package continued
 import (
 	"encoding/json"
 	"fmt"
+	"time"
 )
 
 // Property is the property of the silver table that holds its Origin. It is set by the commit that creates the table, and never changes.
 // A rebuild keeps all properties that begin with this name.
 const Property = "sluice.continue"
 
-const formatVersion = 1
+// An Origin has the second version only if it needs that. Release 0.7 would ignore what is inherited, and refuses that version.
+const firstVersion, inheritingVersion = 1, 2
+
+// TimeOfDay is the key of field metadata that marks a text column which had Iceberg's type time.
+const TimeOfDay = "sluice.time-of-day"
+
+// FormatTimeOfDay returns the text in such a column for some microseconds since midnight.
+func FormatTimeOfDay(us int64) string { return time.UnixMicro(us).UTC().Format("15:04:05.999999") }
 
 // Origin is the old table, as it was at the switch.
 type Origin struct {
@@ -27,7 +35,8 @@ type Origin struct {
 	// Tables are the paths of all silver tables that take part in the switch. Kafka is read once all of them exist.
 	Tables []string `json:"tables"`
 	// Topics says where the old writer has stopped.
-	Topics map[string]Topic `json:"topics,omitempty"`
+	Topics    map[string]Topic `json:"topics,omitempty"`
+	Inherited Inherited        `json:"inherited,omitzero"`
 }
 
 // Topic has the next offset of each partition from which the old writer has read.
@@ -39,7 +48,11 @@ type Topic struct {
 
 // Encode returns the value of Property.
 func (o Origin) Encode() string {
-	o.Version = formatVersion
+	o.Version = firstVersion
+	if !o.Inherited.IsZero() {
+		o.Version = inheritingVersion
+	}
+
 	text, _ := json.Marshal(o) // It cannot fail for texts and numbers.
 	return string(text)
 }
@@ -55,7 +68,7 @@ func Of(properties map[string]string) (*Origin, error) {
 	if err := json.Unmarshal([]byte(text), &o); err != nil {
 		return nil, fmt.Errorf("the table property %s is damaged: %w", Property, err)
 	}
-	if o.Version != formatVersion {
+	if o.Version != firstVersion && o.Version != inheritingVersion {
 		return nil, fmt.Errorf("the table property %s was written by a newer release: upgrade this node", Property)
 	}
 	return &o, nil

@@ -24,7 +24,22 @@ func TestStoredOrigin(t *testing.T) {
 	if err != nil || !reflect.DeepEqual(*got, want) || want.Encode() != golden {
 		t.Errorf("read %+v (%v), wrote %s", got, err, want.Encode())
 	}
-	if _, err := Of(map[string]string{Property: `{"version":2}`}); err == nil {
+	if _, err := Of(map[string]string{Property: `{"version":3}`}); err == nil {
 		t.Error("a newer version is accepted")
+	}
+}
+
+func TestStoredOriginThatInherits(t *testing.T) {
+	const golden = `{"version":2,"tables":["t"],"inherited":{"partitions":["y"],` +
+		`"generated":[{"column":"y","source":"at","layout":"2006","type":"integer","local":true}]}}`
+	year := Generated{Column: "y", Source: "at", Layout: "2006", Type: "integer", IsLocal: true}
+	want := Origin{Version: 2, Tables: []string{"t"}, Inherited: Inherited{Partitions: []string{"y"}, Generated: []Generated{year}}}
+
+	got, err := Of(map[string]string{Property: golden})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if !reflect.DeepEqual(*got, want) || want.Encode() != golden {
+		t.Errorf("read %+v, wrote %s", got, want.Encode())
 	}
 }

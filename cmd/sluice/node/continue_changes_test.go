@@ -6,6 +6,8 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/url"
+	"os"
+	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -202,4 +204,42 @@ func (w *oldWriter) continueEntry(n *testNode, fake *icebergrest.Fake, catalogUR
 		return entry.Current().Summary["total-records"] == "6", fmt.Sprint(entry.Snapshots)
 	})
 	return entry
+}
+
+func TestPartitionsAndGeneratedColumnsAreInherited(t *testing.T) {
+	t.Parallel()
+	for _, bronze := range []string{"true", "false"} {
+		t.Run("bronze="+bronze, func(t *testing.T) {
+			t.Parallel()
+			w := newOldWriter(t, "app-0", "app-1")
+			w.addGeneratedYear()
+			n := startNode(t, w.br.Servers(), nil)
+			n.sink("a", "cdc.format", "append", "silver.continue", w.dir, "bronze.enabled", bronze)
+
+			const selected = "count(*) AS n, count(y) AS years, max(y) AS y"
+			n.awaitSelected(t, "db", icebergTable{selected: selected, rows: "[[6,2,1970]]"})
+			n.call("PATCH", "/connectors/a/config", `{"silver.continue":null}`, http.StatusOK)
+			w.send(6)
+			n.awaitSelected(t, "db", icebergTable{selected: selected, rows: "[[7,3,1970]]"})
+
+			w.rebuildWith(n, "silver/db", "silver.columns.exclude", "buyer")
+			w.send(7)
+			n.awaitSelected(t, "db", icebergTable{selected: selected, rows: "[[8,4,1970]]"})
+			if got := w.snapshotOf(n, "silver/db").Metadata.PartitionColumns; fmt.Sprint(got) != "[region]" {
+				t.Errorf("the table is partitioned by %v", got)
+			}
+		})
+	}
+}
+
+// addGeneratedYear adds the generated column y, which is NULL in the old rows.
+func (w *oldWriter) addGeneratedYear() {
+	const year = `{\"name\":\"y\",\"type\":\"integer\",\"nullable\":true,\"metadata\":{\"delta.generationExpression\":\"YEAR(at)\"}},`
+	commits, err := filepath.Glob(filepath.Join(w.dir, "_delta_log", "0*"))
+	w.must(err)
+	for _, path := range commits {
+		text, err := os.ReadFile(path)
+		w.must(err)
+		w.must(os.WriteFile(path, []byte(strings.Replace(string(text), `\"fields\":[`, `\"fields\":[`+year, 1)), 0o600))
+	}
 }

@@ -281,7 +281,7 @@ func TestValidateSaysWhatContinuingWouldDo(t *testing.T) {
 	for want, more := range map[string][]string{
 		"copies 2 files":                 nil,
 		"db:0=2, db:1=2":                 nil,
-		"set silver.partition.by=region": {"silver.partition.by", ""},
+		"set silver.partition.by=region": {"silver.partition.by", "id"},
 		"no Delta table":                 {"silver.continue", w.dir + "/nothing"},
 		"appends every record":           {"silver.keys", "id"},
 		"Iceberg sink's class":           {"silver.continue", "true"},

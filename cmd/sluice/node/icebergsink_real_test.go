@@ -33,11 +33,16 @@ func TestIcebergSinkInARealCatalog(t *testing.T) {
 			if err := json.Unmarshal([]byte(want.rows), &rows); err != nil {
 				t.Fatal(err)
 			}
+
 			awaitRowCount(t, tableURL, len(rows))
+			if entry, _ := loadIcebergTable(tableURL); entry.Properties["write.data.path"] != "" {
+				t.Errorf("%s has a data path, although this catalog vends no credentials", name)
+			}
 		}
 	}
 
 	t.Run("authentication", func(t *testing.T) { testAuthentication(t, catalogURL) }) // It shares the catalog, which is slow to start.
+	t.Run("tables with a past", func(t *testing.T) { testTablesWithAPast(t, catalogURL) })
 }
 
 // awaitRowCount waits until the current snapshot of a table in a REST catalog has some number of rows.

@@ -162,6 +162,7 @@ func (x icebergExample) start(b *broker.Broker, n *testNode, catalogURL string) 
 // icebergMetadata is what the tests need of a table in a REST catalog.
 type icebergMetadata struct {
 	Schemas         []struct{ Fields []struct{ Name string } }
+	Properties      map[string]string
 	CurrentSnapshot int64 `json:"current-snapshot-id"`
 	Snapshots       []struct {
 		ID      int64 `json:"snapshot-id"`

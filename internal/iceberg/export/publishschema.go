@@ -96,6 +96,7 @@ func (a *attempt) evolve() (compatible bool, err error) {
 		return false, err
 	}
 
+	a.keepOldNames()
 	m := a.x.metadata
 	keepComments(&m.Schemas[0], oldParts)
 	parts, _ := partsOf(m.Schemas[0])

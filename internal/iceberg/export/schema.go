@@ -23,7 +23,7 @@ type field struct {
 
 // mapped is an entry of a name mapping: the id of what has this name in the data files.
 type mapped struct {
-	ID     int      `json:"field-id"`
+	ID     int      `json:"field-id,omitempty"`
 	Names  []string `json:"names"`
 	Fields []mapped `json:"fields,omitempty"`
 }

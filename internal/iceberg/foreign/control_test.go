@@ -12,7 +12,7 @@ func TestEachSinkCountsWithItsLastCommitAmongTheAncestors(t *testing.T) {
 		{"snapshot-id":2, "parent-snapshot-id":1, "summary":{"kafka.connect.offsets.control.a":"{\"0\":7,\"1\":3}"}},
 		{"snapshot-id":4, "parent-snapshot-id":2, "summary":{"kafka.connect.offsets.control.a":"{\"0\":9}"}},
 		{"snapshot-id":5, "parent-snapshot-id":2, "summary":{"operation":"replace"}}],`
-	table, err := Parse(append([]byte(history), metadata("id", `"long"`, "day")[1:]...))
+	table, err := Parse(append([]byte(history), metadata("id", `"long"`, "day")[1:]...), false)
 	if err != nil {
 		t.Fatal(err)
 	}

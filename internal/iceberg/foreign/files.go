@@ -9,11 +9,9 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/columnar"
-	"sluice.io/sluice/connectors/columnar/parquet"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/connectors/smt"
 )
 
 // rewriteAdvice is the fix for files that do not fit their table.
@@ -25,7 +23,17 @@ type File struct {
 	Size, Rows int64
 	Partition  delta.Partition
 	Stats      string
+	// Values has the number of values that are not NULL in each of the table's first Leaves, by its statistics, or else Uncounted.
+	Values []int64
+
+	// spansPartitions means that it was written with other partitions, so that Partition is not known.
+	spansPartitions bool
+	// constants has the values of its identity partitions, by the index of their column. The file itself may lack these columns.
+	constants map[int]connectors.Value
 }
+
+// Uncounted stands for a number that the statistics of a file do not have.
+const Uncounted = -1
 
 // Files returns the data files of the current snapshot. read returns the content of a manifest or of their list.
 func (t *Table) Files(ctx context.Context, read func(ctx context.Context, url string) ([]byte, error)) (files []File, _ error) {
@@ -65,28 +73,78 @@ func (t *Table) fileOf(r record, spec []specField) (File, error) {
 		return f, unsupportedf("it has delete files, such as %s: %s, and then run rewrite_position_delete_files", f.URL, rewriteAdvice)
 	case !strings.EqualFold(format, "parquet"):
 		return f, unsupportedf("%s is in the format %s: set write.format.default=parquet, and %s", f.URL, format, rewriteAdvice)
-	case !slices.Equal(spec, t.spec(t.SpecID)) || len(partition) != len(spec):
-		return f, unsupportedf("%s was written with other partitions than the table has now: %s", f.URL, rewriteAdvice)
+	case len(partition) != len(spec):
+		return f, unsupportedf("%s was written with partitions that the table no longer describes: %s", f.URL, rewriteAdvice)
 	}
 
-	var values []delta.PartitionValue
-	for i, name := range smt.PartitionColumns(t.PartitionBy) {
-		column := &t.Columns.Fields[t.Columns.IndexFold(name)]
-		if partition[i] == "" {
-			return f, unsupportedf("%s is in the partition with an empty %s, which Delta would read as NULL: give those rows another value",
-				f.URL, name)
-		}
-
-		text, isNull, err := rows.FormatPartitionValue(partitionValue(spec[i].Transform, partition[i], column.Type), column.Type)
-		if err != nil {
-			return f, unsupportedf("%s: %v: drop the partition field %s, and %s", f.URL, err, name, rewriteAdvice)
-		}
-		values = append(values, delta.PartitionValue{Name: columnar.PhysicalName(column, columnar.MapName), Value: text, Null: isNull})
-	}
-
-	f.Partition = delta.NewPartition(values...)
 	f.Stats = columnar.FileStats{NumRecords: f.Rows, Columns: t.statsOf(r)}.JSON(true)
-	return f, nil
+	f.Values = t.valuesOf(r)
+	f.constants = t.constantsOf(spec, partition)
+
+	var values []connectors.Value
+	for _, p := range t.partitions {
+		i := slices.Index(spec, p.specField)
+		if i < 0 || partAt(t.parts, p.source.Indexes).substitute != nil {
+			f.spansPartitions = true
+			return f, nil
+		}
+		values = append(values, partitionValue(p.Transform, partition[i], p.column.Type))
+	}
+
+	var err error
+	f.Partition, err = t.partitionWith(f.URL, values)
+	return f, err
+}
+
+// partitionWith returns the partition of some rows in a file, given a value for each of PartitionBy.
+func (t *Table) partitionWith(url string, values []connectors.Value) (delta.Partition, error) {
+	var texts []delta.PartitionValue
+	for i, v := range values {
+		column := &t.partitions[i].column
+		text, isNull, err := rows.FormatPartitionValue(v, column.Type)
+		if err != nil {
+			return delta.Partition{}, unsupportedf("%s: %v: drop the partition field %s", url, err, column.Name)
+		}
+		if isNull && v.State == connectors.Present {
+			return delta.Partition{}, unsupportedf("%s has rows with an empty %s, which Delta would read as NULL: give those rows another "+
+				"value, or drop that partition field", url, column.Name)
+		}
+
+		texts = append(texts, delta.PartitionValue{Name: columnar.PhysicalName(column, columnar.MapName), Value: text, Null: isNull})
+	}
+
+	return delta.NewPartition(texts...), nil
+}
+
+// constantsOf returns File.constants for a file's spec and its values.
+func (t *Table) constantsOf(spec []specField, values []any) map[int]connectors.Value {
+	constants := map[int]connectors.Value{}
+	for i, f := range spec {
+		column := slices.IndexFunc(t.parts, func(p part) bool { return p.id == f.SourceID })
+		if f.Transform == identity && column >= 0 {
+			constants[column] = t.parts[column].convert(partitionValue(identity, values[i], t.Stored.Fields[column].Type))
+		}
+	}
+	return constants
+}
+
+// valuesOf returns File.Values. Writers differ in whether they count the member of a NULL struct, but each does the same in both metrics.
+func (t *Table) valuesOf(file record) []int64 {
+	all, nulls := byField(file, "value_counts"), byField(file, "null_value_counts")
+	for _, column := range t.parts {
+		all[column.id] = field[int64](file, "record_count")
+	}
+
+	values := slices.Repeat([]int64{Uncounted}, len(t.leafIDs))
+	for i, id := range t.leafIDs {
+		count, hasCount := all[id].(int64)
+		nullCount, hasNulls := nulls[id].(int64)
+		if hasCount && hasNulls && nullCount >= 0 {
+			values[i] = count - nullCount
+		}
+	}
+
+	return values
 }
 
 // partitionValue returns the value of a partition column of type t. Iceberg counts periods from 1970.
@@ -101,6 +159,9 @@ func partitionValue(transform string, value any, t schema.Type) connectors.Value
 	case string:
 		if t.Kind == schema.Decimal {
 			return connectors.Dec(v, t.Scale)
+		}
+		if t.Kind == schema.Binary {
+			return connectors.Bytes(v)
 		}
 		return connectors.Text(v)
 	case int64:
@@ -167,19 +228,4 @@ func boundOf(bound any, t schema.Type) connectors.Value {
 	}
 
 	return connectors.Value{}
-}
-
-// CheckNames returns an error unless Delta, which goes by names, finds the same columns in a file as Iceberg, which goes by IDs.
-func (t *Table) CheckNames(url string, root *parquet.Node) error {
-	for _, n := range root.Children {
-		name, isInTable := t.names[n.FieldID]
-		if n.HasFieldID && (!isInTable || (name != "" && name != n.Name)) {
-			return unsupportedf("%s has the column %s, which was renamed or dropped since: %s", url, n.Name, rewriteAdvice)
-		}
-		if err := t.CheckNames(url, n); err != nil {
-			return err
-		}
-	}
-
-	return nil
 }

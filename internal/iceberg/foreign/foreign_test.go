@@ -4,8 +4,6 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-
-	"sluice.io/sluice/connectors/columnar/parquet"
 )
 
 // metadata returns a table with a further column, which is partitioned by a transform of at.
@@ -25,12 +23,11 @@ func recordOf(pairs ...any) (r record) {
 
 func TestTablesThatDeltaCannotDescribe(t *testing.T) {
 	for want, text := range map[string][]byte{
-		"no type uuid":         metadata("id", `{"type":"list","element-id":3,"element":"uuid"}`, "day"),
-		"bucket[4](at)":        metadata("id", `"long"`, "bucket[4]"),
+		"no type geometry":     metadata("id", `{"type":"list","element-id":3,"element":"geometry"}`, "day"),
 		"has a column at_day":  metadata("at_day", `"date"`, "day"),
 		"has format version 1": []byte(`{"format-version":1}`),
 	} {
-		if _, err := Parse(text); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := Parse(text, false); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("the error is %v, want %q", err, want)
 		}
 	}
@@ -42,7 +39,7 @@ func TestFilesGetDeltasPartitionsAndStatistics(t *testing.T) {
 		value     int64
 		want      string
 	}{{"year", 47, "2017"}, {"month", -1, "1969-12"}, {"day", 17486, "2017-11-16"}, {"hour", 419686, "2017-11-16-22"}} {
-		table, err := Parse(metadata("id", `"long"`, c.transform))
+		table, err := Parse(metadata("id", `"long"`, c.transform), false)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -59,30 +56,18 @@ func TestFilesGetDeltasPartitionsAndStatistics(t *testing.T) {
 }
 
 func TestFilesThatCannotBeCopied(t *testing.T) {
-	table, err := Parse(metadata("user-id", `"long"`, "day"))
+	table, err := Parse(metadata("user-id", `"long"`, "day"), false)
 	if err != nil {
 		t.Fatal(err)
 	}
 
 	for want, file := range map[string]record{
-		"delete files":     recordOf("content", int64(1)),
-		"format ORC":       recordOf("file_format", "ORC"),
-		"other partitions": recordOf("file_format", "PARQUET"),
+		"delete files":        recordOf("content", int64(1)),
+		"format ORC":          recordOf("file_format", "ORC"),
+		"no longer describes": recordOf("file_format", "PARQUET", "partition", recordOf("p", "")),
 	} {
 		if _, err := table.fileOf(file, nil); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("the error is %v, want %q", err, want)
-		}
-	}
-
-	for _, c := range []struct {
-		id     int32
-		name   string
-		wantOK bool
-	}{{2, "user_x2Did", true}, {2, "former", false}, {9, "at", false}} {
-		nested := &parquet.Node{Children: []*parquet.Node{{Name: c.name, FieldID: c.id, HasFieldID: true}}}
-		root := &parquet.Node{Children: []*parquet.Node{{Name: "at", FieldID: 1, HasFieldID: true}, nested, {Name: "last"}}}
-		if err := table.CheckNames("f", root); (err == nil) != c.wantOK {
-			t.Errorf("%+v: %v", c, err)
 		}
 	}
 }

@@ -5,16 +5,12 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
-	"strconv"
-	"strings"
-	"unicode"
 
-	"sluice.io/sluice/connectors/columnar"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/smt"
 )
 
-// Unsupported is the error about a table that Delta cannot describe with the same files. It says how to change that.
+// Unsupported is the error about a table that cannot be continued. It says how to change that.
 type Unsupported string
 
 // Error implements error.
@@ -44,13 +40,31 @@ type Table struct {
 
 	// The following fields are derived.
 
-	// Columns has the field IDs and the names in files as the metadata of column mapping. It ends with the columns of hidden partitions,
-	// which have none.
-	Columns schema.Schema `json:"-"`
+	// Stored has the columns of the data files, with their field IDs and their names in files as the metadata of column mapping. Columns
+	// also has those of hidden partitions, which have no metadata.
+	Stored, Columns schema.Schema `json:"-"`
 	// PartitionBy has the default spec as entries of silver.partition.by.
 	PartitionBy []string `json:"-"`
-	// names has the name in files of each field, by its ID. Elements, keys and values have an empty one.
-	names map[int32]string
+	// Differences has a sentence for each part of the table that Delta describes in another way.
+	Differences []string `json:"-"`
+
+	isMapped bool
+	// parts has an element for each of the Stored columns, leafIDs for each of their Leaves, and partitions for each of PartitionBy.
+	parts      []part
+	leafIDs    []int32
+	partitions []partition
+	// names has the name in new files of each field that keeps its ID. Elements, keys and values have an empty one.
+	names   map[int32]string
+	mapping []mappedField
+}
+
+const identity = "identity"
+
+// partition is a field of the default spec that Delta can express.
+type partition struct {
+	specField
+	source Leaf
+	column schema.Field
 }
 
 // Snapshot is a snapshot of a Table.
@@ -73,9 +87,9 @@ type icebergField struct {
 	Type json.RawMessage
 }
 
-// Parse reads the metadata of a table.
-func Parse(metadata []byte) (*Table, error) {
-	t := &Table{names: map[int32]string{}}
+// Parse reads the metadata of a table. isMapped says whether the Delta table will have column mapping.
+func Parse(metadata []byte, isMapped bool) (*Table, error) {
+	t := &Table{isMapped: isMapped, names: map[int32]string{}}
 	if err := json.Unmarshal(metadata, t); err != nil {
 		return nil, fmt.Errorf("read its metadata: %w", err)
 	}
@@ -89,13 +103,21 @@ func Parse(metadata []byte) (*Table, error) {
 		if s.ID != t.SchemaID {
 			continue
 		}
-		fields, err := t.fields(s.Fields)
+		fields, parts, err := t.fields("", s.Fields)
 		if err != nil {
 			return nil, err
 		}
-		t.Columns.Fields = fields
+		t.Stored.Fields, t.parts = fields, parts
 	}
 
+	t.Columns.Fields = slices.Clone(t.Stored.Fields)
+	for _, leaf := range Leaves(t.Stored.Fields) {
+		t.leafIDs = append(t.leafIDs, partAt(t.parts, leaf.Indexes).id)
+	}
+
+	if err := t.readMapping(); err != nil {
+		return nil, err
+	}
 	return t, t.addPartitions()
 }
 
@@ -119,132 +141,36 @@ func (t *Table) spec(id int) []specField {
 	return nil
 }
 
-func (t *Table) fields(list []icebergField) (fields []schema.Field, _ error) {
-	for _, f := range list {
-		physical, nested := nameInFiles(f.Name), map[string]int32{}
-		typ, err := t.typeOf(f.Type, physical, nested)
-		if err != nil {
-			return nil, fmt.Errorf("column %s: %w", f.Name, err)
-		}
-
-		t.names[f.ID] = physical
-		metadata := map[string]json.RawMessage{columnar.KeyColumnID: []byte(strconv.Itoa(int(f.ID)))}
-		metadata[columnar.KeyPhysicalName], _ = json.Marshal(physical) // It cannot fail for texts and numbers.
-		if len(nested) > 0 {
-			metadata[columnar.KeyNestedIDs], _ = json.Marshal(nested)
-		}
-		fields = append(fields, schema.Field{Name: f.Name, Type: typ, Nullable: true, Metadata: metadata})
-	}
-
-	return fields, nil
-}
-
-// nameInFiles returns the name that Iceberg's writers give a field in Parquet. It is valid in Avro too, so user-id becomes user_x2Did.
-func nameInFiles(name string) string {
-	var b strings.Builder
-	for i, r := range name {
-		switch {
-		case r == '_' || unicode.IsLetter(r) || (i > 0 && unicode.IsDigit(r)):
-			b.WriteRune(r)
-		case unicode.IsDigit(r):
-			b.WriteString("_" + string(r))
-		default:
-			fmt.Fprintf(&b, "_x%X", r)
-		}
-	}
-
-	return b.String()
-}
-
-var deltaNames = map[string]string{"int": "integer", "timestamptz": "timestamp", "timestamp": "timestamp_ntz"}
-
-// typeOf translates the type of a field or of its part at a path. nested gets the IDs of elements, keys and values.
-func (t *Table) typeOf(raw json.RawMessage, path string, nested map[string]int32) (schema.Type, error) {
-	var name string
-	if json.Unmarshal(raw, &name) == nil {
-		if other, ok := deltaNames[name]; ok {
-			name = other
-		}
-		typ, err := schema.ParsePrimitive(strings.ReplaceAll(name, " ", ""))
-		if err != nil {
-			return typ, unsupportedf("Delta has no type %s: drop the column or replace it with a string, and rewrite the data files", name)
-		}
-		return typ, nil
-	}
-
-	var n struct {
-		Type                string
-		Fields              []icebergField
-		Element, Key, Value json.RawMessage
-		ElementID           int32 `json:"element-id"`
-		KeyID               int32 `json:"key-id"`
-		ValueID             int32 `json:"value-id"`
-	}
-	if err := json.Unmarshal(raw, &n); err != nil {
-		return schema.Type{}, err
-	}
-
-	part := func(name string, id int32, raw json.RawMessage) (schema.Type, error) {
-		nested[path+"."+name] = id
-		t.names[id] = ""
-		return t.typeOf(raw, path+"."+name, nested)
-	}
-
-	switch n.Type {
-	case "list":
-		element, err := part("element", n.ElementID, n.Element)
-		return schema.ArrayOf(element), err
-	case "map":
-		key, err := part("key", n.KeyID, n.Key)
-		if err != nil {
-			return key, err
-		}
-		value, err := part("value", n.ValueID, n.Value)
-		return schema.MapOf(key, value), err
-	}
-
-	fields, err := t.fields(n.Fields)
-	return schema.StructOf(fields...), err
-}
-
-// addPartitions sets PartitionBy, and adds the columns that Delta needs for it.
+// addPartitions sets PartitionBy, and adds the columns that Delta needs for it. It leaves out the fields that Delta cannot express.
 func (t *Table) addPartitions() error {
+	leaves := Leaves(t.Stored.Fields)
 	for _, f := range t.spec(t.SpecID) {
-		path, source := findField(t.Columns.Fields, f.SourceID)
-		entry := f.Transform + "(" + path + ")"
+		i := slices.Index(t.leafIDs, f.SourceID)
+		if i < 0 || f.Transform == "void" { // Its column was dropped, or it is always NULL.
+			continue
+		}
+
+		source := leaves[i]
+		entry := f.Transform + "(" + source.Name + ")"
 		_, typ := smt.PartitionSource(entry)
-		switch {
-		case source == nil:
-			return unsupportedf("it is partitioned by a column that was dropped: drop that partition field, and rewrite the data files")
-		case f.Transform == "identity":
-			entry, typ = path, source.Type
-		case typ.Kind == schema.Void:
-			return unsupportedf("it is partitioned by %s, which Delta cannot express: drop that partition field, and rewrite the data files", entry)
+		if f.Transform == identity {
+			entry, typ = source.Name, source.Type
+		}
+		if typ.Kind == schema.Void || typ.Kind == schema.Binary {
+			t.Differences = append(t.Differences, "The partition "+entry+" is left out, because Delta cannot express it.")
+			continue
+		}
+
+		name := smt.PartitionColumns([]string{entry})[0]
+		if t.Columns.IndexFold(name) < 0 {
+			t.Columns.Fields = append(t.Columns.Fields, schema.Field{Name: name, Type: typ, Nullable: true})
+		} else if name != entry {
+			return unsupportedf("it has a column %s, and Sluice needs that name for the partition %s: drop that partition field", name, entry)
 		}
 
 		t.PartitionBy = append(t.PartitionBy, entry)
-		column := smt.PartitionColumns([]string{entry})[0]
-		if t.Columns.IndexFold(column) < 0 {
-			t.Columns.Fields = append(t.Columns.Fields, schema.Field{Name: column, Type: typ, Nullable: true})
-		} else if column != entry {
-			return unsupportedf("it has a column %s, and Sluice needs that name for the partition %s: drop that partition field", column, entry)
-		}
+		t.partitions = append(t.partitions, partition{f, source, t.Columns.Fields[t.Columns.IndexFold(name)]})
 	}
 
 	return nil
-}
-
-// findField returns the column or the member of a struct that has an ID, and its dotted path.
-func findField(fields []schema.Field, id int32) (path string, found *schema.Field) {
-	for i := range fields {
-		f := &fields[i]
-		if own, _ := columnar.ColumnID(f); own == id {
-			return f.Name, f
-		}
-		if below, member := findField(f.Type.Fields, id); member != nil {
-			return f.Name + "." + below, member
-		}
-	}
-
-	return "", nil
 }

@@ -3,10 +3,12 @@ package gather
 import (
 	"slices"
 	"strings"
+	"time"
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/smt"
+	"sluice.io/sluice/internal/continued"
 	"sluice.io/sluice/internal/timetext"
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/fold"
@@ -47,4 +49,23 @@ func (g *Gatherer) alignPeriods(img *fold.Image, col int) {
 			img.Vals[at] = v
 		}
 	}
+}
+
+// timeOfDay returns a number as the text of a time of day, if it is for a column that had Iceberg's type time. A time with a schema is
+// decoded as microseconds, and Iceberg's sink takes any other number for milliseconds.
+func (g *Gatherer) timeOfDay(v connectors.Value, of *connectors.Shape, col int) connectors.Value {
+	columns := g.Table.Columns
+	isInteger := v.Kind == schema.Integer || v.Kind == schema.Long
+	if !isInteger || columns.Schema.Fields[columns.Source[col].At].Metadata[continued.TimeOfDay] == nil {
+		return v
+	}
+
+	unit := time.Millisecond
+	if of.Types != nil && v.Kind == schema.Long {
+		unit = time.Microsecond
+	}
+	if v.Int < 0 || v.Int >= int64(24*time.Hour/unit) {
+		return v
+	}
+	return connectors.Text(continued.FormatTimeOfDay(v.Int * unit.Microseconds()))
 }

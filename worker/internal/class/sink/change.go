@@ -16,6 +16,7 @@ import (
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/internal/spelling"
 	"sluice.io/sluice/worker/internal/class"
+	"sluice.io/sluice/worker/internal/sink/continuation"
 	"sluice.io/sluice/worker/internal/sink/layout"
 	"sluice.io/sluice/worker/internal/taskkit/lifecycle"
 	"sluice.io/sluice/worker/internal/taskkit/rebuildlog"
@@ -181,12 +182,12 @@ func (s *connector) contradictions(ctx context.Context, lake store.Bucket, old *
 			continue
 		}
 
-		misfit := silver.Fits(table, p, s.ForTopics(topics...).At(p))
+		misfit := silver.Fits(table, p, continuation.Inherit(s.ForTopics(topics...), p, table).At(p))
 		if misfit == nil {
 			continue
 		}
 		if i := slices.IndexFunc(topics, func(t string) bool { return writes(old, t, path) }); i < 0 || old.LakeURL != s.LakeURL ||
-			silver.Fits(table, p, old.For(topics[i])) == nil {
+			silver.Fits(table, p, continuation.Inherit(old.For(topics[i]), p, table)) == nil {
 			out = append(out, contradiction{Misfit: misfit, table: table, path: p, topics: topics, alone: len(paths) == 1})
 		}
 	}

@@ -116,7 +116,8 @@ func (s *connector) storeSettings(ctx context.Context, n class.Node, p *rebuildP
 	if err != nil {
 		return err
 	}
-	if present := s.ForTopics(p.topics...).At(p.path); storedrows.CanRebuild(p.table, present) {
+
+	if present := p.presentConfig(); storedrows.CanRebuild(p.table, present) {
 		if err := admin.RecordRecipes(ctx, p.table.Table(), present.Recipe()); err != nil {
 			return err
 		}

@@ -14,6 +14,7 @@ import (
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/worker/internal/class"
+	"sluice.io/sluice/worker/internal/sink/continuation"
 	"sluice.io/sluice/worker/internal/sink/layout"
 	"sluice.io/sluice/worker/internal/taskkit/rebuildlog"
 	"sluice.io/sluice/worker/silver"
@@ -43,12 +44,14 @@ type rebuildPlan struct {
 }
 
 // presentConfig returns the table's own configuration without the patch.
-func (p *rebuildPlan) presentConfig() *config.Sink {
-	return p.connector.ForTopics(p.topics...).At(p.path)
-}
+func (p *rebuildPlan) presentConfig() *config.Sink { return p.ownConfig(p.connector.Sink) }
 
 // nextConfig returns the table's own configuration with the patch.
-func (p *rebuildPlan) nextConfig() *config.Sink { return p.cfg.ForTopics(p.topics...).At(p.path) }
+func (p *rebuildPlan) nextConfig() *config.Sink { return p.ownConfig(p.cfg) }
+
+func (p *rebuildPlan) ownConfig(cfg *config.Sink) *config.Sink {
+	return continuation.Inherit(cfg.ForTopics(p.topics...), p.path, p.table).At(p.path)
+}
 
 // planRebuild turns the settings of a request into a change of the configuration. known are topics that the caller has found.
 func (s *connector) planRebuild(ctx context.Context, n class.Node, table *delta.Snapshot, r rebuild.Request, known ...string,

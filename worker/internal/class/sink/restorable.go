@@ -14,6 +14,7 @@ import (
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/worker/bronze"
+	"sluice.io/sluice/worker/internal/sink/continuation"
 	"sluice.io/sluice/worker/internal/sink/layout"
 	"sluice.io/sluice/worker/silver"
 	"sluice.io/sluice/worker/silver/admin"
@@ -55,7 +56,8 @@ type Restore struct {
 
 // RestoreFrom returns the Restore of a table that a sink rebuilds from some topics.
 func RestoreFrom(table *delta.Snapshot, cfg *config.Sink, topics []string, connectors func() []ownership.Connector) Restore {
-	own := cfg.ForTopics(topics...).At(table.Table().Path())
+	path := table.Table().Path()
+	own := continuation.Inherit(cfg.ForTopics(topics...), path, table).At(path)
 	r := Restore{Table: table, Feeds: map[string][]string{}, Connectors: connectors, Config: own, topics: topics}
 	for _, topic := range topics {
 		if !layout.Of(cfg, topic).HasRawRecords() && r.UsesOwnRows() { // The task may have stopped reading a former bronze table.

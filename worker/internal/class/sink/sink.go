@@ -155,15 +155,16 @@ func (s *connector) Run(ctx context.Context, task *class.Task) error {
 }
 
 func (s *connector) run(ctx context.Context, task *class.Task) error {
-	if err := s.continuation().Prepare(ctx, task); err != nil {
+	cfg, err := s.continuation().Prepare(ctx, task)
+	if err != nil {
 		return err
 	}
 
 	switch task.ID.Kind {
 	case ownership.PartitionTask:
-		return task.Host.Append(s.ForTopics(task.ID.Topic), task.Partitions)
+		return task.Host.Append(cfg, task.Partitions)
 	case ownership.TableTask:
-		return task.Host.Merge(s.ForTopics(task.Topics...), lifecycle.Supervised)
+		return task.Host.Merge(cfg, lifecycle.Supervised)
 	default:
 		return class.ErrKind
 	}

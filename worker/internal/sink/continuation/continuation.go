@@ -67,14 +67,18 @@ type progress struct {
 
 func (p progress) isComplete() bool { return p.origin != nil && len(p.pending) == 0 }
 
-// readProgress reads the progress of the switch in which a topic takes part.
-func readProgress(ctx context.Context, lake store.Bucket, cfg *config.Sink, topic string) (p progress, _ error) {
+// tablesOf returns the paths of the silver tables of a topic that may continue others.
+func tablesOf(cfg *config.Sink, topic string) []string {
 	paths := cfg.IcebergTables()
 	if len(paths) == 0 {
 		paths = layout.Of(cfg, topic).TablesIn(nil)
 	}
+	return paths
+}
 
-	for _, path := range paths {
+// readProgress reads the progress of the switch in which a topic takes part.
+func readProgress(ctx context.Context, lake store.Bucket, cfg *config.Sink, topic string) (p progress, _ error) {
+	for _, path := range tablesOf(cfg, topic) {
 		t, err := delta.Open(ctx, lake, path)
 		if errors.Is(err, delta.ErrNotTable) {
 			p.pending = append(p.pending, path)
@@ -178,10 +182,30 @@ func (p plan) describe() string {
 		if batch, isOfSpark := t.sparkBatch(); isOfSpark {
 			sentences = append(sentences, fmt.Sprintf("They end with Spark's batch %d.", batch))
 		}
+		sentences = append(sentences, t.differences()...)
 	}
 
 	if p.offsets.topics != nil {
 		sentences = append(sentences, fmt.Sprintf("It continues at %s: %s.", p.offsets.source, p.offsets))
 	}
 	return strings.Join(sentences, " ")
+}
+
+// differences returns sentences about what goes beyond a copy of the files under the configured settings.
+func (t *oldTable) differences() (sentences []string) {
+	if n := t.rewrites.Load(); n > 0 {
+		sentences = append(sentences, fmt.Sprintf("It rewrites %d of them, which have earlier columns, names, types or partitions. The values "+
+			"of dropped columns are left out.", n))
+	}
+	if t.iceberg != nil {
+		sentences = append(sentences, t.iceberg.Differences...)
+	}
+
+	if entries := t.origin.Inherited.Partitions; len(entries) > 0 {
+		sentences = append(sentences, "The table stays partitioned by "+strings.Join(entries, ", ")+".")
+	}
+	for _, g := range t.origin.Inherited.Generated {
+		sentences = append(sentences, fmt.Sprintf("The generated column %s is computed from %s, with UTC as the time zone.", g.Column, g.Source))
+	}
+	return sentences
 }

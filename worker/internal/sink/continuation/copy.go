@@ -7,14 +7,17 @@ import (
 	"fmt"
 	"io"
 	"net/url"
+	"slices"
 	"time"
 
 	"sluice.io/sluice/connectors/columnar"
 	"sluice.io/sluice/connectors/columnar/parquet"
 	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/delta/rows"
+	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/connectors/store/blob"
+	"sluice.io/sluice/internal/encodings"
+	"sluice.io/sluice/internal/encodings/survey"
 	"sluice.io/sluice/internal/guard"
 	"sluice.io/sluice/internal/iceberg/foreign"
 )
@@ -22,6 +25,8 @@ import (
 const (
 	// parallelFiles is the number of files that are checked or copied at once.
 	parallelFiles = 8
+	// parallelDecoders is how many of them are decoded at once, which takes much more memory.
+	parallelDecoders = 2
 	// pieceSize is the number of bytes that a copy through this process reads at once.
 	pieceSize = 4 << 20
 )
@@ -40,7 +45,7 @@ func (t *oldTable) eachFile(ctx context.Context, f func(ctx context.Context, i i
 	return ctx.Err()
 }
 
-// checkFiles reads the footers of all files, and refuses those that Delta would read differently.
+// checkFiles reads the footers of all files, and refuses those that cannot be read.
 func (h *handover) checkFiles(ctx context.Context, tables []*oldTable) error {
 	for _, t := range tables {
 		err := t.eachFile(ctx, func(ctx context.Context, i int) error {
@@ -55,34 +60,68 @@ func (h *handover) checkFiles(ctx context.Context, tables []*oldTable) error {
 	return nil
 }
 
-// checkFile also completes the statistics of a file that has none.
+// checkFile also counts the files that need a rewrite.
 func (h *handover) checkFile(ctx context.Context, t *oldTable, f *foreign.File) error {
+	o, err := h.openOriginal(ctx, t, f)
+	if err == nil && o.needsRewrite() {
+		t.rewrites.Add(1)
+	}
+	return err
+}
+
+// original is an open file of an old table.
+type original struct {
+	*foreign.File
+	content *columnar.File
+	// reading is nil in a Delta table.
+	reading *foreign.Reading
+}
+
+func (o original) needsRewrite() bool { return o.reading != nil && o.reading.NeedsRewrite }
+
+// openOriginal opens a file that has the types of its table. It completes the statistics of a file that has none.
+func (h *handover) openOriginal(ctx context.Context, t *oldTable, f *foreign.File) (original, error) {
+	o := original{File: f}
 	bucket, key, err := h.stores.open(ctx, f.URL)
 	if err != nil {
-		return err
+		return o, err
 	}
-
-	file, err := columnar.OpenFile(ctx, object{ctx, bucket, key}, f.Size)
-	if errors.Is(err, parquet.ErrCorrupt) || errors.Is(err, parquet.ErrUnsupported) {
-		return refusef("%s: %v: rewrite or remove that file", f.URL, err)
-	}
+	o.content, err = columnar.OpenFile(ctx, object{ctx, bucket, key}, f.Size)
 	if err != nil {
-		return fmt.Errorf("%s: %w", f.URL, err)
+		return o, unreadable(f.URL, err)
 	}
 
+	target := t.columns
 	if t.iceberg != nil {
-		if err := t.iceberg.CheckNames(f.URL, file.Meta().Root); err != nil {
-			return err
+		o.reading, err = t.iceberg.Read(f, o.content)
+		if err != nil {
+			return o, err
 		}
-	}
-	if err := file.Readable(columnar.ReadOptions{Target: &t.columns, Mapping: columnar.MapName}); err != nil {
-		return refusef("%s does not have the types of the table (%v): rewrite its data files first", f.URL, err)
+		target = o.reading.Target
 	}
 
-	if _, isCounted := (&delta.Add{Stats: f.Stats}).NumRecords(); !isCounted {
-		f.Stats = columnar.FileStats{NumRecords: file.NumRows()}.JSON(true)
+	if err := o.content.Readable(columnar.ReadOptions{Target: &target, Mapping: columnar.MapName}); err != nil {
+		return o, refusef("%s does not have the types of the table (%v): rewrite its data files first", f.URL, err)
 	}
-	return nil
+
+	if f.Rows == foreign.Uncounted {
+		f.Rows = o.content.NumRows()
+		f.Stats = columnar.FileStats{NumRecords: f.Rows}.JSON(true)
+	}
+	return o, nil
+}
+
+// isDamage reports whether an error concerns the content of a file, so that reading it again would not help.
+func isDamage(err error) bool {
+	return errors.Is(err, parquet.ErrCorrupt) || errors.Is(err, parquet.ErrUnsupported) || errors.Is(err, columnar.ErrType)
+}
+
+// unreadable returns the error for an original that could not be read.
+func unreadable(url string, err error) error {
+	if isDamage(err) {
+		return refusef("%s: %v: rewrite or remove that file", url, err)
+	}
+	return fmt.Errorf("%s: %w", url, err)
 }
 
 // copier copies files into the directory of a silver table.
@@ -90,10 +129,30 @@ type copier struct {
 	*handover
 	// s3 is the lake without the wrappers that hide its copy operation. It is nil unless the lake is in S3.
 	s3 *blob.Bucket
+	// decoders has an element for each file that is being decoded.
+	decoders chan struct{}
+}
+
+// decode calls read for each batch of a file, once it is that file's turn. Those before it end with their context.
+func (c *copier) decode(ctx context.Context, f *columnar.File, target schema.Schema, read func(columnar.Batch) error) error {
+	c.decoders <- struct{}{}
+	defer func() { <-c.decoders }()
+
+	for batch, err := range f.Read(ctx, columnar.ReadOptions{Target: &target, Mapping: columnar.MapName}) {
+		if err != nil {
+			return err
+		}
+		if err := read(batch); err != nil {
+			return err
+		}
+		c.moved()
+	}
+
+	return nil
 }
 
 func (h *handover) newCopier(ctx context.Context) (*copier, error) {
-	c := &copier{handover: h}
+	c := &copier{handover: h, decoders: make(chan struct{}, parallelDecoders)}
 	if scheme, _, _ := splitURL(h.cfg.LakeURL); scheme != "s3" {
 		return c, nil
 	}
@@ -106,42 +165,65 @@ func (h *handover) newCopier(ctx context.Context) (*copier, error) {
 	return c, err
 }
 
-// copyAll copies the files of a table, and returns the actions that add them. A name follows from the original's, and an object appears
-// whole or not at all, so the copies of an interrupted attempt are found again. done is called after each file.
+// copyAll copies or rewrites the files of a table, checks the results, and returns the actions that add them. done is called after each
+// file.
 func (c *copier) copyAll(ctx context.Context, t *oldTable, done func()) ([]*delta.Add, error) {
-	adds := make([]*delta.Add, len(t.files))
+	adds := make([][]*delta.Add, len(t.files))
 	err := t.eachFile(ctx, func(ctx context.Context, i int) error {
-		f := &t.files[i]
-		hash := sha256.Sum256([]byte(f.URL))
-		name := fmt.Sprintf("continued-%x.parquet", hash[:16]) // Silver has no directories for partitions.
-		if err := c.copyFile(ctx, f, t.path+"/"+name); err != nil {
-			return fmt.Errorf("copy %s: %w", f.URL, err)
+		o, err := c.openOriginal(ctx, t, &t.files[i])
+		if err != nil {
+			return err
 		}
 
-		adds[i] = &delta.Add{
-			Path:             rows.EncodePath(name),
-			PartitionValues:  f.Partition,
-			Size:             f.Size,
-			ModificationTime: time.Now().UnixMilli(),
-			DataChange:       true,
-			Stats:            f.Stats,
+		transfer := c.copyChecked
+		if o.needsRewrite() {
+			transfer = c.rewriteChecked
 		}
-
-		done()
-		return nil
+		adds[i], err = transfer(ctx, t, o)
+		if err == nil {
+			done()
+		}
+		return err
 	})
-	return adds, err
+	return slices.Concat(adds...), err
+}
+
+// newAdd returns the action for a file whose name follows from some text. Silver has no directories for partitions.
+func newAdd(identity string, partition delta.Partition, size int64, stats string, class encodings.Class) *delta.Add {
+	hash := sha256.Sum256([]byte(identity))
+	return &delta.Add{
+		Path:             fmt.Sprintf("continued-%x.parquet", hash[:16]),
+		PartitionValues:  partition,
+		Size:             size,
+		ModificationTime: time.Now().UnixMilli(),
+		DataChange:       true,
+		Stats:            stats,
+		Tags:             class.Tags(),
+	}
+}
+
+// copyChecked copies a file as it is. The name follows from the original's, so the copy of an interrupted attempt is found again.
+func (c *copier) copyChecked(ctx context.Context, t *oldTable, o original) ([]*delta.Add, error) {
+	adds := []*delta.Add{newAdd(o.URL, o.Partition, o.Size, o.Stats, survey.ClassOf(o.content.Meta()))}
+	key := t.path + "/" + adds[0].Path
+
+	err := c.checkCopy(ctx, t, o.File, adds)
+	switch {
+	case errors.Is(err, store.ErrNotFound):
+		err = c.copyFile(ctx, o.File, key)
+	case isRefusal(err): // An earlier attempt has stopped here, perhaps because the store's own copy operation is faulty.
+		err = c.stream(ctx, o.File, key)
+	default:
+		return adds, err
+	}
+
+	if err != nil {
+		return nil, fmt.Errorf("copy %s: %w", o.URL, err)
+	}
+	return adds, c.checkCopy(ctx, t, o.File, adds)
 }
 
 func (c *copier) copyFile(ctx context.Context, f *foreign.File, key string) error {
-	info, err := c.lake.Stat(ctx, key)
-	if err == nil && info.Size == f.Size {
-		return nil
-	}
-	if err != nil && !errors.Is(err, store.ErrNotFound) {
-		return err
-	}
-
 	// With parameters of its own, the old table may be in another service that has a bucket of the same name.
 	scheme, bucket, name := splitURL(f.URL)
 	if c.s3 != nil && scheme == "s3" && c.stores.parameters == "" && c.s3.CopyWithinS3(ctx, bucket+"/"+name, key) == nil {

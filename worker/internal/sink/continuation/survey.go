@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 
 	"sluice.io/sluice/connectors/columnar"
 	"sluice.io/sluice/connectors/config"
@@ -40,6 +41,8 @@ type oldTable struct {
 	// partitionBy has entries of silver.partition.by.
 	partitionBy []string
 	files       []foreign.File
+	// rewrites counts the files that checkFiles has found to need a rewrite.
+	rewrites atomic.Int64
 	// origin lacks what all tables of a switch share.
 	origin continued.Origin
 
@@ -68,6 +71,7 @@ func (h *handover) survey(ctx context.Context, p progress) (found plan, err erro
 		}
 
 		if exists {
+			problems = append(problems, t.inherit(h.cfg.At(path))...)
 			problems = append(problems, h.checkSettings(t)...)
 		}
 	}
@@ -106,7 +110,7 @@ func (h *handover) readIceberg(ctx context.Context, t *oldTable) (found bool, _ 
 		return false, err
 	}
 
-	t.iceberg, err = foreign.Parse(entry.Metadata)
+	t.iceberg, err = foreign.Parse(entry.Metadata, h.cfg.SilverCompatibility == "full")
 	if err != nil {
 		return false, err
 	}
@@ -172,6 +176,7 @@ func (h *handover) readDelta(ctx context.Context, t *oldTable) (found bool, _ er
 	t.partitionBy = s.Metadata.PartitionColumns
 	t.origin = continued.Origin{Directory: h.stores.withParameters(t.name), LastWriteMs: s.Timestamp.UnixMilli()}
 
+	leaves := foreign.Leaves(t.columns.Fields)
 	for a := range s.Files() {
 		if a.DeletionVector != nil {
 			return true, refusef("it has deletion vectors: remove them first, as with Spark's REORG TABLE … APPLY (PURGE)")
@@ -181,16 +186,17 @@ func (h *handover) readDelta(ctx context.Context, t *oldTable) (found bool, _ er
 			return true, refusef("%v: rewrite the table first, so that all its files are in its directory", err)
 		}
 
-		url := strings.TrimSuffix(t.name, key) + fileKey
-		t.files = append(t.files, foreign.File{URL: url, Size: a.Size, Partition: a.PartitionValues, Stats: a.Stats})
+		f := foreign.File{URL: strings.TrimSuffix(t.name, key) + fileKey, Size: a.Size, Partition: a.PartitionValues, Stats: a.Stats}
+		f.Rows, f.Values = countsIn(a, leaves)
+		t.files = append(t.files, f)
 	}
 
 	_, err = rows.MappingOf(s.Metadata)
 	return true, err
 }
 
-// plainFields returns optional fields that keep only their comments and their column mapping. Sluice would not honor constraints and
-// generated columns.
+// plainFields returns optional fields that keep only their comments and their column mapping. Sluice would not honor constraints, and
+// keeps the expressions of generated columns in the origin.
 func plainFields(fields []schema.Field) []schema.Field {
 	fields = slices.Clone(fields)
 	for i := range fields {
@@ -226,9 +232,27 @@ func only[V any](all map[string]V, keys ...string) map[string]V {
 	return kept
 }
 
+// inherit chooses what the new table takes over because its configuration does not say it, and returns the reasons to refuse.
+func (t *oldTable) inherit(cfg *config.Sink) (problems []error) {
+	inherited := &t.origin.Inherited
+	if len(cfg.PartitionEntries()) == 0 {
+		inherited.Partitions = t.partitionBy
+	}
+	if t.delta != nil {
+		inherited.Generated, problems = generatedColumns(t.delta.Schema(), cfg)
+	}
+
+	// PyIceberg cannot read a file that has a name both as a column and as the path of a member.
+	if t.iceberg != nil && strings.Contains(strings.Join(inherited.Partitions, ""), ".") && cfg.SilverCompatibility != "full" {
+		problems = append(problems, refusef("%s is partitioned by a nested field, which needs column mapping: set silver.compatibility=full",
+			t.name))
+	}
+	return problems
+}
+
 // checkSettings returns the reasons why new rows would not be stored like the old ones.
 func (h *handover) checkSettings(t *oldTable) (problems []error) {
-	cfg := h.cfg.At(t.path)
+	cfg := h.cfg.Inheriting(t.path, t.origin.Inherited).At(t.path)
 	refuse := func(format string, args ...any) { problems = append(problems, refusef(format, args...)) }
 
 	own := strings.TrimSuffix(h.lake.URL(), "/") + "/" + t.path
@@ -246,7 +270,7 @@ func (h *handover) checkSettings(t *oldTable) (problems []error) {
 		wanted = smt.PartitionColumns(wanted)
 	}
 	if !slices.EqualFunc(normalized(wanted), normalized(t.partitionBy), strings.EqualFold) {
-		refuse("the partitions of %s differ from the configured ones: set %s=%s", t.name, cfg.WrittenKey("silver.partition.by"),
+		refuse("the partitions of %s differ from the configured ones: remove those, or set %s=%s", t.name, cfg.WrittenKey("silver.partition.by"),
 			strings.Join(t.partitionBy, ","))
 	}
 
@@ -255,9 +279,9 @@ func (h *handover) checkSettings(t *oldTable) (problems []error) {
 		first := slices.IndexFunc(t.columns.Fields, func(other schema.Field) bool { return strings.EqualFold(other.Name, f.Name) })
 		switch {
 		case evolve.Reserved(f.Name):
-			refuse("%s has the column %s, whose name Sluice needs: rename it, and rewrite the data files", t.name, f.Name)
+			refuse("%s has the column %s, whose name Sluice needs: rename it", t.name, f.Name)
 		case first != i:
-			refuse("%s has the columns %s and %s, which Delta cannot tell apart: rename one, and rewrite the data files", t.name,
+			refuse("%s has the columns %s and %s, which Delta cannot tell apart: rename one", t.name,
 				t.columns.Fields[first].Name, f.Name)
 		case hides(cfg, f.Name):
 			hidden = append(hidden, f.Name)
@@ -265,7 +289,7 @@ func (h *handover) checkSettings(t *oldTable) (problems []error) {
 	}
 
 	if len(hidden) > 0 {
-		refuse("the files of %s are copied unchanged, so their values of %s would not be hidden: continue the table without masking "+
+		refuse("the files of %s are copied with all values, so their values of %s would not be hidden: continue the table without masking "+
 			"or leaving out columns, and then hide them with sluice table rebuild", t.name, strings.Join(hidden, ", "))
 	}
 	return problems

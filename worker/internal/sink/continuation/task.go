@@ -27,13 +27,24 @@ import (
 // pollInterval is how often a partition task looks whether the tables have been created.
 const pollInterval = time.Second
 
-// Prepare returns when a task of a sink may begin its work. A table task creates the tables that continue others, and a partition task
-// waits for those and then stores their offsets.
-func (s Sink) Prepare(ctx context.Context, task *class.Task) error {
+// Prepare returns the configuration of a task when that may begin its work.
+func (s Sink) Prepare(ctx context.Context, task *class.Task) (*config.Sink, error) {
 	topics := task.Topics
 	if task.ID.Kind == ownership.PartitionTask {
 		topics = []string{task.ID.Topic}
 	}
+	if len(topics) == 0 {
+		return s.Config, nil
+	}
+
+	if err := s.switchOver(ctx, task, topics); err != nil {
+		return nil, err
+	}
+	return configFor(ctx, task, s.Config.ForTopics(topics...), topics[0])
+}
+
+// switchOver has a table task create the tables that continue others. A partition task waits for those, and then stores their offsets.
+func (s Sink) switchOver(ctx context.Context, task *class.Task, topics []string) error {
 	cfg := s.Config.ForTopics(topics...)
 	if _, continues := cfg.Continues(); !continues && !hasLostStarts(ctx, task, cfg) {
 		return nil
@@ -104,7 +115,11 @@ func (h *handover) createTables(ctx context.Context, task *class.Task) error {
 		return refusef("the offsets have changed since the first table was continued: drop the connector's tables with sluice table drop, " +
 			"take the way back in docs/migrating.md, and begin again")
 	}
+
 	if err := h.checkFiles(ctx, plan.tables); err != nil {
+		return err
+	}
+	if err := requireVersion(ctx, task, plan); err != nil {
 		return err
 	}
 
@@ -133,6 +148,19 @@ func (h *handover) createTables(ctx context.Context, task *class.Task) error {
 	}
 
 	task.Log.Info("continuing another writer's table", "plan", plan.describe())
+	return nil
+}
+
+// differencesVersion is known to the nodes that honor what a table inherits, and that keep the old writer's name mapping.
+const differencesVersion = 12
+
+// requireVersion keeps out nodes of release 0.7 if a plan has more than they would have done.
+func requireVersion(ctx context.Context, task *class.Task, p plan) error {
+	for _, t := range p.tables {
+		if len(t.differences()) > 0 && task.Versions != nil && !class.AllKnow(ctx, task.Versions, differencesVersion) {
+			return fmt.Errorf("%s can be continued once all nodes run version 0.8 or later: finish the upgrade", t.name)
+		}
+	}
 	return nil
 }
 
@@ -184,7 +212,8 @@ func (h *handover) confirm(ctx context.Context, p progress, before plan) error {
 	}
 
 	isSame := func(s, t *oldTable) bool {
-		return s.origin.Entry == t.origin.Entry && s.origin.Snapshot == t.origin.Snapshot && s.iceberg.SchemaID == t.iceberg.SchemaID
+		return s.origin.Entry == t.origin.Entry && s.origin.Snapshot == t.origin.Snapshot &&
+			s.iceberg.SchemaID == t.iceberg.SchemaID && s.iceberg.SpecID == t.iceberg.SpecID
 	}
 	if !slices.EqualFunc(before.tables, now.tables, isSame) || !sameOffsets(before.offsets.topics, now.offsets.topics) {
 		return errMoved
@@ -193,7 +222,8 @@ func (h *handover) confirm(ctx context.Context, p progress, before plan) error {
 }
 
 func (h *handover) create(ctx context.Context, task *class.Task, t *oldTable, files []*delta.Add) error {
-	o := silver.Options{Bucket: h.lake, Path: t.path, Connector: h.cfg.Name, Config: h.cfg.At(t.path), Logger: task.Log}
+	cfg := h.cfg.Inheriting(t.path, t.origin.Inherited).At(t.path)
+	o := silver.Options{Bucket: h.lake, Path: t.path, Connector: h.cfg.Name, Config: cfg, Logger: task.Log}
 	if task.Published != nil {
 		o.Published = func(ctx context.Context) bool { return task.Published(ctx, h.lake, h.cfg.Catalog != nil) }
 	}

@@ -14,6 +14,7 @@ import (
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/internal/class/sink"
+	"sluice.io/sluice/worker/internal/sink/continuation"
 	"sluice.io/sluice/worker/internal/sink/layout"
 	"sluice.io/sluice/worker/internal/sink/sinktask"
 	"sluice.io/sluice/worker/internal/sink/storedrows"
@@ -42,7 +43,7 @@ func Preview(ctx context.Context, o sinktask.PreviewOptions) (_ sinktask.Preview
 	if err != nil {
 		return sinktask.Previewed{}, err
 	}
-	o.Config = o.Config.ForTopics(o.Topics...).At(o.Table)
+	o.Config = continuation.Inherit(o.Config.ForTopics(o.Topics...), o.Table, o.Present).At(o.Table)
 	p := &previewRun{PreviewOptions: o, past: &past{lake: o.Lake, cfg: o.Config, decoder: decoderOf(o.Formats)}}
 	if layout.SharesTopics(o.Config) {
 		p.past.table = o.Table

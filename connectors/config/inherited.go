@@ -1,0 +1,78 @@
+package config
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"strings"
+
+	"sluice.io/sluice/connectors/internal/destination"
+	"sluice.io/sluice/connectors/smt"
+	"sluice.io/sluice/internal/continued"
+)
+
+// Inheriting returns the result of ForTopics with what the silver table at a path has taken over from the table that it continues.
+func (s *Sink) Inheriting(path string, in continued.Inherited) *Sink {
+	if in.IsZero() {
+		return s
+	}
+
+	one := s.inherit(path, in)
+	if s.overrides != nil { // For would return the topics' settings as they were parsed.
+		one.heirs = map[string]*Sink{}
+		for _, topic := range s.scope {
+			heir := s.For(topic).inherit(path, in)
+			heir.heirs = one.heirs
+			one.heirs[topic] = heir
+		}
+	}
+
+	return one
+}
+
+func (s *Sink) inherit(path string, in continued.Inherited) *Sink {
+	one := *s
+	one.Raw = maps.Clone(s.Raw)
+	one.stages = maps.Clone(s.stages)
+	one.inherited += fmt.Sprint(path, in)
+	if len(in.Generated) > 0 {
+		text, _ := json.Marshal(in.Generated) // It cannot fail for texts.
+		one.stages[continued.GeneratedKey] = string(text)
+	}
+
+	switch table := s.At(path); {
+	case len(in.Partitions) == 0, len(table.SilverPartitionBy) > 0:
+	case s.destinations != nil && s.RoutesRows():
+		one.setPartitionsOf(table.table, in.Partitions)
+	default:
+		one.setPartitions(in.Partitions)
+	}
+
+	if s.table != "" {
+		return one.At(path)
+	}
+	return &one
+}
+
+// setPartitions has the effect of silver.partition.by.
+func (s *Sink) setPartitions(entries []string) {
+	const key = "silver.partition.by"
+	s.Raw[key] = strings.Join(entries, ",")
+	s.stages[key] = s.Raw[key]
+	s.SilverPartitionBy = smt.PartitionColumns(entries)
+	if s.SilverRetention > 0 {
+		s.SilverRetentionColumn = cmp.Or(s.SilverRetentionColumn, firstTimeColumn(entries))
+	}
+}
+
+// setPartitionsOf has the effect of the Iceberg sink's partition-by for one of several tables.
+func (s *Sink) setPartitionsOf(table string, entries []string) {
+	rules := *s.destinations
+	rules.Partitions = destination.Lists{}
+	maps.Copy(rules.Partitions, s.destinations.Partitions)
+	rules.Partitions[table] = entries
+
+	s.destinations = &rules
+	s.stages[destination.Key] = rules.String()
+}
