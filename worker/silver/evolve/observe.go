@@ -262,8 +262,8 @@ func (c *Columns) apply(needs []need) {
 			}
 		}
 
-		col.Type = c.settle(&col.Type, n.to)
-		c.Schema.Fields[col.At].Type = col.Type
+		c.retype(&c.Schema.Fields[col.At], col.Type, n.to)
+		col.Type = c.Schema.Fields[col.At].Type
 		c.updateLayout(col, n.notes)
 		if n.form != "" && n.form != col.Form {
 			col.Form = n.form
@@ -331,7 +331,7 @@ func (c *Columns) settle(have *schema.Type, t schema.Type) schema.Type {
 		for i, f := range t.Fields {
 			f.Nullable = true
 			if have != nil && i < len(have.Fields) {
-				f.Type = c.settle(&have.Fields[i].Type, f.Type)
+				c.retype(&f, have.Fields[i].Type, f.Type)
 			} else {
 				source := f.Name
 				f.Name, f.Type = c.name(fields, source), c.settle(nil, f.Type)
