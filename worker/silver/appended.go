@@ -4,14 +4,14 @@ import (
 	"maps"
 
 	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/worker/internal/taskkit/advice"
 	"sluice.io/sluice/worker/silver/progress"
 	"sluice.io/sluice/worker/silver/table"
 )
 
 // WithoutBronze reports whether a table has been written with bronze.enabled=false, so that bronze may lack some of its rows.
 func WithoutBronze(s *delta.Snapshot) bool {
-	value, _ := s.Property(table.PropBronze)
-	return value == "false"
+	return advice.IsOnlyCopy(s)
 }
 
 // AppendedOffsets returns the offsets at which the partitions of an appended table continue, by topic. They include the bases of
@@ -30,6 +30,9 @@ func (m *Merger) markWithoutBronze(properties map[string]string) (marked map[str
 	marked[table.PropBronze] = "false"
 	return marked, true
 }
+
+// countsLosses reports whether lost rows can only come back one by one from Kafka, and not by a rebuild.
+func (m *Merger) countsLosses() bool { return m.Config.SkipsBronze() }
 
 // IsOfOtherTopic is progress.Progress.IsOfOtherTopic for the loaded version.
 func (m *Merger) IsOfOtherTopic(topic string, base, number int64) bool {

@@ -66,6 +66,7 @@ const unsettledCommits = 1
 type loss struct {
 	cause   string
 	restore bool
+	version int64
 }
 
 // findLoss returns a loss after version known. A negative known stands for the last version that a Merger has certainly examined. The
@@ -89,7 +90,7 @@ func findLoss(ctx context.Context, s *delta.Snapshot, known int64, edited func()
 				return loss{}, err
 			case slices.ContainsFunc(e.Txns, done.Ours):
 				if v > then {
-					return loss{fmt.Sprintf("a RESTORE in version %d has brought back version %d", restored, then), true}, nil
+					return loss{fmt.Sprintf("a RESTORE in version %d has brought back version %d", restored, then), true, restored}, nil
 				}
 				own++
 				if operation == "REBUILD" || (known < 0 && own > unsettledCommits) {
@@ -97,7 +98,7 @@ func findLoss(ctx context.Context, s *delta.Snapshot, known int64, edited func()
 				}
 			case v > then: // it is undone
 			case operation == "FSCK" && len(e.Removes) > 0:
-				return loss{cause: fmt.Sprintf("FSCK has removed missing files in version %d", v)}, nil
+				return loss{cause: fmt.Sprintf("FSCK has removed missing files in version %d", v), version: v}, nil
 			case operation == "UPDATE" && e.CommitInfo.OperationParameters["reason"] == reasonBackfill: // a Merger's own
 			case operation == "DELETE" && e.CommitInfo.OperationParameters["reason"] == reasonRetention: // likewise
 			case slices.Contains([]string{"DELETE", "UPDATE", "MERGE", "TRUNCATE", "WRITE"}, operation) && !admin.ErasesRows(e):
@@ -106,7 +107,7 @@ func findLoss(ctx context.Context, s *delta.Snapshot, known int64, edited func()
 				restored = v
 				then, err = strconv.ParseInt(strings.Trim(e.CommitInfo.OperationParameters["version"], `"`), 10, 64)
 				if err != nil {
-					return loss{fmt.Sprintf("version %d is a RESTORE to a timestamp", v), true}, nil
+					return loss{fmt.Sprintf("version %d is a RESTORE to a timestamp", v), true, v}, nil
 				}
 			}
 		}
@@ -116,7 +117,7 @@ func findLoss(ctx context.Context, s *delta.Snapshot, known int64, edited func()
 }
 
 // examineLog looks for a loss of rows in the versions up to snap that the Merger has not seen. It returns ErrSetBack for a RESTORE since
-// the Merger was opened.
+// the Merger was opened, unless the table has no bronze. Its new rows do not depend on the lost ones, and must not wait in Kafka.
 func (m *Merger) examineLog(ctx context.Context, snap *delta.Snapshot) error {
 	known := int64(-1)
 	if m.Snap != nil {
@@ -128,6 +129,13 @@ func (m *Merger) examineLog(ctx context.Context, snap *delta.Snapshot) error {
 
 	found, err := findLoss(ctx, snap, known, func() { m.edited = true })
 	if err != nil || found.cause == "" {
+		return err
+	}
+
+	if m.countsLosses() {
+		m.Log.Error("rows are missing from the table, and the notice rows-lost shows how to fetch them", "cause", found.cause)
+		losses, err := countLosses(ctx, snap, known)
+		m.losses = append(m.losses, losses...)
 		return err
 	}
 	m.Loss = found.cause
@@ -142,6 +150,57 @@ func (m *Merger) examineLog(ctx context.Context, snap *delta.Snapshot) error {
 		m.watcher.ReportLostRows(found.cause)
 	}
 	return &SetBackError{Path: m.Path, Cause: found.cause}
+}
+
+// countLosses returns all losses that findLoss can find, oldest first, each with the number of rows by which it has shrunk the table.
+func countLosses(ctx context.Context, s *delta.Snapshot, known int64) ([]watch.Loss, error) {
+	found, err := findLoss(ctx, s, known, func() {})
+	if err != nil {
+		return nil, err
+	}
+	if found.cause == "" {
+		return nil, nil
+	}
+
+	last := watch.Loss{Version: found.version, Cause: found.cause}
+	before, err := s.Table().SnapshotAt(ctx, found.version-1)
+	if errors.Is(err, delta.ErrVersionNotFound) {
+		return []watch.Loss{last}, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+
+	after, err := s.Table().SnapshotAt(ctx, found.version)
+	if err != nil {
+		return nil, err
+	}
+
+	had, _ := before.NumRecords()
+	has, _ := after.NumRecords()
+	last.Rows = max(0, had-has)
+
+	earlier, err := countLosses(ctx, before, known)
+	if err != nil {
+		return nil, err
+	}
+	return append(earlier, last), nil
+}
+
+// inheritLosses keeps the notice about lost rows through a rebuild that cannot restore them. The old table may not have stored the last
+// losses yet.
+func (m *Merger) inheritLosses(ctx context.Context, old oldTable) error {
+	if old.state == nil || !m.countsLosses() {
+		return nil
+	}
+	losses, err := countLosses(ctx, old.snap, -1)
+	if err != nil {
+		return err
+	}
+
+	watch.NoteLosses(&old.state.Findings, losses)
+	m.Unsaved = watch.InheritLosses(&m.State.Findings, old.state.Findings) || m.Unsaved
+	return nil
 }
 
 // SetBackError is ErrSetBack with its table.
@@ -160,6 +219,9 @@ func (m *Merger) noteLoss() {
 	if m.edited {
 		audit.NoteEdit(&m.Table, m.now())
 		m.edited = false
+	}
+	if watch.NoteLosses(&m.State.Findings, m.losses) {
+		m.Unsaved = true
 	}
 	if m.Loss != "" && m.State.Findings.Put(watch.LostRows(m.Loss)) {
 		m.Unsaved = true

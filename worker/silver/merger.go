@@ -55,6 +55,8 @@ type Merger struct {
 	inBacklog bool
 	// edited reports whether another writer has changed rows, and the state has yet to record that.
 	edited bool
+	// losses takes the place of Loss in a table without bronze. The oldest comes first.
+	losses []watch.Loss
 	// lateDeletes holds the deletes of a commit that followed another writer's. Their tombstones enter the index once it has caught up.
 	lateDeletes []decide.Deletion
 	// basis is what the index was made from, or nil if the index must not outlive the Merger.

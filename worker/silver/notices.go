@@ -65,7 +65,11 @@ func (m *Merger) inherit(ctx context.Context) error {
 	if old.state != nil {
 		m.continueColumnIDs(old.snap)
 	}
+
 	if err := m.inheritReadable(ctx, old); err != nil {
+		return err
+	}
+	if err := m.inheritLosses(ctx, old); err != nil {
 		return err
 	}
 	if err := m.inheritGenerations(ctx, old); err != nil || old.state == nil || m.Migrating {
@@ -82,9 +86,13 @@ func (m *Merger) inheritAgain(ctx context.Context, hasMerged bool) error {
 	if err != nil {
 		return err
 	}
+	if err := m.inheritLosses(ctx, old); err != nil {
+		return err
+	}
 	if err := m.inheritGenerations(ctx, old); err != nil || hasMerged {
 		return err
 	}
+
 	m.inheritKeys(ctx, old)
 	return m.inheritReadable(ctx, old)
 }

@@ -199,7 +199,7 @@ func (a *app) retryLetters(ctx context.Context, l lettersRequest) error {
 			out = append(out, fmt.Sprintf("  %s refused again, such as: %s", countText(o.Refused), oneLine(o.Reason)))
 		}
 		if o.Missing > 0 {
-			out = append(out, fmt.Sprintf("  %s not in bronze (skipped, or deleted since): send their rows again, and dismiss the dead letters",
+			out = append(out, fmt.Sprintf("  %s not in the lake (skipped, or deleted since): send their rows again, and dismiss the dead letters",
 				countText(o.Missing)))
 		}
 

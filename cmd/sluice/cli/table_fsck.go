@@ -13,6 +13,8 @@ import (
 	"sluice.io/sluice/internal/notice"
 )
 
+const refetchAdvice = "The sink's notice rows-lost then shows the commands that fetch the rows from Kafka"
+
 func (a *app) tableFsck() *cobra.Command {
 	var v versionFlags
 	var quick, repair, dropRows bool
@@ -61,8 +63,13 @@ func (a *app) tableFsck() *cobra.Command {
 					"missing data files from the table and accept the loss of their rows, add --drop-rows", rebuild))
 			case r.Damaged() && r.NeedsRebuild:
 				return a.advise(fmt.Errorf("the table is damaged: `%s` restores it from bronze", rebuild))
+			case r.Damaged() && r.NeedsRefetch:
+				return a.advise(errors.New("the table is damaged: restore its files from a backup, or remove them with --repair --drop-rows. " +
+					refetchAdvice))
 			case r.Damaged():
 				return foundError{errors.New("the table is damaged")}
+			case r.NeedsRefetch:
+				fmt.Fprintln(a.Err, "warning: rows are now missing from the table. "+refetchAdvice)
 			case r.NeedsRebuild:
 				fmt.Fprintf(a.Err, "warning: rows are now missing from the table, and it needs attention until `%s` restores them\n", rebuild)
 			}
@@ -75,7 +82,8 @@ func (a *app) tableFsck() *cobra.Command {
 	c.Flags().BoolVar(&quick, "quick", false, "check only files and footers, without reading the rows")
 	c.Flags().BoolVar(&repair, "repair", false, "delete checkpoints, hints, checksums and parts of the key index that are wrong, and remove "+
 		"missing files from the table: their rows are lost, and readers work again. A silver table needs a rebuild instead")
-	c.Flags().BoolVar(&dropRows, "drop-rows", false, "with --repair, remove missing files from a silver table, too")
+	c.Flags().BoolVar(&dropRows, "drop-rows", false, "with --repair, remove missing files from a silver table, too. A table without "+
+		"bronze also loses the files that cannot be read")
 	return c
 }
 

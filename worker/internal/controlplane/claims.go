@@ -95,7 +95,7 @@ func (cs *Connectors) noteOverlap(c ownership.Connector) {
 		board.Clear(key)
 	} else {
 		now.text = "Two connectors can destroy each other's rows. Reconfigure one of them: " + found[i].Reason() +
-			". `sluice table verify` shows whether a bronze table contains duplicate records."
+			". `sluice table verify` shows whether a table contains duplicate records."
 
 		if last != now {
 			board.Raise(notice.Notice{

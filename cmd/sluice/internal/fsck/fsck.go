@@ -28,6 +28,8 @@ type Report struct {
 	Unreadable error `json:"-"`
 	// NeedsRebuild reports whether rows of a silver table are lost, which a rebuild restores from bronze.
 	NeedsRebuild bool `json:"-"`
+	// NeedsRefetch takes its place for a table without bronze, whose rows only Kafka or a backup can restore.
+	NeedsRefetch bool `json:"-"`
 
 	snapshot *delta.Snapshot
 	inLog    []delta.LogFinding
@@ -87,7 +89,10 @@ func (r *Report) checkFiles(ctx context.Context, o rows.FsckOptions) error {
 		r.Problems = append(r.Problems, Problem{string(f.Trouble), f.File, f.Text})
 	}
 
-	r.NeedsRebuild = silver.IsTable(s) && slices.ContainsFunc(r.inFiles, losesRows)
+	if silver.IsTable(s) && slices.ContainsFunc(r.inFiles, losesRows) {
+		r.NeedsRefetch = silver.WithoutBronze(s)
+		r.NeedsRebuild = !r.NeedsRefetch
+	}
 	return nil
 }
 
@@ -122,8 +127,14 @@ func (r *Report) Repair(ctx context.Context, dropRows bool) error {
 	for _, d := range r.inIndex {
 		r.Removed = append(r.Removed, d.Object)
 	}
-	if r.NeedsRebuild && !dropRows {
+	if (r.NeedsRebuild || r.NeedsRefetch) && !dropRows {
 		return nil
+	}
+
+	for i, f := range r.inFiles {
+		if r.NeedsRefetch && losesRows(f) { // A file that cannot be read would keep the table from finding out which records it lacks.
+			r.inFiles[i].Trouble = rows.MissingFile
+		}
 	}
 
 	out, done := rows.Repair(ctx, r.snapshot, r.inFiles)

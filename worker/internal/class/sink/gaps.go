@@ -15,6 +15,7 @@ import (
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/internal/class"
 	"sluice.io/sluice/worker/internal/sink/layout"
+	"sluice.io/sluice/worker/internal/taskkit/advice"
 )
 
 // The notices about gaps. They only show what the bronze table stores, so any run can raise them again.
@@ -73,6 +74,12 @@ func ReportGaps(board notice.Board, cfg *config.Sink, table *delta.Snapshot, top
 // gapNotice returns the notice about gaps that have the same key.
 func gapNotice(cfg *config.Sink, gaps []bronze.Gap, connectors []ownership.Connector) notice.Notice {
 	key, topic := gapKey(gaps[0]), gaps[0].Topic
+	accept := notice.Command("sluice", "connector", "notices", cfg.Name, "--dismiss", key.Kind, "--table", key.Table)
+	n := notice.Notice{Key: key, Repair: "# To accept the loss of these records instead: " + accept, Standing: true, Reopens: true}
+	if cfg.For(topic).Appends() {
+		return eventGapNotice(n, cfg, gaps)
+	}
+
 	text := fmt.Sprintf("%s is missing records of the topic %s %s. Kafka deleted them or they were skipped, so the tables that are built "+
 		"from it may have missing or outdated rows.", layout.Of(cfg, topic).RecordsTable(), topic, describeGaps(gaps))
 	if key.Kind == kindExpired {
@@ -89,6 +96,7 @@ func gapNotice(cfg *config.Sink, gaps []bronze.Gap, connectors []ownership.Conne
 		text = fmt.Sprintf("%s continues on a new topic %s %s. If the previous topic had records that were not read, the tables that are built "+
 			"from it may have missing or outdated rows.", layout.Of(cfg, topic).RecordsTable(), topic, describeFound(gaps))
 	}
+
 	text += " This notice is cleared when a complete snapshot has arrived"
 
 	if source, ok := snapshotSource(topic, connectors); ok && !unknown {
@@ -102,15 +110,36 @@ func gapNotice(cfg *config.Sink, gaps []bronze.Gap, connectors []ownership.Conne
 		text += " If the records were skipped and Kafka still has them, stop the connector and move its offsets back to fetch them."
 	}
 
-	accept := notice.Command("sluice", "connector", "notices", cfg.Name, "--dismiss", key.Kind, "--table", key.Table)
-	return notice.Notice{
-		Key:      key,
-		Text:     text,
-		Repair:   "# To accept the loss of these records instead: " + accept,
-		Standing: true,
-		Reopens:  true,
-	}
+	n.Text = text
+	return n
 }
+
+// eventGapNotice completes the gapNotice of an appended table, which would store every event of a snapshot a second time.
+func eventGapNotice(n notice.Notice, cfg *config.Sink, gaps []bronze.Gap) notice.Notice {
+	topic := gaps[0].Topic
+	table := layout.Of(cfg, topic).RecordsTable()
+	switch {
+	case n.Kind == kindEmptied:
+		n.Text = fmt.Sprintf("The column %s of %s was excluded or erased for a time, so it may be NULL in the events %s. Stored events are "+
+			"never updated, so dismiss this notice to keep them as they are.", n.Subject, topic, describeGaps(gaps))
+	case n.Kind == kindExpired:
+		n.Text = fmt.Sprintf("%s is missing the events %s, which had expired in %s when it was built. They are lost, unless you restore a copy "+
+			"that `sluice backup` has made.", n.Table, describeGaps(gaps), table)
+	case onlyPrecedeGeneration(gaps):
+		n.Text = fmt.Sprintf("%s continues on a new topic %s %s. If the previous topic had records that were not read, their events are "+
+			"missing. %s", table, topic, describeFound(gaps), onlyTheProducer)
+	default:
+		_, isContinued := cfg.For(topic).Continues()
+		n.Repair = advice.RefetchTopics(cfg.Name, []string{topic}, isContinued) + "\n" + n.Repair
+		n.Text = fmt.Sprintf("%s is missing events of the topic %s %s, because they were skipped or Kafka has deleted them. %s If this notice "+
+			"stays, Kafka no longer has them. %s", table, topic, describeGaps(gaps), advice.Fetches, onlyTheProducer)
+	}
+
+	return n
+}
+
+const onlyTheProducer = "They never reached the lake, so only the producer or a backup of Kafka can supply them. Add only the missing " +
+	"events, since others may be stored twice, and then dismiss this notice."
 
 // namedGaps limits the partitions that a notice names.
 const namedGaps = 3

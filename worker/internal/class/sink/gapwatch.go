@@ -177,7 +177,7 @@ func (w *GapWatch) covered(ctx context.Context, table *delta.Snapshot, key notic
 // does not run is asked again later.
 func (w *GapWatch) requestSnapshot(ctx context.Context) bool {
 	source, ok := snapshotSource(w.Topic, w.Connectors())
-	if !ok || w.AskSource == nil || time.Now().Before(w.askAfter) {
+	if !ok || w.AskSource == nil || w.Config.For(w.Topic).Appends() || time.Now().Before(w.askAfter) {
 		return false
 	}
 	w.askAfter = time.Now().Add(askIntervals * w.Interval)

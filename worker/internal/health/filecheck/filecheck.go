@@ -19,6 +19,7 @@ import (
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/guard"
 	"sluice.io/sluice/internal/notice"
+	"sluice.io/sluice/worker/internal/taskkit/advice"
 )
 
 // KindMissing is the kind of the notice that a table refers to a file that does not exist.
@@ -26,6 +27,10 @@ const KindMissing = "file-missing"
 
 // Notice returns the notice about a table. It names no file, since the path of a partition contains values of rows.
 func Notice(t *delta.Table, connector string) notice.Notice {
+	if s := t.Cached(); advice.IsOnlyCopy(s) {
+		return onlyCopyNotice(s, connector)
+	}
+
 	lake := t.Bucket().URL()
 	return notice.Notice{
 		Key:      notice.Key{Kind: KindMissing, Table: t.Path()},
@@ -34,6 +39,20 @@ func Notice(t *delta.Table, connector string) notice.Notice {
 		Text: fmt.Sprintf("A data file or deletion vector of %s was deleted, so queries of the table fail. Rebuild the table from bronze, or "+
 			"restore the files that `sluice table fsck` lists. Make sure that no cleanup job or lifecycle rule deletes files in the lake.",
 			t.Path()),
+	}
+}
+
+// onlyCopyNotice is Notice for a table without bronze. Once the files are out of its log, the notice rows-lost takes over.
+func onlyCopyNotice(s *delta.Snapshot, connector string) notice.Notice {
+	t := s.Table()
+	dropFiles := notice.Command("sluice", "table", "fsck", t.URL(), "--quick", "--repair", "--drop-rows")
+	return notice.Notice{
+		Key:      notice.Key{Kind: KindMissing, Table: t.Path()},
+		Standing: true,
+		Repair:   dropFiles + " && " + advice.Refetch(connector, s),
+		Text: fmt.Sprintf("A data file or deletion vector of %s was deleted, so queries of the table fail. If you can, restore the files that "+
+			"`sluice table fsck` lists. Otherwise they must be removed from the table. %s %s Make sure that no cleanup job or lifecycle rule "+
+			"deletes files in the lake.", t.Path(), advice.Fetches, advice.Backup),
 	}
 }
 

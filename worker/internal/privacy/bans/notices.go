@@ -146,13 +146,18 @@ func (w *columnWatch) reportEmptied(ban *ColumnBan, names []string) {
 		return
 	}
 
+	existing := "Existing rows stay NULL until you take a new snapshot. In a table without a key, a snapshot from Debezium may duplicate " +
+		"the rows, unless you first rebuild the table with unique columns as silver.keys."
+	if w.o.Sink != nil && w.o.Sink.For(w.o.Topic).Appends() {
+		existing = "Existing rows stay NULL."
+	}
+
 	w.emptied[ban.object] = true
 	notice.Or(w.o.Notices).Raise(notice.Notice{
 		Key:     notice.Key{Kind: kindColumnErased, Table: w.o.Topic, Subject: ban.Names[0]},
 		Reopens: true,
-		Text: fmt.Sprintf("The column %s is NULL in all new records of %s, because of an erasure. To store its values again, run `%s`. Existing "+
-			"rows stay NULL until you take a new snapshot. In a table without a key, a snapshot from Debezium may duplicate the rows, unless "+
-			"you first rebuild the table with unique columns as silver.keys.", ban.Names[0], w.o.Topic, liftingCommand(w.o, ban)),
+		Text: fmt.Sprintf("The column %s is NULL in all new records of %s, because of an erasure. To store its values again, run `%s`. %s",
+			ban.Names[0], w.o.Topic, liftingCommand(w.o, ban), existing),
 	})
 }
 

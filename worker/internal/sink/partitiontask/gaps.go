@@ -192,8 +192,13 @@ func withSkipAdvice(cfg *config.Sink, err error) error {
 	if !ok || !errors.Is(err, kafka.ErrRetentionLoss) || !sinktask.TracksGaps(cfg) {
 		return err
 	}
-	return fmt.Errorf("%w. If you skip ahead, the tables need a new snapshot, and a notice stays open until it arrives. To skip ahead, run: "+
-		"%s", err, sink.SkipAdvice(cfg.Name, loss.Topic, loss.Partition, loss.Start))
+
+	effect := "the tables need a new snapshot, and a notice stays open until it arrives"
+	if cfg.For(loss.Topic).Appends() {
+		effect = "these events stay missing from the tables, and a notice reports that"
+	}
+	skip := sink.SkipAdvice(cfg.Name, loss.Topic, loss.Partition, loss.Start)
+	return fmt.Errorf("%w. If you skip ahead, %s. To skip ahead, run: %s", err, effect, skip)
 }
 
 // minGapInterval is the shortest time between two inspections of a table's open gaps.

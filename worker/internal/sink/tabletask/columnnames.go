@@ -469,6 +469,15 @@ func (n *columnNames) raise(ctx context.Context, x *columnName) error {
 		advice = " Correct the name, then rebuild the table to split the earlier records too."
 	}
 
+	choosesTable := strings.HasSuffix(x.Setting, ".route-field") || x.Setting == config.TableFieldKey
+	switch {
+	case choosesTable && n.run.isShared():
+		advice = " Correct the name. To give the tables the earlier records too, then move the offsets back with `sluice connector offsets set`."
+	case x.Setting == config.AppendSplitKey && n.run.isShared():
+		advice = " Correct the name. The earlier records stay single rows, because the table has no raw records."
+		tables = nil
+	}
+
 	if strings.HasSuffix(x.Setting, ".cdc-field") {
 		text = fmt.Sprintf("%s refers to the field %q, which no record has had so far, so it has marked no record as a delete.", x.name, x.Column)
 		advice = " Correct the name, then rebuild the tables to remove the deleted rows."

@@ -37,8 +37,8 @@ func (e SettingsConflict) Cause(path string) string {
 }
 
 func (e SettingsConflict) notice(t Table) notice.Notice {
-	text := fmt.Sprintf("%s, so it is not being updated. Its changes wait in bronze, or in Kafka if it has none. Rebuild the table, or "+
-		"restore the previous value of %s.", e.Cause(t.Path), e.Setting)
+	text := fmt.Sprintf("%s, so it is not being updated. Its changes wait, in Kafka if the lake keeps no raw records. Rebuild the "+
+		"table, or restore the previous value of %s.", e.Cause(t.Path), e.Setting)
 	return t.standing(rebuild.KindNeeded, text, t.rebuildCommand())
 }
 
@@ -51,7 +51,7 @@ func (e MigrationConflict) Cause(path string) string {
 }
 
 func (e MigrationConflict) notice(t Table) notice.Notice {
-	return t.standing(rebuild.KindNeeded, t.Path+" is not being updated. Bronze stores its changes in the meantime. "+e.Text, e.Repair)
+	return t.standing(rebuild.KindNeeded, t.Path+" is not being updated. Its changes wait in the meantime. "+e.Text, e.Repair)
 }
 
 // Notice returns the notice of ReportRefusal. It stays open until the next rebuild begins, or an operator cancels this one.

@@ -8,6 +8,11 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/internal/notice"
+	"sluice.io/sluice/worker/internal/taskkit/advice"
+	"sluice.io/sluice/worker/silver/decide"
+	"sluice.io/sluice/worker/silver/known"
+	"sluice.io/sluice/worker/silver/progress"
 )
 
 // maxDrops limits the conditions that the ledger remembers (D9).
@@ -82,7 +87,8 @@ func conjuncts(expression string) []string {
 // lacks reports whether the condition of a drop was taken back.
 func (f filter) lacks(d drop) bool { return !slices.Contains(f.conditions, d.Condition) }
 
-// trackFilters records the conditions under which the merge has dropped changes, and forgets those whose rows a snapshot has brought back.
+// trackFilters records the conditions under which the merge has dropped changes, and forgets those whose rows a snapshot or a reset
+// has brought back.
 func (x *check) trackFilters() {
 	l := &x.ledger
 	for i := range l.Drops {
@@ -98,6 +104,10 @@ func (x *check) trackFilters() {
 	}
 
 	l.Drops = slices.DeleteFunc(l.Drops, func(d drop) bool { return d.Began && d.Ended && !x.table.History() && !x.w.SeveralSources() })
+	if len(x.w.Winners) > 0 && Refetches(x.w) {
+		l.Drops = slices.DeleteFunc(l.Drops, x.filter.lacks)
+	}
+
 	for _, condition := range x.filter.conditions {
 		if d := (drop{Condition: condition}); x.w.Filtered && len(l.Drops) < maxDrops && !slices.Contains(l.Drops, d) {
 			l.Drops = append(l.Drops, d)
@@ -111,4 +121,24 @@ func (x *check) filterExplains(s symptom) bool {
 		return true
 	}
 	return s == unknownRow && len(x.filter.conditions) > 0 // the tombstone of a filtered row expires
+}
+
+// Refetches reports whether a merge has the records that a reset has read again for a table without bronze.
+func Refetches(w *decide.Work) bool {
+	for feed := range w.Feeds {
+		if strings.HasPrefix(feed, progress.RefetchedFeed("")) {
+			return true
+		}
+	}
+	return false
+}
+
+// describeDrops returns the notice about rows that a former filter has left out.
+func describeDrops(m *known.Table) (text, repair string) {
+	text = "A filter dropped changes of this table, and has since been changed or removed. Rows that the current configuration accepts " +
+		"may be missing or outdated. "
+	if advice.IsOnlyCopy(m.Snap) {
+		return text + advice.Fetches + " If it finds none, dismiss this notice.", advice.Refetch(m.Connector, m.Snap)
+	}
+	return text + "A rebuild restores them from bronze.", notice.Rebuild(m.Lake, m.Path, m.Connector)
 }

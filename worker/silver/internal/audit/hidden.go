@@ -9,8 +9,10 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/spelling"
 	"sluice.io/sluice/worker/internal/privacy/hiding"
+	"sluice.io/sluice/worker/internal/taskkit/advice"
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/gather"
 	"sluice.io/sluice/worker/silver/internal/memo"
@@ -197,11 +199,11 @@ func looksUnmasked(stored, old connectors.Value) bool {
 	return maskHash.MatchString(stored.Str) && old.State == connectors.Present && !maskHash.MatchString(old.Str)
 }
 
-// describeHidden returns the text of the notice about covers that the configuration no longer has, or "".
-func describeHidden(m *known.Table) string {
+// describeHidden returns the notice about covers that the configuration no longer has. Its text is empty if there are none.
+func describeHidden(m *known.Table) (text, repair string) {
 	p := loadHidden(m.State.Findings)
 	if p.Topic == "" {
-		return ""
+		return "", ""
 	}
 
 	p.advance(m)
@@ -210,9 +212,15 @@ func describeHidden(m *known.Table) string {
 		return now == p.Former[name] || now == hiding.Omitted || now == heldCover || p.Former[name] == heldCover
 	})
 	if len(names) == 0 {
-		return ""
+		return "", ""
 	}
 
-	return fmt.Sprintf("A mask or an exclusion of %s was removed or changed, so new rows may show the values. Rows that were merged "+
-		"earlier keep their hashes, replacements or NULLs. A rebuild restores their values if bronze has them.", strings.Join(names, ", "))
+	text = fmt.Sprintf("A mask or an exclusion of %s was removed or changed, so new rows may show the values. Rows that were merged "+
+		"earlier keep their hashes, replacements or NULLs. ", strings.Join(names, ", "))
+	if advice.IsOnlyCopy(m.Snap) {
+		return text + "The table has no raw records, so only a new table can get their values, from the records that Kafka still has.",
+			"# To keep the rows as they are:\n# " +
+				notice.Command("sluice", "connector", "notices", m.Connector, "--dismiss", kindLostRows, "--table", m.Path)
+	}
+	return text + "A rebuild restores their values if bronze has them.", notice.Rebuild(m.Lake, m.Path, m.Connector)
 }

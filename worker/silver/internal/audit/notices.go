@@ -28,11 +28,11 @@ func (a *Auditor) Notices() (open []notice.Notice) {
 	l := a.cache.load(m.State.Findings)
 	add := func(kind, subject, text, repair string) {
 		key := notice.Key{Kind: kind, Table: m.Path, Subject: subject}
-		open = append(open, notice.Notice{Key: key, Text: text, Repair: repair, Standing: true})
+		open = append(open, notice.Notice{Key: key, Text: text, Repair: repair})
 	}
 	if slices.ContainsFunc(l.Drops, a.filter.lacks) {
-		add(kindLostRows, "filter", "A filter dropped changes of this table, and has since been changed or removed. Rows that the current "+
-			"configuration accepts may be missing or outdated. A rebuild restores them from bronze.", notice.Rebuild(m.Lake, m.Path, m.Connector))
+		text, repair := describeDrops(m)
+		add(kindLostRows, "filter", text, repair)
 	}
 
 	if s := l.proof(collision); s != nil {
@@ -51,8 +51,9 @@ func (a *Auditor) Notices() (open []notice.Notice) {
 		add(KindIncomplete, "", s.describe(l.Sources[s.Source])+" Rows may be missing or outdated. "+clearedBySnapshot, s.snapshotAdvice())
 	}
 
-	if text := describeHidden(m); text != "" { // it comes last, because a notice of this kind takes the place of a later KindIncomplete
-		add(kindLostRows, "hidden-columns", text, notice.Rebuild(m.Lake, m.Path, m.Connector))
+	// This comes last, because a notice of its kind takes the place of a later KindIncomplete.
+	if text, repair := describeHidden(m); text != "" {
+		add(kindLostRows, "hidden-columns", text, repair)
 	}
 	return open
 }

@@ -54,6 +54,8 @@ const (
 	Audit JSON = "audit1"
 	// HiddenPast has the masks and exclusions with which rows were merged. 1 is the version of that format.
 	HiddenPast JSON = "hidden1"
+	// MissingRows counts the rows that a table without bronze has lost and not fetched again. 1 is the version of that format.
+	MissingRows JSON = "missing-rows1"
 	// Beginning describes the first event of a table that began without a snapshot.
 	Beginning JSON = "beginning"
 	// MergingSnapshot has the time of the snapshot that a table without a key is merging, or the position of the first that was added.

@@ -43,7 +43,7 @@ func (wt *Watcher) raiseChanged(w *decide.Work, c drift.Change, e explanation) {
 		return // The notice about the limit covers the fields without a column, which may be countless.
 	}
 
-	needsSnapshot := e.outdated && slices.ContainsFunc(w.Sightings(), altersSilently)
+	needsSnapshot := e.outdated && !wt.table.Config.Appends() && slices.ContainsFunc(w.Sightings(), altersSilently)
 	prefix := ""
 	switch {
 	case c.Kind == drift.Added:
@@ -194,7 +194,7 @@ func (wt *Watcher) explainAdded(c drift.Change, col *evolve.Column) explanation 
 		e.outdated = true
 	case hasDefault:
 		e.effect = "Older rows have its default."
-		if isZero(c.Declared.Default) {
+		if isZero(c.Declared.Default) && !wt.table.Config.Appends() {
 			e.effect += " The default is zero or empty, which Debezium also reports for a sequence or a function. In that case, " +
 				takeSnapshot + "."
 		}
@@ -205,6 +205,8 @@ func (wt *Watcher) explainAdded(c drift.Change, col *evolve.Column) explanation 
 	case c.Declared.NullableDefault:
 		e.effect = "Older rows have NULL, although the source has probably given them its default."
 		e.outdated = true
+	case wt.table.Config.Appends():
+		e.effect = "Older rows have NULL."
 	default:
 		e.effect = "Older rows have NULL. If the source gave them a value, " + takeSnapshot + "."
 	}
@@ -221,7 +223,7 @@ func isZero(v connectors.Value) bool {
 
 // warnIfKeyless adds what a change means for a table whose rows are identified by all their values.
 func (wt *Watcher) warnIfKeyless(e explanation) explanation {
-	if !wt.table.Keyed() {
+	if !wt.table.Keyed() && !wt.table.Config.Appends() {
 		e.effect += " The table has no key, so deletes and updates may miss older rows."
 		e.outdated = true
 	}

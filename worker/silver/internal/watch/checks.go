@@ -42,6 +42,7 @@ var checks = []check{
 	{kind: kindUnset, look: (*Watcher).checkUnset, describe: (*Watcher).describeUnset},
 	{kind: kindUnreadable, look: (*Watcher).checkTimes, describe: (*Watcher).describeUnreadable},
 	{kind: kindTextOrder, look: (*Watcher).checkTextOrder, describe: (*Watcher).describeTextOrder},
+	{kind: kindLostRows, look: (*Watcher).countRefetched, describe: (*Watcher).describeLostRows, reopens: true},
 	{kind: kindCollide, compare: (*Watcher).findCollisions, describe: (*Watcher).describeCollision},
 	{kind: kindNulled, compare: (*Watcher).findNulled, describe: (*Watcher).describeNulled},
 	{kind: kindTableRenamed, inspect: (*Watcher).findPast, describe: (*Watcher).describeTableRenamed},
@@ -59,7 +60,6 @@ var checks = []check{
 	// Other packages note these.
 	{kind: gather.KindSchemasUnopened, describe: withSchemasEnabled},
 	{kind: gather.KindTombstonesIgnored, describe: withRebuild},
-	{kind: kindLostRows, describe: withRebuild, reopens: true},
 }
 
 // checkedKinds has the kinds of the checks and of the audit.

@@ -17,6 +17,7 @@ import (
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/spelling"
 	"sluice.io/sluice/worker/internal/privacy/hiding"
+	"sluice.io/sluice/worker/internal/taskkit/advice"
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/known"
 	"sluice.io/sluice/worker/silver/state"
@@ -305,21 +306,26 @@ func (wt *Watcher) erasureAdvice(columns []string) string {
 		}
 	}
 
-	advice := " Bronze keeps them too."
+	var text, expiry string
+	if !advice.IsOnlyCopy(m.Snap) {
+		text = " Bronze keeps them too."
+		expiry = ", and only bronze.retention.ms removes it from bronze"
+	}
+
 	if len(commands) > 0 {
-		advice += " To remove them from the whole lake instead, which makes the column or its mask NULL, run " +
+		text += " To remove them from the whole lake instead, which makes the column or its mask NULL, run " +
 			strings.Join(commands, " and ") + ". That also ends time travel to earlier versions."
 	}
 
 	if len(kept) > 0 {
 		expire := notice.Command("sluice", "connector", "put", m.Connector, "--patch", "versions.retention.ms=1800000")
-		advice += fmt.Sprintf(" The table needs %s for its key, partitions or order, so it cannot be erased, and only bronze.retention.ms "+
-			"removes it from bronze. To delete the old versions sooner, run `%s`, which limits time travel in all tables of the "+
-			"connector to 30 minutes. Gold connectors have the same property.", strings.Join(kept, ", "), expire)
+		text += fmt.Sprintf(" The table needs %s for its key, partitions or order, so it cannot be erased%s. To delete the old versions "+
+			"sooner, run `%s`, which limits time travel in all tables of the connector to 30 minutes. Gold connectors have the same property.",
+			strings.Join(kept, ", "), expiry, expire)
 	}
 
 	if slices.ContainsFunc(columns, m.AwaitsReview) {
-		advice += " " + hiding.StartAdvice(m.Config)
+		text += " " + hiding.StartAdvice(m.Config)
 	}
-	return advice
+	return text
 }

@@ -13,6 +13,7 @@ import (
 	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/spelling"
+	"sluice.io/sluice/worker/internal/taskkit/advice"
 	"sluice.io/sluice/worker/silver/admin"
 	"sluice.io/sluice/worker/silver/decide"
 	"sluice.io/sluice/worker/silver/state"
@@ -159,12 +160,28 @@ func (wt *Watcher) describeUnset(f state.Finding) (text, repair string) {
 	}
 
 	text = fmt.Sprintf("Recent events are missing from the table, because their time in the column %s is before 1981, so %s treats them as "+
-		"expired (first seen in the event %s). The producer has probably not set the time. Bronze still has the events.",
+		"expired (first seen in the event %s). The producer has probably not set the time.",
 		f.Subject, config.RetentionKey, f.Values[0])
-	if wt.table.Config.SilverRetentionColumn != f.Subject {
+	isOnlyCopy := advice.IsOnlyCopy(wt.table.Snap)
+	if !isOnlyCopy {
+		text += " Bronze still has the events."
+	}
+
+	switch {
+	case wt.table.Config.SilverRetentionColumn == f.Subject:
+		text, repair = wt.withoutTimeColumn(f, text+" If you do not need them, dismiss this notice.")
+	case isOnlyCopy:
+		text += " The suggested fix rebuilds the table."
+		repair = wt.rebuild()
+	default:
 		return text + " A rebuild adds them.", wt.rebuild()
 	}
-	return wt.withoutTimeColumn(f, text+" If you do not need them, dismiss this notice.")
+
+	if isOnlyCopy && repair != wt.dismiss(f.Kind) {
+		text += " It then fetches the events that Kafka still has."
+		repair += " && " + advice.Refetch(wt.table.Connector, wt.table.Snap)
+	}
+	return text, repair
 }
 
 // withoutTimeColumn completes the text of a notice, and returns the command that rebuilds the table so that it does not need the time in

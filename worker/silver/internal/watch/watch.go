@@ -33,7 +33,6 @@ const (
 	kindCollide  = "keys-collide"
 	kindUnmasked = "mask-lost"
 	kindNulled   = "large-values-lost"
-	kindLostRows = "rows-lost"
 )
 
 const (
@@ -147,27 +146,6 @@ func retract(w *decide.Work, kind string) { markChanged(w, w.State.Findings.Remo
 
 // markChanged makes a merge commit its state if that has changed.
 func markChanged(w *decide.Work, changed bool) { w.StateChanged = w.StateChanged || changed }
-
-// LostRows returns the finding that another writer has taken rows or changes from the table.
-func LostRows(cause string) state.Finding {
-	return state.Finding{
-		Kind: kindLostRows,
-		Text: "Rows or changes that were already merged are missing from the table: " + cause + ". Only a rebuild restores them. If the " +
-			"table's task has failed, restart it to merge new changes.",
-	}
-}
-
-// ReportLostRows raises the notice of LostRows for a table that cannot be merged into any more.
-func (wt *Watcher) ReportLostRows(cause string) {
-	f := LostRows(cause)
-	wt.board.Raise(notice.Notice{
-		Key:      notice.Key{Kind: f.Kind, Table: wt.path},
-		Text:     f.Text,
-		Repair:   wt.rebuild(),
-		Standing: true,
-		Reopens:  true,
-	})
-}
 
 // explains reports whether a notice names the cause of what an audit has found, and so has the better advice. A renamed table is only a
 // guess, and dismissing that must not hide the missing rows.

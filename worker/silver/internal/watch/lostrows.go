@@ -1,0 +1,96 @@
+package watch
+
+import (
+	"fmt"
+
+	"sluice.io/sluice/internal/notice"
+	"sluice.io/sluice/worker/internal/taskkit/advice"
+	"sluice.io/sluice/worker/silver/decide"
+	"sluice.io/sluice/worker/silver/internal/audit"
+	"sluice.io/sluice/worker/silver/internal/memo"
+	"sluice.io/sluice/worker/silver/state"
+)
+
+// With bronze, a rebuild restores the rows that another writer has taken, and the new table has no finding. A table without bronze counts
+// them instead. If FSCK removes 100 rows and a reset then fetches 60, the notice stays for the other 40, even in a rebuilt table.
+
+const kindLostRows = "rows-lost"
+
+// Loss is a commit by which another writer has taken rows from a table without bronze. As memo.MissingRows, it is the last of them, with
+// the rows that are still missing from all.
+type Loss struct {
+	Version int64  `json:"version"`
+	Cause   string `json:"cause"`
+	// Rows is 0 if the log does not show their number.
+	Rows int64 `json:"rows"`
+}
+
+func missingRows(l state.Findings) Loss { return memo.Decode[Loss](l, memo.MissingRows, "") }
+
+// LostRows returns the finding that another writer has taken rows or changes from the table.
+func LostRows(cause string) state.Finding {
+	return state.Finding{
+		Kind: kindLostRows,
+		Text: "Rows or changes that were already merged are missing from the table: " + cause + ". Only a rebuild restores them. If the " +
+			"table's task has failed, restart it to merge new changes.",
+	}
+}
+
+// NoteLosses adds some losses, oldest first, and reports whether that is a change. Each counts once, although every node finds it.
+func NoteLosses(l *state.Findings, losses []Loss) (changed bool) {
+	for _, loss := range losses {
+		if missing := missingRows(*l); loss.Version > missing.Version {
+			loss.Rows += missing.Rows
+			memo.MissingRows.Put(l, "", loss)
+			l.Put(LostRows(loss.Cause))
+			changed = true
+		}
+	}
+	return changed
+}
+
+// InheritLosses passes the missing rows on to a table that is rebuilt from the remaining ones, and reports whether that is a change.
+func InheritLosses(l *state.Findings, old state.Findings) bool {
+	f, isOpen := old.Get(kindLostRows, "")
+	if !isOpen {
+		return false
+	}
+
+	changed := memo.MissingRows.Put(l, "", missingRows(old))
+	return l.Put(f) || changed
+}
+
+// countRefetched subtracts the rows that a reset brings back, in the commit that adds them.
+func (wt *Watcher) countRefetched(w *decide.Work) {
+	if _, isOpen := w.State.Findings.Get(kindLostRows, ""); !isOpen || !audit.Refetches(w) {
+		return
+	}
+
+	missing := missingRows(w.State.Findings)
+	missing.Rows = max(0, missing.Rows-int64(len(w.Winners)))
+	markChanged(w, memo.MissingRows.Put(&w.State.Findings, "", missing))
+	if missing.Rows == 0 {
+		retract(w, kindLostRows)
+	}
+}
+
+func (wt *Watcher) describeLostRows(f state.Finding) (text, repair string) {
+	s := wt.table.Current()
+	if !advice.IsOnlyCopy(s) {
+		return f.Text, wt.rebuild()
+	}
+
+	text = "Rows are missing from the table, because a RESTORE or FSCK has removed them."
+	if missing := missingRows(wt.table.State.Findings); missing.Rows > 0 {
+		text = fmt.Sprintf("The table is missing %d of its rows: %s.", missing.Rows, missing.Cause)
+	}
+	return text + " " + advice.Fetches + " This notice stays until all rows are back. " + advice.Backup,
+		advice.Refetch(wt.table.Connector, s) + "\n# To accept the loss instead: " + wt.dismiss(kindLostRows)
+}
+
+// ReportLostRows raises the notice of LostRows for a table that cannot be merged into any more.
+func (wt *Watcher) ReportLostRows(cause string) {
+	text, repair := wt.describeLostRows(LostRows(cause))
+	key := notice.Key{Kind: kindLostRows, Table: wt.path}
+	wt.board.Raise(notice.Notice{Key: key, Text: text, Repair: repair, Standing: true, Reopens: true})
+}
