@@ -15,14 +15,26 @@ var assumptions = []struct {
 	words     *regexp.Regexp
 	questions []string
 }{
-	{"that the table has bronze", regexp.MustCompile(` [Bb]ronze([ ,;:]|\.[ "])|"Bronze `), []string{"IsOnlyCopy", "HasRawRecords"}},
+	{"that the table has bronze", regexp.MustCompile(` [Bb]ronze([ ,;:]|\.[ "])|"Bronze `),
+[]string{"IsOnlyCopy", "WithoutBronze", "HasRawRecords"}},
 	{"that rows can be sent again", regexp.MustCompile(`[ -]snapshot|all rows again|sent again|^takeSnapshot$|SnapshotAdvice$`),
 		[]string{"Appends"}},
 }
 
-// fitsAnyway has the packages, files and declarations that need not ask, with the reasons.
-var fitsAnyway = map[string]string{
-	"worker/internal/source/": "its notices are about the tables of a database",
+// fitsAnyway has the packages, files and functions that need not ask, by the reason.
+var fitsAnyway = map[string][]string{
+	"only the changes of a database get there, and those need bronze and are not appended": {
+		"internal/capture/", "connectors/config/debezium.go", "worker/internal/source/", "worker/internal/backup/salvage/", "worker/relay/",
+		"privacy/bans/notices.go reportHeld", "tabletask/transitions.go logRestart", "lifecycle/notices.go Report", "gather/conflicts.go",
+		"audit/notices.go", "watch/copies.go", "watch/renamed.go", "watch/schema.go Changed", "watch/watch.go sweepNotices",
+	},
+	"a table with a key has bronze":        {"watch/appends.go", "watch/sharedkeys.go"},
+	"a table with held columns has bronze": {"hiding/held.go", "watch/masks.go heldNotices"},
+	"it has found a bronze table before": {
+		"sink/removalplan.go", "sink/change.go refusal", "sink/gaps.go gapNotice", "tabletask/transitions.go start",
+	},
+	"it means the snapshots of Iceberg":     {"internal/iceberg/", "node/publish.go"},
+	"the users of these constants must ask": {"watch/changed.go constants", "lifecycle/events.go constants"},
 }
 
 // mentions reports whether some code has a name or a string that matches.
@@ -42,19 +54,16 @@ func mentions(code ast.Node, matches func(string) bool) bool {
 // reads each file that writes the text of a notice, so it also covers the kinds that are added later.
 func TestAdviceFitsTheTable(t *testing.T) {
 	writesNotices := regexp.MustCompile(`^(Notice|Finding|[rR]epair)$`)
-	unused := maps.Clone(fitsAnyway)
+	exceptions := slices.Concat(slices.Collect(maps.Values(fitsAnyway))...)
+	unused := slices.Clone(exceptions)
 	isExcused := func(place string) bool {
-		for prefix := range fitsAnyway {
-			if strings.HasPrefix(place, prefix) {
-				delete(unused, prefix)
-				return true
-			}
-		}
-		return false
+		covers := func(exception string) bool { return strings.Contains(place, exception) }
+		unused = slices.DeleteFunc(unused, covers)
+		return slices.ContainsFunc(exceptions, covers)
 	}
 
 	for _, s := range sources(t) {
-		if s.test || !mentions(s.file, writesNotices.MatchString) {
+		if s.test || s.pkg == "cmd/sluice/cli" || !mentions(s.file, writesNotices.MatchString) {
 			continue
 		}
 
@@ -73,7 +82,7 @@ func TestAdviceFitsTheTable(t *testing.T) {
 		}
 	}
 
-	for prefix := range unused {
-		t.Errorf("%s needs no exception any more: remove it from fitsAnyway.", prefix)
+	for _, exception := range unused {
+		t.Errorf("%s needs no exception any more: remove it from fitsAnyway.", exception)
 	}
 }

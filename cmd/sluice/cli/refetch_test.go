@@ -119,7 +119,6 @@ func TestTheFixFetchesEventsThatWereLeftOut(t *testing.T) {
 		s.awaitRows("silver/clicks", 4)
 		s.run(0, "connector stop clicks")
 		s.until("connector status clicks", "STOPPED")
-		s.run(0, "connector offsets set clicks clicks/0=2")
 		s.click(4, 9)
 		s.run(0, "connector offsets set clicks clicks/0=4")
 		s.followEventAdvice("bronze-gap")
