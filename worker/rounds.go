@@ -20,6 +20,9 @@ type RoundReport = round.Report
 
 // AnswerRound answers a request that another node has sent through Options.AskNode.
 func (r *Runtime) AnswerRound(ctx context.Context, q RoundRequest) RoundReport {
+	if len(q.SpendingOf) > 0 {
+		return RoundReport{Spending: r.sinks.Bills.Spending(q.SpendingOf)}
+	}
 	return r.sinks.Round(ctx, q)
 }
 
@@ -33,7 +36,7 @@ func (h host) VectorWrites(sink string, since time.Time) int {
 
 func (h host) AskRound(ctx context.Context, q round.Request) []round.Report {
 	r := h.run.runtime
-	others := r.otherNodesOf(q.Sink)
+	others := r.otherNodes()[q.Sink]
 	reports := make([]round.Report, 1+len(others))
 	var asking sync.WaitGroup
 	defer asking.Wait()
@@ -65,15 +68,18 @@ func (r *Runtime) askNode(ctx context.Context, node string, q round.Request) (re
 	return report, json.Unmarshal(body, &report)
 }
 
-// otherNodesOf returns the other nodes that have tasks of a connector.
-func (r *Runtime) otherNodesOf(connector string) (nodes []string) {
+// otherNodes returns the other nodes that have tasks of each connector.
+func (r *Runtime) otherNodes() map[string][]string {
 	cluster, ok := r.opts.Ownership.(interface{ Assignments() []ownership.Assignment })
 	if !ok || r.opts.AskNode == nil || r.opts.Direct != nil {
 		return nil
 	}
+
+	nodes := map[string][]string{}
 	for _, a := range cluster.Assignments() {
-		if a.Task.ID.Connector == connector && a.Node != "" && a.Node != r.opts.Node && !slices.Contains(nodes, a.Node) {
-			nodes = append(nodes, a.Node)
+		connector := a.Task.ID.Connector
+		if a.Node != "" && a.Node != r.opts.Node && !slices.Contains(nodes[connector], a.Node) {
+			nodes[connector] = append(nodes[connector], a.Node)
 		}
 	}
 

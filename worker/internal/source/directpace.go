@@ -5,6 +5,7 @@ import (
 	"maps"
 	"time"
 
+	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/worker/internal/class"
 	"sluice.io/sluice/worker/internal/source/checkpoint"
 	"sluice.io/sluice/worker/internal/source/pipe"
@@ -37,15 +38,31 @@ func (r *session) spacingAfter(tables pipe.Tables, took time.Duration) time.Dura
 		if commits[name] == 0 || !class.Costs(sink.LakeURL) {
 			continue
 		}
-		vectorWrites := 0
-		if r.VectorWrites != nil {
-			vectorWrites = r.VectorWrites(name, r.synced) // silver has merged the previous checkpoint since
-		}
-		spacing = max(spacing, sink.CommitInterval, round.BilledSpacing(sink, commits[name], vectorWrites))
+		spacing = max(spacing, sink.CommitInterval, r.billedSpacing(name, sink, commits[name]))
 	}
 
 	// The first checkpoints come early, or a source that keeps crashing would never advance.
 	return min(spacing, round.MaxSpacing, max(r.pace.idle, time.Since(r.began)))
+}
+
+// billedSpacing returns the time in which a sink's commit.cost.limit pays for a checkpoint that has committed to some tables.
+func (r *session) billedSpacing(name string, sink *config.Sink, tables int) time.Duration {
+	vectorWrites := 0
+	if r.VectorWrites != nil {
+		vectorWrites = r.VectorWrites(name, r.synced) // silver has merged the previous checkpoint since
+	}
+	var written int64
+	if r.Written != nil {
+		written = r.Written(sink)
+	}
+
+	if r.budgets == nil {
+		r.budgets = map[string]*round.Budget{}
+	}
+	if r.budgets[name] == nil {
+		r.budgets[name] = &round.Budget{}
+	}
+	return r.budgets[name].Spacing(sink, tables, vectorWrites, written)
 }
 
 // checkpointDue reports whether it is time for a checkpoint.

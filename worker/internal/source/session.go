@@ -58,6 +58,7 @@ type session struct {
 	direct      *directWriter            // the same as writer
 	deferred    map[capture.TableID]bool // dirty tables that can wait for the next checkpoint
 	spacing     time.Duration            // between checkpoints while there are changes
+	budgets     map[string]*round.Budget // by sink
 	synced      time.Time                // when the last barrier began
 	ticked      time.Time
 	awaitsSinks bool // the session waits for its first barriers

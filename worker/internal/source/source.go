@@ -50,6 +50,8 @@ type Config struct {
 	OpenLake func(ctx context.Context, url string) (store.Bucket, error)
 	// VectorWrites returns what keeping the deletion vectors of a sink's latest merges costs (class.Host). It may be nil.
 	VectorWrites func(sink string, since time.Time) int
+	// Written counts the writes of a sink (class.Host). It may be nil.
+	Written func(sink *config.Sink) int64
 	// LastRound, if it is not nil, is called when a direct source has stopped reading. The source answers requests for marks until it
 	// returns.
 	LastRound func(context.Context)

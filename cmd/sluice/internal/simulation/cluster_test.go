@@ -66,6 +66,17 @@ type cluster struct {
 // simulateCluster runs a cluster until it has copied the tables, calls steps, and waits until all is well again. It uses clusterPorts
 // ports, beginning with port.
 func simulateCluster(t *testing.T, port int, seed uint64, s clusterSetup, steps func(*cluster)) {
+	inCluster(t, port, seed, s, func(c *cluster) {
+		c.recover()
+		steps(c)
+		c.recover()
+		c.awaitRest()
+		c.checkVersions()
+})
+}
+
+// inCluster calls run as soon as a new cluster has its connectors.
+func inCluster(t *testing.T, port int, seed uint64, s clusterSetup, run func(*cluster)) {
 	inWorld(t, port, seed, s.setup, func(w *world) {
 		c := &cluster{
 			world:      w,
@@ -91,11 +102,7 @@ func simulateCluster(t *testing.T, port int, seed uint64, s clusterSetup, steps 
 
 		c.chooseNode()
 		c.createConnectors()
-		c.recover()
-		steps(c)
-		c.recover()
-		c.awaitRest()
-		c.checkVersions()
+		run(c)
 	})
 }
 

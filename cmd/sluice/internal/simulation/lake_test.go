@@ -99,6 +99,7 @@ func (l processLake) List(ctx context.Context, prefix, after string) iter.Seq2[s
 	if err := l.reach(prefix, false); err != nil {
 		return func(yield func(store.Info, error) bool) { yield(store.Info{}, err) }
 	}
+	l.bill(prefix)
 	return l.to(prefix).List(ctx, prefix, after)
 }
 
@@ -146,7 +147,15 @@ func (l processLake) beforeWrite(ctx context.Context, key string) error {
 	if !l.process.survivesWrite() {
 		return errDead
 	}
+
+	l.bill(key)
 	return nil
+}
+
+func (l processLake) bill(key string) {
+	if count := l.world.onBilled.Load(); count != nil {
+		(*count)(key)
+	}
 }
 
 func (l processLake) Create(ctx context.Context, key string) (io.WriteCloser, error) {

@@ -82,6 +82,8 @@ func (s setup) pathOf(table string) string {
 // world is a database with its application, a lake, and the process that connects them. One goroutine takes the steps.
 type world struct {
 	closed atomic.Int64 // how often a table was closed because of closesTables
+	// onBilled is called with the key of each write and listing, for which an object store charges. It may be nil.
+	onBilled atomic.Pointer[func(key string)]
 
 	setup
 	t          *testing.T

@@ -119,6 +119,7 @@ func (cs *conductors) start(ctx context.Context, c ownership.Connector, sink *co
 		Sink:    sink,
 		Source:  r.loop,
 		Ask:     r.task.Host.AskRound,
+		Written: r.task.Host.Written,
 		Notices: r.task.Host.Board(c),
 		Log:     r.task.Log,
 		Lake:    func(ctx context.Context) (store.Bucket, error) { return r.task.Host.Lake(ctx, sink.LakeURL) },

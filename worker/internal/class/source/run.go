@@ -53,6 +53,7 @@ func (c *connector) Run(ctx context.Context, t *class.Task) error {
 	cfg.MayHold = func(ctx context.Context) bool { return class.AllKnow(ctx, t.Versions, class.HeldColumnVersion) }
 	cfg.OpenLake = t.Host.Lake
 	cfg.VectorWrites = t.Host.VectorWrites
+	cfg.Written = t.Host.Written
 	r.schedule = r.newSchedule()
 	cfg.Verified = r.schedule.Config.Interval > 0
 	r.loop = source.New(cfg)

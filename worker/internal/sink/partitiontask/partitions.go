@@ -21,6 +21,7 @@ import (
 // It is not a member of a consumer group. The cluster has assigned the partitions, and the bronze table has their offsets (D1). The offsets
 // are copied to the group only for tools that show the lag.
 func Run(env *sinktask.TaskRun, cfg *config.Sink) error {
+	sinktask.Charge(env.Hard, cfg, env.Task.ID.Topic)
 	env.Wait("connecting to the brokers " + env.Runner.Host.Brokers(cfg.ConsumerOverride))
 	client, releaseClient, err := env.Runner.Host.Kafka(env.Ctx, cfg.ConsumerOverride)
 	if err != nil {

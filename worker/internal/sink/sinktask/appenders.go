@@ -196,6 +196,7 @@ func (groups *appenderGroups) skipCheck(lake store.Bucket, connector string,
 func (groups *appenderGroups) start(group *AppenderGroup) {
 	connector, topic := group.key.connector, group.key.topic
 	ctx := groups.runner.Bills.pays(groups.runner.hard, connector)
+	Charge(ctx, group.schedule.cfg, topic)
 	ctx = watchdog.With(ctx, group.Requests)
 	ctx, group.stop = context.WithCancel(ctx)
 

@@ -172,7 +172,12 @@ func (r *Runner) schedule(cfg *config.Sink, lake store.Bucket, topic, path strin
 }
 
 // uploaded notes the end of an upload.
-func (s *schedule) uploaded() { s.written = s.now() }
+func (s *schedule) uploaded() {
+	s.written = s.now()
+	if s.bill != nil && s.cfg.CommitCostLimit > 0 {
+		s.bill.commits.Add(1)
+	}
+}
 
 // resume notes that the records of the next chunk were read before, here or on another node. Any goroutine may call it.
 func (s *schedule) resume() { s.resumed.Store(new(s.now())) }

@@ -80,6 +80,17 @@ func (q *turnQueue) cancel(t *turn) {
 	}
 }
 
+// reprice adds some writes to the cost of each turn that has not come yet.
+func (q *turnQueue) reprice(writes float64, now time.Time) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+
+	q.advance(now)
+	for _, t := range q.waiting {
+		t.writes = max(t.writes+writes, 1)
+	}
+}
+
 // setRate sets the time in which the budget grows by one write. What is not paid for yet is paid at the new rate.
 func (q *turnQueue) setRate(perWrite time.Duration, now time.Time) {
 	q.mu.Lock()

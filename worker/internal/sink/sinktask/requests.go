@@ -35,45 +35,42 @@ const day = 24 * time.Hour
 type account struct {
 	writes, reads atomic.Int64
 	Published     atomic.Int64 // writes of publications, which have a budget of their own
-	turns         atomic.Int64 // commits to bronze
-	Billed        atomic.Bool  // the lake takes money
-	early         atomic.Bool  // a table of the connector is of a release before commits were spaced
-	queue         turnQueue
+	// commits counts the chunks to which commit.cost.limit applies, and charged the writes of their tasks.
+	commits, charged atomic.Int64
+	Limit            atomic.Int64 // commit.cost.limit, also on a node that commits no chunks
+	Billed           atomic.Bool  // the lake takes money
+	early            atomic.Bool  // a table of the connector is of a release before commits were spaced
+	queue            turnQueue
 
 	mu      sync.Mutex
 	perDay  int64   // requests; 0: no limit
 	part    float64 // of the connector that this node runs
 	samples []sample
-	// split reports whether this node shares a family of the connector with others. own is what was counted while it did not, and seen
-	// is what was counted in all, at the last call of here.
-	split     bool
-	own, seen spending
+	began   time.Time // when the first sample was taken
+	split   bool      // this node shares a family of the connector with others
+	price   price
 
 	vectors       map[string]vectorCost // by the path of the table
 	vectorDollars float64               // for all deletion vectors since the start
 	surcharge     float64               // the writes that the current commit pays for deletion vectors
 }
 
-// spending is a number of commits to bronze, and the writes of the same time.
-type spending struct{ turns, writes int64 }
-
 type sample struct {
 	at            time.Time
 	writes, reads int64
-	vectorDollars float64
+	// charged is a part of writes, and written is price.total.
+	charged, written int64
+	vectorDollars    float64
 }
 
 // The requests of a day are estimated from samples in intervals of sampleInterval, over the last sampleCount intervals.
 const sampleInterval, sampleCount = time.Minute, 10
 
-// Until enoughTurns commits were counted, one is taken for firstWrites requests: two for bronze, and about three for silver. Of a day's
-// requests a hundredth may be saved for times when many tables have something to commit.
-const enoughTurns, firstWrites, savedOfDay = 100, 5, 100
+// Of a day's requests, one part in savedOfDay may be saved for times when many tables have something to commit.
+const savedOfDay = 100
 
-// splitWrites is the least price of a commit in a family that is on several nodes: firstWrites, and one for upkeep and lost races. No node
-// can measure that price. It does not see the merges that its commits cause elsewhere, and if it paid for those that others cause here,
-// its commits would get rarer and so dearer without end.
-const splitWrites = firstWrites + 1
+// A sink starts with those savings. burstLasts is the time in which its rate may exceed the limit because of them.
+const burstLasts = time.Hour
 
 // limited reports whether the connector's commits are spaced, and sets this up. A connector that was created by a
 // release without this feature keeps its pace until its configuration sets a limit. table is its bronze table, or nil
@@ -81,7 +78,6 @@ const splitWrites = firstWrites + 1
 func (a *account) limited(cfg *config.Sink, table *delta.Table) bool {
 	a.Billed.Store(true)
 	if cfg.CommitCostLimit <= 0 {
-		a.turns.Add(1) // a topic with its own interval must not raise the price of the others' commits
 		return false
 	}
 
@@ -96,7 +92,6 @@ func (a *account) limited(cfg *config.Sink, table *delta.Table) bool {
 		return false
 	}
 
-	a.turns.Add(1)
 	a.mu.Lock()
 	a.perDay = cfg.CommitCostLimit
 	a.surcharge = a.takeUnpaidVectors()
@@ -123,26 +118,14 @@ func (a *account) updateRate() {
 func (a *account) commitWrites() float64 {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-
-	writes := float64(firstWrites)
-	if a.own.turns >= enoughTurns {
-		writes = max(float64(a.own.writes)/float64(a.own.turns), 1)
-	}
-	if a.split {
-		writes = max(writes, splitWrites)
-	}
-	return writes + a.surcharge
+	return a.price.perCommit() + a.surcharge
 }
 
 // here sets which part of the connector's partitions this node reads, and whether it shares a family with other nodes.
 func (a *account) here(part float64, split bool) {
 	a.mu.Lock()
-	now := spending{a.turns.Load(), a.writes.Load()}
-	if !split && !a.split {
-		a.own.turns += now.turns - a.seen.turns
-		a.own.writes += now.writes - a.seen.writes
-	}
-	a.part, a.split, a.seen = part, split, now
+	a.part = part
+	a.split = split
 	a.updateRate()
 	a.mu.Unlock()
 }
@@ -154,7 +137,18 @@ func (a *account) measure(now time.Time) {
 		return
 	}
 	a.expireVectors(now)
-	a.samples = append(a.samples, sample{now, a.writes.Load() + a.Published.Load(), a.reads.Load(), a.vectorDollars})
+	if a.began.IsZero() {
+		a.began = now
+	}
+
+	a.samples = append(a.samples, sample{
+		at:            now,
+		writes:        a.writes.Load() + a.Published.Load(),
+		reads:         a.reads.Load(),
+		charged:       a.charged.Load(),
+		written:       a.price.total,
+		vectorDollars: a.vectorDollars,
+	})
 	a.samples = a.samples[max(0, len(a.samples)-sampleCount-1):]
 }
 
@@ -171,10 +165,25 @@ func (a *account) total(now time.Time) Requests {
 	times := float64(day) / float64(now.Sub(first.at))
 	r.WritesADay, r.ReadsADay = int64(float64(r.Writes-first.writes)*times), int64(float64(r.Reads-first.reads)*times)
 	if a.Billed.Load() {
+		r.WritesADay -= a.burstADay(first, times)
 		r.DollarsADay = (float64(r.WritesADay)*writesPrice + float64(r.ReadsADay)*readsPrice) / 1e6
 		r.DollarsADay += (a.vectorDollars - first.vectorDollars) * times
 	}
 	return r
+}
+
+// burstADay returns the part of this node's daily writes that will not last, because a new sink is spending its savings. The time since the
+// first sample fits into a day some times. If all nodes together write four times the limit, that part is three quarters. The caller holds
+// a.mu.
+func (a *account) burstADay(first sample, times float64) int64 {
+	own := float64(a.charged.Load()-first.charged) * times
+	all := max(own, float64(a.price.total-first.written)*times)
+	limit := float64(a.Limit.Load())
+	keepsItsPace := a.early.Load() && a.perDay == 0
+	if all <= limit || keepsItsPace || first.at.Sub(a.began) > burstLasts {
+		return 0
+	}
+	return int64(own * (1 - limit/all))
 }
 
 // accounts holds the accounts of a node.
@@ -229,14 +238,27 @@ func (as *accounts) anyBilled() bool {
 
 type payerKey struct{}
 
+// payer is the account of a context.
+type payer struct {
+	*account
+	isCharged atomic.Bool // commit.cost.limit applies to the context's writes
+}
+
+func (p *payer) countWrite() {
+	p.writes.Add(1)
+	if p.isCharged.Load() {
+		p.charged.Add(1)
+	}
+}
+
 // pays attributes the requests made with the returned context to a connector.
 func (as *accounts) pays(ctx context.Context, connector string) context.Context {
-	return context.WithValue(ctx, payerKey{}, as.Of(connector))
+	return context.WithValue(ctx, payerKey{}, &payer{account: as.Of(connector)})
 }
 
 // count counts the requests to the lakes that open returns.
 func (as *accounts) count(open func(context.Context, string) (store.Bucket, error)) func(context.Context, string) (store.Bucket, error) {
-	nobody := as.Of("")
+	nobody := &payer{account: as.Of("")}
 	return func(ctx context.Context, url string) (store.Bucket, error) {
 		b, err := open(ctx, url)
 		if err != nil {
@@ -249,12 +271,12 @@ func (as *accounts) count(open func(context.Context, string) (store.Bucket, erro
 // counted is a bucket that counts its requests, and reports them to the watchdog of their task.
 type counted struct {
 	store.Bucket
-	nobody *account // for requests without a connector
+	nobody *payer // for requests without a connector
 }
 
-func (b *counted) payer(ctx context.Context) *account {
-	if a, ok := ctx.Value(payerKey{}).(*account); ok {
-		return a
+func (b *counted) payer(ctx context.Context) *payer {
+	if p, ok := ctx.Value(payerKey{}).(*payer); ok {
+		return p
 	}
 	return b.nobody
 }
@@ -288,7 +310,7 @@ func (b *counted) Stat(ctx context.Context, key string) (store.Info, error) {
 
 // Put implements store.Bucket.
 func (b *counted) Put(ctx context.Context, key string, data []byte) error {
-	b.payer(ctx).writes.Add(1)
+	b.payer(ctx).countWrite()
 	answered := watchdog.From(ctx).Request("write", key, 0)
 	err := b.Bucket.Put(ctx, key, data)
 	answered(err)
@@ -297,7 +319,7 @@ func (b *counted) Put(ctx context.Context, key string, data []byte) error {
 
 // PutIfAbsent implements store.Bucket.
 func (b *counted) PutIfAbsent(ctx context.Context, key string, data []byte) error {
-	b.payer(ctx).writes.Add(1)
+	b.payer(ctx).countWrite()
 	answered := watchdog.From(ctx).Request("write", key, 0)
 	err := b.Bucket.PutIfAbsent(ctx, key, data)
 	answered(err)
@@ -306,7 +328,7 @@ func (b *counted) PutIfAbsent(ctx context.Context, key string, data []byte) erro
 
 // Create implements store.Bucket. An object of many parts is several requests; such are rare enough to count as one.
 func (b *counted) Create(ctx context.Context, key string) (io.WriteCloser, error) {
-	b.payer(ctx).writes.Add(1)
+	b.payer(ctx).countWrite()
 	answered := watchdog.From(ctx).Request("write", key, 0)
 	w, err := b.Bucket.Create(ctx, key)
 	answered(err)
@@ -346,14 +368,14 @@ const listPage = 1000
 func (b *counted) List(ctx context.Context, prefix, after string) iter.Seq2[store.Info, error] {
 	return func(yield func(store.Info, error) bool) {
 		payer, n := b.payer(ctx), 0
-		payer.writes.Add(1)
+		payer.countWrite()
 		answered := watchdog.From(ctx).Request("list", prefix, 0)
 		defer func() { answered(nil) }()
 
 		for info, err := range b.Bucket.List(ctx, prefix, after) {
 			n++
 			if n%listPage == 0 {
-				payer.writes.Add(1)
+				payer.countWrite()
 			}
 
 			answered(err)

@@ -8,6 +8,7 @@ import (
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/worker/internal/source/round"
 )
 
 // cuts returns the times at which a node cuts the chunks of a topic whose records never stop, until end. An upload takes 70 ms.
@@ -112,7 +113,7 @@ func TestLayout(t *testing.T) {
 }
 
 // TestLimitHoldsForAllNodes runs a day of a family in several layouts, in which each commit to bronze causes a merge on the node of the
-// table. All nodes together must stay within the limit, and none may starve.
+// table. All nodes together must stay within the limit, and none may starve, even if the others do not report their writes.
 func TestLimitHoldsForAllNodes(t *testing.T) {
 	t.Parallel()
 	const limit = 20_000
@@ -138,16 +139,18 @@ func TestLimitHoldsForAllNodes(t *testing.T) {
 			}
 
 			a.here(part[node], split[node])
+			a.Observe(map[string]round.Spending{}, false, now)
 			a.limited(cfg, nil)
+			a.commits.Add(1)
 			next[node] = later(takeTurn(a, now), now.Add(time.Second))
-			a.writes.Add(2)
-			bills["n1"].writes.Add(3)
+			a.charged.Add(2)
+			bills["n1"].charged.Add(3)
 		}
 
 		writes := int64(0)
 		for node, a := range bills {
-			writes += a.writes.Load()
-			if got, least := float64(a.turns.Load()), part[node]*limit/splitWrites; got < least {
+			writes += a.charged.Load()
+			if got, least := float64(a.commits.Load()), part[node]*limit/splitWrites; got < least {
 				t.Errorf("partitions on %v: %s commits %.0f times a day, want %.0f", readers, node, got, least)
 			}
 		}

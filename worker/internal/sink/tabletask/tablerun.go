@@ -118,6 +118,7 @@ func newTableRun(env *sinktask.TaskRun, cfg *config.Sink, policy lifecycle.Polic
 	}
 	if class.Costs(lake.URL()) {
 		env.Runner.Bills.Of(cfg.Name).Billed.Store(true)
+		sinktask.Charge(env.Hard, cfg, env.Task.Topics...)
 	}
 
 	run.personalKeys, err = personalDataKeys(env, cfg)

@@ -49,6 +49,8 @@ type Options struct {
 	Lake func(ctx context.Context) (store.Bucket, error)
 	// Ask sends a request to all nodes that have tasks of the sink, and returns the reports of those that answer before ctx ends.
 	Ask func(ctx context.Context, q round.Request) []round.Report
+	// Written counts the writes of the sink (class.Host). It may be nil.
+	Written func(sink *config.Sink) int64
 	// Notices is the board of the sink.
 	Notices notice.Board
 	Log     *slog.Logger
@@ -61,6 +63,7 @@ type Conductor struct {
 
 	// Only the rounds use these.
 	tally     tally
+	budget    round.Budget
 	began     time.Time
 	doubted   time.Time
 	published []string          // the tables whose new versions the nodes have not been told of
@@ -241,6 +244,13 @@ func (c *Conductor) spacing(changed int) time.Duration {
 	if changed == 0 || !class.Costs(c.Sink.LakeURL) {
 		return max(c.Sink.CommitInterval/2, 10*time.Millisecond)
 	}
+
+	var written int64
+	if c.Written != nil {
+		written = c.Written(c.Sink)
+	}
+	billed := c.budget.Spacing(c.Sink, changed, c.tally.vectorWrites(), written)
+
 	// The first rounds come early, since a new sink has many tables that change at once, and somebody is waiting to see them.
-	return max(c.Sink.CommitInterval, min(round.BilledSpacing(c.Sink, changed, c.tally.vectorWrites()), time.Since(c.began)))
+	return max(c.Sink.CommitInterval, min(billed, time.Since(c.began)))
 }

@@ -7,30 +7,12 @@ import (
 	"maps"
 	"time"
 
-	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/kafka"
 	"sluice.io/sluice/connectors/lakestate"
 )
 
 // LimitsLast is how long a node obeys the limits of a Request. So bronze never waits long for a conductor or a source that is down.
 const LimitsLast = 5 * time.Second
-
-const (
-	// writesPerCommit is what a commit to bronze costs in an object store: two requests, about three for silver, and one for maintenance.
-	writesPerCommit = 6
-	// MaxSpacing limits how long changes wait because of the cost of commits.
-	MaxSpacing = 30 * time.Minute
-)
-
-// BilledSpacing returns the time in which a sink's commit.cost.limit pays for a commit to some tables and for one more object.
-// vectorWrites is what keeping the deletion vectors of these commits costs, as a number of writes.
-func BilledSpacing(sink *config.Sink, tables, vectorWrites int) time.Duration {
-	if sink.CommitCostLimit <= 0 {
-		return 0
-	}
-	writes := tables*writesPerCommit + 1 + vectorWrites
-	return time.Duration(min(float64(24*time.Hour)/float64(sink.CommitCostLimit)*float64(writes), float64(MaxSpacing)))
-}
 
 // Ends has the offsets of partitions, by topic, as Kafka counts them.
 type Ends map[string]map[int32]kafka.Offsets
@@ -77,6 +59,8 @@ type Request struct {
 	Wait  time.Duration `json:"wait,omitempty"`
 	// Published has the paths of the tables whose versions in the state have just changed, so that the node can wake their readers.
 	Published []string `json:"published,omitempty"`
+	// SpendingOf asks only for Report.Spending, and Sink is then empty. Release 0.7 answers that with an empty Report.
+	SpendingOf []string `json:"spending_of,omitempty"`
 }
 
 // Report is a node's answer to a Request.
@@ -88,6 +72,8 @@ type Report struct {
 	// Empty has the ranges of offsets that end at the limits and contain no records, but for example the markers of Kafka's transactions.
 	// Bronze commits only records, so its progress may stay before such a range.
 	Empty Ends `json:"empty,omitempty"`
+	// Spending has the counters of the sinks in Request.SpendingOf.
+	Spending map[string]Spending `json:"spending,omitempty"`
 }
 
 // Progress says where a table is in relation to the limits.

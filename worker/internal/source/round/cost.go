@@ -1,0 +1,46 @@
+package round
+
+import (
+	"time"
+
+	"sluice.io/sluice/connectors/config"
+)
+
+const (
+	// writesPerCommit is the usual cost of a commit to bronze: two requests, about three for silver, and one for maintenance.
+	writesPerCommit = 6
+	// MaxSpacing limits how long changes wait because of the cost of commits.
+	MaxSpacing = 30 * time.Minute
+)
+
+// Spending counts what a node has done under a sink's commit.cost.limit since it has started.
+type Spending struct {
+	Commits int64 `json:"commits"`
+	Writes  int64 `json:"writes"`
+}
+
+// Budget spaces the rounds of a sink, or the checkpoints of a direct source. Each pays the usual cost of its commits, and whatever the
+// previous one has written beyond that. The zero value has paid nothing.
+type Budget struct {
+	// paid is the count of writes up to which the rounds so far have paid.
+	paid int64
+}
+
+// Spacing returns the time in which a sink's commit.cost.limit pays for a commit to some tables and for one more object. written counts the
+// sink's real writes. vectorWrites is what keeping the deletion vectors of these commits costs, as a number of writes.
+func (b *Budget) Spacing(sink *config.Sink, tables, vectorWrites int, written int64) time.Duration {
+	if sink.CommitCostLimit <= 0 {
+		return 0
+	}
+	if b.paid == 0 {
+		b.paid = written
+	}
+
+	// Writes are counted with a delay, so a round may pay for some of the next one's. It never pays further ahead.
+	usual := int64(tables*writesPerCommit + 1)
+	writes := max(usual, written-b.paid)
+	b.paid = min(b.paid+writes, written+usual)
+
+	perWrite := float64(24*time.Hour) / float64(sink.CommitCostLimit)
+	return time.Duration(min(perWrite*float64(writes+int64(vectorWrites)), float64(MaxSpacing)))
+}

@@ -1,0 +1,73 @@
+package worker
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/internal/delay"
+	"sluice.io/sluice/worker/internal/source/round"
+)
+
+// spendingEvery is how often the nodes of a sink with a commit.cost.limit exchange their counters, and how long each waits for the others.
+const spendingEvery = time.Second
+
+// watchSpending keeps the prices of commits up to date until ctx ends.
+func (r *Runtime) watchSpending(ctx context.Context) {
+	for delay.Sleep(ctx, spendingEvery) {
+		if sinks := r.sinks.Bills.Limited(); len(sinks) > 0 {
+			r.observeSpending(ctx, sinks)
+		}
+	}
+}
+
+// observeSpending sends one request to each node that has tasks of some sinks, and updates their accounts.
+func (r *Runtime) observeSpending(ctx context.Context, sinks []string) {
+	ctx, cancel := context.WithTimeout(ctx, spendingEvery)
+	defer cancel()
+
+	nodesOf := r.otherNodes()
+	sinksOn := map[string][]string{}
+	for _, sink := range sinks {
+		for _, node := range nodesOf[sink] {
+			sinksOn[node] = append(sinksOn[node], sink)
+		}
+	}
+
+	reports := map[string]*round.Report{}
+	var asking sync.WaitGroup
+	for node, names := range sinksOn {
+		report := &round.Report{}
+		reports[node] = report
+		asking.Go(func() {
+			var err error
+			*report, err = r.askNode(ctx, node, round.Request{SpendingOf: names})
+			if err != nil {
+				r.log.Debug("a node has not reported its writes", "node", node, "error", err)
+			}
+		})
+	}
+
+	asking.Wait()
+
+	for _, sink := range sinks {
+		counters := map[string]round.Spending{}
+		for _, node := range nodesOf[sink] {
+			if spending, ok := reports[node].Spending[sink]; ok {
+				counters[node] = spending
+			}
+		}
+		r.sinks.Bills.Of(sink).Observe(counters, len(counters) == len(nodesOf[sink]), time.Now())
+	}
+}
+
+func (h host) Written(sink *config.Sink) int64 {
+	bills := h.run.runtime.sinks.Bills
+	bill := bills.Of(sink.Name)
+
+	// A source's node observes the sink even if it runs none of its tasks.
+	bill.Billed.Store(true)
+	bill.Limit.Store(sink.CommitCostLimit)
+	return bill.Written() + bills.Of(h.run.task.ID.Connector).OwnWrites()
+}
