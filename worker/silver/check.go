@@ -97,8 +97,8 @@ func (m *Merger) checkSalt(snap *delta.Snapshot) error {
 		return nil
 	}
 	const key, fact = "silver.columns.mask.salt", "has columns that were masked with another salt"
-	return &Misfit{key, fact, fmt.Errorf("%w: %s %s, so equal values would get different hashes. Set %s back, or rebuild the table from "+
-		"bronze (sluice table rebuild)", ErrConfig, m.Delta.URL(), fact, key)}
+	return &Misfit{key, fact, fmt.Errorf("%w: %s %s, so equal values would get different hashes. Set %s back, or rebuild the table "+
+		"(sluice table rebuild)", ErrConfig, m.Delta.URL(), fact, key)}
 }
 
 // checkTypeMap refuses a table in which a column that identifies the rows has another type than the configured map of types gives it,
@@ -114,7 +114,7 @@ func (m *Merger) checkTypeMap(snap *delta.Snapshot) error {
 			fact := fmt.Sprintf("identifies its rows by the column %s of type %s", col.Name, col.Type)
 			return &Misfit{config.ColumnTypesKey, fact,
 				fmt.Errorf("%w: %s %s, and was created with other type(…) entries in %[4]s: existing rows would not be found. Set %[4]s back, "+
-					"or rebuild the table from bronze (sluice table rebuild)", ErrConfig, m.Delta.URL(), fact, config.ColumnTypesKey)}
+					"or rebuild the table (sluice table rebuild)", ErrConfig, m.Delta.URL(), fact, config.ColumnTypesKey)}
 		}
 	}
 
@@ -122,7 +122,7 @@ func (m *Merger) checkTypeMap(snap *delta.Snapshot) error {
 }
 
 // lostColumnAdvice is the remedy for a column that the table has lost.
-const lostColumnAdvice = "if it was renamed, rename it back; if it was dropped, rebuild the table from bronze (sluice table rebuild)"
+const lostColumnAdvice = "if it was renamed, rename it back; if it was dropped, rebuild the table (sluice table rebuild)"
 
 // checkHistory refuses a table whose SCD type differs from the configured one.
 func (m *Merger) checkHistory(snap *delta.Snapshot) error {
@@ -140,7 +140,7 @@ func (m *Merger) checkHistory(snap *delta.Snapshot) error {
 	}
 	return &Misfit{"silver.scd.type", what,
 		fmt.Errorf("%w: %s %s: silver.scd.type of a table cannot change: set it back, choose another silver.path, or rebuild the table "+
-			"from bronze (sluice table rebuild)", ErrConfig, m.Delta.URL(), what)}
+			"(sluice table rebuild)", ErrConfig, m.Delta.URL(), what)}
 }
 
 // checkAppends refuses to append to a table whose rows were merged, and the reverse.
@@ -154,8 +154,8 @@ func (m *Merger) checkAppends(snap *delta.Snapshot) error {
 	if appended {
 		fact = "was written with cdc.format=append"
 	}
-	return &Misfit{"cdc.format", fact, fmt.Errorf("%w: %s %s: set cdc.format back, choose another silver.path, or rebuild the table from "+
-		"bronze (sluice table rebuild)", ErrConfig, m.Delta.URL(), fact)}
+	return &Misfit{"cdc.format", fact, fmt.Errorf("%w: %s %s: set cdc.format back, choose another silver.path, or rebuild the table "+
+		"(sluice table rebuild)", ErrConfig, m.Delta.URL(), fact)}
 }
 
 // checkKeys refuses a table whose key differs from silver.keys or is masked differently, because its rows would not be found.
@@ -164,12 +164,12 @@ func (m *Merger) checkKeys(snap *delta.Snapshot) error {
 		return &Misfit{"silver.columns.mask", "identifies its rows by columns that are masked differently",
 			fmt.Errorf("%w: the columns that identify the rows of %s (its key, or all columns if it has none) were masked differently: "+
 				"existing rows would not be found. Set silver.columns.mask and its salt back, choose another silver.path, or rebuild the table "+
-				"from bronze (sluice table rebuild)", ErrConfig, m.Delta.URL())}
+				"(sluice table rebuild)", ErrConfig, m.Delta.URL())}
 	}
 
 	if m.Sharded && m.Keyed() && !slices.Contains(m.Keys, evolve.ColShard) {
 		return &Misfit{"silver.shards", "has a key without the shard",
-			fmt.Errorf("%w: silver.shards lists %s, whose key (%s) does not include the shard: rebuild the table from bronze (sluice table rebuild)",
+			fmt.Errorf("%w: silver.shards lists %s, whose key (%s) does not include the shard: rebuild the table (sluice table rebuild)",
 				ErrConfig, m.Delta.URL(), strings.Join(m.Keys, ", "))}
 	}
 
@@ -231,7 +231,7 @@ func (m *Merger) checkPartition(snap *delta.Snapshot) error {
 		}
 		return &Misfit{"silver.partition.by", fact,
 			fmt.Errorf("%w: %s is partitioned by (%s), silver.partition.by says (%s); a table keeps its partitioning, until it is rebuilt "+
-				"from bronze (sluice table rebuild)", ErrPartition, m.Delta.URL(), strings.Join(is, ", "), strings.Join(want, ", "))}
+				"(sluice table rebuild)", ErrPartition, m.Delta.URL(), strings.Join(is, ", "), strings.Join(want, ", "))}
 	}
 
 	return nil
@@ -243,7 +243,7 @@ func (m *Merger) checkSequence(snap *delta.Snapshot) error {
 	if want := strings.Join(m.Config.SilverSequenceBy, ","); !strings.EqualFold(has, want) {
 		return &Misfit{"silver.sequence.by", "orders changes by " + orderName(has),
 			fmt.Errorf("%w: %s orders changes by %s, the configuration by %s: silver.sequence.by of a table cannot change: "+
-				"set it back, choose another silver.path, or rebuild the table from bronze (sluice table rebuild)", ErrConfig,
+				"set it back, choose another silver.path, or rebuild the table (sluice table rebuild)", ErrConfig,
 				m.Delta.URL(), orderName(has), orderName(want))}
 	}
 	return nil

@@ -72,7 +72,7 @@ func simulateCluster(t *testing.T, port int, seed uint64, s clusterSetup, steps 
 		c.recover()
 		c.awaitRest()
 		c.checkVersions()
-})
+	})
 }
 
 // inCluster calls run as soon as a new cluster has its connectors.

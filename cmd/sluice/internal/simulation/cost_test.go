@@ -58,11 +58,11 @@ func costlySetup(variablePath bool) setup {
 		kinds:        []kind{plain, history},
 		billed:       true,
 		variablePath: variablePath,
-		sink:         map[string]string{
-"commit.cost.limit": strconv.Itoa(costLimit),
-"silver.columns.computed": fmt.Sprintf(`{"part": after.id %% %d}`, costGroups),
-"silver.partition.by": "part",
-},
+		sink: map[string]string{
+			"commit.cost.limit":       strconv.Itoa(costLimit),
+			"silver.columns.computed": fmt.Sprintf(`{"part": after.id %% %d}`, costGroups),
+			"silver.partition.by":     "part",
+		},
 	}
 }
 

@@ -54,10 +54,13 @@ func (s *connector) noteStandbys(n class.Node, tasks []ownership.Task) {
 		want = max(want, s.Standbys(t))
 	}
 
-	board := n.Cluster.Board(s.Name, s.agreed.Version)
+	notice.Sync(n.Cluster.Board(s.Name, s.agreed.Version), notice.OfKinds(kindStandbyMissing), s.standbyNotices(want, nodes)...)
+}
+
+// standbyNotices returns a notice if a cluster of some nodes cannot have the wanted number of standbys.
+func (s *connector) standbyNotices(want, nodes int) []notice.Notice {
 	if want == 0 || want < nodes {
-		notice.ClearIf(board, kindStandbyMissing, func(notice.Key) bool { return true })
-		return
+		return nil
 	}
 
 	repair := []string{"sluice", "connector", "put", s.Name, "--patch", fmt.Sprintf("%s=%d", config.StandbyKey, nodes-1)}
@@ -67,11 +70,10 @@ func (s *connector) noteStandbys(n class.Node, tasks []ownership.Task) {
 		}
 	}
 
-	board.Raise(notice.Notice{
-		Key:      notice.Key{Kind: kindStandbyMissing},
-		Standing: true,
-		Repair:   notice.Command(repair...),
+	return []notice.Notice{{
+		Key:    notice.Key{Kind: kindStandbyMissing},
+		Repair: notice.Command(repair...),
 		Text: fmt.Sprintf("%s=%d needs %d nodes, and the cluster has %d. Add nodes, or lower the value.",
 			config.StandbyKey, want, want+1, nodes),
-	})
+	}}
 }
