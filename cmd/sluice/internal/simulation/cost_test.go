@@ -57,6 +57,7 @@ func costlySetup(variablePath bool) setup {
 	return setup{
 		kinds:        []kind{plain, history},
 		billed:       true,
+		unchecked:    true,
 		variablePath: variablePath,
 		sink: map[string]string{
 			"commit.cost.limit":       strconv.Itoa(costLimit),
@@ -93,7 +94,6 @@ func TestEachKindOfSinkKeepsItsCostLimit(t *testing.T) {
 
 	s := clusterSetup{setup: costlySetup(false), founders: 3, latency: 2 * time.Millisecond}
 	inCluster(t, ports.Consecutive(t, clusterPorts), 2, s, func(c *cluster) {
-		c.everyTick = c.chooseNode // The usual checks expect a commit every few seconds.
 		ctx, stop := context.WithCancel(context.Background())
 		defer stop()
 		c.must(c.broker.CreateTopic(clicksTopic, 4, nil))

@@ -54,6 +54,9 @@ func (l processLake) to(key string) store.Bucket {
 	if o := l.world.outage.Load(); o != nil && strings.HasPrefix(key, o.prefix) {
 		return o.lake
 	}
+	if l.world.unchecked {
+		return l.world.lake
+	}
 	return watchedLake{l.world.lake, l.world}
 }
 

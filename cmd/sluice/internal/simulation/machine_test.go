@@ -199,7 +199,10 @@ func (c *cluster) start(m *machine) {
 		"kafka.bootstrap.servers": strings.Join(c.broker.ListenAddrs(), ","),
 		"shutdown.timeout":        shutdownTimeout.String(),
 	})
-	c.running.Go(func() { c.watchProgress(p) })
+
+	if !c.unchecked {
+		c.running.Go(func() { c.watchProgress(p) })
+	}
 }
 
 // stop sends SIGTERM to the node of a machine.

@@ -58,6 +58,8 @@ type setup struct {
 	closesTables bool
 	// billed makes the lake look like an object store, which charges for requests.
 	billed bool
+	// unchecked turns off the checks of rows and progress, which expect the database's columns and a commit every few seconds.
+	unchecked bool
 	// sink has further properties of the sink.
 	sink map[string]string
 	// hiding applies if there is a masked table.
