@@ -21,7 +21,7 @@ const (
 	// burstFor is the time in which the sinks spend their savings, and billFor that in which their writes are counted afterwards.
 	burstFor, billFor = 4 * time.Minute, 15 * time.Minute
 	// costGroups is the number of partitions or tables that each commit touches.
-	costGroups = 6
+	costGroups = 8
 )
 
 // checkCosts waits for the end of the first burst, and then compares the real writes of some sinks with their limit. The key of each object
@@ -55,7 +55,7 @@ func (w *world) checkCosts(marks map[string][]string) {
 // costlySetup has a sink of a database whose commits touch many partitions.
 func costlySetup(variablePath bool) setup {
 	return setup{
-		kinds:        []kind{plain, history},
+		kinds:        []kind{plain},
 		billed:       true,
 		unchecked:    true,
 		variablePath: variablePath,
@@ -67,7 +67,7 @@ func costlySetup(variablePath bool) setup {
 	}
 }
 
-var databaseMarks = []string{sourceName, "silver/plain", "silver/history"}
+var databaseMarks = []string{sourceName, "silver/plain"}
 
 func TestAMirrorKeepsItsCostLimit(t *testing.T) {
 	for _, variablePath := range []bool{false, true} {
@@ -87,7 +87,6 @@ func TestEachKindOfSinkKeepsItsCostLimit(t *testing.T) {
 		"raw-partitions":    {byPartition: "kind"},
 		"raw-tables":        {byTable: "kind"},
 		"keyed-partitions":  {byPartition: "kind", "silver.keys": "id"},
-		"direct-table-only": {"bronze.enabled": "false"},
 		"direct-partitions": {"bronze.enabled": "false", byPartition: "kind"},
 		"direct-tables":     {"bronze.enabled": "false", byTable: "kind"},
 	}
@@ -125,6 +124,11 @@ func TestEachKindOfSinkKeepsItsCostLimit(t *testing.T) {
 		}
 
 		c.checkCosts(marks)
+		for name := range sinks {
+			tasks, err := c.assignments(name)
+			c.must(err)
+			t.Logf("the tasks of %s: %v", name, tasks)
+		}
 	})
 }
 

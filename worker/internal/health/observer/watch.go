@@ -12,6 +12,7 @@ import (
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/worker/internal/class"
+	"sluice.io/sluice/worker/internal/sink/layout"
 	"sluice.io/sluice/worker/internal/taskkit/watchdog"
 )
 
@@ -239,12 +240,21 @@ func (w *watch) waiting(reached map[string]int64, newest versions) (waiting map[
 			compare(strconv.Itoa(int(p.id)), offsets.End)
 		}
 	default:
-		for _, path := range w.stage.Tables {
-			compare(path, newest[w.stage.Lake][path])
+		for i, path := range w.stage.Tables {
+			if w.mergesInput(i) {
+				compare(path, newest[w.stage.Lake][path])
+			}
 		}
 	}
 
 	return waiting
+}
+
+// mergesInput reports whether the task must keep up with one of its stage's tables. The offsets table of a topic without bronze has no
+// rows. If the task seemed to wait for it, every node would list both logs once a minute, outside of commit.cost.limit.
+func (w *watch) mergesInput(i int) bool {
+	stage := w.stage
+	return stage.Kind != claim.Silver || stage.Sink == nil || layout.Of(stage.Sink, stage.Topics[i].Name).HasRawRecords()
 }
 
 // overdue returns for how long the task has stood still beyond what its pacing explains. An input may wait for two intervals, since it

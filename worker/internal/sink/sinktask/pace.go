@@ -215,8 +215,24 @@ func (s *schedule) takeTurns(first, now time.Time) {
 	s.first = first
 	s.processed = s.paces.work.take(now)
 	if s.bill != nil && s.bill.limited(s.cfg, s.table()) {
+		if since.Before(first) {
+			s.inheritSpending(since, now)
+		}
 		s.turn = s.bill.queue.join(s.bill.commitWrites(), since, now)
 	}
+}
+
+// inheritSpending leaves a node that takes over a table only what the budget has saved since that table's last commit. Otherwise each move
+// would begin with another burst.
+func (s *schedule) inheritSpending(lastCommit, now time.Time) {
+	table := s.table()
+	if table == nil || now.Sub(time.UnixMilli(table.Cached().Metadata.CreatedTime)) < resumeWindow { // This is still the first burst.
+		return
+	}
+	if s.cfg.LeadingTable(s.topic) != "" { // Its commits leave no trace in the offsets table.
+		lastCommit = now
+	}
+	s.bill.queue.spentUntil(lastCommit, now)
 }
 
 // waitingSince returns the time that gives a chunk its place in the queue. That is usually the arrival of its first row. After a move or a

@@ -5,7 +5,9 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/internal/source/round"
 )
 
@@ -57,5 +59,67 @@ func TestATopicWithItsOwnIntervalIsNotCharged(t *testing.T) {
 
 	if a := bills.Of("c"); a.spending().Writes != 1 || a.OwnWrites() != 3 {
 		t.Errorf("%d of %d writes are charged, want 1 of 3", a.spending().Writes, a.OwnWrites())
+	}
+}
+
+// Three nodes with unequal parts commit for a day, and a fourth merges each commit into 40 partitions.
+func TestTheLimitHoldsIfAnotherNodeMerges(t *testing.T) {
+	t.Parallel()
+	const limit = 20_000
+	cfg := &config.Sink{CommitCostLimit: limit}
+	bills := map[string]*account{"n1": {part: 0.125}, "n2": {part: 0.25}, "n3": {part: 0.625}, "merger": {}}
+
+	turns := map[string]*turn{}
+	for now := someTime; now.Sub(someTime) < day; now = now.Add(5 * time.Second) {
+		for _, node := range []string{"n1", "n2", "n3"} {
+			a, others := bills[node], map[string]round.Spending{}
+			for name, other := range bills {
+				others[name] = other.spending()
+			}
+			delete(others, node)
+			a.Observe(others, true, now)
+
+			if turns[node] == nil && a.limited(cfg, nil) {
+				turns[node] = a.queue.join(a.commitWrites(), now, now)
+			}
+			if !a.queue.timeOf(turns[node], now).After(now) {
+				delete(turns, node)
+				a.commits.Add(1)
+				a.charged.Add(2)
+				bills["merger"].charged.Add(41)
+			}
+		}
+	}
+
+	for node, a := range bills {
+		if caused, share := float64(43*a.commits.Load()), a.part*limit; caused < 0.95*share || caused > 1.05*share {
+			t.Errorf("%s has caused %.0f writes, want %.0f", node, caused, share)
+		}
+	}
+}
+
+func TestAMoveBringsNoNewBurst(t *testing.T) {
+	t.Parallel()
+	lake := mem.New("lake")
+	table, err := delta.Create(t.Context(), lake, "bronze/t", bronze.TableOptions("t"))
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	for age, want := range map[time.Duration]time.Duration{time.Second: maxCredit, 2 * time.Minute: 2 * time.Minute, day: maxCredit} {
+		now := table.Cached().Timestamp.Add(age)
+		s := &schedule{
+			paces: &paces{},
+			cfg:   &config.Sink{CommitCostLimit: 1000},
+			bill:  &account{part: 1},
+			table: func() *delta.Table { return table },
+			now:   func() time.Time { return now },
+		}
+
+		s.resume()
+		s.takeTurns(now, now)
+		if saved := now.Sub(s.bill.queue.paidUntil); saved != want {
+			t.Errorf("%v after the table's only commit, its new node has saved for %v, want %v", age, saved, want)
+		}
 	}
 }

@@ -20,7 +20,8 @@ type turnQueue struct {
 	mu        sync.Mutex
 	perWrite  time.Duration // the time in which the budget grows by one write
 	paidUntil time.Time     // when all turns that have come are paid for
-	waiting   []*turn       // sorted by since
+	lastJoin  time.Time
+	waiting   []*turn // sorted by since
 }
 
 // turn is the place of one chunk in a turnQueue.
@@ -41,6 +42,7 @@ func (q *turnQueue) join(writes float64, since, now time.Time) *turn {
 
 	q.advance(now)
 	q.paidUntil = later(q.paidUntil, now.Add(-maxCredit))
+	q.lastJoin = now
 
 	t := &turn{writes: writes, since: since, joined: now}
 	place := slices.IndexFunc(q.waiting, func(other *turn) bool { return other.since.After(since) })
@@ -49,6 +51,16 @@ func (q *turnQueue) join(writes float64, since, now time.Time) *turn {
 	}
 	q.waiting = slices.Insert(q.waiting, place, t)
 	return t
+}
+
+// spentUntil records that another node may have used the budget until some time. That matters only to a queue that has been idle.
+func (q *turnQueue) spentUntil(at, now time.Time) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+
+	if now.Sub(q.lastJoin) > resumeWindow {
+		q.paidUntil = later(q.paidUntil, at)
+	}
 }
 
 // timeOf returns when a turn has come, or when it will come unless the queue changes.
