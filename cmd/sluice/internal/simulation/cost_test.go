@@ -100,7 +100,8 @@ func TestEachKindOfSinkKeepsItsCostLimit(t *testing.T) {
 		c.running.Go(func() { c.sendToAllGroups(ctx, producer) })
 
 		marks := map[string][]string{sinkName: databaseMarks}
-		for name, settings := range sinks {
+		for _, name := range slices.Sorted(maps.Keys(sinks)) {
+			settings := sinks[name]
 			props := map[string]string{
 				"connector.class":   "LakehouseSink",
 				"cdc.format":        "append",
@@ -124,11 +125,6 @@ func TestEachKindOfSinkKeepsItsCostLimit(t *testing.T) {
 		}
 
 		c.checkCosts(marks)
-		for name := range sinks {
-			tasks, err := c.assignments(name)
-			c.must(err)
-			t.Logf("the tasks of %s: %v", name, tasks)
-		}
 	})
 }
 
