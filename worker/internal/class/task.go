@@ -104,7 +104,7 @@ type Host interface {
 	// VectorWrites returns what keeping deletion vectors costs, as a number of writes, for the last merge of each table of a sink that this
 	// node has merged since some time.
 	VectorWrites(sink string, since time.Time) int
-	// Written counts the writes of a sink on object storage on all nodes, together with the states and checkpoints of this task's connector.
+	// Written counts the writes of a sink on object storage on all nodes, together with the states that this task's connector writes.
 	// Only the difference between two calls has a meaning.
 	Written(sink *config.Sink) int64
 	// Board returns the board for the notices of another connector.

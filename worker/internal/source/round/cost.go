@@ -23,7 +23,8 @@ type Spending struct {
 // previous one has written beyond that. The zero value has paid nothing.
 type Budget struct {
 	// paid is the count of writes up to which the rounds so far have paid.
-	paid int64
+	paid   int64
+	rounds int64
 }
 
 // Spacing returns the time in which a sink's commit.cost.limit pays for a commit to some tables and for one more object. written counts the
@@ -32,7 +33,11 @@ func (b *Budget) Spacing(sink *config.Sink, tables, vectorWrites int, written in
 	if sink.CommitCostLimit <= 0 {
 		return 0
 	}
-	if b.paid == 0 {
+
+	// A direct source stores a checkpoint in each round, through a connection to the lake whose requests are not counted.
+	b.rounds++
+	written += b.rounds
+	if b.rounds == 1 {
 		b.paid = written
 	}
 
