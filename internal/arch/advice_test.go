@@ -33,9 +33,8 @@ var fitsAnyway = map[string][]string{
 	"it has found a bronze table before": {
 		"sink/removalplan.go", "sink/change.go refusal", "sink/gaps.go gapNotice", "tabletask/transitions.go start",
 	},
-	"it names the table's own rows as the alternative": {"sink/rebuild.go"},
-	"it means the snapshots of Iceberg":                {"internal/iceberg/", "node/publish.go"},
-	"the users of these constants must ask":            {"watch/changed.go constants", "lifecycle/events.go constants"},
+	"it means the snapshots of Iceberg":     {"internal/iceberg/", "node/publish.go"},
+	"the users of these constants must ask": {"watch/changed.go constants", "lifecycle/events.go constants"},
 }
 
 // mentions reports whether some code has a name or a string that matches.

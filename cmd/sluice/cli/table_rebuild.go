@@ -203,7 +203,7 @@ func rebuiltText(answer rebuild.Answer, had, has int64, receipt *rebuild.Receipt
 
 	how := "rebuilt from bronze"
 	if answer.OwnRows {
-		how = "rebuilt, from its own rows where bronze has no records"
+		how = "rebuilt, from its own rows where the lake has no raw records"
 	}
 
 	text := fmt.Sprintf("%s: %s rows. It had %s.", how, countText(has), countText(had))
@@ -239,7 +239,7 @@ func (a *app) checkRebuild(ctx context.Context, r *restClient, page *tablePage, 
 
 	source := ""
 	if answer.OwnRows {
-		source = ", from its own rows where bronze has no records"
+		source = ", from its own rows where the lake has no raw records"
 	}
 	_, err = fmt.Fprintf(a.Out, "the checks have passed: %s can be rebuilt%s. Nothing was changed.\n", page.URL, source)
 	return err

@@ -338,11 +338,9 @@ func (s *connector) noteUnusedOverrides(n class.Node, found []ownership.Topic) {
 	unused := slices.DeleteFunc(s.Overridden(), func(topic string) bool {
 		return s.TopicsRegex == "" || len(names) == 0 || slices.Contains(names, topic)
 	})
-	unused = withoutSkippedTables(n.Cluster, unused)
-	board := n.Cluster.Board(s.Name, s.agreed.Version)
-	notice.ClearIf(board, kindUnusedOverride, func(k notice.Key) bool { return !slices.Contains(unused, k.Subject) })
 
-	for _, topic := range unused {
+	var open []notice.Notice
+	for _, topic := range withoutSkippedTables(n.Cluster, unused) {
 		text := "The broker has no topic " + topic + ", so its settings have no effect."
 		if meant := spelling.Nearest(topic, names, 2); meant != "" {
 			text += " It has " + meant + "."
@@ -355,12 +353,13 @@ func (s *connector) noteUnusedOverrides(n class.Node, found []ownership.Topic) {
 			}
 		}
 
-		board.Raise(notice.Notice{
-			Key:      notice.Key{Kind: kindUnusedOverride, Subject: topic},
-			Standing: true,
-			Repair:   notice.Command(remove...),
+		open = append(open, notice.Notice{
+			Key:    notice.Key{Kind: kindUnusedOverride, Subject: topic},
+			Repair: notice.Command(remove...),
 			Text: text + " If the name is wrong, remove these properties and set them for the correct topic. This notice is cleared when the " +
 				"topic exists.",
 		})
 	}
+
+	notice.Sync(n.Cluster.Board(s.Name, s.agreed.Version), notice.OfKinds(kindUnusedOverride), open...)
 }

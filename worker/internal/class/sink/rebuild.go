@@ -17,6 +17,7 @@ import (
 	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/worker/internal/class"
 	"sluice.io/sluice/worker/internal/sink/storedrows"
+	"sluice.io/sluice/worker/internal/taskkit/advice"
 	"sluice.io/sluice/worker/internal/taskkit/lifecycle"
 	"sluice.io/sluice/worker/internal/taskkit/rebuildlog"
 	"sluice.io/sluice/worker/silver/admin"
@@ -186,7 +187,9 @@ func announceRebuild(ctx context.Context, n class.Node, c ownership.Connector, t
 	}
 
 	plan := "The table will be rebuilt from all records in bronze"
-	if table.PropertyIs(silvertable.PropAppend) {
+	if advice.IsOnlyCopy(table) {
+		plan = "The table will be rebuilt from its own rows where the lake has no raw records"
+	} else if table.PropertyIs(silvertable.PropAppend) {
 		plan = "The table will be rebuilt from the records in bronze, and from its own rows where bronze has none"
 	}
 	if c.Target == ownership.TargetRunning {
