@@ -464,3 +464,21 @@ func TestGroupThatIsAheadOfItsTableIsRefused(t *testing.T) {
 		t.Error("the connector has begun")
 	}
 }
+
+func TestAnOffsetThatIsSetForOnePartitionReplacesThatOfTheOldWriter(t *testing.T) {
+	t.Parallel()
+	w := newOldWriter(t, "app-0", "app-1")
+	w.send(6)
+	n := startNode(t, w.br.Servers(), nil)
+
+	const skipEvent4 = `{"offsets":[{"partition":{"kafka_topic":"db","kafka_partition":0},"offset":{"kafka_offset":3}}]}`
+	settings := append([]string{"name", "a", "connector.class", "LakehouseSink", "topics", "db"}, w.settings()...)
+	n.call("POST", "/connectors", `{"name":"a","initial_state":"STOPPED","config":`+object(settings...)+"}", http.StatusCreated)
+	n.call("PATCH", "/connectors/a/offsets", skipEvent4, http.StatusOK)
+	if report := n.validate(settings...); !strings.Contains(report, "db:0=3, db:1=2") {
+		t.Fatal(report)
+	}
+
+	n.call("PUT", "/connectors/a/resume", "", http.StatusAccepted)
+	n.wantEvents(t, "db", 0, 1, 2, 3, 5, 6)
+}

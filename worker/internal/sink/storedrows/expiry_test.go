@@ -1,0 +1,47 @@
+package storedrows
+
+import (
+	"testing"
+	"time"
+
+	"github.com/apache/arrow/go/v17/arrow"
+
+	"sluice.io/sluice/connectors/columnar"
+	"sluice.io/sluice/connectors/delta/rows"
+	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/worker/internal/taskkit/rebuildlog"
+)
+
+func TestANewRetentionIsNotBlamedForRowsThatHaveExpiredAlready(t *testing.T) {
+	t.Parallel()
+	times := schema.Schema{Fields: storedColumns.Fields[2:]}
+	b := columnar.NewBuilder(times)
+	for _, age := range []struct{ at, record int }{{1, 40}, {20, 1}, {20, 1}, {40, 1}, {40, 40}} {
+		b.AppendInt(0, time.Now().AddDate(0, 0, -age.at).UnixMicro())
+		b.AppendInt(1, time.Now().AddDate(0, 0, -age.record).UnixMicro())
+	}
+
+	empty := emptyTable(t)
+	records := func(yield func(arrow.Record, error) bool) { yield(b.NewRecord(), nil) }
+	file, err := rows.WriteFile(t.Context(), empty, "f", times, records, rows.WriteOptions{})
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	commit := empty.Table().NewCommit(empty)
+	commit.Append(file)
+	if err := commit.Do(t.Context()).Err; err != nil {
+		t.Fatal(err)
+	}
+
+	day := (24 * time.Hour).Milliseconds()
+	for old, want := range map[rebuildlog.Retention]int64{{}: 4, {Ms: 30 * day}: 3, {Ms: 30 * day, Column: "at"}: 2} {
+		got, err := CountExpiring(t.Context(), empty.Table().Cached(), old, rebuildlog.Retention{Ms: 10 * day, Column: "at"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got != want {
+			t.Errorf("a change from %s deletes %d more rows, want %d", old, got, want)
+		}
+	}
+}
