@@ -177,14 +177,14 @@ func (a *app) connectorPut(client clientFunc) *cobra.Command {
 			}
 
 			before := icebergConfigBefore(cmd.Context(), r, args[0], config)
-			expiring := retentionWarnings(cmd.Context(), r, args[0], config, patch)
+			a.warn(configReport{Warnings: retentionWarnings(cmd.Context(), r, args[0], config, patch)})
+
 			var info json.RawMessage
 			status, err := r.do(cmd.Context(), method, connectorPath(args[0], "/config"), body, &info)
 			if err != nil {
 				return err
 			}
 
-			a.warn(configReport{Warnings: expiring})
 			a.warn(configReport{Warnings: icebergRebuilds(args[0], before, info)})
 			a.warn(configReport{Warnings: reviewWarnings(cmd.Context(), r, args[0], config)})
 			if patch {

@@ -80,7 +80,7 @@ func TestRebuildNeedsConsentForAMissingFile(t *testing.T) {
 	s.awaitRows("silver/visits", 12)
 	s.deleteOthers(s.visitFiles())
 
-	s.run(1, "table rebuild silver/visits --yes", "3 rows are in files that are missing", "offsets reset", "--drop-rows")
+	s.run(1, "table rebuild silver/visits --yes", "3 rows are in files that are missing", "offsets set visits", "--drop-rows")
 	s.run(0, "table rebuild silver/visits --yes --drop-rows", "Rows: 9 copied; 3 lost with missing files")
 	for _, command := range []string{"stop", "offsets reset", "resume"} {
 		s.run(0, "connector "+command+" visits")

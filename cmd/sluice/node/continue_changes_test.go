@@ -243,3 +243,28 @@ func (w *oldWriter) addGeneratedYear() {
 		w.must(os.WriteFile(path, []byte(strings.Replace(string(text), `\"fields\":[`, `\"fields\":[`+year, 1)), 0o600))
 	}
 }
+
+func TestImportedRowsAreAccountedForAndReturnWithAnUndo(t *testing.T) {
+	t.Parallel()
+	for _, bronze := range []string{"true", "false"} {
+		t.Run("bronze="+bronze, func(t *testing.T) {
+			t.Parallel()
+			w := newOldWriter(t, "app-0", "app-1")
+			n := startNode(t, w.br.Servers(), nil)
+			n.sink("a", w.settings("bronze.enabled", bronze)...)
+			n.wantEvents(t, "db", 0, 1, 2, 3, 4, 5)
+			n.rebuildWith("silver/db", "silver.retention.ms", "1", http.StatusBadRequest, "would drop")
+
+			w.rebuildWith(n, "silver/db", "silver.filter", "after.id != 1 && after.id != 6", "silver.partition.by", "id")
+			w.send(6)
+			w.send(7)
+			n.wantEvents(t, "db", 0, 2, 3, 4, 5, 7)
+
+			proc.Eventually(t, time.Minute, "the undo is accepted", func() (bool, string) {
+				status, body := n.try("POST", "/sluice/v1/tables/silver%2Fdb/rebuild", `{"undo":true}`)
+				return status == http.StatusAccepted, body
+			})
+			n.wantEvents(t, "db", 0, 1, 2, 3, 4, 5, 6, 7)
+		})
+	}
+}

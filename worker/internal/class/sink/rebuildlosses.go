@@ -9,10 +9,11 @@ import (
 
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/internal/rebuild"
+	"sluice.io/sluice/worker/internal/health/filecheck"
 	"sluice.io/sluice/worker/internal/sink/storedrows"
 	"sluice.io/sluice/worker/internal/taskkit/rebuildlog"
+	"sluice.io/sluice/worker/silver"
 	"sluice.io/sluice/worker/silver/progress"
-	silvertable "sluice.io/sluice/worker/silver/table"
 )
 
 // This file tells the user what the rebuild of an appended table would lose, and refuses the losses that need --drop-rows. A request has
@@ -38,9 +39,8 @@ func (p *rebuildPlan) checkLosses(ctx context.Context, restore Restore, source *
 		p.warnf("This does not bring back what the last rebuild has converted or left out. --undo does, but only until the next rebuild.")
 	}
 
-	keys := restore.Config.SilverKeys
-	if stored, _ := p.table.Property(silvertable.PropKeys); len(keys) > 0 && stored != silvertable.EncodeKeys(keys) {
-		p.warnf("The rebuild leaves out each row that repeats the key (%s) of an earlier one.", strings.Join(keys, ", "))
+	if source.HasNewKey() {
+		p.warnf("The rebuild leaves out each row that repeats the key (%s) of an earlier one.", strings.Join(source.Config.SilverKeys, ", "))
 	}
 
 	if err := p.checkMissingFiles(ctx, restore, source); err != nil {
@@ -117,14 +117,20 @@ func (p *rebuildPlan) checkMissingFiles(ctx context.Context, restore Restore, so
 	case mayAllReturn:
 		p.warnf("%s. The old table stays unless bronze restores all of them.", fact)
 	default:
-		return refusef("%s, and a rebuild cannot restore all of them. %s. %s", fact, missingFilesAdvice, acceptLossAdvice)
+		return refusef("%s, and a rebuild cannot restore all of them. %s. %s", fact, restore.missingFilesAdvice(), acceptLossAdvice)
 	}
 
 	return nil
 }
 
-const missingFilesAdvice = "Restore the missing files from a backup. If Kafka still has their records, you can instead drop the rows, " +
-	"and then fetch them again with `sluice connector offsets reset`"
+// missingFilesAdvice says how to get the rows of missing files back. Without bronze, that is the fix of the notice about these files.
+func (r Restore) missingFilesAdvice() string {
+	const restore = "Restore the missing files from a backup"
+	if !silver.WithoutBronze(r.Table) {
+		return restore
+	}
+	return restore + ", or fetch the records that Kafka still has with `" + filecheck.Notice(r.Table.Table(), r.Config.Name).Repair + "`"
+}
 
 // MissingFiles returns the data files of a table that do not exist, or have another size than its log records.
 func MissingFiles(ctx context.Context, s *delta.Snapshot) (files []*delta.Add, err error) {
@@ -176,7 +182,7 @@ func (r Restore) CheckAccount(a rebuild.Account) error {
 		advice = append(advice, retentionAdvice(storedrows.PastRetention(r.Table, r.Config), next))
 	}
 	if a.MissingFiles > 0 {
-		advice = append(advice, missingFilesAdvice)
+		advice = append(advice, r.missingFilesAdvice())
 	}
 	return refusef("it would lose rows: %s. %s. %s", numbers, strings.Join(advice, ". "), acceptLossAdvice)
 }

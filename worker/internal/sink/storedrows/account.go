@@ -147,6 +147,9 @@ func Records(ctx context.Context, s *delta.Snapshot, moved func()) (records lett
 
 	for f := range s.Files() {
 		err := eachRecord(ctx, s, f, add)
+		if err != nil { // Only a second failure shows that the file is at fault.
+			err = eachRecord(ctx, s, f, add)
+		}
 		if err != nil && !admin.IsDamage(ctx, s, f, err) {
 			return nil, nil, err
 		}

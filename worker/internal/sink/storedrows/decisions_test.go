@@ -102,7 +102,7 @@ func TestWhatAChangeOfPropertiesMeansForStoredRows(t *testing.T) {
 	}{
 		{},
 		{now: "partition.by=day(at)"},
-		{now: "filter=after.n>1", isStale: true},
+		{now: "filter=after.n>1", final: "silver.filter drops", isStale: true},
 		{had: "filter=after.n>1", lacks: "earlier silver.filter"},
 		{now: "columns.types=zip:long", final: "zip converted from string to long", isStale: true},
 		{now: "columns.types=ZIP:boolean", final: "become true", isStale: true},
@@ -115,7 +115,7 @@ func TestWhatAChangeOfPropertiesMeansForStoredRows(t *testing.T) {
 		{now: "columns.mask=zip", final: "only hashes of zip", isStale: true},
 		{had: "columns.mask=zip columns.types=zip:long", now: "columns.mask=zip columns.types=zip:long"},
 		{had: "columns.mask=zip", lacks: "only hashes of zip"},
-		{had: "columns.mask=zip", now: "columns.mask=zip filter=after.zip=='1'", lacks: "silver.filter needs", isStale: true},
+		{had: "columns.mask=zip", now: "columns.mask=zip filter=after.zip=='1'", lacks: "filter needs", final: "filter drops", isStale: true},
 		{now: "columns.exclude=zip", final: "excluded column zip", isStale: true},
 		{now: "columns.computed={'n':after.n*2}", final: "only computed values of n", isStale: true},
 		{now: "columns.computed={'m':after.n*2}", isStale: true},

@@ -14,6 +14,7 @@ import (
 	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/worker/internal/taskkit/rebuildlog"
 	"sluice.io/sluice/worker/silver/evolve"
+	silvertable "sluice.io/sluice/worker/silver/table"
 )
 
 // This file says what a copy would do, before it is requested.
@@ -43,10 +44,13 @@ func (s *Source) Retentions() (old, next rebuildlog.Retention) {
 	return s.retention, rebuildlog.RetentionOf(s.Config)
 }
 
-// FinalChanges returns the changes of copied values that no later rebuild can reverse. Each is a clause about the rows.
+// FinalChanges returns the changes of copied rows that no later rebuild can reverse. Each is a clause about the rows.
 func (s *Source) FinalChanges(ctx context.Context) ([]string, error) {
 	changes := finalChanges(s.Table.Schema(), namedSource(s.Config, s.Topics, s.Table.Table().Path()).Table, s.recipesOfRows(),
 		s.Config.Recipe())
+	if s.HasNewKey() {
+		changes = append(changes, "lack the events that repeat a key")
+	}
 	if len(changes) == 0 {
 		return nil, nil
 	}
@@ -56,6 +60,12 @@ func (s *Source) FinalChanges(ctx context.Context) ([]string, error) {
 		return nil, nil
 	}
 	return changes, err
+}
+
+// HasNewKey reports whether the new table has a key that the old one does not have.
+func (s *Source) HasNewKey() bool {
+	stored, _ := s.Table.Property(silvertable.PropKeys)
+	return len(s.Config.SilverKeys) > 0 && stored != silvertable.EncodeKeys(s.Config.SilverKeys)
 }
 
 // finalChanges is FinalChanges for rows that were made by some recipes. table is their name in entries such as orders/price:long.
@@ -78,6 +88,9 @@ func finalChanges(stored schema.Schema, table string, had []smt.Recipe, now smt.
 		}
 	}
 
+	if now.Filter != "" && slices.ContainsFunc(had, func(r smt.Recipe) bool { return r.Filter != now.Filter }) {
+		changes = append(changes, "lack the events that silver.filter drops")
+	}
 	return append(changes, hiddenValues(had, now)...)
 }
 
