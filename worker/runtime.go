@@ -218,6 +218,9 @@ func (r *Runtime) Run(ctx context.Context) error {
 
 			case posted := <-r.events:
 				r.step(posted.id, posted.event)
+				if r.tenure.settled.Load() < r.tenure.reconciled { // The run that follows may meet a fence before the next tick.
+					r.acknowledgeFences()
+				}
 			case <-r.suspicionsDue:
 				r.updateSuspicions()
 			case <-tick.C:

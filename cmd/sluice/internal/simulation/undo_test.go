@@ -109,7 +109,7 @@ func (a *application) disturbViews(r *rand.Rand, withFault bool, request func())
 	a.awaitNodes()
 }
 
-// TestRebuildSeeds rebuilds a table that is the only copy of its events, undoes that, and erases from it, while several nodes write it.
+// TestRebuildSeeds erases from a table that is the only copy of its events, rebuilds it and undoes that, while several nodes write it.
 func TestRebuildSeeds(t *testing.T) {
 	port := ports.Consecutive(t, clusterPorts)
 	for _, seed := range seeds(t, 2) {
@@ -125,6 +125,18 @@ func TestRebuildSeeds(t *testing.T) {
 }
 
 func (a *application) rebuildAndUndo(r *rand.Rand) {
+	// A node fails only once, because all partitions may have the same owner afterwards.
+	faultAt, partitionBy := pick(r, "rebuild", "undo", "undo", "erasure"), pick(r, "day(at)", "month(at)")
+	if faultAt == "erasure" {
+		a.eraseVisitor(func(c *cluster, writer *machine, d time.Duration) {
+			a.rebuildEvents(viewsTopic)
+			delete(a.rebuilding, viewsTopic) // The erasure deletes the log that would show it.
+			c.cutOffFor(writer, d)
+		})
+		a.awaitNodes()
+		a.awaitEvents()
+	}
+
 	if r.IntN(2) == 0 { // The next request meets the last commit of this rebuild, which changes no row.
 		a.lateCommit.Store(&lateCommit{"REBUILD", time.Duration(r.IntN(4000)) * time.Millisecond})
 		a.call("POST", tableRoute(eventsPath(viewsTopic), "rebuild"), nil, nil)
@@ -136,19 +148,9 @@ func (a *application) rebuildAndUndo(r *rand.Rand) {
 		})
 	}
 
-	// A node fails only once, because all partitions may have the same owner afterwards.
-	faultAt, partitionBy := pick(r, "rebuild", "undo", "undo", "erasure"), pick(r, "day(at)", "month(at)")
 	a.disturbViews(r, faultAt == "rebuild", func() { a.rebuildViews(partitionBy) })
 	a.awaitRebuiltViews()
 	a.disturbViews(r, faultAt == "undo", a.undoViews)
 	a.awaitEvents()
-
 	a.lateCommit.Store(nil)
-	if faultAt == "erasure" {
-		a.eraseVisitor(func(c *cluster, writer *machine, d time.Duration) {
-			a.rebuildEvents(viewsTopic)
-			delete(a.rebuilding, viewsTopic) // The erasure deletes the log that would show it.
-			c.cutOffFor(writer, d)
-		})
-	}
 }

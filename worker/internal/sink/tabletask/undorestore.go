@@ -31,7 +31,7 @@ import (
 )
 
 // fenceDelay is how long runs with the former configuration get to end. A node on which one meets the fence restarts all its tasks.
-const fenceDelay = time.Second
+const fenceDelay = 2 * time.Second
 
 // restoreOrigin replaces the rows of a closed table with those from before its last rebuild, in one commit, or returns a *sink.Refusal.
 func (table *silverTable) restoreOrigin(ctx context.Context, t *delta.Table, topics []string) error {
