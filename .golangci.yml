@@ -1,7 +1,7 @@
 # go vet and staticcheck run inside golangci-lint, so that the code is loaded only once.
 version: "2"
 run:
-  timeout: 30m
+  timeout: 75m # In the gate, it only gets the CPU time that the tests leave.
   build-tags: [grpcnotrace, real, crashhooks]
 linters:
   default: none
