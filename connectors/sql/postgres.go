@@ -90,6 +90,9 @@ func (p *planner) impliedName(n syntax.Node) (name string, strong bool) {
 	case *syntax.Name:
 		return n.Parts[len(n.Parts)-1], true
 	case *syntax.Subscript:
+		if name := memberName(p.text, n); name != "" {
+			return name, true
+		}
 		return p.impliedName(n.X)
 	case *syntax.Call:
 		word := expr.WordAt(p.text, n)

@@ -61,7 +61,7 @@ func (r *run) scanBatch(n *node, rec arrow.Record) *expr.Batch {
 		} else {
 			b.Cols[c] = textsOf(from, t, o.key)
 			if b.Cols[c] == nil {
-				b.Cols[c] = partOf(vec.FromArrow(from, t), o.key)
+				b.Cols[c] = partOf(vec.FromArrow(from, t), o.key, *t.Elem)
 			}
 		}
 	}
@@ -171,15 +171,14 @@ func textsOf(a arrow.Array, t schema.Type, key string) *vec.Vec {
 	return out
 }
 
-// partOf returns the value of a key in each map or array, or NULL if there is none.
-func partOf(v *vec.Vec, key string) *vec.Vec {
-	t := *v.Type.Elem
+// partOf returns the value of a key in each map, array or struct, or NULL if there is none. The key of a member is its place.
+func partOf(v *vec.Vec, key string, t schema.Type) *vec.Vec {
 	out := vec.New(t, 0)
 	place, _ := strconv.Atoi(key)
 	for i := range v.Nested {
 		var x connectors.Value
 		if kids := v.Nested[i].Kids(); v.IsNull(i) {
-		} else if v.Type.Kind == schema.Array {
+		} else if v.Type.Kind != schema.Map {
 			if place > 0 && place <= len(kids) {
 				x = kids[place-1]
 			}

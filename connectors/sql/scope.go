@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"slices"
+	"strconv"
 	"strings"
 
 	"sluice.io/sluice/connectors/delta/rows"
@@ -199,17 +200,26 @@ func memberPath(t schema.Type, path []int) (text string) {
 	return text
 }
 
-// valueAt returns the value of a key in a map or an array with the name n.
+// valueAt returns the value of a key in a map, a struct or an array with the name n.
 // Of a table's column, the scan makes only this value.
 func (p *planner) valueAt(n string, key *syntax.Literal, of *expr.Expr) (*expr.Expr, error) {
 	t := of.Type
 	switch {
+	case t.Kind == schema.Struct:
+		members := schema.Schema{Fields: t.Fields}
+		place := cmp.Or(members.IndexFold(key.Text)+1, members.IndexFold(colname.Escape(key.Text, false))+1)
+		if place == 0 {
+			return nil, p.fail(key.Place(), "%s is %s, which has no member %q", n, t, key.Text)
+		}
+
+		member, at := t.Fields[place-1].Type, strconv.Itoa(place)
+		return expr.Apply("part "+at, member, of, func(v *vec.Vec) *vec.Vec { return partOf(v, at, member) })
 	case t.Kind != schema.Map && t.Kind != schema.Array:
-		return nil, p.fail(key.Place(), "%s is %s, which has no keys: a member of a struct is written %s.name", n, t, n)
+		return nil, p.fail(key.Place(), "%s is %s, which has no keys, members or elements", n, t)
 	case (t.Kind == schema.Map && nestedType(*t.Key)) || (t.Kind == schema.Array && key.Kind != syntax.Number):
 		return nil, p.fail(key.Place(), "this is not a valid key of %s, which is %s", n, t)
 	case !p.plain(of) || p.owners[of.Col] == nil:
-		return expr.Apply("part "+key.Text, *t.Elem, of, func(v *vec.Vec) *vec.Vec { return partOf(v, key.Text) })
+		return expr.Apply("part "+key.Text, *t.Elem, of, func(v *vec.Vec) *vec.Vec { return partOf(v, key.Text, *t.Elem) })
 	}
 
 	table := p.owners[of.Col]
@@ -223,6 +233,14 @@ func (p *planner) valueAt(n string, key *syntax.Literal, of *expr.Expr) (*expr.E
 	col := p.newColumn(of.Path+"["+key.Text+"]", *t.Elem)
 	table.parts[col] = want
 	return expr.Part(p.ref(col))
+}
+
+// memberName returns the name after the dot in an expression such as items[1].sku, or "" for any other expression.
+func memberName(query string, n syntax.Node) string {
+	if s, ok := n.(*syntax.Subscript); ok && s.Place() < len(query) && query[s.Place()] == '.' {
+		return s.Key.Text
+	}
+	return ""
 }
 
 // all lists the names of the columns.

@@ -292,7 +292,7 @@ func (p *planner) addItem(items []item, b *expr.Binder, scope *tables, it *synta
 		name = n.Parts[len(n.Parts)-1]
 	}
 	if name == "" {
-		name = it.Label
+		name = cmp.Or(memberName(b.Text, it.X), it.Label)
 	}
 	return append(items, item{name, e, it.Place()}), err
 }

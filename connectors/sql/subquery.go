@@ -80,7 +80,7 @@ func (s *stage) Replace(n syntax.Node) (e *expr.Expr, err error) {
 		} else {
 			e, err = s.binder.Bind(of.X)
 			if err == nil {
-				e, err = s.p.valueAt("x", of.Key, e)
+				e, err = s.p.valueAt("the value", of.Key, e)
 			}
 		}
 	}

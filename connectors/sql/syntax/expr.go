@@ -279,6 +279,10 @@ func (p *parser) signed() (Node, error) {
 	for err == nil {
 		if o := p.peek(); o.is("[") {
 			x, err = p.subscript(x)
+		} else if o.is(".") && p.ahead(1).names() {
+			p.next()
+			name := p.next() // items[1].sku means items[1]['sku']
+			x = &Subscript{At(o.at), x, &Literal{At(name.at), String, name.text}}
 		} else if p.op("::") {
 			x, err = p.castTo(At(t.at), x, false)
 		} else if o.is("->") || o.is("->>") {

@@ -56,7 +56,7 @@ type Interval struct {
 	Days int64
 }
 
-// Subscript is x[key]: the value of a map under a key, or the element of an array at a place, from 1 on.
+// Subscript is x[key] or x.key: the value of a map under a key, the member of a struct, or the element of an array at a place, from 1 on.
 type Subscript struct {
 	At
 	X   Node
