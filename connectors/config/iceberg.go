@@ -101,6 +101,8 @@ type translation struct {
 	rules          destination.Rules
 	problems       []Problem
 	warnings       []string
+	// ranks has the rank of each of the warnings.
+	ranks map[string]warningRank
 	// ignored has the submitted properties without an effect.
 	ignored map[string]bool
 	// isNew reports whether the last release refuses one of the properties.
@@ -112,6 +114,7 @@ type translation struct {
 func translateIceberg(props map[string]*string, isTabular bool) *translation {
 	t := &translation{given: map[string]string{}, used: map[string]bool{}, props: map[string]string{}, origins: map[string]string{}}
 	t.ignored = map[string]bool{}
+	t.ranks = map[string]warningRank{}
 	for key, value := range props {
 		if value != nil {
 			t.given[key] = strings.TrimSpace(*value)
@@ -120,6 +123,7 @@ func translateIceberg(props map[string]*string, isTabular bool) *translation {
 
 	t.catalog()
 	t.routes()
+	t.warnOfDefaultNamespace()
 	t.keys(isTabular)
 	t.partitions()
 	t.nestedColumns()
@@ -151,7 +155,7 @@ func (t *translation) isTrue(key string) bool { return strings.EqualFold(t.take(
 func (t *translation) set(key, value, origin string) {
 	if t.given[key] != "" {
 		if t.given[origin] != "" {
-			t.ignore(origin, key+" is set")
+			t.ignoreAs(rankOther, origin, key+" is set")
 		}
 		return
 	}
@@ -163,9 +167,11 @@ func (t *translation) refuse(key, wayOut string) {
 	t.problems = append(t.problems, Problem{Key: key, Reason: wayOut})
 }
 
-func (t *translation) ignore(key, why string) {
+func (t *translation) ignore(key, why string) { t.ignoreAs(rankHarmless, key, why) }
+
+func (t *translation) ignoreAs(rank warningRank, key, why string) {
 	t.ignored[key] = true
-	t.warn(key + " is ignored: " + why)
+	t.warnAs(rank, key+" is ignored: "+why)
 }
 
 // tolerate ignores a property that the last release refuses.
@@ -175,7 +181,24 @@ func (t *translation) tolerate(key, why string) {
 	t.ignore(key, why)
 }
 
-func (t *translation) warn(sentence string) { t.warnings = append(t.warnings, sentence) }
+// warningRank orders the warnings, of which a usual configuration of the Iceberg sink has a dozen. The lowest rank comes first.
+type warningRank int
+
+const (
+	rankMistake  warningRank = iota - 2 // a property that was meant to change the tables has no effect
+	rankRows                            // the tables get other rows or columns than the user may expect
+	rankOther                           // all warnings without a rank
+	rankHarmless                        // Sluice does not need a property
+)
+
+func (t *translation) warn(sentence string) { t.warnAs(rankOther, sentence) }
+
+func (t *translation) warnAs(rank warningRank, sentence string) {
+	t.warnings = append(t.warnings, sentence)
+	t.ranks[sentence] = rank
+}
+
+func (t *translation) compareWarnings(a, b string) int { return cmp.Compare(t.ranks[a], t.ranks[b]) }
 
 // reportTranslation adds the problems and warnings of the translation to the report.
 func (e *evaluation) reportTranslation() {

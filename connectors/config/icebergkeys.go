@@ -42,15 +42,21 @@ func (t *translation) judge(key string, known []string) {
 // ignoreUnknown ignores a property that has no verdict, as the Iceberg sink ignores any name that it does not know.
 func (t *translation) ignoreUnknown(key string, known []string) {
 	t.isNew = true
+	rank := rankRows // It may have been meant for anything.
 	why := "the Iceberg sink has no such property"
 	if strings.HasPrefix(key, catalogPrefix) { // Any catalog and any storage may define more of them.
+		rank = rankOther
 		why = "Sluice knows no such property of a catalog"
 	}
 
-	if meant := meantIcebergKey(key, known); meant != "" {
+	meant := meantIcebergKey(key, known)
+	if meant != "" {
 		why += "; did you mean " + meant + "?"
 	}
-	t.ignore(key, why)
+	if hasAnyPrefix(meant, tablesKey, tablePrefix) {
+		rank = rankMistake
+	}
+	t.ignoreAs(rank, key, why)
 }
 
 var (

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"regexp"
@@ -68,9 +69,9 @@ func (t *translation) perTable(setting string) map[string]string {
 		isListed := slices.ContainsFunc(t.rules.Tables, func(name string) bool { return name == table || strings.HasSuffix(name, "."+table) })
 		switch {
 		case len(t.rules.Tables) > 0 && !isListed:
-			t.ignore(key, tablesKey+" does not list "+table)
+			t.ignoreAs(rankMistake, key, tablesKey+" does not list "+table)
 		case len(t.rules.Tables) == 0 && table != strings.ToLower(table):
-			t.ignore(key, "dynamic routing converts the names of tables to lower case")
+			t.ignoreAs(rankMistake, key, "dynamic routing converts the names of tables to lower case")
 		default:
 			values[table] = value
 		}
@@ -112,6 +113,15 @@ func (t *translation) routes() {
 	}
 }
 
+// warnOfDefaultNamespace says where the tables are published whose names may have no namespace.
+func (t *translation) warnOfDefaultNamespace() {
+	listsBareName := slices.ContainsFunc(t.rules.Tables, func(name string) bool { return !strings.Contains(name, ".") })
+	if (listsBareName || t.isTrue(dynamicKey)) && t.given[sinkcatalog.TablesKey] == "" {
+		t.warn("a table whose name has no namespace is published in the namespace default. To put all tables into another, set " +
+			sinkcatalog.TablesKey + "=" + directoryOf(cmp.Or(t.given["name"], "CONNECTOR")) + "*:NAMESPACE.*")
+	}
+}
+
 // patterns translates the regular expressions of static routing.
 func (t *translation) patterns() {
 	r, patterns := &t.rules, t.perTable(routeRegex)
@@ -120,7 +130,7 @@ func (t *translation) patterns() {
 	for _, table := range slices.Sorted(maps.Keys(patterns)) {
 		switch _, err := compileFull(patterns[table]); {
 		case !isStatic:
-			t.ignore(tableKey(table, routeRegex), "it needs both "+tablesKey+" and "+routeFieldKey)
+			t.ignoreAs(rankMistake, tableKey(table, routeRegex), "it needs both "+tablesKey+" and "+routeFieldKey)
 		case err != nil:
 			t.refuse(tableKey(table, routeRegex), "write a regular expression without lookarounds or backreferences: "+err.Error())
 		default:
@@ -130,7 +140,7 @@ func (t *translation) patterns() {
 
 	for _, table := range r.Tables {
 		if _, ok := patterns[table]; isStatic && !ok {
-			t.warn("the table " + table + " gets no rows, because " + tableKey(table, routeRegex) + " is not set")
+			t.warnAs(rankRows, "the table "+table+" gets no rows, because "+tableKey(table, routeRegex)+" is not set")
 		}
 	}
 }
@@ -180,14 +190,14 @@ func (t *translation) keys(isTabular bool) {
 	// Apache's sink documents ID columns as the primary key, but has no property for upserts.
 	if hasIDs && !r.Upserts && !isTabular && t.given[upsertKey] == "" {
 		r.Upserts = true
-		t.warn("tables with ID columns keep one row for each key, whereas the Iceberg sink appends every record. To append, set " +
-			upsertKey + "=false")
+		t.warnAs(rankRows, "tables with ID columns keep one row for each key, whereas the Iceberg sink appends every record. To append, set "+
+			upsertKey+"=false")
 	}
 
 	t.props["cdc.format"] = AppendFormat
 	if !r.Upserts {
 		if hasIDs {
-			t.warn("the ID columns are ignored, because records are appended. To replace rows, set " + upsertKey + "=true")
+			t.warnAs(rankRows, "the ID columns are ignored, because records are appended. To replace rows, set "+upsertKey+"=true")
 		}
 		return
 	}
@@ -205,7 +215,7 @@ func (t *translation) keys(isTabular bool) {
 			}
 		}
 	default:
-		t.warn("the key of each record identifies its row, because " + defaultKey(idColumns) + " is not set")
+		t.warnAs(rankRows, "the key of each record identifies its row, because "+defaultKey(idColumns)+" is not set")
 	}
 }
 

@@ -12,10 +12,10 @@ func (t *translation) suggestStructs() {
 	}
 
 	if _, continues := parseContinue(t.given[ContinueKey]); continues {
-		t.warn("The structs and lists of a continued table keep their types, but new columns store objects and arrays as text. " +
-			"To get structs and lists there too, set " + JSONNestedKey + "=struct")
+		t.warnAs(rankRows, "The structs and lists of a continued table keep their types, but new columns store objects and arrays as text. "+
+			"To get structs and lists there too, set "+JSONNestedKey+"=struct")
 		return
 	}
-	t.warn("Sluice stores the objects and arrays of JSON without a schema as text, while the Iceberg sink stores structs and lists. " +
-		"To keep queries such as buyer.city working, set " + JSONNestedKey + "=struct")
+	t.warnAs(rankRows, "Sluice stores the objects and arrays of JSON without a schema as text, while the Iceberg sink stores structs "+
+		"and lists. To keep queries such as buyer.city working, set "+JSONNestedKey+"=struct")
 }

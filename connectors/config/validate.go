@@ -152,6 +152,9 @@ func Validate(props map[string]string) Report {
 func Check(ctx context.Context, p *Plugin, props map[string]*string, d Defaults, reach Reach) Report {
 	e := evaluate(p, props, d)
 	e.refuseUnknownReferences()
+	if e.translation != nil {
+		slices.SortStableFunc(e.report.Warnings, e.translation.compareWarnings)
+	}
 
 	if p.reached != nil && reach != nil && e.report.ErrorCount == 0 {
 		s, err := p.reached(e)

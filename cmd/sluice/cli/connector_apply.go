@@ -234,7 +234,7 @@ func (a *app) checkPlan(ctx context.Context, r *restClient, plan []change) error
 			continue
 		}
 
-		for _, w := range report.Warnings {
+		for _, w := range joinIgnored(report.Warnings) {
 			fmt.Fprintf(a.Err, "warning: %s (%s): %s\n", c.Name, c.want.From, w)
 		}
 		for _, n := range report.notes() {
