@@ -90,7 +90,7 @@ func orElse(c Converter, class string) Converter {
 type Problem struct {
 	Key    string
 	Reason string // a sentence with the way out; without secrets
-	// Note means that this is not an error, but a remark for the documentation of the key.
+	// Note means that this is not an error, but a remark for the documentation of the key. Without a Key, it is the first warning.
 	Note bool
 }
 
@@ -181,11 +181,14 @@ func Check(ctx context.Context, p *Plugin, props map[string]*string, d Defaults,
 		defer cancel()
 
 		for _, problem := range p.Look(ctx, resolved) {
-			if problem.Note {
+			switch {
+			case !problem.Note:
+				e.fail(problem.Key, problem.Reason)
+			case problem.Key == "":
+				e.report.Warnings = slices.Insert(e.report.Warnings, 0, problem.Reason)
+			default:
 				e.note(problem.Key, problem.Reason)
-				continue
 			}
-			e.fail(problem.Key, problem.Reason)
 		}
 	}
 

@@ -66,3 +66,6 @@ type Continued struct {
 	Continued []string `json:"continued"`
 	Missing   []string `json:"missing"`
 }
+
+// RevealWarning begins the warning of a validation that a sink would show values which its existing tables hide.
+const RevealWarning = "hidden values become readable: "

@@ -3,6 +3,7 @@ package silver
 import (
 	"context"
 
+	"sluice.io/sluice/worker/silver/internal/audit"
 	"sluice.io/sluice/worker/silver/internal/drift"
 )
 
@@ -14,6 +15,8 @@ type ColumnReport struct {
 	Stored []string
 	// Held has the reason for each hold, which is empty for a review.
 	Held map[string]string
+	// LastHidden has the columns and members that the newest rows hide, whatever the configuration is now.
+	LastHidden []string
 }
 
 // SourceColumns returns what a table knows about the columns of its source. o is as for Open.
@@ -36,5 +39,7 @@ func SourceColumns(ctx context.Context, o Options) (ColumnReport, error) {
 		report.All = union(report.All, []string{hold.Column}, nil)
 		report.Held[hold.Column] = hold.Reason
 	}
+
+	report.LastHidden = audit.LastHidden(&m.Table, report.All)
 	return report, nil
 }

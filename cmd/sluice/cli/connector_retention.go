@@ -2,16 +2,15 @@ package cli
 
 import (
 	"context"
-	"maps"
 	"net/url"
-	"slices"
 	"strings"
 
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/internal/restapi"
 )
 
-// retentionWarnings returns what a node says about the rows that a change of a connector would let expire. It must be called before the
-// change, after which those rows may be gone. Errors are left to the change itself.
+// retentionWarnings returns what a node says about the rows that a change of a connector would let expire, and the hidden columns
+// that it would show. It must be called before the change. Errors are left to the change itself.
 func retentionWarnings(ctx context.Context, r *restClient, name string, update map[string]string, isPatch bool) (warnings []string) {
 	next := map[string]string{}
 	if isPatch {
@@ -28,15 +27,15 @@ func retentionWarnings(ctx context.Context, r *restClient, name string, update m
 		}
 	}
 
-	isRetention := func(key string) bool { return config.PlainKey(key) == config.RetentionKey }
-	if !slices.ContainsFunc(slices.Collect(maps.Keys(next)), isRetention) {
+	if next["topics"]+next["topics.regex"] == "" { // It is not a sink.
 		return nil
 	}
-	report, err := validate(ctx, r, next, "&connector="+url.QueryEscape(name))
+	report, err := validate(ctx, r, next, "&reach=false&connector="+url.QueryEscape(name))
 	if err != nil {
 		return nil
 	}
 
+	warnings = filter(report.Warnings, func(warning string) bool { return strings.HasPrefix(warning, restapi.RevealWarning) })
 	for _, note := range report.notes() {
 		if text, ok := strings.CutPrefix(note, config.RetentionKey+": "); ok {
 			warnings = append(warnings, text)

@@ -57,7 +57,8 @@ func (l *laidOut) create(settings string) {
 	l.br.Topic("views", 3)
 	l.view()
 	l.click(4, 5)
-	l.run(0, "connector create shop topics=clicks,views cdc.format=append commit.interval.ms=50"+settings)
+	l.run(0, "connector create shop topics=clicks,views cdc.format=append commit.interval.ms=50 silver.columns.mask.salt=s "+
+		"topic.override.views.silver.columns.mask=page"+settings)
 
 	l.awaitClicks(3, 2)
 	l.awaitRows(l.views, 1)
@@ -71,12 +72,14 @@ func (l *laidOut) validate() {
 		config := l.config("shop")
 		config["bronze.enabled"] = fmt.Sprint(hasBronze)
 		config["topic.override.clicks.silver.partition.by"] = "kind"
+		delete(config, "topic.override.views.silver.columns.mask")
 
 		line := "connector validate"
 		for name, value := range config {
 			line += " " + name + "=" + value
 		}
-		l.run(0, line, "until they are rebuilt.*"+l.even, "until they are rebuilt.*"+l.odd, "!until they are rebuilt.*"+l.views)
+		l.run(0, line, "until they are rebuilt.*"+l.even, "until they are rebuilt.*"+l.odd, "!until they are rebuilt.*"+l.views,
+			"hide page in "+l.views)
 	}
 }
 

@@ -119,6 +119,7 @@ func (s *connector) checkTables(ctx context.Context, n class.Node) []config.Prob
 
 	found, turn := make([][]contradiction, len(jobs)), make(chan struct{}, checksAtOnce)
 	excludedKeys := make([][]config.Problem, len(jobs))
+	revealed := make([][]string, len(jobs))
 	expiring := make([][]config.Problem, len(jobs))
 
 	g, _ := guard.WithContext(ctx)
@@ -132,6 +133,7 @@ func (s *connector) checkTables(ctx context.Context, n class.Node) []config.Prob
 				found[i][k].obstacle = s.obstacle(ctx, n, old, found[i][k], byPath[j.path])
 			}
 			expiring[i] = s.retentionNotes(ctx, lake, old, j.topics)
+			revealed[i] = s.revealedColumns(ctx, lake, old, j.topics[0])
 			return nil
 		})
 	}
@@ -143,7 +145,7 @@ func (s *connector) checkTables(ctx context.Context, n class.Node) []config.Prob
 		return problems[:min(len(problems), maxTables)]
 	}
 
-	notes := slices.Concat(expiring...)
+	notes := append(revealWarning(slices.Concat(revealed...)), slices.Concat(expiring...)...)
 	return append(s.problems(lake.URL(), old, slices.Concat(found...)), notes[:min(len(notes), maxTables)]...)
 }
 

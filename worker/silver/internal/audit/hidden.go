@@ -9,10 +9,12 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/spelling"
 	"sluice.io/sluice/worker/internal/privacy/hiding"
 	"sluice.io/sluice/worker/internal/taskkit/advice"
+	"sluice.io/sluice/worker/silver/admin"
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/gather"
 	"sluice.io/sluice/worker/silver/internal/memo"
@@ -223,4 +225,37 @@ func describeHidden(m *known.Table) (text, repair string) {
 				notice.Command("sluice", "connector", "notices", m.Connector, "--dismiss", kindLostRows, "--table", m.Path)
 	}
 	return text + "A rebuild restores their values if bronze has them.", notice.Rebuild(m.Lake, m.Path, m.Connector)
+}
+
+// LastHidden returns the sorted columns and members that were masked or left out in a table's newest rows. columns are those that its
+// source is known to have.
+func LastHidden(m *known.Table, columns []string) []string {
+	last := loadHidden(m.State.Findings).Last
+
+	// The rows of an appended table may have taken no merge, so only its recipe is sure to have the lists.
+	if recipes, err := admin.RecipesOf(m.Snap, smt.Recipe{}); err == nil {
+		era := recipes.Eras[len(recipes.Eras)-1]
+		last.Hashed = append(last.Hashed, era.Masks...)
+		last.Omitted = append(last.Omitted, era.Excluded...)
+		last.Included = append(last.Included, era.Included)
+	}
+
+	// A connector's masks also name the columns of other tables. Whether this one's source has an omitted column may not be known.
+	hidden := last.Omitted
+	isColumn := func(name string) bool { return m.Columns.Meant(name) >= 0 }
+	for _, path := range slices.Concat(last.Hashed, last.Replaced) {
+		if isColumn(path) || slices.ContainsFunc(evolve.Parents([]string{path}), isColumn) {
+			hidden = append(hidden, path)
+		}
+	}
+
+	for _, column := range columns {
+		omits := func(included []string) bool { return len(included) > 0 && !spelling.Touches(included, column) }
+		if !isColumn(column) && slices.ContainsFunc(last.Included, omits) {
+			hidden = append(hidden, column)
+		}
+	}
+
+	slices.Sort(hidden)
+	return slices.Compact(hidden)
 }
