@@ -257,13 +257,23 @@ func (s *Server) raiseEpoch(r request) (answer, error) {
 	return ok(out)
 }
 
+// abandonedLister is a Lake that can also list the tables which connectors have left behind. That takes a search of their lakes.
+type abandonedLister interface {
+	TablesWithAbandoned(ctx context.Context) ([]Table, error)
+}
+
 func (s *Server) ownTables(r request) (answer, error) {
 	if s.Lake == nil {
 		return answer{}, statusError(http.StatusNotFound)
 	}
 
+	list := s.Lake.Tables
+	if lister, canSearch := s.Lake.(abandonedLister); canSearch && r.flag("abandoned", false) {
+		list = lister.TablesWithAbandoned
+	}
+
 	doing(r.Context(), "listing the tables of the lake")
-	tables, err := s.Lake.Tables(r.Context())
+	tables, err := list(r.Context())
 	if err != nil {
 		return answer{}, fmt.Errorf("list tables: %w", err)
 	}

@@ -1126,6 +1126,11 @@ paths:
       summary: List the tables
       description: Lists the tables in the connectors' lakes, with their size and health. Requires the reader role.
       x-permission: reader
+      parameters:
+        - name: abandoned
+          in: query
+          description: Also searches the lakes for tables that existing connectors no longer write, such as those of removed topics.
+          schema: {type: boolean, default: false}
       responses:
         '200':
           description: The tables.

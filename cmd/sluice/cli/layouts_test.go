@@ -116,6 +116,7 @@ func (l *laidOut) reset() {
 	l.run(0, "connector resume shop")
 	l.until("connector offsets get shop", `clicks +0 +5\nclicks +1 +4\n`)
 	l.awaitClicks(4, 4)
+	l.awaitHealthy("shop")
 	l.awaitRows(l.views, 1)
 }
 
@@ -134,7 +135,11 @@ func (l *laidOut) removeTopic() {
 	l.run(0, "connector put shop --patch topics=views topic.override.clicks.silver.filter=")
 	l.view()
 	l.awaitRows(l.views, 2)
-	l.run(0, "table cat "+l.odd+" --columns n", `\b7\n`)
+
+	if l.even == l.odd { // One of many tables is not abandoned, since the other topic may still bring rows for it.
+		l.until("table list", l.odd+" .* abandoned")
+	}
+	l.run(0, "table list", l.even, l.odd, "!"+l.views+" .* abandoned", "!offsets")
 }
 
 func (l *laidOut) drop() {

@@ -125,10 +125,10 @@ func logIsGone(ctx context.Context, b store.Bucket, tablePath string) bool {
 	return true
 }
 
-// listOfNode prints the tables that the connectors of the cluster write.
+// listOfNode prints the tables that the connectors of the cluster write, or have left behind.
 func (a *app) listOfNode(ctx context.Context) error {
-	tables, err := (&tableFinder{a: a}).all(ctx)
-	if err != nil {
+	var tables []lakeTable
+	if err := a.get(ctx, "/sluice/v1/tables?abandoned=true", &tables); err != nil {
 		return err
 	}
 	if len(tables) == 0 && a.output == "text" {

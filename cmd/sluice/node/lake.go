@@ -78,6 +78,12 @@ func (l lakePort) Tables(ctx context.Context) ([]api.Table, error) {
 	return convert(list, func(t worker.Table) api.Table { return api.Table(t) }), err
 }
 
+// TablesWithAbandoned implements the optional method of api.Lake.
+func (l lakePort) TablesWithAbandoned(ctx context.Context) ([]api.Table, error) {
+	list, err := l.Connectors.TablesWithAbandoned(ctx)
+	return convert(list, func(t worker.Table) api.Table { return api.Table(t) }), err
+}
+
 // Page implements api.Lake.
 func (l lakePort) Page(ctx context.Context, lake, path string) (api.TablePage, error) {
 	page, err := l.Connectors.Page(ctx, lake, path)

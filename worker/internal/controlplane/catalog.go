@@ -6,11 +6,13 @@ import (
 	"errors"
 	"slices"
 	"strings"
+	"time"
 
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/delta/vacuum"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/claim"
+	"sluice.io/sluice/internal/lakenames"
 	"sluice.io/sluice/internal/lineage"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/ownership"
@@ -30,15 +32,25 @@ type Table struct {
 
 // Tables returns the existing tables that connectors write, the abandoned ones that they still read, and their former bronze tables,
 // sorted. A table whose log cannot be read is included with the health failed, so that it hides no other table and keeps its short names.
-func (cs *Connectors) Tables(ctx context.Context) ([]Table, error) { return cs.tables(ctx, false) }
+func (cs *Connectors) Tables(ctx context.Context) ([]Table, error) {
+	return cs.tables(ctx, tableList{})
+}
 
 // TablesWithSizes is like Tables, and also sets StoredBytes, which takes another request for each table.
 func (cs *Connectors) TablesWithSizes(ctx context.Context) ([]Table, error) {
-	return cs.tables(ctx, true)
+	return cs.tables(ctx, tableList{withSizes: true})
 }
 
-func (cs *Connectors) tables(ctx context.Context, withSizes bool) ([]Table, error) {
-	list := tableList{cs: cs, graph: cs.Graph(), seen: map[tableAt]bool{}, withSizes: withSizes}
+// TablesWithAbandoned is like TablesWithSizes, and also searches the lakes for the tables that existing connectors have left behind.
+func (cs *Connectors) TablesWithAbandoned(ctx context.Context) ([]Table, error) {
+	return cs.tables(ctx, tableList{withSizes: true, withAbandoned: true})
+}
+
+func (cs *Connectors) tables(ctx context.Context, list tableList) ([]Table, error) {
+	list.cs = cs
+	list.graph = cs.Graph()
+	list.seen = map[tableAt]bool{}
+
 	all := cs.Cluster.Connectors()
 	for _, w := range cs.writers(all) {
 		for _, c := range w.Claims {
@@ -71,6 +83,10 @@ func (cs *Connectors) tables(ctx context.Context, withSizes bool) ([]Table, erro
 			_ = list.add(ctx, input, "", "") // another program's table may be unreadable; the task that reads it reports that
 		}
 	}
+
+	if list.withAbandoned {
+		list.addAbandoned(ctx, all)
+	}
 	slices.SortFunc(list.tables, func(a, b Table) int { return cmp.Or(cmp.Compare(a.Lake, b.Lake), cmp.Compare(a.Path, b.Path)) })
 	return list.tables, nil
 }
@@ -84,7 +100,41 @@ type tableList struct {
 	// marked are the silver tables that bronze tables and offsets tables have recorded. No configuration names them.
 	marked []lineage.Place
 	// withSizes is set if the stored sizes are needed.
-	withSizes bool
+	withSizes     bool
+	withAbandoned bool
+}
+
+// searchTimeout limits the search for abandoned tables.
+const searchTimeout = 10 * time.Second
+
+// addAbandoned adds the tables that some connectors wrote under earlier configurations. Only the lakes know them. What cannot be read in
+// time is left out, since a bucket may be large, or partly closed to the node.
+func (l *tableList) addAbandoned(ctx context.Context, connectors []ownership.Connector) {
+	ctx, cancel := context.WithTimeout(ctx, searchTimeout)
+	defer cancel()
+
+	writers := map[string][]string{} // by lake
+	for _, w := range l.cs.writers(connectors) {
+		writers[lakeOf(w.Claims)] = append(writers[lakeOf(w.Claims)], w.Name)
+	}
+	delete(writers, "") // Sources have no lake.
+
+	for lake, names := range writers {
+		b, err := l.cs.Lake(ctx, lake)
+		if err != nil {
+			continue
+		}
+
+		known := len(l.tables)
+		paths, _ := delta.FindOutermost(ctx, b)
+		for _, path := range lakenames.WithoutOffsets(paths) {
+			_ = l.add(ctx, lineage.Place{Lake: lake, Path: path}, "", "")
+		}
+
+		// The tables of other connectors may belong to another cluster, which still writes them.
+		own := slices.DeleteFunc(l.tables[known:], func(t Table) bool { return !slices.Contains(names, t.Connector) })
+		l.tables = l.tables[:known+len(own)]
+	}
 }
 
 // add adds the table at a place, unless it is missing, foreign or in the list already. claimant is the connector that claims it as a
