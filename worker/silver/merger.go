@@ -51,6 +51,8 @@ type Merger struct {
 	topics  upstream.Topics
 	// isCompared means that checkNewTable has accepted a row, or need not.
 	isCompared bool
+	// signalTopics has the topics that have brought signals while the table did not exist.
+	signalTopics []string
 	// inBacklog reports whether a Merge is running that many more are likely to follow at once.
 	inBacklog bool
 	// edited reports whether another writer has changed rows, and the state has yet to record that.

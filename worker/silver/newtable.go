@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"sluice.io/sluice/connectors"
@@ -233,4 +234,34 @@ func union(names, others []string, wanted func(string) bool) []string {
 		}
 	}
 	return all
+}
+
+// skipSignals passes over some batches if they would create a table only for Debezium's signals, and reports whether it has done so.
+// Without a table the progress is not stored, so the next run reads the few signals again.
+func (m *Merger) skipSignals(batches []Batch) bool {
+	isRebuild := m.options.Path != m.Path // It needs a table that replaces the old one.
+	if m.Delta != nil || isRebuild {
+		return false
+	}
+
+	for _, b := range batches {
+		for _, c := range b.Pack.All() {
+			isSignalTopic := slices.Contains(m.signalTopics, c.Record.Topic)
+			switch {
+			case isSignalTopic && c.Kind != connectors.RowChange: // This includes the tombstone of a deleted signal.
+			case c.ControlKind == connectors.Signal:
+				m.signalTopics = append(m.signalTopics, strings.Clone(c.Record.Topic))
+			default:
+				return false
+			}
+		}
+	}
+
+	if len(m.signalTopics) == 0 {
+		return false
+	}
+	for _, b := range batches {
+		m.progress.Merged[b.Feed] = max(b.Version, m.Progress(b.Feed))
+	}
+	return true
 }
