@@ -163,10 +163,13 @@ func (l *columnList) addShape(shape *connectors.Shape) {
 	}
 }
 
-// reviewedName returns the name under which silver reviews a column. A table knows a renamed column by its first name.
+// reviewedName returns the name under which silver reviews a column. A table knows a renamed column by its first name. After a
+// rebuild it has the new one, but the approval of a former name still counts.
 func (l *columnList) reviewedName(name string) string {
 	for _, alias := range l.aliases[name] {
-		if slices.Contains(l.stored, alias) && !slices.Contains(l.stored, name) {
+		isFirstName := slices.Contains(l.stored, alias) && !slices.Contains(l.stored, name)
+		isApprovedName := slices.Contains(l.stored, name) && l.policy.Naming(name, l.names) == "" && l.policy.Naming(alias, l.names) != ""
+		if isFirstName || isApprovedName {
 			return alias
 		}
 	}

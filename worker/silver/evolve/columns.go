@@ -303,11 +303,26 @@ func (c *Columns) IsHeld(name string, sh *connectors.Shape) bool {
 		return false
 	case IsConfigured(name, sh):
 		return held.HasHold(name) || held.Doubts(name)
+	case !held.HasHold(name) && !held.Doubts(name) && c.wasApproved(name, sh):
+		return false
 	case sh == nil:
 		return held.Has(name, nil) || held.Doubts(name)
 	}
 
 	return held.Has(name, sh.Names)
+}
+
+// wasApproved reports whether a column of sh, which may be nil, passes the review under a former name. A table that has followed a rename
+// knows the column by that name anyway, but its rebuild sees only the new one.
+func (c *Columns) wasApproved(name string, sh *connectors.Shape) bool {
+	var former []string
+	if k := c.BySource(name); k >= 0 {
+		former = c.Source[k].Names
+	}
+	if sh == nil {
+		return c.policy.Held.WasApproved(former, nil)
+	}
+	return c.policy.Held.WasApproved(slices.Concat(former, sh.Declared[name].Aliases), sh.Names)
 }
 
 // IsConfigured reports whether a column of sh, which may be nil, exists only because a setting asks for it. It needs no review.

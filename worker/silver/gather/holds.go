@@ -85,7 +85,15 @@ func (g *Gatherer) review(c *connectors.Change) {
 	for _, shape := range shapes {
 		for i := 0; shape != nil && i < len(shape.Names); i++ {
 			name := shape.Names[i]
-			if !m.Held.HasHold(name) && !evolve.IsConfigured(name, shape) && !m.Held.Passes(topic, name, shape.Names) {
+			if m.Held.HasHold(name) || evolve.IsConfigured(name, shape) || m.Held.Passes(topic, name, shape.Names) {
+				continue
+			}
+
+			former := shape.Declared[name].Aliases
+			if k := m.Columns.BySource(name); k >= 0 {
+				former = slices.Concat(former, m.Columns.Source[k].Names)
+			}
+			if !m.Held.WasApproved(former, shape.Names) {
 				hold(name)
 			}
 		}
@@ -123,6 +131,10 @@ func (g *Gatherer) HeldConflict() *Conflict {
 	}
 	if len(g.Holds) > 0 || m.Held == nil || len(g.Events) == 0 {
 		return nil
+	}
+
+	if g.lastAfter != nil {
+		m.Columns.Spell(g.lastAfter) // The columns that its last row has added learn their former names.
 	}
 
 	holds := m.Held.Holds()

@@ -9,6 +9,7 @@ import (
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/approval"
+	"sluice.io/sluice/internal/fieldid"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/spelling"
 )
@@ -93,6 +94,30 @@ func (h *Held) Passes(topic, column string, siblings []string) bool {
 		h.passed[[2]string{topic, strings.Clone(column)}] = true
 	}
 	return property != ""
+}
+
+// WasApproved reports whether a column passes the review of all topics under a former name, which a property or a schema has declared.
+// A row that still has that name has two columns.
+func (h *Held) WasApproved(former, siblings []string) bool {
+	return slices.ContainsFunc(former, func(name string) bool {
+		for topic, policy := range h.policies {
+			if !h.Passes(topic, name, siblings) || !policy.Shows(name) { // A transform hides only the name that it lists.
+				return false
+			}
+		}
+
+		isFieldID := fieldid.Among([]string{name}) != ""
+		return len(h.policies) > 0 && !isFieldID && !h.HasHold(name) && !slices.Contains(siblings, name)
+	})
+}
+
+// ForRebuild returns those of a table's holds that its rebuild inherits. A column that only awaits a review, and is now declared to be
+// another one under a new name, is reviewed again.
+func ForRebuild(sink *config.Sink, holds []Hold) []Hold {
+	renames := Renames(sink)
+	return slices.DeleteFunc(holds, func(h Hold) bool {
+		return len(h.Paths) == 0 && slices.ContainsFunc(renames, func(r Rename) bool { return r.KeepsAlias && r.To == h.Column })
+	})
 }
 
 // Has reports whether a column is held. Under review, that needs no Hold, so a column that nobody has noticed stays out too.
