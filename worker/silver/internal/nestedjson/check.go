@@ -1,6 +1,8 @@
 package nestedjson
 
 import (
+	"regexp"
+
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/internal/jsontext"
 )
@@ -70,4 +72,61 @@ func (r *Reader) checkElements(p *part, i int) int {
 	}
 
 	return i
+}
+
+// Fixes has the types that the parts of a column need for their rescued values, by the paths of Notes.
+type Fixes map[string]string
+
+const (
+	// AnyValue is the type that holds every value, and anyElements the one that holds every list.
+	AnyValue    = "string"
+	anyElements = "array<string>"
+	// maxFixes limits the members that a table remembers for a column (D9). The rebuild for these finds the next ones.
+	maxFixes = 32
+)
+
+// unfitName matches the name of a member that a setting cannot spell, or that may be a personal ID, which no notice may contain.
+var unfitName = regexp.MustCompile(`^$|[^\pL\d_ $-]|\d{4}|^[\d ]| $`)
+
+// AddFixes adds the innermost parts that must change for a value to fit. If {"status":"-","path":"/"} arrives and status is a long, that
+// member needs AnyValue. text must be valid JSON.
+func (l *Layout) AddFixes(fixes Fixes, text string) { fixes.add(l.root, text, "", AnyValue) }
+
+// add looks at one value of a part. The path gets the type fix if no member can change instead.
+func (f Fixes) add(p *part, raw, path, fix string) {
+	switch {
+	case p.holds(raw):
+	case p.kind == schema.String: // The text is not valid Unicode, which only the JSON of the whole column keeps.
+		f.put("", AnyValue)
+	case p.kind == schema.Array && raw[0] == '[':
+		for _, element := range jsontext.Members(raw) {
+			f.add(p.elem, element, path, anyElements)
+		}
+	case p.kind == schema.Struct && raw[0] == '{' && !p.declared: // The entry for a struct overrides those for its members.
+		for quoted, value := range jsontext.Members(raw) {
+			name := jsontext.Unquote(quoted)
+			switch k := p.find(name); {
+			case k < 0 || p.members[k].holds(value):
+			case unfitName.MatchString(name):
+				f.put(path, fix)
+			default:
+				f.add(p.members[k], value, join(path, name), AnyValue)
+			}
+		}
+	default:
+		f.put(path, fix)
+	}
+}
+
+func (f Fixes) put(path, fix string) {
+	if f[path] != AnyValue && len(f) < maxFixes {
+		f[path] = fix
+	}
+}
+
+// holds reports whether a part stores a value exactly, apart from new members.
+func (p *part) holds(raw string) bool {
+	r := Reader{text: raw}
+	r.check(p, 0)
+	return !r.findings.Has(Misfit)
 }

@@ -1,15 +1,21 @@
 package watch
 
 import (
+	"encoding/json"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/internal/spelling"
+	"sluice.io/sluice/worker/silver/admin"
+	"sluice.io/sluice/worker/silver/decide"
 	"sluice.io/sluice/worker/silver/evolve"
+	"sluice.io/sluice/worker/silver/internal/nestedjson"
 	"sluice.io/sluice/worker/silver/known"
+	"sluice.io/sluice/worker/silver/state"
 )
 
 // typeName returns a type of a column for a notice. It leaves out the members that come from JSON, whose names may contain personal IDs.
@@ -28,11 +34,50 @@ func describeNestedMisfit(m *known.Table, k int, event string) string {
 	if m.Columns.IsFull(k) {
 		text += fmt.Sprintf(" The column gets no more members, because it has half of %s or the table has reached that limit. If the names "+
 			"of an object keep changing, declare it as a map<string,string> in %s.", config.ColumnsMaxKey, config.ColumnTypesKey)
-	} else if col.Type.Kind == schema.Struct && col.JSON.Notes().Declared[""] == "" {
-		text += fmt.Sprintf(" To change only one member, declare %s.MEMBER:string in %s.", col.Source, config.ColumnTypesKey)
 	}
 
 	return text
+}
+
+// fixesOf returns the members that the finding about a nested column's rescued values has in its Text. One of release 0.7 has none.
+func fixesOf(f state.Finding) nestedjson.Fixes {
+	fixes := nestedjson.Fixes{}
+	_ = json.Unmarshal([]byte(f.Text), &fixes) // Any other hint is not JSON.
+	return fixes
+}
+
+// noteMembers adds the members that a rescued value does not fit to the finding of its nested column, so that one fix covers them all.
+func noteMembers(w *decide.Work, col *evolve.Column, rescued string) {
+	f, _ := w.State.Findings.Get(kindRescued, col.Source)
+	fixes := fixesOf(f)
+	col.JSON.AddFixes(fixes, rescued)
+
+	text, _ := json.Marshal(fixes) // plain data cannot fail
+	f.Text = string(text)
+	note(w, f)
+}
+
+// describeMembers returns the notice about the rescued values of a nested column, or "" if the whole column must become text.
+func describeMembers(m *known.Table, col *evolve.Column, f state.Finding) (text, repair string) {
+	fixes := fixesOf(f)
+	if len(fixes) == 0 || fixes[""] == nestedjson.AnyValue {
+		return "", ""
+	}
+
+	event, table := f.Values[0], f.Values[1]
+	var names, entries []string
+	for _, path := range slices.Sorted(maps.Keys(fixes)) {
+		name := strings.TrimSuffix(col.Source+"."+path, ".")
+		if !spelling.Covers(names, name) { // Otherwise its parent becomes text.
+			names = append(names, name)
+			entries = append(entries, table+name+":"+fixes[path])
+		}
+	}
+
+	text = fmt.Sprintf("Values of %s do not fit their type (first seen in the event %s). In such rows that part is NULL, and the whole "+
+		"value of %s is stored in %s. The suggested fix stores only these parts as text. To keep the current type, dismiss this notice.",
+		strings.Join(names, ", "), event, col.Name, evolve.ColRescued)
+	return text, m.Rebuild(config.ColumnTypesKey, admin.OtherTypes+strings.Join(entries, ","))
 }
 
 // membersWithOtherTypes describes the members of a column that do not have their type of silver.columns.types.

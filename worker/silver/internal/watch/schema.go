@@ -111,6 +111,10 @@ func (wt *Watcher) Changed(w *decide.Work, d Drift, shown bool) (history []strin
 				})
 				history = append(history, fmt.Sprintf("column %s has its first value in %s", name, evolve.ColRescued))
 			}
+
+			if m.Columns.Source[k].JSON != nil {
+				noteMembers(w, &m.Columns.Source[k], img.Rescue[k])
+			}
 		}
 	}
 
@@ -261,6 +265,10 @@ func (wt *Watcher) describeRescued(f state.Finding) (text, repair string) {
 		text += fmt.Sprintf(" Sluice is rewriting the table with the type %s, and will then move these values into the column.",
 			typeName(col, wider))
 		return text, wt.dismiss(kindRescued)
+	}
+
+	if members, fix := describeMembers(m, col, f); members != "" {
+		return members, fix
 	}
 
 	// As text, the column of a continued table's hidden partition would break the time filters of its queries.
