@@ -194,7 +194,7 @@ func (p *publishing) router() publisher.Router {
 		}
 
 		if !hasOwn || p.n.staysOutOfCatalogs(graph, path, name) {
-			return publisher.Target{}
+			return publisher.Target{Connector: t.Connector}
 		}
 		return t
 	}

@@ -31,6 +31,8 @@ const (
 type table struct {
 	export.Publication
 	target Target
+	// leftAt is when a sink with its own catalog stopped writing the table, or zero.
+	leftAt time.Time
 
 	changedAt  time.Time // when the oldest unpublished change was reported; zero: there is none
 	urgent     bool
@@ -40,8 +42,37 @@ type table struct {
 	problem    error
 }
 
+// A table is published in its sink's catalog for lastCommitsWait after the sink has left it, every lastCommitsEvery if it changes.
+const lastCommitsWait, lastCommitsEvery = 10 * time.Minute, 5 * time.Second
+
+// nextTarget returns the target that the table has from now on, given the Router's. The Router forgets the table of a removed topic at
+// once, although its task still commits the last records, and earlier commits may wait for their interval.
+func (t *table) nextTarget(routed Target) Target {
+	if routed.Connector != "" || !t.target.OfSink {
+		t.leftAt = time.Time{}
+		return routed
+	}
+
+	t.leftAt = cmp.Or(t.leftAt, time.Now())
+	awaitsCatalog := !t.changedAt.IsZero() && t.failures == 0
+	if time.Since(t.leftAt) > lastCommitsWait && !awaitsCatalog {
+		return routed
+	}
+
+	last := t.target
+	last.Connector = ""
+	last.InStates = false
+	last.CostLimit = 0
+	last.Interval = min(last.Interval, lastCommitsEvery)
+	return last
+}
+
 // due reports whether the table needs an attempt once its group may make one.
 func (t *table) due(now time.Time) bool {
+	if t.target.OfSink && t.Abandoned { // A check would undo the commits of a writer that has taken the entry over.
+		return !t.changedAt.IsZero()
+	}
+
 	tidy := !t.TidyAt.IsZero() && !now.Before(t.TidyAt)
 	return !t.changedAt.IsZero() || t.failures > 0 || tidy || now.Sub(t.checkedAt) >= t.checkEvery
 }

@@ -43,7 +43,7 @@ type Target struct {
 	Periods []string
 }
 
-// Router returns the target of the table at a path of a lake, which has a name in the nodes' own catalog. It returns the zero value if the
+// Router returns the target of the table at a path of a lake, which has a name in the nodes' own catalog. It has no Destination if the
 // table is not published.
 type Router func(lake, path string, name lakenames.Name) Target
 

@@ -411,11 +411,14 @@ func (w *worker) route() {
 	tables, groups := map[string]*table{}, map[string]*group{}
 	for _, path := range slices.Sorted(maps.Keys(w.names)) {
 		target := targetOf(w.destination.Lake, path, w.names[path])
+		t := w.tables[path]
+		if t != nil {
+			target = t.nextTarget(target)
+		}
 		if target.Destination != w.destination {
 			continue
 		}
 
-		t := w.tables[path]
 		if t == nil || t.Name.String() != target.Name.String() || t.target.InStates != target.InStates {
 			t = &table{Publication: export.Publication{Path: path, Name: target.Name}, changedAt: time.Now()}
 		}

@@ -82,6 +82,8 @@ type world struct {
 	deposed, mixed   atomic.Bool
 	state            *lakestate.Object
 	tagNotices       chan string
+	// routesNothing means that no connector writes the tables any more.
+	routesNothing bool
 }
 
 const root = "s3://lake"
@@ -131,6 +133,10 @@ func simulate(t *testing.T, test func(w *world)) {
 }
 
 func (w *world) route(_, _ string, name lakenames.Name) Target {
+	if w.routesNothing {
+		return Target{}
+	}
+
 	t := w.target
 	t.Name = catalog.Identifier{Namespace: []string{name.Namespace}, Name: name.Table}
 	return t
