@@ -84,6 +84,8 @@ func (a *app) connectorCreate(client clientFunc) *cobra.Command {
 				d.Config["connector.class"] = "LakehouseSink"
 			}
 
+			a.warn(configReport{Warnings: earlyWarnings(cmd.Context(), r, args[0], d.Config, false)})
+
 			body := map[string]any{"name": args[0], "config": d.Config}
 			if state := cmp.Or(state, d.Initial); state != "" {
 				body["initial_state"] = strings.ToUpper(state)
@@ -177,7 +179,7 @@ func (a *app) connectorPut(client clientFunc) *cobra.Command {
 			}
 
 			before := icebergConfigBefore(cmd.Context(), r, args[0], config)
-			a.warn(configReport{Warnings: retentionWarnings(cmd.Context(), r, args[0], config, patch)})
+			a.warn(configReport{Warnings: earlyWarnings(cmd.Context(), r, args[0], config, patch)})
 
 			var info json.RawMessage
 			status, err := r.do(cmd.Context(), method, connectorPath(args[0], "/config"), body, &info)
@@ -395,7 +397,7 @@ func (r configReport) notes() (out []string) {
 
 // warn prints what is valid and probably not meant, such as keys that nothing reads, and the notes.
 func (a *app) warn(report configReport) {
-	for _, w := range report.Warnings {
+	for _, w := range joinIgnored(report.Warnings) {
 		fmt.Fprintln(a.Err, "warning:", w)
 	}
 	for _, n := range report.notes() {

@@ -39,5 +39,5 @@ func TestTopicThatReturnsWithoutItsMaskCausesAWarning(t *testing.T) {
 	s.run(0, "connector put shop --patch topics=shop.a,shop.b,shop.c", warning)
 
 	s.run(0, "connector delete shop")
-	s.run(0, "connector put other"+all, warning)
+	s.run(0, "connector create other"+all, warning)
 }
