@@ -42,3 +42,22 @@ func TestTheTableWithTheProgressOfATopic(t *testing.T) {
 		}
 	}
 }
+
+func TestSimilarSinksShareNoOffsetsTable(t *testing.T) {
+	t.Parallel()
+	seen := map[string]bool{}
+	for _, settings := range []string{"", "name=c2", "silver.path=s/${table}2", "silver.path=S/${table}", "silver.path=s/all"} {
+		cfg, err := parseSettings("cdc.format=append silver.path=s/${table} " + settings)
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		for _, topic := range []string{"t", "u"} {
+			path := cfg.OffsetsTable(topic)
+			if seen[path] {
+				t.Errorf("with %q, the topic %s shares %s", settings, topic, path)
+			}
+			seen[path] = true
+		}
+	}
+}

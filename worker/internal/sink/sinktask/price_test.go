@@ -123,3 +123,27 @@ func TestAMoveBringsNoNewBurst(t *testing.T) {
 		}
 	}
 }
+
+func TestThePriceAfterARestartOrWithASilentNode(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		commits, writes int64
+		split, complete bool
+		want            float64
+	}{
+		"fewer writes than commits":        {14, 101, false, true, 1},
+		"a restart with fewer writes":      {11, 50, false, true, firstWrites},
+		"all nodes answer":                 {11, 102, true, true, 2},
+		"a silent node merges nothing":     {11, 102, false, false, 2},
+		"a silent merger and a low price":  {11, 102, true, false, splitWrites},
+		"a silent merger and a high price": {11, 140, true, false, 40},
+	} {
+		a := &account{split: c.split}
+		a.Observe(map[string]round.Spending{"n": {Commits: 10, Writes: 100}}, true, someTime)
+		a.Observe(map[string]round.Spending{"n": {Commits: c.commits, Writes: c.writes}}, true, someTime)
+		a.Observe(map[string]round.Spending{"n": {Commits: 1, Writes: 900}}, c.complete, someTime) // Only the commits show this restart.
+		if got := a.price.perCommit(); got != c.want {
+			t.Errorf("%s: a commit costs %v writes, want %v", name, got, c.want)
+		}
+	}
+}

@@ -7,6 +7,7 @@ import (
 	"github.com/apache/arrow/go/v17/arrow"
 
 	"sluice.io/sluice/connectors/columnar"
+	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/worker/internal/taskkit/rebuildlog"
@@ -42,6 +43,19 @@ func TestANewRetentionIsNotBlamedForRowsThatHaveExpiredAlready(t *testing.T) {
 		}
 		if got != want {
 			t.Errorf("a change from %s deletes %d more rows, want %d", old, got, want)
+		}
+	}
+}
+
+func TestTheRecordedRetentionCountsBeforeTheConfiguredOne(t *testing.T) {
+	t.Parallel()
+	for _, recorded := range []rebuildlog.Retention{{}, {Ms: 5, Column: "at"}} {
+		properties := rebuildlog.Properties{}
+		properties.SetRetention(recorded)
+
+		table := &delta.Snapshot{Metadata: &delta.Metadata{Configuration: properties}}
+		if got := PastRetention(table, sinkWith(t, "retention.ms=86400000")); got != recorded {
+			t.Errorf("the rows have had the retention %s, want %s", got, recorded)
 		}
 	}
 }

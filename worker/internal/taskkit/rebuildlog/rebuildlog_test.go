@@ -4,7 +4,9 @@ import (
 	"maps"
 	"reflect"
 	"testing"
+	"time"
 
+	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/internal/rebuild"
 )
 
@@ -69,6 +71,79 @@ func TestConsentCoversOnlyWhatWasKnown(t *testing.T) {
 	} {
 		if got := c.accepted.Cover(c.account, byAt); got != c.want {
 			t.Errorf("%s: Cover is %t", name, got)
+		}
+	}
+}
+
+func TestOnlyARetentionThatMayDeleteMoreIsRefused(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		had, next Retention
+		want      bool
+	}{
+		{Retention{}, Retention{5, ""}, true},
+		{Retention{5, "at"}, Retention{}, false},
+		{Retention{5, "at"}, Retention{4, "at"}, true},
+		{Retention{5, "at"}, Retention{5, "AT"}, false},
+		{Retention{5, "at"}, Retention{6, "at"}, false},
+		{Retention{5, "at"}, Retention{6, ""}, true},
+	} {
+		p := Properties{}
+		p.RefuseRetention(c.next)
+		if len(p) > 0 {
+			t.Errorf("a table without a recorded retention refuses %s", c.next)
+		}
+
+		p.SetRetention(c.had)
+		p.RefuseRetention(c.next)
+		if p.RefusesRetention(c.next) != c.want || p.HasRetention(c.had) == c.want || p.RefusesRetention(Retention{c.next.Ms, "other"}) {
+			t.Errorf("from %s to %s: %v, want a refusal: %t", c.had, c.next, p, c.want)
+		}
+
+		p.SetRetention(c.next)
+		if !p.HasRetention(c.next) || p.HasRetention(c.had) {
+			t.Errorf("after accepting %s: %v", c.next, p)
+		}
+	}
+}
+
+func TestTheEarlierLimitEndsAnUndo(t *testing.T) {
+	t.Parallel()
+	origin := Origin{RequestedMs: time.Hour.Milliseconds(), RebuiltMs: 3 * time.Hour.Milliseconds()}
+	for limit, want := range map[delta.VersionLimit]time.Duration{
+		{MaxAge: 9 * time.Hour, MinAge: time.Hour}: 10 * time.Hour,
+		{MaxAge: time.Minute, MinAge: time.Hour}:   2 * time.Hour,
+		{Max: 1, MaxAge: 9 * time.Hour}:            3*time.Hour + undoPeriod,
+		{Max: 1, MaxAge: 3 * time.Hour}:            4 * time.Hour,
+	} {
+		if got := origin.KeptUntil(limit).Sub(time.UnixMilli(0)); got != want {
+			t.Errorf("%+v keeps the origin until %v, want %v", limit, got, want)
+		}
+	}
+}
+
+func TestWhatWaitsForARequestedOrRecentRebuild(t *testing.T) {
+	t.Parallel()
+	start := time.Unix(9000, 0)
+	order := Order{Origin: &Origin{Config: "new"}, StoredMs: start.UnixMilli()}
+	for name, c := range map[string]struct {
+		order          Order
+		digest         string
+		after          time.Duration
+		awaits, spares bool
+	}{
+		"the old configuration":          {order, "old", configTimeout - 1, true, true},
+		"the new configuration":          {order, "new", 0, false, true},
+		"an abandoned request":           {order, "old", configTimeout, false, true},
+		"a request after an old rebuild": {order, "new", undoPeriod, false, true},
+		"a recent rebuild":               {Order{}, "old", undoPeriod - 1, false, true},
+		"an old rebuild":                 {Order{}, "old", undoPeriod, false, false},
+	} {
+		p, now := Properties{}, start.Add(c.after)
+		p.SetOrigin(&Origin{RebuiltMs: start.UnixMilli()})
+		p.SetOrder(c.order)
+		if awaits, spares := c.order.AwaitsConfig(c.digest, now), p.SparesVersions(now); awaits != c.awaits || spares != c.spares {
+			t.Errorf("%s: AwaitsConfig is %t, and SparesVersions %t", name, awaits, spares)
 		}
 	}
 }

@@ -1,0 +1,55 @@
+package config
+
+import (
+	"strings"
+	"testing"
+
+	"sluice.io/sluice/internal/continued"
+)
+
+func TestConfiguredSettingsCountBeforeInheritedOnes(t *testing.T) {
+	t.Parallel()
+	const expires = "silver.retention.ms=86400000 "
+	in := continued.Inherited{Partitions: []string{"kind", "day(at)"}}
+	for settings, want := range map[string]struct{ partitions, expiresBy string }{
+		"":                                       {"kind,day(at)", ""},
+		expires:                                  {"kind,day(at)", "at"},
+		expires + "silver.retention.column=seen": {"kind,day(at)", "seen"},
+		expires + "silver.partition.by=region":   {"region", ""},
+		"topic.override.t." + expires:            {"kind,day(at)", "at"},
+		"topic.override.t.silver.partition.by=region": {"region", ""},
+		"topic.override.u.silver.partition.by=region": {"kind,day(at)", ""},
+	} {
+		cfg, err := parseSettings("cdc.format=append " + settings)
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		before := cfg.Digest("t")
+		heir := cfg.ForTopics("t").Inheriting(cfg.SilverTable("t"), in).For("t")
+		if got := strings.Join(heir.Recipe().Partitions, ","); got != want.partitions || heir.SilverRetentionColumn != want.expiresBy {
+			t.Errorf("%s: the partitions are %s, and rows expire by %q, want %+v", settings, got, heir.SilverRetentionColumn, want)
+		}
+		if cfg.Digest("t") != before {
+			t.Errorf("%s: the original configuration has changed", settings)
+		}
+	}
+}
+
+func TestSimilarInheritancesHaveDifferentDigests(t *testing.T) {
+	t.Parallel()
+	cfg, err := parseSettings("cdc.format=append")
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	seen := map[uint64]bool{cfg.Digest("t"): true}
+	for _, c := range []struct{ path, layout string }{{"a", "1"}, {"a", "2"}, {"b", "1"}} {
+		in := continued.Inherited{Generated: []continued.Generated{{Column: "n", Source: "at", Layout: c.layout, Type: "integer"}}}
+		digest := cfg.Inheriting(c.path, in).Digest("t")
+		if seen[digest] {
+			t.Errorf("%+v repeats an earlier digest", c)
+		}
+		seen[digest] = true
+	}
+}
