@@ -34,3 +34,13 @@ func TestFormsStay(t *testing.T) {
 		}
 	}
 }
+
+func TestObjectsWithSimilarNamesShareNoShape(t *testing.T) {
+	t.Parallel()
+	var shared opener
+	for _, object := range []string{`{"ab":1,"c":2}`, `{"a":1,"bc":2}`, `{"bc":1,"a":2}`, `{"abc":1}`, `{"Abc":1}`, `{"abc":1,"":2}`} {
+		if got, _ := shared.object(object); !slices.Equal(got.Shape.Names, plainRow(t, object).Shape.Names) {
+			t.Errorf("%s has the names %q", object, got.Shape.Names)
+		}
+	}
+}

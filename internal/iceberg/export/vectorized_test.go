@@ -1,0 +1,51 @@
+package export
+
+import (
+	"testing"
+)
+
+func TestAPlainAppendAnswersOnlyForItsAncestors(t *testing.T) {
+	t.Parallel()
+	// Capitals are known to be plain, and f is of a foreign writer.
+	summaries := map[rune]map[string]string{
+		'A': {contentKey: "c", "operation": string(opAppend), plainKey: "true"},
+		'R': {contentKey: "c", "operation": string(opReplace), plainKey: "true"},
+		'a': {contentKey: "c", "operation": string(opAppend)},
+		'r': {contentKey: "c", "operation": string(opReplace)},
+		'f': {"operation": string(opAppend)},
+	}
+
+	for initials, want := range map[string]bool{"raA": true, "aAR": true, "fR": true, "aR": false, "arA": false, "Aa": false, "afA": false} {
+		var history []snapshot
+		for i, initial := range initials {
+			history = append(history, snapshot{ID: int64(i + 1), ParentID: int64(i), Summary: summaries[initial]})
+		}
+		if got := arePlain(history); got != want {
+			t.Errorf("the history %s is plain: %t", initials, got)
+		}
+	}
+}
+
+func TestWhoHasSetVectorization(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		value, turnedOff, content, plain string
+		isOfUser                         bool
+	}{
+		{"", "", "c", "true", false},
+		{"true", "true", "c", "", true},
+		{"false", "true", "c", "false", false},
+		{"false", "", "c", "false", true},
+		{"false", "", "c", "", false},
+		{"false", "", "", "", true},
+	} {
+		entry := remote{
+			Properties: map[string]string{vectorizedKey: c.value, turnedOffKey: c.turnedOff},
+			SnapshotID: 1,
+			Snapshots:  []snapshot{{ID: 1, Summary: map[string]string{contentKey: c.content, plainKey: c.plain}}},
+		}
+		if got := entry.hasOwnVectorization(); got != c.isOfUser {
+			t.Errorf("%+v: a user has set it: %t", c, got)
+		}
+	}
+}

@@ -1,0 +1,53 @@
+package sink
+
+import (
+	"testing"
+
+	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/worker/bronze"
+)
+
+func TestEachInputOfACopyChangesItsDigest(t *testing.T) {
+	t.Parallel()
+	ctx, lake := t.Context(), mem.New("lake")
+	table, err := delta.Create(ctx, lake, "silver/t", bronze.TableOptions("t"))
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	records, err := delta.Create(ctx, lake, "bronze/t", bronze.TableOptions("t"))
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	seen := map[int64]bool{}
+	for _, step := range []struct {
+		name, txn, settings string
+		from, to            int64
+		isNew               bool
+	}{
+		{"the start", "other", "", -1, 1, true},
+		{"an unrelated commit", "other", "", 1, 2, false},
+		{"a filter", "other", "silver.filter=after.n>1", 2, 3, true},
+		{"expired records", "sluice-begin/t/0", "", -1, 5, true},
+		{"one more expired record", "sluice-begin/t/0", "", 5, 6, true},
+		{"those of another topic", "sluice-begin/t2/0", "", -1, 7, false},
+	} {
+		commit := records.NewCommit(records.Cached())
+		commit.Progress(step.txn, step.from, step.to)
+		if err := commit.Do(ctx).Err; err != nil {
+			t.Fatal(err)
+		}
+
+		restore := Restore{Table: table.Cached(), Config: appendingSink(t, step.settings), Feeds: map[string][]string{"bronze/t": {"t"}}}
+		digest, err := restore.OwnRowsDigest(ctx)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if seen[digest] == step.isNew || digest < 0 {
+			t.Errorf("after %s, the digest is %d, want a new one: %t", step.name, digest, step.isNew)
+		}
+		seen[digest] = true
+	}
+}
