@@ -62,10 +62,15 @@ func (f *flattener) shapeOf(r connectors.Row) (*connectors.Shape, error) {
 		seen[name] = true
 	}
 
-	if r.Shape.Types == nil {
-		return f.outer.untyped(named.Shape.Names, r.Shape), nil
+	if r.Shape.Types != nil {
+		return named.Shape, nil
 	}
-	return named.Shape, nil
+
+	shared := f.outer.untyped(named.Shape.Names)
+	if len(r.Shape.Declared) > 0 { // Other rows with these names may have other declarations.
+		return &connectors.Shape{Names: shared.Names, Declared: r.Shape.Declared}, nil
+	}
+	return shared, nil
 }
 
 // add appends the columns of r to out and to the outline. It also appends their names, which begin with prefix, unless out has no shape.

@@ -102,7 +102,7 @@ func (o *opener) object(text string) (row connectors.Row, ok bool) {
 		return row, false
 	}
 
-	row.Shape = o.untyped(names, nil)
+	row.Shape = o.untyped(names)
 	clear(names) // they point into the record
 	o.names = names
 	return row, true
@@ -135,8 +135,8 @@ func jsonValue(raw string) (v connectors.Value, exact bool) {
 	return connectors.Float(f), hasFraction
 }
 
-// untyped returns the shape with these names, which it copies, and no types. It has the declarations of from, which may be nil.
-func (o *opener) untyped(names []string, from *connectors.Shape) *connectors.Shape {
+// untyped returns the shape with these names, which it copies, and no types.
+func (o *opener) untyped(names []string) *connectors.Shape {
 	o.key = o.key[:0]
 	for _, name := range names {
 		o.key = appendName(o.key, name)
@@ -148,9 +148,6 @@ func (o *opener) untyped(names []string, from *connectors.Shape) *connectors.Sha
 	s := &connectors.Shape{}
 	for _, name := range names {
 		s.Names = append(s.Names, strings.Clone(name))
-	}
-	if from != nil {
-		s.Declared = from.Declared
 	}
 
 	if o.shapes == nil || len(o.shapes) >= maxPlans {
