@@ -8,6 +8,8 @@ import (
 	"sync"
 
 	"sluice.io/sluice/internal/approval"
+	"sluice.io/sluice/internal/fieldpath"
+	"sluice.io/sluice/internal/spelling"
 )
 
 // The properties of a sink that list hidden columns, or the only visible ones.
@@ -92,9 +94,17 @@ func (e *evaluation) parseHiding(s *Sink) {
 	s.Decisions = approval.Read(decisions)
 
 	s.BronzeColumnsExclude = e.get(BronzeExcludeKey).list
-	if len(s.BronzeColumnsExclude) > 0 {
-		s.stages[ExcludeKey] = strings.Join(slices.Concat(s.SilverColumnsExclude, s.BronzeColumnsExclude), ",")
+	if len(s.BronzeColumnsExclude) == 0 {
+		return
 	}
+
+	var steps []fieldpath.Step
+	for _, t := range s.Transforms {
+		if t.Predicate == "" {
+			steps = append(steps, fieldpath.Step{Class: t.Class, Options: t.Options})
+		}
+	}
+	s.stages[ExcludeKey] = strings.Join(slices.Concat(s.SilverColumnsExclude, fieldpath.After(steps, s.BronzeColumnsExclude)), ",")
 }
 
 // mayListForAll reports whether a list of hidden columns that a table shares with its connector can get a further name there. It cannot
@@ -112,6 +122,8 @@ func (s *Sink) mayListForAll(key string) bool {
 
 // hidingRules refuses a review that would lose values, and warns that masked values stay readable elsewhere.
 func (e *evaluation) hidingRules() {
+	e.refuseEmptiedRoutes()
+
 	if e.isSet(BronzeEnabledKey) && e.get(BronzeEnabledKey).num == 0 {
 		if e.get(approval.ModeKey).text == string(approval.Review) {
 			e.fail(approval.ModeKey, "only bronze keeps the values of a held column, so they would be lost with bronze.enabled=false: list "+
@@ -137,5 +149,20 @@ func (e *evaluation) hidingRules() {
 				"catalog.url. To keep bronze out of that catalog, set catalog.bronze=false on the nodes")
 		}
 		return
+	}
+}
+
+// refuseEmptiedRoutes refuses to exclude a field from bronze without which the Iceberg sink's class would skip rows or miss deletes.
+func (e *evaluation) refuseEmptiedRoutes() {
+	if e.translation == nil {
+		return
+	}
+
+	for _, key := range []string{routeFieldKey, cdcFieldKey} {
+		field := e.translation.given[key]
+		isOfRecord := field != "" && !strings.HasPrefix(field, "_cdc") && !strings.HasPrefix(field, "__") // Transforms add the others.
+		if isOfRecord && spelling.Covers(e.get(BronzeExcludeKey).list, field) {
+			e.fail(BronzeExcludeKey, "it removes "+field+" before "+key+" can read it: list that field in "+ExcludeKey+" instead")
+		}
 	}
 }

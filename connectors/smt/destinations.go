@@ -32,7 +32,7 @@ type destinations struct {
 	config map[string]string
 	tables map[string]*destinationTable
 	chosen []*destinationTable // reused for each change
-	// dropped has the results of Chain.sourceOfDropped.
+	// dropped has the sources that name no table.
 	dropped sourceCache
 }
 
@@ -125,11 +125,6 @@ func (d *destinations) tablesOf(c *connectors.Change) ([]*destinationTable, erro
 		return d.choose(d.Tables, nil)
 	}
 
-	if missingInDelete(c, []string{d.RouteField}) != "" {
-		return nil, fmt.Errorf("the delete has only the source's key, and not the route field %s, so its table is unknown, and only a "+
-			"tombstone can delete the row: %s", d.RouteField, sendBeforeImages)
-	}
-
 	row, isDynamic := imageOf(c), len(d.Tables) == 0
 	value, hasRoute := d.fields.text(row, d.RouteField)
 	switch {
@@ -140,9 +135,6 @@ func (d *destinations) tablesOf(c *connectors.Change) ([]*destinationTable, erro
 		return d.choose([]string{strings.ToLower(value)}, nil)
 	case hasRoute:
 		return d.choose(d.Tables, &value)
-	case d.Upserts && c.Kind == connectors.RowChange && d.operation(c) == connectors.Delete:
-		return nil, fmt.Errorf("the delete has no value in the route field %s, so its table is unknown and keeps the row: have the "+
-			"producer send that field with each delete", d.RouteField)
 	case c.Kind != connectors.TruncateTable:
 		return nil, d.checkSpelling(row, strings.Split(d.RouteField, "."))
 	case isDynamic:
@@ -239,12 +231,15 @@ func (d *destinations) address(c *connectors.Change, t *destinationTable) error 
 	if c.Op == connectors.Delete {
 		c.Before, c.BeforeQuality = imageOf(c), connectors.BeforePartial
 		c.After = connectors.Row{}
+	} else if c.Before.IsZero() {
+		c.BeforeQuality = connectors.BeforeNone
 	}
 
 	switch {
 	case t.setKey != nil:
 		_, err := t.setKey(c)
 		return err
+	case hasSourceKey(c): // It shows silver whether the ID columns identify the source's rows.
 	case len(t.ids) > 0:
 		c.Key = connectors.Row{}
 	case c.Key.IsZero():
@@ -252,6 +247,19 @@ func (d *destinations) address(c *connectors.Change, t *destinationTable) error 
 	}
 
 	return nil
+}
+
+// hasSourceKey reports whether a change is from a database, and has a key whose values are all in its new row.
+func hasSourceKey(c *connectors.Change) bool {
+	if c.Source.Origin == nil || c.Key.IsZero() || c.After.IsZero() {
+		return false
+	}
+	for i, v := range c.Key.Values {
+		if !v.Equal(c.After.Get(c.Key.Shape.Names[i])) {
+			return false
+		}
+	}
+	return true
 }
 
 // nameKey takes the key of a tombstone for the ID column if each is a single one. Silver looks for the ID columns in any other key.
@@ -266,18 +274,20 @@ const sendBeforeImages = "have the source send complete before images (REPLICA I
 
 // missingInDelete returns one of some columns for which the source has made up the value in a delete, or "".
 func missingInDelete(c *connectors.Change, columns []string) string {
-	if c.Op != connectors.Delete || c.BeforeQuality != connectors.BeforeKeyOnly {
+	isDelete := c.Op == connectors.Delete || c.Before.IsZero() // ExtractNewRecordState may have rewritten it as a row
+	if !isDelete || c.BeforeQuality != connectors.BeforeKeyOnly {
 		return ""
 	}
 
+	row := imageOf(c)
 	for _, name := range columns {
-		i := column(c.Before.Shape, name)
+		i := column(row.Shape, name)
 		if i < 0 || c.Key.IsZero() || column(c.Key.Shape, name) >= 0 {
 			continue
 		}
 
 		// A transform may have renamed a column of the key, so the value decides.
-		v := c.Before.Values[i]
+		v := row.Values[i]
 		isEmpty := v.State != connectors.Present || (v.Int == 0 && v.Str == "")
 		if isEmpty && !slices.ContainsFunc(c.Key.Values, v.Equal) {
 			return name
@@ -313,6 +323,11 @@ func (c *Chain) distribute(change *connectors.Change) (keep bool, others []conne
 			d.fields.show(imageOf(change), n, c.watch)
 		}
 	}
+	if d.isDeleteWithoutRoute(change) {
+		keep, err = c.finishAsTombstone(change)
+		return keep, nil, err
+	}
+
 	tables, err := d.tablesOf(change)
 	if err != nil {
 		return false, nil, refused(destinationsStep, err)
@@ -414,4 +429,49 @@ func (c *Chain) finishUnrouted(tombstone *connectors.Change) (keep bool, err err
 	tombstone.Source = nil
 	nameKey(tombstone, list(c.destinations.config[keysKey]))
 	return c.finish(tombstone)
+}
+
+// isDeleteWithoutRoute reports whether the route field of a delete is absent, empty, or made up by the source.
+func (d *destinations) isDeleteWithoutRoute(c *connectors.Change) bool {
+	switch {
+	case !d.Upserts || d.RouteField == "" || c.Kind != connectors.RowChange:
+		return false
+	case missingInDelete(c, []string{d.RouteField}) != "":
+		return true
+	case d.operation(c) != connectors.Delete:
+		return false
+	}
+
+	// An empty route counts if it is the row's real value, or if nothing else could find the row.
+	route, hasRoute := d.fields.text(imageOf(c), d.RouteField)
+	takesEmpty := func(table string) bool { return d.patterns[table] != nil && d.patterns[table].MatchString("") }
+	emptyCounts := (c.BeforeQuality == connectors.BeforeFull || c.Key.IsZero()) && slices.ContainsFunc(d.Tables, takesEmpty)
+	return !hasRoute || (route == "" && !emptyCounts)
+}
+
+// finishAsTombstone turns a delete without a route into a tombstone with its record's key. Unlike a real tombstone, it keeps its position,
+// and has a source, which names no table.
+func (c *Chain) finishAsTombstone(change *connectors.Change) (keep bool, err error) {
+	d := c.destinations
+	if change.Key.IsZero() || d.operation(change) != connectors.Delete || contradictsKey(change) {
+		return false, refused(destinationsStep, fmt.Errorf("the delete has no value in the route field %s, so its table is unknown and keeps "+
+			"the row: send that field with each delete (REPLICA IDENTITY FULL in PostgreSQL)", d.RouteField))
+	}
+
+	change.Kind, change.Op = connectors.Tombstone, connectors.Delete
+	change.Source = d.dropped.get(connectors.Source{Connector: change.Source.Connector, Origin: change.Source.Origin})
+	change.Before, change.After = connectors.Row{}, connectors.Row{}
+	change.BeforeQuality = connectors.BeforeNone
+	nameKey(change, list(d.config[keysKey]))
+	return c.finish(change)
+}
+
+// contradictsKey reports whether a change has another value in a column than its record's key has.
+func contradictsKey(c *connectors.Change) bool {
+	for i, inKey := range c.Key.Values {
+		if v := imageOf(c).Get(c.Key.Shape.Names[i]); v.State == connectors.Present && v.Kind == inKey.Kind && !v.Equal(inKey) {
+			return true
+		}
+	}
+	return false
 }

@@ -238,6 +238,7 @@ func adopt(c, event *connectors.Change) {
 	if keepsDeletedRow {
 		c.After = withOmitted(c.After, event.Before, false)
 		c.After = withRescued(c.After, event.Before)
+		c.BeforeQuality = event.BeforeQuality // It shows whether the values are made up.
 		return
 	}
 

@@ -5,12 +5,11 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/internal/fieldpath"
 )
 
 // An event may have a field with the name of a period's column, such as at_day under day(at). The column must hold the period, or readers
 // would skip the wrong partitions. If the field has another value, that goes to the column at_day_original.
-
-const originalSuffix = "_original"
 
 // storedPeriodsKey lists the periods that stored rows already have, and that are not fields of their events. It is not a property of
 // connectors.
@@ -21,14 +20,12 @@ type originals struct {
 	at []int
 	// shape has the periods, and then a copy of each of those fields.
 	shape *connectors.Shape
+	// inAllRows means that rows have the copies even if they need none, since a database's column would seem to come and go otherwise.
+	inAllRows bool
 }
 
 // findOriginals returns the fields of old that are among the columns of some periods. withPeriods is old with those columns.
 func findOriginals(config map[string]string, old, withPeriods *connectors.Shape, columns []int) (o originals) {
-	if !hasPlainEvents(config) { // A table without a key could not find the stored row of a delete that has a further column.
-		return o
-	}
-
 	notCopied := slices.Concat(list(config[storedPeriodsKey]), list(config[maskKey]), list(config[excludeKey]))
 	o.shape = copyShape(withPeriods)
 	for _, i := range columns {
@@ -36,9 +33,9 @@ func findOriginals(config map[string]string, old, withPeriods *connectors.Shape,
 			continue
 		}
 
-		name := old.Names[i] + originalSuffix
+		name := fieldpath.Original(old.Names[i])
 		for o.shape.Index(name) >= 0 {
-			name += originalSuffix
+			name = fieldpath.Original(name)
 		}
 
 		take(o.shape, old, i, name)
@@ -46,19 +43,25 @@ func findOriginals(config map[string]string, old, withPeriods *connectors.Shape,
 		o.at = append(o.at, i)
 	}
 
+	o.inAllRows = len(o.at) > 0 && !hasPlainEvents(config)
 	return o
 }
 
 // keep adds the fields of an event to its row with the periods, unless those have the same values.
 func (o originals) keep(event, row connectors.Row) connectors.Row {
 	differs := func(i int) bool { return differsFromPeriod(event.Values[i], row.Values[i]) }
-	if !slices.ContainsFunc(o.at, differs) {
+	areNeeded := slices.ContainsFunc(o.at, differs)
+	if !areNeeded && !o.inAllRows {
 		return row
 	}
 
 	row.Shape = o.shape
 	for _, i := range o.at {
-		row.Values = append(row.Values, event.Values[i])
+		v := event.Values[i]
+		if !areNeeded && v.State == connectors.Present {
+			v = connectors.NullValue()
+		}
+		row.Values = append(row.Values, v)
 	}
 	return row
 }

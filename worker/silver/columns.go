@@ -12,8 +12,10 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/columnar"
 	"sluice.io/sluice/connectors/columnar/derivedid"
+	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/internal/fieldpath"
 	"sluice.io/sluice/internal/sinkcatalog"
 	"sluice.io/sluice/internal/tableprop"
 	"sluice.io/sluice/worker/internal/privacy/hiding"
@@ -411,4 +413,16 @@ func (m *Merger) widenInPlace(ctx context.Context) (done bool, err error) {
 		return true, nil
 	}
 	return true, m.buildIndex(ctx)
+}
+
+// notIdentifying returns the columns that do not identify the rows of a table without a key. A delete must also find a row that release
+// 0.7 has stored, which lacks a column such as at_day_original.
+func notIdentifying(c *config.Sink) []string {
+	names := c.InsertedFields()
+	for _, column := range c.SilverPartitionBy {
+		if !c.Appends() && !slices.Contains(c.PartitionEntries(), column) {
+			names = append(names, fieldpath.Original(column))
+		}
+	}
+	return names
 }

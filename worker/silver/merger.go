@@ -131,7 +131,7 @@ func newMerger(o Options) *Merger {
 				Path:      home,
 				Log:       o.Logger.With("table", o.Path),
 				Writer:    &record.Writer{Now: o.Now},
-				Inserted:  o.Config.InsertedFields(),
+				Inserted:  notIdentifying(o.Config),
 				Sharded:   sharded,
 			},
 			Version:      known.Version{Owner: files},

@@ -15,8 +15,8 @@ import (
 // severalOrigins is the memo.Origin of a topic whose rows have more than one.
 const severalOrigins = "several"
 
-// originOf returns the table in whose log a source has its positions.
-func originOf(s *connectors.Source) *connectors.Source {
+// InDatabase returns the table in whose log a source has its positions.
+func InDatabase(s *connectors.Source) *connectors.Source {
 	if s != nil && s.Origin != nil {
 		return s.Origin
 	}

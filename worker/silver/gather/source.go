@@ -176,7 +176,7 @@ func (g *Gatherer) sawSnapshot(c *connectors.Change, st fold.Stamp) {
 // CommitOrdered reports whether the positions in a source's blocks follow commit order. PostgreSQL's do not: a transaction that was open
 // when a snapshot was taken has lower positions, yet is not in the snapshot.
 func CommitOrdered(s *connectors.Source) bool {
-	return s != nil && originOf(s).Connector != "postgresql"
+	return s != nil && InDatabase(s).Connector != "postgresql"
 }
 
 // ReadsLate reports whether the connector that sent c may read a snapshot later than its position says.

@@ -3,12 +3,14 @@ package gather
 import (
 	"bytes"
 	"fmt"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"unicode/utf8"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/internal/spelling"
@@ -22,6 +24,8 @@ import (
 
 // KindTombstonesIgnored is the finding, and the notice, that a tombstone record could not delete its row.
 const KindTombstonesIgnored = "tombstones-ignored"
+
+const routeFieldKey = "iceberg.tables.route-field"
 
 // namelessKey is the key column of a table that is identified by the keys of its records, if those are single values.
 const namelessKey = "_key"
@@ -82,7 +86,16 @@ func (g *Gatherer) mayBeOtherKey(r *connectors.Record) bool {
 
 // routesByField reports whether a field of each row chooses its tables. A tombstone record then reaches tables that its row never did.
 func (g *Gatherer) routesByField() bool {
-	return g.Table.Config.Raw["iceberg.tables.route-field"] != ""
+	return g.Table.Config.Raw[routeFieldKey] != ""
+}
+
+// tableField matches the fields in which the transforms name the source table of an event.
+var tableField = regexp.MustCompile(`^(_cdc.(source|target)|__(source_)?(table|schema|db))$`)
+
+// GetsSomeRows reports whether a route may give the table only some changes of a source table. A row can then arrive with an update, and
+// a snapshot without its ends.
+func (g *Gatherer) GetsSomeRows() bool {
+	return g.Table.Config.Upserts() && g.routesByField() && !tableField.MatchString(g.Table.Config.Raw[routeFieldKey])
 }
 
 // upsertTombstone returns a tombstone record with the key of the row that it deletes, or nil if it deletes none.
@@ -91,7 +104,10 @@ func (g *Gatherer) upsertTombstone(c *connectors.Change, p *Partition) *connecto
 		return d.Offset == c.Record.Offset-1 && d.Hash == g.recordKeyHash(c.Record)
 	})
 	p.Deletes = nil // A later tombstone record belongs to none of them, and the row may have been inserted again by then.
-	if followsDelete {
+
+	if g.isUnroutedDelete(c) {
+		g.noteSkipped(c)
+	} else if followsDelete {
 		g.Counts.Duplicates++
 		return nil
 	}
@@ -102,13 +118,14 @@ func (g *Gatherer) upsertTombstone(c *connectors.Change, p *Partition) *connecto
 	}
 
 	if g.routesByField() && g.hasSeveralSources(c.Record.Topic) {
-		g.reportIgnored(AmbiguousTombstone(c.Record))
+		g.reportIgnored(c, SeveralSources, AmbiguousTombstone(c.Record))
 		return nil
 	}
 
 	if g.routesByField() && g.hasUncountedSources(c.Record.Topic) {
-		g.reportIgnored(fmt.Sprintf("The record %s has no value, so it should delete a row. The table has rows whose source table is unknown, "+
-			"such as those that release 0.6 has merged, so none was deleted. Rebuild the table to apply such records.", c.Record.EventID()))
+		g.reportIgnored(c, "the source tables of the rows that release 0.6 has merged are unknown until a rebuild", fmt.Sprintf(
+			"The record %s has no value, so it should delete a row. The table has rows whose source table is unknown, "+
+				"such as those that release 0.6 has merged, so none was deleted. Rebuild the table to apply such records.", c.Record.EventID()))
 		return nil
 	}
 
@@ -118,9 +135,10 @@ func (g *Gatherer) upsertTombstone(c *connectors.Change, p *Partition) *connecto
 		return &converted
 	}
 
-	g.reportIgnored(fmt.Sprintf("The record %s has no value, so it should delete a row, but its key does not match the ID columns (%s). Such "+
-		"rows stay in the table. Use the fields of the key as ID columns, or correct key.converter, or adapt the key with a transform such as "+
-		"ReplaceField$Key. Then rebuild the table. Dismiss this notice if the rows should stay.", c.Record.EventID(),
+	g.reportIgnored(c, "the key of its record does not match the ID columns", fmt.Sprintf(
+		"The record %s has no value, so it should delete a row, but its key does not match the ID columns (%s). Such "+
+			"rows stay in the table. Use the fields of the key as ID columns, or correct key.converter, or adapt the key with a transform such as "+
+			"ReplaceField$Key. Then rebuild the table. Dismiss this notice if the rows should stay.", c.Record.EventID(),
 		strings.Join(g.Table.Keys, ", ")))
 	return nil
 }
@@ -132,8 +150,27 @@ func AmbiguousTombstone(r *connectors.Record) string {
 		"rows, or let the filter that drops their events drop their tombstones too. Then dismiss this notice.", r.EventID())
 }
 
-// reportIgnored records the first tombstone record that could not delete its row.
-func (g *Gatherer) reportIgnored(text string) {
+// isUnroutedDelete reports whether a tombstone stands for a delete event without a route. Only that has a source under a route field.
+func (g *Gatherer) isUnroutedDelete(c *connectors.Change) bool {
+	return c.Source != nil && g.routesByField() && g.Table.Config.Upserts()
+}
+
+// SeveralSources is an obstacle for UnroutedDelete.
+const SeveralSources = "its topic has several source tables"
+
+// UnroutedDelete returns the reason for the dead letter of a delete without a route, which an obstacle keeps from counting as a tombstone.
+func UnroutedDelete(cfg *config.Sink, obstacle string) string {
+	return fmt.Sprintf("the delete has no value in the route field %s, and %s, so no row was deleted: send that field with each delete "+
+		"(REPLICA IDENTITY FULL in PostgreSQL)", cfg.Raw[routeFieldKey], obstacle)
+}
+
+// reportIgnored records the text about the first tombstone record that could not delete its row. A delete event becomes a dead letter.
+func (g *Gatherer) reportIgnored(c *connectors.Change, obstacle, text string) {
+	if g.isUnroutedDelete(c) {
+		g.reject(c, connectors.ClassApply, "%s", UnroutedDelete(g.Table.Config, obstacle))
+		return
+	}
+
 	if _, known := g.State.Findings.Get(KindTombstonesIgnored, ""); !known {
 		g.State.Findings.Put(state.Finding{Kind: KindTombstonesIgnored, Text: text})
 		g.StateChanged = true

@@ -57,5 +57,8 @@ func SchemaFirst(s string) string {
 	if n != 2 || payload == "" || (schema != "null" && MemberText(schema, "type") == "") {
 		return s
 	}
+	if rest := s[strings.LastIndex(s, schema)+len(schema):]; strings.TrimSpace(rest) != "}" { // It is malformed, and must stay so.
+		return s
+	}
 	return `{"schema":` + schema + `,"payload":` + payload + `}`
 }

@@ -115,12 +115,35 @@ func TestIDColumnsThatAreNotTheKeyOfTheSource(t *testing.T) {
 	table.merge(log.change("a", "t", "d", keyOf(1), `{"id":1,"code":""}`, ""))
 	table.wantLetter("not the ID column code")
 
-	table = newMergedTable(t, icebergSink+upsertsByID+debeziumSMT+".tables.route-field=code .table.db.t.route-regex=x")
-	table.merge(log.change("a", "t", "d", keyOf(1), `{"id":1,"code":null}`, ""))
-	table.wantLetter("not the route field code")
 }
 
-func TestDeleteWithoutTheRouteFieldIsADeadLetter(t *testing.T) {
+func TestDeleteWithoutItsRouteHasTheGuardsOfATombstone(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct{ source, key, route, letter string }{
+		"NULL":                   {"t", keyOf(1), "null", ""},
+		"empty":                  {"t", keyOf(1), `""`, ""},
+		"another source table":   {"other", keyOf(1), "null", "several source tables"},
+		"a wider key":            {"t", `{"id":1,"shop":2}`, "null", "does not match the ID columns"},
+		"the key of another row": {"t", keyOf(2), "null", "no value in the route field code"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			var log topicLog
+			table := newMergedTable(t, icebergSink+upsertsByID+debeziumSMT+".tables.route-field=code .table.db.t.route-regex=x")
+			table.merge(log.change("a", "t", "c", keyOf(1), "", `{"id":1,"code":"x"}`))
+			table.merge(log.change("a", "t", "c", keyOf(2), "", `{"id":2,"code":"x"}`))
+
+			table.merge(log.change("a", c.source, "d", c.key, `{"id":1,"code":`+c.route+`}`, ""))
+			if c.letter == "" {
+				table.want("id", "2")
+				return
+			}
+			table.wantLetter(c.letter)
+			table.want("id", "1 2")
+		})
+	}
+}
+
+func TestDeleteWithoutRouteAndKeyIsADeadLetter(t *testing.T) {
 	t.Parallel()
 	var log topicLog
 	table := newMergedTable(t, icebergSink+upsertsByID+".tables.cdc-field=op .tables.route-field=to .table.db.t.route-regex=t")

@@ -88,6 +88,7 @@ func (s *connector) planRebuild(ctx context.Context, n class.Node, table *delta.
 		return nil, err
 	}
 
+	s.extendToPeers(ctx, p, s.existingTopics(n, located, table))
 	p.cfg, err = s.patched(ctx, p.patch, r)
 	if err != nil {
 		return nil, err
@@ -211,6 +212,35 @@ func (s *connector) patchFor(p *rebuildPlan, r rebuild.Request) (rebuild.Patch, 
 	}
 
 	return patch, nil
+}
+
+// extendToPeers repeats the overrides of a plan for the topics that share tables with theirs, and so must have the same values. If rows
+// choose their tables, only the lake shows which topics those are, so neither a notice's fix nor validation can know them.
+func (s *connector) extendToPeers(ctx context.Context, p *rebuildPlan, topics []string) {
+	tables := map[string][]string{}
+	tablesOf := func(topic string) []string {
+		if _, ok := tables[topic]; !ok {
+			tables[topic] = s.tablesOf(ctx, p.table.Table().Bucket(), topic)
+		}
+		return tables[topic]
+	}
+
+	for queue := slices.Sorted(maps.Keys(p.patch)); len(queue) > 0; queue = queue[1:] {
+		topic, key, isOverride := config.SplitOverride(queue[0])
+		shapesTable := strings.HasPrefix(key, "silver.") && key != "silver.path" && key != config.TableRenamesKey
+		if !isOverride || !shapesTable || !layout.Of(s.Sink, topic).HasManyTables() {
+			continue
+		}
+
+		isShared := func(path string) bool { return slices.Contains(tablesOf(topic), path) }
+		for _, peer := range topics {
+			name := config.OverrideKey(peer, key)
+			if _, isSet := p.patch[name]; !isSet && slices.ContainsFunc(tablesOf(peer), isShared) {
+				p.patch[name] = p.patch[queue[0]]
+				queue = append(queue, name)
+			}
+		}
+	}
 }
 
 // topicSettings is like Sink.Settings, but never returns the plain key, which a rebuild would take for a setting of one table.

@@ -12,6 +12,7 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/spelling"
 	"sluice.io/sluice/worker/commit"
 	"sluice.io/sluice/worker/internal/privacy/hiding"
 	"sluice.io/sluice/worker/internal/privacy/scrub"
@@ -148,18 +149,58 @@ func (g *Guard) ignoresRecordKeys() bool {
 func (g *Guard) hasExcludedKey(c connectors.Change) bool {
 	o := &g.topic.opts
 	if o.Sink != nil && (len(o.Sink.SilverKeys) > 0 || o.Sink.Appends()) {
-		return slices.ContainsFunc(o.Sink.SilverKeys, o.Excluded.Covers)
+		isEmptied := func(key string) bool {
+			return o.Excluded.Covers(key) || spelling.Covers(hiding.ListsOf(o.Sink).NeverStored, key)
+		}
+		return slices.ContainsFunc(o.Sink.SilverKeys, isEmptied)
 	}
 	return !c.Key.IsZero() && slices.ContainsFunc(c.Key.Shape.Names, o.Excluded.Covers)
+}
+
+// excludedKey is the error for a record that would lose its key.
+type excludedKey struct {
+	error
+	// entries are those of bronze.columns.exclude that the record has.
+	entries []string
+}
+
+func (e *excludedKey) Unwrap() error { return e.error }
+
+// entriesIn returns the entries of bronze.columns.exclude that a record has.
+func (g *Guard) entriesIn(rec *connectors.Record) []string {
+	o := &g.topic.opts
+	if o.Sink == nil {
+		return nil
+	}
+
+	return slices.DeleteFunc(slices.Clone(hiding.ByProperty(o.Sink)[config.BronzeExcludeKey]), func(entry string) bool {
+		column := o.Excluded
+		column.Names = hiding.InRecords(o.Sink, o.Topic, entry)
+		return !g.scrubber.Finds(rec, &column)
+	})
+}
+
+// noteFound records that the entries of a stop match columns. No table gets the record, so the others would report them as unknown.
+func (g *Guard) noteFound(ctx context.Context, stop *excludedKey) error {
+	o := &g.topic.opts
+	for _, entry := range stop.entries {
+		for _, property := range []string{config.BronzeExcludeKey, config.OverrideKey(o.Topic, config.BronzeExcludeKey)} {
+			if err := o.Bucket.Put(ctx, hiding.FoundPrefix(o.Sink, property, entry)+o.Topic, nil); err != nil {
+				return errors.Join(stop, err)
+			}
+		}
+	}
+	return stop
 }
 
 // errExcludedKey returns the error that stops a partition before a record that would lose its key.
 func (g *Guard) errExcludedKey(rec *connectors.Record) error {
 	ownList := config.OverrideKey(g.topic.opts.Topic, config.BronzeExcludeKey)
-	return commit.Permanent(fmt.Errorf("the key of %s contains a column of %s (%s), so the partition has stopped before that record: remove "+
+	err := commit.Permanent(fmt.Errorf("the key of %s contains a column of %s (%s), so the partition has stopped before that record: remove "+
 		"the column from that list, and hide it with %s instead. Removing it from the connector's list also ends its exclusion in other "+
 		"tables, whereas %s replaces the list for this topic only. If it is only a stray record, move the connector's offset past it",
 		rec.EventID(), config.BronzeExcludeKey, strings.Join(g.topic.opts.Excluded.Names, ", "), config.MaskKey, ownList))
+	return &excludedKey{err, g.entriesIn(rec)}
 }
 
 // mayConceal reports whether a dead letter may have excluded values that cannot be found, as Avro without its schema or CSV does.

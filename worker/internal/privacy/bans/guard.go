@@ -125,5 +125,8 @@ func (g *Guard) Resolve(ctx context.Context, err error) error {
 	if table, ok := errors.AsType[*newTable](err); ok {
 		return g.compareTable(ctx, table.sighting)
 	}
+	if stop, ok := errors.AsType[*excludedKey](err); ok {
+		return g.noteFound(ctx, stop)
+	}
 	return err
 }

@@ -9,6 +9,7 @@ import (
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/internal/approval"
+	"sluice.io/sluice/internal/fieldpath"
 	"sluice.io/sluice/internal/spelling"
 	"sluice.io/sluice/worker/internal/privacy/succession"
 )
@@ -22,12 +23,23 @@ type Lists struct {
 
 // ListsOf returns the lists of a configuration, to which the caller has applied the settings of its topic.
 func ListsOf(sink *config.Sink) Lists {
+	neverStored := emptied(sink)
 	return Lists{
 		Masked:      sink.SilverColumnsMask,
-		Included:    sink.SilverColumnsInclude,
-		Excluded:    append(slices.Clip(sink.SilverColumnsExclude), sink.BronzeColumnsExclude...),
-		NeverStored: sink.BronzeColumnsExclude,
+		Included:    withOriginals(sink, sink.SilverColumnsInclude),
+		Excluded:    append(slices.Clip(sink.SilverColumnsExclude), neverStored...),
+		NeverStored: neverStored,
 	}
+}
+
+// withOriginals adds at_day_original to a list that has at_day, if day(at) takes that column's place.
+func withOriginals(sink *config.Sink, names []string) []string {
+	for _, column := range sink.SilverPartitionBy {
+		if spelling.Index(names, column) >= 0 && !slices.Contains(sink.PartitionEntries(), column) {
+			names = append(slices.Clip(names), fieldpath.Original(column))
+		}
+	}
+	return names
 }
 
 // ByProperty returns the lists as the user has written them.

@@ -8,6 +8,7 @@ import (
 	"sluice.io/sluice/connectors/cdc/debezium"
 	"sluice.io/sluice/connectors/cdc/dms"
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/worker/silver/evolve"
 )
 
 // The Iceberg sink's format takes the envelope of a change event for a row, and leaves it to a transform to open that. To follow the
@@ -75,4 +76,37 @@ func (s *Scrubber) inEnvelopes(c *Column) *Column {
 	nested := *c
 	nested.Names = append(s.envelopes.Paths(c.Names), "source.query")
 	return &nested
+}
+
+// Finds reports whether a record has a column before the connector's transforms, even if that is NULL.
+func (s *Scrubber) Finds(rec *connectors.Record, c *Column) bool {
+	_, changes, err := s.begin(rec)
+	if err != nil {
+		return false
+	}
+
+	for _, change := range slices.Concat(changes, s.Open(changes)) {
+		for _, row := range []connectors.Row{change.After, change.Before, change.Key} {
+			for i, v := range row.Values {
+				value := string(evolve.AppendTyped(nil, v, typeAt(row, i)))
+				if slices.ContainsFunc(c.paths(), func(p path) bool { return p.isIn(row.Shape.Names[i], value) }) {
+					return true
+				}
+			}
+		}
+	}
+
+	return false
+}
+
+// isIn reports whether the path leads to a member, or to one within its JSON value.
+func (p path) isIn(name, value string) bool {
+	isFound := p.covers(name, nil)
+	if rest, ok := p.below(name, nil); ok {
+		editMembers(value, func(inner, member string) string {
+			isFound = isFound || rest.isIn(inner, member)
+			return member
+		})
+	}
+	return isFound
 }

@@ -144,7 +144,7 @@ func (groups *appenderGroups) appenderOptions(group *AppenderGroup, env *TaskRun
 
 		NewDecoder:   func() (connectors.Decoder, error) { return env.Decoder(cfg) },
 		NewScrubber:  func() (*scrub.Scrubber, error) { return scrub.New(runner.Options.Formats, cfg) },
-		Excluded:     scrub.Column{Names: hiding.NeverStored(cfg), Separator: hiding.Separator(cfg)},
+		Excluded:     scrub.Column{Names: hiding.NeverStoredIn(cfg, topic.Name), Separator: hiding.Separator(cfg)},
 		Decisions:    cfg.Decisions,
 		Sink:         cfg,
 		Notices:      env.Notices,

@@ -50,6 +50,7 @@ type columnNames struct {
 
 type topicShapes struct {
 	topic    string
+	source   *connectors.Source // Rows of one shape may go to several tables, which a repair must all name.
 	row, key *connectors.Shape
 	skipped  bool // Rows of one shape may differ in whether they have a nested route field.
 	// deleted is the row of a delete under the Iceberg sink's class. Other records may lack the field with the operation.
@@ -272,7 +273,7 @@ func (n *columnNames) inspect(ctx context.Context, batches []silver.Batch) {
 	var last topicShapes
 	for _, b := range batches {
 		for c := range b.Pack.Templates() {
-			shapes := topicShapes{c.Record.Topic, c.After.Shape, c.Key.Shape, c.Kind == connectors.Control, nil}
+			shapes := topicShapes{c.Record.Topic, c.Source, c.After.Shape, c.Key.Shape, c.Kind == connectors.Control, nil}
 			if c.After.IsZero() && n.run.cfg.Upserts() {
 				shapes.deleted = c.Before.Shape
 			}
@@ -313,6 +314,8 @@ func (n *columnNames) check(c *connectors.Change) {
 		case x.found:
 		case x.Setting == config.AppendSplitKey:
 			n.checkSplit(x, c.Record)
+		case x.Setting == config.BronzeExcludeKey && n.isInRecord(x, c.Record):
+			n.note(x, true, nil)
 		case x.transform && !probed:
 			_, _ = n.probe.Decode(nil, c.Record.Clone()) // a record that fails is a dead letter already
 			probed = true
@@ -335,7 +338,7 @@ func (n *columnNames) report(ctx context.Context) {
 		var err error
 
 		if x.found {
-			err = n.run.lake.Put(ctx, n.foundPrefix(x)+x.foundIn, nil)
+			err = n.run.lake.Put(ctx, x.foundPrefix()+x.foundIn, nil)
 		} else {
 			err = n.foundElsewhere(ctx, x)
 		}
@@ -352,11 +355,11 @@ func (n *columnNames) report(ctx context.Context) {
 
 // foundElsewhere returns store.ErrNotFound unless a name has matched in a topic that it still applies to.
 func (n *columnNames) foundElsewhere(ctx context.Context, x *columnName) error {
-	for o, err := range n.run.lake.List(ctx, n.foundPrefix(x), "") {
+	for o, err := range n.run.lake.List(ctx, x.foundPrefix(), "") {
 		if err != nil {
 			return err
 		}
-		topic := strings.TrimPrefix(o.Key, n.foundPrefix(x))
+		topic := strings.TrimPrefix(o.Key, x.foundPrefix())
 		own := x.cfg.ForTopics(topic)
 		applies := x.name != x.Setting || own.KeyName(x.Setting) == x.name || listsColumn(own, x.Setting, x.Column)
 		if x.cfg.Reads(topic) && applies {
@@ -368,13 +371,8 @@ func (n *columnNames) foundElsewhere(ctx context.Context, x *columnName) error {
 	return err
 }
 
-// foundPrefix is followed by a topic in the key of the object that shows that a name has matched there. It does not depend on the
-// connector's topics, since a task runs on when others are added.
-func (n *columnNames) foundPrefix(x *columnName) string {
-	c := x.cfg.For("")
-	sum := sha256.Sum256(fmt.Appendf(nil, "%q %v", []string{c.Name, x.name, x.Column, c.Format, c.SilverColumnsComputed},
-		[]any{c.Transforms, c.Predicates, c.SilverMongoFlatten}))
-	return fmt.Sprintf("%s%x.in.", foundFolder, sum[:12])
+func (name *columnName) foundPrefix() string {
+	return hiding.FoundPrefix(name.cfg, name.name, name.Column)
 }
 
 // object returns the prefix of the objects about tables that lack a name. It depends on all that decides which columns there are.

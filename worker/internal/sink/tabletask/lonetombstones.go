@@ -80,7 +80,7 @@ func (t *loneTombstones) finishStep() {
 	}
 }
 
-// note sees each change that is no tombstone, with the ledger of its bronze table.
+// note sees each change whose record has a value, with the ledger of its bronze table.
 func (t *loneTombstones) note(l *ledger, c *connectors.Change) {
 	r := c.Record
 	k := partitionKey{r.Topic, r.Partition}
@@ -111,6 +111,30 @@ func (t *loneTombstones) countSource(l *ledger, seen topicSource) {
 }
 
 func hasSeveralSources(l *ledger, topic string) bool { return l.at[sourcesSuffix(topic)] > 1 }
+
+// judge reports whether a tombstone goes to the tables. One with a source stands for a delete without a route, which gets a dead letter
+// in place of the notice.
+func (t *loneTombstones) judge(l *ledger, c *connectors.Change) (deletes bool, letters []connectors.DeadLetter) {
+	if c.Source == nil {
+		return t.deletesRow(l, c.Record), nil
+	}
+
+	t.note(l, c)
+	switch {
+	case t.run.cfg.For(c.Record.Topic).SilverDeleteMode == "ignore":
+		return false, nil
+	case !hasSeveralSources(l, c.Record.Topic):
+		return true, nil
+	}
+
+	return false, []connectors.DeadLetter{{
+		Record:    c.Record.Clone(),
+		Connector: t.run.cfg.Name,
+		Stage:     connectors.StageApply,
+		Class:     connectors.ClassApply,
+		Reason:    gather.UnroutedDelete(t.run.cfg, gather.SeveralSources),
+	}}
+}
 
 // deletesRow reports whether a tombstone goes to the tables. It raises a notice for one that should delete a row but cannot.
 func (t *loneTombstones) deletesRow(l *ledger, tombstone *connectors.Record) bool {

@@ -100,6 +100,7 @@ func (r *pathRouter) start(ctx context.Context) error {
 			return err
 		}
 		table.openWhenCaughtUp = slices.Contains(gone, path) || silver.Hides(table.cfg) || table.cfg.SilverRetention > 0 || table.mayMisfit(ctx)
+		table.openWhenCaughtUp = table.openWhenCaughtUp || slices.ContainsFunc(feeds[path], r.hadOtherFilter)
 		if table.openWhenCaughtUp {
 			continue
 		}
@@ -224,13 +225,22 @@ func (r *pathRouter) split(batches []silver.Batch) (map[string][]silver.Batch, [
 		by, dropped := map[string][]int{}, map[string]int{}
 		parts[n] = batchParts{bronze: bronzeOf(b.Feed), changes: by, dropped: dropped}
 
+		isFiltered := false
 		for i, c := range b.Pack.All() {
-			if routesUpserts && c.Kind == connectors.Tombstone && c.Source == nil {
-				if r.lone.deletesRow(r.ledgers[parts[n].bronze], c.Record) {
+			if c.Filtered && !isFiltered {
+				isFiltered = true
+				r.ledgers[parts[n].bronze].at[filterSuffix(r.run.cfg.For(c.Record.Topic))] = 0
+			}
+
+			if routesUpserts && c.Kind == connectors.Tombstone {
+				deletes, letters := r.lone.judge(r.ledgers[parts[n].bronze], c)
+				if deletes {
 					parts[n].tombstones = append(parts[n].tombstones, i)
 				}
+				lost = append(lost, letters...)
 				continue
 			}
+
 			if routesUpserts {
 				r.lone.note(r.ledgers[parts[n].bronze], c)
 			}

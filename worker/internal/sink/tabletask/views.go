@@ -27,7 +27,13 @@ func viewsFeed(cfg *config.Sink) string {
 // routesFeed is viewsFeed for the bronze table of a topic. It also identifies the renames of its tables and the Iceberg sink's routes,
 // since a table that begins to get some changes needs the earlier ones too.
 func routesFeed(cfg *config.Sink, topic string) string {
-	if routes := cfg.For(topic).Raw[config.TableRenamesKey] + cfg.For(topic).Routes(); routes != "" {
+	own := cfg.For(topic)
+	routes := own.Raw[config.TableRenamesKey] + own.Routes()
+	if own.Raw[config.TableFieldKey] != "" { // A filter may have kept a table from being created.
+		routes += own.SilverFilter
+	}
+
+	if routes != "" {
 		return fmt.Sprintf("%s%.8x", viewsPrefix, sha256.Sum256([]byte(routes)))
 	}
 	return viewsFeed(cfg)

@@ -17,6 +17,7 @@ import (
 	"sluice.io/sluice/worker/silver/decide"
 	"sluice.io/sluice/worker/silver/gather"
 	"sluice.io/sluice/worker/silver/known"
+	"sluice.io/sluice/worker/silver/record"
 )
 
 const (
@@ -81,6 +82,9 @@ func (a *Auditor) Check(ctx context.Context, w *decide.Work) {
 
 // wants reports whether further suspects with a symptom are of use.
 func (x *check) wants(s symptom) bool {
+	if s != unknownRow && x.w.GetsSomeRows() {
+		return false
+	}
 	return x.ledger.count(s) < maxSuspects && !x.now().Before(x.mutedUntil[s]) && !x.filterExplains(s)
 }
 
@@ -89,7 +93,7 @@ func (x *check) suspectOf(s symptom, e *gather.Event) suspect {
 	c := x.w.Peek(e)
 	return suspect{
 		Symptom:    s,
-		Source:     x.w.SourceOf(c),
+		Source:     x.sourceOf(c),
 		Collection: collectionOf(c.Source),
 		Key:        e.Hash,
 		At:         positionOf(e.Stamp),
@@ -120,7 +124,8 @@ func (x *check) hasMissingEvent(s suspect) bool {
 		if s.Symptom == collision { // within a transaction, a row may take a key before the previous row has left it
 			return e.Op == connectors.Delete && at >= s.After && (at <= s.At || gather.Micros(x.w.Peek(e)) == s.Us)
 		}
-		return at > s.After && at < s.At
+		isReadAgain := e.Op == connectors.Read && at >= s.At && x.w.GetsSomeRows() // The snapshot may end in another table.
+		return isReadAgain || (at > s.After && at < s.At)
 	})
 }
 
@@ -210,5 +215,14 @@ func NoteEdit(t *known.Table, now time.Time) {
 // fromDebezium reports whether a change is in Debezium's envelope and comes from a relational database, so that its operation and its
 // snapshot marker can be trusted. Sluice's own sources use that envelope too, but they notice their losses themselves.
 func fromDebezium(c *connectors.Change) bool {
-	return c.Raw.Source != "" && !logpos.Is(string(c.Position)) && gather.Relational(c.Source)
+	hasEnvelope := c.Raw.Source != "" || gather.InDatabase(c.Source) != c.Source
+	return hasEnvelope && !logpos.Is(string(c.Position)) && gather.Relational(gather.InDatabase(c.Source))
+}
+
+// sourceOf returns the key of a change's table in the database.
+func (ck *check) sourceOf(c *connectors.Change) string {
+	if origin := gather.InDatabase(c.Source); origin != c.Source {
+		return record.TableKey(origin)
+	}
+	return ck.w.SourceOf(c)
 }

@@ -35,6 +35,10 @@ func (x *check) findContradiction(e *gather.Event, row, next *fold.Image) {
 		return
 	}
 
+	// The Iceberg sink's transforms may add facts about the event, such as its offset, which are then the same in both images.
+	transforms := x.table.Config.Transforms
+	mayDescribeEvents := c.Source.Origin != nil && (len(transforms) > 1 || transforms[0].Options["add.fields"] != "")
+
 	typed, _ := x.table.Columns.Typed(c.Before)
 	before := x.w.Image(c, typed, c.Key)
 	differing := ""
@@ -46,7 +50,8 @@ func (x *check) findContradiction(e *gather.Event, row, next *fold.Image) {
 		stored, old, now := row.At(col), before.At(col), next.At(col)
 		blanked := isEmpty(old) && stored.State == connectors.Present && !isEmpty(stored)
 		switch {
-		case blanked && isEmpty(now) && c.Source.Connector == "oracle":
+		case mayDescribeEvents && !blanked && !distinct(old, now):
+		case blanked && isEmpty(now) && gather.InDatabase(c.Source).Connector == "oracle":
 			s := x.suspectAfter(unlogged, e, row, column.Name)
 			s.Confirmed = slices.ContainsFunc(c.Before.Values, isEmptyText) // Oracle has none, so Debezium has made it up
 			x.ledger.add(s)

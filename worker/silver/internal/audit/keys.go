@@ -20,7 +20,7 @@ func (x *check) checksKeys() bool {
 // hasFinerKey reports whether the source's key of a change has a column that the table's key lacks.
 func (x *check) hasFinerKey(c *connectors.Change) bool {
 	return !c.Key.IsZero() && slices.ContainsFunc(c.Key.Shape.Names, func(name string) bool { return !slices.Contains(x.table.Keys, name) }) &&
-		gather.Relational(c.Source)
+		gather.Relational(gather.InDatabase(c.Source))
 }
 
 // keysTakenTwice returns keys that an insert finds occupied, or that one snapshot seems to have twice. Both are rare in a sound table.

@@ -54,7 +54,12 @@ func (x *check) findUnknownRows() {
 		}
 
 		e := &w.Events[events[0]]
-		if e.Op != connectors.Update || !fromDebezium(e.Template()) || !x.isNew(e) || x.mayHaveMoved(e.Template()) {
+		if e.Op != connectors.Update || !fromDebezium(e.Template()) || !x.isNew(e) {
+			continue
+		}
+
+		// A row that comes from another key or table is no sign of a loss, unless its update omits a value.
+		if (x.mayHaveMoved(e.Template()) || w.GetsSomeRows()) && !slices.ContainsFunc(w.Peek(e).After.Values, isOmitted) {
 			continue
 		}
 		if _, known, _ := x.table.Index.Get(e.Hash); !known {
@@ -65,6 +70,8 @@ func (x *check) findUnknownRows() {
 		}
 	}
 }
+
+func isOmitted(v connectors.Value) bool { return v.State == connectors.Unavailable }
 
 // isNew reports whether an event has a position, and its partition had not passed that before the merge. Others are late or sent again.
 func (x *check) isNew(e *gather.Event) bool {

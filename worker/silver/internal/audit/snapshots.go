@@ -81,7 +81,7 @@ func (n snapshots) isOpen() bool { return n.Began != "" && n.NeedsEnd && n.Cover
 func (x *check) trackSnapshots() {
 	l := &x.ledger
 	for _, m := range x.w.Marks {
-		source := x.w.SourceOf(m.Change)
+		source := x.sourceOf(m.Change)
 		n, known := l.Sources[source]
 		if !fromDebezium(m.Change) || (!known && len(l.Sources) == maxSources) {
 			continue
@@ -133,7 +133,7 @@ func (x *check) findUnfinished() {
 		if e.Op == connectors.Read || e.Template().Snapshot != connectors.NotSnapshot || !fromDebezium(e.Template()) {
 			continue
 		}
-		source := x.w.SourceOf(e.Template())
+		source := x.sourceOf(e.Template())
 		if began, ok := open[source]; ok && positionOf(e.Stamp) > began {
 			x.ledger.add(x.suspectOf(unfinished, e))
 			delete(open, source)

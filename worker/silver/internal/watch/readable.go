@@ -116,14 +116,10 @@ func coverOf(m *known.Table, column string) cover {
 		return nil
 	}
 
-	found := coverOfTransforms(m, column)
-	if found == nil {
-		found = coverOfMembers(m, column)
+	if found := coverOfTransforms(m, column); found != nil && !isMade(c, column) {
+		return found
 	}
-	if found == nil || isMade(c, column) {
-		return nil
-	}
-	return found
+	return coverOfMembers(m, column) // Members are hidden last, whichever step has made their column.
 }
 
 // isMade reports whether a configuration may put other values into a column than those of the source's column with that name.

@@ -192,8 +192,14 @@ func likelyUnit(rescued string) string {
 // tableOf returns the prefix that confines the name of a column in a setting to the merge's source table. It is needed only if the
 // table's topic may carry others.
 func tableOf(w *decide.Work) string {
-	for _, s := range w.Sightings() {
-		if src := s.Change.Source; src != nil && src.Table != "" && config.PathNeedsRow(w.Table.Config.SilverPath) && !w.SeveralSources() {
+	c := w.Table.Config
+	hasOneName := c.RoutesRows() || !w.SeveralSources() // A route names the source after its silver table.
+	if !config.PathNeedsRow(c.SilverPath) || !hasOneName {
+		return ""
+	}
+
+	for i := range w.Events {
+		if src := w.Events[i].Template().Source; src != nil && src.Table != "" {
 			return src.Table + "/"
 		}
 	}

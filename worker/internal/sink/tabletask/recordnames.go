@@ -7,6 +7,8 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/cdc"
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/worker/internal/privacy/hiding"
+	"sluice.io/sluice/worker/internal/privacy/scrub"
 )
 
 // checkSplit notes whether a record has an array in the member that format.append.split names. It has if the property changes what the
@@ -46,4 +48,18 @@ func (n *columnNames) decodeWithSplit(record *connectors.Record, split string) [
 		return nil
 	}
 	return changes
+}
+
+// isInRecord reports whether bronze finds an excluded name in a record whose row may not show it, because of a transform.
+func (n *columnNames) isInRecord(x *columnName, record *connectors.Record) bool {
+	cfg := n.run.cfg.For(record.Topic)
+	if !x.appliesTo(record.Topic) || len(cfg.Transforms) == 0 {
+		return false
+	}
+
+	scrubber, err := scrub.New(n.run.env.Runner.Options.Formats, cfg)
+	if err != nil {
+		return false
+	}
+	return scrubber.Finds(record, &scrub.Column{Names: hiding.InRecords(cfg, record.Topic, x.Column), Separator: hiding.Separator(cfg)})
 }
