@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"sluice.io/sluice/cmd/sluice/internal/testkit/simulated"
 	"sluice.io/sluice/internal/testkit/ports"
 )
 
@@ -120,7 +121,7 @@ const roundsPerSeed = 2
 
 func TestClusterSeeds(t *testing.T) {
 	port := ports.Consecutive(t, clusterPorts)
-	for _, seed := range seeds(t, 4) {
+	for _, seed := range simulated.Seeds(t, 4) {
 		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) { runClusterSeed(t, port, seed) })
 	}
 }

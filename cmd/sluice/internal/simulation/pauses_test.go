@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"sluice.io/sluice/cmd/sluice/internal/testkit/simulated"
 	"sluice.io/sluice/internal/testkit/ports"
 )
 
@@ -30,7 +31,7 @@ var shortIncidents = []clusterStep{
 // tasks move, no table may miss more than one turn.
 func TestClusterSeedsUnderACostLimit(t *testing.T) {
 	port := ports.Consecutive(t, clusterPorts)
-	for _, seed := range seeds(t, 2) {
+	for _, seed := range simulated.Seeds(t, 2) {
 		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) { runPacedSeed(t, port, seed) })
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"sluice.io/sluice/cmd/sluice/internal/testkit/simulated"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/approval"
 )
@@ -92,7 +93,7 @@ func TestColumnsThatNobodyHasNamed(t *testing.T) {
 	}
 
 	for mode, steps := range steps {
-		for _, seed := range seeds(t, 1) {
+		for _, seed := range simulated.Seeds(t, 1) {
 			t.Run(fmt.Sprintf("%q/%d", mode, seed), func(t *testing.T) { runUndecided(t, seed, mode, steps) })
 		}
 	}
