@@ -479,7 +479,7 @@ func (s *Sink) Digest(topic string) uint64 {
 	// A table reports the columns that its own lists show and the connector's hide, so its task must restart when those change.
 	for _, key := range []string{MaskKey, ExcludeKey, BronzeExcludeKey} {
 		if s.overrideIn(key, topic) != key {
-			fmt.Fprint(h, s.For("").Raw[key])
+			fmt.Fprintln(h, s.For("").Raw[key])
 		}
 	}
 	return binary.BigEndian.Uint64(h.Sum(nil))

@@ -414,6 +414,7 @@ func TestOffsetsThatMayNotBelongToTheTableAreNotUsed(t *testing.T) {
 	want("second:0=0", "topics", "db,second")
 	w.br.Put(broker.Rec("second", 0, "", "{}"))
 	want("no offsets for second", "topics", "db,second")
+	want("whose offset you have not set is", "topics", "db,second")
 
 	offsets := kadm.Offsets{}
 	offsets.AddOffset("control-iceberg", 0, 3, -1)

@@ -169,7 +169,12 @@ func (f fieldTranslator) primitive(path string, id int32, name string) (schema.T
 		delete(t.names, id)
 
 		typ := schema.Of(s.written)
-		t.Differences = append(t.Differences, fmt.Sprintf("The type %s in the column %s becomes %s, because Delta lacks it.", name, f.name, typ))
+		difference := fmt.Sprintf("The type %s in the column %s becomes %s, because Delta lacks it.", name, f.name, typ)
+		if family == "time" {
+			difference += " Old values and new numbers are written like 09:30:00.5, but new text keeps its own spelling."
+		}
+
+		t.Differences = append(t.Differences, difference)
 		return typ, part{id: id, substitute: s}, nil
 	}
 

@@ -106,7 +106,7 @@ func generatedColumns(columns schema.Schema, cfg *config.Sink) (all []continued.
 		isDateOfText := source.Type.Kind == schema.String && f.Type.Kind == schema.Date
 		if layout == "" || !(isTime(source.Type.Kind) || isDateOfText) {
 			problems = append(problems, refusef("the column %s is generated as %s, and Sluice computes only the date, year, month, day or hour of "+
-				"a time column: compute it with silver.columns.computed", f.Name, expression))
+				"a time column: compute it with silver.columns.computed, a map in CEL such as {%[1]q: after.price * 2}", f.Name, expression))
 			continue
 		}
 

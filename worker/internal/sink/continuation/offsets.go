@@ -79,9 +79,10 @@ func (h *handover) findOffsets(ctx context.Context, tables []*oldTable) (offsets
 	}
 
 	found := offsets{topics: map[string]continued.Topic{}}
+	unset := firstUnset(topics, given)
 	var stored byTopic
 	switch {
-	case len(topics) > 0 && !slices.ContainsFunc(topics, func(t kafka.Topic) bool { return len(given[t.Name]) < int(t.Partitions) }):
+	case len(topics) > 0 && unset == "":
 		found.source = "the offsets that you have set"
 		found.areGiven = true
 	case tables[0].iceberg != nil:
@@ -94,6 +95,9 @@ func (h *handover) findOffsets(ctx context.Context, tables []*oldTable) (offsets
 		stored, err = h.tableOffsets(tables[0], topics)
 	}
 
+	if refused, ok := errors.AsType[*refusal](err); ok && refused.needsOffsets && unset != "" {
+		refused.reason += ". The first partition whose offset you have not set is " + unset
+	}
 	if err != nil {
 		return offsets{}, err
 	}
@@ -107,6 +111,18 @@ func (h *handover) findOffsets(ctx context.Context, tables []*oldTable) (offsets
 	}
 
 	return found, nil
+}
+
+// firstUnset returns the first partition without an offset as TOPIC/PARTITION, or "" if all have one.
+func firstUnset(topics []kafka.Topic, given byTopic) string {
+	for _, t := range topics {
+		for partition := range t.Partitions {
+			if _, isSet := given[t.Name][partition]; !isSet {
+				return fmt.Sprintf("%s/%d", t.Name, partition)
+			}
+		}
+	}
+	return ""
 }
 
 // complete returns an offset for each partition of a topic. The old writer has read nothing from a partition that has none.
