@@ -52,7 +52,7 @@ func onlyCopyNotice(s *delta.Snapshot, connector string) notice.Notice {
 		Repair:   dropFiles + " && " + advice.Refetch(connector, s),
 		Text: fmt.Sprintf("A data file or deletion vector of %s was deleted, so queries of the table fail. If you can, restore the files that "+
 			"`sluice table fsck` lists. Otherwise they must be removed from the table. %s %s Make sure that no cleanup job or lifecycle rule "+
-			"deletes files in the lake.", t.Path(), advice.Fetches, advice.Backup),
+			"deletes files in the lake.", t.Path(), advice.Fetches, advice.Backup(s)),
 	}
 }
 

@@ -13,12 +13,17 @@ import (
 	"sluice.io/sluice/worker/silver/table"
 )
 
-const (
-	// Fetches describes the commands of Refetch.
-	Fetches = "The suggested fix reads all records that Kafka still has, and adds those that the table lacks, without storing any twice."
-	// Backup says what is left if that does not help.
-	Backup = "Rows whose records Kafka has deleted are lost, unless you restore a copy that `sluice backup` has made (docs/backup.md)."
-)
+// Fetches describes the commands of Refetch.
+const Fetches = "The suggested fix reads all records that Kafka still has, and adds those that the table lacks, without storing any twice."
+
+// Backup says which rows of a table Refetch cannot bring back, and what is left for them.
+func Backup(s *delta.Snapshot) string {
+	text := "Rows whose records Kafka has deleted are lost, unless you restore a copy that `sluice backup` has made (docs/backup.md)."
+	if admin.HasImportedRows(s) {
+		text += " The same goes for rows from before Sluice continued this table, which are never fetched. The old writer's files have them."
+	}
+	return text
+}
 
 // IsOnlyCopy reports whether a silver table has been written without bronze, so that a rebuild cannot restore its rows. s may be nil.
 func IsOnlyCopy(s *delta.Snapshot) bool {

@@ -84,7 +84,7 @@ func (wt *Watcher) describeLostRows(f state.Finding) (text, repair string) {
 	if missing := missingRows(wt.table.State.Findings); missing.Rows > 0 {
 		text = fmt.Sprintf("The table is missing %d of its rows: %s.", missing.Rows, missing.Cause)
 	}
-	return text + " " + advice.Fetches + " This notice stays until all rows are back. " + advice.Backup,
+	return text + " " + advice.Fetches + " This notice stays until all rows are back. " + advice.Backup(s),
 		advice.Refetch(wt.table.Connector, s) + "\n# To accept the loss instead: " + wt.dismiss(kindLostRows)
 }
 
