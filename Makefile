@@ -154,7 +154,7 @@ deploy: ## Check the files in deploy/: chart, compose file, unit, image (install
 lint: ## Run golangci-lint, which includes go vet and staticcheck; check formatting, macOS, module, generated files and Go API
 	@$(GO) run ./internal/tools/spacing -check $$(git ls-files '*.go')
 	set -o pipefail; git diff --no-color --no-ext-diff --no-prefix --unified=0 $(STYLE_SINCE) -- '*.go' | $(GO) run ./internal/tools/newcode
-	GOOS=darwin GOARCH=arm64 $(GO) vet -tags real,$(TAGS) -gcflags="all=-N -l -dwarf=false" ./...
+	$(GO) run ./internal/tools/typecheck darwin/arm64 real,$(TAGS)
 	.ci/golangci $(STRICT_LINT_SINCE)
 	$(GO) mod verify >/dev/null
 	$(GO) mod tidy -diff
