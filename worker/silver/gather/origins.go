@@ -15,14 +15,6 @@ import (
 // severalOrigins is the memo.Origin of a topic whose rows have more than one.
 const severalOrigins = "several"
 
-// InDatabase returns the table in whose log a source has its positions.
-func InDatabase(s *connectors.Source) *connectors.Source {
-	if s != nil && s.Origin != nil {
-		return s.Origin
-	}
-	return s
-}
-
 func hasOrigin(c *connectors.Change) bool { return c.Source != nil && c.Source.Origin != nil }
 
 // recordMicros returns the time for the stamp of a change that has an origin and a position. Rows that were merged without a position have

@@ -7,6 +7,7 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/internal/logpos"
+	"sluice.io/sluice/worker/internal/taskkit/routed"
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/fold"
 	"sluice.io/sluice/worker/silver/record"
@@ -176,7 +177,7 @@ func (g *Gatherer) sawSnapshot(c *connectors.Change, st fold.Stamp) {
 // CommitOrdered reports whether the positions in a source's blocks follow commit order. PostgreSQL's do not: a transaction that was open
 // when a snapshot was taken has lower positions, yet is not in the snapshot.
 func CommitOrdered(s *connectors.Source) bool {
-	return s != nil && InDatabase(s).Connector != "postgresql"
+	return s != nil && routed.InDatabase(s).Connector != "postgresql"
 }
 
 // ReadsLate reports whether the connector that sent c may read a snapshot later than its position says.

@@ -3,17 +3,16 @@ package gather
 import (
 	"bytes"
 	"fmt"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"unicode/utf8"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/internal/spelling"
+	"sluice.io/sluice/worker/internal/taskkit/routed"
 	"sluice.io/sluice/worker/silver/fold"
 	"sluice.io/sluice/worker/silver/internal/memo"
 	"sluice.io/sluice/worker/silver/state"
@@ -24,8 +23,6 @@ import (
 
 // KindTombstonesIgnored is the finding, and the notice, that a tombstone record could not delete its row.
 const KindTombstonesIgnored = "tombstones-ignored"
-
-const routeFieldKey = "iceberg.tables.route-field"
 
 // namelessKey is the key column of a table that is identified by the keys of its records, if those are single values.
 const namelessKey = "_key"
@@ -86,16 +83,7 @@ func (g *Gatherer) mayBeOtherKey(r *connectors.Record) bool {
 
 // routesByField reports whether a field of each row chooses its tables. A tombstone record then reaches tables that its row never did.
 func (g *Gatherer) routesByField() bool {
-	return g.Table.Config.Raw[routeFieldKey] != ""
-}
-
-// tableField matches the fields in which the transforms name the source table of an event.
-var tableField = regexp.MustCompile(`^(_cdc.(source|target)|__(source_)?(table|schema|db))$`)
-
-// GetsSomeRows reports whether a route may give the table only some changes of a source table. A row can then arrive with an update, and
-// a snapshot without its ends.
-func (g *Gatherer) GetsSomeRows() bool {
-	return g.Table.Config.Upserts() && g.routesByField() && !tableField.MatchString(g.Table.Config.Raw[routeFieldKey])
+	return routed.Field(g.Table.Config) != ""
 }
 
 // upsertTombstone returns a tombstone record with the key of the row that it deletes, or nil if it deletes none.
@@ -118,7 +106,7 @@ func (g *Gatherer) upsertTombstone(c *connectors.Change, p *Partition) *connecto
 	}
 
 	if g.routesByField() && g.hasSeveralSources(c.Record.Topic) {
-		g.reportIgnored(c, SeveralSources, AmbiguousTombstone(c.Record))
+		g.reportIgnored(c, routed.SeveralSources, AmbiguousTombstone(c.Record))
 		return nil
 	}
 
@@ -155,19 +143,10 @@ func (g *Gatherer) isUnroutedDelete(c *connectors.Change) bool {
 	return c.Source != nil && g.routesByField() && g.Table.Config.Upserts()
 }
 
-// SeveralSources is an obstacle for UnroutedDelete.
-const SeveralSources = "its topic has several source tables"
-
-// UnroutedDelete returns the reason for the dead letter of a delete without a route, which an obstacle keeps from counting as a tombstone.
-func UnroutedDelete(cfg *config.Sink, obstacle string) string {
-	return fmt.Sprintf("the delete has no value in the route field %s, and %s, so no row was deleted: send that field with each delete "+
-		"(REPLICA IDENTITY FULL in PostgreSQL)", cfg.Raw[routeFieldKey], obstacle)
-}
-
 // reportIgnored records the text about the first tombstone record that could not delete its row. A delete event becomes a dead letter.
 func (g *Gatherer) reportIgnored(c *connectors.Change, obstacle, text string) {
 	if g.isUnroutedDelete(c) {
-		g.reject(c, connectors.ClassApply, "%s", UnroutedDelete(g.Table.Config, obstacle))
+		g.reject(c, connectors.ClassApply, "%s", routed.RefusedDelete(g.Table.Config, obstacle))
 		return
 	}
 

@@ -8,6 +8,7 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/internal/notice"
+	"sluice.io/sluice/worker/internal/taskkit/routed"
 	"sluice.io/sluice/worker/silver/gather"
 	"sluice.io/sluice/worker/silver/record"
 )
@@ -132,7 +133,7 @@ func (t *loneTombstones) judge(l *ledger, c *connectors.Change) (deletes bool, l
 		Connector: t.run.cfg.Name,
 		Stage:     connectors.StageApply,
 		Class:     connectors.ClassApply,
-		Reason:    gather.UnroutedDelete(t.run.cfg, gather.SeveralSources),
+		Reason:    routed.RefusedDelete(t.run.cfg, routed.SeveralSources),
 	}}
 }
 

@@ -13,6 +13,7 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/internal/logpos"
+	"sluice.io/sluice/worker/internal/taskkit/routed"
 	"sluice.io/sluice/worker/internal/taskkit/upstream"
 	"sluice.io/sluice/worker/silver/decide"
 	"sluice.io/sluice/worker/silver/gather"
@@ -82,7 +83,7 @@ func (a *Auditor) Check(ctx context.Context, w *decide.Work) {
 
 // wants reports whether further suspects with a symptom are of use.
 func (x *check) wants(s symptom) bool {
-	if s != unknownRow && x.w.GetsSomeRows() {
+	if s != unknownRow && routed.GetsSomeRows(x.table.Config) {
 		return false
 	}
 	return x.ledger.count(s) < maxSuspects && !x.now().Before(x.mutedUntil[s]) && !x.filterExplains(s)
@@ -124,7 +125,7 @@ func (x *check) hasMissingEvent(s suspect) bool {
 		if s.Symptom == collision { // within a transaction, a row may take a key before the previous row has left it
 			return e.Op == connectors.Delete && at >= s.After && (at <= s.At || gather.Micros(x.w.Peek(e)) == s.Us)
 		}
-		isReadAgain := e.Op == connectors.Read && at >= s.At && x.w.GetsSomeRows() // The snapshot may end in another table.
+		isReadAgain := e.Op == connectors.Read && at >= s.At && routed.GetsSomeRows(x.table.Config) // The snapshot may end in another table.
 		return isReadAgain || (at > s.After && at < s.At)
 	})
 }
@@ -215,13 +216,13 @@ func NoteEdit(t *known.Table, now time.Time) {
 // fromDebezium reports whether a change is in Debezium's envelope and comes from a relational database, so that its operation and its
 // snapshot marker can be trusted. Sluice's own sources use that envelope too, but they notice their losses themselves.
 func fromDebezium(c *connectors.Change) bool {
-	hasEnvelope := c.Raw.Source != "" || gather.InDatabase(c.Source) != c.Source
-	return hasEnvelope && !logpos.Is(string(c.Position)) && gather.Relational(gather.InDatabase(c.Source))
+	hasEnvelope := c.Raw.Source != "" || routed.InDatabase(c.Source) != c.Source
+	return hasEnvelope && !logpos.Is(string(c.Position)) && gather.Relational(routed.InDatabase(c.Source))
 }
 
 // sourceOf returns the key of a change's table in the database.
 func (ck *check) sourceOf(c *connectors.Change) string {
-	if origin := gather.InDatabase(c.Source); origin != c.Source {
+	if origin := routed.InDatabase(c.Source); origin != c.Source {
 		return record.TableKey(origin)
 	}
 	return ck.w.SourceOf(c)

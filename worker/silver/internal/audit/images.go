@@ -10,6 +10,7 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/worker/internal/taskkit/packed"
+	"sluice.io/sluice/worker/internal/taskkit/routed"
 	"sluice.io/sluice/worker/silver/fold"
 	"sluice.io/sluice/worker/silver/gather"
 )
@@ -37,7 +38,7 @@ func (x *check) findContradiction(e *gather.Event, row, next *fold.Image) {
 
 	// The Iceberg sink's transforms may add facts about the event, such as its offset, which are then the same in both images.
 	transforms := x.table.Config.Transforms
-	mayDescribeEvents := c.Source.Origin != nil && (len(transforms) > 1 || transforms[0].Options["add.fields"] != "")
+	mayDescribeEvents := c.Source.Origin != nil && (len(transforms) != 1 || transforms[0].Options["add.fields"] != "")
 
 	typed, _ := x.table.Columns.Typed(c.Before)
 	before := x.w.Image(c, typed, c.Key)
@@ -51,7 +52,7 @@ func (x *check) findContradiction(e *gather.Event, row, next *fold.Image) {
 		blanked := isEmpty(old) && stored.State == connectors.Present && !isEmpty(stored)
 		switch {
 		case mayDescribeEvents && !blanked && !distinct(old, now):
-		case blanked && isEmpty(now) && gather.InDatabase(c.Source).Connector == "oracle":
+		case blanked && isEmpty(now) && routed.InDatabase(c.Source).Connector == "oracle":
 			s := x.suspectAfter(unlogged, e, row, column.Name)
 			s.Confirmed = slices.ContainsFunc(c.Before.Values, isEmptyText) // Oracle has none, so Debezium has made it up
 			x.ledger.add(s)

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/worker/internal/taskkit/routed"
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/fold"
 	"sluice.io/sluice/worker/silver/gather"
@@ -20,7 +21,7 @@ func (x *check) checksKeys() bool {
 // hasFinerKey reports whether the source's key of a change has a column that the table's key lacks.
 func (x *check) hasFinerKey(c *connectors.Change) bool {
 	return !c.Key.IsZero() && slices.ContainsFunc(c.Key.Shape.Names, func(name string) bool { return !slices.Contains(x.table.Keys, name) }) &&
-		gather.Relational(gather.InDatabase(c.Source))
+		gather.Relational(routed.InDatabase(c.Source))
 }
 
 // keysTakenTwice returns keys that an insert finds occupied, or that one snapshot seems to have twice. Both are rare in a sound table.

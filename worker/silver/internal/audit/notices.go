@@ -8,7 +8,7 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/worker/silver/gather"
+	"sluice.io/sluice/worker/internal/taskkit/routed"
 )
 
 // KindIncomplete is the kind of the notices about changes that never reached Kafka.
@@ -101,7 +101,7 @@ func signalAdvice(collection string) string {
 
 // collectionOf returns the name of a source table in Debezium's signals.
 func collectionOf(s *connectors.Source) string {
-	s = gather.InDatabase(s)
+	s = routed.InDatabase(s)
 	if s.Connector == "sqlserver" || s.Connector == "oracle" || s.Connector == "informix" {
 		return s.DB + "." + s.Schema + "." + s.Table
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/worker/internal/taskkit/routed"
 	"sluice.io/sluice/worker/silver/fold"
 	"sluice.io/sluice/worker/silver/gather"
 	"sluice.io/sluice/worker/silver/index"
@@ -59,7 +60,7 @@ func (x *check) findUnknownRows() {
 		}
 
 		// A row that comes from another key or table is no sign of a loss, unless its update omits a value.
-		if (x.mayHaveMoved(e.Template()) || w.GetsSomeRows()) && !slices.ContainsFunc(w.Peek(e).After.Values, isOmitted) {
+		if (x.mayHaveMoved(e.Template()) || routed.GetsSomeRows(x.table.Config)) && !slices.ContainsFunc(w.Peek(e).After.Values, isOmitted) {
 			continue
 		}
 		if _, known, _ := x.table.Index.Get(e.Hash); !known {
