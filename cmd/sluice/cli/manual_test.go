@@ -96,12 +96,18 @@ func TestTableExamplesRun(t *testing.T) {
 	// These need a history, a second lake, dead letters, a source, Kafka settings, an open notice or a table of events.
 	elsewhere := regexp.MustCompile(`--version|clicks|s3://|_dead_letters|--record|--retry|^source |^doctor|^connector sweep|--dismiss`)
 	n := 0
-	for _, page := range []string{"reading-tables.md", "sizing.md", "erasure.md", "silver.md", "troubleshooting.md"} {
+	for _, page := range []string{"reading-tables.md", "sizing.md", "hiding.md", "erasure.md", "silver.md", "troubleshooting.md"} {
 		for _, words := range exampleCommands(t, filepath.Join(docs, page)) {
 			line := strings.Join(words, " ")
 			if elsewhere.MatchString(line) {
 				continue
 			}
+
+			// A parallel test cannot set the node's environment.
+			for i, word := range words {
+				words[i] = strings.ReplaceAll(word, "${env:MASK_SALT}", "pepper")
+			}
+
 			n++
 			var out bytes.Buffer
 			if code := Main(Streams{In: strings.NewReader(""), Out: &out, Err: &out}, o.env, words, "v1"); code != 0 {
