@@ -1,62 +1,12 @@
 package export
 
 import (
-	"bytes"
-	"compress/flate"
-	"encoding/binary"
-	"encoding/json"
 	"errors"
-	"io"
+
+	"sluice.io/sluice/internal/iceberg/avroread"
 )
 
 var errDamaged = errors.New("the manifest is damaged")
-
-// avroReader decodes what this package has written. Once it has met damage, it returns zero values.
-type avroReader struct {
-	rest    []byte
-	damaged bool
-}
-
-func (r *avroReader) fail() {
-	r.rest = nil
-	r.damaged = true
-}
-
-func (r *avroReader) long() int64 {
-	n, size := binary.Varint(r.rest)
-	if size <= 0 {
-		r.fail()
-		return 0
-	}
-	r.rest = r.rest[size:]
-	return n
-}
-
-func (r *avroReader) optionalLong() int64 {
-	if r.long() == null {
-		return 0
-	}
-	return r.long()
-}
-
-func (r *avroReader) take(n int64) []byte {
-	if n < 0 || n > int64(len(r.rest)) {
-		r.fail()
-		return nil
-	}
-	taken := r.rest[:n]
-	r.rest = r.rest[n:]
-	return taken
-}
-
-func (r *avroReader) text() string { return string(r.take(r.long())) }
-
-// repeat calls read n times, or until the reader meets damage.
-func (r *avroReader) repeat(n int64, read func()) {
-	for ; n > 0 && !r.damaged; n-- {
-		read()
-	}
-}
 
 // avroField is a field of a record in an Avro schema.
 type avroField struct{ Type any }
@@ -73,89 +23,70 @@ func fieldsOf(typ any) (fields []avroField) {
 }
 
 // skipFields skips the values of some fields, and returns their bytes.
-func (r *avroReader) skipFields(fields []avroField) []byte {
-	start := r.rest
+func skipFields(r *avroread.Reader, fields []avroField) []byte {
+	start := r.Rest()
 	for _, f := range fields {
-		r.skip(f.Type)
+		skip(r, f.Type)
 	}
-	return start[:len(start)-len(r.rest)]
+	return start[:len(start)-len(r.Rest())]
 }
 
-func (r *avroReader) skip(typ any) {
+func skip(r *avroread.Reader, typ any) {
 	switch t := typ.(type) {
 	case []any:
-		branch := r.long()
+		branch := r.Long()
 		if branch < 0 || branch >= int64(len(t)) {
-			r.fail()
+			r.Fail()
 			return
 		}
-		r.skip(t[branch])
+		skip(r, t[branch])
 	case object:
-		r.skipComplex(t)
+		skipComplex(r, t)
 	case string:
 		switch t {
 		case "int", "long":
-			r.long()
+			r.Long()
 		case "string", "bytes":
-			r.take(r.long())
+			r.Take(r.Long())
 		default:
-			r.take(fixedSizes[t])
+			r.Take(fixedSizes[t])
 		}
 	}
 }
 
 var fixedSizes = map[string]int64{"null": 0, "boolean": 1, "float": 4, "double": 8}
 
-func (r *avroReader) skipComplex(t object) {
+func skipComplex(r *avroread.Reader, t object) {
 	switch t["type"] {
 	case "record":
 		list, _ := t["fields"].([]any)
 		for _, f := range list {
 			members, _ := f.(object)
-			r.skip(members["type"])
+			skip(r, members["type"])
 		}
 	case "fixed":
 		size, _ := t["size"].(float64)
-		r.take(int64(size))
+		r.Take(int64(size))
 	case "array":
-		for n := r.long(); n > 0; n = r.long() {
-			r.repeat(n, func() { r.skip(t["items"]) })
-		}
+		r.Items(func() { skip(r, t["items"]) })
 	default:
-		r.skip(t["type"])
+		skip(r, t["type"])
 	}
 }
 
-// openContainer returns the fields of a container's records, and a function that calls read for each record. read must consume it.
-func openContainer(file []byte) (fields []avroField, each func(read func(*avroReader)) error) {
-	const magicSize, markerSize = 4, 16
-	r := &avroReader{rest: file}
-	r.take(magicSize)
-	r.repeat(r.long(), func() {
-		if key, value := r.text(), r.text(); key == "avro.schema" {
-			var recordType any
-			_ = json.Unmarshal([]byte(value), &recordType) // The caller notices missing fields.
-			fields = fieldsOf(recordType)
+// eachRecord calls read for each record of a container that this package has written. read must consume the whole record.
+func eachRecord(c *avroread.Container, read func(*avroread.Reader)) error {
+	err := c.EachBlock(func(records *avroread.Reader, count int64) error {
+		for ; count > 0 && !records.IsDamaged(); count-- {
+			read(records)
 		}
-	})
-
-	r.long()
-	r.take(markerSize)
-	return fields, func(read func(*avroReader)) error {
-		for len(r.rest) > 0 {
-			count := r.long()
-			block, err := io.ReadAll(flate.NewReader(bytes.NewReader(r.take(r.long()))))
-			r.take(markerSize)
-			records := &avroReader{rest: block}
-			records.repeat(count, func() { read(records) })
-			if err != nil || records.damaged || len(records.rest) > 0 {
-				return errDamaged
-			}
-		}
-
-		if r.damaged {
+		if records.IsDamaged() || len(records.Rest()) > 0 {
 			return errDamaged
 		}
 		return nil
+	})
+	if err != nil { // A block that cannot be decompressed is damage too.
+		return errDamaged
 	}
+	return nil
 }

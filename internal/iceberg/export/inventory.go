@@ -3,6 +3,8 @@ package export
 import (
 	"context"
 	"slices"
+
+	"sluice.io/sluice/internal/iceberg/avroread"
 )
 
 // inventory has the files and the manifests of a published snapshot.
@@ -43,17 +45,22 @@ func (a *attempt) readList(ctx context.Context, url string) ([]listedManifest, e
 }
 
 func decodeList(list []byte) (manifests []listedManifest, err error) {
-	fields, each := openContainer(list)
+	c, err := avroread.Open(list)
+	if err != nil {
+		return nil, errDamaged
+	}
+
+	fields := fieldsOf(c.Schema)
 	if len(fields) < 2 {
 		return nil, errDamaged
 	}
 
-	err = each(func(r *avroReader) {
-		record := r.rest
-		url := r.text()
-		r.skipFields(fields[1 : len(fields)-1])
-		summaries := avroReader{rest: r.skipFields(fields[len(fields)-1:])}
-		manifests = append(manifests, listedManifest{url, record[:len(record)-len(r.rest)], summaries.long() == present})
+	err = eachRecord(c, func(r *avroread.Reader) {
+		record := r.Rest()
+		url := r.Text()
+		skipFields(r, fields[1:len(fields)-1])
+		summaries := avroread.NewReader(skipFields(r, fields[len(fields)-1:]))
+		manifests = append(manifests, listedManifest{url, record[:len(record)-len(r.Rest())], summaries.Long() == present})
 	})
 	return manifests, err
 }
@@ -91,7 +98,12 @@ func (a *attempt) readInventory(ctx context.Context, listURL string) (*inventory
 // read adds the live entries of a manifest. It relies on the order of the fields in newManifest.
 func (found entries) read(manifestURL string, manifest []byte) error {
 	const fileField, partitionField, firstMetric = 4, 3, 6
-	fields, each := openContainer(manifest)
+	c, err := avroread.Open(manifest)
+	if err != nil {
+		return errDamaged
+	}
+
+	fields := fieldsOf(c.Schema)
 	if len(fields) <= fileField {
 		return errDamaged
 	}
@@ -100,21 +112,21 @@ func (found entries) read(manifestURL string, manifest []byte) error {
 		return errDamaged
 	}
 
-	return each(func(r *avroReader) {
+	return eachRecord(c, func(r *avroread.Reader) {
 		e := earlierEntry{manifest: manifestURL}
-		e.status = status(r.long())
-		e.snapshot = r.optionalLong()
-		e.sequence = r.optionalLong()
-		r.optionalLong() // The file's sequence number is the same.
-		e.content = content(r.long())
-		url := r.text()
-		r.text() // The format is always Parquet.
-		e.partition = slices.Clone(r.skipFields(file[partitionField : partitionField+1]))
-		e.records = r.long()
-		e.size = r.long()
-		r.skipFields(file[firstMetric:])
+		e.status = status(r.Long())
+		e.snapshot = r.OptionalLong()
+		e.sequence = r.OptionalLong()
+		r.OptionalLong() // The file's sequence number is the same.
+		e.content = content(r.Long())
+		url := r.Text()
+		r.Text() // The format is always Parquet.
+		e.partition = slices.Clone(skipFields(r, file[partitionField:partitionField+1]))
+		e.records = r.Long()
+		e.size = r.Long()
+		skipFields(r, file[firstMetric:])
 		if e.content != data && e.content != deletes {
-			r.fail()
+			r.Fail()
 		}
 
 		if e.status != deleted {

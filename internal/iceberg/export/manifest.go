@@ -8,6 +8,7 @@ import (
 
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/delta/rows"
+	"sluice.io/sluice/internal/iceberg/avroread"
 )
 
 // content is what the files of a manifest hold.
@@ -160,7 +161,7 @@ func (m *manifest) addEntry(o origin, url string, partition []byte, records, siz
 		m.oldest = min(m.oldest, o.sequence)
 	}
 
-	values := &avroReader{rest: partition}
+	values := avroread.NewReader(partition)
 	for i, p := range m.x.partition {
 		m.summaries[i].add(values, p.valueType())
 	}

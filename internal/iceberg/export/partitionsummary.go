@@ -9,6 +9,7 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/internal/iceberg/avroread"
 )
 
 // partitionSummary describes the values that a partition field has in a manifest. Readers skip manifests by it, and take one without
@@ -41,8 +42,8 @@ func (v *partitionValue) compareBytes(other *partitionValue) int {
 }
 
 // add reads a value as avro.optionalValue has written it.
-func (s *partitionSummary) add(r *avroReader, t schema.Type) {
-	if r.long() == null {
+func (s *partitionSummary) add(r *avroread.Reader, t schema.Type) {
+	if r.Long() == null {
 		s.hasNull = true
 		return
 	}
@@ -60,24 +61,24 @@ func (s *partitionSummary) add(r *avroReader, t schema.Type) {
 	}
 }
 
-func readPartitionValue(r *avroReader, t schema.Type) *partitionValue {
+func readPartitionValue(r *avroread.Reader, t schema.Type) *partitionValue {
 	var v partitionValue
 	switch t.Kind {
 	case schema.Boolean:
-		v.serialized = r.take(1)
+		v.serialized = r.Take(1)
 	case schema.String, schema.Binary:
-		v.serialized = r.take(r.long())
+		v.serialized = r.Take(r.Long())
 	case schema.Float:
-		v.serialized = r.take(4)
+		v.serialized = r.Take(4)
 		v.float = float64(math.Float32frombits(binary.LittleEndian.Uint32(v.serialized)))
 	case schema.Double:
-		v.serialized = r.take(8)
+		v.serialized = r.Take(8)
 		v.float = math.Float64frombits(binary.LittleEndian.Uint64(v.serialized))
 	case schema.Decimal:
-		v.integer = connectors.Unscaled(string(r.take(int64(decimalSize(t)))))
+		v.integer = connectors.Unscaled(string(r.Take(int64(decimalSize(t)))))
 		v.serialized = connectors.AppendUnscaled(nil, v.integer)
 	default:
-		n := r.long()
+		n := r.Long()
 		text, _ := bound(connectors.Value{State: connectors.Present, Int: n}, t)
 		v.serialized, v.integer = []byte(text), big.NewInt(n)
 	}

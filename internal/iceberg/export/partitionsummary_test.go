@@ -6,6 +6,7 @@ import (
 
 	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/internal/iceberg/avroread"
 )
 
 func TestPartitionSummaries(t *testing.T) {
@@ -31,7 +32,7 @@ func TestPartitionSummaries(t *testing.T) {
 			}
 			var encoded avro
 			encoded.optionalValue(v, c.typ)
-			s.add(&avroReader{rest: encoded}, c.typ)
+			s.add(avroread.NewReader(encoded), c.typ)
 		}
 
 		if got := fmt.Sprintf("%v %v %x %x", s.hasNull, s.hasNaN, s.lower.serialized, s.upper.serialized); got != c.want {

@@ -1,28 +1,15 @@
 package foreign
 
 import (
-	"bytes"
-	"compress/flate"
 	"encoding/binary"
-	"encoding/json"
-	"errors"
-	"fmt"
-	"io"
 	"math"
 	"strings"
 
-	"github.com/klauspost/compress/s2"
-	"github.com/klauspost/compress/zstd"
+	"sluice.io/sluice/internal/iceberg/avroread"
 )
 
-var errDamaged = errors.New("it is not valid Avro")
-
-const (
-	// maxDepth limits the nesting of values, which a recursive schema leaves open.
-	maxDepth = 32
-	// maxBlock limits the bytes of a block after decompression.
-	maxBlock = 256 << 20
-)
+// maxDepth limits the nesting of values, which a recursive schema leaves open.
+const maxDepth = 32
 
 // record is an Avro record. Its values are nil, bool, int64, float64, string (also for bytes), []any or record.
 type record struct {
@@ -50,20 +37,16 @@ func field[T any](r record, names ...string) T {
 
 // decoder decodes values of any Avro schema. Once it has met damage, it returns zero values.
 type decoder struct {
+	*avroread.Reader
 	schema any
 	// named has the types that the schema defines, without their namespaces. Those of control events are names of Java classes.
-	named   map[string]any
-	rest    []byte
-	damaged bool
+	named map[string]any
 }
 
-func newDecoder(schemaText []byte) (*decoder, error) {
-	d := &decoder{named: map[string]any{}}
-	if err := json.Unmarshal(schemaText, &d.schema); err != nil {
-		return nil, errDamaged
-	}
-	d.define(d.schema)
-	return d, nil
+func newDecoder(schema any, r *avroread.Reader) *decoder {
+	d := &decoder{Reader: r, schema: schema, named: map[string]any{}}
+	d.define(schema)
+	return d
 }
 
 func shortName(name string) string { return name[strings.LastIndexByte(name, '.')+1:] }
@@ -83,60 +66,18 @@ func (d *decoder) define(part any) {
 	}
 }
 
-func (d *decoder) fail() {
-	d.rest = nil
-	d.damaged = true
-}
-
-func (d *decoder) long() int64 {
-	n, size := binary.Varint(d.rest)
-	if size <= 0 {
-		d.fail()
-		return 0
-	}
-	d.rest = d.rest[size:]
-	return n
-}
-
-func (d *decoder) take(n int64) []byte {
-	if n < 0 || n > int64(len(d.rest)) {
-		d.fail()
-		return make([]byte, 8) // enough for any number
-	}
-	taken := d.rest[:n]
-	d.rest = d.rest[n:]
-	return taken
-}
-
-// blocks calls read for each item of an array or a map.
-func (d *decoder) blocks(read func()) {
-	for n := d.long(); n != 0; n = d.long() {
-		if n < 0 { // The size of the block follows.
-			n = -n
-			d.long()
-		}
-		if n > int64(len(d.rest)) {
-			d.fail()
-		}
-
-		for ; n > 0 && !d.damaged; n-- {
-			read()
-		}
-	}
-}
-
 // next decodes a value of the whole schema, which must be a record.
 func (d *decoder) next() (record, error) {
 	r, ok := d.value(d.schema, 0).(record)
-	if !ok || d.damaged {
-		return record{}, errDamaged
+	if !ok || d.IsDamaged() {
+		return record{}, avroread.ErrDamaged
 	}
 	return r, nil
 }
 
 func (d *decoder) value(typ any, depth int) any {
-	if depth > maxDepth || d.damaged {
-		d.fail()
+	if depth > maxDepth || d.IsDamaged() {
+		d.Fail()
 		return nil
 	}
 
@@ -146,12 +87,12 @@ func (d *decoder) value(typ any, depth int) any {
 	case map[string]any:
 		return d.complex(t, depth)
 	case []any:
-		if branch := d.long(); branch >= 0 && branch < int64(len(t)) {
+		if branch := d.Long(); branch >= 0 && branch < int64(len(t)) {
 			return d.value(t[branch], depth+1)
 		}
 	}
 
-	d.fail()
+	d.Fail()
 	return nil
 }
 
@@ -160,15 +101,15 @@ func (d *decoder) primitive(name string, depth int) any {
 	case "null":
 		return nil
 	case "boolean":
-		return d.take(1)[0] != 0
+		return d.Take(1)[0] != 0
 	case "int", "long", "enum":
-		return d.long()
+		return d.Long()
 	case "float":
-		return float64(math.Float32frombits(binary.LittleEndian.Uint32(d.take(4))))
+		return float64(math.Float32frombits(binary.LittleEndian.Uint32(d.Take(4))))
 	case "double":
-		return math.Float64frombits(binary.LittleEndian.Uint64(d.take(8)))
+		return math.Float64frombits(binary.LittleEndian.Uint64(d.Take(8)))
 	case "string", "bytes":
-		return string(d.take(d.long()))
+		return d.Text()
 	}
 
 	return d.value(d.named[shortName(name)], depth+1)
@@ -187,17 +128,17 @@ func (d *decoder) complex(t map[string]any, depth int) any {
 		}
 		return r
 	case "map":
-		d.blocks(func() {
-			r.names = append(r.names, string(d.take(d.long())))
+		d.Items(func() {
+			r.names = append(r.names, d.Text())
 			r.values = append(r.values, d.value(t["values"], depth+1))
 		})
 		return r
 	case "array":
-		d.blocks(func() { r.values = append(r.values, d.value(t["items"], depth+1)) })
+		d.Items(func() { r.values = append(r.values, d.value(t["items"], depth+1)) })
 		return r.values
 	case "fixed":
 		size, _ := t["size"].(float64)
-		return string(d.take(int64(size)))
+		return string(d.Take(int64(size)))
 	}
 
 	return d.value(t["type"], depth+1)
@@ -205,27 +146,13 @@ func (d *decoder) complex(t map[string]any, depth int) any {
 
 // eachRecord calls f with the records of an Avro container file.
 func eachRecord(file []byte, f func(record) error) error {
-	const magic, markerSize = "Obj\x01", 16
-	outer := &decoder{rest: file}
-	if string(outer.take(int64(len(magic)))) != magic {
-		return errDamaged
-	}
-	header, _ := outer.value(map[string]any{"type": "map", "values": "bytes"}, 0).(record)
-	outer.take(markerSize)
-
-	d, err := newDecoder([]byte(field[string](header, "avro.schema")))
+	container, err := avroread.Open(file)
 	if err != nil {
 		return err
 	}
 
-	for len(outer.rest) > 0 {
-		count := outer.long()
-		d.rest, err = decompress(field[string](header, "avro.codec"), outer.take(outer.long()))
-		if err != nil {
-			return err
-		}
-		outer.take(markerSize)
-
+	return container.EachBlock(func(records *avroread.Reader, count int64) error {
+		d := newDecoder(container.Schema, records)
 		for range count {
 			r, err := d.next()
 			if err != nil {
@@ -235,31 +162,7 @@ func eachRecord(file []byte, f func(record) error) error {
 				return err
 			}
 		}
-	}
 
-	if outer.damaged {
-		return errDamaged
-	}
-	return nil
-}
-
-func decompress(codec string, block []byte) ([]byte, error) {
-	const checksumSize = 4
-	switch codec {
-	case "", "null":
-		return block, nil
-	case "deflate":
-		return io.ReadAll(io.LimitReader(flate.NewReader(bytes.NewReader(block)), maxBlock))
-	case "snappy":
-		return s2.Decode(nil, block[:max(0, len(block)-checksumSize)])
-	case "zstandard":
-		r, err := zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxMemory(maxBlock))
-		if err != nil {
-			return nil, err
-		}
-		defer r.Close()
-		return r.DecodeAll(block, nil)
-	}
-
-	return nil, fmt.Errorf("it has the unknown codec %q", codec)
+		return nil
+	})
 }

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"sluice.io/sluice/internal/iceberg/avroread"
 )
 
 // The workers of Iceberg's sink commit their consumer group's offsets together with an event on the control topic, which lists the files
@@ -57,19 +59,18 @@ type Written struct {
 func ParseControlEvent(value []byte) (Written, error) {
 	const magic, headerSize = "\xc2\x01", 4
 	if len(value) < headerSize || string(value[:2]) != magic {
-		return Written{}, errDamaged
+		return Written{}, avroread.ErrDamaged
 	}
 	end := headerSize + int(binary.BigEndian.Uint16(value[2:]))
 	if end > len(value) {
-		return Written{}, errDamaged
+		return Written{}, avroread.ErrDamaged
 	}
 
-	d, err := newDecoder(value[headerSize:end])
-	if err != nil {
-		return Written{}, err
+	var schema any
+	if err := json.Unmarshal(value[headerSize:end], &schema); err != nil {
+		return Written{}, avroread.ErrDamaged
 	}
-	d.rest = value[end:]
-	event, err := d.next()
+	event, err := newDecoder(schema, avroread.NewReader(value[end:])).next()
 	if err != nil {
 		return Written{}, err
 	}
