@@ -18,8 +18,11 @@ func (m *Merger) withRecipes(properties map[string]string) (map[string]string, b
 	}
 
 	recipes, err := admin.NextRecipes(m.Snap, m.Config.Recipe())
-	if err != nil || recipes == properties[admin.PropRecipes] {
+	if err != nil {
 		return properties, false, err
+	}
+	if recipes == properties[admin.PropRecipes] {
+		return properties, false, nil
 	}
 
 	properties = maps.Clone(properties)

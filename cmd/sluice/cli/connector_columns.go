@@ -105,7 +105,10 @@ func reviewWarnings(ctx context.Context, r *restClient, connector string, props 
 	}
 
 	columns, err := listColumns(ctx, r, connector)
-	if err != nil || !slices.ContainsFunc(columns, awaitsReview) { // the change has succeeded, and notices report held columns too
+	if err != nil { // the change has succeeded, and notices report held columns too
+		return nil
+	}
+	if !slices.ContainsFunc(columns, awaitsReview) {
 		return nil
 	}
 

@@ -40,8 +40,11 @@ type catalogLake struct {
 // Names is like namedLake.Names.
 func (l catalogLake) Names(ctx context.Context, maxAge time.Duration) (map[lakenames.Name]string, error) {
 	names, err := l.namedLake.Names(ctx, maxAge)
-	if err != nil || !l.n.o.Settings.HidesBronze {
+	if err != nil {
 		return names, err
+	}
+	if !l.n.o.Settings.HidesBronze {
+		return names, nil
 	}
 
 	graph := l.n.connectors.Graph()

@@ -124,8 +124,11 @@ func (r *restCatalog) checkVended(ctx context.Context, name Identifier) error {
 // the address that engines use may not be reachable from a node.
 func readVended(ctx context.Context, file string, settings map[string]string) error {
 	req, err := storageRequest(ctx, file, settings)
-	if req == nil || err != nil {
+	if err != nil {
 		return err
+	}
+	if req == nil {
+		return nil
 	}
 
 	req.Close = true

@@ -126,8 +126,11 @@ func (f partitionField) valueType() schema.Type {
 func (f partitionField) valueIn(file *delta.Add, mapping columnar.Mapping) (connectors.Value, error) {
 	text, _, _ := file.PartitionValues.Get(columnar.PhysicalName(f.column, mapping))
 	v, err := rows.ParsePartitionValue(text, f.column.Type, nil)
-	if err != nil || v.State != connectors.Present {
+	if err != nil {
 		return v, err
+	}
+	if v.State != connectors.Present {
+		return v, nil
 	}
 
 	var start time.Time

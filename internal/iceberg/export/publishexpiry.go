@@ -60,7 +60,10 @@ func (s *snapshot) firstCommit() time.Time {
 // wantedAge returns how long the entry should keep a replaced snapshot.
 func (r *remote) wantedAge() time.Duration {
 	ms, err := strconv.ParseInt(r.Properties[maxAgeKey], 10, 64)
-	if err != nil || ms < 0 {
+	if err != nil {
+		return keepPublished
+	}
+	if ms < 0 {
 		return keepPublished
 	}
 	return time.Duration(min(ms, (365*keepPublished).Milliseconds())) * time.Millisecond

@@ -12,8 +12,11 @@ import (
 // runAndFindOriginals is like run, and then reports the files from which the scope's tables were copied (silver.continue). Those belong to
 // the user, so Sluice never deletes them.
 func (j *job) runAndFindOriginals(ctx context.Context) error {
-	if err := j.run(ctx); err != nil || j.order.Found == nil {
+	if err := j.run(ctx); err != nil {
 		return err
+	}
+	if j.order.Found == nil {
+		return nil
 	}
 
 	for _, t := range j.scope.silver {

@@ -244,7 +244,10 @@ func (c *Columns) ReadJSON(col int, text string) (v connectors.Value, rescued st
 	}
 
 	raw, err := json.Marshal(json.RawMessage(text)) // as Rescue.JSON will spell it
-	if err != nil || found.Has(nestedjson.Malformed) {
+	if err != nil {
+		return v, TextJSON(text)
+	}
+	if found.Has(nestedjson.Malformed) {
 		return v, TextJSON(text)
 	}
 	return v, string(raw)

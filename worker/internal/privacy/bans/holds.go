@@ -77,8 +77,11 @@ func (w *columnWatch) checkDecided(doubts []doubt) error {
 // loadDecidedBans applies the connector's decisions to the stored bans of its topic, and returns the result. That may be nil.
 func (t *Topic) loadDecidedBans(ctx context.Context) (*Bans, error) {
 	stored, err := t.cache.load(ctx, t.opts.Bucket, t.opts.Topic)
-	if err != nil || stored == nil {
+	if err != nil {
 		return nil, err
+	}
+	if stored == nil {
+		return nil, nil
 	}
 
 	bans := *stored

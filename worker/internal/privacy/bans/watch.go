@@ -145,7 +145,10 @@ func (w *columnWatch) decode(rec *connectors.Record) *sighting {
 	whole.JoinValue()
 	connectors.Recycle(w.scrubber.Decoder())
 	changes, err := w.scrubber.Decode(&whole)
-	if err != nil || len(changes) == 0 {
+	if err != nil {
+		return nil
+	}
+	if len(changes) == 0 {
 		return nil
 	}
 

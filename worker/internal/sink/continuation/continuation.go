@@ -109,8 +109,11 @@ func readProgress(ctx context.Context, lake store.Bucket, cfg *config.Sink, topi
 // be read, since their rows cannot be told from new ones.
 func Starts(ctx context.Context, lake store.Bucket, cfg *config.Sink, topic string) (map[int32]int64, error) {
 	p, err := readProgress(ctx, lake, cfg, topic)
-	if p.origin == nil || err != nil {
+	if err != nil {
 		return nil, err
+	}
+	if p.origin == nil {
+		return nil, nil
 	}
 	return p.origin.Topics[topic].Offsets, nil
 }
@@ -123,7 +126,10 @@ func (s Sink) Check(ctx context.Context, lake store.Bucket, client *kafka.Client
 
 	cfg := h.cfg
 	p, err := readProgress(ctx, lake, cfg, topics[0])
-	if err != nil || p.isComplete() { // A lake that is down must not prevent changes.
+	if err != nil { // A lake that is down must not prevent changes.
+		return nil
+	}
+	if p.isComplete() {
 		return nil
 	}
 

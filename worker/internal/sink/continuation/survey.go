@@ -105,9 +105,13 @@ func (h *handover) readIceberg(ctx context.Context, t *oldTable) (found bool, _ 
 	if err != nil {
 		return false, err
 	}
+
 	entry, err := client.Load(ctx, name)
-	if entry == nil || err != nil {
+	if err != nil {
 		return false, err
+	}
+	if entry == nil {
+		return false, nil
 	}
 
 	t.iceberg, err = foreign.Parse(entry.Metadata, h.cfg.SilverCompatibility == "full")

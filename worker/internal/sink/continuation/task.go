@@ -102,8 +102,11 @@ var errMoved = errors.New("the old table or its offsets have changed while its f
 // createTables creates the tables that remain to be created.
 func (h *handover) createTables(ctx context.Context, task *class.Task) error {
 	p, err := readProgress(ctx, h.lake, h.cfg, h.topics[0])
-	if err != nil || p.isComplete() {
+	if err != nil {
 		return err
+	}
+	if p.isComplete() {
+		return nil
 	}
 
 	task.Status.Waiting("checking the table to continue")

@@ -91,8 +91,11 @@ func waitWhile(ctx context.Context, pumps []*pump, whyWait func() (string, error
 
 	for {
 		reason, err := whyWait()
-		if err != nil || reason == "" {
+		if err != nil {
 			return waited, err
+		}
+		if reason == "" {
+			return waited, nil
 		}
 
 		waited = true

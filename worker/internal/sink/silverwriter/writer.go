@@ -119,8 +119,11 @@ func (w *Writer) Offsets(ctx context.Context) (map[int32]int64, error) {
 	if w.noteObstacle(w.only, err) {
 		return w.offsetsWithoutMerger(ctx)
 	}
-	if err != nil || t.snapshot == nil {
+	if err != nil {
 		return nil, err
+	}
+	if t.snapshot == nil {
+		return nil, nil
 	}
 	return silver.AppendedOffsets(t.snapshot)[w.opts.Topic], nil
 }

@@ -47,8 +47,11 @@ func (r *Runner) leaveBronze(ctx context.Context, lake store.Bucket, cfg *config
 	if former != nil {
 		reason, err = whyNotMerged(ctx, cfg, former, topic)
 	}
-	if err != nil || reason != "" {
+	if err != nil {
 		return reason, err
+	}
+	if reason != "" {
+		return reason, nil
 	}
 
 	offsets, err := r.Tables.OpenOrCreate(ctx, lake, cfg.OffsetsTable(topic), bronze.OffsetsTableOptions(topic))
@@ -117,8 +120,11 @@ func firstMisfit(ctx context.Context, cfg *config.Sink, former *delta.Snapshot, 
 
 func (r *Runner) returnToBronze(ctx context.Context, lake store.Bucket, cfg *config.Sink, topic string) error {
 	offsets, err := layout.NewestOrNil(r.Tables.Open(ctx, lake, cfg.OffsetsTable(topic)))
-	if err != nil || offsets == nil || !bronze.IsInUse(offsets) {
+	if err != nil {
 		return err
+	}
+	if offsets == nil || !bronze.IsInUse(offsets) {
+		return nil
 	}
 
 	table, err := r.Tables.OpenOrCreate(ctx, lake, cfg.BronzeTable(topic), bronze.TableOptions(topic))

@@ -142,8 +142,12 @@ func (run *tableRun) readBacklog(ctx context.Context, input *bronzeInput, budget
 	began := time.Now()
 	for bytes < budget && time.Since(began) <= maxReadTime {
 		files := b.rows.Ahead()
-		if ok, err := run.admitPiece(ctx, b.rows, more || len(out) > 0); err != nil || !ok {
+		ok, err := run.admitPiece(ctx, b.rows, more || len(out) > 0)
+		if err != nil {
 			return out, bytes, err
+		}
+		if !ok {
+			return out, bytes, nil
 		}
 
 		refused, row, err := b.rows.PackNext(packer)
@@ -188,8 +192,12 @@ const largePiece = 2 << 20
 func (run *tableRun) admitPiece(ctx context.Context, rows *bronze.Backlog, more bool) (bool, error) {
 	decoded := rows.DecodedAhead(ctx)
 	need := max(run.decodeMemory.Estimate(rows.Ahead()), decoded)
-	if ok, err := run.decodeMemory.Reserve(ctx, need, true); ok || err != nil {
+	ok, err := run.decodeMemory.Reserve(ctx, need, true)
+	if err != nil {
 		return ok, err
+	}
+	if ok {
+		return true, nil
 	}
 	if decoded >= largePiece { // every table that catches up would hold one
 		rows.Pause()

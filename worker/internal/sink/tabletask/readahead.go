@@ -102,8 +102,11 @@ func (run *tableRun) mergeAndPrefetch(ctx context.Context, merge func() error) (
 
 	merged.Store(true)
 	_ = reader.Wait() // for the version that it is reading
-	if err != nil || len(ahead.versions) == 0 {
+	if err != nil {
 		return nil, err
+	}
+	if len(ahead.versions) == 0 {
+		return nil, nil
 	}
 	return ahead, nil
 }

@@ -137,8 +137,12 @@ func newTableRun(env *sinktask.TaskRun, cfg *config.Sink, policy lifecycle.Polic
 // addTopic makes the run read the bronze table of a topic.
 func (run *tableRun) addTopic(topic string) error {
 	run.topics[topic] = true
-	if reads, err := run.readsBronzeOf(run.env.Ctx, topic); err != nil || !reads {
+	reads, err := run.readsBronzeOf(run.env.Ctx, topic)
+	if err != nil {
 		return err
+	}
+	if !reads {
+		return nil
 	}
 
 	path := run.cfg.BronzeTable(topic)

@@ -228,8 +228,11 @@ func (table *silverTable) handleMisfit(ctx context.Context, opening error) error
 
 	setting, fact := table.run.cfg.Reword(misfit.Key), table.run.cfg.Reword(misfit.Fact)
 	err = table.handle(ctx, lifecycle.SettingsConflict{Setting: setting, Fact: fact, Empty: t.Cached().NumFiles() == 0})
-	if err != nil || table.isBlocked() {
+	if err != nil {
 		return err
+	}
+	if table.isBlocked() {
+		return nil
 	}
 	return opening
 }

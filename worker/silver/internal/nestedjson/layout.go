@@ -123,7 +123,10 @@ func declaredAt(declared map[string]string, path string) (smt.ColumnType, bool) 
 	}
 
 	types, err := smt.ParseTypes("member:" + declared[found])
-	if err != nil || len(types) != 1 {
+	if err != nil {
+		return smt.ColumnType{}, false
+	}
+	if len(types) != 1 {
 		return smt.ColumnType{}, false
 	}
 	return types[0], true
