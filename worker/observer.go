@@ -26,7 +26,7 @@ var ErrNoProgressReports = observer.ErrUnsupported
 // before the Runtime is used. node has the agreed state without corrections, and ask returns the result of Progress on any node.
 func (r *Runtime) NewObserver(node class.Node, ask func(ctx context.Context, node string) (ProgressReport, error)) *Observer {
 	ob := observer.New(observer.Options{Node: node, Defaults: r.opts.Defaults, Ask: ask, StallAfter: r.opts.StallAfter, Logger: r.log})
-	r.sinks.Correct = ob.CorrectLags
+	r.sinks.CorrectLags = ob.CorrectLags
 	return ob
 }
 

@@ -186,7 +186,9 @@ func (r *Runtime) Run(ctx context.Context) error {
 	helpersCtx, stopHelpers := context.WithCancel(context.WithoutCancel(ctx))
 	var helpers sync.WaitGroup
 	memory := &memoryWatch{o: &r.opts, held: func() int64 { return heldMemory(r.opts.MemoryLimit) }}
-	loops := []func(context.Context){r.sinks.MirrorOffsets, r.status.run, r.sinks.TidyIndexes, r.disks.run, memory.run, r.watchSpending}
+	loops := []func(context.Context){
+		r.sinks.CommitGroupOffsets, r.status.run, r.sinks.TidyIndexes, r.disks.run, memory.run, r.watchSpending,
+	}
 	for _, helper := range loops {
 		helpers.Go(func() { helper(helpersCtx) })
 	}

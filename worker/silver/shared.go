@@ -39,13 +39,13 @@ func IsBeingRebuilt(s *delta.Snapshot) bool {
 // sharing is what a Merger needs only for a shared table.
 type sharing struct {
 	encoded *Encoded // during Append
-	// holdsUntil is the value of holdApp that this Merger has stored, or 0 once it has released the table.
-	holdsUntil int64
+	// pausesUntil is the value of pauseApp that this Merger has stored, or 0 once it has released the table.
+	pausesUntil int64
 	// commits counts the commits outside of merges, which tells a successful change of columns from a lost one.
 	commits int
-	// seenHold is the last value of holdApp that another Merger has stored, and seenHoldAt when this one found it.
-	seenHold   int64
-	seenHoldAt time.Time
+	// seenPause is the last value of pauseApp that another Merger has stored, and seenPauseAt when this one found it.
+	seenPause   int64
+	seenPauseAt time.Time
 	// sawNoTable reports that the Merger was opened before the table was created.
 	sawNoTable bool
 }
@@ -71,13 +71,13 @@ func (m *Merger) admit(ctx context.Context, call *mergeCall) error {
 	if err := m.checkEncoded(call.batches); err != nil {
 		return err
 	}
-	if !m.isHeldByOther() {
+	if !m.isPausedByOther() {
 		return nil
 	}
 
 	m.ready = false
 	call.attempt, call.lost = 0, -1 // waiting is not losing
-	if !delay.Sleep(ctx, holdPoll) {
+	if !delay.Sleep(ctx, pausePoll) {
 		return ctx.Err()
 	}
 	return nil
@@ -87,14 +87,14 @@ func (m *Merger) admit(ctx context.Context, call *mergeCall) error {
 // longer than the gap between two appends, and would lose forever. So a Merger that has lost asks the others to pause: it stores the time
 // until which they wait, and releases them when it is done. Clocks decide only how long they wait, never whether a commit is valid.
 const (
-	holdApp    = "sluice-hold1/until" // in Unix ms; 1 is the version of this format
+	pauseApp   = "sluice-hold1/until" // in Unix ms; 1 is the version of this format
 	releaseApp = "sluice-hold1/released"
 
-	holdPoll = 200 * time.Millisecond
-	// minHold is added to the time that the holder expects to need.
-	minHold = 5 * time.Second
-	// maxHold limits the wait for a holder whose clock is ahead.
-	maxHold = 10 * time.Minute
+	pausePoll = 200 * time.Millisecond
+	// minPause is added to the time that a Merger expects to need when it asks for a pause.
+	minPause = 5 * time.Second
+	// maxPause limits the wait for a Merger whose clock is ahead.
+	maxPause = 10 * time.Minute
 	// A Merger asks for a pause after losing lostAttempts in a row, or one that has taken longAttempt.
 	lostAttempts, longAttempt = 3, time.Second
 )
@@ -106,47 +106,47 @@ func txnOf(s *delta.Snapshot, app string) int64 {
 	return -1
 }
 
-// isHeldByOther reports whether another Merger has asked for a pause in the loaded version.
-func (m *Merger) isHeldByOther() bool {
+// isPausedByOther reports whether another Merger has asked for a pause in the loaded version.
+func (m *Merger) isPausedByOther() bool {
 	if !m.isShared() || m.Snap == nil {
 		return false
 	}
-	until := txnOf(m.Snap, holdApp)
-	if until == m.holdsUntil || until <= txnOf(m.Snap, releaseApp) {
+	until := txnOf(m.Snap, pauseApp)
+	if until == m.pausesUntil || until <= txnOf(m.Snap, releaseApp) {
 		return false
 	}
 
 	now := m.now()
-	if until != m.seenHold {
-		m.seenHold, m.seenHoldAt = until, now
+	if until != m.seenPause {
+		m.seenPause, m.seenPauseAt = until, now
 	}
-	return until > now.UnixMilli() && now.Sub(m.seenHoldAt) < maxHold
+	return until > now.UnixMilli() && now.Sub(m.seenPauseAt) < maxPause
 }
 
-// holdIfLosing asks for a pause if the attempts of a call are unlikely to succeed without. The last one has taken some time.
-func (m *Merger) holdIfLosing(ctx context.Context, call *mergeCall, took time.Duration) error {
+// pauseOthersIfLosing asks for a pause if a merge is unlikely to succeed without one. took is the duration of its last attempt.
+func (m *Merger) pauseOthersIfLosing(ctx context.Context, call *mergeCall, took time.Duration) error {
 	isLosing := call.lost >= lostAttempts || (call.lost > 0 && took >= longAttempt)
-	if !m.isShared() || m.Delta == nil || !isLosing || m.holdsUntil > m.now().Add(2*took).UnixMilli() {
+	if !m.isShared() || m.Delta == nil || !isLosing || m.pausesUntil > m.now().Add(2*took).UnixMilli() {
 		return nil
 	}
-	return m.holdOthers(ctx, 3*took+minHold)
+	return m.pauseOthers(ctx, 3*took+minPause)
 }
 
-// holdOthers asks the other writers to pause, unless one of them has just done that. The Merger is not ready afterwards.
-func (m *Merger) holdOthers(ctx context.Context, span time.Duration) error {
+// pauseOthers asks the other writers to pause, unless one of them has just done that. The Merger is not ready afterwards.
+func (m *Merger) pauseOthers(ctx context.Context, span time.Duration) error {
 	if err := m.load(ctx); err != nil {
 		return err
 	}
-	if m.isHeldByOther() {
+	if m.isPausedByOther() {
 		return nil
 	}
 
-	from := txnOf(m.Snap, holdApp)
+	from := txnOf(m.Snap, pauseApp)
 	until := max(from+1, m.now().Add(span).UnixMilli())
-	outcome := m.commitTxn(ctx, "HOLD WRITERS", holdApp, from, until)
+	outcome := m.commitTxn(ctx, "HOLD WRITERS", pauseApp, from, until)
 	switch {
 	case outcome.Kind == delta.Committed:
-		m.holdsUntil = until
+		m.pausesUntil = until
 	case !errors.Is(outcome.Err, delta.ErrConflict) && !errors.Is(outcome.Err, delta.ErrProgress):
 		return outcome.Err
 	}
@@ -156,12 +156,12 @@ func (m *Merger) holdOthers(ctx context.Context, span time.Duration) error {
 
 // releaseOthers ends the pause that this Merger has asked for, if any. If that fails, the others wait until its time is over.
 func (m *Merger) releaseOthers(ctx context.Context) {
-	until := m.holdsUntil
+	until := m.pausesUntil
 	if until == 0 {
 		return
 	}
 
-	m.holdsUntil = 0
+	m.pausesUntil = 0
 	from := txnOf(m.Delta.Cached(), releaseApp)
 	if from >= until {
 		return
@@ -188,13 +188,13 @@ func (m *Merger) completeWideningAlone(ctx context.Context) error {
 
 	defer m.releaseOthers(ctx)
 
-	if err := m.holdOthers(ctx, 2*minHold); err != nil {
+	if err := m.pauseOthers(ctx, 2*minPause); err != nil {
 		return err
 	}
 	if err := m.load(ctx); err != nil {
 		return err
 	}
-	if m.holdsUntil == 0 || m.widening == nil || !m.widensLater() {
+	if m.pausesUntil == 0 || m.widening == nil || !m.widensLater() {
 		return nil
 	}
 	return m.completeWidening(ctx)

@@ -15,12 +15,12 @@ import (
 )
 
 // runRecord keeps the cluster's record in the lake. If the lake is a backup, it restores that first, since no task runs without the
-// Keeper's admission.
+// Recorder's admission.
 func (n *Node) runRecord(ctx context.Context) error {
 	var keeping sync.WaitGroup
 	var result error
 	admit := sync.OnceFunc(func() {
-		keeping.Go(func() { result = n.keeper.Load().Run(ctx) })
+		keeping.Go(func() { result = n.recorder.Load().Run(ctx) })
 	})
 
 	for pause := time.Second; !n.restoreIfBackup(ctx, admit) && ctx.Err() == nil; pause = delay.Double(pause, time.Minute) {

@@ -50,8 +50,8 @@ func (n *Node) work(ctx context.Context, body []byte) ([]byte, error) {
 	if out, mine, err := n.files.Load().Answer(body); mine {
 		return out, err
 	}
-	if keeper := n.keeper.Load(); keeper != nil {
-		if out, mine, err := keeper.Answer(ctx, body); mine {
+	if recorder := n.recorder.Load(); recorder != nil {
+		if out, mine, err := recorder.Answer(ctx, body); mine {
 			return out, err
 		}
 	}

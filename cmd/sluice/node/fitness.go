@@ -35,8 +35,8 @@ func (n *Node) pingBroker(ctx context.Context) error {
 }
 
 func (n *Node) pingLake(ctx context.Context) error {
-	if keeper := n.keeper.Load(); keeper != nil {
-		return keeper.Probe(ctx)
+	if recorder := n.recorder.Load(); recorder != nil {
+		return recorder.Probe(ctx)
 	}
 	return nil
 }
@@ -81,8 +81,8 @@ func (n *Node) fitness() ownership.Fitness {
 		f.Blocked = missing.blocked
 	}
 
-	if keeper := n.keeper.Load(); keeper != nil {
-		if verdict, reason := keeper.Verdict(); lake == ownership.Reachable || verdict == ownership.DifferentLake {
+	if recorder := n.recorder.Load(); recorder != nil {
+		if verdict, reason := recorder.Verdict(); lake == ownership.Reachable || verdict == ownership.DifferentLake {
 			f.Lake = verdict
 			f.Reason = reason
 		}

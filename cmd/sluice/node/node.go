@@ -94,8 +94,8 @@ type Node struct {
 	kafkaProbe *probe
 	lakeProbe  *probe
 	writes     *writecheck.Monitor
-	keeper     atomic.Pointer[clusterstate.Keeper] // nil: the node keeps no record in a lake, or not yet
-	running    atomic.Pointer[worker.Runtime]      // the worker, once it exists: other nodes may send requests before
+	recorder   atomic.Pointer[clusterstate.Recorder] // nil: the node keeps no record in a lake, or not yet
+	running    atomic.Pointer[worker.Runtime]        // the worker, once it exists: other nodes may send requests before
 
 	files atomic.Pointer[connectordir.Syncer] // nil: the node has no connectors.dir
 	// backupChecked reports whether the lake is known not to be a backup that waits to be restored.
@@ -214,7 +214,7 @@ func (n *Node) Run(ctx context.Context) error {
 	defer stopWorker()
 
 	part("probes", workerHard, n.runProbes)
-	if n.keeper.Load() != nil {
+	if n.recorder.Load() != nil {
 		part("record", workerHard, n.runRecord)
 	}
 	workerDone := part("worker", workerHard, n.worker.Run)

@@ -31,9 +31,9 @@ func (n *Node) keepDismissals(ctx context.Context) error {
 	return n.dismissals().Run(ctx)
 }
 
-func (n *Node) dismissals() *dismissals.Keeper {
+func (n *Node) dismissals() *dismissals.Syncer {
 	leads := func() bool { return n.coord.LeaderInfo().Self && n.coord.HoldsLease() }
-	return &dismissals.Keeper{Cluster: n.coord, Leads: leads, Lake: n.names.bucket, Log: n.log}
+	return &dismissals.Syncer{Cluster: n.coord, Leads: leads, Lake: n.names.bucket, Log: n.log}
 }
 
 // mirrorSinks returns api.Options.MirrorSinks.

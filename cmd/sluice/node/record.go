@@ -63,7 +63,7 @@ func (n *Node) createKeeper() (worker.Ownership, error) {
 	}
 
 	host, _ := os.Hostname() // without it, a lost cluster is recognized some seconds later
-	keeper := clusterstate.New(clusterstate.Options{
+	recorder := clusterstate.New(clusterstate.Options{
 		Self:    clusterstate.Node{ID: n.coord.NodeID(), Host: host, DataDir: dir},
 		Cluster: n.coord,
 		Lake:    n.names.bucket,
@@ -71,33 +71,33 @@ func (n *Node) createKeeper() (worker.Ownership, error) {
 		Log:     n.log,
 	})
 
-	n.keeper.Store(keeper)
+	n.recorder.Store(recorder)
 	problems := prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "sluice_cluster_problems",
 		Help: "Problems of the whole cluster: lost connectors, or connectors that are not saved in the lake.",
-	}, func() float64 { return float64(len(keeper.Problems())) })
-	return admittedOwnership{n.coord, keeper}, n.metrics.Register(problems)
+	}, func() float64 { return float64(len(recorder.Problems())) })
+	return admittedOwnership{n.coord, recorder}, n.metrics.Register(problems)
 }
 
 // undisputed implements coordinator.Options.Undisputed.
 func (n *Node) undisputed() bool {
-	keeper := n.keeper.Load()
-	return keeper != nil && keeper.Undisputed()
+	recorder := n.recorder.Load()
+	return recorder != nil && recorder.Undisputed()
 }
 
 // formerOwners implements worker.ErasureOptions.FormerOwners.
 func (n *Node) formerOwners(ctx context.Context) (fence ownership.Fence, err error) {
 	fence = ownership.Fence{Cluster: n.coord.ClusterID(), Index: n.coord.MembersChangedAt()}
-	if keeper := n.keeper.Load(); keeper != nil { // without a record, no node continues after its lease
-		fence.Index, err = keeper.AwaitFormerOwners(ctx)
+	if recorder := n.recorder.Load(); recorder != nil { // without a record, no node continues after its lease
+		fence.Index, err = recorder.AwaitFormerOwners(ctx)
 	}
 	return fence, err
 }
 
 // serveRecord makes the REST API save its changes in the record, and restore from the records of other clusters.
 func (n *Node) serveRecord() {
-	if keeper := n.keeper.Load(); keeper != nil {
-		n.api.SaveChanges(recordBackup{keeper})
+	if recorder := n.recorder.Load(); recorder != nil {
+		n.api.SaveChanges(recordBackup{recorder})
 	}
 	n.api.ServeRestore(n.restoreFromLake)
 }
@@ -107,19 +107,19 @@ func (n *Node) problems(ctx context.Context) []string {
 	if awaited := n.coord.Awaited(); awaited != "" {
 		return []string{"node " + n.coord.NodeID() + " is waiting for " + awaited}
 	}
-	keeper := n.keeper.Load()
-	if keeper == nil {
+	recorder := n.recorder.Load()
+	if recorder == nil {
 		return n.fileProblems()
 	}
-	keeper.AwaitStart(ctx)
-	return slices.Concat(keeper.Problems(), n.fileProblems())
+	recorder.AwaitStart(ctx)
+	return slices.Concat(recorder.Problems(), n.fileProblems())
 }
 
 // admittedOwnership hides a node's tasks until it has compared its lake with those of the other nodes. A node that has restarted with a
 // different lake would otherwise write tables there before the leader moves its tasks.
 type admittedOwnership struct {
 	*coordinator.Coordinator
-	keeper *clusterstate.Keeper
+	recorder *clusterstate.Recorder
 }
 
 var _ worker.Lease = admittedOwnership{}
@@ -127,7 +127,7 @@ var _ worker.Lease = admittedOwnership{}
 // Owned implements worker.Ownership.
 func (o admittedOwnership) Owned() ([]ownership.Connector, []ownership.Assignment, <-chan struct{}) {
 	connectors, assignments, changed := o.Coordinator.Owned()
-	if len(assignments) == 0 || o.keeper.Admitted() {
+	if len(assignments) == 0 || o.recorder.Admitted() {
 		return connectors, assignments, changed
 	}
 	again := make(chan struct{})
@@ -136,7 +136,7 @@ func (o admittedOwnership) Owned() ([]ownership.Connector, []ownership.Assignmen
 }
 
 // recordBackup saves changes before they are acknowledged. It never fails, because the Raft log has them.
-type recordBackup struct{ keeper *clusterstate.Keeper }
+type recordBackup struct{ recorder *clusterstate.Recorder }
 
 var _ api.Backup = recordBackup{}
 
@@ -145,6 +145,6 @@ func (recordBackup) AwaitRestored(context.Context) error { return nil }
 
 // Save implements api.Backup.
 func (b recordBackup) Save(ctx context.Context) error {
-	b.keeper.SaveChanges(ctx)
+	b.recorder.SaveChanges(ctx)
 	return nil
 }

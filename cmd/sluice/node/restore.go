@@ -91,12 +91,12 @@ func (n *Node) sourcesLast(connectors []ownership.Connector) []ownership.Connect
 }
 
 func (n *Node) lostRecord(ctx context.Context, cluster string) (clusterstate.Record, error) {
-	keeper := n.keeper.Load()
+	recorder := n.recorder.Load()
 	switch {
 	case n.isMirror():
 		return clusterstate.Record{}, ownership.Errorf(ownership.ErrInvalid, "this node is a mirror, which restores its connectors by itself "+
 			"when it starts")
-	case keeper == nil:
+	case recorder == nil:
 		return clusterstate.Record{}, ownership.Errorf(ownership.ErrInvalid, "this node has no lake.url: start the nodes with the lake.url of "+
 			"the earlier cluster")
 	}
@@ -104,10 +104,10 @@ func (n *Node) lostRecord(ctx context.Context, cluster string) (clusterstate.Rec
 	if err := n.coord.Sync(ctx); err != nil {
 		return clusterstate.Record{}, err
 	}
-	if verdict, reason := keeper.Verdict(); verdict == ownership.DifferentLake {
+	if verdict, reason := recorder.Verdict(); verdict == ownership.DifferentLake {
 		return clusterstate.Record{}, ownership.Errorf(ownership.ErrConflict, "node %s cannot restore: %s", n.coord.NodeID(), reason)
 	}
-	return keeper.Lost(ctx, cluster)
+	return recorder.Lost(ctx, cluster)
 }
 
 // addDashboards creates the dashboards that the cluster does not have, and returns their names.

@@ -48,20 +48,20 @@ type transaction struct {
 	head
 	begun      bool
 	start      place
-	events     *held
+	events     *eventBuffer
 	savepoints map[string]int64
 	xid        string
 }
 
 type prepared struct {
 	xid    string
-	events *held
+	events *eventBuffer
 	before resume
 }
 
 // Open implements capture.Database.
 func (d *database) Open(ctx context.Context, from capture.Position, _ map[capture.TableID][]string) (_ capture.Log, err error) {
-	l := &log{db: d, floor: from.Commit, tx: transaction{events: &held{dir: d.o.TempDir}, savepoints: map[string]int64{}}}
+	l := &log{db: d, floor: from.Commit, tx: transaction{events: &eventBuffer{dir: d.o.TempDir}, savepoints: map[string]int64{}}}
 	defer func() {
 		if err != nil {
 			l.Close()
@@ -324,10 +324,10 @@ func (l *log) prepare() error {
 	}
 
 	l.prepared = append(l.prepared, prepared{xid: l.tx.xid, events: events, before: l.resumePoint()})
-	l.tx.events = &held{dir: events.dir}
+	l.tx.events = &eventBuffer{dir: events.dir}
 	l.finish()
 	var err error
-	if inMemory > maxHeld {
+	if inMemory > maxInMemory {
 		err = events.spill(nil)
 	}
 	events.memory = slices.Clone(events.memory)

@@ -20,7 +20,7 @@ func TestOffsetsThatWrapOrAreMissing(t *testing.T) {
 		db:     &database{mariaDB: true},
 		stream: &stream{at: place{"b.000002", start}, created: 9},
 		gtids:  gtids,
-		tx:     transaction{events: &held{}},
+		tx:     transaction{events: &eventBuffer{}},
 	}
 
 	l.boundary()

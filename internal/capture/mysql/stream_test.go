@@ -195,7 +195,7 @@ func TestLargePreparedTransactions(t *testing.T) {
 	b := newBinlog(false)
 	for _, xid := range []string{"a", "b"} {
 		b.begin().mapTable()
-		for range maxHeld * 2 / 3 / 1000 {
+		for range maxInMemory * 2 / 3 / 1000 {
 			b.add(replication.WRITE_ROWS_EVENTv2, tableOne+"\xe8\x03"+strings.Repeat("x", 998)+"\x01\x01\x00"+xid+"\x00\x00\x00")
 		}
 		b.query("XA END "+xid).add(replication.XA_PREPARE_LOG_EVENT, "\x00")
@@ -206,7 +206,7 @@ func TestLargePreparedTransactions(t *testing.T) {
 	f.ok(f.open(startOfFile))
 	got, err := readAll(f)
 	wantError[error](f, err, "has ended the stream")
-	f.equal([]any{len(got), slices.Compact(got)}, []any{2 * (maxHeld * 2 / 3 / 1000), []string{"98", "97"}})
+	f.equal([]any{len(got), slices.Compact(got)}, []any{2 * (maxInMemory * 2 / 3 / 1000), []string{"98", "97"}})
 
 	f.o.TempDir = filepath.Join(t.TempDir(), "file")
 	f.ok(os.WriteFile(f.o.TempDir, nil, 0o600))
@@ -302,10 +302,10 @@ func TestSilentServer(t *testing.T) {
 }
 
 // A transaction comes back as it was added and rolled back, whichever parts of it are in a file.
-func TestHeldEvents(t *testing.T) {
+func TestEventBuffer(t *testing.T) {
 	f := &fixture{T: t}
 	rng := rand.New(rand.NewPCG(3, 4))
-	h := &held{dir: filepath.Join(t.TempDir(), "not yet there")}
+	h := &eventBuffer{dir: filepath.Join(t.TempDir(), "not yet there")}
 	for range 20 {
 		var want [][]byte
 		var sizes []int64
@@ -317,10 +317,10 @@ func TestHeldEvents(t *testing.T) {
 				continue
 			}
 
-			body := bytes.Repeat([]byte{byte(rng.IntN(256))}, 1+[]int{0, 1000, maxHeld / 3, maxHeld}[rng.IntN(4)])
+			body := bytes.Repeat([]byte{byte(rng.IntN(256))}, 1+[]int{0, 1000, maxInMemory / 3, maxInMemory}[rng.IntN(4)])
 			want, sizes = append(want, body), append(sizes, h.size())
 			f.ok(h.add(replication.EventType(body[0]), body))
-			f.equal(len(h.memory) <= maxHeld, true)
+			f.equal(len(h.memory) <= maxInMemory, true)
 		}
 
 		left, _ := os.ReadDir(h.dir) // A crash must leave no file behind.
@@ -340,5 +340,5 @@ func TestHeldEvents(t *testing.T) {
 
 	h.dir = filepath.Join(t.TempDir(), "file")
 	f.ok(os.WriteFile(h.dir, nil, 0o600))
-	wantError[error](f, h.add(1, make([]byte, maxHeld)), "keep a large transaction in "+h.dir)
+	wantError[error](f, h.add(1, make([]byte, maxInMemory)), "keep a large transaction in "+h.dir)
 }

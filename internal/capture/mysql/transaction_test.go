@@ -80,7 +80,7 @@ func largeTransactions(f *fixture) {
 				inMemory = max(inMemory, cap(f.log.(*log).tx.events.memory))
 			}
 		}))
-		f.equal([]any{rows, bytes, inMemory < 2*maxHeld}, []any{4097, 4096*1500 + 17000000, true})
+		f.equal([]any{rows, bytes, inMemory < 2*maxInMemory}, []any{4097, 4096*1500 + 17000000, true})
 	}
 
 	f.equal(len(must(os.ReadDir(f.o.TempDir))(f)), 0)

@@ -63,8 +63,8 @@ type (
 	GraphChecker interface {
 		CheckGraph(g *lineage.Graph) []config.Problem
 	}
-	// Keeper reports whether a task that runs with an earlier configuration of the same class may go on. Without it all tasks restart.
-	Keeper interface {
+	// Reuser reports whether a task that runs with an earlier configuration of the same class may go on. Without it all tasks restart.
+	Reuser interface {
 		Keeps(old Connector) func(ownership.Task) bool
 	}
 	// Finisher completes its work on a topic after that has left the configuration. PlanRemovals returns all tasks, and the removed topics

@@ -15,7 +15,7 @@ func (cs *Connectors) Unaffected(old, next ownership.Connector, tasks []ownershi
 		return nil
 	}
 
-	keeper, err := able[class.Keeper](cs, next, "keeping tasks")
+	keeper, err := able[class.Reuser](cs, next, "keeping tasks")
 	if err != nil {
 		return nil
 	}

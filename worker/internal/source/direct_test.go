@@ -77,7 +77,7 @@ func restartEmpty(r *directRig) {
 func pauseSink(r *directRig) {
 	r.setSink("lake", ownership.TargetPaused)
 	r.write(10)
-	r.expectText(r.awaitNotice(kindHeld).Text, "sink lake", "table db.public.", "MiB", "sluice connector resume lake")
+	r.expectText(r.awaitNotice(kindHeldUp).Text, "sink lake", "table db.public.", "MiB", "sluice connector resume lake")
 
 	for range 200 {
 		r.expectText(r.owner.Status().Waiting, "sink lake")

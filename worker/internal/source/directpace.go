@@ -112,7 +112,7 @@ func (r *session) tick(now time.Time) error {
 	}
 	if r.reading {
 		r.reportProgress()
-		r.endHoldup(now)
+		r.endSinkWait(now)
 	}
 	return nil
 }

@@ -120,7 +120,7 @@ func TestSkippedRecordStaysSkippedAfterARestart(t *testing.T) {
 			r.await("the task to stop at a record", func() bool {
 				l, err := book.Read(r.ctx(), "lake", time.Now())
 				r.must(err)
-				return l.Open.Len() >= open && slices.Contains(r.kinds(), kindHeld)
+				return l.Open.Len() >= open && slices.Contains(r.kinds(), kindHeldUp)
 			})
 
 			r.node.kill()
@@ -129,7 +129,7 @@ func TestSkippedRecordStaysSkippedAfterARestart(t *testing.T) {
 				return nil
 			})
 			r.must(err)
-			r.notices.Clear(r.awaitNotice(kindHeld).Key)
+			r.notices.Clear(r.awaitNotice(kindHeldUp).Key)
 		}
 
 		r.startNode()

@@ -55,14 +55,14 @@ type session struct {
 	still        standstill
 
 	// Only a direct source uses these.
-	direct      *directWriter            // the same as writer
-	deferred    map[capture.TableID]bool // dirty tables that can wait for the next checkpoint
-	spacing     time.Duration            // between checkpoints while there are changes
-	budgets     map[string]*round.Budget // by sink
-	synced      time.Time                // when the last barrier began
-	ticked      time.Time
-	awaitsSinks bool // the session waits for its first barriers
-	heldCleared bool
+	direct          *directWriter            // the same as writer
+	deferred        map[capture.TableID]bool // dirty tables that can wait for the next checkpoint
+	spacing         time.Duration            // between checkpoints while there are changes
+	budgets         map[string]*round.Budget // by sink
+	synced          time.Time                // when the last barrier began
+	ticked          time.Time
+	awaitsSinks     bool // the session waits for its first barriers
+	sinkWaitCleared bool
 }
 
 func (s *Source) runSession(ctx context.Context) (err error) {

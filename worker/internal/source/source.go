@@ -122,10 +122,10 @@ type Source struct {
 	failedAt uint64
 	stuck    bool
 
-	mu     sync.Mutex
-	status capture.Status
-	rows   []*atomic.Int64 // for each of status.Tables, or nil
-	holdup holdup
+	mu       sync.Mutex
+	status   capture.Status
+	rows     []*atomic.Int64 // for each of status.Tables, or nil
+	sinkWait sinkWait
 }
 
 // request is work for the goroutine of the session, which does it between two transactions.
@@ -263,7 +263,7 @@ func (s *Source) Status() capture.Status {
 	defer s.mu.Unlock()
 
 	st := s.status
-	if st.HeldBy != nil { // A holdup outlasts sessions, each of which resets Waiting.
+	if st.HeldBy != nil { // A wait for sinks outlasts sessions, each of which resets Waiting.
 		st.Waiting = cmp.Or(st.Waiting, st.HeldBy.Cause())
 	}
 

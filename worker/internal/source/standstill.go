@@ -9,10 +9,10 @@ import (
 	"sluice.io/sluice/internal/redact"
 )
 
-// Besides its sinks (holdup.go), two things can keep a running source from delivering any changes.
+// Besides its sinks (sinkwait.go), two things can keep a running source from delivering any changes.
 var (
-	heldByServer = notice.Key{Kind: kindHeld, Subject: "database"}
-	notStarted   = notice.Key{Kind: kindHeld, Subject: "start"}
+	blockedByServer = notice.Key{Kind: kindHeldUp, Subject: "database"}
+	notStarted      = notice.Key{Kind: kindHeldUp, Subject: "start"}
 )
 
 // standstill is what a session knows about a log that does not move.
@@ -45,11 +45,11 @@ func (r *session) watchServer(ctx context.Context, kept capture.Retention) (err 
 	switch {
 	case cause == nil:
 		r.still = standstill{reached: r.reached}
-		r.Notices.Clear(heldByServer)
+		r.Notices.Clear(blockedByServer)
 	case r.still.since.IsZero():
 		r.still.since = time.Now()
 	case time.Since(r.still.since) >= r.pace.catalogue/2:
-		r.Notices.Raise(notice.Notice{Key: heldByServer, Standing: true, Text: cause.Text, Repair: cause.Repair})
+		r.Notices.Raise(notice.Notice{Key: blockedByServer, Standing: true, Text: cause.Text, Repair: cause.Repair})
 	}
 
 	return nil

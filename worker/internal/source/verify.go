@@ -21,8 +21,8 @@ import (
 )
 
 const (
-	// maxHold is how long the changes of a table wait for silver to reach a cut.
-	maxHold = time.Minute
+	// maxCutPause is how long the changes of a table wait for silver to reach a cut.
+	maxCutPause = time.Minute
 	// maxSilence is how long silver may stand still before the log is held. It outlasts the wait at the end of a snapshot.
 	maxSilence = 90 * time.Second
 	// verifyAttempts is how many cuts a comparison may need.
@@ -198,7 +198,7 @@ func (v *verification) attempt(ctx context.Context, wait time.Duration) (capture
 		return capture.Verdict{}, err
 	}
 	defer v.countBusy(time.Now())
-	held, release := context.WithTimeout(ctx, maxHold)
+	held, release := context.WithTimeout(ctx, maxCutPause)
 	defer release()
 
 	cut, err := v.cut(ctx, wait, held.Done())
@@ -209,7 +209,7 @@ func (v *verification) attempt(ctx context.Context, wait time.Duration) (capture
 
 	view, ends, err := v.awaitSilver(held)
 	if err != nil && held.Err() != nil && ctx.Err() == nil {
-		err = v.errSilent(maxHold)
+		err = v.errSilent(maxCutPause)
 	}
 	if err != nil {
 		return capture.Verdict{}, err
@@ -266,14 +266,14 @@ func (v *verification) compareAt(ctx context.Context, cut capture.Cut, view *sil
 
 func (v *verification) countBusy(since time.Time) { v.busy += time.Since(since) }
 
-// heldCut is a cut with the number of the session that made it.
-type heldCut struct {
+// sessionCut is a cut with the number of the session that made it.
+type sessionCut struct {
 	capture.Cut
 	session int64
 }
 
 // cut returns a cut up to which the topic has all changes. Later ones of the table wait until release is closed.
-func (v *verification) cut(ctx context.Context, wait time.Duration, release <-chan struct{}) (cut heldCut, err error) {
+func (v *verification) cut(ctx context.Context, wait time.Duration, release <-chan struct{}) (cut sessionCut, err error) {
 	asked := v.ask(ctx, func(ctx context.Context, r *session) error {
 		cut.session = r.sessions.Load()
 		cut.Cut, err = r.cut(ctx, []capture.TableID{v.id}, 1, wait)

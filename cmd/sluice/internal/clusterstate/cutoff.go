@@ -33,63 +33,63 @@ type silence struct {
 	since time.Time
 }
 
-func (k *Keeper) noteSighting(ctx context.Context, h heartbeat, at time.Time) {
+func (rec *Recorder) noteSighting(ctx context.Context, h heartbeat, at time.Time) {
 	next := sighting{heartbeat: h, at: at}
-	leased := k.Cluster.HoldsLease()
+	leased := rec.Cluster.HoldsLease()
 	if !leased && h.Index > 0 {
 		var err error
-		next.replaced, err = k.isReplaced(ctx)
+		next.replaced, err = rec.isReplaced(ctx)
 		if err != nil {
-			k.Log.Debug("cannot read the records of other clusters", "error", err)
+			rec.Log.Debug("cannot read the records of other clusters", "error", err)
 			return
 		}
 	}
 
-	changedAt := k.Cluster.MembersChangedAt()
-	k.mu.Lock()
-	defer k.mu.Unlock()
+	changedAt := rec.Cluster.MembersChangedAt()
+	rec.mu.Lock()
+	defer rec.mu.Unlock()
 	if !leased {
-		next.changes = k.sight.changes
-		if h.UnixMs != k.sight.UnixMs {
+		next.changes = rec.sight.changes
+		if h.UnixMs != rec.sight.UnixMs {
 			next.changes++
 		}
 	}
 
-	k.sight = next
+	rec.sight = next
 	// A heartbeat without an index lets no node continue.
-	if k.silence.index != changedAt && (h.Index >= changedAt || h.Index == 0) {
-		k.silence = silence{index: changedAt, since: time.Now()}
+	if rec.silence.index != changedAt && (h.Index >= changedAt || h.Index == 0) {
+		rec.silence = silence{index: changedAt, since: time.Now()}
 	}
 }
 
-func (k *Keeper) isReplaced(ctx context.Context) (bool, error) {
-	lake, err := k.Lake(ctx)
+func (rec *Recorder) isReplaced(ctx context.Context) (bool, error) {
+	lake, err := rec.Lake(ctx)
 	if err != nil {
 		return false, err
 	}
 	records, err := Records(ctx, lake)
-	return !slices.ContainsFunc(records, func(r Record) bool { return r.Cluster == k.Cluster.ClusterID() }), err
+	return !slices.ContainsFunc(records, func(r Record) bool { return r.Cluster == rec.Cluster.ClusterID() }), err
 }
 
 // Undisputed reports whether the lake has just shown that no leader is at work without this node. That is so if the node has applied all
 // that the writer of the heartbeat had, since taking a task away, like any other decision, is an entry in the Raft log.
-func (k *Keeper) Undisputed() bool {
-	k.mu.Lock()
-	s := k.sight
-	k.mu.Unlock()
+func (rec *Recorder) Undisputed() bool {
+	rec.mu.Lock()
+	s := rec.sight
+	rec.mu.Unlock()
 	if s.Index == 0 || time.Since(s.at) > sightingLasts || s.replaced {
 		return false
 	}
 	// Only a node with a lease writes heartbeats. The first new one may be older than the loss of contact, but the second is not. This
 	// finds a cluster that was recovered from a shorter log.
-	return s.Index <= k.Cluster.StateIndex() && s.changes < 2
+	return s.Index <= rec.Cluster.StateIndex() && s.changes < 2
 }
 
 // AwaitFormerOwners waits until every node that was declared dead has stopped its tasks, even if it is only cut off from the others. It
 // returns the index of the Raft log that such a node has not applied, or 0 if there was never another node. A process that is suspended
 // meanwhile may still finish a write, so the caller must also fence it.
-func (k *Keeper) AwaitFormerOwners(ctx context.Context) (uint64, error) {
-	changedAt := k.Cluster.MembersChangedAt()
+func (rec *Recorder) AwaitFormerOwners(ctx context.Context) (uint64, error) {
+	changedAt := rec.Cluster.MembersChangedAt()
 	if changedAt == 0 {
 		return 0, nil
 	}
@@ -97,9 +97,9 @@ func (k *Keeper) AwaitFormerOwners(ctx context.Context) (uint64, error) {
 	var reached silence // the first one that is new enough, so that further changes of members do not prolong the wait
 	for {
 		if reached.index < changedAt {
-			k.mu.Lock()
-			reached = k.silence
-			k.mu.Unlock()
+			rec.mu.Lock()
+			reached = rec.silence
+			rec.mu.Unlock()
 		}
 
 		if reached.index >= changedAt && time.Since(reached.since) > sightingLasts+settleTime {

@@ -33,7 +33,7 @@ type testCluster struct {
 
 	mu         sync.Mutex
 	leader     string
-	nodes      map[string]*Keeper // nil: the node is down
+	nodes      map[string]*Recorder // nil: the node is down
 	connectors map[string]ownership.Connector
 }
 
@@ -46,7 +46,7 @@ func startCluster(t *testing.T, id, hosts string, lakes ...store.Bucket) *testCl
 		leader:     "n1",
 		dirs:       map[string]string{},
 		stops:      map[string]func(){},
-		nodes:      map[string]*Keeper{},
+		nodes:      map[string]*Recorder{},
 		connectors: map[string]ownership.Connector{},
 	}
 
@@ -120,7 +120,7 @@ func (c *testCluster) stopAll() {
 
 func (c *testCluster) elect(node string) { c.locked(func() { c.leader = node }) }
 
-func (c *testCluster) node(id string) (k *Keeper) {
+func (c *testCluster) node(id string) (k *Recorder) {
 	c.locked(func() { k = c.nodes[id] })
 	return k
 }

@@ -230,16 +230,16 @@ func (ns neighbors) expire(ctx context.Context, lake store.Bucket, own Record) e
 }
 
 // reportConflicts keeps a notice on each connector whose tables another cluster writes, too.
-func (k *Keeper) reportConflicts(own Record) {
+func (rec *Recorder) reportConflicts(own Record) {
 	versions := map[string]uint64{}
-	for _, c := range k.Cluster.Connectors() {
+	for _, c := range rec.Cluster.Connectors() {
 		versions[c.Name] = c.Version
 	}
 
 	for _, c := range own.Connectors {
 		var open []notice.Notice
 		undecided := map[notice.Key]bool{} // a new writer keeps the notices about clusters that it has only begun to watch
-		for _, n := range k.others {
+		for _, n := range rec.others {
 			switch conflict, found := n.conflict(c); {
 			case found && n.liveness == running:
 				open = append(open, conflict)
@@ -249,7 +249,7 @@ func (k *Keeper) reportConflicts(own Record) {
 		}
 
 		decided := notice.Where(kindTwoClusters, func(key notice.Key) bool { return !undecided[key] })
-		notice.Sync(k.Cluster.Board(c.Name, versions[c.Name]), decided, open...)
+		notice.Sync(rec.Cluster.Board(c.Name, versions[c.Name]), decided, open...)
 	}
 }
 

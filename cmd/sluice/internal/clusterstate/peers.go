@@ -46,8 +46,8 @@ type report struct {
 	Problems  []string `json:"problems,omitempty"`
 }
 
-// Answer answers the Keeper of another node. mine is false for other requests.
-func (k *Keeper) Answer(ctx context.Context, body []byte) (out []byte, mine bool, err error) {
+// Answer answers the Recorder of another node. mine is false for other requests.
+func (rec *Recorder) Answer(ctx context.Context, body []byte) (out []byte, mine bool, err error) {
 	if !bytes.HasPrefix(body, requestBegins) {
 		return nil, false, nil
 	}
@@ -59,32 +59,32 @@ func (k *Keeper) Answer(ctx context.Context, body []byte) (out []byte, mine bool
 	defer cancel()
 
 	switch {
-	case q.Action == saveChanges && k.Cluster.Sync(ctx) == nil:
-		k.save(ctx, false)
+	case q.Action == saveChanges && rec.Cluster.Sync(ctx) == nil:
+		rec.save(ctx, false)
 	case q.Action == renewHeartbeat:
-		k.save(ctx, true)
+		rec.save(ctx, true)
 	}
-	out, err = json.Marshal(k.reportForPeers())
+	out, err = json.Marshal(rec.reportForPeers())
 	return out, true, err
 }
 
 // reportForPeers keeps other nodes from relying on this one while it hangs, as it does on a file system that ignores deadlines.
-func (k *Keeper) reportForPeers() report {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	r := k.own
-	if time.Since(k.roundAt) > roundTimeout+2*Interval {
+func (rec *Recorder) reportForPeers() report {
+	rec.mu.Lock()
+	defer rec.mu.Unlock()
+	r := rec.own
+	if time.Since(rec.roundAt) > roundTimeout+2*Interval {
 		r.Read = ownership.Unreachable
 		r.Eligible = false
 	}
 	return r
 }
 
-func (k *Keeper) ask(ctx context.Context, node string, a action) (r report, err error) {
+func (rec *Recorder) ask(ctx context.Context, node string, a action) (r report, err error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	body, _ := json.Marshal(request{Action: a}) // a text cannot fail
-	answer, err := k.Cluster.Ask(ctx, node, body)
+	answer, err := rec.Cluster.Ask(ctx, node, body)
 	if err != nil {
 		return r, errors.Join(err, ctx.Err())
 	}
@@ -94,23 +94,23 @@ func (k *Keeper) ask(ctx context.Context, node string, a action) (r report, err 
 
 // askPeers returns the reports of the other live members. Nodes of earlier releases and nodes without a lake refuse the request, and are
 // left out.
-func (k *Keeper) askPeers(ctx context.Context) map[string]report {
+func (rec *Recorder) askPeers(ctx context.Context) map[string]report {
 	a := onlyReport
-	if own := k.report(); !own.Compared && own.Read == ownership.Reachable {
+	if own := rec.report(); !own.Compared && own.Read == ownership.Reachable {
 		a = renewHeartbeat
 	}
 
 	peers := map[string]report{}
 	var mu sync.Mutex
 	var wg sync.WaitGroup
-	for _, m := range k.Cluster.Members() {
+	for _, m := range rec.Cluster.Members() {
 		// When a whole cluster restarts, nodes answer before they count as alive. That matters to a node that could create a second record.
-		if m.ID == k.Self.ID || (!m.Alive && k.report().Heartbeat.exists()) {
+		if m.ID == rec.Self.ID || (!m.Alive && rec.report().Heartbeat.exists()) {
 			continue
 		}
 
 		wg.Go(func() {
-			r, err := k.ask(ctx, m.ID, a)
+			r, err := rec.ask(ctx, m.ID, a)
 			mu.Lock()
 			defer mu.Unlock()
 			if err == nil {
@@ -126,50 +126,50 @@ func (k *Keeper) askPeers(ctx context.Context) map[string]report {
 }
 
 // chooseWriter selects the leader if it is eligible, and otherwise the first member that is.
-func (k *Keeper) chooseWriter(current bool, peers map[string]report) {
-	eligible := current && k.Cluster.HoldsLease()
+func (rec *Recorder) chooseWriter(current bool, peers map[string]report) {
+	eligible := current && rec.Cluster.HoldsLease()
 	writer := ""
-	for _, m := range k.Cluster.Members() {
+	for _, m := range rec.Cluster.Members() {
 		r, answered := peers[m.ID]
 		starting := answered && m.Leader && !r.Compared && r.Read != ownership.Unreachable // it is about to become eligible
-		if (r.Eligible || starting || (m.ID == k.Self.ID && eligible)) && (writer == "" || m.Leader) {
+		if (r.Eligible || starting || (m.ID == rec.Self.ID && eligible)) && (writer == "" || m.Leader) {
 			writer = m.ID
 		}
 	}
 
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	k.own.Eligible = eligible
-	k.peers = peers
-	k.writer = writer
+	rec.mu.Lock()
+	defer rec.mu.Unlock()
+	rec.own.Eligible = eligible
+	rec.peers = peers
+	rec.writer = writer
 }
 
 // view returns the writer and the reports of the other nodes, which must not be changed.
-func (k *Keeper) view() (writer string, peers map[string]report) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return k.writer, k.peers
+func (rec *Recorder) view() (writer string, peers map[string]report) {
+	rec.mu.Lock()
+	defer rec.mu.Unlock()
+	return rec.writer, rec.peers
 }
 
 // SaveChanges makes the writer save the connectors now. It gives up after a few seconds, since changes must remain possible while the
 // lake is down. The writer then saves them later.
-func (k *Keeper) SaveChanges(ctx context.Context) {
+func (rec *Recorder) SaveChanges(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 
-	k.AwaitStart(ctx)
-	switch writer, _ := k.view(); writer {
+	rec.AwaitStart(ctx)
+	switch writer, _ := rec.view(); writer {
 	case "":
-	case k.Self.ID:
-		k.save(ctx, false)
+	case rec.Self.ID:
+		rec.save(ctx, false)
 	default:
-		r, err := k.ask(ctx, writer, saveChanges)
+		r, err := rec.ask(ctx, writer, saveChanges)
 		if err != nil {
 			return
 		}
-		k.mu.Lock()
-		defer k.mu.Unlock()
-		k.peers = maps.Clone(k.peers)
-		k.peers[writer] = r
+		rec.mu.Lock()
+		defer rec.mu.Unlock()
+		rec.peers = maps.Clone(rec.peers)
+		rec.peers[writer] = r
 	}
 }

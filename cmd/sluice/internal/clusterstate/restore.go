@@ -18,17 +18,17 @@ var ErrRestored = errors.New("the connectors have already been restored")
 
 // Lost returns the record from which to restore: that of the cluster with an ID, or if id is empty, of the one that this cluster replaces.
 // It refuses a cluster that still runs, and may have to watch its heartbeat for half a minute to find out.
-func (k *Keeper) Lost(ctx context.Context, id string) (Record, error) {
-	lake, err := k.Lake(ctx)
+func (rec *Recorder) Lost(ctx context.Context, id string) (Record, error) {
+	lake, err := rec.Lake(ctx)
 	if err != nil {
 		return Record{}, err
 	}
-	stored, err := loadRecord(ctx, lake, k.Cluster.ClusterID())
+	stored, err := loadRecord(ctx, lake, rec.Cluster.ClusterID())
 	if err != nil && !errors.Is(err, store.ErrNotFound) {
 		return Record{}, err
 	}
 
-	own := k.current(stored)
+	own := rec.current(stored)
 	var all neighbors
 	for {
 		if err := all.refresh(ctx, lake, own.Cluster); err != nil {

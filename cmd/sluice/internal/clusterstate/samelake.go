@@ -30,8 +30,8 @@ type witness struct {
 }
 
 // Verdict returns whether this node has the lake of its cluster: Reachable, NotProbed, or DifferentLake with the reason.
-func (k *Keeper) Verdict() (verdict ownership.Reach, reason string) {
-	switch own := k.report(); {
+func (rec *Recorder) Verdict() (verdict ownership.Reach, reason string) {
+	switch own := rec.report(); {
 	case own.Witness != nil:
 		return ownership.DifferentLake, fmt.Sprintf("it sees a different lake than node %s, so it gets no tasks: give all nodes the same "+
 			"lake.url, on object storage or a shared file system (deploy/runbooks/different-lake.md)", own.Witness.Node)
@@ -42,41 +42,41 @@ func (k *Keeper) Verdict() (verdict ownership.Reach, reason string) {
 }
 
 // compare reports whether the node's lake has everything that other nodes have seen, and updates the witness.
-func (k *Keeper) compare(ctx context.Context, peers map[string]report) bool {
-	own := k.report()
+func (rec *Recorder) compare(ctx context.Context, peers map[string]report) bool {
+	own := rec.report()
 	if own.Read != ownership.Reachable {
 		return false
 	}
 
-	newest := k.newestWitness(own, peers)
+	newest := rec.newestWitness(own, peers)
 	seen := own.Heartbeat
 	if seen.behind(newest.Heartbeat) { // only a read after the other node's read proves anything
 		var err error
-		seen, err = k.readHeartbeat(ctx)
+		seen, err = rec.readHeartbeat(ctx)
 		if err != nil {
 			return false
 		}
 	}
 
 	if !seen.behind(newest.Heartbeat) {
-		k.behindSince = time.Time{}
-		k.setWitness(nil)
+		rec.behindSince = time.Time{}
+		rec.setWitness(nil)
 		return true
 	}
 
-	if k.behindSince.IsZero() {
-		k.behindSince = time.Now()
+	if rec.behindSince.IsZero() {
+		rec.behindSince = time.Now()
 	}
-	if !own.Compared || own.Witness != nil || time.Since(k.behindSince) >= behindGrace {
-		k.setWitness(&newest)
+	if !own.Compared || own.Witness != nil || time.Since(rec.behindSince) >= behindGrace {
+		rec.setWitness(&newest)
 	}
 	return false
 }
 
 // newestWitness returns the newest heartbeat that another node has read. What is remembered about a node counts until that node reports
 // what it reads now.
-func (k *Keeper) newestWitness(own report, peers map[string]report) (newest witness) {
-	cluster := k.Cluster.ClusterID()
+func (rec *Recorder) newestWitness(own report, peers map[string]report) (newest witness) {
+	cluster := rec.Cluster.ClusterID()
 	remembered := []*witness{own.Witness}
 	for _, id := range slices.Sorted(maps.Keys(peers)) {
 		r := peers[id]
@@ -87,7 +87,7 @@ func (k *Keeper) newestWitness(own report, peers map[string]report) (newest witn
 	}
 
 	for _, w := range remembered {
-		if w == nil || w.Cluster != cluster || w.Node == k.Self.ID {
+		if w == nil || w.Cluster != cluster || w.Node == rec.Self.ID {
 			continue
 		}
 		r, answered := peers[w.Node]
@@ -99,32 +99,32 @@ func (k *Keeper) newestWitness(own report, peers map[string]report) (newest witn
 	return newest
 }
 
-func (k *Keeper) witnessPath() string { return filepath.Join(k.Self.DataDir, witnessFile) }
+func (rec *Recorder) witnessPath() string { return filepath.Join(rec.Self.DataDir, witnessFile) }
 
-func (k *Keeper) loadWitness() *witness {
+func (rec *Recorder) loadWitness() *witness {
 	var w witness
-	text, err := os.ReadFile(k.witnessPath())
+	text, err := os.ReadFile(rec.witnessPath())
 	if err != nil || json.Unmarshal(text, &w) != nil {
 		return nil
 	}
 	return &w
 }
 
-func (k *Keeper) setWitness(w *witness) {
-	old := k.report().Witness
-	k.update(func(own *report) { own.Witness = w })
+func (rec *Recorder) setWitness(w *witness) {
+	old := rec.report().Witness
+	rec.update(func(own *report) { own.Witness = w })
 	var err error
 	switch {
 	case w == nil && old != nil:
-		k.Log.Info("this node sees the lake of its cluster now")
-		err = os.RemoveAll(k.witnessPath())
+		rec.Log.Info("this node sees the lake of its cluster now")
+		err = os.RemoveAll(rec.witnessPath())
 	case w != nil && (old == nil || old.Cluster != w.Cluster):
-		_, reason := k.Verdict()
-		k.Log.Error("this node cannot run tasks", "reason", reason)
-		err = os.WriteFile(k.witnessPath(), encode(w), 0o600)
+		_, reason := rec.Verdict()
+		rec.Log.Error("this node cannot run tasks", "reason", reason)
+		err = os.WriteFile(rec.witnessPath(), encode(w), 0o600)
 	}
 
 	if err != nil {
-		k.Log.Warn("cannot store whether this node sees the lake of its cluster", "error", err)
+		rec.Log.Warn("cannot store whether this node sees the lake of its cluster", "error", err)
 	}
 }

@@ -14,11 +14,11 @@ import (
 	"sluice.io/sluice/internal/ownership"
 )
 
-// keeperOf returns the Keeper of a single node with one connector. It does not run.
-func keeperOf(tb testing.TB, lake store.Bucket, props map[string]string, tables []string) *Keeper {
+// recorderOf returns the Recorder of a single node with one connector. It does not run.
+func recorderOf(tb testing.TB, lake store.Bucket, props map[string]string, tables []string) *Recorder {
 	c := &testCluster{
 		id:         "c",
-		nodes:      map[string]*Keeper{"n1": nil},
+		nodes:      map[string]*Recorder{"n1": nil},
 		connectors: map[string]ownership.Connector{"shop": {Name: "shop", Target: ownership.TargetRunning, Config: props}},
 	}
 
@@ -53,7 +53,7 @@ func TestRecordHasNoSecrets(t *testing.T) {
 	}
 
 	lake := mem.New("lake")
-	keeperOf(t, lake, props, nil).round(t.Context())
+	recorderOf(t, lake, props, nil).round(t.Context())
 	saved, err := lake.Get(t.Context(), recordKey("c"))
 	if err != nil || strings.Contains(string(saved), "hunter2") || !strings.Contains(string(saved), "${env:PASSWORD}") {
 		t.Fatalf("saved %s, %v", saved, err)
@@ -66,7 +66,7 @@ func BenchmarkHeartbeat(b *testing.B) {
 	for i := range 4000 {
 		tables = append(tables, fmt.Sprintf("silver/shop.public.table_%04d", i))
 	}
-	k := keeperOf(b, mem.New("lake"), map[string]string{"topics.regex": "shop.*"}, tables)
+	k := recorderOf(b, mem.New("lake"), map[string]string{"topics.regex": "shop.*"}, tables)
 	k.round(b.Context())
 	for b.Loop() {
 		k.save(b.Context(), true)

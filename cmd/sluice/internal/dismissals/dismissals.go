@@ -73,7 +73,7 @@ func (e entry) covers(n notice.Notice) bool {
 
 func (e entry) expired() bool { return e.ExpiresMs != 0 && time.Now().UnixMilli() >= e.ExpiresMs }
 
-// Cluster is what a Keeper needs of the coordinator.
+// Cluster is what a Syncer needs of the coordinator.
 type Cluster interface {
 	ClusterID() string
 	Connectors() []ownership.Connector
@@ -81,8 +81,8 @@ type Cluster interface {
 	Dismiss(ctx context.Context, connector string, keys []notice.Key) error
 }
 
-// Keeper keeps the dismissals of a cluster and those in its lake in line. It is safe for concurrent use.
-type Keeper struct {
+// Syncer keeps the dismissals of a cluster and those in its lake in line. It is safe for concurrent use.
+type Syncer struct {
 	Cluster Cluster
 	// Leads reports whether this node is the leader, and has the current state.
 	Leads func() bool
@@ -92,7 +92,7 @@ type Keeper struct {
 }
 
 // Run works while this node is the leader, until ctx ends. After reading each object once, it sends requests only for changes.
-func (k *Keeper) Run(ctx context.Context) error {
+func (s *Syncer) Run(ctx context.Context) error {
 	saved := map[string][]entry{}
 	pause := pollInterval
 	for {
@@ -101,19 +101,19 @@ func (k *Keeper) Run(ctx context.Context) error {
 		}
 		pause = pollInterval
 
-		if !k.Leads() {
+		if !s.Leads() {
 			clear(saved)
-		} else if err := k.updateAll(ctx, saved); err != nil && ctx.Err() == nil {
-			k.Log.Warn("cannot read or save the dismissed notices in the lake; trying again later", "error", err)
+		} else if err := s.updateAll(ctx, saved); err != nil && ctx.Err() == nil {
+			s.Log.Warn("cannot read or save the dismissed notices in the lake; trying again later", "error", err)
 			pause = retryInterval
 		}
 	}
 }
 
 // updateAll updates the objects that are out of date. saved has their contents by connector, as far as they are known.
-func (k *Keeper) updateAll(ctx context.Context, saved map[string][]entry) error {
+func (s *Syncer) updateAll(ctx context.Context, saved map[string][]entry) error {
 	names := slices.Collect(maps.Keys(saved)) // includes connectors that were just deleted
-	for _, c := range k.Cluster.Connectors() {
+	for _, c := range s.Cluster.Connectors() {
 		if _, known := saved[c.Name]; !known {
 			names = append(names, c.Name)
 		}
@@ -121,9 +121,9 @@ func (k *Keeper) updateAll(ctx context.Context, saved map[string][]entry) error 
 
 	for _, name := range names {
 		old, known := saved[name]
-		wanted, _, exists := k.plan(name, old)
+		wanted, _, exists := s.plan(name, old)
 		if !known || !slices.Equal(wanted, old) {
-			entries, err := k.update(ctx, name)
+			entries, err := s.update(ctx, name)
 			if err != nil {
 				return err
 			}
@@ -139,19 +139,19 @@ func (k *Keeper) updateAll(ctx context.Context, saved map[string][]entry) error 
 }
 
 // Save saves the dismissals of a connector now. It may be called on any node.
-func (k *Keeper) Save(ctx context.Context, connector string) error {
-	_, err := k.update(ctx, connector)
+func (s *Syncer) Save(ctx context.Context, connector string) error {
+	_, err := s.update(ctx, connector)
 	return err
 }
 
 // plan returns the entries that a connector's object should have, and the open notices that another cluster had dismissed.
-func (k *Keeper) plan(connector string, saved []entry) (entries []entry, inherited []notice.Key, exists bool) {
-	st, err := k.Cluster.Status(connector)
+func (s *Syncer) plan(connector string, saved []entry) (entries []entry, inherited []notice.Key, exists bool) {
+	st, err := s.Cluster.Status(connector)
 	if err != nil {
 		return nil, nil, false
 	}
 
-	cluster := k.Cluster.ClusterID()
+	cluster := s.Cluster.ClusterID()
 	pending := slices.DeleteFunc(slices.Clone(saved), func(e entry) bool { return e.Cluster == cluster || e.expired() })
 	for _, n := range st.Notices {
 		i := slices.IndexFunc(pending, func(e entry) bool { return e.covers(n) })
@@ -174,11 +174,11 @@ func (k *Keeper) plan(connector string, saved []entry) (entries []entry, inherit
 }
 
 // update carries out the plan for a connector, and returns what its object then contains.
-func (k *Keeper) update(ctx context.Context, connector string) ([]entry, error) {
+func (s *Syncer) update(ctx context.Context, connector string) ([]entry, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 
-	lake, err := k.Lake(ctx)
+	lake, err := s.Lake(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -193,9 +193,9 @@ func (k *Keeper) update(ctx context.Context, connector string) ([]entry, error) 
 		saved = document{} // at worst, its notices have to be dismissed again
 	}
 
-	entries, inherited, _ := k.plan(connector, saved.Entries)
+	entries, inherited, _ := s.plan(connector, saved.Entries)
 	if len(inherited) > 0 {
-		if err := k.Cluster.Dismiss(ctx, connector, inherited); err != nil {
+		if err := s.Cluster.Dismiss(ctx, connector, inherited); err != nil {
 			return nil, err
 		}
 	}

@@ -19,13 +19,13 @@ type cluster struct {
 	t      *testing.T
 	id     string
 	status ownership.ConnectorStatus
-	keeper Keeper
+	syncer Syncer
 	saved  map[string][]entry
 }
 
 func newCluster(t *testing.T, id string, lake store.Bucket) *cluster {
 	c := &cluster{t: t, id: id, status: ownership.ConnectorStatus{State: ownership.Running}, saved: map[string][]entry{}}
-	c.keeper = Keeper{Cluster: c, Lake: func(context.Context) (store.Bucket, error) { return lake, nil }}
+	c.syncer = Syncer{Cluster: c, Lake: func(context.Context) (store.Bucket, error) { return lake, nil }}
 	return c
 }
 
@@ -46,11 +46,11 @@ func (c *cluster) Dismiss(_ context.Context, _ string, keys []notice.Key) error 
 	return nil
 }
 
-// has gives the connector some notices, lets the keeper work, and checks how many are then open.
+// has gives the connector some notices, lets the syncer work, and checks how many are then open.
 func (c *cluster) has(open int, notices ...notice.Notice) {
 	c.t.Helper()
 	c.status.Notices = notices
-	if err := c.keeper.updateAll(c.t.Context(), c.saved); err != nil {
+	if err := c.syncer.updateAll(c.t.Context(), c.saved); err != nil {
 		c.t.Fatal(err)
 	}
 	if got := slices.DeleteFunc(slices.Clone(notices), func(n notice.Notice) bool { return n.Dismissed }); len(got) != open {

@@ -44,8 +44,8 @@ func (c *connector) decide(ctx context.Context, t *class.Task) error {
 		return err
 	}
 
-	readLake := func(ctx context.Context) (*held, error) {
-		return c.held(ctx, func(ctx context.Context, path string) (*delta.Table, error) {
+	readLake := func(ctx context.Context) (*lakeCopy, error) {
+		return c.readLake(ctx, func(ctx context.Context, path string) (*delta.Table, error) {
 			return t.Host.Tables().Open(ctx, lake, path)
 		})
 	}
@@ -77,7 +77,7 @@ func (c *connector) decide(ctx context.Context, t *class.Task) error {
 	})
 
 	t.Status.Measure(func(f *ownership.TaskFigures) { f.Records, f.Lag = p.Figures() })
-	start := &logStart{store: c, partition: partition, client: client, notices: t.Notices, owner: p, held: readLake}
+	start := &logStart{store: c, partition: partition, client: client, notices: t.Notices, owner: p, readLake: readLake}
 	start.poll(ctx) // before the owner can fail for this reason
 
 	err = class.Beside(ctx, func(ctx context.Context) error { return t.Host.EventStores().Run(ctx, p) }, func(ctx context.Context) error {

@@ -21,7 +21,7 @@ type logStart struct {
 	client    *kafka.Client
 	notices   notice.Board
 	owner     *decisions.Partition
-	held      func(context.Context) (*held, error)
+	readLake  func(context.Context) (*lakeCopy, error)
 	known     int64
 }
 
@@ -41,7 +41,7 @@ func (s *logStart) poll(ctx context.Context) {
 	}
 
 	s.owner.Save()
-	h, err := s.held(ctx)
+	h, err := s.readLake(ctx)
 	if err != nil {
 		return
 	}

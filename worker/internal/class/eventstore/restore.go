@@ -68,7 +68,7 @@ const maxTailBytes = 128 << 20
 
 // restore is one call for the restore of a store.
 type restore struct {
-	*held
+	*lakeCopy
 	class.Restore
 	lake    store.Bucket
 	client  *kafka.Client
@@ -100,7 +100,7 @@ func (c *connector) planRestore(ctx context.Context, n class.Node) (_ *restore, 
 	}
 
 	open := func(ctx context.Context, path string) (*delta.Table, error) { return delta.Open(ctx, r.lake, path) }
-	r.held, err = c.held(ctx, open)
+	r.lakeCopy, err = c.readLake(ctx, open)
 	if err != nil {
 		return nil, err
 	}

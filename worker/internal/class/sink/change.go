@@ -23,7 +23,7 @@ import (
 	"sluice.io/sluice/worker/silver"
 )
 
-// Keeps implements class.Keeper. A task goes on if its topics are still read, with the same settings.
+// Keeps implements class.Reuser. A task goes on if its topics are still read, with the same settings.
 func (s *connector) Keeps(old class.Connector) func(ownership.Task) bool {
 	was, ok := old.(*connector)
 	return func(t ownership.Task) bool {

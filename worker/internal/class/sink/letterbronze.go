@@ -14,7 +14,7 @@ import (
 
 // NotInBronze returns those of some dead letters whose records the bronze tables of a sink no longer have.
 func NotInBronze(ctx context.Context, lake store.Bucket, cfg *config.Sink, among letters.Set) (letters.Set, error) {
-	records := held{}
+	records := recordSet{}
 	topics := among.Topics()
 	var read []string
 	for _, topic := range topics {

@@ -29,7 +29,7 @@ func (r Restore) CheckNewKey(ctx context.Context, cfg *config.Sink, newDecoder f
 	}
 
 	changes := map[string]*keyChange{} // by topic
-	ignored := held{}
+	ignored := recordSet{}
 	for feed, topics := range r.Feeds {
 		for _, topic := range topics {
 			dec, err := newDecoder(cfg.For(topic))
@@ -75,7 +75,7 @@ func (r Restore) CheckNewKey(ctx context.Context, cfg *config.Sink, newDecoder f
 type keyChange struct {
 	cfg     *config.Sink
 	former  []string
-	ignored heldTopic // the records with a former key
+	ignored topicRecords // the records with a former key
 	// formerMs is the time of the last of these, and endMs that of the last end of a snapshot with another key, or -1.
 	formerMs, endMs int64
 
@@ -91,7 +91,7 @@ func newKeyChange(cfg *config.Sink) *keyChange {
 	return &keyChange{
 		cfg:     cfg,
 		former:  cfg.FormerKeys(),
-		ignored: heldTopic{offsets: map[int32]*roaring64.Bitmap{}},
+		ignored: topicRecords{offsets: map[int32]*roaring64.Bitmap{}},
 		endMs:   -1,
 		resent:  map[int32]int64{},
 		seen:    map[uint64]bool{},

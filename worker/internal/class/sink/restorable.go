@@ -202,12 +202,12 @@ func (r Restore) checkRows(ctx context.Context, feeds []feed) error {
 		return nil
 	}
 
-	held, err := heldEvents(ctx, merged, feeds)
+	inBronze, err := heldEvents(ctx, merged, feeds)
 	if err != nil {
 		return err
 	}
 
-	losses, err := admin.Losses(ctx, r.Table, held.has)
+	losses, err := admin.Losses(ctx, r.Table, inBronze.has)
 	if err != nil || len(losses) == 0 {
 		return err
 	}

@@ -30,7 +30,7 @@ type connector struct {
 
 var (
 	_ class.Checker         = (*connector)(nil)
-	_ class.Keeper          = (*connector)(nil)
+	_ class.Reuser          = (*connector)(nil)
 	_ class.Merger          = (*connector)(nil)
 	_ class.Placer          = (*connector)(nil)
 	_ class.OffsetReader    = (*connector)(nil)

@@ -49,7 +49,7 @@ func Run(env *sinktask.TaskRun, cfg *config.Sink) error {
 	}
 	abortIfStalled(env, group)
 
-	releaseOffsets := env.Runner.Mirror.Own(client, cfg.GroupID, topic.Name, env.Task.Partitions)
+	releaseOffsets := env.Runner.GroupOffsets.Own(client, cfg.GroupID, topic.Name, env.Task.Partitions)
 	defer func() {
 		env.Runner.Groups.Leave(group)
 		ctx, cancel := context.WithTimeout(env.Hard, time.Second)
@@ -61,7 +61,7 @@ func Run(env *sinktask.TaskRun, cfg *config.Sink) error {
 
 	// Lost records fail the task once. Writing the offset again removes its leader epoch, so the task continues when an operator restarts it.
 	if loss, ok := errors.AsType[*kafka.PartitionError](err); ok && errors.Is(err, kafka.ErrTruncated) {
-		env.Runner.Mirror.Set(client, cfg.GroupID, loss.Topic, map[int32]int64{loss.Partition: loss.Offset})
+		env.Runner.GroupOffsets.Set(client, cfg.GroupID, loss.Topic, map[int32]int64{loss.Partition: loss.Offset})
 	}
 
 	if env.Ctx.Err() != nil && errors.Is(err, context.Canceled) {

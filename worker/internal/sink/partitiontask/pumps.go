@@ -64,7 +64,7 @@ func (p *pump) noteRecords() {
 
 // renewOffsets keeps the group offsets of a partition task from expiring.
 func renewOffsets(env *sinktask.TaskRun, client *kafka.Client, group string) {
-	env.Runner.Mirror.KeepAlive(env.Polls, func(ctx context.Context) error {
+	env.Runner.GroupOffsets.KeepAlive(env.Polls, func(ctx context.Context) error {
 		return client.RenewOffsets(ctx, group, env.Task.ID.Topic, env.Task.Partitions...)
 	})
 }
@@ -108,7 +108,7 @@ func completeOffsets(ctx context.Context, pumps []*pump) {
 
 		next := writer.Committed() - writer.Base()
 		if next > max(stored, 0) && !writer.Pending() {
-			p.env.Runner.Mirror.Set(p.client, p.cfg.GroupID, p.topic.Name, map[int32]int64{p.partition: next})
+			p.env.Runner.GroupOffsets.Set(p.client, p.cfg.GroupID, p.topic.Name, map[int32]int64{p.partition: next})
 		}
 	}
 }

@@ -25,9 +25,9 @@ type pumpProgress struct {
 	// refetching is set while it carries out a reset. searched is set whenever that has examined more offsets, which may need no commit.
 	refetching, searched atomic.Bool
 
-	committed int64 // as watch saw it last
-	advanced  bool  // since the run last reported progress; watch's
-	hold      holdWatch
+	committed   int64 // as watch saw it last
+	advanced    bool  // since the run last reported progress; watch's
+	transaction transactionWatch
 
 	// awaited describes the silver table that the pump waits for, or is nil.
 	awaited atomic.Pointer[string]
@@ -96,7 +96,7 @@ func watchProgress(env *sinktask.TaskRun, group *sinktask.AppenderGroup, pumps [
 		for _, p := range pumps {
 			p.advanced = p.keepsUp(time.Unix(0, group.Due.Load())) || p.advanced
 			all = all && p.advanced
-			p.watchHold()
+			p.watchTransaction()
 			p.reportPosition()
 			if writer := p.writer.Load(); writer != nil {
 				writer.CloseIfIdle(env.DecodersIdleAfter())

@@ -154,10 +154,10 @@ func (groups *appenderGroups) appenderOptions(group *AppenderGroup, env *TaskRun
 		Feed:         group.Feed,
 		Unpacked:     MergesUnpacked(cfg),
 
-		Memory:       runner.memory,
-		Spares:       runner.spares,
-		Encoders:     runner.encoders,
-		LargeDecodes: runner.largeDecodes,
+		Memory:       runner.Pools.chunks,
+		Spares:       runner.Pools.spares,
+		Encoders:     runner.Pools.encoders,
+		LargeDecodes: runner.Pools.largeDecodes,
 		Overdraft:    runner.overdraft(group.Lake.URL()),
 		Logger:       runner.log,
 		Crash:        runner.Options.Crash,
@@ -169,7 +169,7 @@ func (groups *appenderGroups) appenderOptions(group *AppenderGroup, env *TaskRun
 	if hub != nil {
 		options.Process = hub.ID()
 	} else {
-		options.Mirror = func(topic string, next map[int32]int64) { runner.Mirror.Set(client, cfg.GroupID, topic, next) }
+		options.Mirror = func(topic string, next map[int32]int64) { runner.GroupOffsets.Set(client, cfg.GroupID, topic, next) }
 	}
 	return options
 }

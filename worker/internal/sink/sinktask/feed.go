@@ -353,4 +353,4 @@ func (f *Feed) Unsubscribe(subscriber *Subscriber) {
 }
 
 // InFlight returns the bytes of the rows and changes that are on their way to bronze and silver.
-func (r *Runner) InFlight() int64 { return r.memory.Used() + r.Feeds.bytes() }
+func (r *Runner) InFlight() int64 { return r.Pools.chunks.Used() + r.Feeds.bytes() }

@@ -29,7 +29,7 @@ func (s *statistics) Unread(connector string, topics []string) (offsets int64) {
 func (r *Runner) correctLags(stats *Stats) {
 	own := r.figures(stats, "")
 	lags := make(map[ownership.TaskID]int64, len(own))
-	for _, f := range r.Correct("", slices.Clone(own)) {
+	for _, f := range r.CorrectLags("", slices.Clone(own)) {
 		lags[f.ID] = max(f.Lag, -1)
 	}
 

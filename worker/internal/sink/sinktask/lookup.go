@@ -251,10 +251,10 @@ func (r *Runner) SilverOptions(lake store.Bucket, path string, cfg *config.Sink)
 		Path:        path,
 		Connector:   cfg.Name,
 		Config:      cfg,
-		Spares:      r.spares,
-		Memory:      r.storedRows,
-		Compactions: r.largeRows,
-		Rewrites:    r.rewrites,
+		Spares:      r.Pools.spares,
+		Memory:      r.Pools.storedRows,
+		Compactions: r.Pools.largeRows,
+		Rewrites:    r.Pools.rewrites,
 		Logger:      r.log,
 	}
 	if published := r.Options.Published; published != nil {

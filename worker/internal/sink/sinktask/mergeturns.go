@@ -76,9 +76,9 @@ func (t *turns) await(ctx context.Context, bytes int64) (end func(), err error) 
 
 // turnsOf returns the turns of a lake. Each lake has its own, so that an outage of one does not slow the others down.
 func (r *Runner) turnsOf(lake string) *turns {
-	t, ok := r.turns.Load(lake)
+	t, ok := r.Pools.turns.Load(lake)
 	if !ok {
-		t, _ = r.turns.LoadOrStore(lake, newTurns(memshare.MergeBuffers.Of(r.Options.MemoryLimit)))
+		t, _ = r.Pools.turns.LoadOrStore(lake, newTurns(memshare.MergeBuffers.Of(r.Options.MemoryLimit)))
 	}
 	return t.(*turns)
 }

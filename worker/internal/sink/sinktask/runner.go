@@ -11,11 +11,9 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/cdc"
-	"sluice.io/sluice/connectors/columnar"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/kafka"
 	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/internal/cores"
 	"sluice.io/sluice/internal/memshare"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/worker/commit"
@@ -77,41 +75,28 @@ type Runner struct {
 	Crashes bool            // a crash hook is set
 	Writer  string          // bronze.Options.Writer
 
-	Bills      *accounts
-	Paces      *paces
-	Rounds     *rounds
-	Tables     *commit.Tables
-	Groups     *appenderGroups
-	Feeds      *feedSet
-	Mirror     *mirror
-	Letters    *letterBoxes
-	Statistics *statistics
+	Bills        *accounts
+	Paces        *paces
+	Rounds       *rounds
+	Tables       *commit.Tables
+	Groups       *appenderGroups
+	Feeds        *feedSet
+	GroupOffsets *groupOffsets
+	Letters      *letterBoxes
+	Statistics   *statistics
 
 	Runs runs
-	// Correct is observer.Observer.CorrectLags, or nil. It is set before the Runner is used.
-	Correct func(connector string, figures []ownership.TaskFigures) []ownership.TaskFigures
+	// CorrectLags is observer.Observer.CorrectLags, or nil. It is set before the Runner is used.
+	CorrectLags func(connector string, figures []ownership.TaskFigures) []ownership.TaskFigures
 
-	// NewNameCheck is tabletask.NewNameCheck, and is set like Correct.
+	// NewNameCheck is tabletask.NewNameCheck, and is set like CorrectLags.
 	NewNameCheck func(env *TaskRun, cfg *config.Sink, lake store.Bucket) (NameCheck, error)
 
 	Polls  idle.Scheduler
 	boards sync.Map // a notice.Board for each connector that has tasks here, by its name
 	survey survey
 
-	memory     *kafka.Budget
-	spares     *columnar.Spares
-	ColdRoom   *coldRoom
-	storedRows *memshare.Pool // silver.Options.Memory
-	largeRows  *memshare.Pool // silver.Options.Compactions
-	rewrites   *memshare.Pool // silver.Options.Rewrites
-	turns      sync.Map       // of *turns, by the URL of the lake
-
-	encoders     chan struct{} // bronze.Options.Encoders
-	largeDecodes chan struct{} // bronze.Options.LargeDecodes
-	overdrafts   sync.Map      // bronze.Options.Overdraft by the URL of the lake
-	vacuums      chan struct{} // one table of the node is vacuumed at a time
-	Searches     chan struct{} // one table of the node searches bronze at a time
-	Compactions  chan struct{} // one bronze table of the node is compacted at a time
+	Pools pools
 
 	commits     commitCounts
 	OpenTables  *openTables
@@ -128,7 +113,7 @@ func New(hard context.Context, host Host, o Options) *Runner {
 	}
 
 	r := &Runner{Options: o, Host: host, log: o.Logger, hard: hard, Crashes: crashes, Tables: o.Tables, Writer: rand.Text()}
-	r.memory = kafka.NewBudget(memshare.Chunks.Of(o.MemoryLimit))
+	r.Pools = newPools(o.MemoryLimit)
 	r.Bills, r.Paces = newAccounts(), newPaces()
 	r.Rounds = newRounds()
 	r.OpenTables = newOpenTables()
@@ -136,17 +121,7 @@ func New(hard context.Context, host Host, o Options) *Runner {
 	r.IndexBudget = newIndexBudget(o.MemoryLimit, r.Indexes)
 	r.Groups = newGroups(r)
 	r.Feeds = newFeeds(memshare.Hot.Of(o.MemoryLimit))
-	r.spares = columnar.NewSpares(memshare.SparePages.Of(o.MemoryLimit))
-	r.encoders = make(chan struct{}, cores.Count())
-	r.largeDecodes = make(chan struct{}, 1)
-	r.ColdRoom = newColdRoom(memshare.Merge.Of(o.MemoryLimit))
-	r.storedRows = memshare.NewPool(memshare.StoredRows.Of(o.MemoryLimit))
-	r.largeRows = memshare.NewPool(memshare.Compactions.Of(o.MemoryLimit))
-	r.rewrites = memshare.NewPool(memshare.CompactionBuffers.Of(o.MemoryLimit))
-	r.vacuums = make(chan struct{}, 1)
-	r.Compactions = make(chan struct{}, 1)
-	r.Searches = make(chan struct{}, 1)
-	r.Mirror = newMirror(o.Logger)
+	r.GroupOffsets = newGroupOffsets(o.Logger)
 	r.Letters = newLetterBoxes(r)
 	r.Statistics = newStatistics(r)
 	r.Tables.OnRefused(func() { r.Statistics.refusedBronze.Add(1) })
@@ -155,12 +130,12 @@ func New(hard context.Context, host Host, o Options) *Runner {
 
 // overdraft returns bronze.Options.Overdraft for a lake. Each lake has its own, so that an outage of one does not stop the others.
 func (r *Runner) overdraft(lake string) chan struct{} {
-	c, _ := r.overdrafts.LoadOrStore(lake, make(chan struct{}, 1))
+	c, _ := r.Pools.overdrafts.LoadOrStore(lake, make(chan struct{}, 1))
 	return c.(chan struct{})
 }
 
-// MirrorOffsets copies progress to group offsets until ctx ends.
-func (r *Runner) MirrorOffsets(ctx context.Context) { r.Mirror.run(ctx) }
+// CommitGroupOffsets copies progress to group offsets until ctx ends.
+func (r *Runner) CommitGroupOffsets(ctx context.Context) { r.GroupOffsets.run(ctx) }
 
 // TidyIndexes frees unused key indexes until ctx ends. It first deletes those that an earlier release has saved.
 func (r *Runner) TidyIndexes(ctx context.Context) {

@@ -69,8 +69,8 @@ func (r *Runner) Ends(connector, topic string) map[int32]int64 {
 // TryCompact calls compact, unless another table of the node has its turn.
 func (r *Runner) TryCompact(compact func()) {
 	select {
-	case r.Compactions <- struct{}{}:
-		defer func() { <-r.Compactions }()
+	case r.Pools.Compactions <- struct{}{}:
+		defer func() { <-r.Pools.Compactions }()
 		compact()
 	default:
 	}
@@ -86,34 +86,34 @@ func (r *Runner) Reserved() (names []string) {
 
 	for name, free := range map[string]bool{
 		"fetched records":        r.Host.Fetched() == 0,
-		"chunks":                 r.memory.Used() == 0,
+		"chunks":                 r.Pools.chunks.Used() == 0,
 		"feeds":                  r.Feeds.bytes() == 0,
-		"changes from bronze":    r.ColdRoom.budget.Used() == 0,
-		"stored rows":            isFree(r.storedRows),
-		"large rows":             isFree(r.largeRows),
+		"changes from bronze":    r.Pools.BronzeReads.budget.Used() == 0,
+		"stored rows":            isFree(r.Pools.storedRows),
+		"large rows":             isFree(r.Pools.largeRows),
 		"key indexes":            r.IndexBudget.used.Load() == 0,
 		"kept key indexes":       r.Indexes.bytes.Load() == 0,
 		"open tables":            r.IndexBudget.open.Load() == 0,
 		"buffers of merges":      r.IndexBudget.buffers.Load() == 0,
-		"buffers of compactions": isFree(r.rewrites),
-		"encoders":               len(r.encoders) == 0,
-		"decoders":               len(r.ColdRoom.Decoding) == 0,
-		"vacuums":                len(r.vacuums) == 0,
-		"searches":               len(r.Searches) == 0,
-		"compactions":            len(r.Compactions) == 0,
+		"buffers of compactions": isFree(r.Pools.rewrites),
+		"encoders":               len(r.Pools.encoders) == 0,
+		"decoders":               len(r.Pools.BronzeReads.Decoding) == 0,
+		"vacuums":                len(r.Pools.vacuums) == 0,
+		"searches":               len(r.Pools.Searches) == 0,
+		"compactions":            len(r.Pools.Compactions) == 0,
 	} {
 		if !free {
 			names = append(names, name)
 		}
 	}
 
-	for _, overdraft := range r.overdrafts.Range {
+	for _, overdraft := range r.Pools.overdrafts.Range {
 		if len(overdraft.(chan struct{})) > 0 {
 			names = append(names, "overdraft")
 		}
 	}
 
-	for _, value := range r.turns.Range {
+	for _, value := range r.Pools.turns.Range {
 		if t := value.(*turns); !isFree(t.all) || !isFree(t.large) {
 			names = append(names, "turns of merges")
 		}

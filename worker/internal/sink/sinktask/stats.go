@@ -402,7 +402,7 @@ func (f *freshness) quantile(q float64) time.Duration {
 // Stats returns the current Stats. It does not contact the store or the broker.
 func (r *Runner) Stats() Stats {
 	stats := r.ownStats()
-	if r.Correct != nil {
+	if r.CorrectLags != nil {
 		r.correctLags(&stats)
 	}
 	return stats
@@ -417,8 +417,14 @@ func (r *Runner) ownStats() Stats {
 	out := Stats{
 		Node:     r.Options.Node,
 		Requests: r.Bills.totals(),
-		Memory:   MemoryStats{Fetched: r.Host.Fetched(), Rows: r.memory.Used(), Hot: r.Feeds.bytes(), Cold: r.ColdRoom.budget.Used()},
+		Memory: MemoryStats{
+			Fetched: r.Host.Fetched(),
+			Rows:    r.Pools.chunks.Used(),
+			Hot:     r.Feeds.bytes(),
+			Cold:    r.Pools.BronzeReads.budget.Used(),
+		},
 	}
+
 	for _, t := range s.tasks {
 		out.Tasks = append(out.Tasks, t)
 	}

@@ -61,7 +61,7 @@ func (r *Runner) Tidy(ctx context.Context, o retention.Options) error {
 func (r *Runner) startTidying(ctx context.Context, polls *idle.Group, o retention.Options) {
 	url := o.Lake.URL()
 	o.MinAge = cmp.Or(r.Options.KeepVersionsFor, delta.MinVersionAge)
-	o.Turn = r.vacuums
+	o.Turn = r.Pools.vacuums
 	o.Shared = deadletter.Path
 	o.Commits = func(path string) int64 {
 		if t := r.Tables.Opened(o.Lake, path); t != nil { // Other nodes append to it as well.

@@ -93,7 +93,7 @@ func (run *tableRun) decodeVersion(ctx context.Context, id versionID, cfg *confi
 			},
 			AdmitDecoded: func(bytes int64) error { return reservationError(memory.Raise(ctx, bytes, holdsMemory)) },
 		},
-		Slots:      run.env.Runner.ColdRoom.Decoding,
+		Slots:      run.env.Runner.Pools.BronzeReads.Decoding,
 		NewDecoder: func() (connectors.Decoder, error) { return run.env.Decoder(cfg) },
 	}
 

@@ -67,7 +67,7 @@ var (
 	_           = []mergeHook{erasedRows{}, (*columnNames)(nil), (*unroutedRecords)(nil)}
 	_           = []stepHook{(*sharedTables)(nil), (*undos)(nil)}
 	_           = []caughtUpHook{(*forgetful)(nil), (*undos)(nil)}
-	_           = []stepHook{(*publisher)(nil), (*letterStates)(nil), (*fileChecks)(nil), bronzeChecks{}, (*memoryKeeper)(nil)}
+	_           = []stepHook{(*publisher)(nil), (*letterStates)(nil), (*fileChecks)(nil), bronzeChecks{}, (*memoryHook)(nil)}
 	_           = []idleHook{(*columnNames)(nil), (*pathRouter)(nil), (*upkeep)(nil), (*unroutedRecords)(nil)}
 )
 

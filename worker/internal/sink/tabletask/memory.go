@@ -13,7 +13,7 @@ import (
 // memoryCheckInterval is how often a task that is awake examines the memory of its tables without being asked to.
 const memoryCheckInterval = time.Second
 
-// memoryKeeper is the hook that keeps the tables of a run within the node's budget for key indexes. The longer a table has had no changes,
+// memoryHook keeps the tables of a run within the node's budget for key indexes. The longer a table has had no changes,
 // the more it gives back:
 //
 //	after 12 seconds  the buffers of its merges
@@ -22,7 +22,7 @@ const memoryCheckInterval = time.Second
 //
 // A table without its index is called closed. It keeps its Merger, which is suspended, so the other hooks treat it like any other. Its next
 // change opens it again.
-type memoryKeeper struct {
+type memoryHook struct {
 	run *tableRun
 	// checkRequested has a signal if the budget wants memory back, or if a query needs the index of a closed table.
 	checkRequested chan struct{}
@@ -30,45 +30,45 @@ type memoryKeeper struct {
 	checkedAt      time.Time
 }
 
-func newMemoryKeeper(run *tableRun) *memoryKeeper {
-	return &memoryKeeper{run: run, checkRequested: make(chan struct{}, 1), closeAtOnce: run.env.CloseAtOnce()}
+func newMemoryHook(run *tableRun) *memoryHook {
+	return &memoryHook{run: run, checkRequested: make(chan struct{}, 1), closeAtOnce: run.env.CloseAtOnce()}
 }
 
 // afterStep implements stepHook.
-func (k *memoryKeeper) afterStep(ctx context.Context, _ []*silverTable) error {
+func (h *memoryHook) afterStep(ctx context.Context, _ []*silverTable) error {
 	select {
-	case <-k.checkRequested:
+	case <-h.checkRequested:
 	default:
-		if time.Since(k.checkedAt) < memoryCheckInterval && k.closeAtOnce == nil {
+		if time.Since(h.checkedAt) < memoryCheckInterval && h.closeAtOnce == nil {
 			return nil
 		}
 	}
-	k.enforceBudget(ctx)
+	h.enforceBudget(ctx)
 	return nil
 }
 
 // enforceBudget closes, shrinks and opens tables as the budget and queries ask. If that fails, the table's next merge reports the error.
-func (k *memoryKeeper) enforceBudget(ctx context.Context) {
-	k.checkedAt = time.Now()
-	if time.Since(k.run.lastChangeAt) >= k.run.env.DecodersIdleAfter() {
-		k.run.decoders = nil
+func (h *memoryHook) enforceBudget(ctx context.Context) {
+	h.checkedAt = time.Now()
+	if time.Since(h.run.lastChangeAt) >= h.run.env.DecodersIdleAfter() {
+		h.run.decoders = nil
 	}
 
-	for table := range k.run.tables.opened() {
-		k.enforceBudgetOn(ctx, table)
+	for table := range h.run.tables.opened() {
+		h.enforceBudgetOn(ctx, table)
 		table.merger.indexShare.OnDemand(func() { table.reopen(ctx) })
 	}
 }
 
 // enforceBudgetOn frees the memory that a table does not need, or that exceeds its share.
-func (k *memoryKeeper) enforceBudgetOn(ctx context.Context, table *silverTable) {
+func (h *memoryHook) enforceBudgetOn(ctx context.Context, table *silverTable) {
 	m := table.merger
 	unused, memoryIsShort := m.indexShare.Idle()
 
 	// Retention opens the table again for each pass, which costs requests. That is only worth it if memory is short.
 	shouldClose := memoryIsShort || (unused >= sinktask.CloseAfter && table.cfg.SilverRetention <= 0)
-	if (shouldClose && m.AtRest()) || k.closeAtOnce != nil {
-		k.closeTable(table, unused)
+	if (shouldClose && m.AtRest()) || h.closeAtOnce != nil {
+		h.closeTable(table, unused)
 	}
 
 	if unused >= idle.After {
@@ -84,15 +84,15 @@ func (k *memoryKeeper) enforceBudgetOn(ctx context.Context, table *silverTable) 
 }
 
 // closeTable frees the key index of a table, unless its Merger cannot be suspended now.
-func (k *memoryKeeper) closeTable(table *silverTable, unused time.Duration) {
+func (h *memoryHook) closeTable(table *silverTable, unused time.Duration) {
 	suspended := table.merger.Suspend()
 	if !suspended {
 		return
 	}
 
-	k.run.env.Log.Debug("closed an idle table to free its memory", "table", table.path, "idle", unused.Round(time.Second))
-	if k.closeAtOnce != nil {
-		k.closeAtOnce()
+	h.run.env.Log.Debug("closed an idle table to free its memory", "table", table.path, "idle", unused.Round(time.Second))
+	if h.closeAtOnce != nil {
+		h.closeAtOnce()
 	}
 }
 

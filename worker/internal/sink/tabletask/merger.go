@@ -111,7 +111,7 @@ func (table *silverTable) resumeMerger(ctx context.Context, kept *silver.Kept, m
 
 	opts.Building = run.env.Watchdog.Moved
 	opts.Past = &past{lake: run.lake, cfg: table.cfg, table: table.path, decoder: run.env.Decoder, feeds: run.bronzePaths()}
-	opts.Searches = run.env.Runner.Searches
+	opts.Searches = run.env.Runner.Pools.Searches
 
 	endTurn, err := m.awaitTurnToOpen(ctx)
 	if err != nil {

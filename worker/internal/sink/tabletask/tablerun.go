@@ -54,7 +54,7 @@ type tableRun struct {
 	// prefetched has the versions that were decoded during the last merge.
 	prefetched map[versionID]decodedVersion
 	// memory keeps the key indexes of the tables within the node's budget.
-	memory *memoryKeeper
+	memory *memoryHook
 
 	// missingRecords counts the records that a rebuild has to leave out.
 	missingRecords missingRecords
@@ -104,13 +104,13 @@ func newTableRun(env *sinktask.TaskRun, cfg *config.Sink, policy lifecycle.Polic
 		wake:           make(chan struct{}, 1),
 		pollInterval:   max(cfg.CommitInterval/2, 250*time.Millisecond),
 		mergeBudget:    memshare.Merge.Of(env.Runner.Options.MemoryLimit),
-		decodeMemory:   env.Runner.ColdRoom.Share(),
+		decodeMemory:   env.Runner.Pools.BronzeReads.Share(),
 		missingRecords: missingRecords{board: env.Notices, connector: cfg.Name, topics: env.Task.Topics},
 	}
 
 	run.tables.run = run
 	run.router = newRouter(run)
-	run.memory = newMemoryKeeper(run)
+	run.memory = newMemoryHook(run)
 	run.letterStates = newLetterStates(run)
 
 	if cfg.TransactionsSource != "" && !run.hasManyTables() {

@@ -36,7 +36,7 @@ func must(t *testing.T, err error) {
 
 func expectHeld(t *testing.T, err error, by Target) {
 	t.Helper()
-	if held, ok := errors.AsType[*HeldError](err); !ok || held.Target != by {
+	if held, ok := errors.AsType[*BlockedError](err); !ok || held.Target != by {
 		t.Fatalf("got %v, want an error that names %v", err, by)
 	}
 }

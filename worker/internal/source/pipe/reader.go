@@ -196,7 +196,7 @@ func (r *Reader) close() {
 	q.wake()
 	q.reader = nil
 	if q.writer != nil {
-		q.writer.fail(&HeldError{Target: q.Target})
+		q.writer.fail(&BlockedError{Target: q.Target})
 	}
 	r.hub.tidy(q)
 }

@@ -32,11 +32,11 @@ const (
 // ErrSinksChanged ends a Writer when other sinks read its topics than at its start.
 var ErrSinksChanged = errors.New("the sinks that read the source have changed")
 
-// HeldError ends a Writer when the task of a table has ended, or takes no records. Target is empty if no sink reads the source.
-type HeldError struct{ Target }
+// BlockedError ends a Writer when the task of a table has ended, or takes no records. Target is empty if no sink reads the source.
+type BlockedError struct{ Target }
 
 // Error implements error.
-func (e *HeldError) Error() string {
+func (e *BlockedError) Error() string {
 	if e.Sink == "" {
 		return "no sink reads the topics of the source"
 	}
@@ -324,7 +324,7 @@ func (w *Writer) await(ctx context.Context, limit time.Duration, blocked func() 
 			since = w.moved
 		}
 		if limit > 0 && time.Since(since) > limit {
-			w.fail(&HeldError{Target: on})
+			w.fail(&BlockedError{Target: on})
 			break
 		}
 

@@ -10,36 +10,36 @@ import (
 
 const kindTransactionOpen = "transaction-open"
 
-// holdWatch is what a pump's watcher knows of open transactions.
-type holdWatch struct {
+// transactionWatch is what a pump's watcher knows of open transactions.
+type transactionWatch struct {
 	offset   int64 // of the last one
 	met      bool  // there has been one in this run
 	noNotice bool  // the partition is known to have no notice
 }
 
-// watchHold keeps a notice while a producer's open transaction holds the partition back. The task itself is well, so it does not stall.
-func (p *pump) watchHold() {
+// watchTransaction keeps a notice while a producer's open transaction blocks the partition. The task is healthy, so it does not stall.
+func (p *pump) watchTransaction() {
 	reader := p.reader.Load()
 	if reader == nil || reader.HighWater() < 0 { // the broker has not answered yet
 		return
 	}
-	hold, w := reader.Hold(), &p.hold
+	open, w := reader.Hold(), &p.transaction
 	partition := strconv.Itoa(int(p.partition))
 	key := notice.Key{Kind: kindTransactionOpen, Table: p.topic.Name, Subject: partition}
 
 	// The first transaction of a run may be the one about which an earlier run has raised the notice.
-	ended := hold.Since.IsZero() || (w.met && w.offset != hold.Offset)
+	ended := open.Since.IsZero() || (w.met && w.offset != open.Offset)
 	if ended && !w.noNotice {
 		p.env.Notices.Clear(key)
 		w.noNotice = true
 	}
-	if hold.Since.IsZero() {
+	if open.Since.IsZero() {
 		return
 	}
 
-	w.offset, w.met = hold.Offset, true
+	w.offset, w.met = open.Offset, true
 	limit := p.env.Runner.Options.HoldLimit()
-	if time.Since(hold.Since) < limit {
+	if time.Since(open.Since) < limit {
 		return
 	}
 
@@ -53,9 +53,9 @@ func (p *pump) watchHold() {
 		EndsWithConfig: true,
 		Text: fmt.Sprintf("A producer's transaction at offset %d of %s-%d has been open for more than %g seconds. Kafka holds back all later "+
 			"records of the partition until it ends, so its tables are not being updated. Commit or abort the transaction, or restart the producer.",
-			hold.Offset, p.topic.Name, p.partition, limit.Seconds()),
+			open.Offset, p.topic.Name, p.partition, limit.Seconds()),
 		Repair: "# To find the producer:\n" + tool("describe-producers", "--topic", p.topic.Name, "--partition", partition) +
 			"\n# If the producer no longer exists, this command discards the transaction's records:\n" +
-			tool("abort", "--topic", p.topic.Name, "--partition", partition, "--start-offset", strconv.FormatInt(hold.Offset, 10)),
+			tool("abort", "--topic", p.topic.Name, "--partition", partition, "--start-offset", strconv.FormatInt(open.Offset, 10)),
 	})
 }

@@ -12,21 +12,21 @@ import (
 	decisions "sluice.io/sluice/worker/events"
 )
 
-// held is what the lake has of a store's topic. A table that does not exist is nil.
-type held struct {
+// lakeCopy is what the lake has of a store's topic. A table that does not exist is nil.
+type lakeCopy struct {
 	c              *connector
 	bronze, events *delta.Snapshot
 }
 
-// held reads the tables of the store with open. They must be read before the ends of the topic are, which only grow.
-func (c *connector) held(ctx context.Context, open func(ctx context.Context, path string) (*delta.Table, error)) (*held, error) {
+// readLake reads the tables of the store with open. They must be read before the ends of the topic are, which only grow.
+func (c *connector) readLake(ctx context.Context, open func(ctx context.Context, path string) (*delta.Table, error)) (*lakeCopy, error) {
 	cfg, err := c.Sink(c.agreed.Config, "", c.defaults)
 	if err != nil {
 		return nil, commit.Permanent(err)
 	}
 
-	h := &held{c: c}
-	for path, s := range map[string]**delta.Snapshot{cfg.BronzeTable(c.Topic): &h.bronze, c.Path: &h.events} {
+	l := &lakeCopy{c: c}
+	for path, s := range map[string]**delta.Snapshot{cfg.BronzeTable(c.Topic): &l.bronze, c.Path: &l.events} {
 		t, err := open(ctx, path)
 		if errors.Is(err, delta.ErrNotTable) {
 			continue
@@ -37,11 +37,11 @@ func (c *connector) held(ctx context.Context, open func(ctx context.Context, pat
 		*s = t.Cached()
 	}
 
-	return h, nil
+	return l, nil
 }
 
-func (h *held) tables() (out []*delta.Snapshot) {
-	for _, s := range []*delta.Snapshot{h.bronze, h.events} {
+func (l *lakeCopy) tables() (out []*delta.Snapshot) {
+	for _, s := range []*delta.Snapshot{l.bronze, l.events} {
 		if s != nil {
 			out = append(out, s)
 		}
@@ -50,9 +50,9 @@ func (h *held) tables() (out []*delta.Snapshot) {
 }
 
 // next returns the offset up to which the lake has read a partition.
-func (h *held) next(partition int32) (next int64) {
-	for _, s := range h.tables() {
-		if p, err := bronze.ProgressOf(s, h.c.Name, h.c.Topic, "", partition); err == nil {
+func (l *lakeCopy) next(partition int32) (next int64) {
+	for _, s := range l.tables() {
+		if p, err := bronze.ProgressOf(s, l.c.Name, l.c.Topic, "", partition); err == nil {
 			next = max(next, p.Next)
 		}
 	}
@@ -60,9 +60,9 @@ func (h *held) next(partition int32) (next int64) {
 }
 
 // isOf reports whether the lake has read the topic with an id, and not an earlier one of its name.
-func (h *held) isOf(topicID string) bool {
-	for _, s := range h.tables() {
-		if _, err := bronze.ProgressOf(s, h.c.Name, h.c.Topic, topicID, 0); err != nil {
+func (l *lakeCopy) isOf(topicID string) bool {
+	for _, s := range l.tables() {
+		if _, err := bronze.ProgressOf(s, l.c.Name, l.c.Topic, topicID, 0); err != nil {
 			return false
 		}
 	}
@@ -70,33 +70,33 @@ func (h *held) isOf(topicID string) bool {
 }
 
 // whole reports whether bronze has a row for each offset that the lake has read, so that it began at 0.
-func (h *held) whole() bool {
-	if h.bronze == nil {
+func (l *lakeCopy) whole() bool {
+	if l.bronze == nil {
 		return false
 	}
-	rows, _ := h.bronze.NumRecords()
-	for p := range h.c.Partitions {
-		rows -= h.next(p)
+	rows, _ := l.bronze.NumRecords()
+	for p := range l.c.Partitions {
+		rows -= l.next(p)
 	}
 	return rows >= 0
 }
 
 // otherTopic returns an error if the event table was filled from a topic with another name.
-func (h *held) otherTopic() error {
-	if h.events == nil || h.events.NumFiles() == 0 || len(bronze.Offsets(h.events, h.c.Name, h.c.Topic)) > 0 {
+func (l *lakeCopy) otherTopic() error {
+	if l.events == nil || l.events.NumFiles() == 0 || len(bronze.Offsets(l.events, l.c.Name, l.c.Topic)) > 0 {
 		return nil
 	}
 	return fmt.Errorf("table %s has events that did not come from topic %s, so the event store would not know their aggregates: set "+
-		"events.topic to its previous value. To start without these events, change events.path", h.c.Path, h.c.Topic)
+		"events.topic to its previous value. To start without these events, change events.path", l.c.Path, l.c.Topic)
 }
 
 // check returns an error if the store must not use a topic at all.
-func (h *held) check(topic kafka.Topic) error {
-	if !h.isOf(topic.ID) {
-		return fmt.Errorf("topic %s was deleted and created again, and does not contain the events of table %s; %s", h.c.Topic, h.c.Path,
-			decisions.RestoreAdvice(h.c.Name))
+func (l *lakeCopy) check(topic kafka.Topic) error {
+	if !l.isOf(topic.ID) {
+		return fmt.Errorf("topic %s was deleted and created again, and does not contain the events of table %s; %s", l.c.Topic, l.c.Path,
+			decisions.RestoreAdvice(l.c.Name))
 	}
-	return h.otherTopic()
+	return l.otherTopic()
 }
 
 // restoreAdvice replaces the error of a reader that has found records missing, whose way out is that of a sink.

@@ -18,13 +18,13 @@ const (
 	Interval = 3 * time.Second
 	// startInterval replaces Interval until a node knows whether it may run tasks.
 	startInterval = 200 * time.Millisecond
-	// requestTimeout limits the wait for another node, and how long a REST request waits for the Keeper.
+	// requestTimeout limits the wait for another node, and how long a REST request waits for the Recorder.
 	requestTimeout = 3 * time.Second
 	// roundTimeout limits one round of comparing and saving.
 	roundTimeout = 20 * time.Second
 )
 
-// Cluster is what a Keeper needs of the coordinator.
+// Cluster is what a Recorder needs of the coordinator.
 type Cluster interface {
 	Ready() <-chan struct{}
 	ClusterID() string
@@ -37,11 +37,11 @@ type Cluster interface {
 	Dashboards() []ownership.Dashboard
 	Board(connector string, version uint64) notice.Board
 	Sync(ctx context.Context) error
-	// Ask passes a request to Keeper.Answer on another node.
+	// Ask passes a request to Recorder.Answer on another node.
 	Ask(ctx context.Context, node string, body []byte) ([]byte, error)
 }
 
-// Options configure a Keeper.
+// Options configure a Recorder.
 type Options struct {
 	Self    Node
 	Cluster Cluster
@@ -52,10 +52,10 @@ type Options struct {
 	Log    *slog.Logger
 }
 
-// Keeper is one node's part in keeping the record. Every node compares its lake with those of the others. One of the nodes that see the
+// Recorder is one node's part in keeping the record. Every node compares its lake with those of the others. One of the nodes that see the
 // right lake is the writer, which saves the record and watches other clusters. If two nodes write for a moment, the next heartbeat
 // corrects the record.
-type Keeper struct {
+type Recorder struct {
 	Options
 	started  chan struct{} // closed after the first round that has come to a result
 	admitted atomic.Bool
@@ -79,29 +79,29 @@ type Keeper struct {
 	failingSince time.Time
 }
 
-// New returns a Keeper, which does nothing until Run is called.
-func New(o Options) *Keeper {
-	k := &Keeper{Options: o, started: make(chan struct{}), turn: make(chan struct{}, 1)}
+// New returns a Recorder, which does nothing until Run is called.
+func New(o Options) *Recorder {
+	k := &Recorder{Options: o, started: make(chan struct{}), turn: make(chan struct{}, 1)}
 	k.own = report{Node: o.Self, Read: ownership.NotProbed, Witness: k.loadWitness()}
 	k.roundAt = time.Now()
 	return k
 }
 
 // Run compares lakes and saves the record until ctx ends.
-func (k *Keeper) Run(ctx context.Context) error {
+func (rec *Recorder) Run(ctx context.Context) error {
 	select {
-	case <-k.Cluster.Ready():
+	case <-rec.Cluster.Ready():
 	case <-ctx.Done():
 		return nil
 	}
 
-	start := sync.OnceFunc(func() { close(k.started) })
+	start := sync.OnceFunc(func() { close(rec.started) })
 	for {
-		k.round(ctx)
-		own := k.report()
+		rec.round(ctx)
+		own := rec.report()
 		pause := startInterval
 		if own.Compared || own.Read == ownership.Unreachable {
-			k.admitted.Store(own.Witness == nil)
+			rec.admitted.Store(own.Witness == nil)
 			start()
 			pause = Interval
 		}
@@ -112,49 +112,49 @@ func (k *Keeper) Run(ctx context.Context) error {
 	}
 }
 
-func (k *Keeper) round(ctx context.Context) {
+func (rec *Recorder) round(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, roundTimeout)
 	defer cancel()
 
-	k.mu.Lock()
-	k.roundAt = time.Now()
-	k.mu.Unlock()
-	if k.report().Read == ownership.NotProbed {
-		_ = k.Probe(ctx) // the report has the outcome
+	rec.mu.Lock()
+	rec.roundAt = time.Now()
+	rec.mu.Unlock()
+	if rec.report().Read == ownership.NotProbed {
+		_ = rec.Probe(ctx) // the report has the outcome
 	}
 
-	peers := k.askPeers(ctx)
-	current := k.compare(ctx, peers)
-	k.chooseWriter(current, peers)
-	k.save(ctx, false)
-	k.update(func(own *report) {
+	peers := rec.askPeers(ctx)
+	current := rec.compare(ctx, peers)
+	rec.chooseWriter(current, peers)
+	rec.save(ctx, false)
+	rec.update(func(own *report) {
 		// Without a heartbeat there is nothing to compare yet. If none can be written, as on a full disk, tasks must run nevertheless.
-		decided := own.Heartbeat.exists() || own.SaveFails || peers[k.writer].SaveFails
+		decided := own.Heartbeat.exists() || own.SaveFails || peers[rec.writer].SaveFails
 		own.Compared = own.Compared || own.Witness != nil || (current && decided)
 	})
 }
 
 // Probe reads the cluster's heartbeat, which also shows whether the node reaches the lake.
-func (k *Keeper) Probe(ctx context.Context) error {
+func (rec *Recorder) Probe(ctx context.Context) error {
 	began := time.Now()
-	h, err := k.readHeartbeat(ctx)
+	h, err := rec.readHeartbeat(ctx)
 	if err == nil {
-		k.noteSighting(ctx, h, began)
+		rec.noteSighting(ctx, h, began)
 	}
 	return err
 }
 
-func (k *Keeper) readHeartbeat(ctx context.Context) (h heartbeat, err error) {
-	id := k.Cluster.ClusterID()
+func (rec *Recorder) readHeartbeat(ctx context.Context) (h heartbeat, err error) {
+	id := rec.Cluster.ClusterID()
 	if id == "" {
 		return h, nil
 	}
-	lake, err := k.Lake(ctx)
+	lake, err := rec.Lake(ctx)
 	if err == nil {
 		h, err = loadHeartbeat(ctx, lake, id)
 	}
 
-	k.update(func(own *report) {
+	rec.update(func(own *report) {
 		own.Read = ownership.Unreachable
 		if err == nil {
 			own.Read = ownership.Reachable
@@ -165,42 +165,42 @@ func (k *Keeper) readHeartbeat(ctx context.Context) (h heartbeat, err error) {
 }
 
 // Admitted reports whether the node may run tasks: it has the right lake, or it reaches none, which its tasks will report.
-func (k *Keeper) Admitted() bool { return k.admitted.Load() }
+func (rec *Recorder) Admitted() bool { return rec.admitted.Load() }
 
 // AwaitStart waits briefly for the first round, so that Problems is complete on a node that has just started.
-func (k *Keeper) AwaitStart(ctx context.Context) {
+func (rec *Recorder) AwaitStart(ctx context.Context) {
 	select {
-	case <-k.Cluster.Ready():
+	case <-rec.Cluster.Ready():
 	default:
 		return
 	}
 
 	select {
-	case <-k.started:
+	case <-rec.started:
 	case <-time.After(requestTimeout):
 	case <-ctx.Done():
 	}
 }
 
 // Problems returns what is wrong with the cluster as a whole, each with its fix.
-func (k *Keeper) Problems() []string {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if k.writer == k.Self.ID {
-		return k.own.Problems
+func (rec *Recorder) Problems() []string {
+	rec.mu.Lock()
+	defer rec.mu.Unlock()
+	if rec.writer == rec.Self.ID {
+		return rec.own.Problems
 	}
-	return k.peers[k.writer].Problems
+	return rec.peers[rec.writer].Problems
 }
 
-func (k *Keeper) report() report {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return k.own
+func (rec *Recorder) report() report {
+	rec.mu.Lock()
+	defer rec.mu.Unlock()
+	return rec.own
 }
 
 // update calls change with k.mu held.
-func (k *Keeper) update(change func(own *report)) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	change(&k.own)
+func (rec *Recorder) update(change func(own *report)) {
+	rec.mu.Lock()
+	defer rec.mu.Unlock()
+	change(&rec.own)
 }

@@ -18,10 +18,10 @@ import (
 	"sluice.io/sluice/worker/silver/progress"
 )
 
-// held is the set of the records that some bronze tables contain, by topic.
-type held map[string]*heldTopic
+// recordSet is the set of the records that some bronze tables contain, by topic.
+type recordSet map[string]*topicRecords
 
-type heldTopic struct {
+type topicRecords struct {
 	offsets map[int32]*roaring64.Bitmap
 	// recreated reports whether an earlier topic of this name has fed the table. Its offsets were used again, so only the time tells its
 	// rows apart: they are older than oldestUs, the time of the oldest record.
@@ -29,8 +29,8 @@ type heldTopic struct {
 	oldestUs  int64
 }
 
-func (h held) has(e admin.Event) bool {
-	t := h[e.Topic]
+func (set recordSet) has(e admin.Event) bool {
+	t := set[e.Topic]
 	if t == nil || (t.recreated && e.Us != 0 && e.Us < t.oldestUs) {
 		return false
 	}
@@ -39,15 +39,15 @@ func (h held) has(e admin.Event) bool {
 }
 
 // countBeyond returns the number of the records that are not in another set.
-func (h held) countBeyond(others letters.Set) (n int64) {
-	for _, t := range h {
+func (set recordSet) countBeyond(others letters.Set) (n int64) {
+	for _, t := range set {
 		for _, offsets := range t.offsets {
 			n += int64(offsets.GetCardinality())
 		}
 	}
 
 	for place := range others.Places() {
-		if h.has(admin.Event{Topic: place.Topic, Partition: place.Partition, Offset: place.Offset}) {
+		if set.has(admin.Event{Topic: place.Topic, Partition: place.Partition, Offset: place.Offset}) {
 			n--
 		}
 	}
@@ -55,20 +55,20 @@ func (h held) countBeyond(others letters.Set) (n int64) {
 }
 
 // heldEvents reads which records a rebuild would get from some feeds.
-func heldEvents(ctx context.Context, merged *progress.Progress, feeds []feed) (held, error) {
-	h := held{}
+func heldEvents(ctx context.Context, merged *progress.Progress, feeds []feed) (recordSet, error) {
+	set := recordSet{}
 	for _, f := range feeds {
-		if err := h.add(ctx, f, merged.HadOtherTopics(f.path, bronze.TopicNumbers(f.Snapshot))); err != nil {
+		if err := set.add(ctx, f, merged.HadOtherTopics(f.path, bronze.TopicNumbers(f.Snapshot))); err != nil {
 			return nil, fmt.Errorf("read the offsets in %s: %w", f.Table().URL(), err)
 		}
 	}
-	return h, nil
+	return set, nil
 }
 
 // compressEvery is the number of rows after which ranges of offsets are compressed.
 const compressEvery = 1 << 20
 
-func (h held) add(ctx context.Context, f feed, recreated bool) error {
+func (set recordSet) add(ctx context.Context, f feed, recreated bool) error {
 	if f.NumFiles() == 0 {
 		return nil
 	}
@@ -97,10 +97,10 @@ func (h held) add(ctx context.Context, f feed, recreated bool) error {
 			if !slices.Contains(f.topics, topic) || belowExpired("", topic, partition, offset) {
 				continue
 			}
-			t := h[topic]
+			t := set[topic]
 			if t == nil {
-				t = &heldTopic{offsets: map[int32]*roaring64.Bitmap{}, recreated: recreated, oldestUs: math.MaxInt64}
-				h[strings.Clone(topic)] = t
+				t = &topicRecords{offsets: map[int32]*roaring64.Bitmap{}, recreated: recreated, oldestUs: math.MaxInt64}
+				set[strings.Clone(topic)] = t
 			}
 
 			t.add(partition, offset)
@@ -112,7 +112,7 @@ func (h held) add(ctx context.Context, f feed, recreated bool) error {
 
 		added += int(b.Record.NumRows())
 		if added >= compressEvery {
-			h.compress()
+			set.compress()
 			added = 0
 		}
 	}
@@ -120,7 +120,7 @@ func (h held) add(ctx context.Context, f feed, recreated bool) error {
 	return nil
 }
 
-func (t *heldTopic) add(partition int32, offset int64) {
+func (t *topicRecords) add(partition int32, offset int64) {
 	if t.offsets[partition] == nil {
 		t.offsets[partition] = roaring64.New()
 	}
@@ -128,14 +128,14 @@ func (t *heldTopic) add(partition int32, offset int64) {
 }
 
 // see notes a time of a record. 0 stands for none.
-func (t *heldTopic) see(us int64) {
+func (t *topicRecords) see(us int64) {
 	if us != 0 {
 		t.oldestUs = min(t.oldestUs, us)
 	}
 }
 
-func (h held) compress() {
-	for _, t := range h {
+func (set recordSet) compress() {
+	for _, t := range set {
 		for _, offsets := range t.offsets {
 			offsets.RunOptimize()
 		}

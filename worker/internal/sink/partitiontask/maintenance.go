@@ -27,7 +27,7 @@ func startMaintenance(ctx context.Context, env *sinktask.TaskRun, cfg *config.Si
 		return
 	}
 
-	k := compactor{
+	c := compactor{
 		env:   env,
 		lake:  lake,
 		paths: []string{cfg.ProgressTable(env.Task.ID.Topic), deadletter.Path},
@@ -36,10 +36,10 @@ func startMaintenance(ctx context.Context, env *sinktask.TaskRun, cfg *config.Si
 		surveyed: map[string]*survey.Files{},
 	}
 
-	env.Tidy(ctx, cfg, lake, k.appendedTables, cfg.BronzeVacuumInterval, nil)
-	env.Polls.Repeat(k.every, k.poll)
+	env.Tidy(ctx, cfg, lake, c.appendedTables, cfg.BronzeVacuumInterval, nil)
+	env.Polls.Repeat(c.every, c.poll)
 	if layout.Of(cfg, env.Task.ID.Topic).HasRawRecords() {
-		expire(env, cfg, lake, k.paths[0])
+		expire(env, cfg, lake, c.paths[0])
 	}
 	watchGaps(env, cfg, lake)
 	env.RemoveStates(ctx, cfg, lake)
@@ -90,8 +90,8 @@ func (c *compactor) poll(ctx context.Context) (time.Duration, error) {
 // compact does a piece of work, one at a time on a node.
 func (c *compactor) compact(ctx context.Context, path string) (took time.Duration, did bool, err error) {
 	select {
-	case c.env.Runner.Compactions <- struct{}{}:
-		defer func() { <-c.env.Runner.Compactions }()
+	case c.env.Runner.Pools.Compactions <- struct{}{}:
+		defer func() { <-c.env.Runner.Pools.Compactions }()
 	case <-ctx.Done():
 		return 0, false, ctx.Err()
 	}

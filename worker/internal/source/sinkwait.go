@@ -11,10 +11,10 @@ import (
 	"sluice.io/sluice/worker/internal/source/pipe"
 )
 
-const kindHeld = "source-held-up"
+const kindHeldUp = "source-held-up"
 
-// holdup is the time in which a direct source cannot go on because of its sinks. It outlasts sessions.
-type holdup struct {
+// sinkWait is the time in which a direct source cannot go on because of its sinks. It outlasts sessions.
+type sinkWait struct {
 	since    time.Time // zero if there is none; guarded by Source.mu, as is seen
 	seen     time.Time // when it was last known to last
 	measured time.Time // only Run uses it
@@ -28,7 +28,7 @@ func (r *session) waitingFor(ctx context.Context, on pipe.Target, since time.Tim
 		return err
 	}
 	if time.Since(since) >= r.pace.idle {
-		r.showHoldup(on, since)
+		r.showSinkWait(on, since)
 	}
 	return nil
 }
@@ -39,11 +39,11 @@ func (r *session) idleForSinks(ctx context.Context) error {
 		return errDrained
 	}
 	r.Watch.Done(r.pace.idle)
-	if r.head.Position == nil || time.Since(r.holdup.measured) < r.pace.catalogue/2 {
+	if r.head.Position == nil || time.Since(r.sinkWait.measured) < r.pace.catalogue/2 {
 		return nil
 	}
 
-	r.holdup.measured = time.Now()
+	r.sinkWait.measured = time.Now()
 	if _, err := r.measureIn(ctx, r.db, r.position); err != nil {
 		return err
 	}
@@ -56,22 +56,22 @@ func (r *session) idleForSinks(ctx context.Context) error {
 
 // endedBySinks reports whether a session has ended because of a sink, which is no failure of the source.
 func (s *Source) endedBySinks(err error) bool {
-	if held, ok := errors.AsType[*pipe.HeldError](err); ok {
-		s.showHoldup(held.Target, time.Now())
+	if blocked, ok := errors.AsType[*pipe.BlockedError](err); ok {
+		s.showSinkWait(blocked.Target, time.Now())
 		return true
 	}
 	return errors.Is(err, pipe.ErrSinksChanged)
 }
 
-// showHoldup names the table that holds the source up in the status, and in a notice once that has lasted for some time.
-func (s *Source) showHoldup(on pipe.Target, since time.Time) {
+// showSinkWait names the table that holds the source up in the status, and in a notice once that has lasted for some time.
+func (s *Source) showSinkWait(on pipe.Target, since time.Time) {
 	s.mu.Lock()
-	if s.holdup.since.IsZero() {
-		s.holdup.since = since
+	if s.sinkWait.since.IsZero() {
+		s.sinkWait.since = since
 	}
 
-	s.holdup.seen = time.Now()
-	lasting := time.Since(s.holdup.since) >= s.pace.catalogue
+	s.sinkWait.seen = time.Now()
+	lasting := time.Since(s.sinkWait.since) >= s.pace.catalogue
 	by := &capture.Holdup{Sink: on.Sink, Topic: on.Topic}
 	cause := by.Cause()
 	repair := notice.Command("sluice", "connector", "list")
@@ -90,7 +90,7 @@ func (s *Source) showHoldup(on pipe.Target, since time.Time) {
 	}
 
 	s.Notices.Raise(notice.Notice{
-		Key:      notice.Key{Kind: kindHeld},
+		Key:      notice.Key{Kind: kindHeldUp},
 		Standing: true,
 		Repair:   repair,
 		Text: fmt.Sprintf("the source is waiting because %s. None of its tables is being updated, and %s. The source continues once every sink "+
@@ -111,19 +111,19 @@ func retainedText(bytes int64) string {
 	return fmt.Sprintf("the database retains more than %d MiB of its log for the source", mib)
 }
 
-// endHoldup ends the report of a holdup when the source has run freely for a while. A sink that fails at each commit lets it start.
-func (r *session) endHoldup(now time.Time) {
+// endSinkWait ends the report of a wait when the source has run freely for a while. A sink that fails at each commit lets it start.
+func (r *session) endSinkWait(now time.Time) {
 	r.mu.Lock()
-	ended := now.Sub(r.holdup.seen) >= r.pace.idle && (r.status.HeldBy != nil || !r.heldCleared)
+	ended := now.Sub(r.sinkWait.seen) >= r.pace.idle && (r.status.HeldBy != nil || !r.sinkWaitCleared)
 	if ended {
-		r.holdup.since = time.Time{}
+		r.sinkWait.since = time.Time{}
 		r.status.HeldBy = nil
 	}
 	r.mu.Unlock()
 
 	if ended {
-		r.heldCleared = true // an earlier run of the task may have left the notice
-		r.Notices.Clear(notice.Key{Kind: kindHeld})
+		r.sinkWaitCleared = true // an earlier run of the task may have left the notice
+		r.Notices.Clear(notice.Key{Kind: kindHeldUp})
 		r.showTables()
 	}
 }

@@ -19,7 +19,7 @@ func TestGroupOffsetsAreRenewedDaily(t *testing.T) {
 		polls, _ := new(idle.Scheduler).NewGroup(t.Context())
 		start := time.Now()
 		var calls []string
-		newMirror(slog.New(slog.DiscardHandler)).KeepAlive(polls, func(context.Context) error {
+		newGroupOffsets(slog.New(slog.DiscardHandler)).KeepAlive(polls, func(context.Context) error {
 			calls = append(calls, time.Since(start).String())
 			if len(calls) == 1 {
 				return errors.New("the broker is away")
@@ -38,7 +38,7 @@ func TestGroupOffsetsAreRenewedDaily(t *testing.T) {
 }
 
 func TestGroupOffsetsStayPendingWhileAnyRunOwnsTheirPartition(t *testing.T) {
-	m, key := newMirror(slog.New(slog.DiscardHandler)), mirrorKey{group: "g"}
+	m, key := newGroupOffsets(slog.New(slog.DiscardHandler)), consumerGroup{group: "g"}
 	wantPending := func(want string) {
 		t.Helper()
 		if got := fmt.Sprint(m.due[key]); got != want {
