@@ -199,20 +199,20 @@ func newExtractor(s settings) (*extractor, error) {
 }
 
 // find returns the innermost row on the path and the field's index in it, which is -1 if there is no such field.
-func (x *extractor) find(r connectors.Row, path []string) (connectors.Row, int) {
+func (e *extractor) find(r connectors.Row, path []string) (connectors.Row, int) {
 	i := column(r.Shape, path[0])
 	if i < 0 || len(path) == 1 {
 		return r, i
 	}
-	inner, ok := x.members(r, i)
+	inner, ok := e.members(r, i)
 	if !ok {
 		return r, -1
 	}
-	return x.find(inner, path[1:])
+	return e.find(inner, path[1:])
 }
 
-func (x *extractor) missing(r connectors.Row) error {
-	return fmt.Errorf("there is no field %q among (%s)", strings.Join(x.path, "."), strings.Join(r.Shape.Names, ", "))
+func (e *extractor) missing(r connectors.Row) error {
+	return fmt.Errorf("there is no field %q among (%s)", strings.Join(e.path, "."), strings.Join(r.Shape.Names, ", "))
 }
 
 // newExtractKey returns ExtractField$Key. A single value keeps its name, since it is a column of the table.

@@ -58,16 +58,16 @@ func (f *tableField) route(c *connectors.Change, watch func(Named, *connectors.S
 }
 
 // findPath is like find for a dotted path. A field whose name contains the dots takes precedence.
-func (x *extractor) findPath(row connectors.Row, path string) (connectors.Row, int) {
+func (e *extractor) findPath(row connectors.Row, path string) (connectors.Row, int) {
 	if i := column(row.Shape, path); i >= 0 {
 		return row, i
 	}
-	return x.find(row, strings.Split(path, "."))
+	return e.find(row, strings.Split(path, "."))
 }
 
 // text returns the field at a dotted path as text, and reports whether it has a value.
-func (x *extractor) text(row connectors.Row, path string) (string, bool) {
-	inner, i := x.findPath(row, path)
+func (e *extractor) text(row connectors.Row, path string) (string, bool) {
+	inner, i := e.findPath(row, path)
 	if i < 0 || inner.Values[i].State != connectors.Present {
 		return "", false
 	}
@@ -75,9 +75,9 @@ func (x *extractor) text(row connectors.Row, path string) (string, bool) {
 }
 
 // show calls see with the fields among which a named one is looked for. A nested one appears under its path.
-func (x *extractor) show(row connectors.Row, n Named, see func(Named, *connectors.Shape)) {
+func (e *extractor) show(row connectors.Row, n Named, see func(Named, *connectors.Shape)) {
 	shape := row.Shape
-	if _, i := x.findPath(row, n.Column); i >= 0 {
+	if _, i := e.findPath(row, n.Column); i >= 0 {
 		shape = &connectors.Shape{Names: []string{n.Column}}
 	}
 	see(n, shape)

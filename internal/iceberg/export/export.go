@@ -37,9 +37,9 @@ func Load(ctx context.Context, t *delta.Table, root string, maxAge time.Duration
 func LoadWhole(ctx context.Context, t *delta.Table, root string, maxAge time.Duration, states States) (Result, error) {
 	asked := time.Now()
 	for {
-		x := newExporter(t, root)
-		x.states = states
-		r, err := x.load(ctx, asked.Add(-maxAge))
+		ex := newExporter(t, root)
+		ex.states = states
+		r, err := ex.load(ctx, asked.Add(-maxAge))
 		switch {
 		case err == nil:
 			return r, nil
@@ -89,10 +89,10 @@ func newExporter(t *delta.Table, root string) *exporter {
 
 func newSnapshotID() int64 { return 1 + rand.Int64N(math.MaxInt64) }
 
-func (x *exporter) key(name string) string { return path.Join(x.table.Path(), name) }
-func (x *exporter) url(key string) string  { return x.root + "/" + key }
-func (x *exporter) location() string       { return x.url(x.table.Path()) }
-func (x *exporter) sequence() int64        { return cmp.Or(x.publishedSequence, x.snapshot.Version+1) }
+func (ex *exporter) key(name string) string { return path.Join(ex.table.Path(), name) }
+func (ex *exporter) url(key string) string  { return ex.root + "/" + key }
+func (ex *exporter) location() string       { return ex.url(ex.table.Path()) }
+func (ex *exporter) sequence() int64        { return cmp.Or(ex.publishedSequence, ex.snapshot.Version+1) }
 
 // numbered are the numbered metadata files of a table.
 type numbered struct {
@@ -101,17 +101,17 @@ type numbered struct {
 	text   []byte // of the newest file, if there is one
 }
 
-func (x *exporter) readNumbered(ctx context.Context) (n numbered, err error) {
-	b := x.table.Bucket()
-	for info, err := range b.List(ctx, x.key(lakenames.MetadataPrefix), "") {
+func (ex *exporter) readNumbered(ctx context.Context) (n numbered, err error) {
+	b := ex.table.Bucket()
+	for info, err := range b.List(ctx, ex.key(lakenames.MetadataPrefix), "") {
 		if err != nil {
 			return n, err
 		}
 		n.files = append(n.files, info)
-		n.newest = max(n.newest, lakenames.MetadataNumber(strings.TrimPrefix(info.Key, x.table.Path()+"/")))
+		n.newest = max(n.newest, lakenames.MetadataNumber(strings.TrimPrefix(info.Key, ex.table.Path()+"/")))
 	}
 
-	n.text, err = b.Get(ctx, x.key(lakenames.MetadataFile(n.newest)))
+	n.text, err = b.Get(ctx, ex.key(lakenames.MetadataFile(n.newest)))
 	if errors.Is(err, store.ErrNotFound) {
 		return n, nil
 	}
@@ -119,133 +119,133 @@ func (x *exporter) readNumbered(ctx context.Context) (n numbered, err error) {
 }
 
 // load returns an export that has all commits, or all states, from before since.
-func (x *exporter) load(ctx context.Context, since time.Time) (Result, error) {
-	stored, err := x.readNumbered(ctx)
+func (ex *exporter) load(ctx context.Context, since time.Time) (Result, error) {
+	stored, err := ex.readNumbered(ctx)
 	if err != nil {
 		return Result{}, err
 	}
 
 	// The state and the snapshot are read after the export, so an export of a version later than the newest one is that of a log that
 	// was replaced by an older copy.
-	x.readAt = time.Now()
-	wanted, err := x.chooseVersion(ctx)
+	ex.readAt = time.Now()
+	wanted, err := ex.chooseVersion(ctx)
 	if err != nil {
 		return Result{}, err
 	}
 
-	newest := x.snapshot
-	storedKey := x.key(lakenames.MetadataFile(stored.newest))
-	earlier := x.parse(stored.text)
-	if earlier != nil && x.isRecent(earlier.current(), wanted, since) {
-		return Result{x.url(storedKey), stored.text}, nil
+	newest := ex.snapshot
+	storedKey := ex.key(lakenames.MetadataFile(stored.newest))
+	earlier := ex.parse(stored.text)
+	if earlier != nil && ex.isRecent(earlier.current(), wanted, since) {
+		return Result{ex.url(storedKey), stored.text}, nil
 	}
-	if err := x.goBackTo(ctx, wanted); err != nil {
+	if err := ex.goBackTo(ctx, wanted); err != nil {
 		return Result{}, err
 	}
 
 	if earlier != nil {
 		switch exported := earlier.current().version(); {
 		case exported == wanted && !earlier.current().backdated():
-			return Result{x.url(storedKey), stored.text}, nil
+			return Result{ex.url(storedKey), stored.text}, nil
 		case exported > wanted && exported <= newest.Version:
-			return x.loadPinned(ctx)
+			return ex.loadPinned(ctx)
 		}
 	}
 
 	// Readers cache metadata by its name, so none may come again after an erasure has deleted the folder. The table's version never does.
-	key := x.key(lakenames.MetadataFile(max(stored.newest+1, x.sequence())))
-	if err := x.describe(x.closeGap(ctx, earlier)); err != nil {
-		return Result{}, x.checkErasure(ctx, err)
+	key := ex.key(lakenames.MetadataFile(max(stored.newest+1, ex.sequence())))
+	if err := ex.describe(ex.closeGap(ctx, earlier)); err != nil {
+		return Result{}, ex.checkErasure(ctx, err)
 	}
 
-	result, err := x.write(ctx, key)
+	result, err := ex.write(ctx, key)
 	if err != nil {
 		return Result{}, err
 	}
-	x.prune(ctx, stored.files, storedKey)
+	ex.prune(ctx, stored.files, storedKey)
 	return result, nil
 }
 
 // isRecent reports whether a snapshot was exported since a time, and may be served in place of the wanted version.
-func (x *exporter) isRecent(s *snapshot, wanted int64, since time.Time) bool {
-	if s.backdated() || s.version() > wanted || (x.whole && !s.whole()) {
+func (ex *exporter) isRecent(s *snapshot, wanted int64, since time.Time) bool {
+	if s.backdated() || s.version() > wanted || (ex.whole && !s.whole()) {
 		return false
 	}
-	return s.readAt().After(since) && !s.readAt().After(x.readAt)
+	return s.readAt().After(since) && !s.readAt().After(ex.readAt)
 }
 
 // write stores the snapshot, and then the metadata under a key.
-func (x *exporter) write(ctx context.Context, key string) (Result, error) {
-	if err := x.writeSnapshot(ctx); err != nil {
-		return Result{}, x.checkErasure(ctx, err)
+func (ex *exporter) write(ctx context.Context, key string) (Result, error) {
+	if err := ex.writeSnapshot(ctx); err != nil {
+		return Result{}, ex.checkErasure(ctx, err)
 	}
 
-	if slices.ContainsFunc(x.metadata.Snapshots, func(s snapshot) bool { return !s.isPlain() }) {
-		x.metadata.Properties[vectorizedKey] = "false"
+	if slices.ContainsFunc(ex.metadata.Snapshots, func(s snapshot) bool { return !s.isPlain() }) {
+		ex.metadata.Properties[vectorizedKey] = "false"
 	}
 
-	text := []byte(jsonText(x.metadata))
-	err := x.table.Bucket().PutIfAbsent(ctx, key, text)
+	text := []byte(jsonText(ex.metadata))
+	err := ex.table.Bucket().PutIfAbsent(ctx, key, text)
 	if !errors.Is(err, store.ErrExists) {
-		x.written = append(x.written, key)
+		ex.written = append(ex.written, key)
 	}
-	if err := x.checkErasure(ctx, err); err != nil {
+	if err := ex.checkErasure(ctx, err); err != nil {
 		return Result{}, err
 	}
-	return Result{x.url(key), text}, nil
+	return Result{ex.url(key), text}, nil
 }
 
 // parse returns an earlier export, or nil if it is damaged, of a table that was created again, or from before the lake was moved.
-func (x *exporter) parse(text []byte) *metadata {
+func (ex *exporter) parse(text []byte) *metadata {
 	var m metadata
 	if json.Unmarshal(text, &m) != nil || len(m.Snapshots) == 0 || len(m.Schemas) == 0 {
 		return nil
 	}
-	if m.UUID != x.snapshot.Metadata.ID || m.Location != x.location() {
+	if m.UUID != ex.snapshot.Metadata.ID || m.Location != ex.location() {
 		return nil
 	}
 	return &m
 }
 
 // prune deletes a few old metadata files, since every load lists them. What stays is deleted later, or by vacuum.
-func (x *exporter) prune(ctx context.Context, files []store.Info, keep string) {
+func (ex *exporter) prune(ctx context.Context, files []store.Info, keep string) {
 	left := 4
 	for _, f := range files {
-		if left > 0 && f.Key != keep && x.readAt.Sub(f.ModTime) > keepTime {
-			_ = x.table.Bucket().Delete(ctx, f.Key)
+		if left > 0 && f.Key != keep && ex.readAt.Sub(f.ModTime) > keepTime {
+			_ = ex.table.Bucket().Delete(ctx, f.Key)
 			left--
 		}
 	}
 }
 
 // writeSnapshot writes the delete files, the manifests and their list, and adds the snapshot to the metadata.
-func (x *exporter) writeSnapshot(ctx context.Context) error {
-	manifests, err := x.fillManifests(ctx)
+func (ex *exporter) writeSnapshot(ctx context.Context) error {
+	manifests, err := ex.fillManifests(ctx)
 	if err != nil {
 		return err
 	}
 	nameOf := lakenames.ManifestFile
-	if x.pinned {
+	if ex.pinned {
 		nameOf = lakenames.PinnedManifestFile
 	}
 
-	url, err := x.putManifests(ctx, manifests, nameOf)
+	url, err := ex.putManifests(ctx, manifests, nameOf)
 	summary := totals(manifests)
 	summary["operation"] = "overwrite"
 	summary[formatKey] = format
-	summary[versionKey] = fmt.Sprint(x.snapshot.Version)
-	summary[readAtKey] = fmt.Sprint(x.readAt.UnixMilli())
-	if x.whole {
+	summary[versionKey] = fmt.Sprint(ex.snapshot.Version)
+	summary[readAtKey] = fmt.Sprint(ex.readAt.UnixMilli())
+	if ex.whole {
 		summary[wholeKey] = "true"
 	}
-	if x.snapshot.PlainIntegers() && areTaggedPlain(x.snapshot.Files()) { // A reader is waiting, so no footers are read.
+	if ex.snapshot.PlainIntegers() && areTaggedPlain(ex.snapshot.Files()) { // A reader is waiting, so no footers are read.
 		summary[plainKey] = "true"
 	}
 
-	m := x.metadata
+	m := ex.metadata
 	m.Snapshots = append(m.Snapshots, snapshot{
-		ID:           x.id,
-		Sequence:     x.sequence(),
+		ID:           ex.id,
+		Sequence:     ex.sequence(),
 		TimestampMs:  m.LastUpdatedMs,
 		ManifestList: url,
 		SchemaID:     m.SchemaID,

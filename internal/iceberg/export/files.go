@@ -32,22 +32,22 @@ type dataFile struct {
 const maxRequests = 8
 
 // dataFiles returns the files of the snapshot, after it has written the delete files that are missing.
-func (x *exporter) dataFiles(ctx context.Context) ([]dataFile, error) {
-	files := make([]dataFile, 0, x.snapshot.NumFiles())
-	for a := range x.snapshot.Files() {
+func (ex *exporter) dataFiles(ctx context.Context) ([]dataFile, error) {
+	files := make([]dataFile, 0, ex.snapshot.NumFiles())
+	for a := range ex.snapshot.Files() {
 		files = append(files, dataFile{Add: a})
 	}
 
-	return files, x.completeAll(ctx, files)
+	return files, ex.completeAll(ctx, files)
 }
 
 // completeAll sets the other fields of files that have only their Add, and writes the delete files that are missing.
-func (x *exporter) completeAll(ctx context.Context, files []dataFile) error {
+func (ex *exporter) completeAll(ctx context.Context, files []dataFile) error {
 	g, ctx := guard.WithContext(ctx)
 	for first := range maxRequests {
 		g.Go(func() error {
 			for i := first; i < len(files); i += maxRequests {
-				if err := x.complete(ctx, &files[i]); err != nil {
+				if err := ex.complete(ctx, &files[i]); err != nil {
 					return fmt.Errorf("file %s: %w", files[i].Path, err)
 				}
 			}
@@ -58,23 +58,23 @@ func (x *exporter) completeAll(ctx context.Context, files []dataFile) error {
 	err := g.Wait()
 	for _, f := range files {
 		if f.deletesKey != "" {
-			x.deleteFiles = append(x.deleteFiles, f.deletesKey)
+			ex.deleteFiles = append(ex.deleteFiles, f.deletesKey)
 		}
 	}
 	return err
 }
 
-func (x *exporter) complete(ctx context.Context, f *dataFile) error {
-	key, err := x.table.ObjectKey(f.Path)
+func (ex *exporter) complete(ctx context.Context, f *dataFile) error {
+	key, err := ex.table.ObjectKey(f.Path)
 	if err != nil {
 		return err
 	}
 
-	f.url = x.url(key)
+	f.url = ex.url(key)
 	var known bool
 	f.records, known = f.NumRecords()
 	if !known {
-		file, err := rows.OpenFile(ctx, x.table, f.Add)
+		file, err := rows.OpenFile(ctx, ex.table, f.Add)
 		if err != nil {
 			return err
 		}
@@ -85,17 +85,17 @@ func (x *exporter) complete(ctx context.Context, f *dataFile) error {
 		return nil
 	}
 
-	key = x.key(lakenames.DeleteFile(f.Path, f.DVID(), f.url))
+	key = ex.key(lakenames.DeleteFile(f.Path, f.DVID(), f.url))
 	f.deletesKey = key
-	f.deletesURL = x.url(key)
-	if e, ok := x.earlier[f.deletesURL]; ok {
+	f.deletesURL = ex.url(key)
+	if e, ok := ex.earlier[f.deletesURL]; ok {
 		f.deletesSize = e.size
 		return nil
 	}
 
-	info, err := x.table.Bucket().Stat(ctx, key)
+	info, err := ex.table.Bucket().Stat(ctx, key)
 	if errors.Is(err, store.ErrNotFound) {
-		info, err = x.putDeletes(ctx, f, key)
+		info, err = ex.putDeletes(ctx, f, key)
 	}
 	f.deletesSize = info.Size
 	return err
@@ -119,8 +119,8 @@ var deletesSchema = schema.Schema{Fields: []schema.Field{
 	deletesColumn("file_path", schema.String, filePathID), deletesColumn("pos", schema.Long, positionID)}}
 
 // putDeletes writes the deletion vector of f as a position delete file.
-func (x *exporter) putDeletes(ctx context.Context, f *dataFile, key string) (store.Info, error) {
-	deleted, err := rows.DeletedRows(ctx, x.table, f.Add)
+func (ex *exporter) putDeletes(ctx context.Context, f *dataFile, key string) (store.Info, error) {
+	deleted, err := rows.DeletedRows(ctx, ex.table, f.Add)
 	if err != nil {
 		return store.Info{}, err
 	}
@@ -146,9 +146,9 @@ func (x *exporter) putDeletes(ctx context.Context, f *dataFile, key string) (sto
 	if _, err := w.Close(); err != nil {
 		return store.Info{}, err
 	}
-	err = x.table.Bucket().PutIfAbsent(ctx, key, file.Bytes())
+	err = ex.table.Bucket().PutIfAbsent(ctx, key, file.Bytes())
 	if errors.Is(err, store.ErrExists) { // another node came first, perhaps of a release whose file has another size
-		return x.table.Bucket().Stat(ctx, key)
+		return ex.table.Bucket().Stat(ctx, key)
 	}
 	return store.Info{Size: int64(file.Len())}, err
 }

@@ -76,9 +76,9 @@ func (s snapshot) upgraded(now time.Time) snapshot {
 }
 
 // continuesLog reports whether the current snapshot of an earlier export is known to have been current at most maxGap before the new one.
-func (x *exporter) continuesLog(earlier *metadata) bool {
+func (ex *exporter) continuesLog(earlier *metadata) bool {
 	last := earlier.current()
-	return x.gapClosed || last.version()+1 == x.snapshot.Version || x.snapshot.Timestamp.Sub(last.readAt()) <= maxGap
+	return ex.gapClosed || last.version()+1 == ex.snapshot.Version || ex.snapshot.Timestamp.Sub(last.readAt()) <= maxGap
 }
 
 // continueLog takes the entries of an earlier log whose snapshots were kept.
@@ -93,51 +93,55 @@ func (m *metadata) continueLog(earlier *metadata) {
 // closeGap returns the export that the new one follows. DuckDB reads a table as of the start of its transaction, and fails if the log does
 // not reach back that far. So if the newest commit is recent and the log would begin with it, the version of maxGap ago is exported, too.
 // For a table with states, that is the newest version up to then that a state names. If that is not possible, the load goes on without it.
-func (x *exporter) closeGap(ctx context.Context, earlier *metadata) *metadata {
-	then := x.readAt.Add(-maxGap)
-	if !x.snapshot.Timestamp.After(then) || (earlier != nil && x.continuesLog(earlier)) {
-		return earlier
-	}
-	version, err := x.table.VersionAsOf(ctx, then)
-	if err != nil || version >= x.snapshot.Version {
+func (ex *exporter) closeGap(ctx context.Context, earlier *metadata) *metadata {
+	then := ex.readAt.Add(-maxGap)
+	if !ex.snapshot.Timestamp.After(then) || (earlier != nil && ex.continuesLog(earlier)) {
 		return earlier
 	}
 
-	if x.whole {
+	version, err := ex.table.VersionAsOf(ctx, then)
+	if err != nil {
+		return earlier
+	}
+	if version >= ex.snapshot.Version {
+		return earlier
+	}
+
+	if ex.whole {
 		var found bool
-		version, found = x.states.AtMost(ctx, version)
+		version, found = ex.states.AtMost(ctx, version)
 		if !found {
 			return earlier
 		}
 	}
 
 	if earlier != nil && version <= earlier.current().version() {
-		x.gapClosed = true
+		ex.gapClosed = true
 		return earlier
 	}
 
-	for commit, err := range x.table.Commits(ctx, version+1, x.snapshot.Version) {
+	for commit, err := range ex.table.Commits(ctx, version+1, ex.snapshot.Version) {
 		// The manifests of a version from before an erasure would bring erased values back, as the bounds of columns.
 		if err != nil || (commit.CommitInfo != nil && commit.CommitInfo.Operation == "ERASE") {
 			return earlier
 		}
 	}
 
-	older := newExporter(x.table, x.root)
+	older := newExporter(ex.table, ex.root)
 	older.readAt = then
-	older.whole = x.whole
-	older.snapshot, err = x.table.SnapshotAt(ctx, version)
+	older.whole = ex.whole
+	older.snapshot, err = ex.table.SnapshotAt(ctx, version)
 	if err != nil || older.describe(earlier) != nil {
 		return earlier
 	}
 
 	err = older.writeSnapshot(ctx)
-	x.written = append(x.written, older.written...)
-	x.deleteFiles = append(x.deleteFiles, older.deleteFiles...)
+	ex.written = append(ex.written, older.written...)
+	ex.deleteFiles = append(ex.deleteFiles, older.deleteFiles...)
 	if err != nil {
 		return earlier
 	}
-	x.gapClosed = true
+	ex.gapClosed = true
 	return older.metadata
 }
 

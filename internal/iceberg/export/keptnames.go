@@ -17,7 +17,7 @@ func (a *attempt) keepOldNames() {
 	}
 
 	var old, own []mapped
-	properties := a.x.metadata.Properties
+	properties := a.exporter.metadata.Properties
 	if json.Unmarshal([]byte(previous[nameMappingKey]), &old) == nil && json.Unmarshal([]byte(properties[nameMappingKey]), &own) == nil {
 		properties[nameMappingKey] = jsonText(mergeMappings(old, own))
 	}

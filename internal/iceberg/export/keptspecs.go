@@ -50,7 +50,7 @@ func (a *attempt) yieldToKeptSpecs() error {
 		return nil
 	}
 
-	described := &a.x.metadata.Schemas[0]
+	described := &a.exporter.metadata.Schemas[0]
 	var columns []field
 	if err := json.Unmarshal(described.Fields, &columns); err != nil {
 		return err
@@ -67,9 +67,9 @@ func (a *attempt) yieldToKeptSpecs() error {
 			column.Name += "_"
 		}
 
-		for k, f := range a.x.partition {
+		for k, f := range a.exporter.partition {
 			if f.Transform == identity && f.SourceID == column.ID {
-				a.x.partition[k].Name = column.Name
+				a.exporter.partition[k].Name = column.Name
 			}
 		}
 	}

@@ -43,7 +43,7 @@ func (c counts) live() int64 { return c[existing] + c[added] }
 
 // manifest lists the data files or the delete files of a snapshot.
 type manifest struct {
-	x                  *exporter
+	exporter           *exporter
 	content            content
 	out                *container
 	files, rows, bytes counts
@@ -56,9 +56,9 @@ type manifest struct {
 
 var avroName = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]*$`)
 
-func (x *exporter) newManifest(c content) *manifest {
+func (ex *exporter) newManifest(c content) *manifest {
 	var partition []object
-	for _, p := range x.partition {
+	for _, p := range ex.partition {
 		name := p.Name
 		if !avroName.MatchString(name) {
 			name = fmt.Sprint("_partition_", p.ID) // readers go by the id
@@ -81,12 +81,12 @@ func (x *exporter) newManifest(c content) *manifest {
 
 	entry := record("manifest_entry", required(0, "status", "int"), optional(1, "snapshot_id", "long"), optional(3, "sequence_number", "long"),
 		optional(4, "file_sequence_number", "long"), required(2, "data_file", file))
-	m := x.metadata
+	m := ex.metadata
 	return &manifest{
-		x:         x,
+		exporter:  ex,
 		content:   c,
-		oldest:    x.sequence(),
-		summaries: make([]partitionSummary, len(x.partition)),
+		oldest:    ex.sequence(),
+		summaries: make([]partitionSummary, len(ex.partition)),
 		out: newContainer(entry, map[string]string{
 			"schema":            jsonText(m.Schemas[0]),
 			"schema-id":         strconv.Itoa(m.SchemaID),
@@ -101,7 +101,7 @@ func (x *exporter) newManifest(c content) *manifest {
 // addData adds a data file with the bounds of its columns. Its count of records includes the deleted ones.
 func (m *manifest) addData(f *dataFile, bounds []rows.ColumnBounds) error {
 	for i, b := range bounds {
-		id, t := int64(m.x.ids[i]), m.x.snapshot.Schema().Fields[i].Type
+		id, t := int64(m.exporter.ids[i]), m.exporter.snapshot.Schema().Fields[i].Type
 		if id == 0 || t.Elem != nil || t.Fields != nil { // only primitive fields have metrics
 			continue
 		}
@@ -136,15 +136,15 @@ func (m *manifest) addBounds(id int64, lower, upper string) {
 // add adds an entry in the partition of a.
 func (m *manifest) add(a *delta.Add, url string, records, size int64, refersTo string) error {
 	var partition avro
-	for _, p := range m.x.partition {
-		v, err := p.valueIn(a, m.x.mapping)
+	for _, p := range m.exporter.partition {
+		v, err := p.valueIn(a, m.exporter.mapping)
 		if err != nil {
 			return fmt.Errorf("file %s: %w", a.Path, err)
 		}
 		partition.optionalValue(v, p.valueType())
 	}
 
-	m.addEntry(m.x.originOf(url), url, partition, records, size, refersTo)
+	m.addEntry(m.exporter.originOf(url), url, partition, records, size, refersTo)
 	return nil
 }
 
@@ -162,7 +162,7 @@ func (m *manifest) addEntry(o origin, url string, partition []byte, records, siz
 	}
 
 	values := avroread.NewReader(partition)
-	for i, p := range m.x.partition {
+	for i, p := range m.exporter.partition {
 		m.summaries[i].add(values, p.valueType())
 	}
 
@@ -187,7 +187,7 @@ func (m *manifest) addEntry(o origin, url string, partition []byte, records, siz
 	}
 }
 
-func (x *exporter) newManifestList() *container {
+func (ex *exporter) newManifestList() *container {
 	summary := record("r508", required(509, "contains_null", "boolean"), optional(518, "contains_nan", "boolean"),
 		optional(510, "lower_bound", "bytes"), optional(511, "upper_bound", "bytes"))
 	return newContainer(record("manifest_file", required(500, "manifest_path", "string"), required(501, "manifest_length", "long"),
@@ -196,14 +196,14 @@ func (x *exporter) newManifestList() *container {
 		required(505, "existing_files_count", "int"), required(506, "deleted_files_count", "int"), required(512, "added_rows_count", "long"),
 		required(513, "existing_rows_count", "long"), required(514, "deleted_rows_count", "long"),
 		optional(507, "partitions", listOf(508, summary))),
-		map[string]string{"snapshot-id": fmt.Sprint(x.id), "sequence-number": fmt.Sprint(x.sequence()), "format-version": "2"})
+		map[string]string{"snapshot-id": fmt.Sprint(ex.id), "sequence-number": fmt.Sprint(ex.sequence()), "format-version": "2"})
 }
 
 // listIn adds the manifest, which is stored at url, to a manifest list.
 func (m *manifest) listIn(list *container, url string) {
-	e, x := list.next(), m.x
+	e, ex := list.next(), m.exporter
 	e.text(url)
-	e.long(int64(len(m.out.bytes())), int64(x.metadata.SpecID), int64(m.content), x.sequence(), m.oldest, x.id)
+	e.long(int64(len(m.out.bytes())), int64(ex.metadata.SpecID), int64(m.content), ex.sequence(), m.oldest, ex.id)
 	e.long(m.files[added], m.files[existing], m.files[deleted], m.rows[added], m.rows[existing], m.rows[deleted])
 
 	var summaries array // Trino needs the list even if it is empty.
@@ -214,17 +214,17 @@ func (m *manifest) listIn(list *container, url string) {
 }
 
 // fillManifests returns manifests with the files of the snapshot, after it has written the delete files that are missing.
-func (x *exporter) fillManifests(ctx context.Context) (manifests [2]*manifest, err error) {
-	files, err := x.dataFiles(ctx)
+func (ex *exporter) fillManifests(ctx context.Context) (manifests [2]*manifest, err error) {
+	files, err := ex.dataFiles(ctx)
 	if err != nil {
 		return manifests, err
 	}
-	boundsOf, err := rows.FileBounds(x.snapshot)
+	boundsOf, err := rows.FileBounds(ex.snapshot)
 	if err != nil {
 		return manifests, err
 	}
 
-	manifests = [2]*manifest{x.newManifest(data), x.newManifest(deletes)}
+	manifests = [2]*manifest{ex.newManifest(data), ex.newManifest(deletes)}
 	for i := range files {
 		f := &files[i]
 		err := manifests[data].addData(f, boundsOf(f.Add))
@@ -240,13 +240,13 @@ func (x *exporter) fillManifests(ctx context.Context) (manifests [2]*manifest, e
 }
 
 // putManifests stores the manifests that are not empty and their list, and returns the URL of the list.
-func (x *exporter) putManifests(ctx context.Context, manifests [2]*manifest, nameOf func(id, version int64, kind string) string) (
+func (ex *exporter) putManifests(ctx context.Context, manifests [2]*manifest, nameOf func(id, version int64, kind string) string) (
 	string, error) {
 	put := func(kind string, c *container) (string, error) {
-		return x.put(ctx, nameOf(x.id, x.snapshot.Version, kind), c)
+		return ex.put(ctx, nameOf(ex.id, ex.snapshot.Version, kind), c)
 	}
 
-	list := x.newManifestList()
+	list := ex.newManifestList()
 	for _, m := range manifests {
 		if m.files == (counts{}) {
 			continue
@@ -262,10 +262,10 @@ func (x *exporter) putManifests(ctx context.Context, manifests [2]*manifest, nam
 }
 
 // put stores a manifest or a manifest list under a name in the table's directory, and returns its URL.
-func (x *exporter) put(ctx context.Context, name string, c *container) (url string, err error) {
-	key := x.key(name)
-	x.written = append(x.written, key)
-	return x.url(key), x.table.Bucket().Put(ctx, key, c.bytes())
+func (ex *exporter) put(ctx context.Context, name string, c *container) (url string, err error) {
+	key := ex.key(name)
+	ex.written = append(ex.written, key)
+	return ex.url(key), ex.table.Bucket().Put(ctx, key, c.bytes())
 }
 
 // totals returns the entries of a summary that describe the whole table.

@@ -100,39 +100,39 @@ func (s *snapshot) readAt() time.Time {
 func (m *metadata) current() *snapshot { return &m.Snapshots[len(m.Snapshots)-1] }
 
 // describe begins the metadata with the schema and the partitions. earlier is the export before, or nil.
-func (x *exporter) describe(earlier *metadata) error {
+func (ex *exporter) describe(earlier *metadata) error {
 	var names []mapped
 	lastID := 0
 	if earlier != nil {
 		lastID = earlier.LastColumnID
 		_ = json.Unmarshal([]byte(earlier.Properties[nameMappingKey]), &names) // without it all ids are new
 	}
-	if err := x.describeWith(names, lastID); err != nil {
+	if err := ex.describeWith(names, lastID); err != nil {
 		return err
 	}
 
-	m := x.metadata
+	m := ex.metadata
 	if earlier != nil {
-		m.follow(earlier, x.readAt)
-		if x.continuesLog(earlier) {
+		m.follow(earlier, ex.readAt)
+		if ex.continuesLog(earlier) {
 			m.continueLog(earlier)
 		}
 	}
 
 	m.Schemas[0].ID, m.Specs[0].ID = m.SchemaID, m.SpecID
-	m.SnapshotLog = append(m.SnapshotLog, logEntry{x.id, m.LastUpdatedMs})
+	m.SnapshotLog = append(m.SnapshotLog, logEntry{ex.id, m.LastUpdatedMs})
 	return nil
 }
 
 // describeWith begins metadata without a history. Fields keep the ids of an earlier name mapping, and others follow lastID.
-func (x *exporter) describeWith(earlierNames []mapped, lastID int) (err error) {
-	s := x.snapshot
-	x.mapping, err = rows.MappingOf(s.Metadata)
+func (ex *exporter) describeWith(earlierNames []mapped, lastID int) (err error) {
+	s := ex.snapshot
+	ex.mapping, err = rows.MappingOf(s.Metadata)
 	if err != nil {
 		return err
 	}
 
-	columns, mapping, err := withDerivedIDs(s, x.mapping)
+	columns, mapping, err := withDerivedIDs(s, ex.mapping)
 	if err != nil {
 		return err
 	}
@@ -146,41 +146,41 @@ func (x *exporter) describeWith(earlierNames []mapped, lastID int) (err error) {
 		return err
 	}
 
-	x.ids = make([]int, len(s.Schema().Fields))
+	ex.ids = make([]int, len(s.Schema().Fields))
 	for _, f := range fields {
-		if !slices.Contains(x.omitted, f.Name) {
-			x.ids[s.Schema().Index(f.Name)] = f.ID
+		if !slices.Contains(ex.omitted, f.Name) {
+			ex.ids[s.Schema().Index(f.Name)] = f.ID
 		}
 	}
 
 	renameAmbiguous(fields, s.Schema().Fields)
-	x.partition = []partitionField{}
+	ex.partition = []partitionField{}
 	for _, name := range s.Metadata.PartitionColumns {
 		i := s.Schema().IndexFold(name)
-		if i < 0 || x.ids[i] == 0 {
+		if i < 0 || ex.ids[i] == 0 {
 			return fmt.Errorf("%w: the partition column %q has no type", ErrInexpressible, name)
 		}
 		column := &s.Schema().Fields[i]
-		source := fields[slices.IndexFunc(fields, func(f field) bool { return f.ID == x.ids[i] })]
-		x.partition = append(x.partition, partitionField{source.Name, identity, x.ids[i], firstPartitionID + len(x.partition), column})
+		source := fields[slices.IndexFunc(fields, func(f field) bool { return f.ID == ex.ids[i] })]
+		ex.partition = append(ex.partition, partitionField{source.Name, identity, ex.ids[i], firstPartitionID + len(ex.partition), column})
 	}
 
-	x.hidePeriods(fields)
-	isHidden := func(id int) bool { return !slices.Contains(x.ids, id) }
+	ex.hidePeriods(fields)
+	isHidden := func(id int) bool { return !slices.Contains(ex.ids, id) }
 	fields = slices.DeleteFunc(fields, func(f field) bool { return isHidden(f.ID) })
 	names = slices.DeleteFunc(names, func(m mapped) bool { return isHidden(m.ID) })
-	names = append(names, x.hiddenPeriodNames()...)
+	names = append(names, ex.hiddenPeriodNames()...)
 
 	m := &metadata{
 		FormatVersion:   2,
 		UUID:            s.Metadata.ID,
-		Location:        x.location(),
-		LastSequence:    x.sequence(),
+		Location:        ex.location(),
+		LastSequence:    ex.sequence(),
 		LastColumnID:    t.lastID,
-		LastPartitionID: firstPartitionID + len(x.partition) - 1,
+		LastPartitionID: firstPartitionID + len(ex.partition) - 1,
 		SortOrders:      []object{{"order-id": 0, "fields": []int{}}},
-		SnapshotID:      x.id,
-		Refs:            object{"main": object{"snapshot-id": x.id, "type": "branch"}},
+		SnapshotID:      ex.id,
+		Refs:            object{"main": object{"snapshot-id": ex.id, "type": "branch"}},
 		MetadataLog:     []object{},
 		// The commit has happened by now, even if the clock of the object store is ahead.
 		LastUpdatedMs: min(s.Timestamp.UnixMilli(), time.Now().UnixMilli()),
@@ -193,7 +193,7 @@ func (x *exporter) describeWith(earlierNames []mapped, lastID int) (err error) {
 	}
 
 	m.Schemas = []tableSchema{{Type: "struct", Fields: []byte(jsonText(fields))}}
-	m.Specs[0].Fields = []byte(jsonText(x.partition))
-	x.metadata = m
+	m.Specs[0].Fields = []byte(jsonText(ex.partition))
+	ex.metadata = m
 	return nil
 }

@@ -69,7 +69,7 @@ func (a *attempt) derivedColumns(entry []part) []string {
 	isUnknown := func(name string) bool {
 		return periodOf(name).transform != "" && !slices.Contains(derived, name) && !isInEntry(name)
 	}
-	if a.to.PeriodsOf != nil && slices.ContainsFunc(a.x.snapshot.Metadata.PartitionColumns, isUnknown) {
+	if a.to.PeriodsOf != nil && slices.ContainsFunc(a.exporter.snapshot.Metadata.PartitionColumns, isUnknown) {
 		derived = append(derived, a.to.PeriodsOf(a.Path)...)
 	}
 
@@ -78,22 +78,22 @@ func (a *attempt) derivedColumns(entry []part) []string {
 
 // hidePeriods replaces the partitions by derived columns with transforms of their sources. A column stays if its source is not stored as
 // a time. Iceberg allows one time transform for each source, so of month(at) and day(at), at_month stays.
-func (x *exporter) hidePeriods(fields []field) {
+func (ex *exporter) hidePeriods(fields []field) {
 	parts, _ := partsOf(tableSchema{Fields: []byte(jsonText(fields))})
 	transformed := map[int]bool{}
 
 	for _, transform := range timeTransforms {
-		for i := range x.partition {
-			f := &x.partition[i]
+		for i := range ex.partition {
+			f := &ex.partition[i]
 			derived := periodOf(f.column.Name)
-			isDerived := slices.ContainsFunc(x.derived, func(name string) bool { return strings.EqualFold(name, f.column.Name) })
+			isDerived := slices.ContainsFunc(ex.derived, func(name string) bool { return strings.EqualFold(name, f.column.Name) })
 			source := slices.IndexFunc(parts, func(p part) bool { return strings.EqualFold(p.dotted(), derived.of) && p.hasPeriods(transform) })
 			if !isDerived || derived.transform != transform || source < 0 || transformed[source] {
 				continue
 			}
 
 			transformed[source] = true
-			x.ids[x.snapshot.Schema().Index(f.column.Name)] = 0
+			ex.ids[ex.snapshot.Schema().Index(f.column.Name)] = 0
 			f.Transform = transform
 			f.SourceID = parts[source].id
 		}
@@ -105,10 +105,10 @@ const firstHiddenID = 2_147_000_000
 
 // hiddenPeriodNames returns entries of the name mapping for the columns that hidePeriods has omitted. The files have these columns, and
 // PyIceberg refuses a file without field IDs unless the mapping has all its names.
-func (x *exporter) hiddenPeriodNames() (names []mapped) {
-	for i, f := range x.partition {
+func (ex *exporter) hiddenPeriodNames() (names []mapped) {
+	for i, f := range ex.partition {
 		if f.Transform != identity {
-			names = append(names, mapped{ID: firstHiddenID + i, Names: []string{columnar.PhysicalName(f.column, x.mapping)}})
+			names = append(names, mapped{ID: firstHiddenID + i, Names: []string{columnar.PhysicalName(f.column, ex.mapping)}})
 		}
 	}
 	return names

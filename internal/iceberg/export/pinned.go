@@ -27,47 +27,47 @@ const (
 // LoadPinned returns an export whose only snapshot shows a version that a state names. It writes one if there is no recent one. The error
 // wraps ErrGone if the table no longer has that version.
 func LoadPinned(ctx context.Context, t *delta.Table, root string, named lakestate.Table) (Result, error) {
-	x := newExporter(t, root)
-	x.whole = true
-	x.readAt = time.Now()
+	ex := newExporter(t, root)
+	ex.whole = true
+	ex.readAt = time.Now()
 	var err error
-	x.snapshot, err = t.Confirm(ctx)
+	ex.snapshot, err = t.Confirm(ctx)
 	if err != nil {
 		return Result{}, err
 	}
 
-	if err := x.checkSameTable(named); err != nil {
+	if err := ex.checkSameTable(named); err != nil {
 		return Result{}, err
 	}
-	if err := x.goBackTo(ctx, named.Version); err != nil {
+	if err := ex.goBackTo(ctx, named.Version); err != nil {
 		return Result{}, err
 	}
-	return x.loadPinned(ctx)
+	return ex.loadPinned(ctx)
 }
 
-// loadPinned finds or writes a pinned export of x.snapshot. Its names contain the id of its snapshot, so no name is ever used twice.
-func (x *exporter) loadPinned(ctx context.Context) (Result, error) {
-	x.pinned = true
-	result, found, err := x.findPinned(ctx)
+// loadPinned finds or writes a pinned export of ex.snapshot. Its names contain the id of its snapshot, so no name is ever used twice.
+func (ex *exporter) loadPinned(ctx context.Context) (Result, error) {
+	ex.pinned = true
+	result, found, err := ex.findPinned(ctx)
 	if found || err != nil {
 		return result, err
 	}
 
 	// The ordinary catalog may serve this export between two numbered ones, so the fields must keep their ids.
-	stored, err := x.readNumbered(ctx)
+	stored, err := ex.readNumbered(ctx)
 	if err != nil {
 		return Result{}, err
 	}
-	if err := x.describe(x.parse(stored.text)); err != nil {
+	if err := ex.describe(ex.parse(stored.text)); err != nil {
 		return Result{}, err
 	}
 
-	x.metadata.dropHistory()
-	result, err = x.write(ctx, x.key(lakenames.PinnedMetadataFile(x.id, x.snapshot.Version)))
+	ex.metadata.dropHistory()
+	result, err = ex.write(ctx, ex.key(lakenames.PinnedMetadataFile(ex.id, ex.snapshot.Version)))
 	if err != nil {
 		return Result{}, err
 	}
-	x.prunePinned(ctx)
+	ex.prunePinned(ctx)
 	return result, nil
 }
 
@@ -78,14 +78,14 @@ func (m *metadata) dropHistory() {
 	m.SnapshotLog = m.SnapshotLog[len(m.SnapshotLog)-1:]
 }
 
-// findPinned returns a pinned export of x.snapshot that may still be served.
-func (x *exporter) findPinned(ctx context.Context) (result Result, found bool, err error) {
-	b := x.table.Bucket()
-	for info, err := range b.List(ctx, x.key(lakenames.PinnedPrefix(x.snapshot.Version)), "") {
+// findPinned returns a pinned export of ex.snapshot that may still be served.
+func (ex *exporter) findPinned(ctx context.Context) (result Result, found bool, err error) {
+	b := ex.table.Bucket()
+	for info, err := range b.List(ctx, ex.key(lakenames.PinnedPrefix(ex.snapshot.Version)), "") {
 		if err != nil {
 			return Result{}, false, err
 		}
-		if !lakenames.IsMetadata(info.Key) || x.readAt.Sub(info.ModTime) > servePinnedFor {
+		if !lakenames.IsMetadata(info.Key) || ex.readAt.Sub(info.ModTime) > servePinnedFor {
 			continue
 		}
 
@@ -93,8 +93,8 @@ func (x *exporter) findPinned(ctx context.Context) (result Result, found bool, e
 		if err != nil && !errors.Is(err, store.ErrNotFound) {
 			return Result{}, false, err
 		}
-		if x.parse(text) != nil {
-			return Result{x.url(info.Key), text}, true, nil
+		if ex.parse(text) != nil {
+			return Result{ex.url(info.Key), text}, true, nil
 		}
 	}
 
@@ -102,16 +102,16 @@ func (x *exporter) findPinned(ctx context.Context) (result Result, found bool, e
 }
 
 // prunePinned deletes some old pinned exports, beginning with the oldest versions. What stays is deleted later, or by vacuum.
-func (x *exporter) prunePinned(ctx context.Context) {
-	b := x.table.Bucket()
+func (ex *exporter) prunePinned(ctx context.Context) {
+	b := ex.table.Bucket()
 	var old []string
 	listed := 0
-	for info, err := range b.List(ctx, x.key(lakenames.PinnedFolder), "") {
+	for info, err := range b.List(ctx, ex.key(lakenames.PinnedFolder), "") {
 		if err != nil || listed == maxPinnedListed || len(old) == maxPinnedDeleted {
 			break
 		}
 		listed++
-		if x.readAt.Sub(info.ModTime) > keepPinnedFor {
+		if ex.readAt.Sub(info.ModTime) > keepPinnedFor {
 			old = append(old, info.Key)
 		}
 	}

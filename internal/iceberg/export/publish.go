@@ -121,7 +121,7 @@ func Publish(ctx context.Context, to Destination, tables []*Publication) {
 		attempts[i] = &attempt{Publication: p, to: to}
 		g.Go(func() error {
 			p.Err = attempts[i].prepare(preparing)
-			attempts[i].x = nil // A transaction may have many tables, whose snapshots would all stay in memory.
+			attempts[i].exporter = nil // A transaction may have many tables, whose snapshots would all stay in memory.
 			switch {
 			case p.Err == nil, isLasting(p.Err):
 				return nil
@@ -183,8 +183,8 @@ func commit(ctx context.Context, c catalog.Iceberg, attempts []*attempt) {
 // attempt is one attempt to publish a table.
 type attempt struct {
 	*Publication
-	to Destination
-	x  *exporter
+	to       Destination
+	exporter *exporter
 
 	origin  *continued.Origin // nil: the table continues no other
 	entry   *catalog.Entry
@@ -240,7 +240,7 @@ func (a *attempt) prepare(ctx context.Context) error {
 		return a.takeOver(ctx)
 	}
 
-	if a.entry == nil && a.Abandoned && a.x.snapshot.PropertyIs(sinkcatalog.TableProperty) {
+	if a.entry == nil && a.Abandoned && a.exporter.snapshot.PropertyIs(sinkcatalog.TableProperty) {
 		return nil
 	}
 	if a.entry == nil {
@@ -300,12 +300,12 @@ func (a *attempt) readTable(ctx context.Context) error {
 		return err
 	}
 
-	a.x = newExporter(newest.Table(), a.to.Root)
-	a.x.readAt = time.Now()
-	a.x.snapshot = newest
+	a.exporter = newExporter(newest.Table(), a.to.Root)
+	a.exporter.readAt = time.Now()
+	a.exporter.snapshot = newest
 	a.next.newest = newest.Version
 	_, a.Expires = newest.VersionLimit()
-	if a.State == nil || a.x.checkSameTable(*a.State) != nil {
+	if a.State == nil || a.exporter.checkSameTable(*a.State) != nil {
 		return nil
 	}
 
@@ -314,10 +314,10 @@ func (a *attempt) readTable(ctx context.Context) error {
 		version = erased.Successor
 	}
 
-	err = a.x.goBackTo(ctx, version)
-	a.x.whole = err == nil
+	err = a.exporter.goBackTo(ctx, version)
+	a.exporter.whole = err == nil
 	if errors.Is(err, ErrGone) {
-		a.x.snapshot = newest
+		a.exporter.snapshot = newest
 		return nil
 	}
 	return err

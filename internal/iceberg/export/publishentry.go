@@ -120,23 +120,25 @@ func (a *attempt) hasMoved() bool {
 	if a.base.Location != "" && !catalog.IsOwnLocation(a.base.Location) && !a.entry.IsInGlue() {
 		return false
 	}
-	if a.base.Location == "" || a.base.Properties[catalog.LocationProperty] != a.x.location() {
+	if a.base.Location == "" || a.base.Properties[catalog.LocationProperty] != a.exporter.location() {
 		return true
 	}
 	current := a.base.current()
 	return current != nil && current.published() && !a.isInTable(current.ManifestList)
 }
 
-func (a *attempt) isInTable(url string) bool { return strings.HasPrefix(url, a.x.location()+"/") }
+func (a *attempt) isInTable(url string) bool {
+	return strings.HasPrefix(url, a.exporter.location()+"/")
+}
 
 // create creates an entry without partitions or snapshots. It begins with the Delta table's field IDs, which the catalog may replace.
 func (a *attempt) create(ctx context.Context) error {
-	a.x.derived = a.derivedColumns(nil)
-	if err := a.x.describe(nil); err != nil {
+	a.exporter.derived = a.derivedColumns(nil)
+	if err := a.exporter.describe(nil); err != nil {
 		return err
 	}
 
-	m := a.x.metadata
+	m := a.exporter.metadata
 	properties := a.properties()
 	delete(properties, nameMappingKey)
 	properties["write.metadata.delete-after-commit.enabled"] = "true"
@@ -161,9 +163,9 @@ func (a *attempt) create(ctx context.Context) error {
 
 // properties returns the properties that Sluice sets. The entry keeps all others.
 func (a *attempt) properties() map[string]string {
-	properties := maps.Clone(a.x.metadata.Properties)
-	properties[catalog.LocationProperty] = a.x.location()
-	properties[catalog.TableProperty] = a.x.snapshot.Metadata.ID
+	properties := maps.Clone(a.exporter.metadata.Properties)
+	properties[catalog.LocationProperty] = a.exporter.location()
+	properties[catalog.TableProperty] = a.exporter.snapshot.Metadata.ID
 	return properties
 }
 
@@ -174,11 +176,12 @@ func (a *attempt) checkOurs(ctx context.Context) error {
 	switch {
 	case location == "":
 		return fmt.Errorf("%w: Sluice did not create %s, and takes over an existing table only with silver.continue", catalog.ErrTaken, a.Name)
-	case location != a.x.location() && id != a.x.snapshot.Metadata.ID:
+	case location != a.exporter.location() && id != a.exporter.snapshot.Metadata.ID:
 		return fmt.Errorf("%w: %s shows the table %s", catalog.ErrTaken, a.Name, location)
-	case location != a.x.location() && !a.to.IsGone(ctx, location):
+	case location != a.exporter.location() && !a.to.IsGone(ctx, location):
 		return fmt.Errorf("%w: %s shows %s. To publish both, give this lake another catalog.prefix, or the sink other catalog.tables. To "+
-			"replace the original, set the entry's property %s to %s", catalog.ErrCopy, a.Name, location, catalog.LocationProperty, a.x.location())
+			"replace the original, set the entry's property %s to %s",
+			catalog.ErrCopy, a.Name, location, catalog.LocationProperty, a.exporter.location())
 	case a.base.FormatVersion != 2:
 		return fmt.Errorf("%w: %s was changed to format version %d, and Sluice writes version 2", catalog.ErrTaken, a.Name, a.base.FormatVersion)
 	}
@@ -217,12 +220,12 @@ func (a *attempt) advance(ctx context.Context) error {
 	}
 
 	var added []snapshot
-	upToDate := parent != nil && parent.SchemaID == a.x.metadata.SchemaID && parent.Summary[versionKey] == summary[versionKey] &&
+	upToDate := parent != nil && parent.SchemaID == a.exporter.metadata.SchemaID && parent.Summary[versionKey] == summary[versionKey] &&
 		parent.Summary[contentKey] == summary[contentKey] && parent.isPlain() == (summary[plainKey] == "true")
 	if !upToDate {
 		added, err = a.addSnapshots(ctx, parent, earlier, summary)
-		if err := a.x.withdrawIfErased(ctx, err); err != nil {
-			return fmt.Errorf("write the manifests of version %d: %w", a.x.snapshot.Version, err)
+		if err := a.exporter.withdrawIfErased(ctx, err); err != nil {
+			return fmt.Errorf("write the manifests of version %d: %w", a.exporter.snapshot.Version, err)
 		}
 	}
 
@@ -238,7 +241,7 @@ func (a *attempt) advance(ctx context.Context) error {
 
 	history = append(history, added...)
 	a.next.snapshotID = history[len(history)-1].ID
-	a.next.schemaID = a.x.metadata.SchemaID
+	a.next.schemaID = a.exporter.metadata.SchemaID
 	return a.expire(ctx, history, len(added))
 }
 
@@ -249,7 +252,7 @@ func (a *attempt) identify(ctx context.Context) (map[string]string, error) {
 		return nil, err
 	}
 
-	s := a.x.snapshot
+	s := a.exporter.snapshot
 	hash := func(text string) uint64 {
 		h := fnv.New64a()
 		_, _ = h.Write([]byte(text)) // It never fails.
@@ -270,7 +273,7 @@ func (a *attempt) identify(ctx context.Context) (map[string]string, error) {
 	if dropped, ok := s.Property(delta.PropHistoryDropped); ok {
 		summary[erasureKey] = dropped
 	}
-	if a.x.whole {
+	if a.exporter.whole {
 		summary[wholeKey] = "true"
 	}
 	return summary, nil

@@ -75,7 +75,7 @@ func (a *attempt) expire(ctx context.Context, history []snapshot, added int) err
 	// The table will probably commit as often until the next publication as it has since the last one.
 	newest := a.next.newest
 	if added > 0 && added < len(history) {
-		newest += max(a.x.snapshot.Version-history[len(history)-added-1].oldestVersion(), 0)
+		newest += max(a.exporter.snapshot.Version-history[len(history)-added-1].oldestVersion(), 0)
 	}
 
 	certain := len(history) - max(added, 1)
@@ -103,7 +103,7 @@ func (a *attempt) expire(ctx context.Context, history []snapshot, added int) err
 
 	if a.base.keepsOwnHistory() {
 		a.next.expireAt = time.Time{}
-	} else if isAppended(a.x.snapshot) {
+	} else if isAppended(a.exporter.snapshot) {
 		a.Reach = a.reachOf(history[first:])
 	}
 	if len(a.updates) > 0 {
@@ -114,7 +114,7 @@ func (a *attempt) expire(ctx context.Context, history []snapshot, added int) err
 
 // expiryOf returns from when on a snapshot is removed, and by when that must have happened. newest is the table's newest version.
 func (a *attempt) expiryOf(s, next *snapshot, newest int64) (due, latest time.Time) {
-	limit := a.x.snapshot.FileRetention()
+	limit := a.exporter.snapshot.FileRetention()
 	filesStay := max(limit.MaxAge-expiryMargin, keepAtLeast)
 	if limit.Max > 0 && newest-s.oldestVersion() >= limit.Max {
 		filesStay = keepAtLeast
@@ -162,7 +162,7 @@ func (a *attempt) reachOf(kept []snapshot) Reach {
 		}
 	}
 
-	limit := a.x.snapshot.FileRetention()
+	limit := a.exporter.snapshot.FileRetention()
 	if limit.MaxAge < wanted {
 		shorten(max(limit.MaxAge-expiryMargin, keepAtLeast), ByRetention)
 	}
@@ -226,7 +226,7 @@ func (a *attempt) sweep(ctx context.Context) {
 		return
 	}
 
-	for info, err := range a.to.Lake.List(ctx, a.x.key(lakenames.PublishedPrefix(a.entryID()))+"/", "") {
+	for info, err := range a.to.Lake.List(ctx, a.exporter.key(lakenames.PublishedPrefix(a.entryID()))+"/", "") {
 		if err != nil {
 			a.planSweep()
 			return

@@ -13,8 +13,8 @@ import (
 func attemptWith(wanted, retention, versions int64) *attempt {
 	limits := map[string]string{delta.PropVersionsRetention: fmt.Sprint(retention * 60_000), delta.PropVersionsMax: fmt.Sprint(versions)}
 	return &attempt{
-		x:    &exporter{snapshot: &delta.Snapshot{Metadata: &delta.Metadata{Configuration: limits}}},
-		base: remote{Properties: map[string]string{maxAgeKey: fmt.Sprint(wanted * 60_000)}},
+		exporter: &exporter{snapshot: &delta.Snapshot{Metadata: &delta.Metadata{Configuration: limits}}},
+		base:     remote{Properties: map[string]string{maxAgeKey: fmt.Sprint(wanted * 60_000)}},
 	}
 }
 

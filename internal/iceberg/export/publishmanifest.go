@@ -22,7 +22,7 @@ const (
 
 // stepWriter writes the manifests of the snapshots of one publication.
 type stepWriter struct {
-	x         *exporter
+	exporter  *exporter
 	entryID   string
 	inventory *inventory // of the last snapshot
 	// files has the files that the Delta log describes, by the URLs of their data files and delete files.
@@ -37,12 +37,12 @@ type stepWriter struct {
 
 // newStepWriter returns a writer that knows the files of the version to publish.
 func (a *attempt) newStepWriter(earlier *inventory, files []dataFile) (*stepWriter, error) {
-	boundsOf, err := rows.FileBounds(a.x.snapshot)
+	boundsOf, err := rows.FileBounds(a.exporter.snapshot)
 	if err != nil {
 		return nil, err
 	}
 
-	w := &stepWriter{x: a.x, entryID: a.entryID(), inventory: earlier, files: map[string]*dataFile{}, boundsOf: boundsOf}
+	w := &stepWriter{exporter: a.exporter, entryID: a.entryID(), inventory: earlier, files: map[string]*dataFile{}, boundsOf: boundsOf}
 	w.know(files)
 	return w, nil
 }
@@ -66,7 +66,7 @@ func (w *stepWriter) addPassingFiles(ctx context.Context, steps []step, added ma
 		}
 	}
 
-	if err := w.x.completeAll(ctx, files); err != nil {
+	if err := w.exporter.completeAll(ctx, files); err != nil {
 		return err
 	}
 	w.know(files)
@@ -75,7 +75,7 @@ func (w *stepWriter) addPassingFiles(ctx context.Context, steps []step, added ma
 
 // write stores the manifests of a step and their list, and completes its snapshot with them.
 func (w *stepWriter) write(ctx context.Context, s *snapshot, next step) error {
-	w.x.earlier = w.inventory.entries
+	w.exporter.earlier = w.inventory.entries
 	reused := w.reusable(next.live)
 	manifests, err := w.fill(next.live, reused)
 	if err != nil {
@@ -83,10 +83,10 @@ func (w *stepWriter) write(ctx context.Context, s *snapshot, next step) error {
 	}
 
 	put := func(kind string, c *container) (string, error) {
-		return w.x.put(ctx, lakenames.PublishedFile(w.entryID, s.ID, s.oldestVersion(), kind), c)
+		return w.exporter.put(ctx, lakenames.PublishedFile(w.entryID, s.ID, s.oldestVersion(), kind), c)
 	}
 	maps.DeleteFunc(w.inventory.entries, func(_ string, e earlierEntry) bool { return !reused[e.manifest] })
-	list := w.x.newManifestList()
+	list := w.exporter.newManifestList()
 	for i, m := range manifests {
 		url, err := put(m.content.String()+strconv.Itoa(i), m.out)
 		if err != nil {
@@ -163,12 +163,12 @@ func (w *stepWriter) fill(live fileSet, reused map[string]bool) ([]*manifest, er
 		}
 	}
 
-	ofNew := [2]*manifest{w.x.newManifest(data), w.x.newManifest(deletes)}
+	ofNew := [2]*manifest{w.exporter.newManifest(data), w.exporter.newManifest(deletes)}
 	ofOld := ofNew
 	all := slices.Clone(ofNew[:])
 	for c, n := range rewritten {
 		if n > maxMixed {
-			ofOld[c] = w.x.newManifest(content(c))
+			ofOld[c] = w.exporter.newManifest(content(c))
 			all = append(all, ofOld[c])
 		}
 	}
@@ -186,9 +186,9 @@ func (w *stepWriter) fill(live fileSet, reused map[string]bool) ([]*manifest, er
 	for _, url := range sortedURLs(earlier) {
 		switch e := earlier[url]; {
 		case !live[url]:
-			ofOld[e.content].addEntry(origin{deleted, w.x.id, e.sequence}, url, e.partition, e.records, e.size, "")
+			ofOld[e.content].addEntry(origin{deleted, w.exporter.id, e.sequence}, url, e.partition, e.records, e.size, "")
 		case w.files[url] == nil:
-			ofOld[e.content].addEntry(w.x.originOf(url), url, e.partition, e.records, e.size, "")
+			ofOld[e.content].addEntry(w.exporter.originOf(url), url, e.partition, e.records, e.size, "")
 		default:
 			if err := w.addLive(ofOld, url); err != nil {
 				return nil, err
@@ -239,10 +239,10 @@ func (w *stepWriter) summarize(summary map[string]string, op operation, written 
 }
 
 // originOf returns the origin of a file in the new snapshot.
-func (x *exporter) originOf(url string) origin {
-	e, ok := x.earlier[url]
+func (ex *exporter) originOf(url string) origin {
+	e, ok := ex.earlier[url]
 	if !ok {
-		return origin{added, x.id, x.sequence()}
+		return origin{added, ex.id, ex.sequence()}
 	}
 	return origin{existing, e.snapshot, e.sequence}
 }

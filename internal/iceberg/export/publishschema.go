@@ -88,7 +88,7 @@ func (a *attempt) evolve() (compatible bool, err error) {
 	}
 
 	oldParts, oldNames := partsOf(current)
-	a.x.derived = a.derivedColumns(oldParts)
+	a.exporter.derived = a.derivedColumns(oldParts)
 	if err := a.describeAfter(oldParts, oldNames); err != nil {
 		return false, err
 	}
@@ -97,7 +97,7 @@ func (a *attempt) evolve() (compatible bool, err error) {
 	}
 
 	a.keepOldNames()
-	m := a.x.metadata
+	m := a.exporter.metadata
 	keepComments(&m.Schemas[0], oldParts)
 	parts, _ := partsOf(m.Schemas[0])
 	old, now := byID(oldParts), byID(parts)
@@ -122,7 +122,7 @@ func (a *attempt) evolve() (compatible bool, err error) {
 	for id, p := range old {
 		compatible = compatible && promotes(p.typ, now[id].typ)
 	}
-	for _, f := range a.x.partition {
+	for _, f := range a.exporter.partition {
 		compatible = compatible && old[f.SourceID].typ == now[f.SourceID].typ
 	}
 	return compatible, nil
@@ -131,11 +131,11 @@ func (a *attempt) evolve() (compatible bool, err error) {
 // describeAfter describes the snapshot so that fields keep the IDs that they have in the entry, unless the data files dictate others. A
 // field whose type changes in a way that Iceberg forbids gets a new ID, as if it had been dropped and added.
 func (a *attempt) describeAfter(oldParts []part, oldNames []mapped) error {
-	describe := func(names []mapped) error { return a.x.describeWith(names, a.base.LastColumnID) }
+	describe := func(names []mapped) error { return a.exporter.describeWith(names, a.base.LastColumnID) }
 	if err := describe(oldNames); err != nil {
 		return err
 	}
-	parts, _ := partsOf(a.x.metadata.Schemas[0])
+	parts, _ := partsOf(a.exporter.metadata.Schemas[0])
 	old, now := byID(oldParts), byID(parts)
 	return describe(without(oldNames, func(id int) bool { return !promotes(old[id].typ, now[id].typ) }))
 }
@@ -169,7 +169,7 @@ func keepComments(s *tableSchema, old []part) {
 
 // chooseSchema makes a schema with these parts the current one. The manifests need its ID, so that is predicted as catalogs assign it.
 func (a *attempt) chooseSchema(parts []part) {
-	m := a.x.metadata
+	m := a.exporter.metadata
 	nextID := 0
 	found := false
 	for _, s := range a.base.Schemas {
@@ -241,8 +241,8 @@ func (a *attempt) chooseSpec(specs []partitionSpec) {
 		known = append(known, s.fields()...)
 	}
 
-	for i := range a.x.partition {
-		f := &a.x.partition[i]
+	for i := range a.exporter.partition {
+		f := &a.exporter.partition[i]
 		k := slices.IndexFunc(known, func(g partitionField) bool { return g.SourceID == f.SourceID && g.Transform == f.Transform })
 		if k < 0 {
 			lastID++
@@ -256,8 +256,8 @@ func (a *attempt) chooseSpec(specs []partitionSpec) {
 		}
 	}
 
-	m := a.x.metadata
-	m.Specs[0] = a.useSpec(&specs, a.x.partition, len(specs) != len(a.base.Specs))
+	m := a.exporter.metadata
+	m.Specs[0] = a.useSpec(&specs, a.exporter.partition, len(specs) != len(a.base.Specs))
 	m.SpecID = m.Specs[0].ID
 }
 

@@ -12,10 +12,10 @@ import (
 // addSnapshots writes the snapshots that lead from a parent and its files to the version to publish, and returns them. summary describes
 // that version. If parent is nil, or if streams could not follow, the result is a single append without a parent.
 func (a *attempt) addSnapshots(ctx context.Context, parent *snapshot, earlier *inventory, summary map[string]string) ([]snapshot, error) {
-	x := a.x
+	ex := a.exporter
 	a.planSweep()
-	x.earlier = earlier.entries
-	files, err := x.dataFiles(ctx)
+	ex.earlier = earlier.entries
+	files, err := ex.dataFiles(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -59,7 +59,7 @@ func (a *attempt) planSteps(ctx context.Context, log *changes, parent *snapshot,
 	}
 
 	var steps []step
-	err := log.read(ctx, a.x, parent.oldestVersion())
+	err := log.read(ctx, a.exporter, parent.oldestVersion())
 	if err == nil {
 		steps, err = log.steps(from, to)
 	}
@@ -70,7 +70,7 @@ func (a *attempt) planSteps(ctx context.Context, log *changes, parent *snapshot,
 	switch {
 	case !errors.Is(err, errUnexplained):
 		return steps, err
-	case isAppended(a.x.snapshot):
+	case isAppended(a.exporter.snapshot):
 		return nil, nil
 	}
 	return []step{{opOverwrite, to}}, nil
@@ -79,25 +79,25 @@ func (a *attempt) planSteps(ctx context.Context, log *changes, parent *snapshot,
 // writeSteps writes a snapshot for each step, and adds the updates that commit them.
 func (a *attempt) writeSteps(ctx context.Context, w *stepWriter, steps []step, parent *snapshot, summary map[string]string) (
 	[]snapshot, error) {
-	x := a.x
+	ex := a.exporter
 	var parentID, parentVersion int64
 	timestamp := max(time.Now().UnixMilli(), a.base.LastUpdatedMs)
 	if parent != nil {
 		parentID, parentVersion = parent.ID, parent.oldestVersion()
 		timestamp = max(timestamp, parent.TimestampMs+1)
-		w.reuses = a.to.reusesManifests() && parent.SchemaID == x.metadata.SchemaID
+		w.reuses = a.to.reusesManifests() && parent.SchemaID == ex.metadata.SchemaID
 	}
 
 	var written []snapshot
 	for i, next := range steps {
-		x.id = newSnapshotID()
-		x.publishedSequence = a.base.LastSequence + 1 + int64(i)
+		ex.id = newSnapshotID()
+		ex.publishedSequence = a.base.LastSequence + 1 + int64(i)
 		s := snapshot{
-			ID:          x.id,
+			ID:          ex.id,
 			ParentID:    parentID,
-			Sequence:    x.sequence(),
+			Sequence:    ex.sequence(),
 			TimestampMs: timestamp + int64(i), // Streams that begin at a time cannot tell equal ones apart.
-			SchemaID:    x.metadata.SchemaID,
+			SchemaID:    ex.metadata.SchemaID,
 			Summary:     maps.Clone(summary),
 		}
 

@@ -84,28 +84,28 @@ func operationOf(c *delta.Actions, appended bool) operation {
 }
 
 // urlsOf returns the URL of a data file, followed by that of its delete file if it has a deletion vector.
-func (x *exporter) urlsOf(path, vectorID string) ([]string, error) {
-	key, err := x.table.ObjectKey(path)
+func (ex *exporter) urlsOf(path, vectorID string) ([]string, error) {
+	key, err := ex.table.ObjectKey(path)
 	if err != nil {
 		return nil, err
 	}
 
-	url := x.url(key)
+	url := ex.url(key)
 	if vectorID == "" {
 		return []string{url}, nil
 	}
-	return []string{url, x.url(x.key(lakenames.DeleteFile(path, vectorID, url)))}, nil
+	return []string{url, ex.url(ex.key(lakenames.DeleteFile(path, vectorID, url)))}, nil
 }
 
-// read reads the commits that follow a version, up to the snapshot of x.
-func (c *changes) read(ctx context.Context, x *exporter, after int64) error {
-	if after >= x.snapshot.Version {
+// read reads the commits that follow a version, up to the snapshot of ex.
+func (c *changes) read(ctx context.Context, ex *exporter, after int64) error {
+	if after >= ex.snapshot.Version {
 		return nil
 	}
-	retention := x.snapshot.FileRetention()
+	retention := ex.snapshot.FileRetention()
 	c.added = map[string]*delta.Add{}
 
-	for commit, err := range x.table.Commits(ctx, after+1, x.snapshot.Version) {
+	for commit, err := range ex.table.Commits(ctx, after+1, ex.snapshot.Version) {
 		if _, damaged := errors.AsType[*delta.CorruptError](err); damaged || errors.Is(err, delta.ErrVersionNotFound) {
 			return errUnexplained
 		}
@@ -120,12 +120,12 @@ func (c *changes) read(ctx context.Context, x *exporter, after int64) error {
 			continue
 		}
 
-		op := operationOf(commit.Actions, isAppended(x.snapshot))
+		op := operationOf(commit.Actions, isAppended(ex.snapshot))
 		mayBeVacuumed := len(commit.Removes) > 0 && time.Since(commit.Timestamp) > max(retention.MaxAge, retention.MinAge)
 		if op == opOverwrite || mayBeVacuumed {
 			return errUnexplained
 		}
-		if err := c.add(x, op, commit.Actions); err != nil {
+		if err := c.add(ex, op, commit.Actions); err != nil {
 			return err
 		}
 	}
@@ -133,10 +133,10 @@ func (c *changes) read(ctx context.Context, x *exporter, after int64) error {
 	return nil
 }
 
-func (c *changes) add(x *exporter, op operation, commit *delta.Actions) error {
+func (c *changes) add(ex *exporter, op operation, commit *delta.Actions) error {
 	next := change{operation: op}
 	for _, f := range commit.Removes {
-		urls, err := x.urlsOf(f.Path, f.DVID())
+		urls, err := ex.urlsOf(f.Path, f.DVID())
 		if err != nil {
 			return err
 		}
@@ -144,7 +144,7 @@ func (c *changes) add(x *exporter, op operation, commit *delta.Actions) error {
 	}
 
 	for _, f := range commit.Adds {
-		urls, err := x.urlsOf(f.Path, f.DVID())
+		urls, err := ex.urlsOf(f.Path, f.DVID())
 		if err != nil {
 			return err
 		}

@@ -33,9 +33,9 @@ var ownColumns = []string{"_cdc_operation", "_cdc_timestamp", "_cdc_sequence", "
 
 // omitOwnColumns hides them if the table continues another one.
 func (a *attempt) omitOwnColumns() (err error) {
-	a.origin, err = continued.Of(a.x.snapshot.Metadata.Configuration)
+	a.origin, err = continued.Of(a.exporter.snapshot.Metadata.Configuration)
 	if a.origin != nil {
-		a.x.omitted = ownColumns
+		a.exporter.omitted = ownColumns
 	}
 	return err
 }
@@ -75,10 +75,10 @@ func (a *attempt) takeOver(ctx context.Context) error {
 	}
 	a.update("set-properties", object{"updates": object{keptKey: strconv.FormatInt(a.base.LastSequence, 10)}})
 
-	newest := a.x.snapshot
-	err := a.x.goBackTo(ctx, 0)
+	newest := a.exporter.snapshot
+	err := a.exporter.goBackTo(ctx, 0)
 	if errors.Is(err, ErrGone) || (err == nil && a.base.current() == nil) { // The history then begins again, so streams fail.
-		a.x.snapshot = newest
+		a.exporter.snapshot = newest
 		return a.advance(ctx)
 	}
 	if err != nil {
@@ -109,13 +109,13 @@ func (a *attempt) prepareEntry(ctx context.Context) error {
 
 // wayBack returns the properties with which a user undoes the switch.
 func (a *attempt) wayBack() (object, error) {
-	if err := a.x.describe(nil); err != nil {
+	if err := a.exporter.describe(nil); err != nil {
 		return nil, err
 	}
 
 	previous := map[string]string{catalog.DataPathProperty: a.base.Properties[catalog.DataPathProperty]}
 	previous[vectorizedKey] = a.base.Properties[vectorizedKey]
-	for name := range a.x.metadata.Properties {
+	for name := range a.exporter.metadata.Properties {
 		previous[name] = a.base.Properties[name]
 	}
 
@@ -139,7 +139,7 @@ func (a *attempt) replaceWithCopies(ctx context.Context) error {
 		return err
 	}
 
-	files, err := a.x.dataFiles(ctx)
+	files, err := a.exporter.dataFiles(ctx)
 	if err != nil {
 		return err
 	}
@@ -159,11 +159,11 @@ func (a *attempt) replaceWithCopies(ctx context.Context) error {
 	}
 
 	added, err := a.writeSteps(ctx, w, []step{{opReplace, setOf(w.files)}}, parent, summary)
-	if err := a.x.withdrawIfErased(ctx, err); err != nil {
+	if err := a.exporter.withdrawIfErased(ctx, err); err != nil {
 		return fmt.Errorf("write the manifests of version 0: %w", err)
 	}
 	a.updates = append(a.updates, a.vectorizationUpdates(added)...)
-	a.next = shown{snapshotID: added[0].ID, schemaID: a.x.metadata.SchemaID} // The next check finds the later versions.
+	a.next = shown{snapshotID: added[0].ID, schemaID: a.exporter.metadata.SchemaID} // The next check finds the later versions.
 	return nil
 }
 

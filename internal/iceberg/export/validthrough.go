@@ -66,14 +66,14 @@ type timesByTopic map[string]topicTimes
 // addValidThrough adds the lowest timestamp among the last records of all partitions to a summary, as Iceberg's sink does. While one of
 // them is unknown, the value of the parent remains true.
 func (a *attempt) addValidThrough(ctx context.Context, summary map[string]string, parent *snapshot) error {
-	if a.Inputs == nil || len(a.Inputs.Topics) == 0 || !isAppended(a.x.snapshot) {
+	if a.Inputs == nil || len(a.Inputs.Topics) == 0 || !isAppended(a.exporter.snapshot) {
 		return nil
 	}
 	if parent != nil && parent.Summary[validThroughKey] != "" {
 		summary[validThroughKey] = parent.Summary[validThroughKey]
 	}
 
-	merged := a.Inputs.Merged(a.x.snapshot)
+	merged := a.Inputs.Merged(a.exporter.snapshot)
 	lowest := int64(math.MaxInt64)
 	for _, topic := range a.Inputs.Topics {
 		last, err := a.lastOfTopic(ctx, topic, merged)
@@ -96,7 +96,7 @@ func (a *attempt) addValidThrough(ctx context.Context, summary map[string]string
 // lastOfTopic returns the last records of a topic that the exported version contains.
 func (a *attempt) lastOfTopic(ctx context.Context, topic Topic, merged map[string]int64) (lastRecords, error) {
 	if topic.Bronze == "" {
-		return a.lastTimes(ctx, topic, a.x.snapshot, a.x.snapshot.Version)
+		return a.lastTimes(ctx, topic, a.exporter.snapshot, a.exporter.snapshot.Version)
 	}
 	version, isMerged := merged[topic.Bronze]
 	if !isMerged {

@@ -35,10 +35,10 @@ func areTaggedPlain(files iter.Seq[*delta.Add]) bool {
 // isPlain reports whether the version to publish has only plain files. A table that allows other encodings may get them with any commit,
 // while a stream keeps the properties with which it has started.
 func (a *attempt) isPlain(ctx context.Context) (bool, error) {
-	if !a.x.snapshot.PlainIntegers() {
+	if !a.exporter.snapshot.PlainIntegers() {
 		return false, nil
 	}
-	return a.surveyed.ArePlain(ctx, a.x.snapshot)
+	return a.surveyed.ArePlain(ctx, a.exporter.snapshot)
 }
 
 // arePlain reports whether Sluice's snapshots in a history have only plain files. An append has all files of its parent, so it also

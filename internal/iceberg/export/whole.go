@@ -25,29 +25,29 @@ type States interface {
 }
 
 // chooseVersion reads the newest snapshot, and returns the version to export.
-func (x *exporter) chooseVersion(ctx context.Context) (version int64, err error) {
+func (ex *exporter) chooseVersion(ctx context.Context) (version int64, err error) {
 	var named lakestate.Table
-	if x.states != nil {
-		named, x.whole, err = x.states.Newest(ctx)
+	if ex.states != nil {
+		named, ex.whole, err = ex.states.Newest(ctx)
 		if err != nil {
 			return 0, err
 		}
 	}
 
 	// The snapshot is read after the state, so that it is not older.
-	x.snapshot, err = x.table.Confirm(ctx)
+	ex.snapshot, err = ex.table.Confirm(ctx)
 	if err != nil {
 		return 0, err
 	}
-	if !x.whole {
-		return x.snapshot.Version, nil
+	if !ex.whole {
+		return ex.snapshot.Version, nil
 	}
-	return named.Version, x.checkSameTable(named)
+	return named.Version, ex.checkSameTable(named)
 }
 
-// checkSameTable returns ErrGone unless a version belongs to the table of x.snapshot, which must be the newest snapshot.
-func (x *exporter) checkSameTable(named lakestate.Table) error {
-	if named.ID != x.snapshot.Metadata.ID || named.Version > x.snapshot.Version {
+// checkSameTable returns ErrGone unless a version belongs to the table of ex.snapshot, which must be the newest snapshot.
+func (ex *exporter) checkSameTable(named lakestate.Table) error {
+	if named.ID != ex.snapshot.Metadata.ID || named.Version > ex.snapshot.Version {
 		return fmt.Errorf("%w, because the table was recreated or restored", ErrGone)
 	}
 	return nil
@@ -59,13 +59,13 @@ var (
 )
 
 // goBackTo replaces the newest snapshot with that of a version, and returns ErrGone if that version must not be exported.
-func (x *exporter) goBackTo(ctx context.Context, version int64) error {
-	newest := x.snapshot
+func (ex *exporter) goBackTo(ctx context.Context, version int64) error {
+	newest := ex.snapshot
 	if version == newest.Version {
 		return nil
 	}
 
-	s, err := x.table.SnapshotAt(ctx, version)
+	s, err := ex.table.SnapshotAt(ctx, version)
 	if errors.Is(err, delta.ErrVersionNotFound) {
 		return errExpired
 	}
@@ -76,8 +76,8 @@ func (x *exporter) goBackTo(ctx context.Context, version int64) error {
 		return errErased
 	}
 
-	x.snapshot = s
-	if x.readAt.Sub(s.Timestamp) < delta.MinVersionAge {
+	ex.snapshot = s
+	if ex.readAt.Sub(s.Timestamp) < delta.MinVersionAge {
 		return nil
 	}
 	complete, err := s.HasFiles(ctx, newest)
@@ -100,24 +100,24 @@ const cleanupTimeout = 30 * time.Second
 // Such a version may be older than an erasure that is under way, and manifests contain values of rows as the bounds of columns. An
 // erasure commits its fence and then lists the exports, while an exporter writes its files and then looks for the fence. So at least one
 // of the two finds the other, and deletes the files.
-func (x *exporter) checkErasure(ctx context.Context, attemptErr error) error {
-	if !x.whole {
+func (ex *exporter) checkErasure(ctx context.Context, attemptErr error) error {
+	if !ex.whole {
 		return attemptErr
 	}
-	return x.withdrawIfErased(ctx, attemptErr)
+	return ex.withdrawIfErased(ctx, attemptErr)
 }
 
 // withdrawIfErased deletes the files of the attempt if an erasure has dropped its version, and returns the attempt's error or ErrGone.
-func (x *exporter) withdrawIfErased(ctx context.Context, attemptErr error) error {
+func (ex *exporter) withdrawIfErased(ctx context.Context, attemptErr error) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 	defer cancel()
 
-	newest, err := x.table.Confirm(ctx)
+	newest, err := ex.table.Confirm(ctx)
 	switch {
 	case err != nil:
 		return errors.Join(attemptErr, err)
-	case erasedBetween(x.snapshot, newest):
-		if err := x.deleteWritten(ctx, newest); err != nil {
+	case erasedBetween(ex.snapshot, newest):
+		if err := ex.deleteWritten(ctx, newest); err != nil {
 			return fmt.Errorf("delete the export of an erased version: %w", err)
 		}
 		return errErased
@@ -129,22 +129,22 @@ func (x *exporter) withdrawIfErased(ctx context.Context, attemptErr error) error
 }
 
 // deleteWritten deletes the files of this attempt, except for the delete files that an export of the newest snapshot would share.
-func (x *exporter) deleteWritten(ctx context.Context, newest *delta.Snapshot) error {
+func (ex *exporter) deleteWritten(ctx context.Context, newest *delta.Snapshot) error {
 	shared := map[string]bool{}
 	for f := range newest.Files() {
 		shared[lakenames.DeletesPrefix(f.Path, f.DVID())] = true
 	}
 
-	keys := x.written
-	for _, key := range x.deleteFiles {
-		if !shared[lakenames.Prefix(strings.TrimPrefix(key, x.table.Path()+"/"))] {
+	keys := ex.written
+	for _, key := range ex.deleteFiles {
+		if !shared[lakenames.Prefix(strings.TrimPrefix(key, ex.table.Path()+"/"))] {
 			keys = append(keys, key)
 		}
 	}
 
 	var errs []error
 	for _, key := range keys {
-		errs = append(errs, x.table.Bucket().Delete(ctx, key))
+		errs = append(errs, ex.table.Bucket().Delete(ctx, key))
 	}
 	return errors.Join(errs...)
 }

@@ -29,9 +29,9 @@ type formerKey struct {
 }
 
 // saveKeys stores the keys that the search has found.
-func (x *search) saveKeys(ctx context.Context) error {
+func (sr *search) saveKeys(ctx context.Context) error {
 	stored := erasedKeys{Version: formatVersion}
-	for h, seen := range x.keys {
+	for h, seen := range sr.keys {
 		if seen {
 			stored.Keys = append(stored.Keys, h)
 		}
@@ -39,59 +39,63 @@ func (x *search) saveKeys(ctx context.Context) error {
 
 	slices.SortFunc(stored.Keys, fold.ByHash)
 	leftUs := map[fold.Hash]int64{}
-	for d := range x.moves.seen {
+	for d := range sr.moves.seen {
 		leftUs[d.key] = max(leftUs[d.key], d.us)
 	}
-	for _, h := range x.found.Former {
+	for _, h := range sr.found.Former {
 		stored.Former = append(stored.Former, formerKey{h, leftUs[h]})
 	}
-	return put(ctx, x.lake, keysFolder, x.id, stored)
+	return put(ctx, sr.lake, keysFolder, sr.id, stored)
 }
 
 // noneFound decides about an erasure whose search has found none of its keys. It returns a refusal if they were never in the table.
-func (x *search) noneFound(ctx context.Context) error {
-	if x.found.Expired || !x.hasOriginalBronze() {
+func (sr *search) noneFound(ctx context.Context) error {
+	if sr.found.Expired || !sr.hasOriginalBronze() {
 		// Old versions may contain the rows, although no event shows that any more.
-		if never, err := x.neverHadKeys(ctx); err != nil || !never {
+		never, err := sr.neverHadKeys(ctx)
+		if err != nil {
 			return err
+		}
+		if !never {
+			return nil
 		}
 	}
 
-	earlier, err := x.earlierErasures(ctx)
+	earlier, err := sr.earlierErasures(ctx)
 	if err != nil {
 		return err
 	}
 
 	if len(earlier) == 0 {
-		x.update(func(r *Receipt) {
-			r.NotFound = x.found.NotFound
-			r.NotFoundAt = x.found.NotFoundAt
+		sr.update(func(r *Receipt) {
+			r.NotFound = sr.found.NotFound
+			r.NotFoundAt = sr.found.NotFoundAt
 		})
 
-		if len(x.found.Missed) > 0 {
-			return refusal{fmt.Errorf("none of the keys was found in %s, so nothing was erased. The rows may be in %s", x.own.Path(),
-				strings.Join(x.found.Missed, "; and in "))}
+		if len(sr.found.Missed) > 0 {
+			return refusal{fmt.Errorf("none of the keys was found in %s, so nothing was erased. The rows may be in %s", sr.own.Path(),
+				strings.Join(sr.found.Missed, "; and in "))}
 		}
 		return refusal{fmt.Errorf("neither %s nor its events contain any of the keys, so nothing was erased and the history is kept: "+
-			"write each key exactly as `sluice table cat %[1]s` prints it", x.own.Path())}
+			"write each key exactly as `sluice table cat %[1]s` prints it", sr.own.Path())}
 	}
 
-	x.found.Doubtful = x.unproven
-	x.found.Repeat = !slices.ContainsFunc(earlier, func(r *Receipt) bool { return !x.sc.cleanedBy(r) })
+	sr.found.Doubtful = sr.unproven
+	sr.found.Repeat = !slices.ContainsFunc(earlier, func(r *Receipt) bool { return !sr.sc.cleanedBy(r) })
 	return nil
 }
 
 // hasOriginalBronze reports whether all bronze tables from which the table was ever merged still exist.
-func (x *search) hasOriginalBronze() bool {
-	own := x.own.Cached()
+func (sr *search) hasOriginalBronze() bool {
+	own := sr.own.Cached()
 	_, feeds, _ := silver.Feeds(own)
 	for feed := range feeds {
-		i := slices.IndexFunc(x.sc.bronze, func(t *delta.Table) bool { return t.Path() == feed })
+		i := slices.IndexFunc(sr.sc.bronze, func(t *delta.Table) bool { return t.Path() == feed })
 		if i < 0 {
 			return false
 		}
 		// The progress numbers the tables that have been at the path of a feed, from 1.
-		id := x.sc.bronze[i].Cached().Metadata.ID
+		id := sr.sc.bronze[i].Cached().Metadata.ID
 		if !silver.Follows(own, feed, id) || progress.Of(own, "").Merged[feed+"#from/"+id] > 1 {
 			return false
 		}
@@ -102,25 +106,25 @@ func (x *search) hasOriginalBronze() bool {
 
 // earlierErasures returns the erasures that have removed some of the keys from the table. Those of earlier releases have not recorded
 // their keys, so each of them counts.
-func (x *search) earlierErasures(ctx context.Context) (earlier []*Receipt, err error) {
-	all, err := Receipts(ctx, x.lake)
+func (sr *search) earlierErasures(ctx context.Context) (earlier []*Receipt, err error) {
+	all, err := Receipts(ctx, sr.lake)
 	if err != nil {
 		return nil, err
 	}
 
 	for _, r := range all {
 		foundKeys := r.byKey() && r.Keys > r.NotFound && (r.Records > 0 || len(r.Tables) > 0)
-		if !foundKeys || (r.Table != x.own.Path() && !r.finished(x.own.Path())) {
+		if !foundKeys || (r.Table != sr.own.Path() && !r.finished(sr.own.Path())) {
 			continue
 		}
 
-		stored, err := get[erasedKeys](ctx, x.lake, keysFolder, r.ID)
+		stored, err := get[erasedKeys](ctx, sr.lake, keysFolder, r.ID)
 		switch {
 		case errors.Is(err, store.ErrNotFound):
 			earlier = append(earlier, r)
 		case err != nil:
 			return nil, err
-		case slices.ContainsFunc(stored.Keys, func(h fold.Hash) bool { return has(x.keys, h) }):
+		case slices.ContainsFunc(stored.Keys, func(h fold.Hash) bool { return has(sr.keys, h) }):
 			earlier = append(earlier, r)
 		}
 	}

@@ -148,50 +148,50 @@ func (j *job) searchColumn(ctx context.Context, sc *scope) (*found, error) {
 
 // eachRecord calls f with the records in the files of bronze that were not searched yet, in about the order in which they arrived.
 // The dead letters of tables without bronze follow.
-func (x *search) eachRecord(ctx context.Context, s *scrub.Scrubber, f func(r *connectors.Record, wasDecoded bool) error) error {
-	e := bronze.NewEditor(s, x.sc.topics, func(r *connectors.Record, wasDecoded bool) (*connectors.Record, error) {
+func (sr *search) eachRecord(ctx context.Context, s *scrub.Scrubber, f func(r *connectors.Record, wasDecoded bool) error) error {
+	e := bronze.NewEditor(s, sr.sc.topics, func(r *connectors.Record, wasDecoded bool) (*connectors.Record, error) {
 		return r, f(r, wasDecoded)
 	})
 
-	for _, t := range x.sc.bronze {
-		x.step("searching %s", t.Path())
+	for _, t := range sr.sc.bronze {
+		sr.step("searching %s", t.Path())
 		snapshot, err := t.Snapshot(ctx)
 		if err != nil {
 			return err
 		}
 
-		x.noteEnds(snapshot)
+		sr.noteEnds(snapshot)
 		done := int64(0)
 		for _, file := range slices.SortedFunc(snapshot.Files(), optimize.Age) {
 			key := t.Path() + "/" + file.Path
-			if x.searched[key] {
+			if sr.searched[key] {
 				continue
 			}
 
-			x.searched[key] = true
+			sr.searched[key] = true
 			if _, err := e.Count(ctx, snapshot, file); err != nil {
 				return fmt.Errorf("search %s of %s: %w", file.Path, t.URL(), err)
 			}
 			done += file.Size
-			x.progress(done, snapshot.SizeBytes())
+			sr.progress(done, snapshot.SizeBytes())
 		}
 	}
 
-	return x.eachLetter(ctx, f)
+	return sr.eachLetter(ctx, f)
 }
 
 // checkTables refuses the erasure if a silver table needs the column.
-func (x *columnSearch) checkTables() error {
-	for _, t := range x.sc.silver {
-		cfg, _, err := x.Node.Reading(t.Cached())
+func (cs *columnSearch) checkTables() error {
+	for _, t := range cs.sc.silver {
+		cfg, _, err := cs.Node.Reading(t.Cached())
 		if err != nil {
 			return err
 		}
-		if err := checkUnused(t.Cached(), cfg, &x.column); err != nil {
+		if err := checkUnused(t.Cached(), cfg, &cs.column); err != nil {
 			return refusal{err}
 		}
-		if isDirect(t) && makesColumn(cfg, &x.column) { // tryTransforms has no records that could show it
-			return refusal{errMadeColumn(x.receipt.Column, cfg.Name)}
+		if isDirect(t) && makesColumn(cfg, &cs.column) { // tryTransforms has no records that could show it
+			return refusal{errMadeColumn(cs.receipt.Column, cfg.Name)}
 		}
 	}
 
@@ -199,20 +199,20 @@ func (x *columnSearch) checkTables() error {
 }
 
 // transformed returns the changes of a record as the table gets them. They are valid until the next call.
-func (x *search) transformed(r *connectors.Record) ([]connectors.Change, error) {
-	connectors.Recycle(x.dec)
-	changes, err := x.dec.Decode(x.scratch[:0], r)
-	x.scratch = changes
+func (sr *search) transformed(r *connectors.Record) ([]connectors.Change, error) {
+	connectors.Recycle(sr.dec)
+	changes, err := sr.dec.Decode(sr.scratch[:0], r)
+	sr.scratch = changes
 	return changes, err
 }
 
 // isElsewhere reports whether a record is for other tables than the erasure's. If so, x.scratch has its changes.
-func (x *search) isElsewhere(r *connectors.Record) bool {
-	if !x.sharesTopics() {
+func (sr *search) isElsewhere(r *connectors.Record) bool {
+	if !sr.sharesTopics() {
 		return false
 	}
-	changes, _ := x.transformed(r) // a dead letter may be for any table
-	return len(changes) > 0 && !slices.ContainsFunc(changes, func(c connectors.Change) bool { return !x.elsewhere(&c) })
+	changes, _ := sr.transformed(r) // a dead letter may be for any table
+	return len(changes) > 0 && !slices.ContainsFunc(changes, func(c connectors.Change) bool { return !sr.elsewhere(&c) })
 }
 
 func errUnreadable(r *connectors.Record, table string) error {
@@ -221,69 +221,69 @@ func errUnreadable(r *connectors.Record, table string) error {
 }
 
 // try removes the column from a record, and notes the outcome.
-func (x *columnSearch) try(r *connectors.Record, wasDecoded bool) error {
+func (cs *columnSearch) try(r *connectors.Record, wasDecoded bool) error {
 	if r.Value == nil {
 		return nil
 	}
-	if x.isElsewhere(r) {
-		if source := x.scratch[0].Source; source != nil {
-			x.existing.Add(r.Topic, scrub.TableName(source))
+	if cs.isElsewhere(r) {
+		if source := cs.scratch[0].Source; source != nil {
+			cs.existing.Add(r.Topic, scrub.TableName(source))
 		}
 		return nil
 	}
 
-	connectors.Recycle(x.scrubber.Decoder())
-	changes, err := x.scrubber.Decode(r)
+	connectors.Recycle(cs.scrubber.Decoder())
+	changes, err := cs.scrubber.Decode(r)
 	if err != nil {
 		return err
 	}
 	if len(changes) == 0 && wasDecoded {
-		x.refuse(errUnreadable(r, x.own.Path()))
+		cs.refuse(errUnreadable(r, cs.own.Path()))
 		return nil
 	}
 
-	changes = x.scrubber.Open(changes)
+	changes = cs.scrubber.Open(changes)
 	for i := range changes {
-		x.note(&changes[i])
+		cs.note(&changes[i])
 	}
 	if len(changes) == 0 || imageOf(&changes[0]).IsZero() {
-		x.hasValues = x.hasValues || x.column.IsNamedIn(string(r.Value))
+		cs.hasValues = cs.hasValues || cs.column.IsNamedIn(string(r.Value))
 	}
 
-	repeatsInKey := len(changes) > 0 && x.repeatsInKey(r, changes[0].After)
+	repeatsInKey := len(changes) > 0 && cs.repeatsInKey(r, changes[0].After)
 	isOpaque := len(changes) == 0 && scrub.IsOpaque(r)
-	out, err := x.scrubber.Without(r, &x.column)
+	out, err := cs.scrubber.Without(r, &cs.column)
 	switch {
 	case errors.Is(err, scrub.ErrKey), errors.Is(err, scrub.ErrNeeded):
-		x.refuse(fmt.Errorf("%s cannot be erased from %s, because %w; nothing was erased. Erase the rows instead, or set "+
-			"bronze.retention.ms", x.receipt.Column, r.EventID(), err))
+		cs.refuse(fmt.Errorf("%s cannot be erased from %s, because %w; nothing was erased. Erase the rows instead, or set "+
+			"bronze.retention.ms", cs.receipt.Column, r.EventID(), err))
 		return nil
 	case err != nil:
 		return err
 	case out != r:
-		x.records++
+		cs.records++
 	case isOpaque:
-		x.opaque++
+		cs.opaque++
 	}
 
 	if repeatsInKey {
-		x.inKey++
+		cs.inKey++
 	}
-	x.tryTransforms(r, out)
+	cs.tryTransforms(r, out)
 	return nil
 }
 
 // tryTransforms checks what the table would get of a record without the column.
-func (x *columnSearch) tryTransforms(r, without *connectors.Record) {
-	shows := func(c connectors.Change) bool { return c.Kind == connectors.RowChange && x.column.In(c.After) }
-	changes, err := x.transformed(without)
+func (cs *columnSearch) tryTransforms(r, without *connectors.Record) {
+	shows := func(c connectors.Change) bool { return c.Kind == connectors.RowChange && cs.column.In(c.After) }
+	changes, err := cs.transformed(without)
 	if err != nil {
-		if _, before := x.transformed(r); before == nil {
-			x.refuse(fmt.Errorf("the transforms of the connector %s need %s, so %s would become a dead letter; nothing was erased. Change the "+
-				"transforms first", x.cfg.Name, x.receipt.Column, r.EventID()))
+		if _, before := cs.transformed(r); before == nil {
+			cs.refuse(fmt.Errorf("the transforms of the connector %s need %s, so %s would become a dead letter; nothing was erased. Change the "+
+				"transforms first", cs.cfg.Name, cs.receipt.Column, r.EventID()))
 		}
 	} else if slices.ContainsFunc(changes, shows) {
-		x.refuse(errMadeColumn(x.receipt.Column, x.cfg.Name))
+		cs.refuse(errMadeColumn(cs.receipt.Column, cs.cfg.Name))
 	}
 }
 
@@ -292,146 +292,146 @@ func errMadeColumn(column, connector string) error {
 		"Erase the member from which it is made, or remove the transform first", column, connector)
 }
 
-func (x *columnSearch) refuse(problem error) {
-	if x.problem == nil {
-		x.problem = problem
+func (cs *columnSearch) refuse(problem error) {
+	if cs.problem == nil {
+		cs.problem = problem
 	}
 }
 
 // note collects the evidence in a change before the transforms.
-func (x *columnSearch) note(c *connectors.Change) {
+func (cs *columnSearch) note(c *connectors.Change) {
 	if c.Kind != connectors.RowChange {
 		return
 	}
 
-	x.events++
-	x.hasValues = x.hasValues || x.column.In(c.After) || x.column.In(c.Before)
-	x.neverStored = slices.DeleteFunc(x.neverStored, func(name string) bool {
+	cs.events++
+	cs.hasValues = cs.hasValues || cs.column.In(c.After) || cs.column.In(c.Before)
+	cs.neverStored = slices.DeleteFunc(cs.neverStored, func(name string) bool {
 		column := scrub.Column{Names: []string{name}}
 		return column.In(c.After) || column.In(c.Before)
 	})
 
-	x.removals = x.removals || c.Op == connectors.Update || c.Op == connectors.Delete || gather.Relational(c.Source)
+	cs.removals = cs.removals || c.Op == connectors.Update || c.Op == connectors.Delete || gather.Relational(c.Source)
 	kind := rowKind{shape: imageOf(c).Shape, isAfter: !c.After.IsZero()}
 	if c.Source != nil {
 		kind.table = scrub.TableName(c.Source)
 	}
-	if c.Source != nil && x.sharesTopics() {
-		x.tables[kind.table] = true
+	if c.Source != nil && cs.sharesTopics() {
+		cs.tables[kind.table] = true
 	}
 
-	if kind.shape != nil && kind != x.last {
-		x.last = kind
-		x.names.addChange(c, kind.shape)
-		x.noteIdentity(c, kind)
+	if kind.shape != nil && kind != cs.last {
+		cs.last = kind
+		cs.names.addChange(c, kind.shape)
+		cs.noteIdentity(c, kind)
 	}
 }
 
 // noteIdentity records what the newest rows say about the identity of the column and of its source.
-func (x *columnSearch) noteIdentity(c *connectors.Change, kind rowKind) {
-	if c.Source == nil || scrub.TimeOf(c) < x.identifiedMs[kind.table] {
+func (cs *columnSearch) noteIdentity(c *connectors.Change, kind rowKind) {
+	if c.Source == nil || scrub.TimeOf(c) < cs.identifiedMs[kind.table] {
 		return
 	}
-	x.identifiedMs[kind.table] = scrub.TimeOf(c)
-	x.found.Source = strings.Clone(c.Source.Name)
+	cs.identifiedMs[kind.table] = scrub.TimeOf(c)
+	cs.found.Source = strings.Clone(c.Source.Name)
 
 	names := kind.shape.Names
-	i := slices.IndexFunc(names, func(name string) bool { return x.column.Touches(name, names) })
+	i := slices.IndexFunc(names, func(name string) bool { return cs.column.Touches(name, names) })
 	if i < 0 {
 		return
 	}
-	delete(x.found.IDs, kind.table)
+	delete(cs.found.IDs, kind.table)
 	if id := pgcolumn.IDOf(kind.shape.Declared[names[i]].Postgres); id != (pgcolumn.ID{}) {
-		x.found.IDs[kind.table] = id
+		cs.found.IDs[kind.table] = id
 	}
 }
 
 // repeatsInKey reports whether the key of a record contains the text that a row has in the column.
-func (x *columnSearch) repeatsInKey(r *connectors.Record, row connectors.Row) bool {
-	return len(r.Key) > 0 && !row.IsZero() && slices.ContainsFunc(x.column.Names, func(name string) bool {
+func (cs *columnSearch) repeatsInKey(r *connectors.Record, row connectors.Row) bool {
+	return len(r.Key) > 0 && !row.IsZero() && slices.ContainsFunc(cs.column.Names, func(name string) bool {
 		value := row.Get(name).Str
 		return value != "" && (string(r.Key) == value || strings.Contains(string(r.Key), `"`+value+`"`))
 	})
 }
 
 // conclude fills in what was found.
-func (x *columnSearch) conclude(ctx context.Context, doubtful []string) error {
-	erased, err := x.erasedColumns(ctx, x.sc.topics)
+func (cs *columnSearch) conclude(ctx context.Context, doubtful []string) error {
+	erased, err := cs.erasedColumns(ctx, cs.sc.topics)
 	if err != nil {
 		return err
 	}
-	if err := x.checkExists(erased); err != nil {
+	if err := cs.checkExists(erased); err != nil {
 		return err
 	}
-	if err := x.selectTables(ctx); err != nil {
+	if err := cs.selectTables(ctx); err != nil {
 		return err
 	}
 
-	for _, t := range x.sc.silver {
+	for _, t := range cs.sc.silver {
 		// Without a key, a row is found by all its values. A removal that is merged while they change would miss its row.
 		isBag := len(keysOf(t.Cached())) == 0 && !t.Cached().PropertyIs(propAppend)
-		if isBag && admin.HasColumn(t.Cached(), &x.column) && (x.removals || x.events == 0) {
-			x.found.Rebuild = append(x.found.Rebuild, t.Path())
+		if isBag && admin.HasColumn(t.Cached(), &cs.column) && (cs.removals || cs.events == 0) {
+			cs.found.Rebuild = append(cs.found.Rebuild, t.Path())
 		}
 	}
 
-	if len(x.found.Rebuild) > 0 && x.found.Expired {
+	if len(cs.found.Rebuild) > 0 && cs.found.Expired {
 		return refusal{fmt.Errorf("%s has no key, so it must be rebuilt without the values, but bronze has lost old records; nothing was "+
-			"erased. Exclude the column in the source, take a new snapshot and rebuild the table first", x.found.Rebuild[0])}
+			"erased. Exclude the column in the source, take a new snapshot and rebuild the table first", cs.found.Rebuild[0])}
 	}
 
 	for _, name := range doubtful {
-		if !slices.Contains(erased, name) && !slices.Contains(x.neverStored, name) {
-			x.miss("the column %s, which may be %s under another name: if so, run `%s`", name, x.receipt.Column, columnCommand(x.own, name))
-			x.noteRemainder(x.own, name)
+		if !slices.Contains(erased, name) && !slices.Contains(cs.neverStored, name) {
+			cs.miss("the column %s, which may be %s under another name: if so, run `%s`", name, cs.receipt.Column, columnCommand(cs.own, name))
+			cs.noteRemainder(cs.own, name)
 		}
 	}
 
-	if x.records > 0 && x.inKey*2 > x.records {
-		x.miss("the keys of the Kafka records, which repeat them: erase the rows, or set bronze.retention.ms")
+	if cs.records > 0 && cs.inKey*2 > cs.records {
+		cs.miss("the keys of the Kafka records, which repeat them: erase the rows, or set bronze.retention.ms")
 	}
-	x.found.Column = &x.column
-	x.found.Layouts = x.names.lastLayouts(x.own.Cached())
-	if err := x.addExpiredLayouts(ctx); err != nil {
+	cs.found.Column = &cs.column
+	cs.found.Layouts = cs.names.lastLayouts(cs.own.Cached())
+	if err := cs.addExpiredLayouts(ctx); err != nil {
 		return err
 	}
 
-	x.found.LayoutsMs = x.names.sinceMs
-	if len(x.found.Layouts) > 0 { // otherwise no table can be compared with this one
-		if err := x.addExisting(ctx); err != nil {
+	cs.found.LayoutsMs = cs.names.sinceMs
+	if len(cs.found.Layouts) > 0 { // otherwise no table can be compared with this one
+		if err := cs.addExisting(ctx); err != nil {
 			return err
 		}
-		x.found.Existing = x.existing
+		cs.found.Existing = cs.existing
 	}
 
-	x.found.Edited = x.records
-	x.found.Unknown = x.opaque
-	if err := x.inOtherTables(ctx); err != nil {
+	cs.found.Edited = cs.records
+	cs.found.Unknown = cs.opaque
+	if err := cs.inOtherTables(ctx); err != nil {
 		return err
 	}
-	return x.inCopies(ctx)
+	return cs.inCopies(ctx)
 }
 
 // addExpiredLayouts uses the columns of the silver table for those of its source tables whose events have all expired.
-func (x *columnSearch) addExpiredLayouts(ctx context.Context) error {
-	if !x.found.Expired {
+func (cs *columnSearch) addExpiredLayouts(ctx context.Context) error {
+	if !cs.found.Expired {
 		return nil
 	}
-	keys, err := sourceTables(ctx, x.own)
+	keys, err := sourceTables(ctx, cs.own)
 	if err != nil {
 		return err
 	}
 
-	columns := sourceColumns(x.own.Cached())
-	if !slices.ContainsFunc(columns, func(name string) bool { return x.column.Touches(name, nil) }) { // silver excludes it
-		outer, _, _ := strings.Cut(x.column.Names[0], ".")
+	columns := sourceColumns(cs.own.Cached())
+	if !slices.ContainsFunc(columns, func(name string) bool { return cs.column.Touches(name, nil) }) { // silver excludes it
+		outer, _, _ := strings.Cut(cs.column.Names[0], ".")
 		columns = append(columns, outer)
 	}
 
 	for _, key := range keys {
 		source := record.SourceOf(key)
-		if table := scrub.TableName(source); hasDatabase(source) && x.found.Layouts[table] == nil {
-			x.found.Layouts[table] = columns
+		if table := scrub.TableName(source); hasDatabase(source) && cs.found.Layouts[table] == nil {
+			cs.found.Layouts[table] = columns
 		}
 	}
 
@@ -443,9 +443,9 @@ func columnCommand(t *delta.Table, column string) string {
 }
 
 // erasedColumns returns the names of the columns that earlier erasures have removed from some topics.
-func (x *columnSearch) erasedColumns(ctx context.Context, topics []string) (names []string, err error) {
+func (cs *columnSearch) erasedColumns(ctx context.Context, topics []string) (names []string, err error) {
 	for _, topic := range topics {
-		bans, err := bronze.LoadBans(ctx, x.lake, topic)
+		bans, err := bronze.LoadBans(ctx, cs.lake, topic)
 		if err != nil {
 			return nil, err
 		}
@@ -458,19 +458,19 @@ func (x *columnSearch) erasedColumns(ctx context.Context, topics []string) (name
 }
 
 // checkExists refuses a name that is probably mistyped, so that no table loses its history for nothing.
-func (x *columnSearch) checkExists(erased []string) error {
-	known, name := x.names.known(), x.column.Names[0]
+func (cs *columnSearch) checkExists(erased []string) error {
+	known, name := cs.names.known(), cs.column.Names[0]
 	isFlattened := func(column string) bool {
-		return x.column.Separator != "" && strings.HasPrefix(column, name+x.column.Separator)
+		return cs.column.Separator != "" && strings.HasPrefix(column, name+cs.column.Separator)
 	}
-	if i := slices.IndexFunc(known, isFlattened); i >= 0 && !admin.HasColumn(x.own.Cached(), &x.column) {
+	if i := slices.IndexFunc(known, isFlattened); i >= 0 && !admin.HasColumn(cs.own.Cached(), &cs.column) {
 		return refusal{fmt.Errorf("%s is flattened into columns such as %s; nothing was erased. Erase each of those", name, known[i])}
 	}
 
-	onlyInOldVersions := x.found.Expired && admin.Rebuilds(x.own.Cached()) > 0
-	isExcluded := spelling.Lists(hiding.ListsOf(x.cfg).Excluded, name, nil)
-	inExpiredEvents := x.found.Expired && (admin.HasColumn(x.own.Cached(), &x.column) || isExcluded)
-	if x.hasValues || onlyInOldVersions || inExpiredEvents || slices.Contains(known, name) || slices.Contains(erased, name) {
+	onlyInOldVersions := cs.found.Expired && admin.Rebuilds(cs.own.Cached()) > 0
+	isExcluded := spelling.Lists(hiding.ListsOf(cs.cfg).Excluded, name, nil)
+	inExpiredEvents := cs.found.Expired && (admin.HasColumn(cs.own.Cached(), &cs.column) || isExcluded)
+	if cs.hasValues || onlyInOldVersions || inExpiredEvents || slices.Contains(known, name) || slices.Contains(erased, name) {
 		return nil
 	}
 
@@ -479,65 +479,65 @@ func (x *columnSearch) checkExists(erased []string) error {
 		advice = "Did you mean " + meant + "?"
 	}
 	return refusal{fmt.Errorf("neither %s nor its events contain a column %s, so nothing was erased and the history is kept. %s",
-		x.own.Path(), name, advice)}
+		cs.own.Path(), name, advice)}
 }
 
 // selectTables restricts the erasure to the source tables of its silver table, if the topics have others.
-func (x *columnSearch) selectTables(ctx context.Context) error {
-	if !x.sharesTopics() {
+func (cs *columnSearch) selectTables(ctx context.Context) error {
+	if !cs.sharesTopics() {
 		return nil
 	}
 
-	isShared := len(x.sc.siblings) > 0 || x.sc.splitsTopic(x.own)
-	if x.cfg.RoutesRows() && isShared && isDirect(x.own) { // Only the ban reaches the other tables, and there is no other way to erase.
-		x.missSiblings()
+	isShared := len(cs.sc.siblings) > 0 || cs.sc.splitsTopic(cs.own)
+	if cs.cfg.RoutesRows() && isShared && isDirect(cs.own) { // Only the ban reaches the other tables, and there is no other way to erase.
+		cs.missSiblings()
 		return nil
 	}
-	if x.cfg.RoutesRows() && isShared { // bronze tells tables apart before the transforms, so all of them would lose values
+	if cs.cfg.RoutesRows() && isShared { // bronze tells tables apart before the transforms, so all of them would lose values
 		return refusal{fmt.Errorf("%s shares a topic with other tables, whose records would be affected too; nothing was erased. Erase rows "+
-			"with --key, or set bronze.retention.ms", x.own.Path())}
+			"with --key, or set bronze.retention.ms", cs.own.Path())}
 	}
 
-	merged, err := sourceTables(ctx, x.own)
+	merged, err := sourceTables(ctx, cs.own)
 	if err != nil {
 		return err
 	}
 
 	for _, key := range merged {
-		x.tables[scrub.TableName(record.SourceOf(key))] = true
+		cs.tables[scrub.TableName(record.SourceOf(key))] = true
 	}
 
-	if x.cfg.RoutesRows() { // Silver knows only the name of its destination, and the format only that of the topic.
-		for _, topic := range x.sc.topics {
-			x.tables[scrub.TableName(&connectors.Source{Table: topic})] = true
+	if cs.cfg.RoutesRows() { // Silver knows only the name of its destination, and the format only that of the topic.
+		for _, topic := range cs.sc.topics {
+			cs.tables[scrub.TableName(&connectors.Source{Table: topic})] = true
 		}
 	}
-	if len(x.tables) == 0 {
+	if len(cs.tables) == 0 {
 		return refusal{fmt.Errorf("%s shares its topics with other tables, and has no events that show which are its own; nothing was "+
-			"erased. Repeat the erasure after its next change", x.own.Path())}
+			"erased. Repeat the erasure after its next change", cs.own.Path())}
 	}
 
-	x.column.Tables = slices.Sorted(maps.Keys(x.tables))
+	cs.column.Tables = slices.Sorted(maps.Keys(cs.tables))
 	return nil
 }
 
 // inOtherTables notes the tables that may be the erasure's table under another name, and still have the column.
-func (x *columnSearch) inOtherTables(ctx context.Context) error {
-	for _, other := range x.sc.otherNames {
-		erased, err := x.erasedColumns(ctx, other.topics)
+func (cs *columnSearch) inOtherTables(ctx context.Context) error {
+	for _, other := range cs.sc.otherNames {
+		erased, err := cs.erasedColumns(ctx, other.topics)
 		if err != nil {
 			return err
 		}
-		if other.followed || overlap(erased, x.column.Names) {
+		if other.followed || overlap(erased, cs.column.Names) {
 			continue
 		}
 
 		for _, t := range other.silver {
-			x.miss("%s and %s, %s: if so, run `%s`", other.bronze.Path(), t.Path(), other.relation(), columnCommand(t, x.receipt.Column))
-			x.noteRemainder(t, x.receipt.Column)
+			cs.miss("%s and %s, %s: if so, run `%s`", other.bronze.Path(), t.Path(), other.relation(), columnCommand(t, cs.receipt.Column))
+			cs.noteRemainder(t, cs.receipt.Column)
 		}
 		if len(other.silver) == 0 {
-			x.miss("%s, %s: delete it with `sluice table drop`", other.bronze.Path(), other.relation())
+			cs.miss("%s, %s: delete it with `sluice table drop`", other.bronze.Path(), other.relation())
 		}
 	}
 

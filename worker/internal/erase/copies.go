@@ -63,14 +63,14 @@ type sourceTable struct {
 }
 
 // sourceTableOf returns the source table of a silver table, or nil if there is not exactly one.
-func (x *columnSearch) sourceTableOf(ctx context.Context, t fedTable) (*sourceTable, error) {
+func (cs *columnSearch) sourceTableOf(ctx context.Context, t fedTable) (*sourceTable, error) {
 	keys, err := sourceTables(ctx, t.silver)
 	keys = slices.Compact(keys)
 	if err != nil || len(keys) != 1 {
 		return nil, err
 	}
 	source := record.SourceOf(keys[0])
-	if !hasDatabase(source) && !x.scrubber.Envelopes().Exist() {
+	if !hasDatabase(source) && !cs.scrubber.Envelopes().Exist() {
 		return nil, nil
 	}
 
@@ -83,7 +83,7 @@ func (x *columnSearch) sourceTableOf(ctx context.Context, t fedTable) (*sourceTa
 		return nil, err
 	}
 
-	found.erased, err = x.erasedColumns(ctx, found.topics)
+	found.erased, err = cs.erasedColumns(ctx, found.topics)
 	return found, err
 }
 
@@ -109,21 +109,21 @@ type copySearch struct {
 }
 
 // inCopies notes the tables of the same source that may be copies of the erasure's table, or its original, and still have the column.
-func (x *columnSearch) inCopies(ctx context.Context) error {
-	own, err := x.sourceTableOf(ctx, fedTable{x.own, x.sc.bronze})
+func (cs *columnSearch) inCopies(ctx context.Context) error {
+	own, err := cs.sourceTableOf(ctx, fedTable{cs.own, cs.sc.bronze})
 	if err != nil || own == nil {
 		return err
 	}
 
-	s := &copySearch{columnSearch: x, source: own}
+	s := &copySearch{columnSearch: cs, source: own}
 	named := []string{own.key} // one erasure reaches all silver tables of a source table
-	known := x.names.known()
-	for _, t := range x.sc.otherTables {
+	known := cs.names.known()
+	for _, t := range cs.sc.otherTables {
 		if !overlap(sourceColumns(t.silver.Cached()), known) { // this saves reading its state
 			continue
 		}
 
-		other, err := x.sourceTableOf(ctx, t)
+		other, err := cs.sourceTableOf(ctx, t)
 		if damage.Is(err) { // its topics are among the unmerged
 			continue
 		}
@@ -141,9 +141,9 @@ func (x *columnSearch) inCopies(ctx context.Context) error {
 
 		for _, column := range columns {
 			named = append(named, other.key)
-			x.miss("%s, which may share rows with this table, after a rename or a copy: if so, run `%s`",
+			cs.miss("%s, which may share rows with this table, after a rename or a copy: if so, run `%s`",
 				t.silver.Path(), columnCommand(t.silver, column))
-			x.noteRemainder(t.silver, column)
+			cs.noteRemainder(t.silver, column)
 		}
 	}
 

@@ -129,16 +129,16 @@ func (k *keyHistory) samples(key connectors.Row) bool {
 }
 
 // noteKey records the layout of a change's key. h is its present key, or zero.
-func (x *search) noteKey(c *connectors.Change, h fold.Hash) {
+func (sr *search) noteKey(c *connectors.Change, h fold.Hash) {
 	// Only the keys of Debezium's records for relational tables are known to be columns that identify a row.
-	if (x.cfg.Format != "debezium" && x.cfg.Format != "auto") || c.Source == nil || c.Source.Connector == "mongodb" {
+	if (sr.cfg.Format != "debezium" && sr.cfg.Format != "auto") || c.Source == nil || c.Source.Connector == "mongodb" {
 		return
 	}
-	if c.Kind != connectors.RowChange || c.After.IsZero() || x.elsewhere(c) {
+	if c.Kind != connectors.RowChange || c.After.IsZero() || sr.elsewhere(c) {
 		return
 	}
 
-	k := x.history
+	k := sr.history
 	id := k.layoutID(c.Key)
 	l := k.layouts[id]
 	if l == nil {
@@ -152,49 +152,51 @@ func (x *search) noteKey(c *connectors.Change, h fold.Hash) {
 	l.lastUs = max(l.lastUs, c.SourceTsNs/1000)
 	l.blind = l.blind || h.IsZero()
 
-	if has(x.keys, h) {
+	if has(sr.keys, h) {
 		// The first and the last image with each layout are the ones next to a migration.
 		at := imageSlot{h, id}
 		if len(k.images[at]) == 2 {
 			k.images[at] = k.images[at][:1]
 		}
 		k.images[at] = append(k.images[at], digestOf(c.After))
-		x.noteValues(c, h)
+		sr.noteValues(c, h)
 	}
 }
 
 // presentLayout returns the id of the newest layout with the table's key columns, or "".
-func (x *search) presentLayout() (present string) {
-	layouts := x.history.layouts
+func (sr *search) presentLayout() (present string) {
+	layouts := sr.history.layouts
 	for _, id := range slices.Sorted(maps.Keys(layouts)) {
-		if x.hasPresentNames(layouts[id]) && (present == "" || layouts[id].lastUs > layouts[present].lastUs) {
+		if sr.hasPresentNames(layouts[id]) && (present == "" || layouts[id].lastUs > layouts[present].lastUs) {
 			present = id
 		}
 	}
 	return present
 }
 
-func (x *search) hasPresentNames(l *keyLayout) bool { return slices.Equal(l.names, x.table.Columns()) }
+func (sr *search) hasPresentNames(l *keyLayout) bool {
+	return slices.Equal(l.names, sr.table.Columns())
+}
 
 // underEarlierKeys takes the records that the rows had under other key columns, and notes those that it cannot attribute, or that
 // only have the same values.
-func (x *search) underEarlierKeys(ctx context.Context) error {
-	present := x.presentLayout()
-	ids := slices.Sorted(maps.Keys(x.history.layouts))
+func (sr *search) underEarlierKeys(ctx context.Context) error {
+	present := sr.presentLayout()
+	ids := slices.Sorted(maps.Keys(sr.history.layouts))
 
 	// The newest comes first, since its events may have the key before it.
-	slices.SortStableFunc(ids, func(a, b string) int { return cmp.Compare(x.history.layouts[b].lastUs, x.history.layouts[a].lastUs) })
+	slices.SortStableFunc(ids, func(a, b string) int { return cmp.Compare(sr.history.layouts[b].lastUs, sr.history.layouts[a].lastUs) })
 	for _, id := range ids {
-		l := x.history.layouts[id]
+		l := sr.history.layouts[id]
 		if id == present {
 			continue
 		}
 		reached := !l.blind
 
 		// With silver.keys the key of a record need not identify a row.
-		if len(l.columns) > 0 && len(x.cfg.SilverKeys) == 0 && (l.blind || present != "") {
+		if len(l.columns) > 0 && len(sr.cfg.SilverKeys) == 0 && (l.blind || present != "") {
 			var err error
-			reached, err = x.underLayout(ctx, id, present)
+			reached, err = sr.underLayout(ctx, id, present)
 			if err != nil {
 				return err
 			}
@@ -202,27 +204,27 @@ func (x *search) underEarlierKeys(ctx context.Context) error {
 
 		if !reached {
 			var paths []string
-			for _, t := range x.sc.bronze {
+			for _, t := range sr.sc.bronze {
 				paths = append(paths, t.Path())
 			}
-			x.miss("the events in %s from when the key was (%s), since nothing shows which of them belong to these rows: set "+
+			sr.miss("the events in %s from when the key was (%s), since nothing shows which of them belong to these rows: set "+
 				"bronze.retention.ms, and erase the rows again after those events have expired", strings.Join(paths, ", "),
 				cmp.Or(strings.Join(l.names, ", "), "none"))
 		}
 	}
 
-	x.found.Records.Sort()
-	if err := x.inRenumberedKeys(ctx); err != nil {
+	sr.found.Records.Sort()
+	if err := sr.inRenumberedKeys(ctx); err != nil {
 		return err
 	}
-	return x.inLookalikes(ctx)
+	return sr.inLookalikes(ctx)
 }
 
 // underLayout takes the records of the rows whose keys have an earlier layout, and reports whether it could attribute them for all rows.
-func (x *search) underLayout(ctx context.Context, id, present string) (reached bool, err error) {
-	l := x.history.layouts[id]
+func (sr *search) underLayout(ctx context.Context, id, present string) (reached bool, err error) {
+	l := sr.history.layouts[id]
 	earlier, linked := map[string]fold.Hash{}, map[fold.Hash]bool{}
-	for at, images := range x.history.images {
+	for at, images := range sr.history.images {
 		for _, image := range images {
 			if key := image.project(l.columns); key != "" {
 				earlier[key] = at.key
@@ -231,10 +233,10 @@ func (x *search) underLayout(ctx context.Context, id, present string) (reached b
 		}
 	}
 
-	reached = len(linked) == len(x.keys) || (!l.blind && !x.hasPresentNames(l))
+	reached = len(linked) == len(sr.keys) || (!l.blind && !sr.hasPresentNames(l))
 	kept := false
-	if !reached && len(l.columns) == len(x.table.Columns()) {
-		kept, err = x.keptValues(ctx, id, present)
+	if !reached && len(l.columns) == len(sr.table.Columns()) {
+		kept, err = sr.keptValues(ctx, id, present)
 		if err != nil {
 			return false, err
 		}
@@ -242,34 +244,34 @@ func (x *search) underLayout(ctx context.Context, id, present string) (reached b
 
 	rowOf := func(key connectors.Row) fold.Hash {
 		switch {
-		case x.history.layoutID(key) != id:
+		case sr.history.layoutID(key) != id:
 			return fold.Hash{}
 		case kept:
-			return x.asPresentKey(key)
+			return sr.asPresentKey(key)
 		}
 		return earlier[digestOf(key).project(l.columns)]
 	}
 
-	wanted := func(key connectors.Row) bool { return has(x.keys, rowOf(key)) }
-	err = x.eachInBronze(ctx, wanted, func(r *connectors.Record, changes []connectors.Change) error {
-		h := rowOf(x.decodeKey(r))
-		if !has(x.keys, h) {
+	wanted := func(key connectors.Row) bool { return has(sr.keys, rowOf(key)) }
+	err = sr.eachInBronze(ctx, wanted, func(r *connectors.Record, changes []connectors.Change) error {
+		h := rowOf(sr.decodeKey(r))
+		if !has(sr.keys, h) {
 			return nil
 		}
 
 		for i := range changes {
 			c := &changes[i]
 			// If only later events link the keys, the row may have taken the earlier one from another row after the migration.
-			if x.elsewhere(c) || (!kept && !has(x.history.images, imageSlot{h, id}) && x.isOfOtherRow(c, h)) {
+			if sr.elsewhere(c) || (!kept && !has(sr.history.images, imageSlot{h, id}) && sr.isOfOtherRow(c, h)) {
 				return nil
 			}
-			x.noteKey(c, h)
+			sr.noteKey(c, h)
 		}
 
-		x.keys[h] = true
-		x.found.Records.Add(r.Topic, r.Partition, r.Offset)
+		sr.keys[h] = true
+		sr.found.Records.Add(r.Topic, r.Partition, r.Offset)
 		if r.Value != nil {
-			x.ban(r, changes, h)
+			sr.ban(r, changes, h)
 		}
 		return nil
 	})
@@ -277,31 +279,31 @@ func (x *search) underLayout(ctx context.Context, id, present string) (reached b
 }
 
 // isOfOtherRow reports whether a change has values in all present key columns, and these are not the key h.
-func (x *search) isOfOtherRow(c *connectors.Change, h fold.Hash) bool {
+func (sr *search) isOfOtherRow(c *connectors.Change, h fold.Hash) bool {
 	if c.After.IsZero() {
 		return false
 	}
 	lacks := func(name string) bool { return c.After.Get(name).State != connectors.Present }
-	own, _ := x.table.Of(c)
-	return !own.IsZero() && own != h && !slices.ContainsFunc(x.table.Columns(), lacks)
+	own, _ := sr.table.Of(c)
+	return !own.IsZero() && own != h && !slices.ContainsFunc(sr.table.Columns(), lacks)
 }
 
 // asPresentKey returns the table's key with the values of a key that has as many columns.
-func (x *search) asPresentKey(key connectors.Row) fold.Hash {
-	shape := &connectors.Shape{Names: x.table.Columns(), Types: key.Shape.Types, Forms: key.Shape.Forms}
-	return x.table.OfKey(connectors.Row{Shape: shape, Values: key.Values})
+func (sr *search) asPresentKey(key connectors.Row) fold.Hash {
+	shape := &connectors.Shape{Names: sr.table.Columns(), Types: key.Shape.Types, Forms: key.Shape.Forms}
+	return sr.table.OfKey(connectors.Row{Shape: shape, Values: key.Values})
 }
 
 // keptValues reports whether the key has only changed its names or types. It compares the last event of some rows under the earlier
 // layout with the first one that has the same key values under the present layout.
-func (x *search) keptValues(ctx context.Context, id, present string) (bool, error) {
+func (sr *search) keptValues(ctx context.Context, id, present string) (bool, error) {
 	if present == "" {
 		return false, nil
 	}
 
 	before := map[fold.Hash]digest{}
-	err := x.eachWithLayout(ctx, id, func(h fold.Hash) bool {
-		if !has(before, h) && (len(before) < sampleSize || has(x.keys, h)) {
+	err := sr.eachWithLayout(ctx, id, func(h fold.Hash) bool {
+		if !has(before, h) && (len(before) < sampleSize || has(sr.keys, h)) {
 			before[h] = nil
 		}
 		return has(before, h)
@@ -311,7 +313,7 @@ func (x *search) keptValues(ctx context.Context, id, present string) (bool, erro
 	}
 
 	agrees, differs := false, false
-	err = x.eachWithLayout(ctx, present, func(h fold.Hash) bool { return has(before, h) }, func(h fold.Hash, c *connectors.Change) {
+	err = sr.eachWithLayout(ctx, present, func(h fold.Hash) bool { return has(before, h) }, func(h fold.Hash, c *connectors.Change) {
 		was := before[h]
 		delete(before, h)
 		if c.Op != connectors.Read { // a change is no evidence either way
@@ -329,19 +331,19 @@ func (x *search) keptValues(ctx context.Context, id, present string) (bool, erro
 }
 
 // eachWithLayout passes on the changes whose keys have a layout, and whose asPresentKey is wanted.
-func (x *search) eachWithLayout(ctx context.Context, id string, wanted func(fold.Hash) bool, f func(fold.Hash, *connectors.Change)) error {
+func (sr *search) eachWithLayout(ctx context.Context, id string, wanted func(fold.Hash) bool, f func(fold.Hash, *connectors.Change)) error {
 	selects := func(key connectors.Row) bool {
-		if x.history.layoutID(key) != id {
+		if sr.history.layoutID(key) != id {
 			return false
 		}
-		h := x.asPresentKey(key)
+		h := sr.asPresentKey(key)
 		return !h.IsZero() && wanted(h)
 	}
 
-	return x.eachInBronze(ctx, selects, func(_ *connectors.Record, changes []connectors.Change) error {
+	return sr.eachInBronze(ctx, selects, func(_ *connectors.Record, changes []connectors.Change) error {
 		for i := range changes {
-			if c := &changes[i]; c.Kind == connectors.RowChange && !x.elsewhere(c) && selects(c.Key) {
-				f(x.asPresentKey(c.Key), c)
+			if c := &changes[i]; c.Kind == connectors.RowChange && !sr.elsewhere(c) && selects(c.Key) {
+				f(sr.asPresentKey(c.Key), c)
 			}
 		}
 		return nil
@@ -349,11 +351,11 @@ func (x *search) eachWithLayout(ctx context.Context, id string, wanted func(fold
 }
 
 // eachInBronze is eachByKey for all files of the scope's bronze tables.
-func (x *search) eachInBronze(ctx context.Context, wanted func(connectors.Row) bool,
+func (sr *search) eachInBronze(ctx context.Context, wanted func(connectors.Row) bool,
 	take func(*connectors.Record, []connectors.Change) error) error {
-	for _, t := range x.sc.bronze {
-		x.step("searching %s for earlier key columns", t.Path())
-		if err := x.eachByKey(ctx, t.Cached(), func(*delta.Add) bool { return true }, wanted, take); err != nil {
+	for _, t := range sr.sc.bronze {
+		sr.step("searching %s for earlier key columns", t.Path())
+		if err := sr.eachByKey(ctx, t.Cached(), func(*delta.Add) bool { return true }, wanted, take); err != nil {
 			return err
 		}
 	}

@@ -13,14 +13,14 @@ import (
 )
 
 // addExisting adds the source tables that the silver tables of the lake have rows of. Silver knows them even if their events have expired.
-func (x *columnSearch) addExisting(ctx context.Context) error {
-	for _, topic := range x.sc.topics { // If their ban is lifted, they must not get it back from a table that has inherited it.
-		for _, table := range slices.Sorted(maps.Keys(x.found.Layouts)) {
-			x.existing.Add(topic, table)
+func (cs *columnSearch) addExisting(ctx context.Context) error {
+	for _, topic := range cs.sc.topics { // If their ban is lifted, they must not get it back from a table that has inherited it.
+		for _, table := range slices.Sorted(maps.Keys(cs.found.Layouts)) {
+			cs.existing.Add(topic, table)
 		}
 	}
 
-	for _, t := range x.sc.otherTables {
+	for _, t := range cs.sc.otherTables {
 		topics, err := topicsOf(ctx, t.silver)
 		if damage.Is(err) { // the damage of another table must not stop an erasure
 			continue
@@ -32,18 +32,18 @@ func (x *columnSearch) addExisting(ctx context.Context) error {
 		hasSeveral := t.silver.Cached().Schema().Index(evolve.ColSource) >= 0
 		for _, topic := range topics {
 			source := record.SourceOf(topic.Table)
-			x.existing.Add(topic.Name, scrub.TableName(source))
+			cs.existing.Add(topic.Name, scrub.TableName(source))
 			isUnknown := hasSeveral || topic.Mixed || !hasDatabase(source)
-			if isUnknown && !slices.Contains(x.sc.topics, topic.Name) { // the search has read the events of its own topics
-				x.existing.Add(topic.Name, bronze.AnyTable)
+			if isUnknown && !slices.Contains(cs.sc.topics, topic.Name) { // the search has read the events of its own topics
+				cs.existing.Add(topic.Name, bronze.AnyTable)
 			}
 		}
 	}
 
-	for _, topic := range slices.Sorted(maps.Keys(x.sc.allTopics)) {
-		if x.existing[topic] == nil && !slices.Contains(x.sc.topics, topic) {
-			x.existing.Add(topic, bronze.AnyTable)
-			x.unmerged = append(x.unmerged, topic)
+	for _, topic := range slices.Sorted(maps.Keys(cs.sc.allTopics)) {
+		if cs.existing[topic] == nil && !slices.Contains(cs.sc.topics, topic) {
+			cs.existing.Add(topic, bronze.AnyTable)
+			cs.unmerged = append(cs.unmerged, topic)
 		}
 	}
 	return nil

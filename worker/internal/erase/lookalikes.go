@@ -36,11 +36,11 @@ type likeness struct {
 	telling digest
 }
 
-func (x *search) likenessOf(row connectors.Row) likeness {
+func (sr *search) likenessOf(row connectors.Row) likeness {
 	l := likeness{all: digest{}, telling: digest{}}
 	for i := range row.Values {
 		name, v := row.Shape.Names[i], &row.Values[i]
-		if v.State != connectors.Present || slices.Contains(x.table.Columns(), name) {
+		if v.State != connectors.Present || slices.Contains(sr.table.Columns(), name) {
 			continue
 		}
 		l.all[name] = fold.Sum(fold.AppendCanonical(nil, v))
@@ -93,8 +93,8 @@ type sightings struct {
 }
 
 // noteValues records the values in an event of the erased row h.
-func (x *search) noteValues(c *connectors.Change, h fold.Hash) {
-	s, now := &x.history.seen, x.likenessOf(c.After)
+func (sr *search) noteValues(c *connectors.Change, h fold.Hash) {
+	s, now := &sr.history.seen, sr.likenessOf(c.After)
 	if c.Snapshot.InitialSnapshot() && !now.resembles(s.last[h]) {
 		s.arrivals[c.Record.EventID()] = &arrival{likeness: now, us: gather.Micros(c), snapshot: -1}
 	}
@@ -172,32 +172,32 @@ type twinSearch struct {
 }
 
 // inRenumberedKeys notes the rows that have vanished in the snapshot in which an erased row with their values has arrived.
-func (x *search) inRenumberedKeys(ctx context.Context) error {
-	arrivals := x.history.seen.arrivals
+func (sr *search) inRenumberedKeys(ctx context.Context) error {
+	arrivals := sr.history.seen.arrivals
 	if len(arrivals) == 0 {
 		return nil
 	}
 
-	for _, t := range x.sc.bronze {
+	for _, t := range sr.sc.bronze {
 		for _, a := range arrivals {
 			a.snapshot = -1
 		}
-		s := &twinSearch{search: x, index: indexArrivals(arrivals), twins: map[fold.Hash]*twin{}, awaited: len(arrivals)}
-		x.step("searching %s for renumbered keys", t.Path())
+		s := &twinSearch{search: sr, index: indexArrivals(arrivals), twins: map[fold.Hash]*twin{}, awaited: len(arrivals)}
+		sr.step("searching %s for renumbered keys", t.Path())
 		if err := s.read(ctx, t.Cached()); err != nil {
 			return err
 		}
 
 		var events []string
 		for _, found := range s.twins {
-			if found.vanished() && !x.found.hasEvent(found.event) {
+			if found.vanished() && !sr.found.hasEvent(found.event) {
 				events = append(events, found.event)
 			}
 		}
 
 		if len(events) > 0 {
 			slices.Sort(events)
-			x.miss("the events in %s from before the key was renumbered, which have the same values under other keys (%d in all; see event_id "+
+			sr.miss("the events in %s from before the key was renumbered, which have the same values under other keys (%d in all; see event_id "+
 				"%s): erase those keys too, unless other rows have them now. In that case, set bronze.retention.ms, and erase the rows again "+
 				"after those events have expired", t.Path(), len(events), strings.Join(events[:min(len(events), maxNamedEvents)], ", "))
 		}
@@ -324,17 +324,17 @@ func lastRecordTime(f *delta.Add) time.Time {
 }
 
 // inLookalikes adds the lookalikes that have one of the rows to the other names of the table.
-func (x *search) inLookalikes(ctx context.Context) error {
-	for _, name := range x.sc.lookalikes {
-		x.step("searching %s", name.bronze.Path())
-		same, err := x.hasSameRow(ctx, name.bronze.Cached())
+func (sr *search) inLookalikes(ctx context.Context) error {
+	for _, name := range sr.sc.lookalikes {
+		sr.step("searching %s", name.bronze.Path())
+		same, err := sr.hasSameRow(ctx, name.bronze.Cached())
 		if err != nil {
 			return err
 		}
 		// Once the events have expired, nothing but the columns can tell the tables apart.
-		unknown := bronze.DescribeBegins(name.bronze.Cached()) != "" && name.silver[0].Cached().Schema().Equal(x.own.Cached().Schema())
+		unknown := bronze.DescribeBegins(name.bronze.Cached()) != "" && name.silver[0].Cached().Schema().Equal(sr.own.Cached().Schema())
 		if same || unknown {
-			x.sc.otherNames = append(x.sc.otherNames, name)
+			sr.sc.otherNames = append(sr.sc.otherNames, name)
 		}
 	}
 
@@ -342,16 +342,16 @@ func (x *search) inLookalikes(ctx context.Context) error {
 }
 
 // hasSameRow reports whether a bronze table has an event with the key of an erased row, and with its first or last values.
-func (x *search) hasSameRow(ctx context.Context, table *delta.Snapshot) (bool, error) {
-	seen := x.history.seen
-	o := bronze.SearchOptions{Key: func(r *connectors.Record) bool { return has(x.keys, x.recordKey(r)) }}
-	for piece, err := range bronze.Search(ctx, table, x.dec, o) {
+func (sr *search) hasSameRow(ctx context.Context, table *delta.Snapshot) (bool, error) {
+	seen := sr.history.seen
+	o := bronze.SearchOptions{Key: func(r *connectors.Record) bool { return has(sr.keys, sr.recordKey(r)) }}
+	for piece, err := range bronze.Search(ctx, table, sr.dec, o) {
 		if err != nil {
 			return false, err
 		}
 		for i := range piece.Changes {
-			h, _ := x.table.Of(&piece.Changes[i])
-			if row := x.likenessOf(imageOf(&piece.Changes[i])); row.resembles(seen.first[h]) || row.resembles(seen.last[h]) {
+			h, _ := sr.table.Of(&piece.Changes[i])
+			if row := sr.likenessOf(imageOf(&piece.Changes[i])); row.resembles(seen.first[h]) || row.resembles(seen.last[h]) {
 				return true, nil
 			}
 		}

@@ -41,18 +41,18 @@ func (sc *scope) direct() []*delta.Table {
 }
 
 // eachLetter calls f with the records that only the dead letters may have.
-func (x *search) eachLetter(ctx context.Context, f func(r *connectors.Record, wasDecoded bool) error) error {
-	if x.sc.letters == nil || len(x.sc.direct()) == 0 || x.searched[deadletter.Path] { // later ones are cleaned all the same
+func (sr *search) eachLetter(ctx context.Context, f func(r *connectors.Record, wasDecoded bool) error) error {
+	if sr.sc.letters == nil || len(sr.sc.direct()) == 0 || sr.searched[deadletter.Path] { // later ones are cleaned all the same
 		return nil
 	}
-	x.searched[deadletter.Path] = true
-	x.step("searching %s", x.sc.letters.Path())
-	s, err := x.sc.letters.Snapshot(ctx)
+	sr.searched[deadletter.Path] = true
+	sr.step("searching %s", sr.sc.letters.Path())
+	s, err := sr.sc.letters.Snapshot(ctx)
 	if err != nil {
 		return err
 	}
 
-	for _, topic := range x.sc.topics {
+	for _, topic := range sr.sc.topics {
 		for l, err := range deadletter.Read(ctx, s, topic, 0, math.MaxInt64) {
 			if err != nil {
 				return err
@@ -104,25 +104,25 @@ func makesColumn(cfg *config.Sink, c *scrub.Column) bool {
 
 // inDirectRows adds the records of the selected rows in the files that were not searched yet. By those, the events are recognized in tables
 // that do not store the column, or mask it with another salt.
-func (x *whereSearch) inDirectRows(ctx context.Context) error {
-	selected := x.found.Records
-	if slices.ContainsFunc(x.readers, func(r reading) bool { return r.cfg.SplitsRecords() }) {
-		selected = x.found.Shared // the rows do not show whether their records have other events
+func (ws *whereSearch) inDirectRows(ctx context.Context) error {
+	selected := ws.found.Records
+	if slices.ContainsFunc(ws.readers, func(r reading) bool { return r.cfg.SplitsRecords() }) {
+		selected = ws.found.Shared // the rows do not show whether their records have other events
 	}
 
-	for _, t := range x.sc.direct() {
-		x.step("searching %s", t.Path())
+	for _, t := range ws.sc.direct() {
+		ws.step("searching %s", t.Path())
 		s, err := t.Snapshot(ctx)
 		if err != nil {
 			return err
 		}
-		x.noteDirectEnds(s)
+		ws.noteDirectEnds(s)
 
-		err = admin.EachOriginIn(ctx, s, x.unsearched(s), &x.column, func(o admin.Origin, hashes []string) {
-			if _, ok := x.selected(hashes); !ok {
+		err = admin.EachOriginIn(ctx, s, ws.unsearched(s), &ws.column, func(o admin.Origin, hashes []string) {
+			if _, ok := ws.selected(hashes); !ok {
 				return
 			}
-			x.newestMs = max(x.newestMs, o.Us/1000)
+			ws.newestMs = max(ws.newestMs, o.Us/1000)
 			if topic, partition, offset, ok := record.ParseEventID(o.Event); ok {
 				selected.Add(topic, partition, offset)
 			}
@@ -137,21 +137,21 @@ func (x *whereSearch) inDirectRows(ctx context.Context) error {
 }
 
 // unsearched returns the files of a version that no earlier call has returned.
-func (x *search) unsearched(s *delta.Snapshot) (files []*delta.Add) {
+func (sr *search) unsearched(s *delta.Snapshot) (files []*delta.Add) {
 	for f := range s.Files() {
 		key := s.Table().Path() + "/" + f.Path
-		if !x.searched[key] {
+		if !sr.searched[key] {
 			files = append(files, f)
 		}
-		x.searched[key] = true
+		sr.searched[key] = true
 	}
 	return files
 }
 
 // noteDirectEnds is like noteEnds for a version of a silver table.
-func (x *search) noteDirectEnds(s *delta.Snapshot) {
+func (sr *search) noteDirectEnds(s *delta.Snapshot) {
 	for topic, offsets := range silver.AppendedOffsets(s) {
-		ends := x.found.Ends[topic]
+		ends := sr.found.Ends[topic]
 		if ends == nil { // it only shares the table with the topics of the scope
 			continue
 		}
@@ -162,86 +162,86 @@ func (x *search) noteDirectEnds(s *delta.Snapshot) {
 }
 
 // checkStored refuses to select rows by a column that they lack, if no records can tell which rows are meant.
-func (x *whereSearch) checkStored() error {
-	if x.stores(x.own, x.cfg) || x.ownHasRows || !isDirect(x.own) {
+func (ws *whereSearch) checkStored() error {
+	if ws.stores(ws.own, ws.cfg) || ws.ownHasRows || !isDirect(ws.own) {
 		return nil
 	}
 
-	advice := cmp.Or(x.spellingAdvice(), fmt.Sprintf("Use a column that `sluice table cat %s` prints", x.own.Path()))
+	advice := cmp.Or(ws.spellingAdvice(), fmt.Sprintf("Use a column that `sluice table cat %s` prints", ws.own.Path()))
 	return refusal{fmt.Errorf("%s does not store %s and has no bronze table, so its rows cannot be selected by that; nothing was erased. %s",
-		x.own.Path(), x.receipt.Where, advice)}
+		ws.own.Path(), ws.receipt.Where, advice)}
 }
 
 // mayHaveFormerRows reports whether old versions may have selected rows although the search has found none.
-func (x *whereSearch) mayHaveFormerRows() bool {
-	if len(x.sc.direct()) == 0 || x.sc.hasExpiredBronze() {
-		return x.found.Expired
+func (ws *whereSearch) mayHaveFormerRows() bool {
+	if len(ws.sc.direct()) == 0 || ws.sc.hasExpiredBronze() {
+		return ws.found.Expired
 	}
-	return x.cfg.SilverRetention > 0 || admin.Rebuilds(x.own.Cached()) > 0
+	return ws.cfg.SilverRetention > 0 || admin.Rebuilds(ws.own.Cached()) > 0
 }
 
 // missDirect notes where selected events may remain or return, because no bronze table shows which records they are.
-func (x *whereSearch) missDirect() {
-	if x.order.Derived {
-		x.miss("dead letters, and records that are sent or read again, because %s has no bronze table that shows from which values %s was "+
-			"made: repeat the erasure with the original member and values", x.own.Path(), x.receipt.Where)
+func (ws *whereSearch) missDirect() {
+	if ws.order.Derived {
+		ws.miss("dead letters, and records that are sent or read again, because %s has no bronze table that shows from which values %s was "+
+			"made: repeat the erasure with the original member and values", ws.own.Path(), ws.receipt.Where)
 	}
 
-	for i, t := range x.sc.silver {
-		if t != x.own && isDirect(t) && !x.storesLikeOwn(t, x.readers[i].cfg) && !x.knowsRecordsOf(t) {
-			x.miss("the rows of %s whose events are not in %s, because it has no bronze table and does not store %s in the same form: "+
-				"repeat the erasure there, with a column that it stores", t.Path(), x.own.Path(), x.receipt.Where)
+	for i, t := range ws.sc.silver {
+		if t != ws.own && isDirect(t) && !ws.storesLikeOwn(t, ws.readers[i].cfg) && !ws.knowsRecordsOf(t) {
+			ws.miss("the rows of %s whose events are not in %s, because it has no bronze table and does not store %s in the same form: "+
+				"repeat the erasure there, with a column that it stores", t.Path(), ws.own.Path(), ws.receipt.Where)
 		}
 	}
 }
 
 // missSiblings notes the other tables of a topic that keep the old values of an erased column, although its ban applies to them too.
-func (x *columnSearch) missSiblings() {
-	for _, t := range x.sc.siblings {
-		if x.receipt.Column != "" && admin.HasColumn(t.Cached(), &x.column) {
-			x.miss("the earlier rows of %s, whose new rows also lose the column: run `%s`", t.Path(), columnCommand(t, x.receipt.Column))
-			x.noteRemainder(t, x.receipt.Column)
+func (cs *columnSearch) missSiblings() {
+	for _, t := range cs.sc.siblings {
+		if cs.receipt.Column != "" && admin.HasColumn(t.Cached(), &cs.column) {
+			cs.miss("the earlier rows of %s, whose new rows also lose the column: run `%s`", t.Path(), columnCommand(t, cs.receipt.Column))
+			cs.noteRemainder(t, cs.receipt.Column)
 		}
 	}
 }
 
 // stores reports whether a table has the column of the erasure, readable or masked.
-func (x *whereSearch) stores(t *delta.Table, cfg *config.Sink) bool {
-	return admin.HasColumn(t.Cached(), &x.column) && !slices.ContainsFunc(hiding.ListsOf(cfg).Excluded, x.column.Covers)
+func (ws *whereSearch) stores(t *delta.Table, cfg *config.Sink) bool {
+	return admin.HasColumn(t.Cached(), &ws.column) && !slices.ContainsFunc(hiding.ListsOf(cfg).Excluded, ws.column.Covers)
 }
 
 // storesLikeOwn reports whether the selected rows of a table are recognized by their values.
-func (x *whereSearch) storesLikeOwn(t *delta.Table, cfg *config.Sink) bool {
-	if writerOf(t) == writerOf(x.own) && layout.SharesTopics(cfg) { // if it lacks the column, so do its events
+func (ws *whereSearch) storesLikeOwn(t *delta.Table, cfg *config.Sink) bool {
+	if writerOf(t) == writerOf(ws.own) && layout.SharesTopics(cfg) { // if it lacks the column, so do its events
 		return true
 	}
 
 	theirs, _ := cfg.MaskOf("")
-	ours, _ := x.cfg.MaskOf("")
-	isMasked := slices.ContainsFunc(hiding.ListsOf(cfg).Masked, x.column.Covers)
-	return x.stores(t, cfg) && (!isMasked || (theirs == ours && isDirect(x.own)))
+	ours, _ := ws.cfg.MaskOf("")
+	isMasked := slices.ContainsFunc(hiding.ListsOf(cfg).Masked, ws.column.Covers)
+	return ws.stores(t, cfg) && (!isMasked || (theirs == ours && isDirect(ws.own)))
 }
 
 // knowsRecordsOf reports whether the search has seen the records of all rows that a table had when it began.
-func (x *whereSearch) knowsRecordsOf(t *delta.Table) bool {
-	if len(x.found.Shared) > 0 {
+func (ws *whereSearch) knowsRecordsOf(t *delta.Table) bool {
+	if len(ws.found.Shared) > 0 {
 		return false
 	}
-	if !isDirect(x.own) {
-		return !x.sc.hasExpiredBronze()
+	if !isDirect(ws.own) {
+		return !ws.sc.hasExpiredBronze()
 	}
 
-	leavesOut := x.cfg.SilverFilter != "" || x.cfg.SilverRetention > 0 || layout.SharesTopics(x.cfg)
-	ours, _ := x.own.Cached().NumRecords()
-	return !leavesOut && ours >= x.rowsBefore[t]
+	leavesOut := ws.cfg.SilverFilter != "" || ws.cfg.SilverRetention > 0 || layout.SharesTopics(ws.cfg)
+	ours, _ := ws.own.Cached().NumRecords()
+	return !leavesOut && ours >= ws.rowsBefore[t]
 }
 
 // inDirect notes the tables without bronze that an erasure by key reaches only through the records that it has found in bronze.
-func (x *search) inDirect() {
-	for _, t := range x.sc.direct() {
-		if x.found.Expired || x.own.Cached().Metadata.CreatedTime > t.Cached().Metadata.CreatedTime {
-			x.miss("the rows of %s, which has no bronze table and may have older events than %s: erase them there with --where", t.Path(),
-				x.own.Path())
+func (sr *search) inDirect() {
+	for _, t := range sr.sc.direct() {
+		if sr.found.Expired || sr.own.Cached().Metadata.CreatedTime > t.Cached().Metadata.CreatedTime {
+			sr.miss("the rows of %s, which has no bronze table and may have older events than %s: erase them there with --where", t.Path(),
+				sr.own.Path())
 		}
 	}
 }

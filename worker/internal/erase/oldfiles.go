@@ -16,8 +16,8 @@ var errMayHaveKeys = errors.New("an old version may contain the keys")
 
 // neverHadKeys reports whether it is certain that no old version of a table has the keys. That needs the whole log of each table, and all
 // files that have left it: the log has statistics of them, and gold tables may have their rows.
-func (x *search) neverHadKeys(ctx context.Context) (bool, error) {
-	err := x.inOldVersions(ctx)
+func (sr *search) neverHadKeys(ctx context.Context) (bool, error) {
+	err := sr.inOldVersions(ctx)
 	for _, doubt := range []error{errMayHaveKeys, store.ErrNotFound, delta.ErrVersionNotFound, delta.ErrGap} {
 		if errors.Is(err, doubt) {
 			return false, nil
@@ -26,15 +26,15 @@ func (x *search) neverHadKeys(ctx context.Context) (bool, error) {
 	return err == nil, err
 }
 
-func (x *search) inOldVersions(ctx context.Context) error {
-	for _, t := range x.sc.silver {
-		if err := x.inOldSilver(ctx, t); err != nil {
+func (sr *search) inOldVersions(ctx context.Context) error {
+	for _, t := range sr.sc.silver {
+		if err := sr.inOldSilver(ctx, t); err != nil {
 			return err
 		}
 	}
 
-	for _, t := range x.sc.bronze {
-		if err := x.inExpiredBronze(ctx, t); err != nil {
+	for _, t := range sr.sc.bronze {
+		if err := sr.inExpiredBronze(ctx, t); err != nil {
 			return err
 		}
 	}
@@ -42,13 +42,13 @@ func (x *search) inOldVersions(ctx context.Context) error {
 }
 
 // inOldSilver searches every file that a silver table has ever had.
-func (x *search) inOldSilver(ctx context.Context, t *delta.Table) error {
-	x.step("searching the old versions of %s", t.Path())
+func (sr *search) inOldSilver(ctx context.Context, t *delta.Table) error {
+	sr.step("searching the old versions of %s", t.Path())
 	s, err := t.Snapshot(ctx)
 	if err != nil {
 		return err
 	}
-	if admin.KeyDefinition(s) != admin.KeyDefinition(x.own.Cached()) || admin.Rebuilds(s) > 0 || s.NumFiles() == 0 {
+	if admin.KeyDefinition(s) != admin.KeyDefinition(sr.own.Cached()) || admin.Rebuilds(s) > 0 || s.NumFiles() == 0 {
 		return errMayHaveKeys // its files may have other columns than those that are compared
 	}
 
@@ -68,7 +68,7 @@ func (x *search) inOldSilver(ctx context.Context, t *delta.Table) error {
 	}
 
 	found := false
-	err = admin.EachOrigin(ctx, s, files, func(_ *delta.Add, _ int64, o admin.Origin) { found = found || has(x.keys, o.Key) })
+	err = admin.EachOrigin(ctx, s, files, func(_ *delta.Add, _ int64, o admin.Origin) { found = found || has(sr.keys, o.Key) })
 	if found {
 		return errMayHaveKeys
 	}
@@ -76,15 +76,15 @@ func (x *search) inOldSilver(ctx context.Context, t *delta.Table) error {
 }
 
 // inExpiredBronze searches the files that retention has removed from a bronze table. They may have events that never became rows.
-func (x *search) inExpiredBronze(ctx context.Context, t *delta.Table) error {
-	x.step("searching the expired records of %s", t.Path())
-	wanted := func(h fold.Hash) bool { return has(x.keys, h) }
+func (sr *search) inExpiredBronze(ctx context.Context, t *delta.Table) error {
+	sr.step("searching the expired records of %s", t.Path())
+	wanted := func(h fold.Hash) bool { return has(sr.keys, h) }
 	take := func(r *connectors.Record, changes []connectors.Change) error {
-		if wanted(x.recordKey(r)) {
+		if wanted(sr.recordKey(r)) {
 			return errMayHaveKeys
 		}
 		for i := range changes {
-			if key, former := x.table.Of(&changes[i]); wanted(key) || wanted(former) {
+			if key, former := sr.table.Of(&changes[i]); wanted(key) || wanted(former) {
 				return errMayHaveKeys
 			}
 		}
@@ -104,7 +104,7 @@ func (x *search) inExpiredBronze(ctx context.Context, t *delta.Table) error {
 		for _, f := range e.Removes {
 			removed[f.Path] = true
 		}
-		return x.each(ctx, before, func(f *delta.Add) bool { return removed[f.Path] }, wanted, take)
+		return sr.each(ctx, before, func(f *delta.Add) bool { return removed[f.Path] }, wanted, take)
 	})
 }
 

@@ -160,33 +160,33 @@ func (sc *scope) isFormerTopic(topic string) bool {
 }
 
 // inOtherNames notes the tables with other names in which the rows may remain.
-func (x *search) inOtherNames(ctx context.Context) error {
-	for _, name := range x.sc.otherNames {
+func (sr *search) inOtherNames(ctx context.Context) error {
+	for _, name := range sr.sc.otherNames {
 		inEvents := false
 		if !name.followed {
 			var err error
-			inEvents, err = x.eventsHaveKeys(ctx, name)
+			inEvents, err = sr.eventsHaveKeys(ctx, name)
 			if err != nil {
 				return err
 			}
-		} else if !x.found.Expired { // the events identify all rows
+		} else if !sr.found.Expired { // the events identify all rows
 			continue
 		}
 
 		if inEvents && len(name.silver) == 0 {
-			x.miss("%s, %s: delete it with `sluice table drop`", name.bronze.Path(), name.relation())
+			sr.miss("%s, %s: delete it with `sluice table drop`", name.bronze.Path(), name.relation())
 		}
 
 		for _, t := range name.silver {
 			remains := inEvents
 			err := admin.EachOrigin(ctx, t.Cached(), nil, func(_ *delta.Add, _ int64, o admin.Origin) {
-				remains = remains || (has(x.keys, o.Key) && !x.found.hasEvent(o.Event))
+				remains = remains || (has(sr.keys, o.Key) && !sr.found.hasEvent(o.Event))
 			})
 			if err != nil {
 				return err
 			}
-			if remains || admin.KeyDefinition(t.Cached()) != admin.KeyDefinition(x.own.Cached()) {
-				x.miss("%s and %s, %s: if so, erase the rows from %[1]s, too", t.Path(), name.bronze.Path(), name.relation())
+			if remains || admin.KeyDefinition(t.Cached()) != admin.KeyDefinition(sr.own.Cached()) {
+				sr.miss("%s and %s, %s: if so, erase the rows from %[1]s, too", t.Path(), name.bronze.Path(), name.relation())
 			}
 		}
 	}
@@ -195,17 +195,17 @@ func (x *search) inOtherNames(ctx context.Context) error {
 }
 
 // eventsHaveKeys reports whether the bronze table of another name has changes that have one of the keys, or cannot be told from those.
-func (x *search) eventsHaveKeys(ctx context.Context, name otherName) (found bool, err error) {
-	x.step("searching %s", name.bronze.Path())
-	wanted := func(h fold.Hash) bool { return h.IsZero() || has(x.keys, h) }
-	o := bronze.SearchOptions{Key: func(r *connectors.Record) bool { return wanted(x.recordKey(r)) }}
-	for piece, err := range bronze.Search(ctx, name.bronze.Cached(), x.dec, o) {
+func (sr *search) eventsHaveKeys(ctx context.Context, name otherName) (found bool, err error) {
+	sr.step("searching %s", name.bronze.Path())
+	wanted := func(h fold.Hash) bool { return h.IsZero() || has(sr.keys, h) }
+	o := bronze.SearchOptions{Key: func(r *connectors.Record) bool { return wanted(sr.recordKey(r)) }}
+	for piece, err := range bronze.Search(ctx, name.bronze.Cached(), sr.dec, o) {
 		if err != nil {
 			return false, err
 		}
 		for i := range piece.Changes {
 			c := &piece.Changes[i]
-			if h, _ := x.table.Of(c); !imageOf(c).IsZero() && wanted(h) {
+			if h, _ := sr.table.Of(c); !imageOf(c).IsZero() && wanted(h) {
 				return true, nil
 			}
 		}
@@ -215,6 +215,6 @@ func (x *search) eventsHaveKeys(ctx context.Context, name otherName) (found bool
 }
 
 // miss notes a part of the lake in which the rows may remain.
-func (x *search) miss(format string, args ...any) {
-	x.found.Missed = append(x.found.Missed, fmt.Sprintf(format, args...))
+func (sr *search) miss(format string, args ...any) {
+	sr.found.Missed = append(sr.found.Missed, fmt.Sprintf(format, args...))
 }

@@ -146,33 +146,33 @@ func isSubset(some, all []string) bool {
 
 // findSources finds out which events of its topics are for the erasure's table, if its connector was deleted or has another silver.path.
 // The events of other tables must stay, even if they have the same keys.
-func (x *search) findSources(ctx context.Context) error {
-	if layout.SharesTopics(x.cfg) {
+func (sr *search) findSources(ctx context.Context) error {
+	if layout.SharesTopics(sr.cfg) {
 		return nil
 	}
-	marked := slices.ContainsFunc(slices.Concat(x.sc.bronze, x.sc.offsets), func(t *delta.Table) bool {
-		return slices.Contains(layout.MarkedTables(t.Cached()), x.own.Path())
+	marked := slices.ContainsFunc(slices.Concat(sr.sc.bronze, sr.sc.offsets), func(t *delta.Table) bool {
+		return slices.Contains(layout.MarkedTables(t.Cached()), sr.own.Path())
 	})
 	if !marked {
 		return nil
 	}
 
 	var err error
-	x.sources, err = sourceTables(ctx, x.own)
+	sr.sources, err = sourceTables(ctx, sr.own)
 	if err != nil {
 		return err
 	}
-	if x.sources == nil {
+	if sr.sources == nil {
 		return refusal{fmt.Errorf("%s shares its topics with other tables, and only the configuration of its connector determines which events "+
-			"belong to it; nothing was erased. Create the connector again with the silver.path that it had, and repeat the erasure", x.own.Path())}
+			"belong to it; nothing was erased. Create the connector again with the silver.path that it had, and repeat the erasure", sr.own.Path())}
 	}
 
-	x.sc.unread = append(x.sc.unread, fmt.Sprintf("the events of other source tables in the topics of %s: if one of them is this table "+
-		"under an earlier name, erase the rows there, too", x.own.Path()))
+	sr.sc.unread = append(sr.sc.unread, fmt.Sprintf("the events of other source tables in the topics of %s: if one of them is this table "+
+		"under an earlier name, erase the rows there, too", sr.own.Path()))
 	return nil
 }
 
 // sharesTopics reports whether some events of its topics are for other tables than the erasure's.
-func (x *search) sharesTopics() bool {
-	return x.sources != nil || layout.SharesTopics(x.cfg)
+func (sr *search) sharesTopics() bool {
+	return sr.sources != nil || layout.SharesTopics(sr.cfg)
 }

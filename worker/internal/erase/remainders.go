@@ -23,8 +23,8 @@ type remainder struct {
 
 func (r remainder) key() notice.Key { return bans.RemainderKey(r.Table, r.Column) }
 
-func (x *columnSearch) noteRemainder(t *delta.Table, column string) {
-	x.found.Remainders = append(x.found.Remainders, remainder{Table: t.Path(), Column: column, Command: columnCommand(t, column)})
+func (cs *columnSearch) noteRemainder(t *delta.Table, column string) {
+	cs.found.Remainders = append(cs.found.Remainders, remainder{Table: t.Path(), Column: column, Command: columnCommand(t, column)})
 }
 
 // reportRemainders clears the notice about a column that has just been erased, and raises those about what the erasure has left.

@@ -176,106 +176,106 @@ func (j *job) search(ctx context.Context, sc *scope) (*found, error) {
 	return &x.found, nil
 }
 
-func (x *search) banned() (n int) {
-	for _, bans := range x.bans {
+func (sr *search) banned() (n int) {
+	for _, bans := range sr.bans {
 		n += bans.Len()
 	}
 	return n
 }
 
-func (x *search) bansOf(topic string) *bronze.Bans {
-	if x.bans[topic] == nil {
-		x.bans[strings.Clone(topic)] = bronze.NewBans()
+func (sr *search) bansOf(topic string) *bronze.Bans {
+	if sr.bans[topic] == nil {
+		sr.bans[strings.Clone(topic)] = bronze.NewBans()
 	}
-	return x.bans[topic]
+	return sr.bans[topic]
 }
 
 // inBronze searches the files that are new since its last call for the keys, and all files for the keys that the rows had before.
-func (x *search) inBronze(ctx context.Context) error {
+func (sr *search) inBronze(ctx context.Context) error {
 	var versions []*delta.Snapshot
-	for _, t := range x.sc.bronze {
+	for _, t := range sr.sc.bronze {
 		s, err := t.Snapshot(ctx)
 		if err != nil {
 			return err
 		}
 
 		versions = append(versions, s)
-		x.noteEnds(s)
-		x.step("searching %s", t.Path())
+		sr.noteEnds(s)
+		sr.step("searching %s", t.Path())
 		fresh := func(f *delta.Add) bool {
 			key := t.Path() + "/" + f.Path
-			was := x.searched[key]
-			x.searched[key] = true
+			was := sr.searched[key]
+			sr.searched[key] = true
 			return !was
 		}
-		if err := x.each(ctx, s, fresh, func(h fold.Hash) bool { return has(x.keys, h) }, x.takeNamed); err != nil {
+		if err := sr.each(ctx, s, fresh, func(h fold.Hash) bool { return has(sr.keys, h) }, sr.takeNamed); err != nil {
 			return err
 		}
 	}
 
-	for x.moves.next() {
+	for sr.moves.next() {
 		for _, s := range versions {
-			x.step("searching %s for former keys", s.Table().Path())
-			if err := x.each(ctx, s, func(*delta.Add) bool { return true }, x.moves.wanted, x.noteFormer); err != nil {
+			sr.step("searching %s for former keys", s.Table().Path())
+			if err := sr.each(ctx, s, func(*delta.Add) bool { return true }, sr.moves.wanted, sr.noteFormer); err != nil {
 				return err
 			}
 		}
 
-		for _, e := range x.moves.settle() {
+		for _, e := range sr.moves.settle() {
 			if e.shared {
-				return x.errShared(e.place)
+				return sr.errShared(e.place)
 			}
-			x.found.Records.Add(e.topic, e.partition, e.offset)
+			sr.found.Records.Add(e.topic, e.partition, e.offset)
 			if !e.tombstone {
-				x.bansOf(e.topic).BanEvent(e.fingerprint)
+				sr.bansOf(e.topic).BanEvent(e.fingerprint)
 			}
 		}
 	}
 
-	x.found.Records.Sort()
+	sr.found.Records.Sort()
 	return nil
 }
 
 // noteEnds records up to which offsets a version of a bronze table has the topics of the scope.
-func (x *search) noteEnds(s *delta.Snapshot) {
+func (sr *search) noteEnds(s *delta.Snapshot) {
 	for _, topic := range bronze.Topics(s) {
-		if !x.receipt.byKey() && !slices.Contains(x.sc.topics, topic) {
+		if !sr.receipt.byKey() && !slices.Contains(sr.sc.topics, topic) {
 			continue
 		}
-		if x.found.Ends[topic] == nil {
-			x.found.Ends[topic] = map[int32]int64{}
+		if sr.found.Ends[topic] == nil {
+			sr.found.Ends[topic] = map[int32]int64{}
 		}
 		for p, next := range bronze.Offsets(s, "", topic) {
-			x.found.Ends[topic][p] = max(x.found.Ends[topic][p], next)
+			sr.found.Ends[topic][p] = max(sr.found.Ends[topic][p], next)
 		}
 	}
 }
 
 // each calls take with the changes of each record in some files that may have a wanted key. There are none if it cannot be decoded.
-func (x *search) each(ctx context.Context, s *delta.Snapshot, file func(*delta.Add) bool, wanted func(fold.Hash) bool,
+func (sr *search) each(ctx context.Context, s *delta.Snapshot, file func(*delta.Add) bool, wanted func(fold.Hash) bool,
 	take func(*connectors.Record, []connectors.Change) error) error {
-	return x.eachByKey(ctx, s, file, func(key connectors.Row) bool {
-		h := x.hashKey(key)
-		return h.IsZero() || wanted(h) || x.history.samples(key)
+	return sr.eachByKey(ctx, s, file, func(key connectors.Row) bool {
+		h := sr.hashKey(key)
+		return h.IsZero() || wanted(h) || sr.history.samples(key)
 	}, take)
 }
 
 // eachByKey is like each, but selects records by their own keys.
-func (x *search) eachByKey(ctx context.Context, s *delta.Snapshot, file func(*delta.Add) bool, wanted func(connectors.Row) bool,
+func (sr *search) eachByKey(ctx context.Context, s *delta.Snapshot, file func(*delta.Add) bool, wanted func(connectors.Row) bool,
 	take func(*connectors.Record, []connectors.Change) error) error {
 	done := int64(0)
 	o := bronze.SearchOptions{
-		Sure:   x.cfg.Format == "debezium",
-		Topics: func(topic string) bool { return slices.Contains(x.sc.topics, topic) },
-		Key:    func(r *connectors.Record) bool { return wanted(x.decodeKey(r)) },
+		Sure:   sr.cfg.Format == "debezium",
+		Topics: func(topic string) bool { return slices.Contains(sr.sc.topics, topic) },
+		Key:    func(r *connectors.Record) bool { return wanted(sr.decodeKey(r)) },
 		File: func(f *delta.Add) bool {
-			x.progress(done, s.SizeBytes())
+			sr.progress(done, s.SizeBytes())
 			done += f.Size
 			return file(f)
 		},
 	}
 
-	for piece, err := range bronze.Search(ctx, s, x.dec, o) {
+	for piece, err := range bronze.Search(ctx, s, sr.dec, o) {
 		if err != nil {
 			return err
 		}
@@ -305,17 +305,17 @@ func (x *search) eachByKey(ctx context.Context, s *delta.Snapshot, file func(*de
 }
 
 // recordKey returns the table's key if the key of a record has it, and otherwise the zero Hash.
-func (x *search) recordKey(r *connectors.Record) fold.Hash { return x.hashKey(x.decodeKey(r)) }
+func (sr *search) recordKey(r *connectors.Record) fold.Hash { return sr.hashKey(sr.decodeKey(r)) }
 
-func (x *search) hashKey(key connectors.Row) fold.Hash {
+func (sr *search) hashKey(key connectors.Row) fold.Hash {
 	if key.IsZero() {
 		return fold.Hash{}
 	}
-	return x.table.OfKey(key)
+	return sr.table.OfKey(key)
 }
 
 // decodeKey returns the key of a record, or the zero Row.
-func (x *search) decodeKey(r *connectors.Record) connectors.Row {
+func (sr *search) decodeKey(r *connectors.Record) connectors.Row {
 	if len(r.Key) == 0 {
 		return connectors.Row{}
 	}
@@ -324,57 +324,60 @@ func (x *search) decodeKey(r *connectors.Record) connectors.Row {
 	}
 
 	var err error
-	x.scratch, err = x.dec.Decode(x.scratch[:0], r)
-	if err != nil || len(x.scratch) != 1 {
+	sr.scratch, err = sr.dec.Decode(sr.scratch[:0], r)
+	if err != nil {
 		return connectors.Row{}
 	}
-	return x.scratch[0].Key
+	if len(sr.scratch) != 1 {
+		return connectors.Row{}
+	}
+	return sr.scratch[0].Key
 }
 
 // elsewhere reports whether a change is for another table than the erasure's, or does not say for which.
-func (x *search) elsewhere(c *connectors.Change) bool {
-	if x.sc.isFormerTopic(c.Record.Topic) {
+func (sr *search) elsewhere(c *connectors.Change) bool {
+	if sr.sc.isFormerTopic(c.Record.Topic) {
 		return false
 	}
-	if x.sources != nil {
-		return !slices.Contains(x.sources, record.TableKey(c.Source))
+	if sr.sources != nil {
+		return !slices.Contains(sr.sources, record.TableKey(c.Source))
 	}
-	return layout.SharesTopics(x.cfg) &&
-		(c.Source == nil || config.ResolvePath(x.cfg.SilverPath, c.Topic(), c.Source, x.cfg.Name) != x.own.Path())
+	return layout.SharesTopics(sr.cfg) &&
+		(c.Source == nil || config.ResolvePath(sr.cfg.SilverPath, c.Topic(), c.Source, sr.cfg.Name) != sr.own.Path())
 }
 
 // takeNamed takes a record if it is about a row with one of the keys.
-func (x *search) takeNamed(r *connectors.Record, changes []connectors.Change) error {
-	taken := r.Value == nil && x.last == place{r.Topic, r.Partition, r.Offset - 1} && x.lastKey == string(r.Key)
+func (sr *search) takeNamed(r *connectors.Record, changes []connectors.Change) error {
+	taken := r.Value == nil && sr.last == place{r.Topic, r.Partition, r.Offset - 1} && sr.lastKey == string(r.Key)
 	var key fold.Hash
 	others := false
 	if len(changes) == 0 {
-		key = x.recordKey(r)
-		if has(x.keys, key) {
-			taken, x.keys[key] = true, true
+		key = sr.recordKey(r)
+		if has(sr.keys, key) {
+			taken, sr.keys[key] = true, true
 		}
 	}
 
-	_, hasIdenticalCopies := x.cfg.CopiesRows()
+	_, hasIdenticalCopies := sr.cfg.CopiesRows()
 	for i := range changes {
 		c := &changes[i]
-		if hasIdenticalCopies && x.elsewhere(c) { // The record has the same change for the erasure's table, which decides for both.
+		if hasIdenticalCopies && sr.elsewhere(c) { // The record has the same change for the erasure's table, which decides for both.
 			continue
 		}
 
-		h, former := x.table.Of(c)
-		x.noteKey(c, h)
-		if x.elsewhere(c) || !has(x.keys, h) {
+		h, former := sr.table.Of(c)
+		sr.noteKey(c, h)
+		if sr.elsewhere(c) || !has(sr.keys, h) {
 			others = true
 			continue
 		}
 
-		taken, key, x.keys[h] = true, h, true
-		if next := c.NewKey(); !next.IsZero() && !has(x.keys, x.table.OfKey(next)) {
-			x.moved[h] = true
+		taken, key, sr.keys[h] = true, h, true
+		if next := c.NewKey(); !next.IsZero() && !has(sr.keys, sr.table.OfKey(next)) {
+			sr.moved[h] = true
 		}
-		if !former.IsZero() && !has(x.keys, former) {
-			x.moves.add(former, c)
+		if !former.IsZero() && !has(sr.keys, former) {
+			sr.moves.add(former, c)
 		}
 	}
 
@@ -383,18 +386,18 @@ func (x *search) takeNamed(r *connectors.Record, changes []connectors.Change) er
 	}
 
 	if isKeyChange(changes) {
-		if to, _ := x.table.Of(&changes[1]); !has(x.keys, to) {
+		if to, _ := sr.table.Of(&changes[1]); !has(sr.keys, to) {
 			return nil // the row lives on under another key
 		}
 	} else if r.Value != nil && others {
-		return x.errShared(placeOf(r))
+		return sr.errShared(placeOf(r))
 	}
 
-	x.found.Records.Add(r.Topic, r.Partition, r.Offset)
-	x.last = placeOf(r)
-	x.lastKey = string(r.Key)
+	sr.found.Records.Add(r.Topic, r.Partition, r.Offset)
+	sr.last = placeOf(r)
+	sr.lastKey = string(r.Key)
 	if r.Value != nil {
-		x.ban(r, changes, key)
+		sr.ban(r, changes, key)
 	}
 	return nil
 }
@@ -405,8 +408,8 @@ func isKeyChange(changes []connectors.Change) bool {
 }
 
 // ban keeps out the repeats of a record and, if its key identifies the row, all other changes from before the erasure.
-func (x *search) ban(r *connectors.Record, changes []connectors.Change, key fold.Hash) {
-	bans, until, table := x.bansOf(r.Topic), x.receipt.Requested, ""
+func (sr *search) ban(r *connectors.Record, changes []connectors.Change, key fold.Hash) {
+	bans, until, table := sr.bansOf(r.Topic), sr.receipt.Requested, ""
 	var first *connectors.Change
 
 	if len(changes) > 0 {
@@ -414,12 +417,12 @@ func (x *search) ban(r *connectors.Record, changes []connectors.Change, key fold
 		if at := time.UnixMicro(gather.Micros(first)); at.After(until) { // the source's clock may be ahead
 			until = at
 		}
-		if x.sharesTopics() && first.Source != nil {
+		if sr.sharesTopics() && first.Source != nil {
 			table = strings.Clone(first.Source.Table)
 		}
 	}
 
-	byKey := x.recordKey(r) == key && (table != "" || !x.sharesTopics())
+	byKey := sr.recordKey(r) == key && (table != "" || !sr.sharesTopics())
 	if byKey {
 		bans.BanKey(r.Key, table, until)
 	}
@@ -429,7 +432,7 @@ func (x *search) ban(r *connectors.Record, changes []connectors.Change, key fold
 }
 
 // noteFormer passes the changes of former keys to moves.
-func (x *search) noteFormer(r *connectors.Record, changes []connectors.Change) error {
+func (sr *search) noteFormer(r *connectors.Record, changes []connectors.Change) error {
 	e := event{
 		place:     place{strings.Clone(r.Topic), r.Partition, r.Offset},
 		tombstone: r.Value == nil,
@@ -438,7 +441,7 @@ func (x *search) noteFormer(r *connectors.Record, changes []connectors.Change) e
 
 	if len(changes) == 0 {
 		e.fingerprint, e.us = bronze.Fingerprint(r, nil), r.TimestampMs*1000
-		x.moves.note(x.recordKey(r), e)
+		sr.moves.note(sr.recordKey(r), e)
 		return nil
 	}
 
@@ -446,18 +449,18 @@ func (x *search) noteFormer(r *connectors.Record, changes []connectors.Change) e
 	for i := range changes {
 		c := &changes[i]
 		if e.tombstone {
-			x.moves.note(x.recordKey(r), e)
-		} else if !x.elsewhere(c) {
-			key, former := x.table.Of(c)
+			sr.moves.note(sr.recordKey(r), e)
+		} else if !sr.elsewhere(c) {
+			key, former := sr.table.Of(c)
 			e.position = connectors.Position(strings.Clone(string(c.Position)))
 			e.us = gather.Micros(c)
 			e.deletes = c.After.IsZero()
 			e.from = former
-			x.moves.note(key, e)
+			sr.moves.note(key, e)
 
 			if !former.IsZero() && !c.HasHint() { // one update is both halves of the key change
 				e.deletes, e.from, e.foreign = true, fold.Hash{}, true
-				x.moves.note(former, e)
+				sr.moves.note(former, e)
 				e.foreign = false
 			}
 		}
@@ -466,7 +469,7 @@ func (x *search) noteFormer(r *connectors.Record, changes []connectors.Change) e
 	return nil
 }
 
-func (x *search) errShared(p place) error {
+func (sr *search) errShared(p place) error {
 	return refusal{fmt.Errorf("the record %s-%d-%d also contains changes to other rows, which a rebuild would lose without it; nothing was "+
 		"erased. Set bronze.retention.ms, and erase the row after the record has expired", p.topic, p.partition, p.offset)}
 }
@@ -475,18 +478,18 @@ func (x *search) errShared(p place) error {
 var letterColumns = []string{"topic", "partition", "offset", "kafka_timestamp", "kafka_key", "kafka_value", "error_class"}
 
 // inLetters searches the dead letters, which may have records that bronze does not.
-func (x *search) inLetters(ctx context.Context) error {
-	if x.sc.letters == nil {
+func (sr *search) inLetters(ctx context.Context) error {
+	if sr.sc.letters == nil {
 		return nil
 	}
-	x.step("searching %s", x.sc.letters.Path())
-	s, err := x.sc.letters.Snapshot(ctx)
+	sr.step("searching %s", sr.sc.letters.Path())
+	s, err := sr.sc.letters.Snapshot(ctx)
 	if err != nil {
 		return err
 	}
 
 	var topics []connectors.Value
-	for _, topic := range x.sc.topics {
+	for _, topic := range sr.sc.topics {
 		topics = append(topics, connectors.Text(topic))
 	}
 
@@ -496,8 +499,8 @@ func (x *search) inLetters(ctx context.Context) error {
 	if err != nil || len(topics) == 0 {
 		return err
 	}
-	inBronze := x.found.Records
-	x.found.Records = bronze.Records{}
+	inBronze := sr.found.Records
+	sr.found.Records = bronze.Records{}
 
 	for b, err := range rows.Scan(ctx, s, o) {
 		if err != nil {
@@ -520,37 +523,37 @@ func (x *search) inLetters(ctx context.Context) error {
 				continue
 			}
 
-			changes, err := x.dec.Decode(nil, r)
+			changes, err := sr.dec.Decode(nil, r)
 			if poison, ok := connectors.IsPoison(err); err != nil && (!ok || poison.Stage != connectors.StageTransform) {
 				changes = nil
 			}
-			if len(changes) == 0 && x.recordKey(r).IsZero() {
-				x.found.Unknown++
+			if len(changes) == 0 && sr.recordKey(r).IsZero() {
+				sr.found.Unknown++
 			}
-			if err := x.takeNamed(r, changes); err != nil {
+			if err := sr.takeNamed(r, changes); err != nil {
 				return err
 			}
 		}
 	}
 
-	x.found.Records.Join(inBronze)
+	sr.found.Records.Join(inBronze)
 	return nil
 }
 
 // inSilver adds the events of the table's rows, which bronze may no longer have, and finds the tables in which the rows have the same keys.
-func (x *search) inSilver(ctx context.Context) error {
-	x.step("searching %s", x.own.Path())
-	s, err := x.own.Snapshot(ctx)
+func (sr *search) inSilver(ctx context.Context) error {
+	sr.step("searching %s", sr.own.Path())
+	s, err := sr.own.Snapshot(ctx)
 	if err != nil {
 		return err
 	}
 
 	begins := map[string]map[int32]int64{}
 	_, feeds, _ := silver.Feeds(s)
-	for _, t := range x.sc.bronze {
+	for _, t := range sr.sc.bronze {
 		for _, topic := range bronze.Topics(t.Cached()) {
 			first := bronze.Begins(t.Cached(), topic)
-			x.found.Expired = x.found.Expired || len(first) > 0
+			sr.found.Expired = sr.found.Expired || len(first) > 0
 			if has(feeds, t.Path()) {
 				begins[topic] = first
 			}
@@ -559,29 +562,29 @@ func (x *search) inSilver(ctx context.Context) error {
 
 	places := map[*delta.Add][]int64{}
 	err = admin.EachOrigin(ctx, s, nil, func(f *delta.Add, at int64, o admin.Origin) {
-		if !has(x.keys, o.Key) {
+		if !has(sr.keys, o.Key) {
 			return
 		}
-		x.keys[o.Key], places[f] = true, append(places[f], at)
+		sr.keys[o.Key], places[f] = true, append(places[f], at)
 		if topic, p, offset, ok := record.ParseEventID(o.Event); ok && offset < begins[topic][p] {
-			x.found.Records.Add(topic, p, offset)
+			sr.found.Records.Add(topic, p, offset)
 		}
 	})
-	if err == nil && x.cfg.SilverSCDType != 2 && x.cfg.SilverDeleteMode == "hard" { // other tables keep deleted rows
-		x.found.Live, err = countLive(ctx, x.own, places)
+	if err == nil && sr.cfg.SilverSCDType != 2 && sr.cfg.SilverDeleteMode == "hard" { // other tables keep deleted rows
+		sr.found.Live, err = countLive(ctx, sr.own, places)
 	}
 
 	if err != nil {
 		return err
 	}
 
-	x.found.Records.Sort()
-	x.found.SameKey = []string{x.own.Path()}
-	for _, t := range x.sc.silver {
-		if t == x.own || admin.KeyDefinition(t.Cached()) != admin.KeyDefinition(s) {
+	sr.found.Records.Sort()
+	sr.found.SameKey = []string{sr.own.Path()}
+	for _, t := range sr.sc.silver {
+		if t == sr.own || admin.KeyDefinition(t.Cached()) != admin.KeyDefinition(s) {
 			continue
 		}
-		x.step("searching %s", t.Path())
+		sr.step("searching %s", t.Path())
 		theirs, err := t.Snapshot(ctx)
 		if err != nil {
 			return err
@@ -590,22 +593,22 @@ func (x *search) inSilver(ctx context.Context) error {
 		keyed := false
 		same := false // equal names do not tell: the table may be of another source table, or its keys transformed
 		err = admin.EachOrigin(ctx, theirs, nil, func(_ *delta.Add, _ int64, o admin.Origin) {
-			keyed = keyed || has(x.keys, o.Key)
-			same = same || (has(x.keys, o.Key) && x.found.hasEvent(o.Event))
+			keyed = keyed || has(sr.keys, o.Key)
+			same = same || (has(sr.keys, o.Key) && sr.found.hasEvent(o.Event))
 		})
 		if err != nil {
 			return err
 		}
 
 		if same {
-			x.found.SameKey = append(x.found.SameKey, t.Path())
+			sr.found.SameKey = append(sr.found.SameKey, t.Path())
 		} else if keyed {
-			x.unproven = append(x.unproven, t.Path())
+			sr.unproven = append(sr.unproven, t.Path())
 		}
 	}
 
-	if x.found.Expired {
-		x.found.Doubtful = x.unproven
+	if sr.found.Expired {
+		sr.found.Doubtful = sr.unproven
 	}
 	return nil
 }

@@ -26,25 +26,25 @@ func (j *job) describeSiblings(sc *scope, f *found) {
 
 // inSiblings notes the tables outside the scope to which the connector has routed the same records. While bronze still has such a record,
 // the search refuses the erasure instead.
-func (x *search) inSiblings(ctx context.Context) error {
-	if copies, _ := x.cfg.CopiesRows(); !copies || !x.found.Expired {
+func (sr *search) inSiblings(ctx context.Context) error {
+	if copies, _ := sr.cfg.CopiesRows(); !copies || !sr.found.Expired {
 		return nil
 	}
 
-	for _, t := range x.sc.siblings {
-		x.step("searching %s", t.Path())
+	for _, t := range sr.sc.siblings {
+		sr.step("searching %s", t.Path())
 		s, err := t.Snapshot(ctx)
 		if err != nil {
 			return err
 		}
 
 		hasCopy := false
-		err = admin.EachOrigin(ctx, s, nil, func(_ *delta.Add, _ int64, o admin.Origin) { hasCopy = hasCopy || x.found.hasEvent(o.Event) })
+		err = admin.EachOrigin(ctx, s, nil, func(_ *delta.Add, _ int64, o admin.Origin) { hasCopy = hasCopy || sr.found.hasEvent(o.Event) })
 		if err != nil {
 			return err
 		}
 		if hasCopy {
-			x.miss("%s, which has rows from the same records: erase them there, too", t.Path())
+			sr.miss("%s, which has rows from the same records: erase them there, too", t.Path())
 		}
 	}
 

@@ -139,62 +139,62 @@ func (j *job) searchWhere(ctx context.Context, sc *scope) (*found, error) {
 }
 
 // learn adds a form of a value.
-func (x *whereSearch) learn(hash, given string) {
-	if !has(x.given, hash) {
-		x.given[hash] = given
-		x.selection.UntilMs[hash] = math.MaxInt64
+func (ws *whereSearch) learn(hash, given string) {
+	if !has(ws.given, hash) {
+		ws.given[hash] = given
+		ws.selection.UntilMs[hash] = math.MaxInt64
 	}
 }
 
 // selected returns the order's value that one of some hashes is a form of, and notes that it was found.
-func (x *whereSearch) selected(hashes []string) (given string, ok bool) {
+func (ws *whereSearch) selected(hashes []string) (given string, ok bool) {
 	for _, hash := range hashes {
-		if value, isSelected := x.given[hash]; isSelected {
+		if value, isSelected := ws.given[hash]; isSelected {
 			given, ok = value, true
-			x.seen[value] = true
+			ws.seen[value] = true
 		}
 	}
 	return given, ok
 }
 
 // inBronze searches all records, and again if that has shown further names, tables or values. It returns the names that are in doubt.
-func (x *whereSearch) inBronze(ctx context.Context) (doubtful []string, err error) {
+func (ws *whereSearch) inBronze(ctx context.Context) (doubtful []string, err error) {
 	for first, values := true, 0; ; first = false {
-		x.column.Names, doubtful = x.names.resolve(x.receipt.Where)
-		x.column.Names = x.envelopes.Paths(x.column.Names)
-		same := slices.Equal(x.column.Names, x.selection.Names) && slices.Equal(x.column.Tables, x.selection.Tables)
-		if !first && same && values == len(x.given) {
+		ws.column.Names, doubtful = ws.names.resolve(ws.receipt.Where)
+		ws.column.Names = ws.envelopes.Paths(ws.column.Names)
+		same := slices.Equal(ws.column.Names, ws.selection.Names) && slices.Equal(ws.column.Tables, ws.selection.Tables)
+		if !first && same && values == len(ws.given) {
 			return doubtful, nil
 		}
 
-		x.selection.Column, values = x.column, len(x.given)
-		x.trial = trial{}
-		x.rebuild = map[string]bool{}
-		x.found.Records, x.found.Shared = bronze.Records{}, bronze.Records{}
-		clear(x.searched)
-		if err := x.inNewFiles(ctx); err != nil {
+		ws.selection.Column, values = ws.column, len(ws.given)
+		ws.trial = trial{}
+		ws.rebuild = map[string]bool{}
+		ws.found.Records, ws.found.Shared = bronze.Records{}, bronze.Records{}
+		clear(ws.searched)
+		if err := ws.inNewFiles(ctx); err != nil {
 			return nil, err
 		}
-		if err := x.selectTables(ctx); err != nil {
+		if err := ws.selectTables(ctx); err != nil {
 			return nil, err
 		}
 	}
 }
 
-func (x *whereSearch) inNewFiles(ctx context.Context) error {
-	err := x.eachRecord(ctx, x.scrubber, x.take)
-	x.found.Records.Sort()
-	x.found.Shared.Sort()
+func (ws *whereSearch) inNewFiles(ctx context.Context) error {
+	err := ws.eachRecord(ctx, ws.scrubber, ws.take)
+	ws.found.Records.Sort()
+	ws.found.Shared.Sort()
 	return err
 }
 
 // take notes a record if it has selected events.
-func (x *whereSearch) take(r *connectors.Record, wasDecoded bool) error {
-	if r.Value == nil || x.isElsewhere(r) {
+func (ws *whereSearch) take(r *connectors.Record, wasDecoded bool) error {
+	if r.Value == nil || ws.isElsewhere(r) {
 		return nil
 	}
-	connectors.Recycle(x.scrubber.Decoder())
-	changes, err := x.scrubber.Decode(r)
+	connectors.Recycle(ws.scrubber.Decoder())
+	changes, err := ws.scrubber.Decode(r)
 	if err != nil {
 		return err
 	}
@@ -202,77 +202,77 @@ func (x *whereSearch) take(r *connectors.Record, wasDecoded bool) error {
 	switch {
 	case len(changes) > 0:
 	case wasDecoded:
-		x.refuse(errUnreadable(r, x.own.Path()))
+		ws.refuse(errUnreadable(r, ws.own.Path()))
 	case scrub.IsOpaque(r):
-		x.opaque++
+		ws.opaque++
 	default:
-		x.selected(x.column.HashesInText(string(r.Value)))
+		ws.selected(ws.column.HashesInText(string(r.Value)))
 	}
 
-	indexes := x.selectChanges(r, changes)
+	indexes := ws.selectChanges(r, changes)
 	if len(changes) > 0 && len(indexes) == 0 {
 		return nil
 	}
 	isShared := len(indexes) < len(changes)
-	for i := range x.readers {
-		x.follow(i, r, changes, indexes, isShared)
+	for i := range ws.readers {
+		ws.follow(i, r, changes, indexes, isShared)
 	}
 
-	x.newestMs = max(x.newestMs, x.timeOf(changes, indexes))
-	rest, err := x.scrubber.WithoutEvents(r, &x.selection)
+	ws.newestMs = max(ws.newestMs, ws.timeOf(changes, indexes))
+	rest, err := ws.scrubber.WithoutEvents(r, &ws.selection)
 	switch {
 	case errors.Is(err, scrub.ErrShared):
-		x.refuse(x.errShared(placeOf(r)))
-		x.found.Shared.Add(r.Topic, r.Partition, r.Offset)
+		ws.refuse(ws.errShared(placeOf(r)))
+		ws.found.Shared.Add(r.Topic, r.Partition, r.Offset)
 	case err != nil:
 		return err
 	case rest == nil:
-		x.found.Records.Add(r.Topic, r.Partition, r.Offset)
+		ws.found.Records.Add(r.Topic, r.Partition, r.Offset)
 	case rest != r:
-		x.found.Shared.Add(r.Topic, r.Partition, r.Offset)
+		ws.found.Shared.Add(r.Topic, r.Partition, r.Offset)
 	}
 
 	return nil
 }
 
 // timeOf returns the newest time of some changes of a record, or 0 if there are none.
-func (x *whereSearch) timeOf(changes []connectors.Change, indexes []int) (ms int64) {
+func (ws *whereSearch) timeOf(changes []connectors.Change, indexes []int) (ms int64) {
 	for _, i := range indexes {
 		ms = max(ms, scrub.TimeOf(&changes[i]))
-		x.selection.BySourceTime = x.selection.BySourceTime || changes[i].SourceTsNs != 0
+		ws.selection.BySourceTime = ws.selection.BySourceTime || changes[i].SourceTsNs != 0
 	}
 	return ms
 }
 
 // selectChanges returns the indexes of the selected changes of a record, given those before the transforms.
-func (x *whereSearch) selectChanges(r *connectors.Record, changes []connectors.Change) (indexes []int) {
-	transformed, _ := x.transformed(r)
+func (ws *whereSearch) selectChanges(r *connectors.Record, changes []connectors.Change) (indexes []int) {
+	transformed, _ := ws.transformed(r)
 	if len(transformed) != len(changes) {
 		transformed = changes
 	}
 
 	for i := range changes {
 		c := &changes[i]
-		if c.Kind != connectors.RowChange || x.elsewhere(&transformed[i]) {
+		if c.Kind != connectors.RowChange || ws.elsewhere(&transformed[i]) {
 			continue
 		}
 
-		x.note(c)
-		hashes := x.column.HashesIn(imageOf(c))
-		if given, ok := x.selected(x.column.HashesIn(imageOf(&transformed[i]))); ok && !x.selection.Selects(hashes, 0) {
+		ws.note(c)
+		hashes := ws.column.HashesIn(imageOf(c))
+		if given, ok := ws.selected(ws.column.HashesIn(imageOf(&transformed[i]))); ok && !ws.selection.Selects(hashes, 0) {
 			if len(hashes) != 1 {
-				x.refuse(fmt.Errorf("%s is not a member of the records, but is made by the connector %s; nothing was erased. Select the events "+
-					"by the member from which it is made", x.receipt.Where, x.cfg.Name))
+				ws.refuse(fmt.Errorf("%s is not a member of the records, but is made by the connector %s; nothing was erased. Select the events "+
+					"by the member from which it is made", ws.receipt.Where, ws.cfg.Name))
 				continue
 			}
-			x.learn(hashes[0], given)
+			ws.learn(hashes[0], given)
 		}
 
-		_, inAfter := x.selected(x.column.HashesIn(c.After))
-		_, inBefore := x.selected(x.column.HashesIn(c.Before))
+		_, inAfter := ws.selected(ws.column.HashesIn(c.After))
+		_, inBefore := ws.selected(ws.column.HashesIn(c.Before))
 		if inAfter != inBefore && !c.After.IsZero() && !c.Before.IsZero() {
-			x.refuse(fmt.Errorf("the update %s changes %s, so a rebuild would have a wrong row without it; nothing was erased. Select the rows "+
-				"by a column that does not change, or set silver.keys, rebuild the table and use --key", r.EventID(), x.receipt.Where))
+			ws.refuse(fmt.Errorf("the update %s changes %s, so a rebuild would have a wrong row without it; nothing was erased. Select the rows "+
+				"by a column that does not change, or set silver.keys, rebuild the table and use --key", r.EventID(), ws.receipt.Where))
 		}
 		if inAfter || inBefore {
 			indexes = append(indexes, i)
@@ -284,51 +284,51 @@ func (x *whereSearch) selectChanges(r *connectors.Record, changes []connectors.C
 
 // follow finds out whether the rows of the selected changes can be recognized in the n'th silver table. That matters if their record has
 // other events, which have the same _event_id.
-func (x *whereSearch) follow(n int, r *connectors.Record, changes []connectors.Change, indexes []int, isShared bool) {
-	reader, t := x.readers[n], x.sc.silver[n]
+func (ws *whereSearch) follow(n int, r *connectors.Record, changes []connectors.Change, indexes []int, isShared bool) {
+	reader, t := ws.readers[n], ws.sc.silver[n]
 	connectors.Recycle(reader.dec)
 	rows, _ := reader.dec.Decode(nil, r)
 	if len(rows) != len(changes) { // another format has other events
 		if isShared && len(rows) > 0 {
-			x.rebuild[t.Path()] = true
+			ws.rebuild[t.Path()] = true
 		}
 		return
 	}
 
-	lists := func(names []string) bool { return slices.ContainsFunc(names, x.column.Covers) }
+	lists := func(names []string) bool { return slices.ContainsFunc(names, ws.column.Covers) }
 	for _, i := range indexes {
-		hashes := x.column.HashesIn(imageOf(&rows[i]))
+		hashes := ws.column.HashesIn(imageOf(&rows[i]))
 		if len(hashes) == 1 && lists(hiding.ListsOf(reader.cfg).Masked) {
-			given, _ := x.selected(x.column.HashesIn(imageOf(&changes[i])))
-			x.learn(hashes[0], given)
+			given, _ := ws.selected(ws.column.HashesIn(imageOf(&changes[i])))
+			ws.learn(hashes[0], given)
 		}
-		isStored := admin.HasColumn(t.Cached(), &x.column) && !lists(hiding.ListsOf(reader.cfg).Excluded)
-		if isShared && rows[i].Kind == connectors.RowChange && !(isStored && x.selection.Selects(hashes, 0)) {
-			x.rebuild[t.Path()] = true
+		isStored := admin.HasColumn(t.Cached(), &ws.column) && !lists(hiding.ListsOf(reader.cfg).Excluded)
+		if isShared && rows[i].Kind == connectors.RowChange && !(isStored && ws.selection.Selects(hashes, 0)) {
+			ws.rebuild[t.Path()] = true
 		}
 	}
 }
 
 // inSilver notes the values that rows have, whose events may have expired.
-func (x *whereSearch) inSilver(ctx context.Context) error {
-	for _, t := range x.sc.silver {
-		x.step("searching %s", t.Path())
+func (ws *whereSearch) inSilver(ctx context.Context) error {
+	for _, t := range ws.sc.silver {
+		ws.step("searching %s", t.Path())
 		s, err := t.Snapshot(ctx)
 		if err != nil {
 			return err
 		}
 
 		found := false
-		err = admin.EachOriginWith(ctx, s, &x.column, func(_ admin.Origin, hashes []string) {
-			_, ok := x.selected(hashes)
-			x.ownHasRows = x.ownHasRows || (ok && t == x.own)
+		err = admin.EachOriginWith(ctx, s, &ws.column, func(_ admin.Origin, hashes []string) {
+			_, ok := ws.selected(hashes)
+			ws.ownHasRows = ws.ownHasRows || (ok && t == ws.own)
 			found = found || ok
 		})
 		if err != nil {
 			return err
 		}
-		if x.sc.hasExpiredBronze() && !found && t != x.own && !isDirect(t) {
-			x.miss("%s, in which no row has the values, and whose events have partly expired: if it stores the column in another form, repeat "+
+		if ws.sc.hasExpiredBronze() && !found && t != ws.own && !isDirect(t) {
+			ws.miss("%s, in which no row has the values, and whose events have partly expired: if it stores the column in another form, repeat "+
 				"the erasure there", t.Path())
 		}
 	}
@@ -337,103 +337,103 @@ func (x *whereSearch) inSilver(ctx context.Context) error {
 }
 
 // checkPossible returns a refusal if the erasure would leave wrong rows, or is probably mistyped.
-func (x *whereSearch) checkPossible(ctx context.Context) error {
-	if err := x.checkStored(); err != nil {
+func (ws *whereSearch) checkPossible(ctx context.Context) error {
+	if err := ws.checkStored(); err != nil {
 		return err
 	}
 
-	own := x.own.Cached()
-	isChanged := x.removals || (x.events == 0 && !own.PropertyIs(propAppend))
+	own := ws.own.Cached()
+	isChanged := ws.removals || (ws.events == 0 && !own.PropertyIs(propAppend))
 	switch keys := keysOf(own); {
 	case len(keys) > 0 && isChanged:
 		return refusal{fmt.Errorf("the rows of %s are updated, so their earlier events may have other values; nothing was erased. Erase them by "+
-			"their key (%s) with --key", x.own.Path(), strings.Join(keys, ", "))}
-	case x.problem != nil:
-		return refusal{x.problem}
-	case len(x.rebuild) > 0 && x.found.Expired:
+			"their key (%s) with --key", ws.own.Path(), strings.Join(keys, ", "))}
+	case ws.problem != nil:
+		return refusal{ws.problem}
+	case len(ws.rebuild) > 0 && ws.found.Expired:
 		return refusal{fmt.Errorf("%s does not store %s, so only a rebuild can remove some events of a record from it, but bronze has lost "+
-			"old records; nothing was erased. Select the events by a column that it stores", slices.Min(slices.Collect(maps.Keys(x.rebuild))),
-			x.receipt.Where)}
+			"old records; nothing was erased. Select the events by a column that it stores", slices.Min(slices.Collect(maps.Keys(ws.rebuild))),
+			ws.receipt.Where)}
 	}
 
 	repeats := false
-	for _, topic := range x.sc.topics {
-		bans, err := bronze.LoadBans(ctx, x.lake, topic)
+	for _, topic := range ws.sc.topics {
+		bans, err := bronze.LoadBans(ctx, ws.lake, topic)
 		if err != nil {
 			return err
 		}
-		repeats = repeats || slices.ContainsFunc(slices.Collect(maps.Keys(x.given)), bans.HasValue)
+		repeats = repeats || slices.ContainsFunc(slices.Collect(maps.Keys(ws.given)), bans.HasValue)
 	}
 
-	if len(x.seen) > 0 || repeats || (x.mayHaveFormerRows() && admin.HasColumn(own, &x.column)) {
+	if len(ws.seen) > 0 || repeats || (ws.mayHaveFormerRows() && admin.HasColumn(own, &ws.column)) {
 		return nil
 	}
 
-	advice := fmt.Sprintf("Write the column and the value as `sluice table cat %s` prints them", x.own.Path())
-	if isDirect(x.own) && slices.ContainsFunc(hiding.ListsOf(x.cfg).Masked, x.column.Covers) {
+	advice := fmt.Sprintf("Write the column and the value as `sluice table cat %s` prints them", ws.own.Path())
+	if isDirect(ws.own) && slices.ContainsFunc(hiding.ListsOf(ws.cfg).Masked, ws.column.Covers) {
 		advice = "Write the value as the events have it, and not its mask"
 	}
 	return refusal{fmt.Errorf("neither %s nor its events have any of the values in %s, so nothing was erased and the history is kept. %s",
-		x.own.Path(), x.receipt.Where, cmp.Or(x.spellingAdvice(), advice))}
+		ws.own.Path(), ws.receipt.Where, cmp.Or(ws.spellingAdvice(), advice))}
 }
 
 // noteNotFound notes the values of the order that the search has not seen.
-func (x *whereSearch) noteNotFound() {
-	for i, hash := range x.order.Values {
-		if !x.seen[hash] {
-			x.found.NotFoundAt = append(x.found.NotFoundAt, i+1)
+func (ws *whereSearch) noteNotFound() {
+	for i, hash := range ws.order.Values {
+		if !ws.seen[hash] {
+			ws.found.NotFoundAt = append(ws.found.NotFoundAt, i+1)
 		}
 	}
-	x.found.NotFound = x.receipt.Keys - len(x.seen)
+	ws.found.NotFound = ws.receipt.Keys - len(ws.seen)
 }
 
 // spellingAdvice returns a question about the column that was probably meant, or "".
-func (x *whereSearch) spellingAdvice() string {
-	meant := spelling.Nearest(x.receipt.Where, x.names.known(), 2)
-	if meant == "" || meant == x.column.Names[0] {
+func (ws *whereSearch) spellingAdvice() string {
+	meant := spelling.Nearest(ws.receipt.Where, ws.names.known(), 2)
+	if meant == "" || meant == ws.column.Names[0] {
 		return ""
 	}
 	return "Did you mean the column " + meant + "?"
 }
 
 // ban keeps the selected events up to now out of bronze, and then searches what has arrived meanwhile.
-func (x *whereSearch) ban(ctx context.Context) error {
-	bannedMs := x.newestMs
-	if err := x.storeBan(ctx); err != nil {
+func (ws *whereSearch) ban(ctx context.Context) error {
+	bannedMs := ws.newestMs
+	if err := ws.storeBan(ctx); err != nil {
 		return err
 	}
 
-	x.Crash("erase-banned")
-	if err := x.restartAppenders(ctx, x.sc); err != nil {
+	ws.Crash("erase-banned")
+	if err := ws.restartAppenders(ctx, ws.sc); err != nil {
 		return err
 	}
-	if err := x.inNewFiles(ctx); err != nil {
+	if err := ws.inNewFiles(ctx); err != nil {
 		return err
 	}
-	if err := x.inDirectRows(ctx); err != nil {
+	if err := ws.inDirectRows(ctx); err != nil {
 		return err
 	}
-	if x.problem != nil {
-		x.miss("the records that have arrived during the erasure: repeat it to learn why")
+	if ws.problem != nil {
+		ws.miss("the records that have arrived during the erasure: repeat it to learn why")
 	}
 
 	// The events that have arrived meanwhile are erased too. Without bronze, only the ban keeps a reset of the offsets from restoring them.
-	if x.newestMs > bannedMs && len(x.sc.direct()) > 0 {
-		return x.storeBan(ctx)
+	if ws.newestMs > bannedMs && len(ws.sc.direct()) > 0 {
+		return ws.storeBan(ctx)
 	}
 	return nil
 }
 
 // storeBan bans the selected events up to the newest one that was found.
-func (x *whereSearch) storeBan(ctx context.Context) error {
-	ban := x.selection
+func (ws *whereSearch) storeBan(ctx context.Context) error {
+	ban := ws.selection
 	ban.UntilMs = map[string]int64{}
-	for hash := range x.given {
-		ban.UntilMs[hash] = x.newestMs
+	for hash := range ws.given {
+		ban.UntilMs[hash] = ws.newestMs
 	}
 
-	for _, topic := range x.sc.topics {
-		if err := bronze.BanSelection(ctx, x.lake, topic, x.id, &ban); err != nil {
+	for _, topic := range ws.sc.topics {
+		if err := bronze.BanSelection(ctx, ws.lake, topic, ws.id, &ban); err != nil {
 			return err
 		}
 	}
