@@ -63,8 +63,8 @@ func Encode(ctx context.Context, sheets []*Sheet) (*Encoded, error) {
 		for _, offset := range s.samples {
 			e.samples[sample{s.partition, offset}] = true
 		}
-		for _, x := range s.sections {
-			files = addSection(files, s.layout, x)
+		for _, sec := range s.sections {
+			files = addSection(files, s.layout, sec)
 		}
 		s.sections, s.last, s.targets = nil, nil, nil
 	}
@@ -77,20 +77,20 @@ func Encode(ctx context.Context, sheets []*Sheet) (*Encoded, error) {
 	return e, nil
 }
 
-func addSection(files []*fileSections, l *Layout, x *section) []*fileSections {
-	if x.rows == 0 {
+func addSection(files []*fileSections, l *Layout, sec *section) []*fileSections {
+	if sec.rows == 0 {
 		return files
 	}
 
 	i := slices.IndexFunc(files, func(f *fileSections) bool {
-		return f.sections[0].partition.Key() == x.partition.Key() && f.layout.sharesFilesWith(l)
+		return f.sections[0].partition.Key() == sec.partition.Key() && f.layout.sharesFilesWith(l)
 	})
 	if i < 0 {
-		return append(files, &fileSections{layout: l, sections: []*section{x}, rows: x.rows})
+		return append(files, &fileSections{layout: l, sections: []*section{sec}, rows: sec.rows})
 	}
 
-	files[i].sections = append(files[i].sections, x)
-	files[i].rows += x.rows
+	files[i].sections = append(files[i].sections, sec)
+	files[i].rows += sec.rows
 	return files
 }
 
@@ -103,11 +103,11 @@ func (e *Encoded) addFile(ctx context.Context, f *fileSections) error {
 	}
 	defer w.Abort()
 
-	for _, x := range f.sections {
-		if x.group == nil {
-			err = w.Append(x.builder.View())
-		} else if err = x.group.Append(x.builder.View()); err == nil {
-			err = w.Adopt(x.group)
+	for _, sec := range f.sections {
+		if sec.group == nil {
+			err = w.Append(sec.builder.View())
+		} else if err = sec.group.Append(sec.builder.View()); err == nil {
+			err = w.Adopt(sec.group)
 		}
 		if err != nil {
 			return err

@@ -99,6 +99,7 @@ const (
 	lostAttempts, longAttempt = 3, time.Second
 )
 
+// txnOf returns the value of a txn, which is a named counter in the Delta log, or -1 if the table has none of that name.
 func txnOf(s *delta.Snapshot, app string) int64 {
 	if version, ok := s.Txn(app); ok {
 		return version
@@ -116,6 +117,8 @@ func (m *Merger) isPausedByOther() bool {
 		return false
 	}
 
+	// The stored time comes from another node's clock. If that is a day ahead, the pause still ends maxPause after this Merger first saw
+	// it.
 	now := m.now()
 	if until != m.seenPause {
 		m.seenPause, m.seenPauseAt = until, now

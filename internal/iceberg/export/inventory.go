@@ -44,6 +44,8 @@ func (a *attempt) readList(ctx context.Context, url string) ([]listedManifest, e
 	return decodeList(list)
 }
 
+// decodeList returns the manifests of a manifest list. It needs only the first field of each record, the URL, and the last one, the
+// summaries of the partitions. It keeps the record's bytes, so that the next list can repeat them.
 func decodeList(list []byte) (manifests []listedManifest, err error) {
 	c, err := avroread.Open(list)
 	if err != nil {

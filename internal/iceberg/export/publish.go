@@ -137,6 +137,7 @@ func Publish(ctx context.Context, to Destination, tables []*Publication) {
 		err = ErrNotLeader
 	}
 
+	// A table with a lasting problem keeps its own error. Any other failure applies to all tables, so that none gets ahead of the rest.
 	var ready []*attempt
 	for _, a := range attempts {
 		switch {
@@ -171,6 +172,8 @@ func commit(ctx context.Context, c catalog.Iceberg, attempts []*attempt) {
 		err = c.CommitAll(ctx, changes)
 	}
 
+	// Without a transaction, the tables commit one by one. After an error that affects the whole catalog, the rest get it without a
+	// request.
 	separately := errors.Is(err, catalog.ErrNoTransactions)
 	for i, a := range attempts {
 		if separately && !catalog.AffectsAll(err) {
@@ -180,7 +183,8 @@ func commit(ctx context.Context, c catalog.Iceberg, attempts []*attempt) {
 	}
 }
 
-// attempt is one attempt to publish a table.
+// attempt is one attempt to publish a table. It compares the Delta table with its entry, which is the Iceberg table in the catalog, and
+// collects the updates for one commit to the catalog.
 type attempt struct {
 	*Publication
 	to       Destination
@@ -267,6 +271,8 @@ func (a *attempt) isUnchanged(ctx context.Context) (bool, error) {
 		return false, nil
 	}
 
+	// If the newest version was 41, then commit 41 must still exist, or the table was dropped or set back. Commit 42 must not exist yet,
+	// and nothing may have deleted the published manifest list.
 	expected := map[string]bool{
 		a.commitKey(a.shown.newest):     true,
 		a.commitKey(a.shown.newest + 1): false,
@@ -309,6 +315,7 @@ func (a *attempt) readTable(ctx context.Context) error {
 		return nil
 	}
 
+	// A version from before an erasure must not be published, so the one that succeeds the erased versions takes its place.
 	version := a.State.Version
 	if erased := newest.ErasedVersions(); erased.Contains(version) {
 		version = erased.Successor
@@ -331,7 +338,8 @@ func (a *attempt) newestSnapshot(ctx context.Context) (*delta.Snapshot, error) {
 	return t.Confirm(ctx)
 }
 
-// change returns the commit of the attempt.
+// change returns the commit of the attempt. Its requirements make the catalog refuse it if the entry was replaced since it was loaded, or
+// has got another snapshot, schema or partition spec.
 func (a *attempt) change() catalog.Change {
 	var parent any
 	if current := a.base.current(); current != nil {

@@ -78,6 +78,8 @@ func (a *attempt) expire(ctx context.Context, history []snapshot, added int) err
 		newest += max(a.exporter.snapshot.Version-history[len(history)-added-1].oldestVersion(), 0)
 	}
 
+	// The new snapshots stay in any case, or the current one if none is new. Go back from there to the first that cannot stay. If that is B
+	// in the history A B C D, then A goes too, whatever its age.
 	certain := len(history) - max(added, 1)
 	first := certain
 	for ; first > 0 && len(history)-first < maxPublished; first-- {
@@ -113,6 +115,9 @@ func (a *attempt) expire(ctx context.Context, history []snapshot, added int) err
 }
 
 // expiryOf returns from when on a snapshot is removed, and by when that must have happened. newest is the table's newest version.
+//
+// The time counts from when next replaced s. A snapshot that was replaced at 12:00 is due at 12:00 on the next day by default. But if the
+// Delta table keeps removed files for only two hours, it is due at 13:50, expiryMargin before they may be deleted.
 func (a *attempt) expiryOf(s, next *snapshot, newest int64) (due, latest time.Time) {
 	limit := a.exporter.snapshot.FileRetention()
 	filesStay := max(limit.MaxAge-expiryMargin, keepAtLeast)
@@ -142,6 +147,7 @@ func (a *attempt) countLost(ctx context.Context, snapshots []snapshot) (lost int
 		return found
 	}
 
+	// Usually the oldest snapshot is whole, which saves the requests of a binary search.
 	if len(snapshots) > 0 && !isWhole(0) {
 		lost = sort.Search(len(snapshots), isWhole)
 	}

@@ -20,7 +20,10 @@ const (
 	maxMixed = 100
 )
 
-// stepWriter writes the manifests of the snapshots of one publication.
+// stepWriter writes the manifests of the snapshots of one publication, each of which is called a step.
+//
+// An Iceberg snapshot points to a list of manifests, and each manifest lists either data files or delete files. That is its content, by
+// which the arrays of two elements in this file are indexed.
 type stepWriter struct {
 	exporter  *exporter
 	entryID   string
@@ -58,6 +61,9 @@ func (w *stepWriter) know(files []dataFile) {
 }
 
 // addPassingFiles prepares the files that some steps have, but that are gone in the version to publish.
+//
+// If a file was appended and then compacted between two publications, the append's snapshot still lists it, since streams read only
+// appends.
 func (w *stepWriter) addPassingFiles(ctx context.Context, steps []step, added map[string]*delta.Add) error {
 	var files []dataFile
 	for url, f := range added {
@@ -122,6 +128,7 @@ func (w *stepWriter) reusable(live fileSet) map[string]bool {
 		return reused
 	}
 
+	// A manifest must be rewritten if one of its files is gone, or if it was listed without the summaries of its partitions.
 	changed := map[string]bool{}
 	for _, m := range w.inventory.manifests {
 		changed[m.url] = !m.hasSummaries
@@ -137,7 +144,8 @@ func (w *stepWriter) reusable(live fileSet) map[string]bool {
 		urls := slices.DeleteFunc(sortedURLs(size), func(url string) bool { return changed[url] })
 		slices.SortStableFunc(urls, func(a, b string) int { return cmp.Compare(size[a], size[b]) })
 
-		// A manifest is merged only into one that is much larger than itself, so a file is rewritten rarely however many follow it.
+		// If there are too many, the two smallest are merged, and each further one that is at most twice as large as the result so far. Of
+		// manifests with 1, 1, 3, 20 and more files, the first three are merged. So a file is rewritten rarely, however many follow it.
 		if len(urls) > maxReused {
 			merged := size[urls[0]] + size[urls[1]]
 			for urls = urls[2:]; len(urls) > 0 && size[urls[0]] <= 2*merged; urls = urls[1:] {
@@ -163,6 +171,7 @@ func (w *stepWriter) fill(live fileSet, reused map[string]bool) ([]*manifest, er
 		}
 	}
 
+	// Earlier files share the manifest of the new ones, unless there are more than maxMixed of them.
 	ofNew := [2]*manifest{w.exporter.newManifest(data), w.exporter.newManifest(deletes)}
 	ofOld := ofNew
 	all := slices.Clone(ofNew[:])

@@ -52,7 +52,11 @@ func (a *attempt) addSnapshots(ctx context.Context, parent *snapshot, earlier *i
 	return a.writeSteps(ctx, w, steps, parent, summary)
 }
 
-// planSteps returns the snapshots that follow a parent, or nil if the history must begin again.
+// planSteps returns the snapshots that lead from the files of a parent to the present ones, or nil if the history must begin again. It
+// reads the Delta commits in between into log.
+//
+// If appends, compactions and deletes do not explain the difference, a table that updates its rows gets one overwrite. An appended table
+// gets a new history instead, so that its streams fail and do not silently miss rows.
 func (a *attempt) planSteps(ctx context.Context, log *changes, parent *snapshot, from, to fileSet) ([]step, error) {
 	if parent == nil {
 		return nil, nil

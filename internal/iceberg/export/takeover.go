@@ -20,8 +20,8 @@ import (
 const (
 	// keptKey is the last sequence number of the old snapshots, which stay as long as the entry has this property.
 	keptKey = "sluice.keep-snapshots-through"
-	// The way back needs the snapshot and the layout at the switch, the properties that Sluice changes as a JSON object, and the offsets as
-	// a request for Kafka Connect's REST API.
+	// A user who returns to the old sink (the way back) needs the snapshot and the layout at the switch, the properties that Sluice changes
+	// as a JSON object, and the offsets as a request for Kafka Connect's REST API.
 	previousSnapshotKey   = "sluice.previous-snapshot"
 	previousLayoutKey     = "sluice.previous-layout"
 	previousPropertiesKey = "sluice.previous-properties"
@@ -31,7 +31,7 @@ const (
 // ownColumns are those that silver adds to every row. The entry of a continued table omits them, so that SELECT * stays the same.
 var ownColumns = []string{"_cdc_operation", "_cdc_timestamp", "_cdc_sequence", "_cdc_source", "_event_id"}
 
-// omitOwnColumns hides them if the table continues another one.
+// omitOwnColumns reads the table's origin, and hides ownColumns if the table continues another one.
 func (a *attempt) omitOwnColumns() (err error) {
 	a.origin, err = continued.Of(a.exporter.snapshot.Metadata.Configuration)
 	if a.origin != nil {
@@ -47,6 +47,8 @@ func (a *attempt) takesOver() bool {
 
 // checkRowsUnchanged returns an error unless the entry still has the rows that were copied. A compaction may have moved them.
 func (a *attempt) checkRowsUnchanged() error {
+	// Go back from the current snapshot over compactions, whose operation is replace. If A was copied, the history A, replace, replace
+	// leads back to A. The history A, append, replace stops at the append, whose rows the copy lacks.
 	id := max(a.base.SnapshotID, 0)
 	for _, s := range slices.Backward(a.base.Snapshots) {
 		if s.ID == id && id != a.origin.Snapshot && s.Summary["operation"] == string(opReplace) {
@@ -169,6 +171,7 @@ func (a *attempt) replaceWithCopies(ctx context.Context) error {
 
 // isKept reports whether a snapshot is one of the old writer's, and must stay.
 func (a *attempt) isKept(id int64) bool {
+	// During the takeover, the property is not committed yet, and all snapshots of the entry are the old writer's.
 	through, err := strconv.ParseInt(a.base.Properties[keptKey], 10, 64)
 	if a.takesOver() {
 		through, err = a.base.LastSequence, nil

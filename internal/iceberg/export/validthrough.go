@@ -65,6 +65,8 @@ type timesByTopic map[string]topicTimes
 
 // addValidThrough adds the lowest timestamp among the last records of all partitions to a summary, as Iceberg's sink does. While one of
 // them is unknown, the value of the parent remains true.
+//
+// If the last records of three partitions are from 10:05, 10:02 and 10:07, the table is complete through 10:02.
 func (a *attempt) addValidThrough(ctx context.Context, summary map[string]string, parent *snapshot) error {
 	if a.Inputs == nil || len(a.Inputs.Topics) == 0 || !isAppended(a.exporter.snapshot) {
 		return nil

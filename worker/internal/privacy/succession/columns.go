@@ -68,6 +68,9 @@ func (s Successor) MayBe(name string) bool {
 type Mapping []Successor
 
 // Columns returns what became of the columns of a table.
+//
+// If (id, ssn) becomes (id, tax_id, note), names alone cannot tell a rename from a drop, so ssn has the candidates tax_id and note. If the
+// database has identified the table, the columns' numbers decide, and there are no candidates.
 func Columns(old, now Table) Mapping {
 	was, is := old.names(), now.names()
 	came, went := without(is, was), without(was, is)
@@ -137,7 +140,9 @@ func (c change) candidates(i int) []string {
 	from := slices.Index(c.old, inItsPlace)
 	at := slices.Index(c.now, c.old[i])
 	if at < 0 {
-		// No drop explains that a later column has moved so far, and no addition that an earlier one has moved while the number stays.
+		// The name is gone, so the column may have any new name. It may also have taken the name of a column that was dropped. If (ssn, a,
+		// b) becomes (b, a), dropping ssn does not explain why b comes first, so b may be the former ssn. The same is true if (a, ssn)
+		// becomes (b, a): ssn may now be called a.
 		replacedLater := len(c.came) == 0 && from > i+len(c.went)
 		replacedEarlier := len(c.old) == len(c.now) && from >= 0 && from < i
 		if replacedLater || replacedEarlier {
@@ -146,6 +151,7 @@ func (c change) candidates(i int) []string {
 		return c.came
 	}
 
+	// The name remains, but may belong to another column. If (ssn, note) becomes (note, ssn), the two may have swapped their names.
 	keptOld, keptNow := without(c.old, c.went), without(c.now, c.came)
 	if swapped := keptNow[slices.Index(keptOld, c.old[i])]; swapped != c.old[i] {
 		return append(slices.Clip(c.came), swapped)

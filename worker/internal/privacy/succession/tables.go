@@ -23,6 +23,14 @@ const (
 func identical(old, now Table) bool { return old.Identity != "" && old.Identity == now.Identity }
 
 // SameTable returns the evidence that now has the rows of old. Another identity does not rule that out, since rows can be copied.
+//
+// For an old table with the columns a, b, c and d:
+//
+//	d, c, b, a     SameColumns
+//	a, b, c, d, e  AllColumns
+//	a, b, c, e     MostColumns
+//	a, b, e        HalfOfColumns
+//	a, e           Unrelated
 func SameTable(old, now Table) Likelihood {
 	if identical(old, now) {
 		return Identical
@@ -77,8 +85,12 @@ type Observed struct {
 func (now Observed) MayContinue(old Observed) bool {
 	was, is := Named(old.Columns), Named(now.Columns)
 	went := without(old.Columns, now.Columns)
+
+	// Shared columns count only if they are distinctive: of id, name, email and ssn, those are email and ssn.
 	evidence := len(distinctive(without(old.Columns, went)))
 	hasSimilarName := SimilarNames(old.Name, now.Name)
+
+	// backward says how many of the new table's columns the old one has.
 	switch backward := SameTable(is, was); {
 	case backward == SameColumns:
 		return evidence > 0 || hasSimilarName
@@ -90,6 +102,7 @@ func (now Observed) MayContinue(old Observed) bool {
 		return false
 	}
 
+	// A missing column is explained if a new one has a similar name, as when mail became email. Each other one needs more evidence.
 	came := without(now.Columns, old.Columns)
 	unexplained := len(slices.DeleteFunc(went, func(name string) bool {
 		return slices.ContainsFunc(came, func(other string) bool { return SimilarNames(name, other) })
@@ -116,6 +129,8 @@ var (
 
 // InSeries reports whether the names of two tables differ only in numbers or months, as those of partitions do. Such tables have the same
 // columns, share a sequence, and follow each other in time, so none of that is evidence of a rename.
+//
+// For example, orders_2024_jan and orders_2025_feb both have the pattern orders_#_#. users_v1 and users_v2 are not in a series.
 func InSeries(a, b string) bool {
 	pattern := func(name string) string {
 		return word.ReplaceAllStringFunc(strings.ToLower(name), func(w string) string { return period.ReplaceAllString(w, "#") })

@@ -14,7 +14,9 @@ import (
 	"sluice.io/sluice/internal/iceberg/foreign"
 )
 
-// countsIn returns the Rows and Values of a foreign.File by the statistics in a Delta log.
+// countsIn returns the number of rows in a file, and the number of values that are not NULL for each leaf, which is a column or a member of
+// a struct. They follow from the statistics in the Delta log: 10 records with the nullCount {"address": {"zip": 3}} have 7 values of
+// address.zip. A number that the statistics lack is foreign.Uncounted.
 func countsIn(a *delta.Add, leaves []foreign.Leaf) (records int64, values []int64) {
 	records, isCounted := a.NumRecords()
 	var stats struct{ NullCount any }

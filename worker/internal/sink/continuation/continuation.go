@@ -1,4 +1,9 @@
-// Package continuation lets an appended table continue the table of another writer (silver.continue). DESIGN.md explains how.
+// Package continuation lets an appended table continue the table of another writer (silver.continue), such as Iceberg's sink for Kafka
+// Connect.
+//
+// If that writer has stored a partition's records up to offset 499, Sluice copies its files into a new silver table, and reads Kafka from
+// offset 500. This is called the switch. The new table records where it came from, and those offsets, in a continued.Origin. DESIGN.md
+// lists the steps.
 package continuation
 
 import (
@@ -58,6 +63,9 @@ func newHandover(s Sink, topics []string, lake store.Bucket, client *kafka.Clien
 }
 
 // progress says how far a switch has come. Its only state is the silver tables, each of which appears with all its rows in one commit.
+//
+// For example, a task that continues clicks and views is killed after it has created clicks. The origin of clicks lists both tables, so the
+// next task finds views pending, and knows the offsets that it must match.
 type progress struct {
 	// origin is that of a table which was created. It is nil if there is none.
 	origin *continued.Origin
@@ -146,6 +154,7 @@ func (s Sink) Check(ctx context.Context, lake store.Bucket, client *kafka.Client
 		add(plan.describe(), true)
 	}
 
+	// A note does not reject the configuration. Missing offsets must be a note, since they can be set only once the connector exists.
 	isLate := false
 	for _, err := range problems {
 		r, _ := errors.AsType[*refusal](err)

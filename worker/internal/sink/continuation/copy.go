@@ -73,7 +73,7 @@ func (h *handover) checkFile(ctx context.Context, t *oldTable, f *foreign.File) 
 type original struct {
 	*foreign.File
 	content *columnar.File
-	// reading is nil in a Delta table.
+	// reading says how Iceberg maps the file's columns to those of the table. It is nil in a Delta table.
 	reading *foreign.Reading
 }
 
@@ -133,7 +133,8 @@ type copier struct {
 	decoders chan struct{}
 }
 
-// decode calls read for each batch of a file, once it is that file's turn. Those before it end with their context.
+// decode calls read for each batch of a file, once one of the decoders is free. The wait need not watch ctx, because the files that occupy
+// the decoders stop when it ends.
 func (c *copier) decode(ctx context.Context, f *columnar.File, target schema.Schema, read func(columnar.Batch) error) error {
 	c.decoders <- struct{}{}
 	defer func() { <-c.decoders }()
@@ -188,7 +189,8 @@ func (c *copier) copyAll(ctx context.Context, t *oldTable, done func()) ([]*delt
 	return slices.Concat(adds...), err
 }
 
-// newAdd returns the action for a file whose name follows from some text. Silver has no directories for partitions.
+// newAdd returns the Delta action that adds a file. Its name is a hash of identity, so every attempt chooses the same one. Silver has no
+// directories for partitions.
 func newAdd(identity string, partition delta.Partition, size int64, stats string, class encodings.Class) *delta.Add {
 	hash := sha256.Sum256([]byte(identity))
 	return &delta.Add{
@@ -207,6 +209,7 @@ func (c *copier) copyChecked(ctx context.Context, t *oldTable, o original) ([]*d
 	adds := []*delta.Add{newAdd(o.URL, o.Partition, o.Size, o.Stats, survey.ClassOf(o.content.Meta()))}
 	key := t.path + "/" + adds[0].Path
 
+	// Check before copying, so that a good copy from an earlier attempt is kept.
 	err := c.checkCopy(ctx, t, o.File, adds)
 	switch {
 	case errors.Is(err, store.ErrNotFound):
@@ -223,6 +226,7 @@ func (c *copier) copyChecked(ctx context.Context, t *oldTable, o original) ([]*d
 	return adds, c.checkCopy(ctx, t, o.File, adds)
 }
 
+// copyFile lets S3 copy a file by itself if that is possible, and streams it otherwise.
 func (c *copier) copyFile(ctx context.Context, f *foreign.File, key string) error {
 	// With parameters of its own, the old table may be in another service that has a bucket of the same name.
 	scheme, bucket, name := splitURL(f.URL)

@@ -115,6 +115,10 @@ func (h *handover) checkAllTopicsRead(ctx context.Context, sink oldSink, topics 
 }
 
 // checkControlTopic refuses if the sink has written files that it has not added to their table.
+//
+// The sink's workers commit their offsets when they announce their files on the control topic, and its coordinator adds those files to the
+// table later. If the sink stops in between, the group may be at offset 600 while the table ends at 500. Continuing at 600 would lose 100
+// records.
 func (h *handover) checkControlTopic(ctx context.Context, sink oldSink, tables []*oldTable) error {
 	logs, err := h.kafka.AllOffsets(ctx, sink.control)
 	if errors.Is(err, kafka.ErrUnknownTopic) {
@@ -131,6 +135,7 @@ func (h *handover) checkControlTopic(ctx context.Context, sink oldSink, tables [
 	}
 
 	for p, log := range logs {
+		// Find the first event that each table may lack. One scan from the lowest of these offsets then serves all tables.
 		from, first := map[string]int64{}, log.End
 		for _, t := range tables {
 			offset, isKnown := t.commits[sink.control+"."+sink.group][p]

@@ -78,6 +78,8 @@ func (h *handover) findOffsets(ctx context.Context, tables []*oldTable) (offsets
 		}
 	}
 
+	// If the user has set an offset for every partition, the old writer's are not needed. Otherwise Iceberg's sink has them in its consumer
+	// group, and a Delta writer in the table.
 	found := offsets{topics: map[string]continued.Topic{}}
 	unset := firstUnset(topics, given)
 	var stored byTopic
@@ -125,7 +127,10 @@ func firstUnset(topics []kafka.Topic, given byTopic) string {
 	return ""
 }
 
-// complete returns an offset for each partition of a topic. The old writer has read nothing from a partition that has none.
+// complete returns an offset for each partition of a topic. One that the user has given overrides the one that the old writer has stored.
+// The old writer has read nothing from a partition that has neither.
+//
+// With stored {0: 500, 1: 300} and given {1: 320}, partition 0 continues at 500, partition 1 at 320, and partition 2 at its first record.
 func (h *handover) complete(ctx context.Context, topic string, stored, given map[int32]int64) (map[int32]int64, error) {
 	logs, err := h.kafka.AllOffsets(ctx, topic)
 	if err != nil {
@@ -193,7 +198,8 @@ func (h *handover) givenIn(ctx context.Context, path, topic string) (map[int32]i
 	return bronze.KafkaOffsets(t.Cached(), h.cfg.Name, topic), nil
 }
 
-// hasRead reports whether anything but a request to set offsets has moved the progress in a table.
+// hasRead reports whether anything but a request to set offsets has moved the progress in a table. If the first commits have expired, that
+// cannot be ruled out, so the answer is yes.
 func hasRead(ctx context.Context, s *delta.Snapshot) (bool, error) {
 	for commit, err := range s.Table().Commits(ctx, 0, s.Version) {
 		if errors.Is(err, delta.ErrVersionNotFound) {
@@ -228,6 +234,8 @@ func (t *oldTable) sparkBatch() (batch int64, found bool) {
 }
 
 // ingestTxn matches the txn in which kafka-delta-ingest stores the last offset that it has written from a partition.
+//
+// A txn is a named counter in a Delta log. The name ingest-3 with the value 499 means that partition 3 continues at offset 500.
 var ingestTxn = regexp.MustCompile(`^(.+)-(\d{1,9})$`)
 
 // tableOffsets returns the offsets in a Delta table.
@@ -252,6 +260,8 @@ func (h *handover) tableOffsets(t *oldTable, topics []kafka.Topic) (byTopic, err
 	switch {
 	case len(next) == 0 && len(t.files) == 0:
 		return nil, nil
+
+	// The txns do not name a topic, so they are unambiguous only with one application and one topic that has all their partitions.
 	case len(applications) != 1 || len(topics) != 1 || slices.Max(slices.Collect(maps.Keys(next))) >= topics[0].Partitions:
 		return nil, h.needOffsets("%s does not have the offsets of one writer in the partitions of %s", t.name, strings.Join(h.topics, ", "))
 	}

@@ -23,7 +23,8 @@ const (
 	columnBytes = 1 << 10
 )
 
-// rewrite writes the rows of an original to files with the present columns and partitions.
+// rewrite writes the rows of one file of the old table to files with the present columns and partitions. For example, a file from the time
+// when the table was partitioned by month becomes at least one file for each of its days, if it is now partitioned by day.
 type rewrite struct {
 	lake    store.Bucket
 	table   *oldTable
@@ -122,7 +123,8 @@ func (r *rewrite) fileOf(partition delta.Partition) (f *newFile, err error) {
 	return f, err
 }
 
-// finishDownTo finishes the largest files until the others take at most some bytes.
+// finishDownTo finishes the largest files until the others take at most limit bytes. That frees the most memory with the fewest files.
+// Later rows of a finished partition begin a new file.
 func (r *rewrite) finishDownTo(ctx context.Context, limit int64) error {
 	for r.bytes > limit {
 		keys := slices.Sorted(maps.Keys(r.open))

@@ -49,7 +49,7 @@ type oldTable struct {
 	// One of these is set.
 	iceberg *foreign.Table
 	delta   *delta.Snapshot
-	// commits is the result of iceberg.SinkCommits.
+	// commits says how far each Iceberg sink had read its control topic at its last commit to this table (foreign.Table.SinkCommits).
 	commits map[string]map[int32]int64
 }
 
@@ -142,6 +142,9 @@ func (h *handover) readIceberg(ctx context.Context, t *oldTable) (found bool, _ 
 
 // dataDirectory returns the directory with the data files of an Iceberg table. Its location also has the metadata, which stays in use.
 // Any directory but the usual one may be shared with other tables.
+//
+// If files lie outside of the configured directory, the result is the closest parent that contains them all. Files in s3://b/db/t/data and
+// s3://b/db/imported give s3://b/db, which counts as shared.
 func dataDirectory(t *foreign.Table, files []foreign.File) (directory string, isShared bool) {
 	usual := strings.TrimSuffix(t.Location, "/") + "/data"
 	directory = strings.TrimSuffix(cmp.Or(t.Properties[catalog.DataPathProperty], usual), "/")
@@ -334,6 +337,9 @@ func isWithin(url, directory string) bool {
 }
 
 // needsMapping returns the name of a field that a table without column mapping could not have with the same files, or "".
+//
+// Without column mapping, readers look for a column in the files under its name in the table. They would not find a column email that the
+// files call mail.
 func needsMapping(fields []schema.Field) string {
 	for i := range fields {
 		f := &fields[i]

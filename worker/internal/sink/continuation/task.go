@@ -114,6 +114,9 @@ func (h *handover) createTables(ctx context.Context, task *class.Task) error {
 	if err != nil {
 		return err
 	}
+
+	// All tables are fed from the same offsets. If an earlier attempt has created one at offset 500, and the old writer has since gone on
+	// to 600, either that table would miss 100 records, or the others would get them twice.
 	if p.origin != nil && !sameOffsets(p.origin.Topics, plan.offsets.topics) {
 		return refusef("the offsets have changed since the first table was continued: drop the connector's tables with sluice table drop, " +
 			"take the way back in docs/migrating.md, and begin again")
@@ -134,6 +137,7 @@ func (h *handover) createTables(ctx context.Context, task *class.Task) error {
 		return err
 	}
 
+	// Each origin lists all tables of the switch, including those of an earlier attempt, so any one of them shows which are missing.
 	var paths []string
 	for _, t := range plan.tables {
 		paths = append(paths, t.path)
@@ -196,7 +200,10 @@ func (h *handover) copyTables(ctx context.Context, task *class.Task, tables []*o
 	return files, nil
 }
 
-// confirm checks that the old writer has not run since a survey. That does no harm to a Delta table that has its offsets in each version.
+// confirm checks that the old writer has not run while the files were copied. before is the plan by which they were copied.
+//
+// A Delta table that stores its own offsets needs no check. If the copied version ends at offset 500, Sluice reads Kafka from there,
+// whatever the old writer has added since.
 func (h *handover) confirm(ctx context.Context, p progress, before plan) error {
 	first := before.tables[0]
 	if first.delta != nil && !before.offsets.areGiven {
@@ -268,6 +275,7 @@ func (h *handover) awaitTables(ctx context.Context, task *class.Task) error {
 // storeStarts makes the old writer's offsets the progress of the partitions that have none (D1). That leaves no gap. The first task of a
 // topic does it for all others.
 func storeStarts(ctx context.Context, lake store.Bucket, cfg *config.Sink, topic kafka.Topic, stopped continued.Topic) error {
+	// The topic was recreated after the switch, so the old offsets say nothing about its records.
 	if stopped.ID != topic.ID && stopped.ID != "" && topic.ID != "" {
 		return nil
 	}
@@ -290,6 +298,7 @@ func storeStarts(ctx context.Context, lake store.Bucket, cfg *config.Sink, topic
 				return err
 			}
 
+			// The start is recorded for sluice table verify. The progress moves only if there is none, so a restart never sets it back.
 			start := p.Base + stopped.Offsets[partition]
 			steps := bronze.StartSteps(s, topic.Name, partition, start)
 			if p.Next < 0 {
@@ -305,6 +314,8 @@ func storeStarts(ctx context.Context, lake store.Bucket, cfg *config.Sink, topic
 			return nil
 		}
 		c.Info(delta.CommitInfo{Operation: "STORE START OFFSETS"})
+
+		// After a conflict, another task has probably stored the same offsets. The next round then finds nothing to do.
 		if out := c.Do(ctx); out.Kind == delta.Committed || !errors.Is(out.Err, delta.ErrConflict) {
 			return out.Err
 		}

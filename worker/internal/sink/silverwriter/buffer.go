@@ -11,23 +11,29 @@ import (
 	"sluice.io/sluice/worker/silver"
 )
 
-// maxSheets limits the tables for which one buffer encodes rows itself. The Mergers get the rows of the others.
+// maxSheets limits the tables for which one buffer encodes rows itself. The rows of further tables go through their Mergers.
 const maxSheets = 32
 
 // Until a table exists, all its rows take a merge, which costs twice as much. So the first chunk of a backlog ends at hurryBytes of packed
 // changes, and the next one looks for the layout again after every retryBytes.
 const hurryBytes, retryBytes = 1 << 20, 64 << 10
 
-// buffer has the changes that one partition contributes to a chunk, by table. It belongs to the partition's pump until the chunk is cut.
+// buffer has the changes that one partition contributes to the next commit, by table. It belongs to the goroutine that reads the partition
+// (its pump) until it is passed to Encode.
+//
+// A change takes one of two ways. If it fits the table's last known columns (its layout), the pump encodes it at once in a sheet. Otherwise
+// it is copied to a pack, a compact list of changes that the table's Merger processes during the commit. In a table with the columns id and
+// name, {"id": 1, "name": "a"} goes to the sheet, and {"id": 2, "age": 30} to a pack, since it needs a new column.
 type buffer struct {
 	writer    *Writer
 	partition int32
-	isLate    bool
-	bytes     int64
-	sheets    int
-	isUrgent  bool
-	parts     map[string]*part // by path
-	only      *part            // of the topic's only table, or nil
+	// isLate means that the records are read a second time after a reset of the offsets, so the tables may already have some of them.
+	isLate   bool
+	bytes    int64
+	sheets   int
+	isUrgent bool
+	parts    map[string]*part // by path
+	only     *part            // of the topic's only table, or nil
 	// routes caches the parts of changes, and touched has those of the current record.
 	routes  map[route]*part
 	touched []*part
@@ -69,7 +75,7 @@ func (b *buffer) IsUrgent() bool {
 	return is
 }
 
-// Add implements bronze.OutputBuffer.
+// Add implements bronze.OutputBuffer. It takes all changes of one record, or none of them and returns the reason for a dead letter.
 func (b *buffer) Add(changes []connectors.Change) (reason string, err error) {
 	if len(changes) == 0 {
 		return "", nil
@@ -78,6 +84,7 @@ func (b *buffer) Add(changes []connectors.Change) (reason string, err error) {
 		return "", b.addTo(b.only, changes)
 	}
 
+	// Check all changes before adding any, so that a record never becomes both rows and a dead letter.
 	b.touched = b.touched[:0]
 	for i := range changes {
 		switch c := &changes[i]; {
@@ -137,6 +144,7 @@ func (b *buffer) beginSheet(p *part) {
 		return
 	}
 
+	// Without a layout, ask for an early commit, which creates the table. A Writer does that only once.
 	if layout := b.writer.layout(p.path); layout != nil {
 		p.sheet = layout.NewSheet(b.partition)
 		b.sheets++

@@ -23,7 +23,8 @@ const (
 	maxOpenTables = 128
 )
 
-// delivery is a chunk, by table.
+// delivery is a chunk, the buffers of this node's partitions that are committed together, regrouped by table. If partitions 0 and 1 both
+// have rows for clicks and views, their two buffers become one load for clicks and one for views.
 type delivery struct {
 	writer *Writer
 	loads  []*load // sorted by path
@@ -32,17 +33,19 @@ type delivery struct {
 // load is what a chunk has for one table.
 type load struct {
 	path string
-	// base is what the topic's generation adds to Kafka's offsets.
-	base    int64
+	// base is added to Kafka's offsets, so that the stored ones keep growing if the topic is recreated (see package generation).
+	base int64
+	// batches have the changes that need a merge, and the next offset of each partition.
 	batches []silver.Batch
-	// late has the changes of records that a reset has read again. They have no feed yet.
-	late    []silver.Batch
+	// late has the changes of records that a reset has read again. mergeLate sets their Feed and Version.
+	late []silver.Batch
+	// sheets have the rows that need no merge, until Encode has joined them to the files in encoded.
 	sheets  []*silver.Sheet
 	times   []silver.TimeRun
 	encoded *silver.Encoded
 }
 
-// Encode implements bronze.Output.
+// Encode implements bronze.Output. ends has the offset at which each buffer ends.
 func (w *Writer) Encode(ctx context.Context, buffers []bronze.OutputBuffer, ends []int64) (bronze.Delivery, error) {
 	loads := map[string]*load{}
 	for i, output := range buffers {
@@ -85,6 +88,7 @@ func (l *load) add(b *buffer, p *part, end int64) {
 		return
 	}
 
+	// A feed is a named counter that the table commits together with the rows. Here it is the partition's next offset.
 	batch := silver.Batch{Feed: progress.AppendedFeed(b.writer.opts.Topic, b.partition), Version: end}
 	l.batches = append(l.batches, batch) // it moves the offset even if there is no pack
 	for _, pack := range p.packer.Take() {
@@ -109,6 +113,9 @@ func (d *delivery) Upload(ctx context.Context) error {
 }
 
 // Commit implements bronze.Delivery.
+//
+// The tables commit one after the other. If clicks has committed and views cannot, bronze.ErrReseek makes the partitions read the chunk's
+// records again. That adds no duplicates to clicks, which has stored its own offsets with its rows.
 func (d *delivery) Commit(ctx context.Context) (receipt bronze.Receipt, err error) {
 	w := d.writer
 	w.mu.Lock()
@@ -128,6 +135,8 @@ func (d *delivery) Commit(ctx context.Context) (receipt bronze.Receipt, err erro
 		}
 
 		receipt.Bytes += result.Bytes
+
+		// A topic's only table stores the offsets for the reader. Several tables leave that to the offsets table, which also lists them.
 		receipt.HasOffsets = exists && w.only != ""
 		if exists && w.only == "" {
 			receipt.Marks = append(receipt.Marks, w.opts.Mark(l.path))
@@ -189,8 +198,9 @@ func (w *Writer) tryMerge(ctx context.Context, l *load) (result silver.Result, e
 	return result, exists, err
 }
 
-// identify returns the batch that records in a table which topic its offsets belong to. It fails if they belong to another one of the same
-// name, since the table would take new records for those that it has. The offsets table cannot tell if it is newer than the table.
+// identify returns the batch that records in a table which topic its offsets belong to. It fails if they belong to another topic of the
+// same name. For example, a table has reached offset 500 when its topic is recreated. It would mistake the first 500 new records for those
+// that it has. The offsets table cannot detect that if it was created after the new topic.
 func (w *Writer) identify(t *table, l *load) ([]silver.Batch, error) {
 	topic := w.opts.Topic
 	if w.opts.TopicID == "" {
@@ -220,6 +230,8 @@ func (w *Writer) mergeLate(ctx context.Context, t *table, batches []silver.Batch
 		if err != nil {
 			return err
 		}
+
+		// An inferred commit may be that of another node, so it proves nothing. A negative version means that there is no table.
 		if (result.Committed && !result.Inferred) || t.Stats().Version < 0 {
 			return nil
 		}

@@ -36,7 +36,7 @@ func (w *Writer) noteObstacle(path string, err error) bool {
 	return true
 }
 
-// Obstacle returns why the records must wait, or "". It reads the table that they wait for, unless it has done so within some time.
+// Obstacle returns why the records must wait, or "". It reads the table that they wait for, unless its last answer is younger than within.
 func (w *Writer) Obstacle(ctx context.Context, within time.Duration) (reason string, err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -79,7 +79,10 @@ func (w *Writer) newest(ctx context.Context, o *obstacle) (s *delta.Snapshot, er
 	return o.table.Cached(), nil
 }
 
-// examineConflict is examine for an obstacle with a conflict. s may be nil.
+// examineConflict is like examine for records that conflict with the table. s is nil if there is no table.
+//
+// Only a merge can tell whether the conflict remains. So the first call remembers the table's metadata, and any later change of it, such as
+// a rebuild, ends the wait for another try.
 func (w *Writer) examineConflict(o *obstacle, s *delta.Snapshot) (reason string) {
 	var metadata *delta.Metadata
 	if s != nil {

@@ -1,7 +1,10 @@
 // Package silverwriter adds the records of a topic to its silver tables if the sink has no bronze (bronze.enabled=false).
 //
-// Each node that reads partitions of the topic has a Writer, which is the bronze.Output of its Appender. For each table, the Writer has
-// a silver.Merger in the role of a Contributor. The pumps encode the ordinary rows, and the Merger decides on the others.
+// Each node that reads partitions of the topic has a Writer, which is the bronze.Output of its Appender. For each table, the Writer has a
+// silver.Merger in the role of a Contributor, which adds the rows of this node's partitions while other nodes add theirs.
+//
+// A pump is the goroutine that reads one partition. It collects changes in a buffer (buffer.go). The buffers that are committed together
+// are a chunk, which the Writer encodes, uploads and commits as a delivery (delivery.go).
 package silverwriter
 
 import (
@@ -106,7 +109,8 @@ func (w *Writer) close(path string) {
 	w.layouts.Delete(path)
 }
 
-// Offsets implements bronze.Output.
+// Offsets implements bronze.Output. It returns the next offset of each partition, as stored in the topic's only table. With several tables
+// it returns nil, since one of them may be ahead of the others. The topic's offsets table then decides alone.
 func (w *Writer) Offsets(ctx context.Context) (map[int32]int64, error) {
 	if w.only == "" {
 		return nil, nil
@@ -176,7 +180,8 @@ func (w *Writer) layout(path string) *silver.Layout {
 	return layout
 }
 
-// isOvertaken reports whether an error only means that a new Merger must look at the table.
+// isOvertaken reports whether an error only means that somebody else has created, replaced, set back or taken over the table. What the
+// Merger knows is then out of date, but a new one may succeed.
 func isOvertaken(err error) bool {
 	causes := []error{silver.ErrFenced, silver.ErrReplaced, silver.ErrSetBack, delta.ErrReplaced, delta.ErrTableExists}
 	return slices.ContainsFunc(causes, func(cause error) bool { return errors.Is(err, cause) })

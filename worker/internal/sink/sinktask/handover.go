@@ -39,6 +39,8 @@ func (r *Runner) FormerBronze(ctx context.Context, lake store.Bucket, cfg *confi
 	})
 }
 
+// leaveBronze moves the progress to the offsets table, which has the log of a bronze table but no rows. If bronze has reached offset 900
+// and silver only 700, it returns a reason to wait, since continuing at 900 would leave 200 records out of silver.
 func (r *Runner) leaveBronze(ctx context.Context, lake store.Bucket, cfg *config.Sink, topic string) (reason string, err error) {
 	former, err := r.FormerBronze(ctx, lake, cfg, topic)
 	if err != nil {
@@ -118,6 +120,8 @@ func firstMisfit(ctx context.Context, cfg *config.Sink, former *delta.Snapshot, 
 	return nil, nil
 }
 
+// returnToBronze moves the progress from the offsets table back to bronze. If bronze was switched off at offset 900 and silver has since
+// reached 1,500, bronze continues at 1,500, and lacks the records in between.
 func (r *Runner) returnToBronze(ctx context.Context, lake store.Bucket, cfg *config.Sink, topic string) error {
 	offsets, err := layout.NewestOrNil(r.Tables.Open(ctx, lake, cfg.OffsetsTable(topic)))
 	if err != nil {
@@ -143,5 +147,6 @@ func (r *Runner) returnToBronze(ctx context.Context, lake store.Bucket, cfg *con
 		return err
 	}
 
+	// This comes last, so that an interrupted handover is repeated.
 	return bronze.SetInUse(ctx, offsets.Table(), false)
 }
