@@ -12,6 +12,7 @@ const steadyAfter = 4
 
 // lapse is the last time that a process was declared dead.
 type lapse struct {
+	// life identifies the process, so that a node which has restarted is not blamed for the silence of the former one.
 	life string
 	at   time.Time
 	// repeated reports that the same process had been declared dead shortly before.
@@ -40,6 +41,9 @@ func (p *pulses) noteLapse(id string, now time.Time) {
 }
 
 // closeUnsteady keeps new tasks away from nodes that keep freezing, since each freeze would interrupt them again.
+//
+// One freeze has no such effect. A process that is declared dead twice within steadyAfter gets no new tasks until that time has passed once
+// more.
 func (p *pulses) closeUnsteady(nodes []placement.Node, now time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -36,6 +36,8 @@ func (e *evaluation) translate() {
 		return
 	}
 
+	// A translated address now contains the values of references such as ${env:CATALOG_URI}, which must not be shown. Translating the
+	// properties once more as they were submitted gives the same address with its references.
 	unresolved := e.plugin.translate(submitted).props
 	for _, key := range addressKeys {
 		origin := submitted[e.translation.origins[key]]

@@ -57,7 +57,7 @@ func (e expr) operands(function string) (parts []expr) {
 	return parts
 }
 
-// conditionsOf returns the conditions of a filter, which must all hold.
+// conditionsOf returns the conditions of a filter, which must all be true. a && (b || c) && d has three.
 func conditionsOf(filter string) []expr {
 	root, ok := parseExpr(filter)
 	if !ok {
@@ -107,7 +107,7 @@ func textLiteral(node celast.Expr) (string, bool) {
 // entry returns the column as it is written in silver.columns.computed.
 func (c namedExpr) entry() string { return strconv.Quote(c.name) + ": " + c.text }
 
-// replacesInput reports whether the column takes the place of one that it is computed from.
+// replacesInput reports whether the column takes the place of one that it is computed from, as in "price": after.price * 100.
 func (c namedExpr) replacesInput() bool {
 	return slices.ContainsFunc(c.variables("after"), func(row celast.NavigableExpr) bool { return overlap(pathFrom(row), c.name) })
 }
@@ -120,6 +120,8 @@ func (e expr) variables(name string) []celast.NavigableExpr {
 }
 
 // pathFrom returns the dotted path that an expression selects from a row, which is empty if it uses all of it.
+//
+// after.address['zip'] selects address.zip, and after.items[0].sku selects items.sku. size(after) uses the whole row.
 func pathFrom(row celast.NavigableExpr) string {
 	var names []string
 	for value := row; ; {
@@ -256,6 +258,7 @@ func (c comparison) implies(other comparison) bool {
 		return false
 	}
 
+	// n > 5 implies n != 3, since 3 is outside of the range.
 	if other.operator == operators.NotEquals {
 		return !c.holdsFor(other.constants[0])
 	}
@@ -269,6 +272,7 @@ func (c comparison) implies(other comparison) bool {
 		return false
 	}
 
+	// n > 5 implies n > 2, since 5 is within that. It also implies another n > 5, although 5 is in neither. n >= 5 does not imply n > 5.
 	bound := c.constants[0]
 	return other.holdsFor(bound) || (!c.holdsFor(bound) && bound.Equal(other.constants[0]) == types.True)
 }

@@ -7,7 +7,8 @@ import (
 	"sluice.io/sluice/connectors"
 )
 
-// flattener is Flatten. Arrays and maps with a schema stay as they are.
+// flattener is Kafka Connect's transform Flatten. It turns {"id": 1, "address": {"zip": "10115"}} into the columns id and address.zip.
+// Arrays and maps with a schema stay as they are.
 type flattener struct {
 	delimiter    string
 	inner, outer opener
@@ -36,6 +37,7 @@ func (f *flattener) edit(_ *connectors.Change, r connectors.Row) (connectors.Row
 	f.add(&out, r, "", 0)
 	f.width = len(out.Values)
 
+	// Joining the names is expensive, so the pass above has collected only values. A second one names them if the outline is new.
 	var err error
 	out.Shape = f.shapes.get(r.Shape, f.outline, func() (s *connectors.Shape) {
 		s, err = f.shapeOf(r)

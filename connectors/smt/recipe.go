@@ -79,6 +79,9 @@ type Shortfall struct {
 }
 
 // Shortfalls returns what rows that were made by r lack for another Recipe.
+//
+// For example, rows that were stored with the filter after.n > 5 lack nothing for after.n > 10, but lack events for after.n > 0. A column
+// can be masked later, but not unmasked.
 func (r Recipe) Shortfalls(now Recipe) (all []Shortfall) {
 	if r.Decoding != "" && r.Decoding != now.Decoding {
 		all = append(all, Shortfall{Text: "were made with other transforms, or another format.append.split or schema.evolution.add"})
@@ -202,6 +205,8 @@ func (r Recipe) stepsTo(now Recipe) (s steps) {
 	return s
 }
 
+// addComputed decides which computed columns are removed, kept or computed again. If email is masked, a column that the rows already have
+// from after.email is kept. A new one from after.email is impossible, since the rows have only the hash.
 func (s *steps) addComputed(had, now Recipe) {
 	before, after := computedOf(had.Computed), computedOf(now.Computed)
 	for _, c := range before {
@@ -231,6 +236,8 @@ func (s *steps) addComputed(had, now Recipe) {
 	}
 }
 
+// addPeriods is like addComputed for the entries of silver.partition.by. An entry that differs from the name of its column is a period,
+// such as day(at) with the column at_day. If it becomes month(at), then at_day is removed, and at_month is derived from at.
 func (s *steps) addPeriods(had, now Recipe) {
 	before, after := PartitionColumns(had.Partitions), PartitionColumns(now.Partitions)
 	for i, entry := range had.Partitions {
@@ -253,6 +260,7 @@ func (s *steps) addPeriods(had, now Recipe) {
 	}
 }
 
+// addConditions finds the conditions of the filter that the rows have not passed yet. If a becomes a && b, that is only b.
 func (s *steps) addConditions(had, now Recipe) {
 	isLost := func(path string) bool {
 		isDerivedAgain := slices.ContainsFunc(computedOf(now.Computed), func(c namedExpr) bool {

@@ -45,6 +45,8 @@ func NewStored(config map[string]string, had Recipe, mayBeMasked []string) (*Sto
 		return nil, errors.New("the rows " + todo.shortfalls[0].Text)
 	}
 
+	// A hash that is hashed again would no longer equal the mask of the same value in new rows. So the columns that may have hashes get a
+	// step that leaves those alone.
 	var masked, unmasked []string
 	for _, name := range now.Masks {
 		if now.lists(slices.Concat(had.Masks, mayBeMasked), name) {
@@ -215,6 +217,8 @@ func (s *Stored) withoutDerived(r connectors.Row) connectors.Row {
 }
 
 // isCopy reports whether a column that is named after a path has nothing but what the member at that path has.
+//
+// For example, the column address.zip counts as a copy if the row's address has the member zip, from which it can be filled again.
 func isCopy(r connectors.Row, i int) bool {
 	for head, rest := range splits(r.Shape.Names[i]) {
 		parent := column(r.Shape, head)

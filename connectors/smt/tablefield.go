@@ -14,6 +14,8 @@ const TableFieldKey = "format.append.table.field"
 const maxFieldTableName = 80
 
 // tableField makes the value of a field the table of each appended event. An event without a value keeps the table that it has.
+//
+// With format.append.table.field=type, the event {"type": "click"} counts as one of the source table click.
 type tableField struct {
 	Named
 	fields  extractor

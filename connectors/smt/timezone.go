@@ -70,6 +70,8 @@ func parseZone(name string) (*time.Location, bool) {
 }
 
 // parseZoneRules returns the fields of each rule. An entry is [source:|topic:]NAME[:FIELD], and one without a kind has the previous one's.
+//
+// For example, source:orders:paid_at,users selects the field paid_at of the table orders, and all fields of the table users.
 func parseZoneRules(entries []string) map[zoneRule][]string {
 	rules, kind := map[zoneRule][]string{}, ""
 	for _, entry := range entries {
@@ -199,9 +201,13 @@ func (z *timezoneConverter) offsetAt(t time.Time) time.Duration {
 
 // localOffset returns the offset of the zone at a local time, which is in microseconds. A time that a change of the clocks skips or
 // repeats has the offset from before that change, as in Java.
+//
+// In Berlin, the 02:30 that is skipped in March has +01:00, and the 02:30 that occurs twice in October has +02:00.
 func (z *timezoneConverter) localOffset(us int64) time.Duration {
 	const day = 24 * time.Hour
 	local := time.UnixMicro(us)
+
+	// The offsets of a day earlier and a day later are the candidates. One fits if the zone has it at the instant that it results in.
 	before, after := z.offsetAt(local.Add(-day)), z.offsetAt(local.Add(day))
 	if z.offsetAt(local.Add(-before)) != before && z.offsetAt(local.Add(-after)) == after {
 		return after

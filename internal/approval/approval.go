@@ -75,6 +75,7 @@ func matches(pattern, name string) bool {
 		return pattern == name
 	}
 
+	// For a*b*c, the name must begin with a, then contain b, and end with c after that. The first b leaves the most room for the rest.
 	name, ok := strings.CutPrefix(name, literal)
 	for ok {
 		literal, rest, hasStar = strings.Cut(rest, "*")
@@ -91,6 +92,8 @@ func Matches(pattern, topic, column string) bool { return matches(pattern, topic
 
 // For returns the verdict about a held column of a topic. If both lists match it, the approval wins, unless the extension has its exact
 // name. A stored value can still be erased, but an erased one is lost.
+//
+// With columns.approved=users.*, the column ssn of users is erased by columns.erasure.extended=users.ssn, but not by *.ssn.
 func (d Decisions) For(topic, column string) Verdict {
 	name := topic + "." + column
 	applies := func(pattern string) bool { return matches(pattern, name) }

@@ -35,6 +35,8 @@ var layouts = func() (out []string) {
 var wholeLayouts = []string{time.ANSIC, time.RubyDate, "Mon Jan _2 15:04:05 UTC 2006", "Mon Jan _2 15:04:05 GMT 2006"}
 
 // zoneSuffix matches the time zone after a time, perhaps with the name that Go, Java or JavaScript adds to the offset.
+//
+// For "2025-03-04 10:00:00 -0330 NST", its groups are "2025-03-04 10:00:00", "-", "03" and "30".
 var zoneSuffix = regexp.MustCompile(`^(.*(?::\d\d|T\d{6})(?:[.,]\d+)?(?: [AP]M)?|\d{4}-\d\d-\d\d) ?` +
 	`(?:Z|UTC|GMT|(?:GMT)?([-+])(\d\d):?(\d\d)?(?: [A-Z]{3,5}| \([\w ]+\))?)(?:\[[\w/+-]+\])?$`)
 
@@ -95,6 +97,7 @@ func parseWords(text string) (time.Time, bool) {
 		return parseAny(wholeLayouts, text, time.UTC)
 	}
 
+	// The sign applies to both parts, so -03:30 is -3 hours and -30 minutes. A missing part does not parse, and counts as 0.
 	hours, _ := strconv.Atoi(parts[2] + parts[3])
 	minutes, _ := strconv.Atoi(parts[2] + parts[4])
 	if max(hours, -hours) > 18 {

@@ -156,6 +156,8 @@ func (m *Merger) checkEncoded(batches []Batch) error {
 		return nil
 	}
 
+	// A file cannot be committed in part. If it begins at offset 100, and another node has meanwhile brought the table to 120, it would
+	// repeat the rows in between.
 	for partition, first := range e.firsts {
 		if m.Progress(progress.AppendedFeed(e.topic, partition)) > first { // D2
 			return ErrOutdated
@@ -209,6 +211,8 @@ func sameProperties(a, b *delta.Metadata) bool {
 }
 
 // continuesColumn reports whether a file with the column old, or without it if that is nil, has the right values for a column.
+//
+// Readers take a column that a file lacks for NULL. That is right for a new column, unless older rows must get its default.
 func continuesColumn(old, now *schema.Field, mapping columnar.Mapping) bool {
 	if old == nil {
 		return now.Metadata[evolve.MetaBackfill] == nil
@@ -224,7 +228,8 @@ func (a *mergeAttempt) encodedFiles() []upkeep.File {
 	return a.merger.encoded.files
 }
 
-// countEncoded removes the winners whose rows are in the encoded files, and adds the rows of those to the result.
+// countEncoded removes the samples from the rows that the merge is about to write (its winners), since the encoded files already have them.
+// It adds the rows of those files to the result.
 func (a *mergeAttempt) countEncoded() {
 	e := a.merger.encoded
 	if e == nil || len(a.Feeds) == 0 {

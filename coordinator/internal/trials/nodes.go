@@ -105,6 +105,7 @@ func (r *round) judgeNodes() {
 		}
 	}
 
+	// Nodes keep their tasks if no other node could take them.
 	if !slices.ContainsFunc(r.Nodes, func(n Node) bool { return n.Takes && !r.Evicted[n.ID] }) {
 		clear(r.Evicted)
 	}
@@ -131,6 +132,9 @@ func (r *round) writeFault(n Node) string {
 // refutes reports whether the commits of one node show that the failed writes of another are neither the storage's fault nor the table's.
 // The two must overlap in time, since nodes notice the start and the end of an outage at different moments. The commits must also have
 // lasted, since a small one may succeed just before an upload hangs.
+//
+// With a Wait of 15 seconds, if node A has been failing from second 0 to 30, commits of B from second 5 to 25 refute an outage. Commits
+// that ended at second 5 do not, since the outage may have reached B a little later.
 func (r *round) refutes(commits, failed ownership.TableWrites) bool {
 	if commits.Table != failed.Table || commits.Problem != "" {
 		return false

@@ -60,6 +60,7 @@ type Task struct {
 
 // Verdict is what placement has to respect.
 type Verdict struct {
+	// Bars says which tasks must avoid which nodes, and why.
 	Bars map[placement.Seat]placement.Bar
 	// Closed has the nodes that get no new tasks, and Evicted those that also give their tasks away.
 	Closed, Evicted map[string]bool
@@ -179,7 +180,7 @@ func (t *trial) hasLeftFor(trace string) bool {
 	return false
 }
 
-// since returns since when a condition has held, given the previous result.
+// since returns since when a condition has been true, given the previous result. It returns the zero time while it is false.
 func since(previous time.Time, holds bool, now time.Time) time.Time {
 	switch {
 	case !holds:
@@ -192,6 +193,9 @@ func since(previous time.Time, holds bool, now time.Time) time.Time {
 
 // conclude reports whether a trial is over. If the task has worked on its new owner from the start, the nodes that it has left are at
 // fault.
+//
+// Suppose that a task fails on node A and moves to B. If it stays healthy there while B commits, A is suspended. If it first fails on B too
+// and then recovers, the cause was probably elsewhere, and no node is blamed.
 func (r *round) conclude(task Task, t *trial) bool {
 	if t.healthySince.IsZero() {
 		return false
@@ -256,6 +260,7 @@ func (r *round) judgeTask(task Task, t *trial, troubles map[string][]time.Time) 
 		return
 	}
 
+	// If a move is unlikely to help, the fault counts as shared, and the task stays for at least sharedWaits more.
 	unsuitable := slices.DeleteFunc(slices.Clone(r.Nodes), func(n Node) bool { return r.mayTry(n, t, troubles[n.ID]) })
 	triedEnough := !isLeaving && len(t.left)+1 >= maxOwners
 	if r.Outage || triedEnough || len(unsuitable) == len(r.Nodes) {

@@ -15,6 +15,9 @@ const retryDataPath = 15 * time.Minute
 
 // setDataPath points the entry's data path to the Delta table if it needs one, and otherwise removes it. That is a commit of its own,
 // because some catalogs refuse it, and the table must be published all the same.
+//
+// The entry is the table in the catalog, and its data path is the property write.data.path. A catalog that vends credentials gives engines
+// temporary access to the directories that an entry names.
 func (a *attempt) setDataPath(ctx context.Context) error {
 	updates, err := a.dataPathUpdates(ctx)
 	if err != nil {

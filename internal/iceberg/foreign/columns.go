@@ -26,7 +26,7 @@ type part struct {
 	parts []part
 }
 
-// substitute describes the type that takes the place of one that Delta lacks.
+// substitute describes the type that takes the place of one that Delta lacks. For example, a uuid is read as 16 bytes, and written as text.
 type substitute struct {
 	read, written schema.Kind
 	convert       func(connectors.Value) connectors.Value
@@ -50,6 +50,7 @@ func uuidText(v connectors.Value) connectors.Value {
 	return connectors.Text(id.String())
 }
 
+// partAt follows a path of positions. The indexes [2, 0] lead to the first member of the third column.
 func partAt(parts []part, indexes []int) (p part) {
 	for _, i := range indexes {
 		p = parts[i]
@@ -194,7 +195,8 @@ type Leaf struct {
 	Type     schema.Type
 }
 
-// Leaves returns the leaves of some fields, in their order.
+// Leaves returns the leaves of some fields, in their order. The columns id, address struct<city, zip> and tags array<string> have the
+// leaves id, address.city and address.zip.
 func Leaves(fields []schema.Field) (leaves []Leaf) {
 	for i := range fields {
 		f := &fields[i]

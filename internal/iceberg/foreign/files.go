@@ -65,6 +65,7 @@ func (t *Table) Files(ctx context.Context, read func(ctx context.Context, url st
 	return files, err
 }
 
+// fileOf translates the data_file record of a manifest entry. spec has the partition fields with which the file was written.
 func (t *Table) fileOf(r record, spec []specField) (File, error) {
 	f := File{URL: field[string](r, "file_path"), Size: field[int64](r, "file_size_in_bytes"), Rows: field[int64](r, "record_count")}
 	partition := field[record](r, "partition").values
@@ -81,6 +82,8 @@ func (t *Table) fileOf(r record, spec []specField) (File, error) {
 	f.Values = t.valuesOf(r)
 	f.constants = t.constantsOf(spec, partition)
 
+	// The file's partition is known only if its spec has every present partition field. A file that was written by month(at) may span many
+	// partitions of day(at).
 	var values []connectors.Value
 	for _, p := range t.partitions {
 		i := slices.Index(spec, p.specField)
@@ -147,7 +150,8 @@ func (t *Table) valuesOf(file record) []int64 {
 	return values
 }
 
-// partitionValue returns the value of a partition column of type t. Iceberg counts periods from 1970.
+// partitionValue returns the value of a partition column of type t. Iceberg counts periods from 1970, so the year 54 becomes 2024, the
+// month 13 becomes 1971-02, and the hour 25 becomes 1970-01-02-01.
 func partitionValue(transform string, value any, t schema.Type) connectors.Value {
 	switch v := value.(type) {
 	case bool:

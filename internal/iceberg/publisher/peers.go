@@ -35,6 +35,9 @@ type Catalogs map[string]Destination
 
 // Peers is a Publisher that agrees with those of the other nodes on who publishes where. It is safe for concurrent use, except that only
 // one goroutine may call Step, Stop and Close.
+//
+// Usually the leader publishes in all catalogs. If it cannot reach one, it asks other nodes whether they can (a probe), and lets one of
+// them (its delegate) publish there. That permission is a grant, which the leader renews with each Step.
 type Peers struct {
 	*Publisher
 	cluster func() Cluster

@@ -33,6 +33,7 @@ func directTopics(t *delta.Table) []string {
 	return slices.Sorted(maps.Keys(silver.AppendedOffsets(t.Cached())))
 }
 
+// isDirect reports whether a silver table has received rows directly from Kafka, without bronze.
 func isDirect(t *delta.Table) bool { return silver.WithoutBronze(t.Cached()) }
 
 // direct returns the silver tables of the scope that have rows without records in bronze.
@@ -83,6 +84,9 @@ func (o *order) addMasks(cfg *config.Sink, column *scrub.Column, values []string
 }
 
 // makesColumn reports whether a connector adds a column to the events, so that their records do not have it.
+//
+// It recognizes an entry such as "total": in silver.columns.computed, and options of transforms such as InsertField's static.field=total.
+// InsertField allows a ? or ! after the name.
 func makesColumn(cfg *config.Sink, c *scrub.Column) bool {
 	for _, name := range c.Names {
 		entry := regexp.MustCompile(`(?i)['"]` + regexp.QuoteMeta(strings.ToValidUTF8(name, "")) + `['"]\s*:`)
@@ -216,6 +220,7 @@ func (ws *whereSearch) storesLikeOwn(t *delta.Table, cfg *config.Sink) bool {
 		return true
 	}
 
+	// Two connectors mask alike if they give the same mask to some value, such as the empty text.
 	theirs, _ := cfg.MaskOf("")
 	ours, _ := ws.cfg.MaskOf("")
 	isMasked := slices.ContainsFunc(hiding.ListsOf(cfg).Masked, ws.column.Covers)
@@ -231,6 +236,8 @@ func (ws *whereSearch) knowsRecordsOf(t *delta.Table) bool {
 		return !ws.sc.hasExpiredBronze()
 	}
 
+	// Without bronze, the search knows only the records of the erasure's own table. These stand for all of the topic's if that table
+	// neither filters, expires nor routes events, and has at least as many rows as the other one had.
 	leavesOut := ws.cfg.SilverFilter != "" || ws.cfg.SilverRetention > 0 || layout.SharesTopics(ws.cfg)
 	ours, _ := ws.own.Cached().NumRecords()
 	return !leavesOut && ours >= ws.rowsBefore[t]

@@ -98,6 +98,7 @@ func NextRecipes(s *delta.Snapshot, present smt.Recipe) (string, error) {
 	}
 	r.Eras = append(r.Eras, Era{Recipe: present})
 
+	// The rows of the oldest era join the next one, whose recipe is then no longer certain for all of its rows.
 	if len(r.Eras) > maxRecipes {
 		r.remember(r.Eras[0].Recipe)
 		r.Eras = r.Eras[1:]
@@ -146,6 +147,7 @@ func recipesAfterCopy(next, old *delta.Snapshot) (string, error) {
 		before.Earlier = append(before.Earlier, era.Recipe)
 	}
 
+	// A copy cannot undo a loss. If an earlier recipe has excluded email, the copied rows still lack it, so that recipe is remembered.
 	for _, recipe := range before.Earlier {
 		if len(recipe.Shortfalls(present)) > 0 {
 			r.remember(recipe)

@@ -12,7 +12,7 @@ import (
 
 // limit is the state of Room.
 type limit struct {
-	// used is the width of the source columns in the generation gen-1.
+	// used caches the width of the source columns. It is valid while gen is Columns.Gen+1, so the zero value is never valid.
 	used, gen int
 	// lifted is set by Declared.
 	lifted bool
@@ -41,7 +41,8 @@ func (c *Columns) Room() int {
 	return c.policy.MaxColumns - c.limit.used
 }
 
-// width returns the number of columns that a type has in a data file.
+// width returns the number of columns that a type counts as. A scalar counts as one, and both struct<a, b> and a list of such structs as
+// two.
 func width(t schema.Type) int {
 	if t.Elem != nil {
 		return width(*t.Elem)

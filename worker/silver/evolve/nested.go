@@ -147,7 +147,8 @@ func (c *Columns) jsonSurprises(col *Column, found nestedjson.Findings) bool {
 	return found.Has(nestedjson.NewMember) && c.roomIn(col, c.Room()) > 0
 }
 
-// jsonNeeds is needs for value i of a row, which is not nested although its column k is.
+// jsonNeeds returns the changes that the nested column k needs for value i of a row, which arrives as JSON text or as a scalar. If the
+// policy rejects the row, it returns the reason instead. room is the number of columns and members that the table may still get.
 func (c *Columns) jsonNeeds(k int, row connectors.Row, i, room int) (out []need, reason string) {
 	col, v := &c.Source[k], &row.Values[i]
 	if row.Shape.Types != nil || v.State != connectors.Present { // Of the rows with a schema, Observe looks only at the first.
@@ -228,7 +229,7 @@ func (c *Columns) FitsJSON(col int, v *connectors.Value, checked bool) bool {
 	return c.Source[col].takesJSON(v) && (checked || !c.Source[col].JSON.Check(v.Str).Has(c.rescues()))
 }
 
-// rescues returns the findings for which a value is rescued.
+// rescues returns the findings for which a value is rescued, which means that its JSON is also kept in ColRescued.
 func (c *Columns) rescues() nestedjson.Findings {
 	if c.policy.Add == Ignore {
 		return nestedjson.Misfit
@@ -264,6 +265,9 @@ func (c *Columns) PrepareRewrite() {
 
 // Reread returns a stored value of a nested column as it would be if it had arrived after the column got a wider layout. rescued is the
 // value's raw JSON in ColRescued or "", before and after. from is the former type.
+//
+// For example, {"a": 1.5} in a struct<a: long> was stored as {a: NULL} and rescued. Once a is a double, it becomes {a: 1.5}, and needs no
+// rescue any more.
 func Reread(v connectors.Value, rescued string, from schema.Type, to *nestedjson.Layout) (_ connectors.Value, stillRescued string) {
 	if rescued == "" {
 		if wider, fits := Convert(v, to.Type()); fits {

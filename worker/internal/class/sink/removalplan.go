@@ -29,6 +29,9 @@ const (
 )
 
 // removalPlan decides which removed topics need a table task.
+//
+// If a topic is removed from a sink when bronze has reached offset 900 and silver 700, the 200 records in between are its backlog. A table
+// task merges them with the configuration that the topic last had, unless there is a reason to leave them in bronze.
 type removalPlan struct {
 	class.RemovalInput
 	sink     *connector

@@ -62,6 +62,8 @@ func (r Reversal) Check(ctx context.Context) (old *delta.Snapshot, from rebuildl
 		return nil, nil, err
 	}
 
+	// The restored version lacks all records that were added after it. If it ends at offset 500, reading starts there. But if a retry has
+	// since added the record at offset 120, it starts at 120.
 	from = rebuildlog.Offsets{}
 	for _, topic := range r.Topics {
 		from[topic] = higherOffsets(origin.Offsets[topic], nil)
@@ -205,6 +207,7 @@ func (r Reversal) checkKafka(ctx context.Context, topic string, from map[int32]i
 		until = higherOffsets(until, bronze.Offsets(offsets, r.Config.Name, topic))
 	}
 
+	// Kafka need not have anything of a partition that has not advanced.
 	maps.DeleteFunc(until, func(partition int32, next int64) bool { return next <= from[partition] })
 	if len(until) == 0 {
 		return nil
@@ -218,6 +221,7 @@ func (r Reversal) checkKafka(ctx context.Context, topic string, from map[int32]i
 		return err
 	}
 
+	// Stored offsets are Kafka's plus a base, which rises when the topic is recreated. An offset below it belongs to the former topic.
 	base := bronze.CurrentBase(offsets, topic)
 	for _, partition := range slices.Sorted(maps.Keys(until)) {
 		log, needed := logs[partition], kafka.Offsets{Start: max(from[partition]-base, 0), End: until[partition] - base}

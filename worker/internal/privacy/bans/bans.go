@@ -40,8 +40,10 @@ type Bans struct {
 	selections []selectionBan
 }
 
-// keyBan bans the changes of a record key up to a time.
+// keyBan bans the changes of a record key up to a time. If that is 12:00, a change from 11:59 is kept out however late it arrives, but a
+// row that is inserted with the same key at 12:01 is stored.
 type keyBan struct {
+	// Key is the hash of the record key.
 	Key uint64 `json:"key"`
 	// Table is the source table, if the topic has several.
 	Table   string `json:"table,omitempty"`
@@ -100,6 +102,7 @@ func Fingerprint(r *connectors.Record, c *connectors.Change) uint64 {
 
 // Has reports whether a record is banned. c is as for Fingerprint.
 func (b *Bans) Has(r *connectors.Record, c *connectors.Change) bool {
+	// The time in the source counts if it is known, since a record that is sent again may get a new Kafka timestamp.
 	ms, table := r.TimestampMs, ""
 	if c != nil && c.SourceTsNs != 0 {
 		ms = time.Unix(0, c.SourceTsNs).UnixMilli()
@@ -229,6 +232,8 @@ func (g *Guard) banned(r *connectors.Record, made []connectors.Change, poison *c
 // MayBeErased reports whether records of a topic with a record key may have been erased from a lake. The empty key stands for any.
 func MayBeErased(ctx context.Context, lake store.Bucket, topic, key string) (bool, error) {
 	bans, err := new(banCache).load(ctx, lake, topic)
+
+	// Bans of columns remove no records. Bans of events do not show their keys, so any key may be among them.
 	if bans == nil || (bans.Len()+len(bans.selections) == 0 && len(bans.columns) > 0) {
 		return false, err
 	}

@@ -14,6 +14,10 @@ import (
 const maxSightings = 1024
 
 // columnWatch finds out what becomes of erased columns in the new records of a partition.
+//
+// A ban removes a column by its name. If ssn was erased and the source then renames it to tax_id, or copies its table, the values would
+// return. So the watch compares the columns of each new kind of row with those that its table had before (its layout), and with those of
+// other tables that have bans (the origins).
 type columnWatch struct {
 	o *Options
 	// bans are those of the topic that are in force. lifted are the others, which must not be inherited again.
@@ -84,7 +88,8 @@ func (w *columnWatch) isSettled(table, column string) bool {
 	return covered(w.bans, table, column) || covered(w.lifted, table, column)
 }
 
-// see looks at a record before it is stored, given its first change after the transforms. The error is a *layoutChange or a *newTable.
+// see examines a record before it is stored, given its first change after the transforms. An error is no failure, but a finding for the
+// caller to handle: a *newTable if the record's table resembles an origin, or a *layoutChange if its columns have changed.
 func (w *columnWatch) see(rec *connectors.Record, c *connectors.Change) error {
 	s := w.sightingOf(rec, c)
 	if s == nil {

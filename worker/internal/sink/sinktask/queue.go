@@ -104,6 +104,8 @@ func (q *turnQueue) reprice(writes float64, now time.Time) {
 }
 
 // setRate sets the time in which the budget grows by one write. What is not paid for yet is paid at the new rate.
+//
+// If 10 s remain to be paid and perWrite falls from 2 s to 1 s, then 5 s remain.
 func (q *turnQueue) setRate(perWrite time.Duration, now time.Time) {
 	q.mu.Lock()
 	defer q.mu.Unlock()

@@ -173,6 +173,9 @@ func (run *tableRun) markTable(ctx context.Context, topic, path string) error {
 }
 
 // refuseSplit refuses the wanted records of which a table has refused some events, and may have the others. Rows do not tell which.
+//
+// If a record was split into three events and the table has refused one, the two rows have the same event ID. A retry could not tell which
+// event is missing.
 func (s *letterStates) refuseSplit(ctx context.Context, table *delta.Snapshot, topic string, wanted letters.Set) error {
 	if !s.run.cfg.For(topic).SplitsRecords() {
 		return nil

@@ -195,6 +195,7 @@ func (h *sharedTables) follow(ctx context.Context, table *silverTable, hasNews b
 		return table.handleMisfit(ctx, err)
 	}
 
+	// Other Mergers have added the rows. What their totals have grown by since the last call is reported as one merge.
 	now, before := m.Stats().Contributed, h.counted[m]
 	if s == nil || now == before {
 		m.recordSize()

@@ -46,6 +46,8 @@ func Infer(text string, rules Rules) (schema.Type, Notes) {
 }
 
 // Grow returns the type and the notes that the column needs for a further value, which must be valid JSON. Members keep their places.
+//
+// For example, {"b": "x", "a": 1.5} turns struct<a: long> into struct<a: double, b: string>, if the rules allow both changes.
 func (l *Layout) Grow(text string, rules Rules) (schema.Type, Notes) {
 	g := growth{Rules: rules, notes: Notes{Declared: maps.Clone(l.notes.Declared)}}
 	return g.finish(l.notes.compileField(l.typ, ""), text)
@@ -100,6 +102,7 @@ func typeOfValue(raw string) schema.Type {
 		return schema.Of(schema.Boolean)
 	}
 
+	// 1.5 is a double, 15 a long, and an integer of 20 digits a decimal. A number that is too large for those, such as 1e999, stays text.
 	isInteger := !strings.ContainsAny(raw, ".eE")
 	if _, err := strconv.ParseFloat(raw, 64); err == nil && !isInteger {
 		return schema.Of(schema.Double)
@@ -144,7 +147,8 @@ func (g *growth) growStruct(p *part, object, path string, depth int) {
 	}
 }
 
-// takeRoom reports whether a struct may get another member, and counts it. The first one has been counted with the struct.
+// takeRoom reports whether a struct may get another member, and counts it. The first one is free, since a struct with one scalar member
+// takes one column in a file, and that was counted when the struct was added.
 func (g *growth) takeRoom(p *part) bool {
 	if len(p.members) == 0 {
 		return true
@@ -162,6 +166,8 @@ func (g *growth) growList(p *part, array, path string, depth int) {
 			continue
 		}
 
+		// A list that has only been empty is guessed to have strings. Its first elements settle the type: [1, 2] makes it a list of longs,
+		// and [1, "a"] leaves the strings, which can store both.
 		if p.elem.guessed {
 			p.elem.guessed = false
 			if (g.Retypes || p.elem.isNew) && !isMixed(array) {

@@ -34,7 +34,8 @@ type Reader struct {
 	text     string
 	findings Findings
 	pool     pool
-	// pending has the elements of the lists that are not closed yet.
+	// pending is a stack with the elements of the lists and maps that are not closed yet. After the 3 in [[1], [2, 3]], it has [1], 2 and
+	// 3.
 	pending []connectors.Value
 }
 
@@ -42,6 +43,8 @@ type Reader struct {
 func (r *Reader) Recycle() { r.pool.recycle() }
 
 // Read converts a text to the type of a layout. What does not fit is NULL. Strings point into the text.
+//
+// For struct<a: long, b: long>, the text {"a": 1, "b": true, "c": 2} gives {a: 1, b: NULL}, with Misfit for b and NewMember for c.
 func (r *Reader) Read(l *Layout, text string) (connectors.Value, Findings) {
 	r.text, r.findings = text, 0
 	v, end := r.value(l.root, jsontext.Space(text, 0))
@@ -229,6 +232,8 @@ var powersOfTen = [exactDigits]float64{1, 1e1, 1e2, 1e3, 1e4, 1e5, 1e6, 1e7, 1e8
 
 // shortNumber reads a number that has at most exactDigits digits and no exponent. scale of its digits follow the point. end is -1 for any
 // other text, and for a negative zero.
+//
+// For example, -12.50 has the digits -1250 and the scale 2.
 func shortNumber(s string, i int) (digits int64, scale, end int) {
 	sign := int64(1)
 	if s[i] == '-' {

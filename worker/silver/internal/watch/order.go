@@ -77,6 +77,7 @@ func (wt *Watcher) compareFormats(w *decide.Work, column string) {
 			continue
 		}
 
+		// first is the stored meaning and pattern. If there are none yet, this value sets them.
 		if len(first) != 2 {
 			first = []string{format.meaning, format.pattern}
 			markChanged(w, memo.SequenceFormat.Put(&w.State.Findings, column, first))
@@ -125,6 +126,8 @@ func formatOf(text string, thorough bool) textFormat {
 }
 
 // numberFormat returns the format of a decimal number. Its pattern is the number of digits before the point.
+//
+// "10.5" and "99" both have the pattern 2, and sort correctly. A negative number has none, since "-1" sorts before "-2".
 func numberFormat(text string) (textFormat, bool) {
 	const digits, longDigits = "0123456789", 18
 	unsigned, isNegative := strings.CutPrefix(text, "-")
@@ -145,6 +148,9 @@ func numberFormat(text string) (textFormat, bool) {
 
 // timePattern returns a time that begins with its year, with zeros for its digits. It keeps the offset from UTC. A fraction at the very
 // end is left out, since a shorter one is a prefix of a longer one.
+//
+// 2025-01-31T10:00:00 and 2025-02-01T09:30:00.5 both give 0000-00-00T00:00:00. With a Z at the end they differ, since 00.5Z sorts before
+// 00Z.
 func timePattern(text string) string {
 	if strings.HasSuffix(text, "AM") || strings.HasSuffix(text, "PM") {
 		return ""

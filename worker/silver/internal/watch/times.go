@@ -114,6 +114,7 @@ func looksLikeCalendar(us, recordMs int64) bool {
 		return false
 	}
 
+	// Recover the digits from the microseconds: ten digits were read as seconds, and twelve as milliseconds.
 	for layout, unit := range map[string]int64{"2006010215": 1e6, "200601021504": 1e3} {
 		meant, err := time.Parse(layout, strconv.FormatInt(us/unit, 10))
 		if err == nil && us%unit == 0 && meant.Year() >= 2000 && meant.Before(sent.Add(year)) {
