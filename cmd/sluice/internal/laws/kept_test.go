@@ -26,6 +26,7 @@ var kept = map[string]struct{ features, history string }{
 	"filter of a quiet table":             {"lakehouse debezium by-source filter lifts-filter", "a1:put b1:draft b2:put step"},
 	"rebuild of an emptied table":         {"lakehouse generic by-topic by-value fresh-load", "a1:put step a1:delete"},
 	"type for one of several tables":      {"lakehouse events by-field misfits", "a1:put a2:put step a2:misfit"},
+	"the same after a copy of its rows":   {"lakehouse events by-field misfits no-bronze rebuild", "a1:put a2:put a2:misfit step"},
 	"filter that left no table":           {"lakehouse debezium by-source filter by-day lifts-filter", "a1:put b1:draft step"},
 	"filter that left no appended table":  {"lakehouse events by-field filter lifts-filter", "a1:put a2:draft step"},
 	"truncated record with a schema":      {"apache debezium-schemas one-table junk", "a1:put a1:junk"},

@@ -76,7 +76,7 @@ func (r *run) play(s scenario) error {
 	}
 
 	r.settle()
-	if s.features["typo"] {
+	if s.features.meet("typo by-topic|no-bronze") {
 		time.Sleep(slowestPoll) // Each task adds its tables to the fix, and sees those of the others at its next poll.
 	}
 	return r.checkLaws()

@@ -2,6 +2,7 @@ package watch
 
 import (
 	"fmt"
+	"path"
 	"regexp"
 	"slices"
 	"strconv"
@@ -12,6 +13,7 @@ import (
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/internal/notice"
+	"sluice.io/sluice/internal/sinkcatalog"
 	"sluice.io/sluice/worker/silver/admin"
 	"sluice.io/sluice/worker/silver/decide"
 	"sluice.io/sluice/worker/silver/evolve"
@@ -202,6 +204,10 @@ func tableOf(w *decide.Work) string {
 		if src := w.Events[i].Template().Source; src != nil && src.Table != "" {
 			return src.Table + "/"
 		}
+	}
+
+	if c.RoutesRows() && path.Base(c.SilverPath) == "${table}" { // The rows that a rebuild copies name no table.
+		return sinkcatalog.Unescape(path.Base(admin.Home(w.Table.Path))) + "/"
 	}
 	return ""
 }
