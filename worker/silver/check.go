@@ -87,6 +87,9 @@ func (m *Merger) adopt(snap *delta.Snapshot) error {
 	if err := m.checkPartition(snap); err != nil {
 		return err
 	}
+	if err := m.checkFilter(snap); err != nil {
+		return err
+	}
 	return m.checkRetention(snap)
 }
 

@@ -247,6 +247,9 @@ func (m *Merger) applyProperties(ctx context.Context) error {
 	if recorded, isNew := m.withRetention(conf); isNew && m.options.Role != Contributor {
 		conf, changed = recorded, true
 	}
+	if cleared, isNew := m.withoutRefusedFilter(conf); isNew {
+		conf, changed = cleared, true
+	}
 
 	conf, hasNewRecipe, err := m.withRecipes(conf)
 	if err != nil {

@@ -200,7 +200,7 @@ func (m *Merger) inheritLosses(ctx context.Context, old oldTable) error {
 
 	watch.NoteLosses(&old.state.Findings, losses)
 	m.Unsaved = watch.InheritLosses(&m.State.Findings, old.state.Findings) || m.Unsaved
-	return nil
+	return m.inheritDrops(old)
 }
 
 // SetBackError is ErrSetBack with its table.

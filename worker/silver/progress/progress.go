@@ -94,7 +94,7 @@ func writerOf(s *delta.Snapshot, connector string) string {
 			}
 		}
 
-		if merged > most {
+		if merged > most || best == "" { // A replacement that has got no row of a record has a writer too.
 			best, most = name, merged
 		}
 	}

@@ -71,6 +71,14 @@ func ReportGaps(board notice.Board, cfg *config.Sink, table *delta.Snapshot, top
 	}
 }
 
+// EndClosedGap ends the notice about the missing records of a topic if its table has no such gap. A GapWatch would do that only later.
+func EndClosedGap(board notice.Board, cfg *config.Sink, table *delta.Snapshot, topic string) {
+	key := gapKey(bronze.Gap{Topic: topic})
+	if len(openGaps(cfg, table, topic)[key]) == 0 {
+		board.Clear(key)
+	}
+}
+
 // gapNotice returns the notice about gaps that have the same key.
 func gapNotice(cfg *config.Sink, gaps []bronze.Gap, connectors []ownership.Connector) notice.Notice {
 	key, topic := gapKey(gaps[0]), gaps[0].Topic

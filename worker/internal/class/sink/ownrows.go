@@ -15,10 +15,12 @@ import (
 	"sluice.io/sluice/connectors/kafka"
 	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/internal/notice"
+	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/internal/class"
 	"sluice.io/sluice/worker/internal/sink/layout"
 	"sluice.io/sluice/worker/internal/sink/storedrows"
+	"sluice.io/sluice/worker/internal/taskkit/rebuildlog"
 	"sluice.io/sluice/worker/silver"
 	"sluice.io/sluice/worker/silver/admin"
 	"sluice.io/sluice/worker/silver/progress"
@@ -138,6 +140,12 @@ func (p *rebuildPlan) checkShortfalls(ctx context.Context, n class.Node, source 
 	if err != nil {
 		return err
 	}
+
+	wider := filterShortfalls(before.SilverFilter, source.Config.SilverFilter)
+	if receipt := rebuild.ReceiptIn(rebuildlog.Of(p.table)); receipt != nil && receipt.Rows.Filtered > 0 {
+		all = append(all, wider...) // The filter may have left no row that shows it.
+	}
+
 	all = slices.DeleteFunc(all, func(x smt.Shortfall) bool { return !x.Fatal && s.isUnknownColumn(n, x.Column) })
 	if len(all) == 0 {
 		return nil
@@ -148,10 +156,14 @@ func (p *rebuildPlan) checkShortfalls(ctx context.Context, n class.Node, source 
 		return err
 	}
 
+	// All filters have the same Shortfall, so one that was removed earlier must not excuse the removal of the present one.
+	earlier = slices.DeleteFunc(earlier, func(x smt.Shortfall) bool { return slices.Contains(wider, x) })
+
 	hasPurpose := !p.isRequested || len(p.patch) > 0 || source.IsStale() || silver.Fits(p.table, p.path, source.Config) != nil
 	unmet := slices.DeleteFunc(slices.Clone(all), func(x smt.Shortfall) bool { return hasPurpose && !x.Fatal && slices.Contains(earlier, x) })
 	if len(unmet) > 0 {
-		return refusef("this rebuild needs the raw records, but %s. %s", describeShortfalls(unmet), s.refillAdvice(ctx, n, p))
+		return refusef("this rebuild needs the raw records, but %s. %s", describeShortfalls(unmet),
+			p.filterAdvice(unmet)+s.refillAdvice(ctx, n, p))
 	}
 
 	p.warnings = append(p.warnings, "The rebuild does not undo earlier properties: "+describeShortfalls(all)+".")
@@ -186,9 +198,7 @@ func (s *connector) refillAdvice(ctx context.Context, n class.Node, p *rebuildPl
 		}
 	}
 
-	for _, name := range slices.Sorted(maps.Keys(p.patch)) {
-		words = append(words, name+"="+patchText(name, p.patch[name]))
-	}
+	words = append(words, patchWords(p.patch)...)
 	if own.Raw[config.ContinueKey] != "" { // The new table would import the old writer's rows again, and go on at its offsets.
 		words = append(words, own.KeyName(config.ContinueKey)+"=")
 	}
@@ -201,6 +211,14 @@ func (s *connector) refillAdvice(ctx context.Context, n class.Node, p *rebuildPl
 		effect = "All tables of the topic then keep their rows, get no more, and have a new table each"
 	}
 	return text + " To fill a new table from Kafka, run the following. " + effect + ":\n" + notice.Command(words...)
+}
+
+// patchWords returns a patch as arguments of sluice connector put --patch.
+func patchWords(patch rebuild.Patch) (words []string) {
+	for _, name := range slices.Sorted(maps.Keys(patch)) {
+		words = append(words, name+"="+patchText(name, patch[name]))
+	}
+	return words
 }
 
 // patchText returns a value of a rebuild.Patch for sluice connector put --patch, where the empty text removes the property.

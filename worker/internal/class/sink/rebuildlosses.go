@@ -36,7 +36,7 @@ func (p *rebuildPlan) checkLosses(ctx context.Context, restore Restore, source *
 	}
 
 	if receipt := rebuild.ReceiptIn(rebuildlog.Of(p.table)); p.usesOwnRows && receipt != nil && time.Now().Before(receipt.UndoUntil) {
-		p.warnf("This does not bring back what the last rebuild has converted or left out. --undo does, but only until the next rebuild.")
+		p.warnf("This starts from the result of the last rebuild, which --undo can then no longer take back.")
 	}
 
 	if source.HasNewKey() {
@@ -53,7 +53,7 @@ func (p *rebuildPlan) warnf(format string, args ...any) {
 	p.warnings = append(p.warnings, fmt.Sprintf(format, args...))
 }
 
-// checkForecast is checkLosses for the filter and the retention.
+// checkForecast is checkLosses for the filter, the retention and the types.
 func (p *rebuildPlan) checkForecast(ctx context.Context, source *storedrows.Source) error {
 	ctx, cancel := context.WithTimeout(ctx, forecastTimeout)
 	defer cancel()
@@ -78,8 +78,17 @@ func (p *rebuildPlan) checkForecast(ctx context.Context, source *storedrows.Sour
 			retentionAdvice(old, next), acceptLossAdvice)
 	}
 
-	if forecast != (rebuild.Account{}) {
-		p.warnf("These rows would go: %s%s.", bound, forecast)
+	if forecast.FiltersAll {
+		if err := p.checkEmptyResult(source); err != nil {
+			return err
+		}
+	}
+
+	if forecast.Account != (rebuild.Account{}) {
+		p.warnf("These rows would go: %s%s.", bound, forecast.Account)
+	}
+	if len(forecast.Unfit) > 0 {
+		p.warnf("Some values do not fit their types, so they become NULL and are kept in _rescued_data: %s%s.", bound, forecast.DescribeUnfit())
 	}
 	if next.MayDeleteMore(old) {
 		p.warnings = append(p.warnings, retentionWarning(ctx, p.table, old, next))

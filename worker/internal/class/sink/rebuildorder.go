@@ -36,6 +36,11 @@ func (p *rebuildPlan) storeOrder(ctx context.Context, n class.Node) error {
 	if origin != nil {
 		p.order.StoredMs = time.Now().UnixMilli()
 	}
+	if next.SilverFilter != present.SilverFilter && class.AllKnow(ctx, n, class.RebuildOrderVersion) {
+		p.order.Filter = next.SilverFilter
+	} else if isRebuilding {
+		p.order.Filter = rebuildlog.Of(p.table).Order().Filter
+	}
 
 	had := storedrows.PastRetention(p.table, present)
 	return rebuildlog.Edit(ctx, p.table.Table(), func(properties rebuildlog.Properties) {

@@ -4,10 +4,13 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"maps"
 	"math"
+	"regexp"
 	"slices"
 	"strings"
 
+	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/smt"
@@ -19,18 +22,75 @@ import (
 
 // This file says what a copy would do, before it is requested.
 
-// Forecast returns the rows that the filter and the retention would leave out of the copy. It reads the table only if there can be any.
-// After an error, it returns those that it has found.
-func (s *Source) Forecast(ctx context.Context) (rebuild.Account, error) {
+// Forecast is what a copy would lose.
+type Forecast struct {
+	// Account has the rows that the filter and the retention leave out.
+	rebuild.Account
+	// FiltersAll reports whether there are rows to copy, and the filter drops all of them.
+	FiltersAll bool
+	// Unfit counts the values that do not fit their types, by column.
+	Unfit map[string]int64
+}
+
+// maxUnfitColumns limits Forecast.Unfit.
+const maxUnfitColumns = 50
+
+// DescribeUnfit returns a text such as "3 of amount, 160 of zip".
+func (f Forecast) DescribeUnfit() string {
+	var texts []string
+	for _, column := range slices.Sorted(maps.Keys(f.Unfit)) {
+		texts = append(texts, fmt.Sprintf("%d of %s", f.Unfit[column], column))
+	}
+	return strings.Join(texts, ", ")
+}
+
+// Forecast reads the table, unless the copy can lose nothing. After an error, it returns what it has found.
+func (s *Source) Forecast(ctx context.Context) (Forecast, error) {
 	now := s.Config.Recipe()
-	filtersMore := slices.ContainsFunc(s.recipesOfRows(), func(had smt.Recipe) bool { return had.Filter != now.Filter || had.Unsure })
-	if s.Config.SilverRetention <= 0 && (now.Filter == "" || !filtersMore) {
-		return rebuild.Account{}, nil
+	mayLose := func(had smt.Recipe) bool {
+		isNew := func(before, after string) bool { return after != "" && (before != after || had.Unsure) }
+		return isNew(had.Filter, now.Filter) || isNew(had.Types, now.Types)
+	}
+	if s.Config.SilverRetention <= 0 && !slices.ContainsFunc(s.recipesOfRows(), mayLose) {
+		return Forecast{}, nil
 	}
 
-	p := &piece{onlyCounts: true}
+	p := &piece{onlyCounts: true, unfit: map[string]int64{}}
 	err := NewReader(s, slog.New(slog.DiscardHandler)).fill(ctx, p, math.MaxInt64)
-	return rebuild.Account{Filtered: p.filtered, Expired: p.expired, NewRetention: p.newRetention}, err
+	return Forecast{
+		Account:    rebuild.Account{Filtered: p.filtered, Expired: p.expired, NewRetention: p.newRetention},
+		FiltersAll: p.rows > 0 && p.filtered == p.rows,
+		Unfit:      p.unfit,
+	}, err
+}
+
+// countUnfit counts the values of a row that have become NULL for their type.
+func (p *piece) countUnfit(row connectors.Row) {
+	for _, rescued := range row.Rescued() {
+		name := row.Shape.Names[rescued.Column]
+		hasRoom := p.unfit[name] > 0 || len(p.unfit) < maxUnfitColumns
+		if hasRoom && row.Values[rescued.Column].State != connectors.Present {
+			p.unfit[strings.Clone(name)]++ // The memory of the batch is reused.
+		}
+	}
+}
+
+// filterColumn matches after.name and after['name'], and also whole strings, so that nothing is found within them.
+var filterColumn = regexp.MustCompile(`\bafter(?:\.\??(\w+)|\[\??['"]([^'"]+)['"])|"(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])*'`)
+
+// UnknownFilterColumn returns a column that the filter reads, but that the table lacks and no property can have added, or else "".
+func (s *Source) UnknownFilterColumn() string {
+	now := s.Config.Recipe()
+	columns := evolve.New(s.Table.Schema(), evolve.Policy{})
+	adding := fmt.Sprintln(now.Computed, now.Renames, now.Metadata, s.Config.SilverPartitionBy)
+	for _, match := range filterColumn.FindAllStringSubmatch(now.Filter, -1) {
+		name := match[1] + match[2]
+		if name != "" && columns.Named(name) < 0 && !strings.Contains(adding, name) {
+			return name
+		}
+	}
+
+	return ""
 }
 
 // RowsAtRisk returns the number of rows in some missing files, except for the files of which bronze certainly has all records.

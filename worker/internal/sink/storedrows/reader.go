@@ -110,6 +110,8 @@ type piece struct {
 	inBronze, filtered, expired, newRetention, missing int64
 	// onlyCounts is set for a forecast, which needs no changes.
 	onlyCounts bool
+	// unfit is Forecast.Unfit.
+	unfit map[string]int64
 	// next is the position after the last row that was read.
 	next int64
 }
@@ -316,7 +318,9 @@ func (r *Reader) addRow(p *piece, batch rows.Batch, i int) error {
 		p.expired++
 	case hasExpired:
 		p.newRetention++
-	case !p.onlyCounts:
+	case p.onlyCounts:
+		p.countUnfit(change.After)
+	default:
 		p.packer.Add([]connectors.Change{change})
 	}
 

@@ -193,6 +193,7 @@ func (table *silverTable) refetch(ctx context.Context, restored *delta.Snapshot,
 	}
 
 	sink.ReportGaps(run.env.Notices, run.cfg, offsets, topic, run.env.Runner.AllConnectors)
+	sink.EndClosedGap(run.env.Notices, run.cfg, offsets, topic)
 	return !bronze.IsBeingReset(offsets, topic), nil
 }
 

@@ -17,6 +17,8 @@ type Order struct {
 	Origin *Origin `json:"origin,omitempty"`
 	// StoredMs is set together with Origin.
 	StoredMs int64 `json:"stored_ms,omitempty"`
+	// Filter is silver.filter, if the request changes it.
+	Filter string `json:"filter,omitempty"`
 }
 
 // configTimeout is the time in which a request stores its configuration, after its Order.

@@ -40,6 +40,16 @@ func TestStoredProperties(t *testing.T) {
 	}
 }
 
+func TestOnlyTheFilterOfTheOrderIsRefused(t *testing.T) {
+	for configured, want := range map[string]string{"after.ok": "after.ok", "after.other": "", "": ""} {
+		p := Properties{"sluice.rebuild1.order": `{"filter":"after.ok"}`}
+		p.RefuseFilter(configured)
+		if got := p["sluice.rebuild1.refused-filter"]; got != want {
+			t.Errorf("with the filter %q, the refused one is %q, want %q", configured, got, want)
+		}
+	}
+}
+
 func TestStoredUndo(t *testing.T) {
 	golden := Properties{
 		"sluice.rebuild1.origin": `{"version":7,"offsets":{"t":{"1":5}},"history_dropped":"h","revert":{"a":null,"b":"x"},"config":"c",` +

@@ -13,6 +13,7 @@ import (
 	"sluice.io/sluice/worker/silver/decide"
 	"sluice.io/sluice/worker/silver/known"
 	"sluice.io/sluice/worker/silver/progress"
+	"sluice.io/sluice/worker/silver/state"
 )
 
 // maxDrops limits the conditions that the ledger remembers (D9).
@@ -49,9 +50,25 @@ func filterOf(c *config.Sink) (f filter) {
 	}
 
 	for _, text := range conditions {
-		f.conditions = append(f.conditions, fmt.Sprintf("%.6x", sha256.Sum256([]byte(text))))
+		f.conditions = append(f.conditions, conditionDigest(text))
 	}
 	return f
+}
+
+func conditionDigest(text string) string { return fmt.Sprintf("%.6x", sha256.Sum256([]byte(text))) }
+
+// InheritDrops gives a replacement what the findings of the old table say about the changes that a silver.filter has dropped.
+func InheritDrops(t *known.Table, old state.Findings, expression string) {
+	var cache, oldCache ledgerCache
+	l, dropped := cache.load(t.State.Findings), oldCache.load(old).Drops
+	for _, text := range conjuncts(expression) {
+		d := drop{Condition: conditionDigest(text)}
+		if slices.Contains(dropped, d) && !slices.Contains(l.Drops, d) && len(l.Drops) < maxDrops {
+			l.Drops = append(l.Drops, d)
+		}
+	}
+
+	t.Unsaved = cache.store(&t.State.Findings, l) || t.Unsaved
 }
 
 // token matches a string of CEL, a logical operator, or any other character that is not a space.

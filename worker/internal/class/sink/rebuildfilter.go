@@ -1,0 +1,65 @@
+package sink
+
+import (
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/connectors/smt"
+	"sluice.io/sluice/internal/notice"
+	"sluice.io/sluice/internal/rebuild"
+	"sluice.io/sluice/worker/internal/sink/storedrows"
+	"sluice.io/sluice/worker/internal/taskkit/advice"
+	"sluice.io/sluice/worker/internal/taskkit/rebuildlog"
+)
+
+// This file has the checks and the advice for a rebuild that changes the filter of an appended table.
+
+// filterShortfalls returns what the rows that have passed one filter lack for another.
+func filterShortfalls(had, now string) []smt.Shortfall {
+	return smt.Recipe{Filter: strings.TrimSpace(had)}.Shortfalls(smt.Recipe{Filter: strings.TrimSpace(now)})
+}
+
+// filtersIn returns the part of a patch that changes filters.
+func filtersIn(patch rebuild.Patch) rebuild.Patch {
+	filters := maps.Clone(patch)
+	maps.DeleteFunc(filters, func(name string, _ *string) bool { return config.PlainKey(name) != "silver.filter" })
+	return filters
+}
+
+// filterAdvice says how the table itself gets back the events that a filter has dropped, if it lacks any. Each sentence ends with a space.
+func (p *rebuildPlan) filterAdvice(unmet []smt.Shortfall) (text string) {
+	if !slices.Contains(unmet, filterShortfalls("false", "")[0]) {
+		return ""
+	}
+
+	name, origin := p.connector.Name, rebuildlog.Of(p.table).Origin()
+	canUndo := origin != nil && origin.Config == ConfigDigest(p.presentConfig()) &&
+		time.Now().Before(origin.KeptUntil(p.table.FileRetention()))
+	if canUndo && len(filtersIn(origin.Revert)) > 0 {
+		text = "To take back the last rebuild with its filter, run `" +
+			notice.Rebuild(p.table.Table().Bucket().URL(), p.path, name) + " --undo`. "
+	}
+	if !advice.IsOnlyCopy(p.table) {
+		return text
+	}
+
+	fetch := advice.Refetch(name, p.table)
+	if words := patchWords(filtersIn(p.patch)); len(words) > 0 {
+		fetch = notice.Command(append([]string{"sluice", "connector", "put", name, "--patch"}, words...)...) + " && " + fetch
+	}
+	return text + "To fetch the dropped events from Kafka into this table, run `" + fetch + "`. "
+}
+
+// checkEmptyResult handles a filter that drops all rows which a forecast has read. It returns a *Refusal if a name seems misspelt.
+func (p *rebuildPlan) checkEmptyResult(source *storedrows.Source) error {
+	const fact = "silver.filter matches none of the checked rows of which the table has the only copy"
+	if column := source.UnknownFilterColumn(); column != "" && !p.dropsRows {
+		return refusef("%s, and the table has no column %s. Correct the filter. %s", fact, column, acceptLossAdvice)
+	}
+
+	p.warnf("%s.", fact)
+	return nil
+}

@@ -1,0 +1,12 @@
+package rebuildlog
+
+// RefusedFilterProperty has the silver.filter of a rebuild that has not replaced the table.
+const RefusedFilterProperty = "sluice.rebuild1.refused-filter"
+
+// RefuseFilter keeps the configured filter from the old table if it was set for the Order, which has failed. It stays in the
+// configuration, and would otherwise drop new events from a table that the user believes to be unchanged.
+func (p Properties) RefuseFilter(configured string) {
+	if configured != "" && configured == p.Order().Filter {
+		p[RefusedFilterProperty] = configured
+	}
+}
