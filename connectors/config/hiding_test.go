@@ -91,3 +91,14 @@ func TestBronzeCannotExcludeAnyPartOfAConfiguredKey(t *testing.T) {
 		}
 	}
 }
+
+func TestSilverExcludesTheColumnsOfBothLists(t *testing.T) {
+	t.Parallel()
+	s, err := Parse(sinkWith("silver.columns.exclude=mail bronze.columns.exclude=phone"), Defaults{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := s.tableStages()[ExcludeKey]; got != "mail,phone" {
+		t.Errorf("silver excludes %q", got)
+	}
+}

@@ -374,3 +374,18 @@ func TestTheAdvisedApprovalEndsTheHoldOfAColumnThatHasMoved(t *testing.T) {
 	o.run(0, "table cat silver/users", "old-1", "new-2", "!pin-")
 	o.until("connector list", `shop .*\bok\b`)
 }
+
+func TestEveryColumnOfAStoredKeyMustStayInBronze(t *testing.T) {
+	t.Parallel()
+	o, b := newOperator(t)
+	b.Topic("shop.acme.users", 1)
+	user := tenantUser("acme", 1, "555-0101")
+	user.Key = []byte(`{"id":1,"phone":"555-0101"}`)
+	b.Put(user)
+	o.run(0, "connector create shop commit.interval.ms=10 topics=shop.acme.users")
+	o.until("table list", `silver/shop.acme.users +\d+ +1 `)
+
+	for _, column := range []string{"id", "phone"} {
+		o.run(1, "connector put shop --patch bronze.columns.exclude="+column, "key column "+column+" of silver/shop.acme.users")
+	}
+}

@@ -273,3 +273,22 @@ func TestFixesOfTypesKeepEachOther(t *testing.T) {
 		t.Errorf("a plain list has not replaced the declared types: %s", got)
 	}
 }
+
+// The offsets table is still there from the first time without bronze, but it is out of date.
+func TestBronzeThatIsLeftASecondTimeIsStillNeeded(t *testing.T) {
+	s := newClicks(t)
+	s.run(0, "connector create clicks"+withoutBronze)
+	s.awaitRows("silver/clicks", 4)
+	s.run(0, "connector stop clicks")
+	s.until("connector status clicks", "STOPPED")
+
+	s.run(0, "connector put clicks --patch bronze.enabled=true")
+	s.run(0, "connector resume clicks")
+	s.click(4, 6)
+	s.awaitRows("silver/clicks", 6)
+
+	s.run(0, "connector stop clicks")
+	s.until("connector status clicks", "STOPPED")
+	s.run(0, "connector put clicks --patch bronze.enabled=false")
+	s.run(1, "table drop bronze/clicks --yes", "still needs bronze/clicks")
+}

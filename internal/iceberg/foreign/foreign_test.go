@@ -83,3 +83,19 @@ func FuzzControlEvent(f *testing.F) {
 		}
 	})
 }
+
+func TestAnEmptyPartitionValueDoesNotBecomeNull(t *testing.T) {
+	table, err := Parse([]byte(`{"format-version":2,
+		"schemas":[{"fields":[{"id":1,"name":"region","type":"string"},{"id":2,"name":"id","type":"long"}]}],
+		"partition-specs":[{"fields":[{"source-id":1,"transform":"identity"}]}]}`), false)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	for value, want := range map[any]string{"eu": "<nil>", nil: "<nil>", "": "rows with an empty region"} {
+		_, err := table.fileOf(recordOf("file_format", "PARQUET", "partition", recordOf("p", value)), table.spec(0))
+		if !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("%#v: the error is %v, want %s", value, err, want)
+		}
+	}
+}

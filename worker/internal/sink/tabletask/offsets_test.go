@@ -73,3 +73,22 @@ func TestStoredOffsetsReplaceAnExpiredVersion(t *testing.T) {
 		}
 	}
 }
+
+// Refetched records lie below the merged offsets, so those do not show whether silver has them.
+func TestBronzeIsNeededUntilItsRefetchedRecordsAreMerged(t *testing.T) {
+	const app, reset = "sluice/c/bronze/t", "sluice-reset1/t/0/1/"
+	for version, want := range map[int64]map[int32]int64{1: nil, 2: {0: 9}} {
+		lake := mem.New("lake")
+		source := tableWithTxns(t, lake, "bronze/t", map[string]int64{"sluice/c/t/0": 9, reset + "stored-0": 3, reset + "done": 2})
+		tableWithTxns(t, lake, "silver/t", map[string]int64{app: version, app + "#offsets": version, app + "#offset:t:0": 9})
+		cfg := &config.Sink{Name: "c", SilverEnabled: true, SilverPath: "silver/t"}
+
+		got, err := layout.Of(cfg, "t").MergedOffsets(t.Context(), source)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if !maps.Equal(got, want) {
+			t.Errorf("after the merge of version %d, retention may delete up to %v, want %v", version, got, want)
+		}
+	}
+}
