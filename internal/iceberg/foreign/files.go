@@ -86,10 +86,10 @@ func (t *Table) fileOf(r record, spec []specField) (File, error) {
 	// partitions of day(at).
 	var values []connectors.Value
 	for _, p := range t.partitions {
-		i := slices.Index(spec, p.specField)
+		i := slices.IndexFunc(spec, func(old specField) bool { return old.SourceID == p.SourceID && old.Transform == p.Transform })
 		if i < 0 || partAt(t.parts, p.source.Indexes).substitute != nil {
 			f.spansPartitions = true
-			return f, nil
+			return f, t.checkEmptyPartitions(&f, r, spec)
 		}
 		values = append(values, partitionValue(p.Transform, partition[i], p.column.Type))
 	}
@@ -97,6 +97,34 @@ func (t *Table) fileOf(r record, spec []specField) (File, error) {
 	var err error
 	f.Partition, err = t.partitionWith(f.URL, values)
 	return f, err
+}
+
+// checkEmptyPartitions refuses a file that spans partitions if its manifest entry shows an empty text in a partition column. The rewrite
+// would find that too, but only after the old writer has been stopped.
+func (t *Table) checkEmptyPartitions(f *File, entry record, spec []specField) error {
+	values, lower := field[record](entry, "partition").values, byField(entry, "lower_bounds")
+	for _, p := range t.partitions {
+		hasOnlyNulls := f.Values[slices.Index(t.leafIDs, p.SourceID)] == 0
+		if p.source.Type.Kind != schema.String || hasOnlyNulls {
+			continue
+		}
+
+		// Bounds and truncate partitions may shorten a text, but never to nothing.
+		hasEmpty := lower[p.SourceID] == ""
+		for i, old := range spec {
+			hasEmpty = hasEmpty || (old.SourceID == p.SourceID && values[i] == "")
+		}
+		if hasEmpty {
+			return emptyPartition(f.URL, p.column.Name)
+		}
+	}
+
+	return nil
+}
+
+func emptyPartition(url, column string) error {
+	return unsupportedf("%s has rows with an empty %s, which Delta would read as NULL: with the old table's engine, give those rows another "+
+		"value or drop that partition field", url, column)
 }
 
 // partitionWith returns the partition of some rows in a file, given a value for each of PartitionBy.
@@ -109,8 +137,7 @@ func (t *Table) partitionWith(url string, values []connectors.Value) (delta.Part
 			return delta.Partition{}, unsupportedf("%s: %v: drop the partition field %s", url, err, column.Name)
 		}
 		if isNull && v.State == connectors.Present {
-			return delta.Partition{}, unsupportedf("%s has rows with an empty %s, which Delta would read as NULL: give those rows another "+
-				"value, or drop that partition field", url, column.Name)
+			return delta.Partition{}, emptyPartition(url, column.Name)
 		}
 
 		texts = append(texts, delta.PartitionValue{Name: columnar.PhysicalName(column, columnar.MapName), Value: text, Null: isNull})

@@ -2,6 +2,7 @@ package foreign
 
 import (
 	"fmt"
+	"regexp"
 	"strings"
 	"testing"
 )
@@ -96,6 +97,76 @@ func TestAnEmptyPartitionValueDoesNotBecomeNull(t *testing.T) {
 		_, err := table.fileOf(recordOf("file_format", "PARQUET", "partition", recordOf("p", value)), table.spec(0))
 		if !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("%#v: the error is %v, want %s", value, err, want)
+		}
+	}
+}
+
+// partitionedBy returns a table with the fields of its default spec and of an earlier one, each of which is NAME:SOURCE:TRANSFORM.
+func partitionedBy(t *testing.T, present, earlier string) *Table {
+	t.Helper()
+	spec := func(text string) string {
+		return regexp.MustCompile(`([^,:]+):(\d+):([^,]+)`).ReplaceAllString(text, `{"name":"$1","source-id":$2,"transform":"$3"}`)
+	}
+
+	table, err := Parse(fmt.Appendf(nil, `{"format-version":2,"last-column-id":9,"schemas":[{"fields":[
+		{"id":1,"name":"region","type":"string"},{"id":2,"name":"tod","type":"time"},{"id":3,"name":"key","type":"uuid"},
+		{"id":4,"name":"key_","type":"date"},{"id":5,"name":"a","type":{"type":"struct","fields":[{"id":6,"name":"b","type":"string"}]}}]}],
+		"partition-specs":[{"fields":[%s]},{"spec-id":1,"fields":[%s]}]}`, spec(present), spec(earlier)), true)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return table
+}
+
+func TestManifestShowsAnEmptyPartitionValueBeforeTheRewrite(t *testing.T) {
+	for name, c := range map[string]struct {
+		spec, empty       string
+		value, lowerBound any
+		column, nulls     int64
+	}{
+		"in the partition":          {spec: "region:1:identity", value: "", empty: "region"},
+		"in a truncated partition":  {spec: "r:1:truncate[2]", value: "", empty: "region"},
+		"in the bounds":             {spec: "k:4:day", column: 1, lowerBound: "", empty: "region"},
+		"in the bounds of a member": {spec: "k:4:day", column: 6, lowerBound: "", empty: "a.b"},
+		"other values":              {spec: "region:1:identity", value: "eu", column: 1, lowerBound: "eu"},
+		"NULL":                      {spec: "region:1:identity"},
+		"bounds without values":     {spec: "k:4:day", column: 1, lowerBound: "", nulls: 3},
+		"in a dropped column":       {spec: "gone:9:identity", value: "", column: 9, lowerBound: ""},
+	} {
+		table := partitionedBy(t, "tod:2:identity,region:1:identity,a.b:6:identity", c.spec)
+		metric := func(value any) []any { return []any{recordOf("key", c.column, "value", value)} }
+		_, err := table.fileOf(recordOf("file_format", "PARQUET", "record_count", int64(3), "partition", recordOf("p", c.value),
+			"null_value_counts", metric(c.nulls), "lower_bounds", metric(c.lowerBound)), table.spec(1))
+
+		want := "<nil>"
+		if c.empty != "" {
+			want = "rows with an empty " + c.empty
+		}
+		if !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("%s: the error is %v, want %s", name, err, want)
+		}
+	}
+}
+
+func TestColumnsWithAnotherNameInTheCatalog(t *testing.T) {
+	newName := regexp.MustCompile(`(\S+) in the catalog`)
+	for _, c := range []struct{ present, earlier, want string }{
+		{"region:1:identity,key__day:4:day,key_bucket:3:bucket[4]", "", ""},
+		{"tod:2:identity,key:3:identity", "", "tod_ key__"},
+		{"", "tod:2:identity", "tod_"},
+		{"clock:2:identity", "", ""},
+		{"", "region:9:identity", "region_"},
+		{"a.b:6:identity", "", "a.b_"},
+	} {
+		var names []string
+		for _, sentence := range partitionedBy(t, c.present, c.earlier).Differences {
+			if found := newName.FindStringSubmatch(sentence); found != nil {
+				names = append(names, found[1])
+			}
+		}
+
+		if got := strings.Join(names, " "); got != c.want {
+			t.Errorf("%+v: the new names are %q", c, got)
 		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"sluice.io/sluice/connectors/columnar"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/smt"
 )
@@ -77,6 +78,7 @@ type Snapshot struct {
 }
 
 type specField struct {
+	Name      string
 	SourceID  int32 `json:"source-id"`
 	Transform string
 }
@@ -118,7 +120,12 @@ func Parse(metadata []byte, isMapped bool) (*Table, error) {
 	if err := t.readMapping(); err != nil {
 		return nil, err
 	}
-	return t, t.addPartitions()
+	if err := t.addPartitions(); err != nil {
+		return nil, err
+	}
+
+	t.noteCatalogNames()
+	return t, nil
 }
 
 // Current returns the current snapshot, or nil.
@@ -173,4 +180,43 @@ func (t *Table) addPartitions() error {
 	}
 
 	return nil
+}
+
+// noteCatalogNames adds a difference for each column to whose name package export will append underscores (yieldToKeptSpecs and
+// renameAmbiguous). For example, a partition column tod of the type time gets a new ID, and the old partition field keeps the name tod.
+func (t *Table) noteCatalogNames() {
+	for i := range t.Stored.Fields {
+		column := &t.Stored.Fields[i]
+		if name := t.catalogName(column, column.Name); name != column.Name {
+			t.Differences = append(t.Differences, fmt.Sprintf("The column %s is called %s in the catalog while the old writer's snapshots "+
+				"exist, because their partition field keeps its name. Change the queries that use it.", column.Name, name))
+		}
+	}
+
+	for _, p := range t.partitions {
+		if p.Transform == identity && len(p.source.Indexes) > 1 {
+			name := t.catalogName(&p.column, p.column.Name+"_")
+			t.Differences = append(t.Differences, fmt.Sprintf("The partition %s adds the column %s in the catalog.", p.source.Name, name))
+		}
+	}
+}
+
+// catalogName appends underscores to a name for a column until it belongs neither to another column nor to a partition field of another.
+func (t *Table) catalogName(column *schema.Field, name string) string {
+	taken := map[string]bool{}
+	for _, other := range t.Stored.Fields {
+		taken[other.Name] = other.Name != column.Name
+	}
+
+	id, _ := columnar.ColumnID(column)
+	for _, s := range t.Specs {
+		for _, f := range s.Fields {
+			taken[f.Name] = taken[f.Name] || f.SourceID != id
+		}
+	}
+
+	for taken[name] {
+		name += "_"
+	}
+	return name
 }

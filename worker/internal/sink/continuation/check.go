@@ -98,13 +98,25 @@ func (t *tally) compare(f *foreign.File) error {
 }
 
 // checkCopy reads the files in the lake that were made from an original, with the columns of the new table. It refuses them unless they
-// have as many rows and values as the old table's statistics say.
+// have as many rows and values as the old table's statistics say, and the generated values that new rows would get.
 func (c *copier) checkCopy(ctx context.Context, t *oldTable, f *foreign.File, copies []*delta.Add) error {
+	generated, err := t.generatedChecks(c.cfg.At(t.path))
+	if err != nil {
+		return err
+	}
+
 	leaves := foreign.Leaves(t.columns.Fields)
 	counted := &tally{columns: t.columns, leaves: leaves, values: make([]int64, len(leaves))}
 	for _, add := range copies {
 		key := t.path + "/" + add.Path
-		err := c.count(ctx, key, add, counted)
+		err := c.readCopy(ctx, key, add, t.columns, func(b columnar.Batch) error {
+			counted.add(b, add.PartitionValues)
+			return generated.compare(b, f)
+		})
+		if isRefusal(err) {
+			return err
+		}
+
 		if isDamage(err) {
 			return refusef("the copy of %s at %s cannot be read (%v): check the original and the object storage, and restart the connector's "+
 				"tasks to copy it again", f.URL, key, err)
@@ -117,7 +129,7 @@ func (c *copier) checkCopy(ctx context.Context, t *oldTable, f *foreign.File, co
 	return counted.compare(f)
 }
 
-func (c *copier) count(ctx context.Context, key string, add *delta.Add, counted *tally) error {
+func (c *copier) readCopy(ctx context.Context, key string, add *delta.Add, columns schema.Schema, read func(columnar.Batch) error) error {
 	info, err := c.lake.Stat(ctx, key)
 	if err != nil {
 		return err
@@ -130,8 +142,5 @@ func (c *copier) count(ctx context.Context, key string, add *delta.Add, counted 
 	if err != nil {
 		return err
 	}
-	return c.decode(ctx, content, counted.columns, func(b columnar.Batch) error {
-		counted.add(b, add.PartitionValues)
-		return nil
-	})
+	return c.decode(ctx, content, columns, read)
 }

@@ -75,6 +75,15 @@ type progress struct {
 
 func (p progress) isComplete() bool { return p.origin != nil && len(p.pending) == 0 }
 
+// describe returns sentences about the tables that were created. They must suit both a new connector and the one that has made the copy,
+// because sluice connector create asks for them when its connector already exists.
+func (p progress) describe() string {
+	copied := slices.DeleteFunc(slices.Clone(p.origin.Tables), func(path string) bool { return slices.Contains(p.pending, path) })
+	return fmt.Sprintf("The old rows have already been copied to %s, at the offsets %s. The connector goes on with that copy, and does not "+
+		"copy them again. If you want a new copy, first take all steps of the way back in docs/migrating.md, including sluice table drop.",
+		strings.Join(copied, ", "), offsets{topics: p.origin.Topics})
+}
+
 // tablesOf returns the paths of the silver tables of a topic that may continue others.
 func tablesOf(cfg *config.Sink, topic string) []string {
 	paths := cfg.IcebergTables()
@@ -137,8 +146,15 @@ func (s Sink) Check(ctx context.Context, lake store.Bucket, client *kafka.Client
 	if err != nil { // A lake that is down must not prevent changes.
 		return nil
 	}
+
+	add := func(text string, isNote bool) {
+		out = append(out, config.Problem{Key: cfg.KeyName(config.ContinueKey), Reason: cfg.Reword(text), Note: isNote})
+	}
+	if p.origin != nil {
+		add(p.describe(), true)
+	}
 	if p.isComplete() {
-		return nil
+		return out
 	}
 
 	plan, err := h.survey(ctx, p)
@@ -147,9 +163,6 @@ func (s Sink) Check(ctx context.Context, lake store.Bucket, client *kafka.Client
 		problems = append(problems, err)
 	}
 
-	add := func(text string, isNote bool) {
-		out = append(out, config.Problem{Key: cfg.KeyName(config.ContinueKey), Reason: cfg.Reword(text), Note: isNote})
-	}
 	if len(plan.tables) > 0 {
 		add(plan.describe(), true)
 	}
@@ -209,8 +222,8 @@ func (p plan) describe() string {
 // differences returns sentences about what goes beyond a copy of the files under the configured settings.
 func (t *oldTable) differences() (sentences []string) {
 	if n := t.rewrites.Load(); n > 0 {
-		sentences = append(sentences, fmt.Sprintf("It rewrites %d of them, which have earlier columns, names, types or partitions. The values "+
-			"of dropped columns are left out.", n))
+		sentences = append(sentences, fmt.Sprintf("It rewrites %d of them, which have earlier columns, names, types or partitions. If a column "+
+			"was dropped, its values are left out.", n))
 	}
 	if t.iceberg != nil {
 		sentences = append(sentences, t.iceberg.Differences...)

@@ -118,6 +118,9 @@ func isDamage(err error) bool {
 
 // unreadable returns the error for an original that could not be read.
 func unreadable(url string, err error) error {
+	if isRefusal(err) { // It already names the file.
+		return err
+	}
 	if isDamage(err) {
 		return refusef("%s: %v: rewrite or remove that file", url, err)
 	}

@@ -266,6 +266,22 @@ func TestProgressOfASwitchWithSeveralTables(t *testing.T) {
 	}
 }
 
+func TestCheckReportsAnEarlierCopy(t *testing.T) {
+	f := newFixture(t, false)
+	origin := continued.Origin{Tables: []string{"silver/t"}, Topics: map[string]continued.Topic{"t": {Offsets: map[int32]int64{0: 40, 1: 7}}}}
+	_, err := delta.Create(t.Context(), f.lake, "silver/t", delta.CreateOptions{
+		Schema:        f.asDelta().columns,
+		Configuration: map[string]string{continued.Property: origin.Encode()},
+	})
+	f.must(err)
+
+	const want = "already been copied to silver/t, at the offsets t:0=40, t:1=7"
+	got := Sink{Config: f.handover().cfg}.Check(t.Context(), f.lake, nil, []string{"t"})
+	if len(got) != 1 || !got[0].Note || !strings.Contains(got[0].Reason, want) {
+		t.Errorf("the check reports %+v, want a note with %q", got, want)
+	}
+}
+
 // olderCluster has a node of release 0.7.
 type olderCluster struct{}
 

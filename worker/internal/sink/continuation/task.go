@@ -16,6 +16,7 @@ import (
 	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/continued"
+	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/commit"
@@ -72,7 +73,9 @@ func (s Sink) switchOver(ctx context.Context, task *class.Task, topics []string)
 	err = h.createTables(ctx, task)
 	if isRefusal(err) {
 		reasons := strings.ReplaceAll(err.Error(), "\n", ". Also, ")
-		return commit.Permanent(fmt.Errorf("%s: %s", config.ContinueKey, cfg.Reword(reasons)))
+		restart := notice.Command("sluice", "connector", "restart", cfg.Name, "--tasks", "--failed")
+		return commit.Permanent(fmt.Errorf("%s: %s. If the task remains failed after that, run: %s", config.ContinueKey, cfg.Reword(reasons),
+			restart))
 	}
 	return class.BrokerError(err)
 }
