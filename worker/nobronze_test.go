@@ -199,6 +199,7 @@ func switchBronzeOffAndOn(t *testing.T, settings, tables []string) {
 		t.Errorf("silver has kept its first file: %t; bronze has %d rows", kept, c.nodes[0].rows())
 	}
 
+	c.awaitOffsets(30)
 	c.stop()
 	c.deleteRecords(30)
 	c.configure("bronze.enabled", "true")

@@ -14,12 +14,14 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/columnar"
+	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/internal/testkit/broker"
 	"sluice.io/sluice/internal/testkit/proc"
+	"sluice.io/sluice/worker/internal/sink/layout"
 )
 
 const visitsTable = "silver/" + topic
@@ -230,4 +232,23 @@ func (c *eventCluster) deleteRecords(rounds int64) {
 			c.Fatal(err)
 		}
 	}
+}
+
+// awaitOffsets waits until the stored offsets have passed some rounds. A topic with several tables commits them after the rows, so a task
+// that is taken away in between needs those records again.
+func (c *eventCluster) awaitOffsets(rounds int64) {
+	cfg, err := config.Parse(c.sink.Named().Config, config.Defaults{})
+	if err != nil {
+		c.Fatal(err)
+	}
+
+	want := map[int32]int64{}
+	for partition := range int32(len(c.shares)) {
+		want[partition] = rounds * c.shares[partition]
+	}
+
+	proc.Eventually(c.T, time.Minute, fmt.Sprint("the offsets ", want), func() (bool, string) {
+		passed, err := layout.Of(cfg, topic).PassedOffsets(layout.In(c.Context(), c.lake))
+		return maps.Equal(passed, want), fmt.Sprint(passed, err)
+	})
 }
