@@ -136,8 +136,9 @@ func (c generatedCheck) firstDifference(b columnar.Batch, f *foreign.File) (stri
 			return "", err
 		}
 		if computed.State == connectors.Present && !sameValue(computed, old) {
-			return fmt.Sprintf("the generated column %s is %s where %s is %s, but a new row would get %s", c.columns.Fields[c.column].Name,
-				textOf(old), c.columns.Fields[c.source].Name, textOf(source), textOf(computed)), nil
+			// The text names no values, because it becomes the task's trace, which no erasure reaches.
+			return fmt.Sprintf("the generated column %s has another value than a new row with the same %s would get",
+				c.columns.Fields[c.column].Name, c.columns.Fields[c.source].Name), nil
 		}
 	}
 

@@ -66,14 +66,14 @@ func TestOldGeneratedValuesMustAgreeWithNewOnes(t *testing.T) {
 		at, value, settings, refusal string
 	}{
 		{"HOUR(at)", schema.Integer, at, "1", "", ""},
-		{"HOUR(at)", schema.Integer, at, "20", "", "is 20 where at is 2026-12-31T01:59:00.000000Z, but a new row would get 1."},
+		{"HOUR(at)", schema.Integer, at, "20", "", "at_day has another value than a new row with the same at would get."},
 		{"HOUR(at)", schema.Integer, at, "20", "silver.columns.computed={'at_day':20}", ""},
 		{"HOUR(at)", schema.Integer, at, "", "", ""},
 		{"YEAR(at)", schema.Long, "1499-12-30T00:00:00Z", "1500", "", ""},
 		{"DATE_FORMAT(at, 'yyyyMMdd')", schema.String, at, "20261231", "", ""},
 		{"DATE_FORMAT(at, 'yyyyMMdd')", schema.String, at, "20261230", "", "compute at_day in that zone"},
 		{"CAST(at AS DATE)", schema.Date, "1969-12-31T23:59:59Z", "1969-12-31", "", ""},
-		{"CAST(at AS DATE)", schema.Date, at, "2026-12-30", "", "would get 2026-12-31"},
+		{"CAST(at AS DATE)", schema.Date, at, "2026-12-30", "", "another time zone"},
 		{"CAST(at AS DATE)", schema.Date, at, "2026-12-31", byDay, ""},
 		{"CAST(at AS DATE)", schema.String, at, "2026-12-31", byDay, ""},
 		{"CAST(at AS DATE)", schema.Date, at, "2026-12-30", byDay, "remove silver.partition.by"},
