@@ -178,3 +178,55 @@ func TestEarlierLettersAreOpen(t *testing.T) {
 	n.until(c.own+"/tasks", `"kind":"table"`)
 	c.retry(`"missing":1`)
 }
+
+// The deletes arrive while db.us has only dead letters, and so does not exist.
+func TestRetryRestoresNoRowThatWasDeletedWithoutARoute(t *testing.T) {
+	t.Parallel()
+	lsn := 0
+	event := func(op string, id int, region string) string {
+		lsn += 10
+		e := cdctest.Event{Op: op, After: fmt.Sprintf(`{"id":%d,"region":%q}`, id, region), LSN: lsn}
+		if op == "d" {
+			e.Before, e.After = e.After, ""
+		}
+		return idKey(id) + "|" + e.String()
+	}
+
+	_, n := icebergExample{
+		name: "ord",
+		props: ".tables=db.eu,db.us .tables.route-field=region .table.db.eu.route-regex=eu .table.db.us.route-regex=us " +
+			".table.db.eu.id-columns=id .table.db.us.id-columns=idd errors.tolerance=all" + icebergTransform + "DebeziumTransform",
+		records: []string{
+			event("c", 1, "us"), idKey(1) + "|",
+			event("c", 2, "us"), event("d", 2, ""),
+			event("c", 3, "us"), event("d", 3, ""), idKey(3) + "|", event("c", 3, "eu"),
+			event("c", 4, "us"), event("c", 4, "eu"), event("d", 4, "eu"), idKey(4) + "|", // This tombstone is only for db.eu.
+			event("c", 5, "us"), idKey(5) + "|", event("c", 5, "us"),
+			event("c", 6, "us"), event("d", 6, ""), event("c", 6, "us"),
+			event("c", 7, "eu"),
+		},
+	}.startAlone(t)
+	n.awaitSelected(t, "ord/db.eu", selectedIDs("[[3],[7]]"))
+
+	c := &letterCase{testNode: n, own: "/sluice/v1/connectors/ord"}
+	n.until(c.own+"/letters", `{"open":8,`)
+	n.call("PATCH", "/connectors/ord/config", object("iceberg.table.db.us.id-columns", "id"), 200)
+	c.retry(`"resolved":8`)
+	n.awaitSelected(t, "ord/db.us", selectedIDs("[[4],[5],[6]]"))
+	n.awaitSelected(t, "ord/db.eu", selectedIDs("[[3],[7]]"))
+	n.until(c.own+"/letters", `{"open":0,`)
+}
+
+func TestRetryRestoresNoRowWhoseTombstonePrecededTheFirstRow(t *testing.T) {
+	t.Parallel()
+	b := broker.Start(t)
+	n := startNode(t, b.Servers(), nil)
+	c := newLetterCase(n, b, "t", "silver.filter", "int(after.v) > 0")
+	b.Put(c.event("c", 1, "a", true), c.event("c", 2, "b", true), broker.Rec("t", 0, idKey(1), ""), c.event("c", 3, "3", true))
+	c.awaitRows("silver/t", `[{"v":"3"}]`)
+	n.until(c.own+"/letters", `{"open":2,`)
+
+	n.call("PATCH", "/connectors/t/config", `{"silver.filter": null}`, 200)
+	c.retry(`"resolved":2`)
+	c.awaitRows("silver/t", `[{"v":"b"},{"v":"3"}]`)
+}

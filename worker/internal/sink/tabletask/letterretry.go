@@ -31,6 +31,8 @@ type letterRetry struct {
 	changes      letters.Set            // those with a change of a table
 	held         map[string]letters.Set // by table: those that only a rebuild can apply
 	why          map[string]string
+	// admitted has the keys of the retried records that each table has taken in the current merge.
+	admitted map[tableKey]bool
 }
 
 // lettersFeed returns the feed of retried records. Its progress is the time of the last merge, and only serves to fence it (D2).
@@ -167,6 +169,14 @@ func (s *letterStates) retryFromBronze(ctx context.Context, input *bronzeInput, 
 	o.From, o.To = wanted.Span()
 	feed := lettersFeed(input.path)
 	merge := s.newRetryMerge(func(ctx context.Context, packs []*packed.Pack) error {
+		tombstones, err := s.laterTombstones(ctx, in, topic, packs)
+		if err != nil {
+			return err
+		}
+
+		packer := packed.Packer{Unpacked: s.run.mergesUnpacked()}
+		packer.Add(tombstones)
+		packs = append(packs, packer.Take()...)
 		return s.run.tables.merge(ctx, batchesOf(feed, nextRetryVersion(s.run.router.progress(feed)), packs))
 	})
 
@@ -212,6 +222,8 @@ func (m *retryMerge) flush(ctx context.Context) error {
 	if len(packs) == 0 {
 		return nil
 	}
+
+	m.retry.admitted = map[tableKey]bool{}
 	return m.merge(ctx, packs)
 }
 
@@ -220,8 +232,14 @@ func (r *letterRetry) admit(m *trackedMerger, batches []silver.Batch) []silver.B
 	batches = slices.Clone(batches)
 	for i := range batches {
 		batches[i].Pack = batches[i].Pack.Filter(func(c *connectors.Change) bool {
+			key := tableKey{m.path, recordKeyOf(c.Record)}
+			if c.Kind == connectors.Tombstone && !r.changes.Has(letters.PlaceOf(c.Record)) { // It is one of laterTombstones.
+				return r.admitted[key]
+			}
+
 			why := m.whyNotLate(c)
 			if why == "" || r.readsLetters { // refuseSplit has decided about those
+				r.admitted[key] = true
 				return true
 			}
 			if r.held[m.path] == nil {
