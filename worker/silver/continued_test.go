@@ -121,3 +121,27 @@ func TestEachContinuedColumnKeepsItsTypeAndItsWallClock(t *testing.T) {
 		x.rebuildWith([]string{partitions}, event)
 	}
 }
+
+func TestFixOfAMemberKeepsTheRestOfAContinuedStruct(t *testing.T) {
+	t.Parallel()
+	field := func(name string, of schema.Type) schema.Field {
+		return schema.Field{Name: name, Type: of, Nullable: true}
+	}
+	user := schema.StructOf(field("age", schema.Of(schema.Long)), field("born", schema.Of(schema.Date)))
+	old := silver.OldTable{Origin: continued.Origin{Entry: "uuid"}}
+	old.Columns.Fields = []schema.Field{field("u", user)}
+
+	x := newDaily(t)
+	x.b = mem.New("lake")
+	x.must(silver.Continue(t.Context(), silver.Options{Bucket: x.b, Path: "silver/t", Connector: "c", Config: x.conf}, old))
+	x.open("silver/t")
+
+	values := []string{`{"u":{"age":2,"born":"2024-01-02"}}`, `{"u":{"age":"old"}}`}
+	x.merge(x.events(values...)...)
+	x.fix("value-rescued", nil, values...)
+
+	s := x.newest().Schema()
+	if s.Fields[s.Index("u")].Type.String() != "struct<age: string, born: date>" || s.Index("u.age") >= 0 {
+		t.Errorf("the columns are %s", s)
+	}
+}

@@ -2,6 +2,7 @@ package nestedjson
 
 import (
 	"regexp"
+	"strings"
 
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/internal/jsontext"
@@ -122,6 +123,32 @@ func (f Fixes) put(path, fix string) {
 	if f[path] != AnyValue && len(f) < maxFixes {
 		f[path] = fix
 	}
+}
+
+// Declaration returns a column's type with the fixes applied, such as struct<status:string,at:timestamp>. It reports false if the name of
+// a member must not appear in a notice.
+func (f Fixes) Declaration(t schema.Type) (string, bool) { return f.declare(t, "") }
+
+func (f Fixes) declare(t schema.Type, path string) (string, bool) {
+	switch {
+	case f[path] != "":
+		return f[path], true
+	case t.Kind == schema.Array:
+		element, ok := f.declare(*t.Elem, path)
+		return "array<" + element + ">", ok
+	case t.Kind != schema.Struct:
+		return t.String(), true
+	}
+
+	var members []string
+	for _, member := range t.Fields {
+		text, ok := f.declare(member.Type, join(path, member.Name))
+		if !ok || unfitName.MatchString(member.Name) {
+			return "", false
+		}
+		members = append(members, member.Name+":"+text)
+	}
+	return "struct<" + strings.Join(members, ",") + ">", true
 }
 
 // holds reports whether a part stores a value exactly, apart from new members.

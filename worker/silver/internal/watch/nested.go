@@ -77,6 +77,17 @@ func describeMembers(m *known.Table, col *evolve.Column, f state.Finding) (text,
 	text = fmt.Sprintf("Values of %s do not fit their type (first seen in the event %s). In such rows that part is NULL, and the whole "+
 		"value of %s is stored in %s. The suggested fix stores only these parts as text. To keep the current type, dismiss this notice.",
 		strings.Join(names, ", "), event, col.Name, evolve.ColRescued)
+
+	// A continued table has structs even without silver.json.nested=struct. The entry for a member would turn such a struct into text.
+	if !m.Config.InfersStructs() && fixes[""] == "" {
+		declared, ok := fixes.Declaration(col.JSON.Type())
+		if !ok {
+			return "", ""
+		}
+		entries = []string{table + col.Source + ":" + declared}
+		text += " The fix declares all members of the column, so new members are rescued until you add them to that type."
+	}
+
 	return text, m.Rebuild(config.ColumnTypesKey, admin.OtherTypes+strings.Join(entries, ","))
 }
 
