@@ -378,9 +378,9 @@ func TestNoticeOfMembersThatOlderRowsShow(t *testing.T) {
 		x := newSink(t, "silver.keys=id")
 		x.merge(x.values(row)...)
 		x.configure("silver.keys=id", "silver.columns.mask.salt=s", setting)
-		x.expect(setting, 1, "values-readable")
+		x.expect(setting, 1, "values-readable", "excludes user.pin, but", "--column user.pin`.")
 		x.rebuild(x.values(row))
-		x.expect("rebuilt", 1, "A rebuild has hidden user")
+		x.expect("rebuilt", 1, "A rebuild has hidden user.pin in", "--column user.pin`.")
 	}
 }
 

@@ -291,7 +291,7 @@ func TestWhichLateSettingsLeaveReadableValues(t *testing.T) {
 		"silver.columns.include=id,user,ip":                                   "",
 		"silver.columns.include=user,ip":                                      "",
 		"silver.columns.include=id,ip,user.name,user.pin":                     "",
-		"silver.columns.include=id,ip,user.name":                              "user",
+		"silver.columns.include=id,ip,user.name":                              "some members of user",
 		"silver.columns.include=id,user,host silver.columns.renames=ip:host":  "",
 		"silver.columns.include=id,user,host silver.columns.renames=host:ip":  "",
 		"silver.columns.include=id,user silver.columns.renames=host:ip":       "ip",
@@ -318,7 +318,8 @@ func TestWhichLateSettingsLeaveReadableValues(t *testing.T) {
 			if readable == "" {
 				x.expect("set late", 1)
 			} else {
-				x.expect("set late", 1, "values-readable", "excludes "+readable+", but", "--column "+readable)
+				erased := strings.Replace(readable, "some members of user", "user.MEMBER", 1)
+				x.expect("set late", 1, "values-readable", "excludes "+readable+", but", "--column "+erased)
 				x.rebuild(x.w.pg("c", 1, 1, 1, row))
 				x.expect("rebuilt", 1, "A rebuild has hidden "+readable)
 				if all := x.board.All(); len(all) != 1 {

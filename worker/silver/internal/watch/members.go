@@ -20,12 +20,7 @@ func coverOfMembers(m *known.Table, column string) cover {
 		return nil
 	}
 
-	within := func(paths []string) string {
-		paths = slices.DeleteFunc(slices.Clone(paths), func(path string) bool {
-			return !m.Columns.Lists(evolve.Parents([]string{path}), column, nil)
-		})
-		return strings.Join(paths, ",")
-	}
+	within := func(paths []string) string { return strings.Join(membersOf(m, column, paths), ",") }
 
 	// The opposite list of the same paths reduces a value to the members that should be hidden.
 	opposites := map[string]string{config.IncludeKey: within(slices.Concat(m.Lists().Masked, m.Lists().Excluded))}
@@ -52,6 +47,46 @@ func coverOfMembers(m *known.Table, column string) cover {
 			return err == nil && !onlyMasks(change.After.Values[0])
 		})
 	}
+}
+
+// membersOf returns those of some paths that lead into a column.
+func membersOf(m *known.Table, column string, paths []string) []string {
+	return slices.DeleteFunc(slices.Clone(paths), func(path string) bool {
+		return !m.Columns.Lists(evolve.Parents([]string{path}), column, nil)
+	})
+}
+
+// hiddenParts returns the paths that the configuration hides in some columns, such as user.pin for user. narrowed has the columns of
+// which an include list selects some members, so that no list names the hidden ones.
+func hiddenParts(m *known.Table, columns []string) (paths, narrowed []string) {
+	lists := m.Lists()
+	for _, column := range columns {
+		members := membersOf(m, column, slices.Concat(lists.Masked, lists.Excluded))
+		isNarrowed := len(membersOf(m, column, lists.Included)) > 0 && !m.Columns.Calls(lists.Included, column, nil)
+		isTransformed := coverOfTransforms(m, column) != nil && !isMade(m.Config, column)
+		isWhole := unlisted(m, column) || m.Columns.Lists(lists.Masked, column, nil) || isTransformed
+		if isWhole || (len(members) == 0 && !isNarrowed) {
+			paths = append(paths, column)
+			continue
+		}
+
+		slices.Sort(members)
+		paths = append(paths, slices.Compact(members)...)
+		if isNarrowed {
+			narrowed = append(narrowed, column)
+		}
+	}
+
+	return paths, narrowed
+}
+
+// describeParts returns the result of hiddenParts as a phrase.
+func describeParts(m *known.Table, columns []string) string {
+	parts, narrowed := hiddenParts(m, columns)
+	for _, column := range narrowed {
+		parts = append(parts, "some members of "+column)
+	}
+	return strings.Join(parts, ", ")
 }
 
 // onlyMasks reports whether all values within v are masks or NULL.

@@ -280,7 +280,7 @@ func describeHiding(m *known.Table, columns []string) string {
 	}
 
 	if len(listed) > 0 {
-		clauses = append(clauses, "masks or excludes "+strings.Join(listed, ", "))
+		clauses = append(clauses, "masks or excludes "+describeParts(m, listed))
 	}
 	if len(held) > 0 {
 		clauses = append(clauses, "holds "+strings.Join(held, ", ")+" for review")
@@ -293,8 +293,10 @@ func describeHiding(m *known.Table, columns []string) string {
 func (wt *Watcher) erasureAdvice(columns []string) string {
 	m := wt.table
 	needed := slices.Concat(m.Keys, m.Config.SilverPartitionBy, m.Config.SilverSequenceBy) // an erasure refuses these
+	paths, narrowed := hiddenParts(m, slices.DeleteFunc(slices.Clone(columns), m.AwaitsReview))
+
 	var commands, kept []string
-	for _, column := range slices.DeleteFunc(slices.Clone(columns), m.AwaitsReview) {
+	for _, column := range paths {
 		if spelling.Index(needed, column) >= 0 {
 			kept = append(kept, column)
 		} else {
@@ -311,6 +313,11 @@ func (wt *Watcher) erasureAdvice(columns []string) string {
 	if len(commands) > 0 {
 		text += " To remove them from the whole lake instead, which makes the column or its mask NULL, run " +
 			strings.Join(commands, " and ") + ". That also ends time travel to earlier versions."
+	}
+
+	if len(narrowed) > 0 {
+		text += fmt.Sprintf(" To remove a member that %s omits from the whole lake, erase it by its path, as in --column %s.MEMBER.",
+			config.IncludeKey, narrowed[0])
 	}
 
 	if len(kept) > 0 {
