@@ -34,6 +34,8 @@ type columnNames struct {
 	sinceMs map[string]int64
 	// separator is that of scrub.Column.
 	separator string
+	// wrappers has the hiding.Wrappers of all connectors, sorted.
+	wrappers []string
 }
 
 // layoutSighting is a change whose columns differ from those of the one that was read before it.
@@ -76,6 +78,7 @@ func (n *columnNames) addTable(s *delta.Snapshot, cfg *config.Sink) {
 
 	n.addLayout(layout)
 	n.separator = cmp.Or(hiding.Separator(cfg), n.separator)
+	n.wrappers = slices.Compact(slices.Sorted(slices.Values(append(n.wrappers, hiding.Wrappers(cfg)...))))
 	for _, r := range hiding.Renames(cfg) {
 		n.pairs[[2]string{r.From, r.To}] = true
 	}
@@ -201,6 +204,56 @@ func (n *columnNames) resolve(column string) (certain, doubtful []string) {
 	}
 
 	return certain, n.withGuesses(certain)[len(certain):]
+}
+
+// resolveWrapped is like resolve, and also follows the transforms that move whole rows. Behind ExtractField, the column ssn of silver is
+// data.ssn in bronze, so either name stands for both.
+func (n *columnNames) resolveWrapped(column string) (certain, doubtful []string) {
+	bare := column
+	for _, wrapper := range n.wrappers {
+		if inner, isInside := spelling.CutPrefix(column, wrapper+"."); isInside {
+			bare = strings.ReplaceAll(inner, ".", cmp.Or(n.separator, "."))
+		}
+	}
+
+	names, doubtful := n.resolve(bare)
+	if n.isAmbiguous(names) {
+		certain, doubtful = n.resolve(column)
+		if bare != column {
+			doubtful = append(doubtful, bare)
+		}
+		return hiding.WithOldImages(n.wrappers, certain), doubtful
+	}
+
+	certain = slices.Clone(names)
+	for _, wrapper := range n.wrappers {
+		for _, name := range names {
+			certain = append(certain, wrapper+"."+name)
+		}
+	}
+	return hiding.WithOldImages(n.wrappers, certain), doubtful
+}
+
+// isAmbiguous reports whether some names may mean other values inside a wrapper than elsewhere, as id does in {"id":1,"data":{"id":2}}.
+func (n *columnNames) isAmbiguous(names []string) bool {
+	column := scrub.Column{Names: names, Separator: n.separator}
+	for _, layout := range n.layouts {
+		places := 0
+		if slices.ContainsFunc(layout, func(name string) bool { return column.Touches(name, layout) }) {
+			places++
+		}
+		for _, wrapper := range n.wrappers {
+			if spelling.Covers(layout, wrapper) {
+				places++
+			}
+		}
+
+		if places > 1 {
+			return true
+		}
+	}
+
+	return false
 }
 
 // withGuesses returns some names, followed by those that their column may have had before or after. If email became either mail or phone,

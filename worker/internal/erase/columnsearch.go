@@ -125,7 +125,7 @@ func (j *job) searchColumn(ctx context.Context, sc *scope) (*found, error) {
 		return nil, err
 	}
 
-	names, doubtful := x.names.resolve(j.receipt.Column)
+	names, doubtful := x.names.resolveWrapped(j.receipt.Column)
 	for !slices.Equal(names, x.column.Names) { // The first trial sees all shapes, so there are at most two.
 		x.column.Names = names
 		if err := x.checkTables(); err != nil {
@@ -137,7 +137,7 @@ func (j *job) searchColumn(ctx context.Context, sc *scope) (*found, error) {
 		if err := x.eachRecord(ctx, x.scrubber, x.try); err != nil {
 			return nil, err
 		}
-		names, doubtful = x.names.resolve(j.receipt.Column)
+		names, doubtful = x.names.resolveWrapped(j.receipt.Column)
 	}
 
 	if x.problem != nil {

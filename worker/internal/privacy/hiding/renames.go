@@ -10,6 +10,7 @@ import (
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/fieldpath"
 	"sluice.io/sluice/internal/lakenames"
+	"sluice.io/sluice/internal/spelling"
 )
 
 // Rename is a pair of names in the settings of a sink.
@@ -59,7 +60,50 @@ func InRecords(sink *config.Sink, topic string, names ...string) []string {
 			steps = append(steps, fieldpath.Step{Options: map[string]string{"renames": r.From + ":" + r.To}})
 		}
 	}
-	return fieldpath.Before(steps, withNewNames(sink, names))
+
+	paths := fieldpath.Before(steps, withNewNames(sink, names))
+	return WithOldImages(Wrappers(sink), paths)
+}
+
+// Wrappers returns the paths that a sink's transforms remove from the names of all columns, or put in front of them. Behind ExtractField
+// with the field data, that is data.
+func Wrappers(sink *config.Sink) (paths []string) {
+	var extracted, hoisted []string
+	for _, t := range sink.Transforms {
+		field := strings.ReplaceAll(strings.TrimSpace(t.Options["field"]), "`", "")
+		switch {
+		case strings.HasSuffix(t.Class, "ExtractField$Value"):
+			extracted = append(extracted, field)
+		case strings.HasSuffix(t.Class, "HoistField$Value"):
+			hoisted = slices.Insert(hoisted, 0, field)
+		}
+	}
+
+	for _, fields := range [][]string{extracted, hoisted} {
+		if len(fields) > 0 {
+			paths = append(paths, strings.Join(fields, "."))
+		}
+	}
+	return paths
+}
+
+// WithOldImages adds before.pin to paths that have after.pin, if after is among some Wrappers. A change event has each column in both.
+func WithOldImages(wrappers, paths []string) []string {
+	for _, wrapper := range wrappers {
+		if !strings.HasSuffix("."+wrapper, ".after") {
+			continue
+		}
+
+		for _, path := range paths {
+			column, isInside := spelling.CutPrefix(path, wrapper+".")
+			old := strings.TrimSuffix(wrapper, "after") + "before." + column
+			if isInside && !slices.Contains(paths, old) {
+				paths = append(slices.Clip(paths), old)
+			}
+		}
+	}
+
+	return paths
 }
 
 // emptied returns the entries of bronze.columns.exclude, and the columns that the transforms make of them in every row.
