@@ -232,3 +232,48 @@ func TestSeveralValuesWithoutBronzeStayErasedOnAQuietTopic(t *testing.T) {
 		v.wantNoFileWith(user)
 	}
 }
+
+func TestColumnThatWasErasedBehindExtractFieldStaysOutOfALaterBronze(t *testing.T) {
+	v := startVisits(t, "transforms", "x", "transforms.x.type", "ExtractField$Value", "transforms.x.field", "after",
+		"bronze.columns.exclude", "after.pin")
+	send := func(n int) {
+		row := fmt.Sprintf(`{"n":%d,"pin":"hunter2","user":{"name":"zelda","age":30}}`, n)
+		v.br.Put(broker.Rec("db", int32(n%2), "", `{"before":`+row+`,"after":`+row+`}`))
+	}
+
+	send(1)
+	v.wantNumbers("silver.db", "1")
+	v.eraseWith(`{"column":"user.name"}`)
+	v.switchBronze("true")
+	send(2)
+	v.wantNumbers("silver.db", "1,2")
+	v.answers("SELECT count(*) AS n FROM bronze.db", `{"n":1}`)
+	v.wantNoFileWith("zelda")
+	v.wantNoFileWith("hunter2")
+}
+
+// switchBronze sets bronze.enabled while the sink is stopped, so that the next record is sure to meet the new value.
+func (v *visits) switchBronze(enabled string) {
+	v.tb.Helper()
+	v.call("PUT", "/connectors/a/stop", "", 204)
+	v.until("/connectors/a/status", `"tasks":[]`)
+	v.call("PATCH", "/connectors/a/config", object("bronze.enabled", enabled), 200)
+	v.call("PUT", "/connectors/a/resume", "", 202)
+}
+
+func TestOneOfManyTablesKeepsItsWriterWhenBronzeIsTurnedOff(t *testing.T) {
+	v := startVisits(t, "format.append.table.field", "user", "silver.path", "silver/${table}")
+	v.switchBronze("true")
+	v.br.Put(visit(1, "ann"), visit(2, "bob"))
+	v.wantNumbers("silver.ann", "1")
+	v.wantNumbers("silver.bob", "2")
+
+	v.switchBronze("false")
+	v.br.Put(visit(3, "ann"))
+	v.wantNumbers("silver.ann", "1,3")
+	for _, table := range []string{"ann", "bob"} {
+		if text := v.call("GET", "/sluice/v1/tables/silver%2F"+table, "", 200); strings.Contains(text, "no connector writes") {
+			t.Errorf("%s is abandoned: %s", table, text)
+		}
+	}
+}

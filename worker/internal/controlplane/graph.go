@@ -191,9 +191,14 @@ func isFedBy(s *delta.Snapshot, inputs []lineage.Place) bool {
 	if err != nil {
 		return false
 	}
+
+	appended := silver.AppendedOffsets(s)
 	return len(feeds) == 0 || slices.ContainsFunc(inputs, func(input lineage.Place) bool {
+		if input.IsTopic() { // Once bronze is turned off, the table's feeds are no inputs any more.
+			return len(appended[input.Path]) > 0
+		}
 		_, merged := feeds[input.Path]
-		return merged && !input.IsTopic()
+		return merged
 	})
 }
 
