@@ -149,7 +149,9 @@ func TestKeyOfARefusedRequest(t *testing.T) {
 	defer cancel()
 
 	late := add("C2", 1, "", 7)
+	refused := make(chan struct{})
 	wg.Go(func() {
+		defer close(refused)
 		if _, err := p.Do(ctx, &ask.Request{Together: []*ask.Request{named("C1", "Marietta"), late}}); reasonOf(err) != ask.Version {
 			t.Errorf("the version is wrong, and the answer is %v", err)
 		}
@@ -158,6 +160,7 @@ func TestKeyOfARefusedRequest(t *testing.T) {
 	reported := make(chan error, 1)
 	wg.Go(func() {
 		_, err := p.Do(ctx, add("C3", 1, "", -1))
+		<-refused // The end of the test would cancel that request before it has read its answer.
 		reported <- err
 	})
 
