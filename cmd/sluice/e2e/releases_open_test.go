@@ -51,8 +51,8 @@ func TestReleasesOpen(t *testing.T) {
 			proc.Start(t, "sluice dev", nil, proc.Sluice(t), "dev", "--data", dir, "--node-id", "lake-1",
 				"--rate", "30", "--rest-listen", rest, "--peer-listen", "127.0.0.1:0")
 			for table, old := range stored {
-				// The shop sends a malformed event only now and then.
-				if !strings.HasPrefix(table, "paused/") && table != "bronze/_dead_letters" {
+				// The shop sends a malformed event only now and then, and an offsets table never has rows.
+				if !strings.HasPrefix(table, "paused/") && table != "bronze/_dead_letters" && !strings.Contains(table, "/_sluice/offsets/") {
 					awaitChange(t, filepath.Join(lake, table), old)
 				}
 			}
