@@ -222,8 +222,12 @@ func (s *schedule) takeTurns(first, now time.Time) {
 	}
 }
 
-// inheritSpending leaves a node that takes over a table only what the budget has saved since that table's last commit. Otherwise each move
-// would begin with another burst.
+// takeoverCredit is the budget with which a node takes over a sink. It pays for opening the tables, which makes the first commits several
+// times as expensive. Without it, the tables would miss turns after each move.
+const takeoverCredit = 3 * time.Minute
+
+// inheritSpending leaves a node that takes over a table only takeoverCredit, and what the budget has saved since that table's last commit.
+// Otherwise each move would begin with a whole burst.
 func (s *schedule) inheritSpending(lastCommit, now time.Time) {
 	table := s.table()
 	if table == nil || now.Sub(time.UnixMilli(table.Cached().Metadata.CreatedTime)) < resumeWindow { // This is still the first burst.
@@ -232,7 +236,7 @@ func (s *schedule) inheritSpending(lastCommit, now time.Time) {
 	if s.cfg.LeadingTable(s.topic) != "" { // Its commits leave no trace in the offsets table.
 		lastCommit = now
 	}
-	s.bill.queue.spentUntil(lastCommit, now)
+	s.bill.queue.spentUntil(lastCommit.Add(-takeoverCredit), now)
 }
 
 // waitingSince returns the time that gives a chunk its place in the queue. That is usually the arrival of its first row. After a move or a

@@ -106,7 +106,8 @@ func TestAMoveBringsNoNewBurst(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	for age, want := range map[time.Duration]time.Duration{time.Second: maxCredit, 2 * time.Minute: 2 * time.Minute, day: maxCredit} {
+	const recent = 2 * time.Minute
+	for age, want := range map[time.Duration]time.Duration{time.Second: maxCredit, recent: recent + takeoverCredit, day: maxCredit} {
 		now := table.Cached().Timestamp.Add(age)
 		s := &schedule{
 			paces: &paces{},
