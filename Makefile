@@ -43,8 +43,9 @@ RACE ?= ./api ./api/dashboards ./api/mysql ./cmd/sluice/internal/clusterstate ./
 	./internal/guard ./internal/iceberg/publisher ./worker ./worker/bronze ./worker/commit ./worker/events ./worker/relay \
 	./worker/internal/backup ./worker/internal/class/eventstore ./worker/internal/drop ./worker/internal/sink/continuation \
 	./worker/internal/sink/silverwriter ./worker/internal/sink/sinktask ./worker/internal/source/pipe ./worker/internal/taskkit/idle
-# These take minutes with the race detector, and other tests of their packages start the same goroutines.
-RACE_SKIP ?= Test.*Laws TestClusterSeeds TestRebuildSeeds TestTheBacklogOfARemovedTopic TestGeneratedConfigurations
+# These repeat a story many times, which is slow with the race detector, and other tests of their packages start the same goroutines.
+RACE_SKIP ?= Test.*Laws TestClusterSeeds TestRebuildSeeds TestTheBacklogOfARemovedTopic TestGeneratedConfigurations \
+	TestLateCommitOfARebuildLosesNoRow TestUndoSurvivesACrashAtEveryWrite TestARebuildResolvesDeadLettersWheneverItsTaskRestarts
 # hashicorp/raft 1.7.3 reads a follower's ID without a lock while it stores the same ID with a new address. The detector may report that.
 RACE_IN_RAFT := TestAllNodesReturnWithOtherAddresses
 # errcheck and ineffassign check the lines that were added or changed after this commit, the release 0.6.
