@@ -30,7 +30,7 @@ func (f *failing) Delete(ctx context.Context, key string) error {
 	if f.left.Add(-1) < 0 {
 		return errors.New("the store is down")
 	}
-	return f.Bucket.Delete(ctx, key)
+	return f.Bucket.Delete(context.WithoutCancel(ctx), key) // The failure of a parallel request must not cancel one that was counted.
 }
 
 func TestInterruptedDropIsRepeatedAndKeepsOtherTables(t *testing.T) {
