@@ -167,7 +167,8 @@ func continuePasts(t *testing.T, catalogURL string) *testNode {
 	b := broker.Start(t)
 	b.Topic("db", 2)
 	const event = `{"id":%d,"at":"2026-01-0%dT00:00:00Z","user-id":"u%[1]d","items":[{"n":%[1]d}],"key":"0%[1]d","clock":%[3]s}`
-	b.Put(broker.Rec("db", 0, "", fmt.Sprintf(event, 4, 5, `"04:30:00"`)), broker.Rec("db", 1, "", fmt.Sprintf(event, 5, 6, "19800000")))
+	// One partition keeps the events in order. The first one decides the type of clock in the tables that do not have that column yet.
+	b.Put(broker.Rec("db", 1, "", fmt.Sprintf(event, 4, 5, `"04:30:00"`)), broker.Rec("db", 1, "", fmt.Sprintf(event, 5, 6, "19800000")))
 
 	n := startNode(t, b.Servers(), nil)
 	settings := append(icebergSettings(catalogURL), "iceberg.tables.default-partition-by", "",
