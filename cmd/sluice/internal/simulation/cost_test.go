@@ -22,12 +22,29 @@ const (
 	burstFor, billFor = 4 * time.Minute, 15 * time.Minute
 	// costGroups is the number of partitions or tables that each commit touches.
 	costGroups = 8
+	// moveBurst is the most that a sink may spend in addition when tasks move, since their new node starts with a credit.
+	moveBurst = costLimit / 100
 )
 
 // checkCosts waits for the end of the first burst, and then compares the real writes of some sinks with their limit. The key of each object
-// contains one of its sink's marks.
-func (w *world) checkCosts(marks map[string][]string) {
-	w.wait(burstFor)
+// contains one of its sink's marks. ownersOf describes where a sink's tasks are, which depends on the real CPU time, and so on the machine.
+func (w *world) checkCosts(marks map[string][]string, ownersOf func(sink string) string) {
+	owners, moves := map[string]string{}, map[string]int{}
+	countMoves := func(d time.Duration) {
+		for range d / time.Minute {
+			w.wait(time.Minute)
+			for sink := range marks {
+				now := ownersOf(sink)
+				if before, ok := owners[sink]; ok && before != now {
+					moves[sink]++
+				}
+				owners[sink] = now
+			}
+		}
+	}
+
+	w.wait(burstFor - 2*time.Minute)
+	countMoves(2 * time.Minute)
 	writes := map[string]*atomic.Int64{}
 	for sink := range marks {
 		writes[sink] = &atomic.Int64{}
@@ -40,13 +57,14 @@ func (w *world) checkCosts(marks map[string][]string) {
 			}
 		}
 	}))
-	w.wait(billFor)
+	countMoves(billFor)
 
 	allowed := costLimit * billFor.Hours() / 24
 	for sink, count := range writes {
 		got := float64(count.Load())
-		w.t.Logf("%s has made %.0f of %.0f writes", sink, got, allowed)
-		if got > 1.1*allowed || got < 0.6*allowed {
+		bursts := float64(moves[sink] * moveBurst)
+		w.t.Logf("%s has made %.0f of %.0f writes, with %d moves", sink, got, allowed, moves[sink])
+		if got > 1.1*allowed+bursts || got < 0.6*allowed {
 			w.t.Errorf("%s does not keep to its limit", sink)
 		}
 	}
@@ -75,7 +93,7 @@ func TestAMirrorKeepsItsCostLimit(t *testing.T) {
 			inWorld(t, ports.Free(t), 2, costlySetup(variablePath), func(w *world) {
 				w.everyTick = w.supervise
 				w.start(w.tempDir())
-				w.checkCosts(map[string][]string{sinkName: databaseMarks})
+				w.checkCosts(map[string][]string{sinkName: databaseMarks}, func(string) string { return "the only node" })
 			})
 		})
 	}
@@ -124,7 +142,11 @@ func TestEachKindOfSinkKeepsItsCostLimit(t *testing.T) {
 			c.checkDailyWrites(name)
 		}
 
-		c.checkCosts(marks)
+		c.checkCosts(marks, func(sink string) string {
+			tasks, err := c.assignments(sink)
+			c.must(err)
+			return fmt.Sprint(tasks)
+		})
 	})
 }
 
