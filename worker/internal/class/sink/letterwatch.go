@@ -10,6 +10,7 @@ import (
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/internal/lakenames"
 	"sluice.io/sluice/internal/notice"
+	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/internal/class"
 	"sluice.io/sluice/worker/internal/health/gapcheck"
 	"sluice.io/sluice/worker/internal/sink/layout"
@@ -77,10 +78,10 @@ func (w *letterWatch) resolve(ctx context.Context) error {
 		return err
 	}
 
-	bronze := w.Config.BronzeTable(w.Topic) // not the silver table, whose rebuild would open the letters again
+	path := w.Config.BronzeTable(w.Topic) // not the silver table, whose rebuild would open the letters again
 	l, err := w.book.Update(ctx, w.Config.Name, func(l *letters.Letters, state *letters.State) error {
 		if w.watches(l) { // otherwise silver may have refused rows of the snapshot
-			state.Resolved[bronze] = state.Resolved[bronze].With(w.open)
+			state.Resolved[path] = state.Resolved[path].With(w.open)
 		}
 		return nil
 	})
@@ -128,7 +129,7 @@ func (w *letterWatch) replaced(ctx context.Context) (bool, error) {
 		w.covering = table
 	}
 
-	return w.merged(ctx)
+	return w.merged(ctx, table)
 }
 
 func (w *letterWatch) read(ctx context.Context, table *delta.Snapshot) (err error) {
@@ -148,8 +149,15 @@ func (w *letterWatch) read(ctx context.Context, table *delta.Snapshot) (err erro
 }
 
 // merged reports whether silver has merged the snapshot, and has deleted the rows that it lacks.
-func (w *letterWatch) merged(ctx context.Context) (bool, error) {
-	paths := layout.Of(w.Config, w.Topic).PossibleTablesIn(w.covering)
+// feed is the newest version of bronze.
+func (w *letterWatch) merged(ctx context.Context, feed *delta.Snapshot) (bool, error) {
+	// One of many tables records only the versions that have changes for it, so it may never reach the covering one.
+	hasTaskPassed, err := w.hasTaskPassed(ctx, feed)
+	if err != nil {
+		return false, err
+	}
+
+	paths := layout.Of(w.Config, w.Topic).PossibleTablesIn(feed)
 	for _, path := range paths {
 		t, err := delta.Open(ctx, w.Lake, path)
 		if err != nil {
@@ -161,15 +169,38 @@ func (w *letterWatch) merged(ctx context.Context) (bool, error) {
 		}
 
 		_, feeds, err := silver.Feeds(t.Cached())
-		if err != nil || feeds[w.covering.Table().Path()] < w.covering.Version {
+		if err != nil {
 			return false, err
 		}
+		if !hasTaskPassed && feeds[feed.Table().Path()] < w.covering.Version {
+			return false, nil
+		}
+
 		if partial, err := w.hadPartialSnapshot(ctx, path); err != nil || partial {
 			return false, err
 		}
 	}
 
 	return len(paths) > 0, nil
+}
+
+// hasTaskPassed reports whether a task with many tables has merged all records of the covering version.
+func (w *letterWatch) hasTaskPassed(ctx context.Context, feed *delta.Snapshot) (bool, error) {
+	topic := layout.Of(w.Config, w.Topic)
+	if !topic.HasManyTables() {
+		return false, nil
+	}
+	merged, err := topic.MergedOffsets(ctx, feed)
+	if err != nil {
+		return false, err
+	}
+
+	for partition, end := range bronze.Offsets(w.covering, w.Config.Name, w.Topic) {
+		if merged[partition] < end {
+			return false, nil
+		}
+	}
+	return len(merged) > 0, nil
 }
 
 // hadPartialSnapshot reports whether a snapshot was missing so many rows of a table that an operator was asked about them. Such a snapshot
