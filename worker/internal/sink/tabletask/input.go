@@ -122,7 +122,9 @@ func (run *tableRun) hasBronze() bool {
 
 // hasUnreadVersions reports whether bronze has more than the current step has read.
 func (run *tableRun) hasUnreadVersions() bool {
-	return slices.ContainsFunc(run.inputs, func(input *bronzeInput) bool { return input.newestKnown() > input.readUpTo })
+	return slices.ContainsFunc(run.inputs, func(input *bronzeInput) bool {
+		return input.newestKnown() > max(input.readUpTo, input.Merged.Load()) // This run may have read nothing of a quiet table.
+	})
 }
 
 // findVersions updates input.newest. Versions that this node has committed are known at once. Those of other nodes are found by polling

@@ -130,7 +130,7 @@ func (table *silverTable) attachMerger(ctx context.Context, resumed *silver.Merg
 	m.metrics = run.env.Runner.Statistics.Table(table.path, run.env.Task)
 	m.recordSize()
 	resumed.Notify(run.env.Notices)
-	resumed.Audit(upstreamChecks(run.env, table.cfg, run.lake))
+	resumed.Audit(auditedTopics{upstreamChecks(run.env, table.cfg, run.lake), table})
 	run.missingRecords.watch(table.path, table.state.Replacing())
 
 	// Queries may look rows up in the key index, unless it belongs to a replacement that they cannot see yet.

@@ -100,7 +100,7 @@ func (r *pathRouter) start(ctx context.Context) error {
 			return err
 		}
 		table.openWhenCaughtUp = slices.Contains(gone, path) || silver.Hides(table.cfg) || table.cfg.SilverRetention > 0 || table.mayMisfit(ctx)
-		table.openWhenCaughtUp = table.openWhenCaughtUp || slices.ContainsFunc(feeds[path], r.hadOtherFilter)
+		table.openWhenCaughtUp = table.openWhenCaughtUp || slices.ContainsFunc(feeds[path], r.hadOtherFilter) || r.mayAuditWait(table)
 		if table.openWhenCaughtUp {
 			continue
 		}
@@ -422,6 +422,8 @@ func (r *pathRouter) advance(ctx context.Context, batches []silver.Batch, tables
 
 func (r *pathRouter) saveProgress(ctx context.Context) error {
 	r.savedAt = time.Now()
+	r.recordAudits()
+
 	for _, input := range r.run.inputs {
 		if input.table == nil {
 			continue

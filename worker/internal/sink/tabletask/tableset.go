@@ -30,6 +30,7 @@ type silverTable struct {
 	holds []hiding.Hold
 	// openWhenCaughtUp makes the run open the table when it has caught up, even if no change has arrived for it.
 	openWhenCaughtUp bool
+	hasAuditWaited   bool
 	mergedAt         time.Time
 	check            fileCheck
 	copy             rowCopy

@@ -17,6 +17,12 @@ type Topics interface {
 	SilverTables(ctx context.Context, wanted func(topic string) bool) (map[string][]string, error)
 }
 
+// Reminder is implemented by the Topics of a table that is opened only when it has work.
+type Reminder interface {
+	// Remind says that the audit has yet to decide whether a change is missing, for which the table must be open.
+	Remind()
+}
+
 // Missing is a change that should have preceded a record.
 type Missing struct {
 	Topic     string

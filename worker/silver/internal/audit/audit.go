@@ -47,7 +47,16 @@ type Auditor struct {
 
 // New returns the Auditor of a table.
 func New(t *known.Table, topics upstream.Topics, now func() time.Time) *Auditor {
-	return &Auditor{table: t, topics: topics, now: now, filter: filterOf(t.Config), mutedUntil: map[symptom]time.Time{}}
+	a := &Auditor{table: t, topics: topics, now: now, filter: filterOf(t.Config), mutedUntil: map[symptom]time.Time{}}
+	a.remind(a.cache.load(t.State.Findings))
+	return a
+}
+
+// remind asks for the table to be opened after a restart, if a ledger has suspects that wait.
+func (a *Auditor) remind(l ledger) {
+	if reminder, ok := a.topics.(upstream.Reminder); ok && l.hasUndecided() {
+		reminder.Remind()
+	}
 }
 
 // check is the audit of one merge.
@@ -78,6 +87,7 @@ func (a *Auditor) Check(ctx context.Context, w *decide.Work) {
 		x.dropExplained()
 	}
 
+	a.remind(x.ledger)
 	w.StateChanged = a.cache.store(&w.State.Findings, x.ledger) || w.StateChanged
 }
 

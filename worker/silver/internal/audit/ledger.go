@@ -81,6 +81,10 @@ func (l *ledger) proof(of symptom) *suspect {
 
 func (l *ledger) proves(of symptom) bool { return l.proof(of) != nil }
 
+func (l *ledger) hasUndecided() bool {
+	return slices.ContainsFunc(l.Suspects, func(s suspect) bool { return !l.proves(s.Symptom) })
+}
+
 // add adds a suspect, unless there are enough or a snapshot has made up for it.
 func (l *ledger) add(s suspect) {
 	if l.count(s.Symptom) < maxSuspects && !l.Sources[s.Source].covers(s) {
