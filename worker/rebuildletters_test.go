@@ -2,6 +2,7 @@ package worker
 
 import (
 	"context"
+	"errors"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -19,6 +20,12 @@ import (
 // A rebuild with new properties restarts its task twice, so the first run may be told to end at any moment.
 func TestARebuildResolvesDeadLettersWheneverItsTaskRestarts(t *testing.T) {
 	t.Parallel()
+	t.Run("told to end", func(t *testing.T) { restartRebuildAtEachWrite(t, false) })
+	t.Run("killed", func(t *testing.T) { restartRebuildAtEachWrite(t, true) })
+}
+
+// restartRebuildAtEachWrite ends the first run after each of its writes in turn. A run that is killed can write nothing more.
+func restartRebuildAtEachWrite(t *testing.T, isKilled bool) {
 	for write, hasRestarted := int64(1), true; hasRestarted; write++ {
 		synctest.Test(t, func(t *testing.T) {
 			lake := mem.New("lake")
@@ -35,10 +42,15 @@ func TestARebuildResolvesDeadLettersWheneverItsTaskRestarts(t *testing.T) {
 				t.Fatal(err)
 			}
 
-			var writes atomic.Int64
+			var writes, deadUntil atomic.Int64
 			n.lake.Around(storetest.Write, func(_ context.Context, _ storetest.Request, do func() error) error {
+				if isKilled && time.Now().UnixMilli() < deadUntil.Load() {
+					return errors.New("the process is dead")
+				}
+
 				err := do()
 				if writes.Add(1) == write {
+					deadUntil.Store(time.Now().Add(time.Second).UnixMilli())
 					n.c.set(func() { n.c.mine = own(4, tableTask()) })
 					time.Sleep(time.Millisecond) // The run is told to end before it gets the answer.
 				}

@@ -41,6 +41,10 @@ func (run *tableRun) deadLetterWriter(table string) func(context.Context, []conn
 		}
 
 		retried := run.letterStates.refuse(ls)
+		if err := run.letterStates.withdrawRefused(ctx); err != nil {
+			return err
+		}
+
 		err := box.Write(ctx, ls, nil)
 		if err == nil {
 			run.missingRecords.countFor(table, len(ls))

@@ -126,6 +126,10 @@ func (m *trackedMerger) Merge(ctx context.Context, batches []silver.Batch) (silv
 		}
 	}
 
+	if err := m.announce(ctx, met); err != nil {
+		return silver.Result{}, err
+	}
+
 	res, err := m.TableMerger.Merge(ctx, batches)
 	if err == nil && len(met) > 0 {
 		m.applied.AddAll(met)
