@@ -130,6 +130,15 @@ func FoundPrefix(sink *config.Sink, property, name string) string {
 	return fmt.Sprintf("%s%x.in.", lakenames.Columns, sum[:12])
 }
 
+// MissedPrefix is followed by a hyphen in the keys of the objects about the tables that lack a name in a property. It depends on all that
+// decides which columns there are.
+func MissedPrefix(sink *config.Sink, property, name string) string {
+	c := sink.For("")
+	sum := sha256.Sum256(fmt.Appendf(nil, "%q %v", []string{c.Name, property, name, c.Raw["topics"], c.TopicsRegex, c.Format,
+		c.SilverColumnsComputed}, []any{c.Transforms, c.Predicates, c.SilverMongoFlatten}))
+	return fmt.Sprintf("%s%x", lakenames.Columns, sum[:12])
+}
+
 // Separator returns what joins the names of nested members if a sink flattens them. It is empty for dots.
 func Separator(sink *config.Sink) (separator string) {
 	if sink.SilverMongoFlatten {

@@ -3,8 +3,6 @@ package tabletask
 import (
 	"cmp"
 	"context"
-	"crypto/sha256"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -16,7 +14,6 @@ import (
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/internal/lakenames"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/spelling"
 	"sluice.io/sluice/worker/internal/privacy/hiding"
@@ -28,7 +25,6 @@ import (
 // the column leaves an empty object in the lake, and one that finds neither the column nor the object raises a notice. It also
 // leaves the columns that it has instead, so that the notice is about all tables, whichever task raises it.
 const (
-	foundFolder      = lakenames.Columns
 	kindUnknownName  = "column-unknown"
 	otherTablesGrace = 3 * time.Second  // how long other tables may take to show the column
 	foundPoll        = 30 * time.Second // how often the object is looked for while the notice stands
@@ -46,6 +42,8 @@ type columnNames struct {
 	// probe decodes a record again to show what the transforms see. It is nil if they name no column.
 	probe  connectors.Decoder
 	shapes map[topicShapes]bool // of the rows and keys that were looked at
+	// recallAt is when to look for the names that an earlier run has missed. It is zero afterwards.
+	recallAt time.Time
 }
 
 type topicShapes struct {
@@ -67,15 +65,20 @@ type columnName struct {
 	topics  []string
 	found   bool
 	foundIn string // a topic
+	// removedTopic is a topic in which it has matched, and that the connector no longer reads.
+	removedTopic string
 	// among holds, by table, the columns among which it was missed, until they are in the lake.
 	among  map[string]missedIn
 	missed bool      // in this run or an earlier one
 	due    time.Time // when to look for the object
 	raised int
+	// graceEnds is the time until which other tables may show the column before the notice is raised.
+	graceEnds time.Time
 }
 
 func (run *tableRun) columnNames() (*columnNames, error) {
 	n := &columnNames{run: run, board: notice.Or(run.env.Notices), shapes: map[topicShapes]bool{}}
+	n.recallAt = time.Now().Add(otherTablesGrace)
 	chain, err := run.cfg.Chain()
 	if err != nil {
 		return nil, err
@@ -114,6 +117,7 @@ func (n *columnNames) whenIdle(ctx context.Context, quiet []*silverTable) error 
 		}
 	}
 
+	n.recall(ctx)
 	n.report(ctx)
 	return nil
 }
@@ -249,12 +253,14 @@ func (n *columnNames) note(x *columnName, isFound bool, columns []string) {
 	}
 
 	x.among[n.table] = missedIn{Version: 1, Table: n.table, Columns: append([]string{}, columns...), Keys: n.keys}
+	hasOtherTables := (len(n.run.cfg.Topics) != 1 && x.name == x.Setting) || layout.SharesTopics(n.run.cfg)
+	if hasOtherTables && !x.missed {
+		x.graceEnds = time.Now().Add(otherTablesGrace)
+	}
+
 	x.missed = true
 	x.raised = 0
 	x.due = time.Time{}
-	if c := n.run.cfg; (len(c.Topics) != 1 && x.name == x.Setting) || layout.SharesTopics(c) {
-		x.due = time.Now().Add(otherTablesGrace)
-	}
 }
 
 // hasMember reports whether a path in a list of columns has matched a nested member in rows of a shape.
@@ -328,101 +334,6 @@ func (n *columnNames) check(c *connectors.Change) {
 	}
 }
 
-// report raises and clears the notices. If the store fails, it tries again later.
-func (n *columnNames) report(ctx context.Context) {
-	n.open = slices.DeleteFunc(n.open, func(x *columnName) bool {
-		if (!x.found && !x.missed) || time.Now().Before(x.due) {
-			return false
-		}
-		x.due = time.Now().Add(foundPoll)
-		var err error
-
-		if x.found {
-			err = n.run.lake.Put(ctx, x.foundPrefix()+x.foundIn, nil)
-		} else {
-			err = n.foundElsewhere(ctx, x)
-		}
-
-		missing := errors.Is(err, store.ErrNotFound)
-		if err == nil {
-			n.board.Clear(x.key())
-		} else if missing && !x.found && x.raised < 2 && n.raise(ctx, x) == nil { // twice: another task may have raised it at the same time
-			x.raised++
-		}
-		return err == nil
-	})
-}
-
-// foundElsewhere returns store.ErrNotFound unless a name has matched in a topic that it still applies to.
-func (n *columnNames) foundElsewhere(ctx context.Context, x *columnName) error {
-	for o, err := range n.run.lake.List(ctx, x.foundPrefix(), "") {
-		if err != nil {
-			return err
-		}
-		topic := strings.TrimPrefix(o.Key, x.foundPrefix())
-		own := x.cfg.ForTopics(topic)
-		applies := x.name != x.Setting || own.KeyName(x.Setting) == x.name || listsColumn(own, x.Setting, x.Column)
-		if x.cfg.Reads(topic) && applies {
-			return nil
-		}
-	}
-
-	_, err := n.run.lake.Get(ctx, n.object(x)) // where a65f80c4 has noted it
-	return err
-}
-
-func (name *columnName) foundPrefix() string {
-	return hiding.FoundPrefix(name.cfg, name.name, name.Column)
-}
-
-// object returns the prefix of the objects about tables that lack a name. It depends on all that decides which columns there are.
-func (n *columnNames) object(x *columnName) string {
-	c := x.cfg.For("")
-	sum := sha256.Sum256(fmt.Appendf(nil, "%q %v", []string{c.Name, x.name, x.Column, c.Raw["topics"], c.TopicsRegex, c.Format,
-		c.SilverColumnsComputed}, []any{c.Transforms, c.Predicates, c.SilverMongoFlatten}))
-	return fmt.Sprintf("%s%x", foundFolder, sum[:12])
-}
-
-// missedIn is the object about a table that lacks a name.
-type missedIn struct {
-	Version int      `json:"version"`
-	Table   string   `json:"table"`
-	Columns []string `json:"columns"`
-	Keys    []string `json:"keys,omitempty"`
-}
-
-// tablesWithout stores what this run has seen of the tables that lack a name, and returns what all runs have seen.
-func (n *columnNames) tablesWithout(ctx context.Context, x *columnName) (all []missedIn, err error) {
-	prefix := n.object(x) + "-"
-	for table, missed := range x.among {
-		text, err := json.Marshal(missed)
-		if err == nil {
-			err = n.run.lake.Put(ctx, fmt.Sprintf("%s%.8x", prefix, sha256.Sum256([]byte(table))), text)
-		}
-		if err != nil {
-			return nil, err
-		}
-		delete(x.among, table)
-	}
-
-	for o, err := range n.run.lake.List(ctx, prefix, "") {
-		if err != nil {
-			return nil, err
-		}
-		text, err := n.run.lake.Get(ctx, o.Key)
-		if err != nil {
-			return nil, err
-		}
-
-		var m missedIn
-		if json.Unmarshal(text, &m) == nil && m.Version == 1 {
-			all = append(all, m)
-		}
-	}
-
-	return all, nil
-}
-
 func (n *columnNames) raise(ctx context.Context, x *columnName) error {
 	tables, err := n.tablesWithout(ctx, x)
 	if len(tables) == 0 {
@@ -435,6 +346,13 @@ func (n *columnNames) raise(ctx context.Context, x *columnName) error {
 
 	among = slices.Compact(slices.Sorted(slices.Values(among)))
 	corrections := n.corrections(ctx, x, tables)
+	if x.hides() && x.removedTopic != "" && len(corrections[x.Column]) == 0 { // A similar column may have the same values.
+		text := fmt.Sprintf("%s refers to the column %q, which only the removed topic %s has had. Keep the name if that topic may return.",
+			x.written(), x.Column, x.removedTopic)
+		n.board.Raise(notice.Notice{Key: x.key(), Standing: true, Information: true, Text: text})
+		return nil
+	}
+
 	of, effect := "connector", "that name has no effect"
 	if x.name != x.Setting {
 		of = "topic"

@@ -49,6 +49,7 @@ func checkNames(t *testing.T, cfg *config.Sink, lake store.Bucket, board notice.
 
 	for _, x := range names.open {
 		x.due = time.Time{} // the other tables have had their time
+		x.graceEnds = time.Time{}
 	}
 	names.report(t.Context())
 }
@@ -153,6 +154,26 @@ func TestGuessesForAnUnknownName(t *testing.T) {
 			if !strings.Contains(n.Repair, "silver.columns.mask="+want+"\n") {
 				t.Errorf("%s: the repair is %s", mask, n.Repair)
 			}
+		}
+	}
+}
+
+func TestANameOfARemovedTopicNeedsAttentionOnlyBesideASimilarColumn(t *testing.T) {
+	t.Parallel()
+	reading := func(topics string) *config.Sink {
+		cfg, err := config.Parse(connector("c", "name", "c", "topics", topics, "silver.columns.exclude", "password").Config, config.Defaults{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return cfg
+	}
+
+	for column, isHarmless := range map[string]bool{"total": true, "passwords": false} {
+		lake, board := mem.New("lake"), &notice.List{}
+		checkNames(t, reading("a,b"), lake, board, "a", "silver/a", `{"id":1,"password":"x"}`)
+		checkNames(t, reading("b"), lake, board, "b", "silver/b", `{"id":1,"`+column+`":"x"}`)
+		if all := board.All(); len(all) != 1 || all[0].Information != isHarmless || (all[0].Repair == "") != isHarmless {
+			t.Errorf("beside %s, the notices are %v", column, all)
 		}
 	}
 }

@@ -1,0 +1,146 @@
+package tabletask
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/worker/internal/privacy/hiding"
+)
+
+// This file has the objects by which the tasks of a connector, and their later runs, learn where a name has matched and where it has not.
+
+// recall takes over the names that an earlier run has missed, since that may have ended before it could raise their notices. It sends no
+// requests for a name that this run has checked.
+func (n *columnNames) recall(ctx context.Context) {
+	if n.recallAt.IsZero() || time.Now().Before(n.recallAt) {
+		return
+	}
+
+	n.recallAt = time.Time{}
+	for _, x := range n.open {
+		if x.found || x.missed {
+			continue
+		}
+		wasMissed, err := anyObject(ctx, n.run.lake, x.missedPrefix()+"-")
+		if err != nil {
+			n.recallAt = time.Now().Add(foundPoll)
+			return
+		}
+		x.missed = wasMissed
+	}
+}
+
+// report raises and clears the notices. If the store fails, it tries again later.
+func (n *columnNames) report(ctx context.Context) {
+	n.open = slices.DeleteFunc(n.open, func(x *columnName) bool {
+		if (!x.found && !x.missed) || time.Now().Before(x.due) {
+			return false
+		}
+		x.due = time.Now().Add(foundPoll)
+		var err error
+
+		if x.found {
+			err = n.run.lake.Put(ctx, x.foundPrefix()+x.foundIn, nil)
+		} else {
+			err = n.foundElsewhere(ctx, x)
+		}
+
+		switch {
+		case err == nil:
+			n.board.Clear(x.key())
+		case x.found, !errors.Is(err, store.ErrNotFound):
+		case time.Now().Before(x.graceEnds):
+			x.due = x.graceEnds
+			_ = n.storeMisses(ctx, x) // raise tries again
+		case x.raised < 2 && n.raise(ctx, x) == nil: // twice: another task may have raised it at the same time
+			x.raised++
+		}
+
+		return err == nil
+	})
+}
+
+// foundElsewhere returns store.ErrNotFound unless a name has matched in a topic that it still applies to.
+func (n *columnNames) foundElsewhere(ctx context.Context, x *columnName) error {
+	for o, err := range n.run.lake.List(ctx, x.foundPrefix(), "") {
+		if err != nil {
+			return err
+		}
+
+		topic := strings.TrimPrefix(o.Key, x.foundPrefix())
+		own := x.cfg.ForTopics(topic)
+		applies := x.name != x.Setting || own.KeyName(x.Setting) == x.name || listsColumn(own, x.Setting, x.Column)
+		if x.cfg.Reads(topic) && applies {
+			return nil
+		}
+		if !x.cfg.Reads(topic) {
+			x.removedTopic = topic
+		}
+	}
+
+	_, err := n.run.lake.Get(ctx, x.missedPrefix()) // where a65f80c4 has noted it
+	return err
+}
+
+func (name *columnName) foundPrefix() string {
+	return hiding.FoundPrefix(name.cfg, name.name, name.Column)
+}
+
+func (name *columnName) missedPrefix() string {
+	return hiding.MissedPrefix(name.cfg, name.name, name.Column)
+}
+
+// missedIn is the object about a table that lacks a name.
+type missedIn struct {
+	Version int      `json:"version"`
+	Table   string   `json:"table"`
+	Columns []string `json:"columns"`
+	Keys    []string `json:"keys,omitempty"`
+}
+
+// storeMisses stores what this run has seen of the tables that lack a name.
+func (n *columnNames) storeMisses(ctx context.Context, x *columnName) error {
+	for table, missed := range x.among {
+		text, err := json.Marshal(missed)
+		if err == nil {
+			err = n.run.lake.Put(ctx, fmt.Sprintf("%s-%.8x", x.missedPrefix(), sha256.Sum256([]byte(table))), text)
+		}
+		if err != nil {
+			return err
+		}
+		delete(x.among, table)
+	}
+
+	return nil
+}
+
+// tablesWithout returns what all runs have seen of the tables that lack a name.
+func (n *columnNames) tablesWithout(ctx context.Context, x *columnName) (all []missedIn, err error) {
+	if err := n.storeMisses(ctx, x); err != nil {
+		return nil, err
+	}
+
+	for o, err := range n.run.lake.List(ctx, x.missedPrefix()+"-", "") {
+		if err != nil {
+			return nil, err
+		}
+		text, err := n.run.lake.Get(ctx, o.Key)
+		if err != nil {
+			return nil, err
+		}
+
+		var m missedIn
+		if json.Unmarshal(text, &m) == nil && m.Version == 1 {
+			all = append(all, m)
+		}
+	}
+
+	return all, nil
+}
