@@ -83,6 +83,10 @@ func (s *connector) checkTables(ctx context.Context, n class.Node) []config.Prob
 	if c, err := n.Cluster.Connector(s.Name); err == nil {
 		old, _ = config.Parse(c.Named().Config, s.defaults.ForTasks()) // nil if it is invalid, or of another class
 	}
+	if problems := hiddenPeriods(s.Sink); len(problems) > len(hiddenPeriods(old)) { // Release 0.7 has accepted them.
+		return problems
+	}
+
 	topics := s.topicsToCheck(ctx, n, old)
 	if problems := s.Disagreements(topics); len(problems) > 0 {
 		return problems

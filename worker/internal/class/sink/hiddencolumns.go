@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/restapi"
 	"sluice.io/sluice/internal/spelling"
@@ -66,7 +67,7 @@ func (s *connector) revealedColumns(ctx context.Context, lake store.Bucket, old 
 	own := s.ForTopics(topic)
 	staysHidden := func(path string) bool {
 		column, _, _ := strings.Cut(path, ".")
-		return !policy.Shows(path) || (hiding.Reviews(own) && policy.Naming(column, nil) == "")
+		return !policy.Shows(path) || (hiding.Reviews(own) && policy.Naming(column, nil) == "") || s.hasNeverMatched(ctx, lake, path, topic)
 	}
 
 	for _, table := range s.tablesOf(ctx, lake, topic) {
@@ -80,6 +81,60 @@ func (s *connector) revealedColumns(ctx context.Context, lake store.Bucket, old 
 	}
 
 	return phrases
+}
+
+// hasNeverMatched reports whether the tasks of some topics have looked for a hidden name, and none has found it. No row hides anything
+// under such a name, which is usually a typing error that has been corrected since. It reports false if the lake cannot be read.
+func (s *connector) hasNeverMatched(ctx context.Context, lake store.Bucket, name string, topics ...string) bool {
+	var properties []string
+	for _, key := range []string{config.MaskKey, config.ExcludeKey, config.BronzeExcludeKey} {
+		properties = append(properties, key)
+		for _, topic := range topics {
+			properties = append(properties, config.OverrideKey(topic, key))
+		}
+	}
+
+	wasMissed := false
+	for _, property := range properties {
+		for range lake.List(ctx, hiding.FoundPrefix(s.Sink, property, name), "") {
+			return false
+		}
+		for _, err := range lake.List(ctx, hiding.MissedPrefix(s.Sink, property, name)+"-", "") {
+			wasMissed = wasMissed || err == nil
+		}
+	}
+
+	return wasMissed
+}
+
+// hiddenPeriods returns a problem for each list that hides a column such as at_day under day(at). The user means the source's field of that
+// name, but the partitions would be hashes or NULL.
+func hiddenPeriods(sink *config.Sink) (problems []config.Problem) {
+	if sink == nil {
+		return nil
+	}
+
+	for _, topic := range append([]string{""}, sink.Overridden()...) {
+		own := sink.For(topic)
+		lists := hiding.ByProperty(own)
+		lists[config.BronzeExcludeKey] = hiding.ListsOf(own).NeverStored
+
+		entries := own.PartitionEntries()
+		for i, column := range smt.PartitionColumns(entries) {
+			for _, key := range []string{config.MaskKey, config.ExcludeKey, config.BronzeExcludeKey} {
+				problem := config.Problem{
+					Key: own.KeyName(key),
+					Reason: fmt.Sprintf("it would hide %s, which is the partition column of %s. To hide the source's own field of that name, "+
+						"rename it with the transform ReplaceField, and list its new name instead", column, entries[i]),
+				}
+				if column != entries[i] && spelling.Index(lists[key], column) >= 0 && !slices.Contains(problems, problem) {
+					problems = append(problems, problem)
+				}
+			}
+		}
+	}
+
+	return problems
 }
 
 // revealWarning returns the warning for some results of revealedColumns, if there are any.

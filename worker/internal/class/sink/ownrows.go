@@ -115,7 +115,7 @@ func describeShortfalls(all []smt.Shortfall) string {
 
 // checkOwnRows is Restore.checkOwnRows for a request, which also learns what the table would lose.
 func (p *rebuildPlan) checkOwnRows(ctx context.Context, n class.Node, restore Restore) error {
-	before := p.connector.ForTopics(p.topics...).At(p.path)
+	before := configOfRows(p.connector.Sink, p.table, p.topics).At(p.path)
 	source, err := restore.ownRowsAfter(ctx, before)
 	if err != nil {
 		return err
@@ -146,7 +146,9 @@ func (p *rebuildPlan) checkShortfalls(ctx context.Context, n class.Node, source 
 		all = append(all, wider...) // The filter may have left no row that shows it.
 	}
 
-	all = slices.DeleteFunc(all, func(x smt.Shortfall) bool { return !x.Fatal && s.isUnknownColumn(n, x.Column) })
+	all = slices.DeleteFunc(all, func(x smt.Shortfall) bool {
+		return !x.Fatal && x.Column != "" && s.hasNeverMatched(ctx, p.table.Table().Bucket(), x.Column, p.topics...)
+	})
 	if len(all) == 0 {
 		return nil
 	}
@@ -168,12 +170,6 @@ func (p *rebuildPlan) checkShortfalls(ctx context.Context, n class.Node, source 
 
 	p.warnings = append(p.warnings, "The rebuild does not undo earlier properties: "+describeShortfalls(all)+".")
 	return nil
-}
-
-// isUnknownColumn reports whether the connector has the notice that a name in its properties matches no column. Nothing is lost under it.
-func (s *connector) isUnknownColumn(n class.Node, column string) bool {
-	isAbout := func(k notice.Key) bool { return strings.HasSuffix(k.Subject, "="+column) }
-	return column != "" && slices.ContainsFunc(n.Cluster.Board(s.Name, s.agreed.Version).Keys("column-unknown"), isAbout)
 }
 
 // refillAdvice says which offsets Kafka still has, and how to fill a new table from them with the configuration of a plan.

@@ -57,7 +57,7 @@ type Restore struct {
 // RestoreFrom returns the Restore of a table that a sink rebuilds from some topics.
 func RestoreFrom(table *delta.Snapshot, cfg *config.Sink, topics []string, connectors func() []ownership.Connector) Restore {
 	path := table.Table().Path()
-	own := continuation.Inherit(cfg.ForTopics(topics...), path, table).At(path)
+	own := continuation.Inherit(configOfRows(cfg, table, topics), path, table).At(path)
 	r := Restore{Table: table, Feeds: map[string][]string{}, Connectors: connectors, Config: own, topics: topics}
 	for _, topic := range topics {
 		if !layout.Of(cfg, topic).HasRawRecords() && r.UsesOwnRows() { // The task may have stopped reading a former bronze table.
@@ -68,6 +68,20 @@ func RestoreFrom(table *delta.Snapshot, cfg *config.Sink, topics []string, conne
 	}
 
 	return r
+}
+
+// configOfRows returns the configuration of those among some topics that have given a table its rows. Without bronze, TopicsOf also
+// returns the topics that have only fed the other tables of a path with ${table}, and these may have other settings.
+func configOfRows(cfg *config.Sink, table *delta.Snapshot, topics []string) *config.Sink {
+	appended := silver.AppendedOffsets(table)
+	fed := slices.DeleteFunc(slices.Clone(topics), func(topic string) bool {
+		of := layout.Of(cfg, topic)
+		return of.HasManyTables() && !of.HasRawRecords() && len(appended[topic]) == 0
+	})
+	if len(fed) == 0 {
+		return cfg.ForTopics(topics...)
+	}
+	return cfg.ForTopics(fed...)
 }
 
 // RestoreAsBuilt returns the Restore of a table from the bronze tables that it has merged.
