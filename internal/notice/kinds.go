@@ -295,7 +295,7 @@ var kinds = []Kind{
 		"The table is rebuilt with a type that can store the value."},
 	{"values-readable", Rows, ByRebuild,
 		"Rows were written before a column was masked or excluded.",
-		"The column is erased, or the property is reverted. For a sink's property, a rebuild suffices once old versions expire."},
+		"The column is erased, or the property is reverted. For silver's properties, a rebuild suffices once old versions expire."},
 	{"versions-expired", Information, ByConfiguration,
 		"Sluice has deleted old versions, because the disk was nearly full.",
 		"`versions.max` is set."},

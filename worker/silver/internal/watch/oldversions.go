@@ -91,7 +91,7 @@ func coversAfterRebuild(c *config.Sink, old *delta.Snapshot, oldState *state.Sta
 	return covers
 }
 
-// recheckOldVersions removes the finding about old versions once their files and their commits are gone.
+// recheckOldVersions removes the finding about old versions once their files and their commits are gone, and bronze is clean too.
 func (wt *Watcher) recheckOldVersions(ctx context.Context) error {
 	m := wt.table
 	f, found := m.State.Findings.Get(kindReadable, subjectOldVersions)
@@ -110,18 +110,25 @@ func (wt *Watcher) recheckOldVersions(ctx context.Context) error {
 	}
 
 	wt.hidden.nextVacuumCheck = wt.now().Add(vacuumCheckEvery)
+	if strings.HasPrefix(f.Text, onlyInBronze) {
+		return wt.recheckBronze(ctx, f)
+	}
+
 	for key := range strings.SplitSeq(f.Text, "\n") {
 		if _, err := wt.bucket.Stat(ctx, key); !errors.Is(err, store.ErrNotFound) {
 			return err
 		}
 	}
-	m.Unsaved = m.State.Findings.Remove(kindReadable, subjectOldVersions) || m.Unsaved
-	return nil
+	return wt.recheckBronze(ctx, f)
 }
 
 // describeOldVersions returns the text about those columns of a finding that are still hidden, or "". The erasure is not offered as the
 // fix, since it also removes the masks.
 func (wt *Watcher) describeOldVersions(f state.Finding) string {
+	if strings.HasPrefix(f.Text, onlyInBronze) {
+		return wt.describeBronze(f)
+	}
+
 	m := wt.table
 	listed := slices.Concat(m.Lists().Masked, m.Lists().Excluded)
 	listed = slices.Concat(listed, evolve.Parents(listed), evolve.Parents(m.Lists().Included))
