@@ -400,6 +400,10 @@ func (e *memberEditor) derive(old *connectors.Shape) (memberPlan, error) {
 			from = *t
 		}
 		to, edit := e.compileMember(from, whole, inner, "")
+		if from.Kind >= schema.Array && whole == noSelector {
+			edit = e.acceptingJSON(edit, inner)
+		}
+
 		p.columns = append(p.columns, memberColumn{at: i, rewrite: edit, found: slices.Clone(e.found), ids: e.ids})
 		d := old.Declared[name]
 
@@ -416,6 +420,19 @@ func (e *memberEditor) derive(old *connectors.Shape) (memberPlan, error) {
 	}
 
 	return p, nil
+}
+
+// acceptingJSON extends the rewrite of a nested column to JSON text, which a stored row has there if its value was rescued.
+func (e *memberEditor) acceptingJSON(edit rewrite, selectors []selector) rewrite {
+	return func(v connectors.Value) connectors.Value {
+		switch {
+		case v.Kind >= schema.Array:
+			return edit.apply(v)
+		case e.action == retyping:
+			return v
+		}
+		return e.editScalar(v, selectors, 0)
+	}
 }
 
 func (e *memberEditor) edit(c *connectors.Change, r connectors.Row) (connectors.Row, error) {

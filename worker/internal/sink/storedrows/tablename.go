@@ -34,5 +34,8 @@ func (r *Reader) apply(chain *smt.Stored, c *connectors.Change) (keep bool, err 
 	c.Source = r.named
 	keep, err = chain.Apply(c)
 	c.Source = source
+	if keep {
+		restoreNested(c.After)
+	}
 	return keep, err
 }

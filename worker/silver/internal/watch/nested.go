@@ -48,13 +48,51 @@ func fixesOf(f state.Finding) nestedjson.Fixes {
 
 // noteMembers adds the members that a rescued value does not fit to the finding of its nested column, so that one fix covers them all.
 func noteMembers(w *decide.Work, col *evolve.Column, rescued string) {
-	f, _ := w.State.Findings.Get(kindRescued, col.Source)
+	f, isNoted := w.State.Findings.Get(kindRescued, col.Source)
+	if !isNoted {
+		return
+	}
+
 	fixes := fixesOf(f)
-	col.JSON.AddFixes(fixes, rescued)
+	if col.JSON != nil {
+		col.JSON.AddFixes(fixes, rescued)
+	} else {
+		addDeclaredFixes(fixes, w, col)
+	}
 
 	text, _ := json.Marshal(fixes) // plain data cannot fail
 	f.Text = string(text)
 	note(w, f)
+}
+
+// addDeclaredFixes adds the members of a column to which a schema in the merge gives a type that the table cannot take.
+func addDeclaredFixes(fixes nestedjson.Fixes, w *decide.Work, col *evolve.Column) {
+	for _, sighting := range w.Sightings() {
+		shape := sighting.Change.After.Shape
+		if i := shape.Index(col.Source); i >= 0 && shape.Types != nil {
+			addRetyped(fixes, "", evolve.SourceType(col.Type), shape.Types[i])
+		}
+	}
+}
+
+// addRetyped adds the innermost members in which two types conflict. For struct<status:long,path:string> and
+// struct<status:string,path:string>, that is status. A path passes through lists, but cannot name their elements.
+func addRetyped(fixes nestedjson.Fixes, path string, have, want schema.Type) {
+	_, change := evolve.Unify(schema.ArrayOf(have), schema.ArrayOf(want)) // Parts have other rules than columns.
+	switch {
+	case change != evolve.Other:
+	case have.Kind == schema.Array && want.Kind == schema.Array:
+		addRetyped(fixes, path, *have.Elem, *want.Elem)
+	case have.Kind == schema.Struct && want.Kind == schema.Struct:
+		stored := schema.Schema{Fields: have.Fields}
+		for _, member := range want.Fields {
+			if i := stored.IndexFold(member.Name); i >= 0 {
+				addRetyped(fixes, strings.TrimPrefix(path+"."+member.Name, "."), have.Fields[i].Type, member.Type)
+			}
+		}
+	default:
+		fixes[path] = nestedjson.AnyValue
+	}
 }
 
 // describeMembers returns the notice about the rescued values of a nested column, or "" if the whole column must become text.
@@ -74,12 +112,16 @@ func describeMembers(m *known.Table, col *evolve.Column, f state.Finding) (text,
 		}
 	}
 
-	text = fmt.Sprintf("Values of %s do not fit their type (first seen in the event %s). In such rows that part is NULL, and the whole "+
+	emptied := "that part"
+	if col.JSON == nil {
+		emptied = "the column"
+	}
+	text = fmt.Sprintf("Values of %s do not fit their type (first seen in the event %s). In such rows %s is NULL, and the whole "+
 		"value of %s is stored in %s. The suggested fix stores only these parts as text. To keep the current type, dismiss this notice.",
-		strings.Join(names, ", "), event, col.Name, evolve.ColRescued)
+		strings.Join(names, ", "), event, emptied, col.Name, evolve.ColRescued)
 
 	// A continued table has structs even without silver.json.nested=struct. The entry for a member would turn such a struct into text.
-	if !m.Config.InfersStructs() && fixes[""] == "" {
+	if col.JSON != nil && !m.Config.InfersStructs() && fixes[""] == "" {
 		declared, ok := fixes.Declaration(col.JSON.Type())
 		if !ok {
 			return "", ""

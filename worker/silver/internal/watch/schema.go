@@ -114,8 +114,8 @@ func (wt *Watcher) Changed(w *decide.Work, d Drift, shown bool) (history []strin
 				history = append(history, fmt.Sprintf("column %s has its first value in %s", name, evolve.ColRescued))
 			}
 
-			if m.Columns.Source[k].JSON != nil {
-				noteMembers(w, &m.Columns.Source[k], img.Rescue[k])
+			if col := &m.Columns.Source[k]; col.JSON != nil || col.Type.Kind == schema.Struct || col.Type.Kind == schema.Array {
+				noteMembers(w, col, img.Rescue[k])
 			}
 		}
 	}
