@@ -65,7 +65,12 @@ func TestPathGoesOnAfterAnIndex(t *testing.T) {
 		}
 	}
 
-	for path, want := range map[string]string{"items[1].price": `has no member "price"`, "items[1].sku.more": "is string, which has no keys"} {
+	for path, want := range map[string]string{
+		"items[1].price":       `has no member "price"`,
+		"items[1].sku.more":    "is string, which has no keys",
+		"items[1].sku[1].more": "->0->>'name'",
+		"items.maker.tags":     "write items[1].maker.tags",
+	} {
 		if _, err := answer(lake, "SELECT "+path+" FROM silver.baskets", Options{}); !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("%s: %v, want %s", path, err, want)
 		}

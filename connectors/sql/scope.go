@@ -95,26 +95,34 @@ func (s *tables) find(n *syntax.Name, key *syntax.Literal) (*expr.Expr, error) {
 		}
 	}
 
-	hint := s.jsonHint(n)
+	hint := s.memberHint(n)
 	if name := n.Parts[0]; len(n.Parts) == 1 && name != strings.ToLower(name) { // more often a value than a column
 		hint = ". A text needs single quotes: '" + name + "'"
 	}
 	return nil, s.p.fail(n.Place(), noColumn+"%q%s%s", n, s.all(), hint)
 }
 
-// jsonHint returns the advice for a name that continues after a column of text, which may hold JSON. For other names it is empty.
-func (s *tables) jsonHint(n *syntax.Name) string {
+// memberHint returns the advice for a name that continues after a list, or after a text that may hold JSON. For others it is empty.
+func (s *tables) memberHint(n *syntax.Name) string {
 	for _, src := range s.sources {
 		end := 1 // of the column's name
 		if len(n.Parts) > 2 && hasName(src.names, n.Parts[0]) {
 			end = 2
 		}
+
 		_, t, err := rows.FindColumn(src.schema, n.Parts[end-1])
-		if err != nil || t.Kind != schema.String || end == len(n.Parts) {
+		if err != nil {
+			continue
+		}
+		if end == len(n.Parts) || (t.Kind != schema.String && t.Kind != schema.Array) {
 			continue
 		}
 
 		column := strings.Join(n.Parts[:end], ".")
+		if t.Kind == schema.Array {
+			return ". " + column + " is a list: to read a member of its first element, write " + column + "[1]." + strings.Join(n.Parts[end:], ".")
+		}
+
 		path := column
 		for i := end; i < len(n.Parts); i++ {
 			operator := "->"
@@ -214,6 +222,9 @@ func (p *planner) valueAt(n string, key *syntax.Literal, of *expr.Expr) (*expr.E
 
 		member, at := t.Fields[place-1].Type, strconv.Itoa(place)
 		return expr.Apply("part "+at, member, of, func(v *vec.Vec) *vec.Vec { return partOf(v, at, member) })
+	case t.Kind == schema.String:
+		return nil, p.fail(key.Place(), "%s is %s, which has no keys, members or elements. If it holds JSON, write ->>'name' for a member, "+
+			"or ->0->>'name' for a member of its first element", n, t)
 	case t.Kind != schema.Map && t.Kind != schema.Array:
 		return nil, p.fail(key.Place(), "%s is %s, which has no keys, members or elements", n, t)
 	case (t.Kind == schema.Map && nestedType(*t.Key)) || (t.Kind == schema.Array && key.Kind != syntax.Number):

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -181,6 +182,9 @@ func (a *app) awaitRetry(ctx context.Context, l lettersRequest) (retry letter.Re
 	return retry, nil
 }
 
+// pathVariable matches a variable such as ${table} in the path of a task with many tables.
+var pathVariable = regexp.MustCompile(`\$\{[^}]*\}`)
+
 func (a *app) retryLetters(ctx context.Context, l lettersRequest) error {
 	retry, err := a.awaitRetry(ctx, l)
 	if err != nil {
@@ -189,6 +193,7 @@ func (a *app) retryLetters(ctx context.Context, l lettersRequest) error {
 
 	var out []string
 	for _, o := range retry.Outcomes {
+		o.Table = pathVariable.ReplaceAllString(o.Table, "*")
 		if o.Waits != "" {
 			out = append(out, fmt.Sprintf("%s: the retry will start when the task is running; %s", o.Table, o.Waits))
 			continue
