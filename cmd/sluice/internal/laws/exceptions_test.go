@@ -29,8 +29,6 @@ const (
 	stopsAtKey = "secret-key bronze-exclude !keys|cast|insert|flatten|router|computed"
 	// storesBeforeHiding: hiding affects only later changes, and old versions keep their values (erasure.md).
 	storesBeforeHiding = "typo|hides-late"
-	// forgetsAtRestart: a task reports an unknown name after three seconds, or at the next record if it restarts earlier (silver.md).
-	forgetsAtRestart = "typo"
 	// holdsNewColumn: an included column needs no approval (erasure.md).
 	holdsNewColumn = "review new-column !include|override"
 	// needsApprovalPerTopic: if topics share a table, the operator writes * for them, as the notice suggests (erasure.md).

@@ -32,6 +32,17 @@ var kept = map[string]struct{ features, history string }{
 	"truncated record with a schema":      {"apache debezium-schemas one-table junk", "a1:put a1:junk"},
 	"typo that concerns several tables":   {"tabular debezium-schemas copies exclude typo", "a1:put"},
 	"type for a table of several topics":  {"tabular events by-pattern misfits", "a1:put a2:put step b1:put b2:put a2:misfit"},
+	"type for the second topic's table":   {"tabular events by-field tenant-per-source misfits no-bronze", "a1:put b1:put b2:misfit"},
+	"typo just before a restart":          {"lakehouse debezium by-topic mask typo restart", "a1:put b1:put step"},
+	"snapshot after a dead letter":        {"lakehouse debezium by-source older-rows junk fresh-load", "a1:put a1:junk a8:older"},
+	"unseen row beside a quiet topic": {
+		"lakehouse debezium one-table older-rows bronze-exclude hides-late",
+		"a1:put b1:put step a8:older",
+	},
+	"unseen row just before a restart": {
+		"tabular debezium by-pattern tenant-per-source empty-fillers large-values older-rows filter lifts-filter fresh-load",
+		"a1:put b1:put a1:draft step a8:older",
+	},
 }
 
 func TestKeptScenarios(t *testing.T) {

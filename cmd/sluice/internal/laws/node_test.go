@@ -160,6 +160,12 @@ var (
 
 // command runs a line that begins with "sluice".
 func (s *site) command(line string) error {
+	_, err := s.output(line)
+	return err
+}
+
+// output is like command, and also returns what the command has printed.
+func (s *site) output(line string) (string, error) {
 	words := shellWord.FindAllString(line, -1)
 	for i, word := range words {
 		words[i] = shellQuote.ReplaceAllString(word, "$1$2")
@@ -168,9 +174,9 @@ func (s *site) command(line string) error {
 	var output strings.Builder
 	streams := cli.Streams{In: strings.NewReader(""), Out: &output, Err: &output}
 	if cli.Main(streams, []string{"SLUICE_URL=http://" + nodeHost, "HOME=" + s.dir}, words[1:], "") != 0 {
-		return fmt.Errorf("`%s` fails: %s", line, &output)
+		return "", fmt.Errorf("`%s` fails: %s", line, &output)
 	}
-	return nil
+	return output.String(), nil
 }
 
 // must is for errors of the test's own machinery.

@@ -144,9 +144,6 @@ func (r *run) settle() {
 func (r *run) step() error {
 	r.send()
 	time.Sleep(mergeTime)
-	if r.source.meet(forgetsAtRestart) {
-		time.Sleep(mergeTime)
-	}
 	if r.source.meet("reboot") {
 		r.stopNode()
 		r.startNode()
