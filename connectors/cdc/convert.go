@@ -229,7 +229,7 @@ func (d *converting) keep(rec *connectors.Record, s connectors.Schemas) {
 		return
 	}
 	if d.schemas == nil || *d.schemas != s {
-		d.schemas = &s
+		d.schemas = new(s) // &s would allocate in every call
 	}
 	rec.Schemas = d.schemas
 }

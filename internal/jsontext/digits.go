@@ -2,6 +2,7 @@ package jsontext
 
 import (
 	"encoding/binary"
+	"math"
 	"math/bits"
 )
 
@@ -23,6 +24,25 @@ func Digits(s string, i int) (n uint64, end int) {
 		n = n*10 + uint64(s[i]-'0')
 	}
 	return n, i
+}
+
+// Integer reads the number at i if it has neither a fraction nor an exponent, and fits an int64. end is -1 for any other text.
+func Integer(s string, i int) (n int64, end int) {
+	sign, limit := int64(1), uint64(math.MaxInt64)
+	if i < len(s) && s[i] == '-' {
+		sign, limit = -1, limit+1
+		i++
+	}
+
+	size, end := Digits(s, i)
+	digits := end - i
+	if digits == 0 || digits > 19 || size > limit || (s[i] == '0' && digits > 1) {
+		return 0, -1
+	}
+	if end < len(s) && (s[end] == '.' || s[end]|0x20 == 'e') {
+		return 0, -1
+	}
+	return sign * int64(size), end
 }
 
 // skipDigits returns the index after the digits at i.

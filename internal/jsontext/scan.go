@@ -3,6 +3,7 @@ package jsontext
 import (
 	"encoding/binary"
 	"math/bits"
+	"slices"
 	"unsafe"
 )
 
@@ -29,6 +30,17 @@ const (
 	ones  = 0x0101010101010101
 	highs = 0x8080808080808080
 )
+
+// HasSpace reports whether a JSON text contains any white space, even inside a string.
+func HasSpace(s string) bool {
+	b := View(s)
+	for ; len(b) >= 8; b = b[8:] {
+		if x := binary.LittleEndian.Uint64(b); (x-ones*(' '+1))&^x&highs != 0 {
+			return true
+		}
+	}
+	return slices.ContainsFunc(b, func(c byte) bool { return c <= ' ' })
+}
 
 // special marks with 0x80 the bytes of x that end a run of plain string bytes: quotes, backslashes and control
 // characters. Only the lowest mark is exact.

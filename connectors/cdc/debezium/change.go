@@ -99,7 +99,8 @@ func (d *Decoder) buildChange(c *connectors.Change, rec *connectors.Record, embe
 		c.Kind, c.ControlKind = connectors.Control, connectors.Signal
 	}
 
-	c.Raw = connectors.Raw{Before: e.text[envBefore], After: e.text[envAfter], Source: e.text[envSource], Transaction: e.text[envTx]}
+	c.Raw.Before, c.Raw.After = e.text[envBefore], e.text[envAfter]
+	c.Raw.Source, c.Raw.Transaction = e.text[envSource], e.text[envTx]
 	if embedded != nil {
 		c.Raw.Schema = embedded.text
 	}
@@ -139,7 +140,7 @@ func (d *Decoder) images(c *connectors.Change, src *source, embedded *compiledSc
 	detect := src.engine.placeholders() && !d.wholeImage(c, src.engine)
 	if d.reader.Found > 0 && !detect && !c.After.IsZero() {
 		d.reader.Detect = false
-		row, _, err := d.row(e.text[envAfter], 0, embedded, true)
+		row, err := d.row(e.text[envAfter], embedded, true)
 		if err != nil {
 			return err
 		}
@@ -149,10 +150,12 @@ func (d *Decoder) images(c *connectors.Change, src *source, embedded *compiledSc
 	if mayBeCells(c.After) || src.engine == engineScylla {
 		d.cells(c, src.engine)
 	}
-	if c.Op != connectors.Delete {
+	if c.Op != connectors.Delete && d.configuredKey != nil {
 		d.ownKey(c, c.After)
 	}
-	trueKey(c.Key, c.After)
+	if d.reader.Found > 0 {
+		trueKey(c.Key, c.After)
+	}
 	d.reader.Detect = src.engine.placeholders()
 
 	if c.Op == connectors.Delete {
@@ -167,7 +170,7 @@ func (d *Decoder) images(c *connectors.Change, src *source, embedded *compiledSc
 	if e.text[envBefore] != "" {
 		c.BeforeQuality = connectors.BeforePartial
 		if d.options.Before == cdc.BeforeAlways || c.Op == connectors.Delete || c.Key.IsZero() || !c.OldKey().IsZero() {
-			row, _, err := d.row(e.text[envBefore], 0, embedded, false)
+			row, err := d.row(e.text[envBefore], embedded, false)
 			if err != nil {
 				return err
 			}
@@ -337,7 +340,7 @@ func (d *Decoder) DecodeBefore(c *connectors.Change) error {
 	}
 
 	d.reader.Detect = e.placeholders()
-	row, _, err := d.row(c.Raw.Before, 0, embedded, false)
+	row, err := d.row(c.Raw.Before, embedded, false)
 	if err != nil {
 		return err
 	}
@@ -361,7 +364,7 @@ func (d *Decoder) unchanged(c *connectors.Change, embedded *compiledSchema) erro
 
 	if t := d.envelopeFields.text[envBefore]; t != "" {
 		var err error
-		before, _, err = d.row(t, 0, embedded, false)
+		before, err = d.row(t, embedded, false)
 		if err != nil {
 			return err
 		}

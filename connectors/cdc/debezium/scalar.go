@@ -85,7 +85,7 @@ func (d *Decoder) named(key connectors.Row, rec *connectors.Record, err error) (
 
 	text := key.Values[0].Str
 	if d.nameless(key) && strings.HasPrefix(text, "{") { // an object that was sent as a string
-		row, _, err := d.key(text, &d.keySlot, engineOther)
+		row, _, err := d.key(text, &d.expectedKey.Slot, engineOther)
 		d.reader.Err = nil
 		if err != nil || row.IsZero() {
 			return key, nil

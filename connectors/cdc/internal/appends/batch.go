@@ -100,10 +100,6 @@ func (d *decoder) memberAt(text string, i int, name string) (start, end int) {
 
 // extend returns an event with the columns of the envelope that it does not have itself.
 func (b *batch) extend(event connectors.Row, r *js.Reader) connectors.Row {
-	if b.envelope.IsZero() {
-		return event
-	}
-
 	j := b.joinFor(event.Shape)
 	values := r.Values(len(j.shape.Names))
 	own := copy(values, event.Values)

@@ -33,9 +33,6 @@ type origin struct {
 
 // extend returns a row with the metadata after the columns of the event.
 func (m *metadata) extend(row connectors.Row, from origin) (connectors.Row, error) {
-	if len(m.columns) == 0 {
-		return row, nil
-	}
 	shape, err := m.shapeFor(row.Shape)
 	if err != nil {
 		return row, err

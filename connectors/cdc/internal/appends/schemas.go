@@ -141,6 +141,11 @@ func branchOf(text string, t *typed.Type) (string, *typed.Type) {
 	if !t.IsStruct() || t.Name != avroUnion || text[0] != '{' {
 		return text, t
 	}
+	return filledBranch(text, t)
+}
+
+// filledBranch returns the member of a union that is not null. It is a function of its own because its loop allocates on entry.
+func filledBranch(text string, t *typed.Type) (string, *typed.Type) {
 	for name, value := range js.Members(text) {
 		if value != "null" {
 			return value, t.Field(name)

@@ -1,9 +1,16 @@
 package js
 
-import "strings"
+import (
+	"strings"
+
+	"sluice.io/sluice/internal/jsontext"
+)
 
 // compact removes the white space between the values of a JSON array or object, so that equal values have equal texts.
 func compact(s string) string {
+	if !jsontext.HasSpace(s) {
+		return s
+	}
 	from := blank(s, 0)
 	if from < 0 {
 		return s

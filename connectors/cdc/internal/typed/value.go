@@ -9,22 +9,29 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/cdc/internal/js"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/internal/jsontext"
 )
 
 // Row decodes the object at i as a row of the struct t. Members in the order of the schema are found by comparison,
 // others by name. Missing members stay absent; a member that is not in the schema is an error.
-func (t *Type) Row(r *js.Reader, s string, i int) (connectors.Row, int) {
+func (t *Type) Row(r *js.Reader, s string, i int) (row connectors.Row, end int) {
+	end = t.ReadRow(r, s, i, &row)
+	return row, end
+}
+
+// ReadRow is like Row, but saves copying the row.
+func (t *Type) ReadRow(r *js.Reader, s string, i int, row *connectors.Row) int {
 	if i >= len(s) || s[i] != '{' {
-		return connectors.Row{}, r.Fail(connectors.ClassBadValue, "an object is expected near %q", js.Excerpt(s, i))
+		return r.Fail(connectors.ClassBadValue, "an object is expected near %q", js.Excerpt(s, i))
 	}
 
 	r.StartRow()
 	vals := r.Values(len(t.Fields))
 	i = t.members(r, s, i, vals, -1)
-	if i < 0 {
-		return connectors.Row{}, -1
+	if i >= 0 {
+		r.FinishRow(row, t.Shape, vals)
 	}
-	return connectors.NewRow(t.Shape, vals, r.EndRow()), i
+	return i
 }
 
 func (t *Type) members(r *js.Reader, s string, i int, vals []connectors.Value, col int) int {
@@ -185,22 +192,12 @@ func (t *Type) Value(r *js.Reader, s string, i int, v *connectors.Value, col int
 }
 
 func number(r *js.Reader, s string, i int) (n int64, end int, ok bool) {
-	end, fraction := js.Number(s, i)
-	if end < 0 || fraction {
-		return 0, end, false
+	if n, end := jsontext.Integer(s, i); end >= 0 {
+		return n, end, true
 	}
 
-	if end-i < 19 {
-		if s[i] == '-' {
-			digits, _ := js.Digits(s, i+1)
-			return -int64(digits), end, true
-		}
-		digits, _ := js.Digits(s, i)
-		return int64(digits), end, true
-	}
-
-	n, err := strconv.ParseInt(s[i:end], 10, 64)
-	return n, end, err == nil
+	end, _ = js.Number(s, i)
+	return 0, end, false
 }
 
 func (t *Type) integerValue(r *js.Reader, s string, i int, v *connectors.Value, col int) int {
@@ -264,6 +261,11 @@ func (t *Type) boolValue(r *js.Reader, s string, i int, v *connectors.Value, col
 }
 
 func (t *Type) floatValue(r *js.Reader, s string, i int, v *connectors.Value, col int) int {
+	if digits, scale, end := jsontext.ShortNumber(s, i); end >= 0 && t.conv == convFloat64 {
+		v.State, v.Kind, v.Int = connectors.Present, t.T.Kind, int64(math.Float64bits(jsontext.ShortFloat(digits, scale)))
+		return end
+	}
+
 	text, end := "", -1
 	if s[i] == '"' { // Jackson prints NaN and the infinities as strings
 		text, _, end = r.Str(s, i)

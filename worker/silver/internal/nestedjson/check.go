@@ -29,7 +29,7 @@ func (r *Reader) check(p *part, i int) int {
 			return end
 		}
 	case p.kind == schema.Long || p.kind == schema.Double:
-		if _, scale, end := shortNumber(r.text, i); end >= 0 && (scale == 0 || p.kind == schema.Double) {
+		if _, scale, end := jsontext.ShortNumber(r.text, i); end >= 0 && (scale == 0 || p.kind == schema.Double) {
 			return end
 		}
 	case p.kind == schema.Struct && first == '{':

@@ -171,17 +171,13 @@ func (r *Reader) unescape(raw string) string {
 	return jsontext.Text(text)
 }
 
-const (
-	// exactDigits is the number of digits that both a long and a double always hold.
-	exactDigits = 15
-	// maxExactInteger ends the range in which a double holds every integer.
-	maxExactInteger = 1 << 53
-)
+// maxExactInteger ends the range in which a double holds every integer.
+const maxExactInteger = 1 << 53
 
 // number reads a number into a long or a double.
 func (r *Reader) number(p *part, i int) (connectors.Value, int) {
-	if digits, scale, end := shortNumber(r.text, i); end >= 0 && p.kind == schema.Double {
-		return connectors.Float(float64(digits) / powersOfTen[scale]), end // Both are exact, so the quotient is the nearest double.
+	if digits, scale, end := jsontext.ShortNumber(r.text, i); end >= 0 && p.kind == schema.Double {
+		return connectors.Float(jsontext.ShortFloat(digits, scale)), end
 	} else if end >= 0 && scale == 0 {
 		return connectors.Int(schema.Long, digits), end
 	}
@@ -226,40 +222,6 @@ func (r *Reader) double(raw string) connectors.Value {
 		r.findings |= Misfit
 	}
 	return connectors.Float(f)
-}
-
-var powersOfTen = [exactDigits]float64{1, 1e1, 1e2, 1e3, 1e4, 1e5, 1e6, 1e7, 1e8, 1e9, 1e10, 1e11, 1e12, 1e13, 1e14}
-
-// shortNumber reads a number that has at most exactDigits digits and no exponent. scale of its digits follow the point. end is -1 for any
-// other text, and for a negative zero.
-//
-// For example, -12.50 has the digits -1250 and the scale 2.
-func shortNumber(s string, i int) (digits int64, scale, end int) {
-	sign := int64(1)
-	if s[i] == '-' {
-		sign = -1
-		i++
-	}
-
-	start := i
-	for ; i < len(s) && s[i]-'0' <= 9; i++ {
-		digits = 10*digits + int64(s[i]-'0')
-	}
-	whole := i - start
-
-	if i+1 < len(s) && s[i] == '.' && s[i+1]-'0' <= 9 {
-		for i++; i < len(s) && s[i]-'0' <= 9; i++ {
-			digits = 10*digits + int64(s[i]-'0')
-			scale++
-		}
-	}
-
-	isShort := whole > 0 && whole+scale <= exactDigits && (whole == 1 || s[start] != '0')
-	hasExponent := i < len(s) && (s[i] == 'e' || s[i] == 'E')
-	if !isShort || hasExponent || (sign < 0 && digits == 0) {
-		return 0, 0, -1
-	}
-	return sign * digits, scale, i
 }
 
 // members reads an object into a struct. If a name repeats, the last member counts.

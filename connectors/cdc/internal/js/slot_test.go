@@ -1,0 +1,52 @@
+package js
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+
+	"sluice.io/sluice/connectors"
+)
+
+func TestASlotKnowsRowsWithOptionalMembersAndWhiteSpace(t *testing.T) {
+	texts := []string{`{"a":1,"b":2,"c":3}`, `{"a":4,"c":5}`, `{"a":6}`, `{"a": 7, "b": 8}`, "{\n \"b\" : 9\n}", `{}`}
+	var r Reader
+	var slot Slot
+	for _, text := range slices.Repeat(texts, 2) {
+		r.PlainRow(text, 0, &slot)
+	}
+
+	// Without Recycle, the values fill several slabs, and some rows move while they grow.
+	texts = slices.Repeat(texts, 50)
+	rows := make([]connectors.Row, len(texts))
+	for i, text := range texts {
+		if end := r.ReadKnownRow(text, 0, &slot, &rows[i]); end != len(text) {
+			t.Fatalf("%s ends at %d", text, end)
+		}
+	}
+
+	for i, text := range texts {
+		if want, _ := r.PlainRow(text, 0, new(Slot)); rows[i].Shape != want.Shape || !slices.Equal(rows[i].Values, want.Values) {
+			t.Fatalf("%s is read as %v, want %v", text, rows[i], want)
+		}
+	}
+}
+
+func TestASlotStaysSmallAndKeepsLearning(t *testing.T) {
+	var r Reader
+	var slot Slot
+	for i := range 3000 {
+		text := fmt.Sprintf(`{"a%d":1,"b%d":2}`, i%40, i)
+		r.PlainRow(text, 0, &slot)
+		r.PlainRow(text, 0, &slot)
+
+		choices := 0
+		for g := slot.first; g != nil; g = g.other {
+			choices++
+		}
+		end := r.ReadKnownRow(text, 0, &slot, new(connectors.Row))
+		if end != len(text) || choices > maxChoices || slot.bytes > maxSlotBytes+4*gapBytes {
+			t.Fatalf("%s ends at %d, and the slot has %d first gaps and %d bytes", text, end, choices, slot.bytes)
+		}
+	}
+}
