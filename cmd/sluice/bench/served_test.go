@@ -1,0 +1,266 @@
+package bench
+
+import (
+	"errors"
+	"fmt"
+	"hash/maphash"
+	"io"
+	"net/http"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/connectors/delta/rows"
+	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/connectors/store/stores"
+	"sluice.io/sluice/internal/testkit/ports"
+	"sluice.io/sluice/internal/testkit/proc"
+)
+
+// servedNode is a process of any release that loads one workload. It is observed from outside.
+type servedNode struct {
+	*proc.Process
+	b        *testing.B
+	workload workload
+	dir, url string
+	lake     store.Bucket
+	tables   map[string]*delta.Table
+}
+
+const loadTimeout = 5 * time.Minute
+
+func serve(b *testing.B, binary, broker string, w workload) *servedNode {
+	address := ports.Address(b)
+	n := &servedNode{b: b, workload: w, dir: b.TempDir(), url: "http://" + address, tables: map[string]*delta.Table{}}
+	lakeURL := "file://" + filepath.Join(n.dir, "lake")
+	n.Process = proc.Start(b, "node", nil, binary, "serve", "--node-id", "bench", "--data-dir", filepath.Join(n.dir, "data"),
+		"--lake-url", lakeURL, "--kafka-bootstrap-servers", broker, "--rest-listen", address, "--peer-listen", ports.Address(b))
+
+	proc.Eventually(b, time.Minute, "the node answers", func() (bool, string) {
+		_, err := n.get("/connectors")
+		return err == nil, fmt.Sprint(err)
+	})
+
+	var err error
+	n.lake, err = stores.Open(b.Context(), lakeURL)
+	check(b, err)
+	return n
+}
+
+func (n *servedNode) get(path string) ([]byte, error) {
+	client := http.Client{Timeout: time.Minute}
+	response, err := client.Get(n.url + path)
+	if err != nil {
+		return nil, err
+	}
+	defer response.Body.Close()
+
+	if response.StatusCode != http.StatusOK {
+		return nil, fmt.Errorf("%s: %s", path, response.Status)
+	}
+	return io.ReadAll(response.Body)
+}
+
+func (n *servedNode) configure(config map[string]string) {
+	check(n.b, put(n.b.Context(), n.url+"/connectors/bench/config", config))
+}
+
+// measure loads the backlog.
+func (n *servedNode) measure(figures *samples) {
+	w := n.workload
+	config := map[string]string{"connector.class": "LakehouseSink", "topics": w.topic()}
+	if !w.hasBronze() {
+		config["cdc.format"] = "append"
+		config["bronze.enabled"] = "false"
+	}
+
+	if w.converter != "" {
+		config["value.converter"] = w.converter
+		config["value.converter.schema.registry.url"] = serveViewSchemas(n.b)
+	}
+
+	before := n.cpuSeconds()
+	n.configure(config)
+	n.awaitSilver()
+	figures.add("events per CPU second until silver", float64(w.events)/(n.cpuSeconds()-before))
+
+	if w.untilRest {
+		n.awaitRest(config)
+		figures.add("events per CPU second until rest", float64(w.events)/(n.cpuSeconds()-before))
+		n.measureBronze(figures)
+	}
+
+	figures.add("peak memory in MB", n.number(string(between(n.procFile("status"), "VmHWM:", "kB")))/1024)
+}
+
+var mergedEvents = regexp.MustCompile(`(?m)^sluice_silver_events_total\S* (\S+)$`)
+
+// awaitSilver waits until silver shows all events. It watches the lake as long as it can, since metrics cost the node some CPU time.
+func (n *servedNode) awaitSilver() {
+	first := n.layers()[0]
+	proc.Eventually(n.b, loadTimeout, first+" has all events", func() (bool, string) {
+		s, err := n.snapshot(first)
+		if err != nil {
+			return false, err.Error()
+		}
+		count, _ := s.NumRecords()
+		return count == int64(n.workload.events), fmt.Sprint(count, " rows")
+	})
+
+	if !n.workload.hasBronze() {
+		return
+	}
+
+	proc.Eventually(n.b, loadTimeout, "silver has merged all events", func() (bool, string) {
+		time.Sleep(80 * time.Millisecond)
+		metrics, err := n.get("/metrics")
+		check(n.b, err)
+		found := mergedEvents.FindStringSubmatch(string(metrics))
+		return found != nil && n.number(found[1]) >= float64(n.workload.events), fmt.Sprint(found)
+	})
+}
+
+// awaitRest waits until both tables are compacted. A node pauses for many seconds between two compactions of bronze. A new configuration
+// with a short interval ends that pause, and it turns silver off so that its key index is not loaded again.
+func (n *servedNode) awaitRest(config map[string]string) {
+	n.awaitIdle(time.Second)
+	config["silver.enabled"] = "false"
+
+	for round, version := 0, int64(-1); version != n.newest("bronze").Version; round++ {
+		version = n.newest("bronze").Version
+		config["commit.interval.ms"] = strconv.Itoa(5 + round%2)
+		n.configure(config)
+		n.awaitIdle(400 * time.Millisecond)
+	}
+}
+
+// awaitIdle waits until the node has used hardly any CPU time for a while.
+func (n *servedNode) awaitIdle(span time.Duration) {
+	used, since := n.cpuSeconds(), time.Now()
+	proc.Eventually(n.b, loadTimeout, "the node is idle", func() (bool, string) {
+		if now := n.cpuSeconds(); now-used > span.Seconds()/16 {
+			used, since = now, time.Now()
+		}
+		return time.Since(since) >= span, "it is busy"
+	})
+}
+
+// measureBronze adds the size of bronze. Its newest files wait for more to be compacted with, and their share is a matter of chance.
+func (n *servedNode) measureBronze(figures *samples) {
+	s := n.newest("bronze")
+	var size, count int64
+	for f := range s.Files() {
+		if strings.HasPrefix(f.Path, "part-") {
+			records, _ := f.NumRecords()
+			size += f.Size
+			count += records
+		}
+	}
+
+	figures.add("bronze's bytes for an event at rest", float64(s.SizeBytes())/float64(n.workload.events))
+	figures.add("the same in compacted files", float64(size)/float64(count))
+	figures.add("percent of events in compacted files", 100*float64(count)/float64(n.workload.events))
+}
+
+func (n *servedNode) layers() []string {
+	if n.workload.hasBronze() {
+		return []string{"bronze", "silver"}
+	}
+	return []string{"silver"}
+}
+
+func (n *servedNode) snapshot(layer string) (*delta.Snapshot, error) {
+	if n.tables[layer] == nil {
+		table, err := delta.Open(n.b.Context(), n.lake, layer+"/"+n.workload.topic())
+		if err != nil {
+			return nil, err
+		}
+		n.tables[layer] = table
+	}
+
+	return n.tables[layer].Snapshot(n.b.Context())
+}
+
+func (n *servedNode) newest(layer string) *delta.Snapshot {
+	s, err := n.snapshot(layer)
+	check(n.b, err)
+	return s
+}
+
+var digestSeed = maphash.MakeSeed()
+
+// digest describes the rows of all tables, whatever their order is. It leaves out the time at which bronze got them.
+func (n *servedNode) digest() string {
+	var hash maphash.Hash
+	hash.SetSeed(digestSeed)
+	var tables []string
+
+	for _, layer := range n.layers() {
+		var count, sum uint64
+		for batch, err := range rows.Scan(n.b.Context(), n.newest(layer), rows.Options{}) {
+			check(n.b, err)
+			for row := range int(batch.Record.NumRows()) {
+				hash.Reset()
+				for i, column := range batch.Record.Columns() {
+					if batch.Record.ColumnName(i) != "processed_at" {
+						maphash.WriteComparable(&hash, column.ValueStr(row))
+					}
+				}
+
+				sum += hash.Sum64()
+				count++
+			}
+		}
+
+		tables = append(tables, fmt.Sprintf("%d rows in %s (%016x)", count, layer, sum))
+	}
+
+	return strings.Join(tables, " and ")
+}
+
+// profile writes CPU profiles of a few seconds each, until end is called.
+func (n *servedNode) profile(prefix string) (end func()) {
+	var ended atomic.Bool
+	var running sync.WaitGroup
+	running.Go(func() {
+		for i := 0; !ended.Load(); i++ {
+			data, err := n.get("/debug/pprof/profile?seconds=5")
+			if err := errors.Join(err, os.WriteFile(fmt.Sprintf("%s-%d.prof", prefix, i), data, 0o600)); err != nil {
+				n.b.Error(err)
+				return
+			}
+		}
+	})
+
+	end = func() {
+		ended.Store(true)
+		running.Wait()
+	}
+	n.b.Cleanup(end)
+	return end
+}
+
+func (n *servedNode) procFile(name string) []byte {
+	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/%s", n.Pid(), name))
+	check(n.b, err)
+	return text
+}
+
+func (n *servedNode) cpuSeconds() float64 {
+	const userTicks, systemTicks, ticksPerSecond = 11, 12, 100
+	fields := strings.Fields(string(between(n.procFile("stat"), ") ", "\n")))
+	return (n.number(fields[userTicks]) + n.number(fields[systemTicks])) / ticksPerSecond
+}
+
+func (n *servedNode) number(text string) float64 {
+	value, err := strconv.ParseFloat(strings.TrimSpace(text), 64)
+	check(n.b, err)
+	return value
+}
