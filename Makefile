@@ -35,6 +35,7 @@ SLOW_PACKAGES := ./cmd/sluice/bench ./connectors/delta/bench ./worker/silver/ben
 PACKAGES = $$($(GO) list ./... | grep -v -e /cmd/sluice/e2e -e /delta/foreign -e /delta/s3test $(SLOW_PACKAGES:.%=-e %))
 HISTORIES = GOGC=800 GOMEMLIMIT=3GiB $(GO) test -vet=off -count=1 -timeout 30m -run $(call any_of,$(call listed,histories)) $(TESTFLAGS) \
 	./worker/silver
+PAIRS = $(GO) test ./cmd/sluice/bench -v -vet=off -run '^$$' -benchtime 1x -timeout 60m
 # The packages in which goroutines share state. Their tests also run the goroutines of others, which internal/arch/race_test.go lists.
 # make race RACE=./... RACE_SKIP= checks everything.
 RACE ?= ./api ./api/dashboards ./api/mysql ./cmd/sluice/internal/clusterstate ./cmd/sluice/internal/connectordir \
@@ -183,22 +184,27 @@ tags: ## Create the missing git tags of the releases that CONTRIBUTING.md lists
 	done
 
 .PHONY: pgo
-pgo: build ## Renew the profile with which make install, packages and the image are optimized
-	READERS_HOME= ./bin/sluice bench backlog --memory 0 --runs 2 --profile bin/pgo-json
-	./bin/sluice bench backlog --memory 0 --runs 1 --format json-schema --events 400000 --profile bin/pgo-schema
+pgo: build ## Renew the profile of make install, packages and the image: changes, compaction and appends in all formats (Linux)
+	rm -f bin/pgo-*
+	SLUICE_BINARY=$(CURDIR)/bin/sluice SLUICE_BENCH_OLD= SLUICE_BENCH_PAIRS=1 SLUICE_BENCH_PROFILE=$(CURDIR)/bin/pgo $(PAIRS) -bench Pairs
 	$(GO) tool pprof -proto -taghide=. -output cmd/sluice/cpu.pgo bin/pgo-*.prof
 	rm bin/pgo-*
 
 ##@ Measure it
 
-.PHONY: bench bench-bronze bench-backlog bench-stages bench-fresh bench-many bench-idle
+.PHONY: bench bench-bronze bench-backlog bench-pairs bench-stages bench-fresh bench-many bench-idle
 bench: build ## Print all figures: bronze, backlog, freshness
 	./bin/sluice bench all $(ARGS)
 bench-bronze: build ## Small JSON events into bronze
 	./bin/sluice bench bronze $(ARGS)
 bench-backlog: ## Debezium events into bronze and silver with default settings, vs. delta-rs with Polars (installs them); then appends
 	$(BUILD) $(PACKAGEFLAGS) -o bin/sluice ./cmd/sluice
-	READERS_HOME=$${READERS_HOME-$$(.ci/stack/install readers | tail -n 1)} ./bin/sluice bench backlog append --memory 0 $(ARGS)
+	export READERS_HOME=$${READERS_HOME-$$(.ci/stack/install readers | tail -n 1)}; \
+		[ -z "$$READERS_HOME" ] || "$$READERS_HOME/venv/bin/python" -m pip install -q confluent-kafka==2.16.2; \
+		./bin/sluice bench backlog append --memory 0 $(ARGS)
+bench-pairs: ## Backlogs of all formats in turns with another build: CPU, memory, size, freshness (Linux; OLD=PATH, ARGS='mysql|avro')
+	$(if $(SLUICE_BINARY),,$(BUILD) $(PACKAGEFLAGS) -o bin/sluice ./cmd/sluice)
+	SLUICE_BINARY=$(abspath $(or $(SLUICE_BINARY),bin/sluice)) SLUICE_BENCH_OLD=$(abspath $(OLD)) $(PAIRS) -bench 'Pairs/($(ARGS))'
 bench-stages: ## CPU time of each stage of bench-backlog, beside a lower bound for the same bytes
 	CGO_ENABLED=0 $(GO) test -run '^$$' -bench Stages -benchtime 5x ./cmd/sluice/bench
 bench-fresh: build ## From the append in Kafka to the commit in silver

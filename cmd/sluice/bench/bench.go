@@ -181,12 +181,7 @@ func figure(ctx context.Context, o Options, what, format string) error {
 	var theirs *deltaRS
 
 	if what == "backlog" && format == formatJSON && o.Readers != "" {
-		dir, err := os.MkdirTemp(o.Dir, "sluice-bench-")
-		if err != nil {
-			return err
-		}
-		defer os.RemoveAll(dir)
-		theirs, err = newDeltaRS(o.Readers, dir, events, int32(partitions))
+		theirs, err = newDeltaRS(ctx, o)
 		if err != nil {
 			return err
 		}
@@ -194,7 +189,7 @@ func figure(ctx context.Context, o Options, what, format string) error {
 
 	var runs []result
 	for i := range o.Runs {
-		r, err := once(ctx, o, what, broker, job{
+		j := job{
 			What:       what,
 			Broker:     addr,
 			Events:     int64(events),
@@ -203,7 +198,9 @@ func figure(ctx context.Context, o Options, what, format string) error {
 			Interval:   o.Interval,
 			MaxBytes:   o.MaxBytes,
 			Format:     format,
-		}, i)
+		}
+
+		r, err := once(ctx, o, what, broker, j, i)
 		if err != nil {
 			return err
 		}
@@ -215,7 +212,7 @@ func figure(ctx context.Context, o Options, what, format string) error {
 		runs = append(runs, r)
 		print(o.Out, what, fmt.Sprintf("  run %d", i+1), r)
 		if theirs != nil { // in turns, so that both meet the same load of the machine
-			r, err = theirs.run(ctx, r.Rows)
+			r, err = theirs.run(ctx, j, r.Rows)
 			if err != nil {
 				return err
 			}
@@ -228,8 +225,8 @@ func figure(ctx context.Context, o Options, what, format string) error {
 	if theirs != nil {
 		m := median(theirs.runs)
 		print(o.Out, what, "median delta-rs", m)
-		fmt.Fprintf(o.Out, "Sluice does %.1f times the events per CPU second of delta-rs with Polars, whose time does not include "+
-			"reading Kafka\n", m.CPU/ours.CPU)
+		fmt.Fprintf(o.Out, "Sluice does %.1f times the events per CPU second of delta-rs with Polars, and %.1f times until it is at rest\n",
+			m.CPU/ours.CPU, m.CPU/ours.RestCPU)
 	}
 	return nil
 }
@@ -320,6 +317,7 @@ func median(runs []result) result {
 	m.Events = int64(of(func(r result) float64 { return float64(r.Events) }))
 	m.Seconds = of(func(r result) float64 { return r.Seconds })
 	m.CPU = of(func(r result) float64 { return r.CPU })
+	m.RestCPU = of(func(r result) float64 { return r.RestCPU })
 	m.Commits = int64(of(func(r result) float64 { return float64(r.Commits) }))
 	m.Merges = int64(of(func(r result) float64 { return float64(r.Merges) }))
 	m.Rows = int64(of(func(r result) float64 { return float64(r.Rows) }))
@@ -344,6 +342,9 @@ func print(out io.Writer, what, name string, r result) {
 			name, r.Events, r.Seconds, r.P50, r.P99, r.P999, r.CPU/r.Seconds, r.peak>>20, r.brokerCPU/r.Seconds, r.Commits, r.Merges)
 	}
 
+	if r.RestCPU > 0 {
+		line += fmt.Sprintf("; until the lake is at rest %.2f CPU s = %.0f events per CPU second", r.RestCPU, float64(r.Events)/r.RestCPU)
+	}
 	fmt.Fprintln(out, line)
 }
 

@@ -91,11 +91,11 @@ func TestRun(t *testing.T) {
 	if err := Run(t.Context(), o); err != nil {
 		t.Fatalf("%v\n%s", err, out.String())
 	}
-	if compared := strings.Contains(out.String(), "median delta-rs"); compared != (o.Readers != "") {
+	if compared := strings.Contains(out.String(), "delta-rs"); compared != (o.Readers != "") {
 		t.Errorf("READERS_HOME is %q:\n%s", o.Readers, out.String())
 	}
 
-	for _, want := range []string{"machine:", "median bronze", "median backlog", "median fresh", "p99", "per CPU second", "broker"} {
+	for _, want := range []string{"machine:", "median bronze", "median backlog", "median fresh", "p99", "per CPU second", "broker", "at rest"} {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("output lacks %q:\n%s", want, out.String())
 		}

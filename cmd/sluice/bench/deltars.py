@@ -1,15 +1,12 @@
-"""deltars.py LAKE FILE...: the usual pipeline of Polars and delta-rs, with one batch for each file of events.
-
-A line of a file has partition, offset, key and value, separated by tabs. Reading the files is not measured.
-"""
+"""deltars.py LAKE BROKER TOPIC EVENTS BATCH: the usual pipeline of a Kafka consumer, Polars and delta-rs."""
 import json
 import sys
 import time
 
 import polars as pl
+from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaException, TopicPartition
 from deltalake import DeltaTable, write_deltalake
 
-RECORD = {"partition": pl.Int32, "offset": pl.Int64, "key": pl.String, "value": pl.String}
 ROW = pl.Struct({
     "id": pl.Int64, "customer_id": pl.Int64, "status": pl.String, "total": pl.String, "currency": pl.String,
     "placed_at": pl.Int64, "updated_at": pl.Int64, "note": pl.String,
@@ -38,18 +35,41 @@ def merge(path: str, changes: pl.DataFrame) -> None:
     )
 
 
-def main(lake: str, files: list[str]) -> None:
-    events, seconds, cpu = 0, 0.0, 0.0
-    for name in files:
-        records = pl.read_csv(name, separator="\t", has_header=False, quote_char=None, schema=RECORD)
-        began, used = time.perf_counter(), time.process_time()
+def read(consumer: Consumer, count: int) -> pl.DataFrame:
+    """Return the next records."""
+    messages = consumer.consume(count, timeout=60)
+    if not messages:
+        raise TimeoutError("the broker has sent no records for a minute")
+    for message in messages:
+        if message.error():
+            raise KafkaException(message.error())
+    return pl.DataFrame({
+        "partition": [m.partition() for m in messages],
+        "offset": [m.offset() for m in messages],
+        "key": [m.key() for m in messages],
+        "value": [m.value() for m in messages],
+    }).cast({"partition": pl.Int32, "key": pl.String, "value": pl.String})
+
+
+def main(lake: str, broker: str, topic: str, events: int, batch: int) -> None:
+    # By default, librdkafka pauses for a second whenever its queue is full.
+    consumer = Consumer({"bootstrap.servers": broker, "group.id": "delta-rs", "enable.auto.commit": False, "fetch.queue.backoff.ms": 10})
+    partitions = consumer.list_topics(topic, timeout=60).topics[topic].partitions
+    began, used = time.perf_counter(), time.process_time()
+    consumer.assign([TopicPartition(topic, partition, OFFSET_BEGINNING) for partition in partitions])
+
+    done, commits = 0, 0
+    while done < events:
+        records = read(consumer, min(batch, events - done))
         write_deltalake(lake + "/bronze", records, mode="append")
         merge(lake + "/silver", newest(records))
-        events += len(records)
-        seconds += time.perf_counter() - began
-        cpu += time.process_time() - used
+        done += len(records)
+        commits += 1
+
+    seconds, cpu = time.perf_counter() - began, time.process_time() - used
+    consumer.close()
     rows = pl.scan_delta(lake + "/silver").select(pl.len()).collect().item()
-    print(json.dumps({"Events": events, "Seconds": seconds, "CPU": cpu, "Commits": len(files), "Merges": len(files), "Rows": rows}))
+    print(json.dumps({"Events": done, "Seconds": seconds, "CPU": cpu, "Commits": commits, "Merges": commits, "Rows": rows}))
 
 
-main(sys.argv[1], sys.argv[2:])
+main(*sys.argv[1:4], int(sys.argv[4]), int(sys.argv[5]))

@@ -196,8 +196,14 @@ func (n *servedNode) newest(layer string) *delta.Snapshot {
 
 var digestSeed = maphash.MakeSeed()
 
-// digest describes the rows of all tables, whatever their order is. It leaves out the time at which bronze got them.
+// digest describes the rows of all tables, whatever their order is. It leaves out the time at which bronze got them, and the
+// positions of appended events, which number the partitions in the order of their arrival.
 func (n *servedNode) digest() string {
+	varying := "_cdc_sequence"
+	if n.workload.hasBronze() {
+		varying = "processed_at"
+	}
+
 	var hash maphash.Hash
 	hash.SetSeed(digestSeed)
 	var tables []string
@@ -209,7 +215,7 @@ func (n *servedNode) digest() string {
 			for row := range int(batch.Record.NumRows()) {
 				hash.Reset()
 				for i, column := range batch.Record.Columns() {
-					if batch.Record.ColumnName(i) != "processed_at" {
+					if batch.Record.ColumnName(i) != varying {
 						maphash.WriteComparable(&hash, column.ValueStr(row))
 					}
 				}

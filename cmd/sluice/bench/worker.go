@@ -27,6 +27,7 @@ type measured struct {
 	Events         int64
 	Seconds        float64
 	CPU            float64 // seconds of this process in the measured time
+	RestCPU        float64 // the same until a backlog is also compacted
 	Commits        int64   // of bronze
 	Merges         int64   // of silver
 	P50, P99, P999 float64 // freshness, ms
@@ -199,9 +200,19 @@ func workerMain(ctx context.Context, args []string, in io.Reader, out io.Writer)
 		}
 	}
 
+	if j.What == "backlog" {
+		awaitIdle(ctx)
+	}
 	stop()
 	if err := <-ended; err != nil {
 		return err
+	}
+
+	if j.What == "backlog" {
+		if err := compactBronze(ctx, conf["lake.url"], j.topic()); err != nil {
+			return fmt.Errorf("compact bronze: %w", err)
+		}
+		m.RestCPU = cpuSeconds() - cpu
 	}
 
 	text, err := json.Marshal(m)

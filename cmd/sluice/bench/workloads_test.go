@@ -35,14 +35,14 @@ type workload struct {
 func workloads() []workload {
 	return []workload{
 		{name: "debezium", events: 1_000_000, change: func(*kgo.Record) {}, untilRest: true},
-		{name: "mysql", events: 300_000, change: fromMySQL},
-		{name: "before", events: 300_000, change: withBeforeImages()},
-		{name: "textkeys", events: 300_000, change: withTextKey},
-		{name: "schemas", events: 250_000, change: withSchemas()},
-		{name: "small", events: 600_000, view: pageView.json},
-		{name: "large", events: 250_000, view: pageView.largeJSON},
-		{name: "avro", events: 500_000, view: pageView.avro, converter: "io.confluent.connect.avro.AvroConverter"},
-		{name: "protobuf", events: 500_000, view: pageView.protobuf, converter: "io.confluent.connect.protobuf.ProtobufConverter"},
+		{name: "mysql", events: 400_000, change: fromMySQL},
+		{name: "before", events: 400_000, change: withBeforeImages()},
+		{name: "textkeys", events: 400_000, change: withTextKey},
+		{name: "schemas", events: 300_000, change: withSchemas()},
+		{name: "small", events: 1_000_000, view: pageView.json},
+		{name: "large", events: 300_000, view: pageView.largeJSON},
+		{name: "avro", events: 1_000_000, view: pageView.avro, converter: "io.confluent.connect.avro.AvroConverter"},
+		{name: "protobuf", events: 1_000_000, view: pageView.protobuf, converter: "io.confluent.connect.protobuf.ProtobufConverter"},
 	}
 }
 
