@@ -28,8 +28,7 @@ func rowIDFields(s *delta.Snapshot) (fields []schema.Field, ok bool, err error) 
 
 // trackedRows is like liveRows, with the columns of rowIDFields added. Their values come from the file, or else from
 // its add action.
-func trackedRows(ctx context.Context, s *delta.Snapshot, b Bin, cols []string, ids []schema.Field,
-	n *int64) iter.Seq2[arrow.Record, error] {
+func trackedRows(ctx context.Context, s *delta.Snapshot, b Bin, cols []string, ids []schema.Field) iter.Seq2[arrow.Record, error] {
 	return func(yield func(arrow.Record, error) bool) {
 		for _, f := range b.Files {
 			if f.BaseRowID == nil || f.DefaultRowCommitVersion == nil {
@@ -53,7 +52,6 @@ func trackedRows(ctx context.Context, s *delta.Snapshot, b Bin, cols []string, i
 				k := len(cols)
 				arrays[k] = orElse(arrays[k], func(i int) int64 { return *f.BaseRowID + batch.Positions[i] })
 				arrays[k+1] = orElse(arrays[k+1], func(int) int64 { return *f.DefaultRowCommitVersion })
-				*n += batch.Record.NumRows()
 				if !yield(array.NewRecord(batch.Record.Schema(), arrays, batch.Record.NumRows()), nil) {
 					return
 				}

@@ -74,7 +74,7 @@ func WriteRaw(ctx context.Context, s *delta.Snapshot, name string, fields schema
 	if err != nil {
 		return 0, stats, err
 	}
-	return writeObject(ctx, s, name, fields, recs, w)
+	return writeObject(ctx, s, name, fields, recs, nil, w)
 }
 
 // FileSchema returns the table's own fields, with their metadata, for columns of a file.

@@ -39,6 +39,9 @@ type WriteOptions struct {
 	// RowIDs are the two columns of Snapshot.RowIDColumns, if the records have them after those of the table. They get
 	// no statistics.
 	RowIDs []schema.Field
+	// Originals, if set, are files of the table whose live rows are exactly the records. If their pages can be recompressed, the
+	// records are not read.
+	Originals []*delta.Add
 }
 
 // writerOptions combines the options with the table's properties.
@@ -106,7 +109,7 @@ func WriteFile(ctx context.Context, s *delta.Snapshot, name string, sc schema.Sc
 		w.Mapping = columnar.MapName
 	}
 
-	size, stats, err := writeObject(ctx, s, name, all, recs, w)
+	size, stats, err := writeObject(ctx, s, name, all, recs, o.Originals, w)
 	if err != nil {
 		return delta.Add{}, fmt.Errorf("write data file %s of table %s: %w", name, s.Table().URL(), err)
 	}
@@ -134,7 +137,7 @@ func WriteFile(ctx context.Context, s *delta.Snapshot, name string, sc schema.Sc
 
 // writeObject streams a file to the table's folder.
 func writeObject(ctx context.Context, s *delta.Snapshot, name string, fields schema.Schema, recs iter.Seq2[arrow.Record, error],
-	o columnar.WriterOptions) (size int64, stats columnar.FileStats, err error) {
+	originals []*delta.Add, o columnar.WriterOptions) (size int64, stats columnar.FileStats, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 
@@ -156,13 +159,12 @@ func writeObject(ctx context.Context, s *delta.Snapshot, name string, fields sch
 		return abort(err)
 	}
 
-	for rec, err := range recs {
-		if err != nil {
-			return abort(err)
-		}
-		if err := w.Write(rec); err != nil {
-			return abort(err)
-		}
+	recompressed, err := recompress(ctx, s, originals, w)
+	if err == nil && !recompressed {
+		err = writeRecords(w, recs)
+	}
+	if err != nil {
+		return abort(err)
 	}
 
 	stats, err = w.Close()
@@ -173,6 +175,19 @@ func writeObject(ctx context.Context, s *delta.Snapshot, name string, fields sch
 		return 0, stats, err
 	}
 	return c.n, stats, nil
+}
+
+func writeRecords(w *columnar.Writer, recs iter.Seq2[arrow.Record, error]) error {
+	for rec, err := range recs {
+		if err != nil {
+			return err
+		}
+		if err := w.Write(rec); err != nil {
+			return err
+		}
+	}
+
+	return nil
 }
 
 type counter struct {
