@@ -1,0 +1,62 @@
+package bronze
+
+import (
+	"testing"
+	"time"
+
+	"sluice.io/sluice/connectors/store"
+)
+
+func TestABacklogFillsItsChunks(t *testing.T) {
+	t.Parallel()
+	const step, never = 100 * time.Millisecond, time.Hour
+
+	for name, c := range map[string]struct {
+		interval          time.Duration
+		isFirstCommit     bool
+		catchesUp, stalls time.Duration // when the partition with the backlog does so
+		want              time.Duration
+	}{
+		"no backlog":       {interval: time.Second, stalls: never, want: 5 * step},
+		"a backlog":        {interval: time.Second, catchesUp: never, stalls: never, want: 8 * time.Second},
+		"a long interval":  {interval: 6 * time.Second, catchesUp: never, stalls: never, want: 8 * time.Second},
+		"a short interval": {interval: 4 * step, catchesUp: never, stalls: never, want: 32 * step},
+		"the first rows":   {interval: time.Second, isFirstCommit: true, catchesUp: never, stalls: never, want: 5 * step},
+		"its end":          {interval: time.Second, catchesUp: 21 * step, stalls: never, want: 21 * step},
+		"a broker is down": {interval: time.Second, catchesUp: never, stalls: 20 * step, want: 25 * step},
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, func(t *testing.T, lake store.Bucket) {
+				n := startNode(t, lake, func(o *Options) { o.Interval = c.interval })
+				behind, current := n.join(0), n.join(1)
+				if !c.isFirstCommit {
+					n.add(current, records(1, 0, firstVisibleRows)...)
+					pass(c.interval)
+				}
+
+				began, commits := time.Now(), n.Stats().Commits
+				for n.Stats().Commits == commits && time.Since(began) < time.Minute {
+					batch := batchOf(record(0, behind.Next(), "v"))
+					batch.HighWater = batch.Next + farBehind
+					if time.Since(began) >= c.catchesUp {
+						batch.HighWater--
+					}
+
+					if time.Since(began) <= c.stalls {
+						if err := behind.Add(t.Context(), batch); err != nil {
+							t.Fatal(err)
+						}
+					}
+
+					pass(step / 2)
+					n.add(current, record(1, current.Next(), "v"))
+					pass(step / 2)
+				}
+
+				if took := n.Stats().LastCommit.Sub(began); took != c.want {
+					t.Errorf("the commit came after %v, want %v", took, c.want)
+				}
+			})
+		})
+	}
+}
