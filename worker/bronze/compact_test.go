@@ -48,7 +48,7 @@ func TestRecompressedFilesEqualDecodedOnes(t *testing.T) {
 			batch := records(int32(partition), 0, count)
 			for i := range batch {
 				random := rand.New(rand.NewPCG(uint64(i%1500), uint64(partition)))
-				batch[i].Value = fmt.Appendf(nil, `{"key":"%x","version":%d,"note":"the same in all"}`, random.Uint64(), i)
+				batch[i].Value = fmt.Appendf(nil, `{"key":"%x%x","version":%d}`, random.Uint64(), random.Uint64(), i)
 				batch[i].Headers = []connectors.Header{{Key: "a"}, {Key: "b", Value: []byte("c")}}[:i%3]
 			}
 

@@ -211,11 +211,15 @@ func figure(ctx context.Context, o Options, what, format string) error {
 
 		runs = append(runs, r)
 		print(o.Out, what, fmt.Sprintf("  run %d", i+1), r)
+
 		if theirs != nil { // in turns, so that both meet the same load of the machine
+			before := broker.cpu()
 			r, err = theirs.run(ctx, j, r.Rows)
 			if err != nil {
 				return err
 			}
+			r.brokerCPU = broker.cpu() - before
+			theirs.runs = append(theirs.runs, r)
 			print(o.Out, what, "  delta-rs", r)
 		}
 	}

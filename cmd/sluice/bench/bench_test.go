@@ -95,7 +95,7 @@ func TestRun(t *testing.T) {
 		t.Errorf("READERS_HOME is %q:\n%s", o.Readers, out.String())
 	}
 
-	for _, want := range []string{"machine:", "median bronze", "median backlog", "median fresh", "p99", "per CPU second", "broker", "at rest"} {
+	for _, want := range []string{"machine:", "median bronze", "median backlog", "median fresh", "p99", "CPU second", "broker", "at rest"} {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("output lacks %q:\n%s", want, out.String())
 		}

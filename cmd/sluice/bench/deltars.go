@@ -64,6 +64,5 @@ func (d *deltaRS) run(ctx context.Context, j job, rows int64) (result, error) {
 	if r.Rows < rows || r.Rows > rows+rows/1000 {
 		return result{}, fmt.Errorf("the silver table of delta-rs has %d rows, and that of Sluice %d", r.Rows, rows)
 	}
-	d.runs = append(d.runs, r)
 	return r, nil
 }

@@ -53,7 +53,10 @@ def read(consumer: Consumer, count: int) -> pl.DataFrame:
 
 def main(lake: str, broker: str, topic: str, events: int, batch: int) -> None:
     # By default, librdkafka pauses for a second whenever its queue is full.
-    consumer = Consumer({"bootstrap.servers": broker, "group.id": "delta-rs", "enable.auto.commit": False, "fetch.queue.backoff.ms": 10})
+    consumer = Consumer({
+        "bootstrap.servers": broker, "group.id": "delta-rs", "enable.auto.commit": False, "enable.metrics.push": False,
+        "fetch.queue.backoff.ms": 10,
+    })
     partitions = consumer.list_topics(topic, timeout=60).topics[topic].partitions
     began, used = time.perf_counter(), time.process_time()
     consumer.assign([TopicPartition(topic, partition, OFFSET_BEGINNING) for partition in partitions])

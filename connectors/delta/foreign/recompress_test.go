@@ -1,6 +1,7 @@
 package foreign
 
 import (
+	"crypto/sha256"
 	"fmt"
 	"testing"
 
@@ -32,7 +33,7 @@ func TestOthersReadRecompressedFiles(t *testing.T) {
 func fillAndRecompress(k *kit) {
 	k.values = func(t schema.Type, nullable bool, i int) connectors.Value {
 		if t.Kind == schema.String && i%7 != 0 {
-			return connectors.Text(fmt.Sprintf("%x is its hash", uint32(i)*2654435761))
+			return connectors.Text(fmt.Sprintf("%x", sha256.Sum256(fmt.Append(nil, i))))
 		}
 		return value(t, nullable, i%20)
 	}

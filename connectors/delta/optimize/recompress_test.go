@@ -1,6 +1,8 @@
 package optimize
 
 import (
+	"crypto/sha256"
+	"fmt"
 	"slices"
 	"testing"
 
@@ -9,12 +11,11 @@ import (
 	"sluice.io/sluice/connectors/columnar"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/delta/rows"
-	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/store/mem"
 )
 
-// snappyFiles returns a table that asks for zstd, and has the files a and b with Snappy and without the column p.
-func snappyFiles(t *testing.T, groupRows int64) *delta.Snapshot {
+// snappyFiles returns a table that asks for zstd, and has the files a and b with Snappy.
+func snappyFiles(t *testing.T, groupRows int64, hasTinyRows bool) *delta.Snapshot {
 	table, err := delta.Create(t.Context(), mem.New("lake"), "t", delta.CreateOptions{
 		Schema:        sc,
 		Configuration: map[string]string{delta.PropEnableDVs: "true", delta.PropCompressionCodec: "zstd"},
@@ -23,16 +24,20 @@ func snappyFiles(t *testing.T, groupRows int64) *delta.Snapshot {
 		t.Fatal(err)
 	}
 
-	onlyID := schema.Schema{Fields: sc.Fields[:1]}
 	commit := table.NewCommit(table.Cached())
 	for name, count := range map[string]int64{"a": 17_000, "b": 300} {
-		b := columnar.NewBuilder(onlyID)
+		b := columnar.NewBuilder(sc)
 		for i := range count {
 			b.AppendInt(0, count+i)
+			if hasTinyRows {
+				b.AppendNull(1)
+			} else {
+				b.AppendString(1, fmt.Sprintf("%x", sha256.Sum256(fmt.Append(nil, i))))
+			}
 		}
 
 		o := rows.WriteOptions{Compression: "snappy", RowGroupRows: groupRows}
-		file, err := rows.WriteFile(t.Context(), table.Cached(), name, onlyID, one(b.NewRecord()), o)
+		file, err := rows.WriteFile(t.Context(), table.Cached(), name, sc, one(b.NewRecord()), o)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -50,6 +55,7 @@ func TestOnlyWholeLargeRowGroupsAreKept(t *testing.T) {
 	for name, c := range map[string]struct {
 		options          Options
 		groupRows        int64
+		hasTinyRows      bool
 		before, meantime map[string][]uint64 // deleted rows
 		wantGroups       int
 	}{
@@ -57,11 +63,12 @@ func TestOnlyWholeLargeRowGroupsAreKept(t *testing.T) {
 		"deletes in the meantime": {options: Options{Recompress: true}, meantime: some, wantGroups: 2},
 		"deletion vectors":        {options: Options{Recompress: true}, before: some, wantGroups: 1},
 		"small groups":            {options: Options{Recompress: true}, groupRows: 4000, wantGroups: 1},
+		"tiny rows":               {options: Options{Recompress: true}, hasTinyRows: true, wantGroups: 1},
 		"an erasure":              {options: Options{Recompress: true, Edit: unchanged}, wantGroups: 1},
 		"without the option":      {wantGroups: 1},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := snappyFiles(t, c.groupRows)
+			s := snappyFiles(t, c.groupRows, c.hasTinyRows)
 			if c.before != nil {
 				s = del(t, s, c.before)
 			}

@@ -11,19 +11,27 @@ import (
 // joined.
 const largeGroup = 8192
 
+// largeRow is the mean size of rows in bytes from which their pages are kept. Small pages cost bronze about 0.7 bytes for each row.
+const largeRow = 32
+
 // recompress writes the row groups of some files to w, and reports whether it could. Otherwise it has written nothing.
 func recompress(ctx context.Context, s *delta.Snapshot, files []*delta.Add, w *columnar.Writer) (bool, error) {
 	if len(files) == 0 || len(s.Metadata.PartitionColumns) > 0 {
 		return false, nil
 	}
 
-	var rows int64
+	var rows, size int64
 	for _, f := range files {
 		if f.DeletionVector != nil {
 			return false, nil
 		}
 		n, _ := f.NumRecords()
 		rows += n
+		size += f.Size
+	}
+
+	if size < rows*largeRow {
+		return false, nil
 	}
 
 	// Each file has at least one row group, so small files are ruled out without reading their footers.
