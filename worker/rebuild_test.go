@@ -210,7 +210,7 @@ func TestRebuildByTheNextRun(t *testing.T) {
 	}
 }
 
-func must(s string, err error) string {
+func must[T any](s T, err error) T {
 	if err != nil {
 		panic(err)
 	}

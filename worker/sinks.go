@@ -44,6 +44,7 @@ func (run *taskRun) forSink() *sinktask.TaskRun {
 		Task:     run.forClass(),
 		Epoch:    run.epoch,
 		Version:  run.connector.Version,
+		Props:    run.connector.Named().Config,
 		Began:    run.began,
 		Watchdog: run.watchdog,
 		Finish:   run.ctx,

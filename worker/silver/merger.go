@@ -219,6 +219,9 @@ func (m *Merger) loadAt(ctx context.Context, snap *delta.Snapshot) error {
 	if err := snap.CheckWritable(); err != nil {
 		return err
 	}
+	if err := m.checkNotRebuilt(snap); err != nil {
+		return err
+	}
 	if err := m.examineLog(ctx, snap); err != nil {
 		return err
 	}

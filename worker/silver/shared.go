@@ -60,6 +60,14 @@ func (m *Merger) foreignLevel() slog.Level {
 	return slog.LevelInfo
 }
 
+// checkNotRebuilt ends a Contributor whose table a rebuild has replaced, since its rows may have been made with the former properties.
+func (m *Merger) checkNotRebuilt(next *delta.Snapshot) error {
+	if m.options.Role == Contributor && m.Snap != nil && admin.Rebuilds(next) != admin.Rebuilds(m.Snap) {
+		return ErrReplaced
+	}
+	return nil
+}
+
 // admit decides whether an attempt at a merge may begin on the loaded version. If it has had to wait, the Merger is not ready afterwards.
 func (m *Merger) admit(ctx context.Context, call *mergeCall) error {
 	if !m.isShared() || !m.ready {

@@ -56,18 +56,10 @@ func TestRebuildWithAFilterThatMatchesNoRow(t *testing.T) {
 	}
 }
 
+// The computed column hides values, so nothing is deferred, and the table waits.
 func TestFilterOfAFailedRebuildDropsNoNewEvents(t *testing.T) {
 	t.Parallel()
-	s := newVisits(t, "bronze.enabled=false silver.partition.by=kind")
-	s.awaitRows("silver/visits", 12)
-	s.run(0, "connector stop visits")
-	s.until("connector status visits", "STOPPED")
-	s.run(0, rebuildVisits+"silver.filter=after.n<5")
-	s.deleteOthers(s.visitFiles())
-	s.run(0, "connector resume visits")
-	s.until("connector notices visits", "rebuild-abandoned")
-
-	s.sendVisits(13, 24)
+	s := newFailedRebuild(t, "silver.filter=after.n<5 silver.columns.computed={'ok':after.ok+'!'}")
 	s.until("connector notices visits", "conflicts with silver.filter")
 	s.run(0, "table rebuild silver/visits --cancel")
 	s.awaitRows("silver/visits", 24)

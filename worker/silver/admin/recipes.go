@@ -178,6 +178,7 @@ func editProperties(ctx context.Context, t *delta.Table, edit func(*delta.Snapsh
 
 		c := t.NewCommit(s)
 		c.SetMetadata(metadata)
+		c.Rearrange() // so that it does not lose to appends
 		c.Info(delta.CommitInfo{Operation: "SET TBLPROPERTIES"})
 		outcome := c.Do(ctx)
 		if outcome.Kind == delta.Committed {

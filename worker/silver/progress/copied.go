@@ -8,7 +8,7 @@ import (
 // The rebuild of an appended table begins by copying the rows whose records bronze does not have. The new table stores these feeds for it.
 // They are not passed on when it replaces the old one.
 const (
-	// CopyInputFeed has a digest of all that the copy depends on, and CopyFilesFeed one of the old table's files alone.
+	// CopyInputFeed has a digest of what the copy depends on besides rows, and CopyFilesFeed one of the old table's final files.
 	CopyInputFeed = "#copy:input"
 	CopyFilesFeed = "#copy:files"
 	// CopyPositionFeed has the position of the next row in those files. The batches with rows have this feed.

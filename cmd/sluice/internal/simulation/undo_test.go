@@ -8,11 +8,13 @@ import (
 	"math/rand/v2"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"sluice.io/sluice/cmd/sluice/internal/testkit/simulated"
 	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/lakenames"
 	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/internal/testkit/ports"
 )
@@ -25,6 +27,10 @@ type lateCommit struct {
 
 // putLate stores an object, after the delay of the world's lateCommit if it is that.
 func (l processLake) putLate(ctx context.Context, key string, data []byte) error {
+	if err := l.awaitCopyRelease(ctx, key); err != nil {
+		return err
+	}
+
 	late := l.world.lateCommit.Load()
 	isMeant := late != nil && strings.HasPrefix(key, eventsPath(viewsTopic)+"/_delta_log/") &&
 		bytes.Contains(data, []byte(`"operation":"`+late.operation+`"`))
@@ -45,6 +51,43 @@ func (l processLake) putLate(ctx context.Context, key string, data []byte) error
 		return store.ErrUnknownOutcome
 	}
 }
+
+// heldCopy delays the commits to the replacement of the views for as long as the world has it.
+type heldCopy struct{ hasBegun atomic.Bool }
+
+func (l processLake) awaitCopyRelease(ctx context.Context, key string) error {
+	held := l.world.heldCopy.Load()
+	if held == nil || !strings.HasPrefix(key, eventsPath(viewsTopic)+"/"+lakenames.HiddenRebuild) {
+		return nil
+	}
+
+	held.hasBegun.Store(true)
+	for l.world.heldCopy.Load() == held {
+		if err := sleep(ctx, tick); err != nil {
+			return err
+		}
+	}
+	return l.beforeWrite(ctx, key) // The process may have failed in the meantime.
+}
+
+// holdCopy makes a request to rebuild the views, and holds its copy. All partitions must go on with the old properties meanwhile.
+func (a *application) holdCopy(request func()) {
+	held := &heldCopy{}
+	a.heldCopy.Store(held)
+	request()
+	a.await(func() error {
+		if !held.hasBegun.Load() {
+			return errors.New("the copy has not begun")
+		}
+		return nil
+	})
+
+	const filteredEvery = 5
+	later := a.sent.Load() + eventsPerSend + max(viewsPartitions, filteredEvery)
+	a.await(func() error { return a.hasEvents(viewsTopic, later) })
+}
+
+func (a *application) releaseCopy() { a.heldCopy.Store(nil) }
 
 // rebuildViews requests a rebuild that drops every fifth view, and may change the partitions.
 func (a *application) rebuildViews(partitionBy string) {
@@ -101,7 +144,7 @@ func (a *application) disturbViews(r *rand.Rand, withFault bool, request func())
 		steps = append(steps, func() { fail(a.cluster, victim, time.Duration(2+r.IntN(20))*time.Second) })
 	}
 
-	a.lateCommit.Store(&lateCommit{pick(r, "REBUILD", "STREAMING UPDATE"), time.Duration(1+r.IntN(15)) * time.Second})
+	a.lateCommit.Store(&lateCommit{pick(r, "REBUILD", "STREAMING UPDATE", "SET TBLPROPERTIES"), time.Duration(1+r.IntN(15)) * time.Second})
 	for _, i := range r.Perm(len(steps)) {
 		steps[i]()
 		a.chooseNode()
@@ -127,14 +170,26 @@ func TestRebuildSeeds(t *testing.T) {
 
 func (a *application) rebuildAndUndo(r *rand.Rand) {
 	// A node fails only once, because all partitions may have the same owner afterwards.
-	faultAt, partitionBy := pick(r, "rebuild", "undo", "undo", "erasure"), pick(r, "day(at)", "month(at)")
+	faultAt, partitionBy := pick(r, "rebuild", "rebuild", "undo", "undo", "erasure"), pick(r, "day(at)", "month(at)")
 	if faultAt == "erasure" {
 		a.eraseVisitor(func(c *cluster, writer *machine, d time.Duration) {
+			held := &heldCopy{} // The erasure may meet a copy with its rows.
+			a.heldCopy.Store(held)
+			time.AfterFunc(time.Duration(r.IntN(pick(r, 1, 40)))*time.Second, func() { a.heldCopy.CompareAndSwap(held, nil) })
 			a.rebuildEvents(viewsTopic)
 			delete(a.rebuilding, viewsTopic) // The erasure deletes the log that would show it.
 			c.cutOffFor(writer, d)
 		})
+
 		a.awaitNodes()
+		a.awaitEvents()
+	}
+
+	request := func() { a.rebuildViews(partitionBy) }
+	if r.IntN(4) == 0 {
+		a.holdCopy(request)
+		a.call("DELETE", tableRoute(eventsPath(viewsTopic), "rebuild"), nil, nil)
+		a.releaseCopy()
 		a.awaitEvents()
 	}
 
@@ -149,7 +204,12 @@ func (a *application) rebuildAndUndo(r *rand.Rand) {
 		})
 	}
 
-	a.disturbViews(r, faultAt == "rebuild", func() { a.rebuildViews(partitionBy) })
+	if r.IntN(4) > 0 { // The disturbances then meet the last rounds and the switch, instead of the request.
+		a.holdCopy(request)
+		request = a.releaseCopy
+	}
+
+	a.disturbViews(r, faultAt == "rebuild", request)
 	a.awaitRebuiltViews()
 	a.disturbViews(r, faultAt == "undo", a.undoViews)
 	a.awaitEvents()

@@ -20,10 +20,13 @@ import (
 	"sluice.io/sluice/worker/internal/class"
 	"sluice.io/sluice/worker/internal/sink/layout"
 	"sluice.io/sluice/worker/internal/sink/storedrows"
+	"sluice.io/sluice/worker/internal/taskkit/damage"
 	"sluice.io/sluice/worker/internal/taskkit/rebuildlog"
 	"sluice.io/sluice/worker/silver"
 	"sluice.io/sluice/worker/silver/admin"
+	"sluice.io/sluice/worker/silver/known"
 	"sluice.io/sluice/worker/silver/progress"
+	"sluice.io/sluice/worker/silver/state"
 )
 
 // An appended table loses no row in a rebuild, because its own rows stand in for the records that bronze does not have. This file finds
@@ -63,10 +66,25 @@ func (r Restore) ownRowsAfter(ctx context.Context, before *config.Sink) (*stored
 	return source, nil
 }
 
-// OwnRowsDigest returns a number that changes with anything on which the result of copying OwnRows depends: the rows of the table, its
-// properties, and the records that bronze has lost. It is not negative.
+// OwnRowsDigest returns a number that changes with anything but the rows on which the result of copying OwnRows depends: the table's
+// properties, the records that bronze has lost, and what the replacement inherits at its start. That is the held columns, and the notices
+// about lost rows, which a refetch ends. The number is not negative.
 func (r Restore) OwnRowsDigest(ctx context.Context) (int64, error) {
-	facts := []any{admin.FilesDigest(r.Table), ConfigDigest(r.Config)}
+	findings, err := findingsOf(ctx, r.Table)
+	if err != nil {
+		return 0, err
+	}
+
+	facts := []any{ConfigDigest(r.Config)}
+	for _, hold := range known.HoldsIn(findings) {
+		facts = append(facts, hold.Column)
+	}
+
+	merged := progress.Of(r.Table, "")
+	for _, topic := range r.topics {
+		facts = append(facts, merged.At(progress.RefetchedFeed(topic)))
+	}
+
 	for _, path := range slices.Sorted(maps.Keys(r.Feeds)) {
 		t, err := delta.Open(ctx, r.Table.Table().Bucket(), path)
 		if errors.Is(err, delta.ErrNotTable) {
@@ -84,6 +102,23 @@ func (r Restore) OwnRowsDigest(ctx context.Context) (int64, error) {
 	digest := fnv.New64a()
 	digest.Write([]byte(fmt.Sprintln(facts...)))
 	return int64(digest.Sum64() >> 1), nil
+}
+
+// findingsOf returns the findings in the state of a table, or none if that is damaged.
+func findingsOf(ctx context.Context, table *delta.Snapshot) (findings state.Findings, err error) {
+	number, hasState := table.Txn(progress.Of(table, "").StateID())
+	if !hasState {
+		return findings, nil
+	}
+
+	stored, err := state.NewStore(table.Table().Bucket(), table.Table().Path()).Peek(ctx, number)
+	if damage.Is(err) {
+		return findings, nil
+	}
+	if err != nil {
+		return findings, err
+	}
+	return stored.Findings, nil
 }
 
 // checkOwnRows returns a *Refusal if the rows that must be copied cannot be given the table's properties at all.
@@ -123,7 +158,9 @@ func (p *rebuildPlan) checkOwnRows(ctx context.Context, n class.Node, restore Re
 
 	p.usesOwnRows = source.InBronze != nil || admin.HasImportedRows(p.table)
 	if !layout.AllHaveRawRecords(p.cfg, p.topics) {
-		p.warnings = append(p.warnings, "Without bronze, new records wait in Kafka until the rebuild ends. Its retention must outlast that.")
+		if err := p.warnOfWaiting(ctx, n, restore); err != nil {
+			return err
+		}
 	}
 
 	if err := p.checkShortfalls(ctx, n, source, before); err != nil {

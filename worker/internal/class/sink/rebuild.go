@@ -36,6 +36,7 @@ func (s *connector) Rebuild(ctx context.Context, n class.Node, table *delta.Snap
 
 	plan.isRequested = true
 	plan.dropsRows = r.DropRows
+	plan.isDryRun = r.DryRun
 	answer := rebuild.Answer{Connector: s.Name, Topics: plan.topics, Config: rebuild.Patched(s.agreed.Config, plan.patch)}
 	if err := plan.check(ctx, n, r); err != nil {
 		return rebuild.Answer{}, err

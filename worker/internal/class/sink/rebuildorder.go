@@ -42,8 +42,20 @@ func (p *rebuildPlan) storeOrder(ctx context.Context, n class.Node) error {
 		p.order.Filter = rebuildlog.Of(p.table).Order().Filter
 	}
 
+	defers := len(p.patch) > 0 && p.mayDefer(ctx, n)
+	if defers {
+		if err := p.listDeferring(ctx); err != nil {
+			return err
+		}
+	}
+
 	had := storedrows.PastRetention(p.table, present)
 	return rebuildlog.Edit(ctx, p.table.Table(), func(properties rebuildlog.Properties) {
+		p.earlierDeferred = properties.Deferred() // Those of p.table are outdated if a rebuild has just replaced it.
+		if defers {
+			properties.SetDeferred(p.deferredChanges(p.earlierDeferred))
+		}
+
 		properties.SetOrder(p.order)
 		properties.WithdrawUndo()
 		if _, isRecorded := properties.Retention(); !isRecorded && next.SilverRetention > 0 {
@@ -65,8 +77,10 @@ func (p *rebuildPlan) fenceEarlierRebuild(ctx context.Context) (bool, error) {
 
 // withdrawOrder takes back storeOrder for a request that has failed.
 func (p *rebuildPlan) withdrawOrder(ctx context.Context) error {
-	earlier := rebuildlog.Of(p.table).Order()
-	return rebuildlog.Edit(ctx, p.table.Table(), func(properties rebuildlog.Properties) { properties.SetOrder(earlier) })
+	return rebuildlog.Edit(ctx, p.table.Table(), func(properties rebuildlog.Properties) {
+		properties.SetOrder(rebuildlog.Of(p.table).Order())
+		properties.SetDeferred(p.earlierDeferred)
+	})
 }
 
 // acceptedLosses returns what --drop-rows stands for at present, or the zero value without it.

@@ -27,8 +27,8 @@ type rebuildPlan struct {
 	path      string
 	// isRequested is false for the rebuild that follows a reset of the offsets.
 	isRequested bool
-	// dropsRows is rebuild.Request.DropRows.
-	dropsRows bool
+	// dropsRows and isDryRun are from the rebuild.Request.
+	dropsRows, isDryRun bool
 	// topics feed the table under cfg, which is the connector's configuration with patch.
 	topics []string
 	cfg    *config.Sink
@@ -39,8 +39,9 @@ type rebuildPlan struct {
 	// The checks set these. usesOwnRows reports whether some rows may be copied from the table itself.
 	warnings    []string
 	usesOwnRows bool
-	// order is what storeOrder has stored.
-	order rebuildlog.Order
+	// order is what storeOrder has stored, and earlierDeferred what it has found.
+	order           rebuildlog.Order
+	earlierDeferred rebuildlog.Changes
 }
 
 // presentConfig returns the table's own configuration without the patch.

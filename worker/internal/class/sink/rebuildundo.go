@@ -14,6 +14,7 @@ import (
 	"sluice.io/sluice/internal/lakenames"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/internal/rebuild"
+	"sluice.io/sluice/worker/internal/taskkit/rebuildlog"
 	"sluice.io/sluice/worker/silver/admin"
 )
 
@@ -28,40 +29,27 @@ type undo struct {
 	Version   int    `json:"version"`
 	Connector string `json:"connector"`
 	// Rebuilds is the number of rebuilds that the table had had. The settings stay once another one has replaced its rows.
-	Rebuilds int                      `json:"rebuilds"`
-	Settings map[string]settingChange `json:"settings"`
-}
-
-// settingChange is the value of a key before and after a request. Nil means that the key is not set.
-type settingChange struct {
-	Before *string `json:"before"`
-	After  *string `json:"after"`
+	Rebuilds int                `json:"rebuilds"`
+	Settings rebuildlog.Changes `json:"settings"`
 }
 
 // readUndo returns the changes that a connector has made for a rebuild that has not replaced the table, as far as they are still in force.
-func readUndo(ctx context.Context, table *delta.Snapshot, c ownership.Connector) (map[string]settingChange, error) {
+func readUndo(ctx context.Context, table *delta.Snapshot, c ownership.Connector) (rebuildlog.Changes, error) {
 	key := table.Table().Path() + "/" + undoObject
 	text, err := table.Table().Bucket().Get(ctx, key)
 	if err != nil && !errors.Is(err, store.ErrNotFound) {
 		return nil, fmt.Errorf("read %s: %w", key, err)
 	}
 
-	changes := map[string]settingChange{}
 	var u undo
 	if json.Unmarshal(text, &u) != nil || u.Version != undoVersion || u.Connector != c.Name || u.Rebuilds != admin.Rebuilds(table) {
-		return changes, nil
+		return rebuildlog.Changes{}, nil
 	}
 
-	for name, change := range u.Settings {
-		value, set := c.Config[name]
-		inForce := (change.After == nil && !set) || (change.After != nil && set && *change.After == value)
-		isOfTable := config.Overridable(config.PlainKey(name)) || config.ShapesIcebergTables(name)
-		if inForce && isOfTable {
-			changes[name] = change
-		}
-	}
-
-	return changes, nil
+	maps.DeleteFunc(u.Settings, func(name string, _ rebuildlog.Change) bool {
+		return !config.Overridable(config.PlainKey(name)) && !config.ShapesIcebergTables(name)
+	})
+	return u.Settings.InForce(c.Config), nil
 }
 
 // saveUndo records the values that a patch replaces. Secrets are left out, since the lake has other readers than the configuration.
@@ -71,23 +59,18 @@ func saveUndo(ctx context.Context, table *delta.Snapshot, c ownership.Connector,
 		return err
 	}
 
-	for name, after := range patch {
-		change, repeated := changes[name]
-		if before, set := c.Config[name]; set && !repeated {
-			change.Before = &before
-		}
-		change.After = after
-		changes[name] = change
-		if isSecret(name, change.Before) || isSecret(name, change.After) {
-			delete(changes, name)
-		}
-	}
+	changes.Add(c.Config, patch)
+	maps.DeleteFunc(changes, hasSecret)
 
 	text, err := json.Marshal(undo{Version: undoVersion, Connector: c.Name, Rebuilds: admin.Rebuilds(table), Settings: changes})
 	if err != nil {
 		return err
 	}
 	return table.Table().Bucket().Put(ctx, table.Table().Path()+"/"+undoObject, text)
+}
+
+func hasSecret(name string, c rebuildlog.Change) bool {
+	return isSecret(name, c.Before) || isSecret(name, c.After)
 }
 
 func isSecret(name string, value *string) bool {
@@ -105,16 +88,14 @@ func undoSettings(ctx context.Context, table *delta.Snapshot, c ownership.Connec
 		return nil, err
 	}
 
-	patch := rebuild.Patch{}
-	for name, change := range changes {
-		patch[name] = change.Before
-	}
-
+	patch := changes.Revert()
 	if err := to.Validate(ctx, c.Name, patch); err != nil {
 		return nil, err
 	}
 	if err := to.Store(ctx, c.Name, patch); err != nil {
 		return nil, err
 	}
-	return slices.Sorted(maps.Keys(patch)), table.Table().Bucket().Delete(ctx, table.Table().Path()+"/"+undoObject)
+
+	err = rebuildlog.Edit(ctx, table.Table(), func(properties rebuildlog.Properties) { properties.SetDeferred(nil) })
+	return slices.Sorted(maps.Keys(patch)), errors.Join(err, table.Table().Bucket().Delete(ctx, table.Table().Path()+"/"+undoObject))
 }

@@ -83,16 +83,19 @@ func (p *rebuildPlan) presentState(ctx context.Context) (*rebuildlog.Origin, err
 	if err != nil {
 		return nil, err
 	}
-	for topic := range offsets {
-		offsets[topic] = higherOffsets(offsets[topic], silver.AppendedOffsets(table)[topic])
-	}
 
-	return &rebuildlog.Origin{
-		Version:        table.Version,
-		Offsets:        offsets,
-		HistoryDropped: rebuildlog.Of(table)[delta.PropHistoryDropped],
-		RequestedMs:    time.Now().UnixMilli(),
-	}, nil
+	origin := &rebuildlog.Origin{Offsets: offsets, HistoryDropped: rebuildlog.Of(table)[delta.PropHistoryDropped]}
+	MoveOrigin(origin, table, time.Now())
+	return origin, nil
+}
+
+// MoveOrigin makes an undo return to the version that is a table's newest at some time.
+func MoveOrigin(origin *rebuildlog.Origin, table *delta.Snapshot, now time.Time) {
+	origin.Version = table.Version
+	origin.RequestedMs = now.UnixMilli()
+	for topic, offsets := range origin.Offsets {
+		origin.Offsets[topic] = higherOffsets(offsets, silver.AppendedOffsets(table)[topic])
+	}
 }
 
 // passedOffsets returns offsets below which all silver tables of a topic have their records.

@@ -14,6 +14,7 @@ package layout
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
@@ -35,6 +36,11 @@ func (t Topic) HasRawRecords() bool { return t.sink.HasBronze(t.name) }
 
 // AllHaveRawRecords reports whether each of some topics has a bronze table.
 func AllHaveRawRecords(sink *config.Sink, topics []string) bool { return !sink.AnySkipsBronze(topics) }
+
+// NoneHasRawRecords reports whether none of some topics has a bronze table.
+func NoneHasRawRecords(sink *config.Sink, topics []string) bool {
+	return !slices.ContainsFunc(topics, sink.HasBronze)
+}
 
 // HasManyTables reports whether each change of the topic chooses its silver table.
 func (t Topic) HasManyTables() bool { return config.PathNeedsRow(t.Path()) }

@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"time"
 
+	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/internal/class"
 	"sluice.io/sluice/worker/internal/sink/sinktask"
@@ -16,8 +17,8 @@ import (
 const waitTick = 250 * time.Millisecond
 
 // recheckInterval returns how often a run asks the lake whether its pumps must still wait.
-func (p *pump) recheckInterval() time.Duration {
-	if class.Costs(p.group.Lake.URL()) {
+func recheckInterval(lake store.Bucket) time.Duration {
+	if class.Costs(lake.URL()) {
 		return sinktask.RestingPoll / 4
 	}
 	return waitTick
@@ -44,7 +45,7 @@ func (p *pump) awaitTables(ctx context.Context) error {
 
 	var measuredAt time.Time
 	waited, err := waitWhile(ctx, []*pump{p}, func() (string, error) {
-		reason, err := p.group.Output.Obstacle(ctx, p.recheckInterval())
+		reason, err := p.group.Output.Obstacle(ctx, recheckInterval(p.group.Lake))
 		if reason != "" && time.Since(measuredAt) >= lagInterval {
 			measuredAt = time.Now()
 			p.measureLag(ctx)
@@ -99,7 +100,7 @@ func waitWhile(ctx context.Context, pumps []*pump, whyWait func() (string, error
 		}
 
 		waited = true
-		for until := time.Now().Add(pumps[0].recheckInterval()); time.Now().Before(until); {
+		for until := time.Now().Add(recheckInterval(pumps[0].group.Lake)); time.Now().Before(until); {
 			for _, p := range pumps {
 				p.awaited.Store(&reason)
 				p.searched.Store(true)

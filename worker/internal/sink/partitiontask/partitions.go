@@ -11,6 +11,7 @@ import (
 	"sluice.io/sluice/connectors/kafka"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/internal/class"
+	"sluice.io/sluice/worker/internal/sink/deferral"
 	"sluice.io/sluice/worker/internal/sink/sinktask"
 	"sluice.io/sluice/worker/internal/source/pipe"
 	"sluice.io/sluice/worker/internal/taskkit/watchdog"
@@ -21,6 +22,15 @@ import (
 // It is not a member of a consumer group. The cluster has assigned the partitions, and the bronze table has their offsets (D1). The offsets
 // are copied to the group only for tools that show the lag.
 func Run(env *sinktask.TaskRun, cfg *config.Sink) error {
+	for {
+		if err := runOnce(env, cfg); !errors.Is(err, deferral.ErrOutdated) {
+			return err
+		}
+	}
+}
+
+// runOnce is Run until a rebuild gives one of the topic's tables its new properties.
+func runOnce(env *sinktask.TaskRun, cfg *config.Sink) error {
 	sinktask.Charge(env.Hard, cfg, env.Task.ID.Topic)
 	env.Wait("connecting to the brokers " + env.Runner.Host.Brokers(cfg.ConsumerOverride))
 	client, releaseClient, err := env.Runner.Host.Kafka(env.Ctx, cfg.ConsumerOverride)
@@ -67,7 +77,7 @@ func Run(env *sinktask.TaskRun, cfg *config.Sink) error {
 	if env.Ctx.Err() != nil && errors.Is(err, context.Canceled) {
 		return nil
 	}
-	return withContinueAdvice(cfg, topic, withSkipAdvice(cfg, err))
+	return withContinueAdvice(cfg, topic, withSkipAdvice(cfg, retryIfDeferred(err, group.Deferred)))
 }
 
 // abortIfStalled ends the Appender if the watchdog kills the run, since the Appender may be what hangs. The other runs that share it then

@@ -52,6 +52,7 @@ func runPumps(env *sinktask.TaskRun, cfg *config.Sink, group *sinktask.AppenderG
 		}
 
 		work.Go(func() error { startMaintenance(ctx, env, cfg, group.Lake); return nil })
+		work.Go(func() error { return watchDeferred(ctx, env, group) })
 		return work.Wait()
 	})
 }

@@ -23,7 +23,7 @@ func watchResets(pumps []*pump) {
 	}
 
 	first := pumps[0]
-	env, interval := first.env, max(first.recheckInterval(), time.Second)
+	env, interval := first.env, max(recheckInterval(first.group.Lake), time.Second)
 	isOfTopic := func(k notice.Key) bool { return config.PathMatches(first.cfg.SilverTable(first.topic.Name), k.Table) }
 	env.Polls.Repeat(interval, func(ctx context.Context) (time.Duration, error) {
 		if slices.ContainsFunc(env.Notices.Keys(rebuild.KindRunning), isOfTopic) {

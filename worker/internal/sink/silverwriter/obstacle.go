@@ -8,6 +8,7 @@ import (
 
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/internal/rebuild"
+	"sluice.io/sluice/worker/internal/sink/deferral"
 	"sluice.io/sluice/worker/silver"
 )
 
@@ -26,7 +27,7 @@ type obstacle struct {
 func (w *Writer) noteObstacle(path string, err error) bool {
 	conflict, isConflict := errors.AsType[*silver.Conflict](err)
 	_, isMisfit := errors.AsType[*silver.Misfit](err)
-	if !isConflict && !isMisfit && !errors.Is(err, silver.ErrRebuilding) {
+	if !isConflict && !isMisfit && !errors.Is(err, silver.ErrRebuilding) && !errors.Is(err, deferral.ErrOutdated) {
 		return false
 	}
 
@@ -106,6 +107,8 @@ func (w *Writer) examine(ctx context.Context, o *obstacle) (reason string, err e
 	switch {
 	case err != nil:
 		return "", err
+	case w.opts.Deferred.Check(o.path, s) != nil: // The tasks are about to start over with another Writer.
+		return "switching to the new properties of " + o.path, nil
 	case o.conflict != nil:
 		return w.examineConflict(o, s), nil
 	case s == nil:
@@ -115,7 +118,7 @@ func (w *Writer) examine(ctx context.Context, o *obstacle) (reason string, err e
 	if silver.IsBeingRebuilt(s) {
 		return "waiting until " + o.path + " is rebuilt; new records stay in Kafka until then", nil
 	}
-	if misfit := silver.Fits(s, o.path, w.opts.Config.At(o.path)); misfit != nil {
+	if misfit := silver.Fits(s, o.path, w.opts.Deferred.ConfigOf(o.path, w.opts.Config).At(o.path)); misfit != nil {
 		return rebuild.Waiting + o.path + " " + w.opts.Config.Reword(misfit.Fact), nil
 	}
 	return "", nil

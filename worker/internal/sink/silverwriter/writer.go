@@ -21,6 +21,7 @@ import (
 	"sluice.io/sluice/internal/standin"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/commit"
+	"sluice.io/sluice/worker/internal/sink/deferral"
 	"sluice.io/sluice/worker/silver"
 )
 
@@ -28,6 +29,8 @@ import (
 type Options struct {
 	// Config has the settings of the topic.
 	Config *config.Sink
+	// Deferred has the tables whose rows are made with former settings. The Writer takes no rows for one that has been replaced.
+	Deferred deferral.Tables
 	// TopicID is Kafka's id of the topic, or "" if the broker does not have ids.
 	Topic, TopicID string
 	Lake           store.Bucket
@@ -163,6 +166,9 @@ func (w *Writer) refresh(ctx context.Context, path string) (*table, error) {
 	}
 
 	snapshot, err := t.Refresh(ctx)
+	if err == nil {
+		err = w.opts.Deferred.Check(path, snapshot)
+	}
 	if err != nil {
 		w.close(path)
 		return nil, err

@@ -17,6 +17,7 @@ import (
 	"sluice.io/sluice/worker/commit"
 	"sluice.io/sluice/worker/internal/privacy/hiding"
 	"sluice.io/sluice/worker/internal/privacy/scrub"
+	"sluice.io/sluice/worker/internal/sink/deferral"
 	"sluice.io/sluice/worker/internal/sink/layout"
 	"sluice.io/sluice/worker/internal/sink/silverwriter"
 	"sluice.io/sluice/worker/internal/source/pipe"
@@ -39,6 +40,7 @@ type groupKey struct {
 	digest    uint64 // a hash of the topic's settings, so that new settings get a new Appender
 	topic     string
 	topicID   string // differs if the topic was deleted and created again
+	deferred  string // deferral.Tables.Key
 }
 
 // AppenderGroup is an Appender and the partition tasks that use it. It has nothing to do with a consumer group.
@@ -48,6 +50,8 @@ type AppenderGroup struct {
 	Path     string // of the bronze table, or of the offsets table
 	Appender *bronze.Appender
 	Feed     *Feed
+	// Deferred has the tables that are written with their former properties.
+	Deferred deferral.Tables
 	// Output and CheckNames are nil unless the topic has no bronze.
 	Output     *silverwriter.Writer
 	CheckNames NameCheck
@@ -81,7 +85,19 @@ func (groups *appenderGroups) Join(env *TaskRun, cfg *config.Sink, client *kafka
 		return nil, commit.Permanent(err)
 	}
 
-	key := groupKey{connector: cfg.Name, digest: env.Digest(cfg, topic.Name), topic: topic.Name, topicID: topic.ID}
+	deferred, err := env.Deferring(cfg).Find(env.Ctx, lake, topic.Name)
+	if err != nil {
+		return nil, err
+	}
+
+	key := groupKey{
+		connector: cfg.Name,
+		digest:    env.Digest(cfg, topic.Name),
+		topic:     topic.Name,
+		topicID:   topic.ID,
+		deferred:  deferred.Key(topic.Name),
+	}
+
 	groups.mu.Lock()
 	defer groups.mu.Unlock()
 
@@ -96,6 +112,7 @@ func (groups *appenderGroups) Join(env *TaskRun, cfg *config.Sink, client *kafka
 		key:      key,
 		Lake:     lake,
 		Path:     path,
+		Deferred: deferred,
 		Feed:     groups.runner.Feeds.Get(lake.URL(), path, key.digest),
 		Requests: watchdog.New(groups.runner.Options.StallAfter),
 		schedule: groups.runner.schedule(cfg, lake, topic.Name, path),
@@ -142,7 +159,7 @@ func (groups *appenderGroups) appenderOptions(group *AppenderGroup, env *TaskRun
 			group.schedule.resume()
 		},
 
-		NewDecoder:   func() (connectors.Decoder, error) { return env.Decoder(cfg) },
+		NewDecoder:   func() (connectors.Decoder, error) { return group.Deferred.Decoder(cfg, topic.Name, env.Decoder) },
 		NewScrubber:  func() (*scrub.Scrubber, error) { return scrub.New(runner.Options.Formats, cfg) },
 		Excluded:     scrub.Column{Names: hiding.NeverStoredIn(cfg, topic.Name), Separator: hiding.Separator(cfg)},
 		Decisions:    cfg.Decisions,

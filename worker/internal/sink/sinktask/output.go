@@ -12,6 +12,7 @@ import (
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/commit"
 	"sluice.io/sluice/worker/internal/health/upstreamcheck"
+	"sluice.io/sluice/worker/internal/sink/deferral"
 	"sluice.io/sluice/worker/internal/sink/layout"
 	"sluice.io/sluice/worker/internal/sink/silverwriter"
 	"sluice.io/sluice/worker/internal/taskkit/letters"
@@ -25,17 +26,23 @@ type NameCheck func(ctx context.Context, batches []silver.Batch)
 
 // output connects the silverwriter.Writer of a topic without bronze to what the tasks of the node share.
 type output struct {
-	env   *TaskRun // of the run that has started the Appender
-	cfg   *config.Sink
-	lake  store.Bucket
-	topic string
-	names NameCheck
+	env      *TaskRun // of the run that has started the Appender
+	cfg      *config.Sink
+	lake     store.Bucket
+	topic    string
+	names    NameCheck
+	deferred deferral.Tables
+}
+
+// Deferring returns the run's configuration in the form from which a table's deferred changes can be taken back.
+func (u *TaskRun) Deferring(cfg *config.Sink) deferral.Sink {
+	return deferral.Sink{Config: cfg, Props: u.props, Defaults: u.Runner.Options.Defaults}
 }
 
 // newOutput gives a group the Writer that takes the place of its bronze table.
 func (g *AppenderGroup) newOutput(env *TaskRun, cfg *config.Sink) (err error) {
-	o := &output{env: env, cfg: cfg, lake: g.Lake, topic: g.key.topic}
-	o.names, err = env.Runner.NewNameCheck(env, cfg, g.Lake)
+	o := &output{env: env, cfg: cfg, lake: g.Lake, topic: g.key.topic, deferred: g.Deferred}
+	o.names, err = env.Runner.NewNameCheck(env, g.Deferred.ConfigOf(cfg.SilverTable(o.topic), cfg), g.Lake)
 	if err != nil {
 		return commit.Permanent(err)
 	}
@@ -43,6 +50,7 @@ func (g *AppenderGroup) newOutput(env *TaskRun, cfg *config.Sink) (err error) {
 	g.CheckNames = o.names
 	g.Output = silverwriter.New(silverwriter.Options{
 		Config:    cfg,
+		Deferred:  g.Deferred,
 		Topic:     o.topic,
 		TopicID:   g.key.topicID,
 		Lake:      g.Lake,
@@ -66,7 +74,7 @@ func (o *output) existingTables() []string {
 }
 
 func (o *output) open(ctx context.Context, path string) (*silver.Merger, error) {
-	runner, cfg := o.env.Runner, o.cfg.At(path)
+	runner, cfg := o.env.Runner, o.deferred.ConfigOf(path, o.cfg).At(path)
 	options := runner.SilverOptions(o.lake, path, cfg)
 	options.Role, options.Upkeep.Manual = silver.Contributor, true
 	options.Epoch, options.Writer = o.env.Epoch, runner.Writer+rand.Text() // Two Mergers of a node may have the same input (D4).

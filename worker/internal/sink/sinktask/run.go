@@ -18,7 +18,8 @@ import (
 type Run struct {
 	*class.Task
 	Epoch    uint64
-	Version  uint64 // of the connector
+	Version  uint64            // of the connector
+	Props    map[string]string // its configuration
 	Began    time.Time
 	Watchdog *watchdog.Watch
 	Finish   context.Context // ends when the run shall finish
@@ -31,6 +32,7 @@ type TaskRun struct {
 	Task       ownership.Task
 	Epoch      uint64
 	version    uint64
+	props      map[string]string
 	Began      time.Time
 	Log        *slog.Logger
 	Status     class.Status
@@ -49,6 +51,7 @@ func (r *Runner) NewRun(of Run) *TaskRun {
 		Task:       of.Task.Task,
 		Epoch:      of.Epoch,
 		version:    of.Version,
+		props:      of.Props,
 		Began:      of.Began,
 		Log:        of.Log,
 		Status:     of.Status,

@@ -157,6 +157,9 @@ func finalChanges(stored schema.Schema, table string, had []smt.Recipe, now smt.
 // HiddenValues returns clauses about the values that the rows show, and that the new configuration hides or overwrites.
 func (s *Source) HiddenValues() []string { return hiddenValues(s.recipesOfRows(), s.Config.Recipe()) }
 
+// HidesMore reports whether a recipe hides or overwrites values that rows with an earlier one show.
+func HidesMore(had, now smt.Recipe) bool { return len(hiddenValues([]smt.Recipe{had}, now)) > 0 }
+
 // hiddenValues returns what rows with a new recipe would lack for their old ones.
 func hiddenValues(had []smt.Recipe, now smt.Recipe) (changes []string) {
 	for _, recipe := range had {

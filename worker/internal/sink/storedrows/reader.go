@@ -66,6 +66,8 @@ type Reader struct {
 	// Moved, if not nil, is called whenever rows have been read.
 	Moved func()
 
+	// end is the position after the last row.
+	end    int64
 	log    *slog.Logger
 	files  []*delta.Add
 	layout *rowLayout
@@ -90,6 +92,7 @@ func NewReader(s *Source, log *slog.Logger) *Reader {
 	old, next := s.Retentions()
 	return &Reader{
 		Source:    s,
+		end:       End,
 		log:       log,
 		files:     slices.SortedFunc(s.Table.Files(), byAge),
 		layout:    newLayout(s.Table.Schema(), s.recipesOfRows(), s.Config.Recipe()),
@@ -117,7 +120,7 @@ type piece struct {
 }
 
 // Next returns the batches with the next rows, which take about budget bytes. merged returns the progress of the new table, which says
-// where to continue. The batches move progress.CopyPositionFeed, the last of them to End.
+// where to continue. The batches move progress.CopyPositionFeed, the last of them to End, or to the end of the Round.
 func (r *Reader) Next(ctx context.Context, merged func(feed string) int64, budget int64) ([]silver.Batch, error) {
 	p := &piece{next: max(0, merged(progress.CopyPositionFeed))}
 	if merged(progress.CopyPositionFeed) < 0 && r.InBronze != nil {
@@ -127,6 +130,7 @@ func (r *Reader) Next(ctx context.Context, merged func(feed string) int64, budge
 	if err := r.fill(ctx, p, budget); err != nil {
 		return nil, err
 	}
+	p.next = min(p.next, r.end)
 
 	if p.rows > 0 && r.Config.SilverFilter != "" { // The new table must know that a filter has dropped events, now or when they arrived.
 		marker := r.control(connectors.OtherControl)

@@ -55,6 +55,7 @@ func (table *silverTable) accountForRows(ctx context.Context) error {
 	return rebuildlog.Edit(ctx, replacement, func(properties rebuildlog.Properties) {
 		receipt := rebuild.Receipt{Rows: account}
 		if origin := rebuildlog.Of(old).Order().Origin; origin != nil {
+			table.advanceOrigin(origin, old)
 			origin.RebuiltMs = time.Now().UnixMilli()
 			receipt.UndoUntil = origin.KeptUntil(old.FileRetention())
 			properties.SetOrigin(origin)

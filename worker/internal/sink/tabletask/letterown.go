@@ -101,7 +101,7 @@ func (s *letterStates) mergeLate(ctx context.Context, topic string, packs []*pac
 		if err := table.open(ctx); err != nil {
 			return err
 		}
-		if table.isBlocked() {
+		if table.isBlocked() || table.former != nil {
 			s.refusePacks(parts[path], path+" does not fit the configuration: its notice has the fix")
 			continue
 		}

@@ -98,7 +98,7 @@ func (table *silverTable) resumeMerger(ctx context.Context, kept *silver.Kept, m
 		kept = nil
 	}
 
-	opts := run.env.Runner.SilverOptions(run.lake, table.mergePath(), table.cfg)
+	opts := run.env.Runner.SilverOptions(run.lake, table.mergePath(), table.mergerConfig())
 	opts.Epoch = run.env.Epoch
 	opts.IndexMemory = standin.Or[memshare.IndexLimit](ctx, m.indexShare.Limit)
 	opts.AwaitOpening = m.awaitTurnToOpen

@@ -1,6 +1,7 @@
 package tabletask
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,10 +11,8 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/worker/bronze"
-	"sluice.io/sluice/worker/internal/class/sink"
 	"sluice.io/sluice/worker/internal/sink/storedrows"
 	"sluice.io/sluice/worker/internal/taskkit/damage"
-	"sluice.io/sluice/worker/internal/taskkit/lease"
 	"sluice.io/sluice/worker/internal/taskkit/lifecycle"
 	"sluice.io/sluice/worker/internal/taskkit/rebuildlog"
 	"sluice.io/sluice/worker/silver"
@@ -29,8 +28,13 @@ type rowCopy struct {
 	// old is nil until the run has looked at the old table, and stays so if isNeedless.
 	old        *delta.Table
 	isNeedless bool
-	// input and files are the values of the feeds CopyInputFeed and CopyFilesFeed.
-	input, files int64
+	// input is the value of CopyInputFeed.
+	input int64
+	// round is the zero value before the first one. slowRounds counts those that were hardly shorter than the one before.
+	round      storedrows.Round
+	slowRounds int
+	// checkpointed is the version of the old table at which this run has last written a checkpoint.
+	checkpointed int64
 	// reader is nil unless rows remain to be copied.
 	reader *storedrows.Reader
 	// isMerging is set while the table merges copied rows.
@@ -40,24 +44,28 @@ type rowCopy struct {
 // maxCopyBytes limits the rows of one merge, and so the work that is repeated after a crash.
 const maxCopyBytes = 64 << 20
 
-// copyOwnRows takes a step for the first table whose rows remain to be copied, and reports whether there was one.
+// copyOwnRows takes a step for a table whose rows remain to be copied, and reports whether there was one. Those for which records wait
+// come first.
 func (run *tableRun) copyOwnRows(ctx context.Context) (bool, error) {
+	var online *silverTable
 	for _, table := range run.tables.all {
 		isDone, err := table.hasOwnRows(ctx)
-		if err != nil {
+		switch {
+		case err != nil:
 			return false, err
-		}
-		if !isDone {
+		case !isDone && table.isCopiedOnline():
+			online = cmp.Or(online, table)
+		case !isDone:
 			return true, table.copyNextRows(ctx)
-		}
-
-		// Without bronze, no records arrive during a rebuild, and so nothing else reports that it has caught up.
-		if table.state.Replacing() && len(run.inputs) == 0 {
+		case table.state.Replacing() && len(run.inputs) == 0: // Without bronze, nothing else reports that it has caught up.
 			return true, run.tables.reportCaughtUp(ctx)
 		}
 	}
 
-	return false, nil
+	if online == nil {
+		return false, nil
+	}
+	return true, online.copyNextRows(ctx)
 }
 
 // hasOwnRows reports whether the table that gets the changes has all the rows that it needs from the old one.
@@ -78,7 +86,7 @@ func (table *silverTable) hasOwnRows(ctx context.Context) (bool, error) {
 	return table.copy.isNeedless || table.merger.Progress(silverprogress.CopyPositionFeed) == storedrows.End, nil
 }
 
-// beginCopy stops the writers of the old table, and checks that what an earlier run has copied is still valid.
+// beginCopy decides whether the writers of the old table go on, and checks that what an earlier run has copied is still valid.
 func (table *silverTable) beginCopy(ctx context.Context) error {
 	run := table.run
 	old, err := delta.Open(ctx, run.lake, table.path)
@@ -95,15 +103,12 @@ func (table *silverTable) beginCopy(ctx context.Context) error {
 	}
 
 	if run.isShared() {
-		if !lease.Held(ctx) {
-			return lease.ErrMissing
-		}
-		if err := admin.StopWriters(ctx, old, table.state.Dir); err != nil {
+		if err := table.admitWriters(ctx, old); err != nil {
 			return err
 		}
 	}
 
-	restore, input, err := table.copyInput(ctx, old)
+	input, err := table.restoreOf(old.Cached()).OwnRowsDigest(ctx)
 	if err != nil {
 		return err
 	}
@@ -111,36 +116,54 @@ func (table *silverTable) beginCopy(ctx context.Context) error {
 		return table.handle(ctx, lifecycle.RowsChanged{})
 	}
 
-	table.copy = rowCopy{old: old, input: input, files: admin.FilesDigest(restore.Table)}
+	round, err := table.storedRound(ctx, old)
+	if err != nil {
+		return err
+	}
+
+	table.copy = rowCopy{old: old, input: input, round: round}
+	table.report()
 	return nil
 }
 
-// copyInput returns the newest version of the old table with its bronze tables, and their digest.
-func (table *silverTable) copyInput(ctx context.Context, old *delta.Table) (sink.Restore, int64, error) {
-	snap, err := old.Snapshot(ctx)
+// checkOldRows returns the newest version of the old table. It makes the rebuild start over if rows of its rounds have changed, or if the
+// table has got more after the last one.
+func (table *silverTable) checkOldRows(ctx context.Context) (*delta.Snapshot, error) {
+	newest, err := table.copy.old.Snapshot(ctx)
 	if err != nil {
-		return sink.Restore{}, 0, err
+		return nil, err
 	}
-
-	restore := table.restoreOf(snap)
-	digest, err := restore.OwnRowsDigest(ctx)
-	return restore, digest, err
+	if table.copy.round.IsOutdatedBy(newest) {
+		return nil, table.handle(ctx, lifecycle.RowsChanged{})
+	}
+	return newest, nil
 }
 
-// checkCopyInput makes the rebuild start over if the old table or its bronze tables are no longer those with which the copy has begun.
-func (table *silverTable) checkCopyInput(ctx context.Context) (sink.Restore, error) {
-	restore, input, err := table.copyInput(ctx, table.copy.old)
-	if err != nil || input == table.copy.input {
-		return restore, err
+// checkCopyInput is like checkOldRows, and also checks all else with which the copy has begun, such as the bronze tables.
+func (table *silverTable) checkCopyInput(ctx context.Context) (*delta.Snapshot, error) {
+	newest, err := table.checkOldRows(ctx)
+	if err != nil {
+		return nil, err
 	}
-	return restore, table.handle(ctx, lifecycle.RowsChanged{})
+
+	input, err := table.restoreOf(newest).OwnRowsDigest(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if input != table.copy.input {
+		return nil, table.handle(ctx, lifecycle.RowsChanged{})
+	}
+	return newest, nil
 }
 
 // mayReplace reports whether the replacement has all rows of the old table that bronze has not given it.
 func (table *silverTable) mayReplace(ctx context.Context) (bool, error) {
 	isDone, err := table.hasOwnRows(ctx)
-	if err != nil || !isDone || table.copy.old == nil {
-		return isDone, err
+	if err != nil {
+		return false, err
+	}
+	if !isDone || table.copy.old == nil {
+		return isDone, nil
 	}
 
 	_, err = table.checkCopyInput(ctx)
@@ -175,6 +198,8 @@ func (table *silverTable) copyNextRows(ctx context.Context) error {
 	if table.merger != nil && table.merger.Progress(silverprogress.CopyPositionFeed) == storedrows.End {
 		table.copy.reader = nil // It knows all offsets in bronze.
 	}
+
+	table.checkpointOldTable(ctx)
 	run.reportProgress(0)
 	run.env.Watchdog.ExcuseUntil(time.Now())
 	run.env.Status.Worked(budget)
@@ -183,39 +208,29 @@ func (table *silverTable) copyNextRows(ctx context.Context) error {
 
 // readOwnRows returns the batches for the next merge of the copy.
 func (table *silverTable) readOwnRows(ctx context.Context, budget int64) ([]silver.Batch, error) {
+	if err := table.advanceRound(ctx); err != nil {
+		return nil, err
+	}
+
 	state := &table.copy
 	if state.reader == nil {
-		restore, err := table.checkCopyInput(ctx)
-		if err != nil {
-			return nil, err
-		}
-		source, err := restore.OwnRows(ctx)
+		source, err := table.restoreOf(state.round.Until).OwnRows(ctx)
 		if err != nil {
 			return nil, err
 		}
 
 		state.reader = storedrows.NewReader(source, table.run.env.Log.With("table", table.path))
 		state.reader.Moved = table.run.env.Watchdog.Moved
+		state.reader.Limit(state.round)
 	}
 
 	batches, err := state.reader.Next(ctx, table.merger.Progress, budget)
-	if err != nil {
-		return nil, err
-	}
 
 	// An erasure may have replaced the files that were just read. Their rows must not be written again.
-	newest, err := state.old.Snapshot(ctx)
-	if err != nil {
+	if _, err := table.checkOldRows(ctx); err != nil {
 		return nil, err
 	}
-	if admin.FilesDigest(newest) != state.files {
-		return nil, table.handle(ctx, lifecycle.RowsChanged{})
-	}
-
-	return append(batches,
-		silver.Batch{Feed: silverprogress.CopyInputFeed, Version: state.input},
-		silver.Batch{Feed: silverprogress.CopyFilesFeed, Version: state.files},
-	), nil
+	return append(batches, state.roundBatches()...), err
 }
 
 // hasCopiedExpired reports whether an input is about to begin with a bronze table whose expired records a table has as rows. Its old

@@ -63,6 +63,9 @@ func (run *tableRun) step(ctx context.Context) (stepResult, error) {
 	if err != nil {
 		return foundNothing, err
 	}
+	if isCopying && slices.ContainsFunc(run.tables.all, (*silverTable).isCopiedOnline) {
+		return mergedAll, nil // The other tables get rows too, so their maintenance cannot wait for the copy.
+	}
 	if isCopying {
 		return mergedPart, nil
 	}

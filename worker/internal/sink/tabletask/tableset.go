@@ -34,6 +34,8 @@ type silverTable struct {
 	mergedAt         time.Time
 	check            fileCheck
 	copy             rowCopy
+	// former is nil unless the table that readers see keeps another configuration than cfg, until a rebuild replaces it.
+	former *config.Sink
 	// undone is nil unless an undo has restored the table, and waits for its newer records.
 	undone *delta.Table
 }

@@ -9,6 +9,7 @@ import (
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/worker/internal/class"
 	"sluice.io/sluice/worker/internal/class/sink"
+	"sluice.io/sluice/worker/internal/taskkit/damage"
 	"sluice.io/sluice/worker/internal/taskkit/lease"
 	"sluice.io/sluice/worker/internal/taskkit/lifecycle"
 	"sluice.io/sluice/worker/silver"
@@ -40,12 +41,32 @@ func (table *silverTable) start(ctx context.Context) error {
 	if err := table.handle(ctx, event); err != nil {
 		return err
 	}
-	if err := table.startUndo(ctx); err != nil {
+	if err := table.startAppended(ctx); err != nil {
 		return err
 	}
 
 	table.report() // the notices of an earlier run may be outdated
 	return nil
+}
+
+// startAppended acts on what the rebuilds of an appended table have left in its log.
+func (table *silverTable) startAppended(ctx context.Context) error {
+	if !table.cfg.Appends() || table.run.policy != lifecycle.Supervised {
+		return nil
+	}
+
+	t, err := delta.Open(ctx, table.run.lake, table.path)
+	if damage.Is(err) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+
+	if err := table.startUndo(ctx, t); err != nil {
+		return err
+	}
+	return table.findFormerConfig(ctx, t)
 }
 
 // checkBronze returns a *sink.Refusal if this run's topics cannot restore the table. The request was checked, too, but bronze and the
@@ -190,10 +211,10 @@ func (table *silverTable) replace(ctx context.Context) error {
 
 		table.check = fileCheck{} // so that a notice about a missing file ends at once
 		table.copy = rowCopy{}
-		if !hasReplacement {
-			if err := table.keepOldTable(ctx); err != nil {
-				return fmt.Errorf("%w: %w", errRestart, err)
-			}
+		if hasReplacement {
+			table.former = nil
+		} else if err := table.keepOldTable(ctx); err != nil {
+			return fmt.Errorf("%w: %w", errRestart, err)
 		}
 
 		if err := table.handle(ctx, lifecycle.Replaced{}); err != nil {
@@ -242,6 +263,7 @@ func (table *silverTable) isBlocked() bool { return table.state.Phase == lifecyc
 func (table *silverTable) report() {
 	state := table.state
 	state.Undoing = table.undone != nil
+	state.TakesRows = table.isCopiedOnline()
 	state.Report(table.run.env.Notices, table.name(), table.run.policy)
 }
 

@@ -14,8 +14,6 @@ import (
 	"sluice.io/sluice/worker/commit"
 	"sluice.io/sluice/worker/internal/class/sink"
 	"sluice.io/sluice/worker/internal/sink/layout"
-	"sluice.io/sluice/worker/internal/taskkit/damage"
-	"sluice.io/sluice/worker/internal/taskkit/lifecycle"
 	"sluice.io/sluice/worker/internal/taskkit/rebuildlog"
 	"sluice.io/sluice/worker/internal/taskkit/update"
 )
@@ -31,19 +29,7 @@ const (
 )
 
 // startUndo begins or continues the undo of a table that is new to the run, if it has one.
-func (table *silverTable) startUndo(ctx context.Context) error {
-	if !table.cfg.Appends() || table.run.policy != lifecycle.Supervised {
-		return nil
-	}
-
-	t, err := delta.Open(ctx, table.run.lake, table.path)
-	if damage.Is(err) {
-		return nil
-	}
-	if err != nil {
-		return err
-	}
-
+func (table *silverTable) startUndo(ctx context.Context, t *delta.Table) error {
 	undo := rebuildlog.Of(t.Cached()).Undo()
 	if undo != nil && !undo.HasRestored() {
 		if err := table.answerUndo(ctx, t, undo); err != nil {

@@ -25,6 +25,12 @@ const (
 	MissingFeed      = "#copy:missing"
 )
 
+// These feeds of a replacement have the versions of the old table between which it copies the new files (storedrows.Round).
+const (
+	SinceFeed = "#copy:since"
+	UntilFeed = "#copy:until"
+)
+
 // Properties are those of a table.
 type Properties map[string]string
 

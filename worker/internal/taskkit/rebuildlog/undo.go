@@ -18,7 +18,7 @@ type Offsets map[string]map[int32]int64
 
 // Origin is the state to which the undo of a rebuild returns.
 //
-// It is the table at the request, and not just before the replacement, since writers may add rows with the new properties in between.
+// It is the table at the request if writers may have added rows with the new properties since, and otherwise its last version.
 type Origin struct {
 	Version int64 `json:"version"`
 	// Offsets are those below which that version has all its records.
@@ -100,7 +100,7 @@ func (p Properties) WithdrawUndo() {
 
 // ForgetRebuilds removes what an old version says about rebuilds, before it becomes the newest again.
 func (p Properties) ForgetRebuilds() {
-	for _, name := range []string{orderProperty, originProperty, rebuild.ReceiptProperty} {
+	for _, name := range []string{orderProperty, originProperty, deferredProperty, rebuild.ReceiptProperty} {
 		delete(p, name)
 	}
 }

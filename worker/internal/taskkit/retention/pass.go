@@ -8,6 +8,7 @@ import (
 
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/delta/vacuum"
+	"sluice.io/sluice/worker/internal/taskkit/advice"
 	"sluice.io/sluice/worker/internal/taskkit/rebuildlog"
 	"sluice.io/sluice/worker/silver/admin"
 	"sluice.io/sluice/worker/silver/evolve"
@@ -51,7 +52,17 @@ func (o *Options) pass(ctx context.Context, x *table, now time.Time) error {
 	}
 
 	s := t.Cached()
+	isCopied, err := isBeingCopied(ctx, s)
+	if err != nil {
+		return err
+	}
+
 	x.schedule = schedule{}
+	if isCopied {
+		x.noLaterThan(now.Add(min(o.MinAge, time.Minute)))
+		return o.relieve(ctx, x, s, now)
+	}
+
 	limit, limited := s.VersionLimit()
 	if limited {
 		limit.MinAge = o.MinAge
@@ -70,6 +81,15 @@ func (o *Options) pass(ctx context.Context, x *table, now time.Time) error {
 		return err
 	}
 	return o.vacuumAndMeasure(ctx, x, t.Cached(), now)
+}
+
+// isBeingCopied reports whether a table without bronze is being rebuilt. Its next owner would continue the copy from earlier versions.
+func isBeingCopied(ctx context.Context, s *delta.Snapshot) (bool, error) {
+	if !advice.IsOnlyCopy(s) {
+		return false, nil
+	}
+	dir, _, err := admin.ReadRebuild(ctx, s.Table().Bucket(), s.Table().Path())
+	return dir != "", err
 }
 
 // expire applies a limit to a table, and schedules the pass in which more versions will be due.

@@ -1,0 +1,132 @@
+package sink
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+
+	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/internal/rebuild"
+	"sluice.io/sluice/worker/internal/class"
+	"sluice.io/sluice/worker/internal/sink/deferral"
+	"sluice.io/sluice/worker/internal/sink/layout"
+	"sluice.io/sluice/worker/internal/sink/storedrows"
+	"sluice.io/sluice/worker/internal/taskkit/rebuildlog"
+	"sluice.io/sluice/worker/silver"
+)
+
+// This file decides whether a topic without bronze goes on while one of its tables is rebuilt.
+
+// WhyWritersWait returns why a table without bronze can take no rows while it is copied, or "". former is its configuration without the
+// deferred changes, or nil. isUpgraded reports whether all nodes know class.RebuildOrderVersion.
+func (r Restore) WhyWritersWait(former *config.Sink, isUpgraded bool) (string, error) {
+	if !isUpgraded {
+		return "a rolling upgrade is under way", nil
+	}
+	if len(r.Feeds) > 0 {
+		return "some topics of the table have bronze", nil
+	}
+
+	writing := cmp.Or(former, r.Config)
+	source, err := storedrows.NewSource(r.Table, writing, r.Config, r.topics)
+	if err != nil {
+		return "", err
+	}
+	if len(source.HiddenValues()) > 0 {
+		return "the rebuild hides more than the table does", nil
+	}
+
+	if misfit := silver.Fits(r.Table, r.Table.Table().Path(), writing); misfit != nil {
+		return "the table conflicts with " + writing.Reword(misfit.Key), nil
+	}
+	return "", nil
+}
+
+// mayDefer reports whether the table can keep its properties until it is replaced.
+func (p *rebuildPlan) mayDefer(ctx context.Context, n class.Node) bool {
+	return layout.NoneHasRawRecords(p.connector.Sink, p.topics) && layout.NoneHasRawRecords(p.cfg, p.topics) && p.isUpgraded(ctx, n)
+}
+
+// deferredChanges returns the changes that the table gets only with its replacement, given those of a rebuild that has not ended.
+func (p *rebuildPlan) deferredChanges(earlier rebuildlog.Changes) rebuildlog.Changes {
+	s := p.connector
+	changes := earlier.InForce(s.agreed.Config)
+	changes.Add(s.agreed.Config, p.patch)
+	maps.DeleteFunc(changes, func(name string, c rebuildlog.Change) bool { return !deferral.CanWait(name) || hasSecret(name, c) })
+	return changes
+}
+
+// isUpgraded reports whether all nodes know class.RebuildOrderVersion. Unless the request is a dry run, it keeps older ones out.
+func (p *rebuildPlan) isUpgraded(ctx context.Context, n class.Node) bool {
+	if cluster, ok := n.Cluster.(interface{ CanRequire(version uint32) bool }); ok && p.isDryRun {
+		return cluster.CanRequire(class.RebuildOrderVersion)
+	}
+	return class.AllKnow(ctx, n, class.RebuildOrderVersion)
+}
+
+// listDeferring lets the tasks of the table's topics find its deferred changes.
+func (p *rebuildPlan) listDeferring(ctx context.Context) error {
+	for _, topic := range p.topics {
+		if err := deferral.List(ctx, p.table.Table(), p.cfg, topic); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// warnOfWaiting adds a warning if new records must wait for the rebuild of a table without bronze.
+func (p *rebuildPlan) warnOfWaiting(ctx context.Context, n class.Node, restore Restore) error {
+	s := p.connector
+	next := deferral.Sink{Config: p.cfg, Props: rebuild.Patched(s.agreed.Config, p.patch), Defaults: s.defaults}
+	former := next.Without(p.deferredChanges(rebuildlog.Of(p.table).Deferred()), p.table, p.topics)
+	if former != nil {
+		former = former.At(p.path)
+	}
+
+	reason, err := restore.WhyWritersWait(former, p.isUpgraded(ctx, n))
+	if err != nil {
+		return err
+	}
+
+	if reason == "" && !p.mayDefer(ctx, n) {
+		reason = "it also turns bronze off"
+	}
+
+	blocked := n.Cluster.Board(s.Name, s.agreed.Version).Keys(rebuild.KindNeeded)
+	if reason == "" && slices.Contains(blocked, rebuild.NoticeKey(rebuild.KindNeeded, p.path)) {
+		reason = "the table conflicts with its records or properties"
+	}
+
+	const retention = "The topic's retention must outlast that."
+	if sibling := p.conflictingSibling(ctx, next); sibling != "" {
+		p.warnf("New records wait in Kafka until you have also rebuilt %s, which conflicts with the properties. %s", sibling, retention)
+	} else if reason != "" {
+		p.warnf("New records wait in Kafka until the rebuild ends, because %s. %s", reason, retention)
+	} else if restore.Config.SilverCDF || p.table.PropertyIs(delta.PropEnableCDF) {
+		p.warnf("If the columns change, new records wait in Kafka while all rows are written to the change data feed. %s", retention)
+	}
+	return nil
+}
+
+// conflictingSibling returns another table of the plan's topics that would stop them, or "". It looks at maxSiblings of each topic.
+func (p *rebuildPlan) conflictingSibling(ctx context.Context, next deferral.Sink) string {
+	lake := p.table.Table().Bucket()
+	for _, topic := range p.topics {
+		paths := slices.DeleteFunc(p.connector.tablesOf(ctx, lake, topic), func(path string) bool { return path == p.path })
+		for _, path := range paths[:min(len(paths), maxSiblings)] {
+			t, err := delta.Open(ctx, lake, path)
+			if err != nil { // Its task reports that.
+				continue
+			}
+
+			cfg := cmp.Or(next.Former(t.Cached(), []string{topic}), p.cfg)
+			if silver.Fits(t.Cached(), path, RestoreFrom(t.Cached(), cfg, []string{topic}, nil).Config) != nil {
+				return path
+			}
+		}
+	}
+
+	return ""
+}

@@ -1,0 +1,83 @@
+// Package deferral keeps the properties that were set for a rebuild from the old table, if that has no bronze.
+//
+// A request stores its properties in the connector's configuration at once, but the writers go on with the old table for hours. So the
+// table first records what the request changes (rebuildlog.Changes), and each task that starts takes those changes back for that table.
+// The commit that replaces the table removes the record. If the rebuild fails, it stays until the configuration is reverted.
+package deferral
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/internal/rebuild"
+	"sluice.io/sluice/worker/internal/privacy/hiding"
+	"sluice.io/sluice/worker/internal/sink/continuation"
+	"sluice.io/sluice/worker/internal/sink/storedrows"
+	"sluice.io/sluice/worker/internal/taskkit/rebuildlog"
+)
+
+// CanWait reports whether the change of a property can be deferred. It must shape a table, and neither choose it nor hide columns.
+func CanWait(name string) bool {
+	switch key := config.PlainKey(name); key {
+	case "silver.filter", "format.append.metadata":
+		return true
+	case "silver.path", "silver.enabled", "silver.columns.mask.salt", config.TableRenamesKey:
+		return false
+	default:
+		return config.ShapesIcebergTables(key) || (strings.HasPrefix(key, "silver.") && !config.MayHide(key))
+	}
+}
+
+// Sink is the configuration of a connector with the properties of its rebuilds.
+type Sink struct {
+	// Config is the result of parsing Props with Defaults.
+	Config   *config.Sink
+	Props    map[string]string
+	Defaults config.Defaults
+}
+
+// Former returns the configuration of some topics without the changes that their table defers, or nil if the present one applies.
+func (s Sink) Former(table *delta.Snapshot, topics []string) *config.Sink {
+	return s.Without(rebuildlog.Of(table).Deferred(), table, topics)
+}
+
+// Without is Former for changes that the table has not stored yet.
+func (s Sink) Without(changes rebuildlog.Changes, table *delta.Snapshot, topics []string) *config.Sink {
+	patch := changes.InForce(s.Props).Revert()
+	maps.DeleteFunc(patch, func(name string, _ *string) bool { return !CanWait(name) }) // Others can write to the table too.
+	props := rebuild.Patched(s.Props, patch)
+	if maps.Equal(props, s.Props) {
+		return nil
+	}
+
+	parsed, err := config.Parse(props, s.Defaults)
+	if err != nil { // The other properties depend on the changes.
+		return nil
+	}
+
+	path := table.Table().Path()
+	former := continuation.Inherit(parsed.ForTopics(topics...), path, table)
+	present := continuation.Inherit(s.Config.ForTopics(topics...), path, table)
+	if !canStandIn(former.At(path), present.At(path), topics) {
+		return nil
+	}
+	return former
+}
+
+// canStandIn reports whether rows with a former configuration have all that the present one needs, and show nothing that it hides.
+func canStandIn(former, present *config.Sink, topics []string) bool {
+	had, now := former.Recipe(), present.Recipe()
+	if len(had.Shortfalls(now)) > 0 || storedrows.HidesMore(had, now) {
+		return false
+	}
+	if hiding.Any(present) && had.Renames != now.Renames { // A list may have only the new name of a column.
+		return false
+	}
+
+	return !slices.ContainsFunc(topics, func(topic string) bool {
+		return hiding.PolicyOf(present, topic).HidesMore(hiding.PolicyOf(former, topic))
+	})
+}

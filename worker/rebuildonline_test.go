@@ -1,0 +1,183 @@
+package worker
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/lakenames"
+	"sluice.io/sluice/internal/rebuild"
+	"sluice.io/sluice/internal/testkit/broker"
+	"sluice.io/sluice/worker/internal/sink/deferral"
+	"sluice.io/sluice/worker/internal/taskkit/lifecycle"
+	"sluice.io/sluice/worker/internal/taskkit/rebuildlog"
+	"sluice.io/sluice/worker/silver/admin"
+)
+
+// gatedCopy is a lake in which each commit of copied rows waits for a permit.
+type gatedCopy struct {
+	store.Bucket
+	permits  chan struct{}
+	arrivals atomic.Int64
+}
+
+func (g *gatedCopy) PutIfAbsent(ctx context.Context, key string, data []byte) error {
+	if strings.Contains(key, lakenames.VisibleRebuild) && strings.Contains(string(data), rebuildlog.CopiedFeed) {
+		g.arrivals.Add(1)
+		select {
+		case <-g.permits:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+
+	return g.Bucket.PutIfAbsent(ctx, key, data)
+}
+
+// onlineRebuild is a cluster that rebuilds the first table of its layout.
+type onlineRebuild struct {
+	*eventCluster
+	gate   *gatedCopy
+	path   string
+	tables []string
+}
+
+func withZip(id int, partition int32) string { return ofThreeKinds(id, partition) + `,"zip":"007"` }
+
+// startOnlineRebuild fills the tables, requests a rebuild with a property, and waits until its first round is at the gate.
+func startOnlineRebuild(t *testing.T, l tableLayout, name, value string) onlineRebuild {
+	gate := &gatedCopy{Bucket: mem.New("lake"), permits: make(chan struct{})}
+	c := onlineRebuild{eventCluster: startUnevenCluster(t, gate, 2, l.settings...), gate: gate, path: l.tables[0], tables: l.tables}
+	c.run()
+	c.add(5, withZip)
+	c.awaitOffsets(5)
+	c.stop()
+
+	requestDeferring(t, c.newest().Table(), c.sink.Named().Config, name, value)
+	c.configure(name, value)
+	c.run()
+	c.awaitArrivals(1)
+	return c
+}
+
+// requestDeferring stores what a request to rebuild a table with a property leaves in the lake.
+func requestDeferring(t testing.TB, table *delta.Table, props map[string]string, name, value string) {
+	changes := rebuildlog.Changes{}
+	changes.Add(props, rebuild.Patch{name: &value})
+
+	for _, err := range []error{
+		deferral.List(t.Context(), table, must(config.Parse(props, config.Defaults{})), topic),
+		rebuildlog.Edit(t.Context(), table, func(p rebuildlog.Properties) { p.SetDeferred(changes) }),
+		lifecycle.Submit(t.Context(), table.Bucket(), table.Path(), lifecycle.Rebuild),
+	} {
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+func (c onlineRebuild) newest() *delta.Snapshot {
+	return must(delta.Open(c.Context(), c.lake, c.path)).Cached()
+}
+
+func (c onlineRebuild) add(rounds int, members func(int, int32) string) {
+	c.Helper()
+	c.send(rounds, members)
+	c.awaitOnce(c.sent, c.tables...)
+}
+
+func (c onlineRebuild) awaitArrivals(n int64) {
+	until(c.T, "the copy is at the gate", func() bool { return c.gate.arrivals.Load() >= n })
+}
+
+// finish opens the gate, and sends events until the table is replaced, and some more.
+func (c onlineRebuild) finish(members func(int, int32) string) {
+	close(c.gate.permits)
+	until(c.T, "the table is replaced", func() bool {
+		c.send(1, members)
+		return admin.Rebuilds(c.newest()) > 0
+	})
+	c.add(3, members)
+}
+
+func (c onlineRebuild) wantAll(column string, isRight func(connectors.Value) bool) {
+	c.Helper()
+	values := c.column(c.path, column)
+	if wrong := slices.DeleteFunc(slices.Clone(values), isRight); len(wrong) > 0 || len(values) == 0 {
+		c.Fatalf("%d of %d values of %s are wrong", len(wrong), len(values), column)
+	}
+}
+
+func TestWritersKeepTheOldPropertiesDuringTheCopy(t *testing.T) {
+	t.Parallel()
+	for name, l := range layouts(t) {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c := startOnlineRebuild(t, l, "silver.columns.types", "zip:long")
+			c.add(4, func(id int, partition int32) string { return withZip(id, partition) + `,"added":1` })
+			c.wantAll("zip", func(v connectors.Value) bool { return v.Str == "007" })
+
+			c.finish(withZip)
+			c.wantAll("zip", func(v connectors.Value) bool { return v.Int == 7 })
+			if got := c.present(c.path, "added"); got != 4*perRound/len(l.tables) {
+				t.Errorf("%d rows have the column that was added during the copy", got)
+			}
+		})
+	}
+}
+
+func TestNextOwnerContinuesTheRoundsOfACopy(t *testing.T) {
+	t.Parallel()
+	c := startOnlineRebuild(t, layouts(t)["one table"], "silver.partition.by", "kind")
+	dir := must(lifecycle.Read(t.Context(), c.lake, c.path)).Dir
+
+	c.add(5500, withZip) // These are too many for the last round.
+	c.gate.permits <- struct{}{}
+	c.awaitArrivals(2)
+	c.add(2, withZip)
+
+	c.stop()
+	c.assign(0, c.partitionsOf(0))
+	c.assign(1, c.partitionsOf(1), c.tableTask())
+	c.awaitArrivals(3)
+	c.add(2, withZip)
+
+	c.finish(withZip)
+	if !admin.WasReplacedBy(c.newest(), dir) {
+		t.Error("the copy has started over")
+	}
+}
+
+func TestCopyStartsOverWhenAWriterRewritesTheOldTable(t *testing.T) {
+	t.Parallel()
+	c := startOnlineRebuild(t, layouts(t)["one table"], "silver.partition.by", "kind")
+	c.add(1, func(id int, partition int32) string { return withZip(id, partition) + `,"n":1` })
+	c.add(1, func(id int, partition int32) string { return withZip(id, partition) + `,"n":1.5` })
+
+	c.finish(withZip)
+	if got := c.present(c.path, "n"); got != 2*perRound {
+		t.Errorf("%d rows have the widened column", got)
+	}
+}
+
+func TestRecordThatNeedsTheNewPropertiesWaitsForTheSwitch(t *testing.T) {
+	t.Parallel()
+	l := layouts(t)["one table"]
+	l.settings = []string{"errors.tolerance", "none", "silver.columns.computed", "{'code': int(after.zip)}"}
+	c := startOnlineRebuild(t, l, "silver.columns.computed", "{'code': size(after.zip)}")
+
+	c.b.Put(broker.Rec(topic, 1, "", fmt.Sprintf(`{"id":%d,"zip":"SW1"}`, c.sent)))
+	c.sent++
+	until(t, "a writer has stopped", func() bool { return strings.Contains(c.traces(), "will try again") })
+
+	c.finish(withZip)
+	c.wantAll("code", func(v connectors.Value) bool { return v.Int == 3 })
+}
