@@ -50,7 +50,9 @@ type onlineRebuild struct {
 	tables []string
 }
 
-func withZip(id int, partition int32) string { return ofThreeKinds(id, partition) + `,"zip":"007"` }
+func withZip(id int, partition int32) string {
+	return ofThreeKinds(id, partition) + `,"zip":"007","n":1`
+}
 
 // startOnlineRebuild fills the tables, requests a rebuild with a property, and waits until its first round is at the gate.
 func startOnlineRebuild(t *testing.T, l tableLayout, name, value string) onlineRebuild {
@@ -159,12 +161,12 @@ func TestNextOwnerContinuesTheRoundsOfACopy(t *testing.T) {
 func TestCopyStartsOverWhenAWriterRewritesTheOldTable(t *testing.T) {
 	t.Parallel()
 	c := startOnlineRebuild(t, layouts(t)["one table"], "silver.partition.by", "kind")
-	c.add(1, func(id int, partition int32) string { return withZip(id, partition) + `,"n":1` })
-	c.add(1, func(id int, partition int32) string { return withZip(id, partition) + `,"n":1.5` })
+	dir := must(lifecycle.Read(t.Context(), c.lake, c.path)).Dir
+	c.add(1, func(id int, partition int32) string { return ofThreeKinds(id, partition) + `,"n":1.5` })
 
 	c.finish(withZip)
-	if got := c.present(c.path, "n"); got != 2*perRound {
-		t.Errorf("%d rows have the widened column", got)
+	if admin.WasReplacedBy(c.newest(), dir) || c.present(c.path, "n") != c.sent {
+		t.Errorf("the copy has gone on, or only %d of %d rows have the widened column", c.present(c.path, "n"), c.sent)
 	}
 }
 

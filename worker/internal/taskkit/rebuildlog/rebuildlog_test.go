@@ -40,6 +40,18 @@ func TestStoredProperties(t *testing.T) {
 	}
 }
 
+func TestStoredDeferredChanges(t *testing.T) {
+	golden := Properties{"sluice.rebuild1.deferred": `{"a":{"before":"1","after":null},"b":{"before":null,"after":"3"}}`}
+	changes, written := Changes{}, Properties{}
+	changes.Add(map[string]string{"a": "1"}, rebuild.Patch{"a": nil, "b": new("2")})
+	changes.Add(map[string]string{"b": "2"}, rebuild.Patch{"b": new("3")})
+
+	written.SetDeferred(changes)
+	if !maps.Equal(written, golden) || !reflect.DeepEqual(golden.Deferred(), changes) {
+		t.Errorf("the changes are written as %v, and read as %v", written, golden.Deferred())
+	}
+}
+
 func TestOnlyTheFilterOfTheOrderIsRefused(t *testing.T) {
 	for configured, want := range map[string]string{"after.ok": "after.ok", "after.other": "", "": ""} {
 		p := Properties{"sluice.rebuild1.order": `{"filter":"after.ok"}`}
