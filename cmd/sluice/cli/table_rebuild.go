@@ -26,7 +26,7 @@ func (a *app) tableRebuild() *cobra.Command {
 		Short: "Rebuild a silver table from bronze while it stays readable",
 		Args:  cobra.MinimumNArgs(1),
 		Long: "Rebuild a silver table from all records in bronze, using the connector's current configuration. Dead letters are\n" +
-			"retried. Readers see the old table, without new changes, until the new table replaces it in a single commit. Bronze is\n" +
+			"retried. Readers see the old table until the new table replaces it in a single commit. Bronze is\n" +
 			"not changed. The node does the work, and refuses a rebuild that would lose rows. Only --preview needs direct access to\n" +
 			"the lake. An appended table is rebuilt from its own rows where bronze does not have their records.\n" +
 			"Retry the dead letters of those with `sluice connector letters`. Each of its rows is accounted for: the rebuild\n" +

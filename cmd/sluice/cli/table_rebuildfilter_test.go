@@ -29,7 +29,8 @@ func TestRebuildRefusesAWiderFilterAfterAnEarlierLoss(t *testing.T) {
 	s.wantVisits("visits", 14)
 	s.until("connector status visits", "health: ok")
 
-	s.run(0, rebuildVisits+"silver.filter=after.n>5")
+	s.run(0, "table rebuild silver/visits --dry-run", "!lack the events")
+	s.run(0, rebuildVisits+"silver.filter=after.n>5", "!an earlier silver.filter")
 	s.run(0, rebuildVisits+"silver.filter=after.n>6")
 	s.sendVisits(15, 15)
 	s.awaitRows("silver/visits", 9)

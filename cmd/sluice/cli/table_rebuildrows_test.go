@@ -99,3 +99,10 @@ func TestRebuildSaysWhatIsFinal(t *testing.T) {
 	s.run(2, rebuild, warnings...)
 	s.run(0, rebuild+" --yes -o json", `"copied": 10`, `"filtered": 2`)
 }
+
+func TestErasureFromAnAppendedTableAsksForNoSnapshot(t *testing.T) {
+	t.Parallel()
+	s := newVisits(t, "silver.keys=n")
+	s.awaitRows("silver/visits", 12)
+	s.run(0, "table erase silver/visits --key n=5 --yes", "1 key", "!snapshot")
+}

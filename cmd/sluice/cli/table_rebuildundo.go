@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -17,7 +18,7 @@ func (a *app) undoRebuild(ctx context.Context, r *restClient, page *tablePage, r
 
 	var answer rebuild.Answer
 	if _, err := r.do(ctx, "POST", page.route("/rebuild"), request, &answer); err != nil {
-		return err
+		return explainLostUndo(err, request)
 	}
 	a.warnOfRebuild(answer)
 
@@ -43,6 +44,16 @@ func (a *app) undoRebuild(ctx context.Context, r *restClient, page *tablePage, r
 	}
 	_, err := fmt.Fprintln(a.Out, text)
 	return err
+}
+
+// explainLostUndo rewords the error of a request to undo that a node may have received without answering.
+func explainLostUndo(err error, request rebuild.Request) error {
+	silence, isSilent := errors.AsType[silenceError](err)
+	if !isSilent || request.DryRun {
+		return err
+	}
+	return fmt.Errorf("%s has not answered (%w), but the undo may have begun, and then continues by itself. It is safe to repeat the "+
+		"command, if necessary with the --url of another node", silence.base, silence.err)
 }
 
 // awaitUndo waits until the table has its old rows and the newer records, and returns its page.

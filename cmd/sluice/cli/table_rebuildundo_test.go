@@ -2,8 +2,11 @@ package cli
 
 import (
 	"fmt"
+	"io"
 	"strings"
 	"testing"
+
+	"sluice.io/sluice/internal/rebuild"
 )
 
 const undoVisits = "table rebuild silver/visits --undo "
@@ -124,4 +127,13 @@ func TestUndoIsRefusedWithItsReason(t *testing.T) {
 
 	s.run(0, "table erase silver/visits --where n=5 --yes")
 	s.run(1, undoVisits+"--yes", "an erasure has run")
+}
+
+func TestUndoWithoutAnAnswerMayContinue(t *testing.T) {
+	silence := silenceError{base: "http://n1", err: io.EOF}
+	for _, isDryRun := range []bool{false, true} {
+		if err := explainLostUndo(silence, rebuild.Request{DryRun: isDryRun}); strings.Contains(err.Error(), "may have begun") == isDryRun {
+			t.Errorf("dry run %t: %v", isDryRun, err)
+		}
+	}
 }

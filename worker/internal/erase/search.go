@@ -570,7 +570,10 @@ func (sr *search) inSilver(ctx context.Context) error {
 			sr.found.Records.Add(topic, p, offset)
 		}
 	})
-	if err == nil && sr.cfg.SilverSCDType != 2 && sr.cfg.SilverDeleteMode == "hard" { // other tables keep deleted rows
+
+	// Other tables keep deleted rows, or have no source in which rows could be deleted.
+	mirrorsSource := sr.cfg.SilverSCDType != 2 && sr.cfg.SilverDeleteMode == "hard" && !sr.cfg.Appends()
+	if err == nil && mirrorsSource {
 		sr.found.Live, err = countLive(ctx, sr.own, places)
 	}
 

@@ -6,6 +6,7 @@ import (
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/worker/internal/class"
 )
 
@@ -43,5 +44,19 @@ func TestTheSettingsOfATableThatASourceHoldsBackAreNotUnused(t *testing.T) {
 	(&connector{Sink: cfg}).noteUnusedOverrides(node, []ownership.Topic{{Name: "orders"}})
 	if all := sink.All(); len(all) != 1 || all[0].Subject != "wrong" {
 		t.Errorf("the notices are %v", all)
+	}
+}
+
+func TestRebuildOfARemovedTopicLosesItsNotice(t *testing.T) {
+	board := &notice.List{}
+	for _, path := range []string{"silver/kept", "silver/removed"} {
+		board.Raise(notice.Notice{Key: rebuild.NoticeKey(rebuild.KindRunning, path)})
+	}
+
+	s := &connector{Sink: &config.Sink{Name: "c"}}
+	node := class.Node{Cluster: boards{byName: map[string]*notice.List{"c": board}}}
+	s.endFormerRebuilds(node, []ownership.Task{{ID: ownership.TaskID{Kind: ownership.TableTask, Table: "silver/kept"}}})
+	if open := board.Keys(rebuild.KindRunning); len(open) != 1 || open[0].Table != "silver/kept" {
+		t.Errorf("the open notices are %v", open)
 	}
 }

@@ -179,6 +179,9 @@ func (p *rebuildPlan) checkShortfalls(ctx context.Context, n class.Node, source 
 	}
 
 	wider := filterShortfalls(before.SilverFilter, source.Config.SilverFilter)
+	if len(wider) == 0 && p.hasRefetchedDrops(n) {
+		all = slices.DeleteFunc(all, isFilterShortfall)
+	}
 	if receipt := rebuild.ReceiptIn(rebuildlog.Of(p.table)); receipt != nil && receipt.Rows.Filtered > 0 {
 		all = append(all, wider...) // The filter may have left no row that shows it.
 	}

@@ -258,6 +258,18 @@ func (s *connector) CancelRebuild(ctx context.Context, n class.Node, table *delt
 	return text, err
 }
 
+// endFormerRebuilds clears the notices of running rebuilds whose tables have none of the planned tasks. The cluster does that when a task
+// is removed, but its last run may raise the notice afterwards.
+func (s *connector) endFormerRebuilds(n class.Node, tasks []ownership.Task) {
+	if tasks == nil || len(s.finishing()) > 0 { // The sink keeps its tasks, or gets further ones.
+		return
+	}
+
+	notice.ClearIf(n.Cluster.Board(s.Name, s.agreed.Version), rebuild.KindRunning, func(k notice.Key) bool {
+		return !slices.ContainsFunc(tasks, func(t ownership.Task) bool { return mayMerge(t, k.Table) })
+	})
+}
+
 // mayMerge reports whether a task merges the table at a path, or might do so.
 func mayMerge(t ownership.Task, path string) bool {
 	return t.ID.Kind == ownership.TableTask && config.PathMatches(t.ID.Table, path)

@@ -10,9 +10,11 @@ import (
 	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/rebuild"
+	"sluice.io/sluice/worker/internal/class"
 	"sluice.io/sluice/worker/internal/sink/storedrows"
 	"sluice.io/sluice/worker/internal/taskkit/advice"
 	"sluice.io/sluice/worker/internal/taskkit/rebuildlog"
+	"sluice.io/sluice/worker/silver/progress"
 )
 
 // This file has the checks and the advice for a rebuild that changes the filter of an appended table.
@@ -20,6 +22,23 @@ import (
 // filterShortfalls returns what the rows that have passed one filter lack for another.
 func filterShortfalls(had, now string) []smt.Shortfall {
 	return smt.Recipe{Filter: strings.TrimSpace(had)}.Shortfalls(smt.Recipe{Filter: strings.TrimSpace(now)})
+}
+
+func isFilterShortfall(s smt.Shortfall) bool {
+	return slices.Contains(filterShortfalls("false", ""), s)
+}
+
+// hasRefetchedDrops reports whether a reset has brought back the events that former filters have dropped. The recipes of the table still
+// have those filters, but its notice has ended.
+func (p *rebuildPlan) hasRefetchedDrops(n class.Node) bool {
+	s, merged := p.connector, progress.Of(p.table, "")
+	wasRefetched := func(topic string) bool { return merged.At(progress.RefetchedFeed(topic)) > 0 }
+	if !slices.ContainsFunc(p.topics, wasRefetched) {
+		return false
+	}
+
+	losses := n.Cluster.Board(s.Name, s.agreed.Version).Keys("rows-lost")
+	return !slices.ContainsFunc(losses, func(k notice.Key) bool { return k.Table == p.path })
 }
 
 // filtersIn returns the part of a patch that changes filters.
@@ -31,7 +50,7 @@ func filtersIn(patch rebuild.Patch) rebuild.Patch {
 
 // filterAdvice says how the table itself gets back the events that a filter has dropped, if it lacks any. Each sentence ends with a space.
 func (p *rebuildPlan) filterAdvice(unmet []smt.Shortfall) (text string) {
-	if !slices.Contains(unmet, filterShortfalls("false", "")[0]) {
+	if !slices.ContainsFunc(unmet, isFilterShortfall) {
 		return ""
 	}
 

@@ -82,6 +82,7 @@ func (s *connector) Plan(ctx context.Context, node class.Node) ([]ownership.Topi
 	if tasks == nil && len(s.agreed.Removals) > 0 {
 		tasks = []ownership.Task{} // Unlike nil, this ends the tasks of the removed topics although the sink waits for others.
 	}
+	s.endFormerRebuilds(node, tasks)
 	s.noteStandbys(node, tasks)
 	return topics, tasks, waitsFor(s.Sink, topics)
 }
