@@ -11,14 +11,15 @@ func TestDryRunSaysWhyRecordsWouldWait(t *testing.T) {
 	s := newVisits(t, "bronze.enabled=false format.append.table.field=kind silver.path=silver/${table}")
 	s.awaitRows("silver/visits", 9)
 	s.awaitRows("silver/others", 3)
-	s.until("connector status visits", "silver/others")
 
 	const dryRun, with = "table rebuild silver/visits --dry-run", " topic.override.visits.silver."
 	s.run(0, dryRun, "!wait")
 	s.run(0, dryRun+with+"columns.types=zip:long"+with+"filter=after.n>2", "!wait")
 	s.run(0, dryRun+with+"columns.exclude=zip", "wait in Kafka .* hides more")
 	s.run(0, dryRun+with+"columns.computed={'zip':size(after.zip)}", "wait in Kafka .* hides more")
-	s.run(0, dryRun+with+"partition.by=ok", "wait in Kafka until you have also rebuilt silver/others")
+
+	// The offsets table lists the other table a moment after its rows.
+	s.until(dryRun+with+"partition.by=ok", "wait in Kafka until you have also rebuilt silver/others")
 }
 
 func TestOnlyAConflictThatExistsMakesRecordsWait(t *testing.T) {

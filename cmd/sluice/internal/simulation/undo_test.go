@@ -139,7 +139,7 @@ func (a *application) disturbViews(r *rand.Rand, withFault bool, request func())
 	a.awaitVoters()
 	steps := []func(){request}
 	if withFault {
-		victim := pick(r, pick(r, a.viewWriters()...), a.ownerIn(viewsTopic, viewsTopic))
+		victim := pick(r, pick(r, a.viewOwners(false)...), a.ownerIn(viewsTopic, viewsTopic))
 		fail := pick(r, (*cluster).kill, (*cluster).kill, (*cluster).freezeAtNextWrite, (*cluster).cutOffFor)
 		steps = append(steps, func() { fail(a.cluster, victim, time.Duration(2+r.IntN(20))*time.Second) })
 	}

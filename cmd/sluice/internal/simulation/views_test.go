@@ -51,7 +51,10 @@ func (a *application) checkViews(table *content) {
 }
 
 // viewWriters waits until the partitions of the views have several owners, and returns the machine of each partition.
-func (a *application) viewWriters() (writers []*machine) {
+func (a *application) viewWriters() []*machine { return a.viewOwners(true) }
+
+// viewOwners is like viewWriters, but may accept a single owner, which a change of the configuration can leave.
+func (a *application) viewOwners(needsSeveral bool) (writers []*machine) {
 	a.await(func() error {
 		tasks, err := a.assignments(viewsTopic)
 		writers = nil
@@ -61,7 +64,8 @@ func (a *application) viewWriters() (writers []*machine) {
 			}
 		}
 
-		if len(writers) < viewsPartitions || !slices.ContainsFunc(writers, func(m *machine) bool { return m != writers[0] }) {
+		areSeveral := slices.ContainsFunc(writers, func(m *machine) bool { return m != writers[0] })
+		if len(writers) < viewsPartitions || (needsSeveral && !areSeveral) {
 			return fmt.Errorf("the partitions of %s do not have several owners: %v (%v)", viewsTopic, tasks, err)
 		}
 		return nil

@@ -122,7 +122,6 @@ func (table *silverTable) beginCopy(ctx context.Context) error {
 	}
 
 	table.copy = rowCopy{old: old, input: input, round: round}
-	table.report()
 	return nil
 }
 

@@ -263,7 +263,7 @@ func (table *silverTable) isBlocked() bool { return table.state.Phase == lifecyc
 func (table *silverTable) report() {
 	state := table.state
 	state.Undoing = table.undone != nil
-	state.TakesRows = table.isCopiedOnline()
+	state.MayTakeRows = table.run.isShared()
 	state.Report(table.run.env.Notices, table.name(), table.run.policy)
 }
 

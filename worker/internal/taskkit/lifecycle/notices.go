@@ -79,12 +79,12 @@ func (s State) Report(board notice.Board, t Table, p Policy) {
 			repair = "# To keep the old table instead: " + t.CancelCommand()
 		}
 
-		changes := "without new changes"
-		if s.TakesRows {
-			changes = "which still gets new records"
+		changes := ", without new changes,"
+		if s.MayTakeRows {
+			changes = ""
 		}
-		board.Raise(t.standing(rebuild.KindRunning, t.Path+" is being rebuilt. Readers see the old table, "+changes+
-			", until the new one replaces it.", repair))
+		board.Raise(t.standing(rebuild.KindRunning, t.Path+" is being rebuilt. Readers see the old table"+changes+
+			" until the new one replaces it.", repair))
 	case AwaitingCopy:
 		board.Raise(t.standing(rebuild.KindRunning, t.Path+" is being recreated from a new snapshot, because the columns or the key of its "+
 			"source table have changed, or because that has no key. Readers see the old table, without new changes, until the new one is "+

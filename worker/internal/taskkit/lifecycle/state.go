@@ -71,8 +71,8 @@ type State struct {
 	Blocker Blocker
 	// Undoing reports whether the table lacks newer records, because its last rebuild is being undone. Only Report reads it.
 	Undoing bool
-	// TakesRows reports whether the old table gets new rows during its rebuild. Only Report reads it.
-	TakesRows bool
+	// MayTakeRows reports whether the old table may get new rows during its rebuild. Only Report reads it.
+	MayTakeRows bool
 	// opened reports whether the table was found to fit its settings.
 	opened bool
 	// tried reports whether a rebuild has ended or was refused, so that another one would not help.
