@@ -183,3 +183,14 @@ func TestRecordThatNeedsTheNewPropertiesWaitsForTheSwitch(t *testing.T) {
 	c.finish(withZip)
 	c.wantAll("code", func(v connectors.Value) bool { return v.Int == 3 })
 }
+
+func TestCopyStartsOverWithOtherPropertiesBeforeItsFirstRows(t *testing.T) {
+	t.Parallel()
+	c := startOnlineRebuild(t, layouts(t)["one table"], "silver.columns.types", "zip:long")
+	c.stop()
+	c.configure("silver.columns.types", "zip:string")
+	c.run()
+
+	c.finish(withZip)
+	c.wantAll("zip", func(v connectors.Value) bool { return v.Str == "007" })
+}

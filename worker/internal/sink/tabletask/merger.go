@@ -22,6 +22,7 @@ type merger struct {
 	sinktask.TableMerger
 	run        *tableRun
 	hasTable   bool // the Delta table exists; the first merge with rows creates it
+	hadTable   bool // it existed when the Merger was opened
 	rebuilding bool // the Merger writes the replacement of the table that readers see
 	// index is where the node keeps the table's key index between runs.
 	index      *sinktask.KeptIndex
@@ -73,6 +74,7 @@ func (table *silverTable) open(ctx context.Context) error {
 	}
 
 	m.TableMerger = resumed
+	m.hadTable = resumed.Snap != nil
 	table.merger = m
 	table.holds = resumed.StoredHolds()
 	if err := table.attachMerger(ctx, resumed); err != nil {

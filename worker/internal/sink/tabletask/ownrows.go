@@ -112,7 +112,9 @@ func (table *silverTable) beginCopy(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if begun := table.merger.Progress(silverprogress.CopyInputFeed); begun >= 0 && begun != input {
+
+	// A run that has ended just after creating the replacement has stored no digest, but its properties have chosen the columns.
+	if table.merger.hadTable && table.merger.Progress(silverprogress.CopyInputFeed) != input {
 		return table.handle(ctx, lifecycle.RowsChanged{})
 	}
 
