@@ -8,8 +8,8 @@
 // arrow/go, and its files with this package.
 //
 // The package is not a general Parquet library. It reads data pages of both versions with every encoding and every
-// codec except LZO. It does not support encryption, Bloom filters or page indexes. It writes version 1 data pages with
-// PLAIN, dictionary, DELTA_BINARY_PACKED and DELTA_BYTE_ARRAY encoding.
+// codec except LZO. It does not support encryption or column indexes. It writes version 1 data pages with
+// PLAIN, dictionary, DELTA_BINARY_PACKED and DELTA_BYTE_ARRAY encoding, and Bloom filters for random keys.
 //
 // Node is the schema, and Meta the footer. Chunk reads one column of one row group in order into a Vector. FileWriter
 // and ColumnWriter write. A Chunk and a FileWriter are owned by one goroutine, and Meta is immutable. The package

@@ -67,7 +67,9 @@ func (sc *scanner) open(ctx context.Context, f wantedFile) *opened {
 	o := &opened{add: f.add, parts: f.parts}
 	o.deleted, o.err = withDeleted(sc.table, f.vector, func() (err error) { o.file, err = OpenFile(ctx, sc.table, f.add); return err })
 	if o.err == nil {
-		o.groups = newSkipper(sc.opts.Where, sc.asked, sc.layout).keepGroups(o.file)
+		skip := newSkipper(sc.opts.Where, sc.asked, sc.layout)
+		o.groups = skip.keepGroups(o.file)
+		o.groups = skip.probeGroups(ctx, sc.table, o)
 		o.skipTo(sc.opts.From)
 	}
 	return o

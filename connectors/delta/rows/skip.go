@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"math"
 	"math/big"
+	"slices"
 
 	"github.com/valyala/fastjson"
 
@@ -31,7 +32,10 @@ func newSkipper(where Predicate, columns map[string]*boundColumn, l *layout) *sk
 }
 
 // keep reports whether the predicate may be true for any row within these bounds.
-func (k *skipper) keep(read func(*boundColumn) bounds) bool {
+func (k *skipper) keep(read func(*boundColumn) bounds) bool { return k.keepWithout(read, nil) }
+
+// keepWithout is like keep, but also asks lacks, unless it is nil, whether a column is known to have none of some values.
+func (k *skipper) keepWithout(read func(*boundColumn) bounds, lacks func(*boundColumn, []connectors.Value) bool) bool {
 	clear(k.known)
 	var out [1]truths
 	err := k.where.eval(out[:], func(t test, out []truths) error {
@@ -45,6 +49,12 @@ func (k *skipper) keep(read func(*boundColumn) bounds) bool {
 		}
 
 		out[0] = t.over(k.known[c.index], c.typ)
+		if lacks == nil || out[0]&yes == 0 {
+			return nil
+		}
+		if values := soughtValues(t); values != nil && lacks(c, values) {
+			out[0] = out[0]&^yes | no
+		}
 		return nil
 	})
 	return err != nil || out[0]&yes != 0
@@ -206,25 +216,62 @@ func (k *skipper) keepGroups(f *columnar.File) []int {
 	return out
 }
 
-// footer returns the bounds of a column in a row group.
-func (k *skipper) footer(c *boundColumn, m *parquet.Meta, g int) bounds {
-	if len(c.path) != 1 || k.layout.isPart[c.path[0]] || k.layout.mapping == columnar.MapID {
-		return anything
+// leaf returns the leaf of a file that stores a top-level column, or nil.
+func (k *skipper) leaf(c *boundColumn, m *parquet.Meta) *parquet.Node {
+	if len(c.path) != 1 || k.layout.isPart[c.path[0]] {
+		return nil
 	}
 
 	name := columnar.PhysicalName(c.fields[0], k.layout.mapping)
-	for i, n := range m.Leaves {
-		if n.MaxRep > 0 || n.Path() != name || n.Name != name {
-			continue
+	id, hasID := columnar.ColumnID(c.fields[0])
+	for _, n := range m.Root.Children {
+		matches := n.Name == name
+		if k.layout.mapping == columnar.MapID {
+			matches = hasID && n.HasFieldID && n.FieldID == id
 		}
-		cc := &m.RowGroups[g].Columns[i]
-		b := bounds{nulls: cc.NullCount, rows: m.RowGroups[g].NumRows, nan: c.typ.Kind == schema.Float || c.typ.Kind == schema.Double}
-		b.lo, b.hasLo = footerValue(cc.Min, n, c.typ)
-		b.hi, b.hasHi = footerValue(cc.Max, n, c.typ)
-		return b
+		if matches && n.IsLeaf() && n.MaxRep == 0 {
+			return n
+		}
 	}
 
-	return anything
+	return nil
+}
+
+// footer returns the bounds of a column in a row group.
+func (k *skipper) footer(c *boundColumn, m *parquet.Meta, g int) bounds {
+	n := k.leaf(c, m)
+	if n == nil {
+		return anything
+	}
+	parse := footerValue
+	if writtenBySluice(m) {
+		parse = ownFooterValue
+	}
+
+	cc := &m.RowGroups[g].Columns[n.Column]
+	b := bounds{nulls: cc.NullCount, rows: m.RowGroups[g].NumRows, nan: c.typ.Kind == schema.Float || c.typ.Kind == schema.Double}
+	b.lo, b.hasLo = parse(cc.Min, n, c.typ)
+	b.hi, b.hasHi = parse(cc.Max, n, c.typ)
+	return b
+}
+
+// ownFooterValue is footerValue for a file that Sluice wrote, whose bounds of decimals and floats are reliable too.
+func ownFooterValue(b []byte, n *parquet.Node, t schema.Type) (connectors.Value, bool) {
+	floating := t.Kind == schema.Float || t.Kind == schema.Double
+	switch {
+	case t.Kind == schema.Decimal && n.Logical == parquet.LogicalDecimal && len(b) > 0:
+		unscaled := slices.Clone(b)
+		if n.Type != parquet.FixedLenByteArray { // Integers are little-endian.
+			slices.Reverse(unscaled)
+		}
+		return connectors.Dec(string(unscaled), int(n.Scale)), true
+	case floating && n.Type == parquet.Float && len(b) == 4:
+		return connectors.Float(float64(math.Float32frombits(binary.LittleEndian.Uint32(b)))), true
+	case floating && n.Type == parquet.Double && len(b) == 8:
+		return connectors.Float(math.Float64frombits(binary.LittleEndian.Uint64(b))), true
+	}
+
+	return footerValue(b, n, t)
 }
 
 // footerValue parses a bound in a footer. It supports only types whose bounds are reliable.

@@ -39,8 +39,14 @@ func FileOptions(s *delta.Snapshot, columns schema.Schema) (columnar.WriterOptio
 	}
 	clustering, err := clusteringColumns(s)
 	w.StatsAlways = append(clustering, keyAndTimeColumns(s, columns, mapping)...)
+	if columns.Index(columnChangeType) < 0 { // Nobody looks up a key in the change data feed.
+		w.Keys, _ = keyColumns(s, columns, mapping)
+	}
 	return w, err
 }
+
+// columnChangeType is the column that only the files of the change data feed have.
+const columnChangeType = "_change_type"
 
 // These are the names under which a silver table describes itself. Any writer of such a table needs them, also one that only compacts it.
 const (
@@ -52,9 +58,21 @@ const (
 // keyAndTimeColumns returns the physical paths of the key and of the time of a change, if the table is a silver table. Queries skip files
 // by them, so they always have statistics.
 func keyAndTimeColumns(s *delta.Snapshot, columns schema.Schema, mapping columnar.Mapping) (paths [][]string) {
+	keys, silver := keyColumns(s, columns, mapping)
+	for _, key := range keys {
+		paths = append(paths, []string{key})
+	}
+	if i := columns.Index(columnEventTime); silver && i >= 0 {
+		paths = append(paths, []string{columnar.PhysicalName(&columns.Fields[i], mapping)})
+	}
+	return paths
+}
+
+// keyColumns returns the physical names of the key columns, and reports whether the table is a silver table.
+func keyColumns(s *delta.Snapshot, columns schema.Schema, mapping columnar.Mapping) (names []string, silver bool) {
 	var keys []string
 	if text, ok := s.Property(propKeys); !ok || json.Unmarshal([]byte(text), &keys) != nil {
-		return nil
+		return nil, false
 	}
 
 	for i := range columns.Fields {
@@ -64,12 +82,12 @@ func keyAndTimeColumns(s *delta.Snapshot, columns schema.Schema, mapping columna
 		if json.Unmarshal(f.Metadata[metaSourceName], &source) != nil {
 			source = colname.Unescape(physical)
 		}
-		if f.Name == columnEventTime || slices.Contains(keys, source) {
-			paths = append(paths, []string{physical})
+		if slices.Contains(keys, source) {
+			names = append(names, physical)
 		}
 	}
 
-	return paths
+	return names, true
 }
 
 // clusteringColumns returns the physical paths of the columns that a table is clustered by, for which files must have
