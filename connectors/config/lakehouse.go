@@ -53,6 +53,7 @@ func lakehousePlugin(version string) Plugin {
 			e.checkLiftedMembers()
 			e.checkSchemaContent()
 			e.appendRules()
+			e.checkSortOrder()
 			e.continueRules()
 			e.bronzeRules()
 			e.topicOverrides()
@@ -260,6 +261,7 @@ func lakehouseDefs(d Defaults) defs {
 		"Columns by which the table is partitioned. Changing them requires a rebuild. Binary and nested columns are not supported. year(ts), "+
 			"month(ts), day(ts) and hour(ts) add a column, such as ts_day, and partition by it.", names)
 	out.needs(someValues(overridesVersion, func(v string) bool { return strings.Contains(v, "(") }))
+	sortDefs(add, &out)
 	retentionDefs(add, &out)
 	continueDefs(add, &out)
 	add("silver.filter", String, Low, text(""), "Row filter",

@@ -59,6 +59,8 @@ var noticeTests = map[string]string{
 	"schemas-unopened":           "worker/internal/class/sink.TestUnopenedSchemasInATableOfPayloadsAreReported",
 	"secret-provider-unknown":    "cmd/sluice/node.TestUnknownProviders",
 	"snapshot-running":           "worker/silver.TestKeylessTableReportsTheRowsOfTwoSnapshots",
+	"sort-blocked":               "worker/silver.TestSortReportsColumnsThatItCannotUse",
+	"sort-running":               "worker/silver.TestSortTakesOldPartitionsNewestFirst",
 	"source-copy-blocked":        "worker/internal/source.TestABlockedCopyIsPutOffForTwiceAsLongEachTime",
 	"source-deleted":             "worker/internal/controlplane.TestReadersLearnThatATopicHasLostItsSource",
 	"source-held-up":             "worker/internal/source.TestALogThatTheServerHoldsBackIsANotice",

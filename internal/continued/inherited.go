@@ -5,10 +5,12 @@ type Inherited struct {
 	// Partitions are entries of silver.partition.by. They apply while that property is not set.
 	Partitions []string    `json:"partitions,omitempty"`
 	Generated  []Generated `json:"generated,omitempty"`
+	// SortBy has entries of silver.sort.by. They apply while that property is not set.
+	SortBy []string `json:"sort_by,omitempty"`
 }
 
 // IsZero reports whether nothing is inherited.
-func (in Inherited) IsZero() bool { return len(in.Partitions)+len(in.Generated) == 0 }
+func (in Inherited) IsZero() bool { return len(in.Partitions)+len(in.Generated)+len(in.SortBy) == 0 }
 
 // GeneratedKey passes Inherited.Generated to package smt, as JSON. It is not a property of connectors.
 const GeneratedKey = "generated columns"

@@ -17,10 +17,12 @@ import (
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/internal/fieldpath"
 	"sluice.io/sluice/internal/sinkcatalog"
+	"sluice.io/sluice/internal/sortorder"
 	"sluice.io/sluice/internal/tableprop"
 	"sluice.io/sluice/worker/internal/privacy/hiding"
 	"sluice.io/sluice/worker/silver/admin"
 	"sluice.io/sluice/worker/silver/evolve"
+	"sluice.io/sluice/worker/silver/internal/sorting"
 	"sluice.io/sluice/worker/silver/known"
 	"sluice.io/sluice/worker/silver/table"
 )
@@ -83,7 +85,8 @@ func (m *Merger) policy() evolve.Policy {
 func (m *Merger) needsColumn(source string) bool {
 	c := m.Config
 	isSource := func(name string) bool { return strings.EqualFold(name, source) }
-	return isSource(c.SilverRetentionColumn) || slices.ContainsFunc(m.Keys, isSource) ||
+	sorts := slices.ContainsFunc(sortorder.Parse(c.Raw[sortorder.Key]), func(e sortorder.Entry) bool { return isSource(e.Name) })
+	return sorts || isSource(c.SilverRetentionColumn) || slices.ContainsFunc(m.Keys, isSource) ||
 		slices.ContainsFunc(c.SilverSequenceBy, isSource) || slices.ContainsFunc(c.SilverPartitionBy, isSource)
 }
 
@@ -117,6 +120,7 @@ func (m *Merger) createOptions(ctx context.Context, by []string) delta.CreateOpt
 	m.Describe(conf)
 	conf, _ = m.markWithoutBronze(conf)
 	conf, _ = m.withRetention(conf)
+	conf, _ = withSortOrder(conf, sorting.OrderOf(m.Config, m.Columns.Schema, conf))
 	for _, name := range m.requiredProperties() {
 		conf[name] = "true"
 	}
@@ -196,8 +200,8 @@ func (m *Merger) published(ctx context.Context) bool {
 	return m.options.Published != nil && m.options.Published(ctx)
 }
 
-// configuredProperties returns table.properties. A list of the columns with statistics also gets the key, because delta-rs and Polars
-// use no statistics of other columns.
+// configuredProperties returns table.properties. A list of the columns with statistics also gets the key and the sort order, because
+// delta-rs and Polars use no statistics of other columns.
 func (m *Merger) configuredProperties() map[string]string {
 	list, ok := m.Config.TableProperties[delta.PropStatsColumnNames]
 	if !ok {
@@ -212,7 +216,7 @@ func (m *Merger) configuredProperties() map[string]string {
 	}
 
 	props := maps.Clone(m.Config.TableProperties)
-	props[delta.PropStatsColumnNames] = tableprop.AddColumns(list, keys)
+	props[delta.PropStatsColumnNames] = tableprop.AddColumns(list, append(keys, m.sortColumns()...))
 	return props
 }
 
@@ -246,6 +250,9 @@ func (m *Merger) applyProperties(ctx context.Context) error {
 	// A Contributor deletes no rows, and may already have the configuration of a rebuild.
 	if recorded, isNew := m.withRetention(conf); isNew && m.options.Role != Contributor {
 		conf, changed = recorded, true
+	}
+	if sorted, isNew := withSortOrder(conf, m.sortOrder()); isNew && m.options.Role != Contributor {
+		conf, changed = sorted, true
 	}
 	if cleared, isNew := m.withoutRefusedFilter(conf); isNew {
 		conf, changed = cleared, true

@@ -66,6 +66,7 @@ func (m *Merger) noteBasis(before *indexcache.Basis) {
 
 // release ends the Merger, and leaves its index in m.kept.
 func (m *Merger) release() {
+	m.dropSort()
 	m.dropWidening()
 	m.dropJob()
 	m.kept.Take(&m.Table, m.basis)

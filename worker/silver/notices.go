@@ -20,6 +20,7 @@ import (
 // Notify makes the Merger raise its notices on board.
 func (m *Merger) Notify(board notice.Board) {
 	m.watcher = watch.New(&m.Table, board, m.options.Bucket, admin.Home(m.options.Path), m.now)
+	m.sorts.board = notice.Or(board)
 }
 
 // Audit makes the Merger look for evidence that the table lacks changes of its source, and raise notices on the board of Notify.

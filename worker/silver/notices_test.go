@@ -1,6 +1,7 @@
 package silver_test
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"fmt"
@@ -15,6 +16,7 @@ import (
 	"sluice.io/sluice/connectors/cdc/debezium"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/smt"
+	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/connectors/store/mem"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/testkit/cdctest"
@@ -30,6 +32,8 @@ type watched struct {
 	conf  *config.Sink
 	now   time.Time
 	board notice.List
+	// through, if not nil, is the bucket that the Merger gets in place of b.
+	through store.Bucket
 	// upgrading is the answer of Options.Upgrading, and finished reports whether Options.FinishUpgrade has been called.
 	upgrading, finished bool
 }
@@ -75,7 +79,7 @@ func (x *watched) open(path string) {
 
 	var err error
 	x.m, err = silver.Open(context.Background(), silver.Options{
-		Bucket:    x.b,
+		Bucket:    cmp.Or[store.Bucket](x.through, x.b),
 		Path:      path,
 		Connector: "c",
 		Config:    x.conf,

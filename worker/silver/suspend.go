@@ -52,7 +52,7 @@ func (m *Merger) maySuspend() bool {
 		return false
 	}
 	stored := !m.progress.Waits() && !m.Unsaved
-	rewriting := m.job != nil || m.widening != nil
+	rewriting := m.job != nil || m.widening != nil || m.sorts.job != nil
 	working := rewriting || m.recalls.search != nil || len(m.Twice) > 0 || m.Runs.Working() || m.watcher.NeedsIndex()
 	return stored && !working && m.TableKeys().Rows() <= mostSuspendedRows
 }
@@ -79,7 +79,7 @@ func (m *Merger) knowsVersion() bool { return m.ready || (m.Suspended() && !m.su
 
 // reopenIfDue ends a suspension if Idle has work.
 func (m *Merger) reopenIfDue(ctx context.Context) error {
-	if m.AtRest() && !m.Unsaved && !m.expiryDue() {
+	if m.AtRest() && !m.Unsaved && !m.expiryDue() && !m.sortDue() {
 		return nil
 	}
 	end, err := m.awaitOpening(ctx)

@@ -12,6 +12,7 @@ import (
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/internal/colname"
+	"sluice.io/sluice/internal/sortorder"
 )
 
 // FileOptions returns the options that the properties of a table give a file with some columns: compression, encodings and statistics.
@@ -38,7 +39,7 @@ func FileOptions(s *delta.Snapshot, columns schema.Schema) (columnar.WriterOptio
 		w.StatsNames = splitNames(v)
 	}
 	clustering, err := clusteringColumns(s)
-	w.StatsAlways = append(clustering, keyAndTimeColumns(s, columns, mapping)...)
+	w.StatsAlways = slices.Concat(clustering, keyAndTimeColumns(s, columns, mapping), sortorder.Of(s.Metadata.Configuration).Paths())
 	if columns.Index(columnChangeType) < 0 { // Nobody looks up a key in the change data feed.
 		w.Keys, _ = keyColumns(s, columns, mapping)
 	}

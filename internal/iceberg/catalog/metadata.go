@@ -129,7 +129,7 @@ func (d document) apply(updates []object, file string) (obsolete []string, err e
 	return obsolete, nil
 }
 
-// lastAdded stands for the ID of the schema or the partition spec that the same commit has added.
+// lastAdded stands for the ID of the schema, partition spec or sort order that the same commit has added.
 const lastAdded = -1
 
 func (d document) applyOne(u document) error {
@@ -163,8 +163,13 @@ func (d document) applyOne(u document) error {
 		choose("default-spec-id", "partition-specs", "spec-id")
 	case "remove-partition-specs":
 		d.remove("partition-specs", "spec-id", u.values("spec-ids"))
+	case "add-sort-order":
+		d.add("sort-orders", u["sort-order"])
 	case "set-default-sort-order":
 		d["default-sort-order-id"] = u["sort-order-id"]
+		if all := d.list("sort-orders"); u.number("sort-order-id") == lastAdded && len(all) > 0 {
+			d["default-sort-order-id"] = all[len(all)-1]["order-id"]
+		}
 	case "add-snapshot":
 		s := u.member("snapshot")
 		d.add("snapshots", u["snapshot"])

@@ -26,7 +26,7 @@ type metadata struct {
 	Specs           [1]partitionSpec  `json:"partition-specs"`
 	LastPartitionID int               `json:"last-partition-id"`
 	SortOrderID     int               `json:"default-sort-order-id"`
-	SortOrders      []object          `json:"sort-orders"`
+	SortOrders      []sortOrder       `json:"sort-orders"`
 	Properties      map[string]string `json:"properties"`
 	SnapshotID      int64             `json:"current-snapshot-id"`
 	Refs            object            `json:"refs"`
@@ -178,7 +178,6 @@ func (ex *exporter) describeWith(earlierNames []mapped, lastID int) (err error) 
 		LastSequence:    ex.sequence(),
 		LastColumnID:    t.lastID,
 		LastPartitionID: firstPartitionID + len(ex.partition) - 1,
-		SortOrders:      []object{{"order-id": 0, "fields": []int{}}},
 		SnapshotID:      ex.id,
 		Refs:            object{"main": object{"snapshot-id": ex.id, "type": "branch"}},
 		MetadataLog:     []object{},
@@ -195,5 +194,6 @@ func (ex *exporter) describeWith(earlierNames []mapped, lastID int) (err error) 
 	m.Schemas = []tableSchema{{Type: "struct", Fields: []byte(jsonText(fields))}}
 	m.Specs[0].Fields = []byte(jsonText(ex.partition))
 	ex.metadata = m
+	ex.describeSortOrder()
 	return nil
 }

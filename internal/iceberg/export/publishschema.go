@@ -105,7 +105,7 @@ func (a *attempt) evolve() (compatible bool, err error) {
 	specs := a.removeStaleSpecs(parts)
 	a.chooseSchema(parts)
 	a.chooseSpec(specs)
-	a.resetStaleSortOrder(old, parts)
+	a.chooseSortOrder(old, parts)
 	if a.hasMoved() {
 		a.update("set-location", object{"location": a.location()})
 	}
@@ -194,7 +194,7 @@ func (a *attempt) chooseSchema(parts []part) {
 	}
 }
 
-// lastAdded stands for the ID of the schema or the partition spec that the same commit has added.
+// lastAdded stands for the ID of the schema, partition spec or sort order that the same commit has added.
 const lastAdded = -1
 
 func (s partitionSpec) fields() (fields []partitionField) {
@@ -282,35 +282,4 @@ func (a *attempt) useSpec(specs *[]partitionSpec, fields []partitionField, force
 	a.update("set-default-spec", object{"spec-id": lastAdded})
 	*specs = append(*specs, spec)
 	return spec
-}
-
-// sortOrder is a sort order that a user has set in the catalog.
-type sortOrder struct {
-	ID     int         `json:"order-id"`
-	Fields []sortField `json:"fields"`
-}
-
-type sortField struct {
-	SourceID int `json:"source-id"`
-}
-
-// unsorted is the ID that Iceberg reserves for the sort order without fields. Every entry is created with that order.
-const unsorted = 0
-
-// resetStaleSortOrder makes the entry unsorted if a column of its default sort order is gone, or has an unrelated type or another ID now.
-// Iceberg would refuse the new schema otherwise. It does not check the other sort orders, which cannot be removed.
-func (a *attempt) resetStaleSortOrder(old map[int]part, parts []part) {
-	now := byID(parts)
-	isStale := func(f sortField) bool {
-		before := old[f.SourceID]
-		after, exists := now[f.SourceID]
-		hasOtherID := slices.ContainsFunc(parts, func(p part) bool { return p.path == before.path && p.id != before.id })
-		return !exists || hasOtherID || !promotes(before.typ, after.typ)
-	}
-
-	for _, order := range a.base.SortOrders {
-		if order.ID == a.base.SortOrderID && slices.ContainsFunc(order.Fields, isStale) {
-			a.update("set-default-sort-order", object{"sort-order-id": unsorted})
-		}
-	}
 }

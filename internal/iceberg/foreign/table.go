@@ -36,8 +36,10 @@ type Table struct {
 		ID     int `json:"spec-id"`
 		Fields []specField
 	} `json:"partition-specs"`
-	SnapshotID int64 `json:"current-snapshot-id"`
-	Snapshots  []Snapshot
+	SortOrderID int         `json:"default-sort-order-id"`
+	SortOrders  []sortOrder `json:"sort-orders"`
+	SnapshotID  int64       `json:"current-snapshot-id"`
+	Snapshots   []Snapshot
 
 	// The following fields are derived.
 

@@ -122,7 +122,7 @@ func (s *connector) checkTables(ctx context.Context, n class.Node) []config.Prob
 	}
 
 	found, turn := make([][]contradiction, len(jobs)), make(chan struct{}, checksAtOnce)
-	excludedKeys := make([][]config.Problem, len(jobs))
+	refusals := make([][]config.Problem, len(jobs))
 	revealed := make([][]string, len(jobs))
 	expiring := make([][]config.Problem, len(jobs))
 
@@ -131,7 +131,7 @@ func (s *connector) checkTables(ctx context.Context, n class.Node) []config.Prob
 		turn <- struct{}{}
 		g.Go(func() error {
 			defer func() { <-turn }()
-			excludedKeys[i] = s.excludedKeys(ctx, lake, j.topics)
+			refusals[i] = append(s.excludedKeys(ctx, lake, j.topics), s.unsortableTables(ctx, lake, old, j.topics)...)
 			found[i] = s.contradictions(ctx, lake, old, j.path, j.topics)
 			for k := range found[i] {
 				found[i][k].obstacle = s.obstacle(ctx, n, old, found[i][k], byPath[j.path])
@@ -145,7 +145,7 @@ func (s *connector) checkTables(ctx context.Context, n class.Node) []config.Prob
 	if err := g.Wait(); err != nil {
 		return []config.Problem{{Key: "silver.path", Reason: "the existing tables cannot be checked: " + err.Error()}}
 	}
-	if problems := slices.Concat(excludedKeys...); len(problems) > 0 {
+	if problems := slices.Concat(refusals...); len(problems) > 0 {
 		return problems[:min(len(problems), maxTables)]
 	}
 

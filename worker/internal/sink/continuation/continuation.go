@@ -232,6 +232,10 @@ func (t *oldTable) differences() (sentences []string) {
 	if entries := t.origin.Inherited.Partitions; len(entries) > 0 {
 		sentences = append(sentences, "The table stays partitioned by "+strings.Join(entries, ", ")+".")
 	}
+	if entries := t.origin.Inherited.SortBy; len(entries) > 0 {
+		sentences = append(sentences, "The table stays sorted by "+strings.Join(entries, ", ")+".")
+	}
+
 	for _, g := range t.origin.Inherited.Generated {
 		sentences = append(sentences, fmt.Sprintf("The generated column %s is computed from %s, with UTC as the time zone.", g.Column, g.Source))
 	}

@@ -20,6 +20,7 @@ import (
 	"sluice.io/sluice/internal/continued"
 	"sluice.io/sluice/internal/iceberg/catalog"
 	"sluice.io/sluice/internal/iceberg/foreign"
+	"sluice.io/sluice/internal/sortorder"
 	"sluice.io/sluice/internal/spelling"
 	"sluice.io/sluice/worker/internal/privacy/hiding"
 	"sluice.io/sluice/worker/silver/evolve"
@@ -244,6 +245,9 @@ func (t *oldTable) inherit(cfg *config.Sink) (problems []error) {
 	inherited := &t.origin.Inherited
 	if len(cfg.PartitionEntries()) == 0 {
 		inherited.Partitions = t.partitionBy
+	}
+	if t.iceberg != nil && cfg.Raw[sortorder.Key] == "" {
+		inherited.SortBy = t.iceberg.SortBy()
 	}
 	if t.delta != nil {
 		inherited.Generated, problems = generatedColumns(t.delta.Schema(), cfg)

@@ -15,6 +15,7 @@ import (
 	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/notice"
+	"sluice.io/sluice/internal/sortorder"
 	"sluice.io/sluice/internal/spelling"
 	"sluice.io/sluice/worker/internal/privacy/hiding"
 	"sluice.io/sluice/worker/internal/sink/layout"
@@ -142,6 +143,7 @@ func columnSettings(c *config.Sink) map[string][]string {
 		config.HistoryColumnsKey:      c.HistoryColumns(),
 		config.RetentionColumnKey:     {c.SilverRetentionColumn},
 		"silver.partition.by":         optionalPartitionColumns(c),
+		sortorder.Key:                 sortColumns(c),
 	}
 
 	if split := strings.TrimSpace(c.Raw[config.AppendSplitKey]); config.SplitMember(split) != nil {

@@ -138,7 +138,7 @@ func anyObject(ctx context.Context, b store.Bucket, prefix string) (bool, error)
 }
 
 // mayMisfit reports whether a table must be opened although no change has arrived for it, to raise or end its notice about a
-// contradicting setting. It sends no requests for a table whose settings are the defaults.
+// contradicting setting, or to be sorted. It sends no requests for a table whose settings are the defaults.
 func (table *silverTable) mayMisfit(ctx context.Context) bool {
 	if slices.Contains(table.run.env.Notices.Keys(rebuild.KindNeeded), rebuild.NoticeKey(rebuild.KindNeeded, table.path)) {
 		return true
@@ -156,8 +156,12 @@ func (table *silverTable) mayMisfit(ctx context.Context) bool {
 	if !slices.ContainsFunc(kept, set) && !table.cfg.Appends() && !table.cfg.Upserts() {
 		return false
 	}
+
 	stored, err := delta.Open(ctx, table.run.lake, table.path)
-	return err == nil && silver.Fits(stored.Cached(), table.path, table.cfg) != nil
+	if err != nil {
+		return false
+	}
+	return table.maySort(stored.Cached()) || silver.Fits(stored.Cached(), table.path, table.cfg) != nil
 }
 
 func (*pathRouter) singleTable() *silverTable { return nil }

@@ -8,6 +8,7 @@ import (
 
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/delta/vacuum"
+	"sluice.io/sluice/internal/sortorder"
 	"sluice.io/sluice/worker/internal/taskkit/advice"
 	"sluice.io/sluice/worker/internal/taskkit/rebuildlog"
 	"sluice.io/sluice/worker/silver/admin"
@@ -189,7 +190,8 @@ func (o *Options) vacuum(ctx context.Context, s *delta.Snapshot, now time.Time) 
 		}
 	}
 
-	if evolve.HasDeferred(s.Schema()) { // The table is being rewritten, and its new files are committed together at the end.
+	// A widening or a sort can take long, and commits its new files together at the end.
+	if _, isSorted := s.Property(sortorder.Property); isSorted || evolve.HasDeferred(s.Schema()) {
 		options.Least = vacuum.DefaultRetention
 	}
 	plan, err := vacuum.Make(ctx, s, options)
