@@ -9,7 +9,7 @@ func TestSortOrderIsRefusedWithTheReason(t *testing.T) {
 	t.Parallel()
 	const sorts = "cdc.format=append silver.sort.by="
 	for _, c := range []struct{ settings, want string }{
-		{sorts + "a,b.c silver.columns.mask=a", ""},
+		{sorts + "a,b.c silver.columns.mask=a silver.columns.mask.salt=0123456789abcdef", ""},
 		{"topic.override.t.cdc.format=append topic.override.t.silver.sort.by=a", ""},
 		{sorts + "a topic.override.t.silver.keys=id topic.override.t.silver.sort.by=none", ""},
 		{"silver.sort.by=a", "only appended tables"},

@@ -17,7 +17,6 @@ import (
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/internal/fieldpath"
 	"sluice.io/sluice/internal/sinkcatalog"
-	"sluice.io/sluice/internal/sortorder"
 	"sluice.io/sluice/internal/tableprop"
 	"sluice.io/sluice/worker/internal/privacy/hiding"
 	"sluice.io/sluice/worker/silver/admin"
@@ -85,8 +84,7 @@ func (m *Merger) policy() evolve.Policy {
 func (m *Merger) needsColumn(source string) bool {
 	c := m.Config
 	isSource := func(name string) bool { return strings.EqualFold(name, source) }
-	sorts := slices.ContainsFunc(sortorder.Parse(c.Raw[sortorder.Key]), func(e sortorder.Entry) bool { return isSource(e.Name) })
-	return sorts || isSource(c.SilverRetentionColumn) || slices.ContainsFunc(m.Keys, isSource) ||
+	return isSource(c.SilverRetentionColumn) || slices.ContainsFunc(m.Keys, isSource) ||
 		slices.ContainsFunc(c.SilverSequenceBy, isSource) || slices.ContainsFunc(c.SilverPartitionBy, isSource)
 }
 

@@ -22,7 +22,7 @@ import (
 // writePasts gives each of pastTables the events 0 to 3, each of which is on a day of its own. Its variables are catalog and directory.
 const writePasts = `
 import datetime, uuid, pyarrow as pa, pyarrow.parquet as pq
-from pyiceberg.transforms import BucketTransform, DayTransform
+from pyiceberg.transforms import BucketTransform, DayTransform, IdentityTransform
 from pyiceberg.io.pyarrow import parquet_file_to_data_file
 from pyiceberg.typedef import Record
 from pyiceberg.types import LongType, StringType
@@ -48,6 +48,7 @@ t = catalog.create_table("past.added", rows([0], "who").schema)
 t.add_files([file(t, 0, rows([0, 1], "who"))])
 t.update_schema().rename_column("who", "user-id").commit()
 t.add_files([file(t, 1, rows([2, 3]))])
+t.update_sort_order().desc("user-id", IdentityTransform()).commit()
 
 t = catalog.create_table("past.changed", rows([0], "who", secret=["s"]).schema)
 t.append(rows([0, 1, 9], "who", secret=["s"] * 3))
@@ -117,7 +118,7 @@ func (p pyIceberg) want(table, expression, want string) {
 
 // testTablesWithAPast continues tables of PyIceberg with one sink that says nothing about them, and takes the manual's way back.
 func testTablesWithAPast(t *testing.T, catalogURL string) {
-	const everything = "rows(), t.schema(), t.spec(), sorted(t.properties.items())"
+	const everything = "rows(), t.schema(), t.spec(), t.sort_order(), sorted(t.properties.items())"
 	py := pyIceberg{t, engines.StartIceberg(t, "pyiceberg"), catalogURL}
 	py.run(fmt.Sprintf("directory = %q%s", t.TempDir(), writePasts))
 	oldRows, before := map[string]string{}, map[string]string{}
@@ -148,6 +149,8 @@ func testTablesWithAPast(t *testing.T, catalogURL string) {
 		t.Error(notices)
 	}
 
+	py.checkSortOrders(n)
+
 	page, err := os.ReadFile(filepath.Join(proc.Root(t), "docs", "migrating.md"))
 	if err != nil {
 		t.Fatal(err)
@@ -160,6 +163,24 @@ func testTablesWithAPast(t *testing.T, catalogURL string) {
 		py.run(strings.ReplaceAll(wayBack, "db.events", "past."+name))
 		py.want(name, everything, before[name])
 	}
+}
+
+// checkSortOrders checks that an entry has the inherited sort order, and then follows silver.sort.by.
+func (p pyIceberg) checkSortOrders(n *testNode) {
+	await := func(want string) {
+		const order = `t.properties.get("sluice.sorted"), ` +
+			`*[f"{t.schema().find_column_name(f.source_id)} {f.direction}" for f in t.sort_order().fields]`
+		proc.Eventually(p.T, time.Minute, "the sort order is "+want, func() (bool, string) {
+			got := p.print("added", order)
+			return got == want, got
+		})
+	}
+
+	await("true user-id DESC")
+	n.call("PATCH", "/connectors/a/config", object("silver.sort.by", "at,id desc"), http.StatusOK)
+	await("true at ASC id DESC")
+	n.call("PATCH", "/connectors/a/config", object("silver.sort.by", "none"), http.StatusOK)
+	await("None")
 }
 
 // continuePasts starts the sink, which gets the events 4 and 5.

@@ -29,6 +29,14 @@ type Metadata struct {
 		ID     int `json:"spec-id"`
 		Fields []struct{ Name, Transform string }
 	} `json:"partition-specs"`
+	Orders []struct {
+		ID     int `json:"order-id"`
+		Fields []struct {
+			SourceID  int `json:"source-id"`
+			Direction string
+			NullOrder string `json:"null-order"`
+		}
+	} `json:"sort-orders"`
 }
 
 // Partitions returns the fields of the default spec, each as TRANSFORM(NAME).

@@ -100,6 +100,7 @@ var groups = []group{
 	single(35, "structs", "", "silver.json.nested=struct"),
 	{"partitions", 40, []feature{{"by-value", "", "silver.partition.by=<state>"}, {"by-day", "", "silver.partition.by=day(<at>)"}}},
 	single(30, "retention", "", "silver.retention.ms=2592000000;silver.retention.column=<at>"),
+	single(50, "sorted", "events", "silver.sort.by=<state>,<id> desc"),
 	single(25, "metadata", "events", "format.append.metadata=key,offset"),
 	{"storage", 35, []feature{
 		{"copy-on-write", "", "silver.merge.mode=copy-on-write"},

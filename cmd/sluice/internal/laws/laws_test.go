@@ -47,7 +47,7 @@ func (r *run) checkLaws() error {
 		}
 	}
 
-	return nil
+	return r.checkSorted()
 }
 
 // awaitLawful returns the outcomes of the sinks as soon as they obey the laws.

@@ -21,7 +21,7 @@
 //  8. the other nodes take over while the fault of one node lasts (lasting in faults_test.go). A node that cannot write is
 //     avoided and named until it can, and a fault that all nodes share blames none (writefaults_test.go);
 //  9. each event that an application sends to an appended topic becomes exactly one row (events_test.go), also in a table without
-//     bronze, which several nodes write while it gets new columns (views_test.go).
+//     bronze, which several nodes write while it gets new columns (views_test.go). The tables without a key get sorted (sorted_test.go).
 //
 // TestRebuildSeeds checks that rebuilds, undos and late commits take no row from that table without a named reason (undo_test.go).
 //

@@ -67,6 +67,7 @@ func (c *cluster) withEvents(seed uint64, steps func(*application)) {
 	steps(a)
 	c.awaitNodes()
 	a.awaitEvents()
+	a.awaitSorted(1)
 }
 
 func (c *cluster) newProducer() *kgo.Client {
@@ -93,14 +94,15 @@ func (a *application) createSink() {
 		"commit.interval.ms":  "4000",
 		"format.append.split": "array",
 		"silver.partition.by": "day(at)",
-		"topic.override." + paymentsTopic + ".silver.keys": "id",
+		"topic.override." + paymentsTopic + ".silver.keys":  "id",
+		"topic.override." + clicksTopic + ".silver.sort.by": sortedBy,
 	}, nil)
 	a.moreConnectors = append(a.moreConnectors, eventsName)
 }
 
 // send produces events until ctx ends.
 func (a *application) send(ctx context.Context, r *rand.Rand) {
-	event := func(id int64) string { return fmt.Sprintf(`{"id":%d,"at":"2026-03-14T09:26:53Z"}`, id) }
+	event := func(id int64) string { return fmt.Sprintf(`{"id":%d,"at":%q}`, id, eventTime(id)) }
 	record := func(topic, value string) *kgo.Record {
 		return &kgo.Record{Topic: topic, Partition: r.Int32N(2), Value: []byte(value)}
 	}

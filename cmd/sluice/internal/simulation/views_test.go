@@ -29,6 +29,7 @@ func (a *application) createViewsSink() {
 		"silver.path":         eventsPath(viewsTopic),
 		"commit.interval.ms":  "4000",
 		"silver.partition.by": "day(at)",
+		"silver.sort.by":      sortedBy,
 	}, nil)
 	a.moreConnectors = append(a.moreConnectors, viewsTopic)
 }
@@ -37,7 +38,7 @@ func (a *application) createViewsSink() {
 func viewColumn(id int64) string { return fmt.Sprint("extra", id/viewsPerColumn%8) }
 
 func viewRecord(id int64) *kgo.Record {
-	value := fmt.Appendf(nil, `{"id":%d,"at":"2026-03-14T09:26:53Z",%q:%[1]d}`, id, viewColumn(id))
+	value := fmt.Appendf(nil, `{"id":%d,"at":%q,%q:%[1]d}`, id, eventTime(id), viewColumn(id))
 	return &kgo.Record{Topic: viewsTopic, Partition: int32(id % viewsPartitions), Value: value}
 }
 
@@ -80,7 +81,7 @@ func (a *application) eraseVisitor(start func(*cluster, *machine, time.Duration)
 	visit := func() {
 		for partition := range int32(viewsPartitions) {
 			a.serial++
-			value := fmt.Appendf(nil, `{"id":%d,"at":"2026-03-14T09:26:53Z","note":%q}`, -a.serial, note)
+			value := fmt.Appendf(nil, `{"id":%d,"at":%q,"note":%q}`, -a.serial, eventTime(0), note)
 			record := &kgo.Record{Topic: viewsTopic, Partition: partition, Value: value}
 			a.must(a.producer.ProduceSync(a.t.Context(), record).FirstErr())
 		}
