@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"regexp"
 	"strings"
+
+	"sluice.io/sluice/internal/notice"
 )
 
 const (
@@ -25,6 +27,9 @@ const (
 	KindRunning = "sort-running"
 	KindBlocked = "sort-blocked"
 )
+
+// BlockedKey returns the key of the notice that a table cannot be sorted.
+func BlockedKey(table string) notice.Key { return notice.Key{Kind: KindBlocked, Table: table} }
 
 // Direction says how the values of one column are ordered.
 type Direction struct {

@@ -94,7 +94,7 @@ func (m *Merger) noteSortProgress() {
 // sortBlocked returns the notice about what keeps the table from being sorted as configured. Its text is empty if nothing does.
 func (m *Merger) sortBlocked() notice.Notice {
 	order := m.sortOrder()
-	n := notice.Notice{Key: notice.Key{Kind: sortorder.KindBlocked, Table: m.Path}}
+	n := notice.Notice{Key: sortorder.BlockedKey(m.Path)}
 
 	switch {
 	case order.Refusal != "":

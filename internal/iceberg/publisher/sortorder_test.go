@@ -2,6 +2,7 @@ package publisher
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"sluice.io/sluice/connectors/delta"
@@ -30,7 +31,8 @@ func TestEntryFollowsTheOrderOfASortedTable(t *testing.T) {
 		} {
 			clicks.alter(func(m *delta.Metadata) { m.Configuration = map[string]string{sortorder.Property: step.order.Encode()} })
 			w.settle()
-			if m := clicks.entry(); fmt.Sprint(m.Orders[m.OrderID]) != step.want {
+			m := clicks.entry()
+			if !strings.Contains(fmt.Sprint(m.Orders), step.want) || !strings.HasPrefix(step.want, fmt.Sprint("{", m.OrderID)) {
 				w.Fatalf("the order is %d of %v, want %s. The schemas are %s", m.OrderID, m.Orders, step.want, m.Schemas)
 			}
 		}

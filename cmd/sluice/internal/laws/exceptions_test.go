@@ -22,6 +22,7 @@ var refusals = []condition{
 	"scd2 soft",
 	"metadata hoist|extract",
 	"hoist split",
+	"sorted keys",
 }
 
 const (

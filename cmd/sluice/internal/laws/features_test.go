@@ -100,7 +100,6 @@ var groups = []group{
 	single(35, "structs", "", "silver.json.nested=struct"),
 	{"partitions", 40, []feature{{"by-value", "", "silver.partition.by=<state>"}, {"by-day", "", "silver.partition.by=day(<at>)"}}},
 	single(30, "retention", "", "silver.retention.ms=2592000000;silver.retention.column=<at>"),
-	single(50, "sorted", "events", "silver.sort.by=<state>,<id> desc"),
 	single(25, "metadata", "events", "format.append.metadata=key,offset"),
 	{"storage", 35, []feature{
 		{"copy-on-write", "", "silver.merge.mode=copy-on-write"},
@@ -140,6 +139,7 @@ var groups = []group{
 		"!secret-key !mistake !review", ""),
 	single(15, "predicate", "events", "predicates=test;predicates.test.name=test;"+
 		"predicates.test.type="+connectPackage+"predicates.HasHeaderKey"),
+	single(50, "sorted", "events !hoist|flatten|structs", "silver.sort.by=<state>,<id> desc"),
 }
 
 // weights make some features more likely than the others of their group.

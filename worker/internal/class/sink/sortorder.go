@@ -11,7 +11,8 @@ import (
 )
 
 // unsortableTables refuses a new value of silver.sort.by that an existing table of some topics cannot be sorted by. old may be nil.
-func (s *connector) unsortableTables(ctx context.Context, lake store.Bucket, old *config.Sink, topics []string) (problems []config.Problem) {
+func (s *connector) unsortableTables(ctx context.Context, lake store.Bucket, old *config.Sink,
+	topics []string) (problems []config.Problem) {
 	own := s.ForTopics(topics...)
 	isChanged := func(key string) bool { return old == nil || old.For(topics[0]).Raw[key] != own.Raw[key] }
 	if own.Raw[sortorder.Key] == "" || !isChanged(sortorder.Key) {

@@ -7,7 +7,6 @@ import (
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/internal/continued"
-	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/sortorder"
 	"sluice.io/sluice/worker/silver/evolve"
 )
@@ -17,7 +16,7 @@ func (table *silverTable) maySort(s *delta.Snapshot) bool {
 	_, hasOrder := s.Property(sortorder.Property)
 	origin, _ := continued.Of(s.Metadata.Configuration) // A damaged one is reported when the table is opened.
 	inherits := origin != nil && len(origin.Inherited.SortBy) > 0
-	blocked := notice.Key{Kind: sortorder.KindBlocked, Table: table.path}
+	blocked := sortorder.BlockedKey(table.path)
 	return hasOrder || inherits || table.cfg.Raw[sortorder.Key] != "" || slices.Contains(table.run.env.Notices.Keys(blocked.Kind), blocked)
 }
 

@@ -34,7 +34,8 @@ var testColumns = []struct {
 	{arrow.FixedWidthTypes.Boolean, []string{"false", "true"}},
 	{arrow.BinaryTypes.String, []string{`""`, `"a"`, `"a\u0000"`, `"a\u0000b"`, `"ab"`, `"` + longText + `1"`, `"` + longText + `2"`, `"é"`}},
 	{arrow.ListOf(arrow.ListOf(arrow.BinaryTypes.String)), []string{"[]", `[["a",null],null,[]]`, `[["b"]]`}},
-	{arrow.MapOf(arrow.BinaryTypes.String, arrow.FixedWidthTypes.Boolean), []string{"[]", `[{"key":"a","value":true},{"key":"b","value":null}]`}},
+	{arrow.MapOf(arrow.BinaryTypes.String, arrow.FixedWidthTypes.Boolean),
+		[]string{"[]", `[{"key":"a","value":true},{"key":"b","value":null}]`}},
 	{arrow.Null, nil},
 }
 

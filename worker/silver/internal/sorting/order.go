@@ -88,7 +88,8 @@ func (o *Order) add(columns *evolve.Columns, entry sortorder.Entry) (refusal str
 			o.keys = append(o.keys, key)
 			return ""
 		case f.Type.Kind != schema.Struct:
-			return fmt.Sprintf("%s is stored as %s and not as a struct, so %s is not a column", f.Name, f.Type.Kind, entry.Name)
+			return fmt.Sprintf("%s is stored as %s, and a member of JSON text such as %s is a column only if %s lists it", f.Name, f.Type.Kind,
+				entry.Name, config.ColumnTypesKey)
 		}
 
 		fields = f.Type.Fields
