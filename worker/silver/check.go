@@ -87,7 +87,7 @@ func (m *Merger) adopt(snap *delta.Snapshot) error {
 	if err := m.checkPartition(snap); err != nil {
 		return err
 	}
-	if err := m.checkFilter(snap); err != nil {
+	if err := m.checkRefused(snap); err != nil {
 		return err
 	}
 	return m.checkRetention(snap)

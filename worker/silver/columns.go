@@ -252,7 +252,7 @@ func (m *Merger) applyProperties(ctx context.Context) error {
 	if sorted, isNew := withSortOrder(conf, m.sortOrder()); isNew && m.options.Role != Contributor {
 		conf, changed = sorted, true
 	}
-	if cleared, isNew := m.withoutRefusedFilter(conf); isNew {
+	if cleared, isNew := m.withoutRefused(conf); isNew {
 		conf, changed = cleared, true
 	}
 

@@ -13,25 +13,32 @@ import (
 
 // This file keeps a filter from costing an appended table events unnoticed, whether its rebuild fails or succeeds.
 
-// checkFilter refuses the filter of a rebuild that was given up.
-func (m *Merger) checkFilter(snap *delta.Snapshot) error {
-	refused, exists := snap.Property(rebuildlog.RefusedFilterProperty)
-	if !exists || refused != m.Config.SilverFilter {
-		return nil
+// checkRefused refuses the filter and the types of a rebuild that was given up.
+func (m *Merger) checkRefused(snap *delta.Snapshot) error {
+	misfit := func(key, what string) error {
+		fact := "has not taken the " + what + " of an unfinished rebuild"
+		return &Misfit{key, fact, fmt.Errorf("%w: %s %s: set %s back, or repeat the rebuild", ErrConfig, m.Delta.URL(), fact, key)}
 	}
 
-	const key, fact = "silver.filter", "has not taken the filter of an unfinished rebuild"
-	return &Misfit{key, fact, fmt.Errorf("%w: %s %s: set %s back, or repeat the rebuild", ErrConfig, m.Delta.URL(), fact, key)}
+	if refused, exists := snap.Property(rebuildlog.RefusedFilterProperty); exists && refused == m.Config.SilverFilter {
+		return misfit("silver.filter", "filter")
+	}
+	if refused, exists := snap.Property(rebuildlog.RefusedTypesProperty); exists && refused == m.Config.Recipe().Types {
+		return misfit(smt.TypesKey, "types")
+	}
+	return nil
 }
 
-// withoutRefusedFilter returns the properties of a table that has passed checkFilter, and reports whether that is a change.
-func (m *Merger) withoutRefusedFilter(properties map[string]string) (map[string]string, bool) {
-	if properties[rebuildlog.RefusedFilterProperty] == "" || m.options.Role == Contributor { // It may still have the former filter.
+// withoutRefused returns the properties of a table that has passed checkRefused, and reports whether that is a change.
+func (m *Merger) withoutRefused(properties map[string]string) (map[string]string, bool) {
+	hasRefused := properties[rebuildlog.RefusedFilterProperty] != "" || properties[rebuildlog.RefusedTypesProperty] != ""
+	if !hasRefused || m.options.Role == Contributor { // It may still have the former configuration.
 		return properties, false
 	}
 
 	properties = maps.Clone(properties)
 	delete(properties, rebuildlog.RefusedFilterProperty)
+	delete(properties, rebuildlog.RefusedTypesProperty)
 	return properties, true
 }
 

@@ -58,12 +58,18 @@ func TestRebuildWithAFilterThatMatchesNoRow(t *testing.T) {
 }
 
 // The computed column hides values, so nothing is deferred, and the table waits.
-func TestFilterOfAFailedRebuildDropsNoNewEvents(t *testing.T) {
+func TestFailedRebuildNeitherDropsNorConvertsNewEvents(t *testing.T) {
 	t.Parallel()
-	s := newFailedRebuild(t, "silver.filter=after.n<5 silver.columns.computed={'ok':after.ok+'!'}")
-	s.until("connector notices visits", "conflicts with silver.filter")
-	s.run(0, "table rebuild silver/visits --cancel")
-	s.awaitRows("silver/visits", 24)
+	for key, value := range map[string]string{"silver.filter": "after.n<5", "silver.columns.types": "zip:long"} {
+		t.Run(key, func(t *testing.T) {
+			t.Parallel()
+			s := newFailedRebuild(t, key+"="+value+" silver.columns.computed={'ok':after.ok+'!'}")
+			s.until("connector notices visits", "conflicts with "+key)
+			s.run(0, "table rebuild silver/visits --cancel")
+			s.awaitRows("silver/visits", 24)
+			s.wantMatches("zip LIKE '0%'", 18)
+		})
+	}
 }
 
 func TestRebuildCountsTheValuesThatDoNotFit(t *testing.T) {

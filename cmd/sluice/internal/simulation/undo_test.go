@@ -114,6 +114,9 @@ func (a *application) awaitRebuiltViews() {
 		}
 
 		for id := range sent {
+			if id%5 == 0 && ids[strconv.FormatInt(id, 10)] {
+				a.fatal("version %d of the views has event %d, which only the old properties accept", table.Version, id)
+			}
 			if id%5 != 0 && !ids[strconv.FormatInt(id, 10)] {
 				return fmt.Errorf("version %d of the views lacks event %d", table.Version, id)
 			}
@@ -211,6 +214,7 @@ func (a *application) rebuildAndUndo(r *rand.Rand) {
 
 	a.disturbViews(r, faultAt == "rebuild", request)
 	a.awaitRebuiltViews()
+	a.awaitRebuiltViews() // This includes the events that were on their way during the switch.
 	a.disturbViews(r, faultAt == "undo", a.undoViews)
 	a.awaitEvents()
 	a.lateCommit.Store(nil)

@@ -36,11 +36,7 @@ func (p *rebuildPlan) storeOrder(ctx context.Context, n class.Node) error {
 	if origin != nil {
 		p.order.StoredMs = time.Now().UnixMilli()
 	}
-	if next.SilverFilter != present.SilverFilter && class.AllKnow(ctx, n, class.RebuildOrderVersion) {
-		p.order.Filter = next.SilverFilter
-	} else if isRebuilding {
-		p.order.Filter = rebuildlog.Of(p.table).Order().Filter
-	}
+	p.noteChanges(ctx, n, isRebuilding)
 
 	defers := len(p.patch) > 0 && p.mayDefer(ctx, n)
 	if defers {
@@ -62,6 +58,22 @@ func (p *rebuildPlan) storeOrder(ctx context.Context, n class.Node) error {
 			properties.SetRetention(had)
 		}
 	})
+}
+
+// noteChanges adds the filter and the types to the order, if the request changes them or takes the place of one that did.
+func (p *rebuildPlan) noteChanges(ctx context.Context, n class.Node, isRebuilding bool) {
+	if earlier := rebuildlog.Of(p.table).Order(); isRebuilding {
+		p.order.Filter = earlier.Filter
+		p.order.Types = earlier.Types
+	}
+
+	present, next := p.presentConfig(), p.nextConfig()
+	if next.SilverFilter != present.SilverFilter && p.isUpgraded(ctx, n) {
+		p.order.Filter = next.SilverFilter
+	}
+	if types := next.Recipe().Types; types != present.Recipe().Types && p.isUpgraded(ctx, n) {
+		p.order.Types = types
+	}
 }
 
 // fenceEarlierRebuild keeps a running rebuild from using up the order of this one, and reports whether one was under way.

@@ -285,6 +285,7 @@ func (table *silverTable) keepOldTable(ctx context.Context) error {
 	return rebuildlog.Edit(ctx, t, func(properties rebuildlog.Properties) {
 		delete(properties, admin.PropRebuilding)
 		properties.RefuseFilter(table.cfg.SilverFilter)
+		properties.RefuseTypes(table.cfg.Recipe().Types)
 		properties.SetOrder(rebuildlog.Order{})
 		properties.RefuseRetention(rebuildlog.RetentionOf(table.cfg))
 	})

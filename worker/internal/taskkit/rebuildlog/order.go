@@ -17,8 +17,9 @@ type Order struct {
 	Origin *Origin `json:"origin,omitempty"`
 	// StoredMs is set together with Origin.
 	StoredMs int64 `json:"stored_ms,omitempty"`
-	// Filter is silver.filter, if the request changes it.
+	// Filter and Types are silver.filter and silver.columns.types, if the request changes them.
 	Filter string `json:"filter,omitempty"`
+	Types  string `json:"types,omitempty"`
 }
 
 // configTimeout is the time in which a request stores its configuration, after its Order.

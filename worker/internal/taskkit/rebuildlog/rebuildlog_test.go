@@ -52,6 +52,15 @@ func TestStoredDeferredChanges(t *testing.T) {
 	}
 }
 
+func TestTypesOfTheOrderAreRefused(t *testing.T) {
+	p := Properties{"sluice.rebuild1.order": `{"types":"n:long"}`}
+	p.RefuseTypes("n:long")
+	p.RefuseTypes("n:int")
+	if got := p["sluice.rebuild1.refused-types"]; got != "n:long" {
+		t.Errorf("the refused types are %q", got)
+	}
+}
+
 func TestOnlyTheFilterOfTheOrderIsRefused(t *testing.T) {
 	for configured, want := range map[string]string{"after.ok": "after.ok", "after.other": "", "": ""} {
 		p := Properties{"sluice.rebuild1.order": `{"filter":"after.ok"}`}

@@ -22,7 +22,9 @@ import (
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/worker/internal/taskkit/idle"
 	"sluice.io/sluice/worker/internal/taskkit/rebuildlog"
+	"sluice.io/sluice/worker/silver/admin"
 	"sluice.io/sluice/worker/silver/evolve"
+	silvertable "sluice.io/sluice/worker/silver/table"
 )
 
 const day = 24 * time.Hour
@@ -164,6 +166,27 @@ func TestLimitAndBudgetHold(t *testing.T) {
 		}
 		if !s.exists("uncommitted") || len(s.notices.All()) > 0 {
 			s.Errorf("the uncommitted file exists: %t; notices: %v", s.exists("uncommitted"), s.notices.All())
+		}
+	})
+}
+
+func TestVersionsStayWhileATableIsCopied(t *testing.T) {
+	t.Parallel()
+	simulate(t, map[string]string{silvertable.PropBronze: "false"}, func(s *scene) {
+		_, err := admin.RequestRebuild(s.Context(), s.lake, "t")
+		s.must(err)
+		defer s.start(s.options(config.Versions{Max: 10, MaxGiven: true}))()
+
+		s.churn(120, time.Second)
+		time.Sleep(time.Hour)
+		if n := s.versions(); n <= s.snapshot().Version {
+			s.Errorf("only %d versions are left during the copy", n)
+		}
+
+		s.must(admin.DiscardRebuild(s.Context(), s.lake, "t"))
+		time.Sleep(time.Hour)
+		if n := s.versions(); n > 100 {
+			s.Errorf("%d versions are left after the copy", n)
 		}
 	})
 }
