@@ -35,7 +35,7 @@ func (standalone) MayContinue() bool  { return true }
 func (standalone) ClusterID() string  { return "" }
 func (standalone) StateIndex() uint64 { return 0 }
 
-var errFenced = errors.New("an erasure or an undo has fenced the table against tasks that this node should have ended")
+var errFenced = errors.New("an erasure or a rebuild has fenced the table against tasks that this node should have ended")
 
 // tenure is what the Runtime knows about its right to run its tasks.
 type tenure struct {

@@ -52,6 +52,10 @@ func (table *silverTable) accountForRows(ctx context.Context) error {
 		return table.abandon(ctx, refusal)
 	}
 
+	if err := table.fenceFormerConfig(ctx); err != nil {
+		return err
+	}
+
 	return rebuildlog.Edit(ctx, replacement, func(properties rebuildlog.Properties) {
 		receipt := rebuild.Receipt{Rows: account}
 		if origin := rebuildlog.Of(old).Order().Origin; origin != nil {

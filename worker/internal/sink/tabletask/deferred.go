@@ -6,6 +6,7 @@ import (
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/internal/delay"
 	"sluice.io/sluice/worker/internal/class/sink"
 	"sluice.io/sluice/worker/internal/sink/layout"
 	"sluice.io/sluice/worker/internal/taskkit/rebuildlog"
@@ -40,6 +41,23 @@ func (table *silverTable) mergerConfig() *config.Sink {
 		return table.cfg
 	}
 	return table.former
+}
+
+// fenceFormerConfig keeps the nodes that have not learnt of a rebuild's properties from its result, which inherits the fence of the old
+// table. A node that is cut off continues its tasks for a while, and would otherwise append rows without the new types or masks.
+func (table *silverTable) fenceFormerConfig(ctx context.Context) error {
+	run, old := table.run, table.copy.old
+	origin := rebuildlog.Of(old.Cached()).Order().Origin
+	if !run.isShared() || origin == nil || len(origin.Revert) == 0 {
+		return nil
+	}
+	if !delay.Sleep(ctx, max(0, fenceDelay-time.Since(run.env.Began))) {
+		return ctx.Err()
+	}
+
+	return rebuildlog.Edit(ctx, old, func(properties rebuildlog.Properties) {
+		raiseFence(&delta.Metadata{Configuration: properties}, run.configFence())
+	})
 }
 
 // advanceOrigin lets an undo return to the last version of the old table, if its writers have used none of the new properties. The undo
