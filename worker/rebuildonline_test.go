@@ -51,7 +51,7 @@ type onlineRebuild struct {
 }
 
 func withZip(id int, partition int32) string {
-	return ofThreeKinds(id, partition) + `,"zip":"007","n":1`
+	return ofThreeKinds(id, partition) + `,"zip":"007","n":1,"added":null`
 }
 
 // startOnlineRebuild fills the tables, requests a rebuild with a property, and waits until its first round is at the gate.
@@ -124,13 +124,19 @@ func TestWritersKeepTheOldPropertiesDuringTheCopy(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			c := startOnlineRebuild(t, l, "silver.columns.types", "zip:long")
-			c.add(4, func(id int, partition int32) string { return withZip(id, partition) + `,"added":1` })
+			dir := must(lifecycle.Read(t.Context(), c.lake, c.path)).Dir
+			c.add(4, func(id int, partition int32) string {
+				return ofThreeKinds(id, partition) + `,"zip":"007","added":1,"new":1`
+			})
 			c.wantAll("zip", func(v connectors.Value) bool { return v.Str == "007" })
 
 			c.finish(withZip)
 			c.wantAll("zip", func(v connectors.Value) bool { return v.Int == 7 })
 			if got := c.present(c.path, "added"); got != 4*perRound/len(l.tables) {
 				t.Errorf("%d rows have the column that was added during the copy", got)
+			}
+			if !admin.WasReplacedBy(c.newest(), dir) {
+				t.Error("the copy has started over")
 			}
 		})
 	}
