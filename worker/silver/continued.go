@@ -102,16 +102,32 @@ func (m *Merger) fixedColumns(old schema.Schema, wasMapped bool) []schema.Field 
 	c := m.Config
 	types, _ := smt.ParseTypes(c.Raw[config.ColumnTypesKey]) // The configuration is valid.
 	lists := hiding.ListsOf(c)
-	named := slices.Concat(lists.Masked, lists.Excluded, strings.FieldsFunc(c.Raw[config.ColumnRenamesKey], isRenameSeparator))
+	renamed := strings.FieldsFunc(c.Raw[config.ColumnRenamesKey], isRenameSeparator)
+	rules := memberRules{masked: lists.Masked, excluded: lists.Excluded, types: types}
 
-	return slices.DeleteFunc(slices.Clone(old.Fields), func(f schema.Field) bool {
-		column := "." + strings.ToLower(f.Name) + "."
-		isNamed := func(path string) bool { return strings.Contains("."+strings.ToLower(path)+".", column) }
-		isRetyped := func(t smt.ColumnType) bool { // A type for user.id concerns the column user, and not the column id.
-			return strings.HasPrefix("."+strings.ToLower(t.Column)+".", column)
+	var fixed []schema.Field
+	for _, f := range old.Fields {
+		if f.Metadata[evolve.MetaFixed] == nil || isLeftToRows(&f, slices.Concat(lists.Masked, lists.Excluded, renamed), types) {
+			continue
 		}
-		return f.Metadata[evolve.MetaFixed] == nil || slices.ContainsFunc(named, isNamed) || slices.ContainsFunc(types, isRetyped)
-	})
+		if column, hasMembers := rules.apply(f); hasMembers {
+			fixed = append(fixed, column)
+		}
+	}
+
+	return fixed
+}
+
+// isLeftToRows reports whether some paths or types may concern a whole column, and not just its members.
+func isLeftToRows(f *schema.Field, paths []string, types []smt.ColumnType) bool {
+	column := "." + strings.ToLower(f.Name) + "."
+	isNamed := func(path string) bool {
+		return !isMemberOf(path, f) && strings.Contains("."+strings.ToLower(path)+".", column)
+	}
+	isRetyped := func(t smt.ColumnType) bool { // A type for user.id does not concern the column id.
+		return !isMemberOf(t.Column, f) && strings.HasPrefix("."+strings.ToLower(t.Column)+".", column)
+	}
+	return slices.ContainsFunc(paths, isNamed) || slices.ContainsFunc(types, isRetyped)
 }
 
 func isRenameSeparator(r rune) bool { return r == ',' || r == ':' || r == ' ' }

@@ -145,3 +145,39 @@ func TestFixOfAMemberKeepsTheRestOfAContinuedStruct(t *testing.T) {
 		t.Errorf("the columns are %s", s)
 	}
 }
+
+func TestContinuedStructSurvivesAChangeOfOneMember(t *testing.T) {
+	t.Parallel()
+	field := func(name string, of schema.Type) schema.Field {
+		return schema.Field{Name: name, Type: of, Nullable: true}
+	}
+	pets := schema.ArrayOf(schema.StructOf(field("chip", schema.Of(schema.Long))))
+	user := schema.StructOf(field("age", schema.Of(schema.Long)), field("born", schema.Of(schema.Date)), field("pets", pets))
+	const event = `{"u":{"age":41,"born":"2024-01-02","pets":[{"chip":7}]}}`
+	const salt, unchanged = " silver.columns.mask.salt=pepper", "born: date, pets: array<struct<chip: long>>"
+
+	for _, c := range []struct{ settings, members, value string }{
+		{"silver.columns.types=u.age:string", "age: string, " + unchanged, `"age":"41"`},
+		{"silver.columns.mask=U.Age" + salt, "age: string, " + unchanged, `"age":"`},
+		{"silver.columns.mask=u.pets.chip" + salt, "age: long, born: date, pets: array<struct<chip: string>>", `"chip":"`},
+		{"silver.columns.exclude=u.age", unchanged, `"chip":7`},
+	} {
+		for _, compatibility := range [][]string{nil, {"silver.compatibility=full"}} {
+			old := silver.OldTable{Origin: continued.Origin{Entry: "uuid"}}
+			old.Columns.Fields = []schema.Field{field("u", user)}
+			x := newDaily(t, compatibility...)
+			x.b = mem.New("lake")
+			x.must(silver.Continue(t.Context(), silver.Options{Bucket: x.b, Path: "silver/t", Connector: "c", Config: x.conf}, old))
+			x.open("silver/t")
+			x.merge(x.events(event)...)
+
+			for range 2 {
+				x.rebuildWith(append(strings.Fields(c.settings), compatibility...), event)
+				s := x.newest().Schema()
+				if got := s.Fields[0].Type.String(); got != "struct<"+c.members+">" || s.Index("_rescued_data") >= 0 || !x.has(c.value) {
+					t.Errorf("%s %s: the type is %s, and the rows are %s", c.settings, compatibility, got, x.rows())
+				}
+			}
+		}
+	}
+}

@@ -42,6 +42,7 @@ func (c *Columns) fixedInOtherCase(col int, sh *connectors.Shape) int {
 func Begin(fields []schema.Field, p Policy) *Columns {
 	c := New(schema.Schema{Fields: fields}, p)
 	c.fresh = true
+	c.mapColumns()
 	return c
 }
 
