@@ -231,6 +231,12 @@ bench-encodings: ## Plain vs. compact encodings: bytes of each event, and Spark'
 	SLUICE_BENCH_ICEBERGS=$$(.ci/stack/iceberg-older):$$(.ci/stack/iceberg) \
 		$(GO) test -tags real,$(TAGS) -v -count=1 -run '^$$' -bench 'Encodings$$' -benchtime 1x -timeout 30m ./cmd/sluice/e2e
 
+.PHONY: bench-rebuild
+bench-rebuild: ## Rebuild a million rows without bronze, with a new type and into 200 partitions: CPU, memory (Linux; SLUICE_BINARY)
+	$(if $(SLUICE_BINARY),,$(BUILD) $(PACKAGEFLAGS) -o bin/sluice ./cmd/sluice)
+	SLUICE_BINARY=$(or $(SLUICE_BINARY),$(CURDIR)/bin/sluice) \
+		$(GO) test -v -count=1 -run '^$$' -bench 'Rebuild$$' -benchtime 1x -timeout 30m ./cmd/sluice/e2e
+
 .PHONY: bench-connect
 # It measures the binary that make install builds, or SLUICE_BINARY. SLUICE_BENCH_EVENTS=1000000 sets the size of each of four backlogs.
 bench-connect: ## Appended events vs. Kafka Connect with Apache Iceberg's sink (installs them): CPU, memory, size, pause after a kill

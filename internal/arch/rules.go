@@ -133,7 +133,7 @@ var keepers = []keeper{
 	{"google.golang.org/api", []string{"connectors/store"}},
 	{"github.com/Azure/", []string{"connectors/store"}},
 	{"github.com/apache/arrow", []string{"connectors/columnar", "connectors/delta", "connectors/sql", "internal/testkit/parquetpages",
-		"worker/gold", "worker/silver", "worker/bronze"}},
+		"worker/gold", "worker/silver", "worker/bronze", "worker/internal/taskkit/bulk"}},
 	{"github.com/RoaringBitmap/roaring", []string{"connectors/delta", "connectors/sql", "worker/gold", "worker/silver",
 		"worker/bronze", "worker/internal/taskkit/letters", "worker/internal/class/sink", "cmd/sluice/internal/verify"}},
 	{"github.com/valyala/fastjson", []string{"connectors"}},

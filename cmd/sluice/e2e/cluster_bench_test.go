@@ -457,3 +457,14 @@ func BenchmarkClusterScale(b *testing.B) {
 		}
 	}
 }
+
+// megabytes returns a line of the process's status: VmRSS for its memory, VmHWM for the peak of that.
+func (n *node) megabytes(b *testing.B, name string) int {
+	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", n.Pid()))
+	_, rest, _ := strings.Cut(string(text), name+":")
+	var kB int
+	if _, scanErr := fmt.Sscan(rest, &kB); scanErr != nil {
+		b.Fatal(err, scanErr)
+	}
+	return kB >> 10
+}

@@ -18,18 +18,22 @@ import (
 // first, which also decides their values.
 func producePageViews(b *testing.B, client *kgo.Client, topic string, partitions, first, events int64) {
 	random := rand.New(rand.NewPCG(1, uint64(first)))
-	devices := []string{"desktop", "phone", "tablet"}
 	for id := first; id < first+events; id++ {
-		at := time.UnixMilli(1_780_000_000_000 + 3*id).UTC().Format("2006-01-02T15:04:05.000Z")
-		value := fmt.Appendf(nil, `{"id":%d,"session":"%016x","user":%d,"page":"/products/%d","device":%q,"seconds":%.2f,"returning":%t,"at":%q}`,
-			id, random.Uint64(), random.IntN(100_000), random.IntN(5_000), devices[random.IntN(3)], 0.01+random.Float64()*60,
-			random.IntN(3) == 0, at)
+		value := pageView(random, id)
 		client.Produce(b.Context(), &kgo.Record{Topic: topic, Partition: int32(id % partitions), Value: value}, nil)
 	}
 
 	if err := client.Flush(b.Context()); err != nil {
 		b.Fatal(err)
 	}
+}
+
+func pageView(random *rand.Rand, id int64) []byte {
+	devices := []string{"desktop", "phone", "tablet"}
+	at := time.UnixMilli(1_780_000_000_000 + 3*id).UTC().Format("2006-01-02T15:04:05.000Z")
+	return fmt.Appendf(nil, `{"id":%d,"session":"%016x","user":%d,"page":"/products/%d","device":%q,"seconds":%.2f,"returning":%t,"at":%q}`,
+		id, random.Uint64(), random.IntN(100_000), random.IntN(5_000), devices[random.IntN(3)], 0.01+random.Float64()*60,
+		random.IntN(3) == 0, at)
 }
 
 // awaitRowCount waits until a table has a row for each event.

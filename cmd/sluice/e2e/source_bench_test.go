@@ -141,17 +141,6 @@ func startBenchConnect(b *testing.B, brokers string) *node {
 	return n
 }
 
-// megabytes returns a line of the process's status: VmRSS for its memory, VmHWM for the peak of that.
-func (n *node) megabytes(b *testing.B, name string) int {
-	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", n.Pid()))
-	_, rest, _ := strings.Cut(string(text), name+":")
-	var kB int
-	if _, scanErr := fmt.Sscan(rest, &kB); scanErr != nil {
-		b.Fatal(err, scanErr)
-	}
-	return kB >> 10
-}
-
 // rate returns the events per CPU second from start until a table's topic has grown from some records to more.
 func (r *benchReader) rate(table string, from, to int, start func()) float64 {
 	ask := kmsg.ListOffsetsRequestTopic{Topic: r.prefix + table}

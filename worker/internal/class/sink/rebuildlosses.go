@@ -58,7 +58,7 @@ func (p *rebuildPlan) checkForecast(ctx context.Context, source *storedrows.Sour
 	ctx, cancel := context.WithTimeout(ctx, forecastTimeout)
 	defer cancel()
 
-	forecast, err := source.Forecast(ctx)
+	forecast, err := source.Forecast(ctx, !p.isDryRun)
 	if unfit, ok := errors.AsType[*storedrows.RowError](err); ok {
 		return refusef("%v", unfit)
 	}
@@ -67,8 +67,10 @@ func (p *rebuildPlan) checkForecast(ctx context.Context, source *storedrows.Sour
 	}
 
 	bound := ""
-	if err != nil {
+	if forecast.IsPartial {
 		bound = "at least "
+	}
+	if err != nil {
 		p.warnf("The table is too large to check all its rows now. The rebuild checks the others before it replaces the table.")
 	}
 

@@ -21,8 +21,10 @@ const maxShapes = 1024
 // rowLayout turns the stored values of a row into the row of an event.
 type rowLayout struct {
 	columns *evolve.Columns
+	// at has the index in the table's schema for each of columns.Source.
+	at []int
 	// These are the indexes of Sluice's own columns in the schema, or -1.
-	eventID, timestamp, sequence, rescued int
+	operation, eventID, timestamp, sequence, rescued int
 	// shape has all columns of the table, and declares their types. So the new table has the same ones, unless a property says otherwise.
 	shape *connectors.Shape
 	// findsJSON reports, for each column, whether its text may become a struct or a list.
@@ -35,6 +37,7 @@ type rowLayout struct {
 func newLayout(s schema.Schema, had []smt.Recipe, now smt.Recipe) *rowLayout {
 	l := &rowLayout{
 		columns:   evolve.New(s, evolve.Policy{}),
+		operation: s.Index(evolve.ColOperation),
 		eventID:   s.Index(evolve.ColEventID),
 		timestamp: s.Index(evolve.ColTimestamp),
 		sequence:  s.Index(evolve.ColSequence),
@@ -67,12 +70,44 @@ func newLayout(s schema.Schema, had []smt.Recipe, now smt.Recipe) *rowLayout {
 			declared.Type = t
 		}
 
+		l.at = append(l.at, col.At)
 		l.shape.Names = append(l.shape.Names, name)
 		l.shape.Declared[name] = declared
 		l.findsJSON = append(l.findsJSON, findsJSON)
 	}
 
 	return l
+}
+
+// only returns a layout with the wanted columns. Its rows are not for a merge, so they need no operation and no sequence.
+func (l *rowLayout) only(isWanted []bool) *rowLayout {
+	part := *l
+	part.operation, part.sequence = -1, -1
+	part.at = pick(l.at, isWanted)
+	part.findsJSON = pick(l.findsJSON, isWanted)
+	part.wider = map[string]*connectors.Shape{}
+	part.shape = &connectors.Shape{
+		Names:    pick(l.shape.Names, isWanted),
+		Types:    pick(l.shape.Types, isWanted),
+		Forms:    pick(l.shape.Forms, isWanted),
+		Declared: l.shape.Declared,
+	}
+
+	var fields []schema.Field
+	for _, at := range part.at {
+		fields = append(fields, l.columns.Schema.Fields[at])
+	}
+	part.columns = evolve.New(schema.Schema{Fields: fields}, evolve.Policy{})
+	return &part
+}
+
+func pick[T any](all []T, isWanted []bool) (wanted []T) {
+	for i, element := range all {
+		if isWanted[i] {
+			wanted = append(wanted, element)
+		}
+	}
+	return wanted
 }
 
 // needsSchema reports whether only events with a schema can have made a column.

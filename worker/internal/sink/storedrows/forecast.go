@@ -30,7 +30,12 @@ type Forecast struct {
 	FiltersAll bool
 	// Unfit counts the values that do not fit their types, by column.
 	Unfit map[string]int64
+	// IsPartial reports whether rows may remain that were not checked.
+	IsPartial bool
 }
+
+// sampleRows is the size of a sample for Source.Forecast.
+const sampleRows = 50_000
 
 // maxUnfitColumns limits Forecast.Unfit.
 const maxUnfitColumns = 50
@@ -45,22 +50,36 @@ func (f Forecast) DescribeUnfit() string {
 }
 
 // Forecast reads the table, unless the copy can lose nothing. After an error, it returns what it has found.
-func (s *Source) Forecast(ctx context.Context) (Forecast, error) {
+//
+// If the user has confirmed the rebuild already, and it drops no rows, the result can only become a warning. A sample suffices for that.
+func (s *Source) Forecast(ctx context.Context, isConfirmed bool) (Forecast, error) {
 	now := s.Config.Recipe()
-	mayLose := func(had smt.Recipe) bool {
+	mayDropRows, hasNewTypes := s.Config.SilverRetention > 0, false
+	for _, had := range s.recipesOfRows() {
 		isNew := func(before, after string) bool { return after != "" && (before != after || had.Unsure) }
-		return isNew(had.Filter, now.Filter) || isNew(had.Types, now.Types)
+		mayDropRows = mayDropRows || isNew(had.Filter, now.Filter)
+		hasNewTypes = hasNewTypes || isNew(had.Types, now.Types)
 	}
-	if s.Config.SilverRetention <= 0 && !slices.ContainsFunc(s.recipesOfRows(), mayLose) {
+
+	if !mayDropRows && !hasNewTypes {
 		return Forecast{}, nil
 	}
 
+	r := NewReader(s, slog.New(slog.DiscardHandler))
+	r.layout = r.layout.only(r.touchedColumns())
+	r.chooseColumns()
+
 	p := &piece{onlyCounts: true, unfit: map[string]int64{}}
-	err := NewReader(s, slog.New(slog.DiscardHandler)).fill(ctx, p, math.MaxInt64)
+	if isConfirmed && !mayDropRows {
+		p.maxRows = sampleRows
+	}
+
+	err := r.fill(ctx, p, math.MaxInt64)
 	return Forecast{
 		Account:    rebuild.Account{Filtered: p.filtered, Expired: p.expired, NewRetention: p.newRetention},
 		FiltersAll: p.rows > 0 && p.filtered == p.rows,
 		Unfit:      p.unfit,
+		IsPartial:  p.next != End,
 	}, err
 }
 

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/columnar"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/delta/rows"
@@ -30,8 +29,8 @@ const (
 	End     = math.MaxInt64
 )
 
-// batchRows is the number of rows that are decoded at once.
-const batchRows = 2048
+// A batch has one row for each batchRowBytes of the piece's budget, within these limits. A large one has more rows for each partition.
+const minBatchRows, maxBatchRows, batchRowBytes = 2048, 20_000, 1 << 10
 
 // source is that of all changes. It names no table, so the events that follow do not count as those of a second one.
 var source = &connectors.Source{Connector: config.AppendFormat}
@@ -65,6 +64,8 @@ type Reader struct {
 	*Source
 	// Moved, if not nil, is called whenever rows have been read.
 	Moved func()
+	// Layout, if not nil, is that method of the new table's Merger. It enables the shortcut (shortcut.go).
+	Layout func(topic string) *silver.Layout
 
 	// end is the position after the last row.
 	end    int64
@@ -72,6 +73,9 @@ type Reader struct {
 	files  []*delta.Add
 	layout *rowLayout
 	chains map[int]*smt.Stored // by group
+	// columns names the columns that are read, and inBatch has the index in that list for each column of the table.
+	columns []string
+	inBatch []int
 	// routes has the names that the topics have in expressions.
 	routes map[string]route
 	// named is the result of namedSource.
@@ -90,7 +94,7 @@ func NewReader(s *Source, log *slog.Logger) *Reader {
 
 	now := time.Now()
 	old, next := s.Retentions()
-	return &Reader{
+	r := &Reader{
 		Source:    s,
 		end:       End,
 		log:       log,
@@ -102,11 +106,34 @@ func NewReader(s *Source, log *slog.Logger) *Reader {
 		oldExpiry: newExpiry(s.Table, old, now),
 		newExpiry: newExpiry(s.Table, next, now),
 	}
+
+	r.chooseColumns()
+	return r
+}
+
+// chooseColumns makes the Reader read the columns that its layout and the retentions need.
+func (r *Reader) chooseColumns() {
+	l := r.layout
+	needed := append([]int{l.operation, l.timestamp, l.eventID, l.sequence, l.rescued, r.oldExpiry.column, r.newExpiry.column}, l.at...)
+
+	r.columns = []string{}
+	r.inBatch = slices.Repeat([]int{-1}, len(r.Table.Schema().Fields))
+	for at, field := range r.Table.Schema().Fields {
+		if slices.Contains(needed, at) {
+			r.inBatch[at] = len(r.columns)
+			r.columns = append(r.columns, field.Name)
+		}
+	}
 }
 
 // piece collects the changes for one merge.
 type piece struct {
 	packer packed.Packer
+	// shortcut is nil if all rows go into the packer. shortcutBytes is its size after the last batch.
+	shortcut      *shortcut
+	shortcutBytes int64
+	// maxRows limits rows, unless it is 0.
+	maxRows int64
 	// rows counts the rows that were taken, also those that the filter has dropped.
 	rows int64
 	// These count the rows that the new table does not get from the copy.
@@ -119,6 +146,10 @@ type piece struct {
 	next int64
 }
 
+func (p *piece) isFull(budget int64) bool {
+	return p.packer.Bytes()+p.shortcutBytes >= budget || (p.maxRows > 0 && p.rows >= p.maxRows)
+}
+
 // Next returns the batches with the next rows, which take about budget bytes. merged returns the progress of the new table, which says
 // where to continue. The batches move progress.CopyPositionFeed, the last of them to End, or to the end of the Round.
 func (r *Reader) Next(ctx context.Context, merged func(feed string) int64, budget int64) ([]silver.Batch, error) {
@@ -127,6 +158,12 @@ func (r *Reader) Next(ctx context.Context, merged func(feed string) int64, budge
 		r.describe(p)
 	}
 
+	if r.mayTakeShortcut() {
+		p.shortcut = r.newShortcut(merged)
+		if merged(progress.CopyPositionFeed) < 0 {
+			p.maxRows = firstRows
+		}
+	}
 	if err := r.fill(ctx, p, budget); err != nil {
 		return nil, err
 	}
@@ -142,7 +179,9 @@ func (r *Reader) Next(ctx context.Context, merged func(feed string) int64, budge
 	for _, pack := range p.packer.Take() {
 		batches = append(batches, silver.Batch{Feed: progress.CopyPositionFeed, Version: p.next, Pack: pack})
 	}
-	return batches, nil
+
+	written, err := p.shortcut.batches(ctx, p.next)
+	return append(batches, written...), err
 }
 
 // counts returns the batches that add the numbers of a piece to those of the new table.
@@ -163,7 +202,7 @@ func (p *piece) counts(merged func(feed string) int64) (batches []silver.Batch) 
 
 // fill adds rows to a piece until it is full or the table ends.
 func (r *Reader) fill(ctx context.Context, p *piece, budget int64) error {
-	for p.next != End && p.packer.Bytes() < budget {
+	for p.next != End && !p.isFull(budget) {
 		if err := r.readFile(ctx, p, budget); err != nil {
 			return err
 		}
@@ -216,10 +255,11 @@ func (r *Reader) readFile(ctx context.Context, p *piece, budget int64) error {
 	}
 
 	o := rows.Options{
+		Columns:   r.columns,
 		Files:     []*delta.Add{f},
 		From:      from,
 		Parallel:  1,
-		BatchRows: batchRows,
+		BatchRows: int(min(max(budget/batchRowBytes, minBatchRows), maxBatchRows)),
 		Positions: true,
 		Reuse:     true,
 	}
@@ -237,97 +277,15 @@ func (r *Reader) readFile(ctx context.Context, p *piece, budget int64) error {
 			r.Moved()
 		}
 
-		for i, position := range batch.Positions {
-			if err := r.addRow(p, batch, i); err != nil {
-				return err
-			}
-			p.next = index<<rowBits + position + 1
-			if p.packer.Bytes() >= budget {
-				return nil
-			}
+		if err := r.addBatch(ctx, p, batch, index<<rowBits, budget); err != nil {
+			return err
+		}
+		if p.isFull(budget) {
+			return nil
 		}
 	}
 
 	p.next = (index + 1) << rowBits
-	return nil
-}
-
-// addRow adds the change for a row of a batch, or counts the reason why it is not copied.
-func (r *Reader) addRow(p *piece, batch rows.Batch, i int) error {
-	columns := r.layout.columns
-	value := func(at int) connectors.Value {
-		if at < 0 {
-			return connectors.NullValue()
-		}
-		return columnar.ValueAt(batch.Record.Column(at), columns.Schema.Fields[at].Type, i)
-	}
-
-	id, at := value(r.layout.eventID).Str, value(r.layout.timestamp)
-	event, group, isCopied := r.locate(id, at.Int)
-	if !isCopied {
-		p.inBronze++
-		return nil
-	}
-	p.rows++
-
-	// Package decide reads the metadata of the row from this record.
-	topic := r.routeOf(event.Topic)
-	record := &connectors.Record{
-		Topic:       topic.topic,
-		Partition:   event.Partition,
-		Offset:      event.Offset,
-		TimestampMs: -1,
-		Key:         []byte(value(r.layout.sequence).Str),
-	}
-	if event.Offset < 0 {
-		record.Value = []byte(id)
-	}
-
-	values := make([]connectors.Value, len(columns.Source))
-	for k := range values {
-		values[k] = value(columns.Source[k].At)
-	}
-
-	change := connectors.Change{
-		Op:      connectors.Insert,
-		OpText:  "c",
-		Record:  record,
-		Route:   topic.routed,
-		Source:  source,
-		After:   r.layout.row(values, value(r.layout.rescued).Str),
-		Omitted: connectors.OmittedNull,
-	}
-
-	if at.State == connectors.Present {
-		record.TimestampMs = at.Int / 1000
-		if at.Int%1000 != 0 {
-			change.SourceTsNs = at.Int * 1000
-		}
-	}
-
-	chain, err := r.chainOf(group)
-	if err != nil {
-		return &RowError{Record: record, Err: err}
-	}
-	keep, err := r.apply(chain, &change)
-	if err != nil {
-		return &RowError{Record: record, Err: err}
-	}
-
-	hasExpired := keep && r.newExpiry.expiresCopy(value, &change)
-	switch {
-	case !keep:
-		p.filtered++
-	case hasExpired && r.oldExpiry.expiresRow(value):
-		p.expired++
-	case hasExpired:
-		p.newRetention++
-	case p.onlyCounts:
-		p.countUnfit(change.After)
-	default:
-		p.packer.Add([]connectors.Change{change})
-	}
-
 	return nil
 }
 

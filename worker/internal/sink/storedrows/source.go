@@ -4,6 +4,7 @@
 // A row goes through three steps. It becomes the event that it was, as far as the table shows that: rescued values return to their
 // columns, and structs become JSON again (columns.go). It then gets those steps of the present configuration that it has not had, which the
 // table's admin.Recipes tell (smt.Stored). Finally the new table's Merger takes it like any event, but keeps its metadata.
+// Ordinary rows get the same result without a merge (shortcut.go).
 //
 // Each row that is not copied is counted by its reason, and an Audit compares these numbers with the logs of both tables (account.go).
 //

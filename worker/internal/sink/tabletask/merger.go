@@ -30,6 +30,8 @@ type merger struct {
 	metrics    *sinktask.TableFigures
 	// known has, for each bronze path, the records of a backlog that the table has merged before. See dropMergedRecords.
 	known map[string]knownRecords
+	// layout is silver.Merger.Layout.
+	layout func(topic string) *silver.Layout
 	// forgetHolds performs lifecycle.ForgetHolds.
 	forgetHolds func(context.Context) error
 	// loggedSlowAt is when a slow merge was last logged.
@@ -75,6 +77,7 @@ func (table *silverTable) open(ctx context.Context) error {
 
 	m.TableMerger = resumed
 	m.hadTable = resumed.Snap != nil
+	m.layout = resumed.Layout
 	table.merger = m
 	table.holds = resumed.StoredHolds()
 	if err := table.attachMerger(ctx, resumed); err != nil {

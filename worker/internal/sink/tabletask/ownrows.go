@@ -192,6 +192,9 @@ func (table *silverTable) copyNextRows(ctx context.Context) error {
 	if unfit, ok := errors.AsType[*storedrows.RowError](err); ok {
 		return table.abandon(ctx, unfit)
 	}
+	if errors.Is(err, silver.ErrOutdated) { // Some of the rows have changed a type, so the next step reads all of them again.
+		return nil
+	}
 	if err != nil {
 		return err
 	}
@@ -225,6 +228,7 @@ func (table *silverTable) readOwnRows(ctx context.Context, budget int64) ([]silv
 		state.reader.Limit(state.round)
 	}
 
+	state.reader.Layout = table.merger.layout
 	batches, err := state.reader.Next(ctx, table.merger.Progress, budget)
 
 	// An erasure may have replaced the files that were just read. Their rows must not be written again.

@@ -1,0 +1,165 @@
+package storedrows
+
+import (
+	"context"
+
+	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/columnar"
+	"sluice.io/sluice/connectors/delta/rows"
+	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/worker/silver/admin"
+)
+
+// This file decides the fate of each row that was read: it is copied, or counted under the reason why it is not.
+
+// storedRow moves through the rows of a batch.
+type storedRow struct {
+	batch rows.Batch
+	index int
+	// fields are the columns of the old table, and inBatch has their indexes in the batch.
+	fields  []schema.Field
+	inBatch []int
+
+	// These are the row's _event_id and _cdc_timestamp, and the results of Source.locate.
+	id    string
+	time  connectors.Value
+	event admin.Event
+	group int
+
+	// The results of Reader.convert use this memory.
+	change connectors.Change
+	record connectors.Record
+	values []connectors.Value
+}
+
+// value implements rowValues.
+func (row *storedRow) value(column int) connectors.Value {
+	if column < 0 {
+		return connectors.NullValue()
+	}
+	return columnar.ValueAt(row.batch.Record.Column(row.inBatch[column]), row.fields[column].Type, row.index)
+}
+
+// has reports whether the row has a value in a column, which may be -1.
+func (row *storedRow) has(column int) bool {
+	return column >= 0 && row.batch.Record.Column(row.inBatch[column]).IsValid(row.index)
+}
+
+// addBatch adds the rows of a batch until the piece is full. start is the position at which their file begins.
+func (r *Reader) addBatch(ctx context.Context, p *piece, batch rows.Batch, start, budget int64) error {
+	row := &storedRow{batch: batch, fields: r.Table.Schema().Fields, inBatch: r.inBatch}
+	for i, position := range batch.Positions {
+		row.index = i
+		if err := r.addRow(p, row); err != nil {
+			return err
+		}
+
+		p.next = start + position + 1
+		if p.isFull(budget) {
+			break
+		}
+	}
+
+	if p.shortcut == nil {
+		return nil
+	}
+	err := p.shortcut.EndBatch(ctx, batch.Record)
+	p.shortcutBytes = p.shortcut.Bytes()
+	return err
+}
+
+// addRow adds a row to a piece, or counts the reason why it is not copied.
+func (r *Reader) addRow(p *piece, row *storedRow) error {
+	row.id = row.value(r.layout.eventID).Str
+	row.time = row.value(r.layout.timestamp)
+	var isCopied bool
+	row.event, row.group, isCopied = r.locate(row.id, row.time.Int)
+	if !isCopied {
+		p.inBronze++
+		return nil
+	}
+	p.rows++
+
+	isDone, err := r.takeShortcut(p, row)
+	if err != nil {
+		return err
+	}
+	if isDone {
+		return nil
+	}
+
+	change, err := r.convert(p, row, r.layout)
+	switch {
+	case change == nil:
+	case p.onlyCounts:
+		p.countUnfit(change.After)
+	default:
+		p.packer.Add([]connectors.Change{*change})
+	}
+	return err
+}
+
+// convert returns the change that the new configuration makes of those columns of a row that are in a layout. It is valid until the next
+// call. If the filter or the retention drops the row, convert counts that and returns nil.
+func (r *Reader) convert(p *piece, row *storedRow, layout *rowLayout) (*connectors.Change, error) {
+	change := r.changeOf(row, layout)
+	chain, err := r.chainOf(row.group)
+	if err != nil {
+		return nil, &RowError{Record: change.Record, Err: err}
+	}
+	keep, err := r.apply(chain, change)
+	if err != nil {
+		return nil, &RowError{Record: change.Record, Err: err}
+	}
+
+	switch {
+	case !keep:
+		p.filtered++
+	case !r.newExpiry.expiresCopy(row.value, change):
+		return change, nil
+	case r.oldExpiry.expiresRow(row.value):
+		p.expired++
+	default:
+		p.newRetention++
+	}
+
+	return nil, nil
+}
+
+// changeOf returns the event that a row was. Package decide reads the row's metadata from its record.
+func (r *Reader) changeOf(row *storedRow, layout *rowLayout) *connectors.Change {
+	topic := r.routeOf(row.event.Topic)
+	row.record = connectors.Record{
+		Topic:       topic.topic,
+		Partition:   row.event.Partition,
+		Offset:      row.event.Offset,
+		TimestampMs: -1,
+		Key:         append(row.record.Key[:0], row.value(layout.sequence).Str...),
+	}
+	if row.event.Offset < 0 {
+		row.record.Value = []byte(row.id)
+	}
+
+	row.values = row.values[:0]
+	for _, column := range layout.at {
+		row.values = append(row.values, row.value(column))
+	}
+
+	row.change = connectors.Change{
+		Op:      connectors.Insert,
+		OpText:  "c",
+		Record:  &row.record,
+		Route:   topic.routed,
+		Source:  source,
+		After:   layout.row(row.values, row.value(layout.rescued).Str),
+		Omitted: connectors.OmittedNull,
+	}
+
+	if us := row.time.Int; row.time.State == connectors.Present {
+		row.record.TimestampMs = us / 1000
+		if us%1000 != 0 {
+			row.change.SourceTsNs = us * 1000
+		}
+	}
+	return &row.change
+}
