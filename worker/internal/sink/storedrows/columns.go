@@ -151,7 +151,7 @@ func keepsType(column string, had []smt.Recipe, now smt.Recipe) bool {
 func (l *rowLayout) row(values []connectors.Value, rescued string) connectors.Row {
 	for i := range values {
 		if values[i].State == connectors.Present {
-			values[i] = l.eventValue(i, values[i])
+			l.toEventValue(i, &values[i])
 		}
 	}
 
@@ -176,20 +176,18 @@ func (l *rowLayout) row(values []connectors.Value, rescued string) connectors.Ro
 	return row
 }
 
-// eventValue returns a stored value as its event had it.
-func (l *rowLayout) eventValue(column int, v connectors.Value) connectors.Value {
+// toEventValue gives a stored value the form that it had in its event.
+func (l *rowLayout) toEventValue(column int, v *connectors.Value) {
 	col := &l.columns.Source[column]
 	switch {
 	case col.JSON != nil:
-		return connectors.JSON(string(appendJSON(nil, v, col.Type)))
+		*v = connectors.JSON(string(appendJSON(nil, *v, col.Type)))
 	case l.findsJSON[column] && isContainer(v.Str):
-		return connectors.JSON(v.Str)
+		*v = connectors.JSON(v.Str)
 	case v.Kind == schema.Double && isLargeInteger(v.Float64()):
 		// It was probably an integer before the column became a double. Its text and its mask must not be those of 1.234567e+06.
 		v.Str = strconv.FormatFloat(v.Float64(), 'f', -1, 64)
 	}
-
-	return v
 }
 
 func isContainer(text string) bool {

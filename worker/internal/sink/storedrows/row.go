@@ -25,6 +25,8 @@ type storedRow struct {
 	time  connectors.Value
 	event admin.Event
 	group int
+	// route is that of the last converted row, whose topic the next one usually has.
+	route route
 
 	// The results of Reader.convert use this memory.
 	change connectors.Change
@@ -38,6 +40,17 @@ func (row *storedRow) value(column int) connectors.Value {
 		return connectors.NullValue()
 	}
 	return columnar.ValueAt(row.batch.Record.Column(row.inBatch[column]), row.fields[column].Type, row.index)
+}
+
+// text is a faster value(column).Str.
+func (row *storedRow) text(column int) string {
+	if !row.has(column) {
+		return ""
+	}
+	if texts, ok := row.batch.Record.Column(row.inBatch[column]).(interface{ Value(int) string }); ok {
+		return texts.Value(row.index)
+	}
+	return row.value(column).Str
 }
 
 // has reports whether the row has a value in a column, which may be -1.
@@ -70,7 +83,7 @@ func (r *Reader) addBatch(ctx context.Context, p *piece, batch rows.Batch, start
 
 // addRow adds a row to a piece, or counts the reason why it is not copied.
 func (r *Reader) addRow(p *piece, row *storedRow) error {
-	row.id = row.value(r.layout.eventID).Str
+	row.id = row.text(r.layout.eventID)
 	row.time = row.value(r.layout.timestamp)
 	var isCopied bool
 	row.event, row.group, isCopied = r.locate(row.id, row.time.Int)
@@ -128,14 +141,16 @@ func (r *Reader) convert(p *piece, row *storedRow, layout *rowLayout) (*connecto
 
 // changeOf returns the event that a row was. Package decide reads the row's metadata from its record.
 func (r *Reader) changeOf(row *storedRow, layout *rowLayout) *connectors.Change {
-	topic := r.routeOf(row.event.Topic)
-	row.record = connectors.Record{
-		Topic:       topic.topic,
-		Partition:   row.event.Partition,
-		Offset:      row.event.Offset,
-		TimestampMs: -1,
-		Key:         append(row.record.Key[:0], row.value(layout.sequence).Str...),
+	if row.route.topic != row.event.Topic {
+		row.route = r.routeOf(row.event.Topic)
 	}
+
+	row.record.Topic = row.route.topic
+	row.record.Partition = row.event.Partition
+	row.record.Offset = row.event.Offset
+	row.record.TimestampMs = -1
+	row.record.Key = append(row.record.Key[:0], row.text(layout.sequence)...)
+	row.record.Value = nil
 	if row.event.Offset < 0 {
 		row.record.Value = []byte(row.id)
 	}
@@ -145,15 +160,11 @@ func (r *Reader) changeOf(row *storedRow, layout *rowLayout) *connectors.Change 
 		row.values = append(row.values, row.value(column))
 	}
 
-	row.change = connectors.Change{
-		Op:      connectors.Insert,
-		OpText:  "c",
-		Record:  &row.record,
-		Route:   topic.routed,
-		Source:  source,
-		After:   layout.row(row.values, row.value(layout.rescued).Str),
-		Omitted: connectors.OmittedNull,
-	}
+	row.change = connectors.Change{Op: connectors.Insert, OpText: "c", Omitted: connectors.OmittedNull}
+	row.change.Record = &row.record
+	row.change.Route = row.route.routed
+	row.change.Source = source
+	row.change.After = layout.row(row.values, row.text(layout.rescued))
 
 	if us := row.time.Int; row.time.State == connectors.Present {
 		row.record.TimestampMs = us / 1000

@@ -159,7 +159,7 @@ func (r *Reader) keepsMetadata(row *storedRow) bool {
 	if row.event.Offset < 0 {
 		return !slices.ContainsFunc([]int{l.operation, l.timestamp, l.eventID, l.sequence}, row.has)
 	}
-	return row.value(l.operation).Str == "c" && row.time.State == connectors.Present && row.has(l.sequence)
+	return row.text(l.operation) == "c" && row.time.State == connectors.Present && row.has(l.sequence)
 }
 
 // knowsPartition sets s.last. It reports false for the first row of a Kafka partition, from which a merge must learn of that partition.
