@@ -69,7 +69,7 @@ func (r *Reader) newShortcut(merged func(feed string) int64) *shortcut {
 		}
 
 		i := r.layout.shape.Index(evolve.SourceName(column))
-		if i < 0 || evolve.Reserved(column.Name) || isTouched[i] || !r.layout.columns.Source[i].Type.Equal(column.Type) {
+		if i < 0 || evolve.Reserved(column.Name) || isTouched[i] || !hasSameType(&r.Table.Schema().Fields[r.layout.at[i]], column) {
 			return -1
 		}
 		isConverted[i] = false
@@ -77,6 +77,12 @@ func (r *Reader) newShortcut(merged func(feed string) int64) *shortcut {
 	})
 
 	return &shortcut{Writer: writer, layout: r.layout.only(isConverted), merged: merged, offsets: map[fold.PartKey]*nextOffset{}}
+}
+
+// hasSameType also compares what a nested column has learnt. A list that has only been empty in the new table, for example, must see its
+// first element in a merge, even if the type that was guessed is right.
+func hasSameType(old, next *schema.Field) bool {
+	return old.Type.Equal(next.Type) && (old.Type.Kind < schema.Array || evolve.DescribeNested(old) == evolve.DescribeNested(next))
 }
 
 // touchedColumns reports, for each column of the layout, whether a step may read or change it. A wrong yes only costs time, so it suffices
@@ -97,8 +103,7 @@ func (r *Reader) touchedColumns() []bool {
 	var isTouched []bool
 	for _, column := range r.layout.columns.Source {
 		names := append([]string{column.Source, column.Name}, column.Names...)
-		infersType := column.JSON != nil && !keepsType(column.Source, r.recipesOfRows(), now)
-		isTouched = append(isTouched, touchesAll || infersType || slices.ContainsFunc(names, isNamed))
+		isTouched = append(isTouched, touchesAll || slices.ContainsFunc(names, isNamed))
 	}
 	return isTouched
 }
