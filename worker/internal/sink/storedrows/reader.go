@@ -164,6 +164,7 @@ func (r *Reader) Next(ctx context.Context, merged func(feed string) int64, budge
 			p.maxRows = firstRows
 		}
 	}
+
 	if err := r.fill(ctx, p, budget); err != nil {
 		return nil, err
 	}
