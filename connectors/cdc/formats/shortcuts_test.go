@@ -73,7 +73,7 @@ var shortcutSettings = []map[string]string{
 	{"cdc.format": "append", "format.append.split": "lines", "format.append.metadata": "offset"},
 }
 
-// compareWithNewDecoders decodes each record three times with one decoder, which is enough to learn its shape and to use that.
+// compareWithNewDecoders decodes each record three times, which is enough to learn its shape and to use that.
 func compareWithNewDecoders(t rapid.TB, settings map[string]string, records []connectors.Record) {
 	all := Default()
 	newDecoder := func() connectors.Decoder {
@@ -84,27 +84,40 @@ func compareWithNewDecoders(t rapid.TB, settings map[string]string, records []co
 		return d
 	}
 
-	experienced := newDecoder()
+	// One decoder is recycled after each record. The results of the other are compared when it has decoded all of them.
+	experienced, keeping := newDecoder(), newDecoder()
 	var got []connectors.Change
+	var later []func()
 	for _, record := range records {
 		want, wantErr := newDecoder().Decode(nil, &record)
 		if len(want) > 0 && want[0].Kind == connectors.Tombstone { // Earlier events tell whether its key is one of MongoDB.
 			continue
 		}
 
+		compare := func(got []connectors.Change, err error) {
+			if !slices.EqualFunc(got, want, identicalChanges) || fmt.Sprint(err) != fmt.Sprint(wantErr) {
+				t.Fatalf("key %q, value %q:\n got %+v, %v\nwant %+v, %v", record.Key, record.Value, got, err, want, wantErr)
+			}
+		}
+
 		for range 3 {
+			kept, keptErr := keeping.Decode(nil, &record)
+			later = append(later, func() { compare(kept, keptErr) })
+
 			// A read beyond the record panics, and whatever the decoder keeps of it is overwritten.
 			lent := connectors.Record{Key: slices.Clip(bytes.Clone(record.Key)), Value: slices.Clip(bytes.Clone(record.Value))}
 			var err error
 			got, err = experienced.Decode(got[:0], &lent)
-			if !slices.EqualFunc(got, want, identicalChanges) || fmt.Sprint(err) != fmt.Sprint(wantErr) {
-				t.Fatalf("key %q, value %q:\n got %+v, %v\nwant %+v, %v", record.Key, record.Value, got, err, want, wantErr)
-			}
+			compare(got, err)
 
 			connectors.Recycle(experienced)
 			clear(lent.Key)
 			clear(lent.Value)
 		}
+	}
+
+	for _, compare := range later {
+		compare()
 	}
 }
 
@@ -134,6 +147,7 @@ func TestShortcutsAgreeWithTheGeneralCode(t *testing.T) {
 			value := []byte(rapid.SampledFrom(shortcutValues(row)).Draw(t, "value"))
 			records = append(records,
 				connectors.Record{Key: key, Value: value},
+				connectors.Record{Key: key, Value: bytes.ReplaceAll(value, []byte("7"), []byte("8"))},
 				connectors.Record{Key: damage(t, key), Value: value},
 				connectors.Record{Key: key, Value: damage(t, value)})
 		}
