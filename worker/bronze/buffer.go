@@ -127,7 +127,7 @@ func (p *Partition) fillBuffer(records []connectors.Record) (int, error) {
 			grown := buf.bytes - bytesBefore
 			full = a.bufferedBytes.Load()+grown >= a.opts.MaxBytes || a.opts.Memory.Used()+grown >= a.opts.Memory.Limit()
 		}
-		if !full {
+		if !full && !a.isUrgent.Load() {
 			continue
 		}
 

@@ -36,7 +36,7 @@ type OutputBuffer interface {
 	Add(changes []connectors.Change) (reason string, err error)
 	// Bytes returns the memory that the buffer takes.
 	Bytes() int64
-	// IsUrgent reports whether the chunk should be cut before it is due.
+	// IsUrgent reports whether the chunk should be cut before it is due. All partitions then wait for its commit.
 	IsUrgent() bool
 }
 
@@ -96,12 +96,20 @@ func (p *Partition) addToOutput(buf *buffer, rec *connectors.Record, changes []c
 	if buf.firstOffset < 0 {
 		buf.firstOffset = rec.Offset
 	}
+
 	buf.rowCount++
 	buf.bytes = buf.output.Bytes() + buf.letterBytes
 	if buf.output.IsUrgent() {
+		p.appender.isUrgent.Store(true)
 		p.appender.Flush()
 	}
 	return nil
+}
+
+// awaitsUrgentChunk reports whether the partitions must wait for a chunk that the Output has called urgent. That is the first one of a
+// backlog, which creates the table. Rows that were added before its commit would cost twice as much as those after it.
+func (a *Appender) awaitsUrgentChunk() bool {
+	return a.isUrgent.Load() && a.bufferedBytes.Load()+a.inFlightBytes.Load() > 0
 }
 
 // uploadOutput is upload for an Appender with an Output.

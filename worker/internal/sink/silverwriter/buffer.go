@@ -15,7 +15,7 @@ import (
 const maxSheets = 32
 
 // Until a table exists, all its rows take a merge, which costs twice as much. So the first chunk of a backlog ends at hurryBytes of packed
-// changes, and the next one looks for the layout again after every retryBytes.
+// changes, and the pumps wait for its commit. A buffer without the layout looks for it again after every retryBytes.
 const hurryBytes, retryBytes = 1 << 20, 64 << 10
 
 // buffer has the changes that one partition contributes to the next commit, by table. It belongs to the goroutine that reads the partition
