@@ -24,6 +24,11 @@ func (a *Appender) fillsUntil(first time.Time) time.Time {
 		return limit
 	}
 
+	// Without bronze, rows count with their compressed size, so a full chunk has millions. It would take memory, and save no merge.
+	if a.opts.Output != nil && a.bufferedBytes.Load() >= a.opts.MaxBytes/16 {
+		return first
+	}
+
 	// A partition that is behind but adds nothing, as when its broker is down, must not delay the others.
 	stalled := a.lastBehind().Add(a.opts.Interval / 2)
 	if stalled.Before(limit) {
