@@ -168,8 +168,8 @@ func lakehouseDefs(d Defaults) defs {
 
 	start("Commits")
 	add("commit.interval.ms", Long, Medium, text("1000"), "Commit interval",
-		"Maximum time in milliseconds that a change waits before it is committed to bronze. On object storage, this is the minimum time "+
-			"between two commits. If you do not set it, commit.cost.limit may lengthen that interval.", between(1, 24*3600*1000))
+		"Maximum time in milliseconds that a change waits before it is committed to bronze, except in a backlog. On object storage, this "+
+			"is the minimum time between two commits. Unless you set it, commit.cost.limit may lengthen it.", between(1, 24*3600*1000))
 	add("commit.cost.limit", Long, Medium, text("200000"), "Requests per day",
 		"Maximum number of PUT and LIST requests per day on object storage. Sluice commits less often to stay below this limit. The default "+
 			"costs about one dollar per day. Keeping old deletion vectors counts as the number of requests that have the same price. Set 0 for "+

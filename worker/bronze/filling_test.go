@@ -60,3 +60,19 @@ func TestABacklogFillsItsChunks(t *testing.T) {
 		})
 	}
 }
+
+func TestABacklogWithoutBronzeFillsOnlyAPartOfItsChunk(t *testing.T) {
+	t.Parallel()
+	now := time.Now()
+	a := New(Options{Interval: time.Second, MaxBytes: 1600, Output: struct{ Output }{}, Now: func() time.Time { return now }})
+	a.stats.rows.Store(firstVisibleRows)
+	a.joined[0] = &Partition{appender: a}
+	a.joined[0].noteLag(farBehind)
+
+	for buffered, want := range map[int64]bool{99: true, 100: false} {
+		a.bufferedBytes.Store(buffered)
+		if fills := a.cutTime(now.Add(-time.Second)).After(now); fills != want {
+			t.Errorf("a chunk of %d bytes that is due continues to fill: %v", buffered, fills)
+		}
+	}
+}
