@@ -239,9 +239,8 @@ func union(names, others []string, wanted func(string) bool) []string {
 // skipSignals passes over some batches if they would create a table only for Debezium's signals, and reports whether it has done so.
 // Without a table the progress is not stored, so the next run reads the few signals again.
 func (m *Merger) skipSignals(batches []Batch) bool {
-	isRebuild := m.options.Path != m.Path         // It needs a table that replaces the old one.
-	needsProgress := m.Config.BronzeRetention > 0 // Only records that a table has merged can expire.
-	if m.Delta != nil || isRebuild || needsProgress {
+	isRebuild := m.options.Path != m.Path // It needs a table that replaces the old one.
+	if m.Delta != nil || isRebuild {
 		return false
 	}
 

@@ -11,7 +11,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"sluice.io/sluice/internal/testkit/cdctest"
 	"sluice.io/sluice/internal/testkit/ports"
 )
 
@@ -139,15 +138,6 @@ func TestFixOfAStructWithASchemaChangesOnlyItsMembers(t *testing.T) {
 			s.run("connector notices c", "!value-rescued|type-not-applied")
 		})
 	}
-}
-
-func TestSignalsExpireFromBronze(t *testing.T) {
-	tell(t, func(s story) {
-		s.run(createSink + "bronze.path=bronze/t bronze.retention.ms=20000")
-		s.send(cdctest.Event{After: `{"id":"a","type":"log","data":"{}"}`, Pos: 100, Server: "shop", DB: "db", Table: "debezium_signal"}.String())
-		time.Sleep(time.Minute)
-		s.run("sql -o csv 'SELECT count(*) FROM bronze.t'", `\n0\n`)
-	})
 }
 
 func TestARetryPrintsNoVariableOfAPath(t *testing.T) {
