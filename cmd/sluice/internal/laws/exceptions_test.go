@@ -34,11 +34,15 @@ const (
 	holdsNewColumn = "review new-column !include|override"
 	// needsApprovalPerTopic: if topics share a table, the operator writes * for them, as the notice suggests (erasure.md).
 	needsApprovalPerTopic = "!by-topic !by-source !shared-topic"
+	// cannotRouteDeletes: a delete without its route is a dead letter once its topic is known to have several tables (migrating.md).
+	cannotRouteDeletes = "key-only-deletes by-field|by-pattern shared-topic"
+	// seemsToDropColumn: a column that only some source tables have looks dropped, which matters without a key (schema-changes.md).
+	seemsToDropColumn = "keyless new-column one-table"
 )
 
 // mayBeDeadLetter reports whether a record is malformed, or a delete without its route in a topic of several tables (migrating.md).
 func (s *sink) mayBeDeadLetter(c change) bool {
-	return c.op == "junk" || (c.op == "d" && s.meet("key-only-deletes by-field|by-pattern shared-topic"))
+	return c.op == "junk" || (c.op == "d" && s.meet(cannotRouteDeletes))
 }
 
 // mustReportUnseen reports whether an update of an unknown row must raise a notice. The check does not cover filtered rows, and a snapshot
@@ -82,6 +86,9 @@ func (s *sink) comparable(rows contents, outcomes ...*outcome) contents {
 
 // hasAdvice reports whether a notice has a fix. Nothing can fix a malformed record, or guess a column that has not appeared yet.
 func (n notice) hasAdvice() bool {
+	if n.Kind == "schema-changed" { // No scenario really drops a column.
+		return false
+	}
 	return !n.Information && n.Kind != "dead-letters" && !(n.Kind == "column-unknown" && strings.HasSuffix(n.Subject, "late"))
 }
 
@@ -104,8 +111,12 @@ func (s *sink) mayHaveEitherType(column string) bool {
 	return s.meet("misfits") && strings.HasSuffix(column, "amount")
 }
 
-// dependsOnRoad reports whether a kind of notice is about such a column, or about old versions, which a fresh load does not have.
+// dependsOnRoad reports whether a kind of notice is about such a column, or about old versions, which a fresh load does not have. Others
+// depend on the order in which partitions are read.
 func (s *sink) dependsOnRoad(kind string) bool {
+	if (kind == "dead-letters" && s.meet(cannotRouteDeletes)) || (kind == "schema-changed" && s.meet(seemsToDropColumn)) {
+		return true
+	}
 	return kind == "value-rescued" || (kind == "values-readable" && s.meet("fresh-load"))
 }
 

@@ -35,6 +35,11 @@ var kept = map[string]struct{ features, history string }{
 	"type for the second topic's table":   {"tabular events by-field tenant-per-source misfits no-bronze", "a1:put b1:put b2:misfit"},
 	"typo just before a restart":          {"lakehouse debezium by-topic mask typo restart", "a1:put b1:put step"},
 	"snapshot after a dead letter":        {"lakehouse debezium by-source older-rows junk fresh-load", "a1:put a1:junk a8:older"},
+	"column of one of two keyless tables": {"lakehouse debezium one-table new-column keyless", "a1:put a2:alter step b1:put"},
+	"delete before the second source is known": {
+		"tabular debezium-schemas by-field shared-topic empty-fillers repeats fresh-load",
+		"a1:put a2:put b1:put a2:delete step a1:repeat",
+	},
 	"unseen row beside a quiet topic": {
 		"lakehouse debezium one-table older-rows bronze-exclude hides-late",
 		"a1:put b1:put step a8:older",

@@ -183,8 +183,10 @@ var conditions = map[string]func(*sink, *outcome, notice) bool{
 	"records-unrouted": func(s *sink, _ *outcome, _ notice) bool {
 		return s.source.hasSent(func(c change) bool { return len(s.tablesOf(c)) == 0 })
 	},
-	"rows-lost":      func(s *sink, _ *outcome, _ notice) bool { return s.meet("lifts-filter") },
-	"schema-changed": func(s *sink, _ *outcome, n notice) bool { return n.Information && s.meet("new-column|misfits") },
+	"rows-lost": func(s *sink, _ *outcome, _ notice) bool { return s.meet("lifts-filter") },
+	"schema-changed": func(s *sink, _ *outcome, n notice) bool {
+		return (n.Information && s.meet("new-column|misfits")) || s.meet(seemsToDropColumn)
+	},
 	"source-table-incomplete": func(s *sink, _ *outcome, _ notice) bool {
 		return s.source.hasSent(func(c change) bool { return c.isUnseen })
 	},
