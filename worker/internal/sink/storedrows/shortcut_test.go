@@ -18,6 +18,7 @@ import (
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/delta/rows"
+	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/connectors/store/mem"
@@ -34,10 +35,9 @@ const randomRows, plainRows, firstBudget = 512, 128, 32 << 10
 // copyRig has an appended table of random events, which it copies.
 type copyRig struct {
 	*testing.T
-	lake   store.Bucket
-	had    *config.Sink
-	old    *delta.Snapshot
-	copies int
+	lake store.Bucket
+	had  *config.Sink
+	old  *delta.Snapshot
 }
 
 func (r *copyRig) must(err error) {
@@ -82,6 +82,12 @@ func randomEventWithSchema(random *rand.Rand, i int) string {
 
 func newCopyRig(t *testing.T, settings string, random *rand.Rand, event func(*rand.Rand, int) string) *copyRig {
 	r := &copyRig{T: t, lake: mem.New("lake"), had: sinkWith(t, settings)}
+	r.fill(randomRows, random, event)
+	return r
+}
+
+// fill appends an even number of events to the old table, in two commits.
+func (r *copyRig) fill(events int, random *rand.Rand, event func(*rand.Rand, int) string) {
 	format, err := formats.Default().New(r.had.Format, cdc.OptionsOf(r.had))
 	r.must(err)
 	chain, err := r.had.Chain()
@@ -90,15 +96,15 @@ func newCopyRig(t *testing.T, settings string, random *rand.Rand, event func(*ra
 	decoder := smt.Wrap(format, chain)
 	m := r.open("silver/t", r.had)
 	var changes []connectors.Change
-	for i := range randomRows {
+	for i := range events {
 		record := &connectors.Record{Topic: "t", Offset: int64(i), TimestampMs: time.Now().UnixMilli(), Value: []byte(event(random, i))}
 		record.Partition = random.Int32N(int32(1 + i/150)) // Some partitions begin late.
 		decoded, err := decoder.Decode(nil, record)
 		r.must(err)
 		changes = append(changes, *decoded[0].Own())
 
-		if len(changes) == randomRows/2 {
-			_, err := m.Merge(t.Context(), []silver.Batch{{Feed: "bronze/t", Version: int64(i), Changes: changes}})
+		if len(changes) == events/2 {
+			_, err := m.Merge(r.Context(), []silver.Batch{{Feed: "bronze/t", Version: int64(i), Changes: changes}})
 			r.must(err)
 			changes = nil
 			time.Sleep(time.Millisecond) // Files are copied in the order of their times.
@@ -106,7 +112,6 @@ func newCopyRig(t *testing.T, settings string, random *rand.Rand, event func(*ra
 	}
 
 	r.old = m.Snap
-	return r
 }
 
 // source returns the old table for a rebuild in which bronze has every tenth record.
@@ -127,8 +132,10 @@ type copied struct {
 }
 
 func (r *copyRig) copy(cfg *config.Sink, budget int64, hasShortcut bool) (c copied) {
-	r.copies++
-	m := r.open(fmt.Sprint("silver/copy", r.copies), cfg)
+	folder, err := silver.RequestRebuild(r.Context(), r.lake, "silver/t")
+	r.must(err)
+
+	m := r.open("silver/t/"+folder, cfg)
 	reader := NewReader(r.source(cfg), slog.New(slog.DiscardHandler))
 	if hasShortcut {
 		reader.Layout = m.Layout
@@ -159,7 +166,6 @@ func (r *copyRig) copy(cfg *config.Sink, budget int64, hasShortcut bool) (c copi
 	}
 
 	r.must(m.Flush(r.Context()))
-	var err error
 	c.account, err = Audit{Old: r.old, New: m.Snap, Moved: func() {}}.Account(r.Context())
 	r.must(err)
 	c.lines = r.describe(m.Snap)
@@ -293,6 +299,42 @@ func TestColumnsThatNoStepTouches(t *testing.T) {
 		r := NewReader(s, nil)
 		if got := strings.Join(pick(r.layout.shape.Names, r.touchedColumns()), " "); got != want {
 			t.Errorf("%q touches %q, want %q", settings, got, want)
+		}
+	}
+}
+
+func TestContinuedStructIsCopiedAsAStruct(t *testing.T) {
+	t.Parallel()
+	r := &copyRig{T: t, lake: mem.New("lake"), had: sinkWith(t, "")}
+	var old silver.OldTable
+	old.Columns.Fields = []schema.Field{{Name: "user", Type: schema.StructOf(storedColumns.Fields[1:3]...), Nullable: true}}
+	r.must(silver.Continue(t.Context(), silver.Options{Bucket: r.lake, Path: "silver/t", Connector: "c", Config: r.had}, old))
+	r.fill(plainRows, rand.New(rand.NewPCG(1, 1)), func(*rand.Rand, int) string { return `{"user":{"n":7,"at":"2026-03-14T09:00:00Z"}}` })
+
+	for _, settings := range []string{"columns.mask=user.n", "columns.types=user.n:string"} {
+		text := strings.Join(r.compare(settings, 1<<20).lines, "\n")
+		isStruct := strings.Contains(text, "user: struct<n: string, at: timestamp>") && strings.Contains(text, `user={"n":"`)
+		if !isStruct || strings.Contains(text, "user.n") || strings.Contains(text, evolve.ColRescued) {
+			t.Errorf("%s: the table ends with\n%s", settings, text[len(text)-600:])
+		}
+	}
+}
+
+func TestOnlyAConfirmedChangeOfTypesIsForecastFromASample(t *testing.T) {
+	t.Parallel()
+	const events, copiedRows = 60_000, 54_000
+	r := &copyRig{T: t, lake: mem.New("lake"), had: sinkWith(t, "")}
+	r.fill(events, rand.New(rand.NewPCG(1, 1)), func(*rand.Rand, int) string { return `{"n":1,"zip":"x"}` })
+
+	for _, c := range []struct {
+		further     string
+		isConfirmed bool
+		want        int64
+	}{{"", false, copiedRows}, {"", true, sampleRows}, {"retention.ms=86400000", true, copiedRows}} {
+		forecast, err := r.source(sinkWith(t, "columns.types=zip:long "+c.further)).Forecast(t.Context(), c.isConfirmed)
+		r.must(err)
+		if forecast.Unfit["zip"] != c.want || forecast.IsPartial != (c.want < copiedRows) {
+			t.Errorf("%+v: the forecast is %#v", c, forecast)
 		}
 	}
 }
