@@ -7,6 +7,7 @@ import (
 	"net/http/httptest"
 	"net/http/httputil"
 	"net/url"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -24,6 +25,8 @@ type Slow struct {
 	Endpoint string
 	// Writes counts PUT and POST, Reads counts GET and HEAD of objects, and Lists counts listings. Deleting is free, and not counted.
 	Writes, Reads, Lists atomic.Int64
+	// DataBytes counts the bytes that clients get of objects outside a Delta log.
+	DataBytes atomic.Int64
 }
 
 // Slowed starts a proxy for the server at an endpoint, until the test ends.
@@ -34,6 +37,7 @@ func Slowed(tb testing.TB, endpoint string) *Slow {
 		tb.Fatalf("the endpoint %q is not like http://127.0.0.1:9000", endpoint)
 	}
 
+	s := &Slow{}
 	pool := &http.Transport{DisableCompression: true, MaxIdleConnsPerHost: 64}
 	proxy := &httputil.ReverseProxy{
 		Transport: pool,
@@ -44,11 +48,13 @@ func Slowed(tb testing.TB, endpoint string) *Slow {
 		},
 		ModifyResponse: func(r *http.Response) error {
 			r.Body = &throttled{r.Body, time.Now()}
+			if !r.Request.URL.Query().Has("list-type") && !strings.Contains(r.Request.URL.Path, "/_delta_log/") {
+				r.Body = &counted{r.Body, &s.DataBytes}
+			}
 			return nil
 		},
 	}
 
-	s := &Slow{}
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		time.Sleep(s.count(r))
 		r.Body = &throttled{r.Body, time.Now()}
@@ -75,6 +81,18 @@ func (s *Slow) count(r *http.Request) time.Duration {
 	}
 
 	return readDelay
+}
+
+// counted is a body that adds up the bytes that are read of it.
+type counted struct {
+	io.ReadCloser
+	bytes *atomic.Int64
+}
+
+func (c *counted) Read(p []byte) (int, error) {
+	n, err := c.ReadCloser.Read(p)
+	c.bytes.Add(int64(n))
+	return n, err
 }
 
 // throttled is a body that is read at no more than bytesPerSecond.

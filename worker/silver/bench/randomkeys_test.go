@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/google/uuid"
 
@@ -98,9 +99,11 @@ func tableOptions(tb testing.TB, lake store.Bucket, path string, properties map[
 	}
 }
 
-// loadBacklog merges changes, and returns the table after its maintenance.
+// loadBacklog merges changes, and returns the table after the maintenance that is due an hour later.
 func loadBacklog(tb testing.TB, o silver.Options, total, perCommit int64, change func(n int64) connectors.Change) *delta.Table {
 	ctx := tb.Context()
+	var skipped atomic.Int64
+	o.Now = func() time.Time { return time.Now().Add(time.Duration(skipped.Load())) }
 	m, err := silver.Open(ctx, o)
 	must(tb, err)
 
@@ -113,6 +116,7 @@ func loadBacklog(tb testing.TB, o silver.Options, total, perCommit int64, change
 		must(tb, err)
 	}
 
+	skipped.Store(int64(time.Hour))
 	_, err = maintain(ctx, m)
 	must(tb, err)
 	must(tb, m.Close(ctx))
