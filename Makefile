@@ -275,8 +275,10 @@ bench-skew: bin/bench-merge ## Equal keyless rows, many versions of a key, trunc
 	SLUICE_BENCH_MERGE=1 ./bin/bench-merge skew $(ARGS)
 bench-growth: bin/bench-merge ## At 400 000 and four million rows: local reads of a first copy, CPU of deletes and of a foreign OPTIMIZE
 	SLUICE_BENCH_MERGE=1 ./bin/bench-merge skew -only=growth -rows=400000,4000000 -index-memory=67108864 $(ARGS)
-bench-read: bin/bench-merge ## Age two million orders by 180 days: MB that queries read vs. a table sorted by delta-rs (installs it; ARGS=-orders=400000)
+bench-read: bin/bench-merge ## MB that queries read: of aged orders (ARGS=-orders=400000), and from MinIO for a UUID or a customer (SLUICE_BENCH_ROWS=2000000)
 	READERS_HOME=$${READERS_HOME-$$(.ci/stack/install readers | tail -n 1)} SLUICE_BENCH_MERGE=1 ./bin/bench-merge read $(ARGS)
+	READERS_HOME=$${READERS_HOME-$$(.ci/stack/install readers | tail -n 1)} $(MINIO) \
+		./bin/bench-merge -test.run '^$$' -test.bench Lookups -test.benchtime 1x
 bin/bench-merge:
 	CGO_ENABLED=0 $(GO) test -c -o bin/bench-merge ./worker/silver/bench
 

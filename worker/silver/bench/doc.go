@@ -11,5 +11,6 @@
 // time. delta-rs is taken from READERS_HOME (.ci/stack/install readers); without it, only Sluice is measured.
 //
 // `make bench-read` ages a table of orders with the Merger and its maintenance, and calculates from the statistics of its files and row
-// groups how many bytes queries must read, beside the same rows sorted by delta-rs (read.go).
+// groups how many bytes queries must read, beside the same rows sorted by delta-rs (read.go). It then runs BenchmarkLookups, which counts
+// the bytes that real engines read for one random key and for one customer.
 package bench
