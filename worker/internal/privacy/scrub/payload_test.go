@@ -1,0 +1,32 @@
+package scrub
+
+import (
+	"bytes"
+	"testing"
+
+	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/internal/testkit/expect"
+)
+
+func TestOnlyASchemaWithAPayloadIsAWrapper(t *testing.T) {
+	t.Parallel()
+
+	for value, want := range map[string]string{
+		`{"schema":1,"payload":2}`: `{"schema":1,"payload":0}`,
+		`{"payload":2,"schema":1}`: `{"payload":0,"schema":1}`,
+		`{"schema":1,"mail":2}`:    "0",
+		`{"payload":1,"mail":2}`:   "0",
+	} {
+		expect.Equal(t, editPayload(value, func(string) string { return "0" }), want)
+	}
+}
+
+func TestADeadLetterLosesAValueThatOnlyItsSchemaNames(t *testing.T) {
+	t.Parallel()
+
+	rec := &connectors.Record{Value: []byte("\x01secret"), Schemas: &connectors.Schemas{Value: `{"name":"mail"}`}}
+	for column, want := range map[string]bool{"mail": false, "other": true} {
+		got := newScrubber(t).undecodableWithout(rec, &Column{Names: []string{column}})
+		expect.Equal(t, bytes.Contains(got.Value, []byte("secret")), want, column)
+	}
+}
