@@ -2,10 +2,13 @@ package silverwriter
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 func TestAFieldCreatesALimitedNumberOfTables(t *testing.T) {
@@ -26,4 +29,18 @@ func TestAFieldCreatesALimitedNumberOfTables(t *testing.T) {
 			t.Errorf("the table %s is admitted: %v, want %v", c.table, isAdmitted, c.isAdmitted)
 		}
 	}
+}
+
+func TestARecordWithOneTableTooManyAddsNoRow(t *testing.T) {
+	t.Parallel()
+
+	n := newNode(t, mem.New("lake"), byKind+" format.append.split=array")
+	var events []string
+	for i := range MaxFieldTables + 1 {
+		events = append(events, fmt.Sprintf(`{"kind":"k%d"}`, i))
+	}
+
+	b := n.NewBuffer(0, false)
+	expect.Contains(t, expect.Must(b.Add(n.decode(0, 0, "["+strings.Join(events, ",")+"]"))), "the field kind has more than")
+	expect.Equal(t, b.Bytes(), 0)
 }

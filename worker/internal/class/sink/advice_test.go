@@ -1,0 +1,158 @@
+package sink
+
+import (
+	"testing"
+	"time"
+
+	"github.com/RoaringBitmap/roaring/v2/roaring64"
+
+	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/connectors/smt"
+	"sluice.io/sluice/internal/letter"
+	"sluice.io/sluice/internal/notice"
+	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/rebuild"
+	"sluice.io/sluice/internal/testkit/expect"
+	"sluice.io/sluice/worker/internal/taskkit/letters"
+	"sluice.io/sluice/worker/internal/taskkit/rebuildlog"
+)
+
+func TestTheAdviceToRefillCoversEveryTopicAndSetting(t *testing.T) {
+	t.Parallel()
+
+	for settings, parts := range map[string][]string{
+		"":                     {".t.silver.path=s_", ".u.silver.path=s_", ".u.bronze.path=", "salt=SECRET silver.filter="},
+		"bronze.enabled=false": {".t.bronze.path="},
+		"silver.continue=/old": {" silver.continue="},
+		"consumer.override.auto.offset.reset=latest": {"reset=earliest"},
+		"silver.path=s/${table}":                     {"All tables of the topic"},
+	} {
+		s := newRebuildScene(t, settings)
+		s.addTxn(s.table, "sluice/c/bronze/t", 0)
+		p := s.plan()
+		p.patch = rebuild.Patch{config.SaltKey: new("private"), "silver.filter": nil}
+
+		for _, part := range parts {
+			expect.Contains(t, s.sink.refillAdvice(t.Context(), s.node, p), part, settings)
+		}
+	}
+}
+
+func TestTheRetainedOffsetsOfEveryTopicAreDescribed(t *testing.T) {
+	t.Parallel()
+
+	s := newRebuildScene(t, "")
+	b := s.startBroker()
+	expect.NoError(t, b.DeleteRecords("t", 0, 3))
+	expect.NoError(t, b.DeleteRecords("u", 1, 1))
+
+	expect.Equal(t, s.sink.describeRetained(t.Context(), s.node, s.sink.Topics),
+		"Kafka still has no record of t partition 0, offsets 0 to 2 of t partition 1, offsets 0 to 2 of u partition 0, "+
+			"offsets 1 to 2 of u partition 1. It has deleted the 4 offsets before them.")
+}
+
+func TestAnUndoIsAdvisedOnlyIfItTakesBackTheFilter(t *testing.T) {
+	t.Parallel()
+
+	s := newRebuildScene(t, "")
+	digest, filter, now := ConfigDigest(s.plan().presentConfig()), rebuild.Patch{"silver.filter": nil}, time.Now().UnixMilli()
+
+	for origin, want := range map[*rebuildlog.Origin]string{
+		{Config: digest, Revert: filter, RequestedMs: now}:  "--undo",
+		{Config: "other", Revert: filter, RequestedMs: now}: "",
+		{Config: digest, RequestedMs: now}:                  "",
+		{Config: digest, Revert: filter}:                    "",
+	} {
+		s.edit(func(p rebuildlog.Properties) { p.SetOrigin(origin) })
+		expect.Contains(t, s.plan().filterAdvice(filterShortfalls("false", "")), want, *origin)
+	}
+}
+
+func TestHowToKeepRowsFromANewRetention(t *testing.T) {
+	t.Parallel()
+
+	for old, want := range map[rebuildlog.Retention]string{
+		{}:                        "do not set silver.retention.ms",
+		{Ms: 5, Column: "at"}:     "at gets other values",
+		{Ms: 9, Column: "at"}:     "set silver.retention.ms=9",
+		{Ms: 5}:                   "column=_kafka_timestamp",
+		{Ms: 5, Column: "signup"}: "column=signup",
+	} {
+		expect.Contains(t, retentionAdvice(old, rebuildlog.Retention{Ms: 5, Column: "at"}), want)
+	}
+}
+
+func TestAdviceNamesEveryCause(t *testing.T) {
+	t.Parallel()
+
+	expect.Contains(t, describeShortfalls([]smt.Shortfall{{Text: "a"}, {Text: "a"}, {Text: "b"}}), "which a, and b")
+	expect.Prints(t, topicSettings(appendingSink(t, ""), []string{"t", "u"}, "k", "v"), "[topic.override.t.k=v topic.override.u.k=v]")
+
+	s := newRebuildScene(t, "topics= topics.regex=.* topic.override.a.commit.interval.ms=900 topic.override.b.commit.interval.ms=900")
+	s.sink.noteUnusedOverrides(s.node, []ownership.Topic{{Name: "t"}})
+	expect.Equal(t, len(s.board.All()), 2)
+}
+
+func TestEachContinuedTableIsChecked(t *testing.T) {
+	t.Parallel()
+
+	missing := ".silver.continue=" + t.TempDir() + "/missing "
+	s := newRebuildScene(t, "topics=t,u,v silver.path=new/${topic} topic.override.t"+missing+"topic.override.v"+missing)
+	s.startBroker()
+
+	var keys []string
+	for _, problem := range s.sink.checkContinuations(t.Context(), s.node) {
+		keys = append(keys, problem.Key)
+	}
+	expect.Prints(t, keys, "[topic.override.t.silver.continue topic.override.v.silver.continue]")
+}
+
+func TestRecordsWithoutRowsAreCountedInAllPartitions(t *testing.T) {
+	t.Parallel()
+
+	records := recordSet{
+		"t": {offsets: map[int32]*roaring64.Bitmap{0: roaring64.BitmapOf(1, 2), 1: roaring64.BitmapOf(1, 2, 3)}, recreated: true, oldestUs: 5},
+		"u": {offsets: map[int32]*roaring64.Bitmap{0: roaring64.BitmapOf(1)}},
+	}
+
+	withRows := letters.Set{}
+	for _, offset := range []int64{1, 2, 9} {
+		withRows.Add(letter.Place{Topic: "t", Offset: offset})
+	}
+	expect.Equal(t, records.countBeyond(withRows), 4)
+}
+
+func TestARemovedTopicIsNotMergedOnceTheSinkHidesMore(t *testing.T) {
+	t.Parallel()
+
+	const own = "topic.override.gone.silver.columns.exclude"
+
+	for _, c := range []struct {
+		before, now string
+		merges      bool
+		changed     string
+	}{
+		{"silver.columns.exclude=a", "silver.columns.exclude=a", true, "[]"},
+		{"silver.columns.exclude=a", "silver.columns.exclude=a,b", false, "[silver.columns.exclude]"},
+		{own + "=a silver.columns.exclude=b", "silver.columns.exclude=a", true, "[silver.columns.exclude " + own + "]"},
+	} {
+		scene, gone := newRemovalScene(t), []string{"gone"}
+		removal := ownership.Removal{Config: scene.properties("topics=gone,kept " + c.before), Topics: gone, Finishing: gone}
+		stored := ownership.Connector{Name: "c", Config: scene.properties("topics=kept " + c.now), Removals: []ownership.Removal{removal}}
+		s := expect.Must(Class.Parse(stored, config.Defaults{})).(*connector)
+
+		expect.Equal(t, s.forTask(ownership.Task{ID: ownership.TaskID{Kind: ownership.TableTask}, Topics: gone}) != nil, c.merges, c)
+		expect.Prints(t, s.changedSinceRemoval("gone"), c.changed, c)
+	}
+}
+
+func TestTheBacklogOfATableThatNeedsARebuildIsAbandoned(t *testing.T) {
+	t.Parallel()
+
+	for path, want := range map[string]string{"silver/gone": "its table needs a rebuild", "silver/kept": "merges"} {
+		s := newRemovalScene(t)
+		s.createTables()
+		s.board.Raise(notice.Notice{Key: rebuild.NoticeKey(rebuild.KindNeeded, path)})
+		expect.Contains(t, s.plan(), want)
+	}
+}

@@ -1,0 +1,181 @@
+package storedrows
+
+import (
+	"slices"
+	"testing"
+
+	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/cdc"
+	"sluice.io/sluice/connectors/cdc/formats"
+	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/connectors/smt"
+	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/testkit/expect"
+	"sluice.io/sluice/worker/internal/taskkit/rebuildlog"
+	"sluice.io/sluice/worker/silver"
+	"sluice.io/sluice/worker/silver/admin"
+	"sluice.io/sluice/worker/silver/evolve"
+)
+
+func layoutOfOne(column schema.Type, had, now smt.Recipe) *rowLayout {
+	return newLayout(schema.Schema{Fields: []schema.Field{{Name: "a", Type: column}}}, []smt.Recipe{had}, now)
+}
+
+func TestOldTextBecomesJSONOnlyWhenStructsBegin(t *testing.T) {
+	t.Parallel()
+
+	structs := smt.Recipe{Structs: true}
+	for _, c := range []struct {
+		had, now smt.Recipe
+		text     string
+		want     bool
+	}{
+		{smt.Recipe{}, structs, `{"n":1}`, true},
+		{smt.Recipe{}, structs, `[1]`, true},
+		{smt.Recipe{}, structs, `[1] and more`, false},
+		{smt.Recipe{}, structs, `1`, false},
+		{smt.Recipe{}, structs, ``, false},
+		{smt.Recipe{}, smt.Recipe{}, `[1]`, false},
+		{structs, structs, `[1]`, false},
+		{smt.Recipe{Structs: true, Unsure: true}, structs, `[1]`, true},
+	} {
+		got := layoutOfOne(schema.Of(schema.String), c.had, c.now).row([]connectors.Value{connectors.Text(c.text)}, "")
+		expect.Equal(t, got.Values[0].IsJSON(), c.want, c)
+	}
+
+	expect.Equal(t, keepsType("a", []smt.Recipe{structs}, smt.Recipe{}), false)
+	expect.Equal(t, keepsType("value", []smt.Recipe{{}}, smt.Recipe{Masks: []string{"mail"}}), false)
+}
+
+func TestADoubleKeepsTheTextOfItsEvent(t *testing.T) {
+	t.Parallel()
+
+	double := schema.Of(schema.Double)
+	for f, want := range map[float64]string{999999: "", -1e6: "-1000000", 1e6 + 0.5: "", 1 << 53: "9007199254740992", 1e16: ""} {
+		got := layoutOfOne(double, smt.Recipe{}, smt.Recipe{}).row([]connectors.Value{connectors.Float(f)}, "")
+		expect.Equal(t, got.Values[0].Str, want, f)
+	}
+
+	list := connectors.Nested(schema.Array, []connectors.Value{connectors.Float(1.5), connectors.Float(2)})
+	expect.Equal(t, string(appendJSON(nil, list, schema.ArrayOf(double))), "[1.5,2.0]")
+}
+
+func TestEveryRescuedValueReturnsToItsRow(t *testing.T) {
+	t.Parallel()
+
+	l := layoutOfOne(schema.ArrayOf(schema.Of(schema.Long)), smt.Recipe{}, smt.Recipe{})
+	nearest := connectors.Nested(schema.Array, nil)
+
+	got := l.row([]connectors.Value{nearest}, `{"a":"text","b":true,"c":false}`)
+	expect.Equal(t, got.Values, []connectors.Value{nearest, connectors.Bool(true), connectors.Bool(false)})
+	expect.Prints(t, got.Rescued(), "[{0 text}]")
+	expect.Prints(t, got.Shape.Names, "[a b c]")
+	expect.Prints(t, got.Shape.Types[1:], "[boolean boolean]")
+	expect.Prints(t, l.row([]connectors.Value{nearest}, `{"b":1,"c":"2"}`).Shape.Types[1:], "[long string]")
+
+	expect.Equal(t, needsSchema(evolve.Column{Form: connectors.FormDays}), true)
+}
+
+func TestOnlyAConversionThatCannotBeReversedIsALoss(t *testing.T) {
+	t.Parallel()
+
+	for kinds, want := range map[[2]schema.Kind]string{
+		{schema.Float, schema.Double}:  "",
+		{schema.Long, schema.Double}:   "rounded",
+		{schema.String, schema.Double}: "007",
+		{schema.String, schema.Date}:   "original form",
+	} {
+		expect.Contains(t, conversionLoss(schema.Of(kinds[0]), schema.Of(kinds[1])), want, kinds)
+	}
+}
+
+// sourceOfEras merges a row for each of some settings, and returns the source of a copy with other settings.
+func sourceOfEras(t *testing.T, now string, eras ...string) *Source {
+	ctx, lake, cfg := t.Context(), mem.New("lake"), sinkWith(t, "")
+	decoder := expect.Must(formats.Default().New(cfg.Format, cdc.Options{Config: cfg.Raw}))
+	batch := silver.Batch{Feed: "bronze/t", Version: 1}
+
+	var recipes admin.Recipes
+	for i, settings := range eras {
+		r := &connectors.Record{Topic: "t", Offset: int64(i), TimestampMs: 1, Value: []byte(`{"at":"2001-02-03T04:05:06Z","a":1,"b":2}`)}
+		batch.Changes = expect.Must(decoder.Decode(batch.Changes, r))
+		until := map[string]int64{"t:0": r.Offset + 1}
+		recipes.Eras = append(recipes.Eras, admin.Era{Recipe: sinkWith(t, settings).Recipe(), Until: until})
+	}
+
+	m := expect.Must(silver.Open(ctx, silver.Options{Bucket: lake, Path: "silver/t", Connector: "c", Config: cfg}))
+	expect.Must(m.Merge(ctx, []silver.Batch{batch}))
+	expect.NoError(t, m.Close(ctx))
+
+	s := expect.Must(NewSource(expect.Must(delta.Open(ctx, lake, "silver/t")).Cached(), cfg, sinkWith(t, now), []string{"t"}))
+	s.recipes = recipes
+	s.InBronze = func(admin.Event) bool { return false }
+	return s
+}
+
+func TestEveryEraAndEarlierRecipeHasItsShortfalls(t *testing.T) {
+	t.Parallel()
+
+	s := sourceOfEras(t, "", "columns.mask=a", "columns.mask=b", "columns.mask=c")
+	s.recipes.Earlier = []smt.Recipe{{Masks: []string{"d"}}, {Masks: []string{"e"}}}
+
+	var columns []string
+	for _, shortfall := range expect.Must(s.Shortfalls(t.Context(), s.Config)) {
+		columns = append(columns, shortfall.Column)
+	}
+	expect.Prints(t, columns, "[a d e b c]")
+	expect.Prints(t, s.mayBeMasked(0), "[d e]")
+
+	// Records of the first era have arrived during the later ones.
+	s.recipes.Eras[0].Late = -1
+	s.recipes.Eras[0].Unsure = true
+	s.Config = sinkWith(t, "columns.mask=f")
+	expect.Prints(t, s.mayBeMasked(0), "[d e b c f]")
+	expect.Equal(t, len(s.lateShortfalls(0, sinkWith(t, "filter=after.b==1&&after.c==1").Recipe())), 2)
+}
+
+func TestRowsAreStaleUnderANarrowerIncludeListOrStructs(t *testing.T) {
+	t.Parallel()
+
+	for settings, want := range map[[2]string]bool{
+		{"columns.include=a,b", "columns.include=a"}: true,
+		{"columns.include=a", "columns.include=a,b"}: false,
+		{"columns.include=a", ""}:                    false,
+		{"", "json.nested=struct"}:                   true,
+	} {
+		expect.Equal(t, sourceOfEras(t, settings[1], settings[0]).IsStale(), want, settings)
+	}
+}
+
+func TestAnyColumnOfAFilterMayBeUnknown(t *testing.T) {
+	t.Parallel()
+
+	s := sourceOfEras(t, "columns.computed={'made':1} filter=after.a==1&&after.made==1&&after.typo==1&&after.b==1", "")
+	expect.Equal(t, s.UnknownFilterColumn(), "typo")
+}
+
+func TestANewKeyIsAFinalChange(t *testing.T) {
+	t.Parallel()
+
+	expect.Prints(t, expect.Must(sourceOfEras(t, "keys=a", "").FinalChanges(t.Context())), "[lack the events that repeat a key]")
+}
+
+func TestAFileWithoutStatisticsIsReadOrCountsAsOneRow(t *testing.T) {
+	t.Parallel()
+
+	s := sourceOfEras(t, "", "", "", "").Table
+	uncounted := *slices.Collect(s.Files())[0]
+	uncounted.Stats = ""
+	expect.Equal(t, expect.Must(CountRows(t.Context(), s, &uncounted, &delta.Add{Path: "missing"})), 4)
+}
+
+func TestNoRowExpiresByAColumnThatTheTableLacks(t *testing.T) {
+	t.Parallel()
+
+	s := sourceOfEras(t, "", "", "").Table
+	for columns, want := range map[[2]string]int64{{"missing", "at"}: 2, {"at", "missing"}: 0, {"at", ""}: 0} {
+		old, next := rebuildlog.Retention{Ms: 1, Column: columns[0]}, rebuildlog.Retention{Ms: 1, Column: columns[1]}
+		expect.Equal(t, expect.Must(CountExpiring(t.Context(), s, old, next)), want, columns)
+	}
+}
