@@ -1,0 +1,23 @@
+package derivedid
+
+import (
+	"encoding/json"
+	"testing"
+
+	"sluice.io/sluice/connectors/columnar"
+	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/internal/testkit/expect"
+)
+
+func TestElementsKeysAndValuesKeepTheirIDs(t *testing.T) {
+	t.Parallel()
+
+	const parts = `{"a.key":2,"a.value":3,"a.value.element":4}`
+	column := schema.Field{Name: "a", Type: schema.MapOf(schema.Of(schema.String), schema.ArrayOf(schema.Of(schema.Long)))}
+	old := column
+	old.Metadata = map[string]json.RawMessage{columnar.KeyColumnID: []byte("1"), columnar.KeyNestedIDs: []byte(parts)}
+
+	properties := Keep(nil, schema.Schema{Fields: []schema.Field{old}})
+	numbered := expect.Must(NumberFor(properties, schema.Schema{Fields: []schema.Field{column}}))
+	expect.Equal(t, string(numbered.Fields[0].Metadata[columnar.KeyNestedIDs]), parts)
+}

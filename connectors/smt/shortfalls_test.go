@@ -1,0 +1,156 @@
+package smt
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/internal/recordmeta"
+	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/internal/testkit/expect"
+)
+
+// settingsOf parses settings that are separated by semicolons. A name without a dot is one of silver.columns.
+func settingsOf(text string) map[string]string {
+	settings := map[string]string{saltKey: "s", "cdc.format": "append"}
+	for setting := range strings.SplitSeq(text, ";") {
+		key, value, _ := strings.Cut(strings.TrimSpace(setting), "=")
+		if !strings.Contains(key, ".") {
+			key = "silver.columns." + key
+		}
+		settings[key] = value
+	}
+	return settings
+}
+
+// For single comparisons, a filter is narrower exactly if no number passes it and fails the other.
+func TestNarrowerComparisonsAgreeWithArithmetic(t *testing.T) {
+	t.Parallel()
+
+	passes := map[string]func(int) bool{"after.n in [2, 4]": func(n int) bool { return n == 2 || n == 4 }}
+	for _, k := range []int{2, 4} {
+		for operator, signs := range map[string][]int{"<": {-1}, "<=": {-1, 0}, "==": {0}, "!=": {-1, 1}, ">=": {0, 1}, ">": {1}} {
+			passes[fmt.Sprint("after.n ", operator, " ", k)] = func(n int) bool { return slices.Contains(signs, cmp.Compare(n, k)) }
+		}
+	}
+
+	for a := range passes {
+		for b := range passes {
+			isWider := slices.ContainsFunc([]int{1, 2, 3, 4, 5}, func(n int) bool { return passes[a](n) && !passes[b](n) })
+			expect.Equal(t, isNarrower(a, b), !isWider, a, b)
+		}
+	}
+}
+
+func TestEveryPartOfAFilterDecidesWhetherItIsNarrower(t *testing.T) {
+	t.Parallel()
+
+	for _, c := range []struct {
+		filter, than string
+		want         bool
+	}{
+		{"after.b", "after.a && after.b", false},
+		{"after.a", "after.a && after.b", false},
+		{"after.a || after.b", "after.b", false},
+		{"after.a || after.b", "after.a", false},
+		{"after.b && after.a", "after.a && after.b", true},
+		{"after.n > 5", "after.n > 5.0", true},
+		{"after.n in after.list", "after.n > 5", false},
+		{"after.n == after.m", "after.n != 5", false},
+		{"after.n == null", "after.n > 5", false},
+		{"after.n == timestamp(after.m)", "after.n != 5", false},
+	} {
+		expect.Equal(t, isNarrower(c.filter, c.than), c.want, c)
+	}
+}
+
+func TestWhatStoredRowsLack(t *testing.T) {
+	t.Parallel()
+
+	const doubled = "computed={'a': after.a * 2, 'b': after.b * 2}"
+
+	for _, c := range []struct {
+		had, now string
+		want     []string
+	}{
+		{doubled, "", []string{"computed values of a", "computed values of b"}},
+		{doubled, "exclude=a", []string{"computed values of b"}},
+		{"mask=a; include=a,b", "", []string{"hashes of a", "only the columns"}},
+		{"types=a:timestamp(ms),b:timestamp(ms)", "types=a:timestamp(s),b:timestamp(s)", []string{"have a as", "have b as"}},
+		{"types=a:timestamp(ms)", "types=a:timestamp", nil},
+		{"mask=a", "mask=a; silver.filter=size(after) > 1", []string{"the hidden columns"}},
+		{"include=a", "include=a; silver.filter=size(after) > 1", []string{"the hidden columns"}},
+		{"", "silver.filter=size(after) > 1", nil},
+		{"mask=a", "mask=a; silver.filter=after[after.b].c == 1", []string{"the hidden columns"}},
+		{"mask=a", "mask=a; silver.filter=after.a['b'] == 1 && after.a[0].c == 1", []string{"values of a.b,", "values of a.c,"}},
+		{"mask=a.b", "mask=a.b; silver.filter=after.a['c'] == 1", nil},
+		{"include=a", "include=a; silver.filter=after.a.b == 1", nil},
+		{"", "silver.filter=after.a.exists(key, key == 1)", nil},
+		{"exclude=c", "exclude=c; computed={'c': after.a}; silver.filter=after.c == 1", nil},
+		{"mask=a; computed={'c': after.a}", "mask=a; computed={'c': after.a}; types=b:long", nil},
+		{"exclude=at; silver.partition.by=day(at)", "exclude=at; silver.partition.by=day(at)", nil},
+		{"exclude=at; silver.partition.by=day(at)", "exclude=at; silver.partition.by=k,hour(at)", []string{"the values of at"}},
+		{"", "format.append.metadata=key:k,offset,header.trace:h", []string{"column k", "column h"}},
+	} {
+		got := RecipeOf(settingsOf(c.had)).Shortfalls(RecipeOf(settingsOf(c.now)))
+		expect.Equal(t, len(got), len(c.want), c, got)
+
+		for i := range min(len(got), len(c.want)) {
+			expect.Contains(t, got[i].Text, c.want[i], c)
+		}
+	}
+}
+
+func TestWhatBecomesOfAStoredRow(t *testing.T) {
+	t.Parallel()
+
+	hash := fmt.Sprintf(`"%x"`, sha256.Sum256([]byte("ssecret")))
+	const derived = "mask=c,d; computed={'c': after.a, 'd': after.a}"
+
+	for _, c := range []struct{ had, now, row, want string }{
+		{"silver.partition.by=day(a),k,day(b)", "", `{"a_day":1,"k":2,"b_day":3}`, "k=2"},
+		{"", "silver.partition.by=day(a),day(b)", `{"a":null,"b":null}`, "a=null b=null a_day=null b_day=null"},
+		{"mask=a; types=a:long", "mask=a; types=a:long,b:long", `{"a":` + hash + `,"b":"07"}`, "a=# b=7"},
+		{derived, derived + "; types=c:long,d:long", `{"a":1,"c":` + hash + `,"d":` + hash + `}`, "a=1 c=# d=#"},
+		{"mask=a.b,a.c", "mask=a.b,a.c", `{"a":{"b":` + hash + `,"c":"secret"}}`, `a={"b":"#","c":"#"}`},
+		{"types=a.b:long", "", `{"a":{"b":1},"a.b":1}`, `a={"b":1}`},
+		{"types=a.b:long", "", `{"a":{},"a.b":null}`, "a={}"},
+		{"types=a.b:long", "", `{"a":{},"a.b":1}`, "a={} a.b=1"},
+		{"types=a.b.c:long", "", `{"a.b":{"c":1},"a.b.c":1}`, `a.b={"c":1}`},
+		{"", "mask=m; exclude=e", `{"value":[{"m":"secret","e":1}],"n":null}`, `value=[{"m":"#"}] n=null`},
+		{"", "exclude=e", `{"value":[{"e":1}],"n":1}`, `value=[{"e":1}] n=1`},
+		{"", "exclude=e; format.append.metadata=topic:t", `{"n":null,"value":[{"e":1}]}`, "n=null value=[{}] t=orders"},
+		{"", "format.append.metadata=topic:t,offset:o,partition:p", `{"t":"own","p":null}`, "t=own p=3 o=0"},
+	} {
+		stored := expect.Must(NewStored(settingsOf(c.now), RecipeOf(settingsOf(c.had)), nil))
+		row := &connectors.Change{Record: &connectors.Record{Topic: "orders", Partition: 3}, Op: connectors.Insert, After: plainRow(t, c.row)}
+		expect.Equal(t, expect.Must(stored.Apply(row)), true, c)
+		expect.Equal(t, shown(row.After), c.want, c)
+	}
+
+	_, err := NewStored(settingsOf("mask=a; silver.filter=after.a == 1"), Recipe{Masks: []string{"a"}}, nil)
+	expect.Error(t, err, "lack the original values of a")
+}
+
+func TestAStoredRowHasOnlyTheMetadataOfItsRecord(t *testing.T) {
+	t.Parallel()
+
+	expect.Equal(t, partOf(&connectors.Record{Offset: -1}, recordmeta.Partition), connectors.NullValue())
+	expect.Equal(t, partOf(&connectors.Record{TimestampMs: -1}, recordmeta.Timestamp), connectors.NullValue())
+
+	for _, ms := range []int64{0, 7} {
+		expect.Equal(t, partOf(&connectors.Record{TimestampMs: ms}, recordmeta.Timestamp), connectors.Int(schema.Timestamp, ms*1000))
+	}
+}
+
+func TestOnlySixtyFourHexadecimalDigitsAreAMask(t *testing.T) {
+	t.Parallel()
+
+	for end, want := range map[string]bool{"09af": true, "09a": false, "09aff": false, "09a/": false, "09a:": false, "09ag": false} {
+		expect.Equal(t, isMask(connectors.Text(strings.Repeat("0", 60)+end)), want, end)
+	}
+}

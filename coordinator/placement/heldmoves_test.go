@@ -1,0 +1,36 @@
+package placement
+
+import (
+	"slices"
+	"testing"
+
+	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/testkit/expect"
+)
+
+func TestAHeldMoveEndsIfItsTargetOrItsOwnerIsBarred(t *testing.T) {
+	t.Parallel()
+
+	id := ownership.TaskID{Connector: "c", Kind: ownership.TableTask, Table: "t"}
+	held := Move{Task: id, From: "a", To: "b", Why: "held"}
+
+	for name, c := range map[string]struct {
+		bars            map[Seat]Bar
+		isClosed, stays bool
+	}{
+		"nothing":          {nil, false, true},
+		"a closed target":  {nil, true, false},
+		"a blocked target": {map[Seat]Bar{{id, "b"}: Blocked}, false, false},
+		"a blocked owner":  {map[Seat]Bar{{id, "a"}: Blocked}, false, true},
+		"an evicted owner": {map[Seat]Bar{{id, "a"}: Evicted}, false, false},
+	} {
+		s := Scheduler{held: [][]Move{{held}}}
+		now, _ := s.Plan(Input{
+			Nodes:   []Node{{ID: "a"}, {ID: "b", Closed: c.isClosed}},
+			Tasks:   []ownership.Task{{ID: id}},
+			Current: []ownership.Assignment{{Task: ownership.Task{ID: id}, Node: "a"}},
+			Bars:    c.bars,
+		})
+		expect.Equal(t, slices.Contains(append(now, slices.Concat(s.held...)...), held), c.stays, name)
+	}
+}
