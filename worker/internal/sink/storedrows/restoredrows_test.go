@@ -139,6 +139,7 @@ func TestRowsAreStaleUnderANarrowerIncludeListOrStructs(t *testing.T) {
 	t.Parallel()
 
 	for settings, want := range map[[2]string]bool{
+		{"", "columns.include=a"}:                    true,
 		{"columns.include=a,b", "columns.include=a"}: true,
 		{"columns.include=a", "columns.include=a,b"}: false,
 		{"columns.include=a", ""}:                    false,

@@ -289,7 +289,8 @@ func (s *Source) IsStale() bool {
 	}
 
 	return slices.ContainsFunc(s.recipes.Eras, func(era admin.Era) bool {
-		hides := adds(era.Masks, now.Masks) || adds(era.Excluded, now.Excluded) || (len(now.Included) > 0 && adds(now.Included, era.Included))
+		includesLess := len(now.Included) > 0 && (len(era.Included) == 0 || adds(now.Included, era.Included))
+		hides := adds(era.Masks, now.Masks) || adds(era.Excluded, now.Excluded) || includesLess
 		narrows := era.Filter != now.Filter && len(smt.Recipe{Filter: era.Filter}.Shortfalls(smt.Recipe{Filter: now.Filter})) == 0
 		reshapes := era.Types != now.Types || era.Structs != now.Structs || (now.Computed != "" && era.Computed != now.Computed)
 		return hides || narrows || reshapes
