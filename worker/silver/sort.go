@@ -24,6 +24,8 @@ const (
 	minSortMemory, maxSortMemory = 2 << 20, 64 << 20
 	// sortPoll is how often a due sort looks whether it can begin.
 	sortPoll = time.Second
+	// discardTimeout limits the deletion of an abandoned job's files, for which merges wait.
+	discardTimeout = 5 * time.Second
 	// The pause after a failed sort doubles from firstSortPause to lastSortPause.
 	firstSortPause, lastSortPause = 5 * time.Second, time.Hour
 )
@@ -58,6 +60,8 @@ type sortJob struct {
 	*background
 	inputs map[string]*delta.Add // by path
 	began  time.Time
+	// mayBeCommitted means that a commit with its files has succeeded, or has an unknown outcome.
+	mayBeCommitted bool
 }
 
 // sortDue reports whether a table that was at rest has to look at its sorting again.
@@ -163,7 +167,13 @@ func (m *Merger) finishSort(ctx context.Context) error {
 		inputs := slices.DeleteFunc(m.IndexedFiles(), func(ordinal uint32) bool { return s.job.inputs[m.Index.File(ordinal).Path] == nil })
 		rewrite := upkeep.New(ctx, m.rewriteJob("sort", inputs, m.Snap.Schema()))
 		rewrite.Moved.Files = s.job.Written
+		commits := m.commits
 		err = m.commitRewrite(ctx, "sort", rewrite)
+		if err == nil {
+			s.job.mayBeCommitted = s.job.mayBeCommitted || m.commits > commits
+		} else {
+			s.job.mayBeCommitted = true
+		}
 	}
 
 	s.failure = err
@@ -190,11 +200,23 @@ func (m *Merger) dropOutdatedSort() {
 	}
 }
 
-// dropSort ends the job, if there is one.
+// dropSort ends the job, if there is one. It deletes the files that no version can have (D3), since they may have erased rows.
 func (m *Merger) dropSort() {
-	if job := m.sorts.job; job != nil {
-		job.stop()
-		m.sorts.job = nil
+	job := m.sorts.job
+	if job == nil {
+		return
+	}
+
+	job.stop()
+	m.sorts.job = nil
+	if job.mayBeCommitted {
+		return
+	}
+
+	ctx, cancel := context.WithTimeout(context.Background(), discardTimeout)
+	defer cancel()
+	if err := job.Discard(ctx); err != nil {
+		m.Log.Warn("cannot delete the files of an abandoned sort; vacuum deletes them later", "error", err)
 	}
 }
 

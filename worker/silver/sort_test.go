@@ -20,6 +20,7 @@ import (
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/sortorder"
 	"sluice.io/sluice/worker/silver/admin"
+	"sluice.io/sluice/worker/silver/upkeep"
 )
 
 const inDays, byCustomer = "silver.partition.by=day(at)", "silver.sort.by=customer"
@@ -249,6 +250,31 @@ func TestSortRunsBesideOtherCommits(t *testing.T) {
 				}
 			}, inDays, byCustomer, "silver.json.nested=struct")
 		})
+	}
+}
+
+func TestSortLeavesNoCopyOfErasedRows(t *testing.T) {
+	t.Parallel()
+	for name, resume := range map[string]func(*sortedTable){
+		"the owner goes on":            func(s *sortedTable) { s.settle(time.Minute) },
+		"the owner has lost the table": func(s *sortedTable) { s.m.Discard() },
+	} {
+		withSortedTable(t, func(s *sortedTable) {
+			sent := s.send(100, day)
+			s.step(time.Minute)
+			s.erase(sent[7])
+
+			copies, err := upkeep.CopiedBefore(context.Background(), s.newest())
+			s.must(err)
+			if len(copies) != 1 {
+				s.t.Fatalf("an erasure finds %v, want the uncommitted file", copies)
+			}
+
+			resume(s)
+			if _, err := s.b.Stat(context.Background(), copies[0].Key); !errors.Is(err, store.ErrNotFound) {
+				s.t.Fatalf("%s, and %s is not deleted: %v", name, copies[0].Key, err)
+			}
+		}, inDays, byCustomer)
 	}
 }
 

@@ -2,13 +2,16 @@ package sorting
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math"
+	"path"
 
 	"sluice.io/sluice/connectors/columnar"
 	"sluice.io/sluice/connectors/columnar/parquet"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/delta/rows"
+	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/sortorder"
 	"sluice.io/sluice/worker/silver/internal/rowsort"
 	"sluice.io/sluice/worker/silver/table"
@@ -36,14 +39,26 @@ type Job struct {
 	// Attempt is part of the names of the files, so that a job never replaces those of an earlier one, whose commit may still arrive (D3).
 	Attempt int64
 
-	// Written has the new files once Run has succeeded.
+	// Written has the new files that are complete.
 	Written []upkeep.File
 }
 
-// Run writes the files. Those of a job that fails belong to no version, so vacuum deletes them.
+// Run writes the files.
 func (j *Job) Run(ctx context.Context) error {
 	for _, run := range j.Runs {
 		if err := j.sort(ctx, run); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Discard deletes the files that Run has written.
+func (j *Job) Discard(ctx context.Context) error {
+	t := j.Files.Snap.Table()
+	for _, f := range j.Written {
+		err := t.Bucket().Delete(ctx, path.Join(t.Path(), f.Add.Path))
+		if err != nil && !errors.Is(err, store.ErrNotFound) {
 			return err
 		}
 	}
