@@ -11,6 +11,10 @@ import (
 	peerv1 "sluice.io/sluice/proto/peer/v1"
 )
 
+// A task may fail because of its node, for example if only that node has wrong credentials. The leader finds that out with a *trial*: it
+// moves the task, and sees whether it works elsewhere. Package trials has the rules. This file gives it what the heartbeats have reported,
+// which the type pulses collects, and passes its verdict on to the placement of tasks and to the nodes.
+
 // runningTasks returns the tasks that should be running, with their statuses.
 func runningTasks(s *state.State, assignments []ownership.Assignment) []trials.Task {
 	running := map[string]bool{}
@@ -45,6 +49,8 @@ func (p *pulses) addTrials(in *placement.Input, tasks []trials.Task, now time.Ti
 	}
 
 	verdict := p.trials.Review(known)
+
+	// A bar keeps certain tasks from a node. A closed node gets no further tasks, and an evicted one also loses those that it has.
 	for seat, bar := range verdict.Bars {
 		in.Bars[seat] = max(in.Bars[seat], bar)
 	}

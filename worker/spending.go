@@ -10,6 +10,9 @@ import (
 	"sluice.io/sluice/worker/internal/source/round"
 )
 
+// commit.cost.limit applies to a whole sink, whose tasks may run on several nodes. So each of them regularly asks the others how many
+// commits and writes they have made for it, and gives the answers to its own account of that sink.
+
 // spendingEvery is how often the nodes of a sink with a commit.cost.limit exchange their counters, and how long each waits for the others.
 const spendingEvery = time.Second
 

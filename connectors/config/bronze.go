@@ -9,6 +9,10 @@ import (
 	"sluice.io/sluice/internal/lakenames"
 )
 
+// This file defines bronze.enabled, and says where a topic without bronze keeps what its bronze table would record. If the topic views has
+// only the table silver/views, for example, then that table's commits move the offsets, and a table without rows in its directory has the
+// topic's ID and gaps.
+
 // BronzeEnabledKey is the property that decides whether the records of a topic are stored in a bronze table.
 const BronzeEnabledKey = "bronze.enabled"
 

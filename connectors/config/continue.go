@@ -5,6 +5,9 @@ import (
 	"strings"
 )
 
+// This file defines and validates silver.continue. A sink *continues* a table by copying the files of another writer, such as Apache
+// Iceberg's sink, and then reading Kafka from the offsets at which that writer stopped.
+
 // ContinueKey names the table of another writer that a silver table continues.
 const ContinueKey = "silver.continue"
 

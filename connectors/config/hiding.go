@@ -12,6 +12,10 @@ import (
 	"sluice.io/sluice/internal/spelling"
 )
 
+// This file has the properties that keep values out of the tables. Each definition declares how it hides, so that other code can tell
+// whether a change reveals something: removing a name from a list of masks does, and so does adding one to a list of the only visible
+// columns. A *held* column is one whose values are kept out of silver until an operator decides about it.
+
 // The properties of a sink that list hidden columns, or the only visible ones.
 const (
 	MaskKey          = "silver.columns.mask"
@@ -68,7 +72,7 @@ func approvalDefs(add addFunc, out *defs) {
 
 	add(approval.ModeKey, String, Medium, nil, "New columns",
 		"review holds every column that is not approved, masked or excluded. allow holds none. By default, Sluice holds those that may be "+
-			"hidden columns under another name (docs/erasure.md).", optionalOneOf(modes...), modes...)
+			"hidden columns under another name (docs/hiding.md).", optionalOneOf(modes...), modes...)
 	out.needs(anyValue(directVersion))
 	out.hides(HidesByRule)
 	add(approval.ApprovedKey, List, Low, text(""), "Approved columns",
@@ -98,6 +102,8 @@ func (e *evaluation) parseHiding(s *Sink) {
 		return
 	}
 
+	// Bronze's list has the names in the record, and silver's those after the transforms. If one renames ssn to tax_id, silver must exclude
+	// that name.
 	var steps []fieldpath.Step
 	for _, t := range s.Transforms {
 		if t.Predicate == "" {

@@ -5,6 +5,10 @@ import (
 	"strings"
 )
 
+// Sluice runs a configuration of Apache Iceberg's sink by *translating* its properties into its own. This file decides about those that
+// have no translation. One that cannot matter here, such as the control topic, is ignored. One whose effect the user would miss, such as
+// another branch than main, is refused with a way out.
+
 // judge accepts or refuses a property that has no translation. known has those that have one.
 func (t *translation) judge(key string, known []string) {
 	value := t.take(key)
@@ -67,6 +71,8 @@ var (
 )
 
 // meantIcebergKey returns the property that an unknown one probably stands for, or "".
+//
+// Names count as equal if they differ only in separators and fillerWords, as iceberg.upsert and iceberg.tables.upsert-mode-enabled do.
 func meantIcebergKey(key string, known []string) string {
 	essence := func(name string) string { return fillerWords.Replace(keySeparators.Replace(strings.ToLower(name))) }
 	if i := slices.IndexFunc(known, func(k string) bool { return essence(k) == essence(key) }); i >= 0 {

@@ -12,6 +12,9 @@ import (
 	"sluice.io/sluice/internal/continued"
 )
 
+// A table that continues another writer's table inherits its partitions and generated columns, although the connector's properties do not
+// mention them. This file adds them to a copy of the parsed configuration. Partitions that the user has configured take precedence.
+
 // Inheriting returns the result of ForTopics with what the silver table at a path has taken over from the table that it continues.
 func (s *Sink) Inheriting(path string, in continued.Inherited) *Sink {
 	if in.IsZero() {

@@ -9,6 +9,9 @@ import (
 	"github.com/google/uuid"
 )
 
+// This file turns a Commit into *actions*, the lines of an entry in the Delta log. They depend on the commit's *base*, the version that it
+// is to follow, so they are built again if another writer commits first.
+
 // build returns the actions of the commit on its current base, after checking the rules of a commit.
 func (c *Commit) build(txnID string) (*Actions, error) {
 	if c.err != nil {
@@ -76,6 +79,8 @@ func (c *Commit) buildFiles(actions *Actions, now int64) {
 }
 
 // checkProgress returns an error unless each txn has the version that the commit expects. This is the comparison of D2.
+//
+// A txn is a writer's progress. A commit that moves an offset from 100 to 150 fails if its base has 120, since it would repeat 20 records.
 func (c *Commit) checkProgress(metadata *Metadata, protocol *Protocol) error {
 	if retention, ok := metadata.Configuration[PropTxnRetention]; ok && len(c.progress) > 0 {
 		return &UnsupportedError{

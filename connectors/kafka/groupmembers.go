@@ -8,6 +8,9 @@ import (
 	"github.com/IBM/sarama"
 )
 
+// Sluice does not join consumer groups. It inspects that of another writer before it continues that writer's table, to learn whether the
+// writer still runs, and where it has stopped.
+
 // GroupMembers returns the number of consumers in a group.
 func (c *Client) GroupMembers(ctx context.Context, group string) (int, error) {
 	members, err := askGroup(ctx, c, group, func(b *sarama.Broker) (int, error) {

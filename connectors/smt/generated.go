@@ -13,6 +13,10 @@ import (
 	"sluice.io/sluice/internal/timetext"
 )
 
+// Delta lets a table compute a column from another, as in day GENERATED ALWAYS AS (CAST(at AS DATE)). When Sluice continues such a table,
+// this file fills the column in new rows. It writes the time in a layout, and reads that text as the column's type: the layout 2006-01-02
+// gives the date, and 15 the hour as an integer.
+
 // timeColumn is a column that is derived from a time in the same row.
 type timeColumn struct {
 	name, source string

@@ -9,6 +9,9 @@ import (
 	"sluice.io/sluice/internal/generation"
 )
 
+// format.append.metadata adds parts of a record to its row. A rebuild from a table's own rows has no records, but each row still shows the
+// topic, partition, offset and time of its record. So those can become columns later, while the key and the headers cannot.
+
 const metadataKey = "format.append.metadata"
 
 // storedParts has the parts of a record that every row shows, with the types of their columns.

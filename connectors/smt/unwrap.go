@@ -10,6 +10,10 @@ import (
 	"sluice.io/sluice/connectors/schema"
 )
 
+// This file implements Debezium's transform ExtractNewRecordState. It replaces an *envelope*, such as
+// {"op":"u","before":…,"after":{"id":1},"source":…}, with the row {"id":1}. The transform's properties decide what becomes of deletes, and
+// which fields of the envelope are added: add.fields=op gives the row a column __op.
+
 // The properties of ExtractNewRecordState for deletes. Debezium 2.5 has replaced the last two with the first.
 const (
 	deleteModeKey       = "delete.tombstone.handling.mode"
@@ -170,7 +174,7 @@ func (u *unwrapper) open(c, _ *connectors.Change) (content, error) {
 	found := u.images(c, u.events.keyed)
 	isDelete := found.op == connectors.Delete
 	switch {
-	case isDelete && u.events.keyed && u.deletes.removes:
+	case isDelete && u.events.keyed && u.deletes.removes: // It stays a delete.
 	case isDelete && u.deletes.rewrites:
 		found.op = connectors.Update
 	case isDelete, found.op == connectors.Truncate && !u.deletes.removes && !(u.deletes.rewrites && u.marksDeletes):

@@ -6,6 +6,8 @@ import (
 	"sluice.io/sluice/internal/ownership"
 )
 
+// A *removal* keeps the configuration under which a sink last read some topics, until silver has all their records from bronze.
+
 // Older binaries skip the fields that carry removals. That does not breach D10, since nothing else in the state depends on them.
 
 // addRemoval keeps the present configuration for the topics that the next one does not read.

@@ -32,6 +32,7 @@ func AppendUnescaped(d []byte, raw string) (_ []byte, lossy bool) {
 			u := Hex4(raw[i+2 : i+6])
 			i += 6
 
+			// JSON writes a character above U+FFFF as two surrogates, such as \ud83d\ude00 for U+1F600.
 			if utf16.IsSurrogate(u) {
 				if i+6 <= len(raw) && raw[i] == '\\' && raw[i+1] == 'u' {
 					if p := utf16.DecodeRune(u, Hex4(raw[i+2:i+6])); p != utf8.RuneError {

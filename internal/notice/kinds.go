@@ -279,7 +279,7 @@ var kinds = []Kind{
 		"Retention has left out new events whose time is before 1981.",
 		"The suggested rebuild finishes."},
 	{"tombstones-ignored", Rows, ByRebuild,
-		"Under the Iceberg sink's class, a tombstone has an unsuitable key, several possible source tables, or a routed table of 0.6.",
+		"Under the Iceberg sink's class, a tombstone has an unsuitable key, or the source table of its row is ambiguous or unknown.",
 		"The table is rebuilt, or you dismiss it."},
 	{"topic-gone", Rows, Elsewhere,
 		"A Kafka topic that matches `topics.regex` was deleted, or Sluice has lost its permissions on it.",

@@ -2,6 +2,9 @@ package ownership
 
 import "slices"
 
+// When a topic is removed from a sink, bronze may have records that silver lacks. The cluster therefore keeps the former configuration,
+// under which a table task *finishes* the topic by merging those records.
+
 // Removal has the topics that one change of a configuration has removed, as long as their tables may lack records that were already read.
 // Its fields are shared and must not be changed.
 type Removal struct {

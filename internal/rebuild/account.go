@@ -7,6 +7,9 @@ import (
 	"time"
 )
 
+// An appended table may be the only copy of its events, so a rebuild must explain each row before it replaces the table. If 100 rows become
+// 92, for example, the account may say that 90 were copied, 10 were left out by the filter, and 2 were added from dead letters.
+
 // Account says what has become of the rows of an appended table in a rebuild.
 type Account struct {
 	// Before and After are the rows of the old and the new table, as their logs count them.

@@ -5,6 +5,8 @@ import (
 	"time"
 )
 
+// Some serializers write a time as its parts, such as [2026,3,14,9,26] or {"seconds":1773480360,"nanos":0}. This file reads those forms.
+
 // FromParts returns the time for a year, a month and a day, which may be followed by the hour and the minute, the second, and the
 // nanosecond. Jackson writes Java's LocalDate and LocalDateTime as such an array.
 func FromParts(parts []int) (time.Time, bool) {

@@ -10,6 +10,8 @@ import (
 	"sluice.io/sluice/connectors/schema"
 )
 
+// This file turns a *chunk*, the buffered rows of a topic's partitions on this node, into one Parquet file.
+
 var (
 	bronzeSchema  = Schema()
 	unkeyedSchema = schema.Schema{Fields: bronzeSchema.Fields[:colKeySchema]}

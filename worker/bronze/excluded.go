@@ -8,6 +8,10 @@ import (
 	"sluice.io/sluice/worker/commit"
 )
 
+// While bronze.columns.exclude lists a column, the records lose its values. If the operator later removes it from that list, the old rows
+// still lack them. This file then records a *gap*, a stretch of a partition whose data is incomplete, so that a notice reports it. All of
+// that is stored in txn actions of the bronze table, whose numbers a commit.Step can only raise. So a counter stands for yes and no.
+
 // gapExcluded is a field of the gap of an emptied column. It becomes odd when a partition stores a record from which Options.Excluded has
 // removed a value, and even when the column is stored again, which opens the gap.
 const gapExcluded = "gap1-excluded"

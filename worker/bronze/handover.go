@@ -9,6 +9,9 @@ import (
 	"sluice.io/sluice/worker/commit"
 )
 
+// A topic without bronze keeps its progress in an *offsets table*, which is like a bronze table without rows. When bronze.enabled changes,
+// this file copies the progress from one of the two to the other. It consists of *txns*, the named numbers that a Delta log stores.
+
 // opTakeOver is the operation of a commit that moves a table to the offsets that others have reached.
 const opTakeOver = "TAKE OVER OFFSETS"
 
@@ -32,7 +35,7 @@ func TakeOver(ctx context.Context, t *delta.Table, from *delta.Snapshot, topic s
 			if !exists {
 				stored = -1
 			}
-			rises := stored < x.Version && (!isID || !exists) // an id is no amount
+			rises := stored < x.Version && (!isID || !exists) // A larger ID is not a newer one.
 			if rises && (isProgress || isGeneration || isGapField(x.AppID, topic) || keeps(x.AppID)) {
 				steps = append(steps, commit.Step{App: x.AppID, From: stored, To: x.Version})
 			}

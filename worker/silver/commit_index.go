@@ -7,6 +7,10 @@ import (
 	"sluice.io/sluice/worker/silver/index"
 )
 
+// The key index says in which file and row each key is stored, and knows a file by a number, its *ordinal*. After a commit, this file
+// points the index to the merge's *winners*, the rows that it has written. A deleted key keeps a *tombstone*, so that an older event cannot
+// bring its row back (D5).
+
 // updateIndex updates the index after this merge's commit (D8). reread reports whether the rewritten files are still missing
 // from the index, so that syncIndex must read them.
 func (a *mergeAttempt) updateIndex(snap *delta.Snapshot, pending *draft.Draft) (reread bool) {
@@ -61,6 +65,8 @@ func (a *mergeAttempt) indexNewRows(pending *draft.Draft) {
 			}
 
 			winner := &a.Winners[pending.At(from+int(row))]
+
+			// A history table also writes versions that have ended. Those are kept apart from the key's current row.
 			if winner.Life != nil && winner.Life.Ended {
 				m.Ended.Add(winner.Hash, index.SpotAt(winner.Stamp, ordinal, row))
 			} else {

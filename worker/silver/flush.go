@@ -8,6 +8,9 @@ import (
 	"sluice.io/sluice/connectors/delta"
 )
 
+// A merge that changes no row usually makes no commit, and keeps its progress in memory. That is safe, since the same batches are merged
+// again after a crash. This file commits such progress later, for example when the table is idle.
+
 // Flush commits any progress and state that exist only in memory.
 func (m *Merger) Flush(ctx context.Context) error { return m.flush(ctx, &Result{}) }
 

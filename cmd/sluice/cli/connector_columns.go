@@ -17,6 +17,10 @@ import (
 	"sluice.io/sluice/internal/spelling"
 )
 
+// This file implements sluice connector columns. A sink *holds* a column that may show hidden data, or that awaits a review: it keeps the
+// values out of silver until an operator decides. Each decision, such as an approval or a mask, is an entry in a list among the sink's
+// properties, so the command only checks the names and patches the configuration.
+
 // columnDecisions are the flags of sluice connector columns.
 type columnDecisions struct {
 	approve, mask, extend, lift []string
@@ -149,6 +153,8 @@ var erasureID = regexp.MustCompile(`^\d{8}-\d{6}-`)
 func (d columnDecisions) validate(columns []restapi.Column) error {
 	for _, path := range d.mask {
 		isPresent := slices.ContainsFunc(columns, func(c restapi.Column) bool { return spelling.Touches([]string{path}, c.Name) })
+
+		// Unlike --approve, --mask takes no pattern. shop.users.phone would be read as a member of a column named shop.
 		hasTopic := slices.ContainsFunc(columns, func(c restapi.Column) bool { return strings.HasPrefix(path, c.Topic+".") })
 		if !isPresent && (hasTopic || strings.Contains(path, "*")) {
 			return fmt.Errorf("--mask %s would mask nothing: give the name of the column, without a topic or *", path)
@@ -199,6 +205,8 @@ func (d columnDecisions) warnings(columns []restapi.Column) (warnings []string) 
 }
 
 // repeatedApprovals returns a warning for each column that is held although a sink's properties approve it, and is only approved again.
+//
+// Such a column may have received hidden values since its approval. Only a pattern with approval.MovedSuffix releases it.
 func (d columnDecisions) repeatedApprovals(columns []restapi.Column, props map[string]string) (warnings []string) {
 	before := approval.Read(props)
 	for _, c := range columns {

@@ -10,11 +10,15 @@ import (
 	"sluice.io/sluice/internal/restapi"
 )
 
+// This file prepares the warnings that the command line prints about a connector's configuration.
+
 // aboutIgnored matches a warning that a property is ignored. Its groups are the property and the rest of the sentence.
 var aboutIgnored = regexp.MustCompile(`^(\S+) ((?:is ignored|has no effect|is not a key of)\b.*)$`)
 
 // joinIgnored joins the warnings about properties that are ignored for the same reason, in the place of the first. A node sends one for
 // each property, so that the console can show it beside that.
+//
+// For example, "a has no effect" and "b has no effect" become "each of a, b has no effect".
 func joinIgnored(warnings []string) (lines []string) {
 	properties := map[string][]string{} // by the rest of the sentence
 	for _, warning := range warnings {

@@ -19,6 +19,9 @@ import (
 	"sluice.io/sluice/worker/silver"
 )
 
+// This file is the part of sluice table verify for topics without bronze. Every offset below the table's progress should have a row or a
+// dead letter. Some have neither for a good reason, such as a filter, so the report names that reason instead of calling them lost.
+
 // verifyRows compares the rows of a silver table without bronze with its progress.
 func (a *app) verifyRows(ctx context.Context, target string, s *delta.Snapshot,
 	progress func(done, total int64)) ([]*verify.Partition, error) {
@@ -33,7 +36,7 @@ func (a *app) verifyRows(ctx context.Context, target string, s *delta.Snapshot,
 	}
 
 	table := verify.Appended{Table: s, Splits: func(topic string) bool { return cfg != nil && cfg.For(topic).SplitsRecords() }}
-	if err := findBeside(ctx, target, cfg, &table); err != nil {
+	if err := addLettersAndGenerations(ctx, target, cfg, &table); err != nil {
 		return nil, err
 	}
 
@@ -44,8 +47,8 @@ func (a *app) verifyRows(ctx context.Context, target string, s *delta.Snapshot,
 	return report, err
 }
 
-// findBeside adds the dead letters and the generations of a table, which other tables of its lake have. cfg may be nil.
-func findBeside(ctx context.Context, target string, cfg *config.Sink, table *verify.Appended) error {
+// addLettersAndGenerations adds the dead letters and the generations of a table, which other tables of its lake have. cfg may be nil.
+func addLettersAndGenerations(ctx context.Context, target string, cfg *config.Sink, table *verify.Appended) error {
 	_, path, lake, err := openLake(ctx, target)
 	if err != nil {
 		return err
@@ -76,6 +79,9 @@ func findBeside(ctx context.Context, target string, cfg *config.Sink, table *ver
 }
 
 // openNearest returns the table with a name in a directory or in the nearest one above it, or nil.
+//
+// The user gives only the URL of a table, so the root of its lake is unknown. For lake/silver/views, it tries that directory, then
+// lake/silver, then lake.
 func openNearest(ctx context.Context, lake store.Bucket, dir, name string) (*delta.Snapshot, error) {
 	for ; ; dir = pathpkg.Dir(dir) {
 		t, err := delta.Open(ctx, lake, pathpkg.Join(dir, name))

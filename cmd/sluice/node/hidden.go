@@ -14,6 +14,9 @@ import (
 	"sluice.io/sluice/internal/restapi"
 )
 
+// This file has the node's part in hiding data. Bronze stores the values that silver masks, so the setting catalog.bronze=false keeps
+// bronze tables out of the catalogs.
+
 var _ api.ColumnLister = lakePort{}
 
 // ListColumns implements api.ColumnLister.
@@ -21,8 +24,8 @@ func (l lakePort) ListColumns(ctx context.Context, c ownership.Connector) ([]res
 	return l.Columns(ctx, formats.Default(), c)
 }
 
-// staysOutOfCatalogs reports whether catalog.bronze=false concerns a table of the node's lake. The name tells for the dead letters, and
-// for the tables of deleted connectors.
+// staysOutOfCatalogs reports whether catalog.bronze=false concerns a table of the node's lake. Dead letters and the tables of deleted
+// connectors have no writer in the graph, so their namespace decides.
 func (n *Node) staysOutOfCatalogs(graph *lineage.Graph, path string, name lakenames.Name) bool {
 	if !n.o.Settings.HidesBronze {
 		return false

@@ -7,6 +7,9 @@ import (
 	"sluice.io/sluice/connectors/cdc/internal/typed"
 )
 
+// Kafka Connect's JSON converter can repeat the whole schema in every record, as in {"schema":{…},"payload":{…}}. The decoder compiles each
+// schema once, and recognizes it in later records by comparing the text, without parsing it.
+
 // compiledSchema is an embedded schema: its exact text and the types compiled from it.
 type compiledSchema struct {
 	text          string

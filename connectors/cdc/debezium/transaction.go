@@ -7,8 +7,12 @@ import (
 	"sluice.io/sluice/connectors/cdc/internal/js"
 )
 
+// With provide.transaction.metadata, Debezium adds a block such as {"id":"571:53195832","total_order":2,"data_collection_order":1} to each
+// event. The two numbers are the event's place in its transaction, and among the transaction's events for the same table.
+
 // transaction parses the transaction block.
 func (d *Decoder) transaction(text string, e engine) (*connectors.Tx, error) {
+	// One allocation serves many events. A full slice is replaced instead of reused, since earlier changes point into it.
 	if len(d.transactions) == cap(d.transactions) {
 		d.transactions = make([]connectors.Tx, 0, 64)
 	}
@@ -35,13 +39,13 @@ func (d *Decoder) transaction(text string, e engine) (*connectors.Tx, error) {
 		v, ok := text[at:i], true
 		if v != "null" {
 			switch id {
-			case 1:
+			case 1: // id
 				if v[0] == '"' {
 					tx.ID, _, _ = d.reader.Str(v, 0)
 				}
-			case 2:
+			case 2: // total_order
 				tx.TotalOrder, ok = integer(v)
-			case 3:
+			case 3: // data_collection_order
 				tx.CollectionOrder, ok = integer(v)
 			}
 		}

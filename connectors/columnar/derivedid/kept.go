@@ -8,6 +8,9 @@ import (
 	"sluice.io/sluice/connectors/schema"
 )
 
+// A field's derived ID is a hash of its parent's ID, its type and its name. But a table that continues an Iceberg table has files with the
+// IDs that the old writer chose, such as 1, 2 and 3. This file records those in a table property, so that old and new files agree.
+
 // keptProperty holds the IDs that another writer has assigned, which take the place of the hashes. It is a JSON object whose names are the
 // inputs of the hash, as in {"0/long/id":1}. So a field whose type changes in a way that Iceberg forbids still gets a new ID.
 const keptProperty = "sluice.continue.field-ids"
@@ -39,6 +42,7 @@ func NumberFor(properties map[string]string, s schema.Schema) (schema.Schema, er
 // keptIDs is the value of keptProperty.
 type keptIDs map[string]int
 
+// identity returns the input of the hash for a field. parent is 0 for a column.
 func identity(parent int, name string, t schema.Type) string {
 	return fmt.Sprintf("%d/%s/%s", parent, family(t), name)
 }

@@ -6,6 +6,10 @@ import (
 	"strings"
 )
 
+// An *envelope* is a change event that contains the row, beside the operation and the source. A *wrapper* is the object
+// {"schema":…,"payload":…} in which Kafka Connect's JSON converter may put any value. This file finds out from a configuration which of
+// them it expects.
+
 var (
 	// fieldProperty matches the properties that name existing fields of an event. Masks and exclusions are not among them, since they
 	// apply both outside and inside a payload.
@@ -36,6 +40,8 @@ func EnvelopeFormat(class string) string {
 
 // NeedsPayloads reports whether a configuration can only work if a value with the members schema and payload is replaced with its payload.
 // That is so if a transform expects a change event, or if the properties name fields and none of them is schema or payload.
+//
+// For example, silver.keys=id can only mean a field within the payload, while silver.keys=payload.id expects the wrapper to stay.
 func NeedsPayloads(config map[string]string) bool {
 	classes := transformsOf(config)
 	for _, class := range classes {

@@ -27,7 +27,7 @@ func TestARefusedTransactionIsRepeatedWithoutAnyOfItsLocations(t *testing.T) {
 
 	var sent []string
 	changes := []Change{{Updates: []object{{"action": "set-location"}, {"action": "a"}}}, {Updates: []object{{"action": "b"}}}}
-	err := commitWherever(changes, func(all []Change) error {
+	err := commitOrStay(changes, func(all []Change) error {
 		sent = append(sent, fmt.Sprint(all[0].Updates, all[1].Updates))
 		return ErrChanged
 	})

@@ -336,7 +336,7 @@ func parentOf(location string) string { return location[:max(0, strings.LastInde
 
 // Commit implements Iceberg.
 func (r *restCatalog) Commit(ctx context.Context, c Change) error {
-	err := commitWherever([]Change{c}, func(changes []Change) error {
+	err := commitOrStay([]Change{c}, func(changes []Change) error {
 		return r.callTables(ctx, http.MethodPost, c.Name.Namespace, c.Name.Name, changes[0], nil)
 	})
 	if err != nil {
@@ -355,7 +355,7 @@ func (r *restCatalog) CommitAll(ctx context.Context, changes []Change) error {
 		return ErrNoTransactions
 	}
 
-	err = commitWherever(changes, func(changes []Change) error {
+	err = commitOrStay(changes, func(changes []Change) error {
 		return r.auth.call(ctx, http.MethodPost, to.base+"/transactions/commit", object{"table-changes": changes}, nil)
 	})
 	unsupported := []int{http.StatusNotFound, http.StatusMethodNotAllowed, http.StatusNotAcceptable, http.StatusNotImplemented}

@@ -10,6 +10,9 @@ import (
 	"sluice.io/sluice/internal/lakenames"
 )
 
+// A REST catalog writes a table's metadata files into that table's *location*. Catalogs such as Polaris and Lakekeeper restrict locations
+// in different ways, and this file chooses one that they accept.
+
 // place returns the location of a new table, or "" if the catalog chooses it. own is the table's location in the lake's directory for
 // catalogs, and exists reports whether the namespace is known to exist.
 //
@@ -74,8 +77,8 @@ func RefusesProperty(err error) bool {
 	return Refuses(err) && statusOf(err) != http.StatusNotFound
 }
 
-// commitWherever sends some changes. If that is refused, it sends them without their new locations, since Lakekeeper never moves a table.
-func commitWherever(changes []Change, send func([]Change) error) error {
+// commitOrStay sends some changes. If that is refused, it sends them without their new locations, since Lakekeeper never moves a table.
+func commitOrStay(changes []Change, send func([]Change) error) error {
 	err := send(changes)
 	if !Refuses(err) {
 		return err

@@ -16,6 +16,10 @@ import (
 	"sluice.io/sluice/internal/awsid"
 )
 
+// A catalog *vends* credentials if it gives an engine a temporary key for the files of the table that it loads. That key covers the table's
+// location, but Sluice's data files are elsewhere, in the directory of the Delta table. This file finds out whether a catalog vends, and
+// tries its key as an engine would.
+
 // DataPathProperty names the directory of a table's data files. Catalogs include it in the credentials that they vend to engines.
 const DataPathProperty = "write.data.path"
 

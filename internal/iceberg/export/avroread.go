@@ -6,6 +6,9 @@ import (
 	"sluice.io/sluice/internal/iceberg/avroread"
 )
 
+// This file walks through the Avro records of manifests that Sluice has written earlier. It finds the bytes of fields without decoding
+// them, so that they can be copied into a new manifest.
+
 var errDamaged = errors.New("the manifest is damaged")
 
 // avroField is a field of a record in an Avro schema.
@@ -31,6 +34,7 @@ func skipFields(r *avroread.Reader, fields []avroField) []byte {
 	return start[:len(start)-len(r.Rest())]
 }
 
+// skip skips one value. typ is its Avro type as decoded JSON: a list for a union such as ["null","long"], an object, or a name.
 func skip(r *avroread.Reader, typ any) {
 	switch t := typ.(type) {
 	case []any:

@@ -5,6 +5,9 @@ import (
 	"slices"
 )
 
+// Iceberg finds the columns of a file by their field IDs. For files without IDs, a table has a *name mapping*, such as
+// [{"field-id":1,"names":["id"]}]. This file keeps that of the old writer when Sluice continues its table.
+
 // keepOldNames puts the old writer's name mapping before Sluice's, since its snapshots may have files without field IDs. Sluice's own files
 // have IDs, and it copies one without them only if both mappings agree on it.
 func (a *attempt) keepOldNames() {
@@ -24,6 +27,8 @@ func (a *attempt) keepOldNames() {
 }
 
 // mergeMappings adds the names of a second mapping to the first, except those that it already has for any field.
+//
+// If the first maps the name zip to field 3, and the second to field 9, it stays with field 3, which the old files mean by it.
 func mergeMappings(first, second []mapped) []mapped {
 	isTaken := func(name string) bool {
 		return slices.ContainsFunc(first, func(m mapped) bool { return slices.Contains(m.Names, name) })

@@ -8,6 +8,9 @@ import (
 	"sluice.io/sluice/internal/iceberg/avroread"
 )
 
+// Iceberg's manifests and the control events of its sink are Avro, with schemas that differ between writers and versions. So this file
+// decodes any schema into generic records, whose fields are then looked up by name.
+
 // maxDepth limits the nesting of values, which a recursive schema leaves open.
 const maxDepth = 32
 
@@ -86,7 +89,7 @@ func (d *decoder) value(typ any, depth int) any {
 		return d.primitive(t, depth)
 	case map[string]any:
 		return d.complex(t, depth)
-	case []any:
+	case []any: // A union, such as ["null","long"], begins with the index of its branch.
 		if branch := d.Long(); branch >= 0 && branch < int64(len(t)) {
 			return d.value(t[branch], depth+1)
 		}

@@ -14,6 +14,11 @@ import (
 	"sluice.io/sluice/connectors/smt"
 )
 
+// This file decides whether a data file of an Iceberg table can be copied into a Delta table as it is. If the column zip was renamed to
+// code, for example, Iceberg still finds it in old files by its field ID, but Delta would read NULL. Such a file is read here as Iceberg
+// reads it, and written again. A *part* is a column or anything nested in it, and a *constant* is a value that all rows of a file have by
+// their partition.
+
 const mappingProperty = "schema.name-mapping.default"
 
 // mappedField is an entry of the name mapping, by which Iceberg finds the columns of files without field IDs.

@@ -15,6 +15,10 @@ import (
 	"sluice.io/sluice/internal/ownership"
 )
 
+// The leader normally publishes in all Iceberg catalogs. If it cannot reach one that another node can, for example because of a firewall,
+// it makes that node its *delegate* there. It finds one with a *probe*, which tries to load a table, and then keeps sending it a *grant*. A
+// grant expires before the leader takes the catalog back, so that both do not publish at once.
+
 const (
 	// grantLasts is how long a node goes on publishing without a word from the leader. The leader waits longer before it takes over.
 	grantLasts    = 10 * time.Second

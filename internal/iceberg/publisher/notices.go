@@ -14,6 +14,9 @@ import (
 	"sluice.io/sluice/internal/notice"
 )
 
+// This file turns the problems of publishing into notices, which tell the operator what is wrong and how to repair it. A table's *entry* is
+// its Iceberg table in the user's catalog, and a *destination* is a catalog together with the lake whose tables go there.
+
 const (
 	incompleteKind   = "catalog-incomplete"
 	shortHistoryKind = "catalog-history-short"
@@ -225,6 +228,9 @@ func troubleOf(failed, all []Problem) Trouble {
 }
 
 // takeoverCode returns Python that hands over all entries of a catalog that belong to an earlier address of the lake.
+//
+// An entry records the URL of its Delta table, so that a copy of a lake does not overwrite the entries of the original. Only the operator
+// knows whether the lake has moved or was copied.
 func takeoverCode(d Destination, problems []Problem) string {
 	var copies, lost, lines []string
 	var root string

@@ -6,6 +6,9 @@ import (
 	"slices"
 )
 
+// This file has the rule that puts blank lines between the steps of a function. It rates the boundary between each two statements, and
+// splits at the strongest. A comment usually begins a step, for example, while the check of an error never leaves its call.
+
 // A paragraph is a run of statements without a blank line between them. The longer it is, the less evidence is needed to split it.
 const (
 	// shortParagraph is the number of lines up to which a paragraph is never split.

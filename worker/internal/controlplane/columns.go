@@ -26,6 +26,10 @@ import (
 	"sluice.io/sluice/worker/silver"
 )
 
+// This file answers sluice connector columns. No single place knows all columns of a topic, since a hidden one may reach neither silver nor
+// bronze. So it collects the names from each stage, and then says for each what is stored. A *held* column awaits an operator's decision,
+// and with columns.new=review, that is every column which no property names.
+
 // Columns returns what a sink does with each column of its topics, or what the sinks of a source do with its columns. It knows those of
 // the silver tables and of the newest bronze records, and those that are held or that Sluice's sources leave out.
 func (cs *Connectors) Columns(ctx context.Context, formats *cdc.Registry, c ownership.Connector) ([]restapi.Column, error) {
@@ -252,6 +256,7 @@ var inSilver = map[hiding.Cover]string{
 	hiding.Omitted:  "excluded",
 }
 
+// describe returns what becomes of a column. The earliest stage that stops it decides: the source, then bronze, then silver.
 func (l *columnList) describe(name string) restapi.Column {
 	if i := slices.IndexFunc(l.leftOut, func(c restapi.Column) bool { return c.Name == name }); i >= 0 {
 		return l.leftOut[i]

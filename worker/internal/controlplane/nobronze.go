@@ -15,6 +15,9 @@ import (
 	"sluice.io/sluice/worker/internal/sink/layout"
 )
 
+// The lineage graph shows which tables a connector writes now. For a sink with bronze.enabled=false, listing and dropping tables must know
+// two more things: the bronze table that it may have had before, and the silver tables that its offsets table has recorded.
+
 // directTopic is a topic that a sink reads with bronze.enabled=false.
 type directTopic struct {
 	name string

@@ -12,6 +12,9 @@ import (
 	"sluice.io/sluice/connectors/store"
 )
 
+// The old entries of a Delta log have the smallest and largest values of files, which may be erased ones. So an erasure *cuts* the log: it
+// deletes all entries before a checkpoint.
+
 // Cutting a log frees its version numbers, so a commit that was under way can still be stored before its beginning, with erased values in
 // its statistics. A writer that learns of this deletes the commit. One that has died or given up on its request cannot, so the Eraser
 // looks again after 2 s, 4 s, 8 s and so on.

@@ -15,6 +15,9 @@ import (
 	"sluice.io/sluice/worker/internal/privacy/hiding"
 )
 
+// A table's *ancestry* has the names that it and its columns have had before. Some are facts from the database's catalog, and others are
+// *guesses*, as when email vanishes and mail appears.
+
 // A doubt about a column does not stop its table. If the column may be one that the source excludes, or that was erased, the source leaves
 // it out, and copies the table again once the sinks have approved it. If a sink hides it in a table that this one resembles, the records
 // ask that sink to hold it (hiding.HeaderHeld). Until all nodes are upgraded, and if the column is part of the key, the table waits.

@@ -8,6 +8,10 @@ import (
 	"sluice.io/sluice/worker/silver/internal/nestedjson"
 )
 
+// This file finds the changes of the schema that a row needs, and applies them. A row's *shape* is its list of names, with their types
+// unless it is *untyped*, as plain JSON is. A *plan* maps a shape to the table's columns, and is cached until they change. So a typed shape
+// is examined only once, while each untyped row is checked for values that its plan does not expect, such as 1.5 in a column of integers.
+
 // need is one schema change that a row requires.
 type need struct {
 	col  int // -1: a new column
@@ -111,6 +115,8 @@ func unavailableText(v *connectors.Value) bool {
 	return v.State == connectors.Unavailable && v.Kind == schema.String
 }
 
+// needs returns the changes that a row requires, or the reason why the policy rejects it. It applies none, so a rejected row leaves no
+// trace in the schema.
 func (c *Columns) needs(row connectors.Row, key bool) (out []need, reason string) {
 	room := c.Room()
 	for i, name := range row.Shape.Names {
@@ -237,6 +243,7 @@ func (c *Columns) unify(col *Column, want schema.Type) (schema.Type, Change) {
 	return Unify(col.Type, want)
 }
 
+// apply makes some changes. It notes in Widened the old types of the columns whose stored files are affected.
 func (c *Columns) apply(needs []need) {
 	for _, n := range needs {
 		c.Gen++

@@ -7,6 +7,10 @@ import (
 	"sluice.io/sluice/worker/silver/state"
 )
 
+// A *hold* keeps a column out of a table until an operator has decided. The table's state stores the holds, and the configuration has the
+// decisions. A stored hold whose column has since been approved or masked is *released*: the table then needs a rebuild, which fills in the
+// values from bronze.
+
 // KindHeld is the kind of the notice about held columns.
 const KindHeld = "column-held"
 

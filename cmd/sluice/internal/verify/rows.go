@@ -16,6 +16,9 @@ import (
 	"sluice.io/sluice/worker/silver/record"
 )
 
+// Without bronze, a table shows its records only in the column _event_id, which has the topic, the partition and the offset. This file
+// collects those offsets to find the missing and the doubled ones.
+
 // Appended is a silver table that is written without bronze.
 type Appended struct {
 	Table *delta.Snapshot
@@ -45,6 +48,8 @@ func (a *Appended) Offsets(ctx context.Context, progress func(done, total int64)
 			set := sets.of(topic, partition)
 			explained := set.explain(a.letters[partitionKey{topic, partition}], next)
 			p := set.report(next)
+
+			// A continued table has its first records from another writer, whose rows show no offsets.
 			if origin != nil && origin.Topics[topic].Offsets[partition] > 0 {
 				p.Start = origin.Topics[topic].Offsets[partition]
 				p.beginAt(p.Start)

@@ -7,6 +7,8 @@ import (
 	"sluice.io/sluice/connectors/store"
 )
 
+// This file wraps a lake so that the Monitor sees each write and its outcome. Reads, listings and deletes pass unobserved.
+
 // Opener opens a lake by its URL.
 type Opener = func(ctx context.Context, url string) (store.Bucket, error)
 

@@ -10,6 +10,9 @@ import (
 	"sluice.io/sluice/worker/internal/sink/continuation"
 )
 
+// This file has the checks for a sink that continues another writer's table (silver.continue). The *switch* is the point in each partition
+// at which that writer stopped and Sluice began. Package continuation does the work.
+
 // Check implements class.Checker.
 func (s *connector) Check(ctx context.Context, n class.Node) []config.Problem {
 	problems := s.checkTables(ctx, n)
@@ -58,6 +61,8 @@ func (s *connector) checkContinuations(ctx context.Context, n class.Node) (probl
 
 // keepAfterSwitch refuses offsets of a topic that lie before those at which its table has continued another. An offset that is removed
 // goes back only that far.
+//
+// If the old writer stopped at offset 500, a reset to 400 would store 100 records again, since its rows do not show their offsets.
 func (s *connector) keepAfterSwitch(ctx context.Context, n class.Node, offsets []class.Offset) error {
 	topic := offsets[0].Topic
 	if !s.For(topic).Appends() { // The table counts, since silver.continue may have been removed.

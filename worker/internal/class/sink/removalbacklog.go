@@ -12,6 +12,9 @@ import (
 	"sluice.io/sluice/worker/internal/sink/layout"
 )
 
+// When a topic is removed from a sink, its records in bronze are still merged. This file finds out whether any remain: if bronze has a
+// partition up to offset 120 and silver up to 100, for example, the topic needs a table task for a while longer.
+
 // backlog is what silver lacks of a removed topic's records in bronze.
 type backlog struct {
 	tables     []string

@@ -12,6 +12,9 @@ import (
 	"sluice.io/sluice/worker/internal/taskkit/rebuildlog"
 )
 
+// A change of properties can delete rows without shortening silver.retention.ms. Retention follows the partition's time column by default,
+// so month(signup) makes a row of today expire if its user signed up long ago. This file words the warnings about such changes.
+
 // countExpiringTimeout limits how long the validation of a configuration counts the rows of a topic that would expire.
 const countExpiringTimeout = 2 * time.Second
 

@@ -14,6 +14,10 @@ import (
 	"sluice.io/sluice/internal/spelling"
 )
 
+// A silver table *holds* a column for one of two reasons. Under *review* (columns.new=review), it holds every column that no property
+// names. And it holds one that may have hidden values, such as mail when the masked column email has just vanished. This file says which
+// holds are in force, and words the advice about them. A column's *siblings* are all names in its row.
+
 // Hold is a column that a silver table leaves out until an operator has decided. Bronze keeps its values.
 type Hold struct {
 	Column string `json:"column"`
@@ -32,6 +36,8 @@ type Hold struct {
 }
 
 // Keeps reports whether a sink's configuration leaves a hold in force.
+//
+// A hold for the path user.phone ends when the column user is approved, or when that path is masked or excluded.
 func Keeps(sink *config.Sink, h Hold) bool {
 	p := PolicyOf(sink, h.Topic)
 	switch {

@@ -223,6 +223,8 @@ func (p Policy) HidesMore(other Policy) bool {
 
 // Exposed returns a Hold, without a reason, for each column in which p would show values that a former policy has hidden. m says what
 // became of the former columns. Those of the key are always stored, so leaving them out does not count.
+//
+// If user.phone is masked and the column user becomes customer, for example, the result holds customer for the path customer.phone.
 func (p Policy) Exposed(former Policy, m succession.Mapping, key []string) (holds []Hold) {
 	for _, s := range m {
 		masked := inside(former.masked, s.Old)

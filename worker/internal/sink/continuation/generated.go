@@ -12,6 +12,9 @@ import (
 	"sluice.io/sluice/internal/continued"
 )
 
+// A Delta table may have *generated columns*, whose values a SQL expression computes, and every writer must fill them. This file recognizes
+// the usual expressions for parts of a time, and turns each into a layout of package time: date_format(at, 'yyyy-MM') becomes 2006-01.
+
 const generationKey = "delta.generationExpression"
 
 // These match the forms of Spark's and delta-rs's date expressions. The column is their group column, and the unit or pattern is unit.
@@ -23,6 +26,7 @@ var (
 	formatForms = forms(`date_format \( COLUMN , UNIT \)`)
 )
 
+// forms compiles patterns in which a space stands for any white space, COLUMN for a name, and UNIT for a quoted text.
 func forms(patterns ...string) (compiled []*regexp.Regexp) {
 	expand := strings.NewReplacer(" ", `\s*`, "COLUMN", "(?P<column>\\w+|`[^`]+`|\"[^\"]+\")", "UNIT", `['"](?P<unit>[^'"]+)['"]`)
 	for _, pattern := range patterns {

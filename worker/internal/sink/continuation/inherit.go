@@ -13,6 +13,9 @@ import (
 	"sluice.io/sluice/worker/internal/sink/layout"
 )
 
+// A continued table keeps the partitions and generated columns of the old one, and records them in a table property. Each task adds them to
+// its configuration when it starts, so they apply even after the user has removed silver.continue.
+
 // Inherit returns the result of ForTopics with the partitions and generated columns that the silver table at a path has from the table
 // that it continues. s is a version of that silver table, or of its rebuild.
 func Inherit(cfg *config.Sink, path string, s *delta.Snapshot) *config.Sink {

@@ -15,6 +15,9 @@ import (
 	"sluice.io/sluice/internal/continued"
 )
 
+// The metadata of an old table names its files by Hadoop's URLs, such as s3a://warehouse/db/t/data/0.parquet, and they may be in other
+// buckets than the lake. This file opens those buckets, unless the node's settings forbid them.
+
 // openStores reads the old tables' files by their URLs, with the node's identity. It is safe for concurrent use.
 type openStores struct {
 	lakeURL  string

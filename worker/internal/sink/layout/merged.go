@@ -10,6 +10,10 @@ import (
 	silverprogress "sluice.io/sluice/worker/silver/progress"
 )
 
+// This file says how much of a topic's bronze table silver has merged, which decides, for example, what bronze may expire. Silver stores
+// its progress as a version of that bronze table, its *feed*, so the offsets are looked up at that version. No offsets means that all
+// records are still needed.
+
 // MergedOffsets returns the offsets below which silver does not need the topic's records in the bronze table feed any more.
 func (t Topic) MergedOffsets(ctx context.Context, feed *delta.Snapshot) (map[int32]int64, error) {
 	if t.Path() == "" {
@@ -26,6 +30,8 @@ func (t Topic) MergedOffsets(ctx context.Context, feed *delta.Snapshot) (map[int
 	}
 
 	merged := min(done.At(path), feed.Version)
+
+	// After a reset of the offsets, a later version may have lower offsets than the merged one, and silver lacks those records.
 	isRefetched, err := bronze.RefetchedAfter(ctx, feed, merged)
 	if err != nil {
 		return nil, err

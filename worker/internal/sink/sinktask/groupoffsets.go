@@ -18,12 +18,12 @@ import (
 // Only the owner of a partition writes its offset. A node that has lost Kafka at offset 100 would otherwise write 100 when it returns,
 // although its successor has reached 4,000 in the meantime.
 type groupOffsets struct {
-	log  *slog.Logger
-	mu   sync.Mutex
-	due  map[consumerGroup]map[string]map[int32]int64
-	poke chan struct{}
-	busy chan struct{} // held during a write, so that a flush waits for it
-	said map[consumerGroup]time.Time
+	log      *slog.Logger
+	mu       sync.Mutex
+	due      map[consumerGroup]map[string]map[int32]int64 // the pending offsets, by topic and partition
+	wakeUp   chan struct{}
+	busy     chan struct{} // held during a write, so that a flush waits for it
+	loggedAt map[consumerGroup]time.Time
 
 	owners map[groupPartition]int // the number of runs that read each partition
 	// writing has the offsets of the write that is in progress, if any, and cancelWrite ends it.
@@ -51,11 +51,11 @@ const groupCommitRetry = 30 * time.Second
 
 func newGroupOffsets(log *slog.Logger) *groupOffsets {
 	return &groupOffsets{
-		log:  log,
-		due:  map[consumerGroup]map[string]map[int32]int64{},
-		poke: make(chan struct{}, 1),
-		busy: make(chan struct{}, 1),
-		said: map[consumerGroup]time.Time{},
+		log:      log,
+		due:      map[consumerGroup]map[string]map[int32]int64{},
+		wakeUp:   make(chan struct{}, 1),
+		busy:     make(chan struct{}, 1),
+		loggedAt: map[consumerGroup]time.Time{},
 
 		owners: map[groupPartition]int{},
 	}
@@ -97,11 +97,11 @@ func (g *groupOffsets) disown(k consumerGroup, topic string, partitions []int32)
 		}
 	}
 
-	delete(g.said, k)
+	delete(g.loggedAt, k)
 	g.dropUnowned(k)
 }
 
-// dropUnowned drops the pending offsets of the partitions that no run reads. The caller holds m.mu.
+// dropUnowned drops the pending offsets of the partitions that no run reads. The caller holds g.mu.
 func (g *groupOffsets) dropUnowned(k consumerGroup) {
 	for topic, offsets := range g.due[k] {
 		maps.DeleteFunc(offsets, func(partition int32, _ int64) bool { return g.owners[groupPartition{k, topic, partition}] == 0 })
@@ -137,7 +137,7 @@ func (g *groupOffsets) Set(c *kafka.Client, group, topic string, next map[int32]
 
 func (g *groupOffsets) wake() {
 	select {
-	case g.poke <- struct{}{}:
+	case g.wakeUp <- struct{}{}:
 	default:
 	}
 }
@@ -145,7 +145,7 @@ func (g *groupOffsets) wake() {
 func (g *groupOffsets) run(ctx context.Context) {
 	for {
 		select {
-		case <-g.poke:
+		case <-g.wakeUp:
 		case <-time.After(groupCommitRetry):
 		case <-ctx.Done():
 			last, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
@@ -203,7 +203,7 @@ func (g *groupOffsets) write(ctx context.Context, only *kafka.Client) {
 		g.restore(k, next)
 		if ctx.Err() != nil {
 			g.wake()
-		} else if g.say(k) {
+		} else if g.mayLog(k) {
 			g.log.Info("consumer group offsets were not updated; they are informational only, because the tables store the progress",
 				"group", k.group, "error", err)
 		}
@@ -264,13 +264,13 @@ func (g *groupOffsets) betweenWrites(ctx context.Context, do func(context.Contex
 	return do(ctx)
 }
 
-// say reports whether it is time to log another error about a group.
-func (g *groupOffsets) say(k consumerGroup) bool {
+// mayLog reports whether it is time to log another error about a group.
+func (g *groupOffsets) mayLog(k consumerGroup) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if time.Since(g.said[k]) < time.Minute {
+	if time.Since(g.loggedAt[k]) < time.Minute {
 		return false
 	}
-	g.said[k] = time.Now()
+	g.loggedAt[k] = time.Now()
 	return true
 }

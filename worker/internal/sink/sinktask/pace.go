@@ -13,6 +13,10 @@ import (
 	"sluice.io/sluice/worker/internal/taskkit/usage"
 )
 
+// This file decides when a topic's buffered rows are *cut* into a chunk, which becomes one commit. A chunk waits for its *turn* in up to
+// two queues: that of the node's processors, and on object storage that of the connector's cost limit. If a node can afford a commit every
+// 2 ms, for example, then each of 1,000 busy topics commits every 2 s, even if its interval is shorter.
+
 // pacer spaces the commits that share the processors of a node. The price of a commit is the time in which the node can afford one. Each
 // commit takes the next free turn when its chunk starts to fill. As long as the processors suffice, commits happen when they are due.
 // Otherwise each table waits until all earlier commits are paid for, and its next commit includes what has arrived in the meantime.

@@ -7,6 +7,9 @@ import (
 	"sluice.io/sluice/internal/ownership"
 )
 
+// A table task that is about to end, because its topic was removed or its sink was paused, should first merge what bronze has got. This
+// file tells it whether that is the case, and whether partition tasks may still append more.
+
 // RemovedTopics returns those topics of a table task that the newest configuration of its sink no longer reads.
 func (u *TaskRun) RemovedTopics() []string {
 	all := u.Runner.AllConnectors()

@@ -12,6 +12,8 @@ import (
 
 // IsAhead reports whether a silver table has merged a version that a bronze table does not have. A silver table that cannot be opened is
 // not, since its own task reports that.
+//
+// That happens if bronze is restored from an older backup. Silver may then have merged version 90 of a table that ends at 70.
 func IsAhead(ctx context.Context, lake store.Bucket, connector, path string, feed *delta.Table) (bool, error) {
 	table, err := delta.Open(ctx, lake, path)
 	if err != nil {

@@ -21,6 +21,9 @@ import (
 	"sluice.io/sluice/worker/silver/record"
 )
 
+// This file checks that a rebuild loses no row unnoticed. The copy has stored a count for each fate of a row in the new table's progress,
+// under names that package rebuildlog calls feeds. The rows that it has left to bronze are found by their event IDs.
+
 // Audit compares a table with its complete replacement.
 type Audit struct {
 	Old, New *delta.Snapshot
@@ -70,6 +73,9 @@ type oldRows struct {
 }
 
 // settle moves the rows that bronze has brought back to FromBronze, and counts the remaining new ones as Added.
+//
+// Suppose that 60 rows were copied and 40 left to bronze, and that 98 of the new table's 105 rows are old ones. Then 38 have come from
+// bronze, 2 remain only there, and 7 were added.
 func (found oldRows) settle(a rebuild.Account) rebuild.Account {
 	returned := max(found.readable+found.presumed-a.Copied, 0)
 	replaced := min(returned, a.OnlyInBronze)

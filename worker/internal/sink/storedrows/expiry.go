@@ -18,6 +18,9 @@ import (
 	"sluice.io/sluice/worker/silver/known"
 )
 
+// A rebuild applies two retentions to each row that it copies. A row that has expired under both would have been deleted anyway. One that
+// expires only under the new one, perhaps because that uses another column, is a loss that needs --drop-rows.
+
 // PastRetention returns the retention that the rows of a table have had. If the table has not recorded one, that of its present
 // configuration counts, unless the table contradicts that configuration and so has never been given it.
 func PastRetention(s *delta.Snapshot, present *config.Sink) rebuildlog.Retention {

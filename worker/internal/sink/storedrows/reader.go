@@ -23,6 +23,9 @@ import (
 	"sluice.io/sluice/worker/silver/progress"
 )
 
+// This file reads the old table in *pieces*, each of which becomes one commit to the new table. That commit also has the position of the
+// next row and the counts of the rows' fates, so that a new owner continues exactly there (D1).
+
 // A position is the index of a file, shifted by rowBits, plus the number of a row in it. End follows all others.
 const (
 	rowBits = 36

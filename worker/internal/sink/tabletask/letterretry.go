@@ -19,6 +19,10 @@ import (
 	"sluice.io/sluice/worker/silver"
 )
 
+// A *dead letter* is a record that could not be applied. After correcting the configuration, the user can ask for a *retry*, which is
+// stored in the *book* of the letters' states and announced by a notice. This file merges those records again. Each is then resolved,
+// refused again, missing, or left to a rebuild because the table cannot take it after newer events.
+
 // letterRetry is a retry that a table task has found. Its records are read from bronze, or else from the letters, and merged as late
 // events.
 type letterRetry struct {
@@ -29,7 +33,7 @@ type letterRetry struct {
 	readsLetters bool
 	found        letters.Set            // in bronze
 	changes      letters.Set            // those with a change of a table
-	held         map[string]letters.Set // by table: those that only a rebuild can apply
+	needsRebuild map[string]letters.Set // by table: those that only a rebuild can apply
 	why          map[string]string
 	// admitted has the keys of the retried records that each table has taken in the current merge.
 	admitted map[tableKey]bool
@@ -96,7 +100,7 @@ func (s *letterStates) doRetry(ctx context.Context) error {
 	r.merging = true
 	r.found = letters.Set{}
 	r.changes = letters.Set{}
-	r.held = map[string]letters.Set{}
+	r.needsRebuild = map[string]letters.Set{}
 	r.why = map[string]string{}
 	defer func() { s.retry = nil }() // after an error it is found again
 
@@ -112,14 +116,14 @@ func (s *letterStates) doRetry(ctx context.Context) error {
 		out.Reason = s.reason
 	}
 
-	for _, path := range slices.Sorted(maps.Keys(r.held)) {
+	for _, path := range slices.Sorted(maps.Keys(r.needsRebuild)) {
 		out.Rebuilds = append(out.Rebuilds, letter.Rebuild{
 			Table:   path,
-			Count:   r.held[path].Len(),
+			Count:   r.needsRebuild[path].Len(),
 			Why:     r.why[path],
 			Command: notice.Rebuild(s.run.lake.URL(), path, s.run.cfg.Name),
 		})
-		s.refused.AddAll(r.held[path]) // although another of their changes may have been applied
+		s.refused.AddAll(r.needsRebuild[path]) // although another of their changes may have been applied
 	}
 
 	return s.endRetry(ctx, r, out)
@@ -242,11 +246,11 @@ func (r *letterRetry) admit(m *trackedMerger, batches []silver.Batch) []silver.B
 				r.admitted[key] = true
 				return true
 			}
-			if r.held[m.path] == nil {
-				r.held[m.path] = letters.Set{}
+			if r.needsRebuild[m.path] == nil {
+				r.needsRebuild[m.path] = letters.Set{}
 			}
 
-			r.held[m.path].Add(letters.PlaceOf(c.Record))
+			r.needsRebuild[m.path].Add(letters.PlaceOf(c.Record))
 			r.why[m.path] = cmp.Or(r.why[m.path], why)
 			return false
 		})

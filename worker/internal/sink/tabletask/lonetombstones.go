@@ -13,6 +13,9 @@ import (
 	"sluice.io/sluice/worker/silver/record"
 )
 
+// A *tombstone* here is a Kafka record with a key and no value. The *ledger* has the progress of a task with many tables, as named numbers
+// that are stored in the bronze table.
+
 const routeFieldKey = "iceberg.tables.route-field"
 
 // loneTombstones decides about the tombstones of a sink that upserts and routes by a field, which a tombstone does not have:

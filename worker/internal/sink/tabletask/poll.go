@@ -10,6 +10,9 @@ import (
 	"sluice.io/sluice/worker/internal/sink/sinktask"
 )
 
+// This file decides how long a table task sleeps between its steps. A commit to bronze on this node wakes it at once. It finds those of
+// other nodes only by asking the lake, which costs a request each time.
+
 // pollIntervals returns how often a run looks for new versions of bronze, and how often it sends a request to the lake for that. Requests
 // are rare if this node appends all records, or if a cost limit makes the commits of other nodes rare as well.
 func (run *tableRun) pollIntervals() (poll, ask time.Duration) {

@@ -11,6 +11,10 @@ import (
 	"sluice.io/sluice/worker/internal/privacy/scrub"
 )
 
+// columnNames reports the names in a configuration that match no column, since they are probably misspelt. Two properties name something
+// that the rows need not show: the array of format.append.split, and a field of bronze.columns.exclude that a transform renames or removes.
+// This file looks for those in the record itself.
+
 // checkSplit notes whether a record has an array in the member that format.append.split names. It has if the property changes what the
 // record is decoded to, since the array is not a column of its events.
 func (n *columnNames) checkSplit(x *columnName, record *connectors.Record) {

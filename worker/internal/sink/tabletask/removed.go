@@ -11,6 +11,9 @@ import (
 	"sluice.io/sluice/internal/redact"
 )
 
+// This file is the end of a table task's run. The run is told to end by env.Ctx, and may then work for the node's grace period, until
+// env.Hard ends too. A sink *rests* while it is paused or stopped.
+
 // removalPoll is how often a run that merges its last records checks whether their partition tasks have ended.
 const removalPoll = 200 * time.Millisecond
 

@@ -6,6 +6,9 @@ import (
 	"sluice.io/sluice/worker/internal/sink/silverwriter"
 )
 
+// format.append.table.field creates a table for each value of a field. If that field is an ID by mistake, the events beyond the limit
+// become dead letters instead of ever more tables (D9).
+
 // tableLimit applies silverwriter.MaxFieldTables to the changes of one merge.
 type tableLimit struct {
 	connector string

@@ -30,6 +30,10 @@ import (
 	"sluice.io/sluice/worker/silver/state"
 )
 
+// This file makes the commit that undoes a rebuild. It removes the present files and adds those of the *origin*, the version before the
+// rebuild. If the origin had a partition up to offset 100, and the table has reached 130 since, the commit records that 100 to 129 must be
+// added again. A *fence* is a table property that refuses writers with an earlier configuration.
+
 // fenceDelay is how long runs with the former configuration get to end. A node on which one meets the fence restarts all its tasks.
 const fenceDelay = 2 * time.Second
 

@@ -6,6 +6,9 @@ import (
 	"sluice.io/sluice/internal/rebuild"
 )
 
+// Any node may take the request for a rebuild, but the table's task does the work, perhaps after a crash. So the request leaves what that
+// task must know as a property of the old table.
+
 // orderProperty has the Order of a rebuild, from its request to its end.
 const orderProperty = "sluice.rebuild1.order"
 
@@ -38,6 +41,8 @@ type Losses struct {
 }
 
 // Cover reports whether they include all rows that a rebuild with some Retention drops.
+//
+// If 100 rows were missing when the user passed --drop-rows, a rebuild that finds 150 missing is not covered.
 func (l Losses) Cover(a rebuild.Account, r Retention) bool {
 	return a.MissingFiles <= l.MissingRows && (a.NewRetention == 0 || r == l.Retention)
 }

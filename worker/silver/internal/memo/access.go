@@ -8,6 +8,9 @@ import (
 	"sluice.io/sluice/worker/silver/state"
 )
 
+// A table's state stores each memo as a state.Finding, under a *kind* and a *subject*, such as a hold and the name of its column. The Go
+// type of a kind says how its content is put into the finding's fields, so that its readers and writers cannot disagree.
+
 // Kind is any kind of this package.
 type Kind interface {
 	Flag | Text | List | TimedList | JSON | Types

@@ -11,6 +11,10 @@ import (
 	"sluice.io/sluice/worker/silver/state"
 )
 
+// A check that sees something suspicious in a merge notes a *finding* in the table's state, which survives restarts. The *notice* that an
+// operator sees is made of the finding and the present configuration. If the table has reached its limit of columns, for example, the
+// advice is to raise that limit and rebuild, and once it is raised, only to rebuild.
+
 // check declares a kind of notice about a table: the tests that note its findings, and the advice that follows from them. It sets only
 // the functions that it needs. A notice is cleared as soon as its check stops returning it.
 type check struct {
