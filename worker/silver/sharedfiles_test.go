@@ -11,6 +11,7 @@ import (
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/store/mem"
 	"sluice.io/sluice/internal/testkit/expect"
+	"sluice.io/sluice/worker/internal/taskkit/rebuildlog"
 	"sluice.io/sluice/worker/silver/evolve"
 )
 
@@ -68,5 +69,19 @@ func TestAContinuedTableWithMappingKeepsTheNamesAndIDsOfItsFiles(t *testing.T) {
 
 	for i, want := range []string{"3", "8"} {
 		expect.Equal(t, string(fields[i].Metadata[columnar.KeyColumnID]), want)
+	}
+}
+
+func TestOnlyTheTablesOwnTaskForgetsARefusedSetting(t *testing.T) {
+	t.Parallel()
+
+	for _, property := range []string{rebuildlog.RefusedFilterProperty, rebuildlog.RefusedTypesProperty} {
+		for role, want := range map[Role]bool{Keeper: true, Contributor: false} {
+			stored := map[string]string{property: "refused"}
+			got, isChanged := (&Merger{options: Options{Role: role}}).withoutRefused(stored)
+			expect.Equal(t, isChanged, want, property)
+			expect.Equal(t, len(got) == 0, want, property)
+			expect.Equal(t, len(stored), 1, property)
+		}
 	}
 }
