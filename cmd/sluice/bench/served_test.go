@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -196,16 +197,21 @@ func (n *servedNode) newest(layer string) *delta.Snapshot {
 
 var digestSeed = maphash.MakeSeed()
 
-// digest describes the rows of all tables, whatever their order is. It leaves out the time at which bronze got them, and the
-// positions of appended events, which number the partitions in the order of their arrival.
-func (n *servedNode) digest() string {
-	varying := "_cdc_sequence"
-	if n.workload.hasBronze() {
-		varying = "processed_at"
+// varyingColumns returns the columns that differ between two runs of one build.
+func (w workload) varyingColumns() []string {
+	switch {
+	case !w.hasBronze(): // The positions of appended events number the partitions in the order of their arrival.
+		return []string{"_cdc_sequence"}
+	case w.name == "mysql": // Its positions may tie, so a row can name either record of an event that was sent twice.
+		return []string{"processed_at", "_event_id", "_cdc_sequence"}
 	}
+	return []string{"processed_at"}
+}
 
-	var hash maphash.Hash
-	hash.SetSeed(digestSeed)
+// digest describes the rows of all tables, whatever their order is. The order of the columns does not count either, since a column comes
+// later if it is NULL in the first event that arrives.
+func (n *servedNode) digest() string {
+	varying := n.workload.varyingColumns()
 	var tables []string
 
 	for _, layer := range n.layers() {
@@ -213,14 +219,14 @@ func (n *servedNode) digest() string {
 		for batch, err := range rows.Scan(n.b.Context(), n.newest(layer), rows.Options{}) {
 			check(n.b, err)
 			for row := range int(batch.Record.NumRows()) {
-				hash.Reset()
+				var cells uint64
 				for i, column := range batch.Record.Columns() {
-					if batch.Record.ColumnName(i) != varying {
-						maphash.WriteComparable(&hash, column.ValueStr(row))
+					if name := batch.Record.ColumnName(i); !slices.Contains(varying, name) {
+						cells += maphash.Comparable(digestSeed, [2]string{name, column.ValueStr(row)})
 					}
 				}
 
-				sum += hash.Sum64()
+				sum += maphash.Comparable(digestSeed, cells)
 				count++
 			}
 		}
