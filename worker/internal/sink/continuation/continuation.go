@@ -233,7 +233,7 @@ func (t *oldTable) differences() (sentences []string) {
 		sentences = append(sentences, "The table stays partitioned by "+strings.Join(entries, ", ")+".")
 	}
 	if entries := t.origin.Inherited.SortBy; len(entries) > 0 {
-		sentences = append(sentences, "The table stays sorted by "+strings.Join(entries, ", ")+".")
+		sentences = append(sentences, "The table keeps the sort order "+strings.Join(entries, ", ")+", which Sluice applies in the background.")
 	}
 
 	for _, g := range t.origin.Inherited.Generated {
