@@ -200,3 +200,23 @@ func TestCopyStartsOverWithOtherPropertiesBeforeItsFirstRows(t *testing.T) {
 	c.finish(withZip)
 	c.wantAll("zip", func(v connectors.Value) bool { return v.Str == "007" })
 }
+
+// The table's history is dropped during the copy, as by an erasure.
+func TestUndoReturnsToTheLastVersionWithTheOldProperties(t *testing.T) {
+	t.Parallel()
+	c := startOnlineRebuild(t, layouts(t)["one table"], "silver.partition.by", "kind")
+	err := rebuildlog.Edit(t.Context(), c.newest().Table(), func(p rebuildlog.Properties) {
+		p.SetOrder(rebuildlog.Order{Origin: &rebuildlog.Origin{Version: 1}})
+		p[delta.PropHistoryDropped] = "2"
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	c.add(1, withZip)
+	duringCopy := c.newest().Version
+	c.finish(withZip)
+	if origin := rebuildlog.Of(c.newest()).Origin(); origin.Version < duringCopy || origin.HistoryDropped != "2" {
+		t.Errorf("the origin is %+v, want one after version %d", origin, duringCopy)
+	}
+}

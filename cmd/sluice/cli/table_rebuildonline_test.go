@@ -20,6 +20,10 @@ func TestDryRunSaysWhyRecordsWouldWait(t *testing.T) {
 
 	// The offsets table lists the other table a moment after its rows.
 	s.until(dryRun+with+"partition.by=ok", "wait in Kafka until you have also rebuilt silver/others")
+
+	s.run(0, rebuildVisits+with+"partition.by=ok")
+	s.run(0, "table rebuild silver/others --yes")
+	s.run(0, undoVisits+"--yes", "until you have also rebuilt silver/others", "shows what that waits for")
 }
 
 func TestOnlyAConflictThatExistsMakesRecordsWait(t *testing.T) {
@@ -27,7 +31,8 @@ func TestOnlyAConflictThatExistsMakesRecordsWait(t *testing.T) {
 	s := newVisits(t, "bronze.enabled=false silver.columns.mask=ok silver.columns.mask.salt=pepper")
 	s.awaitRows("silver/visits", 12)
 
-	s.run(0, "table rebuild silver/visits --dry-run silver.partition.by=kind", "!wait")
+	s.run(0, "table rebuild silver/visits --dry-run silver.partition.by=kind", "!wait", "!no column")
+	s.run(0, "table rebuild silver/visits --dry-run silver.partition.by=day(ts) silver.columns.types=zap:int,n:int", "no column ts or zap,")
 	s.run(0, "connector put visits --patch silver.partition.by=kind")
 	s.run(0, "table rebuild silver/visits --dry-run", "wait in Kafka .* conflicts with silver.partition.by")
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"strings"
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
@@ -76,11 +77,17 @@ func (p *rebuildPlan) listDeferring(ctx context.Context) error {
 	return nil
 }
 
+func (p *rebuildPlan) deferring() deferral.Sink {
+	s := p.connector
+	return deferral.Sink{Config: p.cfg, Props: rebuild.Patched(s.agreed.Config, p.patch), Defaults: s.defaults}
+}
+
+const outlastAdvice = "The topic's retention must outlast that."
+
 // warnOfWaiting adds a warning if new records must wait for the rebuild of a table without bronze.
 func (p *rebuildPlan) warnOfWaiting(ctx context.Context, n class.Node, restore Restore) error {
 	s := p.connector
-	next := deferral.Sink{Config: p.cfg, Props: rebuild.Patched(s.agreed.Config, p.patch), Defaults: s.defaults}
-	former := next.Without(p.deferredChanges(rebuildlog.Of(p.table).Deferred()), p.table, p.topics)
+	former := p.deferring().Without(p.deferredChanges(rebuildlog.Of(p.table).Deferred()), p.table, p.topics)
 	if former != nil {
 		former = former.At(p.path)
 	}
@@ -99,19 +106,31 @@ func (p *rebuildPlan) warnOfWaiting(ctx context.Context, n class.Node, restore R
 		reason = "the table conflicts with its records or properties"
 	}
 
-	const retention = "The topic's retention must outlast that."
-	if sibling := p.conflictingSibling(ctx, next); sibling != "" {
-		p.warnf("New records wait in Kafka until you have also rebuilt %s, which conflicts with the properties. %s", sibling, retention)
-	} else if reason != "" {
-		p.warnf("New records wait in Kafka until the rebuild ends, because %s. %s", reason, retention)
+	if p.warnOfSiblings(ctx) {
+		return nil
+	}
+
+	if reason != "" {
+		p.warnf("New records wait in Kafka until the rebuild ends, because %s. %s", reason, outlastAdvice)
 	} else if restore.Config.SilverCDF || p.table.PropertyIs(delta.PropEnableCDF) {
-		p.warnf("If the columns change, new records wait in Kafka while all rows are written to the change data feed. %s", retention)
+		p.warnf("If the columns change, new records wait in Kafka while all rows are written to the change data feed. %s", outlastAdvice)
 	}
 	return nil
 }
 
-// conflictingSibling returns another table of the plan's topics that would stop them, or "". It looks at maxSiblings of each topic.
-func (p *rebuildPlan) conflictingSibling(ctx context.Context, next deferral.Sink) string {
+// warnOfSiblings adds a warning if other tables would stop the plan's topics, and reports whether it has.
+func (p *rebuildPlan) warnOfSiblings(ctx context.Context) bool {
+	siblings := p.conflictingSiblings(ctx)
+	if len(siblings) > 0 {
+		p.warnf("New records wait in Kafka until you have also rebuilt %s, which the properties do not fit. %s", strings.Join(siblings, ", "),
+			outlastAdvice)
+	}
+	return len(siblings) > 0
+}
+
+// conflictingSiblings returns the other tables of the plan's topics that conflict with it. It looks at maxSiblings of each topic.
+func (p *rebuildPlan) conflictingSiblings(ctx context.Context) (siblings []string) {
+	next := p.deferring()
 	lake := p.table.Table().Bucket()
 	for _, topic := range p.topics {
 		paths := slices.DeleteFunc(p.connector.tablesOf(ctx, lake, topic), func(path string) bool { return path == p.path })
@@ -123,10 +142,11 @@ func (p *rebuildPlan) conflictingSibling(ctx context.Context, next deferral.Sink
 
 			cfg := cmp.Or(next.Former(t.Cached(), []string{topic}), p.cfg)
 			if silver.Fits(t.Cached(), path, RestoreFrom(t.Cached(), cfg, []string{topic}, nil).Config) != nil {
-				return path
+				siblings = append(siblings, path)
 			}
 		}
 	}
 
-	return ""
+	slices.Sort(siblings)
+	return slices.Compact(siblings)
 }

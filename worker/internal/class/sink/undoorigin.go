@@ -84,7 +84,7 @@ func (p *rebuildPlan) presentState(ctx context.Context) (*rebuildlog.Origin, err
 		return nil, err
 	}
 
-	origin := &rebuildlog.Origin{Offsets: offsets, HistoryDropped: rebuildlog.Of(table)[delta.PropHistoryDropped]}
+	origin := &rebuildlog.Origin{Offsets: offsets}
 	MoveOrigin(origin, table, time.Now())
 	return origin, nil
 }
@@ -92,6 +92,7 @@ func (p *rebuildPlan) presentState(ctx context.Context) (*rebuildlog.Origin, err
 // MoveOrigin makes an undo return to the version that is a table's newest at some time.
 func MoveOrigin(origin *rebuildlog.Origin, table *delta.Snapshot, now time.Time) {
 	origin.Version = table.Version
+	origin.HistoryDropped = rebuildlog.Of(table)[delta.PropHistoryDropped]
 	origin.RequestedMs = now.UnixMilli()
 	for topic, offsets := range origin.Offsets {
 		origin.Offsets[topic] = higherOffsets(offsets, silver.AppendedOffsets(table)[topic])

@@ -18,6 +18,7 @@ import (
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/worker/internal/class"
+	"sluice.io/sluice/worker/internal/sink/layout"
 	"sluice.io/sluice/worker/internal/sink/storedrows"
 	"sluice.io/sluice/worker/internal/taskkit/lifecycle"
 	"sluice.io/sluice/worker/internal/taskkit/rebuildlog"
@@ -116,6 +117,8 @@ func (p *rebuildPlan) describeUndo(ctx context.Context, old *delta.Snapshot) (re
 			"`%s`.", misfit.Fact, misfit.Key, notice.Command("sluice", "connector", "put", s.Name, "--patch"))
 	}
 
+	awaitsSiblings := !layout.AllHaveRawRecords(p.cfg, p.topics) && p.warnOfSiblings(ctx)
+
 	rows, _ := old.NumRecords()
 	message := fmt.Sprintf("The table gets back the %d rows of version %d, and then the newer records.", rows, old.Version)
 	if len(p.patch) > 0 {
@@ -127,7 +130,7 @@ func (p *rebuildPlan) describeUndo(ctx context.Context, old *delta.Snapshot) (re
 		Warning: strings.TrimSpace(strings.Join(append(p.warnings, s.siblingsWarning(ctx, p)), " ")),
 		Topics:  p.topics,
 		Config:  rebuild.Patched(s.agreed.Config, p.patch),
-		Waits:   misfit != nil || s.agreed.Target != ownership.TargetRunning,
+		Waits:   misfit != nil || awaitsSiblings || s.agreed.Target != ownership.TargetRunning,
 	}, nil
 }
 

@@ -61,9 +61,12 @@ func (table *silverTable) accountForRows(ctx context.Context) error {
 		if origin := rebuildlog.Of(old).Order().Origin; origin != nil {
 			table.advanceOrigin(origin, old)
 			origin.RebuiltMs = time.Now().UnixMilli()
-			receipt.UndoUntil = origin.KeptUntil(old.FileRetention())
+			if origin.HistoryDropped == rebuildlog.Of(old)[delta.PropHistoryDropped] { // Otherwise an erasure has deleted it.
+				receipt.UndoUntil = origin.KeptUntil(old.FileRetention())
+			}
 			properties.SetOrigin(origin)
 		}
+
 		properties.SetReceipt(receipt)
 	})
 }
