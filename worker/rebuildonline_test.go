@@ -204,19 +204,25 @@ func TestCopyStartsOverWithOtherPropertiesBeforeItsFirstRows(t *testing.T) {
 // The table's history is dropped during the copy, as by an erasure.
 func TestUndoReturnsToTheLastVersionWithTheOldProperties(t *testing.T) {
 	t.Parallel()
-	c := startOnlineRebuild(t, layouts(t)["one table"], "silver.partition.by", "kind")
-	err := rebuildlog.Edit(t.Context(), c.newest().Table(), func(p rebuildlog.Properties) {
-		p.SetOrder(rebuildlog.Order{Origin: &rebuildlog.Origin{Version: 1}})
-		p[delta.PropHistoryDropped] = "2"
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	for name, l := range layouts(t) {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c := startOnlineRebuild(t, l, "silver.filter", "after.id >= 0")
+			err := rebuildlog.Edit(t.Context(), c.newest().Table(), func(p rebuildlog.Properties) {
+				p.SetOrder(rebuildlog.Order{Origin: &rebuildlog.Origin{Version: 1, Revert: p.Deferred().Revert()}})
+				p[delta.PropHistoryDropped] = "2"
+			})
+			if err != nil {
+				t.Fatal(err)
+			}
 
-	c.add(1, withZip)
-	duringCopy := c.newest().Version
-	c.finish(withZip)
-	if origin := rebuildlog.Of(c.newest()).Origin(); origin.Version < duringCopy || origin.HistoryDropped != "2" {
-		t.Errorf("the origin is %+v, want one after version %d", origin, duringCopy)
+			close(c.gate.permits)
+			until(t, "the table is replaced", func() bool { return admin.Rebuilds(c.newest()) > 0 })
+			properties, isAlone := rebuildlog.Of(c.newest()), len(l.tables) == 1
+			isPromised := !rebuild.ReceiptIn(properties).UndoUntil.IsZero()
+			if hasMoved := properties.Origin().Version > 1; hasMoved != isAlone || isPromised != isAlone {
+				t.Errorf("the origin is %+v, and an undo is promised: %t", properties.Origin(), isPromised)
+			}
+		})
 	}
 }

@@ -67,6 +67,11 @@ func (table *silverTable) advanceOrigin(origin *rebuildlog.Origin, old *delta.Sn
 		return
 	}
 
+	// The topic's other tables have had the new properties since the request, and the undo fetches what their filter has dropped.
+	if table.run.hasManyTables() && len(origin.Revert) > 0 {
+		return
+	}
+
 	deferred := rebuildlog.Of(old).Deferred()
 	for name := range origin.Revert {
 		if _, isDeferred := deferred[name]; !isDeferred || table.former == nil {
