@@ -74,7 +74,8 @@ func eachOrigin(ctx context.Context, s *delta.Snapshot, files []*delta.Add, c *s
 	}
 
 	keyEnd, selected := len(columns), newColumnEdit(s.Schema(), c)
-	for _, field := range selected.fields {
+	nested := selected.ofMembers()
+	for _, field := range slices.Concat(selected.fields, nested.fields) {
 		if len(c.Names) > 0 && !slices.Contains(columns, field.Name) {
 			columns = append(columns, field.Name)
 		}
@@ -110,9 +111,17 @@ func eachOrigin(ctx context.Context, s *delta.Snapshot, files []*delta.Add, c *s
 			if len(key) > 0 {
 				x.Key = fold.Sum(key)
 			}
-			var hashes []string
-			for col := 2; len(c.Names) > 0 && col < len(columns); col++ {
-				hashes = append(hashes, selected.hashes(&read.Fields[col], b.Record.Column(col), i)...)
+
+			hashesBy := func(edit columnEdit) (hashes []string) {
+				for col := 2; len(c.Names) > 0 && col < len(columns); col++ {
+					hashes = append(hashes, edit.hashes(&read.Fields[col], b.Record.Column(col), i)...)
+				}
+				return hashes
+			}
+
+			hashes := hashesBy(selected)
+			if len(hashes) == 0 && len(nested.fields) > len(selected.fields) {
+				hashes = hashesBy(nested)
 			}
 			f(b.File, at, x, hashes)
 		}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/apache/arrow/go/v17/arrow"
 	"github.com/apache/arrow/go/v17/arrow/array"
@@ -124,13 +125,31 @@ type columnEdit struct {
 }
 
 func newColumnEdit(s schema.Schema, c *scrub.Column) columnEdit {
-	edit := columnEdit{column: c, columns: evolve.New(s, evolve.Policy{}), types: map[string]schema.Type{}}
+	edit := columnEdit{column: c, columns: evolve.New(s, evolve.Policy{})}
 	for _, col := range edit.columns.Source {
 		edit.names = append(edit.names, col.Source)
 	}
 
-	for _, f := range s.Fields {
-		if f.Name == evolve.ColRescued || (!evolve.Reserved(f.Name) && c.Touches(evolve.SourceName(&f), edit.names)) {
+	return edit.withFields()
+}
+
+// ofMembers returns an edit that takes user.id for a member of user, even if the table has a column user.id. That may be a copy of the
+// member, which is NULL in the rows that were stored before a property asked for it.
+func (edit columnEdit) ofMembers() columnEdit {
+	edit.names = slices.Clone(edit.names)
+	for i, name := range edit.names {
+		if strings.Contains(name, ".") && slices.Contains(edit.column.Names, name) {
+			edit.names[i] = ""
+		}
+	}
+	return edit.withFields()
+}
+
+// withFields returns the edit with the fields and types that follow from its names.
+func (edit columnEdit) withFields() columnEdit {
+	edit.fields, edit.types = nil, map[string]schema.Type{}
+	for _, f := range edit.columns.Schema.Fields {
+		if f.Name == evolve.ColRescued || (!evolve.Reserved(f.Name) && edit.column.Touches(evolve.SourceName(&f), edit.names)) {
 			edit.fields = append(edit.fields, f)
 			edit.types[f.Name] = evolve.SourceType(f.Type)
 		}
@@ -145,15 +164,15 @@ func HasColumn(s *delta.Snapshot, c *scrub.Column) bool {
 }
 
 // value returns the new value of a field in a row, and reports whether it differs.
-func (x columnEdit) value(f *schema.Field, column arrow.Array, row int) (connectors.Value, bool) {
+func (edit columnEdit) value(f *schema.Field, column arrow.Array, row int) (connectors.Value, bool) {
 	v := columnar.ValueAt(column, f.Type, row)
 	if f.Name != evolve.ColRescued {
-		return x.column.FromValue(evolve.SourceName(f), x.names, x.types[f.Name], v)
+		return edit.column.FromValue(evolve.SourceName(f), edit.names, edit.types[f.Name], v)
 	}
 
 	rescued, changed := evolve.ParseRescue(v.Str), false
 	for name, raw := range rescued {
-		rescued[name] = x.column.FromJSON(x.sourceOf(name), x.names, raw)
+		rescued[name] = edit.column.FromJSON(edit.sourceOf(name), edit.names, raw)
 		changed = changed || rescued[name] != raw
 		if rescued[name] == "" {
 			delete(rescued, name)
@@ -170,33 +189,33 @@ func (x columnEdit) value(f *schema.Field, column arrow.Array, row int) (connect
 }
 
 // sourceOf returns the source name of a member of _rescued_data.
-func (x columnEdit) sourceOf(name string) string {
-	if i := x.columns.Named(name); i >= 0 {
-		return x.names[i]
+func (edit columnEdit) sourceOf(name string) string {
+	if i := edit.columns.Named(name); i >= 0 {
+		return edit.names[i]
 	}
 	return evolve.UnescapeName(name)
 }
 
 // hashes returns those of the column's values in a field of a row.
-func (x columnEdit) hashes(f *schema.Field, column arrow.Array, row int) (hashes []string) {
+func (edit columnEdit) hashes(f *schema.Field, column arrow.Array, row int) (hashes []string) {
 	v := columnar.ValueAt(column, f.Type, row)
 	if f.Name != evolve.ColRescued {
-		return x.column.HashesOfValue(evolve.SourceName(f), x.names, x.types[f.Name], v)
+		return edit.column.HashesOfValue(evolve.SourceName(f), edit.names, edit.types[f.Name], v)
 	}
 	for name, raw := range evolve.ParseRescue(v.Str) {
-		hashes = append(hashes, x.column.HashesOfJSON(x.sourceOf(name), x.names, raw)...)
+		hashes = append(hashes, edit.column.HashesOfJSON(edit.sourceOf(name), edit.names, raw)...)
 	}
 	return hashes
 }
 
 // batch returns some rows without the values.
-func (x columnEdit) batch(rec arrow.Record) (arrow.Record, error) {
+func (edit columnEdit) batch(rec arrow.Record) (arrow.Record, error) {
 	cols := slices.Clone(rec.Columns())
-	for i := range x.fields {
-		for _, col := range rec.Schema().FieldIndices(x.fields[i].Name) {
-			b := columnar.NewBuilder(schema.Schema{Fields: x.fields[i : i+1]})
+	for i := range edit.fields {
+		for _, col := range rec.Schema().FieldIndices(edit.fields[i].Name) {
+			b := columnar.NewBuilder(schema.Schema{Fields: edit.fields[i : i+1]})
 			for row := range int(rec.NumRows()) {
-				v, _ := x.value(&x.fields[i], cols[col], row)
+				v, _ := edit.value(&edit.fields[i], cols[col], row)
 				if err := b.Append(0, v); err != nil {
 					return nil, err
 				}
@@ -248,19 +267,19 @@ func (e *ColumnEraser) State(ctx context.Context) (found bool, err error) {
 }
 
 // pending removes the values from the row of a pending event, which may be nil.
-func (x columnEdit) pending(row *state.Row) {
+func (edit columnEdit) pending(row *state.Row) {
 	if row == nil {
 		return
 	}
 
 	for i, name := range row.Names {
 		var t schema.Type
-		if k := x.columns.BySource(name); k >= 0 {
-			t = x.types[x.columns.Source[k].Name]
+		if k := edit.columns.BySource(name); k >= 0 {
+			t = edit.types[edit.columns.Source[k].Name]
 		}
-		row.Values[i], _ = x.column.FromValue(name, x.names, t, row.Values[i])
+		row.Values[i], _ = edit.column.FromValue(name, edit.names, t, row.Values[i])
 		if i < len(row.Rescue) && row.Rescue[i] != "" {
-			row.Rescue[i] = x.column.FromJSON(name, x.names, row.Rescue[i])
+			row.Rescue[i] = edit.column.FromJSON(name, edit.names, row.Rescue[i])
 		}
 	}
 }

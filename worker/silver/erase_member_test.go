@@ -1,0 +1,30 @@
+package silver_test
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"sluice.io/sluice/worker/internal/privacy/scrub"
+	"sluice.io/sluice/worker/silver/admin"
+)
+
+func TestErasureFindsAMemberInRowsThatAreOlderThanItsColumn(t *testing.T) {
+	t.Parallel()
+	x := newAppended(t)
+	x.merge(x.w.record("", `{"n":1,"user":{"id":7}}`)...)
+	x.merge(x.w.record("", `{"n":2,"user":{"id":8}}`)...)
+	x.appends("silver.columns.types=user.id:long")
+	x.merge(x.w.record("", `{"n":3,"user":{"id":7}}`)...)
+	x.merge(x.w.record("", `{"n":4,"user.id":9,"user":{"id":7}}`)...)
+
+	column := &scrub.Column{Names: []string{"user.id"}}
+	wanted := column.HashesOfJSON("user.id", nil, "7")[0]
+	isErased := func(_ admin.Origin, hashes []string) bool { return slices.Contains(hashes, wanted) }
+	_, err := admin.EraseRowsWith(t.Context(), x.newest().Table(), column, isErased, func(_, _ int64) {})
+	x.must(err)
+
+	if left := x.rows(); strings.Count(left, `"n":`) != 2 || !strings.Contains(left, `"n":2`) || !strings.Contains(left, `"n":4`) {
+		t.Errorf("want the rows 2 and 4, got %s", left)
+	}
+}
