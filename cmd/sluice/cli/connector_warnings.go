@@ -8,6 +8,7 @@ import (
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/restapi"
+	"sluice.io/sluice/internal/sortorder"
 )
 
 // This file prepares the warnings that the command line prints about a connector's configuration.
@@ -40,8 +41,8 @@ func joinIgnored(warnings []string) (lines []string) {
 	return lines
 }
 
-// earlyWarnings returns what a node says about the rows that a change of a connector would let expire, and the hidden columns
-// that it would show. It must be called before the change. Errors are left to the change itself.
+// earlyWarnings returns what a node says about the rows that a change of a connector would let expire or cannot sort, and the hidden
+// columns that it would show. It must be called before the change. Errors are left to the change itself.
 func earlyWarnings(ctx context.Context, r *restClient, name string, update map[string]string, isPatch bool) (warnings []string) {
 	next := map[string]string{}
 	if isPatch {
@@ -68,7 +69,7 @@ func earlyWarnings(ctx context.Context, r *restClient, name string, update map[s
 
 	warnings = filter(report.Warnings, func(warning string) bool { return strings.HasPrefix(warning, restapi.RevealWarning) })
 	for _, note := range report.notes() {
-		if text, ok := strings.CutPrefix(note, config.RetentionKey+": "); ok {
+		if key, text, _ := strings.Cut(note, ": "); key == config.RetentionKey || key == sortorder.Key {
 			warnings = append(warnings, text)
 		}
 	}

@@ -21,3 +21,17 @@ func TestSortOrderOfExistingTables(t *testing.T) {
 	s.until("table history "+s.table("silver/clicks/a"), "SET TBLPROPERTIES")
 	s.until("connector status clicks", "silver/clicks/b is not sorted by user.id")
 }
+
+func TestAdviceAboutSortColumns(t *testing.T) {
+	t.Parallel()
+	s := newShop(t)
+	s.br.Topic("clicks", 2)
+	s.br.Put(broker.Rec("clicks", 0, "", `{"customer":1,"user":{"id":2}}`))
+	s.page([]string{"sluice", "connector", "create", "clicks", "topics=clicks", "cdc.format=append", "silver.sort.by=custmer desc"})
+	s.awaitRows("silver/clicks", 1)
+	s.until("connector notices clicks", "customer desc")
+	s.run(0, "connector notices clicks", "without a rebuild", "!table rebuild")
+
+	s.run(1, "connector put clicks --patch silver.sort.by=user.id", "only by a rebuild")
+	s.run(0, "connector put clicks --patch silver.sort.by=user.id silver.columns.types=user.id:long", "only with sluice table rebuild")
+}

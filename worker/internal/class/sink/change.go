@@ -124,19 +124,21 @@ func (s *connector) checkTables(ctx context.Context, n class.Node) []config.Prob
 	found, turn := make([][]contradiction, len(jobs)), make(chan struct{}, checksAtOnce)
 	refusals := make([][]config.Problem, len(jobs))
 	revealed := make([][]string, len(jobs))
-	expiring := make([][]config.Problem, len(jobs))
+	remarks := make([][]config.Problem, len(jobs))
 
 	g, _ := guard.WithContext(ctx)
 	for i, j := range jobs {
 		turn <- struct{}{}
 		g.Go(func() error {
 			defer func() { <-turn }()
-			refusals[i] = append(s.excludedKeys(ctx, lake, j.topics), s.unsortableTables(ctx, lake, old, j.topics)...)
+
+			unsortable, sortNotes := s.unsortableTables(ctx, lake, old, j.topics)
+			refusals[i] = append(s.excludedKeys(ctx, lake, j.topics), unsortable...)
 			found[i] = s.contradictions(ctx, lake, old, j.path, j.topics)
 			for k := range found[i] {
 				found[i][k].obstacle = s.obstacle(ctx, n, old, found[i][k], byPath[j.path])
 			}
-			expiring[i] = s.retentionNotes(ctx, lake, old, j.topics)
+			remarks[i] = append(s.retentionNotes(ctx, lake, old, j.topics), sortNotes...)
 			revealed[i] = s.revealedColumns(ctx, lake, old, j.topics[0])
 			return nil
 		})
@@ -149,7 +151,7 @@ func (s *connector) checkTables(ctx context.Context, n class.Node) []config.Prob
 		return problems[:min(len(problems), maxTables)]
 	}
 
-	notes := append(revealWarning(slices.Concat(revealed...)), slices.Concat(expiring...)...)
+	notes := append(revealWarning(slices.Concat(revealed...)), slices.Concat(remarks...)...)
 	return append(s.problems(lake.URL(), old, slices.Concat(found...)), notes[:min(len(notes), maxTables)]...)
 }
 

@@ -375,6 +375,11 @@ func (n *columnNames) raise(ctx context.Context, x *columnName) error {
 		}
 	}
 
+	if x.Setting == sortorder.Key {
+		advice = " Correct the name. The existing rows are then sorted without a rebuild."
+		tables = nil
+	}
+
 	if x.Setting == config.TableFieldKey {
 		text = fmt.Sprintf("%s refers to the field %q, which no event has had so far, so it has chosen no table.", x.name, x.Column)
 		advice = " Correct the name. The new tables then get the earlier events too, and the existing ones keep their rows."
@@ -470,6 +475,7 @@ func (n *columnNames) repair(x *columnName, corrections map[string][]string, tab
 		entry := strings.TrimSpace(v)
 		from, to, _ := strings.Cut(entry, ":")
 		timeColumn, _ := smt.PartitionSource(entry)
+		sorted := sortorder.ParseEntry(entry).Name
 
 		if _, unknown := corrections[entry]; unknown {
 			values[i] = replacement(entry)
@@ -477,6 +483,8 @@ func (n *columnNames) repair(x *columnName, corrections map[string][]string, tab
 			values[i] = strings.Replace(entry, "("+timeColumn, "("+replacement(timeColumn), 1)
 		} else if _, unknown := corrections[from]; unknown {
 			values[i] = replacement(from) + ":" + to
+		} else if _, unknown := corrections[sorted]; unknown && x.Setting == sortorder.Key {
+			values[i] = replacement(sorted) + entry[len(sorted):]
 		}
 	}
 

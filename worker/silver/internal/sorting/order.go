@@ -88,8 +88,8 @@ func (o *Order) add(columns *evolve.Columns, entry sortorder.Entry) (refusal str
 			o.keys = append(o.keys, key)
 			return ""
 		case f.Type.Kind != schema.Struct:
-			return fmt.Sprintf("%s is stored as %s, and a member of JSON text such as %s is a column only if %s lists it", f.Name, f.Type.Kind,
-				entry.Name, config.ColumnTypesKey)
+			return fmt.Sprintf("%s is stored as %s, and a member of JSON text such as %s becomes a column only by a rebuild with its type in %s",
+				f.Name, f.Type.Kind, entry.Name, config.ColumnTypesKey)
 		}
 
 		fields = f.Type.Fields
