@@ -37,10 +37,12 @@ func (p *pulses) addTrials(in *placement.Input, tasks []trials.Task, now time.Ti
 	p.mu.Lock()
 	defer p.mu.Unlock()
 
+	// Unfit is the time that all nodes need to notice a common outage, 15 seconds by default.
 	known := trials.Input{Now: now, Wait: p.c.timing.Unfit, Tasks: tasks, Outage: outage}
 	for _, n := range in.Nodes {
 		node := trials.Node{ID: n.ID, Takes: !n.Draining && !n.Closed}
 		if b := p.byID[n.ID]; b != nil {
+			// This identifies the node's process, so that a restart gives the node a new chance.
 			node.Incarnation = b.life
 			node.ReportsWrites = b.reportsWrites
 			node.Writes = b.writes
@@ -108,6 +110,7 @@ func (c *Coordinator) judgedFitness(node string, vitals *peerv1.Vitals) ownershi
 	fault := c.mu.faults[node]
 	c.mu.Unlock()
 
+	// If the node's heartbeat already reports a problem, such as an unreachable lake, that reason takes precedence.
 	f := fitnessOf(vitals)
 	if fault != "" && f.Fit() {
 		f.TasksFail = true

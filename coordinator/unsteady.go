@@ -7,7 +7,12 @@ import (
 	"sluice.io/sluice/coordinator/placement"
 )
 
+// The leader declares a node dead when its heartbeats stop, but a process that was only frozen comes back. This file keeps new tasks away
+// from one that does so repeatedly. A *pulse* is the leader's record of one node's heartbeats.
+
 // steadyAfter is how long a node must stay alive before its earlier silence is forgotten, as a multiple of Timing.Unfit.
+//
+// With the default of 15 seconds for that, it is one minute.
 const steadyAfter = 4
 
 // lapse is the last time that a process was declared dead.

@@ -14,6 +14,8 @@ func (w *Writer) Recompress(files []*File) (int, error) {
 		return 0, err
 	}
 
+	// Pages keep their encodings, so the Writer must allow all of them. NoPacking forbids the delta encodings, which old
+	// engines cannot read.
 	takesAnyPage := codec == parquet.Zstd && !w.opts.NoPacking && !w.opts.NoDictionary
 	isForeign := func(f *File) bool { return f.meta.CreatedBy != createdBy || !startsWith(w.root, f.meta.Root) }
 	if w.total > 0 || !takesAnyPage || slices.ContainsFunc(files, isForeign) || !w.locateStats() {
@@ -32,6 +34,8 @@ func (w *Writer) Recompress(files []*File) (int, error) {
 }
 
 // locateStats finds the leaves of the columns with statistics. It reports false for a nested one, whose nulls no footer counts.
+//
+// A leaf is a column as Parquet stores it. Recompress sees no rows, so the file's statistics must come from those of the leaves.
 func (w *Writer) locateStats() bool {
 	for _, stats := range w.shred.stats.kids {
 		if stats == nil {

@@ -21,17 +21,20 @@ func bronzeEnabledDef(add addFunc, out *defs) {
 	add(BronzeEnabledKey, Boolean, Medium, text("true"), "Bronze",
 		"Whether to store the raw records in bronze. With false, which needs cdc.format=append and no silver.keys, all nodes that read a "+
 			"topic write its rows straight to silver (docs/event-topics.md).", nil)
+	// The property is accepted only once all nodes run a release that knows it.
 	out.needs(anyValue(directVersion))
 }
 
 // bronzeRules refuses a sink without bronze if its tables need one.
 func (e *evaluation) bronzeRules() {
+	// A boolean property has the number 1 for true.
 	if !e.isSet(BronzeEnabledKey) || e.get(BronzeEnabledKey).num == 1 {
 		return
 	}
 
 	switch {
 	case e.get("cdc.format").text != AppendFormat && e.translation != nil:
+		// A translation exists only for the Iceberg sink's class, so the advice names that sink's properties.
 		e.fail(BronzeEnabledKey, "records that replace rows are merged from bronze on one node: remove this property, or append every "+
 			"record with "+upsertKey+"=false and without "+cdcFieldKey)
 	case e.get("cdc.format").text != AppendFormat:
@@ -48,7 +51,7 @@ func (e *evaluation) bronzeRules() {
 // own.
 func (s *Sink) HasBronze(topic string) bool { return !s.For(topic).SkipsBronze() }
 
-// SkipsBronze is the opposite of HasBronze, for a result of For or ForTopics.
+// SkipsBronze is the opposite of HasBronze, for a configuration that For or ForTopics has already narrowed to certain topics.
 func (s *Sink) SkipsBronze() bool {
 	return strings.EqualFold(strings.TrimSpace(s.Raw[BronzeEnabledKey]), "false")
 }
@@ -60,6 +63,8 @@ func (s *Sink) AnySkipsBronze(topics []string) bool {
 
 // ProgressTable returns the path of the table that has the ID, the gaps, the generations and the offsets of a topic. That is its bronze
 // table, or else its OffsetsTable.
+//
+// Gaps are offsets that Kafka deleted before they were read, and a new generation begins each time that the topic is recreated.
 func (s *Sink) ProgressTable(topic string) string {
 	if s.HasBronze(topic) {
 		return s.BronzeTable(topic)
@@ -75,9 +80,11 @@ func (s *Sink) OffsetsTable(topic string) string {
 	case silver == "":
 		return ""
 	case PathNeedsRow(silver):
+		// The path depends on each event, so the topic may have many silver tables, and its offsets belong in none of their directories.
 		digest := sha256.Sum256([]byte(silver)) // the tables of another silver.path begin again, as they do with bronze
 		return lakenames.Offsets + escapePath(s.Name) + "/" + hex.EncodeToString(digest[:4]) + "/" + escapePath(topic)
 	}
+
 	return silver + "/" + lakenames.Offsets + escapePath(topic)
 }
 

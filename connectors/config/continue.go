@@ -16,6 +16,7 @@ func continueDefs(add addFunc, out *defs) {
 	add(ContinueKey, String, Low, text(""), "Continue a table",
 		"For appended tables: take over the rows, columns and offsets of another writer's table. Set true with the Iceberg sink's class, or "+
 			"else the URL of a Delta table (docs/migrating.md).", nil)
+	// The property is accepted only once all nodes run a release that knows it.
 	out.needs(anyValue(directVersion))
 }
 
@@ -54,6 +55,7 @@ func (s *Sink) IcebergTables() (paths []string) {
 
 // IcebergControl returns the control topic and the consumer group that the Iceberg sink uses with this configuration.
 func (s *Sink) IcebergControl() (topic, group string) {
+	// The translation into Sluice's properties ignores these two, so they are read as the user has submitted them.
 	given := s.translation.given
 	return cmp.Or(given["iceberg.control.topic"], "control-iceberg"), cmp.Or(given["iceberg.connect.group-id"], s.GroupID)
 }
@@ -63,6 +65,7 @@ func (e *evaluation) continueRules() {
 	url, continues := parseContinue(e.get(ContinueKey).text)
 	isIceberg := e.translation != nil
 	path := e.get("silver.path").text
+	// A URL names one old table, so silver.path must not vary with the event or among the topics.
 	hasOneTable := !PathNeedsRow(path) && (len(e.get("topics").list) == 1 || !strings.Contains(path, "${topic}"))
 
 	var forbidden string

@@ -66,6 +66,8 @@ var hidingByKey = sync.OnceValue(func() map[string]Hiding {
 })
 
 // approvalDefs defines the properties that decide about held columns.
+//
+// Each call of needs and hides applies to the property added before it. needs refuses it until all nodes run a release that knows it.
 func approvalDefs(add addFunc, out *defs) {
 	patterns := func(v value) string { return cmp.Or(noEmptyMembers(v), approval.Check(v.list)) }
 	modes := []string{string(approval.Review), string(approval.Allow)}
@@ -110,6 +112,7 @@ func (e *evaluation) parseHiding(s *Sink) {
 			steps = append(steps, fieldpath.Step{Class: t.Class, Options: t.Options})
 		}
 	}
+	// stages is the configuration from which the steps that edit rows are compiled.
 	s.stages[ExcludeKey] = strings.Join(slices.Concat(s.SilverColumnsExclude, fieldpath.After(steps, s.BronzeColumnsExclude)), ",")
 }
 
@@ -119,6 +122,7 @@ func (s *Sink) mayListForAll(key string) bool {
 	hasIncludeList := func(topic string) bool { return len(s.For(topic).SilverColumnsInclude) > 0 }
 	switch {
 	case HidingOf(key) != HidesListed || s.KeyName(key) != key:
+		// Either the property is not such a list, or the table's topics override it with their own.
 		return false
 	case key == MaskKey:
 		return s.For("").Raw[SaltKey] != "" || s.Raw[SaltKey] == ""
@@ -138,6 +142,7 @@ func (e *evaluation) hidingRules() {
 		return
 	}
 
+	// The rules also run for each topic with settings of its own (ofTopic). Only the run for the whole connector warns.
 	for _, key := range slices.Sorted(maps.Keys(e.props)) {
 		if PlainKey(key) != MaskKey || len(e.get(key).list) == 0 || e.ofTopic {
 			continue

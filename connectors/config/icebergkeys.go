@@ -45,6 +45,8 @@ func (t *translation) judge(key string, known []string) {
 
 // ignoreUnknown ignores a property that has no verdict, as the Iceberg sink ignores any name that it does not know.
 func (t *translation) ignoreUnknown(key string, known []string) {
+	// Older releases refuse unknown properties, so translationVersion must require a newer one. The rank orders the warnings: probable
+	// mistakes come first, and then whatever may change the rows.
 	t.isNew = true
 	rank := rankRows // It may have been meant for anything.
 	why := "the Iceberg sink has no such property"
@@ -103,6 +105,8 @@ func isOutsideSluice(key string) bool {
 }
 
 // translationVersion returns the version of commands that a configuration of the Iceberg sink needs for its translation, or 0.
+//
+// That version stands for the oldest release that all nodes must run. 0 means that any release accepts the configuration.
 func (p *Plugin) translationVersion(props map[string]string, defined defs) uint32 {
 	if p.translate == nil {
 		return 0
@@ -141,6 +145,9 @@ var toleratedIcebergKeys = []debeziumKey{
 }
 
 // icebergKeys are the verdicts on the properties that have no translation. Their names lack icebergPrefix. They are searched in order.
+//
+// They share their type with the verdicts on Debezium's properties. A name that ends with a dot is a prefix. ignored says why a property
+// has no effect. Without it, the property is refused with the advice in wayOut, unless its value is listed in harmless.
 var icebergKeys = []debeziumKey{
 	{
 		names:   "control. coordinator. coordinator-executor-keep-alive-timeout-ms kafka. connect.group-id",

@@ -8,14 +8,16 @@ import (
 	"sluice.io/sluice/internal/sinkcatalog"
 )
 
-// Any property of the Iceberg sink may have references. The translation needs their values, except those of secrets, which it only passes
-// on. What is shown of the result has the references again.
+// Any property of the Iceberg sink may contain *references*, such as ${env:CATALOG_URI}. The *translation* into Sluice's own properties
+// needs their values, except those of secrets, which it only passes on. What is shown of the result has the references again.
 
 // addressKeys are the translated properties that are put together from several submitted ones.
 var addressKeys = []string{sinkcatalog.URLKey, "lake.url"}
 
 // translate adds the properties of LakehouseSink that the submitted ones stand for.
 func (e *evaluation) translate() {
+	// e.props is what the user has submitted, and e.resolved is the same with the references replaced. e.bad has the error for each
+	// property whose reference could not be resolved.
 	given := maps.Clone(e.props)
 	for key := range given {
 		if strings.HasPrefix(key, icebergPrefix) && !SecretName(key) && e.bad[key] == "" {
@@ -50,6 +52,7 @@ func (e *evaluation) translate() {
 		}
 	}
 
+	// Messages may quote these addresses too. Each is recorded with its submitted text, which is shown in its place.
 	for _, key := range []string{uriKey, catalogPrefix + "oauth2-server-uri"} {
 		if address := strings.TrimRight(e.translation.given[key], "/"); address != "" && given[key] != submitted[key] {
 			e.translation.concealed = append(e.translation.concealed, address, *submitted[key])

@@ -16,6 +16,9 @@ import (
 // mention them. This file adds them to a copy of the parsed configuration. Partitions that the user has configured take precedence.
 
 // Inheriting returns the result of ForTopics with what the silver table at a path has taken over from the table that it continues.
+//
+// s is the configuration for the topics that feed the table, which are its scope. If topics have settings of their own, each gets a copy
+// with the inherited ones too, called its heir, which For then returns.
 func (s *Sink) Inheriting(path string, in continued.Inherited) *Sink {
 	if in.IsZero() {
 		return s
@@ -36,6 +39,7 @@ func (s *Sink) Inheriting(path string, in continued.Inherited) *Sink {
 
 func (s *Sink) inherit(path string, in continued.Inherited) *Sink {
 	one := *s
+	// Both maps may change below. Raw has the properties as text, and stages those from which the steps that edit rows are compiled.
 	one.Raw = maps.Clone(s.Raw)
 	one.stages = maps.Clone(s.stages)
 	one.inherited += fmt.Sprint(path, in)
@@ -47,12 +51,14 @@ func (s *Sink) inherit(path string, in continued.Inherited) *Sink {
 	switch table := s.At(path); {
 	case len(in.Partitions) == 0, len(table.SilverPartitionBy) > 0:
 	case s.destinations != nil && s.RoutesRows():
+		// The Iceberg sink's class routes rows to several tables, and only this one inherits the partitions.
 		one.setPartitionsOf(table.table, in.Partitions)
 	default:
 		one.setPartitions(in.Partitions)
 	}
 
 	if s.table != "" {
+		// s was already narrowed to one of those tables, so the copy must be too.
 		return one.At(path)
 	}
 	return &one

@@ -54,6 +54,7 @@ func (r *Registry) S3SinkAdvice(props map[string]*string) string {
 	lines := []string{"Sluice writes tables instead of the files of Confluent's S3 sink: set connector.class=" + LakehouseClass +
 		" and cdc.format=append, and replace these properties:"}
 	sink := r.Connector(LakehouseClass)
+	// A property stays if Kafka Connect defines it for all connectors, or if LakehouseSink has it too.
 	defined := slices.Concat(r.framework(sink, Defaults{}), sink.keys(Defaults{}))
 
 	var needless []string

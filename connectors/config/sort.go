@@ -14,9 +14,12 @@ import (
 func sortDefs(add addFunc, out *defs) {
 	add(sortorder.Key, List, Low, text(""), "Sort columns",
 		"For cdc.format=append: columns by which compaction sorts the rows, such as customer,at desc (docs/reading-tables.md).", sortEntries)
+	// The property is accepted only once all nodes run a release that knows it.
 	out.needs(anyValue(nextVersion))
 }
 
+// sortEntries returns what is wrong with the entries of silver.sort.by, or "". It refuses functions such as day(at), and empty
+// or repeated names.
 func sortEntries(v value) string {
 	columns := v
 	columns.list = nil

@@ -51,6 +51,7 @@ func (c *Commit) build(txnID string) (*Actions, error) {
 // buildFiles adds the actions that add and remove files. Delta has no action that changes a file, so one that gets a new deletion vector is
 // removed and added again.
 func (c *Commit) buildFiles(actions *Actions, now int64) {
+	// A commit that only rearranges rows, as a compaction does, tells streaming readers that it has no new data.
 	dataChange := !c.rearrange
 	for _, file := range c.removes {
 		actions.Removes = append(actions.Removes, removeOf(file, now, dataChange))
@@ -65,6 +66,7 @@ func (c *Commit) buildFiles(actions *Actions, now int64) {
 		added := *change.base
 		added.DeletionVector = new(change.next)
 		added.DataChange = dataChange
+		// The rows with the minimum or maximum may be deleted now, so the statistics are marked as no longer exact.
 		added.Stats = WideBounds(change.base.Stats)
 		actions.Adds = append(actions.Adds, &added)
 	}
@@ -72,13 +74,14 @@ func (c *Commit) buildFiles(actions *Actions, now int64) {
 	for _, file := range c.adds {
 		added := *file
 		added.DataChange = dataChange
+		// What the writer has guaranteed about the file serves only to check the commit, and is not part of the log.
 		added.Written = nil
 		added.ModificationTime = cmp.Or(added.ModificationTime, now)
 		actions.Adds = append(actions.Adds, &added)
 	}
 }
 
-// checkProgress returns an error unless each txn has the version that the commit expects. This is the comparison of D2.
+// checkProgress returns an error unless each txn has the version that the commit expects, so progress moves only by compare and set (D2).
 //
 // A txn is a writer's progress. A commit that moves an offset from 100 to 150 fails if its base has 120, since it would repeat 20 records.
 func (c *Commit) checkProgress(metadata *Metadata, protocol *Protocol) error {
@@ -91,6 +94,7 @@ func (c *Commit) checkProgress(metadata *Metadata, protocol *Protocol) error {
 		}
 	}
 
+	// The commit moves the txns in c.progress, and only depends on those in c.expected. The version -1 stands for a missing txn.
 	for _, p := range slices.Concat(c.progress, c.expected) {
 		got, ok := c.base.Txn(p.appID)
 		if !ok {
@@ -104,7 +108,7 @@ func (c *Commit) checkProgress(metadata *Metadata, protocol *Protocol) error {
 	return nil
 }
 
-// buildInfo returns the commitInfo action, by whose txnID a writer recognizes its own commit (D3).
+// buildInfo returns the commitInfo action. If the outcome of a write is unknown, the writer searches the log for its txnID (D3).
 func (c *Commit) buildInfo(txnID string, metadata *Metadata, now int64) *CommitInfo {
 	info := c.info
 	fillInfo(&info, now)
@@ -123,6 +127,7 @@ func (c *Commit) buildInfo(txnID string, metadata *Metadata, now int64) *CommitI
 	}
 
 	if strings.EqualFold(metadata.Configuration[PropEnableICT], "true") {
+		// In-commit timestamps (ICT) must rise with each version, even if the clock does not.
 		info.InCommitTimestamp = new(max(now, c.base.ict+1))
 	}
 	return &info

@@ -24,6 +24,9 @@ func (t *Table) since(then time.Time) time.Duration {
 
 // confirmWritten checks that a version which was just written is part of the log, and otherwise deletes it. A slow commit cannot rely on
 // confirmBase, because its base may be the late commit of another writer.
+//
+// The base is the version before it, which was last known to be the newest at baseNewestAt. confirmBase checks that it still exists, since
+// a log is deleted oldest first.
 func (t *Table) confirmWritten(ctx context.Context, version int64, baseNewestAt, began time.Time) error {
 	baseErr := t.confirmBase(ctx, version-1, baseNewestAt)
 	if baseErr == nil && t.since(began) < slowCommit {
@@ -45,6 +48,7 @@ func (t *Table) withdrawIfLate(ctx context.Context, version int64) (isLate bool,
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), confirmTimeout) // A writer that wakes up has usually lost its task.
 	defer cancel()
 
+	// The hint is _last_checkpoint. The log can begin after this version only if it has a later checkpoint.
 	if h, err := t.readHint(ctx); err == nil && (h == nil || h.Version <= version) { // This usual case needs no listing.
 		return false, nil
 	}

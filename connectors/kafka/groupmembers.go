@@ -55,6 +55,7 @@ func (c *Client) CommittedOffsets(ctx context.Context, group, topic string) (map
 			return nil, fmt.Errorf("fetch the offset of group %s in %s-%d: %w", group, topic, p, at.Err)
 		case at.Offset < 0:
 		case at.Metadata == mirrored:
+			// Sluice copies its progress to a group for monitoring tools, and marks those offsets with this metadata.
 			return nil, fmt.Errorf("the group %s: %w", group, ErrMirrored)
 		default:
 			offsets[p] = at.Offset

@@ -15,7 +15,9 @@ import (
 	"github.com/google/cel-go/parser"
 )
 
-// This file takes filters and computed columns apart without running them, so that two Recipes can be compared.
+// This file takes filters and computed columns apart without running them. Both are CEL expressions, in which the variable after is the
+// row. A rebuild from a table's own rows uses the parts to compare two Recipes: the properties with which the rows were written, and
+// the present ones.
 
 // syntax parses expressions in a way that lets their parts be printed.
 var syntax = sync.OnceValues(func() (*cel.Env, error) { return cel.NewEnv(cel.OptionalTypes(), cel.EnableMacroCallTracking()) })

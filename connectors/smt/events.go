@@ -78,6 +78,8 @@ func (e *changeEvents) read(rec *connectors.Record) *connectors.Change {
 }
 
 // rescue returns the row of an envelope with the texts that the decoder of a format rescues in it.
+//
+// A value is rescued if its column's type cannot hold it, as with an infinite date. The row then carries the original text beside it.
 func (e *changeEvents) rescue(format string, rec *connectors.Record, row connectors.Row) connectors.Row {
 	if e.rescuer == nil && e.newDecoder != nil {
 		e.rescuer = &changeEvents{}
@@ -157,6 +159,7 @@ type openFunc func(c, event *connectors.Change) (content, error)
 // openingEnvelopes returns a step that replaces each envelope of a format with its row. The row gets a source whose connector is the
 // format, by which silver knows that it is from a database, whose columns may be renamed.
 func openingEnvelopes(s settings, events *changeEvents, format string, open openFunc) (stepFunc, error) {
+	// Transforms see envelopes only if the whole value of a record is its row, as with cdc.format=append or the Iceberg sink's class.
 	if !hasPlainEvents(s.config) {
 		return nil, errors.New("LakehouseSink reads the envelopes of change events itself: remove this transform, or set cdc.format=append " +
 			"to keep each event as a row")
@@ -167,6 +170,7 @@ func openingEnvelopes(s settings, events *changeEvents, format string, open open
 		events.format = format
 	}
 
+	// Only the Iceberg sink's class has destinations, the rules that route rows to its tables.
 	keepsKey := s.config[destination.Key] != "" // otherwise the key was decoded only for this transform
 	var sources sourceCache
 	return func(c *connectors.Change) (bool, error) {
@@ -228,12 +232,14 @@ func setOperation(c *connectors.Change, found content) {
 	}
 
 	if !c.Before.IsZero() {
+		// Only the decoder can tell whether the former row has all its values, so it counts as partial until adopt knows better.
 		c.BeforeQuality = connectors.BeforePartial
 	}
 }
 
 // adopt adds to the change of an opened row what the decoder knows about its event.
 func adopt(c, event *connectors.Change) {
+	// Changes of one key are ordered by their position in the database's log. The lineage says which log that is.
 	c.Position, c.PosQuality, c.Lineage = event.Position, event.PosQuality, event.Lineage
 	c.SourceTsNs, c.SourceTsDigits, c.CaptureTsNs = event.SourceTsNs, event.SourceTsDigits, event.CaptureTsNs
 	c.Snapshot = event.Snapshot
@@ -264,6 +270,9 @@ func adopt(c, event *connectors.Change) {
 
 // withOmitted returns a row without the values that are unavailable in the decoder's image of it. If absentIsUnchanged is set, so
 // are those that the image lacks.
+//
+// An image is the row before or after the change. A value is unavailable if the source has sent a placeholder because it did not change, as
+// PostgreSQL does for large values. The placeholder must not overwrite the stored value.
 func withOmitted(row, image connectors.Row, absentIsUnchanged bool) connectors.Row {
 	isShared := true
 	for i := range image.Values {

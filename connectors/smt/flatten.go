@@ -9,6 +9,9 @@ import (
 
 // flattener is Kafka Connect's transform Flatten. It turns {"id": 1, "address": {"zip": "10115"}} into the columns id and address.zip.
 // Arrays and maps with a schema stay as they are.
+//
+// A row's shape is the list of its columns, which similar rows share. Without a schema it says nothing about the members of objects, so the
+// flattened shapes are cached by shape and outline. inner reads those members, and outer shares the shapes that have no types.
 type flattener struct {
 	delimiter    string
 	inner, outer opener
@@ -95,12 +98,14 @@ func (f *flattener) add(out *connectors.Row, r connectors.Row, prefix string, de
 			out.Values = append(out.Values, r.Values[i])
 		default:
 			out.Values = append(out.Values, r.Values[i])
+			// The column keeps its type and its form, which says how the source encodes it. An empty form keeps the two lists aligned.
 			take(out.Shape, r.Shape, i, prefix+name)
 			if r.Shape.Forms == nil && r.Shape.Types != nil {
 				out.Shape.Forms = append(out.Shape.Forms, "")
 			}
 		}
 
+		// The original text of a value that did not fit its type follows the column to its new index.
 		for _, rescued := range r.Rescued() {
 			if rescued.Column == i && at < len(out.Values) {
 				out.Rescue(connectors.Rescued{Column: at, Text: rescued.Text})

@@ -55,6 +55,7 @@ func generate(g continued.Generated, kind schema.Kind, v connectors.Value) conne
 
 	at := time.UnixMicro(us).UTC()
 	if g.IsLocal && v.Kind == schema.String {
+		// The source column has no time zone, so the offset in a text is dropped: 23:30-05:00 stays on its day.
 		if local, ok := timetext.Parse(v.Str); ok {
 			at = local
 		}

@@ -117,7 +117,8 @@ func asJSON(from *schema.Type) *conversion {
 	}
 }
 
-// declaringJSONTypes returns the editor that sets Declaration.JSONTypes.
+// declaringJSONTypes returns the step that attaches the declared types to each column of JSON text. It changes only a row's shape, the list
+// of its columns, and does the work once for each shape.
 func declaringJSONTypes(types []ColumnType, table string, masks []string) editor {
 	var known plans[*connectors.Shape]
 	derive := func(old *connectors.Shape) (*connectors.Shape, error) {
@@ -146,6 +147,9 @@ func declaringJSONTypes(types []ColumnType, table string, masks []string) editor
 }
 
 // jsonTypesOf returns Declaration.JSONTypes for column i of s. A masked member is a string, whatever type it has before the mask.
+//
+// The result has the types by their paths within the column. The entry address.zip:long gives the column address {"zip": "long"}. The empty
+// path stands for the column itself.
 func jsonTypesOf(types []ColumnType, table string, masks []string, s *connectors.Shape, i int) map[string]string {
 	if from := typeAt(s, i); from != nil && from.Kind != schema.String {
 		return nil
@@ -158,9 +162,12 @@ func jsonTypesOf(types []ColumnType, table string, masks []string, s *connectors
 
 	for _, t := range types {
 		path := inTable(t.Column, table)
+		// Skip an entry for a whole source type, such as type(numeric), and one for a real column with dots in its name. A lifted column is
+		// only a copy of the member, so the member still gets the type.
 		if t.From != "" || hasName(masks, path) || (s.Index(path) >= 0 && !s.Declared[path].Lifted) {
 			continue
 		}
+		// Any dot in the path may be the one that ends the column's name, or a former name of it.
 		for head, rest := range splits(path) {
 			if rest != "" && means(head, s, i) {
 				found[rest] = t.TypeText()

@@ -8,8 +8,9 @@ import (
 	"sluice.io/sluice/internal/fieldpath"
 )
 
-// An event may have a field with the name of a period's column, such as at_day under day(at). The column must hold the period, or readers
-// would skip the wrong partitions. If the field has another value, that goes to the column at_day_original.
+// A *period* is an entry of silver.partition.by such as day(at), which adds the column at_day. An event may have a field of that name too.
+// The column must hold the period, or readers would skip the wrong partitions. If the field has another value, that goes to the column
+// at_day_original.
 
 // storedPeriodsKey lists the periods that stored rows already have, and that are not fields of their events. It is not a property of
 // connectors.
@@ -25,6 +26,9 @@ type originals struct {
 }
 
 // findOriginals returns the fields of old that are among the columns of some periods. withPeriods is old with those columns.
+//
+// Both shapes are lists of columns, and columns has indexes into withPeriods. A masked or excluded field gets no copy, which
+// would reveal it.
 func findOriginals(config map[string]string, old, withPeriods *connectors.Shape, columns []int) (o originals) {
 	notCopied := slices.Concat(list(config[storedPeriodsKey]), list(config[maskKey]), list(config[excludeKey]))
 	o.shape = copyShape(withPeriods)

@@ -8,6 +8,9 @@ import (
 	"strings"
 )
 
+// A table without bronze can only be rebuilt from its own rows, which have already been filtered, masked and converted. This file compares
+// the properties that made them (r or had) with the present ones (now), to find what remains to be done and what is no longer possible.
+
 // Recipe lists the properties by which appended records have become rows. A table stores it as JSON, so that its rows can later be given
 // other properties without their records (see Stored). It contains no salt.
 type Recipe struct {
@@ -132,6 +135,7 @@ func (r Recipe) timeShortfalls(now Recipe) (all []Shortfall) {
 	after, _ := ParseTypes(now.Types)
 	for _, was := range before {
 		i := slices.IndexFunc(after, func(t ColumnType) bool { return t.Column == was.Column })
+		// The unit is 0 unless the entry states one, such as milliseconds.
 		if i >= 0 && was.unit != 0 && after[i].unit != 0 && after[i].unit != was.unit {
 			all = append(all, Shortfall{Column: was.Column, Text: "have " + was.Column + " as " + was.TypeText()})
 		}
@@ -185,6 +189,8 @@ func (r Recipe) hides(path string, now Recipe) bool {
 }
 
 // steps are the expressions and periods that stored rows have yet to be given.
+//
+// A period is a partition column that is derived from a time, as at_day is for day(at).
 type steps struct {
 	computed   []string // entries of silver.columns.computed
 	conditions []string

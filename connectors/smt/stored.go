@@ -13,6 +13,9 @@ import (
 	"sluice.io/sluice/internal/continued"
 )
 
+// A rebuild without bronze applies the present configuration to a table's own rows. Their *Recipe* has the properties with which they were
+// written, and so tells which steps must not run a second time. A *shortfall* is something that the new properties need and the rows lack.
+
 // keepsMasksKey is set in the configuration of the masks for values that may be hashes already. It is not a property of connectors.
 const keepsMasksKey = "keeps masks"
 
@@ -33,6 +36,7 @@ type Stored struct {
 	// metadata has the columns of format.append.metadata that are filled.
 	metadata []recordmeta.Column
 
+	// These cache the shapes, or lists of columns, of the edited rows. found has a 1 for each column that withoutDerived keeps.
 	kept, extended, wrappers, rewrapped variants
 	found                               []byte
 }
@@ -99,6 +103,8 @@ func NewStored(config map[string]string, had Recipe, mayBeMasked []string) (*Sto
 
 // typesOfStored returns silver.columns.types without the entries for the hashes and final columns of the rows. Those entries describe the
 // values from which these were made.
+//
+// A final column is a derived one that is kept as it is stored. If had is Unsure, some rows may predate its masks and still need the types.
 func typesOfStored(had, now Recipe, final []string) string {
 	types, _ := ParseTypes(now.Types)
 	var entries []string
@@ -160,6 +166,7 @@ func keepingMasks(mask editor) editor {
 			}
 		}
 
+		// A value that does not fit its column's type is stored as a rescued text, so a hash may be there too.
 		for _, x := range r.Rescued() { // The column was not text when it got its mask.
 			if v := connectors.Text(x.Text); isMask(v) && isMask(out.Values[x.Column]) {
 				out.Values[x.Column] = v
@@ -237,6 +244,8 @@ func isCopy(r connectors.Row, i int) bool {
 }
 
 // hideWrapped applies masks and exclusions within the only value of a row whose event was not an object (wrapped.go).
+//
+// Such an event, for example an array, is wrapped in a column named value. A row that has any other value from its event was an object.
 func (s *Stored) hideWrapped(change *connectors.Change) error {
 	r := change.After
 	at := r.Shape.Index(wrapperColumn)

@@ -23,6 +23,8 @@ var storedParts = map[recordmeta.Part]schema.Kind{
 }
 
 // metadataBeyond returns the columns of format.append.metadata that r has and another Recipe lacks.
+//
+// A Recipe has the properties with which rows are written, so comparing the old one with the new one gives the added or removed columns.
 func (r Recipe) metadataBeyond(other Recipe) []recordmeta.Column {
 	own, _ := recordmeta.Parse(r.Metadata) // Validation has accepted both.
 	others, _ := recordmeta.Parse(other.Metadata)
@@ -46,6 +48,7 @@ func (s *Stored) withMetadata(change *connectors.Change) connectors.Row {
 		return r
 	}
 
+	// The extended list of columns is built once, and shared by all rows that had the same columns.
 	shape := s.extended.get(r.Shape, nil, func() *connectors.Shape {
 		shape := copyShape(r.Shape)
 		for _, c := range s.metadata {
@@ -76,6 +79,7 @@ func partOf(r *connectors.Record, part recordmeta.Part) connectors.Value {
 	case part == recordmeta.Partition:
 		return connectors.Int(schema.Integer, int64(r.Partition))
 	case part == recordmeta.Offset:
+		// Stored offsets include a base that rises when the topic is recreated. The column shows Kafka's own offset, without it.
 		return connectors.Int(schema.Long, r.Offset-generation.Floor(r.Offset))
 	case r.TimestampMs >= 0:
 		return connectors.Int(schema.Timestamp, r.TimestampMs*1000)

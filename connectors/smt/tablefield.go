@@ -30,7 +30,8 @@ func (c *Chain) addTableField(config map[string]string) error {
 	return nil
 }
 
-// route sets the source of a change. watch is that of the chain.
+// route sets the source table of a change. watch, which may be nil, is shown the columns among which the field is looked for, so that a
+// name which no event has can be reported.
 func (f *tableField) route(c *connectors.Change, watch func(Named, *connectors.Shape)) error {
 	if c.Kind != connectors.RowChange {
 		return nil
@@ -48,6 +49,7 @@ func (f *tableField) route(c *connectors.Change, watch func(Named, *connectors.S
 			"with an underscore or a dot", f.Column, redact.Value(name), maxFieldTableName)
 	}
 
+	// Events of one table share a Source. The names come from the data, so the cache is emptied when it is full.
 	if f.sources[name] == nil {
 		if len(f.sources) >= maxPlans {
 			clear(f.sources)
@@ -59,7 +61,8 @@ func (f *tableField) route(c *connectors.Change, watch func(Named, *connectors.S
 	return nil
 }
 
-// findPath is like find for a dotted path. A field whose name contains the dots takes precedence.
+// findPath returns the row or nested object that contains the field at a dotted path, and the field's index in it, or -1. A field whose
+// name contains the dots takes precedence.
 func (e *extractor) findPath(row connectors.Row, path string) (connectors.Row, int) {
 	if i := column(row.Shape, path); i >= 0 {
 		return row, i

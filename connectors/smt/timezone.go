@@ -12,6 +12,8 @@ import (
 
 // timezoneConverter is Debezium's TimezoneConverter. It takes the timestamps without a zone in a change event for local times of a zone,
 // and replaces them with the same moments in UTC. Timestamps with a zone are stored as instants, which the conversion does not change.
+//
+// The whole event is called the envelope, and the rows before and after in it are its images.
 type timezoneConverter struct {
 	zone   *time.Location
 	events *changeEvents
@@ -48,6 +50,8 @@ func newTimezoneConverter(s settings, events *changeEvents) (stepFunc, error) {
 		excludes: len(included) == 0,
 		keepsKey: !hasPlainEvents(s.config),
 	}
+	// With a CDC format, the decoder has already taken the images out. With plain events, as in cdc.format=append, the row is the envelope
+	// itself, and setting events.format requests a decoder that reads it a second time.
 	if !hasPlainEvents(s.config) {
 		return z.convertImages, nil
 	}
@@ -117,6 +121,7 @@ func (s zoneScope) hasOfSource(field string) bool {
 
 // convertImages converts a change whose envelope a decoder has opened.
 func (z *timezoneConverter) convertImages(c *connectors.Change) (bool, error) {
+	// A change without Debezium's source block is left alone.
 	if c.Kind != connectors.RowChange || c.Raw.Source == "" {
 		return true, nil
 	}
@@ -161,6 +166,7 @@ func (z *timezoneConverter) converted(c *connectors.Change, scope zoneScope, ima
 		if values[i].State != connectors.Present || !isLocalTime(shape, i) || !scope.has(image, shape.Names[i]) {
 			continue
 		}
+		// In a table with a key, the key's columns are not converted, so that a later delete still finds the row.
 		if (z.keepsKey || z.events.keyed) && c.Key.Shape.Index(shape.Names[i]) >= 0 {
 			continue
 		}

@@ -138,6 +138,7 @@ func (u *unwrapper) configure(s settings) (err error) {
 			"columns in %s", excludeKey)
 	}
 
+	// Only the Iceberg sink's class has destinations, the rules that route rows to its tables.
 	if text := s.config[destination.Key]; text != "" {
 		rules, _ := destination.Parse(text) // addDestinations reports the error
 		u.marksDeletes = rules.OperationField != ""
@@ -164,13 +165,15 @@ func isEnvelope(row connectors.Row) bool {
 	return hasImage && row.Get("op").Kind == schema.String && row.Get("source").State == connectors.Present
 }
 
-// open implements openFunc.
+// open returns the row and the operation of the envelope in c.After. An empty result leaves a value that is not an envelope as it is, and
+// an operation without a row drops the event.
 func (u *unwrapper) open(c, _ *connectors.Change) (content, error) {
 	envelope := c.After
 	if !isEnvelope(envelope) {
 		return content{}, nil
 	}
 
+	// keyed means that the change is for a table with a key. Other tables only append, so a delete can at most add a row to them.
 	found := u.images(c, u.events.keyed)
 	isDelete := found.op == connectors.Delete
 	switch {
@@ -182,6 +185,7 @@ func (u *unwrapper) open(c, _ *connectors.Change) (content, error) {
 	}
 
 	if topic := found.row.Get(u.routeField); u.routeField != "" && topic.Kind == schema.String && strings.TrimSpace(topic.Str) != "" {
+		// The field's value takes the place of the topic's name when the table is chosen.
 		c.Route = strings.Clone(topic.Str)
 	}
 	u.addHeaders(c, func(f envelopeField) bool {

@@ -98,6 +98,8 @@ func sinksOf(columns []restapi.Column) (sinks []string) {
 }
 
 // awaitsReview reports whether a column is held only because the configuration does not name it.
+//
+// A column has a Reason only if it is held because it may contain hidden values.
 func awaitsReview(c restapi.Column) bool {
 	return c.Silver == "held" && c.Bronze != "held" && c.Reason == ""
 }
@@ -136,10 +138,12 @@ func presentColumns(columns []restapi.Column) (patterns []string) {
 // connector's.
 func maskLists(props map[string]string) (keys []string) {
 	for key := range props {
+		// A property that is set for one topic counts too: plain is its name without the topic.
 		if _, plain, _ := config.SplitOverride(key); plain == config.MaskKey {
 			keys = append(keys, key)
 		}
 	}
+
 	if props[config.SaltKey] != "" || len(keys) == 0 {
 		keys = append(keys, config.MaskKey)
 	}
@@ -152,6 +156,7 @@ var erasureID = regexp.MustCompile(`^\d{8}-\d{6}-`)
 // validate refuses the decisions that would never have an effect, given the present columns.
 func (d columnDecisions) validate(columns []restapi.Column) error {
 	for _, path := range d.mask {
+		// A mask touches a column if it names that column or a member within it, as address.zip does for address.
 		isPresent := slices.ContainsFunc(columns, func(c restapi.Column) bool { return spelling.Touches([]string{path}, c.Name) })
 
 		// Unlike --approve, --mask takes no pattern. shop.users.phone would be read as a member of a column named shop.

@@ -12,6 +12,8 @@ import (
 )
 
 // undoRebuild has a node undo the last rebuild of a table, and waits for the result. Without a confirmation, it only checks.
+//
+// page is the node's description of the table before the undo, with its version, its row count and its properties.
 func (a *app) undoRebuild(ctx context.Context, r *restClient, page *tablePage, request rebuild.Request, isConfirmed bool) error {
 	asks := !request.DryRun && !isConfirmed
 	request.DryRun = request.DryRun || asks
@@ -29,6 +31,7 @@ func (a *app) undoRebuild(ctx context.Context, r *restClient, page *tablePage, r
 	case request.DryRun:
 		text = fmt.Sprintf("the checks have passed: the last rebuild of %s can be undone. Nothing was changed.", page.URL)
 	case answer.Waits:
+		// The undo cannot end until the user resumes or reconfigures the connector, so the command does not wait for it.
 		text += fmt.Sprintf(" `%s` shows what that waits for.", notice.Command("sluice", "connector", "status", answer.Connector))
 	default:
 		after, err := rebuildWatch{r: r, before: page, connector: answer.Connector}.awaitUndo(ctx)
@@ -76,10 +79,13 @@ func (w rebuildWatch) awaitUndo(ctx context.Context) (*tablePage, error) {
 		answered = time.Now()
 		switch {
 		case page.Configuration[rebuild.UndoProperty] == "":
+			// The table loses this property when the undo ends. If it still has the receipt, which records the result of the rebuild, the
+			// undo has not taken effect, and outcome looks for the reason in the notices.
 			return page, w.outcome(ctx, rebuild.ReceiptIn(page.Configuration) == nil)
 		case page.Version != version:
 			version, advanced = page.Version, answered
 		case time.Since(advanced) > mostStart:
+			// Even a task that had to restart would have committed by now.
 			return left(fmt.Errorf("the table has not changed for %s", mostStart))
 		}
 	}

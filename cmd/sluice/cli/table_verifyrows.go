@@ -25,6 +25,7 @@ import (
 // verifyRows compares the rows of a silver table without bronze with its progress.
 func (a *app) verifyRows(ctx context.Context, target string, s *delta.Snapshot,
 	progress func(done, total int64)) ([]*verify.Partition, error) {
+	// The table records the name of the connector that writes it.
 	name, _, err := silver.Feeds(s)
 	if err != nil {
 		return nil, err
@@ -48,6 +49,9 @@ func (a *app) verifyRows(ctx context.Context, target string, s *delta.Snapshot,
 }
 
 // addLettersAndGenerations adds the dead letters and the generations of a table, which other tables of its lake have. cfg may be nil.
+//
+// A new generation begins when a topic is recreated. The stored offsets then jump ahead, which must not count as a loss. Generations are
+// recorded in the topic's offsets table, a table without rows that takes the place of bronze.
 func addLettersAndGenerations(ctx context.Context, target string, cfg *config.Sink, table *verify.Appended) error {
 	_, path, lake, err := openLake(ctx, target)
 	if err != nil {
@@ -150,6 +154,7 @@ func omissionOf(s *delta.Snapshot, cfg *config.Sink, p *verify.Partition) string
 	_, wasErased := s.Property(delta.PropHistoryDropped)
 	switch {
 	case config.PathNeedsRow(cfg.SilverTable(p.Topic)):
+		// The path of the table depends on each event, so this one has only some of the topic's records.
 		return "the routing to other tables"
 	case cfg.SilverFilter != "":
 		return "silver.filter"

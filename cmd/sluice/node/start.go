@@ -126,6 +126,7 @@ func (n *Node) checkSettings() (*access.Guard, error) {
 		return nil, err
 	}
 
+	// A node is open if callers on other machines can use it without authentication.
 	if open := Openness(s); open != "" {
 		n.log.Warn("this node is open: " + open)
 	}
@@ -135,6 +136,7 @@ func (n *Node) checkSettings() (*access.Guard, error) {
 // listenREST opens the REST port. It returns its TLS configuration, which is nil for plain HTTP.
 func (n *Node) listenREST(ctx context.Context, guard *access.Guard) (*tls.Config, error) {
 	s := n.o.Settings
+	// A simulation may put a replacement for net.Listen into the context.
 	listen := standin.Or(ctx, net.Listen)
 	listener, err := listen("tcp", s.RESTListen)
 	if err != nil {
@@ -171,7 +173,9 @@ func (n *Node) connectLakeAndBroker(ctx context.Context, defaults config.Default
 	n.connectors.Lake = n.lakes.get
 	n.connectors.Kafka = n.clients.with
 	n.connectors.Recent = &worker.RecentTables{}
+
 	for _, plugin := range defaults.Registry.Plugins(true) {
+		// Validation also checks what a configuration refers to, such as the tables of a query.
 		plugin.Look = n.connectors.Check
 	}
 
@@ -257,6 +261,8 @@ func explainCoordinator(err error, s *settings.Settings) error {
 // createWorker creates the runtime for the tasks that the cluster assigns to this node, and the observer that watches their progress.
 func (n *Node) createWorker(ctx context.Context, defaults config.Defaults) error {
 	s := n.o.Settings
+	// The worker reaches the coordinator through owner. This call also prepares the cluster's record in the lake, from which a lost cluster
+	// can be restored.
 	owner, err := n.createKeeper()
 	if err != nil {
 		return err
@@ -271,6 +277,7 @@ func (n *Node) createWorker(ctx context.Context, defaults config.Defaults) error
 		openLake = stores.Open
 	}
 	if n.o.Crash != nil {
+		// Only the kill test sets Crash, a hook with which it stops the process in the middle of a commit.
 		openLake = openInFlight(openLake, n.o.Crash, n.log)
 	}
 
@@ -356,6 +363,7 @@ func (n *Node) createAPI(defaults config.Defaults, guard *access.Guard, tlsConfi
 	}
 
 	n.api.Doctor(n.examine)
+	// The lock file gets the node's addresses, so that other commands can find the node that uses data.dir.
 	n.signLock()
 	if err := n.serveCatalogs(); err != nil {
 		return err

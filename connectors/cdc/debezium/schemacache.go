@@ -11,6 +11,9 @@ import (
 // schema once, and recognizes it in later records by comparing the text, without parsing it.
 
 // compiledSchema is an embedded schema: its exact text and the types compiled from it.
+//
+// An envelope is a change event with the rows before and after. A record's ValuePrefix is the beginning of its value, including the schema,
+// which records from a mirror or from bronze share to save memory.
 type compiledSchema struct {
 	text          string
 	prefix        string // the last ValuePrefix that had this schema, or empty

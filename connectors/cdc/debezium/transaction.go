@@ -11,6 +11,8 @@ import (
 // event. The two numbers are the event's place in its transaction, and among the transaction's events for the same table.
 
 // transaction parses the transaction block.
+//
+// e is the kind of database that the event comes from.
 func (d *Decoder) transaction(text string, e engine) (*connectors.Tx, error) {
 	// One allocation serves many events. A full slice is replaced instead of reused, since earlier changes point into it.
 	if len(d.transactions) == cap(d.transactions) {
@@ -22,6 +24,8 @@ func (d *Decoder) transaction(text string, e engine) (*connectors.Tx, error) {
 		return tx, connectors.Poison(connectors.ClassMalformed, "transaction is not an object")
 	}
 
+	// The loop visits the members of the object. id is the number of a known name, and at is the index at which its value starts. A
+	// negative index means that the JSON is malformed.
 	i, more := js.Open(text, 0, '}')
 	for k := 0; more; k++ {
 		id, at := d.transactionNames.Read(text, i, k)

@@ -26,7 +26,7 @@ func Keep(properties map[string]string, s schema.Schema) map[string]string {
 	return properties
 }
 
-// NumberFor is like Number for a table with some properties.
+// NumberFor returns s with an ID for each field: the one that the table's properties keep for it, or else the derived one.
 func NumberFor(properties map[string]string, s schema.Schema) (schema.Schema, error) {
 	n := numbering{paths: map[int]string{}}
 	if text, ok := properties[keptProperty]; ok {
@@ -43,6 +43,8 @@ func NumberFor(properties map[string]string, s schema.Schema) (schema.Schema, er
 type keptIDs map[string]int
 
 // identity returns the input of the hash for a field. parent is 0 for a column.
+//
+// Types between which Iceberg allows a change, such as integer and long, belong to one family and give the same input.
 func identity(parent int, name string, t schema.Type) string {
 	return fmt.Sprintf("%d/%s/%s", parent, family(t), name)
 }

@@ -8,6 +8,9 @@ import (
 	"sluice.io/sluice/connectors/internal/bloom"
 )
 
+// Minima and maxima cannot rule out a row group if its keys are random, as UUIDs are. The writer therefore samples each key column, and
+// adds a Bloom filter where the sample looks random. A *leaf* is a column as Parquet stores it, and a *chunk* is its part of one row group.
+
 const (
 	// minFilteredBytes is the size below which a row group gets no Bloom filter, because reading it costs little more than one request.
 	minFilteredBytes = 64 << 10
@@ -45,6 +48,8 @@ func (v *Vector) key(leaf *Node, i int) bloom.Key {
 }
 
 // plainValue returns a value in the form that a Bloom filter hashes. It may use the memory of scratch.
+//
+// A Vector keeps numbers of four bytes in W4, those of eight bytes in W8, and byte arrays one after the other in Data.
 func (v *Vector) plainValue(leaf *Node, i int, scratch []byte) []byte {
 	switch leaf.Type {
 	case Int32:
@@ -57,7 +62,7 @@ func (v *Vector) plainValue(leaf *Node, i int, scratch []byte) []byte {
 	return v.Data[v.Offs[i]:v.Offs[i+1]]
 }
 
-// finishFilter returns the Bloom filter for the results of finish, or nil if the column needs none.
+// finishFilter returns the Bloom filter of a finished chunk, given its encoded dictionary and pages, or nil if the column needs none.
 func (c *ColumnWriter) finishFilter(dict, pages [][]byte, cc ColumnChunk) (bloom.Filter, error) {
 	sample := c.opts.Keys[c.leaf.Column]
 	if sample == nil {

@@ -7,6 +7,10 @@ import (
 	"io"
 )
 
+// This file copies row groups into a new file with another codec, where possible without decoding their values. A *chunk* is one column of
+// a row group, and consists of pages. A page begins with Parquet's *levels*: repetition levels (reps) show where rows begin in a list, and
+// definition levels (defs) show which values are null.
+
 // Recompress appends the row groups of a file that a FileWriter has written, with the codec of f. That file must have the first columns of
 // f, and any others become null. f must have no current row group. Only integers and strings keep their minima and maxima.
 func (f *FileWriter) Recompress(r io.ReaderAt, m *Meta) error {
@@ -28,6 +32,7 @@ func (f *FileWriter) Recompress(r io.ReaderAt, m *Meta) error {
 		}
 
 		for _, added := range f.columns[len(chunks):] {
+			// The definition level 0 makes every row null.
 			if err := added.Write(&Vector{N: int(group.NumRows), Defs: make([]uint8, group.NumRows)}); err != nil {
 				return err
 			}
@@ -92,6 +97,7 @@ func (c *ColumnWriter) takePages(from *Chunk, take func(from *Chunk, h pageHeade
 
 // keepPage appends a page with its rows and its encoding.
 func (c *ColumnWriter) keepPage(from *Chunk, h pageHeader, packed []byte) error {
+	// packed is the page as it is stored, and body is a decompressed copy.
 	body, err := from.keep(from.codec, packed, h.uncompressed)
 	if err != nil {
 		return err
@@ -112,6 +118,7 @@ func (c *ColumnWriter) keepPage(from *Chunk, h pageHeader, packed []byte) error 
 	}
 	rows := bytes.Count(reps, []byte{0})
 
+	// The buffers for compression come from a pool that all columns share.
 	c.borrow()
 	defer c.giveBack()
 	if from.codec != c.codec {
@@ -149,6 +156,7 @@ func (c *ColumnWriter) joinPage(from *Chunk, h pageHeader, packed []byte) error 
 	c.addLevels(&Vector{Defs: defs}, 0, h.values)
 	c.rows += h.values
 	c.plain = append(c.plain, values...)
+	// The footer records the total size of the values, without the four bytes of length before each.
 	c.unencoded += int64(len(values) - 4*present)
 	if c.rows >= c.opts.PageRows || c.size() >= c.opts.PageBytes {
 		return c.flushPage()

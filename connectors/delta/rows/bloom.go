@@ -20,6 +20,9 @@ import (
 func writtenBySluice(m *parquet.Meta) bool { return strings.HasPrefix(m.CreatedBy, "sluice version ") }
 
 // probeGroups returns those wanted row groups of a file that their Bloom filters do not rule out. It holds the filters of one at a time.
+//
+// For the condition id = 7, a row group is skipped if its filter proves that it lacks 7. A leaf is the Parquet column that stores a column
+// of the table, and each has its own filter.
 func (k *skipper) probeGroups(ctx context.Context, t *delta.Table, o *opened) []int {
 	m := o.file.Meta()
 	if o.add.Size <= wholeFile || !writtenBySluice(m) { // A small file is in memory already.
@@ -39,6 +42,7 @@ func (k *skipper) probeGroups(ctx context.Context, t *delta.Table, o *opened) []
 			return rulesOut(filters[leaf], values, c.typ, leaf)
 		}
 
+		// The scan's condition is evaluated with both the minima and maxima in the footer and the answers of the filters.
 		return !k.keepWithout(func(c *boundColumn) bounds { return k.footer(c, m, g) }, lacks)
 	})
 }
@@ -64,6 +68,7 @@ func readFilter(ctx context.Context, t *delta.Table, a *delta.Add, at parquet.Ra
 
 // soughtValues returns the only values for which a test is true, or nil if it is no equality.
 func soughtValues(t test) []connectors.Value {
+	// An among is a list of alternatives, as in id IN (1, 2).
 	if list, ok := t.(*among); ok {
 		return list.values
 	}
@@ -110,6 +115,7 @@ const maxDecimalScale, maxDecimalBytes = 38, 16
 
 // storedDecimal converts a decimal to the scale of a leaf, which is 0 for integers: 1.500 is stored as 150 in a decimal(9,2).
 func storedDecimal(v connectors.Value, leaf *parquet.Node) (_ []byte, ok bool) {
+	// A decimal value has its scale in Int, and its unscaled number in Str.
 	from, to := v.Int, int64(leaf.Scale)
 	if min(from, to) < 0 || max(from, to) > maxDecimalScale || leaf.TypeLength > maxDecimalBytes {
 		return nil, false

@@ -15,6 +15,9 @@ const largeGroup = 8192
 const largeRow = 32
 
 // recompress writes the row groups of some files to w, and reports whether it could. Otherwise it has written nothing.
+//
+// It is a shortcut for compaction, which copies Parquet pages instead of decoding the rows. So it cannot leave out deleted rows, or join
+// small row groups.
 func recompress(ctx context.Context, s *delta.Snapshot, files []*delta.Add, w *columnar.Writer) (bool, error) {
 	if len(files) == 0 || len(s.Metadata.PartitionColumns) > 0 {
 		return false, nil

@@ -8,6 +8,10 @@ import (
 	"sluice.io/sluice/internal/ownership"
 )
 
+// This file decides which nodes are at fault. A *round* is one review by the leader, and its Wait is the time that all nodes need to
+// notice a common outage. Each node reports its latest writes to each table, from First to Last: failures if they have a Problem, and
+// otherwise commits.
+
 const (
 	// A suspension lasts firstSuspensionWaits times Input.Wait. Each further one lasts twice as long, up to maxDoublings times.
 	firstSuspensionWaits = 8
@@ -18,6 +22,7 @@ const (
 
 // history is what is remembered of one process of a node.
 type history struct {
+	// incarnation identifies the process, and changes when the node restarts.
 	incarnation string
 	// unwritable has the tables to which its writes have kept failing.
 	unwritable []string
@@ -61,6 +66,7 @@ func (r *round) followNodes() {
 		recovered := h != nil && slices.ContainsFunc(h.unwritable, func(table string) bool { return !slices.Contains(unwritable, table) })
 		if h == nil || recovered || h.incarnation != n.Incarnation {
 			h = &history{incarnation: n.Incarnation}
+			// The failing tasks that were moved away from this node may be tried on it again.
 			for _, t := range r.trials {
 				delete(t.left, n.ID)
 			}
@@ -93,6 +99,8 @@ func (r *round) suspend(node string, task Task, d departure) {
 }
 
 // judgeNodes finds the nodes that are at fault.
+//
+// A closed node gets no new tasks. One that cannot write is also evicted, which means that it loses those that it has.
 func (r *round) judgeNodes() {
 	for _, n := range r.Nodes {
 		if fault := r.writeFault(n); fault != "" {

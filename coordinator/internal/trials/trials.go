@@ -43,6 +43,8 @@ type Input struct {
 }
 
 // Node is a live member.
+//
+// Its Incarnation changes with each restart.
 type Node struct {
 	ID, Incarnation string
 	// Takes reports whether the node would get tasks, if it were not for this package.
@@ -60,7 +62,7 @@ type Task struct {
 
 // Verdict is what placement has to respect.
 type Verdict struct {
-	// Bars says which tasks must avoid which nodes, and why.
+	// Bars says which tasks must avoid which nodes, and how firmly. A seat is a pair of a task and a node.
 	Bars map[placement.Seat]placement.Bar
 	// Closed has the nodes that get no new tasks, and Evicted those that also give their tasks away.
 	Closed, Evicted map[string]bool
@@ -89,6 +91,8 @@ type trial struct {
 }
 
 // departure says when and why a task was taken from a node.
+//
+// The trace is the text of the task's status: its error, or what it was waiting for.
 type departure struct {
 	at    time.Time
 	trace string
@@ -249,13 +253,14 @@ func (r *round) judgeTask(task Task, t *trial, troubles map[string][]time.Time) 
 		}
 	}
 
-	// Balancing leaves the task where it is.
+	// Balancing leaves the task where it is. Recovering is the weakest bar, so these nodes can still get the task if it has to move.
 	for _, n := range r.Nodes {
 		if n.ID != t.owner {
 			r.Bars[placement.Seat{Task: id, Node: n.ID}] = placement.Recovering
 		}
 	}
 
+	// A revoked task is already being handed over to another node.
 	if !failing || task.Revoked {
 		return
 	}
@@ -298,6 +303,7 @@ func (r *round) mayTry(n Node, t *trial, troubles []time.Time) bool {
 	return !slices.ContainsFunc(troubles, related) && n.committedSince(t.failingSince)
 }
 
+// evict makes placement take a task from its owner, and give it to none of the unsuitable nodes.
 func (r *round) evict(task Task, unsuitable []Node) {
 	for _, n := range unsuitable {
 		r.Bars[placement.Seat{Task: task.Task.ID, Node: n.ID}] = placement.Blocked

@@ -13,7 +13,8 @@ import (
 )
 
 // The binary log can contain rows that were never committed, such as those before a ROLLBACK TO SAVEPOINT. So the reader collects the
-// events of a transaction here until it ends, and truncates them at such a rollback. A large transaction spills into a temporary file (D9).
+// events of a transaction here until it ends, and truncates them at such a rollback. A large transaction spills into a temporary file, so
+// that memory stays bounded (D9).
 
 // maxInMemory is how many bytes of a transaction stay in memory.
 const maxInMemory = 1 << 20

@@ -1,4 +1,8 @@
 // Package survey finds the encodings of a table's files, and replaces the files that Spark misreads.
+//
+// Each file has a *class*. Every engine reads a Plain file. A Compact one may use the encodings of Parquet 2. A Misread one has
+// uncompressed DELTA_BYTE_ARRAY pages, from which Spark can return wrong text without an error. Newer files have their class as a *tag* in
+// the Delta log, while for the others it takes a read of the footer.
 package survey
 
 import (
@@ -161,6 +165,7 @@ func (c *Files) ReplaceSome(ctx context.Context, t *delta.Table, total *optimize
 		return false, fmt.Errorf("compact %s: %w", t.URL(), err)
 	}
 
+	// A bin is a list of files that compaction turns into one. It counts as lost if another writer changes those files first.
 	bin, options := optimize.Bin{Files: files}, optimize.Options{Parallel: 1}
 	rewritten, err := optimize.Rewrite(ctx, s, bin, options)
 	if err != nil {

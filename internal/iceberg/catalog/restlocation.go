@@ -27,6 +27,7 @@ func (r *restCatalog) place(ctx context.Context, namespace []string, own string)
 	var answer struct{ Properties map[string]string }
 	err = r.auth.call(ctx, http.MethodGet, address, nil, &answer)
 	if AffectsAll(err) {
+		// The whole catalog is unusable at present, so the error says nothing about this namespace.
 		return "", false, fmt.Errorf("load the namespace %s: %w", strings.Join(namespace, "."), err)
 	}
 	if err != nil { // It is missing, or Sluice may not read it.

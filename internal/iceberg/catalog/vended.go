@@ -80,6 +80,7 @@ func (r *restCatalog) MayVend(ctx context.Context, name Identifier) (bool, error
 		return false, err
 	}
 	if to.vends {
+		// The catalog's configuration lists an endpoint for credentials or for signing requests.
 		return true, nil
 	}
 
@@ -106,6 +107,7 @@ func (r *restCatalog) checkVended(ctx context.Context, name Identifier) error {
 	var t vendedTable
 	err = r.callTables(context.WithValue(ctx, vendKey{}, true), http.MethodGet, name.Namespace, name.Name, nil, &t)
 	if AffectsAll(err) {
+		// The whole catalog is unusable at present, for example because it is down or throttles requests.
 		return err
 	}
 	if err != nil { // Sluice needs no permission to get credentials.

@@ -45,6 +45,8 @@ func (a *attempt) setDataPath(ctx context.Context) error {
 // dataPathUpdates returns the updates that the entry's data path needs, which are usually none.
 func (a *attempt) dataPathUpdates(ctx context.Context) ([]object, error) {
 	directory := a.to.Root + "/" + a.Path
+	// a.base is the entry's present metadata. The entry is ours if it names this Delta table, or is about to be taken over from the Iceberg
+	// sink (silver.continue).
 	isOurs := a.base.Properties[catalog.LocationProperty] == directory || a.takesOver()
 	if !isOurs || a.base.Location == "" { // An entry that has lost its metadata first needs a location.
 		return nil, nil
@@ -68,6 +70,7 @@ func (a *attempt) dataPathUpdates(ctx context.Context) ([]object, error) {
 // delete the Delta log there. But without it, vended credentials do not cover the files, and other engines write their copies of rows in
 // the entry's location, where an erasure finds them only if Sluice has chosen it.
 func (a *attempt) needsDataPath(ctx context.Context) (bool, error) {
+	// This asks whether an erasure would recognize a file that another engine writes in the entry's location.
 	if !lakenames.IsForeignCopy(a.keyOf(a.base.Location)+"/data/", a.Path) {
 		return true, nil
 	}

@@ -7,6 +7,9 @@ import (
 	"sluice.io/sluice/internal/iceberg/avroread"
 )
 
+// A new Iceberg snapshot builds on the files of the last one, so this file reads back what Sluice has published. A snapshot has a *manifest
+// list*, and each *manifest* in it has one *entry* for each of its files. An entry is *live* unless it records that its file was removed.
+
 // inventory has the files and the manifests of a published snapshot.
 type inventory struct {
 	entries   entries
@@ -27,6 +30,9 @@ type listedManifest struct {
 type entries map[string]earlierEntry
 
 // earlierEntry is an entry of an earlier manifest, without the bounds of its columns.
+//
+// Its origin has its status and the snapshot that added the file. Its content tells a data file from a delete file, which
+// lists deleted rows.
 type earlierEntry struct {
 	origin
 	content       content

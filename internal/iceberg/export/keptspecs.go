@@ -29,10 +29,12 @@ func (r *remote) layout() layout {
 
 // keepsSpec reports whether a spec is one of the old writer's, whose snapshots the entry still keeps.
 func (a *attempt) keepsSpec(id int) bool {
+	// This publication is the takeover itself, so all specs in a.base, the entry's present metadata, are the old writer's.
 	if a.takesOver() {
 		return true
 	}
 
+	// The takeover has saved the old layout in a property. The old snapshots stay for as long as the entry has the property keptKey.
 	var previous layout
 	if err := json.Unmarshal([]byte(a.base.Properties[previousLayoutKey]), &previous); err != nil {
 		return false
@@ -70,6 +72,7 @@ func (a *attempt) yieldToKeptSpecs() error {
 			column.Name += "_"
 		}
 
+		// A partition by the column's own value is named after the column, so it is renamed too.
 		for k, f := range a.exporter.partition {
 			if f.Transform == identity && f.SourceID == column.ID {
 				a.exporter.partition[k].Name = column.Name

@@ -44,7 +44,8 @@ func (v *partitionValue) compareBytes(other *partitionValue) int {
 	return bytes.Compare(v.serialized, other.serialized)
 }
 
-// add reads a value as avro.optionalValue has written it.
+// add reads one file's partition value from a manifest, and widens the summary to include it. An optional value in Avro begins with a
+// number that says whether it is null or present.
 func (s *partitionSummary) add(r *avroread.Reader, t schema.Type) {
 	if r.Long() == null {
 		s.hasNull = true
@@ -82,6 +83,7 @@ func readPartitionValue(r *avroread.Reader, t schema.Type) *partitionValue {
 		v.serialized = connectors.AppendUnscaled(nil, v.integer)
 	default:
 		n := r.Long()
+		// Integers, dates and timestamps are serialized in the same way as the bounds of columns.
 		text, _ := bound(connectors.Value{State: connectors.Present, Int: n}, t)
 		v.serialized, v.integer = []byte(text), big.NewInt(n)
 	}

@@ -16,6 +16,10 @@ import (
 // Delta has no hidden partitions, so a table that is partitioned by day(at) has the partition column at_day. A published entry omits that
 // column, and has Iceberg's own transform of at in its place.
 
+// The *entry* is the table in the Iceberg catalog. A *part* is a column of its schema or anything nested in one, and has a path in which a
+// zero byte follows each name.
+
+// identity is the transform of a partition by the column's own value.
 const identity = "identity"
 
 // timeTransforms are Iceberg's transforms of times, the finest one first.
@@ -47,10 +51,12 @@ func (p part) hasPeriods(transform string) bool {
 // derivedColumns returns the partition columns that an entry with some parts may omit. It keeps those that it has, since queries may use
 // them. What it omits stays omitted after the sink is gone.
 func (a *attempt) derivedColumns(entry []part) []string {
+	// A table has an origin if it continues another writer's table. That was a Delta table if the origin names no Iceberg entry.
 	if a.origin != nil && a.origin.Entry == "" { // Another Delta writer may have derived its column in another time zone.
 		return nil
 	}
 
+	// Start with the columns that the sink derives now, and add those for which the entry's partitions already have a transform.
 	derived := slices.Clone(a.Periods)
 	parts := byID(entry)
 	for _, s := range a.base.Specs {
@@ -93,6 +99,7 @@ func (ex *exporter) hidePeriods(fields []field) {
 			}
 
 			transformed[source] = true
+			// The ID 0 leaves the column out of the Iceberg schema.
 			ex.ids[ex.snapshot.Schema().Index(f.column.Name)] = 0
 			f.Transform = transform
 			f.SourceID = parts[source].id

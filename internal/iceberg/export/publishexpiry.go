@@ -15,6 +15,10 @@ import (
 	"sluice.io/sluice/internal/lakenames"
 )
 
+// This file removes old snapshots from an *entry*, the table in the Iceberg catalog. They point to the Delta table's files, so each must go
+// before Delta's retention deletes those. That limits how far back a *stream*, a reader that follows the snapshots, can begin. In an
+// attempt to publish, base is the entry's present metadata, and next is what is remembered if the commit succeeds.
+
 const (
 	// keepPublished is how long a replaced snapshot stays in the catalog, unless the entry's property maxAgeKey gives another time.
 	keepPublished = 24 * time.Hour
@@ -38,7 +42,7 @@ type Reach struct {
 // Limit is what shortens the history of an entry.
 type Limit int
 
-// These are the limits.
+// A history is shortened by the number of versions that the Delta table keeps, by how long it keeps removed files, or by maxPublished.
 const (
 	ByVersions Limit = iota + 1
 	ByRetention
@@ -46,6 +50,8 @@ const (
 )
 
 // oldestVersion returns the oldest version of the Delta table whose files a published snapshot may need.
+//
+// That is the version which the snapshot shows. An intermediate snapshot shows none, and records the version that it follows.
 func (s *snapshot) oldestVersion() int64 {
 	version, _ := strconv.ParseInt(cmp.Or(s.Summary[versionKey], s.Summary[followsKey]), 10, 64) // Without it the snapshot is old.
 	return version
@@ -101,13 +107,16 @@ func (a *attempt) expire(ctx context.Context, history []snapshot, added int) err
 	for _, s := range history[:first] {
 		a.removeSnapshot(s.ID)
 	}
+	// Whether engines may use vectorized reads depends on the encodings in the snapshots that remain.
 	a.updates = append(a.updates, a.vectorizationUpdates(history[first:])...)
 
 	if a.base.keepsOwnHistory() {
+		// The catalog is Nessie, which refuses to remove snapshots, so no expiry is scheduled.
 		a.next.expireAt = time.Time{}
 	} else if isAppended(a.exporter.snapshot) {
 		a.Reach = a.reachOf(history[first:])
 	}
+
 	if len(a.updates) > 0 {
 		a.planSweep()
 	}
@@ -189,11 +198,13 @@ func (a *attempt) reachOf(kept []snapshot) Reach {
 
 // removeSnapshot takes one update for each snapshot, because Iceberg accepts no more than that before version 1.9.
 func (a *attempt) removeSnapshot(id int64) {
+	// The snapshots of the writer from which Sluice has taken over the entry are kept.
 	if a.base.keepsOwnHistory() || a.isKept(id) {
 		return
 	}
 
 	a.update("remove-snapshots", object{"snapshot-ids": []int64{id}})
+	// A tag disappears with its snapshot, so its name is remembered in order to report that.
 	for name, r := range a.base.Refs {
 		if r.SnapshotID == id && name != "main" {
 			a.doomedTags = append(a.doomedTags, name)

@@ -24,6 +24,9 @@ const (
 //
 // An Iceberg snapshot points to a list of manifests, and each manifest lists either data files or delete files. That is its content, by
 // which the arrays of two elements in this file are indexed.
+//
+// A manifest has one entry for each file. The inventory has the entries and manifests of the last snapshot, and a step's live files are
+// those that the table has after it.
 type stepWriter struct {
 	exporter  *exporter
 	entryID   string
@@ -34,7 +37,7 @@ type stepWriter struct {
 	// reuses reports whether the next snapshot may refer to the manifests of the last one. After a change of the schema it may not, since
 	// bounds must have the present types of their columns.
 	reuses bool
-	// passesPlain reports whether the parent's files are plain, and all that were added since.
+	// passesPlain reports whether the parent's files, and all that were added since, use only the encodings that every engine reads.
 	passesPlain bool
 }
 
@@ -72,6 +75,7 @@ func (w *stepWriter) addPassingFiles(ctx context.Context, steps []step, added ma
 		}
 	}
 
+	// This fills in the URLs of the files, and writes the delete files that are missing.
 	if err := w.exporter.completeAll(ctx, files); err != nil {
 		return err
 	}
@@ -247,7 +251,7 @@ func (w *stepWriter) summarize(summary map[string]string, op operation, written 
 	summary["operation"] = string(op)
 }
 
-// originOf returns the origin of a file in the new snapshot.
+// originOf returns whether a file is added or existing in the new snapshot, with the ID and sequence number of the snapshot that added it.
 func (ex *exporter) originOf(url string) origin {
 	e, ok := ex.earlier[url]
 	if !ok {

@@ -9,10 +9,15 @@ import (
 	"time"
 )
 
+// One publication may cover many Delta commits. It is split into *steps*, each of which becomes an Iceberg snapshot with one operation, so
+// that a *stream*, a reader that follows the appends, sees each new row once. The *parent* is the snapshot that was published last, and its
+// *inventory* lists its files and manifests.
+
 // addSnapshots writes the snapshots that lead from a parent and its files to the version to publish, and returns them. summary describes
 // that version. If parent is nil, or if streams could not follow, the result is a single append without a parent.
 func (a *attempt) addSnapshots(ctx context.Context, parent *snapshot, earlier *inventory, summary map[string]string) ([]snapshot, error) {
 	ex := a.exporter
+	// Schedule a cleanup of unused manifests first, since a failed attempt leaves some behind.
 	a.planSweep()
 	ex.earlier = earlier.entries
 	files, err := ex.dataFiles(ctx)
@@ -38,11 +43,14 @@ func (a *attempt) addSnapshots(ctx context.Context, parent *snapshot, earlier *i
 		w.inventory = newInventory()
 		steps = []step{{opAppend, present}}
 	}
+	// Intermediate snapshots may list files that are gone by now. They count as plain only if those, too, have encodings that
+	// all engines read.
 	w.passesPlain = parent != nil && parent.isPlain() && areTaggedPlain(maps.Values(log.added))
 	if err := w.addPassingFiles(ctx, steps, log.added); err != nil {
 		return nil, err
 	}
 
+	// As with Iceberg's own sink, the summary says up to which time the table is complete.
 	if err := a.addValidThrough(ctx, summary, parent); err != nil {
 		return nil, err
 	}
@@ -67,6 +75,7 @@ func (a *attempt) planSteps(ctx context.Context, log *changes, parent *snapshot,
 	if err == nil {
 		steps, err = log.steps(from, to)
 	}
+	// Nessie keeps the history of a table itself, instead of as a list of snapshots.
 	if len(steps) > 1 && a.base.keepsOwnHistory() { // Such a catalog would show only the last one.
 		err = errUnexplained
 	}

@@ -8,6 +8,9 @@ import (
 	"sluice.io/sluice/internal/sortorder"
 )
 
+// This file publishes silver.sort.by as the sort order of an *entry*, the table in the Iceberg catalog, whose present metadata is a.base. A
+// *part* is a column of an Iceberg schema or anything nested in one. In its path, a zero byte follows each name.
+
 // sortOrder is a sort order of Iceberg.
 type sortOrder struct {
 	Fields []sortField `json:"fields"`
@@ -57,6 +60,8 @@ func (ex *exporter) sortFields() (fields []sortField) {
 }
 
 // fieldID returns the ID of the scalar column or member at a path of physical names, or 0.
+//
+// Physical names are those in the Parquet files, which stay the same when a column is renamed.
 func (ex *exporter) fieldID(physical []string) int {
 	parts, _ := partsOf(ex.metadata.Schemas[0])
 	typ := schema.Type{Kind: schema.Struct, Fields: ex.snapshot.Schema().Fields}
@@ -83,6 +88,8 @@ func (ex *exporter) fieldID(physical []string) int {
 }
 
 // chooseSortOrder gives the entry the order of a sorted table. Any other entry keeps a user's order for as long as that fits.
+//
+// old has the parts of the entry's schema by their IDs, and parts has those of the schema to publish.
 func (a *attempt) chooseSortOrder(old map[int]part, parts []part) {
 	switch fields := a.exporter.sortFields(); {
 	case len(fields) > 0:

@@ -16,6 +16,9 @@ import (
 // A table that continues the Iceberg sink's (silver.continue) takes over that table's entry. Its version 0 has copies of the entry's files,
 // and is published as a replace, which streams pass over. From then on it is an entry like any other, except for its old snapshots.
 
+// The *entry* is the table in the Iceberg catalog, and a.base is its present metadata. The *origin* is the Delta table's record of which
+// entry and snapshot were copied. A *stream* is a reader that follows the entry's appends.
+
 // These are properties of such an entry.
 const (
 	// keptKey is the last sequence number of the old snapshots, which stay as long as the entry has this property.
@@ -77,6 +80,7 @@ func (a *attempt) takeOver(ctx context.Context) error {
 	}
 	a.update("set-properties", object{"updates": object{keptKey: strconv.FormatInt(a.base.LastSequence, 10)}})
 
+	// If version 0 is gone, or the entry has no snapshot to replace, the newest version is published in the ordinary way.
 	newest := a.exporter.snapshot
 	err := a.exporter.goBackTo(ctx, 0)
 	if errors.Is(err, ErrGone) || (err == nil && a.base.current() == nil) { // The history then begins again, so streams fail.
@@ -111,6 +115,7 @@ func (a *attempt) prepareEntry(ctx context.Context) error {
 
 // wayBack returns the properties with which a user undoes the switch.
 func (a *attempt) wayBack() (object, error) {
+	// Describing the table shows which properties Sluice will set, and so which values must be saved.
 	if err := a.exporter.describe(nil); err != nil {
 		return nil, err
 	}
@@ -137,6 +142,7 @@ func (a *attempt) wayBack() (object, error) {
 
 // replaceWithCopies publishes version 0 as the child of the current snapshot.
 func (a *attempt) replaceWithCopies(ctx context.Context) error {
+	// The entry first gets the schema, partitions and properties of the Delta table.
 	if _, err := a.evolve(); err != nil {
 		return err
 	}
@@ -156,11 +162,13 @@ func (a *attempt) replaceWithCopies(ctx context.Context) error {
 	}
 
 	parent := a.base.current()
+	// The copies have the same rows, so they are complete up to the same time as the old sink's snapshot.
 	if through := parent.Summary[validThroughKey]; through != "" {
 		summary[validThroughKey] = through
 	}
 
 	added, err := a.writeSteps(ctx, w, []step{{opReplace, setOf(w.files)}}, parent, summary)
+	// Manifests contain minima and maxima, so they are deleted again if an erasure has dropped version 0 meanwhile.
 	if err := a.exporter.withdrawIfErased(ctx, err); err != nil {
 		return fmt.Errorf("write the manifests of version 0: %w", err)
 	}

@@ -22,7 +22,8 @@ import (
 // Appended is a silver table that is written without bronze.
 type Appended struct {
 	Table *delta.Snapshot
-	// Generations are those of its topics.
+	// Generations has the generations of each topic. A new one begins when the topic is recreated, and adds a base to Kafka's offsets so
+	// that the stored ones keep rising.
 	Generations map[string][]bronze.Generation
 	// Splits reports whether a record of a topic may have several rows.
 	Splits func(topic string) bool
@@ -46,6 +47,7 @@ func (a *Appended) Offsets(ctx context.Context, progress func(done, total int64)
 	for topic, offsets := range silver.AppendedOffsets(a.Table) {
 		for partition, next := range offsets {
 			set := sets.of(topic, partition)
+			// Dead letters fill their gaps in the set. The report counts them as rows, so they are subtracted again below.
 			explained := set.explain(a.letters[partitionKey{topic, partition}], next)
 			p := set.report(next)
 
@@ -61,6 +63,7 @@ func (a *Appended) Offsets(ctx context.Context, progress func(done, total int64)
 				p.Doubled, p.Splits = 0, true
 			}
 
+			// The jump from the end of one generation to the base of the next is not a loss.
 			p.skipBases(a.Generations[topic])
 			out = append(out, &p)
 		}

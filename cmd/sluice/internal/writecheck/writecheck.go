@@ -46,6 +46,7 @@ type Monitor struct {
 // failure describes the failed writes to a table since the last commit.
 type failure struct {
 	ownership.TableWrites
+	// largest is the write that Retest imitates, since small writes may succeed where large ones fail.
 	largest *write
 }
 
@@ -294,6 +295,9 @@ func (w *write) isCommit() bool {
 func (w *write) table() string { return strings.TrimSuffix(w.lake.URL(), "/") + "/" + w.directory() }
 
 // directory returns the path of the table that is written, or "" if the object belongs to the lake as a whole.
+//
+// The path ends before the first partition directory, the log, the change data or _sluice. For silver/views/day=1/a.parquet, it
+// is silver/views.
 func (w *write) directory() string {
 	names := strings.Split(w.key, "/")
 	names = names[:len(names)-1]

@@ -10,7 +10,8 @@ import (
 	"sluice.io/sluice/connectors/config"
 )
 
-// maxSharedBytes limits the size of all copies of an envelope, since each event of its batch gets one (D9).
+// maxSharedBytes keeps memory bounded (D9). Each event of a batch gets a copy of the envelope, which is everything around the array, and
+// this limits the size of all copies.
 const maxSharedBytes = 64 << 20
 
 // batch adds the members that surround the array of format.append.split to each of its events. With the member "batch",
@@ -28,6 +29,8 @@ type batch struct {
 }
 
 // join describes the row of an event together with its envelope.
+//
+// A shape is the list of a row's columns. Rows share shapes and never change them, so a join can be cached by their addresses.
 type join struct {
 	shape *connectors.Shape
 	// shared has the indexes of the envelope's columns that follow those of the event.
@@ -36,6 +39,7 @@ type join struct {
 
 // addBatch adds the events in a value whose declared type is t, or nil. A value without the array is a single event.
 func (d *decoder) addBatch(value string, t *typed.Type) error {
+	// If the value is an Avro union, the event is in the branch that is filled.
 	value, t = branchOf(value, t)
 	start, end, arrayType := 0, len(value), t
 	for _, name := range d.batch.path {
@@ -108,6 +112,7 @@ func (b *batch) extend(event connectors.Row, r *js.Reader) connectors.Row {
 	}
 
 	event.Shape, event.Values = j.shape, values
+	// A value that does not fit its column's type is kept as a rescued text, which must follow the column to its new index.
 	for _, rescued := range b.envelope.Rescued() {
 		if i := slices.Index(j.shared, rescued.Column); i >= 0 {
 			event.Rescue(connectors.Rescued{Column: own + i, Text: rescued.Text})
@@ -164,6 +169,7 @@ func addColumnOf(shape, from *connectors.Shape, i int) {
 	case shape.Types != nil:
 		shape.Types = append(shape.Types, from.Types[i])
 	case from.Types != nil:
+		// The event has no schema, and so no list of types. The type is declared for this column alone.
 		declaration.Type, isDeclared = from.Types[i], true
 	}
 
@@ -171,6 +177,7 @@ func addColumnOf(shape, from *connectors.Shape, i int) {
 		shape.Declared[name] = declaration
 	}
 
+	// Forms say how the source encodes each column, such as a time in milliseconds. The list is either nil or covers all columns.
 	if shape.Forms == nil && from.Forms != nil {
 		shape.Forms = make([]string, len(shape.Names))
 	}

@@ -7,7 +7,7 @@ import (
 )
 
 const (
-	// A Slot starts again when its gaps take maxSlotBytes (D9). Each takes gapBytes besides its text.
+	// A Slot starts again when its gaps take maxSlotBytes, so that memory stays bounded (D9). Each takes gapBytes besides its text.
 	maxSlotBytes, gapBytes = 128 << 10, 48
 	// maxChoices limits the gaps that are tried in one place.
 	maxChoices = 16
@@ -32,7 +32,7 @@ type gap struct {
 	next, other *gap
 	// columns is the number of values in the shortest row with this gap.
 	columns int
-	// shape is set if the gap ends a row.
+	// shape is the list of the row's columns. It is set only if the gap ends a row.
 	shape *connectors.Shape
 }
 
@@ -45,7 +45,8 @@ func (g *gap) isAt(s string, i int) bool {
 	return s[i:end] == g.text && (s[end] > ' ' || g.shape != nil)
 }
 
-// ReadKnownRow is ReadPlainRow for an object whose gaps the slot knows. For any other text it returns -1, and changes neither row nor Err.
+// ReadKnownRow reads the JSON object at s[i] into row if the slot knows its gaps, and returns the index after it. For any other text it
+// returns -1, and changes neither row nor Err.
 func (r *Reader) ReadKnownRow(s string, i int, slot *Slot, row *connectors.Row) int {
 	err, found, decimals := r.Err, r.Found, r.VarDecimals
 	r.StartRow()
@@ -71,6 +72,7 @@ func (r *Reader) ReadKnownRow(s string, i int, slot *Slot, row *connectors.Row) 
 		g = g.next
 	}
 
+	// The caller will parse the text again, so give back the memory of the values, and undo what reading them has counted.
 	r.unread(values)
 	r.Err, r.Found, r.VarDecimals = err, found, decimals
 	return -1
