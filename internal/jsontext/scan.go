@@ -35,6 +35,7 @@ const (
 func HasSpace(s string) bool {
 	b := View(s)
 	for ; len(b) >= 8; b = b[8:] {
+		// This tests eight bytes at once. The result is not zero if any of them is a space or has a lower value.
 		if x := binary.LittleEndian.Uint64(b); (x-ones*(' '+1))&^x&highs != 0 {
 			return true
 		}

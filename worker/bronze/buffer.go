@@ -12,7 +12,8 @@ import (
 // This file adds a partition's records to its buffer. The Appender's *cutter* later takes the buffers of all partitions as a *chunk*, which
 // becomes one file and one commit. The *overdraft* is the permission, which one partition has at a time, to exceed the memory limit.
 
-// buffer has the records that one partition contributes to a chunk.
+// buffer has the records that one partition contributes to a chunk. It remembers the state from which it has begun, because it must be
+// dropped if the partition has to start again from the table's offset meanwhile (a reseek).
 type buffer struct {
 	partition *Partition
 	reseeks   uint64 // these four are the partition's when the buffer was begun
@@ -99,6 +100,8 @@ func (p *Partition) newBuffer() *buffer {
 	}
 
 	opts := &p.appender.opts
+	// With bronze.enabled=false, an Output takes the rows for silver. Otherwise the Feed may want the decoded changes in a compact form
+	// (packed), which spares a table task on this node from reading the file.
 	if opts.Output != nil {
 		buf.output = opts.Output.NewBuffer(p.id, p.progress.beingReset)
 	} else if opts.Feed != nil && opts.Feed.Wanted() {
@@ -134,6 +137,7 @@ func (p *Partition) fillBuffer(records []connectors.Record) (int, error) {
 			continue
 		}
 
+		// The events of one request to an event store share a timestamp, and Whole keeps them in one commit.
 		nextBelongsToIt := a.opts.Whole && consumed < len(records) && records[consumed].TimestampMs == rec.TimestampMs
 		if !nextBelongsToIt {
 			return consumed, nil
@@ -146,6 +150,7 @@ func (p *Partition) fillBuffer(records []connectors.Record) (int, error) {
 // reportGrowth charges the new bytes of p.buf to the Appender, and wakes the cutter if that may change when it cuts. The caller holds p.mu.
 func (p *Partition) reportGrowth(bytes int64) {
 	a := p.appender
+	// A direct source sends its records without Kafka. Its chunks may fill for longer while it sends a snapshot.
 	if a.isDirect() {
 		wasInSnapshot := a.inSnapshot.Swap(p.buf.inSnapshot)
 		if wasInSnapshot != p.buf.inSnapshot {
@@ -182,6 +187,7 @@ func (p *Partition) passOverdraftToBuffer() {
 // addOne decodes a record, and adds its bronze row to buf. It also packs the changes if a table task on this node wants them.
 // Otherwise the table task decodes the record again from the bronze file.
 func (p *Partition) addOne(buf *buffer, original *connectors.Record) error {
+	// A decoder that may keep the record gets a copy of it.
 	rec := p.lender.lend(original)
 	defer p.lender.reclaim(rec)
 
@@ -207,6 +213,7 @@ func (p *Partition) addOne(buf *buffer, original *connectors.Record) error {
 
 	if isPoison {
 		deadLetter := poison.Letter(rec.Clone(), p.appender.opts.Connector)
+		// With errors.tolerance=none, the partition stops here, unless an operator has decided to skip this record.
 		if p.appender.opts.FailOnPoison && original != p.skipped {
 			return &undecodableError{deadLetter}
 		}

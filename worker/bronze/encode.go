@@ -44,6 +44,7 @@ const smallChunk = 256 << 10
 
 // encode writes the rows of a chunk to file, partition by partition, and returns the statistics for the Delta log.
 func (a *Appender) encode(ctx context.Context, c *chunk, file *bytes.Buffer) (columnar.FileStats, error) {
+	// Encoding takes about twice the memory of the chunk, so Encoders limits how many Appenders do it at once.
 	if c.bytes >= smallChunk {
 		select {
 		case a.opts.Encoders <- struct{}{}:

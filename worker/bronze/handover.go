@@ -28,6 +28,7 @@ func TakeOver(ctx context.Context, t *delta.Table, from *delta.Snapshot, topic s
 	return commitSteps(ctx, t, opTakeOver, "the offsets", func(s *delta.Snapshot) (steps []commit.Step) {
 		for x := range from.Txns() {
 			_, what, isProgress := writerOf(x.AppID, topic)
+			// A topic that is deleted and recreated begins a new generation, whose txn stores the ID of the new topic.
 			_, isGeneration := parseGeneration(x.AppID, x.Version, topic)
 			isID := isGeneration || (isProgress && what == "id")
 

@@ -105,6 +105,7 @@ func (a *Appender) recordEmptied(ctx context.Context, column bans.Lifted) error 
 		return err
 	}
 
+	// A gap stores the times at which it was found and closed, and is open while the first is the later one.
 	foundAt := time.UnixMilli(max(a.opts.Now().UnixMilli(), column.AtMs))
 	return commitGaps(ctx, t, opRecordGap, func(s *delta.Snapshot) (steps []commit.Step) {
 		for _, gap := range a.unrecordedGaps(s, column) {

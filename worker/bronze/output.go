@@ -40,7 +40,8 @@ type OutputBuffer interface {
 	IsUrgent() bool
 }
 
-// Delivery is a chunk on its way to silver. Both methods may be called again after an error.
+// Delivery is a chunk on its way to silver. Both methods may be called again after an error. A chunk has the buffers of all partitions that
+// are committed together.
 type Delivery interface {
 	Upload(ctx context.Context) error
 	// Commit adds the rows to their tables, unless these have them. It returns ErrReseek if the records must be read again.
@@ -161,6 +162,8 @@ func (a *Appender) tryDeliver(ctx context.Context, c *chunk, outcome *commitOutc
 		return err
 	}
 	outcome.tableID, outcome.version = table.Cached().Metadata.ID, table.Cached().Version
+	// The chunk is dropped if the table was replaced or another writer has moved the offsets. Its partitions then continue from the stored
+	// offsets, which is called a reseek.
 	if c.isForOtherTable(outcome.tableID) || !a.continues(c, table.Cached(), offsets) {
 		outcome.refused = true
 		return nil
@@ -235,6 +238,7 @@ func (a *Appender) commitOffsets(ctx context.Context, table *delta.Table, c *chu
 		}
 	}
 
+	// A mark lists one of the topic's silver tables. It is a txn, a named number in the Delta log, and From: -1 requires that it is new.
 	for _, mark := range receipt.Marks {
 		if _, ok := s.Txn(mark); !ok {
 			steps = append(steps, commit.Step{App: mark, From: -1, To: 0})
@@ -272,6 +276,7 @@ func OffsetsTableOptions(topic string) delta.CreateOptions {
 
 // KafkaOffsetsWith is KafkaOffsets for an offsets table, together with the offsets that silver has reached.
 func KafkaOffsetsWith(s *delta.Snapshot, connector, topic string, silver map[int32]int64) map[int32]int64 {
+	// Tables store Kafka's offsets plus a base, which rises when the topic is recreated.
 	offsets, base := KafkaOffsets(s, connector, topic), CurrentBase(s, topic)
 	for partition, next := range silver {
 		if next > base {

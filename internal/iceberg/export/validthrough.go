@@ -18,6 +18,9 @@ import (
 	"sluice.io/sluice/connectors/store"
 )
 
+// This file tells the readers of an appended table up to which time it is complete. An *attempt* is one try to publish a version of the
+// Delta table as an Iceberg snapshot, and that time goes into the snapshot's summary.
+
 const (
 	// validThroughKey is the entry of a summary with the Kafka timestamp up to which all partitions are complete. Iceberg's sink writes it.
 	validThroughKey    = "kafka.connect.valid-through-ts"

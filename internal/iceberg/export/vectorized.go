@@ -38,6 +38,7 @@ func (a *attempt) isPlain(ctx context.Context) (bool, error) {
 	if !a.exporter.snapshot.PlainIntegers() {
 		return false, nil
 	}
+	// The table asks for plain encodings now, but its older files may still have others.
 	return a.surveyed.ArePlain(ctx, a.exporter.snapshot)
 }
 
@@ -57,7 +58,8 @@ func arePlain(history []snapshot) bool {
 	return true
 }
 
-// hasOwnVectorization reports whether a user has set vectorizedKey. Release 0.7 always sets it to false, without turnedOffKey.
+// hasOwnVectorization reports whether a user has set vectorizedKey. Release 0.7 always sets it to false, without turnedOffKey. r is the
+// metadata of the table's entry, which is its Iceberg table in the user's catalog.
 func (r *remote) hasOwnVectorization() bool {
 	value := r.Properties[vectorizedKey]
 	if value != "false" {

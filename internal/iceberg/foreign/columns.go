@@ -17,6 +17,9 @@ import (
 	"sluice.io/sluice/internal/continued"
 )
 
+// This file translates the schema of another writer's Iceberg table into a Delta schema. With Delta's *column mapping*, a field has an ID
+// and a *physical* name in the data files, which may differ from the name that queries use.
+
 // part is a field, element, key or value as the old files have it.
 type part struct {
 	id int32
@@ -127,6 +130,7 @@ func (f fieldTranslator) metadata(physical string) map[string]json.RawMessage {
 // part translates the field, or its part at a path.
 func (f fieldTranslator) part(path string, id int32, raw json.RawMessage) (schema.Type, part, error) {
 	f.ids[path] = id
+	// The table lists the IDs that stay valid, so that a file with any other ID is rewritten. Table.fields fills in the names.
 	f.table.names[id] = ""
 	var name string
 	if json.Unmarshal(raw, &name) == nil {
@@ -201,6 +205,7 @@ func Leaves(fields []schema.Field) (leaves []Leaf) {
 	for i := range fields {
 		f := &fields[i]
 		physical := columnar.PhysicalName(f, columnar.MapName)
+		// The kinds before Array are those that are not nested.
 		if f.Type.Kind < schema.Array {
 			leaves = append(leaves, Leaf{Name: f.Name, Physical: []string{physical}, Indexes: []int{i}, Type: f.Type})
 		}

@@ -14,6 +14,9 @@ import (
 	"sluice.io/sluice/connectors/schema"
 )
 
+// This file turns the manifests of an Iceberg table into a list of files for a Delta table. A *leaf* is a column or a member of a struct
+// with one plain value in each row. A column has a *substitute* if Delta lacks its type, so that its values must be converted.
+
 // rewriteAdvice is the fix for files that do not fit their table.
 const rewriteAdvice = "compact the table first, as with Spark's rewrite_data_files and the option rewrite-all"
 

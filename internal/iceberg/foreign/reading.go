@@ -133,6 +133,8 @@ func (t *Table) Read(f *File, content *columnar.File) (*Reading, error) {
 	r := &Reading{table: t, file: f, NeedsRewrite: f.spansPartitions, constants: map[int]connectors.Value{}}
 	r.Target.Fields = names.typeOf(part{parts: t.parts}, schema.StructOf(t.Stored.Fields...)).Fields
 	for id, name := range names {
+		// An ID is not kept if its field was dropped, or if it gets a substitute for a type that Delta lacks. Elements of lists, and keys
+		// and values of maps, have no wanted name.
 		wanted, isKept := t.names[id]
 		r.NeedsRewrite = r.NeedsRewrite || !isKept || (wanted != "" && wanted != name)
 	}

@@ -165,6 +165,8 @@ func (t *Table) addPartitions() error {
 		if f.Transform == identity {
 			entry, typ = source.Name, source.Type
 		}
+
+		// The type is Void for a transform that is not a period of time, such as bucket[16].
 		if typ.Kind == schema.Void || typ.Kind == schema.Binary {
 			t.Differences = append(t.Differences, "The partition "+entry+" is left out, because Delta cannot express it.")
 			continue

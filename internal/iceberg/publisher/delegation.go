@@ -49,7 +49,8 @@ type report struct {
 // publishesIn implements Options.Leads.
 func (p *Peers) publishesIn(d Destination) bool { return p.isAssigned(d) && p.cluster().HoldsLease() }
 
-// isAssigned reports whether this node is the one that publishes in a destination.
+// isAssigned reports whether this node is the one that publishes in a destination. A destination is a catalog together with the lake whose
+// tables go there.
 func (p *Peers) isAssigned(d Destination) bool {
 	leader := p.cluster().LeaderInfo()
 	p.mu.Lock()

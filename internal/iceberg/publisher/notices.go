@@ -56,7 +56,7 @@ func (t Trouble) notice() notice.Notice {
 	return notice.Notice{Key: unpublishedKey, Standing: true, Text: t.Text, Repair: t.Repair}
 }
 
-// Post raises and clears the notices of a connector.
+// Post raises and clears the notices of a connector. They are Standing, so raising one again with the same text changes nothing.
 func (s Status) Post(connector string, board notice.Board) {
 	if trouble, ok := s.Problems[connector]; ok {
 		board.Raise(trouble.notice())

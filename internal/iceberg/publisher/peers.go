@@ -60,7 +60,8 @@ type Peers struct {
 	grantedAt time.Time
 }
 
-// NewPeers returns Peers that publish nothing yet. It sets o.Leads. The journal is that of this node.
+// NewPeers returns Peers that publish nothing yet. It sets o.Leads. The journal is that of this node. A journal lists the tables that a
+// node has changed, so that the publisher need not poll the lake.
 func NewPeers(o Options, journal *Journal, cluster func() Cluster) *Peers {
 	p := &Peers{cluster: cluster, journal: journal, delegates: map[Destination]string{}, reported: map[string]report{}}
 	o.Leads = p.publishesIn
@@ -202,8 +203,10 @@ func (p *Peers) collectChanges(ctx context.Context, leads bool) {
 		if leads {
 			q.Grant = p.grantFor(node)
 		}
+
 		asking.Go(func() {
 			if p.ask(ctx, node, q, &answers[i]) != nil {
+				// An incomplete report tells the publisher that any table may have changed.
 				answers[i] = changesAnswer{Report: Report{Incomplete: true, Next: *q.After}}
 			}
 		})

@@ -189,6 +189,7 @@ func (l *columnList) read(ctx context.Context, formats *cdc.Registry) error {
 	l.held = map[string]string{}
 	l.aliases = map[string][]string{}
 
+	// The progress table is the topic's bronze table, or without bronze a table that stores only offsets.
 	progress, err := layout.NewestOrNil(delta.Open(ctx, l.lake, l.cfg.ProgressTable(l.topic)))
 	if err != nil {
 		return err
@@ -262,8 +263,10 @@ func (l *columnList) describe(name string) restapi.Column {
 		return l.leftOut[i]
 	}
 
+	// The cover is what silver stores in place of the values, and property is the setting that causes it.
 	cover, property := l.policy.Cover(name, l.names)
 	c := restapi.Column{Topic: l.topic, Name: name, Bronze: "stored", Silver: inSilver[cover]}
+	// This is the property by which the column passes a review, or empty if there is none.
 	naming := l.policy.Naming(l.reviewedName(name), l.names)
 	reason, isHeld := l.held[name]
 

@@ -28,6 +28,7 @@ type directTopic struct {
 func (cs *Connectors) directTopics(g *lineage.Graph, c ownership.Connector) (topics []directTopic) {
 	var names []string
 	for _, f := range g.Flows(c.Name) {
+		// A flow is one output of a connector with its inputs. A silver table whose inputs are all topics has no bronze table.
 		readsTable := slices.ContainsFunc(f.Inputs, func(input lineage.Place) bool { return !input.IsTopic() })
 		if f.Kind == claim.Silver && !readsTable {
 			names = append(names, f.Topics()...)
@@ -98,6 +99,7 @@ func (cs *Connectors) checkSwitched(ctx context.Context, d *dropping, c ownershi
 		if err != nil && !errors.Is(err, delta.ErrNotTable) {
 			return err
 		}
+		// The offsets table has no rows. It is in use once it has taken over the topic's offsets from bronze.
 		if offsets == nil || !bronze.IsInUse(offsets.Cached()) {
 			return ownership.Errorf(ownership.ErrConflict, "connector %s still needs %s, until it has merged the last records from it. Let it run, "+
 				"and repeat the command: `%s` shows its state", c.Name, d.place.Path, notice.Command("sluice", "connector", "status", c.Name))

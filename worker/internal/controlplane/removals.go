@@ -19,6 +19,7 @@ const removalTimeout = 10 * time.Second
 
 // RemovedTopics returns the topics that a new configuration may leave unfinished.
 func (cs *Connectors) RemovedTopics(old, next ownership.Connector) []string {
+	// An error means that the connector is invalid, or that its class has nothing to finish.
 	before, err := able[class.Finisher](cs, old, "removing topics")
 	if err != nil {
 		return nil

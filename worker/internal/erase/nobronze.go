@@ -24,6 +24,9 @@ import (
 
 // A table with bronze.enabled=false is written by the tasks of its partitions. What other erasures learn from bronze must then come from
 // its rows, its configuration and the dead letters.
+//
+// Such a table is called *direct*. An erasure's *order* is its stored request, its *own* table is the one that the user has named, and its
+// *scope* has all tables that the events may have reached. A *miss* reports a place in which erased rows may remain.
 
 // directTopics returns the topics that a silver table has received without bronze.
 func directTopics(t *delta.Table) []string {
@@ -80,6 +83,7 @@ func (o *order) addMasks(cfg *config.Sink, column *scrub.Column, values []string
 	}
 
 	givesMasks := slices.ContainsFunc(hiding.ListsOf(cfg).Masked, column.Covers) && slices.ContainsFunc(values, maskPattern.MatchString)
+	// Values are derived if Sluice has computed them. No record contains them, so they cannot identify one.
 	o.Derived = givesMasks || makesColumn(cfg, column)
 }
 
@@ -176,7 +180,8 @@ func (ws *whereSearch) checkStored() error {
 		ws.own.Path(), ws.receipt.Where, advice)}
 }
 
-// mayHaveFormerRows reports whether old versions may have selected rows although the search has found none.
+// mayHaveFormerRows reports whether old versions may have selected rows although the search has found none. found.Expired means that bronze
+// lacks some records, because of its retention or because a table is direct.
 func (ws *whereSearch) mayHaveFormerRows() bool {
 	if len(ws.sc.direct()) == 0 || ws.sc.hasExpiredBronze() {
 		return ws.found.Expired

@@ -81,6 +81,7 @@ func (s *connector) keepAfterSwitch(ctx context.Context, n class.Node, offsets [
 	for i := range offsets {
 		o := &offsets[i]
 		start, hasStart := starts[o.Partition]
+		// A negative offset is the request to remove the stored one.
 		if hasStart && o.Next < 0 {
 			o.Next = start
 		}

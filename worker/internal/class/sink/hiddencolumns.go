@@ -16,6 +16,9 @@ import (
 	silvertable "sluice.io/sluice/worker/silver/table"
 )
 
+// This file checks a sink's masks and exclusions before its configuration is accepted. They must not empty a key or hide a generated
+// partition column, and the user is warned if values that are hidden so far would become readable.
+
 // excludedKeys returns a problem for each key column of some topics' tables that bronze would empty. Only the records show whether a key
 // has an excluded member, so their partition checks that.
 func (s *connector) excludedKeys(ctx context.Context, lake store.Bucket, topics []string) (problems []config.Problem) {
@@ -65,6 +68,7 @@ func (s *connector) revealedColumns(ctx context.Context, lake store.Bucket, old 
 	}
 
 	own := s.ForTopics(topic)
+	// With columns.new=review, a column that no property names stays out of silver too, until an operator approves it.
 	staysHidden := func(path string) bool {
 		column, _, _ := strings.Cut(path, ".")
 		return !policy.Shows(path) || (hiding.Reviews(own) && policy.Naming(column, nil) == "") || s.hasNeverMatched(ctx, lake, path, topic)
@@ -94,6 +98,7 @@ func (s *connector) hasNeverMatched(ctx context.Context, lake store.Bucket, name
 		}
 	}
 
+	// Tasks leave small objects in the lake that record where they have found a name, and where they have missed it.
 	wasMissed := false
 	for _, property := range properties {
 		for range lake.List(ctx, hiding.FoundPrefix(s.Sink, property, name), "") {

@@ -31,6 +31,9 @@ import (
 
 // An appended table loses no row in a rebuild, because its own rows stand in for the records that bronze does not have. This file finds
 // those rows, and refuses the changes for which they are not enough.
+//
+// A Restore is a silver table with its *feeds*, the bronze tables from which it would be rebuilt. A *shortfall* is something that the new
+// properties need and the stored rows lack. If it is fatal, the rebuild is impossible. Otherwise the rows stay as they are in that respect.
 
 // UsesOwnRows reports whether the rebuild takes the rows whose records bronze does not have from the table itself.
 func (r Restore) UsesOwnRows() bool {
@@ -54,6 +57,7 @@ func (r Restore) ownRowsAfter(ctx context.Context, before *config.Sink) (*stored
 	}
 
 	merged := progress.Of(r.Table, "")
+	// Leaving source.InBronze nil means that bronze has the records of all rows.
 	if len(feeds) > 0 && r.hasAllRecords(merged, feeds) {
 		return source, nil
 	}
@@ -104,7 +108,8 @@ func (r Restore) OwnRowsDigest(ctx context.Context) (int64, error) {
 	return int64(digest.Sum64() >> 1), nil
 }
 
-// findingsOf returns the findings in the state of a table, or none if that is damaged.
+// findingsOf returns the findings in the state of a table, or none if that is damaged. They include the held columns, which the table
+// leaves out until an operator has decided about them.
 func findingsOf(ctx context.Context, table *delta.Snapshot) (findings state.Findings, err error) {
 	number, hasState := table.Txn(progress.Of(table, "").StateID())
 	if !hasState {

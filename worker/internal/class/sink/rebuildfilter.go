@@ -19,7 +19,8 @@ import (
 
 // This file has the checks and the advice for a rebuild that changes the filter of an appended table.
 
-// filterShortfalls returns what the rows that have passed one filter lack for another.
+// filterShortfalls returns what the rows that have passed one filter lack for another. A Recipe lists the properties by which records have
+// become rows, and a Shortfall is a difference between two recipes that only the records could make up.
 func filterShortfalls(had, now string) []smt.Shortfall {
 	return smt.Recipe{Filter: strings.TrimSpace(had)}.Shortfalls(smt.Recipe{Filter: strings.TrimSpace(now)})
 }
@@ -54,6 +55,7 @@ func (p *rebuildPlan) filterAdvice(unmet []smt.Shortfall) (text string) {
 		return ""
 	}
 
+	// The origin is the state to which an undo of the last rebuild returns. Its Revert restores the former properties.
 	name, origin := p.connector.Name, rebuildlog.Of(p.table).Origin()
 	canUndo := origin != nil && origin.Config == ConfigDigest(p.presentConfig()) &&
 		time.Now().Before(origin.KeptUntil(p.table.FileRetention()))

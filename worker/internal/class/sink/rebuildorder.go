@@ -11,6 +11,9 @@ import (
 	"sluice.io/sluice/worker/internal/taskkit/rebuildlog"
 )
 
+// The request for a rebuild leaves an *order* in the properties of an appended table. It has the losses that the user has accepted, and the
+// *origin*, the state to which an undo would return.
+
 // storeOrder records in an appended table what its task must know about a request, and cannot learn from the new configuration.
 func (p *rebuildPlan) storeOrder(ctx context.Context, n class.Node) error {
 	present, next := p.presentConfig(), p.nextConfig()
@@ -38,6 +41,7 @@ func (p *rebuildPlan) storeOrder(ctx context.Context, n class.Node) error {
 	}
 	p.noteChanges(ctx, n, isRebuilding)
 
+	// Deferred changes apply only to the new table, so the old one is written with its former properties until it is replaced.
 	defers := len(p.patch) > 0 && p.mayDefer(ctx, n)
 	if defers {
 		if err := p.listDeferring(ctx); err != nil {
@@ -83,6 +87,7 @@ func (p *rebuildPlan) fenceEarlierRebuild(ctx context.Context) (bool, error) {
 		return stored.Rebuilds(), err
 	}
 
+	// Dir is where the earlier rebuild writes its new table. After the fence, that can no longer replace the old one.
 	hasReplaced, err := rebuildlog.Fence(ctx, p.table.Table(), stored.Dir)
 	return stored.Rebuilds() && !hasReplaced, err
 }

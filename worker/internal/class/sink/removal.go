@@ -13,7 +13,8 @@ import (
 // because it is far behind or its node dies, the leader gives the topic a table task again (removalplan.go). That task has the
 // configuration that last read the topic, since masks and filters may have been removed together with it.
 
-// before returns the sink as it was before a removal.
+// before returns the sink as it was before a removal. s.agreed is the connector as the cluster has stored it, with a Removal for each
+// change that has removed topics which may still need work.
 func (s *connector) before(r ownership.Removal) (*connector, error) {
 	former := s.agreed.Before(r).Named()
 	cfg, err := config.Parse(former.Config, s.defaults)
@@ -41,6 +42,7 @@ func (s *connector) finishing() map[string]*connector {
 
 // forTask returns the sink whose settings a task must use, or nil if the task has to wait for the next plan.
 func (s *connector) forTask(t ownership.Task) *connector {
+	// A task is outdated if it was planned for an earlier configuration. It may then only finish removed topics.
 	if !s.outdated(t) {
 		return s
 	}

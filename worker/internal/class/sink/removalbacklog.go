@@ -64,6 +64,7 @@ func (t removedTopic) compareTables(ctx context.Context, n class.Node) (backlog,
 	if bronze.IsBeingReset(stored, t.name) { // Silver would wait for partition tasks that are gone.
 		left.obstacle = "its offsets were being moved back"
 	}
+	// A topic is finishing if a table task is already merging its remaining records.
 	if t.finishing || !left.hasRecords {
 		return left, nil
 	}

@@ -46,7 +46,7 @@ type removalPlan struct {
 	configOf map[ownership.TaskID]*connector
 }
 
-// removedTopic is a topic that the sink does not read any more.
+// removedTopic is a topic that the sink does not read any more. It is finishing once a table task has been given its backlog.
 type removedTopic struct {
 	name string
 	// former is the sink that last read it, and task is its table task there.
@@ -156,6 +156,7 @@ func (p *removalPlan) nextStep(ctx context.Context, topic removedTopic) removalS
 
 // hasNewWriter reports whether another connector has taken the topic's silver table over.
 func (p *removalPlan) hasNewWriter(topic removedTopic) bool {
+	// Each connector claims the tables that it writes, so an overlap with another's claims shows a new writer.
 	table := claim.Claim{Lake: topic.former.LakeURL, Path: topic.task.Table, Kind: claim.Silver}
 	if layout.TaskHasManyTables(topic.task) { // Such a path does not show which tables are meant.
 		table.Path = topic.former.BronzeTable(topic.name)

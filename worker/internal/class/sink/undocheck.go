@@ -42,6 +42,7 @@ type Reversal struct {
 
 // Check returns the version to restore, and the offsets from which the topics must then be read again. Otherwise it returns a *Refusal.
 func (r Reversal) Check(ctx context.Context) (old *delta.Snapshot, from rebuildlog.Offsets, err error) {
+	// The origin has the version of the table and the offsets to which the undo returns.
 	origin := rebuildlog.Of(r.Table).Origin()
 	if err := r.checkErasures(ctx, origin); err != nil {
 		return nil, nil, err
@@ -108,6 +109,7 @@ func (r Reversal) isUnrelatedErasure(ctx context.Context, object string) bool {
 	isUnrelated := err == nil && json.Unmarshal(text, &receipt) == nil && receipt.Connector != r.Config.Name
 
 	for _, topic := range r.Topics {
+		// An erasure leaves bans for each topic that it reaches, which keep the erased values out of later records.
 		hasBans, err := bans.HasErasures(ctx, lake, topic)
 		isUnrelated = isUnrelated && err == nil && !hasBans
 	}
@@ -180,6 +182,7 @@ func (r Reversal) checkBronze(ctx context.Context, old *delta.Snapshot, topic st
 	}
 
 	path := r.Config.BronzeTable(topic)
+	// If the table has merged nothing from this bronze table, it needs nothing from it again.
 	if progress.Of(r.Table, "").At(path) < 0 {
 		return nil
 	}

@@ -221,6 +221,7 @@ func (g *Guard) banned(r *connectors.Record, made []connectors.Change, poison *c
 	}
 
 	var c *connectors.Change
+	// poison says why the record is a dead letter. If only a transform has refused it, its change was still decoded.
 	if len(made) > 0 && (poison == nil || poison.Stage == connectors.StageTransform) {
 		c = &made[0]
 	}

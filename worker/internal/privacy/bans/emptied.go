@@ -47,6 +47,8 @@ func (t *Topic) reportLifted(ctx context.Context, bans *Bans) error {
 
 // coversTableWithoutColumn reports whether an erasure has covered several source tables, one of which does not have the column.
 func (b *ColumnBan) coversTableWithoutColumn() bool {
+	// Layouts has the columns of each source table. A ban with Inherited or Origin does not come from an erasure itself, but from the guess
+	// that an erased column or its table was renamed or copied.
 	if len(b.Layouts) < 2 || b.Inherited != "" || b.Origin != "" {
 		return false
 	}

@@ -67,6 +67,8 @@ func (g *Guard) decodeWithoutErased(rec *connectors.Record) (*connectors.Record,
 	if clean != rec && slices.ContainsFunc(changes, g.hasExcludedKey) {
 		return nil, nil, g.errExcludedKey(rec)
 	}
+
+	// A poison record is one that becomes a dead letter.
 	if poison, ok := connectors.IsPoison(err); ok && g.mayConceal(clean, poison) {
 		reason := "the value was removed, since it cannot be decoded and may have columns of " + config.BronzeExcludeKey
 		return scrub.Removed(clean), nil, &connectors.DecodeError{Stage: poison.Stage, Class: poison.Class, Reason: reason}
@@ -95,6 +97,7 @@ func (g *Guard) decodeDoubtful(rec *connectors.Record, doubts []doubt) (*connect
 // recognizes it, which has the columns that were erased after that ban.
 func (g *Guard) withoutErasedColumns(rec *connectors.Record, bans []*ColumnBan) (*connectors.Record, error) {
 	for _, ban := range bans {
+		// If the record cannot do without the column (ErrNeeded), it loses its whole value and becomes a dead letter.
 		clean, err := g.scrubber.Without(rec, &ban.Column)
 		switch {
 		case errors.Is(err, scrub.ErrKey):
@@ -268,10 +271,12 @@ func (b *Bans) HasValue(hash string) bool {
 // withoutErasedEvents returns a record without the events that were erased, or nil if it has no others.
 func (g *Guard) withoutErasedEvents(rec *connectors.Record) (*connectors.Record, error) {
 	for _, ban := range g.bans.selections {
+		// A selection covers events only up to a time. Unless it goes by the time in the source, Kafka's timestamp decides.
 		if rec == nil || (!ban.BySourceTime && rec.TimestampMs > ban.lastMs) {
 			continue
 		}
 		clean, err := g.scrubber.WithoutEvents(rec, ban.Selection)
+		// If the erased events cannot be separated from the record's other events, its whole value is removed.
 		if errors.Is(err, scrub.ErrShared) {
 			clean = scrub.Removed(rec)
 		} else if err != nil {

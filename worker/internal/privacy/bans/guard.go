@@ -109,6 +109,8 @@ func (g *Guard) Admit(original *connectors.Record) (*connectors.Record, []connec
 		return nil, nil, nil
 	}
 
+	// An erased column may return in a renamed or copied table. The tables that it could come from are the origins, and this error makes
+	// Resolve read them from the lake.
 	if g.lacksOrigins && g.needsOrigins(changes, poison) {
 		return nil, nil, &newTable{}
 	}
@@ -123,6 +125,7 @@ func (g *Guard) Admit(original *connectors.Record) (*connectors.Record, []connec
 // Resolve reads and updates the bans in the lake, if an error of Admit asks for that. It returns nil if the record can be tried again, an
 // *Undecided if it must wait for an operator, and any other error as it is.
 func (g *Guard) Resolve(ctx context.Context, err error) error {
+	// A layout is the list of a source table's columns. If it changes, an erased column may have been renamed.
 	if change, ok := errors.AsType[*layoutChange](err); ok {
 		return g.followLayout(ctx, change)
 	}

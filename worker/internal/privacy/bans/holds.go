@@ -33,6 +33,7 @@ func bansOf(doubts []doubt) (bans []*ColumnBan) {
 // column that is never stored. A column that was waiting when a review began goes on waiting, since bronze would store its values.
 func (o *Options) verdict(column string) approval.Verdict {
 	wasHeld := o.Decisions.Mode == approval.Review && slices.Contains(HeldIn(notice.Or(o.Notices), o.Topic), column)
+	// Guess is the mode while columns.new is unset. It holds the columns that may be hidden ones under another name.
 	mayWait := o.Decisions.Mode == approval.Guess || wasHeld
 
 	verdict := o.Decisions.For(o.Topic, column)
@@ -108,6 +109,7 @@ func (t *Topic) loadDecidedBans(ctx context.Context) (*Bans, error) {
 // ban that rests on a guess, since its pattern may also match the column that was erased.
 func (t *Topic) decide(ban *ColumnBan) *ColumnBan {
 	verdict := t.opts.Decisions.For(t.opts.Topic, ban.Names[0])
+	// A confirmed ban goes on keeping its column out of new records. A lifted one has ended, so the column is stored again.
 	decided := *ban
 
 	switch {

@@ -114,6 +114,7 @@ func (w *columnWatch) see(rec *connectors.Record, c *connectors.Change) error {
 
 // sightingOf returns the columns that a change had before the transforms, or nil if they are unknown or do not matter.
 func (w *columnWatch) sightingOf(rec *connectors.Record, c *connectors.Change) *sighting {
+	// A shape is the list of a row's columns. Rows with the same columns usually share one, so its address serves as a cache key.
 	kind := rowKind{shape: c.After.Shape, omitted: c.Omitted}
 	if kind.shape == nil {
 		kind = rowKind{shape: c.Before.Shape, deletes: true}
@@ -173,6 +174,7 @@ func (w *columnWatch) decode(rec *connectors.Record) *sighting {
 // newSighting describes the columns of a change in a topic with some partitions. It returns nil if the change has no row.
 func newSighting(c *connectors.Change, partitions int32) *sighting {
 	isFlattened := c.Source != nil && c.Source.Connector == "unknown" // its producer may leave out NULLs
+	// OmittedGone means that a column which the row omits does not exist in the source table.
 	s := &sighting{whole: c.Omitted == connectors.OmittedGone && !isFlattened, ids: map[string]pgcolumn.ID{}}
 	row := c.After
 	if row.IsZero() {
@@ -191,6 +193,7 @@ func newSighting(c *connectors.Change, partitions int32) *sighting {
 	withRow.After = row
 	s.partial = !s.whole && (c.Op == connectors.Update || c.Op == connectors.Delete)
 	s.isDocument = gather.FromMongoDB(&withRow)
+	// If the first record of a partition shows that its table had rows before, that may be an older table under a new name.
 	s.hadRows = gather.FollowsRows(c, partitions)
 	s.isOwn = gather.FromOwnSource(c)
 	s.isForeign = gather.FromOtherTool(&withRow)

@@ -95,6 +95,7 @@ func (h *Held) Passes(topic, column string, siblings []string) bool {
 		return true
 	}
 
+	// A column passes if some property decides about it, such as a mask, silver.keys or an approval.
 	property := h.policies[topic].Naming(column, siblings)
 	if property == approval.ApprovedKey && len(h.passed) < maxPassed {
 		h.passed[[2]string{topic, strings.Clone(column)}] = true
@@ -254,6 +255,7 @@ func commands(sink *config.Sink, key []string, holds []Hold) string {
 		if h.IsSwap {
 			pattern += approval.MovedSuffix
 		}
+		// A name that acts as a wildcard, such as *, would approve other columns too.
 		if approval.IsLiteral(h.Column) {
 			patterns = append(patterns, pattern)
 		}

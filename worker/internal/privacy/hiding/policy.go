@@ -102,7 +102,8 @@ func withNewNames(sink *config.Sink, names []string) []string {
 	return names
 }
 
-// Cover returns what silver stores of a whole column in all rows, and the property that hides it. siblings may be nil.
+// Cover returns what silver stores of a whole column in all rows, and the property that hides it. siblings may be nil. They are the names
+// of all columns in the same row.
 func (p Policy) Cover(column string, siblings []string) (cover Cover, property string) {
 	has := func(names []string) bool { return spelling.Lists(withNewNames(p.sink, names), column, siblings) }
 	lists := ListsOf(p.sink)
@@ -211,6 +212,7 @@ func (p Policy) includes(path string) bool {
 
 // Shows reports whether any part of a column or member is visible.
 func (p Policy) Shows(path string) bool {
+	// A list with user.phone touches the column user, but does not cover it. A list with user covers user.phone.
 	isIncluded := p.includes(path) || spelling.Touches(p.included, path)
 	return isIncluded && !spelling.Covers(p.masked, path) && !spelling.Covers(p.leftOut, path)
 }
@@ -234,6 +236,7 @@ func (p Policy) Exposed(former Policy, m succession.Mapping, key []string) (hold
 			leftOut = append(leftOut, "")
 		}
 
+		// The old column may now have the name s.Now, or that of any candidate.
 		for _, column := range append([]string{s.Now}, s.Candidates...) {
 			hold := Hold{Column: column, Topic: p.topic, NeverStored: spelling.Touches(former.sink.BronzeColumnsExclude, s.Old)}
 			isKey := func(member string) bool { return slices.Contains(key, column+member) }

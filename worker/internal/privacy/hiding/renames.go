@@ -13,6 +13,9 @@ import (
 	"sluice.io/sluice/internal/spelling"
 )
 
+// A column may have another name in silver than in the Kafka record, because transforms rename, wrap and flatten fields. This file
+// translates between the two, so that an excluded column is removed under each of its names.
+
 // Rename is a pair of names in the settings of a sink.
 type Rename struct {
 	From, To string

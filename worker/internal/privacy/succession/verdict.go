@@ -64,6 +64,8 @@ func verdictIf(applies bool, kinship Kinship, reason string) Verdict {
 func (e Evidence) Judge() Verdict {
 	old, now := Named(e.Old.Columns), Named(e.Now.Columns)
 	old.Identity, now.Identity = e.Old.Identity, e.Now.Identity
+	// The likelihood rises with the share of the older table's columns that the newer one has: half, most, all, and then the same columns
+	// with no others. Identical means that their identities match.
 	likelihood := SameTable(old, now)
 	hasSimilarName := SimilarNames(e.Old.Name, e.Now.Name)
 	const alike = "their columns are alike"

@@ -14,6 +14,9 @@ import (
 	"sluice.io/sluice/internal/iceberg/foreign"
 )
 
+// This file verifies the copy of another writer's table. Each file of that table is an *original*, and its copies in the lake must have as
+// many rows and values.
+
 // countsIn returns the number of rows in a file, and the number of values that are not NULL for each leaf, which is a column or a member of
 // a struct. They follow from the statistics in the Delta log: 10 records with the nullCount {"address": {"zip": 3}} have 7 values of
 // address.zip. A number that the statistics lack is foreign.Uncounted.

@@ -42,6 +42,7 @@ func (t *oldTable) generatedChecks(cfg *config.Sink) (checks generatedChecks, _ 
 		return nil, nil
 	}
 
+	// The new table inherits these columns from the old one. Each is a part of a time, described by a layout such as 2006-01.
 	for _, g := range t.origin.Inherited.Generated {
 		compute, err := generatorOf(g)
 		if err != nil {
@@ -50,6 +51,7 @@ func (t *oldTable) generatedChecks(cfg *config.Sink) (checks generatedChecks, _ 
 		checks = append(checks, generatedCheck{t.columns, t.columns.Index(g.Column), t.columns.Index(g.Source), g.Layout, compute})
 	}
 
+	// An entry such as day(at) may fill a generated column too. The period of an entry that only names a column is Void.
 	for _, entry := range cfg.PartitionEntries() {
 		name, period := smt.PartitionSource(entry)
 		column, source := t.columns.IndexFold(smt.PartitionColumns([]string{entry})[0]), t.columns.IndexFold(name)

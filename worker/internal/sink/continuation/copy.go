@@ -22,6 +22,9 @@ import (
 	"sluice.io/sluice/internal/iceberg/foreign"
 )
 
+// This file copies the data files of another writer's table into a new silver table, as a step of the *handover* from that writer to
+// Sluice. A *refusal* is an error that only the user can resolve. Calls of moved tell the task's watchdog that the copy is not stuck.
+
 const (
 	// parallelFiles is the number of files that are checked or copied at once.
 	parallelFiles = 8

@@ -12,6 +12,9 @@ import (
 	"sluice.io/sluice/internal/iceberg/foreign"
 )
 
+// This file finds the offsets at which Iceberg's sink for Kafka Connect has stopped. Those of its consumer group count only if the tables
+// have all records before them. Where that cannot be shown, needOffsets asks the user to set the offsets.
+
 // oldSink is the Iceberg sink that has filled some tables.
 type oldSink struct {
 	control, group string
@@ -26,6 +29,7 @@ func (h *handover) stoppedGroups(ctx context.Context, tables []*oldTable) ([]str
 	groups := []string{configured}
 	for _, t := range tables {
 		before := len(groups)
+		// A table's snapshots record how far each sink had read its control topic, under the key CONTROL_TOPIC.GROUP.
 		for _, key := range slices.Sorted(maps.Keys(t.commits)) {
 			if group, ok := strings.CutPrefix(key, control+"."); ok {
 				groups = append(groups, group)

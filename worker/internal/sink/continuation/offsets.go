@@ -18,6 +18,9 @@ import (
 	"sluice.io/sluice/worker/bronze"
 )
 
+// This file decides where Sluice starts to read when it continues another writer's table. Offsets are *given* if the user has set them.
+// They are then in the topic's *progress table*: its bronze table, or without bronze a table that stores only offsets.
+
 // byTopic has the next offsets of the partitions of some topics.
 type byTopic map[string]map[int32]int64
 

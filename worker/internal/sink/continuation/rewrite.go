@@ -47,6 +47,7 @@ type newFile struct {
 // rewriteChecked is like copyChecked for a file that needs a rewrite.
 func (c *copier) rewriteChecked(ctx context.Context, t *oldTable, o original) ([]*delta.Add, error) {
 	r := &rewrite{lake: c.lake, table: t, from: o, builder: columnar.NewBuilder(t.iceberg.Stored), open: map[string]*newFile{}}
+	// The reading finds the old file's columns by their field IDs, as Iceberg does, and converts the types that Delta lacks.
 	if err := c.decode(ctx, o.content, o.reading.Target, func(b columnar.Batch) error { return r.add(ctx, b) }); err != nil {
 		return nil, unreadable(o.URL, err)
 	}

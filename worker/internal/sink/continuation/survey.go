@@ -26,6 +26,9 @@ import (
 	"sluice.io/sluice/worker/silver/evolve"
 )
 
+// This file examines another writer's tables before Sluice takes its place, which is the *switch*. Each new silver table will store an
+// *origin*, which describes the old table and the offsets at the switch.
+
 // plan has the old tables that remain to be copied, and the offsets that belong to their rows.
 type plan struct {
 	tables  []*oldTable
@@ -56,6 +59,7 @@ type oldTable struct {
 
 // survey reads the old tables, and then the offsets. It returns what it has found, and all reasons to refuse as one error.
 func (h *handover) survey(ctx context.Context, p progress) (found plan, err error) {
+	// A path is taken if it has a silver table that continues no other.
 	if p.origin == nil && len(p.taken) > 0 {
 		return found, refusef("the table %s already exists, and only a new one can continue another: remove silver.continue, or drop that "+
 			"table and its bronze table with sluice table drop", p.taken[0])

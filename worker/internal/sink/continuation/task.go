@@ -25,6 +25,9 @@ import (
 	"sluice.io/sluice/worker/silver"
 )
 
+// This file runs the *switch* from another writer to Sluice when a task starts. Each new silver table stores an *origin*, which describes
+// the old table and has the *starts*, the offsets at which the old writer has stopped.
+
 // pollInterval is how often a partition task looks whether the tables have been created.
 const pollInterval = time.Second
 
@@ -174,6 +177,7 @@ func requireVersion(ctx context.Context, task *class.Task, p plan) error {
 	return nil
 }
 
+// crash lets tests kill the process at a phase of the switch.
 func crash(task *class.Task, phase string) {
 	if task.Crash != nil {
 		task.Crash(phase)

@@ -8,6 +8,9 @@ import (
 	"sluice.io/sluice/worker/internal/sink/layout"
 )
 
+// While a table without bronze is rebuilt, it may keep its former configuration, although the other tables of its topic use the present
+// one. Tables lists those that do.
+
 // Decoder returns a decoder that makes the changes for each table of a topic with the configuration of that table.
 func (t Tables) Decoder(present *config.Sink, topic string, newDecoder func(*config.Sink) (connectors.Decoder, error),
 ) (connectors.Decoder, error) {

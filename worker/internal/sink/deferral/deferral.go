@@ -69,6 +69,8 @@ func (s Sink) Without(changes rebuildlog.Changes, table *delta.Snapshot, topics 
 
 // canStandIn reports whether rows with a former configuration have all that the present one needs, and show nothing that it hides.
 func canStandIn(former, present *config.Sink, topics []string) bool {
+	// A recipe lists the properties that turn records into rows. A shortfall is what rows of one recipe lack for another, such as the
+	// events that a filter has dropped.
 	had, now := former.Recipe(), present.Recipe()
 	if len(had.Shortfalls(now)) > 0 || storedrows.HidesMore(had, now) {
 		return false

@@ -17,6 +17,9 @@ import (
 	"sluice.io/sluice/worker/silver/admin"
 )
 
+// A change of properties is *deferred* if a table does not get it until its rebuild is complete. This file finds such tables. It uses the
+// topic's *offsets table*, which stands in for bronze and has only *txns*, the named numbers of a Delta log.
+
 // listedApp, followed by a path, is a txn in the offsets table of a topic with many tables. Only such a table may have deferred changes,
 // so a task that starts need not open the others.
 const listedApp = "sluice-rebuild1-deferred/"

@@ -59,6 +59,7 @@ func (t Topic) SilverProgress(ctx context.Context, feed *delta.Snapshot) (*silve
 	if err != nil {
 		return nil, err
 	}
+	// Silver's progress does not count if it refers to an earlier bronze table at the same path.
 	if table == nil || !silver.Follows(table, feed.Table().Path(), feed.Metadata.ID) {
 		return nil, nil
 	}

@@ -11,6 +11,8 @@ import (
 
 // A progress table lists each of its topic's many silver tables by a mark. That is a txn whose name has the connector, the path with its
 // variables, and the table, such as "sluice/shop/silver/kinds/${table}#table/kinds/click".
+//
+// The progress table is the topic's bronze table, or without bronze its offsets table. A txn is a named number in a Delta log.
 
 // TableMark precedes the path of the silver table in a mark.
 const TableMark = "#table/"

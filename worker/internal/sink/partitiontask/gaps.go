@@ -49,6 +49,7 @@ func (p *pump) chooseStart(ctx context.Context, writer *bronze.Partition) (int64
 		return 0, cmp.Or(err, bronze.ErrReseek)
 	}
 
+	// Bronze adds a base to Kafka's offsets, so that they keep rising if the topic is recreated.
 	from += writer.Base()
 	if start == afterGap {
 		return 0, p.beginAfterGap(ctx, writer, from)
@@ -96,6 +97,7 @@ const (
 
 // classifyStart returns the kind of a start at one of Kafka's offsets.
 func (p *pump) classifyStart(ctx context.Context, from int64) (startKind, error) {
+	// Only sinks track gaps. An event store has its own notice for deleted records.
 	if from == 0 || !sinktask.TracksGaps(p.cfg) {
 		return noGap, nil
 	}
@@ -210,6 +212,7 @@ func watchGaps(env *sinktask.TaskRun, cfg *config.Sink, lake store.Bucket) {
 		return
 	}
 	interval := min(max(cfg.CommitInterval, minGapInterval), sinktask.RestingPoll)
+	// Object storage charges for each request, so it is polled rarely.
 	if class.Costs(lake.URL()) {
 		interval = sinktask.RestingPoll
 	}

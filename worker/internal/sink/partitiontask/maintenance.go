@@ -36,12 +36,15 @@ func startMaintenance(ctx context.Context, env *sinktask.TaskRun, cfg *config.Si
 		surveyed: map[string]*survey.Files{},
 	}
 
+	// Tidying vacuums the tables and expires their old versions.
 	env.Tidy(ctx, cfg, lake, c.appendedTables, cfg.BronzeVacuumInterval, nil)
 	env.Polls.Repeat(c.every, c.poll)
 	if layout.Of(cfg, env.Task.ID.Topic).HasRawRecords() {
 		expire(env, cfg, lake, c.paths[0])
 	}
 	watchGaps(env, cfg, lake)
+	// A sink that no longer has transactions.source deletes its states, the lists of table versions that are consistent with each other.
+	// Readers of the lake would otherwise stay at the last one.
 	env.RemoveStates(ctx, cfg, lake)
 }
 

@@ -31,6 +31,8 @@ func Run(env *sinktask.TaskRun, cfg *config.Sink) error {
 
 // runOnce is Run until a rebuild gives one of the topic's tables its new properties.
 func runOnce(env *sinktask.TaskRun, cfg *config.Sink) error {
+	// The run's writes count towards commit.cost.limit. env.Ctx ends when the run should stop, and env.Hard when it must also drop what it
+	// has not committed.
 	sinktask.Charge(env.Hard, cfg, env.Task.ID.Topic)
 	env.Wait("connecting to the brokers " + env.Runner.Host.Brokers(cfg.ConsumerOverride))
 	client, releaseClient, err := env.Runner.Host.Kafka(env.Ctx, cfg.ConsumerOverride)
@@ -223,6 +225,7 @@ func (p *pump) readKafka(ctx context.Context, writer *bronze.Partition) error {
 		err = p.add(ctx, writer, toBronzeOffsets(batch, base))
 		batch.Release()
 
+		// A record is held if one of its columns may have erased values, until an operator has decided about it.
 		if errors.Is(err, bronze.ErrHeld) { // The wait may last for days, and other partitions need the memory of the fetched records.
 			reader.Close()
 		}

@@ -13,6 +13,9 @@ import (
 	"sluice.io/sluice/worker/internal/taskkit/watchdog"
 )
 
+// A *pump* is the goroutine that reads one Kafka partition. This file starts the pumps of a task, and its *polls*, the periodic checks that
+// run beside them.
+
 // runPumps runs a pump for each partition of the task, and the maintenance of their table. An error of one partition ends all, since the
 // task is the unit that fails and is retried.
 func runPumps(env *sinktask.TaskRun, cfg *config.Sink, group *sinktask.AppenderGroup, client *kafka.Client, topic kafka.Topic) error {
@@ -25,6 +28,8 @@ func runPumps(env *sinktask.TaskRun, cfg *config.Sink, group *sinktask.AppenderG
 			pumps = append(pumps, p)
 		}
 
+		// Before any pump reads, the offsets move to the right table if bronze.enabled has changed. The starts that auto.offset.reset
+		// chooses are stored too, so that a later owner cannot choose others.
 		prepare := sync.OnceValue(func() error {
 			if err := handOver(ctx, pumps); err != nil {
 				return err
@@ -107,6 +112,7 @@ func completeOffsets(ctx context.Context, pumps []*pump) {
 			return
 		}
 
+		// The table adds a base to the offsets of a recreated topic, but the group needs Kafka's own.
 		next := writer.Committed() - writer.Base()
 		if next > max(stored, 0) && !writer.Pending() {
 			p.env.Runner.GroupOffsets.Set(p.client, p.cfg.GroupID, p.topic.Name, map[int32]int64{p.partition: next})
@@ -114,7 +120,8 @@ func completeOffsets(ctx context.Context, pumps []*pump) {
 	}
 }
 
-// obeyLimits makes the Reader of a pump, which starts at an offset, obey the limits of its sink until leave is called.
+// obeyLimits makes the Reader of a pump, which starts at an offset, obey the limits of its sink until leave is called. A sink with
+// transactions.source sets such limits so that all its partitions stop between the same two transactions.
 func (p *pump) obeyLimits(reader *kafka.Reader, offset int64) *sinktask.LimitedReader {
 	if p.cfg.TransactionsSource == "" {
 		return nil

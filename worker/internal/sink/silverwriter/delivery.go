@@ -121,6 +121,7 @@ func (d *delivery) Commit(ctx context.Context) (receipt bronze.Receipt, err erro
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.turn++
+	// While one table cannot take rows, as during some rebuilds, the records of the whole topic wait in Kafka.
 	if w.obstacle != nil {
 		return receipt, bronze.ErrReseek
 	}
@@ -158,6 +159,7 @@ func (w *Writer) merge(ctx context.Context, l *load) (result silver.Result, exis
 		if !exists { // The Merger may have failed, or counts records as merged that no table has.
 			w.close(l.path)
 		}
+		// Another attempt helps only if somebody else has created, replaced, set back or taken over the table.
 		if !isOvertaken(err) {
 			break
 		}

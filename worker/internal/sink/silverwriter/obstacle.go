@@ -25,6 +25,8 @@ type obstacle struct {
 
 // noteObstacle reports whether an error of a table means that the records must wait, and remembers that. The caller holds w.mu.
 func (w *Writer) noteObstacle(path string, err error) bool {
+	// A Conflict is a change in the records that the table cannot follow, and a Misfit is a setting that the table contradicts. ErrOutdated
+	// means that a rebuild has replaced a table for which this Writer still uses the former properties.
 	conflict, isConflict := errors.AsType[*silver.Conflict](err)
 	_, isMisfit := errors.AsType[*silver.Misfit](err)
 	if !isConflict && !isMisfit && !errors.Is(err, silver.ErrRebuilding) && !errors.Is(err, deferral.ErrOutdated) {

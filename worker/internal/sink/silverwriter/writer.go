@@ -179,7 +179,8 @@ func (w *Writer) refresh(ctx context.Context, path string) (*table, error) {
 	return t, nil
 }
 
-// layout returns the newest layout of a table, or nil.
+// layout returns the newest layout of a table, or nil. A layout has what a pump must know of the table to encode rows itself. Without one,
+// all rows need a merge.
 func (w *Writer) layout(path string) *silver.Layout {
 	stored, _ := w.layouts.Load(path)
 	layout, _ := stored.(*silver.Layout)

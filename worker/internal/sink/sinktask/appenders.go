@@ -25,6 +25,9 @@ import (
 	"sluice.io/sluice/worker/internal/taskkit/watchdog"
 )
 
+// An Appender buffers the records of a topic, and commits them to bronze in *chunks* of one file each. A *direct source* sends it records
+// without Kafka. A *conductor* times the commits of a sink with transactions.source.
+
 // appenderGroups holds the Appenders of this node. All partition tasks of a connector's topic share one. If a node reads twelve partitions
 // of a topic in twelve tasks, it still writes one file and makes one commit in each interval.
 type appenderGroups struct {
@@ -212,6 +215,7 @@ func (groups *appenderGroups) skipCheck(lake store.Bucket, connector string,
 // others use it too. The last one that leaves waits for it.
 func (groups *appenderGroups) start(group *AppenderGroup) {
 	connector, topic := group.key.connector, group.key.topic
+	// The Appender's requests count towards the costs of its connector.
 	ctx := groups.runner.Bills.pays(groups.runner.hard, connector)
 	Charge(ctx, group.schedule.cfg, topic)
 	ctx = watchdog.With(ctx, group.Requests)

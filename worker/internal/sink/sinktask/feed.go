@@ -71,7 +71,7 @@ type expectedVersion struct {
 	version int64
 }
 
-// HotVersion has the changes of a version of bronze in memory.
+// HotVersion has the changes of a version of bronze in memory. A pack is a compact list of decoded changes.
 type HotVersion struct {
 	Packs []*packed.Pack
 	Bytes int64

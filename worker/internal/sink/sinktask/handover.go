@@ -32,6 +32,7 @@ func (r *Runner) HandOver(ctx context.Context, lake store.Bucket, cfg *config.Si
 // FormerBronze returns the bronze table of a topic without bronze, if the connector has written one and has not left it yet.
 func (r *Runner) FormerBronze(ctx context.Context, lake store.Bucket, cfg *config.Sink, topic string) (*delta.Snapshot, error) {
 	return layout.Of(cfg, topic).FormerBronze(func(path string) (*delta.Snapshot, error) {
+		// The leading table is the topic's only silver table.
 		if path == cfg.LeadingTable(topic) {
 			return layout.NewestOrNil(delta.Open(ctx, lake, path)) // Tables is only for those that it appends to
 		}
@@ -60,11 +61,14 @@ func (r *Runner) leaveBronze(ctx context.Context, lake store.Bucket, cfg *config
 	if err != nil {
 		return "", err
 	}
+
 	if former != nil {
+		// The marks, which list the topic's silver tables, are copied together with the offsets.
 		if err := bronze.TakeOver(ctx, offsets, former, topic, layout.IsMark); err != nil {
 			return "", err
 		}
 	}
+
 	if bronze.IsInUse(offsets.Cached()) {
 		return "", nil
 	}

@@ -34,7 +34,8 @@ type output struct {
 	deferred deferral.Tables
 }
 
-// Deferring returns the run's configuration in the form from which a table's deferred changes can be taken back.
+// Deferring returns the run's configuration in the form from which a table's deferred changes can be taken back. Those are the new
+// properties that the table does not get until its rebuild is complete.
 func (u *TaskRun) Deferring(cfg *config.Sink) deferral.Sink {
 	return deferral.Sink{Config: cfg, Props: u.props, Defaults: u.Runner.Options.Defaults}
 }
@@ -76,6 +77,7 @@ func (o *output) existingTables() []string {
 func (o *output) open(ctx context.Context, path string) (*silver.Merger, error) {
 	runner, cfg := o.env.Runner, o.deferred.ConfigOf(path, o.cfg).At(path)
 	options := runner.SilverOptions(o.lake, path, cfg)
+	// As a Contributor, the Merger only adds the rows of this node's partitions. The table task does the maintenance.
 	options.Role, options.Upkeep.Manual = silver.Contributor, true
 	options.Epoch, options.Writer = o.env.Epoch, runner.Writer+rand.Text() // Two Mergers of a node may have the same input (D4).
 	options.DeadLetters = o.deadLetterWriter(path)
@@ -85,6 +87,7 @@ func (o *output) open(ctx context.Context, path string) (*silver.Merger, error) 
 	}
 
 	merger.Notify(o.env.Notices)
+	// The audit raises notices if the table seems to lack changes of its source.
 	merger.Audit(&upstreamcheck.Topics{Config: cfg, Lake: o.lake, Formats: runner.Options.Formats, Kafka: runner.Host.Kafka})
 	return merger, nil
 }
@@ -127,6 +130,8 @@ func (o *output) merged(ctx context.Context, merge silverwriter.Merge) {
 	o.names(ctx, merge.Batches)
 }
 
+// blocked raises the notice that a table cannot take the next records. It borrows the state machine of table tasks to get the same notice,
+// and stores no state.
 func (o *output) blocked(path string, conflict *silver.Conflict) {
 	event := lifecycle.MigrationConflict{Text: conflict.Text, Repair: conflict.Repair}
 	state, _ := lifecycle.Next(lifecycle.State{Phase: lifecycle.Live}, event, lifecycle.Supervised)

@@ -211,6 +211,8 @@ func (s *schedule) due(first time.Time) time.Time {
 	return s.at
 }
 
+// pacedByRounds reports whether the sink's conductor decides when to commit. In each round it chooses a mark between two transactions, up
+// to which all topics are read.
 func (s *schedule) pacedByRounds() bool { return s.inRounds != nil && s.inRounds() }
 
 // takeTurns queues a new chunk for the node's processors, and for the connector's budget if it has one.
@@ -269,6 +271,7 @@ func (s *schedule) cutTime(ready time.Time) time.Time {
 		return at
 	}
 
+	// Nodes that append to the same table each have a slot in the interval, so that their commits rarely race.
 	if w := s.paces.writersOf(s.cfg.Name, s.topic); w.takeTurns() {
 		return w.slot(ready, s.cfg.CommitInterval, s.path)
 	}

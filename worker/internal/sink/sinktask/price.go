@@ -78,7 +78,8 @@ func (p *price) perCommit() float64 {
 	return writes
 }
 
-// spending returns the counters of this node.
+// spending returns the counters of this node. An account counts the requests of one connector, and its charged writes are those to which
+// commit.cost.limit applies.
 func (a *account) spending() round.Spending {
 	return round.Spending{Commits: a.commits.Load(), Writes: a.charged.Load()}
 }
@@ -96,6 +97,7 @@ func (a *account) Observe(others map[string]round.Spending, complete bool, now t
 	}
 
 	before := a.price.perCommit()
+	// A sink is split if this node runs only some of the tasks for a table and the partitions that feed it.
 	a.price.isBlind = a.split && !complete
 	a.price.observe(others, now)
 	a.queue.reprice(a.price.perCommit()-before, now)

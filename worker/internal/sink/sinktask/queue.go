@@ -6,6 +6,8 @@ import (
 	"time"
 )
 
+// This file enforces commit.cost.limit. A *chunk* is the buffered rows of a topic that become one commit.
+
 // turnQueue spaces the commits that share a connector's budget of writes on one node. Each chunk waits in the queue for its turn, which
 // comes when the budget has paid for all earlier turns. As long as the budget suffices, that is at once.
 //

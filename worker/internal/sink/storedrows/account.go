@@ -88,6 +88,8 @@ func (found oldRows) settle(a rebuild.Account) rebuild.Account {
 	return a
 }
 
+// findOldRows counts the old rows in the new table. A Place is a record's topic, partition and offset, and a letters.Set can hold those of
+// any records. A row without an offset was imported from another writer's table, so it is always old.
 func (a Audit) findOldRows(ctx context.Context) (found oldRows, err error) {
 	had, lost, err := Records(ctx, a.Old, a.Moved)
 	if err != nil {

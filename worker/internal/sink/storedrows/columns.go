@@ -15,6 +15,9 @@ import (
 	"sluice.io/sluice/worker/silver/evolve"
 )
 
+// This file makes a stored row look like a decoded event again. A *shape* lists the columns of an event, and a *recipe* the properties by
+// which events have become rows. *Source* columns are those that came from the events, as opposed to Sluice's own.
+
 // maxShapes is the number of shapes with further fields at which their cache is emptied.
 const maxShapes = 1024
 
@@ -47,14 +50,17 @@ func newLayout(s schema.Schema, had []smt.Recipe, now smt.Recipe) *rowLayout {
 	}
 
 	hasSchema := len(smt.TypeMapOf(now.Types)) > 0 || slices.ContainsFunc(l.columns.Source, needsSchema)
+	// Rows from before structs were enabled have their JSON as text. An Unsure recipe may have such older rows too.
 	beginsStructs := now.Structs && slices.ContainsFunc(had, func(r smt.Recipe) bool { return !r.Structs || r.Unsure })
 	for i, col := range l.columns.Source {
 		name, declared := nameOf(col)
 		t := evolve.SourceType(col.Type)
+		// If the column is waiting to be widened, the new table gets the wider type at once.
 		if wider, waits := l.columns.Deferred(i); waits && t.Kind < schema.Array {
 			t = wider
 		}
 
+		// The values of this nested column have arrived as JSON text, so they become text again.
 		if col.JSON != nil {
 			t = schema.Of(schema.String)
 			if keepsType(name, had, now) {

@@ -60,6 +60,7 @@ func newExpiry(s *delta.Snapshot, r rebuildlog.Retention, now time.Time) *expiry
 	}
 
 	e.column = s.Schema().Index(evolve.ColTimestamp)
+	// Rows that were imported from another writer's table (silver.continue) count as being as old as its last write.
 	if origin, err := continued.Of(s.Metadata.Configuration); err == nil && origin != nil {
 		e.imported = connectors.Int(schema.Timestamp, origin.LastWriteMs*1000)
 	}

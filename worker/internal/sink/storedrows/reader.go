@@ -25,6 +25,9 @@ import (
 
 // This file reads the old table in *pieces*, each of which becomes one commit to the new table. That commit also has the position of the
 // next row and the counts of the rows' fates, so that a new owner continues exactly there (D1).
+//
+// Each of these numbers is a *feed*: a batch names it, and has its new value as the Version. A batch's rows are in a *pack*, a compact list
+// of changes.
 
 // A position is the index of a file, shifted by rowBits, plus the number of a row in it. End follows all others.
 const (
@@ -157,6 +160,7 @@ func (p *piece) isFull(budget int64) bool {
 // where to continue. The batches move progress.CopyPositionFeed, the last of them to End, or to the end of the Round.
 func (r *Reader) Next(ctx context.Context, merged func(feed string) int64, budget int64) ([]silver.Batch, error) {
 	p := &piece{next: max(0, merged(progress.CopyPositionFeed))}
+	// A negative position means that this is the first piece. InBronze is nil if bronze has all records of the table.
 	if merged(progress.CopyPositionFeed) < 0 && r.InBronze != nil {
 		r.describe(p)
 	}
@@ -303,6 +307,8 @@ func (r *Reader) routeOf(topic string) route {
 	return known
 }
 
+// chainOf returns the steps of the new configuration, such as masks, that a group of rows has not had yet. A group has the rows that were
+// written with the same properties. Groups are numbered from the oldest, and imported rows come last.
 func (r *Reader) chainOf(group int) (*smt.Stored, error) {
 	if r.chains[group] == nil {
 		chain, err := r.Config.StoredChain(r.recipeOf(group), r.mayBeMasked(group))

@@ -7,6 +7,9 @@ import (
 	"sluice.io/sluice/connectors/schema"
 )
 
+// A rebuild may copy a table while that still gets rows, so it catches up in rounds. A *position* in the copy is the number of a file,
+// shifted left by rowBits, plus the number of a row in that file.
+
 // Round is the part of a copy with the files that a table has gained between two versions.
 //
 // The positions continue from round to round. If the first round has copied the 7 files of version 20, and version 26 has 10, the second

@@ -58,7 +58,8 @@ func (row *storedRow) has(column int) bool {
 	return column >= 0 && row.batch.Record.Column(row.inBatch[column]).IsValid(row.index)
 }
 
-// addBatch adds the rows of a batch until the piece is full. start is the position at which their file begins.
+// addBatch adds the rows of a batch until the piece is full. start is the position at which their file begins. A piece has the rows for one
+// commit to the new table.
 func (r *Reader) addBatch(ctx context.Context, p *piece, batch rows.Batch, start, budget int64) error {
 	row := &storedRow{batch: batch, fields: r.Table.Schema().Fields, inBatch: r.inBatch}
 	for i, position := range batch.Positions {
@@ -93,6 +94,7 @@ func (r *Reader) addRow(p *piece, row *storedRow) error {
 	}
 	p.rows++
 
+	// The shortcut writes an ordinary row straight into a new file. Any other row becomes a change for the merge.
 	isDone, err := r.takeShortcut(p, row)
 	if err != nil {
 		return err
@@ -116,6 +118,7 @@ func (r *Reader) addRow(p *piece, row *storedRow) error {
 // call. If the filter or the retention drops the row, convert counts that and returns nil.
 func (r *Reader) convert(p *piece, row *storedRow, layout *rowLayout) (*connectors.Change, error) {
 	change := r.changeOf(row, layout)
+	// A group has the rows that were written with the same properties, and its chain has the steps that they still need.
 	chain, err := r.chainOf(row.group)
 	if err != nil {
 		return nil, &RowError{Record: change.Record, Err: err}
@@ -151,6 +154,7 @@ func (r *Reader) changeOf(row *storedRow, layout *rowLayout) *connectors.Change 
 	row.record.TimestampMs = -1
 	row.record.Key = append(row.record.Key[:0], row.text(layout.sequence)...)
 	row.record.Value = nil
+	// An imported row has no offset from which its event ID could be derived, so the value carries the ID.
 	if row.event.Offset < 0 {
 		row.record.Value = []byte(row.id)
 	}

@@ -28,7 +28,8 @@ const firstRows = 10_000
 // metadataColumns are those of Sluice's own columns that a copied row keeps.
 var metadataColumns = []string{evolve.ColOperation, evolve.ColTimestamp, evolve.ColEventID, evolve.ColSequence}
 
-// shortcut has the rows of a piece that need no merge.
+// shortcut has the rows of a piece that need no merge. A piece is one commit to the new table, and merged returns the named counters
+// (feeds) that this table has stored so far.
 type shortcut struct {
 	*bulk.Writer
 	// layout has the columns that do not pass.
@@ -63,6 +64,8 @@ func (r *Reader) newShortcut(merged func(feed string) int64) *shortcut {
 
 	isConverted := slices.Repeat([]bool{true}, len(r.layout.at))
 	isTouched := r.touchedColumns()
+
+	// For each column of the new table, the function returns the index of the stored column that passes into it, or -1.
 	writer := target.NewBulk(func(column *schema.Field) int {
 		if slices.Contains(metadataColumns, column.Name) {
 			return slices.Index(r.columns, column.Name)
@@ -88,6 +91,7 @@ func hasSameType(old, next *schema.Field) bool {
 // touchedColumns reports, for each column of the layout, whether a step may read or change it. A wrong yes only costs time, so it suffices
 // that the column's name is a part of one in the properties: day(user.created) touches user, but also a column named eat.
 func (r *Reader) touchedColumns() []bool {
+	// A recipe lists the properties that turn records into rows. Both the new one and those of the stored rows count.
 	now := r.Config.Recipe()
 	named := []string{r.Config.SilverRetentionColumn}
 	touchesAll := false

@@ -32,6 +32,10 @@ import (
 	"sluice.io/sluice/worker/silver/table"
 )
 
+// A *recipe* lists the properties by which records have become rows, and an *era* is a range of offsets with one recipe. *Imported* rows
+// come from another writer's table. A *shortfall* is what rows lack for a new recipe, such as the values behind a mask. A fatal one
+// prevents the rebuild.
+
 // CanRebuild reports whether a table can be rebuilt from its own rows with a configuration. Rows that were merged do not show their events.
 func CanRebuild(s *delta.Snapshot, cfg *config.Sink) bool {
 	return cfg.Appends() && s.PropertyIs(table.PropAppend)
@@ -144,6 +148,7 @@ func (s *Source) mayBeMasked(group int) (columns []string) {
 	for _, era := range s.laterEras(group) {
 		columns = append(columns, era.Masks...)
 	}
+	// Unsure means that some rows may be older than their recipe, so their masks are unknown.
 	if s.recipeOf(group).Unsure {
 		columns = append(columns, s.Config.Recipe().Masks...)
 	}

@@ -145,6 +145,7 @@ func (run *tableRun) readBacklog(ctx context.Context, input *bronzeInput, budget
 	packer := run.newPacker()
 	began := time.Now()
 	for bytes < budget && time.Since(began) <= maxReadTime {
+		// Memory is reserved by the size that the next piece has in the files, and corrected once it is decoded.
 		files := b.rows.Ahead()
 		ok, err := run.admitPiece(ctx, b.rows, more || len(out) > 0)
 		if err != nil {
@@ -172,6 +173,7 @@ func (run *tableRun) readBacklog(ctx context.Context, input *bronzeInput, budget
 
 		n := packer.Bytes()
 		packs := packer.Take()
+		// The merged version has left the log, and the stored offsets are older than it, so some records may be merged a second time.
 		if b.rows.Expired() && !run.offsetsCurrent(input) {
 			if err := run.checkRepeatable(input, packs); err != nil {
 				return nil, 0, err

@@ -51,6 +51,7 @@ func (h bronzeChecks) afterStep(ctx context.Context, _ []*silverTable) error {
 	}
 
 	run.env.Watchdog.Doing("checking the files of bronze")
+	// Each step checks only a few files. whole reports that the steps together have found all of them.
 	missing, whole, err := input.check.Step(ctx, input.table.Cached(), files)
 	switch {
 	case errors.Is(err, delta.ErrReplaced):

@@ -53,6 +53,7 @@ func (run *tableRun) readVersion(ctx context.Context, input *bronzeInput, versio
 	if decoded.fileBytes > 0 { // a version that only records progress has no files
 		run.env.Runner.Statistics.Cold.Add(1)
 	}
+	// Omitted records are dead letters already, and a rebuild reports their number. Refused ones were just rejected by a transform.
 	run.missingRecords.countForAll(decoded.omitted)
 	if err := run.storeRefused(ctx, decoded.refused); err != nil {
 		return nil, 0, err
@@ -123,6 +124,7 @@ func reservationError(granted bool, err error) error {
 
 // newPacker returns a Packer for changes that are read from bronze.
 func (run *tableRun) newPacker() *packed.Packer {
+	// Strip saves memory by leaving out the parts of records that bronze has in its columns.
 	return &packed.Packer{Strip: true, Unpacked: run.mergesUnpacked()}
 }
 

@@ -15,6 +15,9 @@ import (
 )
 
 // This file has the objects by which the tasks of a connector, and their later runs, learn where a name has matched and where it has not.
+//
+// A *name* is a column that a property mentions. If no table has it, it is probably misspelt, and gets a notice after a grace period in
+// which other tables may still show it. A name is *open* until the lake records a match.
 
 // recall takes over the names that an earlier run has missed, since that may have ended before it could raise their notices. It sends no
 // requests for a name that this run has checked.
@@ -76,6 +79,7 @@ func (n *columnNames) foundElsewhere(ctx context.Context, x *columnName) error {
 
 		topic := strings.TrimPrefix(o.Key, x.foundPrefix())
 		own := x.cfg.ForTopics(topic)
+		// x.Setting is the plain property, and x.name the key under which it is set. They differ if a topic has its own value.
 		applies := x.name != x.Setting || own.KeyName(x.Setting) == x.name || listsColumn(own, x.Setting, x.Column)
 		if x.cfg.Reads(topic) && applies {
 			return nil

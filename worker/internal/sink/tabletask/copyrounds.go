@@ -78,6 +78,7 @@ func (table *silverTable) stopWriters(ctx context.Context, old *delta.Table) err
 
 // isFinal reports whether the old table gets no rows after a version.
 func (table *silverTable) isFinal(old *delta.Snapshot) bool {
+	// Only a shared table has other writers, the partition tasks. They stop while the property has the directory of this rebuild.
 	return !table.run.isShared() || rebuildlog.Of(old)[admin.PropRebuilding] == table.state.Dir
 }
 
@@ -98,7 +99,8 @@ func (table *silverTable) storedRound(ctx context.Context, old *delta.Table) (ro
 	return round, err
 }
 
-// storedVersion returns the version of the old table that a feed of the replacement names, or nil.
+// storedVersion returns the version of the old table that a feed of the replacement names, or nil. The replacement is the new table, and a
+// feed is a named number that it commits together with its rows.
 func (table *silverTable) storedVersion(ctx context.Context, old *delta.Table, feed string) (*delta.Snapshot, error) {
 	version := table.merger.Progress(feed)
 	if version < 0 {
@@ -107,6 +109,7 @@ func (table *silverTable) storedVersion(ctx context.Context, old *delta.Table, f
 
 	snap, err := old.SnapshotAt(ctx, version)
 	if errors.Is(err, delta.ErrVersionNotFound) { // An erasure or a full disk has deleted the log.
+		// This event makes the rebuild start over.
 		return nil, table.handle(ctx, lifecycle.RowsChanged{})
 	}
 	return snap, err

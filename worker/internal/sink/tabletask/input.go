@@ -98,6 +98,7 @@ func (input *bronzeInput) newestKnown() int64 {
 // advance records that some batches are merged. It ignores those that are not versions of this table.
 func (input *bronzeInput) advance(merged []silver.Batch) {
 	for _, batch := range merged {
+		// Unlike input.feed, a batch's Feed is not a cache, but the name under which silver stores its progress.
 		if batch.Feed == input.path {
 			input.Merged.Store(max(input.Merged.Load(), batch.Version))
 			input.needsBacklog = false

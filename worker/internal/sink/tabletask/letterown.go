@@ -59,6 +59,7 @@ func (s *letterStates) retryFromLetters(ctx context.Context, topic string, wante
 			continue
 		}
 		s.retry.found.Add(place)
+		// An erasure has removed the content of this record, so there is nothing to merge.
 		if l.Class == bronze.OpErased {
 			continue
 		}
@@ -81,6 +82,7 @@ func (s *letterStates) retryFromLetters(ctx context.Context, topic string, wante
 
 // isWanted reports whether a letter is among some, and is the connector's own or inherited. Another one may read another Kafka.
 func (s *letterStates) isWanted(l connectors.DeadLetter, wanted letters.Set) bool {
+	// The book stores the states of dead letters, including the connectors from which this one has taken them over.
 	former := s.book().Known(s.run.cfg.Name).State.Inherited[l.Record.Topic].From
 	return wanted.Has(letters.PlaceOf(l.Record)) && (l.Connector == s.run.cfg.Name || slices.Contains(former, l.Connector))
 }
@@ -101,11 +103,14 @@ func (s *letterStates) mergeLate(ctx context.Context, topic string, packs []*pac
 		if err := table.open(ctx); err != nil {
 			return err
 		}
+
+		// The table waits for an operator, or keeps its former configuration until a rebuild replaces it.
 		if table.isBlocked() || table.former != nil {
 			s.refusePacks(parts[path], path+" does not fit the configuration: its notice has the fix")
 			continue
 		}
 
+		// A retry moves no offset, so its commit moves a counter of its own, which only one owner can advance from a given value (D2).
 		feed := lettersFeed("")
 		if err := table.merge(ctx, batchesOf(feed, nextRetryVersion(table.merger.Progress(feed)), parts[path])); err != nil {
 			return err

@@ -39,7 +39,8 @@ type letterRetry struct {
 	admitted map[tableKey]bool
 }
 
-// lettersFeed returns the feed of retried records. Its progress is the time of the last merge, and only serves to fence it (D2).
+// lettersFeed returns the feed of retried records. Its progress is the time of the last merge, and only serves to fence it (D2). A feed is
+// a named number that silver commits with its rows. A commit fails if another owner has moved it meanwhile.
 func lettersFeed(bronze string) string { return bronze + "#letters" }
 
 // nextRetryVersion returns the version of the next batches in such a feed.

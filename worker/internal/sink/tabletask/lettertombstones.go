@@ -75,6 +75,7 @@ func (s *letterStates) laterTombstones(ctx context.Context, in *delta.Snapshot, 
 				key := recordKeyOf(c.Record)
 				deletes[key] = append(deletes[key], c.Record.Offset)
 			}
+			// s.known has the records that are or were dead letters.
 			if c.Kind == connectors.Tombstone && !s.known.Has(letters.PlaceOf(c.Record)) {
 				own := c.Own() // The original would keep its whole batch in memory.
 				own.Record = c.Record.Clone()

@@ -91,6 +91,7 @@ func (t *loneTombstones) note(l *ledger, c *connectors.Change) {
 	if c.Op == connectors.Delete {
 		t.inStep[k] = deleteRecord{ledger: l, offset: r.Offset, key: append(t.inStep[k].key[:0], r.Key...)}
 	}
+	// After routing, Source names the destination, and its Origin is the table in the database.
 	if c.Source != nil && c.Source.Origin != nil {
 		t.countSource(l, topicSource{r.Topic, c.Source.Origin})
 	}

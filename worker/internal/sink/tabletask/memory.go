@@ -67,6 +67,7 @@ func (h *memoryHook) enforceBudgetOn(ctx context.Context, table *silverTable) {
 
 	// Retention opens the table again for each pass, which costs requests. That is only worth it if memory is short.
 	shouldClose := memoryIsShort || (unused >= sinktask.CloseAfter && table.cfg.SilverRetention <= 0)
+	// A Merger is at rest when it has finished the maintenance that it does between merges.
 	if (shouldClose && m.AtRest()) || h.closeAtOnce != nil {
 		h.closeTable(table, unused)
 	}

@@ -17,6 +17,9 @@ import (
 	"sluice.io/sluice/worker/silver"
 )
 
+// This file opens the silver tables of a task, and merges batches into them. A table is *blocked* while it waits for an operator. Events
+// passed to table.handle move it between such phases, and may start a rebuild, which writes a *replacement* in a subdirectory.
+
 // merger wraps the silver.Merger of an open table. It adds the table's share of the node's memory, its metrics and its costs.
 type merger struct {
 	sinktask.TableMerger
@@ -87,6 +90,7 @@ func (table *silverTable) open(ctx context.Context) error {
 		return err
 	}
 
+	// Released columns were held out of the table until an operator approved them, so its existing rows lack their values.
 	if len(resumed.Released()) == 0 {
 		return nil
 	}
@@ -110,11 +114,14 @@ func (table *silverTable) resumeMerger(ctx context.Context, kept *silver.Kept, m
 	opts.Writer = run.env.Runner.Writer
 	opts.DeadLetters = run.deadLetterWriter(table.path)
 	opts.Behind = run.isBehind
+
+	// Without bronze, the partition tasks add the rows, and this Merger maintains the table as its Keeper.
 	if run.isShared() && !table.state.Replacing() {
 		opts.Role = silver.Keeper
 	}
 
 	opts.Building = run.env.Watchdog.Moved
+	// The Merger may search bronze for earlier changes, to correct values that an update has omitted.
 	opts.Past = &past{lake: run.lake, cfg: table.cfg, table: table.path, decoder: run.env.Decoder, feeds: run.bronzePaths()}
 	opts.Searches = run.env.Runner.Pools.Searches
 
@@ -191,6 +198,7 @@ func (table *silverTable) merge(ctx context.Context, batches []silver.Batch) err
 		return nil
 	}
 
+	// A batch's Feed is the name under which the table stores its progress, usually the path of a bronze table.
 	isMerged := func(batch silver.Batch) bool { return batch.Version <= table.merger.Progress(batch.Feed) }
 	batches = slices.DeleteFunc(slices.Clone(batches), isMerged)
 	if len(batches) == 0 {

@@ -22,6 +22,10 @@ import (
 
 // The rebuild of an appended table first copies the rows whose records bronze does not have, and then reads bronze like any other.
 // DESIGN.md says why no row is lost or doubled.
+//
+// The new table, the *replacement*, stores the state of the copy in *feeds*, named numbers that it commits with its rows. CopyPositionFeed
+// has the next row, and CopyInputFeed a digest of what the copy depends on besides rows. A *round* copies the files that the old table has
+// gained since the previous one.
 
 // rowCopy is what a run knows about the copy for one table.
 type rowCopy struct {
@@ -70,6 +74,7 @@ func (run *tableRun) copyOwnRows(ctx context.Context) (bool, error) {
 
 // hasOwnRows reports whether the table that gets the changes has all the rows that it needs from the old one.
 func (table *silverTable) hasOwnRows(ctx context.Context) (bool, error) {
+	// Supervised is the policy of sinks, whose rebuilds must not lose rows.
 	isCandidate := table.state.Phase == lifecycle.Rebuilding && table.cfg.Appends() && table.run.policy == lifecycle.Supervised
 	if !isCandidate || table.copy.isNeedless {
 		return true, nil
@@ -102,6 +107,7 @@ func (table *silverTable) beginCopy(ctx context.Context) error {
 		return nil
 	}
 
+	// Without bronze, the table is shared with the partition tasks, which append to it themselves.
 	if run.isShared() {
 		if err := table.admitWriters(ctx, old); err != nil {
 			return err
@@ -288,6 +294,7 @@ func (table *silverTable) keepOldTable(ctx context.Context) error {
 
 	return rebuildlog.Edit(ctx, t, func(properties rebuildlog.Properties) {
 		delete(properties, admin.PropRebuilding)
+		// The rebuild's filter, types and retention stay in the configuration, but must not take effect in the old table.
 		properties.RefuseFilter(table.cfg.SilverFilter)
 		properties.RefuseTypes(table.cfg.Recipe().Types)
 		properties.SetOrder(rebuildlog.Order{})

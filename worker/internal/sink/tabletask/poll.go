@@ -17,6 +17,7 @@ import (
 // are rare if this node appends all records, or if a cost limit makes the commits of other nodes rare as well.
 func (run *tableRun) pollIntervals() (poll, ask time.Duration) {
 	if interval, ok := run.roundPoll(); ok {
+		// With transactions.source, all tables advance together in rounds, which set the pace because the others wait for this one.
 		return min(run.pollInterval, interval), interval
 	}
 	if run.hasCostLimit() || run.appendsAllRecords() {

@@ -64,6 +64,7 @@ func (h *publisher) afterStep(ctx context.Context, tables []*silverTable) error 
 		run.forgetFloors()
 	}
 
+	// A version is final if its rows cannot change without further events. Publishing nil says that there is no usable version.
 	s, final := table.merger.Final()
 	if !final || table.state.Replacing() {
 		h.versions.Publish(nil)

@@ -46,7 +46,8 @@ func (run *tableRun) decodeBudget() int64 {
 	return run.mergeBudget
 }
 
-// mayPrefetch is false if the conductor decides where a step ends, or if personal data may be erased between two steps.
+// mayPrefetch is false if the conductor decides where a step ends, or if personal data may be erased between two steps. The conductor makes
+// the tables of a sink with transactions.source advance together in rounds.
 func (run *tableRun) mayPrefetch() bool { return run.rounds == nil && run.personalKeys == nil }
 
 // mergeAndPrefetch calls merge, and meanwhile reads the versions that follow those of the step. It returns nil if there are none, or if
@@ -60,6 +61,8 @@ func (run *tableRun) mergeAndPrefetch(ctx context.Context, merge func() error) (
 	input := run.inputs[i]
 	table, feed, id, cfg := input.table, input.feed, input.identity.id, input.cfg
 	first, last := input.readUpTo+1, input.newest
+
+	// The goroutine gets its own share of the node's memory for decoding, which the next step takes over.
 	ahead := &prefetch{versions: map[versionID]decodedVersion{}, memory: run.decodeMemory.Sibling()}
 	var merged atomic.Bool
 	ctx, cancel := context.WithCancel(ctx)

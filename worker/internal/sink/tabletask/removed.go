@@ -68,6 +68,7 @@ func (run *tableRun) mergeWhileResting(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+		// mergedPart means that the step has left some changes for the next one.
 		if result != mergedPart {
 			break
 		}
