@@ -9,7 +9,7 @@ import (
 
 // storeLateStarts stores, in one commit, the starts that auto.offset.reset chooses for the partitions of a task. Such a start depends on
 // the time, so an owner that chose it again would skip the records that have arrived meanwhile. What is not stored here is left to
-// pump.begin, which also reports the errors.
+// pump.chooseStart, which also reports the errors.
 func storeLateStarts(ctx context.Context, pumps []*pump) {
 	if len(pumps) == 0 {
 		return
