@@ -11,7 +11,8 @@ import (
 )
 
 // commit.cost.limit applies to a whole sink, whose tasks may run on several nodes. So each of them regularly asks the others how many
-// commits and writes they have made for it, and gives the answers to its own account of that sink.
+// commits and writes they have made for it, and gives the answers to its own account of that sink, the *bill*. From these counters, the
+// bill derives the *price* of a commit: how many writes to object storage it causes.
 
 // spendingEvery is how often the nodes of a sink with a commit.cost.limit exchange their counters, and how long each waits for the others.
 const spendingEvery = time.Second
@@ -65,6 +66,8 @@ func (r *Runtime) observeSpending(ctx context.Context, sinks []string) {
 	}
 }
 
+// Written implements class.Host. It counts the writes of a sink on all nodes, plus those of this task's connector on this node. Only the
+// difference between two calls has a meaning.
 func (h host) Written(sink *config.Sink) int64 {
 	bills := h.run.runtime.sinks.Bills
 	bill := bills.Of(sink.Name)

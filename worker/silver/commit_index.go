@@ -11,8 +11,8 @@ import (
 // points the index to the merge's *winners*, the rows that it has written. A deleted key keeps a *tombstone*, so that an older event cannot
 // bring its row back (D5).
 
-// updateIndex updates the index after this merge's commit (D8). reread reports whether the rewritten files are still missing
-// from the index, so that syncIndex must read them.
+// updateIndex makes the index agree with the table again after this merge's commit (D8). pending has the files of that commit. reread
+// reports whether the rewritten files are still missing from the index, so that syncIndex must read them.
 func (a *mergeAttempt) updateIndex(snap *delta.Snapshot, pending *draft.Draft) (reread bool) {
 	m := a.merger
 	a.DropRefs()
@@ -32,6 +32,8 @@ func (a *mergeAttempt) unindexOldRows() {
 		keyIndex.Remove(e)
 	}
 
+	// Replayed has the keys that needed more than a lookup, and More their extra entries if the table had a key several times. If such an
+	// entry is a tombstone (Gone), Raise frees it.
 	for i := range a.Replayed {
 		for _, e := range a.Replayed[i].More {
 			if keyIndex.Remove(e) && e.Gone() {
@@ -52,6 +54,7 @@ func (a *mergeAttempt) indexNewRows(pending *draft.Draft) {
 	from := 0
 	for _, part := range pending.Parts {
 		ordinal := keyIndex.AddFile(index.File{Path: part.Add.Path, Rows: part.Rows, Size: part.Add.Size})
+		// An appended table without a key never looks up a row, so its index lists only the files.
 		if m.Unindexed() {
 			continue
 		}
@@ -82,6 +85,8 @@ func (a *mergeAttempt) indexNewRows(pending *draft.Draft) {
 // as for updateIndex.
 func (m *Merger) updateOldFiles(pending *draft.Draft) (reread bool) {
 	keyIndex := m.Index
+	// Next has all deleted rows of each file that loses some, and Moved the new places of the other rows if the file was rewritten. Their
+	// entries cannot be moved if the file is cold, which means that they are not in memory.
 	for ordinal := range pending.Next {
 		reread = reread || (pending.Moved.From(ordinal) && m.Runs.Cold(ordinal))
 	}

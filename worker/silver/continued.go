@@ -20,6 +20,9 @@ import (
 	"sluice.io/sluice/worker/silver/evolve"
 )
 
+// A continued table keeps the types that the other writer gave its columns. They are marked as *fixed*: values without a schema are
+// converted to them, and never widen them. A column that is *left to the rows* gets its type from its values, as in any other table.
+
 // OldTable is the table of another writer that an appended table continues (silver.continue).
 type OldTable struct {
 	Origin continued.Origin
@@ -34,9 +37,11 @@ type OldTable struct {
 // Continue creates a table with the columns and the files of an old one, in one commit.
 func Continue(ctx context.Context, o Options, old OldTable) error {
 	m := newMerger(o)
+	// The table is known to have no key, so no event needs to decide that.
 	m.Keys, m.Decided = []string{}, true
 	policy := m.policy()
 	columns := schema.Schema{Fields: withoutMapping(old.Columns.Fields)}
+	// Column mapping is used only if silver.compatibility allows features that not every reader knows.
 	if m.full() {
 		columns, policy.MaxID = rows.MapColumns(schema.Schema{Fields: evolve.RememberNames(old.Columns.Fields)}, old.LastColumnID, rows.OwnName)
 	}
@@ -52,6 +57,7 @@ func Continue(ctx context.Context, o Options, old OldTable) error {
 		create.Configuration = derivedid.Keep(create.Configuration, old.Columns)
 	}
 
+	// A recipe records the settings with which rows were made. Origin.Entry is set only if the old table is an Iceberg table.
 	if create.Configuration[admin.PropRecipes] != "" && old.Origin.Entry != "" { // A rebuild then drops the periods that it does not need.
 		recipes := admin.NewRecipes(m.Config.Recipe())
 		recipes.Imported.Partitions = m.Config.PartitionEntries()

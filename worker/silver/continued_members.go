@@ -30,6 +30,7 @@ func isMemberOf(path string, column *schema.Field) bool {
 
 // apply returns a column with the members that the rules give it. It reports false if all of them are excluded.
 func (r memberRules) apply(column schema.Field) (_ schema.Field, hasMembers bool) {
+	// Only a nested column that is filled from JSON text has a layout. Its notes, kept in the column's metadata, have the declared types.
 	layout := evolve.LayoutOf(&column)
 	if layout == nil {
 		return column, true

@@ -17,8 +17,12 @@ import (
 	"sluice.io/sluice/worker/silver/upkeep"
 )
 
+// Without bronze, the reader of each Kafka partition encodes the rows that need no merge into a *sheet*, which has a *section* for each
+// partition of the table. It follows a *layout*: the table's columns and properties, frozen at a recent version. This file joins sheets to
+// data files, and checks before their commit that they still fit the table.
+
 // ErrOutdated reports that encoded rows cannot be committed, because the table has changed its columns or has got some of their records
-// from another writer (D2). The records must be read again.
+// from another writer. The records must be read again.
 var ErrOutdated = errors.New("the table has changed since the rows were encoded")
 
 // uploadsAtOnce limits the concurrent uploads of Encoded.Upload.
@@ -36,7 +40,7 @@ type Encoded struct {
 	samples map[sample]bool
 }
 
-// sample is a record whose rows are in a file, and that the merge sees nevertheless.
+// sample is a record whose rows are in a file, and that the merge sees nevertheless, so that it can notice changes of the source's columns.
 type sample struct {
 	partition int32
 	offset    int64
@@ -96,13 +100,14 @@ func addSection(files []*fileSections, l *Layout, sec *section) []*fileSections 
 
 func (e *Encoded) addFile(ctx context.Context, f *fileSections) error {
 	files, first := f.layout.frozen.Files(), f.sections[0]
-	// The same records may be encoded again in another way, so only chance keeps the name from being used twice (D4).
+	// A committed file must never be replaced (D4). The same records may be encoded again in another way, so the name is random.
 	w, err := files.Create(ctx, files.Name("part", []byte(rand.Text()), 0), first.builder.Schema(), first.partition, f.rows)
 	if err != nil {
 		return err
 	}
 	defer w.Abort()
 
+	// The builder has a section's newest rows. A large section has already encoded the earlier ones as a row group, which the file adopts.
 	for _, sec := range f.sections {
 		if sec.group == nil {
 			err = w.Append(sec.builder.View())
@@ -140,8 +145,9 @@ func (e *Encoded) Upload(ctx context.Context) error {
 	return nil
 }
 
-// Append is Merge for a Contributor. It commits uploaded files together with the batches, which must have the progress of the files'
-// partitions under progress.AppendedFeed. The error may be ErrOutdated or ErrRebuilding.
+// Append is Merge for a Contributor, one of the Mergers that each add the rows of their node to a shared table. It commits uploaded files
+// together with the batches, which must have the next offset of each of the files' Kafka partitions under the name progress.AppendedFeed.
+// The error may be ErrOutdated or ErrRebuilding.
 func (m *Merger) Append(ctx context.Context, batches []Batch, e *Encoded) (Result, error) {
 	m.encoded = e
 	defer func() { m.encoded = nil }()
@@ -157,9 +163,9 @@ func (m *Merger) checkEncoded(batches []Batch) error {
 	}
 
 	// A file cannot be committed in part. If it begins at offset 100, and another node has meanwhile brought the table to 120, it would
-	// repeat the rows in between.
+	// repeat the rows in between. A writer may only continue from the offset that the table has (D2).
 	for partition, first := range e.firsts {
-		if m.Progress(progress.AppendedFeed(e.topic, partition)) > first { // D2
+		if m.Progress(progress.AppendedFeed(e.topic, partition)) > first {
 			return ErrOutdated
 		}
 	}
@@ -236,6 +242,7 @@ func (a *mergeAttempt) countEncoded() {
 		return
 	}
 
+	// A row's stamp, its place in the order of events, includes the partition and the offset of its record.
 	winners := len(a.Winners)
 	a.Winners = slices.DeleteFunc(a.Winners, func(w decide.Winner) bool { return e.samples[sample{w.Stamp.Partition(), w.Stamp.Off}] })
 	a.result.Events -= winners - len(a.Winners)

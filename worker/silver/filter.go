@@ -12,6 +12,9 @@ import (
 )
 
 // This file keeps a filter from costing an appended table events unnoticed, whether its rebuild fails or succeeds.
+//
+// If a rebuild with a new filter is given up, that filter stays in the configuration, and would drop new events from the old table. So the
+// table records it as *refused*. It then reports a Misfit, the error for a setting that a table contradicts, until the setting changes.
 
 // checkRefused refuses the filter and the types of a rebuild that was given up.
 func (m *Merger) checkRefused(snap *delta.Snapshot) error {
@@ -32,7 +35,8 @@ func (m *Merger) checkRefused(snap *delta.Snapshot) error {
 // withoutRefused returns the properties of a table that has passed checkRefused, and reports whether that is a change.
 func (m *Merger) withoutRefused(properties map[string]string) (map[string]string, bool) {
 	hasRefused := properties[rebuildlog.RefusedFilterProperty] != "" || properties[rebuildlog.RefusedTypesProperty] != ""
-	if !hasRefused || m.options.Role == Contributor { // It may still have the former configuration.
+	// A Contributor, which only adds one node's rows to a table without bronze, may still have the former configuration.
+	if !hasRefused || m.options.Role == Contributor {
 		return properties, false
 	}
 
@@ -44,6 +48,8 @@ func (m *Merger) withoutRefused(properties map[string]string) (map[string]string
 
 // inheritDrops keeps the notice about the events that former filters have dropped, unless the present one would drop them too.
 func (m *Merger) inheritDrops(old oldTable) error {
+	// A recipe lists the settings with which rows were made, and an era is a period with one recipe. Shortfalls returns what such rows lack
+	// under another: those that were filtered with after.n > 5 lack events for after.n > 0, but none for after.n > 10.
 	present := m.Config.Recipe()
 	recipes, err := admin.RecipesOf(old.snap, present)
 	if err != nil {

@@ -10,6 +10,9 @@ import (
 
 // A merge that changes no row usually makes no commit, and keeps its progress in memory. That is safe, since the same batches are merged
 // again after a crash. This file commits such progress later, for example when the table is idle.
+//
+// The *state* is what merges remember besides rows, such as deleted keys. If it has Unsaved changes, it is written as a numbered object,
+// and the commit records that number. A Merger that is not *ready* must load the table again before it goes on.
 
 // Flush commits any progress and state that exist only in memory.
 func (m *Merger) Flush(ctx context.Context) error { return m.flush(ctx, &Result{}) }
@@ -22,6 +25,7 @@ func (m *Merger) flush(ctx context.Context, result *Result) error {
 		case err != nil:
 			return m.reloadAfter(err)
 		case outcome.Kind == delta.Committed:
+			// All progress is committed now, so the count of merges since it was last written (Lazy) starts over.
 			m.progress.Settle()
 			m.Lazy = 0
 			m.StateNumber = stateNumber
@@ -36,7 +40,8 @@ func (m *Merger) flush(ctx context.Context, result *Result) error {
 			m.Snap = outcome.Snapshot
 			m.Index.Version = outcome.Snapshot.Version
 			return nil
-		case errors.Is(outcome.Err, delta.ErrProgress): // D2
+		case errors.Is(outcome.Err, delta.ErrProgress):
+			// Another writer has moved the progress, which fails the commit (D2). Unless several nodes share the table, it has a new owner.
 			m.discardLoadedTable()
 			if m.isShared() { // Its merges have no progress that waits, and what it has found in the rows is found again.
 				return nil

@@ -15,7 +15,7 @@ import (
 // Role says how a Merger shares its table with those of other nodes. Only an appended table without a key can be shared.
 //
 // Each Contributor moves the offsets of its own partitions, so their commits do not conflict. One that loses a race for a new column or
-// for the state starts over on the new version, where it skips the records that the table has by then (D2, D5).
+// for the state starts over on the new version (D2). There it skips the records that the table has by then, so each is added once (D5).
 type Role int
 
 const (
@@ -23,7 +23,7 @@ const (
 	SoleWriter Role = iota
 	// Keeper maintains a table to which Contributors add rows, and raises its notices.
 	Keeper
-	// Contributor adds the rows of some partitions. Its Upkeep must be manual.
+	// Contributor adds the rows of some partitions. Options.Upkeep must be manual, since compaction is left to the Keeper.
 	Contributor
 )
 
@@ -68,7 +68,8 @@ func (m *Merger) checkNotRebuilt(next *delta.Snapshot) error {
 	return nil
 }
 
-// admit decides whether an attempt at a merge may begin on the loaded version. If it has had to wait, the Merger is not ready afterwards.
+// admit decides whether an attempt at a merge may begin on the loaded version, m.Snap. If it has had to wait, the Merger is not ready
+// afterwards, which means that it must load the table again.
 func (m *Merger) admit(ctx context.Context, call *mergeCall) error {
 	if !m.isShared() || !m.ready {
 		return nil
@@ -76,6 +77,8 @@ func (m *Merger) admit(ctx context.Context, call *mergeCall) error {
 	if m.options.Role == Contributor && m.Snap != nil && IsBeingRebuilt(m.Snap) {
 		return ErrRebuilding
 	}
+
+	// Files that were encoded ahead of the merge must still fit the table's columns and offsets.
 	if err := m.checkEncoded(call.batches); err != nil {
 		return err
 	}
@@ -191,7 +194,8 @@ func (m *Merger) commitTxn(ctx context.Context, operation, app string, from, to 
 	return m.commit(ctx, c)
 }
 
-// completeWideningAlone is completeWidening while the other writers pause.
+// completeWideningAlone commits the wider column types for which the table has been rewritten in the background. The other writers pause
+// while it copies the remaining files.
 func (m *Merger) completeWideningAlone(ctx context.Context) error {
 	if !m.isShared() {
 		return m.completeWidening(ctx)

@@ -18,6 +18,8 @@ import (
 
 // A table with silver.sort.by is sorted by one job at a time, beside its merges and its ordinary compactions. Nothing about a job is
 // stored: the tags of the files say what is sorted, so the next owner plans again from the log.
+//
+// The *plan* lists the *runs* of the next job, each of which is a set of files whose rows are sorted together.
 
 const (
 	// A sort uses at least minSortMemory and at most maxSortMemory. More would not make it faster.
@@ -112,11 +114,12 @@ func (m *Merger) planSort() error {
 func (m *Merger) startSort(ctx context.Context, behind bool) {
 	s := &m.sorts
 	s.wakeAt = m.now().Add(max(sortPoll, s.retryAt.Sub(m.now())))
+	// A sort waits while changes are unmerged, a compaction is running (m.job), or the files are due to be rewritten for a wider type.
 	if behind || m.job != nil || m.widensLater() || m.now().Before(s.retryAt) {
 		return
 	}
 
-	// A sort takes most of the pool, so a node runs one at a time (D9), and its other cores stay free for new rows.
+	// A sort takes most of the node's memory for compactions, so it runs one at a time (D9), and its other cores stay free for new rows.
 	share := m.options.Compactions.Size() - m.besideSort()
 	memory, free := m.options.Compactions.TryReserve(share)
 	if !free {
@@ -143,6 +146,7 @@ func (m *Merger) startSort(ctx context.Context, behind bool) {
 		return job.Run(ctx)
 	})
 	s.job = job
+	// The table no longer counts as needing no maintenance, so the job is looked at even without a new version.
 	m.rested = 0
 }
 
@@ -150,6 +154,7 @@ func (m *Merger) startSort(ctx context.Context, behind bool) {
 func (m *Merger) besideSort() int64 { return m.options.Compactions.Size() / 4 }
 
 // canCommitSort reports whether the table still has the rows that a job has read. An erasure, for example, ends that.
+// A file's DVID changes when rows are deleted from it. The new files must also still fit the table's columns.
 func (m *Merger) canCommitSort(job *sortJob) bool {
 	for path, was := range job.inputs {
 		if now, exists := m.Snap.File(path); !exists || now.DVID() != was.DVID() {
@@ -164,6 +169,7 @@ func (m *Merger) finishSort(ctx context.Context) error {
 	s := &m.sorts
 	err := s.job.err
 	if err == nil {
+		// The sorted files are committed as the result of a compaction, which knows its inputs by their numbers (ordinals) in the index.
 		inputs := slices.DeleteFunc(m.IndexedFiles(), func(ordinal uint32) bool { return s.job.inputs[m.Index.File(ordinal).Path] == nil })
 		rewrite := upkeep.New(ctx, m.rewriteJob("sort", inputs, m.Snap.Schema()))
 		rewrite.Moved.Files = s.job.Written
@@ -200,7 +206,8 @@ func (m *Merger) dropOutdatedSort() {
 	}
 }
 
-// dropSort ends the job, if there is one. It deletes the files that no version can have (D3), since they may have erased rows.
+// dropSort ends the job, if there is one. It deletes the job's files, since they may have erased rows, unless a commit with them may
+// have succeeded (D3).
 func (m *Merger) dropSort() {
 	job := m.sorts.job
 	if job == nil {

@@ -14,6 +14,9 @@ import (
 	"sluice.io/sluice/worker/silver/internal/sorting"
 )
 
+// A table's *order* is silver.sort.by, matched with its columns. A table property records it (Order.Stored). Background *jobs* sort the
+// files a few at a time, following a *plan* that counts the rows that are sorted, and those that are due.
+
 const (
 	// longSort is the duration from which a single job is shown in the status.
 	longSort = 10 * time.Second
@@ -62,6 +65,7 @@ func (m *Merger) sortColumns() []string {
 // reportSort brings the notices about sorting up to date.
 func (m *Merger) reportSort() {
 	s := &m.sorts
+	// Of the nodes that write a table, only one reports. A rebuild's new table has no such notices until it replaces the old one.
 	if !m.reports() || m.rebuilding() {
 		return
 	}
@@ -74,6 +78,7 @@ func (m *Merger) reportSort() {
 	if blocked := m.sortBlocked(); blocked.Text != "" {
 		open = append(open, blocked)
 	}
+	// Sync raises the open notices, and clears the others of these kinds.
 	s.shown.Sync(s.board, notice.OfTable(m.Path, sortorder.KindRunning, sortorder.KindBlocked), open...)
 }
 

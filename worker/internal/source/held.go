@@ -17,6 +17,9 @@ import (
 
 // A table's *ancestry* has the names that it and its columns have had before. Some are facts from the database's catalog, and others are
 // *guesses*, as when email vanishes and mail appears.
+//
+// A Guessed column may be an excluded one under a new name. A table's former name is Certain if the database has identified the table, and
+// a Lookalike if only similar columns suggest it. Once that name is Released, the table no longer needs the masks that it had under it.
 
 // A doubt about a column does not stop its table. If the column may be one that the source excludes, or that was erased, the source leaves
 // it out, and copies the table again once the sinks have approved it. If a sink hides it in a table that this one resembles, the records
@@ -81,12 +84,13 @@ func (a *ancestry) heldColumns() (held []column) {
 // copyReleased orders a copy of a table that has been going on without a column, which a new ancestry shows.
 func (r *session) copyReleased(t *table, a *ancestry) {
 	isShown := func(c column) bool { return slices.Contains(a.names(), c.Name) && !a.staysInSource(c.Name) }
+	// A table that is no longer captured (Gone), or that counts as new anyway (Reset), needs no extra copy.
 	if !t.Gone && !t.Reset && slices.ContainsFunc(t.heldColumns(), isShown) {
 		r.outdated(t, "a held column was released", r.Options.SnapshotMode != capture.NoData)
 	}
 }
 
-// decideHolds sets the holds of a table with a key.
+// decideHolds sets the holds of a table, and decides whether it goes on without those columns or waits. key has the columns of its key.
 func (r *session) decideHolds(ctx context.Context, t *table, key []string) {
 	t.holds = holds{inSinks: map[string][]hiding.Hold{}}
 	for _, sink := range r.readersOf(t.Topic) {
@@ -115,6 +119,7 @@ func (r *session) decideHolds(ctx context.Context, t *table, key []string) {
 		return
 	}
 
+	// MayHold reports whether all nodes run a release that knows held columns.
 	r.mayHold = r.mayHold || (r.MayHold != nil && r.MayHold(ctx))
 	t.holds.goesOn = r.mayHold
 }
@@ -127,7 +132,8 @@ func canFollow(sink *config.Sink, hold hiding.Hold) bool {
 	return hasSameSalt && !hiding.Reshapes(own) && len(hiding.Renames(own)) == 0
 }
 
-// holdsIn returns the holds that a sink needs because of the tables that this one resembles.
+// holdsIn returns the holds that a sink needs because of the tables that this one resembles. If the sink masks email in users, but would
+// show it in the lookalike users_v2, it must hold that column.
 func (t *table) holdsIn(sink *config.Sink) (needed []hiding.Hold) {
 	for _, f := range t.Former {
 		if !f.Lookalike || !hiding.Guesses(sink) || len(t.lostMasks(sink, f)) == 0 {

@@ -51,11 +51,13 @@ func FilesDigest(s *delta.Snapshot) int64 {
 
 // copiedOtherRows reports whether a rebuilt table has copied rows from a version of the old one that differs from now.
 func copiedOtherRows(rebuilt *progress.Progress, now *delta.Snapshot) bool {
+	// The copy has stored the FilesDigest of the old table with its progress. The result is negative if it has stored none.
 	digest := rebuilt.At(progress.CopyFilesFeed)
 	return digest >= 0 && digest != FilesDigest(now)
 }
 
 // InheritImport adds what an import has chosen for the files of a table, such as their field IDs, to the properties of its replacement.
+// An import is the copy of another writer's table with which silver.continue begins.
 func InheritImport(properties, old map[string]string) {
 	for name, value := range old {
 		if strings.HasPrefix(name, continued.Property+".") {
@@ -79,6 +81,7 @@ func describeCopiedRows(m *delta.Metadata, rebuilt *progress.Progress, next, now
 		return nil
 	}
 
+	// The recipes record with which masks, filters and types the rows were made, so that the next rebuild applies none of them twice.
 	recipes, err := recipesAfterCopy(next, now)
 	if recipes != "" {
 		m.Configuration[PropRecipes] = recipes

@@ -13,12 +13,15 @@ import (
 	"sluice.io/sluice/worker/silver/progress"
 )
 
+// A *recipe* lists the properties by which records have become rows, such as renames, types, the filter and masks. It is Unsure if some of
+// its rows may be older than those properties.
+
 // PropRecipes is the property in which an appended table stores its Recipes, as JSON.
 const PropRecipes = "sluice.append.recipes"
 
 const (
 	recipesVersion = 1
-	// maxRecipes limits both the eras and the earlier recipes of a table (D9).
+	// maxRecipes limits both the eras and the earlier recipes of a table, so that the property cannot grow without bound (D9).
 	maxRecipes = 16
 )
 
@@ -30,7 +33,7 @@ type Recipes struct {
 	Version int `json:"version"`
 	// Eras is never empty. The last one has not ended.
 	Eras []Era `json:"eras"`
-	// Imported is the recipe of the rows that no record has brought.
+	// Imported is the recipe of the rows that no record has brought, because silver.continue took them from another writer's table.
 	Imported smt.Recipe `json:"imported"`
 	// Earlier has recipes that unknown rows were made with before that of their era, and whose losses remain.
 	Earlier []smt.Recipe `json:"earlier,omitempty"`
@@ -41,7 +44,8 @@ type Era struct {
 	smt.Recipe
 	// Until has the offsets that were reached at its end, by TOPIC:PARTITION.
 	Until map[string]int64 `json:"until,omitempty"`
-	// Late is progress.Progress.LateMerges at its end. If that has risen since, some rows below Until belong to later eras.
+	// Late is how many merges had, by its end, appended records below the offsets already reached, as after a reset. If that number has
+	// risen since, some rows below Until belong to later eras.
 	Late int64 `json:"late,omitempty"`
 }
 
@@ -141,6 +145,7 @@ func recipesAfterCopy(next, old *delta.Snapshot) (string, error) {
 		return "", err
 	}
 
+	// The copy has given imported rows the present recipe too, except for Decoding: the transforms, which only records can go through.
 	r.Imported = present
 	r.Imported.Decoding = ""
 	for _, era := range before.Eras {

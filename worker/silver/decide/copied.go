@@ -10,7 +10,10 @@ import (
 )
 
 // A rebuild passes the rows of the old table to a merge as changes. The key of such a change's record is the row's _cdc_sequence. A row
-// that no record has brought has the offset -1, and its _event_id, if any, as the record's value.
+// that no record has brought, because it was *imported* from another writer's table, has the offset -1, and its _event_id, if any, as
+// the record's value.
+//
+// A *feed* is a named counter that is committed with the rows. w.Feeds has the new values, and merged returns the last one, or -1.
 
 // copiesRows reports whether the events are rows of the table that is rebuilt.
 func (w *Work) copiesRows() bool {
@@ -27,7 +30,8 @@ func (w *Work) countCopies(merged func(feed string) int64) {
 	}
 }
 
-// addCopiedRow makes an event a winner with the metadata that its row had.
+// addCopiedRow makes an event a winner, which is a row to be written, with the metadata that it had in the old table. That includes its
+// stamp, the decoded _cdc_sequence.
 func (w *Work) addCopiedRow(i int) error {
 	e := &w.Events[i]
 	record := w.Peek(e).Record
@@ -48,6 +52,8 @@ func (w *Work) addCopiedRow(i int) error {
 		return nil
 	}
 
+	// A row that is written straight from its event gets the metadata of the record. This one is built in memory, as an image,
+	// to keep its own.
 	c := w.Peek(e)
 	img := w.Image(c, c.After, c.Key)
 	img.Stamp = e.Stamp
@@ -69,6 +75,7 @@ func (w *Work) importedStamp() fold.Stamp {
 }
 
 // countLateRecords moves the progress.LateFeed of each partition from which one of some records becomes a row.
+// A record is late if the table has already passed its offset, as after a reset.
 func (w *Work) countLateRecords(late map[recordID]bool, merged func(feed string) int64) {
 	if len(late) == 0 {
 		return

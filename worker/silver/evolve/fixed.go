@@ -25,6 +25,7 @@ func (c *Columns) IsFixed(col int) bool {
 // USERNAME goes to the column userName unless an event has both, which adds a column for it. Events with USERNAME alone must still go to
 // userName then. Otherwise a rebuild, which may begin with both columns, would move the earlier values.
 func (c *Columns) fixedInOtherCase(col int, sh *connectors.Shape) int {
+	// sh lists the fields of an event. Source is a column's name in events, and Name that in the table, which differs after such a clash.
 	own := &c.Source[col]
 	if own.Name == own.Source || c.IsFixed(col) || !c.ignoresCase(own.Source) || !c.wanted(own.Source, false, sh) {
 		return -1
@@ -60,6 +61,7 @@ func Fix(s schema.Schema, except []string) schema.Schema {
 			continue
 		}
 
+		// The kinds from Array on are nested. Their members keep their types through declarations in the column's metadata.
 		notes := nestedjson.Notes{Declared: map[string]string{}}
 		declare(notes.Declared, "", SourceType(f.Type))
 		setMeta(f, MetaJSON, notes)

@@ -12,7 +12,8 @@ import (
 
 // limit is the state of Room.
 type limit struct {
-	// used caches the width of the source columns. It is valid while gen is Columns.Gen+1, so the zero value is never valid.
+	// used caches the width of the source columns. Columns.Gen rises with each change of the schema, and the cache is valid while gen is
+	// Columns.Gen+1, so the zero value is never valid.
 	used, gen int
 	// lifted is set by Declared.
 	lifted bool
@@ -55,7 +56,8 @@ func width(t schema.Type) int {
 	return max(n, 1)
 }
 
-// isLimited reports whether a field of sh gets a column only if there is room.
+// isLimited reports whether a field of a row with the shape sh gets a column only if there is room. It always gets one if its type is
+// declared, or if it is needed to identify, order, partition or expire the rows.
 func (c *Columns) isLimited(name string, sh *connectors.Shape) bool {
 	isDeclared := c.limit.lifted || sh.Types != nil || sh.Declared[name].Type.Kind != schema.Void
 	return !isDeclared && (c.policy.Needed == nil || !c.policy.Needed(name))
@@ -67,6 +69,7 @@ func (c *Columns) HasSurplus(row connectors.Row) bool {
 		return false
 	}
 
+	// The plan maps the row's values to columns, and open has the indexes of those without one.
 	for _, i := range c.Plan(row).open {
 		if row.Values[i].State == connectors.Present {
 			return true

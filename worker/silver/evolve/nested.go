@@ -11,8 +11,12 @@ import (
 	"sluice.io/sluice/worker/silver/internal/nestedjson"
 )
 
-// This file applies the policy to the structs, lists and maps whose values arrive as JSON text.
-// Package nestedjson has the rules for their types.
+// This file applies the policy (schema.evolution.*) to the structs, lists and maps whose values arrive as JSON text. Package nestedjson has
+// the rules for their types.
+//
+// A column's *layout*, Column.JSON, is its type prepared for reading JSON. Its *notes* add which members have declared types, and which
+// lists have only been empty, so that their type is guessed. Checking a text against a layout gives *findings*: for struct<a: long>, {"a":
+// 1.5} has a Fraction, {"a": true} a Misfit, and {"b": 1} a NewMember.
 
 // MetaJSON is the field metadata key that marks such a column. Its value is a nestedjson.Notes.
 const MetaJSON = "sluice.json"
@@ -68,6 +72,8 @@ func (c *Columns) mustBeScalar(name string, sh *connectors.Shape) bool {
 
 // isTypedInPlace reports whether a column of sh is the copy of a member that takes its declared type within a struct instead. A table that
 // has the copy goes on filling it.
+//
+// For example, a type for user.age in silver.columns.types adds a copy of that member to each row, in case the table stores user as text.
 func (c *Columns) isTypedInPlace(name string, sh *connectors.Shape) bool {
 	if sh == nil || sh.Declared[name].TypedMemberOf == "" || c.BySource(name) >= 0 {
 		return false
@@ -88,6 +94,7 @@ func (c *Columns) nestedType(plain schema.Type, row connectors.Row, i, room int)
 		return t, notes
 	}
 
+	// These are the entries of silver.columns.types by the paths of members. The empty path is the column itself.
 	declared := row.Shape.Declared[name].JSONTypes
 	switch {
 	case declared[""] != "" && !c.mustBeScalar(name, row.Shape):
@@ -131,6 +138,7 @@ func (c *Columns) IsFull(col int) bool { return c.roomIn(&c.Source[col], c.Room(
 // roomIn returns how many members a column may get if the table has some room.
 func (c *Columns) roomIn(col *Column, room int) int { return min(room, c.maxMembers()-col.width) }
 
+// addsMembers reports whether structs may get members. Any policy allows that while a new table's first columns are still open.
 func (c *Columns) addsMembers() bool { return c.open() || c.policy.Add == "" || c.policy.Add == Evolve }
 
 // jsonSurprises reports whether a text with some findings may change the type of its nested column, or have its row rejected.

@@ -11,6 +11,9 @@ import (
 // This file finds the changes of the schema that a row needs, and applies them. A row's *shape* is its list of names, with their types
 // unless it is *untyped*, as plain JSON is. A *plan* maps a shape to the table's columns, and is cached until they change. So a typed shape
 // is examined only once, while each untyped row is checked for values that its plan does not expect, such as 1.5 in a column of integers.
+//
+// A column's *form* says how the source encodes its values when it sends no schema, such as the scale of a decimal. A *document* is a row
+// from MongoDB, in which a field may have another type each time.
 
 // need is one schema change that a row requires.
 type need struct {
@@ -34,6 +37,8 @@ func (c *Columns) Observe(row connectors.Row, key bool) (*Plan, string) {
 
 	c.jsonFits = false
 	p := plans[row.Shape]
+	// A blind plan was made by Plan, which does not look for changes. Any plan is outdated once Gen, which counts the
+	// changes, has moved on.
 	if p != nil && p.blind {
 		p = nil
 	}
@@ -82,6 +87,7 @@ func (c *Columns) Plan(row connectors.Row) *Plan {
 // surprises reports whether an untyped row has a value that lacks a column or does not fit its column directly.
 func (c *Columns) surprises(p *Plan, row connectors.Row) bool {
 	fits := true
+	// For each column, Src has the index of its value in the row, and Mask the kinds that need no conversion.
 	for i, s := range p.Src {
 		if s >= 0 && c.Source[i].takesJSON(&row.Values[s]) {
 			found := c.Source[i].JSON.Check(row.Values[s].Str)
@@ -100,6 +106,7 @@ func (c *Columns) surprises(p *Plan, row connectors.Row) bool {
 		}
 	}
 
+	// These values have no column yet.
 	for _, s := range p.open {
 		if v := &row.Values[s]; v.State == connectors.Present || unavailableText(v) {
 			return true
@@ -166,6 +173,7 @@ func (c *Columns) needs(row connectors.Row, key bool) (out []need, reason string
 		}
 
 		if !ok {
+			// The column is new. The policy does not apply to keys, or while the first columns of a new table are still open.
 			switch {
 			case room <= 0 && !key && c.isLimited(name, row.Shape):
 			case c.open() || key || c.policy.Add == "" || c.policy.Add == Evolve:
@@ -180,6 +188,7 @@ func (c *Columns) needs(row connectors.Row, key bool) (out []need, reason string
 		if key && row.Shape.Types == nil {
 			continue // an untyped key has less type information than the row
 		}
+		// A column that was taken over from another writer's table keeps its type, and untyped values are converted to it.
 		if row.Shape.Types == nil && c.IsFixed(k) {
 			continue
 		}

@@ -14,6 +14,7 @@ import (
 // a column that has only had [] becomes a list of lists with [[1]]. Only those get an ID here. An older part without one stays so, since
 // its files lack the ID too.
 func (c *Columns) retype(f *schema.Field, have, want schema.Type) {
+	// settle makes the source's type valid for a column, for example by escaping the names of new members.
 	f.Type = c.settle(&have, want)
 	if _, hasID := columnar.ColumnID(f); !hasID || !c.policy.Mapped {
 		return

@@ -47,7 +47,7 @@ func (g *Gatherer) Hold(holds ...hiding.Hold) {
 // noteHolds holds the columns of a change that fail the review, or that its source has doubts about.
 func (g *Gatherer) noteHolds(c *connectors.Change) {
 	switch conf := g.Table.Config; {
-	case g.Merged:
+	case g.Merged: // These changes have been merged before.
 	case hiding.Reviews(conf):
 		g.review(c)
 	case FromOwnSource(c):
@@ -55,6 +55,8 @@ func (g *Gatherer) noteHolds(c *connectors.Change) {
 	}
 }
 
+// review holds the columns of a change that are not approved under their present or a former name. It skips a change with the same topic
+// and shapes, which are the lists of its rows' columns, as the last one.
 func (g *Gatherer) review(c *connectors.Change) {
 	if c.Kind == connectors.Control && c.ControlKind != connectors.Description { // a signal has columns, but no table stores them
 		return
@@ -104,8 +106,9 @@ func (g *Gatherer) review(c *connectors.Change) {
 	}
 }
 
-// followHeader adds the holds that a source asks this connector for. Those for other connectors count if this one hides more in their
-// Origin too, since it may have been created after the record was sent.
+// followHeader adds the holds that a source asks this connector for, if it has bronze and columns.new is unset. A hold's Origin is the
+// topic in which the values are hidden. Holds for other connectors count if this one hides more in their Origin too, since it may have been
+// created after the record was sent.
 func (g *Gatherer) followHeader(rec *connectors.Record) {
 	text, _ := rec.Header(hiding.HeaderHeld)
 	if len(text) == 0 || string(text) == g.heldHeader || !hiding.Guesses(g.Table.Config) {
@@ -143,6 +146,7 @@ func (g *Gatherer) HeldConflict() *Conflict {
 
 	holds := m.Held.Holds()
 	for _, col := range m.Columns.Source {
+		// A bag is a table whose rows change but have no key, so all columns together identify a row.
 		isNeeded := m.Bag() || slices.Contains(m.Keys, col.Source)
 		if !isNeeded || !(m.Columns.IsHeld(col.Source, nil) || m.Held.HasKey(col.Source)) {
 			continue

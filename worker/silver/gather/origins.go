@@ -11,14 +11,16 @@ import (
 // Behind the Iceberg sink's transforms, the source of a change names its destination, and Source.Origin the table in the database. Rows
 // do not store their origin. So a truncate or a complete snapshot applies to the rows of its topic, provided that the topic has brought
 // the table no other origin.
+//
+// The table remembers each topic's origin across restarts, in the *findings* of its state, which package memo reads and writes.
 
 // severalOrigins is the memo.Origin of a topic whose rows have more than one.
 const severalOrigins = "several"
 
 func hasOrigin(c *connectors.Change) bool { return c.Source != nil && c.Source.Origin != nil }
 
-// recordMicros returns the time for the stamp of a change that has an origin and a position. Rows that were merged without a position have
-// the times of their records, and only times order them with a change in another partition.
+// recordMicros returns the time by which a change is ordered if it has an origin and a position in the database's log. Rows that were
+// merged without a position have the times of their records, and only times order them with a change in another partition.
 func recordMicros(c *connectors.Change) int64 { return max(c.Record.TimestampMs, 0) * 1000 }
 
 // noteOrigin records the origin of a row.
@@ -28,7 +30,8 @@ func (g *Gatherer) noteOrigin(c *connectors.Change) {
 	}
 }
 
-// noteFirstRow is called for the first row that a topic brings.
+// noteFirstRow is called for the first row that a topic brings. If a field routes the rows of a table with upserts, it records that the
+// topic's origins are known from the start.
 func (g *Gatherer) noteFirstRow(topic string) {
 	if g.routesByField() && g.Table.Config.Upserts() {
 		memo.CountedOrigins.Set(&g.State.Findings, topic)
@@ -62,6 +65,9 @@ func (g *Gatherer) putOrigin(finding memo.Text, c *connectors.Change) {
 
 // lineageOf returns the lineage of the log that a change is from. Release 0.6 knew no origins, and merged all changes in a lineage without
 // a name. That of an origin continues with its epoch, since the stored rows would otherwise outrank every change.
+//
+// A lineage is a log whose positions can be compared. Its epoch (Cur) rises when the log starts over, and a higher epoch outranks any
+// position in a lower one.
 func (g *Gatherer) lineageOf(c *connectors.Change) *fold.SourceLineage {
 	lineages, name := g.State.Lineages, LogName(c)
 	isNew := lineages.Sources[name] == nil

@@ -20,6 +20,9 @@ import (
 
 // The Iceberg sink ignores tombstone records, so the keys of its topics may be anything. Under its class, a tombstone record deletes a row
 // if its key identifies one. Any other raises a notice instead of becoming a dead letter, which could stop the connector.
+//
+// A tombstone record is a Kafka record without a value. What the table learns about a topic's keys survives restarts as *findings* in its
+// state, which package memo reads and writes.
 
 // KindTombstonesIgnored is the finding, and the notice, that a tombstone record could not delete its row.
 const KindTombstonesIgnored = "tombstones-ignored"
@@ -88,6 +91,7 @@ func (g *Gatherer) routesByField() bool {
 
 // upsertTombstone returns a tombstone record with the key of the row that it deletes, or nil if it deletes none.
 func (g *Gatherer) upsertTombstone(c *connectors.Change, p *Partition) *connectors.Change {
+	// Debezium sends a tombstone record after each delete event. p.Deletes has the partition's deletes that still expect theirs.
 	followsDelete := slices.ContainsFunc(p.Deletes, func(d state.Delete) bool {
 		return d.Offset == c.Record.Offset-1 && d.Hash == g.recordKeyHash(c.Record)
 	})
@@ -100,6 +104,7 @@ func (g *Gatherer) upsertTombstone(c *connectors.Change, p *Partition) *connecto
 		return nil
 	}
 
+	// The state has no source table for a topic that has never brought this table a row.
 	isOfOtherTable := g.routesByField() && g.State.Topics[p.topic].Table == ""
 	if isOfOtherTable || g.Table.Config.SilverDeleteMode == "ignore" {
 		return nil

@@ -15,7 +15,7 @@ import (
 )
 
 // In a column without a time zone, Iceberg's sink stores 03:00+05:00 as 03:00. A continued table must do the same, or its times would
-// shift at the switch.
+// shift at the switch. This applies to its *fixed* columns, those that silver.continue has taken over from that sink's table.
 
 // wallClock returns a text without its offset from UTC. It reports false unless the text has one, and is for such a column.
 func (g *Gatherer) wallClock(v connectors.Value, col int) (connectors.Value, bool) {
@@ -30,8 +30,8 @@ func (g *Gatherer) wallClock(v connectors.Value, col int) (connectors.Value, boo
 	return clock, isTime && offset != 0 && t.Year() >= 1 && t.Year() <= 9999
 }
 
-// alignPeriods derives the periods of a column from its value in an image, since the transforms have derived them in UTC. Readers of
-// Iceberg would not find a row in the partition of another day.
+// alignPeriods derives the periods of a column, such as the partition value for day(at), from its value in the converted row img. The
+// transforms have derived them in UTC, and readers of Iceberg would not find a row in the partition of another day.
 func (g *Gatherer) alignPeriods(img *fold.Image, col int) {
 	columns := g.Table.Columns.Source
 	for _, entry := range g.Table.Config.PartitionEntries() {

@@ -10,6 +10,9 @@ import (
 // A *hold* keeps a column out of a table until an operator has decided. The table's state stores the holds, and the configuration has the
 // decisions. A stored hold whose column has since been approved or masked is *released*: the table then needs a rebuild, which fills in the
 // values from bronze.
+//
+// Each hold is one of the state's *findings*, the entries that a table keeps across restarts. It is *in force* (hiding.Keeps) until the
+// configuration approves, masks or excludes its column.
 
 // KindHeld is the kind of the notice about held columns.
 const KindHeld = "column-held"
@@ -75,7 +78,7 @@ func (m *Rows) GuardsColumns() bool {
 	return m.Config.Decisions.Mode != approval.Allow && (hiding.Any(m.Config) || m.Held != nil)
 }
 
-// AwaitsReview reports whether a column has not passed the review for any of the table's topics.
+// AwaitsReview reports whether a column has not passed the review (columns.new=review) for any of the table's topics.
 func (m *Table) AwaitsReview(column string) bool {
 	return hiding.Reviews(m.Config) && m.Columns.IsHeld(column, nil)
 }

@@ -19,7 +19,7 @@ type RowWriter struct {
 	eventID, sequence, operation, timestamp int
 	others                                  []int
 
-	// plan is that of the last change's shape.
+	// plan maps the last change's shape, which is its list of fields, to the table's columns.
 	shape *connectors.Shape
 	plan  *evolve.Plan
 
@@ -63,6 +63,7 @@ func (w *RowWriter) Append(b *columnar.Builder, rows []Row, from *connectors.Rec
 	if err := w.appendSources(b, r); err != nil {
 		return err
 	}
+	// Undefined is set if the row needed a column's default value, and that could not be evaluated.
 	if err := columns.Undefined; err != nil {
 		return &delta.UnsupportedError{Write: true, Reason: err.Error()}
 	}
@@ -92,6 +93,8 @@ func (w *RowWriter) Append(b *columnar.Builder, rows []Row, from *connectors.Rec
 func (w *RowWriter) appendSources(b *columnar.Builder, r *Row) error {
 	var values []connectors.Value
 	var places []int32
+	// A row without an Image, which is a converted copy, is read straight from its change. places has the index of each column's value
+	// there, or a negative number.
 	if r.Image == nil {
 		r.plan = w.planOf(r.Change)
 		values, places = r.Change.After.Values, r.plan.Src

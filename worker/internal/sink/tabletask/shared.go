@@ -17,6 +17,9 @@ import (
 
 // sharedTables is the hook for topics without bronze, whose partition tasks write the silver tables themselves. It follows their commits,
 // so that the other hooks maintain the tables as usual.
+//
+// Such a topic also has an *offsets table*, a Delta table that stores how far the topic was read and lists its silver tables. If bronze was
+// turned off later, the topic has a *former* bronze table, which the run goes on merging until the partition tasks take over.
 type sharedTables struct {
 	run    *tableRun
 	topics []string
@@ -126,6 +129,7 @@ func (h *sharedTables) checkInputs(ctx context.Context) error {
 
 // findNews reports whether the tables may have new versions, and adds those that are new to the run.
 func (h *sharedTables) findNews(ctx context.Context) (hasNews bool, err error) {
+	// poll is how often the run looks for new versions, and ask how often it may send a request to the lake for that.
 	poll, ask := h.run.pollIntervals()
 	select {
 	case <-h.committed:
@@ -192,6 +196,7 @@ func (h *sharedTables) follow(ctx context.Context, table *silverTable, hasNews b
 
 	s, err := m.Refresh(ctx)
 	if err != nil {
+		// A misfit is a setting that the existing table contradicts, such as another key. The table then needs a rebuild.
 		return table.handleMisfit(ctx, err)
 	}
 
@@ -212,7 +217,8 @@ func (h *sharedTables) follow(ctx context.Context, table *silverTable, hasNews b
 	return nil
 }
 
-// NewNameCheck returns the check of columnNames for a partition task without bronze, whose changes never reach a table task.
+// NewNameCheck returns a check that reports the names in the settings that match no column. A table task usually does that, but the changes
+// of a partition task without bronze never reach one.
 func NewNameCheck(env *sinktask.TaskRun, cfg *config.Sink, lake store.Bucket) (sinktask.NameCheck, error) {
 	asTable := *env
 	topic := env.Task.ID.Topic

@@ -27,6 +27,8 @@ import (
 //
 // Usually there is one of each. A task has several bronze tables if several topics have the same silver.path, and several silver tables if
 // that path has variables such as ${table}.
+//
+// The run repeats *steps*, each of which merges as many new changes as fit into its memory. An *input* is its reader of one bronze table.
 type tableRun struct {
 	// env is what the node gives to every run: its task, its contexts, its log, and the resources that all tasks share.
 	env    *sinktask.TaskRun
@@ -116,6 +118,7 @@ func newTableRun(env *sinktask.TaskRun, cfg *config.Sink, policy lifecycle.Polic
 	if cfg.TransactionsSource != "" && !run.hasManyTables() {
 		run.rounds = env.Runner.Rounds.Table(env.Task, lake.URL(), run.wake)
 	}
+	// If the lake is in a store that charges for requests, the task's writes may count towards commit.cost.limit.
 	if class.Costs(lake.URL()) {
 		env.Runner.Bills.Of(cfg.Name).Billed.Store(true)
 		sinktask.Charge(env.Hard, cfg, env.Task.Topics...)
@@ -147,6 +150,7 @@ func (run *tableRun) addTopic(topic string) error {
 
 	path := run.cfg.BronzeTable(topic)
 
+	// Topics that share a bronze table also share its input, which then names no topic.
 	shared := slices.IndexFunc(run.inputs, func(input *bronzeInput) bool { return input.path == path })
 	if shared >= 0 {
 		run.inputs[shared].topic = ""
@@ -205,6 +209,7 @@ func (run *tableRun) openAndMerge(ctx context.Context) error {
 
 // closeTables saves the progress and closes the silver tables. It has a context of its own, since that of the run has usually ended.
 func (run *tableRun) closeTables() {
+	// env.Hard outlasts a request to stop. It ends only when the run must drop its unsaved work.
 	ctx, cancel := context.WithTimeout(run.env.Hard, run.env.Runner.Options.Grace)
 	defer cancel()
 
@@ -227,6 +232,7 @@ const minBackoff, maxBackoff = 100 * time.Millisecond, 10 * time.Second
 
 // mergeLoop takes steps until ctx ends or the run is blocked. It repeats a step after a temporary error, and returns any other.
 func (run *tableRun) mergeLoop(ctx context.Context) error {
+	// Each input continues at the stored progress. Its feed passes on the versions that this node appends, which saves reading their files.
 	for _, input := range run.inputs {
 		input.Merged.Store(run.router.progress(input.path))
 		input.feed.Subscribe(&input.Subscriber)
@@ -324,6 +330,7 @@ func (run *tableRun) runHooks(ctx context.Context, result stepResult, backoff ti
 
 // reportFailure shows the error of a step that will be repeated in the status of the task.
 func (run *tableRun) reportFailure(err error) {
+	// A large merge makes several commits, so after a failure the table may have rows from beyond its stored progress.
 	run.forgetFloors()
 
 	text := redact.Text(err)
@@ -366,7 +373,7 @@ func (run *tableRun) classifyError(err error) error {
 		return commit.Permanent(fmt.Errorf("%w; change %s, or give the connector another silver.path", err, property))
 	case errors.Is(err, silver.ErrConfig):
 		return commit.Permanent(err)
-	case errors.Is(err, silver.ErrIndex): // D8
+	case errors.Is(err, silver.ErrIndex): // The key index must agree with the table's files (D8).
 		return commit.Permanent(fmt.Errorf("%w; restart the task to rebuild the index from the table", err))
 	}
 

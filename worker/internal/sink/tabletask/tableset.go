@@ -17,6 +17,9 @@ import (
 	"sluice.io/sluice/worker/silver"
 )
 
+// A *run* lasts from one start of a table task to its end. Its *router* decides which silver table gets a change, and keeps the task's
+// progress in bronze. While a table is being rebuilt, its changes go to a *replacement* in another directory, and readers see the old one.
+
 // silverTable is a silver table that a run knows of, whether or not it is open.
 type silverTable struct {
 	run         *tableRun
@@ -26,7 +29,7 @@ type silverTable struct {
 	state       lifecycle.State
 	// merger is nil until a change or a transition needs it, because a task can have hundreds of tables.
 	merger *merger
-	// holds are those that the table had stored when it was last opened.
+	// holds has the columns that were left out to await an operator's decision when the table was last opened.
 	holds []hiding.Hold
 	// openWhenCaughtUp makes the run open the table when it has caught up, even if no change has arrived for it.
 	openWhenCaughtUp bool
@@ -133,6 +136,7 @@ func (s *tableSet) merge(ctx context.Context, batches []silver.Batch) error {
 	}
 
 	var merged []*silverTable
+	// An event store commits its views first. A query that finds an event in the aggregate's table can then rely on the views too.
 	for _, path := range viewsFirst(run.cfg, slices.Sorted(maps.Keys(parts))) {
 		table, err := s.add(ctx, path, bronzePathsOf(parts[path]))
 		if err != nil {
@@ -167,8 +171,8 @@ func bronzePathsOf(batches []silver.Batch) (feeds []string) {
 	return feeds
 }
 
-// reportCaughtUp tells each table that it has everything up to the goals of the inputs. A table that is being rebuilt then replaces the
-// old one.
+// reportCaughtUp tells each table that it has merged the versions of bronze that the run set out to reach. A table that is being rebuilt
+// then replaces the old one.
 func (s *tableSet) reportCaughtUp(ctx context.Context) error {
 	for _, table := range s.all {
 		if table.openWhenCaughtUp || table.state.Replacing() {

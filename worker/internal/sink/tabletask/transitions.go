@@ -15,7 +15,11 @@ import (
 	"sluice.io/sluice/worker/silver"
 )
 
-// Package lifecycle decides what happens to a table. This file performs its actions.
+// Package lifecycle decides what happens to a table: for its state and an event, it returns the next state and some actions. This file
+// performs them. A rebuild, for example, reads bronze again into a *replacement* in another directory, which takes the old table's place
+// once it has caught up.
+//
+// Sinks have the policy Supervised, which refuses a rebuild that would lose rows. The tables of event stores are rebuilt regardless.
 
 // errRestart ends a run so that the next one starts from what is stored. By itself it is no failure, and the next run begins at once.
 // If it is wrapped with a cause, the task reports that and pauses first.
@@ -49,7 +53,8 @@ func (table *silverTable) start(ctx context.Context) error {
 	return nil
 }
 
-// startAppended acts on what the rebuilds of an appended table have left in its log.
+// startAppended acts on what the rebuilds of an appended table have left in its log: an unfinished undo, or changes of the configuration
+// that must wait until the table is replaced.
 func (table *silverTable) startAppended(ctx context.Context) error {
 	if !table.cfg.Appends() || table.run.policy != lifecycle.Supervised {
 		return nil
@@ -148,6 +153,8 @@ func (table *silverTable) perform(ctx context.Context, action lifecycle.Action, 
 				return err
 			}
 		}
+
+		// Once all nodes support it, the replacement is built in a directory that the VACUUM of other programs ignores.
 		if action == lifecycle.BeginRebuild && class.MayHideRebuilds(ctx, run.env.Versions) {
 			return lifecycle.BeginHidden(ctx, run.lake, table.path, &table.state)
 		}
@@ -181,6 +188,7 @@ func (table *silverTable) replace(ctx context.Context) error {
 	}
 
 	// One of many tables knows only of the versions that had something for it, so it would seem older than the table that it replaces.
+	// Empty batches bring its progress up to that of the task.
 	var ends []silver.Batch
 	for _, input := range run.inputs {
 		ends = append(ends, silver.Batch{Feed: input.path, Version: run.router.progress(input.path)})
@@ -194,6 +202,7 @@ func (table *silverTable) replace(ctx context.Context) error {
 	if err := table.close(ctx); err != nil {
 		return err
 	}
+	// The rebuild of an appended table is given up here if old rows are missing without an accepted reason.
 	if err := table.accountForRows(ctx); err != nil {
 		return err
 	}
@@ -260,6 +269,7 @@ func (table *silverTable) handleMisfit(ctx context.Context, opening error) error
 
 func (table *silverTable) isBlocked() bool { return table.state.Phase == lifecycle.Blocked }
 
+// report updates the notices that show the table's state, such as a rebuild in progress.
 func (table *silverTable) report() {
 	state := table.state
 	state.Undoing = table.undone != nil

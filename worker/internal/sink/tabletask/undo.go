@@ -18,13 +18,16 @@ import (
 	"sluice.io/sluice/worker/internal/taskkit/update"
 )
 
-// An undo first restores the old files (undorestore.go), and then waits until the newer records are rows again. The table's
-// rebuildlog.Undo says how far it has come, so any run can continue it.
+// An undo takes back the last rebuild of a table. It first restores the old files (undorestore.go), and then waits until the newer records
+// are rows again. The table's rebuildlog.Undo says how far it has come, so any run of the task can continue it.
+//
+// With bronze, those records are merged again. Without it, they must come from Kafka. The undo then stores a *reset* in the topic's
+// *offsets table*, which records how far the topic was read. The *pumps*, which each read one partition, go back and carry it out.
 
 const (
 	// undoRequestTimeout is the age at which a request is withdrawn if its configuration has not been stored.
 	undoRequestTimeout = 5 * time.Minute
-	// undoApp, followed by TABLEID/VERSION, is the txn by which an offsets table shows that it was reset for an undo.
+	// undoApp, followed by TABLEID/VERSION, names the txn (a counter in the Delta log) that marks an offsets table as reset for an undo.
 	undoApp = "sluice-undo1/"
 )
 
@@ -147,6 +150,7 @@ func (h *undos) advance(ctx context.Context, table *silverTable) error {
 
 // refetch resets a topic without bronze to the records that a restored table lacks, once. It reports whether they have been fetched.
 func (table *silverTable) refetch(ctx context.Context, restored *delta.Snapshot, topic string) (isFetched bool, err error) {
+	// In each partition, the table lacks the records between undo.From and undo.Until.
 	run, undo := table.run, rebuildlog.Of(restored).Undo()
 	if _, feeds := undo.From[topic]; !feeds || layout.Of(run.cfg, topic).HasRawRecords() {
 		return true, nil
@@ -185,7 +189,7 @@ func (table *silverTable) refetch(ctx context.Context, restored *delta.Snapshot,
 
 // addReset adds the reset for a restored table to a commit of an offsets table, or returns false if that has it already.
 //
-// The records are also stored as a gap, which the reset closes. So a notice remains if Kafka deletes some of them first.
+// The records are also stored as a gap, a range of missing offsets that the reset closes. So a notice remains if Kafka deletes some first.
 func (table *silverTable) addReset(c *delta.Commit, offsets, restored *delta.Snapshot, topic string) bool {
 	connector, undo := table.run.cfg.Name, rebuildlog.Of(restored).Undo()
 	app := fmt.Sprintf("%s%s/%d", undoApp, restored.Metadata.ID, undo.Restored)
@@ -194,6 +198,7 @@ func (table *silverTable) addReset(c *delta.Commit, offsets, restored *delta.Sna
 	}
 
 	steps := []commit.Step{{App: app, From: -1, To: 1}}
+	// Stored offsets are Kafka's plus a base, which is 0 unless the topic was recreated. Cursors and targets are Kafka's own offsets.
 	base, cursors := bronze.CurrentBase(offsets, topic), bronze.Cursors(offsets, connector, topic)
 	targets := map[int32]int64{}
 	for partition, next := range bronze.Offsets(offsets, connector, topic) {
@@ -207,7 +212,7 @@ func (table *silverTable) addReset(c *delta.Commit, offsets, restored *delta.Sna
 		c.Progress(step.App, step.From, step.To)
 	}
 
-	// A pump with the filter of the rebuild must not carry out the reset.
+	// A pump with the filter of the rebuild must not carry out the reset. The fence refuses writers with that earlier configuration.
 	metadata := offsets.Metadata.Clone()
 	raiseFence(metadata, ownership.ParseFence(rebuildlog.Of(restored)[ownership.FenceProperty]))
 	c.SetMetadata(metadata)

@@ -50,6 +50,7 @@ func (table *silverTable) restoreOrigin(ctx context.Context, t *delta.Table, top
 	}
 
 	reversal := sink.Reversal{Config: run.cfg, Topics: topics}
+	// Without bronze, partition tasks write the table and must pause, and the newer records have to come from Kafka.
 	if run.isShared() {
 		client, release, err := run.env.Runner.Host.Kafka(ctx, run.cfg.ConsumerOverride)
 		if err != nil {
@@ -178,8 +179,9 @@ func raiseFence(m *delta.Metadata, fence ownership.Fence) {
 	}
 }
 
-// restoreProgress makes the table continue each bronze table where an old version has left it. A txn never falls, so that begins a new
-// round. The appended offsets stay, which makes the Merger look up each of these records before it adds a row.
+// restoreProgress makes the table continue each bronze table where an old version has left it. Progress is a txn, a counter in the Delta
+// log that never falls, so going back takes a txn with a new name, which Turn begins. The highest appended Kafka offsets stay, which makes
+// the Merger look up each of these records before it adds a row.
 func (table *silverTable) restoreProgress(ctx context.Context, c *delta.Commit, old *delta.Snapshot) error {
 	run := table.run
 	had, has := silverprogress.Of(old, run.cfg.Name), silverprogress.Of(c.Base(), run.cfg.Name)
@@ -200,6 +202,7 @@ func (table *silverTable) restoreProgress(ctx context.Context, c *delta.Commit, 
 		}
 	}
 
+	// The commit stores the new progress, and fails if another writer has moved any of the rest.
 	has.Put(c, nil)
 	has.Hold(c)
 	return nil
@@ -207,6 +210,8 @@ func (table *silverTable) restoreProgress(ctx context.Context, c *delta.Commit, 
 
 // restoreState saves the merge state of an old version as the next one. If that has been cleaned up, the newest one stays, which only
 // affects the notices of an appended table.
+//
+// The state is what merges remember besides rows. It is saved in numbered objects, and a txn has the number of the current one.
 func (table *silverTable) restoreState(ctx context.Context, c *delta.Commit, old *delta.Snapshot) error {
 	app := silverprogress.Of(c.Base(), table.run.cfg.Name).StateID()
 	numberIn := func(s *delta.Snapshot) int64 {
@@ -233,7 +238,7 @@ func (table *silverTable) restoreState(ctx context.Context, c *delta.Commit, old
 	return nil
 }
 
-// reopenLetters opens the dead letters again whose rows an old version does not have (D6).
+// reopenLetters opens the dead letters again whose rows an old version does not have, since no record may vanish unreported (D6).
 func (table *silverTable) reopenLetters(ctx context.Context, old, now *delta.Snapshot) error {
 	run := table.run
 	book := run.letterStates.book()

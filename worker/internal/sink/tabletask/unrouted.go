@@ -37,6 +37,8 @@ func newUnroutedRecords(board notice.Board) *unroutedRecords {
 
 func (u *unroutedRecords) afterMerge(_ context.Context, batches []silver.Batch) error {
 	for _, b := range batches {
+		// A record without a route arrives as a marker among the packed changes. The template has what similar changes share, such as their
+		// kind and topic, so nothing needs to be unpacked.
 		for ref := range b.Pack.Refs() {
 			if c := ref.Template(); c.ControlKind == connectors.Unrouted {
 				last := connectors.Record{Topic: c.Record.Topic, Partition: c.Record.Partition, Offset: ref.Offset()}

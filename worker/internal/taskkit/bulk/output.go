@@ -21,6 +21,8 @@ import (
 
 // This file distributes complete rows to one file for each partition of the table. An open file takes megabytes, so the rows of a
 // partitioned table wait in memory, and its files are written one after the other.
+//
+// A *record* here is an Arrow batch of rows, not a Kafka record. Each row is assigned to its partition before write gets the record.
 
 // Files are data files that exist only in memory, until the merge that commits them has called their Uploads.
 type Files struct {
@@ -84,7 +86,7 @@ func newOutput(files *table.Files, columns *evolve.Columns) output {
 
 func (o *output) isPartitioned() bool { return len(o.partitionColumns) > 0 }
 
-// Bytes returns about how much memory the rows take (D9).
+// Bytes returns about how much memory the rows take, so that the caller can keep that within its limit (D9).
 func (o *output) Bytes() int64 {
 	if o.whole == nil {
 		return o.bytes
@@ -213,7 +215,7 @@ func (o *output) writePartition(ctx context.Context, p *partition, out *Files) e
 
 // create begins a file. It stays in memory, so it needs no Abort.
 func (o *output) create(ctx context.Context, values delta.Partition, expected int64) (*table.Writer, error) {
-	// The same rows may be split differently next time, so only chance keeps the name from being used twice (D4).
+	// A committed file must never be replaced (D4). The same rows may be split differently next time, so the name is random.
 	name := o.files.Name("part", []byte(rand.Text()), 0)
 	return o.files.Create(context.WithoutCancel(ctx), name, o.files.Snap.Schema(), values, expected)
 }

@@ -1,8 +1,9 @@
 // Package bulk writes the data files for rows that a rebuild copies from the old table, without a merge.
 //
 // Most columns of such rows *pass*: they go from the old file to the new one as whole arrays. Only the others are converted row by row, and
-// a gather.Sieve checks them as it does for a pump's sheet. If a rebuild gives the column at the type timestamp, for example, a Writer gets
-// changes that have only this column. It refuses the row with "yesterday", since only a merge can rescue that value.
+// a gather.Sieve checks that a row is *ordinary*: a merge would store it without changing the columns or rescuing a value. If a rebuild
+// gives the column "at" the type timestamp, for example, a Writer gets changes that have only this column. It refuses the row with
+// "yesterday", since only a merge can rescue that value.
 package bulk
 
 import (
@@ -52,6 +53,7 @@ func NewWriter(t *known.Table, policy evolve.Policy, origin Origin) *Writer {
 		}
 	}
 
+	// Sealed marks the columns as those of an existing table, so the policy for schema changes applies to any further one.
 	t.Columns = evolve.New(remaining, policy)
 	t.Columns.Sealed()
 	w.sieve = gather.NewSieve(t, t.Writer.Now().UnixMilli())

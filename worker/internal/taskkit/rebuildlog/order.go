@@ -16,7 +16,7 @@ const orderProperty = "sluice.rebuild1.order"
 type Order struct {
 	// Accepted has the losses to which the user has agreed.
 	Accepted Losses `json:"accepted,omitzero"`
-	// Origin is nil if the rebuild cannot be undone.
+	// Origin is the state of the table to which an undo returns. It is nil if the rebuild cannot be undone.
 	Origin *Origin `json:"origin,omitempty"`
 	// StoredMs is set together with Origin.
 	StoredMs int64 `json:"stored_ms,omitempty"`
@@ -44,6 +44,7 @@ type Losses struct {
 //
 // If 100 rows were missing when the user passed --drop-rows, a rebuild that finds 150 missing is not covered.
 func (l Losses) Cover(a rebuild.Account, r Retention) bool {
+	// The account counts rows: those that were in missing files, and those that only the new retention deletes.
 	return a.MissingFiles <= l.MissingRows && (a.NewRetention == 0 || r == l.Retention)
 }
 

@@ -13,8 +13,12 @@ import (
 	"sluice.io/sluice/worker/internal/taskkit/update"
 )
 
-// These feeds of a replacement count what has become of the old rows. They are committed with the position of the copy (D1). The Merger
-// moves the first two, and package storedrows the others.
+// A rebuild writes a new table, the *replacement*, and may copy rows of the old one into it. A *feed* is a name under which a table
+// stores a number as a txn, which is a counter in its Delta log. Most feeds have the merged version of a bronze table, but these
+// describe the copy.
+
+// These feeds of a replacement count what has become of the old rows. They are committed with the position of the copy, so a restart counts
+// no row twice (D1). The Merger moves the first two, and package storedrows the others.
 const (
 	CopiedFeed       = "#copy:kept"
 	RepeatedKeyFeed  = "#copy:repeated"

@@ -13,7 +13,8 @@ const originProperty = "sluice.rebuild1.origin"
 // undoPeriod is how long versions.max spares the Origin of a rebuild. It is an hour, with a margin for the commit and for clocks.
 const undoPeriod = 65 * time.Minute
 
-// Offsets has an offset for some partitions, by topic. They include the bases of generations.
+// Offsets has an offset for some partitions, by topic. They are those that tables store: if a topic was recreated, a base is added to
+// Kafka's offsets, so that they never fall.
 type Offsets map[string]map[int32]int64
 
 // Origin is the state to which the undo of a rebuild returns.
@@ -56,6 +57,7 @@ func (p Properties) SetOrigin(o *Origin) { p.set(originProperty, o) }
 
 // SparesVersions reports whether versions.max must wait, because an undo may need the versions that it would delete.
 func (p Properties) SparesVersions(now time.Time) bool {
+	// The Order is the request of a rebuild that has not ended yet. It has the Origin until then.
 	if p.Order().Origin != nil {
 		return true
 	}

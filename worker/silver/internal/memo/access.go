@@ -8,8 +8,9 @@ import (
 	"sluice.io/sluice/worker/silver/state"
 )
 
-// A table's state stores each memo as a state.Finding, under a *kind* and a *subject*, such as a hold and the name of its column. The Go
-// type of a kind says how its content is put into the finding's fields, so that its readers and writers cannot disagree.
+// A *memo* is a fact that a silver table remembers across restarts. Its state stores each as a state.Finding, under a *kind* and a
+// *subject*, such as Hold and the name of a held column. The Go type of a kind says how its content is put into the finding's fields, so
+// that its readers and writers cannot disagree.
 
 // Kind is any kind of this package.
 type Kind interface {
@@ -89,6 +90,7 @@ func (k TimedList) Put(l *state.Findings, values []string, us int64) bool {
 }
 
 // Types is a kind without subjects that has a schema, and the form of each of its columns.
+// A form says how the source encodes values when it sends no schema, such as the scale of a decimal.
 type Types string
 
 // Get returns the schema and the forms. It fails if there are none.

@@ -8,6 +8,9 @@ import (
 	"sluice.io/sluice/internal/jsontext"
 )
 
+// A Layout is the type of a nested column, as a tree of *parts*: the column, its members and their elements. *Findings* say how a JSON text
+// differs from that type. With a Misfit, some of it cannot be stored exactly, so the table keeps the text as a rescued value.
+
 // Check returns the findings of Read. It is faster, because it builds no structs and lists.
 func (l *Layout) Check(text string) Findings {
 	r := Reader{text: text}
@@ -17,7 +20,8 @@ func (l *Layout) Check(text string) Findings {
 	return r.findings
 }
 
-// check is like value without the result. It leaves all but the most common values to that method.
+// check is like Reader.value, but only notes the findings of the value at i. It returns the index after it, or -1 if the text is not JSON.
+// It leaves all but the most common values to that method, including the first element of a list, whose type was only guessed.
 func (r *Reader) check(p *part, i int) int {
 	if i < 0 || i >= len(r.text) {
 		return -1
@@ -75,7 +79,7 @@ func (r *Reader) checkElements(p *part, i int) int {
 	return i
 }
 
-// Fixes has the types that the parts of a column need for their rescued values, by the paths of Notes.
+// Fixes has the types that the parts of a column need for their rescued values, by paths such as address.zip. The column's own is empty.
 type Fixes map[string]string
 
 const (

@@ -1,8 +1,7 @@
 // Package nestedjson stores JSON objects and arrays as structs, lists and maps.
 //
-// Such values stay text in decoders, transforms, masks and packs. Only a table knows whether its column is text or nested, and which
-// members it has. A Layout describes such a column. Grow derives the type that a further value needs, and Read converts a value to the
-// current type.
+// Such values stay text until they reach a table. Only that knows whether its column is text or nested, and which members it has. A Layout
+// describes such a column. Grow derives the type that a further value needs, and Read converts a value to the current type.
 //
 // Rows do not depend on batches (D7), because a type only grows in the order of the events, and a stored value is always what Read returns
 // for the current type. A new member is NULL in older rows, none of which had it. Any other change rewrites the rows, and reads their

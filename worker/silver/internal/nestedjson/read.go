@@ -10,6 +10,10 @@ import (
 	"sluice.io/sluice/internal/jsontext"
 )
 
+// The Reader walks a text together with the column's Layout, a tree of *parts*: the column, its members and their elements. A part is
+// *declared* if silver.columns.types has chosen its type, which then never grows. It is *guessed* if it is the element of a list that has
+// only been empty so far.
+
 // Findings is a set of the ways in which a value differs from the type of its column.
 type Findings uint8
 
@@ -129,7 +133,7 @@ func (r *Reader) other(p *part, raw string) connectors.Value {
 func (r *Reader) convert(p *part, v connectors.Value) connectors.Value {
 	var fits bool
 	switch {
-	case p.kind >= schema.Array:
+	case p.kind >= schema.Array: // No scalar fits a list, a map or a struct.
 	case p.declared:
 		v, fits = p.scalar.Convert(v)
 	default:

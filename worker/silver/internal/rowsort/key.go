@@ -11,6 +11,9 @@ import (
 	"sluice.io/sluice/internal/sortorder"
 )
 
+// A row's sort columns are encoded as one byte string, its key, so that comparing the bytes of two keys gives the order of their rows. The
+// values come from column.in, the buffers of an Arrow array, in which the first row has the index column.start.
+
 // Key is a column to sort by. Its type must not be nested.
 type Key struct {
 	// Path has the index of the column, followed by those of members if it is a struct.

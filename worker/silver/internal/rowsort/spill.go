@@ -13,6 +13,9 @@ import (
 	"sluice.io/sluice/internal/diskspace"
 )
 
+// Whenever the rows fill the memory of a sort, they are written to disk in order, as one *part*. The parts are merged at the end. Each row
+// is an *item*: a header with its size, a key whose bytes give the order, and its values.
+
 const (
 	// blockBytes is how much of a temporary file is read or written at a time.
 	blockBytes = 64 << 10

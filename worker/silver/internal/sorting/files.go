@@ -13,6 +13,9 @@ import (
 	"sluice.io/sluice/worker/silver/evolve"
 )
 
+// Only files of about the same age are sorted together. If the table is partitioned by time, as with day(at), each partition is such a
+// *period*. Otherwise time is divided into *windows* of equal length.
+
 // slot identifies the files that may be sorted together. They have the same partition, and belong to one period or window of time.
 type slot struct {
 	partition string
@@ -23,7 +26,7 @@ type slot struct {
 	isWide bool
 }
 
-// file is what the planner knows about a data file.
+// file is what the planner knows about a data file. Its live rows are those that are not deleted.
 type file struct {
 	*delta.Add
 	slot       slot

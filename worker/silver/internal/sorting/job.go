@@ -18,6 +18,9 @@ import (
 	"sluice.io/sluice/worker/silver/upkeep"
 )
 
+// A *run* is a set of files from one partition whose rows are sorted together. Only their *live* rows, which no deletion vector marks, are
+// copied. The new files get a tag with the order, by which later plans know that they are sorted.
+
 const (
 	// A query for one value reads about one row group of each run. A run therefore has runGroups of them, within these limits.
 	runGroups, minGroupRows, maxGroupRows = 32, 2048, 65_536

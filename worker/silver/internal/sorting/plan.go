@@ -10,6 +10,10 @@ import (
 	"sluice.io/sluice/internal/sortorder"
 )
 
+// Files are grouped into *slots*, by partition and time. A slot is a *period* if the table is partitioned by time, as with day(at), and
+// otherwise a *window* of fixed length. It is usually sorted once its time has ended and rows have stopped arriving. A *run* is a set of
+// its files that are sorted together, and a *job* sorts the runs for one commit.
+
 const (
 	// periodRunBytes and windowRunBytes are the size of the files that are sorted together. A run may be half as large again.
 	periodRunBytes, windowRunBytes = 2 << 30, 128 << 20
@@ -95,6 +99,7 @@ func (p *Planner) Plan(s *delta.Snapshot, cfg *config.Sink, now time.Time) (Plan
 	return work.plan(files, sortorder.Of(s.Metadata.Configuration).Fingerprint()), nil
 }
 
+// plan makes the Plan for some files. A file is sorted if its tag has the fingerprint of the table's present order.
 func (p *planning) plan(files []*file, fingerprint string) Plan {
 	p.Sorted, p.Waiting = map[string]bool{}, map[string]bool{}
 	groups := map[slot]*group{}
@@ -240,6 +245,7 @@ func (p *planning) chooseJob() {
 	}
 }
 
+// isWorn reports whether so many rows of a file are deleted, and so no longer live, that it should be rewritten.
 func isWorn(f *file) bool {
 	return f.live < f.rows && float64(f.rows-f.live) >= deadShare*float64(f.rows)
 }

@@ -18,6 +18,8 @@ import (
 
 // What silver has shown of a column in bronze.columns.exclude is in bronze too, and no rebuild removes it there. So the finding about old
 // versions outlasts those versions, until the column is erased or the records have expired.
+//
+// That finding is an entry in the table's state, behind the notice that time travel still shows hidden columns. Its Values are their names.
 
 // onlyInBronze begins the Text of such a finding. It is followed by the time in milliseconds at which the old versions were gone.
 const onlyInBronze = "only-in-bronze\n"
@@ -32,6 +34,7 @@ func (wt *Watcher) recheckBronze(ctx context.Context, f state.Finding) error {
 	}
 
 	paths := neverStoredIn(m, f.Values)
+	// A topic's bans record what has been erased from it.
 	for _, topic := range m.State.Topics {
 		stored, err := bans.Load(ctx, wt.bucket, topic.Name)
 		if err != nil {
@@ -42,6 +45,7 @@ func (wt *Watcher) recheckBronze(ctx context.Context, f state.Finding) error {
 
 	retention := m.Config.BronzeRetention
 	hasExpired := retention > 0 && wt.now().Sub(time.UnixMilli(sinceMs)) > retention
+	// A table that is the only copy of its rows was written without bronze. Unsaved makes a later commit store the changed state.
 	if len(paths) == 0 || hasExpired || advice.IsOnlyCopy(m.Snap) {
 		m.Unsaved = m.State.Findings.Remove(f.Kind, f.Subject) || m.Unsaved
 		return nil

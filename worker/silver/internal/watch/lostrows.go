@@ -13,6 +13,8 @@ import (
 
 // With bronze, a rebuild restores the rows that another writer has taken, and the new table has no finding. A table without bronze counts
 // them instead. If FSCK removes 100 rows and a reset then fetches 60, the notice stays for the other 40, even in a rebuilt table.
+//
+// Both are kept in the table's state: the *finding*, from which the notice is made, and the count, as memo.MissingRows.
 
 const kindLostRows = "rows-lost"
 
@@ -60,7 +62,7 @@ func InheritLosses(l *state.Findings, old state.Findings) bool {
 	return l.Put(f) || changed
 }
 
-// countRefetched subtracts the rows that a reset brings back, in the commit that adds them.
+// countRefetched subtracts the rows that a reset of the offsets brings back, which are the merge's Winners, in the commit that adds them.
 func (wt *Watcher) countRefetched(w *decide.Work) {
 	if _, isOpen := w.State.Findings.Get(kindLostRows, ""); !isOpen || !audit.Refetches(w) {
 		return
@@ -74,6 +76,7 @@ func (wt *Watcher) countRefetched(w *decide.Work) {
 	}
 }
 
+// describeLostRows advises a rebuild, or fetching the records from Kafka again if the table has no bronze and so is their only copy.
 func (wt *Watcher) describeLostRows(f state.Finding) (text, repair string) {
 	s := wt.table.Current()
 	if !advice.IsOnlyCopy(s) {

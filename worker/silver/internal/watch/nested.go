@@ -18,6 +18,10 @@ import (
 	"sluice.io/sluice/worker/silver/state"
 )
 
+// When a value of a nested column is rescued, the table stores a *finding* in its state, from which a notice is made. This file adds
+// *fixes* to it: the types that single members need, such as string for status, so that the whole column need not become text. Column.JSON
+// is set if the values arrive as JSON text, and nil if they come with a schema.
+
 // typeName returns a type of a column for a notice. It leaves out the members that come from JSON, whose names may contain personal IDs.
 func typeName(col *evolve.Column, t schema.Type) string {
 	if col.JSON != nil {
@@ -67,6 +71,7 @@ func noteMembers(w *decide.Work, col *evolve.Column, rescued string) {
 
 // addDeclaredFixes adds the members of a column to which a schema in the merge gives a type that the table cannot take.
 func addDeclaredFixes(fixes nestedjson.Fixes, w *decide.Work, col *evolve.Column) {
+	// The sightings have a sample change for the lists of columns and types (shapes) that the merge has seen.
 	for _, sighting := range w.Sightings() {
 		shape := sighting.Change.After.Shape
 		if i := shape.Index(col.Source); i >= 0 && shape.Types != nil {
@@ -102,6 +107,7 @@ func describeMembers(m *known.Table, col *evolve.Column, f state.Finding) (text,
 		return "", ""
 	}
 
+	// table is the prefix that confines a setting to one source table, or empty.
 	event, table := f.Values[0], f.Values[1]
 	var names, entries []string
 	for _, path := range slices.Sorted(maps.Keys(fixes)) {
@@ -130,6 +136,7 @@ func describeMembers(m *known.Table, col *evolve.Column, f state.Finding) (text,
 		text += " The fix declares all members of the column, so new members are rescued until you add them to that type."
 	}
 
+	// OtherTypes stands for the declared types of all other columns, which the command keeps.
 	return text, m.Rebuild(config.ColumnTypesKey, admin.OtherTypes+strings.Join(entries, ","))
 }
 
@@ -142,6 +149,7 @@ func membersWithOtherTypes(m *known.Table, col *evolve.Column) (others []string)
 	for _, declared := range m.Config.ColumnTypes() {
 		path := withoutTable(m, declared.Column)
 		parents := evolve.Parents([]string{path})
+		// Skip an entry unless it is for a member of this column, under any of its names, that is neither a column of its own nor masked.
 		i := slices.IndexFunc(parents, func(parent string) bool { return m.Columns.Calls([]string{parent}, col.Source, nil) })
 		if i < 0 || m.Columns.Meant(path) >= 0 || spelling.Index(m.Lists().Masked, path) >= 0 {
 			continue

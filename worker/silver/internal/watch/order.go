@@ -18,7 +18,8 @@ import (
 // and that format begins with the most significant digit: "9" sorts after "10", and "31.01.2025" after "01.02.2025". So the table
 // remembers the format of each such column, and has a notice as soon as a value breaks this rule.
 
-// kindTextOrder has a column as its subject. Its values are an event, the prefix of tableOf, and a textFormat.meaning.
+// kindTextOrder is the kind of that notice, and of the finding in the table's state from which it is made. Its subject is a column. Its
+// values are an event's ID, the prefix that confines a setting to the source table (tableOf), and a textFormat.meaning.
 const kindTextOrder = "order-as-text"
 
 // What a text can mean.
@@ -45,6 +46,7 @@ func (wt *Watcher) checkTextOrder(w *decide.Work) {
 	}
 
 	for _, name := range m.Config.SilverSequenceBy {
+		// Meant finds the column that a name in a setting refers to. Findings use the name that it has in the source.
 		k := m.Columns.Meant(name)
 		if k < 0 || m.Columns.Source[k].Type.Kind != schema.String {
 			continue
@@ -60,6 +62,7 @@ func (wt *Watcher) checkTextOrder(w *decide.Work) {
 // compareFormats compares the format of a column in each event with the first one that the table has seen.
 func (wt *Watcher) compareFormats(w *decide.Work, column string) {
 	first := memo.SequenceFormat.Get(w.State.Findings, column)
+	// A table that compares ISO 8601 text as times orders it correctly in any format.
 	ordersTimes := wt.table.OrdersTimes()
 	for i := range w.Events {
 		c := w.Peek(&w.Events[i])

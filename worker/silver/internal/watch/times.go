@@ -19,6 +19,9 @@ import (
 	"sluice.io/sluice/worker/silver/state"
 )
 
+// The checks in this file look at the events of a merge, and *note* a problem as a *finding* in the table's state. The describe methods
+// turn a finding into the text of a notice and the command that fixes it, or return no text if it no longer applies.
+
 // A time column is the argument of a period in silver.partition.by, such as day(at), or the column from which retention counts. Both
 // findings have it as their subject, and the first event that showed the problem as their value.
 const (
@@ -36,6 +39,7 @@ const recordTimeColumn = "_kafka_timestamp"
 // timeColumns returns the time columns of a configuration.
 func timeColumns(c *config.Sink) (columns []string) {
 	for _, entry := range c.PartitionEntries() {
+		// The type of the period is void for an entry that is a plain column.
 		if column, period := smt.PartitionSource(entry); period.Kind != schema.Void && !slices.Contains(columns, column) {
 			columns = append(columns, column)
 		}
@@ -71,6 +75,7 @@ func (wt *Watcher) findUnreadable(w *decide.Work, column string) {
 		of, period := smt.PartitionSource(entry)
 		return of == column && period.Kind != schema.Void
 	})
+	// A declared type that ends in parentheses names the unit of its numbers, so they cannot be misread.
 	hasUnit := slices.ContainsFunc(c.ColumnTypes(), func(t smt.ColumnType) bool {
 		return strings.EqualFold(t.Column, column) && strings.HasSuffix(t.Text, ")")
 	})
@@ -78,7 +83,8 @@ func (wt *Watcher) findUnreadable(w *decide.Work, column string) {
 	for i := range w.Events {
 		e := &w.Events[i]
 		sampled := isSampled(i, len(w.Events))
-		if e.Op == connectors.Delete || (hasPeriod && e.NoNull && !sampled) { // The period of an unreadable time is NULL.
+		// The period of an unreadable time is NULL, so of the rows without any NULL, only a sample needs to be read.
+		if e.Op == connectors.Delete || (hasPeriod && e.NoNull && !sampled) {
 			continue
 		}
 
@@ -163,6 +169,7 @@ func (wt *Watcher) describeUnset(f state.Finding) (text, repair string) {
 	text = fmt.Sprintf("Recent events are missing from the table, because their time in the column %s is before 1981, so %s treats them as "+
 		"expired (first seen in the event %s). The producer has probably not set the time.",
 		f.Subject, config.RetentionKey, f.Values[0])
+	// A table without bronze is the only copy of its events, so the missing ones must come from Kafka.
 	isOnlyCopy := advice.IsOnlyCopy(wt.table.Snap)
 	if !isOnlyCopy {
 		text += " Bronze still has the events."
