@@ -19,6 +19,8 @@ const (
 	maxBlock = 256 << 20
 )
 
+var errLargeBlock = fmt.Errorf("it has a block of more than %d MiB", maxBlock>>20)
+
 // Container is an Avro object container file: a header with the schema, followed by blocks of records.
 type Container struct {
 	// Schema is the type of the records, as decoded JSON.
@@ -76,8 +78,15 @@ func decompress(codec string, block []byte) ([]byte, error) {
 	case "", "null":
 		return block, nil
 	case "deflate":
-		return io.ReadAll(io.LimitReader(flate.NewReader(bytes.NewReader(block)), maxBlock))
+		data, err := io.ReadAll(io.LimitReader(flate.NewReader(bytes.NewReader(block)), maxBlock+1))
+		if len(data) > maxBlock {
+			return nil, errLargeBlock
+		}
+		return data, err
 	case "snappy":
+		if size, _ := s2.DecodedLen(block); size > maxBlock { // Decode reports a malformed length.
+			return nil, errLargeBlock
+		}
 		return s2.Decode(nil, block[:max(0, len(block)-checksumSize)])
 	case "zstandard":
 		r, err := zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxMemory(maxBlock))

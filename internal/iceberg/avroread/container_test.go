@@ -1,6 +1,7 @@
 package avroread
 
 import (
+	"encoding/binary"
 	"errors"
 	"slices"
 	"testing"
@@ -46,5 +47,12 @@ func TestATruncatedContainerIsDamaged(t *testing.T) {
 		if _, err := readLongs(file[:size]); errors.Is(err, ErrDamaged) == isWhole {
 			t.Errorf("the first %d bytes give the error %v", size, err)
 		}
+	}
+}
+
+func TestADamagedLengthIsRefusedBeforeItIsAllocated(t *testing.T) {
+	block := append(binary.AppendUvarint(nil, maxBlock+1), "checksum"...)
+	if _, err := decompress("snappy", block); !errors.Is(err, errLargeBlock) {
+		t.Errorf("got %v, want %v", err, errLargeBlock)
 	}
 }
