@@ -4,6 +4,9 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"sluice.io/sluice/internal/rebuild"
+	silvertable "sluice.io/sluice/worker/silver/table"
 )
 
 func TestDryRunSaysWhyRecordsWouldWait(t *testing.T) {
@@ -73,4 +76,20 @@ func TestFailedRebuildLeavesTheOldPropertiesButHidesColumns(t *testing.T) {
 	s.run(0, "table rebuild silver/visits --cancel")
 	s.run(0, "connector put visits --patch topic.override.visits.silver.partition.by=day(at)")
 	s.until("connector notices visits", "conflicts with silver.partition.by")
+}
+
+func TestCommitsDuringACopyDoNotCountAsItsSuccess(t *testing.T) {
+	pageAt := func(version int64, receipt string) *tablePage {
+		page := &tablePage{}
+		page.Version = version
+		page.Configuration = map[string]string{silvertable.PropBronze: "false", rebuild.ReceiptProperty: receipt}
+		return page
+	}
+
+	w := rebuildWatch{before: pageAt(5, "earlier")}
+	for receipt, want := range map[string]bool{"earlier": false, "new": true} {
+		if got := w.replaced(pageAt(500, receipt)); got != want {
+			t.Errorf("with the %s receipt, the table counts as replaced: %t", receipt, got)
+		}
+	}
 }

@@ -13,6 +13,7 @@ import (
 	"sluice.io/sluice/internal/delay"
 	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/internal/restapi"
+	silvertable "sluice.io/sluice/worker/silver/table"
 )
 
 const (
@@ -94,8 +95,15 @@ func (a *app) awaitRebuild(ctx context.Context, w rebuildWatch) (*tablePage, err
 func (w rebuildWatch) replaced(page *tablePage) bool {
 	// A node reads the history after the rest of the page, so it may have commits that the page's row count does not reflect.
 	since := filter(page.History, func(c delta.CommitLine) bool { return w.before.Version < c.Version && c.Version <= page.Version })
-	return int64(len(since)) < page.Version-w.before.Version ||
-		slices.ContainsFunc(since, func(c delta.CommitLine) bool { return c.Operation == "REBUILD" })
+	if slices.ContainsFunc(since, func(c delta.CommitLine) bool { return c.Operation == "REBUILD" }) {
+		return true
+	}
+
+	// A table without bronze gets commits during its rebuild too, so only a new receipt shows that it was replaced.
+	if page.Configuration[silvertable.PropBronze] == "false" && !w.oldNode {
+		return page.Configuration[rebuild.ReceiptProperty] != w.before.Configuration[rebuild.ReceiptProperty]
+	}
+	return int64(len(since)) < page.Version-w.before.Version
 }
 
 // outcome returns why a rebuild has ended without replacing the table. It waits briefly for the notices, so that a script which checks the
