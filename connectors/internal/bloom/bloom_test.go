@@ -107,3 +107,9 @@ func TestWhichKeysAreRandom(t *testing.T) {
 		}
 	}
 }
+
+func TestTheSmallestFilterIsNotHalved(t *testing.T) {
+	if f := filled(New(3), 3); !bytes.Equal(f.Halved(), f) {
+		t.Error("a filter of one block has changed")
+	}
+}

@@ -143,3 +143,14 @@ func TestTheManifestsOfAContinuedIcebergTableAreNotReached(t *testing.T) {
 	j.reportOriginals(t.Context(), "silver/t", &continued.Origin{Snapshot: 1})
 	expect.Contains(t, strings.Join(j.receipt.NotReached, ""), "the old writer's manifests")
 }
+
+func TestAnExcludedColumnIsErasedFromExpiredRecords(t *testing.T) {
+	inWorld(t, func(_ *testing.T, w *world) {
+		w.sink("a", "silver.columns.exclude=pin")
+		w.send(w.row("c", 1, "", user("Ann")))
+		w.expire("bronze/db", "db")
+
+		w.eraseColumn("silver/db", "pin")
+		w.wantNoSecret()
+	})
+}

@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/pgcolumn"
+	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/internal/privacy/scrub"
 )
 
@@ -27,4 +29,13 @@ func TestTheEndOfAnErasureKeepsTheLayoutsThatPartitionsHaveStored(t *testing.T) 
 	if got := bans.Columns()[0]; !got.Finished || !slices.Equal(got.Layouts["t"], []string{"id"}) {
 		t.Errorf("the ban is %+v", got)
 	}
+}
+
+func TestTheEndOfAnErasureKeepsTheStoredIDsOfItsColumn(t *testing.T) {
+	lake, pin := mem.New("lake"), scrub.Column{Names: []string{"pin"}}
+	ids := map[string]pgcolumn.ID{"t": {Table: 7, Number: 2}}
+	expect.NoError(t, (&ColumnBan{Column: pin, IDs: ids}).Save(t.Context(), lake, "db", "e"))
+	expect.NoError(t, (&ColumnBan{Column: pin}).Finish(t.Context(), lake, "db", "e"))
+
+	expect.Equal(t, expect.Must(Load(t.Context(), lake, "db")).Columns()[0].IDs, ids)
 }

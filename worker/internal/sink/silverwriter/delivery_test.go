@@ -187,3 +187,14 @@ func TestChunksOfSeveralPacksLoseNoRecord(t *testing.T) {
 	n.commit(n.upload(nil, span{0, 5, 10}))
 	n.wantRecords(span{0, 0, 15})
 }
+
+func TestANodeThatLosesTheRaceToCreateATableMergesIntoIt(t *testing.T) {
+	lake := mem.New("lake")
+	loser, winner := newNode(t, lake, ""), newNode(t, lake, "")
+	late := loser.upload(firstChunk[:1])
+	loser.wantOffsets("map[]")
+
+	winner.write(firstChunk[1:]...)
+	loser.commit(late)
+	loser.wantRecords(firstChunk...)
+}

@@ -7,6 +7,7 @@ import (
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/internal/letter"
+	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/internal/taskkit/letters"
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/progress"
@@ -70,4 +71,20 @@ func TestAChangeIsFinalIfItIsNewToAnyOfTheRows(t *testing.T) {
 			t.Errorf("%s: the final changes are %q, want %d", name, got, c.want)
 		}
 	}
+}
+
+// Statistics cut times off after the millisecond.
+func TestALostFileCoversAllOfItsLastMillisecond(t *testing.T) {
+	t.Parallel()
+
+	table := emptyTable(t).Table()
+	commit, merged := table.NewCommit(table.Cached()), progress.New("c")
+	commit.Progress(merged.StateID(), -1, 1)
+	merged.Put(commit, map[string]int64{progress.AppendedFeed("t", 0): 9})
+	expect.NoError(t, commit.Do(t.Context()).Err)
+
+	lost := &delta.Add{Stats: fmt.Sprintf(`{"numRecords":2,"maxValues":{%q:"1970-01-01T00:00:00.005Z"}}`, evolve.ColTimestamp)}
+	fits := expect.Must(Audit{Old: table.Cached()}.fitting([]*delta.Add{lost}))
+	expect.Equal(t, fits(letter.Place{Topic: "t"}, 5999), true)
+	expect.Equal(t, fits(letter.Place{Topic: "t"}, 6000), false)
 }

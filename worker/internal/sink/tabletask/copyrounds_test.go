@@ -1,6 +1,13 @@
 package tabletask
 
-import "testing"
+import (
+	"testing"
+
+	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/internal/testkit/expect"
+	"sluice.io/sluice/worker/internal/sink/storedrows"
+	"sluice.io/sluice/worker/internal/taskkit/rebuildlog"
+)
 
 func TestCatchingUpEnds(t *testing.T) {
 	// Each list has the work of the rounds, of which the last one stops the writers.
@@ -17,4 +24,15 @@ func TestCatchingUpEnds(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestARoundStoresBothOfItsVersions(t *testing.T) {
+	c := rowCopy{round: storedrows.Round{Since: &delta.Snapshot{Version: 3}, Until: &delta.Snapshot{Version: 8}}}
+	stored := map[string]int64{}
+	for _, batch := range c.roundBatches() {
+		stored[batch.Feed] = batch.Version
+	}
+
+	expect.Equal(t, stored[rebuildlog.SinceFeed], 3)
+	expect.Equal(t, stored[rebuildlog.UntilFeed], 8)
 }
