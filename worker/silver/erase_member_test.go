@@ -28,3 +28,20 @@ func TestErasureFindsAMemberInRowsThatAreOlderThanItsColumn(t *testing.T) {
 		t.Errorf("want the rows 2 and 4, got %s", left)
 	}
 }
+
+func TestErasureOfAMemberReachesItsCopyAndItsOriginal(t *testing.T) {
+	t.Parallel()
+	x := newAppended(t)
+	x.merge(x.w.record("", `{"user":{"id":"secret1","city":"Ulm"}}`)...)
+	x.appends("silver.columns.types=user.id:long")
+	x.merge(x.w.record("", `{"user":{"id":987654321,"city":"Ulm"}}`)...)
+	x.merge(x.w.record("", `{"user":{"id":"secret2","city":"Ulm"}}`)...)
+
+	eraser := admin.ColumnEraser{Table: x.newest().Table(), Column: &scrub.Column{Names: []string{"user.id"}}, Progress: func(_, _ int64) {}}
+	_, err := eraser.Rows(t.Context())
+	x.must(err)
+
+	if left := x.rows(); strings.Contains(left, "secret") || strings.Contains(left, "987654321") || strings.Count(left, "Ulm") != 3 {
+		t.Errorf("want three rows with a city and without an ID, got %s", left)
+	}
+}

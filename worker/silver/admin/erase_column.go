@@ -45,7 +45,7 @@ func (e *ColumnEraser) Rows(ctx context.Context) (erased int64, err error) {
 			return erased, err
 		}
 
-		edit := newColumnEdit(s.Schema(), e.Column)
+		edit := newColumnEdit(s.Schema(), e.Column).ofMembers()
 		found, done := false, int64(0)
 		for _, f := range slices.SortedFunc(s.Files(), optimize.Age) {
 			n, err := e.count(ctx, s, f, edit)
@@ -133,7 +133,7 @@ func newColumnEdit(s schema.Schema, c *scrub.Column) columnEdit {
 	return edit.withFields()
 }
 
-// ofMembers returns an edit that takes user.id for a member of user, even if the table has a column user.id. That may be a copy of the
+// ofMembers returns an edit that also takes user.id for a member of user if the table has a column user.id. That may be a mere copy of the
 // member, which is NULL in the rows that were stored before a property asked for it.
 func (edit columnEdit) ofMembers() columnEdit {
 	edit.names = slices.Clone(edit.names)
@@ -191,7 +191,7 @@ func (edit columnEdit) value(f *schema.Field, column arrow.Array, row int) (conn
 // sourceOf returns the source name of a member of _rescued_data.
 func (edit columnEdit) sourceOf(name string) string {
 	if i := edit.columns.Named(name); i >= 0 {
-		return edit.names[i]
+		return edit.columns.Source[i].Source
 	}
 	return evolve.UnescapeName(name)
 }
@@ -234,7 +234,7 @@ var findingsOfValues = []string{"values-readable", "mask-lost"}
 // restart the owner and then call PurgeStates.
 func (e *ColumnEraser) State(ctx context.Context) (found bool, err error) {
 	err = renewState(ctx, e.Table, func(st *state.State, _ int64) (bool, error) {
-		edit := newColumnEdit(e.Table.Cached().Schema(), e.Column)
+		edit := newColumnEdit(e.Table.Cached().Schema(), e.Column).ofMembers()
 		segmented := st.Pending.Segmented()
 		st.Pending.Detach()
 		changed := false
