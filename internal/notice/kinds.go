@@ -187,7 +187,7 @@ var kinds = []Kind{
 		"A table is not updated, because it conflicts with its properties or cannot follow a migration.",
 		"The table is rebuilt, or the property is reverted."},
 	{"rebuild-running", Rows, ByWaiting,
-		"A table receives no changes while it is rebuilt, or replaced after a migration.",
+		"A table is being rebuilt, or replaced after a migration. Its changes may wait.",
 		"The rebuild finishes or is cancelled."},
 	{"records-unrouted", Information, ByConfiguration,
 		"Records match no route of the Iceberg sink.",

@@ -78,3 +78,22 @@ func TestRebuildCountsTheValuesThatDoNotFit(t *testing.T) {
 	s.awaitRows("silver/visits", 12)
 	s.run(0, rebuildVisits+"silver.columns.types=zip:long,kind:int,n:decimal(1,0)", `_rescued_data: 12 of kind, 3 of n\.`)
 }
+
+func TestOneOfManyTablesReportsWhatAFormerFilterHasDropped(t *testing.T) {
+	t.Parallel()
+	s := newVisits(t, "bronze.enabled=false format.append.table.field=kind silver.path=silver/${table} silver.filter=after.n!=15")
+	s.awaitRows("silver/others", 3)
+	s.awaitRows("silver/visits", 9)
+	s.run(1, rebuildVisits+"silver.columns.types=zip:long", "TABLE/COLUMN:TYPE")
+
+	s.sendVisits(13, 36)
+	s.awaitRows("silver/others", 8)
+	s.run(0, "connector put visits --patch silver.filter=")
+	s.until("connector notices visits", "(?s)rows-lost.*others")
+
+	for _, command := range []string{"stop", "offsets reset", "resume"} {
+		s.run(0, "connector "+command+" visits")
+	}
+	s.awaitRows("silver/others", 9)
+	s.until("connector status visits", "health: ok")
+}

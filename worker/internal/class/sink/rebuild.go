@@ -252,6 +252,10 @@ func (s *connector) CancelRebuild(ctx context.Context, n class.Node, table *delt
 
 	board.Clear(rebuild.NoticeKey(rebuild.KindAbandoned, path))
 	board.Clear(rebuild.NoticeKey(rebuild.KindRunning, path))
+	if err != nil { // A cluster that has no leader gets the notice when it has one again.
+		unreverted := lifecycle.BronzeIncomplete{Reason: "the rebuild was cancelled, but its properties could not be reverted"}
+		board.Raise(unreverted.Notice(lifecycle.Table{Lake: lake.URL(), Path: path, Connector: s.Name}))
+	}
 	if stored.Rebuilds() {
 		err = errors.Join(err, restartTable(ctx, n, s.Name, path))
 	}

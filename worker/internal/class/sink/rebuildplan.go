@@ -193,8 +193,9 @@ func (s *connector) patchFor(p *rebuildPlan, r rebuild.Request) (rebuild.Patch, 
 			patch[name] = &value
 			continue
 		case own.RoutesRows() && !r.Preview:
-			return nil, class.Invalidf("%s cannot be set for %s alone, because its topics feed other tables too. To set it for all of them, "+
-				"repeat the request with %s", name, p.path, notice.Command(topicSettings(own, topics, name, config.Hide(name, value))...))
+			return nil, class.Invalidf("%s cannot be set for %s alone, because its topics feed other tables too. %sTo set it for all of them, "+
+				"repeat the request with %s", name, p.path, oneTableAdvice(name),
+				notice.Command(topicSettings(own, topics, name, config.Hide(name, value))...))
 		default:
 			key = name
 		}
@@ -213,6 +214,14 @@ func (s *connector) patchFor(p *rebuildPlan, r rebuild.Request) (rebuild.Patch, 
 	}
 
 	return patch, nil
+}
+
+// oneTableAdvice returns a sentence and a space if the value of a topic's property can name one of its tables.
+func oneTableAdvice(key string) string {
+	if key != config.ColumnTypesKey {
+		return ""
+	}
+	return "In the topic's property, an entry of the form TABLE/COLUMN:TYPE applies to one table only. "
 }
 
 // extendToPeers repeats the overrides of a plan for the topics that share tables with theirs, and so must have the same values. If rows

@@ -70,7 +70,7 @@ func (d *splitDecoder) Decode(dst []connectors.Change, rec *connectors.Record) (
 		return all, othersErr
 	}
 
-	others = slices.DeleteFunc(others, func(c connectors.Change) bool { return !d.isOtherRow(c) })
+	others = slices.DeleteFunc(others, d.isOwnRow) // What a filter has dropped stays, for the notices of its table.
 	return append(all[:len(dst)+len(others)], slices.DeleteFunc(own, d.isOtherRow)...), nil
 }
 

@@ -1,6 +1,7 @@
 package silverwriter
 
 import (
+	"slices"
 	"strings"
 
 	"sluice.io/sluice/connectors"
@@ -37,6 +38,8 @@ type buffer struct {
 	// routes caches the parts of changes, and touched has those of the current record.
 	routes  map[route]*part
 	touched []*part
+	// dropped has the routes of which a filter has dropped a change.
+	dropped map[route]bool
 }
 
 // route is what decides the table of a change.
@@ -59,6 +62,7 @@ type part struct {
 // NewBuffer implements bronze.Output.
 func (w *Writer) NewBuffer(partition int32, isLate bool) bronze.OutputBuffer {
 	b := &buffer{writer: w, partition: partition, isLate: isLate, parts: map[string]*part{}, routes: map[route]*part{}}
+	b.dropped = map[route]bool{}
 	if w.only != "" {
 		b.only = b.partAt(w.only)
 	}
@@ -97,7 +101,7 @@ func (b *buffer) Add(changes []connectors.Change) (reason string, err error) {
 	}
 
 	for i := range changes {
-		if changes[i].Kind != connectors.RowChange {
+		if changes[i].Kind != connectors.RowChange && !b.reportsDrop(&changes[i]) {
 			continue
 		}
 
@@ -116,6 +120,20 @@ func (b *buffer) Add(changes []connectors.Change) (reason string, err error) {
 		p.changes = p.changes[:0]
 	}
 	return "", nil
+}
+
+// reportsDrop reports whether a change is the buffer's first that a filter has kept from an existing table. The table gets that one, so
+// that it can raise its notice if the filter is taken back.
+func (b *buffer) reportsDrop(c *connectors.Change) bool {
+	if !c.Filtered || c.Source == nil || b.isLate || b.dropped[route{c.Topic(), c.Source}] {
+		return false
+	}
+	b.dropped[route{strings.Clone(c.Topic()), c.Source}] = true
+
+	w := b.writer
+	path := layout.Of(w.opts.Config, w.opts.Topic).TableOf(c)
+	exists := w.layout(path) != nil || slices.Contains(w.opts.Existing(), path)
+	return exists && b.partOf(c) != nil
 }
 
 // addTo adds the changes that one record has for a table.

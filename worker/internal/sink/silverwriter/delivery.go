@@ -62,6 +62,7 @@ func (w *Writer) Encode(ctx context.Context, buffers []bronze.OutputBuffer, ends
 		b.parts = nil
 		b.only = nil
 		b.routes = nil
+		b.dropped = nil
 		b.touched = nil
 	}
 
