@@ -20,6 +20,7 @@ func TestSortOrderOfExistingTables(t *testing.T) {
 	s.run(0, "connector put clicks --patch silver.sort.by=user.id")
 	s.until("table history "+s.table("silver/clicks/a"), "SET TBLPROPERTIES")
 	s.until("connector status clicks", "silver/clicks/b is not sorted by user.id")
+	s.until("table optimize "+s.table("silver/clicks/a"), "does not sort")
 }
 
 func TestAdviceAboutSortColumns(t *testing.T) {

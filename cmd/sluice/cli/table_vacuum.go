@@ -11,6 +11,7 @@ import (
 	"sluice.io/sluice/connectors/delta/optimize"
 	"sluice.io/sluice/connectors/delta/vacuum"
 	"sluice.io/sluice/internal/encodings/survey"
+	"sluice.io/sluice/internal/sortorder"
 )
 
 func (a *app) tableVacuum() *cobra.Command {
@@ -120,6 +121,10 @@ func (a *app) tableOptimize() *cobra.Command {
 			t, err := openTable(ctx, args[0])
 			if err != nil {
 				return err
+			}
+
+			if _, isSorted := t.Cached().Property(sortorder.Property); isSorted {
+				fmt.Fprintln(a.Err, "This command does not sort. The connector sorts new rows when their day or period is over.")
 			}
 
 			o.TargetSize = target << 20
