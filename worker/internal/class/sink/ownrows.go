@@ -62,7 +62,7 @@ func (r Restore) ownRowsAfter(ctx context.Context, before *config.Sink) (*stored
 		return source, nil
 	}
 
-	records, err := heldEvents(ctx, merged, feeds)
+	records, err := recordsInBronze(ctx, merged, feeds)
 	if err != nil {
 		return nil, err
 	}

@@ -164,7 +164,7 @@ func (r Restore) recordsWithoutRows(ctx context.Context) (n int64, err error) {
 		return 0, err
 	}
 
-	inBronze, err := heldEvents(ctx, progress.Of(r.Table, ""), feeds)
+	inBronze, err := recordsInBronze(ctx, progress.Of(r.Table, ""), feeds)
 	if err != nil {
 		return 0, err
 	}

@@ -54,8 +54,8 @@ func (set recordSet) countBeyond(others letters.Set) (n int64) {
 	return n
 }
 
-// heldEvents reads which records a rebuild would get from some feeds.
-func heldEvents(ctx context.Context, merged *progress.Progress, feeds []feed) (recordSet, error) {
+// recordsInBronze reads which records a rebuild would get from some feeds.
+func recordsInBronze(ctx context.Context, merged *progress.Progress, feeds []feed) (recordSet, error) {
 	set := recordSet{}
 	for _, f := range feeds {
 		if err := set.add(ctx, f, merged.HadOtherTopics(f.path, bronze.TopicNumbers(f.Snapshot))); err != nil {

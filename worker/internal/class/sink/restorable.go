@@ -216,7 +216,7 @@ func (r Restore) checkRows(ctx context.Context, feeds []feed) error {
 		return nil
 	}
 
-	inBronze, err := heldEvents(ctx, merged, feeds)
+	inBronze, err := recordsInBronze(ctx, merged, feeds)
 	if err != nil {
 		return err
 	}
