@@ -159,8 +159,8 @@ func (a *application) disturbViews(r *rand.Rand, withFault bool, request func())
 // TestRebuildSeeds erases from a table that is the only copy of its events, rebuilds it and undoes that, while several nodes write it.
 func TestRebuildSeeds(t *testing.T) {
 	port := ports.Consecutive(t, clusterPorts)
-	const writerIsCutOffBeforeTheRequest = 1008
-	for _, seed := range append(simulated.Seeds(t, 2), writerIsCutOffBeforeTheRequest) {
+	const writerIsCutOffBeforeTheRequest, formerOwnerCompletesTheRebuild = 1008, 133
+	for _, seed := range append(simulated.Seeds(t, 2), writerIsCutOffBeforeTheRequest, formerOwnerCompletesTheRebuild) {
 		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) {
 			r := rand.New(rand.NewPCG(seed, 6))
 			s := clusterSetup{setup: setup{kinds: []kind{plain}, uploadTime: pick(r, 0, 1100*time.Millisecond)}, founders: 3}

@@ -121,7 +121,7 @@ func (table *silverTable) beginCopy(ctx context.Context) error {
 
 	// A run that has ended just after creating the replacement has stored no digest, but its properties have chosen the columns.
 	if table.merger.hadTable && table.merger.Progress(silverprogress.CopyInputFeed) != input {
-		return table.handle(ctx, lifecycle.RowsChanged{})
+		return table.startOver(ctx, old.Cached())
 	}
 
 	round, err := table.storedRound(ctx, old)
@@ -133,6 +133,15 @@ func (table *silverTable) beginCopy(ctx context.Context) error {
 	return nil
 }
 
+// startOver begins the rebuild again because the old table has changed, unless a former owner has just completed it. A second rebuild would
+// then take away the undo of the first.
+func (table *silverTable) startOver(ctx context.Context, old *delta.Snapshot) error {
+	if admin.WasReplacedBy(old, table.state.Dir) {
+		return fmt.Errorf("%w: another owner has completed the rebuild of %s", errRestart, table.path)
+	}
+	return table.handle(ctx, lifecycle.RowsChanged{})
+}
+
 // checkOldRows returns the newest version of the old table. It makes the rebuild start over if rows of its rounds have changed, or if the
 // table has got more after the last one.
 func (table *silverTable) checkOldRows(ctx context.Context) (*delta.Snapshot, error) {
@@ -141,7 +150,7 @@ func (table *silverTable) checkOldRows(ctx context.Context) (*delta.Snapshot, er
 		return nil, err
 	}
 	if table.copy.round.IsOutdatedBy(newest) {
-		return nil, table.handle(ctx, lifecycle.RowsChanged{})
+		return nil, table.startOver(ctx, newest)
 	}
 	return newest, nil
 }
@@ -158,7 +167,7 @@ func (table *silverTable) checkCopyInput(ctx context.Context) (*delta.Snapshot, 
 		return nil, err
 	}
 	if input != table.copy.input {
-		return nil, table.handle(ctx, lifecycle.RowsChanged{})
+		return nil, table.startOver(ctx, newest)
 	}
 	return newest, nil
 }
