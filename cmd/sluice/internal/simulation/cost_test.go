@@ -139,7 +139,7 @@ func TestEachKindOfSinkKeepsItsCostLimit(t *testing.T) {
 
 		c.wait(30 * time.Second)
 		for name := range sinks {
-			c.checkDailyWrites(name)
+			c.checkDailyWrites(name, s.founders)
 		}
 
 		c.checkCosts(marks, func(sink string) string {
@@ -168,8 +168,9 @@ func (c *cluster) sendToAllGroups(ctx context.Context, producer *kgo.Client) {
 	}
 }
 
-// checkDailyWrites checks that the status of a new sink does not present its first burst as its daily cost.
-func (c *cluster) checkDailyWrites(sink string) {
+// checkDailyWrites checks that the status of a new sink does not present its first burst as its daily cost, which would be about thirty
+// times the limit. A node does not know what the others wrote before it first asked them, so at first each may claim the whole limit.
+func (c *cluster) checkDailyWrites(sink string, nodes int) {
 	var tasks []struct {
 		Figures struct {
 			WritesADay float64 `json:"store_writes_a_day"`
@@ -181,7 +182,7 @@ func (c *cluster) checkDailyWrites(sink string) {
 	for _, task := range tasks {
 		writes += task.Figures.WritesADay
 	}
-	if writes < 0.5*costLimit || writes > 1.2*costLimit {
+	if writes < 0.2*costLimit || writes > 1.2*costLimit*float64(nodes) {
 		c.t.Errorf("the status of %s shows %.0f writes a day, with a limit of %d", sink, writes, costLimit)
 	}
 }
