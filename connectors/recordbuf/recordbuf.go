@@ -3,9 +3,9 @@ package recordbuf
 
 import (
 	"math/bits"
-	"sync"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/internal/reuse"
 	"sluice.io/sluice/internal/scribble"
 )
 
@@ -23,7 +23,7 @@ const minShift, maxShift = 10, 24
 const MaxReused = 1 << maxShift
 
 // pools has the unused buffers for each capacity, which is a power of two.
-var pools [maxShift + 1]sync.Pool
+var pools [maxShift + 1]reuse.Pool[Buffer]
 
 func shiftOf(n int) int { return bits.Len(uint(max(n, 1<<minShift) - 1)) }
 
@@ -38,7 +38,7 @@ func Capacity(n int) int {
 // Get returns an empty Buffer with room for at least n bytes.
 func Get(n int) *Buffer {
 	if n <= MaxReused {
-		if b, ok := pools[shiftOf(n)].Get().(*Buffer); ok {
+		if b := pools[shiftOf(n)].Get(); b != nil {
 			return b
 		}
 	}

@@ -5,13 +5,14 @@ import (
 	"encoding/binary"
 	"fmt"
 	"io"
-	"sync"
 
 	"github.com/andybalholm/brotli"
 	"github.com/klauspost/compress/gzip"
 	"github.com/klauspost/compress/s2"
 	"github.com/klauspost/compress/zstd"
 	"github.com/pierrec/lz4/v4"
+
+	"sluice.io/sluice/connectors/internal/reuse"
 )
 
 // slack is the number of bytes after a decoded page that may be read, but are never used, by code that copies whole
@@ -174,19 +175,22 @@ func readBounded(r io.Reader, dst []byte, first, limit int, corrupt func(error) 
 	}
 }
 
-var zstdWriters = sync.Pool{New: func() any {
-	e, err := zstd.NewWriter(nil,
+var zstdWriters reuse.Pool[zstd.Encoder]
+
+// zstdWriter returns an encoder from zstdWriters, or a new one.
+func zstdWriter() (*zstd.Encoder, error) {
+	if encoder := zstdWriters.Get(); encoder != nil {
+		return encoder, nil
+	}
+
+	return zstd.NewWriter(nil,
 		zstd.WithEncoderConcurrency(1),
 		zstd.WithEncoderLevel(zstd.SpeedFastest),
 		zstd.WithWindowSize(1<<20),
 		zstd.WithAllLitEntropyCompression(true), // Text without matches, such as UUIDs, would otherwise be stored as it is.
 		zstd.WithEncoderCRC(false),              // Each page has a checksum already.
 	)
-	if err != nil {
-		return err
-	}
-	return e
-}}
+}
 
 // compress appends src in compressed form to dst.
 func compress(c Codec, dst, src []byte) ([]byte, error) {
@@ -233,9 +237,9 @@ func compress(c Codec, dst, src []byte) ([]byte, error) {
 
 // compressZstd appends src as one zstd frame. It writes a stream, since EncodeAll would give the encoder a channel (see zstdDecoder).
 func compressZstd(dst, src []byte) ([]byte, error) {
-	encoder, ok := zstdWriters.Get().(*zstd.Encoder)
-	if !ok {
-		return nil, fmt.Errorf("%w: no zstd encoder", ErrUnsupported)
+	encoder, err := zstdWriter()
+	if err != nil {
+		return nil, fmt.Errorf("%w: no zstd encoder: %w", ErrUnsupported, err)
 	}
 	defer zstdWriters.Put(encoder)
 
