@@ -369,12 +369,19 @@ func (c *column) appendDecimal(n decimal128.Num) {
 	c.present()
 }
 
+// maxDoubled is the size up to which the memory of a column's texts doubles. append adds only a quarter, and so copies them five times.
+const maxDoubled = 256 << 10
+
 func (c *column) appendString(s string) error {
 	if len(c.data)+len(s) > math.MaxInt32 {
 		return ErrFull
 	}
 	if len(c.offs) == 0 {
 		c.offs = append(c.offs, 0)
+	}
+
+	if need := len(c.data) + len(s); need > cap(c.data) && need < maxDoubled {
+		c.data = append(make([]byte, 0, len(c.data)+need), c.data...)
 	}
 
 	c.data = append(c.data, s...)

@@ -216,12 +216,9 @@ func fillValid(v *parquet.Vector, t schema.Type, a arrow.Array) error {
 
 // tight reports whether the nulls of a string array have no bytes.
 func tight(offs []int32, a arrow.Array) bool {
-	for i := range a.Len() {
-		if offs[i] != offs[i+1] && a.IsNull(i) {
-			return false
-		}
-	}
-	return true
+	var valid int32
+	eachRun(a, func(from, to int) { valid += offs[to] - offs[from] })
+	return valid == offs[a.Len()]-offs[0]
 }
 
 func compact[T any](dst, src []T, a arrow.Array) []T {

@@ -12,6 +12,8 @@ const (
 	maxDictBytes = 1 << 20
 	// dictTrial is the number of values after which a dictionary that hardly helps is given up.
 	dictTrial = 1024
+	// shortTrial takes its place for values that have more than longValue bytes on average.
+	shortTrial, longValue = 256, 100
 	// enoughRepeats is the number of repeats from which the number of distinct values can be estimated to within about
 	// a third. promisingUses is how often each value must occur for a dictionary to make a column smaller and faster to
 	// read.
@@ -26,7 +28,7 @@ type dictionary struct {
 	typ    Type
 	length int
 	plain  []byte  // the entries in the form of the dictionary page
-	ends   []int32 // ByteArray: end of each entry in plain
+	starts []int32 // ByteArray: where each entry begins in plain, after its length
 	n      uint32
 	slots  []uint32 // entry+1; 0: free
 	hashes []uint32
@@ -45,7 +47,7 @@ func renewed(old *dictionary, t Type, length int) *dictionary {
 		return newDictionary(t, length)
 	}
 	clear(old.slots)
-	*old = dictionary{typ: t, length: length, plain: old.plain[:0], ends: old.ends[:0], slots: old.slots, hashes: old.hashes[:0]}
+	*old = dictionary{typ: t, length: length, plain: old.plain[:0], starts: old.starts[:0], slots: old.slots, hashes: old.hashes[:0]}
 	return old
 }
 
@@ -53,11 +55,7 @@ func renewed(old *dictionary, t Type, length int) *dictionary {
 func (d *dictionary) entry(i uint32) []byte {
 	switch d.typ {
 	case ByteArray:
-		from := int32(0)
-		if i > 0 {
-			from = d.ends[i-1]
-		}
-		return d.plain[from+4 : d.ends[i]]
+		return d.text(i)
 	case Int32, Float:
 		return d.plain[4*i : 4*i+4]
 	case FixedLenByteArray:
@@ -67,21 +65,35 @@ func (d *dictionary) entry(i uint32) []byte {
 	return d.plain[8*i : 8*i+8]
 }
 
+// text is entry for a ByteArray.
+func (d *dictionary) text(i uint32) []byte {
+	start := d.starts[i]
+	return d.plain[start:][:binary.LittleEndian.Uint32(d.plain[start-4:])]
+}
+
+func hashText(v []byte) uint32 { return uint32(maphash.Bytes(hashSeed, v)) }
+
+func hashNumber(v uint64) uint32 {
+	hi, lo := bits.Mul64(v, 0x9e3779b97f4a7c15)
+	return uint32(hi ^ lo>>32)
+}
+
 // bytes returns the number of a value and reports whether it is new.
 func (d *dictionary) bytes(v []byte) (uint32, bool) {
 	if d.hasLast && bytes.Equal(d.entry(d.last), v) {
 		return d.last, false
 	}
 
-	h := uint32(maphash.Bytes(hashSeed, v))
+	h := hashText(v)
 	for at := h & uint32(len(d.slots)-1); ; at = (at + 1) & uint32(len(d.slots)-1) {
 		s := d.slots[at]
 		if s == 0 {
+			d.plain = doubled(d.plain, 4+len(v))
 			if d.typ == ByteArray {
 				d.plain = binary.LittleEndian.AppendUint32(d.plain, uint32(len(v)))
 			}
+			d.starts = append(d.starts, int32(len(d.plain)))
 			d.plain = append(d.plain, v...)
-			d.ends = append(d.ends, int32(len(d.plain)))
 			return d.add(at, h), true
 		}
 
@@ -107,8 +119,7 @@ func (d *dictionary) w4(v uint32) (uint32, bool) {
 }
 
 func (d *dictionary) w8(v uint64) (uint32, bool) {
-	hi, lo := bits.Mul64(v, 0x9e3779b97f4a7c15)
-	h := uint32(hi ^ lo>>32)
+	h := hashNumber(v)
 	for at := h & uint32(len(d.slots)-1); ; at = (at + 1) & uint32(len(d.slots)-1) {
 		s := d.slots[at]
 		if s == 0 {

@@ -18,6 +18,14 @@ func Raw[T any](n int) []T {
 	return unsafe.Slice((*T)(unsafe.Pointer(unsafe.StringData(b.String()))), n)[:0]
 }
 
+// doubled returns s with room for n more elements. append grows a large slice by only a quarter, which allocates five times its final size.
+func doubled[T uint8 | uint32](s []T, n int) []T {
+	if cap(s)-len(s) >= n {
+		return s
+	}
+	return append(make([]T, 0, max(2*len(s), len(s)+n)), s...)
+}
+
 // castTo returns the first n elements of b's memory as T.
 func castTo[T uint32 | uint64](b []byte, n int) []T {
 	if n == 0 {

@@ -5,7 +5,7 @@ func (f *FileWriter) Overhead() int64 {
 	n := (&Buffers{columns: f.columns}).Size()
 	for _, c := range f.columns {
 		if d := c.dict; d != nil {
-			n += int64(cap(d.plain) + 4*(cap(d.ends)+cap(d.slots)+cap(d.hashes)))
+			n += int64(cap(d.plain) + 4*(cap(d.starts)+cap(d.slots)+cap(d.hashes)))
 		}
 	}
 	return n

@@ -221,14 +221,13 @@ func (c *ColumnWriter) appendSplit(b []byte) (out []byte, ok bool) {
 		return b, false
 	}
 
+	c.prefixed = true
 	s := &c.work.strings
-	if sharesHalf(c.plain) {
-		s.split(c.plain, false)
-	} else {
-		s.splitLengths(c.plain)
+	if !sharesHalf(c.plain) {
+		return s.appendUnshared(b, c.plain), true
 	}
 
-	c.prefixed = true
+	s.split(c.plain, false)
 	b, _ = appendDeltas(b, s.shared, nil)
 	b, _ = appendDeltas(b, s.own, nil)
 	return append(b, s.rest...), true
@@ -288,17 +287,24 @@ func (s *splitStrings) split(page []byte, onlyIfPays bool) bool {
 	return pays(len(page))
 }
 
-// splitLengths splits the strings of a plain page into their lengths and their bytes, without sharing any prefix.
-func (s *splitStrings) splitLengths(page []byte) {
+// appendUnshared appends the strings of a plain page as DELTA_BYTE_ARRAY, without sharing any prefix.
+func (s *splitStrings) appendUnshared(b, page []byte) []byte {
 	s.shared, s.own = s.shared[:0], s.own[:0]
-	s.rest = slices.Grow(s.rest[:0], len(page))
-	for len(page) > 0 {
-		length := binary.LittleEndian.Uint32(page)
+	for rest := page; len(rest) > 0; {
+		length := binary.LittleEndian.Uint32(rest)
 		s.shared = append(s.shared, 0)
 		s.own = append(s.own, length)
-		s.rest = append(s.rest, page[4:4+length]...)
+		rest = rest[4+length:]
+	}
+
+	b, _ = appendDeltas(b, s.shared, nil)
+	b, _ = appendDeltas(b, s.own, nil)
+	b = slices.Grow(b, len(page))
+	for _, length := range s.own {
+		b = append(b, page[4:4+length]...)
 		page = page[4+length:]
 	}
+	return b
 }
 
 // commonPrefix returns the length of the common prefix of two strings. It may read up to 8 bytes after them.

@@ -155,7 +155,7 @@ func (c *ColumnWriter) joinPage(from *Chunk, h pageHeader, packed []byte) error 
 
 	c.addLevels(&Vector{Defs: defs}, 0, h.values)
 	c.rows += h.values
-	c.plain = append(c.plain, values...)
+	c.appendPlain(values)
 	// The footer records the total size of the values, without the four bytes of length before each.
 	c.unencoded += int64(len(values) - 4*present)
 	if c.rows >= c.opts.PageRows || c.size() >= c.opts.PageBytes {

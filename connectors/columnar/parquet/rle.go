@@ -255,12 +255,8 @@ func appendHybrid[T uint8 | uint32](dst []byte, v []T, width uint) []byte {
 	}
 
 	for i < len(v) {
-		n := 1
-		for i+n < len(v) && v[i+n] == v[i] {
-			n++
-		}
-
-		if n >= 8 {
+		if i+8 <= len(v) && *(*[7]T)(v[i:]) == *(*[7]T)(v[i+1:]) {
+			n := runLength(v[i:])
 			flush()
 			repeat(n, v[i])
 			i += n
@@ -288,17 +284,18 @@ func packBits[T uint8 | uint32](dst []byte, v []T, width uint) []byte {
 	var acc uint64
 	var n uint
 	for _, x := range v {
-		acc |= uint64(x) << n
+		acc |= uint64(x) << (n & 31)
 		n += width
-		for n >= 8 {
-			dst = append(dst, byte(acc))
-			acc >>= 8
-			n -= 8
+		if n >= 32 {
+			dst = binary.LittleEndian.AppendUint32(dst, uint32(acc))
+			acc >>= 32
+			n -= 32
 		}
 	}
 
-	if n > 0 {
+	for range (n + 7) / 8 {
 		dst = append(dst, byte(acc))
+		acc >>= 8
 	}
 	return dst
 }
@@ -326,6 +323,10 @@ func countLevel(levels []uint8, top uint8) (int, error) {
 			return 0, fmt.Errorf("%w: definition level above 1", ErrCorrupt)
 		}
 		return n, nil
+	}
+
+	if len(levels) > 0 && levels[0] < top && allEqual(levels) {
+		return 0, nil
 	}
 
 	for _, l := range levels {
