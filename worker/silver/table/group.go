@@ -48,5 +48,23 @@ func (g *Group) Bytes() int64 { return g.encoder.Size() + g.encoder.Overhead() }
 func (w *Writer) Adopt(g *Group) error {
 	defer g.files.Spares.GivePages(g.pages)
 	w.class = max(w.class, g.class) // The table's properties may have changed in between.
+	w.reserveFor(g)
 	return w.w.Adopt(g.encoder, g.flushed.Bytes())
+}
+
+// maxReservedGroups limits the error of reserveFor if the first group has much larger rows than the others.
+const maxReservedGroups = 8
+
+// reserveFor estimates the size of the file from its first group, and allocates the buffer once. Doubling it would touch up to four times
+// as much memory.
+func (w *Writer) reserveFor(first *Group) {
+	if w.w.Rows() > 0 {
+		return
+	}
+
+	groups := float64(w.expectedRows) / float64(max(first.encoder.Rows(), 1))
+	size := int(float64(first.encoder.Size()) * min(groups, maxReservedGroups))
+	if size < w.files.StreamFrom {
+		w.buf = *bytes.NewBuffer(append(make([]byte, 0, size), w.buf.Bytes()...))
+	}
 }
