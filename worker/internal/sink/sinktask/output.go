@@ -149,10 +149,8 @@ func (s *statistics) noteDelays(connector string, merge silverwriter.Merge, at t
 
 	var fresh freshness
 	count := func(sentMs, rows int64) {
-		if delay := max(at.UnixMilli()-sentMs, 0); sentMs > 0 {
-			fresh.buckets[bucketOf(delay)] += rows
-			fresh.n += rows
-			fresh.sum += delay * rows
+		if sentMs > 0 {
+			fresh.add(at.UnixMilli()-sentMs, rows)
 		}
 	}
 

@@ -302,9 +302,9 @@ func (t *TableFigures) Merged(stats silver.Stats, res silver.Result, batches []s
 	var fresh freshness
 	ms := at.UnixMilli()
 	for _, b := range batches {
-		for ref := range b.Pack.Refs() {
-			if sent := ref.TimestampMs(); sent > 0 && !rebuilding {
-				fresh.add(ms - sent)
+		for sent, changes := range b.Pack.Times() {
+			if sent > 0 && !rebuilding {
+				fresh.add(ms-sent, int64(changes))
 			}
 		}
 		for _, end := range b.Pack.Ends() {
@@ -348,10 +348,11 @@ type freshness struct {
 	sum     int64 // ms
 }
 
-func (f *freshness) add(ms int64) {
-	f.buckets[bucketOf(ms)]++
-	f.n++
-	f.sum += max(ms, 0)
+// add counts some rows with one delay.
+func (f *freshness) add(ms, rows int64) {
+	f.buckets[bucketOf(ms)] += rows
+	f.n += rows
+	f.sum += max(ms, 0) * rows
 }
 
 func (f *freshness) merge(o *freshness) {

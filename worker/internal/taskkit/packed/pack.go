@@ -18,6 +18,14 @@ import (
 type Pack struct {
 	*content
 	index []entry
+	// times has the Kafka times of the changes. It is nil in a Part.
+	times []timeRun
+}
+
+// timeRun says how many consecutive changes have one Kafka time.
+type timeRun struct {
+	ms      int64
+	changes int
 }
 
 // content is the memory that a pack shares with its parts.
@@ -38,7 +46,13 @@ type template struct {
 	change connectors.Change
 	in     *content
 	at     uint32 // of its own entry
-	strips bool   // the records of the other changes are stripped
+	// stripped is the Schemas of the other changes' records if those are stripped, and otherwise nil.
+	stripped *connectors.Schemas
+}
+
+// takes reports whether c can be an entry of the template. strip says whether its record is to be stripped.
+func (t *template) takes(c *connectors.Change, strip bool) bool {
+	return (t.stripped != nil) == strip && alike(&t.change, c)
 }
 
 // Len returns the number of changes.
@@ -108,6 +122,35 @@ func (p *Pack) Templates() iter.Seq[*connectors.Change] {
 	}
 }
 
+// Times yields the Kafka times of the changes, each with a number of changes that have it. That is faster than asking every Ref.
+func (p *Pack) Times() iter.Seq2[int64, int] {
+	return func(yield func(int64, int) bool) {
+		for _, run := range p.timeRuns() {
+			if !yield(run.ms, run.changes) {
+				return
+			}
+		}
+	}
+}
+
+func (p *Pack) timeRuns() (runs []timeRun) {
+	if p != nil && p.times != nil {
+		return p.times
+	}
+	for ref := range p.Refs() {
+		runs = appendTime(runs, ref.TimestampMs())
+	}
+	return runs
+}
+
+func appendTime(runs []timeRun, ms int64) []timeRun {
+	if last := len(runs) - 1; last >= 0 && runs[last].ms == ms {
+		runs[last].changes++
+		return runs
+	}
+	return append(runs, timeRun{ms, 1})
+}
+
 // End is the offset after some changes of a partition.
 type End struct {
 	Topic     string
@@ -117,7 +160,12 @@ type End struct {
 
 // Ends returns the end of each run of changes from one partition.
 func (p *Pack) Ends() (ends []End) {
-	for i := range p.Len() {
+	first := 0
+	if p.Len() > 0 && p.hasOnePartition() {
+		first = p.Len() - 1
+	}
+
+	for i := first; i < p.Len(); i++ {
 		r := p.At(i).Template().Record
 		if i+1 < p.Len() {
 			if next := p.At(i + 1).Template().Record; next.Partition == r.Partition && next.Topic == r.Topic {
@@ -128,6 +176,13 @@ func (p *Pack) Ends() (ends []End) {
 	}
 
 	return ends
+}
+
+func (p *content) hasOnePartition() bool {
+	first := p.templates[0].change.Record
+	return !slices.ContainsFunc(p.templates, func(t *template) bool {
+		return t.change.Record.Partition != first.Partition || t.change.Record.Topic != first.Topic
+	})
 }
 
 // Part returns the changes with some indexes. It does not copy them.
@@ -181,8 +236,8 @@ func (s *Slot) become(t *template) {
 	*c = t.change
 	s.record = *c.Record
 	c.Record = &s.record
-	if t.strips {
-		s.record.Schemas = stripped
+	if t.stripped != nil {
+		s.record.Schemas = t.stripped
 	}
 	if len(s.record.Headers) > 0 {
 		s.headers = append(s.headers[:0], s.record.Headers...)

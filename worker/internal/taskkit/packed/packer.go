@@ -24,8 +24,9 @@ const (
 	// unpacked size. An element of an int[] takes 4 bytes in an entry, but 40 in a template and during its merge.
 	manyParts = 1024
 
-	slotBytes  = int64(unsafe.Sizeof(Slot{}))
-	valueBytes = int64(unsafe.Sizeof(connectors.Value{}))
+	slotBytes    = int64(unsafe.Sizeof(Slot{}))
+	timeRunBytes = int(unsafe.Sizeof(timeRun{}))
+	valueBytes   = int64(unsafe.Sizeof(connectors.Value{}))
 )
 
 // Packer copies changes into packs. The zero Packer is ready for use.
@@ -108,8 +109,10 @@ func (w *Packer) addRecord(changes []connectors.Change) {
 	for i := range changes {
 		c := &changes[i]
 		t, found := w.findTemplate(p, c, strip)
-		if i == 0 {
-			record = p.appendRecord(c, strip && found)
+		if strip && found {
+			record = p.appendRecord(c, p.templates[t].stripped)
+		} else if i == 0 {
+			record = p.appendRecord(c, nil)
 		}
 
 		parts := countParts(c.Key.Values) + countParts(c.After.Values) + countParts(c.Before.Values)
@@ -126,6 +129,7 @@ func (w *Packer) addRecord(changes []connectors.Change) {
 		}
 
 		p.index = append(p.index, entry{t, at})
+		p.times = appendTime(p.times, c.Record.TimestampMs)
 		w.bytes += mergeBytes
 		if w.Unpacked || isFolded(c) {
 			w.bytes += slotBytes + valueBytes*int64(countValues(c)+parts)
@@ -184,7 +188,9 @@ func isFolded(c *connectors.Change) bool {
 	return c.Kind == connectors.RowChange && (c.Key.IsZero() || c.Omitted == connectors.OmittedUnchanged)
 }
 
-func (p *Pack) size() int { return len(p.entries) + len(p.positions) + len(p.records) }
+func (p *Pack) size() int {
+	return len(p.entries) + len(p.positions) + len(p.records) + timeRunBytes*len(p.times)
+}
 
 // current returns the pack that takes the next record.
 func (w *Packer) current() *Pack {
@@ -201,6 +207,7 @@ func (w *Packer) current() *Pack {
 	// Most commits have few changes, so the first pack grows. Later ones resemble the last, unless that has large records.
 	if last != nil && last.size() < packBytes+packBytes/16 {
 		p.index = roomLike(last.index)
+		p.times = roomLike(last.times)
 		p.entries = roomLike(last.entries)
 		p.positions = roomLike(last.positions)
 		p.records = roomLike(last.records)
@@ -228,18 +235,23 @@ func (w *Packer) findTemplate(p *Pack, c *connectors.Change, strip bool) (uint32
 		return 0, false
 	}
 	for _, i := range w.shared[max(0, len(w.shared)-recentTemplates):] {
-		if t := p.templates[i]; t.change.Op == c.Op && t.strips == strip && alike(&t.change, c) {
+		if t := p.templates[i]; t.change.Op == c.Op && t.takes(c, strip) {
 			return i, true
 		}
 	}
 
 	i, ok := w.byKind[kindOf(c)]
-	return i, ok && p.templates[i].strips == strip && alike(&p.templates[i].change, c)
+	return i, ok && p.templates[i].takes(c, strip)
 }
 
 // addTemplate appends a change as a template, and returns its index.
 func (w *Packer) addTemplate(p *Pack, c *connectors.Change, strip bool, record storedRecord) uint32 {
-	t := &template{change: *c.Own(), in: p.content, at: uint32(len(p.entries)), strips: strip}
+	t := &template{change: *c.Own(), in: p.content, at: uint32(len(p.entries))}
+	if strip {
+		t.stripped = strippedLike(c)
+		w.bytes += int64(len(t.stripped.Key))
+	}
+
 	t.change.Raw.Source = strings.Clone(c.Raw.Source) // it shows that Debezium has written the event
 	r := t.change.Record
 	r.ValuePrefix = c.Record.ValuePrefix

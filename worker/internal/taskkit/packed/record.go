@@ -10,8 +10,15 @@ import (
 
 // A merge needs the key and value of a record only if it becomes a dead letter. Most of an envelope is texts that bronze has in columns,
 // so a pack keeps only its outline: the value with one byte in the place of each such text. An envelope is JSON, which has no such bytes.
+//
+// The outlines of one template usually differ only in the times at their end. So its *opening*, the text before the first digit, is a gap
+// too. With <…> for a gap, an update that is like its template shrinks in two steps:
+//
+//	{"before":null,"after":<after>,"source":<source>,"op":"u","ts_ms":1790000000005}
+//	<opening>1790000000005}
 const (
-	gapSchema = iota
+	gapOpening = iota
+	gapSchema
 	gapBefore
 	gapAfter
 	gapSource
@@ -25,11 +32,20 @@ func textsOf(raw *connectors.Raw) [gaps]string {
 	}
 }
 
-// stripped is the Schemas of stripped records.
-var stripped = new(connectors.Schemas)
+// strippedMark takes the place of the value's schema in a stripped record, and the opening takes that of the key's.
+const strippedMark = "\x00stripped"
+
+// strippedLike returns the Schemas for the stripped records whose template is c.
+func strippedLike(c *connectors.Change) *connectors.Schemas {
+	opening := appendOutline(nil, c)
+	if digit := bytes.IndexAny(opening, "0123456789"); digit >= 0 {
+		opening = opening[:digit]
+	}
+	return &connectors.Schemas{Key: string(opening), Value: strippedMark}
+}
 
 // Stripped reports whether a record of a pack has only the outline of its value. It then also lacks its key, unless it is a delete.
-func Stripped(r *connectors.Record) bool { return r.Schemas == stripped }
+func Stripped(r *connectors.Record) bool { return r.Schemas != nil && r.Schemas.Value == strippedMark }
 
 // Restore returns a stripped record as it was before, byte for byte. stored is its change, as it is read from bronze.
 func Restore(r *connectors.Record, stored *connectors.Change) *connectors.Record {
@@ -37,8 +53,10 @@ func Restore(r *connectors.Record, stored *connectors.Change) *connectors.Record
 	whole.Key = bytes.Clone(stored.Record.Key)
 	whole.Schemas = stored.Record.Schemas
 	whole.Value = nil
+
 	texts := textsOf(&stored.Raw)
-	for _, b := range r.Value {
+	outline := bytes.Replace(r.Value, []byte{gapOpening}, []byte(r.Schemas.Key), 1)
+	for _, b := range outline {
 		if b < gaps {
 			whole.Value = append(whole.Value, texts[b]...)
 		} else {
@@ -85,6 +103,15 @@ func appendOutline(b []byte, c *connectors.Change) []byte {
 	return append(b, rest...)
 }
 
+// cutOpening replaces the opening of the outline b[from:] with its gap, if it has that opening.
+func cutOpening(b []byte, from int, opening string) []byte {
+	if !strings.HasPrefix(text(b[from:]), opening) {
+		return b
+	}
+	b[from] = gapOpening
+	return append(b[:from+1], b[from+len(opening):]...)
+}
+
 // storedRecord locates the key and value of a record in content.records.
 type storedRecord struct {
 	span      span
@@ -92,8 +119,9 @@ type storedRecord struct {
 	flags     byte
 }
 
-// appendRecord stores the key and value of a change's record.
-func (p *content) appendRecord(c *connectors.Change, strip bool) (s storedRecord) {
+// appendRecord stores the key and value of a change's record. If stripped is nil, they stay whole. Otherwise it is that of the template.
+func (p *content) appendRecord(c *connectors.Change, stripped *connectors.Schemas) (s storedRecord) {
+	strip := stripped != nil
 	b, r := p.records, c.Record
 	if r.Key != nil && (!strip || c.Op == connectors.Delete) { // the key tells which tombstone belongs to a delete
 		s.flags |= hasKey
@@ -105,7 +133,7 @@ func (p *content) appendRecord(c *connectors.Change, strip bool) (s storedRecord
 		s.flags |= hasValue
 	}
 	if strip {
-		b = appendOutline(b, c)
+		b = cutOpening(appendOutline(b, c), len(b), stripped.Key)
 	} else {
 		b = append(b, r.Value...)
 	}
