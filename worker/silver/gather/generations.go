@@ -48,7 +48,7 @@ func (g *Gatherer) superseded(c *connectors.Change) bool {
 		}
 	}
 
-	if g.held.Since.Before(g.Table.Abandoned) {
+	if g.held.Since != g.Table.Abandoned && g.held.Since.Before(g.Table.Abandoned) {
 		if since := placeIn(c.Record, logpos.HeaderGeneration); g.held.Since.Before(since) && !g.Table.Abandoned.Before(since) {
 			return true
 		}
