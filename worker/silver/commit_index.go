@@ -1,6 +1,8 @@
 package silver
 
 import (
+	"slices"
+
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/worker/silver/decide"
 	"sluice.io/sluice/worker/silver/draft"
@@ -42,8 +44,13 @@ func (a *mergeAttempt) unindexOldRows() {
 		}
 	}
 
-	for i := range a.Dels {
-		a.Bury(&a.Dels[i])
+	for deletions := range slices.Chunk(a.Dels, decide.FetchAhead) {
+		for i := range deletions {
+			a.merger.Touched += keyIndex.Touch(deletions[i].Hash) // as in indexNewRows
+		}
+		for i := range deletions {
+			a.Bury(&deletions[i])
+		}
 	}
 }
 

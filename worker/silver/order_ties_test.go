@@ -12,6 +12,7 @@ import (
 	"sluice.io/sluice/connectors/cdc"
 	"sluice.io/sluice/connectors/cdc/generic"
 	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/silver"
 )
 
@@ -112,4 +113,23 @@ func TestOrderWithTies(t *testing.T) {
 			t.Fatalf("the table has %v, not %v", got, want)
 		}
 	})
+}
+
+// D7: a row names the first record of a change that was sent twice, wherever a batch ends. The updates share a position, as in MySQL.
+func TestARepeatAmongTiesKeepsItsFirstRecord(t *testing.T) {
+	t.Parallel()
+	for values, want := range map[string]string{"aa": "t-0-2", "aaa": "t-0-2", "ab": "t-0-3", "abb": "t-0-3", "aba": "t-0-4"} {
+		changes := []connectors.Change{rec(cOp, 1, 7, "v", connectors.Text("a"))}
+		for i, value := range values {
+			update := rec(connectors.Update, int64(2+i), 7, "v", connectors.Text(string(value)))
+			update.Position, update.PosQuality = benchPosition(100, 1), connectors.TieMayHappen
+			changes = append(changes, update)
+		}
+
+		for cut := range changes {
+			lake := mem.New("lake")
+			mergeEach(t, lake, sinkConfig(), []silver.Batch{{Feed: "f", Changes: changes[:cut]}, {Feed: "f", Version: 1, Changes: changes[cut:]}})
+			expect.Contains(t, canonicalRows(t, lake, "silver/t")[0], want, values, cut)
+		}
+	}
 }

@@ -35,8 +35,11 @@ func (m *Merger) advance(attempt *mergeAttempt) {
 // tombstoneFilter returns a function that reports whether a tombstone is still needed: it has not expired, and the index has it or
 // work adds it. It reads no runs, so if there are any in use it keeps all tombstones but those that memory shows to have a row again.
 func (m *Merger) tombstoneFilter(work *decide.Work) func(*state.Tomb) bool {
-	added, revived := map[fold.Seq]bool{}, map[fold.Hash]bool{}
+	var added map[fold.Seq]bool
+	revived := map[fold.Hash]bool{}
+
 	if work != nil {
+		added = make(map[fold.Seq]bool, len(work.NewTombs))
 		for i := range work.NewTombs {
 			added[work.NewTombs[i].Seq] = true
 		}
@@ -68,8 +71,9 @@ func (m *Merger) tombstoneFilter(work *decide.Work) func(*state.Tomb) bool {
 		}
 
 		found := false
+		var buf [96]byte
 		m.Index.Each(t.Hash, func(e index.Entry) bool {
-			found = found || (e.File == index.Dead && m.Index.Grave(e).Stamp.Seq() == t.Seq)
+			found = found || (e.File == index.Dead && string(m.Index.Grave(e).Stamp.Append(buf[:0])) == string(t.Seq))
 			return !found
 		})
 		return found

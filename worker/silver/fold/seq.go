@@ -88,7 +88,10 @@ func (s Stamp) EndsBelow(row Stamp) bool {
 }
 
 // Seq returns the bytes of the stamp.
-func (s Stamp) Seq() Seq { return Seq(s.Append(make([]byte, 0, seqEpoch+seqTail+len(s.Pos)))) }
+func (s Stamp) Seq() Seq {
+	var buf [96]byte
+	return Seq(s.Append(buf[:0]))
+}
 
 // Parse decodes a sequence. Exact is not stored and is left false. Rows from other writers have an empty sequence,
 // which is older than every change.

@@ -350,7 +350,13 @@ func sortedParts[V any](m map[fold.PartKey]V) []fold.PartKey {
 
 // EncodeTombs returns the bytes of a segment.
 func EncodeTombs(tombs []Tomb) []byte {
-	e := begin(magicSegment, 32+72*len(tombs))
+	const frameBytes, fixedBytes = 32, 24 // A tombstone has a hash, a time, and the lengths of its sequences.
+	size := frameBytes
+	for i := range tombs {
+		size += fixedBytes + len(tombs[i].Seq) + len(tombs[i].Add)
+	}
+
+	e := begin(magicSegment, size)
 	for i := range tombs {
 		e.tomb(&tombs[i])
 	}
