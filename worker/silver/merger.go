@@ -55,6 +55,8 @@ type Merger struct {
 	signalTopics []string
 	// inBacklog reports whether a Merge is running that many more are likely to follow at once.
 	inBacklog bool
+	// followsBacklog reports whether that was so for the last Merge.
+	followsBacklog bool
 	// edited reports whether another writer has changed rows, and the state has yet to record that.
 	edited bool
 	// losses takes the place of Loss in a table without bronze. The oldest comes first.

@@ -72,7 +72,7 @@ func (k *Index) settle(ctx context.Context, changed bool) error {
 // coverIfDue starts a run for the uncovered sources if they are many, and waits for it if they are too many.
 func (k *Index) coverIfDue(ctx context.Context) error {
 	for k.mayStart() {
-		sources := k.uncovered()
+		sources := k.worthCovering(k.uncovered())
 		n := entriesOf(sources)
 		if n > 0 && k.over() && k.evictable() {
 			if err := k.evict(ctx); err != nil {
@@ -104,6 +104,29 @@ func (k *Index) coverIfDue(ctx context.Context) error {
 	}
 
 	return nil
+}
+
+// worthCovering returns the sources without those files that have lost so many rows that compaction will soon replace them. The next owner
+// may have to read these files, so their entries are limited too. If memory is short, every file needs its run.
+func (k *Index) worthCovering(sources []source) []source {
+	if k.opt.DeadShare == 0 || k.over() {
+		return sources
+	}
+
+	room := k.mostUncovered()
+	return slices.DeleteFunc(sources, func(s source) bool {
+		ordinal, isFile := k.Rows.Ordinal(s.Name)
+		if !isFile || s.Count > room {
+			return false
+		}
+
+		deleted := s.Count - k.Rows.File(ordinal).Live()
+		if float64(deleted) < k.opt.DeadShare*float64(s.Count) {
+			return false
+		}
+		room -= s.Count
+		return true
+	})
 }
 
 // arrangeMemory loads everything into memory if it fits, and otherwise leaves there only what is uncovered.
