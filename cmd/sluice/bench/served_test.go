@@ -199,8 +199,11 @@ var digestSeed = maphash.MakeSeed()
 
 // varyingColumns returns the columns that differ between two runs of one build.
 func (w workload) varyingColumns() []string {
-	if !w.hasBronze() { // The positions of appended events number the partitions in the order of their arrival.
+	switch {
+	case !w.hasBronze(): // The positions of appended events number the partitions in the order of their arrival.
 		return []string{"_cdc_sequence"}
+	case w.name == "mysql": // In release 0.7, a row can name either record of an event that was sent twice.
+		return []string{"processed_at", "_event_id", "_cdc_sequence"}
 	}
 	return []string{"processed_at"}
 }
