@@ -69,3 +69,6 @@ type Continued struct {
 
 // RevealWarning begins the warning of a validation that a sink would show values which its existing tables hide.
 const RevealWarning = "hidden values become readable: "
+
+// UnknownColumnWarning begins the warning of a validation that a property refers to a column which no existing table has.
+const UnknownColumnWarning = "unknown column: "

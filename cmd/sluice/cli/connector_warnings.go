@@ -41,8 +41,8 @@ func joinIgnored(warnings []string) (lines []string) {
 	return lines
 }
 
-// earlyWarnings returns what a node says about the rows that a change of a connector would let expire or cannot sort, and the hidden
-// columns that it would show. It must be called before the change. Errors are left to the change itself.
+// earlyWarnings returns what a node says about the rows that a change of a connector would let expire or cannot sort, and the columns
+// that it would reveal or cannot find. It must be called before the change. Errors are left to the change itself.
 func earlyWarnings(ctx context.Context, r *restClient, name string, update map[string]string, isPatch bool) (warnings []string) {
 	next := map[string]string{}
 	if isPatch {
@@ -67,7 +67,9 @@ func earlyWarnings(ctx context.Context, r *restClient, name string, update map[s
 		return nil
 	}
 
-	warnings = filter(report.Warnings, func(warning string) bool { return strings.HasPrefix(warning, restapi.RevealWarning) })
+	warnings = filter(report.Warnings, func(warning string) bool {
+		return strings.HasPrefix(warning, restapi.RevealWarning) || strings.HasPrefix(warning, restapi.UnknownColumnWarning)
+	})
 	for _, note := range report.notes() {
 		if key, text, _ := strings.Cut(note, ": "); key == config.RetentionKey || key == sortorder.Key {
 			warnings = append(warnings, text)

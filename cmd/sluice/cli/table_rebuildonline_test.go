@@ -34,8 +34,8 @@ func TestOnlyAConflictThatExistsMakesRecordsWait(t *testing.T) {
 	s := newVisits(t, "bronze.enabled=false silver.columns.mask=ok silver.columns.mask.salt=pepper")
 	s.awaitRows("silver/visits", 12)
 
-	s.run(0, "table rebuild silver/visits --dry-run silver.partition.by=kind", "!wait", "!no column")
-	s.run(0, "table rebuild silver/visits --dry-run silver.partition.by=day(ts) silver.columns.types=zap:int,n:int", "no column ts or zap,")
+	s.run(0, "table rebuild silver/visits --dry-run silver.partition.by=kind", "!wait", "!not a column")
+	s.run(0, "table rebuild silver/visits --dry-run silver.partition.by=day(ts) silver.columns.types=zap:int,n:int", `"zap".*"ts"`, `!"n"`)
 	s.run(0, "connector put visits --patch silver.partition.by=kind")
 	s.run(0, "table rebuild silver/visits --dry-run", "wait in Kafka .* conflicts with silver.partition.by")
 }

@@ -124,6 +124,7 @@ func (s *connector) checkTables(ctx context.Context, n class.Node) []config.Prob
 	found, turn := make([][]contradiction, len(jobs)), make(chan struct{}, checksAtOnce)
 	refusals := make([][]config.Problem, len(jobs))
 	revealed := make([][]string, len(jobs))
+	names := make([]nameCheck, len(jobs))
 	remarks := make([][]config.Problem, len(jobs))
 
 	g, _ := guard.WithContext(ctx)
@@ -138,8 +139,10 @@ func (s *connector) checkTables(ctx context.Context, n class.Node) []config.Prob
 			for k := range found[i] {
 				found[i][k].obstacle = s.obstacle(ctx, n, old, found[i][k], byPath[j.path])
 			}
+
 			remarks[i] = append(s.retentionNotes(ctx, lake, old, j.topics), sortNotes...)
 			revealed[i] = s.revealedColumns(ctx, lake, old, j.topics[0])
+			names[i] = s.checkNewNames(ctx, lake, old, j.topics)
 			return nil
 		})
 	}
@@ -151,7 +154,7 @@ func (s *connector) checkTables(ctx context.Context, n class.Node) []config.Prob
 		return problems[:min(len(problems), maxTables)]
 	}
 
-	notes := append(revealWarning(slices.Concat(revealed...)), slices.Concat(remarks...)...)
+	notes := slices.Concat(revealWarning(slices.Concat(revealed...)), slices.Concat(remarks...), unknownColumnWarnings(names))
 	return append(s.problems(lake.URL(), old, slices.Concat(found...)), notes[:min(len(notes), maxTables)]...)
 }
 

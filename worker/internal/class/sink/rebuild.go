@@ -78,6 +78,7 @@ func (p *rebuildPlan) check(ctx context.Context, n class.Node, r rebuild.Request
 	limited, cancel := context.WithTimeout(ctx, checkBronzeTimeout)
 	defer cancel()
 
+	p.warnOfUnknownColumns(limited)
 	err := p.checkBronze(limited, n)
 	if IsRefusal(err) {
 		return class.Invalidf("%s: %w", p.path, err)

@@ -39,9 +39,6 @@ func (p *rebuildPlan) checkLosses(ctx context.Context, restore Restore, source *
 		p.warnf("This starts from the result of the last rebuild, which --undo can then no longer take back.")
 	}
 
-	if unknown := source.UnknownColumns(); p.usesOwnRows && len(unknown) > 0 {
-		p.warnf("The table has no column %s, which its partitions or types name. Check the spelling.", strings.Join(unknown, " or "))
-	}
 	if source.HasNewKey() {
 		p.warnf("The rebuild leaves out each row that repeats the key (%s) of an earlier one.", strings.Join(source.Config.SilverKeys, ", "))
 	}

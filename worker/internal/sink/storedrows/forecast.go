@@ -112,25 +112,6 @@ func (s *Source) UnknownFilterColumn() string {
 	return ""
 }
 
-// UnknownColumns returns the columns that the partitions and the types name, but that the table lacks and no property can have added.
-func (s *Source) UnknownColumns() []string {
-	now := s.Config.Recipe()
-	names := smt.PartitionSources(now.Partitions)
-	for _, entry := range s.Config.ColumnTypes() {
-		if !slices.ContainsFunc(s.recipesOfRows(), func(r smt.Recipe) bool { return hasTypeEntry(r, entry) }) {
-			names = append(names, entry.Column)
-		}
-	}
-
-	columns := evolve.New(s.Table.Schema(), evolve.Policy{})
-	adding := fmt.Sprintln(now.Computed, now.Renames, now.Metadata, now.Excluded)
-	slices.Sort(names)
-	return slices.DeleteFunc(slices.Compact(names), func(name string) bool {
-		isPlain := !strings.ContainsAny(name, "./(*") && !strings.HasPrefix(name, "_")
-		return !isPlain || columns.Meant(name) >= 0 || strings.Contains(adding, name)
-	})
-}
-
 // RowsAtRisk returns the number of rows in some missing files, except for the files of which bronze certainly has all records.
 func (s *Source) RowsAtRisk(ctx context.Context, missing []*delta.Add) (int64, error) {
 	atRisk := slices.DeleteFunc(slices.Clone(missing), func(f *delta.Add) bool { return s.isAllInBronze(ctx, f) })

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -17,6 +16,7 @@ import (
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/sortorder"
 	"sluice.io/sluice/internal/spelling"
+	"sluice.io/sluice/worker/internal/class/sink"
 	"sluice.io/sluice/worker/internal/privacy/hiding"
 	"sluice.io/sluice/worker/internal/sink/layout"
 	"sluice.io/sluice/worker/silver"
@@ -134,40 +134,8 @@ func (n *columnNames) seeHeld(hold hiding.Hold) {
 	}
 }
 
-// columnSettings returns the columns that the keys of silver name.
-func columnSettings(c *config.Sink) map[string][]string {
-	settings := map[string][]string{
-		"silver.keys":                 c.SilverKeys,
-		"silver.sequence.by":          c.SilverSequenceBy,
-		"silver.columns.keep.on.null": c.SilverColumnsKeepOnNull,
-		config.HistoryColumnsKey:      c.HistoryColumns(),
-		config.RetentionColumnKey:     {c.SilverRetentionColumn},
-		"silver.partition.by":         optionalPartitionColumns(c),
-		sortorder.Key:                 sortColumns(c),
-	}
-
-	if split := strings.TrimSpace(c.Raw[config.AppendSplitKey]); config.SplitMember(split) != nil {
-		settings[config.AppendSplitKey] = []string{split}
-	}
-
-	maps.Copy(settings, hiding.ByProperty(c))
-	return settings
-}
-
-// optionalPartitionColumns returns the columns that silver.partition.by needs if the table is created even without them.
-func optionalPartitionColumns(c *config.Sink) (columns []string) {
-	if !c.Appends() {
-		return nil
-	}
-	for _, entry := range c.PartitionEntries() {
-		column, _ := smt.PartitionSource(entry)
-		columns = append(columns, column)
-	}
-	return columns
-}
-
 func listsColumn(c *config.Sink, setting, column string) bool {
-	return slices.Contains(columnSettings(c)[setting], column)
+	return slices.Contains(sink.ColumnSettings(c)[setting], column)
 }
 
 // originOf returns the configuration in which a name of c is checked. An override that extends the connector's list repeats names that
@@ -181,7 +149,7 @@ func originOf(c *config.Sink, setting, column string) *config.Sink {
 
 // add looks for the names in the settings of some topics.
 func (n *columnNames) add(c *config.Sink, topics ...string) {
-	for setting, columns := range columnSettings(c) {
+	for setting, columns := range sink.ColumnSettings(c) {
 		if c.Raw[setting] == "" || c.EventKeys != nil || len(c.Views) > 0 { // an event store sets them itself
 			continue
 		}
@@ -420,9 +388,6 @@ func (n *columnNames) raise(ctx context.Context, x *columnName) error {
 	return nil
 }
 
-// lettersPerEdit is how many letters a name needs for each edit that a guess may make. Short names all resemble each other.
-const lettersPerEdit = 4
-
 // hides reports whether the setting masks or removes the column.
 func (name *columnName) hides() bool {
 	option := name.Setting[strings.LastIndexByte(name.Setting, '.')+1:]
@@ -439,7 +404,7 @@ func (name *columnName) guess(tables []missedIn) []string {
 
 	among = slices.Compact(slices.Sorted(slices.Values(among)))
 	meant := slices.DeleteFunc(slices.Clone(among), func(c string) bool { return !strings.EqualFold(c, name.Column) })
-	if nearest := spelling.Nearest(name.Column, among, min(2, len(name.Column)/lettersPerEdit)); len(meant) == 0 && nearest != "" {
+	if nearest := sink.SimilarColumn(name.Column, among); len(meant) == 0 && nearest != "" {
 		meant = []string{nearest}
 	}
 	return slices.DeleteFunc(meant, func(c string) bool { return name.hides() && spelling.Index(keys, c) >= 0 })
