@@ -1,7 +1,6 @@
 package silver
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -136,7 +135,7 @@ func Explain(ctx context.Context, o Options, past Past, q Question) (*Story, err
 	}
 
 	s := &Story{Table: m.options.Path, Version: m.Snap.Version, Key: jsonRow(m.Keys, key), Events: []StoryEvent{}, At: q.At}
-	t := &explainer{m: m, c: c, h: h, silverOnly: q.SilverOnly, merged: past.Merged(ctx, m.progress.Bronze())}
+	t := &explainer{m: m, c: c, h: h, past: past, silverOnly: q.SilverOnly, merged: past.Merged(ctx, m.progress.Bronze())}
 	there, event, err := m.stored(ctx, key)
 	if err != nil {
 		return nil, err
@@ -163,7 +162,7 @@ func Explain(ctx context.Context, o Options, past Past, q Question) (*Story, err
 	}
 	if there == nil && len(s.Events) == 0 {
 		return nil, badQuestion("%s has no row with the key %s, and bronze has no event for it: nothing with this key ever arrived, or it "+
-			"was erased. Is the key written as the table shows it (`sluice table cat`)?", m.options.Path, s.Key)
+			"was erased. Is the key written as the table shows it (`sluice table cat`)?%s", m.options.Path, s.Key, t.lettersHint())
 	}
 
 	s.InTable = m.jsonOf(there)
@@ -214,6 +213,7 @@ type explainer struct {
 	m      *Merger
 	c      *chronicle
 	h      fold.Hash
+	past   Past
 	merged func(*connectors.Record) bool
 
 	silverOnly bool
@@ -322,7 +322,7 @@ func (t *explainer) events() []StoryEvent {
 		rest(&t.c.left[i], DidLeave, "")
 	}
 	for _, l := range t.c.letters {
-		if t.mayBeOfKey(l.Record) {
+		if t.isOfKey(l.Record) {
 			rest(&connectors.Change{Record: l.Record}, DidRefuse, l.Reason)
 		}
 	}
@@ -342,22 +342,6 @@ func (t *explainer) events() []StoryEvent {
 	}
 
 	return out
-}
-
-// mayBeOfKey reports whether a dead letter may concern the key: it has the record key of one of the key's events, or
-// any record key if there are no events.
-func (t *explainer) mayBeOfKey(r *connectors.Record) bool {
-	none := true
-	for _, e := range t.c.events {
-		if e.Key == t.h {
-			none = false
-			if bytes.Equal(t.c.changes[e.Ref].Record.Key, r.Key) {
-				return true
-			}
-		}
-	}
-
-	return none && len(r.Key) > 0
 }
 
 var operations = map[string]string{"c": "insert", "u": "update", "d": "delete", "r": "snapshot", "t": "truncate", "tombstone": "delete"}

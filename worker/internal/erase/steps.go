@@ -190,7 +190,7 @@ func (j *job) describeSources(sc *scope, f *found) {
 	case j.receipt.byKey():
 		j.cannotReach("%d dead letters of these topics whose key cannot be read, and which may contain the rows", f.Unknown)
 	default:
-		j.cannotReach("%d records in bronze that cannot be decoded, and which may contain the %s", f.Unknown, j.receipt.subject())
+		j.cannotReach("%d records that cannot be decoded, and which may contain the %s", f.Unknown, j.receipt.subject())
 	}
 }
 

@@ -24,7 +24,7 @@ import (
 
 // RequestWhere stores the order to erase the events of a silver table in which a column has one of some values. It is like Request.
 func (e *Eraser) RequestWhere(ctx context.Context, s *delta.Snapshot, column string, values []string, by string) (*Receipt, error) {
-	if evolve.Reserved(column) {
+	if evolve.Reserved(column) && column != evolve.ColEventID {
 		return nil, class.Invalidf("%s is maintained by Sluice and is not part of the events: select them by a column of the source", column)
 	}
 	writer, _, err := silver.Feeds(s)
@@ -73,6 +73,8 @@ type whereSearch struct {
 	ownHasRows bool
 	// rowsBefore has the number of rows that each silver table had when the search began.
 	rowsBefore map[*delta.Table]int64
+	// suspects has the IDs of the damaged records that may have selected events (damaged.go).
+	suspects []string
 }
 
 // searchWhere finds the events of an order by value, and keeps more of them from entering bronze.
@@ -89,6 +91,10 @@ func (j *job) searchWhere(ctx context.Context, sc *scope) (*found, error) {
 	}
 	for mask, hash := range j.order.Masks {
 		x.learn(mask, hash)
+	}
+
+	if j.receipt.Where == evolve.ColEventID {
+		return x.searchIDs(ctx)
 	}
 
 	x.rowsBefore = map[*delta.Table]int64{}
@@ -121,6 +127,10 @@ func (j *job) searchWhere(ctx context.Context, sc *scope) (*found, error) {
 
 	x.noteNotFound()
 	x.missDirect()
+	if len(x.suspects) > 0 {
+		x.miss("%s", x.describeSuspects())
+	}
+
 	for _, name := range doubtful {
 		x.miss("the events in which the column may have had the name %s: if so, repeat the erasure with that name", name)
 	}
@@ -169,6 +179,7 @@ func (ws *whereSearch) inBronze(ctx context.Context) (doubtful []string, err err
 
 		ws.selection.Column, values = ws.column, len(ws.given)
 		ws.trial = trial{}
+		ws.suspects = nil
 		ws.rebuild = map[string]bool{}
 		ws.found.Records, ws.found.Shared = bronze.Records{}, bronze.Records{}
 		clear(ws.searched)
@@ -230,6 +241,8 @@ func (ws *whereSearch) take(r *connectors.Record, wasDecoded bool) error {
 		ws.found.Records.Add(r.Topic, r.Partition, r.Offset)
 	case rest != r:
 		ws.found.Shared.Add(r.Topic, r.Partition, r.Offset)
+	case len(changes) == 0:
+		ws.noteSuspect(r)
 	}
 
 	return nil
@@ -373,6 +386,9 @@ func (ws *whereSearch) checkPossible(ctx context.Context) error {
 	if isDirect(ws.own) && slices.ContainsFunc(hiding.ListsOf(ws.cfg).Masked, ws.column.Covers) {
 		advice = "Write the value as the events have it, and not its mask"
 	}
+	if len(ws.suspects) > 0 {
+		advice = "There are " + ws.describeSuspects()
+	}
 	return refusal{fmt.Errorf("neither %s nor its events have any of the values in %s, so nothing was erased and the history is kept. %s",
 		ws.own.Path(), ws.receipt.Where, cmp.Or(ws.spellingAdvice(), advice))}
 }
@@ -472,5 +488,6 @@ func (j *job) letterWithoutEvents(s *scrub.Scrubber) bronze.RecordEdit {
 
 // selectedIn reports whether a row of a silver table is erased, given the hashes of its values in the column.
 func (j *job) selectedIn(o admin.Origin, hashes []string) bool {
-	return j.order.Found.hasEvent(o.Event) || (j.order.Found.Selection.Selects(hashes, 0) && !j.isNewer(o))
+	hasValue := j.receipt.Where != evolve.ColEventID && j.order.Found.Selection.Selects(hashes, 0)
+	return j.order.Found.hasEvent(o.Event) || (hasValue && !j.isNewer(o))
 }

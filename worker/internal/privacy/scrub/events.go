@@ -123,7 +123,7 @@ func TimeOf(c *connectors.Change) int64 {
 
 // SelectsChange reports whether a change is selected by one of its rows.
 func (s *Selection) SelectsChange(c connectors.Change) bool {
-	return s.appliesTo(c) && s.Selects(append(s.HashesIn(c.After), s.HashesIn(c.Before)...), TimeOf(&c))
+	return !s.isByID() && s.appliesTo(c) && s.Selects(append(s.HashesIn(c.After), s.HashesIn(c.Before)...), TimeOf(&c))
 }
 
 // scalarMember matches a member and its value, even in a text that is not JSON as a whole.
@@ -196,6 +196,10 @@ func (s *Scrubber) WithoutEvents(rec *connectors.Record, selection *Selection) (
 
 // undecodableWithoutEvents is WithoutEvents for a dead letter. original is rec with its schemas. Its events are recognized by their text.
 func (s *Scrubber) undecodableWithoutEvents(rec, original *connectors.Record, selection *Selection) *connectors.Record {
+	if selection.isByID() {
+		return selection.withoutRecord(rec)
+	}
+
 	selects := func(text string) bool { return selection.Selects(selection.HashesInText(text), rec.TimestampMs) }
 	remain := false
 	drop := func(event string) bool {

@@ -31,6 +31,8 @@ type past struct {
 	// decoder returns a new decoder, since that of the task is in use by its merges.
 	decoder func(*config.Sink) (connectors.Decoder, error)
 	feeds   []string // paths of the bronze tables
+	// keys is the decoder of KeyOf. Only Why sets it.
+	keys connectors.Decoder
 }
 
 // Changes implements silver.Past.
@@ -45,8 +47,8 @@ func (p *past) Changes(ctx context.Context, want func(connectors.Row) bool) iter
 
 		if len(p.cfg.SilverKeys) == 0 { // otherwise columns of the row are the key
 			o.Key = func(r *connectors.Record) bool {
-				out, err := dec.Decode(nil, r)
-				return err != nil || len(out) != 1 || out[0].Kind != connectors.Tombstone || out[0].Key.IsZero() || want(out[0].Key)
+				key := decodeKey(dec, r)
+				return key.IsZero() || want(key)
 			}
 		}
 
@@ -71,6 +73,20 @@ func (p *past) Changes(ctx context.Context, want func(connectors.Row) bool) iter
 			}
 		}
 	}
+}
+
+// KeyOf lets silver.Explain read the key of a dead letter.
+func (p *past) KeyOf(r *connectors.Record) connectors.Row {
+	return decodeKey(p.keys, &connectors.Record{Topic: r.Topic, Key: r.Key, Schemas: r.Schemas, TimestampMs: -1})
+}
+
+// decodeKey returns the key of a record without a value, or the zero Row.
+func decodeKey(dec connectors.Decoder, r *connectors.Record) connectors.Row {
+	changes, err := dec.Decode(nil, r)
+	if err == nil && len(changes) == 1 && changes[0].Kind == connectors.Tombstone {
+		return changes[0].Key
+	}
+	return connectors.Row{}
 }
 
 // elsewhere reports whether a change belongs to another table that shares the bronze table.
@@ -146,6 +162,11 @@ func Why(ctx context.Context, o sinktask.WhyOptions, q silver.Question) (*silver
 	p := &past{lake: o.Lake, cfg: o.Config, asked: o.Table, feeds: slices.Sorted(maps.Keys(feeds)), decoder: decoderOf(o.Formats)}
 	if !o.Anywhere {
 		p.table = o.Table
+	}
+
+	p.keys, err = p.decoder(p.cfg)
+	if err != nil {
+		return nil, err
 	}
 	return silver.Explain(ctx, silver.Options{Bucket: o.Lake, Path: o.Table, Connector: o.Config.Name, Config: o.Config}, p, q)
 }
