@@ -141,6 +141,9 @@ func eventGapNotice(n notice.Notice, cfg *config.Sink, gaps []bronze.Gap) notice
 		n.Repair = advice.RefetchTopics(cfg.Name, []string{topic}, isContinued) + "\n" + n.Repair
 		n.Text = fmt.Sprintf("%s is missing events of the topic %s %s, because they were skipped or Kafka has deleted them. %s If this notice "+
 			"stays, Kafka no longer has them. %s", table, topic, describeGaps(gaps), advice.Fetches, onlyTheProducer)
+		if !layout.Of(cfg, topic).HasRawRecords() {
+			n.Text += " If a rebuild is being undone, wait for that first: an undo raises this notice too, and fetches the events itself."
+		}
 	}
 
 	return n

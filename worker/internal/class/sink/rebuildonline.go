@@ -140,6 +140,10 @@ func (p *rebuildPlan) conflictingSiblings(ctx context.Context) (siblings []strin
 				continue
 			}
 
+			if undo := rebuildlog.Of(t.Cached()).Undo(); undo != nil && !undo.HasRestored() { // It is about to get its old rows back.
+				continue
+			}
+
 			cfg := cmp.Or(next.Former(t.Cached(), []string{topic}), p.cfg)
 			if silver.Fits(t.Cached(), path, RestoreFrom(t.Cached(), cfg, []string{topic}, nil).Config) != nil {
 				siblings = append(siblings, path)

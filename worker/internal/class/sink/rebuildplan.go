@@ -3,7 +3,6 @@ package sink
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -42,6 +41,8 @@ type rebuildPlan struct {
 	// order is what storeOrder has stored, and earlierDeferred what it has found.
 	order           rebuildlog.Order
 	earlierDeferred rebuildlog.Changes
+	// rebuiltSiblings is only set for an undo.
+	rebuiltSiblings []rebuiltSibling
 }
 
 // presentConfig returns the table's own configuration without the patch.
@@ -262,37 +263,4 @@ func topicSettings(own *config.Sink, topics []string, key, value string) (words 
 		words = append(words, config.OverrideKey(topic, key)+"="+value)
 	}
 	return words
-}
-
-// maxSiblings limits the tables that a warning names.
-const maxSiblings = 10
-
-// siblingsWarning returns a warning if the patch of a plan changes the settings of topics that also feed other tables, or else "".
-func (s *connector) siblingsWarning(ctx context.Context, p *rebuildPlan) string {
-	changed := map[string]bool{} // topics
-	after := rebuild.Patched(s.agreed.Config, p.patch)
-	for name := range p.patch {
-		if topic, _, ok := config.SplitOverride(name); ok && after[name] != s.agreed.Config[name] {
-			changed[topic] = true
-		}
-	}
-
-	var siblings []string
-	for topic := range changed {
-		if layout.Of(s.Sink, topic).HasManyTables() {
-			siblings = append(siblings, s.tablesOf(ctx, p.table.Table().Bucket(), topic)...)
-		}
-	}
-
-	slices.Sort(siblings)
-	siblings = slices.DeleteFunc(slices.Compact(siblings), func(path string) bool { return path == p.path })
-	if len(siblings) == 0 {
-		return ""
-	}
-	if len(siblings) > maxSiblings {
-		siblings = append(siblings[:maxSiblings], fmt.Sprintf("and %d more", len(siblings)-maxSiblings))
-	}
-
-	return fmt.Sprintf("The properties are set for the whole topic, so they also apply to %s. Until you rebuild those tables too, the "+
-		"properties affect only their new changes, and a table that contradicts them stops.", strings.Join(siblings, ", "))
 }

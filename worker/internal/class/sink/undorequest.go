@@ -65,13 +65,18 @@ func (s *connector) planUndo(ctx context.Context, n class.Node, table *delta.Sna
 	}
 
 	present, interrupted := ConfigDigest(p.presentConfig()), rebuildlog.Of(table).Undo()
-	if present != origin.Config && (interrupted == nil || present != interrupted.Config) {
-		return nil, nil, refusef("the table's properties have changed since. Set them back first")
+	if !origin.Accepts(present) && (interrupted == nil || present != interrupted.Config) {
+		return nil, nil, refusef("the table's properties have changed since. Set them back first, or undo the later rebuild that has " +
+			"changed them")
 	}
 
 	p.patch = origin.Revert
 	p.cfg, err = s.patched(ctx, p.patch, r)
 	if err != nil {
+		return nil, nil, err
+	}
+
+	if err := p.findRebuiltSiblings(ctx); err != nil {
 		return nil, nil, err
 	}
 
@@ -112,12 +117,16 @@ func (p *rebuildPlan) describeUndo(ctx context.Context, old *delta.Snapshot) (re
 	}
 
 	misfit := silver.Fits(old, p.path, reverted)
-	if misfit != nil {
+	if setter := p.propertySetter(); setter != "" {
+		p.warnf("The topic keeps its properties until you also undo the rebuild of %s, which has set them. Do that first if you can, since "+
+			"they apply to the newer records until then.", setter)
+	} else if misfit != nil {
 		p.warnf("The old table %s, and %s was changed before the rebuild. The table gets the newer records when you have set that back with "+
 			"`%s`.", misfit.Fact, misfit.Key, notice.Command("sluice", "connector", "put", s.Name, "--patch"))
 	}
 
 	awaitsSiblings := !layout.AllHaveRawRecords(p.cfg, p.topics) && p.warnOfSiblings(ctx)
+	p.warnOfRevertedSiblings(ctx)
 
 	rows, _ := old.NumRecords()
 	message := fmt.Sprintf("The table gets back the %d rows of version %d, and then the newer records.", rows, old.Version)
@@ -127,7 +136,7 @@ func (p *rebuildPlan) describeUndo(ctx context.Context, old *delta.Snapshot) (re
 
 	return rebuild.Answer{
 		Message: message,
-		Warning: strings.TrimSpace(strings.Join(append(p.warnings, s.siblingsWarning(ctx, p)), " ")),
+		Warning: strings.Join(p.warnings, " "),
 		Topics:  p.topics,
 		Config:  rebuild.Patched(s.agreed.Config, p.patch),
 		Waits:   misfit != nil || awaitsSiblings || s.agreed.Target != ownership.TargetRunning,
@@ -139,6 +148,10 @@ func (p *rebuildPlan) requestUndo(ctx context.Context, n class.Node, to rebuild.
 	s := p.connector
 	if err := n.Require(ctx, class.RebuildOrderVersion); err != nil {
 		return fmt.Errorf("a rebuild can be undone once all nodes are upgraded: %w", err)
+	}
+
+	if err := p.keepSiblingsUndoable(ctx); err != nil {
+		return err
 	}
 
 	request := &rebuildlog.Undo{Config: ConfigDigest(p.nextConfig()), RequestedMs: time.Now().UnixMilli()}

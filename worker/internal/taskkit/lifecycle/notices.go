@@ -71,7 +71,7 @@ func (s State) Report(board notice.Board, t Table, p Policy) {
 	case Live, Filling:
 		if s.Undoing {
 			board.Raise(t.standing(rebuild.KindRunning, "The last rebuild of "+t.Path+" is being undone. The table has its old rows again, and "+
-				"the newer records are being fetched. No action is needed.", ""))
+				"the newer records are being fetched. That waits while any table of the topic has the notice rebuild-needed.", ""))
 		}
 	case Rebuilding:
 		repair := ""

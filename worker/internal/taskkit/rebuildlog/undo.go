@@ -29,10 +29,15 @@ type Origin struct {
 	// Revert takes back the properties that the rebuild has set, and Config is a digest of the table's configuration with them.
 	Revert rebuild.Patch `json:"revert,omitempty"`
 	Config string        `json:"config"`
+	// RevertedConfig is that digest after the undo of another table's rebuild has reverted properties of their topic. It may be empty.
+	RevertedConfig string `json:"reverted_config,omitempty"`
 
 	RequestedMs int64 `json:"requested_ms"`
 	RebuiltMs   int64 `json:"rebuilt_ms,omitempty"`
 }
+
+// Accepts reports whether a table's configuration with a digest has not been changed since the rebuild, except by an undo.
+func (o *Origin) Accepts(digest string) bool { return digest == o.Config || digest == o.RevertedConfig }
 
 // KeptUntil returns the time before which the limits of a table do not delete the Origin.
 func (o *Origin) KeptUntil(limit delta.VersionLimit) time.Time {
