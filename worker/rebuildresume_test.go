@@ -1,0 +1,77 @@
+package worker
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"testing"
+
+	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/rebuild"
+	"sluice.io/sluice/internal/testkit/expect"
+	"sluice.io/sluice/worker/internal/sink/storedrows"
+	"sluice.io/sluice/worker/internal/taskkit/lifecycle"
+	"sluice.io/sluice/worker/internal/taskkit/rebuildlog"
+	"sluice.io/sluice/worker/silver"
+	"sluice.io/sluice/worker/silver/admin"
+	silverprogress "sluice.io/sluice/worker/silver/progress"
+)
+
+func TestNextOwnerResumesInTheMiddleOfACatchUpRound(t *testing.T) {
+	t.Parallel()
+	l := layouts(t)["one table"]
+	l.settings = []string{"silver.columns.types", "zip:string"}
+	c := startOnlineRebuild(t, l, "silver.partition.by", "kind")
+	dir := must(lifecycle.Read(t.Context(), c.lake, c.path)).Dir
+
+	// These rows are too many for the last round, and too large for one commit.
+	padding := `,"padding":"` + strings.Repeat("x", 300) + `"`
+	c.add(5500, func(id int, partition int32) string { return withZip(id, partition) + padding })
+	c.gate.permits <- struct{}{}
+	c.gate.permits <- struct{}{}
+	c.awaitArrivals(3)
+	c.add(2, withZip)
+	c.stop()
+
+	copied := silverprogress.Of(must(delta.Open(t.Context(), c.lake, c.path+"/"+dir)).Cached(), "c")
+	round := storedrows.Round{Until: must(c.newest().Table().SnapshotAt(t.Context(), copied.At("#copy:until")))}
+	if copied.At("#copy:since") < 0 || copied.At("#copy:position") >= round.End() {
+		t.Fatalf("the copy is not in the middle of its second round: %v", copied.Merged)
+	}
+
+	c.assign(0, c.partitionsOf(0))
+	c.assign(1, c.partitionsOf(1), c.tableTask())
+	c.add(2, withZip)
+	c.finish(withZip)
+
+	rows := rebuild.ReceiptIn(rebuildlog.Of(c.newest())).Rows
+	expect.Equal(t, rows, rebuild.Account{Before: rows.Before, After: rows.Before, Copied: rows.Before})
+	expect.Equal(t, admin.WasReplacedBy(c.newest(), dir), true, "the first copy has replaced the table")
+}
+
+// clusterWithOldNode cannot use any newer command.
+type clusterWithOldNode struct{}
+
+func (clusterWithOldNode) Require(context.Context, uint32) error {
+	return errors.New("a node is not upgraded")
+}
+
+func TestWritersWaitForACopyDuringARollingUpgrade(t *testing.T) {
+	t.Parallel()
+	l, gate := layouts(t)["one table"], &gatedCopy{Bucket: mem.New("lake"), permits: make(chan struct{})}
+	c := onlineRebuild{eventCluster: startUnevenCluster(t, gate, 2, l.settings...), gate: gate, path: l.tables[0], tables: l.tables}
+	c.nodes[0].rt.versions = clusterWithOldNode{}
+	c.run()
+	c.add(5, withZip)
+	c.stop()
+
+	expect.NoError(t, lifecycle.Submit(t.Context(), c.lake, c.path, lifecycle.Rebuild))
+	c.run()
+	c.awaitArrivals(1)
+	expect.Equal(t, silver.IsBeingRebuilt(c.newest()), true, "the writers are stopped before the first row is copied")
+
+	c.send(3, withZip)
+	c.finish(withZip)
+	expect.Equal(t, rebuild.ReceiptIn(rebuildlog.Of(c.newest())).Rows.Before, 5*perRound)
+}
