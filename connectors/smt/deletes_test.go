@@ -32,6 +32,10 @@ func TestAnEmptyValueOfADeleteIsMadeUpUnlessTheKeyHasIt(t *testing.T) {
 	for _, c := range []struct{ key, row, want string }{
 		{`{"id":1}`, `{"id":1,"n":0}`, "n"},
 		{`{"id":1}`, `{"id":1,"n":5}`, ""},
+		{`{"id":1}`, `{"n":null}`, "n"},
+		{`{"id":1}`, `{"n":""}`, "n"},
+		{`{"id":1}`, `{"n":"x"}`, ""},
+		{`{"n":"0"}`, `{"n":0}`, ""},
 		{`{"id":1,"renamed":0}`, `{"id":1,"n":0}`, ""},
 	} {
 		deleted := &connectors.Change{Op: connectors.Delete, Key: plainRow(t, c.key), Before: plainRow(t, c.row)}
@@ -62,6 +66,8 @@ func TestAnEnvelopeHasAnImageAnOperationAndASource(t *testing.T) {
 
 	for row, want := range map[string]bool{
 		`{"before":{},"op":"d","source":{}}`: true,
+		`{"after":{},"op":"c","source":{}}`:  true,
+		`{"op":"c","source":{}}`:             false,
 		`{"after":{},"op":1,"source":{}}`:    false,
 		`{"after":{},"op":"c"}`:              false,
 	} {

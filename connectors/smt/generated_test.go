@@ -35,3 +35,18 @@ func TestEachGeneratedColumnHasItsTypeAndZone(t *testing.T) {
 		connectors.Int(schema.Timestamp, 47*time.Hour.Microseconds()), connectors.Int(schema.Integer, 23),
 	})
 }
+
+// generatedYear is the setting for a column year that is generated from the column at.
+var generatedYear = continued.GeneratedKey + "=" +
+	string(expect.Must(json.Marshal([]continued.Generated{{Column: "year", Source: "at", Layout: "2006", Type: "integer", IsLocal: true}})))
+
+func TestDerivedTimesHaveDeclaredTypesWithoutASchema(t *testing.T) {
+	t.Parallel()
+
+	got := inserted(t, generatedYear+"; silver.partition.by=day(at)", plainRow(t, `{"at":"1766300000"}`))
+	expect.Equal(t, shown(got), "at=1766300000 year=2025 at_day=2025-12-21")
+	expect.Equal(t, got.Shape.Declared, map[string]connectors.Declaration{
+		"year":   {Type: schema.Of(schema.Integer)},
+		"at_day": {Type: schema.Of(schema.Date)},
+	})
+}

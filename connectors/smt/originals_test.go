@@ -7,6 +7,7 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/smt"
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 func TestFieldWithTheNameOfAPeriodIsKept(t *testing.T) {
@@ -16,6 +17,7 @@ func TestFieldWithTheNameOfAPeriodIsKept(t *testing.T) {
 		{fields: `"at_day":21`, want: period + " at_day_original=21"},
 		{fields: `"at_day":21,"at_day_original":1`, want: period + " at_day_original=1 at_day_original_original=21"},
 		{fields: `"at_day":"2025-12-21"`, want: period},
+		{fields: `"at_day":"2025-12-22"`, want: period + " at_day_original=2025-12-22"},
 		{fields: `"at_day":null`, want: period},
 		{fields: `"at_day":"Sunday"`, excluded: "at_day", want: period},
 	} {
@@ -67,5 +69,14 @@ func TestOneFieldThatDiffersFromItsPeriodIsKeptBesideOthers(t *testing.T) {
 		if got := shown(change.After); !strings.Contains(got, want) {
 			t.Errorf("%s becomes %s, want %s in it", fields, got, want)
 		}
+	}
+}
+
+func TestEveryRowOfADatabaseHasTheCopyOfAFieldWithTheNameOfAPeriod(t *testing.T) {
+	p := newPipeline(nil, "cdc.format=debezium; silver.partition.by=year(at); renames=former:at_year")
+	for field, want := range map[string]string{"1999": "1999", "2025": "null", `"__debezium_unavailable_value"`: "unavailable"} {
+		got := p.first(keyOne, event("u", "null", `{"at":"2025-12-21","former":`+field+`}`)).After
+		expect.Equal(t, columnsOf(got), "(at=2025-12-21 at_year=2025 at_year_original="+want+")")
+		expect.Equal(t, got.Shape.Declared["at_year_original"].Aliases, nil)
 	}
 }

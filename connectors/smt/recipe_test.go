@@ -4,6 +4,8 @@ import (
 	"maps"
 	"strings"
 	"testing"
+
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 func TestNarrowerFilters(t *testing.T) {
@@ -99,4 +101,33 @@ func TestEachPropertyThatOnlyRecordsCanBeGivenChangesTheRecipe(t *testing.T) {
 			t.Errorf("%s does not count", key)
 		}
 	}
+}
+
+func TestARecipeHasEachPropertyThatShapesRows(t *testing.T) {
+	got := RecipeOf(settingsOf("renames=a:b; types=t.u:long; computed={'c': 1}; mask=m,n; exclude=e; include=i; silver.filter=true;" +
+		"silver.partition.by=day(p.at); silver.keys=id,k.id; silver.json.nested=Struct; format.append.metadata=topic"))
+	expect.Equal(t, got, Recipe{
+		Decoding:   RecipeOf(nil).Decoding,
+		Metadata:   "topic",
+		Renames:    "a:b",
+		Types:      "t.u:long",
+		Computed:   "{'c': 1}",
+		Filter:     "true",
+		Partitions: []string{"day(p.at)"},
+		Masks:      []string{"m", "n"},
+		Excluded:   []string{"e"},
+		Included:   []string{"i"},
+		Lifted:     []string{"k.id", "p.at", "t.u"},
+		Structs:    true,
+	})
+}
+
+func TestAShortfallNamesItsColumn(t *testing.T) {
+	had := RecipeOf(settingsOf("mask=m; exclude=e; computed={'c': after.c * 2}; types=at:timestamp(s)"))
+
+	var got []string
+	for _, s := range had.Shortfalls(RecipeOf(settingsOf("types=at:timestamp(ms)"))) {
+		got = append(got, s.Column)
+	}
+	expect.Equal(t, got, []string{"m", "e", "c", "at"})
 }

@@ -6,6 +6,7 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 // fixed decodes every record to the same changes.
@@ -213,5 +214,16 @@ func TestHash(t *testing.T) {
 	}
 	if d.After.Values[1].Str == c.After.Values[1].Str {
 		t.Error("the rescued text is masked as the value")
+	}
+}
+
+func TestAnySingleSettingMakesAChain(t *testing.T) {
+	t.Parallel()
+
+	for _, setting := range []string{"types=type(long):double", "silver.table.renames=a:b", TableFieldKey + "=a", "destinations={}"} {
+		wrapped := Wrap(fixed{}, chain(t, settingsOf(setting)))
+		_, isInner := wrapped.(fixed)
+		expect.Equal(t, isInner, false, setting)
+		expect.Equal(t, connectors.Recycle(wrapped), false, "the inner decoder may still refer to its records")
 	}
 }
