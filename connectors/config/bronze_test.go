@@ -3,6 +3,8 @@ package config
 import (
 	"strings"
 	"testing"
+
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 func TestOnlyAppendedEventsCanDoWithoutBronze(t *testing.T) {
@@ -60,4 +62,26 @@ func TestSimilarSinksShareNoOffsetsTable(t *testing.T) {
 			seen[path] = true
 		}
 	}
+}
+
+func TestOnlyTheOneTableOfATopicWithoutBronzeLeadsItsOffsets(t *testing.T) {
+	t.Parallel()
+
+	cfg := expect.Must(parseSettings("topics=t,u,v,w cdc.format=append topic.override.t.bronze.enabled=false " +
+		"topic.override.u.bronze.enabled=false topic.override.u.silver.path=s/${table} topic.override.w.silver.enabled=false"))
+	for topic, want := range map[string]string{"t": "silver/t", "u": "", "v": ""} {
+		expect.Equal(t, cfg.LeadingTable(topic), want, topic)
+	}
+
+	expect.Equal(t, cfg.OffsetsTable("w"), "")
+	expect.Equal(t, describeClaims(cfg.Claims(nil)), []string{
+		"mem://lake silver silver/t topics",
+		"mem://lake silver s/${table} topic.override.u.silver.path",
+		"mem://lake bronze bronze/v topics",
+		"mem://lake silver silver/v topics",
+		"mem://lake bronze bronze/w topics",
+	})
+
+	pattern := expect.Must(parseSettings("topics= topics.regex=t.* cdc.format=append bronze.enabled=false"))
+	expect.Equal(t, describeClaims(pattern.Claims(nil)), []string{"mem://lake silver silver/${topic} topics.regex"})
 }

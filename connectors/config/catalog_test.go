@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 func TestCatalogOfASink(t *testing.T) {
@@ -60,5 +62,24 @@ func TestNestedKeysOfPublishedTablesCauseAWarning(t *testing.T) {
 		if len(s.Warnings) != c.warnings {
 			t.Errorf("%+v: the warnings are %q", c, s.Warnings)
 		}
+	}
+}
+
+func TestCredentialsThatACatalogWouldNotGetAreRefused(t *testing.T) {
+	t.Parallel()
+
+	const rest, glue = "catalog.url=iceberg+https://catalog", "catalog.url=iceberg+glue://?region=r"
+	for settings, want := range map[string]string{
+		"catalog.headers=A:b":                            "no effect without catalog.url",
+		rest + " catalog.headers=A:b":                    "",
+		glue + " catalog.headers=A:b":                    "only a REST catalog",
+		glue + " catalog.aws.credential=a:b":             "",
+		rest + " catalog.aws.credential=a:b":             "requests are not signed",
+		"catalog.url=ftp://c catalog.aws.credential=a:b": "for configuration catalog.url",
+	} {
+		report := checkSink(t, settings, Defaults{})
+		problems := report.Errors()
+		expect.Contains(t, strings.Join(problems, "\n"), want, settings)
+		expect.Equal(t, len(problems) <= 1, true, problems)
 	}
 }

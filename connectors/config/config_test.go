@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 func base(kv ...string) map[string]string {
@@ -494,7 +495,14 @@ func TestDefinitionsAreComplete(t *testing.T) {
 	t.Parallel()
 	r := NewRegistry("1.2.3")
 	for _, p := range r.Plugins(false) {
+		isConnector := p.Kind == KindSink || p.Kind == KindSource
+		if isConnector {
+			expect.Equal(t, p.Version, "1.2.3", p.Class)
+			expect.Equal(t, len(p.Definitions) > 0, true, p.Class)
+		}
+
 		for _, d := range r.Definitions(p, Defaults{}) {
+			expect.Equal(t, d.Name != "" && (d.Order != 0 || !isConnector), true, p.Class, d.Name, d.Order)
 			if d.Type == "" || d.Importance == "" || d.Width == "" || d.DisplayName == "" || d.Doc == "" || (d.Group == "") != (d.Order == -1) {
 				t.Errorf("%s: %+v", p.Class, d)
 			}

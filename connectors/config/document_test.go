@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 func TestFileDocuments(t *testing.T) {
@@ -61,5 +63,15 @@ func TestFileDocuments(t *testing.T) {
 		if got := strings.Join(configs, " "); (err == nil && got != c.want) || (err != nil && !strings.HasPrefix("error: "+err.Error(), c.want)) {
 			t.Errorf("%s %q: %s, %v; want %s", c.file, c.in, got, err, c.want)
 		}
+	}
+}
+
+func TestAMistakeInAPropertiesFileHasItsLine(t *testing.T) {
+	t.Parallel()
+
+	for line, want := range map[string]string{`topics="a"`: "the quotes around the value of topics", `"topics": a`: "neither JSON nor"} {
+		_, err := propertiesDocument("name=a\n\n" + line)
+		expect.Error(t, err, want, line)
+		expect.Error(t, err, "line 3", line)
 	}
 }

@@ -3,6 +3,8 @@ package config
 import (
 	"strings"
 	"testing"
+
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 func checkSink(t *testing.T, settings string, d Defaults) Report {
@@ -100,5 +102,63 @@ func TestSilverExcludesTheColumnsOfBothLists(t *testing.T) {
 	}
 	if got := s.tableStages()[ExcludeKey]; got != "mail,phone" {
 		t.Errorf("silver excludes %q", got)
+	}
+}
+
+func TestHowEachPropertyHides(t *testing.T) {
+	t.Parallel()
+
+	for want, keys := range map[Hiding]string{
+		HidesNothing:      "silver.keys",
+		HidesListed:       "columns.erasure.extended topics.exclude column.exclude.list topic.override.t.bronze.columns.exclude",
+		HidesOtherColumns: "column.include.list silver.columns.include",
+		HidesOtherTables:  "table.include.list",
+		HidesByRule:       "silver.filter columns.new",
+		ShowsListed:       "columns.approved columns.erasure.lifted",
+	} {
+		for key := range strings.FieldsSeq(keys) {
+			expect.Equal(t, HidingOf(key), want, key)
+			expect.Equal(t, MayHide(key), want != HidesNothing, key)
+		}
+	}
+
+	expect.Equal(t, MayHide("transforms.a.exclude") && MayHide("predicates"), true)
+}
+
+func TestSilverExcludesWhatBronzeDoesUnderItsNameAfterTheTransforms(t *testing.T) {
+	t.Parallel()
+
+	rename := func(alias, pair string) string {
+		return " transforms." + alias + ".type=" + transformsPackage + "ReplaceField$Value transforms." + alias + ".renames=" + pair
+	}
+	cfg := expect.Must(parseSettings("bronze.columns.exclude=ssn silver.columns.exclude=note transforms=a,b,c" +
+		rename("a", "ssn:tax") + rename("b", "tax:maybe") + rename("c", "tax:tax_id") +
+		" transforms.b.predicate=p predicates=p predicates.p.type=" + transformsPackage + "predicates.RecordIsTombstone"))
+	expect.Equal(t, cfg.Recipe().Excluded, []string{"note", "ssn", "tax_id"})
+}
+
+func TestTheWarningAboutMasksOnlyAdvisesWhatIsMissing(t *testing.T) {
+	t.Parallel()
+
+	const masks = MaskKey + "=a " + SaltKey + "=s "
+	for settings, want := range map[string]string{
+		MaskKey + "=":                "",
+		masks:                        "columns.new=review",
+		masks + "columns.new=review": "out of the lake with bronze.columns.exclude",
+	} {
+		got := strings.Join(checkSink(t, settings, Defaults{LakeURL: "s3://lake"}).Warnings, "\n")
+		expect.Contains(t, got, want, settings)
+		expect.Equal(t, strings.HasSuffix(got, want), true, got)
+	}
+}
+
+func TestATopicWithItsOwnListDependsOnTheConnectorsList(t *testing.T) {
+	t.Parallel()
+
+	for _, key := range []string{MaskKey, ExcludeKey, BronzeExcludeKey} {
+		digest := func(list string) uint64 {
+			return expect.Must(parseSettings(SaltKey + "=s " + OverrideKey("t", key) + "=a " + key + "=" + list)).Digest("t")
+		}
+		expect.Equal(t, digest("a") != digest("a,b"), true, key)
 	}
 }

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 func nodeWithVariables(variables map[string]string) Defaults {
@@ -112,18 +114,69 @@ func TestPropertiesThatTheIcebergSinkIgnoresAreWarnings(t *testing.T) {
 func TestWhatOlderNodesRefuseOfTheIcebergSinkWaitsForThem(t *testing.T) {
 	t.Parallel()
 	for given, want := range map[string]uint32{
-		"catalog.token=${env:A}":           appendVersion,
-		"kafka.bootstrap.servers=${env:A}": appendVersion,
-		"/errors.tolerance=all":            appendVersion,
-		"catalog.uri=${env:A}":             directVersion,
-		"catalog.prefix=p":                 directVersion,
-		"catalog.header.A=b":               directVersion,
-		"catalog.rest.access-key-id=id":    directVersion,
-		"tables.id-columns=id":             directVersion,
-		"/format.class=x":                  directVersion,
+		"catalog.token=${env:A}":                           appendVersion,
+		"kafka.bootstrap.servers=${env:A}":                 appendVersion,
+		"/errors.tolerance=all":                            appendVersion,
+		"catalog.uri=${env:A}":                             directVersion,
+		"/lake.url=${env:A}":                               appendVersion,
+		"/silver.kes=id":                                   appendVersion,
+		"catalog.type=glue catalog.uri=":                   appendVersion,
+		"catalog.audience=a":                               directVersion,
+		"catalog.resource=r":                               directVersion,
+		"catalog.type=glue catalog.uri= catalog.glue.id=1": directVersion,
+		"catalog.type=glue catalog.uri= catalog.client.assume-role.arn=a": directVersion,
+		"catalog.type= catalog=org.apache.iceberg.rest.RESTCatalog":       directVersion,
+		"catalog.prefix=p":              directVersion,
+		"catalog.header.A=b":            directVersion,
+		"catalog.rest.access-key-id=id": directVersion,
+		"tables.id-columns=id":          directVersion,
+		"/format.class=x":               directVersion,
 	} {
-		if got := NewRegistry("").MinVersion(icebergSink(given)); got != want {
+		if got := NewRegistry("").MinVersion(icebergSink(strings.Fields(given)...)); got != want {
 			t.Errorf("%s needs the version %d, want %d", given, got, want)
 		}
 	}
+}
+
+func TestEachUnsetVariableIsReportedOnce(t *testing.T) {
+	t.Parallel()
+
+	props := icebergSink("catalog.prefix=${env:FIRST}", "catalog.token=${env:SECRET}", "tables.route-field=${env:DEFINED}",
+		"table.db.events.commit-branch=${env:LAST}", "control.topic=${env:IGNORED}")
+	report := checkIcebergSink(t, props, nodeWithVariables(nil))
+
+	for key, want := range map[string]int{
+		"iceberg.catalog.prefix":                1,
+		"iceberg.catalog.token":                 0,
+		"catalog.token":                         1,
+		"iceberg.tables.route-field":            1,
+		"iceberg.table.db.events.commit-branch": 1,
+		"iceberg.control.topic":                 0,
+	} {
+		got := 0
+		for _, entry := range report.Entries {
+			if entry.Definition.Name == key {
+				got += len(entry.Errors)
+			}
+		}
+		expect.Equal(t, got, want, key, report.Errors())
+	}
+}
+
+func TestATranslationShowsReferencesInsteadOfTheirValues(t *testing.T) {
+	t.Parallel()
+
+	node := nodeWithVariables(map[string]string{"HOST": "hush.example", "TABLE": "db.hush_table"})
+	props := icebergSink("catalog.oauth2-server-uri=https://${env:HOST}/token", "tables=${env:TABLE}", "tables.route-field=r",
+		"table.other.id-columns=id")
+
+	shown := string(expect.Must(json.Marshal(checkIcebergSink(t, props, node))))
+	expect.Equal(t, strings.Count(shown, "hush"), 0)
+	expect.Contains(t, shown, "iceberg+https://catalog/api?oauth2-server-uri=https%3A%2F%2F${env:HOST}%2Ftoken")
+
+	cfg := expect.Must(Parse(props, node))
+	expect.Contains(t, cfg.Raw["catalog.url"], "${env:HOST}")
+
+	concealed := cfg.translation.concealed
+	expect.Equal(t, concealed, []string{"https://hush.example/token", "https://${env:HOST}/token"})
 }

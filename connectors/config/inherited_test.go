@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"sluice.io/sluice/internal/continued"
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 func TestConfiguredSettingsCountBeforeInheritedOnes(t *testing.T) {
@@ -51,5 +52,28 @@ func TestSimilarInheritancesHaveDifferentDigests(t *testing.T) {
 			t.Errorf("%+v repeats an earlier digest", c)
 		}
 		seen[digest] = true
+	}
+}
+
+func TestOnlyTheHeirGeneratesTheInheritedColumns(t *testing.T) {
+	t.Parallel()
+
+	cfg := expect.Must(parseSettings("cdc.format=append"))
+	in := continued.Inherited{Generated: []continued.Generated{{Column: "n", Source: "at", Layout: "15", Type: "integer"}}}
+	expect.Equal(t, expect.Must(cfg.Inheriting("silver/t", in).Chain()).Empty(), false)
+	expect.Equal(t, expect.Must(cfg.Chain()).Empty(), true)
+	expect.Equal(t, cfg.Inheriting("silver/t", continued.Inherited{}).Digest("t"), cfg.Digest("t"))
+}
+
+func TestInheritedPartitionsApplyToASinkWithOneListOfThem(t *testing.T) {
+	t.Parallel()
+
+	for name, cfg := range map[string]*Sink{
+		"one Iceberg table": expect.Must(Parse(icebergSink(), nodeWithLake)),
+		"a table field":     expect.Must(parseSettings("cdc.format=append silver.path=s/${table} " + TableFieldKey + "=kind")),
+	} {
+		heir := cfg.Inheriting("silver/a/db.events", continued.Inherited{Partitions: []string{"day(at)"}})
+		expect.Prints(t, heir.SilverPartitionBy, "[at_day]", name)
+		expect.Equal(t, cfg.RoutesRows(), name == "a table field")
 	}
 }

@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 func shopWith(pairs ...string) (*Sink, error) {
@@ -127,4 +129,21 @@ func TestDigestDependsOnTheTopicsOwnSettings(t *testing.T) {
 	if all.Digest("shop.a") != after.Digest("shop.a") || all.Digest("shop.b") == after.Digest("shop.b") {
 		t.Error("a key of the connector must change the digests of the topics that do not override it")
 	}
+}
+
+func TestAdviceSetsAPropertyForTheTopicsOfOneTable(t *testing.T) {
+	t.Parallel()
+
+	cfg := expect.Must(parseSettings("topics=t,u,v topic.override.v.silver.shards=silver/v topic.override.v.silver.keys=id"))
+	expect.Prints(t, cfg.Settings("silver.keys", "a"), "[silver.keys=a]")
+	expect.Prints(t, cfg.ForTopics("t", "u").Settings("silver.keys", "a"), "[topic.override.t.silver.keys=a topic.override.u.silver.keys=a]")
+	expect.Prints(t, cfg.ForTopics("t").Settings(ExcludeKey, "a"), "[silver.columns.exclude=a]")
+	expect.Prints(t, cfg.ForTopics("t").Settings("silver.shards", "a"), "[silver.shards=a]")
+	expect.Prints(t, cfg.ForTopics("v").Settings("silver.shards", "a"), "[topic.override.v.silver.shards=a]")
+
+	changed := expect.Must(parseSettings(ExcludeKey + "=a"))
+	expect.Equal(t, changed.ForTopics("t").Changes(cfg), "topic.override.t.silver.columns.exclude=a")
+
+	problem, _ := cfg.Disagreement("silver/all", "t", "v")
+	expect.Equal(t, problem.Key, "topic.override.v.silver.keys")
 }

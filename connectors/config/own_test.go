@@ -59,6 +59,8 @@ func TestOwnCredentialsStayAtHome(t *testing.T) {
 		{"", away, ""},
 		{mutual, away, "ssl.keystore.location"},
 		{mutual, away + "C.ssl.keystore.location=DIR/./token", "ssl.keystore.location"},
+		{mutual, away + "C.security.protocol=PLAINTEXT", ""},
+		{oauth, away + "C.sasl.oauthbearer.client.secret= C.sasl.login.callback.handler.class=software.amazon.Handler", "identity at AWS"},
 		{mutual, away + "C.ssl.keystore.location=/mine", ""},
 		{"security.protocol=SASL_SSL sasl.mechanism=GSSAPI sasl.kerberos.keytab=/k", away, "keytab"},
 		{file, away, "token.endpoint.url"},

@@ -20,21 +20,35 @@ func TestEachRuleOfASinkAppliesAlone(t *testing.T) {
 	const former = FormerKeysKey + "="
 
 	for settings, want := range map[string]string{
-		appends + "format.append.split=a..b":           "the name of a member",
-		routes:                                         "",
-		routes + "bronze.columns.exclude=a,kind":       "before it can choose a table",
-		routes + SaltKey + "=s " + MaskKey + "=a,KIND": "would show the values",
-		"bronze.enabled=true columns.new=review":       "",
-		former + "a:number+b:text,c:other":             "",
-		former + "a,b+":                                "joined by +",
-		former + "a,b+c:date":                          "joined by +",
-		"bronze.retention.ms=0":                        "at least 1",
-		"bronze.retention.ms=-2":                       "at least 1",
-		"bronze.retention.ms=-1":                       "",
-		appends + "silver.continue=s3://old/t":         "",
-		appends + "silver.continue=old/t":              "URL of a Delta table",
-		"topics=azAZ09._-":                             "",
-		"topics=a,b~":                                  "cannot be the name",
+		appends + "format.append.split=a..b":              "the name of a member",
+		routes:                                            "",
+		routes + "bronze.columns.exclude=a,kind":          "before it can choose a table",
+		routes + SaltKey + "=s " + MaskKey + "=a,KIND":    "would show the values",
+		"bronze.enabled=true columns.new=review":          "",
+		former + "a:number+b:text,c:other":                "",
+		former + "a,b+":                                   "joined by +",
+		former + "a,b+c:date":                             "joined by +",
+		"bronze.retention.ms=0":                           "at least 1",
+		"bronze.retention.ms=-2":                          "at least 1",
+		"bronze.retention.ms=-1":                          "",
+		appends + "silver.continue=s3://old/t":            "",
+		appends + "silver.continue=old/t":                 "URL of a Delta table",
+		"topics=a@":                                       "cannot be the name",
+		"topics=a^":                                       "cannot be the name",
+		"bronze.retention.ms=1":                           "",
+		former + "a+b":                                    "",
+		appends + "format.append.split=":                  "write none, array, lines",
+		appends + "format.append.split=lines":             "",
+		appends + "format.append.split=Line":              "write lines, or $.Line",
+		routes + "silver.path=s":                          "${table} below a directory",
+		routes + "silver.path=${table}":                   "${table} below a directory",
+		"format.append.split=lines":                       "only to events that are appended",
+		TableFieldKey + "=kind":                           "only to events that are appended",
+		RetentionKey + "=1":                               "only to events that are appended",
+		"silver.keys=a " + ExcludeKey + "=a":              "a column of silver.keys (a)",
+		"silver.sequence.by=a " + BronzeExcludeKey + "=a": "a column of silver.sequence.by (a)",
+		"topics=azAZ09._-":                                "",
+		"topics=a,b~":                                     "cannot be the name",
 	} {
 		_, err := Parse(sinkWith(settings), Defaults{})
 		expect.Error(t, err, want, settings)
@@ -52,6 +66,7 @@ func TestAContinuedTableMustBeWhereALakeIsAllowed(t *testing.T) {
 		_, err := Parse(sinkWith("cdc.format=append silver.continue="+url), node)
 		expect.Error(t, err, want, url)
 		expect.Equal(t, node.ForTasks().RefusesToRead(url), want, url)
+		expect.Equal(t, Defaults{}.RefusesToRead(url), "", url)
 	}
 }
 
@@ -62,13 +77,18 @@ func TestEachRuleOfTheIcebergSinkAppliesAlone(t *testing.T) {
 	const signs = "catalog.rest.auth.type=sigv4 catalog.rest.signing-region=eu-west-1 "
 
 	for settings, want := range map[string]string{
-		"/silver.path=s":                                              "properties decide that",
-		"/" + TableFieldKey + "=kind":                                 "properties decide that",
-		"catalog.rest.auth.type=google":                               "basic, oauth2 or sigv4",
-		basic + "username=u":                                          "basic needs",
-		basic + "password=p":                                          "basic needs",
-		signs + "catalog.rest.access-key-id=a":                        "set both",
-		signs + "catalog.client.credentials-provider=com.example.Own": "credentials-provider",
+		"/silver.path=s":                                                                 "properties decide that",
+		"/" + TableFieldKey + "=kind":                                                    "properties decide that",
+		"catalog.rest.auth.type=google":                                                  "basic, oauth2 or sigv4",
+		"tables.cdc-field=op /bronze.enabled=false":                                      "records that replace rows are merged",
+		"/bronze.enabled=false":                                                          "",
+		"tables=db.a,db.b /silver.continue=true":                                         "",
+		"tables.cdc-field=__op /bronze.columns.exclude=__op":                             "",
+		"tables.cdc-field=_cdc.op /bronze.columns.exclude=_cdc":                          "",
+		basic + "username=u":                                                             "basic needs",
+		basic + "password=p":                                                             "basic needs",
+		signs + "catalog.rest.access-key-id=a":                                           "set both",
+		signs + "catalog.client.credentials-provider=com.example.Own":                    "credentials-provider",
 		"tables= tables.dynamic-enabled=true tables.route-field=r /silver.continue=true": "not known in advance",
 	} {
 		report := checkIcebergSink(t, icebergSink(strings.Fields(settings)...), nodeWithLake)
@@ -177,6 +197,16 @@ func TestTheNodesCatalogConcernsOnlyTheirOwnLake(t *testing.T) {
 	cfg := expect.Must(Parse(sinkWith("commit.cost.limit=100"), node))
 	expect.Equal(t, cfg.PublicationCostLimit, 0)
 	expect.Equal(t, len(checkSink(t, MaskKey+"=a "+SaltKey+"=s", node).Warnings), 1)
+
+	for _, c := range []struct {
+		settings    string
+		isPublished bool
+		want        int64
+	}{{"", true, 25}, {"", false, 0}, {"catalog.url=iceberg+https://catalog", false, 25}} {
+		node.Published = c.isPublished
+		cfg := expect.Must(Parse(sinkWith("commit.cost.limit=100 lake.url=s3://other "+c.settings), node))
+		expect.Equal(t, []int64{cfg.PublicationCostLimit, cfg.CommitCostLimit}, []int64{c.want, 100 - c.want}, c)
+	}
 }
 
 func TestIgnoringNewColumnsIsPartOfTheRecipe(t *testing.T) {
@@ -190,4 +220,33 @@ func TestAdviceForTheS3SinkKeepsTransformsAndOverrides(t *testing.T) {
 
 	props := pairs("connector.class=S3SinkConnector transforms.a.type=b predicates.a.type=b consumer.override.a=b a.b=1 c.d=2")
 	expect.Contains(t, NewRegistry("").S3SinkAdvice(pointersTo(props)), "no replacement: a.b, c.d.\n")
+
+	advice := func(settings string) string { return NewRegistry("").S3SinkAdvice(pointersTo(pairs(settings))) }
+	expect.Contains(t, advice("connector.class=S3_SINK s3.bucket.name=b"), "s3://BUCKET\nThe other properties keep their meaning.")
+	expect.Equal(t, advice("connector.class=JdbcSinkConnector"), "")
+	expect.Equal(t, advice("name=a"), "")
+}
+
+func TestBracketsDecideWhetherARangeHasItsEnds(t *testing.T) {
+	t.Parallel()
+
+	for versions, want := range map[string]bool{"[2,2]": true, "(1,3)": true, "(2,3]": false, "[1,2)": false, "[0,1]": false} {
+		got, _ := inRange(versions, "2")
+		expect.Equal(t, got, want, versions)
+	}
+}
+
+func TestAFormShowsEachPropertyOfATransformInItsGroup(t *testing.T) {
+	t.Parallel()
+
+	isRequired := map[string]bool{}
+	for _, entry := range checkSink(t, "transforms=a transforms.a.type="+transformsPackage+"RegexRouter", Defaults{}).Entries {
+		d := entry.Definition
+		if name, ok := strings.CutPrefix(d.Name, "transforms.a."); ok {
+			isRequired[name] = d.Required
+			expect.Equal(t, d.Group == "Transforms: a" && d.DisplayName != "" && d.Doc != "", true, d)
+		}
+	}
+
+	expect.Prints(t, isRequired, "map[negate:false plugin.version:false predicate:false regex:true replacement:true type:true]")
 }

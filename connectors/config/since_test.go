@@ -14,6 +14,7 @@ const releasedVersion = directVersion
 
 func TestConfigurationsKeepTheirVersions(t *testing.T) {
 	t.Parallel()
+	r := NewRegistry("")
 	for _, c := range []struct {
 		class, key, value string
 		want              uint32
@@ -48,6 +49,32 @@ func TestConfigurationsKeepTheirVersions(t *testing.T) {
 		{LakehouseClass, "silver.columns.mask", "user.mail", 10},
 		{LakehouseClass, "topic.override.a.b.silver.partition.by", "day(meta.at)", 10},
 		{LakehouseClass, "value.converter.schema.content", "{}", 10},
+		{LakehouseClass, "cdc.format", "append", 10},
+		{LakehouseClass, AppendMetadataKey, "key", 10},
+		{LakehouseClass, AppendSplitKey, "lines", 10},
+		{LakehouseClass, RetentionKey, "1", 10},
+		{LakehouseClass, RetentionColumnKey, "at", 10},
+		{LakehouseClass, "catalog.url", "iceberg+https://c", 10},
+		{LakehouseClass, "errors.restart.enable", "false", 10},
+		{LakehouseClass, "errors.restart.max", "1", 10},
+		{LakehouseClass, "config.literal.providers", "a", 10},
+		{LakehouseClass, AppendSplitKey, "batch", 11},
+		{LakehouseClass, TableFieldKey, "type", 11},
+		{LakehouseClass, TableFieldKey, "meta.type", 11},
+		{LakehouseClass, BronzeEnabledKey, "false", 11},
+		{LakehouseClass, BronzeExcludeKey, "a.b", 11},
+		{LakehouseClass, "catalog.url", "iceberg+https://c?prefix=p", 11},
+		{LakehouseClass, "catalog.headers", "A: b", 11},
+		{LakehouseClass, "catalog.aws.credential", "a:b", 11},
+		{LakehouseClass, ColumnsMaxKey, "5", 11},
+		{LakehouseClass, ColumnTypesKey, "a.b:array<long>", 11},
+		{LakehouseClass, JSONNestedKey, "struct", 11},
+		{LakehouseClass, ContinueKey, "/old", 11},
+		{LakehouseClass, "columns.new", "review", 11},
+		{LakehouseClass, "columns.approved", "*", 11},
+		{LakehouseClass, "columns.erasure.extended", "*", 11},
+		{LakehouseClass, "columns.erasure.lifted", "1", 11},
+		{LakehouseClass, "silver.sort.by", "a", 12},
 		{GoldClass, "gold.query", "SELECT 1", 2},
 		{GoldClass, GoldDialectKey, "postgres", 8},
 		{GoldClass, VersionsRetentionKey, "1000", 8},
@@ -70,7 +97,7 @@ func TestConfigurationsKeepTheirVersions(t *testing.T) {
 		{MySQLSourceClass, VerifyIntervalKey, "60000", 8},
 		{MongoSourceClass, ExcludedFieldsKey, "shop.users.password", 10},
 	} {
-		if got := NewRegistry("").MinVersion(map[string]string{"connector.class": c.class, c.key: c.value}); got != c.want {
+		if got := r.MinVersion(map[string]string{"connector.class": c.class, c.key: c.value}); got != c.want {
 			t.Errorf("%s with %s=%s needs version %d of commands, want %d", c.class, c.key, c.value, got, c.want)
 		}
 	}

@@ -21,6 +21,8 @@ func TestSortOrderIsRefusedWithTheReason(t *testing.T) {
 		{sorts + "a.b silver.columns.exclude=a", "silver.columns.exclude leaves out"},
 		{sorts + "a bronze.columns.exclude=a", "bronze.columns.exclude leaves out"},
 		{sorts + "a.b silver.columns.mask=a", "part of a column"},
+		{sorts + "b,a silver.columns.exclude=a", "leaves out the values of a"},
+		{sorts + "a silver.columns.types=a:long,b:array<long>", ""},
 		{sorts + "a silver.columns.types=a:array<long>", "nested type"},
 	} {
 		_, err := parseSettings(c.settings)
