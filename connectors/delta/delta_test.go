@@ -95,12 +95,14 @@ func TestNotNullIsAnInvariant(t *testing.T) {
 	inner := schema.Schema{Fields: []schema.Field{
 		{Name: "st", Nullable: true, Type: schema.StructOf(schema.Field{Name: "n", Type: schema.Of(schema.Long)})}}}
 
+	looseInner := schema.Schema{Fields: []schema.Field{{Name: "st", Nullable: true, Type: schema.StructOf(loose.Fields...)}}}
 	vectors := map[string]string{PropEnableDVs: "true"}
 	for i, c := range []struct {
 		sc   schema.Schema
 		conf map[string]string
 		want bool
-	}{{testSchema(), vectors, true}, {inner, vectors, true}, {loose, vectors, false}, {testSchema(), nil, true}} {
+	}{{testSchema(), vectors, true}, {inner, vectors, true}, {loose, vectors, false},
+		{looseInner, vectors, false}, {testSchema(), nil, true}} {
 		tab, err := Create(ctx, mem.New(fmt.Sprint(i)), "t", CreateOptions{Schema: c.sc, Configuration: c.conf})
 		if err != nil {
 			t.Fatal(err)

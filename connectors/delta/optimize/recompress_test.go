@@ -62,6 +62,7 @@ func TestOnlyWholeLargeRowGroupsAreKept(t *testing.T) {
 		"large groups":            {options: Options{Recompress: true}, wantGroups: 2},
 		"deletes in the meantime": {options: Options{Recompress: true}, meantime: some, wantGroups: 2},
 		"deletion vectors":        {options: Options{Recompress: true}, before: some, wantGroups: 1},
+		"only in the small file":  {options: Options{Recompress: true}, before: map[string][]uint64{"b": {0}}, wantGroups: 1},
 		"small groups":            {options: Options{Recompress: true}, groupRows: 4000, wantGroups: 1},
 		"tiny rows":               {options: Options{Recompress: true}, hasTinyRows: true, wantGroups: 1},
 		"an erasure":              {options: Options{Recompress: true, Edit: unchanged}, wantGroups: 1},

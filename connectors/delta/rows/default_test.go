@@ -7,6 +7,7 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 func TestDefault(t *testing.T) {
@@ -44,6 +45,24 @@ func TestDefault(t *testing.T) {
 		if v, err := Default(&schema.Field{Name: "c", Type: schema.Of(schema.String), Metadata: map[string]json.RawMessage{metaDefault: text}},
 			now); err == nil {
 			t.Errorf("%s returns %+v", expr, v)
+		}
+	}
+}
+
+func TestOnlyAFunctionOfTheColumnsTypeGivesTheCurrentTime(t *testing.T) {
+	t.Parallel()
+
+	for expr, want := range map[string]schema.Kind{
+		"now()":     schema.Timestamp,
+		"curdate()": schema.Date,
+		"now":       schema.Void,
+		"curdate":   schema.Void,
+		"uuid()":    schema.Void,
+	} {
+		for _, kind := range []schema.Kind{schema.Timestamp, schema.Date, schema.Long} {
+			metadata := map[string]json.RawMessage{metaDefault: expect.Must(json.Marshal(expr))}
+			_, err := Default(&schema.Field{Name: "c", Type: schema.Of(kind), Metadata: metadata}, time.Time{})
+			expect.Equal(t, err == nil, kind == want, expr, kind)
 		}
 	}
 }
