@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"sluice.io/sluice/internal/testkit/broker"
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 // TestCoordinatorThatMoves checks that errors of a coordinator that has moved or is still loading are retried, both
@@ -118,5 +119,47 @@ func TestACancelledCommitLeavesTheOffsetsToItsCaller(t *testing.T) {
 	}
 	if stored != 10 {
 		t.Errorf("the group has the offset %d, want 10", stored)
+	}
+}
+
+func TestTheOffsetsOfAnotherWritersGroup(t *testing.T) {
+	b := broker.Start(t)
+	b.Topic("a", 3)
+	c, ctx := dial(t, b), context10(t)
+
+	commit := kmsg.NewPtrOffsetCommitRequest()
+	commit.Group = "g"
+	commit.Topics = []kmsg.OffsetCommitRequestTopic{{
+		Topic:      "a",
+		TopicID:    b.TopicInfo("a").TopicID,
+		Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Partition: 0, Offset: 0}, {Partition: 2, Offset: 7}},
+	}}
+	expect.Must(commit.RequestWith(ctx, b.Client()))
+	expect.Equal(t, expect.Must(c.CommittedOffsets(ctx, "g", "a")), map[int32]int64{0: 0, 2: 7})
+
+	expect.NoError(t, c.MirrorOffsets(ctx, "g", map[string]map[int32]int64{"a": {1: 5}}))
+	_, err := c.CommittedOffsets(ctx, "g", "a")
+	expect.Error(t, err, ErrMirrored.Error())
+}
+
+func TestTheMembersOfAGroup(t *testing.T) {
+	b := broker.Start(t)
+	groups := map[string]kmsg.DescribeGroupsResponseGroup{
+		"busy":    {Members: []kmsg.DescribeGroupsResponseGroupMember{{MemberID: "a"}, {MemberID: "b"}}},
+		"unknown": {ErrorCode: int16(sarama.ErrGroupIDNotFound)},
+		"secret":  {ErrorCode: int16(sarama.ErrGroupAuthorizationFailed)},
+	}
+
+	b.ControlKey(kmsg.DescribeGroups.Int16(), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		b.KeepControl()
+		resp := req.ResponseKind().(*kmsg.DescribeGroupsResponse)
+		resp.Groups = append(resp.Groups, groups[req.(*kmsg.DescribeGroupsRequest).Groups[0]])
+		return resp, nil, true
+	})
+
+	c := dial(t, b)
+	for name, group := range groups {
+		got, err := c.GroupMembers(context10(t), name)
+		expect.Equal(t, []any{got, err != nil}, []any{len(group.Members), name == "secret"}, name, err)
 	}
 }

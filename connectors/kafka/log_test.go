@@ -11,10 +11,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/anishathalye/porcupine"
+
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/internal/testkit/broker"
-
-	"github.com/anishathalye/porcupine"
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 func rec(key, value string) connectors.Record {
@@ -400,4 +401,36 @@ func TestPast(t *testing.T) {
 	if err := p.Read(t.Context(), 400, 500, nil); !errors.As(err, &gone) || !errors.Is(err, ErrEndBelow) {
 		t.Errorf("past the end: %v", err)
 	}
+}
+
+func TestALogKeepsTheTimesOfItsRecords(t *testing.T) {
+	b := broker.Start(t)
+	b.Topic("a", 1)
+	c, ctx := dial(t, b), context10(t)
+	log := c.Log("a", 0, "owner")
+	defer log.Close()
+
+	first, second := rec("k", "1"), rec("k", "2")
+	first.TimestampMs, second.TimestampMs = 7_000_000_000_000, 7_000_000_000_005 // later than the barrier
+	next := expect.Must(log.TakeOver(ctx)) + 1
+	expect.NoError(t, log.Append(ctx, next, []connectors.Record{first, second}))
+
+	got := read(t, c.Read("a", 0, next, ""), next+2)
+	expect.Equal(t, []int64{got[0].TimestampMs, got[1].TimestampMs}, []int64{first.TimestampMs, second.TimestampMs})
+	expect.Equal(t, expect.Must(c.OffsetAt(ctx, "a", 0, time.UnixMilli(first.TimestampMs))), next)
+}
+
+func TestThePastNamesThePlaceOfACorruptBatch(t *testing.T) {
+	b := broker.Start(t)
+	b.Topic("a", 3)
+	damaged := entry{first: 10, values: []string{"a"}}.bytes()
+	damaged[len(damaged)-2]++
+	(&handMade{logs: map[int32][][]byte{2: {damaged}}, high: 11}).serve(t, b)
+
+	past := dial(t, b).Past("a", 2)
+	defer past.Close()
+
+	_, err := past.ask(context10(t), 10, 100)
+	got, _ := errors.AsType[*PartitionError](err)
+	expect.Equal(t, *got, PartitionError{Topic: "a", Partition: 2, Offset: 10, Start: -1, End: -1, Err: got.Err})
 }

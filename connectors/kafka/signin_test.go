@@ -16,6 +16,7 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/internal/testkit/broker"
+	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/internal/testkit/iam"
 	"sluice.io/sluice/internal/testkit/idp"
 )
@@ -257,4 +258,42 @@ func TestHintsForTLSListeners(t *testing.T) {
 			t.Errorf("%v: %q", err, got)
 		}
 	}
+}
+
+func TestOnlyRefusalsCountAsErrorsOfAuthorization(t *testing.T) {
+	t.Parallel()
+
+	for cause, want := range map[error]bool{sarama.ErrSASLAuthenticationFailed: true, io.EOF: false} {
+		expect.Equal(t, errors.Is(denied(cause, "Read", "a"), ErrAuthorization), want, cause)
+		expect.Equal(t, errors.Is(unknownTopic(cause), ErrAuthorization), want, cause)
+		expect.Equal(t, temporaryForProduce(sarama.Wrap(cause)), !want, cause)
+	}
+	expect.Equal(t, temporaryForProduce(ErrClosed), false)
+}
+
+func TestErrorsAboutPropertiesHideSecrets(t *testing.T) {
+	t.Parallel()
+
+	for _, c := range []struct{ key, value, want string }{
+		{"sasl.oauthbearer.client.secret", "hush", "[hidden]"},
+		{tokenURLKey, "https://id:hush@idp", "[hidden]"},
+		{tokenURLKey, "https://idp", "https://idp"},
+		{"client.id", "ann@shop", "ann@shop"},
+	} {
+		r := propertyReader{p: Properties{c.key: c.value}}
+		r.fail(c.key, "it is wrong")
+		expect.Equal(t, r.errs, []error{&ConfigError{Key: c.key, Value: c.want, Problem: "it is wrong"}})
+	}
+}
+
+func TestARefusedCreationNamesThePermission(t *testing.T) {
+	b := broker.Start(t)
+	b.ControlKey(kmsg.CreateTopics.Int16(), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		expect.Equal(t, req.(*kmsg.CreateTopicsRequest).TimeoutMillis, 9000)
+		resp := req.ResponseKind().(*kmsg.CreateTopicsResponse)
+		resp.Topics = []kmsg.CreateTopicsResponseTopic{{Topic: "a", ErrorCode: int16(sarama.ErrTopicAuthorizationFailed)}}
+		return resp, nil, true
+	})
+
+	refusedWith(t, dial(t, b, "request.timeout.ms", "9000").CreateTopic(context10(t), "a", 1, 1), "the Create permission")
 }

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/IBM/sarama"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -18,6 +19,7 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/internal/testkit/broker"
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 // topicOf returns a topic that only this test uses.
@@ -238,4 +240,22 @@ func TestWriterLingers(t *testing.T) {
 	if n, records := requests.Load(), len(written(t, c)); n != 1 || records != 3 {
 		t.Errorf("%d records were written in %d requests, want 3 in one", records, n)
 	}
+}
+
+func TestWrittenRecordsHaveTheTimeOfTheirWrite(t *testing.T) {
+	c, began := dial(t, broker.Start(t)), time.Now()
+	expect.NoError(t, flushed(t, openWriter(t, c, TopicSpec{Partitions: 1, Replicas: 1}), rec("k", "v")))
+
+	// A minute leaves room for a clock that is being adjusted.
+	earlier := began.Add(-time.Minute)
+	expect.Equal(t, written(t, c)[0].TimestampMs > earlier.UnixMilli(), true)
+	expect.Equal(t, expect.Must(c.OffsetAt(context10(t), topicOf(t), 0, earlier)), 0)
+}
+
+func TestAWriterRefusesZstdForAnOldBroker(t *testing.T) {
+	w := &Writer{c: unconnected()}
+	w.c.settings.writerCompression = compressionZstd
+
+	_, err := w.request(t.Context(), &link{versions: map[int16]sarama.ApiVersionsResponseKey{produceKey: {MaxVersion: 6}}}, nil)
+	expect.Error(t, err, "compression.type=gzip")
 }
