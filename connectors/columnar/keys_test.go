@@ -3,12 +3,15 @@ package columnar
 import (
 	"bytes"
 	"encoding/binary"
+	"fmt"
 	"math/rand/v2"
 	"slices"
 	"testing"
 
+	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/internal/bloom"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 func TestRowGroupsOfRandomKeys(t *testing.T) {
@@ -75,5 +78,68 @@ func TestRowGroupsOfRandomKeys(t *testing.T) {
 				t.Errorf("the filters have %v bytes, want %v", sizes, c.filters)
 			}
 		})
+	}
+}
+
+// filtersOf returns the Bloom filter of each column in the last row group of a file.
+func filtersOf(data []byte) (filters []bloom.Filter) {
+	groups := footerOf(data).RowGroups
+	for _, chunk := range groups[len(groups)-1].Columns {
+		filters = append(filters, bloom.Parse(data[chunk.BloomFilter.Offset:][:chunk.BloomFilter.Length]))
+	}
+	return filters
+}
+
+func TestWhichKeysGetAFilter(t *testing.T) {
+	t.Parallel()
+
+	serial := func(row int64) int64 { return row }
+	among := func(n int64) func(int64) int64 {
+		return func(row int64) int64 { return scrambled((scrambled(row) & 0xffff) % n) }
+	}
+	cases := []struct {
+		typeName string
+		number   func(row int64) int64
+		size     int
+	}{
+		{"integer", scrambled, 1024}, {"integer", serial, 0},
+		{"decimal(30,2)", scrambled, 1024}, {"decimal(30,2)", serial, 0},
+		{"string", scrambled, 1024}, {"string", serial, 0},
+		{"binary", serial, 2048},
+		{"long", among(64), 64}, {"long", among(63), 0},
+		{"date", scrambled, 0}, {"timestamp", scrambled, 0}, {"double", scrambled, 0},
+	}
+
+	o := WriterOptions{RowGroupRows: 1024}
+	var keys []generated
+	for i, c := range cases {
+		o.Keys = append(o.Keys, fmt.Sprint("k", i))
+		keys = append(keys, numberColumn(o.Keys[i], c.typeName, c.number))
+	}
+
+	// Together, the filters are too large for the narrower rows. Row groups of still narrower ones are read whole.
+	for noise, share := range map[int]float64{150: 1, 50: 0.5, 1: 0} {
+		data, _ := generatedFile(t, 2048, o, append([]generated{noiseColumn(noise)}, keys...)...)
+		filters := filtersOf(data)
+
+		expect.Equal(t, filters[0], nil, "it is no key")
+		for i, c := range cases {
+			expect.Equal(t, float64(len(filters[1+i])), share*float64(c.size), noise, i, c.typeName)
+		}
+	}
+}
+
+func TestTheFilterOfBytesAlsoHasThemAsDuckDBPrintsThem(t *testing.T) {
+	t.Parallel()
+
+	key := generated{optionalColumn("k", schema.Of(schema.Binary)), func(row int64) connectors.Value {
+		return connectors.Bytes(fmt.Sprint("\x1f ~\x7f\\'\"\xab", row))
+	}}
+	data, _ := generatedFile(t, 100, WriterOptions{Keys: []string{"k"}}, key, noiseColumn(1000))
+
+	filter := filtersOf(data)[0]
+	for row := range int64(100) {
+		printed := fmt.Append(nil, `\x1F ~\x7F\x5C\x27\x22\xAB`, row)
+		expect.Equal(t, filter.MayContain([]byte(key.value(row).Str)) && filter.MayContain(printed), true, row)
 	}
 }

@@ -12,6 +12,7 @@ import (
 
 	"sluice.io/sluice/connectors/columnar/parquet"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 // rawFile writes columns under any schema, as other writers do.
@@ -274,5 +275,25 @@ func TestTypesOfArrow(t *testing.T) {
 
 	if _, err := FromArrow(arrow.FixedWidthTypes.MonthInterval); !errors.Is(err, ErrType) {
 		t.Error(err)
+	}
+}
+
+func TestAnIntegerOfAnyWidthGetsATypeThatHoldsIt(t *testing.T) {
+	t.Parallel()
+
+	for _, c := range []struct {
+		bits     int8
+		isSigned bool
+		want     schema.Kind
+	}{
+		{8, true, schema.Byte}, {8, false, schema.Short},
+		{16, true, schema.Short}, {16, false, schema.Integer},
+		{32, true, schema.Integer}, {32, false, schema.Long},
+	} {
+		column := &parquet.Node{Name: "c", Type: parquet.Int32, Logical: parquet.LogicalInt, BitWidth: c.bits, Signed: c.isSigned}
+		expect.Equal(t, expect.Must(leafType(column)).Kind, c.want, c)
+
+		_, err := jsonOf(t, rawFile(t, 1, []*parquet.Vector{{N: 1, Values: 1, W4: []uint32{7}}}, column), schema.DecimalOf(12, 2))
+		expect.Equal(t, err == nil, c.isSigned, c, "only a signed one is widened to a decimal")
 	}
 }

@@ -3,7 +3,10 @@ package columnar
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
+	"fmt"
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"testing"
@@ -13,6 +16,7 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/columnar/parquet"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 // recompressed returns the file that Recompress makes of some files, or nil if it declines.
@@ -128,6 +132,8 @@ func TestRecompressionDeclines(t *testing.T) {
 	}{
 		"another codec":        {oneText.Fields, WriterOptions{Compression: "none"}, ours},
 		"plain encodings":      {oneText.Fields, WriterOptions{Compression: "zstd", NoPacking: true}, ours},
+		"no dictionaries":      {oneText.Fields, WriterOptions{Compression: "zstd", NoDictionary: true}, ours},
+		"a required column":    {[]schema.Field{text, {Name: "b", Type: long.Type}}, zstd, ours},
 		"another writer":       {oneText.Fields, zstd, bytes.Replace(ours, []byte("sluice"), []byte("others"), 1)},
 		"a dropped column":     {oneText.Fields, zstd, fileWith(text, long)},
 		"another order":        {[]schema.Field{long, text}, zstd, fileWith(text, long)},
@@ -154,4 +160,113 @@ func TestRecompressionNoticesDamage(t *testing.T) {
 			t.Errorf("%d rows: the error is %v", len(texts), err)
 		}
 	}
+}
+
+func TestOnlyThePagesOfTheSameColumnAreRecompressed(t *testing.T) {
+	t.Parallel()
+
+	text := oneText.Fields[0]
+	columns := []schema.Field{optionalColumn("b", text.Type), {Name: "a", Type: text.Type}}
+	const types = "string binary byte short float double timestamp timestamp_ntz decimal(5,2) decimal(6,2) decimal(5,1)"
+	for name := range strings.FieldsSeq(types) {
+		columns = append(columns, optionalColumn("a", expect.Must(schema.ParsePrimitive(name))))
+	}
+	columns = append(columns, optionalColumn("a", schema.StructOf(columns[0])), optionalColumn("a", schema.StructOf(text)))
+
+	zstd := WriterOptions{Compression: "zstd", StatsNames: []string{}}
+	suits := func(old, now schema.Field) bool {
+		options := func(f schema.Field) WriterOptions {
+			o := zstd
+			if f.Metadata != nil {
+				o.Mapping = MapName
+			}
+			return o
+		}
+
+		file, _ := writeAll(t, schema.Schema{Fields: []schema.Field{old}}, nil, options(old))
+		data, _, err := recompressed(schema.Schema{Fields: []schema.Field{now}}, options(now), file)
+		expect.NoError(t, err)
+		return data != nil
+	}
+
+	for i, old := range columns {
+		for k, now := range columns {
+			expect.Equal(t, suits(old, now), i == k, old, now)
+		}
+	}
+
+	first, second := text, text
+	first.Metadata = map[string]json.RawMessage{KeyColumnID: []byte("1")}
+	second.Metadata = map[string]json.RawMessage{KeyColumnID: []byte("2")}
+	expect.Equal(t, []bool{suits(first, first), suits(first, text), suits(text, first), suits(first, second)}, []bool{true, true, true, false})
+}
+
+func TestARecompressedFooterDescribesTheSameValues(t *testing.T) {
+	t.Parallel()
+
+	sparse := numberColumn("sparse", "string", scrambled)
+	sparse.value = func(row int64) connectors.Value {
+		return []connectors.Value{connectors.NullValue(), connectors.Text(fmt.Sprintf("%x", uint32(scrambled(row))))}[min(row%5, 1)]
+	}
+
+	// The first four columns keep their pages.
+	original, s := generatedFile(t, 5000, WriterOptions{PageRows: 2000, RowGroupRows: 4000},
+		numberColumn("packed", "integer", func(row int64) int64 { return row - 5 }),
+		numberColumn("plain", "long", func(row int64) int64 { return int64(rand.NewPCG(uint64(row), 2).Uint64()) }),
+		numberColumn("listed", "string", func(row int64) int64 { return row % 3 }),
+		numberColumn("prefixed", "string", func(row int64) int64 { return row }),
+		sparse)
+
+	data, _, err := recompressed(s, WriterOptions{Compression: "zstd"}, original)
+	expect.NoError(t, err)
+	mustEqual(t, readRows(t, original, s, ReadOptions{}), readRows(t, data, s, ReadOptions{}))
+
+	facts := func(file []byte) (all []string) {
+		footer := footerOf(file)
+		for i, c := range footer.RowGroups[0].Columns {
+			all = append(all, fmt.Sprint(c.Min, c.Max, c.NullCount))
+			if i < 4 {
+				all[i] += fmt.Sprint(c.Uses(parquet.Plain), c.Uses(parquet.PlainDictionary),
+					c.Uses(parquet.DeltaBinaryPacked), c.Uses(parquet.DeltaBytes))
+			}
+			if i == 2 || i == 3 {
+				all[i] += fmt.Sprint(" ", c.DecodedSize(footer.Leaves[i])/1000)
+			}
+		}
+
+		return all
+	}
+
+	expect.Equal(t, facts(data), facts(original))
+	expect.Equal(t, footerOf(data).RowGroups[0].Columns[4].NullCount, 800)
+}
+
+func TestRecompressionClaimsNoBoundsOfFloats(t *testing.T) {
+	t.Parallel()
+
+	for _, kind := range []schema.Kind{schema.Float, schema.Double} {
+		value := func(row int64) connectors.Value { return connectors.Int(kind, connectors.Float(float64(row)-2).Int) }
+		original, s := generatedFile(t, 2, WriterOptions{}, generated{optionalColumn("a", schema.Of(kind)), value})
+
+		_, stats, err := recompressed(s, WriterOptions{Compression: "zstd"}, original)
+		expect.NoError(t, err)
+		expect.Equal(t, stats.JSON(false), `{"numRecords":2,"minValues":{},"maxValues":{},"nullCount":{"a":0}}`)
+	}
+}
+
+func TestRecompressionJoinsPlainPagesUpToTheLimitsOfAPage(t *testing.T) {
+	t.Parallel()
+
+	original, s := generatedFile(t, 40, WriterOptions{PageRows: 10, NoDictionary: true}, noiseColumn(100))
+	size := func(o WriterOptions) int64 {
+		o.Compression = "zstd"
+		data, _, err := recompressed(s, o, original)
+		expect.NoError(t, err)
+		return footerOf(data).RowGroups[0].Columns[0].Uncompressed
+	}
+
+	// Each page has a header.
+	one, two, four := size(WriterOptions{}), size(WriterOptions{PageRows: 20}), size(WriterOptions{PageRows: 10})
+	expect.Equal(t, one < two && two < four, true, one, two, four)
+	expect.Equal(t, size(WriterOptions{PageBytes: 1500}), two)
 }

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"errors"
 	"testing"
+
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 func TestRecompressionKeepsTheIndexOfPages(t *testing.T) {
@@ -39,6 +41,18 @@ func TestRecompressionKeepsTheIndexOfPages(t *testing.T) {
 			if h, _, err := readPageHeader(file.Bytes()[p.Offset:]); h.values != pageRows || p.rows != pageRows {
 				t.Errorf("column %d: the index has %+v, and the page %+v (%v)", i, p, h, err)
 			}
+		}
+	}
+}
+
+func TestAJoinedPageMustHaveExactlyItsValues(t *testing.T) {
+	t.Parallel()
+
+	page := plainStrings([][]byte{[]byte("one"), {}})
+	for size := range len(page) + 1 {
+		for values := range 4 {
+			isExact := values < 3 && size == []int{0, 7, 11}[values]
+			expect.Equal(t, hasByteArrays(page[:size], values), isExact, size, values)
 		}
 	}
 }
