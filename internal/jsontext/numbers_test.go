@@ -1,12 +1,15 @@
 package jsontext
 
 import (
+	"fmt"
 	"math"
 	"strconv"
 	"strings"
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 func compareWithStrconv(t rapid.TB, text string) {
@@ -45,4 +48,49 @@ func TestNumbersAreReadAsStrconvReadsThem(t *testing.T) {
 			compareWithStrconv(t, numbers.Draw(t, "text"))
 		}
 	})
+}
+
+func TestWhichNumbersAreShort(t *testing.T) {
+	t.Parallel()
+
+	for text, want := range map[string]string{
+		"0,":                "0 0 1",
+		"-12.90}":           "-1290 2 6",
+		"0.5":               "5 1 3",
+		"1234567890.12345":  "123456789012345 5 16",
+		"1234567890.123456": "0 0 -1",
+		"-0":                "0 0 -1",
+	} {
+		expect.Equal(t, fmt.Sprint(ShortNumber(text, 0)), want, text)
+	}
+}
+
+func TestAPointOrAnExponentMakesAFraction(t *testing.T) {
+	t.Parallel()
+
+	for text, want := range map[string]string{"-12,": "3 false", "1.0": "3 true", "1e2": "3 true", "": "-1 false"} {
+		expect.Equal(t, fmt.Sprint(Number(text, 0)), want, text)
+	}
+	expect.Equal(t, fmt.Sprint(Integer("", 0)), "0 -1")
+}
+
+func TestWhichNumbersADoubleHoldsExactly(t *testing.T) {
+	t.Parallel()
+
+	for text, want := range map[string]bool{
+		"0.1":                          true,
+		"9007199254740992":             true,
+		"9007199254740993":             false,
+		"9999999999999999":             false,
+		"-0.30000000000000004":         true,
+		"0.30000000000000001":          false,
+		"0.10000000000000000000000":    true,
+		"0.00000000000000000000001":    true,
+		"0.00000000000000000000000":    true,
+		"1.7976931348623157E308":       true,
+		"1.00000000000000000001e5":     false,
+		"0." + strings.Repeat("3", 70): false,
+	} {
+		expect.Equal(t, ExactFloat(text, expect.Must(strconv.ParseFloat(text, 64))), want, text)
+	}
 }

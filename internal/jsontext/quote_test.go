@@ -1,6 +1,10 @@
 package jsontext
 
-import "testing"
+import (
+	"testing"
+
+	"sluice.io/sluice/internal/testkit/expect"
+)
 
 func TestSpellingsOfAString(t *testing.T) {
 	for _, c := range []struct{ text, quoted, readable string }{
@@ -16,4 +20,8 @@ func TestSpellingsOfAString(t *testing.T) {
 			t.Errorf("AppendReadable(x:, %q) = %s, want x:%s", c.text, got, c.readable)
 		}
 	}
+}
+
+func TestCompactKeepsOnlyTheSpaceInStrings(t *testing.T) {
+	expect.Equal(t, Compact(` { "a b" : [ 1.50 , "\u0041 \/\n" ] } `), `{"a b":[1.50,"A /\n"]}`)
 }

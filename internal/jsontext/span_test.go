@@ -3,6 +3,8 @@ package jsontext
 import (
 	"slices"
 	"testing"
+
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 func TestWalk(t *testing.T) {
@@ -39,4 +41,14 @@ func TestDepthOfAValue(t *testing.T) {
 			t.Errorf("%s has the depth %d, want %d", text, got, want)
 		}
 	}
+}
+
+func TestWalkFindsNoEndInADocumentThatIsCutOff(t *testing.T) {
+	for _, document := range documents {
+		for i := range len(document) {
+			expect.Equal(t, Walk(document[:i], 0, func(Span) bool { return true }), -1, document[:i])
+		}
+	}
+
+	expect.Equal(t, Walk(`{a":1}`, 0, func(Span) bool { return true }), -1, "a name without its first quote")
 }

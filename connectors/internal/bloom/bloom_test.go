@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"testing"
+
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 func filled(f Filter, values int) Filter {
@@ -112,4 +114,18 @@ func TestTheSmallestFilterIsNotHalved(t *testing.T) {
 	if f := filled(New(3), 3); !bytes.Equal(f.Halved(), f) {
 		t.Error("a filter of one block has changed")
 	}
+}
+
+func TestEachRowGroupNeedsEnoughKeysForAFilter(t *testing.T) {
+	sample := Sample{Kind: Unordered}
+	for _, count := range []int{MinKeys, MinKeys - 1, MinKeys} {
+		keys := make([]Key, count)
+		sample.Add(count, func(i int) Key { return keys[i] })
+		expect.Equal(t, sample.Random(), count == MinKeys, count)
+		sample.Reset()
+	}
+}
+
+func TestAHeaderWithoutBlocksIsNoFilter(t *testing.T) {
+	expect.Equal(t, Parse(Filter{}.Header()), nil)
 }
