@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 func TestAValueMeansTheSameWhereverItsPrefixEnds(t *testing.T) {
@@ -71,4 +72,19 @@ func decodedWithoutRecord(d *Decoder, rec *connectors.Record) any {
 		changes[i].Record = nil
 	}
 	return changes
+}
+
+func TestRebuiltValuesOfASchemaShareItsPrefix(t *testing.T) {
+	d := newDecoder(t, always)
+	event := eventFrom("mysql", "c", "null", "{}")
+
+	// The space tells a shared prefix from a new one.
+	prefix := `{"schema": ` + bytesEnvelope + `,"payload":`
+	shared := expect.Must(d.Decode(nil, &connectors.Record{ValuePrefix: prefix, Value: []byte(event + "}")}))[0]
+	other := expect.Must(d.Decode(nil, recordWith("", embed(`{"name":"other",`+bytesEnvelope[1:], event))))[0]
+
+	for want, c := range map[string]connectors.Change{prefix: shared, `{"schema":` + other.Raw.Schema + `,"payload":`: other} {
+		got, _ := d.RebuildWithPrefix(nil, c.OpText, 0, c.Raw)
+		expect.Equal(t, got, want)
+	}
 }

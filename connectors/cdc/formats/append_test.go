@@ -44,7 +44,7 @@ func appended(t *testing.T, o cdc.Options, rec connectors.Record, describe func(
 		if c.Kind == connectors.Control {
 			continue
 		}
-		if c.Op != connectors.Insert || !c.Key.IsZero() || int(c.Sub) != i {
+		if c.Op != connectors.Insert || !c.Key.IsZero() || int(c.Sub) != i || c.Omitted != connectors.OmittedNull {
 			t.Errorf("%s: event %d is %+v", rec.Value, i, c)
 		}
 		events = append(events, describe(c))
@@ -57,6 +57,7 @@ func rowOf(c *connectors.Change) string { return show(c.After) }
 
 func TestAppendDecodesAnyValue(t *testing.T) {
 	t.Parallel()
+	batchUnion := `{"type":"struct","name":"io.confluent.connect.avro.Union","fields":[{"field":"Batch",` + batchOf(clickSchema)[1:] + `]}`
 	for _, c := range []struct{ converter, split, value, want string }{
 		{"", "", `{"op":"d","before":{"id":1}}`, `op="d" before="{\"id\":1}"`},
 		{"", "", ` {"s":"__debezium_unavailable_value"} `, `s="__debezium_unavailable_value"`},
@@ -90,6 +91,18 @@ func TestAppendDecodesAnyValue(t *testing.T) {
 		{"", "batch", `{"batch":[{"n":1}`, `dead: malformed`},
 		{"", "batch", `"{\"batch\":[{\"n\":1},{\"n\":2}]}"`, `n=1; n=2`},
 		{"", "batch", `{"d":"` + strings.Repeat("x", 1<<16) + `","batch":[` + strings.Repeat("1,", 1<<10) + `1]}`, `dead: too-large`},
+		{"", "batch", `{"d":7,"b\u0061tch":[{"n":1,"d":8}]}`, `n=1 d=8`},
+		{"", "batch", `{"batch":[1],2}`, `dead: malformed`},
+		{"", "batch", `[1]`, `value="[1]"`},
+		{"", "data.items", `{"data":["items"]}`, `data="[\"items\"]"`},
+		{"", "batch", withSchema(batchUnion, `{"Batch":{"d":7,"batch":[{"n":1}]}}`), `n=1 s=null d=7`},
+		{"", "array", withSchema(clickSchema, `[{"n":1},{"n":2}]`), `n=1 s=null; n=2 s=null`},
+		{"", "array", withSchema(`{"type":"int32"}`, `[1]`), `dead: bad-value`},
+		{config.StringConverter, "array", `[{"n":1},{"n":2}]`, `n=1; n=2`},
+		{config.StringConverter, "array", `17`, `value="17"`},
+		{config.StringConverter, "", `[1, 2]`, `value="[1, 2]"`},
+		{config.StringConverter, "", `{} and more`, `value="{} and more"`},
+		{config.StringConverter, "", ` `, `value=" "`},
 		{"", "$.lines", `{"lines":[{"n":1},{"n":2}]}`, `n=1; n=2`},
 		{"", "data.items", `{"data":{"page":2,"items":[{"n":1}]}}`, `n=1 data="{\"page\":2,\"items\":null}"`},
 		{"", "batch", withSchema(batchOf(clickSchema), `{"d":7,"batch":[{"n":1,"s":"a"},{"n":2}]}`), `n=1 s="a" d=7; n=2 s=null d=7`},

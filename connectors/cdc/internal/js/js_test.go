@@ -12,6 +12,7 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 // TestStringsAgreeWithEncodingJSON: every string has the value that encoding/json returns.
@@ -181,4 +182,25 @@ func TestPlaceholderForms(t *testing.T) {
 	if _, err := NewPlaceholder("hex:xy"); err == nil {
 		t.Error("a placeholder that is not hex is accepted")
 	}
+}
+
+func TestOnlyAPayloadAndItsSchemaChangePlaces(t *testing.T) {
+	for _, member := range []string{"null", `{"type":"int32"}`} {
+		expect.Equal(t, SchemaFirst(`{"payload":1,"schema":`+member+` }`), `{"schema":`+member+`,"payload":1}`)
+	}
+	for _, other := range []string{`{"payload":1,"schema":"v1"}`, `{"payload":1,"n":2,"schema":null}`, `{"payload":1,"schema":null} 2`} {
+		expect.Equal(t, SchemaFirst(other), other)
+	}
+}
+
+func TestAMinimalIntegerKeepsItsSign(t *testing.T) {
+	for long, want := range map[string]string{"\x00\x00\x7f": "\x7f", "\x00\x80": "\x00\x80", "\xff\x80": "\x80", "\xff\x7f": "\xff\x7f"} {
+		expect.Equal(t, MinimalInt(long), want)
+	}
+}
+
+func TestTheObjectsOfADocumentAreJSON(t *testing.T) {
+	got, _ := new(Reader).DocumentRow(`{"a":{"n":{"$numberInt":"1"}}}`, 0, new(Slot))
+	expect.Equal(t, got.Get("a"), connectors.JSON(`{"n":1}`))
+	expect.Equal(t, Flatten(`{"a":{"n":1},"b":2}`), `{"a_n":1,"b":2}`)
 }

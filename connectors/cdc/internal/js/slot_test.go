@@ -3,9 +3,11 @@ package js
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 func TestASlotKnowsRowsWithOptionalMembersAndWhiteSpace(t *testing.T) {
@@ -49,4 +51,34 @@ func TestASlotStaysSmallAndKeepsLearning(t *testing.T) {
 			t.Fatalf("%s ends at %d, and the slot has %d first gaps and %d bytes", text, end, choices, slot.bytes)
 		}
 	}
+}
+
+func TestASlotDoesNotChangeWhatARowMeans(t *testing.T) {
+	const unsent, decimal = `"__debezium_unavailable_value"`, `{"scale":1,"value":"Dw=="}`
+	texts := []string{
+		`{"a":null}`, `{"a":false} `, `{"a":1,"a":2}`, `{"a":"\ud800"}`, `{"a":"\ud800","b":1,"c":2}`, `{"a":` + unsent + `,"b":1}`,
+		`{"a":` + decimal + `,"c":1}`, `{"a":1]`, `{"a":`, `{"a":x}`,
+	}
+
+	meaning := func(text string, earlier ...string) []any {
+		r := Reader{Placeholder: expect.Must(NewPlaceholder("")), Detect: true, Decimals: true}
+		var slot Slot
+		for _, other := range earlier {
+			r.PlainRow(other, 0, &slot)
+		}
+
+		r.Err, r.Found, r.VarDecimals = nil, 0, 0
+		got, end := r.PlainRow(text, 0, &slot)
+		return []any{got.Values, got.Rescued(), end, r.Err, r.Found, r.VarDecimals}
+	}
+
+	for _, text := range texts {
+		for _, earlier := range texts {
+			expect.Equal(t, meaning(text, earlier, earlier), meaning(text), text, earlier)
+		}
+		expect.Equal(t, meaning(text, slices.Repeat(texts, 2)...), meaning(text), text)
+	}
+
+	expect.Equal[any](t, meaning(`{"a":` + decimal + `}`)[0], []connectors.Value{connectors.Text("1.5")})
+	expect.Contains(t, fmt.Sprint(meaning("{"+strings.Repeat(`"a":1,`, maxColumns)+`"a":1}`)), "more than 20000 members")
 }
