@@ -11,6 +11,7 @@ import (
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 // baskets returns a lake with one table. Its rows have a list of two items, a list with a NULL, an empty list, and none.
@@ -75,4 +76,14 @@ func TestPathGoesOnAfterAnIndex(t *testing.T) {
 			t.Errorf("%s: %v, want %s", path, err, want)
 		}
 	}
+}
+
+func TestAColumnIsNamedAfterTheMemberBehindItsLastDot(t *testing.T) {
+	t.Parallel()
+
+	q := expect.Must(Prepare(t.Context(), "SELECT items[1].sku, items[2]['sku'] FROM silver.baskets", baskets(t), Options{Dialect: Postgres}))
+	expect.Equal(t, []string{q.Schema().Fields[0].Name, q.Schema().Fields[1].Name}, []string{"sku", "items"})
+
+	_, err := answer(baskets(t), "SELECT id.part FROM silver.baskets", Options{})
+	expect.Equal(t, strings.Contains(fmt.Sprint(err), "write "), false, "a number has no members to advise", err)
 }

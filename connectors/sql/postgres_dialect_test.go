@@ -242,3 +242,19 @@ func TestAdviceWorksInPostgres(t *testing.T) {
 		"SELECT id FROM m WHERE sku > INTERVAL '1 day'":                  "refused: write x::interval",
 	})
 }
+
+func TestPostgresKeepsNumbersExactAndJSONNullApart(t *testing.T) {
+	t.Parallel()
+
+	expectAnswers(t, mirroredLake(t), Postgres, map[string]string{
+		"SELECT sum(9223372036854775807 - id)::text FROM m": `"27670116110564327385"`,
+		"SELECT sum(id) / 5, var_pop(id - id)::text FROM m": `7 "0"`,
+		"SELECT sum(*) FROM m":                              "refused: takes one argument",
+		"SELECT sum(id, id) FROM m":                         "refused: takes one argument",
+		"SELECT sum() FROM m":                               "refused: takes one argument",
+		"SELECT id FROM m ORDER BY doc":                     "refused: has no order",
+
+		`SELECT '{"a":null}'::jsonb -> 'a' IS NULL, '{"a":null}'::jsonb ->> 'a' IS NULL`: "false true",
+		"SELECT 1e37::decimal(38,0) > 0.25, 0.25 < 1e37::decimal(38,0)":                  "true true",
+	})
+}
