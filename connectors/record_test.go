@@ -3,6 +3,8 @@ package connectors
 import (
 	"math"
 	"testing"
+
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 func TestMillis(t *testing.T) {
@@ -26,4 +28,9 @@ func TestMillis(t *testing.T) {
 			t.Errorf("Millis of Millis(%d) is %d", in, again)
 		}
 	}
+}
+
+func TestAnOwnRecordKeepsItsPlaceAndItsKey(t *testing.T) {
+	record := &Record{Topic: "a", Partition: 1, Offset: 2, TimestampMs: 3, Key: []byte("k")}
+	expect.Equal(t, record.Own(), record)
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 func mustParse(t testing.TB, text string) *Model {
@@ -401,5 +402,35 @@ func BenchmarkEvolve(b *testing.B) {
 		if _, err := m.Evolve(Aggregate{Type: "customer", ID: "C1"}, &e); err != nil {
 			b.Fatal(err)
 		}
+	}
+}
+
+func TestWhatAModelKnows(t *testing.T) {
+	m := mustParse(t, `a: {events: {Made: {set: "{'n': 1, 'of': id, 'at': created_at}"}, Grown: {set: "{'n': 1.5}"}}}`)
+	expect.Equal(t, []bool{m.Knows("a", "Made"), m.Knows("a", ErasedType), (*Model)(nil).Knows("b", "Lost")}, []bool{true, true, true})
+	expect.Equal(t, []bool{m.Knows("a", "Lost"), m.Knows("b", "Made")}, []bool{false, false})
+
+	made := expect.Must(m.Effect(&Event{Type: "Made", AggregateType: "a", AggregateID: "7", CreatedAt: noon})).Row
+	expect.Equal(t, []any{made.Get("n"), made.Get("of").Str, made.Get("at").Int}, []any{connectors.Float(1), "7", noon.UnixMicro()})
+
+	for _, impersonal := range []*Model{m, nil} {
+		_, _, err := impersonal.Erase(Aggregate{Type: "a", ID: "7"}, &Command{}, "")
+		expect.Error(t, err, "declares no personal data")
+	}
+}
+
+func TestWhichHandlersAndTypesAModelAccepts(t *testing.T) {
+	handled := func(url string) string { return `a: {commands: {Make: {handler: "` + url + `"}}, events: {Made: }}` }
+	for model, want := range map[string]string{
+		handled("https://app/make"): "",
+		handled("ftp://app/make"):   "handler must be a URL",
+		handled("http:///make"):     "handler must be a URL",
+		"null":                      "the model is empty",
+
+		`a: {events: {A: {set: "{'n': 1}"}, B: {set: "{'n': 'x'}"}}}`:   "n is string here",
+		`a: {events: {A: {set: "{'n': 'x'}"}, B: {set: "{'n': 1.5}"}}}`: "n is double here",
+	} {
+		_, err := Parse([]byte(model))
+		expect.Error(t, err, want, model)
 	}
 }

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"strings"
 	"testing"
+
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 // nested returns an object with the given number of levels.
@@ -41,5 +43,15 @@ func TestDepthOfEvents(t *testing.T) {
 	}
 	if err != nil || string(e.Data) != string(nested(10_000)) {
 		t.Errorf("the deepest event that could be written: %v", err)
+	}
+}
+
+func TestOnlyAnObjectHasMembers(t *testing.T) {
+	for text, want := range map[string]string{` {"a":1, "b":[2]}`: `"a"1"b"[2]`, `[1]`: ""} {
+		got := ""
+		for name, member := range Members([]byte(text)) {
+			got += string(name) + string(member)
+		}
+		expect.Equal(t, got, want)
 	}
 }
