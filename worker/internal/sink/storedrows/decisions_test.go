@@ -33,8 +33,12 @@ func sinkWith(t *testing.T, settings string) *config.Sink {
 
 	for _, setting := range strings.Fields(settings) {
 		key, value, _ := strings.Cut(setting, "=")
-		properties["silver."+key] = value
-		if key == "columns.mask" {
+		if !strings.HasPrefix(key, "format.") {
+			key = "silver." + key
+		}
+
+		properties[key] = value
+		if key == "silver.columns.mask" {
 			properties["silver.columns.mask.salt"] = "pepper"
 		}
 	}
@@ -119,6 +123,18 @@ func TestWhatAChangeOfPropertiesMeansForStoredRows(t *testing.T) {
 		{now: "columns.exclude=zip", final: "excluded column zip", isStale: true},
 		{now: "columns.computed={'n':after.n*2}", final: "only computed values of n", isStale: true},
 		{now: "columns.computed={'m':after.n*2}", isStale: true},
+		{had: "columns.computed={'m':after.n*2}", now: "columns.computed={'m':after.n*2}"},
+		{had: "columns.computed={'m':after.n*2}"},
+		{had: "filter=after.n>1", now: "filter=after.n>1"},
+		{had: "filter=after.n>1", now: "filter=after.n>0", lacks: "earlier silver.filter", final: "filter drops"},
+		{had: "filter=after.n>1", now: "filter=after.n>1 columns.mask=n", final: "only hashes of n", isStale: true},
+		{now: "columns.types=n:string,zip:long", final: "007", isStale: true},
+		{now: "columns.types=n:string,at:long", final: "original form", isStale: true},
+		{now: "columns.types=zip:long columns.mask=zip", final: "zip converted", isStale: true},
+		{had: "columns.types=zip:long", now: "columns.types=zip:long", final: "zip converted"},
+		{now: "columns.mask=n,zip", final: "only hashes of n; have only hashes of zip", isStale: true},
+		{now: "columns.include=n", final: "include", isStale: true},
+		{had: "format.append.metadata=key", now: "format.append.metadata=key"},
 	} {
 		s := &Source{Table: emptyTable(t), Config: sinkWith(t, c.now), recipes: admin.NewRecipes(sinkWith(t, c.had).Recipe())}
 		check := func(what, want string, got []string) {
@@ -201,6 +217,7 @@ func TestWhichRowsFromBronzeCountAsOldOnes(t *testing.T) {
 		found oldRows
 		want  rebuild.Account
 	}{
+		"only new rows":           {oldRows{4, 0}, rebuild.Account{After: 6, OnlyInBronze: 3, MissingFiles: 2, Added: 1}},
 		"the file stays lost":     {oldRows{8, 0}, rebuild.Account{After: 8, FromBronze: 3, MissingFiles: 2}},
 		"new rows hide no loss":   {oldRows{8, 0}, rebuild.Account{After: 12, FromBronze: 3, MissingFiles: 2, Added: 4}},
 		"nor do further events":   {oldRows{10, 0}, rebuild.Account{After: 10, FromBronze: 3, MissingFiles: 2, Added: 2}},

@@ -10,6 +10,7 @@ import (
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/internal/taskkit/rebuildlog"
 )
 
@@ -57,5 +58,14 @@ func TestTheRecordedRetentionCountsBeforeTheConfiguredOne(t *testing.T) {
 		if got := PastRetention(table, sinkWith(t, "retention.ms=86400000")); got != recorded {
 			t.Errorf("the rows have had the retention %s, want %s", got, recorded)
 		}
+	}
+}
+
+func TestTheConfiguredRetentionCountsUnlessTheTableContradictsIt(t *testing.T) {
+	t.Parallel()
+
+	s := sourceOfEras(t, "", "").Table
+	for settings, want := range map[string]int64{"retention.ms=86400000": 86400000, "retention.ms=86400000 partition.by=a": 0} {
+		expect.Equal(t, PastRetention(s, sinkWith(t, settings)), rebuildlog.Retention{Ms: want}, settings)
 	}
 }

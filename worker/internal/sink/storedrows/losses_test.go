@@ -1,14 +1,20 @@
 package storedrows
 
 import (
+	"context"
+	"errors"
 	"fmt"
+	"sync/atomic"
 	"testing"
 
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/smt"
+	"sluice.io/sluice/connectors/store/storetest"
 	"sluice.io/sluice/internal/letter"
+	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/internal/taskkit/letters"
+	"sluice.io/sluice/worker/internal/taskkit/rebuildlog"
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/progress"
 )
@@ -87,4 +93,79 @@ func TestALostFileCoversAllOfItsLastMillisecond(t *testing.T) {
 	fits := expect.Must(Audit{Old: table.Cached()}.fitting([]*delta.Add{lost}))
 	expect.Equal(t, fits(letter.Place{Topic: "t"}, 5999), true)
 	expect.Equal(t, fits(letter.Place{Topic: "t"}, 6000), false)
+
+	fitsAny := expect.Must(Audit{Old: table.Cached()}.fitting([]*delta.Add{{}}))
+	for _, us := range []int64{-1000, 6000} {
+		expect.Equal(t, fitsAny(letter.Place{Topic: "t"}, us), true, "without statistics")
+	}
+}
+
+func TestAnAccountHasEachCountOfTheCopy(t *testing.T) {
+	t.Parallel()
+
+	next := newOldTable(t, "", importedFile[:1])
+	next.setProgress(map[string]int64{
+		rebuildlog.CopiedFeed:       1,
+		rebuildlog.FilteredFeed:     2,
+		rebuildlog.RepeatedKeyFeed:  3,
+		rebuildlog.ExpiredFeed:      4,
+		rebuildlog.InBronzeFeed:     5,
+		rebuildlog.NewRetentionFeed: 6,
+		rebuildlog.MissingFeed:      8,
+	})
+
+	old := newOldTable(t, "", firstFile, secondFile)
+	old.spoil("unreachable") // The logs suffice.
+	expect.Equal(t, expect.Must(Audit{Old: old.old, New: next.old}.Account(t.Context())), rebuild.Account{
+		Before:       7,
+		After:        1,
+		Copied:       1,
+		Filtered:     2,
+		RepeatedKey:  3,
+		Expired:      4,
+		OnlyInBronze: 5,
+		NewRetention: 6,
+		MissingFiles: 8,
+	})
+}
+
+// The copy has taken the imported rows, has left the first file to bronze, and has missed the second.
+func TestAnAccountFindsOldRowsByTheirRecords(t *testing.T) {
+	t.Parallel()
+
+	added := []oldRow{{id: "u-1-0", age: 2}, {id: "t-2-0", age: 2}, {id: "t-0-4", age: 9}}
+	next := newOldTable(t, "", importedFile, firstFile, secondFile[1:], added)
+	next.setProgress(map[string]int64{rebuildlog.CopiedFeed: 2, rebuildlog.InBronzeFeed: 3, rebuildlog.MissingFeed: 4})
+
+	for fault, failure := range map[string]string{"missing": "", "damaged": "", "unreachable": "read the event IDs in mem://lake/silver/t"} {
+		old := newOldTable(t, "", firstFile, secondFile, importedFile)
+		old.setProgress(map[string]int64{progress.AppendedFeed("t", 0): 10, progress.AppendedFeed("t", 1): 8, progress.AppendedFeed("u", 0): 6})
+		old.spoil(fault)
+
+		filesRead := 0
+		got, err := Audit{Old: old.old, New: next.old, Moved: func() { filesRead++ }}.Account(t.Context())
+		expect.Error(t, err, failure, fault)
+		if err == nil {
+			expect.Equal(t, got, rebuild.Account{Before: 9, After: 11, Copied: 2, FromBronze: 6, Added: 3, MissingFiles: 1}, fault)
+			expect.Equal(t, filesRead, 7, fault)
+		}
+	}
+}
+
+func TestOneFailedReadDoesNotMakeAFileLost(t *testing.T) {
+	t.Parallel()
+
+	o := newOldTable(t, "", firstFile, importedFile)
+	var hasFailed atomic.Bool
+	o.bucket.Before(storetest.Read, func(context.Context, storetest.Request) error {
+		if hasFailed.Swap(true) {
+			return nil
+		}
+		return errors.New("a passing fault")
+	})
+
+	records, lost, err := Records(t.Context(), o.old, func() {})
+	expect.NoError(t, err)
+	expect.Equal(t, records.Len(), 3)
+	expect.Equal(t, len(lost), 0)
 }

@@ -1,7 +1,12 @@
 package storedrows
 
 import (
+	"encoding/json"
+	"fmt"
+	"math/rand/v2"
 	"slices"
+	"strconv"
+	"strings"
 	"testing"
 
 	"sluice.io/sluice/connectors"
@@ -45,6 +50,8 @@ func TestOldTextBecomesJSONOnlyWhenStructsBegin(t *testing.T) {
 	}
 
 	expect.Equal(t, keepsType("a", []smt.Recipe{structs}, smt.Recipe{}), false)
+	expect.Equal(t, keepsType("user", []smt.Recipe{{}}, smt.Recipe{Types: "n:long,user.id:long"}), false)
+	expect.Equal(t, keepsType("user", []smt.Recipe{{}}, smt.Recipe{Types: "n:long"}), true)
 	expect.Equal(t, keepsType("value", []smt.Recipe{{}}, smt.Recipe{Masks: []string{"mail"}}), false)
 }
 
@@ -84,6 +91,7 @@ func TestOnlyAConversionThatCannotBeReversedIsALoss(t *testing.T) {
 		{schema.Float, schema.Double}:  "",
 		{schema.Long, schema.Double}:   "rounded",
 		{schema.String, schema.Double}: "007",
+		{schema.Float, schema.Boolean}: "original form",
 		{schema.String, schema.Date}:   "original form",
 	} {
 		expect.Contains(t, conversionLoss(schema.Of(kinds[0]), schema.Of(kinds[1])), want, kinds)
@@ -179,4 +187,70 @@ func TestNoRowExpiresByAColumnThatTheTableLacks(t *testing.T) {
 		old, next := rebuildlog.Retention{Ms: 1, Column: columns[0]}, rebuildlog.Retention{Ms: 1, Column: columns[1]}
 		expect.Equal(t, expect.Must(CountExpiring(t.Context(), s, old, next)), want, columns)
 	}
+}
+
+func TestNestedValuesSurviveACopy(t *testing.T) {
+	t.Parallel()
+
+	events := []string{
+		`{"n":1234567,"user":{"id":1,"mail":"a","tags":[1,null]}}`,
+		`{"n":2,"user":{"mail":"b"}}`,
+	}
+	r := &copyRig{T: t, lake: mem.New("lake"), had: sinkWith(t, "json.nested=struct")}
+	r.fill(len(events), rand.New(rand.NewPCG(1, 1)), func(_ *rand.Rand, i int) string { return events[i] })
+
+	for settings, parts := range map[string][]string{
+		"":                                     {"user: string", `user="{\"id\":1,\"mail\":\"a\",\"tags\":[1,null]}"`, `user="{\"mail\":\"b\"}"`},
+		"json.nested=struct":                   {`user={"id":1,"mail":"a","tags":[1,null]}`},
+		"json.nested=struct filter=after.n==0": {"n: long", "user: struct<id: long, mail: string, tags: array<long>>"},
+		"json.nested=struct columns.exclude=other,user.mail":       {"user: struct<id: long, tags: array<long>>"},
+		"json.nested=struct columns.types=n:string,user.id:string": {`n="1234567"`, `user={"id":"1",`},
+		"json.nested=struct columns.types=type(long):string":       {`n="1234567"`, "user: struct<"},
+	} {
+		text := strings.Join(r.copy(r.source(sinkWith(t, settings)), 1<<20, false).lines, "\n")
+		for _, part := range parts {
+			expect.Contains(t, text, part, settings)
+		}
+	}
+}
+
+func TestAnEventDeclaresWhatItsColumnsHaveLearnt(t *testing.T) {
+	t.Parallel()
+
+	quoted := func(text string) json.RawMessage { return json.RawMessage(strconv.Quote(text)) }
+	long := schema.Of(schema.Long)
+	columns := schema.Schema{Fields: []schema.Field{
+		{Name: "a", Type: long, Metadata: map[string]json.RawMessage{evolve.MetaNames: quoted(`["a","b","c"]`)}},
+		{Name: "day", Type: schema.Of(schema.Date), Metadata: map[string]json.RawMessage{evolve.MetaForm: quoted(connectors.FormDays)}},
+	}}
+
+	plain := newLayout(schema.Schema{Fields: columns.Fields[:1]}, []smt.Recipe{{}}, smt.Recipe{Structs: true})
+	row := plain.row([]connectors.Value{connectors.NullValue()}, `{"more":12345678901234567890123}`)
+	expect.Prints(t, row.Shape.Names, "[c more]")
+	expect.Equal(t, row.Shape.Declared, map[string]connectors.Declaration{"c": {Type: long, Aliases: []string{"a", "b"}}})
+	expect.Equal(t, row.Shape.Types, nil)
+	expect.Prints(t, row.Rescued(), "[{1 12345678901234567890123}]")
+
+	double := schema.Schema{Fields: []schema.Field{{Name: "a", Type: schema.Of(schema.Double), Nullable: true}}}
+	columns.Fields[0].Metadata[evolve.MetaWiden] = quoted(fmt.Sprintf(`{"type":%q}`, double.String()))
+	expect.Prints(t, newLayout(columns, nil, smt.Recipe{}).shape.Types, "[double date]", "a column waits for a wider type")
+
+	typed := newLayout(columns, nil, smt.Recipe{}).only([]bool{false, true})
+	shape := typed.row([]connectors.Value{connectors.NullValue()}, `{"day":"soon","more":1}`).Shape
+	expect.Prints(t, []any{shape.Names, shape.Types, len(shape.Declared)}, "[[day more] [date long] 2]")
+	expect.Equal(t, shape.Forms, []string{connectors.FormDays, ""})
+}
+
+func TestRescuedJSONBecomesNestedIfItFitsItsNewType(t *testing.T) {
+	t.Parallel()
+
+	list, fitting, unfit := schema.ArrayOf(schema.Of(schema.Long)), connectors.JSON("[1]"), connectors.JSON(`["x"]`)
+	row := connectors.Row{
+		Shape:  &connectors.Shape{Types: []schema.Type{schema.Of(schema.String), list, list, list}},
+		Values: []connectors.Value{fitting, unfit, connectors.Text("[1]"), fitting},
+	}
+
+	restoreNested(row)
+	expect.Equal(t, row.Values[:3], []connectors.Value{fitting, unfit, connectors.Text("[1]")})
+	expect.Equal(t, row.Values[3].Kind, schema.Array)
 }

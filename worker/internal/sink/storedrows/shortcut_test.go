@@ -131,12 +131,12 @@ type copied struct {
 	outdated int
 }
 
-func (r *copyRig) copy(cfg *config.Sink, budget int64, hasShortcut bool) (c copied) {
+func (r *copyRig) copy(s *Source, budget int64, hasShortcut bool) (c copied) {
 	folder, err := silver.RequestRebuild(r.Context(), r.lake, "silver/t")
 	r.must(err)
 
-	m := r.open("silver/t/"+folder, cfg)
-	reader := NewReader(r.source(cfg), slog.New(slog.DiscardHandler))
+	m := r.open("silver/t/"+folder, s.Config)
+	reader := NewReader(s, slog.New(slog.DiscardHandler))
 	if hasShortcut {
 		reader.Layout = m.Layout
 	}
@@ -144,7 +144,7 @@ func (r *copyRig) copy(cfg *config.Sink, budget int64, hasShortcut bool) (c copi
 	for m.Progress(progress.CopyPositionFeed) != End {
 		size := budget
 		if hasShortcut && m.Snap == nil {
-			size = firstBudget
+			size = min(budget, firstBudget)
 		}
 
 		batches, err := reader.Next(r.Context(), m.Progress, size)
@@ -200,7 +200,7 @@ func (r *copyRig) describe(s *delta.Snapshot) []string {
 // compare copies the table with and without the shortcut, and returns the first result.
 func (r *copyRig) compare(settings string, budget int64) copied {
 	cfg := sinkWith(r.T, settings)
-	got, want := r.copy(cfg, budget, true), r.copy(cfg, 1<<30, false)
+	got, want := r.copy(r.source(cfg), budget, true), r.copy(r.source(cfg), 1<<30, false)
 	if got.account != want.account || got.account.Copied != got.account.After {
 		r.Fatalf("%s: the account is %#v, and without the shortcut %#v", settings, got.account, want.account)
 	}
@@ -289,6 +289,9 @@ func TestColumnsThatNoStepTouches(t *testing.T) {
 		"partition.by=day(at)":   "at",
 		"retention.ms=86400000 retention.column=at": "at",
 		"columns.mask=zip":                          "zip n at",
+		"columns.types=zip:long,at:date":            "zip at",
+		"json.nested=struct":                        "",
+		"format.append.metadata=offset":             "zip n at",
 		"columns.types=type(integer):long":          "zip n at",
 	} {
 		s, err := NewSource(emptyTable(t), sinkWith(t, ""), sinkWith(t, settings), []string{"t"})
