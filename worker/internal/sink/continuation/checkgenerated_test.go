@@ -77,6 +77,7 @@ func TestOldGeneratedValuesMustAgreeWithNewOnes(t *testing.T) {
 		{"CAST(at AS DATE)", schema.Date, at, "2026-12-31", byDay, ""},
 		{"CAST(at AS DATE)", schema.String, at, "2026-12-31", byDay, ""},
 		{"CAST(at AS DATE)", schema.Date, at, "2026-12-30", byDay, "remove silver.partition.by"},
+		{"CAST(at AS DATE)", schema.Date, at, "2026-12-30", "silver.partition.by=at,day(at)", "compute at_day in that zone"},
 		{"date_trunc('DAY', at)", schema.Timestamp, at, "2026-12-31 00:00:00", "", ""},
 		{"date_trunc('DAY', at)", schema.Timestamp, at, "2026-12-31 00:00:00", byDay, ""},
 		{"date_trunc('DAY', at)", schema.Timestamp, at, "2026-12-30 00:00:00", "", "another time zone"},

@@ -14,6 +14,7 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/columnar"
 	"sluice.io/sluice/connectors/columnar/parquet"
+	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/internal/iceberg/catalog"
@@ -50,8 +51,9 @@ func TestEachGeneratedColumnIsInheritedOrRefused(t *testing.T) {
 
 	old := &oldTable{columns: columns, delta: f.table.Cached()}
 	old.origin.Inherited.Generated = inherited
+	old.origin.Inherited.SortBy = []string{"at"}
 	expect.Contains(t, expect.Must(old.generatedChecks(cfg)).advice(), "compute g0, g1 in")
-	expect.Equal(t, len(old.differences()), 2)
+	expect.Equal(t, len(old.differences()), 3)
 }
 
 func TestEachMemberOfEachStructIsCounted(t *testing.T) {
@@ -91,10 +93,13 @@ func TestAnOldTableHasTheParametersOfALakeInTheSameService(t *testing.T) {
 	for _, c := range []struct{ own, directory, want string }{
 		{"", "s3a://old/t", "s3://old/t?region=a"},
 		{"region=b", "s3://old/t", "s3://old/t?region=b"},
+		{"", "abfss://old@account.invalid/t", "azblob://old/t"},
+		{"", "file:/old/t", "/old/t"},
 		{"", "gs://old/t", "gs://old/t"},
 		{"", "/old/a:/t", "/old/a:/t"},
 	} {
-		opened := &openStores{lakeURL: "s3://lake?region=a", parameters: c.own}
+		opened := newHandover(Sink{Config: &config.Sink{LakeURL: "s3://lake?region=a"}}, nil, nil, nil).stores
+		opened.parameters = c.own
 		expect.Equal(t, opened.withParameters(c.directory), c.want, c)
 	}
 }
@@ -109,7 +114,7 @@ func TestOnlyTheUsualDataDirectoryIsNotShared(t *testing.T) {
 		{"", "s3://b/a", " true"},
 	} {
 		table := &foreign.Table{Location: "/db/t", Properties: map[string]string{catalog.DataPathProperty: c.dataPath}}
-		directory, isShared := dataDirectory(table, []foreign.File{{URL: c.file}, {URL: "/db/t/data/b"}})
+		directory, isShared := dataDirectory(table, []foreign.File{{URL: "/db/t/data/0"}, {URL: c.file}, {URL: "/db/t/data/b"}})
 		expect.Equal(t, fmt.Sprint(directory, " ", isShared), c.want, c)
 	}
 }

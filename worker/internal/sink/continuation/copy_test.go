@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -26,6 +27,7 @@ import (
 	"sluice.io/sluice/connectors/store/mem"
 	"sluice.io/sluice/internal/iceberg/export"
 	"sluice.io/sluice/internal/iceberg/foreign"
+	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/silver/evolve"
 )
 
@@ -332,4 +334,38 @@ func TestOnlyTheUsualDataDirectoryMayBeDeleted(t *testing.T) {
 			t.Errorf("the directory of %s is %s, want %s", file, got, want)
 		}
 	}
+}
+
+func TestALargeFileIsStreamedInPieces(t *testing.T) {
+	f := newFixture(t, false)
+	content := bytes.Repeat([]byte("abc"), pieceSize/3+1)
+	f.must(os.WriteFile(f.dir+"/large", content, 0o600))
+
+	c, pieces := expect.Must(f.handover().newCopier(t.Context())), 0
+	c.moved = func() { pieces++ }
+	f.must(c.stream(t.Context(), &foreign.File{URL: f.dir + "/large", Size: int64(len(content))}, "copy"))
+	expect.Equal(t, bytes.Equal(expect.Must(f.lake.Get(t.Context(), "copy")), content), true)
+	expect.Equal(t, pieces, 2)
+}
+
+func TestACopyWithoutStatisticsGetsItsNumberOfRows(t *testing.T) {
+	f := newFixture(t, false)
+	old := f.asDelta()
+	want := old.files[0].Rows
+	old.files[0].Stats = "{}"
+	old.files[0].Rows, old.files[0].Values = countsIn(&delta.Add{Stats: "{}"}, nil)
+
+	add := expect.Must(f.copy(old))[0]
+	got, _ := add.NumRecords()
+	expect.Equal(t, got, want)
+	expect.Equal(t, add.DataChange, true)
+	expect.Equal(t, len(add.Tags), 1, "its encodings")
+}
+
+func TestADeltaColumnMayBeContinuedByItsPeriod(t *testing.T) {
+	f := newFixture(t, false)
+	table, h := f.tableWith(nil), f.handover("silver.partition.by=day(at)")
+	old := &oldTable{name: "/old", path: "silver/t", delta: table, columns: table.Schema(), partitionBy: []string{"at_day"}}
+	expect.Equal(t, h.checkSettings(old), nil)
+	expect.Equal(t, len(expect.Must(old.generatedChecks(h.cfg))), 0, "the column is not generated")
 }

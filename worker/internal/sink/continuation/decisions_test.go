@@ -18,6 +18,7 @@ import (
 	"sluice.io/sluice/connectors/store/mem"
 	"sluice.io/sluice/internal/continued"
 	"sluice.io/sluice/internal/iceberg/foreign"
+	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/internal/class"
 	"sluice.io/sluice/worker/silver/evolve"
 )
@@ -36,9 +37,12 @@ func TestSettingsThatFitTheOldTable(t *testing.T) {
 		{byDay, "silver.partition.by=region,day(at)", "", "silver.partition.by=day(at),region"},
 		{byDay, "silver.partition.by=day(at)", "", "differ"},
 		{byDay, "silver.partition.by=at_day,region", "", "differ"},
+		{withSpec(`{"source-id":1,"transform":"identity"},{"source-id":2,"transform":"day"}`), "silver.partition.by=id,at_day", "", "differ"},
 		{byDay, "silver.columns.include=id,at,note,buyer", "day(at),region", ""},
 		{withSpec(""), "silver.partition.by=region", "", "differ"},
 		{withSpec(`{"source-id":5,"transform":"identity"}`), "", "buyer.age", "silver.compatibility=full"},
+		{withSpec(`{"source-id":5,"transform":"identity"}`), "silver.compatibility=full", "buyer.age", ""},
+		{[]string{"file://" + f.dir + `/old"`, `mem://lake/silver"`}, "", "region", "share a directory"},
 		{nil, "silver.columns.include=id,at", "region", "values of note, buyer would"},
 		{nil, "silver.columns.exclude=buyer.age", "region", "values of buyer would"},
 		{renamed("a b"), "", "region", "silver.compatibility=full"},
@@ -85,6 +89,7 @@ func TestGeneratedColumns(t *testing.T) {
 		{" to_date( AT ) ", schema.Date, `"2026-03-01"`},
 		{"cast(`wall clock` as date)", schema.Date, `"2026-02-28"`},
 		{`"at"::DATE`, schema.Date, `"2026-03-01"`},
+		{"to_date(at)", schema.String, `"2026-03-01"`},
 		{"YEAR(at)", schema.Integer, "2026"},
 		{"month(at)", schema.Integer, "3"},
 		{"EXTRACT(DAY FROM at)", schema.Integer, "1"},
@@ -93,6 +98,7 @@ func TestGeneratedColumns(t *testing.T) {
 		{"CAST(date_format(at, 'yyyyMMdd') AS INT)", schema.Integer, "20260301"},
 		{"date_trunc('HOUR', at)", schema.Timestamp, `"2026-03-01T04:00:00`},
 		{"trunc(at, 'year')", schema.Date, `"2026-01-01"`},
+		{"date_format(at, 'yyyy')", schema.Date, refused},
 		{"id % 4", schema.Long, refused},
 		{"CAST(id AS DATE)", schema.Date, refused},
 		{"YEAR(at) + 1", schema.Integer, refused},
@@ -166,6 +172,8 @@ func TestOffsetsInADeltaTable(t *testing.T) {
 		want, refusal string
 	}{
 		{"my-app-0 my-app-2", one, 1, "map[t:map[0:11 2:21]]", ""},
+		{"a-1", one, 0, "map[t:map[1:11]]", ""},
+		{"0a1b2c3d-0000-4000-8000-000000000002 0a1b2c3d-0000-4000-8000-000000000001", one, 1, "map[]", "offsets/20 of"},
 		{"", one, 0, "map[]", ""},
 		{"", one, 1, "map[]", "offsets of one writer"},
 		{"a-0 b-1", one, 1, "map[]", "offsets of one writer"},
@@ -285,6 +293,10 @@ func TestCheckReportsAnEarlierCopy(t *testing.T) {
 // olderCluster has a node of release 0.7.
 type olderCluster struct{}
 
+type upgradedCluster struct{}
+
+func (upgradedCluster) Require(context.Context, uint32) error { return nil }
+
 func (olderCluster) Require(_ context.Context, version uint32) error {
 	if version > 11 {
 		return errors.ErrUnsupported
@@ -302,4 +314,5 @@ func TestOnlyAPlainCopyBeginsDuringAnUpgrade(t *testing.T) {
 	if err := requireVersion(t.Context(), task, p); err == nil || isRefusal(err) {
 		t.Errorf("the error is %v, want one after which the task tries again", err)
 	}
+	expect.NoError(t, requireVersion(t.Context(), &class.Task{Versions: upgradedCluster{}}, p))
 }

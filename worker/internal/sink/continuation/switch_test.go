@@ -1,7 +1,7 @@
 package continuation
 
 import (
-	"log/slog"
+	"fmt"
 	"net/http/httptest"
 	"strings"
 	"testing"
@@ -16,11 +16,11 @@ import (
 	"sluice.io/sluice/internal/continued"
 	"sluice.io/sluice/internal/iceberg/catalog"
 	"sluice.io/sluice/internal/iceberg/export"
+	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/internal/testkit/broker"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/internal/testkit/icebergrest"
 	"sluice.io/sluice/worker/bronze"
-	"sluice.io/sluice/worker/internal/class"
 	"sluice.io/sluice/worker/internal/sink/layout"
 )
 
@@ -97,14 +97,40 @@ func (s *stoppedSink) cut(topic string, partition int32, start int64) {
 	s.must(s.broker.DeleteRecords(topic, partition, start))
 }
 
+// useDelta makes the sink one that continues the fixture's Delta table from the topic t.
+func (s *stoppedSink) useDelta(settings ...string) {
+	client := s.h.kafka
+	s.h = s.handover(settings...)
+	s.h.kafka = client
+}
+
+// ingest gives the Delta table the txn of another writer.
+func (s *stoppedSink) ingest(app string, version int64) {
+	c := s.table.NewCommit(s.table.Cached())
+	c.Progress(app, -1, version)
+	s.must(c.Do(s.Context()).Err)
+}
+
+const setByUser = "SKIP OFFSETS"
+
+func (s *stoppedSink) progressTable(topic string) *delta.Snapshot {
+	return expect.Must(layout.Of(s.h.cfg, topic).CreateProgress(s.Context(), s.lake)).Cached()
+}
+
+// moveOffsets gives the first partitions of a topic an offset in Sluice.
+func (s *stoppedSink) moveOffsets(operation, topic string, next ...int64) {
+	base := s.progressTable(topic)
+	c := base.Table().NewCommit(base)
+	for partition, offset := range next {
+		c.Progress(fmt.Sprintf("sluice/c/%s/%d", topic, partition), -1, offset)
+	}
+	c.Info(delta.CommitInfo{Operation: operation})
+	s.must(c.Do(s.Context()).Err)
+}
+
 func (s *stoppedSink) progress() progress {
 	return expect.Must(readProgress(s.Context(), s.lake, s.h.cfg, "t"))
 }
-
-type unreadStatus struct{ class.Status }
-
-func (unreadStatus) Waiting(string) {}
-func (unreadStatus) Moved()         {}
 
 func TestEachChangeAfterTheSurveyStopsTheSwitch(t *testing.T) {
 	t.Parallel()
@@ -119,11 +145,15 @@ func TestEachChangeAfterTheSurveyStopsTheSwitch(t *testing.T) {
 		"files for the first table":           {"ahead of db.a", func(s *stoppedSink) { s.announce("a", 0) }},
 		"files for the last table":            {"ahead of db.b", func(s *stoppedSink) { s.announce("b", 1) }},
 		"files before another table's commit": {"ahead of db.a", func(s *stoppedSink) { s.edit("db.a", `\"1\":2`, `\"1\":0`) }},
-		"old events have expired":             {"", func(s *stoppedSink) { s.cut(controlTopic, 1, 1) }},
-		"needed events have expired":          {"last commit to db.b", func(s *stoppedSink) { s.cut(controlTopic, 1, 2) }},
-		"the control topic is shorter":        {"last commit to db.a", func(s *stoppedSink) { s.edit("db.a", `\"1\":2`, `\"1\":3`) }},
-		"the control topic is gone":           {"is gone", func(s *stoppedSink) { s.must(s.h.kafka.DeleteTopic(s.Context(), controlTopic)) }},
-		"another control topic":               {"set iceberg.control.topic", func(s *stoppedSink) { s.edit("db.b", controlTopic, "other") }},
+		"files before the last table's commit": {"ahead of db.a", func(s *stoppedSink) {
+			s.announce("a", 1)
+			s.edit("db.b", `\"1\":1`, `\"1\":3`)
+		}},
+		"old events have expired":      {"", func(s *stoppedSink) { s.cut(controlTopic, 1, 1) }},
+		"needed events have expired":   {"last commit to db.b", func(s *stoppedSink) { s.cut(controlTopic, 1, 2) }},
+		"the control topic is shorter": {"last commit to db.a", func(s *stoppedSink) { s.edit("db.a", `\"1\":2`, `\"1\":3`) }},
+		"the control topic is gone":    {"is gone", func(s *stoppedSink) { s.must(s.h.kafka.DeleteTopic(s.Context(), controlTopic)) }},
+		"another control topic":        {"set iceberg.control.topic", func(s *stoppedSink) { s.edit("db.b", controlTopic, "other") }},
 		"only the coordinator knows a partition": {"", func(s *stoppedSink) {
 			s.edit("db.a", `,\"1\":2`, "")
 			s.commit("old"+coordinatorSuffix, controlTopic, 3, 2)
@@ -140,6 +170,10 @@ func TestEachChangeAfterTheSurveyStopsTheSwitch(t *testing.T) {
 		"another snapshot":           {moved, func(s *stoppedSink) { s.register("db.a", `{\"0\":3,\"1\":2}`) }},
 		"another entry":              {moved, func(s *stoppedSink) { s.edit("db.b", `"table-uuid":"`, `"table-uuid":"0`) }},
 		"another schema":             {moved, func(s *stoppedSink) { s.edit("db.b", `schema-id":0`, `schema-id":1`) }},
+		"the coordinator has passed the expired events": {"", func(s *stoppedSink) {
+			s.cut(controlTopic, 1, 2)
+			s.commit("old"+coordinatorSuffix, controlTopic, 3, 2)
+		}},
 		"another spec": {moved, func(s *stoppedSink) {
 			spec := withSpec("")
 			s.edit("db.b", spec[0], spec[1])
@@ -178,7 +212,7 @@ func TestAllTablesOfASwitchBeginAtTheSameOffsets(t *testing.T) {
 	t.Parallel()
 
 	s, ctx := newStoppedSink(t), t.Context()
-	task := &class.Task{Status: unreadStatus{}, Log: slog.New(slog.DiscardHandler)}
+	task := s.task(ownership.TableTask)
 	paths := s.h.cfg.IcebergTables()[:2]
 
 	description := expect.Must(s.h.survey(ctx, s.progress())).describe()
@@ -194,6 +228,10 @@ func TestAllTablesOfASwitchBeginAtTheSameOffsets(t *testing.T) {
 			origin := expect.Must(continued.Of(created.Metadata.Configuration))
 			expect.Equal(t, created.NumFiles(), 2+i)
 			expect.Equal(t, origin.Tables, paths)
+			expect.Equal(t, origin.Directory, s.dir+"/old")
+			expect.Equal(t, origin.IsShared, true)
+			expect.Equal(t, origin.LastWriteMs > 0, true)
+			expect.Prints(t, created.Metadata.PartitionColumns, "[region]")
 			expect.Prints(t, offsets{topics: origin.Topics}, "t:0=3, t:1=1, u:0=2, u:1=2")
 		}
 	}
@@ -206,23 +244,19 @@ func TestAllTablesOfASwitchBeginAtTheSameOffsets(t *testing.T) {
 
 	s.commit("old", "u", 2)
 	createAndCheck()
+	createAndCheck()
+
+	cfg := expect.Must(Sink{Config: s.h.cfg}.Prepare(ctx, task))
+	expect.Prints(t, cfg.At(paths[1]).SilverPartitionBy, "[region]")
 }
 
 func TestGivenOffsetsAreOutOfDateOnceTheOldTableChanges(t *testing.T) {
 	t.Parallel()
 
 	s, ctx := newStoppedSink(t), t.Context()
-	client := s.h.kafka
-	s.h = s.handover()
-	s.h.kafka = client
-	before := plan{tables: []*oldTable{s.asDelta()}, offsets: offsets{areGiven: true}}
-
-	table := expect.Must(layout.Of(s.h.cfg, "t").CreateProgress(ctx, s.lake))
-	set := table.NewCommit(table.Cached())
-	set.Progress("sluice/c/t/0", -1, 1)
-	set.Progress("sluice/c/t/1", -1, 2)
-	set.Info(delta.CommitInfo{Operation: "SKIP OFFSETS"})
-	expect.NoError(t, set.Do(ctx).Err)
+	s.useDelta()
+	s.moveOffsets(setByUser, "t", 1, 2)
+	before := expect.Must(s.h.survey(ctx, s.progress()))
 	expect.NoError(t, s.h.confirm(ctx, s.progress(), before))
 
 	s.write("africa", 9)
