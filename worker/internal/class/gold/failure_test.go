@@ -2,11 +2,14 @@ package gold
 
 import (
 	"fmt"
+	"io"
 	"strings"
 	"testing"
 
+	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/sql"
 	"sluice.io/sluice/internal/notice"
+	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/gold"
 	"sluice.io/sluice/worker/internal/class"
 )
@@ -19,4 +22,20 @@ func TestAQueryThatLacksMemoryPointsToTheStatus(t *testing.T) {
 	if all := board.All(); len(all) != 1 || all[0].Repair != "sluice connector status g" || !strings.Contains(all[0].Text, "memory.limit") {
 		t.Errorf("notices: %+v", all)
 	}
+}
+
+func TestAFailingQueryHasANoticeUntilItsNextGoodStep(t *testing.T) {
+	var board notice.List
+	g, task := connector{Gold: &config.Gold{}}, &class.Task{Notices: &board}
+	k := &gold.Keeper{Options: gold.Options{Connector: "g", Path: "gold/g"}}
+
+	g.noteFailure(task, k, gold.ErrQuery)
+	g.noteFailure(task, k, io.EOF)
+	n := board.All()[0]
+	expect.Equal(t, []any{n.Table, n.Standing, n.EndsWithConfig}, []any{"gold/g", true, true})
+	expect.Contains(t, n.Text, "The query fails")
+	expect.Contains(t, n.Repair, "sluice sql --gold g")
+
+	g.noteFailure(task, k, nil)
+	expect.Equal(t, len(board.All()), 0)
 }

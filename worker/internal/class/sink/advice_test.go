@@ -1,6 +1,7 @@
 package sink
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -15,6 +16,7 @@ import (
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/internal/taskkit/letters"
 	"sluice.io/sluice/worker/internal/taskkit/rebuildlog"
+	"sluice.io/sluice/worker/silver/admin"
 )
 
 func TestTheAdviceToRefillCoversEveryTopicAndSetting(t *testing.T) {
@@ -23,17 +25,19 @@ func TestTheAdviceToRefillCoversEveryTopicAndSetting(t *testing.T) {
 	for settings, parts := range map[string][]string{
 		"":                     {".t.silver.path=s_", ".u.silver.path=s_", ".u.bronze.path=", "salt=SECRET silver.filter="},
 		"bronze.enabled=false": {".t.bronze.path="},
-		"silver.continue=/old": {" silver.continue="},
-		"consumer.override.auto.offset.reset=latest": {"reset=earliest"},
-		"silver.path=s/${table}":                     {"All tables of the topic"},
+		"consumer.override.auto.offset.reset=earliest": {"gets no more:", "'silver.keys= '$"},
+		"iceberg.tables=db.t":                          {"create a second connector"},
+		"silver.continue=/old":                         {" silver.continue="},
+		"consumer.override.auto.offset.reset=latest":   {"reset=earliest"},
+		"silver.path=s/${table}":                       {"All tables of the topic"},
 	} {
 		s := newRebuildScene(t, settings)
 		s.addTxn(s.table, "sluice/c/bronze/t", 0)
 		p := s.plan()
-		p.patch = rebuild.Patch{config.SaltKey: new("private"), "silver.filter": nil}
+		p.patch = rebuild.Patch{config.SaltKey: new("private"), "silver.filter": nil, "silver.keys": new("")}
 
 		for _, part := range parts {
-			expect.Contains(t, s.sink.refillAdvice(t.Context(), s.node, p), part, settings)
+			expect.Contains(t, s.sink.refillAdvice(t.Context(), s.node, p)+"$", part, settings)
 		}
 	}
 }
@@ -43,6 +47,10 @@ func TestTheRetainedOffsetsOfEveryTopicAreDescribed(t *testing.T) {
 
 	s := newRebuildScene(t, "")
 	b := s.startBroker()
+	b.Topic("wide", maxNamedPartitions+2)
+	expect.Contains(t, s.sink.describeRetained(t.Context(), s.node, []string{"wide"})+"$", "partition 23, those of 2 more partitions.$")
+	expect.Equal(t, s.sink.describeRetained(t.Context(), s.node, []string{"gone"}), "Kafka no longer has gone.")
+
 	expect.NoError(t, b.DeleteRecords("t", 0, 3))
 	expect.NoError(t, b.DeleteRecords("u", 1, 1))
 
@@ -105,6 +113,10 @@ func TestEachContinuedTableIsChecked(t *testing.T) {
 		keys = append(keys, problem.Key)
 	}
 	expect.Prints(t, keys, "[topic.override.t.silver.continue topic.override.v.silver.continue]")
+
+	limited := s.with("topics=t silver.continue=" + t.TempDir() + " topic.override.t.silver.continue= topic.override.v.silver.continue=")
+	limited.defaults.LakeAllowed = func(string) (string, string) { return "not allowed", "" }
+	expect.Contains(t, fmt.Sprint(limited.Check(t.Context(), s.node)), "not allowed")
 }
 
 func TestRecordsWithoutRowsAreCountedInAllPartitions(t *testing.T) {
@@ -119,7 +131,13 @@ func TestRecordsWithoutRowsAreCountedInAllPartitions(t *testing.T) {
 	for _, offset := range []int64{1, 2, 9} {
 		withRows.Add(letter.Place{Topic: "t", Offset: offset})
 	}
-	expect.Equal(t, records.countBeyond(withRows), 4)
+	withRows.Add(letter.Place{Topic: "t", Partition: 1, Offset: 3})
+	expect.Equal(t, records.countBeyond(withRows), 3)
+
+	// An older row with the same offset is from the former topic.
+	for us, want := range map[int64]bool{4: false, 5: true} {
+		expect.Equal(t, records.has(admin.Event{Topic: "t", Offset: 1, Us: us}), want, us)
+	}
 }
 
 func TestARemovedTopicIsNotMergedOnceTheSinkHidesMore(t *testing.T) {
@@ -134,6 +152,8 @@ func TestARemovedTopicIsNotMergedOnceTheSinkHidesMore(t *testing.T) {
 	}{
 		{"silver.columns.exclude=a", "silver.columns.exclude=a", true, "[]"},
 		{"silver.columns.exclude=a", "silver.columns.exclude=a,b", false, "[silver.columns.exclude]"},
+		{"tasks.max=2 topic.override.kept.silver.columns.exclude=a", "", true, "[]"},
+		{own + "=b silver.columns.exclude=a", "silver.columns.exclude=a", true, "[" + own + "]"},
 		{own + "=a silver.columns.exclude=b", "silver.columns.exclude=a", true, "[silver.columns.exclude " + own + "]"},
 	} {
 		scene, gone := newRemovalScene(t), []string{"gone"}

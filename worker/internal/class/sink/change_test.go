@@ -1,12 +1,15 @@
 package sink
 
 import (
+	"strings"
 	"testing"
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/internal/rebuild"
+	"sluice.io/sluice/internal/restapi"
+	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/internal/class"
 )
 
@@ -59,4 +62,86 @@ func TestRebuildOfARemovedTopicLosesItsNotice(t *testing.T) {
 	if open := board.Keys(rebuild.KindRunning); len(open) != 1 || open[0].Table != "silver/kept" {
 		t.Errorf("the open notices are %v", open)
 	}
+}
+
+// wantFindings checks what validation says about each change of settings. It has a line for each finding.
+func wantFindings(t *testing.T, cases map[string]sceneCase) {
+	t.Helper()
+
+	for name, c := range cases {
+		s := newFilledScene(t, c.had).play(c.history)
+		var lines []string
+		for _, p := range s.with(c.arguments).Check(t.Context(), s.node) {
+			lines = append(lines, map[bool]string{true: "note ", false: "error "}[p.Note]+p.Key+": "+p.Reason)
+		}
+		wantText(t, strings.Join(lines, "\n"), c.want, name)
+	}
+}
+
+func TestValidationWarnsBeforeHiddenValuesBecomeReadable(t *testing.T) {
+	t.Parallel()
+
+	const hides, shows = "silver.columns.exclude=zip,at ", "silver.columns.exclude=at "
+	reveals := func(what string) string {
+		return "note : " + restapi.RevealWarning + "the stored rows hide " + what + ", but *. To keep *"
+	}
+	wantFindings(t, map[string]sceneCase{
+		"one of two":           {hides, "", shows, reveals("zip in s")},
+		"it is masked instead": {hides, "", shows + masksZip, ""},
+		"it is under review":   {hides, "", shows + "columns.new=review", ""},
+		"it was never there":   {hides, "zip missed", shows, ""},
+		"it is shown already":  {hides, "put " + shows, "commit.interval.ms=900", ""},
+		"its topics return":    {hides, "put topics=x " + shows, "topics=t,u", reveals("zip in s")},
+		"in many tables":       {routed + hides, "put topics=u", shows, reveals("zip in s/a; zip in s/b")},
+	})
+
+	for n, want := range map[int]bool{maxTables: false, maxTables + 1: true} {
+		expect.Equal(t, strings.Contains(revealWarning(make([]string, n))[0].Reason, "…"), want, n)
+	}
+}
+
+func TestValidationRefusesToHideAKeyOrAPeriod(t *testing.T) {
+	t.Parallel()
+
+	const byDay, hidden = "silver.partition.by=n,day(at) ", ": it would hide at_day, which is the partition column of day(at). *"
+	const own, emptied = "topic.override.u.bronze.columns.exclude", "error bronze.columns.exclude: it would empty the key column zip of s"
+	wantFindings(t, map[string]sceneCase{
+		"a period":          {byDay, "", "silver.columns.exclude=at_day topic.override.t.commit.interval.ms=900", "error *.exclude" + hidden},
+		"for one topic":     {byDay, "", own + "=at_day", "error *bronze.columns.exclude" + hidden},
+		"it was accepted":   {byDay, "put silver.columns.exclude=at_day", "tasks.max=2", ""},
+		"a plain partition": {byDay, "", salted + "silver.columns.mask=n", ""},
+		"a stored key":      {"silver.keys=n,zip", "", "cdc.format=debezium silver.keys= bronze.columns.exclude=zip", emptied + ", *. *"},
+		"another key":       {"silver.keys=n,zip", "", "cdc.format=debezium silver.keys=n bronze.columns.exclude=zip", "note **"},
+		"a former key":      {"silver.keys=n,zip", "", "silver.keys= bronze.columns.exclude=zip", "note **"},
+		"a new table":       {"", "", "cdc.format=debezium silver.path=new bronze.columns.exclude=zip", ""},
+	})
+}
+
+func TestValidationChecksANewSortOrder(t *testing.T) {
+	t.Parallel()
+
+	const structs, byList = "silver.json.nested=struct ", "silver.sort.by=tags "
+	const retyped = "**note silver.sort.by: The stored rows of s get the new types only with **"
+	wantFindings(t, map[string]sceneCase{
+		"a number":        {structs, "", "silver.sort.by=n", ""},
+		"a list":          {routed + structs, "put topics=u", byList, "error silver.sort.by: s/a cannot be sorted*\nerror *: s/b cannot *"},
+		"it was accepted": {structs, "put " + byList, "commit.interval.ms=900", ""},
+		"another type":    {structs, "", byList + "silver.columns.types=tags:string", retyped},
+		"no more lists":   {structs, "", byList + "silver.json.nested=", retyped},
+	})
+}
+
+func TestValidationNotesWhichTablesStopOrLoseRows(t *testing.T) {
+	t.Parallel()
+
+	const byN, expires = "silver.partition.by=n", "note silver.retention.ms: The retention of "
+	wantFindings(t, map[string]sceneCase{
+		"a conflict":         {"", "", byN, "note silver.partition.by: Tables that conflict * until they are rebuilt: s *."},
+		"an earlier one":     {"", "put " + byN, "commit.interval.ms=900", ""},
+		"a new connector":    {oneDay + "silver.sort.by=n", "", "name=new", ""},
+		"during an undo":     {"", "rebuild; finished; rebuild --undo", byN, ""},
+		"a longer retention": {oneDay, "", "silver.retention.ms=96400000", ""},
+		"another column":     {oneDay, "", oneDayByAt, expires + "s changes from * timestamp to * after at, *."},
+		"many tables":        {routed, "put topics=u", oneDay, expires + "s/a *.\n" + expires + "s/b *."},
+	})
 }

@@ -3,6 +3,7 @@ package sink
 import (
 	"regexp"
 	"testing"
+	"time"
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/worker/bronze"
@@ -29,5 +30,28 @@ func TestNoGapOfAnAppendedTableAsksForASnapshot(t *testing.T) {
 				t.Errorf("%s says: %s\n%s", n.Kind, n.Text, n.Repair)
 			}
 		}
+	}
+}
+
+func TestEachKindOfGapHasItsOwnNotice(t *testing.T) {
+	t.Parallel()
+
+	const accept, changes = "# To accept the loss * --dismiss * --table *", "cdc.format=debezium"
+	for _, c := range []struct{ settings, table, want string }{
+		{"", "", "bronze-gap t standing reopens: bronze/t is missing events ** | sluice connector stop c **\n" + accept},
+		{"", "s", "bronze-expired s t standing reopens: s is missing the events ** | " + accept},
+		{"", "_sluice/column/zip", "column-emptied t zip standing reopens: The column zip ** never updated** | " + accept},
+		{"", "another/table", ""},
+		{changes, "", "bronze-gap t standing reopens: bronze/t is missing records ** | " + accept},
+		{changes, "_sluice/column/zip", "column-emptied t zip standing reopens: The column zip ** snapshot ** | " + accept},
+	} {
+		s := newEmptyScene(t, c.settings)
+		records := s.progressOf("t")
+		for _, step := range (bronze.Gap{Topic: "t", Table: c.table, End: 7}).Steps(records.Cached(), time.Now()) {
+			s.addTxn(records, step.App, step.To)
+		}
+
+		ReportGaps(&s.board, s.sink.Sink, records.Cached(), "t", s.Connectors)
+		wantText(t, describeNotices(&s.board), c.want, c)
 	}
 }

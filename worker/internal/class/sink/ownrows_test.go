@@ -32,6 +32,7 @@ func TestEachInputOfACopyChangesItsDigest(t *testing.T) {
 		{"a filter", "other", "silver.filter=after.n>1", 2, 3, true},
 		{"expired records", "sluice-begin/t/0", "", -1, 5, true},
 		{"one more expired record", "sluice-begin/t/0", "", 5, 6, true},
+		{"those of its second topic", "sluice-begin/u/0", "", -1, 7, true},
 		{"those of another topic", "sluice-begin/t2/0", "", -1, 7, false},
 	} {
 		commit := records.NewCommit(records.Cached())
@@ -40,7 +41,8 @@ func TestEachInputOfACopyChangesItsDigest(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		restore := Restore{Table: table.Cached(), Config: appendingSink(t, step.settings), Feeds: map[string][]string{"bronze/t": {"t"}}}
+		feeds := map[string][]string{"bronze/absent": {"absent"}, "bronze/t": {"t", "u"}}
+		restore := Restore{Table: table.Cached(), Config: appendingSink(t, step.settings), Feeds: feeds}
 		digest, err := restore.OwnRowsDigest(ctx)
 		if err != nil {
 			t.Fatal(err)

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"strconv"
 	"testing"
 
@@ -45,22 +46,38 @@ type rebuildScene struct {
 	board notice.List
 	// versionErr is set while a node is not upgraded.
 	versionErr error
+	// configErr is the answer to each change of the configuration.
+	configErr error
+	// whileStoring is the history that happens during such a change.
+	whileStoring string
 }
 
 const sharedTable = "topics=t,u silver.path=s "
 
-func newRebuildScene(t *testing.T, settings string) *rebuildScene {
-	cfg := appendingSink(t, sharedTable+settings)
-	s := &rebuildScene{t: t, lake: mem.New("lake"), sink: &connector{Sink: cfg, agreed: ownership.Connector{Name: "c", Config: cfg.Raw}}}
+// newEmptyScene returns a scene without tables.
+func newEmptyScene(t *testing.T, settings string) *rebuildScene {
+	s := &rebuildScene{t: t, lake: mem.New("lake"), sink: runningSink(appendingSink(t, sharedTable+settings).Raw)}
 	s.node = class.Node{
 		Cluster: s,
 		Lake:    func(context.Context, string) (store.Bucket, error) { return s.lake, nil },
 		Kafka:   func(context.Context, map[string]string) (*kafka.Client, error) { return nil, errors.New("no broker") },
 	}
 
+	return s
+}
+
+func runningSink(properties map[string]string) *connector {
+	stored := ownership.Connector{Name: properties["name"], Config: maps.Clone(properties), Target: ownership.TargetRunning}
+	delete(stored.Config, "lake.url")
+	return expect.Must(Class.Parse(stored, config.Defaults{LakeURL: "mem://lake"}.ForTasks())).(*connector)
+}
+
+// newRebuildScene returns a scene whose table has no rows.
+func newRebuildScene(t *testing.T, settings string) *rebuildScene {
+	s := newEmptyScene(t, settings)
 	s.table = expect.Must(delta.Create(t.Context(), s.lake, "s", delta.CreateOptions{
 		Schema:        schema.Schema{Fields: []schema.Field{{Name: "n", Type: schema.Of(schema.Long), Nullable: true}}},
-		Configuration: map[string]string{silvertable.PropAppend: "true", silvertable.PropBronze: strconv.FormatBool(cfg.HasBronze("t"))},
+		Configuration: map[string]string{silvertable.PropAppend: "true", silvertable.PropBronze: strconv.FormatBool(s.sink.HasBronze("t"))},
 		Progress:      []delta.Txn{{AppID: progress.New("c").StateID()}},
 	}))
 	return s
@@ -93,7 +110,7 @@ func (s *rebuildScene) edit(change func(rebuildlog.Properties)) {
 }
 
 func (s *rebuildScene) addTxn(target *delta.Table, app string, version int64) {
-	c := target.NewCommit(target.Cached())
+	c := target.NewCommit(expect.Must(target.Snapshot(s.t.Context())))
 	c.Progress(app, -1, version)
 	expect.NoError(s.t, c.Do(s.t.Context()).Err)
 }
@@ -135,7 +152,7 @@ func TestAnUndoNeedsTheNewerRecordsOfEachTopicInKafka(t *testing.T) {
 		for _, topic := range []string{"t", "u"} {
 			s := newRebuildScene(t, "bronze.enabled=false")
 			b := s.startBroker()
-			expect.NoError(t, bronze.RaiseOffsets(t.Context(), s.progressOf(topic), "c", topic, map[int32]int64{1: c.next}))
+			expect.NoError(t, bronze.RaiseOffsets(t.Context(), s.progressOf(topic), "c", topic, map[int32]int64{0: c.next - 1, 1: c.next}))
 			expect.NoError(t, b.DeleteRecords(topic, 1, c.start))
 			policy := []kadm.AlterConfig{{Name: "cleanup.policy", Value: &c.policy}}
 			expect.Must(kadm.NewClient(b.Client()).AlterTopicConfigs(t.Context(), policy, topic))

@@ -18,7 +18,9 @@ import (
 	"sluice.io/sluice/internal/claim"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/bronze"
+	"sluice.io/sluice/worker/commit"
 	"sluice.io/sluice/worker/internal/class"
 )
 
@@ -52,7 +54,7 @@ func newRemovalScene(t *testing.T) *removalScene {
 func (s *removalScene) Board(string, uint64) notice.Board { return &s.board }
 
 func (s *removalScene) Status(string) (ownership.ConnectorStatus, error) {
-	return ownership.ConnectorStatus{Tasks: []ownership.TaskStatus{s.task}, Notices: s.dismissed}, nil
+	return ownership.ConnectorStatus{Tasks: []ownership.TaskStatus{{}, s.task}, Notices: s.dismissed}, nil
 }
 
 func (s *removalScene) must(err error) {
@@ -141,12 +143,18 @@ var removalCauses = map[string]func(*removalScene){
 	"outage":          func(s *removalScene) { s.lakeErr = errors.New("the store is busy") },
 	"damaged":         func(s *removalScene) { s.lakeErr = delta.ErrGap },
 	"shared table":    func(s *removalScene) { s.always += " silver.path=silver/gone" },
+	"no silver":       func(s *removalScene) { s.always += " silver.enabled=false" },
+	"never read":      func(s *removalScene) { s.always += " bronze.path=other/${topic}" },
+	"unsupported":     func(s *removalScene) { s.lakeErr = commit.Permanent(errors.New("a newer format")) },
+	"wider path":      func(s *removalScene) { s.added += " silver.path=silver/${table}" },
+	"other path":      func(s *removalScene) { s.added += " silver.path=other/${table}" },
+	"announced":       func(s *removalScene) { s.board.Raise(notice.Notice{Key: unfinishedKey("gone"), Text: "still getting"}) },
 	"no bronze":       func(s *removalScene) { s.always += " cdc.format=append bronze.enabled=false" },
 	"hid before":      func(s *removalScene) { s.always += " silver.columns.exclude=pin" },
 	"hides more":      func(s *removalScene) { s.added += " silver.columns.exclude=pin,mail" },
 	"new filter":      func(s *removalScene) { s.added += " silver.filter=after.id>1" },
 	"dismissed": func(s *removalScene) {
-		s.dismissed = []notice.Notice{{Key: notice.Key{Kind: "topic-unfinished", Table: "gone"}, Dismissed: true}}
+		s.dismissed = []notice.Notice{{}, {Key: notice.Key{Kind: "topic-unfinished", Table: "gone"}, Dismissed: true}}
 	},
 	"taken over": func(s *removalScene) {
 		s.input.Writers = []claim.Writer{{Name: "other", Claims: []claim.Claim{{Lake: "mem://lake", Path: "silver/gone", Kind: claim.Silver}}}}
@@ -168,6 +176,13 @@ func TestWhatBecomesOfARemovedTopic(t *testing.T) {
 		"still read, finishing":              merges,
 		"still read, dismissed":              ends,
 		"no bronze":                          ends,
+		"no silver, still read":              ends,
+		"never read":                         ends,
+		"unsupported":                        "^ends .*damaged.* up to date.$",
+		"wider path":                         "^ends .*new settings",
+		"other path":                         merges,
+		"announced, merged":                  ends,
+		"announced, taken over":              ends,
 		"taken over":                         ends,
 		"denied":                             waits,
 		"outage":                             waits,
@@ -245,4 +260,26 @@ func TestEachRemovedTopicIsMergedWithItsOwnFormerSettings(t *testing.T) {
 			t.Errorf("a task for %s has the configuration with the topics %q, want %q", topics, got, want)
 		}
 	}
+}
+
+func TestOnlyAConflictMakesARemovalAWarning(t *testing.T) {
+	t.Parallel()
+
+	for cause, flags := range map[string]string{"finishing": " information", "dropped": " information", "hides more": ""} {
+		s := newRemovalScene(t)
+		removalCauses[cause](s)
+		s.createTables()
+		s.plan()
+		wantText(t, describeNotices(&s.board), "topic-unfinished gone standing"+flags+": ** --dismiss topic-unfinished --table gone", cause)
+	}
+}
+
+func TestTopicsWithAnInvalidFormerConfigurationAreAbandoned(t *testing.T) {
+	t.Parallel()
+
+	s, c := newRemovalScene(t), newEmptyScene(t, "").sink
+	c.agreed.Removals = []ownership.Removal{{Topics: []string{"a", "b"}}}
+	_, unfinished := c.PlanRemovals(t.Context(), class.Node{Cluster: s}, class.RemovalInput{})
+	expect.Equal(t, unfinished, nil)
+	wantText(t, describeNotices(&s.board), "topic-unfinished a ** not valid **topic-unfinished b ** not valid **", "")
 }

@@ -1,0 +1,124 @@
+package sink
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"sluice.io/sluice/internal/claim"
+	"sluice.io/sluice/internal/lineage"
+	"sluice.io/sluice/internal/notice"
+	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/rebuild"
+	"sluice.io/sluice/internal/testkit/expect"
+	"sluice.io/sluice/worker/internal/class"
+)
+
+func TestAPlanHasTheTopicsThatExistAndWaitsForTheOthers(t *testing.T) {
+	t.Parallel()
+
+	s := newEmptyScene(t, "")
+	s.startBroker()
+
+	for settings, want := range map[string]string{
+		"topics=u,t":   "t:2 u:2 <nil>",
+		"topics=t,x,y": "t:2 waiting for topics that do not exist yet: x, y",
+		"topics= topics.regex=[tu] topics.exclude=t": "u:2 <nil>",
+		"topics= topics.regex=t topics.exclude=t":    `waiting * and not topics.exclude "t": *`,
+		"topics= topics.regex=x":                     `waiting * topics.regex "x": *`,
+	} {
+		for _, removals := range [][]ownership.Removal{nil, {{}}} {
+			planned, got := s.with(settings), ""
+			planned.agreed.Removals = removals
+			topics, tasks, err := planned.Plan(t.Context(), s.node)
+			for _, topic := range topics {
+				got += fmt.Sprintf("%s:%d ", topic.Name, topic.Partitions)
+				expect.Equal(t, topic.ID != "", true)
+			}
+
+			wantText(t, got+fmt.Sprint(err), want, settings)
+			expect.Equal(t, len(tasks) > 0, len(topics) > 0, settings)
+			expect.Equal(t, tasks == nil, len(topics) == 0 && removals == nil, settings, "nil keeps the present tasks")
+		}
+	}
+}
+
+func TestAPlanKeepsTheNoticesOfItsConfigurationUpToDate(t *testing.T) {
+	t.Parallel()
+
+	s := newEmptyScene(t, "")
+	s.startBroker()
+	for _, key := range []notice.Key{
+		{Kind: kindGap, Table: "gone"}, {Kind: kindEmptied, Table: "gone", Subject: "a"}, {Kind: "column-held", Table: "gone", Subject: "a"},
+		unfinishedKey("t"), rebuild.NoticeKey(rebuild.KindRunning, "gone"),
+	} {
+		s.board.Raise(notice.Notice{Key: key})
+	}
+
+	const fix, unused = "| sluice connector put c --patch ", "topic.override.x.commit.interval.ms="
+	check := func(settings, want string) {
+		_, _, err := s.with(settings).Plan(t.Context(), s.node)
+		expect.NoError(t, err)
+		wantText(t, describeNotices(&s.board), want, settings)
+	}
+
+	check("", "")
+	check("silver.standby.replicas=1", "standby-missing standing: * needs 2 nodes, *. *. "+fix+"silver.standby.replicas=0")
+	check("iceberg.tables=a", "properties-ignored standing: LakehouseSink ignores ** "+fix+"iceberg.tables=")
+	check("cdc.format= transactions.source=db", "* source standing: transactions.source is set to db, ** "+fix+"transactions.source=")
+	check("topics= topics.regex=[tx] "+unused+"900", "override-unused x standing: ** "+fix+unused)
+
+	s.board.Raise(notice.Notice{Key: notice.Key{Kind: "column-held", Table: "s"}})
+	s.board.Raise(notice.Notice{Key: notice.Key{Kind: "column-held", Table: "u", Subject: "a"}})
+	check("", "column-held s: *\ncolumn-held u a: *")
+}
+
+func TestFlowsAndPlacementFollowWhichTopicsHaveBronze(t *testing.T) {
+	t.Parallel()
+
+	const pattern = "topics= topics.regex=[tu] "
+	outputs := func(flows []lineage.Flow) (paths []string) {
+		for _, f := range flows {
+			paths = append(paths, f.Output.Path)
+		}
+		return paths
+	}
+
+	s := newEmptyScene(t, "silver.path=s/${topic}")
+	for settings, want := range map[string]string{
+		pattern:            "[bronze/t s/t bronze/u s/u] [bronze/${topic} s/${topic}] false",
+		pattern + noBronze: "[s/t s/u] [s/${topic}] true",
+		pattern + noBronze + "topic.override.u.bronze.enabled=true": "[s/t bronze/u s/u] * false",
+		"topics=t topic.override.t." + noBronze:                     "[s/t] * true",
+	} {
+		c := s.with(settings)
+		wantText(t, fmt.Sprint(outputs(c.Flows([]string{"t", "u", "former"}, nil)), outputs(c.ExpectedFlows()), c.Spreads()), want, settings)
+	}
+
+	c := s.with("topics=t")
+	c.agreed.Removals = []ownership.Removal{{}, {Config: s.sink.agreed.Config, Finishing: []string{"t", "u"}}}
+	expect.Prints(t, outputs(c.Flows(nil, nil)), "[bronze/t s/t bronze/u s/u]", "a removed topic is being finished")
+}
+
+func TestATaskHasItsStageAndItsSettings(t *testing.T) {
+	t.Parallel()
+
+	c := newEmptyScene(t, noBronze+"tasks.max=1 topic.override.u.commit.interval.ms=900").sink
+	topic, id := ownership.Topic{Name: "u"}, ownership.TaskID{Kind: ownership.PartitionTask, Topic: "u"}
+	expect.Equal(t, BronzeStage(c.Sink, id, topic, []int32{1}), class.Stage{
+		Task:       id,
+		Kind:       claim.Bronze,
+		Lake:       "mem://lake",
+		Path:       c.OffsetsTable("u"),
+		Leading:    "s",
+		Topics:     []ownership.Topic{topic},
+		Partitions: []int32{1},
+		Sink:       c.Sink,
+		Interval:   900 * time.Millisecond,
+	})
+	expect.Equal(t, SilverStage(c.Sink, id, ownership.Topic{Name: "t"}, topic).Tables, []string{c.OffsetsTable("t"), c.OffsetsTable("u")})
+
+	expect.Equal(t, c.forTask(ownership.Task{ID: id}), c)
+	expect.Equal(t, expect.Must(c.Silver(ownership.Task{ID: id})), nil)
+	expect.Equal(t, c.forTask(ownership.Task{ID: ownership.TaskID{Kind: ownership.TableTask, Table: "former"}, Topics: c.Topics}), nil)
+}
