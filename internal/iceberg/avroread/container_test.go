@@ -1,10 +1,17 @@
 package avroread
 
 import (
+	"bytes"
+	"compress/flate"
 	"encoding/binary"
 	"errors"
 	"slices"
 	"testing"
+
+	"github.com/klauspost/compress/s2"
+	"github.com/klauspost/compress/zstd"
+
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 // These are the parts of an uncompressed container of longs. Avro stores a small number n as the byte 2n.
@@ -55,4 +62,34 @@ func TestADamagedLengthIsRefusedBeforeItIsAllocated(t *testing.T) {
 	if _, err := decompress("snappy", block); !errors.Is(err, errLargeBlock) {
 		t.Errorf("got %v, want %v", err, errLargeBlock)
 	}
+}
+
+func TestEachCodecOfIcebergIsRead(t *testing.T) {
+	records := []byte("\x04\x06")
+	var deflated bytes.Buffer
+	w := expect.Must(flate.NewWriter(&deflated, flate.BestSpeed))
+	expect.Must(w.Write(records))
+	expect.NoError(t, w.Close())
+
+	text := func(s string) string { return string(binary.AppendVarint(nil, int64(len(s)))) + s }
+	read := func(codec string, block []byte) ([]int64, error) {
+		return readLongs(magic + "\x02" + text("avro.codec") + text(codec) + header[len(magic):] + "\x04" + text(string(block)) + marker)
+	}
+
+	for codec, block := range map[string][]byte{
+		"null":      records,
+		"deflate":   deflated.Bytes(),
+		"snappy":    append(s2.EncodeSnappy(nil, records), "csum"...),
+		"zstandard": expect.Must(zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1))).EncodeAll(records, nil),
+	} {
+		expect.Prints(t, expect.Must(read(codec, block)), "[2 3]", codec)
+	}
+
+	for codec, want := range map[string]string{"xz": `unknown codec "xz"`, "snappy": "corrupt"} {
+		_, err := read(codec, records)
+		expect.Error(t, err, want)
+	}
+
+	_, err := readLongs("PAR1" + header[len(magic):])
+	expect.Equal(t, err, ErrDamaged)
 }

@@ -62,6 +62,7 @@ func TestColumnsYieldTheirNamesToEveryKeptSpec(t *testing.T) {
 	expect.NoError(t, a.yieldToKeptSpecs())
 	expect.Equal(t, a.exporter.partition[0].Name, "a__")
 	expect.Equal(t, a.exporter.partition[1].Name, "b_")
+	expect.Contains(t, string(a.exporter.metadata.Schemas[0].Fields), `"id":5,"name":"b_"`)
 }
 
 func TestAnotherTransformIsAnotherPartitionField(t *testing.T) {
@@ -197,7 +198,7 @@ func TestStepsNeedTheirFilesAndACatalogThatShowsEach(t *testing.T) {
 func TestACommitThatDoesNotFitTheFilesExplainsNothing(t *testing.T) {
 	t.Parallel()
 
-	for _, c := range []change{{added: []string{"a"}}, {removed: []string{"b"}}} {
+	for _, c := range []change{{added: []string{"a"}}, {removed: []string{"b"}}, {added: []string{"b"}}} {
 		_, err := (&changes{commits: []change{c}}).steps(fileSet{"a": true}, fileSet{"a": true})
 		expect.Equal(t, err, errUnexplained, c)
 	}

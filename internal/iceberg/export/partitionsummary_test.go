@@ -16,7 +16,7 @@ func TestPartitionSummaries(t *testing.T) {
 		want   string // null, NaN, and the bounds as Iceberg's specification serializes them
 	}{
 		{schema.Of(schema.Integer), []string{"256", "", "-1"}, "true false ffffffff 00010000"},
-		{schema.Of(schema.Long), []string{"2", "1"}, "false false 0100000000000000 0200000000000000"},
+		{schema.Of(schema.Long), []string{"2", "1", "3"}, "false false 0100000000000000 0300000000000000"},
 		{schema.Of(schema.Date), []string{"1970-01-03", "1970-01-02"}, "false false 01000000 02000000"},
 		{schema.Of(schema.String), []string{"b", "ab"}, "false false 6162 62"},
 		{schema.Of(schema.Boolean), []string{"true", "false"}, "false false 00 01"},

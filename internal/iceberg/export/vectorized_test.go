@@ -1,7 +1,12 @@
 package export
 
 import (
+	"slices"
+	"strings"
 	"testing"
+
+	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 func TestAPlainAppendAnswersOnlyForItsAncestors(t *testing.T) {
@@ -48,4 +53,26 @@ func TestWhoHasSetVectorization(t *testing.T) {
 			t.Errorf("%+v: a user has set it: %t", c, got)
 		}
 	}
+}
+
+func TestOneFileWithOtherEncodingsTurnsVectorizedReadsOff(t *testing.T) {
+	t.Parallel()
+
+	publishing(t, delta.CreateOptions{Configuration: map[string]string{delta.PropParquetVersion: "1.0.0"}}, func(p *published) {
+		isOffInExport := func() bool {
+			return strings.Contains(string(expect.Must(Load(p.Context(), p.table, "s3://lake", 0)).Metadata), vectorizedKey)
+		}
+
+		p.change("+a").publish()
+		expect.Equal(t, p.change("+b").change("-b +c").publish().Properties[vectorizedKey], "")
+		expect.Equal(t, isOffInExport(), false)
+
+		untagged := logged("x")
+		untagged.Tags = nil
+		p.commit(func(c *delta.Commit) { c.Append(untagged) })
+		expect.Equal(t, isOffInExport(), true)
+		expect.Equal(t, p.change("-x +d").publish().Properties[vectorizedKey], "false", "a stream still reads that file")
+	})
+
+	expect.Equal(t, areTaggedPlain(slices.Values([]*delta.Add{new(logged("a")), {}})), false)
 }

@@ -3,7 +3,11 @@ package foreign
 import (
 	"encoding/binary"
 	"fmt"
+	"strings"
 	"testing"
+
+	"sluice.io/sluice/internal/iceberg/avroread"
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 func TestEachSinkCountsWithItsLastCommitAmongTheAncestors(t *testing.T) {
@@ -32,9 +36,24 @@ func TestAControlEventCountsTheRowsOfAllItsFiles(t *testing.T) {
 			{"name":"delete_files","type":{"type":"array","items":"File"}}]}}]}`
 	const group, table, filesWith1And2, fileWith4 = "\x02g", "\x04\x02a\x02b\x00\x02t", "\x04\x02\x04\x00", "\x02\x08\x00"
 
-	header := binary.BigEndian.AppendUint16([]byte{0xc2, 1}, uint16(len(avro)))
-	got, err := ParseControlEvent(append(header, avro+group+table+filesWith1And2+fileWith4...))
-	if got != (Written{Group: "g", Table: "a.b.t", Rows: 7}) {
-		t.Errorf("the event is %+v (%v)", got, err)
+	event := func(described string) []byte {
+		header := binary.BigEndian.AppendUint16([]byte{0xc2, 1}, uint16(len(described)))
+		return append(header, described+group+table+filesWith1And2+fileWith4...)
+	}
+
+	ofTabular := strings.NewReplacer("group_id", "groupId", "table_reference", "tableName", "_files", "Files").Replace(avro)
+	for _, described := range []string{avro, ofTabular} {
+		expect.Equal(t, expect.Must(ParseControlEvent(event(described))), Written{Group: "g", Table: "a.b.t", Rows: 7})
+	}
+
+	for name, damaged := range map[string][]byte{
+		"half a header":     event(avro)[:3:3],
+		"half a schema":     event(avro)[:40:40],
+		"another magic":     append([]byte{0xc3}, event(avro)[1:]...),
+		"no record":         event(`"string"`),
+		"an endless record": event(`{"type":"record","name":"R","fields":[{"name":"next","type":"R"}]}`),
+	} {
+		_, err := ParseControlEvent(damaged)
+		expect.Equal(t, err, avroread.ErrDamaged, name)
 	}
 }

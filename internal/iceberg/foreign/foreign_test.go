@@ -156,7 +156,8 @@ func TestColumnsWithAnotherNameInTheCatalog(t *testing.T) {
 		{"", "tod:2:identity", "tod_"},
 		{"clock:2:identity", "", ""},
 		{"", "region:9:identity", "region_"},
-		{"a.b:6:identity", "", "a.b_"},
+		{"region:1:identity,a.b:6:identity", "", "a.b_"},
+		{"key:3:identity,key_:4:identity", "", "key__"},
 	} {
 		var names []string
 		for _, sentence := range partitionedBy(t, c.present, c.earlier).Differences {

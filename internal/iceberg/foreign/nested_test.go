@@ -1,10 +1,12 @@
 package foreign
 
 import (
-	"bytes"
 	"context"
 	"encoding/binary"
 	"encoding/json"
+	"fmt"
+	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -111,10 +113,7 @@ func TestOnlyTheColumnsThatAFileLacksComeFromItsPartition(t *testing.T) {
 			stored.Fields = append(stored.Fields, table.Stored.Fields[i])
 		}
 
-		var out bytes.Buffer
-		expect.Must(expect.Must(columnar.NewWriter(&out, stored, columnar.WriterOptions{Mapping: columnar.MapName})).Close())
-		content := expect.Must(columnar.OpenFile(t.Context(), bytes.NewReader(out.Bytes()), int64(out.Len())))
-
+		content := emptyFile(t, stored, columnar.WriterOptions{Mapping: columnar.MapName})
 		r := expect.Must(table.Read(&File{constants: map[int]connectors.Value{1: kind, 2: n}}, content))
 		expect.Equal(t, r.constants, c.constants, c.columns)
 		expect.Equal(t, r.NeedsRewrite, c.needsRewrite, c.columns)
@@ -136,6 +135,7 @@ func TestBoundsAndPartitionValuesOfEachType(t *testing.T) {
 		{"decimal(5,2)", "\x07", connectors.Dec("\x07", 2), connectors.Dec("\x07", 2)},
 		{"binary", "1234", none, connectors.Bytes("1234")},
 		{"binary", "12345678", none, connectors.Bytes("12345678")},
+		{"string", "eu", connectors.Text("eu"), connectors.Text("eu")},
 		{"boolean", true, none, connectors.Bool(true)},
 		{"double", 1.5, none, connectors.Float(1.5)},
 	} {
@@ -156,6 +156,8 @@ func TestEachTypeOfAvroIsRead(t *testing.T) {
 
 	got := expect.Must(newDecoder(described, avroread.NewReader([]byte(start+"\x02\x0a"))).next())
 	expect.Prints(t, got.values, "[1.5 2.5 ab cd 1 2 {[k l] [3 4]} 5]")
+
+	expect.Equal(t, expect.Must(newDecoder(described, avroread.NewReader([]byte(start+"\x00"))).next()).values[7], nil)
 
 	for _, branch := range []string{"\x01", "\x04"} {
 		_, err := newDecoder(described, avroread.NewReader([]byte(start+branch))).next()
@@ -194,4 +196,92 @@ func TestDeletedEntriesOfAManifestAreNoFiles(t *testing.T) {
 		urls = append(urls, f.URL)
 	}
 	expect.Prints(t, urls, "[kept added other]")
+}
+
+func TestAColumnHasItsNameInFilesAndExplainsAnotherType(t *testing.T) {
+	t.Parallel()
+
+	for _, c := range []struct {
+		typ, transform        string
+		isMapped              bool
+		metadata, differences string
+	}{
+		{"long", "void", false, `id":2,"delta.columnMapping.physicalName":"a_b-c"}`, "[]"},
+		{"long", "bucket[4]", true, `"a_b_x2Dc"}`, "[The partition bucket[4](at) is left out, because Delta cannot express it.]"},
+		{"uuid", identity, false, `"a_b-c"}`, "[The type uuid in the column a_b-c becomes string, because Delta lacks it.]"},
+		{"time", "void", false, `"sluice.time-of-day":true}`, "written like 09:30:00.5"},
+	} {
+		table := expect.Must(Parse(metadata("a_b-c", strconv.Quote(c.typ), c.transform), c.isMapped))
+		expect.Equal(t, len(table.Columns.Fields), 2, c)
+		expect.Contains(t, string(expect.Must(json.Marshal(table.Columns.Fields[1].Metadata))), c.metadata, c)
+		expect.Contains(t, fmt.Sprint(table.Differences), c.differences, c)
+	}
+}
+
+func TestEveryColumnMayBeNull(t *testing.T) {
+	t.Parallel()
+
+	table, null := wideTable(byKindAndYear), connectors.NullValue()
+	for _, f := range table.Columns.Fields {
+		expect.Equal(t, f.Nullable, true, f.Name)
+	}
+
+	member := Leaves(table.Stored.Fields)[6]
+	expect.Prints(t, member.Physical, "[s b c]")
+	expect.Equal(t, member.In(null), null)
+	expect.Equal(t, table.parts[3].convert(null), null)
+	expect.Equal(t, table.parts[7].id, 11)
+}
+
+func TestAFileKeepsTheMetricsOfEachColumn(t *testing.T) {
+	t.Parallel()
+
+	counts := func(pairs ...int64) (metric []any) {
+		for pair := range slices.Chunk(pairs, 2) {
+			metric = append(metric, recordOf("key", pair[0], "value", pair[1]))
+		}
+		return metric
+	}
+
+	entry := recordOf("file_format", "PARQUET", "file_size_in_bytes", int64(700), "record_count", int64(9),
+		"partition", record{values: []any{"a", int64(54), int64(5)}},
+		"value_counts", counts(12, 6, 14, 6), "null_value_counts", counts(2, 0, 3, 1, 6, 3, 12, 2, 14, -1),
+		"lower_bounds", []any{recordOf("key", int64(3), "value", "\x00\x00\x00\x00\x01\x00\x00\x00")})
+
+	table := wideTable(byKindAndYear)
+	f := expect.Must(table.fileOf(entry, append(table.spec(0), specField{"", 1, identity})))
+	expect.Equal(t, f.Size, 700)
+	expect.Equal(t, f.Values, []int64{Uncounted, 9, 8, Uncounted, Uncounted, 4, Uncounted})
+	expect.Contains(t, f.Stats, `"minValues":{"n":4294967296}`)
+	expect.Contains(t, f.Stats, `"nullCount":{"n":1}`)
+	expect.Equal(t, f.constants[0], connectors.Int(schema.Timestamp, 5))
+	expect.Equal(t, partitionValue(identity, 1.5, schema.Of(schema.Float)).Kind, schema.Float)
+
+	byYearFirst := wideTable(`{"source-id":1,"transform":"year"},{"source-id":2,"transform":"identity"}`)
+	_, err := byYearFirst.fileOf(entryWith(""), []specField{{"", 2, identity}})
+	expect.Error(t, err, "an empty kind")
+}
+
+func TestOnlyASortOrderOfPlainColumnsIsKept(t *testing.T) {
+	t.Parallel()
+
+	const first = `{"source-id":1,"transform":"identity","direction":"asc","null-order":"nulls-last"}`
+	for second, want := range map[string]string{
+		`{"source-id":14,"transform":"identity","direction":"desc","null-order":"nulls-last"}`: "at nulls last,s.b.c desc",
+		`{"source-id":3,"transform":"bucket[4]"}`:                                              "",
+		`{"source-id":19,"transform":"identity"}`:                                              "",
+	} {
+		table := wideTable("")
+		expect.Equal(t, table.SortBy(), nil)
+		expect.NoError(t, json.Unmarshal([]byte(`[{"fields":[`+first+","+second+`]}]`), &table.SortOrders))
+		expect.Equal(t, strings.Join(table.SortBy(), ","), want)
+	}
+}
+
+func TestATableWithoutASnapshotHasNoFiles(t *testing.T) {
+	t.Parallel()
+
+	table := expect.Must(Parse([]byte(`{"format-version":2,"current-snapshot-id":-1}`), false))
+	expect.Equal(t, table.SnapshotID, 0)
+	expect.Equal(t, expect.Must(table.Files(t.Context(), nil)), nil)
 }

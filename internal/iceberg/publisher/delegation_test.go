@@ -206,7 +206,7 @@ func TestLeaderReportsAndEndsTheWorkOfOtherNodes(t *testing.T) {
 		orders.add(1)
 		c.after(func() {}, "n3 n1")
 		c.wantNotices("silver")
-		if findings := c.nodes["n2"].Diagnose(c.Context()); len(findings) != 1 {
+		if findings := c.nodes["n2"].Diagnose(c.Context()); len(findings) != 1 || !strings.Contains(findings[0], "silver/orders") {
 			c.Errorf("the doctor finds %q", findings)
 		}
 

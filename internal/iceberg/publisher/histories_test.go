@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/internal/iceberg/export"
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 func TestEachConnectorIsToldOfItsShortestHistoryInSilver(t *testing.T) {
@@ -19,5 +20,16 @@ func TestEachConnectorIsToldOfItsShortestHistoryInSilver(t *testing.T) {
 	})
 	if !strings.Contains(texts["one"], "silver/b") || !strings.Contains(texts["two"], "bronze/e") {
 		t.Errorf("the texts are %q", texts)
+	}
+}
+
+func TestTheLengthOfAHistoryIsRoundedDown(t *testing.T) {
+	var histories []shortHistory
+	for minutes, want := range map[time.Duration]string{9: "9 minutes", 59: "50 minutes", 119: "60 minutes", 150: "2 hours"} {
+		histories = append(histories, shortHistory{connector: want, Reach: export.Reach{Kept: minutes * time.Minute}})
+	}
+
+	for want, text := range describeHistories(histories) {
+		expect.Contains(t, text, "about "+want+" back")
 	}
 }

@@ -3,6 +3,8 @@ package publisher
 import (
 	"testing"
 	"time"
+
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 func TestLastCommitsOfARemovedTopicArePublished(t *testing.T) {
@@ -26,4 +28,22 @@ func TestLastCommitsOfARemovedTopicArePublished(t *testing.T) {
 			w.Errorf("these tables are still published: %v", lags)
 		}
 	})
+}
+
+func TestOnlyATableThatHasLeftItsSinksCatalogKeepsAQuickTarget(t *testing.T) {
+	t.Parallel()
+
+	of := Target{OfSink: true, Connector: "c", InStates: true, CostLimit: 5, Interval: time.Second}
+	left := &table{target: of}
+	expect.Equal(t, left.due(time.Now()), true)
+	expect.Equal(t, left.nextTarget(Target{}), Target{OfSink: true, Interval: time.Second})
+
+	left.Abandoned = true
+	expect.Equal(t, left.due(time.Now()), false, "another writer may have the entry")
+	expect.Equal(t, left.nextTarget(of), of)
+	expect.Equal(t, left.leftAt.IsZero(), true)
+
+	left.target.OfSink = false
+	expect.Equal(t, left.nextTarget(Target{}), Target{})
+	expect.Equal(t, left.due(time.Now()), true)
 }

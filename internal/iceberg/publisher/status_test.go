@@ -11,6 +11,7 @@ import (
 
 	"sluice.io/sluice/internal/iceberg/catalog"
 	"sluice.io/sluice/internal/iceberg/export"
+	"sluice.io/sluice/internal/lakenames"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/internal/testkit/expect"
 )
@@ -126,4 +127,32 @@ func TestAMissingDirectoryProvesNothingAboutALakeInABucket(t *testing.T) {
 	dir := t.TempDir()
 	expect.Equal(t, IsTableGone(t.Context(), dir, dir+"/t"), true)
 	expect.Equal(t, IsTableGone(t.Context(), "mem://lake", dir+"/t"), false)
+}
+
+func TestALakeIsListedDailyOrSoonAfterADoubt(t *testing.T) {
+	t.Parallel()
+
+	synctest.Test(t, func(t *testing.T) {
+		for doubted, wait := range map[bool]time.Duration{true: listAfterDoubt, false: listEvery} {
+			w := &worker{names: map[string]lakenames.Name{}, listedAt: time.Now(), doubted: doubted}
+			time.Sleep(wait - time.Second)
+			expect.Equal(t, w.listingDue(), false, doubted)
+			time.Sleep(time.Second)
+			expect.Equal(t, w.listingDue(), true, doubted)
+		}
+	})
+}
+
+func TestAStatusIsCompleteFromTheFirstRoundThatLeavesNoDoubt(t *testing.T) {
+	t.Parallel()
+
+	w := &worker{}
+	for i, step := range []struct {
+		failures         int
+		afterRound, want bool
+	}{{0, false, false}, {1, true, false}, {2, true, true}, {1, false, true}} {
+		w.outage.failures = step.failures
+		w.report(step.afterRound)
+		expect.Equal(t, w.status.complete, step.want, i)
+	}
 }
