@@ -107,7 +107,7 @@ func TestValidationRefusesToHideAKeyOrAPeriod(t *testing.T) {
 	const own, emptied = "topic.override.u.bronze.columns.exclude", "error bronze.columns.exclude: it would empty the key column zip of s"
 	wantFindings(t, map[string]sceneCase{
 		"a period":          {byDay, "", "silver.columns.exclude=at_day topic.override.t.commit.interval.ms=900", "error *.exclude" + hidden},
-		"for one topic":     {byDay, "", own + "=at_day", "error *bronze.columns.exclude" + hidden},
+		"for one topic":     {byDay, "", own + "=at_day", "error " + own + hidden},
 		"it was accepted":   {byDay, "put silver.columns.exclude=at_day", "tasks.max=2", ""},
 		"a plain partition": {byDay, "", salted + "silver.columns.mask=n", ""},
 		"a stored key":      {"silver.keys=n,zip", "", "cdc.format=debezium silver.keys= bronze.columns.exclude=zip", emptied + ", *. *"},

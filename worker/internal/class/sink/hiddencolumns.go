@@ -120,7 +120,7 @@ func hiddenPeriods(sink *config.Sink) (problems []config.Problem) {
 	}
 
 	for _, topic := range append([]string{""}, sink.Overridden()...) {
-		own := sink.For(topic)
+		own := sink.ForTopics(topic)
 		lists := hiding.ByProperty(own)
 		lists[config.BronzeExcludeKey] = hiding.ListsOf(own).NeverStored
 
@@ -128,11 +128,14 @@ func hiddenPeriods(sink *config.Sink) (problems []config.Problem) {
 		for i, column := range smt.PartitionColumns(entries) {
 			for _, key := range []string{config.MaskKey, config.ExcludeKey, config.BronzeExcludeKey} {
 				problem := config.Problem{
-					Key: own.KeyName(key),
+					Key: key,
 					Reason: fmt.Sprintf("it would hide %s, which is the partition column of %s. To hide the source's own field of that name, "+
 						"rename it with the transform ReplaceField, and list its new name instead", column, entries[i]),
 				}
+
+				// The connector's own lists come first, and a topic does not repeat their problems.
 				if column != entries[i] && spelling.Index(lists[key], column) >= 0 && !slices.Contains(problems, problem) {
+					problem.Key = own.KeyName(key)
 					problems = append(problems, problem)
 				}
 			}
