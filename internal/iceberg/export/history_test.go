@@ -2,6 +2,7 @@ package export
 
 import (
 	"encoding/json"
+	"fmt"
 	"os"
 	"strings"
 	"testing"
@@ -10,6 +11,7 @@ import (
 
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 // readerView is a metadata file as a reader of Iceberg parses it.
@@ -190,4 +192,22 @@ func checkContinued(t *testing.T, file string, early time.Duration) {
 			}
 		})
 	}
+}
+
+func TestAnExportDeletesAFewOldMetadataFilesAndForgetsOldSnapshots(t *testing.T) {
+	t.Parallel()
+
+	publishing(t, delta.CreateOptions{}, func(p *published) {
+		load := func(name string) (files, snapshots int) {
+			var m remote
+			p.must(json.Unmarshal(expect.Must(Load(p.Context(), p.change("+"+name).table, "s3://lake", 0)).Metadata, &m))
+			return len(expect.Must(p.attempt().exporter.readNumbered(p.Context())).files), len(m.Snapshots)
+		}
+		for i := 1; i <= 6; i++ {
+			expect.Equal(t, fmt.Sprint(load(fmt.Sprint(i))), fmt.Sprint(i, i))
+		}
+
+		time.Sleep(keepTime + time.Second)
+		expect.Equal(t, fmt.Sprint(load("late")), "3 2")
+	})
 }

@@ -1,7 +1,9 @@
 package export
 
 import (
+	"errors"
 	"fmt"
+	"path/filepath"
 	"slices"
 	"testing"
 	"time"
@@ -241,5 +243,43 @@ func TestANewSchemaNeedsNewManifests(t *testing.T) {
 
 		expect.Equal(t, p.change("+b").history(), "|append a, append a b")
 		expect.Equal(t, len(p.manifestsOf(p.publish().current())), 1)
+	})
+}
+
+func TestANewPublisherDeletesWhatAnEarlierOneHasLeft(t *testing.T) {
+	t.Parallel()
+
+	publishing(t, delta.CreateOptions{}, func(p *published) {
+		left := filepath.Dir(p.attempt().keyOf(p.change("+a").publish().current().ManifestList)) + "/left.avro"
+		p.must(p.bucket.Put(p.Context(), left, nil))
+		p.Publication = Publication{Path: p.Path, Name: p.Publication.Name}
+		p.publish()
+
+		time.Sleep(time.Until(p.TidyAt))
+		expect.Equal(t, p.history(), "|append a")
+		expect.Equal(t, expect.Must(p.attempt().exists(p.Context(), left)), false)
+
+		p.wantSettled()
+		expect.Equal(t, p.TidyAt.IsZero(), true)
+	})
+}
+
+func TestADroppedTableLosesAllCopiesThatOtherEnginesHaveWritten(t *testing.T) {
+	t.Parallel()
+
+	publishing(t, delta.CreateOptions{}, func(p *published) {
+		own := p.attempt().keyOf(p.change("+a").publish().Location)
+		stays := map[string]bool{own + "/data/1": false, own + "/data/2": false, lakenames.CatalogFolder + "another/data/1": true}
+		for key := range stays {
+			p.must(p.bucket.Put(p.Context(), key, nil))
+		}
+		for o, err := range p.bucket.List(p.Context(), p.Path+"/", "") {
+			p.must(errors.Join(err, p.bucket.Delete(p.Context(), o.Key)))
+		}
+
+		expect.Equal(t, p.history(), "")
+		for key, want := range stays {
+			expect.Equal(t, expect.Must(p.attempt().exists(p.Context(), key)), want, key)
+		}
 	})
 }

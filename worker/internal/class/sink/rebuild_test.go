@@ -28,9 +28,8 @@ func TestARequestWarnsOfWhatOnlyTheTableHas(t *testing.T) {
 
 	wantWarnings(t, map[string]sceneCase{
 		"no change":             {noBronze, "old receipt", "", ""},
-		"bronze has everything": {"", "undoable", aboveOne + "silver.partition.by=typo", ""},
+		"bronze has everything": {"", "undoable", aboveOne, ""},
 		"the last undo":         {noBronze, "undoable", "", "This starts from the result of the last rebuild, *."},
-		"a typing error":        {noBronze, "", "silver.partition.by=typo", "The table has no column typo, *. Check the spelling."},
 		"a key":                 {noBronze, "", "silver.keys=n", isFinal + "The rebuild leaves out each row that repeats the key (n) *."},
 		"a type":                {noBronze, "", "silver.columns.types=zip:long", isFinal + "Some values do not fit *: 4 of zip."},
 		"a filter":              {noBronze, "", aboveOne, isFinal + "These rows would go: 1 left out by silver.filter."},
@@ -321,4 +320,19 @@ func TestOneOfManyTablesHasTheSettingsOfTheTopicsThatFedIt(t *testing.T) {
 	for topics, want := range map[string]string{"w u": "", "w": "after.n>1"} {
 		expect.Equal(t, configOfRows(s.sink.Sink, s.newest(), strings.Fields(topics)).SilverFilter, want, topics)
 	}
+}
+
+func TestARequestWarnsOfEachNameThatNoPropertyCanHaveAdded(t *testing.T) {
+	t.Parallel()
+
+	const types, by, unknown = "silver.columns.types=", "silver.partition.by=", ", which is not a column of s so far. "
+	wantWarnings(t, map[string]sceneCase{
+		"two types":   {"", "", types + "ZIP:long,tagz:string,absent:long", `* "tagz"` + unknown + `Did you mean tags? * "absent"*. Check *.`},
+		"a period":    {"", "put " + by + "day(moment)", "", `silver.partition.by refers to "moment"` + unknown + "Check the spelling."},
+		"an old type": {types + "rare:long", "", "", ""},
+		"no columns":  {"", "", types + "tags.id:long,type(integer):long", ""},
+		"computed":    {"", "", "silver.columns.computed={'made':1} " + by + "made", ""},
+		"renamed":     {"", "", "silver.columns.renames=zip:code " + by + "code", ""},
+		"metadata":    {"", "", "format.append.metadata=topic:origin,partition " + by + "origin,_kafka_partition", ""},
+	})
 }

@@ -17,6 +17,9 @@ import (
 	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/store/file"
+	"sluice.io/sluice/internal/continued"
+	"sluice.io/sluice/internal/iceberg/foreign"
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 // writeGenerated writes the table generated with the columns at and g. Its first row has no time, and its second the one that is given.
@@ -129,4 +132,21 @@ func TestManualComputesColumnsInAnotherTimeZone(t *testing.T) {
 			t.Errorf("%s is %s, want %s", name, got, want)
 		}
 	}
+}
+
+func TestEachGeneratedColumnIsCompared(t *testing.T) {
+	columns := schema.Schema{Fields: []schema.Field{column("at", schema.Timestamp), column("y", schema.Long), column("h", schema.Long)}}
+	b := columnar.NewBuilder(columns)
+	for i, value := range []int64{0, 1970, 19} {
+		b.AppendInt(i, value)
+	}
+
+	old := &oldTable{columns: columns, delta: &delta.Snapshot{}}
+	old.origin.Inherited.Generated = []continued.Generated{
+		{Column: "y", Source: "at", Layout: "2006", Type: "long"}, {Column: "h", Source: "at", Layout: "15", Type: "long"},
+	}
+
+	checks := expect.Must(old.generatedChecks(newFixture(t, false).handover().cfg))
+	wantRefusal(t, checks.compare(columnar.Batch{Record: b.NewRecord()}, &foreign.File{}), "the generated column h has another value")
+	expect.Equal(t, strings.Contains(checks.advice(), "silver.partition.by"), false)
 }

@@ -90,23 +90,10 @@ func TestUnfitValuesAreCountedForALimitedNumberOfColumns(t *testing.T) {
 	expect.Equal(t, []int64{p.unfit["c0"], p.unfit["c1"]}, []int64{0, 2})
 }
 
-func TestWhichNamesInPropertiesAreProbablyMisspelt(t *testing.T) {
+func TestAFilterNamesColumnsOnlyOutsideOfItsTexts(t *testing.T) {
 	t.Parallel()
 
-	o := newOldTable(t, "columns.types=rare:long")
-	for settings, want := range map[string]string{
-		"columns.types=ZIP:long,typo:long,lost:long partition.by=typo": "[lost typo]",
-		"partition.by=day(when)":                                    "[when]",
-		"columns.types=rare:long":                                   "[]",
-		"columns.types=rare:string":                                 "[rare]",
-		"columns.types=user.id:long,_extra:long,type(integer):long": "[]",
-		"columns.computed={'made':1} partition.by=made":             "[]",
-		"columns.renames=zip:code partition.by=code":                "[]",
-		"format.append.metadata=topic:origin partition.by=origin":   "[]",
-	} {
-		expect.Prints(t, o.sourceWith(settings).UnknownColumns(), want, settings)
-	}
-
+	o := newOldTable(t, "")
 	for filter, want := range map[string]string{"after.zip=='after.text'": "", "after.zip=='1'&&after['typo']==1": "typo"} {
 		expect.Equal(t, o.sourceWith("filter="+filter).UnknownFilterColumn(), want, filter)
 	}
