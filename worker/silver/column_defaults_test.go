@@ -10,6 +10,7 @@ import (
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 // withDefault adds a column with a default, as ALTER TABLE does.
@@ -68,4 +69,24 @@ func TestColumnDefaultsThatAreComputed(t *testing.T) {
 	x.alter(func(_ *delta.Metadata, s *schema.Schema) { s.Fields[len(s.Fields)-1].Metadata = nil })
 	x.merge(rec(cOp, 2, 2, "a", text("y")))
 	x.want(`{"a":"x","id":1,"u":null}`, `{"a":"y","id":2,"u":null}`)
+}
+
+func TestOldRowsGetTheDefaultByTheirTimeIfPositionsCannotBeCompared(t *testing.T) {
+	t.Parallel()
+
+	for _, settings := range []string{"silver.sequence.by=n", "silver.sequence.by=n schema.evolution.drop=ignore", "topics=a,b"} {
+		for _, order := range [][]int{{0, 1}, {1, 0}} {
+			x := newWatched(t, strings.Fields(settings)...)
+			events := []pgEvent{pg("c", 1, 1, `"n":9`, countField), pg("c", 2, 2, `"n":2,"plan":"pro"`, countField, planField)}
+			var changes []connectors.Change
+			for _, i := range order {
+				x.w.topic = x.conf.Topics[i%len(x.conf.Topics)]
+				changes = append(changes, x.decode(events[i])...)
+			}
+
+			x.merge(changes[0])
+			x.merge(changes[1])
+			expect.Equal(t, x.has(`"id":1`, `"plan":"free"`), true, settings, order)
+		}
+	}
 }
