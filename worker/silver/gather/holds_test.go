@@ -3,6 +3,7 @@ package gather
 import (
 	"cmp"
 	"encoding/json"
+	"fmt"
 	"strings"
 	"testing"
 
@@ -80,4 +81,73 @@ func TestHeldColumnsWithoutWhichATableCannotGoOn(t *testing.T) {
 
 		expect.Contains(t, cmp.Or(g.HeldConflict(), &Conflict{}).Text, c.want, c)
 	}
+}
+
+func TestAReviewHoldsStoredColumnsAndThoseOfEachTopic(t *testing.T) {
+	t.Parallel()
+
+	m := mergesWith("topics=t,u columns.new=review columns.approved=*.id,t.a")
+	m.store(t, columnOf("id", schema.Long), columnOf("stored", schema.Long))
+	first, second := insert("id=1", "a=1 lifted=1"), insert("id=1", "", inPartition("u", 0))
+	first.After.Shape.Declared = map[string]connectors.Declaration{"lifted": {Lifted: true}}
+	second.After = first.After
+	description := insert("id=1", "described=1", asKind(connectors.Control))
+	description.ControlKind = connectors.Description
+
+	m.next(first, second, insert("id=1", "signal=1", asKind(connectors.Control)), description)
+	expect.Equal(t, m.Holds, []hiding.Hold{{Column: "stored", Topic: "t"}, {Column: "a", Topic: "u"}, {Column: "described", Topic: "t"}})
+}
+
+func TestAHoldCollectsTheMembersInDoubt(t *testing.T) {
+	t.Parallel()
+
+	g := gathererWith("")
+	g.Hold(hiding.Hold{Column: "u", Paths: []string{"u.a"}}, hiding.Hold{Column: "u", Paths: []string{"u.a", "u.b"}})
+	expect.Equal(t, g.Holds, []hiding.Hold{{Column: "u", Paths: []string{"u.a", "u.b"}}})
+}
+
+func TestTheAdviceForAHeldKeyDependsOnWhetherTheTableExists(t *testing.T) {
+	t.Parallel()
+
+	for _, exists := range []bool{false, true} {
+		m := mergesWith("columns.new=review columns.approved=*.a")
+		if exists {
+			m.store(t, columnOf("id", schema.Long))
+		}
+		m.next(insert("id=1", "a=1"))
+		m.Holds = nil
+
+		got := m.HeldConflict()
+		expect.Equal(t, got.IsHeld, true)
+		expect.Contains(t, got.Text, "If the key may be visible, approve it first")
+		expect.Equal(t, strings.Contains(got.Text, "If you have just begun the review"), exists)
+		expect.Equal(t, strings.Contains(got.Text, "Wait until the table exists"), !exists)
+	}
+}
+
+func TestAReviewRecordsALimitedNumberOfHolds(t *testing.T) {
+	t.Parallel()
+
+	var columns strings.Builder
+	for i := range maxHolds {
+		fmt.Fprintf(&columns, "c%d ", i)
+	}
+	m := mergesWith("columns.new=review")
+	m.review(new(insert("id=1", columns.String())))
+	expect.Equal(t, len(m.Holds), maxHolds)
+}
+
+func TestHoldsAreStoredUnderTheirExactNamesAndGuardTheTable(t *testing.T) {
+	t.Parallel()
+
+	m := gathererWith("").Table
+	expect.Equal(t, m.GuardsColumns(), false)
+	for _, isChange := range []bool{true, false} {
+		expect.Equal(t, m.PutHolds(holdsOf("a", "\xff")), isChange)
+		expect.Equal(t, m.Unsaved, true)
+	}
+
+	m.LoadHolds()
+	expect.Equal(t, []bool{m.Columns.IsHeld("a", nil), m.Held.HasHold("\xff"), m.GuardsColumns()}, []bool{true, true, true})
+	expect.Equal(t, m.AwaitsReview("a"), false)
 }

@@ -8,6 +8,9 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/internal/testkit/expect"
+	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/fold"
 	"sluice.io/sluice/worker/silver/known"
 	"sluice.io/sluice/worker/silver/state"
@@ -28,5 +31,47 @@ func TestTombstoneIsNotTakenForAnEventWithoutAPosition(t *testing.T) {
 		if warns := strings.Contains(log.String(), "neither a source log position"); warns != (c.Kind == connectors.RowChange) {
 			t.Errorf("a change of the kind %v logs %q", c.Kind, &log)
 		}
+	}
+}
+
+func TestAnImageSurvivesTheState(t *testing.T) {
+	t.Parallel()
+
+	m := mergesWith("")
+	m.next(insert("id=1", "text=a n=2"))
+	img := &fold.Image{
+		Vals:    rowOf("id=1 text=a n=null").Values,
+		Rescue:  map[int]string{2: `"x"`},
+		Surplus: map[string]string{evolve.EscapeName("a b"): "1", "c": "2"},
+		From:    map[int]fold.Stamp{1: {Epoch: 1, Off: 4}},
+		Meta:    fold.Meta{Op: 'u', TsUs: 6, EventID: "t-0-5"},
+		Stamp:   fold.Stamp{Epoch: 1, Off: 5},
+		Origin:  "origin",
+		Table:   "other",
+		Deleted: true,
+		Doubt:   true,
+	}
+
+	expect.Equal(t, m.FromRow(m.ToRow(img, false)), img)
+	large := m.ToRow(img, true)
+	expect.Equal(t, large.Names, []string{"text", "a b", "c"}, "only large values may be omitted")
+	expect.Equal(t, []int{len(large.Values), len(large.Rescue), len(large.From)}, []int{3, 3, 3})
+
+	m.next(insert("id=2", "", func(c *connectors.Change) { c.Omitted = connectors.OmittedUnchanged }), insert("id=3", ""))
+	expect.Equal(t, m.FromRow(m.ToRow(img, true)), img, "any value may be omitted")
+}
+
+func TestARescuedObjectInTheStateFillsAColumnThatHasGrown(t *testing.T) {
+	t.Parallel()
+
+	m, first := mergesWith(""), rowOf("v")
+	first.Values[0] = connectors.JSON(`{"a":0.5}`)
+	m.Table.Columns = evolve.New(schema.Schema{}, evolve.Policy{InfersStructs: true})
+	m.Table.Columns.Observe(first, false)
+
+	for raw, rescued := range map[string]int{`{"a":1.5}`: 0, `{"a":1.5,"b":1}`: 1} {
+		img := m.FromRow(&state.Row{Names: []string{"v", "gone"}, Values: rowOf("v=null gone=1").Values, Rescue: []string{raw, ""}})
+		expect.Equal(t, img.Vals[0].Kids(), []connectors.Value{connectors.Float(1.5)}, raw)
+		expect.Equal(t, len(img.Rescue)+len(img.Surplus), rescued, raw)
 	}
 }

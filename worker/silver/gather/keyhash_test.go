@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/silver/known"
 )
@@ -20,4 +21,26 @@ func TestAKeyWithAnExcludedMemberIsRefusedAtAnyPlaceInTheRow(t *testing.T) {
 		_, why := g.KeyHash(connectors.Row{Shape: &connectors.Shape{Names: names}, Values: []connectors.Value{object, object}})
 		expect.Equal(t, why, g.emptiedKey("id"), names)
 	}
+}
+
+func TestAKeyIsRefusedIfBronzeHasEmptiedAPartOfIt(t *testing.T) {
+	t.Parallel()
+
+	const refused = "empties key column"
+	for _, c := range []struct{ settings, key, want string }{
+		{"bronze.columns.exclude=other", "id=1 user={}", ""},
+		{"bronze.columns.exclude=user", "id=1 user=17", refused},
+		{"bronze.columns.exclude=user", "id=1 user.id=17", refused},
+		{"bronze.columns.exclude=user.mail", "id={} user=C-17", ""},
+		{"bronze.columns.exclude=user.mail", "id=1 user=#{", ""},
+		{"bronze.columns.exclude=user.mail", "id=1 user={}", refused},
+		{"bronze.columns.exclude=user.mail", "id=1 user=null", refused},
+		{"bronze.columns.exclude=user.mail silver.columns.mask=user", "id=1 user=hash", refused},
+	} {
+		m := mergesWith(c.settings)
+		m.next(insert(c.key, ""))
+		expect.Contains(t, m.refusals(), c.want, c)
+	}
+
+	expect.Equal(t, mayHaveMembers(new(connectors.Nested(schema.Array, nil))), true)
 }

@@ -6,6 +6,9 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/internal/testkit/expect"
+	"sluice.io/sluice/worker/silver/fold"
+	"sluice.io/sluice/worker/silver/internal/memo"
 	"sluice.io/sluice/worker/silver/known"
 	"sluice.io/sluice/worker/silver/state"
 )
@@ -46,4 +49,71 @@ func TestGoldenOriginFindings(t *testing.T) {
 	if !reflect.DeepEqual(g.State.Findings, golden) {
 		t.Errorf("the findings are %q", g.State.Findings)
 	}
+}
+
+func TestTruncatesAndSnapshotsApplyOnlyToATopicWithOneOrigin(t *testing.T) {
+	t.Parallel()
+
+	own, other := insert("id=1", "", fromOrigin("a"), atSecond(1)), insert("id=2", "", fromOrigin("b"), atSecond(2))
+	for name, c := range map[string]struct {
+		rows              changes
+		truncates, sweeps int
+		refusal           string
+	}{
+		"no rows":                    {nil, 1, 1, ""},
+		"its own rows":               {changes{own}, 1, 1, ""},
+		"rows of another origin":     {changes{other}, 0, 0, ""},
+		"rows of both":               {changes{own, other}, 0, 0, "truncate of d.a: topic t also has rows of other source tables"},
+		"rows without an origin":     {changes{insert("id=1", "")}, 0, 0, "whose source table is unknown"},
+		"such rows in another topic": {changes{insert("id=1", "", inPartition("u", 0))}, 1, 0, ""},
+	} {
+		m := mergesWith(upserts + opens)
+		m.next(c.rows...)
+		m.next(truncation(fromOrigin("a"), atSecond(3)), insert("id=1", "", fromOrigin("a"), atSecond(4), endsSnapshot))
+		expect.Equal(t, []int{len(m.Truncates), len(m.Ends)}, []int{c.truncates, c.sweeps}, name)
+		expect.Contains(t, m.refusals(), c.refusal, name)
+	}
+}
+
+func TestATruncateOrASnapshotSparesLateChangesOfOtherOrigins(t *testing.T) {
+	t.Parallel()
+
+	m := mergesWith(upserts + opens)
+	m.next(truncation(fromOrigin("a"), atSecond(3)), insert("id=1", "", fromOrigin("a"), atSecond(4), endsSnapshot))
+	truncate, end := m.StateTruncate(&m.Truncates[0]), m.StateTruncate(&m.Ends[0])
+	expect.Equal(t, *truncate, state.Truncate{Topic: "t", Table: "n\x00d\x00.a\x00", Stamp: m.Truncates[0].Stamp, AtMs: 5000, Us: 3e6})
+
+	for _, s := range []*state.Truncate{truncate, end} {
+		expect.Equal(t, m.OfChange(s, new(insert("id=1", "", fromOrigin("a")))), true)
+		expect.Equal(t, m.OfChange(s, new(insert("id=1", "", fromOrigin("b")))), false)
+		expect.Equal(t, m.OfChange(s, new(insert("id=1", "", fromOrigin("a"), inPartition("u", 0)))), false)
+		expect.Equal(t, m.OfRows(s, "t", ""), true)
+	}
+
+	m.next(insert("id=2", "", fromOrigin("b"), atSecond(5)))
+	expect.Equal(t, m.OfRows(truncate, "t", ""), true)
+	expect.Equal(t, m.OfRows(end, "t", ""), false, "a second origin ends a waiting sweep")
+}
+
+func TestAChangeWithAnOriginIsComparableWithRowsOfRelease06(t *testing.T) {
+	t.Parallel()
+
+	m := mergesWith(upserts + opens)
+	m.next(insert("id=1", ""))
+	m.State.Lineages.Sources[""].Cur = 3
+
+	m.next(insert("id=1", "", fromOrigin("a"), atSecond(9)))
+	got := m.FoldEvent(&m.Events[0])
+	expect.Equal(t, got.Stamp.Epoch, 3)
+	expect.Equal(t, got.Stamp.Ts, 1e6, "the time of the record")
+	expect.Equal(t, got.Image.Meta, fold.Meta{Op: 'c', TsUs: 9e6, EventID: "t-0-2"})
+}
+
+func TestCountedOriginsPassToAnotherState(t *testing.T) {
+	t.Parallel()
+
+	m, other := mergesWith(routes), state.New()
+	m.next(insert("id=1", ""), insert("id=2", "", inPartition("u", 0)))
+	m.KeepFirstRows(other)
+	expect.Prints(t, memo.Subjects(other.Findings, memo.CountedOrigins), "[t u]")
 }

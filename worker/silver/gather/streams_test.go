@@ -1,10 +1,13 @@
 package gather
 
 import (
+	"slices"
 	"testing"
 	"time"
 
+	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/silver/fold"
 	"sluice.io/sluice/worker/silver/known"
 	"sluice.io/sluice/worker/silver/state"
@@ -28,5 +31,44 @@ func TestRowsOfEarlierReleasesAreOrderedInTheirOwnTopic(t *testing.T) {
 
 	if fold.Compare(at(0, 3, 30), row.Stamp) <= 0 {
 		t.Error("a later change in another topic loses because of its offset")
+	}
+}
+
+func TestEarlyTombstoneRecordsWaitForTheKey(t *testing.T) {
+	t.Parallel()
+
+	m, other := mergesWith("topics=t,u"), inPartition("u", 0)
+	m.next(tombstoneOf("id=1"), tombstoneOf("unknown=1", other), tombstoneOf("id=2", other), tombstoneOf("ID=3", other))
+	m.AddEarlyTombstones()
+	m.KeepEarlyTombstones()
+
+	m.next(insert("id=1", "", atSecond(1)))
+	m.AddEarlyTombstones()
+	var applied []string
+	for _, e := range m.Events[1:] {
+		applied = append(applied, e.Change.Record.EventID())
+	}
+	expect.Prints(t, applied, "[u-0-3 u-0-4]", "a topic with positions has delete events")
+	expect.Equal(t, m.refusals(), "")
+}
+
+func TestATombstoneRecordHasTheEpochOfItsPartition(t *testing.T) {
+	t.Parallel()
+
+	restarted := func(c *connectors.Change) { c.SourceTsNs = 1000e9 }
+	for settings, want := range map[string]uint32{"": 2, "silver.sequence.by=id": 1} {
+		m := mergesWith(settings)
+		m.next(insert("id=1", "", atSecond(5)), insert("id=1", "", atSecond(1), restarted), tombstoneOf("id=1"))
+		expect.Equal(t, m.Events[2].Stamp.Epoch, want, settings)
+	}
+}
+
+func TestOnlyTheNextRecordIsTheTombstoneOfADeleteWithAnotherKey(t *testing.T) {
+	t.Parallel()
+
+	for between := range 2 {
+		m := mergesWith("silver.keys=id")
+		m.next(slices.Concat(changes{deletion("id=1")}, slices.Repeat(changes{insert("id=2", "")}, between), changes{tombstoneOf("id=2")})...)
+		expect.Equal(t, m.Counts.Duplicates, 1-between)
 	}
 }

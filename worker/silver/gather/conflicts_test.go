@@ -1,0 +1,43 @@
+package gather
+
+import (
+	"cmp"
+	"testing"
+
+	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/internal/logpos"
+	"sluice.io/sluice/internal/testkit/expect"
+)
+
+func TestMigrationsForWhichATableWaits(t *testing.T) {
+	t.Parallel()
+
+	const history, pinned = "silver.scd.type=2 ", "silver.keys=id,n silver.keys.former=old "
+	marked := func(c *connectors.Change) {
+		c.Record.Headers = []connectors.Header{{Key: logpos.HeaderGeneration, Value: []byte("next")}}
+	}
+
+	for name, c := range map[string]struct{ settings, key, others, text, repair string }{
+		"no change":             {history, "n=1 id=1", "s=a", "", ""},
+		"a rebuild follows":     {"", "id=1", "n=x", "", ""},
+		"a fixed schema":        {history + "schema.evolution.add=ignore", "id=1", "n=1", "", ""},
+		"a part of the key":     {history, "id=1", "n=1", "keeps these rows and identifies them", "silver.keys.former=id+n silver.keys=id"},
+		"a new key":             {history, "new=1", "", "discards these rows", "silver.keys.former=id+n"},
+		"no key":                {history, "", "id=1 n=1", "discards these rows", "id+n"},
+		"a number as text":      {history, "id=1 n=1", "s=5", "", ""},
+		"other types":           {history, "id=1 n=x", "s=#a", "n from long to string, s from string to binary", "n:string,s:string"},
+		"a lost partition":      {history + "silver.partition.by=s", "id=1 n=1", "", "silver.partition.by refers to", "silver.partition.by="},
+		"an unexpected key":     {pinned, "new=1", "id=1 n=1", "is now (new), which matches neither", "silver.keys.former= silver.keys="},
+		"its schema is fixed":   {pinned + "schema.evolution.add=ignore", "new=1", "id=1 n=1", "", ""},
+		"the same in a history": {history + pinned, "new=1", "id=1 n=1", "from (id, n) to (new)", "=old,id+n silver.keys="},
+	} {
+		m := mergesWith(c.settings)
+		m.next(insert("id=1 n=1", "s=a", fromPostgres))
+		m.next(insert(c.key, c.others, fromPostgres, marked), insert("id=2 n=2", "s=a", fromPostgres))
+
+		got := cmp.Or(m.Conflict, &Conflict{})
+		expect.Contains(t, got.Text, c.text, name)
+		expect.Contains(t, got.Repair, c.repair, name)
+		expect.Equal(t, m.Counts.Events == 0, c.text != "", name)
+	}
+}
