@@ -218,3 +218,31 @@ func TestAParentThatBecomesTextNeedsNoFixForItsMembers(t *testing.T) {
 	_, repair := describeMembers(watcherWith(t, "silver.json.nested=struct").table, &evolve.Column{Source: "a"}, f)
 	expect.Contains(t, repair, "a.p:string,a.q:string")
 }
+
+func TestWhichTextsHaveNoPlaceholder(t *testing.T) {
+	t.Parallel()
+
+	list := func(size int) string { return `["` + strings.Repeat("a", size-4) + `"]` }
+	for text, want := range map[string]bool{
+		`[1.5]`:              true,
+		`[1]`:                false,
+		`["1.5"]`:            false,
+		`[1.5] x`:            false,
+		`x [1.5]`:            false,
+		`{"wkb":1}`:          true,
+		`{"dimensions":1}`:   true,
+		list(largeBytes):     true,
+		list(largeBytes - 1): false,
+	} {
+		expect.Equal(t, wasLost(new(connectors.Text(text))), want, text)
+	}
+}
+
+func TestTheHintForAFraction(t *testing.T) {
+	t.Parallel()
+
+	for kind, want := range map[schema.Kind]string{schema.Integer: fractionHint, schema.Long: fractionHint, schema.Date: ""} {
+		expect.Equal(t, hint(schema.Of(kind), "1.5"), want, kind)
+		expect.Equal(t, hint(schema.Of(kind), `"x"`), "", kind)
+	}
+}
