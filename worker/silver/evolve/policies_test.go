@@ -146,3 +146,45 @@ func TestNamesAndNewPartsAreFoundAtAnyDepth(t *testing.T) {
 	grown := schema.ArrayOf(schema.MapOf(schema.Of(schema.String), list))
 	expect.Prints(t, newParts("a", &list, &grown), "[a.element.key a.element.value a.element.value.element]")
 }
+
+func TestFieldsBeyondTheLimitKeepAllTheirDigits(t *testing.T) {
+	t.Parallel()
+
+	half := connectors.Float(0.5)
+	r := row(nil, "a", half, "null", connectors.NullValue(), "b", half, "c", half, "at", half)
+	r.SetRescued([]connectors.Rescued{{Column: 0, Text: "0.51"}, {Column: 3, Text: "0.52"}})
+	c, _ := observed(Policy{MaxColumns: 1, Needed: func(name string) bool { return name == "at" }}, r)
+	expect.Equal(t, names(c), "a double, at double")
+	expect.Equal(t, c.Surplus(r), Rescue{"b": "0.5", "c": `"0.52"`})
+	expect.Equal(t, c.HasSurplus(row(nil, "null", connectors.NullValue())), false)
+	expect.Equal(t, c.HasSurplus(connectors.Row{}), false)
+
+	ignoring := New(c.Schema, Policy{MaxColumns: 1, Add: Ignore})
+	expect.Equal(t, ignoring.Surplus(r), nil)
+
+	c.Declared(true)
+	c.Observe(r, false)
+	expect.Equal(t, len(c.Source), 4, "a database is not limited")
+}
+
+func TestAKeyWithoutASchemaOnlyAddsColumns(t *testing.T) {
+	t.Parallel()
+
+	integer, large := schema.Of(schema.Integer), connectors.Int(schema.Long, 1<<40)
+	c := New(schema.Schema{Fields: []schema.Field{{Name: "id", Type: integer}, {Name: "a", Type: integer}}}, Policy{Add: Reject, Drop: Reject})
+	c.Observe(row(nil, "id", large, "n", large), true)
+	expect.Equal(t, names(c), "id integer, a integer, n long")
+	c.Observe(row([]schema.Type{schema.Of(schema.Long)}, "id", large), true)
+	expect.Equal(t, names(c), "id long, a integer, n long")
+}
+
+func TestAnOmittedTextGetsItsColumn(t *testing.T) {
+	t.Parallel()
+
+	c, r := New(schema.Schema{}, Policy{}), row(nil, "a", connectors.Value{State: connectors.Unavailable})
+	for _, want := range []string{"", "a string"} {
+		c.Observe(r, false)
+		expect.Equal(t, names(c), want)
+		r.Values[0].Kind = schema.String
+	}
+}
