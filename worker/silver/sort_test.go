@@ -19,6 +19,7 @@ import (
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/sortorder"
+	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/silver/admin"
 	"sluice.io/sluice/worker/silver/upkeep"
 )
@@ -324,6 +325,9 @@ func TestSortReportsColumnsThatItCannotUse(t *testing.T) {
 			s.send(20, day)
 			s.settle(time.Minute)
 			s.expect(columns, 20, "sort-blocked", want)
+			n := s.notice("sort-blocked")
+			expect.Equal(s.t, n.Information, columns == "region,customer", columns)
+			expect.Equal(s.t, strings.HasSuffix(n.Repair, "silver.sort.by=none"), !n.Information, columns)
 
 			s.appends("silver.sort.by=none", "silver.json.nested=struct")
 			s.settle(time.Hour)

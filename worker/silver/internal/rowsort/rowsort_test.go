@@ -1,6 +1,7 @@
 package rowsort
 
 import (
+	"bytes"
 	"cmp"
 	"fmt"
 	"math"
@@ -15,6 +16,7 @@ import (
 	"github.com/apache/arrow/go/v17/arrow/memory"
 
 	"sluice.io/sluice/internal/sortorder"
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 var longText = strings.Repeat("x", 2*longPrefix)
@@ -32,10 +34,13 @@ var testColumns = []struct {
 	{&arrow.Decimal128Type{Precision: 30, Scale: 1}, []string{`"-99999999999999999999999"`, `"-0.5"`, `"1"`, `"99999999999999999999999"`}},
 	{arrow.FixedWidthTypes.Date32, []string{`"1969-12-31"`, `"2026-03-14"`}},
 	{arrow.FixedWidthTypes.Boolean, []string{"false", "true"}},
-	{arrow.BinaryTypes.String, []string{`""`, `"a"`, `"a\u0000"`, `"a\u0000b"`, `"ab"`, `"` + longText + `1"`, `"` + longText + `2"`, `"é"`}},
+	{arrow.BinaryTypes.String,
+		[]string{`""`, `"\u0000"`, `"a"`, `"a\u0000"`, `"a\u0000b"`, `"ab"`, `"` + longText + `1"`, `"` + longText + `2"`, `"é"`}},
 	{arrow.ListOf(arrow.ListOf(arrow.BinaryTypes.String)), []string{"[]", `[["a",null],null,[]]`, `[["b"]]`}},
 	{arrow.MapOf(arrow.BinaryTypes.String, arrow.FixedWidthTypes.Boolean),
 		[]string{"[]", `[{"key":"a","value":true},{"key":"b","value":null}]`}},
+	{arrow.StructOf(arrow.Field{Name: "a", Type: arrow.PrimitiveTypes.Int8}, arrow.Field{Name: "b", Type: arrow.BinaryTypes.String}),
+		[]string{`{"a":1,"b":"x"}`, `{"a":2,"b":"yz"}`}},
 	{arrow.Null, nil},
 }
 
@@ -114,6 +119,7 @@ func TestRowsOfAllTypesAreSortedStablyWithinTheirMemory(t *testing.T) {
 				t.Errorf("the buffer has %d bytes, and the limit is %d", cap(s.buffer.data), limit)
 			}
 
+			expect.Equal(t, s.spill == nil, limit == 8<<20, "only a full buffer goes to the disk")
 			must(t, s.Sort(t.Context()))
 			if left, _ := os.ReadDir(dir); len(left) > 0 {
 				t.Errorf("a crash would leave %v", left)
@@ -132,6 +138,9 @@ func wantRows(t *testing.T, s *Sorter, want arrow.Record) {
 		must(t, err)
 		if !array.RecordEqual(got, want.NewSlice(at, at+got.NumRows())) {
 			t.Fatalf("the rows are wrong with %+v", s.options)
+		}
+		if size := got.Column(0).Data().SizeInBytes(); size > 2*batchBytes {
+			t.Fatalf("a record has %d bytes", size)
 		}
 		at += got.NumRows()
 	}
@@ -157,5 +166,21 @@ func TestManyPartsWithRowsLargerThanABlock(t *testing.T) {
 		must(t, s.Sort(t.Context()))
 		wantRows(t, s, textsOf(1))
 		s.Close()
+		expect.Error(t, s.spill.file.Close(), "already closed")
 	}
+}
+
+func TestNaNSortsAboveAllNumbers(t *testing.T) {
+	expect.Equal(t, bytes.Compare(appendFloat(nil, math.Copysign(math.NaN(), -1)), appendFloat(nil, math.Inf(1))), 1)
+}
+
+func TestTakingMoreRowsThanWereAddedIsAnError(t *testing.T) {
+	s := New(Options{Keys: []Key{{Path: []int{0}}}, Memory: 1 << 20})
+	must(t, s.Sort(t.Context()))
+
+	var failure error
+	for _, err := range s.Take(t.Context(), 1) {
+		failure = err
+	}
+	expect.Error(t, failure, "fewer rows than expected")
 }
