@@ -16,7 +16,9 @@ import (
 	"sluice.io/sluice/connectors/cdc/formats"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/smt"
+	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/silver"
+	"sluice.io/sluice/worker/silver/progress"
 )
 
 func newAppended(t *testing.T, settings ...string) *watched {
@@ -392,4 +394,39 @@ func TestRetentionPassEndsWhileRowsKeepExpiring(t *testing.T) {
 	if rows := x.m.Stats().Rows; rows != 201 {
 		t.Errorf("%d rows, want 201, since one row of each large file had expired when the pass began", rows)
 	}
+}
+
+func TestWhyLeavesOutEventsThatWereFilteredOrHadExpired(t *testing.T) {
+	t.Parallel()
+
+	x := newDaily(t, "silver.keys=id", "silver.filter=after.n>1", retainedForAYear, "silver.retention.column=at")
+	all := x.events(`{"id":1,"n":1}`, `{"id":1,"n":2,"at":"2001-01-01"}`, `{"id":1,"n":3}`, `{"id":1,"n":4,"at":"2026-03-14"}`)
+	x.merge(all[3])
+	x.merge(all[:3]...)
+
+	later := func() time.Time { return x.now.Add(400 * day) }
+	options := silver.Options{Bucket: x.b, Path: "silver/t", Connector: "c", Config: x.conf, Now: later}
+	story := expect.Must(silver.Explain(t.Context(), options, recordedPast(all), silver.Question{Key: map[string]string{"id": "1"}}))
+	effects := map[any]int{}
+	for _, e := range story.Events {
+		effects[e.Did]++
+	}
+	expect.Equal(t, []any{effects[silver.DidApply], effects[silver.DidRepeat], *story.Agrees}, []any{1, 1, true}, story)
+}
+
+func TestOnlyMergesThatAddALateRecordAreCountedForItsPartition(t *testing.T) {
+	t.Parallel()
+
+	x := newAppended(t)
+	event := func(partition int32, offset int64) connectors.Change {
+		return x.eventAt(partition, offset, `{"n":1}`)[0]
+	}
+	x.merge(event(0, 5), event(1, 6), event(2, 7))
+	x.merge(event(0, 8), event(1, 6), event(2, 1), event(2, 2))
+	x.merge(event(2, 3))
+
+	for partition, want := range []int64{-1, -1, 2} {
+		expect.Equal(t, x.m.Progress(progress.LateFeed("t", int32(partition))), want, partition)
+	}
+	expect.Equal(t, silver.AppendedOffsets(x.newest()), map[string]map[int32]int64{"t": {0: 9, 1: 7, 2: 8}})
 }

@@ -5,9 +5,16 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/apache/arrow/go/v17/arrow"
+
+	"sluice.io/sluice/connectors/columnar"
+	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/connectors/store/mem"
 	"sluice.io/sluice/internal/continued"
+	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/silver"
 )
 
@@ -180,4 +187,56 @@ func TestContinuedStructSurvivesAChangeOfOneMember(t *testing.T) {
 			}
 		}
 	}
+}
+
+// continuing returns a table that continues one with some columns, which are written as in silver.columns.types and have IDs from 41 on.
+// It has one file with the row n=7, and was last written 300 days ago.
+func continuing(t *testing.T, columns string, settings ...string) *watched {
+	x := newDaily(t, settings...)
+	old := silver.OldTable{Origin: continued.Origin{LastWriteMs: x.now.Add(-300 * day).UnixMilli()}}
+	for _, c := range expect.Must(smt.ParseTypes("n:long," + columns)) {
+		old.Columns.Fields = append(old.Columns.Fields, schema.Field{Name: c.Column, Type: c.Type, Nullable: true})
+	}
+	old.Columns, old.LastColumnID = rows.MapColumns(old.Columns, 40, rows.OwnName)
+
+	stored := schema.Schema{Fields: []schema.Field{{Name: "n", Type: schema.Of(schema.Long), Nullable: true}}}
+	b := columnar.NewBuilder(stored)
+	b.AppendInt(0, 7)
+	scratch := expect.Must(delta.Create(t.Context(), x.b, "old", delta.CreateOptions{Schema: stored})).Cached()
+	batches := func(yield func(arrow.Record, error) bool) { yield(b.NewRecord(), nil) }
+	old.Files = []*delta.Add{new(expect.Must(rows.WriteFile(t.Context(), scratch, "f", stored, batches, rows.WriteOptions{})))}
+	x.must(x.b.Put(t.Context(), "silver/t/f", expect.Must(x.b.Get(t.Context(), "old/f"))))
+
+	x.must(silver.Continue(t.Context(), silver.Options{Bucket: x.b, Path: "silver/t", Connector: "c", Config: x.conf}, old))
+	x.open("silver/t")
+	return x
+}
+
+func TestOldRowsWithoutATimestampAgeFromTheLastWrite(t *testing.T) {
+	t.Parallel()
+
+	for column, left := range map[string]int{"": 1, "at": 2} {
+		x := continuing(t, "at:timestamp", retainedForAYear, "silver.retention.column="+column)
+		x.merge(x.events(`{"n":8}`)...)
+		x.pass(60 * day)
+		x.expect("before the end of the year", 2)
+		x.pass(10 * day)
+		x.expect("after it", left)
+	}
+}
+
+func TestAContinuedTableKeepsItsFieldIDsUntilARebuildMapsThem(t *testing.T) {
+	t.Parallel()
+
+	x := continuing(t, "l:array<struct<m:long>>")
+	expect.Prints(t, x.operationsAfter(-1), "[CONTINUE TABLE]")
+	expect.Equal(t, strings.Contains(x.newest().Metadata.SchemaString, "columnMapping"), false)
+
+	x.rebuildWith(nil, `{"n":7}`)
+	x.rebuildWith([]string{"silver.compatibility=full"}, `{"n":7}`)
+	expect.Equal(t, string(x.field("n").Metadata[columnar.KeyColumnID]), "41")
+	expect.Equal(t, string(x.field("l").Metadata[columnar.KeyColumnID]), "42")
+
+	x.rebuildWith(nil, `{"n":7}`)
+	expect.Equal(t, strings.Contains(x.newest().Metadata.SchemaString, "columnMapping"), false)
 }

@@ -1,10 +1,13 @@
 package silver_test
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
 
+	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/internal/privacy/scrub"
 	"sluice.io/sluice/worker/silver/admin"
 )
@@ -41,7 +44,29 @@ func TestErasureOfAMemberReachesItsCopyAndItsOriginal(t *testing.T) {
 	_, err := eraser.Rows(t.Context())
 	x.must(err)
 
-	if left := x.rows(); strings.Contains(left, "secret") || strings.Contains(left, "987654321") || strings.Count(left, "Ulm") != 3 {
+	left := fmt.Sprint(canonicalRows(t, x.b, "silver/t"))
+	if strings.Contains(left, "secret") || strings.Contains(left, "987654321") || strings.Count(left, "Ulm") != 3 {
 		t.Errorf("want three rows with a city and without an ID, got %s", left)
+	}
+}
+
+func TestErasureFindsRescuedValuesInTheGivenFiles(t *testing.T) {
+	t.Parallel()
+
+	x := newAppended(t)
+	x.merge(x.events(`{"user id":1}`, `{"user id":"ann"}`)...)
+	files := slices.Collect(x.newest().Files())
+	x.merge(x.events(`{"user id":"ann"}`)...)
+
+	column := &scrub.Column{Names: []string{"user id"}}
+	for n, want := range []string{"", "s.p.t-0-2"} {
+		found := ""
+		given := append([]*delta.Add(nil), files[:n]...)
+		x.must(admin.EachOriginIn(t.Context(), x.newest(), given, column, func(o admin.Origin, hashes []string) {
+			if slices.Equal(hashes, column.HashesOfJSON("user id", nil, `"ann"`)) {
+				found += o.Event
+			}
+		}))
+		expect.Equal(t, found, want)
 	}
 }

@@ -14,7 +14,9 @@ import (
 	"sluice.io/sluice/connectors/cdc"
 	"sluice.io/sluice/connectors/cdc/generic"
 	"sluice.io/sluice/connectors/cdc/goldengate"
+	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/silver"
 )
 
@@ -174,4 +176,18 @@ func TestCompressedKeyChanges(t *testing.T) {
 			t.Fatalf("got\n%s\nwant\n%s\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"), strings.Join(lines, "\n"))
 		}
 	})
+}
+
+func TestOnlyGoldenGateOmitsUnchangedColumnsByDefault(t *testing.T) {
+	t.Parallel()
+
+	for settings, want := range map[[2]string]bool{
+		{"goldengate", ""}:        true,
+		{"goldengate", "null"}:    false,
+		{"debezium", ""}:          false,
+		{"debezium", "unchanged"}: true,
+	} {
+		x := newBench(t, func(c *config.Sink) { c.Format, c.CDCAbsent = settings[0], settings[1] })
+		expect.Equal(t, x.m.Columns.CarriesAbsent(), want, settings)
+	}
 }

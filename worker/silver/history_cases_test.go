@@ -10,6 +10,7 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 func asHistory(c *config.Sink) { c.SilverSCDType = 2 }
@@ -211,4 +212,16 @@ func TestGoneBetweenSnapshots(t *testing.T) {
 	x.merge(create(1), create(6)) // read ahead of the first snapshot
 	x.merge(read(5, 2), read(8, 1))
 	x.wantVersions(`{"a":1,"id":1} 00:01-00:05`, `{"a":5,"id":2} 00:05-00:08`, `{"a":6,"id":1} 00:06-00:08`, `{"a":8,"id":1} 00:08-`)
+}
+
+func TestOnlyAHistoryRefusesALateRowOfASnapshot(t *testing.T) {
+	t.Parallel()
+
+	for scd, want := range map[int]string{1: "", 2: "a snapshot must be applied in order"} {
+		x, late := newBench(t, func(c *config.Sink) { c.SilverSCDType = scd }), rec(cOp, 1, 1)
+		x.merge(rec(cOp, 2, 2))
+		expect.Equal(t, x.m.WhyNotLate(&late), "", scd)
+		late.Snapshot = connectors.SnapshotTrue
+		expect.Contains(t, x.m.WhyNotLate(&late), want, scd)
+	}
 }

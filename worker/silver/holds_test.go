@@ -8,6 +8,8 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/internal/pgcolumn"
+	"sluice.io/sluice/internal/testkit/expect"
+	"sluice.io/sluice/worker/silver"
 )
 
 const review, anySalt = "columns.new=review", "silver.columns.mask.salt=s"
@@ -293,4 +295,21 @@ func TestAReviewSeesEveryEventOfAMergeAndReleasesEachColumnByItself(t *testing.T
 		}
 		x.must(x.m.ForgetReleased(t.Context()))
 	}
+}
+
+func TestATableReportsTheColumnsOfItsSource(t *testing.T) {
+	t.Parallel()
+
+	x := newAudited(t, anySalt, "silver.columns.mask=pin", review, "columns.approved=*.id,*.a,*.b")
+	x.merge(x.decode(rowOf(1, "a b pin c d"))...)
+	x.set("silver.columns.exclude=a", review, "columns.approved=*.id,*.b,*.pin")
+
+	got := expect.Must(silver.SourceColumns(t.Context(), silver.Options{Bucket: x.b, Path: "silver/t", Connector: "c", Config: x.conf}))
+	slices.Sort(got.All)
+	expect.Equal(t, got, silver.ColumnReport{
+		All:        []string{"a", "b", "c", "d", "id", "pin"},
+		Stored:     []string{"id", "b", "pin"},
+		Held:       map[string]string{"c": "", "d": ""},
+		LastHidden: []string{"pin"},
+	})
 }

@@ -10,6 +10,7 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/silver"
 )
 
@@ -58,7 +59,7 @@ func TestUnknownOutcomes(t *testing.T) {
 		x := &bench{t: t, b: b.Bucket.(*mem.Bucket), m: openSilver(t, b, sinkConfig(), "silver/t")}
 		x.merge(rec(cOp, 1, 1, "a", text("x")))
 		b.mu.Lock()
-		b.tries, b.reads, b.landed = 6, 6, landed // as often as a commit is tried
+		b.tries, b.reads, b.landed = 6, 7, landed // A commit is tried six times, and the first search for it fails too.
 		b.mu.Unlock()
 		second := []silver.Batch{{
 			Feed:    "bronze/t",
@@ -71,6 +72,7 @@ func TestUnknownOutcomes(t *testing.T) {
 		if landed != (err == nil) || (landed && !result.Committed) || (!landed && !errors.Is(err, store.ErrUnknownOutcome)) {
 			t.Fatalf("landed %t: %+v, %v", landed, result, err)
 		}
+		expect.Equal(t, result.Inferred && result.Version == 2, landed)
 		if _, err := x.m.Merge(context.Background(), second); err != nil {
 			t.Fatal(err)
 		}

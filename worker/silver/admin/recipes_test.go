@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"fmt"
 	"reflect"
 	"testing"
 
@@ -8,6 +9,7 @@ import (
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 // goldenRecipes is a value of PropRecipes as release 0.7 writes it. It must never change.
@@ -47,4 +49,35 @@ func TestRecipesOfRelease07(t *testing.T) {
 	if err != nil || !reflect.DeepEqual(got, want) || want.String() != goldenRecipes {
 		t.Errorf("read %+v (%v), and wrote %s", got, err, want)
 	}
+}
+
+func TestRecipesInAnUnknownFormatAreRefused(t *testing.T) {
+	t.Parallel()
+
+	for _, text := range []string{`{"version":2,"eras":[{}]}`, `{"version":1}`, `{"version":1,"eras":[{}],"earlier":7}`} {
+		_, err := NextRecipes(tableOf(t, map[string]string{PropRecipes: text}).Cached(), smt.Recipe{})
+		expect.Error(t, err, "upgrade the node", text)
+	}
+}
+
+func TestATableOfRelease06IsAssumedToHaveThePresentRecipe(t *testing.T) {
+	t.Parallel()
+
+	old := tableOf(t, map[string]string{"owner": "ann"})
+	expect.NoError(t, RecordRecipes(t.Context(), old, masking("a")))
+
+	want := NewRecipes(smt.Recipe{Masks: []string{"a"}, Unsure: true})
+	expect.Equal(t, expect.Must(RecipesOf(old.Cached(), masking("b"))), want)
+	expect.Equal(t, expect.Must(NextRecipes(old.Cached(), masking("a"))), want.String())
+}
+
+func TestOnlyTheNewestEarlierRecipesAreKept(t *testing.T) {
+	t.Parallel()
+
+	var r Recipes
+	for i := range 2 * (maxRecipes + 1) {
+		r.remember(masking(fmt.Sprint(i / 2)))
+	}
+	expect.Equal(t, len(r.Earlier), maxRecipes)
+	expect.Equal(t, r.Earlier[0], masking("1"))
 }
