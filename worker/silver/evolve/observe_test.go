@@ -117,7 +117,7 @@ func TestARenameInTheSourceSparesPartitionsAndFixedSchemas(t *testing.T) {
 func TestALargeTableWidensOnlyTheFieldsOfDocumentsAtOnce(t *testing.T) {
 	t.Parallel()
 
-	for want, forms := range map[string][]string{"a long, b long": nil, "a double, b double": {"", ""}} {
+	for want, forms := range map[string][]string{"a long, b long, _rescued_data string": nil, "a double, b double": {"", ""}} {
 		of := func(v connectors.Value) connectors.Row {
 			r := row(nil, "a", v, "b", v)
 			r.Shape.Forms = forms
