@@ -159,3 +159,17 @@ func TestExpiredEventsAreCounted(t *testing.T) {
 		t.Errorf("the metrics lack %s", want)
 	}
 }
+
+func TestTheStatusHasTheExpiredEventsOfEachTask(t *testing.T) {
+	t.Parallel()
+
+	n := newScriptedNode(script{
+		"GET /connectors/web/status": {"{}"},
+		"GET /sluice/v1/connectors/web/tasks": {
+			`[{"id":0,"figures":{"expired_events":1}},{"id":1},{"id":2,"figures":{}},{"id":3,"figures":{"expired_events":7}}]`,
+		},
+	})
+
+	const expired = ": events left out as older than silver.retention.ms: "
+	wantParts(t, n.run(t, exitOK, "connector status web"), "task 0"+expired+"1 task 3"+expired+"7")
+}

@@ -5,9 +5,12 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"strings"
 	"testing"
 
+	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/internal/restapi"
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 func TestStatusWithoutLeader(t *testing.T) {
@@ -77,4 +80,61 @@ func TestStatusSaysHowManyNodesMayFail(t *testing.T) {
 			o.run(0, "cluster status", "node n5 +disk is full")
 		}
 	}
+}
+
+func TestNodesAreCountedByTheirAnswersWhileTheMembersAreOutOfDate(t *testing.T) {
+	t.Parallel()
+
+	members := []restapi.Member{{ID: "a", Alive: true}, {ID: "b", Alive: true}, {ID: "c"}}
+	conditions := []condition{{Node: "a"}, {Node: "b"}, {Node: "c", Problem: "refused"}}
+	expect.Equal(t, countNodes(members, conditions, outage{}), "2 of 3 alive")
+	expect.Equal(t, countNodes(members, conditions, outage{Problem: "there is no leader"}), "2 of 3 answer")
+
+	conditions[1].Problem = "refused"
+	expect.Equal(t, countNodes(members, conditions, outage{}), "1 of 3 answer")
+}
+
+func TestTheStatusOfAClusterNamesTheConnectorsThatAreStuck(t *testing.T) {
+	t.Parallel()
+
+	for healths, want := range map[string]string{
+		"ok attention":      "!tasks of",
+		"stalled":           "problem tasks of c0 are stalled or have failed",
+		"failed ok stalled": "problem tasks of c0, c2 are stalled or have failed",
+	} {
+		var all []overview
+		for i, word := range strings.Fields(healths) {
+			all = append(all, overview{Name: fmt.Sprint("c", i), health: health{Health: word}})
+		}
+
+		n := newScriptedNode(script{
+			"GET /sluice/v1/cluster":    {`{"leader":"a","members":[{"id":"a","alive":true,"voter":true},{"id":"b"}]}`},
+			"GET /sluice/v1/connectors": {all},
+		})
+		wantParts(t, n.run(t, exitOK, "cluster status"), want, "1 of 2 alive, 1 voters")
+	}
+}
+
+func TestEachFaultOfANodeNeedsAttention(t *testing.T) {
+	t.Parallel()
+
+	expect.Equal(t, condition{HoldsLease: true}.needsAttention(), false)
+	for _, c := range []condition{
+		{HoldsLease: false},
+		{HoldsLease: true, Problem: "refused"},
+		{HoldsLease: true, DiskProblem: "full"},
+		{HoldsLease: true, Fitness: ownership.Fitness{Kafka: ownership.Partial}},
+		{HoldsLease: true, Fitness: ownership.Fitness{Lake: ownership.DifferentLake}},
+		{HoldsLease: true, Fitness: ownership.Fitness{TasksFail: true}},
+	} {
+		expect.Equal(t, c.needsAttention(), true, c)
+	}
+}
+
+func TestOnlyAnotherLiveNodeThatIsNotDrainedCanTakeTasks(t *testing.T) {
+	t.Parallel()
+
+	members := []restapi.Member{{ID: "dead"}, {ID: "live", Alive: true}, {ID: "drained", Alive: true, Draining: true}}
+	expect.Equal(t, hasHeir(members, "live"), false)
+	expect.Equal(t, hasHeir(members, "drained"), true)
 }

@@ -3,6 +3,11 @@ package cli
 import (
 	"slices"
 	"testing"
+
+	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/internal/restapi"
+	"sluice.io/sluice/internal/sortorder"
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 func TestPropertiesThatAreIgnoredForOneReasonShareALine(t *testing.T) {
@@ -40,4 +45,57 @@ func TestTopicThatReturnsWithoutItsMaskCausesAWarning(t *testing.T) {
 
 	s.run(0, "connector delete shop")
 	s.run(0, "connector create other"+all, warning)
+}
+
+const validationRoute = "PUT /connector-plugins/LakehouseSink/config/validate"
+
+// validatingNode has the sink shop. Each validation has warnings, suggestions, and notes about three properties.
+func validatingNode() *scriptedNode {
+	var entries []any
+	for _, e := range config.Validate(map[string]string{"connector.class": "LakehouseSink"}).Entries {
+		if name := e.Definition.Name; name == "topics" || name == config.RetentionKey || name == sortorder.Key {
+			entries = append(entries, map[string]map[string]string{
+				"definition": {"documentation": e.Definition.Doc + " about " + name},
+				"value":      {"name": name},
+			})
+		}
+	}
+
+	return newScriptedNode(script{
+		shopConfigRoute: {`{"connector.class":"LakehouseSink","topics":"t","a":"old"}`},
+		validationRoute: {map[string]any{
+			"name":        "LakehouseSink",
+			"configs":     entries,
+			"warnings":    []string{"a has no effect", restapi.RevealWarning + "mail", "b has no effect"},
+			"suggestions": []string{"one", "two"},
+		}},
+	})
+}
+
+func TestAChangeOfASinkIsValidatedAsItWouldBeStored(t *testing.T) {
+	t.Parallel()
+
+	for line, want := range map[string]string{
+		"put shop --patch a= b=1":    `{"b":"1","connector.class":"LakehouseSink","name":"shop","topics":"t"}`,
+		"put shop topics.regex=u b=": `{"b":"","connector.class":"LakehouseSink","name":"shop","topics.regex":"u"}`,
+		"create shop topics=u":       `{"connector.class":"LakehouseSink","name":"shop","topics":"u"}`,
+		"put shop --patch topics=":   "",
+	} {
+		n := validatingNode()
+		out := n.run(t, exitFailure, "connector "+line) // The node refuses the change, so the warnings have come before it.
+		expect.Equal(t, n.bodies[validationRoute], want, line)
+		if want == "" {
+			continue
+		}
+
+		expect.Contains(t, n.queries[validationRoute], "reach=false&connector=shop", line)
+		wantParts(t, out, "readable: mail", "warning: about silver.retention.ms", "warning: about silver.sort.by", "!about topics", "!no effect")
+	}
+}
+
+func TestAValidConfigurationHasAllWarningsAndSuggestions(t *testing.T) {
+	t.Parallel()
+
+	out := validatingNode().run(t, exitOK, "connector validate name=shop topics=t")
+	wantParts(t, out, "each of a, b has no effect", "readable: mail", "suggestion: one suggestion: two valid")
 }

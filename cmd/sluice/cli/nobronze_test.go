@@ -9,7 +9,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"sluice.io/sluice/internal/lakenames"
 	"sluice.io/sluice/internal/testkit/broker"
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 const (
@@ -291,4 +293,16 @@ func TestBronzeThatIsLeftASecondTimeIsStillNeeded(t *testing.T) {
 	s.until("connector status clicks", "STOPPED")
 	s.run(0, "connector put clicks --patch bronze.enabled=false")
 	s.run(1, "table drop bronze/clicks --yes", "still needs bronze/clicks")
+}
+
+func TestATableWithoutBronzeHasALakeButNoStories(t *testing.T) {
+	t.Parallel()
+
+	lake := t.TempDir()
+	s, target := tableWithProgress(t, lake, "silver/t", nil), filepath.Join(lake, "silver/t")
+	expect.NoError(t, bucketAt(t, lake).Put(t.Context(), lakenames.Clusters+"record", nil))
+
+	path, id, err := inLake(t.Context(), target)
+	expect.Equal(t, []any{path, id, err}, []any{"silver/t", s.Metadata.ID, nil})
+	wantParts(t, newScriptedNode(nil).run(t, exitFailure, "table why --key id=1 "+target), "each row is one event")
 }

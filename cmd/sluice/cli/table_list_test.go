@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"sluice.io/sluice/connectors/store/stores"
+	"sluice.io/sluice/internal/lakenames"
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 func TestListLeavesOutATableThatWasDeletedMeanwhile(t *testing.T) {
@@ -43,4 +45,30 @@ func TestSizeTextAddsTheStoredSize(t *testing.T) {
 			t.Errorf("with %d bytes stored: %q, want %q", stored, got, want)
 		}
 	}
+}
+
+func TestTheListHasAllThatANodeKnowsOfATable(t *testing.T) {
+	t.Parallel()
+
+	n := newScriptedNode(script{"GET /sluice/v1/tables": {[]lakeTable{
+		{Path: "a", Version: 1, Files: 2, Rows: 3, Bytes: 4, CommittedMs: 5000, StoredBytes: 6, Health: "stalled", HealthReason: "why"},
+		{Path: "b", Health: "ok", Abandoned: true},
+	}}})
+
+	wantParts(t, n.run(t, exitOK, "table list"), "abandoned")
+	wantParts(t, n.run(t, exitOK, "table list -o json"), `"path": "a", "version": 1, "files": 2, "rows": 3, "rows_exact": true, "bytes": 4, `+
+		`"committed": "1970-01-01T00:00:05Z", "stored_bytes": 6, "health": "stalled", "health_reason": "why"`)
+	expect.Equal(t, n.queries["GET /sluice/v1/tables"], "abandoned=true")
+}
+
+func TestTablesOfOffsetsAreNotListed(t *testing.T) {
+	t.Parallel()
+
+	lake := t.TempDir()
+	for _, path := range []string{"silver/t", "silver/u", lakenames.Offsets + "t"} {
+		tableWithProgress(t, lake, path, nil)
+	}
+
+	wantParts(t, newScriptedNode(nil).run(t, exitOK, "table list "+lake), "silver/t", "silver/u", "!"+lakenames.Offsets)
+	expect.Equal(t, expect.Must(tablesBelow(t.Context(), lake)), []string{"silver/t", "silver/u"})
 }

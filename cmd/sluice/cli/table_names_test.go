@@ -3,6 +3,8 @@ package cli
 import (
 	"path/filepath"
 	"testing"
+
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 func TestAShortNameIsNotBronzeWhileItsSilverTableWaits(t *testing.T) {
@@ -27,4 +29,46 @@ func TestAShortNameIsNotBronzeWhileItsSilverTableWaits(t *testing.T) {
 	}
 	o.run(0, "sql @"+o.file("bronze.sql", "SELECT after FROM bronze.globex.users"), "555-0199")
 	o.run(0, "sql @"+o.file("raw.sql", "SELECT after FROM raw.users"), "555-0150")
+}
+
+func TestWhenANameMeansABronzeTable(t *testing.T) {
+	t.Parallel()
+
+	const waits = "there is no silver table"
+
+	raw := lakeTable{Path: "bronze/db.Users", Kind: "bronze", Connector: "shop"}
+	former := lakeTable{Path: "old/db.Users", Kind: "bronze", Abandoned: true}
+	merged := lakeTable{Path: "silver/db.Users", Kind: "silver", Connector: "shop"}
+	other := lakeTable{Path: "silver/db.items", Kind: "silver"}
+	alone, ofBronze := tableFinder{tables: []lakeTable{raw}}, []string{"bronze"}
+
+	for name, c := range map[string]struct {
+		finder     tableFinder
+		name       string
+		properties any
+		want       string
+	}{
+		"silver is waiting":            {alone, "users", `{"topic.override.db.Users.bronze.enabled":"false"}`, waits},
+		"the properties are unknown":   {alone, "users", errRestarting, waits},
+		"the whole path":               {alone, "bronze/db.Users", "{}", raw.Path},
+		"a short name in bronze":       {alone, "Bronze/users", "{}", raw.Path},
+		"the whole name of SQL":        {alone, "bronze.db.Users", "{}", raw.Path},
+		"the sink has no silver":       {alone, "users", `{"silver.enabled":" False"}`, raw.Path},
+		"the topic has no silver":      {alone, "users", `{"topic.override.db.Users.silver.enabled":"false"}`, raw.Path},
+		"another topic has no silver":  {alone, "users", `{"topic.override.db.items.silver.enabled":"false"}`, waits},
+		"only the topic has silver":    {alone, "users", `{"silver.enabled":"false","topic.override.db.Users.silver.enabled":"true"}`, waits},
+		"no connector writes it":       {tableFinder{tables: []lakeTable{former}}, "users", "{}", former.Path},
+		"the command prefers bronze":   {tableFinder{tables: []lakeTable{merged, raw, former}, kinds: ofBronze}, "users", "{}", raw.Path},
+		"bronze has been turned off":   {tableFinder{tables: []lakeTable{former, merged}, kinds: ofBronze}, "users", "{}", merged.Path},
+		"a lake with silver tables":    {tableFinder{tables: []lakeTable{raw, other}, lake: "lake"}, "users", "{}", waits},
+		"a lake without silver tables": {tableFinder{tables: []lakeTable{raw}, lake: "lake"}, "users", "{}", raw.Path},
+	} {
+		c.finder.a = &app{url: newScriptedNode(script{shopConfigRoute: {c.properties}}).listen(t)}
+		found, err := c.finder.find(t.Context(), c.name)
+		if c.want == waits {
+			expect.Error(t, err, waits, name)
+		} else {
+			expect.Equal(t, found.Path, c.want, name, err)
+		}
+	}
 }
