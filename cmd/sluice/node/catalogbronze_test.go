@@ -9,8 +9,11 @@ import (
 	"testing"
 	"time"
 
+	"sluice.io/sluice/cmd/sluice/settings"
+	"sluice.io/sluice/internal/iceberg/catalog"
 	"sluice.io/sluice/internal/testkit/broker"
 	"sluice.io/sluice/internal/testkit/cdctest"
+	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/internal/testkit/proc"
 )
 
@@ -43,5 +46,14 @@ func TestBronzeCanStayOutOfCatalogs(t *testing.T) {
 	proc.Eventually(t, 2*time.Minute, "the silver table is registered", func() (bool, string) { return hasSilver.Load(), "" })
 	if hasBronze.Load() {
 		t.Error("the catalog was told about bronze")
+	}
+}
+
+func TestConnectorsKnowWhetherTheNodePublishesBronze(t *testing.T) {
+	t.Parallel()
+
+	unity := catalog.Config{URL: "unity+https://catalog.invalid/main"}
+	for s, want := range map[*settings.Settings]bool{{}: false, {Catalog: unity}: true, {Catalog: unity, HidesBronze: true}: false} {
+		expect.Equal(t, newNode(Options{Settings: s}).defaults().PublishesBronze, want, s.Catalog, s.HidesBronze)
 	}
 }

@@ -10,6 +10,8 @@ import (
 	"sluice.io/sluice/cmd/sluice/settings"
 	"sluice.io/sluice/coordinator"
 	"sluice.io/sluice/coordinator/peer"
+	"sluice.io/sluice/coordinator/raftnode"
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 // TestCoordinatorErrorsBlameTheirCause has the words of network errors in the names of files.
@@ -53,5 +55,12 @@ func TestCoordinatorErrorsBlameTheirCause(t *testing.T) {
 				t.Errorf("%s; want no %q", text, not)
 			}
 		}
+	}
+}
+
+func TestAnErrorOfTheRaftLogWithItsOwnFixGetsNoOther(t *testing.T) {
+	for _, cause := range []error{raftnode.ErrDamaged, raftnode.ErrDiskFull, &coordinator.FolderError{Was: "a", Node: "b"}} {
+		var err error = &coordinator.OpenError{Dir: "raft", Err: cause}
+		expect.Equal(t, explainCoordinator(err, &settings.Settings{}), err)
 	}
 }
