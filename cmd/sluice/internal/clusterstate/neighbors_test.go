@@ -13,6 +13,7 @@ import (
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/connectors/store/mem"
 	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 // lose leaves the record of a cluster that had a connector for each topic.
@@ -189,5 +190,52 @@ func TestStoredFormats(t *testing.T) {
 	must(t, lake.Put(t.Context(), recordKey("old"), []byte(`{"version": 2, "cluster": "old"}`)))
 	if _, err := loadRecord(t.Context(), lake, "old"); !errors.Is(err, errUnreadable) {
 		t.Errorf("a newer format: %v", err)
+	}
+}
+
+// shopRecord returns the record of a cluster with one node, whose connector shop writes some tables.
+func shopRecord(cluster string, node Node, tables string) Record {
+	shop := Connector{Tables: strings.Fields(tables)}
+	shop.Name, shop.Target = "shop", ownership.TargetRunning
+	return Record{Cluster: cluster, Nodes: []Node{node}, Connectors: []Connector{shop}}
+}
+
+func TestEachClusterThatWritesTheSameTablesHasItsOwnNotice(t *testing.T) {
+	rec := recorderOf(t, mem.New("lake"), nil, nil)
+	rec.others = neighbors{
+		{Record: shopRecord("first", Node{}, "a"), liveness: running},
+		{Record: shopRecord("apart", Node{}, "c"), liveness: running},
+		{Record: shopRecord("new", Node{}, "a"), liveness: undecided},
+		{Record: shopRecord("last", Node{}, "b"), liveness: running},
+	}
+
+	reported := func() (clusters []string) {
+		rec.reportConflicts(shopRecord("c", Node{}, "a b"))
+		for _, key := range rec.Cluster.Board("shop", 0).Keys(kindTwoClusters) {
+			clusters = append(clusters, key.Subject)
+		}
+		return slices.Sorted(slices.Values(clusters))
+	}
+	expect.Prints(t, reported(), "[first last]")
+
+	rec.others[0].liveness = silent
+	rec.others[3].liveness = undecided
+	expect.Prints(t, reported(), "[last]")
+}
+
+func TestWhenAConnectorOfTheSameNameIsASuccessor(t *testing.T) {
+	for name, c := range map[string]struct {
+		address, dir, own, theirs string
+		succeeds                  bool
+	}{
+		"another node of the machine": {"a:2", "/other", "t", "u", false},
+		"a pod of another namespace":  {"b:1", "/data", "t", "u", false},
+		"the same directory":          {"a:2", "/data", "t", "u", true},
+		"it has no tables yet":        {"b:1", "/data", "", "u", true},
+		"the other had no tables":     {"b:1", "/data", "t", "", true},
+	} {
+		old := neighbor{Record: shopRecord("old", Node{Host: "h", PeerAddress: "a:1", DataDir: "/data"}, c.theirs)}
+		missing := old.missing(shopRecord("new", Node{Host: "h", PeerAddress: c.address, DataDir: c.dir}, c.own))
+		expect.Equal(t, len(missing) == 0, c.succeeds, name)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"sluice.io/sluice/connectors/store/mem"
 	"sluice.io/sluice/connectors/store/storetest"
 	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 func copyOf(t *testing.T, lake store.Bucket) store.Bucket {
@@ -150,4 +151,39 @@ func TestFullLakeIsReportedAndStopsNoTask(t *testing.T) {
 		pass(time.Minute)
 		c.wantProblem("")
 	})
+}
+
+func TestALakeThatWasRightMayBeBehindForAMoment(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		rec := recorderOf(t, mem.New("lake"), nil, []string{"bronze/t"})
+		rec.round(t.Context())
+		same, ahead := rec.report(), rec.report()
+		ahead.Heartbeat.UnixMs += time.Hour.Milliseconds()
+
+		rec.peers = map[string]report{"n2": ahead}
+		expect.Equal(t, rec.checkMayWrite(same.Heartbeat), errUnsettled)
+
+		for range 2 {
+			for _, differs := range []bool{false, false, true} {
+				rec.compare(t.Context(), rec.peers)
+				expect.Equal(t, rec.loadWitness() != nil, differs)
+				time.Sleep(behindGrace / 2)
+			}
+
+			expect.Equal(t, rec.compare(t.Context(), map[string]report{"n2": same}), true)
+			expect.Equal(t, rec.loadWitness(), nil)
+		}
+	})
+}
+
+func TestOnlyAnotherNodeOfTheSameClusterIsAWitness(t *testing.T) {
+	rec := recorderOf(t, mem.New("lake"), nil, nil)
+	for w, counts := range map[witness]bool{
+		{Cluster: "c", Node: "n2"}:      true,
+		{Cluster: "c", Node: "n1"}:      false,
+		{Cluster: "former", Node: "n2"}: false,
+	} {
+		w.Heartbeat.UnixMs = 1
+		expect.Equal(t, rec.newestWitness(report{Witness: &w}, nil) == w, counts, w)
+	}
 }

@@ -7,11 +7,13 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/connectors/store/mem"
 	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 // recorderOf returns the Recorder of a single node with one connector. It does not run.
@@ -79,6 +81,59 @@ func TestHeartbeatHasTheTerm(t *testing.T) {
 		c := startCluster(t, "c", "host-", lake)
 		if term, err := LastTerm(t.Context(), lake, "c"); err != nil || term != c.node("n1").Cluster.Term() {
 			t.Errorf("got term %d, error %v", term, err)
+		}
+	})
+}
+
+func TestTheRecordHasTheMachineOfEachNode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		lake := mem.New("lake")
+		c := startCluster(t, "c", "host-", lake, lake)
+		pass(time.Minute)
+
+		expect.Equal(t, expect.Must(loadRecord(t.Context(), lake, "c")).Nodes, []Node{
+			{ID: "n1", PeerAddress: "n1:8093", Host: "host-n1", DataDir: c.dirs["n1"]},
+			{ID: "n2", PeerAddress: "n2:8093", Host: "host-n2", DataDir: c.dirs["n2"]},
+		})
+	})
+}
+
+func TestWhenTheWriterRenewsTheHeartbeat(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		lake := mem.New("lake")
+		rec := recorderOf(t, lake, nil, nil)
+		c := rec.Cluster.(testMember)
+		rec.round(t.Context())
+
+		renewsAfter := func(d time.Duration) bool {
+			time.Sleep(d)
+			before := rec.report().Heartbeat
+			rec.save(t.Context(), false)
+			return rec.report().Heartbeat != before
+		}
+
+		expect.Equal(t, renewsAfter(heartbeatInterval(lake)-1), false, "too early")
+		expect.Equal(t, renewsAfter(1), true, "after the interval")
+
+		c.membersChangedAt.Store(c.index.Add(1))
+		expect.Equal(t, renewsAfter(0), true, "the members have changed")
+		expect.Equal(t, renewsAfter(0), false, "that change is saved")
+
+		c.cutOff.Store("n1", uint64(1))
+		expect.Equal(t, renewsAfter(time.Hour), false, "without a lease")
+	})
+}
+
+func TestEachSeriesOfFailedSavesGetsItsGrace(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		rec := recorderOf(t, mem.New("lake"), nil, nil)
+		for range 2 {
+			for _, problems := range []int{0, 0, 1} {
+				rec.reportProblems(errNoSpace)
+				expect.Equal(t, len(rec.report().Problems), problems)
+				time.Sleep(saveGrace / 2)
+			}
+			rec.reportProblems(nil)
 		}
 	})
 }

@@ -7,6 +7,7 @@ import (
 
 	"sluice.io/sluice/cmd/sluice/internal/mirrorstate"
 	"sluice.io/sluice/internal/devbroker"
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 func TestARestartKeepsTheColumnsHiddenThatAFixHasAdded(t *testing.T) {
@@ -91,5 +92,23 @@ func TestARestartKeepsThePatternThatHasReplacedAWiderOne(t *testing.T) {
 	(&Mirror{Options: o}).keepHidden(d, map[string]string{key: "s.a.id,s.b.id"}, &mirrorstate.Connector{Hidden: d.hidden})
 	if want := "s.b.id,s.a.id"; d.config[key] != want {
 		t.Errorf("the list is %q, want %q", d.config[key], want)
+	}
+}
+
+func TestWhichPropertiesDecideWhatIsHidden(t *testing.T) {
+	t.Parallel()
+
+	for key, want := range map[string]struct{ isList, hides bool }{
+		"silver.columns.mask":                     {true, true},
+		"topic.override.t.bronze.columns.exclude": {true, true},
+		"column.include.list":                     {true, true},
+		"transforms.a.fields":                     {false, true},
+		"topics.regex":                            {false, true},
+		"commit.interval.ms":                      {false, false},
+	} {
+		props := map[string]string{"name": "shop", key: "a"}
+		expect.Equal(t, hiddenLists(props)[key] == "a", want.isList, key)
+		expect.Equal(t, hidesOtherValues(map[string]string{key: "b"}, props), want.hides, key)
+		expect.Equal(t, hidesOtherValues(props, props), false, key)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -15,6 +16,7 @@ import (
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/connectors/store/mem"
 	"sluice.io/sluice/connectors/store/storetest"
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 const firstCommit = "silver/t/_delta_log/00000000000000000000.json"
@@ -124,6 +126,8 @@ func TestEachTableHasItsOwnSeriesOfWrites(t *testing.T) {
 		"a/_delta_log/0.json !a/f !b/f a/_delta_log/1.json":           "a commits 3-3, b fails 2-2",
 		"!a/_change_data/f a/f a/_delta_log/0.parquet !a/_sluice/f":   "a fails 0-3",
 		"!_sluice/clusters/f":              "",
+		"!a/_delta_log/0.json a/f.json":    "a fails 0-0",
+		"!env=test/a/day=1/f":              "env=test/a fails 0-0",
 		"!a/f !b/f !c/f retest":            "",
 		"!a/f !b/f !c/f retest:b":          "b fails 1-3, c fails 2-2",
 		"!a/f !b/f !c/f retest:a retest:a": "a fails 0-4",
@@ -210,4 +214,94 @@ func TestOneRetestForgetsAllTablesOfALakeThatIsNotUsed(t *testing.T) {
 	if writes := m.Writes(); len(writes) > 0 {
 		t.Errorf("the node still reports %+v", writes)
 	}
+}
+
+// fullLake accepts the start of a streamed upload, and fails once that has more than ten bytes.
+type fullLake struct{ store.Bucket }
+
+type fullUpload struct{ size int }
+
+func (fullLake) Create(context.Context, string) (io.WriteCloser, error) { return &fullUpload{}, nil }
+
+func (u *fullUpload) Write(p []byte) (int, error) {
+	u.size += len(p)
+	return len(p), nil
+}
+
+func (u *fullUpload) Close() error {
+	if u.size > 10 {
+		return fmt.Errorf("no room for %d bytes", u.size)
+	}
+	return nil
+}
+
+func TestAStreamedUploadIsRetestedWithAllItsBytesUpToALimit(t *testing.T) {
+	for part, tested := range map[int]int{6: 12, maxTestSize/2 + 1: maxTestSize} {
+		m, watched := watch(t, fullLake{mem.New("lake")})
+		object := expect.Must(watched.Create(t.Context(), "t/f"))
+		for range 2 {
+			expect.Equal(t, expect.Must(object.Write(make([]byte, part))), part)
+		}
+		expect.Error(t, object.Close(), "no room")
+
+		m.Retest(t.Context(), isUsed)
+		expect.Equal(t, m.Writes()[0].Problem, fmt.Sprintf("no room for %d bytes", tested))
+	}
+}
+
+func TestARetestUsesTheMethodOfTheWriteAndMayFindItsOwnObject(t *testing.T) {
+	var last storetest.Request
+	answer := store.ErrPermission
+	m, watched := watch(t, storetest.Wrap(mem.New("lake")).Before(storetest.Write, func(_ context.Context, r storetest.Request) error {
+		last = r
+		return answer
+	}))
+	expect.Equal(t, watched.PutIfAbsent(t.Context(), firstCommit, nil), answer)
+
+	answer = store.ErrExists
+	m.Retest(t.Context(), isUsed)
+	expect.Equal(t, last.Op, storetest.PutIfAbsent)
+	expect.Equal(t, last.Key, "silver/t/_sluice/write-test-n1.json")
+	expect.Equal(t, m.Writes(), nil)
+}
+
+func TestACommitDuringAFailingRetestEndsTheFailure(t *testing.T) {
+	lake := storetest.Wrap(mem.New("lake")).Fail(storetest.Put, "", store.ErrPermission)
+	m, watched := watch(t, lake)
+	expect.Equal(t, watched.Put(t.Context(), "silver/t/f", nil), store.ErrPermission)
+
+	m.Retest(t.Context(), func(string) bool { return watched.PutIfAbsent(t.Context(), firstCommit, nil) == nil })
+	expect.Equal(t, len(m.Writes()), 1)
+	expect.Equal(t, m.Writes()[0].Problem, "")
+}
+
+func TestAFailureUnderTheCorrectedURLIsNotForgotten(t *testing.T) {
+	lake := storetest.Wrap(mem.New("lake")).Fail(storetest.Write, "", store.ErrPermission)
+	m, corrected := watch(t, lake)
+	former := watchedLake{Bucket: lake, openedAs: "mem://lake?profile=wrong", monitor: m}
+	expect.Equal(t, former.Put(t.Context(), "t/f", []byte("large")), store.ErrPermission)
+	expect.Equal(t, corrected.Put(t.Context(), "t/f", nil), store.ErrPermission)
+
+	m.Retest(t.Context(), isUsed)
+	expect.Equal(t, len(m.Writes()), 1)
+}
+
+func TestOldCommitsAndTooManyFailuresAreNotReported(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m, watched := watch(t, storetest.Wrap(mem.New("lake")).Fail(storetest.Write, "denied", store.ErrPermission))
+		for _, age := range []string{"old", "new"} {
+			for i := range 10 {
+				expect.NoError(t, watched.PutIfAbsent(t.Context(), fmt.Sprint(age, i, "/_delta_log/0.json"), nil))
+			}
+			time.Sleep(commitsExpireAfter)
+		}
+
+		expect.NoError(t, watched.Put(t.Context(), "copied/_delta_log/0.json", nil))
+		expect.Equal(t, len(m.Writes()), 10)
+
+		for i := range maxFailures + 1 {
+			expect.Equal(t, watched.Put(t.Context(), fmt.Sprint("denied", i, "/f"), nil), store.ErrPermission)
+		}
+		expect.Equal(t, len(m.Writes()), 10+maxFailures)
+	})
 }
