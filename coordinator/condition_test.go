@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/coordinator/state"
+	"sluice.io/sluice/internal/ownership"
 )
 
 // TestNodesReportTheirCondition: any node returns the conditions of all others, and forwards log levels.
@@ -70,5 +71,42 @@ func TestNodesReportTheirCondition(t *testing.T) {
 	eventually(t, "the status to report it", func() bool {
 		c := k.nodes[0].c.Conditions(ctx)[2]
 		return c.HoldsLease && c.LeasesLost > 0 && c.LeaseLostMs > 0
+	})
+}
+
+func TestAnotherNodeLearnsTheWholeConditionOfANode(t *testing.T) {
+	table := ownership.TaskID{Connector: "other", Kind: ownership.TableTask, Table: "t"}
+	want := ownership.Condition{
+		Node:           "n2",
+		HoldsLease:     true,
+		RefusedCommits: 7,
+		Binary:         "0.1.2",
+		CommandVersion: state.CommandVersion,
+		PeerVersion:    1,
+		SnapshotFormat: state.SnapshotFormat,
+		Indexes:        []ownership.KeyIndex{{Task: table, Following: true, Percent: 40, Problem: "slow"}, {Task: table, Ready: true}},
+		Zone:           "east",
+		Usage:          ownership.Usage{CPU: 1, CPULimit: 2, Memory: 3, MemoryLimit: 4},
+	}
+
+	describe := func(_ int, o *Options) {
+		o.Version = want.Binary
+		o.Zone = want.Zone
+		o.Refused = func() int64 { return 7 }
+		o.Indexes = func() []ownership.KeyIndex { return want.Indexes }
+		o.Usage = func() ownership.Usage { return want.Usage }
+	}
+
+	simulate(t, 3, describe, func(t *testing.T, k simulated) {
+		for _, n := range k.nodes {
+			eventually(t, "the condition of n2 on "+n.opts.NodeID, func() bool {
+				got := n.c.Conditions(t.Context())[1]
+				current := want
+				current.AppliedIndex = k.nodes[1].c.node.AppliedIndex()
+				current.Term = k.nodes[1].c.node.Term()
+				current.LeasesLost, current.LeaseLostMs = got.LeasesLost, got.LeaseLostMs
+				return fmt.Sprint(got) == fmt.Sprint(current)
+			})
+		}
 	})
 }

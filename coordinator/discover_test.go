@@ -4,9 +4,11 @@ import (
 	"context"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 // slowBroker is a broker whose answers can be held back.
@@ -165,4 +167,50 @@ func TestRestartWithoutBroker(t *testing.T) {
 		t.Fatal(err)
 	}
 	eventually(t, "RUNNING after the restart", state(ownership.Running))
+}
+
+func TestWhenTheTopicsOfAConnectorAreRequestedAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := newDiscoverer(&Coordinator{timing: Timing{Discover: 4 * time.Second}, opts: Options{Discovery: &broker{}}})
+		for _, step := range []struct {
+			name           string
+			after          time.Duration
+			run            uint64
+			failed         int
+			isAwaited, due bool
+		}{
+			{"a new connector", 0, 1, 0, false, true},
+			{"too soon", time.Second - 1, 1, 0, false, false},
+			{"a quarter of the interval", 1, 1, 0, false, true},
+			{"the end of the first minute", 58 * time.Second, 1, 0, false, true},
+			{"a quarter is no longer enough", time.Second, 1, 0, false, false},
+			{"the whole interval", 3 * time.Second, 1, 0, false, true},
+			{"a task has failed", 0, 1, 1, false, true},
+			{"somebody waits", 0, 1, 1, true, true},
+			{"nothing new", 0, 1, 1, false, false},
+			{"a restart", 0, 2, 0, false, true},
+			{"soon after the restart", time.Second, 2, 0, false, true},
+		} {
+			time.Sleep(step.after)
+			if step.isAwaited {
+				d.nextResult("a")
+				d.nextResult("b")
+			}
+
+			for _, name := range []string{"b", "a"} {
+				d.startIfDue(t.Context(), ownership.Connector{Name: name}, step.run, step.failed, func() {})
+			}
+			d.wait()
+
+			answered := ""
+			for _, result := range d.takeResults() {
+				answered += result.connector.Name
+				expect.Equal(t, result.applied != nil, step.isAwaited, step.name)
+			}
+			expect.Equal(t, answered == "ab", step.due, step.name)
+		}
+
+		d.forgetOthers(map[string]bool{"a": true})
+		expect.Equal(t, []bool{d.hasAsked("a", 2), d.hasAsked("a", 3), d.hasAsked("b", 2)}, []bool{true, false, false})
+	})
 }

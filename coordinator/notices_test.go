@@ -6,10 +6,12 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 // TestLifeOfNotices raises, dismisses and clears notices on one node, and reads them on another, also after all restarted.
@@ -232,4 +234,66 @@ func TestLateChangesOfAFormerOwnerAreIgnored(t *testing.T) {
 
 	appender.Clear(notice.Key{Kind: "holds"})
 	eventually(t, "the owner has cleared its notice", func() bool { return !has("holds") })
+}
+
+func TestOnlyAPartitionTaskOfTheSameTopicInheritsABoard(t *testing.T) {
+	simulate(t, 1, nil, func(t *testing.T, k simulated) {
+		c := k.nodes[0].c
+		partition := ownership.TaskID{Connector: "first", Kind: ownership.PartitionTask, Topic: "b"}
+		table := ownership.TaskID{Connector: "first", Kind: ownership.TableTask, Table: "silver/b"}
+		sibling := partition
+		sibling.Group = 9
+
+		for id, heir := range map[ownership.TaskID]ownership.TaskID{partition: partition, table: table, sibling: partition} {
+			expect.Equal(t, board{c: c, run: taskRun{id, 1}}.heir(), taskRun{heir, k.nodes[0].tasks()[heir]})
+		}
+
+		for _, id := range []ownership.TaskID{
+			{Connector: "first", Kind: ownership.PartitionTask, Topic: "other"},
+			{Connector: "other", Kind: ownership.PartitionTask, Topic: "b"},
+			{Connector: "first", Kind: ownership.TableTask, Table: "silver/other"},
+		} {
+			expect.Equal(t, board{c: c, run: taskRun{id, 1}}.heir(), taskRun{id, 1})
+		}
+	})
+}
+
+func TestATaskWaitsBrieflyForItsOwnNotices(t *testing.T) {
+	own, other := taskRun{task: ownership.TaskID{Table: "own"}}, taskRun{task: ownership.TaskID{Table: "other"}}
+	for name, test := range map[string]struct {
+		sending, waiting noticeChange
+		want             time.Duration
+	}{
+		"those of another task": {noticeChange{by: other}, noticeChange{clearedBy: other}, 0},
+		"a raise is on its way": {noticeChange{by: own}, noticeChange{by: other}, time.Second},
+		"a clear is waiting":    {noticeChange{by: other}, noticeChange{clearedBy: own}, time.Second},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			c := &Coordinator{timing: Timing{}.withDefaults()}
+			c.outgoing.sending = map[noticeID]noticeChange{{version: 1}: {}, {version: 2}: test.sending}
+			c.outgoing.changes = map[noticeID]noticeChange{{version: 1}: {}, {version: 2}: test.waiting}
+
+			began := time.Now()
+			c.awaitNoticesOf(t.Context(), own.task)
+			expect.Equal(t, time.Since(began), test.want, name)
+		})
+	}
+}
+
+func TestAReleaseWaitsForTheNoticesOfItsTask(t *testing.T) {
+	simulate(t, 1, nil, func(t *testing.T, k simulated) {
+		c := k.nodes[0].c
+		a := c.Assignments()[0]
+
+		// Nothing wakes the sender, so the change stays for a while.
+		c.outgoing.mu.Lock()
+		c.outgoing.set(noticeID{connector: "first"}, noticeChange{cleared: true, clearedBy: taskRun{a.Task.ID, a.Epoch}})
+		c.outgoing.mu.Unlock()
+
+		began := time.Now()
+		expect.NoError(t, c.Release(t.Context(), a.Task.ID, a.Epoch))
+		if c.outgoing.hasChangesOf(a.Task.ID) && time.Since(began) < c.timing.Lease {
+			t.Error("the task was released before its change was sent")
+		}
+	})
 }

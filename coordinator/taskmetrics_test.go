@@ -18,6 +18,7 @@ func TestNodesReportTaskActivity(t *testing.T) {
 		return ownership.TaskFigures{
 			ID:           ownership.TaskID{Connector: connector, Kind: ownership.PartitionTask, Topic: "t", Group: int32(i)},
 			Records:      1,
+			Expired:      3,
 			DeadLetters:  2,
 			Reason:       "why",
 			Lag:          -1,

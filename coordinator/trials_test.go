@@ -2,14 +2,20 @@ package coordinator
 
 import (
 	"log/slog"
+	"maps"
 	"slices"
+	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"sluice.io/sluice/coordinator/internal/trials"
 	"sluice.io/sluice/coordinator/placement"
+	"sluice.io/sluice/coordinator/state"
 	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/testkit/expect"
+	peerv1 "sluice.io/sluice/proto/peer/v1"
 )
 
 // placementRules is what the leader knows about the nodes a, b and c before it plans.
@@ -122,4 +128,120 @@ func TestAHeartbeatCarriesTheWritesOfAllTables(t *testing.T) {
 			t.Errorf("the leader gets %+v, want %+v", got, want)
 		}
 	})
+}
+
+func TestALeaderThatCannotWriteGivesUpItsTasksAndItsOffice(t *testing.T) {
+	var isDenied [3]atomic.Bool
+	reportWrites := func(i int, o *Options) {
+		o.Usage = func() ownership.Usage { return ownership.Usage{} }
+		o.Writes = func() []ownership.TableWrites {
+			w := ownership.TableWrites{Table: "t", First: time.Now().Add(-time.Minute), Last: time.Now()}
+			if isDenied[i].Load() {
+				w.Problem = "denied"
+			}
+			return []ownership.TableWrites{w}
+		}
+	}
+
+	simulate(t, 3, reportWrites, func(t *testing.T, k simulated) {
+		sick := k.leader()
+		i := slices.Index(k.nodes, sick)
+		isDenied[i].Store(true)
+		eventually(t, "another leader", func() bool { return k.leader() != sick })
+		k.runWithout(sick, 6)
+
+		for _, n := range k.nodes {
+			eventually(t, "the verdict on "+n.opts.NodeID, func() bool {
+				all := n.c.Conditions(t.Context())
+				return all[(i+1)%3].Fitness.Fit() && all[i].Fitness.TasksFail && strings.Contains(all[i].Fitness.Reason, "cannot write to t")
+			})
+		}
+
+		isDenied[i].Store(false)
+		k.recovered(sick, 6)
+	})
+}
+
+func TestATaskThatKeepsFailingIsTriedOnAnotherNode(t *testing.T) {
+	simulate(t, 3, nil, func(t *testing.T, k simulated) {
+		k.recovered(k.nodes[1], 6)
+		k.still(6 * time.Second)
+
+		sick := k.nodes[1]
+		id := slices.MaxFunc(slices.Collect(maps.Keys(sick.tasks())), ownership.TaskID.Compare)
+		sick.mu.Lock()
+		sick.fails = map[ownership.TaskID]string{id: ownership.TraceRetried}
+		sick.mu.Unlock()
+		sick.c.m.changed.broadcast()
+
+		time.Sleep(sick.c.timing.Unfit)
+		eventually(t, "the task has moved", func() bool { return k.nodes[0].tasks()[id]+k.nodes[2].tasks()[id] > 0 })
+	})
+}
+
+func TestWhatANodeReportsPrecedesTheVerdictOfTheLeader(t *testing.T) {
+	c := &Coordinator{}
+	c.setFaults(map[string]string{"a": "verdict"})
+
+	got := c.judgedFitness("a", &peerv1.Vitals{Lake: string(ownership.DifferentLake), Reason: "own"})
+	expect.Equal(t, got, ownership.Fitness{Lake: ownership.DifferentLake, Reason: "own"})
+}
+
+func TestATrialKnowsOfOutagesCommitsAndRestarts(t *testing.T) {
+	for _, successorCommits := range []bool{true, false} {
+		r := newPlacementRules()
+		r.stall(&r.in.Nodes[0])
+		seat := placement.Seat{Task: r.tasks[0].Task.ID, Node: "a"}
+		afterAMinute := func(outage bool) {
+			r.now = r.now.Add(time.Minute)
+			r.addTrials(&r.in, r.tasks, r.now, outage)
+		}
+
+		for _, outage := range []bool{true, true, false} {
+			afterAMinute(outage)
+			expect.Equal(t, r.in.Bars[seat] == placement.Failing, !outage)
+		}
+
+		r.tasks[0].Node = "b"
+		r.tasks[0].Status.Trace = ""
+		afterAMinute(false)
+		if successorCommits {
+			r.byID["b"].writes[0].Last = r.now.Add(time.Second)
+		}
+		afterAMinute(false)
+		expect.Equal(t, r.faults()["a"] != "", successorCommits)
+
+		r.byID["a"].life = "second"
+		afterAMinute(false)
+		expect.Equal(t, r.faults()["a"], "")
+	}
+}
+
+func TestTheTablesOfAnEvictedNodeWaitForNoSuccessor(t *testing.T) {
+	r := newPlacementRules()
+	r.in.Reports["b"] = placement.Report{Follows: true}
+	r.byID["b"].writes[0].Problem = "denied"
+
+	r.apply()
+	expect.Equal(t, r.in.Reports, map[string]placement.Report{"b": {Follows: true, Hurries: true}})
+}
+
+func TestOnlyTheTasksOfRunningConnectorsCanBeOnTrial(t *testing.T) {
+	simulate(t, 1, nil, func(t *testing.T, k simulated) {
+		c := k.nodes[0].c
+		k.create(k.nodes[0], "second")
+		k.settled(12)
+		expect.NoError(t, c.SetTarget(t.Context(), "first", ownership.TargetPaused))
+
+		tasks := view(c.m, func(s *state.State) []trials.Task { return runningTasks(s, s.Assignments()) })
+		expect.Equal(t, len(tasks), 6)
+		for _, task := range tasks {
+			expect.Equal(t, task.Task.ID.Connector, "second")
+		}
+	})
+}
+
+func TestEveryFaultIsValidTextForAHeartbeat(t *testing.T) {
+	p := &pulses{verdict: trials.Verdict{Faults: map[string]string{"a": "1\xff", "b": "2\xff"}}}
+	expect.Equal(t, p.faults(), map[string]string{"a": "1\uFFFD", "b": "2\uFFFD"})
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/coordinator/placement"
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 func TestANodeThatKeepsFreezingGetsNoTasks(t *testing.T) {
@@ -36,4 +37,28 @@ func TestANodeThatKeepsFreezingGetsNoTasks(t *testing.T) {
 			t.Errorf("%s: the nodes are %+v", name, nodes)
 		}
 	}
+}
+
+func TestTheLeaderNotesEachSilenceAndPlansAroundARepeatedOne(t *testing.T) {
+	simulate(t, 3, nil, func(t *testing.T, k simulated) {
+		p := k.leader().c.leading().pulses
+		followers := k.except(k.leader())
+		unsteady, silent := followers[0], followers[1]
+		for range 2 {
+			p.noteLapse(unsteady.opts.NodeID, time.Now())
+		}
+
+		k.create(k.leader(), "second")
+		k.settled(12)
+		for id := range unsteady.tasks() {
+			expect.Equal(t, id.Connector, "first")
+		}
+
+		silent.kill()
+		eventually(t, "the silence is noted", func() bool {
+			p.mu.Lock()
+			defer p.mu.Unlock()
+			return p.byID[silent.opts.NodeID].lapsedRecently(time.Now(), p.c.timing)
+		})
+	})
 }

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 // cluster has three nodes and topics of two partitions, each with its table. It executes moves at once.
@@ -123,4 +124,12 @@ func TestStandbyTakesOver(t *testing.T) {
 	c.kill(0)
 	c.want(t, "ccc", "")
 	c.want(t, "ccc", "b:t:false")
+}
+
+func TestATableThatFailsOnItsOwnerWaitsForNoKeyIndex(t *testing.T) {
+	move := Move{Task: ownership.TaskID{Kind: ownership.TableTask, Table: "t"}, From: "a", To: "b"}
+	for bar, want := range map[Bar]bool{Recovering: true, Failing: false} {
+		in := Input{Reports: map[string]Report{"b": {Follows: true}}, Bars: map[Seat]Bar{{move.Task, "a"}: bar}}
+		expect.Equal(t, in.waits(move), want, bar)
+	}
 }

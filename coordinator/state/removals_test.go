@@ -1,12 +1,15 @@
 package state
 
 import (
+	"errors"
 	"fmt"
 	"strconv"
 	"strings"
 	"testing"
 
 	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/testkit/expect"
+	raftv1 "sluice.io/sluice/proto/raft/v1"
 )
 
 func TestEachRemovedTopicKeepsTheLastConfigurationThatReadIt(t *testing.T) {
@@ -45,4 +48,29 @@ func TestEachRemovedTopicKeepsTheLastConfigurationThatReadIt(t *testing.T) {
 			t.Errorf("a table of %s has the configuration %s, want %s", topics, got, want)
 		}
 	}
+}
+
+func TestCommandsBeginAndEndARemoval(t *testing.T) {
+	t.Parallel()
+
+	s := New()
+	apply := func(cmd *raftv1.Command) ownership.Connector {
+		result, _, err := s.Apply(s.Index()+1, cmd)
+		expect.NoError(t, errors.Join(err, result.Err))
+		return s.Connectors()[0]
+	}
+
+	put := func(topics string, removed ...string) ownership.Connector {
+		p := &raftv1.PutConnector{Name: "shop", Config: ConfigToProto(map[string]string{"topics": topics}), RemovedTopics: removed}
+		return apply(&raftv1.Command{Body: &raftv1.Command_PutConnector{PutConnector: p}})
+	}
+
+	created := put("a,b,c,d")
+	expect.Equal(t, []uint64{created.Version, created.Generation}, []uint64{1, 1})
+	put("d", "a", "b", "c")
+	expect.Prints(t, put("d,e").Removals, "[{map[topics:a,b,c,d] [a b c] []}]")
+
+	merging := TaskToProto(ownership.Task{ID: ownership.TaskID{Kind: ownership.TableTask, Table: "silver/c"}, Topics: []string{"c"}})
+	plan := &raftv1.SetTasks{Connector: "shop", Version: 3, Tasks: []*raftv1.Task{merging}, UnfinishedTopics: []string{"a", "c"}}
+	expect.Prints(t, apply(&raftv1.Command{Body: &raftv1.Command_SetTasks{SetTasks: plan}}).Removals, "[{map[topics:a,b,c,d] [a c] [c]}]")
 }

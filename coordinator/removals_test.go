@@ -1,0 +1,77 @@
+package coordinator
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/testkit/expect"
+	raftv1 "sluice.io/sluice/proto/raft/v1"
+)
+
+// finisher is a RemovalPlanner. Each configuration reads one topic of its own, which is finished when the test says so.
+type finisher struct{ finished sync.Map }
+
+func (*finisher) RemovedTopics(old, _ ownership.Connector) []string {
+	return strings.Fields(old.Config["topic"])
+}
+
+func (f *finisher) PlanRemovals(_ context.Context, c ownership.Connector, tasks []ownership.Task,
+	_ []ownership.Assignment) (all []ownership.Task, unfinished []string) {
+	for _, topic := range c.RemovedTopics() {
+		if _, isFinished := f.finished.Load(topic); !isFinished {
+			unfinished = append(unfinished, topic)
+		}
+	}
+
+	if slices.Contains(unfinished, "merging") {
+		tasks = append(tasks, ownership.Task{ID: ownership.TaskID{Kind: ownership.TableTask, Table: "old"}, Topics: []string{"merging"}})
+	}
+	return tasks, unfinished
+}
+
+func TestARemovedTopicKeepsItsConfigurationUntilItIsFinished(t *testing.T) {
+	f := &finisher{}
+	simulate(t, 1, func(_ int, o *Options) { o.Removals = f }, func(t *testing.T, k simulated) {
+		c := k.nodes[0].c
+		removals := func() []ownership.Removal {
+			time.Sleep(2 * c.timing.Discover)
+			return expect.Must(c.Connector("first")).Removals
+		}
+
+		for _, topic := range []string{"waiting", "merging"} {
+			_, _, err := c.Put(t.Context(), "first", map[string]string{"topic": topic})
+			expect.NoError(t, err)
+		}
+		expect.Must(c.Patch(t.Context(), "first", map[string]*string{"topic": new("kept")}))
+
+		want := "{map[topic:merging] [merging] [merging]}]"
+		expect.Prints(t, removals(), "[{map[topic:waiting] [waiting] []} "+want)
+		k.settled(7)
+
+		f.finished.Store("waiting", true)
+		expect.Prints(t, removals(), "["+want)
+
+		f.finished.Store("merging", true)
+		expect.Prints(t, removals(), "[]")
+		k.settled(6)
+	})
+}
+
+func TestRemovedTopicsAreOnlyNamedOnceEveryNodeCanFinishThem(t *testing.T) {
+	for known, want := range map[uint32][]string{removalVersion - 1: nil, removalVersion: {"t"}} {
+		c := &Coordinator{m: newMachine("n1", nil), opts: Options{Removals: &finisher{}}}
+		member := &raftv1.RegisterMember{Id: "n2", Versions: &raftv1.Versions{Command: known}}
+		_, _, err := c.m.st.Apply(1, &raftv1.Command{Body: &raftv1.Command_RegisterMember{RegisterMember: member}})
+		expect.NoError(t, err)
+
+		put := &raftv1.PutConnector{}
+		old := ownership.Connector{Config: map[string]string{"topic": "t"}}
+		c.nameRemovedTopics(&raftv1.Command{Body: &raftv1.Command_PutConnector{PutConnector: put}}, old, ownership.Connector{})
+		expect.Equal(t, put.GetRemovedTopics(), want, known)
+	}
+}
