@@ -8,7 +8,9 @@ import (
 	"testing"
 	"time"
 
+	"sluice.io/sluice/internal/lineage"
 	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 func TestRootIsAPageOnlyForBrowsers(t *testing.T) {
@@ -133,5 +135,23 @@ func TestTheLagOfAConnectorIsUnknownIfAPartCannotBeMeasured(t *testing.T) {
 	}
 	if lag := counted.with(&taskFigures{unmeasured: true}, false).lag(); lag != nil {
 		t.Errorf("with a partition that cannot be measured the lag is %d, want it to be unknown", *lag)
+	}
+}
+
+func TestATableHasNoBronzeIfAllItsInputsAreTopics(t *testing.T) {
+	t.Parallel()
+
+	table := func(path string) lineage.Place { return lineage.Place{Lake: "mem://lake", Path: path} }
+	g := lineage.New([]lineage.Connector{{
+		Status: ownership.ConnectorStatus{Name: "shop"},
+		Flows: []lineage.Flow{
+			{Output: table("mixed"), Inputs: []lineage.Place{lineage.Topic("a"), table("bronze/b")}},
+			{Output: table("direct"), Inputs: []lineage.Place{lineage.Topic("a"), lineage.Topic("c")}},
+			{Output: table("unfed")},
+		},
+	}})
+
+	for path, want := range map[string]bool{"mixed": false, "direct": true, "unfed": false} {
+		expect.Equal(t, readsOnlyTopics(g, "shop", path), want, path)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"sluice.io/sluice/internal/rebuild"
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 // recordingRebuilder remembers the requests that reach it, and answers with a configuration that has a secret.
@@ -62,4 +63,18 @@ func TestReadersPreviewButDoNotRebuild(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestACancellationNamesItsTableInTheURL(t *testing.T) {
+	t.Parallel()
+
+	lake := &recordingRebuilder{}
+	w := newWorld(t, func(o *Options) {
+		lake.Lake = o.Lake
+		o.Lake = lake
+	})
+
+	w.send("DELETE", "/sluice/v1/tables/silver%2Ft/rebuild?lake=other&table_id=uuid&connector=shop", "", "")
+	want := rebuild.Request{Table: "silver/t", Lake: "other", TableID: "uuid", Connector: "shop", Config: configurer{w.server}}
+	expect.Equal(t, lake.requests, []rebuild.Request{want})
 }

@@ -1,0 +1,57 @@
+package api
+
+import (
+	"strings"
+	"testing"
+
+	"sluice.io/sluice/internal/testkit/expect"
+)
+
+// validated returns the answer to the validation of a sink with further members of JSON.
+func (w *world) validated(query, members string) string {
+	body := `{"name":"shop","connector.class":"LakehouseSink","topics":"t,u",` + members + "}"
+	return w.send("PUT", "/connector-plugins/LakehouseSink/config/validate?"+query, body, "").Body.String()
+}
+
+func TestDoingWithoutBronzeIsSuggestedIfItWorksAndIsUndecided(t *testing.T) {
+	t.Parallel()
+
+	const appends = `"cdc.format":"append","value.converter":"org.apache.kafka.connect.json.JsonConverter"`
+
+	w := newWorld(t, nil)
+	for members, want := range map[string]bool{
+		appends:                              true,
+		appends + `,"bronze.enabled":"true"`: false,
+		appends + `,"topic.override.t.bronze.enabled":"true"`: false,
+		`"cdc.format":"debezium"`:                             false,
+	} {
+		answer := w.validated("warnings=true", members)
+		expect.Equal(t, strings.Contains(answer, `"error_count":0`), true, members)
+		expect.Equal(t, strings.Contains(answer, `"suggestions":["with bronze.enabled=false`), want, members)
+	}
+}
+
+func TestEachExclusionFromBronzeWarnsOfTheStoredValues(t *testing.T) {
+	t.Parallel()
+
+	const warning = "bronze.columns.exclude applies only to new records"
+
+	w := newWorld(t, nil)
+	for members, want := range map[string]int{
+		`"bronze.columns.exclude":"a","topic.override.t.bronze.columns.exclude":"b"`: 2,
+		`"bronze.columns.exclude":"","topic.override.t.bronze.columns.exclude":"b"`:  1,
+		`"bronze.columns.exclude":null,"silver.columns.exclude":"a"`:                 0,
+	} {
+		answer := w.validated("warnings=true&reach=false", members)
+		expect.Equal(t, strings.Count(answer, warning), want, members)
+		expect.Equal(t, strings.Count(answer, "Any values that were stored earlier"), want, members)
+	}
+}
+
+func TestOtherConnectorsThanSinksOfTheLakeGetNoSuggestion(t *testing.T) {
+	t.Parallel()
+
+	props := map[string]*string{"name": new("c"), "connector.class": new("org.apache.kafka.connect.tools.MockSourceConnector")}
+	s := newWorld(t, nil).server
+	expect.Equal(t, s.suggestions(t.Context(), props, expect.Must(s.check(t.Context(), props, false))), nil)
+}
