@@ -1,6 +1,10 @@
 package approval
 
-import "testing"
+import (
+	"testing"
+
+	"sluice.io/sluice/internal/testkit/expect"
+)
 
 func TestVerdicts(t *testing.T) {
 	approved := "shop.*.users.phone, shop.acme.users.fax, " + Pattern("hr", `a,(b\ `)
@@ -27,8 +31,39 @@ func TestVerdicts(t *testing.T) {
 
 func TestPatternsThatCannotMatchAreRefused(t *testing.T) {
 	for pattern, isValid := range map[string]bool{"phone": false, `shop\..*\.phone`: false, "*.phone": true, Pattern("t", `a\b`): true} {
-		if problem := Check([]string{pattern}); (problem == "") != isValid {
+		if problem := Check([]string{"t.first", pattern, "t.last"}); (problem == "") != isValid {
 			t.Errorf("the problem of %s is %q", pattern, problem)
 		}
+	}
+}
+
+func TestThePartsOfAPatternMatchInTheirOrderWithoutOverlapping(t *testing.T) {
+	for pattern, want := range map[string]bool{
+		"db.users.phone":  true,
+		"db.users.ph":     false,
+		"db.*ser*.ph*":    true,
+		"db.*item*.phone": false,
+		"*phone*users*":   false,
+		"*phone*one":      false,
+	} {
+		expect.Equal(t, Matches(pattern, "db.users", "phone"), want, pattern)
+	}
+}
+
+func TestEachListDecidesOnlyWhatItNames(t *testing.T) {
+	d := Read(map[string]string{ModeKey: " review ", ApprovedKey: "t.plain, *.copy:moved, u.other:moved", LiftedKey: "a,, b,"})
+	expect.Equal(t, d.Mode, Review)
+
+	for column, want := range map[string]bool{"plain": false, "copy": true, "other": false} {
+		expect.Equal(t, d.ApprovesMoved("t", column), want, column)
+	}
+	for id, want := range map[string]bool{"a": true, "b": true, "c": false, "": false} {
+		expect.Equal(t, d.Lifts(id), want, id)
+	}
+}
+
+func TestANameThatCannotBeListedIsNotLiteral(t *testing.T) {
+	for column, want := range map[string]bool{"first name": true, "a*": false, "a,b": false, "a ": false} {
+		expect.Equal(t, IsLiteral(column), want, column)
 	}
 }

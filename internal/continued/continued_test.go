@@ -3,6 +3,8 @@ package continued
 import (
 	"reflect"
 	"testing"
+
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 // Tables keep this text forever.
@@ -42,4 +44,18 @@ func TestStoredOriginThatInherits(t *testing.T) {
 	if !reflect.DeepEqual(*got, want) || want.Encode() != golden {
 		t.Errorf("read %+v, wrote %s", got, want.Encode())
 	}
+}
+
+func TestAnythingInheritedNeedsTheSecondVersion(t *testing.T) {
+	expect.Contains(t, Origin{}.Encode(), `"version":1`)
+	for _, in := range []Inherited{{Partitions: []string{"a"}}, {Generated: []Generated{{}}}, {SortBy: []string{"a"}}} {
+		expect.Contains(t, Origin{Inherited: in}.Encode(), `"version":2`)
+	}
+}
+
+func TestAMissingOriginIsNoDamagedOne(t *testing.T) {
+	expect.Equal(t, expect.Must(Of(nil)), nil)
+
+	_, err := Of(map[string]string{Property: ""})
+	expect.Error(t, err, "is damaged")
 }

@@ -3,6 +3,8 @@ package notice
 import (
 	"slices"
 	"testing"
+
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 func TestSyncClearsOnlyItsScope(t *testing.T) {
@@ -45,4 +47,23 @@ func TestTheFirstSyncClearsTheNoticesOfAnEarlierRun(t *testing.T) {
 	if open := board.All(); len(open) > 0 {
 		t.Errorf("still open: %v", open)
 	}
+}
+
+func TestASyncedScopeChangesTheBoardOnlyForOtherNotices(t *testing.T) {
+	var board List
+	var synced Synced
+	first, second := Notice{Key: Key{"a", "orders", ""}}, Notice{Key: Key{"a", "users", ""}}
+
+	synced.Sync(&board, OfKinds("a"), first, second)
+	expect.Equal(t, len(board.All()), 2)
+
+	board.Clear(first.Key)
+	synced.Sync(&board, OfKinds("a"), first, second)
+	expect.Equal(t, board.Keys("a"), []Key{second.Key})
+
+	synced.Sync(&board, OfKinds("a"), first)
+	expect.Equal(t, board.Keys("a"), []Key{first.Key})
+
+	synced.Sync(&board, OfKinds("a"))
+	expect.Equal(t, len(board.All()), 0)
 }

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"sluice.io/sluice/internal/notice"
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 func TestHealth(t *testing.T) {
@@ -36,5 +37,31 @@ func TestHealth(t *testing.T) {
 		if h, why := c.status.Health(); !strings.HasPrefix(h.String()+": "+why, c.want) {
 			t.Errorf("%+v: %s: %s; want %s", c.status, h, why, c.want)
 		}
+	}
+}
+
+func TestATaskKeepsFailingOnlyWhileItIsTried(t *testing.T) {
+	for status, want := range map[TaskStatus]bool{
+		{State: Running, Trace: TraceStalled}:                                              true,
+		{State: Running, Trace: "waiting"}:                                                 false,
+		{State: Failed, Trace: "for good"}:                                                 false,
+		{State: Failed, Trace: TraceRetried, Deaths: Deaths{Count: DeathsBeforeDelay - 1}}: true,
+		{State: Failed, Trace: TraceRetried, Deaths: Deaths{Count: DeathsBeforeDelay}}:     false,
+	} {
+		status.Node = "n1"
+		expect.Equal(t, status.KeepsFailing(), want, status)
+	}
+}
+
+func TestAConnectorNeedsAttentionOnANodeWithoutALeader(t *testing.T) {
+	health, reason := ConnectorStatus{State: Running, Tasks: []TaskStatus{{State: Running}}, Leaderless: true}.Health()
+	expect.Equal(t, health, HealthAttention)
+	expect.Contains(t, reason, "no contact with a leader")
+}
+
+func TestEachFaultMakesANodeUnfit(t *testing.T) {
+	expect.Equal(t, Fitness{}.Fit(), true)
+	for _, f := range []Fitness{{Kafka: Partial}, {Lake: DifferentLake}, {TasksFail: true}} {
+		expect.Equal(t, f.Fit(), false, f)
 	}
 }

@@ -3,6 +3,8 @@ package pgcolumn
 import (
 	"reflect"
 	"testing"
+
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 // Events and tables store these bytes, so they must stay readable.
@@ -39,5 +41,23 @@ func TestStoredNumbers(t *testing.T) {
 	}
 	if got := IDOf(table.Declaration("other")); got != (ID{}) {
 		t.Errorf("a column without a number has the ID %+v", got)
+	}
+}
+
+func TestARetypedColumnKeepsOnlyItsID(t *testing.T) {
+	table := Table{Zone: "UTC", Columns: map[string]Column{"key": {Type: UUID}}, OID: 7, Numbers: map[string]int{"key": 2}}
+	declared, _ := Decode([]byte(table.Declaration("key")))
+	expect.Equal(t, declared, Column{Type: UUID, Zone: "UTC"})
+
+	retyped := Retyped(table.Declaration("key"))
+	_, isDescribed := Decode([]byte(retyped))
+	expect.Equal(t, isDescribed, false)
+	expect.Equal(t, IDOf(retyped), ID{7, 2})
+	expect.Equal(t, Retyped(table.Declaration("other")), "")
+}
+
+func TestOnlyKnownIDsOfOneTableAreComparable(t *testing.T) {
+	for pair, want := range map[[2]ID]bool{{{7, 1}, {7, 2}}: true, {{7, 1}, {8, 1}}: false, {}: false} {
+		expect.Equal(t, pair[0].Comparable(pair[1]), want, pair)
 	}
 }

@@ -17,3 +17,17 @@ func TestAnAccountExplainsTheRowsOfBothTables(t *testing.T) {
 		expect.Equal(t, a.AddsUp(), want, totals)
 	}
 }
+
+func TestAStoredReceiptNamesTheFateOfAllRows(t *testing.T) {
+	t.Parallel()
+
+	const stored = `{"rows":{"copied":1,"from_bronze":2,"filtered":3,"repeated_key":4,"expired":5,"only_in_bronze":6,"new_retention":7,` +
+		`"missing_files":8,"added":9}}`
+
+	expect.Prints(t, ReceiptIn(map[string]string{"sluice.rebuild1.receipt": stored}).Rows,
+		"1 copied; 2 replaced from bronze; 3 left out by silver.filter; 4 left out for a repeated key; 5 already expired under the old "+
+			"retention; 6 left out by the properties or as dead letters, but still in bronze; 7 dropped by the new retention; 8 lost with "+
+			"missing files; 9 added from new records or dead letters")
+	expect.Prints(t, Account{}, "0 copied")
+	expect.Equal(t, ReceiptIn(nil), nil)
+}

@@ -4,12 +4,15 @@ import (
 	"fmt"
 	"reflect"
 	"testing"
+
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 func TestParse(t *testing.T) {
 	for value, want := range map[string]string{
 		"":                                      "[]",
 		" none ":                                "[]",
+		"a desc,, b,":                           "[a desc b]",
 		"none asc, desc":                        "[none desc]",
 		"first name ASC,at  Desc nulls last":    "[first name at desc]",
 		"a asc nulls last,b.c desc nulls first": "[a nulls last b.c desc nulls first]",
@@ -32,4 +35,12 @@ func TestStoredOrder(t *testing.T) {
 	if newer := Of(map[string]string{Property: `{"version":2,"columns":[{"path":["at"]}]}`}); newer != nil {
 		t.Errorf("a newer version is read as %v", newer)
 	}
+}
+
+func TestAnOrderHasThePathOfEachColumn(t *testing.T) {
+	expect.Prints(t, Order{{Path: []string{"user", "id"}}, {Path: []string{"at"}}}.Paths(), "[[user id] [at]]")
+}
+
+func TestAnEmptyOrderIsNotStored(t *testing.T) {
+	expect.Equal(t, Of(nil).Encode(), "")
 }

@@ -3,6 +3,8 @@ package spelling
 import (
 	"slices"
 	"testing"
+
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 func TestNamesOfColumns(t *testing.T) {
@@ -14,4 +16,14 @@ func TestNamesOfColumns(t *testing.T) {
 	if !slices.Equal(got, []string{"ID", "Mail", "MAIL", "note"}) {
 		t.Errorf("listed %v", got)
 	}
+}
+
+func TestAPathLiesWithinItsColumnButNotWithinAShorterName(t *testing.T) {
+	for path, want := range map[string]bool{"user": true, "USER.city": true, "username": false, "use": false, "item.user": false} {
+		expect.Equal(t, Covers([]string{"a", "User", "z"}, path), want, path)
+		expect.Equal(t, Touches([]string{"a", path, "z"}, "User"), want, path)
+	}
+
+	rest, _ := Within("USER.City", "user")
+	expect.Equal(t, rest, ".City")
 }

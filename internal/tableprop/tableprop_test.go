@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 func TestParse(t *testing.T) {
@@ -54,5 +56,17 @@ func TestApplyRemovesOnlyWhatTheConnectorHasSet(t *testing.T) {
 			t.Fatalf("%q: got %v, %v; want %s, %v", step.text, next, changed, step.want, step.changed)
 		}
 		conf = next
+	}
+}
+
+func TestOnlyAFormatOfTheConnectorReturnsToTheDefault(t *testing.T) {
+	for managed, want := range map[string]string{"a," + propFormat: DefaultFormat, "a": "2.12.0"} {
+		old := map[string]string{propFormat: "2.12.0", propManaged: managed}
+		applied, _ := Apply(old, nil)
+		expect.Equal(t, applied[propFormat], want, managed)
+
+		rebuilt := map[string]string{}
+		Inherit(rebuilt, old)
+		expect.Equal(t, rebuilt[propFormat], want, managed)
 	}
 }

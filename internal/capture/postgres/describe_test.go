@@ -4,6 +4,9 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"sluice.io/sluice/internal/capture"
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 func TestTheLogGetsColumnNumbersOnlyFromACatalogThatAgrees(t *testing.T) {
@@ -14,6 +17,7 @@ func TestTheLogGetsColumnNumbersOnlyFromACatalogThatAgrees(t *testing.T) {
 	for names, want := range map[string][]int{
 		"id old phone":     {1, 3, 5},
 		"id old":           {1, 3},
+		"id total old":     {1, 2, 3},
 		"id phone":         {0, 0}, // this phone is now called old
 		"id old phone fax": {0, 0, 0, 0},
 	} {
@@ -26,5 +30,16 @@ func TestTheLogGetsColumnNumbersOnlyFromACatalogThatAgrees(t *testing.T) {
 		if !slices.EqualFunc(logged, want, func(a attribute, number int) bool { return a.Number == number }) {
 			t.Errorf("the columns %s are %+v, want the numbers %v", names, logged, want)
 		}
+	}
+}
+
+func TestEventsHaveOnlyTheKnownNumbersOfVisibleColumns(t *testing.T) {
+	s := &shape{table: &capture.Table{Columns: []capture.Column{{}, {Hidden: true}, {}}}}
+	for want, columns := range map[string][]attribute{
+		`,"oid":7,"numbers":{"id":1,"phone":4}}`: {{Name: "id", Number: 1}, {Name: "pin", Number: 2}, {Name: "phone", Number: 4}},
+		`}`:                                      {{Name: "id"}, {Name: "pin"}, {Name: "phone"}},
+	} {
+		s.describeTable(&conn{zone: "UTC"}, 7, columns)
+		expect.Equal(t, s.table.Parameters, []string{"__sluice.postgres", `{"v":1,"zone":"UTC"` + want})
 	}
 }
