@@ -133,13 +133,30 @@ func clearSettled(o *Options, bans []*ColumnBan) {
 
 	notice.ClearIf(board, kindColumnErased, func(k notice.Key) bool { return k.Table == o.Topic && !isErased(k.Subject) })
 	notice.ClearIf(board, kindColumnHeld, func(k notice.Key) bool {
-		return k.Table == o.Topic && k.Subject != "" && (isErased(k.Subject) || o.verdict(k.Subject) != approval.Undecided)
+		return k.Table == o.Topic && k.Subject != "" && (endsHold(o, bans, k.Subject) || o.verdict(k.Subject) != approval.Undecided)
 	})
 
 	// Version 0.6 has reported held columns with these kinds, which silver raises too.
 	for _, kind := range []string{"column-renamed", "table-renamed"} {
 		notice.ClearIf(board, kind, func(k notice.Key) bool { return k.Table == o.Topic && strings.HasSuffix(k.Subject, " (erased)") })
 	}
+}
+
+// endsHold reports whether an erasure among some bans settles the notice about a held column.
+//
+// The notice does not name its source table, so it may be about people.ssn while only users.ssn was erased. Usually the waiting partition
+// just raises it again. Under review, however, only that notice keeps the column waiting (Options.verdict).
+func endsHold(o *Options, bans []*ColumnBan, column string) bool {
+	return slices.ContainsFunc(bans, func(ban *ColumnBan) bool {
+		if !ban.Covers(column) {
+			return false
+		}
+		if ban.IsHeld() {
+			return slices.ContainsFunc(bans, ban.isErasedBy)
+		}
+
+		return len(ban.Tables) == 0 || o.Decisions.Mode != approval.Review
+	})
 }
 
 // reportEmptied says why a column that the source still sends is NULL.
