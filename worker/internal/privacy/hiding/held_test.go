@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 func sinkWithSettings(t *testing.T, settings string) *config.Sink {
@@ -70,4 +71,80 @@ func TestAFieldWithoutANameCanBeHeld(t *testing.T) {
 	if isKept, isFound := Keeps(sink, hold), NewHeld(sink, []string{"t"}, []Hold{hold}).HasHold(""); !isKept || !isFound {
 		t.Errorf("the hold is in force: %t, and is found: %t", isKept, isFound)
 	}
+}
+
+func TestTheAdviceHidesAColumnWithTheListsThatTheSinkUses(t *testing.T) {
+	t.Parallel()
+
+	const ownMasks = salted + "topic.override.t.silver.columns.mask=m "
+	member, unreviewed := Hold{Column: "a", Paths: []string{"a.pin"}}, Hold{Column: "a"}
+	for name, c := range map[string]struct {
+		settings string
+		hold     Hold
+		endings  string // of each line
+	}{
+		"no salt":              {"silver.columns.exclude=e", member, "silver.columns.exclude=e,a.pin; --approve t.a"},
+		"a salt":               {salted, member, "--mask a.pin; --approve t.a"},
+		"only the topic masks": {ownMasks, member, "topic.override.t.silver.columns.mask=m,a.pin; --approve t.a"},
+		"both mask":            {ownMasks + "silver.columns.mask=n", member, "--mask a.pin; --approve t.a"},
+		"an include list":      {"silver.columns.include=id,a", member, "silver.columns.include=id; --approve t.a"},
+		"it is not included":   {"silver.columns.include=id", unreviewed, "--approve t.a"},
+		"the key":              {"", Hold{Column: "id"}, "--approve t.id"},
+		"a swap":               {salted, Hold{Column: "a", Paths: []string{"a"}, IsSwap: true}, "--mask a; --approve t.a:moved"},
+		"a wildcard":           {salted, Hold{Column: "*", Paths: []string{"*"}}, "--mask '*'"},
+	} {
+		c.hold.Topic = "t"
+		_, repair := Advice(sinkWithSettings(t, c.settings).ForTopics("t"), "s", []string{"id"}, []Hold{c.hold})
+		expect.Equal(t, strings.Count(repair, "\n"), strings.Count(c.endings, ";"), name, repair)
+		for ending := range strings.SplitSeq(c.endings, ";") {
+			expect.Contains(t, repair+"\n", ending+"\n", name)
+		}
+	}
+}
+
+func TestTheAdviceExplainsEachHoldWithinALimit(t *testing.T) {
+	t.Parallel()
+
+	sink := sinkWithSettings(t, "")
+	holds := []Hold{{Column: "a", Reason: "of m", IsSwap: true}, {Column: "b", Paths: []string{"b.pin"}, Reason: "of n", NeverStored: true}}
+	text, _ := Advice(sink, "s", nil, holds)
+	expect.Equal(t, text, "The column a is held, because of m. Its approval must end in :moved. The column b is held, because of n. "+
+		"Bronze has its values so far, and `sluice table erase s --column b.pin` removes them. "+
+		"To cover all tenants or months with one approval, write * for that part of the topic.")
+
+	text, _ = Advice(sink, "s", nil, slices.Repeat(holds, maxAdvised))
+	expect.Equal(t, strings.Count(text, "is held"), maxAdvised)
+	expect.Equal(t, KeyAdvice(sink, []string{"id"}, []Hold{{Column: "other"}}), "")
+}
+
+func TestWithoutAReviewOnlyColumnsWithAHoldAreHeld(t *testing.T) {
+	t.Parallel()
+
+	sink := sinkWithSettings(t, "")
+	for _, holds := range [][]Hold{nil, {{Column: "a"}, {Column: "b"}}} {
+		held := NewHeld(sink, []string{"t"}, holds)
+		expect.Equal(t, held == nil, holds == nil)
+		expect.Equal(t, held.Holds(), holds)
+		expect.Equal(t, []bool{held.Has("b", nil), held.HasHold("b"), held.Has("c", nil)}, []bool{holds != nil, holds != nil, false})
+	}
+
+	held := NewHeld(sinkWithLists(t, "include=a"), []string{"t"}, []Hold{{Column: "a", Paths: []string{"a"}}})
+	expect.Equal(t, held.HasKey("id"), false)
+	expect.Equal(t, held.Doubts("a.member"), true)
+}
+
+func TestAFormerNameMustBeApprovedAndVisibleInAllTopics(t *testing.T) {
+	t.Parallel()
+
+	held := NewHeld(sinkWithLists(t, "topics=t,u review mask=masked approved=*.both,*.present,t.first,u.second"), []string{"t", "u"}, nil)
+	for _, former := range []string{"both", "present", "first", "second", "masked"} {
+		expect.Equal(t, held.WasApproved([]string{"unknown", former}, []string{"present"}), former == "both", former)
+	}
+}
+
+func TestADeclaredRenameEndsOnlyTheReviewOfItsNewName(t *testing.T) {
+	t.Parallel()
+
+	holds := []Hold{{Column: "b"}, {Column: "d", Paths: []string{"d"}}, {Column: "a"}}
+	expect.Equal(t, ForRebuild(sinkWithLists(t, "renames=a:b,c:d"), slices.Clone(holds)), holds[1:])
 }

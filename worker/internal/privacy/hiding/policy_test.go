@@ -8,6 +8,8 @@ import (
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/approval"
+	"sluice.io/sluice/internal/testkit/expect"
+	"sluice.io/sluice/worker/internal/privacy/succession"
 )
 
 // shortNames lets tests write the lists of hidden columns briefly.
@@ -125,4 +127,38 @@ func TestLapsesAreWhatATopicsOwnListsShow(t *testing.T) {
 			t.Errorf("the lapses of %s are %s, want %s", topic, got, want)
 		}
 	}
+}
+
+func TestAHoldRecordsWhetherBronzeHasExcludedItsValues(t *testing.T) {
+	t.Parallel()
+
+	p := PolicyOf(sinkWithLists(t, "never=a.pin exclude=c"), "t")
+	expect.Equal(t, p.Exposed(p, succession.Mapping{{Old: "a", Now: "b"}, {Old: "c", Now: "d"}}, nil), []Hold{
+		{Column: "b", Topic: "t", Paths: []string{"b.pin"}, NeverStored: true},
+		{Column: "d", Topic: "t", Paths: []string{"d"}},
+	})
+}
+
+func TestOnlyASinkWithBronzeAndWithoutAModeGuesses(t *testing.T) {
+	t.Parallel()
+
+	for _, settings := range []string{"", "columns.new=allow", "columns.new=review", "cdc.format=append bronze.enabled=false"} {
+		expect.Equal(t, Guesses(sinkWithSettings(t, settings)), settings == "", settings)
+	}
+}
+
+func TestOfTheTypedColumnsOnlyThatOfTheRetentionPassesAReview(t *testing.T) {
+	t.Parallel()
+
+	sink := sinkWithSettings(t, "cdc.format=append silver.retention.ms=86400000 silver.retention.column=at silver.columns.types=n:long")
+	expect.Equal(t, PolicyOf(sink, "t").Naming("at", nil), config.RetentionColumnKey)
+	expect.Equal(t, PolicyOf(sink, "t").Naming("n", nil), "")
+}
+
+func TestAnIncludeListNeitherLapsesNorGainsColumnsFromPartitions(t *testing.T) {
+	t.Parallel()
+
+	sink := sinkWithLists(t, "include=id,at silver.partition.by=day(at)")
+	expect.Prints(t, PolicyOf(sink, "t").Lapses(), "map[]")
+	expect.Prints(t, withOriginals(sink, []string{"id"}), "[id]")
 }

@@ -12,10 +12,13 @@ func TestOnlyASchemaWithAPayloadIsAWrapper(t *testing.T) {
 	t.Parallel()
 
 	for value, want := range map[string]string{
-		`{"schema":1,"payload":2}`: `{"schema":1,"payload":0}`,
-		`{"payload":2,"schema":1}`: `{"payload":0,"schema":1}`,
-		`{"schema":1,"mail":2}`:    "0",
-		`{"payload":1,"mail":2}`:   "0",
+		`{"schema":1,"payload":2}`:   `{"schema":1,"payload":0}`,
+		`{"payload":2,"schema":1}`:   `{"payload":0,"schema":1}`,
+		`{"schema":1,"mail":2}`:      "0",
+		`{"mail":1,"payload":2}`:     "0",
+		`{"mail":1,"schema":2}`:      "0",
+		`{"schema":1,"payload":2} 3`: "0",
+		`{"payload":1,"mail":2}`:     "0",
 	} {
 		expect.Equal(t, editPayload(value, func(string) string { return "0" }), want)
 	}

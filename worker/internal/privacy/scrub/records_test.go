@@ -2,6 +2,7 @@ package scrub
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -11,6 +12,7 @@ import (
 	"sluice.io/sluice/connectors/cdc/formats"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/registry"
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 const appends = `format.generic.mapping={"op": {"default": "insert"}, "table": {"const": "t"}, "after": ""}`
@@ -237,4 +239,56 @@ func FuzzEditingKeepsOtherTexts(f *testing.F) {
 			t.Errorf("%q has become %q, and then %q", text, once, edit(once))
 		}
 	})
+}
+
+func TestAColumnIsFoundInEitherImageOrInTheKey(t *testing.T) {
+	t.Parallel()
+
+	s, rec := newScrubber(t), &connectors.Record{
+		Key: []byte(`{"k":1}`),
+		Value: []byte(`{"op":"u","before":{"id":1,"old":2},` +
+			`"after":{"id":1,"home":{"zip":null,"city":"c"}},"source":{"connector":"postgresql","lsn":1,"ts_ms":1}}`),
+	}
+	for name, want := range map[string]bool{"k": true, "old": true, "home.zip": true, "home_city": true, "home.old": false, "zip": false} {
+		expect.Equal(t, s.Finds(rec, &Column{Names: []string{"former", name}, Separator: "_"}), want, name)
+	}
+
+	_, err := s.WithoutUnlessInKey(rec, &Column{Names: []string{"k"}})
+	expect.Equal(t, err, ErrKey)
+	expect.Equal(t, SourceOf("d/s/t"), &connectors.Source{DB: "d", Schema: "s", Table: "t"})
+}
+
+func TestOnlyAKeyOfJSONLosesAColumn(t *testing.T) {
+	t.Parallel()
+
+	for key, want := range map[string]string{`{"id":1,"pin":2}`: `{"id":1,"pin":null}`, `{"spin":2}`: `{"spin":2}`, "pin=2": "pin=2"} {
+		rec := &connectors.Record{Key: []byte(key)}
+		got := (&Column{Names: []string{"pin"}}).WithoutInKey(rec)
+		expect.Prints(t, []any{string(rec.Key), string(got.Key), got == rec}, fmt.Sprint([]any{key, want, key == want}))
+	}
+}
+
+func TestOnlyTheEventsOfABatchAreEdited(t *testing.T) {
+	t.Parallel()
+
+	const batch = `{"other":[{"pin":"a"}],"data":{"events":[%s]}}`
+	s, pin := newScrubber(t, "cdc.format=append", "format.append.split=data.events"), Column{Names: []string{"pin"}}
+	rec := &connectors.Record{Value: fmt.Appendf(nil, batch, `{"pin":"a"},{"pin":"b"}`)}
+	expect.Equal(t, string(expect.Must(s.Without(rec, &pin)).Value), fmt.Sprintf(batch, `{"pin":null},{"pin":null}`))
+
+	rest := expect.Must(s.WithoutEvents(rec, &Selection{Column: pin, UntilMs: map[string]int64{Hash("a"): 1}}))
+	expect.Equal(t, string(rest.Value), fmt.Sprintf(batch, `{"pin":"b"}`))
+}
+
+func TestAnEditMustNotMoveAnEventToAnotherTable(t *testing.T) {
+	t.Parallel()
+
+	in := func(table string) connectors.Change {
+		return connectors.Change{Source: &connectors.Source{Table: table}}
+	}
+	for i, before := range []connectors.Change{{}, in("a"), in("b")} {
+		for k, after := range []connectors.Change{{}, in("a"), in("b")} {
+			expect.Equal(t, sameEvent(before, after), i == k, i, k)
+		}
+	}
 }

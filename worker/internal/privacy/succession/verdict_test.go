@@ -3,6 +3,8 @@ package succession
 import (
 	"strings"
 	"testing"
+
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 func TestJudge(t *testing.T) {
@@ -72,5 +74,39 @@ func TestHowManyColumnsEachKindOfEvidenceNeeds(t *testing.T) {
 		if got != c.want {
 			t.Errorf("%+v: the kinships are %s, want %s", c.evidence, got, c.want)
 		}
+	}
+}
+
+func TestASimilarNameMakesUpForOtherColumns(t *testing.T) {
+	t.Parallel()
+
+	const plain, telling = "id name code value", "id mail ssn city"
+	copied := Evidence{Fate: Remains, Protected: true, WasPartition: true} // Without an identity, the catalog proves nothing.
+	migrated := Evidence{Old: Observed{Identity: "1"}, Now: Observed{Identity: "2"}, Fate: Vanished, Protected: true}
+	for name, c := range map[string]struct {
+		evidence Evidence
+		old, now string
+		want     string // the initials of the kinships between users and users_v2, and between users and people
+	}{
+		"a copy":                    {copied, plain, plain, "CC"},
+		"a copy with many more":     {copied, plain, plain + " a b c d e", "CS"},
+		"a telling copy":            {copied, telling, telling + " a", "CC"},
+		"a part":                    {copied, plain, "id name code", "SS"},
+		"a migration keeps most":    {migrated, plain, "id name code", "RS"},
+		"a migration keeps half":    {migrated, plain, "id name", "SS"},
+		"an excluded table is gone": {Evidence{Old: migrated.Old, Fate: Vanished, Excluded: true}, plain, plain, "RR"},
+		"events with two columns":   {Evidence{Now: Observed{Unplanned: true}}, plain, "id name", "RS"},
+		"events with one column":    {Evidence{}, plain, "id", "SS"},
+	} {
+		e := c.evidence
+		e.Old.Name = "users"
+		e.Old.Columns = strings.Fields(c.old)
+		e.Now.Columns = strings.Fields(c.now)
+
+		var got string
+		for _, e.Now.Name = range []string{"users_v2", "people"} {
+			got += string("SRC"[e.Judge().Kinship])
+		}
+		expect.Equal(t, got, c.want, name)
 	}
 }
