@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"sluice.io/sluice/connectors"
@@ -14,6 +15,7 @@ import (
 	"sluice.io/sluice/connectors/kafka"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/commit"
 )
 
@@ -371,5 +373,102 @@ func TestRestoredTopicContinuesTheProgress(t *testing.T) {
 		if numbers := TopicNumbers(s); len(numbers) != 1 || numbers[0] != OriginalTopic(s, topicNumber(topicB)) {
 			t.Errorf("the table knows the topics %v", numbers)
 		}
+	})
+}
+
+func TestWhatTheLogSaysAboutACommit(t *testing.T) {
+	simulate(t, func(t *testing.T, lake store.Bucket) {
+		startNode(t, lake).commit(slices.Concat(records(0, 4, 6), records(1, 9, 10))...)
+		s := snapshotOf(t, lake)
+		expect.Equal(t, s.Metadata.Name+": "+s.Metadata.Description, "shop.t: Raw change events of the Kafka topic shop.t, one row per record")
+
+		file := slices.Collect(s.Files())[0]
+		expect.Equal(t, file.ModificationTime, time.Now().UnixMilli())
+		expect.Contains(t, file.Path, appendPrefix+"00000001-")
+
+		line := expect.Must(s.Table().History(t.Context(), 1))[0].Line()
+		expect.Prints(t, []any{line.Operation, line.Parameters, line.Rows}, "[STREAMING UPDATE map[outputMode:Append queryId:c] 3]")
+		expect.Equal(t, line.Metrics, map[string]string{"numOutputRows": "3", "numAddedFiles": "1", "numOutputBytes": fmt.Sprint(file.Size)})
+	})
+}
+
+func TestADirectSourceStoresItsDeadLettersAfterTheCommit(t *testing.T) {
+	simulate(t, func(t *testing.T, lake store.Bucket) {
+		var n *node
+		n = startNode(t, lake, func(o *Options) {
+			o.Process = "direct"
+			o.Crash = func(phase string) { n.announce("%s", phase) }
+		})
+		n.lake.refuse("commit", errors.New("503"))
+		n.add(n.join(0), record(0, 0, "v"), record(0, 1, "bad"))
+		pass(testInterval)
+		n.wantAnnounced(PhaseBeforeUpload, PhaseBeforeCommit)
+
+		n.lake.intercept(nil)
+		pass(testInterval)
+		n.wantAnnounced("letters [c:0@1] in [{shop.t 0 0 2}]", PhaseBeforeMirror, "offer 1 [0@0]", "mirror shop.t map[0:2]")
+	})
+}
+
+func TestAChunkIsRefusedIfAnyOfItsPartitionsHasMoved(t *testing.T) {
+	simulate(t, func(t *testing.T, lake store.Bucket) {
+		n := startNode(t, lake)
+		n.commit(record(0, 0, "v"), record(1, 3, "v"))
+		n.takeAnnounced()
+
+		for id, next := range []int64{1, 4} {
+			p := n.join(int32(id))
+			expect.Equal(t, p.Committed(), next)
+			n.add(p, record(int32(id), next, "v"))
+		}
+		skipTo(t, lake, 1, 6)
+		pass(testInterval)
+		n.wantAnnounced("refused")
+	})
+}
+
+func TestTopicIDsOfAnyFormTellTopicsApart(t *testing.T) {
+	t.Parallel()
+
+	for first, second := range map[string]string{"AAAA": "AAAB", "AAAAAAAAAAAA!a": "AAAAAAAAAAAA!b", topicA: ""} {
+		expect.Equal(t, TopicNumber(first) != TopicNumber(second), true, first)
+	}
+
+	// A broker without IDs stores none, so its upgrade is not taken for a new topic.
+	synctest.Test(t, func(t *testing.T) {
+		lake := mem.New("lake")
+		startNode(t, lake, func(o *Options) { o.TopicID = "" }).commit(record(0, 0, "v"))
+		expect.Equal(t, startNode(t, lake).join(0).Next(), 1)
+	})
+}
+
+func TestOnlyAnIdlePartitionGivesUpItsDecoder(t *testing.T) {
+	simulate(t, func(t *testing.T, lake store.Bucket) {
+		decoders := 0
+		n := startNode(t, lake, func(o *Options) {
+			o.NewDecoder = func() (connectors.Decoder, error) {
+				decoders++
+				return newText()
+			}
+		})
+
+		p := n.join(0)
+		n.add(p, record(0, 0, "v"))
+
+		for _, c := range []struct {
+			idle, limit time.Duration
+			want        int
+		}{{time.Second, 0, 1}, {time.Minute - 1, time.Minute, 1}, {time.Minute, time.Minute, 2}} {
+			pass(c.idle)
+			p.CloseIfIdle(c.limit)
+			n.add(p, record(0, p.Next(), "v"))
+			expect.Equal(t, decoders, c.want, c)
+		}
+
+		pass(time.Minute)
+		p.CloseIfIdle(0)
+		must(t, p.Leave(t.Context()))
+		wantTable(t, lake, "0@0 0@1 0@2 0@3", "map[0:4]")
+		expect.Equal(t, p.Reseek(t.Context()), ErrClosed)
 	})
 }

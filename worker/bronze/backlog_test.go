@@ -16,6 +16,7 @@ import (
 	"sluice.io/sluice/connectors/delta/optimize"
 	"sluice.io/sluice/connectors/delta/vacuum"
 	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 // Whatever was compacted and vacuumed, and wherever the reading is broken off: a backlog has the rows that the versions brought, each once.
@@ -195,5 +196,17 @@ func TestFewFilesAreLeft(t *testing.T) {
 		if times := float64(written) / float64(commits*size/2); times > float64(len(sizes)) {
 			t.Errorf("commits of %d bytes: rows were written %.1f times", size, times)
 		}
+	}
+}
+
+func TestACursorHasTheFilesThatItHasReadOrPassedInEveryPartition(t *testing.T) {
+	t.Parallel()
+
+	c, first, second := NewCursor("c", []string{"t"}), TopicPartition{"t", 0}, TopicPartition{"t", 1}
+	c.Merged = map[TopicPartition]int64{first: 5, second: 3}
+	c.finished["read"] = true
+	c.ends = map[string]map[TopicPartition]int64{"passed": {first: 5, second: 3}, "ahead": {first: 1, second: 4}}
+	for path, want := range map[string]bool{"read": true, "passed": true, "ahead": false, "unknown": false} {
+		expect.Equal(t, c.has(&delta.Add{Path: path}), want, path)
 	}
 }

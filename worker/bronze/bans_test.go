@@ -13,6 +13,7 @@ import (
 	"sluice.io/sluice/connectors/cdc/formats"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/commit"
 )
 
@@ -59,4 +60,34 @@ func TestDamagedBansAreAnError(t *testing.T) {
 			t.Errorf("%s: %v", stored, err)
 		}
 	}
+}
+
+func TestAnErasedRecordLeavesOnlyItsPlace(t *testing.T) {
+	simulate(t, func(t *testing.T, lake store.Bucket) {
+		erased := NewBans()
+		erased.BanKey([]byte("k3"), "", time.Now())
+		must(t, erased.Save(t.Context(), lake, testTopic, "e"))
+
+		direct := startWithOutput(t, lake, Receipt{}, func(o *Options) { o.Path = "offsets" })
+		direct.commit(records(1, 2, 4)...)
+		direct.wantAnnounced("rows [1@2]", "mirror shop.t map[1:4]")
+
+		// A reset also leaves out the rows that silver has erased.
+		n := startNode(t, lake, decodingWith(decoderFunc(func(dst []connectors.Change, r *connectors.Record) ([]connectors.Change, error) {
+			for _, row := range strings.Fields(string(r.Value)) {
+				raw := connectors.Raw{After: row, Complete: true}
+				dst = append(dst, connectors.Change{Kind: connectors.RowChange, Record: r, OpText: "c", Raw: raw})
+			}
+			return dst, nil
+		})))
+
+		p := n.join(1)
+		p.isErased = func(c *connectors.Change) bool { return c.Raw.After == "gone" }
+		n.add(p, record(1, 3, "a"), record(1, 4, "gone"), record(1, 5, "a b"))
+		expect.Error(t, p.Add(t.Context(), batchOf(record(1, 6, "a gone"))), "has the changes of an erased row and of others")
+		must(t, p.Leave(t.Context()))
+
+		got := selectRows(t, lake, " ", "topic", "partition", "offset", "operation", "kafka_key", "kafka_value")
+		expect.Equal(t, got, []string{"shop.t 1 3 erased NULL NULL", "shop.t 1 4 erased NULL NULL", "shop.t 1 5 c k5 a b"})
+	})
 }

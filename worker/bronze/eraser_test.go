@@ -8,6 +8,7 @@ import (
 	"sluice.io/sluice/connectors/delta/optimize"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/connectors/store/storetest"
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 // prepareErasure commits two files, each with a record to erase, and returns the Eraser for these records. Their offsets also occur in
@@ -105,5 +106,21 @@ func TestInterruptedEraserKeepsWhatItHasDone(t *testing.T) {
 			}
 			wantErasure(t, lake)
 		}
+	})
+}
+
+func TestAnErasureCommitsItsCountsAndLeavesOtherFilesAlone(t *testing.T) {
+	simulate(t, func(t *testing.T, lake store.Bucket) {
+		n := startNode(t, lake)
+		e := prepareErasure(n)
+		n.commit(record(2, 0, "Joe"), record(2, 1, "Kim"))
+
+		table := snapshotOf(t, lake).Table()
+		expect.Must(e.Erase(t.Context(), table))
+		var got []string
+		for _, entry := range expect.Must(table.History(t.Context(), 3)) {
+			got = append(got, entry.Line().Operation+":"+entry.Line().Metrics["numErasedRows"])
+		}
+		expect.Prints(t, got, "[ERASE:1 ERASE:1 STREAMING UPDATE:]")
 	})
 }

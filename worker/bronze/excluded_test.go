@@ -10,9 +10,11 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/cdc"
 	"sluice.io/sluice/connectors/cdc/formats"
+	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/commit"
 	"sluice.io/sluice/worker/internal/privacy/bans"
 )
@@ -99,5 +101,18 @@ func TestEachPartitionGetsAGapForEachColumnThatItHasLost(t *testing.T) {
 			}
 			must(t, AcceptGaps(t.Context(), table, gaps))
 		}
+	})
+}
+
+func TestAGapOpensWhenAColumnThatHasLostValuesIsStoredAgain(t *testing.T) {
+	simulate(t, func(t *testing.T, lake store.Bucket) {
+		excludes := readingDebezium(nil, map[string]string{config.BronzeExcludeKey: "pin"})
+		startNode(t, lake, excludes).commit(insertOf(0, `{"id":1,"pin":2}`))
+		expect.Prints(t, selectRows(t, lake, "", "after"), `[{"id":1,"pin":null}]`)
+
+		startNode(t, lake, excludes).join(0)
+		wantGaps(t, lake, 0)
+		startNode(t, lake).join(0)
+		wantGaps(t, lake, 1)
 	})
 }

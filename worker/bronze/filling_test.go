@@ -2,9 +2,13 @@ package bronze
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 func TestABacklogFillsItsChunks(t *testing.T) {
@@ -74,5 +78,40 @@ func TestABacklogWithoutBronzeFillsOnlyAPartOfItsChunk(t *testing.T) {
 		if fills := a.cutTime(now.Add(-time.Second)).After(now); fills != want {
 			t.Errorf("a chunk of %d bytes that is due continues to fill: %v", buffered, fills)
 		}
+	}
+}
+
+func TestOnlyTheSnapshotOfADirectSourceFillsItsChunks(t *testing.T) {
+	t.Parallel()
+
+	decoder := decoderFunc(func(dst []connectors.Change, r *connectors.Record) ([]connectors.Change, error) {
+		change := connectors.Change{Record: r}
+		if string(r.Value) == "snapshot" {
+			change.Snapshot = connectors.SnapshotTrue
+		}
+		return append(dst, change), nil
+	})
+
+	for _, c := range []struct {
+		process, second string
+		want            time.Duration
+	}{
+		{"direct", "snapshot", maxFillTime},
+		{"direct", "change", 6 * time.Second},
+		{"", "snapshot", testInterval / 2},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			n := startNode(t, mem.New("lake"), decodingWith(decoder), func(o *Options) { o.Process = c.process })
+			n.stats.rows.Store(firstVisibleRows)
+			p, began := n.join(0), time.Now()
+			n.add(p, record(0, 0, "snapshot"))
+			pass(6 * time.Second)
+
+			batch := batchOf(record(0, 1, c.second))
+			batch.HighWater = 2 * farBehind
+			must(t, p.Add(t.Context(), batch))
+			pass(3 * time.Second)
+			expect.Equal(t, n.Stats().LastCommit.Sub(began), c.want, c)
+		})
 	}
 }

@@ -7,7 +7,9 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/connectors/store/file"
+	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/commit"
 )
 
@@ -93,4 +95,25 @@ func TestClosingAGapLeavesALaterOneOpen(t *testing.T) {
 	if open := OpenGaps(table.Cached(), "orders"); len(open) > 0 {
 		t.Errorf("an accepted gap is open: %+v", open)
 	}
+}
+
+func TestOnlyAGapAtTheEndOfItsPartitionIsExtended(t *testing.T) {
+	simulate(t, func(t *testing.T, lake store.Bucket) {
+		n := startNode(t, lake)
+		n.commit(record(0, 4, "v"))
+		complete, late := n.join(0), n.join(1)
+		must(t, late.BeginAfterGap(t.Context(), 5))
+
+		expect.Equal(t, expect.Must(complete.ExtendGap(t.Context(), 5, 7)), false)
+		expect.Equal(t, expect.Must(late.ExtendGap(t.Context(), 5, 7)), true)
+
+		must(t, late.Reseek(t.Context()))
+		n.add(late, record(1, 7, "v"))
+		pass(testInterval)
+		expect.Equal(t, expect.Must(late.ExtendGap(t.Context(), 7, 9)), false)
+
+		wantTable(t, lake, "0@4 1@7", "map[0:5 1:8]")
+		gaps := OpenGaps(snapshotOf(t, lake), testTopic)
+		expect.Equal(t, gaps, []Gap{{Topic: testTopic, Partition: 1, End: 7, FoundMs: gaps[0].FoundMs}})
+	})
 }

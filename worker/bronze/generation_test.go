@@ -10,6 +10,7 @@ import (
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/kafka"
 	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 // Ids of topics whose numbers are 1, 2 and 3: a number is half of the first eight bytes.
@@ -135,4 +136,20 @@ func TestSameGenerations(t *testing.T) {
 	if SameGenerations(both, after(thirdTopic)) {
 		t.Error("a table that has left out a topic has other records at the same offsets")
 	}
+}
+
+func TestEveryCommitOfAGenerationMirrorsKafkasOffsets(t *testing.T) {
+	simulate(t, func(t *testing.T, lake store.Bucket) {
+		options := TableOptions(testTopic)
+		options.Progress = []delta.Txn{{AppID: generationPrefix + testTopic + "/100", Version: TopicNumber(topicA)}}
+		expect.Must(delta.Create(t.Context(), lake, testPath, options))
+
+		n := startNode(t, lake, func(o *Options) { o.Hot = nil })
+		p := n.join(0)
+		for offset := range int64(2) {
+			n.add(p, record(0, 100+offset, "v"))
+			pass(testInterval)
+		}
+		n.wantAnnounced("mirror shop.t map[0:1]", "mirror shop.t map[0:2]")
+	})
 }

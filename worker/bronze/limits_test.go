@@ -1,6 +1,7 @@
 package bronze
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"strings"
@@ -10,6 +11,8 @@ import (
 
 	"sluice.io/sluice/connectors/kafka"
 	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 // Reading waits while the store is down, whichever of the two limits is the lower one (D9).
@@ -61,5 +64,47 @@ func TestAppenderGoesOnWhenOthersHoldTheMemory(t *testing.T) {
 		if stats := n.Stats(); stats.Rows != 200 || stats.Commits < 2 {
 			t.Errorf("%+v, want 200 rows in several commits", stats)
 		}
+	})
+}
+
+func TestALargeRecordFillsAChunkUnlessItsRequestContinues(t *testing.T) {
+	t.Parallel()
+
+	for whole, commits := range map[bool]int64{false: 3, true: 1} {
+		synctest.Test(t, func(t *testing.T) {
+			n := startNode(t, mem.New("lake"), func(o *Options) {
+				o.MaxBytes = largeRecord
+				o.Whole = whole
+			})
+
+			request := records(0, 0, 3)
+			for i := range request {
+				request[i].TimestampMs = 1
+				request[i].Value = bytes.Repeat([]byte("v"), largeRecord)
+			}
+			n.add(n.join(0), request...)
+			pass(testInterval)
+			expect.Equal(t, n.Stats().Commits, commits, whole)
+		})
+	}
+}
+
+func TestDeadLettersCountAsMemoryUntilTheyAreStored(t *testing.T) {
+	simulate(t, func(t *testing.T, lake store.Bucket) {
+		const size = 30_000
+		n := startNode(t, lake, decodingWith(&strictDecoder{errs: map[string]error{strings.Repeat("v", size): errMalformed}}))
+		n.set(func() { n.letterErr = errors.New("503") })
+		for id := range int32(2) {
+			n.add(n.join(id), record(id, 0, strings.Repeat("v", size)))
+		}
+
+		pass(testInterval)
+		expect.Equal(t, n.memory.Used()/size, 2)
+
+		// The next chunk waits behind that one when the Appender stops.
+		n.add(n.join(2), record(2, 0, "bad"))
+		pass(testInterval)
+		must(t, n.stop())
+		n.wantNoMemoryHeld()
 	})
 }

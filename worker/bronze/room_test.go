@@ -1,6 +1,7 @@
 package bronze
 
 import (
+	"context"
 	"errors"
 	"runtime"
 	"strings"
@@ -16,6 +17,7 @@ import (
 	"sluice.io/sluice/connectors/kafka"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 // largeRecords returns a batch of n records of a megabyte that compress well.
@@ -182,6 +184,22 @@ func TestAPartitionContinuesIfMemoryIsFreedWithoutACut(t *testing.T) {
 		pass(time.Minute)
 		if p.Next() < 2 {
 			t.Error("the partition still waits for room, although there is enough")
+		}
+	})
+}
+
+func TestTheOverdraftIsReturnedWhenAWaitToDecodeIsCancelled(t *testing.T) {
+	simulate(t, func(t *testing.T, lake store.Bucket) {
+		n := startNode(t, lake)
+		p := n.join(0)
+		n.opts.LargeDecodes <- struct{}{}
+
+		for _, usedByOthers := range []int64{0, n.memory.Limit()} {
+			n.memory.Add(usedByOthers)
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			expect.Equal(t, p.Add(ctx, batchOf(record(0, 0, strings.Repeat("v", hugeRecord)))), context.DeadlineExceeded)
+			expect.Equal(t, len(n.opts.Overdraft), 0)
+			cancel()
 		}
 	})
 }

@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/commit"
 )
 
@@ -22,4 +24,12 @@ func TestGoldenStart(t *testing.T) {
 	if offset, found := Start(table.Cached(), "orders", 2); !found || offset != 30 {
 		t.Errorf("the start is %d (%t), want 30", offset, found)
 	}
+}
+
+func TestTheStartOfAPartitionIsStoredOnce(t *testing.T) {
+	simulate(t, func(t *testing.T, lake store.Bucket) {
+		startNode(t, lake).commit(record(0, 9, "v"))
+		commitTo(t, lake, func(s *delta.Snapshot) []commit.Step { return StartSteps(s, testTopic, 0, 9) })
+		expect.Equal(t, StartSteps(snapshotOf(t, lake), testTopic, 0, 12), nil)
+	})
 }

@@ -2,12 +2,17 @@ package bronze
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"log/slog"
 	"strings"
 	"testing"
+	"time"
 
+	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/connectors/store/storetest"
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 // A trouble that lasts is logged once, though each try fails at a file of another name.
@@ -28,4 +33,22 @@ func TestTroubleIsLoggedOnce(t *testing.T) {
 		a.Trouble() != "permission denied" {
 		t.Errorf("said %d times, first %q, then %q:\n%s", said, first, a.Trouble(), log.String())
 	}
+}
+
+func TestACommitThatTakesAWholeIntervalIsExplained(t *testing.T) {
+	simulate(t, func(t *testing.T, lake store.Bucket) {
+		var logged strings.Builder
+		n := startNode(t, lake, func(o *Options) { o.Logger = slog.New(slog.NewTextHandler(&logged, nil)) })
+		n.commit(record(0, 0, "v"))
+
+		for i, want := range []string{"", "bronze commit 10.0 s: store latency"} {
+			n.lake.Before(storetest.Write, func(context.Context, storetest.Request) error {
+				time.Sleep(time.Duration(4+i) * time.Second)
+				return nil
+			})
+
+			n.commit(record(0, int64(i+1), "v"))
+			expect.Contains(t, logged.String(), want)
+		}
+	})
 }
