@@ -6,6 +6,7 @@ import (
 
 	"sluice.io/sluice/connectors/store/faultstore"
 	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/worker/internal/taskkit/rebuildlog"
 	"sluice.io/sluice/worker/silver"
 )
 
@@ -219,4 +220,32 @@ func TestSharedTopicOfADeletedConnector(t *testing.T) {
 		w.wantErased("bronze/db", ids[0])
 		w.wantRows("silver/orders", "id,name", "7,Order")
 	})
+}
+
+func TestAKeyThatOldFilesMayHaveIsNotRefused(t *testing.T) {
+	t.Parallel()
+
+	for name, prepare := range map[string]func(*world){
+		"another table has another key": func(w *world) { w.addMergers(w.configure("b", "silver.path=two/db", "silver.keys=name")) },
+		"only an old image has it": func(w *world) {
+			w.produce(unkeyed(w.change("u", "", `{"id":7,"name":"Bob"}`, `{"id":2,"name":"Bob"}`)))
+		},
+		"the table was rebuilt": func(w *world) {
+			s := w.snapshot("silver/db")
+			c := s.Table().NewCommit(s)
+			c.Progress(rebuildlog.ReplacedApp+"dir", -1, 1)
+			w.must(c.Do(w.t.Context()).Err)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, func(_ *testing.T, w *world) {
+				w.sink("a", "silver.keys=id")
+				w.send(w.insert(1, "Ann"))
+				prepare(w)
+				w.settle()
+				w.expire("bronze/db", "db")
+				w.erase("silver/db", "id=7")
+			})
+		})
+	}
 }

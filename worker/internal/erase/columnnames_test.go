@@ -1,12 +1,14 @@
 package erase
 
 import (
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 func TestWhichColumnsMayBeAnErasedOne(t *testing.T) {
@@ -46,4 +48,18 @@ func TestWhichColumnsMayBeAnErasedOne(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestAMemberIsErasedUnderEveryNameOfItsColumn(t *testing.T) {
+	t.Parallel()
+
+	table, cfg := directTable(t, "a", "c", "silver.columns.renames=a:b,b:c "+
+		"transforms=e transforms.e.type=ExtractField$Value transforms.e.field=data")
+	n := newColumnNames()
+	n.addTable(table.Cached(), cfg)
+	n.addLayout([]string{"id", "data"})
+
+	certain, _ := n.resolveWrapped("c.pin")
+	expect.Prints(t, slices.Sorted(slices.Values(certain)), "[a.pin b.pin c.pin data.a.pin data.b.pin data.c.pin]")
+	expect.Equal(t, n.isAmbiguous([]string{"id"}), true)
 }

@@ -57,16 +57,18 @@ func TestWhichOtherTablesWithoutBronzeMayKeepSelectedRows(t *testing.T) {
 		moreRows                   int64
 		isMissed                   bool
 	}{
-		"the same values":         {"", "b", "mail", "", 1, false},
-		"the same masks":          {masks + "1", "b", "mail", masks + "1", 1, false},
-		"other masks":             {masks + "1", "b", "mail", masks + "2", 1, true},
-		"an excluded column":      {"", "b", "mail", "silver.columns.exclude=mail", 1, true},
-		"the same records":        {"", "b", "n", "", 0, false},
-		"more records":            {"", "b", "n", "", 1, true},
-		"the own table filters":   {"silver.filter=true", "b", "n", "", 0, true},
-		"the own table expires":   {"silver.retention.ms=86400000", "b", "n", "", 0, true},
-		"routes of two sinks":     {routes, "b", "n", routes, 0, true},
-		"routes of the same sink": {routes, "a", "n", routes, 1, false},
+		"the same values":          {"", "b", "mail", "", 1, false},
+		"only the own table masks": {masks + "1", "b", "mail", "", 1, false},
+		"a table of the same sink": {"", "a", "n", "", 1, true},
+		"the same masks":           {masks + "1", "b", "mail", masks + "1", 1, false},
+		"other masks":              {masks + "1", "b", "mail", masks + "2", 1, true},
+		"an excluded column":       {"", "b", "mail", "silver.columns.exclude=mail", 1, true},
+		"the same records":         {"", "b", "n", "", 0, false},
+		"more records":             {"", "b", "n", "", 1, true},
+		"the own table filters":    {"silver.filter=true", "b", "n", "", 0, true},
+		"the own table expires":    {"silver.retention.ms=86400000", "b", "n", "", 0, true},
+		"routes of two sinks":      {routes, "b", "n", routes, 0, true},
+		"routes of the same sink":  {routes, "a", "n", routes, 1, false},
 	} {
 		ws := searchByMail(t, c.own)
 		other, cfg := directTable(t, c.writer, c.column, c.other)
@@ -101,9 +103,9 @@ func TestATableWithoutBronzeRaisesTheEndsOfEachSearchedTopic(t *testing.T) {
 	t.Parallel()
 
 	ws := searchByMail(t, "")
-	ws.found.Ends = map[string]map[int32]int64{"db": {0: 2}, "db2": {}}
+	ws.found.Ends = map[string]map[int32]int64{"db": {0: 2}, "db2": {1: 8}}
 	ws.noteDirectEnds(ws.own.Cached())
-	expect.Prints(t, ws.found.Ends, "map[db:map[0:5] db2:map[1:7]]")
+	expect.Prints(t, ws.found.Ends, "map[db:map[0:5] db2:map[1:8]]")
 }
 
 func TestEverySiblingWithTheColumnIsARemainder(t *testing.T) {

@@ -2,12 +2,18 @@ package erase
 
 import (
 	"context"
+	"maps"
+	"slices"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/connectors/store/storetest"
 	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/deadletter"
 	"sluice.io/sluice/worker/internal/class"
 )
@@ -86,5 +92,42 @@ func TestANewTableInThePlaceOfAnErasedOneKeepsItsLog(t *testing.T) {
 
 		defer w.freeze("gold/names/")()
 		time.Sleep(20 * time.Second)
+	})
+}
+
+func TestABackupThatIsRestoredAfterAnErasureKeepsItsLog(t *testing.T) {
+	inWorld(t, func(_ *testing.T, w *world) {
+		w.sink("a")
+		w.send(w.insert(7, secret), w.insert(1, "Ann"))
+		backup := map[string][]byte{}
+		for _, key := range w.list("silver/db/") {
+			backup[key] = w.read(key)
+		}
+
+		w.erase("silver/db", "id=7")
+		w.remove("a")
+		w.deleteObjects("silver/db/")
+		for key, data := range backup {
+			w.write(key, data)
+		}
+
+		defer w.freeze("silver/db/")()
+		time.Sleep(20 * time.Second)
+	})
+}
+
+func TestEachCutLogIsCheckedWithGrowingPausesForADay(t *testing.T) {
+	t.Parallel()
+
+	synctest.Test(t, func(t *testing.T) {
+		lake, e := storetest.Wrap(mem.New("lake")), New(Options{})
+		cut := func(age, wait time.Duration) *cutLog {
+			return &cutLog{lake: lake, cutAt: time.Now().Add(-age), due: time.Now().Add(wait)}
+		}
+		e.cutLogs = map[string]*cutLog{"young": cut(time.Minute, 0), "not due": cut(0, time.Hour), "old": cut(13*time.Hour, 0)}
+
+		expect.Equal(t, e.recheckLogs(t.Context()), time.Minute)
+		expect.Equal(t, lake.Count(storetest.List), 2)
+		expect.Prints(t, slices.Sorted(maps.Keys(e.cutLogs)), "[not due young]")
 	})
 }

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/internal/lakenames"
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 func TestColumnIsErasedFromEnvelopesThatATransformOpens(t *testing.T) {
@@ -85,4 +87,23 @@ func TestAnErasedColumnFollowsRenamesBehindATransform(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestOnlyThePublishedFilesOfEarlierVersionsAreWithdrawn(t *testing.T) {
+	t.Parallel()
+
+	table, _ := directTable(t, "a", "mail", "")
+	copyOf := func(path string) string {
+		return lakenames.CatalogLocation([]string{"db"}, "t", path) + "/data/1.parquet"
+	}
+	objects := []string{"a/_published/e/4-m.avro", copyOf("a"), "a/_published/e/5-m.avro", "a/_published/entry.json", copyOf("b")}
+	for _, key := range objects {
+		expect.NoError(t, table.Bucket().Put(t.Context(), key, nil))
+	}
+
+	var got []string
+	for _, info := range expect.Must((&job{Eraser: New(Options{}), lake: table.Bucket()}).withdrawPublished(t.Context(), table, 5)) {
+		got = append(got, info.Key)
+	}
+	expect.Equal(t, got, objects[:2])
 }

@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/internal/privacy/renames"
 )
 
@@ -118,4 +120,65 @@ func TestErasureOfAColumnNamesFormerPartitions(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestFormerNamesThatAreOnlyInBronzeAreNamedIfTheyHaveTheValues(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.sink("a")
+		w.addAppenders(w.configure("b", "topics=first,second"), "")
+		w.send(w.insert(7, secret), w.insert(2, "Bob"), ofTable(w.insert(1, "Ann"), "first", "f"))
+		w.send(ofTable(w.insert(1, "Ann"), "second", "s"), ofTable(w.insert(7, "Eve"), "second", "s"))
+		w.must(renames.Save(t.Context(), w.lake, "db", []renames.Former{{Topic: "first"}, {Topic: "second"}}))
+
+		r := w.await(w.request("silver/db", "id=7"), Incomplete)
+		w.wantNotReached(r, "bronze/second")
+		n := w.notices.All()[0]
+		expect.Equal(t, n.Repair, "sluice table erasures "+r.ID)
+		expect.Contains(t, n.Text, "delete it with `sluice table drop`")
+
+		id := w.requestColumn("silver/db", "name")
+		w.wantProblem(id, Incomplete, "bronze/first")
+		w.wantProblem(id, Incomplete, "bronze/second")
+	})
+}
+
+func TestARowThatHadTheEarlierKeyBeforeKeepsItsEvents(t *testing.T) {
+	inWorld(t, func(_ *testing.T, w *world) {
+		w.sink("a", "errors.tolerance=all")
+		ids := w.send(w.change("r", `{"uid":7}`, "null", `{"uid":7,"id":1,"name":"SECRET"}`))
+		w.send(w.change("c", `{"id":1}`, "null", `{"uid":8,"id":1,"name":"Ann"}`))
+
+		w.erase("silver/db", "uid=7")
+		w.wantErased("bronze/db", ids...)
+	})
+}
+
+func TestEachRowIsFollowedThroughSeveralKeyMigrations(t *testing.T) {
+	inWorld(t, func(_ *testing.T, w *world) {
+		// The key was no, then id, and is now uid. Each row has only the key before its own.
+		row := func(key, former string, n int, name string) connectors.Record {
+			return w.change("r", fmt.Sprintf(`{%q:"%[1]s%d"}`, key, n), "null",
+				fmt.Sprintf(`{%q:"%[1]s%[3]d",%[2]q:"%[2]s%[3]d","name":%q}`, key, former, n, name))
+		}
+
+		w.sink("a", "errors.tolerance=all")
+		w.send(row("uid", "id", 1, "Ann")) // the first event decides the key
+		oldest := row("no", "n", 7, secret)
+		w.send(oldest, row("no", "n", 8, secret), row("no", "n", 1, "Ann"))
+		w.send(row("id", "no", 7, secret), row("id", "no", 8, secret))
+		w.send(row("uid", "id", 7, secret), row("uid", "id", 8, secret))
+
+		w.erase("silver/db", "uid=uid7", "uid=uid8")
+		w.send(resent(oldest))
+		w.wantNoSecret()
+	})
+}
+
+func TestAFormerNameIsNamedIfOnlyItsRowsStillShowTheKey(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.copyUnderNewName()
+		w.must(renames.Save(t.Context(), w.lake, "new", []renames.Former{{Topic: "old"}}))
+		w.expire("bronze/old", "old")
+		w.wantProblem(w.request("silver/new", "id=7"), Incomplete, "erase the rows from silver/old")
+	})
 }

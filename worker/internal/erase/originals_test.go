@@ -1,12 +1,14 @@
 package erase
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"sluice.io/sluice/internal/continued"
+	"sluice.io/sluice/worker/internal/taskkit/rebuildlog"
 )
 
 func TestTheAdviceAboutOriginalsSparesASharedDirectory(t *testing.T) {
@@ -23,4 +25,18 @@ func TestTheAdviceAboutOriginalsSparesASharedDirectory(t *testing.T) {
 			t.Errorf("the advice is %q, want %q", got, want)
 		}
 	}
+}
+
+func TestAnErasureIsIncompleteWhileTheOriginalsOfAnyTableExist(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		dir := t.TempDir()
+		w.must(os.WriteFile(filepath.Join(dir, "old.parquet"), []byte("rows"), 0o600))
+		w.sink("a")
+		w.send(w.insert(7, secret), w.insert(1, "Ann"))
+		w.must(rebuildlog.Edit(t.Context(), w.snapshot("silver/db").Table(), func(p rebuildlog.Properties) {
+			p[continued.Property] = fmt.Sprintf(`{"version":1,"directory":%q}`, "file://"+dir)
+		}))
+
+		w.wantNotReached(w.await(w.request(w.rebuilt(), "id=7"), Incomplete), "the original files that silver/db has copied")
+	})
 }

@@ -159,3 +159,72 @@ func TestRecordWithOtherEventsLosesTheKeyAndHeadersThatRepeatAValue(t *testing.T
 		}
 	})
 }
+
+func TestAnErasureByValueCoversAnEventFromAClockThatIsAhead(t *testing.T) {
+	inWorld(t, func(_ *testing.T, w *world) {
+		w.sink("a", "cdc.format=append")
+		ahead := plain(click(1, 7))
+		ahead.TimestampMs += time.Hour.Milliseconds()
+		w.send(ahead, connectors.Record{Topic: "db"}, plain(click(2, 7)), plain(click(3, 8)))
+
+		w.await(w.requestWhere("silver/db", "user.id", "7"), Done)
+		w.send(ahead)
+		w.wantRows("silver/db", "n", "3")
+	})
+}
+
+func TestAnErasureIsRefusedIfTheRecordsDoNotShowTheValues(t *testing.T) {
+	inWorld(t, func(_ *testing.T, w *world) {
+		w.sink("a", "cdc.format=append", "silver.columns.computed={'one':1}", "transforms=f", "transforms.f.type=Flatten$Value",
+			"transforms.f.delimiter=_")
+		w.send(plain(click(1, 7)))
+		w.wantProblem(w.requestWhere("silver/db", "one", "1"), Refused, "is made by the connector a")
+		w.wantProblem(w.requestColumn("silver/db", "usr"), Refused, "contain a column usr")
+		w.wantProblem(w.requestColumn("silver/db", "user"), Refused, "is flattened into columns such as user_id")
+
+		w.configure("a", "cdc.format=maxwell")
+		w.wantProblem(w.requestWhere("silver/db", "page", secret), Refused, "cannot be decoded with the present configuration")
+		w.wantProblem(w.requestColumn("silver/db", "page"), Refused, "cannot be decoded with the present configuration")
+	})
+}
+
+func TestAMaskOfAnyTableSelectsItsEventInASharedRecord(t *testing.T) {
+	inWorld(t, func(_ *testing.T, w *world) {
+		settings := []string{"cdc.format=append", "format.append.split=array"}
+		w.sink("a", settings...)
+		w.addMergers(w.configure("b", append(settings, "silver.path=with-masks/db", "silver.columns.mask=mail", "silver.columns.mask.salt=s")...))
+		w.send(plain("[" + click(1, 9) + "]"))
+		w.expire("bronze/db", "db") // No rebuild is possible.
+		w.send(plain("[" + click(2, 7) + "," + click(3, 8) + "]"))
+
+		w.await(w.requestWhere("silver/db", "mail", secret+"-7"), Done)
+		w.wantRows("with-masks/db", "n", "1", "3")
+		w.wantProblem(w.requestWhere("silver/db", "mail", "home-9"), Incomplete, "with-masks/db, in which no row has the values")
+	})
+}
+
+func TestKeyedRowsWhoseEventsHaveExpiredAreErasedByValueOnlyIfTheyAreAppended(t *testing.T) {
+	inWorld(t, func(_ *testing.T, w *world) {
+		w.sink("a")
+		w.sink("b", "topics=clicks", "cdc.format=append", "silver.keys=n")
+		w.send(w.insert(1, "Ann"), ofTable(plain(click(1, 7)), "clicks", ""))
+		w.expire("bronze/db", "db")
+		w.expire("bronze/clicks", "clicks")
+
+		w.wantProblem(w.requestWhere("silver/db", "name", "Ann"), Refused, "with --key")
+		w.await(w.requestWhere("silver/clicks", "page", secret), Done)
+	})
+}
+
+func TestAnErasureByValueSparesTheOtherTablesOfItsTopic(t *testing.T) {
+	inWorld(t, func(_ *testing.T, w *world) {
+		w.sink("a", "silver.path=silver/${table}")
+		other := func() connectors.Record { return ofTable(unkeyed(w.insert(7, "Order")), "db", "orders") }
+		ids, delayed := w.send(unkeyed(w.insert(7, secret)), other()), other()
+
+		w.await(w.requestWhere("silver/t", "id", "7"), Done)
+		w.send(delayed)
+		w.wantErased("bronze/db", ids[0])
+		w.wantRows("silver/orders", "id", "7", "7")
+	})
+}

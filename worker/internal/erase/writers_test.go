@@ -18,6 +18,8 @@ import (
 	"sluice.io/sluice/worker/deadletter"
 	"sluice.io/sluice/worker/gold"
 	"sluice.io/sluice/worker/internal/privacy/scrub"
+	"sluice.io/sluice/worker/internal/sink/layout"
+	"sluice.io/sluice/worker/internal/sink/silverwriter"
 	"sluice.io/sluice/worker/silver"
 )
 
@@ -37,6 +39,7 @@ func (w *world) startAppending(ctx context.Context, cfg *config.Sink, topic, top
 	r := &appendRun{w: w, topic: topic, committed: make(chan map[int32]int64, 64), held: map[int]bool{}}
 	var decisions approval.Decisions
 	w.locked(func() { decisions = approval.Read(w.sinks[cfg.Name].Raw) })
+	output, closeOutput := w.outputOf(cfg.For(topic), topic)
 	a := bronze.New(bronze.Options{
 		Connector:   cfg.Name,
 		Topic:       topic,
@@ -44,7 +47,8 @@ func (w *world) startAppending(ctx context.Context, cfg *config.Sink, topic, top
 		Interval:    time.Hour,
 		MaxBytes:    1 << 20,
 		Bucket:      w.lake,
-		Path:        cfg.BronzeTable(topic),
+		Path:        cfg.ProgressTable(topic),
+		Output:      output,
 		Tables:      tables,
 		Due:         func(first time.Time) time.Time { return first },
 		NewDecoder:  func() (connectors.Decoder, error) { return decoderOf(cfg.For(topic)) },
@@ -62,6 +66,7 @@ func (w *world) startAppending(ctx context.Context, cfg *config.Sink, topic, top
 	r.stop = func() {
 		cancel()
 		running.Wait()
+		closeOutput()
 		tables.Wait()
 	}
 
@@ -76,6 +81,35 @@ func (w *world) startAppending(ctx context.Context, cfg *config.Sink, topic, top
 	}
 
 	return r, nil
+}
+
+// outputOf returns what writes the silver tables of a topic without bronze, or nil if it has bronze.
+func (w *world) outputOf(cfg *config.Sink, topic string) (_ bronze.Output, stop func()) {
+	if layout.Of(cfg, topic).HasRawRecords() {
+		return nil, func() {}
+	}
+
+	writer := silverwriter.New(silverwriter.Options{
+		Config: cfg,
+		Topic:  topic,
+		Lake:   w.lake,
+		Open: func(ctx context.Context, path string) (*silver.Merger, error) {
+			return silver.Open(ctx, silver.Options{
+				Bucket:    w.lake,
+				Path:      path,
+				Connector: cfg.Name,
+				Config:    cfg.At(path),
+				Epoch:     w.epochs.Add(1),
+				Role:      silver.Contributor,
+				Upkeep:    silver.Upkeep{Manual: true},
+			})
+		},
+		Mark:      layout.Of(cfg, topic).Mark,
+		Existing:  func() []string { return nil },
+		Merged:    func(context.Context, silverwriter.Merge) {},
+		Unblocked: func(string) {},
+	})
+	return writer, writer.Close
 }
 
 func (r *appendRun) step(ctx context.Context) error {
