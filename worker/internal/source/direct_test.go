@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"sluice.io/sluice/connectors/config"
@@ -15,7 +16,9 @@ import (
 	"sluice.io/sluice/connectors/store/mem"
 	"sluice.io/sluice/connectors/store/storetest"
 	"sluice.io/sluice/internal/capture"
+	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/internal/source/pipe"
 )
 
@@ -241,4 +244,41 @@ func acknowledgeAll(ctx context.Context, reader *pipe.Reader) {
 			reader.Acknowledge(barrier, "table", end, 0)
 		}
 	}
+}
+
+func TestACheckpointPaysForWhatItsSinkHasWrittenSinceTheLast(t *testing.T) {
+	t.Parallel()
+
+	s, writePerSecond := sessionWith(t), &config.Sink{CommitCostLimit: 86400}
+	for i, want := range []time.Duration{7 * time.Second, 94 * time.Second} {
+		s.Written = func(*config.Sink) int64 { return 100 * int64(i) }
+		for _, name := range []string{"a", "b"} {
+			expect.Equal(t, s.billedSpacing(name, writePerSecond, 1), want, name)
+		}
+	}
+}
+
+func TestAWaitForASinkHasANoticeFromTenSecondsOnUntilTheSourceRunsFreely(t *testing.T) {
+	t.Parallel()
+
+	synctest.Test(t, func(t *testing.T) {
+		s, blocked := sessionWith(t), &pipe.BlockedError{Target: pipe.Target{Sink: "lake", Topic: "t"}}
+		s.head.Finished = true // It needs no tables.
+		board := s.Notices.(*notice.List)
+		board.Raise(notice.Notice{Key: notice.Key{Kind: kindHeldUp}, Text: "from an earlier run"})
+		s.endSinkWait(time.Now())
+
+		for range 2 {
+			for second := range 12 {
+				time.Sleep(time.Second)
+				s.endSinkWait(time.Now())
+				expect.Equal(t, s.endedBySinks(blocked), true)
+				expect.Equal(t, len(board.All()), second/10, second)
+			}
+			expect.Prints(t, []any{board.All()[0].Count, board.All()[0].Repair}, "[1 sluice connector status lake]")
+
+			s.endSinkWait(time.Now().Add(2 * time.Second))
+			expect.Equal(t, len(board.All()), 0)
+		}
+	})
 }

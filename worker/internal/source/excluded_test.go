@@ -6,6 +6,7 @@ import (
 
 	"sluice.io/sluice/internal/capture"
 	"sluice.io/sluice/internal/notice"
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 func (c *simConn) Excluded() []capture.Excluded { return c.excluded }
@@ -387,5 +388,25 @@ func TestAMaskedColumnIsRenamedBeforeTheFirstRowIsSent(t *testing.T) {
 
 			r.await("the row is sent", func() bool { return r.sentBig("b") })
 		})
+	}
+}
+
+func TestRowsOfAnUnlistedTableAreComparedWithTheExcludedOnes(t *testing.T) {
+	t.Parallel()
+
+	s := sessionWith(t)
+	s.excluded = excludedTables{simID("a"): {Excluded: capture.Excluded{As: simID("a"), Identity: "1", Columns: []string{"ssn"}}}}
+	for shape, want := range map[*capture.Table]bool{
+		{Identity: "1", Columns: []capture.Column{{Name: "tax"}}}: true,
+		{Identity: "2", Columns: []capture.Column{{Name: "ssn"}}}: true,
+		{Identity: "2", Columns: []capture.Column{{Name: "tax"}}}: false,
+	} {
+		expect.Equal(t, s.mayBeExcluded(shape), want, shape)
+	}
+
+	// The list no longer has a. That shows its rows only if a table still has that name.
+	for isListed, want := range map[bool]string{false: "[public.a]", true: "[]"} {
+		listed := map[capture.TableID]bool{simID("a"): isListed}
+		expect.Prints(t, s.excludedPredecessors(simID("b"), &tableWith("ssn").ancestry, listed, nil), want)
 	}
 }

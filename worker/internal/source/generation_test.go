@@ -11,6 +11,7 @@ import (
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/internal/capture"
 	"sluice.io/sluice/internal/logpos"
+	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/silver/admin"
 )
 
@@ -186,4 +187,19 @@ func TestMirrorFollowsKeysThroughKills(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestATableWithoutAGenerationBeginsOneWithItsNextCopy(t *testing.T) {
+	t.Parallel()
+
+	for table, want := range map[*table]bool{
+		{}:                                    false,
+		{unlisted: true}:                      true,
+		{tableState: tableState{Copy: "new"}}: true,
+		{tableState: tableState{Copy: "new", Cursor: "7"}}: false,
+		{tableState: tableState{Gone: true}}:               true,
+		{tableState: tableState{Gone: true, To: 1}}:        false,
+	} {
+		expect.Equal(t, table.outgrows((&capture.Table{Columns: []capture.Column{{Name: "id"}}}).Layout()), want, table.tableState)
+	}
 }

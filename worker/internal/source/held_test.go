@@ -1,6 +1,8 @@
 package source
 
 import (
+	"cmp"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -8,6 +10,11 @@ import (
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/approval"
+	"sluice.io/sluice/internal/capture"
+	"sluice.io/sluice/internal/notice"
+	"sluice.io/sluice/internal/restapi"
+	"sluice.io/sluice/internal/testkit/expect"
+	"sluice.io/sluice/worker/internal/privacy/hiding"
 )
 
 // leftOut describes the columns of a table that LeftOut returns.
@@ -192,4 +199,184 @@ func TestEverySinkOfATopicMustReleaseAGuessedColumn(t *testing.T) {
 			t.Errorf("%s: the columns %q are held, want %q", sinks, held, want)
 		}
 	}
+}
+
+// sessionWith returns a session without a database. Each text has the settings of a sink, separated by spaces.
+func sessionWith(t *testing.T, sinks ...string) *session {
+	r := newRig(t, 1)
+	r.mayHold = true
+	s := &session{Source: New(r.config()), tables: map[capture.TableID]*table{}, dirty: map[capture.TableID]bool{}}
+	for i, settings := range sinks {
+		r.setSink(strings.Fields(fmt.Sprintf("name=sink%d %s", i, settings))...)
+		s.sinks = append(s.sinks, r.sinks...)
+	}
+	return s
+}
+
+// tableWith returns the table b. A column that ends in ? may be the excluded column old, and one that ends in ! may have been erased.
+func tableWith(columns string, former ...formerName) *table {
+	t := &table{id: simID("b"), tableState: tableState{Topic: "db.public.b", Key: []string{"id"}, ancestry: ancestry{Former: former}}}
+	for name := range strings.FieldsSeq(columns) {
+		c := column{EntryColumn: capture.EntryColumn{Name: strings.TrimRight(name, "?!")}}
+		if strings.HasSuffix(name, "?") {
+			c = column{EntryColumn: c.EntryColumn, Guessed: true, ExcludedAs: "public.a.old", Former: []string{"old"}}
+		}
+		if strings.HasSuffix(name, "!") {
+			t.Erased = append(t.Erased, c.Name)
+		}
+		t.Columns = append(t.Columns, c)
+	}
+
+	return t
+}
+
+const masksInA = "topic.override.db.public.a.silver.columns.mask=mail,home.zip "
+
+var (
+	resemblesA = formerName{Topic: "db.public.a", Lookalike: true}
+	mayBeA     = formerName{Topic: "db.public.a"}
+	wasA       = formerName{Topic: "db.public.a", Certain: true}
+)
+
+func TestWhenATableWithDoubtfulColumnsWaits(t *testing.T) {
+	t.Parallel()
+
+	const ownSalt = "topic.override.db.public.a.silver.columns.mask.salt=own "
+	for name, c := range map[string]struct {
+		sink  string
+		table *table
+		cause string
+	}{
+		"a guess":                    {"", tableWith("id new?", wasA), ""},
+		"a guess about the key":      {"", tableWith("id? new?"), "its column new may be the excluded column public.a.old under a new name."},
+		"a guess about a mask":       {"silver.columns.mask=old", tableWith("id new?"), "its column new"},
+		"no sink could decide":       {"topics.regex=other", tableWith("id new?"), "its column new"},
+		"erased in a lookalike":      {"", tableWith("id pin!", resemblesA), ""},
+		"erased under its old name":  {"", tableWith("id pin!", wasA), "its column pin may have values that were erased"},
+		"masked in a lookalike":      {masksInA, tableWith("id mail", resemblesA), ""},
+		"masked under a likely name": {masksInA, tableWith("id mail new?", mayBeA), "sink0 would show columns"},
+		"the sink wants no guesses":  {masksInA + "columns.new=allow", tableWith("id mail", mayBeA), ""},
+		"the sink computes columns":  {masksInA + "silver.columns.computed={'n':1}", tableWith("id mail", resemblesA), "sink0 would show"},
+		"the salt would change":      {masksInA + ownSalt, tableWith("id mail", resemblesA), "it had a salt of its own"},
+	} {
+		s := sessionWith(t, c.sink)
+		s.decideHolds(t.Context(), c.table, c.table.Key)
+		expect.Contains(t, cmp.Or(s.exposure(c.table), &capture.Finding{}).Text, c.cause, name)
+	}
+}
+
+func TestEachSinkThatGuessesIsAskedToHoldWhatItHidesInALookalike(t *testing.T) {
+	t.Parallel()
+
+	s := sessionWith(t, "", masksInA+"columns.new=review", masksInA)
+	b := tableWith("id mail home", mayBeA, formerName{Topic: "db.public.a", Lookalike: true, Released: true}, resemblesA)
+	s.decideHolds(t.Context(), b, b.Key)
+
+	const reason = "the connector hides it in db.public.a, whose rows this table may contain"
+	expect.Equal(t, b.holds.inSinks, map[string][]hiding.Hold{"sink2": {
+		{Column: "mail", Topic: "db.public.b", Origin: "db.public.a", Paths: []string{"mail"}, Reason: reason},
+		{Column: "home", Topic: "db.public.b", Origin: "db.public.a", Paths: []string{"home.zip"}, Reason: reason},
+	}})
+
+	// A sink would take a held column that a row lacks for dropped.
+	for hidden, want := range map[int]bool{0: false, 2: true} {
+		shape := &capture.Table{Columns: []capture.Column{{Name: "id"}, {Name: "mail"}, {Name: "home"}}}
+		shape.Columns[hidden].Hidden = true
+		expect.Equal(t, s.lacksHiddenColumn(b, shape), want, hidden)
+	}
+
+	s.tables[b.id] = b
+	s.tables[simID("c")] = &table{tableState: tableState{Topic: "c"}, holds: b.holds}
+	s.tables[simID("d")] = &table{tableState: tableState{Topic: "d"}}
+	s.publishHolds()
+	expect.Prints(t, slices.Sorted(maps.Keys(*s.heldHeaders.Load())), "[c db.public.b]")
+}
+
+func TestAReviewReleasesGuessedNamesUnlessTheTableHoldsAColumnOnAGuess(t *testing.T) {
+	t.Parallel()
+
+	for own, want := range map[*table]bool{
+		tableWith("id"):              true,
+		tableWith("id pin!", wasA):   true,
+		tableWith("id pin!", mayBeA): false,
+		tableWith("id new?", wasA):   false,
+	} {
+		next := tableWith("id new?", wasA, formerName{Excluded: true}, mayBeA)
+		sessionWith(t, "columns.new=review").applyDecisions(&next.ancestry, next.Topic, own)
+		expect.Equal(t, next.Former, []formerName{wasA, {Excluded: true}, {Topic: mayBeA.Topic, Released: want}}, own.ancestry)
+		expect.Equal(t, next.Columns[1].Guessed, !want, own.ancestry)
+		expect.Prints(t, next.Columns[1].Former, "[old]")
+	}
+}
+
+func TestAnApprovalEndsAnErasureOnlyIfTheRenameIsAGuess(t *testing.T) {
+	t.Parallel()
+
+	for name, c := range map[string]struct {
+		number int
+		former []formerName
+		erased string
+	}{
+		"a numbered column": {2, nil, "[pin ssn]"},
+		"no numbers":        {0, nil, "[ssn]"},
+		"the same table":    {0, []formerName{mayBeA, wasA}, "[pin ssn]"},
+		"a lookalike":       {2, []formerName{resemblesA}, "[ssn]"},
+		"a released name":   {2, []formerName{{Certain: true, Released: true}}, "[ssn]"},
+	} {
+		b := tableWith("id pin! ssn!", c.former...)
+		b.Columns[1].Number = c.number
+		b.Columns[1].Former = []string{"code"}
+		sessionWith(t, "columns.approved=*.pin").applyDecisions(&b.ancestry, b.Topic, nil)
+		expect.Prints(t, b.erasedColumns(), c.erased, name)
+	}
+}
+
+func TestATableIsCopiedOnlyWhenAHeldColumnAppears(t *testing.T) {
+	t.Parallel()
+
+	for next, want := range map[string]string{"id a? b": "a held column was released", "id a? b?": "", "id a?": ""} {
+		b := tableWith("id a? b?")
+		sessionWith(t).copyReleased(b, &tableWith(next).ancestry)
+		expect.Equal(t, b.Copy, want, next)
+	}
+}
+
+func TestEachUndecidedColumnOfARunningTableHasANotice(t *testing.T) {
+	t.Parallel()
+
+	s, b := sessionWith(t, "columns.erasure.extended=*.pin", "columns.erasure.extended=*.pin,*.ssn"), tableWith("id pin! ssn! new?")
+	expect.Equal(t, s.heldNotices(b), nil, "a waiting table")
+
+	s.tables[b.id] = b
+	s.needed = s.exclusionsNeededBy([]capture.Entry{{ID: b.id}})
+	s.decideHolds(t.Context(), b, b.Key)
+	notices := s.heldNotices(b)
+	expect.Equal(t, len(notices), 2)
+	expect.Equal(t, notices[0].Key, notice.Key{Kind: kindColumnHeld, Table: "db.public.b", Subject: "ssn"})
+	expect.Contains(t, notices[0].Repair, `public\.b\.ssn,public\.b\.new`)
+
+	s.Options.Columns.Include = patterns(".*")
+	n := s.heldNotices(b)[1]
+	expect.Contains(t, n.Text, "may be the excluded column public.a.old under a new name, so remove it from column.include.list")
+	expect.Equal(t, n.Repair, "# If the values may be stored: sluice connector columns sink0 --approve db.public.b.new && "+
+		"sluice connector columns sink1 --approve db.public.b.new")
+
+	b.Gone = true
+	expect.Equal(t, s.heldNotices(b), nil, "a dropped table")
+}
+
+func TestTheColumnsThatASourceLeavesOutNameTheirProperty(t *testing.T) {
+	simulate(t, func(r *rig) {
+		r.incomplete = true
+		r.options.Columns.Include = patterns(`public\.a\.n`)
+		r.options.ExcludedFields = []string{"public.a.home.zip", "public.a.pin"}
+		r.run()
+
+		excluded := func(name, property string) restapi.Column {
+			return restapi.Column{Topic: "db.public.a", Name: name, Bronze: "excluded", Silver: "excluded", DecidedBy: property}
+		}
+		r.expect("the columns", expect.Must(LeftOut(r.ctx(), r.config())), []restapi.Column{
+			excluded("home.zip", "field.exclude.list"), excluded("pin", "field.exclude.list"), excluded("big", "column.include.list"),
+		})
+	})
 }

@@ -8,6 +8,7 @@ import (
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/capture"
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 // identify adds to an entry what the catalog knows about a table and its columns. MySQL's has only names.
@@ -285,4 +286,74 @@ func TestExclusionCopiesOnlyItsTable(t *testing.T) {
 			r.expect("the copies of a", r.copies("a"), 1)
 		}
 	})
+}
+
+func TestWhichTablesMayPrecedeOneWithoutAnIdentity(t *testing.T) {
+	t.Parallel()
+
+	// The table a has the columns id, mail, ssn and city.
+	for name, c := range map[string]struct {
+		fate, had, has string
+		want           int
+	}{
+		"a has just vanished":       {"vanished", "", "id mail", 1},
+		"a was missing before":      {"unlisted", "", "id mail", 0},
+		"b has all its columns":     {"unlisted", "", "id mail ssn city", 1},
+		"a is still there":          {"listed", "", "id mail ssn city", 0},
+		"a has replaced b":          {"vanished", "id n", "id mail ssn city", 1},
+		"b has not changed":         {"vanished", "id mail ssn city", "id mail ssn city", 0},
+		"a has only left the lists": {"deselected", "id n", "id mail ssn city", 0},
+		"b has come in its place":   {"deselected", "", "id mail ssn city", 1},
+	} {
+		s, a := sessionWith(t), tableWith("id mail ssn city")
+		a.id = simID("a")
+		s.tables[a.id] = a
+		if c.had != "" {
+			s.tables[simID("b")] = tableWith(c.had)
+		}
+		if c.fate == "vanished" || c.fate == "deselected" {
+			s.vanished = []*table{a}
+		}
+		if c.fate == "deselected" {
+			s.Options.Tables.Include = patterns("public.b")
+		}
+
+		found := s.predecessors(simID("b"), &tableWith(c.has).ancestry, map[capture.TableID]bool{a.id: c.fate == "listed"})
+		expect.Equal(t, len(found), c.want, name)
+	}
+}
+
+func TestARenamedTableIsProtectedWhileItIsSkipped(t *testing.T) {
+	t.Parallel()
+
+	renamed := ancestry{Former: []formerName{wasA}}
+	for state, want := range map[*tableState]bool{
+		{ancestry: renamed}:                                     false,
+		{ancestry: renamed, Reset: true}:                        true,
+		{ancestry: renamed, Reset: true, Gone: true}:            false,
+		{ancestry: renamed, Gone: true, Absence: absentSkipped}: true,
+		{Reset: true}: false,
+	} {
+		s := sessionWith(t, "", "topics.regex=other silver.columns.include=id")
+		s.protected = map[capture.TableID]bool{}
+		s.tables[simID("b")] = &table{tableState: *state}
+		s.noteProtected(simID("b"), "db.public.b", &state.ancestry)
+		expect.Equal(t, s.protected[simID("b")], want, state)
+	}
+}
+
+func TestTheFixForARenamedTableUsesTheListThatItHas(t *testing.T) {
+	t.Parallel()
+
+	overrides := strings.NewReplacer("A.", "topic.override.db.public.a.silver.columns.", "B.", "topic.override.db.public.b.silver.columns.")
+	for settings, want := range map[string]string{
+		"A.exclude=mail B.exclude=n":       "[B.exclude=n,mail]",
+		"A.exclude=mail B.include=id,mail": "[B.include=id]",
+		"A.exclude=mail B.include=id":      "[]",
+		"A.include=id B.include=id,mail":   "[]",
+		"A.include=id B.exclude=n":         "[B.exclude=n,mail]",
+	} {
+		sink := sessionWith(t, overrides.Replace(settings)).sinks[0]
+		expect.Prints(t, tableWith("id mail n").lostMasks(sink, wasA), overrides.Replace(want), settings)
+	}
 }

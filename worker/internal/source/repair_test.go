@@ -2,6 +2,7 @@ package source
 
 import (
 	"encoding/json"
+	"fmt"
 	"slices"
 	"testing"
 	"time"
@@ -10,6 +11,7 @@ import (
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/internal/capture"
+	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/bronze"
 )
 
@@ -288,5 +290,25 @@ func TestTheStoredStateOfRepairsIsReadForever(t *testing.T) {
 	err := json.Unmarshal([]byte(stored), &state)
 	if err != nil || state.repairState != (repairState{suspicion{"why", 7, true}, "0a1b2c3d", 9}) || string(marshal(state)) != stored {
 		t.Errorf("got %+v, %v", state, err)
+	}
+}
+
+func TestOnlyCertaintyReplacesTheReasonOfASuspicion(t *testing.T) {
+	t.Parallel()
+
+	s, b := sessionWith(t), tableWith("id")
+	for i, want := range []string{"0", "0", "2", "2"} {
+		s.suspect(b, fmt.Sprint(i), i >= 2)
+		expect.Equal(t, b.Suspect.Reason, want, i)
+	}
+}
+
+func TestAKeyOfSeveralRowsIsReportedAsShared(t *testing.T) {
+	t.Parallel()
+
+	p := &patch{plan: plan{hasher: hasher{key: []int{0}}, upserts: map[uint64]upsert{}}}
+	for i, rows := range []int64{1, 2, 1} {
+		p.planKey(uint64(i), [2]tally{inDatabase: {rows: rows}})
+		expect.Equal(t, p.found.SharedKeys, i > 0, i)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"sluice.io/sluice/internal/capture"
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 func TestARestrictedShapeShowsOnlyTheColumnsThatTheCatalogHasListed(t *testing.T) {
@@ -34,5 +35,20 @@ func TestAColumnThatTheLogTakesForUngrantedIsNoticed(t *testing.T) {
 		if r.mistakenForUngranted(table, shape("salary")) || !r.mistakenForUngranted(table, shape("salary", name)) {
 			t.Errorf("%s is not distinguished from the column that was never granted", name)
 		}
+	}
+}
+
+func TestTheLogHidesWhatMayBeAnErasedColumnUnderANewName(t *testing.T) {
+	t.Parallel()
+
+	for columns, want := range map[string]bool{"id pin!": true, "id pin": false} {
+		shape := &capture.Table{Columns: []capture.Column{{Name: "id"}, {Name: "code"}}, Key: []int{0, 1}}
+		screened, unsure := tableWith(columns).screen(shape)
+		expect.Equal(t, []bool{screened.Columns[1].Hidden, unsure, sessionWith(t).excludesKey(tableWith(columns), shape)},
+			[]bool{want, want, want}, columns)
+
+		shape.Columns[1].Hidden = true // An include list omits it, which does not keep a key out.
+		_, unsure = tableWith(columns).screen(shape)
+		expect.Equal(t, unsure || sessionWith(t).excludesKey(tableWith(columns), shape), false, columns)
 	}
 }

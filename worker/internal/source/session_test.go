@@ -9,6 +9,7 @@ import (
 
 	"sluice.io/sluice/connectors/kafka"
 	"sluice.io/sluice/internal/capture"
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 func TestEachKindOfChangeBecomesItsRecords(t *testing.T) {
@@ -484,4 +485,15 @@ func TestSnapshotModeInitialOnlyDoesNotEndWithinATransaction(t *testing.T) {
 		r.await("the end", func() bool { return r.owner.Status().Phase == "finished" })
 		r.expect("the records", len(r.events("bag")), 2+2)
 	})
+}
+
+func TestCheckpointsComeSoonerWhileEventsAreUnsaved(t *testing.T) {
+	t.Parallel()
+
+	s := sessionWith(t)
+	for unsaved, due := range map[bool]time.Duration{true: 500 * time.Millisecond, false: 2 * time.Second} {
+		s.unsaved = unsaved
+		expect.Equal(t, s.checkpointDue(s.checkpointed.Add(due-1)), false, unsaved)
+		expect.Equal(t, s.checkpointDue(s.checkpointed.Add(due)), true, unsaved)
+	}
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/internal/capture"
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 func patterns(expr string) []*regexp.Regexp {
@@ -513,4 +514,18 @@ func TestATopicExistsBeforeItsTableHasRows(t *testing.T) {
 		r.expectEqual()
 		r.expect("the times that a topic was opened", r.count("OpenTopic"), opened)
 	})
+}
+
+func TestATableKeepsTheTopicThatItHas(t *testing.T) {
+	t.Parallel()
+
+	s := sessionWith(t)
+	s.topics = map[string]capture.TableID{}
+	plain, hashed := s.topicFor(simID("a b"), ""), s.topicFor(simID("a$b"), "")
+	expect.Equal(t, plain != hashed, true)
+	expect.Equal(t, s.topicFor(simID("a b"), ""), plain)
+	expect.Equal(t, s.topicFor(simID("a%b"), plain), plain)
+
+	clear(s.topics)
+	expect.Equal(t, s.topicFor(simID("a$b"), hashed), hashed)
 }

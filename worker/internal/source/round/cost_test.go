@@ -5,12 +5,15 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 func TestARoundPaysTheHigherOfItsUsualAndItsRealCost(t *testing.T) {
 	t.Parallel()
 	writePerSecond := &config.Sink{CommitCostLimit: 24 * 60 * 60}
 	var b Budget
+	expect.Equal(t, b.Spacing(&config.Sink{}, 1, 0, 100), 0, "without a limit")
+
 	for _, step := range []struct {
 		name            string
 		tables, vectors int
