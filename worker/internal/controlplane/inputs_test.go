@@ -10,6 +10,9 @@ import (
 	"sluice.io/sluice/connectors/store/mem"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/testkit/expect"
+	"sluice.io/sluice/worker/internal/class"
+	"sluice.io/sluice/worker/internal/classes"
 	"sluice.io/sluice/worker/internal/controlplane"
 	"sluice.io/sluice/worker/internal/controlplane/controlplanetest"
 )
@@ -263,5 +266,35 @@ func TestEffectOfEachKindOfNotice(t *testing.T) {
 		p.Boards["sink"].Clear(n.Key)
 		p.Want("sink")
 		p.Want("yearly")
+	}
+}
+
+func TestATopicCountsAsGoneOnlyForAnUnchangedRunningSink(t *testing.T) {
+	t.Parallel()
+
+	for name, c := range map[string]struct {
+		plannedVersions []uint64
+		state           ownership.State
+		want            int
+	}{
+		"a new leader":     {nil, ownership.Running, 1},
+		"the same version": {[]uint64{1}, ownership.Running, 1},
+		"another version":  {[]uint64{0}, ownership.Running, 0},
+		"a paused sink":    {nil, ownership.Paused, 0},
+	} {
+		l := newLakehouse(t)
+		l.sink("s", "", "t")
+		l.Statuses["s"].State = c.state
+		conn, _, err := classes.Parse(l.All[0], l.Answers.Defaults)
+		expect.NoError(t, err)
+
+		plan := func(version uint64, found []ownership.Topic) {
+			controlplane.NoteGoneTopics(l.Answers, l.Answers.Graph(), ownership.Connector{Name: "s", Version: version}, conn.(class.Selector), found)
+		}
+		for _, version := range c.plannedVersions {
+			plan(version, l.Read["s"])
+		}
+		plan(1, nil)
+		expect.Equal(t, len(l.Boards["s"].All()), c.want, name)
 	}
 }

@@ -1,11 +1,15 @@
 package controlplane_test
 
 import (
+	"errors"
+	"fmt"
 	"strings"
 	"testing"
 
 	"sluice.io/sluice/connectors/store/mem"
 	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/testkit/expect"
+	"sluice.io/sluice/worker/internal/controlplane"
 	"sluice.io/sluice/worker/internal/controlplane/controlplanetest"
 )
 
@@ -21,5 +25,19 @@ func TestWhichTopicsAChangeRemoves(t *testing.T) {
 		if got := cs.RemovedTopics(old, controlplanetest.Configured("s", "LakehouseSink "+next)); strings.Join(got, " ") != want {
 			t.Errorf("%s removes %v, want %q", next, got, want)
 		}
+	}
+}
+
+func TestATableThatFinishesARemovedTopicCannotBeDroppedYet(t *testing.T) {
+	t.Parallel()
+
+	l := newLakehouse(t)
+	cfg := l.sink("s", "", "kept", "removed")
+	l.All[0].Removals = []ownership.Removal{{Config: cfg.Raw, Topics: []string{"removed"}, Finishing: []string{"removed"}}}
+	for _, topic := range []string{"kept", "removed"} {
+		l.merge(cfg, topic, `{"n":1}`)
+		_, err := l.Answers.DropTable(t.Context(), controlplane.DropRequest{Table: "silver/" + topic})
+		expect.Equal(t, errors.Is(err, ownership.ErrConflict), true, err)
+		expect.Equal(t, strings.Contains(fmt.Sprint(err), "still merging the records of a removed topic"), topic == "removed", err)
 	}
 }

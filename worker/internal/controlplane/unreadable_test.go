@@ -10,6 +10,7 @@ import (
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/sql"
 	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/internal/controlplane/controlplanetest"
 )
 
@@ -55,6 +56,10 @@ func TestTableWithAnUnreadableLogKeepsItsNameAndHidesNoOther(t *testing.T) {
 	if d := cmp.Diff(want, health); d != "" {
 		t.Error(d)
 	}
+
+	expect.Equal(t, []string{tables[0].Lake, tables[0].Kind, tables[0].Connector}, []string{lake.URL(), "bronze", "split"})
+	expect.Contains(t, tables[0].HealthReason, "sluice table fsck")
+
 	if path, err := (sql.Names{}).Resolve([]string{"orders"}, paths); !errors.Is(err, sql.ErrName) {
 		t.Errorf("an ambiguous name stands for %q: %v", path, err)
 	}

@@ -1,0 +1,171 @@
+package controlplane_test
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"time"
+
+	"sluice.io/sluice/connectors/cdc/formats"
+	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/connectors/delta/vacuum"
+	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/rebuild"
+	"sluice.io/sluice/internal/testkit/expect"
+	"sluice.io/sluice/worker/bronze"
+	"sluice.io/sluice/worker/internal/controlplane"
+	"sluice.io/sluice/worker/internal/controlplane/controlplanetest"
+	"sluice.io/sluice/worker/internal/taskkit/letters"
+)
+
+// pathsOf returns the paths of some tables. Those that are abandoned are in parentheses.
+func pathsOf(tables []controlplane.Table) string {
+	var paths []string
+	for _, table := range tables {
+		if table.Abandoned {
+			table.Path = "(" + table.Path + ")"
+		}
+		paths = append(paths, table.Path)
+	}
+	return strings.Join(paths, " ")
+}
+
+func TestOnlyASearchFindsTheTablesThatAConnectorHasLeftBehind(t *testing.T) {
+	t.Parallel()
+
+	l, events := newLakehouse(t), []string{`{"kind":"a"}`, `{"kind":"b"}`}
+	l.AddSource("db")
+	l.append(l.sink("deleted", "", "gone"), "gone", events...)
+	l.Remove("deleted")
+	l.append(l.sink("s", "", "old"), "old", events...)
+	cfg := l.sink("s", byKind, "t")
+	l.append(cfg, "t", events...)
+	l.merge(cfg, "t", events...)
+
+	tables, s := expect.Must(l.Answers.Tables(t.Context())), l.progress(cfg, "t").Cached()
+	expect.Equal(t, pathsOf(tables), "bronze/t silver/t.a silver/t.b")
+	expect.Equal(t, tables[0], controlplane.Table{
+		Path:        "bronze/t",
+		Lake:        l.lake.URL(),
+		Kind:        "bronze",
+		Connector:   "s",
+		Report:      tables[0].Report,
+		Version:     3,
+		Files:       1,
+		Rows:        2,
+		Bytes:       s.SizeBytes(),
+		CommittedMs: s.Timestamp.UnixMilli(),
+	})
+
+	tables = expect.Must(l.Answers.TablesWithAbandoned(t.Context()))
+	expect.Equal(t, pathsOf(tables), "(bronze/old) bronze/t silver/t.a silver/t.b")
+	expect.Contains(t, tables[0].HealthReason, "now has a different configuration")
+	expect.Contains(t, expect.Must(l.Answers.Page(t.Context(), "", "bronze/gone")).HealthReason, "which wrote bronze/gone, is deleted")
+}
+
+func TestAFormerBronzeTableIsListedAndCanBeDroppedOnceItsTopicHasSwitched(t *testing.T) {
+	t.Parallel()
+
+	l := newLakehouse(t)
+	l.AddSource("db")
+	l.append(l.sink("s", "", "u"), "u", `{"kind":"a"}`)
+	cfg := l.sink("s", byKind+"bronze.enabled=false", "empty", "t", "u")
+	l.merge(cfg, "t", `{"kind":"a"}`, `{"kind":"b"}`)
+
+	tables := expect.Must(l.Answers.Tables(t.Context()))
+	expect.Equal(t, pathsOf(tables), "(bronze/u) silver/t.a silver/t.b")
+	expect.Contains(t, tables[0].HealthReason, "keeps its raw records until you run `sluice table drop bronze/u`")
+
+	drop := func() error {
+		_, err := l.Answers.DropTable(t.Context(), controlplane.DropRequest{Table: "bronze/u"})
+		return err
+	}
+	expect.Error(t, drop(), "connector s still needs bronze/u")
+	offsets := l.progress(cfg, "u")
+	expect.Error(t, drop(), "connector s still needs bronze/u")
+	expect.NoError(t, bronze.SetInUse(t.Context(), offsets, true))
+	expect.NoError(t, drop())
+}
+
+func TestOnlyASinkWithoutAnyBronzeIsSpreadOverTheNodes(t *testing.T) {
+	t.Parallel()
+
+	for settings, togetherAndBilled := range map[string]string{
+		"bronze.enabled=false": "[false false]",
+		"topic.override.t.bronze.enabled=false lake.url=s3://lake": "[true true]",
+	} {
+		needs := newLakehouse(t).Answers.Placement(controlplanetest.Configured("s", "LakehouseSink cdc.format=append topics=t,u "+settings))
+		expect.Prints(t, []bool{needs.Together, needs.Billed}, togetherAndBilled, settings)
+	}
+}
+
+func TestAMissingTableCanBeBuiltButNeitherUndoneNorErased(t *testing.T) {
+	t.Parallel()
+
+	l := newLakehouse(t)
+	l.merge(l.sink("s", "", "t", "u"), "t", `{"pin":1}`)
+	expect.Prints(t, expect.Must(l.Answers.RebuildTable(t.Context(), rebuild.Request{Table: "silver/u", DryRun: true})).Topics, "[u]")
+	_, err := l.Answers.RebuildTable(t.Context(), rebuild.Request{Table: "silver/u", DryRun: true, Undo: true})
+	expect.Error(t, err, "there is no table silver/u")
+
+	erasures := controlplane.NewErasures(controlplane.ErasureOptions{
+		Connectors: l.Answers,
+		Formats:    formats.Default(),
+		Require:    func(context.Context, uint32) error { return nil },
+	})
+
+	id := expect.Must(delta.Open(t.Context(), l.lake, "silver/t")).Cached().Metadata.ID
+	for table, want := range map[[2]string]string{
+		{"silver/t", id}:         "",
+		{"silver/t", "replaced"}: "not a table in the lakes",
+		{"silver/u", id}:         "not a table in the lakes",
+	} {
+		_, err := erasures.Request(t.Context(), controlplane.ErasureRequest{Table: table[0], TableID: table[1], Column: "pin"})
+		expect.Error(t, err, want, table)
+	}
+}
+
+func TestAStoppedSinkIsTheNextWriterOfTheTablesThatItClaimsOrHasWritten(t *testing.T) {
+	t.Parallel()
+
+	for _, c := range []struct{ settings, past, want string }{
+		{"topics=t.a", "", "s"},
+		{"topics.regex=t.*", "", "s"},
+		{"topics=t " + byKind, "", "s"},
+		{"topics=u " + byKind, "", ""},
+		{"topics.regex=u.*", "other", ""},
+		{"topics=u", "s", "s"},
+	} {
+		for target, want := range map[ownership.TargetState]string{ownership.TargetStopped: c.want, ownership.TargetRunning: ""} {
+			l, s := newLakehouse(t), controlplanetest.Configured("s", "LakehouseSink cdc.format=append "+c.settings)
+			s.Target = target
+			l.Add(s)
+			expect.Equal(t, controlplane.NextWriter(l.Answers, t.Context(), l.lake, "silver/t.a", []string{c.past}, nil), want, c, target)
+		}
+	}
+}
+
+func TestWhichTopicsANoticeAboutLettersConcerns(t *testing.T) {
+	t.Parallel()
+
+	l := newLakehouse(t)
+	l.sink("s", byKind, "t", "u")
+	for subject, want := range map[string]string{"bronze/t": "[t]", "silver/u.a": "[u]", "v": "[v]", "silver/unknown": "[]"} {
+		expect.Prints(t, controlplane.NoticedTopics(subject, l.Answers.Graph().Flows("s"), &letters.Letters{}), want, subject)
+	}
+}
+
+func TestTheStoredSizeOfATableIsListedOnRequest(t *testing.T) {
+	t.Parallel()
+
+	l := newLakehouse(t)
+	cfg := l.sink("s", "", "t")
+	l.append(cfg, "t", `{"n":1}`)
+	table := l.progress(cfg, "t")
+	usage := expect.Must(vacuum.Measure(t.Context(), table.Cached(), time.Now()))
+	expect.NoError(t, vacuum.WriteUsage(t.Context(), table, usage))
+
+	expect.Equal(t, expect.Must(l.Answers.Tables(t.Context()))[0].StoredBytes, 0)
+	expect.Equal(t, expect.Must(l.Answers.TablesWithSizes(t.Context()))[0].StoredBytes, usage.Bytes)
+	expect.Equal(t, expect.Must(l.Answers.TablesWithAbandoned(t.Context()))[0].StoredBytes, usage.Bytes)
+}
