@@ -1,13 +1,20 @@
 package rebuildlog
 
 import (
+	"fmt"
 	"maps"
 	"reflect"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
+	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/connectors/store/mem"
 	"sluice.io/sluice/internal/rebuild"
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 // Tables have these bytes, so they must stay readable.
@@ -177,4 +184,97 @@ func TestWhatWaitsForARequestedOrRecentRebuild(t *testing.T) {
 			t.Errorf("%s: AwaitsConfig is %t, and SparesVersions %t", name, awaits, spares)
 		}
 	}
+}
+
+func TestADeferredChangeIsInForceWhileTheConnectorHasItsValue(t *testing.T) {
+	t.Parallel()
+
+	changes := Changes{}
+	changes.Add(map[string]string{"set": "1", "removed": "2"},
+		rebuild.Patch{"set": new("3"), "removed": nil, "changed since": new("4"), "set since": nil, "removed since": new("")})
+
+	inForce := changes.InForce(map[string]string{"set": "3", "changed since": "5", "set since": "6"})
+	expect.Equal(t, inForce.Revert(), rebuild.Patch{"set": new("1"), "removed": new("2")})
+}
+
+func TestWhatHasEndedLeavesNoProperty(t *testing.T) {
+	t.Parallel()
+
+	for name, c := range map[string]struct {
+		end  func(Properties)
+		left string
+	}{
+		"the order":            {func(p Properties) { p.SetOrder(Order{}) }, "[deferred origin receipt undo]"},
+		"the deferred changes": {func(p Properties) { p.SetDeferred(nil) }, "[order origin receipt undo]"},
+		"a requested undo":     {Properties.WithdrawUndo, "[deferred order origin receipt]"},
+		"all rebuilds":         {Properties.ForgetRebuilds, "[undo]"},
+	} {
+		p := Properties{}
+		p.RefuseFilter("")
+		p.RefuseTypes("")
+		expect.Equal(t, p.Origin() == nil && p.Undo() == nil, true)
+
+		p.SetOrder(Order{Filter: "f"})
+		p.SetDeferred(Changes{"a": {}})
+		p.SetOrigin(&Origin{})
+		p.SetReceipt(rebuild.Receipt{})
+		p.SetUndo(&Undo{})
+		c.end(p)
+		expect.Equal(t, strings.ReplaceAll(fmt.Sprint(slices.Sorted(maps.Keys(p))), "sluice.rebuild1.", ""), c.left, name)
+	}
+}
+
+func TestHowARetentionIsWorded(t *testing.T) {
+	t.Parallel()
+
+	for hours, want := range map[time.Duration]string{
+		-1: "unlimited",
+		24: "86400000 ms after at",
+		48: "2 days after at",
+		49: "176400000 ms after at",
+	} {
+		expect.Prints(t, RetentionOf(&config.Sink{SilverRetention: hours * time.Hour, SilverRetentionColumn: "at"}), want)
+	}
+}
+
+func emptyTable(t *testing.T) *delta.Table {
+	return expect.Must(delta.Create(t.Context(), mem.New("lake"), "t", delta.CreateOptions{
+		Schema:        schema.Schema{Fields: []schema.Field{{Name: "id", Type: schema.Of(schema.Long)}}},
+		Configuration: map[string]string{"other": "1"},
+	}))
+}
+
+func TestEitherTheFenceOrTheReplacementIsCommitted(t *testing.T) {
+	t.Parallel()
+
+	for isReplaced, operation := range map[bool]string{false: "DISCARD REPLACEMENT", true: "REPLACE"} {
+		table := emptyTable(t)
+		replacement := table.NewCommit(table.Cached())
+		replacement.Progress(ReplacedApp+"dir", -1, 1)
+		replacement.Info(delta.CommitInfo{Operation: "REPLACE"})
+		if isReplaced {
+			expect.NoError(t, replacement.Do(t.Context()).Err)
+		}
+
+		for range 2 {
+			expect.Equal(t, expect.Must(Fence(t.Context(), table, "dir")), isReplaced)
+		}
+		if !isReplaced {
+			expect.Equal(t, replacement.Do(t.Context()).Kind, delta.Conflict)
+		}
+
+		expect.Equal(t, []bool{IsFenced(table.Cached(), "dir"), IsFenced(table.Cached(), "other")}, []bool{!isReplaced, false})
+		expect.Equal(t, expect.Must(table.History(t.Context(), 1))[0].Line().Operation, operation)
+	}
+}
+
+func TestAnEditCommitsOnlyAChange(t *testing.T) {
+	t.Parallel()
+
+	table := emptyTable(t)
+	for range 2 {
+		expect.NoError(t, Edit(t.Context(), table, func(p Properties) { p["new"] = "2" }))
+		expect.Prints(t, []any{table.Cached().Version, Of(table.Cached())["other"], Of(table.Cached())["new"]}, "[1 1 2]")
+	}
+	expect.Equal(t, expect.Must(table.History(t.Context(), 1))[0].Line().Operation, "SET TBLPROPERTIES")
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"math"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -20,6 +21,7 @@ import (
 	"sluice.io/sluice/connectors/store/storetest"
 	"sluice.io/sluice/internal/lakenames"
 	"sluice.io/sluice/internal/notice"
+	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/internal/taskkit/idle"
 	"sluice.io/sluice/worker/internal/taskkit/rebuildlog"
 	"sluice.io/sluice/worker/silver/admin"
@@ -443,6 +445,34 @@ func TestVacuumSparesTheCopiesOfAWidening(t *testing.T) {
 		s.runFor(3*time.Minute, s.options(config.Versions{}))
 		if s.exists("wide-old") || !s.exists("wide-new") {
 			s.Errorf("the old copy exists: %t, the new one: %t", s.exists("wide-old"), s.exists("wide-new"))
+		}
+	})
+}
+
+func TestHowManyCommitsMakeAPassDue(t *testing.T) {
+	t.Parallel()
+
+	now := time.Now()
+	for s, needed := range map[*schedule]int64{
+		{at: now}:                             0,
+		{afterCommit: now}:                    1,
+		{afterCommit: now.Add(1), commits: 2}: 2,
+		{}:                                    math.MaxInt64,
+	} {
+		for commits := range int64(3) {
+			expect.Equal(t, s.due(now, commits), commits >= needed, s, commits)
+		}
+	}
+}
+
+func TestAMissingOrForeignTableGetsNoSettings(t *testing.T) {
+	simulate(t, nil, func(s *scene) {
+		for _, isForeign := range []bool{true, false} {
+			o := s.options(config.Versions{MaxGiven: true, Max: 5})
+			o.Foreign = func(*delta.Snapshot) bool { return isForeign }
+			s.must(o.pass(s.Context(), &table{path: "missing"}, time.Now()))
+			s.must(o.pass(s.Context(), &table{path: "t"}, time.Now()))
+			expect.Equal(t, s.snapshot().Version == 0, isForeign)
 		}
 	})
 }

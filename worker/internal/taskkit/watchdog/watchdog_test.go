@@ -8,6 +8,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 const least = 30 * time.Second
@@ -111,5 +113,36 @@ func TestStacksOfATask(t *testing.T) {
 	}
 	if other := stacks.Of("shop/t/silver"); other != "" {
 		t.Errorf("the stacks of another task:\n%s", other)
+	}
+}
+
+func TestATurnLastsOnlyForItsRun(t *testing.T) {
+	t.Parallel()
+
+	w := New(time.Minute)
+	w.AwaitTurn(time.Hour)
+	expect.Equal(t, w.Progress().Turn, time.Hour)
+	w.Begin()
+	expect.Equal(t, w.Progress().Turn, 0)
+}
+
+func TestAStallWithFailuresDatesFromTheLastCompleteStep(t *testing.T) {
+	t.Parallel()
+
+	for fails, want := range map[bool]time.Duration{false: 61 * time.Second, true: 71 * time.Second} {
+		synctest.Test(t, func(t *testing.T) {
+			w := New(time.Minute)
+			w.Begin()
+			w.Done(0)
+			time.Sleep(10 * time.Second)
+			w.Moved()
+			if fails {
+				w.Fail("503")
+			}
+
+			time.Sleep(61 * time.Second)
+			expect.Equal(t, time.Since(w.Check().Since), want)
+			expect.Equal(t, w.Progress().Due, -time.Minute)
+		})
 	}
 }

@@ -1,0 +1,38 @@
+package lifecycle
+
+import (
+	"cmp"
+	"slices"
+	"testing"
+
+	"sluice.io/sluice/internal/notice"
+	"sluice.io/sluice/internal/testkit/expect"
+)
+
+func TestTheNoticeOfARebuildSaysWhatReadersSee(t *testing.T) {
+	t.Parallel()
+
+	for state, want := range map[*State]string{
+		{Phase: Live}:                          "",
+		{Phase: Live, Undoing: true}:           "is being undone",
+		{Phase: Rebuilding}:                    "the old table, without new changes, until",
+		{Phase: Rebuilding, MayTakeRows: true}: "the old table until",
+	} {
+		var board notice.List
+		state.Report(&board, Table{Path: "t"}, Supervised)
+		expect.Contains(t, cmp.Or(board.All()...).Text, want, state)
+	}
+
+	refusal := BronzeIncomplete{}.Notice(Table{Path: "t"})
+	expect.Equal(t, refusal.Reopens && refusal.Repair == Table{Path: "t"}.CancelCommand(), true, refusal)
+	expect.Contains(t, MigrationConflict{IsHeld: true}.Cause("t"), "needs a decision")
+}
+
+func TestChangedRowsAndReleasedColumnsRepeatARebuild(t *testing.T) {
+	t.Parallel()
+
+	for _, e := range []Event{RowsChanged{}, ColumnsReleased{}} {
+		next, actions := Next(State{Phase: Rebuilding, Dir: "d"}, e, Supervised)
+		expect.Equal(t, next.Pending == Rebuild && slices.Contains(actions, RepeatRebuild), true, e, actions)
+	}
+}
