@@ -90,9 +90,9 @@ func startSimNode(t *testing.T, lake store.Bucket, conns ...ownership.Connector)
 }
 
 // start starts a new process with the node's data directory.
-func (n *simNode) start() {
+func (n *simNode) start(changes ...func(*Options)) {
 	n.log = &lines{}
-	rt, err := New(Options{
+	options := Options{
 		Node:        "n1",
 		Ownership:   n.c,
 		Formats:     formats.Default(),
@@ -100,7 +100,13 @@ func (n *simNode) start() {
 		MemoryLimit: n.memory,
 		OpenLake:    func(context.Context, string) (store.Bucket, error) { return n.lake, nil },
 		Logger:      slog.New(slog.NewTextHandler(n.log, &slog.HandlerOptions{Level: slog.LevelDebug})),
-	})
+	}
+
+	for _, change := range changes {
+		change(&options)
+	}
+
+	rt, err := New(options)
 	if err != nil {
 		n.t.Fatal(err)
 	}

@@ -1,6 +1,8 @@
 package worker
 
 import (
+	"context"
+	"runtime"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -8,6 +10,10 @@ import (
 
 	"sluice.io/sluice/connectors/store/mem"
 	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/testkit/expect"
+	"sluice.io/sluice/worker/internal/class"
+	"sluice.io/sluice/worker/internal/taskkit/watchdog"
+	"sluice.io/sluice/worker/task"
 )
 
 // ownAfterDeaths starts a node, and gives it the task of a table whose owners have died.
@@ -76,6 +82,8 @@ func TestRestartSkipsTheDelay(t *testing.T) {
 }
 
 func TestBusyTaskIsSuspectedWhileMemoryIsShort(t *testing.T) {
+	runtime.GC() // The live heap counts as empty until the first collection.
+
 	synctest.Test(t, func(t *testing.T) {
 		n, unblock := ownAfterDeaths(t, 0, 1<<20)
 		unblock()
@@ -95,6 +103,78 @@ func TestBusyTableReportsItsUsage(t *testing.T) {
 		u := p.owner.rt.Usage()
 		if len(u.Tasks) != 1 || u.Tasks[0].CPU <= 0 || u.Tasks[0].CPU > u.CPU || u.Tasks[0].IndexBytes <= 0 {
 			t.Errorf("the usage is %+v", u)
+		}
+	})
+}
+
+func TestWhichTasksAreSuspectedIfTheirNodeDies(t *testing.T) {
+	t.Parallel()
+
+	const cleared, undecided, suspected = ownership.Cleared, ownership.Undecided, ownership.Suspected
+	completes := func(s *taskState) { s.run.done(0) }
+	waits := func(s *taskState) { s.run.setWaitReason("the broker") }
+	stops := func(s *taskState) { s.machine.Phase = task.Stopping }
+	wasCleared := func(s *taskState) { s.deaths.Suspicion = cleared }
+	works := func(effort time.Duration) func(*taskState) { return func(s *taskState) { s.effort = effort } }
+
+	type steps []func(*taskState)
+	for name, c := range map[string]struct {
+		steps              steps
+		usually, whenShort ownership.Suspicion
+	}{
+		"it has started again":  {steps{wasCleared}, suspected, suspected},
+		"it does little":        {steps{completes, works(25)}, cleared, cleared},
+		"it does much":          {steps{completes, works(26)}, cleared, suspected},
+		"its step takes long":   {steps{completes, func(*taskState) { time.Sleep(3 * time.Second) }}, cleared, suspected},
+		"a request has failed":  {steps{func(s *taskState) { s.run.fail("503") }}, undecided, undecided},
+		"a table waits":         {steps{waits}, suspected, suspected},
+		"a partition waits":     {steps{waits, func(s *taskState) { s.id.Kind = ownership.PartitionTask }}, undecided, undecided},
+		"a partition starts":    {steps{func(s *taskState) { s.id.Kind = ownership.PartitionTask }}, suspected, suspected},
+		"it stops":              {steps{stops}, undecided, undecided},
+		"it stops after a step": {steps{wasCleared, stops}, cleared, cleared},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			watch := watchdog.New(time.Minute)
+			watch.Begin()
+			time.Sleep(time.Millisecond)
+			s := &taskState{id: tableTask().ID, machine: task.Task{Phase: task.Running}, watchdog: watch, run: &taskRun{watchdog: watch}}
+			for _, step := range c.steps {
+				step(s)
+			}
+
+			expect.Equal(t, s.suspicion(false, 100), c.usually, name)
+			expect.Equal(t, s.suspicion(true, 100), c.whenShort, name)
+		})
+	}
+}
+
+func TestDeathsAreForgottenAfterTenMinutesOfWork(t *testing.T) {
+	t.Parallel()
+
+	synctest.Test(t, func(t *testing.T) {
+		n, tasks := scriptedNode(t, func(ctx context.Context, run *class.Task) error {
+			class.Sleep(ctx, 10*time.Second)
+			run.Status.Done(time.Hour)
+			return hangWhileCounting(ctx, run)
+		})
+
+		n.change(func() {
+			n.c.mine = own(1, tasks...)
+			for i := range tasks {
+				n.c.mine[i].Deaths = 3
+			}
+		})
+
+		for _, c := range []struct {
+			after  time.Duration
+			deaths uint32
+			trace  string
+		}{{time.Second, 3, "delayed until"}, {9 * time.Second, 3, "tried again"}, {10 * time.Minute, 3, ""}, {10 * time.Second, 0, ""}} {
+			pass(c.after)
+			for _, one := range tasks {
+				expect.Equal(t, n.c.status(one.ID).Deaths.Count, c.deaths, c)
+				expect.Contains(t, n.c.status(one.ID).Trace, c.trace, c)
+			}
 		}
 	})
 }
