@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -16,6 +17,7 @@ import (
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/connectors/store/mem"
 	"sluice.io/sluice/connectors/store/storetest"
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -319,4 +321,80 @@ func TestDeletedWhileOpen(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestAnAppendIsRecognizedOnlyByItsOwnFile(t *testing.T) {
+	t.Parallel()
+
+	for _, isLogCut := range []bool{false, true} {
+		ctx, lake, ts := t.Context(), mem.New("lake"), NewTables(nil)
+		table := open(t, ts, lake)
+		for i, name := range []string{"a", "b", "live"} {
+			expect.Must(ts.Append(ctx, table, appendOf(name, int64(i-1), int64(i))))
+		}
+
+		compaction := table.NewCommit(table.Cached())
+		for file := range table.Cached().Files() {
+			if file.Path != "live" {
+				compaction.Remove(file)
+			}
+		}
+
+		expect.NoError(t, compaction.Do(ctx).Err)
+		if isLogCut {
+			expect.Must(table.Checkpoint(ctx, table.Cached(), delta.CheckpointOptions{}))
+			for version := range 4 {
+				expect.NoError(t, lake.Delete(ctx, fmt.Sprintf("t/_delta_log/%020d.json", version)))
+			}
+		}
+
+		table = open(t, NewTables(nil), lake)
+		for name, want := range map[string]error{"a": nil, "b": nil, "live": nil, "another": ErrLost, "": ErrLost} {
+			repeated := appendOf(name, -1, 0)
+			if name == "" {
+				repeated.Files = nil
+			}
+			_, err := ts.Append(ctx, table, repeated)
+			expect.Equal(t, errors.Is(err, want), true, isLogCut, name, err)
+		}
+	}
+}
+
+func TestAllOfAnAppendIsCommittedAfterAChangeOfTheProperties(t *testing.T) {
+	t.Parallel()
+
+	lake, ts := mem.New("lake"), NewTables(nil)
+	table, other := open(t, ts, lake), open(t, NewTables(nil), lake)
+	change, metadata := other.NewCommit(other.Cached()), other.Cached().Metadata.Clone()
+	metadata.Configuration = map[string]string{"owner": "ann"}
+	change.SetMetadata(metadata)
+	expect.NoError(t, change.Do(t.Context()).Err)
+
+	expect.Must(ts.Append(t.Context(), table, Append{
+		Files: slices.Concat(appendOf("a", 0, 0).Files, appendOf("b", 0, 0).Files),
+		Steps: []Step{{App: "p0", From: -1, To: 5}, {App: "p1", From: -1, To: 7}},
+		Info:  delta.CommitInfo{Operation: "TEST"},
+	}))
+	line := expect.Must(table.History(t.Context(), 1))[0].Line()
+	expect.Prints(t, []any{line.Version, line.Operation, line.Added, line.Progress}, "[2 TEST 2 map[p0:5 p1:7]]")
+}
+
+func TestATableStaysOpenUntilItIsForgottenOrDeleted(t *testing.T) {
+	t.Parallel()
+
+	lake, ts := mem.New("lake"), NewTables(nil)
+	table := open(t, ts, lake)
+	for i := range int64(3) {
+		expect.Must(ts.Append(t.Context(), open(t, ts, lake), appendOf(fmt.Sprint(i), i-1, i)))
+	}
+	expect.Equal(t, open(t, ts, lake) == table, true)
+
+	ts.Forget()
+	expect.Equal(t, open(t, ts, lake) == table, false)
+
+	for version := range 4 {
+		expect.NoError(t, lake.Delete(t.Context(), fmt.Sprintf("t/_delta_log/%020d.json", version)))
+	}
+	created := open(t, NewTables(nil), lake)
+	expect.Equal(t, expect.Must(ts.Open(t.Context(), lake, "t")).Cached().Metadata.ID, created.Cached().Metadata.ID)
 }

@@ -13,6 +13,7 @@ import (
 
 	"sluice.io/sluice/connectors/events"
 	"sluice.io/sluice/connectors/events/ask"
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 func paid(id, key, data string) *ask.Request {
@@ -168,5 +169,22 @@ func TestAskedHeaderStays(t *testing.T) {
 	}
 	if back, ok := decodeAsked(a.encode()); !ok || back != a {
 		t.Errorf("%+v came back as %+v", a, back)
+	}
+}
+
+func TestOnlyARepeatableWriteWithAKeyGetsADigest(t *testing.T) {
+	t.Parallel()
+
+	for q, want := range map[*ask.Request]bool{
+		{Key: "k", Again: true, Command: "Open"}:                true,
+		{Key: "k", Again: true, Asked: []byte("digest")}:        true,
+		{Key: "k", Again: true}:                                 false,
+		{Key: "k", Command: "Open"}:                             false,
+		{Again: true, Command: "Open"}:                          false,
+		{Key: "k", Again: true, Command: "Open", Forgets: true}: false,
+	} {
+		r := &request{Request: q}
+		r.identify()
+		expect.Equal(t, r.digest != nil, want, q)
 	}
 }

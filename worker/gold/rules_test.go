@@ -4,14 +4,19 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"math"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
+	"time"
 
+	"sluice.io/sluice/connectors/columnar/derivedid"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 // stage is a change of the source, and the table after it.
@@ -220,5 +225,81 @@ func TestSourceChangesItsColumns(t *testing.T) {
 	}
 	if got := table(t, b); fmt.Sprint(got) != fmt.Sprint(want) {
 		t.Errorf("the table has become %v", got)
+	}
+}
+
+func TestVersionsThatChangeNoRowAreRecordedOnceAMinute(t *testing.T) {
+	t.Parallel()
+
+	lake, now := mem.New("lake"), time.Now()
+	s, k := newSource(t, lake, "silver/orders", orders), keeper(t, lake, "SELECT id FROM silver.orders WHERE status = 'PAID'")
+	k.Now = func() time.Time { return now }
+	defer k.Close()
+
+	s.change(nil, order{id: 1, status: "PAID"})
+	first := step(t, k)
+	expect.Equal(t, []bool{k.Uses("silver/orders", "status"), k.Uses("silver/orders", "total")}, []bool{true, false})
+	expect.Equal(t, slices.Collect(k.Table().Files())[0].ModificationTime, now.UnixMilli())
+
+	now = now.Add(time.Hour)
+	expect.Equal(t, expect.Must(k.Flush(t.Context())), noCommit)
+	for _, version := range []int64{-1, first.Version + 1} {
+		now = now.Add(30 * time.Second)
+		s.change(nil, order{id: 2, status: "NEW"})
+		expect.Equal(t, step(t, k), Result{Version: version, Rows: 1})
+	}
+}
+
+func TestAFailureIsRepeatedUntilASourceOrTheTimeOfItsQueryChanges(t *testing.T) {
+	t.Parallel()
+
+	failedAt, same := time.Now(), versions{"t": {Number: 1}}
+	for name, c := range map[string]struct {
+		then, now       versions
+		after           time.Duration
+		usesClock, want bool
+	}{
+		"the same rows":        {same, same, time.Hour, false, true},
+		"other rows":           {same, versions{"t": {Number: 2}}, 0, false, false},
+		"an unreadable source": {nil, nil, 0, false, false},
+		"the same minute":      {same, same, time.Minute - 1, true, true},
+		"the next minute":      {same, same, time.Minute, true, false},
+	} {
+		k := &Keeper{usesClock: c.usesClock, failure: failure{ErrQuery, c.then, failedAt}}
+		expect.Equal(t, k.wouldFailAgain(c.now, failedAt.Add(c.after)), c.want, name)
+	}
+}
+
+func TestATableNeverGoesBackToAnEarlierVersionOfTheSameSource(t *testing.T) {
+	t.Parallel()
+
+	lake := mem.New("lake")
+	for _, path := range []string{"silver/a", "silver/b"} {
+		newSource(t, lake, path, orders).change(nil, order{id: 1})
+	}
+	k := keeper(t, lake, "SELECT id FROM silver.a UNION ALL SELECT id FROM silver.b")
+	defer k.Close()
+	step(t, k)
+
+	for path, reflected := range k.reflectedVersions {
+		expect.Error(t, k.checkVisible(k.Table(), versions{path: {ID: reflected.ID}}), "reflects version 1 of "+path)
+		expect.NoError(t, k.checkVisible(k.Table(), versions{path: {ID: "recreated"}}))
+	}
+}
+
+func TestARunningTableGetsFieldIDsOnceItIsPublished(t *testing.T) {
+	t.Parallel()
+
+	lake := mem.New("lake")
+	s, k := newSource(t, lake, "silver/orders", orders), keeper(t, lake, byStatus)
+	defer k.Close()
+
+	for _, isPublished := range []bool{false, true} {
+		k.Published = func(context.Context) bool { return isPublished }
+		s.change(nil, order{status: "PAID"})
+		step(t, k)
+
+		properties := k.Table().Metadata.Configuration
+		expect.Equal(t, maps.Equal(properties, derivedid.Enable(maps.Clone(properties))), isPublished)
 	}
 }

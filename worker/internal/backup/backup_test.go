@@ -1,10 +1,12 @@
 package backup
 
 import (
+	"archive/tar"
 	"bytes"
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"os"
 	"path/filepath"
@@ -20,9 +22,13 @@ import (
 	"sluice.io/sluice/connectors/lakestate"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/connectors/store/file"
+	"sluice.io/sluice/connectors/store/mem"
 	"sluice.io/sluice/connectors/store/storetest"
 	"sluice.io/sluice/internal/lakenames"
+	"sluice.io/sluice/internal/testkit/expect"
+	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/internal/backup/lakefiles"
+	"sluice.io/sluice/worker/internal/sink/layout"
 	"sluice.io/sluice/worker/silver/admin"
 )
 
@@ -560,5 +566,37 @@ func TestFormat1(t *testing.T) {
 	const want = "map[t/new:text] {1 s3://b/lake 2026-12-28 12:00:00 +0000 UTC map[t:{id 7 c0}] map[t/new:0b] [u] [] true}"
 	if got := fmt.Sprint(w.contents("t/"), *m); got != want {
 		t.Error(got)
+	}
+}
+
+func TestACutNoticesANewTableWhoseRecordsItsOffsetsHavePassed(t *testing.T) {
+	t.Parallel()
+
+	for _, path := range []string{"silver/t/" + lakenames.Offsets + "t", lakenames.Offsets + "t"} {
+		lake, options := mem.New("lake"), bronze.OffsetsTableOptions("t")
+		options.Progress = []delta.Txn{{AppID: bronze.AppID("c", "t", 0), Version: 5}}
+		if strings.HasPrefix(path, lakenames.Offsets) {
+			options.Progress = append(options.Progress, delta.Txn{AppID: layout.LedgerApp("c", "silver/${table}") + layout.TableMark + "silver/t"})
+		}
+
+		offsets := &table{path: path, Snapshot: expect.Must(delta.Create(t.Context(), lake, path, options)).Cached()}
+		expect.Equal(t, offsets.isBronze(), false)
+		c := &cut{lake: lake, tables: []*table{{path: "other"}, offsets}}
+		expect.NoError(t, c.checkOffsets(t.Context()))
+
+		expect.Must(delta.Create(t.Context(), lake, "silver/t", options))
+		expect.Error(t, c.checkOffsets(t.Context()), "silver/t was created", path)
+	}
+}
+
+func TestAJournalWithAnUnknownActionOrAnInvalidKeyIsDamaged(t *testing.T) {
+	t.Parallel()
+
+	for entry, want := range map[string]string{string(putObject) + "/a": "", "move/a": "damaged", string(deleteObject) + "/../a": "damaged"} {
+		var journal bytes.Buffer
+		b, archive := mem.New("backup"), tar.NewWriter(&journal)
+		expect.NoError(t, errors.Join(archive.WriteHeader(&tar.Header{Name: entry}), archive.Close()))
+		expect.NoError(t, b.Put(t.Context(), journalPrefix+"1", journal.Bytes()))
+		expect.Error(t, readJournal(t.Context(), b, "1", func(change, location, io.Reader) error { return nil }), want, entry)
 	}
 }

@@ -5,8 +5,17 @@ import (
 	"testing"
 	"time"
 
+	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/claim"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/internal/rebuild"
+	"sluice.io/sluice/internal/testkit/expect"
+	"sluice.io/sluice/worker/bronze"
+	"sluice.io/sluice/worker/internal/class"
+	"sluice.io/sluice/worker/silver/progress"
+	"sluice.io/sluice/worker/silver/table"
 )
 
 func TestABlockedTableHasTimeToFindItsConflictAgainAfterAMove(t *testing.T) {
@@ -51,5 +60,114 @@ func TestAFailureStaysVisibleAfterAMoveUntilTheTaskAdvances(t *testing.T) {
 		if strings.Contains(w.verdict.Reason, "n1: denied") != step.visible {
 			t.Errorf("%+v: the verdict is %+v", step, w.verdict)
 		}
+	}
+}
+
+func TestTheVerdictOnAnOverdueTask(t *testing.T) {
+	t.Parallel()
+
+	now, confirmed := time.Now(), stored{confirmed: true}
+	since := now.Add(-time.Hour)
+	for name, c := range map[string]struct {
+		watch     watch
+		isStalled bool
+		reason    string
+	}{
+		"it was just blocked":       {watch{stored: confirmed, blockedAt: now}, false, "records are waiting"},
+		"and its node is silent":    {watch{stored: confirmed, blockedAt: now, silent: true}, true, "waiting, but"},
+		"its trace is outdated":     {watch{stored: confirmed, status: ownership.TaskStatus{Trace: rebuild.Waiting}}, true, "waiting, but"},
+		"it has missed its turns":   {watch{stored: confirmed, awaitsTurn: true, running: true}, false, missedTurns},
+		"and no longer runs":        {watch{stored: confirmed, awaitsTurn: true}, true, "waiting, but"},
+		"and was stalled before":    {watch{stored: confirmed, awaitsTurn: true, running: true, verdict: Verdict{Stalled: true}}, true, "but"},
+		"the lake has not shown it": {watch{blockedAt: now, awaitsTurn: true, running: true}, false, ""},
+	} {
+		w := &c.watch
+		w.since = since
+		w.status.State = ownership.Running
+		w.status.Node = "n1"
+		w.stage = &class.Stage{Kind: claim.Silver}
+		w.judge(now, time.Minute)
+		expect.Contains(t, w.verdict.Reason, c.reason, name)
+		expect.Equal(t, []bool{w.verdict.Stalled, w.verdict.Since.Equal(since)}, []bool{c.isStalled, c.reason != ""}, name)
+	}
+}
+
+func TestWaitingForATurnExplainsAtMostTwoOfTheLongestTurns(t *testing.T) {
+	t.Parallel()
+
+	w := &watch{since: time.Now()}
+	for _, c := range []struct{ turn, due, want time.Duration }{{0, 90, 90}, {10, 5, 5}, {10, 90, 19}, {2, 90, 19}, {20, 90, 39}} {
+		w.due = w.since.Add(c.due)
+		w.noteTurn(c.turn, 1)
+		expect.Equal(t, w.due.Sub(w.since), c.want, c)
+	}
+}
+
+// sinkOfBothLayouts reads the topic direct without bronze, and the topic raw with it.
+func sinkOfBothLayouts() *config.Sink {
+	return expect.Must(config.Parse(map[string]string{
+		"name":                                 "c",
+		"connector.class":                      config.LakehouseClass,
+		"topics":                               "direct,raw",
+		"cdc.format":                           "append",
+		"topic.override.direct.bronze.enabled": "false",
+	}, config.Defaults{LakeURL: "mem://lake"}))
+}
+
+func TestATableDoesNotWaitForAnOffsetsTable(t *testing.T) {
+	t.Parallel()
+
+	topics, newest := []ownership.Topic{{Name: "direct"}, {Name: "raw"}}, versions{"": {"offsets": 5, "bronze": 5}}
+	for sink, want := range map[*config.Sink]string{sinkOfBothLayouts(): "map[bronze:2]", nil: "map[bronze:2 offsets:1]"} {
+		stage := &class.Stage{Kind: claim.Silver, Sink: sink, Tables: []string{"offsets", "bronze"}, Topics: topics}
+		expect.Prints(t, (&watch{stage: stage}).waiting(map[string]int64{"offsets": 1, "bronze": 2}, newest), want)
+	}
+}
+
+func TestWithoutBronzeTheProgressOfBothKindsOfTasksIsInSilver(t *testing.T) {
+	t.Parallel()
+
+	lake, cfg := mem.New("lake"), sinkOfBothLayouts()
+	offsets, topics := cfg.OffsetsTable("direct"), []ownership.Topic{{Name: "direct"}}
+	check := func(want string) {
+		for _, stage := range []*class.Stage{
+			{Kind: claim.Bronze, Sink: cfg, Topics: topics, Path: offsets, Leading: "silver/direct"},
+			{Kind: claim.Silver, Sink: cfg, Topics: topics, Path: "silver/direct", Tables: []string{offsets}},
+		} {
+			r := expect.Must(read(t.Context(), lake, &openTables{}, stage))
+			expect.Prints(t, []any{r.progressIn, r.versions[offsets], r.next}, want, stage.Kind)
+		}
+	}
+	check("[silver/direct -1 map[]]")
+
+	options := bronze.OffsetsTableOptions("direct")
+	created := expect.Must(delta.Create(t.Context(), lake, offsets, options))
+	expect.NoError(t, bronze.RaiseOffsets(t.Context(), created, "c", "direct", map[int32]int64{0: 2, 1: 3}))
+	options.Configuration = map[string]string{table.PropBronze: "false", table.PropKeys: table.EncodeKeys(nil)}
+	options.Progress = []delta.Txn{
+		{AppID: progress.New("c").StateID(), Version: 1},
+		{AppID: "sluice/c/" + progress.AppendedFeed("direct", 0), Version: 5},
+	}
+
+	expect.Must(delta.Create(t.Context(), lake, "silver/direct", options))
+	check("[silver/direct 1 map[{direct 0}:5 {direct 1}:3]]")
+}
+
+func TestFindingsCorrectOnlyTheStatusOfARunningConnector(t *testing.T) {
+	t.Parallel()
+
+	ob := &Observer{o: Options{StallAfter: time.Hour}, watches: map[ownership.TaskID]*watch{{}: {verdict: Verdict{Reason: "it waits"}}}}
+	ob.publish()
+	tasks := []ownership.TaskStatus{{State: ownership.Running}}
+	for state, want := range map[ownership.State]string{ownership.Running: "it waits", ownership.Paused: "", ownership.Stopped: ""} {
+		for _, isCutOff := range []bool{false, true} {
+			got := ob.CorrectStatus(ownership.ConnectorStatus{State: state, CutOff: isCutOff, Tasks: tasks})
+			expect.Equal(t, []any{got.Tasks[0].Trace, got.CutOff, got.Leaderless}, []any{want, false, isCutOff}, state)
+		}
+	}
+
+	for _, ob.findings = range []*findings{nil, {at: time.Now().Add(-24 * time.Hour)}} {
+		got := ob.CorrectStatus(ownership.ConnectorStatus{CutOff: true, Tasks: tasks})
+		expect.Equal(t, []bool{got.CutOff, got.Tasks[0].Overdue}, []bool{true, ob.findings != nil}, "without recent findings")
 	}
 }
