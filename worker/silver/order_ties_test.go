@@ -5,6 +5,7 @@ import (
 	"sort"
 	"strings"
 	"testing"
+	"unicode"
 
 	"pgregory.net/rapid"
 
@@ -130,6 +131,40 @@ func TestARepeatAmongTiesKeepsItsFirstRecord(t *testing.T) {
 			lake := mem.New("lake")
 			mergeEach(t, lake, sinkConfig(), []silver.Batch{{Feed: "f", Changes: changes[:cut]}, {Feed: "f", Version: 1, Changes: changes[cut:]}})
 			expect.Contains(t, canonicalRows(t, lake, "silver/t")[0], want, values, cut)
+		}
+	}
+}
+
+// D7: changes that share a position and are sent again add no versions to a history, even if a batch ends among the repeats. A capital
+// letter inserts that value, a small one updates to it, ? is an update that omits the large column, and - deletes the row.
+func TestResentTiesAddNoVersions(t *testing.T) {
+	t.Parallel()
+	conf := sinkConfig()
+	conf.SilverSCDType = 2
+
+	for sent, versions := range map[string]int{"Abc Abc": 3, "Ab b Ab": 2, "A-B -B": 2, "Ab- Ab-": 2, "A?b ?b": 3, "Abcbd": 5} {
+		var changes []connectors.Change
+		for i, letter := range strings.ReplaceAll(sent, " ", "") {
+			c := rec(connectors.Update, int64(1+i), 7, "large", connectors.Text(string(letter)), "v", connectors.Text(string(letter)))
+			switch {
+			case letter == '-':
+				c = rec(connectors.Delete, int64(1+i), 7)
+			case letter == '?':
+				c.After.Values[1] = connectors.UnavailableValue()
+			case unicode.IsUpper(letter):
+				c.Op = connectors.Insert
+			}
+
+			c.Position, c.PosQuality = benchPosition(100, 1), connectors.TieMayHappen
+			changes = append(changes, c)
+		}
+
+		for cut := range changes {
+			lake := mem.New("lake")
+			mergeEach(t, lake, conf, []silver.Batch{{Feed: "f", Changes: changes[:cut]}, {Feed: "f", Version: 1, Changes: changes[cut:]}})
+			if rows := canonicalRows(t, lake, "silver/t"); len(rows) != versions {
+				t.Errorf("%s, cut at %d: the history has %d versions, want %d", sent, cut, len(rows), versions)
+			}
 		}
 	}
 }

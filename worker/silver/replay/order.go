@@ -43,6 +43,9 @@ func (l *Line) order(columns, versions bool) {
 		n := len(l.Events)
 		if n == 0 || !repeats(l.Events[n-1], e) {
 			l.Events = append(l.Events, e)
+			if versions && e.Kind == New {
+				l.dropCompletedRun()
+			}
 			continue
 		}
 
@@ -106,6 +109,55 @@ func (l *Line) dropResentRuns(events []*Event) []*Event {
 	return out
 }
 
+// dropCompletedRun drops the run that ends with the last event of a history, if it repeats the run before it. Unlike dropResentRuns, it
+// also drops stored events (D7). If "a b c" is sent twice and a merge ends after "a b c a b", those are five versions. Only the second c
+// shows that two of them were repeats.
+func (l *Line) dropCompletedRun() {
+	end := len(l.Events)
+	last := l.Events[end-1]
+
+	for n := 2; n <= min(maxTies, end/2) && tied(l.Events[end-2*n], last); n++ {
+		first, second := l.Events[end-2*n:end-n], l.Events[end-n:]
+		if !repeats(first[n-1], last) || !slices.EqualFunc(first, second, repeatsAsSent) {
+			continue
+		}
+
+		for i := range first {
+			l.markRepeat(first[i], asSent(second[i]))
+		}
+		l.Events = l.Events[:end-n]
+		return
+	}
+}
+
+// tied reports whether two events share a position.
+func tied(a, b *Event) bool {
+	return a.Stamp.Pos != "" && a.Stamp.Pos == b.Stamp.Pos && a.Stamp.Epoch == b.Stamp.Epoch
+}
+
+func repeatsAsSent(a, b *Event) bool { return repeats(a, asSent(b)) }
+
+// asSent returns a stored change as it was when it was new, without the values that it has got from the row before it.
+func asSent(e *Event) *Event {
+	if e.Kind != Stored || e.Op == connectors.Truncate {
+		return e
+	}
+
+	sent := *e
+	sent.Kind = New
+	if !e.Sure {
+		sent.Before = nil
+	}
+
+	if e.Image != nil {
+		sent.Image = e.Image.Clone()
+		for col := range e.Image.From {
+			sent.Image.Vals[col] = connectors.UnavailableValue()
+		}
+	}
+	return &sent
+}
+
 // repeatsAll reports whether each event in b is new and repeats its counterpart in a.
 func repeatsAll(a, b []*Event) bool {
 	for i := range a {
@@ -128,7 +180,7 @@ func repeats(a, b *Event) bool {
 		return true
 	}
 
-	if b.Stamp.Pos == "" || a.Stamp.Pos != b.Stamp.Pos || a.Stamp.Epoch != b.Stamp.Epoch || a.removes() != b.removes() {
+	if !tied(a, b) || a.removes() != b.removes() {
 		return false
 	}
 	if a.removes() {
