@@ -301,5 +301,10 @@ func (s *search) corrected(h fold.Hash, now *fold.Image) *fold.Image {
 		out.Take(col, past, at)
 	}
 
+	// The merges may have missed the key change that brought these values. Without it, they would seem to belong to an earlier row of the key.
+	if out != nil && past.Origin != "" {
+		out.Origin = past.Origin
+		out.Tidy()
+	}
 	return out
 }

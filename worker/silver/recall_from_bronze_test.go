@@ -127,6 +127,33 @@ func TestValuesThatOnlyBronzeHas(t *testing.T) {
 	x.want(`{"big":"first","id":2,"n":1}`, `{"big":"second","id":1,"n":0}`)
 }
 
+// A row moves to key 5, whose earlier row is gone, as a second snapshot shows too late. Bronze supplies the value and the key change by
+// which it came, so that resent events have nothing to add.
+func TestRecallRestoresTheOrigin(t *testing.T) {
+	x := newDoubtful(t)
+	close(x.gate)
+	changes := x.w.story(`read lsn=100 commit=none id=5 n=0 big=gone snapshot=true
+		arrive lsn=300 id=6 to=5 n=0 big=<omitted>
+		update lsn=400 id=5 n=1 big=<omitted>
+		read lsn=200 commit=none id=8 n=0 big=stays snapshot=first
+		read lsn=200 commit=none id=6 n=0 big=moves snapshot=last
+		leave lsn=300 id=6 to=5`, 2)
+
+	for i := range changes {
+		x.send(changes[i : i+1])
+	}
+
+	x.wait(2 * time.Hour)
+	x.recall()
+	x.wantRow2(`"big":"moves","id":5,"n":1`)
+	want := canonicalRows(t, x.b, "silver/t")
+
+	x.merge(again(changes)[1:3]...)
+	if d := diff(canonicalRows(t, x.b, "silver/t"), want); d != "" {
+		t.Errorf("resent events have changed rows:\n%s", d)
+	}
+}
+
 // A table that is never idle gets the value too. Merges continue during the search, and what they write to the row stays.
 func TestBusyTableRecalls(t *testing.T) {
 	for update, want := range map[string]string{omittedValue: `"first"`, `"newer"`: `"newer"`} {
