@@ -303,3 +303,34 @@ func TestPartitionsThatLagByMonths(t *testing.T) {
 		}
 	}
 }
+
+// A row passes through key 1 in one transaction, and its insert is late. Its delete meets an older row, whose truncate is in a partition
+// that lags. The two rows have never shared the key, so neither stays.
+func TestLateInsertAtATruncatedKey(t *testing.T) {
+	t.Parallel()
+	w := newWire(t)
+	old := w.story("insert lsn=10 id=1 a=old", 1)
+	truncate := at(w.event("postgresql", "t", `"sequence":"[\"20\",\"20\"]","lsn":20`, "", "", "")[0], 1)
+	moved := w.story("rekey commit=30 lsn=32 id=1 to=2 a=new before=full", 1)
+	late := w.story("insert commit=30 lsn=31 id=1 a=new", 1)[0]
+
+	for _, soft := range []bool{false, true} {
+		set := func(c *config.Sink) {
+			if soft {
+				c.SilverDeleteMode = "soft"
+			}
+		}
+
+		for order, rest := range [][]connectors.Change{{truncate, late}, {late, truncate}} {
+			for _, cuts := range []int{0b0000, 0b0100, 0b1100, 0b1111} {
+				x := newBench(t, set)
+				x.mergeCut(cuts, set, slices.Concat(old, moved, rest))
+
+				rows := slices.DeleteFunc(canonicalRows(t, x.b, "silver/t"), func(r string) bool { return strings.Contains(r, `"_cdc_deleted":true`) })
+				if len(rows) != 1 || dataOnly(t, rows[0]) != `{"a":"new","id":2}` {
+					t.Errorf("soft %v, order %d, cuts %b: want only row 2, got %v", soft, order, cuts, rows)
+				}
+			}
+		}
+	}
+}

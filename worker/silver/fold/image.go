@@ -36,8 +36,8 @@ type Image struct {
 	Table string
 	// Deleted marks the last image of a row under soft deletes.
 	Deleted bool
-	// Took is, for a deleted row, the stamp of the row that the delete removed if both are in one transaction. It is the delete's own
-	// stamp if it removed nothing, and zero if the row was older than the transaction.
+	// Took is, for a deleted row, the stamp of the row that the delete removed if both are in one transaction, or if that row differs
+	// from the before image. It is the delete's own stamp if it removed nothing, and otherwise zero.
 	Took Stamp
 }
 

@@ -385,12 +385,15 @@ func (p *player) softDelete(l *Line, e *Event, last *fold.Image) *fold.Image {
 		}
 	}
 
+	// If the delete describes another row than it has found, a late truncate may show that this one was gone by then.
+	mismatch := e.Before != nil && last != nil && fold.Differ(e.Before, last)
+
 	img.Took = l.Took
 	if n := p.TxLen; n == 0 || len(e.Stamp.Pos) < n {
 		img.Took = fold.Stamp{}
 	} else if !img.Took.Set() {
 		img.Took = e.Stamp
-	} else if t := &img.Took; len(t.Pos) <= n || t.Pos[:n] != e.Stamp.Pos[:n] || t.Epoch != e.Stamp.Epoch {
+	} else if t := &img.Took; !mismatch && (len(t.Pos) <= n || t.Pos[:n] != e.Stamp.Pos[:n] || t.Epoch != e.Stamp.Epoch) {
 		img.Took = fold.Stamp{}
 	}
 
