@@ -3,6 +3,7 @@ package config
 import (
 	"cmp"
 	"context"
+	"os"
 	"path/filepath"
 	"reflect"
 	"strings"
@@ -89,6 +90,10 @@ func TestEachPropertyOfASourceReachesItsField(t *testing.T) {
 	t.Parallel()
 
 	dir := t.TempDir()
+	for _, name := range []string{"ca", "cert", "key"} {
+		expect.NoError(t, os.WriteFile(filepath.Join(dir, name), nil, 0o600))
+	}
+
 	fields := []parsedField{
 		{"name=reader", "Name", ""},
 		{"database.hostname=host", "Host", ""},
