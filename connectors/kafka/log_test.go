@@ -431,6 +431,5 @@ func TestThePastNamesThePlaceOfACorruptBatch(t *testing.T) {
 	defer past.Close()
 
 	_, err := past.ask(context10(t), 10, 100)
-	got, _ := errors.AsType[*PartitionError](err)
-	expect.Equal(t, *got, PartitionError{Topic: "a", Partition: 2, Offset: 10, Start: -1, End: -1, Err: got.Err})
+	expectPartitionError(t, err, PartitionError{Topic: "a", Partition: 2, Offset: 10, Start: -1, End: -1}, ErrCorrupt.Error())
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/IBM/sarama"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"sluice.io/sluice/internal/testkit/broker"
 	"sluice.io/sluice/internal/testkit/expect"
 )
 
@@ -206,9 +207,15 @@ func expectFailure(t *testing.T, r *Reader, want PartitionError, reason string) 
 	t.Helper()
 
 	_, err := r.Next(context10(t))
+	expectPartitionError(t, err, want, reason)
+}
+
+func expectPartitionError(t *testing.T, err error, want PartitionError, reason string) {
+	t.Helper()
+
 	got, ok := errors.AsType[*PartitionError](err)
 	if !ok {
-		t.Fatalf("the Reader has not ended: %v", err)
+		t.Fatalf("got %v, want a PartitionError", err)
 	}
 
 	want.Err = got.Err
@@ -254,5 +261,23 @@ func TestAScarceBudgetHoldsNoBatchesBeyondTheLimit(t *testing.T) {
 		r.client.budget.Add(-1 << 20)
 
 		expect.Equal(t, nextRequest(r), "4096 bytes at 11")
+	})
+}
+
+func TestReadableOffsetsExcludeOpenTransactions(t *testing.T) {
+	withCluster(t, "read_committed", func(t *testing.T, b *broker.Broker, c *Client) {
+		answerAll(b, kmsg.ListOffsets, func(req *kmsg.ListOffsetsRequest, resp *kmsg.ListOffsetsResponse) {
+			p := kmsg.ListOffsetsResponseTopicPartition{Partition: 2, Offset: 9}
+			switch {
+			case req.Topics[0].Partitions[0].Timestamp == sarama.OffsetOldest:
+				p.Offset = 3
+			case req.IsolationLevel == int8(sarama.ReadCommitted):
+				p.Offset = 7
+			}
+
+			resp.Topics = []kmsg.ListOffsetsResponseTopic{{Topic: "a", Partitions: []kmsg.ListOffsetsResponseTopicPartition{p}}}
+		})
+
+		expect.Equal(t, expect.Must(c.Readable(context10(t), "a"))["a"], map[int32]Offsets{2: {Start: 3, End: 7}})
 	})
 }

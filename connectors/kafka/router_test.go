@@ -79,17 +79,17 @@ func TestAReaderUsesAReplicaUntilThatFailsOrTheLeaderIsDue(t *testing.T) {
 			want lane
 		}{
 			{"the leader is the nearest", answer(referralTo(1)), leader},
-			{"another is", answer(referralTo(2)), replica},
+			{"a replica is nearer", answer(referralTo(2)), replica},
 			{"a replica cannot refer further", answer(referralTo(1)), replica},
 			{"not due yet", wait(time.Hour - 1), replica},
 			{"due", wait(1), leader},
 			{"referred again", answer(referralTo(2)), replica},
 			{"the replica refuses", answer(refusal(sarama.ErrOffsetOutOfRange)), leaderOnly},
 			{"referrals are ignored", answer(referralTo(2)), leaderOnly},
-			{"for an hour", wait(time.Hour - 1), leaderOnly},
-			{"and no longer", wait(1), leader},
+			{"just before an hour has passed", wait(time.Hour - 1), leaderOnly},
+			{"referrals count again", wait(1), leader},
 			{"an unknown replica", answer(referralTo(7)), leaderOnly},
-			{"is forgotten too", wait(time.Hour), leader},
+			{"the unknown replica is forgotten", wait(time.Hour), leader},
 			{"referred once more", answer(referralTo(2)), replica},
 			{"the connection breaks", func() { r.fetcher.end(io.EOF) }, leaderOnly},
 		} {

@@ -297,3 +297,9 @@ func TestARefusedCreationNamesThePermission(t *testing.T) {
 
 	refusedWith(t, dial(t, b, "request.timeout.ms", "9000").CreateTopic(context10(t), "a", 1, 1), "the Create permission")
 }
+
+func TestARefusedTopicIsNotTakenForAMissingOne(t *testing.T) {
+	refused := &sarama.MetadataResponse{Topics: []*sarama.TopicMetadata{{Name: "a", Err: sarama.ErrTopicAuthorizationFailed}}}
+	_, err := unconnected().topicsOf(refused)
+	refusedWith(t, err, "the Describe permission on the topic a")
+}
