@@ -1,8 +1,6 @@
 package sql
 
-import (
-	"testing"
-)
+import "testing"
 
 func TestSimilarSpellingsMeanDifferentThings(t *testing.T) {
 	t.Parallel()
@@ -41,8 +39,7 @@ func TestSimilarSpellingsMeanDifferentThings(t *testing.T) {
 	})
 }
 
-// The smaller table is held in memory, so each query is tried with the tables in both roles.
-func TestJoinsAndSubqueriesAgreeWhicheverSideIsHeld(t *testing.T) {
+func TestJoinsAndSubqueriesWithDuplicatesAndNulls(t *testing.T) {
 	t.Parallel()
 
 	const several = "refused: has more than one row"
@@ -64,7 +61,7 @@ func TestJoinsAndSubqueriesAgreeWhicheverSideIsHeld(t *testing.T) {
 		"SELECT k IN (SELECT k FROM a), k IN (SELECT m FROM b) FROM b ORDER BY k":   "true false;null false",
 		"SELECT count(*) FROM a x JOIN a y ON x.k IS NOT DISTINCT FROM y.k":         "6",
 		"SELECT count(*) FROM b LEFT JOIN unnest(ARRAY[k, m]) u(e) ON true":         "4",
-		"SELECT count(*) FROM b LEFT JOIN unnest(ARRAY[k, m]) u(e) ON false":        "refused: ",
-		"SELECT count(*) FROM b LEFT JOIN unnest(ARRAY[k, m]) u(e) ON e > 1":        "refused: ",
+		"SELECT count(*) FROM b LEFT JOIN unnest(ARRAY[k, m]) u(e) ON false":        "refused: unnest is joined with a comma",
+		"SELECT count(*) FROM b LEFT JOIN unnest(ARRAY[k, m]) u(e) ON e > 1":        "refused: unnest is joined with a comma",
 	})
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 // limitLake has 3000 rows in t, which all join the one row of big with its text of 200 kB.
@@ -151,4 +152,27 @@ func TestQueriesEndWithTheirContext(t *testing.T) {
 			}
 		}
 	}
+}
+
+// serialLake returns a lake with the table t. Its column n counts from 0, and s has the same number padded to some digits.
+func serialLake(t *testing.T, count, digits int) Lake {
+	var text strings.Builder
+	for n := range count {
+		fmt.Fprintf(&text, "%d | %0*d\n", n, digits, n)
+	}
+
+	lake := Lake{Bucket: mem.New("lake")}
+	makeTable(t, lake.Bucket, "t", "n long, s string", text.String())
+	return lake
+}
+
+func TestASortWithALimitNeedsMemoryOnlyForTheBestRows(t *testing.T) {
+	t.Parallel()
+
+	const query = "SELECT n FROM t ORDER BY s DESC"
+	lake, o := serialLake(t, 1500, 1000), Options{Memory: 1 << 20}
+	expect.Equal(t, expect.Must(answer(lake, query+" LIMIT 2 OFFSET 1", o)), []string{"1498", "1497"})
+
+	_, err := answer(lake, query, o)
+	expect.Error(t, err, ErrMemory.Error())
 }

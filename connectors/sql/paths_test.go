@@ -85,5 +85,6 @@ func TestAColumnIsNamedAfterTheMemberBehindItsLastDot(t *testing.T) {
 	expect.Equal(t, []string{q.Schema().Fields[0].Name, q.Schema().Fields[1].Name}, []string{"sku", "items"})
 
 	_, err := answer(baskets(t), "SELECT id.part FROM silver.baskets", Options{})
+	expect.Error(t, err, "id.part")
 	expect.Equal(t, strings.Contains(fmt.Sprint(err), "write "), false, "a number has no members to advise", err)
 }

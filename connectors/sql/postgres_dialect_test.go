@@ -11,6 +11,7 @@ import (
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/store/mem"
 	"sluice.io/sluice/internal/pgcolumn"
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 // mirroredLake has a table m as a mirror of a database in Berlin has it, and a table plain that comes from elsewhere.
@@ -257,4 +258,34 @@ func TestPostgresKeepsNumbersExactAndJSONNullApart(t *testing.T) {
 		`SELECT '{"a":null}'::jsonb -> 'a' IS NULL, '{"a":null}'::jsonb ->> 'a' IS NULL`: "false true",
 		"SELECT 1e37::decimal(38,0) > 0.25, 0.25 < 1e37::decimal(38,0)":                  "true true",
 	})
+}
+
+func TestAnOpaqueValueIsCastOnlyIfItIsStoredAsTheResult(t *testing.T) {
+	t.Parallel()
+
+	const noCast = "refused: use the dialect sluice"
+	for _, c := range []struct{ original, stored, asNumber, asText string }{
+		{"money", "decimal(12,2)", "true", "refused: cast it to numeric"},
+		{"money", "string", noCast, noCast},
+		{"numeric", "string", "true", "true"},
+		{"numeric", "double", noCast, noCast},
+		{"xml", "string", "refused: cast it to text", "true"},
+		{"inet", "string", noCast, noCast},
+		{"time", "long", noCast, noCast},
+	} {
+		t.Run(c.original+" as "+c.stored, func(t *testing.T) {
+			columns := fields("v " + c.stored)
+			columns.Fields[0].Metadata = map[string]json.RawMessage{pgcolumn.MetaKey: pgcolumn.Column{Type: c.original}.Encode()}
+			lake := Lake{Bucket: mem.New("lake")}
+			addRows(t, expect.Must(delta.Create(t.Context(), lake.Bucket, "t", delta.CreateOptions{Schema: columns})), "7")
+
+			expectAnswers(t, lake, Postgres, map[string]string{
+				"SELECT v::numeric = 7 FROM t": c.asNumber,
+				"SELECT v::text = '7' FROM t":  c.asText,
+				"SELECT count(v) FROM t":       "1",
+				"SELECT sum(v) FROM t":         "refused: the type " + c.original,
+				"SELECT avg(v) FROM t":         "refused: the type " + c.original,
+			})
+		})
+	}
 }

@@ -37,14 +37,14 @@ type follower struct {
 }
 
 func follow(t *testing.T, lake Lake, text string, isLean bool) follower {
-	space := spill.NewSpace(spill.NewBudget(1<<20), "")
-	t.Cleanup(func() { space.Close() })
+	space := spill.NewSpace(spill.NewBudget(64<<20), "")
+	t.Cleanup(space.Close)
 
-	q := expect.Must(Prepare(t.Context(), text, lake, Options{Repeatable: true, Now: viewStart, Clock: new(viewStart)}))
+	q := expect.Must(Prepare(t.Context(), text, lake, Options{Repeatable: true, Now: viewStart, Clock: new(viewStart), Memory: 4 << 20}))
 	return follower{q.View(space, isLean), map[string]int{}}
 }
 
-// catchUp moves the View to the newest versions, and returns its rows in their order as texts. All its columns must be integers.
+// catchUp moves the View to the newest versions, and returns its rows as sorted texts. All its columns must be integers.
 func (f follower) catchUp(t *testing.T, now time.Time) (result []string, err error) {
 	var newest []*delta.Snapshot
 	for _, s := range f.Tables() {
@@ -164,4 +164,15 @@ func TestTheExtremesOfAViewSurviveADelete(t *testing.T) {
 
 	remove(t, a, "f0.parquet", 3)
 	expect.Equal(t, expect.Must(view.catchUp(t, viewStart)), []string{"7 -7 7"})
+}
+
+func TestOnlyALeanViewHasRoomForAggregatesThatExceedItsMemory(t *testing.T) {
+	t.Parallel()
+
+	const query = "SELECT sum(size) FROM (SELECT length(string_agg(s, ',')) AS size FROM t GROUP BY n) g"
+	lake := serialLake(t, 1000, 5000)
+
+	_, err := follow(t, lake, query, false).catchUp(t, viewStart)
+	expect.Error(t, err, "its aggregates take more than the 4 MiB")
+	expect.Equal(t, expect.Must(follow(t, lake, query, true).catchUp(t, viewStart)), []string{"5000000"})
 }

@@ -5,8 +5,10 @@ import (
 	"strings"
 	"testing"
 
+	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/sql/vec"
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 // TestExtremesTakeWhatTheyKeep checks that values that are no longer among the largest do not use memory.
@@ -45,6 +47,40 @@ func TestExtremesTakeWhatTheyKeep(t *testing.T) {
 		add(999, -1)
 		if a.Bytes() >= after10 {
 			t.Errorf("%s: %d bytes with one value less", schema.Of(kind), a.Bytes())
+		}
+	}
+}
+
+func TestAnExtremeOfAnyTypeSurvivesDeletesWhileItRemembersAValue(t *testing.T) {
+	t.Parallel()
+
+	group := []int32{0}
+	for typeName, value := range map[string]func(byte) connectors.Value{
+		"long":          func(n byte) connectors.Value { return connectors.Int(schema.Long, int64(n)) },
+		"double":        func(n byte) connectors.Value { return connectors.Float(float64(n)) },
+		"decimal(30,0)": func(n byte) connectors.Value { return connectors.Dec(string([]byte{n}), 0) },
+		"string":        func(n byte) connectors.Value { return connectors.Text(fmt.Sprint(n)) },
+	} {
+		typ := expect.Must(schema.ParsePrimitive(typeName))
+		column := func(n byte) *vec.Vec {
+			v, _ := vec.ValueOf(value(n), typ)
+			return v
+		}
+
+		for name, remembered := range map[string][]byte{"min": {1, 2}, "max": {5, 4}} {
+			a := expect.Must(New(name, false, typ, len(remembered)))
+			a.Grow(1)
+			for _, n := range []byte{3, 1, 5, 4, 2} {
+				expect.NoError(t, a.Add(group, column(n), 1))
+			}
+
+			for _, n := range remembered {
+				expect.Equal(t, expect.Must(a.Result(group)).Value(0), column(n).Value(0), name, typeName)
+				expect.NoError(t, a.Add(group, column(n), -1))
+			}
+
+			_, err := a.Result(group)
+			expect.Error(t, err, ErrSpent.Error(), name, typeName)
 		}
 	}
 }

@@ -42,6 +42,8 @@ func TestFunctionsAtTheEdgesOfTheirArguments(t *testing.T) {
 		"ARRAY[1, 2] && ARRAY[3]":         "false",
 		"ARRAY[1, 2] && ARRAY[3, 2]":      "true",
 		"ARRAY[1, 2] @> ARRAY[3, 2]":      "false",
+		"coalesce(ARRAY[true])::int[]":    "error: a cast for each element",
+		"coalesce(ARRAY[1])::double[]":    "error: a cast for each element",
 		"upper()":                         "error: wrong number of arguments",
 		"upper('a', 'b')":                 "error: wrong number of arguments",
 
