@@ -204,9 +204,12 @@ func TestOnlyThePagesOfTheSameColumnAreRecompressed(t *testing.T) {
 func TestARecompressedFooterDescribesTheSameValues(t *testing.T) {
 	t.Parallel()
 
-	sparse := numberColumn("sparse", "string", scrambled)
+	sparse := generated{Field: optionalColumn("sparse", schema.Of(schema.String))}
 	sparse.value = func(row int64) connectors.Value {
-		return []connectors.Value{connectors.NullValue(), connectors.Text(fmt.Sprintf("%x", uint32(scrambled(row))))}[min(row%5, 1)]
+		if row%5 == 0 {
+			return connectors.NullValue()
+		}
+		return connectors.Text(fmt.Sprintf("%x", uint32(scrambled(row))))
 	}
 
 	// The first four columns keep their pages.

@@ -27,7 +27,7 @@ func partitionedAdd(name string, rows int) Add {
 	return file
 }
 
-// newSalesTable creates the table at the millisecond 1000, and then sets its clock to 2000. Some properties are true.
+// newSalesTable creates the table at the millisecond 1000, and then sets its clock to 2000. The enabled properties are set to true.
 func newSalesTable(t *testing.T, enabled ...string) *salesTable {
 	o := CreateOptions{Name: "sales", Description: "All sales", Schema: testSchema(), PartitionColumns: []string{"s"}}
 	o.Configuration = map[string]string{PropEnableDVs: "true"}

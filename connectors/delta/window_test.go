@@ -15,6 +15,7 @@ import (
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/connectors/store/file"
 	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 var logEpoch = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
@@ -296,5 +297,40 @@ func BenchmarkLongLog(b *testing.B) {
 			b.ReportMetric(float64(remote.lists.Load()), "s3-lists")
 			b.ReportMetric(float64(remote.reads.Load()), "s3-reads")
 		})
+	}
+}
+
+func TestTimeTravelInALongLogUsesFileTimesOnlyBeforeInCommitTimestamps(t *testing.T) {
+	t.Parallel()
+
+	const last = shortLog + window
+	for _, enabledAt := range []int64{0, 4 * window} {
+		now := timeOfVersion(0)
+		clock := func() time.Time { return now }
+		lake := mem.New("lake")
+		lake.SetClock(clock)
+
+		o := CreateOptions{Schema: testSchema(), Configuration: map[string]string{PropEnableICT: fmt.Sprint(enabledAt == 0)}}
+		table := expect.Must(Create(t.Context(), lake, "t", o, WithClock(clock)))
+		for v := int64(1); v <= last; v++ {
+			now = timeOfVersion(v)
+			if v == enabledAt {
+				setProperty(t, table, PropEnableICT, "true")
+				continue
+			}
+
+			// The time that does not count is misleading.
+			inCommit := logEpoch
+			if v > enabledAt {
+				inCommit, now = now, logEpoch
+			}
+			entry := fmt.Appendf(nil, `{"commitInfo":{"inCommitTimestamp":%d}}`, inCommit.UnixMilli())
+			expect.NoError(t, lake.Put(t.Context(), commitKey(v), entry))
+		}
+
+		for _, v := range []int64{1, 4 * window, 4*window + 1, 7 * window, last} {
+			expect.Equal(t, expect.Must(table.VersionAsOf(t.Context(), timeOfVersion(v))), v, enabledAt)
+			expect.Equal(t, expect.Must(table.VersionAsOf(t.Context(), timeOfVersion(v).Add(-time.Millisecond))), v-1, enabledAt)
+		}
 	}
 }

@@ -18,6 +18,7 @@ import (
 	"sluice.io/sluice/connectors/cdc/registry"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 const answerOf7 = `{"schema":"\"string\""}`
@@ -321,5 +322,36 @@ func TestExtJSON(t *testing.T) {
 		if err != nil || cs[0].After.Get("id").Int != 7 || cs[0].After.Get("at").Kind != schema.TimestampNTZ {
 			t.Errorf("%q: %+v, %v", data, cs, err)
 		}
+	}
+}
+
+// A missing schema makes dead letters, so the 404 of a proxy must not be taken for one.
+func TestOnlyTheRegistryItselfCanReportAMissingSchema(t *testing.T) {
+	t.Parallel()
+
+	for body, want := range map[string]bool{
+		`{"error_code":40403}`:             true,
+		`{"status":404,"name":"NotFound"}`: true,
+		`{"status":404}`:                   false,
+		`{"name":"NotFound"}`:              false,
+		`{"error_code":404,"message":{}}`:  false,
+		`<html>`:                           false,
+	} {
+		_, err := refused("the registry", &http.Response{StatusCode: http.StatusNotFound}, []byte(body))
+		_, isMissing := errors.AsType[*missing](err)
+		expect.Equal(t, isMissing, want, body)
+	}
+}
+
+func TestEachAddressOfARegistryMustBeAnHTTPURL(t *testing.T) {
+	t.Parallel()
+
+	for list, want := range map[string]string{
+		"http://a, https://b":    "",
+		"http://a,ftp://b":       `"ftp://b" is not a URL`,
+		"http:///a":              "is not a URL",
+		"http://ann:hush@a:port": `"…@a:port" is not a URL`,
+	} {
+		expect.Error(t, new(options).addresses("schema.registry.url", list), want, list)
 	}
 }

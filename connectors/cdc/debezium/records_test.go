@@ -81,6 +81,7 @@ func checkMeanings(t *testing.T, o cdc.Options, all []meaning) {
 	for _, m := range all {
 		alone := summary(newDecoder(t, o).Decode(nil, new(*m.record)))
 		if reason, isDead := strings.CutPrefix(m.want, "dead: "); isDead {
+			expect.Contains(t, alone, "dead: ", m.name)
 			expect.Contains(t, alone, reason, m.name)
 		} else {
 			expect.Equal(t, alone, m.want, m.name)
@@ -139,7 +140,7 @@ func TestTheFormsOfAValue(t *testing.T) {
 		{"a wrong former value", value(embed(bytesEnvelope, eventFrom("mysql", "d", `{"id":true}`, "null"))), "dead: column id"},
 		{"a row that is declared as text", value(embed(`{"type":"struct","fields":[{"field":"after","type":"string"}]}`, event)),
 			"dead: does not declare this row"},
-		{"a former row that is", value(embed(`{"type":"struct","fields":[{"field":"before","type":"string"},`+bytesRow+`,"field":"after"}]}`,
+		{"a former row as text", value(embed(`{"type":"struct","fields":[{"field":"before","type":"string"},`+bytesRow+`,"field":"after"}]}`,
 			eventFrom("mysql", "d", `{"id":"AQI="}`, "null"))), "dead: does not declare this row"},
 		{"no UTF-8 in the schema", value(embed("{\"doc\":\"\xff\","+bytesEnvelope[1:], event)), "dead: not valid UTF-8"},
 	})
@@ -216,8 +217,8 @@ func TestTheFormsOfAKey(t *testing.T) {
 		{"the way out", recordWith("A-17", ""), "dead: topic.override.topic.silver.keys=COLUMNS"},
 
 		{"a header gets the key's schema", moved(typed, `{"id":"AQM="}`), "tombstone key(id=0102) old(id=0103)"},
-		{"or none", moved(`{"id":"AQI="}`, `{"id":"AQM="}`), "tombstone key(id=AQI=) old(id=AQM=)"},
-		{"or has its own", moved(typed, embed(textRow, `{"id":"AQM="}`)), "tombstone key(id=0102) old(id=AQM=)"},
+		{"a key without a schema", moved(`{"id":"AQI="}`, `{"id":"AQM="}`), "tombstone key(id=AQI=) old(id=AQM=)"},
+		{"a header with its own schema", moved(typed, embed(textRow, `{"id":"AQM="}`)), "tombstone key(id=0102) old(id=AQM=)"},
 		{"a header with other columns", moved(typed, `{"name":"a"}`), "tombstone key(id=0102) old(name=a)"},
 		{"a broken header", moved(typed, `{"id":"AQM="} 1`), "tombstone key(id=0102)"},
 		{"a decimal in a header", moved(keyOne, `{"id":`+oneAndAHalf+`}`), "tombstone key(id=1) old(id=1.5)"},
@@ -229,16 +230,16 @@ func TestTheFormsOfAKey(t *testing.T) {
 		{"too few", recordWith(`[1]`, ""), "tombstone key(_key=[1])"},
 		{"too many", recordWith(`[1,2,3]`, ""), "tombstone key(_key=[1,2,3])"},
 		{"text", recordWith("A-17", ""), "tombstone key(_key=A-17)"},
-		{"the row counts before a list", recordWith(`[1,2]`, updated), "update t key(a=3 b=4) (a=3 b=4)"},
-		{"or nothing", recordWith("", updated), "update t (a=3 b=4)"},
-		{"but not before names", recordWith(keyOne, updated), "update t key(id=1) (a=3 b=4)"},
+		{"the row overrides a list", recordWith(`[1,2]`, updated), "update t key(a=3 b=4) (a=3 b=4)"},
+		{"no key", recordWith("", updated), "update t (a=3 b=4)"},
+		{"a named key overrides the row", recordWith(keyOne, updated), "update t key(id=1) (a=3 b=4)"},
 		{"a delete has no new row", recordWith(`[1,2]`, eventFrom("mysql", "d", "null", `{"a":3,"b":4}`)), "delete t key(a=1 b=2)"},
 		{"a row with a count", recordWith("", `{"status":"END","id":"1","event_count":1}`), "dead: not a Debezium event"},
 		{"a transaction", recordWith("", `{"status":"END","id":"1","event_count":1,"data_collections":[]}`), "transaction end"},
 	})
 
 	checkMeanings(t, cdc.Options{Config: map[string]string{"silver.keys": "a"}}, []meaning{
-		{"the row counts before bytes", recordWith("\x00\xff", updated), "update t key(a=3) (a=3 b=4)"},
+		{"the row overrides bytes", recordWith("\x00\xff", updated), "update t key(a=3) (a=3 b=4)"},
 	})
 }
 
@@ -347,7 +348,9 @@ func TestWhatAFlattenedRowHasReallySent(t *testing.T) {
 	for want, value := range map[string][]byte{"": nil, "empty (not null)": {}} {
 		_, _, err := d.Flat(&connectors.Record{Value: value})
 		expect.Error(t, err, want)
-		_, isTombstone, _ := newDecoder(t, always).Flat(&connectors.Record{Value: value})
+
+		_, isTombstone, err := newDecoder(t, always).Flat(&connectors.Record{Value: value})
+		expect.NoError(t, err)
 		expect.Equal(t, isTombstone, true)
 	}
 }

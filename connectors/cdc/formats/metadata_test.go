@@ -49,3 +49,12 @@ func TestTheTimeAndTheTransactionOfAFlattenedRow(t *testing.T) {
 		expect.Equal(t, c.Tx(), connectors.Tx{ID: "a", Group: "a", TotalOrder: 3, CollectionOrder: 2})
 	}
 }
+
+func TestOnlyTrueMarksAFlattenedRowAsDeleted(t *testing.T) {
+	t.Parallel()
+
+	decode := plainDecoder("cdc.format=debezium-flat")
+	for mark, want := range map[string]bool{`true`: true, `"true"`: true, `false`: false, `"false"`: false, `null`: false} {
+		expect.Equal(t, decode("t", `{"id":1}`, `{"id":1,"__deleted":`+mark+`}`)[0].Op == connectors.Delete, want, mark)
+	}
+}

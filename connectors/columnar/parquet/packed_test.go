@@ -7,6 +7,8 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 // packedSeeds returns packed numbers of several widths, and strings that share prefixes.
@@ -131,5 +133,21 @@ func TestPlainStrings(t *testing.T) {
 				}
 			}
 		}
+	}
+}
+
+func TestAnEncodingMustSuitItsColumn(t *testing.T) {
+	t.Parallel()
+
+	for encoding, suited := range map[Encoding][]Type{DeltaBinaryPacked: {Int32, Int64}, DeltaLengthBytes: {ByteArray}} {
+		for _, typ := range []Type{Int32, Int64, Double, ByteArray, FixedLenByteArray} {
+			d := values{typ: typ}
+			expect.Equal(t, d.open(encoding, nil, 0, nil) == nil, slices.Contains(suited, typ), encoding, typ)
+		}
+	}
+
+	for second, want := range map[string]string{"abd": "", "ab": "value 1 has 2 bytes", "abcd": "value 1 has 4 bytes"} {
+		d := values{typ: FixedLenByteArray, length: 3}
+		expect.Error(t, d.open(DeltaBytes, prefixedPage(t, [][]byte{[]byte("abc"), []byte(second)}), 2, nil), want, second)
 	}
 }

@@ -3,6 +3,7 @@ package rows
 import (
 	"bytes"
 	"encoding/hex"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"math/big"
@@ -190,4 +191,43 @@ func TestAWidenedColumnHasNoBoundsInAFileOfIntegers(t *testing.T) {
 
 	_, isKnown := ownFooterValue(nil, &parquet.Node{Type: parquet.Int32, Logical: parquet.LogicalDecimal}, schema.DecimalOf(5, 2))
 	expect.Equal(t, isKnown, false, "only NULLs")
+}
+
+func TestWhichLeafHasTheBoundsOfAColumn(t *testing.T) {
+	t.Parallel()
+
+	footer := &parquet.Meta{Root: &parquet.Node{Children: []*parquet.Node{
+		{Name: "unnumbered"},
+		{Name: "k", HasFieldID: true, FieldID: 1},
+		{Name: "former", HasFieldID: true, FieldID: 2},
+		{Name: "zero", HasFieldID: true},
+		{Name: "repeated", HasFieldID: true, FieldID: 3, MaxRep: 1},
+	}}}
+
+	for name, c := range map[string]struct {
+		mapping     columnar.Mapping
+		id          string
+		isPartition bool
+		want        string
+	}{
+		"by name":                 {columnar.MapNone, "2", false, "k"},
+		"by ID":                   {columnar.MapID, "2", false, "former"},
+		"the ID zero":             {columnar.MapID, "0", false, "zero"},
+		"no ID":                   {columnar.MapID, "", false, ""},
+		"an ID of a newer column": {columnar.MapID, "9", false, ""},
+		"a repeated leaf":         {columnar.MapID, "3", false, ""},
+		"a partition column":      {columnar.MapNone, "1", true, ""},
+	} {
+		field := &schema.Field{Name: "k"}
+		if c.id != "" {
+			field.Metadata = map[string]json.RawMessage{columnar.KeyColumnID: []byte(c.id)}
+		}
+
+		got := ""
+		k := newSkipper(nil, nil, &layout{mapping: c.mapping, isPart: []bool{c.isPartition}})
+		if leaf := k.leaf(&boundColumn{path: []int{0}, fields: []*schema.Field{field}}, footer); leaf != nil {
+			got = leaf.Name
+		}
+		expect.Equal(t, got, c.want, name)
+	}
 }

@@ -97,6 +97,13 @@ func (f *fakeS3) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // those of the machine are disabled.
 func openFake(t *testing.T, f *fakeS3) (b store.Bucket, credentials func(key string)) {
 	t.Helper()
+	s3, credentials := openUnwrapped(t, f)
+	return retry.Wrap(Guard(s3), retry.Options{Tries: 2, First: 1, Most: 1}), credentials
+}
+
+// openUnwrapped is like openFake, but adds neither retries nor the probe of conditional writes.
+func openUnwrapped(t *testing.T, f *fakeS3) (b *Bucket, credentials func(key string)) {
+	t.Helper()
 	if f.objects == nil {
 		f.objects = map[string][]byte{}
 	}
@@ -138,7 +145,7 @@ func openFake(t *testing.T, f *fakeS3) (b store.Bucket, credentials func(key str
 	if err != nil {
 		t.Fatal(err)
 	}
-	return retry.Wrap(Guard(s3), retry.Options{Tries: 2, First: 1, Most: 1}), credentials
+	return s3, credentials
 }
 
 // If a store no longer accepts the credentials, they are loaded again and the request is repeated, whatever its kind,

@@ -13,6 +13,7 @@ import (
 
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/testkit/cloud"
+	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/internal/testkit/s3"
 )
 
@@ -129,4 +130,18 @@ func openWithEarlier(t *testing.T, kind string) (b, earlier *Bucket) {
 		t.Fatal(err)
 	}
 	return b, New(g, "earlier", "")
+}
+
+func TestUnderWhichNamesAnObjectMayBeStored(t *testing.T) {
+	for _, c := range []struct{ odd, name, want string }{
+		{"", "_a/b c..d", "[_a/b c..d]"},
+		{"", "a../b", "[a../b a..__0x2f__b]"},
+		{"", "a\n", "[a__0xa__]"},
+		{"", "__0xa__", "[__0x5f___0xa__]"},
+		{"#", `a#\`, `[a#\ a__0x23__\]`},
+		{`\`, `a\`, "[a__0x5c__]"},
+		{"\x7f", "a\x7f", "[a__0x7f__]"},
+	} {
+		expect.Prints(t, escaped{odd: c.odd}.names(c.name), c.want, c.name)
+	}
 }

@@ -1,0 +1,54 @@
+package events
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"sluice.io/sluice/connectors/cdc"
+	"sluice.io/sluice/internal/notice"
+	"sluice.io/sluice/internal/testkit/expect"
+)
+
+func decoderOf(model string, board notice.Board) *Decoder {
+	return expect.Must(New(cdc.Options{Config: map[string]string{ModelKey: model}, Notices: board}))
+}
+
+func TestTheRepairOfAnUnknownEventTypeEndsOnlyItsNotice(t *testing.T) {
+	t.Parallel()
+
+	var board notice.List
+	d := decoderOf("customer: {events: {Registered: }}", &board)
+	decodeType := func(name string) {
+		e := customer(1)
+		e.Type, e.CreatedAt = name, time.Unix(7, 0)
+		expect.Equal(t, expect.Must(d.Decode(nil, new(record(t, 1, e))))[0].SourceTsNs, 7e9)
+	}
+
+	decodeType("Moved")
+	got := board.All()[0]
+	expect.Equal(t, got.Key, notice.Key{Kind: "event-type-unknown", Table: "events.crm", Subject: "customer/Moved"})
+	expect.Equal(t, got.Standing, true)
+	expect.Contains(t, got.Text, "events Moved of customer")
+
+	for i := range maxUnknown {
+		decodeType(fmt.Sprint("Other", i))
+	}
+	expect.Equal(t, len(board.All()), maxUnknown)
+
+	decoderOf(got.Repair, &board)
+	expect.Equal(t, len(board.All()), maxUnknown-1)
+}
+
+func TestTheNoticeAboutPersonalDataListsEachLeak(t *testing.T) {
+	t.Parallel()
+
+	var board notice.List
+	decoderOf(`customer: {personal: [name], events: {A: {set: "{'n': data.name}"}, B: {set: "{'n': data.alias}"}, `+
+		`C: {set: "{'n': data.nickname}"}}}`, &board)
+
+	got := board.All()[0]
+	expect.Equal(t, got.EndsWithConfig, true)
+	expect.Contains(t, got.Repair, "alias")
+	expect.Contains(t, got.Repair, "nickname")
+}
