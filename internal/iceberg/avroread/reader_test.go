@@ -26,13 +26,13 @@ func TestValuesAreReadOrReportedAsDamaged(t *testing.T) {
 		"an empty text":         {text, "\x00", "", false},
 		"a negative length":     {text, "\x01abc", "", true},
 		"a block with its size": {list, "\x03\x04\x0a\x0c\x02\x0e\x00", "[5 6 7]", false},
-		"more items than bytes": {list, "\x7e\x02\x00", "[]", true},
+		"more items than bytes": {list, "\x7e\x02\x00", "", true},
 	} {
 		r := NewReader([]byte(c.encoded))
 		got := c.read(r)
 		expect.Equal(t, r.IsDamaged(), c.isDamaged, name)
 		expect.Equal(t, len(r.Rest()), 0, name)
-		if c.want != "" {
+		if !c.isDamaged {
 			expect.Prints(t, got, c.want, name)
 		}
 	}

@@ -211,3 +211,70 @@ func TestAnExportDeletesAFewOldMetadataFilesAndForgetsOldSnapshots(t *testing.T)
 		expect.Equal(t, fmt.Sprint(load("late")), "3 2")
 	})
 }
+
+func TestTheLogReachesBackTenSecondsUnlessThatWouldUndoAnErasure(t *testing.T) {
+	t.Parallel()
+
+	// Each add and each erase makes a version, beginning with 1.
+	for history, want := range map[string]string{
+		"add wait add add":                   "[1 3]",
+		"add wait add add wait":              "[3]",
+		"add wait add erase add":             "[4]",
+		"add wait add erase":                 "[3]",
+		"add erase wait add add":             "[2 4]",
+		"add load wait add wait":             "[1 2]",
+		"add load add add wait":              "[1 3]",
+		"add load wait add add":              "[1 3]",
+		"add load wait add add wait":         "[3]",
+		"add load add wait add add":          "[1 2 4]",
+		"add load wait add add wait add add": "[3 5]",
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			f := newFixture(t)
+			for word := range strings.FieldsSeq(history) {
+				time.Sleep(time.Second)
+				switch word {
+				case "add":
+					f.add(1)
+				case "erase":
+					f.commit(func(c *delta.Commit) { c.Info(delta.CommitInfo{Operation: "ERASE"}) })
+				case "load":
+					f.view()
+				case "wait":
+					time.Sleep(time.Minute)
+				}
+			}
+
+			var versions []int64
+			v := f.view()
+			for _, e := range v.Log {
+				versions = append(versions, v.versionOf(e.ID))
+			}
+			expect.Prints(t, versions, want, history)
+		})
+	}
+}
+
+// snapshotChain returns copies of a snapshot with the IDs 1 to n, each of which is the parent of the next.
+func snapshotChain(n int64, s snapshot) (chain []snapshot) {
+	for id := int64(1); id <= n; id++ {
+		s.ID, s.ParentID = id, id-1
+		chain = append(chain, s)
+	}
+	return chain
+}
+
+func TestAnExportKeepsTheLastHundredReplacedSnapshots(t *testing.T) {
+	t.Parallel()
+
+	publishing(t, delta.CreateOptions{}, func(p *published) {
+		text := expect.Must(Load(p.Context(), p.table, "s3://lake", 0)).Metadata
+		earlier, next := p.attempt().exporter.parse(text), p.attempt().exporter.parse(text)
+		earlier.Snapshots = snapshotChain(102, *earlier.current())
+		next.Snapshots = nil
+		next.LastSequence++
+
+		next.follow(earlier, time.Now())
+		expect.Equal(t, next.Snapshots, earlier.Snapshots[2:])
+	})
+}

@@ -283,3 +283,31 @@ func TestADroppedTableLosesAllCopiesThatOtherEnginesHaveWritten(t *testing.T) {
 		}
 	})
 }
+
+func TestAnEntryKeepsThreeThousandSnapshotsAndReportsThatLimit(t *testing.T) {
+	t.Parallel()
+
+	publishing(t, delta.CreateOptions{}, func(p *published) {
+		current := *p.change("+a").publish().current()
+		time.Sleep(time.Minute)
+
+		limited := Reach{Kept: time.Minute, Wanted: 24 * time.Hour, Limit: BySnapshots}
+		for _, c := range []struct {
+			snapshots int64
+			removed   string
+			reach     Reach
+		}{{2999, "[]", Reach{}}, {3000, "[]", limited}, {3002, "[[1] [2]]", limited}} {
+			a := p.attempt()
+			p.must(a.expire(p.Context(), snapshotChain(c.snapshots, current), 1))
+
+			var removed []any
+			for _, update := range a.updates {
+				if update["action"] == "remove-snapshots" {
+					removed = append(removed, update["snapshot-ids"])
+				}
+			}
+			expect.Prints(t, removed, c.removed, c.snapshots)
+			expect.Equal(t, a.Reach, c.reach, c.snapshots)
+		}
+	})
+}

@@ -1,21 +1,60 @@
 package publisher
 
 import (
-	"os"
-	"path/filepath"
+	"context"
 	"testing"
+
+	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/connectors/store/storetest"
+	"sluice.io/sluice/internal/standin"
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
-func TestIsTableGone(t *testing.T) {
+func TestAMissingDirectoryProvesNothingAboutALakeInABucket(t *testing.T) {
+	t.Parallel()
+
 	dir := t.TempDir()
-	if err := os.MkdirAll(filepath.Join(dir, "here", "_delta_log"), 0o755); err != nil {
-		t.Fatal(err)
+	expect.Equal(t, IsTableGone(t.Context(), dir, dir+"/t"), true)
+	expect.Equal(t, IsTableGone(t.Context(), "mem://lake", dir+"/t"), false)
+}
+
+func TestATableIsGoneOnlyIfTheLakesServiceShowsNoLog(t *testing.T) {
+	t.Parallel()
+
+	with := func(key string) store.Bucket {
+		b := mem.New("old")
+		expect.NoError(t, b.Put(t.Context(), key, nil))
+		return b
 	}
 
-	lake := "file://" + t.TempDir()
-	for url, want := range map[string]bool{"file://" + dir + "/here": false, "file://" + dir + "/gone": true, "other://service/t": false} {
-		if got := IsTableGone(t.Context(), lake, url); got != want {
-			t.Errorf("%s is gone: %v", url, got)
-		}
+	const lake, table = "mem://lake", "mem://old/t"
+	for name, c := range map[string]struct {
+		lake, url, opened string
+		bucket            store.Bucket
+		isGone            bool
+	}{
+		"only data is left":     {lake, table, table, with("a.parquet"), true},
+		"the lake's parameters": {lake + "?region=a", table, table + "?region=a", with("a.parquet"), true},
+		"a log":                 {lake, table, table, with("_delta_log/7.json"), false},
+		"it cannot be listed":   {lake, table, table, storetest.Wrap(mem.New("old")).Fail(storetest.List, "", store.ErrPermission), false},
+		"it cannot be opened":   {lake, table, table, nil, false},
+		"another service":       {lake: lake, url: "memo://old/t"},
+		"its own parameters":    {lake: lake, url: table + "?region=b"},
+		"a fragment":            {lake: lake, url: table + "#a"},
+		"an escape":             {lake: lake, url: table + "%41"},
+		"a user":                {lake: lake, url: "mem://user@old/t"},
+	} {
+		opened := ""
+		ctx := standin.With(t.Context(), func(_ context.Context, url string) (store.Bucket, error) {
+			opened = url
+			if c.bucket == nil {
+				return nil, store.ErrPermission
+			}
+			return c.bucket, nil
+		})
+
+		expect.Equal(t, IsTableGone(ctx, c.lake, c.url), c.isGone, name)
+		expect.Equal(t, opened, c.opened, name)
 	}
 }

@@ -24,12 +24,8 @@ func TestEachConnectorIsToldOfItsShortestHistoryInSilver(t *testing.T) {
 }
 
 func TestTheLengthOfAHistoryIsRoundedDown(t *testing.T) {
-	var histories []shortHistory
-	for minutes, want := range map[time.Duration]string{9: "9 minutes", 59: "50 minutes", 119: "60 minutes", 150: "2 hours"} {
-		histories = append(histories, shortHistory{connector: want, Reach: export.Reach{Kept: minutes * time.Minute}})
-	}
-
-	for want, text := range describeHistories(histories) {
-		expect.Contains(t, text, "about "+want+" back")
+	for minutes, want := range map[int]string{9: "9 minutes", 59: "50 minutes", 119: "60 minutes", 150: "2 hours"} {
+		history := shortHistory{connector: "c", Reach: export.Reach{Kept: time.Duration(minutes) * time.Minute}}
+		expect.Contains(t, describeHistories([]shortHistory{history})["c"], "about "+want+" back")
 	}
 }

@@ -6,8 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -109,14 +111,15 @@ func TestEachFailingCatalogMovesToALiveNodeUnlessItHasRecovered(t *testing.T) {
 }
 
 func TestOnlyTheLastNodePublishesWhenItStops(t *testing.T) {
-	for want, other := range []ownership.Member{{ID: "n2", Alive: true}, {ID: "n2", Alive: true, Draining: true}} {
+	for otherStopsToo, want := range map[bool]int{false: 0, true: 1} {
 		simulate(t, func(w *world) {
+			other := ownership.Member{ID: "n2", Alive: true, Draining: otherStopsToo}
 			c := &stagedCluster{members: []ownership.Member{{ID: "n1", Alive: true}, {ID: "dead"}, other}}
 			p, orders := c.peers(w.o, w.journal), w.create("silver/orders").add(1)
 			defer p.Close()
 
 			p.Stop(w.Context(), Catalogs{"": w.target.Destination})
-			expect.Equal(t, len(orders.entry().Snapshots), want)
+			expect.Equal(t, len(orders.entry().Snapshots), want, otherStopsToo)
 		})
 	}
 }
@@ -145,4 +148,19 @@ func TestAStepReportsShortHistoriesAndRefusedDataPaths(t *testing.T) {
 		w.lake = storetest.Wrap(w.lake).Fail(storetest.Stat, "", store.ErrPermission)
 		expect.Equal(t, p.reaches(w.Context(), q), false, "a node needs the lake too")
 	})
+}
+
+func TestAFlushReachesEachNodeThatPublishesForTheLeader(t *testing.T) {
+	t.Parallel()
+
+	var flushed sync.Map
+	c := &stagedCluster{answer: func(node string, q request) any {
+		flushed.Store(node, q.Flush.Path)
+		return nil
+	}}
+
+	p := c.peers(Options{}, nil)
+	p.reported = map[string]report{"n2": {}, "n3": {}}
+	p.flush(t.Context(), Change{Path: "silver/t"})
+	expect.Equal(t, maps.Collect(flushed.Range), map[any]any{"n2": "silver/t", "n3": "silver/t"})
 }

@@ -121,14 +121,6 @@ func TestEveryTableOfEveryCatalogIsReported(t *testing.T) {
 	expect.Prints(t, slices.Sorted(maps.Keys(describeRefusedDataPaths(p.refusedDataPaths()))), "[a1 a2 b1 b2]")
 }
 
-func TestAMissingDirectoryProvesNothingAboutALakeInABucket(t *testing.T) {
-	t.Parallel()
-
-	dir := t.TempDir()
-	expect.Equal(t, IsTableGone(t.Context(), dir, dir+"/t"), true)
-	expect.Equal(t, IsTableGone(t.Context(), "mem://lake", dir+"/t"), false)
-}
-
 func TestALakeIsListedDailyOrSoonAfterADoubt(t *testing.T) {
 	t.Parallel()
 

@@ -233,7 +233,8 @@ var sceneEvents = map[string]func(*rebuildScene){
 	},
 }
 
-// play runs steps that are separated by semicolons: "put SETTINGS", "rebuild ARGUMENTS", or one of the sceneEvents.
+// play runs steps that are separated by semicolons: "put SETTINGS", "rebuild ARGUMENTS", or one of the sceneEvents. After "table PATH",
+// steps and requests concern that table.
 func (s *rebuildScene) play(history string) *rebuildScene {
 	for step := range strings.SplitSeq(history, ";") {
 		step = strings.TrimSpace(step)
@@ -241,6 +242,8 @@ func (s *rebuildScene) play(history string) *rebuildScene {
 		case "":
 		case "put":
 			s.sink = s.with(arguments)
+		case "table":
+			s.table = expect.Must(delta.Open(s.t.Context(), s.lake, arguments))
 		case "rebuild":
 			_, err := s.request(arguments)
 			expect.NoError(s.t, err)

@@ -5,6 +5,7 @@ import (
 
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/bronze"
 )
 
@@ -52,4 +53,16 @@ func TestEachInputOfACopyChangesItsDigest(t *testing.T) {
 		}
 		seen[digest] = true
 	}
+}
+
+func TestEachHeldColumnChangesTheDigestOfACopy(t *testing.T) {
+	t.Parallel()
+
+	digests := map[int64]bool{}
+	for _, approved := range []string{"*.n", "*.n,*.at", "*.n,*.zip", "*.n,*.at,*.tags,*.zip"} {
+		s := newFilledScene(t, "columns.new=review columns.approved="+approved)
+		restore := Restore{Table: s.newest(), Config: appendingSink(t, "")}
+		digests[expect.Must(restore.OwnRowsDigest(t.Context()))] = true
+	}
+	expect.Equal(t, len(digests), 4)
 }

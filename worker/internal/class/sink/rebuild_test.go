@@ -117,18 +117,6 @@ func TestARequestSaysWhyNewRecordsWait(t *testing.T) {
 	})
 }
 
-func TestARequestNamesTheOtherTablesOfItsTopics(t *testing.T) {
-	t.Parallel()
-
-	const conflicts = "New records wait in Kafka until you have also rebuilt s/b, s/c, which *" + mustOutlast
-	wantWarnings(t, map[string]sceneCase{
-		"they conflict": {
-			routed + noBronze, "blocked", "topic.override.t.silver.partition.by=n", conflicts + " * also apply to s/0, s/b, s/c. *.",
-		},
-		"a setting that is not of tables": {routed, "", "topic.override.t.commit.interval.ms=900", ""},
-	})
-}
-
 func TestOnlyAnAppendedTableIsRebuiltFromItsOwnRows(t *testing.T) {
 	t.Parallel()
 
@@ -320,19 +308,4 @@ func TestOneOfManyTablesHasTheSettingsOfTheTopicsThatFedIt(t *testing.T) {
 	for topics, want := range map[string]string{"w u": "", "w": "after.n>1"} {
 		expect.Equal(t, configOfRows(s.sink.Sink, s.newest(), strings.Fields(topics)).SilverFilter, want, topics)
 	}
-}
-
-func TestARequestWarnsOfEachNameThatNoPropertyCanHaveAdded(t *testing.T) {
-	t.Parallel()
-
-	const types, by, unknown = "silver.columns.types=", "silver.partition.by=", ", which is not a column of s so far. "
-	wantWarnings(t, map[string]sceneCase{
-		"two types":   {"", "", types + "ZIP:long,tagz:string,absent:long", `* "tagz"` + unknown + `Did you mean tags? * "absent"*. Check *.`},
-		"a period":    {"", "put " + by + "day(moment)", "", `silver.partition.by refers to "moment"` + unknown + "Check the spelling."},
-		"an old type": {types + "rare:long", "", "", ""},
-		"no columns":  {"", "", types + "tags.id:long,type(integer):long", ""},
-		"computed":    {"", "", "silver.columns.computed={'made':1} " + by + "made", ""},
-		"renamed":     {"", "", "silver.columns.renames=zip:code " + by + "code", ""},
-		"metadata":    {"", "", "format.append.metadata=topic:origin,partition " + by + "origin,_kafka_partition", ""},
-	})
 }

@@ -283,3 +283,25 @@ func TestTopicsWithAnInvalidFormerConfigurationAreAbandoned(t *testing.T) {
 	expect.Equal(t, unfinished, nil)
 	wantText(t, describeNotices(&s.board), "topic-unfinished a ** not valid **topic-unfinished b ** not valid **", "")
 }
+
+func TestATopicWithManyTablesIsTakenOverWithItsBronzeTable(t *testing.T) {
+	t.Parallel()
+
+	former := newEmptyScene(t, routed).sink
+	topic := removedTopic{name: "u", former: former, task: ownership.TaskID{Kind: ownership.TableTask, Table: former.SilverTable("u")}}
+	for name, c := range map[string]struct {
+		writer string
+		claim  claim.Claim
+		want   bool
+	}{
+		"its bronze table":     {"other", claim.Claim{Lake: "mem://lake", Path: "bronze/u", Kind: claim.Bronze}, true},
+		"by the sink itself":   {"c", claim.Claim{Lake: "mem://lake", Path: "bronze/u", Kind: claim.Bronze}, false},
+		"in another lake":      {"other", claim.Claim{Lake: "mem://other", Path: "bronze/u", Kind: claim.Bronze}, false},
+		"another topic":        {"other", claim.Claim{Lake: "mem://lake", Path: "bronze/t", Kind: claim.Bronze}, false},
+		"the same silver.path": {"other", claim.Claim{Lake: "mem://lake", Path: topic.task.Table, Kind: claim.Silver}, false},
+	} {
+		p := &removalPlan{sink: former}
+		p.Writers = []claim.Writer{{Name: c.writer, Claims: []claim.Claim{c.claim}}}
+		expect.Equal(t, p.hasNewWriter(topic), c.want, name)
+	}
+}

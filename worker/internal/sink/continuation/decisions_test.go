@@ -290,12 +290,12 @@ func TestCheckReportsAnEarlierCopy(t *testing.T) {
 	}
 }
 
-// olderCluster has a node of release 0.7.
-type olderCluster struct{}
-
 type upgradedCluster struct{}
 
 func (upgradedCluster) Require(context.Context, uint32) error { return nil }
+
+// olderCluster has a node of release 0.7.
+type olderCluster struct{}
 
 func (olderCluster) Require(_ context.Context, version uint32) error {
 	if version > 11 {

@@ -2,6 +2,7 @@ package continuation
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"strings"
@@ -14,12 +15,15 @@ import (
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/kafka"
 	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/connectors/store/storetest"
 	"sluice.io/sluice/internal/continued"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/commit"
 	"sluice.io/sluice/worker/internal/class"
+	"sluice.io/sluice/worker/internal/sink/layout"
 )
 
 // taskHost lends a task the lake and the broker of a stoppedSink, and records what the task waits for.
@@ -197,5 +201,35 @@ func TestOriginalsRemainUntilTheirDirectoryIsEmpty(t *testing.T) {
 
 	for directory, want := range map[string]bool{newFixture(t, false).dir + "/old": true, t.TempDir(): false, "": false} {
 		expect.Equal(t, HasOriginals(t.Context(), &continued.Origin{Directory: directory}), want, directory)
+	}
+}
+
+func TestStartOffsetsYieldToACommitThatComesFirst(t *testing.T) {
+	t.Parallel()
+
+	cfg := newFixture(t, false).handover().cfg
+	for name, c := range map[string]struct {
+		rival map[int32]int64
+		fault error
+		want  string
+	}{
+		"the same offsets":         {map[int32]int64{0: 5, 1: 7}, nil, "map[0:5 1:7]"},
+		"a later offset":           {map[int32]int64{0: 9}, nil, "map[0:9 1:7]"},
+		"an earlier offset":        {map[int32]int64{1: 2}, nil, "map[0:5 1:2]"},
+		"a refusal is no conflict": {nil, store.ErrPermission, "map[]"},
+	} {
+		ctx, lake := t.Context(), mem.New("lake")
+		table := expect.Must(layout.Of(cfg, "t").CreateProgress(ctx, lake))
+		interfere := sync.OnceValue(func() error { return errors.Join(bronze.RaiseOffsets(ctx, table, "c", "t", c.rival), c.fault) })
+		contested := storetest.Wrap(lake).Before(storetest.Write, func(_ context.Context, r storetest.Request) error {
+			if strings.HasSuffix(r.Key, "01.json") {
+				return interfere()
+			}
+			return nil
+		})
+
+		err := storeStarts(ctx, contested, cfg, kafka.Topic{Name: "t"}, continued.Topic{Offsets: map[int32]int64{0: 5, 1: 7}})
+		expect.Equal(t, errors.Is(err, c.fault), true, name, err)
+		expect.Prints(t, bronze.Offsets(expect.Must(table.Snapshot(ctx)), "c", "t"), c.want, name)
 	}
 }

@@ -56,12 +56,11 @@ func newOldTable(t *testing.T, had string, files ...[]oldRow) *oldTable {
 	bucket := storetest.Wrap(mem.New("lake"))
 	o := &oldTable{copyRig: copyRig{T: t, lake: bucket, had: sinkWith(t, had)}, bucket: bucket}
 
-	fields := slices.Clone(storedColumns.Fields)
-	for _, name := range []string{evolve.ColEventID, evolve.ColOperation, evolve.ColSequence} {
-		fields = append(fields, schema.Field{Name: name, Type: schema.Of(schema.String), Nullable: true})
-	}
-
-	fields[6].Type = schema.Of(schema.Binary)
+	fields := slices.Concat(storedColumns.Fields, []schema.Field{
+		{Name: evolve.ColEventID, Type: schema.Of(schema.String), Nullable: true},
+		{Name: evolve.ColOperation, Type: schema.Of(schema.String), Nullable: true},
+		{Name: evolve.ColSequence, Type: schema.Of(schema.Binary), Nullable: true},
+	})
 
 	properties := rebuildlog.Properties{admin.PropRecipes: admin.NewRecipes(o.had.Recipe()).String()}
 	properties.SetRetention(rebuildlog.RetentionOf(o.had))

@@ -1,0 +1,84 @@
+package sink
+
+import (
+	"strings"
+	"testing"
+
+	"sluice.io/sluice/internal/testkit/expect"
+)
+
+func TestARequestNamesTheOtherTablesOfItsTopics(t *testing.T) {
+	t.Parallel()
+
+	const conflicts = "New records wait in Kafka until you have also rebuilt s/b, s/c, which *" + mustOutlast
+	wantWarnings(t, map[string]sceneCase{
+		"they conflict": {
+			routed + noBronze, "blocked", "topic.override.t.silver.partition.by=n", conflicts + " * also apply to s/0, s/b, s/c. *.",
+		},
+		"a setting that is not of tables": {routed, "", "topic.override.t.commit.interval.ms=900", ""},
+	})
+}
+
+func TestAWarningListsTenSiblings(t *testing.T) {
+	t.Parallel()
+
+	paths := strings.Fields("a b c d e f g h i j k l")
+	expect.Equal(t, listSiblings(paths[:10]), "a, b, c, d, e, f, g, h, i, j")
+	expect.Equal(t, listSiblings(paths), "a, b, c, d, e, f, g, h, i, j, and 2 more")
+}
+
+func TestARequestWarnsOfValuesThatSiblingsLoseForGood(t *testing.T) {
+	t.Parallel()
+
+	const had, set = routed + noBronze + salted, "topic.override.t.silver."
+	const applies = "**they also apply to s/0, s/b, s/c. * stops."
+	const final = applies + " Neither --undo nor --cancel restores *."
+	wantWarnings(t, map[string]sceneCase{
+		"a mask":         {had, "", set + "columns.mask=zip", final},
+		"an exclusion":   {had, "", set + "columns.exclude=zip", final},
+		"an inclusion":   {had, "", set + "columns.include=n", final},
+		"a type":         {had, "", set + "columns.types=n:string", final},
+		"a computation":  {had, "", set + "columns.computed={'n':1}", final},
+		"an order":       {had, "", set + "sort.by=n", applies},
+		"with bronze":    {routed + salted, "", set + "columns.mask=zip", applies},
+		"the same again": {had, sortAll, set + "sort.by=n", ""},
+	})
+}
+
+// sortAll rebuilds s/a with a property that s/b and s/c get too. After that, rebuildSiblings rebuilds those two.
+const (
+	sortAll         = "rebuild topic.override.t.silver.sort.by=n; finished;"
+	rebuildSiblings = "table s/b; rebuild; finished; table s/c; rebuild; finished; table s/a;"
+)
+
+func TestAnUndoSaysWhatIsLeftToDoInTheSiblings(t *testing.T) {
+	t.Parallel()
+
+	const reverted = "The properties are reverted for the whole topic, but the undo changes no stored row of s/0, s/b, s/c."
+	const withBronze = reverted + " To apply the former properties to those rows, rebuild those tables."
+	const maskAll = "rebuild topic.override.t.silver.columns.mask=zip; finished"
+	wantWarnings(t, map[string]sceneCase{
+		"with bronze":              {routed, sortAll, "--undo", withBronze},
+		"without":                  {routed + noBronze, sortAll, "--undo", reverted},
+		"values are lost":          {routed + noBronze + salted, maskAll, "--undo", "** " + reverted + " * keep their hashes, *."},
+		"they were rebuilt too":    {routed, sortAll + rebuildSiblings, "--undo", withBronze + " *. * undo the rebuild of s/b, s/c next."},
+		"only the last was":        {routed, sortAll + "table s/c; rebuild; finished; table s/a", "--undo", "** undo the rebuild of s/c next."},
+		"they were rebuilt before": {routed, rebuildSiblings + sortAll, "--undo", withBronze},
+		"no property is reverted":  {routed, "rebuild; finished;" + rebuildSiblings, "--undo", ""},
+	})
+}
+
+func TestTheRebuildsOfSiblingsCanBeUndoneInEitherOrder(t *testing.T) {
+	t.Parallel()
+
+	const all = sortAll + rebuildSiblings
+	const keeps = "The topic keeps its properties until you also undo the rebuild of s/a, *. *."
+	wantWarnings(t, map[string]sceneCase{
+		"a sibling first":        {routed, all + "table s/b", "--undo", keeps},
+		"after a dry run":        {routed, all + "rebuild --undo --dry-run; table s/b", "--undo", keeps},
+		"its undo is pending":    {routed, all + "table s/c; rebuild --undo; table s/a", "--undo", "refused: * undo of s/c has not begun yet. *"},
+		"one sibling afterwards": {routed, all + "rebuild --undo; table s/b", "--undo", ""},
+		"the other afterwards":   {routed, all + "rebuild --undo; table s/c", "--undo", ""},
+		"after a further change": {routed, all + "rebuild --undo; table s/b; put " + aboveOne, "--undo", "refused: * have changed since. *"},
+	})
+}

@@ -1,0 +1,67 @@
+package sink
+
+import (
+	"testing"
+
+	"sluice.io/sluice/internal/letter"
+	"sluice.io/sluice/internal/testkit/expect"
+)
+
+func TestARequestWarnsOfEachNameThatNoPropertyCanHaveAdded(t *testing.T) {
+	t.Parallel()
+
+	const types, by, unknown = "silver.columns.types=", "silver.partition.by=", ", which is not a column of s so far. "
+	wantWarnings(t, map[string]sceneCase{
+		"two types":   {"", "", types + "ZIP:long,tagz:string,absent:long", `* "tagz"` + unknown + `Did you mean tags? * "absent"*. Check *.`},
+		"a period":    {"", "put " + by + "day(moment)", "", `silver.partition.by refers to "moment"` + unknown + "Check the spelling."},
+		"an old type": {types + "rare:long", "", "", ""},
+		"no columns":  {"", "", types + "tags.id:long,type(integer):long", ""},
+		"computed":    {"", "", "silver.columns.computed={'made':1} " + by + "made", ""},
+		"renamed":     {"", "", "silver.columns.renames=zip:code " + by + "code", ""},
+		"metadata":    {"", "", "format.append.metadata=topic:origin,partition " + by + "origin,_kafka_partition", ""},
+	})
+}
+
+func TestARequestWarnsOfAnEarlierNameOnlyIfNoOtherTableCanBeMeant(t *testing.T) {
+	t.Parallel()
+
+	const had = "silver.columns.types=rare:long "
+	wantWarnings(t, map[string]sceneCase{
+		"the only table": {had, "put topics=t", "", `silver.columns.types refers to "rare", *. Check the spelling.`},
+		"one of many":    {routed + had, "put topics=u", "", ""},
+	})
+}
+
+func TestValidationWarnsOnceOfEachNewNameThatNoTableHas(t *testing.T) {
+	t.Parallel()
+
+	const by, typo = "silver.sort.by=", "silver.sort.by=tagz "
+	const unknown = `note : unknown column: silver.sort.by refers to "tagz", which is not a column of its tables so far. Did you mean tags?`
+	const third = "topics=t,u,x topic.override.x.silver.path=other "
+	const inserted = transform + "InsertField$Value transforms.t.static.field=tagz transforms.t.static.value=1 "
+	wantFindings(t, map[string]sceneCase{
+		"a column":             {"", "", by + "ZIP", ""},
+		"two that are not":     {"", "", by + "tagz,n,absent", unknown + "\nnote * \"absent\", *. Check the spelling."},
+		"a new connector":      {"", "", typo + "name=new", unknown},
+		"it was accepted":      {"", "put " + typo, "commit.interval.ms=900", ""},
+		"many topics":          {routed, "", typo, unknown},
+		"a new table":          {"", "", typo + third, ""},
+		"a topic without rows": {"", "put " + third, typo, unknown},
+		"a transform adds it":  {"", "", typo + inserted, ""},
+		"it is approved ahead": {"", "", typo + "silver.columns.include=n,zip,at,tags,tagz", ""},
+		"a period":             {"", "put silver.partition.by=n,day(at)", "silver.columns.types=at_day:date", ""},
+		"a member":             {"", "", "silver.columns.exclude=tags.id", ""},
+		"a hidden column":      {"silver.columns.exclude=zip", "", "bronze.columns.exclude=zip", ""},
+	})
+}
+
+func TestANameIsKnownIfAnyTableOfAnyTopicHasIt(t *testing.T) {
+	t.Parallel()
+
+	for _, place := range []struct{ table, topic string }{{"s/1", "t"}, {"s/z", "v"}, {"s/z", "w"}} {
+		s := newFilledScene(t, routed).play("put silver.columns.computed={'rare':1}")
+		s.receive(place.table, place.topic, 9, letter.Place{Partition: 9})
+		s.play("put silver.columns.computed=")
+		expect.Prints(t, s.with("silver.sort.by=rare").Check(t.Context(), s.node), "[]", place)
+	}
+}
