@@ -35,7 +35,7 @@ var racedBy = map[string]string{
 
 // withoutRace are the folders of commands and tools whose goroutines only `.ci/run full` checks.
 var withoutRace = []string{"cmd/sluice/bench", "cmd/sluice/cli", "cmd/sluice/dev", "connectors/store/faultstore",
-	"connectors/store/storetest", "internal/testkit"}
+	"connectors/store/storetest", "internal/testkit", "worker/internal/sink/sinktest"}
 
 func startsGoroutine(n ast.Node) bool {
 	switch n := n.(type) {

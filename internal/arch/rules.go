@@ -227,7 +227,7 @@ var forbiddenImports = []struct{ in, pkg, why string }{
 // testFolders are packages for tests, which production code must not import.
 var testFolders = []string{"internal/testkit", "cmd/sluice/internal/testkit", "connectors/cdc/internal/samples",
 	"connectors/store/storetest", "connectors/store/faultstore", "connectors/lakestate/statetest",
-	"worker/internal/controlplane/controlplanetest"}
+	"worker/internal/controlplane/controlplanetest", "worker/internal/sink/sinktest"}
 
 func forTests(pkg string) bool {
 	for _, f := range testFolders {

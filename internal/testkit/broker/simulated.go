@@ -1,0 +1,44 @@
+package broker
+
+import (
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kfake"
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+// Simulated is a Broker on a network in memory, so that it works in the simulated time of testing/synctest.
+type Simulated struct {
+	*Broker
+	Network kfake.VirtualNetwork
+}
+
+// StartSimulated runs such a broker until the test ends.
+func StartSimulated(tb testing.TB) *Simulated {
+	tb.Helper()
+	tb.Cleanup(func() { time.Sleep(time.Hour) }) // Some goroutines of the clients end only with a timeout.
+
+	s := &Simulated{}
+	noCompaction := kfake.BrokerConfigs(map[string]string{"log.cleaner.backoff.ms": "1000000000"})
+	s.Broker = Start(tb, kfake.Ports(9092), kfake.ListenFn(s.Network.Listen), noCompaction)
+	s.Forget()
+	return s
+}
+
+// Forget replaces the broker's client, which remembers topic ids.
+func (s *Simulated) Forget() { s.cl = s.NewClient() }
+
+// NewClient returns a client that is closed when the test ends.
+func (s *Simulated) NewClient(options ...kgo.Opt) *kgo.Client {
+	s.tb.Helper()
+
+	client, err := kgo.NewClient(append(options, kgo.SeedBrokers(s.ListenAddrs()...), kgo.Dialer(s.Network.DialContext),
+		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0), kgo.ProducerBatchCompression(kgo.NoCompression()))...)
+	if err != nil {
+		s.tb.Fatal("make a Kafka client: ", err)
+	}
+
+	s.tb.Cleanup(client.Close)
+	return client
+}

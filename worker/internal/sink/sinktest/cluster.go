@@ -1,0 +1,220 @@
+// Package sinktest runs the tasks of a sink in memory and in simulated time. The test takes the place of the coordinator and of the
+// runtime: it starts and stops each run itself. A scenario takes some milliseconds. Production code must not import it.
+//
+// The sink is called c, and reads the topics t and u. Settings are words of the form name=value, and an empty value removes the property.
+package sinktest
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/connectors/store/storetest"
+	"sluice.io/sluice/internal/notice"
+	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/rebuild"
+	"sluice.io/sluice/internal/testkit/broker"
+	"sluice.io/sluice/internal/testkit/expect"
+)
+
+// Without further settings, both topics have Debezium's events for the table s/a. These choose other layouts, and can be concatenated.
+const (
+	ManyTables   = " silver.path=s/${table} "
+	Appended     = " cdc.format=append "
+	ManyAppended = Appended + ManyTables + " format.append.table.field=kind "
+	NoBronze     = Appended + " bronze.enabled=false "
+
+	// Billed gives the lake the URL of object storage. It is still in memory.
+	Billed = " lake.url=s3://bucket/lake "
+	// RefusesEven makes a dead letter of each record with an even id.
+	RefusesEven = " silver.filter=1/(int(after.id)%2)>0 "
+)
+
+const defaults = "name=c connector.class=LakehouseSink topics=t,u lake.url=mem://lake bronze.path=bronze/${topic} silver.path=s/a " +
+	"commit.interval.ms=1000 cdc.format=debezium value.converter.schemas.enable=false errors.tolerance=all "
+
+// Partitions is the number of partitions of each topic.
+const Partitions = 3
+
+// Cluster is what the nodes share. Its methods fail the test on an error.
+type Cluster struct {
+	T       *testing.T
+	Lake    store.Bucket
+	Notices notice.List
+	Config  *config.Sink
+	// Broker is nil until StartBroker is called.
+	Broker *broker.Simulated
+	// IsUpgrading makes the cluster refuse all that needs a version of commands.
+	IsUpgrading atomic.Bool
+
+	settings string
+	position int // of the last change event
+
+	mu          sync.Mutex
+	connector   ownership.Connector
+	assignments []ownership.Assignment
+	epoch       uint64
+}
+
+// Simulate runs a test in simulated time, with a sink that has some settings.
+func Simulate(t *testing.T, settings string, test func(*Cluster)) {
+	t.Helper()
+
+	synctest.Test(t, func(t *testing.T) {
+		c := &Cluster{T: t, settings: settings, connector: ownership.Connector{Name: "c", Target: ownership.TargetRunning}}
+		c.Configure("")
+		c.Lake = storetest.Wrap(mem.New("lake")).WithURL(c.Config.LakeURL)
+		test(c)
+	})
+}
+
+// Pass lets simulated time pass, and returns when the tasks have done all that they can until then.
+func Pass(d time.Duration) {
+	time.Sleep(d)
+	synctest.Wait()
+}
+
+// Patch converts settings to a patch.
+func Patch(settings string) rebuild.Patch {
+	patch := rebuild.Patch{}
+	for setting := range strings.FieldsSeq(settings) {
+		name, value, _ := strings.Cut(setting, "=")
+		patch[name] = &value
+		if value == "" {
+			patch[name] = nil
+		}
+	}
+	return patch
+}
+
+// Must ends the test if there is an error.
+func (c *Cluster) Must(err error) {
+	c.T.Helper()
+	expect.NoError(c.T, err)
+}
+
+// Configure stores a new version of the sink, which has the settings of Simulate and some more. It restarts no run.
+func (c *Cluster) Configure(settings string) {
+	c.T.Helper()
+
+	props := rebuild.Patched(map[string]string{}, Patch(defaults+c.settings+" "+settings))
+	cfg, err := config.Parse(props, config.Defaults{})
+	c.Must(err)
+	c.Config = cfg
+
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.connector.Config = props
+	c.connector.Version++
+}
+
+// SetTarget pauses, stops or resumes the sink. It ends no run.
+func (c *Cluster) SetTarget(target ownership.TargetState) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.connector.Target = target
+}
+
+// Connector returns the newest version of the sink.
+func (c *Cluster) Connector() ownership.Connector {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.connector
+}
+
+// Assignments returns the tasks that have a Run.
+func (c *Cluster) Assignments() []ownership.Assignment {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return slices.Clone(c.assignments)
+}
+
+// Owned implements sinktask.Ownership.
+func (c *Cluster) Owned() ([]ownership.Connector, []ownership.Assignment, <-chan struct{}) {
+	return []ownership.Connector{c.Connector()}, c.Assignments(), nil
+}
+
+// Status reports all assigned tasks as running.
+func (c *Cluster) Status(string) (status ownership.ConnectorStatus, _ error) {
+	for _, a := range c.Assignments() {
+		status.Tasks = append(status.Tasks, ownership.TaskStatus{ID: a.Task.ID, State: ownership.Running})
+	}
+	return status, nil
+}
+
+// Topics returns the topics of the sink.
+func (*Cluster) Topics(string) []ownership.Topic {
+	return []ownership.Topic{{Name: "t", Partitions: Partitions}, {Name: "u", Partitions: Partitions}}
+}
+
+// ClusterID returns the id that fences contain.
+func (*Cluster) ClusterID() string { return "cluster" }
+
+// CanRequire reports whether Require would succeed.
+func (c *Cluster) CanRequire(uint32) bool { return !c.IsUpgrading.Load() }
+
+// Require implements class.VersionRequirer.
+func (c *Cluster) Require(_ context.Context, version uint32) error {
+	if !c.CanRequire(version) {
+		return errors.New("a node has an earlier release")
+	}
+	return nil
+}
+
+// assign gives a node a task until release is called.
+func (c *Cluster) assign(node string, task ownership.Task) (epoch uint64, release func()) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.epoch++
+	c.assignments = append(c.assignments, ownership.Assignment{Task: task, Node: node, Epoch: c.epoch})
+
+	return c.epoch, func() {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.assignments = slices.DeleteFunc(c.assignments, func(a ownership.Assignment) bool { return a.Epoch == epoch })
+	}
+}
+
+// TableTask returns the task of the tables that the topic t feeds.
+func (c *Cluster) TableTask() ownership.Task {
+	path := c.Config.SilverTable("t")
+	topics := slices.DeleteFunc(slices.Clone(c.Config.Topics), func(topic string) bool { return c.Config.SilverTable(topic) != path })
+	return ownership.Task{ID: ownership.TaskID{Connector: "c", Kind: ownership.TableTask, Table: path}, Topics: topics}
+}
+
+// PartitionTask returns the task that reads some partitions.
+func PartitionTask(topic string, partitions ...int32) ownership.Task {
+	id := ownership.TaskID{Connector: "c", Kind: ownership.PartitionTask, Topic: topic, Group: partitions[0]}
+	return ownership.Task{ID: id, Partitions: partitions}
+}
+
+// Notice returns the open notice of a kind about a table, or the zero value.
+func (c *Cluster) Notice(kind, table string) notice.Notice {
+	for _, n := range c.Notices.All() {
+		if n.Kind == kind && n.Table == table {
+			return n
+		}
+	}
+	return notice.Notice{}
+}
+
+// WantNotices checks all open notices, which are sorted words of the form KIND:TABLE.
+func (c *Cluster) WantNotices(want string) {
+	c.T.Helper()
+
+	var words []string
+	for _, n := range c.Notices.All() {
+		words = append(words, n.Kind+":"+n.Table)
+	}
+	slices.Sort(words)
+	expect.Equal(c.T, strings.Join(words, " "), want, c.Notices.All())
+}
