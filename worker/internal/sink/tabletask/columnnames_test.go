@@ -2,6 +2,7 @@ package tabletask
 
 import (
 	"log/slog"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -13,7 +14,10 @@ import (
 	"sluice.io/sluice/connectors/store/mem"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/testkit/cdctest"
+	"sluice.io/sluice/internal/testkit/expect"
+	"sluice.io/sluice/worker/internal/privacy/hiding"
 	"sluice.io/sluice/worker/internal/sink/sinktask"
+	"sluice.io/sluice/worker/internal/sink/sinktest"
 	"sluice.io/sluice/worker/internal/taskkit/packed"
 )
 
@@ -173,7 +177,152 @@ func TestANameOfARemovedTopicNeedsAttentionOnlyBesideASimilarColumn(t *testing.T
 		checkNames(t, reading("a,b"), lake, board, "a", "silver/a", `{"id":1,"password":"x"}`)
 		checkNames(t, reading("b"), lake, board, "b", "silver/b", `{"id":1,"`+column+`":"x"}`)
 		if all := board.All(); len(all) != 1 || all[0].Information != isHarmless || (all[0].Repair == "") != isHarmless {
-			t.Errorf("beside %s, the notices are %v", column, all)
+			t.Fatalf("beside %s, the notices are %v", column, all)
 		}
+
+		n := board.All()[0]
+		expect.Equal(t, []any{n.Subject, n.Standing}, []any{"silver.columns.exclude=password", true})
+		expect.Equal(t, strings.Contains(n.Text, "only the removed topic a"), isHarmless)
 	}
+}
+
+// unknownNames returns the subjects of the notices about names that match no column.
+func (r *rig) unknownNames() string {
+	var subjects []string
+	for _, key := range r.Notices.Keys(kindUnknownName) {
+		subjects = append(subjects, key.Subject)
+	}
+	slices.Sort(subjects)
+	return strings.Join(subjects, " ")
+}
+
+func TestTheAdviceForAnUnknownNameFitsItsProperty(t *testing.T) {
+	const (
+		rebuildA = "\nsluice table rebuild mem://lake/s/a --connector c --yes"
+		field    = manyAppended + "format.append.table.field=kinds"
+		split    = appended + "format.append.split=item"
+
+		order         = appended + "silver.sort.by=id,kinds"
+		exclude       = "silver.columns.exclude=item"
+		route         = routedUpserts + "iceberg.tables.route-field=to"
+		operation     = routedUpserts + "iceberg.tables.cdc-field=op"
+		withoutBronze = " iceberg.tables.upsert-mode-enabled= iceberg.tables.default-id-columns= bronze.enabled=false"
+	)
+
+	for name, c := range map[string]struct{ settings, fact, advice, fix string }{
+		"an order":                     {order, "has no effect", "sorted without a rebuild", "silver.sort.by=id,kind"},
+		"a table field":                {field, "it has chosen no table", "The new tables then get the earlier events", "field=kind"},
+		"a table field without bronze": {field + noBronze, "it has chosen no table", "move the offsets back", "field=kind"},
+		"an array":                     {split, "each record is a single row", "rebuild the table to split", "split=items" + rebuildA},
+		"an array without bronze":      {split + noBronze, "each record is a single row", "stay single rows", "split=items"},
+		"a column without bronze":      {noBronze + "silver.columns.exclude=kinds", "has no effect", "then rebuild", "exclude=kind" + rebuildA},
+		"one of many tables":           {manyTables + exclude, "of the connector", "then rebuild", "exclude=items" + rebuildA},
+		"an override":                  {"topic.override.t." + exclude, "topic.override.t.", "of the topic", "exclude=items" + rebuildA},
+		"a route":                      {route, "all records are skipped", "get the earlier records", "field=COLUMN"},
+		"a route without bronze":       {route + withoutBronze, "all records are skipped", "move the offsets back", "field=COLUMN"},
+		"an operation":                 {operation, "no record as a delete", "remove the deleted rows", "--yes"},
+	} {
+		simulateCase(t, name, "topics=t "+c.settings, func(t *testing.T, r *rig) {
+			n := r.noticeAfter(`a1,"items":[{"n":1}]`)
+			expect.Contains(t, n.Text, c.fact)
+			expect.Contains(t, n.Text, c.advice)
+			expect.Contains(t, n.Repair+"$", c.fix+"$")
+		})
+	}
+}
+
+// noticeAfter shows the check of a partition task one record, and returns the notice about an unknown name or the zero value.
+func (r *rig) noticeAfter(word string) notice.Notice {
+	run := r.reader.NewRun(sinktest.PartitionTask("t", 0))
+	key, value := r.Record(word)
+	record := &connectors.Record{Topic: "t", Key: []byte(key), Value: []byte(value)}
+	changes := expect.Must(expect.Must(run.Decoder(run.Config)).Decode(nil, record))
+
+	check := expect.Must(NewNameCheck(run.TaskRun, run.Config, r.Lake))
+	check(r.ctx, batchesOf("", 0, packed.Of(changes)))
+	time.Sleep(otherTablesGrace)
+	check(r.ctx, nil)
+	return r.Notice(kindUnknownName, "")
+}
+
+func TestWhereANameMayMatch(t *testing.T) {
+	const renames = " transforms=r transforms.r.type=ReplaceField$Value transforms.r.renames=pin:code"
+
+	for name, c := range map[string]struct{ settings, record, want string }{
+		"the first column":                  {appended + "silver.sort.by=id", "a1", ""},
+		"columns that only the table knows": {appended + "silver.sort.by=_event_id,user.id", "a1", ""},
+		"a nested member":                   {appended + "silver.columns.exclude=user.pin", `a1,"user":{"pin":1}`, ""},
+		"an array of one event":             {appended + "format.append.split=items", `a1,"items":[{"n":1}]`, ""},
+		"an array of two events":            {appended + "format.append.split=items", `a1,"items":[{"n":1},{"n":2}]`, ""},
+		"a member that is no array":         {appended + "format.append.split=items", `a1,"items":1`, "The columns include id, kind."},
+		"a record that is the array":        {appended + "format.append.split=array", "a1", ""},
+		"bronze, before a transform":        {appended + "bronze.columns.exclude=pin" + renames, `a1,"pin":1`, ""},
+		"bronze, in neither form":           {appended + "bronze.columns.exclude=secret" + renames, `a1,"pin":1`, `the column "secret"`},
+		"a delete":                          {"silver.columns.exclude=pin", "-a1", ""},
+		"the operation of a delete":         {routedUpserts + "iceberg.tables.cdc-field=op", `a1,"op":"d"`, ""},
+		"the operation of a transform":      {routedUpserts + "iceberg.tables.cdc-field=op", `a1,"_cdc":{"op":"I"}`, "in _cdc.op"},
+	} {
+		simulateCase(t, name, c.settings, func(t *testing.T, r *rig) { expect.Contains(t, r.noticeAfter(c.record).Text, c.want) })
+	}
+}
+
+func TestANoticeWaitsOnlyIfOtherTablesMayHaveTheColumn(t *testing.T) {
+	for settings, waits := range map[string]bool{
+		"topics=t silver.columns.exclude=pin":                                false,
+		"topics=t silver.columns.exclude=pin" + manyTables:                   true,
+		"silver.columns.exclude=pin":                                         true,
+		"silver.path=s/${topic} topic.override.t.silver.columns.exclude=pin": false,
+	} {
+		simulate(t, settings, func(t *testing.T, r *rig) {
+			r.send("t", 0, "a1")
+			r.start("")
+			expect.Equal(t, r.unknownNames() == "", waits, settings)
+			r.settle()
+			expect.Contains(t, r.unknownNames(), "exclude=pin", settings)
+
+			r.send("t", 0, `a2,"pin":1`)
+			r.settle()
+			expect.Equal(t, r.unknownNames(), "", settings)
+		})
+	}
+}
+
+func TestTheNextRunRaisesTheNoticesThatWereNotDueYet(t *testing.T) {
+	simulate(t, manyTables+"silver.columns.exclude=pin,emial,phnoe", func(t *testing.T, r *rig) {
+		r.send("t", 0, `a1,"email":1,"pin":1 b2,"phone":1`)
+		r.start("")
+		r.mergeAll("")
+		expect.Equal(t, r.unknownNames(), "silver.columns.exclude=emial silver.columns.exclude=phnoe")
+		expect.Contains(t, r.Notice(kindUnknownName, "").Repair, "exclude=pin,email,phone\n")
+	})
+}
+
+func TestTheNamesOfAnOverrideMustMatchInItsOwnTopic(t *testing.T) {
+	simulate(t, manyTables+"silver.columns.exclude=card topic.override.u.silver.columns.exclude=pin,code", func(t *testing.T, r *rig) {
+		r.send("t", 0, `a1,"pin":1`)
+		r.send("u", 0, `b2,"card":1,"code":1`)
+		r.mergeAll("")
+		expect.Equal(t, r.unknownNames(), "silver.columns.exclude=card topic.override.u.silver.columns.exclude=pin")
+	})
+}
+
+func TestAHeldColumnIsAMatchForAListThatHides(t *testing.T) {
+	const settings = "silver.columns.exclude=card,pin,user.code,other silver.columns.keep.on.null=pin"
+
+	simulate(t, settings, func(t *testing.T, r *rig) {
+		r.send("t", 0, "a1")
+		r.mergeAll("")
+
+		holds := []hiding.Hold{
+			{Topic: "v", Column: "card"},
+			{Topic: "t", Column: "pin"},
+			{Topic: "u", Column: "user", Paths: []string{"user.code"}},
+		}
+		names := expect.Must(r.open("").columnNames())
+		r.Must(names.whenIdle(r.ctx, []*silverTable{{}, {holds: holds}}))
+
+		r.send("t", 0, "a2")
+		r.mergeAll("")
+		expect.Equal(t, r.unknownNames(), "silver.columns.exclude=card silver.columns.exclude=other silver.columns.keep.on.null=pin")
+	})
 }

@@ -1,12 +1,21 @@
 package tabletask
 
 import (
+	"fmt"
 	"testing"
+	"time"
 
 	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/internal/lakenames"
+	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/internal/sink/storedrows"
+	"sluice.io/sluice/worker/internal/taskkit/lease"
+	"sluice.io/sluice/worker/internal/taskkit/lifecycle"
 	"sluice.io/sluice/worker/internal/taskkit/rebuildlog"
+	"sluice.io/sluice/worker/silver"
+	"sluice.io/sluice/worker/silver/admin"
 )
 
 func TestCatchingUpEnds(t *testing.T) {
@@ -35,4 +44,176 @@ func TestARoundStoresBothOfItsVersions(t *testing.T) {
 
 	expect.Equal(t, stored[rebuildlog.SinceFeed], 3)
 	expect.Equal(t, stored[rebuildlog.UntilFeed], 8)
+}
+
+// beginOnlineCopy gives s/a the row 1, and opens the run that rebuilds it.
+func (r *rig) beginOnlineCopy(settings string) {
+	r.send("t", 0, "a1"+zip)
+	r.mergeAll("")
+	r.orderRebuild("s/a", settings)
+	r.open(settings)
+}
+
+func TestWritersKeepTheFormerPropertiesUntilTheLastRound(t *testing.T) {
+	withBothRouters(t, noBronze, func(t *testing.T, r *rig) {
+		r.beginOnlineCopy(zipAsLong)
+		requested := r.properties("s/a").Order().Origin.Version
+		r.stepUntilCopied()
+		dir := r.state("s/a").Dir
+		expect.Contains(t, r.Notice(rebuild.KindRunning, "s/a").Text, "Readers see the old table until")
+
+		r.send("t", 1, "a2"+zip)
+		r.WantRows("s/a", "1:07 2:07", "id", "zip")
+		r.open(zipAsLong)
+		r.stepUntilCopied()
+		r.WantRows("s/a/"+dir, "1 2")
+		expect.Equal(t, silver.IsBeingRebuilt(r.Snapshot("s/a")), true)
+
+		began := r.open(zipAsLong).env.Began
+		expect.Must(r.run.stepWithHooks(r.ctx, 0))
+		expect.Must(r.run.stepWithHooks(r.ctx, 0))
+		expect.Equal(t, time.Since(began), fenceDelay)
+		expect.Equal(t, admin.WasReplacedBy(r.Snapshot("s/a"), dir), true)
+		expect.Equal(t, r.run.tables.all[0].former, nil)
+
+		r.send("t", 0, "a3"+zip)
+		r.WantRows("s/a", "1:7 2:7 3:7", "id", "zip")
+		expect.Equal(t, r.properties("s/a")[ownership.FenceProperty], fmt.Sprint("cluster/", r.Connector().Version))
+		expect.Equal(t, r.properties("s/a").Origin().Version > requested, !r.run.hasManyTables(), "an undo returns to the last old version")
+	})
+}
+
+// stepUntilCopied copies one round. A task with many tables first takes a step to find them.
+func (r *rig) stepUntilCopied() stepResult {
+	r.T.Helper()
+
+	if len(r.run.tables.all) == 0 {
+		r.step()
+	}
+	return r.step()
+}
+
+func TestWhenWritersWaitForTheWholeCopy(t *testing.T) {
+	for name, c := range map[string]struct {
+		settings string
+		prepare  func(*rig)
+		mustWait bool
+	}{
+		"usually":            {zipAsLong, func(*rig) {}, false},
+		"new partitions":     {"silver.partition.by=id", func(*rig) {}, false},
+		"an earlier attempt": {zipAsLong, func(r *rig) { r.StopWriters("s/a") }, false},
+		"a rolling upgrade":  {zipAsLong, func(r *rig) { r.IsUpgrading.Store(true) }, true},
+		"a hidden column":    {"silver.columns.exclude=zip", func(*rig) {}, true},
+	} {
+		simulateCase(t, name, noBronze, func(t *testing.T, r *rig) {
+			r.beginOnlineCopy(c.settings)
+			requested := r.properties("s/a").Order().Origin.Version
+			c.prepare(r)
+			expect.Equal(t, r.step() == mergedPart, c.mustWait, "maintenance waits too")
+			expect.Equal(t, silver.IsBeingRebuilt(r.Snapshot("s/a")), c.mustWait)
+
+			r.Must(r.stepUntilIdle())
+			r.wantLive("s/a", 1)
+			expect.Equal(t, r.properties("s/a").Origin().Version == requested, c.mustWait)
+		})
+	}
+}
+
+func TestWritersAreStoppedOnlyWithALeaseAndForARebuildThatGoesOn(t *testing.T) {
+	simulate(t, noBronze, func(t *testing.T, r *rig) {
+		r.beginOnlineCopy("")
+		r.owner.IsCutOff.Store(true)
+		_, err := r.tryStep()
+		expect.Error(t, err, lease.ErrMissing.Error())
+
+		r.owner.IsCutOff.Store(false)
+		r.step()
+		r.owner.IsCutOff.Store(true)
+		expect.Error(t, r.stepUntilIdle(), lease.ErrMissing.Error())
+		r.send("t", 0, "a2")
+
+		r.owner.IsCutOff.Store(false)
+		r.Delete("s/a/" + lakenames.Rebuild)
+		expect.Error(t, r.stepUntilIdle(), "another owner has ended the rebuild")
+	})
+}
+
+func TestTheOldTableGetsCheckpointsWhileItIsCopied(t *testing.T) {
+	simulate(t, noBronze, func(t *testing.T, r *rig) {
+		r.beginOnlineCopy("")
+		old := r.Snapshot("s/a").Table()
+		for n := int64(0); old.Cached().Version < checkpointEvery; n++ {
+			c := old.NewCommit(old.Cached())
+			c.Progress("writer", n-1, n)
+			r.Must(c.Do(r.ctx).Err)
+		}
+
+		r.step()
+		expect.Equal(t, expect.Must(anyObject(r.ctx, r.Lake, fmt.Sprintf("s/a/_delta_log/%020d.checkpoint", checkpointEvery))), true)
+	})
+}
+
+func TestChangesStayDeferredAfterACancellationUntilTheyAreReverted(t *testing.T) {
+	const partitioned = "silver.partition.by=id"
+
+	simulate(t, noBronze, func(t *testing.T, r *rig) {
+		r.beginOnlineCopy(partitioned)
+		r.open("")
+		expect.Equal(t, len(r.properties("s/a").Deferred()), 1, "the configuration of the request may yet arrive")
+
+		r.submit("s/a", lifecycle.Cancel)
+		r.mergeAll(partitioned)
+		r.send("t", 0, "a2")
+		r.WantNotices("")
+
+		r.mergeAll("")
+		r.mergeAll(partitioned)
+		r.WantNotices("rebuild-needed:s/a")
+	})
+}
+
+func TestEachOfManyTablesIsCopiedInAsManyStepsAsItNeeds(t *testing.T) {
+	simulate(t, noBronze+manyAppended, func(t *testing.T, r *rig) {
+		r.send("t", 0, "a1 b2 c3")
+		r.send("u", 0, "b4")
+		r.send("u", 1, "b5")
+		r.submit("s/b", lifecycle.Rebuild) // An earlier release stores no order.
+		r.submit("s/c", lifecycle.Rebuild)
+		r.open("").mergeBudget = 2
+		r.stepUntilCopied()
+		r.step()
+		expect.Equal(t, silver.IsBeingRebuilt(r.Snapshot("s/b")), false, "during the first round")
+
+		r.send("t", 0, "b6")
+		r.Must(r.stepUntilIdle())
+		r.WantRows("s/b", "2 4 5 6")
+		r.wantLive("s/b", 1)
+		r.wantLive("s/c", 1)
+	})
+}
+
+func TestWritersWaitIfTheTaskAlsoReadsBronze(t *testing.T) {
+	simulate(t, manyAppended+"topic.override.t.bronze.enabled=false", func(t *testing.T, r *rig) {
+		r.send("u", 0, "b2")
+		r.beginOnlineCopy("")
+		r.step()
+		r.step()
+		expect.Equal(t, silver.IsBeingRebuilt(r.Snapshot("s/a")), true)
+
+		r.Must(r.stepUntilIdle())
+		r.wantLive("s/a", 1)
+		expect.Equal(t, r.properties("s/a")[ownership.FenceProperty], "", "no property has changed")
+	})
+}
+
+func TestAnUndoReturnsToTheRequestIfTheWritersHaveUsedANewProperty(t *testing.T) {
+	simulate(t, noBronze, func(t *testing.T, r *rig) {
+		r.beginOnlineCopy(zipAsLong)
+		order := r.properties("s/a").Order()
+		order.Origin.Revert["transforms"] = nil
+		r.Edit("s/a", func(p rebuildlog.Properties) { p.SetOrder(order) })
+
+		r.Must(r.stepUntilIdle())
+		expect.Equal(t, r.properties("s/a").Origin().Version, order.Origin.Version)
+	})
 }

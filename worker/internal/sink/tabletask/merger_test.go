@@ -2,13 +2,17 @@ package tabletask
 
 import (
 	"bytes"
+	"errors"
 	"log/slog"
 	"strings"
 	"testing"
 	"time"
 
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/internal/testkit/expect"
+	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/internal/sink/sinktask"
+	"sluice.io/sluice/worker/internal/sink/sinktest"
 	"sluice.io/sluice/worker/silver"
 )
 
@@ -28,4 +32,82 @@ func TestSlowBatchesExplainThemselves(t *testing.T) {
 		!strings.Contains(got, "events=7") {
 		t.Fatal(got)
 	}
+}
+
+func TestAFormerOwnerIsRefusedAndCounted(t *testing.T) {
+	simulate(t, oneTable, func(t *testing.T, r *rig) {
+		r.send("t", 0, "a1")
+		r.open("")
+		r.step()
+		expect.Equal(t, r.owner.RefusedCommits(), 0)
+
+		r.send("t", 0, "a2")
+		r.reader.Start(r.TableTask(), runSupervised).Stop()
+		r.send("t", 0, "a3")
+		expect.Equal(t, errors.Is(r.stepUntilIdle(), silver.ErrFenced), true)
+		expect.Equal(t, r.owner.RefusedCommits(), 1)
+	})
+}
+
+func TestAHeldColumnIsFilledByARebuildOnceItIsApproved(t *testing.T) {
+	withBothRouters(t, "topics=t columns.new=review columns.approved=t.id", func(_ *testing.T, r *rig) {
+		r.send("t", 0, "a1")
+		r.mergeAll("")
+		r.send("t", 0, `a2,"pin":7`)
+		r.mergeAll("")
+		r.WantNotices("column-held:s/a")
+
+		r.mergeAll("columns.approved=t.id,t.pin")
+		r.WantRows("s/a", "1:null 2:7", "id", "pin")
+		r.wantLive("s/a", 1)
+		r.WantNotices("")
+	})
+}
+
+func TestATableStartsOverInARecreatedBronzeTable(t *testing.T) {
+	withBothRouters(t, "", func(t *testing.T, r *rig) {
+		r.send("u", 0, "a1")
+		r.send("u", 0, "a2")
+		r.start("")
+		r.Delete("bronze/u/")
+		r.NewNode("third").Append("u", 0, "a3")
+		sinktest.Pass(time.Minute)
+		expect.Error(t, r.task.Report().Err, "restarting from the table's current state")
+
+		r.mergeAll("")
+		r.WantRows("s/a", "1 2 3")
+		expect.Equal(t, bronze.Outlived(r.Snapshot("bronze/u"), "s/a"), true)
+	})
+}
+
+func TestARestartKeepsTheKeyIndexOfEachTable(t *testing.T) {
+	simulate(t, manyTables, func(_ *testing.T, r *rig) {
+		r.send("t", 0, "a1 b2")
+		r.mergeAll("")
+		r.Delete(r.Files("s/a")[0]) // Building an index again would now fail.
+		r.Delete(r.Files("s/b")[0])
+
+		r.send("t", 0, "a3 b4")
+		r.start("")
+		r.settle()
+		r.Must(r.lookUp("s/a"))
+	})
+}
+
+func TestAllTablesStartOverInARestoredBronzeTableWithoutWaitingForAChange(t *testing.T) {
+	simulate(t, manyTables, func(t *testing.T, r *rig) {
+		r.send("u", 0, "a1 b2")
+		r.mergeAll("")
+		backup := r.Delete("bronze/u/")
+		backup()
+		r.send("u", 0, "b3")
+		r.mergeAll("")
+
+		r.Delete("bronze/u/")
+		backup()
+		r.owner = r.NewNode("restarted")
+		r.mergeAll("")
+		expect.Equal(t, expect.Must(sinktask.IsAhead(r.ctx, r.Lake, "c", "s/b", r.Snapshot("bronze/u").Table())), false)
+		expect.Equal(t, len(r.owner.Stats().Tables), 1, "only the table that is ahead is opened")
+	})
 }

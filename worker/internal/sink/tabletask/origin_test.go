@@ -2,6 +2,7 @@ package tabletask
 
 import (
 	"testing"
+	"time"
 
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/internal/testkit/expect"
@@ -36,5 +37,41 @@ func TestANewTableMissesOnlyTheExpiredRecordsOfItsOwnTopics(t *testing.T) {
 	expect.NoError(t, table.noteShortBronze(t.Context(), &bronzeInput{path: "bronze/all"}))
 	for topic, want := range wantGaps {
 		expect.Equal(t, len(bronze.OpenGaps(shared.Cached(), topic)), want, topic)
+	}
+}
+
+func TestOnlyATableThatLacksExpiredRecordsHasANotice(t *testing.T) {
+	simulate(t, oneTable, func(_ *testing.T, r *rig) {
+		r.send("t", 0, "a1")
+		r.mergeAll("")
+		r.expire("t")
+		r.send("t", 0, "a2")
+		r.mergeAll("")
+		r.WantNotices("")
+
+		r.Delete("s/a/")
+		r.mergeAll("")
+		r.WantNotices("bronze-expired:s/a")
+	})
+}
+
+func TestDeletingATableThatHasOutlivedItsBronzeLeavesAGap(t *testing.T) {
+	for want, hasOutlived := range map[string]bool{"": false, "bronze-expired:s/a": true} {
+		simulate(t, oneTable, func(_ *testing.T, r *rig) {
+			r.send("t", 0, "a1 a2")
+			r.Commit("bronze/t", bronze.Gap{Topic: "t", End: 1}.Steps(r.Snapshot("bronze/t"), time.Now())...)
+			feed := r.Snapshot("bronze/t").Table()
+			r.Must(bronze.AcceptGaps(r.ctx, feed, bronze.OpenGaps(feed.Cached(), "t")))
+			r.mergeAll("")
+			if hasOutlived {
+				r.Must(bronze.RecordSurvivor(r.ctx, feed, "s/a"))
+			}
+
+			r.mergeAll("")
+			r.WantNotices("")
+			r.Delete("s/a/")
+			r.mergeAll("")
+			r.WantNotices(want)
+		})
 	}
 }

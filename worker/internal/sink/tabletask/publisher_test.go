@@ -1,15 +1,20 @@
 package tabletask
 
 import (
+	"fmt"
 	"testing"
+	"time"
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/connectors/lakestate"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/store/mem"
 	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/internal/sink/sinktask"
+	"sluice.io/sluice/worker/internal/sink/sinktest"
 	"sluice.io/sluice/worker/internal/source/round"
 )
 
@@ -68,4 +73,60 @@ func TestATableAnswersOnlyForWhatItHasMergedCompletely(t *testing.T) {
 	expect("at the mark of a direct source", round.Offsets{"orders": {0: 8}})
 	r.forgetFloors()
 	expect("after a merge has failed", nil)
+}
+
+// askRound returns the answer of s/a to a round that ends at some offsets of the first partitions.
+func (r *rig) askRound(endOfT, endOfU int64) round.Answer {
+	limits := round.Ends{"t": {0: {End: endOfT}}, "u": {0: {End: endOfU}}}
+	return r.owner.Round(r.ctx, round.Request{Sink: "c", Limits: limits}).Tables["s/a"]
+}
+
+func TestATableHurriesToAnswerARound(t *testing.T) {
+	simulate(t, "transactions.source=db", func(t *testing.T, r *rig) {
+		r.start("")
+		expect.Equal(t, r.askRound(0, 0), round.Answer{Progress: round.Arrived}, "without a table")
+
+		for end := int64(1); end <= 2; end++ {
+			expect.Equal(t, r.askRound(0, end).Progress, round.Behind)
+			r.send("u", 0, fmt.Sprint("a", end))
+			sinktest.Pass(50 * time.Millisecond)
+
+			s := r.Snapshot("s/a")
+			expect.Equal(t, r.askRound(0, end), round.Answer{Progress: round.Arrived, Table: lakestate.Table{ID: s.Metadata.ID, Version: s.Version}})
+		}
+
+		r.stop()
+		expect.Equal(t, r.askRound(0, 2), round.Answer{})
+	})
+}
+
+func TestAStepEndsAtAMarkWhichAFailureMakesUncertain(t *testing.T) {
+	for name, hasFailed := range map[string]bool{"usually": false, "after a failure": true} {
+		simulateCase(t, name, "transactions.source=db", func(t *testing.T, r *rig) {
+			r.send("u", 0, "a1")
+			leave := r.open("").rounds.Join()
+			defer leave()
+			r.step()
+
+			r.send("u", 0, "a2")
+			r.run.inputs[1].feed.Marked.Store(r.Snapshot("bronze/u"))
+			r.send("u", 0, "a3")
+			if hasFailed {
+				r.run.reportFailure(errLake)
+			}
+
+			expect.Equal(t, r.step(), mergedPart)
+			r.WantRows("s/a", "1 2")
+			expect.Equal(t, r.askRound(0, 2).Progress == round.Arrived, !hasFailed)
+		})
+	}
+}
+
+func TestAReplacementIsNoPartOfAState(t *testing.T) {
+	simulate(t, "transactions.source=db", func(t *testing.T, r *rig) {
+		r.beginRebuild("")
+		leave := r.run.rounds.Join()
+		defer leave()
+		expect.Equal(t, r.askRound(1, 0).Progress, round.Unsettled)
+	})
 }
