@@ -4,6 +4,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 // TestFeedDelaysVersionsOfABusyTable: a table with much to merge gets the next version when it has merged, or after a short wait.
@@ -48,4 +50,70 @@ func TestFeedHidesAnExpectedVersion(t *testing.T) {
 			t.Errorf("after the wait, a follower takes version %d of 6", got)
 		}
 	})
+}
+
+// subscribe adds a subscriber that has merged a version.
+func subscribe(f *Feed, merged int64) *Subscriber {
+	s := &Subscriber{Wake: make(chan struct{}, 1)}
+	s.Merged.Store(merged)
+	f.Subscribe(s)
+	return s
+}
+
+func TestAFeedKeepsAVersionUntilItsSlowestSubscriberHasMergedIt(t *testing.T) {
+	feeds := newFeeds(100)
+	f := feeds.Get("lake", "bronze/t", 1)
+	slow, fast := subscribe(f, 0), subscribe(feeds.Get("lake", "bronze/t", 1), 9)
+
+	for version := int64(1); version <= maxVersionsBehind; version++ {
+		f.Offer("id", version, nil, 10, time.Hour)
+	}
+	expect.Equal(t, feeds.bytes(), 10*maxVersionsBehind)
+	expect.Equal(t, []int{len(slow.Wake), len(fast.Wake)}, []int{1, 1})
+
+	f.Unsubscribe(fast)
+	expect.Equal(t, f.Wanted(), true)
+	f.Skip("id", maxVersionsBehind+1)
+	f.Offer("id", maxVersionsBehind+2, nil, 10, time.Hour)
+	expect.Equal(t, feeds.bytes(), 10*maxVersionsBehind, "the subscriber is too far behind")
+
+	subscribe(f, maxVersionsBehind-1)
+	expect.Equal(t, f.Wanted(), true)
+	f.Unsubscribe(slow)
+	expect.Equal(t, feeds.bytes(), 10)
+}
+
+func TestAFeedForgetsATableThatWasReplaced(t *testing.T) {
+	feeds := newFeeds(100)
+	f := feeds.Get("lake", "bronze/t", 1)
+	subscribe(f, 0)
+	expect.Equal(t, f.BelongsTo("any"), true)
+
+	f.Offer("old", 3, nil, 10, time.Hour)
+	f.Offer("old", 2, nil, 20, time.Hour)
+	expect.Equal(t, f.NewestVersion("old"), 3)
+
+	f.Skip("new", 1)
+	_, isCached := f.Cached("new", 2)
+	expect.Equal(t, []bool{isCached, f.BelongsTo("old"), f.BelongsTo("new")}, []bool{false, false, true})
+	expect.Equal(t, []int64{feeds.bytes(), f.NewestVersion("old"), f.NewestVersion("new")}, []int64{0, -1, 1})
+}
+
+func TestFeedsExceedTheirLimitOnlyForASingleVersion(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		feeds, began := newFeeds(100), time.Now()
+		expect.Equal(t, feeds.reserve(500, time.Second), true)
+
+		time.AfterFunc(time.Second/2, func() { feeds.release(1) })
+		expect.Equal(t, feeds.reserve(1, time.Second), false)
+		expect.Equal(t, time.Since(began), time.Second)
+	})
+}
+
+func TestAFeedHoldsBackTheLowestExpectedVersion(t *testing.T) {
+	f := newFeeds(100).Get("lake", "bronze/t", 1)
+	for _, version := range []int64{9, 8, 7, 5, 6} {
+		t.Cleanup(f.Expect("id", version, time.Hour))
+	}
+	expect.Equal(t, []int64{f.ReadyVersion("id", 2), f.ReadyVersion("id", 9)}, []int64{2, 4})
 }

@@ -6,10 +6,19 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kfake"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"sluice.io/sluice/connectors/kafka"
+	"sluice.io/sluice/internal/standin"
+	"sluice.io/sluice/internal/testkit/broker"
+	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/internal/taskkit/idle"
 )
 
@@ -57,4 +66,72 @@ func TestGroupOffsetsStayPendingWhileAnyRunOwnsTheirPartition(t *testing.T) {
 	cancel()
 	release(ended)
 	wantPending("map[a:map[1:9] b:map[0:7]]")
+}
+
+// withGroupOffsets runs a test while offsets are written to a broker with the topics a and b. stop ends that.
+func withGroupOffsets(t *testing.T, test func(t *testing.T, g *groupOffsets, b *broker.Simulated, client *kafka.Client, stop func())) {
+	synctest.Test(t, func(t *testing.T) {
+		b := broker.StartSimulated(t)
+		b.Topic("a", 2)
+		b.Topic("b", 1)
+		ctx, cancel := context.WithCancel(standin.With[standin.Dial](t.Context(), b.Network.DialContext))
+		client := expect.Must(kafka.Dial(context.WithoutCancel(ctx), kafka.Properties{"bootstrap.servers": b.Servers()}, kafka.Options{}))
+		defer client.Close()
+
+		var writer sync.WaitGroup
+		g := newGroupOffsets(slog.New(slog.DiscardHandler))
+		writer.Go(func() { g.run(ctx) })
+		stop := func() {
+			cancel()
+			writer.Wait()
+		}
+		defer stop()
+		test(t, g, b, client, stop)
+	})
+}
+
+func TestGroupOffsetsAreWrittenOnceASecondAndAtTheEnd(t *testing.T) {
+	withGroupOffsets(t, func(t *testing.T, g *groupOffsets, b *broker.Simulated, client *kafka.Client, stop func()) {
+		release := g.Own(client, "g", "a", []int32{0, 1})
+		g.Own(client, "g", "b", []int32{0})
+		g.Own(client, "h", "b", []int32{0})
+		g.Set(client, "g", "a", map[int32]int64{0: 1})
+		pass(groupCommitInterval / 2)
+
+		g.Set(client, "g", "a", map[int32]int64{0: 2})
+		g.Set(client, "g", "a", map[int32]int64{1: 3})
+		g.Set(client, "g", "b", map[int32]int64{0: 4})
+		g.Set(client, "h", "b", map[int32]int64{0: 5})
+		expect.Prints(t, b.GroupOffsets("g"), "map[a:map[0:1]]")
+		pass(groupCommitInterval)
+		expect.Prints(t, b.GroupOffsets("g"), "map[a:map[0:2 1:3] b:map[0:4]]")
+		expect.Prints(t, b.GroupOffsets("h"), "map[b:map[0:5]]")
+		expect.Equal(t, len(g.due), 0)
+
+		g.Set(client, "g", "a", map[int32]int64{0: 6})
+		release(t.Context())
+		g.Set(client, "g", "a", map[int32]int64{1: 7})
+		g.Set(client, "g", "b", map[int32]int64{0: 8})
+		stop()
+		expect.Prints(t, b.GroupOffsets("g"), "map[a:map[0:6 1:3] b:map[0:8]]")
+	})
+}
+
+func TestRefusedGroupOffsetsAreWrittenLaterUnlessTheirPartitionHasLeft(t *testing.T) {
+	withGroupOffsets(t, func(t *testing.T, g *groupOffsets, b *broker.Simulated, client *kafka.Client, _ func()) {
+		fault := b.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.OffsetCommit}, Err: kerr.CoordinatorLoadInProgress, Count: -1})
+		release := g.Own(client, "g", "a", []int32{0})
+		g.Own(client, "g", "a", []int32{1})
+		g.Own(client, "g", "b", []int32{0})
+		g.Set(client, "g", "a", map[int32]int64{0: 1, 1: 2})
+		pass(time.Millisecond)
+		g.Set(client, "g", "b", map[int32]int64{0: 3})
+
+		ended, cancel := context.WithCancel(t.Context())
+		cancel()
+		release(ended)
+		fault.Remove()
+		pass(2 * groupCommitInterval)
+		expect.Prints(t, b.GroupOffsets("g"), "map[a:map[1:2] b:map[0:3]]")
+	})
 }

@@ -7,6 +7,7 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 func deadLetterOf(partition int32, reason string) connectors.DeadLetter {
@@ -55,5 +56,16 @@ func TestHealth(t *testing.T) {
 func TestHintDoesNotCallTheCauseUnknown(t *testing.T) {
 	if hint := (reason{class: connectors.ClassUnknown}).hint("c"); !strings.HasPrefix(hint, "their format or operation is not recognized") {
 		t.Errorf("the hint is %q", hint)
+	}
+}
+
+func TestTheMostFrequentReasonIsShownAndTiesGoByTheirText(t *testing.T) {
+	h := health{reasons: map[string]*reason{}}
+	for text, count := range map[string]int64{"a": 1, "b": 2, "c": 3, "d": 3, "e": 3, "f": 1} {
+		h.reasons[text] = &reason{example: text, count: count}
+	}
+
+	for range 30 { // The order of the map must not matter.
+		expect.Equal(t, h.most().example, "c")
 	}
 }

@@ -1,13 +1,19 @@
 package sinktask
 
 import (
+	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/connectors/store/storetest"
+	"sluice.io/sluice/internal/cores"
+	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/bronze"
+	"sluice.io/sluice/worker/internal/source/round"
 )
 
 // takeTurn queues a commit, and returns the time of its turn.
@@ -165,5 +171,128 @@ func TestRequestsADay(t *testing.T) {
 	a.Billed.Store(true)
 	if r := a.total(now); r.DollarsADay < 1.29 || r.DollarsADay > 1.30 {
 		t.Errorf("on an object store: %+v", r)
+	}
+}
+
+func TestANodeKnowsWhichTopicsItReadsAlone(t *testing.T) {
+	p := newPaces()
+	p.places(map[topicKey]bool{{"c", "a"}: true, {"c", "b"}: true, {"c", "d"}: true, {"c", "e"}: false}, nil)
+	shared := p.places(map[topicKey]bool{{"c", "a"}: true}, map[topicKey]writers{{"c", "a"}: {nodes: 1}, {"c", "b"}: {nodes: 3}})
+
+	expect.Prints(t, slices.Sorted(slices.Values(shared)), "[b d]")
+	expect.Equal(t, []bool{p.IsSoleWriter("c", []string{"a"}), p.IsSoleWriter("c", []string{"a", "b"})}, []bool{true, false})
+	expect.Equal(t, p.CountWriters("c", []string{"a", "b"}), 4)
+}
+
+func TestThePriceOfACommitFollowsItsProcessorTimeWithinLimits(t *testing.T) {
+	p := newPaces()
+	wantWork := func(want time.Duration) {
+		t.Helper()
+		expect.Equal(t, time.Duration(float64(p.work.price)*busyShare*float64(cores.Count())).Round(minWork/10), want)
+	}
+
+	wantWork(firstWork)
+	for range 10 * smoothing {
+		p.measure(0)
+	}
+	wantWork(firstWork)
+
+	for range 10 * smoothing {
+		p.measure(p.commits + 1e9)
+	}
+	wantWork(minWork)
+}
+
+// limitedSchedules returns a node, and a function that starts a schedule on it. Its budget is used up, and allows a commit in 5 seconds.
+func limitedSchedules(t *testing.T, cfg config.Sink) (*Runner, func() *schedule) {
+	r := newRunner(t)
+	r.Bills.Of("c").queue.paidUntil = time.Now().Add(5 * time.Second)
+	cfg.Name = "c"
+	cfg.CommitInterval = time.Second
+	cfg.CommitCostLimit = 86_400
+
+	lake := storetest.Wrap(mem.New("lake")).WithURL("s3://bucket")
+	expect.Must(r.Tables.OpenOrCreate(t.Context(), lake, "bronze/t", bronze.TableOptions("t")))
+	return r, func() *schedule { return r.schedule(&cfg, lake, "t", "bronze/t") }
+}
+
+func TestAChunkKeepsItsTurnUntilItIsReleased(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, newSchedule := limitedSchedules(t, config.Sink{})
+		first, second, began := newSchedule(), newSchedule(), time.Now()
+		for range 2 {
+			expect.Equal(t, first.due(began).Sub(began), 5*time.Second)
+			expect.Equal(t, second.due(began).Sub(began), 10*time.Second)
+		}
+		expect.Equal(t, second.wait(), 10*time.Second)
+		expect.Equal(t, second.nextCheck(second.at), began.Add(turnRecheck))
+		expect.Equal(t, second.nextCheck(began), began)
+
+		time.Sleep(time.Microsecond)
+		expect.Equal(t, first.due(time.Now()).Sub(began), 10*time.Second, "the chunk after one that was full before its turn")
+		expect.Equal(t, second.due(began).Sub(began), 5*time.Second)
+
+		first.release()
+		first.release()
+		expect.Equal(t, r.Paces.work.free, began.Add(r.Paces.work.price))
+		expect.Equal(t, first.nextCheck(second.at), second.at)
+	})
+}
+
+func TestRecordsThatWereReadBeforeGoAheadInTheQueue(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, newSchedule := limitedSchedules(t, config.Sink{})
+		quiet, dropped := newSchedule(), newSchedule()
+		time.Sleep(2 * resumeWindow)
+		began := time.Now()
+		r.Bills.Of("c").queue.paidUntil = began.Add(5 * time.Second)
+
+		quiet.due(began)
+		expect.Equal(t, dropped.due(began).Sub(began), 10*time.Second)
+		dropped.resume()
+		expect.Equal(t, dropped.due(began).Sub(began), 5*time.Second)
+		expect.Equal(t, newSchedule().due(began).Sub(began), 10*time.Second, "a new owner")
+	})
+}
+
+func TestAChunkTakesNoTurnWhileRoundsPaceItsTopic(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, newSchedule := limitedSchedules(t, config.Sink{TransactionsSource: "db"})
+		s, began := newSchedule(), time.Now()
+		expect.Equal(t, s.due(began).Sub(began), 5*time.Second)
+
+		r.Round(t.Context(), round.Request{Sink: "c", Limits: round.Ends{"t": {}}})
+		expect.Equal(t, s.due(began).Sub(began), 2*time.Second)
+		expect.Equal(t, s.wait(), 0)
+	})
+}
+
+func TestOnlyTheFirstHoursExcessOverTheLimitIsNotExtrapolated(t *testing.T) {
+	for name, c := range map[string]struct {
+		minutes      int
+		ofOthers     int64
+		isEarly      bool
+		perDay, want int64
+	}{
+		"a burst":                         {minutes: 20, want: 72_000},
+		"a burst of two nodes":            {minutes: 20, ofOthers: 100, want: 36_000},
+		"a lasting excess":                {minutes: 80, want: 144_000},
+		"an old sink that keeps its pace": {minutes: 20, isEarly: true, want: 144_000},
+		"an old sink with a limit":        {minutes: 20, isEarly: true, perDay: 72_000, want: 72_000},
+	} {
+		a, now := &account{perDay: c.perDay}, someTime
+		a.Billed.Store(true)
+		a.Limit.Store(72_000)
+		a.early.Store(c.isEarly)
+		a.Observe(map[string]round.Spending{"other": {}}, true, now)
+
+		for minute := range int64(c.minutes) {
+			a.measure(now)
+			now = now.Add(time.Minute)
+			a.writes.Add(100)
+			a.charged.Add(100)
+			a.Observe(map[string]round.Spending{"other": {Commits: (minute + 1) * c.ofOthers, Writes: (minute + 1) * c.ofOthers}}, true, now)
+		}
+		expect.Equal(t, (a.total(now).WritesADay+5)/10*10, c.want, name)
 	}
 }

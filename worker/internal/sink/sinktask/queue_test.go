@@ -9,7 +9,9 @@ import (
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/bronze"
+	"sluice.io/sluice/worker/internal/source/round"
 )
 
 // busyQueue returns a queue in which three turns wait for 2, 4 and 6 seconds after someTime.
@@ -93,4 +95,29 @@ func TestEachTurnWaitsForTheWritesOfAllBeforeIt(t *testing.T) {
 	wantWaits(t, q, turns[3:], 4, 6)
 	q.cancel(turns[0]) // It has come, so its price is given back.
 	wantWaits(t, q, turns[3:], 1, 3)
+}
+
+func TestWaitingTurnsFollowTheMeasuredPriceAndTheNodesPart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a, now := &account{perDay: 86_400}, time.Now()
+		a.here(1, false)
+		a.queue.paidUntil = now
+		var last *turn
+		for range 4 {
+			last = a.queue.join(firstWrites, now, now)
+		}
+
+		a.commits.Add(1)
+		a.charged.Add(2)
+		a.Observe(map[string]round.Spending{}, true, now)
+		expect.Equal(t, a.queue.timeOf(last, now).Sub(now), 9*time.Second, "the first turn has come at its old price")
+
+		a.here(0.5, false)
+		a.here(0, false)
+		expect.Equal(t, a.queue.timeOf(last, now).Sub(now), 18*time.Second)
+
+		a.queue.spentUntil(now.Add(time.Hour), now)
+		a.queue.reprice(-9, now)
+		expect.Equal(t, a.queue.timeOf(last, now).Sub(now), 14*time.Second, "a commit costs at least one write")
+	})
 }

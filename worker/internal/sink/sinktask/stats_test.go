@@ -1,11 +1,21 @@
 package sinktask
 
 import (
+	"log/slog"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/cdc"
+	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/rebuild"
+	"sluice.io/sluice/internal/testkit/expect"
+	"sluice.io/sluice/worker/commit"
+	"sluice.io/sluice/worker/internal/sink/silverwriter"
 	"sluice.io/sluice/worker/internal/taskkit/packed"
 	"sluice.io/sluice/worker/silver"
 )
@@ -47,4 +57,121 @@ func TestARebuildCountsExpiredEventsAgain(t *testing.T) {
 	if table.expired != 2 {
 		t.Errorf("%d events count as left out, want the 2 of the rebuild", table.expired)
 	}
+}
+
+// fetchingHost is a Host whose clients hold 7 bytes.
+type fetchingHost struct{ Host }
+
+func (fetchingHost) Fetched() int64 { return 7 }
+
+func newRunner(t *testing.T) *Runner {
+	log := slog.New(slog.DiscardHandler)
+	options := Options{Logger: log, MemoryLimit: 1 << 30, StallAfter: time.Minute, Formats: cdc.NewRegistry(), Tables: commit.NewTables(log)}
+	return New(t.Context(), fetchingHost{}, options)
+}
+
+var taskOfTwoTopics = ownership.Task{
+	ID:     ownership.TaskID{Connector: "c", Kind: ownership.TableTask, Table: "s"},
+	Topics: []string{"t", "u"},
+}
+
+// sentBefore returns a batch whose records were sent some milliseconds before someTime.
+func sentBefore(ages ...int64) silver.Batch {
+	var changes []connectors.Change
+	for _, age := range ages {
+		changes = append(changes, connectors.Change{Record: &connectors.Record{Topic: "t", TimestampMs: someTime.UnixMilli() - age}})
+	}
+	return silver.Batch{Pack: packed.Of(changes)[0]}
+}
+
+func TestTheStatsOfATableAddUpItsMerges(t *testing.T) {
+	r := newRunner(t)
+	size := silver.Stats{Rows: 11, Version: 12, Upserted: 13, Deleted: 14, IndexBytes: 15, IndexDisk: 16, Suspensions: 18}
+	size.Mismatches = 17
+	result := silver.Result{Committed: true, Events: 10, Expired: 3, DeadLetters: 4}
+	for _, age := range []int64{5, 9} {
+		r.Statistics.Table("s", taskOfTwoTopics).Merged(size, result, []silver.Batch{sentBefore(age)}, someTime, false)
+	}
+
+	expect.Equal(t, r.Stats().Tables, []TableStats{{
+		Connector:       "c",
+		Table:           "s",
+		Topics:          taskOfTwoTopics.Topics,
+		Rows:            11,
+		Version:         12,
+		Upserted:        13,
+		Deleted:         14,
+		IndexBytes:      15,
+		IndexDisk:       16,
+		IndexMismatches: 17,
+		Closes:          18,
+		Events:          20,
+		Expired:         6,
+		DeadLetters:     8,
+		Merges:          2,
+		LastCommit:      someTime,
+		P50:             5 * time.Millisecond,
+		P99:             9 * time.Millisecond,
+		task:            taskOfTwoTopics.ID,
+	}})
+
+	r.Begin(taskOfTwoTopics)
+	r.NoteState(taskOfTwoTopics.ID, ownership.Running, "", nil)
+	expect.Equal(t, r.Figures("c")[0].Expired, 6)
+}
+
+func TestTheStatsShowEachShareOfMemory(t *testing.T) {
+	r := newRunner(t)
+	r.Pools.chunks.Add(1)
+	r.Feeds.reserve(2, 0)
+	r.Pools.BronzeReads.more(3)
+	expect.Equal(t, r.Stats().Memory, MemoryStats{Fetched: 7, Rows: 1, Hot: 2, Cold: 3})
+}
+
+func TestTheLagOfATableIsUncertainJustAfterItHasMoved(t *testing.T) {
+	for name, c := range map[string]struct {
+		rows, merged, end int64
+		age               time.Duration
+		want              bool
+	}{
+		"after a move":       {1, -1, 5, 0, true},
+		"a new table":        {0, -1, 5, 0, false},
+		"after a merge":      {1, 0, 5, 0, false},
+		"an empty partition": {1, -1, 0, 0, false},
+		"after a while":      {1, -1, 5, time.Minute, false},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			r := newRunner(t)
+			r.Statistics.Table("s", taskOfTwoTopics).Merged(silver.Stats{Rows: c.rows}, silver.Result{}, nil, time.Time{}, false)
+			r.Statistics.Partition("c", "t", 0).StartAt(c.end)
+			r.Statistics.Partition("c", "t", 0).Show(c.merged)
+
+			time.Sleep(c.age)
+			expect.Equal(t, r.Stats().Tables[0].unsure, c.want, name)
+		})
+	}
+}
+
+func TestFreshnessWithoutBronzeCountsEachRowThatHasATimestamp(t *testing.T) {
+	r, now := newRunner(t), someTime.UnixMilli()
+	figures := r.Statistics.Table("s", taskOfTwoTopics)
+	r.Statistics.noteDelays("c", silverwriter.Merge{
+		Path:    "s",
+		Times:   []silver.TimeRun{{Ms: 0, Rows: 9}, {Ms: now - 2, Rows: 3}},
+		Batches: []silver.Batch{sentBefore(-5), sentBefore(4, 7)},
+	}, someTime)
+
+	want := freshness{buckets: [256]int64{0: 1, 2: 3, 4: 1, 7: 1}, n: 6, sum: 17}
+	expect.Equal(t, []freshness{figures.now, figures.total}, []freshness{want, want})
+}
+
+func TestAConflictWithoutBronzeHasTheNoticeOfABlockedTable(t *testing.T) {
+	var board notice.List
+	o := output{env: &TaskRun{Notices: &board}, cfg: &config.Sink{Name: "c"}, lake: mem.New("lake")}
+	o.blocked("s", &silver.Conflict{Text: "the cause", Repair: "the fix"})
+
+	n := board.All()[0]
+	expect.Equal(t, n.Key, rebuild.NoticeKey(rebuild.KindNeeded, "s"))
+	expect.Contains(t, n.Text, "the cause")
+	expect.Contains(t, n.Repair, "the fix")
 }
