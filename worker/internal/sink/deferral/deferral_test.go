@@ -1,6 +1,7 @@
 package deferral
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -13,7 +14,9 @@ import (
 	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/connectors/store/mem"
 	"sluice.io/sluice/internal/rebuild"
+	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/bronze"
+	"sluice.io/sluice/worker/internal/sink/layout"
 	"sluice.io/sluice/worker/internal/taskkit/rebuildlog"
 )
 
@@ -121,5 +124,39 @@ func TestEachTableGetsTheRowsOfItsConfiguration(t *testing.T) {
 		if strings.Join(got, " ") != want {
 			t.Errorf("%s: got %q (%v), want %q", events, got, err, want)
 		}
+	}
+}
+
+func TestOnlyPropertiesThatShapeATableCanWait(t *testing.T) {
+	for name, want := range map[string]bool{
+		"silver.partition.by":                 true,
+		"iceberg.tables.default-partition-by": true,
+		"silver.columns.mask":                 false,
+		"silver.path":                         false,
+		"commit.interval.ms":                  false,
+	} {
+		expect.Equal(t, CanWait(name), want, name)
+	}
+}
+
+// failingDecoder fails for a reason that is not the record's fault.
+type failingDecoder struct{}
+
+func (failingDecoder) Decode(dst []connectors.Change, _ *connectors.Record) ([]connectors.Change, error) {
+	return dst, errors.New("the registry is away")
+}
+
+func TestAFailureOfEitherDecoderIsNotHiddenByTheOther(t *testing.T) {
+	cfg := sinkWith(t, "").Config
+	working := expect.Must(newDecoder(cfg))
+
+	for _, d := range []splitDecoder{
+		{path: "silver/a", own: working, others: failingDecoder{}},
+		{path: "silver/b", own: failingDecoder{}, others: working},
+	} {
+		d.topic = layout.Of(cfg, "t")
+		_, err := d.Decode(nil, &connectors.Record{Topic: "t", Value: []byte(`{"kind":"a"}`)})
+		expect.Error(t, err, "the registry is away", d.path)
+		expect.Equal(t, d.Recycle(), false, d.path)
 	}
 }

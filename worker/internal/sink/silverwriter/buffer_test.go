@@ -7,6 +7,7 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/bronze"
 )
 
@@ -100,4 +101,38 @@ func TestOrdinaryRowsStayBesideALargeChangeThatNeedsAMerge(t *testing.T) {
 		a.commit(a.uploadBuffers([]bronze.OutputBuffer{b}, 15))
 		a.wantRecords(span{0, 0, 15})
 	})
+}
+
+func TestAnExistingTableGetsTheFirstChangeThatAFilterDrops(t *testing.T) {
+	before := newNode(t, mem.New("lake"), byKind)
+	before.write(span{0, 0, 2})
+
+	n := newNode(t, before.lake, byKind+" silver.filter=after.n==1")
+	n.opts.Existing = func() []string { return []string{"silver/k1"} }
+	n.members = `,"n":1`
+	n.write(span{0, 3, 4})
+	n.members = `,"n":0`
+	n.write(span{0, 4, 10})
+
+	changes := map[string]int{}
+	for _, merge := range n.merges[1:] {
+		for _, b := range merge.Batches {
+			changes[merge.Path] += b.Pack.Len()
+		}
+	}
+	expect.Equal(t, changes, map[string]int{"silver/k0": 1, "silver/k1": 1})
+	expect.Equal(t, n.fill(span{0, 0, 3}, true).Bytes(), 0, "during a reset")
+}
+
+func TestChangesOfSeveralSourcesMayShareATable(t *testing.T) {
+	n := newNode(t, mem.New("lake"), byKind)
+	b := n.NewBuffer(0, false)
+	for offset, database := range []string{"east", "west"} {
+		changes := n.decode(0, int64(offset), `{"kind":"a"}`)
+		changes[0].Source = &connectors.Source{DB: database, Table: "a"}
+		n.add(b, changes)
+	}
+
+	n.commit(n.uploadBuffers([]bronze.OutputBuffer{b}, 2))
+	n.wantEvents("silver/a", "events-0-0", "events-0-1")
 }

@@ -8,12 +8,15 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/connectors/store/mem"
 	"sluice.io/sluice/internal/generation"
+	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/commit"
 	"sluice.io/sluice/worker/silver"
@@ -197,4 +200,44 @@ func TestANodeThatLosesTheRaceToCreateATableMergesIntoIt(t *testing.T) {
 	winner.write(firstChunk[1:]...)
 	loser.commit(late)
 	loser.wantRecords(firstChunk...)
+}
+
+func TestATableAcceptsItsTopicWithAndWithoutItsID(t *testing.T) {
+	first := newNode(t, mem.New("lake"), "")
+	first.write(firstChunk...)
+	first.opts.TopicID = ""
+	first.write(secondChunk...)
+
+	next := newNode(t, first.lake, "")
+	next.wantOffsets("map[0:9 1:6 2:4]")
+	expect.Equal(t, next.layout(onlyTable) != nil, true, "the first rows of a new owner need no merge")
+	next.write(span{3, 0, 1})
+}
+
+func TestAfterTooManyTablesOnlyThoseOfTheLastCommitStayOpen(t *testing.T) {
+	n := newNode(t, mem.New("lake"), byKind)
+	for i := range maxOpenTables - 1 {
+		expect.Must(n.read(t.Context(), fmt.Sprint("silver/idle", i)))
+	}
+
+	n.write(firstChunk...)
+	expect.Equal(t, len(n.tables), maxOpenTables)
+	for _, merge := range n.merges {
+		expect.Equal(t, n.layout(merge.Path) != nil, true, merge.Path)
+	}
+
+	n.Close()
+	expect.Equal(t, len(n.tables), 0)
+}
+
+func TestOffsetsStartOverWhenTheirTableIsRecreated(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNode(t, mem.New("lake"), "")
+		n.write(firstChunk...)
+		n.drop(onlyTable)
+		newNode(t, n.lake, "").write(span{1, 0, 1})
+
+		time.Sleep(time.Minute) // An open table checks only now and then whether it still exists.
+		n.wantOffsets("map[1:1]")
+	})
 }

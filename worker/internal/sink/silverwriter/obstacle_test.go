@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/worker/internal/sink/deferral"
 	"sluice.io/sluice/worker/silver"
 	"sluice.io/sluice/worker/silver/admin"
 )
@@ -77,4 +78,24 @@ func TestAConflictLastsUntilItsTableHasOtherMetadata(t *testing.T) {
 			t.Errorf("the reports are %q", n.reports)
 		}
 	}
+}
+
+func TestAWriterWithFormerPropertiesRefusesAReplacedTable(t *testing.T) {
+	n := newNode(t, mem.New("lake"), "")
+	n.write(firstChunk...)
+	n.wantObstacle(0, "")
+
+	n.opts.Deferred = deferral.Tables{onlyTable: {Config: n.opts.Config}} // It was found in another table than the present one.
+	n.wantReseek(n.upload(secondChunk))
+	n.wantObstacle(0, "switching to the new properties of "+onlyTable)
+	n.wantRecords(firstChunk...)
+}
+
+func TestAConflictBeforeTheFirstRowLastsUntilThereIsATable(t *testing.T) {
+	n := newNode(t, mem.New("lake"), "")
+	n.noteObstacle(onlyTable, &silver.Conflict{})
+	n.wantObstacle(0, "its notice has the fix")
+
+	newNode(t, n.lake, "").write(firstChunk...)
+	n.wantObstacle(0, "")
 }
