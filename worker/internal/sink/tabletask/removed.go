@@ -27,6 +27,9 @@ func (run *tableRun) mergeLastRecords() {
 		return
 	}
 
+	// An open backlog reads with the context of the run, which has ended.
+	run.discardStep()
+
 	// The rest of the time is for closing the tables.
 	ctx, cancel := context.WithTimeout(run.env.Hard, run.env.Runner.Options.Grace*4/5)
 	defer cancel()

@@ -69,11 +69,20 @@ func TestARunDoesNotWaitForEverForAFrozenPartitionTask(t *testing.T) {
 func TestTheLastMergeOfARemovedTopicOutlastsAnOutage(t *testing.T) {
 	simulate(t, oneTable, func(_ *testing.T, r *rig) {
 		r.beginBacklog()
-		r.open("")
 		r.Configure("topics=t")
 		r.onFiles("s/a/", func() error { return errLake })
 		time.AfterFunc(1100*time.Millisecond, r.owner.Requests.Unhook)
 
+		r.task.Finish()
+		r.run.mergeLastRecords()
+		r.WantRows("s/a", "2 3 4")
+	})
+}
+
+func TestARunThatIsPausedBetweenTwoStepsOfABacklogMergesTheRest(t *testing.T) {
+	simulate(t, oneTable, func(_ *testing.T, r *rig) {
+		r.beginBacklog()
+		r.SetTarget(ownership.TargetPaused)
 		r.task.Finish()
 		r.run.mergeLastRecords()
 		r.WantRows("s/a", "2 3 4")
