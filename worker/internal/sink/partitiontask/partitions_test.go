@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -154,5 +155,20 @@ func TestPartitionsStopAndCommitAtTheLimitsOfARound(t *testing.T) {
 		sinktest.Pass(time.Second)
 		r.wantStored("1:0 1:1 2:0 2:1 2:2")
 		expect.Equal(t, limitTo(2, 3).Empty, round.Ends{})
+	})
+}
+
+func TestTheGroupOffsetsOfAQuietPartitionAreRenewed(t *testing.T) {
+	simulate(t, "", func(t *testing.T, r *rig) {
+		r.Produce("t", 1, "a1")
+		r.start(1)
+
+		var commits atomic.Int64
+		r.Broker.ControlKey(kmsg.OffsetCommit.Int16(), func(kmsg.Request) (kmsg.Response, error, bool) {
+			commits.Add(1)
+			return nil, nil, false
+		})
+		sinktest.Pass(10 * time.Minute)
+		expect.Equal(t, commits.Load(), 1)
 	})
 }

@@ -1,6 +1,7 @@
 package sinktask
 
 import (
+	"io"
 	"log/slog"
 	"testing"
 	"testing/synctest"
@@ -9,6 +10,7 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/cdc"
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/store/mem"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/ownership"
@@ -174,4 +176,11 @@ func TestAConflictWithoutBronzeHasTheNoticeOfABlockedTable(t *testing.T) {
 	expect.Equal(t, n.Key, rebuild.NoticeKey(rebuild.KindNeeded, "s"))
 	expect.Contains(t, n.Text, "the cause")
 	expect.Contains(t, n.Repair, "the fix")
+}
+
+func TestOnlyAMissingOrDamagedTableIsUnusable(t *testing.T) {
+	for err, want := range map[error]bool{delta.ErrNotTable: true, delta.ErrGap: true, &delta.CorruptError{}: true, io.ErrClosedPipe: false} {
+		expect.Equal(t, IsUnusable(err), want, err)
+	}
+	expect.Equal(t, expect.Must(IsAhead(t.Context(), mem.New("lake"), "c", "absent", nil)), false)
 }

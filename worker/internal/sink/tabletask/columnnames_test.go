@@ -10,9 +10,11 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/cdc/formats"
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/connectors/store/mem"
 	"sluice.io/sluice/internal/notice"
+	"sluice.io/sluice/internal/sortorder"
 	"sluice.io/sluice/internal/testkit/cdctest"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/internal/privacy/hiding"
@@ -324,5 +326,24 @@ func TestAHeldColumnIsAMatchForAListThatHides(t *testing.T) {
 		r.send("t", 0, "a2")
 		r.mergeAll("")
 		expect.Equal(t, r.unknownNames(), "silver.columns.exclude=card silver.columns.exclude=other silver.columns.keep.on.null=pin")
+	})
+}
+
+func TestTheFixForAMisspeltSortColumnKeepsItsDirection(t *testing.T) {
+	run := runOfTwoTopics(sortorder.Key, "id,kinds desc")
+	name := &columnName{Named: smt.Named{Setting: sortorder.Key, Column: "kinds"}, cfg: run.cfg, name: sortorder.Key}
+	expect.Contains(t, (&columnNames{run: run}).repair(name, map[string][]string{"kinds": {"kind"}}, nil), "silver.sort.by=id,kind desc")
+}
+
+func TestExcludingAHeldColumnRaisesNoNoticeAboutItsName(t *testing.T) {
+	simulate(t, "topics=t columns.new=review columns.approved=t.id", func(t *testing.T, r *rig) {
+		r.send("t", 0, "a1")
+		r.mergeAll("")
+		r.send("t", 0, `a2,"pin":7`)
+		r.mergeAll("")
+
+		r.send("t", 0, "a3")
+		r.mergeAll("silver.columns.exclude=pin")
+		expect.Equal(t, r.unknownNames(), "")
 	})
 }

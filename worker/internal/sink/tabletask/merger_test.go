@@ -11,8 +11,10 @@ import (
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/bronze"
+	"sluice.io/sluice/worker/internal/health/filecheck"
 	"sluice.io/sluice/worker/internal/sink/sinktask"
 	"sluice.io/sluice/worker/internal/sink/sinktest"
+	"sluice.io/sluice/worker/internal/taskkit/lifecycle"
 	"sluice.io/sluice/worker/silver"
 )
 
@@ -109,5 +111,22 @@ func TestAllTablesStartOverInARestoredBronzeTableWithoutWaitingForAChange(t *tes
 		r.mergeAll("")
 		expect.Equal(t, expect.Must(sinktask.IsAhead(r.ctx, r.Lake, "c", "s/b", r.Snapshot("bronze/u").Table())), false)
 		expect.Equal(t, len(r.owner.Stats().Tables), 1, "only the table that is ahead is opened")
+	})
+}
+
+func TestTheNoticeOfAMissingFileEndsAsSoonAsTheTableIsReplaced(t *testing.T) {
+	simulate(t, sinktest.Billed, func(_ *testing.T, r *rig) {
+		r.send("t", 0, "a1")
+		r.send("t", 0, "a2")
+		r.mergeAll("")
+		r.Delete(r.Files("s/a")[0])
+		r.Notices.Raise(filecheck.Notice(r.Snapshot("s/a").Table(), "c"))
+
+		r.submit("s/a", lifecycle.Rebuild)
+		r.open("").mergeBudget = 2
+		r.step()
+		r.WantNotices("file-missing:s/a rebuild-running:s/a")
+		r.Must(r.stepUntilIdle())
+		r.WantNotices("")
 	})
 }

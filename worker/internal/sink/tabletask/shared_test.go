@@ -4,6 +4,8 @@ import (
 	"testing"
 	"time"
 
+	"sluice.io/sluice/connectors/store/storetest"
+	"sluice.io/sluice/internal/lakenames"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/internal/sink/sinktest"
 )
@@ -63,6 +65,34 @@ func TestCompactionWaitsForTheBacklogOfThePartitionTasks(t *testing.T) {
 			expect.Equal(t, r.open("").isBehind(), false)
 			r.showLag(0, backlogRecords)
 			expect.Equal(t, r.run.isBehind(), want, settings)
+		})
+	}
+}
+
+func TestTheOwnerCountsTheRecordsThatATableHasRefusedOnOtherNodes(t *testing.T) {
+	simulate(t, noBronze+"silver.partition.by=kind schema.evolution.type=reject", func(t *testing.T, r *rig) {
+		r.send("t", 0, "a1")
+		r.start("")
+		r.send("t", 0, `a2 a"x" a"y"`)
+		r.settle()
+		expect.Equal(t, r.owner.Stats().Tables[0].DeadLetters, 2)
+	})
+}
+
+func TestTheOwnerLooksAgainAtOnceAfterItHasFailedToFollowATable(t *testing.T) {
+	for _, prefix := range []string{"s/a/", lakenames.Offsets} {
+		simulate(t, noBronze+manyAppended, func(t *testing.T, r *rig) {
+			r.readAllPartitions()
+			r.send("t", 0, "a1")
+			r.open("")
+			r.step()
+
+			r.owner.Append("t", 0, "a2")
+			r.owner.Requests.Fail(storetest.Any, prefix, errLake)
+			expect.Error(t, r.stepUntilIdle(), errLake.Error(), prefix)
+			r.owner.Requests.Unhook()
+			r.step()
+			expect.Equal(t, r.owner.Stats().Tables[0].Rows, 2, prefix)
 		})
 	}
 }

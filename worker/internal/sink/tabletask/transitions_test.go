@@ -181,3 +181,17 @@ func TestSomeErrorsOfAMergeBeginAnotherPhase(t *testing.T) {
 		r.WantNotices("rebuild-needed:s/a")
 	})
 }
+
+func TestAQuietTableAmongManyIsReplacedAlthoughItsLastChangeIsNowRefused(t *testing.T) {
+	simulate(t, manyTables, func(_ *testing.T, r *rig) {
+		r.send("t", 0, "a1")
+		r.send("u", 0, "a3")
+		r.send("u", 0, "a4")
+		r.mergeAll("")
+
+		r.submit("s/a", lifecycle.Rebuild)
+		r.mergeAll(refusesEven)
+		r.WantRows("s/a", "1 3")
+		r.wantLive("s/a", 1)
+	})
+}
