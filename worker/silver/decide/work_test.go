@@ -9,6 +9,7 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/silver/fold"
 	"sluice.io/sluice/worker/silver/gather"
 	"sluice.io/sluice/worker/silver/index"
@@ -78,4 +79,38 @@ func TestSortingChangesNothingForAGroupInOrder(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestKeysThatAreMarkedForReplayKeepTheirPlaces(t *testing.T) {
+	t.Parallel()
+
+	w := workOn("", "")
+	for key := range byte(5) {
+		w.group(fold.Sum([]byte{key}))
+	}
+
+	w.reverseGroups(2)
+	for place, key := range []byte{0, 1, 4, 3, 2} {
+		expect.Equal(t, w.findGroup(fold.Sum([]byte{key})), int32(place), key)
+	}
+}
+
+func TestAnEventThatATruncateSupersedesIsStale(t *testing.T) {
+	t.Parallel()
+
+	w := workOn("", "")
+	w.Events = []gather.Event{eventOf("update@10", 1), eventOf("update@20", 2)}
+	w.Events[1].Drop = true
+	w.groupByKey()
+	expect.Equal(t, w.ruling(), "row 1, 1 stale")
+}
+
+func TestAChangeWithoutAPositionIsOrderedByItsOffset(t *testing.T) {
+	t.Parallel()
+
+	w := workOn("", "")
+	w.Events = []gather.Event{eventOf("update@0", 2), eventOf("update@10", 1)}
+	w.groupByKey()
+	expect.Equal(t, w.EventsOf(onlyKey), []int32{1, 0})
+	expect.Equal(t, w.EventsOf(fold.Hash{}), nil)
 }

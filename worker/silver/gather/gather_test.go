@@ -202,3 +202,26 @@ func TestBothImagesOfOlderEventsGetTheDefault(t *testing.T) {
 	m.Backfill()
 	expect.Equal(t, m.Events[0].Change.After.Values, rowOf("id=4 tier=7").Values)
 }
+
+func TestTimesDecideWhichRowsGetADefaultUnlessBothSidesHavePositions(t *testing.T) {
+	t.Parallel()
+
+	at := func(position string) fold.Stamp { return fold.Stamp{Epoch: 1, Pos: position} }
+	for name, c := range map[string]struct {
+		sequence []byte
+		row      fold.Stamp
+		us       int64
+		want     bool
+	}{
+		"a lower position":         {at("5").Append(nil), at("4"), 6, true},
+		"a higher position":        {at("5").Append(nil), at("6"), 4, false},
+		"a row without a position": {at("5").Append(nil), at(""), 6, false},
+		"the same time":            {nil, at("6"), 5, true},
+		"a later time":             {nil, at("4"), 6, false},
+	} {
+		b := &evolve.Backfill{Sequence: c.sequence, Us: 5}
+		expect.Equal(t, Backfills(b, c.row, c.us), c.want, name)
+		b.Always = true
+		expect.Equal(t, Backfills(b, c.row, c.us), true, name)
+	}
+}

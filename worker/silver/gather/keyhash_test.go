@@ -44,3 +44,20 @@ func TestAKeyIsRefusedIfBronzeHasEmptiedAPartOfIt(t *testing.T) {
 
 	expect.Equal(t, mayHaveMembers(new(connectors.Nested(schema.Array, nil))), true)
 }
+
+func TestAnUpdateOfAConfiguredKeyAlsoDeletesTheOldKey(t *testing.T) {
+	t.Parallel()
+
+	moved := insert("id=2", "", atSecond(2))
+	moved.Op, moved.Before, moved.BeforeQuality = connectors.Update, rowOf("id=1"), connectors.BeforeFull
+	for settings, deletes := range map[string]int{"": 0, "silver.keys=id": 1, "silver.keys=id silver.delete.mode=ignore": 0} {
+		m := mergesWith(settings)
+		m.next(insert("id=1", "", atSecond(1)), moved)
+		expect.Equal(t, len(m.Events), 2+deletes, settings)
+		if deletes > 0 {
+			old, gone, now := &m.Events[0], &m.Events[1], &m.Events[2]
+			expect.Equal(t, []any{gone.Op, gone.Hash, gone.Stamp.Off}, []any{connectors.Delete, old.Hash, now.Stamp.Off})
+			expect.Equal(t, []any{m.NewKey(gone), m.OldKey(now)}, []any{now.Hash, old.Hash})
+		}
+	}
+}

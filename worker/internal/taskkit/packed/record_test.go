@@ -9,17 +9,22 @@ import (
 	"sluice.io/sluice/internal/testkit/expect"
 )
 
+// envelopeOf returns the change of an envelope that has its source in the place of a question mark.
+func envelopeOf(outline string) connectors.Change {
+	const source = `{"lsn":7}`
+	value := []byte(strings.Replace(outline, "?", source, 1))
+	raw := connectors.Raw{Complete: true, Source: text(value[strings.Index(outline, "?"):][:len(source)])}
+	return connectors.Change{Kind: connectors.RowChange, Record: &connectors.Record{Value: value}, Raw: raw}
+}
+
 func TestStrippedRecordsComeBackWhateverTheirOpening(t *testing.T) {
 	t.Parallel()
 
-	const source = `{"lsn":7}`
 	outlines := []string{`{"source":?,"ts_ms":10}`, `{"source":?,"ts_ms":234}`, `{"source": ?,"ts_ms":10}`, `{"source":?}`, `{"1":?}`}
 	for _, template := range outlines {
 		var changes []connectors.Change
 		for _, outline := range append([]string{template}, outlines...) {
-			value := []byte(strings.Replace(outline, "?", source, 1))
-			raw := connectors.Raw{Complete: true, Source: text(value[strings.Index(outline, "?"):][:len(source)])}
-			changes = append(changes, connectors.Change{Kind: connectors.RowChange, Record: &connectors.Record{Value: value}, Raw: raw})
+			changes = append(changes, envelopeOf(outline))
 		}
 
 		packer := Packer{Strip: true}
@@ -55,5 +60,38 @@ func TestTimesOfAPackAndItsPart(t *testing.T) {
 			got = append(got, slices.Repeat([]int64{ms}, n)...)
 		}
 		expect.Equal(t, got, want)
+	}
+}
+
+func TestOnlyAnEnvelopeIsStrippedAndItKeepsOnlyItsTime(t *testing.T) {
+	t.Parallel()
+
+	changes := []connectors.Change{envelopeOf(`{"source":?,"ts_ms":1}`), envelopeOf(` {"source":?}`), envelopeOf(`{"source":?,"ts_ms":23}`)}
+	schemas := &connectors.Schemas{Value: "a schema"}
+	for i := range changes {
+		changes[i].Record.Schemas = schemas
+	}
+	packer := Packer{Strip: true}
+	packer.Add(changes)
+
+	want := []string{string(changes[0].Record.Value), string(changes[1].Record.Value), "\x0023}"}
+	for i, c := range packer.Take()[0].All() {
+		expect.Equal(t, Stripped(c.Record), i == 2, i)
+		expect.Equal(t, string(c.Record.Value), want[i], i)
+	}
+}
+
+func TestEachRunOfAPartitionHasItsEnd(t *testing.T) {
+	t.Parallel()
+
+	for want, middle := range map[string]connectors.Record{
+		"[{t 0 8}]":                 {Topic: "t", Offset: 5},
+		"[{t 0 4} {t 1 6} {t 0 8}]": {Topic: "t", Partition: 1, Offset: 5},
+		"[{t 0 4} {u 0 6} {t 0 8}]": {Topic: "u", Offset: 5},
+	} {
+		first, last := connectors.Record{Topic: "t", Offset: 3}, connectors.Record{Topic: "t", Offset: 7}
+		pack := Of([]connectors.Change{{Record: &first}, {Record: &middle}, {Record: &last}})[0]
+		expect.Prints(t, pack.Ends(), want)
+		expect.Equal(t, pack.Part(nil).Ends(), nil)
 	}
 }
