@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/store/mem"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/internal/taskkit/packed"
 )
@@ -24,4 +25,14 @@ func TestABacklogLastsWhileAnotherMergeIsWaiting(t *testing.T) {
 		got = append(got, m.followsBacklog)
 	}
 	expect.Equal(t, got, []bool{false, true, true, false, false})
+}
+
+func TestATableRemembersWhetherItsLastMergeWasPartOfABacklog(t *testing.T) {
+	t.Parallel()
+
+	m := expect.Must(Open(t.Context(), Options{Bucket: mem.New("lake"), Path: "s", Connector: "c", Config: sinkWith("")}))
+	for _, lag := range []int64{minLag, minLag, minLag - 1} {
+		expect.Must(m.Merge(t.Context(), []Batch{{Feed: "b", Lag: lag}}))
+		expect.Equal(t, m.followsBacklog, lag == minLag)
+	}
 }

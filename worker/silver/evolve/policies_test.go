@@ -188,3 +188,14 @@ func TestAnOmittedTextGetsItsColumn(t *testing.T) {
 		r.Values[0].Kind = schema.String
 	}
 }
+
+func TestALimitThatIsSetLaterAlsoStopsNestedColumns(t *testing.T) {
+	t.Parallel()
+
+	c := New(schema.Schema{}, Policy{InfersStructs: true})
+	c.SetLimit(1)
+	r := objects(`[1]`, `{"m":1}`)
+	c.Observe(r, false)
+	expect.Equal(t, names(c), "a array<long>")
+	expect.Equal(t, c.HasSurplus(r), true)
+}

@@ -11,6 +11,7 @@ import (
 	"sluice.io/sluice/worker/silver/decide"
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/fold"
+	"sluice.io/sluice/worker/silver/gather"
 	"sluice.io/sluice/worker/silver/record"
 	"sluice.io/sluice/worker/silver/state"
 )
@@ -66,5 +67,39 @@ func TestCarriedValuesAndDefaultsAreNotComparedWithBeforeImages(t *testing.T) {
 	merge.table.Columns.Source[1].Backfill = &evolve.Backfill{Always: true}
 	for column, want := range []bool{false, false, true} {
 		expect.Equal(t, merge.isComparable(&fold.Image{From: map[int]fold.Stamp{0: {}}}, column, shape), want, column)
+	}
+}
+
+func TestASuspectNamesItsEvent(t *testing.T) {
+	t.Parallel()
+
+	merge, orders := checkWith(t, "", nil), &connectors.Source{Connector: "mysql", DB: "shop", Table: "orders"}
+	merge.w.NowMs = 9
+	e := &gather.Event{Hash: fold.Hash{Lo: 4}, Stamp: fold.Stamp{Epoch: 1, Pos: "5"}}
+	e.Change = &connectors.Change{Source: &connectors.Source{Table: "db.t", Origin: orders}, SourceTsNs: 6000}
+	e.Change.Record = &connectors.Record{Topic: "t", Partition: 2, Offset: 7}
+
+	expect.Equal(t, merge.suspectOf(collision, e), suspect{
+		Symptom:    collision,
+		Source:     record.TableKey(orders),
+		Collection: "shop.orders",
+		Key:        e.Hash,
+		At:         positionOf(e.Stamp),
+		Us:         6,
+		Topic:      "t",
+		Partition:  2,
+		Offset:     7,
+		FoundMs:    9,
+	})
+}
+
+func TestValuesThatAreOrWereMaskedAreNotComparedWithBeforeImages(t *testing.T) {
+	t.Parallel()
+
+	earlier := afterMerges(t, "silver.columns.mask=a", "")
+	merge := checkWith(t, "silver.columns.mask=b", earlier.w.State.Findings)
+	merge.trackHidden()
+	for column, want := range []bool{false, false, true} {
+		expect.Equal(t, merge.isComparable(&fold.Image{}, column, &connectors.Shape{Names: []string{"a", "b", "c"}}), want, column)
 	}
 }
