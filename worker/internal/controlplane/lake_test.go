@@ -5,6 +5,7 @@ import (
 	"errors"
 	"strings"
 	"testing"
+	"time"
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/cdc/formats"
@@ -25,7 +26,7 @@ import (
 	"sluice.io/sluice/worker/silver/progress"
 )
 
-// lakehouse is a cluster whose sinks append plain events. The test stores those in their place.
+// lakehouse is a cluster whose sinks append plain events. They have no running tasks, so the test stores the events itself.
 type lakehouse struct {
 	*controlplanetest.Pipeline
 	t       *testing.T
@@ -70,6 +71,7 @@ func (l *lakehouse) append(cfg *config.Sink, topic string, events ...string) {
 	a := bronze.New(bronze.Options{
 		Connector:  cfg.Name,
 		Topic:      topic,
+		Interval:   time.Hour,
 		MaxBytes:   1 << 20,
 		Bucket:     l.lake,
 		Path:       cfg.BronzeTable(topic),

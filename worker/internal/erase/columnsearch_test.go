@@ -24,7 +24,7 @@ func TestTheBanOfAColumnDescribesTheLakeAtItsErasure(t *testing.T) {
 
 		r := w.eraseColumn("silver/db", "name")
 		expect.Equal(t, r.Records, 2)
-		expect.Contains(t, strings.Join(r.NotReached, "\n"), "1 records in bronze that cannot be decoded")
+		expect.Contains(t, strings.Join(r.NotReached, "\n"), "1 records that cannot be decoded")
 
 		ban := expect.Must(bans.Load(t.Context(), w.lake, "db")).Columns()[0]
 		expect.Prints(t, []any{ban.Table, ban.Source, ban.Tables, ban.Layouts, ban.IDs}, "[silver/db s [] map[d//t:[id name]] map[]]")

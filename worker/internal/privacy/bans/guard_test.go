@@ -96,7 +96,10 @@ func (p *partition) admit(rec *connectors.Record) (*connectors.Record, error) {
 			expect.Equal(p.t, change.Record, stored, "the changes must be those of the stored record")
 		}
 
-		if _, isPoison := connectors.IsPoison(err); err == nil || isPoison {
+		if err == nil {
+			return stored, nil
+		}
+		if _, isPoison := connectors.IsPoison(err); isPoison {
 			return stored, err
 		}
 		if err := p.guard.Resolve(p.t.Context(), err); err != nil {
@@ -104,7 +107,7 @@ func (p *partition) admit(rec *connectors.Record) (*connectors.Record, error) {
 		}
 	}
 
-	return nil, errors.New("the guard does not come to a result")
+	return nil, errors.New("the guard never reaches a result")
 }
 
 var markedValue = regexp.MustCompile(`<\w+>`)

@@ -227,13 +227,13 @@ func TestWhatHasEndedLeavesNoProperty(t *testing.T) {
 func TestHowARetentionIsWorded(t *testing.T) {
 	t.Parallel()
 
-	for hours, want := range map[time.Duration]string{
+	for hours, want := range map[int]string{
 		-1: "unlimited",
 		24: "86400000 ms after at",
 		48: "2 days after at",
 		49: "176400000 ms after at",
 	} {
-		expect.Prints(t, RetentionOf(&config.Sink{SilverRetention: hours * time.Hour, SilverRetentionColumn: "at"}), want)
+		expect.Prints(t, RetentionOf(&config.Sink{SilverRetention: time.Duration(hours) * time.Hour, SilverRetentionColumn: "at"}), want)
 	}
 }
 
