@@ -10,6 +10,7 @@ import (
 	"sluice.io/sluice/connectors/kafka"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/internal/class"
 	"sluice.io/sluice/worker/internal/taskkit/watchdog"
 )
@@ -64,4 +65,30 @@ func TestDeniedTaskStaysFailedUntilItsPacedCommit(t *testing.T) {
 			pass(time.Second)
 		}
 	})
+}
+
+func TestADeniedRunHasRecoveredOnceItHasOutlastedItsFirstCommit(t *testing.T) {
+	t.Parallel()
+
+	for name, c := range map[string]struct{ interval, held, firstStep, want time.Duration }{
+		"the commit interval":  {interval: 10 * time.Second, want: 16 * time.Second},
+		"a postponed commit":   {interval: 10 * time.Second, held: time.Minute, want: 66 * time.Second},
+		"a lengthy first step": {firstStep: 30 * time.Second, want: 30 * time.Second},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			run := &taskRun{watchdog: watchdog.New(time.Hour), began: time.Now()}
+			run.commitInterval.Store(int64(c.interval))
+			run.watchdog.Begin()
+
+			for elapsed := time.Duration(0); elapsed <= c.want; elapsed += time.Second {
+				run.watchdog.Hold("0", time.Now().Add(c.held)) // Only the first of these commits counts.
+				if elapsed >= c.firstStep {
+					run.done(0)
+				}
+
+				expect.Equal(t, run.hasRecovered(), elapsed == c.want, name, elapsed)
+				time.Sleep(time.Second)
+			}
+		})
+	}
 }

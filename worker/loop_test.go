@@ -298,3 +298,18 @@ func TestATaskWaitsForItsTopicAndItsHighestPartition(t *testing.T) {
 		expect.Contains(t, run.waitingFor(), want, name)
 	}
 }
+
+func TestOnlyTheConnectorsWithTasksOnANodeAreToldThatItLacksMemory(t *testing.T) {
+	t.Parallel()
+
+	c, boards := newCluster(), map[string]*notice.List{"elsewhere": {}, "here": {}}
+	c.conns = []ownership.Connector{{Name: "elsewhere"}, {Name: "here"}}
+	c.mine = own(1, ownership.Task{ID: ownership.TaskID{Connector: "here"}})
+	for node, isExceeded := range map[string]bool{"n1": true, "n2": false} {
+		o := &Options{Node: node, Ownership: c, Notices: func(name string, _ uint64) notice.Board { return boards[name] }}
+		(&memoryWatch{o: o, open: isExceeded}).report()
+	}
+
+	expect.Equal(t, boards["here"].Keys(kindMemoryExceeded), []notice.Key{{Kind: kindMemoryExceeded, Subject: "memory.limit of n1"}})
+	expect.Equal(t, len(boards["elsewhere"].All()), 0)
+}

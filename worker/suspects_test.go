@@ -178,3 +178,26 @@ func TestDeathsAreForgottenAfterTenMinutesOfWork(t *testing.T) {
 		}
 	})
 }
+
+func TestOnlyTheBusiestTasksAreSuspectedWhileMemoryIsShort(t *testing.T) {
+	runtime.GC() // The live heap counts as empty until the first collection.
+
+	synctest.Test(t, func(t *testing.T) {
+		n, tasks := scriptedNode(t, func(ctx context.Context, run *class.Task) error {
+			for class.Sleep(ctx, 330*time.Millisecond) {
+				run.Status.Done(time.Second)
+				run.Status.Worked(1000)
+				if run.Task.ID.Table == "a" {
+					run.Status.Worked(1 << 30)
+				}
+			}
+			return nil
+		}, func(o *Options) { o.MemoryLimit = 1 << 20 })
+		n.own(1, tasks...)
+
+		pass(3 * time.Second)
+		for i, want := range []ownership.Suspicion{ownership.Cleared, ownership.Suspected, ownership.Cleared} {
+			expect.Equal(t, n.c.status(tasks[i].ID).Deaths.Suspicion, want, tasks[i].ID)
+		}
+	})
+}

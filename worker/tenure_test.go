@@ -13,8 +13,10 @@ import (
 	"sluice.io/sluice/connectors/store/mem"
 	"sluice.io/sluice/connectors/store/storetest"
 	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/internal/class"
 	"sluice.io/sluice/worker/internal/taskkit/lease"
+	"sluice.io/sluice/worker/task"
 )
 
 // testLease is the Lease of a simNode. The node continues without a lease unless it is disputed.
@@ -206,4 +208,23 @@ func TestFenceEndsTheRunsThatBeganBeforeIt(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestAFenceIsNotPassedWhileAnyRunIsStillStopping(t *testing.T) {
+	t.Parallel()
+
+	r := &Runtime{tenure: &tenure{reconciled: 7}, tasks: map[ownership.TaskID]*taskState{}}
+	for _, table := range []string{"a", "b", "c"} {
+		r.tasks[ownership.TaskID{Table: table}] = &taskState{machine: task.Task{Phase: task.Running}}
+	}
+
+	for _, state := range r.tasks {
+		state.machine.Phase = task.Stopping
+		r.acknowledgeFences()
+		expect.Equal(t, r.tenure.settled.Load(), 0)
+		state.machine.Phase = task.Running
+	}
+
+	r.acknowledgeFences()
+	expect.Equal(t, r.tenure.settled.Load(), 7)
 }

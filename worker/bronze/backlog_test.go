@@ -15,6 +15,7 @@ import (
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/delta/optimize"
 	"sluice.io/sluice/connectors/delta/vacuum"
+	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/connectors/store/mem"
 	"sluice.io/sluice/internal/testkit/expect"
 )
@@ -208,5 +209,53 @@ func TestACursorHasTheFilesThatItHasReadOrPassedInEveryPartition(t *testing.T) {
 	c.ends = map[string]map[TopicPartition]int64{"passed": {first: 5, second: 3}, "ahead": {first: 1, second: 4}}
 	for path, want := range map[string]bool{"read": true, "passed": true, "ahead": false, "unknown": false} {
 		expect.Equal(t, c.has(&delta.Add{Path: path}), want, path)
+	}
+}
+
+func TestABacklogResumesAfterWhatItsCursorIsSureOf(t *testing.T) {
+	simulate(t, func(t *testing.T, lake store.Bucket) {
+		n, p := startNode(t, lake), TopicPartition{testTopic, 0}
+		for offset := range int64(3) {
+			n.commit(record(0, offset, "v"))
+		}
+		s := snapshotOf(t, lake)
+
+		for name, c := range map[string]struct {
+			after, row            int64
+			merged, read, counted int64
+			want                  string // the pieces
+			surveyedFiles         int
+		}{
+			"a new reader":                 {after: -1, want: "[0@0][0@1][0@2]"},
+			"it has a version":             {after: 1, want: "[0@1][0@2]"},
+			"it has only offsets":          {after: -1, merged: 2, want: "[0@2]", surveyedFiles: 3},
+			"it has read beyond a version": {after: 1, merged: 1, read: 2, counted: 1, want: "[0@2]", surveyedFiles: 2},
+			"it has passed over a record":  {after: -1, read: 2, counted: 1, want: "[0@0][0@1][0@2]", surveyedFiles: 3},
+			"it knows at which row it was": {after: -1, row: 1, read: 1, counted: 1, want: "[0@1][0@2]"},
+		} {
+			cursor, surveyed := NewCursor("c", []string{testTopic}), 0
+			cursor.raise(p, c.merged)
+			cursor.Read[p] = c.read
+			cursor.Counted = c.counted
+
+			o := BacklogOptions{After: c.after, Upto: s.Version, Row: c.row, Cursor: cursor, Moved: func() { surveyed++ }}
+			expect.Equal(t, remainingPieces(t, expect.Must(OpenBacklog(t.Context(), s.Table(), expect.Must(newText()), o))), c.want, name)
+			expect.Equal(t, surveyed, c.surveyedFiles, name)
+			expect.Equal(t, []int64{cursor.Merged[p], cursor.Read[p], cursor.Settled}, []int64{3, 3, cursor.Counted}, name)
+		}
+	})
+}
+
+// remainingPieces reads a backlog to its end, and returns the places in each piece in brackets.
+func remainingPieces(t *testing.T, b *Backlog) (pieces string) {
+	defer b.Close()
+
+	for {
+		changes, _, _, err := b.Next()
+		if errors.Is(err, io.EOF) {
+			return pieces
+		}
+		expect.NoError(t, err)
+		pieces += "[" + placesOf(changes) + "]"
 	}
 }

@@ -303,3 +303,69 @@ func TestARunningTableGetsFieldIDsOnceItIsPublished(t *testing.T) {
 		expect.Equal(t, maps.Equal(properties, derivedid.Enable(maps.Clone(properties))), isPublished)
 	}
 }
+
+func TestAStarStandsForTheNewNameOfARenamedColumn(t *testing.T) {
+	t.Parallel()
+
+	lake := mem.New("lake")
+	s, k := newSource(t, lake, "silver/orders", orders), keeper(t, lake, "SELECT * FROM silver.orders")
+	defer k.Close()
+	step(t, k)
+
+	renamed := schema.Schema{Fields: slices.Clone(orders.Fields)}
+	renamed.Fields[1].Name = "state"
+	c, metadata := s.tab.NewCommit(s.tab.Cached()), s.tab.Cached().Metadata.Clone()
+	metadata.SchemaString = renamed.String()
+	c.SetMetadata(metadata)
+	expect.NoError(t, c.Do(t.Context()).Err)
+	s.change(nil, order{id: 1, status: "PAID"})
+
+	step(t, k)
+	expect.Equal(t, columnNames(k.Table().Schema()), columnNames(renamed))
+	expect.Equal(t, starExpansionOf(k.Table(), k.Query), starExpansion{"silver/orders": columnNames(renamed)})
+}
+
+func TestAFormerOwnerDoesNotRecordOlderVersionsThanItsSuccessor(t *testing.T) {
+	t.Parallel()
+
+	const paid = "SELECT id FROM silver.orders WHERE status = 'PAID'"
+	lake := mem.New("lake")
+	s, former, successor := newSource(t, lake, "silver/orders", orders), keeper(t, lake, paid), keeper(t, lake, paid)
+	defer former.Close()
+	defer successor.Close()
+
+	for i, k := range []*Keeper{former, successor} {
+		s.change(nil, order{id: int64(i), status: "NEW"})
+		step(t, k)
+		expect.Must(k.Flush(t.Context()))
+	}
+
+	expect.Equal(t, expect.Must(former.Flush(t.Context())), noCommit)
+	expect.Prints(t, Sources(former.Table()), "map[silver/orders:2]")
+	expect.Equal(t, step(t, former).Anew, true)
+}
+
+func TestOnlyAQueryThatUsesTheTimeWaitsForAClockThatIsBehind(t *testing.T) {
+	t.Parallel()
+
+	const clocked = "SELECT id FROM silver.orders WHERE now() > TIMESTAMP '2000-01-01 00:00:00'"
+	lake, now := mem.New("lake"), time.Date(2020, 1, 1, 0, 0, 0, 0, time.UTC)
+	s := newSource(t, lake, "silver/orders", orders)
+	for i, c := range []struct {
+		query  string
+		behind time.Duration
+		want   string
+	}{
+		{clocked, 0, ""},
+		{clocked, time.Minute, ""},
+		{clocked, time.Minute + time.Second, "ahead of this node's clock"},
+		{"SELECT id FROM silver.orders", time.Hour, ""},
+	} {
+		s.change(nil, order{id: int64(i)})
+		k := keeper(t, lake, c.query)
+		k.Now = func() time.Time { return now.Add(-c.behind) }
+		_, err := k.Step(t.Context())
+		k.Close()
+		expect.Error(t, err, c.want, c)
+	}
+}

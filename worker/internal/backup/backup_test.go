@@ -600,3 +600,37 @@ func TestAJournalWithAnUnknownActionOrAnInvalidKeyIsDamaged(t *testing.T) {
 		expect.Error(t, readJournal(t.Context(), b, "1", func(change, location, io.Reader) error { return nil }), want, entry)
 	}
 }
+
+func TestABackupWithoutACommonTableIsReplacedOnlyIfItIsEmptyAndOfTheSameLake(t *testing.T) {
+	t.Parallel()
+
+	lake := mem.New("lake")
+	for previous, want := range map[*manifest]string{
+		{Lake: lake.URL()}:    "",
+		{Lake: "mem://other"}: "a backup of another lake, which was at mem://other",
+		{Lake: lake.URL(), Tables: map[string]tableVersion{"t": {ID: "lost"}}}: "a backup of another lake",
+	} {
+		expect.Error(t, (&run{lake: lake, destination: mem.New("backup"), previous: previous}).checkSameLake(&cut{}), want, previous)
+	}
+}
+
+func TestWhichFilesThatNoNewCommitMentionsAreInABackup(t *testing.T) {
+	t.Parallel()
+
+	for key, c := range map[string]struct{ isStored, isKept bool }{
+		"t/old.parquet":                        {true, true},
+		"t/uncommitted.parquet":                {false, false},
+		"t/_delta_log/old.json":                {true, false},
+		"t/" + lakenames.Own + "old":           {true, false},
+		"t/_delta_log/_sidecars/1.parquet":     {false, true},
+		"t/" + lakenames.Aggregates + "/1.seg": {false, true},
+	} {
+		p := &plan{table: &table{path: "t"}, run: &run{}, inLake: map[string]int64{key: 5}, keep: map[string]bool{}}
+		if c.isStored {
+			p.run.stored = p.inLake
+		}
+
+		expect.NoError(t, p.addOlderFiles(t.Context(), nil))
+		expect.Equal(t, p.keep[key], c.isKept, key)
+	}
+}

@@ -3,9 +3,11 @@ package erase
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"sluice.io/sluice/connectors/store/faultstore"
 	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/internal/taskkit/rebuildlog"
 	"sluice.io/sluice/worker/silver"
 )
@@ -248,4 +250,20 @@ func TestAKeyThatOldFilesMayHaveIsNotRefused(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestAnErasureRecordsAllItsKeysAndWhenTheRowsLeftTheirFormerOnes(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.sink("a")
+		w.send(w.insert(1, secret), w.insert(2, secret))
+		movedUs := time.Now().UnixMicro()
+		w.send(append(w.move(1, 7, secret), w.move(2, 8, secret)...)...)
+
+		r := w.erase("silver/db", "id=7", "id=8", "id=9")
+		stored := expect.Must(get[erasedKeys](t.Context(), w.lake, keysFolder, r.ID))
+		expect.Equal(t, []int{len(stored.Keys), len(stored.Former)}, []int{2, 2})
+		for _, former := range stored.Former {
+			expect.Equal(t, former.UntilUs, movedUs)
+		}
+	})
 }

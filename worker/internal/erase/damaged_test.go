@@ -2,10 +2,14 @@ package erase
 
 import (
 	"encoding/json"
+	"strings"
 	"testing"
+	"time"
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/internal/testkit/expect"
+	"sluice.io/sluice/worker/deadletter"
+	"sluice.io/sluice/worker/internal/privacy/scrub"
 )
 
 func damagedRecord(key, value string) connectors.Record {
@@ -53,4 +57,41 @@ func TestStoredTalliesOfAnOrder(t *testing.T) {
 	var o order
 	expect.NoError(t, json.Unmarshal([]byte(`{"tallies":{"silver/t":{"rows":3,"uncounted":8}}}`), &o))
 	expect.Equal(t, o.Tallies, map[string]tally{"silver/t": {Rows: 3, Uncounted: 8}})
+}
+
+func TestAReceiptNamesEachSuspectOnceWithinALimit(t *testing.T) {
+	t.Parallel()
+
+	ws := searchByMail(t, "")
+	ws.selection.UntilMs = map[string]int64{scrub.Hash("7"): 0}
+
+	for n := 1; n <= maxSuspects+1; n++ {
+		r := &connectors.Record{Topic: "db", Offset: int64(n), Key: []byte("7")}
+		ws.noteSuspect(r)
+		ws.noteSuspect(r) // The dead letters have it too.
+
+		text := ws.describeSuspects()
+		expect.Equal(t, strings.Count(text, "--where"), min(n, maxSuspects))
+		expect.Equal(t, strings.Contains(text, "There may be more"), n >= maxSuspects, n)
+	}
+}
+
+func TestAnErasureByIDBansItsRecordsAndCountsTheUnknownIDs(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.sink("a", "cdc.format=generic", appendsEvents)
+		ahead := plain(`{"page":"` + secret)
+		ahead.TimestampMs += time.Hour.Milliseconds()
+		w.send(ahead, plain(`{"page":"`+secret), plain(click(1, 8)))
+
+		r := w.await(w.requestWhere("silver/db", "_event_id", "db-0-0", "db-1-9", "db-0-1"), Done)
+		expect.Prints(t, []any{r.Records, r.NotFound, r.NotFoundAt}, "[2 1 [2]]")
+		expect.Contains(t, strings.Join(w.restarted(), " "), "a/p/db/0")
+		w.wantErased(deadletter.Path, "db-0-0", "db-0-1")
+
+		// Another sink reads the records from Kafka again.
+		w.addAppenders(w.configure("b", "cdc.format=generic", appendsEvents, "bronze.path=again/${topic}"), "")
+		w.settle()
+		w.wantErased("again/db", "db-0-0", "db-0-1")
+		w.wantNoSecret()
+	})
 }

@@ -85,3 +85,49 @@ func TestAFormerNameIsFoundAlthoughItsFilesAreNew(t *testing.T) {
 		w.wantNotReached(w.await(w.request("silver/new", "id=7"), Incomplete), "erase the rows from silver/old")
 	})
 }
+
+func TestWhenAnOlderTableCountsAsAFormerName(t *testing.T) {
+	t.Parallel()
+
+	// In the newer table, the name of the row changes from Ann to Eve.
+	for name, c := range map[string]struct {
+		oldRow    string
+		isExpired bool
+		state     string
+	}{
+		"it has the first values":             {`"name":"Ann","city":"Rome","a":1,"b":2`, false, Incomplete},
+		"it has the last values":              {`"name":"Eve","city":"Rome","a":1,"b":2`, false, Incomplete},
+		"a text is NULL":                      {`"name":"Ann","city":null,"a":1,"b":2`, false, Incomplete},
+		"a text differs":                      {`"name":"Bob","city":"Rome","a":1,"b":2`, false, Done},
+		"half of the values differ":           {`"name":"Ann","city":"Rome","a":8,"b":9`, false, Incomplete},
+		"most values differ":                  {`"name":"Ann","city":null,"a":8,"b":9`, false, Done},
+		"it has no texts, but equal numbers":  {`"name":null,"city":null,"a":1,"b":2`, false, Incomplete},
+		"it has no events, and equal columns": {`"name":"Bob","city":"Oslo","a":8,"b":9`, true, Incomplete},
+		"it has no events, and more columns":  {`"name":"Bob","city":"Oslo","a":8,"b":9,"c":0`, true, Done},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, func(_ *testing.T, w *world) {
+				w.sink("a", "topics=old,db")
+				w.send(ofTable(w.change("c", `{"id":7}`, "null", `{"id":7,"name":"Kim","city":"Bern","a":0,"b":0}`), "old", "old"))
+				w.send(ofTable(w.change("u", `{"id":7}`, "null", `{"id":7,`+c.oldRow+"}"), "old", "old"))
+				w.sendKeyed(`c "id":7 "name":"Ann","city":"Rome","a":1,"b":2`, `u "id":7 "name":"Eve","city":"Rome","a":1,"b":2`)
+				if c.isExpired {
+					w.expire("bronze/old", "old")
+				}
+
+				w.await(w.request("silver/db", "id=7"), c.state)
+			})
+		})
+	}
+}
+
+func TestALaterChangeOfAnExchangedKeyDoesNotHideItsFormerRow(t *testing.T) {
+	inWorld(t, func(_ *testing.T, w *world) {
+		w.sink("a")
+		w.sendSnapshot(1, "Ann", secret)
+		w.sendSnapshot(3, "Bob")
+		w.send(w.update(3, "Bob", "Rob"))
+		w.sendSnapshot(5, secret)
+		w.wantNotReached(w.await(w.request("silver/db", "id=5"), Incomplete), "event_id db-1-1)")
+	})
+}

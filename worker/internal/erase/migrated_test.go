@@ -182,3 +182,16 @@ func TestAFormerNameIsNamedIfOnlyItsRowsStillShowTheKey(t *testing.T) {
 		w.wantProblem(w.request("silver/new", "id=7"), Incomplete, "erase the rows from silver/old")
 	})
 }
+
+func TestAFormerNameWithAnotherKeyMayHaveAnyRow(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.sink("a", "topics=db,merged")
+		w.addAppenders(w.configure("b", "topics=raw"), "")
+		other := w.change("c", `{"no":1}`, "null", `{"no":1}`)
+		w.send(w.insert(7, secret), ofTable(other, "merged", "m"), ofTable(other, "raw", "r"))
+		w.expire("bronze/merged", "merged")
+		w.must(renames.Save(t.Context(), w.lake, "db", []renames.Former{{Topic: "merged"}, {Topic: "raw"}}))
+
+		w.wantNotReached(w.await(w.request("silver/db", "id=7"), Incomplete), "silver/merged", "bronze/raw")
+	})
+}

@@ -2,6 +2,7 @@ package source
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"maps"
 	"slices"
@@ -379,4 +380,35 @@ func TestTheColumnsThatASourceLeavesOutNameTheirProperty(t *testing.T) {
 			excluded("home.zip", "field.exclude.list"), excluded("pin", "field.exclude.list"), excluded("big", "column.include.list"),
 		})
 	})
+}
+
+func TestATableThatIsGoneOrResetIsNotCopiedForAReleasedColumn(t *testing.T) {
+	t.Parallel()
+
+	for _, isGone := range []bool{true, false} {
+		b := tableWith("id a?")
+		b.Gone = isGone
+		b.Reset = !isGone
+		sessionWith(t).copyReleased(b, &tableWith("id a").ancestry)
+		expect.Equal(t, b.Copy, "", isGone)
+	}
+}
+
+func TestATableWaitsForAHeldColumnOnlyUntilAllNodesWereSeenUpgraded(t *testing.T) {
+	t.Parallel()
+
+	s, b := sessionWith(t, ""), tableWith("id new?")
+	for i, isUpgraded := range []bool{false, true, false} {
+		s.MayHold = func(context.Context) bool { return isUpgraded }
+		s.decideHolds(t.Context(), b, b.Key)
+		expect.Equal(t, b.holds.goesOn, i > 0, i)
+	}
+}
+
+func TestNeitherAGuessNorTheKeyCountsAsExcluded(t *testing.T) {
+	t.Parallel()
+
+	s := sessionWith(t)
+	s.Options.Columns.Include = patterns(`public\.b\.(mail|new)`)
+	expect.Prints(t, s.excludedNames(tableWith("id mail new? ssn")), "[ssn]")
 }

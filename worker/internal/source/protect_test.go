@@ -357,3 +357,12 @@ func TestTheFixForARenamedTableUsesTheListThatItHas(t *testing.T) {
 		expect.Prints(t, tableWith("id mail n").lostMasks(sink, wasA), overrides.Replace(want), settings)
 	}
 }
+
+func TestOnlyALiteralSaltThatTheNewTopicLacksMustBeCopiedByHand(t *testing.T) {
+	t.Parallel()
+
+	for salts, want := range map[[2]string]bool{{"own", ""}: true, {"own", "new"}: false, {"${env:SALT}", ""}: false, {"", ""}: false} {
+		raw := map[string]string{config.OverrideKey("a", config.SaltKey): salts[0], config.OverrideKey("b", config.SaltKey): salts[1]}
+		expect.Equal(t, hasSecretSalt(&config.Sink{Raw: raw}, "a", "b"), want, salts)
+	}
+}

@@ -312,3 +312,13 @@ func TestAKeyOfSeveralRowsIsReportedAsShared(t *testing.T) {
 		expect.Equal(t, p.found.SharedKeys, i > 0, i)
 	}
 }
+
+func TestATableIsNotRepairedIfAnySinkMaySplitItsTopic(t *testing.T) {
+	t.Parallel()
+
+	for path, want := range map[string]bool{"other/${topic}": true, "other/${table}": false} {
+		s := sessionWith(t, "", "silver.path="+path)
+		s.Verified = true
+		expect.Equal(t, s.repairable(tableWith("id")), want, path)
+	}
+}

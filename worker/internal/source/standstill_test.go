@@ -4,9 +4,12 @@ import (
 	"context"
 	"fmt"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"sluice.io/sluice/internal/capture"
+	"sluice.io/sluice/internal/notice"
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 // stubbornConn is a connection whose cuts wait while the call Cut is refused, and which explains why its log is stalled.
@@ -94,5 +97,35 @@ func TestASourceThatCannotStartIsANotice(t *testing.T) {
 		r.expect("the attempts before the notice", r.count("Attach"), 1)
 		r.allow("Attach")
 		r.awaitNoNotice()
+	})
+}
+
+// withholdingConn is a connection to a server that holds changes back.
+type withholdingConn struct{ *simConn }
+
+func (withholdingConn) Withholding(context.Context) (*capture.Finding, error) {
+	return &capture.Finding{Text: "a standby is down", Repair: "start it"}, nil
+}
+
+func TestAServerThatHoldsChangesBackHasANoticeFromTheSecondPollUntilTheLogMoves(t *testing.T) {
+	t.Parallel()
+
+	synctest.Test(t, func(t *testing.T) {
+		s := sessionWith(t)
+		s.db = withholdingConn{}
+		poll := func() []notice.Notice {
+			time.Sleep(s.pace.catalogue)
+			expect.NoError(t, s.watchServer(t.Context(), capture.Retention{Behind: 1}))
+			return s.Notices.(*notice.List).All()
+		}
+
+		expect.Equal(t, len(poll()), 0)
+		for range 2 {
+			n := poll()[0]
+			expect.Prints(t, []any{n.Text, n.Repair, n.Count}, "[a standby is down start it 1]")
+		}
+
+		s.reached++
+		expect.Equal(t, len(poll()), 0)
 	})
 }

@@ -329,3 +329,42 @@ func TestUnderReviewOnlyAnErasureFromItsOwnTableEndsTheHoldOfAColumn(t *testing.
 		expect.Prints(t, HeldIn(o.Notices, "t"), c.want, name)
 	}
 }
+
+func TestEveryHeldBanHasANotice(t *testing.T) {
+	t.Parallel()
+
+	p := newPartition(t).erase("t", "ssn").start("")
+	p.want(fromOwnSource(event("c", "users", 200, "mail tax code pin")), "<mail><pin>")
+	expect.Prints(t, HeldIn(&p.notices, "t"), "[code tax]")
+}
+
+func TestATableWithTheSameNameInAnotherTopicInheritsAnErasure(t *testing.T) {
+	t.Parallel()
+
+	newPartition(t).erase("old", "ssn").start("").want(event("c", "users", 200, "mail ssn pin"), "waits for ssn")
+}
+
+func TestADatabaseOnAnotherServerInheritsAnErasureOnlyInTheSameSink(t *testing.T) {
+	t.Parallel()
+
+	moved := replaced(event("c", "people", 200, "mail ssn pin"), `"pg"`, `"other"`)
+	for topics, want := range map[string]string{"t,old": "waits for ssn", "t,new": "<mail><ssn><pin>"} {
+		newPartition(t).erase("old", "ssn").start("topics="+topics).want(moved, want)
+	}
+}
+
+func TestAColumnKeepsWaitingThroughTheRestartsOfAReviewUntilItIsDecided(t *testing.T) {
+	t.Parallel()
+
+	copied := event("c", "people", 200, "mail ssn pin")
+	for decision, want := range map[string]string{"columns.approved": "<mail><ssn><pin>", "columns.erasure.extended": "<mail><pin>"} {
+		p := newPartition(t).erase("t", "ssn")
+		p.start("").want(copied, "waits for ssn")
+		p.start("columns.new=review")
+		p.start("columns.new=review").want(copied, "waits for ssn")
+
+		p.start("columns.new=review "+decision+"=t.ssn").want(copied, want)
+		p.want(event("c", "users", 200, "mail ssn pin"), "<mail><pin>")
+		expect.Equal(t, HeldIn(&p.notices, "t"), nil, decision)
+	}
+}
