@@ -17,6 +17,7 @@ import (
 	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/store/file"
+	"sluice.io/sluice/internal/testkit/httppool"
 )
 
 // TestMain lets the test's binary be the command `sluice` of the scripts.
@@ -24,6 +25,8 @@ func TestMain(m *testing.M) {
 	if os.Getenv("SLUICE_TEST_AS_NOBODY") != "" {
 		os.Exit(asNobody())
 	}
+
+	httppool.Protect()
 	testscript.Main(m, map[string]func(){
 		"sluice": func() {
 			os.Exit(Main(Streams{In: os.Stdin, Out: os.Stdout, Err: os.Stderr}, os.Environ(), os.Args[1:], "v0.0.0-test"))

@@ -74,12 +74,8 @@ func (n *scriptedNode) client() *restClient {
 
 // listen serves the node until the test ends, and returns its URL.
 func (n *scriptedNode) listen(t *testing.T) string {
-	served := httptest.NewUnstartedServer(n)
-	served.Config.SetKeepAlivesEnabled(false)
-	served.Start()
-
-	// served.Close would also close connections of the default transport, which parallel tests are using.
-	t.Cleanup(func() { expect.NoError(t, served.Config.Close()) })
+	served := httptest.NewServer(n)
+	t.Cleanup(served.Close)
 	return served.URL
 }
 
