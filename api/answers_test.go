@@ -1,7 +1,10 @@
 package api
 
 import (
+	"context"
 	"encoding/json"
+	"fmt"
+	"strings"
 	"testing"
 
 	"sluice.io/sluice/internal/notice"
@@ -53,4 +56,39 @@ func TestAWarehouseInASecretIsALakeOnlyIfItIsAURL(t *testing.T) {
 	}
 
 	expect.Equal(t, w.server.secretLakes(t.Context()), map[string]string{"${env:DIR}": "/lake", "${env:URL}": "s3://bucket/lake"})
+}
+
+func TestTheTroubleOfAConnectorIsItsFirstFailureOrElseItsFirstWait(t *testing.T) {
+	t.Parallel()
+
+	for states, want := range map[string]string{"RUNNING RUNNING": "task 0", "RUNNING FAILED FAILED RUNNING": "task 1"} {
+		var tasks []ownTask
+		for i, state := range strings.Fields(states) {
+			tasks = append(tasks, ownTask{State: state, Trace: fmt.Sprint("task ", i)})
+		}
+		expect.Equal(t, summary(ownership.Connector{}, ownership.ConnectorStatus{}, tasks).Trouble, want, states)
+	}
+}
+
+func TestALocationEscapesNoLettersOrDigits(t *testing.T) {
+	t.Parallel()
+	expect.Equal(t, escapeSegment("azAZ09/[`{;é"), "azAZ09%2F%5B%60%7B%3B%C3%A9")
+}
+
+// continuingLake has one topic that was recreated, and one that is missing.
+type continuingLake struct{ Lake }
+
+func (continuingLake) ContinueOffsets(context.Context, ownership.Connector) (continued, missing []string, err error) {
+	return []string{"new"}, []string{"gone"}, nil
+}
+
+func TestContinuingNamesTheRecreatedAndTheMissingTopics(t *testing.T) {
+	t.Parallel()
+
+	w := newWorld(t, func(o *Options) { o.Lake = continuingLake{o.Lake} })
+	w.cluster.enter("shop", map[string]string{"connector.class": "LakehouseSink", "topics": "new,gone"}, ownership.TargetStopped)
+
+	answer := w.send("POST", "/sluice/v1/connectors/shop/offsets/continue", "", "").Body.String()
+	expect.Contains(t, answer, "at the start of new. The broker does not have gone")
+	expect.Contains(t, answer, `"continued":["new"],"missing":["gone"]`)
 }

@@ -151,7 +151,10 @@ func TestATableHasNoBronzeIfAllItsInputsAreTopics(t *testing.T) {
 		},
 	}})
 
-	for path, want := range map[string]bool{"mixed": false, "direct": true, "unfed": false} {
-		expect.Equal(t, readsOnlyTopics(g, "shop", path), want, path)
+	s := newWorld(t, nil).server
+	for path, want := range map[string]bool{"mixed": false, "direct": true, "unfed": false, "": false} {
+		tables := []shownTable{{Path: path, Topics: []string{"c"}}}
+		entries := s.tableEntries(g, ownership.Connector{Name: "shop"}, ownership.ConnectorStatus{}, tables, nil)
+		expect.Equal(t, entries[0].Value.(*shownTable).NoBronze, want, path)
 	}
 }

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"net/http"
 	"strings"
 	"testing"
 
@@ -48,10 +49,20 @@ func TestEachExclusionFromBronzeWarnsOfTheStoredValues(t *testing.T) {
 	}
 }
 
-func TestOtherConnectorsThanSinksOfTheLakeGetNoSuggestion(t *testing.T) {
+func TestASourceGetsNoSuggestion(t *testing.T) {
 	t.Parallel()
 
 	props := map[string]*string{"name": new("c"), "connector.class": new("org.apache.kafka.connect.tools.MockSourceConnector")}
 	s := newWorld(t, nil).server
 	expect.Equal(t, s.suggestions(t.Context(), props, expect.Must(s.check(t.Context(), props, false))), nil)
+}
+
+func TestTheS3SinkIsRefusedWithItsReplacement(t *testing.T) {
+	t.Parallel()
+
+	const sink = `{"connector.class":"io.confluent.connect.s3.S3SinkConnector","topics":"t"}`
+
+	answer := newWorld(t, nil).send("PUT", "/connectors/files/config", sink, "")
+	expect.Equal(t, answer.Code, http.StatusBadRequest)
+	expect.Contains(t, answer.Body.String(), "cdc.format=append, and replace these properties")
 }

@@ -130,7 +130,7 @@ func TestAHeartbeatCarriesTheWritesOfAllTables(t *testing.T) {
 	})
 }
 
-func TestALeaderThatCannotWriteGivesUpItsTasksAndItsOffice(t *testing.T) {
+func TestALeaderThatCannotWriteGivesUpItsTasksAndTheLeadership(t *testing.T) {
 	var isDenied [3]atomic.Bool
 	reportWrites := func(i int, o *Options) {
 		o.Usage = func() ownership.Usage { return ownership.Usage{} }
@@ -244,4 +244,46 @@ func TestOnlyTheTasksOfRunningConnectorsCanBeOnTrial(t *testing.T) {
 func TestEveryFaultIsValidTextForAHeartbeat(t *testing.T) {
 	p := &pulses{verdict: trials.Verdict{Faults: map[string]string{"a": "1\xff", "b": "2\xff"}}}
 	expect.Equal(t, p.faults(), map[string]string{"a": "1\uFFFD", "b": "2\uFFFD"})
+}
+
+func TestOnlyAHeartbeatWithUsageSaysWhetherANodeReportsItsWrites(t *testing.T) {
+	simulate(t, 1, nil, func(t *testing.T, k simulated) {
+		p := newPulses(k.nodes[0].c, func() {})
+		for _, step := range []struct {
+			name   string
+			usage  *peerv1.Usage
+			writes *peerv1.Writes
+			want   bool
+		}{
+			{"it has written nothing yet", &peerv1.Usage{}, &peerv1.Writes{}, true},
+			{"a heartbeat between two reports", nil, nil, true},
+			{"it runs an earlier release", &peerv1.Usage{}, nil, false},
+		} {
+			_, err := p.heard(&peerv1.HeartbeatRequest{NodeId: "other", Usage: step.usage, Writes: step.writes})
+			expect.NoError(t, err)
+			expect.Equal(t, p.byID["other"].reportsWrites, step.want, step.name)
+		}
+	})
+}
+
+func TestAnOutageEndsWhenTheOnlyNodeThatHasItIsEvicted(t *testing.T) {
+	for name, c := range map[string]struct {
+		lake              ownership.Reach
+		after             time.Duration
+		outage, isEvicted bool
+	}{
+		"no fault":         {ownership.Reachable, time.Hour, false, false},
+		"a recent fault":   {ownership.Unreachable, 15*time.Second - 1, true, false},
+		"a lasting fault":  {ownership.Unreachable, 15 * time.Second, false, true},
+		"a different lake": {ownership.DifferentLake, 0, false, true},
+	} {
+		r := newPlacementRules()
+		for id, lake := range map[string]ownership.Reach{"a": ownership.Reachable, "b": c.lake, "c": ownership.Reachable} {
+			r.byID[id].request = &peerv1.HeartbeatRequest{Vitals: &peerv1.Vitals{Kafka: string(ownership.Reachable), Lake: string(lake)}}
+		}
+
+		r.addVitals(&r.in, r.now)
+		expect.Equal(t, r.addVitals(&r.in, r.now.Add(c.after)), c.outage, name)
+		expect.Equal(t, r.in.Nodes[1].Draining, c.isEvicted, name)
+	}
 }

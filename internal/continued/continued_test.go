@@ -53,7 +53,7 @@ func TestAnythingInheritedNeedsTheSecondVersion(t *testing.T) {
 	}
 }
 
-func TestAMissingOriginIsNoDamagedOne(t *testing.T) {
+func TestAMissingOriginIsNotReportedAsDamaged(t *testing.T) {
 	expect.Equal(t, expect.Must(Of(nil)), nil)
 
 	_, err := Of(map[string]string{Property: ""})

@@ -138,3 +138,11 @@ func TestOnlyAnotherLiveNodeThatIsNotDrainedCanTakeTasks(t *testing.T) {
 	expect.Equal(t, hasHeir(members, "live"), false)
 	expect.Equal(t, hasHeir(members, "drained"), true)
 }
+
+func TestTheStateOfAMemberIsUnknownWithoutALeader(t *testing.T) {
+	t.Parallel()
+
+	follower := restapi.Member{Alive: true}
+	expect.Equal(t, stateAmong(follower, []restapi.Member{follower, follower}), "unknown")
+	expect.Equal(t, stateAmong(follower, []restapi.Member{follower, {Leader: true}, follower}), "alive")
+}

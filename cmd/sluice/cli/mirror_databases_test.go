@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"sluice.io/sluice/cmd/sluice/settings"
+	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/internal/testkit/ports"
 )
 
@@ -39,5 +40,19 @@ func TestPrecedenceInMirror(t *testing.T) {
 			d.Sink["silver.scd.type"] != "2" {
 			t.Errorf("%s: source %v, sink %v", url, c, d.Sink)
 		}
+	}
+}
+
+func TestWhichArgumentsShowAPassword(t *testing.T) {
+	t.Parallel()
+
+	for pair, want := range map[string]bool{
+		"database.password=p":           true,
+		"mongodb.password=p":            true,
+		"mirror.databases.a.password=p": true,
+		"database.password=${env:P}":    false,
+		"mirror.name=p":                 false,
+	} {
+		expect.Equal(t, new(app).showsPassword(pair), want, pair)
 	}
 }

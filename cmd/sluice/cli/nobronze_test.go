@@ -295,7 +295,7 @@ func TestBronzeThatIsLeftASecondTimeIsStillNeeded(t *testing.T) {
 	s.run(1, "table drop bronze/clicks --yes", "still needs bronze/clicks")
 }
 
-func TestATableWithoutBronzeHasALakeButNoStories(t *testing.T) {
+func TestATableWithoutBronzeIsFoundInItsLakeButItsRowsHaveNoHistory(t *testing.T) {
 	t.Parallel()
 
 	lake := t.TempDir()

@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 // TestTextRowsHoldsFewRows checks that rows are printed as they arrive, so that their number does not matter.
@@ -65,4 +67,9 @@ func TestWideRows(t *testing.T) {
 			t.Errorf("in %d columns:\n%s\nwant\n%s", fit, out.String(), want)
 		}
 	}
+}
+
+func TestACellLosesOnlyItsControlCharacters(t *testing.T) {
+	t.Parallel()
+	expect.Equal(t, oneLine("a\x1f~\x7fb\u009f\u00a0é"), "a ~ b \u00a0é")
 }

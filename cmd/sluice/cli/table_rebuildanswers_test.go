@@ -9,6 +9,7 @@ import (
 
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/internal/rebuild"
+	"sluice.io/sluice/internal/restapi"
 	"sluice.io/sluice/internal/testkit/expect"
 )
 
@@ -185,4 +186,27 @@ func TestWhatShowsThatATableWasReplaced(t *testing.T) {
 		}
 		expect.Equal(t, rebuildWatch{before: clicksPage(3), oldNode: c.oldNode}.replaced(page), c.want, name)
 	}
+}
+
+func TestAnAbandonedRebuildIsExplainedByTheNoticeOfItsOwnTable(t *testing.T) {
+	t.Parallel()
+
+	synctest.Test(t, func(t *testing.T) {
+		n := newScriptedNode(script{"GET /sluice/v1/connectors/web/notices": {[]restapi.Notice{
+			{Kind: rebuild.KindNeeded, Table: "silver/clicks"},
+			{Kind: rebuild.KindAbandoned, Table: "silver/clicks", Text: "cause", Repair: "fix"},
+			{Kind: rebuild.KindAbandoned, Table: "silver/views", Text: "other"},
+		}}})
+
+		w := rebuildWatch{r: n.client(), before: clicksPage(3), connector: "web"}
+		expect.Error(t, w.outcome(t.Context(), false), "cause\nfix")
+		expect.NoError(t, w.outcome(t.Context(), true))
+	})
+}
+
+func TestADryRunFromBronzeDoesNotMentionTheTablesOwnRows(t *testing.T) {
+	t.Parallel()
+
+	n := rebuildingNode(rebuild.Answer{}, clicksPage(3, "sluice.bronze", "true"))
+	wantParts(t, n.run(t, exitOK, "table rebuild silver/clicks --dry-run"), "can be rebuilt. Nothing was changed.")
 }

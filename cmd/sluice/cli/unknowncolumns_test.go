@@ -1,8 +1,10 @@
 package cli
 
-import "testing"
+import (
+	"testing"
+)
 
-func TestMisspeltColumnsGetAWarningBeforehand(t *testing.T) {
+func TestMisspelledColumnsGetAWarningBeforehand(t *testing.T) {
 	t.Parallel()
 	for _, bronze := range []string{"bronze.enabled=true", "bronze.enabled=false"} {
 		t.Run(bronze, func(t *testing.T) {

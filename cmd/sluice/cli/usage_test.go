@@ -53,7 +53,7 @@ func TestEveryVerbOfTheHelpHasItsRight(t *testing.T) {
 	}
 }
 
-func TestOnlyAMissingSaltIsToBeSet(t *testing.T) {
+func TestOnlyAMissingSaltGetsTheAdviceToSetIt(t *testing.T) {
 	t.Parallel()
 
 	for problem, want := range map[string]string{

@@ -12,6 +12,7 @@ import (
 	"sluice.io/sluice/api/access"
 	"sluice.io/sluice/cmd/sluice/settings"
 	"sluice.io/sluice/internal/testkit/broker"
+	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/internal/testkit/proc"
 )
 
@@ -187,5 +188,13 @@ func TestPagesOfOtherSites(t *testing.T) {
 		if resp.StatusCode != want || (allowed == site) != (want == http.StatusNotFound) {
 			t.Errorf("a page of %s: %d, allowed: %q", site, resp.StatusCode, allowed)
 		}
+	}
+}
+
+func TestWhichAddressesOnlyThisMachineReaches(t *testing.T) {
+	t.Parallel()
+
+	for address, want := range map[string]bool{"localhost:1": true, "[::1]:1": true, ":1": false, "0.0.0.0:1": false, "n.invalid:1": false} {
+		expect.Equal(t, loopback(address), want, address)
 	}
 }

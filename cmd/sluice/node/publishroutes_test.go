@@ -2,14 +2,20 @@ package node
 
 import (
 	"cmp"
+	"context"
 	"fmt"
+	"io"
 	"net/http"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"sluice.io/sluice/cmd/sluice/settings"
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/connectors/store/stores"
+	"sluice.io/sluice/connectors/store/storetest"
 	"sluice.io/sluice/internal/iceberg/catalog"
 	"sluice.io/sluice/internal/iceberg/export"
 	"sluice.io/sluice/internal/iceberg/publisher"
@@ -107,4 +113,49 @@ func TestTheEndpointOfALakeComesFromItsURLOrTheMostSpecificVariable(t *testing.T
 	for _, scheme := range []string{"s3", "gs"} {
 		expect.Equal(t, storageEndpoint(scheme+"://bucket?endpoint=http://own.invalid"), "http://own.invalid")
 	}
+}
+
+func TestARemovedTopicIsPublishedWithItsFormerConfigurationUntilItIsMerged(t *testing.T) {
+	t.Parallel()
+
+	b := broker.Start(t)
+	b.Topic("kept", 1)
+	b.Topic("old", 1)
+
+	// The fault must look temporary, since a task that has failed for good ends the removal.
+	var isStalled atomic.Bool
+	defer isStalled.Store(false)
+	stall := func(_ context.Context, r storetest.Request) error {
+		if isStalled.Load() && strings.HasPrefix(r.Key, "silver/old") {
+			return io.ErrClosedPipe
+		}
+		return nil
+	}
+
+	open := func(ctx context.Context, url string) (store.Bucket, error) {
+		lake, err := stores.Open(ctx, url)
+		if err != nil {
+			return nil, err
+		}
+		return storetest.Wrap(lake).Before(storetest.Write, stall), nil
+	}
+
+	_, address := fakeCatalog(t)
+	n := startNodeWith(t, Options{OpenLake: open}, b.Servers())
+	n.createSink("web", "kept,old", "cdc.format", "append", "catalog.url", address, "catalog.interval", "9m", "silver.partition.by", "day(at)")
+	b.Put(broker.Rec("old", 0, "", `{"at":"2025-01-31T10:00:00Z"}`))
+	n.answers("SELECT count(*) AS n FROM silver.old", `"n":1`)
+
+	isStalled.Store(true)
+	b.Put(broker.Rec("old", 0, "", `{"at":"2025-01-31T10:00:00Z"}`))
+	n.answers("SELECT count(*) AS n FROM bronze.old", `"n":2`)
+
+	n.call("PATCH", "/connectors/web/config", object("topics", "kept", "catalog.interval", "8m", "silver.partition.by", "month(at)"),
+		http.StatusOK)
+	proc.Eventually(t, time.Minute, "each table has its own configuration", func() (bool, string) {
+		route, lake := n.publishing.router(), n.o.Settings.LakeURL
+		old, kept := route(lake, "silver/old", lakenames.Name{}), route(lake, "silver/kept", lakenames.Name{})
+		got := fmt.Sprint(old.Interval, old.Periods, kept.Interval, kept.Periods)
+		return got == "9m0s [at_day] 8m0s [at_month]", got + n.call("GET", "/sluice/v1/connectors/web/notices", "", http.StatusOK)
+	})
 }

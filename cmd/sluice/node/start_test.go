@@ -1,6 +1,7 @@
 package node
 
 import (
+	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
@@ -40,7 +41,10 @@ func TestTheSettingsOfANodeReachItsParts(t *testing.T) {
 	b := broker.Start(t)
 	b.Topic("t", 1)
 	b.Put(broker.Rec("t", 0, "", `{"page":"/"}`))
-	n := startNode(t, b.Servers(), nil, "node.zone", "east", "audit.log", audit, "lake.allowed", otherLake)
+	n := startNode(t, b.Servers(), nil, "node.zone", "east", "audit.log", audit, "lake.allowed", otherLake,
+		"access.control.allow.origin", "https://shop.invalid", "access.control.allow.methods", "PUT", "rest.hosts", "proxy.invalid")
+	expect.Prints(t, []string{n.api.AllowOrigin, n.api.AllowMethods, n.api.Hosts[0]}, "[https://shop.invalid PUT proxy.invalid]")
+
 	n.createSink("web", "t", "cdc.format", "append", "lake.url", otherLake)
 
 	for path, parts := range map[string][]string{
@@ -85,4 +89,29 @@ func TestANodeAdmitsOneThatStillHasItsFormerProtection(t *testing.T) {
 			first.until("/sluice/v1/cluster/members", `"id":"n2"`)
 		})
 	}
+}
+
+func TestAStartLogsEachWarningAtTheConfiguredLevel(t *testing.T) {
+	t.Parallel()
+
+	for level, want := range map[slog.Level]int{slog.LevelWarn: 1, slog.LevelError: 0} {
+		s := expect.Must(settings.Load(settings.Sources{Flags: map[string]string{"memory.limit": "512MiB"}}))
+		s.Warnings = []string{"first typo", "second typo"}
+		s.LogLevel = level
+
+		var log strings.Builder
+		_, err := newNode(Options{Settings: s, Log: slog.NewTextHandler(&log, nil)}).checkSettings()
+		expect.NoError(t, err)
+		for _, warning := range []string{"first typo", "second typo", "this node is open"} {
+			expect.Equal(t, strings.Count(log.String(), warning), want, level, warning)
+		}
+	}
+}
+
+func TestConnectorsInheritTheLimitsOfTheirNode(t *testing.T) {
+	t.Parallel()
+
+	s := &settings.Settings{LakeURL: "mem://lake", SecretPaths: []string{"/secrets"}, QueryDialect: "postgres"}
+	d := newNode(Options{Settings: s, VersionsMax: 7}).defaults()
+	expect.Prints(t, []any{d.LakeURL, d.Secrets.Paths, d.Dialect, d.VersionsMax, d.Published}, "[mem://lake [/secrets] postgres 7 false]")
 }

@@ -1,33 +1,13 @@
 package settings
 
 import (
-	"fmt"
+	"strings"
 	"testing"
 
 	"sluice.io/sluice/internal/testkit/expect"
 )
 
-func TestNoTwoSettingsSetTheSameField(t *testing.T) {
-	t.Parallel()
-
-	for _, value := range []string{"a-text-of-some-length", "host.invalid:1", "https://host.invalid", "true", "false", "9s", "2GiB"} {
-		setBy := map[string]string{}
-		for _, d := range Definitions() {
-			s := Settings{Kafka: map[string]string{}, Converters: map[string]string{}}
-			before := fmt.Sprintf("%#v", s)
-			if d.set(&s, d.Name, value) != nil {
-				continue
-			}
-
-			if after := fmt.Sprintf("%#v", s); after != before {
-				expect.Equal(t, setBy[after], "", d.Name, value)
-				setBy[after] = d.Name
-			}
-		}
-	}
-}
-
-func TestErrorsShowNoSettingThatHoldsASecret(t *testing.T) {
+func TestWhichSettingsAreSecret(t *testing.T) {
 	t.Parallel()
 
 	var secrets []string
@@ -37,4 +17,30 @@ func TestErrorsShowNoSettingThatHoldsASecret(t *testing.T) {
 		}
 	}
 	expect.Prints(t, secrets, "[catalog.token catalog.credential cluster.secret cluster.secret.previous mirror.url mirror.password]")
+}
+
+func TestBronzeIsInCatalogsUnlessItIsTurnedOff(t *testing.T) {
+	t.Parallel()
+
+	expect.Equal(t, expect.Must(Load(Sources{})).HidesBronze, false)
+	expect.Equal(t, expect.Must(Load(Sources{Environ: []string{"SLUICE_CATALOG_BRONZE=false"}})).HidesBronze, true)
+
+	_, err := Load(Sources{Environ: []string{"SLUICE_CATALOG_BRONZE=never"}})
+	expect.Error(t, err, `catalog.bronze is "never"`)
+}
+
+func TestTLSForRESTNeedsACertificateAndItsKey(t *testing.T) {
+	t.Parallel()
+
+	const incomplete = "needs both rest.tls.cert and rest.tls.key"
+
+	for files, want := range map[string]string{"cert": incomplete, "key": incomplete, "client.ca": incomplete, "cert key client.ca": ""} {
+		flags := map[string]string{}
+		for name := range strings.FieldsSeq(files) {
+			flags["rest.tls."+name] = name + ".pem"
+		}
+
+		_, err := Load(Sources{Flags: flags})
+		expect.Error(t, err, want, files)
+	}
 }

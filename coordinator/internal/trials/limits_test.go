@@ -154,6 +154,7 @@ func TestATableStaysIfItsPartitionTaskLeavesForAnotherCauseThanWrites(t *testing
 	c.tasks[1].Task.Topics = []string{"orders"}
 
 	c.until(func() bool { return c.bars()["a"] == placement.Failing })
+	expect.Equal(t, c.bars()["a"], placement.Failing)
 	for seat := range c.verdict.Bars {
 		expect.Equal(t, seat.Task, c.tasks[0].Task.ID)
 	}

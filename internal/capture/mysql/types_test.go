@@ -12,8 +12,10 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"testing"
 
 	"sluice.io/sluice/internal/capture"
+	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/internal/testkit/streams"
 )
 
@@ -236,4 +238,18 @@ func sameValue(a, b []byte) bool {
 	x, err1 := strconv.ParseFloat(string(a), 64)
 	y, err2 := strconv.ParseFloat(string(b), 64)
 	return bytes.Equal(a, b) || (err1 == nil && err2 == nil && bytes.Contains(b, []byte("E")) && x == y)
+}
+
+func TestAnIntegerGetsTheSmallestTypeThatHoldsIt(t *testing.T) {
+	for size, want := range map[int]string{1: "int16 int16", 2: "int16 int32", 3: "int32 int32", 4: "int32 int64", 8: "int64 int64"} {
+		signed, _ := (&column{size: size}).integerEncoding(capture.Modes{})
+		unsigned, _ := (&column{size: size, unsigned: true}).integerEncoding(capture.Modes{})
+		expect.Equal(t, signed.Base+" "+unsigned.Base, want, size)
+	}
+}
+
+func TestAFloatHasAnExponentWhereJavaPrintsOne(t *testing.T) {
+	for f, want := range map[float64]string{0: "0.0", 0.001: "0.001", 0.00099: "9.9E-4", -9999999: "-9999999.0", 1e7: "1.0E7"} {
+		expect.Equal(t, string(appendFloat(nil, f, 64)), want)
+	}
 }

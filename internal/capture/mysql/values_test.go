@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/internal/capture"
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 // typeCase is a type of column, its type in events, and pairs of a literal of SQL and the JSON for it.
@@ -203,5 +204,11 @@ func TestAddressWithTwoRunsOfZeros(t *testing.T) {
 	const address = "1::2:0:0:3:4"
 	if got := appendInet(nil, netip.MustParseAddr(address).AsSlice()); string(got) != address {
 		t.Errorf("got %s, want %s", got, address)
+	}
+}
+
+func TestOnlyCompatibleAndMappedAddressesEndInIPv4(t *testing.T) {
+	for _, text := range []string{"::1.2.3.4", "::ffff:1.2.3.4", "::fffe:102:304", "::1:ffff:102:304", "1::304"} {
+		expect.Equal(t, string(appendInet(nil, netip.MustParseAddr(text).AsSlice())), text)
 	}
 }

@@ -51,6 +51,8 @@ func TestRevealed(t *testing.T) {
 		{"silver.filter=a", "silver.filter=b", "changes or removes silver.filter"},
 		{ofOrders + "a", "", "removes a from silver.columns.mask for the topic orders"},
 		{ofOrders + "a", "silver.columns.mask=a", ""},
+		{ofOrders + "a topic.override.orders.silver.filter=b", "",
+			"removes a from silver.columns.mask for the topic orders; changes or removes silver.filter for the topic orders"},
 		{"silver.columns.mask=a", "silver.columns.mask=a " + ofOrders, "removes a from silver.columns.mask for the topic orders"},
 		{mask + "transforms=m", mask, "removes ssn from the transform MaskField$Value (fields)"},
 		{mask + "transforms=m", mask + "transforms=m " + predicate, "removes ssn from the transform MaskField$Value (fields)"},

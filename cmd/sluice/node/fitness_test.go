@@ -1,0 +1,35 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"testing"
+	"time"
+
+	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/connectors/store/storetest"
+	"sluice.io/sluice/internal/testkit/broker"
+	"sluice.io/sluice/internal/testkit/expect"
+	"sluice.io/sluice/internal/testkit/ports"
+	"sluice.io/sluice/internal/testkit/proc"
+)
+
+func TestANodeOfAClusterReportsAFailedWriteUntilItsOwnTestSucceeds(t *testing.T) {
+	t.Parallel()
+
+	brokers, seed := broker.Start(t).Servers(), ports.Address(t)
+	n := startNode(t, brokers, nil, "peer.listen", seed)
+
+	refusing := storetest.Wrap(mem.New("lake")).Fail(storetest.Write, "silver/t/data", store.ErrPermission)
+	open := n.writes.Watch(func(context.Context, string) (store.Bucket, error) { return refusing, nil })
+	lake := expect.Must(open(t.Context(), n.o.Settings.LakeURL))
+	expect.Equal(t, lake.Put(t.Context(), "silver/t/data.parquet", nil), store.ErrPermission)
+	expect.Equal(t, len(n.writes.Writes()), 1)
+
+	startNode(t, brokers, nil, "node.id", "n2", "peer.listen", ports.Address(t), "cluster.join", seed, "lake.url", n.o.Settings.LakeURL)
+	proc.Eventually(t, time.Minute, "the failure is forgotten", func() (bool, string) {
+		writes := n.writes.Writes()
+		return len(writes) == 0, fmt.Sprint(writes)
+	})
+}
