@@ -254,3 +254,29 @@ func TestRescuedJSONBecomesNestedIfItFitsItsNewType(t *testing.T) {
 	expect.Equal(t, row.Values[:3], []connectors.Value{fitting, unfit, connectors.Text("[1]")})
 	expect.Equal(t, row.Values[3].Kind, schema.Array)
 }
+
+func TestAPartOfALayoutHasItsOwnShapesAndJSONColumns(t *testing.T) {
+	t.Parallel()
+
+	whole := newLayout(storedColumns, []smt.Recipe{{}}, smt.Recipe{Structs: true})
+	expect.Prints(t, whole.row(make([]connectors.Value, 3), `{"more":1}`).Shape.Names, "[zip n at more]")
+
+	part := whole.only([]bool{false, true, false})
+	expect.Prints(t, part.row(make([]connectors.Value, 1), `{"more":1}`).Shape.Names, "[n more]")
+	expect.Equal(t, part.findsJSON, []bool{false})
+}
+
+func TestARescuedObjectReplacesThePartOfItThatWasStored(t *testing.T) {
+	t.Parallel()
+
+	c := evolve.New(schema.Schema{}, evolve.Policy{InfersStructs: true})
+	c.Observe(connectors.Row{Shape: &connectors.Shape{Names: []string{"a"}}, Values: []connectors.Value{connectors.JSON(`[{"n":1}]`)}}, false)
+	l := newLayout(c.Schema, nil, smt.Recipe{Structs: true})
+	stored, _ := c.ReadJSON(0, `[{"n":1},7]`)
+
+	for rescued, want := range map[string]string{"": `[{"n":1},null]`, `{"a":[{"n":1},7]}`: `[{"n":1},7]`} {
+		row := l.row([]connectors.Value{stored}, rescued)
+		expect.Equal(t, row.Values[0].Str, want)
+		expect.Equal(t, len(row.Rescued()), 0)
+	}
+}

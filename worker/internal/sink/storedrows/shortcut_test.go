@@ -23,9 +23,11 @@ import (
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/connectors/store/mem"
 	"sluice.io/sluice/internal/rebuild"
+	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/silver"
 	"sluice.io/sluice/worker/silver/admin"
 	"sluice.io/sluice/worker/silver/evolve"
+	"sluice.io/sluice/worker/silver/fold"
 	"sluice.io/sluice/worker/silver/progress"
 )
 
@@ -339,5 +341,53 @@ func TestOnlyAConfirmedChangeOfTypesIsForecastFromASample(t *testing.T) {
 		if forecast.Unfit["zip"] != c.want || forecast.IsPartial != (c.want < copiedRows) {
 			t.Errorf("%+v: the forecast is %#v", c, forecast)
 		}
+	}
+}
+
+func TestTheShortcutKeepsAnOffsetForEachPartitionThatAMergeHasSeen(t *testing.T) {
+	t.Parallel()
+
+	merged := counters{progress.AppendedFeed("t", 0): 0, progress.AppendedFeed("t", 1): 7, progress.AppendedFeed("u", 1): -1}
+	s := &shortcut{merged: merged.at, offsets: map[fold.PartKey]*nextOffset{}}
+	for round := range 2 {
+		for _, key := range []fold.PartKey{{Topic: "t"}, {Topic: "t", Partition: 1}, {Topic: "u", Partition: 1}} {
+			expect.Equal(t, s.knowsPartition(admin.Event{Topic: key.Topic, Partition: key.Partition}), key.Topic == "t" || round > 0, key)
+			expect.Equal(t, *s.last, nextOffset{key, merged.at(progress.AppendedFeed(key.Topic, key.Partition))})
+		}
+	}
+}
+
+func TestAListPassesOnlyIfBothTablesKnowItsElements(t *testing.T) {
+	t.Parallel()
+
+	c := evolve.New(schema.Schema{}, evolve.Policy{InfersStructs: true})
+	values := []connectors.Value{connectors.JSON(`["a"]`), connectors.JSON(`["b"]`), connectors.JSON(`[]`)}
+	c.Observe(connectors.Row{Shape: &connectors.Shape{Names: []string{"old", "known", "guessed"}}, Values: values}, false)
+	expect.Equal(t, hasSameType(&c.Schema.Fields[0], &c.Schema.Fields[1]), true)
+	expect.Equal(t, hasSameType(&c.Schema.Fields[0], &c.Schema.Fields[2]), false)
+}
+
+func TestOnlyATableWithAllMetadataAndNoKeyHasAShortcut(t *testing.T) {
+	t.Parallel()
+
+	for name, c := range map[string]struct {
+		settings string
+		columns  []string
+		want     bool
+	}{
+		"no key":           {"", metadataColumns, true},
+		"a key":            {"keys=n", metadataColumns, false},
+		"a missing column": {"", metadataColumns[:3], false},
+	} {
+		var options delta.CreateOptions
+		for _, column := range c.columns {
+			options.Schema.Fields = append(options.Schema.Fields, schema.Field{Name: column, Type: schema.Of(schema.String)})
+		}
+
+		r := &Reader{Source: &Source{}}
+		r.Table = expect.Must(delta.Create(t.Context(), mem.New("lake"), "s", options)).Cached()
+		r.Config = sinkWith(t, c.settings)
+		r.Layout = func(string) *silver.Layout { return nil }
+		expect.Equal(t, r.mayTakeShortcut(), c.want, name)
 	}
 }
