@@ -207,3 +207,27 @@ func TestANestedColumnTakesNullAndDeclaredMembersButNoScalar(t *testing.T) {
 		expect.Contains(t, refusal, "does not fit")
 	}
 }
+
+func TestADeferredFractionIsNoMisfitAndLeavesTheRoomAsItIs(t *testing.T) {
+	t.Parallel()
+
+	large := Policy{InfersStructs: true, Type: Reject, MaxColumns: 4, MayWiden: func(_, _ schema.Type) bool { return false }}
+	c, refusal := observed(large, objects(`{"n":1}`), objects(`{"n":1.5,"m":1}`, `{"n":1}`, `{"n":1}`, `{"n":1}`))
+	expect.Equal(t, refusal, "")
+	expect.Equal(t, len(c.Source), 3, names(c))
+}
+
+func TestAnObjectInAKeyStaysText(t *testing.T) {
+	t.Parallel()
+
+	c := New(schema.Schema{}, Policy{InfersStructs: true})
+	c.Observe(objects(`{"n":1}`), true)
+	expect.Equal(t, names(c), "a string")
+}
+
+func TestMalformedJSONChangesNoType(t *testing.T) {
+	t.Parallel()
+
+	c, _ := observed(Policy{InfersStructs: true, Type: Reject}, objects(`{"n":1}`), objects(`{"n":1.5,"m":1,`))
+	expect.Equal(t, names(c), "a struct<n: long>")
+}

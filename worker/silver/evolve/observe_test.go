@@ -131,3 +131,42 @@ func TestALargeTableWidensOnlyTheFieldsOfDocumentsAtOnce(t *testing.T) {
 		expect.Equal(t, waits, forms == nil)
 	}
 }
+
+func TestADeclaredTypeCountsBeforeTheFirstValue(t *testing.T) {
+	t.Parallel()
+
+	c, _ := observed(Policy{}, declaring(connectors.Declaration{Type: schema.Of(schema.Date)}, row(nil, "a", connectors.NullValue())))
+	expect.Equal(t, names(c), "a date")
+}
+
+func TestAPartialRowDropsNoColumn(t *testing.T) {
+	t.Parallel()
+
+	yes := connectors.Bool(true)
+	for isPartial, want := range map[bool]string{true: "", false: `column "b" is missing`} {
+		c, _ := observed(Policy{Drop: Reject}, row(nil, "a", yes, "b", yes))
+		c.Partial(isPartial)
+		_, refusal := c.Observe(row(nil, "a", yes), false)
+		expect.Contains(t, refusal, want)
+	}
+}
+
+func TestAMappedMemberRemembersItsSourceWhenItIsRenamed(t *testing.T) {
+	t.Parallel()
+
+	nested := []schema.Type{schema.StructOf(schema.Field{Name: "m", Type: schema.Of(schema.Long)})}
+	c, _ := observed(Policy{Mapped: true}, row(nested, "a", connectors.NullValue()))
+	member := c.Source[0].Type.Fields[0]
+	member.Name = "renamed"
+	expect.Equal(t, SourceName(&member), "m")
+}
+
+func TestAColumnThatIsExcludedLaterIsLeftOut(t *testing.T) {
+	t.Parallel()
+
+	r := row(nil, "a", connectors.Bool(true), "b", connectors.Bool(true))
+	c, _ := observed(Policy{}, r)
+	for _, policy := range []Policy{{Exclude: []string{"b"}}, {Include: []string{"a"}}} {
+		expect.Equal(t, New(c.Schema, policy).Plan(r).Src, []int32{0, LeftOut})
+	}
+}

@@ -7,6 +7,7 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/columnar"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 // fieldIDs returns the IDs of some fields, and of all their elements and members. A missing one is 0.
@@ -50,4 +51,16 @@ func TestListsThatAppearLaterGetFieldIDs(t *testing.T) {
 			t.Errorf("%s result in the IDs %v with the maximum %d, want %d different ones", test.values, ids, columns.MaxID(), test.ids)
 		}
 	}
+}
+
+func TestEachNewLevelOfAListGetsAnIDWithoutChangingTheStoredSchema(t *testing.T) {
+	t.Parallel()
+
+	stored, _ := observed(Policy{Mapped: true, InfersStructs: true}, objects(`[]`))
+	before := stored.Schema.String()
+
+	c := New(stored.Schema, Policy{Mapped: true, InfersStructs: true, MaxID: 2})
+	c.Observe(objects(`[[[1]]]`), false)
+	expect.Equal(t, slices.Sorted(slices.Values(fieldIDs(c.Schema.Fields))), []int{1, 2, 3, 4})
+	expect.Equal(t, stored.Schema.String(), before)
 }
