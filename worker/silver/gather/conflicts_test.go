@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/internal/logpos"
 	"sluice.io/sluice/internal/testkit/expect"
 )
@@ -40,4 +41,29 @@ func TestMigrationsForWhichATableWaits(t *testing.T) {
 		expect.Contains(t, got.Repair, c.repair, name)
 		expect.Equal(t, m.Counts.Events == 0, c.text != "", name)
 	}
+}
+
+func TestOnlyNewChangesOfASingleSourceMakeAHistoryWait(t *testing.T) {
+	t.Parallel()
+
+	usual, migrated := insert("id=1", "n=1", fromPostgres), insert("id=1", "n=x", fromPostgres, inGeneration("1-5-0"))
+	m := mergesWith("silver.scd.type=2 topics=t,u")
+	m.next(usual)
+	m.next(migrated)
+	m.Add(changes{usual})
+	expect.Equal(t, len(m.Events), 0, "later batches wait too")
+
+	m.again(migrated)
+	expect.Equal(t, m.Conflict, nil)
+
+	m.next(insert("id=2", "n=1", fromPostgres, inPartition("u", 0)), migrated)
+	expect.Equal(t, m.Conflict, nil)
+}
+
+func TestATextColumnHoldsNoNestedValuesAfterAMigration(t *testing.T) {
+	t.Parallel()
+
+	text := schema.Of(schema.String)
+	expect.Equal(t, holds(text, schema.ArrayOf(text)), false)
+	expect.Equal(t, holds(text, schema.StructOf(columnOf("a", schema.Long))), false)
 }

@@ -182,3 +182,10 @@ func fromPostgres(c *connectors.Change) {
 func endsSnapshot(c *connectors.Change) { c.Op, c.Snapshot = connectors.Read, connectors.SnapshotLast }
 
 type changes = []connectors.Change
+
+// again gathers some changes that were merged before.
+func (m *merges) again(changes ...connectors.Change) {
+	m.next()
+	m.Merged = true
+	m.Add(changes)
+}

@@ -149,3 +149,15 @@ func TestATableWaitsIfAnyHiddenFieldIsRenamed(t *testing.T) {
 		expect.Equal(t, m.StateChanged, false, names)
 	}
 }
+
+func TestInheritedDecisionsAreAChangeEvenIfTheIDsAreKnown(t *testing.T) {
+	t.Parallel()
+
+	var old, rebuilt state.Findings
+	addIDs(&old, "pin", "1/2")
+	InheritReviewed(&rebuilt, old)
+
+	addReviewed(&old, []string{renameText("pin", "code")})
+	expect.Equal(t, InheritReviewed(&rebuilt, old), true)
+	expect.Equal(t, InheritReviewed(&rebuilt, old), false)
+}

@@ -75,3 +75,35 @@ func TestARescuedObjectInTheStateFillsAColumnThatHasGrown(t *testing.T) {
 		expect.Equal(t, len(img.Rescue)+len(img.Surplus), rescued, raw)
 	}
 }
+
+func TestAFoldedEventKeepsItsPlaceWithinItsPosition(t *testing.T) {
+	t.Parallel()
+
+	m := mergesWith("")
+	m.next(insert("id=1", "", atSecond(1), func(c *connectors.Change) { c.Sub = 2 }))
+	expect.Equal(t, m.FoldEvent(&m.Events[0]).Sub, 2)
+}
+
+func TestNullUpdatesAreIgnoredOnlyInATableWithAKey(t *testing.T) {
+	t.Parallel()
+
+	for key, want := range map[string]connectors.Value{"id=1": connectors.UnavailableValue(), "": connectors.NullValue()} {
+		m := mergesWith("silver.ignore.null.updates=true")
+		m.next(insert(key, "n=1"))
+		c := insert(key, "n=null")
+		c.Op = connectors.Update
+		expect.Equal(t, m.Image(&c, c.After, c.Key).Vals[m.Table.Columns.BySource("n")], want, key)
+	}
+}
+
+func TestATextColumnTakesARescuedNumberUnlessThatWouldChangeTheKey(t *testing.T) {
+	t.Parallel()
+
+	m := mergesWith("")
+	m.next(insert("id=a", "number=a none=a text=a"))
+	c := insert("id=null", "number=1 none=null text=b")
+	for i := range c.After.Values {
+		c.After.Rescue(connectors.Rescued{Column: i, Text: "sent"})
+	}
+	expect.Equal(t, m.Image(&c, c.After, c.Key).Vals, rowOf("id=null number=sent none=sent text=b").Values)
+}

@@ -61,3 +61,16 @@ func TestAnUpdateOfAConfiguredKeyAlsoDeletesTheOldKey(t *testing.T) {
 		}
 	}
 }
+
+func TestAKeyIsRefusedIfItDoesNotFitItsOwnDeclaredType(t *testing.T) {
+	t.Parallel()
+
+	for types, want := range map[string]string{"other:long": "", "id:long": "to store the key as string"} {
+		m := mergesWith("silver.columns.types=" + types)
+		m.next(insert("id=1", ""))
+		key := withSchema(rowOf("id=1"))
+		key.Values[0] = connectors.NullValue()
+		key.Rescue(connectors.Rescued{Text: "x"})
+		expect.Contains(t, m.nulledKey(key, 0, 0), want, types)
+	}
+}

@@ -102,3 +102,22 @@ func TestTheMergeSeesEachNewShapeAndEachChangeOfTheSourceTable(t *testing.T) {
 		expect.Equal(t, strings.Contains(r.Source, "other"), c == events['o'], i)
 	}
 }
+
+func TestASieveServesOnlyTheColumnsWithWhichItBegan(t *testing.T) {
+	t.Parallel()
+
+	s, c := sieveOf(t, ""), insert("", "n=1 s=a")
+	isOrdinary := func() bool {
+		is, _ := s.Row(&c, &record.Row{})
+		return is
+	}
+	for range 3 {
+		expect.Equal(t, isOrdinary(), true)
+	}
+
+	table := s.gatherer.Table
+	table.Columns.Observe(rowOf("new=1"), false)
+	expect.Equal(t, isOrdinary(), false)
+	s = NewSieve(table, 2000)
+	expect.Equal(t, isOrdinary(), true)
+}

@@ -2,6 +2,7 @@ package gather
 
 import (
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -70,5 +71,55 @@ func TestOnlyTheNextRecordIsTheTombstoneOfADeleteWithAnotherKey(t *testing.T) {
 		m := mergesWith("silver.keys=id")
 		m.next(slices.Concat(changes{deletion("id=1")}, slices.Repeat(changes{insert("id=2", "")}, between), changes{tombstoneOf("id=2")})...)
 		expect.Equal(t, m.Counts.Duplicates, 1-between)
+	}
+}
+
+func TestEarlyTombstoneRecordsOfAllMergesShareOneLimit(t *testing.T) {
+	t.Parallel()
+
+	quarter := tombstoneOf("id=1")
+	quarter.Record.Key = make([]byte, (maxEarlyBytes/4-earlyOverhead)/2)
+	m := mergesWith("topics=t,u")
+	m.Table.Early = []*connectors.Change{&quarter, &quarter}
+	m.next(quarter, quarter, tombstoneOf("id=2"))
+	m.AddEarlyTombstones()
+	expect.Equal(t, len(m.early), 2)
+	expect.Contains(t, m.refusals(), "too many records without a value")
+}
+
+func TestATombstoneRecordDoesNotWaitForTheRowsOfItsOnlyTopic(t *testing.T) {
+	t.Parallel()
+
+	m := mergesWith("")
+	m.next(tombstoneOf("id=1"))
+	m.KeepEarlyTombstones()
+	expect.Equal(t, len(m.Table.Early), 0)
+}
+
+func TestATopicWithPositionsIsNumberedOnlyBesideOneWithout(t *testing.T) {
+	t.Parallel()
+
+	for name, c := range map[string]struct {
+		first connectors.Change
+		want  int
+	}{
+		"positions":    {insert("id=1", "", atSecond(1)), 0},
+		"no changes":   {insert("", "", asKind(connectors.Control)), 0},
+		"no positions": {insert("id=1", ""), 1},
+	} {
+		m := mergesWith("topics=t,u")
+		m.next(c.first, insert("id=2", "", atSecond(2), inPartition("u", 3)))
+		expect.Equal(t, m.Events[len(m.Events)-1].Stamp.Stream(), fold.Stream(c.want, 3), name)
+	}
+}
+
+func TestOnlyAnUndecodedKeyOfATombstoneRecordIsCalledUnreadable(t *testing.T) {
+	t.Parallel()
+
+	for key, want := range map[string]bool{"other=#a": true, "other=a": false, "other=#a more=1": false, "id=#a": false} {
+		m := mergesWith("")
+		m.next(insert("id=#b n=1", ""), tombstoneOf(key))
+		expect.Equal(t, len(m.Letters), 1, key)
+		expect.Equal(t, strings.Contains(m.refusals(), "the key cannot be read"), want, key)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/internal/taskkit/routed"
 	"sluice.io/sluice/worker/silver/fold"
+	"sluice.io/sluice/worker/silver/internal/memo"
 )
 
 func TestWhatATombstoneRecordDeletesUnderTheIcebergClass(t *testing.T) {
@@ -128,5 +129,18 @@ func TestTheStateHasNoUnsaltedHashOfAKeyThatMayBeMasked(t *testing.T) {
 	r := &connectors.Record{Key: []byte("ann@example.com")}
 	for settings, want := range map[string]bool{upserts: true, upserts + "silver.columns.mask=mail": false} {
 		expect.Equal(t, mergesWith(settings).recordKeyHash(r) == fold.Sum(r.Key), want, settings)
+	}
+}
+
+func TestWhatTheKeysOfRecordsRevealIsWrittenOnce(t *testing.T) {
+	t.Parallel()
+
+	m := mergesWith(upserts)
+	m.next(insert("id=1", "", recordKey("1")))
+	memo.Remove(&m.State.Findings, memo.ComparedKeys, "t") // Release 0.6 did not compare them.
+
+	for i, key := range []string{"1", "1", "7", "7"} {
+		m.next(insert("id=1", "", recordKey(key)))
+		expect.Equal(t, m.StateChanged, i%2 == 0, i)
 	}
 }

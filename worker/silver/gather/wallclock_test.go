@@ -55,3 +55,19 @@ func TestEachPeriodOfAWallClockFollowsIt(t *testing.T) {
 	img := m.Image(new(insert("", "")), rowOf("at=1970-01-02T00:00:00+05:00"), connectors.Row{})
 	expect.Equal(t, img.Vals, []connectors.Value{connectors.Int(schema.Date, 1), connectors.Int(schema.TimestampNTZ, 86400e6)})
 }
+
+func TestOnlyAContinuedColumnOutsideTheKeyDropsAnOffset(t *testing.T) {
+	t.Parallel()
+
+	columns := schema.Schema{Fields: []schema.Field{
+		columnOf("id", schema.TimestampNTZ), columnOf("own", schema.TimestampNTZ), columnOf("continued", schema.TimestampNTZ),
+	}}
+	m := mergesWith("")
+	m.Table.Columns = evolve.New(evolve.Fix(columns, []string{"own"}), evolve.Policy{})
+	m.next(insert("id=1970-01-01T00:00:00", ""))
+
+	for i, column := range columns.Fields {
+		_, drops := m.wallClock(connectors.Text("2025-01-01T03:00:00+05:00"), i)
+		expect.Equal(t, drops, column.Name == "continued", column.Name)
+	}
+}

@@ -8,6 +8,7 @@ import (
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/silver/evolve"
+	"sluice.io/sluice/worker/silver/fold"
 )
 
 // afterUsualRows merges a row so often that its kinds of values are known, and then a variation with the same shape and source twice.
@@ -113,4 +114,39 @@ func TestRowsWithAValueBeyondTheColumnLimitAreAlwaysExamined(t *testing.T) {
 	m.afterUsualRows(insert("id=1", "surplus=null"), secondValue(connectors.Text("a")))
 	expect.Equal(t, m.SurplusEvent, "t-0-5")
 	expect.Equal(t, m.isKnownWhole(m.Events[5].Change), false)
+}
+
+func TestAnyRowOfAMergeMayMentionAColumn(t *testing.T) {
+	t.Parallel()
+
+	m := mergesWith("")
+	m.next(insert("id=1", ""), deletion("id=1"), insert("id=2", "Tier=1"))
+	expect.Equal(t, []string{m.Mentioned("ID"), m.Mentioned("tier"), m.Mentioned("other")}, []string{"id", "Tier", ""})
+}
+
+func TestAKeyChangeNeedsAnotherValidKey(t *testing.T) {
+	t.Parallel()
+
+	for hint, isChange := range map[string]bool{"id=1": true, "id=2": false, "other=1": false} {
+		hinted := func(c *connectors.Change) { c.SetKeyHints(rowOf(hint), rowOf(hint)) }
+		m := mergesWith("")
+		m.next(insert("id=1", ""), insert("id=2", "", hinted), deletion("id=2", hinted))
+
+		var want fold.Hash
+		if isChange {
+			want = m.Events[0].Hash
+		}
+		added, deleted := &m.Events[1], &m.Events[2]
+		expect.Equal(t, []fold.Hash{m.OldKey(added), m.NewKey(deleted)}, []fold.Hash{want, want}, hint)
+		expect.Equal(t, []fold.Hash{m.NewKey(added), m.OldKey(deleted)}, []fold.Hash{{}, {}}, hint)
+	}
+}
+
+func TestARowIsNotWholeIfOnlyItsRecordHasTheKey(t *testing.T) {
+	t.Parallel()
+
+	m := mergesWith("")
+	m.next(insert("id=1", "n=1"), insert("id=2", "", func(c *connectors.Change) { c.After = rowOf("n=1") }))
+	expect.Equal(t, m.HasAllColumns(&m.Events[0]), true)
+	expect.Equal(t, m.HasAllColumns(&m.Events[1]), false)
 }

@@ -1,0 +1,109 @@
+package gather
+
+import (
+	"testing"
+
+	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/internal/logpos"
+	"sluice.io/sluice/internal/testkit/expect"
+	"sluice.io/sluice/worker/silver/state"
+)
+
+func withHeader(key, value string) option {
+	return func(c *connectors.Change) {
+		c.Record.Headers = append(c.Record.Headers, connectors.Header{Key: key, Value: []byte(value)})
+	}
+}
+
+func inGeneration(place string) option { return withHeader(logpos.HeaderGeneration, place) }
+
+func describes(table string) option {
+	return func(c *connectors.Change) {
+		c.Kind, c.ControlKind = connectors.Control, connectors.Description
+		withHeader(logpos.HeaderTable, table)(c)
+	}
+}
+
+// awaitingCopy returns a table that is made of the generation 1-5-0 of the topic t.
+func awaitingCopy(settings string) *merges {
+	m := mergesWith(settings)
+	m.Table.State.Findings.PutGeneration(state.Generation{Topic: "t", Since: logpos.ParsePlace("1-5-0"), Copy: state.CopyAwaited})
+	return m
+}
+
+func TestEarlierAndAbandonedGenerationsAreLeftOut(t *testing.T) {
+	t.Parallel()
+
+	for generation, want := range map[string]int{"1-4-0": 0, "1-5-0": 1, "1-6-0": 0, "1-7-0": 0, "1-8-0": 1} {
+		m := awaitingCopy("")
+		m.Table.Abandoned = logpos.ParsePlace("1-7-0")
+		m.next(insert("id=1", "", inGeneration(generation), withHeader(logpos.HeaderPosition, generation)))
+		expect.Equal(t, len(m.Events), want, generation)
+		expect.Equal(t, m.Superseded, generation == "1-4-0", generation)
+	}
+}
+
+func TestRecordsOfOtherProducersCountOnceTheirPartitionHasReachedTheGeneration(t *testing.T) {
+	t.Parallel()
+
+	m := awaitingCopy("topics=t,u")
+	for partition := range int32(9) {
+		at := inPartition("t", partition)
+		m.next(insert("id=1", "", inPartition("u", partition), atSecond(1)), insert("id=2", "", at),
+			insert("id=3", "", at, inGeneration("1-5-0"), atSecond(1)), insert("id=4", "", at))
+
+		var ids []int64
+		for _, e := range m.Events {
+			ids = append(ids, e.Change.Key.Values[0].Int)
+		}
+		expect.Equal(t, ids, []int64{1, 3, 4}, partition)
+	}
+}
+
+func TestWhatEndsAnAwaitedCopy(t *testing.T) {
+	t.Parallel()
+
+	marked, later := inGeneration("1-5-0"), withHeader(logpos.HeaderPosition, "1-6-0")
+	last := func(c *connectors.Change) { c.Snapshot = connectors.SnapshotLastInCollection }
+	described := func(table string) connectors.Change { return insert("", "", marked, describes(table)) }
+	first, second := described(`{"copied":true,"parts":2}`), described(`{"copied":true,"part":1,"parts":2}`)
+
+	for name, c := range map[string]struct {
+		sent changes
+		want state.Copy
+	}{
+		"one partition twice":  {changes{first, first}, state.CopyAwaited},
+		"both partitions":      {changes{second, first}, state.CopyMerged},
+		"a table that is gone": {changes{described(`{"gone":true}`)}, state.CopyAbandoned},
+		"a table that is back": {changes{described(`{"gone":true}`), first}, state.CopyAwaited},
+		"a marked last row":    {changes{insert("id=1", "", marked, last)}, state.CopyAwaited},
+		"an unmarked row":      {changes{insert("id=1", "", later)}, state.CopyAwaited},
+		"an unmarked last row": {changes{insert("id=1", "", later, last)}, state.CopyMerged},
+		"an unmarked truncate": {changes{truncation(later)}, state.CopyMerged},
+	} {
+		m := awaitingCopy("")
+		m.next(c.sent...)
+		m.next()
+		expect.Equal(t, m.State.Findings.Generation("t").Copy, c.want, name)
+	}
+}
+
+func TestOnlyATableThatEvolvesAndKeepsNoRowsFollowsItsGeneration(t *testing.T) {
+	t.Parallel()
+
+	for settings, want := range map[string]bool{"": true, "silver.scd.type=2": false, "schema.evolution.add=ignore": false} {
+		m := awaitingCopy(settings)
+		m.next(insert("id=1", "", inGeneration("1-5-0")))
+		expect.Equal(t, m.follows(), want, settings)
+	}
+}
+
+func TestADescriptionGivesATableItsKeyUnlessItLacksAConfiguredColumn(t *testing.T) {
+	t.Parallel()
+
+	for settings, want := range map[string]string{"": "[true [id] 2]", "silver.keys=n": "[true [n] 2]", "silver.keys=gone": "[false [] 0]"} {
+		m := mergesWith(settings)
+		m.next(insert("id=1", "n=2", fromPostgres, describes("{}")))
+		expect.Prints(t, []any{m.Described, m.Table.Keys, len(m.Table.Columns.Source)}, want, settings)
+	}
+}
