@@ -119,3 +119,35 @@ func TestARecycledReaderAllocatesNothingForUsualRows(t *testing.T) {
 	r.Read(layoutOf(`[[1]]`), "["+strings.Repeat("[1],", maxPooled)+"[1]]")
 	expect.Equal(t, len(r.pool.lent) < maxPooled, true, "it does not keep the memory of a large row")
 }
+
+func TestADoubleRoundsNoInteger(t *testing.T) {
+	t.Parallel()
+
+	for _, text := range []string{`[9007199254740993]`, `[-9007199254740993]`, `[99999999999999999999]`} {
+		got, found := new(Reader).Read(layoutOf("array<double>"), text)
+		expect.Equal(t, show(got), "[null]", text)
+		expect.Equal(t, found, Misfit, text)
+	}
+}
+
+func TestAMemberIsReadByTheDeclarationThatFitsItsNameAndType(t *testing.T) {
+	t.Parallel()
+
+	column := schema.StructOf(schema.Field{Name: "at", Type: schema.Of(schema.Timestamp)})
+	for want, declared := range map[string]map[string]string{
+		"[-7000000]": {"at": "timestamp(s)", "AT": "timestamp(ms)"},
+		"[-7000]":    {"aT": "timestamp(s)", "At": "timestamp(s)", "AT": "timestamp(ms)", "A": "long"},
+		"[null]":     {"at": "string"},
+	} {
+		got, _ := new(Reader).Read(New(column, Notes{Declared: declared}), `{"at":-7}`)
+		expect.Equal(t, show(got), want, declared)
+	}
+}
+
+func TestANamelessMemberDoesNotTakeTheNotesOfItsColumn(t *testing.T) {
+	t.Parallel()
+
+	l := layoutOf(`{"":{"a":[]},"a":["x"]}`)
+	expect.Equal(t, l.Check(`{"a":["y"]}`), 0)
+	expect.Equal(t, l.Check(`{"":{"a":["y"]}}`), FirstElement)
+}
