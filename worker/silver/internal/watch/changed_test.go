@@ -1,15 +1,21 @@
 package watch
 
 import (
+	"log/slog"
 	"slices"
 	"testing"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/testkit/expect"
+	"sluice.io/sluice/worker/silver/decide"
+	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/gather"
 	"sluice.io/sluice/worker/silver/internal/drift"
 	"sluice.io/sluice/worker/silver/internal/memo"
+	"sluice.io/sluice/worker/silver/known"
+	"sluice.io/sluice/worker/silver/state"
 )
 
 func TestWhichChangesOfADecimalRoundItsValues(t *testing.T) {
@@ -88,5 +94,62 @@ func TestAFixNamesItsTableIfTheTopicMayHaveOthers(t *testing.T) {
 		w.Mixed = c.isMixed
 		w.Events[1].Change.Source = &connectors.Source{Table: c.source}
 		expect.Equal(t, tableOf(w), c.want, name)
+	}
+}
+
+// sighting returns a merge that has seen a row from a kind of database.
+func sighting(wt *Watcher, connector string, hasKey bool) *decide.Work {
+	w := workOn(wt, "x,y")
+	c := *w.Events[0].Change
+	c.Source = &connectors.Source{Connector: connector, Table: "t"}
+	if hasKey {
+		c.Key = c.After
+	}
+
+	wt.table.Log = slog.New(slog.DiscardHandler)
+	wt.table.KeyPlans = map[*connectors.Shape]*known.KeyPlan{}
+	w.Events = nil
+	w.Add([]connectors.Change{c})
+	return w
+}
+
+func TestASnapshotIsAdvisedOnlyWhereItReplacesOlderRows(t *testing.T) {
+	t.Parallel()
+
+	for _, c := range []struct {
+		settings, connector string
+		hasKey              bool
+		want                string
+	}{
+		{"", "postgresql", true, "That snapshot clears this notice"},
+		{"", "postgresql", false, "cannot replace rows without a key"},
+		{"", "mysql", false, "That snapshot clears this notice"},
+		{appends, "mysql", false, ""},
+	} {
+		wt := watcherWith(t, c.settings)
+		wt.raiseChanged(sighting(wt, c.connector, c.hasKey), drift.Change{Kind: drift.Added, Column: "a"}, explanation{outdated: true})
+		expect.Contains(t, wt.board.(*notice.List).All()[0].Repair, c.want, c)
+	}
+}
+
+func TestASnapshotClearsTheNoticeOfARetypedColumnThatItLacks(t *testing.T) {
+	t.Parallel()
+
+	for subject, left := range map[string]int{subjectRetyped + "a": 1, subjectRetyped + "b": 0, "": 1} {
+		wt := watcherWith(t, "")
+		wt.board.Raise(notice.Notice{Key: wt.changeKey(subject), Text: "Changed."})
+		wt.clearFilled(workOn(wt), &connectors.Shape{Names: []string{"a"}, Types: []schema.Type{typeOf("date")}})
+		expect.Equal(t, len(wt.board.(*notice.List).All()), left, subject)
+	}
+}
+
+func TestTheRenameOfAnExcludedColumnIsReportedAsALeak(t *testing.T) {
+	t.Parallel()
+
+	wt := watcherWith(t, "")
+	wt.table.Columns = evolve.New(wt.table.Columns.Schema, evolve.Policy{Exclude: []string{"pin"}})
+	for column, want := range map[string]string{"pin": "now readable in silver", "a": "b is NULL in the rows"} {
+		text, _ := wt.describeRenamed(state.Finding{Kind: kindRenamed, Subject: column, Values: []string{"b", ""}})
+		expect.Contains(t, text, want)
 	}
 }

@@ -139,3 +139,40 @@ func TestAValueRevealsTheMembersThatAnIncludeListOmits(t *testing.T) {
 		expect.Equal(t, Reveals(m, "a", connectors.JSON(`{"city":"Ulm","pin":1}`)), want, included)
 	}
 }
+
+func TestOldVersionsAreLookedForOnlyWhenDueAndOutsideOfARebuild(t *testing.T) {
+	t.Parallel()
+
+	wt, now := watcherWith(t, "silver.columns.exclude=a"), time.UnixMilli(1773480413000)
+	wt.now = func() time.Time { return now }
+	m := wt.table
+	m.Delta = m.Snap.Table()
+	looks := func() bool {
+		m.State.Findings.Put(state.Finding{Kind: kindReadable, Subject: subjectOldVersions, Text: "file\ncommit", Values: []string{"a"}})
+		expect.NoError(t, wt.recheckOldVersions(t.Context()))
+		return len(m.State.Findings) == 0
+	}
+
+	expect.Equal(t, looks(), true)
+	expect.Equal(t, looks(), false)
+	now = now.Add(vacuumCheckEvery)
+	expect.Equal(t, looks(), true)
+
+	now = now.Add(vacuumCheckEvery)
+	wt.path = "replaced"
+	expect.Equal(t, looks(), false)
+}
+
+func TestATableThatWasWrittenWithoutBronzeHasNoValuesThere(t *testing.T) {
+	t.Parallel()
+
+	wt := watcherWith(t, appends+"bronze.enabled=true bronze.columns.exclude=a")
+	f := state.Finding{Kind: kindReadable, Subject: subjectOldVersions, Text: onlyInBronze + "0", Values: []string{"a"}}
+	expect.Contains(t, wt.describeBronze(f), "bronze keeps the values")
+
+	wt.table.Snap = watcherWith(t, appends+noBronze).table.Snap
+	wt.now = func() time.Time { return time.UnixMilli(0) }
+	expect.Equal(t, wt.describeBronze(f), "")
+	expect.NoError(t, wt.recheckBronze(t.Context(), f))
+	expect.Equal(t, len(wt.table.State.Findings), 0)
+}

@@ -46,3 +46,18 @@ func TestASampleHasTheFirstAndTheLastEvent(t *testing.T) {
 		expect.Equal(t, isSampled(0, n) && isSampled(n-1, n), true, n)
 	}
 }
+
+func TestATableThatOrdersTimesStillChecksItsOtherTexts(t *testing.T) {
+	t.Parallel()
+
+	wt := watcherWith(t, "silver.sequence.by=a,b")
+	wt.table.Snap = nil // A new table orders times.
+	wt.table.Columns.Source[1].Type = typeOf("long")
+	w := workOn(wt, "2025-01-31T10:00:00Z", "2025-01-31T10:00:00.5Z", "9,9", "10,10")
+	wt.checkTextOrder(w)
+
+	f, _ := w.State.Findings.Get(kindTextOrder, "a")
+	expect.Equal(t, f.Values, []string{"t-0-3", "", meansInteger})
+	_, isNoted := w.State.Findings.Get(kindTextOrder, "b")
+	expect.Equal(t, isNoted, false, "a column of numbers")
+}

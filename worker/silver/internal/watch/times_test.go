@@ -43,3 +43,23 @@ func TestWhichValuesOfTimeColumnsAreUnreadable(t *testing.T) {
 		expect.Equal(t, got, c.want, name)
 	}
 }
+
+func TestEachTimeColumnIsListedOnce(t *testing.T) {
+	t.Parallel()
+
+	for settings, want := range map[string][]string{
+		appends + "silver.partition.by=b,year(a),day(a)":                 {"a"},
+		expires + "silver.partition.by=day(a) silver.retention.column=a": {"a"},
+		expires + "silver.partition.by=day(a) silver.retention.column=b": {"a", "b"},
+	} {
+		expect.Equal(t, timeColumns(watcherWith(t, settings).table.Config), want, settings)
+	}
+}
+
+func TestAUnixTimeWithinAYearOfItsRecordIsNoCalendar(t *testing.T) {
+	t.Parallel()
+
+	const second, year = 2025122110, 365 * 86400
+	expect.Equal(t, looksLikeCalendar(second*1e6, (second-year+1)*1000), false)
+	expect.Equal(t, looksLikeCalendar(second*1e6, (second-year)*1000), true)
+}
