@@ -172,3 +172,33 @@ func TestTheGroupOffsetsOfAQuietPartitionAreRenewed(t *testing.T) {
 		expect.Equal(t, commits.Load(), 1)
 	})
 }
+
+func TestALargeBatchThatFindsNoMemoryIsFetchedAgainOnceThereIsSome(t *testing.T) {
+	large := `a1,"text":"` + strings.Repeat("x", 600<<10) + `"`
+
+	simulate(t, "commit.max.bytes=65536", func(t *testing.T, r *rig) {
+		r.start(1)
+		release := r.node.Requests.Block(storetest.Request.Changes)
+		r.send(1, large)
+		r.send(1, large)
+		sinktest.Pass(2 * kafka.MaxReservation)
+
+		var refetches atomic.Int64
+		r.Broker.ControlKey(kmsg.Fetch.Int16(), func(request kmsg.Request) (kmsg.Response, error, bool) {
+			for _, topic := range request.(*kmsg.FetchRequest).Topics {
+				if topic.Partitions[0].FetchOffset == 1 {
+					refetches.Add(1)
+				}
+			}
+			return nil, nil, false
+		})
+
+		sinktest.Pass(2 * kafka.MaxReservation)
+		expect.Equal(t, refetches.Load(), 0)
+
+		release()
+		r.wantHealthy("")
+		r.wantStored("1:0 1:1")
+		expect.Equal(t, refetches.Load() > 0, true)
+	})
+}

@@ -18,6 +18,7 @@ import (
 //
 //	a1          inserts the id 1 into the source table a, or is an event with that id and the kind a
 //	a1,"n":5    has further members
+//	+a1         updates the row
 //	-a1         deletes the row
 //	~1          is a tombstone
 //	{...        is the value itself, which need not be valid JSON
@@ -27,6 +28,7 @@ func (c *Cluster) Record(word string) (key, value string) {
 	}
 
 	word, isDelete := strings.CutPrefix(word, "-")
+	word, isUpdate := strings.CutPrefix(word, "+")
 	table, members := word[:1], `"id":`+word[1:]
 	id, _, _ := strings.Cut(members, ",")
 	key = "{" + id + "}"
@@ -41,6 +43,9 @@ func (c *Cluster) Record(word string) (key, value string) {
 	case isDelete:
 		event.Op = "d"
 		event.Before = key
+	case isUpdate:
+		event.Op = "u"
+		event.After = "{" + members + "}"
 	default:
 		event.After = "{" + members + "}"
 	}

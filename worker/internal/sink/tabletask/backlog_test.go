@@ -234,3 +234,19 @@ func TestATableLearnsAtTheEndOfABacklogWhichRecordsItHasPassed(t *testing.T) {
 		expect.Equal(t, silverprogress.Of(r.Snapshot("s/b"), "c").At(passed), 1)
 	})
 }
+
+func TestAStepOfABacklogEndsWhenReadingTakesLong(t *testing.T) {
+	simulate(t, oneTable, func(t *testing.T, r *rig) {
+		r.send("t", 0, "a1")
+		r.send("t", 0, "a2")
+		r.open("").inputs[0].needsBacklog = true
+		r.step()
+
+		r.onFiles("bronze/t/", func() error {
+			time.Sleep(maxReadTime + time.Second)
+			return nil
+		})
+		expect.Equal(t, r.step(), mergedPart)
+		r.WantRows("s/a", "1")
+	})
+}

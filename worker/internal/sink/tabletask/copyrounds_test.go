@@ -217,3 +217,16 @@ func TestAnUndoReturnsToTheRequestIfTheWritersHaveUsedANewProperty(t *testing.T)
 		expect.Equal(t, r.properties("s/a").Origin().Version, order.Origin.Version)
 	})
 }
+
+func TestWritersAreStoppedForAShortRoundOrAfterSeveralSlowOnes(t *testing.T) {
+	for name, rounds := range map[string][]int64{
+		"a fast copy":        {1_000_000, 500_000, 250_000, 120_000, 60_000, shortRound + 1, shortRound},
+		"a gain of a tenth":  {1_000_000, 900_000, 810_000, 729_000, 656_100, 1},
+		"no gain four times": {1_000_000, 900_001, 900_001, 100_000, 200_000, 200_000},
+	} {
+		var state rowCopy
+		for i := 1; i < len(rounds); i++ {
+			expect.Equal(t, state.isTimeToSwitch(rounds[i-1], rounds[i]), i == len(rounds)-1, name, i)
+		}
+	}
+}

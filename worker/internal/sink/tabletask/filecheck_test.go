@@ -4,7 +4,9 @@ import (
 	"testing"
 	"time"
 
+	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/internal/notice"
+	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/internal/health/filecheck"
 	"sluice.io/sluice/worker/internal/sink/sinktest"
 )
@@ -64,6 +66,26 @@ func TestTheNoticeOfABronzeTableEndsWhenAllItsFilesAreFoundOrItIsGone(t *testing
 		for _, want := range []string{"file-missing:bronze/t file-missing:bronze/u", "file-missing:bronze/u", ""} {
 			r.step()
 			r.WantNotices(want)
+		}
+	})
+}
+
+func TestAQuietTableIsOpenedWhenAnotherWriterHasTakenItsRows(t *testing.T) {
+	simulate(t, manyTables, func(t *testing.T, r *rig) {
+		r.send("t", 0, "a1 b2")
+		r.mergeAll("")
+
+		s := r.Snapshot("s/b")
+		c := s.Table().NewCommit(s)
+		c.Info(delta.CommitInfo{Operation: "FSCK"})
+		for file := range s.Files() {
+			c.Remove(file)
+		}
+		r.Must(c.Do(r.ctx).Err)
+
+		for _, table := range r.open("").tables.all {
+			expect.Must(table.newest(r.ctx))
+			expect.Equal(t, table.merger != nil, table.path == "s/b", table.path)
 		}
 	})
 }

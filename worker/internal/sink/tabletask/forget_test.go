@@ -3,19 +3,24 @@ package tabletask
 import (
 	"context"
 	"errors"
+	"fmt"
 	"strings"
 	"testing"
 
+	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/connectors/events"
 	"sluice.io/sluice/connectors/kafka"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/connectors/store/mem"
 	"sluice.io/sluice/internal/testkit/broker"
+	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/events/keys"
 	"sluice.io/sluice/worker/internal/sink/sinktask"
 	"sluice.io/sluice/worker/internal/taskkit/lifecycle"
+	"sluice.io/sluice/worker/internal/taskkit/packed"
 )
 
 // closedFolder is a lake in which nothing can be written to a folder.
@@ -89,5 +94,19 @@ func TestHistoryIsForgottenAfterTrouble(t *testing.T) {
 	}
 	if s, err := lifecycle.Read(ctx, lake, "history/crm.customer"); err != nil || s.Pending != lifecycle.Rebuild {
 		t.Errorf("nobody was asked to: %v", err)
+	}
+}
+
+func TestAnErasureHasTheOldRowsOfItsReadModelRemoved(t *testing.T) {
+	for kind, want := range map[string]bool{events.ErasedType: true, "Named": false} {
+		run, isDue := runOfTwoTopics(), false
+		run.cfg.EventKeys = &config.EventKeys{Masters: []string{"a master key"}}
+		run.env.Runner.Options.ErasureDue = func() { isDue = true }
+
+		record := &connectors.Record{Topic: "t", Value: fmt.Appendf(nil, `{"event_type":%q}`, kind)}
+		batches := batchesOf("bronze/t", 1, packed.Of([]connectors.Change{{Kind: connectors.RowChange, Record: record}}))
+		expect.NoError(t, expect.Must(newHooks(t.Context(), run)).afterMerge(t.Context(), batches))
+		expect.Equal(t, isDue, want, kind)
+		expect.Equal(t, expect.Must(anyObject(t.Context(), run.lake, "")), want, "the lake has a request", kind)
 	}
 }

@@ -17,6 +17,7 @@ import (
 	"sluice.io/sluice/worker/internal/sink/sinktest"
 	"sluice.io/sluice/worker/internal/taskkit/lease"
 	"sluice.io/sluice/worker/internal/taskkit/letters"
+	"sluice.io/sluice/worker/internal/taskkit/lifecycle"
 	"sluice.io/sluice/worker/internal/taskkit/packed"
 )
 
@@ -238,5 +239,55 @@ func TestWhichTombstonesAreMergedAgainWithARetry(t *testing.T) {
 			offsets = append(offsets, c.Record.Offset)
 		}
 		expect.Equal(t, offsets, []int64{1, 10}, "not those before their row, after its delete, of other keys, or among the dead letters")
+	})
+}
+
+func TestARetryTellsARebuildOfATopicThatHadOnlyDeadLettersForItsTable(t *testing.T) {
+	simulate(t, manyTables+"silver.tombstone.retention.ms=60000", func(t *testing.T, r *rig) {
+		r.send("u", 0, "a2 b3")
+		time.Sleep(time.Hour)
+		r.send("t", 0, "a1")
+		r.send("u", 0, "b5")
+		r.mergeAll(refusesEven)
+		expect.Equal(t, len(r.retry("", "u/0@0").Rebuilds), 1)
+
+		r.submit("s/a", lifecycle.Rebuild)
+		r.mergeAll("")
+		r.WantRows("s/a", "1 2")
+		r.WantOpenLetters("")
+	})
+}
+
+func TestARetryMergesWheneverItsMemoryIsUsedUp(t *testing.T) {
+	simulate(t, oneTable, func(t *testing.T, r *rig) {
+		r.send("t", 0, "a1 a2")
+		r.send("t", 1, "a4")
+		r.mergeAll(refusesEven)
+
+		r.requestRetry("t/0@1 t/1@0")
+		r.open("").mergeBudget = 2
+		r.step()
+		r.WantRows("s/a", "1 2 4")
+		expect.Equal(t, r.owner.Stats().Tables[0].Merges, 3)
+	})
+}
+
+func TestTheNoticeOfAnUnknownRetryEnds(t *testing.T) {
+	simulate(t, oneTable, func(t *testing.T, r *rig) {
+		r.send("t", 0, "a1 {")
+		r.Notices.Raise(letters.RetryNotice("c", "s/a"))
+		r.mergeAll("")
+		r.WantNotices("dead-letters:t")
+		expect.Equal(t, len(r.Letters().State.Retries), 0)
+	})
+}
+
+func TestARetryFindsTheLaterTombstonesOfEachPartition(t *testing.T) {
+	simulate(t, routedUpserts, func(_ *testing.T, r *rig) {
+		r.send("t", 0, "a1 a2 ~1")
+		r.send("t", 2, "a3 a4 ~4")
+		r.mergeAll("silver.columns.computed={'m':1/(after.kind=='a'?0:1)}")
+		r.retry("", "t/0@0 t/0@1 t/2@0 t/2@1")
+		r.WantRows("silver/c/db.a", "2 3")
 	})
 }

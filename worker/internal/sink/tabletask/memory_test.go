@@ -104,3 +104,20 @@ func TestATableKeepsNoBuffersWhileOthersHaveTooMany(t *testing.T) {
 		expect.Equal(t, r.run.tables.all[0].merger.BufferBytes(), 0)
 	})
 }
+
+// unfinishedMerger is a Merger that has maintenance left to do.
+type unfinishedMerger struct{ sinktask.TableMerger }
+
+func (unfinishedMerger) AtRest() bool { return false }
+
+func TestAnIdleTableStaysOpenUntilItsMaintenanceIsDone(t *testing.T) {
+	simulate(t, oneTable, func(_ *testing.T, r *rig) {
+		r.send("t", 0, "a1")
+		m := r.open("").tables.all[0].merger
+		r.step()
+
+		m.TableMerger = unfinishedMerger{m.TableMerger}
+		r.stepAfter(sinktask.CloseAfter)
+		r.wantCloses(0)
+	})
+}

@@ -2,6 +2,7 @@ package tabletask
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"log/slog"
 	"strings"
@@ -128,5 +129,28 @@ func TestTheNoticeOfAMissingFileEndsAsSoonAsTheTableIsReplaced(t *testing.T) {
 		r.WantNotices("file-missing:s/a rebuild-running:s/a")
 		r.Must(r.stepUntilIdle())
 		r.WantNotices("")
+	})
+}
+
+// unclosableMerger is a Merger that reports an error when it is closed.
+type unclosableMerger struct{ sinktask.TableMerger }
+
+func (m unclosableMerger) Close(ctx context.Context) error {
+	return errors.Join(m.TableMerger.Close(ctx), errLake)
+}
+
+func TestTheProgressIsNotSavedAfterATableHasFailedToClose(t *testing.T) {
+	simulate(t, manyTables, func(t *testing.T, r *rig) {
+		r.send("t", 0, "a1")
+		r.mergeAll("")
+
+		r.send("t", 0, "a2")
+		table := r.open("").tables.all[0]
+		r.step()
+		table.merger.TableMerger = unclosableMerger{table.merger.TableMerger}
+		expect.Error(t, table.close(r.ctx), errLake.Error())
+
+		r.stop()
+		r.wantOffsets("t", "map[0:1]")
 	})
 }

@@ -174,6 +174,7 @@ func TestWritersAreNotStoppedForARebuildThatDoesNotExist(t *testing.T) {
 		r.StopWriters("s/a")
 		r.open("")
 		r.send("t", 0, "a2")
+		r.WantRows("s/a", "1 2")
 	})
 }
 
@@ -184,5 +185,16 @@ func TestATableOfChangesIsRebuiltAsAnAppendedOneFromBronzeAlone(t *testing.T) {
 		r.submit("s/a", lifecycle.Rebuild)
 		r.mergeAll(appended)
 		r.WantRows("s/a", "t-0-0 t-0-1 t-0-2", "_event_id")
+	})
+}
+
+func TestARebuildWithoutBronzeCanBeCancelledAfterItsTableIsDeleted(t *testing.T) {
+	simulate(t, noBronze, func(t *testing.T, r *rig) {
+		r.beginOnlineCopy("")
+		r.submit("s/a", lifecycle.Cancel)
+		r.Delete("s/a/_delta_log/")
+
+		r.mergeAll("")
+		expect.Equal(t, r.state("s/a"), lifecycle.State{})
 	})
 }

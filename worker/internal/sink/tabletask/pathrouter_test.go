@@ -178,3 +178,15 @@ func wantApplyLetter(t *testing.T, l connectors.DeadLetter, reason string) {
 	expect.Contains(t, l.Reason, reason)
 	expect.Equal(t, []any{l.Connector, l.Stage, l.Class, l.Record.Topic}, []any{"c", connectors.StageApply, connectors.ClassApply, "t"})
 }
+
+func TestATableIsListedInEachBronzeTableOfAStep(t *testing.T) {
+	simulate(t, manyTables, func(t *testing.T, r *rig) {
+		r.send("t", 0, "a1")
+		r.mergeAll("")
+
+		r.send("t", 0, "a2")
+		r.send("u", 0, "a3")
+		r.mergeAll("")
+		expect.Prints(t, layout.MarkedTables(r.Snapshot("bronze/u")), "[s/a]")
+	})
+}

@@ -10,6 +10,7 @@ import (
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/internal/sink/sinktask"
 	"sluice.io/sluice/worker/internal/sink/sinktest"
+	"sluice.io/sluice/worker/internal/taskkit/lifecycle"
 )
 
 // TestSilverWaitsForARound checks when a table waits with its next merge.
@@ -133,5 +134,25 @@ func TestRecordsWithoutChangesAreNoLagOnceBronzeIsMerged(t *testing.T) {
 		expect.Equal(t, r.owner.Stats().Tables[0].Lag, 2)
 		r.step()
 		expect.Equal(t, r.owner.Stats().Tables[0].Lag, 0)
+	})
+}
+
+func TestATaskNamesABlockedTableThatIsNotItsFirst(t *testing.T) {
+	run := runOfTwoTopics()
+	blocked := lifecycle.State{Phase: lifecycle.Blocked, Blocker: lifecycle.SettingsConflict{Setting: "silver.keys"}}
+	run.tables.all = []*silverTable{{path: "s/a"}, {path: "s/b", state: blocked}}
+
+	expect.Contains(t, run.waitReason(), "s/b")
+}
+
+func TestATaskStaysAwakeDuringARebuild(t *testing.T) {
+	simulate(t, oneTable, func(t *testing.T, r *rig) {
+		r.readAllPartitions()
+		r.beginRebuild("")
+		time.Sleep(time.Minute)
+		r.Must(r.run.runHooks(r.ctx, foundNothing, 0))
+
+		expect.Equal(t, r.run.tables.all[0].merger.AtRest(), true)
+		expect.Equal(t, r.run.canSleep(), false)
 	})
 }

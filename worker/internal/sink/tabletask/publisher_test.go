@@ -16,6 +16,7 @@ import (
 	"sluice.io/sluice/worker/internal/sink/sinktask"
 	"sluice.io/sluice/worker/internal/sink/sinktest"
 	"sluice.io/sluice/worker/internal/source/round"
+	"sluice.io/sluice/worker/silver"
 )
 
 func TestATableAnswersOnlyForWhatItHasMergedCompletely(t *testing.T) {
@@ -100,6 +101,13 @@ func TestATableHurriesToAnswerARound(t *testing.T) {
 	})
 }
 
+// sendAroundMark sends the row 2 before a mark of the topic u, and the row 3 after it.
+func (r *rig) sendAroundMark() {
+	r.send("u", 0, "a2")
+	r.run.inputs[1].feed.Marked.Store(r.Snapshot("bronze/u"))
+	r.send("u", 0, "a3")
+}
+
 func TestAStepEndsAtAMarkWhichAFailureMakesUncertain(t *testing.T) {
 	for name, hasFailed := range map[string]bool{"usually": false, "after a failure": true} {
 		simulateCase(t, name, "transactions.source=db", func(t *testing.T, r *rig) {
@@ -108,9 +116,7 @@ func TestAStepEndsAtAMarkWhichAFailureMakesUncertain(t *testing.T) {
 			defer leave()
 			r.step()
 
-			r.send("u", 0, "a2")
-			r.run.inputs[1].feed.Marked.Store(r.Snapshot("bronze/u"))
-			r.send("u", 0, "a3")
+			r.sendAroundMark()
 			if hasFailed {
 				r.run.reportFailure(errLake)
 			}
@@ -129,4 +135,49 @@ func TestAReplacementIsNoPartOfAState(t *testing.T) {
 		defer leave()
 		expect.Equal(t, r.askRound(1, 0).Progress, round.Unsettled)
 	})
+}
+
+// uncertainMerger is a Merger that has seen commits of others, or whose rows may yet change.
+type uncertainMerger struct {
+	sinktask.TableMerger
+	foreign int
+	isFinal bool
+}
+
+func (m uncertainMerger) Stats() silver.Stats {
+	stats := m.TableMerger.Stats()
+	stats.Foreign = m.foreign
+
+	return stats
+}
+
+func (m uncertainMerger) Final() (*delta.Snapshot, bool) {
+	s, _ := m.TableMerger.Final()
+	return s, m.isFinal
+}
+
+func TestAnUncertainVersionIsNoPartOfAState(t *testing.T) {
+	for name, c := range map[string]struct {
+		before, now   int
+		isFinal, want bool
+	}{
+		"an earlier foreign commit": {1, 1, true, true},
+		"a new foreign commit":      {1, 2, true, false},
+		"rows that may change":      {0, 0, false, false},
+	} {
+		simulateCase(t, name, "transactions.source=db", func(t *testing.T, r *rig) {
+			r.send("u", 0, "a1")
+			leave := r.open("").rounds.Join()
+			defer leave()
+
+			m := r.run.tables.all[0].merger
+			m.TableMerger = uncertainMerger{m.TableMerger, c.before, true}
+			r.step()
+
+			r.sendAroundMark()
+			m.TableMerger = uncertainMerger{m.TableMerger, c.now, c.isFinal}
+			r.step()
+			expect.Equal(t, r.askRound(0, 2).Progress == round.Arrived, c.want)
+		})
+	}
 }

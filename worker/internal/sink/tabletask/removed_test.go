@@ -7,6 +7,7 @@ import (
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/internal/sink/sinktest"
+	"sluice.io/sluice/worker/silver"
 )
 
 func TestWhatARunStillMergesWhenItIsToldToEnd(t *testing.T) {
@@ -86,5 +87,19 @@ func TestARunThatIsPausedBetweenTwoStepsOfABacklogMergesTheRest(t *testing.T) {
 		r.task.Finish()
 		r.run.mergeLastRecords()
 		r.WantRows("s/a", "2 3 4")
+	})
+}
+
+func TestTheLastMergeOfARemovedTopicDoesNotRepeatAPermanentError(t *testing.T) {
+	simulate(t, oneTable, func(t *testing.T, r *rig) {
+		r.send("u", 0, "a1")
+		m := r.open("").tables.all[0].merger
+		m.TableMerger = failingMerger{m.TableMerger, silver.ErrConfig}
+		r.Configure("topics=t")
+		r.task.Finish()
+
+		began := time.Now()
+		r.run.mergeLastRecords()
+		expect.Equal(t, time.Since(began), 0)
 	})
 }

@@ -183,3 +183,14 @@ func TestOnlyANewTableReadsRefetchedRecordsInTheOrderOfTheirOffsets(t *testing.T
 		})
 	}
 }
+
+func TestADelayedMergeBeginsWhenMoreVersionsWaitThanThereAreWriters(t *testing.T) {
+	run, now := runOfTwoTopics(), time.Unix(1, 0)
+	addMergedInputs(t, run)
+	run.nextMergeAt = now.Add(time.Second)
+	run.inputs[0].newest++
+	run.inputs[1].newest += 3
+
+	expect.Equal(t, run.shouldDelayMerge(now, 4), true)
+	expect.Equal(t, run.shouldDelayMerge(now, 3), false)
+}

@@ -1,9 +1,12 @@
 package tabletask
 
 import (
+	"slices"
 	"strconv"
 	"testing"
 
+	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/internal/sink/silverwriter"
 )
 
@@ -19,6 +22,19 @@ func TestAFieldCreatesALimitedNumberOfTables(t *testing.T) {
 	for path, want := range map[string]bool{"old": true, "1": true, "new": false} {
 		if got := limit.admits(path); got != want {
 			t.Errorf("at the limit, the table %s is admitted: %t", path, got)
+		}
+	}
+}
+
+func TestTheLimitCountsTheTablesOfARunOnlyIfAFieldChoosesThem(t *testing.T) {
+	for field, want := range map[string]bool{"kind": false, "": true} {
+		run := runOfTwoTopics()
+		run.cfg.Raw[config.TableFieldKey] = field
+		run.tables.all = slices.Repeat([]*silverTable{{path: "old"}}, silverwriter.MaxFieldTables)
+
+		limit := run.tableLimit()
+		for range 2 {
+			expect.Equal(t, limit.admits("new"), want, field)
 		}
 	}
 }

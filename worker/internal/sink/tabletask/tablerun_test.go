@@ -232,3 +232,11 @@ func TestOnlyWritesToObjectStorageCountTowardsTheCostLimit(t *testing.T) {
 		})
 	}
 }
+
+func TestATaskDoesNotPauseBetweenTheStepsOfABacklog(t *testing.T) {
+	simulate(t, oneTable, func(_ *testing.T, r *rig) {
+		r.beginBacklog()
+		r.start("")
+		r.WantRows("s/a", "2 3 4")
+	})
+}

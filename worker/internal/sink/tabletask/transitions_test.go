@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/store/storetest"
 	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/internal/testkit/expect"
@@ -194,4 +195,21 @@ func TestAQuietTableAmongManyIsReplacedAlthoughItsLastChangeIsNowRefused(t *test
 		r.WantRows("s/a", "1 3")
 		r.wantLive("s/a", 1)
 	})
+}
+
+func TestOnlyASinkGivesUpARebuildAfterRecordsHaveExpired(t *testing.T) {
+	for policy, rebuilds := range map[lifecycle.Policy]int{lifecycle.Supervised: 0, lifecycle.Automatic: 1} {
+		simulate(t, oneTable, func(_ *testing.T, r *rig) {
+			r.send("t", 0, "a1")
+			r.mergeAll("")
+			r.expire("t")
+			r.send("t", 0, "a2")
+			r.mergeAll("")
+
+			r.submit("s/a", lifecycle.Rebuild)
+			r.task = r.owner.Start(r.TableTask(), func(env *sinktask.TaskRun, cfg *config.Sink) error { return Run(env, cfg, policy) })
+			r.settle()
+			r.wantLive("s/a", rebuilds)
+		})
+	}
 }

@@ -185,3 +185,16 @@ func TestAnUndoNeedsNoBronzeTableOfATopicWithoutRecords(t *testing.T) {
 		r.WantRows("s/a", "2 4")
 	})
 }
+
+func TestTheEndOfAnUndoLeavesANewerRequest(t *testing.T) {
+	simulate(t, appended, func(t *testing.T, r *rig) {
+		r.regretRebuild()
+		r.open("")
+
+		newer := &rebuildlog.Undo{Config: "another", RequestedMs: 1}
+		r.Edit("s/a", func(p rebuildlog.Properties) { p.SetUndo(newer) })
+		r.Must((&undos{run: r.run, hasMergedBronze: true}).afterStep(r.ctx, r.run.tables.all))
+		expect.Equal(t, r.run.tables.all[0].undone, nil)
+		expect.Equal(t, r.properties("s/a").Undo(), newer)
+	})
+}
