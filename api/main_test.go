@@ -1,0 +1,12 @@
+package api
+
+import (
+	"testing"
+
+	"sluice.io/sluice/internal/testkit/httppool"
+)
+
+func TestMain(m *testing.M) {
+	httppool.Protect()
+	m.Run()
+}

@@ -1,0 +1,12 @@
+package query
+
+import (
+	"testing"
+
+	"sluice.io/sluice/internal/testkit/httppool"
+)
+
+func TestMain(m *testing.M) {
+	httppool.Protect()
+	m.Run()
+}
