@@ -42,11 +42,7 @@ func TestANewTableMissesOnlyTheExpiredRecordsOfItsOwnTopics(t *testing.T) {
 
 func TestOnlyATableThatLacksExpiredRecordsHasANotice(t *testing.T) {
 	simulate(t, oneTable, func(_ *testing.T, r *rig) {
-		r.send("t", 0, "a1")
-		r.mergeAll("")
-		r.expire("t")
-		r.send("t", 0, "a2")
-		r.mergeAll("")
+		r.mergeAroundExpiry()
 		r.WantNotices("")
 
 		r.Delete("s/a/")
@@ -74,4 +70,13 @@ func TestDeletingATableThatHasOutlivedItsBronzeLeavesAGap(t *testing.T) {
 			r.WantNotices(want)
 		})
 	}
+}
+
+// mergeAroundExpiry merges the rows 1 and 2, of which bronze keeps only the second.
+func (r *rig) mergeAroundExpiry() {
+	r.send("t", 0, "a1")
+	r.mergeAll("")
+	r.expire("t")
+	r.send("t", 0, "a2")
+	r.mergeAll("")
 }

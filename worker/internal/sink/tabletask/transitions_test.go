@@ -200,11 +200,7 @@ func TestAQuietTableAmongManyIsReplacedAlthoughItsLastChangeIsNowRefused(t *test
 func TestOnlyASinkGivesUpARebuildAfterRecordsHaveExpired(t *testing.T) {
 	for policy, rebuilds := range map[lifecycle.Policy]int{lifecycle.Supervised: 0, lifecycle.Automatic: 1} {
 		simulate(t, oneTable, func(_ *testing.T, r *rig) {
-			r.send("t", 0, "a1")
-			r.mergeAll("")
-			r.expire("t")
-			r.send("t", 0, "a2")
-			r.mergeAll("")
+			r.mergeAroundExpiry()
 
 			r.submit("s/a", lifecycle.Rebuild)
 			r.task = r.owner.Start(r.TableTask(), func(env *sinktask.TaskRun, cfg *config.Sink) error { return Run(env, cfg, policy) })
