@@ -34,19 +34,21 @@ func (wt *Watcher) recheckBronze(ctx context.Context, f state.Finding) error {
 	}
 
 	paths := neverStoredIn(m, f.Values)
-	// A topic's bans record what has been erased from it.
+	isStored := len(paths) > 0 && len(m.State.Topics) == 0 // Without topics, nothing shows an erasure.
+
+	// A topic's bans record what has been erased from it, and say nothing about the table's other topics.
 	for _, topic := range m.State.Topics {
 		stored, err := bans.Load(ctx, wt.bucket, topic.Name)
 		if err != nil {
 			return err
 		}
-		paths = slices.DeleteFunc(paths, func(path string) bool { return bans.Fate(stored.Columns(), path) == "erased" })
+		isStored = isStored || slices.ContainsFunc(paths, func(path string) bool { return bans.Fate(stored.Columns(), path) != "erased" })
 	}
 
 	retention := m.Config.BronzeRetention
 	hasExpired := retention > 0 && wt.now().Sub(time.UnixMilli(sinceMs)) > retention
 	// A table that is the only copy of its rows was written without bronze. Unsaved makes a later commit store the changed state.
-	if len(paths) == 0 || hasExpired || advice.IsOnlyCopy(m.Snap) {
+	if !isStored || hasExpired || advice.IsOnlyCopy(m.Snap) {
 		m.Unsaved = m.State.Findings.Remove(f.Kind, f.Subject) || m.Unsaved
 		return nil
 	}

@@ -176,3 +176,18 @@ func TestATableThatWasWrittenWithoutBronzeHasNoValuesThere(t *testing.T) {
 	expect.NoError(t, wt.recheckBronze(t.Context(), f))
 	expect.Equal(t, len(wt.table.State.Findings), 0)
 }
+
+func TestValuesInBronzeAreReportedUntilEachTopicHasErasedThem(t *testing.T) {
+	t.Parallel()
+
+	for topics, want := range map[string]int{"t": 1, "u": 1, "t u": 0} {
+		wt := watcherWith(t, "bronze.columns.exclude=a")
+		wt.table.State.Topics = []state.Topic{{Name: "t"}, {Name: "u"}}
+		for topic := range strings.FieldsSeq(topics) {
+			erase(t, wt, topic, "a")
+		}
+
+		expect.NoError(t, wt.recheckBronze(t.Context(), state.Finding{Kind: kindReadable, Subject: subjectOldVersions, Values: []string{"a"}}))
+		expect.Equal(t, len(wt.table.State.Findings), want, topics)
+	}
+}
