@@ -95,3 +95,35 @@ func TestAnErasureByIDBansItsRecordsAndCountsTheUnknownIDs(t *testing.T) {
 		w.wantNoSecret()
 	})
 }
+
+func TestAnErasureByKeyListsTheDamagedRecordsThatMentionIt(t *testing.T) {
+	inWorld(t, func(_ *testing.T, w *world) {
+		const cut = `{"after":{"name":"` + secret + `",`
+		w.sink("a")
+		w.send(w.insert(7, secret), w.insert(1, "Ann"),
+			damagedRecord("", cut+`"id":7},"sour`),
+			damagedRecord(`{"id":7`, cut),
+			damagedRecord("", `{"after":{"n":7,"id":77},"sour`),
+			damagedRecord(`{"id":1}`, `{"after":{"boss":{"id":7},`))
+		w.keepLetters(damagedRecord("", cut+`"id":7,`)) // Bronze lacks this one.
+
+		const listed = "silver/db --where _event_id=db-0-0 --where _event_id=db-0-1 --where _event_id=db-0-100 --yes"
+		w.wantProblem(w.request("silver/db", "id=7"), Incomplete, listed)
+		w.wantProblem(w.request("silver/db", "id=77"), Refused, "silver/db --where _event_id=db-0-2 --yes")
+
+		w.await(w.requestWhere("silver/db", "_event_id", "db-0-100"), Done)
+		w.await(w.requestWhere("silver/db", "_event_id", "db-0-0", "db-0-1"), Done)
+		w.wantErased("bronze/db", "db-0-0", "db-0-1", "db-1-0")
+		w.wantRows("silver/db", "id", "1")
+		w.wantNoSecret()
+		w.erase("silver/db", "id=7")
+	})
+}
+
+func TestADamagedRecordMustMentionEachColumnOfAKey(t *testing.T) {
+	inWorld(t, func(_ *testing.T, w *world) {
+		w.sink("a", "silver.keys=id,name")
+		w.send(w.insert(7, "Ann"), damagedRecord("", `{"after":{"id":7,"name":"Bob`), damagedRecord("", `{"after":{"id":7,"name":"Ann`))
+		w.wantProblem(w.request("silver/db", "id=7,name=Ann"), Incomplete, "silver/db --where _event_id=db-0-1 --yes")
+	})
+}

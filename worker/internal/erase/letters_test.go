@@ -47,8 +47,9 @@ func TestDeadLettersThatBronzeLacksAreErased(t *testing.T) {
 		w.wantErased("bronze/db", ids[1], w.send(resent(broken))[0])
 		w.wantNoSecret()
 
-		// Erased letters have no key either, but they are not unknown.
-		w.wantNotReached(w.erase("silver/db", "id=1"), "1 dead letters of these topics whose key cannot be read")
+		// Erased letters have no key either, but they are not unknown. The one that is mentions this key in a header.
+		r = w.await(w.request("silver/db", "id=1"), Incomplete)
+		w.wantNotReached(r, "_event_id="+ids[2], "1 dead letters of these topics whose key cannot be read")
 	})
 }
 

@@ -46,22 +46,31 @@ func (sc *scope) direct() []*delta.Table {
 
 // eachLetter calls f with the records that only the dead letters may have.
 func (sr *search) eachLetter(ctx context.Context, f func(r *connectors.Record, wasDecoded bool) error) error {
-	if sr.sc.letters == nil || len(sr.sc.direct()) == 0 || sr.searched[deadletter.Path] { // later ones are cleaned all the same
+	if len(sr.sc.direct()) == 0 || sr.searched[deadletter.Path] { // later ones are cleaned all the same
 		return nil
 	}
 	sr.searched[deadletter.Path] = true
+	return sr.readLetters(ctx, sr.sc.topics, func(r *connectors.Record) error { return f(r, false) })
+}
+
+// readLetters calls f with the record of each dead letter of some topics.
+func (sr *search) readLetters(ctx context.Context, topics []string, f func(*connectors.Record) error) error {
+	if sr.sc.letters == nil {
+		return nil
+	}
+
 	sr.step("searching %s", sr.sc.letters.Path())
 	s, err := sr.sc.letters.Snapshot(ctx)
 	if err != nil {
 		return err
 	}
 
-	for _, topic := range sr.sc.topics {
+	for _, topic := range topics {
 		for l, err := range deadletter.Read(ctx, s, topic, 0, math.MaxInt64) {
 			if err != nil {
 				return err
 			}
-			if err := f(l.Record, false); err != nil {
+			if err := f(l.Record); err != nil {
 				return err
 			}
 		}

@@ -57,6 +57,8 @@ type search struct {
 	history *keyHistory
 	// unproven are the other silver tables that have some of the keys, in rows that none of the found events has produced.
 	unproven []string
+	// suspects has the IDs of the damaged records that may have the rows (damaged.go).
+	suspects []string
 	// searched holds the files of bronze that were searched for keys.
 	searched map[string]bool
 	// last is the record that was taken last, and lastKey its key.
@@ -146,6 +148,9 @@ func (j *job) search(ctx context.Context, sc *scope) (*found, error) {
 		return nil, err
 	}
 	if err := x.inOtherNames(ctx); err != nil {
+		return nil, err
+	}
+	if err := x.inDamagedLetters(ctx); err != nil {
 		return nil, err
 	}
 	x.inDirect()

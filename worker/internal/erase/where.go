@@ -73,8 +73,6 @@ type whereSearch struct {
 	ownHasRows bool
 	// rowsBefore has the number of rows that each silver table had when the search began.
 	rowsBefore map[*delta.Table]int64
-	// suspects has the IDs of the damaged records that may have selected events (damaged.go).
-	suspects []string
 }
 
 // searchWhere finds the events of an order by value, and keeps more of them from entering bronze.

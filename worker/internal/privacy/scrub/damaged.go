@@ -3,6 +3,7 @@ package scrub
 import (
 	"regexp"
 	"slices"
+	"strings"
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/worker/silver/evolve"
@@ -29,17 +30,35 @@ var (
 	phrasePattern = regexp.MustCompile(`[^\x00-\x1f"\\,;|{}\[\]]+`)
 )
 
-// IsMentionedIn reports whether a record that cannot be decoded has a selected value in its key, in a header, or in its text. Complete
-// members of the text do not count, since their names show what they are: {"n":7,"user":"8 mentions 8, but not 7.
+// IsMentionedIn reports whether a selected value is among the Mentions of a record.
 func (s *Selection) IsMentionedIn(rec *connectors.Record) bool {
+	return slices.ContainsFunc(Mentions(rec), func(text string) bool { return s.Selects([]string{Hash(text)}, 0) })
+}
+
+// Mentions returns what may be values in the key, the headers and the text of a record that cannot be decoded. Complete members of the
+// text do not count, since their names show what they are: {"n":7,"user":"8 mentions 8, but not 7.
+func Mentions(rec *connectors.Record) (values []string) {
 	texts := []string{string(rec.Key), scalarMember.ReplaceAllString(string(rec.Value), ",")}
 	for _, header := range rec.Headers {
 		texts = append(texts, string(header.Value))
 	}
 
-	isSelected := func(text string) bool { return text != "" && s.Selects([]string{Hash(text)}, 0) }
-	return slices.ContainsFunc(texts, func(text string) bool {
-		parts := append(wordPattern.FindAllString(text, -1), phrasePattern.FindAllString(text, -1)...)
-		return isSelected(text) || slices.ContainsFunc(parts, isSelected)
-	})
+	for _, text := range texts {
+		if text != "" {
+			values = append(values, text)
+			values = append(values, wordPattern.FindAllString(text, -1)...)
+			values = append(values, phrasePattern.FindAllString(text, -1)...)
+		}
+	}
+	return values
+}
+
+// MemberValues returns the values of all members with one of some names in a text, which may be damaged JSON.
+func MemberValues(text string, names ...string) (values []string) {
+	for _, member := range scalarMember.FindAllStringSubmatch(text, -1) {
+		if slices.ContainsFunc(names, func(name string) bool { return strings.EqualFold(name, member[1]) }) {
+			values = append(values, textOfJSON(member[2]))
+		}
+	}
+	return values
 }

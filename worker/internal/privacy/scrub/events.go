@@ -75,11 +75,13 @@ func (p path) appendHashes(hashes []string, name string, siblings []string, valu
 	return hashes
 }
 
-func hashOfJSON(value string) string {
+func hashOfJSON(value string) string { return Hash(textOfJSON(value)) }
+
+func textOfJSON(value string) string {
 	if len(value) >= 2 && value[0] == '"' {
-		value = jsontext.Unquote(value)
+		return jsontext.Unquote(value)
 	}
-	return Hash(value)
+	return value
 }
 
 // HashesOfValue is like HashesOfJSON for a decoded value.
@@ -131,11 +133,8 @@ var scalarMember = regexp.MustCompile(`"((?:[^"\\]|\\.)*)"\s*:\s*("(?:[^"\\]|\\.
 
 // HashesInText returns the hashes of the values of all members in a text that have the column's last name.
 func (c *Column) HashesInText(text string) (hashes []string) {
-	names := c.lastNames()
-	for _, member := range scalarMember.FindAllStringSubmatch(text, -1) {
-		if slices.ContainsFunc(names, func(name string) bool { return strings.EqualFold(name, member[1]) }) {
-			hashes = append(hashes, hashOfJSON(member[2]))
-		}
+	for _, value := range MemberValues(text, c.lastNames()...) {
+		hashes = append(hashes, Hash(value))
 	}
 	return hashes
 }
