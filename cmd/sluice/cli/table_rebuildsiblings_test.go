@@ -1,6 +1,9 @@
 package cli
 
-import "testing"
+import (
+	"strings"
+	"testing"
+)
 
 const undoOthers = "table rebuild silver/others --undo --yes"
 
@@ -22,6 +25,7 @@ func TestRebuildsOfSiblingsAreUndoneOneAfterTheOther(t *testing.T) {
 		isSiblingFirst bool
 	}{
 		"a mask":                        {"columns.mask=ok", false},
+		"a type":                        {"columns.types=zip:long", false},
 		"partitions":                    {"partition.by=day(at)", false},
 		"partitions, the sibling first": {"partition.by=day(at)", true},
 	} {
@@ -34,13 +38,21 @@ func TestRebuildsOfSiblingsAreUndoneOneAfterTheOther(t *testing.T) {
 			s.awaitRows("silver/visits", 18)
 			s.awaitRows("silver/others", 6)
 
+			changesValues := strings.HasPrefix(c.setting, "columns.")
+			if changesValues {
+				s.run(1, undoOthers, "`sluice table rebuild silver/visits --undo --yes` first")
+			}
+
 			if c.isSiblingFirst {
 				s.run(0, undoOthers, "undo the rebuild of silver/visits", "!connector put")
 				s.until("connector notices visits", "(?s)rebuild-needed.*silver/others")
 				s.run(0, undoVisits+"--yes", "!also rebuilt", "!undo the rebuild of")
 			} else {
 				s.run(0, undoVisits+"--yes", "undo the rebuild of silver/others")
-				s.run(0, undoOthers, "undone: 6 rows", "!undo the rebuild of")
+				if !changesValues {
+					s.until("connector notices visits", "silver/others.* --connector visits --yes --undo")
+				}
+				s.run(0, undoOthers, "undone: 6 rows", "are not fetched again", "!undo the rebuild of")
 			}
 
 			s.sendVisits(25, 36)

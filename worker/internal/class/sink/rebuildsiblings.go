@@ -3,11 +3,14 @@ package sink
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/connectors/kafka"
+	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/worker/internal/sink/layout"
 	"sluice.io/sluice/worker/internal/taskkit/damage"
@@ -70,16 +73,19 @@ func (s *connector) siblingsWarning(ctx context.Context, p *rebuildPlan) string 
 
 // isFinalForSiblings reports whether the plan changes how values are stored in tables that have no raw records to restore them from.
 func (p *rebuildPlan) isFinalForSiblings() bool {
-	valuesUnder := func(c *config.Sink) string {
-		r := c.Recipe()
-		return fmt.Sprintln(r.Masks, r.Excluded, r.Included, r.Types, r.Computed)
-	}
 	return !layout.AllHaveRawRecords(p.cfg, p.topics) && valuesUnder(p.presentConfig()) != valuesUnder(p.nextConfig())
+}
+
+// valuesUnder returns a text that changes with the properties that hide or convert values.
+func valuesUnder(c *config.Sink) string {
+	r := c.Recipe()
+	return fmt.Sprintln(r.Masks, r.Excluded, r.Included, r.Types, r.Computed)
 }
 
 // rebuiltSibling is a sibling whose last rebuild has had the present properties, and has not been undone.
 type rebuiltSibling struct {
 	table  *delta.Table
+	topics []string
 	origin *rebuildlog.Origin
 	// present and next are the digests of its configuration without and with the plan's patch.
 	present, next string
@@ -110,7 +116,7 @@ func (p *rebuildPlan) findRebuiltSiblings(ctx context.Context) error {
 		}
 
 		own := rebuildPlan{connector: p.connector, cfg: p.cfg, table: t.Cached(), path: path, topics: TopicsOf(p.cfg, t.Cached(), topics)}
-		sibling := rebuiltSibling{t, properties.Origin(), ConfigDigest(own.presentConfig()), ConfigDigest(own.nextConfig())}
+		sibling := rebuiltSibling{t, own.topics, properties.Origin(), ConfigDigest(own.presentConfig()), ConfigDigest(own.nextConfig())}
 		if sibling.origin.Accepts(sibling.present) {
 			p.rebuiltSiblings = append(p.rebuiltSiblings, sibling)
 		}
@@ -143,6 +149,16 @@ func (p *rebuildPlan) warnOfRevertedSiblings(ctx context.Context) {
 	}
 }
 
+// warnOfRowsBetweenRebuilds says what an undo that follows that of a sibling cannot restore. The sibling's properties already applied to
+// the last rows of the version that comes back.
+func (p *rebuildPlan) warnOfRowsBetweenRebuilds() {
+	followsSibling := rebuildlog.Of(p.table).Origin().RevertedConfig != ""
+	if followsSibling && !layout.AllHaveRawRecords(p.cfg, p.topics) {
+		p.warnf("The rows that arrived between the rebuild of the other table and that of this one are not fetched again. If the reverted " +
+			"properties have masked, left out or converted their values, they stay that way.")
+	}
+}
+
 // propertySetter returns the path of the sibling whose rebuild has set the topic's present properties, or "".
 func (p *rebuildPlan) propertySetter() string {
 	for _, sibling := range p.rebuiltSiblings {
@@ -153,6 +169,45 @@ func (p *rebuildPlan) propertySetter() string {
 		}
 	}
 	return ""
+}
+
+// checkUndoOrder returns a *Refusal if the rebuild of a sibling must be undone first. An undo fetches the newer records only once, so
+// without bronze, they would keep the masks and types that the sibling's rebuild has set.
+func (p *rebuildPlan) checkUndoOrder(ctx context.Context, r rebuild.Request, connect func() (*kafka.Client, error)) error {
+	if layout.AllHaveRawRecords(p.cfg, p.topics) {
+		return nil
+	}
+
+	for _, sibling := range p.rebuiltSiblings {
+		if sibling.origin.RequestedMs > rebuildlog.Of(p.table).Origin().RequestedMs { // Two tables must not wait for each other.
+			continue
+		}
+
+		both := rebuild.Patch{}
+		maps.Copy(both, sibling.origin.Revert)
+		maps.Copy(both, p.patch)
+		reverted, err := p.connector.patched(ctx, both, r)
+		if err != nil { // The former properties are no longer valid, so no undo can restore them.
+			continue
+		}
+		if valuesUnder(p.ownConfig(reverted)) == valuesUnder(p.nextConfig()) {
+			continue
+		}
+
+		_, _, err = Reversal{Table: sibling.table.Cached(), Config: reverted, Topics: sibling.topics, Kafka: connect}.Check(ctx)
+		if IsRefusal(err) {
+			continue
+		}
+		if err != nil {
+			return err
+		}
+
+		path := sibling.table.Path()
+		return refusef("its newer records would be stored for good with the masks, exclusions or conversions that the rebuild of %s has "+
+			"set. Run `%s` first, and then repeat this command", path, notice.Command("sluice", "table", "rebuild", path, "--undo", "--yes"))
+	}
+
+	return nil
 }
 
 // keepSiblingsUndoable records in the rebuilt siblings which configuration an undo is about to give them.

@@ -4,7 +4,9 @@ import (
 	"strings"
 	"testing"
 
+	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/internal/testkit/expect"
+	"sluice.io/sluice/worker/internal/taskkit/rebuildlog"
 )
 
 func TestARequestNamesTheOtherTablesOfItsTopics(t *testing.T) {
@@ -81,4 +83,22 @@ func TestTheRebuildsOfSiblingsCanBeUndoneInEitherOrder(t *testing.T) {
 		"the other afterwards":   {routed, all + "rebuild --undo; table s/c", "--undo", ""},
 		"after a further change": {routed, all + "rebuild --undo; table s/b; put " + aboveOne, "--undo", "refused: * have changed since. *"},
 	})
+}
+
+func TestASiblingIsNotUndoneFirstIfThatLosesValues(t *testing.T) {
+	t.Parallel()
+
+	const masked = "rebuild topic.override.t.silver.columns.mask=zip; finished;" + rebuildSiblings
+	const had, keeps = routed + noBronze + salted, "**The topic keeps its properties **"
+	wantWarnings(t, map[string]sceneCase{
+		"a mask":      {had, masked + "table s/b", "--undo", "refused: ** Run `sluice table rebuild s/a --undo --yes` first, **"},
+		"an order":    {had, sortAll + rebuildSiblings + "table s/b", "--undo", keeps},
+		"with bronze": {routed + salted, masked + "table s/b", "--undo", keeps},
+	})
+
+	// After an erasure, the rebuild of s/a can no longer be undone.
+	s := newFilledScene(t, had).play(masked + "table s/a")
+	s.edit(func(p rebuildlog.Properties) { p[delta.PropHistoryDropped] = "1" })
+	_, err := s.play("table s/b").request("--undo")
+	expect.NoError(t, err)
 }

@@ -82,7 +82,10 @@ func (s *connector) planUndo(ctx context.Context, n class.Node, table *delta.Sna
 
 	connect := func() (*kafka.Client, error) { return n.Kafka(ctx, s.ConsumerOverride) }
 	old, _, err := Reversal{Table: table, Config: p.cfg, Topics: p.topics, Kafka: connect}.Check(ctx)
-	return p, old, err
+	if err != nil {
+		return nil, nil, err
+	}
+	return p, old, p.checkUndoOrder(ctx, r, connect)
 }
 
 // undoableOrigin returns the Origin of a table's last rebuild, or a *Refusal.
@@ -127,6 +130,7 @@ func (p *rebuildPlan) describeUndo(ctx context.Context, old *delta.Snapshot) (re
 
 	awaitsSiblings := !layout.AllHaveRawRecords(p.cfg, p.topics) && p.warnOfSiblings(ctx)
 	p.warnOfRevertedSiblings(ctx)
+	p.warnOfRowsBetweenRebuilds()
 
 	rows, _ := old.NumRecords()
 	message := fmt.Sprintf("The table gets back the %d rows of version %d, and then the newer records.", rows, old.Version)

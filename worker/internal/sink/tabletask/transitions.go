@@ -257,8 +257,9 @@ func (table *silverTable) handleMisfit(ctx context.Context, opening error) error
 	}
 
 	setting, fact := table.run.cfg.Reword(misfit.Key), table.run.cfg.Reword(misfit.Fact)
-	err = table.handle(ctx, lifecycle.SettingsConflict{Setting: setting, Fact: fact, Empty: t.Cached().NumFiles() == 0})
-	if err != nil {
+	conflict := lifecycle.SettingsConflict{Setting: setting, Fact: fact, Empty: t.Cached().NumFiles() == 0}
+	conflict.IsReverted = table.isRevertedBySibling(t.Cached())
+	if err := table.handle(ctx, conflict); err != nil {
 		return err
 	}
 	if table.isBlocked() {

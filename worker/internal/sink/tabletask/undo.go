@@ -219,3 +219,9 @@ func (table *silverTable) addReset(c *delta.Commit, offsets, restored *delta.Sna
 	c.Info(delta.CommitInfo{Operation: "RESET OFFSETS", OperationParameters: map[string]string{"undo": table.path}})
 	return true
 }
+
+// isRevertedBySibling reports whether the table has its present configuration from the undo of another table of its topic.
+func (table *silverTable) isRevertedBySibling(s *delta.Snapshot) bool {
+	origin := rebuildlog.Of(s).Origin()
+	return origin != nil && origin.RevertedConfig == sink.ConfigDigest(table.restoreOf(s).Config)
+}

@@ -24,6 +24,8 @@ type (
 		Setting, Fact string
 		// Empty reports whether the table has no row to lose, as after a first try with a wrong key.
 		Empty bool
+		// IsReverted reports whether the undo of another table's rebuild has taken back the settings with which this one was rebuilt.
+		IsReverted bool
 	}
 
 	// ColumnsReleased follows Opened if an operator has decided to store columns that the table, or its replacement, has held.

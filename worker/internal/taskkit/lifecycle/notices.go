@@ -37,8 +37,14 @@ func (e SettingsConflict) Cause(path string) string {
 }
 
 func (e SettingsConflict) notice(t Table) notice.Notice {
-	text := fmt.Sprintf("%s, so it is not being updated. Its changes wait, in Kafka if the lake keeps no raw records. Rebuild the "+
-		"table, or restore the previous value of %s.", e.Cause(t.Path), e.Setting)
+	text := e.Cause(t.Path) + ", so it is not being updated. Its changes wait, in Kafka if the lake keeps no raw records. "
+	if e.IsReverted {
+		text += "The undo of another table's rebuild has reverted that property, so undo the rebuild of this table too. If that is no " +
+			"longer possible, run the command without --undo."
+		return t.standing(rebuild.KindNeeded, text, t.rebuildCommand()+" --undo")
+	}
+
+	text += "Rebuild the table, or restore the previous value of " + e.Setting + "."
 	return t.standing(rebuild.KindNeeded, text, t.rebuildCommand())
 }
 
