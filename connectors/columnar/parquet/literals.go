@@ -36,14 +36,15 @@ const (
 	matchingUseless
 )
 
-// lacksMatches reports whether the column's text is as small without matches as with them. The first large page decides for its row
-// group. The sample is the end of that page, which has neither levels nor lengths.
+// lacksMatches reports whether the column's text is as small without matches as with them. Each large page of a row group is tried,
+// until one has matches. The sample is from its second half, since levels and lengths come first. It is not the end, which is often the one
+// large value that has filled the page, such as an image among ordinary rows.
 func (c *ColumnWriter) lacksMatches(page []byte) bool {
-	if c.matching != matchingUntried || len(page) < 2*matchingTrial {
+	if c.matching == matchingPays || len(page) < 2*matchingTrial {
 		return c.matching == matchingUseless
 	}
 
-	sample := page[len(page)-matchingTrial:]
+	sample := page[len(page)/2:][:matchingTrial]
 	matched, err := compress(Zstd, c.work.packed[:0], sample)
 	if err != nil { // The compression of the page fails in the same way.
 		return false

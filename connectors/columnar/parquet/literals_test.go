@@ -3,6 +3,7 @@ package parquet
 import (
 	"bytes"
 	"math/rand/v2"
+	"slices"
 	"testing"
 )
 
@@ -28,6 +29,36 @@ func TestLiteralsFrames(t *testing.T) {
 			if alphabet == 16 && size >= zstdBlockSize && len(frame) > size*51/100 {
 				t.Errorf("%d hexadecimal digits take %d bytes", size, len(frame))
 			}
+		}
+	}
+}
+
+func TestOneRandomValueDoesNotEndTheSearchForMatches(t *testing.T) {
+	t.Parallel()
+	random := rand.New(rand.NewPCG(1, 2))
+	noise := make([]byte, 4*matchingTrial)
+	for i := range noise {
+		noise[i] = 'a' + byte(random.IntN(16))
+	}
+	rows := bytes.Repeat([]byte(`{"id":7,"city":"Porto"}`), matchingTrial)
+
+	for name, c := range map[string]struct {
+		pages [][]byte
+		want  []bool
+	}{
+		"all text is random":     {[][]byte{noise, noise, noise[:100]}, []bool{true, true, true}},
+		"it ends the first page": {[][]byte{slices.Concat(rows, noise), rows}, []bool{false, false}},
+		"it is the first page":   {[][]byte{noise, rows, rows[:100]}, []bool{true, false, false}},
+		"it is a later page":     {[][]byte{rows, noise, rows}, []bool{false, false, false}},
+	} {
+		column := &ColumnWriter{work: new(workspace)}
+		var got []bool
+		for _, page := range c.pages {
+			got = append(got, column.lacksMatches(page))
+		}
+
+		if !slices.Equal(got, c.want) {
+			t.Errorf("%s: the pages that lack matches are %v, want %v", name, got, c.want)
 		}
 	}
 }
