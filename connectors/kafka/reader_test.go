@@ -176,7 +176,7 @@ func TestAReaderIsCurrentForAMomentAfterEachSignOfLife(t *testing.T) {
 			{"without a limit", func() { r.SetLimit(NoLimit) }, false},
 			{"records arrive", func() { receive(r, answerWith(20, 20, entry{first: 10, values: []string{"a"}})) }, true},
 			{"a long poll", func() { time.Sleep(3*time.Second - 1) }, true},
-			{"silence", func() { time.Sleep(1) }, false},
+			{"silence", func() { time.Sleep(time.Nanosecond) }, false},
 			{"records are taken", func() { read(t, r, 11) }, true},
 		} {
 			step.do()

@@ -113,8 +113,8 @@ func TestSuspensionsDoubleUpToALimitAndAreForgotten(t *testing.T) {
 		return c.until(func() bool { return !c.blamesANode() })
 	}
 
-	for _, minutes := range []time.Duration{2, 4, 8, 16, 32, 32} {
-		expect.Equal(t, suspension(), minutes*time.Minute)
+	for _, minutes := range []int{2, 4, 8, 16, 32, 32} {
+		expect.Equal(t, suspension(), time.Duration(minutes)*time.Minute)
 	}
 
 	c.run(forgetAfter)

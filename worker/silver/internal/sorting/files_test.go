@@ -34,9 +34,9 @@ func tableWith(t *testing.T, settings string, files ...*delta.Add) (*delta.Snaps
 }
 
 // fileOf returns a file that was written at midnight. A column has values between two hours, which count from then.
-func fileOf(column string, from, to time.Duration) *delta.Add {
+func fileOf(column string, from, to int) *delta.Add {
 	stats := fmt.Sprintf(`{"numRecords":5,"minValues":{%q:%q},"maxValues":{%[1]q:%[3]q}}`,
-		column, midnight.Add(from*time.Hour).Format(time.RFC3339), midnight.Add(to*time.Hour).Format(time.RFC3339))
+		column, atHour(from).Format(time.RFC3339), atHour(to).Format(time.RFC3339))
 	return &delta.Add{Path: fmt.Sprint(column, from), Size: windowRunBytes / 2, ModificationTime: midnight.UnixMilli(), Stats: stats}
 }
 
@@ -51,7 +51,7 @@ func TestAFileBelongsToItsShortestPeriodOrToTheWindowOfItsNewestRow(t *testing.T
 	for name, c := range map[string]struct {
 		settings         string
 		add              *delta.Add
-		endHour          time.Duration
+		endHour          int
 		isPeriod, isWide bool
 	}{
 		"the hour is last":    {"silver.partition.by=code,month(at),hour(at)", fileOf("at", 0, 0), 8, true, false},
@@ -65,7 +65,7 @@ func TestAFileBelongsToItsShortestPeriodOrToTheWindowOfItsNewestRow(t *testing.T
 		"a wrong clock":       {byAt, fileOf("at", -1, 500), 3, false, false},
 	} {
 		c.add.PartitionValues = partition
-		want := slot{partition.Key(), midnight.Add(c.endHour * time.Hour), c.isPeriod, c.isWide}
+		want := slot{partition.Key(), atHour(c.endHour), c.isPeriod, c.isWide}
 		expect.Equal(t, *expect.Must(newDescriber(tableWith(t, c.settings))).describe(c.add), file{c.add, want, 5, 5}, name)
 	}
 
@@ -90,3 +90,5 @@ func TestAPlannerWaitsForTwoCommitsAndShrinksItsRunsForASmallDisk(t *testing.T) 
 		p.Shrink()
 	}
 }
+
+func atHour(hour int) time.Time { return midnight.Add(time.Duration(hour) * time.Hour) }
