@@ -1,6 +1,7 @@
 package silver_test
 
 import (
+	"fmt"
 	"slices"
 	"testing"
 
@@ -45,6 +46,26 @@ func TestATableWithoutBronzeCountsTheRowsOfAllLosses(t *testing.T) {
 		x.open("silver/t")
 		x.expect(name, 3, "missing 5 of its rows: FSCK has removed missing files in version 5")
 	}
+}
+
+func TestALossIsReportedAlthoughTheVersionsBeforeItHaveExpired(t *testing.T) {
+	t.Parallel()
+
+	ctx, x := t.Context(), newAppended(t, noBronze)
+	x.merge(x.events(`{"n":1}`)...)
+	x.merge(x.events(`{"n":2}`, `{"n":3}`)...)
+	x.lose(2)
+
+	table := expect.Must(delta.Open(ctx, x.b, "silver/t"))
+	lost := expect.Must(table.Snapshot(ctx))
+	expect.Must(table.Checkpoint(ctx, lost, delta.CheckpointOptions{}))
+	for version := range lost.Version {
+		x.must(x.b.Delete(ctx, fmt.Sprintf("silver/t/_delta_log/%020d.json", version)))
+	}
+
+	x.open("silver/t")
+	x.merge(x.events(`{"n":4}`)...)
+	x.expect("a new owner", 2, "Rows are missing from the table")
 }
 
 func TestALossCountsAsRecordedAfterTwoMerges(t *testing.T) {

@@ -195,6 +195,22 @@ func TestStepsNeedTheirFilesAndACatalogThatShowsEach(t *testing.T) {
 	}
 }
 
+func TestADamagedCommitBeforeACheckpointIsPublishedAsAnOverwrite(t *testing.T) {
+	t.Parallel()
+
+	ctx, f := t.Context(), newFixture(t)
+	f.add(1)
+	f.add(1)
+	expect.Must(f.table.Checkpoint(ctx, f.table.Cached(), delta.CheckpointOptions{}))
+	expect.NoError(t, f.bucket.Put(ctx, "silver/t/_delta_log/00000000000000000001.json", []byte("damaged")))
+	f.table = expect.Must(delta.Open(ctx, f.bucket, "silver/t"))
+
+	parent := &snapshot{Summary: map[string]string{versionKey: "0"}}
+	steps, err := f.attempt().planSteps(ctx, &changes{}, parent, fileSet{}, fileSet{"a": true})
+	expect.NoError(t, err)
+	expect.Equal(t, steps, []step{{opOverwrite, fileSet{"a": true}}})
+}
+
 func TestACommitThatDoesNotFitTheFilesExplainsNothing(t *testing.T) {
 	t.Parallel()
 

@@ -233,6 +233,22 @@ func TestARemovedTopicIsMergedWhicheverPartitionIsBehind(t *testing.T) {
 	}
 }
 
+func TestATopicThatIsRemovedDuringAResetIsNotMerged(t *testing.T) {
+	t.Parallel()
+	s := newRemovalScene(t)
+	s.createTables()
+
+	records := expect.Must(delta.Open(t.Context(), s.lake, "bronze/gone"))
+	stored := expect.Must(records.Snapshot(t.Context()))
+	c := records.NewCommit(stored)
+	for _, step := range bronze.ResetSteps(stored, "gone", map[int32]int64{1: 3}) {
+		c.Progress(step.App, step.From, step.To)
+	}
+	s.must(c.Do(t.Context()).Err)
+
+	wantText(t, s.plan(), "ends **its offsets were being moved back**", "")
+}
+
 func TestEachRemovedTopicIsMergedWithItsOwnFormerSettings(t *testing.T) {
 	t.Parallel()
 	s := newRemovalScene(t)

@@ -1,12 +1,14 @@
 package silverwriter
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"maps"
 	"reflect"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -117,6 +119,50 @@ func TestAResetAddsOnlyTheMissingRecords(t *testing.T) {
 			b.commit(b.upload(nil, span{0, 0, 6}, span{2, 1, 6}, span{1, 0, 4}))
 			b.wantRecords(span{0, 0, 6}, span{1, 0, 4}, span{2, 1, 10})
 		}
+	})
+}
+
+// hiddenWinner fails some reads of an object after a write has found that it exists, so that the writer cannot tell who has created it.
+type hiddenWinner struct {
+	store.Bucket
+	mu       sync.Mutex
+	key      string
+	failures int
+}
+
+func (h *hiddenWinner) PutIfAbsent(ctx context.Context, key string, data []byte) error {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+
+	err := h.Bucket.PutIfAbsent(ctx, key, data)
+	if errors.Is(err, store.ErrExists) {
+		h.key = key
+	}
+	return err
+}
+
+func (h *hiddenWinner) Get(ctx context.Context, key string) ([]byte, error) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+
+	if key == h.key && h.failures > 0 {
+		h.failures--
+		return nil, errors.New("the store is busy")
+	}
+	return h.Bucket.Get(ctx, key)
+}
+
+func TestLateRecordsOfAnotherNodeAreNotMistakenForACommitOfUnknownOutcome(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		lake := &hiddenWinner{Bucket: mem.New("lake"), failures: 7} // A commit is tried six times, and the first search for it fails too.
+		winner, loser := newNode(t, lake.Bucket, ""), newNode(t, lake, "")
+		winner.write(span{0, 3, 6}, span{1, 2, 4})
+		loser.wantOffsets("map[0:6 1:4]")
+
+		winner.commit(winner.upload(nil, span{0, 0, 1}))
+		loser.commit(loser.upload(nil, span{0, 0, 3}))
+		expect.Equal(t, lake.failures, 0)
+		loser.wantRecords(span{0, 0, 6}, span{1, 2, 4})
 	})
 }
 
