@@ -1,10 +1,29 @@
 package cli
 
 import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
 	"testing"
+	"time"
 
 	"sluice.io/sluice/internal/testkit/broker"
+	"sluice.io/sluice/internal/testkit/expect"
+	"sluice.io/sluice/internal/testkit/proc"
 )
+
+// awaitListed waits until the log of a bronze table lists one of its many silver tables. That follows the first commit of the silver
+// table, and only then do the checks of a configuration find it.
+func (s *shop) awaitListed(bronze, silver string) {
+	s.t.Helper()
+	lists := func(commit string) bool { return strings.Contains(string(expect.Must(os.ReadFile(commit))), silver+`"`) }
+
+	proc.Eventually(s.t, time.Minute, bronze+" lists "+silver, func() (bool, string) {
+		commits := expect.Must(filepath.Glob(filepath.Join(s.table(bronze), "_delta_log", "0*.json")))
+		return slices.ContainsFunc(commits, lists), strings.Join(commits, " ")
+	})
+}
 
 func TestSortOrderOfExistingTables(t *testing.T) {
 	t.Parallel()
@@ -15,6 +34,7 @@ func TestSortOrderOfExistingTables(t *testing.T) {
 		"format.append.table.field=kind silver.path=silver/clicks/${table}")
 	s.awaitRows("silver/clicks/a", 1)
 	s.awaitRows("silver/clicks/b", 1)
+	s.awaitListed("bronze/clicks", "silver/clicks/a")
 
 	s.run(1, "connector put clicks --patch silver.sort.by=user", "silver/clicks/a cannot be sorted", "nested type struct")
 	s.run(0, "connector put clicks --patch silver.sort.by=user.id")
